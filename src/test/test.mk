@@ -211,6 +211,7 @@ model: $(kvmodel)
 	@$(MAKE) --no-print-directory -j$(JOBS) --output-sync $(MODEL_PARTS:%=kvmodel-%)
 
 soak: $(sim)/kvsim $(sim)/kvmoves $(kvmodel)
+	@$(MAKE) --no-print-directory unit-soak
 	@$(kvmodel) model --first $(SOAK_FIRST) --seconds $(SOAK_SECONDS)
 	@$(kvmodel) power --first $(SOAK_FIRST) --cuts $(SOAK_CUTS)
 	@$(kvmodel) install --first $(SOAK_FIRST) --seeds 20000
@@ -271,6 +272,17 @@ $(UNIT_RUNS): run-unit-%: $(BUILD)/unit/%
 	@echo "== $<"; $(call limit,600) $< 2>&1
 unit: deps-for-tests
 	@$(MAKE) --no-print-directory -j$(JOBS) --output-sync $(UNIT_RUNS)
+
+# Unit tests that make random choices (src/test/lib/seed.h), with other seeds. A test may go through many from its own on.
+SOAK_UNIT_SEEDS ?= 100
+.PHONY: unit-soak
+unit-soak: deps-for-tests
+	@set -e; mkdir -p $(BUILD); runs=$$(grep -l 'lib/seed.h' $(UNIT_SRC) | sed 's,^src/test/unit/\(.*\)\.c$$,run-unit-\1,'); \
+	for s in $$(seq $(SOAK_FIRST) 1000 $$(($(SOAK_FIRST) + 1000 * $(SOAK_UNIT_SEEDS) - 1))); do \
+		echo "unit-soak: seed $$s"; \
+		KVD_SEED=$$s $(MAKE) --no-print-directory -j$(JOBS) --output-sync $$runs >$(BUILD)/unit-soak.log 2>&1 || \
+			{ cat $(BUILD)/unit-soak.log; exit 1; }; \
+	done
 
 # Those that take minutes come first, or the last one would run alone.
 LONG_TESTS = t/212_catch_up.t t/002_crash.t t/100_log_damage.t t/218_full_ring.t

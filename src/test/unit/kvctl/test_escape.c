@@ -19,7 +19,7 @@ static int
 setup(void **state)
 {
 	(void) state;
-	prng_seed(&prng, seed_choose());
+	prng_seed(&prng, seed_or(1));
 	return 0;
 }
 

@@ -12,6 +12,7 @@
 #include <string.h>
 #include <time.h>
 
+#include "../../lib/seed.h"
 #include "common/outcome.h"
 #include "common/prng.h"
 #include "port/clock.h"
@@ -181,10 +182,8 @@ start_pair(Fake *a, Fake *b)
 static uint64_t
 first_seed(int *runs)
 {
-	const char *from = getenv("KVD_TEST_SEED");
-
-	*runs = from != NULL ? 1 : 4;
-	return from != NULL ? strtoull(from, NULL, 10) : 1;
+	*runs = seed_is_given() ? 1 : 4;
+	return seed_or(1);
 }
 
 static void

@@ -3,7 +3,7 @@
  *
  * The oracle tries every order of every subset: right by being short. The store is one that is linearizable by
  * construction: each operation takes effect at an instant between its ends; its history must pass, and with one result
- * changed it must nearly always fail (a changed result may happen to be possible). KVD_TEST_SEED repeats a run.
+ * changed it must nearly always fail (a changed result may happen to be possible). KVD_SEED chooses another run.
  */
 #include <setjmp.h>
 #include <stdarg.h>
@@ -13,6 +13,7 @@
 #include <string.h>
 #include <cmocka.h>
 
+#include "../../lib/seed.h"
 #include "common/prng.h"
 #include "lin.h"
 
@@ -336,10 +337,7 @@ main(void)
 		cmocka_unit_test(small_histories_match_the_oracle),
 		cmocka_unit_test(simulated_stores_pass_and_mutants_fail),
 	};
-	const char *seed = getenv("KVD_TEST_SEED");
-	uint64_t n = seed != NULL ? strtoull(seed, NULL, 10) : 20261121;
 
-	print_message("seed %llu (repeat with KVD_TEST_SEED)\n", (unsigned long long) n);
-	prng_seed(&prng, n);
+	prng_seed(&prng, seed_or(20261121));
 	return cmocka_run_group_tests(tests, NULL, NULL);
 }

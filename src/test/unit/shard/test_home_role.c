@@ -175,6 +175,6 @@ main(void)
 {
 	const struct CMUnitTest tests[] = { cmocka_unit_test(there_is_one_home_at_most) };
 
-	prng_seed(&prng, seed_choose());
+	prng_seed(&prng, seed_or(1));
 	return cmocka_run_group_tests(tests, NULL, NULL);
 }

@@ -6,6 +6,7 @@
  * workers in between, and ends without any clean-up, as after kill -9. What the operations are depends
  * on the seed alone, so every incarnation rebuilds the model by replaying its predecessors' operations on it.
  */
+#include "../../lib/seed.h"
 #include "engine_test.h"
 
 #define KEYS 300
@@ -477,9 +478,8 @@ who_only_looks_on_is_not_woken_to_work(void **state)
 static void
 test_model(void **state)
 {
-	const char *from = getenv("KVD_TEST_SEED");
-	uint64_t seed = from != NULL ? strtoull(from, NULL, 10) : 1;
-	int runs = from != NULL ? 1 : 6;
+	uint64_t seed = seed_or(1);
+	int runs = seed_is_given() ? 1 : 6;
 
 	(void) state;
 	for (int run = 0; run < runs; run++, seed++) {

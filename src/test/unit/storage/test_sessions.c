@@ -6,6 +6,7 @@
  * each write its outcome, and now and then every key, must be the model's. The model lives in shared memory, so
  * it outlives the incarnations of the engine.
  */
+#include "../../lib/seed.h"
 #include "engine_test.h"
 
 #include "storage/session.h"
@@ -352,12 +353,11 @@ leave_model(void)
 static void
 test_model(void **state)
 {
-	const char *from = getenv("KVD_TEST_SEED");
-	int runs = from != NULL ? 1 : 6;
+	int runs = seed_is_given() ? 1 : 6;
 	uint64_t executed = 0, repeats = 0, refusals = 0;
 
 	(void) state;
-	the_seed = from != NULL ? strtoull(from, NULL, 10) : 1;
+	the_seed = seed_or(1);
 	for (int run = 0; run < runs; run++, the_seed++) {
 		setup_model();
 		print_message("seed %llu\n", (unsigned long long) the_seed);
@@ -368,7 +368,7 @@ test_model(void **state)
 		refusals += model->refusals;
 		leave_model();
 	}
-	if (from == NULL)
+	if (!seed_is_given())
 		assert_true(executed > 1000 && repeats > 1000 && refusals > 1000);
 }
 

@@ -5,6 +5,7 @@
  * Each engine has a process and a directory of its own. The target asks for pages as a mover does; between two of them
  * the source writes, deletes, flushes and compacts. A run is a function of its seed.
  */
+#include "../../lib/seed.h"
 #include "engine_test.h"
 #include "storage/level.h"
 #include "storage/range.h"
@@ -301,11 +302,9 @@ run(void)
 static void
 test_both_have_the_same(void **state)
 {
-	const char *from = getenv("KVD_TEST_SEED");
-	uint64_t seed = from != NULL ? strtoull(from, NULL, 10) : clock_mono_ns() % 1000000;
+	uint64_t seed = seed_or(741971); /* of the first run. These have a deletion from below the range */
 
 	(void) state;
-	print_message("seeds from %llu on (repeat with KVD_TEST_SEED)\n", (unsigned long long) seed);
 	for (uint64_t i = 0; i < RUNS; i++) {
 		enter_new_dir();
 		prng_seed(&rng, seed + i);

@@ -43,6 +43,6 @@ main(void)
 		cmocka_unit_test(each_address_is_tried_once_in_turn),
 	};
 
-	seed = seed_choose();
+	seed = seed_or(1);
 	return cmocka_run_group_tests(tests, NULL, NULL);
 }

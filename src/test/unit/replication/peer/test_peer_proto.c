@@ -237,6 +237,6 @@ main(void)
 		cmocka_unit_test(noise_never_hurts),
 	};
 
-	seed = seed_choose();
+	seed = seed_or(1);
 	return cmocka_run_group_tests(tests, NULL, NULL);
 }

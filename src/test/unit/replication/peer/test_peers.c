@@ -822,7 +822,7 @@ main(void)
 	int failed;
 
 	elog_setup(2, getenv("KVD_TEST_LOG") != NULL ? LOG_LEVEL_LOG : LOG_LEVEL_FATAL, false);
-	seed = seed_choose();
+	seed = seed_or(1);
 	config_init();
 	for (size_t i = 0; i < RING; i++)
 		ring[i] = (uint8_t) (i * 2654435761u >> 13);

@@ -2,6 +2,7 @@
  * test_lsm.c - the tree against a model: random flushes, compactions, restarts and crashes, at all snapshots
  * that may still be read.
  */
+#include "../../../lib/seed.h"
 #include "lsm_test.h"
 
 #define KEYS 40
@@ -442,15 +443,11 @@ tell_seed(void **state)
 static void
 run_seeds(uint64_t from, uint64_t to, bool crash)
 {
-	const char *one = getenv("KVD_TEST_SEED");
-
+	if (seed_is_given())
+		from = to = seed_or(from);
 	for (uint64_t seed = from; seed <= to; seed++) {
-		if (one != NULL)
-			seed = strtoull(one, NULL, 10);
 		last_seed = seed;
 		one_seed(seed, crash);
-		if (one != NULL)
-			break;
 	}
 }
 
