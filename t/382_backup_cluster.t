@@ -40,6 +40,7 @@ sub restored_is
 }
 
 put() for 1 .. 5;
+$cluster->wait_voters(qw(n1 n2 n3)); # only a follower that is in step is copied from
 like(kvctl('backup', $backups->dir)->{err}, qr/secret/, 'who does not know the secret gets nothing');
 my $r = kvctl('backup', $backups->dir, '--secret-file', $secret);
 is($r->{code}, 0, 'who knows it gets a backup') or diag $r->{err};

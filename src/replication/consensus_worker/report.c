@@ -156,15 +156,30 @@ publish(uint64_t us)
 	replstate_publish(&v);
 }
 
+/* Changes when the state of a member does: kvctl chooses by it whom a backup is copied from. */
+static uint64_t
+states_of_members(void)
+{
+	const Membership *m = &cons.current.members;
+	uint64_t all = 0;
+
+	for (int i = 0; i < m->n; i++)
+		all = all * 31 + state_of(raft_peer(&cons.raft, m->node[i].incarnation));
+	return all;
+}
+
 void
 report_turn(uint64_t us)
 {
-	static uint64_t next_us, term, leader, config;
+	static uint64_t next_us, term, leader, config, states;
 	const Raft *r = &cons.raft;
+	uint64_t states_now = states_of_members();
 
 	lag_note(cons.end_told, us);
-	if (us < next_us && term == r->vote.term && leader == r->leader && config == cons.current.start)
+	if (us < next_us && term == r->vote.term && leader == r->leader && config == cons.current.start &&
+		states == states_now)
 		return;
+	states = states_now;
 	next_us = us + REPORT_US;
 	term = r->vote.term;
 	leader = r->leader;
