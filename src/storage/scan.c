@@ -176,10 +176,10 @@ is_live(Scan *sc, const Entry *e)
 	return sc->opt.since == 0 ? read_entry_live(sc->snapshot, e) : e->version >= sc->opt.since;
 }
 
-static bool
+static inline bool
 at_key(const Scan *sc)
 {
-	return sc->it->valid && slice_eq(sc->it->entry.key, slice_buf(&sc->key));
+	return sc->it->valid && key_eq_neighbour(sc->it->entry.key, slice_buf(&sc->key));
 }
 
 /* Forward, past the versions of the key from `version` on. */
@@ -209,10 +209,11 @@ next_forward(Scan *sc, Entry *out)
 		if (sc->answered)
 			iter_next(it);
 		sc->answered = false;
-		skip_versions(sc, 1);
+		if (at_key(sc))
+			skip_versions(sc, 1);
 	}
 	while (it->valid) {
-		if (!sc->unbounded && slice_cmp(it->entry.key, slice_buf(&sc->end)) >= 0)
+		if (!sc->unbounded && key_cmp(it->entry.key, slice_buf(&sc->end)) >= 0)
 			return ST_NOT_FOUND;
 		if (spent(sc))
 			return status_fail(ST_BUSY, "a walk has done what it may within one read");
@@ -223,7 +224,7 @@ next_forward(Scan *sc, Entry *out)
 				continue;
 		}
 		if (is_live(sc, &it->entry)) {
-			*out = it->entry;
+			entry_copy_fresh(out, &it->entry);
 			sc->answered = true;
 			return ST_OK;
 		}

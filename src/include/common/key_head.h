@@ -27,6 +27,44 @@ key_head(Slice key)
 	return key_head_at(b);
 }
 
+/* Keys up to this length are compared by numbers, which costs less than a call. Most keys are that short. */
+#define KEY_SHORT 32
+
+/*
+ * memcmp() of len >= 8 bytes, of which those before `from` are equal. The last word begins early enough to end with the
+ * bytes: what it repeats is equal.
+ */
+static inline int
+key_bytes_order(const uint8_t *a, const uint8_t *b, size_t from, size_t len)
+{
+	uint64_t x, y;
+
+	if (len > KEY_SHORT)
+		return memcmp(a + from, b + from, len - from);
+	for (; from + 8 < len; from += 8) {
+		x = key_head_at(a + from);
+		y = key_head_at(b + from);
+		if (x != y)
+			return (x > y) - (x < y);
+	}
+	x = key_head_at(a + len - 8);
+	y = key_head_at(b + len - 8);
+	return (x > y) - (x < y);
+}
+
+/* slice_cmp() for loops that do little else. */
+static inline int
+key_cmp(Slice a, Slice b)
+{
+	size_t len = a.len < b.len ? a.len : b.len;
+	int c;
+
+	if (len < 8 || len > KEY_SHORT)
+		return slice_cmp(a, b);
+	c = key_bytes_order(a.data, b.data, 0, len);
+	return c != 0 ? c : (a.len > b.len) - (a.len < b.len);
+}
+
 /* 8 bytes as a number of this machine's order: to tell whether they are the same. */
 static inline uint64_t
 key_word_at(const uint8_t *b)
@@ -35,6 +73,15 @@ key_word_at(const uint8_t *b)
 
 	memcpy(&word, b, sizeof word);
 	return word;
+}
+
+/* slice_eq() for keys that are neighbours in order: where those differ, they mostly do at their ends. */
+static inline bool
+key_eq_neighbour(Slice a, Slice b)
+{
+	if (a.len != b.len || (a.len >= 8 && key_word_at(a.data + a.len - 8) != key_word_at(b.data + a.len - 8)))
+		return false;
+	return slice_eq(a, b);
 }
 
 /*

@@ -11,6 +11,7 @@
 #include <stdint.h>
 
 #include "common/bytes.h"
+#include "common/key_head.h"
 #include "common/limits.h"
 
 /* On disk and in the log: never renumber. */
@@ -50,6 +51,22 @@ typedef struct Entry {
 	EntryKind kind;
 } Entry;
 
+/*
+ * *to = *from, for an entry whose fields were stored a moment ago. A compiler copies 16 bytes at a time, and a load
+ * that spans two recent stores waits for both (a store forwarding stall). volatile keeps the loads apart.
+ */
+static inline void
+entry_copy_fresh(Entry *to, const volatile Entry *from)
+{
+	to->key.data = from->key.data;
+	to->key.len = from->key.len;
+	to->value.data = from->value.data;
+	to->value.len = from->value.len;
+	to->version = from->version;
+	to->expire_ms = from->expire_ms;
+	to->kind = from->kind;
+}
+
 /* Of a range of keys, estimates: entries of all versions, tombstones among them, bytes of their keys and values. */
 typedef struct EntrySum {
 	uint64_t entries, tombstones, bytes;
@@ -67,7 +84,7 @@ entry_sum_keys(const EntrySum *sum)
 static inline int
 entry_cmp(Slice ak, uint64_t av, Slice bk, uint64_t bv)
 {
-	int c = slice_cmp(ak, bk);
+	int c = key_cmp(ak, bk);
 
 	return c != 0 ? c : (av < bv) - (av > bv);
 }
@@ -90,6 +107,12 @@ typedef struct IterOps {
 	void (*next)(Iter *it);
 	void (*prev)(Iter *it);
 	void (*close)(Iter *it); /* frees the iterator itself too */
+	/*
+	 * seek() in parts, so that several iterators wait for memory at the same time: a part ends by asking memory for
+	 * what the next one needs. Call it with step 0, 1, ... and the same target until it returns true; nothing else of
+	 * the iterator may be used in between. NULL: there is only seek().
+	 */
+	bool (*seek_step)(Iter *it, Slice key, uint64_t version, uint32_t step);
 } IterOps;
 
 struct Iter {
@@ -102,6 +125,23 @@ struct Iter {
 static inline void iter_seek_first(Iter *it) { it->ops->seek_first(it); }
 static inline void iter_seek_last(Iter *it) { it->ops->seek_last(it); }
 static inline void iter_seek(Iter *it, Slice key, uint64_t version) { it->ops->seek(it, key, version); }
+static inline bool
+iter_seek_step(Iter *it, Slice key, uint64_t version, uint32_t step)
+{
+	if (it->ops->seek_step != NULL)
+		return it->ops->seek_step(it, key, version, step);
+	it->ops->seek(it, key, version);
+	return true;
+}
+
+/* As seek() of iterators that have seek_step(). */
+static inline void
+iter_seek_by_steps(Iter *it, Slice key, uint64_t version)
+{
+	for (uint32_t step = 0; !it->ops->seek_step(it, key, version, step); step++)
+		;
+}
+
 static inline void
 iter_seek_before(Iter *it, Slice key, uint64_t version)
 {

@@ -21,7 +21,7 @@ typedef struct MergeIter {
 	Iter *sources[];  /* [nsources], then the heap's room */
 } MergeIter;
 
-static inline bool
+static inline __attribute__((always_inline)) bool
 before(const MergeIter *m, const Iter *a, const Iter *b)
 {
 	int c = entry_cmp(a->entry.key, a->entry.version, b->entry.key, b->entry.version);
@@ -54,7 +54,7 @@ show_top(MergeIter *m)
 {
 	m->base.valid = m->nheap > 0;
 	if (m->nheap > 0)
-		m->base.entry = m->heap[0]->entry;
+		entry_copy_fresh(&m->base.entry, &m->heap[0]->entry);
 }
 
 static void
@@ -160,13 +160,18 @@ op_seek_last(Iter *base)
 	rebuild(m, true);
 }
 
+/* The sources take turns, so that their cache misses overlap. The heap's room holds those that are still seeking. */
 static void
 op_seek(Iter *base, Slice key, uint64_t version)
 {
 	MergeIter *m = (MergeIter *) base;
+	int left = m->nsources;
 
-	for (int i = 0; i < m->nsources; i++)
-		iter_seek(m->sources[i], key, version);
+	memcpy(m->heap, m->sources, (size_t) left * sizeof(Iter *));
+	for (uint32_t step = 0; left > 0; step++)
+		for (int i = left - 1; i >= 0; i--)
+			if (iter_seek_step(m->heap[i], key, version, step))
+				m->heap[i] = m->heap[--left];
 	rebuild(m, false);
 }
 
@@ -228,15 +233,39 @@ static const IterOps merge_ops = {
 	.close = op_close,
 };
 
+static int
+sources_of(const Iter *it)
+{
+	return it->ops == &merge_ops ? ((const MergeIter *) it)->nsources : 1;
+}
+
+/* A source that is a merge itself gives up its own: one heap is cheaper than two, and all seek together. */
+static void
+adopt(MergeIter *m, Iter *it)
+{
+	MergeIter *inner = (MergeIter *) it;
+
+	if (it->ops != &merge_ops) {
+		m->sources[m->nsources++] = it;
+		return;
+	}
+	for (int i = 0; i < inner->nsources; i++)
+		m->sources[m->nsources++] = inner->sources[i];
+	free(inner);
+}
+
 Iter *
 iter_merge(Iter **sources, int n)
 {
 	MergeIter *m;
+	size_t all = 0;
 
 	KV_ASSERT(n >= 0);
 	if (n == 1)
 		return sources[0];
-	m = calloc(1, sizeof *m + 2 * (size_t) n * sizeof(Iter *));
+	for (int i = 0; i < n; i++)
+		all += (size_t) sources_of(sources[i]);
+	m = calloc(1, sizeof *m + 2 * all * sizeof(Iter *));
 	if (m == NULL) {
 		for (int i = 0; i < n; i++)
 			iter_close(sources[i]);
@@ -244,9 +273,8 @@ iter_merge(Iter **sources, int n)
 		return NULL;
 	}
 	m->base.ops = &merge_ops;
-	m->nsources = n;
-	m->heap = m->sources + n;
-	if (n > 0)
-		memcpy(m->sources, sources, (size_t) n * sizeof(Iter *));
+	m->heap = m->sources + all;
+	for (int i = 0; i < n; i++)
+		adopt(m, sources[i]);
 	return &m->base;
 }

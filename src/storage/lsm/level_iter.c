@@ -90,7 +90,7 @@ settle(LevelIter *it, bool back)
 	}
 	it->base.valid = true;
 	it->base.status = ST_OK;
-	it->base.entry = it->table->entry;
+	entry_copy_fresh(&it->base.entry, &it->table->entry);
 }
 
 static bool
@@ -123,21 +123,34 @@ op_seek_last(Iter *base)
 	settle(it, true);
 }
 
-static void
-op_seek(Iter *base, Slice key, uint64_t version)
+/* Open the table where a seek ends. False: it has ended already, or there is none. */
+static bool
+start_seek(LevelIter *it, Slice key)
 {
-	LevelIter *it = (LevelIter *) base;
 	uint32_t at = version_find(it->tables, it->n, key), i = at;
 
 	while (i < it->n && is_old(it, i))
 		i++;
 	if (!start(it, i))
-		return;
+		return false;
 	if (i == at)
-		iter_seek(it->table, key, version);
-	else
-		iter_seek_first(it->table);
+		return true;
+	iter_seek_first(it->table);
 	settle(it, false);
+	return false;
+}
+
+static bool
+op_seek_step(Iter *base, Slice key, uint64_t version, uint32_t step)
+{
+	LevelIter *it = (LevelIter *) base;
+
+	if (step == 0 && !start_seek(it, key))
+		return true;
+	if (!iter_seek_step(it->table, key, version, step))
+		return false;
+	settle(it, false);
+	return true;
 }
 
 static void
@@ -188,11 +201,12 @@ op_close(Iter *base)
 static const IterOps level_ops = {
 	.seek_first = op_seek_first,
 	.seek_last = op_seek_last,
-	.seek = op_seek,
+	.seek = iter_seek_by_steps,
 	.seek_before = op_seek_before,
 	.next = op_next,
 	.prev = op_prev,
 	.close = op_close,
+	.seek_step = op_seek_step,
 };
 
 Iter *

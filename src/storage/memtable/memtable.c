@@ -263,53 +263,6 @@ memtable_add(Memtable *m, const Entry *e)
 	return ST_OK;
 }
 
-/* One of several searches that take turns. */
-typedef struct Walk {
-	Target t;
-	Link at, next, known_after;
-	int level; /* -1: done */
-	Link path[HEIGHT_MAX];
-} Walk;
-
-static void
-walk_aim(const Memtable *m, Walk *w)
-{
-	w->next = next_of(m, w->at, w->level);
-	__builtin_prefetch(node_at(m, w->next));
-	__builtin_prefetch((const uint8_t *) node_at(m, w->next) + 48); /* tower and key may lie on the next line */
-}
-
-static void
-walk_start(const Memtable *m, Walk *w, const Entry *e)
-{
-	memset(w->path, 0, sizeof w->path);
-	w->t = target_of(e->key, e->version);
-	w->at = w->known_after = 0;
-	w->level = (int) atomic_load_explicit(&m->height, memory_order_relaxed) - 1;
-	__builtin_prefetch(bucket_of(m, e->key));
-	walk_aim(m, w);
-}
-
-/* Go on until a node has to be fetched (then false) or the search is over. */
-static bool
-walk_step(const Memtable *m, Walk *w)
-{
-	if (w->next != 0 && w->next != w->known_after && node_before(node_at(m, w->next), &w->t)) {
-		w->at = w->next;
-		walk_aim(m, w);
-		return false;
-	}
-	do {
-		w->known_after = w->next;
-		w->path[w->level] = w->at;
-		if (--w->level < 0)
-			return true;
-		w->next = next_of(m, w->at, w->level);
-	} while (w->next == 0 || w->next == w->known_after);
-	walk_aim(m, w);
-	return false;
-}
-
 /* Searches of a batch take turns, so that their cache misses overlap. */
 static void
 walk_all(const Memtable *m, Walk *w, int n)
@@ -360,8 +313,10 @@ memtable_add_many(Memtable *m, const Entry *e, int n)
 
 	KV_ASSERT(n >= 0 && n <= MEMTABLE_BATCH);
 	if (n > 1 && !continues_run(m, &e[0])) {
-		for (int k = 0; k < n; k++)
-			walk_start(m, &walks[k], &e[k]);
+		for (int k = 0; k < n; k++) {
+			__builtin_prefetch(bucket_of(m, e[k].key));
+			walk_start(m, &walks[k], e[k].key, e[k].version);
+		}
 		walk_all(m, walks, n);
 		for (int k = 0; k < n; k++)
 			memtable_prefetch(m, e[k].key);

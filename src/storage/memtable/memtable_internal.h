@@ -123,25 +123,6 @@ node_size(size_t key_len, size_t value_len, unsigned height, bool expires)
 }
 
 /*
- * memcmp() of len > 8 bytes of which the first 8 are equal. Most keys are short, and a search compares some twenty: two
- * numbers cost less than a call. The last word begins early enough to end with the bytes: what it repeats is equal.
- */
-static inline int
-rest_order(const uint8_t *a, const uint8_t *b, size_t len)
-{
-	if (len > 32)
-		return memcmp(a + 8, b + 8, len - 8);
-	for (size_t at = 8; at < len; at += 8) {
-		size_t from = at + 8 <= len ? at : len - 8;
-		uint64_t x = key_head_at(a + from), y = key_head_at(b + from);
-
-		if (x != y)
-			return x < y ? -1 : 1;
-	}
-	return 0;
-}
-
-/*
  * Order of a node's key against a target's. With equal prefixes the shorter one of two keys of which one has
  * at most 8 bytes is a prefix of the other (padding zeros match real ones), so length decides.
  */
@@ -155,7 +136,7 @@ key_order(const Node *n, const Target *t)
 		return n->prefix < t->prefix ? -1 : 1;
 	len = n->key_len < t->key.len ? n->key_len : t->key.len;
 	if (len > 8) {
-		c = rest_order(node_key(n).data, t->key.data, len);
+		c = key_bytes_order(node_key(n).data, t->key.data, 8, len);
 		if (c != 0)
 			return c;
 	}
@@ -175,6 +156,52 @@ static inline bool
 node_has_key(const Node *n, const Target *t)
 {
 	return n->prefix == t->prefix && key_order(n, t) == 0;
+}
+
+/* One of several searches that take turns. */
+typedef struct Walk {
+	Target t;
+	Link at, next, known_after;
+	int level; /* -1: done */
+	Link path[HEIGHT_MAX];
+} Walk;
+
+static inline void
+walk_aim(const Memtable *m, Walk *w)
+{
+	w->next = next_of(m, w->at, w->level);
+	__builtin_prefetch(node_at(m, w->next));
+	__builtin_prefetch((const uint8_t *) node_at(m, w->next) + 48); /* tower and key may lie on the next line */
+}
+
+static inline void
+walk_start(const Memtable *m, Walk *w, Slice key, uint64_t version)
+{
+	memset(w->path, 0, sizeof w->path);
+	w->t = target_of(key, version);
+	w->at = w->known_after = 0;
+	w->level = (int) atomic_load_explicit(&m->height, memory_order_relaxed) - 1;
+	walk_aim(m, w);
+}
+
+/* Go on until a node has to be fetched (then false) or the search is over: next is its result. */
+static inline bool
+walk_step(const Memtable *m, Walk *w)
+{
+	if (w->next != 0 && w->next != w->known_after && node_before(node_at(m, w->next), &w->t)) {
+		w->at = w->next;
+		walk_aim(m, w);
+		return false;
+	}
+	do {
+		w->known_after = w->next;
+		w->path[w->level] = w->at;
+		if (--w->level < 0)
+			return true;
+		w->next = next_of(m, w->at, w->level);
+	} while (w->next == 0 || w->next == w->known_after);
+	walk_aim(m, w);
+	return false;
 }
 
 /* Last node strictly before t (0: none). path, when not NULL, gets the last node before t of each level in use. */

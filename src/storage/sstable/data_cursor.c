@@ -22,7 +22,7 @@ extend_key(DataCursor *c, const EntryView *e, const uint8_t *end)
 		memcpy(key->data + key->len, e->delta, KEY_PIECE);
 	else if (e->unshared > 0)
 		memcpy(key->data + key->len, e->delta, e->unshared);
-	key->len += e->unshared;
+	key->len = e->shared + e->unshared;
 	return true;
 }
 
@@ -38,7 +38,7 @@ load(DataCursor *c, const DataView *v, uint32_t at, uint32_t value_at)
 	c->at = at;
 	c->next = (uint32_t) (e.next - v->base);
 	c->value_next = value_at + e.value_len;
-	c->entry.key = slice_buf(&c->key);
+	c->entry.key = slice_of(c->key.data, e.shared + e.unshared);
 	return true;
 }
 

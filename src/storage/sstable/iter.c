@@ -15,6 +15,8 @@
 /* Entries after which the next block's frame is asked for, once its place is known, and how much of the block. */
 #define AHEAD_ENTRIES 4
 #define AHEAD_BYTES 768
+/* Of an index block: the heads of its items, which are searched. */
+#define INDEX_AHEAD_BYTES 1536
 
 typedef struct IndexCursor {
 	BlockHandle at;
@@ -31,7 +33,7 @@ typedef struct TableIter {
 	BlockHandle data_at;    /* the block that `data` moves in */
 	DataCursor data;
 	Buf own;                /* data block unpacked from the window */
-	CacheProbe ahead;       /* for the block behind this one; file 0: none */
+	CacheProbe ahead;       /* for the block that is needed next; file 0: none */
 	uint32_t ahead_in;      /* entries until its frame is asked for; 0: not to be */
 	ReadWindow window;      /* data blocks that are not in the cache */
 	uint32_t height;
@@ -45,6 +47,17 @@ fail(TableIter *it, Status st)
 	it->base.status = st;
 }
 
+/* Begin to look for the block that item i of this index block names, if there is such an item. */
+static void
+probe_child(TableIter *it, const IndexCursor *c, uint32_t i)
+{
+	BlockHandle h;
+
+	it->ahead.file = 0;
+	if (!it->window.always && i < c->view.n && index_child(&c->view, i, &h))
+		cache_probe_begin(&it->ahead, it->t->number, h.offset);
+}
+
 /*
  * Memory looks for the next block while this one is walked through: a fifth of a walk would be waiting for it. Walks
  * back do without.
@@ -53,14 +66,9 @@ static void
 look_ahead(TableIter *it)
 {
 	const IndexCursor *leaf = &it->path[it->height - 1];
-	BlockHandle next;
 
-	it->ahead.file = 0;
-	it->ahead_in = 0;
-	if (it->window.always || leaf->i + 1 >= leaf->view.n || !index_child(&leaf->view, leaf->i + 1, &next))
-		return;
-	cache_probe_begin(&it->ahead, it->t->number, next.offset);
-	it->ahead_in = AHEAD_ENTRIES;
+	probe_child(it, leaf, leaf->i + 1);
+	it->ahead_in = it->ahead.file != 0 ? AHEAD_ENTRIES : 0;
 }
 
 /* Load the start of a block, which is searched next: a search would wait for one line after the other. */
@@ -175,7 +183,7 @@ step_block(TableIter *it, bool back, bool *end)
 }
 
 /* After a data cursor call: its result becomes the iterator's. */
-static void
+static inline void
 settle(TableIter *it, bool ok)
 {
 	if (!ok) {
@@ -184,7 +192,7 @@ settle(TableIter *it, bool ok)
 		return;
 	}
 	it->base.valid = data_cursor_valid(&it->data);
-	it->base.entry = it->data.entry;
+	entry_copy_fresh(&it->base.entry, &it->data.entry);
 }
 
 /* The data cursor ran off its block: go on in the next one or end. */
@@ -230,43 +238,48 @@ op_seek_last(Iter *base)
 	seek_edge(base, true);
 }
 
-/* *beyond: every entry is before (key, version). */
+/* Search the index block of this level. *beyond: every entry is before (key, version). */
 static Status
-seek_blocks(TableIter *it, Slice key, uint64_t version, bool *beyond)
+seek_index(TableIter *it, uint32_t level, Slice key, uint64_t version, bool *beyond)
 {
-	*beyond = false;
-	for (uint32_t level = 0; level < it->height; level++) {
-		IndexCursor *c = &it->path[level];
+	IndexCursor *c = &it->path[level];
 
-		KV_TRY(open_index(it, level, BLOCK_STAY));
-		if (!index_seek(&c->view, key, version, &c->i))
-			return table_damaged(it->t, c->at.offset, "malformed index");
-		if (c->i == c->view.n) {
-			if (level > 0)
-				return table_damaged(it->t, c->at.offset, "index out of order");
-			*beyond = true;
-			return ST_OK;
-		}
-	}
-	return open_data(it);
+	KV_TRY(open_index(it, level, BLOCK_STAY));
+	if (!index_seek(&c->view, key, version, &c->i))
+		return table_damaged(it->t, c->at.offset, "malformed index");
+	*beyond = c->i == c->view.n;
+	if (!*beyond)
+		index_prefetch(&c->view, c->i);
+	return *beyond && level > 0 ? table_damaged(it->t, c->at.offset, "index out of order") : ST_OK;
 }
 
-static void
-op_seek(Iter *base, Slice key, uint64_t version)
+/* What a seek does with each block below the root, which is seldom far. */
+enum { SEEK_ASK_CACHE, SEEK_FETCH, SEEK_SEARCH, SEEK_PARTS };
+
+static bool
+op_seek_step(Iter *base, Slice key, uint64_t version, uint32_t step)
 {
 	TableIter *it = (TableIter *) base;
-	bool beyond;
+	uint32_t level = (step + SEEK_SEARCH) / SEEK_PARTS, part = (step + SEEK_SEARCH) % SEEK_PARTS;
+	bool beyond = false;
 	Status st;
 
+	if (part == SEEK_ASK_CACHE)
+		probe_child(it, &it->path[level - 1], it->path[level - 1].i);
+	if (part == SEEK_FETCH && it->ahead.file != 0)
+		cache_probe_fetch(&it->ahead, 0, level < it->height ? INDEX_AHEAD_BYTES : AHEAD_BYTES);
+	if (part != SEEK_SEARCH)
+		return false;
 	base->status = ST_OK;
 	base->valid = false;
-	st = seek_blocks(it, key, version, &beyond);
+	st = level < it->height ? seek_index(it, level, key, version, &beyond) : open_data(it);
 	if (st != ST_OK)
 		fail(it, st);
-	else if (!beyond) {
+	else if (level == it->height) {
 		settle(it, data_cursor_seek(&it->data, key, version));
 		cross(it, false);
 	}
+	return st != ST_OK || beyond || level == it->height;
 }
 
 static void
@@ -278,7 +291,8 @@ op_next(Iter *base)
 	if (it->ahead_in > 0 && --it->ahead_in == 0)
 		cache_probe_fetch(&it->ahead, 0, AHEAD_BYTES);
 	settle(it, data_cursor_next(&it->data));
-	cross(it, false);
+	if (!base->valid)
+		cross(it, false);
 }
 
 static void
@@ -294,7 +308,7 @@ op_prev(Iter *base)
 static void
 op_seek_before(Iter *base, Slice key, uint64_t version)
 {
-	op_seek(base, key, version);
+	iter_seek_by_steps(base, key, version);
 	if (base->valid)
 		op_prev(base);
 	else if (base->status == ST_OK)
@@ -317,11 +331,12 @@ op_close(Iter *base)
 static const IterOps ops = {
 	.seek_first = op_seek_first,
 	.seek_last = op_seek_last,
-	.seek = op_seek,
+	.seek = iter_seek_by_steps,
 	.seek_before = op_seek_before,
 	.next = op_next,
 	.prev = op_prev,
 	.close = op_close,
+	.seek_step = op_seek_step,
 };
 
 Iter *

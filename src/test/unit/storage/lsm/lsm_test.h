@@ -227,7 +227,7 @@ static inline Iter *
 array_iter(const Entry *e, int n)
 {
 	static const IterOps array_ops = { array_seek_first, array_seek_last, array_seek, array_seek_before,
-		                           array_next, array_prev, array_close };
+		                           array_next, array_prev, array_close, NULL };
 	ArrayIter *it = calloc(1, sizeof *it);
 
 	assert_non_null(it);
