@@ -6,7 +6,8 @@
 #include "port/clock.h"
 #include "port/net.h"
 
-#define AWAKE_NS UINT64_C(50000)
+/* Longer than a client takes to wake up and ask again, also in a virtual machine. */
+#define AWAKE_NS UINT64_C(100000)
 /*
  * Requests until the next try after one that was in vain: twice as many after each further one, half as many after one
  * that was not.

@@ -17,7 +17,7 @@ typedef struct Awake {
 	uint32_t pause; /* how many it is after a try in vain */
 } Awake;
 
-/* Return when there is something to read, or after some 50 us, or at once where that is not worth it. */
+/* Return when there is something to read, or after some 100 us, or at once where that is not worth it. */
 void awake_wait(Awake *a, int fd);
 
 #endif
