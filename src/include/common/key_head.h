@@ -52,6 +52,23 @@ key_bytes_order(const uint8_t *a, const uint8_t *b, size_t from, size_t len)
 	return (x > y) - (x < y);
 }
 
+/* With how many bytes in common a and b begin. They are known to have `from` in common. */
+static inline size_t
+key_common(Slice a, Slice b, size_t from)
+{
+	size_t n = a.len < b.len ? a.len : b.len, i = from;
+
+	for (; i + 8 <= n; i += 8) {
+		uint64_t differ = key_head_at(a.data + i) ^ key_head_at(b.data + i);
+
+		if (differ != 0)
+			return i + (size_t) __builtin_clzll(differ) / 8;
+	}
+	while (i < n && a.data[i] == b.data[i])
+		i++;
+	return i;
+}
+
 /* slice_cmp() for loops that do little else. */
 static inline int
 key_cmp(Slice a, Slice b)

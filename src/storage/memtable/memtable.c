@@ -35,6 +35,21 @@
 #define WALK_MAX 8
 #define BRANCH_BITS 2 /* one node in 4 reaches the next level */
 
+bool
+memtable_long_before(const Node *n, const Target *t, Between *b)
+{
+	Slice key = node_key(n);
+	size_t common = key_common(key, t->key, between_common(b));
+	bool before;
+
+	if (common < key.len && common < t->key.len)
+		before = key.data[common] < t->key.data[common];
+	else
+		before = key.len < t->key.len || (key.len == t->key.len && n->version > t->version);
+	*(before ? &b->before : &b->after) = (uint32_t) common;
+	return before;
+}
+
 /*
  * Last node strictly before t (0: none), starting at `from` (strictly before t) on `level`. path, when not
  * NULL, gets the last node before t of each level from `level` down.
@@ -44,6 +59,7 @@ search(const Memtable *m, const Target *t, Link from, int level, Link *path)
 {
 	Link at = from;
 	Link known_after = 0;
+	Between between = { 0 };
 
 	for (; level >= 0; level--) {
 		for (;;) {
@@ -55,7 +71,7 @@ search(const Memtable *m, const Target *t, Link from, int level, Link *path)
 			/* Most likely looked at next: one level down from here. */
 			if (level > 0)
 				__builtin_prefetch(node_at(m, next_of(m, at, level - 1)));
-			if (!node_before(node_at(m, next), t)) {
+			if (!node_before_narrow(node_at(m, next), t, &between)) {
 				known_after = next;
 				break;
 			}
@@ -277,15 +293,18 @@ walk_all(const Memtable *m, Walk *w, int n)
 	}
 }
 
-/* The walk's path may be behind what the batch itself has inserted since: move on on the levels that matter. */
+/*
+ * The walk's path may be behind what the batch itself has inserted since, the nodes from `first_new` on: move on on the
+ * levels that matter. An older node that follows is one at which the walk has stopped.
+ */
 static void
-walk_catch_up(const Memtable *m, Walk *w, unsigned height)
+walk_catch_up(const Memtable *m, Walk *w, unsigned height, Link first_new)
 {
 	for (unsigned level = 0; level < height; level++)
 		for (;;) {
 			Link next = next_of(m, w->path[level], (int) level);
 
-			if (next == 0 || !node_before(node_at(m, next), &w->t))
+			if (next < first_new || !node_before(node_at(m, next), &w->t))
 				break;
 			w->path[level] = next;
 		}
@@ -308,6 +327,7 @@ Status
 memtable_add_many(Memtable *m, const Entry *e, int n)
 {
 	Walk walks[MEMTABLE_BATCH];
+	Link first_new = (Link) (memtable_used(m) / UNIT);
 	unsigned height;
 	int i = 0;
 
@@ -323,7 +343,7 @@ memtable_add_many(Memtable *m, const Entry *e, int n)
 		m->hint_valid = 0; /* paths of upper levels are not kept exact; the last one below restores it */
 		for (; i < n - 1; i++) {
 			KV_TRY(draw_height(m, &e[i], &height));
-			walk_catch_up(m, &walks[i], height);
+			walk_catch_up(m, &walks[i], height, first_new);
 			insert_behind(m, &e[i], &walks[i].t, height, walks[i].path);
 		}
 	}

@@ -155,13 +155,38 @@ node_before(const Node *n, const Target *t)
 static inline bool
 node_has_key(const Node *n, const Target *t)
 {
-	return n->prefix == t->prefix && key_order(n, t) == 0;
+	return n->prefix == t->prefix && key_eq_neighbour(node_key(n), t->key);
+}
+
+/*
+ * Of a search: at least so many bytes the target has in common with the last node found to be before it, and with the
+ * last one found not to be. Nodes between those two have the smaller number in common with it, too. So long keys that
+ * begin alike are not read from their beginning again and again, which would be several cache misses for each.
+ */
+typedef struct Between {
+	uint32_t before, after;
+} Between;
+
+static inline uint32_t
+between_common(const Between *b)
+{
+	return b->before < b->after ? b->before : b->after;
+}
+
+bool memtable_long_before(const Node *n, const Target *t, Between *b);
+
+/* node_before() of a node that lies between; it becomes one of the two bounds. */
+static inline bool
+node_before_narrow(const Node *n, const Target *t, Between *b)
+{
+	return t->key.len <= KEY_SHORT ? node_before(n, t) : memtable_long_before(n, t, b);
 }
 
 /* One of several searches that take turns. */
 typedef struct Walk {
 	Target t;
 	Link at, next, known_after;
+	Between between;
 	int level; /* -1: done */
 	Link path[HEIGHT_MAX];
 } Walk;
@@ -172,6 +197,8 @@ walk_aim(const Memtable *m, Walk *w)
 	w->next = next_of(m, w->at, w->level);
 	__builtin_prefetch(node_at(m, w->next));
 	__builtin_prefetch((const uint8_t *) node_at(m, w->next) + 48); /* tower and key may lie on the next line */
+	if (w->t.key.len > KEY_SHORT)
+		__builtin_prefetch((const uint8_t *) node_at(m, w->next) + 48 + between_common(&w->between));
 }
 
 static inline void
@@ -180,6 +207,7 @@ walk_start(const Memtable *m, Walk *w, Slice key, uint64_t version)
 	memset(w->path, 0, sizeof w->path);
 	w->t = target_of(key, version);
 	w->at = w->known_after = 0;
+	w->between = (Between){ 0 };
 	w->level = (int) atomic_load_explicit(&m->height, memory_order_relaxed) - 1;
 	walk_aim(m, w);
 }
@@ -188,7 +216,7 @@ walk_start(const Memtable *m, Walk *w, Slice key, uint64_t version)
 static inline bool
 walk_step(const Memtable *m, Walk *w)
 {
-	if (w->next != 0 && w->next != w->known_after && node_before(node_at(m, w->next), &w->t)) {
+	if (w->next != 0 && w->next != w->known_after && node_before_narrow(node_at(m, w->next), &w->t, &w->between)) {
 		w->at = w->next;
 		walk_aim(m, w);
 		return false;

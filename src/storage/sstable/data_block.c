@@ -22,18 +22,7 @@
 size_t
 data_builder_common(const DataBuilder *b, Slice key)
 {
-	const uint8_t *x = b->last_key.data, *y = key.data;
-	size_t n = key.len < b->last_key.len ? key.len : b->last_key.len, i = 0;
-
-	for (; i + 8 <= n; i += 8) {
-		uint64_t differ = get_u64(x + i) ^ get_u64(y + i);
-
-		if (differ != 0)
-			return i + (size_t) __builtin_ctzll(differ) / 8;
-	}
-	while (i < n && x[i] == y[i])
-		i++;
-	return i;
+	return key_common(slice_buf(&b->last_key), key, 0);
 }
 
 /* Room for `more` bytes; inlined for the common case that there is. */
