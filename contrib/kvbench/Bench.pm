@@ -140,15 +140,16 @@ sub start_kvd
 	return { pid => $pid, port => $port, dir => $dir, settings => $settings };
 }
 
-# For some seconds after its start a server puts its memory into large pages. Rates are measured after that.
+# For some seconds after its start a server puts its memory into large pages, and after a load it merges tables. Rates
+# are measured after that.
 sub settle
 {
 	for my $s (@_) {
-		my ($large, $since) = (-1, time);
-		wait_until('large pages', 60, sub {
-			my $said = output_of("$bin/kvctl", '-p', $s->{port}, '--format', 'tsv', 'stats', 'memory.large');
-			my ($now) = $said =~ /(\d+)\s*\z/;
-			($large, $since) = ($now, time) if $now != $large;
+		my ($before, $since) = ('', time);
+		wait_until('a server at rest', 600, sub {
+			my $now = join '', grep {/^(?:memory\.large|compaction\.|flush\.)/} split /^/,
+				output_of("$bin/kvctl", '-p', $s->{port}, '--format', 'tsv', 'stats');
+			($before, $since) = ($now, time) if $now ne $before;
 			sleep 0.1;
 			return time - $since > 0.7;
 		});

@@ -24,13 +24,14 @@
 enum { EXIT_FAILED = 1, EXIT_USAGE = 2, EXIT_TROUBLE = 3 };
 
 #define CLIENTS_MAX 1000
+#define PIPELINE_MAX 1000
 #define KEY_MAX 64
 #define VALUE_BYTES 100
 #define NS_PER_S 1e9
 
 typedef struct Load {
 	const char *uri;
-	int clients, key_size;
+	int clients, pipeline, key_size;
 	uint64_t keys;
 	double rate, seconds;
 	FILE *log; /* of each write: when it was due, how long it took, number of its key; NULL: none */
@@ -69,37 +70,77 @@ wait_until(uint64_t at_ns)
 	nanosleep(&t, NULL);
 }
 
+static uint64_t
+due_ns(const Load *l, uint64_t write)
+{
+	return l->start_ns + (uint64_t) ((double) write / l->rate * NS_PER_S);
+}
+
+static void
+count_failure(Client *c)
+{
+	if (c->failed++ == 0)
+		snprintf(c->why, sizeof c->why, "%s", kv_error());
+}
+
+static void
+count_write(Client *c, uint64_t due, uint64_t key_number)
+{
+	const Load *l = c->load;
+	uint64_t took = clock_mono_ns() - due;
+
+	histogram_add(&c->latency, took);
+	if (l->log != NULL)
+		fprintf(l->log, "%" PRIu64 " %" PRIu64 " %" PRIu64 "\n", (due - l->start_ns) / 1000, took / 1000,
+				key_number);
+}
+
+/* Send this client's writes from `first` on, as many as are due and fit the pipeline, and wait for them. How many? */
+static int
+write_due(Client *c, kv_client *kv, Prng *prng, uint64_t first)
+{
+	const Load *l = c->load;
+	uint64_t number[PIPELINE_MAX], step = (uint64_t) l->clients, now = clock_mono_ns();
+	char value[VALUE_BYTES], key[KEY_MAX + 1];
+	int n = 0;
+
+	memset(value, 'v', sizeof value);
+	do {
+		number[n] = prng_below(prng, l->keys);
+		if (kv_append_put(kv, put_key(l, number[n], key), (kv_bytes){ value, sizeof value }, NULL) != KV_OK)
+			break; /* libkv wants its replies taken first */
+	} while (++n < l->pipeline && due_ns(l, first + (uint64_t) n * step) <= now);
+	if (n == 0) {
+		count_failure(c);
+		return 1;
+	}
+	for (int i = 0; i < n; i++) {
+		kv_reply reply;
+
+		if (kv_get_reply(kv, &reply) != KV_OK)
+			count_failure(c);
+		count_write(c, due_ns(l, first + (uint64_t) i * step), number[i]);
+	}
+	return n;
+}
+
 static void *
 run_client(void *arg)
 {
 	Client *c = arg;
 	const Load *l = c->load;
-	char value[VALUE_BYTES], key[KEY_MAX + 1];
+	uint64_t next = (uint64_t) c->number;
 	kv_client *kv;
 	Prng prng;
 
-	memset(value, 'v', sizeof value);
 	prng_seed(&prng, (uint64_t) c->number + 1);
 	if (kv_open(&kv, l->uri, "kvload") != KV_OK) {
-		c->failed = 1;
-		snprintf(c->why, sizeof c->why, "%s", kv_error());
+		count_failure(c);
 		return NULL;
 	}
-	for (uint64_t i = (uint64_t) c->number;; i += (uint64_t) l->clients) {
-		uint64_t due = l->start_ns + (uint64_t) ((double) i / l->rate * NS_PER_S), took, number;
-
-		if ((double) (due - l->start_ns) >= l->seconds * NS_PER_S)
-			break;
-		wait_until(due);
-		number = prng_below(&prng, l->keys);
-		if (kv_put(kv, put_key(l, number, key), (kv_bytes){ value, sizeof value }, NULL, NULL) != KV_OK &&
-			c->failed++ == 0)
-			snprintf(c->why, sizeof c->why, "%s", kv_error());
-		took = clock_mono_ns() - due;
-		histogram_add(&c->latency, took);
-		if (l->log != NULL)
-			fprintf(l->log, "%" PRIu64 " %" PRIu64 " %" PRIu64 "\n", (due - l->start_ns) / 1000, took / 1000,
-					number);
+	while ((double) (due_ns(l, next) - l->start_ns) < l->seconds * NS_PER_S) {
+		wait_until(due_ns(l, next));
+		next += (uint64_t) write_due(c, kv, &prng, next) * (uint64_t) l->clients;
 	}
 	kv_close(kv);
 	return NULL;
@@ -136,6 +177,7 @@ usage(FILE *out, int code)
 			"Usage: kvload [OPTION]... URI\n"
 			"PUTs by clients that know the map of shards.\n\n"
 			"  -c N        clients (50)\n"
+			"  -P N        writes that a client sends together, if they are due (1)\n"
 			"  -r N        different keys (1000000)\n"
 			"  -k BYTES    size of a key (16)\n"
 			"  --rate N    writes a second, of all clients (20000)\n"
@@ -152,10 +194,13 @@ read_options(int argc, char **argv, Load *l)
 										   { NULL, 0, NULL, 0 } };
 	int c;
 
-	while ((c = getopt_long(argc, argv, "c:r:k:T:", names, NULL)) != -1)
+	while ((c = getopt_long(argc, argv, "c:P:r:k:T:", names, NULL)) != -1)
 		switch (c) {
 		case 'c':
 			l->clients = (int) strtol(optarg, NULL, 10);
+			break;
+		case 'P':
+			l->pipeline = (int) strtol(optarg, NULL, 10);
 			break;
 		case 'r':
 			l->keys = strtoull(optarg, NULL, 10);
@@ -178,14 +223,15 @@ read_options(int argc, char **argv, Load *l)
 			return false;
 		}
 	l->uri = argv[optind];
-	return optind + 1 == argc && l->clients > 0 && l->clients <= CLIENTS_MAX && l->keys > 0 &&
-		   l->key_size > 4 && l->key_size <= KEY_MAX && l->rate > 0 && l->seconds > 0;
+	return optind + 1 == argc && l->clients > 0 && l->clients <= CLIENTS_MAX && l->pipeline > 0 &&
+		   l->pipeline <= PIPELINE_MAX && l->keys > 0 && l->key_size > 4 && l->key_size <= KEY_MAX &&
+		   l->rate > 0 && l->seconds > 0;
 }
 
 int
 main(int argc, char **argv)
 {
-	Load l = { .clients = 50, .keys = 1000000, .key_size = 16, .rate = 20000, .seconds = 10 };
+	Load l = { .clients = 50, .pipeline = 1, .keys = 1000000, .key_size = 16, .rate = 20000, .seconds = 10 };
 	Client *clients;
 	int code;
 
