@@ -198,15 +198,29 @@ look_for(Copy *c, uint64_t i, const BackupFile *wanted, const char *path, uint32
 	return st == ST_OK ? backup_file_sum(path, NULL, &bytes, crc) : st == ST_CORRUPT ? ST_OK : st;
 }
 
+/* arg: how many bytes were checked at the last nap. */
+static void
+nap_between_slices(void *arg, uint64_t bytes)
+{
+	uint64_t *napped_at = arg;
+
+	if (bytes - *napped_at < (uint64_t) 2 * FETCH_SLICE) /* checking is quicker than writing */
+		return;
+	clock_nap_us(FETCH_NAP_US);
+	*napped_at = bytes;
+}
+
 /* In a process of its own, while the next file comes. */
 static Status
 check_and_sync(void *arg)
 {
 	const Copy *c = arg;
+	bool busy = fetch_client_is_slowed(&c->client);
+	uint64_t napped_at = 0;
 	char dir[FS_PATH_MAX];
 
 	repo_path(c->repo, REPO_INCOMING, "", dir);
-	KV_TRY(transfer_verify(c->list, c->last.i, dir, NULL, NULL));
+	KV_TRY(transfer_verify(c->list, c->last.i, dir, busy ? nap_between_slices : NULL, &napped_at));
 	return fs_sync(c->last.fd);
 }
 

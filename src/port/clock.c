@@ -61,3 +61,11 @@ clock_cpu_ns(int64_t pid)
 #endif
 	return clock_gettime(clock, &t) == 0 ? (uint64_t) t.tv_sec * 1000000000u + (uint64_t) t.tv_nsec : 0;
 }
+
+void
+clock_nap_us(uint32_t us)
+{
+	struct timespec t = { (time_t) (us / 1000000), (long) (us % 1000000) * 1000 };
+
+	(void) nanosleep(&t, NULL);
+}

@@ -15,6 +15,7 @@
 #define READ_SIZE 24            /* number, offset, length, 0 */
 #define READ_BYTES_MAX 4194304u /* at once */
 #define YIELD_US 9000           /* for a megabyte */
+#define PART_BYTES 196608
 #define CALM_US 1000            /* for a piece from the page cache */
 #define WRITERS_NS 100000000    /* who has written within this time is still writing */
 
@@ -24,10 +25,10 @@ static uint64_t read_us; /* what the last piece took */
 /*
  * A backup can wait, and clients cannot: they share the disk that is read here, and often the one that the backup is
  * written to. While somebody writes, each piece comes later. So it does if others were served and the last piece took
- * long to read: disk or processors are busy. Without clients nothing waits.
+ * long to read: disk or processors are busy. Without clients nothing waits. Returns for how long this piece does.
  */
-static void
-let_clients_go_first(uint32_t length)
+static uint64_t
+rest_for_clients(uint32_t length)
 {
 	static uint64_t flushes, served, writers_until_ns;
 	uint64_t now = bytes_of_others(), now_ns = clock_mono_ns();
@@ -37,12 +38,38 @@ let_clients_go_first(uint32_t length)
 	wal_stats(&log);
 	if (log.flushes != flushes)
 		writers_until_ns = now_ns + WRITERS_NS;
-	if (now_ns < writers_until_ns)
-		procslot_sleep(procslot_prepare_sleep(), rest_us);
-	else if (now != served && read_us > CALM_US)
-		procslot_sleep(procslot_prepare_sleep(), read_us < rest_us ? read_us : rest_us);
+	if (now_ns >= writers_until_ns) {
+		uint64_t busy_us = now != served && read_us > CALM_US ? read_us : 0;
+
+		rest_us = busy_us < rest_us ? busy_us : rest_us;
+	}
 	flushes = log.flushes;
 	served = now;
+	return rest_us;
+}
+
+/* A piece that waits is read in parts, each after its share of the wait: a client that wakes up waits for one part. */
+static Status
+read_piece(uint64_t number, uint64_t offset, uint32_t length, Buf *out)
+{
+	uint64_t rest_us = patient ? rest_for_clients(length) : 0;
+	uint32_t parts = rest_us > 0 ? length / PART_BYTES + 1 : 1;
+
+	read_us = 0;
+	KV_TRY(buf_reserve(out, length));
+	for (uint64_t i = 0; i < parts; i++) {
+		uint64_t from = length * i / parts, to = length * (i + 1) / parts, begun_ns;
+		size_t before = out->len;
+
+		if (rest_us > 0)
+			procslot_sleep(procslot_prepare_sleep(), rest_us / parts);
+		begun_ns = clock_mono_ns();
+		KV_TRY(snapshot_read(number, offset + from, (size_t) (to - from), out));
+		read_us += (clock_mono_ns() - begun_ns) / 1000;
+		if (out->len - before < to - from)
+			break; /* the end of the file */
+	}
+	return ST_OK;
 }
 
 Status
@@ -83,7 +110,7 @@ cmd_snapshot_open(Client *c, const Request *r)
 Status
 cmd_snapshot_read(Client *c, const Request *r)
 {
-	uint64_t number, offset, begun_ns;
+	uint64_t number, offset;
 	uint32_t length;
 	size_t at;
 	Status st;
@@ -100,12 +127,8 @@ cmd_snapshot_read(Client *c, const Request *r)
 	length = get_u32(r->payload + 16);
 	if (length > READ_BYTES_MAX)
 		length = READ_BYTES_MAX;
-	if (patient)
-		let_clients_go_first(length);
 	KV_TRY(answer_begin(c, &at));
-	begun_ns = clock_mono_ns();
 	st = offset > INT64_MAX - READ_BYTES_MAX ? status_fail(ST_BAD_REQUEST, "no file is so long")
-											 : snapshot_read(number, offset, length, &c->out);
-	read_us = (clock_mono_ns() - begun_ns) / 1000;
+											 : read_piece(number, offset, length, &c->out);
 	return answer_done(c, r, at, st);
 }

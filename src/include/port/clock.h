@@ -12,5 +12,7 @@ uint64_t clock_mono_ns(void);
 uint64_t clock_wall_ms(void);
 /* CPU time that a process has used, ns; pid 0: this one. 0 where that cannot be told, or when the process is gone. */
 uint64_t clock_cpu_ns(int64_t pid);
+/* Sleep for so long, or until a signal comes. The system adds some 50 us. */
+void clock_nap_us(uint32_t us);
 
 #endif

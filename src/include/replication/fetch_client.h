@@ -24,6 +24,7 @@ typedef struct FetchClient {
 	uint32_t id;
 	Buf out, in;
 	uint64_t took_us;   /* so long the last answer was waited for */
+	uint8_t slow; /* a bit for each of the last 8 answers: it took long */
 	uint32_t answer_ms; /* set by the caller: so long it waits for a byte; 0: ten seconds */
 	int command;        /* that was asked last */
 	uint32_t bytes;     /* so many, if it was SNAPSHOT_READ */
@@ -60,6 +61,8 @@ KV_CHECK Status fetch_client_take_bytes(FetchClient *c, Buf *own, Slice *bytes);
  * with those whom it serves; one that has time is asked without a pause.
  */
 uint64_t fetch_client_rest_us(const FetchClient *c);
+/* Did half of the last answers take long? One that is late by chance, or short and quick, does not change that. */
+bool fetch_client_is_slowed(const FetchClient *c);
 static inline bool
 fetch_client_is_open(const FetchClient *c)
 {

@@ -6,6 +6,13 @@
 
 #include "replication/fetch_client.h"
 
+/*
+ * While the other node lets its clients go first, they may share the processors and the disk here. A process that wakes
+ * up waits for what is running, and a sync for what is being written. So work is done in slices, with a nap after each.
+ */
+#define FETCH_SLICE 65536
+#define FETCH_NAP_US 50
+
 typedef struct FetchFile {
 	const char *path;       /* here; what an earlier attempt has left there is gone on with */
 	uint64_t number, bytes; /* of the snapshot that is open on the connection */

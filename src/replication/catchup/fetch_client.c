@@ -172,6 +172,7 @@ fetch_client_answer(FetchClient *c, Slice *answer)
 								: take_answer(c, answer, &in_step);
 
 	c->took_us = (clock_mono_ns() - begun_ns) / 1000;
+	c->slow = (uint8_t) (c->slow << 1 | (c->took_us >= FETCH_CALM_US));
 	if (!in_step)
 		fetch_client_close(c);
 	return st;
@@ -190,6 +191,12 @@ fetch_client_rest_us(const FetchClient *c)
 	if (c->took_us < FETCH_CALM_US)
 		return 0;
 	return c->took_us < FETCH_REST_MAX_US ? c->took_us : FETCH_REST_MAX_US;
+}
+
+bool
+fetch_client_is_slowed(const FetchClient *c)
+{
+	return __builtin_popcount(c->slow) >= 4;
 }
 
 Status

@@ -11,11 +11,10 @@
 
 #include "common/crc32c.h"
 #include "common/proto.h"
+#include "port/clock.h"
 #include "port/fs.h"
 
 #define WRITEBACK (16 * FETCH_CHUNK)
-#define WRITEBACK_BUSY                                                                                       \
-	(2 * FETCH_CHUNK) /* while the other node lets its clients go first: they may share this disk */
 
 typedef struct Filling {
 	FetchClient *client;
@@ -64,17 +63,33 @@ begin(Filling *f)
 	return ST_OK;
 }
 
+/* What has gathered goes to the disk once it is `writeback` bytes. */
 static Status
-write_piece(Filling *f, Slice piece)
+write_bytes(Filling *f, Slice piece, uint64_t writeback)
 {
 	KV_TRY(fs_pwrite(f->fd, piece.data, piece.len, f->at));
 	if (f->file->crc != NULL)
 		f->crc = crc32c(f->crc, piece.data, piece.len);
 	f->at += piece.len;
-	if (f->at - f->flushed < (fetch_client_rest_us(f->client) > 0 ? WRITEBACK_BUSY : WRITEBACK))
+	if (f->at - f->flushed < writeback)
 		return ST_OK;
 	KV_TRY(fs_writeback(f->fd, f->flushed, f->at - f->flushed));
 	f->flushed = f->at;
+	return ST_OK;
+}
+
+static Status
+write_piece(Filling *f, Slice piece)
+{
+	if (!fetch_client_is_slowed(f->client))
+		return write_bytes(f, piece, WRITEBACK);
+	for (size_t at = 0; at < piece.len; at += FETCH_SLICE) {
+		size_t left = piece.len - at;
+
+		clock_nap_us(FETCH_NAP_US);
+		KV_TRY(
+			write_bytes(f, slice_of(piece.data + at, left < FETCH_SLICE ? left : FETCH_SLICE), FETCH_SLICE));
+	}
 	return ST_OK;
 }
 
