@@ -34,22 +34,23 @@ sub mount_disk
 sub unmount { system('umount', $disk) == 0 or die "umount: $?\n" }
 sub remount { my ($how) = @_; system('mount', '-o', "remount,$how", $disk) == 0 or die "remount: $?\n" }
 
-# What runs while the disk has so many KB left, from the moment on at which there is such a file: it stands still while
-# the disk is filled.
+# What runs while the disk has room for so many KB, what it has written already among them, from the moment on at which
+# there is such a file: it stands still while the disk is filled.
 my $runs = 0;
 
 sub filled
 {
-	my ($from, $left, @command) = @_;
+	my ($from, $room, @command) = @_;
 	my $said = test_dir() . '/said.' . ++$runs;
 	my $pid = start_command({ out => "$said.out", err => "$said.err" }, @command);
 	poll_until(sub { return scalar grep { -e } glob $from }, 60, $from);
 	kill 'STOP', $pid;
-	my ($free) = `df --output=avail -k $disk` =~ /(\d+)\s*\z/;
-	spew("$disk/filler", "\0" x (1024 * ($free - $left))) if $free > $left;
+	my ($size) = `df --output=size -k $disk` =~ /(\d+)\s*\z/;
+	open my $filler, '>', "$disk/filler" or die "filler: $!\n";
+	syswrite $filler, "\0" x (1024 * ($size - $room)); # or as much as still fits
+	close $filler;
 	kill 'CONT', $pid;
-	waitpid $pid, 0;
-	my $code = $? >> 8;
+	my $code = Kvd::Test::wait_for($pid, 60) // die "@command does not end; it said: " . slurp("$said.err");
 	unlink "$disk/filler";
 	return { code => $code, out => slurp("$said.out"), err => slurp("$said.err") };
 }
@@ -68,10 +69,10 @@ is($r->{code}, 4, 'a disk that is too small');
 like($r->{err}, qr/no room for this backup: \d+ MB are free, \d+ MB are needed/, '... is told first');
 unmount();
 mount_disk(24);
-for my $left (0, 300, 3000) {
-	$r = filled("$repo/incoming/*", $left, kvd_bin('kvctl'), '-p', $node->port, 'backup', $repo, '--rate',
+for my $room (0, 300, 3000) {
+	$r = filled("$repo/incoming/*", $room, kvd_bin('kvctl'), '-p', $node->port, 'backup', $repo, '--rate',
 		'8MB');
-	is($r->{code}, 4, "a disk that fills up to $left KB");
+	is($r->{code}, 4, "a disk that has room for $room KB");
 	like($r->{err}, qr/(?:No space left|no room).*free disk space there/, '... is the cause that it names');
 	is_deeply([ glob "$repo/backups/2*" ], [], '... and there is no backup');
 }
@@ -95,17 +96,18 @@ $r = run_command(@restore);
 is($r->{code}, 1, 'a disk that is too small');
 like($r->{err}, qr/does not fit here: \d+ MB are free, \d+ MB are needed/, '... is told at once');
 unmount();
-for my $left (0, 3000, 7000, 9000, 11_000) {
+# The tables take 6 MB, their log 1, and the table that is made of the log 1.
+for my $room (0, 3000, 7000, 7700, 11_000) {
 	prepare(60);
-	$r = filled("$disk/new/kvd.restore", $left, @restore);
+	$r = filled("$disk/new/kvd.restore", $room, @restore);
 	if ($r->{code} != 0) {
-		like($r->{err}, qr/space/i, "a disk that fills up to $left KB is the cause that it names");
+		like($r->{err}, qr/space/i, "a disk that has room for $room KB is the cause that it names");
 		like($r->{err}, qr/is not whole.*run the same command again/, '... and it says what to do');
 		unlike($r->{err}, qr/assert|PANIC/, '... and nothing else fails');
 		isnt(run_command(kvd_bin('kvd'), '-D', "$disk/new", '-p', 0)->{code}, 0, '... no server starts there');
 		$r = run_command(@restore);
 	}
-	is($r->{code}, 0, "with room again, after $left KB") or diag $r->{err};
+	is($r->{code}, 0, "with room again, after $room KB") or diag $r->{err};
 	is(run_command(kvd_bin('kvd'), '-D', "$disk/new", '--check')->{code}, 0, '... everything is whole');
 	unmount();
 }

@@ -50,10 +50,11 @@ static Status
 step(uint64_t *nap_us)
 {
 	bool did = false;
-	Status st = kvstore_compactor_step(&did);
 	uint64_t pages_us = pages_step();
+	Status st;
 
-	sweep();
+	sweep(); /* first: behind a step that failed it would replace the words that say why */
+	st = kvstore_compactor_step(&did);
 	if (st == ST_OK)
 		st = look_at_holds();
 	*nap_us = did ? 0 : pages_us < NAP_US ? pages_us : NAP_US;

@@ -165,6 +165,8 @@ KV_CHECK Status launch_child(ProcKind kind, int slot, int client_fd, void (*in_c
  * messages.
  */
 void worker_loop(const char *what, Status (*step)(uint64_t *nap_us));
+/* For a command that somebody waits for: from now on NO_SPACE and OUT_OF_MEMORY end this process, with a message. */
+void worker_ends_without_room(void);
 /*
  * For a worker whose steps may be long and leave nothing that the next start would not clean up or go on with: the stop
  * signal ends it at once, or, inside a critical section, after the step.

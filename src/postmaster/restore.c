@@ -300,11 +300,6 @@ replay(void)
 	return kvstore_checkpoint(FLUSH_MS);
 }
 
-static void
-nothing_to_close(void)
-{
-}
-
 /* All of the log into tables: one process replays, another one writes tables, as in a start. */
 static Status
 replay_log(void)
@@ -317,7 +312,7 @@ replay_log(void)
 	KV_TRY(fork_stage("replaying the log", replay, &replayer));
 	while (!child_reap(&end)) {
 		if (compactor == 0 && atomic_load(&nodestate()->manifest_open))
-			KV_TRY(launch_child(PROC_COMPACTOR, PROC_COMPACTOR, -1, nothing_to_close, &compactor));
+			KV_TRY(launch_child(PROC_COMPACTOR, PROC_COMPACTOR, -1, worker_ends_without_room, &compactor));
 		child_poll(NULL, NULL, 0, 2);
 	}
 	if (end.pid == replayer && end.signal == 0 && end.code == 0) {

@@ -20,6 +20,7 @@
 #define COMPLAIN_NS UINT64_C(60000000000) /* a lasting failure is logged once a minute */
 
 static int log_fd = 2; /* inherited by children */
+static bool waits_for_room = true;
 
 void
 worker_log_fd(int fd)
@@ -75,6 +76,12 @@ worker_stops_anywhere(void)
 	proc_signal(CHILDSIG_STOP_WORKER, stop_anywhere);
 }
 
+void
+worker_ends_without_room(void)
+{
+	waits_for_room = false;
+}
+
 /* True: try again later. */
 static bool
 may_pass(Status st)
@@ -98,6 +105,10 @@ worker_loop(const char *what, Status (*step)(uint64_t *nap_us))
 		st = step(&nap_us);
 		if (st != ST_OK && !may_pass(st))
 			worker_failed(what);
+		if (st != ST_OK && st != ST_BUSY && !waits_for_room) {
+			elog(LOG_LEVEL_FATAL, "%s failed: %s", what, status_detail());
+			child_exit(EXIT_GIVE_UP);
+		}
 		now = clock_mono_ns();
 		if (st != ST_OK) {
 			nap_us = RETRY_US;
