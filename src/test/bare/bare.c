@@ -4,8 +4,8 @@
  *	bare PORT FILE        until it gets SIGTERM
  *
  * Like kvd it has a process for each connection, and one thread that writes what several of them have to say into a
- * log, syncs it, and sends their answers itself. It does nothing else: no program of this shape can be faster, so the
- * benchmarks show it beside kvd. Requests may be kvd's own, Redis' or HTTP.
+ * log, syncs it, and sends their answers itself. It does nothing else, so the benchmarks show it beside kvd as what
+ * this shape allows. Requests may be kvd's own, Redis' or HTTP.
  */
 #include <poll.h>
 #include <pthread.h>
