@@ -15,7 +15,7 @@
 #define READ_SIZE 24            /* number, offset, length, 0 */
 #define READ_BYTES_MAX 4194304u /* at once */
 #define YIELD_US 9000           /* for a megabyte */
-#define PART_BYTES 196608
+#define PART_BYTES 196608       /* of a piece that waits, read at once */
 #define CALM_US 1000            /* for a piece from the page cache */
 #define WRITERS_NS 100000000    /* who has written within this time is still writing */
 

@@ -24,7 +24,7 @@ typedef struct FetchClient {
 	uint32_t id;
 	Buf out, in;
 	uint64_t took_us;   /* so long the last answer was waited for */
-	uint8_t slow; /* a bit for each of the last 8 answers: it took long */
+	uint8_t slow;       /* a bit for each of the last 8 answers: it took long */
 	uint32_t answer_ms; /* set by the caller: so long it waits for a byte; 0: ten seconds */
 	int command;        /* that was asked last */
 	uint32_t bytes;     /* so many, if it was SNAPSHOT_READ */
