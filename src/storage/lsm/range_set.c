@@ -140,12 +140,15 @@ lay_out(Draft *d, RangeSet **out)
 	size_t versions = d->nversions * sizeof(uint64_t), firsts = (d->nbounds + 1) * sizeof(uint32_t);
 	size_t bytes = sizeof(RangeSet) + lists + bounds + versions + firsts + d->key_bytes;
 	RangeSet *s = shheap_alloc(bytes);
-	uint8_t *p = (uint8_t *) (s + 1);
-	uint64_t *v = (uint64_t *) (void *) (p + lists + bounds);
-	uint32_t *first = (uint32_t *) (void *) (p + lists + bounds + versions);
+	uint8_t *p;
+	uint64_t *v;
+	uint32_t *first;
 
 	if (s == NULL)
 		return heap_full();
+	p = (uint8_t *) (s + 1);
+	v = (uint64_t *) (void *) (p + lists + bounds);
+	first = (uint32_t *) (void *) (p + lists + bounds + versions);
 	s->refs = 1;
 	s->key_bytes = d->key_bytes;
 	copy_list(s, d, (RangeDelete *) (void *) p, (uint8_t *) first + firsts);
