@@ -137,7 +137,9 @@ is(scalar(() = $page->requests), $asked, 'a hidden page asks nothing');
 $page->run('delete document.hidden; document.dispatchEvent(new Event("visibilitychange"))');
 $client->close;
 $node->stop;
-$page->wait_for('!document.getElementById("lost").hidden', 'the page to notice');
+# It may have asked while the server was shutting down, and says that until it asks again.
+$page->wait_for('!document.getElementById("lost").hidden && !/shutting down/.test(document.getElementById("lost").textContent)',
+	'the page to notice');
 like($page->run('document.getElementById("lost").textContent'), qr/^The server has not answered/, '... and to say so');
 $node->start;
 $page->wait_for('document.getElementById("lost").hidden', 'the page to go on');
