@@ -138,8 +138,8 @@ $page->run('delete document.hidden; document.dispatchEvent(new Event("visibility
 $client->close;
 $node->stop;
 # It may have asked while the server was shutting down, and says that until it asks again.
-$page->wait_for('!document.getElementById("lost").hidden && !/shutting down/.test(document.getElementById("lost").textContent)',
-	'the page to notice');
+my $lost = 'document.getElementById("lost")';
+$page->wait_for("!$lost.hidden && !/shutting down/.test($lost.textContent)", 'the page to notice');
 like($page->run('document.getElementById("lost").textContent'), qr/^The server has not answered/, '... and to say so');
 $node->start;
 $page->wait_for('document.getElementById("lost").hidden', 'the page to go on');
