@@ -328,6 +328,13 @@ shards_look_again(void)
 		elog(LOG_LEVEL_WARNING, "the map of shards cannot be read: %s", status_detail());
 }
 
+void
+shards_look_now(void)
+{
+	looked_ns = 0;
+	shards_look();
+}
+
 const ShardMap *
 shards_map(void)
 {

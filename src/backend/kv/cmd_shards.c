@@ -12,6 +12,7 @@ cmd_shards(Client *c, const Request *r)
 
 	if (r->header.length != 0)
 		return answer_error(c, r, status_fail(ST_BAD_REQUEST, "SHARDS has no payload"), 0);
+	shards_look_now();
 	put_u16(head, shards_self());
 	KV_TRY(answer_begin(c, &at));
 	KV_TRY(buf_append(&c->out, head, sizeof head));

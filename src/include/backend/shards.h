@@ -44,6 +44,8 @@ shards_look(void)
 	if (shard_number() != 0)
 		shards_look_again();
 }
+/* shards_look() keeps a map for up to 100 ms. This reads the newest one, for clients that route by it. */
+void shards_look_now(void);
 /* The map as of the last shards_look(); without ranges: there is one shard, without a map. */
 const ShardMap *shards_map(void);
 /* This shard's id; 0: there is one shard, without a map. */
