@@ -238,10 +238,15 @@ elog_panic(const char *fmt, ...)
 _Noreturn void
 elog_stop(Status st, const char *fmt, ...)
 {
+	char text[2 * STATUS_DETAIL_MAX];
 	va_list args;
 
 	va_start(args, fmt);
-	elog_v(st == ST_NO_SPACE ? LOG_LEVEL_FATAL : LOG_LEVEL_PANIC, fmt, args);
+	vsnprintf(text, sizeof text, fmt, args);
 	va_end(args);
+	if (st == ST_NO_SPACE)
+		elog(LOG_LEVEL_FATAL, "%s" ELOG_NO_SPACE_ADVICE, text);
+	else
+		elog(LOG_LEVEL_PANIC, "%s", text);
 	_exit(st == ST_NO_SPACE ? EXIT_GIVE_UP : EXIT_STOP_NODE);
 }

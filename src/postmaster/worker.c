@@ -56,8 +56,7 @@ void
 worker_cannot_start(Status st, const char *what)
 {
 	elog(LOG_LEVEL_FATAL, "cannot start: %s: %s%s", what, status_detail(),
-	     st == ST_NO_SPACE ? ". Nothing is lost (NO_SPACE): free some space on the data directory's file system, then "
-	                         "start again" : "");
+	     st == ST_NO_SPACE ? ELOG_NO_SPACE_ADVICE : "");
 	child_exit(st == ST_CORRUPT || st == ST_IO_ERROR ? EXIT_STOP_NODE : EXIT_GIVE_UP);
 }
 

@@ -51,4 +51,8 @@ _Noreturn void elog_stop(Status st, const char *fmt, ...) KV_PRINTF(2, 3);
 /* The node cannot start or go on, a restart of its processes changes nothing, no data is in doubt: it ends with 1. */
 #define EXIT_GIVE_UP 5
 
+/* Behind the words of a failure that stops the node for lack of space. */
+#define ELOG_NO_SPACE_ADVICE \
+	". Nothing is lost (NO_SPACE): free some space on the data directory's file system, then start again"
+
 #endif
