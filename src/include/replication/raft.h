@@ -45,7 +45,8 @@ typedef struct RaftConfig {
 typedef struct RaftTiming {
 	uint64_t election_us;  /* smallest election timeout; drawn from [1, 2) of it. Lease: 9/10 of it */
 	uint64_t heartbeat_us; /* at most election_us / 4 */
-	uint64_t commit_delay_us; /* an idle leader tells a new commit position at most this late */
+	uint64_t commit_delay_us; /* what no commit waits for is sent at most this late: a new commit position, bytes for
+	                             a spare follower, a follower's word that bytes have come */
 	uint64_t window;       /* bytes sent to a follower and not yet acknowledged; at least the largest record */
 } RaftTiming;
 
@@ -206,6 +207,8 @@ typedef struct RaftPeer {
 	uint64_t up_us;        /* PEER_UP: positions in answers to what was sent before are of an older log */
 	uint64_t since_us;     /* in this mode since: refusals of what was sent before are old news */
 	uint64_t tell_us;      /* the new commit position is told at the latest then; 0 nothing to tell */
+	bool spare;            /* STREAM: enough others had acknowledged what it acknowledged last */
+	uint64_t gather_us;    /* STREAM, spare: new bytes are held back until then; 0 not */
 	bool poke;             /* gets an APPEND or CATCH_UP at the end of this step */
 	uint64_t round_end, round_us; /* learner: thesis 4.2.1 */
 	bool caught_up;
@@ -249,6 +252,7 @@ typedef struct Raft {
 	uint64_t read_round_us; /* stamp of the round sent for reads that is not confirmed yet; 0 none */
 	uint64_t stamp_us;     /* follower: newest stamp of the leader */
 	uint64_t told_ack;     /* follower: newest position acknowledged to the leader */
+	uint64_t replied_us;   /* follower: when it last answered the leader */
 	uint64_t retry_us;     /* leader: no promotion by itself before */
 	uint64_t recover_to;   /* L5: commit of a leader that has committed in its own term; 0 not heard yet */
 	uint64_t stream_start, log_start;

@@ -37,7 +37,7 @@
 #define TURN_MAX_NS UINT64_C(100000000)            /* look at everything at least this often */
 #define HELD_UP_NS (TURN_MAX_NS + TURN_MAX_NS / 2) /* longer between two turns: this process did not run */
 #define HEARTBEATS_PER_TIMEOUT 8
-#define COMMIT_DELAY_US 2000 /* an idle leader tells followers a new commit position at most this late */
+#define COMMIT_DELAY_US 2000 /* what no commit waits for is sent at most this late: RaftTiming */
 /* A leader whose disk gets nowhere for this many election timeouts hands leadership over (rule G6). */
 #define STALLED_TIMEOUTS 3
 #define NO_SPACE_RETRY_US UINT64_C(60000000)

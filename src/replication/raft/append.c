@@ -28,6 +28,7 @@ reply(Step *s, uint64_t stamp_us)
 	Raft *r = s->r;
 	RaftMsg *m = raft_say(s, RAFT_APPEND_REPLY, r->leader);
 
+	r->replied_us = s->now;
 	m->stamp_us = stamp_us;
 	m->end = r->end;
 	if (r->vote.recovering)
@@ -212,6 +213,16 @@ refuse_old_leader(Step *s, const RaftMsg *m)
 	answer->end = s->r->end;
 }
 
+/* The answer would only say that bytes have come. Their sync brings one anyway, and the leader has just had one. */
+static bool
+answer_can_wait(const Step *s, const RaftAppend *a)
+{
+	const Raft *r = s->r;
+
+	return a != NULL && r->durable < r->matched && ack_position(r) <= r->told_ack &&
+		   s->now < r->replied_us + r->timing.commit_delay_us;
+}
+
 void
 raft_on_append(Step *s, const RaftMsg *m, const RaftAppend *a)
 {
@@ -253,6 +264,6 @@ raft_on_append(Step *s, const RaftMsg *m, const RaftAppend *a)
 	leave_recovery(s);
 	if (r->truncating)
 		raft_refuse(s, m, r->end); /* what follows was not taken */
-	else
+	else if (!answer_can_wait(s, a))
 		raft_acknowledge(s, m->stamp_us);
 }

@@ -74,6 +74,12 @@ acked(const RaftPeer *p)
 	return p->acked;
 }
 
+uint64_t
+raft_acked_with_leader(const Raft *r)
+{
+	return raft_majority_of(r, acked, r->end);
+}
+
 void
 raft_try_commit(Step *s)
 {

@@ -8,9 +8,17 @@
  *
  * Nothing is lost for good: an idle APPEND claims the end of what was sent, so a peer that lacks something
  * refuses; a window that is full of what was lost is noticed by answers that come, but tell of no progress.
+ *
+ * A commit needs only a majority. A follower that acknowledges what enough others have already is spare: while writes
+ * overlap, it gets their bytes in larger pieces, at most commit_delay_us late. That saves the leader messages and the
+ * follower syncs ("thrifty" in Moraru et al., There Is More Consensus in Egalitarian Parliaments, SOSP 2013). It gets
+ * them at once again as soon as it is among the first to acknowledge something.
  */
 #include "bug.h"
 #include "raft_internal.h"
+
+/* So much is worth a message and a sync of its own. */
+#define GATHER_BYTES 262144
 
 const RaftPeer *
 raft_peer(const Raft *r, uint64_t id)
@@ -48,6 +56,8 @@ raft_peer_reset(Step *s, RaftPeer *p)
 	p->next = 0;
 	p->told_commit = 0;
 	p->tell_us = 0;
+	p->spare = false;
+	p->gather_us = 0;
 	p->mode = RAFT_PROBE;
 	p->probe = s->r->end;
 	p->since_us = s->now;
@@ -102,12 +112,20 @@ send_alive(Step *s, RaftPeer *p)
 	p->tell_us = 0;
 }
 
-uint64_t
-raft_alive_due(const Raft *r, const RaftPeer *p)
+static uint64_t
+alive_due(const Raft *r, const RaftPeer *p)
 {
 	uint64_t due = p->sent_us + r->timing.heartbeat_us;
 
 	return p->mode == RAFT_STREAM && p->tell_us != 0 && p->tell_us < due ? p->tell_us : due;
+}
+
+uint64_t
+raft_peer_due(const Raft *r, const RaftPeer *p)
+{
+	uint64_t due = p->poke ? 0 : alive_due(r, p);
+
+	return p->gather_us != 0 && p->next < r->end && p->gather_us < due ? p->gather_us : due;
 }
 
 void
@@ -115,9 +133,27 @@ raft_keep_alive(Step *s)
 {
 	Raft *r = s->r;
 
+	for (int i = 0; i < r->npeers; i++) {
+		RaftPeer *p = &r->peer[i];
+
+		if (s->now >= p->gather_us)
+			p->gather_us = 0;
+		if (p->poke || s->now >= alive_due(r, p))
+			send_alive(s, p);
+	}
+}
+
+void
+raft_stop_gathering(Raft *r)
+{
 	for (int i = 0; i < r->npeers; i++)
-		if (r->peer[i].poke || s->now >= raft_alive_due(r, &r->peer[i]))
-			send_alive(s, &r->peer[i]);
+		r->peer[i].gather_us = 0;
+}
+
+static void
+gather_if_spare(const Raft *r, RaftPeer *p)
+{
+	p->gather_us = p->spare ? p->bytes_us + r->timing.commit_delay_us : 0;
 }
 
 bool
@@ -127,6 +163,8 @@ raft_next_send(const Raft *r, uint64_t id, uint64_t now_us, RaftMsg *head, uint6
 	uint64_t limit;
 
 	if (r->role != RAFT_LEADER || p == NULL || p->mode != RAFT_STREAM || !p->up || p->next < r->stream_start)
+		return false;
+	if (now_us < p->gather_us && r->end - p->next < GATHER_BYTES)
 		return false;
 	/* What it had when this began was not sent now, synced or not. */
 	limit = (p->seen > p->probe ? p->seen : p->probe) + r->timing.window;
@@ -151,6 +189,7 @@ raft_sent(Raft *r, uint64_t id, uint64_t now_us, uint64_t to)
 	p->bytes_us = now_us;
 	p->told_commit = r->commit;
 	p->tell_us = 0;
+	gather_if_spare(r, p);
 }
 
 uint64_t
@@ -257,8 +296,11 @@ raft_on_append_reply(Step *s, const RaftMsg *m)
 	}
 	if (m->pos > r->end)
 		return;
-	if (m->pos > p->seen)
+	if (m->pos > p->seen) {
 		p->seen = m->pos;
+		p->spare = p->mode == RAFT_STREAM && m->pos <= raft_acked_with_leader(r);
+		gather_if_spare(r, p);
+	}
 	if (m->pos > p->acked && (!(m->flags & RAFT_RECOVERING) || BUG(RECOVERING_ACKS_COUNT)))
 		p->acked = m->pos;
 	if (p->mode == RAFT_PROBE)

@@ -131,6 +131,8 @@ on_term_begun(Step *s, uint64_t pos, uint64_t end)
 static void
 on_log_grew(Step *s, uint64_t end)
 {
+	if (s->r->commit >= s->r->end) /* a write that comes alone waits for whichever follower is faster */
+		raft_stop_gathering(s->r);
 	/* In any role: after a leader has stepped down, what came in before its gate was closed. */
 	if (end > s->r->end && !s->r->truncating)
 		s->r->end = end;
@@ -299,7 +301,7 @@ raft_deadline_us(const Raft *r)
 		return r->deadline_us;
 	due = raft_quorum_until(r);
 	for (int i = 0; i < r->npeers; i++)
-		due = min_u64(due, r->peer[i].poke ? 0 : raft_alive_due(r, &r->peer[i]));
+		due = min_u64(due, raft_peer_due(r, &r->peer[i]));
 	if (r->transferring)
 		due = min_u64(due, r->transfer_until_us);
 	if (raft_timeout_now_due(r))

@@ -65,13 +65,18 @@ void raft_peer_refused(Step *s, RaftPeer *p, const RaftMsg *m);
 uint64_t raft_stamp(const Raft *r, uint64_t now);
 /* Sends what is due, to each peer at most one. */
 void raft_keep_alive(Step *s);
-uint64_t raft_alive_due(const Raft *r, const RaftPeer *p);
+/* When something has to be sent to it at the latest. */
+uint64_t raft_peer_due(const Raft *r, const RaftPeer *p);
+/* Spare followers get at once what was held back, and the next bytes. */
+void raft_stop_gathering(Raft *r);
 void raft_log_start(Step *s, uint64_t stream, uint64_t fetch);
 
 /* ---- commit.c */
 /* Of n numbers, one for each voter, the largest that a majority has reached. Sorts them. */
 uint64_t raft_majority(uint64_t *number, int n);
 bool raft_own_committed(const Raft *r);
+/* What would be committed if the leader had all of its own log synced. */
+uint64_t raft_acked_with_leader(const Raft *r);
 /*
  * For each voter of the configuration what `of` says; self for this node. Majority of it; UINT64_MAX without
  * voters.

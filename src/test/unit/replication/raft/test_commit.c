@@ -163,6 +163,82 @@ the_smallest_position_needed(void)
 	CHECK(raft_needed(node(1)) == AT(4) && raft_needed(node(2)) == log_end(2));
 }
 
+/* Node 3 has acknowledged after node 2. Now both are busy with one write, and a second one has been made. */
+static void
+two_writes_overlap(void)
+{
+	nodes(3, 0);
+	elect(1);
+	slow_disk(3);
+	write_records(1, 1);
+	sync_disk(3);
+	pass(COMMIT_DELAY); /* the commit is told: nothing else is due */
+	slow_disk(2);
+	slow_disk(3);
+	write_records(1, 1);
+	CHECK(log_end(2) == AT(3) && log_end(3) == AT(3)); /* a write that comes alone goes to all */
+	write_records(1, 1);
+}
+
+static void
+a_spare_follower_gets_writes_together(void)
+{
+	two_writes_overlap();
+	write_records(1, 1);
+	CHECK(log_end(2) == AT(5) && log_end(3) == AT(3));
+	CHECK(raft_deadline_us(node(1)) == now_us() + COMMIT_DELAY);
+	sync_disk(2);
+	CHECK(node(1)->commit == AT(5) && log_end(3) == AT(3));
+	pass(COMMIT_DELAY);
+	CHECK(log_end(3) == AT(5));
+}
+
+static void
+a_spare_follower_stands_in(void)
+{
+	two_writes_overlap();
+	isolate(2);
+	pass(COMMIT_DELAY);
+	sync_disk(3);
+	CHECK(node(1)->commit == AT(4));
+	slow_disk(3);
+	write_records(1, 1);
+	write_records(1, 1);
+	CHECK(log_end(3) == AT(6)); /* it was the first, so nothing is held back any more */
+}
+
+static void
+a_follower_answers_once_for_a_sync(void)
+{
+	int before;
+
+	nodes(3, 0);
+	elect(1);
+	slow_disk(2);
+	slow_disk(3);
+	before = sent_count(RAFT_APPEND_REPLY, 2, 1);
+	write_records(1, 1);
+	write_records(1, 1);
+	CHECK(log_end(2) == AT(3) && sent_count(RAFT_APPEND_REPLY, 2, 1) == before);
+	sync_disk(2);
+	CHECK(node(1)->commit == AT(3) && sent_count(RAFT_APPEND_REPLY, 2, 1) == before + 1);
+}
+
+/* Writes come more often than heartbeats, so none is sent. */
+static void
+followers_whose_disks_hang_keep_the_lease(void)
+{
+	nodes(3, 0);
+	elect(1);
+	slow_disk(2);
+	slow_disk(3);
+	for (int i = 0; i < 12; i++) {
+		pass(HEARTBEAT - MS);
+		write_records(1, 1);
+	}
+	CHECK(leads(1) && raft_lease_us(node(1)) > now_us() + ELECTION / 2);
+}
+
 static const Story stories[] = {
 	{ "a majority has it durable",
 	  a_majority_has_it_durable,
@@ -175,6 +251,10 @@ static const Story stories[] = {
 	{ "what was lost is sent again", what_was_lost_is_sent_again, { BUG_NONE } },
 	{ "a lost window is sent again", a_lost_window_is_sent_again, { BUG_NONE } },
 	{ "a lost answer does not matter", a_lost_answer_does_not_matter, { BUG_NONE } },
+	{ "a spare follower gets writes together", a_spare_follower_gets_writes_together, { BUG_NONE } },
+	{ "a spare follower stands in", a_spare_follower_stands_in, { BUG_NONE } },
+	{ "a follower answers once for a sync", a_follower_answers_once_for_a_sync, { BUG_NONE } },
+	{ "followers whose disks hang keep the lease", followers_whose_disks_hang_keep_the_lease, { BUG_NONE } },
 	{ "nobody spins", nobody_spins, { BUG_NONE } },
 	{ "the smallest position needed", the_smallest_position_needed, { BUG_NONE } },
 };
