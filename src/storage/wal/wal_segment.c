@@ -39,7 +39,7 @@ static PROCESS_LOCAL struct {
 	int fd;
 } open_files[2];
 
-static const uint8_t zeros[ZEROS];
+static _Alignas(FS_BLOCK) const uint8_t zeros[ZEROS];
 
 void
 wal_segment_name(uint64_t segment, char out[WAL_NAME_SIZE])
@@ -146,10 +146,11 @@ fill_zero(int fd, uint64_t from, uint64_t to)
 			iov[n].iov_len = (size_t) (to - at < ZEROS ? to - at : ZEROS);
 			at += iov[n].iov_len;
 		}
-		KV_TRY(fs_pwritev(fd, iov, n, from));
 		/* In pieces, so that the log's syncs do not wait behind all of it. */
-		critical_sync_begin(); /* it waits for the piece before */
-		st = fs_writeback(fd, from, at - from);
+		critical_sync_begin(); /* it waits for this piece, or for the one before */
+		st = fs_pwritev(fd, iov, n, from);
+		if (st == ST_OK)
+			st = fs_writeback(fd, from, at - from);
 		critical_sync_end();
 		KV_TRY(st);
 		from = at;
@@ -157,7 +158,10 @@ fill_zero(int fd, uint64_t from, uint64_t to)
 	return ST_OK;
 }
 
-/* A zero-filled, synced file under a temporary name. */
+/*
+ * A zero-filled, synced file under a temporary name. The zeros go the way that the log will go: past the page cache
+ * they need no memory, and leave no pages that each flush would have to remove.
+ */
 static Status
 make_spare(const char *tmp)
 {
@@ -171,6 +175,8 @@ make_spare(const char *tmp)
 		return status_fail(ST_NO_SPACE, "%llu bytes free, %llu needed", (unsigned long long) room,
 						   (unsigned long long) wal_sh->segment_size);
 	KV_TRY(fs_open(tmp, FS_CREATE, &fd));
+	KV_TRY(fs_close(fd));
+	KV_TRY(fs_open(tmp, wal_flush_how(), &fd));
 	s = fs_truncate(fd, 0);
 	if (s == ST_OK)
 		s = fill_zero(fd, 0, wal_sh->segment_size);
