@@ -316,7 +316,7 @@ warm_up_op(Snapshot *snapshot, const Op *op, size_t *value)
 	*value = 0;
 	if (op->kind != OP_STAMP && !op_is_conditional(op))
 		return ST_OK;
-	st = kvstore_get(snapshot, op->key, &e);
+	st = (op->kind == OP_STAMP || op_needs_value(op) ? kvstore_get : kvstore_peek)(snapshot, op->key, &e);
 	if (st == ST_OK)
 		*value = e.value.len;
 	if (op->kind == OP_STAMP && st != ST_IO_ERROR)

@@ -84,7 +84,8 @@ outcome_conditional(const WriteRun *run, const WriteRequest *w, uint64_t version
 
 	KV_TRY(first_effect(run, w, &op, &place));
 	if (place < w->count)
-		st = kvstore_outcome(op.key, version + place, &e);
+		st = op.kind == OP_INCR ? kvstore_outcome(op.key, version + place, &e)
+								: kvstore_took_effect(op.key, version + place);
 	if (st == ST_OK && op.kind == OP_INCR && w->count == 1)
 		out->number = number_of(&e);
 	if (st != ST_OK && st != ST_NOT_FOUND) /* it is applied, but what became of it cannot be read */

@@ -40,10 +40,17 @@ apply_count_read(void)
  * it; a pin protects the rest. A backend that applies is not inside a read of its own.
  */
 static Status
-state_get(Slice key, Lsn below, Entry *out)
+state_get(const Op *op, Lsn below, Entry *out)
 {
+	const Superversion *sv = atomic_load_explicit(&kvs->current, memory_order_acquire);
+
 	apply_count_read();
-	return superversion_get(atomic_load_explicit(&kvs->current, memory_order_acquire), key, below, out);
+	if (op_needs_value(op))
+		return superversion_get(sv, op->key, below, out);
+	KV_TRY(superversion_peek(sv, op->key, below, out));
+	if (op->kind == OP_TOUCH && out->value.data == NULL && !same_value_wanted(sv, out->value.len))
+		return superversion_get(sv, op->key, below, out); /* it is to be copied */
+	return ST_OK;
 }
 
 static Status
@@ -83,7 +90,7 @@ apply_judge(const Op *op, Lsn below, uint64_t now_ms, OpVerdict *out)
 	*out = (OpVerdict){ .status = ST_OK };
 	if (!op_reads(op))
 		return; /* plain PUT and DELETE never read */
-	out->status = state_get(op->key, below, &e);
+	out->status = state_get(op, below, &e);
 	if (out->status != ST_OK && out->status != ST_NOT_FOUND)
 		return;
 	present = out->status == ST_OK && e.kind == ENTRY_PUT && (e.expire_ms == 0 || e.expire_ms > now_ms);
@@ -225,7 +232,20 @@ effect_of_range(const Op *op, uint64_t version)
 	return apply_range(&r);
 }
 
-/* The effect of one operation that holds. text: room for the number of an INCR, INTEGER_TEXT_MAX + 2. */
+/* Of a value that is touched. One that was not read was found to stay when it was looked up. */
+static bool
+stays_where_it_is(Slice value)
+{
+	return (value.data == NULL && value.len > 0) ||
+		   same_value_wanted(atomic_load_explicit(&kvs->current, memory_order_acquire), value.len);
+}
+
+_Static_assert(SAME_VALUE_SIZE <= INTEGER_TEXT_MAX, "effect_of() has room for it");
+
+/*
+ * The effect of one operation that holds. text: room for the number of an INCR, or for what a TOUCH has in place of its
+ * value; INTEGER_TEXT_MAX + 2.
+ */
 static Entry
 effect_of(const Op *op, const OpVerdict *v, uint64_t version, uint64_t now_ms, char *text)
 {
@@ -237,6 +257,10 @@ effect_of(const Op *op, const OpVerdict *v, uint64_t version, uint64_t now_ms, c
 		return e;
 	}
 	e.value = op->kind == OP_TOUCH ? v->value : op->value;
+	if (op->kind == OP_TOUCH && stays_where_it_is(v->value)) {
+		e.kind = ENTRY_SAME_VALUE;
+		e.value = same_value_encode(v->version, (uint32_t) v->value.len, (uint8_t *) text);
+	}
 	if (op->kind == OP_INCR)
 		e.value =
 			slice_of(text, (size_t) snprintf(text, INTEGER_TEXT_MAX + 2, "%lld", (long long) v->number));
@@ -263,7 +287,7 @@ typedef struct GroupVerdict {
 	uint32_t place;
 } GroupVerdict;
 
-/* A value that a group touches is copied into the memtable, which has room for the largest record only. */
+/* A value that a group touches may be copied into the memtable, which has room for the largest record only. */
 static void
 judge_touched(OpVerdict *v, size_t *touched)
 {
@@ -491,7 +515,7 @@ touched_cost(const WalRecord *rec, size_t *out)
 
 		if (op.kind == OP_TOUCH) {
 			batch_flush(); /* what comes before the record has to be in the memtable */
-			st = state_get(op.key, rec->header.lsn, &e);
+			st = state_get(&op, rec->header.lsn, &e);
 		} else if (op.kind == OP_SHARD)
 			*out += SHARD_APPLY_MAX;
 		else if (op.kind != OP_DELETE_RANGE && own < op.value.len + INTEGER_TEXT_MAX)

@@ -237,7 +237,7 @@ bool apply_below_ring(void);
  */
 typedef struct OpVerdict {
 	Status status;       /* OK, NOT_FOUND, CONDITION_FAILED, NOT_INTEGER, OUT_OF_RANGE; others: cannot tell */
-	Slice value;         /* TOUCH: the value that stays; lives until the next look-up */
+	Slice value;         /* TOUCH: the value that stays, until the next look-up; data NULL: it was not read */
 	uint64_t version;    /* of the key when judged; 0 absent */
 	int64_t number;      /* INCR: the new value */
 	uint64_t expire_ms;  /* deadline of the value that was there; 0 none or absent */
@@ -328,9 +328,19 @@ KV_CHECK Status session_count(Snapshot *s, uint64_t *out, uint64_t *last_ms);
 /* STATS is asked for every second or so: more than a millisecond's work is not worth it. */
 #define SESSION_COUNT_MAX 10000
 
+/* ---- same_value.c */
+/* Is a TOUCH of a value of so many bytes to leave an ENTRY_SAME_VALUE? Either way, readers see the same. */
+bool same_value_wanted(const Superversion *sv, size_t length);
+/* *e is an ENTRY_SAME_VALUE of a memtable of sv. True: it is a put now. False: it names a version in the tables. */
+bool same_value_in_memory(const Superversion *sv, Entry *e);
+
 /* ---- read.c */
 /* Newest version < at in superversion sv, tombstones included. NOT_FOUND, OK, failures. */
 KV_CHECK Status superversion_get(const Superversion *sv, Slice key, Lsn at, Entry *out);
+/* The same, but a value that would cost a read is left out: data NULL, and its length. */
+KV_CHECK Status superversion_peek(const Superversion *sv, Slice key, Lsn at, Entry *out);
+/* An entry of a memtable or table becomes one of that kind. */
+void read_leave_value_out(Entry *e);
 /* Superversion of the read this process is in. */
 const Superversion *read_superversion(void);
 

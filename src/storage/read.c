@@ -177,15 +177,49 @@ kvstore_applied_time(void)
 	return atomic_load_explicit(&kvs->applied_time, memory_order_acquire);
 }
 
+static inline bool
+memtables_get(const Superversion *sv, Slice key, Lsn at, Entry *out)
+{
+	if (memtable_get(sv->active, key, at, out))
+		return true;
+	for (int i = 0; i < sv->nfrozen; i++)
+		if (memtable_get(sv->frozen[i], key, at, out))
+			return true;
+	return false;
+}
+
 Status
 superversion_get(const Superversion *sv, Slice key, Lsn at, Entry *out)
 {
-	if (memtable_get(sv->active, key, at, out))
+	Entry older;
+
+	if (!memtables_get(sv, key, at, out))
+		return lsm_get(sv->version, key, at, out);
+	if (out->kind != ENTRY_SAME_VALUE || same_value_in_memory(sv, out))
 		return ST_OK;
-	for (int i = 0; i < sv->nfrozen; i++)
-		if (memtable_get(sv->frozen[i], key, at, out))
-			return ST_OK;
-	return lsm_get(sv->version, key, at, out);
+	return lsm_take_value(out, lsm_get(sv->version, key, at, &older), &older);
+}
+
+void
+read_leave_value_out(Entry *e)
+{
+	ValueRef ref;
+
+	if (e->kind == ENTRY_SAME_VALUE)
+		e->value = slice_of(NULL, same_value_length(e->value));
+	else if (e->kind == ENTRY_VALUE_REF)
+		e->value = slice_of(NULL, value_ref_decode(e->value, &ref) ? ref.length : 0);
+	if (e->kind != ENTRY_DELETE)
+		e->kind = ENTRY_PUT;
+}
+
+Status
+superversion_peek(const Superversion *sv, Slice key, Lsn at, Entry *out)
+{
+	if (!memtables_get(sv, key, at, out))
+		KV_TRY(lsm_peek(sv->version, key, at, out));
+	read_leave_value_out(out);
+	return ST_OK;
 }
 
 uint64_t
@@ -218,6 +252,22 @@ kvstore_get(Snapshot *s, Slice key, Entry *out)
 }
 
 Status
+kvstore_peek(Snapshot *s, Slice key, Entry *out)
+{
+	KV_TRY(superversion_peek(reading, key, s->at, out));
+	return read_entry_live(s, out) ? ST_OK : ST_NOT_FOUND;
+}
+
+Status
+kvstore_took_effect(Slice key, uint64_t version)
+{
+	Entry e;
+
+	KV_TRY(superversion_peek(reading, key, version + 1, &e));
+	return e.version == version ? ST_OK : ST_NOT_FOUND;
+}
+
+Status
 kvstore_outcome(Slice key, uint64_t version, Entry *out)
 {
 	KV_TRY(superversion_get(reading, key, version + 1, out));
@@ -239,7 +289,10 @@ kvstore_judge(const Op *op, Lsn below, Status *status, uint64_t *version)
 _Static_assert(KVSTORE_BATCH_MAX <= LSM_BATCH_MAX && KVSTORE_BATCH_MAX <= MEMTABLE_BATCH,
 			   "one batch each");
 
-/* Keys that no memtable has: from the tables. Gives how many of keys[0..n) are answered now. */
+/*
+ * From the tables: keys that no memtable has, and values that entries of memtables name. Gives how many of keys[0..n)
+ * are answered now.
+ */
 static int
 tables_get_many(Lsn at, const Slice *keys, int n, const bool *found, Entry *out, Status *st)
 {
@@ -249,7 +302,7 @@ tables_get_many(Lsn at, const Slice *keys, int n, const bool *found, Entry *out,
 	int place[KVSTORE_BATCH_MAX], nrest = 0, done;
 
 	for (int i = 0; i < n; i++) {
-		if (found[i])
+		if (found[i] && (out[i].kind != ENTRY_SAME_VALUE || same_value_in_memory(reading, &out[i])))
 			continue;
 		rest[nrest] = keys[i];
 		place[nrest++] = i;
@@ -257,7 +310,9 @@ tables_get_many(Lsn at, const Slice *keys, int n, const bool *found, Entry *out,
 	done = lsm_get_many(reading->version, rest, nrest, at, entries, statuses);
 	for (int i = 0; i < done; i++) {
 		st[place[i]] = statuses[i];
-		if (statuses[i] == ST_OK)
+		if (found[place[i]])
+			st[place[i]] = lsm_take_value(&out[place[i]], statuses[i], &entries[i]);
+		else if (statuses[i] == ST_OK)
 			out[place[i]] = entries[i];
 	}
 	return done < nrest ? place[done] : n;

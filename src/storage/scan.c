@@ -22,6 +22,7 @@
 _Static_assert((SCAN_KEYS_MAX - SCAN_KEYS_SURE) % KEYS_PER_LOOK == 0, "there is a look behind SCAN_KEYS_MAX");
 
 struct Scan {
+	const Superversion *sv;
 	Snapshot *snapshot;
 	Iter *it;
 	Buf start, end;
@@ -84,6 +85,7 @@ open_scan(const Superversion *sv, Snapshot *s, Slice start, Slice end, bool unbo
 
 	if (sc == NULL)
 		return status_fail(ST_OUT_OF_MEMORY, "out of memory opening a scan");
+	sc->sv = sv;
 	sc->snapshot = s;
 	sc->unbounded = unbounded;
 	sc->reverse = reverse;
@@ -299,16 +301,17 @@ next_reverse(Scan *sc, Entry *out)
 Status
 kvstore_scan_next(Scan *sc, Entry *out)
 {
-	ValueRef ref;
-
 	KV_TRY(sc->reverse ? next_reverse(sc, out) : next_forward(sc, out));
+	if (out->kind == ENTRY_PUT)
+		return ST_OK;
+	if (sc->keys_only)
+		read_leave_value_out(out);
+	if (out->kind == ENTRY_SAME_VALUE && !same_value_in_memory(sc->sv, out))
+		KV_TRY(lsm_follow_value(sc->sv->version, out, &sc->value));
 	if (out->kind != ENTRY_VALUE_REF)
 		return ST_OK;
 	out->kind = ENTRY_PUT;
-	if (!sc->keys_only)
-		return value_read(&sc->large, out->value, (TableIterOptions){ .fill_cache = sc->opt.fill_cache }, &out->value);
-	out->value = slice_of(NULL, value_ref_decode(out->value, &ref) ? ref.length : 0);
-	return ST_OK;
+	return value_read(&sc->large, out->value, (TableIterOptions){ .fill_cache = sc->opt.fill_cache }, &out->value);
 }
 
 Status

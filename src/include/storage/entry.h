@@ -11,6 +11,7 @@
 #include <stdint.h>
 
 #include "common/bytes.h"
+#include "common/coding.h"
 #include "common/key_head.h"
 #include "common/limits.h"
 
@@ -22,8 +23,27 @@ typedef enum EntryKind {
 	 * A put whose value lies in a value file; the entry's value is a reference to it (storage/value_file.h). Not in the
 	 * log, not in memtables: iterators over tables give it, point reads and scans resolve it.
 	 */
-	ENTRY_VALUE_REF = 2
+	ENTRY_VALUE_REF = 2,
+	/*
+	 * A put with the value of an older version of its key; the entry's value names that (same_value_encode()). Only in
+	 * memtables: point reads, scans and the flush resolve it (storage/same_value.c).
+	 */
+	ENTRY_SAME_VALUE = 3
 } EntryKind;
+
+/* The value of an ENTRY_SAME_VALUE: that version, and the length of its value. */
+#define SAME_VALUE_SIZE 12
+
+static inline Slice
+same_value_encode(uint64_t version, uint32_t length, uint8_t out[SAME_VALUE_SIZE])
+{
+	put_u64(out, version);
+	put_u32(out + 8, length);
+	return slice_of(out, SAME_VALUE_SIZE);
+}
+
+static inline uint64_t same_value_version(Slice value) { return get_u64(value.data); }
+static inline uint32_t same_value_length(Slice value) { return get_u32(value.data + 8); }
 
 /*
  * First byte of an internal key. SYSTEM holds replicated state that users do not see (sessions, users, ...). USER is

@@ -189,6 +189,8 @@ void kvstore_end_read(void);
 /* Newest live version. NOT_FOUND also for tombstones and expired entries. Slices live until kvstore_end_read()
  * (or, for values over a cache block, the next kvstore_get()). */
 KV_CHECK Status kvstore_get(Snapshot *s, Slice key, Entry *out);
+/* The same, but a value that would cost a read is left out: data NULL, and its length. */
+KV_CHECK Status kvstore_peek(Snapshot *s, Slice key, Entry *out);
 /*
  * kvstore_get() of keys[0..n), n <= KVSTORE_BATCH_MAX (asserted), at once, faster than one after the other:
  * st[i], and out[i] where it is OK. Gives how many keys, from the first, were answered: all, unless large
@@ -205,6 +207,8 @@ int kvstore_get_many(Snapshot *s, const Slice *keys, int n, Entry *out, Status *
  * NOT_FOUND: its condition failed.
  */
 KV_CHECK Status kvstore_outcome(Slice key, uint64_t version, Entry *out);
+/* The same for who does not need the entry: no value is read. */
+KV_CHECK Status kvstore_took_effect(Slice key, uint64_t version);
 /*
  * Why an operation did not take effect: judge it anew against the state below `below` (the first
  * version of its group).

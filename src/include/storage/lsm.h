@@ -104,6 +104,20 @@ KV_CHECK Status lsm_open(Version **out);
  * that the cache did not take (see table_get()) until the next lsm_get().
  */
 KV_CHECK Status lsm_get(const Version *v, Slice key, uint64_t snapshot, Entry *out);
+/* The same without reading a value file: it may give an ENTRY_VALUE_REF. */
+KV_CHECK Status lsm_peek(const Version *v, Slice key, uint64_t snapshot, Entry *out);
+/*
+ * *e is an ENTRY_SAME_VALUE that names a version in the tables, and a look-up of its key there gave `found` and *older.
+ * e takes that one's kind and value. INTERNAL: it is not the named one; else the look-up's failure.
+ */
+KV_CHECK Status lsm_take_value(Entry *e, Status found, const Entry *older);
+/*
+ * The same with a look-up of its own, which reads no value file: *e becomes a put or an ENTRY_VALUE_REF, whose bytes
+ * are copied into *own. Slices that other look-ups gave stay valid.
+ */
+KV_CHECK Status lsm_follow_value(const Version *v, Entry *e, Buf *own);
+/* Does a flush put a value of so many bytes into a value file (blob_threshold)? */
+bool lsm_keeps_apart(size_t length);
 /*
  * The same for keys[0..n), n <= LSM_BATCH_MAX (asserted), at once: st[i], and out[i] where it is OK. Gives
  * how many keys, from the first, were answered: all, unless large values outside the cache would pass
@@ -169,7 +183,9 @@ typedef struct LsmState {    /* what the manifest remembers besides tables (rule
 /*
  * Write all of `src` as one level-0 table, or two, the system's keys in one of their own; add them and `state` to the
  * manifest (synced), give the new Version.
- * All versions in src are newer than those in tables. Versions superseded below `oldest` are left out.
+ * All versions in src are newer than those in tables; its values do not move meanwhile, and those with the same slice
+ * are written once. An ENTRY_SAME_VALUE takes the value or reference that the tables have. Versions superseded below
+ * `oldest` are left out.
  * src is not closed. An empty src only moves `state`. A failure changes nothing, except that after a failed
  * sync of the manifest (IO_ERROR) every later call fails, too: the node has to restart.
  */

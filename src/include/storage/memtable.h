@@ -28,6 +28,8 @@ Memtable *memtable_init(void *mem, size_t bytes, uint64_t seed);
 /*
  * Add one version. Versions of a key arrive in ascending order. BUSY: no room (nothing changed).
  * The entry becomes visible to readers at once, but only snapshots > its version look at it.
+ * An ENTRY_SAME_VALUE whose value is in this memtable is given out as a put, with the very slice of the older version.
+ * Any other is given out naming a version that is not in this memtable.
  */
 KV_CHECK Status memtable_add(Memtable *m, const Entry *e);
 /*

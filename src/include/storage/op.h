@@ -97,6 +97,8 @@ typedef struct Op {
 KV_CHECK Status op_encode(Buf *body, const Op *op);
 /* Would op_decode() take it? A node that meets another one in its log stops. */
 bool op_is_sound(const Op *op);
+/* Does its outcome depend on the bytes of the value that is there? */
+static inline bool op_needs_value(const Op *op) { return op->kind == OP_INCR || op->condition == COND_VALUE; }
 /* Of the operation at p, OP_HEADER_SIZE bytes not looked at by anybody yet. */
 static inline uint8_t op_header_kind(const uint8_t *p) { return p[0]; }
 /* Does it begin a group that is about the system's keys: sessions, ranges of this shard? */

@@ -34,6 +34,13 @@ typedef struct ValueRef {
 	uint32_t at;               /* of the value in the block */
 	uint32_t length;
 } ValueRef;
+
+static inline bool
+value_ref_eq(const ValueRef *a, const ValueRef *b)
+{
+	return a->file_id == b->file_id && a->offset == b->offset && a->at == b->at;
+}
+
 #define VALUE_REF_MAX (8 + 10 + 5 + 5)
 /* Gives the bytes used. */
 size_t value_ref_encode(const ValueRef *ref, uint8_t out[VALUE_REF_MAX]);
@@ -55,8 +62,11 @@ typedef struct ValueShare {
 void value_share_encode(const ValueShare *s, uint8_t out[VALUE_SHARE_BYTES]);
 /* n shares in `in`, appended to *out as ValueShare[]. CORRUPT, without a detail: out of order or impossible. */
 KV_CHECK Status value_shares_decode(const uint8_t *in, uint32_t n, Buf *out);
-/* Count one more reference in *shares, a ValueShare[]. */
-KV_CHECK Status value_shares_count(Buf *shares, const ValueRef *ref);
+/*
+ * Count one more reference in *shares, a ValueShare[], unless it equals *last, the one before it in the table (zeros at
+ * first). It becomes *last.
+ */
+KV_CHECK Status value_shares_count(Buf *shares, const ValueRef *ref, ValueRef *last);
 /* Which of shares[0..n), or where it would go: they are in the order of their ids. */
 uint32_t value_share_find(const ValueShare *shares, uint32_t n, uint64_t file_id);
 

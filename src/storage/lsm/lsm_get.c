@@ -197,6 +197,60 @@ lsm_get(const Version *v, Slice key, uint64_t snapshot, Entry *out)
 	return l->status;
 }
 
+Status
+lsm_peek(const Version *v, Slice key, uint64_t snapshot, Entry *out)
+{
+	TableLookup *l;
+
+	shrink_buffers();
+	l = search_one(v, key, snapshot);
+	if (l == NULL)
+		return ST_NOT_FOUND;
+	KV_TRY(l->status);
+	*out = l->entry;
+	if (v->ranges != NULL)
+		lsm_hide(v, snapshot, out);
+	return ST_OK;
+}
+
+/* ---- the value of an ENTRY_SAME_VALUE */
+
+Status
+lsm_take_value(Entry *e, Status found, const Entry *older)
+{
+	uint64_t version = same_value_version(e->value);
+
+	if (found != ST_OK && found != ST_NOT_FOUND)
+		return found;
+	if (found == ST_NOT_FOUND || older->version != version || older->kind == ENTRY_DELETE)
+		return status_fail(ST_INTERNAL, "version %llu of a key has the value of version %llu, which the tables lack",
+		                   (unsigned long long) e->version, (unsigned long long) version);
+	e->kind = older->kind;
+	e->value = older->value;
+	return ST_OK;
+}
+
+Status
+lsm_follow_value(const Version *v, Entry *e, Buf *own)
+{
+	uint64_t hash = table_key_hash(e->key);
+	Search s = { .place = { 0, 1 } };
+	Status st;
+
+	while (ask_next(&s, v, e->key, hash, e->version)) {
+		while (table_lookup_step(&s.lookup))
+			;
+		if (s.lookup.status != ST_NOT_FOUND)
+			break;
+	}
+	st = lsm_take_value(e, s.lookup.status, &s.lookup.entry);
+	if (st == ST_OK)
+		st = buf_set(own, e->value);
+	e->value = slice_buf(own);
+	table_lookup_end(&s.lookup);
+	return st;
+}
+
 /* ---- a batch */
 
 void

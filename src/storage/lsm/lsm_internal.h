@@ -169,7 +169,7 @@ uint64_t table_bytes(const Table *t);
 static inline bool
 values_are_few(const LiveValues *l)
 {
-	return l->bytes < l->file->info.value_bytes - l->bytes;
+	return 2 * l->bytes < l->file->info.value_bytes;
 }
 
 /* ---- writing value files, for flush and compaction: value_writer.c. Zero-initialise, set `edit`. */
@@ -178,9 +178,12 @@ typedef struct ValueWriter {
 	ValueBuilder *builder;     /* NULL: none */
 	uint64_t bytes;            /* of files that are finished */
 	uint8_t ref[VALUE_REF_MAX];
+	size_t ref_len;
 } ValueWriter;
 /* Put e's value into a value file: *e becomes a reference, which lies in w until the next call. */
 KV_CHECK Status value_writer_put(ValueWriter *w, Entry *e);
+/* The same for an entry that has the value which was put last: it is not written again. */
+void value_writer_again(const ValueWriter *w, Entry *e);
 /* All files are finished, in the edit, and directory VALUE_DIR is synced. */
 KV_CHECK Status value_writer_finish(ValueWriter *w);
 /* Remove the file that is not finished; the others are the edit's. */
@@ -194,6 +197,7 @@ typedef struct ValueGc {
 	Buf victims;               /* uint64_t[]: file ids in order; values are copied out of them */
 	ValueReader reader;
 	ValueWriter out;
+	ValueRef copied;           /* where the value was that was copied last */
 	uint64_t relocated;        /* bytes */
 	bool left_out;             /* there would be more victims, but not so much room */
 } ValueGc;

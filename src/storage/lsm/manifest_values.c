@@ -9,7 +9,7 @@
 
 typedef struct Sum {
 	ValueFileInfo info;
-	uint64_t values, bytes; /* referred to */
+	bool used;
 } Sum;
 
 static int
@@ -39,11 +39,9 @@ count_table(const ManifestTable *t, Sum *sums, size_t n, Buf *scratch)
 	for (uint32_t i = 0; i < t->info.value_files; i++) {
 		Sum *sum = find(sums, n, s[i].file_id);
 
-		if (sum == NULL || sum->info.values - sum->values < s[i].values ||
-			sum->info.value_bytes - sum->bytes < s[i].bytes)
+		if (sum == NULL) /* counts say nothing: several versions of a key may refer to one value */
 			return ST_CORRUPT;
-		sum->values += s[i].values;
-		sum->bytes += s[i].bytes;
+		sum->used = true;
 	}
 	return ST_OK;
 }
@@ -62,7 +60,7 @@ settle(ManifestImage *img, Sum *sums, size_t n)
 		st = count_table(&img->tables[i], sums, n, &scratch);
 	buf_free(&scratch);
 	for (size_t i = 0; i < n && st == ST_OK; i++)
-		if (sums[i].values > 0)
+		if (sums[i].used)
 			img->values[img->nvalues++] = sums[i].info;
 	return st;
 }

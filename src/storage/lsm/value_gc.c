@@ -123,6 +123,11 @@ value_gc_entry(ValueGc *g, const TableBuilder *b, Entry *e)
 		return status_fail(ST_CORRUPT, "a table has a malformed reference to a value: restore this node's data");
 	if (!is_victim(g, ref.file_id) && !one_too_many(b, ref.file_id))
 		return ST_OK;
+	if (value_ref_eq(&ref, &g->copied)) { /* versions that differ in their deadlines only */
+		value_writer_again(&g->out, e);
+		return ST_OK;
+	}
+	g->copied = ref;
 	KV_TRY(value_read(&g->reader, e->value, (TableIterOptions){ .read_ahead = true }, &e->value));
 	g->relocated += ref.length;
 	return value_writer_put(&g->out, e);

@@ -46,6 +46,19 @@ finish_file(ValueWriter *w)
 	return st;
 }
 
+bool
+lsm_keeps_apart(size_t length)
+{
+	return config.blob_threshold > 0 && length >= (uint64_t) config.blob_threshold;
+}
+
+void
+value_writer_again(const ValueWriter *w, Entry *e)
+{
+	e->kind = ENTRY_VALUE_REF;
+	e->value = slice_of(w->ref, w->ref_len);
+}
+
 Status
 value_writer_put(ValueWriter *w, Entry *e)
 {
@@ -54,8 +67,8 @@ value_writer_put(ValueWriter *w, Entry *e)
 	if (w->builder == NULL)
 		KV_TRY(open_file(w));
 	KV_TRY(value_builder_add(w->builder, e->value, &ref));
-	e->kind = ENTRY_VALUE_REF;
-	e->value = slice_of(w->ref, value_ref_encode(&ref, w->ref));
+	w->ref_len = value_ref_encode(&ref, w->ref);
+	value_writer_again(w, e);
 	return value_builder_bytes(w->builder) >= value_file_bytes ? finish_file(w) : ST_OK;
 }
 

@@ -127,7 +127,7 @@ worth_of(const Version *v, const Table *t)
 /*
  * Rewriting a table writes its keys, and copies what it refers to in those files. It is due when at least as much
  * comes back as its keys take, so the cost of collecting values is bounded by what it gains; and what is not collected
- * for that reason is less than the tables themselves. The mark only ever comes true: nothing makes values live again.
+ * for that reason is less than the tables themselves. The mark stays, also if a flush refers to the file again.
  */
 static void
 mark(Version *v)
@@ -178,7 +178,10 @@ lsm_value_stats(const Version *v, LsmValueStats *out)
 {
 	*out = (LsmValueStats){ .files = v->nvalues };
 	for (uint32_t i = 0; i < v->nvalues; i++) {
+		uint64_t all = v->values[i].file->info.value_bytes;
+
 		out->bytes += v->values[i].file->info.bytes;
-		out->live_bytes += v->values[i].bytes;
+		/* A value whose deadline was changed may be counted in several tables. */
+		out->live_bytes += v->values[i].bytes < all ? v->values[i].bytes : all;
 	}
 }

@@ -210,7 +210,7 @@ node_fill(Node *n, const Entry *e, const Target *t, unsigned height)
 	n->value_len = (uint32_t) e->value.len;
 	n->key_len = (uint32_t) e->key.len & 0x1ffff;
 	n->height = height & 0x1f;
-	n->kind = e->kind == ENTRY_DELETE;
+	n->kind = e->kind & 3;
 	n->expires = e->expire_ms != 0;
 	atomic_init(&n->chain, 0);
 	p = (uint8_t *) n + offsetof(Node, next) + height * sizeof(Link);
@@ -221,6 +221,26 @@ node_fill(Node *n, const Entry *e, const Target *t, unsigned height)
 	memcpy(p, e->key.data, e->key.len);
 	if (e->value.len > 0)
 		memcpy(p + e->key.len, e->value.data, e->value.len);
+}
+
+/* Of a new ENTRY_SAME_VALUE that no reader reaches yet: if the version that it names is here, follow it now. */
+static void
+share_value(const Memtable *m, Node *n)
+{
+	Slice key = node_key(n);
+	uint8_t *own = (uint8_t *) n + (key.data + key.len - (const uint8_t *) n);
+	uint64_t version = same_value_version(slice_of(own, SAME_VALUE_SIZE));
+	Entry older;
+
+	if (!memtable_get(m, key, version + 1, &older) || older.version != version)
+		return;
+	if (older.kind == ENTRY_SAME_VALUE) {
+		memcpy(own, older.value.data, SAME_VALUE_SIZE);
+		return;
+	}
+	KV_ASSERT(older.kind == ENTRY_PUT);
+	n->kind = NODE_SHARED;
+	(void) same_value_encode((uint64_t) ((const uint8_t *) n - older.value.data), (uint32_t) older.value.len, own);
 }
 
 /*
@@ -237,6 +257,8 @@ insert_behind(Memtable *m, const Entry *e, const Target *t, unsigned height, Lin
 	if (height > atomic_load_explicit(&m->height, memory_order_relaxed))
 		atomic_store_explicit(&m->height, height, memory_order_relaxed);
 	node_fill(n, e, t, height);
+	if (e->kind == ENTRY_SAME_VALUE)
+		share_value(m, n);
 	for (unsigned level = 0; level < height; level++)
 		atomic_init(&n->next[level], next_of(m, path[level], (int) level));
 	used += node_size(e->key.len, e->value.len, height, e->expire_ms != 0);
@@ -257,7 +279,7 @@ draw_height(Memtable *m, const Entry *e, unsigned *height)
 	size_t size;
 
 	KV_ASSERT(e->key.len >= 1 && e->key.len <= INTERNAL_KEY_MAX && e->value.len <= KV_VALUE_MAX);
-	KV_ASSERT(e->version != 0);
+	KV_ASSERT(e->version != 0 && e->kind != ENTRY_VALUE_REF);
 	*height = random_height(&random);
 	size = node_size(e->key.len, e->value.len, *height, e->expire_ms != 0);
 	if (size > memtable_room(m))
@@ -358,7 +380,7 @@ memtable_node_entry(const Node *n, Entry *out)
 	const uint8_t *p = node_payload(n);
 
 	out->version = n->version;
-	out->kind = n->kind ? ENTRY_DELETE : ENTRY_PUT;
+	out->kind = (EntryKind) n->kind;
 	out->expire_ms = 0;
 	if (n->expires) {
 		memcpy(&out->expire_ms, p, 8);
@@ -366,6 +388,10 @@ memtable_node_entry(const Node *n, Entry *out)
 	}
 	out->key = slice_of(p, n->key_len);
 	out->value = slice_of(p + n->key_len, n->value_len);
+	if (n->kind == NODE_SHARED) {
+		out->kind = ENTRY_PUT;
+		out->value = slice_of((const uint8_t *) n - same_value_version(out->value), same_value_length(out->value));
+	}
 }
 
 /* memtable_get() from its bucket on. */

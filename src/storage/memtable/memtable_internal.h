@@ -16,13 +16,19 @@
 
 typedef uint32_t Link;
 
+/*
+ * A put whose value lies in an older node of this memtable. It has the value of an ENTRY_SAME_VALUE, but in place of
+ * the version how many bytes before this node that value begins.
+ */
+#define NODE_SHARED ENTRY_VALUE_REF /* which memtables do not have */
+
 typedef struct Node {
 	uint64_t prefix;         /* first 8 key bytes, big-endian, zero-padded: most comparisons end here */
 	uint64_t version;
 	uint32_t value_len;
 	uint32_t key_len : 17;
 	uint32_t height : 5;
-	uint32_t kind : 1;
+	uint32_t kind : 2;       /* an EntryKind, or NODE_SHARED */
 	uint32_t expires : 1;    /* 8 bytes of expire_ms follow the tower */
 	_Atomic Link chain;      /* next node of the hash chain; writer: APPLY holder */
 	_Atomic Link next[];     /* [height]; writer: APPLY holder; a stale read misses newer versions only */

@@ -27,6 +27,7 @@ struct TableBuilder {
 	Buf hashes;                      /* uint64_t of each key, once */
 	Buf smallest, separator;
 	Buf shares;                      /* ValueShare[] */
+	ValueRef counted;                /* there last */
 };
 
 /* ---- output */
@@ -153,7 +154,7 @@ count_value(TableBuilder *b, Slice bytes)
 	bool good = value_ref_decode(bytes, &ref);
 
 	KV_ASSERT(good);
-	KV_TRY(value_shares_count(&b->shares, &ref));
+	KV_TRY(value_shares_count(&b->shares, &ref, &b->counted));
 	b->info.value_files = (uint32_t) (b->shares.len / sizeof(ValueShare));
 	KV_ASSERT(b->info.value_files <= VALUE_SHARES_MAX);
 	b->info.value_bytes += ref.length;

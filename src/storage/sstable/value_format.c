@@ -83,11 +83,14 @@ value_share_find(const ValueShare *shares, uint32_t n, uint64_t file_id)
 }
 
 Status
-value_shares_count(Buf *shares, const ValueRef *ref)
+value_shares_count(Buf *shares, const ValueRef *ref, ValueRef *last)
 {
 	uint32_t n = (uint32_t) (shares->len / sizeof(ValueShare)), i;
 	ValueShare *s = (ValueShare *) (void *) shares->data;
 
+	if (value_ref_eq(ref, last))
+		return ST_OK;
+	*last = *ref;
 	i = value_share_find(s, n, ref->file_id);
 	if (i == n || s[i].file_id != ref->file_id) {
 		KV_TRY(buf_reserve(shares, sizeof(ValueShare)));

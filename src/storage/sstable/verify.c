@@ -117,6 +117,7 @@ typedef struct Check {
 	ReadWindow window;        /* data blocks, which lie one after the other */
 	TableInfo seen;           /* counted */
 	Buf shares;               /* ValueShare[], counted */
+	ValueRef counted;         /* there last */
 	uint64_t bytes;           /* of all blocks seen */
 	uint64_t next_offset;     /* blocks of the tree may not overlap nor go back */
 	Buf filter;               /* all pages */
@@ -158,7 +159,7 @@ check_value(Check *c, const Entry *e, uint64_t offset)
 	if (!value_ref_decode(e->value, &ref))
 		return table_damaged(c->t, offset, "malformed reference to a value");
 	c->seen.value_bytes += ref.length;
-	return value_shares_count(&c->shares, &ref);
+	return value_shares_count(&c->shares, &ref, &c->counted);
 }
 
 static Status

@@ -132,7 +132,7 @@ big(char c)
 	return slice_of(value, sizeof value);
 }
 
-/* Values that lie in tables come back into memory: never more than the largest record brings. */
+/* A record touches no more than the largest one brings. */
 static void
 large_values(void)
 {
@@ -148,7 +148,7 @@ large_values(void)
 		add(&body, (Op){ .kind = OP_TOUCH, .flags = OP_TTL, .ttl_ms = 100000 }, names[i]);
 	commit(&body, 3);
 	CHECK(expect("a", big('0')).expire_ms == 0); /* one group: all or none */
-	for (int round = 0; round < 8; round++) {    /* more than a memtable holds */
+	for (int round = 0; round < 8; round++) {
 		for (int i = 0; i < 2; i++)
 			add(&body, (Op){ .kind = OP_TOUCH, .flags = OP_TTL, .ttl_ms = 100000 }, names[i]);
 		commit(&body, 2);
@@ -156,6 +156,233 @@ large_values(void)
 		run_compactor();
 	}
 	CHECK(expect("a", big('0')).expire_ms != 0 && expect("c", big('2')).expire_ms == 0);
+}
+
+/* ---- values that stay where they are */
+
+#define LARGE (256 * 1024)
+#define TOUCHES 1000 /* of LARGE: several memtables, were they copied */
+
+static Slice
+large(char c)
+{
+	return slice_of(big(c).data, LARGE);
+}
+
+static Status
+note_figure(void *arg, const char *name, uint64_t value)
+{
+	Entry *wanted = arg;
+
+	if (slice_eq(slice_str(name), wanted->key))
+		wanted->version = value;
+	return ST_OK;
+}
+
+static uint64_t
+figure(const char *name)
+{
+	Entry wanted = { .key = slice_str(name), .version = UINT64_MAX };
+
+	MUST(kvstore_stats(note_figure, &wanted));
+	CHECK(wanted.version != UINT64_MAX);
+	return wanted.version;
+}
+
+static void
+touch_often(const char *name, int n)
+{
+	uint64_t freezes = atomic_load(&kvs->freezes);
+
+	for (int i = 0; i < n; i++) {
+		write_one((Op){ .kind = OP_TOUCH, .flags = OP_TTL, .ttl_ms = 1000000 }, name);
+		CHECK(atomic_load(&kvs->freezes) == freezes);
+	}
+}
+
+static void
+expect_in_scan(Snapshot *s, Slice key, char c, bool reverse, bool keys_only)
+{
+	Scan *sc;
+	Entry e;
+
+	MUST(kvstore_scan_open(s, key, slice_of(NULL, 0), true, reverse, true, &sc));
+	if (keys_only)
+		kvstore_scan_keys_only(sc);
+	do
+		MUST(kvstore_scan_next(sc, &e));
+	while (!slice_eq(e.key, key));
+	CHECK(e.kind == ENTRY_PUT && e.expire_ms != 0 && e.value.len == LARGE);
+	CHECK(keys_only || slice_eq(e.value, large(c)));
+	kvstore_scan_close(sc);
+}
+
+/* By each way of reading, the key has the value large(c) and a deadline. */
+static void
+expect_everywhere(const char *name, char c)
+{
+	char buf[64];
+	Slice keys[2] = { key_of(name, buf), key_of(name, buf) };
+	Status st[2];
+	Entry e[2];
+	Snapshot s;
+
+	CHECK(expect(name, large(c)).expire_ms != 0);
+	kvstore_begin_read(&s, 0);
+	CHECK(kvstore_get_many(&s, keys, 2, e, st) == 2);
+	for (int i = 0; i < 2; i++)
+		CHECK(st[i] == ST_OK && e[i].expire_ms != 0 && slice_eq(e[i].value, large(c)));
+	for (int how = 0; how < 4; how++)
+		expect_in_scan(&s, keys[0], c, how & 1, how & 2);
+	kvstore_end_read();
+}
+
+static void
+flush_all(void)
+{
+	ask_for_flush();
+	run_compactor();
+}
+
+/* The value is in the same memtable, in frozen ones, and in a value file. All versions are kept for snapshots. */
+static void
+values_stay(void)
+{
+	start_engine();
+	write_one((Op){ .kind = OP_PUT, .value = large('a') }, "a");
+	write_one((Op){ .kind = OP_PUT, .value = large('b') }, "b");
+	touch_often("a", TOUCHES);
+	expect_everywhere("a", 'a');
+	ask_for_flush();
+	touch_often("a", TOUCHES);
+	expect_everywhere("a", 'a');
+	CHECK(figure("memtable.frozen") == 1);
+	run_compactor();
+	expect_everywhere("a", 'a');
+	for (int round = 0; round < 6; round++) { /* tables are merged, too */
+		touch_often("a", 10);
+		touch_often("b", 10);
+		expect_everywhere("b", 'b');
+		flush_all();
+		expect_everywhere("a", 'a');
+		expect_everywhere("b", 'b');
+	}
+	CHECK(figure("compaction.count") > 0);
+	CHECK(figure("flush.bytes") < 3 * LARGE);
+	CHECK(figure("values.bytes") < 3 * LARGE);
+}
+
+/* A merge puts small value files together. */
+static void
+value_is_moved_once(void)
+{
+	start_engine();
+	write_one((Op){ .kind = OP_PUT, .value = large('a') }, "a");
+	for (int round = 0; round < 20 && figure("values.relocated_bytes") == 0; round++) {
+		touch_often("a", 10);
+		flush_all();
+	}
+	CHECK(figure("values.relocated_bytes") == LARGE);
+	expect_everywhere("a", 'a');
+}
+
+static Status
+no_value_file(int fd, void *buf, size_t len, uint64_t off, size_t *got)
+{
+	CHECK(len < LARGE);
+	return fs_posix.pread(fd, buf, len, off, got);
+}
+
+static void
+values_are_not_read(void)
+{
+	FsOps ops = fs_posix;
+
+	start_engine();
+	write_one((Op){ .kind = OP_PUT, .value = large('a') }, "a");
+	flush_all();
+	ops.pread = no_value_file;
+	fs = &ops;
+	touch_often("a", 2);
+	flush_all();
+	write_one((Op){ .kind = OP_PUT, .condition = COND_ABSENT, .value = slice_str("not this") }, "a");
+	fs = &fs_posix;
+	expect_everywhere("a", 'a');
+}
+
+/* The tables have the value among their keys, or the setting changes before the flush. */
+static void
+threshold_changes(void)
+{
+	start_engine();
+	config.blob_threshold = 0;
+	write_one((Op){ .kind = OP_PUT, .value = large('a') }, "a");
+	flush_all();
+	config.blob_threshold = 1024;
+	write_one((Op){ .kind = OP_PUT, .value = large('b') }, "b");
+	touch_often("a", TOUCHES);
+	touch_often("b", TOUCHES);
+	expect_everywhere("a", 'a');
+	config.blob_threshold = 0;
+	flush_all();
+	expect_everywhere("a", 'a');
+	expect_everywhere("b", 'b');
+	CHECK(figure("flush.bytes") < 6 * LARGE);
+}
+
+/* A touch sees the state before its group. */
+static void
+put_and_touch(void)
+{
+	Buf body = { 0 };
+
+	start_engine();
+	for (int in_tables = 0; in_tables < 2; in_tables++) {
+		write_one((Op){ .kind = OP_PUT, .value = large('1') }, "a");
+		if (in_tables)
+			flush_all();
+		add(&body, (Op){ .kind = OP_PUT, .value = large('2') }, "a");
+		add(&body, (Op){ .kind = OP_TOUCH, .flags = OP_TTL, .ttl_ms = 1000000 }, "a");
+		commit(&body, 2);
+		expect_everywhere("a", '1');
+		flush_all();
+		expect_everywhere("a", '1');
+	}
+}
+
+static void
+child_values_stay(void **state)
+{
+	(void) state;
+	run_child(values_stay);
+}
+
+static void
+child_values_are_not_read(void **state)
+{
+	(void) state;
+	run_child(values_are_not_read);
+}
+
+static void
+child_value_is_moved_once(void **state)
+{
+	(void) state;
+	run_child(value_is_moved_once);
+}
+
+static void
+child_threshold_changes(void **state)
+{
+	(void) state;
+	run_child(threshold_changes);
+}
+
+static void
+child_put_and_touch(void **state)
+{
+	(void) state;
+	run_child(put_and_touch);
 }
 
 static void
@@ -215,6 +442,11 @@ main(void)
 		cmocka_unit_test_setup_teardown(child_touches, engine_test_setup, engine_test_teardown),
 		cmocka_unit_test_setup_teardown(child_checks, engine_test_setup, engine_test_teardown),
 		cmocka_unit_test_setup_teardown(child_large_values, engine_test_setup, engine_test_teardown),
+		cmocka_unit_test_setup_teardown(child_values_stay, engine_test_setup, engine_test_teardown),
+		cmocka_unit_test_setup_teardown(child_values_are_not_read, engine_test_setup, engine_test_teardown),
+		cmocka_unit_test_setup_teardown(child_value_is_moved_once, engine_test_setup, engine_test_teardown),
+		cmocka_unit_test_setup_teardown(child_threshold_changes, engine_test_setup, engine_test_teardown),
+		cmocka_unit_test_setup_teardown(child_put_and_touch, engine_test_setup, engine_test_teardown),
 	};
 
 	return cmocka_run_group_tests(tests, NULL, NULL);

@@ -448,10 +448,12 @@ test_shares(void **state)
 static void
 count_shares(Buf *shares, uint32_t n)
 {
+	ValueRef last = { 0 };
+
 	for (uint32_t i = 0; i < n; i++) {
 		ValueRef ref = { VALUE_ID_BIT | (i * 2654435761u % 65536u), VALUE_PREFIX, 0, 10 };
 
-		assert_ok(value_shares_count(shares, &ref));
+		assert_ok(value_shares_count(shares, &ref, &last));
 	}
 }
 

@@ -1,0 +1,201 @@
+/*
+ * flush.c - a memtable becomes tables of level 0, and value files; which versions flush and compaction keep.
+ *
+ * Compaction worker only. A large value is written once, however many versions of its key have it. One that the tables
+ * have already stays in its file.
+ */
+#include "common/kv_assert.h"
+#include "ipc/epoch.h"
+#include "lsm_internal.h"
+#include "port/fs.h"
+
+static bool
+hidden_from_all(KeepRule *r, const Entry *e)
+{
+	if (!cover_holds(&r->cover, e->key)) {
+		r->cover = COVER_ALL;
+		range_set_cover(r->ranges, e->key, r->oldest, &r->cover);
+	}
+	return e->version < r->cover.version;
+}
+
+Status
+keep_rule(KeepRule *r, const Entry *e, Keep *out, bool *new_key)
+{
+	*new_key = !r->started || !slice_eq(slice_buf(&r->key), e->key);
+	if (*new_key) {
+		KV_TRY(buf_set(&r->key, e->key));
+		r->started = true;
+		r->covered = false;
+	}
+	*out = e->version >= r->oldest ? KEEP : r->covered ? DROP : KEEP_NEWEST_BELOW;
+	if (*out == KEEP_NEWEST_BELOW)
+		r->covered = true;
+	if (r->ranges != NULL && *out != DROP && hidden_from_all(r, e)) {
+		r->hidden++;
+		*out = DROP;
+	}
+	return ST_OK;
+}
+
+/* Where an entry's value comes from. */
+typedef struct Source {
+	const void *bytes; /* in the memtable; NULL: not there, or too short to be shared */
+	uint64_t version;  /* in the tables; 0: not there */
+	bool written;      /* this flush has put it into a value file */
+} Source;
+
+typedef struct Flush {
+	Edit *edit;
+	KeepRule rule;
+	ValueWriter values;
+	TableBuilder *builder; /* NULL: no entry yet, or none behind the system's */
+	bool system;           /* the builder's entries are the system's */
+	uint64_t bytes;
+	Source last; /* of the version of this key that was placed last */
+	Buf older;   /* what the tables have for an ENTRY_SAME_VALUE */
+} Flush;
+
+static Status
+finish_flush_table(Flush *f)
+{
+	TableBuilder *b = f->builder;
+	uint64_t bytes;
+
+	if (b == NULL)
+		return ST_OK;
+	f->builder = NULL;
+	KV_TRY(writer_finish(b, f->edit, 0, &bytes));
+	f->bytes += bytes;
+	return ST_OK;
+}
+
+static Source
+source_of(const Entry *e)
+{
+	if (e->kind == ENTRY_SAME_VALUE)
+		return (Source){ .version = same_value_version(e->value) };
+	return (Source){ .bytes = e->value.len > SAME_VALUE_SIZE ? e->value.data : NULL };
+}
+
+/* What the table is to have in place of e's value. One that repeats goes apart whatever blob_threshold is by now. */
+static Status
+place_value(Flush *f, Entry *e)
+{
+	Source s = source_of(e);
+	bool repeats =
+		(s.bytes != NULL || s.version != 0) && s.bytes == f->last.bytes && s.version == f->last.version;
+
+	if (repeats && f->last.written) {
+		value_writer_again(&f->values, e);
+		return ST_OK;
+	}
+	if (e->kind == ENTRY_SAME_VALUE) {
+		bool pin = !epoch_pinned(); /* blocks come through the cache; no longer than this look */
+		Status st;
+
+		if (pin)
+			epoch_enter();
+		st = lsm_follow_value(lsm_writer.current, e, &f->older);
+		if (pin)
+			epoch_leave();
+		KV_TRY(st);
+	}
+	s.written = e->kind == ENTRY_PUT && (repeats || lsm_keeps_apart(e->value.len));
+	f->last = s;
+	return s.written ? value_writer_put(&f->values, e) : ST_OK;
+}
+
+static Status
+flush_entries(Flush *f, Iter *src)
+{
+	for (iter_seek_first(src); src->valid; iter_next(src)) {
+		Entry e = src->entry;
+		Keep keep;
+		bool new_key;
+
+		KV_TRY(keep_rule(&f->rule, &e, &keep, &new_key));
+		if (new_key)
+			f->last = (Source){ 0 };
+		if (keep == DROP)
+			continue;
+		if (f->builder != NULL && f->system && !is_system_key(e.key))
+			KV_TRY(finish_flush_table(f));
+		f->system = is_system_key(e.key);
+		if (f->builder == NULL)
+			KV_TRY(writer_builder(0, 0, &f->builder));
+		KV_TRY(place_value(f, &e));
+		KV_TRY(table_builder_add(f->builder, &e));
+	}
+	KV_TRY(src->status);
+	return value_writer_finish(&f->values);
+}
+
+/* One table for each keyspace, however large the memtable: level 0 then has one of it for each range of versions. */
+static Status
+flush_tables(Iter *src, const RangeSet *ranges, Edit *e, uint64_t *bytes)
+{
+	Flush f = { .edit = e, .rule = { .oldest = e->oldest, .ranges = ranges }, .values = { .edit = e } };
+	Status st = flush_entries(&f, src);
+
+	buf_free(&f.rule.key);
+	buf_free(&f.older);
+	figure_add(&lsm_shared->range_entries, f.rule.hidden);
+	if (st != ST_OK) {
+		value_writer_abandon(&f.values);
+		if (f.builder != NULL)
+			table_builder_abandon(f.builder);
+		return st;
+	}
+	KV_TRY(finish_flush_table(&f));
+	if (f.bytes == 0)
+		return ST_OK;
+	*bytes = f.bytes + f.values.bytes;
+	return fs_sync_dir(LSM_TABLES_DIR);
+}
+
+uint64_t
+ranges_applied_by(uint64_t oldest, uint64_t flushed)
+{
+	return oldest < flushed ? oldest : flushed;
+}
+
+Status
+lsm_flush(Iter *src, const LsmState *state, uint64_t oldest, Version **out)
+{
+	return lsm_flush_ranges(src, NULL, 0, state, oldest, out);
+}
+
+Status
+lsm_flush_ranges(Iter *src, const RangeDelete *list, uint32_t n, const LsmState *state, uint64_t oldest,
+				 Version **out)
+{
+	Edit e = { .has_state = true,
+			   .state = *state,
+			   .oldest = oldest,
+			   .ranges_applied = ranges_applied_by(oldest, state->flushed) };
+	RangeSet *own = NULL;
+	uint64_t bytes = 0;
+	Status st;
+
+	KV_ASSERT(lsm_writer.current != NULL && state->flushed >= lsm_writer.current->flushed);
+	/* Older range deletions hide nothing in src. */
+	st = range_set_make(list, n, oldest, &own);
+	if (st == ST_OK && n > 0)
+		st = buf_append(&e.range_adds, list, n * sizeof *list);
+	if (st == ST_OK)
+		st = flush_tables(src, own, &e, &bytes);
+	range_set_drop(own);
+	if (st == ST_OK)
+		st = writer_install(&e);
+	if (st != ST_OK)
+		writer_abandon(&e);
+	edit_free(&e);
+	KV_TRY(st);
+	figure_add(&lsm_shared->flushes, 1);
+	figure_add(&lsm_shared->flush_bytes, bytes);
+	figure_add(&lsm_shared->level_in[0], bytes);
+	figure_add(&lsm_shared->level_written[0], bytes);
+	*out = lsm_writer.current;
+	return ST_OK;
+}

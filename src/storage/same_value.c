@@ -1,0 +1,45 @@
+/*
+ * same_value.c - a new deadline for a large value, which stays where it is.
+ *
+ * TOUCH leaves an ENTRY_SAME_VALUE in the memtable: it names the version of the key whose value it has. Readers follow
+ * it, under their pin. The flush puts that version's reference into the table (lsm/flush.c), so tables never have one.
+ *
+ * The named version is there for as long as the entry is in a memtable. Compaction drops a version for three reasons:
+ * a newer one in the tables hides it, a range deletion in the tables does, or it had expired when the tables end. The
+ * TOUCH found it live, so none of these came before it; and what came after it reaches the tables no sooner than it.
+ */
+#include "kvstore_internal.h"
+
+/*
+ * A table refers to a bounded number of value files, and a flush must not get near that bound. Half of it is 512 GiB
+ * of large values; a node that has more copies them.
+ */
+#define VALUE_FILES_MAX (VALUE_SHARES_MAX / 2)
+
+bool
+same_value_wanted(const Superversion *sv, size_t length)
+{
+	return length > SAME_VALUE_SIZE && lsm_keeps_apart(length) && sv->version->nvalues < VALUE_FILES_MAX;
+}
+
+/* The version that e names is in `m`: e takes its value, or the version that it names in turn. */
+static void
+follow(const Memtable *m, Entry *e)
+{
+	uint64_t version = same_value_version(e->value);
+	Entry older;
+
+	if (memtable_get(m, e->key, version + 1, &older) && older.version == version) {
+		e->kind = older.kind;
+		e->value = older.value;
+	}
+}
+
+bool
+same_value_in_memory(const Superversion *sv, Entry *e)
+{
+	/* Newest first; a memtable has followed what it can within itself. */
+	for (int i = 0; i < sv->nfrozen && e->kind == ENTRY_SAME_VALUE; i++)
+		follow(sv->frozen[i], e);
+	return e->kind != ENTRY_SAME_VALUE;
+}
