@@ -72,8 +72,6 @@ void memtable_cover(const Memtable *m, Slice key, uint64_t snapshot, Cover *narr
  * anything older, is given as a tombstone of that one's version. Slices point into the memtable.
  */
 bool memtable_get(const Memtable *m, Slice key, uint64_t snapshot, Entry *out);
-/* Start fetching the cache lines that memtable_get(key) will want: call for a whole batch first. */
-void memtable_prefetch(const Memtable *m, Slice key);
 /*
  * memtable_get() of those of keys[0..n), n <= MEMTABLE_BATCH (asserted), whose found[i] is false; sets
  * it. Their cache misses overlap.

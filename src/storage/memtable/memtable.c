@@ -173,12 +173,11 @@ find_place(Memtable *m, const Target *t, Link *path)
 	memtable_search(m, t, path);
 }
 
-/* Make n the index's node of its key (invariant 2). */
+/* Make n the index's node of its key (invariant 2), whose bucket is `at`. */
 static void
-index_put(Memtable *m, Link link, const Target *t)
+index_put(Memtable *m, _Atomic Link *at, Link link, const Target *t)
 {
 	Node *n = node_at(m, link);
-	_Atomic Link *at = bucket_of(m, t->key);
 	Link head = atomic_load_explicit(at, memory_order_relaxed);
 
 	for (_Atomic Link *p = at;;) {
@@ -248,7 +247,7 @@ share_value(const Memtable *m, Node *n)
  * then into the index. There is room. path moves on to the new node.
  */
 static void
-insert_behind(Memtable *m, const Entry *e, const Target *t, unsigned height, Link *path)
+insert_behind(Memtable *m, const Entry *e, const Target *t, unsigned height, Link *path, _Atomic Link *bucket)
 {
 	uint64_t used = atomic_load_explicit(&m->used, memory_order_relaxed);
 	Link link = (Link) (used / UNIT);
@@ -267,7 +266,7 @@ insert_behind(Memtable *m, const Entry *e, const Target *t, unsigned height, Lin
 		atomic_store_explicit(&tower(m, path[level])[level], link, memory_order_release);
 		path[level] = link;
 	}
-	index_put(m, link, t);
+	index_put(m, bucket, link, t);
 	atomic_store_explicit(&m->count, memtable_count(m) + 1, memory_order_relaxed);
 }
 
@@ -296,7 +295,7 @@ memtable_add(Memtable *m, const Entry *e)
 
 	KV_TRY(draw_height(m, e, &height));
 	find_place(m, &t, m->hint); /* the hint of a level never used is the head */
-	insert_behind(m, e, &t, height, m->hint);
+	insert_behind(m, e, &t, height, m->hint, bucket_of(m, e->key));
 	m->hint_valid = 1;
 	return ST_OK;
 }
@@ -345,10 +344,21 @@ continues_run(const Memtable *m, const Entry *e)
 	return next == 0 || !node_before(node_at(m, next), &t);
 }
 
+static void
+prefetch_node(const Memtable *m, const _Atomic Link *bucket)
+{
+	/* The load of the bucket is itself a miss, but those of a batch overlap: nothing here waits for it. */
+	const uint8_t *n = (const uint8_t *) node_at(m, atomic_load_explicit(bucket, memory_order_relaxed));
+
+	__builtin_prefetch(n);
+	__builtin_prefetch(n + 64);
+}
+
 Status
 memtable_add_many(Memtable *m, const Entry *e, int n)
 {
 	Walk walks[MEMTABLE_BATCH];
+	_Atomic Link *bucket[MEMTABLE_BATCH];
 	Link first_new = (Link) (memtable_used(m) / UNIT);
 	unsigned height;
 	int i = 0;
@@ -356,17 +366,18 @@ memtable_add_many(Memtable *m, const Entry *e, int n)
 	KV_ASSERT(n >= 0 && n <= MEMTABLE_BATCH);
 	if (n > 1 && !continues_run(m, &e[0])) {
 		for (int k = 0; k < n; k++) {
-			__builtin_prefetch(bucket_of(m, e[k].key));
+			bucket[k] = bucket_of(m, e[k].key);
+			__builtin_prefetch((const void *) (uintptr_t) bucket[k]);
 			walk_start(m, &walks[k], e[k].key, e[k].version);
 		}
 		walk_all(m, walks, n);
 		for (int k = 0; k < n; k++)
-			memtable_prefetch(m, e[k].key);
+			prefetch_node(m, bucket[k]);
 		m->hint_valid = 0; /* paths of upper levels are not kept exact; the last one below restores it */
 		for (; i < n - 1; i++) {
 			KV_TRY(draw_height(m, &e[i], &height));
 			walk_catch_up(m, &walks[i], height, first_new);
-			insert_behind(m, &e[i], &walks[i].t, height, walks[i].path);
+			insert_behind(m, &e[i], &walks[i].t, height, walks[i].path, bucket[i]);
 		}
 	}
 	for (; i < n; i++)
@@ -425,22 +436,6 @@ memtable_get(const Memtable *m, Slice key, uint64_t snapshot, Entry *out)
 	bool found = bucket_get(m, bucket_of(m, key), key, snapshot, out);
 
 	return nranges == 0 ? found : memtable_hide(m, nranges, key, snapshot, found, out);
-}
-
-static void
-prefetch_node(const Memtable *m, const _Atomic Link *bucket)
-{
-	/* The load of the bucket is itself a miss, but those of a batch overlap: nothing here waits for it. */
-	const uint8_t *n = (const uint8_t *) node_at(m, atomic_load_explicit(bucket, memory_order_relaxed));
-
-	__builtin_prefetch(n);
-	__builtin_prefetch(n + 64);
-}
-
-void
-memtable_prefetch(const Memtable *m, Slice key)
-{
-	prefetch_node(m, bucket_of(m, key));
 }
 
 void

@@ -157,7 +157,6 @@ check_get(const Memtable *m, const Model *mo, Slice key, uint64_t snapshot)
 	bool there = at < mo->n && slice_eq(mo->e[at].key, key);
 	Entry e;
 
-	memtable_prefetch(m, key);
 	assert_int_equal(memtable_get(m, key, snapshot, &e), there);
 	if (there)
 		assert_same(&e, &mo->e[at]);
@@ -314,7 +313,6 @@ test_empty(void **state)
 	Entry e;
 
 	(void) state;
-	memtable_prefetch(m, slice_str("x"));
 	assert_false(memtable_get(m, slice_str("x"), UINT64_MAX, &e));
 	iter_seek_first(it);
 	assert_false(it->valid);
@@ -545,7 +543,6 @@ reader_main(void *arg)
 				want = v;
 				break;
 			}
-		memtable_prefetch(s->m, slice_of(key, 9));
 		if (memtable_get(s->m, slice_of(key, 9), snapshot, &e) != (want != 0))
 			return "get";
 		if (want != 0 && e.version != want)
@@ -643,25 +640,6 @@ test_bench(void **state)
 		}
 		t1 = clock_mono_ns();
 		printf("random get: %.0f ns\n", (double) (t1 - t0) / (double) n);
-		t0 = clock_mono_ns();
-		for (uint64_t i = 0; i < n; i++) {
-			uint64_t k = hash_mix(i) % n;
-
-			if (i % 32 == 0)
-				for (uint64_t j = i; j < i + 32; j++) {
-					uint64_t k2 = hash_mix(j) % n;
-
-					k2 = __builtin_bswap64(shape == 0 ? k2 : hash_mix(k2));
-					memcpy(key + 9, &k2, 8);
-					memtable_prefetch(m, slice_of(key, 17));
-				}
-			k = __builtin_bswap64(shape == 0 ? k : hash_mix(k));
-			memcpy(key + 9, &k, 8);
-			if (!memtable_get(m, slice_of(key, 17), UINT64_MAX, &got))
-				fail();
-		}
-		t1 = clock_mono_ns();
-		printf("get prefetched by 32: %.0f ns\n", (double) (t1 - t0) / (double) n);
 		t0 = clock_mono_ns();
 		for (uint64_t i = 0; i < n; i++) {
 			uint64_t k = hash_mix(i) % 1000;
