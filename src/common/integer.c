@@ -33,3 +33,17 @@ integer_parse_u64(Slice s, uint64_t *out)
 			return false;
 	return s.len > 0;
 }
+
+size_t
+integer_format_u64(uint64_t n, char *out)
+{
+	char digits[INTEGER_TEXT_MAX];
+	size_t len = 0;
+
+	do
+		digits[len++] = (char) ('0' + n % 10);
+	while ((n /= 10) > 0);
+	for (size_t i = 0; i < len; i++)
+		out[i] = digits[len - 1 - i];
+	return len;
+}

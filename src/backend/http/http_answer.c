@@ -5,6 +5,7 @@
 #include <time.h>
 
 #include "common/escape.h"
+#include "common/integer.h"
 #include "http_client.h"
 #include "port/clock.h"
 
@@ -62,6 +63,25 @@ date_now(void)
 	return text;
 }
 
+/* Both return where they end. printf would take a tenth of a backend's time for a small answer. */
+static inline char *
+put_text(char *p, const char *text)
+{
+	return stpcpy(p, text);
+}
+
+static char *
+put_number(char *p, uint64_t n)
+{
+	return p + integer_format_u64(n, p);
+}
+
+void
+http_etag_field(uint64_t version, char out[HTTP_ETAG_FIELD_MAX])
+{
+	(void) put_text(put_number(put_text(out, "ETag: \""), version), "\"\r\n");
+}
+
 #define HEAD_ROOM 256 /* of an answer without its type, cache and fields */
 
 Status
@@ -73,19 +93,20 @@ http_answer(Buf *out, const HttpHead *h, bool closing, const HttpAnswer *a)
 	const char *type = a->type != NULL ? a->type : "", *cache = a->cache != NULL ? a->cache : "no-store";
 	size_t room = HEAD_ROOM + strlen(type) + strlen(cache) + strlen(a->fields);
 	char *p;
-	int n;
 
 	KV_TRY(buf_reserve(out, room + a->body.len));
 	p = (char *) out->data + out->len;
-	n = snprintf(p, room, "HTTP/1.1 %d %s\r\nDate: %s\r\n%s%s", a->code, reason_of(a->code), date_now(),
-				 connection, a->fields);
-	if (a->type != NULL)
-		n += snprintf(p + n, room - (size_t) n,
-					  "Content-Type: %s\r\nContent-Length: %zu\r\nCache-Control: %s\r\n"
-					  "X-Content-Type-Options: nosniff\r\n",
-					  type, a->body.len, cache);
-	out->len += (size_t) n;
-	KV_TRY(buf_append(out, "\r\n", 2));
+	p = put_number(put_text(p, "HTTP/1.1 "), (uint64_t) a->code);
+	p = put_text(put_text(p, " "), reason_of(a->code));
+	p = put_text(put_text(p, "\r\nDate: "), date_now());
+	p = put_text(put_text(put_text(p, "\r\n"), connection), a->fields);
+	if (a->type != NULL) {
+		p = put_text(put_text(p, "Content-Type: "), type);
+		p = put_number(put_text(p, "\r\nContent-Length: "), a->body.len);
+		p = put_text(put_text(p, "\r\nCache-Control: "), cache);
+		p = put_text(p, "\r\nX-Content-Type-Options: nosniff\r\n");
+	}
+	out->len = (size_t) (put_text(p, "\r\n") - (char *) out->data);
 	return h != NULL && h->method == HTTP_HEAD ? ST_OK : buf_append_slice(out, a->body);
 }
 

@@ -44,6 +44,9 @@ typedef struct HttpAnswer {
 
 /* ---- http_answer.c */
 #define HTTP_TEXT "text/plain; charset=utf-8"
+#define HTTP_ETAG_FIELD_MAX 32
+/* The field that tells a version, with its CR LF and a zero byte. */
+void http_etag_field(uint64_t version, char out[HTTP_ETAG_FIELD_MAX]);
 /* Append an answer. h NULL: to something that is no request; the connection closes. */
 KV_CHECK Status http_answer(Buf *out, const HttpHead *h, bool closing, const HttpAnswer *a);
 /* The same, an error as JSON. fields: as in HttpAnswer. */

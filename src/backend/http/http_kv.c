@@ -26,10 +26,11 @@ answer_value(HttpClient *k, const HttpHead *h, const HttpKv *q, const Entry *e)
 	char fields[FIELDS_MAX];
 	HttpAnswer a = { .code = 200, .type = BYTES, .fields = fields, .body = e->value, .cache = "no-cache" };
 	uint64_t ttl = op_ttl_left(c, e->expire_ms);
-	int n = snprintf(fields, sizeof fields, "ETag: \"%llu\"\r\n", (unsigned long long) e->version);
 
+	http_etag_field(e->version, fields);
 	if (ttl != 0)
-		snprintf(fields + n, sizeof fields - (size_t) n, "Kvd-TTL-Ms: %llu\r\n", (unsigned long long) ttl);
+		snprintf(fields + strlen(fields), sizeof fields - HTTP_ETAG_FIELD_MAX, "Kvd-TTL-Ms: %llu\r\n",
+				 (unsigned long long) ttl);
 	if (q->match.match != MATCH_NOTHING && !matches(&q->match, e->version))
 		return http_refuse(k, h, status_fail(ST_CONDITION_FAILED, "the value has another version"),
 						   e->version);
@@ -87,7 +88,7 @@ http_kv_answer(Client *c, const WriteOutcome *o)
 	if (o->status != ST_OK)
 		return http_refuse(k, k->asked, o->status, o->found_version);
 	if (o->version != 0 && k->asked->method != HTTP_DELETE)
-		snprintf(fields, sizeof fields, "ETag: \"%llu\"\r\n", (unsigned long long) o->version);
+		http_etag_field(o->version, fields);
 	if (o->tag == TAG_NUMBER) {
 		snprintf(number, sizeof number, "%lld", (long long) o->number);
 		a.code = 200;

@@ -104,7 +104,7 @@ http_refuse(HttpClient *k, const HttpHead *h, Status st, uint64_t version)
 	if (code == 401)
 		snprintf(fields, sizeof fields, "WWW-Authenticate: Basic realm=\"kvd\"\r\n");
 	if (code == 412 && version != 0)
-		snprintf(fields, sizeof fields, "ETag: \"%llu\"\r\n", (unsigned long long) version);
+		http_etag_field(version, fields);
 	return http_error(&c->out, h, c->closing, code, fields, st, status_detail());
 }
 

@@ -8,6 +8,7 @@
 #include <stdio.h>
 
 #include "common/elog.h"
+#include "common/integer.h"
 #include "resp_multi.h"
 #include "resp_pass.h"
 
@@ -17,18 +18,12 @@
 static size_t
 put_number(uint8_t *p, char type, int64_t n)
 {
-	uint8_t digits[20];
-	uint64_t left = n < 0 ? 0 - (uint64_t) n : (uint64_t) n;
-	size_t len = 0, at = 0;
+	size_t at = 0;
 
-	do
-		digits[len++] = (uint8_t) ('0' + left % 10);
-	while ((left /= 10) > 0);
 	p[at++] = (uint8_t) type;
 	if (n < 0)
 		p[at++] = '-';
-	while (len > 0)
-		p[at++] = digits[--len];
+	at += integer_format_u64(n < 0 ? 0 - (uint64_t) n : (uint64_t) n, (char *) p + at);
 	p[at++] = '\r';
 	p[at++] = '\n';
 	return at;

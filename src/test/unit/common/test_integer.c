@@ -71,6 +71,18 @@ unsigned_ones_may_be_padded(void **state)
 			fail_msg("\"%s\" was taken for %" PRIu64, bad[i], found);
 }
 
+static void
+numbers_are_written(void **state)
+{
+	char text[INTEGER_TEXT_MAX];
+
+	(void) state;
+	assert_true(slice_eq(slice_of(text, integer_format_u64(0, text)), slice_str("0")));
+	assert_true(slice_eq(slice_of(text, integer_format_u64(120, text)), slice_str("120")));
+	assert_true(
+		slice_eq(slice_of(text, integer_format_u64(UINT64_MAX, text)), slice_str("18446744073709551615")));
+}
+
 int
 main(void)
 {
@@ -78,6 +90,7 @@ main(void)
 		cmocka_unit_test(numbers_are_read),
 		cmocka_unit_test(nothing_else_is),
 		cmocka_unit_test(unsigned_ones_may_be_padded),
+		cmocka_unit_test(numbers_are_written),
 	};
 
 	return cmocka_run_group_tests(tests, NULL, NULL);
