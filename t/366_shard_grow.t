@@ -7,6 +7,8 @@
 #
 use strict;
 use warnings;
+use feature 'state';
+use POSIX qw(mkfifo);
 use Test::More;
 use FindBin;
 use lib $FindBin::Bin;
@@ -38,6 +40,27 @@ sub wait_moves
 	my ($node) = @_;
 	poll_until(sub { my $r = $node->kvctl('shard', 'moves'); $r->{code} == 0 && $r->{out} eq '' }, 120, 'moves to end');
 	return;
+}
+
+# A shell of kvctl that has read the map, and asks nothing more for now. The result gives it a last command, and
+# returns what it says to that.
+sub resting_shell
+{
+	my ($node) = @_;
+	state $shells = 0;
+	my $base = test_dir() . '/shell' . ++$shells;
+	mkfifo("$base.in", 0600) or die "$base.in: $!\n";
+	my $pid = start_command({ stdin => "$base.in", out => "$base.out", err => "$base.out" },
+		kvd_bin('kvctl'), '-u', 'kv://' . at($node) . '?timeout=30s');
+	open my $in, '>', "$base.in" or die "$base.in: $!\n";
+	syswrite $in, "count\n";
+	my $before = poll_until(sub { -s "$base.out" }, 60, 'the shell to count');
+	return sub {
+		syswrite $in, "$_[0]\n";
+		close $in;
+		waitpid $pid, 0;
+		return substr slurp("$base.out"), $before;
+	};
 }
 
 for my $kind (qw(hashed ordered)) {
@@ -91,6 +114,9 @@ for my $kind (qw(hashed ordered)) {
 		or diag explain \%keys;
 	$all_there->(KEYS + 300);
 
+	my @some = map { sprintf 'key%05d', 30 * $_ } 1 .. 60;
+	my @asked = ('count', "mget @some", join "\n", map {"get $_"} @some);
+	my @shells = map { resting_shell($n1) } @asked;
 	like(shard($n1, 'remove', 's2'), qr/goes to the other shards/, "$kind: one leaves");
 	poll_until(sub { my %now = keys_of($n1); !$now{s2} }, 120, 's2 to be empty');
 	wait_moves($n1);
@@ -99,6 +125,11 @@ for my $kind (qw(hashed ordered)) {
 	like($n3->kvctl('get', sprintf 'key%05d', $_)->{out}, qr/\A(?:$_)?$value\z/, "key $_ is there")
 		for 1, KEYS / 2, KEYS + 300;
 	is($n1->kvctl('count')->{out}, KEYS + 300 . "\n", 'no key is missing');
+	for my $command (@asked) {
+		my $wanted = $n1->kvctl({ stdin => "$command\n" })->{out};
+		my ($name) = $command =~ /(\w+)/;
+		ok($wanted ne '' && shift(@shells)->($command) eq $wanted, "a client that has the old map: $name");
+	}
 
 	like(shard($n3, 'remove', 's1'), qr/s3 keeps the map .* data of s1 goes/, "$kind: the first server goes, too");
 	poll_until(sub { my %now = keys_of($n3); !$now{s1} }, 120, 's1 to be empty');

@@ -225,7 +225,7 @@ connect_pause(kv_client *c, int ms, uint64_t deadline_ns)
 static bool
 worth_another_round(const kv_client *c, Status st, const Round *r, int cuts)
 {
-	if (c->cancelled)
+	if (c->cancelled || (c->give_up != NULL && c->give_up(c->give_up_arg)))
 		return false;
 	if (r->starting || (r->cut && cuts < HELLO_CUTS_MAX))
 		return true;

@@ -123,6 +123,9 @@ struct kv_client {
 	struct Router *router;      /* NULL: no map is known */
 	kv_client *answerer;        /* whose buffer has the last call's answer; NULL: this one's */
 	_Atomic(kv_client *) asking; /* who is waited for: kv_cancel() has to reach it */
+	/* Asked before each further round of attempts to connect: is it in vain? NULL: never. */
+	bool (*give_up)(void *arg);
+	void *give_up_arg;
 	bool refused;               /* a shard refused a request of the pipeline under way */
 	kv_client *aside;           /* for what was refused of a pipeline that began without a map; NULL: not needed */
 

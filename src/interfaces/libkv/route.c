@@ -312,9 +312,42 @@ route_home(kv_client *c, uint64_t deadline_ns, uint16_t *shard)
 
 /* ---- requests ------------------------------------------------------------- */
 
+/* A shard that is being asked. */
+typedef struct Asked {
+	kv_client *c;
+	uint16_t shard;
+	uint64_t version;     /* of the map when it was chosen */
+	uint64_t deadline_ns; /* of the request */
+	uint64_t look_ns;     /* the map is not read again before */
+} Asked;
+
+static bool
+was_removed(const Router *r, uint16_t shard, uint64_t since)
+{
+	return r->map.version > since && shard_map_shard(&r->map, shard) == NULL;
+}
+
+/* Its nodes take no connection. One that restarts is waited for, but one that was removed will not come back. */
+static bool
+look_if_removed(void *arg)
+{
+	Asked *a = arg;
+	uint64_t soon = deadline_in(REFRESH_WAIT_MS);
+	char why[STATUS_DETAIL_MAX];
+
+	if (clock_mono_ns() >= a->look_ns) {
+		snprintf(why, sizeof why, "%s", status_detail());
+		(void) ask_somebody(a->c, soon < a->deadline_ns ? soon : a->deadline_ns); /* else the old map does */
+		(void) status_fail(ST_CANNOT_CONNECT, "%s", why);
+		a->look_ns = deadline_in(spread(REFRESH_SPREAD_MS));
+	}
+	return was_removed(a->c->router, a->shard, a->version);
+}
+
 static Status
 ask_shard(kv_client *c, uint16_t shard, Slice addresses, Call *call, uint64_t deadline_ns)
 {
+	Asked asked = { .c = c, .shard = shard, .version = c->router->map.version, .deadline_ns = deadline_ns };
 	kv_client *m;
 	Buf request;
 	Status st;
@@ -330,7 +363,11 @@ ask_shard(kv_client *c, uint16_t shard, Slice addresses, Call *call, uint64_t de
 	call->doubt = false;
 	c->asking = m;
 	m->cancelled = c->cancelled;
+	m->give_up = look_if_removed;
+	m->give_up_arg = &asked;
 	st = call_here(m, call, deadline_ns);
+	m->give_up = NULL;
+	m->give_up_arg = NULL;
 	c->asking = NULL;
 	request = m->out;
 	m->out = c->out;
@@ -544,9 +581,14 @@ follow(kv_client *c, Call *call, uint64_t deadline_ns)
 static Status
 ask_chosen(kv_client *c, Call *call, uint64_t deadline_ns)
 {
+	uint64_t version = c->router->map.version;
 	Status st = ask_shard(c, call->shard, slice_of(NULL, 0), call, deadline_ns);
 	Refusal f;
 
+	if (st == ST_CANNOT_CONNECT && was_removed(c->router, call->shard, version)) {
+		c->router->learnt = true;
+		return status_fail(ST_WRONG_SHARD, "shard %u was removed meanwhile: try again", call->shard);
+	}
 	if (st != ST_WRONG_SHARD)
 		return st;
 	f = read_refusal(call);

@@ -5,7 +5,8 @@
  * for each shard that was needed, with connection and session. They are made when first needed, and used only while the
  * caller's handle is locked. The map is a hint. What has moved since is refused with WRONG_SHARD, whose answer says by
  * which move and where to; that is followed if the move is newer than what is known here, and the map is read again a
- * little later, not by all clients at once.
+ * little later, not by all clients at once. It is also read while a shard takes no connection, which may have been
+ * removed.
  *
  * REQUIRES everywhere: the handle's lock.
  */
