@@ -2,6 +2,7 @@
  * http_answer.c - answers: the status line, the fields that each one has, the body.
  */
 #include <stdio.h>
+#include <string.h>
 #include <time.h>
 
 #include "common/escape.h"
@@ -63,13 +64,7 @@ date_now(void)
 	return text;
 }
 
-/* Both return where they end. printf would take a tenth of a backend's time for a small answer. */
-static inline char *
-put_text(char *p, const char *text)
-{
-	return stpcpy(p, text);
-}
-
+/* Returns where it ends, as stpcpy() does. printf would take a tenth of a backend's time for a small answer. */
 static char *
 put_number(char *p, uint64_t n)
 {
@@ -79,7 +74,7 @@ put_number(char *p, uint64_t n)
 void
 http_etag_field(uint64_t version, char out[HTTP_ETAG_FIELD_MAX])
 {
-	(void) put_text(put_number(put_text(out, "ETag: \""), version), "\"\r\n");
+	(void) stpcpy(put_number(stpcpy(out, "ETag: \""), version), "\"\r\n");
 }
 
 #define HEAD_ROOM 256 /* of an answer without its type, cache and fields */
@@ -96,17 +91,17 @@ http_answer(Buf *out, const HttpHead *h, bool closing, const HttpAnswer *a)
 
 	KV_TRY(buf_reserve(out, room + a->body.len));
 	p = (char *) out->data + out->len;
-	p = put_number(put_text(p, "HTTP/1.1 "), (uint64_t) a->code);
-	p = put_text(put_text(p, " "), reason_of(a->code));
-	p = put_text(put_text(p, "\r\nDate: "), date_now());
-	p = put_text(put_text(put_text(p, "\r\n"), connection), a->fields);
+	p = put_number(stpcpy(p, "HTTP/1.1 "), (uint64_t) a->code);
+	p = stpcpy(stpcpy(p, " "), reason_of(a->code));
+	p = stpcpy(stpcpy(p, "\r\nDate: "), date_now());
+	p = stpcpy(stpcpy(stpcpy(p, "\r\n"), connection), a->fields);
 	if (a->type != NULL) {
-		p = put_text(put_text(p, "Content-Type: "), type);
-		p = put_number(put_text(p, "\r\nContent-Length: "), a->body.len);
-		p = put_text(put_text(p, "\r\nCache-Control: "), cache);
-		p = put_text(p, "\r\nX-Content-Type-Options: nosniff\r\n");
+		p = stpcpy(stpcpy(p, "Content-Type: "), type);
+		p = put_number(stpcpy(p, "\r\nContent-Length: "), a->body.len);
+		p = stpcpy(stpcpy(p, "\r\nCache-Control: "), cache);
+		p = stpcpy(p, "\r\nX-Content-Type-Options: nosniff\r\n");
 	}
-	out->len = (size_t) (put_text(p, "\r\n") - (char *) out->data);
+	out->len = (size_t) (stpcpy(p, "\r\n") - (char *) out->data);
 	return h != NULL && h->method == HTTP_HEAD ? ST_OK : buf_append_slice(out, a->body);
 }
 

@@ -119,7 +119,7 @@ KV_CHECK Status lsm_follow_value(const Version *v, Entry *e, Buf *own);
 /* Does a flush put a value of so many bytes into a value file (blob_threshold)? */
 bool lsm_keeps_apart(size_t length);
 /*
- * The same for keys[0..n), n <= LSM_BATCH_MAX (asserted), at once: st[i], and out[i] where it is OK. Gives
+ * lsm_get() of keys[0..n), n <= LSM_BATCH_MAX (asserted), at once: st[i], and out[i] where it is OK. Gives
  * how many keys, from the first, were answered: all, unless large values outside the cache would pass
  * LSM_BATCH_BYTES; at least one if n > 0. What is beyond them in out and st is scratch. The detail of a
  * failure is that of some key: for a certain one's, lsm_get() it. Slices stay valid until the pin ends, the

@@ -181,23 +181,6 @@ search_one(const Version *v, Slice key, uint64_t snapshot)
 }
 
 Status
-lsm_get(const Version *v, Slice key, uint64_t snapshot, Entry *out)
-{
-	TableLookup *l;
-
-	shrink_buffers();
-	l = search_one(v, key, snapshot);
-	if (l == NULL)
-		return ST_NOT_FOUND;
-	if (l->status == ST_OK && found(l, &value_of_one, v))
-		while (resolve_step(l, &value_of_one))
-			;
-	if (l->status == ST_OK)
-		*out = l->entry;
-	return l->status;
-}
-
-Status
 lsm_peek(const Version *v, Slice key, uint64_t snapshot, Entry *out)
 {
 	TableLookup *l;
@@ -210,6 +193,21 @@ lsm_peek(const Version *v, Slice key, uint64_t snapshot, Entry *out)
 	*out = l->entry;
 	if (v->ranges != NULL)
 		lsm_hide(v, snapshot, out);
+	return ST_OK;
+}
+
+Status
+lsm_get(const Version *v, Slice key, uint64_t snapshot, Entry *out)
+{
+	KV_TRY(lsm_peek(v, key, snapshot, out));
+	if (out->kind != ENTRY_VALUE_REF)
+		return ST_OK;
+	value_lookup_begin(&value_of_one, out->value);
+	while (value_lookup_step(&value_of_one))
+		;
+	KV_TRY(value_of_one.status);
+	out->kind = ENTRY_PUT;
+	out->value = value_of_one.value;
 	return ST_OK;
 }
 

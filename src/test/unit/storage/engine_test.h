@@ -138,6 +138,35 @@ ask_for_flush(void)
 	CHECK(apply_committed(&moved));
 }
 
+typedef struct Wanted {
+	const char *name;
+	uint64_t value;
+	bool found;
+} Wanted;
+
+static inline Status
+take_figure(void *arg, const char *name, uint64_t value)
+{
+	Wanted *w = arg;
+
+	if (strcmp(name, w->name) == 0) {
+		w->value = value;
+		w->found = true;
+	}
+	return ST_OK;
+}
+
+/* Of STATS; there is one of this name. */
+static inline uint64_t
+figure(const char *name)
+{
+	Wanted w = { .name = name };
+
+	MUST(kvstore_stats(take_figure, &w));
+	CHECK(w.found);
+	return w.value;
+}
+
 /* A new directory to work in; leave_dir() removes it. */
 static inline void
 enter_new_dir(void)

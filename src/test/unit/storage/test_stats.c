@@ -7,34 +7,6 @@
 #define KEYS 100
 #define READS_COUNTED 64 /* reads are told in such steps, for each process */
 
-typedef struct Wanted {
-	const char *name;
-	uint64_t value;
-	bool found;
-} Wanted;
-
-static Status
-take(void *arg, const char *name, uint64_t value)
-{
-	Wanted *w = arg;
-
-	if (strcmp(name, w->name) == 0) {
-		w->value = value;
-		w->found = true;
-	}
-	return ST_OK;
-}
-
-static uint64_t
-figure(const char *name)
-{
-	Wanted w = { .name = name };
-
-	MUST(kvstore_stats(take, &w));
-	CHECK(w.found);
-	return w.value;
-}
-
 static uint64_t
 of_level(uint32_t level, const char *what)
 {

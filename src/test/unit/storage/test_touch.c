@@ -169,26 +169,6 @@ large(char c)
 	return slice_of(big(c).data, LARGE);
 }
 
-static Status
-note_figure(void *arg, const char *name, uint64_t value)
-{
-	Entry *wanted = arg;
-
-	if (slice_eq(slice_str(name), wanted->key))
-		wanted->version = value;
-	return ST_OK;
-}
-
-static uint64_t
-figure(const char *name)
-{
-	Entry wanted = { .key = slice_str(name), .version = UINT64_MAX };
-
-	MUST(kvstore_stats(note_figure, &wanted));
-	CHECK(wanted.version != UINT64_MAX);
-	return wanted.version;
-}
-
 static void
 touch_often(const char *name, int n)
 {
