@@ -130,7 +130,7 @@ test_after_a_cut(void **state)
 		wal_test_flush();
 		assert_true(wal_close_gate(1000, &stuck));
 		atomic_store(&wal_sh->commit, end); /* as if this node were not alone */
-		wal_release_ring(end);
+		atomic_store(&wal_sh->released, end);
 		assert_ok(wal_truncate(end));
 		records--;
 		check_files();
