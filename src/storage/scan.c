@@ -170,7 +170,7 @@ spent(Scan *sc)
 }
 
 /* Of the newest version that the snapshot sees of a key: is it to be answered? */
-static bool
+static inline bool
 is_live(Scan *sc, const Entry *e)
 {
 	if (sc->has_ranges && range_view_at(&sc->ranges.base, e->key, &sc->cover) > e->version)
@@ -219,7 +219,7 @@ next_forward(Scan *sc, Entry *out)
 			return ST_NOT_FOUND;
 		if (spent(sc))
 			return status_fail(ST_BUSY, "a walk has done what it may within one read");
-		KV_TRY(buf_set(&sc->key, it->entry.key));
+		KV_TRY(key_keep(&sc->key, it->entry.key));
 		if (it->entry.version >= at) {
 			skip_versions(sc, at);
 			if (!at_key(sc))

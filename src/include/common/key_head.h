@@ -96,9 +96,29 @@ key_word_at(const uint8_t *b)
 static inline bool
 key_eq_neighbour(Slice a, Slice b)
 {
-	if (a.len != b.len || (a.len >= 8 && key_word_at(a.data + a.len - 8) != key_word_at(b.data + a.len - 8)))
-		return false;
-	return slice_eq(a, b);
+	uint64_t differ;
+
+	if (a.len != b.len || a.len < 8)
+		return slice_eq(a, b);
+	differ = key_word_at(a.data + a.len - 8) ^ key_word_at(b.data + a.len - 8);
+	if (a.len > KEY_SHORT)
+		return differ == 0 && slice_eq(a, b);
+	for (size_t at = 0; at + 8 < a.len; at += 8)
+		differ |= key_word_at(a.data + at) ^ key_word_at(b.data + at);
+	return differ == 0;
+}
+
+/* buf_set() for loops that do little else. The key must not lie in `to`. */
+KV_CHECK static inline Status
+key_keep(Buf *to, Slice key)
+{
+	if (key.len < 8 || key.len > KEY_SHORT || key.len > to->cap)
+		return buf_set(to, key);
+	for (size_t at = 0; at + 8 < key.len; at += 8)
+		memcpy(to->data + at, key.data + at, 8);
+	memcpy(to->data + key.len - 8, key.data + key.len - 8, 8);
+	to->len = key.len;
+	return ST_OK;
 }
 
 /*

@@ -60,10 +60,34 @@ the_first_difference_decides(void **state)
 		}
 }
 
+/* Over nothing, over a shorter key and over a longer one. */
+static void
+a_kept_key_is_whole(void **state)
+{
+	(void) state;
+	for (size_t old_len = 0; old_len <= LONGEST; old_len++)
+		for (size_t len = 1; len <= LONGEST; len++) {
+			Buf kept = { .data = old_len > 0 ? new_key(old_len) : NULL, .len = old_len, .cap = old_len };
+			uint8_t *key = new_key(len);
+
+			for (size_t at = 0; at < len; at++)
+				key[at] = (uint8_t) at;
+			assert_int_equal(key_keep(&kept, slice_of(key, len)), ST_OK);
+			assert_int_equal(kept.len, len);
+			assert_true(kept.cap >= len);
+			assert_memory_equal(kept.data, key, len);
+			buf_free(&kept);
+			free(key);
+		}
+}
+
 int
 main(void)
 {
-	const struct CMUnitTest tests[] = { cmocka_unit_test(the_first_difference_decides) };
+	const struct CMUnitTest tests[] = {
+		cmocka_unit_test(the_first_difference_decides),
+		cmocka_unit_test(a_kept_key_is_whole),
+	};
 
 	return cmocka_run_group_tests(tests, NULL, NULL);
 }
