@@ -3,16 +3,18 @@
  *
  * Run by any process under an epoch pin, without locks (why that is safe: memtable.c). There are no links backward:
  * a step back is a search.
+ *
+ * Neighbours in order lie anywhere in memory, and each is known only once the one before it has been read. So a walk
+ * alone would wait for memory at every node. A "lead" therefore runs ahead on level 1, and from each node that it comes
+ * to a "scout" goes on along level 0. They only fetch, so one may go too far, or from the end to the head.
  */
 #include <stdlib.h>
 
 #include "common/kv_assert.h"
 #include "memtable_internal.h"
 
-/* A walk forward fetches so many nodes ahead: neighbours in order lie anywhere in memory. */
-#define AHEAD 3
-/* It gets one node further ahead only now and then: a short walk would wait for nodes that it never comes to. */
-#define FURTHER_EVERY 16
+/* A walk forward fetches ahead at so many places: about as many cache misses as a processor waits for at once. */
+#define SCOUTS 8
 /* Levels from here on have so few nodes that they are in the processor's caches. */
 #define CACHED_LEVEL 4
 
@@ -20,17 +22,18 @@ typedef struct MemtableIter {
 	Iter base;
 	const Memtable *m;
 	Link at;
-	Link ahead; /* fetched up to here; 0: the end */
-	int steps;  /* from at to ahead, unless nodes came in between */
-	unsigned moves;
-	Walk walk;  /* of a seek that is under way */
+	Link lead;        /* the head, or a node of level 1 */
+	unsigned lead_by; /* nodes of level 1 that it is ahead, unless others came in between; 0: it has not set out */
+	Link scouts[SCOUTS];
+	unsigned sent; /* scouts since the last seek; a new one takes the place of the oldest */
+	Walk walk;     /* of a seek that is under way */
 } MemtableIter;
 
 static void
 iter_set(MemtableIter *it, Link link)
 {
-	it->at = it->ahead = link;
-	it->steps = 0;
+	it->at = link;
+	it->lead_by = it->sent = 0;
 	it->base.valid = link != 0;
 	if (link != 0)
 		memtable_node_entry(node_at(it->m, link), &it->base.entry);
@@ -68,15 +71,32 @@ fetch(const Node *n)
 	__builtin_prefetch((const uint8_t *) n + 128);
 }
 
-/* Ask for one more node ahead. This waits for the one before it, unless that was asked for a while ago. */
+/* All go one node further. Each reads a node that was asked for a while ago. */
 static void
-fetch_ahead(MemtableIter *it)
+move_scouts(MemtableIter *it)
 {
-	if (it->steps >= AHEAD || it->ahead == 0)
+	for (unsigned i = 0; i < SCOUTS && i < it->sent; i++) {
+		it->scouts[i] = next_of(it->m, it->scouts[i], 0);
+		fetch(node_at(it->m, it->scouts[i]));
+	}
+	it->lead = next_of(it->m, it->lead, 1);
+	it->lead_by++;
+	it->scouts[it->sent++ % SCOUTS] = it->lead;
+	fetch(node_at(it->m, it->lead));
+}
+
+/* The walk has come to this node. */
+static inline void
+fetch_ahead(MemtableIter *it, const Node *n)
+{
+	fetch(node_at(it->m, next_of(it->m, it->at, 0)));
+	if (n->height > 1 && it->lead_by == 0)
+		it->lead = it->at;
+	else if (n->height > 1)
+		it->lead_by--;
+	else if (it->lead_by == 0 || it->lead_by == SCOUTS)
 		return;
-	it->ahead = next_of(it->m, it->ahead, 0);
-	it->steps++;
-	fetch(node_at(it->m, it->ahead));
+	move_scouts(it);
 }
 
 static bool
@@ -95,7 +115,8 @@ memtable_iter_seek_step(Iter *base, Slice key, uint64_t version, uint32_t step)
 		return false;
 	}
 	iter_set(it, w->next);
-	fetch_ahead(it);
+	if (it->at != 0)
+		fetch_ahead(it, node_at(it->m, it->at));
 	return true;
 }
 
@@ -115,13 +136,11 @@ memtable_iter_next(Iter *base)
 
 	KV_ASSERT(base->valid);
 	it->at = next_of(it->m, it->at, 0);
-	it->steps--;
-	fetch_ahead(it);
-	if (it->steps < 1 || ++it->moves % FURTHER_EVERY == 0)
-		fetch_ahead(it);
 	base->valid = it->at != 0;
-	if (base->valid)
-		memtable_node_entry(node_at(it->m, it->at), &base->entry);
+	if (!base->valid)
+		return;
+	fetch_ahead(it, node_at(it->m, it->at));
+	memtable_node_entry(node_at(it->m, it->at), &base->entry);
 }
 
 /* No back links: they would cost memory in every node for the rarer direction. */
