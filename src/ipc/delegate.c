@@ -58,6 +58,8 @@ static CLIENT_STATE bool offered;
 static int *sockets; /* by slot, -1 none */
 static int sockets_below; /* descriptors from here on are for files */
 static uint32_t offers_seen;
+static int *answered; /* slots whose replies the last delegate_send() was done with, and that may not be back yet */
+static int nanswered;
 
 static size_t
 boxes_at(int slots)
@@ -179,9 +181,10 @@ static void
 make_sockets(void)
 {
 	sockets_below = proc_most_fds() - FDS_FOR_FILES;
-	sockets = malloc((size_t) shared->slots * sizeof *sockets);
+	sockets = malloc(2 * (size_t) shared->slots * sizeof *sockets);
 	if (sockets == NULL)
 		return; /* offers are dropped, backends do without */
+	answered = sockets + shared->slots;
 	for (int i = 0; i < shared->slots; i++)
 		sockets[i] = -1;
 }
@@ -255,6 +258,16 @@ delegate_oldest(bool *slow)
 	return oldest;
 }
 
+int
+delegate_count(void)
+{
+	int n = 0;
+
+	for (int i = PROC_AUX_COUNT, high = procslot_high_water(); i < high; i++)
+		n += atomic_load_explicit(&shared->want[i], memory_order_acquire) != 0 && boxes[i].stuck_since_ns == 0;
+	return n;
+}
+
 /* The box is the backend's again. */
 static void
 give_back(int slot)
@@ -289,8 +302,7 @@ send_reply(int slot, uint64_t timeout_ms)
 int
 delegate_send(uint64_t applied, uint64_t commit, uint32_t generation, uint64_t timeout_ms)
 {
-	int sent = 0;
-
+	nanswered = 0;
 	for (int i = PROC_AUX_COUNT, high = procslot_high_water(); i < high; i++) {
 		uint64_t want = atomic_load_explicit(&shared->want[i], memory_order_acquire);
 
@@ -299,14 +311,22 @@ delegate_send(uint64_t applied, uint64_t commit, uint32_t generation, uint64_t t
 		if (want <= applied) {
 			if (send_reply(i, timeout_ms)) {
 				give_back(i);
-				sent++;
+				answered[nanswered++] = i;
 			}
 		} else if (want > commit && boxes[i].generation != generation) {
 			net_shutdown(sockets[i]);
 			give_back(i);
 		}
 	}
-	return sent;
+	return nanswered;
+}
+
+bool
+delegate_all_back(void)
+{
+	while (nanswered > 0 && atomic_load(&shared->want[answered[nanswered - 1]]) != 0)
+		nanswered--;
+	return nanswered == 0;
 }
 
 void

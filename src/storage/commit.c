@@ -4,7 +4,8 @@
  * Run by backends (and the WAL writer for work nobody waits for). The waiting process does the work itself,
  * for all who wait: whoever finds the flush free writes and syncs everything inserted, whoever finds
  * APPLY free applies
- * everything committed; the others sleep and are woken when their position is reached. No timer.
+ * everything committed; the others sleep and are woken when their position is reached. A backend never
+ * waits for other writers to join; the WAL writer may (gather.h).
  *
  * No lost wake-up (rule A2): a waiter stores want[] before it tries the locks, and before sleeping looks once
  * more whether its position is reached or a lock it needs is free. Who gives a lock back scans want[]
@@ -17,6 +18,7 @@
  */
 #include "common/elog.h"
 #include "common/kv_assert.h"
+#include "gather.h"
 #include "ipc/delegate.h"
 #include "ipc/epoch.h"
 #include "ipc/logclock.h"
@@ -34,11 +36,6 @@
 #define UNWAITED_PAUSE_NS UINT64_C(20000000)
 /* For a process that was preempted while it copied its record: going round would only keep the CPU from it. */
 #define STRAGGLER_US UINT64_C(100)
-/*
- * The clients of so many answers write again at once, all together. A process that flushed for the first of them alone
- * would make the others wait for a sync of their own. With fewer clients it is the sync that they wait for.
- */
-#define MANY_ANSWERS 8
 /* How long the WAL writer serves delegated replies before it looks after its other duties (rule L6: 50 ms). */
 #define DELEGATED_NS UINT64_C(20000000)
 #define GATE_LOOK_MS 100 /* who waits for the log of before the election looks whether it still leads */
@@ -441,13 +438,10 @@ commit_serve_delegated(void)
 	bool any = false, slow;
 
 	do {
-		int sent = delegate_send(kvstore_applied(), wal_commit(), wal_generation(),
-								 (uint64_t) config.client_timeout);
 		uint64_t oldest;
 		uint32_t token;
 
-		if (sent > 0)
-			atomic_store_explicit(&kvs->answering_many, sent >= MANY_ANSWERS, memory_order_relaxed);
+		gather_answer();
 		oldest = delegate_oldest(&slow);
 		if (oldest == 0)
 			break;

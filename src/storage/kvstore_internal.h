@@ -100,7 +100,7 @@ typedef struct KvShared {
 	_Atomic(Superversion *) current;
 	/* -- line 2: seldom written */
 	_Alignas(64) _Atomic Lsn history_floor;  /* WAL writer; snapshots below are gone (rule A10) */
-	_Atomic uint32_t answering_many;         /* WAL writer: 1 while it answers many clients at a time */
+	_Atomic uint32_t answering_many;         /* WAL writer: 1 while it answers many clients, or gathers them */
 	_Atomic uint32_t walwriter_idle;         /* WAL writer sets 1 before a long sleep; who clears it wakes it */
 	_Atomic uint32_t stalled;                /* applier: no free memtable; compactor clears it and wakes the waiters */
 	_Atomic uint32_t no_space;               /* WAL writer: less than disk_reserve is free */

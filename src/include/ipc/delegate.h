@@ -58,11 +58,15 @@ void delegate_collect(void);
  * client does not take it; call delegate_send() again in a while.
  */
 uint64_t delegate_oldest(bool *slow);
+/* How many replies are pending and have not met a full socket. */
+int delegate_count(void);
 /*
  * Send what is wanted up to `applied`. commit and generation: see above. A client that takes nothing for timeout_ms is
  * shut down. Does not wait. Returns how many replies are done with.
  */
 int delegate_send(uint64_t applied, uint64_t commit, uint32_t generation, uint64_t timeout_ms);
+/* Has each backend whose reply the last delegate_send() was done with left another one? */
+bool delegate_all_back(void);
 /* The slot's process is gone: close its socket. Before the slot is freed. */
 void delegate_forget(int slot);
 

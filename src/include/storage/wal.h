@@ -254,6 +254,8 @@ Lsn wal_files_floor(void);
  * to do. Panics on I/O errors. After true the caller re-checks inserted (A2) and wakes those who wait.
  */
 bool wal_flush(void);
+/* How long writing and syncing has taken of late, in nanoseconds; 0 before the first time. Any process, no lock. */
+uint64_t wal_usual_flush_ns(void);
 
 /*
  * No file is ready behind the one being written, and none could be made for lack of space: refuse writes

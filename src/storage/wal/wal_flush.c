@@ -117,6 +117,19 @@ sync_part(Lsn from, Lsn to)
 		elog_panic("cannot sync the log at position %llu: %s", (unsigned long long) from, status_detail());
 }
 
+/* A mean of the last eight or so. One that took very long counts as if it had taken twice the usual time. */
+static uint64_t
+usual_after(uint64_t usual, uint64_t took)
+{
+	return usual == 0 ? took : usual - usual / 8 + (took < 2 * usual ? took : 2 * usual) / 8;
+}
+
+uint64_t
+wal_usual_flush_ns(void)
+{
+	return atomic_load_explicit(&wal_sh->usual_flush_ns, memory_order_relaxed);
+}
+
 static void
 count_flush(uint64_t began, uint64_t bytes)
 {
@@ -125,6 +138,7 @@ count_flush(uint64_t began, uint64_t bytes)
 
 	/* One writer at a time, the lock's holder. */
 	store_release(&s->last_flush_ns, now);
+	store_release(&s->usual_flush_ns, usual_after(wal_usual_flush_ns(), took));
 	store_release(&s->flushes, atomic_load_explicit(&s->flushes, memory_order_relaxed) + 1);
 	store_release(&s->flush_bytes, atomic_load_explicit(&s->flush_bytes, memory_order_relaxed) + bytes);
 	store_release(&s->flush_ns, atomic_load_explicit(&s->flush_ns, memory_order_relaxed) + took);

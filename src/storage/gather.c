@@ -1,0 +1,98 @@
+/* gather.c - the WAL writer answers, and waits a moment for the next writes of those clients; see gather.h. */
+#include "gather.h"
+
+#include "ipc/delegate.h"
+#include "ipc/procslot.h"
+#include "kvstore_internal.h"
+#include "port/clock.h"
+
+/* However slow the disk is: clients that write again at once need no longer than this, also over a local network. */
+#define WAIT_MAX_NS UINT64_C(2000000)
+/*
+ * The clients of so many answers write again at once, all together. A process that flushed for the first of them alone
+ * would make the others wait for a sync of their own.
+ */
+#define MANY_ANSWERS 8
+
+bool
+gather_due(Gather *g)
+{
+	if (g->left == 0)
+		return true;
+	g->left--;
+	return false;
+}
+
+/* One wait in vain weighs as much as two or three that were not. So a single late client costs a single round. */
+void
+gather_learn(Gather *g, bool came)
+{
+	if (came) {
+		g->pause -= (g->pause + 3) / 4;
+		return;
+	}
+	g->pause = g->pause < GATHER_PAUSE_MAX / 2 ? 2 * g->pause + 1 : GATHER_PAUSE_MAX;
+	g->left = g->pause;
+}
+
+/* It sleeps rather than yields: beside a program that never sleeps, a yield would last for milliseconds. */
+bool
+gather_wait(uint64_t most_ns)
+{
+	uint64_t until_ns = clock_mono_ns() + most_ns;
+	bool came, over;
+
+	do {
+		uint32_t token = procslot_prepare_sleep(); /* each reply that is left from here on wakes us */
+		bool slow;
+		uint64_t oldest = delegate_oldest(&slow), now = clock_mono_ns();
+
+		/* And so does whoever applies the oldest one (rule A2). */
+		atomic_store(&kvs->want[my_slot_no], oldest != 0 ? oldest | WANT_WATCH : 0);
+		atomic_thread_fence(memory_order_seq_cst);
+		came = now < until_ns && delegate_all_back();
+		over = came || now >= until_ns || (oldest != 0 && oldest <= kvstore_applied());
+		if (over)
+			procslot_cancel_sleep();
+		else
+			procslot_sleep_until(token, until_ns);
+	} while (!over);
+	atomic_store(&kvs->want[my_slot_no], 0);
+	return came;
+}
+
+/* A wait longer than a sync would lose more than it saves. */
+static uint64_t
+wait_ns(void)
+{
+	uint64_t ns = wal_usual_flush_ns();
+
+	return ns < WAIT_MAX_NS ? ns : WAIT_MAX_NS;
+}
+
+static void
+say_flush_comes(bool comes)
+{
+	atomic_store_explicit(&kvs->answering_many, comes, memory_order_relaxed);
+}
+
+void
+gather_answer(void)
+{
+	static Gather g;
+	bool slow, due, waits;
+	uint64_t oldest = delegate_oldest(&slow);
+	int sent;
+
+	due = oldest != 0 && oldest <= kvstore_applied();
+	/* A client that is alone does better to flush for itself. */
+	waits = due && delegate_count() > 1 && gather_due(&g);
+	if (waits)
+		say_flush_comes(true); /* the first may be back before the last has its answer */
+	sent = delegate_send(kvstore_applied(), wal_commit(), wal_generation(), (uint64_t) config.client_timeout);
+	if (sent == 0)
+		return;
+	say_flush_comes(waits || sent >= MANY_ANSWERS);
+	if (waits)
+		gather_learn(&g, gather_wait(wait_ns()));
+}
