@@ -6,7 +6,7 @@
 #include "kvstore_internal.h"
 #include "port/clock.h"
 
-/* However slow the disk is: clients that write again at once need no longer than this, also over a local network. */
+/* However slow the disk is, the wait holds other writes up no longer than this. */
 #define WAIT_MAX_NS UINT64_C(2000000)
 /*
  * The clients of so many answers write again at once, all together. A process that flushed for the first of them alone

@@ -18,9 +18,8 @@
 
 /* What recent rounds have shown. All 0 at first. */
 typedef struct Gather {
-	uint32_t left; /* rounds without a wait that are still to come */
-	uint32_t
-		pause; /* how many follow a wait in vain: it grows with each of those, and shrinks with the others */
+	uint32_t left;  /* rounds without a wait that are still to come */
+	uint32_t pause; /* how many follow a wait in vain; waits that pay make it smaller */
 } Gather;
 
 /* Is this round to have a wait? Ask once for each round. */

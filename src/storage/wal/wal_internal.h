@@ -85,7 +85,7 @@ typedef struct WalShared {
 	_Atomic uint64_t alone_limit;   /* set under flush ownership, gate closed (G7) */
 	_Atomic uint32_t out_of_space;  /* 1: the next segment could not be made. Flush owner, WAL writer */
 	_Atomic uint64_t last_flush_ns; /* monotonic, for "idle" */
-	_Atomic uint64_t usual_flush_ns;
+	_Atomic uint64_t usual_flush_ns; /* see wal_usual_flush_ns(). Flush owner */
 	_Atomic uint64_t flushes, flush_bytes, flush_ns, flush_ns_max;
 	/*
 	 * wal_direct.c. Flush owner; recovery. direct: 1 when the log is written past the page cache. blocks: two of
