@@ -8,45 +8,61 @@
 
 /* Longer than a client takes to wake up and ask again, also in a virtual machine. */
 #define AWAKE_NS UINT64_C(100000)
+/* About what a request saves that is awaited awake. */
+#define SAVED_NS 25000
+/* Enough for some clients in a row that are late, too little for the turn of a program that never sleeps. */
+#define CREDIT_MAX_NS 2000000
 /*
- * Requests until the next try after one that was in vain: twice as many after each further one, half as many after one
- * that was not.
+ * Requests until the next try once the credit is spent: twice as many after each further one in vain, half as many
+ * after one that was not.
  */
 #define FIRST_PAUSE 64
 #define LONGEST_PAUSE 4096
 
 /*
- * Others who want the processor get it in between. What comes after they had it for longer came too late: there are
- * more to do than processors, and then sleeping is cheaper.
+ * 0 if something came, or else how long the try took. Others who want the processor get it in between. What comes after
+ * they had it for longer came too late: there are more to do than processors, and then sleeping is cheaper.
  */
-static bool
-came_soon(int fd)
+static uint64_t
+try_awake(int fd)
 {
-	uint64_t began = clock_mono_ns();
+	uint64_t began = clock_mono_ns(), took;
 	uint8_t first;
 
 	do {
 		if (net_peek(fd, &first, sizeof first) >= 0)
-			return true;
+			return 0;
 		sched_yield();
-	} while (clock_mono_ns() - began < AWAKE_NS);
-	return false;
+		took = clock_mono_ns() - began;
+	} while (took < AWAKE_NS);
+	return took;
 }
 
 void
-awake_wait(Awake *a, int fd)
+awake_learn(Awake *a, uint64_t lost_ns)
 {
-	if (a->left > 0) {
-		a->left--;
-		return;
-	}
-	if (came_soon(fd)) {
+	if (lost_ns == 0) {
+		a->credit_ns = a->credit_ns < CREDIT_MAX_NS - SAVED_NS ? a->credit_ns + SAVED_NS : CREDIT_MAX_NS;
 		a->pause /= 2;
 		return;
 	}
+	if (lost_ns <= a->credit_ns) {
+		a->credit_ns -= (uint32_t) lost_ns;
+		return;
+	}
+	a->credit_ns = 0;
 	if (a->pause < FIRST_PAUSE)
 		a->pause = FIRST_PAUSE;
 	else if (a->pause < LONGEST_PAUSE)
 		a->pause *= 2;
 	a->left = a->pause;
+}
+
+void
+awake_wait(Awake *a, int fd)
+{
+	if (a->left > 0)
+		a->left--;
+	else
+		awake_learn(a, try_awake(fd));
 }

@@ -5,6 +5,9 @@
  * sleep and being woken takes longer than that, most of all in a virtual machine: a single client has a third more GETs
  * a second without it. Where requests do not come that soon, as with many clients, it only takes processor time. So
  * each connection learns which kind it is.
+ *
+ * Even a quick client is late now and then: in a virtual machine one time in ten to a hundred. So the time that tries
+ * have saved is a credit, which pays for tries in vain. Only when it is spent do the tries pause.
  */
 #ifndef BACKEND_AWAKE_H
 #define BACKEND_AWAKE_H
@@ -14,10 +17,13 @@
 /* Of a connection; all 0 for a new one. */
 typedef struct Awake {
 	uint32_t left;  /* so many requests are waited for asleep before it is tried again */
-	uint32_t pause; /* how many it is after a try in vain */
+	uint32_t pause; /* how many it is after a try in vain that the credit does not cover */
+	uint32_t credit_ns;
 } Awake;
 
 /* Return when there is something to read, or after some 100 us, or at once where that is not worth it. */
 void awake_wait(Awake *a, int fd);
+/* Count one try, as awake_wait() does. lost_ns: how long it took in vain; 0 if a request came. */
+void awake_learn(Awake *a, uint64_t lost_ns);
 
 #endif

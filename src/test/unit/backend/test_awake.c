@@ -91,6 +91,60 @@ test_who_becomes_quick_is_noticed(void **state)
 }
 
 static void
+come(Awake *a, int requests)
+{
+	for (int i = 0; i < requests; i++)
+		awake_learn(a, 0);
+}
+
+/* How many tries in vain, of lost_ns each, do not lead to a pause. */
+static int
+forgiven(Awake *a, uint64_t lost_ns)
+{
+	int n = 0;
+
+	for (awake_learn(a, lost_ns); a->left == 0 && n < 1000; awake_learn(a, lost_ns))
+		n++;
+	return n;
+}
+
+static void
+test_a_client_that_is_seldom_late_is_always_waited_for(void **state)
+{
+	Awake a = { 0 };
+
+	(void) state;
+	for (int i = 0; i < 1000; i++) {
+		come(&a, 9);
+		awake_learn(&a, 100000);
+		assert_int_equal(a.left, 0);
+	}
+}
+
+static void
+test_no_more_is_lost_than_was_saved(void **state)
+{
+	Awake a = { 0 };
+
+	(void) state;
+	come(&a, 12);
+	assert_int_equal(forgiven(&a, 100000), 3);
+}
+
+static void
+test_the_credit_has_a_limit(void **state)
+{
+	Awake late = { 0 }, held_up = { 0 };
+
+	(void) state;
+	come(&late, 1000000);
+	assert_int_equal(forgiven(&late, 100000), 20);
+	come(&held_up, 1000000);
+	assert_int_equal(forgiven(&held_up, 4000000), 0); /* a tick of the scheduler */
+	assert_int_equal(held_up.credit_ns, 0);
+}
+
+static void
 test_an_ended_connection_is_not_waited_for(void **state)
 {
 	Awake a = { 0 };
@@ -108,6 +162,9 @@ main(void)
 		cmocka_unit_test_setup_teardown(test_a_request_that_is_there_is_not_taken, setup, teardown),
 		cmocka_unit_test_setup_teardown(test_in_vain_it_is_tried_less_and_less, setup, teardown),
 		cmocka_unit_test_setup_teardown(test_who_becomes_quick_is_noticed, setup, teardown),
+		cmocka_unit_test(test_a_client_that_is_seldom_late_is_always_waited_for),
+		cmocka_unit_test(test_no_more_is_lost_than_was_saved),
+		cmocka_unit_test(test_the_credit_has_a_limit),
 		cmocka_unit_test_setup_teardown(test_an_ended_connection_is_not_waited_for, setup, teardown),
 	};
 
