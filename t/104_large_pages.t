@@ -33,6 +33,7 @@ is($r->{code}, 1, 'huge_pages = maybe is refused');
 $node->start(args => [ '-c', 'huge_pages=off' ]);
 is(stat_of($node, 'large'), 0, 'off: none is large');
 is(large_of($node->pid), 0, '... and the kernel agrees');
+like($node->log, qr/MB of shared memory \(.*\), 0 MB of it in large pages$/m, '... and so does the log');
 is($node->stop, 0, 'stop');
 
 # The kernel refuses: PR_SET_THP_DISABLE is inherited.
@@ -58,10 +59,12 @@ SKIP: {
 	my $begun = eval { $node->wait_ready; 1 };
 	if (!$begun) {
 		like($node->log, qr/huge_pages is on, but the system gives .* \d+ of \d+ MB/, 'on: refused in words');
-		skip 'this kernel has not enough large pages', 6;
+		skip 'this kernel has not enough large pages', 7;
 	}
 	is(stat_of($node, 'large'), stat_of($node, 'mapped'), 'on: all of it is large');
 	is(large_of($node->pid), stat_of($node, 'mapped'), '... and the kernel agrees');
+	my $mb = stat_of($node, 'mapped') >> 20;
+	like($node->log, qr/MB of shared memory \(.*\), $mb MB of it in large pages$/m, '... and so does the log');
 	is($node->stop, 0, 'stop');
 
 	# try: what is not large at the start becomes so while the node works. Its compaction worker has touched all then.
