@@ -32,9 +32,28 @@ my $main = $$;
 my $name = basename($0);
 $SIG{$_} = sub { exit 1 } for qw(INT TERM HUP);
 
+# Ticks that the CPUs had work for, and those of them that the host of a virtual machine took (proc(5), /proc/stat).
+sub cpu_ticks
+{
+	my ($user, $nice, $system, undef, undef, $irq, $softirq, $steal) = slurp('/proc/stat') =~ /\Acpu +(.*)/ ? split ' ', $1 : ();
+	return defined $steal ? ($user + $nice + $system + $irq + $softirq + $steal, $steal) : (0, 0);
+}
+
+my @ticks_at_start = cpu_ticks();
+
+sub tell_steal
+{
+	my @now = cpu_ticks();
+	my ($wanted, $taken) = map { $now[$_] - $ticks_at_start[$_] } 0, 1;
+	printf STDERR "$name: the host took %.0f %% of the CPU time that this machine wanted\n", 100 * $taken / $wanted
+		if $serial > 0 && $taken > 0.01 * $wanted;
+	return;
+}
+
 END {
 	if ($$ == $main) {
 		my $code = $?;
+		tell_steal() if $code == 0;
 		kill 'KILL', keys %running;
 		waitpid $_, 0 for keys %running;
 		$keep ? print STDERR "kept: $tmp\n" : remove_tree($tmp);
