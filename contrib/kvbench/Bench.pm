@@ -35,7 +35,8 @@ $SIG{$_} = sub { exit 1 } for qw(INT TERM HUP);
 # Ticks that the CPUs had work for, and those of them that the host of a virtual machine took (proc(5), /proc/stat).
 sub cpu_ticks
 {
-	my ($user, $nice, $system, undef, undef, $irq, $softirq, $steal) = slurp('/proc/stat') =~ /\Acpu +(.*)/ ? split ' ', $1 : ();
+	my @ticks = slurp('/proc/stat') =~ /\Acpu +(.*)/ ? split ' ', $1 : ();
+	my ($user, $nice, $system, undef, undef, $irq, $softirq, $steal) = @ticks;
 	return defined $steal ? ($user + $nice + $system + $irq + $softirq + $steal, $steal) : (0, 0);
 }
 
