@@ -53,7 +53,10 @@ $node->signal('HUP');
 poll_until(sub { $node->client->put('k', 'x' x 1001)->{status} eq 'VALUE_TOO_LARGE' }, 60, 'the new settings');
 pass('HUP reads the settings, too');
 
-# A file that cannot be opened again is complained of, in the old one.
+# A file that cannot be opened again is complained of, in the old one. A process that has yet to act on the last
+# signal would make the file anew between rename and mkdir; after a start there is none.
+$node->stop;
+$node->start;
 rename $log, "$log.1" or die "rename: $!";
 mkdir $log or die "mkdir: $!";
 $node->signal('USR1');
