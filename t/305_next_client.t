@@ -72,7 +72,10 @@ for my $case (@leave) {
 	my $pid = waits();
 	is($pid, $before, "$what: the process goes on") if $what !~ /MB/; # that one may have had enough
 	my ($resident, $shared) = (split / /, -r "/proc/$pid/statm" ? slurp("/proc/$pid/statm") : '0 0 0')[1, 2];
-	cmp_ok(($resident - $shared) * 4096, '<', 10_000_000, '... and has little memory for itself');
+	SKIP: {
+		skip 'sanitizers need memory of their own', 1 if ($ENV{KVD_BIN} || '') =~ /address|thread/;
+		cmp_ok(($resident - $shared) * 4096, '<', 10_000_000, '... and has little memory for itself');
+	}
 	$before = $pid;
 
 	# Nobody is known before he has said who he is.
