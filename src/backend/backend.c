@@ -189,8 +189,6 @@ serve(Client *c, const Protocol *const *protocols)
 
 		if (reload_if_asked())
 			take_timeouts(c->conn.fd);
-		if (config.sched_batch)
-			count_receive();
 		delegate_wait(); /* answers keep their order */
 		if (st == ST_OK && !c->known)
 			c = meet(c, protocols, &st);
@@ -282,6 +280,8 @@ void
 backend_main(const Protocol *const *protocols, int client_fd, bool reserved)
 {
 	proc_signal(SIGTERM, on_terminate);
+	if (config.sched_batch)
+		proc_sched_batch();
 	count_process();
 	if (client_fd >= 0) {
 		procslot_set_duty(DUTY_SERVING);

@@ -79,8 +79,6 @@ const char *write_reason(Status st);
 void count_bytes(uint64_t in, uint64_t out);
 /* In and out, of all clients that this slot has had. */
 uint64_t counted_bytes(void);
-/* Requests have come. This may change the scheduling of the process (crowd.h). */
-void count_receive(void);
 /* A process has begun; it has another client than its first. */
 void count_process(void);
 void count_reuse(void);

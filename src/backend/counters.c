@@ -15,7 +15,6 @@
 #include "backend/audit.h"
 #include "backend/audit_keys.h"
 #include "backend_internal.h"
-#include "crowd.h"
 #include "txn_turn.h"
 
 #define STATUS_SLOTS 128 /* codes that travel are below 100 */
@@ -29,25 +28,21 @@ typedef struct Counters {
 	_Atomic uint64_t cpu_ns; /* of all processes that had the slot */
 } Counters;
 
-static CrowdShared *crowd_shared;
 static Counters *all;
 static int count;
 static CLIENT_STATE uint64_t cpu_before; /* of those that had this process's slot before it */
-static CLIENT_STATE Crowd crowd;
 
 size_t
 backend_shmem_size(int slots)
 {
-	return turns_shmem_size() + sizeof(CrowdShared) + (size_t) slots * sizeof(Counters);
+	return turns_shmem_size() + (size_t) slots * sizeof(Counters);
 }
 
 void
 backend_shmem_init(void *mem, int slots)
 {
 	turns_shmem_init(mem);
-	crowd_shared = (CrowdShared *) (void *) ((uint8_t *) mem + turns_shmem_size());
-	atomic_init(&crowd_shared->receives, 0);
-	all = (Counters *) (void *) (crowd_shared + 1);
+	all = (Counters *) (void *) ((uint8_t *) mem + turns_shmem_size());
 	memset(all, 0, (size_t) slots * sizeof(Counters));
 	count = slots;
 }
@@ -77,12 +72,6 @@ count_bytes(uint64_t in, uint64_t out)
 {
 	add(&all[my_slot_no].bytes_in, in);
 	add(&all[my_slot_no].bytes_out, out);
-}
-
-void
-count_receive(void)
-{
-	crowd_receive(&crowd, crowd_shared, clock_mono_ns());
 }
 
 void

@@ -39,12 +39,6 @@ KV_CHECK Status proc_shm_join(void *large_page);
 bool proc_die_with_parent(pid_t parent);
 /* Throughput scheduling for this process (SCHED_BATCH) where the system has it. */
 void proc_sched_batch(void);
-/*
- * The same for a while. False: nothing changed, because the system does not have it or allow it, or because somebody
- * chose another scheduling than the usual one for this process. Call proc_sched_batch_end() only after true.
- */
-bool proc_sched_batch_begin(void);
-void proc_sched_batch_end(void);
 /* Others who want the processor get it before this process and its children (nice). For work that can wait. */
 void proc_let_others_first(void);
 /*
