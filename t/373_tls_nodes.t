@@ -77,7 +77,10 @@ $new->stop;
 $cluster->wipe($new);
 $new->{settings} = $settings;
 $cluster->blank('n3');
-$r = $cluster->kvctl('cluster', 'add', 'n3@' . $cluster->peer_address('n3'));
+poll_until(sub {
+	$r = $cluster->kvctl('cluster', 'add', 'n3@' . $cluster->peer_address('n3'));
+	return $r->{err} !~ /try again/;
+}, 60, 'a leader that takes a change');
 is($r->{code}, 0, 'a new member') or diag $r->{out} . $r->{err};
 $cluster->joined('n3');
 $cluster->wait_voters(qw(n1 n2 n3));
