@@ -11,7 +11,7 @@
 static Status
 add(RespClient *k, Slice key, int64_t step)
 {
-	uint8_t bytes[8];
+	uint8_t bytes[8] = { 0 };
 	Op op = { .kind = OP_INCR, .key = key, .value = slice_of(bytes, sizeof bytes) };
 	Status st = resp_room(k, 1, key.len + sizeof bytes);
 
