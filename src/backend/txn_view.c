@@ -281,7 +281,10 @@ txn_add(Txn *t, Slice key, int64_t step)
 	TxnSum sum = { .at = t->client->out.len };
 	TxnKey *k = t->exact ? NULL : any_entry_of(t, key);
 
-	if (k == NULL || k->need != NEED_NOTHING || k->write != WRITE_NOTHING || in_deleted_range(t, k))
+	if (k == NULL || k->write != WRITE_NOTHING || in_deleted_range(t, k))
+		return false;
+	/* That the key exists can be a condition of the increment: other increments keep it true. */
+	if (k->need != NEED_NOTHING && (k->need != NEED_PRESENCE || k->seen == 0))
 		return false;
 	sum.key = (size_t) (k - txn_key_at(t, 0));
 	if (buf_append(&t->sums, &sum, sizeof sum) != ST_OK)

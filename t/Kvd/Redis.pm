@@ -38,7 +38,7 @@ use Exporter 'import';
 use IO::Socket::INET;
 use Kvd::Test;
 
-our @EXPORT = qw(read_answers write_answers answer_is value_of elements start_redis shown);
+our @EXPORT = qw(read_answers write_answers answer_is value_of elements start_redis python_with shown);
 
 use constant PATIENCE_S => 60;
 
@@ -279,6 +279,16 @@ sub start_redis
 		$program, '--port', $port, '--bind', '127.0.0.1', '--dir', $dir, '--save', '', '--appendonly', 'no');
 	poll_until(sub { eval { Kvd::Redis->new($port) } }, PATIENCE_S, 'redis-server');
 	return $port;
+}
+
+# A Python that can import this module. undef: there is none.
+sub python_with
+{
+	my ($module) = @_;
+	for my $program (map {"$_/python3"} split(/:/, $ENV{PATH}), '/usr/bin') {
+		return $program if -x $program && run_command($program, '-c', "import $module")->{code} == 0;
+	}
+	return undef;
 }
 
 1;

@@ -134,6 +134,28 @@ acquire(RespClient *k, const Locks *l)
 	return resp_int(k, l->n);
 }
 
+/* ---- counters. The answer is the new number ---- */
+
+static Status
+increment(RespClient *k, const Locks *l)
+{
+	Slice words[] = { slice_str("incrby"), l->key[0], l->arg[0] };
+
+	return resp_cmd_incrby(k, &(RespRequest){ resp_find(words[0]), 3, words });
+}
+
+/* A key that is absent stays so, and the answer is null. */
+static Status
+increment_existing(RespClient *k, const Locks *l)
+{
+	bool exists;
+
+	KV_TRY(resp_check_key(l->key[0]));
+	KV_TRY(txn_exists(k->txn, resp_internal(k, l->key[0]), &exists));
+	return exists ? increment(k, l) : resp_null(k);
+}
+
+#define INCREMENT "returnredis.call('incrby',keys[1],argv[1])"
 #define IF_MINE "ifredis.call('get',keys[1])==argv[1]thenreturnredis.call("
 #define ELSE_NOT ")elsereturn0end"
 
@@ -154,6 +176,11 @@ static const Script scripts[] = {
 	{ "68861aa8724846c4d49fb1b44ff4aa7d57e0fe5c", IF_MINE "'del',keys[1]" ELSE_NOT, 1, release },
 	{ "9a986bcc6034fd4f6b064f07ab6b02d8bd2631e2", IF_MINE "'pexpire',keys[1],argv[2]" ELSE_NOT, 2, keep_ms },
 	{ "9d14560700a7bb3af67165b582245aab2b4f080e", IF_MINE "'expire',keys[1],argv[2]" ELSE_NOT, 2, keep_s },
+	/* django-redis: incr() and decr(). If these are refused, it reads and writes, and loses increments */
+	{ "f4a7da3e5d8ea3b46642af08427151cae0190400",
+	  "localexists=redis.call('exists',keys[1])if(exists==1)then" INCREMENT "elsereturnfalseend", 1,
+	  increment_existing },
+	{ "4d15273b16b10c15e1d9202cbe93c959ab7d250b", INCREMENT, 1, increment },
 };
 
 static bool
@@ -192,7 +219,7 @@ no_script(RespClient *k)
 static Status
 unknown(RespClient *k)
 {
-	return resp_error(k, "ERR kvd runs no scripts, except those that release or extend a lock");
+	return resp_error(k, "ERR kvd runs no scripts, except some that handle a lock or a counter");
 }
 
 /* ---- commands */
@@ -217,7 +244,8 @@ resp_cmd_eval(RespClient *k, const RespRequest *r)
 		return by_digest ? no_script(k) : unknown(k);
 	l = (Locks){ r->arg + FIRST_KEY, (int) keys, r->arg + FIRST_KEY + keys };
 	if (l.n < 1 || r->n - FIRST_KEY - l.n < s->args || (s->text != NULL && l.n > 1))
-		return resp_error(k, "ERR this script takes the keys of locks and %d arguments", s->args);
+		return resp_error(k, "ERR this script takes %s and %d arguments",
+						  s->text != NULL ? "one key" : "the keys of locks", s->args);
 	return s->run(k, &l);
 }
 
