@@ -16,6 +16,7 @@ use IO::Socket::INET;
 use Kvd::Test;
 use Kvd::Proto qw(:all);
 use Kvd::Cluster;
+use Kvd::Http;
 
 my $node = Kvd::Test->new('main')->init(max_connections => 2, reserved_connections => 1)->start;
 
@@ -32,21 +33,7 @@ sub dial
 sub answer
 {
 	my ($s, $no_body) = @_;
-	local $SIG{ALRM} = sub { die "no answer within 30 s\n" };
-	alarm 30;
-	my $first = readline $s;
-	return alarm(0) && undef if !defined $first;
-	my ($code) = $first =~ m{\AHTTP/1\.1 (\d{3}) [\w ]+\r\n\z} or die "no status line: $first";
-	my %field;
-	while (defined(my $line = readline $s)) {
-		last if $line eq "\r\n";
-		$line =~ /\A([\w-]+): (.*)\r\n\z/ or die "no header: $line";
-		$field{ lc $1 } = $2;
-	}
-	my $body = '';
-	read $s, $body, $field{'content-length'} if !$no_body;
-	alarm 0;
-	return { code => $code, field => \%field, body => $body };
+	return $no_body ? Kvd::Http->on($s)->head : Kvd::Http->on($s)->answer;
 }
 
 # One request on a connection of its own.

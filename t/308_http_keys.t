@@ -13,6 +13,7 @@ use FindBin;
 use lib $FindBin::Bin;
 use IO::Socket::INET;
 use Kvd::Test;
+use Kvd::Http;
 use Kvd::Proto qw(:all);
 
 my $node = Kvd::Test->new('main')->init(max_value_size => '100kB')->start;
@@ -32,17 +33,9 @@ my %field;
 sub answer
 {
 	my ($no_body) = @_;
-	local $SIG{ALRM} = sub { die "no answer within 30 s\n" };
-	alarm 30;
-	my ($code) = (readline($s) || 'the end') =~ m{\AHTTP/1\.1 (\d{3})} or die "no answer\n";
-	%field = ();
-	while (defined(my $line = readline $s)) {
-		last if $line eq "\r\n";
-		$field{ lc $1 } = $2 if $line =~ /\A([\w-]+): (.*)\r\n\z/;
-	}
-	my $body = '';
-	read $s, $body, $field{'content-length'} || 0 if !$no_body;
-	alarm 0;
+	my $r = ($no_body ? Kvd::Http->on($s)->head : Kvd::Http->on($s)->answer) or die "no answer\n";
+	my ($code, $body) = @$r{qw(code body)};
+	%field = %{ $r->{field} };
 	return $code >= 400 ? "$code " . ($body =~ /"error":"(\w+)"/ ? $1 : '') : length $body ? "$code $body" : $code;
 }
 

@@ -13,6 +13,7 @@ use lib $FindBin::Bin;
 use IO::Socket::INET;
 use POSIX ();
 use Kvd::Test;
+use Kvd::Http;
 
 my $node = Kvd::Test->new('main')->init(max_value_size => '100kB')->start;
 
@@ -32,18 +33,8 @@ sub txn
 	$type ||= 'application/json';
 	my $framed = $chunked ? sprintf "Transfer-Encoding: chunked\r\n\r\n%x\r\n%s\r\n0\r\n\r\n", length $body, $body
 		: 'Content-Length: ' . length($body) . "\r\n\r\n$body";
-	local $SIG{ALRM} = sub { die "no answer within 30 s\n" };
-	alarm 30;
 	print $s "POST /v1/txn HTTP/1.1\r\nHost: localhost\r\nContent-Type: $type\r\n$framed";
-	my ($code) = (readline($s) || 'the end') =~ m{\AHTTP/1\.1 (\d{3})} or die "no answer\n";
-	my $length = 0;
-	while (defined(my $line = readline $s)) {
-		last if $line eq "\r\n";
-		$length = $1 if $line =~ /\AContent-Length: (\d+)/;
-	}
-	my $answer;
-	read $s, $answer, $length;
-	alarm 0;
+	my ($code, $answer) = @{ Kvd::Http->on($s)->answer or die "no answer\n" }{qw(code body)};
 	$answer =~ s/\n\z//;
 	return "$code $answer";
 }

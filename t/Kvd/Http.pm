@@ -17,7 +17,10 @@ Kvd::Http - HTTP/1.1 byte by byte, for tests
 
 One connection, which is kept. C<ask> returns undef when it has ended. C<whole> is false when the answer broke off
 before its end; C<chunks> are the sizes of its chunks. C<receive_buffer> given to C<new> makes a client that takes no
-more bytes than that before it reads.
+more bytes than that before it reads; C<from> is the loopback address that it connects from.
+
+The client is strict. It dies on an answer that RFC 9110 or RFC 9112 forbids, and on one whose end it cannot find: a
+real client would wait for ever, or take the next answer for a part of this one.
 
 =cut
 
@@ -33,11 +36,15 @@ sub new
 	my ($class, $port, %o) = @_;
 	my $s = IO::Socket::INET->new(Proto => 'tcp') or die "no socket: $!\n";
 	setsockopt $s, SOL_SOCKET, SO_RCVBUF, pack('i', $o{receive_buffer}) if $o{receive_buffer};
+	bind $s, pack_sockaddr_in(0, inet_aton($o{from})) or die "cannot bind to $o{from}: $!\n" if $o{from};
 	connect $s, pack_sockaddr_in($port, inet_aton('127.0.0.1')) or die "cannot connect to port $port: $!\n";
 	binmode $s;
 	$s->autoflush(1);
 	return bless { socket => $s }, $class;
 }
+
+# The same on a socket that is connected already.
+sub on { my ($class, $s) = @_; return bless { socket => $s }, $class }
 
 sub socket { return $_[0]{socket} }
 
@@ -66,6 +73,43 @@ sub patiently
 	return $result;
 }
 
+my $TOKEN = qr/[!#\$%&'*+.^_`|~0-9A-Za-z-]+/;
+my $DAY = qr/(?:Mon|Tue|Wed|Thu|Fri|Sat|Sun)/;
+my $MONTH = qr/(?:Jan|Feb|Mar|Apr|May|Jun|Jul|Aug|Sep|Oct|Nov|Dec)/;
+
+# The form of the fields that a client acts on. Each of them may be sent once.
+my %FORM = (
+	'allow' => qr/\A$TOKEN(?:, $TOKEN)*\z/,
+	'connection' => qr/\A(?:close|keep-alive)\z/,
+	'content-length' => qr/\A\d+\z/,
+	'content-type' => qr{\A$TOKEN/$TOKEN(?:; ?$TOKEN=$TOKEN)*\z},
+	'date' => qr/\A$DAY, \d\d $MONTH \d{4} \d\d:\d\d:\d\d GMT\z/,
+	'etag' => qr{\A(?:W/)?"[!#-~]*"\z},
+	'location' => qr{\Ahttps?://[!-~]+\z},
+	'retry-after' => qr/\A\d+\z/,
+	'transfer-encoding' => qr/\Achunked\z/,
+);
+
+# The field that an answer with this code must have.
+my %NEEDS = (304 => 'etag', 307 => 'location', 401 => 'www-authenticate', 405 => 'allow');
+
+sub has_no_body { my ($r) = @_; return $r->{code} < 200 || $r->{code} == 204 || $r->{code} == 304 }
+sub closes { my ($r) = @_; return ($r->{field}{connection} // '') eq 'close' }
+
+sub check_head
+{
+	my ($r) = @_;
+	my ($code, $field) = @$r{qw(code field)};
+	my $framings = grep { defined $field->{$_} } qw(content-length transfer-encoding);
+	die "answer $code has both Content-Length and Transfer-Encoding\n" if $framings == 2;
+	die "answer $code may have no Content-Length or Transfer-Encoding\n" if $framings && ($code < 200 || $code == 204);
+	die "answer $code does not say where it ends\n" if !$framings && !has_no_body($r) && !closes($r);
+	die "answer $code has no Date\n" if $code >= 200 && !defined $field->{date};
+	die "answer $code has no $NEEDS{$code}\n" if $NEEDS{$code} && !defined $field->{ $NEEDS{$code} };
+	die "answer $code has a body without Content-Type\n" if $field->{'content-length'} && !$field->{'content-type'};
+	return $r;
+}
+
 # Status line and fields of the next answer.
 sub head
 {
@@ -74,57 +118,79 @@ sub head
 	return patiently(sub {
 		my $first = readline $s;
 		return undef if !defined $first;
-		my ($code) = $first =~ m{\AHTTP/1\.1 (\d{3}) [\w ]+\r\n\z} or die "no status line: $first";
+		die "bytes follow an answer that closed the connection: $first" if $self->{closed};
+		my ($code) = $first =~ m{\AHTTP/1\.1 ([1-5]\d\d) [ -~]+\r\n\z} or die "no status line: $first";
 		my %r = (code => $code, field => {}, body => '', chunks => [], whole => 1);
-		while (defined(my $line = readline $s)) {
-			last if $line eq "\r\n";
-			$line =~ /\A([\w-]+): (.*)\r\n\z/ or die "no header: $line";
-			$r{field}{ lc $1 } = $2;
+		while ((my $line = readline($s) // die "answer $code ends inside its head\n") ne "\r\n") {
+			my ($name, $value) = $line =~ /\A($TOKEN): ([\t -~]*)\r\n\z/ or die "no header: $line";
+			$name = lc $name;
+			die "a malformed header: $line" if $FORM{$name} && $value !~ $FORM{$name};
+			die "a repeated header: $line" if $FORM{$name} && defined $r{field}{$name};
+			$r{field}{$name} = join ', ', $r{field}{$name} // (), $value;
 		}
-		return \%r;
+		$self->{closed} = closes(\%r);
+		return check_head(\%r);
 	});
 }
 
 sub take
 {
 	my ($self, $n, $r) = @_;
-	my $bytes;
+	my $bytes = '';
 	read $self->{socket}, $bytes, $n;
 	$r->{whole} = 0 if length $bytes < $n;
 	return $bytes;
 }
 
-# What belongs to that head.
+sub take_chunks
+{
+	my ($self, $r) = @_;
+	while ($r->{whole}) {
+		my $line = readline $self->{socket};
+		if (!defined $line || $line !~ /\n\z/) {
+			$r->{whole} = 0;
+			last;
+		}
+		my $size = hex(($line =~ /\A([0-9a-fA-F]+)\r\n\z/)[0] // die "no size of a chunk: $line");
+		push @{ $r->{chunks} }, $size;
+		$r->{body} .= $self->take($size, $r);
+		die "a chunk is longer than its size\n" if $self->take(2, $r) ne "\r\n" && $r->{whole};
+		last if $size == 0;
+	}
+	return;
+}
+
+# What belongs to that head: RFC 9112 6.3.
 sub body
 {
 	my ($self, $r) = @_;
+	return $r if has_no_body($r);
 	return patiently(sub {
-		if (!$r->{field}{'transfer-encoding'}) {
-			$r->{body} = $self->take($r->{field}{'content-length'} || 0, $r);
-			return $r;
-		}
-		while ($r->{whole}) {
-			my $line = readline $self->{socket};
-			if (!defined $line || $line !~ /\A([0-9a-f]+)\r\n\z/) {
-				$r->{whole} = 0;
-				last;
-			}
-			my $size = hex $1;
-			push @{ $r->{chunks} }, $size;
-			$r->{body} .= $self->take($size, $r);
-			$r->{whole} = 0 if $self->take(2, $r) ne "\r\n";
-			last if $size == 0;
+		if ($r->{field}{'transfer-encoding'}) {
+			$self->take_chunks($r);
+		} elsif (defined $r->{field}{'content-length'}) {
+			$r->{body} = $self->take($r->{field}{'content-length'}, $r);
+		} else {
+			local $/;
+			$r->{body} = readline($self->{socket}) // '';
 		}
 		return $r;
 	});
+}
+
+# The next answer, with its body.
+sub answer
+{
+	my ($self) = @_;
+	my $r = $self->head;
+	return $r && $self->body($r);
 }
 
 sub ask
 {
 	my ($self, $method, $target, %o) = @_;
 	$self->send_request($method, $target, %o);
-	my $r = $self->head;
-	return $r && $method ne 'HEAD' ? $self->body($r) : $r;
+	return $method eq 'HEAD' ? $self->head : $self->answer;
 }
 
 1;

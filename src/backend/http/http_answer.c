@@ -100,6 +100,8 @@ http_answer(Buf *out, const HttpHead *h, bool closing, const HttpAnswer *a)
 		p = put_number(stpcpy(p, "\r\nContent-Length: "), a->body.len);
 		p = stpcpy(stpcpy(p, "\r\nCache-Control: "), cache);
 		p = stpcpy(p, "\r\nX-Content-Type-Options: nosniff\r\n");
+	} else if (!a->streamed && a->code != 204 && a->code != 304) {
+		p = stpcpy(p, "Content-Length: 0\r\n"); /* without it a client waits for a body: RFC 9112 6.3 */
 	}
 	out->len = (size_t) (stpcpy(p, "\r\n") - (char *) out->data);
 	return h != NULL && h->method == HTTP_HEAD ? ST_OK : buf_append_slice(out, a->body);

@@ -40,6 +40,7 @@ typedef struct HttpAnswer {
 	const char *cache;  /* Cache-Control; NULL: no-store */
 	const char *fields; /* more of them, each with its CR LF; "" */
 	Slice body;
+	bool streamed; /* the body follows in chunks, or until the connection ends: it has no Content-Length */
 } HttpAnswer;
 
 /* ---- http_answer.c */

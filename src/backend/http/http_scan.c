@@ -173,7 +173,9 @@ static Status
 answer_lines(HttpClient *k, const HttpHead *h, Lines *l)
 {
 	Client *c = &k->client;
-	HttpAnswer a = { .code = 200, .fields = l->chunked ? FIELDS "Transfer-Encoding: chunked\r\n" : FIELDS };
+	HttpAnswer a = { .code = 200,
+					 .fields = l->chunked ? FIELDS "Transfer-Encoding: chunked\r\n" : FIELDS,
+					 .streamed = true };
 	size_t begin = c->out.len, head;
 	bool more;
 	Status st;
