@@ -71,7 +71,7 @@ check(['put', 't', 'y', '--keep-ttl'], 0, qr/\d/);
 check(['get', 't', '--with-version'], 0, qr/\At\ty\t\d+\t3[56]\d{5}\n\z/);
 check(['put', 't', 'y'], 0, qr/\d/);
 check(['get', 't', '--with-version'], 0, qr/\At\ty\t\d+\t\n\z/);
-check(['put', 't', 'x', '--ttl', '10x'], 2, '', qr/"10x" is not a time; write a number and ms/);
+check(['put', 't', 'x', '--ttl', '10x'], 2, '', qr/"10x" is not a time; write a number and a unit/);
 check(['put', 't', 'x', '--ttl', '86400000'], 0, qr/\d/);
 check(['get', 't', '--with-version', '--format', 'json'], 0, qr/"ttl_ms":86[34]\d{5}\b/);
 

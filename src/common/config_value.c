@@ -2,12 +2,13 @@
  * config_value.c - the table of settings; values from text and back.
  *
  * Pure. Numbers are integers with an optional unit after optional blanks; no unit means the base unit
- * (bytes, milliseconds).
+ * (bytes, milliseconds). Times are read by duration.c.
  */
 #include <stdio.h>
 #include <string.h>
 #include <strings.h>
 
+#include "common/duration.h"
 #include "common/kv_assert.h"
 #include "config_internal.h"
 
@@ -42,12 +43,11 @@ typedef struct Unit {
 	int64_t factor;
 } Unit;
 
-/* Smallest first. "us" has no whole factor: see unit_scale(). */
+/* Smallest first. Times are printed in these units. */
 static const Unit size_units[] = { { "B", 1 }, { "kB", 1024 }, { "MB", 1024 * 1024 }, { "GB", 1024 * 1024 * 1024 },
 	{ "TB", INT64_C(1024) * 1024 * 1024 * 1024 }, { NULL, 0 } };
 static const Unit time_units[] = { { "ms", 1 }, { "s", 1000 }, { "min", 60 * 1000 }, { "h", 3600 * 1000 },
 	{ "d", 24 * 3600 * 1000 }, { NULL, 0 } };
-#define US_PER_MS 1000
 
 static bool
 is_size(const Setting *s)
@@ -92,7 +92,7 @@ static Status
 fail_syntax(const Setting *s, const char *text)
 {
 	const char *expected = is_size(s) ? "a size such as 64MB (units B, kB, MB, GB, TB)"
-		: s->type == CONFIG_TIME_MS             ? "a time such as 250ms (units us, ms, s, min, h, d)"
+		: s->type == CONFIG_TIME_MS             ? "a time such as 250ms (units " DURATION_UNITS ")"
 		: s->type == CONFIG_BOOL                ? "on or off"
 		                                        : "a whole number";
 
@@ -117,12 +117,6 @@ unit_scale(const Setting *s, const char *unit, int64_t *v, bool *huge)
 
 	if (*unit == '\0')
 		return true;
-	if (s->type == CONFIG_TIME_MS && strcmp(unit, "us") == 0) {
-		if (*v % US_PER_MS != 0)
-			return false;
-		*v /= US_PER_MS;
-		return true;
-	}
 	for (; u != NULL && u->name != NULL; u++) {
 		if (strcmp(unit, u->name) == 0) {
 			*huge = *huge || __builtin_mul_overflow(*v, u->factor, v);
@@ -159,6 +153,22 @@ parse_number(const Setting *s, const char *text, int64_t *out)
 		return status_fail(ST_BAD_SETTING,
 			"%s is not a valid value for \"%s\": it must be a power of two, such as 16MB", text,
 			s->name);
+	*out = v;
+	return ST_OK;
+}
+
+static Status
+parse_time(const Setting *s, const char *text, int64_t *out)
+{
+	bool negative = *text == '-';
+	uint64_t ms = 0;
+	Status st = duration_parse(slice_str(text + negative), DURATION_WHOLE_MS, &ms);
+	int64_t v = negative ? -(int64_t) ms : (int64_t) ms;
+
+	if (st == ST_USAGE)
+		return fail_syntax(s, text);
+	if (st != ST_OK || v < s->min || v > s->max)
+		return fail_range(s, text);
 	*out = v;
 	return ST_OK;
 }
@@ -278,8 +288,9 @@ config_value_parse(const Setting *s, const char *text, Config *c)
 	case CONFIG_INT:
 	case CONFIG_SIZE:
 	case CONFIG_SIZE_POW2:
-	case CONFIG_TIME_MS:
 		return parse_number(s, text, number_of(s, c));
+	case CONFIG_TIME_MS:
+		return parse_time(s, text, number_of(s, c));
 	case CONFIG_ENUM:
 		return parse_enum(s, text, number_of(s, c));
 	case CONFIG_SET:

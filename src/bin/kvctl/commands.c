@@ -372,7 +372,7 @@ command_help_list(FILE *f)
 	fputs("\nkvctl help COMMAND explains a command and its options.\n"
 	      "To log in, set KVD_USER and KVD_PASSWORD_FILE, or write ~/.kvpass; at a terminal kvctl asks. With -D,\n"
 	      "whoever may read the data directory is an administrator.\n"
-	      "TIME is a number with ms, s, min, h or d (500ms, 5s); a bare number is milliseconds.\n"
+	      "TIME is a number with ms, s, min, h, d or w (500ms, 5s, 1d12h); a bare number is milliseconds.\n"
 	      "On a terminal, kvctl shows a result that is longer than the window in a pager (PAGER; default: less -S).\n"
 	      "It cuts a table that is wider than the window; --expanded shows everything.\n"
 	      "exit codes: 0 done, 1 key absent or condition false, 2 wrong usage or problem with a local file,\n"

@@ -73,7 +73,7 @@ KV_CHECK Status words_split(Words *w, const char *line, size_t len);
 void words_free(Words *w);
 /* Is \ followed by a letter or a digit? \\ and \" can't be meant otherwise. */
 bool escape_is_doubtful(const char *text, size_t len);
-/* "250ms" "5s" "10min" "1h" "7d"; a bare number is in ms, as in settings. */
+/* duration_parse() for an option; a bare number is in ms, as in settings. */
 KV_CHECK Status time_parse(const char *text, uint64_t *ms);
 KV_CHECK Status u64_parse(const char *text, uint64_t *out);
 KV_CHECK Status i64_parse(const char *text, int64_t *out);

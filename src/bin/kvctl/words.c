@@ -7,6 +7,7 @@
 #include <inttypes.h>
 #include <stdlib.h>
 
+#include "common/duration.h"
 #include "kvctl.h"
 
 static bool
@@ -138,20 +139,7 @@ words_free(Words *w)
 Status
 time_parse(const char *text, uint64_t *ms)
 {
-	static const struct { const char *unit; uint64_t ms; } units[] = {
-		{ "", 1 }, { "ms", 1 }, { "s", 1000 }, { "min", 60000 }, { "h", 3600000 }, { "d", 86400000 },
-	};
-	char *unit = NULL;
-	double v = text[0] >= '0' && text[0] <= '9' ? strtod(text, &unit) : -1;
-
-	for (size_t i = 0; v >= 0 && i < sizeof units / sizeof units[0]; i++) {
-		if (strcmp(unit, units[i].unit) != 0 || v * (double) units[i].ms > 9007199254740992.0)
-			continue;
-		*ms = (uint64_t) (v * (double) units[i].ms + 0.5);
-		return ST_OK;
-	}
-	return status_fail(ST_USAGE,
-		"\"%s\" is not a time; write a number and ms (if left out), s, min, h or d, such as 5s", text);
+	return duration_parse(slice_str(text), 0, ms) == ST_OK ? ST_OK : ST_USAGE;
 }
 
 Status

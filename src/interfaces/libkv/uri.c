@@ -6,6 +6,7 @@
 #include <stdio.h>
 #include <stdlib.h>
 
+#include "common/duration.h"
 #include "common/environment.h"
 #include "libkv_internal.h"
 
@@ -88,23 +89,13 @@ hosts_parse(const char *text, size_t len, uint16_t default_port, Options *o)
 static Status
 timeout_parse(const char *text, int *out)
 {
-	static const struct { const char *unit; double ms; } units[] = {
-		{ "", 1 }, { "us", 0.001 }, { "ms", 1 }, { "s", 1000 }, { "min", 60000 }, { "h", 3600000 },
-	};
-	char *unit;
-	double v = text[0] >= '0' && text[0] <= '9' ? strtod(text, &unit) : -1;
+	uint64_t ms;
 
-	for (size_t i = 0; v >= 0 && i < sizeof units / sizeof units[0]; i++) {
-		double ms = v * units[i].ms;
-
-		if (strcmp(unit, units[i].unit) != 0)
-			continue;
-		if (ms > TIMEOUT_MAX_MS || ms <= 0)
-			break;
-		*out = ms < 1 ? 1 : (int) ms;
-		return ST_OK;
-	}
-	return status_fail(ST_USAGE, "timeout \"%s\" is not a time from 1ms to 24h (such as 250ms or 5s)", text);
+	if (duration_parse(slice_str(text), 0, &ms) != ST_OK || ms == 0 || ms > TIMEOUT_MAX_MS)
+		return status_fail(ST_USAGE,
+			"timeout \"%s\" is not a time from 1ms to 24h (such as 250ms or 5s; units " DURATION_UNITS ")", text);
+	*out = (int) ms;
+	return ST_OK;
 }
 
 /* The place of `text` in the words, or USAGE naming them. */

@@ -207,10 +207,11 @@ static void
 times(void **state)
 {
 	static const struct { const char *text; int64_t ms; } good[] = {
+		{ "1m30s", 90000 }, { "1.5 sec", 1500 },
 		{ "250", 250 }, { "250ms", 250 }, { "3000us", 3 }, { "0us", 0 }, { "2s", 2000 }, { "3min", 180000 },
 		{ "2h", 7200000 }, { "1d", 86400000 },
 	};
-	static const char *const bad[] = { "1m", "1sec", "500us", "1MB", "ms" };
+	static const char *const bad[] = { "1M", "1y", "500us", "1MB", "ms" };
 
 	(void) state;
 	for (size_t i = 0; i < sizeof good / sizeof good[0]; i++) {
@@ -222,7 +223,7 @@ times(void **state)
 	}
 	for (size_t i = 0; i < sizeof bad / sizeof bad[0]; i++) {
 		assert_int_equal(config_check("idle_timeout", bad[i]), ST_BAD_SETTING);
-		assert_non_null(strstr(status_detail(), "expected a time such as 250ms (units us, ms, s, min, h, d)"));
+		assert_non_null(strstr(status_detail(), "expected a time such as 250ms (units us, ms, s, min, h, d, w)"));
 	}
 }
 

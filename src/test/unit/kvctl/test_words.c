@@ -65,7 +65,7 @@ test_split_many(void **state)
 static void
 test_numbers(void **state)
 {
-	static const char *const bad_times[] = { "", "x", "5 s", "-1s", "5sec", "s", "1e99d" };
+	static const char *const bad_times[] = { "", "x", "5s ", "-1s", "5y", "s", "1e99d" };
 	static const char *const bad_u64[] = { "", "-1", "1x", " 1", "18446744073709551616" };
 	uint64_t ms, u;
 	int64_t i;

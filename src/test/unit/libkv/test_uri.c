@@ -75,7 +75,7 @@ test_bad(void **state)
 	static const char *const bad[] = {
 		"http://h/", "kv://h:0/", "kv://h:65536/", "kv://h:x/", "kv://h:/", "kv://,/", "kv://a,/", "kv://[::1/",
 		"kv://::1/",
-		"kv://[::1]x/", "kv://h/path", "kv://h/?timeout", "kv://h/?timeout=0", "kv://h/?timeout=5 s",
+		"kv://[::1]x/", "kv://h/path", "kv://h/?timeout", "kv://h/?timeout=0", "kv://h/?timeout=5 y",
 		"kv://h/?timeout=-1s",
 		"kv://h/?timeout=25h", "kv://h/?ack=all", "kv://h/?read=x", "kv://h/?nme=x", "kv://h/?name=%2",
 		"kv://h/?name=%",
