@@ -49,6 +49,7 @@ child_fork(pid_t *pid)
 		sigprocmask(SIG_SETMASK, &mask_before_fork, NULL);
 	if (*pid >= 0)
 		return ST_OK;
+	*pid = 0; /* callers take every other number for a process to signal and to wait for */
 	errno = err;
 	return status_fail_errno(ST_BUSY, "cannot fork");
 }

@@ -151,9 +151,8 @@ on_stop(PmState *s, PmActions *a, const PmEvent *e)
 	}
 }
 
-/* Processes that use shared memory as backends do. */
-static bool
-is_like_backend(ProcKind kind)
+bool
+pm_is_like_backend(ProcKind kind)
 {
 	return kind == PROC_BACKEND || kind == PROC_MAPPER || kind == PROC_MOVER;
 }
@@ -161,7 +160,7 @@ is_like_backend(ProcKind kind)
 static bool
 forgiven(const PmEvent *e)
 {
-	if (!is_like_backend(e->kind) || e->critical)
+	if (!pm_is_like_backend(e->kind) || e->critical)
 		return false;
 	return e->signal != 0 ? e->signal == SIGKILL : e->code == 0 || e->code == EXIT_FATAL;
 }
@@ -335,7 +334,7 @@ pm_step(PmState *s, const PmEvent *e)
 	case PM_EV_FORK_FAILED:
 		/* The launch was counted; nobody is there to end. */
 		s->alive[e->kind]--;
-		if (s->phase != PM_KILLING)
+		if (s->phase != PM_KILLING && !pm_is_like_backend(e->kind))
 			on_crash(s, &a, e);
 		break;
 	case PM_EV_TICK:

@@ -87,5 +87,7 @@ PmActions pm_step(PmState *s, const PmEvent *e);
 Status pm_accept(const PmState *s);
 /* starting, ready or stopping: what people and kvctl are told. */
 const char *pm_state_name(const PmState *s);
+/* Does it use shared memory as a backend does? The node goes on when such a process ends or cannot be forked. */
+bool pm_is_like_backend(ProcKind kind);
 
 #endif

@@ -37,6 +37,7 @@
 #define POLL_FDS 128     /* signal pipe, report pipe, listeners, refused clients */
 #define STUCK_SYNC_FACTOR 10 /* a sync may take this many times stuck_timeout */
 #define FULL_MS 100      /* many times what a backend takes to notice that its client has left */
+#define FORK_WARNING_MS 10000 /* a fork that fails again and again is logged this often */
 #define STUCK_LOOKS 3    /* a clock that jumped over a suspend makes everybody look stuck once */
 
 typedef struct Child {
@@ -140,6 +141,19 @@ announce_ready(void)
 
 static void step(PmEvent e);
 
+/* For a process that the node can do without for a while. Every turn of the loop tries to start it again. */
+static void
+warn_not_started(ProcKind kind)
+{
+	static uint64_t warned_ms[PM_KINDS];
+
+	if (warned_ms[kind] != 0 && now_ms() - warned_ms[kind] < FORK_WARNING_MS)
+		return;
+	warned_ms[kind] = now_ms();
+	elog(LOG_LEVEL_WARNING, "cannot start a %s process for now: %s. Check free memory and the limit on processes",
+	     launch_name(kind), status_detail());
+}
+
 static void
 launch_kinds(unsigned mask)
 {
@@ -152,8 +166,10 @@ launch_kinds(unsigned mask)
 		if (state.phase == PM_STARTING || state.phase == PM_RUNNING) {
 			if (launch_child((ProcKind) kind, kind, -1, close_in_child, &children[kind].pid) == ST_OK)
 				continue;
-			children[kind].pid = 0;
-			elog(LOG_LEVEL_ERROR, "cannot start the %s process: %s", launch_name((ProcKind) kind), status_detail());
+			if (pm_is_like_backend((ProcKind) kind))
+				warn_not_started((ProcKind) kind);
+			else
+				elog(LOG_LEVEL_ERROR, "cannot start the %s process: %s", launch_name((ProcKind) kind), status_detail());
 		}
 		step(failed);
 	}
@@ -391,8 +407,12 @@ keep_spares(void)
 		int slot = next_free_slot();
 
 		/* No process to be had: then a client that comes is told so, or waits until slots are cleared. */
-		if (slot < 0 || start_backend(slot, -1) != ST_OK)
+		if (slot < 0)
 			break;
+		if (start_backend(slot, -1) != ST_OK) {
+			warn_not_started(PROC_BACKEND);
+			break;
+		}
 		v.coming++;
 		v.room--;
 		ignored = 0; /* one more is tried at a time */

@@ -16,7 +16,7 @@ pid_t child_self(void);
 pid_t child_parent(void);
 /*
  * fork() with all signals blocked: the parent gets its mask back at once, the child calls
- * child_unblock_signals(). A failure has the reason in its detail.
+ * child_unblock_signals(). A failure has the reason in its detail, and sets *pid to 0.
  */
 KV_CHECK Status child_fork(pid_t *pid);
 void child_unblock_signals(void);

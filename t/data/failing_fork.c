@@ -1,0 +1,26 @@
+/*
+ * failing_fork.c - a library for LD_PRELOAD that makes fork() fail as it does at a limit on processes.
+ *
+ * While the file named by FORKS_LEFT exists, its size is the number of forks that still succeed.
+ */
+#define _GNU_SOURCE
+#include <dlfcn.h>
+#include <errno.h>
+#include <stdlib.h>
+#include <sys/stat.h>
+#include <unistd.h>
+
+pid_t
+fork(void)
+{
+	const char *path = getenv("FORKS_LEFT");
+	pid_t (*real_fork)(void);
+	struct stat st;
+
+	if (path != NULL && stat(path, &st) == 0 && (st.st_size == 0 || truncate(path, st.st_size - 1) != 0)) {
+		errno = EAGAIN;
+		return -1;
+	}
+	*(void **) &real_fork = dlsym(RTLD_NEXT, "fork");
+	return real_fork();
+}

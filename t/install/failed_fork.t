@@ -1,0 +1,91 @@
+#!/usr/bin/perl
+#
+# failed_fork.t - the programs at a limit on processes.
+#
+# Why so: containers and systemd limit the number of processes, and fork() then fails. A limit of the system does not
+# bind root and counts other suites' processes, so a preloaded library makes the call fail. A program must report the
+# failure, must never take -1 for a process, and must work again when the limit is gone.
+#
+use strict;
+use warnings;
+use Test::More;
+use FindBin;
+use lib "$FindBin::Bin/..";
+use Kvd::Test;
+use Kvd::Shards;
+
+plan skip_all => 'LD_PRELOAD is used as on Linux' if $^O ne 'linux';
+my $dir = test_dir();
+my $built = run_command('cc', '-shared', '-fPIC', '-o', "$dir/fork.so", "$FindBin::Bin/../data/failing_fork.c", '-ldl');
+die "cannot compile failing_fork.c: $built->{err}" if $built->{code} != 0;
+my @limited = ('env', "LD_PRELOAD=$dir/fork.so", "FORKS_LEFT=$dir/left",
+	'ASAN_OPTIONS=' . ($ENV{ASAN_OPTIONS} // '') . ':verify_asan_link_order=0');
+my $EAGAIN = qr/Resource temporarily unavailable/;
+
+sub allow_forks { spew("$dir/left", 'x' x $_[0]); return }
+sub allow_all_forks { unlink "$dir/left"; return }
+
+sub wait_log
+{
+	my ($node, $like) = @_;
+	return poll_until(sub { $node->log =~ $like }, 30, sub { "$like in the log:\n" . $node->log });
+}
+
+say_why('backends: clients are refused with a reason, and served again afterwards');
+my $node = Kvd::Test->new('main')->init(spare_backends => 2)->start(under => \@limited);
+allow_forks(0);
+my (@held, $refusal);
+while (!defined $refusal && @held < 20) {
+	my $c = eval { $node->client(timeout => 20) };
+	if ($c) { push @held, $c } else { $refusal = $@ }
+}
+like($refusal, qr/cannot start another process/, 'a client for which there is no process is told so');
+ok(wait_log($node, qr/WARNING: +cannot start a backend process for now: cannot fork: $EAGAIN/), 'the log says why');
+$node->signal('HUP');
+ok(wait_log($node, qr/settings reloaded/), 'a reload signals only processes that exist');
+allow_all_forks();
+is($node->client->put('k', 'v')->{status}, 'OK', 'without the limit the next client is served');
+is($node->client->stats('node.restarts')->{'node.restarts'}, 0, '... and the node has not restarted');
+
+say_why('a backup checks and syncs its files in a second process');
+$node->client->checkpoint;
+allow_forks(0);
+my $r = run_command(@limited, kvd_bin('kvctl'), '-D', $node->dir, 'backup', "$dir/backups");
+cmp_ok($r->{code}, '>', 0, 'kvctl backup fails, and not by a signal');
+like($r->{err}, qr/cannot fork: $EAGAIN/, '... with the reason');
+is(run_command(kvd_bin('kvctl'), '-D', $node->dir, 'backup', "$dir/backups")->{code}, 0, 'the next backup works');
+@held = ();
+is($node->stop, 0, 'the node stops in order while forks fail');
+
+say_why('the processes of the start: replay, compactor, WAL writer, consensus');
+for my $forks (0 .. 3) {
+	allow_forks($forks);
+	$r = $node->start(under => \@limited, fails => 1);
+	is($r->{code}, 1, "with $forks forks the start ends with exit code 1");
+	like($r->{out}, qr/cannot start the \w+ process: cannot fork: $EAGAIN/, '... and names the process');
+}
+
+say_why('kvctl start forks to make a new directory, and to run the server');
+for my $data ("$dir/new", $node->dir) {
+	allow_forks(0);
+	$r = run_command(@limited, kvd_bin('kvctl'), 'start', '-D', $data);
+	is($r->{code}, 2, 'kvctl start fails');
+	like($r->{err}, qr/cannot start a process: $EAGAIN/, '... with the reason');
+}
+allow_all_forks();
+is($node->start->client->get('k')->{value}, 'v', 'the data is still there');
+$node->stop;
+
+say_why('a shard serves its keys without the mapper, and starts it as soon as it can');
+my $shard = Kvd::Shards->new(1)->node('a')->start(under => \@limited);
+poll_until(sub { $shard->children->{mapper} }, 30, 'the mapper');
+my $c = $shard->client;
+allow_forks(0);
+$shard->kill9('mapper');
+ok(wait_log($shard, qr/cannot start a mapper process for now/), 'the log names the missing process');
+is($c->put('k', 'v')->{status}, 'OK', 'an open connection goes on working');
+allow_all_forks();
+ok(poll_until(sub { $shard->children->{mapper} }, 30, 'the next mapper'), 'the mapper is back');
+is($c->stats('node.restarts')->{'node.restarts'}, 0, '... without a restart of the node');
+
+done_testing();
