@@ -195,6 +195,10 @@ open my $sudo, '>', "$dir/bin/sudo" or die;    # where we are not root
 print $sudo "#!$sh\nshift\nexec \"\$@\"\n";
 close $sudo or die;
 chmod 0755, "$dir/bin/sudo" or die;
+open my $rc, '>', "$dir/bin/update-rc.d" or die;
+print $rc "#!$sh\necho \"\$*\" >>$dir/services\n";
+close $rc or die;
+chmod 0755, "$dir/bin/update-rc.d" or die;
 symlink((grep { -x } map { "$_/true" } split /:/, $ENV{PATH})[0], "$dir/bin/true");
 $out = qx(PATH=$dir/bin $sh $deps 2>&1);
 is($?, 0, 'test_deps installs');
@@ -205,5 +209,16 @@ like($asked[0], qr/^-qq install -y --no-install-recommends perl/, 'asking for wh
 like($asked[1], qr/^-qq update$/, 'after a failure for new lists');
 like($asked[2], qr/^-qq install/, 'and once more');
 is(scalar @asked, 3, 'no further');
+like(qx(cat $dir/services), qr/^redis-server disable$/m, 'the service of a package is disabled');
+
+# Optional packages are installed when nothing else is missing, and the tests run without them.
+symlink((grep { -x } map { "$_/prove" } split /:/, $ENV{PATH})[0], "$dir/bin/prove");
+like(qx(PATH=$dir/bin $sh $deps 2>&1), qr/\Ainstalling [^\n]*curl[^\n]* redis-server/, 'optional packages alone');
+unlink "$dir/bin/apt-get";
+symlink((grep { -x } map { "$_/false" } split /:/, $ENV{PATH})[0], "$dir/bin/apt-get");
+like(qx(PATH=$dir/bin $sh $deps 2>&1), qr/Could not install .*curl.* The suites skip/, 'their failure is reported');
+is($?, 0, 'and does not stop the tests');
+unlink "$dir/bin/apt-get";
+is(qx(PATH=$dir/bin $sh $deps 2>&1), '', 'without a package manager they are left out');
 
 done_testing();
