@@ -231,9 +231,12 @@ repo_find(const Repo *r, const char *id, Backup *out)
 	const char *found;
 	size_t n, matches;
 	Buf ids = { 0 };
-	Status st = repo_backups(r, &ids, &n);
+	Status st;
 
 	*out = (Backup){ .nfiles = 0 };
+	if (id != NULL && id[0] == '\0')
+		return status_fail(ST_USAGE, "the ID of the backup is empty: kvctl backup FOLDER --list shows the IDs");
+	st = repo_backups(r, &ids, &n);
 	if (st == ST_OK) {
 		found = choose(&ids, n, id, &matches);
 		if (found != NULL) {

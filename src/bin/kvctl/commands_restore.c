@@ -255,6 +255,8 @@ run_restore(Ctl *ctl, const Args *a)
 
 	if (prefix == NULL || prefix->len == 0)
 		return ctl_usage(ctl, "name the keys: --prefix P. For everything: kvd -D NEW --restore FOLDER");
+	if (as->len == 0 && a->option[REPLACE] != NULL)
+		return ctl_usage(ctl, "--as is empty, so --replace would delete every key: name a prefix");
 	if (a->option[TIME] != NULL && a->option[LSN] != NULL)
 		return ctl_usage(ctl, "use only one of --time and --lsn");
 	r.to = ctl_client(ctl, &code);
