@@ -3,10 +3,14 @@
  */
 #include "backup/moment.h"
 
-#include <stdbool.h>
 #include <stdlib.h>
 #include <string.h>
+#include <strings.h>
 #include <time.h>
+
+#define DIGITS "0123456789"
+#define UNIX_DIGITS_MAX 11 /* a longer number is not in seconds */
+#define UNIX_DIGITS_NOW 10
 
 void
 moment_text(uint64_t ms, char out[MOMENT_TEXT])
@@ -43,28 +47,52 @@ number(const char **p, int digits, char behind, int *out)
 	return true;
 }
 
+/* A fraction of a second, if there is one. Digits after the third are dropped: the log counts milliseconds. */
+static bool
+fraction(const char **p, int *ms)
+{
+	size_t digits;
+
+	*ms = 0;
+	if (**p != '.' && **p != ',')
+		return true;
+	digits = strspn(++*p, DIGITS);
+	for (size_t i = 0; i < 3; i++)
+		*ms = *ms * 10 + (i < digits ? (*p)[i] - '0' : 0);
+	*p += digits;
+	return digits > 0;
+}
+
+/* "2026-12-18 14:59:07.250", or "20261218T145907" as in the name of a backup. */
 static bool
 date_and_time(const char **p, struct tm *t, int *ms)
 {
+	bool compact = strspn(*p, DIGITS) == 8;
+	char dash = compact ? '\0' : '-';
+
 	*ms = 0;
-	if (!number(p, 4, '-', &t->tm_year) || !number(p, 2, '-', &t->tm_mon) || !number(p, 2, 0, &t->tm_mday) ||
-		(**p != ' ' && **p != 'T'))
+	if (!number(p, 4, dash, &t->tm_year) || !number(p, 2, dash, &t->tm_mon) ||
+		!number(p, 2, 0, &t->tm_mday) || (**p != ' ' && **p != 'T' && **p != 't'))
 		return false;
 	++*p;
-	if (!number(p, 2, ':', &t->tm_hour) || !number(p, 2, 0, &t->tm_min))
+	if (!number(p, 2, compact ? '\0' : ':', &t->tm_hour) || !number(p, 2, 0, &t->tm_min))
 		return false;
-	if (**p == ':') {
-		++*p;
-		if (!number(p, 2, 0, &t->tm_sec))
+	if (compact || **p == ':') {
+		*p += !compact;
+		if (!number(p, 2, 0, &t->tm_sec) || !fraction(p, ms))
 			return false;
 	}
-	if (**p == '.') {
-		++*p;
-		if (!number(p, 3, 0, ms))
-			return false;
-	}
-	return t->tm_year >= 1970 && t->tm_mon >= 1 && t->tm_mon <= 12 && t->tm_mday >= 1 && t->tm_mday <= 31 &&
-		   t->tm_hour <= 23 && t->tm_min <= 59 && t->tm_sec <= 60;
+	return t->tm_year >= 1970 && t->tm_mon >= 1 && t->tm_mon <= 12 && t->tm_mday >= 1 && t->tm_hour <= 23 &&
+		   t->tm_min <= 59 && t->tm_sec <= 60;
+}
+
+static int
+days_of_month(const struct tm *t)
+{
+	static const int days[] = { 31, 28, 31, 30, 31, 30, 31, 31, 30, 31, 30, 31 };
+	bool leap = t->tm_year % 4 == 0 && (t->tm_year % 100 != 0 || t->tm_year % 400 == 0);
+
+	return days[t->tm_mon - 1] + (t->tm_mon == 2 && leap);
 }
 
 /* Seconds since 1970 of a time in UTC; tm_year and tm_mon as people count them. */
@@ -78,9 +106,9 @@ utc_seconds(const struct tm *t)
 	return ((days * 24 + t->tm_hour) * 60 + t->tm_min) * 60 + t->tm_sec;
 }
 
-/* summer: is it summer time? -1: as the calendar says; in the hour that comes twice, only its name tells which. */
+/* By the standard time of this process's zone, or by its summer time. */
 static int64_t
-local_seconds(struct tm t, int summer)
+local_seconds(struct tm t, bool summer)
 {
 	t.tm_year -= 1900;
 	t.tm_mon -= 1;
@@ -88,46 +116,147 @@ local_seconds(struct tm t, int summer)
 	return (int64_t) mktime(&t);
 }
 
-/* "+01:00", "+0100": how much later it is there. */
+/* Seconds that local clocks are ahead of UTC at this moment. */
+static int64_t
+local_offset(int64_t seconds)
+{
+	time_t s = (time_t) seconds;
+	struct tm t;
+
+	localtime_r(&s, &t);
+	t.tm_year += 1900;
+	t.tm_mon += 1;
+	return utc_seconds(&t) - seconds;
+}
+
+/* When local clocks show t: once, twice if they are set back, or never (false) if they skip it. */
+static bool
+local_readings(const struct tm *t, int64_t seconds[2])
+{
+	int64_t shown = utc_seconds(t);
+	bool found = false;
+
+	/* The offsets of the day before and of the day after are the two that can apply. */
+	for (int64_t day = -1; day <= 1; day += 2) {
+		int64_t ahead = local_offset(shown + day * 86400);
+
+		if (local_offset(shown - ahead) != ahead)
+			continue;
+		seconds[1] = shown - ahead;
+		seconds[0] = found ? seconds[0] : seconds[1];
+		found = true;
+	}
+	return found;
+}
+
+/* "+01:00", "+0100", "+01": how much later it is there. Go prints the zone's name after it: "+0100 CET". */
 static bool
 offset(const char *p, int64_t *seconds)
 {
-	int sign = *p == '-' ? -1 : 1, hours, minutes;
+	int sign = *p == '-' ? -1 : 1, hours, minutes = 0;
 
+	if (*p != '+' && *p != '-')
+		return false;
 	p++;
 	if (!number(&p, 2, 0, &hours))
 		return false;
-	p += *p == ':';
-	if (!number(&p, 2, 0, &minutes) || *p != '\0')
+	if (*p != '\0' && *p != ' ') {
+		p += *p == ':';
+		if (!number(&p, 2, 0, &minutes))
+			return false;
+	}
+	if (*p == ' ' && p[1] != '\0')
+		p += 1 + strspn(p + 1, "ABCDEFGHIJKLMNOPQRSTUVWXYZ");
+	*seconds = (int64_t) sign * (hours * 3600 + minutes * 60);
+	return *p == '\0' && hours <= 23 && minutes <= 59;
+}
+
+static Status
+fail_spelling(const char *text)
+{
+	return status_fail(
+		ST_USAGE,
+		"\"%s\" is no moment: write \"2026-12-18 14:59:07\" for local time, add Z or an offset such as "
+		"+01:00 for another zone, or write @ and the seconds since 1970",
+		text);
+}
+
+/* "@1798272718", with a fraction or without. The @ may be missing before ten digits, as metrics print them. */
+static bool
+unix_time(const char *p, int64_t *seconds, int *ms)
+{
+	bool marked = *p == '@';
+	size_t digits = strspn(p + marked, DIGITS);
+
+	if (marked ? digits == 0 || digits > UNIX_DIGITS_MAX : digits != UNIX_DIGITS_NOW)
 		return false;
-	*seconds = sign * (hours * 3600 + minutes * 60);
-	return true;
+	p += marked;
+	*seconds = strtoll(p, NULL, 10);
+	p += digits;
+	return fraction(&p, ms) && *p == '\0';
+}
+
+static Status
+calendar_time(const char *text, int64_t seconds[2], int *ms)
+{
+	const char *zone = text;
+	struct tm t = { .tm_sec = 0 };
+	int64_t ahead = 0;
+
+	if (!date_and_time(&zone, &t, ms))
+		return fail_spelling(text);
+	if (t.tm_mday > days_of_month(&t))
+		return status_fail(ST_USAGE, "\"%s\" is no moment: that month has %d days", text, days_of_month(&t));
+	zone += strspn(zone, " ");
+	tzset();
+	if (strcasecmp(zone, "Z") == 0 || strcasecmp(zone, "UTC") == 0 || strcasecmp(zone, "GMT") == 0 ||
+		offset(zone, &ahead))
+		seconds[0] = utc_seconds(&t) - ahead;
+	else if (*zone == '\0' || (strcmp(zone, tzname[0]) == 0 && strcmp(zone, tzname[1]) == 0))
+		return local_readings(&t, seconds)
+				   ? ST_OK
+				   : status_fail(
+						 ST_USAGE,
+						 "\"%s\" is no moment: the clocks of this time zone skip it; add Z or an offset "
+						 "such as +01:00 if you mean another zone",
+						 text);
+	else if (strcmp(zone, tzname[0]) == 0 || strcmp(zone, tzname[1]) == 0)
+		seconds[0] = local_seconds(t, strcmp(zone, tzname[1]) == 0);
+	else
+		return fail_spelling(text);
+	seconds[1] = seconds[0];
+	return ST_OK;
+}
+
+Status
+moment_readings(const char *text, uint64_t *earlier_ms, uint64_t *later_ms)
+{
+	int64_t seconds[2] = { 0, 0 };
+	int rest = 0;
+
+	if (unix_time(text, &seconds[0], &rest))
+		seconds[1] = seconds[0];
+	else
+		KV_TRY(calendar_time(text, seconds, &rest));
+	/* To a restore the time 0 means "the newest". */
+	if (seconds[0] <= 0)
+		return status_fail(ST_USAGE, "\"%s\" is no moment that a backup can have: it is too early", text);
+	*earlier_ms = (uint64_t) seconds[0] * 1000 + (uint64_t) rest;
+	*later_ms = (uint64_t) seconds[1] * 1000 + (uint64_t) rest;
+	return ST_OK;
 }
 
 Status
 moment_parse(const char *text, uint64_t *ms)
 {
-	const char *p = text, *zone;
-	struct tm t = { .tm_sec = 0 };
-	int64_t seconds = -1, ahead;
-	int rest;
+	uint64_t earlier;
 
-	if (date_and_time(&p, &t, &rest)) {
-		zone = p + strspn(p, " ");
-		tzset();
-		if (strcmp(zone, "Z") == 0 || strcmp(zone, "UTC") == 0 || strcmp(zone, "GMT") == 0)
-			seconds = utc_seconds(&t);
-		else if (*zone == '\0' || (strcmp(zone, tzname[0]) == 0 && strcmp(zone, tzname[1]) == 0))
-			seconds = local_seconds(t, -1);
-		else if (strcmp(zone, tzname[0]) == 0 || strcmp(zone, tzname[1]) == 0)
-			seconds = local_seconds(t, strcmp(zone, tzname[1]) == 0);
-		else if ((*zone == '+' || *zone == '-') && offset(zone, &ahead))
-			seconds = utc_seconds(&t) - ahead;
-	}
-	if (seconds < 0)
-		return status_fail(
-			ST_USAGE, "\"%s\" is no moment: write it as \"2026-12-18 14:59:07\", and Z behind it for UTC",
-			text);
-	*ms = (uint64_t) seconds * 1000 + (uint64_t) rest;
-	return ST_OK;
+	return moment_readings(text, &earlier, ms);
+}
+
+bool
+moment_is_backup_id(const char *text)
+{
+	return strspn(text, DIGITS) == 8 && text[8] == 'T' && strspn(text + 9, DIGITS) == 6 &&
+		   strcmp(text + 15, "Z") == 0;
 }

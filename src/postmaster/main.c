@@ -160,8 +160,10 @@ parse_restore(int argc, char **argv, int *i, Arguments *a)
 		a->restore = value;
 	else if (strcmp(option, "--backup") == 0)
 		a->wish.backup = value;
+	else if (strcmp(option, "--time") == 0 && moment_is_backup_id(value))
+		a->wish.backup = value;
 	else if (strcmp(option, "--time") == 0)
-		must(moment_parse(value, &a->wish.time_ms));
+		must(moment_ask("kvd", value, &a->wish.time_ms));
 	else if (!integer_parse_u64(slice_str(value), &a->wish.lsn) || a->wish.lsn == 0)
 		usage("--lsn needs a log position, the version of a write: ", value);
 }

@@ -8,6 +8,7 @@
 #include <cmocka.h>
 
 #include <stdlib.h>
+#include <string.h>
 #include <time.h>
 
 #include "backup/moment.h"
@@ -36,7 +37,17 @@ means_one_moment(void **state)
 	assert_int_equal(parsed("2026-12-18 17:30+05:30"), noon);
 	assert_int_equal(parsed("2026-12-18 07:00 -0500"), noon);
 	assert_int_equal(parsed("2026-12-18T12:00:07.250Z"), noon + 7250);
-	assert_int_equal(parsed("1970-01-01 00:00Z"), 0);
+	assert_int_equal(parsed("1970-01-01 00:01Z"), 60000);
+	assert_int_equal(parsed("2026-12-18 13:00:00+01"), noon); /* PostgreSQL */
+	assert_int_equal(parsed("2026-12-18 12:00:00.716307+00"), noon + 716);
+	assert_int_equal(parsed("2026-12-18T13:00:00,123456789+01:00"), noon + 123); /* date -Ins */
+	assert_int_equal(parsed("2026-12-18 13:00:00.5 +0100 CET"), noon + 500);     /* Go */
+	assert_int_equal(parsed("@1797595200"), noon);
+	assert_int_equal(parsed("1797595200.25"), noon + 250);
+	assert_int_equal(parsed("20261218T120000Z"), noon);
+	assert_true(moment_is_backup_id("20261218T120000Z"));
+	assert_false(moment_is_backup_id("20261218T120000"));
+	assert_false(moment_is_backup_id("2026"));
 	assert_int_equal(parsed("2028-02-29 00:00Z") - parsed("2028-02-28 00:00Z"), 86400000);
 	assert_int_equal(parsed("2026-07-01 14:00"), parsed("2026-07-01 12:00Z")); /* summer */
 }
@@ -47,7 +58,7 @@ what_is_printed_is_understood(void **state)
 	char text[MOMENT_TEXT];
 
 	(void) state;
-	for (uint64_t ms = 0; ms < UINT64_C(4000000000000); ms += UINT64_C(86400000) * 37 + 12345000) {
+	for (uint64_t ms = 1000; ms < UINT64_C(4000000000000); ms += UINT64_C(86400000) * 37 + 12345000) {
 		moment_text_utc(ms, text);
 		assert_int_equal(parsed(text), ms);
 		moment_text(ms, text);
@@ -68,7 +79,17 @@ refuses_what_is_none(void **state)
 										 "18.12.2026 12:00",
 										 "2026-12-18 12:00 XYZ",
 										 "2026-12-18 12:00Z ",
-										 "2026-12-18 12:00:00.1",
+										 "2026-12-18 12:00:00.",
+										 "2026-12-18 12:00.500",
+										 "2026-11-31 10:00",
+										 "2027-02-29 10:00Z",
+										 "2026-12-18 12:00+25",
+										 "2026-12-18 12:00+1",
+										 "@",
+										 "@0",
+										 "@1797595200000",
+										 "20261218",
+										 "1970-01-01 00:00Z",
 										 "1969-12-31 23:59Z" };
 	uint64_t ms;
 
@@ -77,12 +98,31 @@ refuses_what_is_none(void **state)
 		assert_int_equal(moment_parse(wrong[i], &ms), ST_USAGE);
 }
 
+static void
+when_the_clocks_change(void **state)
+{
+	uint64_t earlier, later;
+
+	(void) state;
+	setenv("TZ", "CET-1CEST,M3.5.0,M10.5.0/3", 1);
+	assert_int_equal(moment_readings("2026-10-25 02:30", &earlier, &later), ST_OK);
+	assert_int_equal(earlier, parsed("2026-10-25 00:30Z"));
+	assert_int_equal(later, parsed("2026-10-25 01:30Z"));
+	assert_int_equal(earlier, parsed("2026-10-25 02:30 CEST"));
+	assert_int_equal(later, parsed("2026-10-25 02:30 CET"));
+	assert_int_equal(moment_readings("2026-10-25 03:00", &earlier, &later), ST_OK);
+	assert_int_equal(earlier, later);
+	assert_int_equal(moment_parse("2026-03-29 02:30", &later), ST_USAGE);
+	assert_non_null(strstr(status_detail(), "skip it"));
+}
+
 int
 main(void)
 {
 	const struct CMUnitTest tests[] = { cmocka_unit_test(means_one_moment),
 										cmocka_unit_test(what_is_printed_is_understood),
-										cmocka_unit_test(refuses_what_is_none) };
+										cmocka_unit_test(refuses_what_is_none),
+										cmocka_unit_test(when_the_clocks_change) };
 
 	return cmocka_run_group_tests(tests, NULL, NULL);
 }

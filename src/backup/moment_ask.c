@@ -1,0 +1,39 @@
+/*
+ * moment_ask.c - a local time in the hour that the clocks repeat: which of the two is meant?
+ *
+ * Runs in kvd --restore and in kvctl, before they change anything.
+ */
+#include <stdio.h>
+#include <string.h>
+#include <unistd.h>
+
+#include "backup/moment.h"
+
+Status
+moment_ask(const char *program, const char *text, uint64_t *ms)
+{
+	char first[MOMENT_TEXT], second[MOMENT_TEXT], answer[16];
+	uint64_t earlier;
+
+	KV_TRY(moment_readings(text, &earlier, ms));
+	if (earlier == *ms)
+		return ST_OK;
+	moment_text(earlier, first);
+	moment_text(*ms, second);
+	if (!isatty(STDIN_FILENO) || !isatty(STDERR_FILENO)) {
+		fprintf(stderr,
+				"%s: warning: the clocks show %s twice, and the later one is used; to choose, write '%s' or "
+				"'%s'\n",
+				program, text, first, second);
+		return ST_OK;
+	}
+	fprintf(stderr,
+			"The clocks show %s twice:\n  1  %s (the earlier one)\n  2  %s\nWhich do you mean? [1/2] ", text,
+			first, second);
+	if (fgets(answer, sizeof answer, stdin) == NULL ||
+		(strcmp(answer, "1\n") != 0 && strcmp(answer, "2\n") != 0))
+		return status_fail(ST_USAGE, "no time was chosen; write '%s' or '%s'", first, second);
+	if (answer[0] == '1')
+		*ms = earlier;
+	return ST_OK;
+}
