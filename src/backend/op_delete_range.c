@@ -198,8 +198,11 @@ delete_step(Client *c, const KeyRange *range, uint32_t limit, const WriteOptions
 Status
 op_delete_range(Client *c, const KeyRange *range, uint32_t limit, const WriteOptions *o, DeletedRange *out)
 {
-	Status st = delete_step(c, range, limit, o, out);
+	WriteOptions checked = *o;
+	Status st = o->stamped ? op_session_check(&checked.session, o->timeout_ms) : ST_OK;
 
+	if (st == ST_OK)
+		st = delete_step(c, range, limit, &checked, out);
 	if (audit_keys_on())
 		audit_range("delete range", range, st);
 	return st;

@@ -1,11 +1,23 @@
 /*
  * op_session.c - clients' sessions, with which a write may come again and is done once (storage/session.h).
  *
- * A session is registered and given back by an operation in the log, as everything replicated.
+ * A session is registered and given back by an operation in the log, as everything replicated. In a cluster with
+ * users it belongs to the user who opened it. The owner never changes, so the leader checks it before the log.
  */
+#include <string.h>
+
+#include "backend/identity.h"
 #include "backend/ops.h"
+#include "common/process_local.h"
 #include "common/proto.h"
+#include "storage/access.h"
 #include "storage/session.h"
+
+/* The session that was last found to be open to `user`. It saves a read for each further write. */
+static CLIENT_STATE struct {
+	uint64_t id; /* 0: none */
+	char user[USER_NAME_MAX + 1];
+} checked;
 
 Status
 op_write_system(const Buf *body, int timeout_ms, uint64_t *version)
@@ -17,9 +29,40 @@ op_write_system(const Buf *body, int timeout_ms, uint64_t *version)
 	return kvstore_write(generation, body, 1, ACK_QUORUM, timeout_ms, true, version);
 }
 
+static Status
+open_unowned(Buf *body, uint64_t ttl_ms, int timeout_ms, uint64_t *id)
+{
+	KV_TRY(session_encode_open(body, ttl_ms));
+	KV_TRY(op_write_system(body, timeout_ms, id));
+	*id = kvstore_session_id(*id);
+	return ST_OK;
+}
+
+/* The first record only supplies a position that no other session has. The second one stores the session under it. */
+static Status
+open_owned(Buf *body, uint32_t generation, uint64_t ttl_ms, int timeout_ms, uint64_t *id)
+{
+	uint64_t version;
+
+	KV_TRY(session_encode_reserve(body));
+	KV_TRY(kvstore_write(generation, body, 1, ACK_NONE, timeout_ms, true, &version));
+	*id = kvstore_session_id(version);
+	buf_clear(body);
+	KV_TRY(session_encode_owned(body, *id, ttl_ms, slice_str(identity()->user)));
+	return kvstore_write(generation, body, SESSION_OWNED_OPS, ACK_QUORUM, timeout_ms, true, &version);
+}
+
+/* Waits until this leader has applied all that earlier leaders wrote: it then knows all sessions and users. */
+static Status
+catch_up(uint32_t generation, int timeout_ms)
+{
+	return replstate_may_lead() ? kvstore_wait_gate(generation, timeout_ms) : replstate_not_leader();
+}
+
 Status
 op_session_open(uint64_t *ttl_ms, int timeout_ms, uint64_t *id)
 {
+	uint32_t generation = wal_generation();
 	Buf body = { 0 };
 	Status st;
 
@@ -28,21 +71,61 @@ op_session_open(uint64_t *ttl_ms, int timeout_ms, uint64_t *id)
 	if (*ttl_ms < PROTO_SESSION_TTL_MIN || *ttl_ms > PROTO_SESSION_TTL_MAX)
 		return status_fail(ST_BAD_REQUEST, "a session lives for %d to %d ms", PROTO_SESSION_TTL_MIN,
 						   PROTO_SESSION_TTL_MAX);
-	st = session_encode_open(&body, *ttl_ms);
-	if (st == ST_OK)
-		st = op_write_system(&body, timeout_ms, id);
-	if (st == ST_OK)
-		*id = kvstore_session_id(*id);
+	KV_TRY(catch_up(generation, timeout_ms));
+	st = access_number() == 0 ? open_unowned(&body, *ttl_ms, timeout_ms, id)
+							  : open_owned(&body, generation, *ttl_ms, timeout_ms, id);
 	buf_free(&body);
 	return st;
+}
+
+/* May the client use this session? NOT_FOUND: there is none. DENIED: it is another user's. Not within a read. */
+static Status
+check_owner(uint64_t id, int timeout_ms)
+{
+	const char *user = identity()->user;
+	uint8_t key[SESSION_KEY_SIZE];
+	Snapshot s;
+	Entry e;
+	Status st;
+
+	if (access_number() == 0 || (id != 0 && id == checked.id && strcmp(user, checked.user) == 0))
+		return ST_OK;
+	KV_TRY(catch_up(wal_generation(), timeout_ms));
+	kvstore_begin_read(&s, 0);
+	st = kvstore_get(&s, session_key(id, key), &e);
+	if (st == ST_OK && !session_is_open_to(e.value, slice_str(user)))
+		st = status_fail(ST_DENIED, "session %llu belongs to another user", (unsigned long long) id);
+	kvstore_end_read();
+	KV_TRY(st);
+	checked.id = id;
+	memcpy(checked.user, user, sizeof checked.user);
+	return ST_OK;
+}
+
+/*
+ * An id that is not found is replaced, too: it may become another user's before the stamp is applied. The log still
+ * gives the answer, so a deposed leader cannot call a session expired that its successor has opened.
+ */
+Status
+op_session_check(uint64_t *id, int timeout_ms)
+{
+	Status st = check_owner(*id, timeout_ms);
+
+	if (st != ST_NOT_FOUND && st != ST_DENIED)
+		return st;
+	*id = session_never_opened(*id);
+	return ST_OK;
 }
 
 Status
 op_session_close(uint64_t id, int timeout_ms, uint64_t *version)
 {
 	Buf body = { 0 };
-	Status st = session_encode_close(&body, id);
+	Status st = check_owner(id, timeout_ms);
 
+	if (st != ST_OK && st != ST_NOT_FOUND)
+		return st;
+	st = session_encode_close(&body, st == ST_OK ? id : session_never_opened(id));
 	if (st == ST_OK)
 		st = op_write_system(&body, timeout_ms, version);
 	buf_free(&body);

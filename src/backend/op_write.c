@@ -80,7 +80,8 @@ op_write_begin(Client *c, const WriteOptions *o)
 	if (o->stamped) {
 		w->session = o->session;
 		w->serial = o->serial;
-		KV_TRY(session_encode_stamp(&run->body, o->session, o->serial, slice_of(NULL, 0)));
+		KV_TRY(op_session_check(&w->session, o->timeout_ms));
+		KV_TRY(session_encode_stamp(&run->body, w->session, o->serial, slice_of(NULL, 0)));
 	}
 	w->body_at = run->body.len;
 	return ST_OK;

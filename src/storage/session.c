@@ -69,8 +69,8 @@ kvstore_stamp_outcome(uint64_t session, uint64_t serial, uint64_t version, SlotV
 		return st;
 	if (st == ST_NOT_FOUND || !alive)
 		return status_fail(ST_SESSION_EXPIRED,
-						   "session %llu is unknown or has expired: the server wrote nothing this time",
-						   (unsigned long long) session);
+						   "the session is unknown or has expired, or it belongs to another user: the server "
+						   "wrote nothing this time");
 	KV_TRY(session_get_slot(e.value, out));
 	if (out->serial > serial)
 		return status_fail(ST_SESSION_EXPIRED,

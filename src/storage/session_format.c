@@ -6,6 +6,7 @@
 #include "common/kv_assert.h"
 
 enum { TAG_SESSION = 's', TAG_SLOT = 'o' };
+enum { OWNER_FORMAT = 1 }; /* the first byte of a session's value */
 enum { AT_SERIAL = 0, AT_STATUS = 8, AT_ZERO = 10, AT_PLACE = 12, AT_DETAIL = 16 };
 /* Keys: keyspace, tag, id, slot. */
 enum { AT_TAG = 1, AT_ID = 2, AT_SLOT = 10 };
@@ -66,6 +67,49 @@ session_encode_open(Buf *body, uint64_t ttl_ms)
 	Op op = { .kind = OP_SESSION_OPEN, .flags = OP_TTL, .ttl_ms = ttl_ms, .key = slice_of(key, sizeof key) };
 
 	return op_encode(body, &op);
+}
+
+static Status
+encode_check(Buf *body, uint64_t id)
+{
+	uint8_t key[SESSION_KEY_SIZE];
+	Op op = { .kind = OP_CHECK, .condition = id == 0 ? COND_ABSENT : COND_PRESENT, .key = session_key(id, key) };
+
+	return op_encode(body, &op);
+}
+
+Status
+session_encode_reserve(Buf *body)
+{
+	return encode_check(body, 0);
+}
+
+/*
+ * The check after the put is needed. It makes every release move the put from its batch into the memtable, which is
+ * where the next stamp looks for the session (apply.c).
+ */
+Status
+session_encode_owned(Buf *body, uint64_t id, uint64_t ttl_ms, Slice owner)
+{
+	uint8_t key[SESSION_KEY_SIZE], format = OWNER_FORMAT;
+	Op op = { .kind = OP_PUT, .flags = OP_TTL, .ttl_ms = ttl_ms, .key = session_key(id, key) };
+	Buf value = { 0 };
+	Status st = buf_append(&value, &format, 1);
+
+	if (st == ST_OK)
+		st = buf_append_slice(&value, owner);
+	op.value = slice_buf(&value);
+	if (st == ST_OK)
+		st = op_encode(body, &op);
+	buf_free(&value);
+	return st == ST_OK ? encode_check(body, id) : st;
+}
+
+bool
+session_is_open_to(Slice value, Slice user)
+{
+	return value.len == 0 ||
+		   (value.data[0] == OWNER_FORMAT && slice_eq(slice_of(value.data + 1, value.len - 1), user));
 }
 
 Status

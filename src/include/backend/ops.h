@@ -332,7 +332,13 @@ KV_CHECK Status op_write_system(const Buf *body, int timeout_ms, uint64_t *versi
 /* ---- sessions: op_session.c */
 /* ttl_ms: how long it lives, 0 for the default, which is filled in. */
 KV_CHECK Status op_session_open(uint64_t *ttl_ms, int timeout_ms, uint64_t *id);
+/* DENIED: the session is another user's. */
 KV_CHECK Status op_session_close(uint64_t id, int timeout_ms, uint64_t *version);
+/*
+ * Call it for each stamp, outside a read. If the client may not use the session, *id becomes one that does not exist,
+ * so the write ends with SESSION_EXPIRED. NOT_LEADER, TIMEOUT.
+ */
+KV_CHECK Status op_session_check(uint64_t *id, int timeout_ms);
 
 /* ---- own_port.c */
 /*

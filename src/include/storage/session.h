@@ -7,8 +7,9 @@
  *
  * State, in the system keyspace (integers of keys big-endian, of values little-endian; also in doc/formats-ops.md):
  *
- *   session   key 0 's' id:8          no value. id = position of the registering operation, and above it, in the
- *                                     upper 13 bits, the shard's id. Gone at its deadline.
+ *   session   key 0 's' id:8          value: none, or 1 and the owner's name. id = position of the registering
+ *                                     operation, and above it, in the upper 13 bits, the shard's id. Gone at its
+ *                                     deadline.
  *   slot      key 0 'o' id:8 slot:2   value: serial:8 status:2 0:2 place:4 detail:8 answer
  *                                     of the newest serial done with serial % PROTO_SESSION_WINDOW = slot
  *
@@ -26,7 +27,8 @@
  *
  * Operations: OP_STAMP begins the group that it makes unrepeatable. Key: the slot's; value: serial:8, then the
  * answer that the slot shall keep beside what apply finds out (DELETE_RANGE: how far it came). OP_SESSION_OPEN: key 0
- * 's', with OP_TTL. OP_SESSION_CLOSE: key: the session's.
+ * 's', with OP_TTL. OP_SESSION_CLOSE: key: the session's. A session with an owner is stored by an OP_PUT instead, which
+ * older releases apply, too.
  */
 #ifndef STORAGE_SESSION_H
 #define STORAGE_SESSION_H
@@ -60,6 +62,12 @@ session_shard(uint64_t id)
 {
 	return (uint16_t) (id >> SESSION_POSITION_BITS);
 }
+/* An id of the same shard that no session ever has: no operation has position 0. */
+static inline uint64_t
+session_never_opened(uint64_t id)
+{
+	return (uint64_t) session_shard(id) << SESSION_POSITION_BITS;
+}
 /* How many are open, counted up to 10,000, and in how many ms the last of them ends. REQUIRES no read under way. */
 KV_CHECK Status kvstore_sessions(uint64_t *open, uint64_t *left_ms);
 /* The session that an operation with this version has opened here. */
@@ -78,6 +86,13 @@ uint64_t session_of_slot(Slice slot_key);
 KV_CHECK Status session_encode_open(Buf *body, uint64_t ttl_ms);
 KV_CHECK Status session_encode_close(Buf *body, uint64_t id);
 KV_CHECK Status session_encode_stamp(Buf *body, uint64_t id, uint64_t serial, Slice answer);
+/* An operation without effect. Its position becomes the id of a session with an owner. Needs LEVEL_CHECKS. */
+KV_CHECK Status session_encode_reserve(Buf *body);
+/* The operations that store a session with an owner. An empty name stands for clients without a login. */
+#define SESSION_OWNED_OPS 2
+KV_CHECK Status session_encode_owned(Buf *body, uint64_t id, uint64_t ttl_ms, Slice owner);
+/* May this user use the session that has this value? Everybody may use one without an owner. */
+bool session_is_open_to(Slice value, Slice user);
 /* For op_decode(). */
 bool session_op_is_sound(const Op *op);
 
