@@ -5,11 +5,12 @@
  * at a snapshot, each seeing what those before it have done; it may have to run them again. A watched key is one whose
  * version the transaction compares first.
  *
- * What touches no key (INFO, CONFIG) is carried out once, when the transaction is through, and its answer put in its
- * place. RESP_PURE commands run in their turn, since SELECT counts for those behind it.
+ * Commands about the connection or the server (CLIENT, INFO, CONFIG) run once, when the transaction is through, and
+ * their answers are put in their places. RESP_PURE commands run in their turn, since SELECT counts for those after it.
  *
  * A follower keeps all of this itself: it asks the leader for the versions of watched keys, and sends it versions and
- * requests in one piece when EXEC comes (KVD VERSIONS, KVD WATCHED).
+ * requests in one piece when EXEC comes (KVD VERSIONS, KVD WATCHED). That connection has a node's identity, so commands
+ * about the connection or the server never travel on it: they run on the follower.
  */
 #include <stdio.h>
 #include <stdlib.h>
@@ -35,7 +36,8 @@ typedef struct Watch {
 typedef struct Queued {
 	const RespCommand *command;
 	int n;
-	size_t answer; /* where its answer ends, behind the first one's beginning */
+	bool answered; /* by the transaction, here or at the leader */
+	size_t answer; /* if so: where its answer ends, counted from the beginning of the first one */
 } Queued;
 
 struct RespMulti {
@@ -355,13 +357,19 @@ typedef struct Exec {
 	struct RespMulti *m;
 	int database;
 	size_t mark, begin; /* of the answer, and of those in it, in `out` */
-	bool answered;      /* by the leader */
+	bool refused;       /* by the leader, whose answer is in `out` */
 } Exec;
 
 static bool
 runs_in_turn(const Queued *q)
 {
 	return (q->command->flags & (RESP_ALONE | RESP_PURE)) != RESP_ALONE;
+}
+
+static bool
+needs_leader(const Queued *q)
+{
+	return runs_in_turn(q) || (q->command->flags & RESP_LEADER) != 0;
 }
 
 static Queued *
@@ -417,7 +425,8 @@ run_queue(Txn *t, void *arg)
 		return ST_OK;
 	k->txn = t;
 	for (size_t i = 0; i < n && st == ST_OK; args += q[i++].n) {
-		if (runs_in_turn(&q[i]))
+		q[i].answered = runs_in_turn(&q[i]);
+		if (q[i].answered)
 			st = q[i].command->run(k, &(RespRequest){ q[i].command, q[i].n, args });
 		q[i].answer = k->client.out.len - x->begin;
 		if (q[i].answer > TXN_ANSWERS_MAX)
@@ -446,11 +455,13 @@ run_others(const Exec *x)
 			Slice *out;
 		} own = { args };
 
-		if (runs_in_turn(&q[i]))
+		if (q[i].answered) {
 			st = buf_append(out, answers.data + from, q[i].answer - from);
-		else
+			from = q[i].answer;
+		} else {
 			st = resp_run_allowed(k, &(RespRequest){ q[i].command, q[i].n, own.out });
-		from = q[i].answer;
+			op_end_read(&k->client);
+		}
 	}
 	buf_free(&answers);
 	return st;
@@ -471,7 +482,7 @@ put_block(const struct RespMulti *m, Buf *out, int *requests)
 	size_t n;
 	const Queued *q = queue_of(m, &n);
 
-	*requests = (int) n + 2;
+	*requests = 2;
 	if (m->watches.n > 0) {
 		++*requests;
 		KV_TRY(buf_printf(out, "*%zu\r\n$3\r\nKVD\r\n$7\r\nWATCHED\r\n", 2 + 2 * m->watches.n));
@@ -485,24 +496,37 @@ put_block(const struct RespMulti *m, Buf *out, int *requests)
 		KV_TRY(resp_put_argument(out, slice_of(text, (size_t) len)));
 	}
 	KV_TRY(resp_put_request(out, &multi, 1));
-	for (size_t i = 0; i < n; args += q[i++].n)
+	for (size_t i = 0; i < n; args += q[i++].n) {
+		if (!needs_leader(&q[i]))
+			continue;
+		++*requests;
 		KV_TRY(resp_put_request(out, args, q[i].n));
+	}
 	return resp_put_request(out, &exec, 1);
 }
 
-/* What the queue has selected counts here too. */
-static void
-follow_select(RespClient *k, const struct RespMulti *m)
+/* The leader has run the transaction: `answers` are the elements of its array. What it has selected counts here too. */
+static Status
+take_answers(const Exec *x, Slice answers)
 {
-	const Slice *args = (const Slice *) (const void *) m->args.data;
-	size_t n;
-	const Queued *q = queue_of(m, &n);
+	const Slice *args = (const Slice *) (const void *) x->m->args.data;
+	size_t n, at = 0, len;
+	Queued *q = queue_of(x->m, &n);
 	int64_t database;
 
-	for (size_t i = 0; i < n; args += q[i++].n)
-		if (q[i].command->run == resp_cmd_select && integer_parse(args[1], &database) && database >= 0 &&
-			database < RESP_DATABASES)
-			k->database = (int) database;
+	for (size_t i = 0; i < n; args += q[i++].n) {
+		q[i].answered = needs_leader(&q[i]);
+		if (!q[i].answered)
+			continue;
+		if (!resp_answer_length(slice_of(answers.data + at, answers.len - at), &len) || len == 0)
+			return status_fail(ST_OUTCOME_UNKNOWN, "the leader's answer to EXEC lacks some commands");
+		if (q[i].command->run == resp_cmd_select && answers.data[at] == '+' &&
+			integer_parse(args[1], &database))
+			x->k->database = (int) database;
+		at += len;
+		q[i].answer = at;
+	}
+	return buf_append_slice(&x->k->client.out, answers);
 }
 
 /* There */
@@ -510,19 +534,21 @@ static Status
 exec_there(RespClient *k, void *arg, bool *moved)
 {
 	Exec *x = arg;
-	Slice answer;
+	Slice answer, elements;
 	int requests;
+	int64_t n;
 	size_t at;
 
 	KV_TRY(put_block(x->m, resp_pass_begin(k, &at), &requests));
 	KV_TRY(resp_pass_end(k, at, requests, &answer, moved));
 	if (*moved)
 		return ST_OK;
-	k->client.out.len = x->mark;
 	k->link.database = -1; /* it may have selected another one */
-	if (answer.len > 1 && answer.data[0] == '*' && answer.data[1] != '-')
-		follow_select(k, x->m);
-	x->answered = true;
+	elements = answer;
+	if (answer.data[0] == '*' && resp_take_number(&elements, &n) && n >= 0)
+		return take_answers(x, elements);
+	k->client.out.len = x->mark;
+	x->refused = true;
 	return buf_append_slice(&k->client.out, answer);
 }
 
@@ -538,7 +564,7 @@ run_exec(RespClient *k, struct RespMulti *m)
 	KV_TRY(resp_array(k, n));
 	x.begin = out->len;
 	st = m->changed ? ST_OK : here_or_there(k, exec_here, exec_there, &x);
-	if (x.answered)
+	if (x.refused)
 		return ST_OK;
 	if (st == ST_OK && !m->changed)
 		return has_others(m) ? run_others(&x) : ST_OK;

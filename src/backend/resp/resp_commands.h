@@ -16,7 +16,11 @@
 #define RESP_ADMIN 16
 #define RESP_NO_MULTI 32 /* refused in MULTI */
 #define RESP_PARENT 64   /* its first argument names the command: "client" has "client|id" and others */
-#define RESP_PURE 256    /* with RESP_ALONE: touches no key, waits for nothing. In MULTI: run in its turn */
+/*
+ * With RESP_ALONE: the command touches no key, and changes nothing of the connection but its database. In MULTI it runs
+ * in its turn, on the node that runs the transaction, and perhaps several times.
+ */
+#define RESP_PURE 256
 #define RESP_AT_ONCE 512 /* MULTI does not put it off */
 #define RESP_LEADER                                                                                          \
 	1024 /* with RESP_ALONE: only the leader can do it. READ, WRITE and ATOMIC ones always need it */
