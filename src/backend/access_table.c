@@ -197,6 +197,33 @@ static const struct {
 	{ "watch", ACCESS_KEYS },
 };
 
+/*
+ * The Redis commands that a client may send before it has logged in, where a login is required. All others are refused.
+ * Clients of Sentinel and of Redis Cluster ask for the nodes' addresses first, and name themselves while they do.
+ */
+static const char *const redis_before_login[] = {
+	"auth",
+	"client|setinfo",
+	"client|setname",
+	"cluster|nodes",
+	"cluster|shards",
+	"cluster|slots",
+	"hello",
+	"kvd|auth",
+	"kvd|passed",
+	"kvd|shard",
+	"ping",
+	"quit",
+	"reset",
+	"role",
+	"sentinel|get-master-addr-by-name",
+	"sentinel|master",
+	"sentinel|masters",
+	"sentinel|replicas",
+	"sentinel|sentinels",
+	"sentinel|slaves",
+};
+
 /* The paths of backend/http/http_route.c. */
 static const struct {
 	const char *path;
@@ -231,6 +258,15 @@ access_of_redis(const char *name)
 		if (strcmp(redis[i].name, name) == 0)
 			return redis[i].access;
 	return ACCESS_UNKNOWN;
+}
+
+bool
+access_redis_before_login(const char *name)
+{
+	for (size_t i = 0; i < sizeof redis_before_login / sizeof *redis_before_login; i++)
+		if (strcmp(redis_before_login[i], name) == 0)
+			return true;
+	return false;
 }
 
 Access

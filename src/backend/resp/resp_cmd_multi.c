@@ -135,6 +135,8 @@ resp_queue(RespClient *k, const RespRequest *r, bool *taken)
 		return ST_OK;
 	if ((r->command->flags & RESP_NO_MULTI) != 0) {
 		resp_queue_spoil(k);
+		if (r->command->run == resp_cmd_auth)
+			resp_wipe(k);
 		return resp_error(k, "ERR Command not allowed inside a transaction");
 	}
 	st = rights_command(access_of_redis(r->command->name), r->command->name);

@@ -145,6 +145,16 @@ refuse_subcommand(RespClient *k, const RespRequest *r)
 	return resp_error(k, "ERR unknown subcommand '%.*s'. Try %s HELP.", RESP_SHOWN(r->arg[1]), name);
 }
 
+/* Does the client have to log in first? It may end the read that is open. */
+static bool
+lacks_login(RespClient *k)
+{
+	if (identity()->login != LOGIN_NONE || (rights.all != 0 && rights_are_fresh()))
+		return false;
+	op_end_read(&k->client);
+	return users_ask_login(identity());
+}
+
 /* The command, or NULL after an answer. */
 static Status
 find_command(RespClient *k, RespRequest *r)
@@ -162,7 +172,7 @@ find_command(RespClient *k, RespRequest *r)
 		c = resp_find_sub(parent, r->arg[1]);
 		if (c == NULL && resp_is_word(r->arg[1], "help")) {
 			KV_TRY(resp_commit(k));
-			return resp_help(k, parent);
+			return lacks_login(k) ? resp_refuse(k, users_refuse()) : resp_help(k, parent);
 		}
 		if (c == NULL)
 			return refuse_subcommand(k, r);
@@ -272,6 +282,17 @@ run_and_follow(RespClient *k, RespRequest *r)
 	}
 }
 
+/* A MULTI that was opened before a login became necessary does not survive this. */
+static Status
+refuse_without_login(RespClient *k, const RespRequest *r)
+{
+	KV_TRY(resp_commit(k));
+	resp_queue_spoil(k);
+	if (r->command->run == resp_cmd_exec || r->command->run == resp_cmd_discard)
+		resp_multi_end(k);
+	return resp_refuse(k, users_refuse());
+}
+
 static Status
 dispatch(RespClient *k)
 {
@@ -286,12 +307,11 @@ dispatch(RespClient *k)
 		return ST_OK;
 	}
 	count_command(r.command->counts);
+	if (lacks_login(k) && !access_redis_before_login(r.command->name))
+		return refuse_without_login(k, &r);
 	if (shard_number() != 0 && !resp_queueing(k) && resp_goes_across(k, &r, &shard)) {
 		op_end_read(&k->client);
-		if (relay_serves() == ST_OK)
-			return resp_pass_across(k, &r, shard);
-		KV_TRY(resp_commit(k));
-		return resp_refuse(k, relay_serves());
+		return resp_pass_across(k, &r, shard);
 	}
 	if (shard_number() != 0 && !resp_passes(k)) {
 		KV_TRY(judge_keys(k, &r, &refused));
@@ -307,10 +327,6 @@ dispatch(RespClient *k)
 		if (k->client.run.ops > 0 || k->going != NULL)
 			KV_TRY(resp_commit(k));
 		op_end_read(&k->client);
-		if (relay_serves() != ST_OK) {
-			KV_TRY(resp_commit(k));
-			return resp_refuse(k, relay_serves());
-		}
 		return resp_pass(k, &r);
 	}
 	if (resp_gathers(k))

@@ -21,6 +21,7 @@
 #include "backend/audit_keys.h"
 #include "backend/client.h"
 #include "backend/rights.h"
+#include "common/kv_assert.h"
 #include "common/shard_map.h"
 #include "replication/replstate.h"
 #include "storage/op.h"
@@ -136,9 +137,11 @@ KV_CHECK Status op_begin_read(Client *c, const ReadOptions *o);
  * reads are judged (rights_are_fresh()). REQUIRES that no read is open. False: nothing has happened.
  */
 bool op_begin_read_at_once(Client *c);
+/* REQUIRES that no transaction's body runs: it would go on without its snapshot. */
 static inline void
 op_end_read(Client *c)
 {
+	KV_ASSERT(c->txn == NULL);
 	if (c->reading)
 		kvstore_end_read();
 	c->reading = false;
