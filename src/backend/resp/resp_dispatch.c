@@ -386,15 +386,17 @@ static Status
 answer_gets(RespClient *k, const GetRun *run)
 {
 	Status st = resp_begin_read(k);
-
 	bool reading = st == ST_OK;
 
-	for (int at = 0, done = 0; at < run->n; at += done) {
+	for (int at = 0; at < run->n;) {
+		int done = 0;
+
 		if (reading)
 			st = resp_values(k, run->key + at, run->n - at, &done);
+		at += done;
 		if (st != ST_OK) {
 			KV_TRY(resp_refuse(k, st));
-			done++;
+			at++;
 		}
 	}
 	return ST_OK;
@@ -452,12 +454,12 @@ get_run(RespClient *k, bool *taken)
 	*taken = run.n > 1;
 	if (!*taken)
 		return ST_OK;
+	KV_TRY(resp_commit(k)); /* before any byte is overwritten: it may have the requests read again */
 	for (int i = 0; i < run.n; i++) {
 		run.key[i] = resp_internal(k, run.key[i]);
 		count_command(PROTO_GET);
 	}
 	c->in_at = end;
-	KV_TRY(resp_commit(k));
 	st = answer_gets_twice(k, &run);
 	if (shard_is_hashed())
 		put_back(&run);
