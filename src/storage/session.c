@@ -67,10 +67,14 @@ kvstore_stamp_outcome(uint64_t session, uint64_t serial, uint64_t version, SlotV
 	}
 	if (st != ST_OK && st != ST_NOT_FOUND)
 		return st;
-	if (st == ST_NOT_FOUND || !alive)
+	if (session == session_never_opened(session))
 		return status_fail(ST_SESSION_EXPIRED,
 						   "the session is unknown or has expired, or it belongs to another user: the server "
 						   "wrote nothing this time");
+	if (st == ST_NOT_FOUND || !alive)
+		return status_fail(ST_SESSION_EXPIRED,
+						   "session %llu is unknown or has expired: the server wrote nothing this time",
+						   (unsigned long long) session);
 	KV_TRY(session_get_slot(e.value, out));
 	if (out->serial > serial)
 		return status_fail(ST_SESSION_EXPIRED,
