@@ -27,11 +27,12 @@ identity_begin(const Conn *c)
 }
 
 void
-identity_set(const char *user, LoginKind how)
+identity_set(const char *user, Credential credential)
 {
 	snprintf(now.user, sizeof now.user, "%s", user);
-	now.login = how;
-	if (how == LOGIN_CERTIFICATE)
+	now.login = credential.kind;
+	now.credential = credential;
+	if (now.login == LOGIN_CERTIFICATE)
 		memcpy(now.certified, now.user, sizeof now.certified);
 	rights_forget();
 }
@@ -43,7 +44,8 @@ identity_speak(const Identity *client)
 	now.tls = client->tls;
 	now.family = client->family;
 	memcpy(now.address, client->address, sizeof now.address);
-	identity_set(client->user, client->user[0] != '\0' ? LOGIN_NODE : LOGIN_NONE);
+	identity_set(client->user, (Credential){ .kind = client->user[0] != '\0' ? LOGIN_NODE : LOGIN_NONE });
+	now.credential = client->credential;
 }
 
 void
@@ -52,7 +54,7 @@ identity_reset(void)
 	char user[USER_NAME_MAX + 1];
 
 	memcpy(user, now.certified, sizeof user);
-	identity_set(user, user[0] != '\0' ? LOGIN_CERTIFICATE : LOGIN_NONE);
+	identity_set(user, (Credential){ .kind = user[0] != '\0' ? LOGIN_CERTIFICATE : LOGIN_NONE });
 }
 
 void

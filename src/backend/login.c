@@ -7,12 +7,14 @@
 #include <string.h>
 
 #include "backend/audit.h"
+#include "backend/rights.h"
 #include "common/elog.h"
 #include "common/escape.h"
 #include "common/process_local.h"
 #include "common/user.h"
 #include "ipc/childsig.h"
 #include "ipc/procslot.h"
+#include "login_check.h"
 #include "login_internal.h"
 #include "port/clock.h"
 #include "port/proc.h"
@@ -24,10 +26,10 @@
 static ScramServer scram; /* between the two steps; one client at a time */
 static UserLogin scram_user;
 
-static LoginKind
-kind_of(const char *user)
+static Credential
+credential_of(const char *user, const ScramKeys *keys)
 {
-	return strcmp(user, USER_HOUSE) == 0 ? LOGIN_HOUSE : LOGIN_PASSWORD;
+	return strcmp(user, USER_HOUSE) == 0 ? (Credential){ .kind = LOGIN_HOUSE } : credential_of_password(keys);
 }
 
 /*
@@ -47,9 +49,9 @@ fail(const char *user, uint64_t since_ns)
 
 /* The proof was right. */
 static Status
-admit(const char *user, LoginKind how, uint64_t since_ns)
+admit(const char *user, Credential credential, uint64_t since_ns)
 {
-	Status st = users_admit(user, how, identity());
+	Status st = users_admit(user, credential, identity());
 
 	if (st == ST_LOGIN_FAILED || st == ST_DENIED) {
 		elog(LOG_LEVEL_LOG, "a login was refused although the password was right: %s", status_detail());
@@ -58,7 +60,7 @@ admit(const char *user, LoginKind how, uint64_t since_ns)
 	if (st == ST_TOO_MANY_CONNECTIONS)
 		audit_login(user, st);
 	KV_TRY(st);
-	identity_set(user, how);
+	identity_set(user, credential);
 	audit_login(user, ST_OK);
 	login_pass();
 	return ST_OK;
@@ -91,17 +93,19 @@ login_finish(Slice text, Buf *out)
 	uint64_t now = clock_mono_ns();
 	char user[USER_NAME_MAX + 1];
 	size_t at = out->len;
+	Credential credential;
 	Status st;
 
 	memcpy(user, scram.user, sizeof user);
 	if (user[0] == '\0')
 		return status_fail(ST_BAD_REQUEST, "a login begins with its first step");
 	st = scram_server_finish(&scram, text, scram_user.keys, scram_user.n, out);
+	credential = credential_of(user, &scram_user.keys[scram.matched]);
 	login_forget();
 	if (st == ST_LOGIN_FAILED)
 		return fail(user, now);
 	if (st == ST_OK)
-		st = admit(user, kind_of(user), now);
+		st = admit(user, credential, now);
 	if (st != ST_OK)
 		out->len = at; /* our proof is only for who comes in */
 	return st;
@@ -124,7 +128,7 @@ login_stands(Slice credentials)
 {
 	uint8_t digest[SHA256_SIZE];
 
-	if (identity()->login == LOGIN_NONE || access_number() != kept_number)
+	if (identity()->login == LOGIN_NONE || access_number() != kept_number || rights_login_valid() != ST_OK)
 		return false;
 	login_digest(credentials, digest);
 	return secret_equal(digest, kept, sizeof kept);
@@ -166,6 +170,7 @@ login_password(Slice user, Slice password)
 {
 	uint64_t now = clock_mono_ns();
 	char name[USER_NAME_MAX + 1];
+	Credential credential;
 	UserLogin u;
 	int key;
 
@@ -178,24 +183,26 @@ login_password(Slice user, Slice password)
 	key = key_of(password, &u);
 	if (key >= 0)
 		login_remember(password, &u, key);
+	credential = credential_of(name, &u.keys[key >= 0 ? key : 0]);
 	secret_wipe(&u, sizeof u);
-	return key >= 0 ? admit(name, kind_of(name), now) : fail(name, now);
+	return key >= 0 ? admit(name, credential, now) : fail(name, now);
 }
 
 void
 login_certificate(const Conn *c)
 {
+	Credential credential = { .kind = LOGIN_CERTIFICATE };
 	char user[USER_NAME_MAX + 1];
 	Status st;
 
 	if (!tls_user(c, user, sizeof user) || !user_name_ok(slice_str(user)))
 		return;
-	st = users_admit(user, LOGIN_CERTIFICATE, identity());
+	st = users_admit(user, credential, identity());
 	if (st != ST_OK) { /* it may have another way, or need none */
 		elog(LOG_LEVEL_LOG, "user %s may not log in: %s", user, status_detail());
 		return;
 	}
-	identity_set(user, LOGIN_CERTIFICATE);
+	identity_set(user, credential);
 	audit_login(user, ST_OK);
 	login_pass();
 }
@@ -205,17 +212,17 @@ login_token(Slice token)
 {
 	uint64_t now = clock_mono_ns();
 	char name[USER_NAME_MAX + 1] = "";
-	uint8_t hash[SHA256_SIZE];
+	Credential credential = { .kind = LOGIN_TOKEN };
 	Sha256 h;
 	Status st;
 
 	identity_reset();
 	sha256_begin(&h);
 	sha256_add(&h, token.data, token.len);
-	sha256_end(&h, hash);
-	st = users_of_token(hash, name);
+	sha256_end(&h, credential.id);
+	st = users_of_token(credential.id, name);
 	if (st == ST_NOT_FOUND)
 		return fail(name, now);
 	KV_TRY(st);
-	return admit(name, LOGIN_TOKEN, now);
+	return admit(name, credential, now);
 }

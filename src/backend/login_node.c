@@ -59,22 +59,42 @@ ask(NodeLogin *n, const uint8_t *p, Buf *out)
 	return buf_append(out, answer, sizeof answer);
 }
 
+/* Takes the credential off the end of *name. A node of an older release sends none. */
+static Credential
+take_credential(Slice *name)
+{
+	Credential c = { .kind = LOGIN_NONE };
+	const uint8_t *p;
+
+	if (name->len < IDENTITY_CREDENTIAL)
+		return c;
+	p = name->data + name->len - IDENTITY_CREDENTIAL;
+	if (p[0] != 0 || p[1] > LOGIN_NODE)
+		return c;
+	c.kind = (LoginKind) p[1];
+	memcpy(c.id, p + 2, sizeof c.id);
+	name->len -= IDENTITY_CREDENTIAL;
+	return c;
+}
+
 /* Step 3: whose requests follow. They are judged as if that client were here. */
 static Status
 speak(const NodeLogin *n, Slice rest)
 {
 	Identity client = { .tls = false };
+	Slice name = rest.len > IDENTITY_HEAD ? slice_of(rest.data + IDENTITY_HEAD, rest.len - IDENTITY_HEAD)
+										  : slice_str("");
 
 	if (!n->proved)
 		return status_fail(ST_FOREIGN, "only a node that has proved itself speaks for others");
-	if (rest.len < IDENTITY_HEAD || rest.len > IDENTITY_MAX ||
-		memchr(rest.data + IDENTITY_HEAD, 0, rest.len - IDENTITY_HEAD) != NULL)
+	client.credential = take_credential(&name);
+	if (rest.len < IDENTITY_HEAD || name.len > USER_NAME_MAX || memchr(name.data, 0, name.len) != NULL)
 		return status_fail(ST_BAD_REQUEST, "for whom it speaks is a flag, an address and a user's name");
 	client.loopback = (rest.data[0] & PROTO_AUTH_NEAR) != 0;
 	client.tls = (rest.data[0] & PROTO_AUTH_ENCRYPTED) != 0;
 	client.family = rest.data[1] == 4 || rest.data[1] == 6 ? rest.data[1] : 0;
 	memcpy(client.address, rest.data + 2, sizeof client.address);
-	memcpy(client.user, rest.data + IDENTITY_HEAD, rest.len - IDENTITY_HEAD);
+	memcpy(client.user, name.data, name.len);
 	identity_speak(&client);
 	return ST_OK;
 }
@@ -98,7 +118,7 @@ login_node(NodeLogin *n, Slice request, Buf *out)
 	n->proved = secret_equal(rest.data, n->proof, SECRET_PROOF);
 	if (!n->proved)
 		return unknown_secret();
-	identity_set("", LOGIN_NODE);
+	identity_set("", (Credential){ .kind = LOGIN_NODE });
 	login_pass();
 	return ST_OK;
 }

@@ -6,6 +6,7 @@
  */
 #include "backend/audit.h"
 #include "common/config.h"
+#include "login_check.h"
 #include "port/clock.h"
 #include "replication/mapper.h"
 #include "storage/level.h"
@@ -159,6 +160,17 @@ said_again(Client *c, const UserRequest *q, Status st)
 	return status_fail(st, "%s", why);
 }
 
+/* A new password ends all logins with the old one, except that of the connection which has set it. */
+static void
+keep_own_login(const UserRequest *q, const User *u)
+{
+	Identity who = *identity();
+
+	if (q->action == PROTO_USER_CHANGE && who.login == LOGIN_PASSWORD && u->passwords > 0 &&
+		slice_eq(q->name, slice_str(who.user)) && !credential_is_password_of(&who.credential, u))
+		identity_set(who.user, credential_of_password(&u->keys[0]));
+}
+
 static Status
 do_user(Client *c, const UserRequest *q, Buf *out)
 {
@@ -167,6 +179,8 @@ do_user(Client *c, const UserRequest *q, Buf *out)
 
 	for (int i = 0; i < CHANGE_TRIES && st == ST_CONDITION_FAILED; i++)
 		st = try_user(c, q, &l);
+	if (st == ST_OK)
+		keep_own_login(q, &l.now);
 	look_free(&l);
 	l = (Look){ 0 };
 	if (st == ST_CONDITION_FAILED)
@@ -248,7 +262,7 @@ check_right(const UserRequest *q)
 	bool own = identity()->user[0] != '\0' && slice_eq(q->name, slice_str(identity()->user));
 
 	if (own && q->action == PROTO_USER_SHOW)
-		return ST_OK;
+		return rights_login_valid();
 	if (own && is_about_password(q) && (rights.cluster & RIGHT_ADMIN) == 0)
 		return rights_change_own(true);
 	if (q->action == PROTO_USER_MODE && q->changes.len == 0)

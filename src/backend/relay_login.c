@@ -51,6 +51,7 @@ static size_t
 put_client(const Identity *who, uint8_t out[RELAY_SPOKEN_MAX])
 {
 	size_t n = strlen(who->user);
+	uint8_t *credential = out + PROTO_AUTH_HEAD + IDENTITY_HEAD + n;
 
 	memcpy(out, (uint8_t[PROTO_AUTH_HEAD]){ 3, PROTO_AUTH_NODE }, PROTO_AUTH_HEAD);
 	out[PROTO_AUTH_HEAD] =
@@ -58,7 +59,24 @@ put_client(const Identity *who, uint8_t out[RELAY_SPOKEN_MAX])
 	out[PROTO_AUTH_HEAD + 1] = who->family;
 	memcpy(out + PROTO_AUTH_HEAD + 2, who->address, sizeof who->address);
 	memcpy(out + PROTO_AUTH_HEAD + IDENTITY_HEAD, who->user, n);
-	return PROTO_AUTH_HEAD + IDENTITY_HEAD + n;
+	credential[0] = 0;
+	credential[1] = (uint8_t) who->credential.kind;
+	memcpy(credential + 2, who->credential.id, sizeof who->credential.id);
+	return PROTO_AUTH_HEAD + IDENTITY_HEAD + n + IDENTITY_CREDENTIAL;
+}
+
+/* A node of an older release refuses the credential. It is then told the rest. */
+static bool
+tell_client(Relay *r, const RelayKind *kind, Slice client, uint64_t deadline_ns)
+{
+	Slice answer;
+
+	if (!kind->ask(r, client, &answer, deadline_ns))
+		return false;
+	if (answer.data != NULL)
+		return true;
+	client.len -= IDENTITY_CREDENTIAL;
+	return kind->ask(r, client, &answer, deadline_ns) && answer.data != NULL;
 }
 
 bool
@@ -66,7 +84,6 @@ relay_speak(Relay *r, const RelayKind *kind, bool fresh, bool asked, uint64_t de
 {
 	uint8_t client[RELAY_SPOKEN_MAX];
 	size_t n = put_client(identity(), client);
-	Slice answer;
 
 	if (fresh) {
 		r->proved = false;
@@ -81,5 +98,5 @@ relay_speak(Relay *r, const RelayKind *kind, bool fresh, bool asked, uint64_t de
 	r->spoken_len = n;
 	if (!r->proved)
 		return true;
-	return kind->ask(r, slice_of(client, n), &answer, deadline_ns) && answer.data != NULL;
+	return tell_client(r, kind, slice_of(client, n), deadline_ns);
 }

@@ -16,7 +16,7 @@
 #include "common/process_local.h"
 #include "grants.h"
 #include "ipc/epoch.h"
-#include "port/clock.h"
+#include "login_check.h"
 
 #define WAIT_MS 10000 /* for a change that is being applied */
 #define SHOWN_MAX 80  /* bytes of a prefix in a message */
@@ -76,7 +76,7 @@ add_grants(const User *u, bool group)
 	return ST_OK;
 }
 
-/* REQUIRES a read. The groups are read behind the user, whose slices may go then: `own` is a copy. */
+/* REQUIRES a read. A group that is switched off or no longer valid gives nothing. */
 static Status
 add_groups(Snapshot *s, const User *u)
 {
@@ -94,29 +94,21 @@ add_groups(Snapshot *s, const User *u)
 			continue;
 		KV_TRY(st);
 		KV_TRY(user_decode(e.value, &group));
-		if ((group.flags & USER_DISABLED) == 0)
-			KV_TRY(add_grants(&group, true));
+		if ((group.flags & USER_DISABLED) != 0 || login_time_is_over(group.until_ms))
+			continue;
+		rights.until_ms = login_earlier_end(rights.until_ms, group.until_ms);
+		KV_TRY(add_grants(&group, true));
 	}
 	return ST_OK;
 }
 
 static Status
-read_user(Snapshot *s, const Identity *who, Buf *own)
+read_user(Snapshot *s, const Identity *who, CheckedLogin *login)
 {
-	static User u;
-	uint8_t key[USER_KEY_MAX];
-	Entry e;
-	Status st = kvstore_get(s, user_key(slice_str(who->user), key), &e);
-
-	if (st == ST_NOT_FOUND)
-		return status_fail(ST_DENIED, "there is no user %s any more", who->user);
-	KV_TRY(st);
-	KV_TRY(buf_set(own, e.value));
-	KV_TRY(user_decode(slice_buf(own), &u));
-	KV_TRY(users_judge(who->user, &u, who));
-	rights.until_ms = u.until_ms;
-	KV_TRY(add_grants(&u, false));
-	return add_groups(s, &u);
+	KV_TRY(login_check(s, who, login));
+	rights.until_ms = login->until_ms;
+	KV_TRY(add_grants(&login->user, false));
+	return add_groups(s, &login->user);
 }
 
 /* What the grants add up to. */
@@ -145,8 +137,8 @@ allow_all(void)
 static Status
 read_rights(const Identity *who)
 {
+	static CheckedLogin login;
 	Snapshot s;
-	Buf own = { 0 };
 	Status st;
 
 	if (who->login == LOGIN_HOUSE || strcmp(who->user, USER_HOUSE) == 0 ||
@@ -157,9 +149,9 @@ read_rights(const Identity *who)
 		return allow_all();
 	}
 	kvstore_begin_read(&s, 0);
-	st = read_user(&s, who, &own);
+	st = read_user(&s, who, &login);
 	kvstore_end_read();
-	buf_free(&own);
+	buf_free(&login.stored);
 	return st == ST_OK ? settle() : st;
 }
 
@@ -180,7 +172,7 @@ rights_renew(void)
 	/* Reads do not nest: within one what was true when it began counts. */
 	if (epoch_pinned())
 		return;
-	if (number == rights.number && (rights.until_ms == 0 || clock_wall_ms() < rights.until_ms)) {
+	if (number == rights.number && !login_time_is_over(rights.until_ms)) {
 		rights.looked = looked;
 		if (rights.until_ms == 0)
 			rights.fresh = looked;
@@ -216,6 +208,13 @@ rights_reload(void)
 {
 	rights.fresh = RIGHTS_UNKNOWN;
 	rights.glance = NO_GLANCE;
+}
+
+Status
+rights_login_valid(void)
+{
+	rights_look();
+	return !RIGHTS_JUDGED || refused == ST_OK ? ST_OK : status_fail(refused, "%s", why);
 }
 
 Status

@@ -8,7 +8,7 @@
 
 #include "backend/first_auth.h"
 #include "backend/login.h"
-#include "port/clock.h"
+#include "login_check.h"
 #include "port/secret.h"
 #include "replication/replstate.h"
 #include "storage/access.h"
@@ -112,30 +112,6 @@ users_known(void)
 
 /* ---- users ------------------------------------------------------------------ */
 
-Status
-users_judge(const char *name, const User *u, const Identity *who)
-{
-	bool near = u->networks == 0;
-
-	if ((u->flags & USER_DISABLED) != 0)
-		return status_fail(ST_DENIED, "user %s is switched off", name);
-	if (u->until_ms != 0 && u->until_ms <= clock_wall_ms())
-		return status_fail(ST_DENIED, "user %s is no longer valid", name);
-	/* What another node passes on was judged where the client is. */
-	if (who->login == LOGIN_NODE)
-		return ST_OK;
-	for (int i = 0; i < u->networks && !near; i++)
-		near = user_network_has(&u->network[i], who->family, who->address);
-	if (!near)
-		return status_fail(ST_DENIED, "user %s may not come from this address", name);
-	if (who->login == LOGIN_CERTIFICATE && (u->flags & USER_CERTIFICATE) == 0)
-		return status_fail(ST_DENIED, "a certificate does not do: kvctl user set %s --certificate allows it",
-						   name);
-	if ((u->flags & USER_TLS_ONLY) != 0 && !who->tls)
-		return status_fail(ST_DENIED, "user %s may only come by TLS", name);
-	return ST_OK;
-}
-
 bool
 users_exist(const char *name)
 {
@@ -190,46 +166,36 @@ users_login(const char *name, UserLogin *out)
 Status
 users_of_token(const uint8_t hash[SHA256_SIZE], char user[USER_NAME_MAX + 1])
 {
-	uint8_t key[USER_TOKEN_KEY_SIZE] = { 0, USER_TAG_TOKEN };
-	Buf value = { 0 };
+	Slice name = { NULL, 0 };
 	uint64_t until_ms;
+	Snapshot s;
 	Status st;
 
-	memcpy(key + 2, hash, SHA256_SIZE);
-	st = read_key(slice_of(key, sizeof key), &value);
-	if (st == ST_OK && (value.len <= USER_TOKEN_HEAD || value.len > USER_TOKEN_HEAD + USER_NAME_MAX))
-		st = status_fail(ST_CORRUPT, "a token is damaged, or of a newer release");
-	until_ms = st == ST_OK ? get_u64(value.data + 8) : 0;
-	if (st == ST_NOT_FOUND || (until_ms != 0 && until_ms <= clock_wall_ms()))
-		st = status_fail(ST_NOT_FOUND, "there is no such token, or it is no longer valid");
+	kvstore_begin_read(&s, 0);
+	st = login_read_token(&s, hash, &name, &until_ms);
 	if (st == ST_OK)
-		snprintf(user, USER_NAME_MAX + 1, "%.*s", (int) (value.len - USER_TOKEN_HEAD),
-				 (const char *) value.data + USER_TOKEN_HEAD);
-	buf_free(&value);
-	return st;
+		snprintf(user, USER_NAME_MAX + 1, "%.*s", (int) name.len, (const char *) name.data);
+	kvstore_end_read();
+	return st == ST_NOT_FOUND ? status_fail(st, "there is no such token, or it is no longer valid") : st;
 }
 
 Status
-users_admit(const char *name, LoginKind how, const Identity *who)
+users_admit(const char *name, Credential credential, const Identity *who)
 {
-	static User u;
-	uint8_t key[USER_KEY_MAX];
+	static CheckedLogin login;
 	Identity then = *who;
-	Buf value = { 0 };
+	Snapshot s;
 	Status st;
 
-	then.login = how;
-	if (how == LOGIN_HOUSE || how == LOGIN_NODE)
+	if (credential.kind == LOGIN_HOUSE)
 		return ST_OK;
-	st = read_key(user_key(slice_str(name), key), &value);
+	snprintf(then.user, sizeof then.user, "%s", name);
+	then.credential = credential;
+	kvstore_begin_read(&s, 0);
+	st = login_check(&s, &then, &login);
+	kvstore_end_read();
 	if (st == ST_OK)
-		st = user_decode(slice_buf(&value), &u);
-	if (st == ST_OK)
-		st = users_judge(name, &u, &then);
-	if (st == ST_OK)
-		st = login_take_place(name, u.connections);
-	buf_free(&value);
-	if (st == ST_NOT_FOUND)
-		return status_fail(ST_LOGIN_FAILED, "there is no such user");
-	return st == ST_DENIED ? status_fail(ST_LOGIN_FAILED, "%s", status_detail()) : st;
+		st = login_take_place(name, login.user.connections);
+	buf_free(&login.stored);
+	return st == ST_DENIED ? ST_LOGIN_FAILED : st;
 }

@@ -228,7 +228,7 @@ fits(const ScramServer *s, Slice last, const uint8_t proof[SHA256_SIZE], const S
 }
 
 static Status
-answer(const ScramServer *s, Slice last, Slice proof, const ScramKeys *keys, int n, Buf *out)
+answer(ScramServer *s, Slice last, Slice proof, const ScramKeys *keys, int n, Buf *out)
 {
 	static const ScramKeys nobody;
 	uint8_t signature[SHA256_SIZE];
@@ -244,6 +244,7 @@ answer(const ScramServer *s, Slice last, Slice proof, const ScramKeys *keys, int
 	prove(found != NULL ? found->server : nobody.server, &s->said, last, signature);
 	if (found == NULL)
 		return status_fail(ST_LOGIN_FAILED, "wrong user or password");
+	s->matched = (int) (found - keys);
 	KV_TRY(buf_append(out, "v=", 2));
 	return base64_encode(out, slice_of(signature, sizeof signature));
 }

@@ -19,7 +19,7 @@
 /* Who knows the data directory's key: an administrator. No user of that name can be made. */
 #define USER_HOUSE "#local"
 
-/* How a client has proved who it is. */
+/* How a client has proved who it is. Nodes send these numbers: never renumber. */
 typedef enum LoginKind {
 	LOGIN_NONE, /* not at all */
 	LOGIN_PASSWORD,
@@ -29,10 +29,17 @@ typedef enum LoginKind {
 	LOGIN_NODE /* another node, which knows the cluster's secret; it speaks for `user`, if that is not empty */
 } LoginKind;
 
+/* What a user has logged in with. It stays the same when another node speaks for the client. */
+typedef struct Credential {
+	LoginKind kind;          /* LOGIN_NONE: not known, because a node of an older release speaks */
+	uint8_t id[SHA256_SIZE]; /* SHA-256 of a token, or of a password's StoredKey; else zero */
+} Credential;
+
 typedef struct Identity {
 	char user[USER_NAME_MAX +
 			  1]; /* "": nobody has logged in, or a node speaks for itself or for such a client */
 	LoginKind login;
+	Credential credential;
 	bool loopback; /* from this machine */
 	bool tls;
 	uint8_t family;                    /* 4 or 6; 0: not known */
@@ -46,12 +53,16 @@ const Identity *identity(void);
 /* A client has come: nobody has logged in yet. */
 void identity_begin(const Conn *c);
 /* It has proved to be this user: at most USER_NAME_MAX bytes. */
-void identity_set(const char *user, LoginKind how);
+void identity_set(const char *user, Credential credential);
 /* A node passes on what this client of its own asks for. client->user "": one that has not logged in there. */
 void identity_speak(const Identity *client);
-/* The same as bytes: flags of PROTO_AUTH_NEAR ..., family, 16 bytes of address, the name. */
+/*
+ * The same as bytes: flags of PROTO_AUTH_NEAR ..., family, 16 bytes of address, the name. The credential may follow: a
+ * byte 0, its kind and its id.
+ */
 #define IDENTITY_HEAD 18
-#define IDENTITY_MAX (IDENTITY_HEAD + USER_NAME_MAX)
+#define IDENTITY_CREDENTIAL (2 + SHA256_SIZE)
+#define IDENTITY_MAX (IDENTITY_HEAD + USER_NAME_MAX + IDENTITY_CREDENTIAL)
 /* It has logged out, but is still there: then it is whom its certificate names, if anybody. */
 void identity_reset(void);
 /* It has left: forget_client() (rule P6). */
@@ -79,6 +90,6 @@ KV_CHECK Status users_of_token(const uint8_t hash[SHA256_SIZE], char user[USER_N
  * Somebody has proved to be this user in this way. May that one come in so, and from where `who` is? LOGIN_FAILED: no
  * longer valid, switched off, from another network, not encrypted ...
  */
-KV_CHECK Status users_admit(const char *name, LoginKind how, const Identity *who);
+KV_CHECK Status users_admit(const char *name, Credential credential, const Identity *who);
 
 #endif

@@ -48,7 +48,7 @@ void login_forget(void);
 
 /*
  * For clients that name themselves with each request: are these the credentials of identity(), and has no user changed
- * since? login_keep(): they are.
+ * or expired since? login_keep(): they are.
  */
 bool login_stands(Slice credentials);
 void login_keep(Slice credentials);

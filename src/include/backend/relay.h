@@ -33,7 +33,7 @@ typedef struct RelayItem {
 	size_t answer_at, answer_len; /* and the answer's in Relay.answers, if it is DONE or REFUSED */
 } RelayItem;
 
-#define RELAY_SPOKEN_MAX 96 /* bytes of the request that says for whom a node speaks */
+#define RELAY_SPOKEN_MAX 128 /* bytes of the request that says for whom a node speaks */
 
 typedef struct Relay {
 	bool open;

@@ -38,7 +38,7 @@ typedef struct Rights {
 	uint64_t
 		looked; /* judged_number() before that: what is judged by them may be written as long as it is the same */
 	uint64_t fresh;    /* the same as long as nothing else has to be looked at, such as the time */
-	uint64_t until_ms; /* the user is valid until then, ms since 1970; 0: for ever */
+	uint64_t until_ms; /* the user, its token or a group ends then, ms since 1970; 0: never */
 	unsigned all;      /* rights on every key, whatever the grants say */
 	unsigned cluster;  /* the others: RIGHT_ADMIN ... */
 	KeySpan reads;     /* these keys may be read, ... */
@@ -111,6 +111,8 @@ rights_at_a_glance(const uint8_t *front, size_t len)
 	return len - g->shortest <= g->more && key_word_at(front + g->at[0]) == g->is[0] &&
 		   key_word_at(front + g->at[1]) == g->is[1];
 }
+/* Is the login still valid, or none needed? DENIED and LOGIN_NEEDED say why not. Not within a read. */
+KV_CHECK Status rights_login_valid(void);
 /* The identity has changed. */
 void rights_forget(void);
 /* Settings have changed. */

@@ -19,8 +19,6 @@ KV_CHECK Status users_refuse(void);
 bool users_exist(const char *name);
 /* STARTING: this node has just joined and copies the cluster's log, so it may not know yet who has to log in. */
 KV_CHECK Status users_known(void);
-/* May this user be served where `who` is, now? DENIED says why not. */
-KV_CHECK Status users_judge(const char *name, const User *u, const Identity *who);
 
 /* ---- op_user.c: what the command USER does. All but LIST, SHOW and TOKENS are for the leader. */
 typedef struct UserRequest {

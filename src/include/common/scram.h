@@ -51,6 +51,7 @@ typedef struct ScramServer {
 	Buf nonce;                     /* of the client, then of both */
 	Buf binding;                   /* what c= has to be */
 	bool bound;
+	int matched; /* after scram_server_finish() has returned OK: which of the keys fit */
 } ScramServer;
 /*
  * The client's first text. binding: what only the two ends of this connection know (tls-exporter), SCRAM_UNBOUND: that
