@@ -2,7 +2,8 @@
  * archive.c - adding to the archive: what a node has written since.
  *
  * One process. A file grows to 16 MB, then the next one begins. STATE is written after each sync: below the position
- * that it names the log has to be whole; what a kill leaves above is cut.
+ * that it names the log has to be whole; what a kill leaves above is cut. The file is closed before STATE is
+ * written, because mounts of object stores upload a file only when it is closed.
  */
 #include "backup/archive.h"
 
@@ -22,6 +23,7 @@ begin_file(Archive *a, const uint8_t cluster_id[16], const LogPoint *from)
 
 	archive_file_path(a->repo, from->at, path);
 	KV_TRY(log_writer_begin(&a->log, path, cluster_id, from));
+	a->file = from->at;
 	a->synced = 0;
 	repo_path(a->repo, REPO_LOG, "", path);
 	KV_TRY(log_writer_sync(&a->log));
@@ -39,7 +41,8 @@ go_on(Archive *a, const ArchiveIndex *x)
 	LogFile f;
 	Status st;
 
-	archive_file_path(a->repo, x->files[x->n - 1].from, path);
+	a->file = x->files[x->n - 1].from;
+	archive_file_path(a->repo, a->file, path);
 	KV_TRY(log_file_read(path, &f));
 	st = log_file_pass(&f, x->synced == 0 ? WAL_LSN_MAX : x->synced, 0);
 	if (st == ST_OK)
@@ -88,6 +91,7 @@ archive_open(Archive *a, const Repo *r, bool anew)
 	Status st;
 
 	*a = (Archive){ .repo = r, .lock = -1, .log.fd = -1 };
+	fs_allow_unsynced_dirs();
 	repo_path(r, REPO_LOG, "", path);
 	KV_TRY(fs_mkdir(path));
 	KV_TRY(fs_sync_dir(r->root));
@@ -111,12 +115,24 @@ sync_all(Archive *a)
 	if (a->log.bytes != a->synced)
 		KV_TRY(log_writer_sync(&a->log));
 	a->synced = a->log.bytes;
+	KV_TRY(log_writer_close(&a->log));
 	KV_TRY(archive_write_state(a->repo, a->log.cluster_id, end.at, a->until_ms));
 	if (a->log.bytes < FILE_BYTES)
 		return ST_OK;
 	memcpy(cluster, a->log.cluster_id, sizeof cluster);
-	KV_TRY(log_writer_close(&a->log));
-	return begin_file(a, cluster, &end);
+	KV_TRY(begin_file(a, cluster, &end));
+	return log_writer_close(&a->log);
+}
+
+static Status
+open_file(Archive *a)
+{
+	char path[FS_PATH_MAX];
+
+	if (a->log.fd >= 0)
+		return ST_OK;
+	archive_file_path(a->repo, a->file, path);
+	return fs_open(path, FS_WRITE, &a->log.fd);
 }
 
 /* CONDITION_FAILED: this node has not got so far yet, as another one that was read before. */
@@ -148,6 +164,7 @@ archive_fetch(Archive *a, FetchClient *c, Lsn at_least, uint64_t until_ms)
 			net_poll(&none, 1, clock_mono_ns() + 20000000);
 		if (!more && clock_mono_ns() > give_up)
 			return status_fail(ST_TIMEOUT, "this node does not get the newest writes");
+		KV_TRY(open_file(a));
 		KV_TRY(fetch_some(a, c, give_up, &more));
 	}
 	a->until_ms = until_ms > a->until_ms ? until_ms : a->until_ms;

@@ -14,7 +14,6 @@
 #define STATE_MAGIC "KVDLOGST"
 #define STATE_FORMAT 1u
 #define STATE_SIZE 56
-#define NAME_LENGTH 20 /* 16 digits, .kvl */
 
 void
 archive_file_path(const Repo *r, Lsn from, char *out)
@@ -63,8 +62,10 @@ read_state(const Repo *r, ArchiveIndex *x)
 	else if (get_u32(p + 8) != STATE_FORMAT)
 		st = status_fail(ST_FOREIGN, "\"%s\" has format %u, this program knows %u: use a newer one", path,
 						 get_u32(p + 8), STATE_FORMAT);
-	x->synced = get_u64(p + 32);
-	x->until_ms = get_u64(p + 40);
+	if (st == ST_OK) {
+		x->synced = get_u64(p + 32);
+		x->until_ms = get_u64(p + 40);
+	}
 	free(text);
 	return st;
 }
@@ -74,12 +75,9 @@ read_state(const Repo *r, ArchiveIndex *x)
 static Status
 note_file(void *arg, const char *name)
 {
-	char *end;
-	Lsn from = strtoull(name, &end, 16);
+	ArchiveFile f = { .from = strtoull(name, NULL, 16) };
 
-	if (strlen(name) != NAME_LENGTH || strcmp(end, ".kvl") != 0)
-		return ST_OK;
-	return buf_append(arg, &(ArchiveFile){ .from = from }, sizeof(ArchiveFile));
+	return repo_is_numbered(name, ".kvl") ? buf_append(arg, &f, sizeof f) : ST_OK;
 }
 
 static int
@@ -114,6 +112,7 @@ archive_index(const Repo *r, ArchiveIndex *out)
 	Status st;
 
 	*out = (ArchiveIndex){ .n = 0 };
+	KV_TRY(read_state(r, out)); /* first: a running archive writes it after the log that it speaks of */
 	repo_path(r, REPO_LOG, "", path);
 	st = fs_list(path, note_file, &files);
 	out->files = (ArchiveFile *) (void *) files.data;
@@ -125,7 +124,7 @@ archive_index(const Repo *r, ArchiveIndex *out)
 		qsort(out->files, out->n, sizeof(ArchiveFile), file_order);
 	for (size_t i = 0; i < out->n; i++)
 		KV_TRY(measure(r, &out->files[i]));
-	return read_state(r, out);
+	return ST_OK;
 }
 
 void
@@ -156,6 +155,18 @@ archive_reaches(const ArchiveIndex *x, Lsn at)
 	while ((f = file_behind(x, at)) != NULL)
 		at = f->end;
 	return at;
+}
+
+uint64_t
+archive_complete_until(const ArchiveIndex *x, const Backup *b, const LogPoint *end)
+{
+	uint64_t until = end->time;
+
+	if (end->at >= b->end && b->began_ms > until)
+		until = b->began_ms;
+	if (x->synced != 0 && end->at >= x->synced && x->until_ms > until)
+		until = x->until_ms;
+	return until;
 }
 
 /* ---- one stream */

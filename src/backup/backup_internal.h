@@ -8,6 +8,10 @@
 #include "backup/log_file.h"
 #include "backup/repository.h"
 
+/* ---- repository.c */
+/* Is it 16 hexadecimal digits and this ending? Other names in our folders are not ours, and are left alone. */
+bool repo_is_numbered(const char *name, const char *ending);
+
 /* ---- log_file.c */
 void log_head_encode(const uint8_t cluster_id[16], const LogPoint *from, uint8_t out[LOG_FILE_HEAD]);
 
@@ -16,6 +20,8 @@ void log_head_encode(const uint8_t cluster_id[16], const LogPoint *from, uint8_t
 KV_CHECK Status archive_write_state(const Repo *r, const uint8_t cluster_id[16], Lsn end, uint64_t until_ms);
 /* How far the archive goes on without a gap from here. */
 Lsn archive_reaches(const ArchiveIndex *x, Lsn at);
+/* A log that is read from this backup up to `end` has everything that was written before the result. */
+uint64_t archive_complete_until(const ArchiveIndex *x, const Backup *b, const LogPoint *end);
 
 /* The oldest moment that can be restored from this backup. */
 KV_CHECK Status backup_first_moment(const Repo *r, const Backup *b, uint64_t *ms);

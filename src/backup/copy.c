@@ -244,7 +244,8 @@ settle(Copy *c)
 		return status_fail(
 			st,
 			"a file is damaged on the node, or was damaged on its way: %s. Look for damage there "
-			"(kvctl cluster check, kvd --check), or name another node",
+			"(kvctl cluster check, kvd --check), or name another node. If the folder is a mount of "
+			"remote storage, check that it can read a file that is open for writing",
 			why);
 	}
 	KV_TRY(st);
@@ -343,7 +344,7 @@ check_space(const Copy *c)
 	if (left >= needed)
 		return ST_OK;
 	return status_fail(ST_NO_SPACE, "there is no room for this backup: %llu MB are free, %llu MB are needed",
-					   (unsigned long long) left >> 20, (unsigned long long) needed >> 20);
+					   (unsigned long long) left >> 20, (unsigned long long) (needed + 0xfffff) >> 20);
 }
 
 static Status
@@ -381,8 +382,8 @@ look_back(Copy *c)
 	if (memcmp(c->before.control.cluster_id, c->self.cluster_id, 16) != 0)
 		return status_fail(
 			ST_USAGE,
-			"\"%s\" has backups of another cluster (a restored copy is one, too): name another "
-			"folder",
+			"\"%s\" has backups of another cluster. A restored server is a new cluster, too: name a new "
+			"folder from now on, also in cron jobs and services",
 			c->repo->root);
 	qsort(c->before.files, c->before.nfiles, sizeof *c->before.files, name_order);
 	return ST_OK;
@@ -413,6 +414,7 @@ finish(Copy *c)
 	uint64_t bytes;
 	uint32_t crc;
 
+	KV_TRY(log_writer_close(&c->log)); /* SMB does not rename a folder with an open file in it */
 	backup_file_path(c->repo, c->b, BACKUP_LOG, path);
 	KV_TRY(backup_file_sum(path, NULL, &bytes, &crc));
 	add_file(c, BACKUP_LOG, bytes, crc);
@@ -433,7 +435,7 @@ copy_all(Copy *c)
 {
 	char incoming[FS_PATH_MAX];
 
-	KV_TRY(fs_remove_dir(c->dir)); /* of one that was cut off */
+	KV_TRY(fs_remove_tree(c->dir)); /* of one that was cut off */
 	if (c->job->via != NULL) {
 		c->client = *c->job->via;
 		memcpy(c->self.cluster_id, c->job->cluster_id, sizeof c->self.cluster_id);
@@ -448,7 +450,7 @@ copy_all(Copy *c)
 	KV_TRY(begin_log(c));
 	KV_TRY(get_list(c));
 	KV_TRY(end_log(c));
-	KV_TRY(fs_remove_dir(incoming)); /* what an earlier one left of files that are no longer needed */
+	KV_TRY(fs_remove_tree(incoming)); /* what an earlier one left of files that are no longer needed */
 	return finish(c);
 }
 

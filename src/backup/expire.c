@@ -50,9 +50,9 @@ read_all(const Repo *r, Backups *all)
 
 /* ---- windows */
 
-/* Log time at the end of the archive's file that ends there. */
+/* The place after the last whole record of the archive's file that ends there. */
 static Status
-time_at(const Repo *r, const Backup *b, const ArchiveIndex *x, Lsn end, uint64_t *ms)
+last_point(const Repo *r, const Backup *b, const ArchiveIndex *x, Lsn end, LogPoint *point)
 {
 	char path[FS_PATH_MAX];
 	LogFile f;
@@ -65,41 +65,44 @@ time_at(const Repo *r, const Backup *b, const ArchiveIndex *x, Lsn end, uint64_t
 		KV_TRY(wal_offline(&b->control));
 		KV_TRY(log_file_read(path, &f));
 		st = log_file_pass(&f, WAL_LSN_MAX, 0);
-		*ms = f.now.time;
+		*point = f.now;
 		log_file_end(&f);
 		return st;
 	}
 	return ST_OK;
 }
 
+/* *known: the end of the archive that was looked up last; most backups reach the same one. */
 static Status
-window_of(const Repo *r, const Backup *b, const ArchiveIndex *x, Lsn end, RepoWindow *w)
+window_of(const Repo *r, const Backup *b, const ArchiveIndex *x, Lsn end, LogPoint *known, RepoWindow *w)
 {
-	*w = (RepoWindow){ .until_ms = b->began_ms, .from = b->flushed, .until = end, .backups = 1 };
-	KV_TRY(backup_first_moment(r, b, &w->from_ms));
-	if (b->end_time > w->until_ms)
-		w->until_ms = b->end_time;
-	if (end == b->end)
-		return ST_OK;
-	if (x->n > 0 && end == x->files[x->n - 1].end && x->until_ms > w->until_ms)
-		w->until_ms = x->until_ms;
-	else
-		KV_TRY(time_at(r, b, x, end, &w->until_ms));
-	return ST_OK;
+	LogPoint last = { b->end, b->end_term, b->end_time };
+
+	if (end != b->end && end != known->at)
+		KV_TRY(last_point(r, b, x, end, known));
+	if (end != b->end && known->at > b->end)
+		last = *known;
+	*w = (RepoWindow){
+		.until_ms = archive_complete_until(x, b, &last), .from = b->flushed, .until = last.at, .backups = 1
+	};
+	return backup_first_moment(r, b, &w->from_ms);
 }
 
 static Status
 collect(const Repo *r, const Backups *all, const ArchiveIndex *x, Buf *windows)
 {
+	LogPoint known = { .at = 0 };
 	Lsn reached = 0;
 
 	for (size_t i = 0; i < all->n; i++) {
 		const Backup *b = &all->b[i];
 		Lsn end = archive_reaches(x, b->end);
-		RepoWindow w, *last = (RepoWindow *) (void *) (windows->data + windows->len) - 1;
+		RepoWindow w;
 
-		KV_TRY(window_of(r, b, x, end, &w));
+		KV_TRY(window_of(r, b, x, end, &known, &w));
 		if (windows->len > 0 && b->flushed <= reached) {
+			RepoWindow *last = (RepoWindow *) (void *) (windows->data + windows->len) - 1;
+
 			last->until_ms = w.until_ms > last->until_ms ? w.until_ms : last->until_ms;
 			last->until = w.until > last->until ? w.until : last->until;
 			last->backups++;
@@ -166,7 +169,7 @@ note_useless(void *arg, const char *name)
 	Sweep *s = arg;
 	char key[24];
 
-	if (strlen(name) >= sizeof key)
+	if (!repo_is_numbered(name, ".kvt") && !repo_is_numbered(name, ".kvv"))
 		return ST_OK; /* none of ours */
 	snprintf(key, sizeof key, "%s", name);
 	return bsearch(key, s->names, s->n, sizeof key, name_order) != NULL
@@ -238,10 +241,10 @@ remove_backup(const Repo *r, const char *id)
 	repo_backup_dir(r, id, dir);
 	repo_backup_dir(r, REPO_UNFINISHED, gone);
 	repo_path(r, REPO_BACKUPS, "", backups);
-	KV_TRY(fs_remove_dir(gone));
+	KV_TRY(fs_remove_tree(gone));
 	KV_TRY(fs_rename(dir, gone));
 	KV_TRY(fs_sync_dir(backups));
-	return fs_remove_dir(gone);
+	return fs_remove_tree(gone);
 }
 
 /* All moments since then stay: that takes the newest backup before it, too. */

@@ -6,6 +6,7 @@
 #include <stdio.h>
 #include <stdlib.h>
 
+#include "backup_internal.h"
 #include "port/child.h"
 
 #define LOCK "lock"
@@ -48,6 +49,18 @@ typedef struct Found {
 	char example[64];
 } Found;
 
+/* What file systems, NAS boxes and desktops put into any folder. */
+static bool
+is_clutter(const char *name)
+{
+	static const char *const names[] = { "lost+found", "Thumbs.db", "desktop.ini", "System Volume Information" };
+
+	for (size_t i = 0; i < sizeof names / sizeof *names; i++)
+		if (strcmp(name, names[i]) == 0)
+			return true;
+	return strchr(".@#$", name[0]) != NULL;
+}
+
 static Status
 look_at(void *arg, const char *name)
 {
@@ -55,7 +68,7 @@ look_at(void *arg, const char *name)
 
 	if (strcmp(name, REPO_BACKUPS) == 0) {
 		f->ours = true;
-	} else if (strcmp(name, LOCK) != 0 && strcmp(name, REPO_FILES) != 0 && strcmp(name, "lost+found") != 0) {
+	} else if (strcmp(name, LOCK) != 0 && strcmp(name, REPO_FILES) != 0 && !is_clutter(name)) {
 		f->other = true;
 		snprintf(f->example, sizeof f->example, "%s", name);
 	}
@@ -94,12 +107,32 @@ repo_undivided(const char *root)
 }
 
 Status
+repo_check_name(const char *root)
+{
+	Found f = { .ours = false };
+	Status st = fs_list(root, look_at, &f);
+
+	if (st == ST_NOT_FOUND && strstr(root, "://") != NULL)
+		return status_fail(ST_USAGE,
+						   "\"%s\" is a URL, but backups are kept only in local folders: mount the storage, or "
+						   "copy the folder with another program",
+						   root);
+	if (st == ST_IO_ERROR && fs_is_file(root))
+		return status_fail(ST_USAGE,
+						   "\"%s\" is a file, not a folder of backups. If it is a tar archive, unpack it into an "
+						   "empty folder first, and name that folder",
+						   root);
+	return ST_OK;
+}
+
+Status
 repo_open(Repo *r, const char *root)
 {
 	Found f = { .ours = false };
 	Status st;
 
 	KV_TRY(set_root(r, root));
+	KV_TRY(repo_check_name(root));
 	st = fs_list(root, look_at, &f);
 	if (st == ST_NOT_FOUND)
 		return status_fail(st, "there is no folder \"%s\"", root);
@@ -134,6 +167,8 @@ repo_open_to_write(Repo *r, const char *root)
 	Status st;
 
 	KV_TRY(set_root(r, root));
+	KV_TRY(repo_check_name(root));
+	fs_allow_unsynced_dirs();
 	KV_TRY(fs_mkdir(root));
 	KV_TRY(fs_list(root, look_at, &f));
 	if (!f.ours && f.other)
@@ -162,12 +197,25 @@ repo_close(Repo *r)
 
 /* ---- backups */
 
+bool
+backup_is_id(const char *name)
+{
+	static const char digits[] = "0123456789";
+
+	return strspn(name, digits) == 8 && name[8] == 'T' && strspn(name + 9, digits) == 6 &&
+		   strcmp(name + 15, "Z") == 0;
+}
+
+bool
+repo_is_numbered(const char *name, const char *ending)
+{
+	return strspn(name, "0123456789abcdef") == 16 && strcmp(name + 16, ending) == 0;
+}
+
 static Status
 note_id(void *arg, const char *name)
 {
-	if (strcmp(name, REPO_UNFINISHED) == 0 || name[0] == '.' || strlen(name) >= BACKUP_ID_MAX)
-		return ST_OK;
-	return buf_append(arg, name, strlen(name) + 1);
+	return backup_is_id(name) ? buf_append(arg, name, strlen(name) + 1) : ST_OK;
 }
 
 static int

@@ -180,11 +180,7 @@ find_end(const Repo *r, const Wish *w, Target *t, const char *what)
 
 	KV_TRY(archive_index(r, &t->index));
 	st = walk(r, w, t, &seen);
-	t->until_ms = t->end.time;
-	if (t->end.at == t->backup.end && t->backup.began_ms > t->until_ms)
-		t->until_ms = t->backup.began_ms;
-	if (t->index.n > 0 && t->end.at == t->index.synced && t->index.until_ms > t->until_ms)
-		t->until_ms = t->index.until_ms;
+	t->until_ms = archive_complete_until(&t->index, &t->backup, &t->end);
 	if (st == ST_OK && !seen.stopped && !was_covered(w, t))
 		st = not_there(r, w, what);
 	if (w->time_ms != 0)

@@ -261,6 +261,20 @@ verify_archive(Verify *v, const ArchiveIndex *x)
 	return ST_OK;
 }
 
+/* A program that copies the folder file by file may take STATE later than the log. */
+static Status
+check_archive_end(const Repo *r, const ArchiveIndex *x)
+{
+	Lsn end = x->n > 0 ? x->files[x->n - 1].end : 0;
+
+	if (end >= x->synced)
+		return ST_OK;
+	return status_fail(ST_CORRUPT,
+					   "the archived log in \"%s/" REPO_LOG "\" ends at position %llu, but its STATE says %llu: "
+					   "the newest writes are missing. If this folder is a copy, copy it again",
+					   r->root, (unsigned long long) end, (unsigned long long) x->synced);
+}
+
 Status
 repo_verify(const Repo *r, const BackupProgress *p, void (*finding)(void *arg, const char *text), void *arg,
 			size_t *found)
@@ -278,7 +292,9 @@ repo_verify(const Repo *r, const BackupProgress *p, void (*finding)(void *arg, c
 		st = verify_backup(&v, id);
 	if (st == ST_OK)
 		st = note(&v, archive_index(r, &x));
-	if (st == ST_OK && x.n > 0) { /* all backups have the seed of its checksums */
+	if (st == ST_OK)
+		st = note(&v, check_archive_end(r, &x));
+	if (st == ST_OK && x.n > 0 && n > 0) { /* all backups have the seed of its checksums */
 		st = repo_find(r, NULL, &newest);
 		if (st == ST_OK)
 			st = wal_offline(&newest.control);

@@ -213,6 +213,14 @@ posix_datasync(int fd)
 #endif
 }
 
+static bool unsynced_dirs;
+
+void
+fs_allow_unsynced_dirs(void)
+{
+	unsynced_dirs = true;
+}
+
 static Status
 posix_sync_dir(const char *path)
 {
@@ -222,6 +230,8 @@ posix_sync_dir(const char *path)
 	if (fd < 0)
 		return fail_path("open directory", path);
 	s = posix_sync(fd);
+	if (s != ST_OK && errno == EINVAL && unsynced_dirs)
+		s = ST_OK;
 	close(fd); /* nothing was written through it */
 	return s == ST_OK ? ST_OK : status_prefix(s, "directory \"%s\"", path);
 }
@@ -327,7 +337,7 @@ posix_free_space(const char *path, uint64_t *bytes)
 
 	if (statvfs(path, &v) != 0)
 		return fail_path("ask the free space at", path);
-	*bytes = (uint64_t) v.f_bavail * v.f_frsize;
+	*bytes = v.f_blocks == 0 ? INT64_MAX : (uint64_t) v.f_bavail * v.f_frsize;
 	return ST_OK;
 }
 

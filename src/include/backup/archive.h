@@ -15,6 +15,7 @@ typedef struct Archive {
 	const Repo *repo;
 	int lock;
 	LogWriter log;
+	Lsn file;          /* where the newest file begins; it is open only during a round */
 	uint64_t synced;   /* bytes of the file */
 	uint64_t until_ms; /* all that was written before is there */
 } Archive;

@@ -36,6 +36,8 @@ typedef struct Repo {
 	int lock; /* -1: not taken */
 } Repo;
 
+/* USAGE: the name is a URL, or that of a file. */
+KV_CHECK Status repo_check_name(const char *root);
 /* A folder that is there. */
 KV_CHECK Status repo_open(Repo *r, const char *root);
 /*
@@ -81,6 +83,8 @@ const BackupFile *backup_find(const Backup *b, const char *name);
 /* Where a file of the backup stands. out: FS_PATH_MAX bytes. */
 void backup_file_path(const Repo *r, const Backup *b, const char *name, char *out);
 
+/* Has it the form of an id, 20261218T145900Z? */
+bool backup_is_id(const char *name);
 /* Ids, oldest first, NUL-terminated one after another, into an empty buffer; *n: how many. */
 KV_CHECK Status repo_backups(const Repo *r, Buf *ids, size_t *n);
 /* The backup with this id, or the only one whose id begins so; NULL: the newest. NOT_FOUND, USAGE: several. */

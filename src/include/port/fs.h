@@ -147,7 +147,7 @@ fs_truncate(int fd, uint64_t bytes)
 {
 	return fs->truncate(fd, bytes);
 }
-/* Bytes an unprivileged process may still write to the file system that holds `path`. */
+/* Bytes an unprivileged process may still write to the file system that holds `path`. INT64_MAX: it does not say. */
 KV_CHECK static inline Status
 fs_free_space(const char *path, uint64_t *bytes)
 {
@@ -190,10 +190,19 @@ KV_CHECK Status fs_give_to_owner(const char *path);
 void fs_change_in_place(const char *dir);
 /* Whole small file into *out (malloc'ed, NUL-terminated past *len; caller frees). Refuses files over max. */
 KV_CHECK Status fs_read_file(const char *path, size_t max, char **out, size_t *len);
+/* Is there something that is no directory? */
+bool fs_is_file(const char *path);
 /* May others than its owner read or write this file? False also when it is not there. */
 bool fs_open_to_others(const char *path);
 /* Remove a directory and the files in it (no directories below it). One that is not there is no failure. */
 KV_CHECK Status fs_remove_dir(const char *path);
+/* Remove a file, or a directory with everything below it. Links are not followed. A missing one is no failure. */
+KV_CHECK Status fs_remove_tree(const char *path);
+/*
+ * From now on fs_sync_dir() succeeds on file systems that cannot sync a directory (EINVAL), as some network mounts.
+ * For folders of backups; a server never calls it.
+ */
+void fs_allow_unsynced_dirs(void);
 /* Write path.tmp, sync it, rename it over path, sync the directory: old content or new, never a mix. */
 KV_CHECK Status fs_replace_file(const char *path, const void *data, size_t len);
 

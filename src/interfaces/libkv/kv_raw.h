@@ -12,6 +12,9 @@
  * kv_value_free() once no more calls come. Its code, or the failure, as with every call.
  */
 int kv_raw_call(kv_client *c, int command, const void *payload, size_t len, kv_value *out);
+/* The same with a time limit; 0: the handle's. */
+int kv_raw_call_within(kv_client *c, int timeout_ms, int command, const void *payload, size_t len,
+					   kv_value *out);
 /*
  * As kv_open(), for other nodes of the same servers: addresses as a map of shards has them. It logs in and encrypts as
  * `like` does, and has its time limit and its name.

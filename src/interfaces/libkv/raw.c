@@ -10,7 +10,13 @@
 int
 kv_raw_call(kv_client *c, int command, const void *payload, size_t len, kv_value *out)
 {
-	Call call = { .command = (ProtoCommand) command, .deadline_at = -1, .timeout_ms = ANSWER_MS };
+	return kv_raw_call_within(c, ANSWER_MS, command, payload, len, out);
+}
+
+int
+kv_raw_call_within(kv_client *c, int timeout_ms, int command, const void *payload, size_t len, kv_value *out)
+{
+	Call call = { .command = (ProtoCommand) command, .deadline_at = -1, .timeout_ms = timeout_ms };
 	Status st;
 
 	KV_TRY(call_begin(c));
