@@ -237,7 +237,7 @@ dump_log(Lsn low, Lsn high, Lsn to)
 	int code;
 
 	if (!known)
-		fprintf(stderr, "%s: %s\n", dump.tool.name, status_detail());
+		terminal_printf(stderr, "%s: %s\n", dump.tool.name, status_detail());
 	if (mark.start > from)
 		from = mark.start;
 	if (from >= high) {
@@ -361,6 +361,6 @@ main(int argc, char **argv)
 		output_end(&dump.tool.out, false);
 	if (!offline_finish(&dump.tool))
 		return OFFLINE_UNREADABLE;
-	fprintf(stderr, "%s: %s\n", dump.tool.name, dump.ending);
+	terminal_printf(stderr, "%s: %s\n", dump.tool.name, dump.ending);
 	return code;
 }

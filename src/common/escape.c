@@ -103,6 +103,20 @@ escape_text(Buf *out, Slice b)
 }
 
 Status
+escape_controls(Buf *out, Slice b, const char *kept)
+{
+	for (size_t i = 0; i < b.len;) {
+		const uint8_t *p = b.data + i;
+		size_t n = utf8_length(p, b.len - i);
+		bool plain = is_printable(p, n) || *p == '\\' || (*p != 0 && strchr(kept, *p) != NULL);
+
+		KV_TRY(plain ? buf_append(out, p, n) : escape_byte(out, *p));
+		i += plain ? n : 1;
+	}
+	return ST_OK;
+}
+
+Status
 escape_tsv(Buf *out, Slice b)
 {
 	const uint8_t *p = b.data;

@@ -17,7 +17,7 @@
 void
 offline_usage(const OfflineTool *t, const char *what, const char *which)
 {
-	fprintf(stderr, "%s: %s%s; see %s --help\n", t->name, what, which, t->name);
+	terminal_printf(stderr, "%s: %s%s; see %s --help\n", t->name, what, which, t->name);
 	exit(OFFLINE_USAGE);
 }
 
@@ -35,7 +35,7 @@ int
 offline_failed(const OfflineTool *t, Status st)
 {
 	fflush(stdout); /* what was found before it stands before it */
-	fprintf(stderr, "%s: %s\n", t->name, status_detail());
+	terminal_printf(stderr, "%s: %s\n", t->name, status_detail());
 	return offline_code(st);
 }
 
@@ -121,7 +121,7 @@ offline_number(const OfflineTool *t, const char *option, const char *text, uint6
 	errno = 0;
 	n = strtoull(text, &end, 0);
 	if (text[0] == '-' || end == text || *end != '\0' || errno != 0) {
-		fprintf(stderr, "%s: %s takes a number, not \"%s\"; see %s --help\n", t->name, option, text, t->name);
+		terminal_printf(stderr, "%s: %s takes a number, not \"%s\"; see %s --help\n", t->name, option, text, t->name);
 		exit(OFFLINE_USAGE);
 	}
 	return n;

@@ -5,6 +5,7 @@
  */
 #include <inttypes.h>
 
+#include "common/csv_cell.h"
 #include "common/escape.h"
 #include "fe_utils/output.h"
 
@@ -40,8 +41,6 @@ format_now(const Output *o, Format elsewhere)
 static Status
 cell_text(Buf *b, Format f, const Cell *c)
 {
-	bool quote;
-
 	switch (c->kind) {
 	case CELL_NONE:
 		return f == FORMAT_JSON ? buf_append(b, "null", 4) : ST_OK;
@@ -56,20 +55,7 @@ cell_text(Buf *b, Format f, const Cell *c)
 		return escape_json(b, c->bytes);
 	if (f == FORMAT_TSV)
 		return escape_tsv(b, c->bytes);
-	if (f != FORMAT_CSV)
-		return buf_append(b, c->bytes.data, c->bytes.len);
-	quote = c->bytes.len == 0;
-	for (size_t i = 0; i < c->bytes.len && !quote; i++)
-		quote = strchr(",\"\r\n", ((const char *) c->bytes.data)[i]) != NULL; /* NUL too */
-	if (!quote)
-		return buf_append(b, c->bytes.data, c->bytes.len);
-	KV_TRY(buf_append(b, "\"", 1));
-	for (size_t i = 0; i < c->bytes.len; i++) {
-		const char *p = (const char *) c->bytes.data + i;
-
-		KV_TRY(*p == '"' ? buf_append(b, "\"\"", 2) : buf_append(b, p, 1));
-	}
-	return buf_append(b, "\"", 1);
+	return f == FORMAT_CSV ? csv_write_cell(b, c->bytes) : buf_append(b, c->bytes.data, c->bytes.len);
 }
 
 static Status
@@ -97,6 +83,8 @@ row_text(Output *o, Buf *b, const Cell *cells)
 static void
 print_line(Output *o, Status st)
 {
+	if (st == ST_OK && o->tty && o->now != FORMAT_RAW)
+		st = terminal_escape(&o->line, o->now == FORMAT_JSON);
 	if (st != ST_OK)
 		fprintf(stderr, "a result could not be shown: %s\n", status_detail());
 	else
@@ -173,7 +161,8 @@ void
 output_fact(Output *o, const char *name, Cell cell, const char *shown)
 {
 	if (format_now(o, FORMAT_TSV) == FORMAT_TABLE && shown != NULL) {
-		fprintf(o->file, "%s\n", shown);
+		terminal_lines(o->file, shown);
+		fputc('\n', o->file);
 		return;
 	}
 	output_begin(o, 1, &name);

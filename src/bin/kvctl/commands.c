@@ -152,7 +152,7 @@ const Command command_table[] = {
 	  "With the archive, you can restore every moment since the first backup: kvd -D NEW --restore FOLDER --time T.\n"
 	  "archive runs until you end it, and makes a backup when there is none, when one is due, and after a gap. It may\n"
 	  "be killed at any time. See doc/backup.md.\n"
-	  "  --every TIME       how often it copies (default: 10s); at most so much is lost with the server\n"
+	  "  --every TIME       how often it copies (default: 10s); you lose at most the writes of this time\n"
 	  "  --backup-every TIME    make a backup when the newest is older (default: 1d)\n"
 	  "  --once             copy what there is, then end\n"
 	  "  --node NAME        copy from this node of the cluster\n"
@@ -186,7 +186,7 @@ const Command command_table[] = {
 	  "  --compact          then merge all tables, which frees the space of deleted and overwritten data\n",
 	  run_checkpoint, 0, 0, { FLAG("--compact") } },
 	{ "cluster", "[ACTION [NAME] [HOST:PORT]] [--dry-run]", "show or change the nodes of a cluster",
-	  "You can send a change to any node; it passes the change on to the leader. The leader refuses an unsafe change\n"
+	  "You can send a change to any node; it forwards the change to the leader. The leader refuses an unsafe change\n"
 	  "and says why (exit code 4).\n"
 	  "  status                  the leader and the state of each node, as seen by the node that answers\n"
 	  "  add NAME@HOST:PORT      add an empty node; PORT is its peer_port. It copies the data first, then it votes\n"
@@ -211,8 +211,8 @@ const Command command_table[] = {
 	  "  passwd                  change your own password, which you type\n"
 	  "  passwd NAME             set a new random password and print it\n"
 	  "  del NAME                delete a user\n"
-	  "  --grant PREFIX=RIGHTS   the same as RIGHTS behind the name; may be repeated\n"
-	  "  --admin, --monitor, --backup    the right to do everything, to see figures and settings, to copy all data\n"
+	  "  --grant PREFIX=RIGHTS   the same as RIGHTS after the name; may be repeated\n"
+	  "  --admin, --monitor, --backup    the right to do everything, to see metrics and settings, to copy all data\n"
 	  "  --group NAME            also what this other user may do; may be repeated\n"
 	  "  --from NETWORK          only from there, such as 10.0.0.0/8; may be repeated; anywhere lifts all limits\n"
 	  "  --valid TIME            only for this time from now on, such as 90d; 0 means always\n"
@@ -237,7 +237,7 @@ const Command command_table[] = {
 	  run_token, 0, 3, { VALUE("--valid") } },
 	{ "auth", "[open | local | required]", "show or change who has to log in",
 	  "  open               nobody: whoever reaches the server may do everything\n"
-	  "  local              who comes from another machine\n"
+	  "  local              clients on other machines\n"
 	  "  required           everybody; refused as long as no administrator could log in\n",
 	  run_auth, 0, 1, NO_OPTIONS },
 	{ "shard", "[ACTION [ARGUMENT]...] [--weight N] [--dry-run]", "show or change the shards of the data",
@@ -249,8 +249,8 @@ const Command command_table[] = {
 	  "  rebalance               move data until each shard has its share\n"
 	  "  move NAME SLOTS         move slots, like 0-99, to the shard NAME. If keys are ordered: move NAME FIRST END\n"
 	  "  moves                   what moves, and what waits for its turn\n"
-	  "  pause, resume           let no more moves begin; let them begin again\n"
-	  "  cancel                  forget the moves that wait, and end the others if that is still possible\n"
+	  "  pause, resume           pause all moves, including running ones; continue them\n"
+	  "  cancel [NUMBER]         cancel all moves, or the one with this number, as far as that is still possible\n"
 	  "  --weight N              of a shard that is added: 200 gets twice as much data as 100, the usual weight\n"
 	  "  --dry-run               print what the command would do, or why it would be refused, and change nothing\n",
 	  run_shard, 0, 4, { FLAG("--dry-run"), VALUE("--weight") } },
@@ -277,11 +277,38 @@ const Command command_table[] = {
 };
 const int command_count = (int) (sizeof command_table / sizeof command_table[0]);
 
+/* A group is the rows of the table from its first command to the next group. */
+typedef struct CommandGroup {
+	CommandFn first;
+	const char *title;
+	bool administers; /* its commands are short, and may take the server's reserved connections */
+} CommandGroup;
+
+static const CommandGroup groups[] = {
+	{ run_put, "Keys and values", false },
+	{ run_begin, "Transactions, in the shell and in scripts", false },
+	{ run_load, "Files", false },
+	{ run_backup, "Backups", false },
+	{ run_ping, "Administration", true },
+	{ run_start, "The server process on this machine", true },
+	{ run_help, "Help", false },
+};
+
+static const CommandGroup *
+group_of(const Command *c)
+{
+	size_t g = 0;
+
+	for (const Command *row = command_table; row <= c; row++)
+		g += g + 1 < sizeof groups / sizeof groups[0] && row->run == groups[g + 1].first;
+	return &groups[g];
+}
+
 const Command *
 command_find(const char *name)
 {
 	for (int i = 0; i < command_count; i++)
-		if (strcmp(name, command_table[i].name) == 0)
+		if (strcasecmp(name, command_table[i].name) == 0)
 			return &command_table[i];
 	return NULL;
 }
@@ -291,9 +318,6 @@ unknown_command(Ctl *ctl, const char *typed)
 {
 	Nearest n = { .name = command_synonym(typed) };
 
-	for (int i = 0; i < command_count && n.name == NULL; i++)
-		if (strcasecmp(command_table[i].name, typed) == 0)
-			n.name = command_table[i].name;
 	for (int i = 0; i < command_count; i++)
 		nearest_consider(&n, typed, command_table[i].name);
 	if (n.name != NULL)
@@ -339,6 +363,7 @@ command_run(Ctl *ctl, kv_bytes *words, int n)
 	if (c == NULL)
 		return unknown_command(ctl, words[0].data);
 	ctl->command = c->name;
+	ctl->administers = group_of(c)->administers;
 	if (n == 2 && strcmp(words[1].data, "--help") == 0) {
 		command_help(ctl->out.file, c);
 		return EXIT_DONE;
@@ -357,6 +382,16 @@ command_run(Ctl *ctl, kv_bytes *words, int n)
 }
 
 void
+command_list(FILE *f)
+{
+	for (const Command *c = command_table; c < command_table + command_count; c++) {
+		if (c == command_table || group_of(c) != group_of(c - 1))
+			fprintf(f, " %s\n", group_of(c)->title);
+		fprintf(f, "  %-12s %s\n", c->name, c->summary);
+	}
+}
+
+void
 command_help_list(FILE *f)
 {
 	Fold fold;
@@ -365,11 +400,11 @@ command_help_list(FILE *f)
 	fputs("usage: kvctl [OPTION...] COMMAND [ARGUMENT...]\n"
 	      "       kvctl [OPTION...]                 interactive shell, or a script from standard input\n"
 	      "\ncommands:\n", f);
-	for (int i = 0; i < command_count; i++)
-		fprintf(f, "  %-12s %s\n", command_table[i].name, command_table[i].summary);
+	command_list(f);
 	fputs("\noptions:\n", f);
 	options_help(f);
 	fputs("\nkvctl help COMMAND explains a command and its options.\n"
+	      "The pages doc/*.md are installed in /usr/share/doc/kvd, or in PREFIX/share/doc/kvd.\n"
 	      "To log in, set KVD_USER and KVD_PASSWORD_FILE, or write ~/.kvpass; at a terminal kvctl asks. With -D,\n"
 	      "whoever may read the data directory is an administrator.\n"
 	      "TIME is a number with ms, s, min, h, d or w (500ms, 5s, 1d12h); a bare number is milliseconds.\n"

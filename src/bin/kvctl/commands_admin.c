@@ -121,7 +121,7 @@ show_set(Ctl *ctl, kv_value *text, const char *value)
 		show_config(ctl, text, false);
 		return;
 	}
-	fprintf(ctl->out.file, "%.*s %.*s -> %s (after a restart)\n", (int) (field[1] - line - 1), line,
+	terminal_printf(ctl->out.file, "%.*s %.*s -> %s (after a restart)\n", (int) (field[1] - line - 1), line,
 		(int) (field[2] - field[1] - 1), field[1], value);
 }
 

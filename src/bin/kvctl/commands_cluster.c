@@ -97,10 +97,10 @@ show_cluster(FILE *f, const Table *c)
 	if (leader[0] == '\0')
 		fprintf(f, "no leader is known here\n");
 	else
-		fprintf(f, "%s leads%s\n", leader,
+		terminal_printf(f, "%s leads%s\n", leader,
 				strcmp(cell(c, "transferring"), "1") == 0 ? ", and is handing over to another node" : "");
 	milliseconds(cell(c, "lag_ms"), "", lag, sizeof lag);
-	fprintf(f, "as seen by %s (%s)", cell(c, "node"), cell(c, "role"));
+	terminal_printf(f, "as seen by %s (%s)", cell(c, "node"), cell(c, "role"));
 	if (strcmp(leader, cell(c, "node")) != 0)
 		fprintf(f, lag[0] != '\0' ? ", which is %s behind" : ", which has not caught up with the leader yet%s", lag);
 	fputc('\n', f);
@@ -108,7 +108,7 @@ show_cluster(FILE *f, const Table *c)
 		fprintf(f, "contents: %s of %s replicas agreed when last compared\n", cell(c, "hash_agree"),
 				cell(c, "hash_asked"));
 	if (alarm[0] != '\0')
-		fprintf(f, "ALARM: %s\n", alarm);
+		terminal_printf(f, "ALARM: %s\n", alarm);
 	fputc('\n', f);
 }
 

@@ -114,7 +114,8 @@ show_version(Ctl *ctl, uint64_t version)
 	char shown[64];
 
 	snprintf(shown, sizeof shown, "OK (version %" PRIu64 ")", version);
-	output_fact(&ctl->out, "version", CELL_OF_U64(version), version > 0 ? shown : "OK");
+	output_fact(&ctl->out, "version", CELL_OF_U64(version), version > 0 ? shown
+		: ctl->txn != NULL ? "OK (stored at commit)" : "OK");
 	return EXIT_DONE;
 }
 

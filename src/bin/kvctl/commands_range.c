@@ -107,6 +107,11 @@ run_scan(Ctl *ctl, const Args *a)
 	if (a->option[LIMIT] != NULL && o.limit == 0)
 		return EXIT_DONE;
 	code = begin_scan(ctl, client, &o, &it, &item);
+	if (code != KV_OK && code != KV_NOT_FOUND) { /* no heading and no "(0 rows)": nothing was read */
+		kv_iter_free(it);
+		kv_set_allowed(client, 0);
+		return ctl_fail(ctl, code);
+	}
 	output_begin(&ctl->out, (keys ? 1 : 2) + (with_version ? 2 : 0), columns);
 	for (; code == KV_OK && !ctl_interrupted && !output_lost(&ctl->out); code = kv_iter_next(it, &item))
 		scan_row(ctl, &item, keys, with_version);

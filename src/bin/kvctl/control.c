@@ -79,7 +79,7 @@ static _Noreturn void
 exec_kvd(const char *path, char *const argv[])
 {
 	execvp(path, argv);
-	fprintf(stderr, "kvctl: cannot run %s: %s\n", path, strerror(errno));
+	terminal_printf(stderr, "kvctl: cannot run %s: %s\n", path, strerror(errno));
 	_exit(127);
 }
 
@@ -182,7 +182,8 @@ show_log(const char *path, off_t from)
 	for (int lines = 0; p > text && lines <= LOG_LINES; p--)
 		if (p[-1] == '\n' && ++lines > LOG_LINES)
 			break;
-	fprintf(stderr, "last lines of %s:\n%s", path, p);
+	terminal_printf(stderr, "last lines of %s:\n", path);
+	terminal_lines(stderr, p);
 }
 
 static bool
@@ -213,7 +214,7 @@ say(Ctl *ctl, const PidFile *p, const char *sentence)
 	if (ctl->out.format != FORMAT_AUTO)
 		output_fact(&ctl->out, "pid", CELL_OF_U64((uint64_t) p->pid), sentence);
 	else if (!ctl->quiet)
-		fprintf(ctl->out.file, "%s\n", sentence);
+		terminal_printf(ctl->out.file, "%s\n", sentence);
 	return EXIT_DONE;
 }
 
@@ -223,8 +224,8 @@ show_running(Ctl *ctl, const PidFile *p, const char *what, const char *behind)
 {
 	char shown[CTL_PATH_MAX + 1024];
 
-	snprintf(shown, sizeof shown, "%s: process %ld, %s:%d, data in %s%s", what, p->pid, p->listen, p->port, p->dir,
-		behind);
+	snprintf(shown, sizeof shown, strchr(p->listen, ':') != NULL ? "%s: process %ld, [%s]:%d, data in %s%s"
+		: "%s: process %ld, %s:%d, data in %s%s", what, p->pid, p->listen, p->port, p->dir, behind);
 	return say(ctl, p, shown);
 }
 

@@ -52,8 +52,8 @@ connect_to(const Ctl *ctl, const PidFile *p)
 	kv_client *c;
 
 	snprintf(uri, sizeof uri,
-			 strchr(p->listen, ':') != NULL ? "kv://[%s]:%d/?sslmode=disable&timeout=2s"
-											: "kv://%s:%d/?sslmode=disable&timeout=2s",
+			 strchr(p->listen, ':') != NULL ? "kv://[%s]:%d/?sslmode=disable&timeout=2s&admin=yes"
+											: "kv://%s:%d/?sslmode=disable&timeout=2s&admin=yes",
 			 p->listen, p->port);
 	if (kv_open(&c, uri, "kvctl") != KV_OK)
 		return NULL;

@@ -1,27 +1,13 @@
 /*
  * csv.c - rows and cells of comma-separated text: RFC 4180, with any delimiter and any line ends.
  *
- * What a cell holds, and what is written for it:
- *
- *   bytes that are no text (no UTF-8, or control characters)     {"base64":"..."}, as in JSON files
- *   text that a spreadsheet would take for a formula, that is    ' and the text
- *   one that begins with = + - @, a tab or a line break (a
- *   plain negative number is none), and text that begins with
- *   {"base64":" or, behind one or more ', as one of these
- *   any other text                                               the text
- *
- * A cell ="007", which programs write so that spreadsheets keep the zeros, is read as 007: writing puts a ' before it.
- * Reading takes one ' off exactly where writing may have put it: before what begins so. Other apostrophes stay.
+ * common/csv_cell.c says what a cell holds.
  *
  * Pure.
  */
 #include <stdlib.h>
 
 #include "files.h"
-
-#define BASE64_HEAD "{\"base64\":\""
-
-/* --- rows ------------------------------------------------------------------------------------ */
 
 bool
 csv_cut(void *state, const char *p, size_t n, size_t *used)
@@ -158,122 +144,4 @@ csv_row_free(CsvRow *row)
 	free(row->cell);
 	buf_free(&row->text);
 	*row = (CsvRow){ 0 };
-}
-
-/* --- cells ----------------------------------------------------------------------------------- */
-
-/* Would a spreadsheet compute it, or load() decode it? Full-width signs count too (in Japanese ones). */
-static bool
-begins_special(Slice s)
-{
-	static const char *const signs[] = { "\xef\xbc\x9d", "\xef\xbc\x8b", "\xef\xbc\x8d", "\xef\xbc\xa0",
-										 BASE64_HEAD };
-
-	if (s.len > 0 && s.data[0] != 0 && strchr("=+-@\t\r\n", s.data[0]) != NULL)
-		return true;
-	for (size_t i = 0; i < sizeof signs / sizeof signs[0]; i++)
-		if (slice_has_prefix(s, slice_str(signs[i])))
-			return true;
-	return false;
-}
-
-static Slice
-behind_apostrophes(Slice s)
-{
-	while (s.len > 0 && s.data[0] == '\'')
-		s = slice_of(s.data + 1, s.len - 1);
-	return s;
-}
-
-/* -5 and -0.5: spreadsheets show the number that it is. */
-static bool
-is_negative_number(Slice s)
-{
-	size_t digits = 0, points = 0;
-
-	for (size_t i = 1; i < s.len; i++) {
-		if (s.data[i] == '.' && digits > 0 && i + 1 < s.len)
-			points++;
-		else if (s.data[i] < '0' || s.data[i] > '9')
-			return false;
-		else
-			digits++;
-	}
-	return s.len > 1 && s.data[0] == '-' && points <= 1;
-}
-
-static bool
-is_text(Slice s)
-{
-	for (size_t i = 0; i < s.len; i++)
-		if (s.data[i] < 0x20 && s.data[i] != '\t' && s.data[i] != '\n' && s.data[i] != '\r')
-			return false;
-	return utf8_valid(s);
-}
-
-Status
-csv_write_cell(Buf *out, Slice bytes)
-{
-	const uint8_t *p = bytes.data;
-	const uint8_t *end = p + bytes.len;
-	bool quote = bytes.len == 0 || p[0] == ' ' || end[-1] == ' ';
-
-	if (!is_text(bytes)) {
-		KV_TRY(buf_append(out, "\"{\"\"base64\"\":\"\"", 15));
-		KV_TRY(base64_encode(out, bytes));
-		return buf_append(out, "\"\"}\"", 4);
-	}
-	for (size_t i = 0; i < bytes.len && !quote; i++)
-		quote = p[i] < 0x20 || strchr(",;|\"", p[i]) != NULL; /* other programs may take another delimiter */
-	if (quote)
-		KV_TRY(buf_append(out, "\"", 1));
-	if (begins_special(behind_apostrophes(bytes)) && !is_negative_number(bytes))
-		KV_TRY(buf_append(out, "'", 1));
-	while (p < end) {
-		const uint8_t *inner = memchr(p, '"', (size_t) (end - p));
-		const uint8_t *stop = inner != NULL ? inner + 1 : end;
-
-		KV_TRY(buf_append(out, p, (size_t) (stop - p)));
-		if (inner != NULL)
-			KV_TRY(buf_append(out, "\"", 1));
-		p = stop;
-	}
-	return quote ? buf_append(out, "\"", 1) : ST_OK;
-}
-
-Status
-csv_read_cell(kv_bytes cell, Buf *memory, kv_bytes *out)
-{
-	Slice s = slice_of(cell.data, cell.len);
-	size_t head = strlen(BASE64_HEAD);
-	size_t at = 0;
-
-	*out = cell;
-	if (s.len >= 3 && s.data[0] == '=' && s.data[1] == '"' &&
-		memchr(s.data + 2, '"', s.len - 2) == s.data + s.len - 1) {
-		s = slice_of(s.data + 2, s.len - 3);
-		*out = (kv_bytes){ s.data, s.len };
-	}
-	if (s.len > 0 && s.data[0] == '\'' && begins_special(behind_apostrophes(s))) {
-		*out = (kv_bytes){ s.data + 1, s.len - 1 };
-		return ST_OK;
-	}
-	if (slice_has_prefix(s, slice_str(BASE64_HEAD)) && s.len >= head + 2 &&
-		memcmp(s.data + s.len - 2, "\"}", 2) == 0) {
-		buf_clear(memory);
-		KV_TRY(base64_decode(memory, (const char *) s.data + head, s.len - head - 2));
-		*out = (kv_bytes){ memory->data, memory->len };
-		return ST_OK;
-	}
-	while (at < s.len) {
-		size_t n = utf8_length(s.data + at, s.len - at);
-
-		if (n == 0)
-			return status_fail(ST_USAGE,
-							   "byte 0x%02x is not UTF-8: save the file as \"CSV UTF-8\", or use --encoding "
-							   "windows-1252 if it is in that encoding",
-							   s.data[at]);
-		at += n;
-	}
-	return ST_OK;
 }

@@ -68,7 +68,7 @@ print_prefix(const Ctl *ctl)
 	if (!ctl->shell || ctl->source != NULL)
 		fputs("kvctl: ", stderr);
 	if (ctl->source != NULL)
-		fprintf(stderr, "%s:%lu: ", ctl->source, ctl->line);
+		terminal_printf(stderr, "%s:%lu: ", ctl->source, ctl->line);
 	if (ctl->command != NULL)
 		fprintf(stderr, "%s: ", ctl->command);
 }
@@ -81,15 +81,40 @@ ctl_fail(Ctl *ctl, int code)
 	return ctl_fail_hint(ctl, code, runs ? "" : hint_of(code));
 }
 
+/*
+ * The first release refuses a backup as it refuses a node of another cluster. Its version number does not tell it from
+ * later ones, but it lacks the command for the map of shards. Changes the text of the failure.
+ */
+static bool
+server_is_too_old(const Ctl *ctl, int code)
+{
+	kv_shard_map map;
+
+	if (code == KV_FOREIGN && ctl->client != NULL) {
+		code = kv_shards(ctl->client, 0, &map);
+		kv_shards_free(&map);
+	}
+	return code == KV_UNKNOWN_COMMAND;
+}
+
 int
 ctl_fail_hint(Ctl *ctl, int code, const char *hint)
 {
+	char why[STATUS_DETAIL_MAX];
+	bool too_old;
+
 	if (ctl->mute)
 		return exit_code_of(code);
+	snprintf(why, sizeof why, "%s", kv_error());
+	too_old = server_is_too_old(ctl, code);
+	(void) status_fail((Status) code, "%s", why);
 	/* What was printed so far comes first, also when both go to one file. */
 	fflush(ctl->out.file);
 	print_prefix(ctl);
-	fprintf(stderr, "%s%s%s\n", kv_error(), hint[0] != '\0' ? "; " : "", hint);
+	if (too_old)
+		terminal_printf(stderr, "this server is too old for that; upgrade kvd there (it answered: %s)\n", why);
+	else
+		terminal_printf(stderr, "%s%s%s\n", why, hint[0] != '\0' ? "; " : "", hint);
 	return exit_code_of(code);
 }
 
@@ -98,7 +123,7 @@ ctl_warn(Ctl *ctl, const char *text)
 {
 	fflush(ctl->out.file);
 	print_prefix(ctl);
-	fprintf(stderr, "warning: %s\n", text);
+	terminal_printf(stderr, "warning: %s\n", text);
 }
 
 int
@@ -112,11 +137,11 @@ ctl_usage(Ctl *ctl, const char *fmt, ...)
 	fflush(ctl->out.file);
 	print_prefix(ctl);
 	va_start(args, fmt);
-	vfprintf(stderr, fmt, args);
+	terminal_vprintf(stderr, fmt, args);
 	va_end(args);
 	if (ctl->attached != NULL)
-		fprintf(stderr, "; %s was taken as %.2s %s: write -- before a word that is not an option", ctl->attached,
-			ctl->attached, ctl->attached + 2);
+		terminal_printf(stderr, "; %s was taken as %.2s %s: write -- before a word that is not an option",
+			ctl->attached, ctl->attached, ctl->attached + 2);
 	ctl->attached = NULL;
 	if (c != NULL)
 		fprintf(stderr, "\nusage: %s%s %s\n", ctl->shell ? "" : "kvctl ", c->name, c->arguments);
@@ -161,17 +186,29 @@ ctl_key_login(const char *dir, kv_client *client)
 	return code;
 }
 
+/* A URI that says admin=yes or admin=no decides by itself. */
+static void
+choose_connections(const Ctl *ctl)
+{
+	if (ctl->uri == NULL || strstr(ctl->uri, "admin=") == NULL)
+		kv_set_admin(ctl->client, ctl->administers);
+}
+
 kv_client *
 ctl_client(Ctl *ctl, int *exit_code)
 {
 	char uri[CTL_PATH_MAX];
 	int code;
 
-	if (ctl->client != NULL)
+	if (ctl->client != NULL) {
+		choose_connections(ctl);
 		return ctl->client;
+	}
 	code = address_of(ctl, uri, sizeof uri);
 	if (code == KV_OK)
 		code = kv_open(&ctl->client, uri, "kvctl");
+	if (code == KV_OK)
+		choose_connections(ctl);
 	if (code == KV_OK && ctl->dir != NULL && ctl->uri == NULL && ctl->host == NULL && ctl->port == NULL)
 		code = ctl_key_login(ctl->dir, ctl->client);
 	if (code == KV_OK && ctl->timeout_ms > 0)
@@ -186,12 +223,11 @@ ctl_client(Ctl *ctl, int *exit_code)
 		/* The key may be of another start: where nobody has to log in, that does not matter. */
 		if (code == KV_LOGIN_FAILED && ctl->dir != NULL && kv_set_login(ctl->client, "", "") == KV_OK)
 			code = kv_reconnect(ctl->client);
-		if (code != KV_OK) {
-			kv_close(ctl->client);
-			ctl->client = NULL;
-		}
 	}
-	if (code != KV_OK)
+	if (code != KV_OK) {
+		kv_close(ctl->client);
+		ctl->client = NULL;
 		*exit_code = fail_to_connect(ctl, code);
+	}
 	return ctl->client;
 }

@@ -16,6 +16,7 @@ typedef struct Dump {
 	Form form;
 	char delimiter;
 	FILE *file;
+	bool tty;
 	Buf text;
 	uint64_t records, bytes;
 	Progress progress;
@@ -24,6 +25,8 @@ typedef struct Dump {
 static Status
 write_text(Dump *d)
 {
+	if (d->tty)
+		KV_TRY(terminal_escape(&d->text, d->form == FORM_JSON));
 	if (fwrite(d->text.data, 1, d->text.len, d->file) != d->text.len)
 		return status_fail_errno(ST_USAGE, "cannot write the file");
 	d->bytes += d->text.len;
@@ -132,6 +135,7 @@ run_dump(Ctl *ctl, const Args *a)
 		return ctl_fail(ctl, ST_USAGE);
 	if (path != NULL)
 		d.file = out.file;
+	d.tty = isatty(fileno(d.file));
 	if (out.is_stdout)
 		fflush(ctl->out.file);
 	progress_start(&d.progress, isatty(STDERR_FILENO) && !ctl->quiet && (path != NULL || !ctl->out.tty), 0, "dumped");

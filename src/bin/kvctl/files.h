@@ -16,6 +16,7 @@
 #include <stdio.h>
 
 #include "common/bytes.h"
+#include "common/csv_cell.h"
 #include "common/escape.h"
 #include "kv.h"
 
@@ -95,9 +96,6 @@ typedef struct CsvRow {
 /* USAGE says what is wrong with the row. */
 KV_CHECK Status csv_split(CsvRow *row, const char *text, size_t len, char delimiter);
 void csv_row_free(CsvRow *row);
-/* The bytes that a cell stands for, and a cell for any bytes. */
-KV_CHECK Status csv_read_cell(kv_bytes cell, Buf *memory, kv_bytes *out);
-KV_CHECK Status csv_write_cell(Buf *out, Slice bytes);
 
 /* --- csv_look.c ------------------------------------------------------------------------------ */
 

@@ -94,6 +94,7 @@ typedef struct Ctl {
 	bool quiet;                    /* no progress */
 	bool mute;                     /* no messages either: somebody is typing */
 	kv_client *client;             /* made by ctl_client() */
+	bool administers;              /* the command may take a reserved connection */
 	Output out;
 	bool one_shard;                /* client is one of several shards', and asks it alone */
 	const char *command;           /* being run, for messages */
@@ -206,6 +207,8 @@ extern const int command_count;
 const Command *command_find(const char *name);
 /* Run words[0] with its arguments; the exit code. `words` may be reordered. */
 int command_run(Ctl *ctl, kv_bytes *words, int n);
+/* Names and summaries, in groups. */
+void command_list(FILE *f);
 void command_help_list(FILE *f);
 void command_help(FILE *f, const Command *c);
 

@@ -159,7 +159,8 @@ tell_guess(const Load *l)
 	if (t->perhaps_headed)
 		fputs("the first row is stored as a record; if it names the columns, use --header\n", stderr);
 	else if (t->headed)
-		fprintf(stderr, "the key is column \"%.*s\", the value a JSON object of the others; --key and --value choose\n",
+		terminal_printf(stderr,
+			"the key is column \"%.*s\", the value a JSON object of the others; --key and --value choose\n",
 			(int) t->head.cell[t->key].len, (const char *) t->head.cell[t->key].data);
 	else
 		fputs("the key is column 1, the value a JSON object of the others; --key and --value choose\n", stderr);
@@ -206,12 +207,12 @@ load(Load *l)
 	return EXIT_DONE;
 }
 
-/* What is in one batch has to be in one shard. */
+/* A batch has to be in one shard. With hashed keys it has to be in one slot, even if there is only one shard. */
 static void
 choose_batches(Load *l)
 {
 	kv_shard_map map;
-	bool several = kv_shards(l->client, 0, &map) == KV_OK && map.shard_count > 1;
+	bool several = kv_shards(l->client, 0, &map) == KV_OK && (map.shard_count > 1 || map.hashed);
 
 	kv_shards_free(&map);
 	l->batch_records = several ? 1 : BATCH_RECORDS;

@@ -227,8 +227,12 @@ begin_table(CsvTable *t, Lines *l, const CsvOptions *o)
 static Status
 cell_of(const CsvRow *row, size_t column, Buf *memory, kv_bytes *out)
 {
-	*out = (kv_bytes){ "", 0 };
-	return column == NO_COLUMN ? ST_OK : csv_read_cell(row->cell[column], memory, out);
+	Slice bytes = slice_str("");
+
+	if (column != NO_COLUMN)
+		KV_TRY(csv_read_cell(slice_kv(row->cell[column]), memory, &bytes));
+	*out = (kv_bytes){ bytes.data, bytes.len };
+	return ST_OK;
 }
 
 /* {"name":"cell",...} of all columns but the key. */

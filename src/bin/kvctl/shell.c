@@ -6,6 +6,7 @@
 #include <fcntl.h>
 #include <signal.h>
 #include <stdlib.h>
+#include <strings.h>
 #include <unistd.h>
 
 #include "kvctl.h"
@@ -108,7 +109,7 @@ shell_line(Ctl *ctl, const char *line, size_t len)
 		return shell_meta(ctl, line, len);
 	if (!shell_split(ctl, &w, line, len))
 		code = EXIT_USAGE;
-	else if (w.n > 0 && (strcmp(w.word[0].data, "quit") == 0 || strcmp(w.word[0].data, "exit") == 0))
+	else if (w.n > 0 && (strcasecmp(w.word[0].data, "quit") == 0 || strcasecmp(w.word[0].data, "exit") == 0))
 		ctl->quit = true;
 	else if (w.n > 0) {
 		cancel_client = ctl->client;
@@ -203,6 +204,7 @@ greet(Ctl *ctl)
 	int code;
 
 	printf("kvctl %s; help lists the commands, \\? the \\commands, \\q ends\n", KVD_VERSION);
+	ctl->administers = true; /* a person may have come to find out why the server is full */
 	if (ctl_client(ctl, &code) == NULL)
 		return;
 	if (kv_reconnect(ctl->client) != KV_OK) {
@@ -210,7 +212,7 @@ greet(Ctl *ctl)
 		return;
 	}
 	kv_get_info(ctl->client, &info);
-	printf("connected to %s:%u, kvd %s\n", info.host, info.port, info.server_version);
+	terminal_printf(stdout, "connected to %s:%u, kvd %s\n", info.host, info.port, info.server_version);
 }
 
 int

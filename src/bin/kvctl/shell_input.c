@@ -77,7 +77,7 @@ input_yes(const char *question)
 {
 	char first = '\0', c = '\0';
 
-	printf("%s [y/N] ", question);
+	terminal_printf(stdout, "%s [y/N] ", question);
 	fflush(stdout);
 	block_interrupts();
 	while (c != '\n' && wait_for_input() && read(STDIN_FILENO, &c, 1) == 1)
@@ -95,7 +95,7 @@ input_word(const char *question, char *out, size_t size)
 	size_t n = 0;
 	char c = '\0';
 
-	fputs(question, stderr);
+	terminal_lines(stderr, question);
 	block_interrupts();
 	while (c != '\n' && wait_for_input() && read(STDIN_FILENO, &c, 1) == 1)
 		if (c != '\n' && c != '\r' && n < size)
@@ -225,7 +225,7 @@ is_plain_file(void)
 	if (fd >= 0 && fstat(fd, &s) == 0 && S_ISREG(s.st_mode))
 		plain = fchmod(fd, 0600) == 0;
 	if (!plain)
-		fprintf(stderr, "history is not kept: %s: %s\n", history_path, strerror(errno));
+		terminal_printf(stderr, "history is not kept: %s: %s\n", history_path, strerror(errno));
 	if (fd >= 0)
 		close(fd);
 	return plain;

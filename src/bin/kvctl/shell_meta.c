@@ -68,7 +68,7 @@ meta_watch(Ctl *ctl, const char *argument)
 
 		if (localtime_r(&now, &tm) != NULL)
 			strftime(stamp, sizeof stamp, "%Y-%m-%d %H:%M:%S", &tm);
-		fprintf(ctl->out.file, "-- %s: %s\n", stamp, line);
+		terminal_printf(ctl->out.file, "-- %s: %s\n", stamp, line);
 		code = shell_line(ctl, line, strlen(line));
 		if (code < EXIT_USAGE && !ctl_interrupted)
 			nanosleep(&t, NULL);
@@ -127,8 +127,8 @@ meta_conninfo(Ctl *ctl, const char *argument)
 		printf("not connected; the next command tries %s:%u\n", i.host, i.port);
 		return EXIT_DONE;
 	}
-	printf("connected to %s:%u: kvd %s, role %s, term %llu, cluster ", i.host, i.port, i.server_version,
-		i.role >= 0 && i.role < 4 ? roles[i.role] : "?", (unsigned long long) i.term);
+	terminal_printf(stdout, "connected to %s:%u: kvd %s, role %s, term %llu, cluster ", i.host, i.port,
+		i.server_version, i.role >= 0 && i.role < 4 ? roles[i.role] : "?", (unsigned long long) i.term);
 	for (size_t k = 0; k < sizeof i.cluster_id; k++)
 		printf("%02x", i.cluster_id[k]);
 	printf("\nlargest key %u, value %u bytes; time limit %d ms\n", i.key_max, i.value_max, i.timeout_ms);
@@ -145,8 +145,7 @@ meta_help(Ctl *ctl, const char *argument)
 	if (c != NULL)
 		command_help(stdout, c);
 	else
-		for (int i = 0; i < command_count; i++)
-			printf("  %-12s %s\n", command_table[i].name, command_table[i].summary);
+		command_list(stdout);
 	return EXIT_DONE;
 }
 

@@ -19,6 +19,8 @@ size_t utf8_encode(uint32_t c, char out[4]);
 int hex_digit(char c);
 /* For people: printable UTF-8 as it is, \n \t \r \\ and \xHH. */
 KV_CHECK Status escape_text(Buf *out, Slice b);
+/* For text that may have escapes already: as escape_text(), but \ and the ASCII characters of `kept` stay. */
+KV_CHECK Status escape_controls(Buf *out, Slice b, const char *kept);
 /* For files: bytes below 0x20, 0x7f and \ are escaped, all others are as they are. */
 KV_CHECK Status escape_tsv(Buf *out, Slice b);
 /*

@@ -7,6 +7,7 @@
 #include <stdio.h>
 
 #include "common/bytes.h"
+#include "fe_utils/terminal.h"
 
 #define OUTPUT_FORMATS "table, json, csv, tsv or raw"
 
@@ -32,9 +33,9 @@ typedef struct Cell {
 
 /*
  * Where results go. table: aligned, bytes with C escapes. json: one object a line, see escape_json(). csv: RFC 4180,
- * bytes as they are. tsv: fields with C escapes, no head: unambiguous. raw: bytes as they are, fields between
+ * see csv_write_cell(). tsv: fields with C escapes, no head: unambiguous. raw: bytes as they are, fields between
  * tabs, lines ended by newlines; a single value alone, with a newline only on a terminal and among the results of
- * a script.
+ * a script. On a terminal all formats but raw escape control characters.
  */
 typedef struct Output {
 	FILE *file;

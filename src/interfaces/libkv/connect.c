@@ -383,6 +383,14 @@ kv_set_allowed(kv_client *c, int allowed_only)
 }
 
 void
+kv_set_admin(kv_client *c, int admin)
+{
+	pthread_mutex_lock(&c->lock);
+	c->options.admin = admin != 0;
+	pthread_mutex_unlock(&c->lock);
+}
+
+void
 kv_set_retry(kv_client *c, int retry)
 {
 	pthread_mutex_lock(&c->lock);

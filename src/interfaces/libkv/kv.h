@@ -182,6 +182,8 @@ KV_API void kv_set_timeout(kv_client *c, int timeout_ms);
  * any of the range. Servers of 0.1 do not know the former.
  */
 KV_API void kv_set_allowed(kv_client *c, int allowed_only);
+/* The option admin, 1 or 0, for the connections that are made from now on. */
+KV_API void kv_set_admin(kv_client *c, int admin);
 /* The option retry, 1 or 0; not while replies are outstanding. */
 KV_API void kv_set_retry(kv_client *c, int retry);
 /*

@@ -92,7 +92,8 @@ answer(kv_client *c, const ProtoHeader *h, Slice payload)
 		return ST_OK;
 	st = call_error(h->status, payload, NULL, NULL);
 	if (st == ST_UNKNOWN_COMMAND || st == ST_BAD_REQUEST)
-		return status_prefix(ST_LOGIN_FAILED, "%s:%u knows no users", c->at.name, c->at.port);
+		return status_prefix(ST_LOGIN_FAILED, "%s:%u is too old for a login and knows no users", c->at.name,
+							 c->at.port);
 	return st;
 }
 

@@ -96,6 +96,7 @@ route_member(kv_client *c, uint16_t shard, Slice addresses, bool pipeline, kv_cl
 	*out = *which;
 	(*out)->options.timeout_ms = c->options.timeout_ms;
 	(*out)->options.retry = c->options.retry;
+	(*out)->options.admin = c->options.admin;
 	(*out)->options.ack = c->options.ack;
 	(*out)->options.read = c->options.read;
 	login_copy(&(*out)->options.login, &c->options.login);

@@ -55,7 +55,7 @@ test_rows(void **state)
 		CASE(FORMAT_AUTO, true, "key      | n\n---------+--\na\\x00\"\\n | 1\n\xc3\xa4,       | \n(2 rows)\n"),
 		CASE(FORMAT_AUTO, false, "a\\x00\"\\n\t1\n\xc3\xa4,\t\n"),
 		CASE(FORMAT_JSON, true, "{\"key\":\"a\\u0000\\\"\\n\",\"n\":1}\n{\"key\":\"\xc3\xa4,\",\"n\":null}\n"),
-		CASE(FORMAT_CSV, false, "key,n\n\"a\0\"\"\n\",1\n\"\xc3\xa4,\",\n"),
+		CASE(FORMAT_CSV, false, "key,n\n\"{\"\"base64\"\":\"\"YQAiCg==\"\"}\",1\n\"\xc3\xa4,\",\n"),
 		CASE(FORMAT_TSV, false, "a\\x00\"\\n\t1\n\xc3\xa4,\t\n"),
 		CASE(FORMAT_RAW, false, "a\0\"\n\t1\n\xc3\xa4,\t\n"),
 #undef CASE

@@ -1,0 +1,78 @@
+/*
+ * terminal.c - messages and results without control characters (fe_utils/terminal.h). Runs in the tools.
+ */
+#include "fe_utils/terminal.h"
+
+#include <string.h>
+
+#include "common/escape.h"
+
+#define MESSAGE_MAX 16384 /* has room for several paths; a longer message is cut */
+
+static void
+print_escaped(FILE *f, Slice text, const char *kept)
+{
+	Buf b = { 0 };
+
+	if (escape_controls(&b, text, kept) != ST_OK)
+		fputs("(out of memory for this text)", f);
+	else if (b.len > 0)
+		fwrite(b.data, 1, b.len, f);
+	buf_free(&b);
+}
+
+void
+terminal_vprintf(FILE *f, const char *fmt, va_list args)
+{
+	char text[MESSAGE_MAX] = "";
+	bool ends_line = fmt[0] != '\0' && fmt[strlen(fmt) - 1] == '\n';
+	size_t len;
+
+	vsnprintf(text, sizeof text, fmt, args);
+	len = strlen(text);
+	print_escaped(f, slice_of(text, ends_line && len > 0 ? len - 1 : len), "");
+	if (ends_line)
+		fputc('\n', f);
+}
+
+void
+terminal_printf(FILE *f, const char *fmt, ...)
+{
+	va_list args;
+
+	va_start(args, fmt);
+	terminal_vprintf(f, fmt, args);
+	va_end(args);
+}
+
+void
+terminal_lines(FILE *f, const char *text)
+{
+	print_escaped(f, slice_str(text), "\t\n");
+}
+
+/* JSON is UTF-8, and escape_json() has left only the controls U+0080 to U+009F, which are within strings. */
+static Status
+escape_json_controls(Buf *out, Slice text)
+{
+	for (size_t i = 0; i < text.len; i++) {
+		if (text.data[i] == 0xc2 && i + 1 < text.len && text.data[i + 1] < 0xa0)
+			KV_TRY(buf_printf(out, "\\u%04x", text.data[++i]));
+		else
+			KV_TRY(buf_append(out, text.data + i, 1));
+	}
+	return ST_OK;
+}
+
+Status
+terminal_escape(Buf *lines, bool json)
+{
+	Buf b = { 0 };
+	Status st =
+		json ? escape_json_controls(&b, slice_buf(lines)) : escape_controls(&b, slice_buf(lines), "\t\n");
+
+	if (st == ST_OK && b.len > lines->len)
+		st = buf_set(lines, slice_buf(&b));
+	buf_free(&b);
+	return st;
+}

@@ -1,0 +1,14 @@
+/*
+ * csv_cell.h - any bytes as a CSV cell that a spreadsheet does not compute, and back (doc/data-files.md).
+ */
+#ifndef COMMON_CSV_CELL_H
+#define COMMON_CSV_CELL_H
+
+#include "common/bytes.h"
+
+/* Append the cell, in quotes where it needs them. */
+KV_CHECK Status csv_write_cell(Buf *out, Slice bytes);
+/* The bytes that a cell stands for, given without its quotes. *out points into the cell or into `memory`. */
+KV_CHECK Status csv_read_cell(Slice cell, Buf *memory, Slice *out);
+
+#endif
