@@ -18,6 +18,11 @@ Answers are the bytes that came. C<ask> sends all its requests at once and retur
 one and returns its value. C<value_of> takes an answer apart: a string, undef for null, a list; C<elements> gives the
 answers in an array.
 
+The client is strict, and dies where a library might guess: at a type that the connection's version of the protocol
+does not have, a malformed number, a string that does not end where its length says, and bytes after the last answer.
+A test that uses C<send_bytes> or C<socket>, or subscribes, counts its answers itself; C<is_quiet> then tells that no
+more have come.
+
 A list of answers is a text file:
 
   # a comment, also the name of what follows
@@ -51,7 +56,12 @@ sub new
 	return bless { socket => $s, in => '', at => 0 }, $class;
 }
 
-sub socket { return $_[0]{socket} }
+sub socket
+{
+	my ($self) = @_;
+	$self->{uncounted} = 1;
+	return $self->{socket};
+}
 
 # A request as clients send it.
 sub encoded
@@ -63,6 +73,7 @@ sub encoded
 sub send_bytes
 {
 	my ($self, $bytes) = @_;
+	$self->{uncounted} = 1;
 	print { $self->{socket} } $bytes or die "cannot send: $!\n";
 	return;
 }
@@ -72,6 +83,7 @@ sub need
 {
 	my ($self, $n) = @_;
 	while (length($self->{in}) < $self->{at} + $n) {
+		die 'an answer is cut off: ' . shown(substr $self->{in}, 0, 200) . "\n" if !$self->{socket};
 		my $got = sysread $self->{socket}, $self->{in}, 65536, length $self->{in};
 		die "the connection has ended\n" if !$got;
 	}
@@ -90,16 +102,54 @@ sub line
 	return $line;
 }
 
+my $LENGTH = qr/\A(?:0|[1-9][0-9]*)\z/;
+my $LENGTH_OR_NULL = qr/$LENGTH|\A-1\z/;
+
+# What may follow each type in its line, by version of the protocol.
+my %BOTH = ('+' => qr/\A[^\r\n]*\z/, '-' => qr/\A[A-Z]+(?: [^\r\n]*)?\z/, ':' => qr/\A(?:0|-?[1-9][0-9]{0,18})\z/);
+my %FORM = (
+	2 => { %BOTH, '$' => $LENGTH_OR_NULL, '*' => $LENGTH_OR_NULL },
+	3 => {
+		%BOTH, (map { $_ => $LENGTH } qw($ * = % ~ >)),
+		'_' => qr/\A\z/,
+		'#' => qr/\A[tf]\z/,
+		',' => qr/\A(?:-?inf|nan|-?[0-9]+(?:\.[0-9]+)?(?:[eE][-+]?[0-9]+)?)\z/,
+		'(' => qr/\A-?[0-9]+\z/,
+	});
+
+# The type and the rest of the next line. Without a connection, either version will do.
+sub head
+{
+	my ($self) = @_;
+	my $line = $self->line;
+	my ($type, $rest) = $line =~ /\A(.?)(.*)\z/s;
+	if ($self->{socket} && $line =~ /\A(?:%7|\*14)\z/) {    # the answer to HELLO is in the new version already
+		$self->need(1);
+		my $hello = "\$6\r\nserver\r\n";
+		$self->need(length $hello) if substr($self->{in}, $self->{at}, 1) eq '$';
+		$self->{version} = $type eq '%' ? 3 : 2 if substr($self->{in}, $self->{at}, length $hello) eq $hello;
+	}
+	$self->{version} = 2 if $line eq '+RESET';
+	my @versions = $self->{socket} ? $self->{version} || 2 : (2, 3);
+	die "this is not RESP@versions: " . shown(substr $line, 0, 200) . "\n"
+		if !grep { $FORM{$_}{$type} && $rest =~ $FORM{$_}{$type} } @versions;
+	return ($type, $rest);
+}
+
 # Step over one answer.
 sub skip
 {
-	my ($self) = @_;
-	my ($type, $n) = $self->line =~ /\A(.)(.*)\z/s;
+	my ($self, $inner) = @_;
+	my ($type, $n) = $self->head;
+	die "a push is inside another answer\n" if $type eq '>' && $inner;
 	if ($type =~ /[\$=]/ && $n >= 0) {
 		$self->need($n + 2);
+		die "a verbatim string does not name its format\n"
+			if $type eq '=' && ($n < 4 || substr($self->{in}, $self->{at}, 4) !~ /\A[a-z]{3}:/);
 		$self->{at} += $n + 2;
+		die "a string of $n bytes does not end there\n" if substr($self->{in}, $self->{at} - 2, 2) ne "\r\n";
 	} elsif ($type =~ /[*~>%]/) {
-		$self->skip for 1 .. ($type eq '%' ? 2 * $n : $n);
+		$self->skip(1) for 1 .. ($type eq '%' ? 2 * $n : $n);
 	}
 	return;
 }
@@ -110,8 +160,9 @@ sub answer
 	my ($self) = @_;
 	local $SIG{ALRM} = sub { die "no answer within " . PATIENCE_S . " s\n" };
 	alarm PATIENCE_S;
-	$self->skip;
+	my $whole = eval { $self->skip; 1 };
 	alarm 0;
+	die $@ if !$whole;
 	my $answer = substr $self->{in}, 0, $self->{at}, '';
 	$self->{at} = 0;
 	return $answer;
@@ -120,8 +171,21 @@ sub answer
 sub ask
 {
 	my ($self, @requests) = @_;
-	$self->send_bytes(join '', map { encoded(@$_) } @requests);
-	return map { $self->answer } @requests;
+	$self->{uncounted} = 1 if grep { @$_ && $_->[0] =~ /subscribe\z/i } @requests;
+	print { $self->{socket} } join '', map { encoded(@$_) } @requests or die "cannot send: $!\n";
+	my @answers = map { $self->answer } @requests;
+	die 'more came than was asked for: ' . shown(substr $self->{in}, 0, 200) . "\n"
+		if $self->{in} ne '' && !$self->{uncounted};
+	return @answers;
+}
+
+# Is the answer to a PING the next thing that comes, and the last?
+sub is_quiet
+{
+	my ($self) = @_;
+	my $word = 'quiet' . ++$self->{pings};
+	my $value = $self->call('PING', $word);
+	return ((ref $value ? $value->[-1] : $value) // '') eq $word && $self->{in} eq '';
 }
 
 # One request; its answer as value_of() gives it.
@@ -136,7 +200,11 @@ sub call
 sub value_of
 {
 	my ($bytes) = @_;
-	return bless({ in => $bytes, at => 0 })->value;
+	my $self = bless { in => $bytes, at => 0 };
+	$self->skip;
+	die 'this is more than one answer: ' . shown(substr $bytes, 0, 200) . "\n" if $self->{at} != length $bytes;
+	$self->{at} = 0;
+	return $self->value;
 }
 
 # The answers in an array, each as its bytes.
