@@ -9,18 +9,82 @@
 #include "backend/identity.h"
 #include "backend/login.h"
 #include "common/config.h"
+#include "common/crc32c.h"
 #include "common/elog.h"
 #include "backend_internal.h"
+#include "ipc/nodestate.h"
 #include "port/clock.h"
+#include "port/net.h"
 #include "port/tls.h"
+
+#define REFUSAL_LOG_S 60 /* the same reason is logged this often */
+
+/* Is this reason due in the log? Each entry of the shared list holds a reason's checksum and when it was logged. */
+static bool
+refusal_is_due(const char *why)
+{
+	_Atomic uint64_t *logged = nodestate()->tls_refusals;
+	uint32_t now_s = (uint32_t) (clock_mono_ns() / 1000000000), sum = crc32c(0, why, strlen(why));
+	uint64_t old_entry = 0;
+	int old = -1;
+
+	for (int i = 0; i < NODESTATE_TLS_REFUSALS; i++) {
+		uint64_t entry = atomic_load(&logged[i]);
+
+		if (entry == 0 || now_s - (uint32_t) entry >= REFUSAL_LOG_S) {
+			old = i;
+			old_entry = entry;
+		} else if (entry >> 32 == sum) {
+			return false;
+		}
+	}
+	return old >= 0 && atomic_compare_exchange_strong(&logged[old], &old_entry, (uint64_t) sum << 32 | now_s);
+}
+
+/* Anybody can make a handshake fail, so the log gets only a few lines a minute. A client that just left is no refusal. */
+static void
+log_failed_handshake(const Conn *conn)
+{
+	char peer[64];
+
+	if (conn->why == NULL || !refusal_is_due(conn->why)) {
+		elog(LOG_LEVEL_DEBUG, "%s", status_detail());
+		return;
+	}
+	net_peer_name(conn->fd, peer, sizeof peer);
+	elog(LOG_LEVEL_LOG, "the TLS handshake with %s failed: %s (logged at most once a minute)", peer,
+		 conn->why);
+}
+
+/* A node is told from a client by its whole hello, which TCP may deliver in pieces. */
+static Status
+receive_hello(Client *c, uint64_t until_ns)
+{
+	while (!tls_first_record_ends(slice_buf(&c->in))) {
+		int ready = conn_wait(&c->conn, CONN_READ, until_ns);
+
+		if (ready < 0)
+			return status_fail_errno(ST_CLOSED, "cannot wait for the client");
+		if (clock_mono_ns() >= until_ns)
+			return status_fail(ST_TIMEOUT, "the TLS handshake took too long");
+		if (ready > 0)
+			KV_TRY(client_receive(c));
+	}
+	return ST_OK;
+}
 
 Status
 client_encrypt(Client *c)
 {
-	bool node = tls_nodes() != TLS_NODES_PLAIN && tls_from_node(slice_buf(&c->in));
+	uint64_t until_ns = clock_mono_ns() + UINT64_C(1000000) * (uint64_t) config.login_timeout;
+	bool node = false;
 	const TlsContext *t;
 	Status st;
 
+	if (tls_nodes() != TLS_NODES_PLAIN) {
+		KV_TRY(receive_hello(c, until_ns));
+		node = tls_from_node(slice_buf(&c->in));
+	}
 	if (!node && tls_own_load() != ST_OK)
 		elog(LOG_LEVEL_DEBUG, "%s", status_detail()); /* the postmaster tells it, too */
 	t = node ? tls_node_server() : tls_own();
@@ -30,9 +94,9 @@ client_encrypt(Client *c)
 	KV_TRY(tls_accept(&c->conn, t, slice_buf(&c->in)));
 	buf_clear(&c->in);
 	identity_begin(&c->conn); /* it is another connection now */
-	st = tls_handshake(&c->conn, clock_mono_ns() + UINT64_C(1000000) * (uint64_t) config.login_timeout);
+	st = tls_handshake(&c->conn, until_ns);
 	if (st != ST_OK)
-		elog(LOG_LEVEL_DEBUG, "%s", status_detail());
+		log_failed_handshake(&c->conn);
 	else if (!node)
 		login_certificate(&c->conn);
 	return st;

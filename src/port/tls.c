@@ -7,11 +7,8 @@
 
 #ifdef WITH_OPENSSL
 
-#include <errno.h>
 #include <stdlib.h>
 #include <string.h>
-#include <sys/stat.h>
-#include <unistd.h>
 
 #include "tls_internal.h"
 
@@ -32,36 +29,12 @@ tls_built(void)
 		   X509_NAME_print_ex != NULL && ASN1_TIME_to_tm != NULL;
 }
 
-static const char *
-reason(void)
+const char *
+tls_reason(void)
 {
 	const char *text = ERR_reason_error_string(ERR_peek_last_error());
 
-	return text != NULL ? text : "no PEM";
-}
-
-/* ---- files */
-
-/* A wrong path or a missing right is told by the system's word, before OpenSSL says something about PEM. */
-static Status
-look_at(const char *what, const char *path, struct stat *st)
-{
-	if (access(path, R_OK) != 0 || stat(path, st) != 0)
-		return status_fail_errno(ST_BAD_SETTING, "cannot read the %s \"%s\"", what, path);
-	return ST_OK;
-}
-
-/* Root may give a key to a group, as Debian does with ssl-cert. */
-static Status
-check_key_mode(const char *path, const struct stat *st)
-{
-	mode_t others = st->st_uid == 0 ? S_IWGRP | S_IXGRP | S_IRWXO : S_IRWXG | S_IRWXO;
-
-	if ((st->st_mode & others) == 0)
-		return ST_OK;
-	return status_fail(ST_BAD_SETTING,
-					   "others than its owner may use the key \"%s\" (mode %04o): chmod 600 it", path,
-					   (unsigned) (st->st_mode & 07777));
+	return text != NULL ? text : "no reason is known";
 }
 
 static int
@@ -74,49 +47,15 @@ no_passphrase(char *to, int size, int writing, void *arg)
 	return 0; /* nobody is asked */
 }
 
-static Status
-use_certificate(TlsContext *t, const TlsOptions *f)
+/* From 3.5 on, OpenSSL prefers a key exchange that resists quantum computers, which a list of ours would turn off. */
+static bool
+has_better_groups(void)
 {
-	struct stat st = { 0 };
-
-	if (f->cert[0] == '\0' || f->key[0] == '\0')
-		return status_fail(ST_BAD_SETTING,
-						   "a certificate needs its key, and a key its certificate: name both files");
-	KV_TRY(look_at("certificate", f->cert, &st));
-	if (SSL_CTX_use_certificate_chain_file(t->ctx, f->cert) != 1)
-		return status_fail(ST_BAD_SETTING, "\"%s\" holds no certificate that can be used: %s", f->cert,
-						   reason());
-	KV_TRY(look_at("key", f->key, &st));
-	KV_TRY(check_key_mode(f->key, &st));
-	if (SSL_CTX_use_PrivateKey_file(t->ctx, f->key, SSL_FILETYPE_PEM) == 1 &&
-		SSL_CTX_check_private_key(t->ctx) == 1) {
-		t->ends = tls_seconds(X509_get0_notAfter(SSL_CTX_get0_certificate(t->ctx)));
-		return ST_OK;
-	}
-	if (ERR_GET_LIB(ERR_peek_last_error()) == ERR_LIB_X509)
-		return status_fail(ST_BAD_SETTING, "the key \"%s\" does not belong to the certificate \"%s\"", f->key,
-						   f->cert);
-	return status_fail(ST_BAD_SETTING,
-					   "\"%s\" holds no key that can be used (one with a passphrase cannot): %s", f->key,
-					   reason());
-}
-
-static Status
-use_ca(TlsContext *t, const char *ca, bool server)
-{
-	struct stat st;
-
-	if (strcmp(ca, TLS_SYSTEM_CA) == 0)
-		return SSL_CTX_set_default_verify_paths(t->ctx) == 1
-				   ? ST_OK
-				   : status_fail(ST_BAD_SETTING, "the system's list of CAs cannot be used: %s", reason());
-	KV_TRY(look_at("list of CAs", ca, &st));
-	if (SSL_CTX_load_verify_locations(t->ctx, ca, NULL) != 1)
-		return status_fail(ST_BAD_SETTING, "\"%s\" holds no certificate of a CA that can be used: %s", ca,
-						   reason());
-	if (server) /* clients choose their certificate by these names */
-		SSL_CTX_set_client_CA_list(t->ctx, SSL_load_client_CA_file(ca));
-	return ST_OK;
+#if OPENSSL_VERSION_NUMBER >= 0x30000000L
+	return OPENSSL_version_major() > 3 || OPENSSL_version_minor() >= 5;
+#else
+	return false;
+#endif
 }
 
 /* ---- contexts */
@@ -139,7 +78,8 @@ new_context(const SSL_METHOD *method, bool tls12)
 		return NULL;
 	}
 	/* The quick ones first: with P-384 it takes milliseconds. Where they are forbidden, the system's list counts. */
-	(void) SSL_CTX_set1_groups_list(t->ctx, "X25519:P-256:P-384:P-521");
+	if (!has_better_groups())
+		(void) SSL_CTX_set1_groups_list(t->ctx, "X25519:P-256:P-384:P-521");
 	SSL_CTX_set_options(t->ctx, SSL_OP_NO_RENEGOTIATION | SSL_OP_NO_COMPRESSION);
 	/* Connections last, so resuming them is not worth a secret that many processes would have to share. */
 	SSL_CTX_set_session_cache_mode(t->ctx, SSL_SESS_CACHE_OFF);
@@ -162,7 +102,7 @@ finish(Status st, TlsContext **out)
 static Status
 no_memory(void)
 {
-	return status_fail(ST_OUT_OF_MEMORY, "OpenSSL cannot begin: %s", reason());
+	return status_fail(ST_OUT_OF_MEMORY, "OpenSSL cannot begin: %s", tls_reason());
 }
 
 /* A client that names protocols means one of them: it is refused if we speak none. */
@@ -198,11 +138,13 @@ tls_server_context(const TlsOptions *f, TlsContext **out)
 	(void) SSL_CTX_set_num_tickets((*out)->ctx, 0); /* the option alone still sends them in version 1.3 */
 	SSL_CTX_set_alpn_select_cb((*out)->ctx, choose_protocol, NULL);
 	if (f->cert[0] != '\0' || f->key[0] != '\0')
-		st = use_certificate(*out, f);
+		st = tls_use_certificate(*out, f);
 	if (st == ST_OK && f->ca[0] != '\0') {
 		SSL_CTX_set_verify((*out)->ctx, SSL_VERIFY_PEER, tls_verify);
-		st = use_ca(*out, f->ca, true);
+		st = tls_use_ca(*out, f->ca, true);
 	}
+	if (st == ST_OK)
+		tls_find_validity(*out, f);
 	return finish(st, out);
 }
 
@@ -223,10 +165,10 @@ tls_client_context(const TlsOptions *f, TlsCheck check, TlsContext **out)
 	if (len > 0 && SSL_CTX_set_alpn_protos((*out)->ctx, protocol, (unsigned) len + 1) != 0)
 		st = no_memory();
 	if (st == ST_OK && (f->cert[0] != '\0' || f->key[0] != '\0'))
-		st = use_certificate(*out, f);
+		st = tls_use_certificate(*out, f);
 	if (st == ST_OK && check != TLS_CHECK_NOTHING) {
 		SSL_CTX_set_verify((*out)->ctx, SSL_VERIFY_PEER, tls_verify);
-		st = use_ca(*out, f->ca, false);
+		st = tls_use_ca(*out, f->ca, false);
 	}
 	return finish(st, out);
 }
@@ -239,10 +181,10 @@ tls_context_free(TlsContext *t)
 	free(t);
 }
 
-int64_t
-tls_context_ends(const TlsContext *t)
+const TlsValidity *
+tls_context_validity(const TlsContext *t)
 {
-	return t->ends;
+	return &t->validity;
 }
 
 #else
@@ -257,7 +199,7 @@ static Status
 not_built(TlsContext **out)
 {
 	*out = NULL;
-	return status_fail(ST_BAD_SETTING, "this program was built without TLS (make WITH_OPENSSL=no)");
+	return status_fail(ST_BAD_SETTING, TLS_NOT_BUILT);
 }
 
 Status
@@ -281,11 +223,13 @@ tls_context_free(TlsContext *t)
 	(void) t;
 }
 
-int64_t
-tls_context_ends(const TlsContext *t)
+const TlsValidity *
+tls_context_validity(const TlsContext *t)
 {
+	static const TlsValidity none;
+
 	(void) t;
-	return 0;
+	return &none;
 }
 
 #endif

@@ -149,6 +149,29 @@ tls_note(SSL *ssl, const char *fmt, ...)
 	va_end(args);
 }
 
+/* What one of OpenSSL's errors means to an operator; "": its own words have to do. */
+static const char *
+meaning(const Tls *t, unsigned long error)
+{
+	static const struct {
+		int reason;
+		const char *at_server, *at_client;
+	} meanings[] = {
+		{ SSL_R_UNSUPPORTED_PROTOCOL,
+		  ": the client speaks an older version of TLS than tls_min_version allows",
+		  ": the server does not speak TLS 1.3" },
+		{ SSL_R_TLSV1_ALERT_PROTOCOL_VERSION, "", ": the server does not speak TLS 1.3" },
+		{ SSL_R_TLSV1_ALERT_UNKNOWN_CA,
+		  ": the client does not trust the CA of tls_cert_file, or that file lacks its chain",
+		  ": the server's tls_ca_file does not have the CA of this client's certificate" },
+	};
+
+	for (size_t i = 0; i < sizeof meanings / sizeof *meanings; i++)
+		if (ERR_GET_LIB(error) == ERR_LIB_SSL && ERR_GET_REASON(error) == meanings[i].reason)
+			return t->client ? meanings[i].at_client : meanings[i].at_server;
+	return "";
+}
+
 ssize_t
 tls_broken(Conn *c)
 {
@@ -157,7 +180,8 @@ tls_broken(Conn *c)
 
 	if (!t->ready && t->stranger != NULL)
 		tls_note(t->ssl, "%s", t->stranger);
-	tls_note(t->ssl, "TLS: %s", reason != NULL ? reason : "the connection cannot go on");
+	tls_note(t->ssl, "TLS: %s%s", reason != NULL ? reason : "the connection cannot go on",
+			 meaning(t, ERR_peek_error()));
 	ERR_clear_error();
 	c->why = t->why;
 	errno = EPROTO;
@@ -233,7 +257,7 @@ forget_errors(void)
 static bool
 holds(const Tls *t)
 {
-	return t->in_at < t->in.len || SSL_pending(t->ssl) > 0;
+	return t->in_at < t->in.len || SSL_pending(t->ssl) > 0 || t->ended;
 }
 
 /*
@@ -253,7 +277,8 @@ decrypt(Tls *t, uint8_t *out, size_t len, bool *end)
 			got += n;
 			continue;
 		}
-		if (got > 0 || SSL_get_error(t->ssl, 0) == SSL_ERROR_WANT_READ)
+		t->ended |= SSL_get_error(t->ssl, 0) != SSL_ERROR_WANT_READ;
+		if (got > 0 || !t->ended)
 			break; /* a failure is met again by the next call */
 		*end = SSL_get_error(t->ssl, 0) == SSL_ERROR_ZERO_RETURN;
 		return -1;
@@ -368,7 +393,7 @@ tls_pending(const Conn *c)
 
 	if (!t->ready)
 		return false;
-	return SSL_pending(t->ssl) > 0 ||
+	return t->ended || SSL_pending(t->ssl) > 0 ||
 		   (left >= RECORD_HEAD && left >= RECORD_HEAD + ((size_t) record[3] << 8 | record[4]));
 }
 

@@ -9,6 +9,10 @@
 #ifdef WITH_OPENSSL
 
 #include <errno.h>
+#include <stdio.h>
+#include <string.h>
+
+#include <openssl/x509v3.h>
 
 #include "port/clock.h"
 #include "port/net.h"
@@ -132,19 +136,26 @@ tls_accept(Conn *c, const TlsContext *context, Slice came)
 	return become(c, t);
 }
 
-/* The certificate has to be for this host. A number is not sent as the name of who is asked for (RFC 6066). */
+/*
+ * The certificate has to name this host in its subjectAltName. Its common name does not count (RFC 9525): that may be
+ * a user's. The server is told a name without the dot at its end, and no number (RFC 6066).
+ */
 static bool
 set_host(SSL *ssl, TlsCheck check, const char *host)
 {
 	NetAddress unused;
 	bool number = net_number(host, 1, &unused);
+	size_t len = strlen(host);
+	char name[TLSEXT_MAXLEN_host_name + 2];
 
-	if (!number && SSL_set_tlsext_host_name(ssl, host) != 1)
+	snprintf(name, sizeof name, "%.*s", (int) (len > 1 && host[len - 1] == '.' ? len - 1 : len), host);
+	if (!number && SSL_set_tlsext_host_name(ssl, name) != 1)
 		return false;
 	if (check != TLS_CHECK_NAME)
 		return true;
+	SSL_set_hostflags(ssl, X509_CHECK_FLAG_NEVER_CHECK_SUBJECT);
 	return number ? X509_VERIFY_PARAM_set1_ip_asc(SSL_get0_param(ssl), host) == 1
-				  : SSL_set1_host(ssl, host) == 1;
+				  : SSL_set1_host(ssl, name) == 1;
 }
 
 Status

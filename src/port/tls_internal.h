@@ -24,7 +24,7 @@ struct TlsContext {
 	SSL_CTX *ctx;
 	TlsCheck check;       /* of a client */
 	const char *protocol; /* the same: static; NULL: any */
-	int64_t ends;
+	TlsValidity validity; /* of a server */
 	const char *stranger; /* what a handshake that fails means, static; NULL: what OpenSSL says */
 	TlsProof prove;       /* what else both sides prove where certificates were shown; NULL: nothing */
 };
@@ -39,6 +39,7 @@ typedef struct Tls {
 	size_t owed;
 	bool ready;  /* the handshake is done */
 	bool sealed; /* another process sends what tls_seal() gave it: until the next send nothing leaves here */
+	bool ended;  /* reading has met the other side's goodbye, or a failure: the next read reports it */
 	bool client;
 	const char *stranger; /* TlsContext's */
 	TlsProof prove;
@@ -50,6 +51,18 @@ typedef struct Tls {
 	bool strange;         /* a server's first bytes were not TLS: they are in `in` */
 	char why[TLS_WHY_MAX];
 } Tls;
+
+/* ---- tls.c */
+/* OpenSSL's words for its last error. */
+const char *tls_reason(void);
+
+/* ---- tls_files.c: BAD_SETTING says what is wrong with a file */
+KV_CHECK Status tls_use_certificate(TlsContext *t, const TlsOptions *f);
+KV_CHECK Status tls_use_ca(TlsContext *t, const char *ca, bool server);
+
+/* ---- tls_validity.c */
+/* Fill in t->validity, after the files of `f` were loaded. */
+void tls_find_validity(TlsContext *t, const TlsOptions *f);
 
 /* ---- tls_conn.c: bytes in and out */
 extern const ConnKind conn_tls;
@@ -83,5 +96,8 @@ SSL *tls_ssl(const Conn *c);
 int tls_verify(int ok, X509_STORE_CTX *store);
 /* Seconds since 1970 of a certificate's time. */
 int64_t tls_seconds(const ASN1_TIME *t);
+#define TLS_NAMES_MAX 160
+/* The whole name of a subject or issuer, such as "CN = My CA". Returns `out`. */
+const char *tls_name_of(const X509_NAME *n, char out[TLS_NAMES_MAX]);
 
 #endif

@@ -40,8 +40,7 @@ tls_check_nodes(void)
 	if (config.peer_tls < PEER_TLS_PREFER && !certificates)
 		return ST_OK;
 	if (!tls_built())
-		return status_fail(ST_BAD_SETTING, "%s: this program was built without TLS (make WITH_OPENSSL=no)",
-						   certificates ? "peer_ca_file" : "peer_tls");
+		return status_fail(ST_BAD_SETTING, "%s: " TLS_NOT_BUILT, certificates ? "peer_ca_file" : "peer_tls");
 	if (!secret_known())
 		return status_fail(ST_BAD_SETTING, "%s needs a secret: set peer_secret_file, too",
 						   certificates ? "peer_ca_file" : "peer_tls");

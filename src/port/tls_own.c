@@ -46,7 +46,7 @@ make(TlsContext **out)
 
 	*out = NULL;
 	if (config.tls != TLS_OFF && !tls_built())
-		return status_fail(ST_BAD_SETTING, "tls: this program was built without TLS (make WITH_OPENSSL=no)");
+		return status_fail(ST_BAD_SETTING, "tls: " TLS_NOT_BUILT);
 	if (config.tls == TLS_OFF && f.ca[0] != '\0')
 		return status_fail(ST_BAD_SETTING, "tls_ca_file is set, but tls = off: set tls = on, or remove it");
 	if (config.tls == TLS_OFF)
@@ -89,12 +89,26 @@ tls_own(void)
 	return own;
 }
 
+void
+tls_own_validity(TlsValidity *out)
+{
+	const TlsContext *const contexts[] = { own, config.peer_ca_file[0] != '\0' ? tls_node_server() : NULL };
+
+	/* Both show the same certificate. They differ only in their CAs, and so in their ends. */
+	memset(out, 0, sizeof *out);
+	for (size_t i = 0; i < sizeof contexts / sizeof contexts[0]; i++) {
+		const TlsValidity *v = contexts[i] != NULL ? tls_context_validity(contexts[i]) : NULL;
+
+		if (v != NULL && v->ends.at != 0 && (out->ends.at == 0 || v->ends.at < out->ends.at))
+			*out = *v;
+	}
+}
+
 int64_t
 tls_own_ends(void)
 {
-	const TlsContext *t = own;
+	TlsValidity v;
 
-	if (t == NULL && config.peer_ca_file[0] != '\0')
-		t = tls_node_server();
-	return t != NULL ? tls_context_ends(t) : 0;
+	tls_own_validity(&v);
+	return v.ends.at;
 }

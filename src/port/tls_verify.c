@@ -11,8 +11,6 @@
 
 #include "tls_internal.h"
 
-#define NAMES_MAX 160
-
 int64_t
 tls_seconds(const ASN1_TIME *t)
 {
@@ -35,13 +33,12 @@ date(const ASN1_TIME *t, char out[32])
 	return out;
 }
 
-/* The whole name of a subject or issuer, such as "CN = My CA". */
-static const char *
-name_of(const X509_NAME *n, char out[NAMES_MAX])
+const char *
+tls_name_of(const X509_NAME *n, char out[TLS_NAMES_MAX])
 {
 	BIO *b = BIO_new(BIO_s_mem());
 	int len = b != NULL && X509_NAME_print_ex(b, n, 0, XN_FLAG_ONELINE & ~ASN1_STRFLGS_ESC_MSB) >= 0
-				  ? BIO_read(b, out, NAMES_MAX - 1)
+				  ? BIO_read(b, out, TLS_NAMES_MAX - 1)
 				  : 0;
 
 	out[len > 0 ? len : 0] = '\0';
@@ -50,7 +47,7 @@ name_of(const X509_NAME *n, char out[NAMES_MAX])
 }
 
 static void
-add_name(char out[NAMES_MAX], const GENERAL_NAME *n)
+add_name(char out[TLS_NAMES_MAX], const GENERAL_NAME *n)
 {
 	size_t at = strlen(out);
 	int type;
@@ -59,16 +56,16 @@ add_name(char out[NAMES_MAX], const GENERAL_NAME *n)
 	const char *comma = at > 0 ? ", " : "";
 
 	if (type == GEN_DNS)
-		snprintf(out + at, NAMES_MAX - at, "%s%.*s", comma, ASN1_STRING_length(s), (const char *) p);
+		snprintf(out + at, TLS_NAMES_MAX - at, "%s%.*s", comma, ASN1_STRING_length(s), (const char *) p);
 	else if (type == GEN_IPADD && ASN1_STRING_length(s) == 4)
-		snprintf(out + at, NAMES_MAX - at, "%s%d.%d.%d.%d", comma, p[0], p[1], p[2], p[3]);
+		snprintf(out + at, TLS_NAMES_MAX - at, "%s%d.%d.%d.%d", comma, p[0], p[1], p[2], p[3]);
 	else if (type == GEN_IPADD)
-		snprintf(out + at, NAMES_MAX - at, "%san IPv6 address", comma);
+		snprintf(out + at, TLS_NAMES_MAX - at, "%san IPv6 address", comma);
 }
 
 /* What it is made for: its alternative names. */
 static const char *
-hosts_of(const X509 *cert, char out[NAMES_MAX])
+hosts_of(const X509 *cert, char out[TLS_NAMES_MAX])
 {
 	GENERAL_NAMES *names = X509_get_ext_d2i(cert, NID_subject_alt_name, NULL, NULL);
 
@@ -85,18 +82,18 @@ tls_verify(int ok, X509_STORE_CTX *store)
 	SSL *ssl = X509_STORE_CTX_get_ex_data(store, SSL_get_ex_data_X509_STORE_CTX_idx());
 	const X509 *cert = X509_STORE_CTX_get_current_cert(store);
 	int error = X509_STORE_CTX_get_error(store);
-	char when[32], text[NAMES_MAX];
+	char when[32], text[TLS_NAMES_MAX];
 
 	if (ok || cert == NULL)
 		return ok;
 	switch (error) {
 	case X509_V_ERR_CERT_HAS_EXPIRED:
-		tls_note(ssl, "the certificate of %s ended on %s", name_of(X509_get_subject_name(cert), text),
+		tls_note(ssl, "the certificate of %s ended on %s", tls_name_of(X509_get_subject_name(cert), text),
 				 date(X509_get0_notAfter(cert), when));
 		break;
 	case X509_V_ERR_CERT_NOT_YET_VALID:
 		tls_note(ssl, "the certificate of %s begins only on %s: is a clock wrong?",
-				 name_of(X509_get_subject_name(cert), text), date(X509_get0_notBefore(cert), when));
+				 tls_name_of(X509_get_subject_name(cert), text), date(X509_get0_notBefore(cert), when));
 		break;
 	case X509_V_ERR_HOSTNAME_MISMATCH:
 	case X509_V_ERR_IP_ADDRESS_MISMATCH:
@@ -108,11 +105,11 @@ tls_verify(int ok, X509_STORE_CTX *store)
 	case X509_V_ERR_DEPTH_ZERO_SELF_SIGNED_CERT:
 	case X509_V_ERR_SELF_SIGNED_CERT_IN_CHAIN:
 		tls_note(ssl, "the certificate is signed by a CA that is not believed here: %s",
-				 name_of(X509_get_issuer_name(cert), text));
+				 tls_name_of(X509_get_issuer_name(cert), text));
 		break;
 	default:
-		tls_note(ssl, "the certificate of %s is not believed: %s", name_of(X509_get_subject_name(cert), text),
-				 X509_verify_cert_error_string(error));
+		tls_note(ssl, "the certificate of %s is not believed: %s",
+				 tls_name_of(X509_get_subject_name(cert), text), X509_verify_cert_error_string(error));
 		break;
 	}
 	return ok;
@@ -141,7 +138,7 @@ tls_check_name(const Conn *c, const char *node)
 {
 	const SSL *ssl = tls_ssl(c);
 	X509 *cert = ssl != NULL ? SSL_get_peer_certificate(ssl) : NULL;
-	char text[NAMES_MAX];
+	char text[TLS_NAMES_MAX];
 	Status st = ST_OK;
 
 	if (cert != NULL && !is_named(cert, slice_str(node)))

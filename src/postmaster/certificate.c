@@ -1,37 +1,83 @@
 /*
- * certificate.c - the certificate that clients see: read at the start, followed when its files change, and an early
- * word before it ends.
+ * certificate.c - the certificate that clients see: read at the start, followed when its files change, and a warning
+ * when clients will refuse it, now or soon.
  *
  * Postmaster. Backends follow the files by themselves (port/tls.h); here it is said what is wrong with them.
  */
+#include "common/config.h"
 #include "common/elog.h"
 #include "port/clock.h"
 #include "port/tls.h"
 #include "postmaster_internal.h"
 
 #define LOOK_NS UINT64_C(60000000000)
+#define DAY_S 86400
 #define WARN_S 1209600 /* 14 days before the end */
 #define DAY_NS UINT64_C(86400000000000)
+#define NEW_FILE ". A new file is used as soon as it is there"
 
 static uint64_t looked_ns, warned_ns;
 
-static void
-warn_of_end(uint64_t now)
+/* True: it has warned. */
+static bool
+warn_of_period(const TlsValidity *v)
 {
-	int64_t ends = tls_own_ends();
-	int64_t left = ends - (int64_t) (clock_wall_ms() / 1000);
+	int64_t now = (int64_t) (clock_wall_ms() / 1000), left = v->ends.at - now;
 
-	if (ends == 0 || left > WARN_S || (warned_ns != 0 && now - warned_ns < DAY_NS))
-		return;
-	warned_ns = now;
-	if (left <= 0)
-		elog(LOG_LEVEL_WARNING, "the certificate of tls_cert_file has ended: clients that check it refuse to "
-								"connect. A new file is used as soon as it is there");
-	else
+	if (v->begins.at > now)
 		elog(LOG_LEVEL_WARNING,
-			 "the certificate of tls_cert_file ends in %lld days; a new file is used as soon as it "
-			 "is there",
-			 (long long) (left / 86400));
+			 "%s begins only in %lld minutes: until then clients that check it refuse to connect. Is a clock "
+			 "wrong?",
+			 v->begins.what, (long long) ((v->begins.at - now + 59) / 60));
+	if (left <= 0)
+		elog(LOG_LEVEL_WARNING, "%s has ended: connections that check it fail" NEW_FILE, v->ends.what);
+	else if (left <= WARN_S)
+		elog(LOG_LEVEL_WARNING, "%s ends in %lld days" NEW_FILE, v->ends.what, (long long) (left / DAY_S));
+	return v->begins.at > now || left <= WARN_S;
+}
+
+/* True: it has warned. */
+static bool
+warn_of_use(const TlsValidity *v)
+{
+	const struct {
+		bool applies;
+		const char *text;
+	} faults[] = {
+		{ v->not_for_servers, "is not for servers, so clients that check it refuse to connect. It needs "
+							  "serverAuth in its extendedKeyUsage" },
+		{ v->not_for_clients && config.peer_ca_file[0] != '\0',
+		  "is not for clients, so other nodes refuse it when this one connects. It needs clientAuth in its "
+		  "extendedKeyUsage" },
+		{ v->names_no_host,
+		  "names no host, so clients that check it refuse to connect. It needs a subjectAltName" },
+	};
+	bool warned = false;
+
+	for (size_t i = 0; i < sizeof faults / sizeof *faults; i++) {
+		if (faults[i].applies)
+			elog(LOG_LEVEL_WARNING, "the certificate of tls_cert_file %s" NEW_FILE, faults[i].text);
+		warned |= faults[i].applies;
+	}
+	return warned;
+}
+
+/* At most once a day, until the files are loaded again. */
+static void
+warn(void)
+{
+	TlsValidity v;
+	bool of_period, of_use;
+
+	if (warned_ns != 0 && looked_ns - warned_ns < DAY_NS)
+		return;
+	tls_own_validity(&v);
+	if (v.ends.at == 0)
+		return;
+	of_period = warn_of_period(&v);
+	of_use = warn_of_use(&v);
+	if (of_period || of_use)
+		warned_ns = looked_ns;
 }
 
 /* True: there is another one now. */
@@ -46,7 +92,6 @@ follow(void)
 	if (tls_own() == before)
 		return false;
 	warned_ns = 0;
-	warn_of_end(looked_ns);
 	return tls_own() != NULL;
 }
 
@@ -56,7 +101,7 @@ certificate_begin(void)
 	KV_TRY(tls_check_nodes());
 	KV_TRY(tls_own_load());
 	looked_ns = clock_mono_ns();
-	warn_of_end(looked_ns);
+	warn();
 	return ST_OK;
 }
 
@@ -66,16 +111,16 @@ certificate_reload(void)
 	if (tls_check_nodes() != ST_OK)
 		elog(LOG_LEVEL_ERROR, "%s", status_detail());
 	(void) follow();
+	warned_ns = 0;
+	warn();
 }
 
 void
 certificate_tick(void)
 {
-	uint64_t now = clock_mono_ns();
-
-	if (now - looked_ns < LOOK_NS)
+	if (clock_mono_ns() - looked_ns < LOOK_NS)
 		return;
 	if (follow())
 		elog(LOG_LEVEL_LOG, "clients see the new certificate of tls_cert_file");
-	warn_of_end(now);
+	warn();
 }

@@ -17,8 +17,8 @@ C<tls_missing()> tells why a suite has to be skipped: kvd was built without Open
 
 C<new(NAME)> makes a CA. C<issue(NAME, %o)> makes a certificate with key; its default names are localhost and 127.0.0.1.
 C<cn> is its common name, if that is not NAME, C<for> what it may be used for, C<from> and C<to> when, in seconds from
-now.
-C<from> and C<to> are its times in seconds from now. C<file(NAME)> gives C<test_dir()/NAME>.
+now. With C<names =E<gt> ''> it has no subjectAltName. C<issuing_ca(NAME, %o)> makes a CA below this one, and
+returns it. C<file(NAME)> gives C<test_dir()/NAME>.
 
 C<tunnel(PORT, CA)> is a port where clients that know no TLS are passed on through it. With C<TEST_TLS=1> in the
 environment each node of C<Kvd::Test> has a certificate, and its C<port> is such a tunnel: any suite then runs through
@@ -53,13 +53,27 @@ sub openssl
 	return $r->{out};
 }
 
+my $CA_USAGE = 'keyUsage=critical,keyCertSign,cRLSign';
 my @KEY = ('-newkey', 'ec', '-pkeyopt', 'ec_paramgen_curve:P-256', '-nodes');
 
 sub new
 {
 	my ($class, $name) = @_;
-	openssl('req', '-x509', @KEY, '-keyout', file("$name.key"), '-out', file("$name.pem"), '-days', 30, '-subj',
-		"/CN=$name");
+	openssl('req', '-x509', @KEY, '-keyout', file("$name.key"), '-out', file("$name.pem"), '-days', 60, '-subj',
+		"/CN=$name", '-addext', $CA_USAGE);
+	return prepare_signing($class, $name);
+}
+
+sub issuing_ca
+{
+	my ($self, $name, %o) = @_;
+	$self->issue($name, names => '', extensions => "basicConstraints=critical,CA:TRUE\n$CA_USAGE\n", %o);
+	return prepare_signing(ref $self, $name);
+}
+
+sub prepare_signing
+{
+	my ($class, $name) = @_;
 	spew(file("$name.index"), '');
 	spew(file("$name.index.attr"), "unique_subject = no\n");
 	spew(file("$name.cnf"), <<"END");
@@ -87,8 +101,9 @@ sub issue
 	my ($from, $to) = map { strftime('%Y%m%d%H%M%SZ', gmtime(time + $_)) } $o{from} // -3600, $o{to} // 30 * 86400;
 	openssl('req', @KEY, '-keyout', file("$name.key"), '-out', file("$name.csr"), '-subj',
 		'/CN=' . ($o{cn} // $name));
-	spew(file("$name.ext"), 'subjectAltName=' . ($o{names} // 'DNS:localhost,IP:127.0.0.1') . "\n"
-		. ($o{for} ? "extendedKeyUsage=$o{for}\n" : ''));
+	my $names = $o{names} // 'DNS:localhost,IP:127.0.0.1';
+	spew(file("$name.ext"), "authorityKeyIdentifier=keyid\n" . ($names ne '' ? "subjectAltName=$names\n" : '')
+		. ($o{for} ? "extendedKeyUsage=$o{for}\n" : '') . ($o{extensions} // ''));
 	openssl('ca', '-batch', '-notext', '-config', file("$self->{name}.cnf"), '-in', file("$name.csr"), '-out',
 		file("$name.pem"), '-startdate', $from, '-enddate', $to, '-extfile', file("$name.ext"));
 	return $self;

@@ -12,14 +12,12 @@ use Test::More;
 use FindBin;
 use lib "$FindBin::Bin/..";
 use Kvd::Test;
+use Kvd::Preload;
 use Kvd::Shards;
 
 plan skip_all => 'LD_PRELOAD is used as on Linux' if $^O ne 'linux';
 my $dir = test_dir();
-my $built = run_command('cc', '-shared', '-fPIC', '-o', "$dir/fork.so", "$FindBin::Bin/../data/failing_fork.c", '-ldl');
-die "cannot compile failing_fork.c: $built->{err}" if $built->{code} != 0;
-my @limited = ('env', "LD_PRELOAD=$dir/fork.so", "FORKS_LEFT=$dir/left",
-	'ASAN_OPTIONS=' . ($ENV{ASAN_OPTIONS} // '') . ':verify_asan_link_order=0');
+my @limited = (preload('failing_fork'), "FORKS_LEFT=$dir/left");
 my $EAGAIN = qr/Resource temporarily unavailable/;
 
 sub allow_forks { spew("$dir/left", 'x' x $_[0]); return }

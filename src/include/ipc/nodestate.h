@@ -15,6 +15,8 @@
 typedef enum NodePhase { NODE_STARTING, NODE_RUNNING, NODE_STOPPING } NodePhase;
 typedef enum NodeRole { NODE_FOLLOWER, NODE_CANDIDATE, NODE_LEADER } NodeRole;
 
+#define NODESTATE_TLS_REFUSALS 8
+
 typedef struct NodeState {
 	/* written by the postmaster, before it forks the first child of this run */
 	uint64_t started_ms;             /* wall clock of the server's start, kept over restarts of the node */
@@ -32,6 +34,8 @@ typedef struct NodeState {
 	_Atomic uint32_t role;           /* NodeRole */
 	_Atomic uint64_t term;
 	_Atomic uint32_t gate_open;      /* 1 after the gate opened in this term, 0 before it closes */
+	/* written by any backend, by compare and swap: which failed handshakes were logged when (backend/encrypt.c) */
+	_Alignas(64) _Atomic uint64_t tls_refusals[NODESTATE_TLS_REFUSALS];
 } NodeState;
 
 size_t nodestate_shmem_size(void);

@@ -23,7 +23,7 @@ typedef struct TlsContext TlsContext;
 
 /* Of a context. Files are PEM, "": none. */
 typedef struct TlsOptions {
-	const char *cert, *key; /* this side's; in `cert` the chain stands behind the certificate */
+	const char *cert, *key; /* this side's; the chain follows the certificate. No key: `cert` holds it, too */
 	const char *ca;         /* whose certificates are believed. A server then asks its clients for theirs */
 	bool tls12;             /* version 1.2 will do; else only 1.3 */
 	const char
@@ -38,6 +38,9 @@ typedef enum TlsCheck {
 } TlsCheck;
 
 bool tls_built(void);
+#define TLS_NOT_BUILT                                                                                        \
+	"this program was built without TLS. Install OpenSSL's headers and pkg-config (on Debian: libssl-dev, "  \
+	"pkg-config), then run make again"
 /*
  * BAD_SETTING names the file and what is wrong with it: unreadable, no PEM, certificate and key do not belong together,
  * a key that others may read.
@@ -46,14 +49,36 @@ KV_CHECK Status tls_server_context(const TlsOptions *f, TlsContext **out);
 KV_CHECK Status tls_client_context(const TlsOptions *f, TlsCheck check, TlsContext **out);
 /* NULL is allowed. */
 void tls_context_free(TlsContext *t);
-/* When its own certificate ends, in seconds since 1970; 0: it has none. */
-int64_t tls_context_ends(const TlsContext *t);
+
+typedef struct TlsLimit {
+	int64_t at;     /* seconds since 1970 */
+	char what[448]; /* the certificate that sets the limit, in words for the log */
+} TlsLimit;
+
+/* What the other side of a connection will find when it checks certificates. */
+typedef struct TlsValidity {
+	TlsLimit begins; /* the last beginning in the chain */
+	TlsLimit ends;   /* the first end in the chain and among the trusted CAs; at 0: there is no certificate */
+	bool not_for_servers, not_for_clients; /* by the uses that the own certificate names */
+	bool names_no_host;
+} TlsValidity;
+/* Of a server's context. Valid as long as the context is. */
+const TlsValidity *tls_context_validity(const TlsContext *t);
 
 /* Do these first bytes begin TLS? At least two. */
 static inline bool
 tls_begins(Slice came)
 {
 	return came.len >= 2 && came.data[0] == 0x16 && came.data[1] == 0x03;
+}
+
+/* Do these first bytes of TLS hold a whole record, or announce a longer one than TLS allows? */
+static inline bool
+tls_first_record_ends(Slice came)
+{
+	size_t len = came.len >= 5 ? (size_t) came.data[3] << 8 | came.data[4] : 0;
+
+	return came.len >= 5 + len || len > 16384;
 }
 
 /*
@@ -109,7 +134,7 @@ const TlsContext *tls_node_server(void);
 KV_CHECK Status tls_check_name(const Conn *c, const char *node);
 /* Has it shown a certificate, if the setting asks for one? */
 bool tls_node_suffices(const Conn *c);
-/* Does a node offer its secret in these first bytes of TLS? Anybody can say so; the handshake tells. */
+/* Does a node offer its secret in this first record of TLS? Anybody can say so; the handshake tells. */
 bool tls_from_node(Slice came);
 
 /* ---- a server's own, as the settings tls... say: in each process that meets clients */
@@ -121,7 +146,9 @@ bool tls_from_node(Slice came);
 KV_CHECK Status tls_own_load(void);
 /* NULL: clients have to do without. */
 const TlsContext *tls_own(void);
-/* When the certificate of tls_cert_file ends, as tls_context_ends(); 0: neither clients nor nodes are shown one. */
+/* Of the contexts for clients and for nodes together. All zero: neither clients nor nodes are shown a certificate. */
+void tls_own_validity(TlsValidity *out);
+/* Its ends.at. */
 int64_t tls_own_ends(void);
 
 #endif

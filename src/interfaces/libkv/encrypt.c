@@ -10,6 +10,12 @@
 #include "libkv_internal.h"
 #include "port/tls.h"
 
+#ifdef WITH_OPENSSL
+#define NO_TLS "this program has no TLS: link it with libkv.so, or add -Wl,--no-as-needed -lssl -lcrypto"
+#else
+#define NO_TLS TLS_NOT_BUILT
+#endif
+
 static Status
 copy(const char *name, const char *value, char out[ENCRYPT_PATH_MAX + 1])
 {
@@ -93,9 +99,7 @@ encrypt_settle(Encryption *e)
 									 "sslmode=verify-full with sslrootcert");
 	if (e->root[0] == '\0' && e->mode == SSLMODE_VERIFY_FULL)
 		memcpy(e->root, TLS_SYSTEM_CA, sizeof TLS_SYSTEM_CA);
-	return tls_built() ? ST_OK
-					   : status_fail(ST_USAGE, "this program has no TLS: link it with libkv.so, or add "
-											   "-Wl,--no-as-needed -lssl -lcrypto");
+	return tls_built() ? ST_OK : status_fail(ST_USAGE, NO_TLS);
 }
 
 /* The server said something in plain text: that it starts, has no place, or takes no TLS. */

@@ -1,0 +1,36 @@
+package Kvd::Preload;
+
+=head1 NAME
+
+Kvd::Preload - run a program with one function of the C library replaced
+
+=head1 SYNOPSIS
+
+  use Kvd::Preload;
+  run_command(preload('failing_fork'), kvd_bin('kvctl'), ...);
+
+=head1 DESCRIPTION
+
+C<preload(NAME)> compiles F<t/data/NAME.c> and returns the start of a command that loads it. More variables of the
+environment may follow, then the program. It needs Linux.
+
+=cut
+
+use strict;
+use warnings;
+use Exporter 'import';
+use File::Basename qw(dirname);
+use Kvd::Test;
+
+our @EXPORT = qw(preload);
+
+sub preload
+{
+	my ($name) = @_;
+	my $library = test_dir() . "/$name.so";
+	my $r = run_command('cc', '-shared', '-fPIC', '-o', $library, dirname(__FILE__) . "/../data/$name.c", '-ldl');
+	die "cannot compile $name.c: $r->{err}" if $r->{code} != 0;
+	return ('env', "LD_PRELOAD=$library", 'ASAN_OPTIONS=' . ($ENV{ASAN_OPTIONS} // '') . ':verify_asan_link_order=0');
+}
+
+1;
