@@ -61,7 +61,7 @@ sub in_group
 {
 	my ($own, %limits) = @_;
 	make_path("$groups$_") for qw(/memory /a/b /a/c);
-	spew("$groups/$_/memory.max", "max\n") for '.', qw(a a/b a/c);
+	spew("$groups/$_", "max\n") for map { ("$_/memory.max", "$_/memory.high") } '.', qw(a a/b a/c);
 	spew("$groups/memory/memory.limit_in_bytes", "9223372036854771712\n"); # version 1 says "none" so
 	spew("$groups/$_", "$limits{$_}\n") for keys %limits;
 	spew("$groups/self", "12:memory:/a/c\n0::$own\n");
@@ -71,6 +71,7 @@ sub in_group
 $ENV{KVD_TEST_CGROUPS} = $groups;
 for my $case (
 	[ 'its own', '/a/b', 'a/b/memory.max' ], [ 'the one above it', '/a/b', 'a/memory.max' ],
+	[ 'MemoryHigh of systemd', '/a/b', 'a/b/memory.high' ],
 	[ "a container's", '/', 'memory.max' ], [ 'a container, of version 1', '/', 'memory/memory.limit_in_bytes' ])
 {
 	my ($what, $own, $file) = @$case;

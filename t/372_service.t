@@ -52,14 +52,14 @@ for my $address ("$dir/notify", $^O eq 'linux' ? "\@$name" : ()) {
 	}
 }
 
-# 2. A node that waits for its cluster is not ready.
+# 2. A node that waits for its cluster has started, or a restart of the service would hang. Its status says more.
 {
 	my $socket = IO::Socket::UNIX->new(Type => SOCK_DGRAM, Local => "\0$name-2") or last;
 	local $ENV{NOTIFY_SOCKET} = "\@$name-2";
 	my $pid = start_command({ out => "$dir/blank.log", err => "$dir/blank.log" }, kvd_bin('kvd'), '-D', "$dir/blank",
 		'--join', '-c', 'node_name=n2', '-p', keep_port(), '-c', 'peer_port=' . keep_port());
 	my $m = message($socket);
-	ok(!$m->{READY} && $m->{STATUS} =~ /^waiting/, 'a blank node waits') or diag explain($m), slurp("$dir/blank.log");
+	ok($m->{READY} && $m->{STATUS} =~ /^waiting/, 'a blank node waits') or diag explain($m), slurp("$dir/blank.log");
 	kill 'INT', $pid;
 	waitpid $pid, 0;
 }

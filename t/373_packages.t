@@ -58,7 +58,35 @@ SKIP: {
 	is_deeply([ sort @there ], [ sort @listed ], 'debian/libkv0.symbols has the functions of the library');
 }
 
-# 4. What the tools say.
+# 4. What the systems around them need.
+my ($user, $comment, $home) = slurp("$tree/contrib/systemd/kvd.sysusers") =~ /^u (\S+) - (".*") (\S+)$/m;
+like($spec, qr/^%pre\n(?:.+\n)*.* useradd .*-d \Q$home\E .*-c \Q$comment $user\E$/m, 'the RPM makes the same user');
+like(slurp("$tree/debian/control"), qr/^Package: kvd\n(?:.+\n)*Depends: .*\bprocps\b/m, 'a reload has its /bin/kill');
+like(slurp($_), qr/^  restart: unless-stopped$/m, 'nodes come back after a reboot')
+	for glob "$tree/contrib/container/compose*.yaml";
+my $manifest = slurp("$tree/contrib/container/kubernetes.yaml");
+is(scalar(() = $manifest =~ /allowPrivilegeEscalation: false, capabilities: \{ drop: \[ALL\]/g),
+	scalar(() = $manifest =~ /^ +image: /mg), 'each container keeps the restricted Pod Security Standard');
+like($manifest, qr/seccompProfile: \{ type: RuntimeDefault/, '... and so does the pod');
+
+# A node with the manifest's settings for logins, without its cluster.
+{
+	my %settings = $manifest =~ /name: (KVD_(?:FIRST_\w+|USER|PASSWORD_FILE)), value: (\S+) /g;
+	s{^/run/kvd}{$dir} for values %settings;
+	run_command(kvd_bin('kvd'), '--make-secret', "$dir/password");
+	my $node = do { local @ENV{ keys %settings } = values %settings; Kvd::Test->new('pod')->init->start };
+	like($node->kvctl('get', 'k')->{err}, qr/log in/, 'in a pod, a sidecar has to log in');
+	local @ENV{ keys %settings } = values %settings;
+	is($node->kvctl(qw(put k v))->{code}, 0, '... and kvctl does');
+	for my $path ($manifest =~ /httpGet: \{ path: (\S+),/g) {
+		my $s = IO::Socket::INET->new(PeerAddr => '127.0.0.1', PeerPort => $node->port) or die "connect: $!";
+		print $s "GET $path HTTP/1.1\r\nHost: 127.0.0.1\r\nConnection: close\r\n\r\n";
+		like(scalar <$s>, qr{^HTTP/1\.1 200 }, "the probe $path needs no login");
+	}
+	$node->stop;
+}
+
+# 5. What the tools say.
 SKIP: {
 	skip 'rpmspec is not installed', 1 if !has('rpmspec');
 	$r = run_command('rpmspec', '-P', "$tree/contrib/rpm/kvd.spec");

@@ -14,7 +14,7 @@ name: kvd-shards
 
 x-node: &node
   image: kvd
-  restart: on-failure
+  restart: unless-stopped
   stop_grace_period: 60s
   depends_on:
     secret: { condition: service_completed_successfully }

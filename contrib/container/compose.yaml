@@ -10,7 +10,7 @@ name: kvd
 
 x-node: &node
   image: kvd
-  restart: on-failure
+  restart: unless-stopped
   stop_grace_period: 60s
   depends_on:
     secret: { condition: service_completed_successfully }

@@ -1,6 +1,6 @@
 # Three nodes in Kubernetes. Push the image to a registry that your machines pull from, and write its name there for
-# `image: kvd`; or load it into each machine. The nodes prove to each other that they know a secret, and everybody else
-# has to log in:
+# `image: kvd`; or load it into each machine. The nodes prove to each other that they know a secret, and every client
+# has to log in, also from inside a pod: a service mesh delivers all connections from there.
 #
 #   kvd --make-secret cluster.secret
 #   kvd --make-secret password            # of the administrator `admin`
@@ -8,7 +8,8 @@
 #   kubectl apply -f contrib/container/kubernetes.yaml
 #   kubectl exec kvd-0 -- kvctl user add app =rw
 #
-# Clients in the same namespace use kv://app@kvd-0.kvd,kvd-1.kvd,kvd-2.kvd/.
+# Clients in the same namespace use kv://app@kvd-0.kvd,kvd-1.kvd,kvd-2.kvd/. Prometheus needs a token, see
+# contrib/monitoring. The probes need no login, and work without TLS also where tls = require.
 apiVersion: v1
 kind: Service
 metadata:
@@ -55,6 +56,7 @@ spec:
         runAsGroup: 970
         fsGroup: 970
         fsGroupChangePolicy: OnRootMismatch
+        seccompProfile: { type: RuntimeDefault }
       affinity:
         podAntiAffinity:
           preferredDuringSchedulingIgnoredDuringExecution:
@@ -68,6 +70,7 @@ spec:
         - name: secret
           image: kvd
           imagePullPolicy: IfNotPresent
+          securityContext: { allowPrivilegeEscalation: false, capabilities: { drop: [ALL] } }
           command: [install, -m, "600", /secret/cluster.secret, /secret/password, /run/kvd/]
           volumeMounts:
             - { name: secret, mountPath: /secret }
@@ -76,6 +79,7 @@ spec:
         - name: kvd
           image: kvd
           imagePullPolicy: IfNotPresent
+          securityContext: { allowPrivilegeEscalation: false, capabilities: { drop: [ALL] } }
           env:
             - { name: KVD_NODE_NAME, valueFrom: { fieldRef: { fieldPath: metadata.name } } }
             - { name: KVD_ADVERTISE_ADDRESS, value: $(KVD_NODE_NAME).kvd }
@@ -83,10 +87,10 @@ spec:
             - { name: KVD_PEER_LISTEN_ADDRESSES, value: "*" }
             - { name: KVD_CLUSTER_MEMBERS, value: "kvd-0@kvd-0.kvd:8400,kvd-1@kvd-1.kvd:8400,kvd-2@kvd-2.kvd:8400" }
             - { name: KVD_PEER_SECRET_FILE, value: /run/kvd/cluster.secret }
-            - { name: KVD_FIRST_AUTH, value: local }
+            - { name: KVD_FIRST_AUTH, value: required }
             - { name: KVD_FIRST_USER, value: admin }
             - { name: KVD_FIRST_PASSWORD_FILE, value: /run/kvd/password }
-            # For kvctl: the leader may be another pod, and there it has to log in.
+            # kvctl in a pod logs in as the administrator.
             - { name: KVD_USER, value: admin }
             - { name: KVD_PASSWORD_FILE, value: /run/kvd/password }
           ports:

@@ -15,7 +15,9 @@ BuildRequires:  pkgconfig(openssl)
 BuildRequires:  systemd-rpm-macros
 Recommends:     kvd-client%{?_isa} = %{version}-%{release}
 %{?systemd_requires}
-%{?sysusers_requires_compat}
+Requires(pre):  shadow-utils
+# The unit reloads with kill.
+Requires:       util-linux
 
 %description
 kvd is an ordered key-value store. It runs on one node, or on three or five that
@@ -59,7 +61,9 @@ rm %{buildroot}%{_docdir}/kvd/LICENSE
 prove t/001_start.t t/005_examples.t
 
 %pre
-%{?sysusers_create_compat:%sysusers_create_compat contrib/systemd/kvd.sysusers}
+# As contrib/systemd/kvd.sysusers says. A macro cannot read that file: it is still in the archive when macros expand.
+getent group kvd >/dev/null || groupadd -r kvd
+getent passwd kvd >/dev/null || useradd -r -g kvd -d /var/lib/kvd -s /sbin/nologin -c "kvd server" kvd
 
 %post
 %{?systemd_post:%systemd_post kvd.service}

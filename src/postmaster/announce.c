@@ -13,7 +13,8 @@
 static const struct {
 	const char *state, *lines;
 } messages[] = {
-	{ PIDFILE_WAITING, "STATUS=waiting to become a member of a cluster" },
+	/* The wait has no end that the node could bring about, and an upgrade of the package waits for READY. */
+	{ PIDFILE_WAITING, "READY=1\nSTATUS=waiting to become a member of a cluster" },
 	{ "starting", "STATUS=starting: replaying the log" },
 	{ "ready", "READY=1\nSTATUS=serving clients" },
 	{ "stopping", "STOPPING=1\nSTATUS=stopping" },

@@ -51,6 +51,14 @@ bound_by_file(Limit *l, const char *groups, const char *group, const char *file)
 	bound(l, read_number(path), "this control group");
 }
 
+/* Above memory.high the kernel slows a group down until it has given memory back, which shared memory never is. */
+static void
+bound_by_group(Limit *l, const char *groups, const char *group)
+{
+	bound_by_file(l, groups, group, "memory.max");
+	bound_by_file(l, groups, group, "memory.high");
+}
+
 /*
  * Of the control group we are in and those above it (Linux, version 2); of a container's, which looks like the root.
  * The test hook has groups of its own, and says in a file beside them which we are in.
@@ -61,7 +69,7 @@ bound_by_groups(Limit *l)
 	const char *test = getenv("KVD_TEST_CGROUPS"), *groups = test != NULL ? test : "/sys/fs/cgroup";
 	char text[CGROUP_TEXT_MAX], self[CGROUP_TEXT_MAX], *group, *end;
 
-	bound_by_file(l, groups, "", "memory.max");
+	bound_by_group(l, groups, "");
 	bound_by_file(l, groups, "/memory", "memory.limit_in_bytes");
 	snprintf(self, sizeof self, "%s%s", test != NULL ? test : "/proc", test != NULL ? "/self" : "/self/cgroup");
 	if (!proc_read_text(self, text, sizeof text))
@@ -71,7 +79,7 @@ bound_by_groups(Limit *l)
 		group += strlen("0::");
 		group[strcspn(group, "\n")] = '\0';
 		while ((end = strrchr(group, '/')) != NULL && group[1] != '\0') {
-			bound_by_file(l, groups, group, "memory.max");
+			bound_by_group(l, groups, group);
 			*end = '\0';
 			if (end == group)
 				break;
