@@ -17,7 +17,7 @@ UNITDIR ?= $(PREFIX)/lib/systemd/system
 DESTDIR ?=
 SANITIZE ?=
 BUILD ?= build
-VERSION = 0.1.0
+VERSION = 0.2.0
 OBJCOPY ?= objcopy
 PROVE ?= prove
 # As many as there are CPUs, within reason: a cluster suite has up to five nodes with 150 MB of shared memory each. One
@@ -27,7 +27,9 @@ JOBS ?= $(if $(filter 1 2 3,$(CPUS)),$(CPUS),4)
 PROVE_FLAGS ?= -j$(shell expr $(JOBS) + 1)
 
 comma := ,
-WARN = -Wall -Wextra -Werror -Wshadow -Wstrict-prototypes -Wmissing-prototypes -Wvla
+# Packages build with WERROR= , since other compilers and flags find other warnings.
+WERROR ?= -Werror
+WARN = -Wall -Wextra $(WERROR) -Wshadow -Wstrict-prototypes -Wmissing-prototypes -Wvla
 CPPFLAGS_KVD = -Isrc/include -D_POSIX_C_SOURCE=200809L -D_XOPEN_SOURCE=700 -DKVD_VERSION='"$(VERSION)"'
 OPT ?= -O2 -g
 CFLAGS_KVD = -std=c11 $(OPT) -fno-strict-aliasing -fno-common $(WARN)
@@ -47,31 +49,51 @@ export UBSAN_OPTIONS = halt_on_error=1:abort_on_error=1:print_stacktrace=1
 override BUILD := $(BUILD)-$(subst $(comma),-,$(SANITIZE))
 endif
 
+# --- optional libraries -----------------------------------------------------
+# Each is used if pkg-config finds it; WITH_NAME=no builds without it.
 PKG_CONFIG ?= pkg-config
-WITH_LIBEDIT ?= $(if $(shell $(PKG_CONFIG) --exists libedit 2>/dev/null && echo y),yes,no)
-ifeq ($(WITH_LIBEDIT),yes)
-EDIT_CPPFLAGS = -DWITH_LIBEDIT $(shell $(PKG_CONFIG) --cflags libedit)
-EDIT_LIBS = $(shell $(PKG_CONFIG) --libs libedit)
-endif
+OPTIONAL = OPENSSL LZ4 ZSTD LIBEDIT
+# For each: its name for pkg-config, its feature in --version, and its package on Debian.
+# OpenSSL 1.1.1 is the first version with TLS 1.3.
+MODULE_OPENSSL = 'openssl >= 1.1.1'
+FEATURE_OPENSSL = tls
+PACKAGE_OPENSSL = libssl-dev
+MODULE_LZ4 = liblz4
+FEATURE_LZ4 = lz4
+PACKAGE_LZ4 = liblz4-dev
+MODULE_ZSTD = libzstd
+FEATURE_ZSTD = zstd
+PACKAGE_ZSTD = libzstd-dev
+MODULE_LIBEDIT = libedit
+FEATURE_LIBEDIT = line-editing
+PACKAGE_LIBEDIT = libedit-dev
 
-WITH_LZ4 ?= $(if $(shell $(PKG_CONFIG) --exists liblz4 2>/dev/null && echo y),yes,no)
-ifeq ($(WITH_LZ4),yes)
-CODEC_CPPFLAGS += -DWITH_LZ4 $(shell $(PKG_CONFIG) --cflags liblz4)
-CODEC_LIBS += $(shell $(PKG_CONFIG) --libs liblz4)
+define find_library
+ifeq ($$(origin WITH_$(1)),undefined)
+WITH_$(1) := $$(if $$(shell $(PKG_CONFIG) --exists $(MODULE_$(1)) 2>/dev/null && echo y),yes,no)
 endif
-WITH_ZSTD ?= $(if $(shell $(PKG_CONFIG) --exists libzstd 2>/dev/null && echo y),yes,no)
-ifeq ($(WITH_ZSTD),yes)
-CODEC_CPPFLAGS += -DWITH_ZSTD $(shell $(PKG_CONFIG) --cflags libzstd)
-CODEC_LIBS += $(shell $(PKG_CONFIG) --libs libzstd)
+ifeq ($$(WITH_$(1)),yes)
+CPPFLAGS_$(1) := -DWITH_$(1) $$(shell $(PKG_CONFIG) --cflags $(MODULE_$(1)))
+LIBS_$(1) := $$(shell $(PKG_CONFIG) --libs $(MODULE_$(1)))
 endif
+endef
+$(foreach l,$(OPTIONAL),$(eval $(call find_library,$(l))))
+
+# TLS is in all programs that connect, and in the client library.
+CPPFLAGS_KVD += $(CPPFLAGS_OPENSSL)
+LDLIBS_KVD += $(LIBS_OPENSSL)
+CODEC_CPPFLAGS = $(CPPFLAGS_LZ4) $(CPPFLAGS_ZSTD)
+CODEC_LIBS = $(LIBS_LZ4) $(LIBS_ZSTD)
 EXTRA_src_storage_sstable_codec = $(CODEC_CPPFLAGS)
+EDIT_CPPFLAGS = $(CPPFLAGS_LIBEDIT)
+EDIT_LIBS = $(LIBS_LIBEDIT)
 
-# TLS. In all programs that connect, and in the client library. 1.1.1 is the first version with TLS 1.3.
-WITH_OPENSSL ?= $(if $(shell $(PKG_CONFIG) --exists 'openssl >= 1.1.1' 2>/dev/null && echo y),yes,no)
-ifeq ($(WITH_OPENSSL),yes)
-CPPFLAGS_KVD += -DWITH_OPENSSL $(shell $(PKG_CONFIG) --cflags openssl)
-LDLIBS_KVD += $(shell $(PKG_CONFIG) --libs openssl)
-endif
+# The second line of --version, such as "tls=yes lz4=no".
+features_of = $(foreach l,$(1),$(FEATURE_$(l))=$(if $(CPPFLAGS_$(l)),yes,no))
+EXTRA_src_postmaster_main = -DKVD_FEATURES='"$(call features_of,OPENSSL LZ4 ZSTD)"'
+EXTRA_src_bin_kvctl_main = -DKVD_FEATURES='"$(call features_of,$(OPTIONAL))"'
+MISSING = $(strip $(foreach l,$(OPTIONAL),$(if $(CPPFLAGS_$(l)),,$(l))))
+NOT_FOUND = $(strip $(foreach l,$(MISSING),$(if $(filter file,$(origin WITH_$(l))),$(l))))
 
 bin = $(BUILD)/bin
 obj = $(BUILD)/obj
@@ -88,17 +110,41 @@ archives_to = $(foreach r,$(call reverse,$(strip $(call rooms_to,$(1)))),$(if $(
 PROGRAMS = $(bin)/kvd $(bin)/kvctl $(bin)/kvbench $(bin)/kv_waldump $(bin)/kv_sstdump
 LIBKV = $(lib)/libkv.a $(lib)/libkv.so
 
-.PHONY: all check unit tap start cluster shards bench clean install install-documents install-pages help layers deps-for-tests
+.PHONY: all check unit tap start cluster shards bench clean install install-documents install-pages uninstall help layers deps-for-tests
 all: $(PROGRAMS) $(LIBKV)
+	@$(tell) "Built kvd $(VERSION) in $(bin), with $(call features_of,$(OPTIONAL))."
+	@$(if $(CPPFLAGS_OPENSSL),,$(tell) "Without TLS, clients and the nodes of a cluster talk in plain text.")
+	@$(if $(NOT_FOUND),$(tell) "Libraries are missing. Install them and run make again. On Debian:")
+	@$(if $(NOT_FOUND),$(tell) "    sudo apt install pkg-config $(foreach l,$(NOT_FOUND),$(PACKAGE_$(l)))")
 
 help:
 	@sed -n 's/^## //p' $(firstword $(MAKEFILE_LIST))
 
 # --- rules ------------------------------------------------------------------
+# A step prints one short line. With V=1 it prints its commands instead, and with make -s nothing.
+tell := $(if $(findstring s,$(firstword -$(MAKEFLAGS))),:,echo)
+ifeq ($(V),1)
+step = :
+else
+step = $(tell)
+.SILENT:
+endif
+
+# Objects depend on a file with the libraries that were found, so they are compiled again when one comes or goes.
+libraries = $(BUILD)/libraries
+LIBRARIES = $(strip $(foreach l,$(OPTIONAL),$(call features_of,$(l)) $(CPPFLAGS_$(l)) $(LIBS_$(l))))
+ifneq ($(LIBRARIES),$(shell cat $(libraries) 2>/dev/null))
+.PHONY: $(libraries)
+endif
+$(libraries):
+	@mkdir -p $(@D)
+	@echo '$(LIBRARIES)' > $@
+
 # Flags that only one file or one folder gets.
 extra_of = $(EXTRA_$(subst /,_,$(basename $(1)))) $(EXTRA_dir_$(subst /,_,$(patsubst %/,%,$(dir $(1)))))
-$(obj)/%.o: %.c GNUmakefile
+$(obj)/%.o: %.c GNUmakefile $(libraries)
 	@mkdir -p $(@D)
+	@$(step) CC $<
 	$(CC) $(CFLAGS_KVD) $(CFLAGS) $(CPPFLAGS_KVD) $(CPPFLAGS) $(call extra_of,$<) -MMD -MP -c -o $@ $<
 
 define room_rule
@@ -129,8 +175,9 @@ LIBKV_SRC = $(wildcard src/interfaces/libkv/*.c)
 LIBKV_BASE = $(wildcard src/common/*.c) $(wildcard src/port/*.c)
 pic = $(BUILD)/pic
 LIBKV_OBJ = $(patsubst %.c,$(pic)/%.o,$(LIBKV_SRC) $(LIBKV_BASE))
-$(pic)/%.o: %.c GNUmakefile
+$(pic)/%.o: %.c GNUmakefile $(libraries)
 	@mkdir -p $(@D)
+	@$(step) CC $< for libkv
 	$(CC) $(CFLAGS_KVD) $(CFLAGS) -fPIC -fvisibility=hidden $(CPPFLAGS_KVD) $(CPPFLAGS) -MMD -MP -c -o $@ $<
 # Programs that are linked with libkv.a and not with OpenSSL work, but for TLS: tls_built() tells.
 OPENSSL_NAMES = ASN1 BIO ERR EVP GENERAL OPENSSL SSL TLS X509
@@ -138,17 +185,20 @@ OPENSSL_NAMES = ASN1 BIO ERR EVP GENERAL OPENSSL SSL TLS X509
 $(lib)/libkv.a: $(LIBKV_OBJ)
 	@mkdir -p $(@D)
 	@rm -f $@
+	@$(step) AR $@
 	$(LD) -r -o $(pic)/libkv_all.o $^
 	$(OBJCOPY) --localize-hidden $(pic)/libkv_all.o
 	$(OBJCOPY) --wildcard $(OPENSSL_NAMES:%=--weaken-symbol='%_*') $(pic)/libkv_all.o
 	$(AR) rcs $@ $(pic)/libkv_all.o
 $(lib)/libkv.so: $(LIBKV_OBJ)
 	@mkdir -p $(@D)
+	@$(step) LD $@
 	$(CC) -shared -Wl,-soname,libkv.so.0 $(LDFLAGS_KVD) $(LDFLAGS) -o $@ $^ $(LDLIBS_KVD)
 
 # --- programs ---------------------------------------------------------------
 $(bin)/kvd: $(call archives_to,postmaster)
 	@mkdir -p $(@D)
+	@$(step) LD $@
 	$(CC) $(LDFLAGS_KVD) $(LDFLAGS) -o $@ -Wl,--whole-archive $(call archive_of,postmaster) -Wl,--no-whole-archive $(call archives_to,postmaster) $(CODEC_LIBS) $(LDLIBS_KVD) $(LIBS)
 
 # What programs for people share; not of the server.
@@ -160,16 +210,19 @@ EXTRA_dir_src_bin_kvctl = -Isrc/interfaces/libkv $(EDIT_CPPFLAGS)
 KVCTL_LIBKV = $(patsubst %.c,$(pic)/%.o,$(LIBKV_SRC)) $(call archives_to,backup)
 $(bin)/kvctl: $(call objs_of,src/bin/kvctl) $(FE_UTILS) $(KVCTL_LIBKV)
 	@mkdir -p $(@D)
+	@$(step) LD $@
 	$(CC) $(LDFLAGS_KVD) $(LDFLAGS) -o $@ $^ $(EDIT_LIBS) $(CODEC_LIBS) $(LDLIBS_KVD) $(LIBS)
 
 $(bin)/kvbench: $(call objs_of,contrib/kvbench) $(call archives_to,port)
 	@mkdir -p $(@D)
+	@$(step) LD $@
 	$(CC) $(LDFLAGS_KVD) $(LDFLAGS) -o $@ $^ $(LDLIBS_KVD) $(LIBS)
 
 # Offline tools read files through the engine's own readers.
 define offline_rule
 $(bin)/$(1): $(call objs_of,contrib/$(1)) $(FE_UTILS) $(call archives_to,storage)
 	@mkdir -p $$(@D)
+	@$$(step) LD $$@
 	$$(CC) $$(LDFLAGS_KVD) $$(LDFLAGS) -o $$@ $$^ $$(CODEC_LIBS) $$(LDLIBS_KVD) $$(LIBS)
 endef
 $(foreach t,kv_waldump kv_sstdump,$(eval $(call offline_rule,$(t))))
@@ -194,6 +247,9 @@ include src/test/test.mk
 ## make bench         the comparison of doc/benchmarks.md
 ## make enginebench   the storage engine alone; ARGS="--num=10000000 ..." (build/test/enginebench --help)
 ## make install       PREFIX=/usr/local LIBDIR=PREFIX/lib DESTDIR=
+## make uninstall     remove what make install has put there, given the same variables; data stays
+## make V=1           print whole commands
+## make WITH_OPENSSL=no     build without a library that is installed; also WITH_LZ4, WITH_ZSTD, WITH_LIBEDIT
 ## make SANITIZE=address,undefined check     the same under sanitizers
 start:
 	@$(MAKE) --no-print-directory -j$(JOBS) all
@@ -227,7 +283,9 @@ install: all install-documents install-pages
 	ln -sf libkv.so.0 $(DESTDIR)$(LIBDIR)/libkv.so
 	sed -e 's|@PREFIX@|$(PREFIX)|' -e 's|@LIBDIR@|$(LIBDIR:$(PREFIX)/%=$${prefix}/%)|' -e 's|@VERSION@|$(VERSION)|' \
 		-e 's|@LIBS@|$(LDLIBS_KVD)|' src/interfaces/libkv/libkv.pc.in > $(DESTDIR)$(LIBDIR)/pkgconfig/libkv.pc
-	@if [ -z "$(DESTDIR)" ] && [ "$$(id -u)" = 0 ] && command -v ldconfig >/dev/null; then ldconfig; fi
+	@$(refresh_linker_cache)
+	@$(tell) "Installed kvd $(VERSION) in $(DESTDIR)$(PREFIX). The manual is in $(DOCS)."
+refresh_linker_cache = if [ -z "$(DESTDIR)" ] && [ "$$(id -u)" = 0 ] && command -v ldconfig >/dev/null; then ldconfig; fi
 
 # Manual pages, what shells complete, and what systemd needs.
 SHARE = $(DESTDIR)$(PREFIX)/share
@@ -249,6 +307,16 @@ install-documents:
 	install -m 644 doc/*.md $(DOCS)/doc/
 	install -m 644 contrib/monitoring/* $(DOCS)/contrib/monitoring/
 	install -m 644 contrib/container/* $(DOCS)/contrib/container/
+
+# Folders that other programs share are left in place.
+uninstall:
+	rm -f $(addprefix $(DESTDIR)$(PREFIX)/,$(addprefix bin/,$(notdir $(PROGRAMS))) include/kv.h lib/sysusers.d/kvd.conf)
+	rm -f $(addprefix $(DESTDIR)$(LIBDIR)/,libkv.a libkv.so.0 libkv.so pkgconfig/libkv.pc)
+	rm -f $(foreach page,$(notdir $(wildcard doc/man/*.[1-8])),$(SHARE)/man/man$(subst .,,$(suffix $(page)))/$(page))
+	rm -f $(SHARE)/bash-completion/completions/kvctl $(SHARE)/zsh/site-functions/_kvctl $(DESTDIR)$(UNITDIR)/kvd.service
+	rm -rf '$(DOCS)'
+	@$(refresh_linker_cache)
+	@$(tell) "Removed kvd from $(DESTDIR)$(PREFIX). Data directories are untouched."
 
 # What the compiler noted about who includes what.
 -include $(shell find $(BUILD) -type f -name '*.d' 2>/dev/null)

@@ -22,7 +22,7 @@ my $dir = test_dir();
 # 1. The program explains itself.
 my $r = run_command($kvd, '--version');
 is($r->{code}, 0, '--version succeeds');
-like($r->{out}, qr/^kvd \d+\.\d+\.\d+$/, '--version prints name and version');
+like($r->{out}, qr/\Akvd \d+\.\d+\.\d+\nfeatures: tls=(?:yes|no) /, '--version prints version and features');
 $r = run_command($kvd, '--help');
 is($r->{code}, 0, '--help succeeds');
 like($r->{out}, qr/\Q$_\E/, "--help names $_") for qw(-D -p -c --init-only --check --config --help --version);

@@ -1,6 +1,6 @@
-# git archive --prefix=kvd-0.1.0/ -o kvd-0.1.0.tar.gz HEAD && rpmbuild -ta kvd-0.1.0.tar.gz
+# git archive --prefix=kvd-0.2.0/ -o kvd-0.2.0.tar.gz HEAD && rpmbuild -ta kvd-0.2.0.tar.gz
 Name:           kvd
-Version:        0.1.0
+Version:        0.2.0
 Release:        1%{?dist}
 Summary:        Replicated key-value server
 License:        PostgreSQL
@@ -51,10 +51,10 @@ libkv.
 %autosetup
 
 %build
-%make_build CFLAGS="%{?build_cflags}" LDFLAGS="%{?build_ldflags}"
+%make_build WERROR= CFLAGS="%{?build_cflags}" LDFLAGS="%{?build_ldflags}"
 
 %install
-%make_install CFLAGS="%{?build_cflags}" LDFLAGS="%{?build_ldflags}" PREFIX=%{_prefix} LIBDIR=%{_libdir} UNITDIR=%{_unitdir}
+%make_install WERROR= CFLAGS="%{?build_cflags}" LDFLAGS="%{?build_ldflags}" PREFIX=%{_prefix} LIBDIR=%{_libdir} UNITDIR=%{_unitdir}
 rm %{buildroot}%{_docdir}/kvd/LICENSE
 
 %check
@@ -107,5 +107,8 @@ getent passwd kvd >/dev/null || useradd -r -g kvd -d /var/lib/kvd -s /sbin/nolog
 %{_mandir}/man3/libkv.3*
 
 %changelog
+* Sat Dec 26 2026 kvd developers <kvd@packages.invalid> - 0.2.0-1
+- New version
+
 * Tue Dec 22 2026 kvd developers <kvd@packages.invalid> - 0.1.0-1
 - First package

@@ -41,7 +41,7 @@ refusal_is_due(const char *why)
 	return old >= 0 && atomic_compare_exchange_strong(&logged[old], &old_entry, (uint64_t) sum << 32 | now_s);
 }
 
-/* Anybody can make a handshake fail, so the log gets only a few lines a minute. A client that just left is no refusal. */
+/* Anybody can make a handshake fail, so the log gets only a few lines a minute, and none for a client that left. */
 static void
 log_failed_handshake(const Conn *conn)
 {

@@ -14,6 +14,7 @@
 #include "port/config_files.h"
 #include "port/fs.h"
 #include "port/secret.h"
+#include "storage/kvstore.h"
 
 /* Held while kvd.auto.conf is read, changed and written back; the file itself is replaced each time. */
 #define CONFIG_LOCK_FILE CONFIG_AUTO_FILE ".lock"
@@ -59,15 +60,16 @@ memory_of(const Config *c)
 					   c->metadata_size);
 }
 
-/* A value with which this machine cannot start: better refused now than by the next start. */
+/* A value with which this build or this machine cannot start: better refused now than by the next start. */
 static Status
-check_memory(const char *name, const char *value)
+check_next_start(const char *name, const char *value)
 {
 	const NodeState *n = nodestate();
 	Config next = config;
 	uint64_t needed;
 
 	KV_TRY(config_assign(name, value, &next));
+	KV_TRY(kvstore_check_compression(next.compression));
 	needed = n->memory_mapped - memory_of(&config) + memory_of(&next);
 	if (memory_of(&next) <= memory_of(&config) || needed <= n->memory_limit)
 		return ST_OK;
@@ -91,7 +93,7 @@ set(const char *name, const char *value)
 						   " in its data directory, then kvctl reload",
 						   name);
 	if (value != NULL)
-		KV_TRY(check_memory(name, value));
+		KV_TRY(check_next_start(name, value));
 	KV_TRY(write_setting(name, value));
 	st = op_config_reload();
 	if (st != ST_OK)

@@ -11,6 +11,7 @@
 #include "common/config.h"
 #include "common/elog.h"
 #include "port/secret.h"
+#include "port/tls.h"
 #include "postmaster_internal.h"
 
 static bool
@@ -33,9 +34,34 @@ is_open(const char *addresses)
 	return false;
 }
 
+/* Why this node does not encrypt what it says to others, and what to do. */
+static const char *
+plain_text_reason(void)
+{
+	if (!tls_built())
+		return TLS_NOT_BUILT;
+	return secret_known()
+			   ? "peer_tls is off. To encrypt: remove peer_tls from kvd.conf on all nodes"
+			   : "it has no peer_secret_file. To encrypt: kvd --make-secret FILE, then set peer_secret_file";
+}
+
+/* Shards talk to each other at the port for clients. Nodes that only this machine reaches need no secret. */
+static void
+warn_plain_text(void)
+{
+	bool peers = config.peer_port != 0, shards = config.shards[0] != '\0' || config.shard[0] != '\0';
+	bool reached =
+		(peers && is_open(config.peer_listen_addresses)) || (shards && is_open(config.listen_addresses));
+
+	if ((peers || shards) && tls_nodes() == TLS_NODES_PLAIN)
+		elog(reached || secret_known() ? LOG_LEVEL_WARNING : LOG_LEVEL_LOG,
+			 "this node talks to other nodes in plain text: %s (doc/security.md)", plain_text_reason());
+}
+
 void
 exposure_warn(void)
 {
+	warn_plain_text();
 	if (secret_known() && !secret_required())
 		elog(LOG_LEVEL_WARNING,
 			 "peer_auth = prefer: nodes that do not know the secret are let in, too. Once all know it: "

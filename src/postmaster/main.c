@@ -66,7 +66,7 @@ static const char help_text[] =
 	"  --hash          with --restore: print the hash of the contents, as kvctl cluster check does\n"
 	"  --make-secret FILE  make a secret for the nodes of a cluster, for the setting peer_secret_file\n"
 	"  --help          print this text\n"
-	"  --version       print the version\n"
+	"  --version       print the version, and which optional features this build has\n"
 	"\n"
 	"Signals:\n"
 	"  INT             disconnect the clients and stop\n"
@@ -215,7 +215,7 @@ parse(int argc, char **argv, Arguments *a)
 			fputs(help_text, stdout);
 			exit(proc_output_end("kvd", 0, EXIT_FATAL));
 		} else if (strcmp(s, "--version") == 0) {
-			puts("kvd " KVD_VERSION);
+			puts("kvd " KVD_VERSION "\nfeatures: " KVD_FEATURES);
 			exit(proc_output_end("kvd", 0, EXIT_FATAL));
 		} else {
 			usage("unknown argument ", s);

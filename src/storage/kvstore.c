@@ -44,6 +44,12 @@ kvstore_shmem_size(int slots)
 }
 
 Status
+kvstore_check_compression(int64_t compression)
+{
+	return table_codec_check((uint32_t) compression);
+}
+
+Status
 kvstore_shmem_init(void *mem, const Control *control)
 {
 	uint8_t *p = mem;
@@ -51,7 +57,7 @@ kvstore_shmem_init(void *mem, const Control *control)
 	if (config.memtable_size < MEMTABLE_BYTES_ANY_RECORD)
 		return status_fail(ST_BAD_SETTING, "memtable_size must be at least %dMB to hold the largest record",
 						   (int) (MEMTABLE_BYTES_ANY_RECORD / MB));
-	KV_TRY(table_codec_check((uint32_t) config.compression));
+	KV_TRY(kvstore_check_compression(config.compression));
 	kvs = mem;
 	memset(kvs, 0, kvs_size(procslot_count()));
 	p += kvs_size(procslot_count());

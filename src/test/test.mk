@@ -289,7 +289,9 @@ LONG_TESTS = t/212_catch_up.t t/002_crash.t t/100_log_damage.t t/218_full_ring.t
 TESTS ?= $(LONG_TESTS) $(filter-out $(LONG_TESTS),$(sort $(wildcard t/*.t t/*/*.t contrib/*/t/*.t)))
 # A suite that hangs fails, so that the others are still reported. It ends its own servers, so only it gets the signal.
 suite_limit = $(if $(TIMEOUT),$(if $(KVD_SOAK),,--exec '$(TIMEOUT) --foreground -k 30 1800 perl -It'))
-tap: deps-for-tests all $(TEST_PROGRAMS)
+# A make of its own builds, so that it finds the libraries that were installed just now.
+tap: deps-for-tests
+	@$(MAKE) --no-print-directory all $(TEST_PROGRAMS)
 	@KVD_BIN=$(abspath $(bin)) KVD_BUILD=$(abspath $(BUILD)) $(PROVE) $(PROVE_FLAGS) $(suite_limit) -It $(TESTS)
 
 # The same for machines with 64-bit ARM processors, where a compiler for them is installed. Suites run it under qemu:

@@ -45,7 +45,8 @@ sub serve
 	my ($cert, $key, %more) = @_;
 	$node->stop;
 	my $from = $node->log_size;
-	$node->start(args => arguments(tls => 'on', tls_cert_file => "\@$cert", $key ? (tls_key_file => "\@$key") : (), %more));
+	$more{tls_key_file} = "\@$key" if defined $key;
+	$node->start(args => arguments(tls => 'on', tls_cert_file => "\@$cert", %more));
 	return $node->log($from);
 }
 
@@ -176,7 +177,8 @@ for my $case (
 	[ 'main', 'leaf.key', qr/it is a folder/ ])
 {
 	my ($cert, $key, $why) = @$case;
-	my $r = $node->start(fails => 1, args => arguments(tls => 'on', tls_cert_file => "\@$cert", tls_key_file => "\@$key"));
+	my $r = $node->start(fails => 1,
+		args => arguments(tls => 'on', tls_cert_file => "\@$cert", tls_key_file => "\@$key"));
 	like("$r->{code} $r->{out}", qr/\A1 .*$why/s, "$cert with $key");
 }
 $node->start;

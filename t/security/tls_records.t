@@ -21,7 +21,8 @@ plan skip_all => $missing if defined $missing;
 my $dir = test_dir();
 Kvd::Tls->new('ca')->issue('n1');
 run_command(kvd_bin('kvd'), '--make-secret', "$dir/secret");
-my $node = Kvd::Test->new('main')->init(tls_settings('n1'), peer_secret_file => "$dir/secret", peer_port => keep_port());
+my $node = Kvd::Test->new('main')->init(tls_settings('n1'), peer_secret_file => "$dir/secret",
+	peer_port => keep_port());
 $node->start->client->put('k', 'v');
 
 # Has the server taken all that was sent to it on this connection?

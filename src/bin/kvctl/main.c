@@ -81,7 +81,7 @@ main(int argc, char **argv)
 		command_help_list(stdout);
 		code = EXIT_DONE;
 	} else if (i < argc && (strcmp(argv[i], "--version") == 0 || strcmp(argv[i], "-V") == 0)) {
-		printf("kvctl %s\n", KVD_VERSION);
+		printf("kvctl %s\nfeatures: %s\n", KVD_VERSION, KVD_FEATURES);
 		code = EXIT_DONE;
 	} else if (i < argc && strcmp(argv[i], "--complete") == 0) {
 		code = complete_for_shell(&ctl, words + i + 1, argc - i - 1);

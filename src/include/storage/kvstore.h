@@ -25,6 +25,8 @@ size_t kvstore_shmem_size(int slots);
  * BAD_SETTING names settings that do not fit together.
  */
 KV_CHECK Status kvstore_shmem_init(void *mem, const Control *control);
+/* BAD_SETTING: this build lacks the codec that the setting compression names by this number. */
+KV_CHECK Status kvstore_check_compression(int64_t compression);
 /* Identity of this data directory and its cluster. */
 const Control *kvstore_control(void);
 /* Make the log and the manifest of a new data directory (kvd.control is written by the caller). */

@@ -52,8 +52,8 @@
 #include <stddef.h>
 #include <stdint.h>
 
-#define KV_VERSION "0.1.0"
-#define KV_VERSION_NUMBER 100 /* major * 10000 + minor * 100 + patch */
+#define KV_VERSION "0.2.0"
+#define KV_VERSION_NUMBER 200 /* major * 10000 + minor * 100 + patch */
 
 #if defined(__GNUC__)
 #define KV_API __attribute__((visibility("default")))
@@ -151,7 +151,7 @@ KV_API kv_bytes kv_str(const char *s);
  *	                  this is meant by kvs:// instead of kv://, and by any of the options below
  *	sslmode=require   encrypt, but with whom is not checked: who can change packets can read and change all
  *	sslrootcert=FILE  whose certificates are believed, PEM; default: system, those that the system believes
- *	sslcert=FILE, sslkey=FILE   the client's own certificate and its key, PEM
+ *	sslcert=FILE, sslkey=FILE   the client's own certificate and its key, PEM; without sslkey, both are in sslcert
  * uri NULL or "": the hosts of the environment variable KVD_HOST ("host", "host:port" or a list with commas), the port
  * KVD_PORT; without them 127.0.0.1:7400. KVD_PORT=tcp://... is Kubernetes' for a service called kvd, and passed over.
  *
