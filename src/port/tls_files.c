@@ -159,19 +159,22 @@ use_key(TlsContext *t, const char *key, const char *cert)
 {
 	const X509 *leaf = SSL_CTX_get0_certificate(t->ctx);
 	struct stat st = { 0 };
+	bool loaded;
 
 	KV_TRY(look_at("key", key, &st));
-	if (SSL_CTX_use_PrivateKey_file(t->ctx, key, SSL_FILETYPE_PEM) != 1)
-		return ERR_GET_LIB(ERR_peek_last_error()) == ERR_LIB_X509
-				   ? status_fail(ST_BAD_SETTING, "the key \"%s\" does not belong to the certificate \"%s\"",
-								 key, cert)
-				   : unusable(key, "key", WANT_KEY);
+	loaded = SSL_CTX_use_PrivateKey_file(t->ctx, key, SSL_FILETYPE_PEM) == 1;
+	if (!loaded && ERR_GET_LIB(ERR_peek_last_error()) != ERR_LIB_X509)
+		return unusable(key, "key", WANT_KEY);
+	KV_TRY(check_key_mode(key, &st));
+	if (!loaded)
+		return status_fail(ST_BAD_SETTING, "the key \"%s\" does not belong to the certificate \"%s\"", key,
+						   cert);
 	/* OpenSSL has a place for each type of key, so it takes one of another type than the certificate's. */
 	if (SSL_CTX_check_private_key(t->ctx) != 1)
 		return status_fail(ST_BAD_SETTING,
 						   "the key \"%s\" (%s) does not belong to the certificate \"%s\" (%s)", key,
 						   key_type(SSL_CTX_get0_privatekey(t->ctx)), cert, key_type(X509_get0_pubkey(leaf)));
-	return check_key_mode(key, &st);
+	return ST_OK;
 }
 
 Status
