@@ -98,7 +98,7 @@ say_why('on a terminal load says what it has guessed, and how far it is');
 SKIP: {
 	my ($terminal, $name) = open_terminal();
 	skip 'no pseudo terminal here', 3 if !$terminal;
-	for ([ "Name,Color\napple,red\n",
+	for ([ "Fruit,Color\napple,red\n",
 			qr/the first row is stored as a record; if it names the columns, use --header\r\n/ ],
 		[ "price,name,color\n1,apple,red\n", qr/the key is column "price", the value a JSON object of the others/ ]) {
 		spew("$dir/told.csv", $_->[0]);

@@ -53,5 +53,7 @@ typedef struct ConfigLine {
  * counting. BAD_SETTING: a line that is none, its number in line->number.
  */
 KV_CHECK Status config_line_next(Slice *rest, ConfigLine *line, bool *found);
+/* Bytes of the blank that s begins or ends with; 0 if there is none. */
+size_t config_blank_length(Slice s, bool at_end);
 
 #endif

@@ -6,6 +6,7 @@
  *           | bytes up to "#" or the line's end
  *
  * A "#" directly behind a plain value is marked in ConfigLine.glued: in a text it may be meant as a part of it.
+ * No-break and zero-width spaces, which text copied from a web page has, count as blanks.
  * A UTF-8 byte-order mark in front of the first line is no part of it.
  *
  * Pure.
@@ -14,19 +15,31 @@
 
 #include "config_internal.h"
 
-static bool
-is_blank(uint8_t c)
+size_t
+config_blank_length(Slice s, bool at_end)
 {
-	return c == ' ' || c == '\t' || c == '\r';
+	/* U+00A0, U+202F, U+2007 (no-break), U+2009 (thin), U+3000 (ideographic), U+200B and U+FEFF (zero-width) */
+	static const char *const blanks[] = { " ", "\t", "\r", "\xc2\xa0", "\xe2\x80\xaf", "\xe2\x80\x87", "\xe2\x80\x89",
+		"\xe3\x80\x80", "\xe2\x80\x8b", "\xef\xbb\xbf" };
+
+	for (size_t i = 0; i < sizeof blanks / sizeof blanks[0]; i++) {
+		size_t n = strlen(blanks[i]);
+
+		if (s.len >= n && memcmp(s.data + (at_end ? s.len - n : 0), blanks[i], n) == 0)
+			return n;
+	}
+	return 0;
 }
 
 static Slice
 trim(Slice s)
 {
-	while (s.len > 0 && is_blank(s.data[0]))
-		s = slice_of(s.data + 1, s.len - 1);
-	while (s.len > 0 && is_blank(s.data[s.len - 1]))
-		s.len--;
+	size_t n;
+
+	while ((n = config_blank_length(s, false)) > 0)
+		s = slice_of(s.data + n, s.len - n);
+	while ((n = config_blank_length(s, true)) > 0)
+		s.len -= n;
 	return s;
 }
 
@@ -77,7 +90,7 @@ plain_value(Slice s, ConfigLine *line)
 {
 	Slice value = before(s, '#');
 
-	line->glued = value.len > 0 && value.len < s.len && !is_blank(value.data[value.len - 1]);
+	line->glued = value.len > 0 && value.len < s.len && config_blank_length(value, true) == 0;
 	s = trim(value);
 	if (s.len >= sizeof line->value)
 		return status_fail(ST_BAD_SETTING, "the value of \"%s\" is longer than %zu bytes", line->name,

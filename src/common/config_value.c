@@ -279,9 +279,31 @@ parse_string(const Setting *s, const char *text, char *out)
 	return ST_OK;
 }
 
+/* "64 MB" or "a, b" with a no-break space: a copy with plain ones. A text that does not fit is returned as it is. */
+static const char *
+with_plain_spaces(const char *text, char out[CONFIG_TEXT_MAX])
+{
+	size_t len = strlen(text), n = 0;
+
+	if (len >= CONFIG_TEXT_MAX)
+		return text;
+	for (size_t i = 0; i < len; n++) {
+		size_t blank = config_blank_length(slice_of(text + i, len - i), false);
+
+		out[n] = blank > 1 ? ' ' : text[i];
+		i += blank > 1 ? blank : 1;
+	}
+	out[n] = '\0';
+	return out;
+}
+
 Status
 config_value_parse(const Setting *s, const char *text, Config *c)
 {
+	char plain[CONFIG_TEXT_MAX];
+
+	if (!config_is_text(s))
+		text = with_plain_spaces(text, plain);
 	switch (s->type) {
 	case CONFIG_BOOL:
 		return parse_bool(s, text, number_of(s, c));

@@ -16,6 +16,7 @@
 
 #define FILE_BYTES_MAX 1048576
 #define PATH_BYTES_MAX 4096
+#define BYTE_ORDER_MARK "\xef\xbb\xbf"
 
 static bool
 printable(const char *s, char from)
@@ -26,15 +27,36 @@ printable(const char *s, char from)
 	return true;
 }
 
+/* The end of a refusal: what is in the text that its writer cannot see. The text itself may be a secret. */
+static const char *
+invisible_part(const char *s)
+{
+	static const struct {
+		const char *bytes, *words;
+	} parts[] = {
+		{ "\r", "; this one contains a carriage return (CR): remove it" },
+		{ "\n", "; this one contains a newline: remove it" },
+		{ "\t", "; this one contains a tab: remove it" },
+		{ BYTE_ORDER_MARK, "; this one contains a byte-order mark: remove it" },
+		{ "\xc2\xa0", "; this one contains a no-break space: remove it" },
+		{ "\xe2\x80\x8b", "; this one contains a zero-width space: remove it" },
+	};
+
+	for (size_t i = 0; i < sizeof parts / sizeof parts[0]; i++)
+		if (strstr(s, parts[i].bytes) != NULL)
+			return parts[i].words;
+	return "";
+}
+
 Status
 credentials_set(Credentials *c, const char *user, const char *password)
 {
 	if (strlen(user) > CREDENTIALS_USER_MAX || !printable(user, '!'))
-		return status_fail(ST_USAGE, "a user's name has at most %d characters, without blanks",
-						   CREDENTIALS_USER_MAX);
+		return status_fail(ST_USAGE, "a user's name has at most %d characters, without spaces%s",
+						   CREDENTIALS_USER_MAX, invisible_part(user));
 	if (strlen(password) > CREDENTIALS_PASSWORD_MAX || !printable(password, ' '))
-		return status_fail(ST_USAGE, "a password has at most %d characters, all of them ASCII",
-						   CREDENTIALS_PASSWORD_MAX);
+		return status_fail(ST_USAGE, "a password has at most %d characters, all of them ASCII%s",
+						   CREDENTIALS_PASSWORD_MAX, invisible_part(password));
 	secret_wipe(c, sizeof *c);
 	memcpy(c->user, user, strlen(user) + 1);
 	memcpy(c->password, password, strlen(password) + 1);
@@ -50,6 +72,18 @@ free_secret(char *text, size_t len)
 	free(text);
 }
 
+Status
+credentials_skip_mark(char *text, const char *path)
+{
+	size_t mark = strlen(BYTE_ORDER_MARK);
+
+	if (strncmp(text, "\xff\xfe", 2) == 0 || strncmp(text, "\xfe\xff", 2) == 0)
+		return status_fail(ST_USAGE, "\"%s\" is UTF-16 text; save it as UTF-8", path);
+	if (strncmp(text, BYTE_ORDER_MARK, mark) == 0)
+		memmove(text, text + mark, strlen(text + mark) + 1);
+	return ST_OK;
+}
+
 /* The first line of a file is the password. It may belong to others: containers have theirs so. */
 static Status
 password_file(const char *path, Credentials *c)
@@ -60,13 +94,14 @@ password_file(const char *path, Credentials *c)
 
 	if (st != ST_OK)
 		return status_prefix(ST_USAGE, "KVD_PASSWORD_FILE");
+	st = credentials_skip_mark(text, path);
 	text[strcspn(text, "\r\n")] = '\0';
 	memcpy(user, c->user, sizeof user);
-	st = text[0] != '\0'
-			 ? credentials_set(c, user, text)
-			 : status_fail(ST_USAGE, "KVD_PASSWORD_FILE: the first line of \"%s\" is empty", path);
+	if (st == ST_OK)
+		st = text[0] != '\0' ? credentials_set(c, user, text)
+							 : status_fail(ST_USAGE, "the first line of \"%s\" is empty", path);
 	free_secret(text, len);
-	return st;
+	return st == ST_OK ? ST_OK : status_prefix(ST_USAGE, "KVD_PASSWORD_FILE");
 }
 
 /* The next field of a line: up to a colon outside of brackets. *line moves behind it. */
@@ -134,7 +169,11 @@ from_home(const char *host, uint16_t port, Credentials *c)
 		return ST_OK;
 	KV_TRY(st);
 	memcpy(name, c->user, sizeof name);
-	for (char *line = text; line != NULL; line = next) {
+	/* A file that cannot be read as text matters only to a client that needs a password from it. */
+	st = credentials_skip_mark(text, path);
+	if (name[0] == '\0')
+		st = ST_OK;
+	for (char *line = text; st == ST_OK && line != NULL; line = next) {
 		next = strchr(line, '\n');
 		if (next != NULL)
 			*next++ = '\0';

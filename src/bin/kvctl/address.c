@@ -101,6 +101,8 @@ address_of(const Ctl *ctl, char *out, size_t size)
 	out[0] = '\0';
 	if (ctl->uri != NULL && (ctl->host != NULL || ctl->port != NULL))
 		return status_fail(ST_USAGE, "-u names the server already: leave out -h and -p");
+	if (ctl->port != NULL && ctl->port[0] == '\0')
+		return status_fail(ST_USAGE, "the port after -p is empty");
 	if (ctl->host != NULL || ctl->port != NULL) {
 		/* -D is a directory of this machine. */
 		if (host == NULL && ctl->dir == NULL)

@@ -31,6 +31,19 @@ find_option(const Command *c, kv_bytes w, kv_bytes *inline_value)
 	return -1;
 }
 
+/* In "del --prefix $UNSET --yes" the next option has become the value. */
+static bool
+accept_value(Ctl *ctl, const Command *c, const ArgSpec *spec, kv_bytes value)
+{
+	const char *text = value.data;
+	kv_bytes unused;
+
+	if (find_option(c, value, &unused) < 0)
+		return true;
+	return confirm_doubt(ctl, "the option %s is taken as the value of %s; is a value missing?", text, spec->name) ==
+		EXIT_DONE;
+}
+
 /* words[*i] is option k of the command. Its value takes the place of the word, so that it stays addressable. */
 static bool
 take_option(Ctl *ctl, const Command *c, kv_bytes *words, int n, int *i, int k, kv_bytes inline_value, Args *a)
@@ -44,6 +57,8 @@ take_option(Ctl *ctl, const Command *c, kv_bytes *words, int n, int *i, int k, k
 			return false;
 		}
 		a->option[k] = &words[*i];
+		if (!accept_value(ctl, c, spec, words[*i]))
+			return false;
 	} else if (!spec->has_value && inline_value.data != NULL) {
 		ctl_usage(ctl, "%s takes no value", spec->name);
 		return false;

@@ -42,8 +42,8 @@
 	"  --count            delete a range key by key and print how many keys were deleted\n" \
 	"  --if-version N     delete the key only if its version is N\n" \
 	"  --if-value V       delete the key only if its value is V\n" \
-	"  --yes              do not ask, on a terminal, before deleting everything or more than 1000 keys;\n" \
-	"                     do not warn, in a script, that a range without limits deletes everything\n" ACK_HELP
+	"  --yes              do not ask, on a terminal, before deleting more than 1000 keys or a range with an\n" \
+	"                     empty prefix, START or END; do not warn of such a range in a script\n" ACK_HELP
 
 const Command command_table[] = {
 	{ "put", "KEY [VALUE] [--ttl TIME] [--if-...]", "store a value",

@@ -144,6 +144,8 @@ run_config(Ctl *ctl, const Args *a)
 			(const char *) a->positional[0].data);
 	if (a->n > 0 && (a->n - 1 < actions[action].least || a->n - 1 > actions[action].most))
 		return ctl_usage(ctl, "config %s: wrong number of arguments", actions[action].name);
+	if (action == GET && name != NULL && name[0] == '\0') /* to the server that means all settings */
+		return ctl_usage(ctl, "config get: the name is empty");
 	client = ctl_client(ctl, &code);
 	if (client == NULL)
 		return code;

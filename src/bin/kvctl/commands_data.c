@@ -39,7 +39,7 @@ read_value(const char *path, Buf *out)
 	return st;
 }
 
-static Status
+Status
 ack_parse(const kv_bytes *text, kv_write_options *o)
 {
 	static const char *const names[] = { "quorum", "local", "none" };
@@ -57,17 +57,11 @@ ack_parse(const kv_bytes *text, kv_write_options *o)
 static Status
 ttl_parse(Ctl *ctl, const kv_bytes *text, kv_write_options *o)
 {
-	char warning[100];
-
 	if (text == NULL)
 		return ST_OK;
 	KV_TRY(time_parse(text->data, &o->ttl_ms));
-	/* Most people who type a number alone mean seconds. */
-	if (ctl->out.tty && strspn(text->data, "0123456789.") == text->len) {
-		snprintf(warning, sizeof warning, "--ttl %.20s means milliseconds; write %.20ss for seconds",
-			(const char *) text->data, (const char *) text->data);
-		ctl_warn(ctl, warning);
-	}
+	if (ctl->out.tty)
+		warn_of_bare_time(ctl, "--ttl", text->data);
 	return o->ttl_ms > 0 ? ST_OK : status_fail(ST_USAGE, "--ttl must be longer than 0");
 }
 

@@ -1,20 +1,47 @@
 /*
- * confirm.c - before much is deleted.
+ * confirm.c - questions before much is deleted, and before an argument is used that is probably a mistake.
  *
  * A person at a terminal is asked when a deletion takes everything or more than a thousand keys. A script is not: it is
  * told when it deletes everything, since a variable that is not set is enough for that.
  */
+#include <stdarg.h>
 #include <unistd.h>
 
 #include "kvctl.h"
 
 #define KEYS_WITHOUT_ASKING 1000
 
-/* Are the commands typed, and their results read, by a person? */
-static bool
-is_person(const Ctl *ctl)
+bool
+confirm_can_ask(const Ctl *ctl)
 {
 	return ctl->source == NULL && isatty(STDIN_FILENO) && isatty(STDOUT_FILENO);
+}
+
+int
+confirm_doubt(Ctl *ctl, const char *fmt, ...)
+{
+	char text[CTL_PATH_MAX];
+	va_list args;
+
+	va_start(args, fmt);
+	vsnprintf(text, sizeof text, fmt, args);
+	va_end(args);
+	if (!ctl->mute)
+		ctl_warn(ctl, text);
+	if (ctl->mute || !confirm_can_ask(ctl) || input_yes("Go on?"))
+		return EXIT_DONE;
+	return ctl_fail(ctl, status_fail(ST_CONDITION_FAILED, "nothing was done"));
+}
+
+void
+warn_of_bare_time(Ctl *ctl, const char *option, const char *time)
+{
+	char text[120];
+
+	if (time[strspn(time, "0123456789.")] != '\0' || ctl->mute)
+		return;
+	snprintf(text, sizeof text, "%s %.20s means milliseconds; write %.20ss for seconds", option, time, time);
+	ctl_warn(ctl, text);
 }
 
 /* How many keys, but no further than one more than goes without asking. */
@@ -42,6 +69,28 @@ declined(Ctl *ctl)
 	return ctl_fail(ctl, ST_CONDITION_FAILED);
 }
 
+/* A range that is not all keys, but has an empty end. An unset variable is enough for that. */
+static int
+confirm_open_end(Ctl *ctl, const kv_range *r)
+{
+	if (r->prefix.len > 0 || (r->start.len == 0) == (r->end.len == 0))
+		return EXIT_DONE;
+	return confirm_doubt(ctl, "%s is empty, so this deletes all keys %s; --yes turns this warning off",
+						 r->end.len == 0 ? "END" : "START", r->end.len == 0 ? "from START on" : "before END");
+}
+
+/* Users of Redis write app:* for a prefix. It then deletes nothing, and the answer looks like success. */
+static void
+warn_of_star(Ctl *ctl, kv_client *client, const kv_range *r)
+{
+	uint64_t n;
+
+	if (r->prefix.len > 0 && ((const char *) r->prefix.data)[r->prefix.len - 1] == '*' &&
+		count_some(client, r, &n) == KV_OK && n == 0)
+		ctl_warn(ctl,
+				 "no key begins with this prefix, because * is an ordinary character here; leave it out");
+}
+
 int
 confirm_range(Ctl *ctl, kv_client *client, const kv_range *r)
 {
@@ -51,17 +100,20 @@ confirm_range(Ctl *ctl, kv_client *client, const kv_range *r)
 	uint64_t n;
 	int code;
 
-	if (!is_person(ctl)) {
+	warn_of_star(ctl, client, r);
+	if (!confirm_can_ask(ctl)) {
 		if (all)
 			ctl_warn(ctl,
 					 "this deletes every key, because the range has no limits; --yes turns this warning off");
-		return EXIT_DONE;
+		return confirm_open_end(ctl, r);
 	}
 	code = count_some(client, r, &n);
 	if (code != KV_OK)
 		return ctl_fail(ctl, code);
-	if (n == 0 || (!all && n <= KEYS_WITHOUT_ASKING))
+	if (n == 0)
 		return EXIT_DONE;
+	if (!all && n <= KEYS_WITHOUT_ASKING)
+		return confirm_open_end(ctl, r);
 	if (n > KEYS_WITHOUT_ASKING && kv_estimate(client, r, NULL, &size) == KV_OK && size.keys > n)
 		snprintf(question, sizeof question, "This deletes %sabout %llu keys. Go on?",
 				 all ? "everything, " : "", (unsigned long long) size.keys);
@@ -78,5 +130,6 @@ confirm_keys(Ctl *ctl, int n)
 	char question[80];
 
 	snprintf(question, sizeof question, "This deletes up to %d keys. Go on?", n);
-	return n <= KEYS_WITHOUT_ASKING || !is_person(ctl) || input_yes(question) ? EXIT_DONE : declined(ctl);
+	return n <= KEYS_WITHOUT_ASKING || !confirm_can_ask(ctl) || input_yes(question) ? EXIT_DONE
+																					: declined(ctl);
 }

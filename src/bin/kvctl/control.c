@@ -190,10 +190,13 @@ static bool
 wait_time(Ctl *ctl, const kv_bytes *option, uint64_t *ms)
 {
 	*ms = WAIT_MS;
-	if (option == NULL || time_parse(option->data, ms) == ST_OK)
-		return true;
-	ctl_usage(ctl, "--wait: %s", status_detail());
-	return false;
+	if (option != NULL && time_parse(option->data, ms) != ST_OK) {
+		ctl_usage(ctl, "--wait: %s", status_detail());
+		return false;
+	}
+	if (option != NULL && *ms > 0 && *ms < CTL_SHORT_WAIT_MS)
+		warn_of_bare_time(ctl, "--wait", option->data);
+	return true;
 }
 
 /* For a person who waits: the seconds so far. What is printed next is longer, and takes their place. */

@@ -58,7 +58,7 @@ dump(Dump *d, kv_iter *it)
 	int code = write_head(d);
 
 	while (code == KV_OK && !ctl_interrupted && (code = kv_iter_next(it, &item)) == KV_OK) {
-		Record r = { item.key, item.value, item.ttl_ms };
+		Record r = { .key = item.key, .value = item.value, .ttl_ms = item.ttl_ms };
 
 		KV_TRY(write_record(d, &r));
 		d->records++;
@@ -111,6 +111,24 @@ warn_of_name(Ctl *ctl, const char *path)
 	}
 }
 
+/* "dump json" and "dump app:" write all keys to a file of that name. A file that exists shows that it is meant. */
+static int
+confirm_name(Ctl *ctl, const char *path)
+{
+	static const char *const words[] = { "json", "csv", "tsv", "help" };
+
+	if (path[0] == '\0')
+		return ctl_usage(ctl, "the name of the file is empty");
+	if (access(path, F_OK) == 0)
+		return EXIT_DONE;
+	for (size_t i = 0; i < sizeof words / sizeof words[0]; i++)
+		if (strcmp(path, words[i]) == 0)
+			return confirm_doubt(ctl, "this writes a file named \"%s\"; did you mean --%s?", path, path);
+	if (strchr(":*", path[strlen(path) - 1]) != NULL)
+		return confirm_doubt(ctl, "this writes a file named \"%s\"; to choose keys, use --prefix", path);
+	return EXIT_DONE;
+}
+
 int
 run_dump(Ctl *ctl, const Args *a)
 {
@@ -126,6 +144,9 @@ run_dump(Ctl *ctl, const Args *a)
 
 	if (choose_form(&d, ctl->out.format, path, a) != ST_OK)
 		return ctl_usage(ctl, "%s", status_detail());
+	code = path != NULL ? confirm_name(ctl, path) : EXIT_DONE;
+	if (code != EXIT_DONE)
+		return code;
 	client = ctl_client(ctl, &code);
 	if (client == NULL)
 		return code;

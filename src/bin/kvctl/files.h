@@ -126,7 +126,9 @@ void csv_repeats_free(CsvRepeats *r);
 
 typedef struct Record {
 	kv_bytes key, value;
-	uint64_t ttl_ms; /* 0 none */
+	uint64_t ttl_ms;     /* 0 none */
+	uint64_t expires_ms; /* since 1970; 0 none. Only /v1/scan writes it */
+	bool of_scan;        /* its version is a string, as /v1/scan writes it */
 } Record;
 
 typedef struct RecordBuf {
@@ -147,8 +149,11 @@ KV_CHECK Status csv_write(Buf *out, const Record *r, char delimiter);
 
 /* Place in a JSON file: nothing yet, records without an array; behind [ or a comma, behind a record, behind ]. */
 typedef enum JsonPlace { JSON_START, JSON_LINES, JSON_OPEN, JSON_RECORD, JSON_END } JsonPlace;
+/* In an answer of /v1/scan: it is none, after a record, after the line {"next":...}, after the line {"end":true}. */
+typedef enum ScanPlace { SCAN_NONE, SCAN_RECORD, SCAN_NEXT, SCAN_END } ScanPlace;
 typedef struct JsonFile {
 	JsonPlace place;
+	ScanPlace scan;
 	int depth;
 	bool in_string, escaped, behind, other;
 } JsonFile;
@@ -157,6 +162,9 @@ typedef struct CsvOptions {
 	char delimiter; /* 0: find it */
 	int heading;    /* 1 there is one, -1 there is none, 0 find out */
 	const char *key, *value;
+	/* Decides about a first row that begins with a usual name of a key column. NULL: the row is a record. */
+	bool (*is_heading)(void *arg, Slice first_cell);
+	void *arg;
 } CsvOptions;
 typedef struct CsvTable {
 	CsvCut cut;
@@ -166,6 +174,7 @@ typedef struct CsvTable {
 	bool begun, headed, object;
 	bool key_named;      /* by an option, or by the heading: a later row may replace an earlier one */
 	bool head_is_record; /* and comes next */
+	bool head_in_doubt;  /* CsvOptions.is_heading has decided */
 	bool guessed;        /* nobody said which column is the key, and there are more than two */
 	bool perhaps_headed; /* the first record may be a heading: it is words, and nobody said that it is none */
 } CsvTable;

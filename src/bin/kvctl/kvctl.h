@@ -44,6 +44,7 @@ enum {
 };
 
 #define CTL_TIMEOUT_MS 5000
+#define CTL_SHORT_WAIT_MS 100 /* a bare number below this, as a time to wait, was meant as seconds */
 #define CTL_DRILL_MS 3600000 /* all nodes read all of their data */
 
 static inline Slice
@@ -162,11 +163,17 @@ void window_size(Output *o);
 FILE *pager_open(bool wrap);
 void pager_close(FILE *f);
 
-/* --- confirm.c: before much is deleted --------------------------------------------------------- */
+/* --- confirm.c: questions and warnings --------------------------------------------------------- */
 
 /* EXIT_DONE: go on. Else the exit code, after a message. */
 int confirm_range(Ctl *ctl, kv_client *client, const kv_range *r);
 int confirm_keys(Ctl *ctl, int n);
+/* For what works but is probably a mistake: a person is asked whether to go on, and a script is warned. */
+int confirm_doubt(Ctl *ctl, const char *fmt, ...) KV_PRINTF(2, 3);
+/* Are the commands typed, and their results read, by a person? */
+bool confirm_can_ask(const Ctl *ctl);
+/* Most people who type a time without a unit mean seconds. Does nothing if it has a unit. */
+void warn_of_bare_time(Ctl *ctl, const char *option, const char *time);
 
 /* --- args.c ---------------------------------------------------------------------------------- */
 
@@ -293,6 +300,8 @@ int run_help(Ctl *ctl, const Args *a);
 
 /* --- commands_data.c: "OK (version 12)" --- */
 int show_version(Ctl *ctl, uint64_t version);
+/* The value of --ack; NULL: it is not given. */
+KV_CHECK Status ack_parse(const kv_bytes *text, kv_write_options *o);
 
 /* --- commands_txn.c --- */
 /* As kv_get() and so on; in the open transaction if there is one. */

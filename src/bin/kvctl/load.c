@@ -16,6 +16,7 @@
 #include <unistd.h>
 
 #include "kvctl.h"
+#include "port/clock.h"
 
 #define BATCH_BYTES (256u << 10)   /* enough that a request costs little, small enough to go on while others wait */
 #define BATCH_RECORDS 4096
@@ -46,6 +47,7 @@ typedef struct Load {
 	int sent, oldest;
 	uint64_t skip, skipped;        /* records to be left out from the start, and how many were */
 	uint64_t stored, whole, unknown;
+	uint64_t expired;              /* records that were left out, because their time was over */
 	int code;                      /* the first failure of a batch */
 	char text[STATUS_DETAIL_MAX + 128];
 	Progress progress;
@@ -116,8 +118,18 @@ static Status
 add_record(Load *l, const Record *r)
 {
 	kv_write_options o = { .ttl_ms = r->ttl_ms > 0 ? r->ttl_ms : l->options.ttl_ms };
-	Status st = (Status) kv_batch_put(l->batch, r->key, r->value, &o);
+	Status st;
 
+	if (r->expires_ms > 0) {
+		uint64_t now = clock_wall_ms();
+
+		if (r->expires_ms <= now) {
+			l->expired++;
+			return ST_OK;
+		}
+		o.ttl_ms = r->expires_ms - now;
+	}
+	st = (Status) kv_batch_put(l->batch, r->key, r->value, &o);
 	if (st == ST_BATCH_TOO_LARGE && kv_batch_count(l->batch) > 0) {
 		if (!send_batch(l))
 			return ST_CLOSED;
@@ -166,6 +178,44 @@ tell_guess(const Load *l)
 		fputs("the key is column 1, the value a JSON object of the others; --key and --value choose\n", stderr);
 }
 
+/* CsvOptions.is_heading. A script gets a record, as the documents say, and a warning. */
+static bool
+ask_heading(void *arg, Slice first_cell)
+{
+	const Load *l = arg;
+	Ctl *ctl = l->ctl;
+	bool csv = l->records.form == FORM_CSV;
+	char text[200];
+
+	if (confirm_can_ask(ctl)) {
+		snprintf(text, sizeof text, "The first row begins with \"%.*s\". Is it a heading, and not a record?",
+			(int) first_cell.len, (const char *) first_cell.data);
+		return input_yes(text);
+	}
+	snprintf(text, sizeof text, "the first row begins with \"%.*s\" and is stored as a record; use %s if it "
+		"names the columns, %s if it does not", (int) first_cell.len, (const char *) first_cell.data,
+		csv ? "--header" : "--csv", csv ? "--no-header" : "--tsv");
+	ctl_warn(ctl, text);
+	return false;
+}
+
+/* The whole file was read, but the server may lack keys that the user expects. */
+static void
+warn_of_missing(const Load *l)
+{
+	char text[80];
+
+	if (l->records.json.scan == SCAN_NEXT)
+		ctl_warn(l->ctl, "this answer of /v1/scan is one page, and more keys follow; scan without limit=");
+	if (l->records.json.scan == SCAN_RECORD)
+		ctl_warn(l->ctl, "this answer of /v1/scan lacks its last line {\"end\":true}, so it may be incomplete");
+	if (l->expired > 0) {
+		snprintf(text, sizeof text, "%" PRIu64 " record%s expired and %s left out", l->expired,
+			l->expired == 1 ? " has" : "s have", l->expired == 1 ? "is" : "are");
+		ctl_warn(l->ctl, text);
+	}
+}
+
 /* Everything, then the verdict. */
 static int
 load(Load *l)
@@ -180,7 +230,7 @@ load(Load *l)
 		Record r;
 
 		st = records_next(&l->records, skip, &r, &found);
-		if (st == ST_OK && !found)
+		if ((st == ST_OK && !found) || (ctl_interrupted && !told)) /* Ctrl-C at the question is no answer */
 			break;
 		if (st == ST_OK && !told)
 			tell_guess(l);
@@ -202,6 +252,7 @@ load(Load *l)
 		return load_failed(l, bad);
 	if (l->skipped < l->skip)
 		return ctl_usage(l->ctl, "--skip %" PRIu64 ": %s has %" PRIu64 " records", l->skip, l->name, l->skipped);
+	warn_of_missing(l);
 	if (!l->ctl->quiet && !l->progress.shown)
 		output_fact(&l->ctl->out, "records", CELL_OF_U64(l->stored), NULL);
 	return EXIT_DONE;
@@ -286,19 +337,14 @@ choose_form(Records *r, Format format, const char *path, const Args *a)
 static Status
 choose_options(Load *l, const Args *a)
 {
-	static const char *const acks[] = { "quorum", "local", "none" };
-	int k = 0;
-
+	/* Here --ttl 0 means that there is none. */
 	if (a->option[TTL] != NULL && time_parse(text_of(a, TTL), &l->options.ttl_ms) != ST_OK)
 		return status_prefix(ST_USAGE, "--ttl");
+	if (l->options.ttl_ms > 0 && l->ctl->out.tty)
+		warn_of_bare_time(l->ctl, "--ttl", text_of(a, TTL));
 	if (a->option[SKIP] != NULL && u64_parse(text_of(a, SKIP), &l->skip) != ST_OK)
 		return status_prefix(ST_USAGE, "--skip");
-	while (a->option[ACK] != NULL && k < 3 && strcmp(text_of(a, ACK), acks[k]) != 0)
-		k++;
-	if (k == 3)
-		return status_fail(ST_USAGE, "--ack %s: expected quorum, local or none", text_of(a, ACK));
-	l->options.ack = a->option[ACK] != NULL ? KV_ACK_QUORUM + k : KV_ACK_DEFAULT;
-	return ST_OK;
+	return ack_parse(a->option[ACK], &l->options);
 }
 
 static Status
@@ -324,6 +370,8 @@ run_load(Ctl *ctl, const Args *a)
 
 	if (choose_options(&l, a) != ST_OK || choose_form(&l.records, ctl->out.format, path, a) != ST_OK)
 		return ctl_usage(ctl, "%s", status_detail());
+	l.records.csv.is_heading = ask_heading;
+	l.records.csv.arg = &l;
 	if (path == NULL && ctl->shell)
 		return ctl_usage(ctl, "name a file, because kvctl reads the commands from standard input");
 	if (path != NULL && open_file(path, &l.records.lines.fd) != ST_OK)

@@ -1,6 +1,7 @@
 /*
  * options.c - options of the whole program. They may stand before the command or behind it.
  */
+#include "common/duration.h"
 #include "kvctl.h"
 
 typedef enum OptionId {
@@ -70,10 +71,14 @@ set(Ctl *ctl, OptionId id, const char *value)
 		ctl->out.expanded = true;
 		break;
 	case OPT_TIMEOUT:
-		if (time_parse(value, &ctl->timeout_ms) == ST_OK && ctl->timeout_ms > 0 && ctl->timeout_ms <= 86400000)
-			break;
-		ctl_usage(ctl, "--timeout %s: expected a time from 1ms to 24h, such as 5s", value);
-		return -1;
+		if (time_parse(value, &ctl->timeout_ms) != ST_OK || ctl->timeout_ms == 0 || ctl->timeout_ms > 86400000) {
+			ctl_usage(ctl, "--timeout %s: expected a time from 1ms to 24h, such as 5s (units " DURATION_UNITS ")",
+				value);
+			return -1;
+		}
+		if (ctl->timeout_ms < CTL_SHORT_WAIT_MS)
+			warn_of_bare_time(ctl, "--timeout", value);
+		break;
 	case OPT_ESCAPES:
 		ctl->escapes = true;
 		break;
@@ -111,6 +116,10 @@ options_take(Ctl *ctl, const kv_bytes *words, int n, int *i)
 			}
 			value = words[(*i)++].data;
 		}
+		/* With an unset variable, the command would go to another server than the one that was meant. */
+		if ((table[k].id == OPT_HOST || table[k].id == OPT_URI) && value != NULL && value[0] == '\0' &&
+			confirm_doubt(ctl, "%s is empty, so the default server is used", table[k].name) != EXIT_DONE)
+			return -1;
 		return set(ctl, table[k].id, value);
 	}
 	return 0;

@@ -84,6 +84,17 @@ doubt_break(Lines *l, const char *line, size_t len)
 				  "break");
 }
 
+/* Only spaces, or a spreadsheet's empty row. Spaces before a tab are a key, as dump writes it. */
+static bool
+is_blank_line(const char *line, size_t len)
+{
+	size_t i = 0;
+
+	while (i < len && (line[i] == ' ' || (line[i] == '\t' && line[0] == '\t')))
+		i++;
+	return i == len;
+}
+
 static Status
 tsv_next(Records *r, bool skip, Record *out, bool *found)
 {
@@ -99,7 +110,7 @@ tsv_next(Records *r, bool skip, Record *out, bool *found)
 			return ST_OK;
 		cr = len > 0 && line[len - 1] == '\r';
 		len -= cr;
-	} while (len == 0);
+	} while (is_blank_line(line, len));
 	*out = (Record){ 0 };
 	if (skip)
 		return ST_OK;
@@ -108,6 +119,16 @@ tsv_next(Records *r, bool skip, Record *out, bool *found)
 		KV_TRY(doubt_break(l, line, len));
 	}
 	return tsv_parse(line, len, &r->memory, out);
+}
+
+/* A first line "key TAB value", as a spreadsheet saves a table. The user decides what it is. */
+static bool
+is_tsv_heading(const Records *r, const Record *first)
+{
+	if (r->form_is_sure || r->csv.is_heading == NULL || first->key.len != 3 || first->value.len != 5)
+		return false;
+	return strncasecmp(first->key.data, "key", 3) == 0 && strncasecmp(first->value.data, "value", 5) == 0 &&
+		   r->csv.is_heading(r->csv.arg, slice_kv(first->key));
 }
 
 Status
@@ -122,7 +143,10 @@ records_next(Records *r, bool skip, Record *out, bool *found)
 		return csv_next(&r->table, &r->lines, &r->csv, skip, &r->memory, out, found);
 	if (!begun)
 		KV_TRY(begin_tsv(&r->lines));
-	return tsv_next(r, skip, out, found);
+	KV_TRY(tsv_next(r, skip, out, found));
+	if (!begun && *found && !skip && is_tsv_heading(r, out))
+		return tsv_next(r, skip, out, found);
+	return ST_OK;
 }
 
 void

@@ -153,6 +153,13 @@ choose_columns(CsvTable *t, const CsvOptions *o)
 	return t->object && t->headed ? check_names(t) : ST_OK;
 }
 
+/* People often give the column of the keys one of these names. A key may have such a name, too. */
+static bool
+is_key_name(kv_bytes cell)
+{
+	return is_named(cell, "key") || is_named(cell, "id") || is_named(cell, "name");
+}
+
 /* Does the first row name the columns? */
 static Status
 find_heading(CsvTable *t, const CsvOptions *o, const CsvLook *look)
@@ -171,6 +178,9 @@ find_heading(CsvTable *t, const CsvOptions *o, const CsvLook *look)
 		return status_fail(
 			ST_USAGE, "is this row a heading? Use --header if it names the columns, --no-header if it is a "
 					  "record");
+	t->head_in_doubt = !t->headed && o->is_heading != NULL && look->rows > 1 && is_key_name(t->head.cell[0]);
+	if (t->head_in_doubt)
+		t->headed = o->is_heading(o->arg, trimmed(t->head.cell[0]));
 	return ST_OK;
 }
 
@@ -217,8 +227,8 @@ begin_table(CsvTable *t, Lines *l, const CsvOptions *o)
 	}
 	KV_TRY(find_heading(t, o, &look));
 	t->head_is_record = !t->headed;
-	t->perhaps_headed =
-		!t->headed && o->heading == 0 && look.rows > 1 && look.word[0] && (t->width == 1 || look.word[1]);
+	t->perhaps_headed = !t->headed && !t->head_in_doubt && o->heading == 0 && look.rows > 1 && look.word[0] &&
+						(t->width == 1 || look.word[1]);
 	return choose_columns(t, o);
 }
 

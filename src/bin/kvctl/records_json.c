@@ -3,9 +3,12 @@
  * K and V are strings (their UTF-8 bytes) or {"base64":"..."}. A number as K, and any other JSON but null as V, is
  * stored as its text, without the blanks between. ttl_ms may be missing or null; version, which get and scan print, is
  * read over. Any other member is an error: it may be a misspelt one.
+ *
+ * The lines of /v1/scan are records, too. They have key64, value64 and expires_ms, and a last line without a key.
  */
 #include <inttypes.h>
 
+#include "common/integer.h"
 #include "common/json.h"
 #include "kvctl.h"
 
@@ -72,9 +75,20 @@ number(Json *j, uint64_t *out)
 }
 
 static Status
+base64(Json *j, Buf *memory, kv_bytes *out)
+{
+	Slice found;
+
+	KV_TRY(json_base64(j, memory, &found));
+	*out = (kv_bytes){ found.data, found.len };
+	return ST_OK;
+}
+
+static Status
 member(Json *j, RecordBuf *memory, Slice name, Record *out, bool *has_value)
 {
 	uint64_t ignored;
+	Slice digits;
 
 	if (is(name, "key"))
 		return bytes(j, memory, &memory->key, true, &out->key);
@@ -84,6 +98,22 @@ member(Json *j, RecordBuf *memory, Slice name, Record *out, bool *has_value)
 	}
 	if (is(name, "ttl_ms"))
 		return number(j, &out->ttl_ms);
+	if (is(name, "key64"))
+		return base64(j, &memory->key, &out->key);
+	if (is(name, "value64")) {
+		*has_value = true;
+		return base64(j, &memory->value, &out->value);
+	}
+	if (is(name, "expires_ms"))
+		return number(j, &out->expires_ms);
+	if (is(name, "size"))
+		return status_fail(ST_USAGE, "unknown member \"size\"; if this is from /v1/scan, leave out preview=, "
+			"which cuts the values");
+	if (is(name, "version") && json_peek(j) == '"') {
+		out->of_scan = true;
+		KV_TRY(json_string(j, &memory->name, &digits));
+		return integer_parse_u64(digits, &ignored) ? ST_OK : status_fail(ST_USAGE, "the version is not a number");
+	}
 	if (is(name, "version"))
 		return number(j, &ignored);
 	return status_fail(ST_USAGE, "unknown member \"%.*s\"; a record is {\"key\":...,\"value\":...,\"ttl_ms\":...}",
@@ -111,6 +141,8 @@ object(Json *j, RecordBuf *memory, Record *out)
 		return status_fail(ST_USAGE, "the key is missing or empty");
 	if (!has_value)
 		return status_fail(ST_USAGE, "the value is missing");
+	if (out->ttl_ms > 0 && out->expires_ms > 0)
+		return status_fail(ST_USAGE, "a record has ttl_ms or expires_ms, not both");
 	return ST_OK;
 }
 
@@ -213,6 +245,25 @@ count_lines(Lines *l, const char *text, size_t len)
 	}
 }
 
+/* Is this the last line of an answer of /v1/scan? Then that is noted. */
+static bool
+take_scan_end(JsonFile *f, Slice text, Buf *memory)
+{
+	Json j = json_of(text);
+	bool begun = false, found = false, next;
+	Slice name, cursor;
+
+	if (json_member(&j, &begun, memory, &name, &found) != ST_OK || !found)
+		return false;
+	next = is(name, "next");
+	if (next ? json_string(&j, memory, &cursor) != ST_OK : !is(name, "end") || !json_take_word(&j, "true"))
+		return false;
+	if (!json_take(&j, '}') || json_end(&j) != ST_OK)
+		return false;
+	f->scan = next ? SCAN_NEXT : SCAN_END;
+	return true;
+}
+
 Status
 json_next(JsonFile *f, Lines *l, bool skip, RecordBuf *memory, Record *out, bool *found)
 {
@@ -243,10 +294,14 @@ json_next(JsonFile *f, Lines *l, bool skip, RecordBuf *memory, Record *out, bool
 		KV_TRY(move_on(f, text[blanks]));
 		if (strchr("[],", text[blanks]) != NULL && text[blanks] != '\0')
 			continue;
+		if (take_scan_end(f, slice_of(text + blanks, len - blanks), &memory->name))
+			continue;
 		*out = (Record){ 0 };
 		st = skip ? ST_OK : json_parse(text + blanks, len - blanks, memory, out);
 		if (st != ST_OK)
 			count_lines(l, text + blanks, memory->wrong_at);
+		else if (out->of_scan)
+			f->scan = SCAN_RECORD;
 		return st;
 	}
 }

@@ -35,7 +35,7 @@ tsv_parse(const char *line, size_t len, RecordBuf *memory, Record *out)
 			? "; if this is CSV, use --csv" : "");
 	if (memchr(tab + 1, '\t', len - key_len - 1) != NULL)
 		return status_fail(ST_USAGE, "more than one TAB; within a key or value write \\t; if this is a table of "
-			"several columns, use --csv");
+			"several columns, use --csv; to load what scan --with-version prints, give both --format json");
 	if (key_len == 0)
 		return status_fail(ST_USAGE, "the key is empty");
 	KV_TRY(field(line, key_len, &memory->key, &out->key));

@@ -18,6 +18,8 @@ typedef struct Credentials {
 
 /* USAGE: too long, or not of the characters that they may have. */
 KV_CHECK Status credentials_set(Credentials *c, const char *user, const char *password);
+/* Take the byte-order mark off the text of a file with passwords. USAGE: the file is UTF-16. */
+KV_CHECK Status credentials_skip_mark(char *text, const char *path);
 /*
  * Fill in what is missing: from the environment (KVD_USER, KVD_PASSWORD, KVD_PASSWORD_FILE), then from the file
  * ~/.kvpass for this server. USAGE says what is wrong with a file.
