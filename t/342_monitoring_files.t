@@ -97,7 +97,9 @@ SKIP: {
 	my @plain = map { s/'/''/gr =~ s/\$__rate_interval/1m/gr } @queries;
 	spew(test_dir() . '/panels.yml', join '', "groups:\n  - name: panels\n    rules:\n",
 		map {"      - expr: '$_'\n        record: panel\n"} @plain);
-	for my $command ([ qw(check config), "$files/prometheus.yml" ], [ qw(check rules), "$files/kvd-alerts.yml" ],
+	spew(test_dir() . "/$_", slurp("$files/$_")) for qw(prometheus.yml kvd-alerts.yml);
+	spew(test_dir() . '/kvd.token', "kvd_token\n");
+	for my $command ([ qw(check config), test_dir() . '/prometheus.yml' ], [ qw(check rules), "$files/kvd-alerts.yml" ],
 		[ qw(test rules), "$files/kvd-alerts-test.yml" ], [ qw(check rules --lint=none), test_dir() . '/panels.yml' ]) {
 		my $r = run_command('promtool', @$command);
 		is($r->{code}, 0, "promtool @$command[0, 1]") or diag $r->{out}, $r->{err};

@@ -34,6 +34,8 @@ $rules =~ s/(leaderless_seconds_total\S+ >|lag_seconds >) (\d+)/"$1 " . $2 * MIN
 spew("$dir/kvd-alerts.yml", $rules);
 my $config = slurp("$files/prometheus.yml") =~ s/_interval: \K15s/200ms/gr =~ s/targets: \[\K[^]]*/$targets/r;
 spew("$dir/prometheus.yml", $config);
+$cluster->kvctl(qw(user add prometheus --monitor --no-password));
+spew("$dir/kvd.token", $cluster->kvctl(qw(token add prometheus))->{out});
 my $port = keep_port();
 my $prometheus = start_command({ out => "$dir/prometheus.log", err => "$dir/prometheus.log" }, 'prometheus',
 	"--config.file=$dir/prometheus.yml", "--storage.tsdb.path=$dir/series", "--web.listen-address=127.0.0.1:$port");

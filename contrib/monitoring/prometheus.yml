@@ -11,6 +11,12 @@ rule_files:
 
 scrape_configs:
   - job_name: kvd
+    # The token of a user who may only monitor: README.md. Remove this if the servers ask for no login.
+    authorization:
+      credentials_file: kvd.token
+    # For servers with TLS:
+    # scheme: https
+    # tls_config: { ca_file: ca.pem }
     static_configs:
       - targets: ['db1:7400', 'db2:7400', 'db3:7400']
         labels: { cluster: main }

@@ -103,16 +103,21 @@ client_encrypt(Client *c)
 }
 
 Status
+client_check_tls(const Client *c)
+{
+	if (config.tls != TLS_REQUIRE || !conn_is_plain(&c->conn) || identity()->loopback)
+		return ST_OK;
+	return status_fail(ST_TLS_NEEDED, "this server takes only encrypted connections from other "
+									  "machines (its setting tls): use kvs://, https:// or rediss://");
+}
+
+Status
 client_encrypted_enough(const Client *c, const Protocol *p)
 {
 	const char *agreed;
 
 	if (conn_is_plain(&c->conn))
-		return config.tls != TLS_REQUIRE || identity()->loopback
-				   ? ST_OK
-				   : status_fail(ST_TLS_NEEDED,
-								 "this server takes only encrypted connections from other "
-								 "machines (its setting tls): use kvs://, https:// or rediss://");
+		return p->checks_tls ? ST_OK : client_check_tls(c);
 	agreed = tls_protocol(&c->conn);
 	if (agreed[0] == '\0' || (p->alpn != NULL && strcmp(agreed, p->alpn) == 0))
 		return ST_OK;

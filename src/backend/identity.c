@@ -27,6 +27,15 @@ identity_begin(const Conn *c)
 }
 
 void
+identity_set_local(bool local)
+{
+	if (now.loopback == local)
+		return;
+	now.loopback = local;
+	rights_forget();
+}
+
+void
 identity_set(const char *user, Credential credential)
 {
 	snprintf(now.user, sizeof now.user, "%s", user);

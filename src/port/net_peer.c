@@ -38,6 +38,7 @@ read_address(const Address *a, uint8_t out[16])
 uint8_t
 net_peer_address(int fd, uint8_t out[16], bool *loopback)
 {
+	static const uint8_t localhost[4] = { 127, 0, 0, 1 };
 	Address a = { .any.sa_family = AF_UNSPEC }, own = { .any.sa_family = AF_UNSPEC };
 	socklen_t len = sizeof a, own_len = sizeof own;
 	uint8_t self[16], family;
@@ -48,8 +49,12 @@ net_peer_address(int fd, uint8_t out[16], bool *loopback)
 	family = read_address(&a, out);
 	if (family == 0)
 		return 0;
-	/* Who comes from the very address that it came to is here, too. */
-	*loopback = (family == 4 && out[0] == 127) || (family == 6 && IN6_IS_ADDR_LOOPBACK(&a.v6.sin6_addr)) ||
+	/*
+	 * A client that comes from the address that it connected to is on this machine, too. The rest of 127.0.0.0/8 does
+	 * not count: sidecars use such addresses for the connections that they forward from other machines.
+	 */
+	*loopback = (family == 4 && memcmp(out, localhost, sizeof localhost) == 0) ||
+				(family == 6 && IN6_IS_ADDR_LOOPBACK(&a.v6.sin6_addr)) ||
 				(getsockname(fd, &own.any, &own_len) == 0 && read_address(&own, self) == family &&
 				 memcmp(self, out, sizeof self) == 0);
 	return family;

@@ -21,9 +21,10 @@ typedef struct HttpClient {
 	bool has_value; /* it is whole: */
 	Slice value;
 	const HttpHead *asked; /* the write that is being committed */
-	Status known;          /* http_log_in(), of the request that is served */
-	bool met;              /* the next member is known */
-	bool local;            /* it came by the loopback address */
+	Status admitted;       /* http_admit(), of the request that is served */
+	bool met;              /* the next three members are known */
+	bool guarded;          /* it came from the loopback range, which a browser on this machine can reach */
+	bool same_machine;     /* the other end of the connection is on this machine; it may be a proxy */
 	bool brief;            /* its connection is not kept: few places are left */
 	bool unread;           /* it is left although it has more to send */
 } HttpClient;
@@ -78,10 +79,18 @@ int http_accepts(Slice accept, const char *type, const char *version);
 KV_CHECK Status http_guard(const HttpHead *h, bool local);
 
 /* ---- http_login.c */
-/* Be whom the request names. LOGIN_FAILED. REQUIRES http_guard(): a page must not try passwords. */
-KV_CHECK Status http_log_in(const HttpHead *h);
+/*
+ * Be whom the request names. LOGIN_FAILED. REQUIRES http_guard(): a page must not try passwords. private_link: nobody
+ * else can read the connection.
+ */
+KV_CHECK Status http_log_in(const HttpHead *h, bool private_link);
 
 /* ---- http_route.c */
+/*
+ * May this request be served at all? Sets the identity by it. TLS_NEEDED; BAD_REQUEST: as http_guard(); LOGIN_FAILED,
+ * LOGIN_NEEDED.
+ */
+KV_CHECK Status http_admit(HttpClient *k, const HttpHead *h);
 /* Is the body of this request to be received, *max bytes at most? If not, the answer is known without it. */
 bool http_wants_body(HttpClient *k, const HttpHead *h, size_t *max);
 /* Append the answer to a request. Not OK closes the connection. */

@@ -2,7 +2,7 @@
  * http_guard.c - requests that a page of somebody else may have had a browser send.
  *
  * Any page can have its reader's browser talk to 127.0.0.1, where kvd has no password. Two things betray it:
- *  1. Origin, which browsers add to what a page sends elsewhere: it must be this server's own.
+ *  1. Origin, which browsers add to what a page sends elsewhere: it must be this server's own, or one of http_hosts.
  *  2. Host. A page may point its own name at 127.0.0.1 after it was loaded (DNS rebinding); then the browser takes this
  *     server for the page's own, and lets it read the answers. So on the loopback address Host has to be something that
  *     no stranger can own: an address, a name without a dot, or a name from this node's settings.
@@ -26,14 +26,9 @@ static bool
 listed(Slice name, const char *setting)
 {
 	Slice list = slice_str(setting), one;
-	char word[256];
 
-	if (name.len >= sizeof word)
-		return false;
-	memcpy(word, name.data, name.len);
-	word[name.len] = '\0';
 	while (http_next_element(&list, ',', &one))
-		if (http_same_word(name_of(one), word))
+		if (http_same_text(name_of(one), name))
 			return true;
 	return false;
 }
@@ -56,19 +51,31 @@ owned_by_nobody(Slice name)
 			http_same_word(slice_of(name.data + name.len - localhost.len, localhost.len), ".localhost"));
 }
 
+/* Is this very host, with its port if it has one, in the setting http_hosts? */
+static bool
+is_allowed_host(Slice host)
+{
+	Slice list = slice_str(config.http_hosts), one;
+
+	while (http_next_element(&list, ',', &one))
+		if (one.len > 0 && http_same_text(one, host))
+			return true;
+	return false;
+}
+
 /* http://HOST or https://HOST */
 static bool
 is_own_origin(const HttpHead *h)
 {
-	Slice o = h->origin;
+	Slice o = h->origin, host;
 	const uint8_t *colon = o.len > 0 ? memchr(o.data, ':', o.len) : NULL;
 	size_t scheme = colon != NULL ? (size_t) (colon - o.data) : 0;
 
-	if (colon == NULL || o.len != scheme + 3 + h->host.len || memcmp(colon, "://", 3) != 0)
+	if (colon == NULL || o.len < scheme + 3 || memcmp(colon, "://", 3) != 0)
 		return false;
-	for (size_t i = 0; i < h->host.len; i++)
-		if ((o.data[scheme + 3 + i] | 0x20) != (h->host.data[i] | 0x20))
-			return false;
+	host = slice_of(colon + 3, o.len - scheme - 3);
+	if (!http_same_text(host, h->host) && !is_allowed_host(host))
+		return false;
 	return http_same_word(slice_of(o.data, scheme), "http") ||
 		   http_same_word(slice_of(o.data, scheme), "https");
 }
@@ -79,11 +86,13 @@ http_guard(const HttpHead *h, bool local)
 	Slice name = name_of(h->host);
 
 	if (h->origin.data != NULL && !is_own_origin(h))
-		return status_fail(ST_BAD_REQUEST, "this request was made by a page of another site (Origin)");
-	if (local && !owned_by_nobody(name) && !listed(name, config.advertise_address) &&
-		!listed(name, config.listen_addresses) && !listed(name, config.node_name))
-		return status_fail(
-			ST_BAD_REQUEST,
-			"Host is no name of this node: use an address or localhost, or set advertise_address");
+		return status_fail(ST_BAD_REQUEST,
+						   "this request was made by a page of another site (Origin); if the page is this "
+						   "node's console behind a proxy, add its NAME:PORT to the setting http_hosts");
+	if (local && !owned_by_nobody(name) && !listed(name, config.http_hosts) &&
+		!listed(name, config.advertise_address) && !listed(name, config.listen_addresses) &&
+		!listed(name, config.node_name))
+		return status_fail(ST_BAD_REQUEST, "Host is no name of this node: use an address or localhost, or "
+										   "add the name to the setting http_hosts");
 	return ST_OK;
 }

@@ -22,14 +22,20 @@ lower(uint8_t c)
 }
 
 bool
-http_same_word(Slice a, const char *b)
+http_same_text(Slice a, Slice b)
 {
-	if (a.len != strlen(b))
+	if (a.len != b.len)
 		return false;
 	for (size_t i = 0; i < a.len; i++)
-		if (lower(a.data[i]) != lower((uint8_t) b[i]))
+		if (lower(a.data[i]) != lower(b.data[i]))
 			return false;
 	return true;
+}
+
+bool
+http_same_word(Slice a, const char *b)
+{
+	return http_same_text(a, slice_str(b));
 }
 
 static bool
@@ -329,6 +335,16 @@ take_accept(HttpHead *out, Seen *seen, Slice value)
 	return ST_OK;
 }
 
+/* Its value is not trusted: a client can write anything there. */
+static Status
+take_proxy(HttpHead *out, Seen *seen, Slice value)
+{
+	(void) seen;
+	(void) value;
+	out->proxied = true;
+	return ST_OK;
+}
+
 static Status
 parse_field(Slice line, HttpHead *out, Seen *seen)
 {
@@ -347,6 +363,10 @@ parse_field(Slice line, HttpHead *out, Seen *seen)
 		{ "Content-Type", take_type },
 		{ "If-Match", take_match },
 		{ "If-None-Match", take_none_match },
+		{ "Forwarded", take_proxy },
+		{ "X-Forwarded-For", take_proxy },
+		{ "X-Real-IP", take_proxy },
+		{ "Via", take_proxy },
 	};
 	const uint8_t *colon = memchr(line.data, ':', line.len);
 	Slice name;

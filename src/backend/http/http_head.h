@@ -26,6 +26,7 @@ typedef struct HttpHead {
 	uint64_t body; /* Content-Length; 0 without one */
 	bool chunked;  /* a body comes, and only its end tells how long it is */
 	bool expects_continue;
+	bool proxied; /* a field says that a proxy has forwarded it */
 	bool old; /* HTTP/1.0 */
 	bool keep_alive;
 } HttpHead;
@@ -40,6 +41,7 @@ KV_CHECK Status http_head_parse(Slice head, HttpHead *out);
 
 const char *http_method_name(HttpMethod method);
 /* Equal but for the case of ASCII letters? */
+bool http_same_text(Slice a, Slice b);
 bool http_same_word(Slice a, const char *b);
 /* Take the next element of a list off its front; blanks around it are left out. False: there is none. */
 bool http_next_element(Slice *list, char separator, Slice *element);

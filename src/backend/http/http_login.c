@@ -41,24 +41,47 @@ log_in_by_password(Slice value)
 	return st;
 }
 
-/*
- * Anybody could read it on its way. Where nobody has to log in it is not even looked at: who sends one there, perhaps
- * to a proxy in between, is served as all are.
- */
+/* Can the user who has logged in see metrics and settings, and do nothing else? */
 static Status
-refuse_plain(void)
+check_monitor(bool *only)
 {
-	if (!users_ask_login(identity()))
+	Buf from = { 0 }, end = { 0 };
+	bool last, reads = false;
+	Status st;
+
+	rights_look();
+	st = rights_next_span(&from, slice_of(NULL, 0), true, &end, &last, &reads);
+	*only = rights.cluster == RIGHT_MONITOR && rights.all == 0 && !reads &&
+			rights_command(ACCESS_WRITER, "HTTP") != ST_OK;
+	buf_free(&from);
+	buf_free(&end);
+	return st;
+}
+
+/* Anybody could have read the credentials on their way, so only a token that is good for monitoring alone is taken. */
+static Status
+log_in_readably(Slice value)
+{
+	bool allowed = false;
+	Status st = take_scheme(&value, "Bearer") ? login_token(value) : ST_LOGIN_FAILED;
+
+	if (st == ST_OK)
+		st = check_monitor(&allowed);
+	if (st == ST_OK && allowed)
 		return ST_OK;
+	identity_reset();
+	if (st != ST_OK && st != ST_LOGIN_FAILED)
+		return st;
 	return status_fail(
 		ST_LOGIN_FAILED,
 		"passwords and tokens are only taken over TLS or from this machine, since anybody could "
 		"read them on their way: use https:// (settings tls, tls_cert_file, tls_key_file), or "
-		"connect on the machine of the node, for example through a tunnel of ssh");
+		"connect on the machine of the node. Only a valid token of a user who has nothing but --monitor "
+		"needs neither");
 }
 
 Status
-http_log_in(const HttpHead *h)
+http_log_in(const HttpHead *h, bool private_link)
 {
 	Slice value = h->authorization;
 	Status st;
@@ -71,9 +94,11 @@ http_log_in(const HttpHead *h)
 	if (login_stands(h->authorization))
 		return ST_OK;
 	identity_reset();
-	if (!identity()->loopback && !identity()->tls)
-		return refuse_plain();
-	if (take_scheme(&value, "Basic"))
+	if (!private_link && !users_ask_login(identity()))
+		return ST_OK; /* nobody has to log in, and the header may be meant for a proxy in between */
+	if (!private_link)
+		st = log_in_readably(value);
+	else if (take_scheme(&value, "Basic"))
 		st = log_in_by_password(value);
 	else if (take_scheme(&value, "Bearer"))
 		st = login_token(value);

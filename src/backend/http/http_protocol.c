@@ -1,7 +1,7 @@
 /*
  * http_protocol.c - HTTP as a backend sees it: a client comes, sends requests one after the other, and leaves.
  */
-#include "backend/users.h"
+#include "backend/identity.h"
 #include "common/config.h"
 #include "http_client.h"
 #include "common/process_local.h"
@@ -54,9 +54,10 @@ look_at_peer(HttpClient *k)
 	char peer[64];
 
 	net_peer_name(k->client.conn.fd, peer, sizeof peer);
-	k->local = slice_has_prefix(slice_str(peer), slice_str("127.")) ||
-			   slice_has_prefix(slice_str(peer), slice_str("[::1]")) ||
-			   slice_has_prefix(slice_str(peer), slice_str("[::ffff:127."));
+	k->guarded = slice_has_prefix(slice_str(peer), slice_str("127.")) ||
+				 slice_has_prefix(slice_str(peer), slice_str("[::1]")) ||
+				 slice_has_prefix(slice_str(peer), slice_str("[::ffff:127."));
+	k->same_machine = identity()->loopback;
 	/* Clients keep connections that they may need again, each a process. Not the last tenth of them. */
 	k->brief =
 		config.max_connections - procslot_count_duty(DUTY_SERVING) < config.max_connections / PLACES_NOT_KEPT;
@@ -117,7 +118,8 @@ serve(HttpClient *k, const HttpHead *h, size_t used)
 	c->in_at += used;
 	c->request_since_ns = 0;
 	k->looked = 0;
-	c->closing |= !h->keep_alive || k->brief || rest || c->reserved_slot || child_retire;
+	c->closing |= !h->keep_alive || k->brief || rest || c->reserved_slot || child_retire ||
+				  k->admitted == ST_TLS_NEEDED;
 	if (!c->closing && !k->has_value)
 		c->discard = h->body;
 	k->unread = c->closing && !k->has_value && (h->body > 0 || h->chunked);
@@ -154,13 +156,9 @@ next_request(HttpClient *k, Status *st)
 		*st = http_head_parse(slice_of(p, end), &h);
 	if (!k->met)
 		look_at_peer(k);
-	wanted = *st == ST_OK && http_guard(&h, k->local) == ST_OK;
-	k->known = wanted ? http_log_in(&h) : ST_OK;
-	wanted = wanted && k->known == ST_OK && !c->reserved_slot && http_wants_body(k, &h, &max);
-	if (wanted && users_ask_login(identity())) { /* nothing is kept for a stranger */
-		k->known = users_refuse();
-		wanted = false;
-	}
+	if (*st == ST_OK)
+		k->admitted = http_admit(k, &h);
+	wanted = *st == ST_OK && k->admitted == ST_OK && !c->reserved_slot && http_wants_body(k, &h, &max);
 	if (wanted)
 		*st = take_body(k, &h, max, p + end, n - end, &used);
 	if (*st != ST_OK) {
@@ -205,7 +203,7 @@ refuse(Buf *out, Slice came, Status code, const char *text)
 
 	if (code != ST_BAD_REQUEST && asks_for(came, "/livez "))
 		return http_answer(out, NULL, true, &a);
-	if (code == ST_BAD_REQUEST || code == ST_TLS_NEEDED)
+	if (code == ST_BAD_REQUEST)
 		return http_error(out, NULL, true, 403, "", code, text);
 	return http_error(out, NULL, true, 503, later, code, text);
 }
@@ -234,6 +232,7 @@ const Protocol http_protocol = {
 	.setting = PROTOCOLS_HTTP,
 	.idle_timeout = &config.http_idle_timeout,
 	.comes_back = true,
+	.checks_tls = true,
 	.begin = begin,
 	.begins = begins,
 	.handle = handle,

@@ -3,18 +3,26 @@
  */
 #include <stdio.h>
 
+#include "backend/users.h"
 #include "common/config.h"
 #include "http_options.h"
+
+/* Who is served. Whatever is not in the table of pages needs a login where the cluster asks for one. */
+typedef enum Audience {
+	FOR_USERS,
+	FOR_ANYBODY, /* also without a login */
+	FOR_PROBES   /* also without TLS. They come seldom and must not keep a process, so the connection is closed */
+} Audience;
 
 /* One line a page. All are for GET and HEAD. */
 static const struct {
 	const char *path;
 	HttpPage page;
-	bool close; /* who asks comes seldom and must not keep a process */
+	Audience audience;
 } pages[] = {
-	{ "/", http_console, false },        { "/livez", http_livez, true },
-	{ "/readyz", http_readyz, true },    { "/leader", http_leader, true },
-	{ "/metrics", http_metrics, false }, { "/v1/status", http_status, false },
+	{ "/", http_console, FOR_ANYBODY },      { "/livez", http_livez, FOR_PROBES },
+	{ "/readyz", http_readyz, FOR_PROBES },  { "/leader", http_leader, FOR_PROBES },
+	{ "/metrics", http_metrics, FOR_USERS }, { "/v1/status", http_status, FOR_USERS },
 };
 #define PAGES (sizeof pages / sizeof *pages)
 
@@ -66,6 +74,20 @@ route_of(const HttpHead *h)
 	return slice_has_prefix(h->path, slice_str("/v1/")) || h->path.data[0] != '/' ? NULL : &short_form;
 }
 
+Status
+http_admit(HttpClient *k, const HttpHead *h)
+{
+	size_t page = page_of(h);
+	Audience audience = page < PAGES ? pages[page].audience : FOR_USERS;
+
+	identity_set_local(k->same_machine && !h->proxied);
+	if (audience != FOR_PROBES)
+		KV_TRY(client_check_tls(&k->client));
+	KV_TRY(http_guard(h, k->guarded));
+	KV_TRY(http_log_in(h, k->same_machine || identity()->tls));
+	return audience == FOR_USERS && users_ask_login(identity()) ? users_refuse() : ST_OK;
+}
+
 bool
 http_wants_body(HttpClient *k, const HttpHead *h, size_t *max)
 {
@@ -89,7 +111,7 @@ serve_page(HttpClient *k, const HttpHead *h, size_t i)
 	Status st;
 	HttpAnswer a = { .code = 200, .type = HTTP_TEXT, .fields = "" };
 
-	c->closing |= pages[i].close;
+	c->closing |= pages[i].audience == FOR_PROBES;
 	st = rights_command(access_of_http(pages[i].path, true), pages[i].path);
 	if (st != ST_OK)
 		return http_refuse(k, h, st, 0);
@@ -125,10 +147,10 @@ http_serve(HttpClient *k, const HttpHead *h)
 	const Route *r = route_of(h);
 	size_t page = page_of(h);
 
-	if (http_guard(h, k->local) != ST_OK)
-		return refuse(k, h, 403, "", ST_BAD_REQUEST);
-	if (k->known != ST_OK)
-		return http_refuse(k, h, k->known, 0);
+	if (k->admitted == ST_BAD_REQUEST || k->admitted == ST_TLS_NEEDED)
+		return refuse(k, h, 403, "", k->admitted);
+	if (k->admitted != ST_OK)
+		return http_refuse(k, h, k->admitted, 0);
 	if (page < PAGES)
 		return serve_page(k, h, page);
 	if (k->client.reserved_slot) {

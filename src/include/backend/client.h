@@ -39,6 +39,7 @@ typedef struct Protocol {
 	int64_t setting;  /* its bit in the setting protocols; 0: it is always spoken, and has no own port */
 	const int64_t *idle_timeout; /* the setting that ends idle connections */
 	bool comes_back;             /* clients expect that an idle connection is closed, and open another */
+	bool checks_tls;             /* it calls client_check_tls() itself, for each request */
 	/*
 	 * Asked in the order of the list. came: at least PROTOCOL_FIRST_BYTES. all: no more will be looked at, so be sure.
 	 * NULL for the first of the list.
@@ -147,6 +148,8 @@ struct Client {
 
 /* Send what has gathered. CLOSED: the client is gone or too slow. */
 KV_CHECK Status client_send(Client *c);
+/* TLS_NEEDED: the connection is not encrypted, and the setting tls demands that of this client. */
+KV_CHECK Status client_check_tls(const Client *c);
 /* Overwrite the input that has been handled, and what is left of it in free room: there was a password in it. */
 void client_wipe(Client *c);
 /* Throw away input of a refused request. True when all of it has come. */

@@ -52,6 +52,8 @@ typedef struct Identity {
 const Identity *identity(void);
 /* A client has come: nobody has logged in yet. */
 void identity_begin(const Conn *c);
+/* Does the next request count as one from this machine? One that a proxy has forwarded does not. */
+void identity_set_local(bool local);
 /* It has proved to be this user: at most USER_NAME_MAX bytes. */
 void identity_set(const char *user, Credential credential);
 /* A node passes on what this client of its own asks for. client->user "": one that has not logged in there. */

@@ -51,6 +51,8 @@ typedef enum ConfigSource {
 	X(INT, port, 7400, 0, 65535, "", RESTART, "TCP port for clients; with 0 the system chooses one.") \
 	X(SET, protocols, "http,redis", 0, 0, "http,redis", RELOAD, "What clients may speak on the port beside the protocol of kvctl, the client library and other nodes; empty: nothing else.") \
 	X(INT, http_port, 0, 0, 65535, "", RESTART, "Another TCP port on which clients speak HTTP and nothing else; 0: none.") \
+	X(STRING, http_hosts, "", 0, 255, "", RELOAD, "More names by which HTTP clients may call this node, such as that of a proxy: NAME or NAME:PORT, separated by commas.") \
+	X(ENUM, http_query_plus, "plus", 0, 0, "plus,space", RELOAD, "What a + in the query of an HTTP request stands for: plus is the character itself, space is what HTML forms and most libraries mean.") \
 	X(INT, redis_port, 0, 0, 65535, "", RESTART, "Another TCP port on which clients speak the Redis protocol and nothing else; 0: none.") \
 	X(ENUM, tls, "off", 0, 0, "off,on,require", RELOAD, "Encrypted connections of clients: on takes them on the same ports as plain ones, require takes plain ones from this machine only.") \
 	X(STRING, tls_cert_file, "", 0, 255, "", RELOAD, "Certificate that clients see, with its chain behind it, as PEM; relative to the data directory. A new file is noticed.") \
@@ -126,6 +128,9 @@ enum { TLS_OFF, TLS_ON, TLS_REQUIRE };
 #define PROTOCOLS_HTTP INT64_C(1)
 #define PROTOCOLS_REDIS INT64_C(2)
 #define PROTOCOLS_ALL 3u
+
+/* Values of the setting http_query_plus. */
+enum { QUERY_PLUS_PLUS, QUERY_PLUS_SPACE };
 
 typedef struct Config {
 #define CONFIG_FIELD_BOOL(n) int64_t n;
