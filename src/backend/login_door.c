@@ -21,6 +21,8 @@
 #define NS_PER_MS UINT64_C(1000000)
 #define STRANGERS_PART 8 /* one connection in so many may be a stranger's, ... */
 #define STRANGERS_MIN 16 /* ... but so many at least; half of them from one address */
+#define LISTENERS_PART 4 /* one connection in so many may listen without a login */
+#define LISTENER 2       /* in place of an address, whose hash is odd */
 #define PENALTY_MS 500   /* for each failure of the last minute */
 #define PENALTY_MAX_MS 2000
 #define REMEMBER_S 60
@@ -102,7 +104,7 @@ login_enter(void)
 	for (int i = 0; i < procslot_high_water(); i++) {
 		uint64_t other = atomic_load_explicit(&door->at[i].stranger, memory_order_relaxed);
 
-		if (other == 0 || procslot_duty(i) != DUTY_SERVING) /* a process that was killed has left its own */
+		if (other == 0 || other == LISTENER || procslot_duty(i) != DUTY_SERVING) /* killed ones leave theirs */
 			continue;
 		all++;
 		same += other == from;
@@ -118,6 +120,23 @@ login_welcome(void)
 			   ? ST_OK
 			   : status_fail(ST_TOO_MANY_CONNECTIONS,
 							 "too many connections have not logged in yet; try again in a moment");
+}
+
+void
+login_listens(void)
+{
+	int listeners = 0;
+
+	if (!login_door.stranger)
+		return;
+	if (atomic_load(&door->at[my_slot_no].stranger) != LISTENER) {
+		for (int i = 0; i < procslot_high_water(); i++)
+			listeners += atomic_load(&door->at[i].stranger) == LISTENER && procslot_duty(i) == DUTY_SERVING;
+		if (listeners >= config.max_connections / LISTENERS_PART)
+			return;
+		atomic_store(&door->at[my_slot_no].stranger, LISTENER);
+	}
+	login_door.until_ns = clock_mono_ns() + NS_PER_MS * (uint64_t) config.login_timeout;
 }
 
 void

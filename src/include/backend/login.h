@@ -69,6 +69,11 @@ extern LoginDoor login_door;
 void login_enter(void);
 /* It speaks: is it served? TOO_MANY_CONNECTIONS: not so many strangers are. */
 KV_CHECK Status login_welcome(void);
+/*
+ * It is subscribed to the nodes' addresses, which needs no login: its login_timeout begins anew, and it no longer takes
+ * the place of a client that wants to log in. Does nothing if a quarter of all connections are such already.
+ */
+void login_listens(void);
 /* It is no stranger any more, or has left. */
 void login_pass(void);
 /*
