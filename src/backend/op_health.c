@@ -1,6 +1,7 @@
 /*
  * op_health.c - is this node ready to serve clients? Looks at shared memory only: no disk, no other node.
  */
+#include "backend/shards.h"
 #include "backend_internal.h"
 #include "ipc/childsig.h"
 #include "ipc/nodestate.h"
@@ -25,6 +26,8 @@ leader(const ReplView *v)
 static const char *
 data(const ReplView *v)
 {
+	if (shards_serves() != ST_OK)
+		return "this node is a copy of a shard whose original may be running";
 	if (v->recovering)
 		return "this node lost log to damage and is getting it back from another one";
 	return v->fetching ? "this node is copying data from another one" : NULL;

@@ -38,7 +38,8 @@ op_shard_addresses(uint16_t shard)
 Status
 shard_founded(void)
 {
-	return shard_number() != SHARD_AWAITED ? ST_OK : status_fail(ST_STARTING, "this shard is being founded");
+	return shard_number() != SHARD_AWAITED ? shards_serves()
+										   : status_fail(ST_STARTING, "this shard is being founded");
 }
 
 /* The table does not say who has it: the map does, as far as it is known here. */
@@ -283,9 +284,8 @@ shard_judge_op(WriteRun *run, WriteRequest *w, const Op *op)
 	uint64_t number;
 	const Ownership *o = shard_table(&number);
 
-	if (o == NULL)
-		return shard_founded();
-	if (!has_place(op->key))
+	KV_TRY(shard_founded());
+	if (o == NULL || !has_place(op->key))
 		return ST_OK;
 	switch (judge(o, op->key, op->kind == OP_DELETE_RANGE ? op->value : slice_of(NULL, 0), true)) {
 	case OWNERSHIP_ELSEWHERE:

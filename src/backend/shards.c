@@ -22,6 +22,7 @@
 #include "port/clock.h"
 #include "port/fs.h"
 #include "replication/address.h"
+#include "replication/claim.h"
 #include "replication/mapper.h"
 #include "replication/replstate.h"
 #include "shard/shard_list.h"
@@ -91,6 +92,7 @@ shards_check_settings(void)
 	Buf plan = { 0 };
 	Status st;
 
+	KV_TRY(readdress_check_setting());
 	if (config.shards[0] == '\0')
 		return config.shard[0] == '\0' && config.placement != SETTING_HASHED
 				   ? ST_OK
@@ -165,8 +167,10 @@ shards_await(void)
 	ShardMap m = { 0 };
 	char *bytes;
 	uint16_t id;
-	Status st = read_plan(&bytes, &m, &id);
+	Status st;
 
+	KV_TRY(claim_load(apart));
+	st = read_plan(&bytes, &m, &id);
 	if (st == ST_NOT_FOUND)
 		return ST_OK;
 	KV_TRY(st);
@@ -247,6 +251,32 @@ wait_for_founding(void)
 	}
 }
 
+/* ---- the claim to be this shard */
+
+Status
+shards_serves(void)
+{
+	return shard_number() == 0 ? ST_OK : claim_serves();
+}
+
+/* The check takes a moment after a start. A process waits for it once, and not for long. */
+static void
+wait_for_claim(void)
+{
+	static bool has_waited;
+	uint64_t until;
+
+	if (has_waited || !wal_generation_open(wal_generation()))
+		return;
+	has_waited = true;
+	until = clock_mono_ns() + UINT64_C(1000000) * WAIT_MS;
+	while ((claim_state() == CLAIM_UNCHECKED || claim_state() == CLAIM_WAITS) && clock_mono_ns() < until &&
+		   !child_stop) {
+		mapper_hurry();
+		procslot_sleep(procslot_prepare_sleep(), PAUSE_US);
+	}
+}
+
 /* ---- the map */
 
 Status
@@ -315,6 +345,8 @@ shards_look_again(void)
 
 	if (shard_number() == SHARD_AWAITED)
 		wait_for_founding();
+	else
+		wait_for_claim();
 	number = shard_number();
 	now = clock_mono_ns();
 	if (number == SHARD_AWAITED || (number == map_of && now - looked_ns < MAP_AGE_NS))
@@ -378,6 +410,9 @@ shards_owner(Slice key)
 	const ShardRange *r = shard_map_ranges(&map, &ranges);
 	const ShardInfo *newer;
 
+	/* A copy refuses the request itself: what is meant for it must not reach the running shards. */
+	if (claim_state() == CLAIM_COPY && shard_map_shard(&map, self) != NULL)
+		return shard_map_shard(&map, self);
 	r += shard_map_find(&map, slice_of(prefix, n), key);
 	newer = shard_map_shard(&map, owner_by_table(slice_of(prefix, n), key, r->move));
 	return newer != NULL ? newer : shard_map_shard(&map, r->shard);

@@ -24,6 +24,7 @@
 #include "port/fs.h"
 #include "port/proc.h"
 #include "postmaster_internal.h"
+#include "replication/claim.h"
 #include "replication/fetch.h"
 #include "replication/membership.h"
 #include "replication/votefile.h"
@@ -133,6 +134,7 @@ do_it(const Control *control, const WalRecovery *log, Vote *vote, const Membersh
 		next.format = m->level;
 	KV_TRY(proc_random(next.cluster_id, sizeof next.cluster_id));
 	KV_TRY(initdir_make_marker(MARKER));
+	KV_TRY(initdir_make_marker(CLAIM_RESTORED_FILE)); /* of a shard, the majority may be running after all */
 	KV_TRY(control_write(&next));
 	KV_TRY(alone_begin(&next, log, vote, m));
 	KV_TRY(fs_unlink(MARKER));

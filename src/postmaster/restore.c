@@ -33,6 +33,7 @@
 #include "port/fs.h"
 #include "port/proc.h"
 #include "postmaster_internal.h"
+#include "replication/claim.h"
 #include "replication/fetch.h"
 #include "replication/votefile.h"
 #include "storage/kvstore.h"
@@ -353,6 +354,8 @@ begin_anew(void)
 	KV_TRY(kvstore_open());
 	if (todo.apart && shard_number() != 0)
 		KV_TRY(initdir_make_marker(SHARDS_APART_FILE));
+	if (shard_number() != 0)
+		KV_TRY(initdir_make_marker(CLAIM_RESTORED_FILE));
 	KV_TRY(kvstore_recover(false));
 	kvstore_recovered(&log);
 	st = membership_at_start(&now, &before);
@@ -401,6 +404,19 @@ tell_what_next(const char *shown)
 		   shown, shown, shown, shown, shown);
 }
 
+static void
+tell_about_shard(void)
+{
+	int fd;
+
+	if (todo.apart || fs_open(CLAIM_RESTORED_FILE, FS_READ, &fd) != ST_OK || fs_close(fd) != ST_OK)
+		return;
+	printf("This is one of several shards. It serves nothing while its original runs, and replaces an "
+		   "original that has stopped.\n"
+		   "  only to look at it:        restore it with --apart\n"
+		   "  all shards on other hosts: set shard_addresses on each (doc/backup.md)\n");
+}
+
 static Status
 restore_all(void)
 {
@@ -443,6 +459,7 @@ restore_do(const char *shown, bool hash)
 		if (initdir_tidy() != ST_OK) /* only the marker is left: the first start removes it */
 			fprintf(stderr, "kvd: %s\n", status_detail());
 		tell_what_next(shown);
+		tell_about_shard();
 		return ST_OK;
 	}
 	snprintf(why, sizeof why, "%s", status_detail());

@@ -270,21 +270,30 @@ home_remove(Home *h, Slice name, bool *left)
 }
 
 Status
-home_set_addresses(Home *h, uint16_t id, Slice addresses, bool *changed)
+home_replace_addresses(Home *h, uint16_t id, Slice addresses)
 {
 	size_t n;
 	ShardInfo *s = infos(h, &n);
 
+	for (size_t i = 0; i < n; i++)
+		if (s[i].id == id)
+			return keep(h, addresses, &s[i].addresses);
+	return status_fail(ST_BAD_REQUEST, "the map has no shard %u", id);
+}
+
+Status
+home_set_addresses(Home *h, uint16_t id, Slice addresses, bool *changed)
+{
+	const ShardInfo *s = shard_map_shard(&h->map, id);
+
 	*changed = false;
-	while (n > 0 && s->id != id)
-		s++, n--;
-	if (n == 0)
+	if (s == NULL)
 		return status_fail(ST_BAD_REQUEST, "the map has no shard %u", id);
 	if (addresses.len == 0 || slice_eq(s->addresses, addresses))
 		return ST_OK;
 	KV_TRY(check_addresses(h, id, addresses));
 	*changed = true;
-	return keep(h, addresses, &s->addresses);
+	return home_replace_addresses(h, id, addresses);
 }
 
 /* ---- ranges */

@@ -77,7 +77,7 @@ across_wanted(const KvClient *k, const Request *r, uint16_t *shard)
 {
 	Slice key;
 
-	if (across_changes_map(r) && shards_self() != 0 && !k->forwarded) {
+	if (across_changes_map(r) && shards_self() != 0 && !k->forwarded && shards_serves() == ST_OK) {
 		*shard = home_id(shards_map());
 		return *shard != shards_self();
 	}

@@ -73,6 +73,7 @@ change(const Client *c, const Request *r, uint32_t generation, MoveStep *s, uint
 	Slice what;
 
 	KV_TRY(check_proved(c));
+	KV_TRY(shards_serves());
 	if (r->header.length < HEAD || p[1] != 0 || p[2] != 0 || p[3] != 0 || p[0] > PROTO_SHARD_COPY)
 		return status_fail(ST_BAD_REQUEST, "SHARD_STEP begins with an action and a deadline");
 	if (!replstate_may_lead())
@@ -152,6 +153,7 @@ read_page(Client *c, const Request *r)
 	CopyAsk ask;
 
 	KV_TRY(check_proved(c));
+	KV_TRY(shards_serves());
 	if (copy_ask_decode(&ask, slice_of(r->payload, r->header.length)) != ST_OK)
 		return status_fail(ST_BAD_REQUEST, "%s", status_detail());
 	ask.wait_ms = (uint32_t) deadline_of(ask.wait_ms);

@@ -3,7 +3,9 @@
  * shards have to tell each other about the map.
  */
 #include "backend/audit.h"
+#include "backend/shards.h"
 #include "cmd_cluster_data.h"
+#include "replication/claim.h"
 #include "replication/mapper.h"
 
 #define HEAD 8 /* action, flags, zero, deadline */
@@ -34,6 +36,7 @@ ask_home(const Request *r, MapRequest *q, int timeout_ms, Buf *out)
 	q->more = read_bytes(&reader, read_u16(&reader));
 	if (!reader_ok(&reader) || reader_left(&reader) != 0)
 		return status_fail(ST_BAD_REQUEST, "behind the head of SHARD_MAP stand three texts");
+	KV_TRY(shards_serves());
 	st = map_request(q, timeout_ms, out);
 	note_change(q, st);
 	return st;
@@ -43,10 +46,15 @@ static Status
 ask_shard(const Client *c, uint8_t action, Slice payload, int timeout_ms, Buf *out)
 {
 	KV_TRY(check_proved(c));
-	if (action < PROTO_MAP_REPORT || action > PROTO_MAP_SESSIONS)
+	if (action < PROTO_MAP_REPORT || action > PROTO_MAP_RUN)
 		return status_fail(ST_BAD_REQUEST, "SHARD_MAP knows no action %u", action);
+	if (action == PROTO_MAP_RUN)
+		return claim_put_run(out);
+	KV_TRY(shards_serves());
 	if (!replstate_may_lead())
 		return replstate_not_leader();
+	if (action == PROTO_MAP_ANNOUNCE)
+		return map_take_announcement(payload, timeout_ms);
 	if (action == PROTO_MAP_JOIN)
 		return map_join(payload, timeout_ms, out);
 	if (action == PROTO_MAP_REPORT)

@@ -33,6 +33,8 @@ KV_CHECK Status shards_apart_load(void);
 bool shards_apart(void);
 
 /* ---- backends */
+/* STARTING, with the reason: this node may be a copy of a shard that runs elsewhere (replication/claim.h). */
+KV_CHECK Status shards_serves(void);
 void shards_look_again(void);
 /*
  * Before requests are handled; REQUIRES no read under way. Founds the shard if that is to be done and this node

@@ -102,6 +102,7 @@ typedef enum ConfigSource {
 	X(STRING, cluster_members, "", 0, 255, "", RESTART, "First members of a cluster: name@host:peer_port of each, separated by commas. New nodes form the cluster; later it only helps them find each other.") \
 	X(TEXT, shards, "", 0, 2047, "", RESTART, "All shards that share one set of keys: name=host:port,host:port of each, separated by blanks. Only read when the data directory is made.") \
 	X(STRING, shard, "", 0, 32, "", RESTART, "Which of the shards this node belongs to. Only read when the data directory is made.") \
+	X(TEXT, shard_addresses, "", 0, 2047, "", RESTART, "New addresses of shards that cannot find each other any more, written like shards. Each value counts once, at the first start with it.") \
 	X(ENUM, placement, "auto", 0, 0, "auto,ordered,hashed", RESTART, "How keys are divided among shards: auto is hashed where shards names any. Only read when the data directory is made.") \
 	X(BOOL, rebalance, 0, 0, 1, "", RELOAD, "Move data between shards by itself when one has more than its share. Counts on the leader of the shards' home.") \
 	X(ENUM, first_auth, "open", 0, 0, "open,local,required", RESTART, "Who has to log in to a new cluster: nobody, who comes from another machine, or everybody. Only read when the data directory is made; later kvctl auth changes it.") \

@@ -147,7 +147,9 @@ typedef enum ProtoMapAction {
 	PROTO_MAP_JOIN = 17,   /* the home has an empty cluster become a shard */
 	PROTO_MAP_PIECES = 18, /* what a shard has, cut into pieces that can move */
 	PROTO_MAP_USERS = 19,  /* the home's users, if they are not those that the shard has */
-	PROTO_MAP_SESSIONS = 20 /* how long clients may need the answers of a shard that was removed */
+	PROTO_MAP_SESSIONS = 20, /* how long clients may need the answers of a shard that was removed */
+	PROTO_MAP_ANNOUNCE = 21, /* a home with new addresses sends its map */
+	PROTO_MAP_RUN = 22       /* what tells this running server from a copy of it */
 } ProtoMapAction;
 
 #define PROTO_CLUSTER_DRY_RUN 1 /* flag of CLUSTER, SHARD_MAP */

@@ -36,6 +36,9 @@ typedef struct NodeState {
 	_Atomic uint32_t gate_open;      /* 1 after the gate opened in this term, 0 before it closes */
 	/* written by any backend, by compare and swap: which failed handshakes were logged when (backend/encrypt.c) */
 	_Alignas(64) _Atomic uint64_t tls_refusals[NODESTATE_TLS_REFUSALS];
+	/* written by the postmaster at the start, then by the mapper */
+	_Atomic uint32_t claim;          /* ClaimState (replication/claim.h) */
+	_Atomic uint32_t claim_generation; /* of the gate when the claim was checked last */
 } NodeState;
 
 size_t nodestate_shmem_size(void);

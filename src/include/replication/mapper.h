@@ -49,6 +49,12 @@ void mapper_hurry(void);
  */
 KV_CHECK Status map_take_report(Slice report, int timeout_ms, Buf *news);
 
+/* ---- announce.c: leader. Store the map that a home with new addresses has sent, if it is newer. BAD_REQUEST. */
+KV_CHECK Status map_take_announcement(Slice map, int timeout_ms);
+
+/* ---- readdress.c: is the setting shard_addresses a list of shards? BAD_SETTING. */
+KV_CHECK Status readdress_check_setting(void);
+
 /* ---- users.c: the home's users, if their hash is not `known`. FOREIGN: the other node has not proved itself. */
 KV_CHECK Status map_users(Slice known, bool proved, Buf *out);
 /* May several shards have users? Not without a secret: they would not tell each other, and no range could move. */

@@ -88,6 +88,8 @@ KV_CHECK Status home_remove(Home *h, Slice name, bool *left);
 const ShardInfo *home_heir(const Home *h);
 /* Where clients reach a shard's nodes, the leader first. *changed: that was not known. */
 KV_CHECK Status home_set_addresses(Home *h, uint16_t id, Slice addresses, bool *changed);
+/* The same without a check against other shards, which may be about to get new addresses, too. */
+KV_CHECK Status home_replace_addresses(Home *h, uint16_t id, Slice addresses);
 /* Have places go to another shard, when it is their turn. They have to belong to one shard. */
 KV_CHECK Status home_move(Home *h, const Cut *start, const Cut *end, uint16_t to, uint64_t bytes);
 /* Give a number to each move that may begin now. How many. */

@@ -3,13 +3,12 @@
  */
 #include "mapper_internal.h"
 
-#define HEAD 8 /* action, flags, two times 0, u32 deadline */
 #define DEADLINE_MS 5000
 
 Status
 map_call(ShardLink *l, Slice addresses, ProtoMapAction action, Slice payload, Slice *answer)
 {
-	uint8_t head[HEAD] = { (uint8_t) action };
+	uint8_t head[MAP_CALL_HEAD] = { (uint8_t) action };
 	Buf request = { 0 };
 	Status st;
 

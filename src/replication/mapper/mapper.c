@@ -19,8 +19,7 @@
 #define PAUSE_US 1000000 /* between two reports, ... */
 #define PAUSE_SHARD_US                                                                                       \
 	5000 /* ... and so much more for each shard: the home is asked 200 times a second at most */
-#define HURRY_US 100000 /* somebody is in a hurry: not more often than that */
-#define TIMEOUT_MS 5000
+#define HURRY_US 100000                  /* somebody is in a hurry: not more often than that */
 #define LEAVE_NS UINT64_C(1000000000)    /* between two plans: for a shard that leaves, ... */
 #define BALANCE_NS UINT64_C(60000000000) /* ... and for the setting rebalance */
 #define COMPLAIN_NS UINT64_C(60000000000)
@@ -66,7 +65,7 @@ learn(uint32_t generation, Slice news, uint64_t version, uint16_t *home)
 	Status st = home_decode(&h, news);
 
 	if (st == ST_OK)
-		st = map_store(generation, &h, version, TIMEOUT_MS);
+		st = map_store(generation, &h, version, MAPPER_TIMEOUT_MS);
 	*home = home_id(&h.map);
 	home_free(&h);
 	return st;
@@ -103,7 +102,8 @@ report_to_home(uint32_t generation, const Home *h, uint64_t version, uint16_t se
 	if (news.len > 0)
 		KV_TRY(learn(generation, news, version, &home));
 	in_vain = news.len == 0 && to->id != home;
-	return to->id == home ? users_copy(&home_link, to->addresses, generation, TIMEOUT_MS, users) : ST_OK;
+	return to->id == home ? users_copy(&home_link, to->addresses, generation, MAPPER_TIMEOUT_MS, users)
+						  : ST_OK;
 }
 
 static void
@@ -113,7 +113,7 @@ found_shards(const Home *h)
 	const ShardInfo *s = shard_map_shards(&h->map, &n);
 
 	for (size_t i = 0; i < n; i++)
-		if (!home_shards(h)[i].founded && join_found(s[i].id, TIMEOUT_MS) != ST_OK)
+		if (!home_shards(h)[i].founded && join_found(s[i].id, MAPPER_TIMEOUT_MS) != ST_OK)
 			complain("a new shard could not be founded yet");
 }
 
@@ -145,20 +145,40 @@ plan(const Home *h)
 		(last_ns != 0 && now - last_ns < (leaving ? LEAVE_NS : BALANCE_NS)))
 		return;
 	last_ns = now;
-	if (plan_moves(false, TIMEOUT_MS, &text, &planned) != ST_OK)
+	if (plan_moves(false, MAPPER_TIMEOUT_MS, &text, &planned) != ST_OK)
 		complain("moves between shards could not be planned");
 	else if (planned > 0)
 		elog(LOG_LEVEL_LOG, "data moves between shards: %.*s", (int) text.len, (const char *) text.data);
 	buf_free(&text);
 }
 
+/* before: the map before the home's own report. The others may know no address that reaches the home now. */
+static Status
+tell_others(const Home *before)
+{
+	uint64_t version;
+	Home h = { 0 };
+	Status st = map_load(&h, &version);
+	const ShardInfo *was = shard_map_shard(&before->map, home_id(&before->map));
+	const ShardInfo *is = shard_map_shard(&h.map, was->id);
+
+	if (is != NULL && !slice_eq(is->addresses, was->addresses) && !own_nodes_are_among(was->addresses))
+		announce_begin();
+	if (st == ST_OK && map_is_home(&h))
+		st = announce_map(&h);
+	home_free(&h);
+	return st;
+}
+
 static Status
 report_to_self(const Home *h)
 {
 	Buf news = { 0 };
-	Status st = map_take_report(slice_buf(&report), TIMEOUT_MS, &news);
+	Status st = map_take_report(slice_buf(&report), MAPPER_TIMEOUT_MS, &news);
 
 	buf_free(&news);
+	if (st == ST_OK)
+		st = tell_others(h);
 	found_shards(h);
 	plan(h);
 	return st;
@@ -183,7 +203,7 @@ begin_moves(uint32_t generation, const Home *h)
 			continue;
 		r = &o->range[ownership_find(o, slice_of(NULL, 0), slice_of(s.start.bytes, s.start.len))];
 		if (r->move < s.move)
-			KV_TRY(kvstore_shard_step(generation, &s, TIMEOUT_MS, &position));
+			KV_TRY(kvstore_shard_step(generation, &s, MAPPER_TIMEOUT_MS, &position));
 	}
 	return ST_OK;
 }
@@ -197,7 +217,7 @@ clean_up(uint32_t generation, const Home *h)
 
 	if (!shard_clean_up(shard_table(&number), &h->map, &s))
 		return ST_OK;
-	return kvstore_shard_step(generation, &s, TIMEOUT_MS, &position);
+	return kvstore_shard_step(generation, &s, MAPPER_TIMEOUT_MS, &position);
 }
 
 static Status
@@ -233,6 +253,7 @@ mapper_step(uint64_t *nap_us)
 	static uint64_t last_ns;
 	uint32_t generation = wal_generation();
 	uint64_t number, now = clock_mono_ns();
+	const Ownership *o;
 
 	*nap_us = PAUSE_US;
 	if (now - last_ns < UINT64_C(1000) * HURRY_US) {
@@ -240,10 +261,20 @@ mapper_step(uint64_t *nap_us)
 		return ST_OK;
 	}
 	last_ns = now;
-	if (shard_table(&number) == NULL || !wal_generation_open(generation)) {
+	o = shard_table(&number);
+	if (o == NULL || !wal_generation_open(generation)) {
 		link_close(&home_link);
+		if (claim_state() == CLAIM_UNCHECKED || claim_state() == CLAIM_WAITS)
+			*nap_us = HURRY_US;
+		return claim_follow();
+	}
+	if (claim_check(generation, o->self) != ST_OK) {
+		if (wal_generation_open(generation))
+			complain("this shard cannot take its place among the others yet");
 		return ST_OK;
 	}
+	if (claim_state() == CLAIM_COPY)
+		return ST_OK;
 	if (keep_up(generation, nap_us) != ST_OK &&
 		wal_generation_open(generation)) /* else another node sees to it */
 		complain("the map of shards cannot be brought up to date");

@@ -6,11 +6,15 @@
 
 #include "common/proto.h"
 #include "port/clock.h"
+#include "replication/claim.h"
 #include "replication/mapper.h"
 #include "replication/replstate.h"
 #include "replication/shard_link.h"
 
+#define MAPPER_TIMEOUT_MS 5000
+
 /* ---- map_call.c: SHARD_MAP with this action, as link_request() */
+#define MAP_CALL_HEAD 8 /* action, flags, two times 0, u32 deadline */
 KV_CHECK Status map_call(ShardLink *l, Slice addresses, ProtoMapAction action, Slice payload, Slice *answer);
 
 /* ---- own_nodes.c */
@@ -19,8 +23,45 @@ KV_CHECK Status map_call(ShardLink *l, Slice addresses, ProtoMapAction action, S
  * says; it stays where the nodes do not know better, and names stay names.
  */
 KV_CHECK Status own_nodes(Slice known, Buf *out);
+/* Is one of these the address of a node of this shard? No node is asked. */
+bool own_nodes_are_among(Slice addresses);
+
+/* ---- claim.c: the mapper */
+/* Leader of shard `id`: check the claim if that is due. claim_state() has the result. BUSY: it is not known yet. */
+KV_CHECK Status claim_check(uint32_t generation, uint16_t id);
+/* A node that does not lead leaves the check to its leader. */
+KV_CHECK Status claim_follow(void);
+
+/* ---- original.c */
+typedef struct OriginalSearch {
+	const ShardInfo *shard; /* this one */
+	bool restored;          /* the original may run although the map lists this node */
+	/* the result, of all calls so far */
+	bool found, unsure;
+	char address[MEMBERSHIP_ADDRESS_MAX + 1], why[STATUS_DETAIL_MAX / 2];
+} OriginalSearch;
+void original_search(OriginalSearch *search, Slice addresses);
+
+/* ---- readdress.c */
+/* Does shard_addresses have a value that has not counted yet? */
+KV_CHECK Status readdress_is_due(bool *due);
+/* If so, put its addresses into h. */
+KV_CHECK Status readdress_map(Home *h);
+KV_CHECK Status readdress_done(void);
+
+/* ---- rejoin.c */
+/* Make h newer than every map that other shards may have. */
+void rejoin_as_home(Home *h, bool restored);
+/* End moves out of this shard, and make its table agree with moves that only the map knows of. */
+KV_CHECK Status rejoin_ranges(uint32_t generation, const Home *h);
+
+/* ---- announce.c: the home's mapper */
+void announce_begin(void);
+/* After announce_begin(): send h to the shards that have not got it yet. */
+KV_CHECK Status announce_map(const Home *h);
 
 /* ---- report.c */
+#define REPORT_HEAD 20
 /* What the home has to know of this shard and h, this node's map, does not tell. */
 KV_CHECK Status report_make(const Home *h, Buf *out);
 /* The home's side, for map_change(): arg is the report, a Slice. */

@@ -112,6 +112,25 @@ own_address(char out[MEMBERSHIP_ADDRESS_MAX + 1])
 	return address_of_self(peers, out);
 }
 
+bool
+own_nodes_are_among(Slice addresses)
+{
+	char self[MEMBERSHIP_ADDRESS_MAX + 1];
+	bool has_address = own_address(self) == ST_OK;
+	ReplView v;
+	Slice one;
+
+	replstate_view(&v);
+	while (shard_next_address(&addresses, &one)) {
+		if (has_address && is_same(one, slice_str(self)))
+			return true;
+		for (int i = 0; i < v.n; i++)
+			if (v.peer[i].id != v.self && is_same(one, slice_str(v.peer[i].client_address)))
+				return true;
+	}
+	return false;
+}
+
 Status
 own_nodes(Slice known, Buf *out)
 {

@@ -13,7 +13,6 @@
 
 #include "storage/shard.h"
 
-#define HEAD 20
 #define RANGE_HEAD 10
 
 static Slice
@@ -66,6 +65,9 @@ report_is_in_vain(const Ownership *o, const HomeMove *m)
 	const OwnedRange *r = &o->range[ownership_find(o, slice_of(NULL, 0), cut_slice(&m->start))];
 	bool elsewhere = r->state == RANGE_NONE || r->state == RANGE_GONE;
 
+	/* The range came by a move that a restored home did not know of. */
+	if (r->state == RANGE_OWNED && r->move < m->move)
+		return true;
 	/* Never begun and not to be begun, or forgotten. */
 	return elsewhere && (m->state == HOME_ENDS || (r->state == RANGE_NONE && r->move >= m->move));
 }
@@ -94,7 +96,7 @@ report_make(const Home *h, Buf *out)
 	uint64_t number;
 	const Ownership *o = shard_table(&number);
 	const ShardInfo *self = o != NULL ? shard_map_shard(&h->map, o->self) : NULL;
-	uint8_t head[HEAD] = { 0 };
+	uint8_t head[REPORT_HEAD] = { 0 };
 	uint32_t ranges = 0, moves = 0;
 	Buf addresses = { 0 };
 	Status st;
@@ -103,6 +105,9 @@ report_make(const Home *h, Buf *out)
 	if (self == NULL)
 		return status_fail(ST_INTERNAL, "the map of shards does not know this one");
 	st = own_nodes(self->addresses, &addresses);
+	/* Only news: else a shard that was replaced would take its place back before it hears of that. */
+	if (slice_eq(slice_buf(&addresses), self->addresses))
+		buf_clear(&addresses);
 	if (st == ST_OK)
 		st = buf_append(out, head, sizeof head);
 	if (st == ST_OK)
@@ -164,7 +169,7 @@ report_take(Home *h, void *arg, bool *changed)
 {
 	const Slice *report = arg;
 	Reader r = reader_of(report->data, report->len);
-	const uint8_t *head = reader_take(&r, HEAD);
+	const uint8_t *head = reader_take(&r, REPORT_HEAD);
 	uint16_t id = head != NULL ? get_u16(head) : 0;
 	const uint8_t *addresses = head != NULL ? reader_take(&r, get_u16(head + 2)) : NULL;
 
@@ -190,7 +195,7 @@ map_take_report(Slice report, int timeout_ms, Buf *news)
 	Home h = { 0 };
 	Status st = map_load(&h, &version);
 
-	if (report.len < HEAD)
+	if (report.len < REPORT_HEAD)
 		st = status_fail(ST_BAD_REQUEST, "a report of a shard is cut off");
 	if (st == ST_OK && map_is_home(&h)) /* else whoever asks hears which shard is the home */
 		st = map_change(&h, report_take, &report, timeout_ms);

@@ -14,6 +14,7 @@
 #include "mover_internal.h"
 #include "port/clock.h"
 #include "port/proc.h"
+#include "replication/claim.h"
 #include "replication/mapper.h"
 #include "replication/replstate.h"
 #include "shard/pace.h"
@@ -532,6 +533,19 @@ wait_for_room(void)
 	return now == MOVE_NO_TROUBLE ? 0 : now == MOVE_RANGES ? AGAIN_US : REST_US;
 }
 
+/* A copy of this shard would take the range away from the original. The mapper wakes the mover after its check. */
+static bool
+may_move(uint32_t generation)
+{
+	if (!wal_generation_open(generation))
+		return false;
+	if (claim_is_checked(generation))
+		return true;
+	if (claim_state() != CLAIM_COPY)
+		mapper_hurry();
+	return false;
+}
+
 Status
 mover_step(uint64_t *nap_us)
 {
@@ -539,7 +553,7 @@ mover_step(uint64_t *nap_us)
 	Status st;
 
 	*nap_us = IDLE_US;
-	if (!wal_generation_open(generation) || ((!job.busy || is_overtaken(generation)) && !begin(generation))) {
+	if (!may_move(generation) || ((!job.busy || is_overtaken(generation)) && !begin(generation))) {
 		if (job.busy || job.told_move != 0) { /* what follows is another node's, or there is nothing */
 			stop();
 			source_leave();

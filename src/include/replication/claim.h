@@ -1,0 +1,40 @@
+/*
+ * claim.h - may this node act as its shard, or is it a copy of a shard that runs elsewhere?
+ *
+ * A restored or copied data directory says that it is shard X, as its original does. Before such a node tells other
+ * shards its address or moves a range, its mapper looks for the original at the addresses that the map has for X. If
+ * the original answers, this node is a copy: it serves nothing until somebody removes CLAIM_COPY_FILE.
+ */
+#ifndef REPLICATION_CLAIM_H
+#define REPLICATION_CLAIM_H
+
+#include <stdbool.h>
+#include <stdint.h>
+
+#include "common/bytes.h"
+
+/* The data was restored or recovered, and the shard has not taken its place among the others since. */
+#define CLAIM_RESTORED_FILE "kvd.restored"
+/* The original was found running. The file says where, for people. */
+#define CLAIM_COPY_FILE "kvd.copy"
+
+typedef enum ClaimState {
+	CLAIM_UNCHECKED, /* an ordinary start: the node serves, so that it does not depend on other shards */
+	CLAIM_HOLDS,
+	CLAIM_WAITS, /* restored, or given new addresses: the node serves after the check */
+	CLAIM_COPY
+} ClaimState;
+
+/* Postmaster, at each start, before there are other processes. `apart`: the node never meets other shards. */
+KV_CHECK Status claim_load(bool apart);
+
+/* ---- any process */
+ClaimState claim_state(void);
+/* STARTING, with the reason: this node does not serve as its shard. */
+KV_CHECK Status claim_serves(void);
+/* Has the claim been checked since this node became the leader? Ranges move here only then. */
+bool claim_is_checked(uint32_t generation);
+/* Append what tells this running server from every other one, also from a copy of its directory. */
+KV_CHECK Status claim_put_run(Buf *out);
+
+#endif

@@ -1,0 +1,83 @@
+/*
+ * announce.c - a home with new addresses sends its map to the other shards, which could not ask for it.
+ *
+ * The home's mapper sends, a backend of the other shard's leader stores.
+ */
+#include "mapper_internal.h"
+
+#define ANSWER_MS 2000
+
+static bool is_due;
+static bool has_heard[SHARD_ID_MAX + 1];
+
+void
+announce_begin(void)
+{
+	is_due = true;
+	memset(has_heard, 0, sizeof has_heard);
+}
+
+static Status
+tell(const ShardInfo *s, Slice map)
+{
+	ShardLink link = SHARD_LINK_CLOSED;
+	Slice answer;
+	Status st;
+
+	link.client.answer_ms = ANSWER_MS;
+	st = map_call(&link, s->addresses, PROTO_MAP_ANNOUNCE, map, &answer);
+	link_close(&link);
+	/* An older release refuses the action, and has to hear of the map from other shards. */
+	return st == ST_BAD_REQUEST ? ST_OK : st;
+}
+
+Status
+announce_map(const Home *h)
+{
+	size_t n;
+	const ShardInfo *s = shard_map_shards(&h->map, &n);
+	Buf map = { 0 };
+	Status st;
+
+	if (!is_due)
+		return ST_OK;
+	st = home_encode(h, &map);
+	is_due = st != ST_OK;
+	for (size_t i = 1; i < n && st == ST_OK; i++) {
+		if (!has_heard[s[i].id])
+			has_heard[s[i].id] = tell(&s[i], slice_buf(&map)) == ST_OK;
+		is_due |= !has_heard[s[i].id];
+	}
+	buf_free(&map);
+	return st;
+}
+
+/* Only this shard's own home may replace its map. */
+static bool
+is_from_home(const Home *own, const Home *news)
+{
+	const ShardInfo *home = shard_map_shard(&own->map, home_id(&news->map));
+
+	return home != NULL && !map_is_home(own) && !map_is_home(news) &&
+		   slice_eq(home->name, shard_map_shard(&news->map, home->id)->name);
+}
+
+Status
+map_take_announcement(Slice map, int timeout_ms)
+{
+	uint32_t generation = wal_generation();
+	uint64_t version;
+	Home own = { 0 }, news = { 0 };
+	Status st = home_decode(&news, map);
+
+	if (st == ST_OK)
+		st = map_load(&own, &version);
+	if (st == ST_CORRUPT || st == ST_NOT_FOUND || (st == ST_OK && !is_from_home(&own, &news)))
+		st = status_fail(ST_BAD_REQUEST, "this is not a map from the home of this shard");
+	if (st == ST_OK && news.map.version > own.map.version)
+		st = map_store(generation, &news, version, timeout_ms);
+	home_free(&own);
+	home_free(&news);
+	mapper_hurry();
+	return st;
+}

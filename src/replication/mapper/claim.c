@@ -1,0 +1,264 @@
+/*
+ * claim.c - the state of this node's claim to be its shard, and the check that decides it.
+ *
+ * The mapper writes the state, all processes read it. A leader checks when it begins to lead, and whenever the map
+ * gives other addresses for its shard. A node that the map lists and that was not restored asks nobody but one other
+ * shard for its map.
+ */
+#include <stdio.h>
+
+#include "mapper_internal.h"
+
+#include "common/elog.h"
+#include "ipc/nodestate.h"
+#include "ipc/procslot.h"
+#include "port/fs.h"
+#include "storage/shard.h"
+
+#define ANSWER_MS 2000
+#define COPY_ADVICE                                                                                          \
+	"To look at its data, stop it, rename " CLAIM_COPY_FILE                                                  \
+	" in its directory to kvd.apart, and start it. To let it "                                               \
+	"replace the original, stop the original and remove " CLAIM_COPY_FILE
+
+static Buf checked_addresses; /* what the map said of this shard at the last check */
+
+static Status
+file_exists(const char *name, bool *exists)
+{
+	int fd;
+	Status st = fs_open(name, FS_READ, &fd);
+
+	*exists = st == ST_OK;
+	if (st == ST_NOT_FOUND)
+		return ST_OK;
+	return st == ST_OK ? fs_close(fd) : st;
+}
+
+static void
+set_state(ClaimState state)
+{
+	atomic_store(&nodestate()->claim, state);
+}
+
+Status
+claim_load(bool apart)
+{
+	bool copy, restored, readdress;
+
+	if (apart) {
+		set_state(CLAIM_HOLDS);
+		return ST_OK;
+	}
+	KV_TRY(file_exists(CLAIM_COPY_FILE, &copy));
+	KV_TRY(file_exists(CLAIM_RESTORED_FILE, &restored));
+	KV_TRY(readdress_is_due(&readdress));
+	if (copy)
+		elog(LOG_LEVEL_WARNING, "this node serves nothing: it is a copy of a shard that was found running "
+								"elsewhere. " COPY_ADVICE);
+	set_state(copy ? CLAIM_COPY : restored || readdress ? CLAIM_WAITS : CLAIM_UNCHECKED);
+	return ST_OK;
+}
+
+ClaimState
+claim_state(void)
+{
+	return (ClaimState) atomic_load(&nodestate()->claim);
+}
+
+Status
+claim_serves(void)
+{
+	switch (claim_state()) {
+	case CLAIM_WAITS:
+		return status_fail(ST_STARTING, "this shard does not serve before it knows that its original has "
+										"stopped; its log says more");
+	case CLAIM_COPY:
+		return status_fail(ST_STARTING,
+						   "this node is a copy of a shard that was found running elsewhere. " COPY_ADVICE);
+	default:
+		return ST_OK;
+	}
+}
+
+bool
+claim_is_checked(uint32_t generation)
+{
+	return claim_state() == CLAIM_HOLDS && atomic_load(&nodestate()->claim_generation) == generation;
+}
+
+static Status
+become_copy(const ShardInfo *self, const char *original)
+{
+	char text[STATUS_DETAIL_MAX];
+
+	snprintf(text, sizeof text, "this node is a copy of shard %.*s, which runs at %s", (int) self->name.len,
+			 (const char *) self->name.data, original);
+	KV_TRY(fs_replace_file(CLAIM_COPY_FILE, text, strlen(text)));
+	set_state(CLAIM_COPY);
+	elog(LOG_LEVEL_WARNING, "%s, so it serves nothing. " COPY_ADVICE, text);
+	return ST_OK;
+}
+
+/* The map of another shard. A report without addresses, ranges or moves changes nothing there. */
+static Status
+ask_for_map(const ShardInfo *other, uint16_t self, Home *out)
+{
+	ShardLink link = SHARD_LINK_CLOSED;
+	uint8_t report[REPORT_HEAD] = { 0 };
+	Slice answer;
+	Status st;
+
+	put_u16(report, self);
+	link.client.answer_ms = ANSWER_MS;
+	st = map_call(&link, other->addresses, PROTO_MAP_REPORT, slice_of(report, sizeof report), &answer);
+	if (st == ST_OK)
+		st = home_decode(out, answer);
+	link_close(&link);
+	return st;
+}
+
+/*
+ * The original may have got other addresses since this node's map was stored, so other shards are asked for theirs.
+ * *newest: the newest of their maps. A shard that does not answer has no say.
+ */
+static void
+search_by_others(const Home *h, OriginalSearch *search, Home *newest)
+{
+	size_t n;
+	const ShardInfo *s = shard_map_shards(&h->map, &n);
+
+	for (size_t i = 0; i < n && !search->found; i++) {
+		const ShardInfo *self;
+		Home other = { 0 };
+
+		if (s[i].id == search->shard->id || ask_for_map(&s[i], search->shard->id, &other) != ST_OK)
+			continue;
+		self = shard_map_shard(&other.map, search->shard->id);
+		if (self != NULL && (search->restored || other.map.version > h->map.version))
+			original_search(search, self->addresses);
+		if (self != NULL && other.map.version > newest->map.version) {
+			home_free(newest);
+			*newest = other;
+		} else
+			home_free(&other);
+		if (!search->restored)
+			return;
+	}
+}
+
+static Status
+forget_restore(void)
+{
+	Status st = fs_unlink(CLAIM_RESTORED_FILE);
+
+	if (st == ST_NOT_FOUND)
+		return ST_OK;
+	return st == ST_OK ? fs_sync_dir(".") : st;
+}
+
+/* The original is not running: this shard takes its place. Each step may be done again. */
+static Status
+take_place(uint32_t generation, Home *h, uint64_t version, Home *newest)
+{
+	Home *map = newest->map.version > h->map.version ? newest : h;
+	bool restored;
+
+	KV_TRY(file_exists(CLAIM_RESTORED_FILE, &restored));
+	if (map == newest)
+		KV_TRY(readdress_map(map));
+	if (map_is_home(map))
+		rejoin_as_home(map, restored);
+	KV_TRY(map_store(generation, map, version, MAPPER_TIMEOUT_MS));
+	if (restored)
+		KV_TRY(rejoin_ranges(generation, map));
+	KV_TRY(readdress_done());
+	return forget_restore();
+}
+
+static Status
+check(uint32_t generation, Home *h, uint64_t version, const ShardInfo *self)
+{
+	OriginalSearch search = { .shard = self, .restored = claim_state() == CLAIM_WAITS };
+	Home newest = { 0 };
+	bool readdress;
+	Status st;
+
+	KV_TRY(readdress_is_due(&readdress));
+	KV_TRY(readdress_map(h));
+	original_search(&search, self->addresses);
+	if (!claim_is_checked(generation))
+		search_by_others(h, &search, &newest);
+	if (search.found)
+		st = become_copy(self, search.address);
+	else if (search.unsure && !readdress)
+		st = status_fail(ST_BUSY,
+						 "shard %.*s may still run at %s (%s): stop it, or set shard_addresses if another "
+						 "program has that address",
+						 (int) self->name.len, (const char *) self->name.data, search.address, search.why);
+	else if (search.restored)
+		st = take_place(generation, h, version, &newest);
+	else
+		st = ST_OK;
+	home_free(&newest);
+	return st;
+}
+
+/* Somebody who removes the file wants the check once more. */
+static Status
+look_at_copy_file(void)
+{
+	bool exists;
+
+	KV_TRY(file_exists(CLAIM_COPY_FILE, &exists));
+	if (!exists)
+		set_state(CLAIM_WAITS);
+	return ST_OK;
+}
+
+Status
+claim_check(uint32_t generation, uint16_t id)
+{
+	uint64_t version;
+	Home h = { 0 };
+	Buf addresses = { 0 };
+	const ShardInfo *self;
+	Status st;
+
+	if (claim_state() == CLAIM_COPY)
+		KV_TRY(look_at_copy_file());
+	if (claim_state() == CLAIM_COPY)
+		return ST_OK;
+	KV_TRY(map_load(&h, &version));
+	self = shard_map_shard(&h.map, id);
+	st = self != NULL ? buf_set(&addresses, self->addresses) : ST_OK;
+	if (st == ST_OK && self != NULL &&
+		!(claim_is_checked(generation) && slice_eq(self->addresses, slice_buf(&checked_addresses))))
+		st = check(generation, &h, version, self);
+	if (st == ST_OK)
+		st = buf_set(&checked_addresses, slice_buf(&addresses));
+	buf_free(&addresses);
+	home_free(&h);
+	if (st != ST_OK || claim_state() == CLAIM_COPY || claim_is_checked(generation))
+		return st;
+	atomic_store(&nodestate()->claim_generation, generation);
+	set_state(CLAIM_HOLDS);
+	procslot_wake(PROC_MOVER);
+	return ST_OK;
+}
+
+Status
+claim_follow(void)
+{
+	ReplView v;
+
+	if (claim_state() == CLAIM_HOLDS || claim_state() == CLAIM_COPY)
+		return ST_OK;
+	replstate_view(&v);
+	if (v.leader == 0 || v.leader == v.self)
+		return ST_OK;
+	KV_TRY(readdress_done());
+	KV_TRY(forget_restore());
+	set_state(CLAIM_HOLDS);
+	return ST_OK;
+}

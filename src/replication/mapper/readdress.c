@@ -1,0 +1,102 @@
+/*
+ * readdress.c - the setting shard_addresses: shards that all have new addresses find each other by it.
+ *
+ * The map follows the nodes by itself afterwards, so a value counts only once. A file keeps the value that has counted.
+ * The postmaster and the mapper.
+ */
+#include <stdlib.h>
+
+#include "mapper_internal.h"
+
+#include "common/config.h"
+#include "common/elog.h"
+#include "port/fs.h"
+#include "shard/shard_list.h"
+
+#define USED_FILE "kvd.addresses"
+#define USED_MAX 65536
+
+/* *list points into *bytes. */
+static Status
+parse(Buf *bytes, ShardMap *list)
+{
+	if (shard_list_map(config.shard_addresses, PLACEMENT_HASHED, bytes) != ST_OK)
+		return status_prefix(ST_BAD_SETTING, "shard_addresses is written like shards");
+	return shard_map_decode(list, slice_buf(bytes));
+}
+
+Status
+readdress_check_setting(void)
+{
+	ShardMap list = { 0 };
+	Buf bytes = { 0 };
+	Status st = config.shard_addresses[0] != '\0' ? parse(&bytes, &list) : ST_OK;
+
+	shard_map_free(&list);
+	buf_free(&bytes);
+	return st;
+}
+
+Status
+readdress_is_due(bool *due)
+{
+	char *used;
+	size_t len;
+	Status st;
+
+	*due = config.shard_addresses[0] != '\0';
+	if (!*due)
+		return ST_OK;
+	st = fs_read_file(USED_FILE, USED_MAX, &used, &len);
+	if (st != ST_OK)
+		return st == ST_NOT_FOUND ? ST_OK : st;
+	*due = strcmp(used, config.shard_addresses) != 0;
+	free(used);
+	return ST_OK;
+}
+
+static Status
+apply(Home *h, const ShardMap *list)
+{
+	size_t n;
+	const ShardInfo *s = shard_map_shards(list, &n);
+
+	for (size_t i = 0; i < n; i++) {
+		const ShardInfo *known = home_find(h, s[i].name);
+
+		if (known != NULL)
+			KV_TRY(home_replace_addresses(h, known->id, s[i].addresses));
+		else
+			elog(LOG_LEVEL_WARNING, "shard_addresses names the shard %.*s, which the map does not have",
+				 (int) s[i].name.len, (const char *) s[i].name.data);
+	}
+	return ST_OK;
+}
+
+Status
+readdress_map(Home *h)
+{
+	ShardMap list = { 0 };
+	Buf bytes = { 0 };
+	bool due;
+	Status st;
+
+	KV_TRY(readdress_is_due(&due));
+	if (!due)
+		return ST_OK;
+	st = parse(&bytes, &list);
+	if (st == ST_OK)
+		st = apply(h, &list);
+	shard_map_free(&list);
+	buf_free(&bytes);
+	return st;
+}
+
+Status
+readdress_done(void)
+{
+	bool due;
+
+	KV_TRY(readdress_is_due(&due));
+	return due ? fs_replace_file(USED_FILE, config.shard_addresses, strlen(config.shard_addresses)) : ST_OK;
+}
