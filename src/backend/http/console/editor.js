@@ -9,7 +9,7 @@ import { AS_TYPED, byId, fill, make } from './dom.js';
 import { formatSize, formatSpan } from './format.js';
 import { addressOf, readKey, sentence, writeKey } from './server.js';
 
-/** @typedef {import('./server.js').Status} Status */
+/** @typedef {import('./server.js').Role} Role */
 /** @typedef {import('./server.js').Value} Value */
 
 const dialog = /** @type {HTMLDialogElement} */ (byId('dialog'));
@@ -22,7 +22,7 @@ let current = null;
 class Editor {
 	/**
 	 * @param {Uint8Array | null} key  null: a new one
-	 * @param {Status | null} server
+	 * @param {Role | null} server
 	 * @param {() => void} changed
 	 */
 	constructor(key, server, changed) {
@@ -225,7 +225,7 @@ function shortSpan(ms) {
 
 /**
  * @param {Uint8Array | null} key  null: a new one
- * @param {Status | null} server
+ * @param {Role | null} server
  * @param {() => void} changed     called when something was stored or deleted
  */
 export function editKey(key, server, changed) {

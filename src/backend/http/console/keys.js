@@ -8,13 +8,13 @@ import { count, formatSize, formatSpan } from './format.js';
 import { findKeys } from './server.js';
 
 /** @typedef {import('./server.js').Row} Row */
-/** @typedef {import('./server.js').Status} Status */
+/** @typedef {import('./server.js').Role} Role */
 
 /** A longer key is cut in the list. */
 const KEY_SHOWN = 300;
 const TYPING_MS = 200;
 
-/** @type {Status | null} */
+/** @type {Role | null} */
 let server = null;
 /** Of the newest search: an answer to an older one is thrown away. */
 let search = 0;
@@ -79,7 +79,7 @@ export function showKeys(prefix) {
 
 /**
  * Where keys can be changed, if not here.
- * @param {Status} status
+ * @param {Role} status
  */
 export function knowServer(status) {
 	const changed = server === null || server.role !== status.role || server.leader !== status.leader;
@@ -88,7 +88,7 @@ export function knowServer(status) {
 	if (!changed)
 		return;
 	const elsewhere = follows() && status.leader_address
-		&& make('a', { href: `http://${status.leader_address}/#/keys` }, status.leader);
+		&& make('a', { href: `//${status.leader_address}/#/keys` }, status.leader);
 	fill(byId('elsewhere'), ...(elsewhere ? ['Keys can be changed on ', elsewhere, ', which leads.'] : []));
 	if (!byId('keys').hidden)
 		void find(false);

@@ -5,8 +5,8 @@ import { byId, setText } from './dom.js';
 import { formatSpan } from './format.js';
 import { remember } from './history.js';
 import { knowServer, showKeys } from './keys.js';
-import { showLost, showOverview } from './overview.js';
-import { getStatus, Refusal } from './server.js';
+import { showDenied, showLost, showOverview } from './overview.js';
+import { Denial, getRole, getStatus, Refusal } from './server.js';
 import { showSettings } from './settings.js';
 
 const POLL_MS = 1000;
@@ -41,21 +41,42 @@ async function shown() {
 		await new Promise((done) => { document.addEventListener('visibilitychange', done, { once: true }); });
 }
 
+/** Of the server when the page was loaded. */
+let version = '';
+/** The status was refused. It is not asked for again, since each refusal is a line of the audit log. */
+let denied = false;
+
+async function refreshStatus() {
+	const status = await getStatus();
+	version = version || status.version;
+	if (version !== status.version && !document.querySelector('dialog[open]'))
+		location.reload(); /* the server has a newer page now */
+	setText(byId('node'), status.node);
+	document.title = `${status.node} · kvd`;
+	showOverview(status, remember(status));
+	knowServer(status);
+}
+
+async function refresh() {
+	try {
+		if (!denied)
+			return await refreshStatus();
+	} catch (error) {
+		if (!(error instanceof Denial))
+			throw error;
+		denied = true;
+	}
+	knowServer(await getRole());
+	showDenied();
+}
+
 async function watch() {
 	let failures = 0;
-	let version = '';
 	let heard = Date.now();
 	for (;;) {
 		await shown();
 		try {
-			const status = await getStatus();
-			version = version || status.version;
-			if (version !== status.version && !document.querySelector('dialog[open]'))
-				location.reload(); /* the server has a newer page now */
-			setText(byId('node'), status.node);
-			document.title = `${status.node} · kvd`;
-			showOverview(status, remember(status));
-			knowServer(status);
+			await refresh();
 			failures = 0;
 			heard = Date.now();
 		} catch (error) {
@@ -67,7 +88,7 @@ async function watch() {
 		}
 		byId('lost').hidden = failures === 0 || !byId('overview').hidden; /* which says so itself */
 		document.body.classList.toggle('stale', failures > 0);
-		await sleep(failures > PATIENCE ? 5 * POLL_MS : POLL_MS);
+		await sleep(denied || failures > PATIENCE ? 5 * POLL_MS : POLL_MS);
 	}
 }
 

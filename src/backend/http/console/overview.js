@@ -73,7 +73,7 @@ function showHealth(status) {
 		+ `Up for ${formatSpan(status.time_ms - status.started_ms)}, ${formatSize(status.figures['space.free'])} free `
 		+ 'on its disk.');
 	byId('first').hidden = status.keys !== 0 || status.role !== 'leader';
-	setText(byId('first-command'), `curl -X PUT --data-binary world ${location.host}/v1/kv/hello`);
+	setText(byId('first-command'), `curl -X PUT --data-binary world ${location.origin}${location.pathname}v1/kv/hello`);
 }
 
 /**
@@ -85,6 +85,14 @@ export function showLost(why) {
 	byId('first').hidden = true;
 	setText(byId('headline'), 'No answer.');
 	setText(byId('summary'), why);
+}
+
+/** The user may work with keys, but may not see how the server does. */
+export function showDenied() {
+	delete byId('health').dataset.state;
+	byId('first').hidden = true;
+	setText(byId('headline'), 'You may not see this page.');
+	setText(byId('summary'), 'The overview needs the permission --monitor. The page Keys works without it.');
 }
 
 /* ---- nodes */
@@ -111,7 +119,7 @@ function stateOf(member) {
 function memberRow(member, connections) {
 	const [state, text] = stateOf(member);
 	const name = member.self || !member.address ? make('b', {}, member.name)
-		: make('a', { href: `http://${member.address}/` }, member.name);
+		: make('a', { href: `//${member.address}/` }, member.name);
 	return make('li', { 'data-state': state },
 		name, make('span', { class: 'what' }, member.self ? `this node, ${count(connections, 'connection')}`
 			: member.role === 'learner' ? 'learner' : ''),

@@ -1,6 +1,6 @@
 /**
  * server.js - what the page asks of the server it came from. One request after the other: each connection is a process
- * there.
+ * there. Paths are relative, so that a proxy can serve the page under any path.
  */
 import { bytesOf, bytesOfBase64, percentBytes } from './bytes.js';
 
@@ -71,6 +71,9 @@ export function ask(path, options = {}) {
 /** What the server says against a request; its text is for people. */
 export class Refusal extends Error {}
 
+/** The user may not do this. */
+export class Denial extends Refusal {}
+
 /**
  * What an answer that is an error says.
  * @param {Response} answer
@@ -81,7 +84,8 @@ async function refusalOf(answer) {
 		return new Refusal('This node does not lead any more.');
 	const text = await answer.text();
 	try {
-		return new Refusal(sentence(JSON.parse(text).message));
+		const { error, message } = JSON.parse(text);
+		return new (error === 'DENIED' ? Denial : Refusal)(sentence(message));
 	} catch {
 		return new Refusal(`The server answered ${answer.status}.`);
 	}
@@ -98,10 +102,22 @@ export function sentence(text) {
  * @returns {Promise<Status>}
  */
 export async function getStatus() {
-	const answer = await ask('/v1/status');
+	const answer = await ask('v1/status');
 	if (!answer.ok)
 		throw await refusalOf(answer);
 	return answer.json();
+}
+
+/** @typedef {Pick<Status, 'role' | 'leader' | 'leader_address'>} Role  whether keys can be changed here */
+
+/**
+ * For a user who may not see the status.
+ * @returns {Promise<Role>}
+ */
+export async function getRole() {
+	const answer = await ask('leader');
+	const address = /^the leader is (.*)/.exec(await answer.text())?.[1] || null;
+	return { role: answer.ok ? 'leader' : 'follower', leader: address, leader_address: address };
 }
 
 /* ---- keys */
@@ -132,7 +148,7 @@ export async function getStatus() {
 const SHOWN_MAX = 1024 * 1024;
 
 /** @param {Uint8Array} key */
-export const addressOf = (key) => `/v1/kv?key=${percentBytes(key)}`;
+export const addressOf = (key) => `v1/kv?key=${percentBytes(key)}`;
 
 /**
  * @param {Record<string, any>} line
@@ -153,7 +169,10 @@ function bytesIn(line, name) {
  */
 export async function findKeys(prefix, cursor, local) {
 	const from = cursor ? `cursor=${encodeURIComponent(cursor)}` : `prefix=${percentBytes(prefix)}&limit=100`;
-	const answer = await ask(`/v1/scan?${from}&preview=100${local ? '&freshness=local' : ''}`);
+	const path = `v1/scan?${from}&preview=100${local ? '&freshness=local' : ''}`;
+	let answer = await ask(path);
+	if (answer.status === 403) /* then the keys that this user may read */
+		answer = await ask(`${path}&readable`);
 	if (!answer.ok)
 		throw await refusalOf(answer);
 	const lines = (await answer.text()).trimEnd().split('\n').map((line) => JSON.parse(line));
@@ -226,7 +245,7 @@ export async function writeKey(key, value, tag, options = '') {
 
 /** @returns {Promise<Setting[]>} */
 export async function getSettings() {
-	const answer = await ask('/v1/settings');
+	const answer = await ask('v1/settings');
 	if (!answer.ok)
 		throw await refusalOf(answer);
 	return answer.json();
@@ -237,7 +256,7 @@ export async function getSettings() {
  * @param {string | null} value  null: the default
  */
 export async function changeSetting(name, value) {
-	const answer = await ask('/v1/settings', { method: 'PUT', body: JSON.stringify({ [name]: value }) });
+	const answer = await ask('v1/settings', { method: 'PUT', body: JSON.stringify({ [name]: value }) });
 	if (!answer.ok)
 		throw await refusalOf(answer);
 }
