@@ -129,7 +129,7 @@ is(ask('PUT', $_, 'x'), '400 BAD_REQUEST', "PUT $_")
 	for '/v1/kv/', '/v1/kv', '/v1/kv/a%2', '/v1/kv/a%zz', '/v1/kv/a?ttl=0', '/v1/kv/a?ttl=5y', '/v1/kv/a?ttl=60',
 	'/v1/kv/a?tll=5s', '/v1/kv/a?freshness=local', '/v1/kv/a?key=b', '/v1/kv/a?ttl=5s&keep_ttl';
 is(ask('PUT', '/v1/kv/a', 'x', $_), '400 BAD_REQUEST', $_)
-	for 'If-Match: 5', 'If-Match: "1", "2"', 'If-None-Match: "5"';
+	for 'If-Match: 5', 'If-Match: "1", 2', 'If-None-Match: "5"';
 is(ask('PUT', '/v1/kv/a', 'x', 'Origin: http://evil.example'), '403 BAD_REQUEST', 'a page of another site');
 is(ask('POST', '/v1/kv/a', 'x'), '400 BAD_REQUEST', 'POST without incr');
 is(ask('PATCH', '/v1/kv/a', 'x'), '405 BAD_REQUEST', 'PATCH');

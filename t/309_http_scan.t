@@ -90,7 +90,7 @@ my $next = scan('prefix=k&limit=1')->{last}{next};
 is(scan("cursor=$next&$_")->{code}, 400, "a cursor of another range: $_") for 'prefix=t', 'end=k2', 'reverse';
 is(scan("cursor=$_")->{code}, 400, "no cursor: '$_'") for '', 'x', 'AAAA', substr $next, 0, 8;
 is(scan($_)->{code}, 400, "?$_")
-	for 'limit=0', 'limit=x', 'prefix', 'prefix=a&start=b', 'reverse=1', 'ttl=5s', 'prefix=a&prefix=b', 'prefix=%0';
+	for 'limit=0', 'limit=x', 'prefix', 'prefix=a&start=b', 'reverse=2', 'ttl=5s', 'prefix=a&prefix=b', 'prefix=%0';
 # A cursor has to fit into a request: behind a longer key the page goes on.
 $client->put("long$_" . 'x' x 20_000, $_) for 1 .. 3;
 $client->put('longer', 'the end');

@@ -47,7 +47,7 @@ is(ask('GET', '/hello'), 404, '... and it is gone');
 is(ask('PUT', '/x', $_), 400, "PUT $_")
 	for 'world', '', '"world"', '{"val":"x"}', '{"value":"x"', '{"value":"x"} y', '{"value":null}', '{}', '{"ttl":5}',
 	'{"value":1,"value":2}', '{"value":1,"ttl":0}', '{"value":1,"ttl":-1}', '{"value":1,"ttl":1.5}',
-	'{"value":1,"ttl":"5"}', '{"value":1,"ttl":99999999999999}', '{"value64":"?"}', "{\"value\":\"\xff\"}",
+	'{"value":1,"ttl":"5s"}', '{"value":1,"ttl":99999999999999}', '{"value64":"?"}', "{\"value\":\"\xff\"}",
 	'[' x 500;
 is(ask('PUT', '/x?ttl=5s', '{"value":1,"ttl":5}'), 400, 'two TTLs');
 is(Kvd::Http->new($node->port)->ask(PUT => '/x', body => '{"value":"' . 'x' x 1100 . '"}')->{code}, 413, 'too large');

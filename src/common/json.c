@@ -233,6 +233,73 @@ json_u64(Json *j, uint64_t *out)
 	return status_fail(ST_USAGE, "\"%.*s\" is not a number from 0 to %" PRIu64, shown(j), from, UINT64_MAX);
 }
 
+/* Take the exponent of a number, if it has one; one that is too large for any whole number is cut. */
+static bool
+take_exponent(Json *j, int64_t *out)
+{
+	const char *from;
+	uint64_t n;
+	bool negative;
+
+	*out = 0;
+	if (j->p == j->end || (*j->p != 'e' && *j->p != 'E'))
+		return true;
+	j->p++;
+	negative = j->p < j->end && *j->p == '-';
+	j->p += j->p < j->end && (*j->p == '+' || *j->p == '-');
+	from = j->p;
+	if (!integer_parse_u64(slice_of(from, digits(j)), &n))
+		return false;
+	n = n < INT32_MAX ? n : INT32_MAX;
+	*out = negative ? -(int64_t) n : (int64_t) n;
+	return true;
+}
+
+/* Take a number without its sign. False: it is none, has a fraction, or does not fit. Exact: no floating point. */
+static bool
+take_whole(Json *j, uint64_t *out)
+{
+	const char *p = j->p, *end;
+	int64_t exponent, places = (int64_t) digits(j); /* digits before the point */
+
+	if (places == 0)
+		return false;
+	if (j->p < j->end && *j->p == '.') {
+		j->p++;
+		if (digits(j) == 0)
+			return false;
+	}
+	end = j->p;
+	if (!take_exponent(j, &exponent))
+		return false;
+	*out = 0;
+	for (places += exponent; p < end || (places > 0 && *out != 0); places--) {
+		uint64_t digit;
+
+		p += p < end && *p == '.';
+		digit = p < end ? (uint64_t) (*p++ - '0') : 0;
+		if (places <= 0 ? digit != 0
+						: __builtin_mul_overflow(*out, 10, out) || __builtin_add_overflow(*out, digit, out))
+			return false;
+	}
+	return true;
+}
+
+Status
+json_whole(Json *j, bool *negative, uint64_t *out)
+{
+	bool quoted = json_peek(j) == '"';
+	const char *from = j->p;
+
+	j->p += quoted;
+	*negative = j->p < j->end && *j->p == '-';
+	j->p += *negative;
+	if (take_whole(j, out) && (!quoted || (j->p < j->end && *j->p++ == '"')))
+		return ST_OK;
+	j->p = from;
+	return status_fail(ST_USAGE, "expected a whole number of at most 64 bits at '%.*s'", shown(j), from);
+}
+
 /* A number, exactly as it is written. */
 static Status
 copy_number(Json *j, Buf *out)

@@ -106,6 +106,7 @@ sub check_head
 	die "answer $code does not say where it ends\n" if !$framings && !has_no_body($r) && !closes($r);
 	die "answer $code has no Date\n" if $code >= 200 && !defined $field->{date};
 	die "answer $code has no $NEEDS{$code}\n" if $NEEDS{$code} && !defined $field->{ $NEEDS{$code} };
+	die "answer 304 has no Cache-Control\n" if $code == 304 && !$field->{'cache-control'};
 	die "answer $code has a body without Content-Type\n" if $field->{'content-length'} && !$field->{'content-type'};
 	return $r;
 }

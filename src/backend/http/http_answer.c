@@ -31,6 +31,7 @@ reason_of(int code)
 		{ 410, "Gone" },
 		{ 412, "Precondition Failed" },
 		{ 413, "Content Too Large" },
+		{ 415, "Unsupported Media Type" },
 		{ 421, "Misdirected Request" },
 		{ 500, "Internal Server Error" },
 		{ 503, "Service Unavailable" },
@@ -100,7 +101,9 @@ http_answer(Buf *out, const HttpHead *h, bool closing, const HttpAnswer *a)
 		p = put_number(stpcpy(p, "\r\nContent-Length: "), a->body.len);
 		p = stpcpy(stpcpy(p, "\r\nCache-Control: "), cache);
 		p = stpcpy(p, "\r\nX-Content-Type-Options: nosniff\r\n");
-	} else if (!a->streamed && a->code != 204 && a->code != 304) {
+	} else if (a->code == 304) {
+		p = stpcpy(stpcpy(stpcpy(p, "Cache-Control: "), cache), "\r\n"); /* as 200 has it: RFC 9110 15.4.5 */
+	} else if (!a->streamed && a->code != 204) {
 		p = stpcpy(p, "Content-Length: 0\r\n"); /* without it a client waits for a body: RFC 9112 6.3 */
 	}
 	out->len = (size_t) (stpcpy(p, "\r\n") - (char *) out->data);

@@ -7,9 +7,11 @@
 #include <string.h>
 
 #include "http_body.h"
+#include "http_head.h"
 
 #define CHUNK_LINE_MAX 256
 #define CHUNK_DIGITS 8
+#define TRAILER_MAX 16384 /* bytes of the fields after the last chunk */
 
 /* -1: none */
 static int
@@ -21,9 +23,8 @@ digit_of(uint8_t c)
 	return at != NULL ? (int) (at - digits) : -1;
 }
 
-/* The line in front of a chunk: its size and where it ends, 0 if not all of it has come. */
-static Status
-chunk_line(Slice in, size_t *size, size_t *end)
+Status
+http_chunk_line(Slice in, size_t *size, size_t *end)
 {
 	size_t digits = 0;
 
@@ -46,29 +47,64 @@ chunk_line(Slice in, size_t *size, size_t *end)
 	return ST_OK;
 }
 
+/* Fields may follow the last chunk, up to an empty line. They are discarded: RFC 9112 7.1.2. */
+static Status
+skip_trailer(HttpChunks *s, const uint8_t *p, size_t n, bool *whole)
+{
+	for (size_t i = s->at; i < n && !*whole; i++) {
+		bool after_return = i > s->at && p[i - 1] == '\r';
+
+		if (s->trailer + (i - s->at) >= TRAILER_MAX)
+			return status_fail(ST_BAD_REQUEST, "the fields after the last chunk have more than %d bytes",
+							   TRAILER_MAX);
+		if ((p[i] == '\n') != after_return || (p[i] < ' ' && p[i] != '\r' && p[i] != '\n' && p[i] != '\t'))
+			return status_fail(ST_BAD_REQUEST, "a line after the last chunk does not end in CR LF");
+		if (p[i] != '\n')
+			continue;
+		*whole = i == s->at + 1;
+		if (!*whole && !http_is_field(slice_of(p + s->at, i - s->at)))
+			return status_fail(ST_BAD_REQUEST, "a line after the last chunk is no field");
+		s->trailer += i + 1 - s->at;
+		s->at = i + 1;
+	}
+	return ST_OK;
+}
+
 Status
 http_chunks(HttpChunks *s, uint8_t *p, size_t n, size_t max, bool *whole)
 {
 	*whole = false;
-	for (;;) {
+	while (s->trailer == 0) {
 		size_t size, line;
 
-		KV_TRY(chunk_line(slice_of(p + s->at, n - s->at), &size, &line));
+		KV_TRY(http_chunk_line(slice_of(p + s->at, n - s->at), &size, &line));
 		if (line == 0)
 			return ST_OK;
+		if (size == 0) {
+			s->trailer = line;
+			s->at += line;
+			break;
+		}
 		if (s->len > max || size > max - s->len)
 			return status_fail(ST_VALUE_TOO_LARGE, "the body of this request has at most %zu bytes", max);
 		if (n - s->at < line + size + 2)
 			return ST_OK;
 		if (memcmp(p + s->at + line + size, "\r\n", 2) != 0)
-			return status_fail(ST_BAD_REQUEST, size > 0 ? "a chunk is longer than its size"
-														: "fields behind the last chunk are not taken");
+			return status_fail(ST_BAD_REQUEST, "a chunk is longer than its size");
 		memmove(p + s->len, p + s->at + line, size);
 		s->len += size;
 		s->at += line + size + 2;
-		if (size == 0) {
-			*whole = true;
-			return ST_OK;
-		}
 	}
+	return skip_trailer(s, p, n, whole);
+}
+
+size_t
+http_chunks_compact(HttpChunks *s, uint8_t *p, size_t n)
+{
+	size_t framing = s->at - s->len;
+
+	if (framing > 0)
+		memmove(p + s->len, p + s->at, n - s->at);
+	s->at = s->len;
+	return n - framing;
 }

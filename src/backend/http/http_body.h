@@ -13,6 +13,7 @@
 typedef struct HttpChunks {
 	size_t at;  /* so many bytes have been looked at */
 	size_t len; /* so many bytes of the body stand at the front */
+	size_t trailer; /* bytes since the last chunk began; 0: it has not */
 } HttpChunks;
 
 /*
@@ -21,5 +22,9 @@ typedef struct HttpChunks {
  * more than `max` bytes.
  */
 KV_CHECK Status http_chunks(HttpChunks *s, uint8_t *p, size_t n, size_t max, bool *whole);
+/* Of a body that is not whole: remove the framing that was looked at from p[0 .. n). Returns how many bytes are left. */
+size_t http_chunks_compact(HttpChunks *s, uint8_t *p, size_t n);
+/* The line in front of a chunk: its size, and where the line ends; *end 0: not all of it has come. BAD_REQUEST. */
+KV_CHECK Status http_chunk_line(Slice in, size_t *size, size_t *end);
 
 #endif

@@ -9,6 +9,8 @@
 #include "http_body.h"
 #include "http_head.h"
 
+#define HTTP_BODY_MAX ((size_t) 2 * KV_VALUE_MAX) /* bytes; no request has a larger body */
+
 /* A client, and what only this protocol has to know of it. */
 typedef struct HttpClient {
 	Client client; /* comes first: http_client() */
@@ -21,6 +23,7 @@ typedef struct HttpClient {
 	bool has_value; /* it is whole: */
 	Slice value;
 	const HttpHead *asked; /* the write that is being committed */
+	bool weak_match;       /* its If-Match has a weak ETag */
 	Status admitted;       /* http_admit(), of the request that is served */
 	bool met;              /* the next three members are known */
 	bool guarded;          /* it came from the loopback range, which a browser on this machine can reach */
@@ -61,6 +64,8 @@ KV_CHECK Status http_error(Buf *out, const HttpHead *h, bool closing, int code, 
  * version: of the value that is there, for CONDITION_FAILED; 0 none.
  */
 KV_CHECK Status http_refuse(HttpClient *k, const HttpHead *h, Status st, uint64_t version);
+/* Put the name of a member of JSON in front of the text of a failure. Returns st. */
+KV_CHECK Status http_in_member(Slice name, Status st);
 /* An answer that has begun can't go on. Returns what ends the connection. */
 KV_CHECK Status http_break_off(Status st);
 
@@ -110,13 +115,13 @@ KV_CHECK Status http_console(HttpClient *k, const HttpHead *h, HttpAnswer *a);
 /* http_status.c */
 KV_CHECK Status http_status(HttpClient *k, const HttpHead *h, HttpAnswer *a);
 /* ---- http_settings.c: /v1/settings */
-bool http_settings_wants_body(HttpClient *k, const HttpHead *h);
+bool http_settings_wants_body(HttpClient *k, const HttpHead *h, size_t *max);
 KV_CHECK Status http_settings(HttpClient *k, const HttpHead *h);
 /* ---- http_kv.c: /v1/kv */
-bool http_kv_wants_body(HttpClient *k, const HttpHead *h);
+bool http_kv_wants_body(HttpClient *k, const HttpHead *h, size_t *max);
 KV_CHECK Status http_kv(HttpClient *k, const HttpHead *h);
 /* ---- http_txn.c: /v1/txn */
-bool http_txn_wants_body(HttpClient *k, const HttpHead *h);
+bool http_txn_wants_body(HttpClient *k, const HttpHead *h, size_t *max);
 KV_CHECK Status http_txn(HttpClient *k, const HttpHead *h);
 /* Protocol.answer_write(), and the most that it appends for a plain write. */
 KV_CHECK Status http_kv_answer(Client *c, const WriteOutcome *o);

@@ -84,6 +84,14 @@ is_token(Slice s)
 	return s.len > 0;
 }
 
+bool
+http_is_field(Slice line)
+{
+	const uint8_t *colon = line.len > 0 ? memchr(line.data, ':', line.len) : NULL;
+
+	return colon != NULL && is_token(slice_of(line.data, (size_t) (colon - line.data)));
+}
+
 /* ---- where it ends -------------------------------------------------------- */
 
 Status
@@ -150,11 +158,11 @@ method_of(Slice word)
 static Slice
 cut_authority(Slice target, Slice *authority)
 {
-	const Slice scheme = slice_str("http://");
+	const Slice scheme = slice_str(target.len > 4 && lower(target.data[4]) == 's' ? "https://" : "http://");
 	const uint8_t *slash;
 
 	*authority = slice_of(NULL, 0);
-	if (target.len <= scheme.len || !http_same_word(slice_of(target.data, scheme.len), "http://"))
+	if (target.len <= scheme.len || !http_same_text(slice_of(target.data, scheme.len), scheme))
 		return target;
 	target = slice_of(target.data + scheme.len, target.len - scheme.len);
 	slash = memchr(target.data, '/', target.len);
@@ -268,6 +276,8 @@ static Status
 take_expect(HttpHead *out, Seen *seen, Slice value)
 {
 	(void) seen;
+	if (out->old)
+		return ST_OK; /* such a client would take "100 Continue" for the answer: RFC 9110 10.1.1 */
 	out->expects_continue = http_same_word(value, "100-continue");
 	return out->expects_continue ? ST_OK : bad("the only thing to Expect here is 100-continue");
 }
@@ -335,6 +345,24 @@ take_accept(HttpHead *out, Seen *seen, Slice value)
 	return ST_OK;
 }
 
+static Status
+take_range(HttpHead *out, Seen *seen, Slice value)
+{
+	(void) seen;
+	(void) value;
+	out->partial = true;
+	return ST_OK;
+}
+
+/* Some clients name their character set here, which changes nothing. */
+static Status
+take_encoding(HttpHead *out, Seen *seen, Slice value)
+{
+	(void) seen;
+	out->encoded |= value.len > 0 && !http_same_word(value, "identity") && !http_same_word(value, "utf-8");
+	return ST_OK;
+}
+
 /* Its value is not trusted: a client can write anything there. */
 static Status
 take_proxy(HttpHead *out, Seen *seen, Slice value)
@@ -361,6 +389,8 @@ parse_field(Slice line, HttpHead *out, Seen *seen)
 		{ "Authorization", take_authorization },
 		{ "Accept", take_accept },
 		{ "Content-Type", take_type },
+		{ "Content-Range", take_range },
+		{ "Content-Encoding", take_encoding },
 		{ "If-Match", take_match },
 		{ "If-None-Match", take_none_match },
 		{ "Forwarded", take_proxy },

@@ -26,6 +26,8 @@ typedef struct HttpHead {
 	uint64_t body; /* Content-Length; 0 without one */
 	bool chunked;  /* a body comes, and only its end tells how long it is */
 	bool expects_continue;
+	bool partial; /* Content-Range: the body is only a part of something */
+	bool encoded; /* Content-Encoding: the body is compressed */
 	bool proxied; /* a field says that a proxy has forwarded it */
 	bool old; /* HTTP/1.0 */
 	bool keep_alive;
@@ -43,6 +45,8 @@ const char *http_method_name(HttpMethod method);
 /* Equal but for the case of ASCII letters? */
 bool http_same_text(Slice a, Slice b);
 bool http_same_word(Slice a, const char *b);
+/* Does the line begin with the name of a field and a colon? */
+bool http_is_field(Slice line);
 /* Take the next element of a list off its front; blanks around it are left out. False: there is none. */
 bool http_next_element(Slice *list, char separator, Slice *element);
 

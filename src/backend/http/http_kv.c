@@ -10,13 +10,19 @@
 
 #define BYTES "application/octet-stream"
 #define FIELDS_MAX 128
+#define SHORT_WRAPPING 4096 /* bytes of the JSON of a short PUT around its value */
 
 /* ---- reads ---------------------------------------------------------------- */
 
-static bool
-matches(const HttpTag *tag, uint64_t version)
+/* If-Match does not hold. A weak ETag never does, and its sender is seldom aware of that. */
+static Status
+condition_failed(bool weak)
 {
-	return tag->match == MATCH_ANY || tag->version == version;
+	if (!weak)
+		return status_fail(ST_CONDITION_FAILED, "the value has another version");
+	return status_fail(ST_CONDITION_FAILED,
+					   "If-Match has a weak ETag (W/), which never matches. A proxy that compresses answers "
+					   "makes ETags weak: switch that off, or send the ETag without W/");
 }
 
 static Status
@@ -31,10 +37,9 @@ answer_value(HttpClient *k, const HttpHead *h, const HttpKv *q, const Entry *e)
 	if (ttl != 0)
 		snprintf(fields + strlen(fields), sizeof fields - HTTP_ETAG_FIELD_MAX, "Kvd-TTL-Ms: %llu\r\n",
 				 (unsigned long long) ttl);
-	if (q->match.match != MATCH_NOTHING && !matches(&q->match, e->version))
-		return http_refuse(k, h, status_fail(ST_CONDITION_FAILED, "the value has another version"),
-						   e->version);
-	if (q->none_match.match != MATCH_NOTHING && matches(&q->none_match, e->version)) {
+	if (q->match.match != MATCH_NOTHING && !http_tags_match(&q->match, e->version))
+		return http_refuse(k, h, condition_failed(q->match.has_weak), e->version);
+	if (http_tags_match(&q->none_match, e->version)) {
 		a.code = 304;
 		a.type = NULL;
 		a.body = slice_of(NULL, 0);
@@ -85,6 +90,8 @@ http_kv_answer(Client *c, const WriteOutcome *o)
 
 	if (o->status == ST_NOT_FOUND) /* If-Match, and there is nothing */
 		return http_refuse(k, k->asked, ST_CONDITION_FAILED, 0);
+	if (o->status == ST_CONDITION_FAILED && k->weak_match)
+		return http_refuse(k, k->asked, condition_failed(true), o->found_version);
 	if (o->status != ST_OK)
 		return http_refuse(k, k->asked, o->status, o->found_version);
 	if (o->version != 0 && k->asked->method != HTTP_DELETE)
@@ -114,7 +121,7 @@ set_condition(Op *op, const HttpKv *q, uint8_t version[8])
 }
 
 static Status
-add_write(HttpClient *k, const HttpHead *h, const HttpKv *q)
+add_write(HttpClient *k, const HttpHead *h, const HttpKv *q, Slice value)
 {
 	uint8_t version[8], step[8];
 	Op op = { .kind = OP_DELETE, .ttl_ms = q->ttl_ms, .key = op_key_in_place(q->key) };
@@ -124,7 +131,7 @@ add_write(HttpClient *k, const HttpHead *h, const HttpKv *q)
 
 	if (h->method == HTTP_PUT) {
 		op.kind = OP_PUT;
-		op.value = k->value;
+		op.value = value;
 	} else if (h->method == HTTP_POST) {
 		op.kind = OP_INCR;
 		put_u64(step, (uint64_t) q->step);
@@ -137,38 +144,108 @@ add_write(HttpClient *k, const HttpHead *h, const HttpKv *q)
 	return op_write_end(&k->client, &q->terms.write, tag);
 }
 
-/* k->value is what to store. */
 static Status
-write_key(HttpClient *k, const HttpHead *h, const HttpKv *q)
+write_key(HttpClient *k, const HttpHead *h, const HttpKv *q, Slice value)
 {
 	Client *c = &k->client;
-	Status st = add_write(k, h, q);
+	Status st = add_write(k, h, q, value);
 
 	if (st != ST_OK)
 		return http_refuse(k, h, st, 0);
 	k->asked = h;
+	k->weak_match = q->match.has_weak;
 	return op_write_commit(c, c->in_at == c->in.len && !c->closing);
 }
 
 /* ---- both ----------------------------------------------------------------- */
 
+static Status
+check_value_size(uint64_t size)
+{
+	if (size <= (uint64_t) config.max_value_size)
+		return ST_OK;
+	return status_fail(ST_VALUE_TOO_LARGE, "a value has at most %lld bytes (max_value_size), this one %llu",
+					   (long long) config.max_value_size, (unsigned long long) size);
+}
+
+/* The largest body. JSON may spend six bytes on each byte of the value. */
+static size_t
+body_max(const HttpKv *q)
+{
+	size_t value = (size_t) config.max_value_size, json = 6 * value + SHORT_WRAPPING;
+
+	return !q->is_short ? value : json < HTTP_BODY_MAX ? json : HTTP_BODY_MAX;
+}
+
 /* What refuses a write whatever its body is. */
 static Status
-check_write(const HttpHead *h)
+check_write(const HttpHead *h, const HttpKv *q)
 {
-	if (h->body > (uint64_t) config.max_value_size)
+	if (!q->is_short)
+		KV_TRY(check_value_size(h->body));
+	if (h->body > body_max(q))
 		return status_fail(ST_VALUE_TOO_LARGE,
-						   "a value has at most %lld bytes (max_value_size), this one %llu",
-						   (long long) config.max_value_size, (unsigned long long) h->body);
+						   "a value has at most %lld bytes (max_value_size) and its JSON %zu, this JSON has %llu",
+						   (long long) config.max_value_size, body_max(q), (unsigned long long) h->body);
 	return replstate_may_lead() ? ST_OK : ST_NOT_LEADER;
 }
 
 bool
-http_kv_wants_body(HttpClient *k, const HttpHead *h)
+http_kv_wants_body(HttpClient *k, const HttpHead *h, size_t *max)
 {
 	HttpKv q;
 
-	return h->method == HTTP_PUT && http_kv_parse(h, &k->key, &q) == ST_OK && check_write(h) == ST_OK;
+	if (h->method != HTTP_PUT || http_kv_parse(h, &k->key, &q) != ST_OK)
+		return false;
+	*max = body_max(&q);
+	return check_write(h, &q) == ST_OK;
+}
+
+/* Is there a key with spaces where ?key= has a plus? */
+static Status
+check_plus(Client *c, const HttpKv *q)
+{
+	Buf key = { 0 };
+	Status st;
+
+	if (!q->in_query || !http_plus_is_unclear(q->given))
+		return ST_OK;
+	st = http_decode(q->given, true, &key);
+	if (st == ST_OK)
+		st = buf_append(&key, "", 1); /* the next possible key */
+	if (st == ST_OK)
+		st = http_plus_check(c, &q->terms.read, "key", slice_of(key.data, key.len - 1), slice_buf(&key));
+	buf_free(&key);
+	return st;
+}
+
+/* A write has one version as its condition. Of several in If-Match, take the one that the key has now. */
+static Status
+choose_version(Client *c, HttpKv *q)
+{
+	Entry e = { 0 };
+	Status st = op_begin_read(c, &q->terms.read);
+
+	if (st == ST_OK)
+		st = op_get(c, q->key, &e);
+	if (st == ST_OK && http_tags_match(&q->match, e.version))
+		q->match.version = e.version;
+	op_end_read(c);
+	return st == ST_NOT_FOUND ? ST_OK : st;
+}
+
+/* *value: what a PUT is to store. */
+static Status
+prepare_write(HttpClient *k, const HttpHead *h, HttpKv *q, Slice *value)
+{
+	*value = k->value;
+	KV_TRY(check_write(h, q));
+	if (h->method == HTTP_PUT && !k->has_value) /* it could not be stored a moment ago */
+		return status_fail(ST_BUSY, "leadership has just moved, try again");
+	if (h->method == HTTP_PUT && q->is_short)
+		KV_TRY(http_short_body(k->value, &k->body, q, value));
+	KV_TRY(check_value_size(value->len));
+	return q->match.versions > 1 ? choose_version(&k->client, q) : ST_OK;
 }
 
 Status
@@ -180,18 +257,17 @@ http_kv(HttpClient *k, const HttpHead *h)
 									[HTTP_PUT] = PROTO_PUT,
 									[HTTP_DELETE] = PROTO_DELETE };
 	bool reads = (1U << h->method & HTTP_READS) != 0;
+	Slice value = { 0 };
 	HttpKv q;
 	Status st;
 
 	count_command(commands[h->method]);
 	st = http_kv_parse(h, &k->key, &q);
 	if (st == ST_OK && !reads)
-		st = check_write(h);
-	if (st == ST_OK && h->method == HTTP_PUT && !k->has_value) /* it could not be stored a moment ago */
-		st = status_fail(ST_BUSY, "leadership has just moved, try again");
-	if (st == ST_OK && h->method == HTTP_PUT && q.is_short)
-		st = http_short_body(k->value, &k->body, &q, &k->value);
+		st = prepare_write(k, h, &q, &value);
+	if (st == ST_OK)
+		st = check_plus(&k->client, &q);
 	if (st != ST_OK)
 		return http_refuse(k, h, st, 0);
-	return reads ? read_key(k, h, &q) : write_key(k, h, &q);
+	return reads ? read_key(k, h, &q) : write_key(k, h, &q, value);
 }

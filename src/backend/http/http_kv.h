@@ -4,19 +4,8 @@
 #ifndef BACKEND_HTTP_KV_H
 #define BACKEND_HTTP_KV_H
 
+#include "http_etag.h"
 #include "http_options.h"
-
-/* Of If-Match and If-None-Match. */
-typedef enum HttpMatch {
-	MATCH_NOTHING, /* the field was not sent */
-	MATCH_ANY,     /* * */
-	MATCH_VERSION, /* 0: one that no key has */
-} HttpMatch;
-
-typedef struct HttpTag {
-	HttpMatch match;
-	uint64_t version;
-} HttpTag;
 
 typedef struct HttpKv {
 	HttpTerms terms;
@@ -24,10 +13,11 @@ typedef struct HttpKv {
 	Slice given;     /* the same as it was sent */
 	uint64_t ttl_ms; /* 0: none */
 	bool keep_ttl;
+	bool in_query;   /* the key came as ?key= */
 	bool is_short;   /* /KEY instead of /v1/kv/KEY: the body of a PUT is JSON */
 	bool increments; /* POST: add ... */
 	int64_t step;    /* ... this */
-	HttpTag match, none_match;
+	HttpTags match, none_match;
 } HttpKv;
 
 /* Understand the request. The key is made in `key`. BAD_REQUEST, KEY_TOO_LARGE. */

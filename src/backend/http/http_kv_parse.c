@@ -18,6 +18,7 @@ take_key(void *q, Slice value)
 	if (kv->given.data != NULL || value.data == NULL)
 		return status_fail(ST_BAD_REQUEST, "key= stands once, with a key");
 	kv->given = value;
+	kv->in_query = true;
 	return ST_OK;
 }
 
@@ -30,8 +31,7 @@ take_ttl(void *q, Slice value)
 static Status
 take_keep_ttl(void *q, Slice value)
 {
-	((HttpKv *) q)->keep_ttl = true;
-	return value.len == 0 ? ST_OK : status_fail(ST_BAD_REQUEST, "keep_ttl has no value");
+	return http_flag(value, "keep_ttl", &((HttpKv *) q)->keep_ttl);
 }
 
 static Status
@@ -52,38 +52,16 @@ static const HttpOption options[] = {
 
 /* ---- conditions */
 
-/* "VERSION", * or nothing. weak: W/"VERSION" counts, too. */
-static Status
-parse_tag(Slice field, bool weak, HttpTag *out)
-{
-	bool is_weak = slice_has_prefix(field, slice_str("W/"));
-
-	*out = (HttpTag){ .match = MATCH_NOTHING };
-	if (field.data == NULL)
-		return ST_OK;
-	out->match = slice_eq(field, slice_str("*")) ? MATCH_ANY : MATCH_VERSION;
-	if (out->match == MATCH_ANY)
-		return ST_OK;
-	if (is_weak)
-		field = slice_of(field.data + 2, field.len - 2);
-	if (field.len < 2 || field.data[0] != '"' || field.data[field.len - 1] != '"' ||
-		memchr(field.data + 1, '"', field.len - 2) != NULL)
-		return status_fail(ST_BAD_REQUEST, "a condition is * or one ETag with its quotes");
-	if ((is_weak && !weak) || !integer_parse_u64(slice_of(field.data + 1, field.len - 2), &out->version))
-		out->version = 0;
-	return ST_OK;
-}
-
 static Status
 parse_conditions(const HttpHead *h, HttpKv *q)
 {
-	KV_TRY(parse_tag(h->if_match, false, &q->match));
+	KV_TRY(http_tags_parse(h->if_match, false, &q->match));
 	if ((1U << h->method & HTTP_WRITES) == 0) {
-		if (parse_tag(h->if_none_match, true, &q->none_match) != ST_OK) /* a list: the value is never wrong */
+		if (http_tags_parse(h->if_none_match, true, &q->none_match) != ST_OK) /* the value is never wrong */
 			q->none_match.match = MATCH_NOTHING;
 		return ST_OK;
 	}
-	KV_TRY(parse_tag(h->if_none_match, true, &q->none_match));
+	KV_TRY(http_tags_parse(h->if_none_match, true, &q->none_match));
 	if (q->none_match.match == MATCH_NOTHING)
 		return ST_OK;
 	if (h->method != HTTP_PUT || q->none_match.match != MATCH_ANY || q->match.match != MATCH_NOTHING)
@@ -121,7 +99,7 @@ http_kv_parse(const HttpHead *h, Buf *key, HttpKv *q)
 		q->given = slice_of(h->path.data + before, h->path.len - before);
 	}
 	KV_TRY(buf_set(key, slice_of("\0\0", OP_KEY_ROOM))); /* it will be an internal key */
-	KV_TRY(http_decode(q->given, key));
+	KV_TRY(q->in_query ? http_decode_query(q->given, key) : http_decode(q->given, false, key));
 	q->key = slice_of(key->data + OP_KEY_ROOM, key->len - OP_KEY_ROOM);
 	return op_check_key(q->key);
 }

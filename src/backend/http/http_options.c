@@ -1,18 +1,22 @@
 /*
  * http_options.c - the query of a request, and the options that reads and writes share.
  */
+#include "common/config.h"
+#include "common/duration.h"
 #include "common/escape.h"
 #include "common/integer.h"
 #include "common/proto.h"
 #include "http_options.h"
 
 Status
-http_decode(Slice from, Buf *out)
+http_decode(Slice from, bool plus_is_space, Buf *out)
 {
 	for (size_t i = 0; i < from.len; i++) {
 		uint8_t c = from.data[i];
 
-		if (c == '%') {
+		if (c == '+' && plus_is_space) {
+			c = ' ';
+		} else if (c == '%') {
 			int high = from.len - i < 3 ? -1 : hex_digit((char) from.data[i + 1]);
 			int low = from.len - i < 3 ? -1 : hex_digit((char) from.data[i + 2]);
 
@@ -28,29 +32,36 @@ http_decode(Slice from, Buf *out)
 }
 
 Status
+http_decode_query(Slice from, Buf *out)
+{
+	return http_decode(from, config.http_query_plus == QUERY_PLUS_SPACE, out);
+}
+
+Status
 http_duration(Slice value, uint64_t *ms)
 {
-	static const struct {
-		const char *name;
-		uint64_t ms;
-	} units[] = { { "ms", 1 }, { "s", 1000 }, { "min", 60000 }, { "h", 3600000 }, { "d", 86400000 } };
-	size_t digits = 0;
 	uint64_t n;
 
-	while (digits < value.len && value.data[digits] >= '0' && value.data[digits] <= '9')
-		digits++;
-	for (size_t i = 0; i < sizeof units / sizeof *units; i++)
-		if (slice_eq(slice_of(value.data + digits, value.len - digits), slice_str(units[i].name)) &&
-			integer_parse_u64(slice_of(value.data, digits), &n) &&
-			!__builtin_mul_overflow(n, units[i].ms, ms) && *ms > 0 && *ms <= PROTO_TTL_MAX)
-			return ST_OK;
 	/* A number alone is seconds to some and milliseconds to others, and a wrong guess loses the value at once. */
-	if (digits > 0 && digits == value.len)
-		return status_fail(ST_BAD_REQUEST,
-						   "ttl needs a unit: write %.*ss for seconds, %.*sms for milliseconds",
-						   (int) (digits < 20 ? digits : 20), (const char *) value.data,
-						   (int) (digits < 20 ? digits : 20), (const char *) value.data);
-	return status_fail(ST_BAD_REQUEST, "ttl is a time such as 500ms, 60s, 5min, 12h or 7d");
+	if (integer_parse_u64(value, &n))
+		return status_fail(ST_BAD_REQUEST, "ttl needs a unit: write %llus for seconds, %llums for milliseconds",
+						   (unsigned long long) n, (unsigned long long) n);
+	if (value.len == 0)
+		return status_fail(ST_BAD_REQUEST, "ttl is a time such as 500ms, 60s, 5min, 12h or 7d");
+	if (duration_parse(value, DURATION_NEEDS_UNIT, ms) != ST_OK)
+		return status_prefix(ST_BAD_REQUEST, "ttl");
+	return *ms > 0 && *ms <= PROTO_TTL_MAX
+			   ? ST_OK
+			   : status_fail(ST_BAD_REQUEST, "ttl is from 1ms to 2^53 ms; leave it out for none");
+}
+
+Status
+http_flag(Slice value, const char *name, bool *out)
+{
+	*out = value.len == 0 || http_same_word(value, "true") || http_same_word(value, "1");
+	if (*out || http_same_word(value, "false") || http_same_word(value, "0"))
+		return ST_OK;
+	return status_fail(ST_BAD_REQUEST, "%s stands alone, or is true or false", name);
 }
 
 /* ---- of all reads, and of all writes */

@@ -1,5 +1,5 @@
 /*
- * http_options.h - what a request says in its path and query. Pure.
+ * http_options.h - what a request says in its path and query.
  */
 #ifndef BACKEND_HTTP_OPTIONS_H
 #define BACKEND_HTTP_OPTIONS_H
@@ -28,9 +28,23 @@ typedef struct HttpOption {
 /* Hand each word of the query to its option, and to those of HttpTerms. BAD_REQUEST: one that this method has not. */
 KV_CHECK Status http_options(const HttpHead *h, const HttpOption *known, size_t n, void *q);
 
-/* Append what stands for itself or as %XX; decoded once, and a plus is a plus. BAD_REQUEST. */
-KV_CHECK Status http_decode(Slice from, Buf *out);
-/* 500ms, 60s, 5min, 12h, 7d, or milliseconds. BAD_REQUEST: also more than PROTO_TTL_MAX, or 0. */
+/* Append what stands for itself or as %XX; it is decoded once. BAD_REQUEST. */
+KV_CHECK Status http_decode(Slice from, bool plus_is_space, Buf *out);
+/* The same for a key in a query, where the setting http_query_plus says what a plus is. */
+KV_CHECK Status http_decode_query(Slice from, Buf *out);
+/* A time with a unit. BAD_REQUEST: also more than PROTO_TTL_MAX, or 0. */
 KV_CHECK Status http_duration(Slice value, uint64_t *ms);
+/* An option that stands alone, or is true or false. BAD_REQUEST. */
+KV_CHECK Status http_flag(Slice value, const char *name, bool *out);
+
+/* ---- http_plus.c. These read keys. given: the value of an option as it was sent */
+/* Has it a plus that the client may have meant as a space? */
+bool http_plus_is_unclear(Slice given);
+/* Append the key that it is if each + is a space, and the key's beginning up to and with its first +. */
+KV_CHECK Status http_plus_readings(Slice given, Buf *with_spaces, Buf *up_to_plus);
+/* BAD_REQUEST, which names the option: this shard has a key in [start, end) that the client may read. */
+KV_CHECK Status http_plus_check(Client *c, const ReadOptions *read, const char *option, Slice start, Slice end);
+/* Has the range a key? It is a read of its own, and fails as op_begin_read() and op_scan() do. */
+KV_CHECK Status http_find_key(Client *c, const ReadOptions *read, const KeyRange *range, bool *found);
 
 #endif

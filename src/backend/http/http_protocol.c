@@ -90,6 +90,8 @@ take_body(HttpClient *k, const HttpHead *h, size_t max, uint8_t *p, size_t n, si
 {
 	if (h->chunked) {
 		KV_TRY(http_chunks(&k->chunks, p, n, max, &k->has_value));
+		if (!k->has_value) /* the framing can be hundreds of times as large as the body */
+			k->client.in.len -= n - http_chunks_compact(&k->chunks, p, n);
 		*used = k->chunks.at;
 		k->value = slice_of(p, k->chunks.len);
 	} else {

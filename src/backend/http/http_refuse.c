@@ -109,6 +109,14 @@ http_refuse(HttpClient *k, const HttpHead *h, Status st, uint64_t version)
 }
 
 Status
+http_in_member(Slice name, Status st)
+{
+	if (st == ST_OK)
+		return st;
+	return status_prefix(st, "member \"%.*s\"", (int) (name.len < 64 ? name.len : 64), (const char *) name.data);
+}
+
+Status
 http_break_off(Status st)
 {
 	count_error(st);

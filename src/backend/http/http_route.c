@@ -31,8 +31,8 @@ typedef struct Route {
 	const char *path;
 	bool below;       /* and whatever follows behind a slash */
 	unsigned methods; /* bits of HttpMethod */
-	/* Is the body to be received? NULL: never. */
-	bool (*wants_body)(HttpClient *k, const HttpHead *h);
+	/* Is the body to be received, *max bytes at most? NULL: never. */
+	bool (*wants_body)(HttpClient *k, const HttpHead *h, size_t *max);
 	Status (*serve)(HttpClient *k, const HttpHead *h);
 } Route;
 
@@ -58,11 +58,22 @@ page_of(const HttpHead *h)
 	return i;
 }
 
+/* //v1/kv/a comes from a base URL that ends in a slash. Nobody means the key "/v1/kv/a" by it. */
+static bool
+has_doubled_slash(Slice path)
+{
+	size_t slashes = 0;
+
+	while (slashes < path.len && path.data[slashes] == '/')
+		slashes++;
+	return slashes > 1 && slice_has_prefix(slice_of(path.data + slashes, path.len - slashes), slice_str("v1/"));
+}
+
 /* NULL: a page, or nothing stands there. */
 static const Route *
 route_of(const HttpHead *h)
 {
-	if (page_of(h) < PAGES)
+	if (page_of(h) < PAGES || has_doubled_slash(h->path))
 		return NULL;
 	for (size_t i = 0; i < sizeof routes / sizeof *routes; i++) {
 		Slice path = slice_str(routes[i].path);
@@ -88,13 +99,31 @@ http_admit(HttpClient *k, const HttpHead *h)
 	return audience == FOR_USERS && users_ask_login(identity()) ? users_refuse() : ST_OK;
 }
 
+/* A field that changes what the body means must not be ignored. Returns the code that refuses it, or 0. */
+static int
+content_refusal(const HttpHead *h)
+{
+	if (h->method != HTTP_PUT && h->method != HTTP_POST)
+		return 0;
+	if (h->partial) {
+		(void) status_fail(ST_BAD_REQUEST, "kvd cannot store a part of a value (Content-Range): send all of it");
+		return 400;
+	}
+	if (h->encoded && (h->body > 0 || h->chunked)) {
+		(void) status_fail(ST_BAD_REQUEST, "kvd neither decodes a body nor keeps its Content-Encoding: send "
+										   "the bytes that are to be stored, without this header");
+		return 415;
+	}
+	return 0;
+}
+
 bool
 http_wants_body(HttpClient *k, const HttpHead *h, size_t *max)
 {
 	const Route *r = route_of(h);
 
-	*max = r != NULL && r->serve == http_txn ? KV_FRAME_MAX : (size_t) config.max_value_size;
-	return r != NULL && (r->methods >> h->method & 1) != 0 && r->wants_body != NULL && r->wants_body(k, h);
+	return r != NULL && (r->methods >> h->method & 1) != 0 && r->wants_body != NULL &&
+		   content_refusal(h) == 0 && r->wants_body(k, h, max);
 }
 
 static Status
@@ -141,6 +170,23 @@ refuse_method(HttpClient *k, const HttpHead *h, const Route *r)
 	return refuse(k, h, 405, field, status_fail(ST_BAD_REQUEST, "%s takes %s", r->path, allowed));
 }
 
+static Status
+serve_route(HttpClient *k, const HttpHead *h, const Route *r)
+{
+	Status st;
+	int code;
+
+	if ((r->methods >> h->method & 1) == 0)
+		return refuse_method(k, h, r);
+	st = rights_command(access_of_http(r->path, (HTTP_READS >> h->method & 1) != 0), r->path);
+	if (st != ST_OK)
+		return http_refuse(k, h, st, 0);
+	code = content_refusal(h);
+	if (code != 0)
+		return refuse(k, h, code, code == 415 ? "Accept-Encoding: identity\r\n" : "", ST_BAD_REQUEST);
+	return r->serve(k, h);
+}
+
 Status
 http_serve(HttpClient *k, const HttpHead *h)
 {
@@ -158,13 +204,12 @@ http_serve(HttpClient *k, const HttpHead *h)
 						   (int) config.max_connections);
 		return refuse(k, h, 503, "Retry-After: 1\r\n", ST_TOO_MANY_CONNECTIONS);
 	}
-	if (r != NULL && (r->methods >> h->method & 1) == 0)
-		return refuse_method(k, h, r);
-	if (r != NULL) {
-		Status st = rights_command(access_of_http(r->path, (HTTP_READS >> h->method & 1) != 0), r->path);
-
-		return st == ST_OK ? r->serve(k, h) : http_refuse(k, h, st, 0);
-	}
-	(void) status_fail(ST_NOT_FOUND, "there is nothing at this path; doc/http.md lists what there is");
+	if (r != NULL)
+		return serve_route(k, h, r);
+	if (has_doubled_slash(h->path))
+		(void) status_fail(ST_NOT_FOUND, "the path begins with a doubled slash: write /v1/..., and see "
+										 "whether your base URL ends in a slash");
+	else
+		(void) status_fail(ST_NOT_FOUND, "there is nothing at this path; doc/http.md lists what there is");
 	return refuse(k, h, 404, "", ST_NOT_FOUND);
 }

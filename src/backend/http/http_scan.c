@@ -8,6 +8,7 @@
 #include <inttypes.h>
 #include <stdio.h>
 
+#include "backend/shards.h"
 #include "common/json.h"
 #include "common/proto.h"
 #include "http_scan.h"
@@ -88,6 +89,7 @@ read_page(Client *c, Lines *l, ScanEnd *end)
 					   .end = http_scan_key(&q->end),
 					   .after_start = q->after_start,
 					   .unbounded = q->unbounded,
+					   .allowed = q->readable,
 					   .from = slice_buf(&q->behind),
 					   .after_from = true };
 
@@ -156,17 +158,100 @@ put_chunk(Client *c, Lines *l, bool *more)
 	return *more ? buf_append(&c->out, "\r\n", 2) : buf_printf(&c->out, "\r\n0\r\n\r\n");
 }
 
-/* Nobody has all of a range that several shards have: who is sent to another one would come back. */
-static Status
-judge_refusal(const HttpScan *q, Status st)
+/* Does the map give all of the range to one shard? */
+static bool
+is_on_one_shard(const HttpScan *q)
 {
+	Slice start = http_scan_key(&q->start), end = http_scan_key(&q->end);
+	const ShardRange *range;
+	size_t n, first;
 	uint16_t slot;
 
-	if (st != ST_WRONG_SHARD ||
-		shard_range_slot(http_scan_key(&q->start), http_scan_key(&q->end), q->unbounded, &slot))
+	if (shard_is_hashed())
+		return shard_range_slot(start, end, q->unbounded, &slot);
+	shards_look_now();
+	range = shard_map_ranges(shards_map(), &n);
+	if (n == 0)
+		return false;
+	first = shard_map_find(shards_map(), slice_of(NULL, 0), start);
+	for (size_t i = first + 1; i < n && (q->unbounded || slice_cmp(range[i].start, end) < 0); i++)
+		if (range[i].shard != range[first].shard)
+			return false;
+	return true;
+}
+
+/* The snapshot of a cursor means nothing to other shards than its own. WRONG_SHARD if that is why st came, else st. */
+static Status
+explain_lost_snapshot(Client *c, const HttpScan *q, Status st)
+{
+	const ReadOptions now = { .freshness = READ_LOCAL, .timeout_ms = q->terms.read.timeout_ms };
+	const KeyRange range = { .start = http_scan_key(&q->start),
+							 .end = http_scan_key(&q->end),
+							 .unbounded = q->unbounded,
+							 .allowed = q->readable };
+	char why[STATUS_DETAIL_MAX];
+	bool found;
+
+	snprintf(why, sizeof why, "%s", status_detail());
+	if (http_find_key(c, &now, &range, &found) == ST_WRONG_SHARD && is_on_one_shard(q))
+		return ST_WRONG_SHARD;
+	return status_fail(st, "%s", why);
+}
+
+/* Nobody has all of a range that several shards have: a client that is sent to another one would come back. */
+static Status
+judge_refusal(Client *c, const HttpScan *q, Status st)
+{
+	if (st == ST_SNAPSHOT_GONE && shard_number() != 0)
+		return explain_lost_snapshot(c, q, st);
+	if (st != ST_WRONG_SHARD || is_on_one_shard(q))
 		return st;
-	return status_fail(ST_CROSS_SHARD,
-					   "several shards have keys of this range: ask for keys with one {tag}, or use kvctl");
+	return status_fail(ST_CROSS_SHARD, "several shards have keys of this range: ask for %s, or use kvctl",
+					   shard_is_hashed() ? "keys with one {tag}" : "a smaller range");
+}
+
+/* The keys from the bound read with spaces up to its first plus: the two readings differ in these. */
+static Status
+check_bound(Client *c, const HttpScan *q, const char *option, Slice given, Slice least, const Buf *most)
+{
+	Buf from = { 0 }, to = { 0 };
+	Status st;
+
+	if (!http_plus_is_unclear(given))
+		return ST_OK;
+	st = http_plus_readings(given, &from, &to);
+	if (st == ST_OK && slice_cmp(slice_buf(&from), least) < 0)
+		st = buf_set(&from, least);
+	if (st == ST_OK && most->len > 0 && slice_cmp(slice_buf(&to), slice_buf(most)) > 0)
+		st = buf_set(&to, slice_buf(most));
+	if (st == ST_OK)
+		st = http_plus_check(c, &q->terms.read, option, slice_buf(&from), slice_buf(&to));
+	buf_free(&from);
+	buf_free(&to);
+	return st;
+}
+
+/* Would the range have other keys if each plus in the query were a space? */
+static Status
+check_plus(Client *c, const HttpScan *q)
+{
+	bool prefix = q->prefix.data != NULL, unbounded;
+	Buf text = { 0 }, end = { 0 }; /* of the range with spaces; empty: it has none */
+	Status st;
+
+	if (q->cursor.data != NULL)
+		return ST_OK; /* the first page was checked */
+	st = http_decode(prefix ? q->prefix : q->last, true, prefix ? &text : &end);
+	if (st == ST_OK && prefix)
+		st = slice_prefix_end(slice_buf(&text), &end, &unbounded);
+	if (st == ST_OK)
+		st = check_bound(c, q, prefix ? "prefix" : "start", prefix ? q->prefix : q->first, slice_str(""), &end);
+	buf_clear(&end);
+	if (st == ST_OK)
+		st = check_bound(c, q, "end", q->last, http_scan_key(&q->start), &end);
+	buf_free(&text);
+	buf_free(&end);
+	return st;
 }
 
 static Status
@@ -186,7 +271,7 @@ answer_lines(HttpClient *k, const HttpHead *h, Lines *l)
 	st = put_chunk(c, l, &more);
 	if (st != ST_OK) {
 		c->out.len = begin;
-		return http_refuse(k, h, judge_refusal(l->q, st), 0);
+		return http_refuse(k, h, judge_refusal(c, l->q, st), 0);
 	}
 	if (h->method == HTTP_HEAD) {
 		c->out.len = head;
@@ -232,8 +317,10 @@ http_scan(HttpClient *k, const HttpHead *h)
 	Status st = http_scan_parse(h, &q);
 
 	count_command(deletes ? PROTO_DELETE_RANGE : PROTO_SCAN);
+	if (st == ST_OK)
+		st = check_plus(&k->client, &q);
 	if (st == ST_OK && deletes)
-		st = delete_range(k, h, &q);
+		st = judge_refusal(&k->client, &q, delete_range(k, h, &q));
 	if (st != ST_OK) {
 		st = http_refuse(k, h, st, 0);
 	} else if (deletes) {

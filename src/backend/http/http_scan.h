@@ -12,6 +12,7 @@ typedef struct HttpScan {
 	uint32_t limit;                    /* entries of this answer; 0: all */
 	uint32_t preview;                  /* of each value only so many bytes, and its size; 0: all of it */
 	bool reverse, keys_only;
+	bool readable;    /* leave out what the client may not read, instead of refusing the range */
 	Buf start, end;   /* what is left to read, [start, end): clients' keys, with room for an internal one */
 	Buf behind;       /* where keys are hashed: only what comes behind this place */
 	bool after_start; /* start itself is not in it */

@@ -17,6 +17,7 @@
 #define CURSOR_KEYS 2
 #define CURSOR_AFTER 4
 #define CURSOR_UNBOUNDED 8
+#define CURSOR_READABLE 16
 #define CURSOR_MAX (HTTP_HEAD_MAX / 4 * 3) /* of its text: clients send more than that */
 
 /* ---- options */
@@ -78,22 +79,21 @@ take_preview(void *q, Slice value)
 }
 
 static Status
-take_flag(bool *to, Slice value, const char *name)
-{
-	*to = true;
-	return value.data == NULL ? ST_OK : status_fail(ST_BAD_REQUEST, "%s has no value", name);
-}
-
-static Status
 take_reverse(void *q, Slice value)
 {
-	return take_flag(&((HttpScan *) q)->reverse, value, "reverse");
+	return http_flag(value, "reverse", &((HttpScan *) q)->reverse);
 }
 
 static Status
 take_keys(void *q, Slice value)
 {
-	return take_flag(&((HttpScan *) q)->keys_only, value, "keys");
+	return http_flag(value, "keys", &((HttpScan *) q)->keys_only);
+}
+
+static Status
+take_readable(void *q, Slice value)
+{
+	return http_flag(value, "readable", &((HttpScan *) q)->readable);
 }
 
 static const HttpOption options[] = {
@@ -103,6 +103,7 @@ static const HttpOption options[] = {
 	{ "limit", HTTP_READS, take_limit },
 	{ "reverse", HTTP_READS, take_reverse },
 	{ "keys", HTTP_READS, take_keys },
+	{ "readable", HTTP_READS, take_readable },
 	{ "preview", HTTP_READS, take_preview },
 	{ "cursor", HTTP_READS, take_cursor },
 };
@@ -120,7 +121,7 @@ static Status
 decode_key(Slice from, Buf *to)
 {
 	KV_TRY(set_key(to, slice_of(NULL, 0)));
-	KV_TRY(http_decode(from, to));
+	KV_TRY(http_decode_query(from, to));
 	if (to->len - OP_KEY_ROOM > KV_KEY_MAX)
 		return status_fail(ST_KEY_TOO_LARGE, "a key has at most %d bytes, this one %zu", KV_KEY_MAX,
 						   to->len - OP_KEY_ROOM);
@@ -183,7 +184,8 @@ http_scan_cursor(const HttpScan *q, Lsn snapshot, Buf *out)
 	Status st;
 
 	head[1] = (uint8_t) ((q->reverse ? CURSOR_REVERSE : 0) | (q->keys_only ? CURSOR_KEYS : 0) |
-						 (q->after_start ? CURSOR_AFTER : 0) | (q->unbounded ? CURSOR_UNBOUNDED : 0));
+						 (q->after_start ? CURSOR_AFTER : 0) | (q->unbounded ? CURSOR_UNBOUNDED : 0) |
+						 (q->readable ? CURSOR_READABLE : 0));
 	put_u32(head + 2, q->limit);
 	put_u64(head + 6, snapshot);
 	put_u32(head + 14, q->preview);
@@ -224,6 +226,7 @@ decode_cursor(HttpScan *q, Slice bytes)
 		return status_fail(ST_BAD_REQUEST, "this is no cursor: send the text behind \"next\" as it is");
 	q->reverse = (flags & CURSOR_REVERSE) != 0;
 	q->keys_only |= (flags & CURSOR_KEYS) != 0;
+	q->readable |= (flags & CURSOR_READABLE) != 0;
 	q->after_start = (flags & CURSOR_AFTER) != 0;
 	q->unbounded = (flags & CURSOR_UNBOUNDED) != 0;
 	q->limit = q->limit != 0 ? q->limit : limit;
@@ -242,7 +245,7 @@ static Status
 take_up_cursor(HttpScan *q)
 {
 	Buf text = { 0 }, bytes = { 0 };
-	Status st = http_decode(q->cursor, &text);
+	Status st = http_decode(q->cursor, false, &text); /* base64 has no spaces */
 
 	if (st == ST_OK && base64_decode(&bytes, (const char *) text.data, text.len) != ST_OK)
 		buf_clear(&bytes);

@@ -19,6 +19,13 @@ is_writable(const ConfigItem *s)
 	return s->context == CONFIG_RELOAD && strcmp(s->name, "protocols") != 0;
 }
 
+/* Would a change by this client be taken? REQUIRES rights_look(). */
+static bool
+may_write(const ConfigItem *s)
+{
+	return is_writable(s) && !config_is_guard(s->name) && (rights.cluster & RIGHT_ADMIN) != 0;
+}
+
 static Status
 put_text(Buf *b, const char *name, const char *text)
 {
@@ -41,7 +48,7 @@ put_setting(Buf *b, int i)
 	KV_TRY(put_text(b, "help", s.help));
 	return buf_printf(b, "\"restart\":%s,\"pending\":%s,\"writable\":%s}",
 					  s.context == CONFIG_RESTART ? "true" : "false", s.restart_needed ? "true" : "false",
-					  is_writable(&s) ? "true" : "false");
+					  may_write(&s) ? "true" : "false");
 }
 
 /* All settings, or the one of that index. */
@@ -51,6 +58,7 @@ answer_settings(HttpClient *k, const HttpHead *h, int only)
 	HttpAnswer a = { .code = 200, .type = "application/json", .fields = "" };
 	Buf *b = &k->body;
 
+	rights_look();
 	buf_clear(b);
 	KV_TRY(buf_append(b, "[", 1));
 	for (int i = 0; i < config_count(); i++) {
@@ -117,7 +125,8 @@ change(HttpClient *k, const HttpHead *h, int *index)
 	/* Any address is guarded as 127.0.0.1 is: no name that a stranger may own, see http_guard.c. */
 	KV_TRY(http_guard(h, true));
 	if (!k->has_value)
-		return status_fail(ST_BAD_REQUEST, "the body is {\"NAME\":\"VALUE\"}, with its Content-Length");
+		return status_fail(ST_BAD_REQUEST, "the body is {\"NAME\":\"VALUE\"}, and has at most %d bytes",
+						   CHANGE_MAX);
 	st = take_change(k->value, &memory, &value, index, &reset);
 	if (st == ST_OK)
 		config_item(*index, &s);
@@ -131,10 +140,11 @@ change(HttpClient *k, const HttpHead *h, int *index)
 }
 
 bool
-http_settings_wants_body(HttpClient *k, const HttpHead *h)
+http_settings_wants_body(HttpClient *k, const HttpHead *h, size_t *max)
 {
 	(void) k;
-	return h->method == HTTP_PUT && !h->chunked && h->body <= CHANGE_MAX;
+	*max = CHANGE_MAX;
+	return h->method == HTTP_PUT && h->body <= CHANGE_MAX;
 }
 
 Status

@@ -15,21 +15,30 @@ typedef struct Short {
 } Short;
 
 static Status
+take_ttl(Json *j, Short *out)
+{
+	bool negative;
+
+	if (json_take_word(j, "null"))
+		return ST_OK;
+	KV_TRY(json_whole(j, &negative, &out->ttl));
+	return !negative && out->ttl > 0 && out->ttl <= PROTO_TTL_MAX / 1000
+			   ? ST_OK
+			   : status_fail(ST_USAGE, "it is a number of seconds, at least 1; leave it out for none");
+}
+
+static Status
 take_member(Json *j, Slice name, Buf *memory, Short *out)
 {
-	if (slice_eq(name, slice_str("value")) && out->value.data == NULL)
-		return json_text(j, memory, &out->value);
-	if (slice_eq(name, slice_str("value64")) && out->value.data == NULL)
-		return json_base64(j, memory, &out->value);
-	if (slice_eq(name, slice_str("ttl")) && json_take_word(j, "null"))
-		return ST_OK;
-	if (slice_eq(name, slice_str("ttl"))) {
-		KV_TRY(json_u64(j, &out->ttl));
-		return out->ttl > 0 && out->ttl <= PROTO_TTL_MAX / 1000
-				   ? ST_OK
-				   : status_fail(ST_USAGE, "ttl is a number of seconds, at least 1; leave it out for none");
-	}
-	return status_fail(ST_USAGE, "the members are one value and ttl");
+	bool base64 = slice_eq(name, slice_str("value64"));
+
+	if (slice_eq(name, slice_str("ttl")))
+		return take_ttl(j, out);
+	if (!base64 && !slice_eq(name, slice_str("value")))
+		return status_fail(ST_USAGE, "it is unknown here; the members are value or value64, and ttl");
+	if (out->value.data != NULL)
+		return status_fail(ST_USAGE, "there is a value already");
+	return base64 ? json_base64(j, memory, &out->value) : json_text(j, memory, &out->value);
 }
 
 static Status
@@ -44,7 +53,7 @@ parse(Slice body, Buf *memory, Short *out)
 	while (st == ST_OK && found) {
 		st = json_member(&j, &begun, &names, &name, &found);
 		if (st == ST_OK && found)
-			st = take_member(&j, name, memory, out);
+			st = http_in_member(name, take_member(&j, name, memory, out));
 	}
 	buf_free(&names);
 	if (st == ST_OK)

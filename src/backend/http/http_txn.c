@@ -141,6 +141,8 @@ answer(HttpClient *k, const HttpHead *h, const Run *r, uint64_t version)
 	Buf body = { 0 };
 	Status st = put_results(r, version, &body);
 
+	if (k->body.cap > OUT_FLUSH_BYTES) /* large results are held twice at most */
+		buf_free(&k->body);
 	a.body = slice_buf(&body);
 	if (st == ST_OK)
 		st = http_answer(&k->client.out, h, k->client.closing, &a);
@@ -157,6 +159,8 @@ check_request(const HttpHead *h)
 	/* A page in somebody's browser can send any text without asking, but not this type (http_guard.c). */
 	if (!http_next_element(&type, ';', &first) || !http_same_word(first, "application/json"))
 		return status_fail(ST_BAD_REQUEST, "a transaction is sent with Content-Type: application/json");
+	if (h->if_match.data != NULL || h->if_none_match.data != NULL)
+		return status_fail(ST_BAD_REQUEST, "a transaction has no ETag: write its conditions into \"if\"");
 	if (h->body > KV_FRAME_MAX)
 		return status_fail(ST_BATCH_TOO_LARGE, "a transaction has at most %d bytes, this one %llu",
 						   KV_FRAME_MAX, (unsigned long long) h->body);
@@ -164,9 +168,10 @@ check_request(const HttpHead *h)
 }
 
 bool
-http_txn_wants_body(HttpClient *k, const HttpHead *h)
+http_txn_wants_body(HttpClient *k, const HttpHead *h, size_t *max)
 {
 	(void) k;
+	*max = KV_FRAME_MAX;
 	return check_request(h) == ST_OK;
 }
 

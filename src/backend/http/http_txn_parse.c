@@ -64,19 +64,21 @@ take_get(Parser *p, Item *i, bool base64)
 	return take_key(p, i, base64);
 }
 
+/* A value that is stored has at most max_value_size bytes. One that is compared may be from before that was lowered. */
 static Status
 take_value(Parser *p, Item *i, bool base64)
 {
+	bool compared = i->step.op.kind == OP_CHECK;
+	long long max = compared ? KV_VALUE_MAX : (long long) config.max_value_size;
 	Slice value = { 0 };
 
 	KV_TRY(base64 ? json_base64(&p->json, &p->text, &value) : json_text(&p->json, &p->text, &value));
 	KV_TRY(keep(p, value, &value));
 	if (i->has_value)
 		return bad("an object has one value");
-	if (value.len > (uint64_t) config.max_value_size)
-		return status_fail(ST_VALUE_TOO_LARGE,
-						   "a value has at most %lld bytes (max_value_size), this one %zu",
-						   (long long) config.max_value_size, value.len);
+	if (value.len > (uint64_t) max)
+		return status_fail(ST_VALUE_TOO_LARGE, "a value has at most %lld bytes%s, this one %zu", max,
+						   compared ? "" : " (max_value_size)", value.len);
 	i->has_value = true;
 	i->step.op.value = value;
 	return ST_OK;
@@ -86,13 +88,13 @@ take_value(Parser *p, Item *i, bool base64)
 static Status
 take_by(Parser *p, Item *i, bool base64)
 {
-	bool negative = json_take(&p->json, '-');
+	bool negative;
 	uint64_t n;
 
 	(void) base64;
-	KV_TRY(json_u64(&p->json, &n));
+	KV_TRY(json_whole(&p->json, &negative, &n));
 	if (n > (uint64_t) INT64_MAX + negative)
-		return bad("\"by\" is a 64-bit integer");
+		return bad("it is a 64-bit integer");
 	put_u64(i->step.number, negative ? 0 - n : n);
 	i->has_step = true;
 	return ST_OK;
@@ -101,11 +103,15 @@ take_by(Parser *p, Item *i, bool base64)
 static Status
 take_ttl(Parser *p, Item *i, bool base64)
 {
+	bool negative;
+
 	(void) base64;
-	KV_TRY(json_u64(&p->json, &i->step.op.ttl_ms));
+	if (json_take_word(&p->json, "null"))
+		return ST_OK;
+	KV_TRY(json_whole(&p->json, &negative, &i->step.op.ttl_ms));
 	i->step.op.flags |= OP_TTL;
-	return i->step.op.ttl_ms > 0 && i->step.op.ttl_ms <= PROTO_TTL_MAX ? ST_OK
-																	   : bad("\"ttl_ms\" is 1 to 2^53");
+	return !negative && i->step.op.ttl_ms > 0 && i->step.op.ttl_ms <= PROTO_TTL_MAX ? ST_OK
+																					: bad("it is 1 to 2^53");
 }
 
 static Status
@@ -118,8 +124,10 @@ static Status
 take_keep_ttl(Parser *p, Item *i, bool base64)
 {
 	(void) base64;
+	if (json_take_word(&p->json, "null") || json_take_word(&p->json, "false"))
+		return ST_OK;
 	i->step.op.flags |= OP_KEEP_TTL;
-	return want_true(p);
+	return json_take_word(&p->json, "true") ? ST_OK : bad("it is true or false");
 }
 
 static Status
@@ -206,7 +214,7 @@ take_member(Parser *p, const TxnMember *members, Slice name, Item *i)
 		if ((name.len == len || base64) && memcmp(name.data, members->name, len) == 0) {
 			if (members->kind != 0)
 				i->step.op.kind = members->kind;
-			return members->take(p, i, base64);
+			return http_in_member(name, members->take(p, i, base64));
 		}
 	}
 	return status_fail(ST_BAD_REQUEST, "\"%.*s\" means nothing here", (int) (name.len < 64 ? name.len : 64),
@@ -292,7 +300,7 @@ parse_all(Parser *p)
 		while (list < STEPS_LISTS && !slice_eq(name, slice_str(lists[list])))
 			list++;
 		if (list == STEPS_LISTS)
-			return bad("a transaction has the members if, then and else");
+			return http_in_member(name, bad("it is unknown here; a transaction has if, then and else"));
 		KV_TRY(parse_list(p, (HttpSteps) list));
 	}
 }

@@ -47,6 +47,8 @@ KV_CHECK Status json_string(Json *j, Buf *memory, Slice *out);
 KV_CHECK Status json_base64(Json *j, Buf *memory, Slice *out);
 /* A whole number without a sign. */
 KV_CHECK Status json_u64(Json *j, uint64_t *out);
+/* A whole number however it is written: 3600, 3600.0, 3.6e3 or "3600". *out is its size, *negative its sign. */
+KV_CHECK Status json_whole(Json *j, bool *negative, uint64_t *out);
 /* Append any value as it is written, without the blanks between its parts. `memory` is used for its strings. */
 KV_CHECK Status json_copy(Json *j, Buf *memory, Buf *out);
 /* A value as it is stored: a string's bytes, any other value but null as json_copy() writes it. Views as above. */

@@ -73,22 +73,27 @@ look(Slice head)
 
 #define BODY_MAX 64
 
-/* In pieces of `step` bytes. */
+/* In pieces of `step` bytes. s->at counts the framing that was removed meanwhile, too. */
 static Status
 chunks_in(const uint8_t *data, size_t size, size_t step, HttpChunks *s, uint8_t *copy)
 {
+	size_t n = 0, held = 0;
 	bool whole = false;
 	Status st = ST_OK;
 
 	*s = (HttpChunks){ 0 };
-	for (size_t n = 0; st == ST_OK && !whole && n < size;) {
+	while (st == ST_OK && !whole && n < size) {
 		size_t more = step < size - n ? step : size - n;
 
-		memcpy(copy + n, data + n, more);
+		memcpy(copy + held, data + n, more);
 		n += more;
-		st = http_chunks(s, copy, n, BODY_MAX, &whole);
-		FUZZ_CHECK(s->at <= n && s->len <= s->at && s->len <= BODY_MAX);
+		held += more;
+		st = http_chunks(s, copy, held, BODY_MAX, &whole);
+		FUZZ_CHECK(s->at <= held && s->len <= s->at && s->len <= BODY_MAX);
+		if (st == ST_OK && !whole)
+			held = http_chunks_compact(s, copy, held);
 	}
+	s->at += n - held;
 	return st;
 }
 
@@ -164,6 +169,9 @@ fuzz_seeds(FuzzAdd add)
 		"true}],"
 		"\"else\":[{\"incr\":\"n\"}]}",
 		"5\r\nhello\r\n1;a=b\r\n,\r\n0\r\n\r\n",
+		"1\r\na\r\n0\r\nDigest: x\r\n\r\n",
+		"PUT /v1/kv?key=a+b HTTP/1.1\r\nHost: h\r\nIf-Match: \"1\", W/\"2\"\r\n\r\n",
+		"{\"then\":[{\"incr\":\"n\",\"by\":-1.5e1,\"ttl_ms\":\"5\"}]}",
 	};
 
 	config_init();

@@ -1,0 +1,82 @@
+/*
+ * http_plus.c - a bare + in a query that was probably meant as a space. A backend.
+ *
+ * Most libraries write a space as + in a query, and kvd reads a plus unless http_query_plus says otherwise. Such a
+ * request would silently read or delete other keys. So it is refused if keys exist that only the other reading names.
+ * Only keys that the user may read count: the refusal tells that they exist.
+ */
+#include <string.h>
+
+#include "common/config.h"
+#include "http_options.h"
+
+bool
+http_plus_is_unclear(Slice given)
+{
+	return config.http_query_plus == QUERY_PLUS_PLUS && given.len > 0 &&
+		   memchr(given.data, '+', given.len) != NULL;
+}
+
+Status
+http_plus_readings(Slice given, Buf *with_spaces, Buf *up_to_plus)
+{
+	const uint8_t *plus = given.len > 0 ? memchr(given.data, '+', given.len) : NULL;
+
+	KV_TRY(http_decode(given, true, with_spaces));
+	return plus != NULL
+			   ? http_decode(slice_of(given.data, (size_t) (plus - given.data) + 1), false, up_to_plus)
+			   : ST_OK;
+}
+
+/* ScanVisit */
+static Status
+stop_at_first(Client *c, void *arg, const Entry *e, bool *stop)
+{
+	(void) c;
+	(void) arg;
+	(void) e;
+	*stop = true;
+	return ST_OK;
+}
+
+Status
+http_find_key(Client *c, const ReadOptions *read, const KeyRange *range, bool *found)
+{
+	KeyRange rest = *range;
+	ScanEnd end = SCAN_PAUSED;
+	Buf place = { 0 };
+	Status st = ST_OK;
+
+	rest.noted = true; /* the client has not asked for this read */
+	while (st == ST_OK && end == SCAN_PAUSED) {
+		st = op_begin_read(c, read);
+		if (st == ST_OK)
+			st = op_scan(c, &rest, false, true, stop_at_first, NULL, &end);
+		op_end_read(c);
+		if (st == ST_OK && end == SCAN_PAUSED)
+			st = buf_set(&place, slice_buf(&c->key));
+		*(shard_is_hashed() ? &rest.from : &rest.start) = slice_buf(&place);
+		rest.after_from = shard_is_hashed();
+		rest.after_start = !shard_is_hashed();
+	}
+	buf_free(&place);
+	*found = st == ST_OK && end == SCAN_STOPPED;
+	return st;
+}
+
+Status
+http_plus_check(Client *c, const ReadOptions *read, const char *option, Slice start, Slice end)
+{
+	/* Where keys are hashed, a range is read whole or not at all. */
+	KeyRange range = { .start = start, .end = end, .own = true, .allowed = !shard_is_hashed() };
+	bool found = false;
+	Status st = slice_cmp(start, end) < 0 ? http_find_key(c, read, &range, &found) : ST_OK;
+
+	if (!found)
+		return st == ST_DENIED ? ST_OK : st;
+	return status_fail(
+		ST_BAD_REQUEST,
+		"%s= has a +, which is a plus here, but as a space it would name keys that exist: write "
+		"%%20 for a space and %%2B for a plus, or set http_query_plus to space",
+		option);
+}
