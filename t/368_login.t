@@ -243,12 +243,6 @@ my @rest = split //, frame(id => 1, type => $CMD{HELLO}, payload => 'x' x 900);
 }
 cmp_ok(scalar @rest, '>', 0, '... also who sends a byte now and then');
 local_ctl(qw(config set login_timeout 10min));
-my @strangers = map { $node->client } 1 .. 12; # an eighth of max_connections, and half of that from one address
-my $refused = eval { $node->client; 1 } ? '' : $@;
-like($refused, qr/\ATOO_MANY_CONNECTIONS: /, 'so many strangers are not served');
-like(redis_says(Kvd::Redis->new($port), 'PING'), qr/\A-ERR max number of clients/, '... in any protocol');
-@strangers = ();
-poll_until(sub { eval { $node->client; 1 } }, 60, 'strangers are served again');
 my $user = $node->client(user => 'app', password => $canary);
 is($user->call($CMD{PING}, 'still')->{payload}, 'still', 'who has logged in may stay');
 

@@ -48,11 +48,11 @@ refused(qr/others than its owner may use the key .*chmod 600/, 'a key for everyb
 	if $> != 0 || chown 12345, -1, Kvd::Tls::file('n2.key');
 chmod 0600, Kvd::Tls::file('n2.key');
 
-# --- off: a sentence, in the bytes of the protocol -----------------------------------------------------------
+# --- off: an alert; only libkv gets a sentence ---------------------------------------------------------------
 $node->start;
 my $s = IO::Socket::INET->new(PeerAddr => '127.0.0.1', PeerPort => $node->port);
 print $s "\x16\x03\x01\x00\x05hello";
-like(do { local $/; <$s> }, qr/takes no encrypted connections/, 'off: TLS is refused with a sentence');
+is(do { local $/; <$s> }, "\x15\x03\x03\x00\x02\x02\x28", 'off: TLS is refused with the alert handshake_failure');
 my $r = $node->kvctl('config', 'set', 'tls', 'on');
 ok($r->{code} != 0 && $r->{err} =~ /clients, so they cannot change it/, 'a client does not change it');
 is($node->client->stats('tls.expires_s')->{'tls.expires_s'}, 0, 'no certificate');

@@ -74,6 +74,12 @@ audit_write(Slice lines)
 void
 audit(const char *action, Slice object, Status result)
 {
+	audit_times(action, object, 1, result);
+}
+
+void
+audit_times(const char *action, Slice object, uint64_t n, Status result)
+{
 	char why[STATUS_DETAIL_MAX];
 	Buf line = { 0 };
 	Status st;
@@ -81,7 +87,7 @@ audit(const char *action, Slice object, Status result)
 	if (config.audit_log[0] == '\0')
 		return;
 	snprintf(why, sizeof why, "%s", status_detail());
-	st = audit_put(&line, action, object, 1, result, why);
+	st = audit_put(&line, action, object, n, result, why);
 	if (st == ST_OK)
 		audit_write(slice_buf(&line));
 	else

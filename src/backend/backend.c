@@ -33,7 +33,7 @@
 /* More than this is given back when a buffer is empty. */
 #define KEEP_BYTES 65536
 /* Who is refused is known by so much. */
-#define FIRST_LINE_BYTES 512
+#define FIRST_LINE_BYTES 4096
 /* How often a client that has to log in is looked at. */
 #define STRANGER_LOOK_MS 1000
 
@@ -85,11 +85,21 @@ shrink(Client *c)
 	c->protocol->shrink(c, KEEP_BYTES);
 }
 
-static void
+/* How long one wait for the client's bytes may last. */
+static int
+receive_ms(void)
+{
+	if (login_door.provisional)
+		return LOGIN_PROVISIONAL_LOOK_MS;
+	return login_door.stranger ? STRANGER_LOOK_MS : (int) config.client_timeout;
+}
+
+/* Returns receive_ms(). */
+static int
 take_timeouts(int fd)
 {
-	net_set_timeouts(fd, login_door.stranger ? STRANGER_LOOK_MS : (int) config.client_timeout,
-					 (int) config.client_timeout);
+	net_set_timeouts(fd, receive_ms(), (int) config.client_timeout);
+	return receive_ms();
 }
 
 /* Who speaks? came, all: as in Protocol.begins(). NULL: more must come. */
@@ -125,6 +135,33 @@ become(Client *c, const Protocol *protocol)
 	return now;
 }
 
+static bool
+offers_own_protocol(Slice hello)
+{
+	Slice name = slice_str(TLS_ALPN_KVD);
+
+	for (size_t i = 1; i + name.len <= hello.len; i++)
+		if (hello.data[i - 1] == name.len && slice_eq(slice_of(hello.data + i, name.len), name))
+			return true;
+	return false;
+}
+
+/*
+ * A client that begins a TLS handshake can read nothing but TLS, so it gets an alert. Only libkv and other nodes get
+ * the reason in plain text: they look for it, and decide by it whether to try again.
+ */
+static Status
+put_refusal(Buf *out, const Protocol *p, Slice came, Status code, const char *text)
+{
+	enum { RECORD_ALERT = 21, FATAL = 2, HANDSHAKE_FAILURE = 40, INTERNAL_ERROR = 80 };
+	uint8_t reason = code == ST_BAD_REQUEST ? HANDSHAKE_FAILURE : INTERNAL_ERROR;
+	uint8_t alert[] = { RECORD_ALERT, 3, 3, 0, 2, FATAL, reason }; /* RFC 8446, 5.1 and 6 */
+
+	if (tls_begins(came) && !offers_own_protocol(came) && !tls_from_node(came))
+		return buf_append(out, alert, sizeof alert);
+	return p->refuse(out, came, code, text);
+}
+
 /* In the protocol's own words, with the text of the failure. Nothing that has come is handled. */
 static Status
 turn_away(Client *c, const Protocol *p, Status code)
@@ -134,9 +171,19 @@ turn_away(Client *c, const Protocol *p, Status code)
 
 	snprintf(why, sizeof why, "%s", status_detail());
 	c->closing = true;
-	st = p->refuse(&c->out, slice_buf(&c->in), code, why);
+	st = put_refusal(&c->out, p, slice_buf(&c->in), code, why);
 	buf_clear(&c->in);
 	return st;
+}
+
+/*
+ * Reserved slots serve administrators, who ask for one in the first protocol's HELLO, and HTTP for a single request,
+ * such as a health check.
+ */
+static bool
+may_use_reserved(const Protocol *p, const Protocol *const *protocols)
+{
+	return p == protocols[0] || p->setting == PROTOCOLS_HTTP;
 }
 
 /* The first bytes have come. *st: as of Protocol.handle(). */
@@ -162,11 +209,11 @@ meet(Client *c, const Protocol *const *protocols, Status *st)
 	}
 	c->known = true;
 	may = client_encrypted_enough(c, p);
-	if (may == ST_OK)
-		may = login_welcome();
 	if (may == ST_OK && p != protocols[0] && (config.protocols & p->setting) == 0 && !c->own_port &&
 	    (p->from_node == NULL || !p->from_node(slice_buf(&c->in))))
 		may = status_fail(ST_BAD_REQUEST, "%s is switched off on this port (setting protocols)", p->name);
+	if (may == ST_OK && c->reserved_slot && !may_use_reserved(p, protocols))
+		may = login_no_slot();
 	if (p != c->protocol)
 		c = become(c, p);
 	if (may != ST_OK)
@@ -174,21 +221,41 @@ meet(Client *c, const Protocol *const *protocols, Status *st)
 	return c;
 }
 
+/* Receives, and tells a provisional client why it has to go. */
+static Status
+receive(Client *c)
+{
+	Status st = client_receive(c);
+
+	login_door.heard |= c->in.len > 0;
+	if (st != ST_TOO_MANY_CONNECTIONS)
+		return st;
+	if (c->known)
+		KV_TRY(turn_away(c, c->protocol, st));
+	return st;
+}
+
+/* A client in a reserved slot is still here after its HELLO, so it has asked for that slot. */
+static bool
+keeps_reserved(const Client *c, const Protocol *const *protocols)
+{
+	return c->protocol == protocols[0] && c->known && c->request_since_ns == 0;
+}
+
 /* Returns the client, who may have become one of another protocol. */
 static Client *
 serve(Client *c, const Protocol *const *protocols)
 {
-	bool stranger;
+	int waits_ms;
 
-	login_enter();
-	stranger = login_door.stranger;
-	take_timeouts(c->conn.fd);
+	login_enter(c->reserved_slot);
+	waits_ms = take_timeouts(c->conn.fd);
 	for (;;) {
-		Status st = client_receive(c);
+		Status st = receive(c);
 		bool timed;
 
 		if (reload_if_asked())
-			take_timeouts(c->conn.fd);
+			waits_ms = take_timeouts(c->conn.fd);
 		delegate_wait(); /* answers keep their order */
 		if (st == ST_OK && !c->known)
 			c = meet(c, protocols, &st);
@@ -208,10 +275,10 @@ serve(Client *c, const Protocol *const *protocols)
 		}
 		if (st != ST_OK || c->closing || child_stop)
 			return c;
-		if (stranger != login_door.stranger) {
-			stranger = login_door.stranger;
-			take_timeouts(c->conn.fd);
-		}
+		if (login_door.watched || identity()->login == LOGIN_NONE)
+			login_review(keeps_reserved(c, protocols));
+		if (waits_ms != receive_ms())
+			waits_ms = take_timeouts(c->conn.fd);
 		shrink(c);
 	}
 }
@@ -234,7 +301,7 @@ forget_client(Client *c)
 	buf_free(&c->key);
 	*c = (Client){ .conn = CONN_NONE };
 	login_forget();
-	login_pass();
+	login_leave();
 	identity_forget();
 	procslot_end_client();
 	(void) status_fail(ST_OK, "%s", "");
@@ -305,7 +372,7 @@ backend_refuse(const Protocol *const *protocols, int client_fd, Status code, con
 		return false; /* as in say_goodbye() */
 	if (p == NULL)
 		p = protocol_of(protocols, slice_of(first, n > 0 ? (size_t) n : 0), true);
-	if (p->refuse(&b, slice_of(first, n > 0 ? (size_t) n : 0), code, text) == ST_OK &&
+	if (put_refusal(&b, p, slice_of(first, n > 0 ? (size_t) n : 0), code, text) == ST_OK &&
 		net_send_some(client_fd, b.data, b.len) < 0)
 		elog(LOG_LEVEL_DEBUG, "a refused client did not read the reason");
 	buf_free(&b);

@@ -85,7 +85,7 @@ client_receive(Client *c)
 			return status_fail(ST_CLOSED, "the server is shutting down, and the client is idle");
 		n = conn_recv(&c->conn, c->in.data + c->in.len, c->in.cap - c->in.len);
 
-		if (login_door.stranger)
+		if (login_door.watched)
 			KV_TRY(login_in_time());
 		if (n > 0) {
 			c->in.len += (size_t) n;

@@ -14,6 +14,7 @@
 #include "port/clock.h"
 #include "backend/audit.h"
 #include "backend/audit_keys.h"
+#include "backend/login.h"
 #include "backend_internal.h"
 #include "txn_turn.h"
 
@@ -64,6 +65,8 @@ count_error(Status code)
 {
 	if (code == ST_DENIED && !audit_keys_told())
 		audit("refused", slice_of(NULL, 0), code);
+	if (code == ST_LOGIN_NEEDED)
+		login_audit_missing();
 	add(&all[my_slot_no].error[(unsigned) code < STATUS_SLOTS ? code : 0], 1);
 }
 

@@ -56,19 +56,37 @@ log_failed_handshake(const Conn *conn)
 		 conn->why);
 }
 
+/* The handshake waits in steps, since a provisional connection may have to go before login_timeout. */
+static uint64_t
+next_look_ns(uint64_t until_ns)
+{
+	uint64_t look_ns = clock_mono_ns() + UINT64_C(1000000) * LOGIN_PROVISIONAL_LOOK_MS;
+
+	return login_door.provisional && look_ns < until_ns ? look_ns : until_ns;
+}
+
+static Status
+shake_hands(Conn *conn, uint64_t until_ns)
+{
+	Status st;
+
+	while ((st = tls_handshake(conn, next_look_ns(until_ns))) == ST_TIMEOUT && clock_mono_ns() < until_ns)
+		KV_TRY(login_in_time());
+	return st;
+}
+
 /* A node is told from a client by its whole hello, which TCP may deliver in pieces. */
 static Status
 receive_hello(Client *c, uint64_t until_ns)
 {
 	while (!tls_first_record_ends(slice_buf(&c->in))) {
-		int ready = conn_wait(&c->conn, CONN_READ, until_ns);
+		int ready = conn_wait(&c->conn, CONN_READ, next_look_ns(until_ns));
 
 		if (ready < 0)
 			return status_fail_errno(ST_CLOSED, "cannot wait for the client");
 		if (clock_mono_ns() >= until_ns)
 			return status_fail(ST_TIMEOUT, "the TLS handshake took too long");
-		if (ready > 0)
-			KV_TRY(client_receive(c));
+		KV_TRY(ready > 0 ? client_receive(c) : login_in_time());
 	}
 	return ST_OK;
 }
@@ -94,7 +112,7 @@ client_encrypt(Client *c)
 	KV_TRY(tls_accept(&c->conn, t, slice_buf(&c->in)));
 	buf_clear(&c->in);
 	identity_begin(&c->conn); /* it is another connection now */
-	st = tls_handshake(&c->conn, until_ns);
+	st = shake_hands(&c->conn, until_ns);
 	if (st != ST_OK)
 		log_failed_handshake(&c->conn);
 	else if (!node)

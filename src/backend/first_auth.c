@@ -182,6 +182,15 @@ first_auth_mode(void)
 	return plan.len > 0 ? (UserMode) plan.data[6] : USER_MODE_OPEN;
 }
 
+Status
+first_auth_has_user(void)
+{
+	if (plan.len == 0 || plan.data[7] == 0 || access_number() != 0)
+		return ST_OK;
+	return status_fail(ST_STARTING, "this cluster is new and has not stored its first user yet: try again in a "
+									"moment");
+}
+
 /* ---- the founding -------------------------------------------------------------- */
 
 static Status

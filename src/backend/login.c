@@ -90,7 +90,7 @@ login_begin(Slice text, Slice binding, Buf *out)
 Status
 login_finish(Slice text, Buf *out)
 {
-	uint64_t now = clock_mono_ns();
+	uint64_t now;
 	char user[USER_NAME_MAX + 1];
 	size_t at = out->len;
 	Credential credential;
@@ -99,13 +99,16 @@ login_finish(Slice text, Buf *out)
 	memcpy(user, scram.user, sizeof user);
 	if (user[0] == '\0')
 		return status_fail(ST_BAD_REQUEST, "a login begins with its first step");
+	KV_TRY(login_take_turn());
+	now = clock_mono_ns();
 	st = scram_server_finish(&scram, text, scram_user.keys, scram_user.n, out);
 	credential = credential_of(user, &scram_user.keys[scram.matched]);
 	login_forget();
 	if (st == ST_LOGIN_FAILED)
-		return fail(user, now);
-	if (st == ST_OK)
+		st = fail(user, now);
+	else if (st == ST_OK)
 		st = admit(user, credential, now);
+	login_end_turn();
 	if (st != ST_OK)
 		out->len = at; /* our proof is only for who comes in */
 	return st;
@@ -165,8 +168,8 @@ key_of(Slice password, const UserLogin *u)
 	return found;
 }
 
-Status
-login_password(Slice user, Slice password)
+static Status
+check_password(Slice user, Slice password)
 {
 	uint64_t now = clock_mono_ns();
 	char name[USER_NAME_MAX + 1];
@@ -174,7 +177,6 @@ login_password(Slice user, Slice password)
 	UserLogin u;
 	int key;
 
-	identity_reset();
 	snprintf(name, sizeof name, "%.*s", (int) (user.len < sizeof name ? user.len : 0),
 			 (const char *) user.data);
 	if (strlen(name) != user.len || user.len == 0)
@@ -186,6 +188,18 @@ login_password(Slice user, Slice password)
 	credential = credential_of(name, &u.keys[key >= 0 ? key : 0]);
 	secret_wipe(&u, sizeof u);
 	return key >= 0 ? admit(name, credential, now) : fail(name, now);
+}
+
+Status
+login_password(Slice user, Slice password)
+{
+	Status st;
+
+	identity_reset();
+	KV_TRY(login_take_turn());
+	st = check_password(user, password);
+	login_end_turn();
+	return st;
 }
 
 void
@@ -207,8 +221,8 @@ login_certificate(const Conn *c)
 	login_pass();
 }
 
-Status
-login_token(Slice token)
+static Status
+check_token(Slice token)
 {
 	uint64_t now = clock_mono_ns();
 	char name[USER_NAME_MAX + 1] = "";
@@ -216,7 +230,6 @@ login_token(Slice token)
 	Sha256 h;
 	Status st;
 
-	identity_reset();
 	sha256_begin(&h);
 	sha256_add(&h, token.data, token.len);
 	sha256_end(&h, credential.id);
@@ -225,4 +238,16 @@ login_token(Slice token)
 		return fail(name, now);
 	KV_TRY(st);
 	return admit(name, credential, now);
+}
+
+Status
+login_token(Slice token)
+{
+	Status st;
+
+	identity_reset();
+	KV_TRY(login_take_turn());
+	st = check_token(token);
+	login_end_turn();
+	return st;
 }

@@ -1,5 +1,5 @@
 /*
- * login_door.c - strangers, failed logins and passwords that were right: what backends tell one another.
+ * login_door.c - users' connections, failed logins and passwords that were right: what backends tell one another.
  *
  * Shared memory without locks. All of it may be forgotten at any time; then a password is computed once more, or an
  * answer comes sooner. A half-written entry fits nobody.
@@ -18,11 +18,6 @@
 #include "port/net.h"
 #include "port/proc.h"
 
-#define NS_PER_MS UINT64_C(1000000)
-#define STRANGERS_PART 8 /* one connection in so many may be a stranger's, ... */
-#define STRANGERS_MIN 16 /* ... but so many at least; half of them from one address */
-#define LISTENERS_PART 4 /* one connection in so many may listen without a login */
-#define LISTENER 2       /* in place of an address, whose hash is odd */
 #define PENALTY_MS 500   /* for each failure of the last minute */
 #define PENALTY_MAX_MS 2000
 #define REMEMBER_S 60
@@ -40,20 +35,16 @@ typedef struct DoorShared {
 	_Atomic uint64_t failures[FAILURES];
 	/* HMACs of passwords and the keys that they belong to. Any backend. */
 	_Atomic uint64_t proved[PROVED][PROVED_WORDS];
-	/* By slot, which writes its own: */
-	struct {
-		_Atomic uint64_t stranger; /* where its client is, if that is one; 0: it is none */
-		_Atomic uint64_t user;     /* who has logged in there; 0: nobody */
-	} at[];
+	/* Who has logged in; 0: nobody. By slot, which writes its own. The memory of admission.c follows. */
+	_Atomic uint64_t user[];
 } DoorShared;
 
 static DoorShared *door;
-CLIENT_STATE LoginDoor login_door;
 
 size_t
 login_shmem_size(int slots)
 {
-	return sizeof *door + (size_t) slots * sizeof door->at[0];
+	return sizeof *door + (size_t) slots * sizeof door->user[0] + admission_shmem_size(slots);
 }
 
 Status
@@ -61,6 +52,7 @@ login_shmem_init(void *mem, int slots)
 {
 	door = mem;
 	memset(mem, 0, login_shmem_size(slots));
+	admission_shmem_init((uint8_t *) mem + login_shmem_size(slots) - admission_shmem_size(slots), slots);
 	return proc_random(door->key, sizeof door->key);
 }
 
@@ -69,8 +61,6 @@ login_digest(Slice credentials, uint8_t out[SHA256_SIZE])
 {
 	hmac_sha256(slice_of(door->key, sizeof door->key), &credentials, 1, out);
 }
-
-/* ---- strangers */
 
 static uint64_t
 hash_of(char kind, Slice what)
@@ -82,69 +72,10 @@ hash_of(char kind, Slice what)
 	return get_u64(hash) | 1;
 }
 
-static uint64_t
-here(void)
+uint64_t
+login_address_hash(void)
 {
 	return hash_of('a', slice_of(identity()->address, sizeof identity()->address));
-}
-
-void
-login_enter(void)
-{
-	int most = (int) config.max_connections / STRANGERS_PART, all = 0, same = 0;
-	uint64_t from;
-
-	login_door = (LoginDoor){ 0 };
-	if (!users_ask_login(identity()))
-		return;
-	from = here();
-	login_door.stranger = true;
-	login_door.until_ns = clock_mono_ns() + NS_PER_MS * (uint64_t) config.login_timeout;
-	atomic_store(&door->at[my_slot_no].stranger, from);
-	for (int i = 0; i < procslot_high_water(); i++) {
-		uint64_t other = atomic_load_explicit(&door->at[i].stranger, memory_order_relaxed);
-
-		if (other == 0 || other == LISTENER || procslot_duty(i) != DUTY_SERVING) /* killed ones leave theirs */
-			continue;
-		all++;
-		same += other == from;
-	}
-	most = most > STRANGERS_MIN ? most : STRANGERS_MIN;
-	login_door.too_many = all > most || same > most / 2;
-}
-
-Status
-login_welcome(void)
-{
-	return !login_door.too_many
-			   ? ST_OK
-			   : status_fail(ST_TOO_MANY_CONNECTIONS,
-							 "too many connections have not logged in yet; try again in a moment");
-}
-
-void
-login_listens(void)
-{
-	int listeners = 0;
-
-	if (!login_door.stranger)
-		return;
-	if (atomic_load(&door->at[my_slot_no].stranger) != LISTENER) {
-		for (int i = 0; i < procslot_high_water(); i++)
-			listeners += atomic_load(&door->at[i].stranger) == LISTENER && procslot_duty(i) == DUTY_SERVING;
-		if (listeners >= config.max_connections / LISTENERS_PART)
-			return;
-		atomic_store(&door->at[my_slot_no].stranger, LISTENER);
-	}
-	login_door.until_ns = clock_mono_ns() + NS_PER_MS * (uint64_t) config.login_timeout;
-}
-
-void
-login_pass(void)
-{
-	if (login_door.stranger)
-		atomic_store(&door->at[my_slot_no].stranger, 0);
-	login_door = (LoginDoor){ 0 };
 }
 
 /* ---- connections of a user */
@@ -155,9 +86,9 @@ login_take_place(const char *user, int most)
 	uint64_t who = hash64(user, strlen(user), get_u64(door->key)) | 1;
 	int n = 0;
 
-	atomic_store(&door->at[my_slot_no].user, who);
+	atomic_store(&door->user[my_slot_no], who);
 	for (int i = 0; i < procslot_high_water() && most > 0; i++)
-		n += atomic_load(&door->at[i].user) == who && procslot_duty(i) == DUTY_SERVING;
+		n += atomic_load(&door->user[i]) == who && procslot_duty(i) == DUTY_SERVING;
 	if (most == 0 || n <= most)
 		return ST_OK;
 	login_leave_place();
@@ -171,16 +102,8 @@ login_take_place(const char *user, int most)
 void
 login_leave_place(void)
 {
-	if (atomic_load_explicit(&door->at[my_slot_no].user, memory_order_relaxed) != 0)
-		atomic_store(&door->at[my_slot_no].user, 0);
-}
-
-Status
-login_in_time(void)
-{
-	if (!login_door.stranger || clock_mono_ns() < login_door.until_ns)
-		return ST_OK;
-	return status_fail(ST_CLOSED, "the client has not logged in within login_timeout");
+	if (atomic_load_explicit(&door->user[my_slot_no], memory_order_relaxed) != 0)
+		atomic_store(&door->user[my_slot_no], 0);
 }
 
 void
@@ -222,7 +145,7 @@ count_failure(uint64_t hash)
 int
 login_penalty_ms(const char *user)
 {
-	int by_user = count_failure(hash_of('u', slice_str(user))), by_place = count_failure(here());
+	int by_user = count_failure(hash_of('u', slice_str(user))), by_place = count_failure(login_address_hash());
 	int n = by_user > by_place ? by_user : by_place;
 
 	return n < PENALTY_MAX_MS / PENALTY_MS ? n * PENALTY_MS : PENALTY_MAX_MS;

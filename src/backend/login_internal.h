@@ -1,5 +1,5 @@
 /*
- * login_internal.h - what login.c and login_door.c share.
+ * login_internal.h - what login.c, login_door.c and admission.c share.
  */
 #ifndef BACKEND_LOGIN_INTERNAL_H
 #define BACKEND_LOGIN_INTERNAL_H
@@ -17,5 +17,17 @@ void login_remember(Slice password, const UserLogin *u, int which);
 
 /* A number for these credentials that says nothing about them. */
 void login_digest(Slice credentials, uint8_t out[SHA256_SIZE]);
+/* The same for the client's address; never 0. */
+uint64_t login_address_hash(void);
+
+/* ---- admission.c */
+size_t admission_shmem_size(int slots);
+void admission_shmem_init(void *mem, int slots);
+/*
+ * Waits until the client's password or token may be checked. Only so many are checked at a time, and a failed one
+ * keeps its turn while its answer is delayed: that bounds how fast anybody can guess. TOO_MANY_CONNECTIONS.
+ */
+KV_CHECK Status login_take_turn(void);
+void login_end_turn(void);
 
 #endif

@@ -119,6 +119,7 @@ login_node(NodeLogin *n, Slice request, Buf *out)
 	if (!n->proved)
 		return unknown_secret();
 	identity_set("", (Credential){ .kind = LOGIN_NODE });
+	login_door.node = true;
 	login_pass();
 	return ST_OK;
 }

@@ -11,6 +11,7 @@
  *     notices too. It starts others, or, when there may be no more, accepts clients itself, to say why not.
  */
 #include "backend/backend.h"
+#include "backend/first_auth.h"
 #include "common/config.h"
 #include "common/elog.h"
 #include "common/process_local.h"
@@ -111,6 +112,8 @@ wait_once(int *fd)
 		return true;
 	if (!child_postmaster_lives())
 		child_exit(EXIT_FATAL);
+	if (first_auth_waits) /* all clients may be at followers, where they wait for the first user */
+		first_auth_found();
 	kvstore_release_files();
 	return !too_many();
 }

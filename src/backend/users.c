@@ -148,6 +148,7 @@ users_login(const char *name, UserLogin *out)
 		house_key_login(out);
 		return ST_OK;
 	}
+	KV_TRY(first_auth_has_user());
 	*out = (UserLogin){ 0 };
 	decoy(name, out);
 	st = read_key(user_key(slice_str(name), key), &value);

@@ -28,6 +28,7 @@
 #define LINGER_MS 1000
 #define PAUSE_DESCRIPTORS_MS 100 /* out of descriptors: wait for clients to leave */
 #define PAUSE_SLOTS_MS 2         /* the WAL writer is clearing dead slots right now */
+#define PAUSE_LEAVING_MS 10      /* a connection that has not logged in is about to be closed */
 #define COMPLAIN_MS 10000        /* log the same trouble this often */
 
 typedef struct Refused {
@@ -207,6 +208,8 @@ refuse(int fd, Status code, const char *text)
 	r = &refused[nrefused++];
 	*r = (Refused){ .fd = fd, .until_ms = now_ms() + LINGER_MS, .code = code };
 	snprintf(r->text, sizeof r->text, "%s", text);
+	if (code == ST_TOO_MANY_CONNECTIONS)
+		backend_log_refusal(text);
 	tell_why(r);
 }
 
@@ -214,6 +217,17 @@ static void
 pause_accepting(int ms)
 {
 	paused_until_ms = now_ms() + (uint64_t) ms;
+}
+
+/* All ordinary slots are in use. Is the next client better off waiting for one than being refused? */
+static bool
+worth_waiting(const ClientPlace *place)
+{
+	bool none = place->what == PLACE_REFUSE && place->code == ST_TOO_MANY_CONNECTIONS;
+
+	if (!none && (place->what != PLACE_SERVE || place->slot < shmem_first_reserved()))
+		return false;
+	return !clients_queued() || backend_ask_for_slot(none);
 }
 
 /* One client. False: no more for now. */
@@ -227,6 +241,10 @@ accept_one(int listener)
 	postmaster_place(&place);
 	if (place.what == PLACE_WAIT) {
 		pause_accepting(PAUSE_SLOTS_MS);
+		return false;
+	}
+	if (worth_waiting(&place)) {
+		pause_accepting(PAUSE_LEAVING_MS);
 		return false;
 	}
 	st = net_accept(listener, &fd);

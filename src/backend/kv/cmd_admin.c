@@ -37,10 +37,7 @@ check_hello(Client *c, const Request *r)
 	if (child_retire) /* the queue had it when the stop began */
 		return status_fail(ST_SHUTTING_DOWN, "the server is shutting down");
 	if (c->reserved_slot && !(flags & PROTO_HELLO_ADMIN))
-		return status_fail(ST_TOO_MANY_CONNECTIONS,
-						   "all %d connections are in use (max_connections); the last ones are kept for "
-						   "administration",
-						   (int) config.max_connections);
+		return login_no_slot();
 	return identity()->login == LOGIN_CERTIFICATE ? check_place(c) : ST_OK;
 }
 

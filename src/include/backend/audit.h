@@ -12,6 +12,8 @@
  * was refused for want of a login or a right the text of status_detail() follows, which it leaves as it is.
  */
 void audit(const char *action, Slice object, Status result);
+/* The same as one line for n events. */
+void audit_times(const char *action, Slice object, uint64_t n, Status result);
 
 /* Append such a line to `out`. n: so many times; why: the detail of a refusal. */
 KV_CHECK Status audit_put(Buf *out, const char *action, Slice object, uint64_t n, Status result,

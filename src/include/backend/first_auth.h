@@ -22,6 +22,8 @@ KV_CHECK Status first_auth_load(void);
 bool first_auth_counts(void);
 /* Who has to log in as long as the cluster has no mode. */
 UserMode first_auth_mode(void);
+/* STARTING: the settings named a first user, and this node does not have it yet. */
+KV_CHECK Status first_auth_has_user(void);
 /* Does the cluster perhaps not have a mode yet, although the settings asked for one? */
 extern bool first_auth_waits;
 /* Backend, before it handles a request: then, on a leader, see to it that the cluster gets it. */

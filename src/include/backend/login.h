@@ -58,24 +58,6 @@ void login_keep(Slice credentials);
 size_t login_shmem_size(int slots);
 KV_CHECK Status login_shmem_init(void *mem, int slots);
 
-typedef struct LoginDoor {
-	bool stranger;
-	bool too_many;     /* of them, with this one */
-	uint64_t until_ns; /* monotonic: by then it has logged in, or is left */
-} LoginDoor;
-/* Of the client that is served. */
-extern LoginDoor login_door;
-/* A client has come; REQUIRES identity_begin(). */
-void login_enter(void);
-/* It speaks: is it served? TOO_MANY_CONNECTIONS: not so many strangers are. */
-KV_CHECK Status login_welcome(void);
-/*
- * It is subscribed to the nodes' addresses, which needs no login: its login_timeout begins anew, and it no longer takes
- * the place of a client that wants to log in. Does nothing if a quarter of all connections are such already.
- */
-void login_listens(void);
-/* It is no stranger any more, or has left. */
-void login_pass(void);
 /*
  * It has proved to be this user, who may have `most` connections to this node, 0: any number. TOO_MANY_CONNECTIONS:
  * they are all in use. Two who come at the same moment for the last one may both be refused.
@@ -88,7 +70,45 @@ void login_leave_place(void);
  * the log says so, once a day for all processes.
  */
 void login_was_readable(const Conn *c);
-/* In time? CLOSED: it has not logged in within login_timeout. */
+
+/* ---- admission.c */
+typedef struct LoginDoor {
+	bool stranger;    /* it has to log in, and has not */
+	bool provisional; /* it is closed early if it is silent or its slot is needed */
+	bool watched;     /* one of these two: call login_in_time() while waiting for it */
+	bool reserved;    /* it has one of reserved_connections */
+	bool heard;       /* it has sent something */
+	bool node;        /* it has proved to be a node, so it is no stranger whomever it speaks for */
+	unsigned looks;
+	uint64_t since_ns, until_ns; /* monotonic: when the watch began, and when the client is left */
+} LoginDoor;
+/* Of the client that is served. */
+extern LoginDoor login_door;
+/* How often login_in_time() is called for a provisional connection. */
+#define LOGIN_PROVISIONAL_LOOK_MS 50
+/* A client has come; REQUIRES identity_begin(). */
+void login_enter(bool reserved);
+/* It has logged in. */
+void login_pass(void);
+/*
+ * Its requests are handled, and it may have logged out. keeps_reserved: unless it is a stranger, it has shown that it
+ * may keep a reserved slot. Not within a read.
+ */
+void login_review(bool keeps_reserved);
+/*
+ * It is subscribed to the nodes' addresses, which needs no login: its login_timeout begins anew, and it no longer takes
+ * the place of a client that wants to log in. Does nothing if a quarter of all connections are such already.
+ */
+void login_listens(void);
+/* It has left. */
+void login_leave(void);
+/* May it stay? CLOSED: login_timeout is over. TOO_MANY_CONNECTIONS: it is provisional, and has to go. */
 KV_CHECK Status login_in_time(void);
+/* TOO_MANY_CONNECTIONS, for a client that may not use the reserved slot that it has got. */
+KV_CHECK Status login_no_slot(void);
+/* This stands in the text of each refusal for max_connections itself, and in no other. */
+#define MAX_CONNECTIONS_NAMED "(max_connections)"
+/* A request was refused for lack of a login. The audit log gets at most one line a second for those. */
+void login_audit_missing(void);
 
 #endif
