@@ -255,20 +255,63 @@ next_entry(Client *c, Walk *w, Entry *e)
 	return w->own.txn != NULL ? txn_walk_next(&w->own, e) : kvstore_scan_next(w->scan, e);
 }
 
+/* One scan or count may take several walks: see pass_hidden(). */
+typedef struct Rest {
+	KeyRange range; /* what is left of it */
+	Buf from;       /* of `range` */
+	bool goes_on;
+} Rest;
+
+/*
+ * The walk has paused at a key that is outside of the client's range, and that the client may not read. Its name must
+ * not be told as the place where to go on. So another walk begins at the next place that the range has.
+ */
+static Status
+pass_hidden(Walk *w, Slice key, Rest *rest)
+{
+	bool passes;
+
+	KV_TRY(sieve_slot(&w->sieve, key, &passes));
+	rest->goes_on = w->sieve.next.data[0] == key.data[0]; /* else that was the last slot */
+	KV_TRY(buf_set(&rest->from, op_key_place(slice_buf(&w->sieve.next))));
+	rest->range.from = slice_buf(&rest->from);
+	rest->range.after_from = false;
+	rest->range.noted = true;
+	return ST_OK;
+}
+
 /* The walk has come to its end, or has done what it may. */
 static Status
-tell_end(Client *c, const Walk *w, Status st, ScanEnd *end)
+tell_end(Client *c, Walk *w, Status st, Rest *rest, ScanEnd *end)
 {
+	Slice last;
+
 	*end = SCAN_DONE;
-	if (st == ST_BUSY) {
-		*end = SCAN_PAUSED;
-		return buf_set(&c->key, op_key_place(kvstore_scan_last(w->scan)));
-	}
-	return st == ST_NOT_FOUND ? ST_OK : st;
+	if (st != ST_BUSY)
+		return st == ST_NOT_FOUND ? ST_OK : st;
+	last = kvstore_scan_last(w->scan);
+	if (w->sieve.slots && side_of(&rest->range, last) != 0 && rights_key(last, RIGHT_READ) != ST_OK)
+		return pass_hidden(w, last, rest);
+	*end = SCAN_PAUSED;
+	return buf_set(&c->key, op_key_place(last));
+}
+
+/* After a walk has been closed: does another one follow? */
+static bool
+walks_on(Client *c, Status st, Rest *rest)
+{
+	bool goes_on = st == ST_OK && rest->goes_on;
+
+	rest->goes_on = false;
+	if (goes_on)
+		op_renew_read(c);
+	else
+		buf_free(&rest->from);
+	return goes_on;
 }
 
 static Status
-walk(Client *c, Walk *w, ScanVisit visit, void *arg, ScanEnd *end)
+walk(Client *c, Walk *w, ScanVisit visit, void *arg, Rest *rest, ScanEnd *end)
 {
 	bool stop = false;
 	Entry e;
@@ -282,51 +325,62 @@ walk(Client *c, Walk *w, ScanVisit visit, void *arg, ScanEnd *end)
 			return ST_OK;
 		}
 	}
-	return tell_end(c, w, st, end);
+	return tell_end(c, w, st, rest, end);
 }
 
 Status
 op_scan(Client *c, const KeyRange *range, bool reverse, bool keys_only, ScanVisit visit, void *arg,
 		ScanEnd *end)
 {
+	Rest rest = { .range = *range };
 	Walk w;
 	Status st;
 
 	if (range->allowed && (rights.all & RIGHT_READ) == 0)
 		return op_scan_allowed(c, range, reverse, keys_only, visit, arg, end);
-	KV_TRY(open_walk(c, range, reverse, keys_only, &w));
-	st = walk(c, &w, visit, arg, end);
-	close_walk(&w);
+	do {
+		st = open_walk(c, &rest.range, reverse, keys_only, &w);
+		if (st == ST_OK) {
+			st = walk(c, &w, visit, arg, &rest, end);
+			close_walk(&w);
+		}
+	} while (walks_on(c, st, &rest));
 	return st;
 }
 
 static Status
-count_keys(Client *c, Walk *w, uint32_t limit, uint64_t *count, ScanEnd *end)
+count_keys(Client *c, Walk *w, uint32_t limit, uint64_t *count, Rest *rest, ScanEnd *end)
 {
 	Entry e;
 	Status st;
 
 	*end = SCAN_PAUSED;
-	for (*count = 0; (st = next_entry(c, w, &e)) == ST_OK; (*count)++) {
+	for (; (st = next_entry(c, w, &e)) == ST_OK; (*count)++) {
 		if (*count >= limit)
 			return ST_OK;
 		if (*count + 1 == limit)
 			KV_TRY(buf_set(&c->key, op_key_place(e.key)));
 	}
-	return tell_end(c, w, st, end);
+	return tell_end(c, w, st, rest, end);
 }
 
 Status
 op_count(Client *c, const KeyRange *range, uint32_t limit, uint64_t *count, ScanEnd *end)
 {
+	Rest rest = { .range = *range };
 	Walk w;
 	Status st;
 
 	if (range->allowed && (rights.all & RIGHT_READ) == 0)
 		return op_count_allowed(c, range, limit, count, end);
-	KV_TRY(open_walk(c, range, false, true, &w));
-	st = count_keys(c, &w, limit, count, end);
-	close_walk(&w);
+	*count = 0;
+	do {
+		st = open_walk(c, &rest.range, false, true, &w);
+		if (st == ST_OK) {
+			st = count_keys(c, &w, limit, count, &rest, end);
+			close_walk(&w);
+		}
+	} while (walks_on(c, st, &rest));
 	return st;
 }
 
