@@ -10,7 +10,8 @@
 
 typedef struct GetRun {
 	int n;
-	bool hashed; /* where keys begin with their slots */
+	int answered; /* so many of them: the others wait until large answers have been sent */
+	bool hashed;  /* where keys begin with their slots */
 	size_t longest;
 	Request request[KVSTORE_BATCH_MAX];
 	Slice key[KVSTORE_BATCH_MAX]; /* internal */
@@ -79,10 +80,11 @@ answer_some(Client *c, GetRun *run, int from, int *done)
 	int n = op_get_many(c, run->key + from, run->n - from, entry, found);
 
 	KV_ASSERT(n <= run->n - from);
-	for (int i = 0; i < n; i++) {
+	for (int i = 0; i < n && (i == 0 || c->out.len < OUT_FLUSH_BYTES); i++) {
 		const Request *r = &run->request[from + i];
 		Status st = found[i];
 
+		*done = from + i + 1;
 		if (st == ST_OK) {
 			KV_TRY(answer_value(c, r, &entry[i]));
 			continue;
@@ -90,23 +92,23 @@ answer_some(Client *c, GetRun *run, int from, int *done)
 		st = op_found(c, run->key[from + i], st, &entry[i]);
 		KV_TRY(st == ST_OK ? answer_value(c, r, &entry[i]) : answer_error(c, r, st, 0));
 	}
-	*done = from + n;
 	return ST_OK;
 }
 
 static Status
 answer_run(Client *c, GetRun *run)
 {
-	int done = 0;
-
-	while (done < run->n)
-		KV_TRY(answer_some(c, run, done, &done));
+	run->answered = 0;
+	do
+		KV_TRY(answer_some(c, run, run->answered, &run->answered));
+	while (run->answered < run->n && c->out.len < OUT_FLUSH_BYTES);
 	return ST_OK;
 }
 
 static Status
-refuse_run(Client *c, const GetRun *run, Status st)
+refuse_run(Client *c, GetRun *run, Status st)
 {
+	run->answered = run->n;
 	for (int i = 0; i < run->n; i++)
 		KV_TRY(answer_error(c, &run->request[i], st, 0));
 	return ST_OK;
@@ -129,6 +131,14 @@ answer_at_once(Client *c, GetRun *run, const ReadOptions *o)
 	return st == ST_OK ? answer_run(c, run) : refuse_run(c, run, st);
 }
 
+/* The requests from this one on are decoded again: their bytes are as they came. */
+static void
+put_back(const GetRun *run, int from)
+{
+	for (int i = from; i < run->n; i++)
+		memset(run->request[i].payload + PROTO_READ_PREFIX - OP_KEY_ROOM, 0, OP_KEY_ROOM);
+}
+
 Status
 get_run(Client *c, const Request *r, bool *taken)
 {
@@ -140,16 +150,18 @@ get_run(Client *c, const Request *r, bool *taken)
 		return ST_OK;
 	gather(c, r, &run);
 	if (run.n < 2) {
-		if (run.n == 1)
-			memset(r->payload + PROTO_READ_PREFIX - OP_KEY_ROOM, 0, OP_KEY_ROOM); /* cmd_get() decodes them */
+		put_back(&run, 0);
 		return ST_OK;
 	}
 	*taken = true;
 	o = (ReadOptions){ .freshness = (ReadFreshness) r->payload[0],
 					   .timeout_ms = deadline_of(get_u32(r->payload + 4)) };
 	KV_TRY(answer_at_once(c, &run, &o));
-	c->in_at = run.end;
-	for (int i = 1; i < run.n; i++)
+	put_back(&run, run.answered);
+	c->in_at = run.answered == run.n
+				   ? run.end
+				   : (size_t) (run.request[run.answered].payload - PROTO_HEADER_SIZE - c->in.data);
+	for (int i = 1; i < run.answered; i++)
 		count_command(PROTO_GET);
 	return ST_OK;
 }
