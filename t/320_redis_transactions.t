@@ -57,7 +57,7 @@ poll_until(sub { value_of(one($other, 'EXISTS', 'w')) == 0 }, 60, 'the key to ex
 is(shown(($c->ask(['MULTI'], ['PING'], ['EXEC']))[-1]), '*-1\r\n', 'a key whose time passes');
 one($c, 'WATCH', 'w');
 $other->ask([qw(SET w 1)], [qw(DEL w)]);
-is(shown(($c->ask(['MULTI'], ['PING'], ['EXEC']))[-1]), '*1\r\n+PONG\r\n', 'one that came and went, absent before');
+is(shown(($c->ask(['MULTI'], ['PING'], ['EXEC']))[-1]), '*-1\r\n', 'one that came and went, absent before');
 
 say_why('what another door does counts the same');
 one($c, qw(SET w 1));

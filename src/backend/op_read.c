@@ -153,6 +153,20 @@ op_get(Client *c, Slice key, Entry *e)
 }
 
 Status
+op_peek_internal(Client *c, Slice key, Entry *e)
+{
+	Status st = op_judge_read(c, key);
+
+	if (st == ST_OK)
+		st = kvstore_peek(&c->snapshot, key, e);
+	if (audit_keys_on())
+		audit_key_read(key, st);
+	if (st == ST_OK)
+		e->version = shard_version(e->version);
+	return st;
+}
+
+Status
 op_found(Client *c, Slice key, Status found, Entry *e)
 {
 	if (found == ST_NOT_FOUND)

@@ -77,6 +77,7 @@ op_write_begin(Client *c, const WriteOptions *o)
 	KV_TRY(buf_reserve(&run->requests, sizeof *w));
 	w = next_request(run);
 	*w = (WriteRequest){ .at = run->whole, .first = run->ops + o->stamped, .stamped = o->stamped };
+	w->separate = o->separate;
 	if (o->stamped) {
 		w->session = o->session;
 		w->serial = o->serial;
@@ -128,7 +129,7 @@ op_write_add(Client *c, Op *op)
 		KV_TRY(judge_op(op));
 	if (!kvstore_level_allows(LEVEL_NEWEST))
 		KV_TRY(check_level(op));
-	if (w->count > 0 || w->stamped)
+	if ((w->count > 0 && !w->separate) || w->stamped)
 		op->flags |= OP_GROUPED;
 	w->count++;
 	w->conditional |= op_is_conditional(op);

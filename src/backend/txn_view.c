@@ -137,14 +137,14 @@ absent(void)
 
 /* What the snapshot has of it, and what the transaction now depends on. */
 static Status
-look_up(Txn *t, TxnKey *k, TxnNeed need, Entry *e)
+look_up(Txn *t, TxnKey *k, TxnNeed need, bool with_value, Entry *e)
 {
 	Client *c = t->client;
 	Status st;
 
 	if (++t->reads % TXN_RENEW == 0)
 		op_renew_read(c);
-	st = op_get_internal(c, k->key, e);
+	st = with_value ? op_get_internal(c, k->key, e) : op_peek_internal(c, k->key, e);
 	if (st != ST_OK && st != ST_NOT_FOUND)
 		return broken(t, st);
 	k->seen = st == ST_OK ? e->version : 0;
@@ -155,7 +155,7 @@ look_up(Txn *t, TxnKey *k, TxnNeed need, Entry *e)
 
 /* A value that is there for this transaction: its own, or the snapshot's. */
 static Status
-find(Txn *t, TxnKey *k, TxnNeed need, Entry *e)
+find(Txn *t, TxnKey *k, TxnNeed need, bool with_value, Entry *e)
 {
 	if (k->write == WRITE_DELETE || in_deleted_range(t, k))
 		return absent();
@@ -163,7 +163,7 @@ find(Txn *t, TxnKey *k, TxnNeed need, Entry *e)
 		*e = (Entry){ .key = k->key, .value = slice_of(k->value, k->len), .expire_ms = k->expire_ms };
 		return ST_OK;
 	}
-	KV_TRY(look_up(t, k, need, e));
+	KV_TRY(look_up(t, k, need, with_value, e));
 	if (k->write == WRITE_TOUCH)
 		e->expire_ms = k->expire_ms;
 	return ST_OK;
@@ -175,7 +175,16 @@ txn_get(Txn *t, Slice key, Entry *e)
 	TxnKey *k;
 
 	KV_TRY(entry_of(t, key, &k));
-	return find(t, k, NEED_VERSION, e);
+	return find(t, k, NEED_VERSION, true, e);
+}
+
+Status
+txn_peek(Txn *t, Slice key, Entry *e)
+{
+	TxnKey *k;
+
+	KV_TRY(entry_of(t, key, &k));
+	return find(t, k, NEED_VERSION, false, e);
 }
 
 Status
@@ -186,7 +195,7 @@ txn_exists(Txn *t, Slice key, bool *there)
 	Status st;
 
 	KV_TRY(entry_of(t, key, &k));
-	st = find(t, k, NEED_PRESENCE, &e);
+	st = find(t, k, NEED_PRESENCE, false, &e);
 	*there = st == ST_OK;
 	return st == ST_NOT_FOUND ? ST_OK : st;
 }
@@ -197,6 +206,25 @@ is_over(const Txn *t, uint64_t expire_ms)
 	return expire_ms != 0 && expire_ms <= txn_now(t);
 }
 
+/* Make `value` the key's own, in room for `len` bytes. A value that grows takes room ahead. */
+static Status
+keep_value(Txn *t, TxnKey *k, Slice value, size_t len)
+{
+	if (len > k->room) {
+		size_t room = len > 2 * k->room ? len : 2 * k->room;
+		uint8_t *copy = copy_bytes(t, value, room);
+
+		if (copy == NULL)
+			return t->broken;
+		k->value = copy;
+		k->room = room;
+	} else if (value.len > 0 && value.data != k->value)
+		memmove(k->value, value.data, value.len);
+	k->len = len;
+	k->write = WRITE_PUT;
+	return ST_OK;
+}
+
 Status
 txn_put(Txn *t, Slice key, Slice value, uint64_t expire_ms)
 {
@@ -205,19 +233,25 @@ txn_put(Txn *t, Slice key, Slice value, uint64_t expire_ms)
 	if (is_over(t, expire_ms))
 		return txn_delete(t, key);
 	KV_TRY(entry_of(t, key, &k));
-	if (value.len > k->room) { /* one that grows takes room ahead */
-		size_t room = value.len > 2 * k->room ? value.len : 2 * k->room;
-		uint8_t *copy = copy_bytes(t, value, room);
-
-		if (copy == NULL)
-			return t->broken;
-		k->value = copy;
-		k->room = room;
-	} else if (value.len > 0)
-		memmove(k->value, value.data, value.len);
-	k->len = value.len;
 	k->expire_ms = expire_ms;
-	k->write = WRITE_PUT;
+	return keep_value(t, k, value, value.len);
+}
+
+Status
+txn_patch(Txn *t, Slice key, const Entry *old, size_t at, Slice part)
+{
+	size_t had = old->value.len;
+	TxnKey *k;
+
+	if (is_over(t, old->expire_ms))
+		return txn_delete(t, key);
+	KV_TRY(entry_of(t, key, &k));
+	k->expire_ms = old->expire_ms;
+	KV_TRY(keep_value(t, k, old->value, at + part.len > had ? at + part.len : had));
+	if (at > had)
+		memset(k->value + had, 0, at - had);
+	if (part.len > 0)
+		memcpy(k->value + at, part.data, part.len);
 	return ST_OK;
 }
 
@@ -242,7 +276,7 @@ txn_touch(Txn *t, Slice key, uint64_t expire_ms)
 	if (k->write == WRITE_ADD && (expire_ms == 0 || is_over(t, expire_ms)))
 		return spoil(t);
 	if (k->write != WRITE_ADD)
-		KV_TRY(find(t, k, NEED_PRESENCE, &e));
+		KV_TRY(find(t, k, NEED_PRESENCE, false, &e));
 	if (is_over(t, expire_ms))
 		k->write = WRITE_DELETE;
 	else if (k->write != WRITE_PUT && k->write != WRITE_ADD)
@@ -364,7 +398,7 @@ deadline_of(Txn *t, const Op *op, uint64_t *expire_ms)
 	Status st = ST_OK;
 
 	if ((op->flags & OP_KEEP_TTL) != 0)
-		st = txn_get(t, op->key, &e);
+		st = txn_peek(t, op->key, &e);
 	else if ((op->flags & OP_TTL) != 0)
 		e.expire_ms = op->ttl_ms + ((op->flags & OP_AT) != 0 ? 0 : txn_now(t));
 	*expire_ms = e.expire_ms;

@@ -101,6 +101,26 @@ outcome_conditional(const WriteRun *run, const WriteRequest *w, uint64_t version
 	return ST_OK;
 }
 
+/* REQUIRES a read. Count the separate operations that took effect; the first one has `version`. */
+static Status
+outcome_separate(const WriteRun *run, const WriteRequest *w, uint64_t version, WriteOutcome *out)
+{
+	Reader reader = reader_of(run->body.data + w->body_at, run->body.len - w->body_at);
+	Op op;
+
+	for (uint32_t i = 0; i < w->count; i++) {
+		Status st = op_decode(&reader, &op);
+
+		if (st == ST_OK)
+			st = kvstore_took_effect(op.key, version + i);
+		if (st != ST_OK && st != ST_NOT_FOUND)
+			return status_prefix(ST_OUTCOME_UNKNOWN, "cannot read the outcome");
+		out->number += st == ST_OK;
+	}
+	out->version = version;
+	return ST_OK;
+}
+
 /* Keys of a request were another shard's when it came. Are they still? The answer says where they are. */
 static Status
 outcome_refused(const WriteRun *run, const WriteRequest *w)
@@ -146,6 +166,8 @@ write_outcome(const WriteRun *run, const WriteRequest *w, uint64_t version, Writ
 	*out = (WriteOutcome){ 0 };
 	if (w->stamped)
 		out->status = outcome_stamped(run, w, version, out);
+	else if (w->separate)
+		out->status = outcome_separate(run, w, version, out);
 	else if (w->conditional)
 		out->status = outcome_conditional(run, w, version, out);
 	else

@@ -258,6 +258,20 @@ kvstore_peek(Snapshot *s, Slice key, Entry *out)
 	return read_entry_live(s, out) ? ST_OK : ST_NOT_FOUND;
 }
 
+/* Memtables drop nothing, and tables nothing from the history floor on, which only rises. */
+Status
+kvstore_untouched(const Snapshot *s, Slice key, Lsn since, bool *untouched)
+{
+	Entry e;
+	Status st = superversion_peek(reading, key, s->at, &e);
+
+	if (st != ST_OK && st != ST_NOT_FOUND)
+		return st;
+	*untouched = (st == ST_NOT_FOUND || e.version < since) &&
+				 (since >= reading->version->flushed || since >= atomic_load(&kvs->history_floor));
+	return ST_OK;
+}
+
 Status
 kvstore_took_effect(Slice key, uint64_t version)
 {

@@ -2,10 +2,18 @@
  * resp_access.c - keys as commands see them: in the client's database, read at the snapshot of the pipeline, written
  * with its other writes.
  */
+#include "common/config.h"
 #include "ipc/logclock.h"
 #include "resp_answer.h"
 #include "resp_pass.h"
 #include "storage/level.h"
+
+/*
+ * A read lets go of its memtables and files after so many bytes of values, where each look-up counts as a block. The
+ * postmaster would end a process that held them for stuck_timeout.
+ */
+#define RENEW_BYTES ((size_t) 2 << 20)
+#define LOOK_UP_BYTES 4096
 
 static const ReadOptions read_now = { .freshness = READ_LINEARIZABLE, .timeout_ms = RESP_DEADLINE_MS };
 static const WriteOptions write_durably = { .ack = ACK_QUORUM, .timeout_ms = RESP_DEADLINE_MS };
@@ -16,25 +24,55 @@ resp_begin_read(RespClient *k)
 	return k->txn != NULL ? ST_OK : op_begin_read(&k->client, &read_now);
 }
 
+/* Entries of earlier look-ups may be gone after this. */
+static void
+renew_if_due(RespClient *k)
+{
+	if (k->read_bytes < RENEW_BYTES)
+		return;
+	k->read_bytes = 0;
+	op_renew_read(&k->client);
+}
+
+static Status
+before_look_up(RespClient *k, Slice key)
+{
+	KV_TRY(resp_check_key(key));
+	KV_TRY(resp_begin_read(k));
+	renew_if_due(k);
+	k->read_bytes += LOOK_UP_BYTES;
+	return ST_OK;
+}
+
 Status
 resp_get(RespClient *k, Slice key, Entry *e)
 {
-	KV_TRY(resp_check_key(key));
-	if (k->txn != NULL)
-		return txn_get(k->txn, resp_internal(k, key), e);
-	KV_TRY(resp_begin_read(k));
-	return op_get_internal(&k->client, resp_internal(k, key), e);
+	KV_TRY(before_look_up(k, key));
+	key = resp_internal(k, key);
+	KV_TRY(k->txn != NULL ? txn_get(k->txn, key, e) : op_get_internal(&k->client, key, e));
+	k->read_bytes += e->value.len;
+	return ST_OK;
 }
 
-/* Up to KVSTORE_BATCH_MAX internal keys at once. */
-static Status
-answer_values(RespClient *k, const Slice *keys, int n, int *done)
+Status
+resp_peek(RespClient *k, Slice key, Entry *e)
+{
+	KV_TRY(before_look_up(k, key));
+	key = resp_internal(k, key);
+	return k->txn != NULL ? txn_peek(k->txn, key, e) : op_peek_internal(&k->client, key, e);
+}
+
+Status
+resp_values(RespClient *k, const Slice *keys, int n, size_t enough, int *done)
 {
 	Entry entry[KVSTORE_BATCH_MAX];
 	Status found[KVSTORE_BATCH_MAX];
-	int looked_up = op_get_many(&k->client, keys, n, entry, found);
+	int looked_up;
 
-	for (*done = 0; *done < looked_up; ++*done) {
+	renew_if_due(k);
+	k->read_bytes += (size_t) n * LOOK_UP_BYTES;
+	looked_up = op_get_many(&k->client, keys, n, entry, found);
+	for (*done = 0; *done < looked_up && (*done == 0 || k->client.out.len < enough); ++*done) {
 		Status st = found[*done];
 
 		if (st != ST_OK && st != ST_NOT_FOUND)
@@ -44,20 +82,6 @@ answer_values(RespClient *k, const Slice *keys, int n, int *done)
 		KV_TRY(st == ST_OK ? resp_bulk(k, entry[*done].value) : resp_null(k));
 	}
 	return ST_OK;
-}
-
-Status
-resp_values(RespClient *k, const Slice *keys, int n, int *done)
-{
-	Status st = ST_OK;
-	int more;
-
-	for (*done = 0; *done < n && st == ST_OK; *done += more) {
-		int left = n - *done;
-
-		st = answer_values(k, keys + *done, left < KVSTORE_BATCH_MAX ? left : KVSTORE_BATCH_MAX, &more);
-	}
-	return st;
 }
 
 int64_t
@@ -116,9 +140,19 @@ tag_of(const RespClient *k, RespSays says)
 }
 
 Status
+resp_check_value(Slice value)
+{
+	if (value.len <= (size_t) config.max_value_size)
+		return ST_OK;
+	return status_fail(ST_VALUE_TOO_LARGE, RESP_TOO_LONG);
+}
+
+Status
 resp_write(RespClient *k, Op *op, RespSays says)
 {
 	KV_TRY(resp_check_key(op->key));
+	if (op->kind == OP_PUT)
+		KV_TRY(resp_check_value(op->value));
 	op->key = resp_internal(k, op->key);
 	if (k->txn != NULL) {
 		WriteOutcome o = { .tag = says };
@@ -163,6 +197,7 @@ resp_write_pairs(RespClient *k, const Slice *pair, int n, OpCondition condition,
 
 	for (int i = 0; i < n; i++) {
 		KV_TRY(resp_check_key(pair[2 * i]));
+		KV_TRY(resp_check_value(pair[2 * i + 1]));
 		bytes += pair[2 * i].len + pair[2 * i + 1].len + OP_HEADER_SIZE;
 	}
 	if (n > KV_BATCH_OPS_MAX)
@@ -180,37 +215,115 @@ resp_write_pairs(RespClient *k, const Slice *pair, int n, OpCondition condition,
 	return op_write_end(&k->client, &write_durably, tag_of(k, says));
 }
 
+/* ---- DEL */
+
+static const WriteOptions write_separately = { .ack = ACK_QUORUM,
+											   .timeout_ms = RESP_DEADLINE_MS,
+											   .separate = true };
+
+static Op
+deletion_of(const RespClient *k, Slice key)
+{
+	return (Op){ .kind = OP_DELETE, .condition = COND_PRESENT, .key = resp_internal(k, key) };
+}
+
+/* How many of the keys, from the first one on, fit into one log record; *bytes: what they take there. */
+static int
+keys_of_a_record(const Slice *keys, int n, size_t *bytes)
+{
+	int fit = 0;
+
+	for (*bytes = 0; fit < n && fit < KV_BATCH_OPS_MAX; fit++) {
+		size_t more = keys[fit].len + OP_KEY_ROOM + OP_HEADER_SIZE;
+
+		if (*bytes + more > KV_VALUE_MAX)
+			break;
+		*bytes += more;
+	}
+	return fit;
+}
+
+static Status
+add_deletions(RespClient *k, const Slice *keys, int n)
+{
+	KV_TRY(op_write_begin(&k->client, &write_separately));
+	for (int i = 0; i < n; i++) {
+		Op op = deletion_of(k, keys[i]);
+
+		KV_TRY(op_write_add(&k->client, &op));
+	}
+	return op_write_end(&k->client, &write_separately, tag_of(k, RESP_NUMBER));
+}
+
+static Status
+delete_in_txn(RespClient *k, const Slice *keys, int n)
+{
+	int64_t deleted = 0;
+
+	for (int i = 0; i < n; i++) {
+		Op op = deletion_of(k, keys[i]);
+		WriteOutcome o;
+
+		KV_TRY(txn_do(k->txn, &op, &o));
+		deleted += o.status == ST_OK;
+	}
+	return resp_int(k, deleted);
+}
+
+/* The keys do not fit into one record. The client's permissions for all of them are checked before the first one. */
+static Status
+delete_in_records(RespClient *k, const Slice *keys, int n)
+{
+	uint64_t deleted = 0;
+	size_t bytes;
+
+	KV_TRY(resp_commit(k));
+	rights_look();
+	for (int i = 0; i < n; i++)
+		KV_TRY(rights_key(resp_internal(k, keys[i]), RIGHTS_OF_KEYS));
+	for (int at = 0, fit; at < n; at += fit) {
+		WriteOutcome o = { 0 };
+		Status st;
+
+		fit = keys_of_a_record(keys + at, n - at, &bytes);
+		st = add_deletions(k, keys + at, fit);
+		if (st == ST_OK)
+			st = op_write_one(&k->client, &o, NULL, NULL);
+		if (st == ST_OK)
+			st = o.status;
+		if (st != ST_OK)
+			return at == 0 ? st : status_prefix(ST_OUTCOME_UNKNOWN, "the first %d keys are deleted", at);
+		deleted += o.number;
+	}
+	return resp_int(k, (int64_t) deleted);
+}
+
+Status
+resp_delete(RespClient *k, const Slice *keys, int n)
+{
+	size_t bytes;
+
+	for (int i = 0; i < n; i++)
+		KV_TRY(resp_check_key(keys[i]));
+	if (k->txn != NULL)
+		return delete_in_txn(k, keys, n);
+	if (keys_of_a_record(keys, n, &bytes) < n)
+		return delete_in_records(k, keys, n);
+	KV_TRY(resp_room(k, (uint32_t) n, bytes));
+	return add_deletions(k, keys, n);
+}
+
+/* ---- answers */
+
 static bool
 is_condition(Status st)
 {
 	return st == ST_NOT_FOUND || st == ST_CONDITION_FAILED;
 }
 
-/* One write of a command that counts them. An error stands for all of it. */
-static Status
-answer_counted(RespClient *k, const WriteOutcome *o, RespSays says)
-{
-	static int64_t count;
-	static bool failed;
-
-	/* The end of an earlier command may be missing: a transaction can break off anywhere, and runs again. */
-	if (says == RESP_COUNTED_FIRST) {
-		count = 0;
-		failed = false;
-	}
-	count += o->status == ST_OK;
-	if (o->status != ST_OK && !is_condition(o->status) && !failed) {
-		failed = true;
-		return resp_refuse(k, o->status);
-	}
-	return says == RESP_COUNTED_LAST && !failed ? resp_int(k, count) : ST_OK;
-}
-
 static Status
 answer_outcome(RespClient *k, const WriteOutcome *o, RespSays says)
 {
-	if (says >= RESP_COUNTED_FIRST)
-		return answer_counted(k, o, says);
 	if (says == RESP_OK_OR_NULL && is_condition(o->status))
 		return resp_null(k);
 	if (says == RESP_ONE_OR_ZERO && (o->status == ST_OK || is_condition(o->status)))
@@ -233,7 +346,7 @@ resp_answer_write(Client *c, const WriteOutcome *o)
 	KV_TRY(answer_outcome(k, o, says));
 	if (k->moved && o->status == ST_WRONG_SHARD) /* those behind it may be this shard's: not before it */
 		return ST_NOT_LEADER;
-	if (k->txn == NULL && !k->moved && says != RESP_COUNTED_FIRST && says != RESP_COUNTED) {
+	if (k->txn == NULL && !k->moved) {
 		k->safe_at = (size_t) (o->tag >> SAYS_BITS);
 		k->safe_out = c->out.len;
 	}

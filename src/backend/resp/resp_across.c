@@ -25,11 +25,25 @@ resp_key_across(const RespClient *k, Slice key, uint16_t *shard)
 	return *shard != shards_self();
 }
 
+/* Where keys are ordered, KEYS and SCAN go to the shard that has the first key that may match. */
+static bool
+pattern_across(const RespClient *k, const RespRequest *r, uint16_t *shard)
+{
+	Buf prefix = { 0 };
+	bool across = resp_pattern_prefix(r, &prefix) == ST_OK && prefix.len > 0 &&
+				  resp_key_across(k, slice_buf(&prefix), shard);
+
+	buf_free(&prefix);
+	return across;
+}
+
 bool
 resp_goes_across(const RespClient *k, const RespRequest *r, uint16_t *shard)
 {
 	const RespCommand *c = r->command;
 
+	if ((c->run == resp_cmd_keys || c->run == resp_cmd_scan) && !shard_is_hashed())
+		return pattern_across(k, r, shard);
 	if (c->first <= 0 || c->first >= r->n || (c->flags & (RESP_READ | RESP_WRITE | RESP_ATOMIC)) == 0)
 		return false;
 	if ((c->flags & (RESP_WRITE | RESP_ATOMIC)) != 0 && !k->routes)

@@ -63,6 +63,10 @@ string(RespClient *k, char type, Slice prefix, Slice s)
 	Buf *out = &k->client.out;
 	uint8_t *p;
 
+	if (out->len + s.len > TXN_ANSWERS_MAX)
+		return status_fail(ST_BATCH_TOO_LARGE, "%s more than %zu bytes: ask for less at a time",
+						   k->txn != NULL ? "the answers of a transaction take" : "the answer takes",
+						   TXN_ANSWERS_MAX);
 	KV_TRY(buf_reserve(out, NUMBER_MAX + prefix.len + s.len + 2));
 	p = out->data + out->len;
 	p += put_number(p, type, (int64_t) (prefix.len + s.len));
@@ -271,6 +275,8 @@ resp_refuse(RespClient *k, Status st)
 		k->strayed = true;
 		return ST_OK;
 	}
+	if (st == ST_BATCH_TOO_LARGE && k->txn != NULL)
+		return st; /* the whole transaction is refused */
 	if (looks_again(k, st))
 		return ST_OK;
 	if (st == ST_WRONG_SHARD && say_moved(k, &said))

@@ -46,9 +46,10 @@ typedef struct RespClient {
 	RespReply reply;
 	bool entered; /* its card says what is true now: resp_roster.h */
 	struct RespMulti *multi;
-	Txn *txn;        /* in which commands run now; NULL: each by itself */
-	size_t answered; /* the answers to all requests before the present one end here in `out` */
-	Buf held;        /* an answer that waits for those of earlier writes */
+	Txn *txn;          /* in which commands run now; NULL: each by itself */
+	size_t answered;   /* the answers to all requests before the present one end here in `out` */
+	size_t read_bytes; /* that were looked up since the read was last renewed */
+	Buf held;          /* an answer that waits for those of earlier writes */
 	RespLink link;
 	Buf across;      /* the ways to other shards that were needed: resp_across.c */
 	RespLink *going; /* of these, the one where requests have gathered; NULL: none */
@@ -107,18 +108,12 @@ KV_CHECK Status resp_log_in(RespClient *k, Slice user, Slice password, bool *goo
 void resp_wipe(RespClient *k);
 
 /* ---- resp_access.c: keys as commands see them, in the client's database */
-/*
- * What became of a write is told so. Of several writes of one command it is told how many took effect: the first is
- * RESP_COUNTED_FIRST, the last RESP_COUNTED_LAST.
- */
+/* How the outcome of a write is answered. */
 typedef enum RespSays {
 	RESP_OK,
-	RESP_OK_OR_NULL,  /* null if its condition did not hold */
-	RESP_NUMBER,      /* what an increment made */
-	RESP_ONE_OR_ZERO, /* did it take effect? */
-	RESP_COUNTED_FIRST,
-	RESP_COUNTED,
-	RESP_COUNTED_LAST
+	RESP_OK_OR_NULL, /* null if its condition did not hold */
+	RESP_NUMBER,     /* WriteOutcome.number */
+	RESP_ONE_OR_ZERO /* did it take effect? */
 } RespSays;
 
 /* The keyspace of a database. */
@@ -149,13 +144,20 @@ resp_internal(const RespClient *k, Slice key)
 KV_CHECK Status resp_begin_read(RespClient *k);
 /* Read a key now. NOT_FOUND; others: resp_refuse(). The entry lives until the next operation. */
 KV_CHECK Status resp_get(RespClient *k, Slice key, Entry *e);
+/* The same for a command that needs no bytes of the value, only its length or its deadline. */
+KV_CHECK Status resp_peek(RespClient *k, Slice key, Entry *e);
 /*
- * REQUIRES resp_begin_read(), and no transaction. Append the values of n internal keys, null for an absent one. Not OK:
- * the one behind *done cannot be read.
+ * REQUIRES resp_begin_read(), and no transaction. Append the values of the first *done of n internal keys, null for an
+ * absent one: at least one, and no more once `out` has `enough` bytes. n is at most KVSTORE_BATCH_MAX. Not OK: the key
+ * after these cannot be read.
  */
-KV_CHECK Status resp_values(RespClient *k, const Slice *keys, int n, int *done);
+KV_CHECK Status resp_values(RespClient *k, const Slice *keys, int n, size_t enough, int *done);
 /* REQUIRES a read that is open. How many keys a database has; an estimate, if counting takes long. */
 KV_CHECK Status resp_count_keys(RespClient *k, int database, uint64_t *n);
+/* REQUIRES a read that is open. BAD_REQUEST: keys are ordered, and other shards have some of the database. */
+KV_CHECK Status resp_check_all_here(RespClient *k);
+/* Of KEYS or SCAN: what all matching keys begin with. */
+KV_CHECK Status resp_pattern_prefix(const RespRequest *r, Buf *prefix);
 /* The time by which deadlines are reckoned, ms since 1970. */
 int64_t resp_now(const RespClient *k);
 /* Have a PUT or TOUCH set this deadline, ms since 1970; it becomes a DELETE if that is over. */
@@ -167,9 +169,8 @@ resp_expire_ms(int64_t at_ms)
 	return at_ms > 0 ? (uint64_t) at_ms : 1;
 }
 /*
- * Writes of one command: first resp_room() for all of them, then each with resp_write(), whose answer comes by itself.
- * op: its key is the client's. Not OK: refuse the command with it; nothing of this command has been added if it was the
- * first, so look at the arguments before.
+ * The write of a command: first resp_room(), then resp_write(), whose answer comes by itself. op: its key is the
+ * client's. Not OK: refuse the command with it; nothing of the command has been added.
  */
 KV_CHECK Status resp_room(RespClient *k, uint32_t ops, size_t bytes);
 KV_CHECK Status resp_write(RespClient *k, Op *op, RespSays says);
@@ -179,6 +180,10 @@ KV_CHECK Status resp_write(RespClient *k, Op *op, RespSays says);
  */
 KV_CHECK Status resp_write_pairs(RespClient *k, const Slice *pair, int n, OpCondition condition,
 								 RespSays says);
+/* Delete the keys that exist, and answer how many they were. Not OK: refuse the command. */
+KV_CHECK Status resp_delete(RespClient *k, const Slice *keys, int n);
+/* VALUE_TOO_LARGE: may a client store this value? */
+KV_CHECK Status resp_check_value(Slice value);
 /* BAD_REQUEST, KEY_TOO_LARGE: may this be a key? */
 #define resp_check_key(key) op_check_key(key)
 /* Protocol.answer_write(), and the most that it appends for a plain write. */

@@ -53,22 +53,27 @@ flush_few(RespClient *k, int database)
 	return end == SCAN_DONE ? ST_OK : flush_range(k, database);
 }
 
-/* RESP_ATOMIC */
+/* REQUIRES a transaction. one: how one database is emptied. */
 static Status
-flushdb_few(RespClient *k, const RespRequest *r)
+flush(RespClient *k, const RespRequest *r, Status (*one)(RespClient *k, int database))
 {
-	(void) r;
-	KV_TRY(flush_few(k, k->database));
+	bool all = strcmp(r->command->name, "flushall") == 0;
+	Status st = resp_check_all_here(k);
+
+	if (st == ST_BAD_REQUEST)
+		return resp_refuse(k, st);
+	KV_TRY(st);
+	for (int i = 0; i < RESP_DATABASES; i++)
+		if (all || i == k->database)
+			KV_TRY(one(k, i));
 	return resp_ok(k);
 }
 
+/* RESP_ATOMIC */
 static Status
-flushall_few(RespClient *k, const RespRequest *r)
+flush_alone(RespClient *k, const RespRequest *r)
 {
-	(void) r;
-	for (int i = 0; i < RESP_DATABASES; i++)
-		KV_TRY(flush_few(k, i));
-	return resp_ok(k);
+	return flush(k, r, flush_few);
 }
 
 static bool
@@ -78,24 +83,9 @@ flush_options(const RespRequest *r)
 }
 
 Status
-resp_cmd_flushdb(RespClient *k, const RespRequest *r)
+resp_cmd_flush(RespClient *k, const RespRequest *r)
 {
 	if (!flush_options(r))
 		return resp_error(k, "ERR syntax error");
-	if (k->txn == NULL)
-		return resp_atomic(k, r, flushdb_few);
-	KV_TRY(flush_range(k, k->database));
-	return resp_ok(k);
-}
-
-Status
-resp_cmd_flushall(RespClient *k, const RespRequest *r)
-{
-	if (!flush_options(r))
-		return resp_error(k, "ERR syntax error");
-	if (k->txn == NULL)
-		return resp_atomic(k, r, flushall_few);
-	for (int i = 0; i < RESP_DATABASES; i++)
-		KV_TRY(flush_range(k, i));
-	return resp_ok(k);
+	return k->txn == NULL ? resp_atomic(k, r, flush_alone) : flush(k, r, flush_range);
 }

@@ -37,7 +37,7 @@ expire_if(RespClient *k, const RespRequest *r)
 
 	if (st != ST_OK)
 		return resp_refuse(k, st);
-	st = resp_get(k, r->arg[1], &e);
+	st = resp_peek(k, r->arg[1], &e);
 	if (st == ST_NOT_FOUND)
 		return resp_int(k, 0);
 	KV_TRY(st);
@@ -70,7 +70,7 @@ Status
 resp_cmd_persist(RespClient *k, const RespRequest *r)
 {
 	Entry e = { 0 };
-	Status st = resp_get(k, r->arg[1], &e);
+	Status st = resp_peek(k, r->arg[1], &e);
 
 	if (st != ST_OK && st != ST_NOT_FOUND)
 		return st;
@@ -87,7 +87,7 @@ answer_deadline(RespClient *k, const RespRequest *r, bool from_now, bool seconds
 {
 	int64_t ms, now;
 	Entry e;
-	Status st = resp_get(k, r->arg[1], &e);
+	Status st = resp_peek(k, r->arg[1], &e);
 
 	if (st != ST_OK && st != ST_NOT_FOUND)
 		return resp_refuse(k, st);

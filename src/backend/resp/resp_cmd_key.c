@@ -6,36 +6,11 @@
 #include "resp_commands.h"
 #include "resp_word.h"
 
-/* Of the i-th of n writes of a command, from 1. */
-static RespSays
-says(int i, int n)
-{
-	if (n == 1)
-		return RESP_ONE_OR_ZERO;
-	return i == 1 ? RESP_COUNTED_FIRST : i == n ? RESP_COUNTED_LAST : RESP_COUNTED;
-}
-
-/* Separate deletions of one record, unless they are more than a record holds; each asks whether its key is there. */
 Status
 resp_cmd_del(RespClient *k, const RespRequest *r)
 {
-	size_t bytes = 0;
-	Status st = ST_OK;
+	Status st = resp_delete(k, r->arg + 1, r->n - 1);
 
-	for (int i = 1; i < r->n && st == ST_OK; i++) {
-		st = resp_check_key(r->arg[i]);
-		bytes += r->arg[i].len + OP_HEADER_SIZE;
-	}
-	if (st == ST_OK)
-		st = resp_room(k, (uint32_t) r->n - 1, bytes);
-	for (int i = 1; i < r->n && st == ST_OK; i++) {
-		Op op = { .kind = OP_DELETE, .condition = COND_PRESENT, .key = r->arg[i] };
-
-		if (r->n > KV_BATCH_OPS_MAX)
-			st = resp_room(k, 1, op.key.len);
-		if (st == ST_OK)
-			st = resp_write(k, &op, says(i, r->n - 1));
-	}
 	return st == ST_OK ? ST_OK : resp_refuse(k, st);
 }
 
@@ -47,7 +22,7 @@ resp_cmd_exists(RespClient *k, const RespRequest *r)
 
 	for (int i = 1; i < r->n; i++) {
 		Entry e;
-		Status st = resp_get(k, r->arg[i], &e);
+		Status st = resp_peek(k, r->arg[i], &e);
 
 		if (st != ST_OK && st != ST_NOT_FOUND)
 			return resp_refuse(k, st);
@@ -60,7 +35,7 @@ Status
 resp_cmd_type(RespClient *k, const RespRequest *r)
 {
 	Entry e;
-	Status st = resp_get(k, r->arg[1], &e);
+	Status st = resp_peek(k, r->arg[1], &e);
 
 	if (st != ST_OK && st != ST_NOT_FOUND)
 		return resp_refuse(k, st);

@@ -17,6 +17,7 @@
 
 #include "common/integer.h"
 #include "common/key_table.h"
+#include "port/clock.h"
 #include "resp_answer.h"
 #include "resp_commands.h"
 #include "resp_length.h"
@@ -25,12 +26,17 @@
 
 /* Requests that wait for EXEC, with their arguments: what one transaction can write, and a little. */
 #define QUEUE_BYTES_MAX (2 * (size_t) KV_RECORD_MAX)
+/* The longest time that the commands of a transaction may compute. */
+#define EXEC_MS_MAX RESP_DEADLINE_MS
+/* KVD VERSIONS renews its read after so many keys. */
+#define VERSIONS_RENEW 256
 
 typedef struct Watch {
 	Slice key; /* comes first: common/key_table.h. Internal */
+	/* The key's version, or ABSENT_AT and the snapshot at which it was absent. Leaders of older releases say 0. */
 	uint64_t version;
-	bool settled; /* by an earlier WATCH */
 } Watch;
+#define ABSENT_AT (UINT64_C(1) << 62)
 
 /* A request in the queue; its arguments are the next n of RespMulti.args. */
 typedef struct Queued {
@@ -45,9 +51,10 @@ struct RespMulti {
 	bool spoiled; /* a request was refused: EXEC does nothing */
 	bool changed; /* a watched key is not as it was */
 	KeyTable watches;
-	Buf queue;    /* Queued[] */
-	Buf args;     /* Slice[], in `memory` */
-	Arena memory; /* a byte stands before each argument */
+	size_t settled; /* so many of them have their versions */
+	Buf queue;      /* Queued[] */
+	Buf args;       /* Slice[], in `memory` */
+	Arena memory;   /* a byte stands before each argument */
 	size_t bytes;
 };
 
@@ -195,23 +202,29 @@ here_or_there(RespClient *k, Status (*here)(RespClient *k, void *arg), There the
 
 /* ---- WATCH ------------------------------------------------------------------- */
 
-/* Which version has each key now? */
+/* Watch.version, after a look-up that gave `found`. */
+static uint64_t
+version_to_watch(const Client *c, Status found, const Entry *e)
+{
+	return found == ST_OK ? e->version : ABSENT_AT | c->snapshot.at;
+}
+
+/* Which version has each new key now? */
 static Status
 look_at_watched(Txn *t, void *arg)
 {
 	struct RespMulti *m = arg;
-	Status st = ST_OK;
 
-	for (size_t i = 0; i < m->watches.n && (st == ST_OK || st == ST_NOT_FOUND); i++) {
+	for (size_t i = m->settled; i < m->watches.n; i++) {
 		Watch *w = key_table_at(&m->watches, i);
-		Entry e = { 0 };
+		Entry e;
+		Status st = txn_peek(t, w->key, &e);
 
-		if (w->settled)
-			continue;
-		st = txn_get(t, w->key, &e);
-		w->version = st == ST_OK ? e.version : 0;
+		if (st != ST_OK && st != ST_NOT_FOUND)
+			return st;
+		w->version = version_to_watch(txn_client(t), st, &e);
 	}
-	return st == ST_NOT_FOUND ? ST_OK : st;
+	return ST_OK;
 }
 
 static Status
@@ -232,7 +245,7 @@ watch_there(RespClient *k, void *arg, bool *moved)
 	int64_t n;
 	size_t at;
 
-	for (size_t i = 0; i < m->watches.n && st == ST_OK; i++)
+	for (size_t i = m->settled; i < m->watches.n && st == ST_OK; i++)
 		st = buf_append(&request, &((Watch *) key_table_at(&m->watches, i))->key, sizeof(Slice));
 	if (st == ST_OK)
 		st = resp_put_request(resp_pass_begin(k, &at), (const Slice *) (const void *) request.data,
@@ -242,13 +255,12 @@ watch_there(RespClient *k, void *arg, bool *moved)
 		st = resp_pass_end(k, at, 1, &answer, moved);
 	if (st != ST_OK || *moved)
 		return st;
-	if (!resp_take_number(&answer, &n) || n != (int64_t) m->watches.n)
+	if (answer.data[0] == '-')
+		return buf_append_slice(&k->client.out, answer); /* the leader's refusal is the client's */
+	if (!resp_take_number(&answer, &n) || n != (int64_t) (m->watches.n - m->settled))
 		return status_fail(ST_BUSY, "the leader does not tell versions now");
-	for (size_t i = 0; i < m->watches.n && resp_take_number(&answer, &n); i++) {
-		Watch *w = key_table_at(&m->watches, i);
-
-		w->version = w->settled ? w->version : (uint64_t) n;
-	}
+	for (size_t i = m->settled; i < m->watches.n && resp_take_number(&answer, &n); i++)
+		((Watch *) key_table_at(&m->watches, i))->version = (uint64_t) n;
 	return ST_OK;
 }
 
@@ -256,10 +268,11 @@ watch_there(RespClient *k, void *arg, bool *moved)
 static bool
 is_internal(Slice key)
 {
-	return key.len > 1 && key.data[0] >= KEYSPACE_USER && key.data[0] < KEYSPACE_USER + RESP_DATABASES;
+	return key.len > op_key_before() && key.len <= INTERNAL_KEY_MAX && key.data[0] >= KEYSPACE_USER &&
+		   key.data[0] < KEYSPACE_USER + RESP_DATABASES;
 }
 
-/* KVD VERSIONS key ...: 0 for one that is absent. */
+/* KVD VERSIONS key ...: Watch.version of each. */
 Status
 resp_cmd_kvd_versions(RespClient *k, const RespRequest *r)
 {
@@ -271,15 +284,47 @@ resp_cmd_kvd_versions(RespClient *k, const RespRequest *r)
 		return resp_refuse(k, st);
 	KV_TRY(resp_array(k, (size_t) r->n - 2));
 	for (int i = 2; i < r->n; i++) {
-		st = is_internal(r->arg[i]) ? op_get_internal(&k->client, r->arg[i], &e)
+		if (i % VERSIONS_RENEW == 0)
+			op_renew_read(&k->client);
+		st = is_internal(r->arg[i]) ? op_peek_internal(&k->client, r->arg[i], &e)
 									: status_fail(ST_BAD_REQUEST, "this is no internal key");
 		if (st != ST_OK && st != ST_NOT_FOUND) {
 			k->client.out.len = mark;
 			return resp_refuse(k, st);
 		}
-		KV_TRY(resp_int(k, st == ST_OK ? (int64_t) e.version : 0));
+		KV_TRY(resp_int(k, (int64_t) version_to_watch(&k->client, st, &e)));
 	}
 	return ST_OK;
+}
+
+/* One more, unless it is watched already. Keys and requests share their bound. */
+static Status
+add_watch(struct RespMulti *m, Slice key, uint64_t version)
+{
+	size_t n = m->watches.n, bytes = sizeof(Watch) + key.len;
+	Watch *w;
+
+	if (bytes > QUEUE_BYTES_MAX - m->bytes)
+		return status_fail(ST_BATCH_TOO_LARGE, "the keys that are watched take more than %zu bytes",
+						   QUEUE_BYTES_MAX);
+	w = key_table_entry(&m->watches, key);
+	if (w == NULL)
+		return ST_OUT_OF_MEMORY;
+	if (m->watches.n > n) {
+		m->bytes += bytes;
+		w->version = version;
+	}
+	return ST_OK;
+}
+
+/* Nothing more is to be found out about the watched keys. failed: the next EXEC must not go through. */
+static void
+settle(struct RespMulti *m, bool failed)
+{
+	if (m == NULL)
+		return;
+	m->settled = m->watches.n;
+	m->changed |= failed;
 }
 
 /* KVD WATCHED key version ...: as if WATCH had found these versions. */
@@ -289,39 +334,20 @@ resp_cmd_kvd_watched(RespClient *k, const RespRequest *r)
 	Status st = make_multi(k);
 	int64_t version;
 
-	for (int i = 2; i + 1 < r->n && st == ST_OK; i += 2) {
-		Watch *w = NULL;
-
-		if (!is_internal(r->arg[i]) || !integer_parse(r->arg[i + 1], &version))
-			return resp_error(k, "ERR syntax error");
-		w = key_table_entry(&k->multi->watches, r->arg[i]);
-		if (w == NULL)
-			return resp_refuse(k, ST_OUT_OF_MEMORY);
-		w->version = (uint64_t) version;
-		w->settled = true;
-	}
+	for (int i = 2; i + 1 < r->n && st == ST_OK; i += 2)
+		st = is_internal(r->arg[i]) && integer_parse(r->arg[i + 1], &version)
+				 ? add_watch(k->multi, r->arg[i], (uint64_t) version)
+				 : status_fail(ST_BAD_REQUEST, "syntax error");
+	settle(k->multi, st != ST_OK);
 	return st == ST_OK ? resp_ok(k) : resp_refuse(k, st);
-}
-
-/* One more. Keys and requests share their bound. */
-static Status
-add_watch(struct RespMulti *m, Slice key)
-{
-	size_t n = m->watches.n, bytes = sizeof(Watch) + key.len;
-
-	if (bytes > QUEUE_BYTES_MAX - m->bytes)
-		return status_fail(ST_BATCH_TOO_LARGE, "the keys that are watched take more than %zu bytes",
-						   QUEUE_BYTES_MAX);
-	if (key_table_entry(&m->watches, key) == NULL)
-		return ST_OUT_OF_MEMORY;
-	m->bytes += m->watches.n > n ? bytes : 0;
-	return ST_OK;
 }
 
 Status
 resp_cmd_watch(RespClient *k, const RespRequest *r)
 {
+	size_t mark = k->client.out.len;
 	Status st = ST_OK;
+	bool refused;
 
 	if (resp_queueing(k))
 		return resp_error(k, "ERR WATCH inside MULTI is not allowed");
@@ -329,18 +355,21 @@ resp_cmd_watch(RespClient *k, const RespRequest *r)
 		st = resp_check_key(r->arg[i]);
 	if (st == ST_OK)
 		st = make_multi(k);
-	for (int i = 1; i < r->n && st == ST_OK; i++)
-		st = add_watch(k->multi, resp_internal(k, r->arg[i]));
-	if (st == ST_OK)
-		st = here_or_there(k, watch_here, watch_there, k->multi);
-	if (st != ST_OK) { /* what is watched is not known: the next EXEC must not go through */
-		if (k->multi != NULL)
-			k->multi->changed = true;
-		return resp_refuse(k, st);
+	if (st == ST_OK &&
+		k->multi->changed) { /* EXEC fails anyway, and a key that was refused is to be refused again */
+		key_table_free(&k->multi->watches);
+		k->multi->watches = (KeyTable){ .entry_size = sizeof(Watch) };
+		k->multi->settled = 0;
 	}
-	for (size_t i = 0; i < k->multi->watches.n; i++)
-		((Watch *) key_table_at(&k->multi->watches, i))->settled = true;
-	return resp_ok(k);
+	for (int i = 1; i < r->n && st == ST_OK; i++)
+		st = add_watch(k->multi, resp_internal(k, r->arg[i]), 0);
+	if (st == ST_OK && k->multi->settled < k->multi->watches.n)
+		st = here_or_there(k, watch_here, watch_there, k->multi);
+	refused = k->client.out.len > mark; /* by the leader */
+	settle(k->multi, st != ST_OK || refused);
+	if (refused)
+		return st;
+	return st == ST_OK ? resp_ok(k) : resp_refuse(k, st);
 }
 
 Status
@@ -399,14 +428,31 @@ compare_watched(Txn *t, struct RespMulti *m)
 {
 	for (size_t i = 0; i < m->watches.n && !m->changed; i++) {
 		const Watch *w = key_table_at(&m->watches, i);
-		Entry e = { 0 };
-		Status st = txn_get(t, w->key, &e);
+		Entry e;
+		Status st = txn_peek(t, w->key, &e);
+		bool same = w->version == (st == ST_OK ? e.version : 0);
 
 		if (st != ST_OK && st != ST_NOT_FOUND)
 			return st;
-		m->changed = (st == ST_OK ? e.version : 0) != w->version;
+		/* The client may have seen it while it was there. */
+		if (st == ST_NOT_FOUND && (w->version & ABSENT_AT) != 0)
+			KV_TRY(kvstore_untouched(&txn_client(t)->snapshot, w->key, w->version - ABSENT_AT, &same));
+		m->changed = !same;
 	}
 	return ST_OK;
+}
+
+/* One slow command after the other must not hold the read's memtables and files, nor run without end. */
+static Status
+between_commands(RespClient *k, const Queued *done, uint64_t until_ns)
+{
+	if ((done->command->flags & RESP_FAST) == 0)
+		op_renew_read(&k->client);
+	if (clock_mono_ns() < until_ns)
+		return ST_OK;
+	return status_fail(ST_BATCH_TOO_LARGE,
+					   "the commands of a transaction take more than %d seconds: nothing was done",
+					   EXEC_MS_MAX / 1000);
 }
 
 static Status
@@ -417,6 +463,7 @@ run_queue(Txn *t, void *arg)
 	Slice *args = (Slice *) (void *) x->m->args.data;
 	size_t n;
 	Queued *q = queue_of(x->m, &n);
+	uint64_t until_ns = clock_mono_ns() + UINT64_C(1000000) * EXEC_MS_MAX;
 	Status st = ST_OK;
 
 	k->database = x->database;
@@ -434,6 +481,8 @@ run_queue(Txn *t, void *arg)
 		if (q[i].answer > TXN_ANSWERS_MAX)
 			st = status_fail(ST_BATCH_TOO_LARGE, "the answers of a transaction take more than %zu bytes",
 							 TXN_ANSWERS_MAX);
+		if (st == ST_OK && i + 1 < n)
+			st = between_commands(k, &q[i], until_ns);
 	}
 	k->txn = NULL;
 	return st;

@@ -12,7 +12,7 @@
 Status
 resp_too_long(RespClient *k)
 {
-	return resp_error(k, "ERR string exceeds maximum allowed size (proto-max-bulk-len)");
+	return resp_error(k, "ERR " RESP_TOO_LONG);
 }
 
 /* Put `part` at a place of the value, with zeros in between, and answer the new length. */
@@ -20,18 +20,9 @@ static Status
 change(RespClient *k, Slice key, const Entry *e, size_t at, Slice part)
 {
 	size_t len = at + part.len > e->value.len ? at + part.len : e->value.len;
-	Buf value = { 0 };
-	Status st = buf_reserve(&value, len + 1);
 
-	if (st == ST_OK) {
-		memset(value.data, 0, len);
-		if (e->value.len > 0)
-			memcpy(value.data, e->value.data, e->value.len);
-		memcpy(value.data + at, part.data, part.len);
-		st = txn_put(k->txn, resp_internal(k, key), slice_of(value.data, len), e->expire_ms);
-	}
-	buf_free(&value);
-	return st == ST_OK ? resp_int(k, (int64_t) len) : st;
+	KV_TRY(txn_patch(k->txn, resp_internal(k, key), e, at, part));
+	return resp_int(k, (int64_t) len);
 }
 
 Status

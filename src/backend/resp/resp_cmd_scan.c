@@ -6,6 +6,7 @@
 #include <stdio.h>
 #include <stdlib.h>
 
+#include "backend/shards.h"
 #include "common/integer.h"
 #include "common/prng.h"
 #include "port/proc.h"
@@ -14,14 +15,40 @@
 #include "resp_cursor.h"
 #include "resp_match.h"
 #include "resp_word.h"
+#include "storage/range.h"
 
 /* A page of SCAN looks at so many keys at least: clients ask for ten, most of which may not match. */
 #define PAGE_LOOKS 1000
 
-static KeyRange
-database_of(const RespClient *k)
+/*
+ * A pattern can cost its length times that of a key. A command may take so many steps, and so many more for each byte of
+ * the keys that it looks at. Ordinary patterns need 2 to 6 for a byte.
+ */
+#define MATCH_STEPS (INT64_C(1) << 28)
+#define MATCH_STEPS_PER_BYTE 32
+
+/*
+ * Clients of Redis Cluster ask each shard for its keys. Where keys are ordered, clients know of no shards, and would take
+ * one shard's keys for all. So there a range that other shards have a part of is refused.
+ */
+static Status
+whole_or_refused(Status st)
 {
-	return resp_all_of(k->database);
+	if (st != ST_WRONG_SHARD)
+		return st;
+	return status_fail(ST_BAD_REQUEST,
+					   "several shards have keys of this range: name a prefix that one shard has, or "
+					   "use kvctl (scan, count, del --prefix), which asks all shards");
+}
+
+Status
+resp_check_all_here(RespClient *k)
+{
+	uint8_t space = resp_space(k->database);
+
+	if (shard_number() == 0 || shard_is_hashed() || shards_apart())
+		return ST_OK;
+	return whole_or_refused(op_shard_read(&k->client, slice_of(&space, 1), range_space_end(space)));
 }
 
 /* ---- keys that match ------------------------------------------------------ */
@@ -31,11 +58,12 @@ typedef struct Walk {
 	Slice pattern;
 	bool all; /* the pattern matches whatever is in the range */
 	KeyRange range;
-	Buf start, end; /* of the range */
-	int64_t limit;  /* so many keys are wanted */
+	Buf start, end, from; /* of the range */
+	int64_t limit;        /* so many keys are wanted */
 	int64_t found, looks;
-	Buf last; /* the beginning of the key before, as far as a cursor can hold it; with a limit */
-	Buf next; /* where the next page begins; empty: there is none */
+	int64_t steps; /* that are left for the pattern */
+	Buf last;      /* the beginning of the key before, as far as a cursor can hold it; with a limit */
+	Buf next;      /* where the next page begins; empty: there is none */
 } Walk;
 
 static void
@@ -43,40 +71,43 @@ walk_free(Walk *w)
 {
 	buf_free(&w->start);
 	buf_free(&w->end);
+	buf_free(&w->from);
 	buf_free(&w->last);
 	buf_free(&w->next);
 }
 
-/* From `start` on as far as keys may match. *some false: there is nothing. Free it in any case. */
+/* The range is all that may match, wherever the walk begins: permissions are checked for it. Free it in any case. */
 static Status
-walk_begin(Walk *w, Slice start, bool *some)
+walk_begin(Walk *w)
 {
-	Buf prefix = { 0 };
 	bool whole;
-	Status st = resp_match_prefix(w->pattern, &prefix, &whole);
 
-	w->all = w->pattern.len == prefix.len + 1 && !whole && w->pattern.data[prefix.len] == '*';
-	w->range = database_of(w->k);
-	if (st == ST_OK && shard_is_hashed()) { /* keys that begin alike are everywhere */
-		w->all = slice_eq(w->pattern, slice_str("*"));
-		buf_clear(&prefix);
-		whole = false;
+	KV_TRY(resp_match_prefix(w->pattern, &w->start, &whole));
+	w->all = w->pattern.len == w->start.len + 1 && !whole && w->pattern.data[w->start.len] == '*';
+	w->steps = MATCH_STEPS;
+	w->range = (KeyRange){ .space = resp_space(w->k->database), .own = shard_is_hashed() };
+	if (whole) { /* this key only */
+		KV_TRY(buf_append_slice(&w->end, slice_buf(&w->start)));
+		KV_TRY(buf_append(&w->end, "", 1));
+	} else {
+		KV_TRY(slice_prefix_end(slice_buf(&w->start), &w->end, &w->range.unbounded));
 	}
-	if (st == ST_OK)
-		st = buf_set(&w->start, slice_cmp(start, slice_buf(&prefix)) > 0 ? start : slice_buf(&prefix));
-	if (st == ST_OK && whole) { /* this key only */
-		st = buf_append_slice(&w->end, slice_buf(&prefix));
-		if (st == ST_OK)
-			st = buf_append(&w->end, "", 1);
-		w->range.unbounded = false;
-	} else if (st == ST_OK) {
-		st = slice_prefix_end(slice_buf(&prefix), &w->end, &w->range.unbounded);
-	}
-	buf_free(&prefix);
 	w->range.start = slice_buf(&w->start);
 	w->range.end = slice_buf(&w->end);
-	*some = w->range.unbounded || slice_cmp(w->range.start, w->range.end) < 0;
-	return st;
+	w->range.from = slice_buf(&w->from);
+	return ST_OK;
+}
+
+Status
+resp_pattern_prefix(const RespRequest *r, Buf *prefix)
+{
+	Slice pattern = r->command->run == resp_cmd_keys ? r->arg[1] : slice_of(NULL, 0);
+	bool whole;
+
+	for (int i = 2; i + 1 < r->n; i += 2)
+		if (resp_is_word(r->arg[i], "match"))
+			pattern = r->arg[i + 1];
+	return pattern.len > 0 ? resp_match_prefix(pattern, prefix, &whole) : ST_OK;
 }
 
 static Slice
@@ -101,6 +132,7 @@ visit(Client *c, void *arg, const Entry *e, bool *stop)
 {
 	Walk *w = arg;
 	Slice key = op_key_given(e->key), place = op_key_place(e->key);
+	bool matches;
 
 	(void) c;
 	if (w->limit > 0 && (w->found >= w->limit || (w->looks >= w->limit && w->looks >= PAGE_LOOKS)) &&
@@ -111,7 +143,14 @@ visit(Client *c, void *arg, const Entry *e, bool *stop)
 	w->looks++;
 	if (w->limit > 0)
 		KV_TRY(buf_set(&w->last, cut(place)));
-	if (!w->all && !resp_match(w->pattern, key))
+	w->steps += MATCH_STEPS_PER_BYTE * (int64_t) key.len;
+	matches = w->all || resp_match_within(w->pattern, key, &w->steps);
+	if (w->steps < 0)
+		return status_fail(
+			ST_BAD_REQUEST,
+			"the pattern takes more than %d steps for each byte of the keys: use a simpler one",
+			MATCH_STEPS_PER_BYTE);
+	if (!matches)
 		return ST_OK;
 	w->found++;
 	return resp_bulk(w->k, key);
@@ -125,15 +164,15 @@ walk(Walk *w)
 	ScanEnd end;
 
 	for (;;) {
-		KV_TRY(op_scan(c, &w->range, false, true, visit, w, &end));
+		KV_TRY(whole_or_refused(op_scan(c, &w->range, false, true, visit, w, &end)));
 		if (end != SCAN_PAUSED)
 			return ST_OK;
 		/* The read has lasted long enough: go on in another one, behind the last key. */
-		KV_TRY(buf_set(&w->start, slice_buf(&c->key)));
-		w->range.start = slice_buf(&w->start);
-		w->range.after_start = true;
-		if (w->limit > 0 && w->start.len < RESP_CURSOR_KEY_MAX) {
-			KV_TRY(buf_set(&w->next, w->range.start));
+		KV_TRY(buf_set(&w->from, slice_buf(&c->key)));
+		w->range.from = slice_buf(&w->from);
+		w->range.after_from = true;
+		if (w->limit > 0 && w->from.len < RESP_CURSOR_KEY_MAX) {
+			KV_TRY(buf_set(&w->next, w->range.from));
 			return buf_append(&w->next, "", 1);
 		}
 		op_renew_read(c);
@@ -157,10 +196,9 @@ keys(RespClient *k, Slice pattern)
 {
 	Walk w = { .k = k, .pattern = pattern };
 	size_t at = k->client.out.len, head;
-	bool some;
-	Status st = walk_begin(&w, slice_of(NULL, 0), &some);
+	Status st = walk_begin(&w);
 
-	if (st == ST_OK && some)
+	if (st == ST_OK)
 		st = walk(&w);
 	head = k->client.out.len;
 	if (st == ST_OK)
@@ -235,8 +273,9 @@ answer_page(RespClient *k, const Walk *w, size_t at)
 	size_t head = k->client.out.len;
 	char cursor[24];
 
-	snprintf(cursor, sizeof cursor, "%llu",
-			 (unsigned long long) (w->next.len > 0 ? resp_cursor_put(slice_buf(&w->next)) : 0));
+	snprintf(
+		cursor, sizeof cursor, "%llu",
+		(unsigned long long) (w->next.len > 0 ? resp_cursor_put(identity()->user, slice_buf(&w->next)) : 0));
 	KV_TRY(resp_array(k, 2));
 	KV_TRY(resp_text(k, cursor));
 	KV_TRY(resp_array(k, (size_t) w->found));
@@ -244,26 +283,24 @@ answer_page(RespClient *k, const Walk *w, size_t at)
 	return ST_OK;
 }
 
-/* An unknown cursor begins anew: a key may come twice, but must not be missed. */
+/* An unknown cursor, such as another user's, begins anew: a key may come twice, but must not be missed. */
 static Status
 scan(RespClient *k, const ScanOptions *o)
 {
 	Walk w = { .k = k, .pattern = o->pattern, .limit = o->count };
 	size_t at = k->client.out.len;
-	Buf start = { 0 };
-	bool some = o->cursor != 0;
-	Status st = some ? resp_cursor_get(o->cursor, &start, &some) : ST_OK;
+	bool known;
+	Status st = o->cursor != 0 ? resp_cursor_get(identity()->user, o->cursor, &w.from, &known) : ST_OK;
 
 	if (st == ST_OK)
-		st = walk_begin(&w, some ? slice_buf(&start) : slice_of(NULL, 0), &some);
-	if (st == ST_OK && some && !o->nothing)
+		st = walk_begin(&w);
+	if (st == ST_OK && !o->nothing)
 		st = walk(&w);
 	if (st == ST_OK)
 		st = answer_page(k, &w, at);
 	if (st != ST_OK)
 		k->client.out.len = at;
 	walk_free(&w);
-	buf_free(&start);
 	return st;
 }
 
@@ -307,6 +344,8 @@ resp_cmd_dbsize(RespClient *k, const RespRequest *r)
 	Status st = resp_begin_read(k);
 
 	(void) r;
+	if (st == ST_OK)
+		st = resp_check_all_here(k);
 	if (st == ST_OK)
 		st = resp_count_keys(k, k->database, &n);
 	return st == ST_OK ? resp_int(k, (int64_t) n) : resp_refuse(k, st);

@@ -168,7 +168,7 @@ resp_cmd_memory_usage(RespClient *k, const RespRequest *r)
 
 	if (r->n != 3 && !(r->n == 5 && resp_is_word(r->arg[3], "samples")))
 		return resp_error(k, "ERR syntax error");
-	st = resp_get(k, r->arg[2], &e);
+	st = resp_peek(k, r->arg[2], &e);
 	if (st == ST_NOT_FOUND)
 		return resp_null(k);
 	return st == ST_OK ? resp_int(k, (int64_t) (r->arg[2].len + e.value.len + ENTRY_OVERHEAD))

@@ -20,7 +20,7 @@ Status
 resp_cmd_strlen(RespClient *k, const RespRequest *r)
 {
 	Entry e;
-	Status st = resp_get(k, r->arg[1], &e);
+	Status st = resp_peek(k, r->arg[1], &e);
 
 	if (st != ST_OK && st != ST_NOT_FOUND)
 		return resp_refuse(k, st);
@@ -54,7 +54,7 @@ values(RespClient *k, const RespRequest *r)
 
 		for (; n < KVSTORE_BATCH_MAX && i + n < r->n; n++)
 			key[n] = resp_internal(k, r->arg[i + n]);
-		st = resp_values(k, key, n, &done);
+		st = resp_values(k, key, n, SIZE_MAX, &done);
 	}
 	return st;
 }
@@ -102,8 +102,11 @@ put_and_get(RespClient *k, Op *op, int flags)
 {
 	WriteOutcome outcome;
 	Entry e;
-	Status st = resp_get(k, op->key, &e);
+	Status st = resp_check_value(op->value);
 
+	if (st != ST_OK)
+		return resp_refuse(k, st);
+	st = resp_get(k, op->key, &e);
 	if (st != ST_OK && st != ST_NOT_FOUND)
 		return st;
 	KV_TRY(st == ST_OK ? resp_bulk(k, e.value) : resp_null(k));

@@ -189,8 +189,7 @@ KV_CHECK Status resp_cmd_scan(RespClient *k, const RespRequest *r);
 KV_CHECK Status resp_cmd_dbsize(RespClient *k, const RespRequest *r);
 KV_CHECK Status resp_cmd_randomkey(RespClient *k, const RespRequest *r);
 /* ---- resp_cmd_database.c, resp_cmd_swapdb.c */
-KV_CHECK Status resp_cmd_flushdb(RespClient *k, const RespRequest *r);
-KV_CHECK Status resp_cmd_flushall(RespClient *k, const RespRequest *r);
+KV_CHECK Status resp_cmd_flush(RespClient *k, const RespRequest *r);
 KV_CHECK Status resp_cmd_swapdb(RespClient *k, const RespRequest *r);
 
 #endif

@@ -1,8 +1,8 @@
 /*
  * resp_cursor.c - positions of SCANs in shared memory.
  *
- * Any backend writes any slot, without a lock. Each has a checksum over the number and the position: of a slot that is
- * just being written, by one or by several backends, the checksum is wrong, and the cursor unknown.
+ * Any backend writes any slot, without a lock. Each has a checksum over the number, the owner and the position. The
+ * checksum is wrong, and the cursor unknown, for another owner and for a slot that is just being written.
  */
 #include "resp_cursor.h"
 
@@ -50,13 +50,13 @@ resp_shmem_init(void *mem)
 
 /* words: the length, then the key with zeros behind it. */
 static uint64_t
-checksum(uint64_t number, const uint64_t words[1 + WORDS])
+checksum(uint64_t number, const char *owner, const uint64_t words[1 + WORDS])
 {
-	return hash64(words, (1 + WORDS) * sizeof *words, hash_mix(number));
+	return hash64(words, (1 + WORDS) * sizeof *words, hash64(owner, strlen(owner), hash_mix(number)));
 }
 
 uint64_t
-resp_cursor_put(Slice key)
+resp_cursor_put(const char *owner, Slice key)
 {
 	uint64_t words[1 + WORDS] = { key.len }, number;
 	CursorSlot *slot;
@@ -71,12 +71,12 @@ resp_cursor_put(Slice key)
 	atomic_store_explicit(&slot->len, words[0], memory_order_relaxed);
 	for (size_t i = 0; i < WORDS; i++)
 		atomic_store_explicit(&slot->key[i], words[1 + i], memory_order_relaxed);
-	atomic_store_explicit(&slot->checksum, checksum(number, words), memory_order_relaxed);
+	atomic_store_explicit(&slot->checksum, checksum(number, owner, words), memory_order_relaxed);
 	return number;
 }
 
 Status
-resp_cursor_get(uint64_t number, Buf *key, bool *known)
+resp_cursor_get(const char *owner, uint64_t number, Buf *key, bool *known)
 {
 	CursorSlot *slot = &shared->slot[number % RESP_CURSORS];
 	uint64_t words[1 + WORDS];
@@ -85,6 +85,6 @@ resp_cursor_get(uint64_t number, Buf *key, bool *known)
 	for (size_t i = 0; i < WORDS; i++)
 		words[1 + i] = atomic_load_explicit(&slot->key[i], memory_order_relaxed);
 	*known = words[0] <= RESP_CURSOR_KEY_MAX &&
-			 atomic_load_explicit(&slot->checksum, memory_order_relaxed) == checksum(number, words);
+			 atomic_load_explicit(&slot->checksum, memory_order_relaxed) == checksum(number, owner, words);
 	return *known ? buf_set(key, slice_of(words + 1, words[0])) : ST_OK;
 }

@@ -1,5 +1,5 @@
 /*
- * resp_cursor.h - where SCANs go on: positions in shared memory under running numbers, for any connection.
+ * resp_cursor.h - where SCANs go on: positions in shared memory under running numbers, for any connection of the same user.
  *
  * The last RESP_CURSORS positions are known. A number that is too old, or from before a restart, is unknown.
  */
@@ -17,8 +17,8 @@
 #define RESP_CURSOR_BITS 53
 
 /* Keep a position, at most RESP_CURSOR_KEY_MAX bytes. Returns its number, never 0. */
-uint64_t resp_cursor_put(Slice key);
-/* Replace *key by the position with this number. *known false: there is none. OUT_OF_MEMORY. */
-KV_CHECK Status resp_cursor_get(uint64_t number, Buf *key, bool *known);
+uint64_t resp_cursor_put(const char *owner, Slice key);
+/* Replace *key by the position with this number. *known false: this owner has none. OUT_OF_MEMORY. */
+KV_CHECK Status resp_cursor_get(const char *owner, uint64_t number, Buf *key, bool *known);
 
 #endif

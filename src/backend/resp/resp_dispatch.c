@@ -62,8 +62,11 @@ run_read(RespClient *k, const RespRequest *r)
 	KV_TRY(resp_commit(k));
 	mark = k->client.out.len;
 	KV_TRY(r->command->run(k, r));
-	if (!op_read_again(&k->client, mark, &st))
+	if (!op_read_again(&k->client, mark, &st)) {
+		if ((r->command->flags & RESP_FAST) == 0) /* many of them would make one long read */
+			op_end_read(&k->client);
 		return ST_OK;
+	}
 	return st == ST_OK ? r->command->run(k, r) : resp_refuse(k, st);
 }
 
@@ -102,8 +105,15 @@ Status
 resp_run_allowed(RespClient *k, const RespRequest *r)
 {
 	Status st = rights_command(access_of_redis(r->command->name), r->command->name);
+	size_t mark = k->client.out.len;
 
-	return st == ST_OK ? r->command->run(k, r) : resp_refuse(k, st);
+	if (st != ST_OK)
+		return resp_refuse(k, st);
+	st = r->command->run(k, r);
+	if (st != ST_BATCH_TOO_LARGE)
+		return st;
+	k->client.out.len = mark;
+	return resp_refuse(k, st);
 }
 
 static Status
@@ -162,7 +172,7 @@ find_command(RespClient *k, RespRequest *r)
 	const RespCommand *c = resp_find(r->arg[0]), *parent = c;
 
 	r->command = NULL;
-	if (c == NULL) {
+	if (c == NULL || memchr(r->arg[0].data, '|', r->arg[0].len) != NULL) { /* "config|get" is no first word */
 		/* A browser was made to speak to this port: what stands behind is no request of its user. */
 		if (resp_is_word(r->arg[0], "post") || resp_is_word(r->arg[0], "host:"))
 			return status_fail(ST_CLOSED, "an HTTP request came as a Redis command");
@@ -217,6 +227,13 @@ resp_run_here(RespClient *k, Slice request)
 	return st;
 }
 
+/* Is the request never forwarded to another shard? Then a refusal for that reason is final. */
+static bool
+stays_here(const RespClient *k, const RespRequest *r)
+{
+	return k->routes || resp_queueing(k) || (r->command->flags & (RESP_READ | RESP_WRITE | RESP_ATOMIC)) == 0;
+}
+
 /* Are the command's keys this shard's, all of them? Else nothing of it is done. *refused: it is answered. */
 static Status
 judge_keys(RespClient *k, const RespRequest *r, bool *refused)
@@ -227,8 +244,7 @@ judge_keys(RespClient *k, const RespRequest *r, bool *refused)
 	Status st;
 
 	*refused = false;
-	if (c->first == 0 || last >= r->n || last < c->first || (c->run == resp_cmd_kvd_watched) ||
-		c->run == resp_cmd_kvd_versions)
+	if (c->first == 0 || last >= r->n || last < c->first)
 		return ST_OK;
 	st = op_judge_keys(r->arg + c->first, (size_t) (last - c->first) + 1, (size_t) c->step);
 	if (st == ST_OK)
@@ -236,12 +252,14 @@ judge_keys(RespClient *k, const RespRequest *r, bool *refused)
 	KV_TRY(resp_commit(k)); /* what came before is answered first, and may say something else */
 	op_await_range(&k->client);
 	st = op_judge_keys(r->arg + c->first, (size_t) (last - c->first) + 1, (size_t) c->step);
-	*refused = st != ST_OK;
+	*refused = st != ST_OK && (st != ST_STARTING || !resp_passes(k)); /* the leader may have started */
+	if (!*refused)
+		return ST_OK;
 	if (st == ST_WRONG_SHARD && !resp_queueing(k) && resp_goes_across(k, r, &shard)) /* it has just left */
 		return resp_pass_across(k, r, shard);
-	if (*refused)
-		resp_queue_spoil(k);
-	return *refused ? resp_refuse(k, st) : ST_OK;
+	k->one_way |= stays_here(k, r);
+	resp_queue_spoil(k);
+	return resp_refuse(k, st);
 }
 
 /* Is the key here, but on its way to another shard, and is the client not told where it goes? */
@@ -313,7 +331,7 @@ dispatch(RespClient *k)
 		op_end_read(&k->client);
 		return resp_pass_across(k, &r, shard);
 	}
-	if (shard_number() != 0 && !resp_passes(k)) {
+	if (shard_number() != 0 && (!resp_passes(k) || stays_here(k, &r))) {
 		KV_TRY(judge_keys(k, &r, &refused));
 		if (refused)
 			return ST_OK;
@@ -379,26 +397,29 @@ take_get(uint8_t *p, size_t n, Slice *key)
 
 typedef struct GetRun {
 	int n;
+	int answered;                 /* so many of them: the others wait until large answers have been sent */
 	Slice key[KVSTORE_BATCH_MAX]; /* internal */
 } GetRun;
 
+/* st: of the beginning of their read. */
 static Status
-answer_gets(RespClient *k, const GetRun *run)
+answer_gets(RespClient *k, GetRun *run, Status st)
 {
-	Status st = resp_begin_read(k);
 	bool reading = st == ST_OK;
+	int at = 0;
 
-	for (int at = 0; at < run->n;) {
+	do {
 		int done = 0;
 
 		if (reading)
-			st = resp_values(k, run->key + at, run->n - at, &done);
+			st = resp_values(k, run->key + at, run->n - at, OUT_FLUSH_BYTES, &done);
 		at += done;
 		if (st != ST_OK) {
 			KV_TRY(resp_refuse(k, st));
 			at++;
 		}
-	}
+	} while (at < run->n && k->client.out.len < OUT_FLUSH_BYTES);
+	run->answered = at;
 	return ST_OK;
 }
 
@@ -417,20 +438,16 @@ put_back(const GetRun *run)
 }
 
 static Status
-answer_gets_twice(RespClient *k, const GetRun *run)
+answer_gets_twice(RespClient *k, GetRun *run)
 {
 	Client *c = &k->client;
 	size_t mark = c->out.len;
 	Status st;
 
-	KV_TRY(answer_gets(k, run));
+	KV_TRY(answer_gets(k, run, resp_begin_read(k)));
 	if (!op_read_again(c, mark, &st))
 		return ST_OK;
-	if (st == ST_OK)
-		return answer_gets(k, run);
-	for (int i = 0; i < run->n; i++)
-		KV_TRY(resp_refuse(k, st));
-	return ST_OK;
+	return answer_gets(k, run, st == ST_OK ? resp_begin_read(k) : st);
 }
 
 /* The GETs at the front of the input, if there are several. */
@@ -441,7 +458,7 @@ get_run(RespClient *k, bool *taken)
 	size_t end = c->in_at, used;
 	GetRun run;
 	uint16_t shard;
-	Status st;
+	Slice last;
 
 	run.n = 0;
 	while (run.n < KVSTORE_BATCH_MAX &&
@@ -455,15 +472,16 @@ get_run(RespClient *k, bool *taken)
 	if (!*taken)
 		return ST_OK;
 	KV_TRY(resp_commit(k)); /* before any byte is overwritten: it may have the requests read again */
-	for (int i = 0; i < run.n; i++) {
+	for (int i = 0; i < run.n; i++)
 		run.key[i] = resp_internal(k, run.key[i]);
+	KV_TRY(answer_gets_twice(k, &run));
+	for (int i = 0; i < run.answered; i++)
 		count_command(PROTO_GET);
-	}
-	c->in_at = end;
-	st = answer_gets_twice(k, &run);
+	last = run.key[run.answered - 1];
+	c->in_at = (size_t) (last.data + last.len + 2 - c->in.data);
 	if (shard_is_hashed())
 		put_back(&run);
-	return st;
+	return ST_OK;
 }
 
 /* ---- the pipeline --------------------------------------------------------- */
@@ -588,7 +606,8 @@ resp_handle(Client *c)
 	}
 	k->answered = c->out.len;
 	k->moved_since_ns = 0;
-	k->parser.max_value = (size_t) config.max_value_size;
+	/* An argument may be a key or a value. Commands check which one it is. */
+	k->parser.max_value = config.max_value_size > KV_KEY_MAX ? (size_t) config.max_value_size : KV_KEY_MAX;
 	k->parser.room = op_key_before();
 	do {
 		while (st == ST_OK && !k->moved && !c->closing && c->in_at < c->in.len && next_request(k, &st))

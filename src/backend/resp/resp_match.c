@@ -52,15 +52,29 @@ takes(const uint8_t **at, const uint8_t *end, uint8_t c)
 bool
 resp_match(Slice pattern, Slice text)
 {
+	int64_t steps = INT64_MAX;
+
+	return resp_match_within(pattern, text, &steps);
+}
+
+bool
+resp_match_within(Slice pattern, Slice text, int64_t *steps)
+{
 	const uint8_t *p = pattern.data, *end = p + pattern.len;
 	const uint8_t *after_star = NULL; /* the pattern behind the last *, tried from text.data[from] on */
 	size_t at = 0, from = 0;
 
 	while (at < text.len) {
-		if (p < end && *p == '*') {
+		const uint8_t *element = p;
+		bool star = p < end && *p == '*', taken = p < end && !star && takes(&p, end, text.data[at]);
+
+		*steps -= 1 + (p - element);
+		if (*steps < 0)
+			return false;
+		if (star) {
 			after_star = ++p;
 			from = at;
-		} else if (p < end && takes(&p, end, text.data[at])) {
+		} else if (taken) {
 			at++;
 		} else if (after_star != NULL && after_star < end) {
 			p = after_star;
@@ -69,8 +83,8 @@ resp_match(Slice pattern, Slice text)
 			return after_star != NULL; /* a * at the end takes the rest */
 		}
 	}
-	while (p < end && *p == '*')
-		p++;
+	for (; p < end && *p == '*'; p++)
+		--*steps;
 	return p == end;
 }
 

@@ -290,7 +290,7 @@ static RespFound
 say_refused(const RespParser *p)
 {
 	if (p->refused == ST_VALUE_TOO_LARGE)
-		(void) status_fail(p->refused, "string exceeds maximum allowed size (proto-max-bulk-len)");
+		(void) status_fail(p->refused, RESP_TOO_LONG);
 	else if (p->refused == ST_BATCH_TOO_LARGE)
 		(void) status_fail(p->refused, "request exceeds maximum allowed size of %zu bytes", p->max_request);
 	return RESP_REFUSED;

@@ -16,6 +16,8 @@
 #define RESP_BULK_MAX (INT64_C(512) << 20) /* a longer argument is an error that ends the connection */
 #define RESP_ARGS_MAX INT64_C(0x7fffffff)  /* the same for their number */
 
+#define RESP_TOO_LONG "string exceeds maximum allowed size (proto-max-bulk-len)"
+
 typedef enum RespFound {
 	RESP_MORE,    /* not all of a request has come */
 	RESP_REQUEST, /* one whole request */

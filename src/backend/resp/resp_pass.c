@@ -18,6 +18,8 @@
 /* So long a client waits for a leader. Libraries for Redis give up sooner than ours. */
 #define PATIENCE_MS 10000
 #define PAUSE_US 2000 /* between two tries */
+/* RelayItem.tag is the number of its answers, and this bit if MOVED is for the client and no reason to try again. */
+#define TAG_TAKES_MOVED (UINT64_C(1) << 63)
 
 bool
 resp_passes(const RespClient *k)
@@ -172,19 +174,20 @@ last_answer(Slice in, uint64_t answers, size_t *at, size_t *len)
 	return true;
 }
 
-/* RelayKind.answer(). The tag of an item is the number of its answers. */
+/* RelayKind.answer() */
 static bool
 answer_to(const RelayItem *i, Slice in, size_t *len, bool *refused)
 {
 	size_t at;
 
-	if (!last_answer(in, i->tag, &at, len))
+	if (!last_answer(in, i->tag & ~TAG_TAKES_MOVED, &at, len))
 		return false;
 	if (*len == 0)
 		return true;
 	/* MOVED: its keys are on their way, and that node has not heard where they are. */
 	*refused = slice_has_prefix(slice_of(in.data + at, *len), slice_str("-MASTERDOWN ")) ||
-			   slice_has_prefix(slice_of(in.data + at, *len), slice_str("-MOVED ")) ||
+			   ((i->tag & TAG_TAKES_MOVED) == 0 &&
+				slice_has_prefix(slice_of(in.data + at, *len), slice_str("-MOVED "))) ||
 			   slice_has_prefix(slice_of(in.data + at, *len), slice_str("-READONLY "));
 	*len += at;
 	return true;
@@ -219,7 +222,9 @@ resp_pass(RespClient *k, const RespRequest *r)
 	bool write = (r->command->flags & (RESP_WRITE | RESP_ATOMIC)) != 0;
 
 	KV_TRY(resp_put_request(&relay->requests, r->arg, r->n));
-	KV_TRY(relay_add(relay, at, (RelayItem){ .tag = 1, .write = write, .once = write }, PATIENCE_MS));
+	KV_TRY(relay_add(
+		relay, at, (RelayItem){ .tag = 1 | (k->routes ? TAG_TAKES_MOVED : 0), .write = write, .once = write },
+		PATIENCE_MS));
 	return relay_full(relay) ? resp_pass_on(k) : ST_OK;
 }
 
@@ -307,7 +312,8 @@ resp_pass_end(RespClient *k, size_t at, int requests, Slice *answer, bool *here)
 	const RelayItem *i;
 	size_t from, len;
 
-	KV_TRY(relay_add(relay, at, (RelayItem){ .tag = (uint64_t) requests, .write = true, .once = true },
+	KV_TRY(relay_add(relay, at,
+					 (RelayItem){ .tag = (uint64_t) requests | TAG_TAKES_MOVED, .write = true, .once = true },
 					 PATIENCE_MS));
 	i = relay_next(relay, &resp_relay_kind);
 	*here = i->state == RELAY_TODO && !relay_wanted(false);
@@ -318,7 +324,7 @@ resp_pass_end(RespClient *k, size_t at, int requests, Slice *answer, bool *here)
 		relay_clear(relay);
 		return st;
 	}
-	if (last_answer(*answer, i->tag, &from, &len))
+	if (last_answer(*answer, (uint64_t) requests, &from, &len))
 		*answer = slice_of(answer->data + from, len);
 	relay_clear(relay); /* its memory stays */
 	return ST_OK;

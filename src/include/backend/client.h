@@ -86,8 +86,9 @@ typedef struct WriteRequest {
 	bool conditional;         /* its outcome has to be looked up */
 	bool touches; /* it has an OP_TOUCH, whose values have so many bytes: known before it is written */
 	size_t touched;
-	bool stamped; /* a stamp stands before its operations: the outcome is in the session's slot */
-	bool here;    /* some of it is this shard's; some is another one's */
+	bool stamped;  /* a stamp stands before its operations: the outcome is in the session's slot */
+	bool separate; /* WriteOptions.separate */
+	bool here;     /* some of it is this shard's; some is another one's */
 	bool elsewhere;
 } WriteRequest;
 

@@ -204,6 +204,8 @@ op_get_internal(Client *c, Slice key, Entry *e)
 		return op_get_judged(c, key, e);
 	return kvstore_get(&c->snapshot, key, e);
 }
+/* The same, but a value that would cost a read from a file is left out: data NULL, and its length. */
+KV_CHECK Status op_peek_internal(Client *c, Slice key, Entry *e);
 /* Internal keys, all at once: as kvstore_get_many(). The text of what is not OK comes with op_found(). */
 static inline int
 op_get_many(Client *c, const Slice *keys, int n, Entry *e, Status *found)
@@ -276,6 +278,11 @@ typedef struct WriteOptions {
 	int timeout_ms;
 	bool stamped; /* it may come again and is done once: `serial` of `session` (storage/session.h) */
 	uint64_t session, serial;
+	/*
+	 * Each operation has a condition, and takes effect if that holds. All are still checked together and written at one
+	 * moment. Not with `stamped`.
+	 */
+	bool separate;
 } WriteOptions;
 
 /* What became of one request; Protocol.answer_write() gets it. */
@@ -283,7 +290,7 @@ struct WriteOutcome {
 	uint64_t tag;           /* as given to op_write_end() */
 	Status status;          /* its text is in status_detail() */
 	uint64_t version;       /* of its first operation; 0 unless ack is QUORUM (rule G4) */
-	uint64_t number;        /* what the increment made, if that is all that was asked for */
+	uint64_t number;        /* what a single increment made; of separate operations: how many took effect */
 	uint32_t failed;        /* the first operation that did not take effect, from 0 ... */
 	uint64_t found_version; /* ... and the version its key had, 0 absent */
 };

@@ -45,10 +45,17 @@ Client *txn_client(const Txn *t);
 uint64_t txn_now(const Txn *t);
 /* The value and its deadline. Its version is 0 if this transaction wrote it. NOT_FOUND. */
 KV_CHECK Status txn_get(Txn *t, Slice key, Entry *e);
+/* The same for a body that needs no bytes of the value: op_peek_internal(). */
+KV_CHECK Status txn_peek(Txn *t, Slice key, Entry *e);
 /* Only whether there is a value: the transaction goes through although others change it meanwhile. */
 KV_CHECK Status txn_exists(Txn *t, Slice key, bool *there);
 /* The value may lie in what txn_get() gave. BATCH_TOO_LARGE: all that it writes does not fit into a record. */
 KV_CHECK Status txn_put(Txn *t, Slice key, Slice value, uint64_t expire_ms);
+/*
+ * Put `old`, which txn_get() has just given for this key (all zero if it is absent), with `part` at offset `at` and
+ * zeros in between. Only the first change of a key copies its value.
+ */
+KV_CHECK Status txn_patch(Txn *t, Slice key, const Entry *old, size_t at, Slice part);
 KV_CHECK Status txn_delete(Txn *t, Slice key);
 /* Another deadline, or none, for the value that is there. NOT_FOUND: there is none. */
 KV_CHECK Status txn_touch(Txn *t, Slice key, uint64_t expire_ms);

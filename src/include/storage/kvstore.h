@@ -194,6 +194,11 @@ KV_CHECK Status kvstore_get(Snapshot *s, Slice key, Entry *out);
 /* The same, but a value that would cost a read is left out: data NULL, and its length. */
 KV_CHECK Status kvstore_peek(Snapshot *s, Slice key, Entry *out);
 /*
+ * Has the key been neither written nor deleted between an earlier snapshot, `since`, and this one? The answer is no if
+ * compaction may have dropped the traces (snapshot_retention).
+ */
+KV_CHECK Status kvstore_untouched(const Snapshot *s, Slice key, Lsn since, bool *untouched);
+/*
  * kvstore_get() of keys[0..n), n <= KVSTORE_BATCH_MAX (asserted), at once, faster than one after the other:
  * st[i], and out[i] where it is OK. Gives how many keys, from the first, were answered: all, unless large
  * values would take too much memory (lsm_get_many()); at least one if n > 0. What is beyond is scratch: ask

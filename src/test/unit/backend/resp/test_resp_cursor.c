@@ -22,7 +22,7 @@ is_known(uint64_t number, Slice key)
 {
 	bool known;
 
-	assert_int_equal(resp_cursor_get(number, &found, &known), ST_OK);
+	assert_int_equal(resp_cursor_get("app", number, &found, &known), ST_OK);
 	if (known)
 		assert_true(slice_eq(slice_buf(&found), key));
 	return known;
@@ -51,7 +51,7 @@ the_last_ones_are_known(void **state)
 	start();
 	for (size_t i = 0; i < n; i++) {
 		snprintf(key, sizeof key, "%0*zu", (int) (i % sizeof key), i);
-		number[i] = resp_cursor_put(slice_str(key));
+		number[i] = resp_cursor_put("app", slice_str(key));
 		assert_in_range(number[i], 1, (UINT64_C(1) << 53) - 1);
 		assert_true(is_known(number[i], slice_str(key)));
 	}
@@ -70,9 +70,9 @@ any_bytes(void **state)
 
 	(void) state;
 	start();
-	empty = resp_cursor_put(slice_of(NULL, 0));
-	some = resp_cursor_put(slice_of(key, 2));
-	all = resp_cursor_put(slice_of(key, sizeof key));
+	empty = resp_cursor_put("app", slice_of(NULL, 0));
+	some = resp_cursor_put("app", slice_of(key, 2));
+	all = resp_cursor_put("app", slice_of(key, sizeof key));
 	assert_true(is_known(empty, slice_of(NULL, 0)));
 	assert_true(is_known(some, slice_of(key, 2)));
 	assert_true(is_known(all, slice_of(key, sizeof key)));
@@ -85,9 +85,9 @@ after_a_restart_none_is_known(void **state)
 
 	(void) state;
 	start();
-	old = resp_cursor_put(slice_str("a"));
+	old = resp_cursor_put("app", slice_str("a"));
 	start();
-	assert_true(resp_cursor_put(slice_str("b")) != old);
+	assert_true(resp_cursor_put("app", slice_str("b")) != old);
 	assert_false(is_known(old, slice_str("a")));
 	for (uint64_t n = 0; n < 3 * RESP_CURSORS; n++)
 		if (is_known(n, slice_str("b")))
