@@ -123,7 +123,7 @@ sub head
 	my ($self) = @_;
 	my $line = $self->line;
 	my ($type, $rest) = $line =~ /\A(.?)(.*)\z/s;
-	if ($self->{socket} && $line =~ /\A(?:%7|\*14)\z/) {    # the answer to HELLO is in the new version already
+	if ($self->{socket} && $line =~ /\A(?:%[67]|\*1[24])\z/) {    # the answer to HELLO is in the new version already
 		$self->need(1);
 		my $hello = "\$6\r\nserver\r\n";
 		$self->need(length $hello) if substr($self->{in}, $self->{at}, 1) eq '$';

@@ -6,11 +6,12 @@
  */
 #include <stdio.h>
 
+#include "common/config.h"
 #include "resp_answer.h"
 #include "resp_commands.h"
 #include "resp_places.h"
 
-#define MASTER "mymaster"
+#define MASTER config.sentinel_master_name
 
 static Status
 put_pair(RespClient *k, const char *name, const char *value)

@@ -111,6 +111,7 @@ typedef enum ConfigSource {
 	X(TIME_MS, election_timeout, 1000, 50, 60000, "", RESTART, "How long followers wait for a leader before they elect another one; the value of the node that founds the cluster counts.") \
 	X(BOOL, lease_reads, 1, 0, 1, "", RELOAD, "Let the leader answer reads without asking the other nodes, while its lease lasts.") \
 	X(ENUM, follower_requests, "auto", 0, 0, "redirect,forward,auto", RELOAD, "What a follower does with requests that need the leader: redirect tells the client its address, forward passes them on, auto does the latter only for Redis clients, who take no address.") \
+	X(STRING, sentinel_master_name, "mymaster", 1, 127, "", RELOAD, "Name of the cluster for clients of Redis Sentinel, in SENTINEL MASTERS and in messages; the same on all nodes.") \
 	X(SIZE, replication_window, 32 * MB, 18 * MB, 1024 * MB, "", RELOAD, "Largest amount of log sent to a follower that it has not acknowledged yet; must hold the largest record.") \
 	X(SIZE, wal_keep_max, 1024 * MB, 0, 1024 * 1024 * MB, "", RELOAD, "Largest amount of log to keep for a follower that is behind; one that is further behind gets tables instead.") \
 	X(TIME_MS, hash_check_interval, 3600000, 0, 2592000000, "", RELOAD, "How often the nodes compare their data; 0: only on command.") \
