@@ -117,7 +117,7 @@ is($full->client(forwarded => 1)->get('k')->{value}, 'v', '... and where they we
 like($n4->kvctl('shard', '--format', 'json')->{out}, qr/"shard":"s1","nodes":1,"up":1/, 'kvctl shard shows them');
 
 says('a range of keys has an end', 2, qr/keys are in order here/, $n4, 'move', 's2', '0-99');
-says('nothing is to begin', 0, qr/moves rest until/, $n4, 'pause');
+says('nothing is to begin', 0, qr/moves are paused/, $n4, 'pause');
 says('it waits', 0, qr/s2 gets the range/, $full, 'move', 's2', 'x', '');
 says('another shard tells it at once', 0, qr/waiting\ts1\ts2\t"x" to the end/, $n4, 'moves');
 says('it is forgotten', 0, qr/nothing moves/, $n4, 'cancel');

@@ -1,10 +1,11 @@
 /*
  * op_health.c - is this node ready to serve clients? Looks at shared memory only: no disk, no other node.
  */
-#include "backend/shards.h"
 #include "backend_internal.h"
 #include "ipc/childsig.h"
 #include "ipc/nodestate.h"
+#include "replication/claim.h"
+#include "storage/shard.h"
 
 static const char *
 running(const ReplView *v)
@@ -26,7 +27,7 @@ leader(const ReplView *v)
 static const char *
 data(const ReplView *v)
 {
-	if (shards_serves() != ST_OK)
+	if (shard_number() != 0 && claim_serves() != ST_OK)
 		return "this node is a copy of a shard whose original may be running";
 	if (v->recovering)
 		return "this node lost log to damage and is getting it back from another one";

@@ -278,6 +278,16 @@ shard_pass(Client *c, Slice key, bool reverse, Buf *next, bool *passes)
 	return *passes ? ST_OK : bound(o, reverse ? i : i + 1, next);
 }
 
+/* A connection may have selected its database before the second shard was added. */
+static Status
+check_database(const Op *op)
+{
+	if (op->key.data[0] == KEYSPACE_SYSTEM || op->kind == OP_DELETE || op->kind == OP_DELETE_RANGE ||
+		op->kind == OP_CHECK || shards_take_databases())
+		return ST_OK;
+	return status_fail(ST_BAD_REQUEST, "with several shards, keys can be stored only in database 0");
+}
+
 Status
 shard_judge_op(WriteRun *run, WriteRequest *w, const Op *op)
 {
@@ -285,8 +295,10 @@ shard_judge_op(WriteRun *run, WriteRequest *w, const Op *op)
 	const Ownership *o = shard_table(&number);
 
 	KV_TRY(shard_founded());
-	if (o == NULL || !has_place(op->key))
+	if (o == NULL)
 		return ST_OK;
+	if (!has_place(op->key))
+		return check_database(op);
 	switch (judge(o, op->key, op->kind == OP_DELETE_RANGE ? op->value : slice_of(NULL, 0), true)) {
 	case OWNERSHIP_ELSEWHERE:
 		w->elsewhere = true;
@@ -358,10 +370,7 @@ op_judge_keys(const Slice *keys, size_t n, size_t step)
 bool
 op_has_databases(void)
 {
-	uint64_t number;
-	const Ownership *o = shard_table(&number);
-
-	return number == 0 || (o != NULL && o->placement == PLACEMENT_ORDERED && o->n == 1);
+	return shards_take_databases() || shards_have_database_keys();
 }
 
 void

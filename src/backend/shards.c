@@ -52,6 +52,7 @@ static uint64_t map_version;            /* of the key */
 static CLIENT_STATE uint64_t looked_ns; /* when it was looked at last */
 static uint16_t self;
 static bool apart;
+static bool has_database_keys; /* as of the table with the number map_of */
 
 static Slice
 map_key(void)
@@ -253,28 +254,40 @@ wait_for_founding(void)
 
 /* ---- the claim to be this shard */
 
-Status
-shards_serves(void)
+static bool
+is_undecided(void)
 {
-	return shard_number() == 0 ? ST_OK : claim_serves();
+	return claim_state() == CLAIM_UNCHECKED || claim_state() == CLAIM_WAITS;
 }
 
 /* The check takes a moment after a start. A process waits for it once, and not for long. */
-static void
+static Status
 wait_for_claim(void)
 {
 	static bool has_waited;
-	uint64_t until;
+	uint64_t number = shard_number(), until = clock_mono_ns() + UINT64_C(1000000) * WAIT_MS;
+	bool restored = claim_state() == CLAIM_WAITS;
 
 	if (has_waited || !wal_generation_open(wal_generation()))
-		return;
+		return ST_OK;
 	has_waited = true;
-	until = clock_mono_ns() + UINT64_C(1000000) * WAIT_MS;
-	while ((claim_state() == CLAIM_UNCHECKED || claim_state() == CLAIM_WAITS) && clock_mono_ns() < until &&
-		   !child_stop) {
+	while (is_undecided() && clock_mono_ns() < until && !child_stop) {
 		mapper_hurry();
 		procslot_sleep(procslot_prepare_sleep(), PAUSE_US);
 	}
+	if (restored && shard_number() != number) /* the request's snapshot may show ranges that have left */
+		return status_fail(ST_STARTING, "this shard has just taken its place among the others: try again");
+	return ST_OK;
+}
+
+Status
+shards_serves(void)
+{
+	if (shard_number() == 0 || claim_state() == CLAIM_HOLDS)
+		return ST_OK;
+	if (is_undecided())
+		KV_TRY(wait_for_claim());
+	return claim_serves();
 }
 
 /* ---- the map */
@@ -345,15 +358,14 @@ shards_look_again(void)
 
 	if (shard_number() == SHARD_AWAITED)
 		wait_for_founding();
-	else
-		wait_for_claim();
 	number = shard_number();
 	now = clock_mono_ns();
 	if (number == SHARD_AWAITED || (number == map_of && now - looked_ns < MAP_AGE_NS))
 		return;
 	looked_ns = now;
 	table = shard_table(&number);
-	if (read_map(table->self) == ST_OK) {
+	if (read_map(table->self) == ST_OK && (number == map_of || table->placement == PLACEMENT_HASHED ||
+										   map_has_database_keys(&has_database_keys) == ST_OK)) {
 		map_of = number;
 		self = table->self; /* whoever finds it set goes on to look into the map */
 	} else
@@ -371,6 +383,19 @@ const ShardMap *
 shards_map(void)
 {
 	return &map;
+}
+
+bool
+shards_take_databases(void)
+{
+	return shard_number() == 0 ||
+		   (self != 0 && map.placement == PLACEMENT_ORDERED && map.shards.len == sizeof(ShardInfo));
+}
+
+bool
+shards_have_database_keys(void)
+{
+	return has_database_keys;
 }
 
 uint16_t

@@ -75,6 +75,14 @@ home_ranges_of(const Home *h, uint16_t id)
 	return has;
 }
 
+bool
+home_is_leaving(const Home *h, size_t i)
+{
+	size_t n;
+
+	return home_shards(h)[i].weight == 0 && home_ranges_of(h, infos(h, &n)[i].id) > 0;
+}
+
 uint16_t
 home_id(const ShardMap *m)
 {
@@ -367,6 +375,48 @@ overlap(const HomeMove *m, Slice start, Slice end)
 	return ends_behind(end, cut_slice(&m->start)) && ends_behind(cut_slice(&m->end), start);
 }
 
+/* Would a bound of a move cut one of the ranges in which this shard has all places, or none? */
+static bool
+cuts_range(const Home *h, uint16_t id, const Cut *bound)
+{
+	size_t n, i = shard_map_find(&h->map, slice_of(NULL, 0), cut_slice(bound));
+	const ShardRange *r = shard_map_ranges(&h->map, &n);
+
+	if (bound->len == 0)
+		return false;
+	return !slice_eq(r[i].start, cut_slice(bound)) || (r[i].shard == id) == (r[i - 1].shard == id);
+}
+
+static size_t
+cuts_of(const Home *h, uint16_t id, const HomeMove *m)
+{
+	if (m->from != id && m->to != id)
+		return 0;
+	return (size_t) cuts_range(h, id, &m->start) + cuts_range(h, id, &m->end);
+}
+
+/* A move that does not fit into the table of a shard would wait for ever, and all later ones with it. */
+static Status
+check_table_room(const Home *h, uint16_t id, const HomeMove *next)
+{
+	size_t n, moves, entries = 1;
+	const ShardRange *r = shard_map_ranges(&h->map, &n);
+	const HomeMove *m = home_moves(h, &moves);
+	Slice name = shard_map_shard(&h->map, id)->name;
+
+	for (size_t i = 1; i < n; i++)
+		entries += (r[i].shard == id) != (r[i - 1].shard == id);
+	for (size_t i = 0; i < moves; i++)
+		entries += cuts_of(h, id, &m[i]);
+	if (cuts_of(h, id, next) == 0 || entries + cuts_of(h, id, next) <= OWNERSHIP_RANGES_MAX)
+		return ST_OK;
+	return status_fail(
+		ST_BAD_REQUEST,
+		"shard %.*s would have more than %d ranges, counting the gaps between its own. First move "
+		"ranges so that neighbours are in the same shard",
+		(int) name.len, (const char *) name.data, OWNERSHIP_RANGES_MAX);
+}
+
 Status
 home_move(Home *h, const Cut *start, const Cut *end, uint16_t to, uint64_t bytes)
 {
@@ -390,6 +440,8 @@ home_move(Home *h, const Cut *start, const Cut *end, uint16_t to, uint64_t bytes
 			return status_fail(ST_BAD_REQUEST, "a part of the range is moving already, or waits for it");
 	if (n == HOME_MOVES_MAX)
 		return status_fail(ST_BAD_REQUEST, "%d moves wait already", HOME_MOVES_MAX);
+	KV_TRY(check_table_room(h, move.from, &move));
+	KV_TRY(check_table_room(h, move.to, &move));
 	return buf_append(&h->moves, &move, sizeof move);
 }
 

@@ -50,7 +50,8 @@ ask_shard(const Client *c, uint8_t action, Slice payload, int timeout_ms, Buf *o
 		return status_fail(ST_BAD_REQUEST, "SHARD_MAP knows no action %u", action);
 	if (action == PROTO_MAP_RUN)
 		return claim_put_run(out);
-	KV_TRY(shards_serves());
+	if (shard_number() != 0) /* without waiting for the check: the shard that asks may be in its own */
+		KV_TRY(claim_serves());
 	if (!replstate_may_lead())
 		return replstate_not_leader();
 	if (action == PROTO_MAP_ANNOUNCE)

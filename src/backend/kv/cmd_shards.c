@@ -13,10 +13,10 @@ cmd_shards(Client *c, const Request *r)
 
 	if (r->header.length != 0)
 		return answer_error(c, r, status_fail(ST_BAD_REQUEST, "SHARDS has no payload"), 0);
-	shards_look_now();
 	/* This map would send clients to the original. To ask a copy again does not help. */
 	if (shards_serves() != ST_OK)
 		return answer_error(c, r, claim_state() == CLAIM_COPY ? ST_BAD_REQUEST : ST_STARTING, 0);
+	shards_look_now();
 	put_u16(head, shards_self());
 	KV_TRY(answer_begin(c, &at));
 	KV_TRY(buf_append(&c->out, head, sizeof head));

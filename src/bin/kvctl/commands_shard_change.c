@@ -287,6 +287,24 @@ show_plan(Ctl *ctl, char *text)
 		show_moves(ctl, NULL, NULL, &moves);
 }
 
+/* An empty argument, as an unset variable gives it, must not widen what is cancelled or moved unnoticed. */
+static int
+confirm_empty(Ctl *ctl, int action, const Args *a)
+{
+	bool all_empty = true;
+	int first = action == KV_SHARD_MOVE ? 2 : 1;
+
+	for (int i = first; i < a->n; i++)
+		all_empty &= a->positional[i].len == 0;
+	if (!all_empty || a->n <= first)
+		return EXIT_DONE;
+	if (action == KV_SHARD_CANCEL)
+		return confirm_doubt(ctl, "the argument is empty, so all moves are cancelled");
+	if (action == KV_SHARD_MOVE && a->n == 4)
+		return confirm_doubt(ctl, "both bounds are empty, so all keys are moved");
+	return EXIT_DONE;
+}
+
 static int
 change(Ctl *ctl, int action, const Args *a, bool dry_run)
 {
@@ -302,6 +320,9 @@ change(Ctl *ctl, int action, const Args *a, bool dry_run)
 		return ctl_usage(ctl,
 						 "keys are in order here, without slots: name the first key and the one behind the "
 						 "last (\"\": all that follow)");
+	code = confirm_empty(ctl, action, a);
+	if (code != EXIT_DONE)
+		return code;
 	for (int i = 0; i < 3 && i + 1 < a->n; i++)
 		argument[i + places_only] = a->positional[i + 1].data;
 	if (a->option[1] != NULL)

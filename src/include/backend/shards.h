@@ -52,6 +52,10 @@ void shards_look_now(void);
 const ShardMap *shards_map(void);
 /* This shard's id; 0: there is one shard, without a map. */
 uint16_t shards_self(void);
+/* May keys be stored in Redis databases other than 0? They cannot move, so only while there is one shard. */
+bool shards_take_databases(void);
+/* Were such keys here when the table last changed? An older release took them; they can be read and deleted. */
+bool shards_have_database_keys(void);
 /* Which shard has this key by the map. REQUIRES a map. */
 const ShardInfo *shards_owner(Slice key);
 /* Has this shard given the key away itself? *shard: to which one. */

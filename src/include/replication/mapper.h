@@ -74,6 +74,9 @@ KV_CHECK Status map_pieces(Buf *out);
  */
 KV_CHECK Status map_join(Slice request, int timeout_ms, Buf *addresses);
 
+/* Does this shard have keys in Redis databases other than 0? REQUIRES no read under way. */
+KV_CHECK Status map_has_database_keys(bool *any);
+
 /* ---- change.c: what people ask the home for */
 typedef struct MapRequest {
 	uint8_t action; /* ProtoMapAction */

@@ -118,6 +118,8 @@ int home_end_moves(Home *h);
 const ShardInfo *home_find(const Home *h, Slice name);
 /* How many ranges of the map it has. */
 size_t home_ranges_of(const Home *h, uint16_t id);
+/* Is shard number i of the map to be emptied, and not empty yet? */
+bool home_is_leaving(const Home *h, size_t i);
 /* The home itself: the first one. 0: there is none. */
 uint16_t home_id(const ShardMap *m);
 

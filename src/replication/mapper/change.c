@@ -130,6 +130,8 @@ add(const MapRequest *q, int timeout_ms, Buf *text)
 	bool first = shard_number() == 0, changed;
 	Status st = take_weight(q->more, &a.weight);
 
+	if (st == ST_OK)
+		st = check_databases();
 	if (st == ST_OK && access_number() != 0)
 		st = map_may_have_users();
 	if (st == ST_OK)
@@ -421,9 +423,9 @@ say_changed(const Home *h, const Home *before, const MapRequest *q, size_t moves
 		return buf_printf(text, "%.*s gets the range when it is its turn", (int) q->name.len,
 						  (const char *) q->name.data);
 	case PROTO_MAP_PAUSE:
-		return buf_printf(text, "moves rest until you resume them; %zu are not done", moves);
+		return buf_printf(text, "moves are paused (%zu unfinished)", moves);
 	case PROTO_MAP_RESUME:
-		return buf_printf(text, "moves go on; %zu are not done", moves);
+		return buf_printf(text, "moves go on (%zu unfinished)", moves);
 	default:
 		if (q->name.len > 0 || q->what.len > 0 || q->more.len > 0)
 			return buf_printf(text, "cancelled. What had begun ends as soon as it can; %zu moves are left",

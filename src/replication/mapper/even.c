@@ -156,6 +156,9 @@ even_plan(Home *h)
 						  (PlanPiece *) (void *) p.planned.data, p.planned.len / sizeof(PlanPiece), &moves);
 	for (size_t i = 0; st == ST_OK && i < moves.len / sizeof(PlannedMove); i++)
 		st = add_moves(h, &p, (const PlannedMove *) (const void *) moves.data + i);
+	if (st == ST_BAD_REQUEST &&
+		h->moves.len > 0) /* a table is full: the rest is planned when these are done */
+		st = ST_OK;
 	buf_free(&p.places);
 	buf_free(&p.planned);
 	buf_free(&shards);

@@ -90,15 +90,29 @@ has_keys(uint8_t from, uint8_t to, bool *any)
 }
 
 Status
-first_placement(Placement *out)
+map_has_database_keys(bool *any)
+{
+	return has_keys(KEYSPACE_USER + 1, KEYSPACE_LAST, any);
+}
+
+Status
+check_databases(void)
 {
 	bool any;
 
-	KV_TRY(has_keys(KEYSPACE_USER + 1, KEYSPACE_LAST, &any));
+	KV_TRY(map_has_database_keys(&any));
 	if (any)
 		return status_fail(ST_BAD_REQUEST,
 						   "there are keys in Redis databases other than 0, which several shards cannot "
 						   "have: move or delete them first");
+	return ST_OK;
+}
+
+Status
+first_placement(Placement *out)
+{
+	bool any;
+
 	KV_TRY(has_keys(KEYSPACE_USER, KEYSPACE_USER, &any));
 	*out = any ? PLACEMENT_ORDERED : PLACEMENT_HASHED;
 	return ST_OK;

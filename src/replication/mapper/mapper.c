@@ -122,10 +122,10 @@ static bool
 is_leaving(const Home *h)
 {
 	size_t n;
-	const ShardInfo *s = shard_map_shards(&h->map, &n);
 
+	(void) shard_map_shards(&h->map, &n);
 	for (size_t i = 0; i < n; i++)
-		if (home_shards(h)[i].weight == 0 && home_ranges_of(h, s[i].id) > 0)
+		if (home_is_leaving(h, i))
 			return true;
 	return false;
 }

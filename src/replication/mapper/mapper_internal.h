@@ -52,7 +52,7 @@ KV_CHECK Status readdress_done(void);
 /* ---- rejoin.c */
 /* Make h newer than every map that other shards may have. */
 void rejoin_as_home(Home *h, bool restored);
-/* End moves out of this shard, and make its table agree with moves that only the map knows of. */
+/* Make moves out of this shard begin anew, and make its table agree with moves that only the map knows of. */
 KV_CHECK Status rejoin_ranges(uint32_t generation, const Home *h);
 
 /* ---- announce.c: the home's mapper */
@@ -95,7 +95,9 @@ KV_CHECK Status put_moves_table(const Home *h, Buf *text);
 KV_CHECK Status join_ask(ShardLink *l, const Home *h, const ShardInfo *s, bool dry_run, Buf *addresses);
 /* The same for a shard of the map, which notes that it is done. */
 KV_CHECK Status join_found(uint16_t id, int timeout_ms);
-/* How a cluster that was alone goes on with others: in order if it has keys. BAD_REQUEST: it cannot. */
+/* BAD_REQUEST: this shard has keys in Redis databases other than 0, so no shard can be added. */
+KV_CHECK Status check_databases(void);
+/* How a cluster that was alone goes on with others: in order if it has keys. */
 KV_CHECK Status first_placement(Placement *out);
 
 #endif

@@ -86,15 +86,27 @@ take_empty(uint32_t generation, const Home *h, MoveStep *s)
 }
 
 /*
- * The places from s->start on that lie in one range of the table and in one of the map: sets s->end.
- *
- * The target of a move may have copied writes that the restored source lacks. So a move out ends, and the home begins
- * it anew.
+ * The target of a move may have copied writes that the restored source lacks. So the source ends the attempt, and keeps
+ * deletions only from now on. The target's next attempt then cannot go on with its copy, and begins with WIPE.
  */
+static Status
+outdate_copy(uint32_t generation, const OwnedRange *r, MoveStep *s)
+{
+	uint64_t position;
+
+	s->move = r->move;
+	s->other = r->other;
+	s->attempt = r->attempt + 1;
+	KV_TRY(log_step(generation, s, STEP_OUT, &position));
+	s->position = position;
+	return log_step(generation, s, STEP_KEEP, &position);
+}
+
+/* The places from s->start on that lie in one range of the table and in one of the map: sets s->end. */
 static Status
 rejoin_piece(uint32_t generation, const Home *h, MoveStep *s)
 {
-	uint64_t number, position;
+	uint64_t number;
 	const Ownership *o = shard_table(&number);
 	uint32_t i = ownership_find(o, slice_of(NULL, 0), cut_slice(&s->start));
 	size_t n, j = shard_map_find(&h->map, slice_of(NULL, 0), cut_slice(&s->start));
@@ -104,10 +116,8 @@ rejoin_piece(uint32_t generation, const Home *h, MoveStep *s)
 	bool map_is_newer = mapped->move > r->move || (mapped->move == r->move && r->attempt != ATTEMPT_OVER);
 
 	s->end = i + 1 < o->n ? r[1].start : (Cut){ 0 };
-	if (here && r->attempt != ATTEMPT_OVER && !map_is_newer) {
-		s->move = r->move;
-		return log_step(generation, s, STEP_END, &position);
-	}
+	if (here && r->attempt != ATTEMPT_OVER && !map_is_newer)
+		return outdate_copy(generation, r, s);
 	if (j + 1 < n && (s->end.len == 0 || slice_cmp(mapped[1].start, cut_slice(&s->end)) < 0))
 		s->end = cut_of(mapped[1].start);
 	if (!map_is_newer || here == (mapped->shard == o->self))

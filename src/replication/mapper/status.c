@@ -102,6 +102,28 @@ put_moves_table(const Home *h, Buf *text)
 	return ST_OK;
 }
 
+/* A shard that is being removed has a line until it is empty, so that whoever waits for the moves waits for it. */
+static Status
+put_unplanned(const Home *h, Buf *text)
+{
+	size_t shards, moves;
+	const ShardInfo *s = shard_map_shards(&h->map, &shards);
+	const HomeMove *m = home_moves(h, &moves);
+
+	for (size_t i = 0; i < shards; i++) {
+		bool planned = false;
+
+		for (size_t j = 0; j < moves; j++)
+			planned |= m[j].from == s[i].id;
+		if (planned || !home_is_leaving(h, i))
+			continue;
+		KV_TRY(
+			buf_printf(text, "\tplanning\t%.*s\t\t\t0", (int) s[i].name.len, (const char *) s[i].name.data));
+		KV_TRY(put_progress(NULL, text));
+	}
+	return ST_OK;
+}
+
 static Status
 put_set(const Home *h, Buf *text)
 {
@@ -136,6 +158,8 @@ map_status(Buf *text)
 		st = buf_append(text, "\n", 1);
 	if (st == ST_OK)
 		st = put_moves_table(&h, text);
+	if (st == ST_OK)
+		st = put_unplanned(&h, text);
 	home_free(&h);
 	return st;
 }

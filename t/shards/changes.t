@@ -1,0 +1,69 @@
+#!/usr/bin/perl
+#
+# changes.t - adding, moving and removing leave no key unreadable and no move stuck, and say what is left to do.
+#
+# Why so: these changes run in the background. What they cannot do has to be refused when it is asked for, and a script
+# that waits for them must not go on too early.
+#
+use strict;
+use warnings;
+use Test::More;
+use FindBin;
+use lib "$FindBin::Bin/..";
+use Kvd::Test;
+use Kvd::Proto qw(%NODE_CMD);
+use Kvd::Redis;
+use Kvd::Shards;
+
+use constant ACTION_MOVE => 4;
+
+$Kvd::Test::KVCTL_OPTIONS = '?timeout=50s';
+
+sub wait_moves { my ($node) = @_; poll_until(sub { $node->kvctl(qw(shard moves))->{out} eq '' }, 60, 'moves'); return }
+
+say_why('keys of other Redis databases cannot move, so several shards take none');
+my ($first, $second) = map { Kvd::Test->new($_)->init(port => keep_port())->start } qw(first second);
+my @add = (qw(shard add s2), '127.0.0.1:' . $second->port);
+$first->kvctl(qw(put key value));
+my $early = Kvd::Redis->new($first->port);
+is($early->call(qw(SELECT 1)), 'OK', 'a server that is alone has database 1');
+is($first->kvctl(@add)->{code}, 0, 'a second shard');
+for my $node ($first, $second) {
+	like(Kvd::Redis->new($node->port)->call(qw(SELECT 1)), qr/not allowed/, $node->name . ' refuses SELECT at once');
+}
+poll_until(sub { $early->call(qw(SELECT 1)) ne 'OK' }, 30, 'the open connection to know of the second shard');
+like($early->call(qw(SET late value)), qr/only in database 0/, 'a connection that had selected it stores nothing');
+is($early->call(qw(GET late)), undef, '... indeed');
+
+say_why('the moves of a shard that is removed are listed from the first moment on');
+is($first->kvctl(qw(shard move s2 k l))->{code}, 0, 'the second shard gets a range');
+wait_moves($first);
+is($first->kvctl(qw(shard pause))->{code}, 0, 'nothing is planned while moves are paused');
+is($first->kvctl(qw(shard remove s2))->{code}, 0, 'remove');
+like($first->kvctl(qw(shard moves))->{out}, qr/^\tplanning\ts2\t/, 'the list names the shard');
+is($first->kvctl(qw(shard resume))->{code}, 0, 'resume');
+wait_moves($first);
+like($first->kvctl(qw(shard remove s2))->{out}, qr/no shard any more/, 'when the list is empty, so is the shard');
+is($first->kvctl(qw(get key))->{out}, 'value', 'its key is back');
+
+say_why('the last shard has all databases again, and is checked again');
+my $late = Kvd::Redis->new($first->port);
+is($late->call(@$_), 'OK', "@$_") for [qw(SELECT 1)], [qw(SET late value)];
+my $third = Kvd::Test->new('third')->init(port => keep_port())->start;
+like($first->kvctl(qw(shard add s3), '127.0.0.1:' . $third->port)->{err}, qr/databases other than 0/, 'add refuses');
+$_->stop for $first, $second, $third;
+
+say_why('a move that the table of ranges has no room for');
+my $shards = Kvd::Shards->new(2)->start;
+my $home = $shards->node('a');
+my $client = $home->client;
+sub move { return $client->call($NODE_CMD{SHARD_MAP}, pack('Cx7(v/a)3', ACTION_MOVE, @_, '')) }
+is($home->kvctl(qw(shard pause))->{code}, 0, 'moves wait');
+is(scalar(grep { move(b => 2 * $_ - 1)->{status} eq 'OK' } 1 .. 511), 511, '511 single slots make 1,024 ranges');
+like(move(b => 1023)->{text}, qr/more than 1024 ranges/, 'the next one is refused');
+is(move(a => '8192-16383')->{status}, 'OK', 'a move that cuts no range is taken');
+is($home->kvctl(qw(shard cancel 0-1))->{code}, 0, 'one is cancelled');
+is(move(b => 1023)->{status}, 'OK', '... which makes room');
+like($home->kvctl(qw(shard cancel), '')->{err}, qr/empty, so all moves/, 'an empty argument gives a warning');
+$_->stop for $shards->nodes;
+done_testing();
