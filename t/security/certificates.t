@@ -59,6 +59,29 @@ sub kvctl
 sub days_left { return int(($node->client->stats('tls.expires_s')->{'tls.expires_s'} - time) / DAY + 0.5) }
 sub logged { my ($like) = @_; return poll_until(sub { $node->log =~ $like }, 30, sub { "$like in\n" . $node->log }) }
 
+say_why('the recipe of security.md, as it is written there');
+{
+	my ($recipe) = slurp("$FindBin::Bin/../../doc/security.md") =~ /^(    openssl req -x509 .*?-out n1\.pem\n)/ms;
+	my $commands = join '', grep {/\A    /} split /^/, $recipe =~ s/n1\.example\.org/localhost/gr;
+	my $r = run_command('sh', '-ec', "cd '$dir'\n$commands");
+	is($r->{code}, 0, 'the recipe runs') or diag $r->{err};
+	$r = run_command('openssl', 'verify', '-x509_strict', '-CAfile', "$dir/ca.pem", "$dir/n1.pem");
+	is($r->{code}, 0, 'its certificates pass the strict check') or diag $r->{out}, $r->{err};
+	unlike(serve('n1.pem', 'n1.key'), qr/WARNING/, 'the server takes them without a warning');
+	SKIP: {
+		skip 'python3 is not installed', 1 if !has('python3');
+		$r = run_command('python3', '-c', <<'END', "$dir/ca.pem", $node->port);
+import http.client, ssl, sys
+context = ssl.create_default_context(cafile=sys.argv[1])
+context.verify_flags |= ssl.VERIFY_X509_STRICT
+c = http.client.HTTPSConnection('localhost', int(sys.argv[2]), context=context)
+c.request('GET', '/livez')
+print(c.getresponse().status)
+END
+		is($r->{out}, "200\n", 'Python connects with the checks of version 3.13') or diag $r->{err};
+	}
+}
+
 say_why('an issuing CA is trusted by itself, and vouches only for what it has signed');
 my $root = Kvd::Tls->new('root');
 my $issuing = $root->issuing_ca('issuing', to => 40 * DAY)->issue('leaf')->issue('shop', names => '');
