@@ -302,6 +302,7 @@ sub nowhere
 }
 
 chomp($token = local_ctl(qw(token add app))->{out});
+$http = Kvd::Http->new($port); # the last one has logged out, and login_timeout has closed it
 is(http_says('/v1/kv/app:1', "Authorization: Bearer $token")->{body}, 'v', 'a token and ...');
 is(redis_says($redis, 'AUTH', 'app', $canary), '+OK', '... a password have just been sent');
 undef $_ for $user, $redis, $http;

@@ -83,6 +83,23 @@ first_auth_check(void)
 	return ST_OK;
 }
 
+/*
+ * Shards that start with the same settings have to make the same user. Otherwise a shard that takes over the first
+ * shard's users would end the logins that it has accepted until then.
+ */
+static Status
+make_salt(uint8_t salt[SCRAM_SALT])
+{
+	SecretClaim claim = { "kvd first user", { slice_str(config.first_user) } };
+	uint8_t proof[SECRET_PROOF];
+
+	if (!secret_known())
+		return proc_random(salt, SCRAM_SALT);
+	secret_prove(0, &claim, proof);
+	memcpy(salt, proof, SCRAM_SALT);
+	return ST_OK;
+}
+
 /* The administrator that the settings name. */
 static Status
 make_user(User *u)
@@ -92,7 +109,7 @@ make_user(User *u)
 
 	*u = (User){ .rounds = SCRAM_ROUNDS_TYPED, .passwords = 1 };
 	KV_TRY(user_grant(u, (UserGrant){ .kind = GRANT_CLUSTER, .rights = RIGHT_ADMIN }));
-	KV_TRY(proc_random(u->salt, sizeof u->salt));
+	KV_TRY(make_salt(u->salt));
 	KV_TRY(read_password(password));
 	scram_salt(slice_str(password), slice_of(u->salt, sizeof u->salt), u->rounds, salted);
 	scram_keys(salted, &u->keys[0]);

@@ -275,7 +275,7 @@ do_action(Client *c, const UserRequest *q, Buf *out)
 {
 	switch (q->action) {
 	case PROTO_USER_LIST:
-		return stored_each(USER_TAG, describe, out);
+		return stored_list(USER_TAG, q->changes, describe, out);
 	case PROTO_USER_SHOW:
 		return show_user(q, out);
 	case PROTO_USER_ADD:
@@ -285,7 +285,7 @@ do_action(Client *c, const UserRequest *q, Buf *out)
 	case PROTO_USER_MODE:
 		return mode_do(c, q, out);
 	case PROTO_USER_TOKENS:
-		return tokens_list(out);
+		return tokens_list(q->changes, out);
 	case PROTO_USER_TOKEN_ADD:
 	case PROTO_USER_TOKEN_DELETE:
 		return tokens_do(c, q, out);

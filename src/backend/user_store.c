@@ -37,12 +37,14 @@ stored_read(Slice key, Stored *out)
 
 /* Users are few: one read serves, or some if it has to pause. */
 Status
-stored_each(uint8_t tag, EachStored each, void *arg)
+stored_each_from(uint8_t tag, Slice start, EachStored each, void *arg)
 {
 	uint8_t first[2] = { 0, tag }, last[2] = { 0, (uint8_t) (tag + 1) };
 	Buf from = { 0 };
 	Status st = buf_append(&from, first, sizeof first);
 
+	if (st == ST_OK)
+		st = buf_append_slice(&from, start);
 	while (st == ST_OK) {
 		Snapshot s;
 		Scan *scan;
@@ -65,6 +67,12 @@ stored_each(uint8_t tag, EachStored each, void *arg)
 	}
 	buf_free(&from);
 	return st == ST_NOT_FOUND ? ST_OK : st;
+}
+
+Status
+stored_each(uint8_t tag, EachStored each, void *arg)
+{
+	return stored_each_from(tag, slice_of(NULL, 0), each, arg);
 }
 
 /* ---- writing ---------------------------------------------------------------- */

@@ -22,6 +22,12 @@ KV_CHECK Status stored_read(Slice key, Stored *out);
 typedef Status (*EachStored)(void *arg, Slice key, Slice value, uint64_t version);
 /* All keys with this tag. */
 KV_CHECK Status stored_each(uint8_t tag, EachStored each, void *arg);
+/* The same from this key on, which is given without its tag. */
+KV_CHECK Status stored_each_from(uint8_t tag, Slice start, EachStored each, void *arg);
+
+/* ---- user_list.c */
+/* Appends what `describe` writes for each key with this tag: all of them, or the page that `changes` asks for. */
+KV_CHECK Status stored_list(uint8_t tag, Slice changes, EachStored describe, Buf *out);
 
 /* What takes effect together. REQUIRES no other writes of the client. */
 typedef struct Change {
@@ -62,7 +68,7 @@ KV_CHECK Status mode_do(Client *c, const UserRequest *q, Buf *out);
 /* ---- user_token.c */
 /* Have the change delete all of this user's tokens. */
 KV_CHECK Status tokens_drop(Change *ch, Slice name);
-KV_CHECK Status tokens_list(Buf *out);
+KV_CHECK Status tokens_list(Slice changes, Buf *out);
 KV_CHECK Status tokens_do(Client *c, const UserRequest *q, Buf *out);
 
 #endif

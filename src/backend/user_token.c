@@ -150,7 +150,7 @@ tokens_do(Client *c, const UserRequest *q, Buf *out)
 }
 
 Status
-tokens_list(Buf *out)
+tokens_list(Slice changes, Buf *out)
 {
-	return stored_each(USER_TAG_TOKEN, describe_token, out);
+	return stored_list(USER_TAG_TOKEN, changes, describe_token, out);
 }

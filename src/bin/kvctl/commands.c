@@ -230,9 +230,10 @@ const Command command_table[] = {
 	    FLAG("--certificate"), VALUE("--connections") } },
 	{ "token", "[ACTION [NAME] [ID]] [--valid TIME]", "show or change tokens, with which programs log in",
 	  "A token stands for a user. HTTP clients send it as: Authorization: Bearer TOKEN\n"
-	  "  list               all tokens: only their beginnings, since the server does not know the rest\n"
-	  "  add NAME           make a token for this user; it is printed once\n"
-	  "  del NAME [ID]      delete one token of this user, or all\n"
+	  "  list               the IDs of all tokens; the server does not know the tokens themselves\n"
+	  "  add NAME           make a token for this user; it is printed once, and its ID on standard error\n"
+	  "  del NAME [ID]      delete one token of this user, or all. The token itself serves as ID, too\n"
+	  "  del TOKEN          delete this token, whoever its user is\n"
 	  "  --valid TIME       only for this time from now on, such as 90d\n",
 	  run_token, 0, 3, { VALUE("--valid") } },
 	{ "auth", "[open | local | required]", "show or change who has to log in",

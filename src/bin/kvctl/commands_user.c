@@ -8,10 +8,12 @@
 #include <stdlib.h>
 #include <unistd.h>
 
+#include "common/duration.h"
 #include "common/scram.h"
 #include "common/sha256.h"
 #include "kvctl.h"
 #include "port/clock.h"
+#include "port/credentials.h"
 #include "port/proc.h"
 
 #define CHANGES_MAX 256
@@ -21,6 +23,8 @@
 #define TOKEN_BYTES 32
 #define VALID_SIZE 32
 #define TOKEN_PREFIX "kvd_"
+#define TOKEN_SIZE (sizeof TOKEN_PREFIX + 2 * TOKEN_BYTES)
+#define TOKEN_ID_DIGITS 16 /* of its hash */
 #define DAY_MS UINT64_C(86400000)
 
 /* Options of `user`, in the order of their table (commands.c). */
@@ -91,9 +95,49 @@ add_until(Changes *c, const char *valid)
 	uint64_t ms;
 	char text[32];
 
-	KV_TRY(time_parse(valid, &ms));
+	if (duration_parse(slice_str(valid), DURATION_LONG, &ms) != ST_OK)
+		return status_prefix(ST_USAGE, "--valid");
 	snprintf(text, sizeof text, "%" PRIu64, ms == 0 ? 0 : clock_wall_ms() + ms);
 	return add_text(c, "until", text);
+}
+
+/* Nobody means a user or token that lasts some milliseconds. valid: NULL if the option was not given. */
+static int
+confirm_valid(Ctl *ctl, const kv_bytes *valid)
+{
+	const char *text = valid != NULL ? valid->data : "";
+
+	if (text[strspn(text, "0123456789.")] != '\0' || strpbrk(text, "123456789") == NULL)
+		return EXIT_DONE;
+	return confirm_doubt(ctl, "--valid %.20s means milliseconds; add a unit, such as %.20sd for days", text, text);
+}
+
+/* People who know Redis write a prefix as a pattern. */
+static int
+confirm_grant(Ctl *ctl, kv_bytes grant)
+{
+	const char *text = grant.data, *star = memchr(text, '*', grant.len), *rights = strrchr(text, '=');
+
+	if (star == NULL || rights == NULL || rights < star)
+		return EXIT_DONE;
+	return confirm_doubt(ctl,
+						 "the star in \"%.80s\" is no pattern: it matches only a star in a key. A prefix needs "
+						 "none: write \"%.*s%.8s\"",
+						 text, (int) (star - text < 80 ? star - text : 80), text, rights);
+}
+
+/* Asks about what is allowed, but is probably a mistake. */
+static int
+confirm_changes(Ctl *ctl, const Args *a)
+{
+	int code = confirm_valid(ctl, a->option[OPT_VALID]);
+
+	for (int i = 2; i < a->n && code == EXIT_DONE; i++)
+		code = confirm_grant(ctl, a->positional[i]);
+	for (int i = 0; i < a->listed && code == EXIT_DONE; i++)
+		if (a->list_of[i] == OPT_GRANT)
+			code = confirm_grant(ctl, (kv_bytes){ a->list[i], strlen(a->list[i]) });
+	return code;
 }
 
 /* Options that stand for one word each. */
@@ -164,16 +208,23 @@ read_password(const char *path, char out[PASSWORD_MAX + 2])
 {
 	bool input = strcmp(path, "-") == 0, person = input && isatty(STDIN_FILENO) && isatty(STDERR_FILENO);
 	FILE *f = input ? stdin : fopen(path, "r");
+	char line[PASSWORD_MAX + 2 + sizeof "\xef\xbb\xbf"] = ""; /* with room for a byte-order mark */
+	Status st;
 	size_t n;
 
 	if (f == NULL)
 		return status_fail_errno(ST_USAGE, "cannot read the password in %s", path);
 	if (person)
-		KV_TRY(type_password(out));
-	else if (fgets(out, PASSWORD_MAX + 2, f) == NULL)
-		out[0] = '\0';
+		KV_TRY(type_password(line));
+	else if (fgets(line, sizeof line, f) == NULL)
+		line[0] = '\0';
 	if (f != stdin)
 		fclose(f);
+	st = credentials_skip_mark(line, path);
+	memcpy(out, line, PASSWORD_MAX + 1);
+	out[PASSWORD_MAX + 1] = '\0';
+	secret_wipe(line, sizeof line);
+	KV_TRY(st);
 	n = strcspn(out, "\r\n");
 	out[n] = '\0';
 	for (size_t i = 0; i < n; i++)
@@ -469,7 +520,8 @@ run_user(Ctl *ctl, const Args *a)
 		return code;
 	if (action == LIST || action == SHOW)
 		return read_users(ctl, client, (UserAction) action, a->n > 1 ? a->positional[1].data : NULL);
-	return change_user(ctl, client, (UserAction) action, a);
+	code = action == REVOKE ? confirm_valid(ctl, a->option[OPT_VALID]) : confirm_changes(ctl, a);
+	return code == EXIT_DONE ? change_user(ctl, client, (UserAction) action, a) : code;
 }
 
 /* ---- tokens --------------------------------------------------------------------- */
@@ -503,47 +555,112 @@ show_tokens(Ctl *ctl, kv_client *client)
 	return EXIT_DONE;
 }
 
-static Status
-make_token(Changes *c, char token[sizeof TOKEN_PREFIX + 2 * TOKEN_BYTES])
+/* In hexadecimal. Its first TOKEN_ID_DIGITS are the token's ID. */
+static void
+hash_token(const char *token, char hex[2 * SHA256_SIZE + 1])
 {
-	uint8_t bytes[TOKEN_BYTES], hash[SHA256_SIZE];
-	char hex[2 * SHA256_SIZE + 1];
+	uint8_t hash[SHA256_SIZE];
 	Sha256 h;
+
+	sha256_begin(&h);
+	sha256_add(&h, token, strlen(token));
+	sha256_end(&h, hash);
+	for (size_t i = 0; i < SHA256_SIZE; i++)
+		snprintf(hex + 2 * i, 3, "%02x", hash[i]);
+}
+
+static Status
+make_token(char token[TOKEN_SIZE])
+{
+	uint8_t bytes[TOKEN_BYTES];
 	int n = snprintf(token, sizeof TOKEN_PREFIX, TOKEN_PREFIX);
 
 	KV_TRY(proc_random(bytes, sizeof bytes));
 	for (int i = 0; i < TOKEN_BYTES; i++)
 		n += snprintf(token + n, 3, "%02x", bytes[i]);
-	sha256_begin(&h);
-	sha256_add(&h, token, (size_t) n);
-	sha256_end(&h, hash);
-	for (int i = 0; i < SHA256_SIZE; i++)
-		snprintf(hex + 2 * i, 3, "%02x", hash[i]);
-	return add_text(c, "hash", hex);
+	return ST_OK;
 }
 
 static int
-change_token(Ctl *ctl, kv_client *client, bool add, const Args *a)
+add_token(Ctl *ctl, kv_client *client, const char *user, const kv_bytes *valid)
 {
-	char token[sizeof TOKEN_PREFIX + 2 * TOKEN_BYTES] = "";
+	char token[TOKEN_SIZE] = "", hash[2 * SHA256_SIZE + 1];
 	Changes c = { 0 };
-	Status st = ST_OK;
-	int code;
+	int code = confirm_valid(ctl, valid);
 
-	if (add)
-		st = make_token(&c, token);
-	if (st == ST_OK && add && a->option[0] != NULL)
-		st = add_until(&c, a->option[0]->data);
-	if (st == ST_OK && a->n > 2)
-		st = add_change(&c, "id", a->positional[2]);
-	code = st != ST_OK ? (int) st
-					   : kv_user(client, add ? KV_USER_TOKEN_ADD : KV_USER_TOKEN_DELETE,
-								 a->positional[1].data, c.text, c.n, (int) ctl->timeout_ms, NULL);
-	free_changes(&c);
+	if (code != EXIT_DONE)
+		return code;
+	code = (int) make_token(token);
+	hash_token(token, hash);
 	if (code == KV_OK)
-		output_fact(&ctl->out, add ? "token" : "user",
-					CELL_OF_STR(add ? token : (const char *) a->positional[1].data), add ? NULL : "OK");
-	return code == KV_OK ? EXIT_DONE : ctl_fail(ctl, code);
+		code = (int) add_text(&c, "hash", hash);
+	if (code == KV_OK && valid != NULL)
+		code = (int) add_until(&c, valid->data);
+	if (code == KV_OK)
+		code = kv_user(client, KV_USER_TOKEN_ADD, user, c.text, c.n, (int) ctl->timeout_ms, NULL);
+	free_changes(&c);
+	if (code != KV_OK)
+		return ctl_fail(ctl, code);
+	output_fact(&ctl->out, "token", CELL_OF_STR(token), NULL);
+	fflush(ctl->out.file);
+	if (!ctl->quiet)
+		fprintf(stderr, "the ID of this token is %.*s\n", TOKEN_ID_DIGITS, hash);
+	return EXIT_DONE;
+}
+
+/* A token is longer than any user's name. */
+static bool
+is_token(kv_bytes word)
+{
+	return word.len == TOKEN_SIZE - 1 && memcmp(word.data, TOKEN_PREFIX, sizeof TOKEN_PREFIX - 1) == 0;
+}
+
+/* Finds the user in the lines ID TAB NAME TAB UNTIL. */
+static int
+find_token_user(Ctl *ctl, kv_client *client, kv_bytes id, char user[SCRAM_USER_MAX + 1])
+{
+	kv_value text = { 0 };
+	int code = kv_user(client, KV_USER_TOKENS, NULL, NULL, 0, (int) ctl->timeout_ms, &text);
+	const char *line = code == KV_OK ? text.data : NULL;
+
+	while (line != NULL && (strncmp(line, id.data, id.len) != 0 || line[id.len] != '\t')) {
+		line = strchr(line, '\n');
+		line = line != NULL ? line + 1 : NULL;
+	}
+	if (line != NULL)
+		snprintf(user, SCRAM_USER_MAX + 1, "%.*s", (int) strcspn(line + id.len + 1, "\t"), line + id.len + 1);
+	else if (code == KV_OK)
+		code = (int) status_fail(ST_NOT_FOUND, "there is no such token");
+	kv_value_free(&text);
+	return code;
+}
+
+/* The arguments are NAME, NAME ID, NAME TOKEN or TOKEN. The token itself is not sent. */
+static int
+delete_token(Ctl *ctl, kv_client *client, const Args *a)
+{
+	char hash[2 * SHA256_SIZE + 1], found[SCRAM_USER_MAX + 1] = "";
+	kv_bytes id = a->positional[a->n - 1];
+	bool by_token = is_token(id), named = a->n > 2 || !by_token;
+	const char *user = named ? a->positional[1].data : found;
+	Changes c = { 0 };
+	int code = KV_OK;
+
+	if (by_token) {
+		hash_token(id.data, hash);
+		id = (kv_bytes){ hash, TOKEN_ID_DIGITS };
+	}
+	if (!named)
+		code = find_token_user(ctl, client, id, found);
+	if (code == KV_OK && (by_token || a->n > 2))
+		code = (int) add_change(&c, "id", id);
+	if (code == KV_OK)
+		code = kv_user(client, KV_USER_TOKEN_DELETE, user, c.text, c.n, (int) ctl->timeout_ms, NULL);
+	free_changes(&c);
+	if (code != KV_OK)
+		return ctl_fail(ctl, code);
+	output_fact(&ctl->out, "user", CELL_OF_STR(user), "OK");
+	return EXIT_DONE;
 }
 
 int
@@ -561,7 +678,9 @@ run_token(Ctl *ctl, const Args *a)
 	client = ctl_client(ctl, &code);
 	if (client == NULL)
 		return code;
-	return strcmp(word, "list") == 0 ? show_tokens(ctl, client) : change_token(ctl, client, add, a);
+	if (strcmp(word, "list") == 0)
+		return show_tokens(ctl, client);
+	return add ? add_token(ctl, client, a->positional[1].data, a->option[0]) : delete_token(ctl, client, a);
 }
 
 /* ---- auth ----------------------------------------------------------------------- */

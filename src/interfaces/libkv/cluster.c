@@ -9,6 +9,7 @@
 
 #define CLUSTER_DEADLINE_AT 4
 #define KV_USER_SHARDS_MAX 4096
+#define PAGE_WORD "page=" /* no name of a user or token has an equals sign */
 #define CHANGE_TIMEOUT_MS PROTO_DEADLINE_MS /* the new configuration has to be agreed on */
 
 static Status
@@ -93,6 +94,53 @@ ask_users(kv_client *c, const UserCall *u, uint16_t shard, kv_value *out)
 	return call_text(c, &call, out);
 }
 
+/* Takes the line that names the next page off the end of a list. Empty: this is the last page. */
+static Slice
+take_next_page(Slice *page)
+{
+	size_t at = page->len > 0 ? page->len - 1 : 0;
+	Slice line;
+
+	while (at > 0 && page->data[at - 1] != '\n')
+		at--;
+	if (page->len == 0 || !slice_has_prefix(slice_of(page->data + at, page->len - at), slice_str(PAGE_WORD)))
+		return slice_of(NULL, 0);
+	line = slice_of(page->data + at, page->len - at - 1);
+	page->len = at;
+	return line;
+}
+
+/* Joins the pages of a list. A server of an older release answers the first request with all of it. */
+static Status
+ask_list(kv_client *c, const UserCall *list, kv_value *out)
+{
+	Buf all = { 0 }, next = { 0 };
+	kv_value answer = { 0 };
+	Status st = buf_set(&next, slice_str(PAGE_WORD));
+
+	while (st == ST_OK && next.len > 0) {
+		kv_bytes change = { next.data, next.len };
+		UserCall u = { .action = list->action, .timeout_ms = list->timeout_ms, .changes = &change, .n = 1 };
+		Slice page;
+
+		st = ask_users(c, &u, 0, &answer);
+		page = slice_of(answer.data, answer.len);
+		if (st == ST_OK)
+			st = buf_set(&next, take_next_page(&page));
+		if (st == ST_OK)
+			st = buf_append_slice(&all, page);
+	}
+	if (st == ST_OK) {
+		out->version = 0;
+		out->ttl_ms = 0;
+		st = value_set(out, slice_buf(&all));
+	}
+	kv_value_free(&answer);
+	buf_free(&next);
+	buf_free(&all);
+	return st;
+}
+
 /* Each shard has users of its own: all get the same change. */
 static Status
 ask_all_shards(kv_client *c, const UserCall *u, kv_value *out)
@@ -103,6 +151,8 @@ ask_all_shards(kv_client *c, const UserCall *u, kv_value *out)
 	Status st = ST_OK;
 
 	KV_TRY(route_ready(c, deadline_in(u->timeout_ms)));
+	if ((u->action == KV_USER_LIST || u->action == KV_USER_TOKENS) && out != NULL)
+		return ask_list(c, u, out);
 	if (!u->write || c->router == NULL)
 		return ask_users(c, u, 0, out);
 	shards = shard_map_shards(&c->router->map, &n);

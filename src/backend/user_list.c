@@ -1,0 +1,81 @@
+/*
+ * user_list.c - the lists of users and of tokens, in pages (doc/protocol.md, USER).
+ *
+ * A backend. A client that asks for no page gets the whole list, as long as that fits into one answer.
+ */
+#include "common/escape.h"
+#include "user_change.h"
+#include "user_store.h"
+
+#define PAGE_BYTES 1048576 /* a page ends with the entry that passes this size */
+#define TAG_BYTES 2        /* of a key, before the name or hash */
+
+typedef struct Listing {
+	EachStored describe;
+	Buf *out;
+	size_t at; /* where the list begins in `out` */
+	bool paged;
+	uint8_t start[USER_KEY_MAX - TAG_BYTES];
+	size_t start_len;
+} Listing;
+
+static Status
+take_start(Slice hex, Listing *l)
+{
+	bool ok = hex.len % 2 == 0 && hex.len / 2 <= sizeof l->start;
+
+	for (size_t i = 0; ok && i < hex.len; i += 2) {
+		int high = hex_digit((char) hex.data[i]), low = hex_digit((char) hex.data[i + 1]);
+
+		ok = high >= 0 && low >= 0;
+		l->start[i / 2] = (uint8_t) (ok ? high << 4 | low : 0);
+	}
+	if (!ok)
+		return status_fail(ST_BAD_REQUEST, "page= is empty, or has what the last line of the page before named");
+	l->start_len = hex.len / 2;
+	l->paged = true;
+	return ST_OK;
+}
+
+static Status
+name_next_page(Slice key, Buf *out)
+{
+	KV_TRY(buf_printf(out, "page="));
+	for (size_t i = TAG_BYTES; i < key.len; i++)
+		KV_TRY(buf_printf(out, "%02x", key.data[i]));
+	return buf_printf(out, "\n");
+}
+
+/* EachStored. NOT_FOUND ends the walk without an error. */
+static Status
+add_entry(void *arg, Slice key, Slice value, uint64_t version)
+{
+	Listing *l = arg;
+
+	if (l->paged && l->out->len - l->at >= PAGE_BYTES) {
+		KV_TRY(name_next_page(key, l->out));
+		return ST_NOT_FOUND;
+	}
+	KV_TRY(l->describe(l->out, key, value, version));
+	if (l->out->len - l->at <= KV_FRAME_MAX)
+		return ST_OK;
+	return status_fail(ST_BATCH_TOO_LARGE,
+					   "the list has more than the %d bytes of one answer: use a newer kvctl or libkv, which "
+					   "asks for it in pages",
+					   KV_FRAME_MAX);
+}
+
+Status
+stored_list(uint8_t tag, Slice changes, EachStored describe, Buf *out)
+{
+	Listing l = { .describe = describe, .out = out, .at = out->len };
+	Reader r = reader_of(changes.data, changes.len);
+	Slice word, value;
+	Status st;
+
+	while (user_next_change(&r, &word, &value, &st))
+		if (slice_eq(word, slice_str("page")))
+			KV_TRY(take_start(value, &l));
+	KV_TRY(st);
+	return stored_each_from(tag, slice_of(l.start, l.start_len), add_entry, &l);
+}
