@@ -17,7 +17,7 @@ static const uint8_t letters[] = { [HOLD_ARCHIVE] = 'a', [HOLD_BACKUP] = 'b' };
 Status
 hold_encode(Buf *body, const Hold *h)
 {
-	uint8_t key[sizeof first_key + 1 + HOLD_NAME_MAX], value[VALUE_SIZE];
+	uint8_t key[sizeof first_key + 1 + HOLD_NAME_MAX], value[VALUE_SIZE] = { 0 };
 	Op op = { .kind = OP_PUT, .value = slice_of(value, sizeof value) };
 
 	if (h->name.len > HOLD_NAME_MAX || (h->name.len == 0) != (h->kind == HOLD_BACKUP))

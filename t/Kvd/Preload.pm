@@ -11,8 +11,8 @@ Kvd::Preload - run a program with one function of the C library replaced
 
 =head1 DESCRIPTION
 
-C<preload(NAME)> compiles F<src/test/preload/NAME.c> and returns the start of a command that loads it. More variables of the
-environment may follow, then the program. It needs Linux.
+C<preload(NAME)> compiles F<src/test/preload/NAME.c> and returns the start of a command that loads it. More
+variables of the environment may follow, then the program. It needs Linux.
 
 =cut
 

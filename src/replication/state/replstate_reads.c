@@ -185,7 +185,7 @@ replstate_read_barrier(int timeout_ms)
 	uint32_t generation = wal_generation();
 	uint64_t until = atomic_load_explicit(&repl_sh->lease_until_ns, memory_order_acquire);
 	uint64_t deadline;
-	Lsn index;
+	Lsn index = 0;
 
 	if (!wal_generation_open(generation))
 		return replstate_not_leader();
