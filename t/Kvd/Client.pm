@@ -15,7 +15,12 @@ Kvd::Client - a client of the kvd protocol in Perl, for tests
 =head1 DESCRIPTION
 
 Every answer is a hash with C<status> (the code's name), C<code>, C<id>, C<type>, C<payload> and, for errors,
-C<detail> and C<text>. The high-level calls add what the command answers. C<receive> checks each answer's CRC.
+C<detail> and C<text>. The high-level calls add what the command answers.
+
+C<receive> dies of an answer that breaks doc/protocol.md: a wrong CRC, length, flag or status, or a payload with
+missing or leftover bytes. It also dies if the answer is not that to the oldest request made by C<request>, and if the
+connection ends within a frame. Of requests that a test builds and sends by C<send_bytes>, it checks the form of the
+answers; the test checks their order. C<trust_crc> saves the time of the CRC for payloads of more than 1 MiB.
 
 A connection that ends, or a server silent for C<timeout> seconds (60), makes C<call> and what is built on it die with
 "connection lost" or "no answer"; C<receive> returns undef when the connection has ended.
@@ -36,10 +41,12 @@ use Digest::SHA qw(hmac_sha256 sha256);
 use MIME::Base64;
 use Kvd::Proto qw(:all);
 
+use constant FRAME_MAX => 17_039_360;
+
 sub new
 {
 	my ($class, %o) = @_;
-	my $self = bless { in => '', next_id => 1, timeout => 60, %o }, $class;
+	my $self = bless { in => '', next_id => 1, asked => [], timeout => 60, %o }, $class;
 	my $socket = IO::Socket::INET->new(
 		PeerAddr => $o{host} || '127.0.0.1',
 		PeerPort => $o{port},
@@ -117,6 +124,13 @@ sub close
 sub send_bytes
 {
 	my ($self, $bytes) = @_;
+	$self->{by_hand} = 1;
+	return $self->write_all($bytes);
+}
+
+sub write_all
+{
+	my ($self, $bytes) = @_;
 	local $SIG{PIPE} = 'IGNORE';
 	my $at = 0;
 	while ($at < length $bytes) {
@@ -135,7 +149,9 @@ sub request
 {
 	my ($self, $command, $payload) = @_;
 	my $id = $self->{next_id}++;
-	$self->send_bytes(frame(id => $id, type => $command, payload => $payload)) or die "connection lost\n";
+	my $is_read = grep { $CMD{$_} == $command } qw(GET MGET SCAN COUNT ESTIMATE);
+	push @{ $self->{asked} }, { id => $id, command => $command, aged => $is_read && ord($payload // '') == 2 };
+	$self->write_all(frame(id => $id, type => $command, payload => $payload)) or die "connection lost\n";
 	return $id;
 }
 
@@ -154,20 +170,50 @@ sub fill
 		my $want = $n - length $self->{in};
 		my $got = sysread $self->{socket}, $self->{in}, $want < 65536 ? 65536 : $want, length $self->{in};
 		next if !defined $got && $!{EINTR};
+		$self->{reset} = !defined $got;
 		return 0 if !$got;
 	}
 	return 1;
 }
 
+# A reset may discard bytes that the server has sent, and a server that is killed may stop anywhere in a long answer.
+sub ended
+{
+	my ($self) = @_;
+	my $left = length $self->{in};
+	die "connection lost within a frame, after $left bytes\n"
+		if $left > 0 && !$self->{reset} && ($left < 16 || header($self->{in})->{length} < 4096);
+	return undef;
+}
+
+# The request that this header answers; undef if the server ends the connection, or the test has made the request.
+sub request_of
+{
+	my ($self, $h) = @_;
+	my $oldest = $self->{asked}[0];
+	return undef if $h->{type} == 128 && $h->{status} != 0 && $h->{id} == 0;
+	return shift @{ $self->{asked} }
+		if $oldest && $oldest->{id} == $h->{id} && ($oldest->{command} | 128) == $h->{type};
+	return undef if $self->{by_hand};
+	die "answer of type $h->{type} to request $h->{id} instead of " . ($oldest ? $oldest->{id} : 'none') . "\n";
+}
+
 sub receive
 {
 	my ($self) = @_;
-	return undef if !$self->fill(16);
+	return $self->ended if !$self->fill(16);
 	my $h = header($self->{in});
-	return undef if !$self->fill(16 + $h->{length});
+	die "answer of $h->{length} bytes and type $h->{type}\n" if $h->{length} > FRAME_MAX || $h->{type} < 128;
+	return $self->ended if !$self->fill(16 + $h->{length});
 	my $payload = substr $self->{in}, 16, $h->{length};
 	substr($self->{in}, 0, 16 + $h->{length}) = '';
-	die "answer with a wrong CRC\n" if !$self->{trust_crc} && !frame_ok($h, $payload);
+	die "answer with a wrong CRC\n" if !($self->{trust_crc} && $h->{length} > 1048576) && !frame_ok($h, $payload);
+	my $request = $self->request_of($h);
+	if ($request) {
+		check_answer($h, $payload, $request->{aged});
+	} elsif (!eval { check_answer($h, $payload, 0); 1 }) {
+		check_answer($h, $payload, 1); # the freshness of a request that the test has built is not known
+	}
 	my $a = { id => $h->{id}, type => $h->{type}, code => $h->{status}, payload => $payload,
 		status => $CODE_NAME{ $h->{status} } || $h->{status} };
 	@$a{qw(detail text)} = error_payload($payload) if $h->{status} != 0;

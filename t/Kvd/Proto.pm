@@ -24,7 +24,7 @@ our (%CMD, %NODE_CMD, %CODE, %CODE_NAME);
 our @EXPORT_OK = qw(%CMD %NODE_CMD %CODE %CODE_NAME crc32c frame header frame_ok error_payload hello_payload
 	write_prefix
 	read_prefix op put_payload get_payload mget_payload scan_payload count_payload delete_range_payload batch_payload
-	parse_scan parse_mget prefix_end);
+	parse_scan parse_mget check_answer prefix_end);
 our %EXPORT_TAGS = (all => \@EXPORT_OK);
 
 %CMD = (HELLO => 1, PING => 2, PUT => 3, GET => 4, MGET => 5, DELETE => 6, DELETE_RANGE => 7, SCAN => 8, COUNT => 9,
@@ -208,19 +208,25 @@ sub delete_range_payload
 
 # --- answers ----------------------------------------------------------------------------------------
 
+# The next $n bytes of an answer, which have to be there.
+sub take
+{
+	my ($p, $at, $n) = @_;
+	die 'an answer ends after ' . length($$p) . " bytes, within $n bytes at $$at\n" if $$at + $n > length $$p;
+	$$at += $n;
+	return substr $$p, $$at - $n, $n;
+}
+
 # { snapshot, more, last: the key to go on behind, if more; entries => [ { key, value, version, ttl } ] }
 sub parse_scan
 {
 	my ($p) = @_;
-	my ($snapshot, $count, $more) = unpack 'Q<VC', $p;
-	my $at = 16;
-	my @entries;
+	my ($at, @entries) = (0);
+	my ($snapshot, $count, $more, $zeros) = unpack 'Q<VCa3', take(\$p, \$at, 16);
+	die "answer to SCAN has a wrong head\n" if $more > 2 || $zeros ne "\0\0\0" || ($more == 1 && $count == 0);
 	for (1 .. $count) {
-		my ($k, $v, $version, $ttl) = unpack 'VVQ<Q<', substr $p, $at, 24;
-		push @entries,
-			{ key => substr($p, $at + 24, $k), value => substr($p, $at + 24 + $k, $v),
-				version => $version, ttl => $ttl };
-		$at += 24 + $k + $v;
+		my ($k, $v, $version, $ttl) = unpack 'VVQ<Q<', take(\$p, \$at, 24);
+		push @entries, { key => take(\$p, \$at, $k), value => take(\$p, \$at, $v), version => $version, ttl => $ttl };
 	}
 	my $last = $more == 1 ? $entries[-1]{key} : $more == 2 ? substr $p, $at : undef;
 	die "answer to SCAN has " . (length($p) - $at) . " bytes too many\n" if $more != 2 && $at != length $p;
@@ -231,16 +237,51 @@ sub parse_scan
 sub parse_mget
 {
 	my ($p) = @_;
-	my ($snapshot, $count) = unpack 'Q<V', $p;
-	my $at = 16;
-	my @entries;
+	my ($at, @entries) = (0);
+	my ($snapshot, $count, $zero) = unpack 'Q<VV', take(\$p, \$at, 16);
+	die "answer to MGET has a wrong head\n" if $count == 0 || $zero != 0;
 	for (1 .. $count) {
-		my ($found, $v, $version, $ttl) = unpack 'Cx3VQ<Q<', substr $p, $at, 24;
-		push @entries, $found ? { value => substr($p, $at + 24, $v), version => $version, ttl => $ttl } : undef;
-		$at += 24 + $v;
+		my ($found, $v, $version, $ttl) = unpack 'VVQ<Q<', take(\$p, \$at, 24);
+		die "answer to MGET has a wrong entry\n" if $found > 1 || (!$found && $v != 0);
+		my $value = take(\$p, \$at, $v);
+		push @entries, $found ? { value => $value, version => $version, ttl => $ttl } : undef;
 	}
 	die "answer to MGET has " . (length($p) - $at) . " bytes too many\n" if $at != length $p;
 	return { snapshot => $snapshot, entries => \@entries };
+}
+
+my $STEP = qr/\A.{16}(?:\0{8}\z|\x01\0{7})/s;    # a key follows only if there is more
+my $LINES = qr/(?:\A|\n)\z/;
+my %SHAPE = (
+	(map { $_ => qr/\A.{8}\z/s } qw(PUT DELETE BATCH CHECKPOINT)),
+	INCR => qr/\A.{16}\z/s,
+	SESSION => qr/\A(?:.{16})?\z/s,
+	GET => qr/\A.{16}/s,
+	COUNT => $STEP,
+	DELETE_RANGE => $STEP,
+	ESTIMATE => qr/\A.{44}\0{4}\z/s,
+	STATS => $LINES,
+	CONFIG => $LINES,
+	HELLO => sub { length $_[0] >= 58 && length $_[0] == 58 + unpack 'x56v', $_[0] },
+	SCAN => \&parse_scan,
+	MGET => \&parse_mget,
+);
+my %CMD_NAME = reverse %CMD;
+
+# Dies unless header and payload are those of an answer. aged: the request was a read with freshness 2.
+sub check_answer
+{
+	my ($h, $payload, $aged) = @_;
+	my $name = $CMD_NAME{ $h->{type} - 128 } // "type $h->{type}";
+	die "answer to $name has the flags $h->{flags}\n" if $h->{flags} != 0;
+	die "answer to $name has the unknown status $h->{status}\n" if !$CODE_NAME{ $h->{status} };
+	die "error of $name lacks its detail\n" if $h->{status} != 0 && length $payload < 8;
+	my $shape = $h->{status} == 0 && $SHAPE{$name} or return;
+	die "answer to $name has a wrong form, or lacks its age\n"
+		if $aged && ($name !~ /GET|SCAN|COUNT|ESTIMATE/ || $payload !~ s/\A.{12}\0{4}//s);
+	die "answer to $name has a wrong form; its length is " . length($payload) . "\n"
+		if !(ref $shape eq 'CODE' ? $shape->($payload) : $payload =~ $shape);
+	return;
 }
 
 # The end of the range of all keys with this prefix; undef: no upper end.
