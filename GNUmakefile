@@ -257,11 +257,11 @@ start:
 
 cluster:
 	@$(MAKE) --no-print-directory -j$(JOBS) all
-	@KVD_BIN=$(abspath $(bin)) exec src/tools/cluster
+	@KVD_BIN=$(abspath $(bin)) exec src/tools/cluster -p 7400
 
 shards:
 	@$(MAKE) --no-print-directory -j$(JOBS) all
-	@KVD_BIN=$(abspath $(bin)) exec src/tools/cluster -s 3
+	@KVD_BIN=$(abspath $(bin)) exec src/tools/cluster -p 7400 -s 3
 
 bench: all
 	@contrib/kvbench/bench_redis

@@ -4,8 +4,8 @@
 #
 # Why so: a newcomer types the tutorial, and the first output that differs costs their trust. So every line of its
 # ```console blocks that begins with $ is run, in order, and the lines below it are compared. Numbers may differ only in
-# the lines that VARIES names. Ports are replaced, so that the suite runs beside others. `&` at a line's end stands for
-# another terminal. The C program is compiled and run, too.
+# the lines that VARIES names. Ports are replaced, so that the suite runs beside others. A line that ends with `&` starts
+# a node. The C program is compiled and run, too.
 #
 use strict;
 use warnings;
@@ -85,7 +85,7 @@ sub type_line
 	my ($command) = @_;
 	return '' if $command =~ /^export PATH=/;    # done above, for the programs under test
 	$command =~ s/\b($doc_ports)\b/$port{$1}/g;
-	if ($command =~ s/ &$//) {
+	if ($command =~ s/ 2>\w+\.log &$//) {
 		$command =~ s/\$PWD\b/$dir/g;
 		my ($node, $client_port) = $command =~ /-D (\w+) -p (\d+)/;
 		my @small = map { ('-c', "$_=$Kvd::Test::SMALL{$_}") } grep { $_ ne 'port' } sort keys %Kvd::Test::SMALL;

@@ -313,13 +313,15 @@ is(run_command(kvd_bin('kvd'), '-D', $node{n2}->dir, @memory, '--check')->{code}
 	my $log = test_dir() . '/cluster.log';
 	local $ENV{TMPDIR} = test_dir();
 	local $ENV{KVD_BIN} = $ENV{KVD_BIN} || "$FindBin::Bin/../build/bin";
-	my $pid = start_command({ out => $log, err => $log }, "$FindBin::Bin/../src/tools/cluster", '-c',
+	my $first = keep_port();
+	my $pid = start_command({ out => $log, err => $log }, "$FindBin::Bin/../src/tools/cluster", '-p', $first, '-c',
 		'election_timeout=300ms');
 	poll_until(sub { my $t = -e $log ? slurp($log) : ''; $t =~ /nodes are ready/ && $t =~ /Ctrl-C stops/ }, 60,
 		"src/tools/cluster; it said:\n" . (-e $log ? slurp($log) : ''));
 	my ($port) = slurp($log) =~ /-p (\d+) get hello/;
 	is(run_command(kvd_bin('kvctl'), '-p', $port, '--timeout', '60s', 'get', 'hello')->{out}, 'world',
 		'make cluster: it serves');
+	like(slurp($log), qr{console is at http://127.0.0.1:$first/}, '... on the port that it was given');
 	my ($n2) = slurp($log) =~ /# n2: kill -9 (\d+)/;
 	kill 'KILL', $n2;
 	poll_until(sub { slurp($log) =~ /node n2 has ended/ }, 30, 'n2 to end');
