@@ -137,7 +137,7 @@ home_begin(Home *h, Slice name, Slice addresses, Placement placement)
 	ShardRange all = { .shard = 1 };
 
 	h->map.placement = placement;
-	KV_TRY(append_shard(h, 1, name, addresses, (HomeShard){ HOME_WEIGHT, true }));
+	KV_TRY(append_shard(h, 1, name, addresses, (HomeShard){ HOME_WEIGHT, true, 0 }));
 	return buf_append(&h->map.ranges, &all, sizeof all);
 }
 
@@ -178,7 +178,7 @@ home_add(Home *h, Slice name, Slice addresses, uint16_t weight, uint16_t *id)
 	KV_TRY(check_addresses(h, 0, addresses));
 	KV_TRY(check_reach(h, addresses));
 	*id = (uint16_t) (h->last_shard + 1);
-	return append_shard(h, *id, name, addresses, (HomeShard){ weight, false });
+	return append_shard(h, *id, name, addresses, (HomeShard){ weight, false, 0 });
 }
 
 /* Does any move concern it? */
@@ -302,6 +302,29 @@ home_set_addresses(Home *h, uint16_t id, Slice addresses, bool *changed)
 	KV_TRY(check_addresses(h, id, addresses));
 	*changed = true;
 	return home_replace_addresses(h, id, addresses);
+}
+
+bool
+home_set_down(Home *h, uint16_t id, uint8_t down)
+{
+	size_t n;
+	const ShardInfo *all = infos(h, &n), *s = shard_map_shard(&h->map, id);
+
+	if (s == NULL || home_shards(h)[s - all].down == down)
+		return false;
+	home_shards(h)[s - all].down = down;
+	return true;
+}
+
+bool
+home_node_is_down(const Home *h, const ShardInfo *s, unsigned place)
+{
+	size_t n;
+	const ShardInfo *all = infos(h, &n), *known = shard_map_shard(&h->map, s->id);
+
+	return known != NULL && place > 0 && place <= HOME_DOWN_BITS &&
+		   slice_eq(known->addresses, s->addresses) &&
+		   (home_shards(h)[known - all].down & 1U << (place - 1)) != 0;
 }
 
 /* ---- ranges */

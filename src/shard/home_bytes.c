@@ -4,7 +4,7 @@
  * Little-endian (doc/formats-ops.md): the map (common/shard_map.c), then, if anything follows:
  *
  *   u8 format 1, u8 1 if paused, u16 last id given, u32 moves, u64 last number given
- *   each shard of the map: u16 weight, u8 1 if founded, u8 0
+ *   each shard of the map: u16 weight, u8 1 if founded, u8 which nodes are down (older releases ignore it)
  *   each move: u64 number, u64 bytes, u16 from, u16 to, u8 state, u8 length of the start, u8 of the end, u8 0,
  *              start, end
  */
@@ -48,6 +48,7 @@ home_encode(const Home *h, Buf *out)
 	for (size_t i = 0; i < shards; i++) {
 		put_u16(shard, home_shards(h)[i].weight);
 		shard[2] = home_shards(h)[i].founded;
+		shard[3] = home_shards(h)[i].down;
 		KV_TRY(buf_append(out, shard, sizeof shard));
 	}
 	for (size_t i = 0; i < moves; i++)
@@ -101,7 +102,7 @@ decode_rest(Home *h, Reader *r)
 		p = reader_take(r, SHARD_SIZE);
 		if (p == NULL)
 			break;
-		s = (HomeShard){ get_u16(p), p[2] != 0 };
+		s = (HomeShard){ get_u16(p), p[2] != 0, p[3] };
 		KV_TRY(buf_append(&h->shards, &s, sizeof s));
 	}
 	for (uint32_t i = 0; i < get_u32(head + 4) && reader_ok(r); i++)
@@ -115,7 +116,7 @@ decode_rest(Home *h, Reader *r)
 static Status
 assume_rest(Home *h)
 {
-	static const HomeShard usual = { HOME_WEIGHT, true };
+	static const HomeShard usual = { HOME_WEIGHT, true, 0 };
 	size_t shards, ranges;
 	const ShardInfo *s = shard_map_shards(&h->map, &shards);
 	const ShardRange *r = shard_map_ranges(&h->map, &ranges);

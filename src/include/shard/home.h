@@ -41,7 +41,10 @@ typedef struct HomeMove {
 typedef struct HomeShard {
 	uint16_t weight; /* its share of the data, relative to the others'; 0: it is being emptied */
 	bool founded;    /* its nodes know that they belong to this set */
+	uint8_t down; /* bit i: its leader does not reach the node at address i + 1; address 0 is the leader's */
 } HomeShard;
+
+#define HOME_DOWN_BITS 8 /* later nodes are taken to be up */
 
 /* Zero-initialise; free with home_free(). */
 typedef struct Home {
@@ -90,6 +93,10 @@ const ShardInfo *home_heir(const Home *h);
 KV_CHECK Status home_set_addresses(Home *h, uint16_t id, Slice addresses, bool *changed);
 /* The same without a check against other shards, which may be about to get new addresses, too. */
 KV_CHECK Status home_replace_addresses(Home *h, uint16_t id, Slice addresses);
+/* Note HomeShard.down of a shard. Returns whether that is news. */
+bool home_set_down(Home *h, uint16_t id, uint8_t down);
+/* Is the node at this place of s->addresses down? False if h has other addresses for that shard. */
+bool home_node_is_down(const Home *h, const ShardInfo *s, unsigned place);
 /* Have places go to another shard, when it is their turn. They have to belong to one shard. */
 KV_CHECK Status home_move(Home *h, const Cut *start, const Cut *end, uint16_t to, uint64_t bytes);
 /* Give a number to each move that may begin now. How many. */

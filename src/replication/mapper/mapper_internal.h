@@ -23,6 +23,8 @@ KV_CHECK Status map_call(ShardLink *l, Slice addresses, ProtoMapAction action, S
  * says; it stays where the nodes do not know better, and names stay names.
  */
 KV_CHECK Status own_nodes(Slice known, Buf *out);
+/* HomeShard.down for these addresses of this shard. */
+uint8_t own_nodes_down(Slice addresses);
 /* Is one of these the address of a node of this shard? No node is asked. */
 bool own_nodes_are_among(Slice addresses);
 

@@ -12,6 +12,7 @@
 
 #include "port/net.h"
 #include "replication/address.h"
+#include "replication/liveness.h"
 #include "shard/names.h"
 
 #define RESOLVED_MAX 8 /* addresses of a name */
@@ -154,4 +155,19 @@ own_nodes(Slice known, Buf *out)
 		KV_TRY(append(out, known_as(known, slice_str(v.peer[i].client_address))));
 	}
 	return ST_OK;
+}
+
+uint8_t
+own_nodes_down(Slice addresses)
+{
+	uint8_t down = 0;
+	ReplView v;
+	Slice one;
+
+	replstate_view(&v);
+	for (unsigned place = 0; place <= HOME_DOWN_BITS && shard_next_address(&addresses, &one); place++)
+		for (int i = 0; place > 0 && i < v.n; i++)
+			if (member_is_down(&v, &v.peer[i]) && is_same(one, slice_str(v.peer[i].client_address)))
+				down |= (uint8_t) (1U << (place - 1));
+	return down;
 }

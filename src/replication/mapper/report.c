@@ -6,6 +6,7 @@
  *   u16 shard, u16 length of the addresses, u32 ranges, u32 moves, u64 version of its map, addresses
  *   each range that it has and the map does not know: u64 move, u8 length of the start, u8 of the end, start, end
  *   each move that ended here without the range: u64 number
+ *   if nodes are down, counted as one more move: u64 NODES_DOWN plus HomeShard.down. Older releases ignore it
  *
  * All of it is true of its own log, so it may come late, or twice.
  */
@@ -14,6 +15,7 @@
 #include "storage/shard.h"
 
 #define RANGE_HEAD 10
+#define NODES_DOWN (UINT64_C(1) << 63) /* no move has such a number */
 
 static Slice
 cut_slice(const Cut *c)
@@ -90,6 +92,18 @@ put_moves(const Home *h, const Ownership *o, Buf *out, uint32_t *count)
 	return ST_OK;
 }
 
+static Status
+put_down(Slice addresses, Buf *out, uint32_t *count)
+{
+	uint8_t number[8], down = own_nodes_down(addresses);
+
+	if (down == 0)
+		return ST_OK;
+	put_u64(number, NODES_DOWN | down);
+	++*count;
+	return buf_append(out, number, sizeof number);
+}
+
 Status
 report_make(const Home *h, Buf *out)
 {
@@ -116,6 +130,8 @@ report_make(const Home *h, Buf *out)
 		st = put_ranges(&h->map, o, out, &ranges);
 	if (st == ST_OK)
 		st = put_moves(h, o, out, &moves);
+	if (st == ST_OK)
+		st = put_down(addresses.len > 0 ? slice_buf(&addresses) : self->addresses, out, &moves);
 	if (st == ST_OK) {
 		put_u16(out->data, o->self);
 		put_u16(out->data + 2, (uint16_t) addresses.len);
@@ -164,6 +180,24 @@ take_ranges(Home *h, uint16_t id, Reader *r, uint32_t n, bool *changed)
 	return ST_OK;
 }
 
+/* Returns whether anything has changed. */
+static bool
+take_moves(Home *h, uint16_t id, Reader *r, uint32_t n)
+{
+	bool changed = false;
+	uint8_t down = 0;
+
+	for (; n > 0 && reader_ok(r); n--) {
+		uint64_t number = read_u64(r);
+
+		if ((number & NODES_DOWN) != 0)
+			down = (uint8_t) number;
+		else
+			changed |= home_not_moved(h, number);
+	}
+	return home_set_down(h, id, down) || changed;
+}
+
 Status
 report_take(Home *h, void *arg, bool *changed)
 {
@@ -179,8 +213,7 @@ report_take(Home *h, void *arg, bool *changed)
 		return status_fail(ST_BAD_REQUEST, "this shard was removed: its nodes can be stopped");
 	KV_TRY(home_set_addresses(h, id, slice_of(addresses, get_u16(head + 2)), changed));
 	KV_TRY(take_ranges(h, id, &r, get_u32(head + 4), changed));
-	for (uint32_t n = get_u32(head + 8); n > 0 && reader_ok(&r); n--)
-		*changed |= home_not_moved(h, read_u64(&r));
+	*changed |= take_moves(h, id, &r, get_u32(head + 8));
 	if (!reader_ok(&r) || reader_left(&r) != 0)
 		return status_fail(ST_BAD_REQUEST, "a report of a shard is cut off");
 	*changed |= home_end_moves(h) > 0;
