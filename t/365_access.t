@@ -86,11 +86,12 @@ my %redis = (
 	'' => [
 		'PING', 'ECHO x', 'TIME', 'ROLE', 'ACL WHOAMI', 'COMMAND', 'COMMAND COUNT', 'COMMAND DOCS get',
 		'COMMAND GETKEYS GET k', 'COMMAND INFO get', 'COMMAND LIST', 'SCRIPT FLUSH', 'SCRIPT EXISTS x', 'SCRIPT LOAD x',
-		'FUNCTION FLUSH', 'CLIENT GETNAME',
+		'FUNCTION FLUSH', 'INFO', 'CLIENT GETNAME',
 		'CLIENT ID', 'CLIENT INFO', 'CLIENT REPLY ON', 'CLIENT SETINFO LIB-NAME x', 'CLIENT SETNAME x', 'CLUSTER INFO',
 		'CLUSTER KEYSLOT k', 'CLUSTER COUNTKEYSINSLOT 1', 'CLUSTER MYID', 'CLUSTER NODES', 'CLUSTER SHARDS',
 		'CLUSTER SLOTS', 'ASKING', 'READONLY',
 		'READWRITE', 'KVD AUTH x', 'KVD SHARD x', 'SENTINEL GET-MASTER-ADDR-BY-NAME kvd', 'SENTINEL MASTER kvd',
+		'SENTINEL CKQUORUM kvd', 'SENTINEL MYID', 'SUBSCRIBE +tilt', 'UNSUBSCRIBE', 'PSUBSCRIBE +tilt', 'PUNSUBSCRIBE',
 		'SENTINEL MASTERS', 'SENTINEL REPLICAS kvd', 'SENTINEL SENTINELS kvd', 'SENTINEL SLAVES kvd', 'MULTI',
 		'DISCARD',
 		'MULTI', 'EXEC', 'UNWATCH', 'SELECT 0', 'HELLO', 'WAIT 0 1', 'KVD PASSED', 'AUTH x y', 'RESET', 'QUIT' ],
@@ -110,7 +111,7 @@ my %redis = (
 		'EXPIREAT k 99999999999', 'PEXPIREAT k 99999999999999', 'PERSIST k', 'COPY k d', 'MOVE k 1', 'RENAME l d',
 		'RENAMENX k m', 'SWAPDB 0 1', 'FLUSHDB', 'FLUSHALL' ],
 	m => [
-		'INFO server', 'CONFIG GET port', 'CLIENT LIST', 'CLIENT NO-EVICT ON', 'LASTSAVE', 'LATENCY LATEST',
+		'INFO stats', 'INFO clients', 'CONFIG GET port', 'CLIENT LIST', 'CLIENT NO-EVICT ON', 'LASTSAVE', 'LATENCY LATEST',
 		'MODULE LIST',
 		'SLOWLOG GET', 'SLOWLOG LEN' ],
 	a => [
@@ -196,7 +197,7 @@ for my $user (sort keys %may) {
 }
 {
 	my $c = redis_client('both');
-	my @said = map { join '', $c->ask([ split / / ]) } 'MULTI', 'SAVE', 'SET k v', 'EXEC';
+	my @said = map { join '', $c->ask([ split / / ]) } 'MULTI', 'BGSAVE', 'SET k v', 'EXEC';
 	like("@said", qr/\A\+OK\r\n -NOPERM .*\r\n \+QUEUED\r\n -EXECABORT /, 'MULTI refuses at once what EXEC may not do');
 }
 is($node->stop, 0, 'stop');

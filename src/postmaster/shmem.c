@@ -201,6 +201,7 @@ static const struct {
 	{ backend_size, backend_make },
 	{ login_size, login_make },
 	{ resp_shmem_size, resp_shmem_init },
+	{ resp_digests_shmem_size, resp_digests_shmem_init },
 	{ roster_size, roster_make },
 	{ replstate_size, replstate_make },
 	{ fetch_shmem_size, fetch_make },

@@ -6,6 +6,7 @@
 #include "ipc/logclock.h"
 #include "resp_answer.h"
 #include "resp_pass.h"
+#include "resp_roster.h"
 #include "storage/level.h"
 
 /*
@@ -44,12 +45,21 @@ before_look_up(RespClient *k, Slice key)
 	return ST_OK;
 }
 
+/* Count the result of a lookup for INFO, and return it. */
+static Status
+counted(Status st)
+{
+	if (st == ST_OK || st == ST_NOT_FOUND)
+		resp_roster_count_lookup(st == ST_OK);
+	return st;
+}
+
 Status
 resp_get(RespClient *k, Slice key, Entry *e)
 {
 	KV_TRY(before_look_up(k, key));
 	key = resp_internal(k, key);
-	KV_TRY(k->txn != NULL ? txn_get(k->txn, key, e) : op_get_internal(&k->client, key, e));
+	KV_TRY(counted(k->txn != NULL ? txn_get(k->txn, key, e) : op_get_internal(&k->client, key, e)));
 	k->read_bytes += e->value.len;
 	return ST_OK;
 }
@@ -59,7 +69,7 @@ resp_peek(RespClient *k, Slice key, Entry *e)
 {
 	KV_TRY(before_look_up(k, key));
 	key = resp_internal(k, key);
-	return k->txn != NULL ? txn_peek(k->txn, key, e) : op_peek_internal(&k->client, key, e);
+	return counted(k->txn != NULL ? txn_peek(k->txn, key, e) : op_peek_internal(&k->client, key, e));
 }
 
 Status
@@ -79,6 +89,7 @@ resp_values(RespClient *k, const Slice *keys, int n, size_t enough, int *done)
 			st = op_found(&k->client, keys[*done], st, &entry[*done]);
 		if (st != ST_OK && st != ST_NOT_FOUND)
 			return st;
+		resp_roster_count_lookup(st == ST_OK);
 		KV_TRY(st == ST_OK ? resp_bulk(k, entry[*done].value) : resp_null(k));
 	}
 	return ST_OK;

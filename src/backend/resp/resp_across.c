@@ -1,8 +1,8 @@
 /*
  * resp_across.c - requests about keys of another shard, of clients that know no shards.
  *
- * Those that follow each other and are for the same shard go together. Clients that have asked for slots (CLUSTER) get
- * MOVED instead, and so do all where the setting follower_requests is redirect.
+ * Those that follow each other and are for the same shard go together. Clients of Redis Cluster (resp_slot_guess.h)
+ * get MOVED instead, and so do all where the setting follower_requests is redirect.
  */
 #include <stdlib.h>
 

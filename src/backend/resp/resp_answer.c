@@ -9,6 +9,7 @@
 
 #include "common/elog.h"
 #include "common/integer.h"
+#include "replication/address.h"
 #include "resp_multi.h"
 #include "resp_pass.h"
 
@@ -243,12 +244,17 @@ say_moved(RespClient *k, Status *st)
 	const WrongShard *to = op_wrong_shard();
 	Slice node = op_shard_addresses(to->shard);
 	const uint8_t *comma = node.len > 0 ? memchr(node.data, ',', node.len) : NULL;
+	char address[MEMBERSHIP_ADDRESS_MAX + 1], host[MEMBERSHIP_ADDRESS_MAX + 1];
+	uint16_t port;
 
 	if (node.len == 0)
 		return false;
 	if (comma != NULL)
 		node.len = (size_t) (comma - node.data);
-	*st = resp_error(k, "MOVED %u %.*s", (unsigned) to->slot, (int) node.len, (const char *) node.data);
+	snprintf(address, sizeof address, "%.*s", (int) node.len, (const char *) node.data);
+	if (address_split(address, 0, host, &port) != ST_OK)
+		return false;
+	*st = resp_error(k, "MOVED %u %s:%u", (unsigned) to->slot, host, port); /* IPv6 without brackets */
 	return true;
 }
 

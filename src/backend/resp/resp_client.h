@@ -46,7 +46,8 @@ typedef struct RespClient {
 	RespReply reply;
 	bool entered; /* its card says what is true now: resp_roster.h */
 	struct RespMulti *multi;
-	Txn *txn;          /* in which commands run now; NULL: each by itself */
+	struct RespSubscriptions *subscriptions; /* resp_cmd_subscribe.c; NULL: none */
+	Txn *txn;                                /* in which commands run now; NULL: each by itself */
 	size_t answered;   /* the answers to all requests before the present one end here in `out` */
 	size_t read_bytes; /* that were looked up since the read was last renewed */
 	Buf held;          /* an answer that waits for those of earlier writes */

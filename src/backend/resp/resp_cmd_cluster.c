@@ -3,6 +3,7 @@
  *
  * A shard is a master and its replicas. Of its own shard a node knows who leads, of others only the addresses in the
  * map: there the first node is called the master. That does no harm, since followers pass on what needs the leader.
+ * The map also tells which nodes their leader does not reach.
  * A node's id is made of its address, so that all nodes give it the same one.
  *
  * Where there is one shard, or the keys are ordered, there are no slots: cluster support is disabled.
@@ -11,11 +12,14 @@
 
 #include "backend/shards.h"
 #include "common/crc32c.h"
+#include "common/elog.h"
 #include "common/integer.h"
 #include "replication/address.h"
+#include "replication/mapper.h"
 #include "resp_answer.h"
 #include "resp_commands.h"
 #include "resp_places.h"
+#include "resp_slot_guess.h"
 
 #define ID_PARTS 5 /* of 8 hexadecimal digits */
 #define ID_SIZE (8 * ID_PARTS + 1)
@@ -26,7 +30,7 @@ typedef struct ClusterNode {
 	char host[MEMBERSHIP_ADDRESS_MAX + 1];
 	char id[ID_SIZE];
 	uint16_t port;
-	bool self;
+	bool self, down;
 } ClusterNode;
 
 /* Of a shard, the master first. */
@@ -34,6 +38,9 @@ typedef struct ClusterNodes {
 	int n;
 	ClusterNode node[NODES_MAX];
 } ClusterNodes;
+
+/* The map with what the home keeps besides, as of the last has_slots(). */
+static Home home;
 
 bool
 resp_has_slots(void)
@@ -98,8 +105,17 @@ own_nodes(const RespClient *k, ClusterNodes *out)
 		me.port = 0;
 	self = out->n == 1 ? 0 : find_place(out, &me);
 	leader = p.leads ? self : find_place(out, &p.leader);
-	if (self >= 0)
+	for (int i = 0; i < p.others; i++) {
+		int at = find_place(out, &p.other[i]);
+
+		if (at >= 0 &&
+			(p.leads || !p.other[i].up)) /* a leader knows better than the map, a follower may not */
+			out->node[at].down = !p.other[i].up;
+	}
+	if (self >= 0) {
 		out->node[self].self = true;
+		out->node[self].down = false;
+	}
 	if (leader > 0) {
 		ClusterNode first = out->node[leader];
 
@@ -114,11 +130,12 @@ nodes_of(const RespClient *k, const ShardInfo *s, ClusterNodes *out)
 	Slice rest = s->addresses;
 
 	out->n = 0;
-	while (rest.len > 0 && out->n < NODES_MAX) {
+	for (unsigned place = 0; rest.len > 0 && out->n < NODES_MAX; place++) {
 		const uint8_t *comma = memchr(rest.data, ',', rest.len);
 		size_t len = comma != NULL ? (size_t) (comma - rest.data) : rest.len;
 
-		out->n += take_node(slice_of(rest.data, len), &out->node[out->n]);
+		if (take_node(slice_of(rest.data, len), &out->node[out->n]))
+			out->node[out->n++].down = home_node_is_down(&home, s, place);
 		len += comma != NULL;
 		rest = slice_of(rest.data + len, rest.len - len);
 	}
@@ -159,12 +176,23 @@ count_ranges(uint16_t shard)
 
 /* ---- answers */
 
-/* May the command be answered? Who asks for slots goes to the right shard by itself. */
+/*
+ * May the command be answered? A client that asks for slots goes to the right shard by itself, so it needs the newest
+ * map. That can't be read within a read, as in MULTI. Maps that were looked up before this call are void.
+ */
 static bool
 has_slots(RespClient *k)
 {
-	k->routes = resp_has_slots();
-	return k->routes;
+	uint64_t version;
+
+	if (!k->client.reading)
+		shards_look_now();
+	if (!resp_has_slots())
+		return false;
+	if (!k->client.reading && home.map.version != shards_map()->version && map_load(&home, &version) != ST_OK)
+		elog(LOG_LEVEL_WARNING, "CLUSTER cannot tell which nodes are down: %s", status_detail());
+	resp_slot_guess_settle(k);
+	return true;
 }
 
 static Status
@@ -183,23 +211,37 @@ put_slots_node(RespClient *k, const ClusterNode *n)
 	return resp_array(k, 0);
 }
 
+/* CLUSTER SLOTS has no way to say that a replica is down. */
+static void
+drop_dead_replicas(ClusterNodes *nodes)
+{
+	int kept = 0;
+
+	for (int i = 0; i < nodes->n; i++)
+		if (i == 0 || !nodes->node[i].down)
+			nodes->node[kept++] = nodes->node[i];
+	nodes->n = kept;
+}
+
 Status
 resp_cmd_cluster_slots(RespClient *k, const RespRequest *r)
 {
 	const ShardMap *m = shards_map();
 	static ClusterNodes nodes; /* large */
 	size_t n;
-	const ShardRange *range = shard_map_ranges(m, &n);
+	const ShardRange *range;
 	unsigned first, end;
 
 	(void) r;
 	if (!has_slots(k))
 		return refuse(k);
+	range = shard_map_ranges(m, &n);
 	KV_TRY(resp_array(k, (size_t) count_ranges(0)));
 	for (size_t i = 0; i < n; i++) {
 		if (!slots_of(i, &first, &end))
 			continue;
 		nodes_of(k, shard_map_shard(m, range[i].shard), &nodes);
+		drop_dead_replicas(&nodes);
 		KV_TRY(resp_array(k, 2 + (size_t) nodes.n));
 		KV_TRY(resp_int(k, first));
 		KV_TRY(resp_int(k, end - 1));
@@ -226,7 +268,7 @@ put_shards_node(RespClient *k, const ClusterNode *n, bool master)
 	KV_TRY(resp_text(k, "replication-offset"));
 	KV_TRY(resp_int(k, 0));
 	KV_TRY(resp_text(k, "health"));
-	return resp_text(k, "online");
+	return resp_text(k, n->down ? "fail" : "online");
 }
 
 static Status
@@ -252,11 +294,12 @@ resp_cmd_cluster_shards(RespClient *k, const RespRequest *r)
 {
 	static ClusterNodes nodes;
 	size_t n;
-	const ShardInfo *s = shard_map_shards(shards_map(), &n);
+	const ShardInfo *s;
 
 	(void) r;
 	if (!has_slots(k))
 		return refuse(k);
+	s = shard_map_shards(shards_map(), &n);
 	KV_TRY(resp_array(k, n));
 	for (size_t i = 0; i < n; i++) {
 		nodes_of(k, &s[i], &nodes);
@@ -279,9 +322,10 @@ put_line(Buf *b, const ClusterNodes *nodes, int i, uint16_t shard)
 	const ShardRange *r = shard_map_ranges(shards_map(), &ranges);
 	unsigned first, end;
 
-	KV_TRY(buf_printf(b, "%s %s:%u@0 %s%s %s 0 0 %llu connected", n->id, n->host, n->port,
-					  n->self ? "myself," : "", i == 0 ? "master" : "slave", i == 0 ? "-" : nodes->node[0].id,
-					  (unsigned long long) shards_map()->version));
+	KV_TRY(buf_printf(b, "%s %s:%u@0 %s%s%s %s 0 0 %llu %s", n->id, n->host, n->port,
+					  n->self ? "myself," : "", i == 0 ? "master" : "slave", n->down ? ",fail" : "",
+					  i == 0 ? "-" : nodes->node[0].id, (unsigned long long) shards_map()->version,
+					  n->down ? "disconnected" : "connected"));
 	for (size_t j = 0; j < ranges && i == 0; j++) {
 		if (r[j].shard != shard || !slots_of(j, &first, &end))
 			continue;
@@ -295,13 +339,14 @@ resp_cmd_cluster_nodes(RespClient *k, const RespRequest *r)
 {
 	static ClusterNodes nodes;
 	size_t n;
-	const ShardInfo *s = shard_map_shards(shards_map(), &n);
+	const ShardInfo *s;
 	Buf text = { 0 };
 	Status st = ST_OK;
 
 	(void) r;
 	if (!has_slots(k))
 		return refuse(k);
+	s = shard_map_shards(shards_map(), &n);
 	for (size_t i = 0; i < n; i++) {
 		nodes_of(k, &s[i], &nodes);
 		for (int j = 0; j < nodes.n && st == ST_OK; j++)
@@ -317,13 +362,14 @@ Status
 resp_cmd_cluster_info(RespClient *k, const RespRequest *r)
 {
 	size_t shards, nodes = 0;
-	const ShardInfo *s = shard_map_shards(shards_map(), &shards);
+	const ShardInfo *s;
 	char text[512];
 	int len;
 
 	(void) r;
 	if (!has_slots(k))
 		return refuse(k);
+	s = shard_map_shards(shards_map(), &shards);
 	for (size_t i = 0; i < shards; i++) {
 		nodes++;
 		for (size_t j = 0; j < s[i].addresses.len; j++)
@@ -343,11 +389,12 @@ Status
 resp_cmd_cluster_myid(RespClient *k, const RespRequest *r)
 {
 	static ClusterNodes nodes;
-	const ShardInfo *self = shard_map_shard(shards_map(), shards_self());
+	const ShardInfo *self;
 
 	(void) r;
 	if (!has_slots(k))
 		return refuse(k);
+	self = shard_map_shard(shards_map(), shards_self());
 	if (self == NULL)
 		return resp_error(k, "ERR this node's shard was removed: its nodes can be stopped");
 	nodes_of(k, self, &nodes);

@@ -7,6 +7,7 @@
 #include "resp_answer.h"
 #include "resp_commands.h"
 #include "resp_multi.h"
+#include "resp_subscribe.h"
 #include "resp_word.h"
 #include "storage/shard.h"
 
@@ -15,6 +16,11 @@ resp_cmd_ping(RespClient *k, const RespRequest *r)
 {
 	if (r->n > 2)
 		return resp_error(k, "ERR wrong number of arguments for 'ping' command");
+	if (resp_only_listens(k)) {
+		KV_TRY(resp_array(k, 2));
+		KV_TRY(resp_text(k, "pong"));
+		return resp_bulk(k, r->n == 2 ? r->arg[1] : slice_str(""));
+	}
 	return r->n == 2 ? resp_bulk(k, r->arg[1]) : resp_simple(k, "PONG");
 }
 
@@ -147,6 +153,7 @@ resp_cmd_reset(RespClient *k, const RespRequest *r)
 {
 	(void) r;
 	resp_multi_end(k);
+	resp_unsubscribe_all(k);
 	identity_reset();
 	buf_clear(&k->name);
 	k->version = 2;

@@ -1,5 +1,8 @@
 /*
  * resp_cmd_info.c - INFO: figures under the names that clients and tools of Redis look for.
+ *
+ * Libraries send INFO when they connect, so every user gets what they need: version, role, and that nothing is loading
+ * or evicted. What tells of other clients needs the right monitor, and the numbers of keys the right to read them all.
  */
 #include <stdio.h>
 #include <stdlib.h>
@@ -11,11 +14,13 @@
 #include "resp_answer.h"
 #include "resp_commands.h"
 #include "resp_places.h"
+#include "resp_roster.h"
 #include "resp_word.h"
 
 /* Of STATS, what INFO tells. */
 typedef struct Figures {
 	const Client *asks;
+	bool monitors; /* it has the right to; else the numbers below are not read */
 	uint64_t commands, errors, clients, mapped, bytes_in, bytes_out;
 } Figures;
 
@@ -97,8 +102,10 @@ put_clients(Buf *b, const Figures *f)
 static Status
 put_memory(Buf *b, const Figures *f)
 {
-	KV_TRY(put_size(b, "used_memory", f->mapped));
-	KV_TRY(put_size(b, "used_memory_peak", f->mapped));
+	if (f->monitors) {
+		KV_TRY(put_size(b, "used_memory", f->mapped));
+		KV_TRY(put_size(b, "used_memory_peak", f->mapped));
+	}
 	KV_TRY(put_size(b, "maxmemory", 0));
 	return buf_printf(b, "maxmemory_policy:noeviction\r\n");
 }
@@ -119,10 +126,11 @@ put_stats(Buf *b, const Figures *f)
 	return buf_printf(b,
 					  "total_connections_received:%llu\r\ntotal_commands_processed:%llu\r\n"
 					  "total_net_input_bytes:%llu\r\ntotal_net_output_bytes:%llu\r\nevicted_keys:0\r\n"
-					  "total_error_replies:%llu\r\n",
+					  "total_error_replies:%llu\r\nkeyspace_hits:%llu\r\nkeyspace_misses:%llu\r\n",
 					  (unsigned long long) f->clients, (unsigned long long) f->commands,
 					  (unsigned long long) f->bytes_in, (unsigned long long) f->bytes_out,
-					  (unsigned long long) f->errors);
+					  (unsigned long long) f->errors, (unsigned long long) resp_roster_lookups(true),
+					  (unsigned long long) resp_roster_lookups(false));
 }
 
 static Status
@@ -154,7 +162,7 @@ put_cluster(Buf *b, const Figures *f)
 	return buf_printf(b, "cluster_enabled:%d\r\n", resp_has_slots());
 }
 
-/* Of the databases that have keys. No other node is asked. */
+/* Of the databases that have keys, if the client may read them all. No other node is asked. */
 static Status
 put_keyspace(RespClient *k, Buf *b)
 {
@@ -162,8 +170,11 @@ put_keyspace(RespClient *k, Buf *b)
 
 	KV_TRY(op_begin_read(&k->client, &here));
 	for (int i = 0; i < RESP_DATABASES; i++) {
+		KeyRange all = resp_all_of(i);
 		uint64_t n;
 
+		if (rights_range(&all, RIGHT_READ) != ST_OK)
+			continue;
 		KV_TRY(resp_count_keys(k, i, &n));
 		if (n > 0)
 			KV_TRY(buf_printf(b, "db%d:keys=%llu,expires=0,avg_ttl=0\r\n", i, (unsigned long long) n));
@@ -175,32 +186,39 @@ put_keyspace(RespClient *k, Buf *b)
 static const struct {
 	const char *name, *title;
 	Status (*put)(Buf *b, const Figures *f);
+	bool for_monitors;
 } sections[] = {
-	{ "server", "Server", put_server },    { "clients", "Clients", put_clients },
-	{ "memory", "Memory", put_memory },    { "persistence", "Persistence", put_persistence },
-	{ "stats", "Stats", put_stats },       { "replication", "Replication", put_replication },
-	{ "cluster", "Cluster", put_cluster }, { "keyspace", "Keyspace", NULL },
+	{ "server", "Server", put_server, false },    { "clients", "Clients", put_clients, true },
+	{ "memory", "Memory", put_memory, false },    { "persistence", "Persistence", put_persistence, false },
+	{ "stats", "Stats", put_stats, true },        { "replication", "Replication", put_replication, false },
+	{ "cluster", "Cluster", put_cluster, false }, { "keyspace", "Keyspace", NULL, false },
 };
 
 static bool
-wanted(const RespRequest *r, const char *section)
+named(const RespRequest *r, const char *section)
 {
 	for (int i = 1; i < r->n; i++)
-		if (resp_is_word(r->arg[i], section) || resp_is_word(r->arg[i], "all") ||
-			resp_is_word(r->arg[i], "default") || resp_is_word(r->arg[i], "everything"))
+		if (resp_is_word(r->arg[i], section))
 			return true;
-	return r->n == 1;
+	return false;
 }
 
+/* A section that the client may not see is refused if it is named, and else left out. */
 static Status
 put_sections(RespClient *k, const RespRequest *r, Buf *b)
 {
-	Figures f = { .asks = &k->client };
+	Figures f = { .asks = &k->client, .monitors = rights_command(ACCESS_MONITOR, "info") == ST_OK };
+	bool all = r->n == 1 || named(r, "all") || named(r, "default") || named(r, "everything");
 
-	KV_TRY(op_stats(take_figure, &f));
+	if (f.monitors)
+		KV_TRY(op_stats(take_figure, &f));
 	for (size_t i = 0; i < sizeof sections / sizeof *sections; i++) {
-		if (!wanted(r, sections[i].name))
+		bool hidden = sections[i].for_monitors && !f.monitors;
+
+		if (!named(r, sections[i].name) && (!all || hidden))
 			continue;
+		if (hidden)
+			KV_TRY(rights_command(ACCESS_MONITOR, "this section of INFO"));
 		KV_TRY(buf_printf(b, "%s# %s\r\n", b->len > 0 ? "\r\n" : "", sections[i].title));
 		KV_TRY(sections[i].put != NULL ? sections[i].put(b, &f) : put_keyspace(k, b));
 	}

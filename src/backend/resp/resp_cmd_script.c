@@ -1,13 +1,19 @@
 /*
- * resp_cmd_script.c - the scripts by which clients hold locks, for EVAL and EVALSHA.
+ * resp_cmd_script.c - the scripts that kvd recognises, for EVAL and EVALSHA.
  *
- * kvd runs no Lua. But who holds a lock gives it back by a script, because "delete the key if its value is mine" is no
- * command of Redis. Without it, clients take locks that they can never release. So these few scripts are known, by
- * their digest or by their text, and are done here. Their keys are locks, whose values tell who holds them.
+ * kvd runs no Lua. But clients release a lock with a script, because "delete the key if its value is mine" is no
+ * command of Redis, and some count with one. So these few scripts are known, by their digest or by their text, and are
+ * done here.
+ *
+ * Each spelling of a text has its own digest, which the node that the client talks to remembers (resp_digests.h). That
+ * node replaces it by the digest in the table below, which all nodes know, before it queues or forwards EVALSHA.
  */
+#include <stdio.h>
+
 #include "common/integer.h"
 #include "resp_answer.h"
 #include "resp_commands.h"
+#include "resp_digests.h"
 #include "resp_options.h"
 #include "resp_word.h"
 
@@ -200,13 +206,93 @@ says(const Script *s, Slice text)
 	return want != NULL && *want == '\0';
 }
 
-static const Script *
-find(Slice what, bool is_digest)
+#define SCRIPTS (sizeof scripts / sizeof *scripts)
+#define DIGEST_DIGITS (2 * (size_t) SHA1_SIZE)
+_Static_assert(SCRIPTS <= RESP_DIGEST_SCRIPTS, "resp_digests.c has a byte for the number of a script");
+
+/* False: these are not 40 hexadecimal digits. */
+static bool
+parse_digest(Slice digits, uint8_t out[SHA1_SIZE])
 {
-	for (size_t i = 0; i < sizeof scripts / sizeof *scripts; i++)
-		if (is_digest ? resp_is_word(what, scripts[i].digest) : says(&scripts[i], what))
+	memset(out, 0, SHA1_SIZE);
+	for (size_t i = 0; i < digits.len && i < DIGEST_DIGITS; i++) {
+		int c = digits.data[i], letter = c | 0x20;
+
+		if ((c < '0' || c > '9') && (letter < 'a' || letter > 'f'))
+			return false;
+		out[i / 2] = (uint8_t) (out[i / 2] << 4 | (c <= '9' ? c - '0' : letter - 'a' + 10));
+	}
+	return digits.len == DIGEST_DIGITS;
+}
+
+static void
+digest_of(Slice text, char out[DIGEST_DIGITS + 1])
+{
+	uint8_t digest[SHA1_SIZE];
+
+	sha1(text, digest);
+	for (size_t i = 0; i < SHA1_SIZE; i++)
+		snprintf(out + 2 * i, 3, "%02x", digest[i]);
+}
+
+static const Script *
+find_by_digest(Slice digits)
+{
+	uint8_t digest[SHA1_SIZE];
+	size_t loaded;
+
+	for (size_t i = 0; i < SCRIPTS; i++)
+		if (resp_is_word(digits, scripts[i].digest))
 			return &scripts[i];
-	return NULL;
+	return parse_digest(digits, digest) && resp_digests_get(digest, &loaded) ? &scripts[loaded] : NULL;
+}
+
+static const Script *
+find_by_text(Slice text)
+{
+	char digits[DIGEST_DIGITS + 1];
+
+	for (size_t i = 0; i < SCRIPTS; i++)
+		if (says(&scripts[i], text))
+			return &scripts[i];
+	digest_of(text, digits);
+	return find_by_digest(slice_str(digits));
+}
+
+static void
+remember(Slice text)
+{
+	const Script *s = find_by_text(text);
+	uint8_t digest[SHA1_SIZE];
+
+	if (s == NULL)
+		return;
+	sha1(text, digest);
+	resp_digests_put(digest, (size_t) (s - scripts));
+}
+
+static bool
+is_evalsha(const RespRequest *r)
+{
+	return strcmp(r->command->name, "evalsha") == 0;
+}
+
+void
+resp_script_prepare(RespRequest *r)
+{
+	const Script *s;
+
+	if (r->command->run == resp_cmd_script_load)
+		remember(r->arg[2]);
+	if (r->command->run != resp_cmd_eval)
+		return;
+	if (!is_evalsha(r)) {
+		remember(r->arg[SCRIPT]);
+		return;
+	}
+	s = find_by_digest(r->arg[SCRIPT]);
+	if (s != NULL)
+		r->arg[SCRIPT] = slice_str(s->digest);
 }
 
 /* Clients then send the text. */
@@ -227,12 +313,12 @@ unknown(RespClient *k)
 Status
 resp_cmd_eval(RespClient *k, const RespRequest *r)
 {
-	bool by_digest = strcmp(r->command->name, "evalsha") == 0;
-	const Script *s = find(r->arg[SCRIPT], by_digest);
+	bool by_digest = is_evalsha(r);
+	const Script *s = by_digest ? find_by_digest(r->arg[SCRIPT]) : find_by_text(r->arg[SCRIPT]);
 	int64_t keys;
 	Locks l;
 
-	if (by_digest && r->arg[SCRIPT].len != 40)
+	if (by_digest && r->arg[SCRIPT].len != DIGEST_DIGITS)
 		return no_script(k);
 	if (!integer_parse(r->arg[KEYS], &keys))
 		return resp_error(k, "ERR value is not an integer or out of range");
@@ -254,14 +340,17 @@ resp_cmd_script_exists(RespClient *k, const RespRequest *r)
 {
 	KV_TRY(resp_array(k, (size_t) r->n - 2));
 	for (int i = 2; i < r->n; i++)
-		KV_TRY(resp_int(k, find(r->arg[i], true) != NULL));
+		KV_TRY(resp_int(k, find_by_digest(r->arg[i]) != NULL));
 	return ST_OK;
 }
 
 Status
 resp_cmd_script_load(RespClient *k, const RespRequest *r)
 {
-	const Script *s = find(r->arg[2], false);
+	char digits[DIGEST_DIGITS + 1];
 
-	return s != NULL ? resp_text(k, s->digest) : unknown(k);
+	if (find_by_text(r->arg[2]) == NULL)
+		return unknown(k);
+	digest_of(r->arg[2], digits);
+	return resp_text(k, digits);
 }

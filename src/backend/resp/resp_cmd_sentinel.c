@@ -1,8 +1,8 @@
 /*
  * resp_cmd_sentinel.c - SENTINEL: clients that look for the master by themselves find the leader.
  *
- * Every node answers as a sentinel would. The cluster is one master, by whatever name it is asked for; in lists it is
- * called "mymaster", which is what clients take if nobody tells them another name.
+ * Every node answers as a sentinel would, with the same fields. The cluster is one master, by whatever name it is asked
+ * for. Lists and messages call it by the setting sentinel_master_name.
  */
 #include <stdio.h>
 
@@ -11,44 +11,124 @@
 #include "resp_commands.h"
 #include "resp_places.h"
 
-#define MASTER config.sentinel_master_name
+#define ID_SIZE 41
+#define NODE_FIELDS 11 /* that put_node() writes */
+#define COUNT(array) (sizeof(array) / sizeof *(array))
+
+/* All values are strings. */
+typedef struct Field {
+	const char *name;
+	const char *text; /* NULL: the number */
+	uint64_t number;
+} Field;
 
 static Status
-put_pair(RespClient *k, const char *name, const char *value)
+put_fields(RespClient *k, const Field *f, size_t n)
 {
-	KV_TRY(resp_text(k, name));
-	return resp_text(k, value);
+	char digits[24];
+
+	for (; n > 0; n--, f++) {
+		snprintf(digits, sizeof digits, "%llu", (unsigned long long) f->number);
+		KV_TRY(resp_text(k, f->name));
+		KV_TRY(resp_text(k, f->text != NULL ? f->text : digits));
+	}
+	return ST_OK;
+}
+
+/* 40 digits, the same whichever node is asked. */
+static void
+make_id(uint64_t node, char id[ID_SIZE])
+{
+	for (int i = 0; i < 8; i++)
+		snprintf(id + 2 * i, 3, "%02x", kvstore_control()->cluster_id[i]);
+	snprintf(id + 16, ID_SIZE - 16, "%024llx", (unsigned long long) node);
+}
+
+/* Begin the map of a node with the fields that all kinds have. `more` fields follow. */
+static Status
+put_node(RespClient *k, const RespPlaces *all, const RespPlace *p, Slice name, const char *flags, size_t more)
+{
+	char id[ID_SIZE];
+	const Field fields[NODE_FIELDS - 1] = {
+		{ "ip", p->host, 0 },
+		{ "port", NULL, p->port },
+		{ "runid", id, 0 },
+		{ "flags", flags, 0 },
+		{ "link-pending-commands", NULL, 0 },
+		{ "link-refcount", NULL, 1 },
+		{ "last-ping-sent", NULL, 0 },
+		{ "last-ok-ping-reply", NULL, p->silent_ms },
+		{ "last-ping-reply", NULL, p->silent_ms },
+		{ "down-after-milliseconds", NULL, all->election_ms },
+	};
+
+	make_id(p->id, id);
+	KV_TRY(resp_map(k, NODE_FIELDS + more));
+	KV_TRY(resp_text(k, "name"));
+	KV_TRY(resp_bulk(k, name));
+	return put_fields(k, fields, COUNT(fields));
+}
+
+static int
+quorum(const RespPlaces *all)
+{
+	return (all->others + 1) / 2 + 1;
 }
 
 static Status
-put_number_pair(RespClient *k, const char *name, int n)
+put_master(RespClient *k, const RespPlaces *all, Slice name)
 {
-	char text[16];
+	const Field fields[] = {
+		{ "info-refresh", NULL, all->leader.silent_ms },
+		{ "role-reported", "master", 0 },
+		{ "role-reported-time", NULL, 0 },
+		{ "config-epoch", NULL, all->term },
+		{ "num-slaves", NULL, (uint64_t) all->others },
+		{ "num-other-sentinels", NULL, (uint64_t) all->others },
+		{ "quorum", NULL, (uint64_t) quorum(all) },
+		{ "failover-timeout", NULL, all->election_ms },
+		{ "parallel-syncs", NULL, (uint64_t) all->others },
+	};
 
-	snprintf(text, sizeof text, "%d", n);
-	return put_pair(k, name, text);
+	KV_TRY(put_node(k, all, &all->leader, name, "master", COUNT(fields)));
+	return put_fields(k, fields, COUNT(fields));
 }
 
-/* A node, with `more` pairs behind. */
 static Status
-put_node(RespClient *k, const char *name, const RespPlace *p, const char *flags, size_t more)
+put_replica(RespClient *k, const RespPlaces *all, const RespPlace *p)
 {
-	KV_TRY(resp_map(k, 4 + more));
-	KV_TRY(put_pair(k, "name", name));
-	KV_TRY(put_pair(k, "ip", p->host));
-	KV_TRY(put_number_pair(k, "port", p->port));
-	return put_pair(k, "flags", flags);
+	char name[sizeof p->host + 8];
+	const Field fields[] = {
+		{ "info-refresh", NULL, p->silent_ms },
+		{ "role-reported", "slave", 0 },
+		{ "role-reported-time", NULL, 0 },
+		{ "master-link-down-time", NULL, 0 },
+		{ "master-link-status", p->up && all->leader.port != 0 ? "ok" : "err", 0 },
+		{ "master-host", all->leader.port != 0 ? all->leader.host : "?", 0 },
+		{ "master-port", NULL, all->leader.port },
+		{ "slave-priority", NULL, 100 },
+		{ "slave-repl-offset", NULL, p->acked },
+		{ "replica-announced", NULL, 1 },
+	};
+
+	snprintf(name, sizeof name, "%s:%u", p->host, p->port);
+	KV_TRY(put_node(k, all, p, slice_str(name), p->up ? "slave" : "slave,s_down", COUNT(fields)));
+	return put_fields(k, fields, COUNT(fields));
 }
 
 static Status
-put_master(RespClient *k, const RespPlaces *p)
+put_sentinel(RespClient *k, const RespPlaces *all, const RespPlace *p)
 {
-	int nodes = p->others + 1;
+	char id[ID_SIZE];
+	const Field fields[] = {
+		{ "last-hello-message", NULL, p->silent_ms },
+		{ "voted-leader", "?", 0 },
+		{ "voted-leader-epoch", NULL, 0 },
+	};
 
-	KV_TRY(put_node(k, MASTER, &p->leader, "master", 3));
-	KV_TRY(put_number_pair(k, "num-slaves", nodes - 1));
-	KV_TRY(put_number_pair(k, "num-other-sentinels", nodes - 1));
-	return put_number_pair(k, "quorum", nodes / 2 + 1);
+	make_id(p->id, id);
+	KV_TRY(put_node(k, all, p, slice_str(id), p->up ? "sentinel" : "sentinel,s_down", COUNT(fields)));
+	return put_fields(k, fields, COUNT(fields));
 }
 
 Status
@@ -63,7 +143,8 @@ resp_cmd_sentinel_address(RespClient *k, const RespRequest *r)
 		return resp_null_array(k);
 	snprintf(port, sizeof port, "%u", p.leader.port);
 	KV_TRY(resp_array(k, 2));
-	return put_pair(k, p.leader.host, port);
+	KV_TRY(resp_text(k, p.leader.host));
+	return resp_text(k, port);
 }
 
 Status
@@ -74,7 +155,7 @@ resp_cmd_sentinel_masters(RespClient *k, const RespRequest *r)
 	(void) r;
 	resp_places(&k->client, &p);
 	KV_TRY(resp_array(k, p.leader.port != 0));
-	return p.leader.port != 0 ? put_master(k, &p) : ST_OK;
+	return p.leader.port != 0 ? put_master(k, &p, slice_str(config.sentinel_master_name)) : ST_OK;
 }
 
 Status
@@ -82,21 +163,25 @@ resp_cmd_sentinel_master(RespClient *k, const RespRequest *r)
 {
 	RespPlaces p;
 
-	(void) r;
 	resp_places(&k->client, &p);
-	return p.leader.port != 0 ? put_master(k, &p) : resp_error(k, "ERR No such master with that name");
+	if (p.leader.port == 0)
+		return resp_error(k, "ERR No such master with that name");
+	return put_master(k, &p, r->arg[2]);
 }
 
+/* Leaves out the nodes whose address is not known: clients would try to connect to port 0. */
 static Status
-put_nodes(RespClient *k, const RespPlace *node, int n, const char *kind)
+put_nodes(RespClient *k, const RespPlaces *all, const RespPlace *node, int n,
+		  Status (*put)(RespClient *k, const RespPlaces *all, const RespPlace *p))
 {
-	char flags[32];
+	size_t known = 0;
 
-	KV_TRY(resp_array(k, (size_t) n));
-	for (int i = 0; i < n; i++) {
-		snprintf(flags, sizeof flags, "%s%s", kind, node[i].up ? "" : ",s_down");
-		KV_TRY(put_node(k, node[i].name, &node[i], flags, 0));
-	}
+	for (int i = 0; i < n; i++)
+		known += node[i].port != 0;
+	KV_TRY(resp_array(k, known));
+	for (int i = 0; i < n; i++)
+		if (node[i].port != 0)
+			KV_TRY(put(k, all, &node[i]));
 	return ST_OK;
 }
 
@@ -107,7 +192,7 @@ resp_cmd_sentinel_replicas(RespClient *k, const RespRequest *r)
 
 	(void) r;
 	resp_places(&k->client, &p);
-	return put_nodes(k, p.follower, p.followers, "slave");
+	return put_nodes(k, &p, p.follower, p.followers, put_replica);
 }
 
 Status
@@ -117,5 +202,35 @@ resp_cmd_sentinel_sentinels(RespClient *k, const RespRequest *r)
 
 	(void) r;
 	resp_places(&k->client, &p);
-	return put_nodes(k, p.other, p.others, "sentinel");
+	return put_nodes(k, &p, p.other, p.others, put_sentinel);
+}
+
+Status
+resp_cmd_sentinel_myid(RespClient *k, const RespRequest *r)
+{
+	RespPlaces p;
+	char id[ID_SIZE];
+
+	(void) r;
+	resp_places(&k->client, &p);
+	make_id(p.self, id);
+	return resp_text(k, id);
+}
+
+Status
+resp_cmd_sentinel_ckquorum(RespClient *k, const RespRequest *r)
+{
+	RespPlaces p;
+	char text[96];
+	int usable = 1;
+
+	(void) r;
+	resp_places(&k->client, &p);
+	for (int i = 0; i < p.others; i++)
+		usable += p.other[i].up;
+	if (usable < quorum(&p))
+		return resp_error(k, "NOQUORUM %d usable Sentinels. An election needs %d nodes", usable, quorum(&p));
+	snprintf(text, sizeof text, "OK %d usable Sentinels. Quorum and failover authorization can be reached",
+			 usable);
+	return resp_simple(k, text);
 }

@@ -88,16 +88,23 @@ KV_CHECK Status resp_cmd_config_set(RespClient *k, const RespRequest *r);
 /* ---- resp_cmd_info.c */
 KV_CHECK Status resp_cmd_info(RespClient *k, const RespRequest *r);
 /* ---- resp_cmd_script.c */
+/* For every request, before it is queued or forwarded: note the digest of a script, or translate the one it names. */
+void resp_script_prepare(RespRequest *r);
 KV_CHECK Status resp_cmd_eval(RespClient *k, const RespRequest *r);
 KV_CHECK Status resp_cmd_script_exists(RespClient *k, const RespRequest *r);
 KV_CHECK Status resp_cmd_script_load(RespClient *k, const RespRequest *r);
 
 /* ---- resp_cmd_sentinel.c */
 KV_CHECK Status resp_cmd_sentinel_address(RespClient *k, const RespRequest *r);
+KV_CHECK Status resp_cmd_sentinel_ckquorum(RespClient *k, const RespRequest *r);
+KV_CHECK Status resp_cmd_sentinel_myid(RespClient *k, const RespRequest *r);
 KV_CHECK Status resp_cmd_sentinel_master(RespClient *k, const RespRequest *r);
 KV_CHECK Status resp_cmd_sentinel_masters(RespClient *k, const RespRequest *r);
 KV_CHECK Status resp_cmd_sentinel_replicas(RespClient *k, const RespRequest *r);
 KV_CHECK Status resp_cmd_sentinel_sentinels(RespClient *k, const RespRequest *r);
+/* ---- resp_cmd_subscribe.c: for channels and for patterns */
+KV_CHECK Status resp_cmd_subscribe(RespClient *k, const RespRequest *r);
+KV_CHECK Status resp_cmd_unsubscribe(RespClient *k, const RespRequest *r);
 /* ---- resp_cmd_server.c */
 KV_CHECK Status resp_cmd_acl_whoami(RespClient *k, const RespRequest *r);
 KV_CHECK Status resp_cmd_bgsave(RespClient *k, const RespRequest *r);

@@ -17,6 +17,8 @@
 #include "resp_multi.h"
 #include "resp_pass.h"
 #include "resp_roster.h"
+#include "resp_slot_guess.h"
+#include "resp_subscribe.h"
 #include "resp_word.h"
 
 /* A command whose keys are just going from one shard to another is tried for so long. */
@@ -327,6 +329,11 @@ dispatch(RespClient *k)
 	count_command(r.command->counts);
 	if (lacks_login(k) && !access_redis_before_login(r.command->name))
 		return refuse_without_login(k, &r);
+	if (resp_only_listens(k) && !resp_listener_may(&r))
+		return resp_refuse_listener(k, &r);
+	resp_script_prepare(&r);
+	if (shard_number() != 0)
+		resp_slot_guess_request(k, &r);
 	if (shard_number() != 0 && !resp_queueing(k) && resp_goes_across(k, &r, &shard)) {
 		op_end_read(&k->client);
 		return resp_pass_across(k, &r, shard);
@@ -450,6 +457,16 @@ answer_gets_twice(RespClient *k, GetRun *run)
 	return answer_gets(k, run, st == ST_OK ? resp_begin_read(k) : st);
 }
 
+/* Is this GET answered by this shard, with the key or with MOVED? */
+static bool
+get_stays(RespClient *k, Slice key)
+{
+	uint16_t shard;
+
+	resp_slot_guess_key(k, key);
+	return !resp_key_across(k, key, &shard) && !key_leaves(k, key);
+}
+
 /* The GETs at the front of the input, if there are several. */
 static Status
 get_run(RespClient *k, bool *taken)
@@ -457,14 +474,12 @@ get_run(RespClient *k, bool *taken)
 	Client *c = &k->client;
 	size_t end = c->in_at, used;
 	GetRun run;
-	uint16_t shard;
 	Slice last;
 
 	run.n = 0;
 	while (run.n < KVSTORE_BATCH_MAX &&
 		   (used = take_get(c->in.data + end, c->in.len - end, &run.key[run.n])) > 0 &&
-		   (shard_number() == 0 ||
-			(!resp_key_across(k, run.key[run.n], &shard) && !key_leaves(k, run.key[run.n])))) {
+		   (shard_number() == 0 || get_stays(k, run.key[run.n]))) {
 		run.n++;
 		end += used;
 	}
@@ -532,7 +547,8 @@ next_request(RespClient *k, Status *st)
 	k->request_at = c->in_at;
 	if (c->run.ops == 0 && !resp_gathers(k))
 		here_is_safe(k);
-	if (!resp_coming(&k->parser) && !resp_queueing(k) && k->reply == REPLY_ON && !resp_passes(k)) {
+	if (!resp_coming(&k->parser) && !resp_queueing(k) && k->reply == REPLY_ON && !c->subscribed &&
+		!resp_passes(k)) {
 		*st = get_run(k, &taken);
 		if (taken || *st != ST_OK)
 			return true;

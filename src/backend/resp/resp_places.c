@@ -5,7 +5,9 @@
 
 #include <string.h>
 
+#include "port/clock.h"
 #include "replication/address.h"
+#include "replication/liveness.h"
 
 static void
 take_address(const Client *c, const ReplPeer *node, RespPlace *out)
@@ -20,9 +22,12 @@ take_address(const Client *c, const ReplPeer *node, RespPlace *out)
 }
 
 static void
-take(const Client *c, const ReplPeer *p, RespPlace *out)
+take(const Client *c, const ReplView *v, const ReplPeer *p, RespPlace *out)
 {
-	*out = (RespPlace){ .up = p->state != REPL_DOWN, .acked = p->acked };
+	uint64_t now_ms = clock_mono_ns() / 1000000;
+
+	*out = (RespPlace){ .id = p->id, .up = !member_is_down(v, p), .acked = p->acked };
+	out->silent_ms = p->heard_ms != 0 && p->heard_ms < now_ms ? now_ms - p->heard_ms : 0;
 	memcpy(out->name, p->name, sizeof out->name);
 	take_address(c, p, out);
 }
@@ -43,11 +48,14 @@ resp_places(const Client *c, RespPlaces *out)
 
 	*out = (RespPlaces){ .leads = replstate_may_lead() };
 	replstate_view(&v);
+	out->term = v.term;
+	out->self = v.self;
+	out->election_ms = v.election_ms;
 	for (int i = 0; i < v.n; i++) {
 		bool self = v.peer[i].id == v.self, leader = out->leads ? self : v.peer[i].id == v.leader;
 		RespPlace *p = leader ? &out->leader : &out->follower[out->followers++];
 
-		take(c, &v.peer[i], p);
+		take(c, &v, &v.peer[i], p);
 		if (self)
 			take_self(c, p);
 		else

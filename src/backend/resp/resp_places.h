@@ -11,13 +11,17 @@ typedef struct RespPlace {
 	char name[MEMBERSHIP_NAME_MAX + 1];
 	char host[MEMBERSHIP_ADDRESS_MAX + 1];
 	uint16_t port;
-	bool up;   /* as this node sees it */
-	Lsn acked; /* known on the leader */
+	uint64_t id;        /* in its cluster */
+	uint64_t silent_ms; /* since its last message to this node; 0: not known */
+	bool up;            /* as this node sees it */
+	Lsn acked;          /* known on the leader */
 } RespPlace;
 
 typedef struct RespPlaces {
-	bool leads;       /* this node does */
-	RespPlace leader; /* port 0: none is known */
+	bool leads;          /* this node does */
+	RespPlace leader;    /* port 0: none is known */
+	uint64_t term, self; /* self: the id of this node */
+	uint32_t election_ms;
 	int followers;
 	RespPlace follower[MEMBERSHIP_NODES_MAX];
 	int others; /* all nodes but this one */

@@ -7,6 +7,8 @@
 #include "resp_multi.h"
 #include "resp_pass.h"
 #include "resp_roster.h"
+#include "resp_slot_guess.h"
+#include "resp_subscribe.h"
 
 static Client *
 begin(void)
@@ -67,9 +69,11 @@ end(Client *c)
 	RespClient *k = resp_client(c);
 
 	resp_multi_end(k);
+	resp_unsubscribe_all(k);
 	relay_end(&k->link.relay);
 	resp_across_end(k);
 	resp_roster_leave();
+	resp_slot_guess_end();
 	buf_free(&k->parser.args);
 	buf_free(&k->parser.copies);
 	buf_free(&k->held);
@@ -85,6 +89,7 @@ const Protocol resp_protocol = {
 	.begins = begins,
 	.from_node = from_node,
 	.handle = resp_handle,
+	.put_due = resp_put_messages,
 	.answer_write = resp_answer_write,
 	.write_answer_max = RESP_WRITE_ANSWER_MAX,
 	.refuse = refuse,

@@ -12,6 +12,7 @@
 typedef struct SharedCard {
 	_Alignas(64) _Atomic uint64_t id; /* 0: there is none, or it is being written */
 	_Atomic uint64_t asked;           /* the client with this id shall leave; written by anybody */
+	_Atomic uint64_t lookups[2];      /* misses, hits: of all clients that the slot has had */
 	RespCard card;
 } SharedCard;
 
@@ -91,4 +92,22 @@ resp_roster_asked(void)
 	uint64_t asked = atomic_load_explicit(&s->asked, memory_order_relaxed);
 
 	return asked != 0 && asked == atomic_load_explicit(&s->id, memory_order_relaxed);
+}
+
+void
+resp_roster_count_lookup(bool hit)
+{
+	_Atomic uint64_t *n = &all[my_slot_no].lookups[hit];
+
+	atomic_store_explicit(n, atomic_load_explicit(n, memory_order_relaxed) + 1, memory_order_relaxed);
+}
+
+uint64_t
+resp_roster_lookups(bool hits)
+{
+	uint64_t sum = 0;
+
+	for (int i = 0, slots = procslot_high_water(); i < slots; i++)
+		sum += atomic_load_explicit(&all[i].lookups[hits], memory_order_relaxed);
+	return sum;
 }

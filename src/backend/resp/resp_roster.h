@@ -28,5 +28,8 @@ bool resp_roster_read(int slot, RespCard *out);
 /* Ask the client of a card to leave, and has this one been asked? */
 void resp_roster_ask(const RespCard *card);
 bool resp_roster_asked(void);
+/* A command has looked up a key. The sums over all clients are keyspace_hits and keyspace_misses of INFO. */
+void resp_roster_count_lookup(bool hit);
+uint64_t resp_roster_lookups(bool hits);
 
 #endif

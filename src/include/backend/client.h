@@ -22,6 +22,8 @@
 typedef struct Client Client;
 typedef struct WriteOutcome WriteOutcome;
 
+#define CLIENT_DUE_MS 100
+
 /* With fewer bytes of a connection nobody knows who speaks. */
 #define PROTOCOL_FIRST_BYTES 4
 
@@ -54,6 +56,11 @@ typedef struct Protocol {
 	Client *(*begin)(void);
 	/* Handle every whole request in the input. Not OK: close the connection (after sending what is in `out`). */
 	Status (*handle)(Client *c);
+	/*
+	 * Append what has become due without a request. While Client.subscribed is set, it is called before handle(), and
+	 * at least every CLIENT_DUE_MS. Not OK closes the connection. NULL: the protocol has no subscriptions.
+	 */
+	Status (*put_due)(Client *c);
 	/* Append the answer to one request of a run of writes. Not OK closes the connection. */
 	Status (*answer_write)(Client *c, const WriteOutcome *outcome);
 	size_t write_answer_max; /* bytes that an answer to a write without conditions takes at most */
@@ -124,6 +131,7 @@ struct Client {
 	bool known;         /* its port or its first bytes have told the protocol */
 	bool own_port;      /* it came by the port that only its protocol has */
 	bool closing;       /* after the answers that are in `out` */
+	bool subscribed;    /* it waits for Protocol.put_due(), and so is never idle */
 	bool copies;        /* another node copies data: large answers follow each other */
 	bool reserved_slot; /* one of reserved_connections: for administrators only */
 	Buf in;             /* received, from in_at on not yet handled */

@@ -73,6 +73,7 @@ here_start(void)
 	move_progress_shmem_init(memory(move_progress_shmem_size()));
 	FUZZ_MUST(login_shmem_init(memory(login_shmem_size(slots)), slots));
 	FUZZ_MUST(resp_shmem_init(memory(resp_shmem_size())));
+	FUZZ_MUST(resp_digests_shmem_init(memory(resp_digests_shmem_size())));
 	resp_roster_shmem_init(memory(resp_roster_shmem_size(slots)), slots);
 	atomic_store(&nodestate()->role, NODE_LEADER);
 	replstate_publish(&v);

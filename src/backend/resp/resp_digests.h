@@ -1,0 +1,18 @@
+/*
+ * resp_digests.h - which script a digest stands for, as the clients of this node have loaded them.
+ *
+ * Clients write the same script with different spaces and quotes, and each spelling has its own digest. The table has
+ * a fixed size. When it forgets a digest, EVALSHA answers NOSCRIPT and the client sends the text again.
+ */
+#ifndef BACKEND_RESP_DIGESTS_H
+#define BACKEND_RESP_DIGESTS_H
+
+#include "common/sha1.h"
+
+#define RESP_DIGEST_SCRIPTS 255 /* numbers of scripts are below this */
+
+void resp_digests_put(const uint8_t digest[SHA1_SIZE], size_t script);
+/* False: the digest is not known. */
+bool resp_digests_get(const uint8_t digest[SHA1_SIZE], size_t *script);
+
+#endif

@@ -1,0 +1,100 @@
+/*
+ * resp_events.c - Sentinel's channels, and the messages on them. Pure.
+ */
+#include "resp_events.h"
+
+#include <stdio.h>
+
+#include "resp_match.h"
+
+#define MESSAGE_MAX 1024
+
+/* Clients may subscribe to all that Sentinel documents. Only the first four ever have messages. */
+static const char *const channels[] = {
+	"+switch-master",
+	"+slave",
+	"+sdown",
+	"-sdown",
+	"+odown",
+	"-odown",
+	"+sentinel",
+	"-dup-sentinel",
+	"+reset-master",
+	"+new-epoch",
+	"+try-failover",
+	"+elected-leader",
+	"+failover-detected",
+	"+failover-state-select-slave",
+	"+failover-state-send-slaveof-noone",
+	"+failover-state-reconf-slaves",
+	"+failover-end",
+	"+failover-end-for-timeout",
+	"+selected-slave",
+	"+no-good-slave",
+	"+promoted-slave",
+	"+slave-reconf-sent",
+	"+slave-reconf-inprog",
+	"+slave-reconf-done",
+	"+convert-to-slave",
+	"+role-change",
+	"-role-change",
+	"+reboot",
+	"+tilt",
+	"-tilt",
+	"switch-master" /* Sentinel's manual has it without the plus, and node-redis subscribes to that */
+};
+
+bool
+resp_events_have(Slice name, bool is_pattern)
+{
+	for (size_t i = 0; i < sizeof channels / sizeof *channels; i++)
+		if (is_pattern ? resp_match(name, slice_str(channels[i])) : slice_eq(name, slice_str(channels[i])))
+			return true;
+	return false;
+}
+
+static bool
+same_address(const RespPlace *a, const RespPlace *b)
+{
+	return a->port == b->port && strcmp(a->host, b->host) == 0;
+}
+
+/* NULL: no follower has this address. */
+static const RespPlace *
+find_follower(const RespPlaces *all, const RespPlace *wanted)
+{
+	for (int i = 0; i < all->followers; i++)
+		if (same_address(&all->follower[i], wanted))
+			return &all->follower[i];
+	return NULL;
+}
+
+Status
+resp_events_between(const RespPlaces *before, const RespPlaces *now, const char *master, RespEventEmit emit,
+					void *arg)
+{
+	const RespPlace *leader = &now->leader;
+	/* A client that has subscribed during an election has to hear of its result, too. */
+	const RespPlace *old = before->leader.port != 0 ? &before->leader : leader;
+	bool switched = !same_address(&before->leader, leader);
+	char message[MESSAGE_MAX];
+
+	if (switched) {
+		snprintf(message, sizeof message, "%s %s %u %s %u", master, old->host, old->port, leader->host,
+				 leader->port);
+		KV_TRY(emit(arg, "+switch-master", message));
+	}
+	for (int i = 0; i < now->followers; i++) {
+		const RespPlace *f = &now->follower[i], *was = find_follower(before, f);
+
+		if (f->port == 0)
+			continue;
+		snprintf(message, sizeof message, "slave %s:%u %s %u @ %s %s %u", f->host, f->port, f->host, f->port,
+				 master, leader->host, leader->port);
+		if (switched || was == NULL)
+			KV_TRY(emit(arg, "+slave", message));
+		if (f->up != (was == NULL || was->up))
+			KV_TRY(emit(arg, f->up ? "-sdown" : "+sdown", message));
+	}
+	return ST_OK;
+}

@@ -1,0 +1,17 @@
+/*
+ * resp_events.h - what a Sentinel publishes when the master or its replicas change. Pure.
+ */
+#ifndef BACKEND_RESP_EVENTS_H
+#define BACKEND_RESP_EVENTS_H
+
+#include "resp_places.h"
+
+typedef Status (*RespEventEmit)(void *arg, const char *channel, const char *message);
+
+/* Is this a channel of Sentinel? As a pattern: does it match one? */
+bool resp_events_have(Slice name, bool is_pattern);
+/* Emit the events that lead from one state to the other. REQUIRES that `now` has a leader. master: its name. */
+KV_CHECK Status resp_events_between(const RespPlaces *before, const RespPlaces *now, const char *master,
+									RespEventEmit emit, void *arg);
+
+#endif
