@@ -1,7 +1,8 @@
 /*
  * cmd_auth.c - AUTH: a user logs in, or another node proves that it knows the cluster's secret.
  *
- * Where a secret is asked for (secret_required()), a node that has not done so gets neither log nor tables.
+ * Where a secret is asked for (secret_required()), a node that has not done so gets neither log nor tables. A user
+ * with the right backup gets them without the secret.
  */
 #include "cmd_cluster_data.h"
 #include "port/tls.h"
@@ -14,6 +15,21 @@ check_proved(const Client *c)
 	return status_fail(ST_FOREIGN,
 					   "log and tables are only for who proves to know the secret of this cluster: nodes by "
 					   "peer_secret_file, kvctl by --secret-file FILE or -D DIR");
+}
+
+Status
+check_may_back_up(const Client *c)
+{
+	LoginKind login = identity()->login;
+
+	/* Without a login everybody may have every right, so only a user's right replaces the secret. */
+	if (login != LOGIN_NONE && login != LOGIN_NODE)
+		return rights_command(ACCESS_BACKUP, "a backup");
+	if (check_proved(c) == ST_OK)
+		return ST_OK;
+	return status_fail(ST_FOREIGN,
+					   "this cluster has a secret: log in as a user with the right backup, or give kvctl the "
+					   "secret by --secret-file FILE or -D DIR");
 }
 
 Status

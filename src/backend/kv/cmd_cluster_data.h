@@ -14,11 +14,13 @@ KV_CHECK Status cmd_auth(Client *c, const Request *r);
 KV_CHECK Status check_place(Client *c);
 /* May log and tables be given to this client? FOREIGN: a secret is asked for, and it has not proved to know it. */
 KV_CHECK Status check_proved(const Client *c);
+/* The same for a backup, which a user with that right may make without the secret. FOREIGN, DENIED. */
+KV_CHECK Status check_may_back_up(const Client *c);
 
 /* ---- cmd_log_read.c */
 /*
  * Is it a member of this cluster who asks, the one that the client has proved to be? FOREIGN. *node false: it is a
- * program that makes a backup (FETCH_NO_NODE), which knows the secret where there is one.
+ * program that makes a backup (FETCH_NO_NODE), for which check_may_back_up() holds.
  */
 KV_CHECK Status check_member(Client *c, Reader *r, bool *node);
 KV_CHECK Status cmd_log_read(Client *c, const Request *r);

@@ -8,9 +8,11 @@
 #include "replication/fetch_client.h"
 #include "replication/replstate.h"
 #include "replication/snapshot.h"
+#include "storage/shard.h"
 
 #define ASK_SIZE (MEMBER_ID_SIZE + 24) /* from, term before it, most bytes, 0 */
 #define ANSWER_HEAD 16                 /* commit, end */
+#define POSITION_HEAD 12               /* position, bytes of the table of ranges */
 #define LOG_BYTES_MAX 4194304u         /* more are not sent at once, but for one record */
 
 typedef struct LogRequest {
@@ -32,7 +34,7 @@ check_member(Client *c, Reader *r, bool *node)
 
 	if (cluster == NULL)
 		return status_fail(ST_BAD_REQUEST, "cluster and node are missing");
-	KV_TRY(check_proved(c));
+	KV_TRY(*node ? check_proved(c) : check_may_back_up(c));
 	replstate_view(&view);
 	if (memcmp(cluster, control->cluster_id, sizeof control->cluster_id) != 0)
 		return status_fail(ST_FOREIGN, "this is a node of another cluster");
@@ -122,14 +124,54 @@ read_log(Client *c, const LogRequest *l, size_t head_at)
 	return ST_OK;
 }
 
+/* ---- how far the leader is: what a backup has to have */
+
+static Status
+put_position(Client *c)
+{
+	uint8_t head[POSITION_HEAD] = { 0 };
+	size_t at = c->out.len;
+	const Ownership *table;
+
+	KV_TRY(shard_table_at(&c->snapshot, &table));
+	put_u64(head, c->snapshot.at);
+	KV_TRY(buf_append(&c->out, head, sizeof head));
+	if (table != NULL)
+		KV_TRY(ownership_encode(table, &c->out));
+	put_u32(c->out.data + at + 8, (uint32_t) (c->out.len - at - sizeof head));
+	return ST_OK;
+}
+
+/* It gives neither log nor tables, so the right is enough where there is a secret. */
+static Status
+tell_position(Client *c, const Request *r)
+{
+	ReadOptions o = { .freshness = READ_LINEARIZABLE,
+					  .timeout_ms = deadline_of(get_u32(r->payload + ASK_SIZE - 8)) };
+	Status st;
+
+	if (memcmp(r->payload, kvstore_control()->cluster_id, sizeof kvstore_control()->cluster_id) != 0)
+		return status_fail(ST_FOREIGN, "this is a node of another cluster");
+	op_end_read(c);
+	KV_TRY(op_begin_read(c, &o));
+	st = put_position(c);
+	op_end_read(c);
+	return st == ST_OK ? op_cluster_status(&c->out) : st;
+}
+
 Status
 cmd_log_read(Client *c, const Request *r)
 {
 	static const uint8_t head[ANSWER_HEAD];
 	LogRequest l = { 0 };
 	size_t at;
-	Status st = decode(c, r, &l);
+	Status st;
 
+	if (r->header.length == ASK_SIZE && get_u32(r->payload + ASK_SIZE - 4) == FETCH_ASK_POSITION) {
+		KV_TRY(answer_begin(c, &at));
+		return answer_done(c, r, at, tell_position(c, r));
+	}
+	st = decode(c, r, &l);
 	if (st != ST_OK)
 		return answer_error(c, r, st, 0);
 	KV_TRY(answer_begin(c, &at));

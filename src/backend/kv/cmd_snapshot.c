@@ -119,7 +119,7 @@ cmd_snapshot_read(Client *c, const Request *r)
 		(void) status_fail(ST_BAD_REQUEST, "SNAPSHOT_READ has %d bytes, the last four 0", READ_SIZE);
 		return answer_error(c, r, ST_BAD_REQUEST, 0);
 	}
-	st = check_proved(c);
+	st = patient ? check_may_back_up(c) : check_proved(c);
 	if (st != ST_OK)
 		return answer_error(c, r, st, 0);
 	number = get_u64(r->payload);

@@ -18,6 +18,8 @@
 #define FETCH_CHUNK 524288
 /* What a program that is no node calls itself: it may read as a member does. */
 #define FETCH_NO_NODE 0
+/* In the last field of LOG_READ: no log is wanted, but how far the leader is. */
+#define FETCH_ASK_POSITION 0x100
 
 typedef struct FetchClient {
 	Conn conn;
