@@ -69,7 +69,7 @@ is($c->get('app:1')->{value}, 'old 1', '... deletes nothing');
 $r = $node->kvctl('restore', $backups->dir, '--prefix', 'app:', '--as', '', '--replace');
 is($r->{code}, 2, 'an empty --as with --replace is refused');
 is($node->kvctl('count')->{out}, 2 * 301 + 20 . "\n", '... and deletes nothing');
-like($backups->restore('--backup', '')->{err}, qr/ID of the backup is empty/, 'an empty ID names no backup');
+like($backups->restore('--backup', '')->{err}, qr/empty value follows --backup/, 'an empty ID names no backup');
 is_deeply([ glob $backups->dir . '/restored*' ], [], 'no copy is left');
 like($node->kvctl('restore', $backups->dir)->{err}, qr/kvd -D NEW --restore/, 'everything: another command');
 

@@ -83,23 +83,40 @@ open_locked(Archive *a, bool anew)
 	return st;
 }
 
-Status
-archive_open(Archive *a, const Repo *r, bool anew)
+static Status
+take_lock(const Repo *r, int *lock)
 {
 	char path[FS_PATH_MAX];
 	pid_t holder = 0;
 	Status st;
 
-	*a = (Archive){ .repo = r, .lock = -1, .log.fd = -1 };
 	fs_allow_unsynced_dirs();
 	repo_path(r, REPO_LOG, "", path);
 	KV_TRY(fs_mkdir(path));
 	KV_TRY(fs_sync_dir(r->root));
 	repo_path(r, REPO_LOG, LOCK, path);
-	st = child_lock_file(path, &a->lock, &holder);
+	st = child_lock_file(path, lock, &holder);
 	if (st == ST_BUSY)
 		return status_fail(st, "process %ld archives into \"%s\" already", (long) holder, r->root);
-	KV_TRY(st);
+	return st;
+}
+
+Status
+archive_check_idle(const Repo *r)
+{
+	int lock;
+
+	KV_TRY(take_lock(r, &lock));
+	return fs_close(lock);
+}
+
+Status
+archive_open(Archive *a, const Repo *r, bool anew)
+{
+	Status st;
+
+	*a = (Archive){ .repo = r, .lock = -1, .log.fd = -1 };
+	KV_TRY(take_lock(r, &a->lock));
 	st = open_locked(a, anew);
 	if (st != ST_OK)
 		archive_close(a);

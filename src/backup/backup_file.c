@@ -72,6 +72,8 @@ put_all(Buf *t, const Backup *b)
 	hex(b->control.cluster_id, sizeof b->control.cluster_id, id);
 	KV_TRY(buf_printf(t, "format\t%d\nkvd\t%s\ncluster\t%s\nlevel\t%u\nsegment\t%u\n", REPO_FORMAT,
 					  b->version, id, b->control.format, b->control.wal_segment_size));
+	if (b->shard != 0)
+		KV_TRY(buf_printf(t, "shard\t%u\n", b->shard));
 #define PUT(name, field) KV_TRY(buf_printf(t, name "\t%llu\n", (unsigned long long) b->field));
 	NUMBERS(PUT)
 #undef PUT
@@ -185,6 +187,8 @@ take_line(Backup *b, size_t *room, const char *const field[FIELDS_MAX], int n)
 		return unhex(value, b->control.cluster_id, sizeof b->control.cluster_id);
 	if (strcmp(name, "level") == 0)
 		return take_u32(value, &b->control.format);
+	if (strcmp(name, "shard") == 0)
+		return take_u32(value, &b->shard);
 	if (strcmp(name, "segment") == 0)
 		return take_u32(value, &b->control.wal_segment_size);
 	if (strcmp(name, "kvd") == 0)

@@ -7,10 +7,29 @@
 #include "backup/archive.h"
 #include "backup/log_file.h"
 #include "backup/repository.h"
+#include "backup/set.h"
 
 /* ---- repository.c */
 /* Is it 16 hexadecimal digits and this ending? Other names in our folders are not ours, and are left alone. */
 bool repo_is_numbered(const char *name, const char *ending);
+/* The folder that has this one in it. out: FS_PATH_MAX bytes. */
+void repo_parent(const Repo *r, char *out);
+
+/* ---- archive.c */
+/* BUSY: a process archives into this folder. */
+KV_CHECK Status archive_check_idle(const Repo *r);
+
+/* ---- set_file.c */
+#define SET_NAME_MAX 24
+void set_file_name(const BackupSet *s, char out[SET_NAME_MAX]);
+bool set_is_file_name(const char *name);
+KV_CHECK Status set_encode(const BackupSet *s, Buf *out);
+/* The file of this name in sets/. Free it only after OK. CORRUPT, FOREIGN. */
+KV_CHECK Status set_read(const Repo *r, const char *name, BackupSet *out);
+
+/* ---- target.c */
+/* Can each member of the set whose folder is here be restored to this moment? */
+bool target_all_have(const Sets *s, const BackupSet *set, uint64_t ms);
 
 /* ---- log_file.c */
 void log_head_encode(const uint8_t cluster_id[16], const LogPoint *from, uint8_t out[LOG_FILE_HEAD]);
@@ -29,18 +48,18 @@ KV_CHECK Status backup_first_moment(const Repo *r, const Backup *b, uint64_t *ms
 /* ---- passing.c */
 /* Moments so close to one at which keys passed between shards are not restored: clocks of leaders differ. */
 #define PASSING_MS 2000
-/* The newest backup that repo_mark_apart() has not marked. USAGE: all are. NOT_FOUND. */
-KV_CHECK Status passing_newest(const Repo *r, Backup *out);
+/* Has an older kvctl marked this backup as made while keys passed? */
+bool passing_marked(const Repo *r, const char *id);
 /* Is it a record by which keys pass? */
 bool passing_is(const WalRecord *r);
 /* Up to when all shards have everything whose folders stand beside this one; end_ms: this one has. */
 uint64_t passing_others_end(const Repo *r, uint64_t end_ms);
 /*
- * USAGE, with the nearest good moments: between from_ms and until_ms keys passed. at: when they did, ascending.
- * last_ms: up to there it can be restored.
+ * Did keys pass close to the time from from_ms to until_ms? at: when they did, ascending. *before, *after: the nearest
+ * whole seconds that are far enough from it.
  */
-KV_CHECK Status passing_check(const uint64_t *at, size_t n, uint64_t from_ms, uint64_t until_ms,
-							  uint64_t last_ms);
+bool passing_is_near(const uint64_t *at, size_t n, uint64_t from_ms, uint64_t until_ms, uint64_t *before,
+					 uint64_t *after);
 
 /* The place behind a record that stands at *p. */
 static inline void

@@ -12,7 +12,6 @@
 
 #include <stdio.h>
 #include <stdlib.h>
-#include <time.h>
 
 #include "backup/log_file.h"
 #include "common/coding.h"
@@ -380,30 +379,9 @@ look_back(Copy *c)
 		return ST_OK;
 	KV_TRY(st);
 	if (memcmp(c->before.control.cluster_id, c->self.cluster_id, 16) != 0)
-		return status_fail(
-			ST_USAGE,
-			"\"%s\" has backups of another cluster. A restored server is a new cluster, too: name a new "
-			"folder from now on, also in cron jobs and services",
-			c->repo->root);
+		return repo_of_another_cluster(c->repo->root);
 	qsort(c->before.files, c->before.nfiles, sizeof *c->before.files, name_order);
 	return ST_OK;
-}
-
-/* The time, and later than those that are there. */
-static void
-make_id(Copy *c)
-{
-	char id[BACKUP_ID_MAX];
-	time_t s = (time_t) (c->b->done_ms / 1000);
-
-	do {
-		struct tm t;
-
-		gmtime_r(&s, &t);
-		strftime(id, sizeof id, "%Y%m%dT%H%M%SZ", &t);
-		s++;
-	} while (strcmp(id, c->before.id) <= 0 && s < (time_t) (c->b->done_ms / 1000) + 86400);
-	snprintf(c->b->id, sizeof c->b->id, "%s", id);
 }
 
 /* Everything is there: BACKUP, then the name. */
@@ -423,7 +401,10 @@ finish(Copy *c)
 	c->b->done_ms = clock_wall_ms();
 	snprintf(c->b->version, sizeof c->b->version, "%s", KVD_VERSION);
 	KV_TRY(backup_write(c->dir, c->b));
-	make_id(c);
+	if (c->job->id != NULL && strcmp(c->job->id, c->before.id) > 0)
+		snprintf(c->b->id, sizeof c->b->id, "%s", c->job->id);
+	else
+		backup_make_id(c->b->done_ms, c->before.id, c->b->id);
 	repo_backup_dir(c->repo, c->b->id, to);
 	KV_TRY(fs_rename(c->dir, to));
 	repo_path(c->repo, REPO_BACKUPS, "", path);
@@ -450,6 +431,8 @@ copy_all(Copy *c)
 	KV_TRY(begin_log(c));
 	KV_TRY(get_list(c));
 	KV_TRY(end_log(c));
+	if (c->job->approve != NULL)
+		KV_TRY(c->job->approve(c->job->arg));
 	KV_TRY(fs_remove_tree(incoming)); /* what an earlier one left of files that are no longer needed */
 	return finish(c);
 }
@@ -463,7 +446,7 @@ backup_copy(const Repo *r, CopyJob *job, Backup *out)
 	char why[STATUS_DETAIL_MAX];
 	Status st, closed;
 
-	*out = (Backup){ .began_ms = clock_wall_ms(), .id = REPO_UNFINISHED };
+	*out = (Backup){ .began_ms = clock_wall_ms(), .id = REPO_UNFINISHED, .shard = job->shard };
 	c.paced_ns = clock_mono_ns();
 	repo_backup_dir(r, REPO_UNFINISHED, c.dir);
 	st = copy_all(&c);

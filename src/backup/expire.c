@@ -258,23 +258,118 @@ first_to_keep(const Backups *all, uint64_t before_ms)
 	return first;
 }
 
-Status
-repo_expire(const Repo *r, uint64_t before_ms, size_t *backups, uint64_t *bytes)
+/* ---- shards */
+
+/* The last complete set that began before that time, else the oldest: it and all later ones stay. NULL: none. */
+static const BackupSet *
+first_set_to_keep(const Sets *s, uint64_t before_ms)
 {
+	size_t n;
+	const BackupSet *set = sets_list(s, &n), *found = NULL;
+
+	for (size_t i = 0; i < n; i++)
+		if ((found == NULL || set[i].since_ms <= before_ms) && set_is_complete(s, &set[i], false))
+			found = &set[i];
+	return found;
+}
+
+/* Lowers *first to the oldest backup that these sets need. False: none of them has this shard. */
+static bool
+keep_for_sets(const Sets *s, const BackupSet *from, const Backups *all, size_t *first)
+{
+	size_t n;
+	const ShardFolder *own = sets_folders(s, &n);
+	const BackupSet *end = sets_list(s, &n);
+	bool member = false;
+
+	for (end += n; from < end; from++) {
+		const SetMember *m = set_member(from, own->cluster_id);
+		const BackupEnd *base = m != NULL ? set_base(own, m, false) : NULL;
+
+		member = member || m != NULL;
+		while (base != NULL && *first > 0 && strcmp(all->b[*first].id, base->id) > 0)
+			--*first;
+	}
+	return member;
+}
+
+static Status
+remove_sets(const Repo *r, const Sets *s, const BackupSet *keep)
+{
+	char name[SET_NAME_MAX], path[FS_PATH_MAX];
+	size_t n;
+
+	for (const BackupSet *set = sets_list(s, &n); set < keep; set++) {
+		set_file_name(set, name);
+		repo_path(r, REPO_SETS, name, path);
+		KV_TRY(fs_remove_tree(path));
+	}
+	return ST_OK;
+}
+
+/* The sets go last: if this is cut off, they tell the next expiry to go on. Foreign files stay. */
+static Status
+remove_shard(Repo *r, const Backups *all, uint64_t *bytes)
+{
+	static const char *const names[] = {
+		REPO_LOG, REPO_INCOMING, REPO_FILES, REPO_BACKUPS, REPO_SETS, "lock"
+	};
+	char path[FS_PATH_MAX];
+
+	KV_TRY(archive_check_idle(r));
+	KV_TRY(remove_files(r, all, all->n, bytes));
+	repo_close(r);
+	for (size_t i = 0; i < sizeof names / sizeof *names; i++) {
+		repo_path(r, names[i], "", path);
+		KV_TRY(fs_remove_tree(path));
+	}
+	(void) !fs_rmdir(r->root); /* it fails if foreign files are left */
+	return ST_OK;
+}
+
+static Status
+remove_before(const Repo *r, const Backups *all, size_t first, size_t *backups, uint64_t *bytes)
+{
+	for (*backups = 0; *backups < first; ++*backups)
+		KV_TRY(remove_backup(r, all->b[*backups].id));
+	KV_TRY(remove_files(r, all, first, bytes));
+	return remove_log(r, &all->b[first], bytes);
+}
+
+static Status
+expire(Repo *r, const Backups *all, const Sets *s, uint64_t before_ms, size_t *backups, uint64_t *bytes)
+{
+	size_t first = first_to_keep(all, before_ms), n;
+	const BackupSet *keep = first_set_to_keep(s, before_ms);
+
+	if (keep != NULL && !keep_for_sets(s, keep, all, &first)) { /* the shard was removed */
+		if (keep->since_ms > before_ms || sets_folders(s, &n)->newest_ms > before_ms)
+			return ST_OK;
+		*backups = all->n;
+		return remove_shard(r, all, bytes);
+	}
+	if (keep != NULL)
+		KV_TRY(remove_sets(r, s, keep));
+	else if (s->sharded) /* backups of an older kvctl may be the only ones that belong together */
+		return ST_OK;
+	return remove_before(r, all, first, backups, bytes);
+}
+
+Status
+repo_expire(Repo *r, uint64_t before_ms, size_t *backups, uint64_t *bytes, bool *gone)
+{
+	Sets sets = { .sharded = false };
 	Backups all;
 	Status st = read_all(r, &all);
-	size_t first = first_to_keep(&all, before_ms);
 
 	*backups = 0;
 	*bytes = 0;
-	for (size_t i = 0; st == ST_OK && i < first; i++) {
-		st = remove_backup(r, all.b[i].id);
-		*backups += st == ST_OK;
-	}
+	if (st == ST_OK)
+		st = sets_of_shard(r, &sets);
 	if (st == ST_OK && all.n > 0)
-		st = remove_files(r, &all, first, bytes);
-	if (st == ST_OK && all.n > 0)
-		st = remove_log(r, &all.b[first], bytes);
+		st = expire(r, &all, &sets, before_ms, backups, bytes);
+	*gone = all.n > 0 && *backups == all.n;
+	sets_free(&sets);
 	free_all(&all);
 	return st;
 }

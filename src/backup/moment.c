@@ -3,6 +3,7 @@
  */
 #include "backup/moment.h"
 
+#include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
 #include <strings.h>
@@ -20,6 +21,16 @@ moment_text(uint64_t ms, char out[MOMENT_TEXT])
 
 	localtime_r(&s, &t);
 	strftime(out, MOMENT_TEXT, "%Y-%m-%d %H:%M:%S %Z", &t);
+}
+
+void
+moment_text_exact(uint64_t ms, char out[MOMENT_TEXT])
+{
+	char whole[MOMENT_TEXT];
+
+	moment_text(ms, ms % 1000 == 0 ? out : whole);
+	if (ms % 1000 != 0)
+		snprintf(out, MOMENT_TEXT, "%.19s.%03u%.16s", whole, (unsigned) (ms % 1000), whole + 19);
 }
 
 void

@@ -5,6 +5,7 @@
 
 #include <stdio.h>
 #include <stdlib.h>
+#include <time.h>
 
 #include "backup_internal.h"
 #include "port/child.h"
@@ -53,7 +54,8 @@ typedef struct Found {
 static bool
 is_clutter(const char *name)
 {
-	static const char *const names[] = { "lost+found", "Thumbs.db", "desktop.ini", "System Volume Information" };
+	static const char *const names[] = { "lost+found", "Thumbs.db", "desktop.ini",
+										 "System Volume Information" };
 
 	for (size_t i = 0; i < sizeof names / sizeof *names; i++)
 		if (strcmp(name, names[i]) == 0)
@@ -75,35 +77,73 @@ look_at(void *arg, const char *name)
 	return ST_OK;
 }
 
-typedef struct Parts {
-	const char *root;
-	char example[64]; /* "": there is none */
-} Parts;
+typedef struct Next {
+	const char *after;
+	char name[FS_PATH_MAX];
+} Next;
 
 static Status
-look_for_part(void *arg, const char *name)
+note_next(void *arg, const char *name)
 {
-	Parts *p = arg;
-	char path[FS_PATH_MAX];
-	Found f = { .ours = false };
+	Next *n = arg;
 
-	snprintf(path, sizeof path, "%.400s/%.63s", p->root, name);
-	if (p->example[0] == '\0' && fs_list(path, look_at, &f) == ST_OK && f.ours)
-		snprintf(p->example, sizeof p->example, "%s", name);
+	if (strcmp(name, n->after) > 0 && (n->name[0] == '\0' || strcmp(name, n->name) < 0))
+		snprintf(n->name, sizeof n->name, "%s", name);
 	return ST_OK;
+}
+
+/* A NAS mirrors our folders in @eaDir and #recycle. Names of shards may begin with a dot. */
+bool
+repo_next_part(const char *root, char *name, char *path)
+{
+	for (;;) {
+		Found f = { .ours = false };
+		Next n = { .after = name };
+
+		if (fs_list(root, note_next, &n) != ST_OK || n.name[0] == '\0')
+			return false;
+		memcpy(name, n.name, sizeof n.name);
+		snprintf(path, FS_PATH_MAX, "%.400s/%.100s", root, name);
+		if ((name[0] == '.' || !is_clutter(name)) && fs_list(path, look_at, &f) == ST_OK && f.ours)
+			return true;
+	}
+}
+
+/* The system resolves it, so a slash at the end, "." and links lead to the same place. */
+void
+repo_parent(const Repo *r, char *out)
+{
+	repo_path(r, "..", "", out);
+}
+
+static bool
+is_of_shard(const char *path)
+{
+	Backup b = { .shard = 0 };
+	Repo r;
+	bool is = set_root(&r, path) == ST_OK && repo_find(&r, NULL, &b) == ST_OK && b.shard != 0;
+
+	backup_free(&b);
+	return is;
 }
 
 Status
 repo_undivided(const char *root)
 {
-	Parts p = { .root = root };
+	char name[FS_PATH_MAX] = "", first[FS_PATH_MAX], second[FS_PATH_MAX];
+	Found f = { .ours = false };
 
-	KV_TRY(fs_list(root, look_for_part, &p));
-	if (p.example[0] == '\0')
+	KV_TRY(fs_list(root, look_at, &f));
+	if (!repo_next_part(root, name, first))
 		return ST_OK;
-	return status_fail(ST_USAGE,
-					   "\"%s\" has a folder for each of several shards: name one of them, such as \"%s/%s\"",
-					   root, root, p.example);
+	if (f.ours || is_of_shard(first))
+		return status_fail(ST_USAGE,
+						   "\"%s\" has a folder for each of several shards: name one of them, such as \"%s\"",
+						   root, first);
+	return status_fail(ST_USAGE, "\"%s\" holds no backups itself: did you mean \"%s\"?%s", root, first,
+					   repo_next_part(root, name, second)
+						   ? " If it has a folder for each of several shards, name one after the other"
+						   : "");
 }
 
 Status
@@ -113,15 +153,17 @@ repo_check_name(const char *root)
 	Status st = fs_list(root, look_at, &f);
 
 	if (st == ST_NOT_FOUND && strstr(root, "://") != NULL)
-		return status_fail(ST_USAGE,
-						   "\"%s\" is a URL, but backups are kept only in local folders: mount the storage, or "
-						   "copy the folder with another program",
-						   root);
+		return status_fail(
+			ST_USAGE,
+			"\"%s\" is a URL, but backups are kept only in local folders: mount the storage, or "
+			"copy the folder with another program",
+			root);
 	if (st == ST_IO_ERROR && fs_is_file(root))
-		return status_fail(ST_USAGE,
-						   "\"%s\" is a file, not a folder of backups. If it is a tar archive, unpack it into an "
-						   "empty folder first, and name that folder",
-						   root);
+		return status_fail(
+			ST_USAGE,
+			"\"%s\" is a file, not a folder of backups. If it is a tar archive, unpack it into an "
+			"empty folder first, and name that folder",
+			root);
 	return ST_OK;
 }
 
@@ -195,7 +237,50 @@ repo_close(Repo *r)
 	r->lock = -1;
 }
 
+Status
+repo_of_another_cluster(const char *root)
+{
+	return status_fail(
+		ST_USAGE,
+		"\"%s\" has backups of another cluster. A restored server is a new cluster, too: name a new "
+		"folder from now on, also in cron jobs and services",
+		root);
+}
+
+Status
+repo_set_aside(const char *root, char *to)
+{
+	Found f = { .ours = false };
+	Repo r;
+	Status st;
+
+	KV_TRY(repo_open_to_write(&r, root));
+	st = archive_check_idle(&r);
+	repo_close(&r);
+	KV_TRY(st);
+	for (unsigned i = 1;; i++) { /* no shard has a plus in its name */
+		snprintf(to, FS_PATH_MAX, "%.400s+old%u", root, i);
+		st = fs_list(to, look_at, &f);
+		if (st != ST_OK)
+			return st == ST_NOT_FOUND ? fs_rename(root, to) : st;
+	}
+}
+
 /* ---- backups */
+
+void
+backup_make_id(uint64_t ms, const char *after, char out[BACKUP_ID_MAX])
+{
+	time_t s = (time_t) (ms / 1000);
+
+	do {
+		struct tm t;
+
+		gmtime_r(&s, &t);
+		strftime(out, BACKUP_ID_MAX, "%Y%m%dT%H%M%SZ", &t);
+		s++;
+	} while (strcmp(out, after) <= 0 && s < (time_t) (ms / 1000) + 86400);
+}
 
 bool
 backup_is_id(const char *name)
@@ -283,7 +368,8 @@ repo_find(const Repo *r, const char *id, Backup *out)
 
 	*out = (Backup){ .nfiles = 0 };
 	if (id != NULL && id[0] == '\0')
-		return status_fail(ST_USAGE, "the ID of the backup is empty: kvctl backup FOLDER --list shows the IDs");
+		return status_fail(ST_USAGE,
+						   "the ID of the backup is empty: kvctl backup FOLDER --list shows the IDs");
 	st = repo_backups(r, &ids, &n);
 	if (st == ST_OK) {
 		found = choose(&ids, n, id, &matches);

@@ -83,8 +83,28 @@ put_file(const Tar *t, const char *path, const char *name, const BackupFile *f)
 	return ST_OK;
 }
 
-Status
-backup_tar(const Repo *r, const Backup *b, const BackupSink *to)
+static Status
+put_set(const Tar *t, const BackupSet *set)
+{
+	static const uint8_t zeros[BLOCK];
+	char name[100], file[SET_NAME_MAX];
+	Buf bytes = { 0 };
+	Status st = set_encode(set, &bytes);
+
+	set_file_name(set, file);
+	snprintf(name, sizeof name, REPO_SETS "/%s", file);
+	if (st == ST_OK)
+		st = put_head(t, name, bytes.len);
+	if (st == ST_OK)
+		st = buf_append(&bytes, zeros, (BLOCK - bytes.len % BLOCK) % BLOCK);
+	if (st == ST_OK)
+		st = t->to->write(t->to->arg, bytes.data, bytes.len);
+	buf_free(&bytes);
+	return st;
+}
+
+static Status
+put_all(const Repo *r, const Backup *b, const BackupSet *set, const BackupSink *to)
 {
 	static const uint8_t end[2 * BLOCK];
 	Tar t = { r, b, to };
@@ -103,5 +123,43 @@ backup_tar(const Repo *r, const Backup *b, const BackupSink *to)
 	snprintf(name, sizeof name, REPO_BACKUPS "/%s/BACKUP", b->id); /* last, as in the folder */
 	repo_path(r, "", name, path);
 	KV_TRY(put_file(&t, path, name, NULL));
+	if (set != NULL)
+		KV_TRY(put_set(&t, set));
 	return to->write(to->arg, end, sizeof end);
+}
+
+static Status
+choose(const Repo *r, const Sets *sets, const BackupSet **set, Backup *out)
+{
+	size_t n;
+	const ShardFolder *own = sets_folders(sets, &n);
+	const SetMember *m;
+
+	*set = sets_newest(sets, true);
+	m = *set != NULL ? set_member(*set, own->cluster_id) : NULL;
+	KV_TRY(repo_find(r, m != NULL ? set_base(own, m, true)->id : NULL, out));
+	if (m == NULL && out->shard != 0)
+		return status_fail(
+			ST_USAGE,
+			"\"%s\" has no backup that belongs together with the newest ones of the other shards: "
+			"run kvctl backup first",
+			r->root);
+	return ST_OK;
+}
+
+Status
+backup_tar(const Repo *r, const BackupSink *to)
+{
+	const BackupSet *set = NULL;
+	Backup b = { .nfiles = 0 };
+	Sets sets;
+	Status st = sets_of_shard(r, &sets);
+
+	if (st == ST_OK)
+		st = choose(r, &sets, &set, &b);
+	if (st == ST_OK)
+		st = put_all(r, &b, set, to);
+	backup_free(&b);
+	sets_free(&sets);
+	return st;
 }

@@ -9,34 +9,20 @@
 #include "backup/moment.h"
 #include "backup_internal.h"
 
-/* "2026-12-18 09:00:00 UTC to 2026-12-18 14:59:00 UTC, ..."; who asked for a position is told positions. */
-static Status
-not_there(const Repo *r, const Wish *wish, const char *what)
-{
-	char text[STATUS_DETAIL_MAX / 2] = "", from[MOMENT_TEXT], until[MOMENT_TEXT];
-	Buf windows = { 0 };
-	size_t n, len = 0;
-	Status st = repo_windows(r, &windows, &n);
-	const RepoWindow *w = (const RepoWindow *) (const void *) windows.data;
+#define WINDOWS_TOLD 3 /* the newest ones; a message has no room for more */
 
-	for (size_t i = n > 4 ? n - 4 : 0; st == ST_OK && i < n && len < sizeof text; i++) {
-		if (wish->lsn != 0) {
-			snprintf(from, sizeof from, "%" PRIu64, w[i].from);
-			snprintf(until, sizeof until, "%" PRIu64, w[i].until);
-		} else {
-			moment_text(w[i].from_ms, from);
-			moment_text(w[i].until_ms, until);
-		}
-		len += (size_t) snprintf(text + len, sizeof text - len, "%s%s to %s", len > 0 ? ", or " : "", from,
-								 until);
-	}
-	buf_free(&windows);
-	KV_TRY(st);
-	if (n == 0)
-		return status_fail(ST_NOT_FOUND, "\"%s\" has no backup yet", r->root);
-	return status_fail(ST_USAGE, "%s cannot be restored. What can: every %s from %s%s", what,
-					   wish->lsn != 0 ? "log position" : "moment", n > 4 ? "(newest) " : "", text);
-}
+/* Why a wish cannot be granted. */
+typedef enum Obstacle { OBSTACLE_NONE, OBSTACLE_MISSING, OBSTACLE_PASSING } Obstacle;
+
+typedef struct Search {
+	const Repo *repo;
+	const Sets *sets;
+	Wish wish;
+	const BackupSet *set; /* whose newest state is wanted; NULL: another state */
+	/* out */
+	Obstacle obstacle;
+	uint64_t before_ms, after_ms; /* PASSING: the nearest moments that are far enough from it */
+} Search;
 
 /* Is its state, before any log, not yet beyond what is wanted? */
 static Status
@@ -50,18 +36,15 @@ begins_before(const Repo *r, const Backup *b, const Wish *w, bool *does)
 	return ST_OK;
 }
 
-/* The newest backup that does, or the one that was named. */
+/* The newest backup that does; out->nfiles is 0 if none does. */
 static Status
-choose(const Repo *r, const Wish *w, Backup *out)
+choose_before(const Repo *r, const Wish *w, Backup *out)
 {
 	Buf ids = { 0 };
 	const char *id;
 	size_t n;
-	Status st;
+	Status st = repo_backups(r, &ids, &n);
 
-	if (w->backup != NULL || (w->time_ms == 0 && w->lsn == 0))
-		return w->backup != NULL || w->anyway ? repo_find(r, w->backup, out) : passing_newest(r, out);
-	st = repo_backups(r, &ids, &n);
 	*out = (Backup){ .nfiles = 0 };
 	id = (const char *) ids.data;
 	for (size_t i = 0; st == ST_OK && i < n; i++, id += strlen(id) + 1) {
@@ -84,6 +67,69 @@ choose(const Repo *r, const Wish *w, Backup *out)
 	return st;
 }
 
+/* Without a set: the newest backup that an older kvctl has made, and has not marked. */
+static Status
+choose_without_set(const Search *s, const ShardFolder *own, Backup *out)
+{
+	const BackupEnd *b = (const BackupEnd *) (const void *) own->backups.data;
+	size_t n = own->backups.len / sizeof *b;
+
+	for (size_t i = n; i-- > 0;)
+		if (!b[i].in_set_only || b[i].end == 0) /* a damaged one is reported */
+			return repo_find(s->repo, b[i].id, out);
+	if (n == 0 || s->wish.apart)
+		return repo_find(s->repo, NULL, out);
+	return status_fail(
+		ST_USAGE,
+		"\"%s\" has no backup that belongs together with those of the other shards: kvctl backup "
+		"failed, or keys passed from one shard to another meanwhile. Make a new backup, or restore "
+		"this shard by itself with --apart",
+		s->repo->root);
+}
+
+static Status
+choose_newest(Search *s, Backup *out)
+{
+	size_t n;
+	const ShardFolder *own = sets_folders(s->sets, &n);
+	const BackupSet *set = sets_newest(s->sets, false);
+	const SetMember *m = set != NULL ? set_member(set, own->cluster_id) : NULL;
+
+	if (set == NULL)
+		return choose_without_set(s, own, out);
+	if (m == NULL && s->wish.apart)
+		return repo_find(s->repo, NULL, out);
+	if (m == NULL)
+		return status_fail(
+			ST_USAGE,
+			"the shard in \"%s\" was removed before the newest backup: restore the other shards "
+			"without it. To look at its old data, add --apart",
+			s->repo->root);
+	s->set = set;
+	return repo_find(s->repo, set_base(own, m, false)->id, out);
+}
+
+/* The id of any backup of a set stands for all of them. */
+static Status
+choose_named(const Search *s, Backup *out)
+{
+	size_t n;
+	const BackupSet *set = sets_named(s->sets, s->wish.backup);
+	const SetMember *m = set != NULL ? set_member(set, sets_folders(s->sets, &n)->cluster_id) : NULL;
+
+	return repo_find(s->repo, m != NULL ? m->backup : s->wish.backup, out);
+}
+
+static Status
+choose(Search *s, Backup *out)
+{
+	if (s->wish.backup != NULL)
+		return choose_named(s, out);
+	if (s->wish.time_ms != 0 || s->wish.lsn != 0)
+		return choose_before(s->repo, &s->wish, out);
+	return s->wish.anyway ? repo_find(s->repo, NULL, out) : choose_newest(s, out);
+}
+
 /* A batch is done as a whole, or not at all. */
 static bool
 is_wanted(const Wish *w, const LogPoint *before, const WalRecord *record)
@@ -95,10 +141,36 @@ is_wanted(const Wish *w, const LogPoint *before, const WalRecord *record)
 }
 
 typedef struct Walk {
+	const Search *search;
 	LogChain chain;
 	bool stopped; /* a record is there that is not wanted */
-	Buf passed;   /* uint64_t[]: when keys passed between shards */
+	Buf passed;   /* uint64_t[]: when keys passed between shards, if no set shows that it does no harm */
 } Walk;
+
+/*
+ * Keys passed with this record. If a set has the wanted moment, and the record is on its proper side of that moment,
+ * this shard gets the ranges of the set. The other shard of the move checks the same for its record.
+ */
+static bool
+is_harmless(const Walk *w, const WalRecord *record)
+{
+	const Search *s = w->search;
+	const uint8_t *cluster = w->chain.file.cluster_id;
+	uint64_t wanted = s->wish.time_ms;
+	size_t n;
+	const BackupSet *set = sets_list(s->sets, &n);
+
+	if (s->set != NULL)
+		return record->end <= set_member(s->set, cluster)->to;
+	for (size_t i = 0; i < n && wanted != 0; i++) {
+		const SetMember *m = set_member(&set[i], cluster);
+
+		if (m != NULL && wanted >= set[i].since_ms / 1000 * 1000 && wanted <= set[i].until_ms &&
+			(record->end <= m->from) == (w->chain.now.time <= wanted))
+			return true;
+	}
+	return false;
+}
 
 static Status
 step(Walk *w, WalRecord *record)
@@ -106,7 +178,9 @@ step(Walk *w, WalRecord *record)
 	Slice raw;
 
 	KV_TRY(log_chain_next(&w->chain, record, &raw));
-	return passing_is(record) ? buf_append(&w->passed, &w->chain.now.time, sizeof w->chain.now.time) : ST_OK;
+	if (!passing_is(record) || is_harmless(w, record))
+		return ST_OK;
+	return buf_append(&w->passed, &w->chain.now.time, sizeof w->chain.now.time);
 }
 
 static Status
@@ -151,18 +225,21 @@ walk(const Repo *r, const Wish *w, Target *t, Walk *walk)
 	return st == ST_NOT_FOUND ? ST_OK : st;
 }
 
-/* Is it a moment at which it was clear which shard has which keys? */
-static Status
-check_passing(const Repo *r, const Wish *w, const Target *t, const Walk *walk)
+/* Is it unclear, at the end that was found, which shard has which keys? */
+static bool
+is_passing(Search *s, const Target *t, const Walk *walk)
 {
+	const uint64_t *at = (const uint64_t *) (const void *) walk->passed.data;
+	size_t n = walk->passed.len / sizeof *at;
 	uint64_t end = t->until_ms, from = end;
 
-	if (w->anyway || w->backup != NULL || walk->passed.len == 0) /* who names a backup means it */
-		return ST_OK;
-	if (w->time_ms == 0) /* the others end elsewhere */
-		from = passing_others_end(r, end);
-	return passing_check((const uint64_t *) (const void *) walk->passed.data,
-						 walk->passed.len / sizeof(uint64_t), from, end, walk->chain.now.time);
+	if (s->wish.anyway || s->wish.backup != NULL || n == 0) /* a backup that is named is meant */
+		return false;
+	if (s->set != NULL) /* after the newest set nothing is known of the other shards */
+		from = end = at[0];
+	else if (s->wish.time_ms == 0) /* the others end elsewhere */
+		from = passing_others_end(s->repo, end);
+	return passing_is_near(at, n, from, end, &s->before_ms, &s->after_ms);
 }
 
 /* The log ended before that moment: was everything until then in it? */
@@ -172,39 +249,248 @@ was_covered(const Wish *w, const Target *t)
 	return (w->time_ms == 0 || w->time_ms <= t->until_ms) && (w->lsn == 0 || w->lsn <= t->end.at);
 }
 
+/* OK also when there is an obstacle. Free the target in any case. */
 static Status
-find_end(const Repo *r, const Wish *w, Target *t, const char *what)
+search(Search *s, Target *t)
 {
-	Walk seen = { .stopped = false };
+	Walk seen = { .search = s };
 	Status st;
 
-	KV_TRY(archive_index(r, &t->index));
-	st = walk(r, w, t, &seen);
+	*t = (Target){ .until_ms = 0 };
+	s->obstacle = OBSTACLE_MISSING;
+	KV_TRY(choose(s, &t->backup));
+	if (t->backup.nfiles == 0)
+		return ST_OK;
+	KV_TRY(archive_index(s->repo, &t->index));
+	st = walk(s->repo, &s->wish, t, &seen);
 	t->until_ms = archive_complete_until(&t->index, &t->backup, &t->end);
-	if (st == ST_OK && !seen.stopped && !was_covered(w, t))
-		st = not_there(r, w, what);
-	if (w->time_ms != 0)
-		t->until_ms = w->time_ms;
-	if (st == ST_OK)
-		st = check_passing(r, w, t, &seen);
+	if (st == ST_OK && (seen.stopped || was_covered(&s->wish, t))) {
+		if (s->wish.time_ms != 0)
+			t->until_ms = s->wish.time_ms;
+		s->obstacle = is_passing(s, t, &seen) ? OBSTACLE_PASSING : OBSTACLE_NONE;
+	}
 	buf_free(&seen.passed);
 	return st;
+}
+
+static bool
+has_time(const Sets *sets, const Repo *r, uint64_t ms)
+{
+	Search s = { .repo = r, .sets = sets, .wish.time_ms = ms };
+	Target t;
+	bool has = search(&s, &t) == ST_OK && s.obstacle == OBSTACLE_NONE;
+
+	target_free(&t);
+	return has;
+}
+
+bool
+target_all_have(const Sets *s, const BackupSet *set, uint64_t ms)
+{
+	size_t n;
+	const SetMember *m = set_members(set, &n);
+
+	for (size_t i = 0; i < n; i++) {
+		const ShardFolder *f = sets_folder(s, m[i].cluster_id);
+
+		if (f != NULL && !has_time(s, &f->repo, ms))
+			return false;
+	}
+	return true;
+}
+
+/* ---- refusals. Each moment that they name has been tried. */
+
+/* The last set that began by then, or the first one that lasted until then. NULL: there is none. */
+static const BackupSet *
+set_around(const Sets *s, uint64_t ms, bool later)
+{
+	size_t n;
+	const BackupSet *set = sets_list(s, &n), *found = NULL;
+
+	for (size_t i = 0; i < n; i++)
+		if (later ? found == NULL && set[i].until_ms >= ms : set[i].since_ms <= ms)
+			found = &set[i];
+	return found;
+}
+
+static bool
+is_good(const Search *s, uint64_t ms, bool later)
+{
+	const BackupSet *set = set_around(s->sets, ms, later);
+	size_t n;
+
+	if (set == NULL)
+		return s->sets->sets.len == 0 && has_time(s->sets, s->repo, ms);
+	if (sets_folders(s->sets, &n) != NULL && ms > set->until_ms && n < set->members.len / sizeof(SetMember))
+		return false; /* the folders that are not here may end with the set */
+	return target_all_have(s->sets, set, ms);
+}
+
+static Status
+advise_times(const Search *s, Buf *advice)
+{
+	const BackupSet *last = s->set != NULL ? s->set : set_around(s->sets, s->before_ms, false);
+	uint64_t before = s->before_ms;
+	char moment[MOMENT_TEXT];
+
+	if (last != NULL && (before < last->until_ms || !is_good(s, before, false)))
+		before = last->until_ms;
+	moment_text_exact(before, moment);
+	if (is_good(s, before, false))
+		KV_TRY(buf_printf(advice, "--time '%s'", moment));
+	moment_text_exact(s->after_ms, moment);
+	if (is_good(s, s->after_ms, true))
+		KV_TRY(buf_printf(advice, advice->len > 0 ? " or '%s'" : "--time '%s'", moment));
+	return ST_OK;
+}
+
+static Status
+refuse_passing(const Search *s, const Target *t)
+{
+	static const char why[] =
+		"just then keys passed from one shard to another: two shards might have them, or none";
+	Buf advice = { 0 };
+	Status st = advise_times(s, &advice);
+
+	if (st == ST_OK && advice.len == 0)
+		st = sets_advice(s->sets, &advice);
+	if (st == ST_OK && advice.len > 0)
+		st = status_fail(ST_USAGE, "%s. Restore all shards with %.*s", why, (int) advice.len, advice.data);
+	else if (st == ST_OK)
+		st = status_fail(
+			ST_USAGE,
+			"%s. Restore each shard from the backup that one run of kvctl backup made of it, this "
+			"one with --backup %s",
+			why, t->backup.id);
+	buf_free(&advice);
+	return st;
+}
+
+/* "every moment from A to B, or C to D"; positions if a position was asked for. */
+static Status
+advise_windows(const Search *s, Buf *advice)
+{
+	char from[MOMENT_TEXT], until[MOMENT_TEXT];
+	bool positions = s->wish.lsn != 0, alone = positions || s->wish.anyway;
+	Buf windows = { 0 };
+	size_t n;
+	Status st = alone ? repo_windows(s->repo, &windows, &n) : repo_common_windows(s->repo, &windows, &n);
+	const RepoWindow *w = (const RepoWindow *) (const void *) windows.data;
+
+	if (st == ST_OK && n > 0)
+		st = buf_printf(advice, "every %s from %s", positions ? "log position" : "moment",
+						n > WINDOWS_TOLD ? "(newest) " : "");
+	for (size_t i = n > WINDOWS_TOLD ? n - WINDOWS_TOLD : 0; st == ST_OK && i < n; i++) {
+		if (positions) {
+			snprintf(from, sizeof from, "%" PRIu64, w[i].from);
+			snprintf(until, sizeof until, "%" PRIu64, w[i].until);
+		} else {
+			moment_text_exact(w[i].from_ms, from);
+			moment_text_exact(w[i].until_ms, until);
+		}
+		st = buf_printf(advice, "%s to %s%s", from, until, i + 1 < n ? ", or " : "");
+	}
+	buf_free(&windows);
+	return st;
+}
+
+static Status
+refuse_missing(const Search *s)
+{
+	char what[80];
+	Buf advice = { 0 };
+	size_t n;
+	Status st = advise_windows(s, &advice);
+
+	if (s->wish.time_ms != 0)
+		moment_text_exact(s->wish.time_ms, what);
+	else
+		snprintf(what, sizeof what, "log position %" PRIu64, s->wish.lsn);
+	if (st == ST_OK && advice.len == 0)
+		st = sets_advice(s->sets, &advice);
+	if (st == ST_OK && advice.len > 0)
+		st = status_fail(ST_USAGE, "%s cannot be restored. What can: %.*s", what, (int) advice.len,
+						 advice.data);
+	else if (st == ST_OK && sets_folders(s->sets, &n)->backups.len == 0)
+		st = status_fail(ST_NOT_FOUND, "\"%s\" has no backup yet", s->repo->root);
+	else if (st == ST_OK)
+		st = status_fail(
+			ST_USAGE,
+			"%s cannot be restored, and the shards have no moment in common. Make a new backup, or "
+			"restore this shard by itself with --apart",
+			what);
+	buf_free(&advice);
+	return st;
+}
+
+/* ---- what else has to be restored */
+
+static void
+note_shards(const Search *s, Target *t)
+{
+	const BackupSet *set = s->set, *all;
+	const SetMember *m;
+	size_t n, len;
+
+	if (s->wish.backup != NULL)
+		set = sets_named(s->sets, t->backup.id);
+	else if (s->wish.time_ms != 0)
+		set = set_around(s->sets, s->wish.time_ms, false);
+	if (set == NULL && s->wish.backup != NULL && t->backup.shard != 0)
+		snprintf(
+			t->note, sizeof t->note,
+			"warning: this backup belongs to no complete set. With backups of the other shards, keys may be "
+			"missing or on two shards\n");
+	if (set == NULL)
+		return;
+	all = sets_list(s->sets, &n);
+	len = (size_t) snprintf(
+		t->note, sizeof t->note, "%srestore each of these shards with the same options:",
+		s->set != NULL && set != &all[n - 1]
+			? "warning: a newer set of backups is passed over, because a shard's folder lacks its part\n"
+			: "");
+	m = set_members(set, &n);
+	for (size_t i = 0; i < n && len < sizeof t->note - 2 * sizeof m->name; i++)
+		len += (size_t) snprintf(t->note + len, sizeof t->note - len, " %s", m[i].name);
+	snprintf(t->note + len, sizeof t->note - len, "%s\n",
+			 len >= sizeof t->note - 2 * sizeof m->name ? " ..."
+			 : s->wish.time_ms > set->until_ms          ? ", and any that was added since"
+														: "");
+}
+
+static Status
+find(Search *s, Target *t)
+{
+	bool has;
+
+	KV_TRY(search(s, t));
+	if (s->obstacle == OBSTACLE_MISSING && s->wish.time_ms != 0) { /* its milliseconds may be cut off */
+		KV_TRY(repo_has_moment(s->repo, &s->wish.time_ms, &has));
+		if (has) {
+			target_free(t);
+			KV_TRY(search(s, t));
+		}
+	}
+	if (s->obstacle != OBSTACLE_NONE)
+		return s->obstacle == OBSTACLE_MISSING ? refuse_missing(s) : refuse_passing(s, t);
+	if (!s->wish.apart && !s->wish.anyway)
+		note_shards(s, t);
+	return ST_OK;
 }
 
 Status
 target_find(const Repo *r, const Wish *w, Target *out)
 {
-	char what[80], moment[MOMENT_TEXT];
+	Sets sets;
+	Search s = { .repo = r, .sets = &sets, .wish = *w };
+	Status st = sets_of_shard(r, &sets);
 
 	*out = (Target){ .until_ms = 0 };
-	if (w->time_ms != 0) {
-		moment_text(w->time_ms, moment);
-		snprintf(what, sizeof what, "%s", moment);
-	} else {
-		snprintf(what, sizeof what, "log position %" PRIu64, w->lsn);
-	}
-	KV_TRY(choose(r, w, &out->backup));
-	return out->backup.nfiles == 0 ? not_there(r, w, what) : find_end(r, w, out, what);
+	if (st == ST_OK)
+		st = find(&s, out);
+	sets_free(&sets);
+	return st;
 }
 
 void

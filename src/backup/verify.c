@@ -270,9 +270,36 @@ check_archive_end(const Repo *r, const ArchiveIndex *x)
 	if (end >= x->synced)
 		return ST_OK;
 	return status_fail(ST_CORRUPT,
-					   "the archived log in \"%s/" REPO_LOG "\" ends at position %llu, but its STATE says %llu: "
+					   "the archived log in \"%s/" REPO_LOG
+					   "\" ends at position %llu, but its STATE says %llu: "
 					   "the newest writes are missing. If this folder is a copy, copy it again",
 					   r->root, (unsigned long long) end, (unsigned long long) x->synced);
+}
+
+static Status
+verify_set(void *arg, const char *name)
+{
+	Verify *v = arg;
+	BackupSet set;
+	Status st;
+
+	if (!set_is_file_name(name))
+		return ST_OK;
+	st = set_read(v->repo, name, &set);
+	if (st == ST_OK)
+		set_free(&set);
+	return note(v, st);
+}
+
+static Status
+verify_sets(Verify *v)
+{
+	char path[FS_PATH_MAX];
+	Status st;
+
+	repo_path(v->repo, REPO_SETS, "", path);
+	st = fs_list(path, verify_set, v);
+	return st == ST_NOT_FOUND ? ST_OK : st;
 }
 
 Status
@@ -290,6 +317,8 @@ repo_verify(const Repo *r, const BackupProgress *p, void (*finding)(void *arg, c
 	id = (const char *) ids.data;
 	for (size_t i = 0; st == ST_OK && i < n; i++, id += strlen(id) + 1)
 		st = verify_backup(&v, id);
+	if (st == ST_OK)
+		st = verify_sets(&v);
 	if (st == ST_OK)
 		st = note(&v, archive_index(r, &x));
 	if (st == ST_OK)

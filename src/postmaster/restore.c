@@ -118,7 +118,7 @@ check_space(int64_t reserve)
 		return ST_OK;
 	return status_fail(ST_NO_SPACE,
 					   "the backup does not fit here: %" PRIu64 " MB are free, %" PRIu64 " MB are needed",
-					   left >> 20, needed >> 20);
+					   left >> 20, (needed + 0xfffff) >> 20);
 }
 
 static Status
@@ -144,11 +144,12 @@ restore_check(const char *repo, const Wish *wish)
 		KV_TRY(repo_undivided(repo));
 	KV_TRY(target_find(&todo.repo, wish, &todo.from));
 	KV_TRY(check_space(0)); /* disk_reserve is not known before the settings are read */
-	moment_text(todo.from.until_ms, moment);
+	moment_text_exact(todo.from.until_ms, moment);
 	printf("restoring everything that was written up to %s, log position %" PRIu64 "\n", moment,
 		   todo.from.end.at);
 	printf("from backup %s, %" PRIu64 " MB in %zu files, and %" PRIu64 " MB of log\n", b->id, b->bytes >> 20,
 		   b->nfiles, (todo.from.end.at - b->flushed) >> 20);
+	fputs(todo.from.note, stdout);
 	fflush(stdout);
 	st = backup_check_frame(&todo.repo, b);
 	if (st != ST_CORRUPT)
@@ -317,6 +318,8 @@ replay_log(void)
 		child_poll(NULL, NULL, 0, 2);
 	}
 	if (end.pid == replayer && end.signal == 0 && end.code == 0) {
+		if (compactor == 0) /* it had nothing to write, and ended before the other one was started */
+			return ST_OK;
 		child_signal(compactor, CHILDSIG_STOP_WORKER);
 		while (!child_reap(&end))
 			child_poll(NULL, NULL, 0, 2);
@@ -400,6 +403,8 @@ tell_what_next(const char *shown)
 		   "  settings:         a backup has none. Compare %s/kvd.conf with that of the old server (port, "
 		   "addresses)\n"
 		   "  other nodes:      they join with empty directories: kvctl cluster add (doc/backup.md)\n"
+		   "  backups:          name a new folder now, also in cron jobs and archive services: the old one "
+		   "takes none of this cluster\n"
 		   "Stop the old server before clients use this one: from now on the two differ.\n",
 		   shown, shown, shown, shown, shown);
 }

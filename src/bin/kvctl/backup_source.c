@@ -1,17 +1,20 @@
 /*
- * backup_source.c - whom a backup is copied from: nodes, how far they are, the cluster's secret, all shards.
+ * backup_source.c - whom a backup is copied from: the cluster's secret, how far its leader is, which node, and how.
  */
 #include "backup_source.h"
 
-#include <errno.h>
 #include <stdlib.h>
-#include <sys/stat.h>
 
-#include "backup/archive.h"
+#include "answer_table.h"
+#include "common/coding.h"
 #include "common/config.h"
-#include "port/config_files.h"
+#include "common/proto.h"
 #include "kv_raw.h"
+#include "port/config_files.h"
 #include "port/secret.h"
+
+#define POSITION_ASK 48
+#define LEADER_HOPS 3
 
 /* ---- the secret: from its file, or from the settings of the server in -D */
 
@@ -41,6 +44,22 @@ take_certificate(void)
 	return ST_OK;
 }
 
+/* What the server in this directory was started with (kvctl start -c) wins over its files. */
+static Status
+take_command_line(const char *dir)
+{
+	Buf text = { 0 };
+	char *rest = NULL;
+	Status st = pidfile_settings(dir, &text);
+
+	for (char *line = st == ST_OK ? strtok_r((char *) text.data, "\n", &rest) : NULL;
+		 st == ST_OK && line != NULL; line = strtok_r(NULL, "\n", &rest))
+		if (strncmp(line, "peer_", 5) == 0 || strncmp(line, "tls_", 4) == 0)
+			st = config_set_command_line(line);
+	buf_free(&text);
+	return st == ST_NOT_FOUND ? ST_OK : st;
+}
+
 /* What the node in this directory uses towards others. */
 static Status
 take_settings(const char *dir)
@@ -49,6 +68,7 @@ take_settings(const char *dir)
 										 "peer_tls" };
 	ConfigItem item[5];
 
+	KV_TRY(take_command_line(dir));
 	KV_TRY(config_load(dir, false, NULL));
 	for (int i = 0; i < 5; i++)
 		config_item(config_find(names[i]), &item[i]);
@@ -75,88 +95,196 @@ source_secret(const Ctl *ctl, const kv_bytes *file)
 	return secret_load();
 }
 
-/* ---- nodes */
+/* ---- how far the leader is */
 
 static void
-own_address(kv_client *client, char *out, size_t size)
+address_in(const kv_info *info, char *out)
+{
+	snprintf(out, SOURCE_ADDRESS_MAX, strchr(info->host, ':') != NULL ? "[%s]:%u" : "%s:%u", info->host,
+			 (unsigned) info->port);
+}
+
+static void
+note_leader(kv_client *client, SourceState *s)
 {
 	kv_info info;
 
 	kv_get_info(client, &info);
-	snprintf(out, size, strchr(info.host, ':') != NULL ? "[%s]:%u" : "%s:%u", info.host,
-			 (unsigned) info.port);
+	address_in(&info, s->leader);
 }
 
-/* From whom: the node that was named, a follower, or, where there is none, whoever answers. */
-int
-source_node(Ctl *ctl, kv_client *client, const kv_bytes *node, char *address, char *own, size_t size)
+static Status
+take_position(Slice answer, SourceState *s)
 {
-	own_address(client, own, size);
-	if (cluster_node_to_copy(client, node != NULL ? node->data : NULL, address, size))
-		return EXIT_DONE;
-	if (node != NULL)
-		return ctl_usage(ctl, "the cluster has no node \"%s\" that clients can reach",
-						 (const char *) node->data);
-	snprintf(address, size, "%s", own);
-	return EXIT_DONE;
+	Reader r = reader_of(answer.data, answer.len);
+	Slice table;
+
+	s->position = read_u64(&r);
+	table = read_bytes(&r, read_u32(&r));
+	if (!reader_ok(&r))
+		return status_fail(ST_CLOSED, "the node's answer has the wrong length");
+	KV_TRY(buf_set(&s->table, table));
+	KV_TRY(buf_set(&s->nodes, read_bytes(&r, reader_left(&r))));
+	return buf_append(&s->nodes, "", 1);
 }
 
-/* How far the log of the node is that answers. */
+/* The library follows NOT_LEADER by itself. */
+static int
+ask_as_user(kv_client *client, Slice question, SourceState *s)
+{
+	kv_value answer = { 0 };
+	int code = kv_raw_call_within(client, 0, PROTO_LOG_READ, question.data, question.len, &answer);
+
+	if (code == KV_OK)
+		code = take_position(slice_of(answer.data, answer.len), s);
+	kv_value_free(&answer);
+	note_leader(client, s);
+	return code;
+}
+
+/* What follows the name of this refusal in the last failure of a FetchClient. NULL: it was another one. */
+static const char *
+text_of_refusal(Status refusal)
+{
+	const char *name = status_name(refusal), *found = strstr(status_detail(), name);
+
+	return found != NULL && strncmp(found + strlen(name), ": ", 2) == 0 ? found + strlen(name) + 2 : NULL;
+}
+
+/* For somebody who has the secret and no login. */
+static int
+ask_as_node(Slice question, SourceState *s)
+{
+	FetchClient c = { .conn = CONN_NONE };
+	Control self = { .format = 0 };
+	Status st = ST_NOT_LEADER;
+
+	memcpy(self.cluster_id, s->cluster_id, sizeof self.cluster_id);
+	for (int i = 0; i < LEADER_HOPS && st == ST_NOT_LEADER && s->leader[0] != '\0'; i++) {
+		const char *leader;
+		Slice answer;
+
+		st = fetch_client_open(&c, s->leader, &self);
+		if (st == ST_OK)
+			st = fetch_client_call(&c, PROTO_LOG_READ, question, &answer);
+		if (st == ST_OK) {
+			st = take_position(answer, s);
+		} else if ((leader = text_of_refusal(ST_NOT_LEADER)) != NULL) {
+			snprintf(s->leader, sizeof s->leader, "%s", leader);
+			st = status_fail(ST_NOT_LEADER, "the cluster has no leader");
+		} else if (text_of_refusal(ST_BAD_REQUEST) != NULL) {
+			st = ST_BAD_REQUEST;
+		}
+		fetch_client_close(&c);
+	}
+	return st;
+}
+
 static int
 commit_of(kv_client *client, Lsn *out)
 {
-	static const char figure[] = "log.commit ";
+	static const char metric[] = "log.commit ";
 	kv_value text = { 0 };
 	int code = kv_stats(client, "log.commit", &text);
 
-	if (code == KV_OK && text.data != NULL && strncmp(text.data, figure, sizeof figure - 1) == 0)
-		*out = strtoull((const char *) text.data + sizeof figure - 1, NULL, 10);
+	if (code == KV_OK && text.data != NULL && strncmp(text.data, metric, sizeof metric - 1) == 0)
+		*out = strtoull((const char *) text.data + sizeof metric - 1, NULL, 10);
 	kv_value_free(&text);
 	return code;
 }
 
-/* Of one shard: a read would go to whichever shard has the key, so its leader is asked by name. */
+/* An older server tells it only by its metrics, and only to users with the right monitor. */
 static int
-shard_position(kv_client *client, Lsn *out, char *leader, size_t size)
+ask_older(kv_client *client, SourceState *s)
 {
-	kv_client *c;
-	int code;
+	kv_client *leader = NULL;
+	int code = commit_of(client, &s->position);
 
-	if (!cluster_leader(client, leader, size))
-		return status_fail(ST_NOT_LEADER, "this shard has no leader");
-	code = kv_raw_open(&c, client, leader);
+	s->older = true;
+	if (code == KV_DENIED || code == KV_LOGIN_NEEDED)
+		return KV_OK;
 	if (code != KV_OK)
 		return code;
-	kv_set_retry(c, 0);
-	code = kv_reconnect(c);
+	s->position = 0;
+	if (!cluster_leader(client, s->leader, sizeof s->leader))
+		return status_fail(ST_NOT_LEADER, "the cluster has no leader");
+	code = kv_raw_open(&leader, client, s->leader);
 	if (code == KV_OK)
-		code = commit_of(c, out);
-	kv_close(c);
+		code = commit_of(leader, &s->position);
+	kv_close(leader);
 	return code;
 }
 
 int
-source_position(Ctl *ctl, kv_client *client, Lsn *out, char *leader, size_t size)
+source_ask(kv_client *client, SourceState *out)
 {
-	kv_scan_options o = { .limit = 1, .keys_only = 1, .read.read = KV_READ_LINEARIZABLE };
-	kv_item item;
-	kv_iter *it;
+	uint8_t question[POSITION_ASK] = { 0 };
+	kv_info info;
 	int code;
 
-	*out = 0;
-	if (ctl->one_shard)
-		return shard_position(client, out, leader, size);
-	/* A linearizable read proves that this node leads; then it says how far it is. */
-	code = kv_scan(client, &o, &it);
+	source_state_free(out);
+	kv_get_info(client, &info);
+	code = info.connected ? KV_OK : kv_reconnect(client);
+	kv_get_info(client, &info);
+	address_in(&info, out->asked);
 	if (code != KV_OK)
 		return code;
-	code = kv_iter_next(it, &item);
-	kv_iter_free(it);
-	if (code == KV_OK || code == KV_NOT_FOUND)
-		code = commit_of(client, out);
-	own_address(client, leader, size);
-	/* The right to make backups needs no other: then it is what the node that is asked has by now. */
-	return code == KV_DENIED ? KV_OK : code;
+	out->asked_follows = info.role == KV_ROLE_FOLLOWER;
+	memcpy(out->cluster_id, info.cluster_id, sizeof out->cluster_id);
+	memcpy(question, info.cluster_id, sizeof info.cluster_id);
+	put_u32(question + POSITION_ASK - 4, FETCH_ASK_POSITION);
+	code = ask_as_user(client, slice_of(question, sizeof question), out);
+	if ((code == KV_DENIED || code == KV_LOGIN_NEEDED) && secret_known())
+		code = ask_as_node(slice_of(question, sizeof question), out);
+	return code == KV_BAD_REQUEST || code == KV_FOREIGN ? ask_older(client, out) : code;
+}
+
+void
+source_state_free(SourceState *s)
+{
+	buf_free(&s->table);
+	buf_free(&s->nodes);
+	*s = (SourceState){ .position = 0 };
+}
+
+/* ---- which node */
+
+/* The node with this name, or a follower that is in step. It cuts up the text. */
+static bool
+find_node(SourceState *s, const char *name, char *address)
+{
+	char *members = strstr((char *) s->nodes.data, "\n\n");
+	Table t;
+
+	if (members == NULL)
+		return false;
+	for (table_open(&t, members + 2); table_next(&t);) {
+		bool in_step =
+			strcmp(cell(&t, "role"), "follower") == 0 && strcmp(cell(&t, "state"), "streaming") == 0;
+
+		if (cell(&t, "client_address")[0] != '\0' &&
+			(name != NULL ? strcmp(cell(&t, "name"), name) == 0 : in_step)) {
+			snprintf(address, SOURCE_ADDRESS_MAX, "%s", cell(&t, "client_address"));
+			return true;
+		}
+	}
+	return false;
+}
+
+int
+source_node(Ctl *ctl, SourceState *s, const kv_bytes *node, char *address)
+{
+	const char *name = node != NULL ? node->data : NULL;
+	bool found;
+
+	snprintf(address, SOURCE_ADDRESS_MAX, "%s", s->asked);
+	if (name == NULL && s->asked_follows)
+		return EXIT_DONE;
+	found = s->nodes.len > 0 ? find_node(s, name, address)
+							 : cluster_node_to_copy(ctl->client, name, address, SOURCE_ADDRESS_MAX);
+	if (found || name == NULL)
+		return EXIT_DONE;
+	return ctl_usage(ctl, "the cluster has no node \"%s\" that clients can reach", name);
 }
 
 /* ---- by a connection of libkv */
@@ -172,134 +300,39 @@ ask(void *arg, int command, Slice payload, Slice *answer)
 	return st;
 }
 
-void
-source_link(SourceLink *l, kv_client *client, uint8_t cluster_id[16])
+int
+source_link_open(SourceLink *l, kv_client *like, const char *address)
 {
-	kv_info info;
+	int code;
 
-	kv_get_info(client, &info);
-	memcpy(cluster_id, info.cluster_id, 16);
-	*l = (SourceLink){ .link = { .conn = CONN_NONE, .call = ask, .arg = l }, .client = client };
+	source_link_close(l);
+	l->link = (FetchClient){ .conn = CONN_NONE, .call = ask, .arg = l };
+	code = kv_raw_open(&l->client, like, address);
+	return code == KV_OK ? kv_reconnect(l->client) : code;
+}
+
+void
+source_link_close(SourceLink *l)
+{
+	kv_close(l->client);
+	kv_value_free(&l->answer);
+	*l = (SourceLink){ .client = NULL };
 }
 
 bool
 source_may_link(int code)
 {
-	return code == ST_CLOSED && !secret_known(); /* who asks for the secret takes nothing else */
-}
-
-/* ---- shards */
-
-static int
-run_shard_of(Ctl *ctl, const kv_shard *shard, const char *root, SourceRun run, void *arg)
-{
-	char folder[CTL_PATH_MAX];
-	kv_client *all = ctl->client;
-	int code;
-
-	if ((size_t) snprintf(folder, sizeof folder, "%s/%s", root, shard->name) >= sizeof folder)
-		return ctl_usage(ctl, "the name of the folder is too long");
-	code = kv_raw_open(&ctl->client, all, shard->addresses);
-	if (code == KV_OK) {
-		kv_set_retry(ctl->client, 1);
-		ctl->one_shard = true;
-		code = run(ctl, folder, arg);
-		ctl->one_shard = false;
-		kv_close(ctl->client);
-	} else {
-		code = ctl_fail(ctl, code);
-	}
-	ctl->client = all;
-	return code;
-}
-
-static Status
-mark_apart(const char *root, const kv_shard_map *map)
-{
-	for (size_t i = 0; i < map->shard_count; i++) {
-		char folder[CTL_PATH_MAX];
-		Repo r;
-
-		snprintf(folder, sizeof folder, "%.380s/%.100s", root, map->shards[i].name);
-		KV_TRY(repo_open(&r, folder));
-		KV_TRY(repo_mark_apart(&r));
-	}
-	return ST_OK;
-}
-
-/* Has each shard what it had? The map changes for other reasons, too. */
-static bool
-same_ranges(const kv_shard_map *a, const kv_shard_map *b)
-{
-	bool same = a->range_count == b->range_count;
-
-	for (size_t i = 0; same && i < a->range_count; i++)
-		same = a->ranges[i].shard == b->ranges[i].shard && a->ranges[i].move == b->ranges[i].move &&
-			   slice_eq(slice_of(a->ranges[i].start.data, a->ranges[i].start.len),
-						slice_of(b->ranges[i].start.data, b->ranges[i].start.len));
-	return same;
-}
-
-/* A range that passes from one shard to another may be in the backup of neither, or of both. */
-static int
-check_map(Ctl *ctl, kv_client *client, const char *root, const kv_shard_map *before)
-{
-	kv_shard_map now;
-	bool same = kv_shards(client, 0, &now) == KV_OK && same_ranges(before, &now);
-
-	kv_shards_free(&now);
-	if (same)
-		return EXIT_DONE;
-	if (mark_apart(root, before) != ST_OK)
-		ctl_warn(ctl, status_detail());
-	(void) status_fail(ST_BUSY,
-					   "keys have moved between shards meanwhile (kvctl shard): these backups do not belong "
-					   "together. Run it again when nothing moves");
-	return ctl_fail_hint(ctl, ST_BUSY, "");
+	return code == ST_CLOSED && !secret_known(); /* a secret that is refused is not replaced by a login */
 }
 
 int
-source_each(Ctl *ctl, const char *root, SourceRun run, void *arg)
+source_tell(Ctl *ctl, const SourceState *s, bool linked, const Hold *h)
 {
-	int newest = 0, code = EXIT_DONE;
-	kv_client *client = ctl_client(ctl, &code);
-	kv_shard_map before;
+	SourceLink link = { .client = NULL };
+	int code = linked ? source_link_open(&link, ctl->client, s->leader) : KV_OK;
 
-	if (client == NULL)
-		return code;
-	if (kv_shards(client, 0, &before) != KV_OK)
-		before.self = 0;
-	code = source_each_new(ctl, root, &newest, run, arg);
-	if (code == EXIT_DONE && before.self != 0)
-		code = check_map(ctl, client, root, &before);
-	kv_shards_free(&before);
-	return code;
-}
-
-int
-source_each_new(Ctl *ctl, const char *root, int *newest, SourceRun run, void *arg)
-{
-	int code = EXIT_DONE, one, known = *newest;
-	kv_client *client = ctl_client(ctl, &code);
-	kv_shard_map m;
-
-	if (client == NULL)
-		return code;
-	if (kv_shards(client, 0, &m) != KV_OK || m.self == 0) {
-		kv_shards_free(&m);
-		return known == 0 ? run(ctl, root, arg) : EXIT_DONE;
-	}
-	if (mkdir(root, 0700) != 0 && errno != EEXIST) {
-		(void) status_fail_errno(ST_IO_ERROR, "cannot make \"%s\"", root);
-		code = ctl_fail_hint(ctl, KV_USAGE, "");
-	}
-	for (size_t i = 0; code == EXIT_DONE && i < m.shard_count; i++) {
-		if (m.shards[i].id <= known)
-			continue;
-		*newest = m.shards[i].id;
-		one = run_shard_of(ctl, &m.shards[i], root, run, arg);
-		code = one > code ? one : code;
-	}
-	kv_shards_free(&m);
+	if (code == KV_OK)
+		code = backup_tell(s->cluster_id, s->leader, linked ? &link.link : NULL, h);
+	source_link_close(&link);
 	return code;
 }

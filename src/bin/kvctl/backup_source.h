@@ -1,44 +1,66 @@
 /*
- * backup_source.h - whom backup and archive copy from.
+ * backup_source.h - whom backup and archive copy from, and what these commands share.
  */
 #ifndef BACKUP_SOURCE_H
 #define BACKUP_SOURCE_H
 
-#include "backup/repository.h"
-#include "common/shard_map.h"
-#include "kvctl.h"
 #include "backup/copy.h"
+#include "backup/repository.h"
+#include "kvctl.h"
 
 #define SOURCE_ADDRESS_MAX 300
 
 /* The cluster's secret: from its file, or as the settings of the server in -D say. None: there is none to prove. */
 KV_CHECK Status source_secret(const Ctl *ctl, const kv_bytes *file);
-/*
- * Where to copy from: the node that was named, a follower, or, where there is none, whoever answers. own: who answers.
- * EXIT_DONE, or another exit code after a message.
- */
-int source_node(Ctl *ctl, kv_client *client, const kv_bytes *node, char *address, char *own, size_t size);
-/* All that was acknowledged by now lies below *out in the log. leader: its address. A code of libkv. */
-int source_position(Ctl *ctl, kv_client *client, Lsn *out, char *leader, size_t size);
 
+/* What the leader of one cluster says. Zero-initialise; free with source_state_free(). */
+typedef struct SourceState {
+	char asked[SOURCE_ADDRESS_MAX]; /* the node that the client was connected to */
+	bool asked_follows;
+	uint8_t cluster_id[16]; /* zero: no node was reached */
+	char leader[SOURCE_ADDRESS_MAX];
+	Lsn position; /* every acknowledged write is below it; 0: an older server does not tell this user */
+	bool older;   /* the server is of a release that tells neither of the following */
+	Buf table;    /* the shard's ranges at that position (shard/ownership.h); empty: it is no shard */
+	Buf nodes;    /* text of CLUSTER's status, with a NUL */
+} SourceState;
+/* A code of libkv. The client may be connected to the leader afterwards. */
+int source_ask(kv_client *client, SourceState *out);
+void source_state_free(SourceState *s);
 /*
- * A link to the server that the client is connected to, by that connection: it is logged in, and encrypted if need be.
- * The struct and the client outlive the link.
+ * Where to copy from: the node that was named, a follower, or, where there is none, whoever answers. address:
+ * SOURCE_ADDRESS_MAX bytes. EXIT_DONE, or another exit code after a message.
  */
+int source_node(Ctl *ctl, SourceState *s, const kv_bytes *node, char *address);
+
+/* A connection that logs in and encrypts as a client does. Zero-initialise; it must not move while it is open. */
 typedef struct SourceLink {
 	FetchClient link;
 	kv_client *client;
 	kv_value answer;
 } SourceLink;
-void source_link(SourceLink *l, kv_client *client, uint8_t cluster_id[16]);
-/* Is it worth a try, after a connection of its own was refused with this code? */
+/* A code of libkv. Close it in any case. */
+int source_link_open(SourceLink *l, kv_client *like, const char *address);
+void source_link_close(SourceLink *l);
+/* Is a link worth a try, after a connection without a login was refused with this code? */
 bool source_may_link(int code);
+/* Tell the leader of a backup or an archive. linked: through a link like ctl->client. A code of libkv. */
+int source_tell(Ctl *ctl, const SourceState *s, bool linked, const Hold *h);
 
-/* Of one cluster, which ctl->client is connected to, into this folder. Gives an exit code. */
-typedef int (*SourceRun)(Ctl *ctl, const char *root, void *arg);
-/* Once for `root`, or, where the keys are divided among shards, for each of them with a folder in it. */
-int source_each(Ctl *ctl, const char *root, SourceRun run, void *arg);
-/* The same for shards that have come since: those with ids above *newest, which is raised. 0: as source_each(). */
-int source_each_new(Ctl *ctl, const char *root, int *newest, SourceRun run, void *arg);
+/* ---- commands_backup.c: of the cluster that ctl->client is connected to; exit codes */
+typedef struct BackupTask {
+	const kv_bytes *node; /* NULL: any */
+	uint64_t rate;
+	uint16_t shard; /* as in CopyJob */
+	const char *id;
+} BackupTask;
+int backup_into(Ctl *ctl, const char *root, const BackupTask *task);
+/* As ctl_fail(); where the disk with the backups is full, it says so: the server's is not meant. */
+int backup_fail(Ctl *ctl, const char *root, int code);
+/* A folder that does not exist and is named like an action is a slip. EXIT_DONE: go on. */
+int backup_check_folder(Ctl *ctl, const char *root);
+
+/* ---- drill.c: make a backup, restore it into `dir`, compare it with the server, remove `dir`; an exit code */
+int drill(Ctl *ctl, const char *root, const char *dir, const BackupTask *task);
 
 #endif

@@ -139,7 +139,7 @@ const Command command_table[] = {
 	  "In a cluster it copies from a follower. To restore: kvd -D NEW --restore FOLDER. See doc/backup.md.\n"
 	  "  --node NAME        copy from this node of the cluster\n"
 	  "  --rate SIZE        copy at most so much in a second, such as 50MB\n"
-	  "  --secret-file FILE    the secret of the cluster, if it has one (peer_secret_file); -D DIR finds it, too\n"
+	  "  --secret-file FILE    the secret of the cluster (peer_secret_file), instead of a login; -D DIR finds it\n"
 	  "  --drill DIR        then restore it into DIR, compare it with what the server has, and remove DIR\n"
 	  "Without a server:\n"
 	  "  --list             the backups in FOLDER, and which moments can be restored\n"
@@ -159,7 +159,8 @@ const Command command_table[] = {
 	  "  --secret-file FILE    as with backup\n",
 	  run_archive, 1, 1, { VALUE("--node"), FLAG("--once"), VALUE("--every"), VALUE("--backup-every"),
 	    VALUE("--secret-file") } },
-	{ "restore", "FOLDER --prefix P [--as P2] [--time TIME | --lsn N]", "bring keys of a backup into a running server",
+	{ "restore", "FOLDER --prefix P [--as P2] [--time TIME | --lsn N | --backup ID]",
+	  "bring keys of a backup into a running server",
 	  "restore reads the keys that begin with P from a backup, and writes them to the server that kvctl talks to. For\n"
 	  "that it makes a copy in FOLDER, which needs room for all of the data, and removes it at the end. To restore\n"
 	  "everything: kvd -D NEW --restore FOLDER.\n"
@@ -167,8 +168,11 @@ const Command command_table[] = {
 	  "  --as P2            write them with P2 in the place of P, beside those that are there\n"
 	  "  --time TIME        as they were then, such as '2026-12-18 14:59:07'; without it, the newest that FOLDER has\n"
 	  "  --lsn N            as the writes with versions below N had left them\n"
-	  "  --replace          delete the keys that the server has there, first\n",
-	  run_restore, 1, 1, { VALUE("--prefix"), VALUE("--as"), VALUE("--time"), VALUE("--lsn"), FLAG("--replace") } },
+	  "  --backup ID        as of the end of this backup; the first digits are enough\n"
+	  "  --replace          delete the keys that the server has there, first\n"
+	  "  --work-dir DIR     make the copy in DIR, for a FOLDER that is read-only or no local disk\n",
+	  run_restore, 1, 1, { VALUE("--prefix"), VALUE("--as"), VALUE("--time"), VALUE("--lsn"), FLAG("--replace"),
+	    VALUE("--backup"), VALUE("--work-dir") } },
 	{ "ping", "[--count N]", "test whether the server answers, and how fast",
 	  "  --count N          send N pings, one a second\n",
 	  run_ping, 0, 0, { VALUE("--count") } },

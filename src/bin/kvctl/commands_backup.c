@@ -7,8 +7,9 @@
 
 #include "backup/copy.h"
 #include "backup/moment.h"
-#include "backup_source.h"
+#include "backup_shards.h"
 #include "port/proc.h"
+#include "scratch.h"
 
 /* Options in the order of the command's table. */
 enum { NODE, RATE, SECRET_FILE, LIST, VERIFY, EXPIRE, DRILL, TAR };
@@ -37,6 +38,7 @@ size_parse(const char *text, uint64_t *out)
 typedef struct Shown {
 	Progress progress;
 	const CopyJob *job;
+	kv_client *client;
 } Shown;
 
 static Status
@@ -50,6 +52,19 @@ show_progress(void *arg, uint64_t bytes, uint64_t of)
 						   : ST_OK;
 }
 
+/* A server that has become a shard meanwhile may have given keys away. */
+static Status
+check_still_alone(void *arg)
+{
+	const Shown *s = arg;
+	kv_shard_map m;
+	bool shard = kv_shards(s->client, 0, &m) == KV_OK && m.self != 0;
+
+	kv_shards_free(&m);
+	return shard ? status_fail(ST_BUSY, "the server has become one of several shards meanwhile: run it again")
+				 : ST_OK;
+}
+
 static void
 show_backup(Ctl *ctl, const char *root, const Backup *b, const CopyJob *job)
 {
@@ -60,7 +75,7 @@ show_backup(Ctl *ctl, const char *root, const Backup *b, const CopyJob *job)
 
 	if (ctl->quiet)
 		return;
-	(person ? moment_text : moment_text_utc)(b->began_ms, moment);
+	(person ? moment_text_exact : moment_text_utc)(b->began_ms, moment);
 	if (!person) {
 		output_begin(&ctl->out, 7, columns);
 		output_row(&ctl->out, (Cell[]){ CELL_OF_STR(b->id), CELL_OF_STR(moment), CELL_OF_U64(b->end),
@@ -77,115 +92,181 @@ show_backup(Ctl *ctl, const char *root, const Backup *b, const CopyJob *job)
 			new_size, root);
 }
 
-/* leader: NULL if there is none to tell. */
 static int
-copy(Ctl *ctl, const Repo *repo, CopyJob *job, const char *leader)
+copy(Ctl *ctl, const Repo *repo, CopyJob *job, Backup *out)
 {
-	Shown shown = { .job = job };
-	Backup b;
+	Shown shown = { .job = job, .client = ctl->client };
 	Status st;
 
 	job->progress = show_progress;
+	job->approve = job->shard == 0 ? check_still_alone : NULL;
 	job->arg = &shown;
 	progress_start(&shown.progress, isatty(STDERR_FILENO) && !ctl->quiet, 0, "copied");
 	shown.progress.unit = "file";
-	st = backup_copy(repo, job, &b);
+	st = backup_copy(repo, job, out);
+	job->arg = NULL;
 	if (shown.progress.shown)
 		fputs("\r\033[K", stderr);
-	if (st == ST_OK) {
-		show_backup(ctl, repo->root, &b, job);
-		if (leader != NULL && backup_tell(b.control.cluster_id, leader, job->via,
-										  &(Hold){ HOLD_BACKUP, b.end, b.began_ms, { NULL, 0 } }) != ST_OK)
-			ctl_warn(ctl, status_detail()); /* the figures of the server will not show it */
-	}
-	backup_free(&b);
+	backup_free(out);
 	return (int) st;
 }
 
+/* First as nodes do, which is faster; then with the login of the client. *linked: it was the second way. */
+static int
+copy_from(Ctl *ctl, const Repo *repo, CopyJob *job, Backup *out, bool *linked)
+{
+	SourceLink link = { .client = NULL };
+	int code = copy(ctl, repo, job, out);
+
+	*linked = source_may_link(code) && job->files == 0 && !ctl_interrupted;
+	if (!*linked)
+		return code;
+	code = source_link_open(&link, ctl->client, job->address);
+	job->via = &link.link;
+	if (code == KV_OK)
+		code = copy(ctl, repo, job, out);
+	job->via = NULL;
+	source_link_close(&link);
+	return code;
+}
+
 int
-backup_fail(Ctl *ctl, const Repo *repo, int code)
+backup_fail(Ctl *ctl, const char *root, int code)
 {
 	if (code != KV_NO_SPACE)
 		return ctl_fail(ctl, code);
-	(void) status_prefix(ST_NO_SPACE, "\"%s\"", repo->root);
+	(void) status_prefix(ST_NO_SPACE, "\"%s\"", root);
 	return ctl_fail_hint(ctl, code,
 						 "free disk space there (kvctl backup FOLDER --expire AGE), then run it again");
 }
 
-int
-backup_into(Ctl *ctl, const Repo *repo, const kv_bytes *node, uint64_t rate)
+/* *led: a leader has answered. An exit code. */
+static int
+ask_leader(Ctl *ctl, const char *root, SourceState *state, bool *led)
 {
-	char address[SOURCE_ADDRESS_MAX], own[SOURCE_ADDRESS_MAX];
-	CopyJob job = { .address = address, .rate = rate };
-	const char *leader = own;
-	SourceLink link;
-	int code = EXIT_DONE;
-	kv_client *client = ctl_client(ctl, &code);
+	static const uint8_t none[16];
+	int code = source_ask(ctl->client, state);
 
-	if (client == NULL)
-		return code;
-	code = source_node(ctl, client, node, address, own, sizeof own);
-	if (code != EXIT_DONE)
-		return code;
-	if (source_position(ctl, client, &job.at_least, own, sizeof own) != KV_OK) {
-		leader = NULL;
+	*led = code == KV_OK;
+	if (code == KV_DENIED || code == KV_LOGIN_NEEDED || memcmp(state->cluster_id, none, sizeof none) == 0)
+		return backup_fail(ctl, root, code);
+	if (code != KV_OK)
 		ctl_warn(
 			ctl,
 			"no leader answers: the backup has what this node knows, which may not be the newest writes");
-	}
-	code = copy(ctl, repo, &job, leader);
-	if ((code == ST_CANNOT_CONNECT || code == ST_TIMEOUT) && job.files == 0 && node == NULL &&
-		strcmp(address, own) != 0) {
-		snprintf(address, sizeof address, "%s", own);
-		code = copy(ctl, repo, &job, leader);
-	}
-	if (source_may_link(code) && job.files == 0 && node == NULL) {
-		source_link(&link, client, job.cluster_id);
-		job.via = &link.link;
-		code = copy(ctl, repo, &job, leader);
-		kv_value_free(&link.answer);
-	}
-	return code == KV_OK ? EXIT_DONE : backup_fail(ctl, repo, code);
+	else if (state->position == 0)
+		ctl_warn(ctl,
+				 "this older server tells only users with the right monitor how far it is: the backup may "
+				 "lack the newest writes");
+	return EXIT_DONE;
 }
 
-typedef struct Wanted {
-	const kv_bytes *node, *drill;
-	uint64_t rate;
-} Wanted;
-
 static int
-backup_one(Ctl *ctl, const char *root, void *arg)
+back_up(Ctl *ctl, const Repo *repo, const BackupTask *task, SourceState *state)
 {
-	const Wanted *w = arg;
+	char address[SOURCE_ADDRESS_MAX];
+	CopyJob job = { .address = address, .rate = task->rate, .shard = task->shard, .id = task->id };
+	bool led, linked;
+	Backup b;
+	int code = ask_leader(ctl, repo->root, state, &led);
+
+	if (code == EXIT_DONE)
+		code = source_node(ctl, state, task->node, address);
+	if (code != EXIT_DONE)
+		return code;
+	job.at_least = state->position;
+	memcpy(job.cluster_id, state->cluster_id, sizeof job.cluster_id);
+	code = copy_from(ctl, repo, &job, &b, &linked);
+	if ((code == ST_CANNOT_CONNECT || code == ST_TIMEOUT) && job.files == 0 && task->node == NULL &&
+		strcmp(address, led ? state->leader : state->asked) != 0) {
+		job.address = led ? state->leader : state->asked;
+		code = copy_from(ctl, repo, &job, &b, &linked);
+	}
+	if (code != KV_OK)
+		return backup_fail(ctl, repo->root, code);
+	show_backup(ctl, repo->root, &b, &job);
+	if (led &&
+		source_tell(ctl, state, linked, &(Hold){ HOLD_BACKUP, b.end, b.began_ms, { NULL, 0 } }) != KV_OK)
+		ctl_warn(ctl, status_detail()); /* the metrics of the server will not show it */
+	return EXIT_DONE;
+}
+
+int
+backup_into(Ctl *ctl, const char *root, const BackupTask *task)
+{
+	SourceState state = { .position = 0 };
 	Repo repo;
 	int code;
 
-	if (w->drill != NULL)
-		return drill(ctl, root, w->drill->data, w->node);
+	scratch_sweep(ctl, root);
 	if (repo_open_to_write(&repo, root) != ST_OK)
 		return ctl_fail_hint(ctl, KV_USAGE, "");
-	code = backup_into(ctl, &repo, w->node, w->rate);
+	code = back_up(ctl, &repo, task, &state);
 	repo_close(&repo);
+	source_state_free(&state);
 	return code;
+}
+
+/* arg: points to the directory of a drill, or to NULL. */
+static int
+backup_one(Ctl *ctl, const char *root, const BackupTask *task, void *arg)
+{
+	const char *const *drill_dir = arg;
+
+	return *drill_dir != NULL ? drill(ctl, root, *drill_dir, task) : backup_into(ctl, root, task);
+}
+
+int
+backup_check_folder(Ctl *ctl, const char *root)
+{
+	static const char *const slips[][2] = {
+		{ "-", "kvctl backup FOLDER --tar -" },
+		{ "list", "kvctl backup FOLDER --list" },
+		{ "ls", "kvctl backup FOLDER --list" },
+		{ "status", "kvctl backup FOLDER --list" },
+		{ "verify", "kvctl backup FOLDER --verify" },
+		{ "expire", "kvctl backup FOLDER --expire AGE" },
+		{ "drill", "kvctl backup FOLDER --drill DIR" },
+		{ "restore", "kvd -D NEW --restore FOLDER" },
+		{ "help", "kvctl help backup" },
+	};
+
+	for (size_t i = 0; i < sizeof slips / sizeof *slips; i++)
+		if (strcmp(root, slips[i][0]) == 0 && access(root, F_OK) != 0)
+			return ctl_usage(
+				ctl,
+				"\"%s\" would become a new folder. Did you mean %s? For a folder of this name, write ./%s",
+				root, slips[i][1], root);
+	return repo_check_name(root) == ST_OK ? EXIT_DONE : ctl_fail_hint(ctl, KV_USAGE, "");
 }
 
 int
 run_backup(Ctl *ctl, const Args *a)
 {
 	int modes = (a->option[LIST] != NULL) + (a->option[VERIFY] != NULL) + (a->option[EXPIRE] != NULL);
-	Wanted w = { .node = a->option[NODE], .drill = a->option[DRILL] };
+	const char *root = a->positional[0].data,
+			   *drill_dir = a->option[DRILL] != NULL ? a->option[DRILL]->data : NULL;
+	BackupTask task = { .node = a->option[NODE] };
+	bool shards = false;
+	int code;
 
 	if (modes > 1 || (modes == 1 && a->option[TAR] != NULL))
 		return ctl_usage(ctl, "use only one of --list, --verify, --expire and --tar");
 	if (a->option[TAR] != NULL)
-		return repo_tar(ctl, a->positional[0].data, a->option[TAR]->data);
+		return repo_tar(ctl, root, a->option[TAR]->data);
 	if (modes == 1)
-		return repo_command(ctl, a->positional[0].data, a->option[VERIFY] != NULL,
+		return repo_command(ctl, root, a->option[VERIFY] != NULL,
 							a->option[EXPIRE] != NULL ? a->option[EXPIRE]->data : NULL);
-	if (a->option[RATE] != NULL && size_parse(a->option[RATE]->data, &w.rate) != ST_OK)
+	if (a->option[RATE] != NULL && size_parse(a->option[RATE]->data, &task.rate) != ST_OK)
 		return ctl_usage(ctl, "--rate: %s", status_detail());
 	if (source_secret(ctl, a->option[SECRET_FILE]) != ST_OK)
 		return ctl_fail_hint(ctl, KV_USAGE, "");
 	proc_let_others_first();
-	return source_each(ctl, a->positional[0].data, backup_one, &w);
+	code = backup_check_folder(ctl, root);
+	if (code == EXIT_DONE)
+		code = shards_in_use(ctl, &shards);
+	if (code != EXIT_DONE)
+		return code;
+	return shards ? shards_back_up(ctl, root, task, backup_one, (void *) &drill_dir)
+				  : backup_one(ctl, root, &task, (void *) &drill_dir);
 }

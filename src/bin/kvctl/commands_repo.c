@@ -4,10 +4,11 @@
 #include <inttypes.h>
 #include <unistd.h>
 
-#include "backup/archive.h"
 #include "backup/moment.h"
-#include "kvctl.h"
+#include "backup/set.h"
+#include "common/duration.h"
 #include "port/clock.h"
+#include "scratch.h"
 
 static bool
 for_people(const Ctl *ctl)
@@ -22,22 +23,44 @@ fail_here(Ctl *ctl)
 	return ctl_fail_hint(ctl, KV_USAGE, "");
 }
 
-/* "every moment from A to B can be restored" */
+/* For shards that have no span of time in common. *nothing: no backup can be restored either. */
 static Status
-show_windows(FILE *f, const Repo *repo, const char *head)
+show_fallback(FILE *f, const Repo *repo, const char *head, bool *nothing)
+{
+	Buf options = { 0 };
+	Sets sets;
+	Status st = sets_of_shard(repo, &sets);
+
+	if (st == ST_OK)
+		st = sets_advice(&sets, &options);
+	*nothing = options.len == 0;
+	if (st == ST_OK && f != NULL && !*nothing)
+		fprintf(f, "%sall shards can be restored with %.*s\n", head, (int) options.len, options.data);
+	else if (st == ST_OK && f != NULL)
+		fprintf(f, "%snothing can be restored: there is no %s\n", head,
+				sets.sharded ? "complete backup of all shards" : "backup");
+	sets_free(&sets);
+	buf_free(&options);
+	return st;
+}
+
+/* "every moment from A to B can be restored". f NULL: it only finds out whether there is *nothing to restore. */
+static Status
+show_windows(FILE *f, const Repo *repo, const char *head, bool *nothing)
 {
 	Buf windows = { 0 };
 	size_t n;
-	Status st = repo_windows(repo, &windows, &n);
+	Status st = repo_common_windows(repo, &windows, &n);
 	const RepoWindow *w = (const RepoWindow *) (const void *) windows.data;
 
+	*nothing = false;
 	if (st == ST_OK && n == 0)
-		fprintf(f, "%snothing can be restored: there is no backup\n", head);
-	for (size_t i = 0; st == ST_OK && i < n; i++) {
+		st = show_fallback(f, repo, head, nothing);
+	for (size_t i = 0; st == ST_OK && f != NULL && i < n; i++) {
 		char from[MOMENT_TEXT], until[MOMENT_TEXT];
 
-		moment_text(w[i].from_ms, from);
-		moment_text(w[i].until_ms, until);
+		moment_text_exact(w[i].from_ms, from);
+		moment_text_exact(w[i].until_ms, until);
 		fprintf(f, "%severy moment from %s to %s can be restored\n", head, from, until);
 	}
 	buf_free(&windows);
@@ -62,7 +85,7 @@ list_rows(Ctl *ctl, const Repo *repo)
 		repo_backup_dir(repo, id, dir);
 		st = backup_read(dir, &b);
 		if (st == ST_OK) {
-			(for_people(ctl) ? moment_text : moment_text_utc)(b.began_ms, moment);
+			(for_people(ctl) ? moment_text_exact : moment_text_utc)(b.began_ms, moment);
 			output_row(&ctl->out, (Cell[]){ CELL_OF_STR(b.id), CELL_OF_STR(moment), CELL_OF_U64(b.end),
 											CELL_OF_U64(b.nfiles), CELL_OF_U64(b.bytes),
 											CELL_OF_STR(b.version), CELL_OF_STR(repo->root) });
@@ -78,13 +101,14 @@ list(Ctl *ctl, const Repo *repo)
 {
 	static const char *const columns[] = { "backup", "everything_until", "position", "files", "bytes", "kvd",
 										   "folder" };
+	bool nothing;
 	Status st;
 
 	output_begin(&ctl->out, 7, columns);
 	st = list_rows(ctl, repo);
 	output_end(&ctl->out, false);
 	if (st == ST_OK && for_people(ctl))
-		st = show_windows(ctl->out.file, repo, "");
+		st = show_windows(ctl->out.file, repo, "", &nothing);
 	return st == ST_OK ? EXIT_DONE : fail_here(ctl);
 }
 
@@ -117,6 +141,21 @@ tell_damage(void *arg, const char *text)
 }
 
 static int
+verified(Ctl *ctl, const Repo *repo, const char *size)
+{
+	bool nothing;
+
+	if (!ctl->quiet)
+		fprintf(ctl->out.file, "%s read: every byte is as it was written\n", size);
+	if (show_windows(ctl->quiet ? NULL : ctl->out.file, repo, "", &nothing) != ST_OK)
+		return fail_here(ctl);
+	if (!nothing)
+		return EXIT_DONE;
+	(void) status_fail(ST_NOT_FOUND, "\"%s\" has no complete backup: run kvctl backup", repo->root);
+	return fail_here(ctl);
+}
+
+static int
 verify(Ctl *ctl, const Repo *repo)
 {
 	Verifying v = { .ctl = ctl };
@@ -130,12 +169,8 @@ verify(Ctl *ctl, const Repo *repo)
 	if (v.progress.shown)
 		fputs("\r\033[K", stderr);
 	size_text((double) v.bytes, size, sizeof size);
-	if (found == 0 && ctl->quiet)
-		return EXIT_DONE;
-	if (found == 0) {
-		fprintf(ctl->out.file, "%s read: every byte is as it was written\n", size);
-		return show_windows(ctl->out.file, repo, "") == ST_OK ? EXIT_DONE : fail_here(ctl);
-	}
+	if (found == 0)
+		return verified(ctl, repo, size);
 	(void) status_fail(
 		ST_CORRUPT,
 		"damage in %zu place%s. Remove the damaged files, then run kvctl backup: it copies again what "
@@ -151,23 +186,29 @@ expire(Ctl *ctl, const char *root, const char *age)
 {
 	uint64_t ms, bytes, now = clock_wall_ms();
 	char size[24];
+	bool nothing, gone = false;
 	size_t backups;
 	Repo repo;
 	Status st;
 
 	/* A bare number would be milliseconds: whoever forgets the d would lose nearly everything. */
-	if (time_parse(age, &ms) != ST_OK || ms == 0 || ms > now || strspn(age, "0123456789.") == strlen(age))
+	if (duration_parse(slice_str(age), DURATION_NEEDS_UNIT | DURATION_LONG, &ms) != ST_OK)
+		return ctl_usage(ctl, "--expire: expected an age with its unit, such as 14d: %s", status_detail());
+	if (ms == 0 || ms > now)
 		return ctl_usage(ctl, "--expire %s: expected an age with its unit, such as 14d", age);
 	if (repo_open(&repo, root) != ST_OK || repo_open_to_write(&repo, root) != ST_OK)
 		return fail_here(ctl);
-	st = ctl->quiet ? ST_OK : show_windows(ctl->out.file, &repo, "before: ");
+	st = ctl->quiet ? ST_OK : show_windows(ctl->out.file, &repo, "before: ", &nothing);
 	if (st == ST_OK)
-		st = repo_expire(&repo, now - ms, &backups, &bytes);
+		st = repo_expire(&repo, now - ms, &backups, &bytes, &gone);
 	if (st == ST_OK && !ctl->quiet) {
 		size_text((double) bytes, size, sizeof size);
 		fprintf(ctl->out.file, "removed %zu backup%s and %s of files that no other one needs\n", backups,
 				backups == 1 ? "" : "s", size);
-		st = show_windows(ctl->out.file, &repo, "now:    ");
+		if (gone)
+			fprintf(ctl->out.file, "now:    nothing is left of this shard, which was removed\n");
+		else
+			st = show_windows(ctl->out.file, &repo, "now:    ", &nothing);
 	}
 	repo_close(&repo);
 	return st == ST_OK ? EXIT_DONE : fail_here(ctl);
@@ -190,22 +231,18 @@ repo_tar(Ctl *ctl, const char *root, const char *path)
 	BackupSink to = { .write = write_out };
 	OutFile out = { 0 };
 	Repo repo;
-	Backup b = { .nfiles = 0 };
 	Status st = repo_open(&repo, root);
 
 	if (st == ST_OK)
 		st = repo_undivided(root);
-	if (st == ST_OK)
-		st = repo_find(&repo, NULL, &b);
 	if (st == ST_OK && strcmp(path, "-") != 0)
 		st = outfile_open(&out, path);
 	if (st == ST_OK) {
 		to.arg = strcmp(path, "-") != 0 ? out.file : stdout;
-		st = backup_tar(&repo, &b, &to);
+		st = backup_tar(&repo, &to);
 		if (to.arg != stdout && outfile_close(&out, st == ST_OK) != ST_OK && st == ST_OK)
 			st = ST_IO_ERROR;
 	}
-	backup_free(&b);
 	return st == ST_OK ? EXIT_DONE : fail_here(ctl);
 }
 
@@ -214,6 +251,7 @@ one_repository(Ctl *ctl, const char *root, bool verifying, const char *age)
 {
 	Repo repo;
 
+	scratch_sweep(ctl, root);
 	if (age != NULL)
 		return expire(ctl, root, age);
 	if (repo_open(&repo, root) != ST_OK)
@@ -223,44 +261,24 @@ one_repository(Ctl *ctl, const char *root, bool verifying, const char *age)
 
 /* ---- a folder with one of them for each shard */
 
-typedef struct Next {
-	const char *after;
-	char name[FS_PATH_MAX];
-} Next;
-
-/* The first one in the order of names that comes behind `after`. */
-static Status
-note_next(void *arg, const char *name)
+/* Each shard of the newest set needs its folder. */
+static int
+verify_members(Ctl *ctl, const char *root)
 {
-	Next *n = arg;
+	Sets sets;
+	int code = sets_of_root(root, &sets) == ST_OK ? EXIT_DONE : fail_here(ctl);
+	const BackupSet *set = code == EXIT_DONE ? sets_newest(&sets, false) : NULL;
+	size_t n = 0;
+	const SetMember *m = set != NULL ? set_members(set, &n) : NULL;
 
-	if (strcmp(name, n->after) > 0 && (n->name[0] == '\0' || strcmp(name, n->name) < 0))
-		snprintf(n->name, sizeof n->name, "%s", name);
-	return ST_OK;
-}
-
-static bool
-next_name(const char *root, char name[FS_PATH_MAX])
-{
-	Next n = { .after = name };
-
-	if (fs_list(root, note_next, &n) != ST_OK || n.name[0] == '\0')
-		return false;
-	memcpy(name, n.name, sizeof n.name);
-	return true;
-}
-
-bool
-repo_next_part(const char *root, char *name, char *path)
-{
-	Repo repo;
-
-	while (next_name(root, name)) {
-		snprintf(path, FS_PATH_MAX, "%.400s/%.100s", root, name);
-		if (repo_open(&repo, path) == ST_OK)
-			return true;
-	}
-	return false;
+	for (size_t i = 0; i < n; i++)
+		if (sets_folder(&sets, m[i].cluster_id) == NULL) {
+			(void) status_fail(ST_NOT_FOUND, "\"%s\" lacks the backups of shard %s: run kvctl backup", root,
+							   m[i].name);
+			code = fail_here(ctl);
+		}
+	sets_free(&sets);
+	return code;
 }
 
 int
@@ -281,5 +299,7 @@ repo_command(Ctl *ctl, const char *root, bool verifying, const char *age)
 		one = one_repository(ctl, path, verifying, age);
 		code = one > code ? one : code;
 	}
+	if (verifying && code == EXIT_DONE)
+		code = verify_members(ctl, root);
 	return found > 0 ? code : one_repository(ctl, root, verifying, age);
 }

@@ -6,16 +6,12 @@
  * all are complete before anything is changed here.
  */
 #include <inttypes.h>
-#include <stdlib.h>
-#include <sys/stat.h>
-#include <unistd.h>
 
-#include "backup/archive.h"
 #include "backup/moment.h"
-#include "scratch.h"
+#include "restore_sources.h"
 
 /* Options in the order of the command's table. */
-enum { PREFIX, AS, TIME, LSN, REPLACE };
+enum { PREFIX, AS, TIME, LSN, REPLACE, BACKUP, WORK_DIR };
 
 #define BATCH_BYTES (256u << 10)
 
@@ -29,11 +25,6 @@ typedef struct Restoring {
 	bool replace; /* what is there goes when the first copy has something to bring */
 	uint64_t keys;
 } Restoring;
-
-/* A folder with the backups of one server or shard, and the copy that is made there. */
-typedef struct Source {
-	char root[CTL_PATH_MAX], dir[CTL_PATH_MAX];
-} Source;
 
 static int
 flush(Restoring *r)
@@ -53,6 +44,8 @@ copy_item(Restoring *r, const kv_item *item)
 	kv_bytes key;
 	int code;
 
+	if (ctl_interrupted)
+		return status_fail(ST_CLOSED, "interrupted");
 	buf_clear(&r->key);
 	KV_TRY(buf_append(&r->key, r->as.data, r->as.len));
 	KV_TRY(buf_append(&r->key, (const char *) item->key.data + r->prefix.len, item->key.len - r->prefix.len));
@@ -126,7 +119,7 @@ copy_from(Restoring *r, const char *dir)
 
 	if (from != NULL) {
 		code = look_for(from, &r->prefix); /* a wrong prefix or moment must not delete what is there */
-		if (code == KV_OK && r->keys == 0)
+		if (code == KV_OK && r->keys == 0 && !ctl_interrupted)
 			code = make_room(r);
 		if (code == KV_OK)
 			code = copy_all(r, from);
@@ -140,109 +133,49 @@ copy_from(Restoring *r, const char *dir)
 }
 
 static int
-make_copy(Restoring *r, Source *s, const char *const *more)
+restore_from(Restoring *r, const RestoreWish *w)
 {
-	Buf said = { 0 };
+	Buf list = { 0 };
+	ScratchDir *copies;
 	int code;
 
-	if ((size_t) snprintf(s->dir, sizeof s->dir, "%s/restored-%ld", s->root, (long) getpid()) >=
-		sizeof s->dir)
-		return ctl_usage(r->ctl, "the name of the folder is too long");
-	if (mkdir(s->dir, 0700) != 0) {
-		(void) status_fail_errno(ST_IO_ERROR, "cannot make \"%s\", for the copy", s->dir);
-		s->dir[0] = '\0';
-		return ctl_fail_hint(r->ctl, KV_USAGE, "");
+	scratch_defer_signals();
+	code = restore_make_copies(r->ctl, w, &list);
+	copies = (ScratchDir *) (void *) list.data;
+	for (size_t i = 0; i < list.len / sizeof *copies; i++) {
+		if (code == EXIT_DONE)
+			code = copy_from(r, copies[i].path);
+		scratch_drop(r->ctl, &copies[i]);
 	}
-	code = scratch_restore(r->ctl, s->root, s->dir, more, &said);
-	buf_free(&said);
-	return code;
-}
-
-static int
-restore_from(Restoring *r, Source *sources, size_t n, const char *const *more)
-{
-	int code = EXIT_DONE;
-
-	for (size_t i = 0; code == EXIT_DONE && i < n; i++)
-		code = make_copy(r, &sources[i], more);
-	for (size_t i = 0; code == EXIT_DONE && i < n; i++)
-		code = copy_from(r, sources[i].dir);
-	for (size_t i = 0; i < n; i++)
-		if (sources[i].dir[0] != '\0')
-			scratch_remove(r->ctl, sources[i].dir);
+	buf_free(&list);
+	scratch_resume_signals();
 	if (code != EXIT_DONE || r->keys > 0)
 		return code;
 	(void) status_fail(ST_NOT_FOUND, "the backup has no key that begins so: nothing was changed");
 	return ctl_fail(r->ctl, KV_NOT_FOUND);
 }
 
-/* ---- which folders */
-
-/* Backups from before there were shards stand beside those of the shards: is it a moment of theirs? */
-static bool
-has_moment(const char *root, const char *time)
-{
-	Buf windows = { 0 };
-	bool has = false;
-	uint64_t ms;
-	size_t n;
-	Repo repo;
-
-	if (repo_open(&repo, root) != ST_OK || moment_parse(time, &ms) != ST_OK ||
-		repo_windows(&repo, &windows, &n) != ST_OK)
-		n = 0;
-	for (size_t i = 0; i < n; i++) {
-		const RepoWindow *w = (const RepoWindow *) (const void *) windows.data + i;
-
-		has = has || (ms >= w->from_ms && ms <= w->until_ms);
-	}
-	buf_free(&windows);
-	return has;
-}
-
-static Status
-add_source(Buf *sources, const char *root)
-{
-	Source s = { .dir = "" };
-
-	if ((size_t) snprintf(s.root, sizeof s.root, "%s", root) >= sizeof s.root)
-		return status_fail(ST_USAGE, "the name of the folder is too long");
-	return buf_append(sources, &s, sizeof s);
-}
-
-/* Those of all shards, or `root` itself. A log position is one of a single log. */
-static Status
-find_sources(const char *root, const Args *a, Buf *sources)
-{
-	char part[FS_PATH_MAX], name[FS_PATH_MAX] = "";
-
-	if (a->option[LSN] == NULL && (a->option[TIME] == NULL || !has_moment(root, a->option[TIME]->data)))
-		while (repo_next_part(root, name, part))
-			KV_TRY(add_source(sources, part));
-	return sources->len > 0 ? ST_OK : add_source(sources, root);
-}
-
 static int
-restore_into(Restoring *r, const Args *a)
+take_wish(Ctl *ctl, const Args *a, RestoreWish *w)
 {
-	const char *more[4] = { NULL };
-	Buf sources = { 0 };
-	size_t n = 0;
-	int code;
+	const char *text[WORK_DIR + 1];
 
-	if (a->option[TIME] != NULL || a->option[LSN] != NULL) {
-		more[n++] = a->option[TIME] != NULL ? "--time" : "--lsn";
-		more[n++] = a->option[TIME] != NULL ? a->option[TIME]->data : a->option[LSN]->data;
-	}
-	if (find_sources(a->positional[0].data, a, &sources) != ST_OK) {
-		buf_free(&sources);
-		return ctl_fail_hint(r->ctl, KV_USAGE, "");
-	}
-	/* Of one shard its keys are wanted, whoever had them then; of all of them, each key once. */
-	more[n] = sources.len == sizeof(Source) ? "--anyway" : "--apart";
-	code = restore_from(r, (Source *) (void *) sources.data, sources.len / sizeof(Source), more);
-	buf_free(&sources);
-	return code;
+	for (int i = 0; i <= WORK_DIR; i++)
+		text[i] = a->option[i] != NULL ? a->option[i]->data : NULL;
+	*w = (RestoreWish){
+		.root = a->positional[0].data, .backup = text[BACKUP], .lsn = text[LSN], .work_dir = text[WORK_DIR]
+	};
+	if ((text[TIME] != NULL) + (text[LSN] != NULL) + (text[BACKUP] != NULL) > 1)
+		return ctl_usage(ctl, "use only one of --time, --lsn and --backup");
+	if (w->root[0] == '\0' || (w->work_dir != NULL && w->work_dir[0] == '\0'))
+		return ctl_usage(ctl, "the name of a folder is empty");
+	if (text[TIME] != NULL && moment_is_backup_id(text[TIME]))
+		w->backup = text[TIME];
+	else if (text[TIME] != NULL && moment_ask("kvctl", text[TIME], &w->time_ms) != ST_OK)
+		return ctl_fail_hint(ctl, KV_USAGE, "");
+	else if (text[TIME] != NULL && w->time_ms == 0)
+		return ctl_usage(ctl, "--time %s: no backup is so old", text[TIME]);
+	return EXIT_DONE;
 }
 
 int
@@ -250,15 +183,17 @@ run_restore(Ctl *ctl, const Args *a)
 {
 	const kv_bytes *prefix = a->option[PREFIX], *as = a->option[AS] != NULL ? a->option[AS] : prefix;
 	Restoring r = { .ctl = ctl };
-	int code = EXIT_DONE;
+	RestoreWish wish;
 	kv_shard_map m;
+	int code;
 
 	if (prefix == NULL || prefix->len == 0)
 		return ctl_usage(ctl, "name the keys: --prefix P. For everything: kvd -D NEW --restore FOLDER");
 	if (as->len == 0 && a->option[REPLACE] != NULL)
 		return ctl_usage(ctl, "--as is empty, so --replace would delete every key: name a prefix");
-	if (a->option[TIME] != NULL && a->option[LSN] != NULL)
-		return ctl_usage(ctl, "use only one of --time and --lsn");
+	code = take_wish(ctl, a, &wish);
+	if (code != EXIT_DONE)
+		return code;
 	r.to = ctl_client(ctl, &code);
 	if (r.to == NULL)
 		return code;
@@ -271,7 +206,7 @@ run_restore(Ctl *ctl, const Args *a)
 		return ctl_fail(ctl, KV_OUT_OF_MEMORY);
 	r.replace = a->option[REPLACE] != NULL;
 	code = r.replace ? KV_OK : make_room(&r); /* before the long part */
-	code = code == KV_OK ? restore_into(&r, a) : ctl_fail_hint(ctl, code, "");
+	code = code == KV_OK ? restore_from(&r, &wish) : ctl_fail_hint(ctl, code, "");
 	kv_batch_free(r.batch);
 	buf_free(&r.key);
 	if (code == EXIT_DONE)

@@ -9,8 +9,7 @@
 #include <stdlib.h>
 #include <sys/stat.h>
 
-#include "backup/repository.h"
-#include "kvctl.h"
+#include "backup_source.h"
 #include "scratch.h"
 
 #define HASH_TEXT 16
@@ -71,14 +70,13 @@ compare(Ctl *ctl, const char *said, const Contents *server)
 }
 
 int
-drill(Ctl *ctl, const char *root, const char *dir, const kv_bytes *node)
+drill(Ctl *ctl, const char *root, const char *dir, const BackupTask *task)
 {
 	Contents server = { .at = 0 };
 	int code = EXIT_DONE;
 	kv_client *client = ctl_client(ctl, &code);
 	Buf said = { 0 };
 	char lsn[24];
-	Repo repo;
 
 	if (client == NULL)
 		return code;
@@ -87,13 +85,10 @@ drill(Ctl *ctl, const char *root, const char *dir, const kv_bytes *node)
 								 "cannot make \"%s\", where the backup is to be restored for the test", dir);
 		return ctl_fail_hint(ctl, KV_USAGE, "name a directory that does not exist");
 	}
+	scratch_defer_signals();
 	code = ask_server(ctl, client, &server);
-	if (code == EXIT_DONE && repo_open_to_write(&repo, root) != ST_OK)
-		code = ctl_fail_hint(ctl, KV_USAGE, "");
-	else if (code == EXIT_DONE) {
-		code = backup_into(ctl, &repo, node, 0);
-		repo_close(&repo);
-	}
+	if (code == EXIT_DONE)
+		code = backup_into(ctl, root, task);
 	if (code == EXIT_DONE) {
 		snprintf(lsn, sizeof lsn, "%" PRIu64, server.at + 1);
 		code = scratch_restore(ctl, root, dir,
@@ -103,5 +98,6 @@ drill(Ctl *ctl, const char *root, const char *dir, const kv_bytes *node)
 		code = compare(ctl, (const char *) said.data, &server);
 	buf_free(&said);
 	scratch_remove(ctl, dir);
+	scratch_resume_signals();
 	return code;
 }

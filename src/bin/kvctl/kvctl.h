@@ -7,6 +7,7 @@
  * commands_shard.c commands_shard_change.c commands_backup.c commands_archive.c backup_source.c commands_user.c
  *                                            what talks to a server
  * commands_repo.c                            what folders of backups hold
+ * backup_shards.h restore_sources.h          backups of several shards as one set
  * commands_restore.c drill.c scratch.h       what restores a copy for a while
  * answer_table.c                             tables in its answers
  * control.c control_leader.c pidfile.c address.c
@@ -97,7 +98,6 @@ typedef struct Ctl {
 	kv_client *client;             /* made by ctl_client() */
 	bool administers;              /* the command may take a reserved connection */
 	Output out;
-	bool one_shard;                /* client is one of several shards', and asks it alone */
 	const char *command;           /* being run, for messages */
 	bool shell;                    /* one of many commands: no exits, messages as they fit a session */
 	const char *exe;               /* argv[0] */
@@ -330,26 +330,12 @@ bool cluster_node_to_copy(kv_client *client, const char *wanted, char *address, 
 /* Where clients reach the leader, as the node that answers knows it. False: there is none. */
 bool cluster_leader(kv_client *client, char *address, size_t size);
 
-/* --- commands_backup.c: of the cluster that ctl->client is connected to; an exit code --- */
-struct Repo;
-int backup_into(Ctl *ctl, const struct Repo *repo, const kv_bytes *node, uint64_t rate);
-/* As ctl_fail(); where the disk with the backups is full, it says so: the server's is not meant. */
-int backup_fail(Ctl *ctl, const struct Repo *repo, int code);
-
 /* --- control.c: the kvd that belongs to this program --- */
 void kvd_path(const Ctl *ctl, char *out, size_t size);
-
-/* --- drill.c: restore what `root` has into `dir`, compare it with the server, remove it; an exit code --- */
-int drill(Ctl *ctl, const char *root, const char *dir, const kv_bytes *node);
 
 /* --- commands_repo.c: look at a folder of backups, or expire what is older than `age` (NULL: do not) --- */
 int repo_tar(Ctl *ctl, const char *root, const char *path); /* the newest backup; "-": standard output */
 int repo_command(Ctl *ctl, const char *root, bool verifying, const char *age);
-/*
- * The next folder in `root` with the backups of a shard, in the order of names: behind `name`, which is "" at first,
- * and then its own. False: there are no more. Both have FS_PATH_MAX bytes.
- */
-bool repo_next_part(const char *root, char *name, char *path);
 
 /* --- commands_user.c: call each() with the name of every user; of none if the server does not tell them --- */
 void users_each(Ctl *ctl, void (*each)(void *arg, const char *name), void *arg);

@@ -2,6 +2,7 @@
  * scratch.c - kvd run by kvctl on a directory that goes away again.
  *
  * The server dies with kvctl where the system can do that; it listens on the loopback alone, at a port of its choice.
+ * Variables of the environment are meant for the real server, so neither the copy nor its client sees them.
  */
 #include "scratch.h"
 
@@ -9,25 +10,74 @@
 #include <fcntl.h>
 #include <signal.h>
 #include <stdlib.h>
-#include <sys/stat.h>
 #include <sys/wait.h>
 #include <time.h>
 #include <unistd.h>
 
 #include "port/clock.h"
-#include "port/fs.h"
 #include "port/proc.h"
 
 #define TEXT_MAX 65536
 #define MORE_MAX 8
 #define START_NS UINT64_C(600000000000)
 
-static _Noreturn void
-become(const char *kvd, const char *const *argv)
+extern char **environ; /* NOLINT(readability-redundant-declaration): POSIX has it in no header */
+
+/* Those that say how much memory and disk a server may take on this machine hold for the copy, too. */
+static bool
+is_hidden(const char *variable)
 {
+	static const char *const kept[] = { "KVD_BLOCK_CACHE_SIZE=", "KVD_MEMTABLE_SIZE=",  "KVD_MEMTABLE_COUNT=",
+										"KVD_WAL_BUFFERS=",      "KVD_METADATA_SIZE=",  "KVD_HUGE_PAGES=",
+										"KVD_DISK_RESERVE=",     "KVD_MAX_CONNECTIONS=" };
+	static const char *const hidden[] = { "KVD_",
+										  "NOTIFY_SOCKET=", "HOME=" }; /* HOME has the file of passwords */
+	bool is = false;
+
+	for (size_t i = 0; i < sizeof hidden / sizeof *hidden; i++)
+		is = is || strncmp(variable, hidden[i], strlen(hidden[i])) == 0;
+	for (size_t i = 0; i < sizeof kept / sizeof *kept; i++)
+		is = is && strncmp(variable, kept[i], strlen(kept[i])) != 0;
+	return is;
+}
+
+/* To be freed. NULL: no memory. */
+static char **
+private_environment(void)
+{
+	size_t n = 0, kept = 0;
+	char **list;
+
+	while (environ[n] != NULL)
+		n++;
+	list = (char **) calloc(n + 1, sizeof *list);
+	for (size_t i = 0; list != NULL && i < n; i++)
+		if (!is_hidden(environ[i]))
+			list[kept++] = environ[i];
+	return list;
+}
+
+/* In a process group of its own: Ctrl-C is for kvctl, which ends the copy and removes it. */
+static _Noreturn void
+become(const char *kvd, const char *const *argv, pid_t parent)
+{
+	char **list = private_environment();
+
+	(void) proc_die_with_parent(parent);
+	(void) setpgid(0, 0);
+	(void) signal(SIGTTOU, SIG_IGN); /* it writes its failures to the terminal */
+	if (list != NULL)
+		environ = list;
 	execvp(kvd, (char *const *) (uintptr_t) argv);
 	fprintf(stderr, "kvctl: cannot run %s: %s\n", kvd, strerror(errno));
 	_exit(127);
+}
+
+static int
+cannot_run(Ctl *ctl, const char *kvd)
+{
+	(void) status_fail_errno(ST_IO_ERROR, "cannot run %s", kvd);
+	return ctl_fail_hint(ctl, KV_USAGE, "");
 }
 
 int
@@ -36,12 +86,18 @@ scratch_restore(Ctl *ctl, const char *root, const char *dir, const char *const *
 	char kvd[CTL_PATH_MAX], piece[4096];
 	int fds[2], status = 0;
 	ssize_t n;
-	pid_t pid;
+	pid_t parent = getpid(), pid;
 
 	kvd_path(ctl, kvd, sizeof kvd);
-	if (pipe(fds) != 0 || (fflush(NULL), pid = fork()) < 0) {
-		(void) status_fail_errno(ST_IO_ERROR, "cannot run %s", kvd);
-		return ctl_fail_hint(ctl, KV_USAGE, "");
+	if (pipe(fds) != 0)
+		return cannot_run(ctl, kvd);
+	(void) fflush(NULL);
+	pid = fork();
+	if (pid < 0) {
+		status = cannot_run(ctl, kvd);
+		(void) close(fds[0]);
+		(void) close(fds[1]);
+		return status;
 	}
 	if (pid == 0) {
 		const char *argv[MORE_MAX + 6] = { kvd, "-D", dir, "--restore", root };
@@ -51,38 +107,21 @@ scratch_restore(Ctl *ctl, const char *root, const char *dir, const char *const *
 		(void) dup2(fds[1], STDOUT_FILENO);
 		(void) close(fds[0]);
 		(void) close(fds[1]);
-		become(kvd, argv);
+		become(kvd, argv, parent);
 	}
 	(void) close(fds[1]);
-	while ((n = read(fds[0], piece, sizeof piece)) > 0 || (n < 0 && errno == EINTR))
+	while (!ctl_interrupted && ((n = read(fds[0], piece, sizeof piece)) > 0 || (n < 0 && errno == EINTR)))
 		if (n > 0 && said->len < TEXT_MAX && buf_append(said, piece, (size_t) n) != ST_OK)
 			break;
 	(void) close(fds[0]);
+	if (ctl_interrupted) {
+		(void) kill(-pid, SIGKILL);
+		(void) kill(pid, SIGKILL); /* it may not have its group yet */
+	}
 	while (waitpid(pid, &status, 0) < 0 && errno == EINTR)
 		;
 	return WIFEXITED(status) && WEXITSTATUS(status) == 0 && buf_append(said, "", 1) == ST_OK ? EXIT_DONE
 																							 : EXIT_USAGE;
-}
-
-/* What kvd makes: files, and folders with files. */
-static Status
-remove_one(void *arg, const char *name)
-{
-	const char *dir = arg;
-	char path[FS_PATH_MAX];
-	struct stat st;
-
-	snprintf(path, sizeof path, "%.380s/%.120s", dir, name);
-	if (lstat(path, &st) == 0 && S_ISDIR(st.st_mode))
-		return fs_remove_dir(path);
-	return fs_unlink(path);
-}
-
-void
-scratch_remove(Ctl *ctl, const char *dir)
-{
-	if (fs_list(dir, remove_one, (void *) (uintptr_t) dir) != ST_OK || rmdir(dir) != 0)
-		ctl_warn(ctl, "the directory of the restored copy could not be removed: remove it yourself");
 }
 
 /* ---- as a server */
@@ -93,18 +132,27 @@ is_ready(const char *dir, PidFile *p)
 	return pidfile_read(dir, p) == ST_OK && strcmp(p->state, "ready") == 0 && p->port > 0;
 }
 
+/* The copy has the users of the backup. The key in its directory makes kvctl an administrator there. */
 static kv_client *
-connect_to(Ctl *ctl, const PidFile *p)
+connect_to(Ctl *ctl, const char *dir, const PidFile *p)
 {
-	char uri[64];
-	kv_client *c;
+	char uri[80], **own = environ, **list = private_environment();
+	kv_client *c = NULL;
 	int code;
 
-	snprintf(uri, sizeof uri, "kv://127.0.0.1:%d/?timeout=60s", p->port);
-	code = kv_connect(&c, uri, "kvctl");
+	snprintf(uri, sizeof uri, "kv://127.0.0.1:%d/?timeout=60s&sslmode=disable", p->port);
+	environ = list != NULL ? list : own;
+	code = kv_open(&c, uri, "kvctl");
+	if (code == KV_OK)
+		code = ctl_key_login(dir, c);
+	if (code == KV_OK)
+		code = kv_reconnect(c);
+	environ = own;
+	free((void *) list);
 	if (code == KV_OK)
 		return c;
 	(void) ctl_fail(ctl, code);
+	kv_close(c);
 	return NULL;
 }
 
@@ -120,6 +168,11 @@ scratch_start(Ctl *ctl, const char *dir, pid_t *pid)
 	kvd_path(ctl, kvd, sizeof kvd);
 	fflush(NULL);
 	*pid = fork();
+	if (*pid < 0) {
+		*pid = 0;
+		(void) cannot_run(ctl, kvd);
+		return NULL;
+	}
 	if (*pid == 0) {
 		const char *argv[] = { kvd,
 							   "-D",
@@ -134,18 +187,20 @@ scratch_start(Ctl *ctl, const char *dir, pid_t *pid)
 							   "log_level=warning",
 							   NULL };
 
-		(void) proc_die_with_parent(parent);
 		/* Its port is nobody's business. What goes wrong is on standard error. */
 		(void) dup2(open("/dev/null", O_WRONLY), STDOUT_FILENO);
-		become(kvd, argv);
+		become(kvd, argv, parent);
 	}
-	while (*pid > 0 && clock_mono_ns() < until && waitpid(*pid, NULL, WNOHANG) == 0) {
-		if (is_ready(dir, &p))
-			return connect_to(ctl, &p);
+	while (*pid > 0 && clock_mono_ns() < until && !ctl_interrupted) {
+		if (waitpid(*pid, NULL, WNOHANG) == *pid)
+			*pid = 0;
+		else if (is_ready(dir, &p))
+			return connect_to(ctl, dir, &p);
 		nanosleep(&nap, NULL);
 	}
-	(void) status_fail(ST_STARTING, "the restored copy did not start");
-	(void) ctl_fail_hint(ctl, KV_USAGE, "");
+	(void) status_fail(ST_STARTING, "the temporary copy in \"%s\" did not start", dir);
+	if (!ctl_interrupted)
+		(void) ctl_fail_hint(ctl, KV_USAGE, "if that is no local disk, name one with --work-dir DIR");
 	return NULL;
 }
 

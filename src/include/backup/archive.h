@@ -73,16 +73,11 @@ typedef struct RepoWindow {
 KV_CHECK Status repo_windows(const Repo *r, Buf *windows, size_t *n);
 
 /*
- * Remove backups that were done before that time, but never the newest, then files and log that no backup needs.
- * *backups, *bytes: what went.
+ * Remove backups that were done before that time, but never the newest, nor one that the newest set needs; then files
+ * and log that no backup needs. *backups, *bytes: what went. A shard that was removed before that time loses its whole
+ * folder: *gone, and r is closed.
  */
-KV_CHECK Status repo_expire(const Repo *r, uint64_t before_ms, size_t *backups, uint64_t *bytes);
-
-/*
- * The newest backup was made while keys passed between shards: it does not belong together with those of the others,
- * and is restored only if it is asked for.
- */
-KV_CHECK Status repo_mark_apart(const Repo *r);
+KV_CHECK Status repo_expire(Repo *r, uint64_t before_ms, size_t *backups, uint64_t *bytes, bool *gone);
 
 /*
  * Every byte of all backups and of the archived log, each file once. Goes on behind damage, which `finding` is told;

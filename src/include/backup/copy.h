@@ -16,10 +16,14 @@ typedef struct CopyJob {
 	/* Instead of a connection of its own: one that is open, and the cluster that it leads to. NULL: its own. */
 	const FetchClient *via;
 	uint8_t cluster_id[16];
-	Lsn at_least;  /* everything below has to be in it; 0: what the node has */
-	uint64_t rate; /* most bytes in a second; 0: no bound */
+	uint16_t shard; /* 0: the server is not one of several */
+	const char *id; /* that the backups of a set share; NULL: the time when this one is done */
+	Lsn at_least;   /* everything below has to be in it; 0: what the node has */
+	uint64_t rate;  /* most bytes in a second; 0: no bound */
 	/* Told now and then: bytes copied, of how many. Not OK ends it. */
 	Status (*progress)(void *arg, uint64_t bytes, uint64_t of);
+	/* Asked before the backup gets its name. Not OK: there is no backup. NULL: nobody is asked. */
+	Status (*approve)(void *arg);
 	void *arg;
 	/* out */
 	uint64_t files, new_files, new_bytes; /* tables and value files; those that were not there yet */

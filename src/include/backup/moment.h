@@ -14,6 +14,8 @@
 
 /* "2026-12-18 14:59:07 CET": by the time zone of this process (TZ). */
 void moment_text(uint64_t ms, char out[MOMENT_TEXT]);
+/* The same with milliseconds, if it has any: for a moment that somebody may give to --time. */
+void moment_text_exact(uint64_t ms, char out[MOMENT_TEXT]);
 /* "2026-12-18T13:59:07Z": for programs. */
 void moment_text_utc(uint64_t ms, char out[MOMENT_TEXT]);
 /*

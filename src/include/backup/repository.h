@@ -4,6 +4,7 @@
  *	files/<file id>.kvt .kvv    tables and value files, shared by all backups: they never change
  *	backups/<id>/               BACKUP, LIST, LOG
  *	log/<first position>.kvl    archived log
+ *	sets/                       which backups of several shards belong together (set.h)
  *	incoming/                   files on their way
  *
  * Each backup is a whole one: its LIST names all tables of one moment, its LOG is what came after them. A folder below
@@ -48,6 +49,15 @@ KV_CHECK Status repo_undivided(const char *root);
 /* To change it: made if missing or empty; one at a time (BUSY). FOREIGN: it holds something else. */
 KV_CHECK Status repo_open_to_write(Repo *r, const char *root);
 void repo_close(Repo *r);
+/*
+ * The next folder of backups in `root`, in the order of names: after `name`, which is "" at first, and then its own.
+ * False: there are no more. Both have FS_PATH_MAX bytes.
+ */
+bool repo_next_part(const char *root, char *name, char *path);
+/* USAGE, with the words for it: backups of this server do not belong into this folder. */
+KV_CHECK Status repo_of_another_cluster(const char *root);
+/* Renames the folder to a free name that begins like its own. BUSY: a process writes there. to: FS_PATH_MAX bytes. */
+KV_CHECK Status repo_set_aside(const char *root, char *to);
 /* root/folder/name; an empty folder or name is left out. out: FS_PATH_MAX bytes. */
 void repo_path(const Repo *r, const char *folder, const char *name, char *out);
 /* The folder of a backup. */
@@ -63,6 +73,7 @@ typedef struct Backup {
 	char id[BACKUP_ID_MAX]; /* its time: 20261218T145900Z */
 	char version[32];       /* of the kvd that it was made with */
 	Control control;        /* of the cluster: no incarnation */
+	uint32_t shard;         /* its number; 0: no shard, or made by a kvctl that writes no sets */
 	uint64_t began_ms, done_ms;
 	Lsn flushed;             /* tables: everything below */
 	uint64_t term, log_time; /* of the record before it, and reached there */
@@ -83,6 +94,8 @@ const BackupFile *backup_find(const Backup *b, const char *name);
 /* Where a file of the backup stands. out: FS_PATH_MAX bytes. */
 void backup_file_path(const Repo *r, const Backup *b, const char *name, char *out);
 
+/* The id of a backup made at this time, later than `after` ("": there is none). */
+void backup_make_id(uint64_t ms, const char *after, char out[BACKUP_ID_MAX]);
 /* Has it the form of an id, 20261218T145900Z? */
 bool backup_is_id(const char *name);
 /* Ids, oldest first, NUL-terminated one after another, into an empty buffer; *n: how many. */
@@ -116,7 +129,10 @@ typedef struct BackupSink {
 	Status (*write)(void *arg, const void *data, size_t len);
 	void *arg;
 } BackupSink;
-/* The backup as a tar archive. CORRUPT: a file is not what BACKUP says; what was written until then is of no use. */
-KV_CHECK Status backup_tar(const Repo *r, const Backup *b, const BackupSink *to);
+/*
+ * The newest backup as a tar archive; of a shard, the one of the newest set, with that set. CORRUPT: a file is not what
+ * BACKUP says; what was written until then is of no use.
+ */
+KV_CHECK Status backup_tar(const Repo *r, const BackupSink *to);
 
 #endif

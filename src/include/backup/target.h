@@ -21,6 +21,7 @@ typedef struct Target {
 	ArchiveIndex index;
 	LogPoint end;      /* the log is replayed up to here */
 	uint64_t until_ms; /* for people: all that was written before is there */
+	char note[512];    /* for people: lines about the other shards; "": none */
 } Target;
 
 /*

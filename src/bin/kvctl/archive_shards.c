@@ -1,0 +1,351 @@
+/*
+ * archive_shards.c - the archive of several shards.
+ *
+ * Each shard has a process of its own, so none waits for another. This process starts and stops them as shards come and
+ * go. It also surveys the shards, and writes a set whenever all folders have got further with the same ranges.
+ */
+#include <errno.h>
+#include <signal.h>
+#include <sys/wait.h>
+#include <unistd.h>
+
+#include "backup_shards.h"
+#include "port/clock.h"
+#include "port/net.h"
+#include "port/proc.h"
+
+#define TICK_MS 100 /* so often it looks whether the folders have reached a new set */
+#define ONCE_TRIES 3
+
+typedef struct Child {
+	int shard;
+	pid_t pid; /* 0: it has ended */
+	int code;  /* then its exit code */
+} Child;
+
+typedef struct Archiver {
+	Ctl *ctl;
+	const char *root;
+	BackupTask task;
+	ShardRun run;
+	void *arg;
+	Buf children; /* Child[] */
+	Survey base;  /* since this one the ranges have not changed */
+	bool has_base;
+	bool written; /* there is a set of it */
+	bool troubled;
+} Archiver;
+
+/* ---- processes */
+
+static Child *
+children_of(const Archiver *g, size_t *n)
+{
+	*n = g->children.len / sizeof(Child);
+	return (Child *) (void *) g->children.data;
+}
+
+static void
+reap(Child *c, int flags)
+{
+	int status = 0;
+	pid_t pid;
+
+	if (c->pid == 0)
+		return;
+	while ((pid = waitpid(c->pid, &status, flags)) < 0 && errno == EINTR)
+		;
+	if (pid == 0)
+		return;
+	c->pid = 0;
+	c->code = pid > 0 && WIFEXITED(status) ? WEXITSTATUS(status) : EXIT_REFUSED;
+}
+
+static void
+stop(Child *c)
+{
+	if (c->pid != 0) {
+		(void) kill(c->pid, SIGKILL); /* an archive may be killed at any time */
+		reap(c, 0);
+		c->code = EXIT_DONE;
+	}
+}
+
+static void
+start(Archiver *g, const kv_shard *shard, Child *c)
+{
+	pid_t parent = getpid(), pid;
+	int code;
+
+	(void) fflush(NULL);
+	pid = fork();
+	if (pid == 0) {
+		(void) proc_die_with_parent(parent);
+		code = shard_run(g->ctl, shard, g->root, g->task, g->run, g->arg);
+		(void) fflush(NULL);
+		_exit(code);
+	}
+	*c = (Child){ .shard = shard->id, .pid = pid > 0 ? pid : 0 };
+	if (pid < 0) {
+		(void) status_fail_errno(ST_IO_ERROR, "cannot start a process for shard %s", shard->name);
+		c->code = ctl_fail_hint(g->ctl, KV_USAGE, "");
+	}
+}
+
+static void
+stop_removed(Archiver *g, const kv_shard_map *m)
+{
+	size_t n, kept = 0;
+	Child *c = children_of(g, &n);
+
+	for (size_t i = 0; i < n; i++) {
+		bool there = false;
+
+		for (size_t k = 0; k < m->shard_count; k++)
+			there = there || m->shards[k].id == c[i].shard;
+		if (there)
+			c[kept++] = c[i];
+		else
+			stop(&c[i]);
+	}
+	g->children.len = kept * sizeof *c;
+}
+
+static Child *
+child_of(const Archiver *g, int shard)
+{
+	size_t n;
+	Child *c = children_of(g, &n);
+
+	for (size_t i = 0; i < n; i++)
+		if (c[i].shard == shard)
+			return &c[i];
+	return NULL;
+}
+
+/* New shards get a process. A shard that could not be reached gets another one as soon as all answer. */
+static int
+follow_shards(Archiver *g, const Survey *s, bool all_answer)
+{
+	int code = EXIT_DONE;
+	bool prepared = false;
+
+	if (s->shards.shard_count > 0)
+		stop_removed(g, &s->shards);
+	for (size_t i = 0; code == EXIT_DONE && i < s->shards.shard_count; i++) {
+		const kv_shard *shard = &s->shards.shards[i];
+		Child *c = child_of(g, shard->id), fresh = { .shard = shard->id };
+
+		if (c != NULL && (c->pid != 0 || c->code != EXIT_CONNECT || !all_answer))
+			continue;
+		code = prepared ? EXIT_DONE : survey_prepare_folders(g->ctl, g->root, s);
+		prepared = true;
+		if (code == EXIT_DONE && c == NULL && buf_append(&g->children, &fresh, sizeof fresh) != ST_OK)
+			code = ctl_fail(g->ctl, KV_OUT_OF_MEMORY);
+		if (code == EXIT_DONE)
+			start(g, shard, child_of(g, shard->id));
+	}
+	return code;
+}
+
+/* The worst exit code of those that have ended. *running: one has not. */
+static int
+reap_all(Archiver *g, int flags, bool *running)
+{
+	size_t n;
+	Child *c = children_of(g, &n);
+	int code = EXIT_DONE;
+
+	*running = false;
+	for (size_t i = 0; i < n; i++) {
+		reap(&c[i], flags);
+		*running = *running || c[i].pid != 0;
+		code = c[i].code > code ? c[i].code : code;
+	}
+	return code;
+}
+
+/* ---- sets */
+
+/* Has every folder got as far as the base? Then the base's set goes up to where they are. */
+static bool
+measure_folders(Archiver *g)
+{
+	uint64_t until = UINT64_MAX;
+	size_t n;
+	SetMember *m = set_members(&g->base.set, &n);
+
+	for (size_t i = 0; i < n; i++) {
+		char path[FS_PATH_MAX];
+		ArchiveIndex x = { .n = 0 };
+		Repo repo;
+		bool read;
+
+		snprintf(path, sizeof path, "%.400s/%s", g->root, m[i].name);
+		read = repo_open(&repo, path) == ST_OK && archive_index(&repo, &x) == ST_OK;
+		archive_index_free(&x);
+		if (!read || x.synced < m[i].from || x.until_ms < g->base.set.since_ms)
+			return false;
+		m[i].to = x.synced;
+		until = x.until_ms < until ? x.until_ms : until;
+	}
+	g->base.set.until_ms = until;
+	return true;
+}
+
+static bool
+same_members(const BackupSet *a, const BackupSet *b)
+{
+	size_t n;
+	const SetMember *m = set_members(a, &n);
+	bool same = a->members.len == b->members.len;
+
+	for (size_t i = 0; same && i < n; i++)
+		same = set_member(b, m[i].cluster_id) != NULL;
+	return same;
+}
+
+/* An archive that is started again goes on with its last set, so that sets do not pile up. */
+static void
+continue_last_set(Archiver *g)
+{
+	BackupSet *set = &g->base.set;
+	size_t n;
+	SetMember *m = set_members(set, &n);
+	Sets sets;
+	const BackupSet *last = sets_of_root(g->root, &sets) == ST_OK ? sets_newest(&sets, false) : NULL;
+
+	if (last != NULL && same_members(set, last) && set_member(last, m->cluster_id)->backup[0] == '\0' &&
+		holdings_unchanged(&last->map, &set->map)) {
+		set->since_ms = last->since_ms;
+		for (size_t i = 0; i < n; i++)
+			m[i].from = set_member(last, m[i].cluster_id)->from;
+	}
+	sets_free(&sets);
+}
+
+/* After measure_folders(), and a later survey that shows the same ranges. */
+static Status
+write_set(Archiver *g, const Survey *now)
+{
+	size_t n;
+	SetMember *m = set_members(&g->base.set, &n);
+
+	for (size_t i = 0; i < n; i++) {
+		Lsn seen = set_member(&now->set, m[i].cluster_id)->to;
+
+		m[i].to = seen > m[i].to ? seen : m[i].to;
+	}
+	if (!g->written)
+		continue_last_set(g);
+	g->written = true;
+	return set_write(g->root, &g->base.set);
+}
+
+/*
+ * Surveys the shards. Writes the set if the ranges are those of the base; else the survey becomes the base. A code of
+ * libkv. *now: what follow_shards() goes by, which is `scratch` or the base.
+ */
+static int
+advance(Archiver *g, Survey *scratch, const Survey **now)
+{
+	bool reached = g->has_base && measure_folders(g), same = false;
+	int code = g->has_base ? survey_again(g->ctl, &g->base, scratch, &same) : survey_take(g->ctl, scratch);
+
+	*now = scratch;
+	if (code != KV_OK)
+		return code;
+	if (same && same_members(&g->base.set, &scratch->set))
+		return reached ? (int) write_set(g, scratch) : KV_OK;
+	survey_free(&g->base);
+	g->base = *scratch;
+	*scratch = (Survey){ .finished = 0 };
+	*now = &g->base;
+	g->has_base = true;
+	g->written = false;
+	return KV_OK;
+}
+
+/* ---- once, or for good */
+
+static int
+archive_once(Archiver *g, Survey *scratch)
+{
+	const Survey *now;
+	bool running;
+	int asked = advance(g, scratch, &now);
+
+	for (int i = 0; i < ONCE_TRIES && !g->written; i++) {
+		int code, ended;
+
+		g->children.len = 0;
+		code = follow_shards(g, now, true);
+		ended = reap_all(g, 0, &running);
+		if (code != EXIT_DONE || ended != EXIT_DONE)
+			return ended > code ? ended : code;
+		asked = advance(g, scratch, &now);
+		if (asked != KV_OK)
+			break;
+	}
+	if (asked == KV_OK && !g->written)
+		asked = status_fail(ST_BUSY, "keys keep moving between shards (kvctl shard moves)");
+	return asked == KV_OK
+			   ? EXIT_DONE
+			   : ctl_fail_hint(g->ctl, asked, "the archives of the shards do not end together. Run it again");
+}
+
+static int
+archive_round(Archiver *g, Survey *scratch)
+{
+	const Survey *now;
+	int asked = advance(g, scratch, &now);
+
+	if (asked != KV_OK && !g->troubled) {
+		(void) status_prefix((Status) asked,
+							 "for now, newer writes cannot be restored for all shards together");
+		ctl_warn(g->ctl, status_detail());
+	}
+	g->troubled = asked != KV_OK;
+	return follow_shards(g, now, asked == KV_OK);
+}
+
+static int
+archive_for_good(Archiver *g, Survey *scratch, uint64_t every_ms)
+{
+	NetPoll none = { .fd = -1 };
+	uint64_t due_ns = 0;
+
+	while (!ctl_interrupted) {
+		bool running;
+		int code;
+
+		if (clock_mono_ns() >= due_ns || (g->has_base && !g->written && !g->troubled && measure_folders(g))) {
+			code = archive_round(g, scratch);
+			if (code != EXIT_DONE)
+				return code;
+			due_ns = clock_mono_ns() + every_ms * 1000000;
+		}
+		code = reap_all(g, WNOHANG, &running);
+		if (!running)
+			return g->children.len > 0 ? code : EXIT_CONNECT;
+		net_poll(&none, 1, clock_mono_ns() + (every_ms < TICK_MS ? every_ms : TICK_MS) * 1000000);
+	}
+	return EXIT_DONE;
+}
+
+int
+shards_archive(Ctl *ctl, const char *root, uint64_t every_ms, BackupTask task, ShardRun run, void *arg)
+{
+	Archiver g = { .ctl = ctl, .root = root, .task = task, .run = run, .arg = arg };
+	Survey scratch = { .finished = 0 };
+	int code = every_ms == 0 ? archive_once(&g, &scratch) : archive_for_good(&g, &scratch, every_ms);
+	size_t n;
+	Child *c = children_of(&g, &n);
+
+	for (size_t i = 0; i < n; i++)
+		stop(&c[i]);
+	buf_free(&g.children);
+	survey_free(&scratch);
+	survey_free(&g.base);
+	return code;
+}

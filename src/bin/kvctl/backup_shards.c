@@ -1,0 +1,326 @@
+/*
+ * backup_shards.c - a backup of all shards as one set.
+ *
+ * Each shard's leader is asked for its ranges before the backups and after them. If the ranges cover every key once and
+ * have not changed, the backups belong together, and only then is the set written.
+ */
+#include "backup_shards.h"
+
+#include "kv_raw.h"
+#include "port/clock.h"
+
+#define SETTLE_NS UINT64_C(5000000000) /* a range passes from one shard to another within milliseconds */
+#define SETTLE_NAP_US 50000
+#define MAP_LAG_US 2500000 /* by then the maps of older servers show a move */
+
+static bool
+is_known(const uint8_t cluster_id[16])
+{
+	static const uint8_t none[16];
+
+	return memcmp(cluster_id, none, sizeof none) != 0;
+}
+
+int
+shards_in_use(Ctl *ctl, bool *in_use)
+{
+	int code = EXIT_DONE;
+	kv_client *client = ctl_client(ctl, &code);
+	kv_shard_map m;
+
+	if (client == NULL)
+		return code;
+	code = kv_shards(client, 0, &m);
+	*in_use = m.self != 0;
+	kv_shards_free(&m);
+	return code == KV_OK ? EXIT_DONE : ctl_fail(ctl, code);
+}
+
+/* ---- surveys */
+
+static Status
+take_map(Survey *s, const kv_shard_map *m, bool as_table)
+{
+	for (size_t i = 0; i < m->range_count; i++) {
+		const kv_shard_range *r = &m->ranges[i];
+		Slice end = i + 1 < m->range_count ? slice_kv(r[1].start) : slice_of(NULL, 0);
+
+		if (r->move > s->finished)
+			s->finished = r->move;
+		if (as_table && r->move > s->set.map.begun)
+			s->set.map.begun = r->move;
+		if (as_table && r->shard == m->self)
+			KV_TRY(holdings_add(&s->set.map, (uint16_t) m->self, slice_kv(r->start), end));
+	}
+	return ST_OK;
+}
+
+static int
+ask_shard(kv_client *client, Survey *s, SetMember *member)
+{
+	SourceState state = { .position = 0 };
+	kv_shard_map m = { 0 };
+	int code = source_ask(client, &state);
+
+	memcpy(member->cluster_id, state.cluster_id, sizeof member->cluster_id);
+	member->from = member->to = state.position;
+	s->older = s->older || state.older;
+	if (code == KV_OK)
+		code = kv_shards(client, 0, &m);
+	if (code == KV_OK && m.self != member->shard)
+		code = status_fail(ST_BUSY, "the server at its address is not this shard; try again in a moment");
+	if (code == KV_OK)
+		code = take_map(s, &m, state.older);
+	if (code == KV_OK && !state.older)
+		code = holdings_add_table(&s->set.map, slice_buf(&state.table));
+	kv_shards_free(&m);
+	source_state_free(&state);
+	return code;
+}
+
+static int
+add_member(Ctl *ctl, Survey *s, const kv_shard *shard)
+{
+	SetMember member = { .shard = (uint16_t) shard->id };
+	kv_client *client = NULL;
+	int code = kv_raw_open(&client, ctl->client, shard->addresses);
+
+	snprintf(member.name, sizeof member.name, "%s", shard->name);
+	if (code == KV_OK)
+		code = ask_shard(client, s, &member);
+	kv_close(client);
+	KV_TRY(buf_append(&s->set.members, &member, sizeof member));
+	return code == KV_OK ? code : (int) status_prefix((Status) code, "shard %s", shard->name);
+}
+
+static int
+survey_once(Ctl *ctl, Survey *s)
+{
+	char why[STATUS_DETAIL_MAX] = "";
+	int code = kv_shards(ctl->client, 0, &s->shards);
+
+	if (code != KV_OK)
+		return code;
+	for (size_t i = 0; i < s->shards.shard_count; i++) {
+		int one = add_member(ctl, s, &s->shards.shards[i]);
+
+		if (one != KV_OK && code == KV_OK) {
+			snprintf(why, sizeof why, "%s", status_detail());
+			code = one;
+		}
+	}
+	s->set.since_ms = clock_wall_ms();
+	return code == KV_OK ? code : (int) status_fail((Status) code, "%s", why);
+}
+
+int
+survey_take(Ctl *ctl, Survey *out)
+{
+	uint64_t until = clock_mono_ns() + SETTLE_NS;
+
+	for (;;) {
+		int code;
+
+		survey_free(out);
+		code = survey_once(ctl, out);
+		if (code != KV_OK || holdings_coverage(&out->set.map) == COVERAGE_WHOLE)
+			return code;
+		if (clock_mono_ns() >= until || ctl_interrupted)
+			return status_fail(ST_BUSY, "keys are passing from one shard to another (kvctl shard moves)");
+		clock_nap_us(SETTLE_NAP_US);
+	}
+}
+
+int
+survey_again(Ctl *ctl, const Survey *before, Survey *out, bool *same)
+{
+	int code;
+
+	for (int waited = 0; before->older && waited < MAP_LAG_US; waited += SETTLE_NAP_US)
+		clock_nap_us(SETTLE_NAP_US);
+	code = survey_take(ctl, out);
+	*same = code == KV_OK && holdings_unchanged(&before->set.map, &out->set.map) &&
+			(out->finished <= before->set.map.begun || out->finished <= before->finished);
+	return code;
+}
+
+void
+survey_free(Survey *s)
+{
+	kv_shards_free(&s->shards);
+	set_free(&s->set);
+	*s = (Survey){ .finished = 0 };
+}
+
+/* ---- folders */
+
+typedef enum Occupant { OCCUPANT_UNKNOWN, OCCUPANT_SAME, OCCUPANT_OTHER } Occupant;
+
+/* The newest backup in a shard's folder. Free it in any case. path: FS_PATH_MAX bytes. */
+static Status
+newest_of(const char *root, const SetMember *m, char *path, Backup *out)
+{
+	Repo repo;
+
+	*out = (Backup){ .nfiles = 0 };
+	snprintf(path, FS_PATH_MAX, "%.400s/%s", root, m->name);
+	KV_TRY(repo_open(&repo, path));
+	return repo_find(&repo, NULL, out);
+}
+
+static Occupant
+occupant_of(const char *root, const SetMember *m, char *path)
+{
+	Backup b;
+	bool known = newest_of(root, m, path, &b) == ST_OK && is_known(m->cluster_id);
+
+	backup_free(&b);
+	if (!known)
+		return OCCUPANT_UNKNOWN;
+	return memcmp(b.control.cluster_id, m->cluster_id, sizeof m->cluster_id) == 0 ? OCCUPANT_SAME
+																				  : OCCUPANT_OTHER;
+}
+
+/* If no shard finds its own backups here, the folder is that of other shards, and nothing in it is touched. */
+static Status
+prepare_folders(Ctl *ctl, const char *root, const Survey *s)
+{
+	char path[FS_PATH_MAX], aside[FS_PATH_MAX], text[2 * FS_PATH_MAX];
+	size_t n;
+	const SetMember *m = set_members(&s->set, &n);
+	bool ours = false;
+
+	KV_TRY(repo_check_name(root));
+	KV_TRY(fs_mkdir(root));
+	for (size_t i = 0; i < n && !ours; i++)
+		ours = occupant_of(root, &m[i], path) == OCCUPANT_SAME;
+	for (size_t i = 0; i < n; i++) {
+		if (occupant_of(root, &m[i], path) != OCCUPANT_OTHER)
+			continue;
+		if (!ours)
+			return repo_of_another_cluster(root);
+		KV_TRY(repo_set_aside(path, aside));
+		snprintf(text, sizeof text, "shard %s was replaced: the backups of the earlier one are now in \"%s\"",
+				 m[i].name, aside);
+		ctl_warn(ctl, text);
+	}
+	return ST_OK;
+}
+
+int
+survey_prepare_folders(Ctl *ctl, const char *root, const Survey *s)
+{
+	return prepare_folders(ctl, root, s) == ST_OK ? EXIT_DONE : ctl_fail_hint(ctl, KV_USAGE, "");
+}
+
+/* ---- backups */
+
+int
+shard_run(Ctl *ctl, const kv_shard *shard, const char *root, BackupTask task, ShardRun run, void *arg)
+{
+	char folder[CTL_PATH_MAX];
+	kv_client *all = ctl->client;
+	int code;
+
+	if ((size_t) snprintf(folder, sizeof folder, "%s/%s", root, shard->name) >= sizeof folder)
+		return ctl_usage(ctl, "the name of the folder is too long");
+	task.shard = (uint16_t) shard->id;
+	code = kv_raw_open(&ctl->client, all, shard->addresses);
+	if (code == KV_OK) {
+		kv_set_retry(ctl->client, 1);
+		code = run(ctl, folder, &task, arg);
+		kv_close(ctl->client);
+	} else {
+		code = ctl_fail(ctl, code);
+	}
+	ctl->client = all;
+	return code;
+}
+
+/* One id for all, later than every id that is there. */
+static void
+choose_id(const char *root, const BackupSet *set, char id[BACKUP_ID_MAX])
+{
+	char path[FS_PATH_MAX], newest[BACKUP_ID_MAX] = "";
+	size_t n;
+	const SetMember *m = set_members(set, &n);
+
+	for (size_t i = 0; i < n; i++) {
+		Backup b;
+
+		if (newest_of(root, &m[i], path, &b) == ST_OK && strcmp(b.id, newest) > 0)
+			memcpy(newest, b.id, sizeof newest);
+		backup_free(&b);
+	}
+	backup_make_id(clock_wall_ms(), newest, id);
+}
+
+/* The backups that were just made become the members' parts. */
+static Status
+take_backups(const char *root, BackupSet *set)
+{
+	char path[FS_PATH_MAX];
+	size_t n;
+	SetMember *m = set_members(set, &n);
+
+	set->until_ms = UINT64_MAX;
+	for (size_t i = 0; i < n; i++) {
+		Backup b;
+		Status st = newest_of(root, &m[i], path, &b);
+
+		backup_free(&b);
+		KV_TRY(st);
+		memcpy(m[i].backup, b.id, sizeof m[i].backup);
+		m[i].from = m[i].to = b.end;
+		if (b.began_ms < set->until_ms)
+			set->until_ms = b.began_ms;
+	}
+	return ST_OK;
+}
+
+static int
+close_set(Ctl *ctl, const char *root, Survey *before)
+{
+	Survey after = { .finished = 0 };
+	bool same = false;
+	int code = take_backups(root, &before->set);
+
+	if (code == KV_OK)
+		code = survey_again(ctl, before, &after, &same);
+	survey_free(&after);
+	if (code == KV_OK && !same)
+		code = status_fail(ST_BUSY, "keys have moved between shards meanwhile (kvctl shard)");
+	return code == KV_OK ? (int) set_write(root, &before->set) : code;
+}
+
+int
+shards_back_up(Ctl *ctl, const char *root, BackupTask task, ShardRun run, void *arg)
+{
+	static const char no_set[] =
+		"these backups do not belong together, so a restore takes the set before. Run it again";
+	char id[BACKUP_ID_MAX], why[STATUS_DETAIL_MAX];
+	Survey s = { .finished = 0 };
+	int asked = survey_take(ctl, &s), code;
+	bool prepared;
+
+	snprintf(why, sizeof why, "%s", status_detail());
+	code = survey_prepare_folders(ctl, root, &s);
+	prepared = code == EXIT_DONE;
+	choose_id(root, &s.set, id);
+	task.id = id;
+	for (size_t i = 0; prepared && i < s.shards.shard_count && !ctl_interrupted; i++) {
+		int one = shard_run(ctl, &s.shards.shards[i], root, task, run, arg);
+
+		code = one > code ? one : code;
+	}
+	if (code == EXIT_DONE && ctl_interrupted)
+		asked = status_fail(ST_CLOSED, "interrupted");
+	else if (code == EXIT_DONE)
+		asked = asked == KV_OK ? close_set(ctl, root, &s) : (int) status_fail((Status) asked, "%s", why);
+	if (code == EXIT_DONE && asked != KV_OK)
+		code = ctl_fail_hint(ctl, asked, no_set);
+	else if (code != EXIT_DONE && prepared)
+		ctl_warn(ctl, "not every shard has a new backup, so a restore takes the set before");
+	survey_free(&s);
+	return code;
+}

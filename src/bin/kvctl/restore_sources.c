@@ -1,0 +1,260 @@
+/*
+ * restore_sources.c - which folders kvctl restore reads.
+ *
+ * The folders in FOLDER are those of all shards that ever were. A set says which of them belong to a backup. For other
+ * moments, and for folders without sets, the restored copies say it: each is asked for its ranges, newest first, until
+ * all keys are covered. In every case nothing is written unless each key is on exactly one copy.
+ */
+#include "restore_sources.h"
+
+#include <inttypes.h>
+#include <stdlib.h>
+
+#include "backup/set.h"
+#include "backup_source.h"
+
+typedef struct Source {
+	char root[REPO_ROOT_MAX];
+	uint64_t newest_ms;
+} Source;
+
+typedef struct Copying {
+	Ctl *ctl;
+	const RestoreWish *wish;
+	Sets sets;
+	Buf sources; /* Source[] */
+	Buf *copies;
+} Copying;
+
+static Status
+add_source(Copying *c, const char *root, uint64_t newest_ms)
+{
+	Source s = { .newest_ms = newest_ms };
+
+	if ((size_t) snprintf(s.root, sizeof s.root, "%s", root) >= sizeof s.root)
+		return status_fail(ST_USAGE, "the name of the folder is too long");
+	return buf_append(&c->sources, &s, sizeof s);
+}
+
+static Status
+add_members(Copying *c, const BackupSet *set)
+{
+	size_t n;
+	const SetMember *m = set_members(set, &n);
+
+	for (size_t i = 0; i < n; i++) {
+		const ShardFolder *f = sets_folder(&c->sets, m[i].cluster_id);
+
+		if (!holdings_has_shard(&set->map, m[i].shard))
+			continue;
+		if (f == NULL)
+			return status_fail(
+				ST_USAGE,
+				"\"%s\" lacks the backups of shard %s. To restore the keys of one shard only, name "
+				"its folder",
+				c->wish->root, m[i].name);
+		KV_TRY(add_source(c, f->repo.root, f->newest_ms));
+	}
+	return ST_OK;
+}
+
+static Status
+add_folders(Copying *c)
+{
+	size_t n;
+	const ShardFolder *f = sets_folders(&c->sets, &n);
+
+	for (size_t i = 0; i < n; i++) {
+		uint64_t ms = c->wish->time_ms;
+		bool has = true;
+
+		if (ms != 0)
+			KV_TRY(repo_has_moment(&f[i].repo, &ms, &has));
+		if (has)
+			KV_TRY(add_source(c, f[i].repo.root, f[i].newest_ms));
+	}
+	return ST_OK;
+}
+
+/* Backups from before there were shards are in FOLDER itself. A log position belongs to a single log. */
+static bool
+is_before_shards(const RestoreWish *w)
+{
+	uint64_t ms = w->time_ms;
+	Backup b = { .nfiles = 0 };
+	bool has = w->lsn != NULL;
+	Repo repo;
+
+	if (has || repo_open(&repo, w->root) != ST_OK)
+		return has;
+	if (w->backup != NULL)
+		has = repo_find(&repo, w->backup, &b) == ST_OK;
+	else if (ms != 0 && repo_has_moment(&repo, &ms, &has) != ST_OK)
+		has = false;
+	backup_free(&b);
+	return has;
+}
+
+static int
+newest_first(const void *a, const void *b)
+{
+	uint64_t x = ((const Source *) a)->newest_ms, y = ((const Source *) b)->newest_ms;
+
+	return (x < y) - (x > y);
+}
+
+static Status
+find_sources(Copying *c)
+{
+	const RestoreWish *w = c->wish;
+	const BackupSet *set = NULL;
+
+	if (is_before_shards(w))
+		return add_source(c, w->root, 0);
+	if (w->time_ms == 0)
+		set = w->backup != NULL ? sets_named(&c->sets, w->backup) : sets_newest(&c->sets, false);
+	if (set == NULL && w->backup != NULL)
+		return status_fail(
+			ST_USAGE,
+			"\"%s\" does not name one complete backup of all shards: kvctl backup FOLDER --list "
+			"shows them. To restore the keys of one shard only, name its folder",
+			w->backup);
+	KV_TRY(set != NULL ? add_members(c, set) : add_folders(c));
+	if (c->sources.len > 0)
+		qsort(c->sources.data, c->sources.len / sizeof(Source), sizeof(Source), newest_first);
+	return ST_OK;
+}
+
+/* ---- copies */
+
+/* how: --apart, or --anyway. *dir: valid until the next copy. */
+static int
+make_copy(Copying *c, const char *root, const char *how, const char **dir)
+{
+	const RestoreWish *w = c->wish;
+	const char *more[] = { how, NULL, w->backup != NULL ? w->backup : w->lsn, NULL };
+	size_t number = c->copies->len / sizeof(ScratchDir);
+	ScratchDir d, *kept;
+	Buf said = { 0 };
+	char time[32];
+	int code;
+
+	snprintf(time, sizeof time, "@%" PRIu64 ".%03u", w->time_ms / 1000, (unsigned) (w->time_ms % 1000));
+	if (more[2] != NULL)
+		more[1] = w->backup != NULL ? "--backup" : "--lsn";
+	if (w->time_ms != 0) {
+		more[1] = "--time";
+		more[2] = time;
+	}
+	if (buf_reserve(c->copies, sizeof d) != ST_OK)
+		return ctl_fail(c->ctl, KV_OUT_OF_MEMORY);
+	code = w->work_dir != NULL ? scratch_make(c->ctl, w->work_dir, number, &d)
+							   : scratch_make(c->ctl, root, 0, &d);
+	if (code != EXIT_DONE)
+		return code;
+	kept = (ScratchDir *) (void *) c->copies->data + number;
+	*kept = d;
+	c->copies->len += sizeof d;
+	*dir = kept->path;
+	code = scratch_restore(c->ctl, root, d.path, more, &said);
+	buf_free(&said);
+	return code;
+}
+
+static int
+ask_ranges(Ctl *ctl, const char *dir, Holdings *held)
+{
+	SourceState state = { .position = 0 };
+	int code = EXIT_REFUSED;
+	pid_t pid;
+	kv_client *copy = scratch_start(ctl, dir, &pid);
+
+	if (copy != NULL) {
+		code = source_ask(copy, &state);
+		if (code == KV_OK && state.table.len > 0)
+			code = holdings_add_table(held, slice_buf(&state.table));
+		else if (code == KV_OK) /* it was no shard yet */
+			code = holdings_add(held, 0, slice_of(NULL, 0), slice_of(NULL, 0));
+		code = code == KV_OK ? EXIT_DONE : ctl_fail(ctl, code);
+		kv_close(copy);
+	}
+	scratch_stop(pid);
+	source_state_free(&state);
+	return code;
+}
+
+static int
+refuse(Copying *c, Coverage coverage)
+{
+	Buf options = { 0 };
+	Status st = sets_advice(&c->sets, &options);
+
+	if (st == ST_OK && options.len == 0)
+		st = buf_printf(&options, "the folder of one shard");
+	if (st == ST_OK)
+		(void) status_fail(
+			ST_USAGE,
+			"that moment cannot be restored: %s. Nothing was changed. Use %.*s, or a moment that "
+			"kvctl backup FOLDER --list shows",
+			coverage == COVERAGE_GAP ? "some of its keys are in no shard's backups"
+									 : "some keys are in the backups of two shards",
+			(int) options.len, options.data);
+	buf_free(&options);
+	return ctl_fail_hint(c->ctl, KV_USAGE, "");
+}
+
+static int
+copy_shards(Copying *c)
+{
+	const Source *s = (const Source *) (const void *) c->sources.data;
+	Coverage coverage = COVERAGE_GAP;
+	Holdings held = { .departed = 0 };
+	int code = EXIT_DONE;
+	const char *dir = NULL;
+
+	for (size_t i = 0; code == EXIT_DONE && coverage == COVERAGE_GAP && i < c->sources.len / sizeof *s; i++) {
+		code = make_copy(c, s[i].root, "--apart", &dir);
+		if (code == EXIT_DONE)
+			code = ask_ranges(c->ctl, dir, &held);
+		coverage = holdings_coverage(&held);
+	}
+	holdings_free(&held);
+	return code == EXIT_DONE && coverage != COVERAGE_WHOLE ? refuse(c, coverage) : code;
+}
+
+static void
+sweep(Ctl *ctl, const RestoreWish *w)
+{
+	char path[FS_PATH_MAX], name[FS_PATH_MAX] = "";
+
+	scratch_sweep(ctl, w->root);
+	while (repo_next_part(w->root, name, path))
+		scratch_sweep(ctl, path);
+	if (w->work_dir != NULL)
+		scratch_sweep(ctl, w->work_dir);
+}
+
+int
+restore_make_copies(Ctl *ctl, const RestoreWish *w, Buf *copies)
+{
+	Copying c = { .ctl = ctl, .wish = w, .copies = copies };
+	const char *dir;
+	int code;
+	Repo repo;
+	Status st = sets_of_root(w->root, &c.sets);
+
+	sweep(ctl, w);
+	if (st == ST_OK)
+		st = c.sets.folders.len == 0 || w->lsn != NULL ? repo_open(&repo, w->root) : ST_OK;
+	if (st == ST_OK && c.sets.folders.len > 0)
+		st = find_sources(&c);
+	if (st != ST_OK)
+		code = ctl_fail_hint(ctl, KV_USAGE, "");
+	else if (c.sets.folders.len == 0) /* of one server or shard its keys are wanted, whoever had the others */
+		code = make_copy(&c, w->root, "--anyway", &dir);
+	else
+		code = copy_shards(&c);
+	buf_free(&c.sources);
+	sets_free(&c.sets);
+	return code;
+}

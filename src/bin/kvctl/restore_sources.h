@@ -1,0 +1,20 @@
+/*
+ * restore_sources.h - the temporary copies that kvctl restore reads: one for each shard that had keys at that moment.
+ */
+#ifndef RESTORE_SOURCES_H
+#define RESTORE_SOURCES_H
+
+#include "scratch.h"
+
+/* At most one of backup, time_ms and lsn; none: the newest state. */
+typedef struct RestoreWish {
+	const char *root;
+	const char *backup, *lsn;
+	uint64_t time_ms;
+	const char *work_dir; /* NULL: each copy is made in the folder of its backups */
+} RestoreWish;
+
+/* Appends ScratchDir[] that together have each key once. An exit code; drop the copies in any case. */
+int restore_make_copies(Ctl *ctl, const RestoreWish *w, Buf *copies);
+
+#endif

@@ -1,0 +1,48 @@
+/*
+ * holdings.h - which shard has which keys, put together from what each shard says about itself.
+ *
+ * The map that clients get lags behind a move. Only a shard's own table (shard/ownership.h) says what is in its log.
+ */
+#ifndef BACKUP_HOLDINGS_H
+#define BACKUP_HOLDINGS_H
+
+#include "shard/ownership.h"
+
+typedef struct HeldRange {
+	Cut start, end;
+	uint16_t shard;
+} HeldRange;
+
+/* Zero-initialise; free with holdings_free(). */
+typedef struct Holdings {
+	Buf ranges; /* HeldRange[], ascending; neighbours of one shard are joined */
+	uint64_t
+		departed; /* the newest move that took a range from a shard; it shows keys that left and came back */
+	uint64_t begun; /* the newest move that a shard has heard of */
+} Holdings;
+
+typedef enum Coverage {
+	COVERAGE_WHOLE,  /* each key is on exactly one shard */
+	COVERAGE_GAP,    /* some keys are on no shard */
+	COVERAGE_OVERLAP /* some keys are on two */
+} Coverage;
+
+/* An empty end stands for the end of all keys. CORRUPT: a bound is too long. */
+KV_CHECK Status holdings_add(Holdings *h, uint16_t shard, Slice start, Slice end);
+/* Adds what a shard serves by its encoded table. CORRUPT. */
+KV_CHECK Status holdings_add_table(Holdings *h, Slice table);
+Coverage holdings_coverage(const Holdings *h);
+/* Does this shard have any keys? */
+bool holdings_has_shard(const Holdings *h, uint16_t shard);
+/* Has no range changed its shard between the two? */
+bool holdings_unchanged(const Holdings *before, const Holdings *after);
+void holdings_free(Holdings *h);
+
+static inline const HeldRange *
+holdings_ranges(const Holdings *h, size_t *n)
+{
+	*n = h->ranges.len / sizeof(HeldRange);
+	return (const HeldRange *) (const void *) h->ranges.data;
+}
+
+#endif
