@@ -101,7 +101,7 @@ http_answer(Buf *out, const HttpHead *h, bool closing, const HttpAnswer *a)
 		p = put_number(stpcpy(p, "\r\nContent-Length: "), a->body.len);
 		p = stpcpy(stpcpy(p, "\r\nCache-Control: "), cache);
 		p = stpcpy(p, "\r\nX-Content-Type-Options: nosniff\r\n");
-	} else if (a->code == 304) {
+	} else if (a->code == 304 && !a->streamed) {
 		p = stpcpy(stpcpy(stpcpy(p, "Cache-Control: "), cache), "\r\n"); /* as 200 has it: RFC 9110 15.4.5 */
 	} else if (!a->streamed && a->code != 204) {
 		p = stpcpy(p, "Content-Length: 0\r\n"); /* without it a client waits for a body: RFC 9112 6.3 */

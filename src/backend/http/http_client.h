@@ -5,11 +5,26 @@
 #define BACKEND_HTTP_CLIENT_H
 
 #include "backend/http.h"
+#include "backend/login.h"
 #include "backend/ops.h"
 #include "http_body.h"
 #include "http_head.h"
 
 #define HTTP_BODY_MAX ((size_t) 2 * KV_VALUE_MAX) /* bytes; no request has a larger body */
+
+/* If the client is another node that forwards requests: http_node.c */
+typedef struct HttpNode {
+	bool greeted;
+	NodeLogin login;
+} HttpNode;
+
+/* Requests that this node forwards: http_forward.c */
+typedef struct HttpForward {
+	bool allowed;           /* the request that is served may be forwarded */
+	bool pending;           /* it has no answer yet, and has to go to ... */
+	uint16_t shard;         /* ... this shard; 0: to this one's leader */
+	struct HttpLink *links; /* NULL: nothing has been forwarded */
+} HttpForward;
 
 /* A client, and what only this protocol has to know of it. */
 typedef struct HttpClient {
@@ -30,6 +45,8 @@ typedef struct HttpClient {
 	bool same_machine;     /* the other end of the connection is on this machine; it may be a proxy */
 	bool brief;            /* its connection is not kept: few places are left */
 	bool unread;           /* it is left although it has more to send */
+	HttpNode node;
+	HttpForward forward;
 } HttpClient;
 
 static inline HttpClient *
@@ -44,7 +61,7 @@ typedef struct HttpAnswer {
 	const char *cache;  /* Cache-Control; NULL: no-store */
 	const char *fields; /* more of them, each with its CR LF; "" */
 	Slice body;
-	bool streamed; /* the body follows in chunks, or until the connection ends: it has no Content-Length */
+	bool streamed; /* the fields say where the body ends, or the end of the connection does */
 } HttpAnswer;
 
 /* ---- http_answer.c */
@@ -100,6 +117,30 @@ KV_CHECK Status http_admit(HttpClient *k, const HttpHead *h);
 bool http_wants_body(HttpClient *k, const HttpHead *h, size_t *max);
 /* Append the answer to a request. Not OK closes the connection. */
 KV_CHECK Status http_serve(HttpClient *k, const HttpHead *h);
+
+/* ---- http_forward.c */
+typedef Status (*HttpServe)(HttpClient *k, const HttpHead *h);
+/* Append the answer to a request for keys: that of `serve`, or of the node that it would redirect the client to. */
+KV_CHECK Status http_serve_or_forward(HttpClient *k, const HttpHead *h, HttpServe serve);
+/* For http_refuse(). True: the request that failed with st is forwarded, so no answer is to be appended. */
+bool http_forward_takes(HttpClient *k, Status st);
+/* Is the body needed, if the checks of the head have ended with st? */
+bool http_forward_wants_body(const HttpClient *k, Status st);
+void http_forward_shrink(HttpForward *f, size_t keep);
+void http_forward_end(HttpForward *f);
+
+/* ---- http_node.c */
+/* Is this the greeting of another node, or a step of its login? */
+bool http_node_logs_in(const HttpHead *h);
+/* Append the answer to such a request. */
+KV_CHECK Status http_node_log_in(HttpClient *k, const HttpHead *h);
+/* http_admit() for what comes from another node. for_keys: the path is one that is forwarded. */
+KV_CHECK Status http_node_admit(HttpClient *k, const HttpHead *h, bool for_keys);
+/* Append the answer that tells the node where to ask. why: NOT_LEADER or WRONG_SHARD. */
+KV_CHECK Status http_node_redirect(HttpClient *k, const HttpHead *h, Status why);
+/* The field that tells a node the version of a write, with its CR LF; "" for other clients. */
+#define HTTP_VERSION_FIELD_MAX 40
+void http_node_version_field(const HttpClient *k, uint64_t version, char out[HTTP_VERSION_FIELD_MAX]);
 
 /* ---- pages: append to k->body; a->code is 200 unless they change it. Not OK: the error is the answer. */
 typedef Status (*HttpPage)(HttpClient *k, const HttpHead *h, HttpAnswer *a);

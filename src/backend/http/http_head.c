@@ -4,6 +4,7 @@
 #include <string.h>
 
 #include "http_head.h"
+#include "http_reply.h"
 
 #define LENGTH_DIGITS 18 /* of a Content-Length: fits 64 bits */
 
@@ -268,6 +269,8 @@ take_connection(HttpHead *out, Seen *seen, Slice value)
 			out->keep_alive = false;
 		else if (http_same_word(word, "keep-alive") && out->old)
 			out->keep_alive = true;
+		else if (http_same_word(word, HTTP_NODE_OPTION))
+			out->from_node = true;
 	}
 	return ST_OK;
 }

@@ -29,6 +29,7 @@ typedef struct HttpHead {
 	bool partial; /* Content-Range: the body is only a part of something */
 	bool encoded; /* Content-Encoding: the body is compressed */
 	bool proxied; /* a field says that a proxy has forwarded it */
+	bool from_node; /* Connection says that another node of kvd sends it */
 	bool old; /* HTTP/1.0 */
 	bool keep_alive;
 } HttpHead;

@@ -96,6 +96,7 @@ http_kv_answer(Client *c, const WriteOutcome *o)
 		return http_refuse(k, k->asked, o->status, o->found_version);
 	if (o->version != 0 && k->asked->method != HTTP_DELETE)
 		http_etag_field(o->version, fields);
+	http_node_version_field(k, o->version, fields + strlen(fields));
 	if (o->tag == TAG_NUMBER) {
 		snprintf(number, sizeof number, "%lld", (long long) o->number);
 		a.code = 200;
@@ -198,7 +199,7 @@ http_kv_wants_body(HttpClient *k, const HttpHead *h, size_t *max)
 	if (h->method != HTTP_PUT || http_kv_parse(h, &k->key, &q) != ST_OK)
 		return false;
 	*max = body_max(&q);
-	return check_write(h, &q) == ST_OK;
+	return http_forward_wants_body(k, check_write(h, &q));
 }
 
 /* Is there a key with spaces where ?key= has a plus? */

@@ -120,7 +120,7 @@ serve(HttpClient *k, const HttpHead *h, size_t used)
 	c->in_at += used;
 	c->request_since_ns = 0;
 	k->looked = 0;
-	c->closing |= !h->keep_alive || k->brief || rest || c->reserved_slot || child_retire ||
+	c->closing |= !h->keep_alive || (k->brief && !h->from_node) || rest || c->reserved_slot || child_retire ||
 				  k->admitted == ST_TLS_NEEDED;
 	if (!c->closing && !k->has_value)
 		c->discard = h->body;
@@ -213,6 +213,7 @@ refuse(Buf *out, Slice came, Status code, const char *text)
 static void
 shrink(Client *c, size_t keep)
 {
+	http_forward_shrink(&http_client(c)->forward, keep);
 	if (http_client(c)->body.cap > keep)
 		buf_free(&http_client(c)->body);
 	if (http_client(c)->key.cap > keep)
@@ -224,6 +225,7 @@ end(Client *c)
 {
 	if (http_client(c)->unread)
 		conn_finish(&c->conn); /* it was told off in the middle of sending */
+	http_forward_end(&http_client(c)->forward);
 	buf_free(&http_client(c)->body);
 	buf_free(&http_client(c)->key);
 }

@@ -85,7 +85,11 @@ http_refuse(HttpClient *k, const HttpHead *h, Status st, uint64_t version)
 	char fields[FIELDS_MAX] = "", leader[MEMBERSHIP_ADDRESS_MAX + 1];
 	int code = code_of(st);
 
+	if (http_forward_takes(k, st))
+		return ST_OK;
 	count_error(st);
+	if (k->node.greeted && (st == ST_NOT_LEADER || st == ST_WRONG_SHARD))
+		return http_node_redirect(k, h, st);
 	if (st == ST_NOT_LEADER) {
 		op_leader_address(c, leader);
 		if (leader[0] != '\0')

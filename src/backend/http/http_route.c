@@ -33,19 +33,20 @@ typedef struct Route {
 	unsigned methods; /* bits of HttpMethod */
 	/* Is the body to be received, *max bytes at most? NULL: never. */
 	bool (*wants_body)(HttpClient *k, const HttpHead *h, size_t *max);
-	Status (*serve)(HttpClient *k, const HttpHead *h);
+	HttpServe serve;
+	bool for_keys; /* so another node may have to serve it */
 } Route;
 
 static const Route routes[] = {
-	{ "/v1/kv", true, HTTP_READS | HTTP_WRITES, http_kv_wants_body, http_kv },
-	{ "/v1/scan", false, HTTP_READS | HTTP_DELETES, NULL, http_scan },
-	{ "/v1/txn", false, HTTP_POSTS, http_txn_wants_body, http_txn },
-	{ "/v1/settings", false, HTTP_READS | HTTP_PUTS, http_settings_wants_body, http_settings },
+	{ "/v1/kv", true, HTTP_READS | HTTP_WRITES, http_kv_wants_body, http_kv, true },
+	{ "/v1/scan", false, HTTP_READS | HTTP_DELETES, NULL, http_scan, true },
+	{ "/v1/txn", false, HTTP_POSTS, http_txn_wants_body, http_txn, true },
+	{ "/v1/settings", false, HTTP_READS | HTTP_PUTS, http_settings_wants_body, http_settings, false },
 };
 
 /* What no page and no route has. All of v1/ is kept for those that may come. */
 static const Route short_form = { "/KEY", true, HTTP_READS | HTTP_PUTS | HTTP_DELETES, http_kv_wants_body,
-								  http_kv };
+								  http_kv, true };
 
 /* PAGES: none. */
 static size_t
@@ -91,6 +92,12 @@ http_admit(HttpClient *k, const HttpHead *h)
 	size_t page = page_of(h);
 	Audience audience = page < PAGES ? pages[page].audience : FOR_USERS;
 
+	if (h->from_node || k->node.greeted) {
+		const Route *r = route_of(h);
+
+		KV_TRY(http_guard(h, k->guarded));
+		return http_node_admit(k, h, r != NULL && r->for_keys);
+	}
 	identity_set_local(k->same_machine && !h->proxied);
 	if (audience != FOR_PROBES)
 		KV_TRY(client_check_tls(&k->client));
@@ -122,6 +129,10 @@ http_wants_body(HttpClient *k, const HttpHead *h, size_t *max)
 {
 	const Route *r = route_of(h);
 
+	if (http_node_logs_in(h)) {
+		*max = LOGIN_REQUEST_MAX;
+		return h->body <= *max;
+	}
 	return r != NULL && (r->methods >> h->method & 1) != 0 && r->wants_body != NULL &&
 		   content_refusal(h) == 0 && r->wants_body(k, h, max);
 }
@@ -184,7 +195,7 @@ serve_route(HttpClient *k, const HttpHead *h, const Route *r)
 	code = content_refusal(h);
 	if (code != 0)
 		return refuse(k, h, code, code == 415 ? "Accept-Encoding: identity\r\n" : "", ST_BAD_REQUEST);
-	return r->serve(k, h);
+	return r->for_keys ? http_serve_or_forward(k, h, r->serve) : r->serve(k, h);
 }
 
 Status
@@ -204,6 +215,8 @@ http_serve(HttpClient *k, const HttpHead *h)
 						   (int) config.max_connections);
 		return refuse(k, h, 503, "Retry-After: 1\r\n", ST_TOO_MANY_CONNECTIONS);
 	}
+	if (http_node_logs_in(h))
+		return http_node_log_in(k, h);
 	if (r != NULL)
 		return serve_route(k, h, r);
 	if (has_doubled_slash(h->path))

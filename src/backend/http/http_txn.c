@@ -137,12 +137,14 @@ put_results(const Run *r, uint64_t version, Buf *out)
 static Status
 answer(HttpClient *k, const HttpHead *h, const Run *r, uint64_t version)
 {
-	HttpAnswer a = { .code = r->done ? 200 : 412, .type = "application/json", .fields = "" };
+	char field[HTTP_VERSION_FIELD_MAX];
+	HttpAnswer a = { .code = r->done ? 200 : 412, .type = "application/json", .fields = field };
 	Buf body = { 0 };
 	Status st = put_results(r, version, &body);
 
 	if (k->body.cap > OUT_FLUSH_BYTES) /* large results are held twice at most */
 		buf_free(&k->body);
+	http_node_version_field(k, version, field);
 	a.body = slice_buf(&body);
 	if (st == ST_OK)
 		st = http_answer(&k->client.out, h, k->client.closing, &a);
@@ -170,9 +172,8 @@ check_request(const HttpHead *h)
 bool
 http_txn_wants_body(HttpClient *k, const HttpHead *h, size_t *max)
 {
-	(void) k;
 	*max = KV_FRAME_MAX;
-	return check_request(h) == ST_OK;
+	return http_forward_wants_body(k, check_request(h));
 }
 
 Status

@@ -1,0 +1,229 @@
+/*
+ * http_link.c - one forwarded HTTP request and its answer on the wire. A backend; the other end is http_node.c.
+ *
+ * The connection has proved the cluster's secret, so no byte of a client may be taken for a request there. The head is
+ * written anew from what the parser has understood, and the body has the length that this node has counted.
+ * backend/relay.h decides what is sent again.
+ */
+#include "http_link.h"
+
+#include "common/proto.h"
+#include "port/clock.h"
+
+#define COMMON_FIELDS "Host: kvd\r\nConnection: " HTTP_NODE_OPTION "\r\n"
+
+/* ---- answers, as the relay sees them */
+
+/* The bytes of the body. The tag of an item is its method. */
+static uint64_t
+body_length(const RelayItem *i, const HttpReply *reply)
+{
+	return i->tag == HTTP_HEAD ? 0 : reply->length;
+}
+
+/* Is the body left on the connection, to be copied in pieces? So an answer takes little memory here. */
+static bool
+is_streamed(const RelayItem *i, const HttpReply *reply)
+{
+	return i->tag != HTTP_HEAD && (reply->chunked || reply->length > OUT_FLUSH_BYTES);
+}
+
+/* RelayKind.answer() */
+static bool
+answer_to(const RelayItem *i, Slice in, size_t *len, bool *refused)
+{
+	HttpReply reply;
+
+	*len = 0;
+	if (!http_reply_parse(in, &reply))
+		return false;
+	if (reply.head == 0)
+		return true;
+	*len = reply.head + (is_streamed(i, &reply) ? 0 : (size_t) body_length(i, &reply));
+	if (*len > in.len)
+		*len = 0;
+	/* The relay would try again on this connection, and a write that is sent into a closing one is in doubt. */
+	*refused = reply.elsewhere && reply.shard == 0 && !reply.closes;
+	return true;
+}
+
+/* ---- the greeting and the login */
+
+/* *body lives until more is received. False: the connection is of no use. */
+static bool
+converse(Relay *r, Slice payload, uint64_t deadline_ns, HttpReply *reply, Slice *body)
+{
+	Buf request = { 0 };
+	bool ok = buf_printf(&request,
+						 "POST " HTTP_NODE_PATH " HTTP/1.1\r\n" COMMON_FIELDS "Content-Length: %zu\r\n\r\n",
+						 payload.len) == ST_OK &&
+			  buf_append_slice(&request, payload) == ST_OK && relay_say(r, slice_buf(&request), deadline_ns);
+
+	buf_free(&request);
+	*reply = (HttpReply){ 0 };
+	while (ok && (reply->head == 0 || relay_heard(r).len < reply->head + reply->length))
+		ok =
+			relay_hear(r, deadline_ns) &&
+			(r->in.len == 0 || (http_reply_parse(relay_heard(r), reply) && reply->length <= OUT_FLUSH_BYTES));
+	if (!ok)
+		return false;
+	*body = slice_of(relay_heard(r).data + reply->head, (size_t) reply->length);
+	r->in_at += reply->head + body->len;
+	return true;
+}
+
+/* RelayKind.ask() */
+static bool
+ask(Relay *r, Slice payload, Slice *answer, uint64_t deadline_ns)
+{
+	HttpReply reply;
+
+	if (!converse(r, payload, deadline_ns, &reply, answer) || reply.closes)
+		return false;
+	if (reply.code != 200)
+		*answer = slice_of(NULL, 0);
+	return true;
+}
+
+/* RelayKind.prepare() */
+static bool
+prepare(Relay *r, bool fresh, uint64_t deadline_ns)
+{
+	static const RelayKind asking = { .ask = ask };
+	Slice answer = { 0 };
+	HttpReply reply;
+
+	if (!fresh) /* if an answer came before all of its request was sent, the other node still waits for the rest */
+		return r->sent >= r->send_to && relay_speak(r, &asking, false, false, deadline_ns);
+	if (!converse(r, slice_of(NULL, 0), deadline_ns, &reply, &answer))
+		return false;
+	if (reply.code != 200 && reply.code != 503) {
+		((HttpLink *) (void *) r)->refused = true;
+		r->deadline_ns = 1; /* it is of no use to try again */
+	}
+	return reply.code == 200 && !reply.closes &&
+		   relay_speak(r, &asking, true, slice_eq(answer, slice_str("1")), deadline_ns);
+}
+
+/* ---- the request */
+
+static Status
+put_field(Buf *out, const char *name, Slice value)
+{
+	return value.data == NULL
+			   ? ST_OK
+			   : buf_printf(out, "%s: %.*s\r\n", name, (int) value.len, (const char *) value.data);
+}
+
+static Status
+put_request(Buf *out, const HttpHead *h, Slice body)
+{
+	KV_TRY(buf_printf(out, "%s %.*s", http_method_name(h->method), (int) h->path.len,
+					  (const char *) h->path.data));
+	if (h->query.data != NULL)
+		KV_TRY(buf_printf(out, "?%.*s", (int) h->query.len, (const char *) h->query.data));
+	KV_TRY(buf_printf(out, " HTTP/1.1\r\n" COMMON_FIELDS));
+	/* Without a secret this node cannot say who the client is. The other one must not take it for a local one then. */
+	if (!identity()->loopback || identity()->login != LOGIN_NONE)
+		KV_TRY(put_field(out, "Via", slice_str("1.1 kvd")));
+	KV_TRY(put_field(out, "Content-Type", h->content_type));
+	KV_TRY(put_field(out, "If-Match", h->if_match));
+	KV_TRY(put_field(out, "If-None-Match", h->if_none_match));
+	KV_TRY(buf_printf(out, "Content-Length: %zu\r\n\r\n", body.len));
+	return buf_append_slice(out, body);
+}
+
+Status
+http_link_ask(HttpLink *l, const HttpClient *k, const HttpHead *h, const RelayItem **item, HttpReply *reply)
+{
+	static const RelayKind kind = { .prepare = prepare, .answer = answer_to };
+	bool write = h->method != HTTP_GET && h->method != HTTP_HEAD;
+	Relay *r = &l->relay;
+
+	relay_clear(r);
+	l->refused = false;
+	*reply = (HttpReply){ 0 };
+	KV_TRY(put_request(&r->requests, h, k->has_value ? k->value : slice_of(NULL, 0)));
+	KV_TRY(
+		relay_add(r, 0, (RelayItem){ .tag = h->method, .write = write, .once = write }, PROTO_DEADLINE_MS));
+	*item = relay_next(r, &kind);
+	if (l->refused)
+		r->plain = false; /* it was not the encryption that failed */
+	if ((*item)->state == RELAY_DONE &&
+		!http_reply_parse(slice_of(r->answers.data + (*item)->answer_at, (*item)->answer_len), reply))
+		return status_fail(ST_OUTCOME_UNKNOWN, "the answer of %s cannot be read", r->address);
+	return ST_OK;
+}
+
+/* ---- the answer */
+
+/* Wait until more of the body has come. */
+static Status
+hear_more(Relay *r)
+{
+	uint64_t deadline_ns = clock_mono_ns() + UINT64_C(1000000) * PROTO_DEADLINE_MS;
+
+	for (size_t had = r->in.len - r->in_at; r->in.len - r->in_at == had;)
+		if (!relay_hear(r, deadline_ns))
+			return status_fail(ST_CLOSED, "%s does not send the rest of it", r->address);
+	return ST_OK;
+}
+
+/* Take n bytes off the link. keep: they go to the client. */
+static Status
+copy_bytes(Relay *r, Client *c, uint64_t n, bool keep)
+{
+	while (n > 0) {
+		size_t some;
+
+		if (r->in.len == r->in_at)
+			KV_TRY(hear_more(r));
+		some = n < r->in.len - r->in_at ? (size_t) n : r->in.len - r->in_at;
+		KV_TRY(buf_append(&c->out, relay_heard(r).data, keep ? some : 0));
+		r->in_at += some;
+		n -= some;
+		if (c->out.len >= OUT_FLUSH_BYTES)
+			KV_TRY(client_send(c));
+	}
+	return ST_OK;
+}
+
+/* framed: the client gets them as chunks, too. */
+static Status
+copy_chunks(Relay *r, Client *c, bool framed)
+{
+	for (;;) {
+		size_t size, line;
+
+		KV_TRY(http_chunk_line(relay_heard(r), &size, &line));
+		if (line == 0) {
+			KV_TRY(hear_more(r));
+			continue;
+		}
+		KV_TRY(copy_bytes(r, c, line, framed));
+		KV_TRY(copy_bytes(r, c, size, true));
+		KV_TRY(copy_bytes(r, c, 2, framed));
+		if (size == 0)
+			return ST_OK;
+	}
+}
+
+Status
+http_link_answer(HttpLink *l, HttpClient *k, const HttpHead *h, const RelayItem *item, const HttpReply *reply)
+{
+	HttpAnswer a = { .code = reply->code, .streamed = true }; /* the fields say how long it is */
+	Client *c = &k->client;
+	Relay *r = &l->relay;
+	Status st;
+
+	c->closing |= reply->chunked && h->old; /* only the end of the connection ends it */
+	buf_clear(&k->body);
+	KV_TRY(http_reply_fields(reply, !h->old, &k->body));
+	a.fields = (const char *) k->body.data;
+	a.body = slice_of(r->answers.data + item->answer_at + reply->head, item->answer_len - reply->head);
+	KV_TRY(http_answer(&c->out, h, c->closing, &a));
+	if (!is_streamed(item, reply))
+		return ST_OK;
+	st = reply->chunked ? copy_chunks(r, c, !h->old) : copy_bytes(r, c, reply->length, true);
+	return st == ST_OK ? ST_OK : http_break_off(st);
+}

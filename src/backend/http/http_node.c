@@ -1,0 +1,91 @@
+/*
+ * http_node.c - the connection of another node that forwards its clients' requests. A backend.
+ *
+ * The node greets, proves that it knows the cluster's secret, and says for which client it speaks (login_node.c). Then
+ * requests for keys follow, which are checked as if that client were here. Nothing is served with the node's own
+ * identity, and nothing is forwarded again. The other end is http_link.c.
+ */
+#include <stdio.h>
+
+#include "backend/users.h"
+#include "http_client.h"
+#include "http_reply.h"
+#include "storage/access.h"
+
+bool
+http_node_logs_in(const HttpHead *h)
+{
+	return h->from_node && h->method == HTTP_POST && slice_eq(h->path, slice_str(HTTP_NODE_PATH));
+}
+
+Status
+http_node_admit(HttpClient *k, const HttpHead *h, bool for_keys)
+{
+	HttpNode *n = &k->node;
+
+	if (!n->login.proved) /* else the node has said where its client is */
+		identity_set_local(k->same_machine && !h->proxied);
+	if (!n->greeted)
+		KV_TRY(client_check_tls(&k->client));
+	if (http_node_logs_in(h))
+		return ST_OK;
+	if (!n->greeted || !h->from_node || !for_keys)
+		return status_fail(ST_BAD_REQUEST, "a node greets first, and then forwards only requests for keys");
+	if (identity()->login == LOGIN_NODE && identity()->user[0] == '\0')
+		return status_fail(ST_BAD_REQUEST, "a node has to say for which client it forwards a request");
+	return users_ask_login(identity()) ? users_refuse() : ST_OK;
+}
+
+/* The answer says whether the node has to prove itself. */
+static Status
+greet(HttpClient *k)
+{
+	k->node.greeted = true;
+	identity_reset();
+	return buf_append(&k->body, users_mode() != USER_MODE_OPEN || access_number() != 0 ? "1" : "0", 1);
+}
+
+static Status
+log_in(HttpClient *k)
+{
+	if (k->has_value && k->value.len == 0 && !k->node.greeted)
+		return greet(k);
+	if (!k->node.greeted || k->value.len < PROTO_AUTH_HEAD || k->value.data[1] != PROTO_AUTH_NODE)
+		return status_fail(ST_BAD_REQUEST, "a node greets once, and then sends the steps of AUTH");
+	return login_node(&k->node.login, k->value, &k->body);
+}
+
+Status
+http_node_log_in(HttpClient *k, const HttpHead *h)
+{
+	HttpAnswer a = { .code = 200, .type = "application/octet-stream", .fields = "" };
+	Client *c = &k->client;
+	Status st;
+
+	buf_clear(&k->body);
+	st = log_in(k);
+	if (st != ST_OK) {
+		count_error(st);
+		return http_error(&c->out, h, c->closing, 403, "", st, status_detail());
+	}
+	a.body = slice_buf(&k->body);
+	return http_answer(&c->out, h, c->closing, &a);
+}
+
+Status
+http_node_redirect(HttpClient *k, const HttpHead *h, Status why)
+{
+	char field[sizeof HTTP_SHARD_FIELD + 16];
+
+	snprintf(field, sizeof field, HTTP_SHARD_FIELD ": %u\r\n",
+			 why == ST_WRONG_SHARD ? (unsigned) op_wrong_shard()->shard : 0U);
+	return http_error(&k->client.out, h, k->client.closing, 421, field, why, "ask another node");
+}
+
+void
+http_node_version_field(const HttpClient *k, uint64_t version, char out[HTTP_VERSION_FIELD_MAX])
+{
+	out[0] = '\0';
+	if (k->node.greeted && version != 0)
+		snprintf(out, HTTP_VERSION_FIELD_MAX, HTTP_VERSION_FIELD ": %llu\r\n", (unsigned long long) version);
+}
