@@ -3,6 +3,7 @@
  *
  * Each request says it anew: one without the header is nobody's, or of whom the connection's certificate names.
  */
+#include "backend/audit.h"
 #include "backend/login.h"
 #include "common/escape.h"
 #include "http_client.h"
@@ -69,6 +70,8 @@ log_in_readably(Slice value)
 		st = check_monitor(&allowed);
 	if (st == ST_OK && allowed)
 		return ST_OK;
+	if (st == ST_OK)
+		audit("refused", slice_of(NULL, 0), status_fail(ST_DENIED, "the token was sent without TLS"));
 	identity_reset();
 	if (st != ST_OK && st != ST_LOGIN_FAILED)
 		return st;

@@ -3,6 +3,7 @@
  * found lies inside of the head; and one head is never two for somebody who looks for lines only.
  */
 #include "../../backend/http/http_kv.h"
+#include "../../backend/http/http_reply.h"
 #include "../../backend/http/http_scan.h"
 #include "../../backend/http/http_txn.h"
 #include "common/config.h"
@@ -129,6 +130,21 @@ look_at_txn(Slice json)
 	http_txn_free(&t);
 }
 
+/* The head of another node's answer lies inside of what has come. */
+static void
+look_at_reply(Slice in)
+{
+	HttpReply reply;
+	Buf fields = { 0 };
+
+	if (!http_reply_parse(in, &reply) || reply.head == 0)
+		return;
+	FUZZ_CHECK(reply.head <= in.len && reply.fields.data + reply.fields.len == in.data + reply.head);
+	FUZZ_MUST(http_reply_fields(&reply, true, &fields));
+	FUZZ_CHECK(strstr((const char *) fields.data, "\r\n\r\n") == NULL);
+	buf_free(&fields);
+}
+
 int
 LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
 {
@@ -145,6 +161,7 @@ LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
 		look(slice_of(data, end));
 	look_at_chunks(data, size, step);
 	look_at_txn(slice_of(data, size));
+	look_at_reply(slice_of(data, size));
 	return 0;
 }
 
@@ -169,6 +186,7 @@ fuzz_seeds(FuzzAdd add)
 		"true}],"
 		"\"else\":[{\"incr\":\"n\"}]}",
 		"5\r\nhello\r\n1;a=b\r\n,\r\n0\r\n\r\n",
+		"HTTP/1.1 421 No\r\nKvd-Shard: 2\r\nContent-Length: 2\r\nConnection: close\r\n\r\n{}",
 		"1\r\na\r\n0\r\nDigest: x\r\n\r\n",
 		"PUT /v1/kv?key=a+b HTTP/1.1\r\nHost: h\r\nIf-Match: \"1\", W/\"2\"\r\n\r\n",
 		"{\"then\":[{\"incr\":\"n\",\"by\":-1.5e1,\"ttl_ms\":\"5\"}]}",
