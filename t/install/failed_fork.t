@@ -23,6 +23,14 @@ my $EAGAIN = qr/Resource temporarily unavailable/;
 sub allow_forks { spew("$dir/left", 'x' x $_[0]); return }
 sub allow_all_forks { unlink "$dir/left"; return }
 
+# Runs a program with a limit of its own, which a running node does not share.
+sub with_forks
+{
+	my ($forks, $program, @arguments) = @_;
+	spew("$dir/own", 'x' x $forks);
+	return (@limited, "FORKS_LEFT=$dir/own", kvd_bin($program), @arguments);
+}
+
 sub wait_log
 {
 	my ($node, $like) = @_;
@@ -47,11 +55,45 @@ is($node->client->stats('node.restarts')->{'node.restarts'}, 0, '... and the nod
 
 say_why('a backup checks and syncs its files in a second process');
 $node->client->checkpoint;
-allow_forks(0);
-my $r = run_command(@limited, kvd_bin('kvctl'), '-D', $node->dir, 'backup', "$dir/backups");
+my $r = run_command(with_forks(0, 'kvctl', '-D', $node->dir, 'backup', "$dir/backups"));
 cmp_ok($r->{code}, '>', 0, 'kvctl backup fails, and not by a signal');
 like($r->{err}, qr/cannot fork: $EAGAIN/, '... with the reason');
 is(run_command(kvd_bin('kvctl'), '-D', $node->dir, 'backup', "$dir/backups")->{code}, 0, 'the next backup works');
+
+# The first fork of the command fails, then the second one, and so on, until the command has all that it needs.
+sub fail_each_fork
+{
+	my ($name, $program, @arguments) = @_;
+	my ($forks, @bad) = (0);
+	for (; $forks < 30; $forks++) {
+		my $run = run_command(with_forks($forks, $program, @arguments));
+		last if $run->{code} == 0;
+		push @bad, "after $forks forks: $run->{code} $run->{err}" if $run->{code} < 0 || $run->{err} !~ $EAGAIN;
+	}
+	ok($forks > 0 && $forks < 30, "$name fails with too few processes, and works with $forks");
+	is_deeply(\@bad, [], '... and each failure has its reason') or diag @bad;
+	return;
+}
+fail_each_fork('kvd --restore', 'kvd', '-D', "$dir/restored", '--restore', "$dir/backups");
+fail_each_fork('kvctl restore', 'kvctl', '-D', $node->dir, 'restore', "$dir/backups", qw(--prefix k --as old:));
+fail_each_fork('a backup by host name', 'kvctl', '-u', 'kv://localhost:' . $node->port, 'backup', "$dir/named");
+
+SKIP: {
+	my ($tty, $name) = open_terminal() or skip 'no pseudo terminal', 2;
+	open my $other_side, '+<', $name or die "cannot open $name: $!\n";
+	my $size = pack 'S4', 5, 80, 0, 0;
+	ioctl $other_side, 0x5414, $size or die "cannot size the terminal: $!\n"; # TIOCSWINSZ
+	$node->client->put("row$_", $_) for 1 .. 9;
+	local $ENV{PAGER} = 'sed s/^/paged:/';
+	my $pid = start_command({ stdin => $name, out => $name }, with_forks(0, 'kvctl', '-p', $node->port, qw(scan row)));
+	is(Kvd::Test::wait_for($pid, 30), 0, 'a long result on a terminal');
+	my $seen = '';
+	until ($seen =~ /9 rows/) {
+		sysread $tty, $seen, 4096, length $seen or die "cannot read the terminal: $!\n";
+	}
+	unlike($seen, qr/paged:/, '... is printed without the pager');
+}
+allow_forks(0);
 @held = ();
 is($node->stop, 0, 'the node stops in order while forks fail');
 
@@ -65,8 +107,7 @@ for my $forks (0 .. 3) {
 
 say_why('kvctl start forks to make a new directory, and to run the server');
 for my $data ("$dir/new", $node->dir) {
-	allow_forks(0);
-	$r = run_command(@limited, kvd_bin('kvctl'), 'start', '-D', $data);
+	$r = run_command(with_forks(0, 'kvctl', 'start', '-D', $data));
 	is($r->{code}, 2, 'kvctl start fails');
 	like($r->{err}, qr/cannot start a process: $EAGAIN/, '... with the reason');
 }
@@ -85,5 +126,6 @@ is($c->put('k', 'v')->{status}, 'OK', 'an open connection goes on working');
 allow_all_forks();
 ok(poll_until(sub { $shard->children->{mapper} }, 30, 'the next mapper'), 'the mapper is back');
 is($c->stats('node.restarts')->{'node.restarts'}, 0, '... without a restart of the node');
+fail_each_fork('an archive of shards', 'kvctl', '-D', $shard->dir, 'archive', "$dir/shards", '--once');
 
 done_testing();

@@ -10,6 +10,13 @@
 #include <sys/stat.h>
 #include <unistd.h>
 
+/* Other programs that this one runs are not limited. */
+__attribute__((constructor)) static void
+stay_in_this_program(void)
+{
+	(void) unsetenv("LD_PRELOAD");
+}
+
 pid_t
 fork(void)
 {
