@@ -48,7 +48,7 @@ my @answers = map { push @held, Kvd::Redis->new($node->port); says($held[-1], qw
 is(scalar(grep {/\A-NOAUTH /} @answers), 64, 'all connections talk, and never log in');
 is(says(Kvd::Redis->new($node->port), @login), '+OK', '... a user still gets in');
 my ($gone) = IO::Select->new(map { $_->socket } @held)->can_read(60);
-like(scalar readline $gone, qr/\A-ERR max number of clients reached/,
+like(scalar readline $gone, qr/\A-ERR max number of clients reached: .*at most 16 may wait, 8 from one address/,
 	'... and the one that made room is told the limit');
 @held = ();
 wait_idle($node);

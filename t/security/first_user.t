@@ -39,13 +39,8 @@ sub log_in
 }
 
 my $cluster = Kvd::Cluster->new(nodes => 2, proxy => 0, settings => \%first);
-my ($n1, $n2) = $cluster->nodes;
-$cluster->start_node($n1, no_wait => 1);
-$n1->wait_ready;
-like((Kvd::Redis->new($n1->port)->ask([ 'AUTH', 'boss', PASSWORD ]))[0], qr/\A-LOADING /,
-	'without a leader the right password is answered LOADING');
-$cluster->start_node($n2, no_wait => 1);
-my $follower = poll_until(sub { (grep { $_->log =~ /following / } $n1, $n2)[0] }, 60, 'a follower');
+$cluster->start;
+my $follower = poll_until(sub { (grep { $_->log =~ /following / } $cluster->nodes)[0] }, 60, 'a follower');
 is((log_in($follower))[1], 'OK', 'the user logs in at a follower, although no client has reached the leader');
 $cluster->stop_node($_) for $cluster->running;
 

@@ -7,6 +7,7 @@
 #include <stdarg.h>
 #include <stdio.h>
 
+#include "backend/login.h"
 #include "common/elog.h"
 #include "common/integer.h"
 #include "replication/address.h"
@@ -222,6 +223,9 @@ static const struct {
 Status
 resp_put_error(Buf *out, Status st, const char *text)
 {
+	/* Clients compare Redis' words for max_connections exactly. Any other limit is named after them. */
+	if (st == ST_TOO_MANY_CONNECTIONS && strstr(text, MAX_CONNECTIONS_NAMED) == NULL)
+		return put_line(out, "ERR max number of clients reached:", text);
 	for (size_t i = 0; i < sizeof errors / sizeof *errors; i++)
 		if (errors[i].st == st)
 			return put_line(out, errors[i].code, errors[i].text != NULL ? errors[i].text : text);
