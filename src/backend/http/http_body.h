@@ -11,8 +11,8 @@
 
 /* How far it is. All zero: nothing has come. */
 typedef struct HttpChunks {
-	size_t at;  /* so many bytes have been looked at */
-	size_t len; /* so many bytes of the body stand at the front */
+	size_t at;      /* so many bytes have been looked at */
+	size_t len;     /* so many bytes of the body stand at the front */
 	size_t trailer; /* bytes since the last chunk began; 0: it has not */
 } HttpChunks;
 

@@ -26,11 +26,11 @@ typedef struct HttpHead {
 	uint64_t body; /* Content-Length; 0 without one */
 	bool chunked;  /* a body comes, and only its end tells how long it is */
 	bool expects_continue;
-	bool partial; /* Content-Range: the body is only a part of something */
-	bool encoded; /* Content-Encoding: the body is compressed */
-	bool proxied; /* a field says that a proxy has forwarded it */
+	bool partial;   /* Content-Range: the body is only a part of something */
+	bool encoded;   /* Content-Encoding: the body is compressed */
+	bool proxied;   /* a field says that a proxy has forwarded it */
 	bool from_node; /* Connection says that another node of kvd sends it */
-	bool old; /* HTTP/1.0 */
+	bool old;       /* HTTP/1.0 */
 	bool keep_alive;
 } HttpHead;
 

@@ -185,9 +185,10 @@ check_write(const HttpHead *h, const HttpKv *q)
 	if (!q->is_short)
 		KV_TRY(check_value_size(h->body));
 	if (h->body > body_max(q))
-		return status_fail(ST_VALUE_TOO_LARGE,
-						   "a value has at most %lld bytes (max_value_size) and its JSON %zu, this JSON has %llu",
-						   (long long) config.max_value_size, body_max(q), (unsigned long long) h->body);
+		return status_fail(
+			ST_VALUE_TOO_LARGE,
+			"a value has at most %lld bytes (max_value_size) and its JSON %zu, this JSON has %llu",
+			(long long) config.max_value_size, body_max(q), (unsigned long long) h->body);
 	return replstate_may_lead() ? ST_OK : ST_NOT_LEADER;
 }
 

@@ -44,7 +44,8 @@ http_duration(Slice value, uint64_t *ms)
 
 	/* A number alone is seconds to some and milliseconds to others, and a wrong guess loses the value at once. */
 	if (integer_parse_u64(value, &n))
-		return status_fail(ST_BAD_REQUEST, "ttl needs a unit: write %llus for seconds, %llums for milliseconds",
+		return status_fail(ST_BAD_REQUEST,
+						   "ttl needs a unit: write %llus for seconds, %llums for milliseconds",
 						   (unsigned long long) n, (unsigned long long) n);
 	if (value.len == 0)
 		return status_fail(ST_BAD_REQUEST, "ttl is a time such as 500ms, 60s, 5min, 12h or 7d");

@@ -43,7 +43,8 @@ bool http_plus_is_unclear(Slice given);
 /* Append the key that it is if each + is a space, and the key's beginning up to and with its first +. */
 KV_CHECK Status http_plus_readings(Slice given, Buf *with_spaces, Buf *up_to_plus);
 /* BAD_REQUEST, which names the option: this shard has a key in [start, end) that the client may read. */
-KV_CHECK Status http_plus_check(Client *c, const ReadOptions *read, const char *option, Slice start, Slice end);
+KV_CHECK Status http_plus_check(Client *c, const ReadOptions *read, const char *option, Slice start,
+								Slice end);
 /* Has the range a key? It is a read of its own, and fails as op_begin_read() and op_scan() do. */
 KV_CHECK Status http_find_key(Client *c, const ReadOptions *read, const KeyRange *range, bool *found);
 

@@ -117,7 +117,8 @@ http_in_member(Slice name, Status st)
 {
 	if (st == ST_OK)
 		return st;
-	return status_prefix(st, "member \"%.*s\"", (int) (name.len < 64 ? name.len : 64), (const char *) name.data);
+	return status_prefix(st, "member \"%.*s\"", (int) (name.len < 64 ? name.len : 64),
+						 (const char *) name.data);
 }
 
 Status

@@ -11,7 +11,7 @@
 typedef enum Audience {
 	FOR_USERS,
 	FOR_ANYBODY, /* also without a login */
-	FOR_PROBES   /* also without TLS. They come seldom and must not keep a process, so the connection is closed */
+	FOR_PROBES /* also without TLS. They come seldom and must not keep a process, so the connection is closed */
 } Audience;
 
 /* One line a page. All are for GET and HEAD. */
@@ -45,7 +45,7 @@ static const Route routes[] = {
 };
 
 /* What no page and no route has. All of v1/ is kept for those that may come. */
-static const Route short_form = { "/KEY", true, HTTP_READS | HTTP_PUTS | HTTP_DELETES, http_kv_wants_body,
+static const Route short_form = { "/KEY",  true, HTTP_READS | HTTP_PUTS | HTTP_DELETES, http_kv_wants_body,
 								  http_kv, true };
 
 /* PAGES: none. */
@@ -67,7 +67,8 @@ has_doubled_slash(Slice path)
 
 	while (slashes < path.len && path.data[slashes] == '/')
 		slashes++;
-	return slashes > 1 && slice_has_prefix(slice_of(path.data + slashes, path.len - slashes), slice_str("v1/"));
+	return slashes > 1 &&
+		   slice_has_prefix(slice_of(path.data + slashes, path.len - slashes), slice_str("v1/"));
 }
 
 /* NULL: a page, or nothing stands there. */
@@ -113,7 +114,8 @@ content_refusal(const HttpHead *h)
 	if (h->method != HTTP_PUT && h->method != HTTP_POST)
 		return 0;
 	if (h->partial) {
-		(void) status_fail(ST_BAD_REQUEST, "kvd cannot store a part of a value (Content-Range): send all of it");
+		(void) status_fail(ST_BAD_REQUEST,
+						   "kvd cannot store a part of a value (Content-Range): send all of it");
 		return 400;
 	}
 	if (h->encoded && (h->body > 0 || h->chunked)) {

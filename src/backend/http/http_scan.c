@@ -245,7 +245,8 @@ check_plus(Client *c, const HttpScan *q)
 	if (st == ST_OK && prefix)
 		st = slice_prefix_end(slice_buf(&text), &end, &unbounded);
 	if (st == ST_OK)
-		st = check_bound(c, q, prefix ? "prefix" : "start", prefix ? q->prefix : q->first, slice_str(""), &end);
+		st = check_bound(c, q, prefix ? "prefix" : "start", prefix ? q->prefix : q->first, slice_str(""),
+						 &end);
 	buf_clear(&end);
 	if (st == ST_OK)
 		st = check_bound(c, q, "end", q->last, http_scan_key(&q->start), &end);
