@@ -74,6 +74,9 @@ subtest 'a node alone' => sub {
 	my $node = Kvd::Test->new('alone');
 	is(with_old(sub { remake($node) })->{status}, 'OK', 'a write to the first release');
 	is($node->client->batch($touch)->{status}, 'BAD_REQUEST', 'which does not know what came later');
+	for my $command ([ 'backup', test_dir() . '/backups' ], ['user'], ['shard']) {
+		like($node->kvctl(@$command)->{err}, qr/this server is too old for that/, "kvctl $command->[0] says so");
+	}
 	my $blocked = $node->dir . '/kvd.control.tmp'; # so the control file cannot be replaced
 	mkdir $blocked or die "cannot make $blocked: $!\n";
 	$node->restart;

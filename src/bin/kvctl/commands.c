@@ -391,7 +391,7 @@ command_list(FILE *f)
 {
 	for (const Command *c = command_table; c < command_table + command_count; c++) {
 		if (c == command_table || group_of(c) != group_of(c - 1))
-			fprintf(f, " %s\n", group_of(c)->title);
+			fprintf(f, "%s %s\n", c == command_table ? "" : "\n", group_of(c)->title);
 		fprintf(f, "  %-12s %s\n", c->name, c->summary);
 	}
 }
