@@ -13,6 +13,7 @@
 #include "backend/relay.h"
 
 #include "common/config.h"
+#include "common/proto.h"
 #include "ipc/childsig.h"
 #include "ipc/procslot.h"
 #include "port/clock.h"
@@ -20,6 +21,7 @@
 #include "port/tls.h"
 #include "replication/address.h"
 #include "replication/replstate.h"
+#include "storage/kvstore.h"
 
 #define QUEUE_BYTES (1024 * 1024) /* sent when so much has gathered, ... */
 #define QUEUE_REQUESTS 1024       /* ... or so many: bounds the memory that answers take */
@@ -145,6 +147,40 @@ address_in_turn(Relay *r, char out[MEMBERSHIP_ADDRESS_MAX + 1])
 	}
 }
 
+/*
+ * The address that a leader advertises to clients may be out of reach for nodes, or lead to another node. Then its
+ * direct address is tried. What has worked is kept for the next client of this process.
+ */
+static bool goes_direct;
+
+/* "": no leader is known. *direct: it is not the advertised address. */
+static void
+address_of_leader(char out[MEMBERSHIP_ADDRESS_MAX + 1], bool *direct)
+{
+	const ReplPeer *leader;
+	ReplView v;
+
+	replstate_view(&v);
+	leader = v.leader == 0 ? NULL : replview_peer(&v, v.leader);
+	*direct = leader != NULL && goes_direct && leader->direct_address[0] != '\0';
+	if (leader == NULL)
+		out[0] = '\0';
+	else
+		memcpy(out, *direct ? leader->direct_address : leader->client_address, MEMBERSHIP_ADDRESS_MAX + 1);
+}
+
+/* Nobody has named a direct address, so a server of another cluster may listen there. */
+static bool
+is_own_cluster(Relay *r, const RelayKind *kind, uint64_t deadline_ns)
+{
+	static const uint8_t who[PROTO_AUTH_HEAD] = { 0, PROTO_AUTH_NODE };
+	const Control *control = kvstore_control();
+	Slice answer;
+
+	return kind->ask(r, slice_of(who, sizeof who), &answer, deadline_ns) &&
+		   slice_has_prefix(answer, slice_of(control->cluster_id, sizeof control->cluster_id));
+}
+
 /* As between all nodes. The handshake is done by the first calls. */
 static bool
 link_encrypt(Relay *r, const char *host)
@@ -166,14 +202,14 @@ link_open(Relay *r, const RelayKind *kind, bool once, uint64_t deadline_ns)
 {
 	char address[MEMBERSHIP_ADDRESS_MAX + 1], host[MEMBERSHIP_ADDRESS_MAX + 1];
 	uint64_t until = clock_mono_ns() + UINT64_C(1000000) * CONNECT_MS;
-	bool fresh;
+	bool fresh, direct = false;
 	uint16_t port;
 	int fd;
 
 	if (r->nodes.len > 0)
 		address_in_turn(r, address);
 	else
-		replstate_leader_address(address);
+		address_of_leader(address, &direct);
 	if (r->open && (strcmp(address, r->address) != 0 || (once && conn_stale(&r->conn))))
 		link_close(r);
 	fresh = !r->open;
@@ -189,7 +225,8 @@ link_open(Relay *r, const RelayKind *kind, bool once, uint64_t deadline_ns)
 			return false;
 		}
 	}
-	if (kind->prepare(r, fresh, until < deadline_ns ? until : deadline_ns))
+	until = until < deadline_ns ? until : deadline_ns;
+	if (kind->prepare(r, fresh, until) && (!fresh || !direct || is_own_cluster(r, kind, until)))
 		return true;
 	/* A node that does not encrypt yet is asked in plain text, if the setting peer_tls allows it. */
 	r->plain = fresh && !conn_is_plain(&r->conn) && tls_nodes() == TLS_NODES_PREFER;
@@ -242,6 +279,7 @@ static void
 pause_relay(Relay *r)
 {
 	r->turn += r->nodes.len > 0;
+	goes_direct ^= r->nodes.len == 0;
 	procslot_sleep(procslot_prepare_sleep(), PAUSE_US);
 }
 
@@ -347,7 +385,9 @@ asks_another(Relay *r)
 		UINT64_C(1000000) * LOOK_MS) /* it was woken to send: what was answered is on its way */
 		return false;
 	if (r->nodes.len == 0) {
-		replstate_leader_address(address);
+		bool direct;
+
+		address_of_leader(address, &direct);
 		return address[0] != '\0' && strcmp(address, r->address) != 0;
 	}
 	if (now - r->heard_ns < r->patience_ns || memchr(r->nodes.data, ',', r->nodes.len) == NULL ||

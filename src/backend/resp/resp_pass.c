@@ -118,7 +118,6 @@ ask(Relay *r, Slice payload, Slice *answer, uint64_t deadline_ns)
 static bool
 speak(Relay *r, bool fresh, uint64_t deadline_ns)
 {
-	static const RelayKind asking = { .ask = ask };
 	Buf out = { 0 };
 	size_t len = 0;
 	bool ok = true;
@@ -130,7 +129,7 @@ speak(Relay *r, bool fresh, uint64_t deadline_ns)
 			ok = relay_hear(r, deadline_ns) && resp_answer_length(relay_heard(r), &len);
 		r->in_at += ok ? len : 0;
 	}
-	return ok && relay_speak(r, &asking, fresh, false, deadline_ns);
+	return ok && relay_speak(r, &resp_relay_kind, fresh, false, deadline_ns);
 }
 
 /* RelayKind.prepare() */
@@ -193,7 +192,7 @@ answer_to(const RelayItem *i, Slice in, size_t *len, bool *refused)
 	return true;
 }
 
-const RelayKind resp_relay_kind = { .prepare = greet, .answer = answer_to };
+const RelayKind resp_relay_kind = { .prepare = greet, .ask = ask, .answer = answer_to };
 
 /* ---- requests ------------------------------------------------------------- */
 

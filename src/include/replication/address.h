@@ -26,5 +26,7 @@ bool address_is_guess(void);
 
 /* The address that the setting cluster_members has for a name; "": none. What is malformed there names nobody. */
 void address_listed(const char *list, const char *name, char out[MEMBERSHIP_ADDRESS_MAX + 1]);
+/* The port at which this node listens for clients. */
+uint16_t address_own_port(void);
 
 #endif

@@ -28,6 +28,7 @@ void fetch_shmem_init(void *mem);
 /* ---- consensus worker */
 typedef struct FetchOrder {
 	char address[MEMBERSHIP_ADDRESS_MAX + 1]; /* client address of the node to fetch from */
+	char direct_address[MEMBERSHIP_ADDRESS_MAX + 1]; /* tried in turn with that one, unless "" */
 	Lsn from;          /* our log ends here, equal to the leader's below */
 	Lsn until;         /* what the leader had committed; it may have more by then */
 	bool snapshot;     /* tables first: the log at `from` is gone there */

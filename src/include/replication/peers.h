@@ -76,6 +76,11 @@ const char *peers_trouble(uint64_t id);
 bool peers_reached(uint64_t id, Member *m);
 /* The port that a member has for the i-th protocol alone (config_own_port()); 0: none, or it is not connected. */
 uint16_t peers_own_port(uint64_t id, int i);
+/*
+ * Its port for clients at the host where this node reaches it: a second way, since the address that it advertises to
+ * clients may be out of reach for nodes. "": not known, or it is the advertised one.
+ */
+void peers_direct_address(uint64_t id, char out[MEMBERSHIP_ADDRESS_MAX + 1]);
 /* What clients cannot speak at its common port: bits of the setting protocols; 0 also if it is not connected. */
 unsigned peers_closed(uint64_t id);
 /* The newest feature level that this member knows, as it said when it was reached; 0: it is not connected. */

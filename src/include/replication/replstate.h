@@ -30,6 +30,7 @@ typedef struct ReplPeer {
 	char name[MEMBERSHIP_NAME_MAX + 1];
 	char peer_address[MEMBERSHIP_ADDRESS_MAX + 1];
 	char client_address[MEMBERSHIP_ADDRESS_MAX + 1];
+	char direct_address[MEMBERSHIP_ADDRESS_MAX + 1]; /* peers_direct_address() */
 	uint16_t own_port[MEMBER_OWN_PORTS]; /* there: for clients of one protocol alone; 0 none, or not known */
 	uint8_t closed;          /* what clients can't speak at client_address: bits of the setting protocols */
 	bool voter;

@@ -203,6 +203,18 @@ do_log(FetchJob *job, FetchClient *c, bool *done)
 	return st;
 }
 
+static void
+take_other_address(FetchOrder *o, FetchClient *c)
+{
+	FetchOrder was = *o;
+
+	if (o->direct_address[0] == '\0')
+		return;
+	fetch_client_close(c);
+	memcpy(o->address, was.direct_address, sizeof o->address);
+	memcpy(o->direct_address, was.address, sizeof o->direct_address);
+}
+
 /* *nap_us: until the next turn. */
 static Status
 work(FetchJob *job, FetchClient *c, uint64_t *nap_us)
@@ -217,8 +229,10 @@ work(FetchJob *job, FetchClient *c, uint64_t *nap_us)
 		done = done || (job->order.snapshot && st == ST_CONDITION_FAILED);
 	}
 	*nap_us = st == ST_OK ? fetch_client_rest_us(c) : RETRY_US;
-	if (st != ST_OK)
+	if (st != ST_OK) {
 		st = after_failure(job, st);
+		take_other_address(&job->order, c);
+	}
 	if (done) {
 		fetch_client_close(c);
 		fetch_end(job);

@@ -140,6 +140,7 @@ order_fetch(const RaftOut *o)
 	if (from == NULL)
 		return; /* over at once; the leader's next heartbeat asks again */
 	memcpy(order.address, from->client_address, sizeof order.address);
+	peers_direct_address(from->incarnation, order.direct_address);
 	elog(LOG_LEVEL_LOG, "this node is far behind: fetching %s from node %s at %s",
 		 o->fetch_snapshot ? "tables and log" : "log", from->name, from->client_address);
 	fetch_order(&order);

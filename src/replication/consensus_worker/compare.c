@@ -140,6 +140,7 @@ order_repair(uint64_t us)
 		return;
 	tried_us = us;
 	memcpy(o.address, leader->client_address, sizeof o.address);
+	peers_direct_address(leader->incarnation, o.direct_address);
 	fetch_order(&o);
 }
 

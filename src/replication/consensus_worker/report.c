@@ -73,6 +73,7 @@ show_peer(const Member *m, uint64_t us, ReplPeer *out)
 	memcpy(out->client_address, m->client_address, sizeof out->client_address);
 	for (int i = 0; i < MEMBER_OWN_PORTS; i++)
 		out->own_port[i] = peers_own_port(m->incarnation, i);
+	peers_direct_address(m->incarnation, out->direct_address);
 	out->closed = (uint8_t) peers_closed(m->incarnation);
 	out->level = m->incarnation == cons.raft.self ? LEVEL_NEWEST : peers_level(m->incarnation);
 	if (m->incarnation == cons.raft.self) {

@@ -95,17 +95,23 @@ address_is_guess(void)
 	return config.peer_advertise_address[0] == '\0' && config.peer_listen_addresses[0] == '*';
 }
 
+uint16_t
+address_own_port(void)
+{
+	return (uint16_t) (nodestate() != NULL ? nodestate()->port : (uint32_t) config.port);
+}
+
 Status
 address_of_self(char peer_address[MEMBERSHIP_ADDRESS_MAX + 1],
 				char client_address[MEMBERSHIP_ADDRESS_MAX + 1])
 {
-	uint32_t port = nodestate() != NULL ? nodestate()->port : (uint32_t) config.port;
+	uint16_t port = address_own_port();
 
 	peer_address[0] = '\0';
 	if (config.peer_port != 0)
 		KV_TRY(advertised("peer_advertise_address", config.peer_advertise_address,
 						  config.peer_listen_addresses, (uint16_t) config.peer_port, peer_address));
-	return advertised("advertise_address", config.advertise_address, config.listen_addresses, (uint16_t) port,
+	return advertised("advertise_address", config.advertise_address, config.listen_addresses, port,
 					  client_address);
 }
 

@@ -16,6 +16,7 @@
 #include "common/elog.h"
 #include "common/kv_assert.h"
 #include "peer_internal.h"
+#include "replication/address.h"
 #include "port/clock.h"
 
 #define BACKLOG 64 /* connections that wait to be accepted: more than a cluster has nodes */
@@ -167,6 +168,8 @@ answer(PeerIn *in, const PeerHello *h, Status st)
 	if (st != ST_OK) {
 		a.version = 0;
 		snprintf(a.text, sizeof a.text, "%s", status_detail());
+	} else if (config.advertise_address[0] != '\0' || config.listen_addresses[0] == '*') {
+		snprintf(a.text, sizeof a.text, "%u", (unsigned) address_own_port()); /* peers_direct_address() */
 	}
 	if (peer_judge_same(h) && !peers_doubt(&in->conn, in->line != SECRET_NONE))
 		peer_judge_moved(h, &a);

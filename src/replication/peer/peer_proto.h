@@ -47,7 +47,7 @@ typedef struct PeerAnswer {
 	uint64_t self;
 	char name[MEMBERSHIP_NAME_MAX + 1];
 	char client_address[MEMBERSHIP_ADDRESS_MAX + 1];
-	char text[PEER_TEXT_MAX + 1]; /* why not */
+	char text[PEER_TEXT_MAX + 1]; /* why not; with OK: its port for clients in digits, or "" */
 	int nmoved;                   /* members that it knows at other addresses than the configuration has */
 	struct {
 		uint64_t id;

@@ -11,6 +11,7 @@
 
 #include "common/config.h"
 #include "common/elog.h"
+#include "common/integer.h"
 #include "ipc/procslot.h"
 #include "peer_internal.h"
 #include "port/clock.h"
@@ -193,6 +194,18 @@ peers_reached(uint64_t id, Member *m)
 	if (o->said.client_address[0] != '\0')
 		memcpy(m->client_address, o->said.client_address, sizeof m->client_address);
 	return true;
+}
+
+void
+peers_direct_address(uint64_t id, char out[MEMBERSHIP_ADDRESS_MAX + 1])
+{
+	const PeerOut *o = peer_out_find(id);
+	int64_t port;
+
+	if (o == NULL || o->state != OUT_UP || !integer_parse(slice_str(o->said.text), &port) || port < 1 ||
+		port > UINT16_MAX || !address_at_port(peer_out_whereabouts(o), (uint16_t) port, out) ||
+		strcmp(out, o->said.client_address) == 0)
+		out[0] = '\0';
 }
 
 uint16_t
