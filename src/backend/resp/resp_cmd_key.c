@@ -156,6 +156,8 @@ resp_cmd_copy(RespClient *k, const RespRequest *r)
 		else if (!take_database(k, r->arg[++i], &database, &answered))
 			return answered;
 	}
+	if (database != 0 && !op_has_databases())
+		return resp_error(k, "ERR Copying to another database is not allowed in cluster mode");
 	if (database == k->database && slice_eq(r->arg[1], r->arg[2]))
 		return resp_error(k, "ERR source and destination objects are the same");
 	KV_TRY(copy_key(k, r->arg[1], r->arg[2], database, replace, &done));
@@ -169,6 +171,8 @@ resp_cmd_move(RespClient *k, const RespRequest *r)
 	bool done;
 	Status answered;
 
+	if (!op_has_databases())
+		return resp_error(k, "ERR MOVE is not allowed in cluster mode");
 	if (!take_database(k, r->arg[2], &database, &answered))
 		return answered;
 	if (database == k->database)

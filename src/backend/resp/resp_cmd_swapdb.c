@@ -114,6 +114,8 @@ resp_cmd_swapdb(RespClient *k, const RespRequest *r)
 	int64_t a, b;
 	Status st;
 
+	if (!op_has_databases())
+		return resp_error(k, "ERR SWAPDB is not allowed in cluster mode");
 	if (!integer_parse(r->arg[1], &a))
 		return resp_error(k, "ERR invalid first DB index");
 	if (!integer_parse(r->arg[2], &b))
