@@ -98,7 +98,7 @@ receive_ms(void)
 static int
 take_timeouts(int fd)
 {
-	net_set_timeouts(fd, receive_ms(), (int) config.client_timeout);
+	net_set_timeouts(fd, receive_ms(), CLIENT_SEND_MS);
 	return receive_ms();
 }
 
@@ -256,7 +256,10 @@ serve(Client *c, const Protocol *const *protocols)
 
 		if (reload_if_asked())
 			waits_ms = take_timeouts(c->conn.fd);
-		delegate_wait(); /* answers keep their order */
+		if (st == ST_OK)
+			st = client_await_answer(c); /* answers keep their order */
+		else
+			delegate_wait();
 		if (st == ST_OK && !c->known)
 			c = meet(c, protocols, &st);
 		timed = request_time_begin();
@@ -296,6 +299,7 @@ forget_client(Client *c)
 	audit_keys_send();
 	c->protocol->end(c);
 	write_run_free(&c->run);
+	client_io_forget();
 	buf_free(&c->in);
 	buf_free(&c->out);
 	buf_free(&c->key);

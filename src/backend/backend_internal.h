@@ -8,6 +8,12 @@
 
 /* ---- client_io.c: bytes in. CLOSED: the client is gone or too slow. */
 KV_CHECK Status client_receive(Client *c);
+/* The socket's timeout for sending. After it, client_send() also receives while it waits. */
+#define CLIENT_SEND_MS 10
+/* Wait until the WAL writer has sent the answer that was left to it. The client may send all before it reads. */
+KV_CHECK Status client_await_answer(Client *c);
+/* The client has left: drop what was received and not handled. */
+void client_io_forget(void);
 
 /* ---- encrypt.c */
 /* The client's first bytes are TLS: do the handshake. BAD_SETTING: it cannot be done here, and nothing was sent. */

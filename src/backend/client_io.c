@@ -5,11 +5,14 @@
  * idle connection costs little. A client that stalls inside a request, or does not take its answers,
  * is left after client_timeout; one that is silent between requests after its protocol's idle timeout. After
  * client_timeout of silence the process lets go of deleted files.
+ *
+ * Some clients send a whole pipeline before they read. So while answers cannot be sent, requests are still received.
  */
 #include <stdlib.h>
 
 #include "common/config.h"
 #include "common/elog.h"
+#include "common/process_local.h"
 #include "ipc/childsig.h"
 #include "ipc/delegate.h"
 #include "port/clock.h"
@@ -21,6 +24,17 @@
 #define IN_START_BYTES 16384
 /* A request that takes longer than client_timeout must keep at least this pace: large values over slow lines. */
 #define SLOWEST_BYTES_PER_SECOND 16384
+/* So many bytes of requests are received while answers wait to be sent. They are handled in pieces. */
+#define AHEAD_BYTES_MAX ((size_t) 128 << 20)
+#define AHEAD_PIECE_BYTES ((size_t) 262144)
+/* poll() tells of room for sending only when there is much of it. A slow client makes little: try so often. */
+#define SEND_AGAIN_NS UINT64_C(250000000)
+
+/* Requests that came while a send was blocked. They cannot join Client.in then: commands hold pointers into it. */
+static CLIENT_STATE struct {
+	Buf bytes;
+	size_t at; /* the bytes before have gone to Client.in */
+} ahead;
 
 /* Make room: move what is left to the front, grow when full. */
 static Status
@@ -69,12 +83,42 @@ only_idles(const Client *c)
 		   !conn_pending(&c->conn) && net_peek(c->conn.fd, &first, 1) < 0;
 }
 
+void
+client_io_forget(void)
+{
+	secret_wipe(ahead.bytes.data, ahead.bytes.len);
+	buf_free(&ahead.bytes);
+	ahead.at = 0;
+}
+
+static Status
+take_ahead(Client *c)
+{
+	size_t left = ahead.bytes.len - ahead.at, n = left < AHEAD_PIECE_BYTES ? left : AHEAD_PIECE_BYTES;
+
+	KV_TRY(buf_append(&c->in, ahead.bytes.data + ahead.at, n));
+	ahead.at += n;
+	if (n == left) {
+		client_io_forget();
+	} else if (ahead.at > ahead.bytes.len / 2) {
+		memmove(ahead.bytes.data, ahead.bytes.data + ahead.at, left - n);
+		secret_wipe(ahead.bytes.data + left - n, ahead.at);
+		ahead.bytes.len = left - n;
+		ahead.at = 0;
+	}
+	if (c->request_since_ns != 0)
+		c->request_since_ns = clock_mono_ns(); /* the client was not slow */
+	return ST_OK;
+}
+
 Status
 client_receive(Client *c)
 {
 	uint64_t idle_since_ns = *c->protocol->idle_timeout > 0 ? clock_mono_ns() : 0;
 
 	KV_TRY(make_room(c));
+	if (ahead.bytes.len > 0)
+		return take_ahead(c);
 	/* Who waits for an answer that the WAL writer has sends nothing before it. */
 	if (!conn_pending(&c->conn) && !delegate_pending())
 		awake_wait(&c->awake, c->conn.fd);
@@ -112,31 +156,118 @@ client_wipe(Client *c)
 	secret_wipe(c->in.data + c->in.len, c->in.cap - c->in.len);
 }
 
-/* The client did not take all. What it has not got stays: a goodbye may follow, and no byte may come twice. */
+/* One try. *done: bytes of `out` that have left. */
 static Status
-send_failed(Client *c, size_t done, ssize_t code)
+send_some(Client *c, size_t *done)
 {
-	c->out.len -= done;
-	memmove(c->out.data, c->out.data + done, c->out.len);
-	return code == CONN_BROKEN ? conn_failed(&c->conn, ST_CLOSED, "cannot send to the client")
-							   : status_fail(ST_CLOSED, "client does not read its answers");
+	ssize_t n = conn_send(&c->conn, c->out.data + *done, c->out.len - *done);
+
+	if (n > 0)
+		*done += (size_t) n;
+	return n != CONN_BROKEN ? ST_OK : conn_failed(&c->conn, ST_CLOSED, "cannot send to the client");
+}
+
+/* *ended: nothing more will come; client_receive() finds out why. */
+static Status
+receive_ahead(Client *c, bool *ended)
+{
+	ssize_t n;
+
+	KV_TRY(buf_reserve(&ahead.bytes, AHEAD_PIECE_BYTES));
+	n = conn_recv(&c->conn, ahead.bytes.data + ahead.bytes.len, AHEAD_PIECE_BYTES);
+	*ended = n == CONN_END || n == CONN_BROKEN;
+	if (n > 0) {
+		ahead.bytes.len += (size_t) n;
+		count_bytes((uint64_t) n, 0);
+	}
+	return ST_OK;
+}
+
+static bool
+ahead_is_full(void)
+{
+	return ahead.bytes.len - ahead.at >= AHEAD_BYTES_MAX;
+}
+
+Status
+client_await_answer(Client *c)
+{
+	bool ended = false;
+	Status st = ST_OK;
+
+	while (delegate_pending()) {
+		delegate_wait_a_while(UINT64_C(1000) * CLIENT_SEND_MS);
+		while (delegate_pending() && st == ST_OK && !ended && !ahead_is_full() &&
+			   conn_wait(&c->conn, CONN_READ, 0) == CONN_READ)
+			st = receive_ahead(c, &ended);
+	}
+	return st;
+}
+
+static Status
+does_not_read(const Client *c)
+{
+	char peer[64];
+
+	if (ahead_is_full()) {
+		net_peer_name(c->conn.fd, peer, sizeof peer);
+		elog(LOG_LEVEL_WARNING,
+			 "closing the connection from %s: it sent more than %zu MB of requests and read no answer for "
+			 "client_timeout; send shorter pipelines",
+			 peer, AHEAD_BYTES_MAX >> 20);
+	}
+	return status_fail(ST_CLOSED, "client does not read its answers");
+}
+
+/* The socket took no more within CLIENT_SEND_MS. Send the rest as the client takes it, and receive meanwhile. */
+static Status
+send_slowly(Client *c, size_t *done)
+{
+	uint64_t began_ns = clock_mono_ns(), moved_ns = began_ns,
+			 patience_ns = (uint64_t) config.client_timeout * 1000000;
+	uint64_t bytes = 0; /* in both directions */
+	bool ended = c->closing || login_door.stranger;
+
+	while (*done < c->out.len) {
+		size_t before = *done + ahead.bytes.len;
+		int want = CONN_WRITE | (ended || ahead_is_full() ? 0 : CONN_READ);
+		int ready = conn_wait(&c->conn, want, clock_mono_ns() + SEND_AGAIN_NS);
+		uint64_t now;
+
+		if (ready < 0)
+			return status_fail(ST_CLOSED, "cannot wait for the client");
+		if ((ready & CONN_READ) != 0)
+			KV_TRY(receive_ahead(c, &ended));
+		if (ready != CONN_READ)
+			KV_TRY(send_some(c, done));
+		if (login_door.watched)
+			KV_TRY(login_in_time());
+		now = clock_mono_ns();
+		if (*done + ahead.bytes.len > before)
+			moved_ns = now;
+		bytes += *done + ahead.bytes.len - before;
+		if (now - moved_ns > patience_ns ||
+			now - began_ns > patience_ns + bytes * 1000 / SLOWEST_BYTES_PER_SECOND * 1000000)
+			return does_not_read(c);
+	}
+	return ST_OK;
 }
 
 Status
 client_send(Client *c)
 {
 	size_t done = 0;
+	Status st = ST_OK;
 
 	audit_keys_send();
-	while (done < c->out.len) {
-		ssize_t n = conn_send(&c->conn, c->out.data + done, c->out.len - done);
-
-		if (n > 0)
-			done += (size_t) n;
-		else if (n != CONN_SIGNAL)
-			return send_failed(c, done, n);
-	}
+	if (c->out.len > 0)
+		st = send_some(c, &done);
+	if (st == ST_OK && done < c->out.len)
+		st = send_slowly(c, &done);
 	count_bytes(0, done);
-	buf_clear(&c->out);
-	return ST_OK;
+	/* What the client has not got stays: a goodbye may follow, and no byte may come twice. */
+	c->out.len -= done;
+	if (c->out.len > 0)
+		memmove(c->out.data, c->out.data + done, c->out.len);
+	return st;
 }

@@ -134,16 +134,21 @@ delegate_offer(size_t len, uint64_t want, uint32_t generation)
 }
 
 void
+delegate_wait_a_while(uint64_t us)
+{
+	uint32_t token = procslot_prepare_sleep();
+
+	if (delegate_pending())
+		procslot_sleep(token, us);
+	else
+		procslot_cancel_sleep();
+}
+
+void
 delegate_wait(void)
 {
-	while (delegate_pending()) {
-		uint32_t token = procslot_prepare_sleep();
-
-		if (delegate_pending())
-			procslot_sleep(token, UINT64_C(1000000));
-		else
-			procslot_cancel_sleep();
-	}
+	while (delegate_pending())
+		delegate_wait_a_while(UINT64_C(1000000));
 }
 
 void

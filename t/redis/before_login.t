@@ -48,6 +48,17 @@ is_deeply([ words(connection()->ask([ 'AUTH', 'boss', $password ], ['MULTI'], [q
 	[ 'OK', 'OK', 'ERR', ('QUEUED') x 256, 'EXECABORT' ], 'no login happens inside of one');
 is_deeply([ words($early->ask(['EXEC'], [ 'AUTH', 'boss', $password ], [qw(EXISTS early)])) ],
 	[ 'NOAUTH', 'OK', ':0\r\n' ], 'a transaction that began before a login was required does nothing');
+
+say_why('login_timeout also counts while the server waits for the client to read');
+is(ctl(qw(config set login_timeout 1s))->{code}, 0, 'a short login_timeout');
+local $SIG{PIPE} = 'IGNORE';
+my $deaf = connection();
+my $pings = Kvd::Redis::encoded('PING', 'x' x 900) x 1000;
+local $SIG{ALRM} = sub { die "still open\n" };
+alarm 45; # less than client_timeout
+eval { $deaf->send_bytes($pings) for 1 .. 100 };
+alarm 0;
+like($@, qr/\Acannot send/, 'a client that sends and never reads is closed');
 unlike($node->log, qr/PANIC/, 'the node has not restarted');
 
 done_testing;

@@ -40,6 +40,8 @@ uint8_t *delegate_buffer(void);
 void delegate_offer(size_t len, uint64_t want, uint32_t generation);
 /* Wait until my reply is gone. */
 void delegate_wait(void);
+/* The same, but for at most so long; it may end earlier. */
+void delegate_wait_a_while(uint64_t us);
 /* I want to know when my next reply has gone. REQUIRES !delegate_pending(). */
 void delegate_ask_time(void);
 /* When it had, as clock_mono_ns(); 0: it was not asked for, or nothing was left to the WAL writer since. */

@@ -140,10 +140,11 @@ no_byte_comes_twice(void **state)
 	for (size_t i = 0; i < LARGE; i++)
 		client.out.data[i] = byte_at(i);
 	client.out.len = LARGE - 3;
-	net_set_timeouts(client.conn.fd, 20, 20);
+	net_set_timeouts(client.conn.fd, 20, CLIENT_SEND_MS);
+	config.client_timeout = 20;
 	assert_int_equal(client_send(&client), ST_CLOSED);
 	assert_string_equal(status_detail(), "client does not read its answers");
-	net_set_timeouts(client.conn.fd, 60000, 60000);
+	config.client_timeout = 60000;
 	assert_true(client.out.len < LARGE - 3);
 	assert_int_equal(
 		buf_append(&client.out, (uint8_t[]){ byte_at(LARGE - 3), byte_at(LARGE - 2), byte_at(LARGE - 1) }, 3),
