@@ -4,7 +4,7 @@
 #
 # Why so: a newcomer types the tutorial, and the first output that differs costs their trust. So every line of its
 # ```console blocks that begins with $ is run, in order, and the lines below it are compared. Numbers may differ only in
-# the lines that VARIES names. Ports are replaced, so that the suite runs beside others. A line that ends with `&` starts
+# the lines that VARIES names. Ports are replaced, so that the suite runs beside others. A line ending in `&` starts
 # a node. The C program is compiled and run, too.
 #
 use strict;
