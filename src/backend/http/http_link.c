@@ -85,16 +85,19 @@ ask(Relay *r, Slice payload, Slice *answer, uint64_t deadline_ns)
 	return true;
 }
 
+static bool prepare(Relay *r, bool fresh, uint64_t deadline_ns);
+
+static const RelayKind kind = { .prepare = prepare, .ask = ask, .answer = answer_to };
+
 /* RelayKind.prepare() */
 static bool
 prepare(Relay *r, bool fresh, uint64_t deadline_ns)
 {
-	static const RelayKind asking = { .ask = ask };
 	Slice answer = { 0 };
 	HttpReply reply;
 
 	if (!fresh) /* if an answer came before all of its request was sent, the other node still waits for the rest */
-		return r->sent >= r->send_to && relay_speak(r, &asking, false, false, deadline_ns);
+		return r->sent >= r->send_to && relay_speak(r, &kind, false, false, deadline_ns);
 	if (!converse(r, slice_of(NULL, 0), deadline_ns, &reply, &answer))
 		return false;
 	if (reply.code != 200 && reply.code != 503) {
@@ -102,7 +105,7 @@ prepare(Relay *r, bool fresh, uint64_t deadline_ns)
 		r->deadline_ns = 1; /* it is of no use to try again */
 	}
 	return reply.code == 200 && !reply.closes &&
-		   relay_speak(r, &asking, true, slice_eq(answer, slice_str("1")), deadline_ns);
+		   relay_speak(r, &kind, true, slice_eq(answer, slice_str("1")), deadline_ns);
 }
 
 /* ---- the request */
@@ -136,7 +139,6 @@ put_request(Buf *out, const HttpHead *h, Slice body)
 Status
 http_link_ask(HttpLink *l, const HttpClient *k, const HttpHead *h, const RelayItem **item, HttpReply *reply)
 {
-	static const RelayKind kind = { .prepare = prepare, .answer = answer_to };
 	bool write = h->method != HTTP_GET && h->method != HTTP_HEAD;
 	Relay *r = &l->relay;
 
