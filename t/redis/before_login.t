@@ -44,7 +44,8 @@ say_why('a login inside of a transaction ended the read of that transaction, and
 my @gets = ([qw(GET a)]) x 256;
 is_deeply([ words(connection()->ask(['MULTI'], [qw(AUTH nobody wrong)], @gets, ['EXEC'])) ],
 	[ 'NOAUTH', 'WRONGPASS', ('NOAUTH') x 257 ], 'no transaction begins without a login');
-is_deeply([ words(connection()->ask([ 'AUTH', 'boss', $password ], ['MULTI'], [qw(AUTH nobody wrong)], @gets, ['EXEC'])) ],
+my @login = ('AUTH', 'boss', $password);
+is_deeply([ words(connection()->ask(\@login, ['MULTI'], [qw(AUTH nobody wrong)], @gets, ['EXEC'])) ],
 	[ 'OK', 'OK', 'ERR', ('QUEUED') x 256, 'EXECABORT' ], 'no login happens inside of one');
 is_deeply([ words($early->ask(['EXEC'], [ 'AUTH', 'boss', $password ], [qw(EXISTS early)])) ],
 	[ 'NOAUTH', 'OK', ':0\r\n' ], 'a transaction that began before a login was required does nothing');

@@ -14,8 +14,8 @@ use Kvd::Test;
 use Kvd::Cluster;
 use Kvd::Redis;
 
-my $cluster = Kvd::Cluster->new(nodes => 3, proxy => 0, election => 2000, settings => { follower_requests => 'redirect' })
-	->start;
+my $cluster = Kvd::Cluster->new(nodes => 3, proxy => 0, election => 2000,
+	settings => { follower_requests => 'redirect' })->start;
 $cluster->wait_leader;
 my ($follower) = $cluster->followers;
 

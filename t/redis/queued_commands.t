@@ -70,4 +70,20 @@ for my $name (grep { !/\A(?:quit|reset|hello|multi|exec|discard)\z/ } @names) {
 }
 is_deeply(\@wrong, [], 'the leader takes the client for whom the follower does');
 
+say_why('a port that is closed to Redis clients opens only for a node that proves itself');
+my $alone = Kvd::Test->new('alone')->init(protocols => 'http')->start;
+is(ctl(qw(config set protocols http))->{code}, 0, 'the leader closes its port');
+is(ctl(qw(auth open))->{code}, 0, '... and asks for no login');
+poll_until(sub { Kvd::Redis->new($leader->port)->call('PING') =~ /switched off/ }, 60, 'the port to close');
+for my $node ($leader, $alone) {
+	for my $requests ([ [qw(SET sneak 1)] ], [ [qw(GET hidden)], [qw(GET hidden)] ]) {
+		my $c = Kvd::Redis->new($node->port);
+		$c->send_bytes(join '', map { Kvd::Redis::encoded(@$_) } [qw(KVD PASSED)], @$requests);
+		my $answer = $c->answer;
+		$answer = $c->answer if $answer =~ /\A\+/;
+		like($answer, qr/\A-ERR .* switched off/, $node->name . ": KVD PASSED does not open it for $requests->[0][0]");
+	}
+}
+is(as('boss', $follower)->call(qw(GET hidden)), 'canary', 'a follower still forwards');
+
 done_testing;

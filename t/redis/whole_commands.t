@@ -2,7 +2,7 @@
 #
 # whole_commands.t - a command takes effect whole or not at all, and WATCH notices every change.
 #
-# Why so: DEL of several keys was a write for each key, so a refusal or a change of users could fall between two of them.
+# Why so: a refusal or a change of users must not fall between two keys of one DEL.
 # A key that is absent at WATCH and at EXEC may have been there, and have been read, in between.
 #
 use strict;
@@ -32,7 +32,7 @@ for my $node ($leader, $follower) {
 	poll_until(sub { $c->call('AUTH', 'app', $password) eq 'OK' }, 60, 'the node to know the user');
 	$c->call(qw(MSET app:1 a app:2 b));
 	like($c->call(qw(DEL app:1 other)), qr/\ANOPERM /, "$where: DEL with a forbidden key is refused");
-	like($c->call('UNLINK', 'app:1', (map {"app:x$_"} 1 .. 70_000), 'other'), qr/\ANOPERM /, '... also a very long one');
+	like($c->call('UNLINK', 'app:1', (map {"app:x$_"} 1 .. 70_000), 'other'), qr/\ANOPERM /, '... also a long one');
 	is($c->call(qw(EXISTS app:1)), 1, '... and deletes nothing');
 	is($c->call('DEL', 'app:1', 'app:1', (map {"app:x$_"} 1 .. 70_000), 'app:2'), 2, 'more keys than a record holds');
 
@@ -46,7 +46,8 @@ for my $node ($leader, $follower) {
 		$other->call(qw(SET app:job 17)) if @ends;
 		$c->call(qw(GET app:job));
 		$other->ask(@ends, [qw(SET app:else 1)]);
-		is_deeply(value_of(($c->ask(['MULTI'], [qw(SET app:taken 17)], ['EXEC']))[-1]), $wanted, "$where: EXEC after $what");
+		is_deeply(value_of(($c->ask(['MULTI'], [qw(SET app:taken 17)], ['EXEC']))[-1]), $wanted,
+			"$where: EXEC after $what");
 	}
 }
 

@@ -62,7 +62,8 @@ for my $case ([ 'SCAN', 0 ], [ 'SCAN', 1 ], [ 'COUNT', 0 ]) {
 	my ($from, $found, @told) = ('', 0);
 	for (1 .. 1000) {
 		my $flags = 16 | $reverse | ($from ne '' && !$reverse ? 8 : 0);
-		my $r = $c->call($CMD{$command}, read_prefix() . pack('Q<V5', 0, 0, 0, $flags, 2, 2) . 'm:m;' . pack('vv', 0, 16383) . $from);
+		my $range = pack('Q<V5', 0, 0, 0, $flags, 2, 2) . 'm:m;' . pack('vv', 0, 16383);
+		my $r = $c->call($CMD{$command}, read_prefix() . $range . $from);
 		die "$command: $r->{status} $r->{text}\n" if $r->{status} ne 'OK';
 		push @told, $r->{payload} =~ /(private|after)/;
 		my ($n, $more) = unpack $command eq 'SCAN' ? 'x8VC' : 'x8Q<C', $r->{payload};

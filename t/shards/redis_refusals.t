@@ -1,6 +1,6 @@
 #!/usr/bin/perl
 #
-# redis_refusals.t - what shards cannot do for a Redis client is refused at once, in the right words, and never half done.
+# redis_refusals.t - what shards cannot do for a Redis client is refused at once, and in the right words.
 #
 # Why so: a refusal that is taken for a passing one is tried again for ten seconds. The counter of commands shows such
 # tries, so no time is measured. With ordered keys a client knows of no shards, and takes one shard's keys for all.

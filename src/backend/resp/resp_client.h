@@ -17,6 +17,9 @@
 /* The newest version of which kvd has all that clients expect of it. */
 #define RESP_REDIS_VERSION "7.0.15"
 
+/* The answer to KVD PASSED where the node has to prove itself. */
+#define RESP_PROVE "PROVE"
+
 struct RespMulti; /* resp_cmd_multi.c: MULTI, WATCH */
 
 /* Which answers a client wants: CLIENT REPLY. */
@@ -58,8 +61,9 @@ typedef struct RespClient {
 	bool passed;     /* the client is another node: its requests go no further */
 	bool
 		follows; /* the present command follows its keys if they leave before it is done: nothing is answered ... */
-	bool strayed;   /* ... but this is noted */
-	NodeLogin node; /* which proves itself, and says for whom they are */
+	bool strayed;     /* ... but this is noted */
+	bool needs_proof; /* of `node`, before any other command: the port is closed to Redis clients */
+	NodeLogin node;   /* which proves itself, and says for whom they are */
 	/*
 	 * Leadership or a range may move while requests are carried out. Those that were refused for that are looked at
 	 * again, from safe_at in the input on: what is before is done, and its answers end at safe_out.

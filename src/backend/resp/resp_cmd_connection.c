@@ -2,6 +2,7 @@
  * resp_cmd_connection.c - what a client tells of itself, and first questions.
  */
 #include "backend/identity.h"
+#include "common/config.h"
 #include "common/integer.h"
 #include "replication/replstate.h"
 #include "resp_answer.h"
@@ -163,13 +164,37 @@ resp_cmd_reset(RespClient *k, const RespRequest *r)
 	return resp_simple(k, "RESET");
 }
 
-/* KVD PASSED */
+static bool
+has_other_nodes(void)
+{
+	ReplView v;
+
+	replstate_view(&v);
+	return v.n > 1 || shard_number() != 0;
+}
+
+Status
+resp_refuse_closed(RespClient *k)
+{
+	k->client.closing = true;
+	return resp_error(k, "ERR %s is switched off on this port (setting protocols)", resp_protocol.name);
+}
+
+/*
+ * KVD PASSED. A port that is closed to Redis clients lets a connection in that begins so. It has to prove the cluster's
+ * secret then. Nodes without a secret can prove nothing, so they take each other's word.
+ */
 Status
 resp_cmd_kvd_passed(RespClient *k, const RespRequest *r)
 {
+	bool closed = !k->passed && !k->client.own_port && (config.protocols & PROTOCOLS_REDIS) == 0;
+
 	(void) r;
+	if (closed && !has_other_nodes())
+		return resp_refuse_closed(k);
 	k->passed = true;
-	return resp_ok(k);
+	k->needs_proof |= closed && secret_known();
+	return k->needs_proof ? resp_simple(k, RESP_PROVE) : resp_ok(k);
 }
 
 /* KVD SHARD id: a server with another data directory may stand at the address of a shard. */

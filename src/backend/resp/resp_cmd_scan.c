@@ -21,15 +21,15 @@
 #define PAGE_LOOKS 1000
 
 /*
- * A pattern can cost its length times that of a key. A command may take so many steps, and so many more for each byte of
- * the keys that it looks at. Ordinary patterns need 2 to 6 for a byte.
+ * A pattern can cost its length times that of a key. A command may take so many steps, and so many more for each byte
+ * of the keys that it looks at. Ordinary patterns need 2 to 6 for a byte.
  */
 #define MATCH_STEPS (INT64_C(1) << 28)
 #define MATCH_STEPS_PER_BYTE 32
 
 /*
- * Clients of Redis Cluster ask each shard for its keys. Where keys are ordered, clients know of no shards, and would take
- * one shard's keys for all. So there a range that other shards have a part of is refused.
+ * Clients of Redis Cluster ask each shard for its keys. Where keys are ordered, clients know of no shards, and would
+ * take one shard's keys for all. So there a range that other shards have a part of is refused.
  */
 static Status
 whole_or_refused(Status st)

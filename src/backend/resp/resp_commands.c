@@ -9,7 +9,8 @@ const RespCommand resp_commands[] = {
 	{ "bitcount", resp_cmd_bitcount, -2, RESP_READ, 1, 1, 1, PROTO_GET, "bitmap",
 	  "key [start end [BYTE|BIT]]", "Counts the ones in a value." },
 	{ "bitfield", resp_cmd_bitfield, -2, RESP_ATOMIC, 1, 1, 1, PROTO_PUT, "bitmap",
-	  "key [GET type offset] [SET type offset value] [INCRBY type offset increment] [OVERFLOW WRAP|SAT|FAIL]",
+	  "key [GET type offset] [SET type offset value] [INCRBY type offset increment] [OVERFLOW "
+	  "[WRAP|SAT|FAIL]]",
 	  "Reads and changes numbers of any width in a value." },
 	{ "bitfield_ro", resp_cmd_bitfield_ro, -2, RESP_ATOMIC | RESP_FAST, 1, 1, 1, PROTO_GET, "bitmap",
 	  "key [GET type offset ...]", "Reads numbers of any width in a value." },
@@ -68,7 +69,7 @@ const RespCommand resp_commands[] = {
 	{ "client|info", resp_cmd_client_info, 2, RESP_ALONE, 0, 0, 0, PROTO_PING, "connection", "",
 	  "Describes the connection." },
 	{ "client|kill", resp_cmd_client_kill, -3, RESP_ALONE | RESP_ADMIN, 0, 0, 0, PROTO_PING, "connection",
-	  "ip:port|[ID client-id] [ADDR ip:port] [SKIPME YES|NO]",
+	  "[ip:port] [ID client-id] [ADDR ip:port] [SKIPME [YES|NO]]",
 	  "Ends connections: with their next request, which is not carried out." },
 	{ "client|list", resp_cmd_client_list, -2, RESP_ALONE | RESP_ADMIN, 0, 0, 0, PROTO_PING, "connection",
 	  "[TYPE type] [ID client-id ...]", "Describes connections." },

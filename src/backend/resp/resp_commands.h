@@ -53,6 +53,8 @@ KV_CHECK Status resp_cmd_auth(RespClient *k, const RespRequest *r);
 KV_CHECK Status resp_cmd_client_setname(RespClient *k, const RespRequest *r);
 KV_CHECK Status resp_cmd_hello(RespClient *k, const RespRequest *r);
 KV_CHECK Status resp_cmd_reset(RespClient *k, const RespRequest *r);
+/* Answer that this port is closed to Redis clients, and close the connection. */
+KV_CHECK Status resp_refuse_closed(RespClient *k);
 /* ---- resp_cmd_client.c */
 KV_CHECK Status resp_cmd_client_getname(RespClient *k, const RespRequest *r);
 KV_CHECK Status resp_cmd_client_id(RespClient *k, const RespRequest *r);

@@ -1,5 +1,5 @@
 /*
- * resp_cursor.h - where SCANs go on: positions in shared memory under running numbers, for any connection of the same user.
+ * resp_cursor.h - where SCANs go on: positions in shared memory under running numbers, for one user.
  *
  * The last RESP_CURSORS positions are known. A number that is too old, or from before a restart, is unknown.
  */

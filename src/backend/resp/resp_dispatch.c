@@ -327,6 +327,9 @@ dispatch(RespClient *k)
 		return ST_OK;
 	}
 	count_command(r.command->counts);
+	if (k->needs_proof && !k->node.proved && r.command->run != resp_cmd_kvd_auth &&
+		r.command->run != resp_cmd_kvd_passed)
+		return resp_refuse_closed(k);
 	if (lacks_login(k) && !access_redis_before_login(r.command->name))
 		return refuse_without_login(k, &r);
 	if (resp_only_listens(k) && !resp_listener_may(&r))
@@ -548,7 +551,7 @@ next_request(RespClient *k, Status *st)
 	if (c->run.ops == 0 && !resp_gathers(k))
 		here_is_safe(k);
 	if (!resp_coming(&k->parser) && !resp_queueing(k) && k->reply == REPLY_ON && !c->subscribed &&
-		!resp_passes(k)) {
+		(!k->needs_proof || k->node.proved) && !resp_passes(k)) {
 		*st = get_run(k, &taken);
 		if (taken || *st != ST_OK)
 			return true;

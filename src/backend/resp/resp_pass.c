@@ -13,7 +13,6 @@
 #include "resp_answer.h"
 #include "resp_commands.h"
 #include "resp_length.h"
-#include "storage/access.h"
 
 /* So long a client waits for a leader. Libraries for Redis give up sooner than ours. */
 #define PATIENCE_MS 10000
@@ -120,16 +119,17 @@ speak(Relay *r, bool fresh, uint64_t deadline_ns)
 {
 	Buf out = { 0 };
 	size_t len = 0;
-	bool ok = true;
+	bool ok = true, asked = false;
 
-	if (fresh && access_number() != 0) {
+	if (fresh && secret_known()) {
 		ok = put_words(&out, "KVD", "PASSED", -1) == ST_OK && relay_say(r, slice_buf(&out), deadline_ns);
 		buf_free(&out);
 		while (ok && len == 0)
 			ok = relay_hear(r, deadline_ns) && resp_answer_length(relay_heard(r), &len);
+		asked = ok && slice_has_prefix(relay_heard(r), slice_str("+" RESP_PROVE));
 		r->in_at += ok ? len : 0;
 	}
-	return ok && relay_speak(r, &resp_relay_kind, fresh, false, deadline_ns);
+	return ok && relay_speak(r, &resp_relay_kind, fresh, asked, deadline_ns);
 }
 
 /* RelayKind.prepare() */
