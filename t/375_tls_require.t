@@ -114,9 +114,11 @@ sub stranger
 		$sockets{$s} = $s;
 	}
 	is_deeply(\%codes, { 0 => 16 }, 'sixteen may wait to log in, half of them from one address');
-	is((stranger($others[1]))[1], $CODE{TOO_MANY_CONNECTIONS}, '... and no more, from whatever address');
+	my $silent = IO::Socket::INET->new(PeerAddr => $here, PeerPort => $port, LocalAddr => $others[1]);
+	is(sysread($silent, my $nothing, 1), 0, '... a silent one beyond that is closed, from whatever address');
+	like($node->log, qr/a client was refused .*at most 16 may wait/, '... for that reason');
+	is((stranger($others[1]))[1], 0, '... and one that speaks may still log in');
 }
-poll_until(sub { (stranger($others[1]))[1] == 0 }, 60, 'strangers are served again');
 
 # --- the change to TLS ------------------------------------------------------------------------------
 reload(tls_settings('n1'));

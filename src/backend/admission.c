@@ -24,10 +24,10 @@
 #include "port/clock.h"
 
 #define NS_PER_MS UINT64_C(1000000)
-#define SHARE_PART 8 /* one connection in so many may be without a login, ... */
-#define SHARE_MIN 16 /* ... but at least so many; half of them from one address */
+#define SHARE_PART 8     /* one connection in so many may be without a login, ... */
+#define SHARE_MIN 16     /* ... but at least so many; half of them from one address */
 #define LISTENERS_PART 4 /* one connection in so many may be subscribed without a login */
-#define LISTENER 2 /* stands for such a connection in place of its address, whose hash is odd */
+#define LISTENER 2       /* stands for such a connection in place of its address, whose hash is odd */
 /* A provisional connection is closed after these times. */
 #define SILENT_NS (1000 * NS_PER_MS)       /* it has sent nothing */
 #define SILENT_WANTED_NS (100 * NS_PER_MS) /* it has sent nothing, and another client waits for a slot */

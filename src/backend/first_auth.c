@@ -204,8 +204,9 @@ first_auth_has_user(void)
 {
 	if (plan.len == 0 || plan.data[7] == 0 || access_number() != 0)
 		return ST_OK;
-	return status_fail(ST_STARTING, "this cluster is new and has not stored its first user yet: try again in a "
-									"moment");
+	return status_fail(ST_STARTING,
+					   "this cluster is new and has not stored its first user yet: try again in a "
+					   "moment");
 }
 
 /* ---- the founding -------------------------------------------------------------- */

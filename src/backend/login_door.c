@@ -18,7 +18,7 @@
 #include "port/net.h"
 #include "port/proc.h"
 
-#define PENALTY_MS 500   /* for each failure of the last minute */
+#define PENALTY_MS 500 /* for each failure of the last minute */
 #define PENALTY_MAX_MS 2000
 #define REMEMBER_S 60
 #define FAILURES                                                                                             \
@@ -145,7 +145,8 @@ count_failure(uint64_t hash)
 int
 login_penalty_ms(const char *user)
 {
-	int by_user = count_failure(hash_of('u', slice_str(user))), by_place = count_failure(login_address_hash());
+	int by_user = count_failure(hash_of('u', slice_str(user))),
+		by_place = count_failure(login_address_hash());
 	int n = by_user > by_place ? by_user : by_place;
 
 	return n < PENALTY_MAX_MS / PENALTY_MS ? n * PENALTY_MS : PENALTY_MAX_MS;

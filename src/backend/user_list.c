@@ -31,7 +31,8 @@ take_start(Slice hex, Listing *l)
 		l->start[i / 2] = (uint8_t) (ok ? high << 4 | low : 0);
 	}
 	if (!ok)
-		return status_fail(ST_BAD_REQUEST, "page= is empty, or has what the last line of the page before named");
+		return status_fail(ST_BAD_REQUEST,
+						   "page= is empty, or has what the last line of the page before named");
 	l->start_len = hex.len / 2;
 	l->paged = true;
 	return ST_OK;

@@ -20,15 +20,16 @@ use Kvd::Tls;
 $SIG{PIPE} = 'IGNORE';
 $ENV{HOME} = test_dir(); # no ~/.kvpass
 
-sub kvctl_of { my ($node, @args) = @_; return run_command(kvd_bin('kvctl'), '-D', $node->dir, '--timeout', '30s', @args) }
+sub kvctl_of { my $node = shift; return run_command(kvd_bin('kvctl'), '-D', $node->dir, '--timeout', '30s', @_) }
 sub silent { return map { IO::Socket::INET->new('127.0.0.1:' . $_[0]->port) or die "cannot connect: $@\n" } 1 .. $_[1] }
 sub says { my ($c, @words) = @_; return (eval { ($c->ask(\@words))[0] } // 'closed') =~ s/\r\n\z//r }
 sub still_open { return scalar grep { !IO::Select->new($_)->can_read(0) } @_ }
 sub backends { return scalar @{ $_[0]->children->{backend} || [] } }
 sub wait_idle { my ($node) = @_; return poll_until(sub { backends($node) == 0 }, 60, 'all clients to have left') }
 
-# --- connections that have not logged in: 16 of 64, and 8 from one address ---------------------------------------------
-my $node = Kvd::Test->new('main')->init(max_connections => 64, login_timeout => '10min', audit_log => 'audit.log')->start;
+# --- connections that have not logged in: 16 of 64, and 8 from one address ----------------------------------------
+my $node = Kvd::Test->new('main')->init(max_connections => 64, login_timeout => '10min', audit_log => 'audit.log');
+$node->start;
 kvctl_of($node, qw(user add boss --admin));
 chomp(my $password = kvctl_of($node, qw(user add app app:=rw))->{out});
 is(kvctl_of($node, qw(auth required))->{code}, 0, 'everybody has to log in');
@@ -39,7 +40,7 @@ is(says(Kvd::Redis->new($node->port), @login), '+OK', 'a user gets in behind 70 
 is(kvctl_of($node, 'ping')->{code}, 0, '... and so does kvctl -D');
 poll_until(sub { still_open(@held) <= 8 }, 60, 'the silent connections to be closed');
 is(still_open(@held), 8, 'eight of them stay');
-like($node->log, qr/a client was refused .*(?:at most 16 may wait, 8 from one address|max_connections)/, 'the log says why');
+like($node->log, qr/a client was refused .*at most 16 may wait, 8 from one address/, 'the log says why');
 @held = ();
 wait_idle($node);
 
@@ -59,7 +60,8 @@ cmp_ok(scalar @lines, '<=', time - $began + 2, '... in at most one line a second
 
 my @pool = map { Kvd::Redis->new($node->port) } 1 .. 50;
 $_->send_bytes("@login\r\nSET app:1 x\r\n") for @pool;
-is(scalar(grep { eval { $_->answer . $_->answer eq "+OK\r\n" x 2 } } @pool), 50, 'a pool of 50 that starts at once is served');
+is(scalar(grep { eval { $_->answer . $_->answer eq "+OK\r\n" x 2 } } @pool), 50,
+	'a pool of 50 that starts at once is served');
 @pool = ();
 wait_idle($node);
 

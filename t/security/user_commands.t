@@ -38,7 +38,8 @@ is($node->kvctl(qw(user set app --valid 6m))->{code}, 2, '6m is refused: it may 
 SKIP: {
 	skip 'no pseudo terminals', 5 if !has_terminal();
 	my @kvctl = (kvd_bin('kvctl'), '-p', $node->port);
-	like(on_terminal({ answer => "n\n" }, @kvctl, qw(user grant app c*=rw))->{screen}, qr/Go on\?/, 'a person is asked');
+	like(on_terminal({ answer => "n\n" }, @kvctl, qw(user grant app c*=rw))->{screen}, qr/Go on\?/,
+		'a person is asked');
 	is(rights_of('app'), 'app:=rw b=r', '... and "no" changes nothing');
 	is(on_terminal({ answer => "n\n" }, @kvctl, qw(token add app --valid 90))->{code}, 1, '... of a token neither');
 	is(on_terminal({ answer => "y\n" }, @kvctl, qw(user grant app c*=rw))->{code}, 0, '"yes" goes on');
@@ -46,7 +47,8 @@ SKIP: {
 }
 
 spew(test_dir() . '/marked', "\xef\xbb\xbf" . 'p' x 128 . "\r\n");
-is($node->kvctl(qw(user passwd app --password-file), test_dir() . '/marked')->{code}, 0, 'a byte-order mark is skipped');
+is($node->kvctl(qw(user passwd app --password-file), test_dir() . '/marked')->{code}, 0,
+	'a byte-order mark is skipped');
 ok(eval { $node->client(user => 'app', password => 'p' x 128) }, '... and the password after it logs in');
 
 # --- tokens -----------------------------------------------------------------------------------------------------------
@@ -71,7 +73,7 @@ is_deeply([ map { $http->ask(GET => '/v1/kv/app:1', fields => ["Authorization: B
 # --- a list that is larger than one answer ----------------------------------------------------------------------------
 my $c = $node->client;
 sub user_call { my ($action, @texts) = @_; return $c->call($CMD{USER}, pack 'Cx3V(v/a*)*', $action, 0, @texts) }
-like(user_call(LIST, '')->{payload}, qr/\Aapp\t.*^brief\tuntil\t\d+\n\z/ms, 'a client that knows no pages gets the list');
+like(user_call(LIST, '')->{payload}, qr/\Aapp\t.*^brief\tuntil\t\d+\n\z/ms, 'a client without pages gets the list');
 is(user_call(LIST, '', 'page=xyz')->{status}, 'BAD_REQUEST', 'a page that was never named is refused');
 my @grants = map { sprintf 'grant=%01020d=r', $_ } 1 .. 128;
 my @names = map { sprintf 'large%03d', $_ } 1 .. LARGE_USERS;

@@ -109,7 +109,8 @@ confirm_valid(Ctl *ctl, const kv_bytes *valid)
 
 	if (text[strspn(text, "0123456789.")] != '\0' || strpbrk(text, "123456789") == NULL)
 		return EXIT_DONE;
-	return confirm_doubt(ctl, "--valid %.20s means milliseconds; add a unit, such as %.20sd for days", text, text);
+	return confirm_doubt(ctl, "--valid %.20s means milliseconds; add a unit, such as %.20sd for days", text,
+						 text);
 }
 
 /* People who know Redis write a prefix as a pattern. */
@@ -120,10 +121,11 @@ confirm_grant(Ctl *ctl, kv_bytes grant)
 
 	if (star == NULL || rights == NULL || rights < star)
 		return EXIT_DONE;
-	return confirm_doubt(ctl,
-						 "the star in \"%.80s\" is no pattern: it matches only a star in a key. A prefix needs "
-						 "none: write \"%.*s%.8s\"",
-						 text, (int) (star - text < 80 ? star - text : 80), text, rights);
+	return confirm_doubt(
+		ctl,
+		"the star in \"%.80s\" is no pattern: it matches only a star in a key. A prefix needs "
+		"none: write \"%.*s%.8s\"",
+		text, (int) (star - text < 80 ? star - text : 80), text, rights);
 }
 
 /* Asks about what is allowed, but is probably a mistake. */
