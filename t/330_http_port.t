@@ -49,7 +49,7 @@ poll_until(sub { ($http->ask(GET => '/metrics')->{body} =~ /^kvd_connections (\d
 
 # 3. What is not of its protocol gets nowhere.
 eval { Kvd::Client->new(port => $http_port, timeout => 30) };
-like($@, qr/connection lost/, 'the binary protocol on http_port');
+like($@, qr/\Aanswer of \d+ bytes and type 32/, 'the binary protocol on http_port gets an answer of HTTP');
 my $wrong = Kvd::Http->new($redis_port)->send_request(GET => '/v1/kv/a');
 like(join('', readline $wrong->socket) . 'the end', qr/\A(?!HTTP)/, 'HTTP on redis_port');
 is($http->ask(GET => '/v1/kv/a')->{body}, 'x', 'others go on');

@@ -24,12 +24,14 @@ my $port = $node->port;
 $client->put($_, 'old') for qw(app:1 other);
 my $login = encode_base64('app:' . $node->kvctl(qw(user add app app:=rw))->{out} =~ s/\n//r, '');
 my ($recipe) = slurp("$FindBin::Bin/../../doc/http.md") =~ /^```nginx\n(.*?)^```/ms;
-my $nginx = Kvd::Nginx->start($recipe =~ s/:7400/:$port/r =~ s/^\}/proxy_set_header Authorization "Basic $login"; }/mr);
+my $nginx = Kvd::Nginx->start($recipe =~ s/:7400/:$port/r
+	=~ s/^\}/proxy_set_header Authorization "Basic $login"; }/mr);
 my $home = 'http://localhost:' . $nginx->port . '/kv/';
 
 my $page = Kvd::Browser->new->visit($home);
 $page->wait_for('document.getElementById("summary").textContent.includes("--monitor")', 'the overview');
-is($page->run('document.getElementById("headline").textContent'), 'You may not see this page.', 'the overview says why');
+is($page->run('document.getElementById("headline").textContent'), 'You may not see this page.',
+	'the overview says why');
 $page->run('location.hash = "#/keys"');
 $page->wait_for('document.querySelectorAll("#key-list li").length > 0', 'the list of keys');
 is($page->run('[...document.querySelectorAll("#key-list .key")].map((k) => k.textContent).join()'), 'app:1',

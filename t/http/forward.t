@@ -26,7 +26,11 @@ my $leader = $cluster->start->wait_leader;
 my ($follower) = $cluster->followers;
 my $http = Kvd::Http->new($follower->port);
 
-sub ask { my ($on, $method, $target, $body, @fields) = @_; return $on->ask($method, $target, body => $body, fields => \@fields) }
+sub ask
+{
+	my ($on, $method, $target, $body, @fields) = @_;
+	return $on->ask($method, $target, body => $body, fields => \@fields);
+}
 sub said { my $r = ask(@_); return length $r->{body} ? "$r->{code} $r->{body}" : $r->{code} }
 sub direct { return Kvd::Http->new($leader->port) }
 sub ctl
@@ -40,13 +44,15 @@ sub ctl
 my $large = join '', map {"line $_\r\n"} 1 .. 100_000;
 is(said($http, PUT => '/user123', '{"value":"v","ttl":3600}'), 204, 'a follower takes a short PUT');
 is(said($http, PUT => '/v1/kv/lock', 'me', 'If-None-Match: *'), 201, '... one on a condition');
-is(ask($http, PUT => '/v1/kv/lock', 'you', 'If-Match: "1"')->{field}{etag}, ask(direct(), GET => '/lock')->{field}{etag},
+is(ask($http, PUT => '/v1/kv/lock', 'you', 'If-Match: "1"')->{field}{etag},
+	ask(direct(), GET => '/lock')->{field}{etag},
 	'... and tells the version if that fails');
 is(said($http, POST => '/v1/kv/n?incr=5'), '200 5', '... an increment');
 like(said($http, POST => '/v1/txn', '{"then":[{"incr":"n"}]}', $json), qr/\A200 .*"value":"6"/, '... a transaction');
 is(said($http, PUT => "/v1/kv/large$_", $large), 204, '... a large value') for 1 .. 3;
 $http->send_bytes("PUT /v1/kv/c HTTP/1.1\r\nHost: h\r\nTransfer-Encoding: chunked\r\nExpect: 100-continue\r\n\r\n");
-is($http->head->{code} . $http->send_bytes("1\r\na\r\n1\r\nb\r\n0\r\n\r\n")->answer->{code}, '100204', '... and chunks');
+is($http->head->{code} . $http->send_bytes("1\r\na\r\n1\r\nb\r\n0\r\n\r\n")->answer->{code}, '100204',
+	'... and chunks');
 for my $i (1 .. 10) {
 	$http->send_request(PUT => '/v1/kv/own', body => $i)->send_request(GET => '/own?freshness=local');
 	$http->send_request(DELETE => '/own')->send_request(GET => '/own?freshness=local');
@@ -57,7 +63,8 @@ for my $i (1 .. 10) {
 # 2. The same answers as the leader's.
 for my $request ([ GET => '/c' ], [ HEAD => '/c' ], [ GET => '/large1' ], [ HEAD => '/large1' ], [ GET => '/none' ],
 	[ GET => '/c', undef, 'If-None-Match: *' ], [ GET => '/v1/scan' ], [ HEAD => '/v1/scan' ], [ PUT => '/c', '{}' ],
-	[ POST => '/v1/kv/c?incr=1' ], [ POST => '/v1/txn', '{"if":[{"key":"c","absent":true}],"else":[{"get":"large2"}]}', $json ]) {
+	[ POST => '/v1/kv/c?incr=1' ],
+	[ POST => '/v1/txn', '{"if":[{"key":"c","absent":true}],"else":[{"get":"large2"}]}', $json ]) {
 	my @both = map { ask($_, @$request) } $http, direct();
 	delete $_->{field}{date} for @both;
 	is_deeply([ @{ $both[0] }{qw(code field whole)} ], [ @{ $both[1] }{qw(code field whole)} ], "@$request[0, 1]");
@@ -65,7 +72,8 @@ for my $request ([ GET => '/c' ], [ HEAD => '/c' ], [ GET => '/large1' ], [ HEAD
 }
 ok(Kvd::Http->new($follower->port)->send_bytes("GET /v1/scan HTTP/1.0\r\n\r\n")->answer->{body} eq
 	ask(direct(), GET => '/v1/scan')->{body}, 'a scan for HTTP/1.0');
-is(said($http, DELETE => '/v1/scan?prefix=large') . ask(direct(), GET => '/large1')->{code}, '204404', 'a range is deleted');
+is(said($http, DELETE => '/v1/scan?prefix=large') . ask(direct(), GET => '/large1')->{code}, '204404',
+	'a range is deleted');
 
 # 3. A leader that does not answer.
 my $reader = Kvd::Http->new($follower->port);
@@ -75,7 +83,8 @@ $cluster->stop($stopped);
 $http->send_request(POST => '/v1/kv/n?incr=1');
 $reader->send_request(GET => '/n');
 is($reader->answer->{body}, 6, 'a read is sent again, to the next leader');
-like(join(' ', @{ $http->answer }{qw(code body)}), qr/\A500 .*OUTCOME_UNKNOWN/, 'a write without an answer is in doubt');
+like(join(' ', @{ $http->answer }{qw(code body)}), qr/\A500 .*OUTCOME_UNKNOWN/,
+	'a write without an answer is in doubt');
 is(said($http, POST => '/v1/kv/n?incr=1'), '200 7', '... and was not sent again');
 $cluster->cont($stopped);
 
@@ -85,7 +94,8 @@ $leader = $cluster->wait_leader;
 $http = Kvd::Http->new($follower->port);
 for my $step ([ $follower, 8 ], [ $leader, 9 ]) {
 	my ($next, $n) = @$step;
-	poll_until(sub { $cluster->kvctl(qw(cluster transfer), $next->name); $cluster->wait_leader == $next }, 60, 'a transfer');
+	poll_until(sub { $cluster->kvctl(qw(cluster transfer), $next->name); $cluster->wait_leader == $next }, 60,
+		'a transfer');
 	is(said($http, POST => '/v1/kv/n?incr=1'), "200 $n", 'an increment after a change of leader');
 }
 
@@ -103,7 +113,8 @@ for my $mode (qw(local required)) {
 	is(ask($http, DELETE => '/n', undef, 'Via: 1.1 p')->{code}, 401, '... and one behind a proxy');
 }
 my $request = "DELETE /n HTTP/1.1\r\nHost: kvd\r\nConnection: kvd-node\r\n\r\n";
-is(said($http, PUT => '/v1/kv/app:2', $request, $as{app}) . said($http, GET => '/app:2', undef, $as{app}), "204200 $request",
+is(said($http, PUT => '/v1/kv/app:2', $request, $as{app}) . said($http, GET => '/app:2', undef, $as{app}),
+	"204200 $request",
 	'a value that looks like a request is only a value');
 
 # 6. A client that calls itself a node gains nothing.
@@ -112,7 +123,8 @@ my $pretender = direct();
 is(ask($pretender, POST => '/v1/node', '', $as{boss})->{code}, 404, 'the path of nodes does not exist for clients');
 is(ask($pretender, GET => '/n', undef, $node)->{code}, 403, 'a node greets first');
 is(said($pretender, POST => '/v1/node', '', $node), '200 1', '... and is told to prove itself');
-is(ask($pretender, POST => '/v1/node', "\3\4\0\0" . "\0" x 18 . 'boss', $node)->{code}, 403, '... before it names a user');
+is(ask($pretender, POST => '/v1/node', "\3\4\0\0" . "\0" x 18 . 'boss', $node)->{code}, 403,
+	'... before it names a user');
 is(ask($pretender, GET => '/n', undef, $node)->{code}, 401, '... so it gets no key');
 is(ask($pretender, GET => '/v1/settings', undef, $node)->{code}, 403, '... and nothing else');
 is(said($http, GET => '/n', undef, $as{boss}), '200 9', 'nothing was deleted');
@@ -127,12 +139,15 @@ for my $command ([ qw(add b), '127.0.0.1:' . $second->port ], [ qw(move b m), ''
 poll_until(sub { $first->kvctl(qw(shard moves))->{out} eq '' }, 60, 'the move');
 $http = Kvd::Http->new($first->port);
 my $there = 'http://127.0.0.1:' . $second->port;
-poll_until(sub { ask($http, GET => '/v1/scan?prefix=x')->{code} != 409 }, 20, 'a range of the other shard to be redirected');
+poll_until(sub { ask($http, GET => '/v1/scan?prefix=x')->{code} != 409 }, 20,
+	'a range of the other shard to be redirected');
 is(ask($http, $_ => '/v1/scan?prefix=x')->{field}{location}, "$there/v1/scan?prefix=x", "$_ of the other shard's range")
 	for qw(GET DELETE);
 is(ask($http, $_ => '/v1/scan?start=a')->{code}, 409, "$_ of a range on both shards") for qw(GET DELETE);
-is(said($http, PUT => '/v1/settings', '{"follower_requests":"forward"}') =~ s/ .*//sr, 200, 'follower_requests = forward');
-is(said($http, PUT => '/v1/kv/x4', 'x4') . $second->client->get('x4')->{value}, '204x4', 'a write goes to the other shard');
+is(said($http, PUT => '/v1/settings', '{"follower_requests":"forward"}') =~ s/ .*//sr, 200,
+	'follower_requests = forward');
+is(said($http, PUT => '/v1/kv/x4', 'x4') . $second->client->get('x4')->{value}, '204x4',
+	'a write goes to the other shard');
 like(said($http, POST => '/v1/txn', '{"then":[{"get":"x1"}]}', $json), qr/\A200 .*"value":"x1"/, '... a transaction');
 my ($page, @keys) = ('prefix=x&limit=1');
 while (defined $page) {

@@ -57,7 +57,10 @@ sub try_all
 sub on_one_connection
 {
 	my $http = Kvd::Http->new($_[0]);
-	return sub { my ($method, $target, $body, @fields) = @_; $http->ask($method, $target, body => $body, fields => \@fields) };
+	return sub {
+		my ($method, $target, $body, @fields) = @_;
+		$http->ask($method, $target, body => $body, fields => \@fields);
+	};
 }
 
 try_all('strict', on_one_connection($node->port));

@@ -20,7 +20,11 @@ my $client = $node->client;
 my $http = Kvd::Http->new($node->port);
 
 sub ask { my ($method, $target, @fields) = @_; return $http->ask($method, $target, body => '', fields => \@fields) }
-sub keys_of { my $r = ask(GET => "/v1/scan?$_[0]", @_[ 1 .. $#_ ]); return join '|', $r->{code}, $r->{body} =~ /"key":"(.*?)"/g }
+sub keys_of
+{
+	my $r = ask(GET => "/v1/scan?$_[0]", @_[ 1 .. $#_ ]);
+	return join '|', $r->{code}, $r->{body} =~ /"key":"(.*?)"/g;
+}
 sub refused { like(join(' ', @{ ask(@_) }{qw(code body)}), qr/\A400 .*%20.*%2B/, "@_[0, 1] is refused"); return }
 
 $client->put($_, $_) for 'a', 'c+d:1', 'c+d:2', 'my key:1', 'my+key:1', 'z';
@@ -66,7 +70,8 @@ is(ask(GET => '/v1/kv/c+d:1')->{body}, 'c+d:1', '... but not in a path');
 $client->put("p$_>>>>>>", 'v') for 1, 2;
 ($next) = ask(GET => '/v1/scan?prefix=p&limit=1')->{body} =~ /"next":"(.*\+.*)"/ or die "the cursor has no plus\n";
 is(keys_of("cursor=$next"), '200|p2>>>>>>', '... nor in a cursor');
-is(ask(DELETE => '/v1/scan?prefix=my+key')->{code} . keys_of('prefix=my'), '204200|my+key:1', 'the meant range is deleted');
+is(ask(DELETE => '/v1/scan?prefix=my+key')->{code} . keys_of('prefix=my'), '204200|my+key:1',
+	'the meant range is deleted');
 
 # 5. Hashed keys.
 my $shards = Kvd::Shards->new(2)->start;

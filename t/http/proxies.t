@@ -43,7 +43,8 @@ my @proxied = ('Forwarded: for=192.0.2.7', 'x-forwarded-for: 127.0.0.1', 'X-Real
 for my $field (@proxied) {
 	is(get($http, '/secret'), 200, 'a local request needs no login');
 	is(get($http, '/secret', $field), 401, "... the next one does, with $field");
-	is($http->ask(PUT => '/v1/settings', fields => [$field], body => '{"log_level":"log"}')->{code}, 401, '... a setting');
+	is($http->ask(PUT => '/v1/settings', fields => [$field], body => '{"log_level":"log"}')->{code}, 401,
+		'... a setting');
 	is(get($http, '/app:1', $field, $app), 200, '... a user logs in through the proxy');
 	is(get($http, '/secret', $field, $app), 403, '... and has only its own permissions');
 }
@@ -52,7 +53,8 @@ for my $field (@proxied) {
 SKIP: {
 	skip 'this system has only one loopback address', 1 if !eval { remote() };
 	is(get(remote(), '/secret'), 401, 'another address of the loopback range is not local');
-	like(do { my $c = remote()->send_bytes("GET secret\r\n"); readline $c->socket }, qr/\A-NOAUTH/, '... for Redis, too');
+	like(do { my $c = remote()->send_bytes("GET secret\r\n"); readline $c->socket }, qr/\A-NOAUTH/,
+		'... for Redis, too');
 
 	is(get(remote(), $_), 200, "$_ needs no login") for qw(/ /livez /readyz /leader);
 	is(get(remote(), $_), 401, "$_ needs one") for qw(/metrics /v1/status /v1/settings /v1/txn /v1/what /v1/scan?what);
@@ -105,7 +107,8 @@ SKIP: {
 SKIP: {
 	skip tls_missing(), 1 if tls_missing();
 	Kvd::Tls->new('ca')->issue('n1');
-	$node->append_conf(tls => 'require', tls_cert_file => test_dir() . '/n1.pem', tls_key_file => test_dir() . '/n1.key');
+	$node->append_conf(tls => 'require', tls_cert_file => test_dir() . '/n1.pem',
+		tls_key_file => test_dir() . '/n1.key');
 	$node->restart;
 	$port = $node->port;
 	for my $field (@proxied) {

@@ -1,8 +1,8 @@
 #!/usr/bin/perl
 #
-# requests.t - requests as real clients and proxies write them: each is taken as it is meant, or refused with the reason.
+# requests.t - what real clients and proxies write is taken as it is meant, or refused with the reason.
 #
-# Why so: the worst answer to a header, a path or a number that kvd does not expect is 204 and other data than was meant.
+# Why so: the worst answer to a header, a path or a number that kvd does not expect is 204 and the wrong data.
 # So each refusal is followed by a look at the key. The limits of size are tried from both sides.
 #
 use strict;
@@ -18,7 +18,11 @@ my $client = $node->client;
 my $json = 'Content-Type: application/json';
 
 sub http { return Kvd::Http->new($node->port) }
-sub ask { my ($method, $target, $body, @fields) = @_; return http()->ask($method, $target, body => $body, fields => \@fields) }
+sub ask
+{
+	my ($method, $target, $body, @fields) = @_;
+	return http()->ask($method, $target, body => $body, fields => \@fields);
+}
 sub said { my ($r) = @_; return "$r->{code} $r->{body}" }
 sub txn { return said(ask(POST => '/v1/txn', $_[0], $json)) }
 sub value { return $client->get($_[0])->{value} }
@@ -26,7 +30,8 @@ sub minutes { return int(($client->get($_[0])->{ttl} // 0) / 60_000 + 0.5) }
 
 # 1. Headers that change what the body means.
 $client->put('f', '0123456789');
-for my $case ([ PUT => '/v1/kv/f', '6789' ], [ PUT => '/f', '{"value":1}' ], [ POST => '/v1/txn', '{"then":[{"del":"f"}]}' ]) {
+for my $case ([ PUT => '/v1/kv/f', '6789' ], [ PUT => '/f', '{"value":1}' ],
+	[ POST => '/v1/txn', '{"then":[{"del":"f"}]}' ]) {
 	like(said(ask(@$case, $json, 'Content-Range: bytes 6-9/10')), qr/\A400 .*Content-Range/, "@$case[0, 1]: a part");
 	like(said(ask(@$case, $json, 'Content-Encoding: gzip')), qr/\A415 .*Content-Encoding/, '... a compressed body');
 }
@@ -50,7 +55,8 @@ is(ask(GET => '/v1/kv/f', undef, qq{If-Match: "a,b", $etag})->{code}, 200, 'a li
 like(said(ask(@$_, "If-Match: W/$etag")), qr/\A412 .*weak ETag.*proxy/, "$_->[0] explains a weak ETag")
 	for [ GET => '/v1/kv/f', undef ], [ PUT => '/v1/kv/f', 'y' ];
 is(ask(PUT => '/v1/kv/f', 'y', qq{If-Match: "1", W/$etag, "2"})->{code}, 412, 'a write whose list lacks the version');
-is(ask(PUT => '/v1/kv/f', 'z', qq{If-Match: "1", $etag,"2"})->{code} . value('f'), '204z', '... and one whose list has it');
+is(ask(PUT => '/v1/kv/f', 'z', qq{If-Match: "1", $etag,"2"})->{code} . value('f'), '204z',
+	'... and one whose list has it');
 is(ask(DELETE => '/v1/kv/none', undef, 'If-Match: "1", "2"')->{code}, 412, '... and one without a key');
 
 # 3. What RFC 9112 lets clients do.
@@ -68,13 +74,16 @@ is($http->send_bytes('k')->answer->{code}, 204, 'HTTP/1.0 gets no "100 Continue"
 like(said(ask($_ => '//v1/kv/c')), qr/\A404 .*doubled slash/, "$_ with a doubled slash") for qw(GET DELETE);
 is(ask(PUT => '//c', '{"value":"slash"}')->{code} . value('/c'), '204slash', 'other keys may begin with a slash');
 $client->put("s$_", 'v') for 1, 2;
-my %first = (reverse => 's2', 'reverse=true' => 's2', 'reverse=True' => 's2', 'reverse=false' => 's1', 'reverse=0' => 's1');
+my %first = (reverse => 's2', 'reverse=true' => 's2', 'reverse=True' => 's2', 'reverse=false' => 's1',
+	'reverse=0' => 's1');
 like(ask(GET => "/v1/scan?prefix=s&$_")->{body}, qr/\A\{"key":"$first{$_}","value"/, $_) for sort keys %first;
 unlike(ask(GET => '/v1/scan?prefix=s&keys=true')->{body}, qr/"value"|error/, 'keys=true');
 like(said(ask(GET => '/v1/scan?keys=perhaps')), qr/\A400 .*keys .* true or false/, 'keys=perhaps');
 my %minutes = ('5m' => 5, '5min' => 5, '1.5h' => 90, '1d12h' => 2160, '2w' => 20160);
-is(ask(PUT => "/v1/kv/t?ttl=$_", 'v')->{code} . ' ' . minutes('t'), "204 $minutes{$_}", "ttl=$_") for sort keys %minutes;
-like(said(ask(PUT => '/v1/kv/t?ttl=5y', 'v')), qr/\A400 .*ttl.*min, h, d/, 'an unknown unit: the answer lists the units');
+is(ask(PUT => "/v1/kv/t?ttl=$_", 'v')->{code} . ' ' . minutes('t'), "204 $minutes{$_}",
+	"ttl=$_") for sort keys %minutes;
+like(said(ask(PUT => '/v1/kv/t?ttl=5y', 'v')), qr/\A400 .*ttl.*min, h, d/,
+	'an unknown unit: the answer lists the units');
 is(ask(PUT => '/v1/kv/t?keep_ttl=true', 'v')->{code} . ' ' . minutes('t'), '204 5', 'keep_ttl=true');
 is(ask(PUT => '/v1/kv/t?keep_ttl=false', 'v')->{code} . ' ' . minutes('t'), '204 0', 'keep_ttl=false');
 
@@ -85,7 +94,8 @@ for my $ttl ('3600', '3600.0', '"3600"', '3.6e3', '36E+2', '360000e-2', '0.0036e
 }
 like(said(ask(PUT => '/j', qq{{"value":"b","ttl":$_}})), qr/\A400 .*member \\"ttl\\"/, qq{"ttl":$_ names the member})
 	for qw(3600.5 1e-1 1e30 1e99999999999 0e99999999999 18446744073709551617 -5 5. "1h" "" true);
-like(said(ask(PUT => '/j', qq{{"value":"b","$_":5}})), qr/\A400 .*member \\"$_\\"/, "the unknown member $_") for qw(key TTL);
+like(said(ask(PUT => '/j', qq{{"value":"b","$_":5}})),
+	qr/\A400 .*member \\"$_\\"/, "the unknown member $_") for qw(key TTL);
 is(value('j'), 'a', 'none of these changed the value');
 like(txn('{"then":[{"put":"j","value":"c","ttl_ms":null,"keep_ttl":false}]}') . minutes('j'), qr/\A200 .*\n0\z/,
 	'null and false in a transaction');
@@ -96,7 +106,7 @@ like(txn('{"Then":[]}'), qr/\A400 .*member \\"Then\\"/, '... and an unknown list
 
 # 6. The framing of chunks is not kept: 50 MB of it carry 100 kB.
 SKIP: {
-	skip 'no /proc here', 2 if !-r "/proc/$$/status";
+	skip 'no /proc here', 3 if !-r "/proc/$$/status";
 	$http = http();
 	$http->ask(GET => '/c');
 	my $status = '/proc/' . $node->backend_of($http) . '/status';
@@ -108,6 +118,10 @@ SKIP: {
 	}
 	cmp_ok($peak_mb->() - $before, '<', 12, '... takes little memory');
 }
+
+my $gets = join ',', ('{"get":"none"}') x 262_144;
+like(txn(qq{{"else":[$gets]}}), qr/\A200 /, 'a transaction with the most steps');
+like(txn(qq{{"then":[{"get":"a"}],"else":[$gets]}}), qr/\A413 .*262144/, '... and one more');
 
 # 7. max_value_size limits the value, not its JSON.
 $client->put('old', 'o' x 200);

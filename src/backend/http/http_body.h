@@ -22,7 +22,7 @@ typedef struct HttpChunks {
  * more than `max` bytes.
  */
 KV_CHECK Status http_chunks(HttpChunks *s, uint8_t *p, size_t n, size_t max, bool *whole);
-/* Of a body that is not whole: remove the framing that was looked at from p[0 .. n). Returns how many bytes are left. */
+/* While the body is not whole: remove the framing that was looked at from p[0 .. n). Returns the new n. */
 size_t http_chunks_compact(HttpChunks *s, uint8_t *p, size_t n);
 /* The line in front of a chunk: its size, and where the line ends; *end 0: not all of it has come. BAD_REQUEST. */
 KV_CHECK Status http_chunk_line(Slice in, size_t *size, size_t *end);

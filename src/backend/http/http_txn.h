@@ -21,7 +21,10 @@ typedef struct HttpTxn {
 	Arena memory;          /* of keys and values */
 } HttpTxn;
 
-/* Understand the request; free it in any case. BAD_REQUEST, KEY_TOO_LARGE, VALUE_TOO_LARGE, OUT_OF_MEMORY. */
+/*
+ * Understand the request; free it in any case. BAD_REQUEST, KEY_TOO_LARGE, VALUE_TOO_LARGE, BATCH_TOO_LARGE,
+ * OUT_OF_MEMORY.
+ */
 KV_CHECK Status http_txn_parse(Slice json, HttpTxn *out);
 void http_txn_free(HttpTxn *t);
 

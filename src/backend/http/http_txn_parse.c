@@ -7,11 +7,15 @@
 #include "common/proto.h"
 #include "http_txn.h"
 
+/* An object takes ten times as much memory here as its text, so the size of the request is no useful bound. */
+#define ITEMS_MAX 262144
+
 /* The parser at work. Strings stand in the text or in one of the buffers, until the next one is read. */
 typedef struct Parser {
 	Json json;
 	Buf name, text;
 	HttpTxn *txn;
+	size_t items; /* of all lists */
 } Parser;
 
 /* An object of a list, as its members come. */
@@ -280,6 +284,9 @@ parse_list(Parser *p, HttpSteps list)
 		KV_TRY(json_more(&p->json, '[', &begun, &found));
 		if (!found)
 			return ST_OK;
+		if (++p->items > ITEMS_MAX)
+			return status_fail(ST_BATCH_TOO_LARGE, "a transaction has at most %d conditions and steps",
+							   ITEMS_MAX);
 		KV_TRY(parse_item(p, list));
 	}
 }

@@ -159,13 +159,48 @@ any_bytes_come_back(void **state)
 	buf_free(&memory);
 }
 
+static void
+whole_numbers_have_many_spellings(void **state)
+{
+	static const struct {
+		const char *in;
+		uint64_t out;
+	} good[] = { { "0", 0 },
+				 { "0.0e999999999999", 0 },
+				 { "12.000", 12 },
+				 { "\"12\"", 12 },
+				 { "0.012e3", 12 },
+				 { "1200E-2", 12 },
+				 { "9007199254740993.0", UINT64_C(9007199254740993) },
+				 { "1.8446744073709551615e19", UINT64_MAX } };
+	static const char *const bad[] = {
+		"", "-", "1.", ".5", "1.5", "1e", "15e-1", "1e20", "18446744073709551616", "\"1", "\"1s\""
+	};
+	bool negative;
+	uint64_t n;
+
+	(void) state;
+	for (size_t i = 0; i < sizeof good / sizeof *good; i++) {
+		Json j = json_of(slice_str(good[i].in));
+
+		assert_int_equal(json_whole(&j, &negative, &n), ST_OK);
+		assert_int_equal(json_end(&j), ST_OK);
+		assert_true(n == good[i].out && !negative);
+	}
+	for (size_t i = 0; i < sizeof bad / sizeof *bad; i++) {
+		Json j = json_of(slice_str(bad[i]));
+
+		assert_int_equal(json_whole(&j, &negative, &n), ST_USAGE);
+	}
+}
+
 int
 main(void)
 {
 	const struct CMUnitTest tests[] = {
 		cmocka_unit_test(values_are_copied_as_they_are), cmocka_unit_test(depth_is_bounded),
 		cmocka_unit_test(members_come_one_by_one),       cmocka_unit_test(numbers_are_whole_and_fit),
-		cmocka_unit_test(any_bytes_come_back),
+		cmocka_unit_test(any_bytes_come_back),           cmocka_unit_test(whole_numbers_have_many_spellings),
 	};
 
 	return cmocka_run_group_tests(tests, NULL, NULL);
