@@ -348,6 +348,28 @@ addresses_follow_the_nodes(void **state)
 
 /* 1,000 shards, all slots apart: the most that hashed keys can come to. */
 static void
+nodes_that_are_down_are_stored(void **state)
+{
+	ShardInfo asked = { .addresses = slice_str("b:1,b:2,b:3") };
+	Buf bytes = { 0 };
+
+	(void) state;
+	begin();
+	asked.id = add("b");
+	assert_int_equal(home_set_addresses(&h, asked.id, asked.addresses, &changed), ST_OK);
+	assert_true(home_set_down(&h, asked.id, 2));
+	assert_false(home_set_down(&h, asked.id, 2));
+	assert_false(home_set_down(&h, 99, 1));
+	assert_int_equal(home_encode(&h, &bytes), ST_OK);
+	assert_int_equal(home_decode(&h, slice_buf(&bytes)), ST_OK);
+	for (unsigned place = 0; place < 64; place++)
+		assert_int_equal(home_node_is_down(&h, &asked, place), place == 2);
+	asked.addresses = slice_str("b:3,b:1,b:2");
+	assert_false(home_node_is_down(&h, &asked, 2));
+	buf_free(&bytes);
+}
+
+static void
 a_large_map_stays_below_400_kb(void **state)
 {
 	Buf bytes = { 0 };
@@ -392,6 +414,7 @@ main(void)
 		cmocka_unit_test(a_map_alone_is_enough),
 		cmocka_unit_test(what_is_cut_off_is_refused),
 		cmocka_unit_test(addresses_follow_the_nodes),
+		cmocka_unit_test(nodes_that_are_down_are_stored),
 		cmocka_unit_test(a_large_map_stays_below_400_kb),
 	};
 
