@@ -99,9 +99,14 @@ for (1 .. KILLS) {
 	sleep rand 0.5;
 	kill 'KILL', $pid;
 	waitpid $pid, 0;
-	$whole++ if $? == 0;
+	my $ended = $? == 0;
+	my $added = whole_backups() - $whole;
+	# The kill may come after the backup has got its name and before kvctl ends.
+	ok($added == 1 || $added == 0 && !$ended, 'a backup that ends well is there; a killed one may be');
+	$whole += $added;
 }
-is(scalar whole_backups(), $whole, 'only whole backups have a name');
+is(scalar(() = glob "$repo/backups/2*"), $whole, 'only whole backups have a name');
+is($node->kvctl('backup', $repo, '--verify')->{code}, 0, '... and all their bytes are right');
 my $last = back_up();
 is($c->get('big-7')->{status}, 'OK', 'the server serves');
 
