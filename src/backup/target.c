@@ -321,7 +321,7 @@ is_good(const Search *s, uint64_t ms, bool later)
 	size_t n;
 
 	if (set == NULL)
-		return s->sets->sets.len == 0 && has_time(s->sets, s->repo, ms);
+		return !s->sets->sharded && has_time(s->sets, s->repo, ms);
 	if (sets_folders(s->sets, &n) != NULL && ms > set->until_ms && n < set->members.len / sizeof(SetMember))
 		return false; /* the folders that are not here may end with the set */
 	return target_all_have(s->sets, set, ms);
@@ -357,6 +357,12 @@ refuse_passing(const Search *s, const Target *t)
 		st = sets_advice(s->sets, &advice);
 	if (st == ST_OK && advice.len > 0)
 		st = status_fail(ST_USAGE, "%s. Restore all shards with %.*s", why, (int) advice.len, advice.data);
+	else if (st == ST_OK && s->sets->sharded)
+		st = status_fail(
+			ST_USAGE,
+			"%s. The shards have no moment in common: make a new backup, or restore this shard by "
+			"itself with --anyway",
+			why);
 	else if (st == ST_OK)
 		st = status_fail(
 			ST_USAGE,
@@ -418,7 +424,7 @@ refuse_missing(const Search *s)
 		st = status_fail(
 			ST_USAGE,
 			"%s cannot be restored, and the shards have no moment in common. Make a new backup, or "
-			"restore this shard by itself with --apart",
+			"restore the newest state of this shard by itself with --anyway",
 			what);
 	buf_free(&advice);
 	return st;

@@ -168,8 +168,6 @@ parse_restore(int argc, char **argv, int *i, Arguments *a)
 		must(moment_ask("kvd", value, &a->wish.time_ms));
 	else if (!integer_parse_u64(slice_str(value), &a->wish.lsn) || a->wish.lsn == 0)
 		usage("--lsn needs a log position, the version of a write: ", value);
-	if (strcmp(option, "--time") == 0 && a->wish.time_ms == 0 && a->wish.backup == NULL)
-		usage("no backup is so old: ", value); /* 0 would stand for the newest data */
 }
 
 /* What does not go together. */

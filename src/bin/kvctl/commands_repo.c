@@ -33,9 +33,11 @@ show_fallback(FILE *f, const Repo *repo, const char *head, bool *nothing)
 
 	if (st == ST_OK)
 		st = sets_advice(&sets, &options);
-	*nothing = options.len == 0;
-	if (st == ST_OK && f != NULL && !*nothing)
+	*nothing = options.len == 0 && sets_newest(&sets, false) == NULL;
+	if (st == ST_OK && f != NULL && options.len > 0)
 		fprintf(f, "%sall shards can be restored with %.*s\n", head, (int) options.len, options.data);
+	else if (st == ST_OK && f != NULL && !*nothing)
+		fprintf(f, "%sonly the newest state of all shards can be restored\n", head);
 	else if (st == ST_OK && f != NULL)
 		fprintf(f, "%snothing can be restored: there is no %s\n", head,
 				sets.sharded ? "complete backup of all shards" : "backup");

@@ -173,8 +173,6 @@ take_wish(Ctl *ctl, const Args *a, RestoreWish *w)
 		w->backup = text[TIME];
 	else if (text[TIME] != NULL && moment_ask("kvctl", text[TIME], &w->time_ms) != ST_OK)
 		return ctl_fail_hint(ctl, KV_USAGE, "");
-	else if (text[TIME] != NULL && w->time_ms == 0)
-		return ctl_usage(ctl, "--time %s: no backup is so old", text[TIME]);
 	return EXIT_DONE;
 }
 
