@@ -188,6 +188,8 @@ do_user(Client *c, const UserRequest *q, Buf *out)
 	if (st != ST_OK)
 		return said_again(c, q, st);
 	KV_TRY(change_settle(c, q->timeout_ms));
+	if (q->action == PROTO_USER_DELETE)
+		KV_TRY(sessions_drop(q->name, q->timeout_ms));
 	return buf_printf(out, "%.*s\n", (int) q->name.len, (const char *) q->name.data);
 }
 

@@ -58,6 +58,10 @@ KV_CHECK Status groups_check(Change *ch, Slice own, Slice changes);
 /* Have the change take this user's members out of it. */
 KV_CHECK Status group_drop(Change *ch, Slice name);
 
+/* ---- user_session.c */
+/* Closes the sessions of a user that has been deleted. OUTCOME_UNKNOWN. */
+KV_CHECK Status sessions_drop(Slice name, int timeout_ms);
+
 /* ---- user_mode.c */
 KV_CHECK Status mode_read(Stored *mode);
 UserMode mode_of(const Stored *mode);

@@ -5,7 +5,7 @@
 
 #include "common/kv_assert.h"
 
-enum { TAG_SESSION = 's', TAG_SLOT = 'o' };
+enum { TAG_SESSION = SESSION_TAG, TAG_SLOT = 'o' };
 enum { OWNER_FORMAT = 1 }; /* the first byte of a session's value */
 enum { AT_SERIAL = 0, AT_STATUS = 8, AT_ZERO = 10, AT_PLACE = 12, AT_DETAIL = 16 };
 /* Keys: keyspace, tag, id, slot. */
@@ -51,6 +51,13 @@ session_slot_key(uint64_t id, uint64_t serial, uint8_t *out)
 	out[AT_SLOT] = (uint8_t) (slot >> 8);
 	out[AT_SLOT + 1] = (uint8_t) slot;
 	return slice_of(out, SLOT_KEY_SIZE);
+}
+
+uint64_t
+session_of_key(Slice key)
+{
+	KV_ASSERT(key.len == SESSION_KEY_SIZE);
+	return get_id(key.data + AT_ID);
 }
 
 uint64_t

@@ -95,6 +95,15 @@ poll_until(sub { (eval { $leader->client->get('shop:n', read => 'local')->{value
 is($shop->session_close($session)->{status}, 'OK', 'the owner closes the session');
 is($shop->put('shop:n', 'x', stamp => [ $session, 5, 5 ])->{status}, 'SESSION_EXPIRED', '... which is over then');
 is($shop->session_close($session)->{status}, 'OK', '... and can be closed again');
+
+my $app = client_of($next, 'app');
+my ($of_shop, $of_app) = map { $_->session_open->{session} } $shop, $app;
+$shop->incr('shop:n', 7, stamp => [ $of_shop, 1, 1 ]);
+is(run_command(kvd_bin('kvctl'), '-D', $next->dir, qw(user del shop))->{code}, 0, 'the owner is deleted');
+add_user($next, 'shop', 'other:=rw');
+is(client_of($next, 'shop')->incr('other:n', 1, stamp => [ $of_shop, 1, 1 ])->{status}, 'SESSION_EXPIRED',
+	'... a new user of that name does not get its session');
+is($app->put('app:kept', 'v', stamp => [ $of_app, 1, 1 ])->{status}, 'OK', '... and the sessions of others stay');
 $cluster->stop_node($_) for $cluster->running;
 
 # --- keys that move to another shard ----------------------------------------------------------------------------------

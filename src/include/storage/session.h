@@ -40,6 +40,7 @@
 #include "storage/entry.h"
 #include "storage/op.h"
 
+#define SESSION_TAG 's' /* of a session's key, after the keyspace */
 #define SESSION_KEY_SIZE 10
 #define SESSION_POSITION_BITS 51 /* of an id */
 #define SLOT_KEY_SIZE 12
@@ -79,6 +80,8 @@ bool kvstore_session_is_own(uint64_t id);
 Slice session_key(uint64_t id, uint8_t *out);
 /* out: SLOT_KEY_SIZE bytes. */
 Slice session_slot_key(uint64_t id, uint64_t serial, uint8_t *out);
+/* The id in a session's key. */
+uint64_t session_of_key(Slice key);
 /* The session a slot's key belongs to. */
 uint64_t session_of_slot(Slice slot_key);
 

@@ -1,0 +1,60 @@
+/*
+ * user_session.c - the sessions of a deleted user are closed.
+ *
+ * A backend of the leader. A session names its owner, so a later user of the same name could otherwise read the answers
+ * that it keeps.
+ */
+#include "storage/session.h"
+#include "user_store.h"
+
+#define CLOSES_MAX 1024 /* in one record */
+
+typedef struct OwnedSessions {
+	Slice owner;
+	Buf ids; /* uint64_t[] */
+} OwnedSessions;
+
+/* EachStored. Other system keys begin with the same tag. */
+static Status
+note_session(void *arg, Slice key, Slice value, uint64_t version)
+{
+	OwnedSessions *found = arg;
+	uint64_t id;
+
+	(void) version;
+	if (key.len != SESSION_KEY_SIZE || value.len == 0 || !session_is_open_to(value, found->owner))
+		return ST_OK;
+	id = session_of_key(key);
+	return buf_append(&found->ids, &id, sizeof id);
+}
+
+static Status
+close_some(const uint64_t *ids, uint32_t n, int timeout_ms)
+{
+	Buf body = { 0 };
+	uint64_t version;
+	Status st = ST_OK;
+
+	for (uint32_t i = 0; i < n && st == ST_OK; i++)
+		st = session_encode_close(&body, ids[i]);
+	if (st == ST_OK)
+		st = kvstore_write(wal_generation(), &body, n, ACK_QUORUM, timeout_ms, true, &version);
+	buf_free(&body);
+	return st;
+}
+
+Status
+sessions_drop(Slice name, int timeout_ms)
+{
+	OwnedSessions found = { .owner = name };
+	Status st = stored_each(SESSION_TAG, note_session, &found);
+	const uint64_t *ids = (const uint64_t *) (const void *) found.ids.data;
+	size_t n = found.ids.len / sizeof *ids;
+
+	for (size_t at = 0; at < n && st == ST_OK; at += CLOSES_MAX)
+		st = close_some(ids + at, (uint32_t) (n - at < CLOSES_MAX ? n - at : CLOSES_MAX), timeout_ms);
+	buf_free(&found.ids);
+	return st == ST_OK ? ST_OK
+					   : status_prefix(ST_OUTCOME_UNKNOWN,
+									   "the user is deleted, but its sessions may stay until they expire");
+}
