@@ -266,6 +266,8 @@ serve(Client *c, const Protocol *const *protocols)
 		shards_look();
 		if (first_auth_waits)
 			first_auth_found();
+		if (st == ST_OK && c->subscribed)
+			st = c->protocol->put_due(c);
 		if (st == ST_OK && (c->known || c->in.len < PROTOCOL_FIRST_BYTES))
 			st = c->protocol->handle(c);
 		if (timed)

@@ -67,7 +67,7 @@ wait_over(Client *c, uint64_t idle_since_ns)
 {
 	if (too_slow(c) || c->discard > 0)
 		return status_fail(ST_CLOSED, "client stalled inside a request");
-	if (c->request_since_ns == 0 && *c->protocol->idle_timeout > 0 &&
+	if (c->request_since_ns == 0 && *c->protocol->idle_timeout > 0 && !c->subscribed &&
 		clock_mono_ns() - idle_since_ns > (uint64_t) *c->protocol->idle_timeout * 1000000)
 		return status_fail(ST_CLOSED, "client idle for longer than its idle timeout");
 	return ST_OK;
@@ -111,6 +111,13 @@ take_ahead(Client *c)
 	return ST_OK;
 }
 
+/* Has nothing come for CLIENT_DUE_MS? Then it is time for Protocol.put_due(). */
+static bool
+is_silent(Client *c)
+{
+	return conn_wait(&c->conn, CONN_READ, clock_mono_ns() + CLIENT_DUE_MS * UINT64_C(1000000)) == 0;
+}
+
 Status
 client_receive(Client *c)
 {
@@ -120,15 +127,17 @@ client_receive(Client *c)
 	if (ahead.bytes.len > 0)
 		return take_ahead(c);
 	/* Who waits for an answer that the WAL writer has sends nothing before it. */
-	if (!conn_pending(&c->conn) && !delegate_pending())
+	if (!conn_pending(&c->conn) && !delegate_pending() && !c->subscribed)
 		awake_wait(&c->awake, c->conn.fd);
 	for (;;) {
 		ssize_t n;
 
 		if (child_retire && only_idles(c))
 			return status_fail(ST_CLOSED, "the server is shutting down, and the client is idle");
-		n = conn_recv(&c->conn, c->in.data + c->in.len, c->in.cap - c->in.len);
-
+		if (c->subscribed && is_silent(c))
+			n = CONN_AGAIN;
+		else
+			n = conn_recv(&c->conn, c->in.data + c->in.len, c->in.cap - c->in.len);
 		if (login_door.watched)
 			KV_TRY(login_in_time());
 		if (n > 0) {
@@ -144,7 +153,7 @@ client_receive(Client *c)
 			KV_TRY(wait_over(c, idle_since_ns));
 			kvstore_release_files();
 		}
-		if (child_reload)
+		if (child_reload || c->subscribed)
 			return ST_OK;
 	}
 }

@@ -1,6 +1,6 @@
 #!/usr/bin/perl
 #
-# cluster_changes.t - running clients of Redis Cluster learn of new shards and dead replicas; other clients notice nothing.
+# cluster_changes.t - running clients of Redis Cluster learn of new shards and dead replicas; others notice nothing.
 #
 # Why so: libraries read the map on one connection and send commands on others, and they read it again only after
 # MOVED. A node that forwards their commands leaves them with the old map, and their listings miss the new shard. For
@@ -54,7 +54,11 @@ my $js = <<'END';
   const [port, moved] = process.argv.slice(1);
   const c = require('redis').createCluster({ rootNodes: [{ url: `redis://127.0.0.1:${port}` }] });
   await c.connect();
-  const read = async () => { let n = 0; for (let i = 1; i <= 300; i++) n += await c.get('key:' + i) !== null; return n; };
+  const read = async () => {
+    let n = 0;
+    for (let i = 1; i <= 300; i++) n += await c.get('key:' + i) !== null;
+    return n;
+  };
   console.log('ready ' + await read());
   while (!require('fs').existsSync(moved)) await new Promise(go => setTimeout(go, 50));
   const found = await read(), keys = new Set();
@@ -72,8 +76,8 @@ sub printed
 {
 	my ($name, $word) = @_;
 	my $line;
-	eval { poll_until(sub { -e "$dir/$name.out" && (($line) = slurp("$dir/$name.out") =~ /^$word (.*)\n/m) }, 60, $name); 1 }
-		or diag slurp("$dir/$name.err");
+	my $has_come = sub { -e "$dir/$name.out" && (($line) = slurp("$dir/$name.out") =~ /^$word (.*)\n/m) };
+	eval { poll_until($has_come, 60, $name); 1 } or diag slurp("$dir/$name.err");
 	return $line;
 }
 start_command({ out => "$dir/$_.out", err => "$dir/$_.err" }, @{ $library{$_} }, $first->port, "$dir/moved")
