@@ -41,14 +41,15 @@ bool
 resp_goes_across(const RespClient *k, const RespRequest *r, uint16_t *shard)
 {
 	const RespCommand *c = r->command;
+	RespKeys keys = resp_keys(r);
 
-	if ((c->run == resp_cmd_keys || c->run == resp_cmd_scan) && !shard_is_hashed())
+	if ((c->flags & RESP_PATTERN) != 0 && !shard_is_hashed())
 		return pattern_across(k, r, shard);
-	if (c->first <= 0 || c->first >= r->n || (c->flags & (RESP_READ | RESP_WRITE | RESP_ATOMIC)) == 0)
+	if (keys.span == 0 || !resp_touches_keys(c))
 		return false;
 	if ((c->flags & (RESP_WRITE | RESP_ATOMIC)) != 0 && !k->routes)
-		op_await_switch(r->arg[c->first]);
-	return resp_key_across(k, r->arg[c->first], shard);
+		op_await_switch(*keys.first);
+	return resp_key_across(k, *keys.first, shard);
 }
 
 /* An element of RespClient.across. */

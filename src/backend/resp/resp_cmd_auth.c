@@ -49,8 +49,8 @@ resp_wipe(RespClient *k)
 	secret_wipe(k->parser.copies.data, k->parser.copies.cap);
 }
 
-Status
-resp_cmd_auth(RespClient *k, const RespRequest *r)
+static Status
+cmd_auth(RespClient *k, const RespRequest *r)
 {
 	Slice user = r->n == 3 ? r->arg[1] : slice_str("default");
 	bool good;
@@ -70,8 +70,8 @@ resp_cmd_auth(RespClient *k, const RespRequest *r)
 }
 
 /* KVD AUTH: AUTH of the binary protocol, mechanism 4. */
-Status
-resp_cmd_kvd_auth(RespClient *k, const RespRequest *r)
+static Status
+cmd_kvd_auth(RespClient *k, const RespRequest *r)
 {
 	Slice request = r->arg[2];
 	Buf answer = { 0 };
@@ -85,9 +85,22 @@ resp_cmd_kvd_auth(RespClient *k, const RespRequest *r)
 	return st;
 }
 
-Status
-resp_cmd_acl_whoami(RespClient *k, const RespRequest *r)
+static Status
+cmd_acl_whoami(RespClient *k, const RespRequest *r)
 {
 	(void) r;
 	return resp_text(k, resp_user());
 }
+
+const RespCommand resp_auth_commands[] = {
+	{ "kvd|auth", cmd_kvd_auth, 3, RESP_ALONE | RESP_NO_MULTI | RESP_BEFORE_LOGIN, ACCESS_FREE, RESP_NO_KEYS,
+	  PROTO_AUTH, "cluster", "payload",
+	  "Proves that the client is another node, and tells for whom it passes requests on." },
+	{ "auth", cmd_auth, -2, RESP_ALONE | RESP_FAST | RESP_NO_MULTI | RESP_BEFORE_LOGIN, ACCESS_FREE,
+	  RESP_NO_KEYS, PROTO_PING, "connection", "[username] password", "Logs the client in." },
+	{ "acl", cmd_acl_whoami, -2, RESP_ALONE | RESP_PARENT, ACCESS_FREE, RESP_NO_KEYS, PROTO_PING, "server",
+	  "", "Commands about users." },
+	{ "acl|whoami", cmd_acl_whoami, 2, RESP_ALONE, ACCESS_FREE, RESP_NO_KEYS, PROTO_PING, "server", "",
+	  "Returns the name of the user." },
+	{ 0 },
+};

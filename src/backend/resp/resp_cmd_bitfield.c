@@ -166,14 +166,24 @@ bitfield(RespClient *k, const RespRequest *r, bool only_read)
 	return st;
 }
 
-Status
-resp_cmd_bitfield(RespClient *k, const RespRequest *r)
+static Status
+cmd_bitfield(RespClient *k, const RespRequest *r)
 {
 	return bitfield(k, r, false);
 }
 
-Status
-resp_cmd_bitfield_ro(RespClient *k, const RespRequest *r)
+static Status
+cmd_bitfield_ro(RespClient *k, const RespRequest *r)
 {
 	return bitfield(k, r, true);
 }
+
+const RespCommand resp_bitfield_commands[] = {
+	{ "bitfield", cmd_bitfield, -2, RESP_ATOMIC, ACCESS_KEYS, RESP_KEY(1), PROTO_PUT, "bitmap",
+	  "key [GET type offset] [SET type offset value] [INCRBY type offset increment] [OVERFLOW "
+	  "[WRAP|SAT|FAIL]]",
+	  "Reads and changes numbers of any width in a value." },
+	{ "bitfield_ro", cmd_bitfield_ro, -2, RESP_ATOMIC | RESP_FAST, ACCESS_KEYS, RESP_KEY(1), PROTO_GET,
+	  "bitmap", "key [GET type offset ...]", "Reads numbers of any width in a value." },
+	{ 0 },
+};

@@ -44,8 +44,8 @@ resp_take_bits(RespClient *k, Slice key, int64_t last, Buf *value, uint64_t *exp
 	return ST_OK;
 }
 
-Status
-resp_cmd_setbit(RespClient *k, const RespRequest *r)
+static Status
+cmd_setbit(RespClient *k, const RespRequest *r)
 {
 	BitField f = { .bits = 1 };
 	uint64_t expire_ms;
@@ -70,8 +70,8 @@ resp_cmd_setbit(RespClient *k, const RespRequest *r)
 	return st == ST_OK ? resp_int(k, old) : st;
 }
 
-Status
-resp_cmd_getbit(RespClient *k, const RespRequest *r)
+static Status
+cmd_getbit(RespClient *k, const RespRequest *r)
 {
 	Entry e = { 0 };
 	uint64_t at;
@@ -128,8 +128,8 @@ to_bits(BitRange *range, Slice s)
 }
 
 /* An absent key is 0 whatever the arguments are; so are two places before the end in the wrong order. */
-Status
-resp_cmd_bitcount(RespClient *k, const RespRequest *r)
+static Status
+cmd_bitcount(RespClient *k, const RespRequest *r)
 {
 	BitRange range = { .to = -1 };
 	Status st, answered;
@@ -155,8 +155,8 @@ resp_cmd_bitcount(RespClient *k, const RespRequest *r)
 }
 
 /* Without an end zeros follow the string: the first 0 of ones only is behind them. */
-Status
-resp_cmd_bitpos(RespClient *k, const RespRequest *r)
+static Status
+cmd_bitpos(RespClient *k, const RespRequest *r)
 {
 	BitRange range = { .to = -1 };
 	int64_t bit, found;
@@ -211,8 +211,8 @@ add_source(RespClient *k, BitsOp op, Slice key, bool first, Buf *value)
 	return ST_OK;
 }
 
-Status
-resp_cmd_bitop(RespClient *k, const RespRequest *r)
+static Status
+cmd_bitop(RespClient *k, const RespRequest *r)
 {
 	Slice to = r->arg[2];
 	Buf value = { 0 };
@@ -235,3 +235,17 @@ resp_cmd_bitop(RespClient *k, const RespRequest *r)
 	buf_free(&value);
 	return st;
 }
+
+const RespCommand resp_bits_commands[] = {
+	{ "bitcount", cmd_bitcount, -2, RESP_READ, ACCESS_KEYS, RESP_KEY(1), PROTO_GET, "bitmap",
+	  "key [start end [BYTE|BIT]]", "Counts the ones in a value." },
+	{ "bitop", cmd_bitop, -4, RESP_ATOMIC, ACCESS_KEYS, RESP_KEYS(2, -1, 1), PROTO_PUT, "bitmap",
+	  "AND|OR|XOR|NOT destkey key [key ...]", "Combines the bits of values and stores the result." },
+	{ "bitpos", cmd_bitpos, -3, RESP_READ, ACCESS_KEYS, RESP_KEY(1), PROTO_GET, "bitmap",
+	  "key bit [start [end [BYTE|BIT]]]", "Returns the place of the first 0 or 1 in a value." },
+	{ "getbit", cmd_getbit, 3, RESP_READ | RESP_FAST, ACCESS_KEYS, RESP_KEY(1), PROTO_GET, "bitmap",
+	  "key offset", "Returns a bit of a value." },
+	{ "setbit", cmd_setbit, 4, RESP_ATOMIC, ACCESS_KEYS, RESP_KEY(1), PROTO_PUT, "bitmap", "key offset value",
+	  "Sets a bit of a value and returns the one before." },
+	{ 0 },
+};

@@ -9,30 +9,30 @@
 #include "resp_roster.h"
 #include "resp_word.h"
 
-Status
-resp_cmd_client_id(RespClient *k, const RespRequest *r)
+static Status
+cmd_client_id(RespClient *k, const RespRequest *r)
 {
 	(void) r;
 	return resp_int(k, (int64_t) client_number());
 }
 
-Status
-resp_cmd_client_getname(RespClient *k, const RespRequest *r)
+static Status
+cmd_client_getname(RespClient *k, const RespRequest *r)
 {
 	(void) r;
 	return k->name.len == 0 ? resp_null(k) : resp_bulk(k, slice_buf(&k->name));
 }
 
 /* Redis 7.0 does not know it, later ones do; clients send it unasked, and monitoring complains of each error. */
-Status
-resp_cmd_client_setinfo(RespClient *k, const RespRequest *r)
+static Status
+cmd_client_setinfo(RespClient *k, const RespRequest *r)
 {
 	(void) r;
 	return resp_ok(k);
 }
 
-Status
-resp_cmd_client_reply(RespClient *k, const RespRequest *r)
+static Status
+cmd_client_reply(RespClient *k, const RespRequest *r)
 {
 	if (resp_is_word(r->arg[2], "on")) {
 		k->reply = REPLY_ON;
@@ -47,8 +47,8 @@ resp_cmd_client_reply(RespClient *k, const RespRequest *r)
 	return ST_OK;
 }
 
-Status
-resp_cmd_client_no_evict(RespClient *k, const RespRequest *r)
+static Status
+cmd_client_no_evict(RespClient *k, const RespRequest *r)
 {
 	if (resp_is_word(r->arg[2], "on") || resp_is_word(r->arg[2], "off"))
 		return resp_ok(k);
@@ -78,8 +78,8 @@ answer_lines(RespClient *k, Status st, Buf *b)
 	return st;
 }
 
-Status
-resp_cmd_client_info(RespClient *k, const RespRequest *r)
+static Status
+cmd_client_info(RespClient *k, const RespRequest *r)
 {
 	Buf b = { 0 };
 	RespCard c;
@@ -101,8 +101,8 @@ listed(const RespCard *c, const RespRequest *r)
 	return false;
 }
 
-Status
-resp_cmd_client_list(RespClient *k, const RespRequest *r)
+static Status
+cmd_client_list(RespClient *k, const RespRequest *r)
 {
 	bool by_id = r->n > 3 && resp_is_word(r->arg[2], "id"),
 		 by_type = r->n == 4 && resp_is_word(r->arg[2], "type");
@@ -172,8 +172,8 @@ ask_to_leave(RespClient *k, const Victims *v)
 	return n;
 }
 
-Status
-resp_cmd_client_kill(RespClient *k, const RespRequest *r)
+static Status
+cmd_client_kill(RespClient *k, const RespRequest *r)
 {
 	Victims v = { .skip_me = r->n > 3 };
 
@@ -187,3 +187,26 @@ resp_cmd_client_kill(RespClient *k, const RespRequest *r)
 			return resp_error(k, "ERR syntax error");
 	return resp_int(k, ask_to_leave(k, &v));
 }
+
+const RespCommand resp_client_commands[] = {
+	{ "client", cmd_client_id, -2, RESP_ALONE | RESP_PARENT, ACCESS_FREE, RESP_NO_KEYS, PROTO_PING,
+	  "connection", "", "Commands about connections." },
+	{ "client|getname", cmd_client_getname, 2, RESP_ALONE, ACCESS_FREE, RESP_NO_KEYS, PROTO_PING,
+	  "connection", "", "Returns the name of the connection." },
+	{ "client|id", cmd_client_id, 2, RESP_ALONE, ACCESS_FREE, RESP_NO_KEYS, PROTO_PING, "connection", "",
+	  "Returns the number of the connection." },
+	{ "client|info", cmd_client_info, 2, RESP_ALONE, ACCESS_FREE, RESP_NO_KEYS, PROTO_PING, "connection", "",
+	  "Describes the connection." },
+	{ "client|kill", cmd_client_kill, -3, RESP_ALONE | RESP_ADMIN, ACCESS_ADMIN, RESP_NO_KEYS, PROTO_PING,
+	  "connection", "[ip:port] [ID client-id] [ADDR ip:port] [SKIPME [YES|NO]]",
+	  "Ends connections: with their next request, which is not carried out." },
+	{ "client|list", cmd_client_list, -2, RESP_ALONE | RESP_ADMIN, ACCESS_MONITOR, RESP_NO_KEYS, PROTO_PING,
+	  "connection", "[TYPE type] [ID client-id ...]", "Describes connections." },
+	{ "client|no-evict", cmd_client_no_evict, 3, RESP_ALONE | RESP_ADMIN, ACCESS_MONITOR, RESP_NO_KEYS,
+	  PROTO_PING, "connection", "ON|OFF", "Does nothing: nobody is evicted." },
+	{ "client|reply", cmd_client_reply, 3, RESP_ALONE | RESP_NO_MULTI, ACCESS_FREE, RESP_NO_KEYS, PROTO_PING,
+	  "connection", "ON|OFF|SKIP", "Sets whether the connection gets answers." },
+	{ "client|setinfo", cmd_client_setinfo, 4, RESP_ALONE | RESP_BEFORE_LOGIN, ACCESS_FREE, RESP_NO_KEYS,
+	  PROTO_PING, "connection", "LIB-NAME|LIB-VER value", "Takes what a library tells of itself." },
+	{ 0 },
+};

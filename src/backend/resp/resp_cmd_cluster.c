@@ -223,8 +223,8 @@ drop_dead_replicas(ClusterNodes *nodes)
 	nodes->n = kept;
 }
 
-Status
-resp_cmd_cluster_slots(RespClient *k, const RespRequest *r)
+static Status
+cmd_cluster_slots(RespClient *k, const RespRequest *r)
 {
 	const ShardMap *m = shards_map();
 	static ClusterNodes nodes; /* large */
@@ -289,8 +289,8 @@ put_shard_slots(RespClient *k, uint16_t shard)
 	return ST_OK;
 }
 
-Status
-resp_cmd_cluster_shards(RespClient *k, const RespRequest *r)
+static Status
+cmd_cluster_shards(RespClient *k, const RespRequest *r)
 {
 	static ClusterNodes nodes;
 	size_t n;
@@ -334,8 +334,8 @@ put_line(Buf *b, const ClusterNodes *nodes, int i, uint16_t shard)
 	return buf_append(b, "\n", 1);
 }
 
-Status
-resp_cmd_cluster_nodes(RespClient *k, const RespRequest *r)
+static Status
+cmd_cluster_nodes(RespClient *k, const RespRequest *r)
 {
 	static ClusterNodes nodes;
 	size_t n;
@@ -358,8 +358,8 @@ resp_cmd_cluster_nodes(RespClient *k, const RespRequest *r)
 	return st;
 }
 
-Status
-resp_cmd_cluster_info(RespClient *k, const RespRequest *r)
+static Status
+cmd_cluster_info(RespClient *k, const RespRequest *r)
 {
 	size_t shards, nodes = 0;
 	const ShardInfo *s;
@@ -385,8 +385,8 @@ resp_cmd_cluster_info(RespClient *k, const RespRequest *r)
 	return resp_verbatim(k, slice_of(text, (size_t) len));
 }
 
-Status
-resp_cmd_cluster_myid(RespClient *k, const RespRequest *r)
+static Status
+cmd_cluster_myid(RespClient *k, const RespRequest *r)
 {
 	static ClusterNodes nodes;
 	const ShardInfo *self;
@@ -404,8 +404,8 @@ resp_cmd_cluster_myid(RespClient *k, const RespRequest *r)
 	return resp_error(k, "ERR this node's advertise_address is not in the map of shards");
 }
 
-Status
-resp_cmd_cluster_keyslot(RespClient *k, const RespRequest *r)
+static Status
+cmd_cluster_keyslot(RespClient *k, const RespRequest *r)
 {
 	return has_slots(k) ? resp_int(k, shard_slot(r->arg[2])) : refuse(k);
 }
@@ -437,8 +437,8 @@ count_slot(RespClient *k, uint16_t slot, uint64_t *count)
 }
 
 /* Of a slot that another shard has: 0, as there. */
-Status
-resp_cmd_cluster_countkeysinslot(RespClient *k, const RespRequest *r)
+static Status
+cmd_cluster_countkeysinslot(RespClient *k, const RespRequest *r)
 {
 	uint64_t count;
 	int64_t slot;
@@ -453,9 +453,35 @@ resp_cmd_cluster_countkeysinslot(RespClient *k, const RespRequest *r)
 }
 
 /* READONLY, READWRITE, ASKING: followers always answer reads as the leader would, and slots move at once. */
-Status
-resp_cmd_cluster_mode(RespClient *k, const RespRequest *r)
+static Status
+cmd_cluster_mode(RespClient *k, const RespRequest *r)
 {
 	(void) r;
 	return has_slots(k) ? resp_ok(k) : refuse(k);
 }
+
+const RespCommand resp_cluster_commands[] = {
+	{ "asking", cmd_cluster_mode, 1, RESP_ALONE | RESP_PURE | RESP_FAST, ACCESS_FREE, RESP_NO_KEYS,
+	  PROTO_CLUSTER, "cluster", "", "Does nothing: slots move at once." },
+	{ "cluster", cmd_cluster_mode, -2, RESP_ALONE | RESP_PARENT, ACCESS_FREE, RESP_NO_KEYS, PROTO_CLUSTER,
+	  "cluster", "", "Commands about slots, where there are several shards." },
+	{ "cluster|countkeysinslot", cmd_cluster_countkeysinslot, 3, RESP_READ, ACCESS_KEYS, RESP_NO_KEYS,
+	  PROTO_COUNT, "cluster", "slot", "Returns how many keys of this shard have a slot." },
+	{ "cluster|info", cmd_cluster_info, 2, RESP_ALONE, ACCESS_FREE, RESP_NO_KEYS, PROTO_CLUSTER, "cluster",
+	  "", "Returns how many nodes and shards there are." },
+	{ "cluster|keyslot", cmd_cluster_keyslot, 3, RESP_ALONE, ACCESS_FREE, RESP_NO_KEYS, PROTO_CLUSTER,
+	  "cluster", "key", "Returns the slot of a key." },
+	{ "cluster|myid", cmd_cluster_myid, 2, RESP_ALONE, ACCESS_FREE, RESP_NO_KEYS, PROTO_CLUSTER, "cluster",
+	  "", "Returns the id of this node." },
+	{ "cluster|nodes", cmd_cluster_nodes, 2, RESP_ALONE | RESP_BEFORE_LOGIN, ACCESS_FREE, RESP_NO_KEYS,
+	  PROTO_CLUSTER, "cluster", "", "Returns the nodes and their slots as lines of text." },
+	{ "cluster|shards", cmd_cluster_shards, 2, RESP_ALONE | RESP_BEFORE_LOGIN, ACCESS_FREE, RESP_NO_KEYS,
+	  PROTO_CLUSTER, "cluster", "", "Returns the shards, their slots and nodes." },
+	{ "cluster|slots", cmd_cluster_slots, 2, RESP_ALONE | RESP_BEFORE_LOGIN, ACCESS_FREE, RESP_NO_KEYS,
+	  PROTO_CLUSTER, "cluster", "", "Returns which nodes have which slots." },
+	{ "readonly", cmd_cluster_mode, 1, RESP_ALONE | RESP_PURE | RESP_FAST, ACCESS_FREE, RESP_NO_KEYS,
+	  PROTO_CLUSTER, "cluster", "", "Does nothing: followers answer reads as the leader would." },
+	{ "readwrite", cmd_cluster_mode, 1, RESP_ALONE | RESP_PURE | RESP_FAST, ACCESS_FREE, RESP_NO_KEYS,
+	  PROTO_CLUSTER, "cluster", "", "Does nothing: followers answer reads as the leader would." },
+	{ 0 },
+};

@@ -34,7 +34,7 @@ count_children(const RespCommand *parent)
 {
 	size_t n = 0;
 
-	for (const RespCommand *c = resp_commands; c->name != NULL; c++)
+	for (const RespCommand *c = resp_next(NULL); c != NULL; c = resp_next(c))
 		n += parent == NULL ? !is_child(c) : is_child_of(c, parent);
 	return n;
 }
@@ -74,37 +74,37 @@ put_info(RespClient *k, const RespCommand *c)
 	KV_TRY(resp_text(k, c->name));
 	KV_TRY(resp_int(k, c->arity));
 	KV_TRY(put_words(k, c, false));
-	KV_TRY(resp_int(k, c->first));
-	KV_TRY(resp_int(k, c->last));
-	KV_TRY(resp_int(k, c->step));
+	KV_TRY(resp_int(k, c->keys.first));
+	KV_TRY(resp_int(k, c->keys.last));
+	KV_TRY(resp_int(k, c->keys.step));
 	KV_TRY(put_words(k, c, true));
 	KV_TRY(resp_set(k, 0)); /* tips for proxies */
 	KV_TRY(resp_set(k, 0)); /* places of keys that the three numbers cannot tell: there are none */
 	if ((c->flags & RESP_PARENT) == 0)
 		return resp_array(k, 0);
 	KV_TRY(resp_array(k, count_children(c)));
-	for (const RespCommand *child = resp_commands; child->name != NULL; child++)
+	for (const RespCommand *child = resp_next(NULL); child != NULL; child = resp_next(child))
 		if (is_child_of(child, c))
 			KV_TRY(put_info(k, child));
 	return ST_OK;
 }
 
-Status
-resp_cmd_command(RespClient *k, const RespRequest *r)
+static Status
+cmd_command(RespClient *k, const RespRequest *r)
 {
 	(void) r;
 	KV_TRY(resp_array(k, count_children(NULL)));
-	for (const RespCommand *c = resp_commands; c->name != NULL; c++)
+	for (const RespCommand *c = resp_next(NULL); c != NULL; c = resp_next(c))
 		if (!is_child(c))
 			KV_TRY(put_info(k, c));
 	return ST_OK;
 }
 
-Status
-resp_cmd_command_info(RespClient *k, const RespRequest *r)
+static Status
+cmd_command_info(RespClient *k, const RespRequest *r)
 {
 	if (r->n == 2)
-		return resp_cmd_command(k, r);
+		return cmd_command(k, r);
 	KV_TRY(resp_array(k, (size_t) r->n - 2));
 	for (int i = 2; i < r->n; i++) {
 		const RespCommand *c = resp_find(r->arg[i]);
@@ -114,8 +114,8 @@ resp_cmd_command_info(RespClient *k, const RespRequest *r)
 	return ST_OK;
 }
 
-Status
-resp_cmd_command_count(RespClient *k, const RespRequest *r)
+static Status
+cmd_command_count(RespClient *k, const RespRequest *r)
 {
 	(void) r;
 	return resp_int(k, (int64_t) count_children(NULL));
@@ -202,22 +202,22 @@ put_docs(RespClient *k, const RespCommand *c)
 		return ST_OK;
 	KV_TRY(resp_text(k, "subcommands"));
 	KV_TRY(resp_map(k, count_children(c)));
-	for (const RespCommand *child = resp_commands; child->name != NULL; child++)
+	for (const RespCommand *child = resp_next(NULL); child != NULL; child = resp_next(child))
 		if (is_child_of(child, c))
 			KV_TRY(put_docs(k, child));
 	return ST_OK;
 }
 
 /* Of unknown commands nothing is said. */
-Status
-resp_cmd_command_docs(RespClient *k, const RespRequest *r)
+static Status
+cmd_command_docs(RespClient *k, const RespRequest *r)
 {
 	size_t n = 0;
 
 	for (int i = 2; i < r->n; i++)
 		n += resp_find(r->arg[i]) != NULL;
 	KV_TRY(resp_map(k, r->n == 2 ? count_children(NULL) : n));
-	for (const RespCommand *c = resp_commands; r->n == 2 && c->name != NULL; c++)
+	for (const RespCommand *c = resp_next(NULL); r->n == 2 && c != NULL; c = resp_next(c))
 		if (!is_child(c))
 			KV_TRY(put_docs(k, c));
 	for (int i = 2; i < r->n; i++)
@@ -242,8 +242,8 @@ listed(const RespCommand *c, const char *by, Slice what)
 	return strcmp(by, "aclcat") == 0 && resp_is_word(what, c->group);
 }
 
-Status
-resp_cmd_command_list(RespClient *k, const RespRequest *r)
+static Status
+cmd_command_list(RespClient *k, const RespRequest *r)
 {
 	static const char *const filters[] = { "pattern", "aclcat", "module" };
 	const char *by = NULL;
@@ -254,35 +254,36 @@ resp_cmd_command_list(RespClient *k, const RespRequest *r)
 			by = filters[i];
 	if (r->n != 2 && by == NULL)
 		return resp_error(k, "ERR syntax error");
-	for (const RespCommand *c = resp_commands; c->name != NULL; c++)
+	for (const RespCommand *c = resp_next(NULL); c != NULL; c = resp_next(c))
 		n += listed(c, by, r->arg[r->n - 1]);
 	KV_TRY(resp_array(k, n));
-	for (const RespCommand *c = resp_commands; c->name != NULL; c++)
+	for (const RespCommand *c = resp_next(NULL); c != NULL; c = resp_next(c))
 		if (listed(c, by, r->arg[r->n - 1]))
 			KV_TRY(resp_text(k, c->name));
 	return ST_OK;
 }
 
-Status
-resp_cmd_command_getkeys(RespClient *k, const RespRequest *r)
+static Status
+cmd_command_getkeys(RespClient *k, const RespRequest *r)
 {
 	const RespCommand *c = resp_find(r->arg[2]);
-	int n = r->n - 2, last;
+	int n = r->n - 2;
+	RespKeys keys;
 
 	if (c != NULL && (c->flags & RESP_PARENT) != 0 && n > 1)
 		c = resp_find_sub(c, r->arg[3]);
 	if (c == NULL)
 		return resp_error(k, "ERR Invalid command specified");
-	if (c->first == 0)
+	if (c->keys.first == 0)
 		return resp_error(k, "ERR The command has no key arguments");
 	if ((c->arity > 0 && n != c->arity) || n < -c->arity)
 		return resp_error(k, "ERR Invalid number of arguments specified for command");
-	last = c->last < 0 ? n + c->last : c->last;
-	if (last >= n) /* EVAL without keys */
+	keys = resp_keys(&(RespRequest){ c, n, r->arg + 2 });
+	if (keys.span == 0) /* EVAL without keys */
 		return resp_error(k, "ERR The command has no key arguments");
-	KV_TRY(resp_array(k, (size_t) ((last - c->first) / c->step + 1)));
-	for (int i = c->first; i <= last; i += c->step)
-		KV_TRY(resp_bulk(k, r->arg[2 + i]));
+	KV_TRY(resp_array(k, (keys.span + keys.step - 1) / keys.step));
+	for (size_t i = 0; i < keys.span; i += keys.step)
+		KV_TRY(resp_bulk(k, keys.first[i]));
 	return ST_OK;
 }
 
@@ -306,7 +307,7 @@ resp_help(RespClient *k, const RespCommand *parent)
 {
 	KV_TRY(resp_array(k, 1 + 2 * count_children(parent)));
 	KV_TRY(put_help_line(k, parent->name, "<subcommand> [<arg> [value] [opt] ...]. Subcommands are:"));
-	for (const RespCommand *c = resp_commands; c->name != NULL; c++) {
+	for (const RespCommand *c = resp_next(NULL); c != NULL; c = resp_next(c)) {
 		if (!is_child_of(c, parent))
 			continue;
 		KV_TRY(put_help_line(k, c->name + parent_length(c->name) + 1, c->syntax));
@@ -314,3 +315,19 @@ resp_help(RespClient *k, const RespCommand *parent)
 	}
 	return ST_OK;
 }
+
+const RespCommand resp_command_commands[] = {
+	{ "command", cmd_command, -1, RESP_ALONE | RESP_PARENT, ACCESS_FREE, RESP_NO_KEYS, PROTO_PING, "server",
+	  "", "Describes all commands." },
+	{ "command|count", cmd_command_count, 2, RESP_ALONE, ACCESS_FREE, RESP_NO_KEYS, PROTO_PING, "server", "",
+	  "Returns the number of commands." },
+	{ "command|docs", cmd_command_docs, -2, RESP_ALONE, ACCESS_FREE, RESP_NO_KEYS, PROTO_PING, "server",
+	  "[command-name ...]", "Documents commands." },
+	{ "command|getkeys", cmd_command_getkeys, -4, RESP_ALONE, ACCESS_FREE, RESP_NO_KEYS, PROTO_PING, "server",
+	  "command [arg ...]", "Returns the keys in a request." },
+	{ "command|info", cmd_command_info, -2, RESP_ALONE, ACCESS_FREE, RESP_NO_KEYS, PROTO_PING, "server",
+	  "[command-name ...]", "Describes commands for programs." },
+	{ "command|list", cmd_command_list, -2, RESP_ALONE, ACCESS_FREE, RESP_NO_KEYS, PROTO_PING, "server",
+	  "[FILTERBY [MODULE module-name|ACLCAT category|PATTERN pattern]]", "Lists the names of commands." },
+	{ 0 },
+};

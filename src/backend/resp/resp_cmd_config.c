@@ -69,8 +69,8 @@ asked_for(const Parameter *p, const RespRequest *r, Slice *name)
 	return false;
 }
 
-Status
-resp_cmd_config_get(RespClient *k, const RespRequest *r)
+static Status
+cmd_config_get(RespClient *k, const RespRequest *r)
 {
 	char room[VALUE_MAX];
 	size_t n = 0;
@@ -106,8 +106,8 @@ set_parameter(const Parameter *p, Slice value)
 	return op_config_set(p->setting, text);
 }
 
-Status
-resp_cmd_config_set(RespClient *k, const RespRequest *r)
+static Status
+cmd_config_set(RespClient *k, const RespRequest *r)
 {
 	if (r->n % 2 != 0)
 		return resp_error(k, "ERR syntax error");
@@ -126,3 +126,13 @@ resp_cmd_config_set(RespClient *k, const RespRequest *r)
 	}
 	return resp_ok(k);
 }
+
+const RespCommand resp_config_commands[] = {
+	{ "config", cmd_config_get, -2, RESP_ALONE | RESP_ADMIN | RESP_PARENT, ACCESS_MONITOR, RESP_NO_KEYS,
+	  PROTO_CONFIG, "server", "", "Commands about settings." },
+	{ "config|get", cmd_config_get, -3, RESP_ALONE | RESP_ADMIN, ACCESS_MONITOR, RESP_NO_KEYS, PROTO_CONFIG,
+	  "server", "parameter [parameter ...]", "Returns settings under the names that Redis has." },
+	{ "config|set", cmd_config_set, -4, RESP_ALONE | RESP_ADMIN, ACCESS_ADMIN, RESP_NO_KEYS, PROTO_CONFIG,
+	  "server", "parameter value [parameter value ...]", "Changes settings under the names that Redis has." },
+	{ 0 },
+};

@@ -12,8 +12,8 @@
 #include "resp_word.h"
 #include "storage/shard.h"
 
-Status
-resp_cmd_ping(RespClient *k, const RespRequest *r)
+static Status
+cmd_ping(RespClient *k, const RespRequest *r)
 {
 	if (r->n > 2)
 		return resp_error(k, "ERR wrong number of arguments for 'ping' command");
@@ -25,14 +25,14 @@ resp_cmd_ping(RespClient *k, const RespRequest *r)
 	return r->n == 2 ? resp_bulk(k, r->arg[1]) : resp_simple(k, "PONG");
 }
 
-Status
-resp_cmd_echo(RespClient *k, const RespRequest *r)
+static Status
+cmd_echo(RespClient *k, const RespRequest *r)
 {
 	return resp_bulk(k, r->arg[1]);
 }
 
-Status
-resp_cmd_select(RespClient *k, const RespRequest *r)
+static Status
+cmd_select(RespClient *k, const RespRequest *r)
 {
 	int64_t n;
 
@@ -48,8 +48,8 @@ resp_cmd_select(RespClient *k, const RespRequest *r)
 }
 
 /* What was sent behind it is not looked at. */
-Status
-resp_cmd_quit(RespClient *k, const RespRequest *r)
+static Status
+cmd_quit(RespClient *k, const RespRequest *r)
 {
 	(void) r;
 	k->client.closing = true;
@@ -68,8 +68,8 @@ set_name(RespClient *k, Slice name)
 	return name.len <= RESP_NAME_MAX && buf_set(&k->name, name) == ST_OK;
 }
 
-Status
-resp_cmd_client_setname(RespClient *k, const RespRequest *r)
+static Status
+cmd_client_setname(RespClient *k, const RespRequest *r)
 {
 	return set_name(k, r->arg[2]) ? resp_ok(k) : resp_error(k, BAD_NAME);
 }
@@ -139,8 +139,8 @@ say_hello(RespClient *k, const RespRequest *r)
 	return resp_array(k, 0);
 }
 
-Status
-resp_cmd_hello(RespClient *k, const RespRequest *r)
+static Status
+cmd_hello(RespClient *k, const RespRequest *r)
 {
 	Status st = say_hello(k, r);
 
@@ -149,8 +149,8 @@ resp_cmd_hello(RespClient *k, const RespRequest *r)
 }
 
 /* As a new connection. */
-Status
-resp_cmd_reset(RespClient *k, const RespRequest *r)
+static Status
+cmd_reset(RespClient *k, const RespRequest *r)
 {
 	(void) r;
 	resp_multi_end(k);
@@ -184,8 +184,8 @@ resp_refuse_closed(RespClient *k)
  * KVD PASSED. A port that is closed to Redis clients lets a connection in that begins so. It has to prove the cluster's
  * secret then. Nodes without a secret can prove nothing, so they take each other's word.
  */
-Status
-resp_cmd_kvd_passed(RespClient *k, const RespRequest *r)
+static Status
+cmd_kvd_passed(RespClient *k, const RespRequest *r)
 {
 	bool closed = !k->passed && !k->client.own_port && (config.protocols & PROTOCOLS_REDIS) == 0;
 
@@ -198,8 +198,8 @@ resp_cmd_kvd_passed(RespClient *k, const RespRequest *r)
 }
 
 /* KVD SHARD id: a server with another data directory may stand at the address of a shard. */
-Status
-resp_cmd_kvd_shard(RespClient *k, const RespRequest *r)
+static Status
+cmd_kvd_shard(RespClient *k, const RespRequest *r)
 {
 	uint64_t number;
 	const Ownership *o = shard_table(&number);
@@ -209,3 +209,28 @@ resp_cmd_kvd_shard(RespClient *k, const RespRequest *r)
 		return resp_ok(k);
 	return resp_refuse(k, status_fail(ST_BAD_REQUEST, "this is another shard, or none"));
 }
+
+const RespCommand resp_connection_commands[] = {
+	{ "kvd", cmd_kvd_passed, -2, RESP_ALONE | RESP_PARENT | RESP_NO_MULTI, ACCESS_FREE, RESP_NO_KEYS,
+	  PROTO_CLUSTER, "cluster", "", "Commands by which a node passes requests on to the leader." },
+	{ "kvd|passed", cmd_kvd_passed, 2, RESP_ALONE | RESP_NO_MULTI | RESP_BEFORE_LOGIN, ACCESS_FREE,
+	  RESP_NO_KEYS, PROTO_HELLO, "cluster", "", "Says that requests were passed on: they go no further." },
+	{ "kvd|shard", cmd_kvd_shard, 3, RESP_ALONE | RESP_NO_MULTI | RESP_BEFORE_LOGIN, ACCESS_FREE,
+	  RESP_NO_KEYS, PROTO_SHARDS, "cluster", "id", "Refuses unless this node belongs to the shard." },
+	{ "client|setname", cmd_client_setname, 3, RESP_ALONE | RESP_BEFORE_LOGIN, ACCESS_FREE, RESP_NO_KEYS,
+	  PROTO_PING, "connection", "connection-name", "Names the connection." },
+	{ "echo", cmd_echo, 2, RESP_ALONE | RESP_PURE | RESP_FAST, ACCESS_FREE, RESP_NO_KEYS, PROTO_PING,
+	  "connection", "message", "Returns the message." },
+	{ "hello", cmd_hello, -1, RESP_ALONE | RESP_FAST | RESP_AT_ONCE | RESP_BEFORE_LOGIN, ACCESS_FREE,
+	  RESP_NO_KEYS, PROTO_PING, "connection", "[protover [AUTH username password] [SETNAME clientname]]",
+	  "Chooses the version of the protocol." },
+	{ "ping", cmd_ping, -1, RESP_ALONE | RESP_PURE | RESP_FAST | RESP_BEFORE_LOGIN | RESP_SUBSCRIBED,
+	  ACCESS_FREE, RESP_NO_KEYS, PROTO_PING, "connection", "[message]", "Returns PONG, or the message." },
+	{ "quit", cmd_quit, -1, RESP_ALONE | RESP_FAST | RESP_AT_ONCE | RESP_BEFORE_LOGIN | RESP_SUBSCRIBED,
+	  ACCESS_FREE, RESP_NO_KEYS, PROTO_PING, "connection", "", "Closes the connection." },
+	{ "reset", cmd_reset, 1, RESP_ALONE | RESP_FAST | RESP_AT_ONCE | RESP_BEFORE_LOGIN | RESP_SUBSCRIBED,
+	  ACCESS_FREE, RESP_NO_KEYS, PROTO_PING, "connection", "", "Makes the connection as it was at first." },
+	{ "select", cmd_select, 2, RESP_ALONE | RESP_PURE | RESP_FAST, ACCESS_FREE, RESP_NO_KEYS, PROTO_PING,
+	  "connection", "index", "Changes the database of this connection." },
+	{ 0 },
+};

@@ -57,7 +57,7 @@ flush_few(RespClient *k, int database)
 static Status
 flush(RespClient *k, const RespRequest *r, Status (*one)(RespClient *k, int database))
 {
-	bool all = strcmp(r->command->name, "flushall") == 0;
+	bool all = resp_command_is(r->command, "flushall");
 	Status st = resp_check_all_here(k);
 
 	if (st == ST_BAD_REQUEST)
@@ -82,10 +82,18 @@ flush_options(const RespRequest *r)
 	return r->n == 1 || (r->n == 2 && (resp_is_word(r->arg[1], "async") || resp_is_word(r->arg[1], "sync")));
 }
 
-Status
-resp_cmd_flush(RespClient *k, const RespRequest *r)
+static Status
+cmd_flush(RespClient *k, const RespRequest *r)
 {
 	if (!flush_options(r))
 		return resp_error(k, "ERR syntax error");
 	return k->txn == NULL ? resp_atomic(k, r, flush_alone) : flush(k, r, flush_range);
 }
+
+const RespCommand resp_database_commands[] = {
+	{ "flushall", cmd_flush, -1, RESP_WRITE, ACCESS_KEYS, RESP_NO_KEYS, PROTO_DELETE_RANGE, "generic",
+	  "[ASYNC|SYNC]", "Deletes all keys of all databases." },
+	{ "flushdb", cmd_flush, -1, RESP_WRITE, ACCESS_KEYS, RESP_NO_KEYS, PROTO_DELETE_RANGE, "generic",
+	  "[ASYNC|SYNC]", "Deletes all keys of the database." },
+	{ 0 },
+};

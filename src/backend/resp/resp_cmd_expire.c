@@ -47,8 +47,8 @@ expire_if(RespClient *k, const RespRequest *r)
 	return resp_int(k, 1);
 }
 
-Status
-resp_cmd_expire(RespClient *k, const RespRequest *r)
+static Status
+cmd_expire(RespClient *k, const RespRequest *r)
 {
 	Op op = { .kind = OP_TOUCH, .key = r->arg[1] };
 	RespExpireOptions o;
@@ -66,8 +66,8 @@ resp_cmd_expire(RespClient *k, const RespRequest *r)
 	return st == ST_OK ? ST_OK : resp_refuse(k, st);
 }
 
-Status
-resp_cmd_persist(RespClient *k, const RespRequest *r)
+static Status
+cmd_persist(RespClient *k, const RespRequest *r)
 {
 	Entry e = { 0 };
 	Status st = resp_peek(k, r->arg[1], &e);
@@ -99,26 +99,48 @@ answer_deadline(RespClient *k, const RespRequest *r, bool from_now, bool seconds
 	return resp_int(k, seconds ? ms / 1000 + (ms % 1000 >= 500) : ms);
 }
 
-Status
-resp_cmd_ttl(RespClient *k, const RespRequest *r)
+static Status
+cmd_ttl(RespClient *k, const RespRequest *r)
 {
 	return answer_deadline(k, r, true, true);
 }
 
-Status
-resp_cmd_pttl(RespClient *k, const RespRequest *r)
+static Status
+cmd_pttl(RespClient *k, const RespRequest *r)
 {
 	return answer_deadline(k, r, true, false);
 }
 
-Status
-resp_cmd_expiretime(RespClient *k, const RespRequest *r)
+static Status
+cmd_expiretime(RespClient *k, const RespRequest *r)
 {
 	return answer_deadline(k, r, false, true);
 }
 
-Status
-resp_cmd_pexpiretime(RespClient *k, const RespRequest *r)
+static Status
+cmd_pexpiretime(RespClient *k, const RespRequest *r)
 {
 	return answer_deadline(k, r, false, false);
 }
+
+const RespCommand resp_expire_commands[] = {
+	{ "expire", cmd_expire, -3, RESP_WRITE | RESP_FAST, ACCESS_KEYS, RESP_KEY(1), PROTO_PUT, "generic",
+	  "key seconds [NX|XX|GT|LT]", "Sets how long a key lives, in seconds." },
+	{ "expireat", cmd_expire, -3, RESP_WRITE | RESP_FAST, ACCESS_KEYS, RESP_KEY(1), PROTO_PUT, "generic",
+	  "key unix-time-seconds [NX|XX|GT|LT]", "Sets when a key expires, in seconds since 1970." },
+	{ "expiretime", cmd_expiretime, 2, RESP_READ | RESP_FAST, ACCESS_KEYS, RESP_KEY(1), PROTO_GET, "generic",
+	  "key", "Returns when a key expires, in seconds since 1970." },
+	{ "persist", cmd_persist, 2, RESP_ATOMIC | RESP_FAST, ACCESS_KEYS, RESP_KEY(1), PROTO_PUT, "generic",
+	  "key", "Removes the deadline of a key." },
+	{ "pexpire", cmd_expire, -3, RESP_WRITE | RESP_FAST, ACCESS_KEYS, RESP_KEY(1), PROTO_PUT, "generic",
+	  "key milliseconds [NX|XX|GT|LT]", "Sets how long a key lives, in milliseconds." },
+	{ "pexpireat", cmd_expire, -3, RESP_WRITE | RESP_FAST, ACCESS_KEYS, RESP_KEY(1), PROTO_PUT, "generic",
+	  "key unix-time-milliseconds [NX|XX|GT|LT]", "Sets when a key expires, in milliseconds since 1970." },
+	{ "pexpiretime", cmd_pexpiretime, 2, RESP_READ | RESP_FAST, ACCESS_KEYS, RESP_KEY(1), PROTO_GET,
+	  "generic", "key", "Returns when a key expires, in milliseconds since 1970." },
+	{ "pttl", cmd_pttl, 2, RESP_READ | RESP_FAST, ACCESS_KEYS, RESP_KEY(1), PROTO_GET, "generic", "key",
+	  "Returns how long a key lives on, in milliseconds." },
+	{ "ttl", cmd_ttl, 2, RESP_READ | RESP_FAST, ACCESS_KEYS, RESP_KEY(1), PROTO_GET, "generic", "key",
+	  "Returns how long a key lives on, in seconds." },
+	{ 0 },
+};

@@ -225,8 +225,8 @@ put_sections(RespClient *k, const RespRequest *r, Buf *b)
 	return ST_OK;
 }
 
-Status
-resp_cmd_info(RespClient *k, const RespRequest *r)
+static Status
+cmd_info(RespClient *k, const RespRequest *r)
 {
 	Buf b = { 0 };
 	Status st = put_sections(k, r, &b);
@@ -235,3 +235,9 @@ resp_cmd_info(RespClient *k, const RespRequest *r)
 	buf_free(&b);
 	return st;
 }
+
+const RespCommand resp_info_commands[] = {
+	{ "info", cmd_info, -1, RESP_ALONE, ACCESS_OWN, RESP_NO_KEYS, PROTO_STATS, "server", "[section ...]",
+	  "Returns figures of the server." },
+	{ 0 },
+};

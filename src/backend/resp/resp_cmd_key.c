@@ -6,8 +6,8 @@
 #include "resp_commands.h"
 #include "resp_word.h"
 
-Status
-resp_cmd_del(RespClient *k, const RespRequest *r)
+static Status
+cmd_del(RespClient *k, const RespRequest *r)
 {
 	Status st = resp_delete(k, r->arg + 1, r->n - 1);
 
@@ -15,8 +15,8 @@ resp_cmd_del(RespClient *k, const RespRequest *r)
 }
 
 /* EXISTS, TOUCH: a key counts as often as it is named. */
-Status
-resp_cmd_exists(RespClient *k, const RespRequest *r)
+static Status
+cmd_exists(RespClient *k, const RespRequest *r)
 {
 	int64_t count = 0;
 
@@ -31,8 +31,8 @@ resp_cmd_exists(RespClient *k, const RespRequest *r)
 	return resp_int(k, count);
 }
 
-Status
-resp_cmd_type(RespClient *k, const RespRequest *r)
+static Status
+cmd_type(RespClient *k, const RespRequest *r)
 {
 	Entry e;
 	Status st = resp_peek(k, r->arg[1], &e);
@@ -43,8 +43,8 @@ resp_cmd_type(RespClient *k, const RespRequest *r)
 }
 
 /* As Redis would store it if it came by SET. */
-Status
-resp_cmd_object_encoding(RespClient *k, const RespRequest *r)
+static Status
+cmd_object_encoding(RespClient *k, const RespRequest *r)
 {
 	int64_t n;
 	Entry e;
@@ -89,14 +89,14 @@ rename_key(RespClient *k, const RespRequest *r, bool only_new)
 	return only_new ? resp_int(k, !same && !there) : resp_ok(k);
 }
 
-Status
-resp_cmd_rename(RespClient *k, const RespRequest *r)
+static Status
+cmd_rename(RespClient *k, const RespRequest *r)
 {
 	return rename_key(k, r, false);
 }
 
-Status
-resp_cmd_renamenx(RespClient *k, const RespRequest *r)
+static Status
+cmd_renamenx(RespClient *k, const RespRequest *r)
 {
 	return rename_key(k, r, true);
 }
@@ -141,8 +141,8 @@ take_database(RespClient *k, Slice arg, int *database, Status *answered)
 	return false;
 }
 
-Status
-resp_cmd_copy(RespClient *k, const RespRequest *r)
+static Status
+cmd_copy(RespClient *k, const RespRequest *r)
 {
 	int database = k->database;
 	bool replace = false, done;
@@ -164,8 +164,8 @@ resp_cmd_copy(RespClient *k, const RespRequest *r)
 	return resp_int(k, done);
 }
 
-Status
-resp_cmd_move(RespClient *k, const RespRequest *r)
+static Status
+cmd_move(RespClient *k, const RespRequest *r)
 {
 	int database = 0;
 	bool done;
@@ -182,3 +182,30 @@ resp_cmd_move(RespClient *k, const RespRequest *r)
 		KV_TRY(txn_delete(k->txn, resp_internal(k, r->arg[1])));
 	return resp_int(k, done);
 }
+
+const RespCommand resp_key_commands[] = {
+	{ "copy", cmd_copy, -3, RESP_ATOMIC, ACCESS_KEYS, RESP_KEYS(1, 2, 1), PROTO_PUT, "generic",
+	  "source destination [DB destination-db] [REPLACE]",
+	  "Copies the value and deadline of a key to another key." },
+	{ "del", cmd_del, -2, RESP_WRITE, ACCESS_KEYS, RESP_KEYS(1, -1, 1), PROTO_DELETE, "generic",
+	  "key [key ...]", "Deletes keys and returns how many there were." },
+	{ "exists", cmd_exists, -2, RESP_READ | RESP_FAST, ACCESS_KEYS, RESP_KEYS(1, -1, 1), PROTO_GET, "generic",
+	  "key [key ...]", "Returns how many of the keys exist." },
+	{ "move", cmd_move, 3, RESP_ATOMIC | RESP_FAST, ACCESS_KEYS, RESP_KEY(1), PROTO_PUT, "generic", "key db",
+	  "Moves a key to another database." },
+	{ "object", cmd_object_encoding, -2, RESP_READ | RESP_PARENT, ACCESS_KEYS, RESP_NO_KEYS, PROTO_GET,
+	  "generic", "ENCODING key", "Tells how Redis would store a value." },
+	{ "object|encoding", cmd_object_encoding, 3, RESP_READ, ACCESS_KEYS, RESP_KEY(2), PROTO_GET, "generic",
+	  "key", "Tells how Redis would store a value." },
+	{ "rename", cmd_rename, 3, RESP_ATOMIC, ACCESS_KEYS, RESP_KEYS(1, 2, 1), PROTO_PUT, "generic",
+	  "key newkey", "Renames a key; a key with the new name is replaced." },
+	{ "renamenx", cmd_renamenx, 3, RESP_ATOMIC | RESP_FAST, ACCESS_KEYS, RESP_KEYS(1, 2, 1), PROTO_PUT,
+	  "generic", "key newkey", "Renames a key unless there is one with the new name." },
+	{ "touch", cmd_exists, -2, RESP_READ | RESP_FAST, ACCESS_KEYS, RESP_KEYS(1, -1, 1), PROTO_GET, "generic",
+	  "key [key ...]", "Returns how many of the keys exist." },
+	{ "type", cmd_type, 2, RESP_READ | RESP_FAST, ACCESS_KEYS, RESP_KEY(1), PROTO_GET, "generic", "key",
+	  "Returns the type of a value, which is a string." },
+	{ "unlink", cmd_del, -2, RESP_WRITE, ACCESS_KEYS, RESP_KEYS(1, -1, 1), PROTO_DELETE, "generic",
+	  "key [key ...]", "Deletes keys and returns how many there were." },
+	{ 0 },
+};

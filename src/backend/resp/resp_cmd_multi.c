@@ -142,11 +142,11 @@ resp_queue(RespClient *k, const RespRequest *r, bool *taken)
 		return ST_OK;
 	if ((r->command->flags & RESP_NO_MULTI) != 0) {
 		resp_queue_spoil(k);
-		if (r->command->run == resp_cmd_auth)
+		if (resp_command_is(r->command, "auth"))
 			resp_wipe(k);
 		return resp_error(k, "ERR Command not allowed inside a transaction");
 	}
-	st = rights_command(access_of_redis(r->command->name), r->command->name);
+	st = rights_command(r->command->access, r->command->name);
 	if (st == ST_OK)
 		st = keep_request(k->multi, r);
 	if (st == ST_OK)
@@ -155,8 +155,8 @@ resp_queue(RespClient *k, const RespRequest *r, bool *taken)
 	return resp_refuse(k, st);
 }
 
-Status
-resp_cmd_multi(RespClient *k, const RespRequest *r)
+static Status
+cmd_multi(RespClient *k, const RespRequest *r)
 {
 	Status st;
 
@@ -170,8 +170,8 @@ resp_cmd_multi(RespClient *k, const RespRequest *r)
 	return resp_ok(k);
 }
 
-Status
-resp_cmd_discard(RespClient *k, const RespRequest *r)
+static Status
+cmd_discard(RespClient *k, const RespRequest *r)
 {
 	(void) r;
 	if (!resp_queueing(k))
@@ -273,8 +273,8 @@ is_internal(Slice key)
 }
 
 /* KVD VERSIONS key ...: Watch.version of each. */
-Status
-resp_cmd_kvd_versions(RespClient *k, const RespRequest *r)
+static Status
+cmd_kvd_versions(RespClient *k, const RespRequest *r)
 {
 	Status st = resp_begin_read(k);
 	size_t mark = k->client.out.len;
@@ -328,8 +328,8 @@ settle(struct RespMulti *m, bool failed)
 }
 
 /* KVD WATCHED key version ...: as if WATCH had found these versions. */
-Status
-resp_cmd_kvd_watched(RespClient *k, const RespRequest *r)
+static Status
+cmd_kvd_watched(RespClient *k, const RespRequest *r)
 {
 	Status st = make_multi(k);
 	int64_t version;
@@ -342,8 +342,8 @@ resp_cmd_kvd_watched(RespClient *k, const RespRequest *r)
 	return st == ST_OK ? resp_ok(k) : resp_refuse(k, st);
 }
 
-Status
-resp_cmd_watch(RespClient *k, const RespRequest *r)
+static Status
+cmd_watch(RespClient *k, const RespRequest *r)
 {
 	size_t mark = k->client.out.len;
 	Status st = ST_OK;
@@ -372,8 +372,8 @@ resp_cmd_watch(RespClient *k, const RespRequest *r)
 	return st == ST_OK ? resp_ok(k) : resp_refuse(k, st);
 }
 
-Status
-resp_cmd_unwatch(RespClient *k, const RespRequest *r)
+static Status
+cmd_unwatch(RespClient *k, const RespRequest *r)
 {
 	(void) r;
 	if (k->txn == NULL) /* inside of EXEC the watch is over anyway */
@@ -571,7 +571,7 @@ take_answers(const Exec *x, Slice answers)
 			continue;
 		if (!resp_answer_length(slice_of(answers.data + at, answers.len - at), &len) || len == 0)
 			return status_fail(ST_OUTCOME_UNKNOWN, "the leader's answer to EXEC lacks some commands");
-		if (q[i].command->run == resp_cmd_select && answers.data[at] == '+' &&
+		if (resp_command_is(q[i].command, "select") && answers.data[at] == '+' &&
 			integer_parse(args[1], &database))
 			x->k->database = (int) database;
 		at += len;
@@ -624,8 +624,8 @@ run_exec(RespClient *k, struct RespMulti *m)
 	return st == ST_OK ? resp_null_array(k) : resp_refuse(k, st);
 }
 
-Status
-resp_cmd_exec(RespClient *k, const RespRequest *r)
+static Status
+cmd_exec(RespClient *k, const RespRequest *r)
 {
 	Status st;
 
@@ -638,3 +638,23 @@ resp_cmd_exec(RespClient *k, const RespRequest *r)
 	resp_multi_end(k);
 	return st;
 }
+
+const RespCommand resp_multi_commands[] = {
+	{ "kvd|versions", cmd_kvd_versions, -3, RESP_READ | RESP_NO_MULTI, ACCESS_KEYS, RESP_NO_KEYS, PROTO_MGET,
+	  "cluster", "internal-key [internal-key ...]", "Returns the versions of keys." },
+	{ "kvd|watched", cmd_kvd_watched, -4, RESP_ALONE | RESP_NO_MULTI, ACCESS_KEYS, RESP_NO_KEYS, PROTO_BATCH,
+	  "cluster", "internal-key version [internal-key version ...]",
+	  "As WATCH, at versions that were seen before." },
+	{ "discard", cmd_discard, 1, RESP_ALONE | RESP_FAST | RESP_AT_ONCE, ACCESS_FREE, RESP_NO_KEYS,
+	  PROTO_BATCH, "transactions", "", "Forgets the commands since MULTI, and what is watched." },
+	{ "exec", cmd_exec, 1, RESP_ALONE | RESP_AT_ONCE, ACCESS_FREE, RESP_NO_KEYS, PROTO_BATCH, "transactions",
+	  "", "Carries out the commands since MULTI as one." },
+	{ "multi", cmd_multi, 1, RESP_ALONE | RESP_FAST | RESP_AT_ONCE, ACCESS_FREE, RESP_NO_KEYS, PROTO_BATCH,
+	  "transactions", "", "Begins a transaction: the commands that follow wait for EXEC." },
+	{ "unwatch", cmd_unwatch, 1, RESP_ALONE | RESP_PURE | RESP_FAST, ACCESS_FREE, RESP_NO_KEYS, PROTO_BATCH,
+	  "transactions", "", "Watches no keys any more." },
+	{ "watch", cmd_watch, -2, RESP_ALONE | RESP_FAST | RESP_AT_ONCE, ACCESS_KEYS, RESP_KEYS(1, -1, 1),
+	  PROTO_BATCH, "transactions", "key [key ...]",
+	  "Has the next EXEC do nothing if one of these keys is changed until then." },
+	{ 0 },
+};

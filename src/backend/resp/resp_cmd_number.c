@@ -27,28 +27,28 @@ not_integer(RespClient *k)
 	return resp_error(k, "ERR value is not an integer or out of range");
 }
 
-Status
-resp_cmd_incr(RespClient *k, const RespRequest *r)
+static Status
+cmd_incr(RespClient *k, const RespRequest *r)
 {
 	return add(k, r->arg[1], 1);
 }
 
-Status
-resp_cmd_decr(RespClient *k, const RespRequest *r)
+static Status
+cmd_decr(RespClient *k, const RespRequest *r)
 {
 	return add(k, r->arg[1], -1);
 }
 
-Status
-resp_cmd_incrby(RespClient *k, const RespRequest *r)
+static Status
+cmd_incrby(RespClient *k, const RespRequest *r)
 {
 	int64_t step;
 
 	return integer_parse(r->arg[2], &step) ? add(k, r->arg[1], step) : not_integer(k);
 }
 
-Status
-resp_cmd_decrby(RespClient *k, const RespRequest *r)
+static Status
+cmd_decrby(RespClient *k, const RespRequest *r)
 {
 	int64_t step;
 
@@ -57,8 +57,8 @@ resp_cmd_decrby(RespClient *k, const RespRequest *r)
 	return step == INT64_MIN ? resp_error(k, "ERR decrement would overflow") : add(k, r->arg[1], -step);
 }
 
-Status
-resp_cmd_incrbyfloat(RespClient *k, const RespRequest *r)
+static Status
+cmd_incrbyfloat(RespClient *k, const RespRequest *r)
 {
 	static char text[RESP_FLOAT_TEXT];
 	long double n = 0, step;
@@ -77,3 +77,17 @@ resp_cmd_incrbyfloat(RespClient *k, const RespRequest *r)
 	KV_TRY(resp_bulk(k, sum));
 	return txn_put(k->txn, resp_internal(k, r->arg[1]), sum, st == ST_OK ? e.expire_ms : 0);
 }
+
+const RespCommand resp_number_commands[] = {
+	{ "decr", cmd_decr, 2, RESP_WRITE | RESP_FAST, ACCESS_KEYS, RESP_KEY(1), PROTO_INCR, "string", "key",
+	  "Subtracts one from a number." },
+	{ "decrby", cmd_decrby, 3, RESP_WRITE | RESP_FAST, ACCESS_KEYS, RESP_KEY(1), PROTO_INCR, "string",
+	  "key decrement", "Subtracts from a number." },
+	{ "incr", cmd_incr, 2, RESP_WRITE | RESP_FAST, ACCESS_KEYS, RESP_KEY(1), PROTO_INCR, "string", "key",
+	  "Adds one to a number." },
+	{ "incrby", cmd_incrby, 3, RESP_WRITE | RESP_FAST, ACCESS_KEYS, RESP_KEY(1), PROTO_INCR, "string",
+	  "key increment", "Adds to a number." },
+	{ "incrbyfloat", cmd_incrbyfloat, 3, RESP_ATOMIC | RESP_FAST, ACCESS_KEYS, RESP_KEY(1), PROTO_INCR,
+	  "string", "key increment", "Adds to a number that may have a fraction." },
+	{ 0 },
+};

@@ -181,8 +181,8 @@ choose(RespClient *k, Buf *place, Buf *key)
 						: key_at(k, &range, true, skip, key); /* all at the place has gone: the last ones */
 }
 
-Status
-resp_cmd_randomkey(RespClient *k, const RespRequest *r)
+static Status
+cmd_randomkey(RespClient *k, const RespRequest *r)
 {
 	Buf place = { 0 }, key = { 0 };
 	Status st = resp_begin_read(k);
@@ -198,3 +198,9 @@ resp_cmd_randomkey(RespClient *k, const RespRequest *r)
 	buf_free(&key);
 	return st;
 }
+
+const RespCommand resp_random_commands[] = {
+	{ "randomkey", cmd_randomkey, 1, RESP_READ, ACCESS_KEYS, RESP_NO_KEYS, PROTO_SCAN, "generic", "",
+	  "Returns a random key." },
+	{ 0 },
+};

@@ -25,8 +25,8 @@ change(RespClient *k, Slice key, const Entry *e, size_t at, Slice part)
 	return resp_int(k, (int64_t) len);
 }
 
-Status
-resp_cmd_append(RespClient *k, const RespRequest *r)
+static Status
+cmd_append(RespClient *k, const RespRequest *r)
 {
 	Entry e = { 0 };
 	Status st = resp_get(k, r->arg[1], &e);
@@ -38,8 +38,8 @@ resp_cmd_append(RespClient *k, const RespRequest *r)
 	return change(k, r->arg[1], &e, e.value.len, r->arg[2]);
 }
 
-Status
-resp_cmd_setrange(RespClient *k, const RespRequest *r)
+static Status
+cmd_setrange(RespClient *k, const RespRequest *r)
 {
 	Entry e = { 0 };
 	int64_t at;
@@ -59,8 +59,8 @@ resp_cmd_setrange(RespClient *k, const RespRequest *r)
 	return change(k, r->arg[1], &e, (size_t) at, r->arg[3]);
 }
 
-Status
-resp_cmd_getrange(RespClient *k, const RespRequest *r)
+static Status
+cmd_getrange(RespClient *k, const RespRequest *r)
 {
 	int64_t from, to;
 	Entry e = { 0 };
@@ -178,8 +178,8 @@ answer_lcs(RespClient *k, const LcsOptions *o, Slice a, Slice b)
 	return st;
 }
 
-Status
-resp_cmd_lcs(RespClient *k, const RespRequest *r)
+static Status
+cmd_lcs(RespClient *k, const RespRequest *r)
 {
 	Buf a = { 0 };
 	LcsOptions o;
@@ -198,3 +198,18 @@ resp_cmd_lcs(RespClient *k, const RespRequest *r)
 	buf_free(&a);
 	return st;
 }
+
+const RespCommand resp_range_commands[] = {
+	{ "append", cmd_append, 3, RESP_ATOMIC | RESP_FAST, ACCESS_KEYS, RESP_KEY(1), PROTO_PUT, "string",
+	  "key value", "Appends to the value of a key and returns its length." },
+	{ "getrange", cmd_getrange, 4, RESP_READ, ACCESS_KEYS, RESP_KEY(1), PROTO_GET, "string", "key start end",
+	  "Returns a part of the value of a key." },
+	{ "lcs", cmd_lcs, -3, RESP_READ, ACCESS_KEYS, RESP_KEYS(1, 2, 1), PROTO_GET, "string",
+	  "key1 key2 [LEN] [IDX] [MINMATCHLEN min-match-len] [WITHMATCHLEN]",
+	  "Returns the longest common subsequence of two values." },
+	{ "setrange", cmd_setrange, 4, RESP_ATOMIC, ACCESS_KEYS, RESP_KEY(1), PROTO_PUT, "string",
+	  "key offset value", "Overwrites a part of the value of a key." },
+	{ "substr", cmd_getrange, 4, RESP_READ, ACCESS_KEYS, RESP_KEY(1), PROTO_GET, "string", "key start end",
+	  "Returns a part of the value of a key: GETRANGE." },
+	{ 0 },
+};

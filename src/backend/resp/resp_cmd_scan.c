@@ -101,7 +101,7 @@ walk_begin(Walk *w)
 Status
 resp_pattern_prefix(const RespRequest *r, Buf *prefix)
 {
-	Slice pattern = r->command->run == resp_cmd_keys ? r->arg[1] : slice_of(NULL, 0);
+	Slice pattern = resp_command_is(r->command, "keys") ? r->arg[1] : slice_of(NULL, 0);
 	bool whole;
 
 	for (int i = 2; i + 1 < r->n; i += 2)
@@ -211,8 +211,8 @@ keys(RespClient *k, Slice pattern)
 	return st;
 }
 
-Status
-resp_cmd_keys(RespClient *k, const RespRequest *r)
+static Status
+cmd_keys(RespClient *k, const RespRequest *r)
 {
 	Status st = resp_begin_read(k);
 
@@ -304,8 +304,8 @@ scan(RespClient *k, const ScanOptions *o)
 	return st;
 }
 
-Status
-resp_cmd_scan(RespClient *k, const RespRequest *r)
+static Status
+cmd_scan(RespClient *k, const RespRequest *r)
 {
 	ScanOptions o;
 	Status st = scan_options(r, &o);
@@ -337,8 +337,8 @@ resp_count_keys(RespClient *k, int database, uint64_t *n)
 	return ST_OK;
 }
 
-Status
-resp_cmd_dbsize(RespClient *k, const RespRequest *r)
+static Status
+cmd_dbsize(RespClient *k, const RespRequest *r)
 {
 	uint64_t n = 0;
 	Status st = resp_begin_read(k);
@@ -350,3 +350,14 @@ resp_cmd_dbsize(RespClient *k, const RespRequest *r)
 		st = resp_count_keys(k, k->database, &n);
 	return st == ST_OK ? resp_int(k, (int64_t) n) : resp_refuse(k, st);
 }
+
+const RespCommand resp_scan_commands[] = {
+	{ "dbsize", cmd_dbsize, 1, RESP_READ, ACCESS_KEYS, RESP_NO_KEYS, PROTO_COUNT, "generic", "",
+	  "Returns the number of keys in the database." },
+	{ "keys", cmd_keys, 2, RESP_READ | RESP_PATTERN, ACCESS_KEYS, RESP_NO_KEYS, PROTO_SCAN, "generic",
+	  "pattern", "Returns all keys that match a pattern." },
+	{ "scan", cmd_scan, -2, RESP_READ | RESP_PATTERN, ACCESS_KEYS, RESP_NO_KEYS, PROTO_SCAN, "generic",
+	  "cursor [MATCH pattern] [COUNT count] [TYPE type]",
+	  "Returns some keys, and a cursor for the next ones." },
+	{ 0 },
+};

@@ -146,8 +146,9 @@ static Status
 increment(RespClient *k, const Locks *l)
 {
 	Slice words[] = { slice_str("incrby"), l->key[0], l->arg[0] };
+	const RespCommand *incrby = resp_find(words[0]);
 
-	return resp_cmd_incrby(k, &(RespRequest){ resp_find(words[0]), 3, words });
+	return incrby->run(k, &(RespRequest){ incrby, 3, words });
 }
 
 /* A key that is absent stays so, and the answer is null. */
@@ -277,14 +278,17 @@ is_evalsha(const RespRequest *r)
 	return strcmp(r->command->name, "evalsha") == 0;
 }
 
+static Status cmd_eval(RespClient *k, const RespRequest *r);
+static Status cmd_script_load(RespClient *k, const RespRequest *r);
+
 void
 resp_script_prepare(RespRequest *r)
 {
 	const Script *s;
 
-	if (r->command->run == resp_cmd_script_load)
+	if (r->command->run == cmd_script_load)
 		remember(r->arg[2]);
-	if (r->command->run != resp_cmd_eval)
+	if (r->command->run != cmd_eval)
 		return;
 	if (!is_evalsha(r)) {
 		remember(r->arg[SCRIPT]);
@@ -310,8 +314,19 @@ unknown(RespClient *k)
 
 /* ---- commands */
 
-Status
-resp_cmd_eval(RespClient *k, const RespRequest *r)
+/* RespKeyPlaces.find: the number of keys is an argument. */
+static RespKeys
+find_keys(const RespRequest *r)
+{
+	int64_t n;
+
+	if (!integer_parse(r->arg[KEYS], &n) || n < 1 || n > r->n - FIRST_KEY)
+		return (RespKeys){ 0 };
+	return (RespKeys){ r->arg + FIRST_KEY, (size_t) n, 1 };
+}
+
+static Status
+cmd_eval(RespClient *k, const RespRequest *r)
 {
 	bool by_digest = is_evalsha(r);
 	const Script *s = by_digest ? find_by_digest(r->arg[SCRIPT]) : find_by_text(r->arg[SCRIPT]);
@@ -335,8 +350,8 @@ resp_cmd_eval(RespClient *k, const RespRequest *r)
 	return s->run(k, &l);
 }
 
-Status
-resp_cmd_script_exists(RespClient *k, const RespRequest *r)
+static Status
+cmd_script_exists(RespClient *k, const RespRequest *r)
 {
 	KV_TRY(resp_array(k, (size_t) r->n - 2));
 	for (int i = 2; i < r->n; i++)
@@ -344,8 +359,8 @@ resp_cmd_script_exists(RespClient *k, const RespRequest *r)
 	return ST_OK;
 }
 
-Status
-resp_cmd_script_load(RespClient *k, const RespRequest *r)
+static Status
+cmd_script_load(RespClient *k, const RespRequest *r)
 {
 	char digits[DIGEST_DIGITS + 1];
 
@@ -354,3 +369,35 @@ resp_cmd_script_load(RespClient *k, const RespRequest *r)
 	digest_of(r->arg[2], digits);
 	return resp_text(k, digits);
 }
+
+const RespCommand resp_script_commands[] = {
+	{ "eval",
+	  cmd_eval,
+	  -3,
+	  RESP_ATOMIC,
+	  ACCESS_KEYS,
+	  { 3, 3, 1, find_keys },
+	  PROTO_PUT,
+	  "scripting",
+	  "script numkeys [key ...] [arg ...]",
+	  "Runs one of the known scripts for locks and counters." },
+	{ "evalsha",
+	  cmd_eval,
+	  -3,
+	  RESP_ATOMIC,
+	  ACCESS_KEYS,
+	  { 3, 3, 1, find_keys },
+	  PROTO_PUT,
+	  "scripting",
+	  "sha1 numkeys [key ...] [arg ...]",
+	  "The same by the digest of the script." },
+	{ "script", resp_cmd_nothing_to_do, -2, RESP_ALONE | RESP_PARENT, ACCESS_FREE, RESP_NO_KEYS, PROTO_PING,
+	  "scripting", "", "Commands about scripts." },
+	{ "script|exists", cmd_script_exists, -3, RESP_ALONE | RESP_PURE, ACCESS_FREE, RESP_NO_KEYS, PROTO_PING,
+	  "scripting", "sha1 [sha1 ...]", "Tells which scripts EVALSHA knows." },
+	{ "script|flush", resp_cmd_nothing_to_do, -2, RESP_ALONE | RESP_PURE, ACCESS_FREE, RESP_NO_KEYS,
+	  PROTO_PING, "scripting", "[ASYNC|SYNC]", "Does nothing: the scripts that are known stay so." },
+	{ "script|load", cmd_script_load, 3, RESP_ALONE | RESP_PURE, ACCESS_FREE, RESP_NO_KEYS, PROTO_PING,
+	  "scripting", "script", "Returns the digest by which EVALSHA knows a script." },
+	{ 0 },
+};

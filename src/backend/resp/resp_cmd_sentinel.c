@@ -131,8 +131,8 @@ put_sentinel(RespClient *k, const RespPlaces *all, const RespPlace *p)
 	return put_fields(k, fields, COUNT(fields));
 }
 
-Status
-resp_cmd_sentinel_address(RespClient *k, const RespRequest *r)
+static Status
+cmd_sentinel_address(RespClient *k, const RespRequest *r)
 {
 	RespPlaces p;
 	char port[8];
@@ -147,8 +147,8 @@ resp_cmd_sentinel_address(RespClient *k, const RespRequest *r)
 	return resp_text(k, port);
 }
 
-Status
-resp_cmd_sentinel_masters(RespClient *k, const RespRequest *r)
+static Status
+cmd_sentinel_masters(RespClient *k, const RespRequest *r)
 {
 	RespPlaces p;
 
@@ -158,8 +158,8 @@ resp_cmd_sentinel_masters(RespClient *k, const RespRequest *r)
 	return p.leader.port != 0 ? put_master(k, &p, slice_str(config.sentinel_master_name)) : ST_OK;
 }
 
-Status
-resp_cmd_sentinel_master(RespClient *k, const RespRequest *r)
+static Status
+cmd_sentinel_master(RespClient *k, const RespRequest *r)
 {
 	RespPlaces p;
 
@@ -185,8 +185,8 @@ put_nodes(RespClient *k, const RespPlaces *all, const RespPlace *node, int n,
 	return ST_OK;
 }
 
-Status
-resp_cmd_sentinel_replicas(RespClient *k, const RespRequest *r)
+static Status
+cmd_sentinel_replicas(RespClient *k, const RespRequest *r)
 {
 	RespPlaces p;
 
@@ -195,8 +195,8 @@ resp_cmd_sentinel_replicas(RespClient *k, const RespRequest *r)
 	return put_nodes(k, &p, p.follower, p.followers, put_replica);
 }
 
-Status
-resp_cmd_sentinel_sentinels(RespClient *k, const RespRequest *r)
+static Status
+cmd_sentinel_sentinels(RespClient *k, const RespRequest *r)
 {
 	RespPlaces p;
 
@@ -205,8 +205,8 @@ resp_cmd_sentinel_sentinels(RespClient *k, const RespRequest *r)
 	return put_nodes(k, &p, p.other, p.others, put_sentinel);
 }
 
-Status
-resp_cmd_sentinel_myid(RespClient *k, const RespRequest *r)
+static Status
+cmd_sentinel_myid(RespClient *k, const RespRequest *r)
 {
 	RespPlaces p;
 	char id[ID_SIZE];
@@ -217,8 +217,8 @@ resp_cmd_sentinel_myid(RespClient *k, const RespRequest *r)
 	return resp_text(k, id);
 }
 
-Status
-resp_cmd_sentinel_ckquorum(RespClient *k, const RespRequest *r)
+static Status
+cmd_sentinel_ckquorum(RespClient *k, const RespRequest *r)
 {
 	RespPlaces p;
 	char text[96];
@@ -234,3 +234,26 @@ resp_cmd_sentinel_ckquorum(RespClient *k, const RespRequest *r)
 			 usable);
 	return resp_simple(k, text);
 }
+
+const RespCommand resp_sentinel_commands[] = {
+	{ "sentinel", cmd_sentinel_masters, -2, RESP_ALONE | RESP_PARENT, ACCESS_FREE, RESP_NO_KEYS,
+	  PROTO_CLUSTER, "sentinel", "", "Commands for clients that look for the leader." },
+	{ "sentinel|ckquorum", cmd_sentinel_ckquorum, 3, RESP_ALONE, ACCESS_FREE, RESP_NO_KEYS, PROTO_CLUSTER,
+	  "sentinel", "master-name", "Tells whether enough nodes are up for an election." },
+	{ "sentinel|get-master-addr-by-name", cmd_sentinel_address, 3, RESP_ALONE | RESP_BEFORE_LOGIN,
+	  ACCESS_FREE, RESP_NO_KEYS, PROTO_CLUSTER, "sentinel", "master-name",
+	  "Returns host and port of the leader." },
+	{ "sentinel|master", cmd_sentinel_master, 3, RESP_ALONE | RESP_BEFORE_LOGIN, ACCESS_FREE, RESP_NO_KEYS,
+	  PROTO_CLUSTER, "sentinel", "master-name", "Describes the leader." },
+	{ "sentinel|masters", cmd_sentinel_masters, 2, RESP_ALONE | RESP_BEFORE_LOGIN, ACCESS_FREE, RESP_NO_KEYS,
+	  PROTO_CLUSTER, "sentinel", "", "Describes the leader." },
+	{ "sentinel|myid", cmd_sentinel_myid, 2, RESP_ALONE, ACCESS_FREE, RESP_NO_KEYS, PROTO_CLUSTER, "sentinel",
+	  "", "Returns the id of this node." },
+	{ "sentinel|replicas", cmd_sentinel_replicas, 3, RESP_ALONE | RESP_BEFORE_LOGIN, ACCESS_FREE,
+	  RESP_NO_KEYS, PROTO_CLUSTER, "sentinel", "master-name", "Describes the followers." },
+	{ "sentinel|sentinels", cmd_sentinel_sentinels, 3, RESP_ALONE | RESP_BEFORE_LOGIN, ACCESS_FREE,
+	  RESP_NO_KEYS, PROTO_CLUSTER, "sentinel", "master-name", "Describes the other nodes." },
+	{ "sentinel|slaves", cmd_sentinel_replicas, 3, RESP_ALONE | RESP_BEFORE_LOGIN, ACCESS_FREE, RESP_NO_KEYS,
+	  PROTO_CLUSTER, "sentinel", "master-name", "Describes the followers." },
+	{ 0 },
+};

@@ -16,8 +16,8 @@
 #define ENDLESS_MS 30000  /* WAIT without an end */
 #define ENTRY_OVERHEAD 32 /* MEMORY USAGE: version, deadline, lengths and links in memory */
 
-Status
-resp_cmd_time(RespClient *k, const RespRequest *r)
+static Status
+cmd_time(RespClient *k, const RespRequest *r)
 {
 	uint64_t ms = clock_wall_ms();
 	char text[24];
@@ -32,8 +32,8 @@ resp_cmd_time(RespClient *k, const RespRequest *r)
 
 /* ---- saving: each write is on the disk when it is answered ---------------- */
 
-Status
-resp_cmd_save(RespClient *k, const RespRequest *r)
+static Status
+cmd_save(RespClient *k, const RespRequest *r)
 {
 	Lsn at;
 	Status st = op_checkpoint(false, SAVE_MS, &at);
@@ -42,8 +42,8 @@ resp_cmd_save(RespClient *k, const RespRequest *r)
 	return st == ST_OK ? resp_ok(k) : resp_refuse(k, st);
 }
 
-Status
-resp_cmd_bgsave(RespClient *k, const RespRequest *r)
+static Status
+cmd_bgsave(RespClient *k, const RespRequest *r)
 {
 	Status st;
 	Lsn at;
@@ -54,8 +54,8 @@ resp_cmd_bgsave(RespClient *k, const RespRequest *r)
 	return st == ST_OK || st == ST_TIMEOUT ? resp_simple(k, "Background saving started") : resp_refuse(k, st);
 }
 
-Status
-resp_cmd_lastsave(RespClient *k, const RespRequest *r)
+static Status
+cmd_lastsave(RespClient *k, const RespRequest *r)
 {
 	(void) r;
 	return resp_int(k, (int64_t) (clock_wall_ms() / 1000));
@@ -76,8 +76,8 @@ put_replica(RespClient *k, const RespPlace *p)
 	return resp_text(k, text);
 }
 
-Status
-resp_cmd_role(RespClient *k, const RespRequest *r)
+static Status
+cmd_role(RespClient *k, const RespRequest *r)
 {
 	RespPlaces p;
 
@@ -115,8 +115,8 @@ count_replicas(const Client *c, Lsn at, bool *more)
 }
 
 /* All that this connection has written is applied, and below `at`. */
-Status
-resp_cmd_wait(RespClient *k, const RespRequest *r)
+static Status
+cmd_wait(RespClient *k, const RespRequest *r)
 {
 	uint64_t until = clock_mono_ns();
 	Lsn at = kvstore_applied();
@@ -146,22 +146,22 @@ resp_cmd_nothing_to_do(RespClient *k, const RespRequest *r)
 	return resp_ok(k);
 }
 
-Status
-resp_cmd_none(RespClient *k, const RespRequest *r)
+static Status
+cmd_none(RespClient *k, const RespRequest *r)
 {
 	(void) r;
 	return resp_array(k, 0);
 }
 
-Status
-resp_cmd_zero(RespClient *k, const RespRequest *r)
+static Status
+cmd_zero(RespClient *k, const RespRequest *r)
 {
 	(void) r;
 	return resp_int(k, 0);
 }
 
-Status
-resp_cmd_memory_usage(RespClient *k, const RespRequest *r)
+static Status
+cmd_memory_usage(RespClient *k, const RespRequest *r)
 {
 	Entry e;
 	Status st;
@@ -174,3 +174,47 @@ resp_cmd_memory_usage(RespClient *k, const RespRequest *r)
 	return st == ST_OK ? resp_int(k, (int64_t) (r->arg[2].len + e.value.len + ENTRY_OVERHEAD))
 					   : resp_refuse(k, st);
 }
+
+const RespCommand resp_server_commands[] = {
+	{ "wait", cmd_wait, 3, RESP_ALONE | RESP_LEADER, ACCESS_KEYS, RESP_NO_KEYS, PROTO_PING, "generic",
+	  "numreplicas timeout", "Waits until other nodes have what this connection has written." },
+	{ "function", resp_cmd_nothing_to_do, -2, RESP_ALONE | RESP_PARENT, ACCESS_FREE, RESP_NO_KEYS, PROTO_PING,
+	  "scripting", "", "Commands about functions." },
+	{ "function|flush", resp_cmd_nothing_to_do, -2, RESP_ALONE, ACCESS_FREE, RESP_NO_KEYS, PROTO_PING,
+	  "scripting", "[ASYNC|SYNC]", "Does nothing: there are no functions." },
+	{ "bgsave", cmd_bgsave, -1, RESP_ALONE | RESP_ADMIN, ACCESS_ADMIN, RESP_NO_KEYS, PROTO_CHECKPOINT,
+	  "server", "[SCHEDULE]", "Begins to write what is in memory to tables." },
+	{ "config|resetstat", resp_cmd_nothing_to_do, 2, RESP_ALONE | RESP_ADMIN, ACCESS_ADMIN, RESP_NO_KEYS,
+	  PROTO_CONFIG, "server", "", "Does nothing: figures only grow." },
+	{ "lastsave", cmd_lastsave, 1, RESP_ALONE | RESP_FAST, ACCESS_MONITOR, RESP_NO_KEYS, PROTO_PING, "server",
+	  "", "Returns the present time: all that is written is saved." },
+	{ "latency", cmd_none, -2, RESP_ALONE | RESP_ADMIN | RESP_PARENT, ACCESS_MONITOR, RESP_NO_KEYS,
+	  PROTO_STATS, "server", "", "Commands about slow moments." },
+	{ "latency|latest", cmd_none, 2, RESP_ALONE | RESP_ADMIN, ACCESS_MONITOR, RESP_NO_KEYS, PROTO_STATS,
+	  "server", "", "Returns nothing: see kvctl stats." },
+	{ "latency|reset", cmd_zero, -2, RESP_ALONE | RESP_ADMIN, ACCESS_ADMIN, RESP_NO_KEYS, PROTO_STATS,
+	  "server", "[event ...]", "Does nothing." },
+	{ "memory", cmd_memory_usage, -2, RESP_READ | RESP_PARENT, ACCESS_KEYS, RESP_NO_KEYS, PROTO_GET, "server",
+	  "", "Commands about memory." },
+	{ "memory|usage", cmd_memory_usage, -3, RESP_READ, ACCESS_KEYS, RESP_KEY(2), PROTO_GET, "server",
+	  "key [SAMPLES count]", "Returns how many bytes a key and its value take." },
+	{ "module", cmd_none, -2, RESP_ALONE | RESP_ADMIN | RESP_PARENT, ACCESS_MONITOR, RESP_NO_KEYS, PROTO_PING,
+	  "server", "", "Commands about modules." },
+	{ "module|list", cmd_none, 2, RESP_ALONE | RESP_ADMIN, ACCESS_MONITOR, RESP_NO_KEYS, PROTO_PING, "server",
+	  "", "Returns an empty list: there are no modules." },
+	{ "role", cmd_role, 1, RESP_ALONE | RESP_FAST | RESP_BEFORE_LOGIN, ACCESS_FREE, RESP_NO_KEYS,
+	  PROTO_CLUSTER, "server", "", "Tells whether this node leads, and where the others are." },
+	{ "save", cmd_save, 1, RESP_ALONE | RESP_ADMIN | RESP_NO_MULTI, ACCESS_ADMIN, RESP_NO_KEYS,
+	  PROTO_CHECKPOINT, "server", "", "Writes what is in memory to tables." },
+	{ "slowlog", cmd_none, -2, RESP_ALONE | RESP_ADMIN | RESP_PARENT, ACCESS_MONITOR, RESP_NO_KEYS,
+	  PROTO_STATS, "server", "", "Commands about slow requests." },
+	{ "slowlog|get", cmd_none, -2, RESP_ALONE | RESP_ADMIN, ACCESS_MONITOR, RESP_NO_KEYS, PROTO_STATS,
+	  "server", "[count]", "Returns an empty list: slow requests are not kept." },
+	{ "slowlog|len", cmd_zero, 2, RESP_ALONE | RESP_ADMIN, ACCESS_MONITOR, RESP_NO_KEYS, PROTO_STATS,
+	  "server", "", "Returns 0." },
+	{ "slowlog|reset", resp_cmd_nothing_to_do, 2, RESP_ALONE | RESP_ADMIN, ACCESS_ADMIN, RESP_NO_KEYS,
+	  PROTO_STATS, "server", "", "Does nothing." },
+	{ "time", cmd_time, 1, RESP_ALONE | RESP_PURE | RESP_FAST, ACCESS_FREE, RESP_NO_KEYS, PROTO_PING,
+	  "server", "", "Returns the time of the server." },
+	{ 0 },
+};

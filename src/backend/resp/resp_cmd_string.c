@@ -5,8 +5,8 @@
 #include "resp_commands.h"
 #include "resp_options.h"
 
-Status
-resp_cmd_get(RespClient *k, const RespRequest *r)
+static Status
+cmd_get(RespClient *k, const RespRequest *r)
 {
 	Entry e;
 	Status st = resp_get(k, r->arg[1], &e);
@@ -16,8 +16,8 @@ resp_cmd_get(RespClient *k, const RespRequest *r)
 	return st == ST_OK ? resp_bulk(k, e.value) : resp_refuse(k, st);
 }
 
-Status
-resp_cmd_strlen(RespClient *k, const RespRequest *r)
+static Status
+cmd_strlen(RespClient *k, const RespRequest *r)
 {
 	Entry e;
 	Status st = resp_peek(k, r->arg[1], &e);
@@ -59,8 +59,8 @@ values(RespClient *k, const RespRequest *r)
 	return st;
 }
 
-Status
-resp_cmd_mget(RespClient *k, const RespRequest *r)
+static Status
+cmd_mget(RespClient *k, const RespRequest *r)
 {
 	size_t mark = k->client.out.len;
 	Status st = ST_OK;
@@ -128,8 +128,8 @@ set_and_get(RespClient *k, const RespRequest *r)
 	return st == ST_OK ? put_and_get(k, &op, o.flags) : resp_refuse(k, st);
 }
 
-Status
-resp_cmd_getset(RespClient *k, const RespRequest *r)
+static Status
+cmd_getset(RespClient *k, const RespRequest *r)
 {
 	return put_and_get(k, &(Op){ .kind = OP_PUT, .key = r->arg[1], .value = r->arg[2] }, 0);
 }
@@ -145,8 +145,8 @@ put(RespClient *k, Op *op, RespSays says)
 	return st == ST_OK ? ST_OK : resp_refuse(k, st);
 }
 
-Status
-resp_cmd_set(RespClient *k, const RespRequest *r)
+static Status
+cmd_set(RespClient *k, const RespRequest *r)
 {
 	Op op = { .kind = OP_PUT, .key = r->arg[1], .value = r->arg[2] };
 	RespSetOptions o = { 0 };
@@ -164,8 +164,8 @@ resp_cmd_set(RespClient *k, const RespRequest *r)
 	return put(k, &op, op.condition == COND_NONE ? RESP_OK : RESP_OK_OR_NULL);
 }
 
-Status
-resp_cmd_setnx(RespClient *k, const RespRequest *r)
+static Status
+cmd_setnx(RespClient *k, const RespRequest *r)
 {
 	Op op = { .kind = OP_PUT, .condition = COND_ABSENT, .key = r->arg[1], .value = r->arg[2] };
 
@@ -187,14 +187,14 @@ put_until(RespClient *k, const RespRequest *r, bool seconds)
 	return put(k, &op, RESP_OK);
 }
 
-Status
-resp_cmd_setex(RespClient *k, const RespRequest *r)
+static Status
+cmd_setex(RespClient *k, const RespRequest *r)
 {
 	return put_until(k, r, true);
 }
 
-Status
-resp_cmd_psetex(RespClient *k, const RespRequest *r)
+static Status
+cmd_psetex(RespClient *k, const RespRequest *r)
 {
 	return put_until(k, r, false);
 }
@@ -210,22 +210,22 @@ put_pairs(RespClient *k, const RespRequest *r, OpCondition condition, RespSays s
 	return st == ST_OK ? ST_OK : resp_refuse(k, st);
 }
 
-Status
-resp_cmd_mset(RespClient *k, const RespRequest *r)
+static Status
+cmd_mset(RespClient *k, const RespRequest *r)
 {
 	return put_pairs(k, r, COND_NONE, RESP_OK);
 }
 
-Status
-resp_cmd_msetnx(RespClient *k, const RespRequest *r)
+static Status
+cmd_msetnx(RespClient *k, const RespRequest *r)
 {
 	return put_pairs(k, r, COND_ABSENT, RESP_ONE_OR_ZERO);
 }
 
 /* ---- GETDEL, GETEX -------------------------------------------------------- */
 
-Status
-resp_cmd_getdel(RespClient *k, const RespRequest *r)
+static Status
+cmd_getdel(RespClient *k, const RespRequest *r)
 {
 	Entry e;
 	Status st = resp_get(k, r->arg[1], &e);
@@ -238,8 +238,8 @@ resp_cmd_getdel(RespClient *k, const RespRequest *r)
 }
 
 /* Of an absent key nobody looks at the time. */
-Status
-resp_cmd_getex(RespClient *k, const RespRequest *r)
+static Status
+cmd_getex(RespClient *k, const RespRequest *r)
 {
 	RespSetOptions o;
 	int64_t at_ms = 0;
@@ -263,3 +263,34 @@ resp_cmd_getex(RespClient *k, const RespRequest *r)
 	return txn_touch(k->txn, resp_internal(k, r->arg[1]),
 					 o.deadline == DEADLINE_AT ? resp_expire_ms(at_ms) : 0);
 }
+
+const RespCommand resp_string_commands[] = {
+	{ "get", cmd_get, 2, RESP_READ | RESP_FAST, ACCESS_KEYS, RESP_KEY(1), PROTO_GET, "string", "key",
+	  "Returns the value of a key." },
+	{ "getdel", cmd_getdel, 2, RESP_ATOMIC | RESP_FAST, ACCESS_KEYS, RESP_KEY(1), PROTO_DELETE, "string",
+	  "key", "Returns the value of a key and deletes it." },
+	{ "getex", cmd_getex, -2, RESP_ATOMIC | RESP_FAST, ACCESS_KEYS, RESP_KEY(1), PROTO_GET, "string",
+	  "key [EX seconds|PX milliseconds|EXAT unix-time-seconds|PXAT unix-time-milliseconds|PERSIST]",
+	  "Returns the value of a key and sets when it expires." },
+	{ "getset", cmd_getset, 3, RESP_ATOMIC | RESP_FAST, ACCESS_KEYS, RESP_KEY(1), PROTO_PUT, "string",
+	  "key value", "Sets the value of a key and returns the one before." },
+	{ "mget", cmd_mget, -2, RESP_READ | RESP_FAST, ACCESS_KEYS, RESP_KEYS(1, -1, 1), PROTO_MGET, "string",
+	  "key [key ...]", "Returns the values of keys." },
+	{ "mset", cmd_mset, -3, RESP_WRITE, ACCESS_KEYS, RESP_KEYS(1, -1, 2), PROTO_BATCH, "string",
+	  "key value [key value ...]", "Sets the values of keys, all at once." },
+	{ "msetnx", cmd_msetnx, -3, RESP_WRITE, ACCESS_KEYS, RESP_KEYS(1, -1, 2), PROTO_BATCH, "string",
+	  "key value [key value ...]", "Sets the values of keys if none of them exists." },
+	{ "psetex", cmd_psetex, 4, RESP_WRITE, ACCESS_KEYS, RESP_KEY(1), PROTO_PUT, "string",
+	  "key milliseconds value", "Sets the value of a key, and how long it lives." },
+	{ "set", cmd_set, -3, RESP_WRITE, ACCESS_KEYS, RESP_KEY(1), PROTO_PUT, "string",
+	  "key value [NX|XX] [GET] [EX seconds|PX milliseconds|EXAT unix-time-seconds|PXAT "
+	  "unix-time-milliseconds|KEEPTTL]",
+	  "Sets the value of a key." },
+	{ "setex", cmd_setex, 4, RESP_WRITE, ACCESS_KEYS, RESP_KEY(1), PROTO_PUT, "string", "key seconds value",
+	  "Sets the value of a key, and how long it lives." },
+	{ "setnx", cmd_setnx, 3, RESP_WRITE | RESP_FAST, ACCESS_KEYS, RESP_KEY(1), PROTO_PUT, "string",
+	  "key value", "Sets the value of a key unless it exists." },
+	{ "strlen", cmd_strlen, 2, RESP_READ | RESP_FAST, ACCESS_KEYS, RESP_KEY(1), PROTO_GET, "string", "key",
+	  "Returns the length of a value." },
+	{ 0 },
+};

@@ -100,8 +100,8 @@ begin_subscriptions(RespClient *k)
 	return ST_OK;
 }
 
-Status
-resp_cmd_subscribe(RespClient *k, const RespRequest *r)
+static Status
+cmd_subscribe(RespClient *k, const RespRequest *r)
 {
 	Status st = check_names(k, r);
 
@@ -147,8 +147,8 @@ unsubscribe(RespClient *k, const RespRequest *r, Slice name)
 }
 
 /* Without arguments it ends all subscriptions of its kind. */
-Status
-resp_cmd_unsubscribe(RespClient *k, const RespRequest *r)
+static Status
+cmd_unsubscribe(RespClient *k, const RespRequest *r)
 {
 	int at = r->n == 1 ? find(k, is_about_patterns(r), NULL) : -1;
 
@@ -169,10 +169,7 @@ resp_cmd_unsubscribe(RespClient *k, const RespRequest *r)
 bool
 resp_listener_may(const RespRequest *r)
 {
-	RespHandler run = r->command->run;
-
-	return run == resp_cmd_subscribe || run == resp_cmd_unsubscribe || run == resp_cmd_ping ||
-		   run == resp_cmd_quit || run == resp_cmd_reset;
+	return (r->command->flags & RESP_SUBSCRIBED) != 0;
 }
 
 Status
@@ -225,3 +222,17 @@ resp_put_messages(Client *c)
 	*reported = now;
 	return ST_OK;
 }
+
+const RespCommand resp_subscribe_commands[] = {
+	{ "psubscribe", cmd_subscribe, -2, RESP_ALONE | RESP_NO_MULTI | RESP_BEFORE_LOGIN | RESP_SUBSCRIBED,
+	  ACCESS_FREE, RESP_NO_KEYS, PROTO_CLUSTER, "pubsub", "pattern [pattern ...]",
+	  "Listens to the channels of Sentinel that match a pattern." },
+	{ "punsubscribe", cmd_unsubscribe, -1, RESP_ALONE | RESP_NO_MULTI | RESP_BEFORE_LOGIN | RESP_SUBSCRIBED,
+	  ACCESS_FREE, RESP_NO_KEYS, PROTO_CLUSTER, "pubsub", "[pattern ...]", "Stops listening to patterns." },
+	{ "subscribe", cmd_subscribe, -2, RESP_ALONE | RESP_NO_MULTI | RESP_BEFORE_LOGIN | RESP_SUBSCRIBED,
+	  ACCESS_FREE, RESP_NO_KEYS, PROTO_CLUSTER, "pubsub", "channel [channel ...]",
+	  "Listens to channels of Sentinel; there are no others." },
+	{ "unsubscribe", cmd_unsubscribe, -1, RESP_ALONE | RESP_NO_MULTI | RESP_BEFORE_LOGIN | RESP_SUBSCRIBED,
+	  ACCESS_FREE, RESP_NO_KEYS, PROTO_CLUSTER, "pubsub", "[channel ...]", "Stops listening to channels." },
+	{ 0 },
+};

@@ -107,8 +107,8 @@ exchange_all(RespClient *k, Names *in_a, Names *in_b, int a, int b)
 	}
 }
 
-Status
-resp_cmd_swapdb(RespClient *k, const RespRequest *r)
+static Status
+cmd_swapdb(RespClient *k, const RespRequest *r)
 {
 	Names in_a = { 0 }, in_b = { 0 };
 	int64_t a, b;
@@ -133,3 +133,9 @@ resp_cmd_swapdb(RespClient *k, const RespRequest *r)
 	buf_free(&in_b.bytes);
 	return st == ST_OK ? resp_ok(k) : st;
 }
+
+const RespCommand resp_swapdb_commands[] = {
+	{ "swapdb", cmd_swapdb, 3, RESP_ATOMIC | RESP_NO_MULTI, ACCESS_KEYS, RESP_NO_KEYS, PROTO_PUT, "generic",
+	  "index1 index2", "Exchanges the keys of two databases." },
+	{ 0 },
+};

@@ -106,7 +106,7 @@ resp_atomic(RespClient *k, const RespRequest *r, RespHandler run)
 Status
 resp_run_allowed(RespClient *k, const RespRequest *r)
 {
-	Status st = rights_command(access_of_redis(r->command->name), r->command->name);
+	Status st = rights_command(r->command->access, r->command->name);
 	size_t mark = k->client.out.len;
 
 	if (st != ST_OK)
@@ -233,27 +233,23 @@ resp_run_here(RespClient *k, Slice request)
 static bool
 stays_here(const RespClient *k, const RespRequest *r)
 {
-	return k->routes || resp_queueing(k) || (r->command->flags & (RESP_READ | RESP_WRITE | RESP_ATOMIC)) == 0;
+	return k->routes || resp_queueing(k) || !resp_touches_keys(r->command);
 }
 
 /* Are the command's keys this shard's, all of them? Else nothing of it is done. *refused: it is answered. */
 static Status
 judge_keys(RespClient *k, const RespRequest *r, bool *refused)
 {
-	const RespCommand *c = r->command;
-	int last = c->last < 0 ? r->n + c->last : c->last;
+	RespKeys keys = resp_keys(r);
 	uint16_t shard;
-	Status st;
+	Status st = keys.span > 0 ? op_judge_keys(keys.first, keys.span, keys.step) : ST_OK;
 
 	*refused = false;
-	if (c->first == 0 || last >= r->n || last < c->first)
-		return ST_OK;
-	st = op_judge_keys(r->arg + c->first, (size_t) (last - c->first) + 1, (size_t) c->step);
 	if (st == ST_OK)
 		return ST_OK;
 	KV_TRY(resp_commit(k)); /* what came before is answered first, and may say something else */
 	op_await_range(&k->client);
-	st = op_judge_keys(r->arg + c->first, (size_t) (last - c->first) + 1, (size_t) c->step);
+	st = op_judge_keys(keys.first, keys.span, keys.step);
 	*refused = st != ST_OK && (st != ST_STARTING || !resp_passes(k)); /* the leader may have started */
 	if (!*refused)
 		return ST_OK;
@@ -269,6 +265,14 @@ static bool
 key_leaves(const RespClient *k, Slice key)
 {
 	return shard_number() != 0 && !k->routes && relay_allowed(false) && shards_give_key(key);
+}
+
+static bool
+request_may_leave(const RespClient *k, const RespRequest *r)
+{
+	RespKeys keys = resp_keys(r);
+
+	return keys.span > 0 && !resp_queueing(k) && resp_touches_keys(r->command) && key_leaves(k, *keys.first);
 }
 
 /*
@@ -308,7 +312,7 @@ refuse_without_login(RespClient *k, const RespRequest *r)
 {
 	KV_TRY(resp_commit(k));
 	resp_queue_spoil(k);
-	if (r->command->run == resp_cmd_exec || r->command->run == resp_cmd_discard)
+	if (resp_command_is(r->command, "exec") || resp_command_is(r->command, "discard"))
 		resp_multi_end(k);
 	return resp_refuse(k, users_refuse());
 }
@@ -327,10 +331,10 @@ dispatch(RespClient *k)
 		return ST_OK;
 	}
 	count_command(r.command->counts);
-	if (k->needs_proof && !k->node.proved && r.command->run != resp_cmd_kvd_auth &&
-		r.command->run != resp_cmd_kvd_passed)
+	if (k->needs_proof && !k->node.proved && !resp_command_is(r.command, "kvd|auth") &&
+		!resp_command_is(r.command, "kvd|passed"))
 		return resp_refuse_closed(k);
-	if (lacks_login(k) && !access_redis_before_login(r.command->name))
+	if ((r.command->flags & RESP_BEFORE_LOGIN) == 0 && lacks_login(k))
 		return refuse_without_login(k, &r);
 	if (resp_only_listens(k) && !resp_listener_may(&r))
 		return resp_refuse_listener(k, &r);
@@ -359,9 +363,7 @@ dispatch(RespClient *k)
 	}
 	if (resp_gathers(k))
 		KV_TRY(resp_commit(k));
-	if (r.command->first > 0 && r.command->first < r.n && !resp_queueing(k) &&
-		(r.command->flags & (RESP_READ | RESP_WRITE | RESP_ATOMIC)) != 0 &&
-		key_leaves(k, r.arg[r.command->first]))
+	if (shard_number() != 0 && request_may_leave(k, &r))
 		return run_and_follow(k, &r);
 	return run(k, &r);
 }

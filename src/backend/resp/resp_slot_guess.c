@@ -98,12 +98,12 @@ resp_slot_guess_key(RespClient *k, Slice key)
 void
 resp_slot_guess_request(RespClient *k, const RespRequest *r)
 {
-	const RespCommand *c = r->command;
+	RespKeys keys = resp_keys(r);
 
-	if (c->counts == PROTO_SCAN)
+	if (r->command->counts == PROTO_SCAN)
 		guess.listed_ns = clock_mono_ns();
-	else if (c->first > 0 && c->first < r->n)
-		resp_slot_guess_key(k, r->arg[c->first]);
+	else if (keys.span > 0)
+		resp_slot_guess_key(k, *keys.first);
 }
 
 void

@@ -159,11 +159,8 @@ typedef enum Access {
 } Access;
 /* Of the binary protocol; action: the first byte of the request, -1: it is empty. */
 Access access_of_kv(int command, int action);
-/* Names and paths are those of the protocols' own tables. */
-Access access_of_redis(const char *name);
+/* The paths are those of the protocol's own table. */
 Access access_of_http(const char *path, bool reads);
-/* May a client that has to log in send this Redis command before it has? */
-bool access_redis_before_login(const char *name);
 /* May the client do that? DENIED, LOGIN_NEEDED. name: for people. */
 KV_CHECK Status rights_command(Access access, const char *name);
 

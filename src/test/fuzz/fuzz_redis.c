@@ -92,7 +92,7 @@ fuzz_seeds(FuzzAdd add)
 	};
 	char line[256];
 
-	for (const RespCommand *c = resp_commands; c->name != NULL; c++) {
+	for (const RespCommand *c = resp_next(NULL); c != NULL; c = resp_next(c)) {
 		int n = snprintf(line, sizeof line, "%s", c->name), args = c->arity < 0 ? -c->arity + 1 : c->arity;
 		char *bar = strchr(line, '|');
 

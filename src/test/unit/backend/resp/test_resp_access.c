@@ -28,16 +28,18 @@ static void
 redis_commands_have_a_row(void **state)
 {
 	(void) state;
-	for (const RespCommand *c = resp_commands; c->name != NULL; c++) {
-		Access a = access_of_redis(c->name);
+	for (const RespCommand *c = resp_next(NULL); c != NULL; c = resp_next(c)) {
+		Access a = c->access;
 
 		if (a == ACCESS_UNKNOWN)
-			fail_msg("%s has no row in access_table.c", c->name);
+			fail_msg("%s names no permission", c->name);
 		/* What touches keys by its nature is not refused before it says which. */
 		if ((c->flags & (RESP_READ | RESP_WRITE | RESP_ATOMIC)) != 0 && a != ACCESS_KEYS)
 			fail_msg("%s is about keys", c->name);
 		if ((c->flags & RESP_ADMIN) != 0 && a == ACCESS_FREE)
 			fail_msg("%s is not for everybody", c->name);
+		if ((c->flags & RESP_BEFORE_LOGIN) != 0 && a != ACCESS_FREE)
+			fail_msg("%s needs a permission, and so a login", c->name);
 	}
 }
 

@@ -71,7 +71,7 @@ static void
 table(void **state)
 {
 	(void) state;
-	for (const RespCommand *c = resp_commands; c->name != NULL; c++) {
+	for (const RespCommand *c = resp_next(NULL); c != NULL; c = resp_next(c)) {
 		char said[1024] = "";
 		int kinds = ((c->flags & RESP_READ) != 0) + ((c->flags & RESP_WRITE) != 0) +
 					((c->flags & RESP_ALONE) != 0) + ((c->flags & RESP_ATOMIC) != 0);
@@ -79,7 +79,7 @@ table(void **state)
 		assert_ptr_equal(resp_find(slice_str(c->name)), c);
 		assert_int_equal(kinds, 1);
 		assert_true(c->run != NULL && c->arity != 0 && c->summary[strlen(c->summary) - 1] == '.');
-		assert_true((c->first == 0) == (c->step == 0));
+		assert_true((c->keys.first == 0) == (c->keys.step == 0));
 		show(slice_str(c->syntax), false, said, sizeof said);
 	}
 	assert_null(resp_find(slice_str("nosuch")));
