@@ -444,6 +444,18 @@ shards_owner(Slice key)
 }
 
 bool
+shards_node_is_down(const ShardInfo *s, unsigned place)
+{
+	static Home home; /* few clients ask, so only they have all of map_bytes decoded */
+	static uint64_t home_version;
+
+	if (home_version != map_version && home_decode(&home, slice_buf(&map_bytes)) != ST_OK)
+		elog(LOG_LEVEL_WARNING, "the map of shards does not tell which nodes are down: %s", status_detail());
+	home_version = map_version;
+	return home_node_is_down(&home, s, place);
+}
+
+bool
 shards_gave(Slice key, uint16_t *shard)
 {
 	uint8_t prefix[SHARD_PLACE_PREFIX];

@@ -12,10 +12,8 @@
 
 #include "backend/shards.h"
 #include "common/crc32c.h"
-#include "common/elog.h"
 #include "common/integer.h"
 #include "replication/address.h"
-#include "replication/mapper.h"
 #include "resp_answer.h"
 #include "resp_commands.h"
 #include "resp_places.h"
@@ -38,9 +36,6 @@ typedef struct ClusterNodes {
 	int n;
 	ClusterNode node[NODES_MAX];
 } ClusterNodes;
-
-/* The map with what the home keeps besides, as of the last has_slots(). */
-static Home home;
 
 bool
 resp_has_slots(void)
@@ -135,7 +130,7 @@ nodes_of(const RespClient *k, const ShardInfo *s, ClusterNodes *out)
 		size_t len = comma != NULL ? (size_t) (comma - rest.data) : rest.len;
 
 		if (take_node(slice_of(rest.data, len), &out->node[out->n]))
-			out->node[out->n++].down = home_node_is_down(&home, s, place);
+			out->node[out->n++].down = shards_node_is_down(s, place);
 		len += comma != NULL;
 		rest = slice_of(rest.data + len, rest.len - len);
 	}
@@ -183,14 +178,10 @@ count_ranges(uint16_t shard)
 static bool
 has_slots(RespClient *k)
 {
-	uint64_t version;
-
 	if (!k->client.reading)
 		shards_look_now();
 	if (!resp_has_slots())
 		return false;
-	if (!k->client.reading && home.map.version != shards_map()->version && map_load(&home, &version) != ST_OK)
-		elog(LOG_LEVEL_WARNING, "CLUSTER cannot tell which nodes are down: %s", status_detail());
 	resp_slot_guess_settle(k);
 	return true;
 }

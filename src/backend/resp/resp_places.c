@@ -7,7 +7,6 @@
 
 #include "port/clock.h"
 #include "replication/address.h"
-#include "replication/liveness.h"
 
 static void
 take_address(const Client *c, const ReplPeer *node, RespPlace *out)
@@ -26,7 +25,7 @@ take(const Client *c, const ReplView *v, const ReplPeer *p, RespPlace *out)
 {
 	uint64_t now_ms = clock_mono_ns() / 1000000;
 
-	*out = (RespPlace){ .id = p->id, .up = !member_is_down(v, p), .acked = p->acked };
+	*out = (RespPlace){ .id = p->id, .up = !replview_is_down(v, p), .acked = p->acked };
 	out->silent_ms = p->heard_ms != 0 && p->heard_ms < now_ms ? now_ms - p->heard_ms : 0;
 	memcpy(out->name, p->name, sizeof out->name);
 	take_address(c, p, out);

@@ -58,6 +58,8 @@ bool shards_take_databases(void);
 bool shards_have_database_keys(void);
 /* Which shard has this key by the map. REQUIRES a map. */
 const ShardInfo *shards_owner(Slice key);
+/* Does the map say that the node at this place of s->addresses is down? */
+bool shards_node_is_down(const ShardInfo *s, unsigned place);
 /* Has this shard given the key away itself? *shard: to which one. */
 bool shards_gave(Slice key, uint16_t *shard);
 /* Is a range of this shard being copied to another one? */

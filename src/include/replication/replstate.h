@@ -75,6 +75,8 @@ void replstate_view(ReplView *out);
 void replstate_leader_address(char out[MEMBERSHIP_ADDRESS_MAX + 1]);
 /* Of a view: the member with this id, NULL if there is none. */
 const ReplPeer *replview_peer(const ReplView *v, uint64_t id);
+/* Is there no connection to this member, or does this node lead and get no answers from it? */
+bool replview_is_down(const ReplView *v, const ReplPeer *p);
 
 /* ---- freshness (rules R2, R4, G5) */
 /*

@@ -12,7 +12,6 @@
 
 #include "port/net.h"
 #include "replication/address.h"
-#include "replication/liveness.h"
 #include "shard/names.h"
 
 #define RESOLVED_MAX 8 /* addresses of a name */
@@ -167,7 +166,7 @@ own_nodes_down(Slice addresses)
 	replstate_view(&v);
 	for (unsigned place = 0; place <= HOME_DOWN_BITS && shard_next_address(&addresses, &one); place++)
 		for (int i = 0; place > 0 && i < v.n; i++)
-			if (member_is_down(&v, &v.peer[i]) && is_same(one, slice_str(v.peer[i].client_address)))
+			if (replview_is_down(&v, &v.peer[i]) && is_same(one, slice_str(v.peer[i].client_address)))
 				down |= (uint8_t) (1U << (place - 1));
 	return down;
 }

@@ -12,6 +12,7 @@
  * reader that saw a word of the new filling therefore sees, behind its own fence, the raised number, and
  * tries again.
  */
+#include "port/clock.h"
 #include "replication/replstate.h"
 
 #include "common/kv_assert.h"
@@ -66,6 +67,18 @@ replstate_view(ReplView *out)
 		atomic_thread_fence(memory_order_acquire);
 	} while (atomic_load_explicit(&repl_sh->view_seq, memory_order_relaxed) != seq);
 	memcpy(out, words, sizeof *out);
+}
+
+/* A frozen process, or a machine without power, leaves its connections open. */
+#define SILENT_ELECTIONS 3
+
+bool
+replview_is_down(const ReplView *v, const ReplPeer *p)
+{
+	if (p->state == REPL_DOWN)
+		return true;
+	return v->leader == v->self && p->id != v->self && p->heard_ms != 0 &&
+		   clock_mono_ns() / 1000000 > p->heard_ms + (uint64_t) SILENT_ELECTIONS * v->election_ms;
 }
 
 const ReplPeer *
