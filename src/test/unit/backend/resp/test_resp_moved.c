@@ -13,7 +13,7 @@
 #include "../../../../backend/resp/resp_answer.h"
 #include "../../../../backend/resp/resp_commands.h"
 #include "backend/backend.h"
-#include "replication/claim.h"
+#include "ipc/nodestate.h"
 #include "storage/level.h"
 #include "storage/shard.h"
 
@@ -115,7 +115,7 @@ start_node(void)
 	replstate_shmem_init(shared_new(replstate_shmem_size(SLOTS)), SLOTS);
 	replstate_set_lease(UINT64_MAX, 0);
 	backend_shmem_init(shared_new(backend_shmem_size(SLOTS)), SLOTS);
-	claim_shmem_init(shared_new(claim_shmem_size()));
+	nodestate_shmem_init(shared_new(nodestate_shmem_size()));
 	resp_roster_shmem_init(shared_new(resp_roster_shmem_size(SLOTS)), SLOTS);
 	client = resp_protocol.begin();
 	client->protocol = &resp_protocol;
