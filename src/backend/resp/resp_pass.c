@@ -219,10 +219,12 @@ resp_pass(RespClient *k, const RespRequest *r)
 	Relay *relay = &k->link.relay;
 	size_t at = relay->requests.len;
 	bool write = (r->command->flags & (RESP_WRITE | RESP_ATOMIC)) != 0;
+	bool takes_moved = k->routes || r->command->keys.first == 0; /* no node forwards it to another shard */
 
 	KV_TRY(resp_put_request(&relay->requests, r->arg, r->n));
 	KV_TRY(relay_add(
-		relay, at, (RelayItem){ .tag = 1 | (k->routes ? TAG_TAKES_MOVED : 0), .write = write, .once = write },
+		relay, at,
+		(RelayItem){ .tag = 1 | (takes_moved ? TAG_TAKES_MOVED : 0), .write = write, .once = write },
 		PATIENCE_MS));
 	return relay_full(relay) ? resp_pass_on(k) : ST_OK;
 }
