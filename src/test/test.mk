@@ -223,6 +223,7 @@ soak: $(sim)/kvsim $(sim)/kvmoves $(kvmodel)
 	@$(sim)/kvsim --first $(SOAK_FIRST) --seeds $(SOAK_SEEDS) --steps $(SOAK_STEPS)
 	@$(sim)/kvmoves --first $(SOAK_FIRST) --seeds 5000000
 	@KVD_SOAK=1 $(MAKE) --no-print-directory tap TESTS="t/359_shard_links.t t/365_shard_moves_faults.t t/380_backup.t t/381_archive.t t/383_restore_some.t"
+	@KVD_SOAK=1 KVD_BIN=$(abspath $(bin)) KVD_BUILD=$(abspath $(BUILD)) $(PROVE) -It t/backup/stories.t
 	@$(MAKE) --no-print-directory arm64-tap
 
 # `make unit-storage/wal`: build and run one room's unit tests. (A pattern rule would not match the slash.)

@@ -132,10 +132,12 @@ sub kvctl_words
 	return (kvd_bin('kvctl'), '-p', $node->port, @args);
 }
 
+sub in_dir { my ($self, @command) = @_; return ('sh', '-c', 'cd "$0" && exec "$@"', $self->dir, @command) }
+
 sub run
 {
 	my ($self, @command) = @_;
-	my $r = run_command('sh', '-c', 'cd "$0" && exec "$@"', $self->dir, @command);
+	my $r = run_command($self->in_dir(@command));
 	$self->tell(join(' ', basename($command[0]), @command[ 1 .. $#command ]) . ": exit code $r->{code} $r->{err}");
 	return $r;
 }
@@ -207,7 +209,7 @@ sub start_tool
 	my $err = $self->dir . '/tool-' . ++$self->{serial} . '.err';
 	$self->tell("start kvctl @args");
 	return { err => $err, began => time,
-		pid => start_command({ err => $err }, 'sh', '-c', 'cd "$0" && exec "$@"', $self->dir, $self->kvctl_words(@args)) };
+		pid => start_command({ err => $err }, $self->in_dir($self->kvctl_words(@args))) };
 }
 
 sub end_tool
