@@ -16,6 +16,8 @@ use Kvd::Backup;
 use Kvd::Cluster;
 use Kvd::Shards;
 
+$ENV{ 'KVD_' . uc } = $Kvd::Test::SMALL{$_}
+	for qw(block_cache_size memtable_size memtable_count wal_buffers metadata_size);
 my $dir = test_dir();
 my $secret = "$dir/secret";
 run_command(kvd_bin('kvd'), '--make-secret', $secret);
@@ -74,6 +76,9 @@ admin($leader, qw(put k secret));
 is(run_command(kvd_bin('kvctl'), '-p', $follower->port, 'backup', $backups->dir, '--secret-file', $secret)->{err}, '',
 	'the secret without a login works, too');
 is(restored_value($backups, 'k'), 'secret', '... and has the newest write');
+my @driller = as_user($leader, 'driller', '--backup', '--monitor');
+is(run_command(@driller, '-p', $leader->port, 'backup', $backups->dir, '--drill', "$dir/drill")->{err}, '',
+	'a drill needs --monitor besides');
 $cluster->stop_node($_) for $cluster->running;
 
 say_why('two shards with a secret');

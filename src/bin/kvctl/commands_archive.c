@@ -77,8 +77,7 @@ connect_to_node(Archiving *g)
 	if (source_node(g->ctl, &g->state, g->task->node, address) != EXIT_DONE)
 		return KV_USAGE;
 	code = connect_to(g, address);
-	return code == ST_CANNOT_CONNECT && strcmp(g->state.leader, address) != 0 ? connect_to(g, g->state.leader)
-																			  : code;
+	return code != KV_OK && strcmp(g->state.leader, address) != 0 ? connect_to(g, g->state.leader) : code;
 }
 
 /* The nodes keep the log from here on for a while, should this program or a node be away. */

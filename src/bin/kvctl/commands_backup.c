@@ -161,6 +161,14 @@ ask_leader(Ctl *ctl, const char *root, SourceState *state, bool *led)
 	return EXIT_DONE;
 }
 
+/* May another node do better? A follower may also not know a new user yet. */
+static bool
+is_fault_of_node(int code)
+{
+	return code != KV_OK && code != KV_USAGE && code != KV_NO_SPACE && code != ST_IO_ERROR &&
+		   code != ST_BUSY && !ctl_interrupted;
+}
+
 static int
 back_up(Ctl *ctl, const Repo *repo, const BackupTask *task, SourceState *state)
 {
@@ -177,7 +185,7 @@ back_up(Ctl *ctl, const Repo *repo, const BackupTask *task, SourceState *state)
 	job.at_least = state->position;
 	memcpy(job.cluster_id, state->cluster_id, sizeof job.cluster_id);
 	code = copy_from(ctl, repo, &job, &b, &linked);
-	if ((code == ST_CANNOT_CONNECT || code == ST_TIMEOUT) && job.files == 0 && task->node == NULL &&
+	if (is_fault_of_node(code) && job.files == 0 && task->node == NULL &&
 		strcmp(address, led ? state->leader : state->asked) != 0) {
 		job.address = led ? state->leader : state->asked;
 		code = copy_from(ctl, repo, &job, &b, &linked);

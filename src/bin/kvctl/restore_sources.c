@@ -171,7 +171,10 @@ ask_ranges(Ctl *ctl, const char *dir, Holdings *held)
 
 	if (copy != NULL) {
 		code = source_ask(copy, &state);
-		if (code == KV_OK && state.table.len > 0)
+		if (code == KV_OK && state.older)
+			code = status_fail(
+				ST_USAGE, "the kvd on this machine is older than kvctl: install the same release of both");
+		else if (code == KV_OK && state.table.len > 0)
 			code = holdings_add_table(held, slice_buf(&state.table));
 		else if (code == KV_OK) /* it was no shard yet */
 			code = holdings_add(held, 0, slice_of(NULL, 0), slice_of(NULL, 0));
