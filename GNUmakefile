@@ -8,6 +8,8 @@ ROOMS = common port ipc shard \
 	replication/raft replication/members replication/peer replication/catchup replication/compare replication/state \
 	replication/consensus_worker backup replication/mapper replication/mover backend backend/kv backend/http \
 	backend/resp postmaster
+# Rooms that share their archive with src/backend, which has files below and above them.
+PARTS_backend = backend/auth backend/ops backend/admin backend/route
 
 CC ?= gcc
 PREFIX ?= /usr/local
@@ -148,7 +150,7 @@ $(obj)/%.o: %.c GNUmakefile $(libraries)
 	$(CC) $(CFLAGS_KVD) $(CFLAGS) $(CPPFLAGS_KVD) $(CPPFLAGS) $(call extra_of,$<) -MMD -MP -c -o $@ $<
 
 define room_rule
-$(call archive_of,$(1)): $(call objs_of,src/$(1))
+$(call archive_of,$(1)): $(call objs_of,src/$(1)) $(foreach part,$(PARTS_$(1)),$(call objs_of,src/$(part)))
 	@mkdir -p $$(@D)
 	@rm -f $$@
 	$$(AR) rcs $$@ $$^

@@ -17,6 +17,7 @@
 #include "backend/first_auth.h"
 #include "backend/login.h"
 #include "backend/shards.h"
+#include "backend/txn.h"
 #include "common/config.h"
 #include "common/elog.h"
 #include "common/process_local.h"
@@ -38,6 +39,19 @@
 #define STRANGER_LOOK_MS 1000
 
 static CLIENT_STATE _Atomic(Conn *) conn_for_signal; /* NULL: none */
+
+size_t
+backend_shmem_size(int slots)
+{
+	return turns_shmem_size() + counters_shmem_size(slots);
+}
+
+void
+backend_shmem_init(void *mem, int slots)
+{
+	turns_shmem_init(mem);
+	counters_shmem_init((uint8_t *) mem + turns_shmem_size(), slots);
+}
 
 static void
 on_terminate(int signo)

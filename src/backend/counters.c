@@ -7,16 +7,11 @@
 #include <stdio.h>
 #include <string.h>
 
-#include "backend/backend.h"
+#include "backend/counters.h"
 #include "common/process_local.h"
 #include "common/proto.h"
 #include "ipc/procslot.h"
 #include "port/clock.h"
-#include "backend/audit.h"
-#include "backend/audit_keys.h"
-#include "backend/login.h"
-#include "backend_internal.h"
-#include "txn_turn.h"
 
 #define STATUS_SLOTS 128 /* codes that travel are below 100 */
 
@@ -34,16 +29,15 @@ static int count;
 static CLIENT_STATE uint64_t cpu_before; /* of those that had this process's slot before it */
 
 size_t
-backend_shmem_size(int slots)
+counters_shmem_size(int slots)
 {
-	return turns_shmem_size() + (size_t) slots * sizeof(Counters);
+	return (size_t) slots * sizeof(Counters);
 }
 
 void
-backend_shmem_init(void *mem, int slots)
+counters_shmem_init(void *mem, int slots)
 {
-	turns_shmem_init(mem);
-	all = (Counters *) (void *) ((uint8_t *) mem + turns_shmem_size());
+	all = mem;
 	memset(all, 0, (size_t) slots * sizeof(Counters));
 	count = slots;
 }
@@ -63,10 +57,6 @@ count_command(int command)
 void
 count_error(Status code)
 {
-	if (code == ST_DENIED && !audit_keys_told())
-		audit("refused", slice_of(NULL, 0), code);
-	if (code == ST_LOGIN_NEEDED)
-		login_audit_missing();
 	add(&all[my_slot_no].error[(unsigned) code < STATUS_SLOTS ? code : 0], 1);
 }
 

@@ -1,7 +1,7 @@
 /*
  * own_port.c - ports where only one protocol is spoken (settings http_port and redis_port).
  */
-#include "backend_internal.h"
+#include "backend/own_port.h"
 #include "common/config.h"
 #include "port/net.h"
 #include "replication/address.h"

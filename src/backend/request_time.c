@@ -13,7 +13,7 @@
 #include "ipc/delegate.h"
 #include "ipc/latency.h"
 #include "port/clock.h"
-#include "backend_internal.h"
+#include "backend/counters.h"
 
 #define SHARE_MAX 256
 #define TIMED_PER_SECOND 20 /* so many at least, if so many come */

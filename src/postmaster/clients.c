@@ -13,6 +13,7 @@
 #include <string.h>
 
 #include "backend/backend.h"
+#include "backend/login.h"
 #include "common/config.h"
 #include "common/elog.h"
 #include "common/process_local.h"
@@ -209,7 +210,7 @@ refuse(int fd, Status code, const char *text)
 	*r = (Refused){ .fd = fd, .until_ms = now_ms() + LINGER_MS, .code = code };
 	snprintf(r->text, sizeof r->text, "%s", text);
 	if (code == ST_TOO_MANY_CONNECTIONS)
-		backend_log_refusal(text);
+		login_log_refusal(text);
 	tell_why(r);
 }
 
@@ -227,7 +228,7 @@ worth_waiting(const ClientPlace *place)
 
 	if (!none && (place->what != PLACE_SERVE || place->slot < shmem_first_reserved()))
 		return false;
-	return !clients_queued() || backend_ask_for_slot(none);
+	return !clients_queued() || login_ask_for_slot(none);
 }
 
 /* One client. False: no more for now. */

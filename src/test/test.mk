@@ -38,11 +38,12 @@ $(BUILD)/unit/postmaster/test_pages: UNIT_WRAP = clock_mono_ns proc_shm_map_larg
 $(BUILD)/unit/libkv/test_faults $(BUILD)/unit/libkv/test_sessions: UNIT_WRAP = clock_mono_ns nanosleep
 UNIT_WRAP_LD = $(UNIT_WRAP:%=-Wl,--wrap=%)
 define unit_rule
-$(BUILD)/unit/$(1)/%: $(obj)/src/test/unit/$(1)/%.o $(call archives_to,$(1)) $$(TEST_LIB)
+$(BUILD)/unit/$(1)/%: $(obj)/src/test/unit/$(1)/%.o $(call archives_to,$(2)) $$(TEST_LIB)
 	@mkdir -p $$(@D)
-	$$(CC) $$(LDFLAGS_KVD) $$(LDFLAGS) $$(UNIT_WRAP_LD) -o $$@ $$< $$(TEST_LIB) $(call archives_to,$(1)) $$(CMOCKA_LIBS) $$(CODEC_LIBS) $$(LDLIBS_KVD)
+	$$(CC) $$(LDFLAGS_KVD) $$(LDFLAGS) $$(UNIT_WRAP_LD) -o $$@ $$< $$(TEST_LIB) $(call archives_to,$(2)) $$(CMOCKA_LIBS) $$(CODEC_LIBS) $$(LDLIBS_KVD)
 endef
-$(foreach r,$(filter-out replication/raft,$(ROOMS)),$(eval $(call unit_rule,$(r))))
+$(foreach r,$(filter-out replication/raft,$(ROOMS)),$(eval $(call unit_rule,$(r),$(r))))
+$(foreach r,$(PARTS_backend),$(eval $(call unit_rule,$(r),backend)))
 
 # Raft once more, with the mistakes that can be switched on (bug.h), for what has to notice them.
 bugs = $(BUILD)/bugs

@@ -4,9 +4,13 @@
 #ifndef BACKEND_HTTP_CLIENT_H
 #define BACKEND_HTTP_CLIENT_H
 
+#include "backend/admin.h"
+#include "backend/audit.h"
+#include "backend/counters.h"
 #include "backend/http.h"
 #include "backend/login.h"
 #include "backend/ops.h"
+#include "backend/own_port.h"
 #include "http_body.h"
 #include "http_head.h"
 

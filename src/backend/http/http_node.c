@@ -65,7 +65,7 @@ http_node_log_in(HttpClient *k, const HttpHead *h)
 	buf_clear(&k->body);
 	st = log_in(k);
 	if (st != ST_OK) {
-		count_error(st);
+		audit_error(st);
 		return http_error(&c->out, h, c->closing, 403, "", st, status_detail());
 	}
 	a.body = slice_buf(&k->body);

@@ -71,7 +71,7 @@ refuse_bytes(Client *c, Status why)
 	c->closing = true;
 	http_client(c)->unread = true;
 	c->request_since_ns = 0;
-	count_error(why);
+	audit_error(why);
 	return http_error(&c->out, NULL, true, why == ST_VALUE_TOO_LARGE ? 413 : 400, "", why, status_detail());
 }
 

@@ -87,7 +87,7 @@ http_refuse(HttpClient *k, const HttpHead *h, Status st, uint64_t version)
 
 	if (http_forward_takes(k, st))
 		return ST_OK;
-	count_error(st);
+	audit_error(st);
 	if (k->node.greeted && (st == ST_NOT_LEADER || st == ST_WRONG_SHARD))
 		return http_node_redirect(k, h, st);
 	if (st == ST_NOT_LEADER) {
@@ -124,7 +124,7 @@ http_in_member(Slice name, Status st)
 Status
 http_break_off(Status st)
 {
-	count_error(st);
+	audit_error(st);
 	log_failure(st);
 	return status_prefix(ST_CLOSED, "an answer breaks off");
 }

@@ -142,7 +142,7 @@ http_wants_body(HttpClient *k, const HttpHead *h, size_t *max)
 static Status
 refuse(HttpClient *k, const HttpHead *h, int code, const char *fields, Status st)
 {
-	count_error(st);
+	audit_error(st);
 	return http_error(&k->client.out, h, k->client.closing, code, fields, st, status_detail());
 }
 

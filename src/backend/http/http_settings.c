@@ -160,7 +160,7 @@ http_settings(HttpClient *k, const HttpHead *h)
 	st = change(k, h, &index);
 	if (st == ST_OK)
 		return answer_settings(k, h, index);
-	count_error(st);
+	audit_error(st);
 	wrong = st == ST_USAGE || st == ST_BAD_REQUEST || st == ST_BAD_SETTING;
 	return http_error(&k->client.out, h, k->client.closing, wrong ? 400 : 500, "",
 					  st == ST_USAGE ? ST_BAD_REQUEST : st, status_detail());

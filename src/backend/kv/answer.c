@@ -41,7 +41,7 @@ answer_refusal(Client *c, uint32_t id, uint8_t type, Status code, uint64_t detai
 Status
 answer_error(Client *c, const Request *r, Status code, uint64_t detail)
 {
-	count_error(code);
+	audit_error(code);
 	if (code == ST_NOT_LEADER)
 		(void) replstate_not_leader(); /* its text says where to go */
 	if (code == ST_CORRUPT || code == ST_IO_ERROR)

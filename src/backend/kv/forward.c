@@ -236,7 +236,7 @@ judge_answer(KvClient *k, const Relay *f, const RelayItem *i, size_t at)
 	proto_get_header(k->client.out.data + at, &h);
 	code = i->doubt ? outcome_with_doubt(h.status) : (Status) h.status;
 	if (code != ST_OK)
-		count_error(code);
+		audit_error(code);
 	if (code == (Status) h.status)
 		return ST_OK;
 	k->client.out.len = at;

@@ -4,6 +4,9 @@
 #ifndef BACKEND_KV_CLIENT_H
 #define BACKEND_KV_CLIENT_H
 
+#include "backend/admin.h"
+#include "backend/audit.h"
+#include "backend/counters.h"
 #include "backend/kv.h"
 #include "backend/login.h"
 #include "backend/ops.h"

@@ -179,7 +179,7 @@ write_answer(Client *c, const WriteOutcome *o)
 	size_t at = c->out.len, len = command == PROTO_INCR ? 16 : 8;
 
 	if (o->status != ST_OK) {
-		count_error(o->status);
+		audit_error(o->status);
 		return answer_refusal(c, (uint32_t) o->tag, command | PROTO_ANSWER, o->status,
 							  command == PROTO_BATCH ? o->failed : o->found_version);
 	}

@@ -189,7 +189,7 @@ resp_error(RespClient *k, const char *fmt, ...)
 	va_start(args, fmt);
 	vsnprintf(text, sizeof text, fmt, args);
 	va_end(args);
-	count_error(ST_BAD_REQUEST);
+	audit_error(ST_BAD_REQUEST);
 	return put_line(&k->client.out, "", text);
 }
 
@@ -291,7 +291,7 @@ resp_refuse(RespClient *k, Status st)
 		return ST_OK;
 	if (st == ST_WRONG_SHARD && say_moved(k, &said))
 		return said;
-	count_error(st);
+	audit_error(st);
 	if (st == ST_NOT_LEADER && !k->passed && leader_known())
 		return resp_error(k, "READONLY You can't write against a read only replica.");
 	if (st == ST_CORRUPT || st == ST_IO_ERROR)

@@ -4,8 +4,12 @@
 #ifndef BACKEND_RESP_CLIENT_H
 #define BACKEND_RESP_CLIENT_H
 
+#include "backend/admin.h"
+#include "backend/audit.h"
+#include "backend/counters.h"
 #include "backend/login.h"
 #include "backend/ops.h"
+#include "backend/own_port.h"
 #include "backend/relay.h"
 #include "backend/resp.h"
 #include "backend/txn.h"

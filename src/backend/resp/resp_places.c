@@ -3,6 +3,7 @@
  */
 #include "resp_places.h"
 
+#include "backend/own_port.h"
 #include <string.h>
 
 #include "port/clock.h"

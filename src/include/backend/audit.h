@@ -21,6 +21,9 @@ KV_CHECK Status audit_put(Buf *out, const char *action, Slice object, uint64_t n
 /* Lines that audit_put() has made, into the file. A failure is logged. */
 void audit_write(Slice lines);
 
+/* A request is answered with this error: count it, and note a refusal for want of a login or a permission. */
+void audit_error(Status code);
+
 /* A login: once for each user of a connection, however often HTTP clients say who they are. */
 void audit_login(const char *user, Status result);
 

@@ -40,12 +40,5 @@ backend_few_wait(int waiting, int wanted)
  * False: it has sent nothing yet, so nothing was sent.
  */
 bool backend_refuse(const Protocol *const *protocols, int client_fd, Status code, const char *text);
-/* Logs why a client is not served, at most every few seconds for all processes together. */
-void backend_log_refusal(const char *why);
-/*
- * Postmaster: a client waits, and max_connections are in use; reserved_too: the reserved ones as well. True: a
- * connection is about to give up its slot, so ask again in a moment.
- */
-bool backend_ask_for_slot(bool reserved_too);
 
 #endif

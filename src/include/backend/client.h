@@ -173,12 +173,4 @@ client_discard(Client *c)
 	return c->discard == 0;
 }
 
-/* ---- counted for STATS: counters.c. `command` as in common/proto.h, 0 an unknown one */
-void count_command(int command);
-/* What all other clients have sent; changes whenever one of them asks for something. */
-uint64_t bytes_of_others(void);
-void count_error(Status code);
-/* Of the client that is served: no other has had it since the node started. */
-uint64_t client_number(void);
-
 #endif

@@ -53,7 +53,7 @@ void login_forget(void);
 bool login_stands(Slice credentials);
 void login_keep(Slice credentials);
 
-/* ---- login_door.c */
+/* ---- login_limits.c */
 /* Shared by all backends; postmaster, before fork. IO_ERROR: no random bytes. */
 size_t login_shmem_size(int slots);
 KV_CHECK Status login_shmem_init(void *mem, int slots);
@@ -110,5 +110,12 @@ KV_CHECK Status login_no_slot(void);
 #define MAX_CONNECTIONS_NAMED "(max_connections)"
 /* A request was refused for lack of a login. The audit log gets at most one line a second for those. */
 void login_audit_missing(void);
+/* Logs why a client is not served, at most every few seconds for all processes together. */
+void login_log_refusal(const char *why);
+/*
+ * Postmaster: a client waits, and max_connections are in use; reserved_too: the reserved ones as well. True: a
+ * connection is about to give up its slot, so ask again in a moment.
+ */
+bool login_ask_for_slot(bool reserved_too);
 
 #endif

@@ -10,9 +10,6 @@
  *   writes   for each request op_write_fits(), op_write_begin(), op_write_add(), op_write_end(); then
  *            op_write_commit(), before it looks at any other request
  *
- * Internal keys have the keyspace in front (storage/entry.h), and behind it the key's slot if the shard's placement is
- * hashed; a client's key is what the client sent. Only the functions of "keys" know the difference.
- *
  * Versions here are those that clients see (storage/shard_head.h): in entries, outcomes, conditions and options.
  */
 #ifndef BACKEND_OPS_H
@@ -20,68 +17,13 @@
 
 #include "backend/audit_keys.h"
 #include "backend/client.h"
+#include "backend/key.h"
 #include "backend/rights.h"
 #include "common/kv_assert.h"
 #include "common/shard_map.h"
 #include "replication/replstate.h"
 #include "storage/op.h"
 #include "storage/shard_head.h"
-
-/* ---- keys */
-/* Bytes before a client's key that op_key_in() may overwrite. */
-#define OP_KEY_ROOM (1 + SHARD_PLACE_PREFIX)
-/* How many bytes an internal key has before the client's, and the longest that a client's may be. */
-static inline size_t
-op_key_before(void)
-{
-	return shard_is_hashed() ? OP_KEY_ROOM : 1;
-}
-static inline size_t
-op_key_max(void)
-{
-	return INTERNAL_KEY_MAX - op_key_before();
-}
-/* Key given by a client: BAD_REQUEST when empty, KEY_TOO_LARGE. */
-KV_CHECK Status op_check_key(Slice key);
-/* op_key_in() by placement. */
-static inline Slice
-op_key_plain(Slice key, uint8_t keyspace)
-{
-	union {
-		const uint8_t *in;
-		uint8_t *out;
-	} before = { key.data - 1 };
-
-	*before.out = keyspace;
-	return slice_of(before.in, key.len + 1);
-}
-Slice op_key_hashed(Slice key, uint8_t keyspace);
-/* The internal key of a client's key, without a copy: up to OP_KEY_ROOM bytes before it are overwritten. */
-static inline Slice
-op_key_in(Slice key, uint8_t keyspace)
-{
-	if (shard_is_hashed())
-		return op_key_hashed(key, keyspace);
-	return op_key_plain(key, keyspace);
-}
-static inline Slice
-op_key_in_place(Slice key)
-{
-	return op_key_in(key, KEYSPACE_USER);
-}
-/*
- * Bounds of a range deletion, as op_key_in_place(); unbounded: without an end. BAD_REQUEST: keys are hashed, and it is
- * neither within one slot nor everything.
- */
-KV_CHECK Status op_range_in_place(Slice start, Slice end, bool unbounded, Slice *first, Slice *last);
-/* The client's key in an internal one. */
-static inline Slice
-op_key_given(Slice internal)
-{
-	size_t before = op_key_before();
-
-	return slice_of(internal.data + before, internal.len - before);
-}
 
 /* ---- which shard: op_shard.c */
 /* After WRONG_SHARD: who has it. */
@@ -222,40 +164,6 @@ op_get_many(Client *c, const Slice *keys, int n, Entry *e, Status *found)
 KV_CHECK Status op_found(Client *c, Slice key, Status found, Entry *e);
 
 /* ---- ranges: op_range.c */
-/*
- * A walk visits keys in the order of their *places*. The place of a key is its internal key without the keyspace: where
- * keys are not hashed, the client's key itself. Else it begins with the slot, so a range of clients' keys is in order
- * only if all of them have one slot (shard_range_slot()); any other is visited slot by slot.
- */
-typedef struct KeyRange {
-	Slice start, end; /* clients' keys: [start, end) */
-	bool after_start; /* start itself is not in it */
-	bool unbounded;   /* to the last key; end is empty */
-	uint8_t space;    /* keyspace; 0: KEYSPACE_USER */
-	bool places;      /* start and end are places */
-	bool allowed;     /* what the client may not read is left out; else such a range is refused with DENIED */
-	bool own;         /* what other shards have is left out; else such a range is refused with WRONG_SHARD */
-	bool noted;       /* the caller tells audit_keys.h of it */
-	bool some_slots;  /* of a range of several slots, only first_slot to last_slot */
-	uint16_t first_slot, last_slot;
-	Slice
-		from; /* where keys are hashed: the place to go on at, in reverse before it; empty: at the beginning */
-	bool after_from; /* behind it */
-} KeyRange;
-/* The place of an internal key, and the client's key at a place. */
-static inline Slice
-op_key_place(Slice internal)
-{
-	return slice_of(internal.data + 1, internal.len - 1);
-}
-static inline Slice
-op_key_at_place(Slice place)
-{
-	size_t before = op_key_before() - 1;
-
-	return slice_of(place.data + before, place.len - before);
-}
-
 typedef enum ScanEnd {
 	SCAN_DONE,    /* all of the range */
 	SCAN_STOPPED, /* the visitor wanted no more: the entry it was given last is left out */
@@ -322,6 +230,8 @@ op_write_commit(Client *c, bool last)
 KV_CHECK Status op_write_one(Client *c, WriteOutcome *out, Status (*look)(void *arg, uint64_t version),
 							 void *arg);
 
+void write_run_free(WriteRun *run);
+
 /* One bounded step of deleting what is in a range now: op_delete_range.c. */
 typedef struct DeletedRange {
 	uint64_t version; /* 0: nothing was deleted, or ack is not QUORUM */
@@ -349,52 +259,5 @@ KV_CHECK Status op_session_close(uint64_t id, int timeout_ms, uint64_t *version)
  * so the write ends with SESSION_EXPIRED. NOT_LEADER, TIMEOUT.
  */
 KV_CHECK Status op_session_check(uint64_t *id, int timeout_ms);
-
-/* ---- own_port.c */
-/*
- * "host:port" of a node (NULL: this one) for a client that came as this one did: if by the port that its protocol has
- * for itself, and the node has such a port too, that one. The same if the common port there is closed to its protocol.
- * "": not known, or the protocol is not spoken there at all.
- */
-void op_address_for(const Client *c, const ReplPeer *node, char out[MEMBERSHIP_ADDRESS_MAX + 1]);
-/* The same of the leader, if that is another node. */
-void op_leader_address(const Client *c, char out[MEMBERSHIP_ADDRESS_MAX + 1]);
-
-/* ---- administration: op_admin.c */
-typedef Status (*StatsEmit)(void *arg, const char *name, uint64_t value);
-/* All figures of this node, one call each. */
-KV_CHECK Status op_stats(StatsEmit emit, void *arg);
-/* Change a setting for good (value NULL: back to its default), and use it. BAD_SETTING. */
-KV_CHECK Status op_config_set(const char *name, const char *value);
-/* All processes read the configuration files again. */
-KV_CHECK Status op_config_reload(void);
-/* Write memtables out; compact: merge all tables too. *target: the position that is in tables for certain. */
-KV_CHECK Status op_checkpoint(bool compact, int timeout_ms, Lsn *target);
-
-/* ---- health: op_health.c */
-#define HEALTH_CHECKS 4
-typedef struct HealthCheck {
-	const char *name;    /* one word */
-	const char *trouble; /* why this node should get no requests for now; NULL: it may */
-} HealthCheck;
-/* At once, whatever else goes on. */
-void op_health(HealthCheck out[HEALTH_CHECKS]);
-
-/* ---- the cluster: op_cluster.c */
-/* A member as this node sees it. The words are those of doc/protocol.md. */
-typedef struct OpMember {
-	const ReplPeer *peer; /* in the view */
-	const char *role, *state;
-	char client_address[MEMBERSHIP_ADDRESS_MAX + 1]; /* "": not known */
-	bool self, lag_known, heard;
-	uint64_t lag_bytes, lag_ms; /* behind the leader, if lag_known */
-	uint64_t heard_ms;          /* since its newest message, if heard */
-} OpMember;
-/* The i-th of a view that replstate_view() has given. */
-void op_member(const ReplView *v, int i, OpMember *out);
-/* Two tables with a header line each, fields separated by tabs: the cluster, an empty line, its nodes. */
-KV_CHECK Status op_cluster_status(Buf *out);
-/* Have the consensus worker do it; a sentence about it is appended to `out`. */
-KV_CHECK Status op_cluster_change(const ReplRequest *q, int timeout_ms, Buf *out);
 
 #endif

@@ -22,6 +22,10 @@
  */
 #define TXN_ANSWERS_MAX ((size_t) 128 << 20)
 
+/* The turns that transactions take at one key; postmaster, before fork. */
+size_t turns_shmem_size(void);
+void turns_shmem_init(void *mem);
+
 typedef struct Txn Txn;
 /* Not OK ends the transaction, nothing is written, and op_txn() gives it back. */
 typedef Status (*TxnBody)(Txn *t, void *arg);

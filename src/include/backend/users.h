@@ -1,5 +1,5 @@
 /*
- * users.h - users and the mode of a cluster, as clients change them, and what a process knows of them.
+ * users.h - what a process knows of the users and of the mode of its cluster.
  *
  * What a login asks of users is in backend/identity.h, what somebody may do in backend/rights.h.
  */
@@ -11,6 +11,9 @@
 #include "common/proto.h"
 #include "common/user.h"
 
+Credential credential_of_password(const ScramKeys *keys);
+bool credential_is_password_of(const Credential *c, const User *u);
+
 /* Who has to log in. Not within a read. */
 UserMode users_mode(void);
 /* LOGIN_NEEDED, with the ways out. */
@@ -19,18 +22,5 @@ KV_CHECK Status users_refuse(void);
 bool users_exist(const char *name);
 /* STARTING: this node has just joined and copies the cluster's log, so it may not know yet who has to log in. */
 KV_CHECK Status users_known(void);
-
-/* ---- op_user.c: what the command USER does. All but LIST, SHOW and TOKENS are for the leader. */
-typedef struct UserRequest {
-	ProtoUserAction action;
-	Slice name;
-	Slice changes; /* each behind its length (u16): WORD=VALUE */
-	int timeout_ms;
-} UserRequest;
-/*
- * Do it, and append text that tells what there is, or was done: doc/protocol.md. Once a change is answered with OK,
- * nothing more is written, on any node, with a right that it took away.
- */
-KV_CHECK Status op_user(Client *c, const UserRequest *q, Buf *out);
 
 #endif

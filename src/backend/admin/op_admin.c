@@ -1,0 +1,125 @@
+/*
+ * op_admin.c - figures of this node, and its tables written out on command.
+ */
+#include <stdio.h>
+
+#include "backend/users.h"
+#include "admin_internal.h"
+#include "common/config.h"
+#include "ipc/latency.h"
+#include "ipc/nodestate.h"
+#include "ipc/procslot.h"
+#include "port/clock.h"
+#include "port/tls.h"
+
+/* When the certificate that clients see ends; 0: there is none. */
+static uint64_t
+certificate_ends(void)
+{
+	(void) !tls_own_load(); /* what is wrong with a new one is the postmaster's to say */
+	return (uint64_t) tls_own_ends();
+}
+
+static Status
+emit_node(StatsEmit emit, void *arg)
+{
+	const NodeState *n = nodestate();
+
+	KV_TRY(emit(arg, "auth.mode", users_mode()));
+	KV_TRY(emit(arg, "node.gate_open", atomic_load(&n->gate_open)));
+	KV_TRY(emit(arg, "node.port", n->port));
+	KV_TRY(emit(arg, "node.restarts", n->restarts));
+	KV_TRY(emit(arg, "memory.block_cache", (uint64_t) config.block_cache_size));
+	KV_TRY(emit(arg, "memory.large", atomic_load(&n->memory_large)));
+	KV_TRY(emit(arg, "memory.limit", n->memory_limit));
+	KV_TRY(emit(arg, "memory.mapped", n->memory_mapped));
+	KV_TRY(emit(arg, "memory.memtables", (uint64_t) (config.memtable_count * config.memtable_size)));
+	KV_TRY(emit(arg, "memory.metadata", (uint64_t) config.metadata_size));
+	KV_TRY(emit(arg, "memory.wal_buffers", (uint64_t) config.wal_buffers));
+	KV_TRY(emit(arg, "node.term", atomic_load(&n->term)));
+	KV_TRY(emit(arg, "node.uptime_ms", clock_wall_ms() - n->started_ms));
+	return emit(arg, "tls.expires_s", certificate_ends());
+}
+
+static Status
+emit_process(const char *kind, uint32_t pid, StatsEmit emit, void *arg)
+{
+	char name[48];
+
+	snprintf(name, sizeof name, "process.%s.cpu_ms", kind);
+	KV_TRY(emit(arg, name, clock_cpu_ns(pid) / 1000000));
+	snprintf(name, sizeof name, "process.%s.pid", kind);
+	return emit(arg, name, pid);
+}
+
+/* Every process of the node; those of clients together (counters.c has their CPU time). */
+static Status
+emit_processes(StatsEmit emit, void *arg)
+{
+	static const char *const names[] = {
+		[PROC_REPLAY] = "replay",       [PROC_CONSENSUS] = "consensus", [PROC_WALWRITER] = "walwriter",
+		[PROC_COMPACTOR] = "compactor", [PROC_FETCHER] = "fetcher",     [PROC_CHECKER] = "checker",
+		[PROC_MAPPER] = "mapper",       [PROC_MOVER] = "mover"
+	};
+
+	KV_TRY(emit(arg, "process.backends", (uint64_t) procslot_count_duty(DUTY_SERVING)));
+	KV_TRY(emit(arg, "process.backends_max", (uint64_t) config.max_connections));
+	KV_TRY(emit(arg, "process.waiting", (uint64_t) procslot_count_duty(DUTY_WAITING)));
+	for (int i = 0; i < PROC_AUX_COUNT; i++)
+		if (atomic_load(&procslot_get(i)->state) == PROC_LIVE)
+			KV_TRY(emit_process(names[i], atomic_load(&procslot_get(i)->pid), emit, arg));
+	return emit_process("postmaster", nodestate()->postmaster_pid, emit, arg);
+}
+
+/* latency.WORD_count, and quantiles in ns. */
+static Status
+emit_latency(const char *word, LatencyKind kind, StatsEmit emit, void *arg)
+{
+	static const struct {
+		const char *word;
+		double q;
+	} quantiles[] = { { "p50", 0.5 }, { "p90", 0.9 }, { "p99", 0.99 }, { "max", 1 } };
+	char name[48];
+	Histogram h;
+
+	latency_read(kind, &h);
+	snprintf(name, sizeof name, "latency.%s_count", word);
+	KV_TRY(emit(arg, name, h.count));
+	for (size_t i = 0; i < sizeof quantiles / sizeof *quantiles; i++) {
+		snprintf(name, sizeof name, "latency.%s_ns_%s", word, quantiles[i].word);
+		KV_TRY(emit(arg, name, histogram_quantile(&h, quantiles[i].q)));
+	}
+	return ST_OK;
+}
+
+/* Commands that never came are left out. */
+static Status
+emit_latencies(StatsEmit emit, void *arg)
+{
+	KV_TRY(emit_latency("commit", LATENCY_COMMIT, emit, arg));
+	KV_TRY(emit_latency("log_sync", LATENCY_LOG_SYNC, emit, arg));
+	for (int i = 1; i < PROTO_COMMANDS; i++)
+		if (command_count(i) > 0)
+			KV_TRY(emit_latency(proto_command_name(i), (LatencyKind) (LATENCY_REQUEST + i), emit, arg));
+	return ST_OK;
+}
+
+Status
+op_stats(StatsEmit emit, void *arg)
+{
+	KV_TRY(counters_emit(emit, arg));
+	KV_TRY(kvstore_stats(emit, arg));
+	KV_TRY(emit_node(emit, arg));
+	KV_TRY(emit_processes(emit, arg));
+	KV_TRY(emit_latencies(emit, arg));
+	KV_TRY(shard_figures_emit(emit, arg));
+	return replication_emit(emit, arg);
+}
+
+Status
+op_checkpoint(bool compact, int timeout_ms, Lsn *target)
+{
+	*target = kvstore_applied();
+	KV_TRY(kvstore_checkpoint(timeout_ms));
+	return compact ? kvstore_compact(timeout_ms) : ST_OK;
+}

@@ -1,0 +1,114 @@
+/*
+ * op_config.c - settings are changed, and read again.
+ */
+#include "backend/admin.h"
+
+#include <stdio.h>
+
+#include "backend/audit.h"
+#include "ipc/childsig.h"
+#include "ipc/nodestate.h"
+#include "ipc/procslot.h"
+#include "port/child.h"
+#include "port/clock.h"
+#include "port/config_files.h"
+#include "port/fs.h"
+#include "port/secret.h"
+#include "storage/kvstore.h"
+
+/* Held while kvd.auto.conf is read, changed and written back; the file itself is replaced each time. */
+#define CONFIG_LOCK_FILE CONFIG_AUTO_FILE ".lock"
+#define CONFIG_LOCK_RETRY_US 2000
+#define CONFIG_LOCK_TIMEOUT_MS 5000
+
+/* This process at once; the others by the postmaster, as if an operator had sent it SIGHUP. */
+Status
+op_config_reload(void)
+{
+	Status st;
+
+	KV_TRY(config_load(".", true, NULL));
+	st = secret_load();
+	child_ask_reload();
+	return st == ST_OK
+			   ? ST_OK
+			   : status_prefix(st, "settings reloaded, but the secret of the cluster stays as it was");
+}
+
+/* One backend at a time: what another one writes between our reading and writing would be lost. */
+static Status
+write_setting(const char *name, const char *value)
+{
+	uint64_t deadline = clock_mono_ns() + (uint64_t) CONFIG_LOCK_TIMEOUT_MS * 1000000;
+	Status st, closed;
+	pid_t holder;
+	int fd;
+
+	while ((st = child_lock_file(CONFIG_LOCK_FILE, &fd, &holder)) == ST_BUSY && clock_mono_ns() < deadline)
+		procslot_sleep(procslot_prepare_sleep(), CONFIG_LOCK_RETRY_US);
+	KV_TRY(st);
+	st = config_write_auto(".", name, value);
+	closed = fs_close(fd); /* gives the lock back */
+	return st != ST_OK ? st : closed;
+}
+
+/* Shared memory that settings ask for by themselves. */
+static uint64_t
+memory_of(const Config *c)
+{
+	return (uint64_t) (c->memtable_count * c->memtable_size + c->block_cache_size + c->wal_buffers +
+					   c->metadata_size);
+}
+
+/* A value with which this build or this machine cannot start: better refused now than by the next start. */
+static Status
+check_next_start(const char *name, const char *value)
+{
+	const NodeState *n = nodestate();
+	Config next = config;
+	uint64_t needed;
+
+	KV_TRY(config_assign(name, value, &next));
+	KV_TRY(kvstore_check_compression(next.compression));
+	needed = n->memory_mapped - memory_of(&config) + memory_of(&next);
+	if (memory_of(&next) <= memory_of(&config) || needed <= n->memory_limit)
+		return ST_OK;
+	return status_fail(ST_BAD_SETTING,
+					   "%s = %s: the server would need %llu MB of shared memory but can get only %llu MB, "
+					   "so it would not start again",
+					   name, value, (unsigned long long) needed >> 20,
+					   (unsigned long long) n->memory_limit >> 20);
+}
+
+static Status
+set(const char *name, const char *value)
+{
+	Status st;
+
+	if (config_find(name) < 0)
+		return status_fail(ST_BAD_SETTING, "unknown setting \"%s\"", name);
+	if (config_is_guard(name))
+		return status_fail(ST_BAD_SETTING,
+						   "%s protects this node from clients, so they cannot change it: edit " CONFIG_FILE
+						   " in its data directory, then kvctl reload",
+						   name);
+	if (value != NULL)
+		KV_TRY(check_next_start(name, value));
+	KV_TRY(write_setting(name, value));
+	st = op_config_reload();
+	if (st != ST_OK)
+		return status_prefix(st, "%s is changed in " CONFIG_AUTO_FILE ", but the files cannot be loaded",
+							 name);
+	return ST_OK;
+}
+
+Status
+op_config_set(const char *name, const char *value)
+{
+	char change[64 + CONFIG_TEXT_MAX];
+	Status st = set(name, value);
+
+	snprintf(change, sizeof change, value != NULL ? "%s=%s" : "%s", name, value);
+	audit(value != NULL ? "config set" : "config reset", slice_str(change), st);
+	return st;
+}

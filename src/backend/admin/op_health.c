@@ -1,0 +1,58 @@
+/*
+ * op_health.c - is this node ready to serve clients? Looks at shared memory only: no disk, no other node.
+ */
+#include "admin_internal.h"
+#include "ipc/childsig.h"
+#include "ipc/nodestate.h"
+#include "replication/claim.h"
+#include "storage/shard.h"
+
+static const char *
+running(const ReplView *v)
+{
+	(void) v;
+	return child_stop || child_retire ? "the server is shutting down" : NULL;
+}
+
+static const char *
+leader(const ReplView *v)
+{
+	if (v->leader == 0)
+		return "no leader is known";
+	if (v->leader == v->self && atomic_load(&nodestate()->gate_open) == 0)
+		return "this node is about to lead";
+	return NULL;
+}
+
+static const char *
+data(const ReplView *v)
+{
+	if (shard_number() != 0 && claim_serves() != ST_OK)
+		return "this node is a copy of a shard whose original may be running";
+	if (v->recovering)
+		return "this node lost log to damage and is getting it back from another one";
+	return v->fetching ? "this node is copying data from another one" : NULL;
+}
+
+static const char *
+space(const ReplView *v)
+{
+	(void) v;
+	return kvstore_no_space() ? "writes are refused: the disk is full" : NULL;
+}
+
+void
+op_health(HealthCheck out[HEALTH_CHECKS])
+{
+	static const struct {
+		const char *name;
+		const char *(*trouble)(const ReplView *v);
+	} checks[HEALTH_CHECKS] = {
+		{ "running", running }, { "leader", leader }, { "data", data }, { "space", space }
+	};
+	ReplView v;
+
+	replstate_view(&v);
+	for (int i = 0; i < HEALTH_CHECKS; i++)
+		out[i] = (HealthCheck){ checks[i].name, checks[i].trouble(&v) };
+}

@@ -1,0 +1,375 @@
+/*
+ * op_user.c - the command USER: users, tokens and the cluster's mode are read, and changed by ordinary operations.
+ *
+ * A change is judged when it is applied: the key still has the version that was read, and so has whatever the change
+ * relied on, such as another administrator. So of two administrators at once the log decides; the later one reads anew.
+ */
+#include "backend/audit.h"
+#include "common/config.h"
+#include "port/clock.h"
+#include "replication/mapper.h"
+#include "storage/level.h"
+#include "user_change.h"
+#include "user_store.h"
+
+/* ---- administrators ------------------------------------------------------------ */
+
+/* May this user do everything, and log in for it? */
+static bool
+is_admin(const User *u)
+{
+	return (user_cluster_rights(u) & RIGHT_ADMIN) != 0 && u->passwords > 0 &&
+		   (u->flags & USER_DISABLED) == 0 && (u->until_ms == 0 || u->until_ms > clock_wall_ms());
+}
+
+typedef struct AdminSearch {
+	Slice except; /* the key of a user that does not count */
+	Stored *found;
+} AdminSearch;
+
+static Status
+look_for_admin(void *arg, Slice key, Slice value, uint64_t version)
+{
+	static User u;
+	AdminSearch *s = arg;
+
+	KV_TRY(user_decode(value, &u));
+	if (s->found->version != 0 || slice_eq(key, s->except) || !is_admin(&u))
+		return ST_OK;
+	s->found->version = version;
+	return buf_set(&s->found->key, key);
+}
+
+/* An administrator besides this one; version 0: there is none. */
+Status
+user_other_admin(Slice except, Stored *out)
+{
+	AdminSearch s = { except, out };
+
+	out->version = 0;
+	return stored_each(USER_TAG, look_for_admin, &s);
+}
+
+Status
+user_no_admin(const char *what)
+{
+	return status_fail(ST_BAD_REQUEST,
+					   "%s: no administrator could log in then. Make another one first: "
+					   "kvctl user add NAME --admin",
+					   what);
+}
+
+/* ---- users ----------------------------------------------------------------------- */
+
+/* Everything that a change of a user reads. */
+typedef struct Look {
+	Stored user, mode, admin;
+	User now;
+	Buf value; /* what is written */
+} Look;
+
+static void
+look_free(Look *l)
+{
+	stored_free(&l->user);
+	stored_free(&l->mode);
+	stored_free(&l->admin);
+	buf_free(&l->value);
+}
+
+Status
+user_unknown(Slice name)
+{
+	return status_fail(ST_NOT_FOUND, "there is no user %.*s", (int) name.len, (const char *) name.data);
+}
+
+/* Read the user and the mode, and make the changes. *gone: an administrator is one no more. */
+static Status
+prepare(const UserRequest *q, Look *l, bool *gone)
+{
+	uint8_t key[USER_KEY_MAX];
+	bool adds = q->action == PROTO_USER_ADD, was;
+
+	KV_TRY(mode_read(&l->mode));
+	KV_TRY(stored_read(user_key(q->name, key), &l->user));
+	if (adds && l->user.version != 0)
+		return status_fail(ST_BAD_REQUEST, "there is a user %.*s already", (int) q->name.len,
+						   (const char *) q->name.data);
+	if (!adds && l->user.version == 0)
+		return user_unknown(q->name);
+	l->now = (User){ .rounds = SCRAM_ROUNDS_RANDOM };
+	if (!adds)
+		KV_TRY(user_decode(slice_buf(&l->user.value), &l->now));
+	was = is_admin(&l->now);
+	if (q->action != PROTO_USER_DELETE)
+		KV_TRY(user_change(&l->now, q->changes));
+	*gone = was && (q->action == PROTO_USER_DELETE || !is_admin(&l->now));
+	buf_clear(&l->value);
+	return user_encode(&l->now, &l->value);
+}
+
+static Status
+try_user(Client *c, const UserRequest *q, Look *l)
+{
+	uint8_t mode[USER_MODE_SIZE];
+	Slice none = slice_of(NULL, 0);
+	bool gone = false;
+	Status st = ST_OK;
+	Change ch;
+
+	if (q->action == PROTO_USER_ADD && shard_number() != 0)
+		KV_TRY(map_may_have_users());
+	KV_TRY(prepare(q, l, &gone));
+	gone &= mode_of(&l->mode) != USER_MODE_OPEN;
+	if (gone)
+		KV_TRY(user_other_admin(slice_buf(&l->user.key), &l->admin));
+	if (gone && l->admin.version == 0)
+		return user_no_admin("this is the last administrator");
+	KV_TRY(mode_value(&l->mode, mode_of(&l->mode), mode));
+	KV_TRY(change_begin(&ch, c, q->timeout_ms));
+	if (q->action == PROTO_USER_DELETE)
+		KV_TRY(change_add(&ch, OP_DELETE, slice_buf(&l->user.key), none, l->user.version));
+	else
+		KV_TRY(change_add(&ch, OP_PUT, slice_buf(&l->user.key), slice_buf(&l->value), l->user.version));
+	if (l->mode.version == 0) /* it comes with the first user */
+		KV_TRY(change_add(&ch, OP_PUT, slice_buf(&l->mode.key), slice_of(mode, sizeof mode), 0));
+	else
+		KV_TRY(change_add(&ch, OP_CHECK, slice_buf(&l->mode.key), none, l->mode.version));
+	if (gone)
+		KV_TRY(change_add(&ch, OP_CHECK, slice_buf(&l->admin.key), none, l->admin.version));
+	if (q->action != PROTO_USER_DELETE)
+		KV_TRY(groups_check(&ch, q->name, q->changes));
+	else if ((st = tokens_drop(&ch, q->name)) == ST_OK)
+		st = group_drop(&ch, q->name);
+	return st == ST_OK ? change_end(&ch) : st;
+}
+
+/*
+ * Nothing was changed, perhaps because it was before, by a request whose answer was lost: what was judged by the old
+ * rights is over then, too, when this is answered. Gives back `st`, with its text.
+ */
+static Status
+said_again(Client *c, const UserRequest *q, Status st)
+{
+	char why[STATUS_DETAIL_MAX];
+
+	memcpy(why, status_detail(), strlen(status_detail()) + 1);
+	if (st == ST_BAD_REQUEST || st == ST_NOT_FOUND)
+		(void) !change_settle(c, q->timeout_ms);
+	return status_fail(st, "%s", why);
+}
+
+/* A new password ends all logins with the old one, except that of the connection which has set it. */
+static void
+keep_own_login(const UserRequest *q, const User *u)
+{
+	Identity who = *identity();
+
+	if (q->action == PROTO_USER_CHANGE && who.login == LOGIN_PASSWORD && u->passwords > 0 &&
+		slice_eq(q->name, slice_str(who.user)) && !credential_is_password_of(&who.credential, u))
+		identity_set(who.user, credential_of_password(&u->keys[0]));
+}
+
+static Status
+do_user(Client *c, const UserRequest *q, Buf *out)
+{
+	static Look l;
+	Status st = ST_CONDITION_FAILED;
+
+	for (int i = 0; i < CHANGE_TRIES && st == ST_CONDITION_FAILED; i++)
+		st = try_user(c, q, &l);
+	if (st == ST_OK)
+		keep_own_login(q, &l.now);
+	look_free(&l);
+	l = (Look){ 0 };
+	if (st == ST_CONDITION_FAILED)
+		return status_fail(ST_BUSY, "others change this user all the time: nothing was changed, try again");
+	if (st != ST_OK)
+		return said_again(c, q, st);
+	KV_TRY(change_settle(c, q->timeout_ms));
+	if (q->action == PROTO_USER_DELETE)
+		KV_TRY(sessions_drop(q->name, q->timeout_ms));
+	return buf_printf(out, "%.*s\n", (int) q->name.len, (const char *) q->name.data);
+}
+
+static Status
+describe(void *arg, Slice key, Slice value, uint64_t version)
+{
+	static User u;
+	char name[SCRAM_USER_MAX + 1] = "";
+
+	(void) version;
+	memcpy(name, key.data + 2, key.len - 2 < SCRAM_USER_MAX ? key.len - 2 : SCRAM_USER_MAX);
+	KV_TRY(user_decode(value, &u));
+	return user_describe(name, &u, arg);
+}
+
+/* With rounds and salt, which a second password shares: a server tells them to whoever wants to log in. */
+static Status
+show_user(const UserRequest *q, Buf *out)
+{
+	static User u;
+	uint8_t key[USER_KEY_MAX];
+	Stored s = { 0 };
+	Status st = stored_read(user_key(q->name, key), &s);
+
+	if (st == ST_OK && s.version == 0)
+		st = user_unknown(q->name);
+	if (st == ST_OK)
+		st = describe(out, slice_buf(&s.key), slice_buf(&s.value), s.version);
+	if (st == ST_OK)
+		st = user_decode(slice_buf(&s.value), &u);
+	if (st == ST_OK && u.passwords > 0)
+		st = buf_printf(out, "%.*s\tsalt\t%u,", (int) q->name.len, (const char *) q->name.data,
+						(unsigned) u.rounds);
+	for (size_t i = 0; i < sizeof u.salt && st == ST_OK && u.passwords > 0; i++)
+		st = buf_printf(out, "%02x", u.salt[i]);
+	if (st == ST_OK && u.passwords > 0)
+		st = buf_append(out, "\n", 1);
+	stored_free(&s);
+	return st;
+}
+
+/* ---- the command ------------------------------------------------------------------- */
+
+static bool
+reads(const UserRequest *q)
+{
+	return q->action == PROTO_USER_LIST || q->action == PROTO_USER_SHOW || q->action == PROTO_USER_TOKENS ||
+		   (q->action == PROTO_USER_MODE && q->changes.len == 0);
+}
+
+/* Does it change nothing but the password? No user can take away his last one. */
+static bool
+is_about_password(const UserRequest *q)
+{
+	Reader r = reader_of(q->changes.data, q->changes.len);
+	Slice word, value;
+	Status st;
+
+	if (q->action != PROTO_USER_CHANGE)
+		return false;
+	while (user_next_change(&r, &word, &value, &st))
+		if (!slice_eq(word, slice_str("password")) && !slice_eq(word, slice_str("add_password")) &&
+			!(slice_eq(word, slice_str("passwords")) && slice_eq(value, slice_str("1"))))
+			return false;
+	return st == ST_OK;
+}
+
+/* Everybody may ask what he himself may do, and who has to log in, and may change his own password. */
+static Status
+check_right(const UserRequest *q)
+{
+	bool own = identity()->user[0] != '\0' && slice_eq(q->name, slice_str(identity()->user));
+
+	if (own && q->action == PROTO_USER_SHOW)
+		return rights_login_valid();
+	if (own && is_about_password(q) && (rights.cluster & RIGHT_ADMIN) == 0)
+		return rights_change_own(true);
+	if (q->action == PROTO_USER_MODE && q->changes.len == 0)
+		return ST_OK;
+	return rights_command(ACCESS_ADMIN, "user");
+}
+
+static Status
+do_action(Client *c, const UserRequest *q, Buf *out)
+{
+	switch (q->action) {
+	case PROTO_USER_LIST:
+		return stored_list(USER_TAG, q->changes, describe, out);
+	case PROTO_USER_SHOW:
+		return show_user(q, out);
+	case PROTO_USER_ADD:
+	case PROTO_USER_CHANGE:
+	case PROTO_USER_DELETE:
+		return do_user(c, q, out);
+	case PROTO_USER_MODE:
+		return mode_do(c, q, out);
+	case PROTO_USER_TOKENS:
+		return tokens_list(q->changes, out);
+	case PROTO_USER_TOKEN_ADD:
+	case PROTO_USER_TOKEN_DELETE:
+		return tokens_do(c, q, out);
+	}
+	return status_fail(ST_BAD_REQUEST, "unknown action %d of USER", (int) q->action);
+}
+
+/* What proves a password or a token is left out. */
+static Status
+describe_changes(const UserRequest *q, Buf *out)
+{
+	Reader r = reader_of(q->changes.data, q->changes.len);
+	Slice word, value;
+	Status st;
+
+	KV_TRY(buf_append_slice(out, q->name));
+	while (user_next_change(&r, &word, &value, &st)) {
+		bool secret = slice_has_suffix(word, slice_str("password")) || slice_eq(word, slice_str("hash"));
+
+		KV_TRY(buf_append(out, " ", out->len > 0));
+		KV_TRY(buf_append_slice(out, word));
+		if (!secret)
+			KV_TRY(buf_append(out, "=", 1));
+		KV_TRY(secret ? ST_OK : buf_append_slice(out, value));
+	}
+	return st;
+}
+
+/* Gives back `st`, with its text. */
+static Status
+note_change(const UserRequest *q, Status st)
+{
+	static const char *const words[] = {
+		[PROTO_USER_ADD] = "user add",        [PROTO_USER_CHANGE] = "user change",
+		[PROTO_USER_DELETE] = "user delete",  [PROTO_USER_MODE] = "auth",
+		[PROTO_USER_TOKEN_ADD] = "token add", [PROTO_USER_TOKEN_DELETE] = "token delete"
+	};
+	char why[STATUS_DETAIL_MAX];
+	Buf text = { 0 };
+
+	memcpy(why, status_detail(), strlen(status_detail()) + 1);
+	if (config.audit_log[0] != '\0' && describe_changes(q, &text) != ST_OK)
+		buf_clear(&text);
+	audit(words[q->action], slice_buf(&text), st);
+	buf_free(&text);
+	return status_fail(st, "%s", why);
+}
+
+/* Without a name, who has logged in is meant. */
+static Status
+find_name(UserRequest *q)
+{
+	if (q->action == PROTO_USER_LIST || q->action == PROTO_USER_MODE || q->action == PROTO_USER_TOKENS)
+		return ST_OK;
+	if (q->name.len == 0 && (q->action == PROTO_USER_SHOW || q->action == PROTO_USER_CHANGE)) {
+		if (identity()->user[0] == '\0' || identity()->user[0] == USER_HOUSE[0])
+			return status_fail(ST_BAD_REQUEST, "you have not logged in as a user: say which one is meant");
+		q->name = slice_str(identity()->user);
+	}
+	if (!user_name_ok(q->name))
+		return status_fail(ST_BAD_REQUEST, "a name has 1 to %d letters, digits and . _ - @", SCRAM_USER_MAX);
+	return ST_OK;
+}
+
+Status
+op_user(Client *c, const UserRequest *request, Buf *out)
+{
+	UserRequest named = *request, *q = &named;
+	Status st;
+
+	if (!reads(q)) { /* what a new leader judges by includes all that was changed before */
+		if (!replstate_may_lead())
+			return replstate_not_leader();
+		KV_TRY(kvstore_wait_gate(wal_generation(), q->timeout_ms));
+	}
+	rights_look();
+	KV_TRY(find_name(q));
+	if (!reads(q) && !kvstore_level_allows(LEVEL_CHECKS))
+		return status_fail(ST_BUSY,
+						   "some members of the cluster run a release that knows no users: kvctl cluster "
+						   "names them");
+	KV_TRY(check_right(q));
+	st = do_action(c, q, out);
+	(void) !rights_change_own(false);
+	return reads(q) ? st : note_change(q, st);
+}

@@ -1,0 +1,62 @@
+/*
+ * shard_stats.c - figures of STATS about shards: what this one is, and what moves.
+ *
+ * A backend, outside of reads. The map may have hundreds of kilobytes; that is decoded once an answer.
+ */
+#include "admin_internal.h"
+#include "ipc/move_progress.h"
+#include "replication/mapper.h"
+#include "storage/shard.h"
+
+/* Ranges that this shard has. */
+static uint64_t
+own_ranges(const Ownership *o)
+{
+	uint64_t n = 0;
+
+	for (uint32_t i = 0; i < o->n; i++)
+		n += o->range[i].state == RANGE_OWNED || o->range[i].state == RANGE_LEAVING;
+	return n;
+}
+
+/* *version: of the map. A server that is alone has none. */
+static Status
+read_map(uint64_t *shards, uint64_t *version, uint64_t *running, uint64_t *waiting)
+{
+	uint64_t stored;
+	Home h = { 0 };
+	size_t n;
+	const HomeMove *m;
+	Status st = map_load(&h, &stored);
+
+	m = home_moves(&h, &n);
+	for (size_t i = 0; i < n; i++)
+		*(m[i].state == HOME_WAITS ? waiting : running) += 1;
+	if (st == ST_OK) {
+		*shards = h.map.shards.len / sizeof(ShardInfo);
+		*version = h.map.version;
+	}
+	home_free(&h);
+	return st == ST_NOT_FOUND ? ST_OK : st;
+}
+
+Status
+shard_figures_emit(StatsEmit emit, void *arg)
+{
+	uint64_t number, shards = 1, version = 0, running = 0, waiting = 0;
+	const Ownership *o = shard_table(&number);
+	MoveProgress p;
+
+	if (o != NULL)
+		KV_TRY(read_map(&shards, &version, &running, &waiting));
+	move_progress(&p);
+	KV_TRY(emit(arg, "shard.count", shards));
+	KV_TRY(emit(arg, "shard.id", o != NULL ? o->self : 0));
+	KV_TRY(emit(arg, "shard.ranges", o != NULL ? own_ranges(o) : 1));
+	KV_TRY(emit(arg, "shard.map_version", version));
+	KV_TRY(emit(arg, "shard.moves_running", running));
+	KV_TRY(emit(arg, "shard.moves_waiting", waiting));
+	KV_TRY(emit(arg, "shard.move_bytes", p.bytes));
+	KV_TRY(emit(arg, "shard.move_rate", p.rate));
+	return emit(arg, "shard.move_trouble", p.trouble != MOVE_NO_TROUBLE);
+}

@@ -1,0 +1,79 @@
+/*
+ * admin_key.c - admin.key: random at each start, and only for whoever may read the data directory.
+ */
+#include <stdio.h>
+#include <stdlib.h>
+#include <string.h>
+
+#include "backend/first_auth.h"
+#include "backend/identity.h"
+#include "common/elog.h"
+#include "port/fs.h"
+#include "port/proc.h"
+
+#define KEY_SIZE 32
+#define FILE_MAX 4096
+
+static UserLogin login; /* what checks it: nobody can log in with that */
+
+/* The verifier of a key, which is text of 2 * KEY_SIZE digits. */
+static Status
+know(const char *text)
+{
+	uint8_t salted[SHA256_SIZE];
+
+	KV_TRY(proc_random(login.salt, sizeof login.salt));
+	login.rounds = SCRAM_ROUNDS_RANDOM;
+	login.n = 1;
+	scram_salt(slice_of(text, (size_t) 2 * KEY_SIZE), slice_of(login.salt, sizeof login.salt), login.rounds,
+			   salted);
+	scram_keys(salted, &login.keys[0]);
+	secret_wipe(salted, sizeof salted);
+	return ST_OK;
+}
+
+/* The file cannot be written: the key that stands there stays good. */
+static Status
+know_old(void)
+{
+	char *text;
+	size_t len;
+	Status st;
+
+	login = (UserLogin){ 0 };
+	KV_TRY(fs_read_file(HOUSE_KEY_FILE, FILE_MAX, &text, &len));
+	st = len == (size_t) 2 * KEY_SIZE + 1 ? know(text)
+										  : status_fail(ST_CORRUPT, "%s holds no key", HOUSE_KEY_FILE);
+	secret_wipe(text, len);
+	free(text);
+	return st;
+}
+
+void
+house_key_make(void)
+{
+	uint8_t key[KEY_SIZE];
+	char text[2 * KEY_SIZE + 2], why[STATUS_DETAIL_MAX];
+	Status st = proc_random(key, sizeof key);
+
+	for (size_t i = 0; i < sizeof key && st == ST_OK; i++)
+		snprintf(text + 2 * i, sizeof text - 2 * i, "%02x", key[i]);
+	text[2 * KEY_SIZE] = '\n';
+	if (st == ST_OK)
+		st = know(text);
+	if (st == ST_OK)
+		st = fs_replace_file(HOUSE_KEY_FILE, text, (size_t) 2 * KEY_SIZE + 1);
+	secret_wipe(key, sizeof key);
+	secret_wipe(text, sizeof text);
+	if (st == ST_OK)
+		return;
+	snprintf(why, sizeof why, "%s", status_detail());
+	elog(LOG_LEVEL_WARNING, "%s is not new at this start%s: %s", HOUSE_KEY_FILE,
+		 know_old() == ST_OK ? "" : ", and kvctl -D cannot log in", why);
+}
+
+void
+house_key_login(UserLogin *out)
+{
+	*out = login;
+}

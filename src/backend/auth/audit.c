@@ -1,0 +1,126 @@
+/*
+ * audit.c - lines for audit_log.
+ *
+ * The file is opened for each line, so that it can be renamed at any time. A line is one write, and lines of several
+ * processes do not mix.
+ */
+#include "backend/audit.h"
+
+#include <stdio.h>
+#include <time.h>
+
+#include "backend/audit_keys.h"
+#include "backend/client.h"
+#include "backend/counters.h"
+#include "backend/login.h"
+#include "backend/identity.h"
+#include "backend/users.h"
+#include "common/config.h"
+#include "common/elog.h"
+#include "common/json.h"
+#include "common/user.h"
+#include "port/clock.h"
+#include "port/log_file.h"
+
+static Status
+put_who(Buf *out, const Identity *who)
+{
+	static const char *const logins[] = {
+		[LOGIN_NONE] = "none",       [LOGIN_PASSWORD] = "password",       [LOGIN_TOKEN] = "token",
+		[LOGIN_HOUSE] = "admin.key", [LOGIN_CERTIFICATE] = "certificate", [LOGIN_NODE] = "node"
+	};
+	UserNetwork from = { .family = who->family, .bits = who->family == 4 ? 32 : 128 };
+	char address[USER_NETWORK_TEXT] = "";
+
+	memcpy(from.address, who->address, sizeof from.address);
+	if (who->family != 0)
+		user_network_text(&from, address);
+	address[strcspn(address, "/")] = '\0';
+	KV_TRY(json_put_bytes(out, "user", slice_str(who->user)));
+	return buf_printf(out, ",\"login\":\"%s\",\"address\":\"%s\"", logins[who->login], address);
+}
+
+Status
+audit_put(Buf *out, const char *action, Slice object, uint64_t n, Status result, const char *why)
+{
+	uint64_t now = clock_wall_ms();
+	time_t seconds = (time_t) (now / 1000);
+	struct tm tm = { 0 };
+	char day[32];
+
+	(void) gmtime_r(&seconds, &tm);
+	(void) strftime(day, sizeof day, "%Y-%m-%dT%H:%M:%S", &tm);
+	KV_TRY(buf_printf(out, "{\"time\":\"%s.%03uZ\",", day, (unsigned) (now % 1000)));
+	KV_TRY(put_who(out, identity()));
+	KV_TRY(buf_printf(out, ",\"action\":\"%s\"", action));
+	if (object.len > 0) {
+		KV_TRY(buf_append(out, ",", 1));
+		KV_TRY(json_put_bytes(out, "object", object));
+	}
+	if (n > 1)
+		KV_TRY(buf_printf(out, ",\"times\":%llu", (unsigned long long) n));
+	KV_TRY(buf_printf(out, ",\"result\":\"%s\"", status_name(result)));
+	if (result == ST_DENIED) {
+		KV_TRY(buf_append(out, ",", 1));
+		KV_TRY(json_put_bytes(out, "detail", slice_str(why)));
+	}
+	return buf_append(out, "}\n", 2);
+}
+
+void
+audit_write(Slice lines)
+{
+	if (log_file_append(config.audit_log, lines) != ST_OK)
+		elog(LOG_LEVEL_WARNING, "a line is missing in audit_log: %s", status_detail());
+}
+
+void
+audit(const char *action, Slice object, Status result)
+{
+	audit_times(action, object, 1, result);
+}
+
+void
+audit_times(const char *action, Slice object, uint64_t n, Status result)
+{
+	char why[STATUS_DETAIL_MAX];
+	Buf line = { 0 };
+	Status st;
+
+	if (config.audit_log[0] == '\0')
+		return;
+	snprintf(why, sizeof why, "%s", status_detail());
+	st = audit_put(&line, action, object, n, result, why);
+	if (st == ST_OK)
+		audit_write(slice_buf(&line));
+	else
+		elog(LOG_LEVEL_WARNING, "a line is missing in audit_log: %s", status_detail());
+	buf_free(&line);
+	(void) status_fail(result, "%s", why);
+}
+
+void
+audit_login(const char *user, Status result)
+{
+	static char last[SCRAM_USER_MAX + 1];
+	static uint64_t last_client;
+
+	if (result == ST_OK && last_client == client_number() && strcmp(last, user) == 0)
+		return;
+	last_client = client_number();
+	snprintf(last, sizeof last, "%s", result == ST_OK ? user : "");
+	/* People type passwords where their name belongs. */
+	if (result == ST_LOGIN_FAILED && config.audit_log[0] != '\0' && !users_exist(user))
+		user = "(no user)";
+	audit("login", slice_str(user), result);
+}
+
+void
+audit_error(Status code)
+{
+	if (code == ST_DENIED && !audit_keys_told())
+		audit("refused", slice_of(NULL, 0), code);
+	if (code == ST_LOGIN_NEEDED)
+		login_audit_missing();
+	count_error(code);
+}

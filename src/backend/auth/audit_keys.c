@@ -1,0 +1,211 @@
+/*
+ * audit_keys.c - accesses to audited keys: found by prefix, gathered, written.
+ *
+ * Requests that another node or shard does are noted there.
+ */
+#include "backend/audit_keys.h"
+
+#include <stdio.h>
+
+#include "backend/audit.h"
+#include "backend/key.h"
+#include "storage/op.h"
+#include "common/elog.h"
+#include "common/escape.h"
+
+#define PREFIXES_MAX 64
+
+/* The setting, taken apart. */
+static struct {
+	char text[sizeof config.audit_keys];
+	Buf bytes;
+	size_t end[PREFIXES_MAX]; /* of each in `bytes` */
+	int n;
+} prefixes;
+
+/* What came last, until something else does. */
+static struct {
+	const char *action;
+	int prefix;
+	Status result;
+	uint64_t times;
+	char why[STATUS_DETAIL_MAX];
+} last;
+
+static Buf lines;
+bool audit_keys_gathered;
+
+/* ---- the setting ------------------------------------------------------------ */
+
+static Status
+take_word(const char *word, size_t len)
+{
+	if (len != 1 || *word != '*') /* that one alone means all keys */
+		KV_TRY(unescape(&prefixes.bytes, word, len));
+	if (prefixes.n == PREFIXES_MAX)
+		return status_fail(ST_BAD_SETTING, "more than %d prefixes", PREFIXES_MAX);
+	prefixes.end[prefixes.n++] = prefixes.bytes.len;
+	return ST_OK;
+}
+
+/* Once for each value of the setting. */
+static void
+read_setting(void)
+{
+	Status st = ST_OK;
+
+	memcpy(prefixes.text, config.audit_keys, sizeof prefixes.text);
+	buf_clear(&prefixes.bytes);
+	prefixes.n = 0;
+	for (const char *p = prefixes.text; *p != '\0' && st == ST_OK;) {
+		size_t len = strcspn(p, " \t");
+
+		if (len > 0)
+			st = take_word(p, len);
+		p += len + (p[len] != '\0');
+	}
+	if (st != ST_OK)
+		elog(LOG_LEVEL_WARNING, "audit_keys: %s; it counts up to there", status_detail());
+}
+
+static Slice
+prefix_at(int i)
+{
+	size_t from = i > 0 ? prefixes.end[i - 1] : 0;
+
+	return slice_of(prefixes.bytes.data + from, prefixes.end[i] - from);
+}
+
+/* ---- lines ------------------------------------------------------------------ */
+
+static void
+end_line(void)
+{
+	Status st;
+
+	if (last.times == 0)
+		return;
+	st = audit_put(&lines, last.action, prefix_at(last.prefix), last.times, last.result, last.why);
+	if (st != ST_OK)
+		elog(LOG_LEVEL_WARNING, "a line is missing in audit_log: %s", status_detail());
+	last.times = 0;
+}
+
+static void
+look_at_setting(void)
+{
+	if (strcmp(prefixes.text, config.audit_keys) == 0)
+		return;
+	end_line();
+	read_setting();
+}
+
+/* Another node or shard does it, and notes it. */
+static bool
+is_elsewhere(Status st)
+{
+	return st == ST_NOT_LEADER || st == ST_WRONG_SHARD || st == ST_CROSS_SHARD;
+}
+
+static void
+note(const char *action, int prefix, Status st)
+{
+	if (last.times > 0 && (last.action != action || last.prefix != prefix || last.result != st))
+		end_line();
+	if (last.times++ > 0)
+		return;
+	last.action = action;
+	last.prefix = prefix;
+	last.result = st;
+	snprintf(last.why, sizeof last.why, "%s", st == ST_DENIED ? status_detail() : "");
+	audit_keys_gathered = config.audit_log[0] != '\0';
+}
+
+void
+audit_keys_flush(void)
+{
+	audit_keys_gathered = false;
+	end_line();
+	if (lines.len > 0)
+		audit_write(slice_buf(&lines));
+	buf_clear(&lines);
+}
+
+bool
+audit_keys_told(void)
+{
+	return last.times > 0 && last.result == ST_DENIED && strcmp(last.why, status_detail()) == 0;
+}
+
+/* ---- what is noted ---------------------------------------------------------- */
+
+static void
+note_key(const char *action, Slice internal, Status st)
+{
+	char why[STATUS_DETAIL_MAX];
+
+	if (internal.data[0] == KEYSPACE_SYSTEM || is_elsewhere(st))
+		return;
+	snprintf(why, sizeof why, "%s", status_detail());
+	look_at_setting();
+	for (int i = 0; i < prefixes.n; i++)
+		if (slice_has_prefix(op_key_given(internal), prefix_at(i))) {
+			note(action, i, st);
+			break;
+		}
+	(void) status_fail(st, "%s", why);
+}
+
+void
+audit_key_read(Slice internal, Status st)
+{
+	note_key("read key", internal, st);
+}
+
+/* Does the range have keys that begin so? */
+static bool
+meets(Slice prefix, Slice start, Slice end, bool unbounded)
+{
+	return (unbounded || slice_cmp(prefix, end) < 0) &&
+		   (slice_cmp(start, prefix) <= 0 || slice_has_prefix(start, prefix));
+}
+
+/* A line for each prefix that it meets: nobody shall read one by reading more. */
+static void
+note_range(const char *action, Slice start, Slice end, bool unbounded, Status st)
+{
+	char why[STATUS_DETAIL_MAX];
+
+	if (is_elsewhere(st))
+		return;
+	snprintf(why, sizeof why, "%s", status_detail());
+	look_at_setting();
+	for (int i = 0; i < prefixes.n; i++)
+		if (meets(prefix_at(i), start, end, unbounded))
+			note(action, i, st);
+	(void) status_fail(st, "%s", why);
+}
+
+void
+audit_range(const char *action, const KeyRange *range, Status st)
+{
+	bool all = range->unbounded || (range->places && shard_is_hashed());
+
+	note_range(action, all && range->places ? slice_of(NULL, 0) : range->start, range->end, all, st);
+}
+
+void
+audit_op(const Op *op, Status st)
+{
+	static const char *const actions[] = {
+		[OP_PUT] = "write key", [OP_DELETE] = "delete key", [OP_INCR] = "write key", [OP_TOUCH] = "write key"
+	};
+	size_t before = op_key_before();
+	bool unbounded = op->kind == OP_DELETE_RANGE && op->value.len <= before;
+
+	if (op->kind == OP_DELETE_RANGE && op->key.data[0] != KEYSPACE_SYSTEM)
+		note_range("delete range", op->key.len > before ? op_key_given(op->key) : slice_of(NULL, 0),
+				   unbounded ? slice_of(NULL, 0) : op_key_given(op->value), unbounded, st);
+	else if ((size_t) op->kind < sizeof actions / sizeof *actions && actions[op->kind] != NULL)
+		note_key(actions[op->kind], op->key, st);
+}

@@ -1,0 +1,187 @@
+/*
+ * login_limits.c - users' connections, failed logins and passwords that were right: what backends tell one another.
+ *
+ * Shared memory without locks. All of it may be forgotten at any time; then a password is computed once more, or an
+ * answer comes sooner. A half-written entry fits nobody.
+ */
+#include <stdatomic.h>
+#include <string.h>
+
+#include "common/coding.h"
+#include "common/config.h"
+#include "common/elog.h"
+#include "common/hash.h"
+#include "common/process_local.h"
+#include "ipc/procslot.h"
+#include "login_internal.h"
+#include "port/clock.h"
+#include "port/net.h"
+#include "port/proc.h"
+
+#define PENALTY_MS 500 /* for each failure of the last minute */
+#define PENALTY_MAX_MS 2000
+#define REMEMBER_S 60
+#define FAILURES                                                                                             \
+	4096 /* places; who shares one is taken for the other, if the rest of the hash is the same, too */
+#define WARN_NS UINT64_C(86400000000000)
+#define PROVED 4096
+#define PROVED_WORDS (SHA256_SIZE / 8)
+
+typedef struct DoorShared {
+	_Atomic uint64_t
+		warned_ns; /* when the log last said that a password could be read; 0: not yet. Any backend. */
+	uint8_t key[SHA256_SIZE]; /* random; written once, before the first fork */
+	/* Of a user or an address: 24 bits of its hash, 8 bits of how many, the second of the newest. Any backend. */
+	_Atomic uint64_t failures[FAILURES];
+	/* HMACs of passwords and the keys that they belong to. Any backend. */
+	_Atomic uint64_t proved[PROVED][PROVED_WORDS];
+	/* Who has logged in; 0: nobody. By slot, which writes its own. The memory of admission.c follows. */
+	_Atomic uint64_t user[];
+} DoorShared;
+
+static DoorShared *door;
+
+size_t
+login_shmem_size(int slots)
+{
+	return sizeof *door + (size_t) slots * sizeof door->user[0] + admission_shmem_size(slots);
+}
+
+Status
+login_shmem_init(void *mem, int slots)
+{
+	door = mem;
+	memset(mem, 0, login_shmem_size(slots));
+	admission_shmem_init((uint8_t *) mem + login_shmem_size(slots) - admission_shmem_size(slots), slots);
+	return proc_random(door->key, sizeof door->key);
+}
+
+void
+login_digest(Slice credentials, uint8_t out[SHA256_SIZE])
+{
+	hmac_sha256(slice_of(door->key, sizeof door->key), &credentials, 1, out);
+}
+
+static uint64_t
+hash_of(char kind, Slice what)
+{
+	Slice pieces[] = { { (const uint8_t *) &kind, 1 }, what };
+	uint8_t hash[SHA256_SIZE];
+
+	hmac_sha256(slice_of(door->key, sizeof door->key), pieces, 2, hash);
+	return get_u64(hash) | 1;
+}
+
+uint64_t
+login_address_hash(void)
+{
+	return hash_of('a', slice_of(identity()->address, sizeof identity()->address));
+}
+
+/* ---- connections of a user */
+
+Status
+login_take_place(const char *user, int most)
+{
+	uint64_t who = hash64(user, strlen(user), get_u64(door->key)) | 1;
+	int n = 0;
+
+	atomic_store(&door->user[my_slot_no], who);
+	for (int i = 0; i < procslot_high_water() && most > 0; i++)
+		n += atomic_load(&door->user[i]) == who && procslot_duty(i) == DUTY_SERVING;
+	if (most == 0 || n <= most)
+		return ST_OK;
+	login_leave_place();
+	return status_fail(
+		ST_TOO_MANY_CONNECTIONS,
+		"user %s may have %d connections to this node, and all are in use: close one, or allow "
+		"more with \"kvctl user set %s --connections N\"",
+		user, most, user);
+}
+
+void
+login_leave_place(void)
+{
+	if (atomic_load_explicit(&door->user[my_slot_no], memory_order_relaxed) != 0)
+		atomic_store(&door->user[my_slot_no], 0);
+}
+
+void
+login_was_readable(const Conn *c)
+{
+	uint64_t now = clock_mono_ns(), before = atomic_load(&door->warned_ns);
+	char peer[64];
+
+	if (identity()->tls || identity()->loopback || (before != 0 && now - before < WARN_NS) ||
+		!atomic_compare_exchange_strong(&door->warned_ns, &before, now))
+		return;
+	net_peer_name(c->fd, peer, sizeof peer);
+	elog(LOG_LEVEL_WARNING,
+		 "the Redis client %s has sent the password of user %s without encryption: whoever can read the "
+		 "packets knows it now. Let such clients use TLS (setting tls), give them new passwords, then set "
+		 "tls = require, which refuses others (doc/security.md). Said once a day",
+		 peer, identity()->user);
+}
+
+/* ---- failures */
+
+/* One more; how many there were in the last minute. */
+static int
+count_failure(uint64_t hash)
+{
+	_Atomic uint64_t *place = &door->failures[hash % FAILURES];
+	uint64_t now = clock_mono_ns() / 1000000000, old = atomic_load(place), new, n;
+
+	do {
+		bool same = old >> 40 == hash >> 40 && now - (old & UINT32_MAX) < REMEMBER_S;
+
+		n = same ? (old >> 32 & 0xff) + 1 : 1;
+		n = n < 0xff ? n : 0xff;
+		new = hash >> 40 << 40 | n << 32 | (now & UINT32_MAX);
+	} while (!atomic_compare_exchange_weak(place, &old, new));
+	return (int) n;
+}
+
+int
+login_penalty_ms(const char *user)
+{
+	int by_user = count_failure(hash_of('u', slice_str(user))),
+		by_place = count_failure(login_address_hash());
+	int n = by_user > by_place ? by_user : by_place;
+
+	return n < PENALTY_MAX_MS / PENALTY_MS ? n * PENALTY_MS : PENALTY_MAX_MS;
+}
+
+/* ---- passwords that were right */
+
+static void
+name_proof(Slice password, const UserLogin *u, int which, uint64_t out[PROVED_WORDS])
+{
+	Slice pieces[] = { { u->keys[which].stored, SHA256_SIZE }, { u->salt, SCRAM_SALT }, password };
+	uint8_t hash[SHA256_SIZE];
+
+	hmac_sha256(slice_of(door->key, sizeof door->key), pieces, 3, hash);
+	for (int i = 0; i < PROVED_WORDS; i++)
+		out[i] = get_u64(hash + (size_t) (8 * i));
+}
+
+bool
+login_remembered(Slice password, const UserLogin *u, int which)
+{
+	uint64_t want[PROVED_WORDS], differ = 0;
+
+	name_proof(password, u, which, want);
+	for (int i = 0; i < PROVED_WORDS; i++)
+		differ |= want[i] ^ atomic_load_explicit(&door->proved[want[0] % PROVED][i], memory_order_relaxed);
+	return differ == 0;
+}
+
+void
+login_remember(Slice password, const UserLogin *u, int which)
+{
+	uint64_t proof[PROVED_WORDS];
+
+	name_proof(password, u, which, proof);
+	for (int i = 0; i < PROVED_WORDS; i++)
+		atomic_store_explicit(&door->proved[proof[0] % PROVED][i], proof[i], memory_order_relaxed);
+}

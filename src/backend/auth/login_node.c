@@ -1,0 +1,125 @@
+/*
+ * login_node.c - another node proves that it knows the cluster's secret, and is shown that this one does. Then it may
+ * say for whom it passes requests on (AUTH, mechanism 4; doc/protocol.md).
+ *
+ * A backend. The other end: port/node_proof.h, backend/route/relay_login.c.
+ */
+#include "backend/login.h"
+#include "port/node_proof.h"
+#include "port/proc.h"
+#include "storage/kvstore.h"
+
+_Static_assert(PROTO_AUTH_SAID == 16 + 8 + 8 + 2 * SECRET_NONCE, "what a proof is made of");
+
+static Status
+unknown_secret(void)
+{
+	return status_fail(ST_FOREIGN,
+					   secret_known()
+						   ? "the secret of this node is another one: compare peer_secret_file on both"
+						   : "this node has no secret: set peer_secret_file");
+}
+
+/* Step 0: whom has it reached? */
+static Status
+tell_who(Buf *out)
+{
+	const Control *control = kvstore_control();
+	uint8_t incarnation[8];
+
+	put_u64(incarnation, control->node_incarnation);
+	KV_TRY(buf_append(out, control->cluster_id, sizeof control->cluster_id));
+	return buf_append(out, incarnation, sizeof incarnation);
+}
+
+/* Step 1: it names itself, with a proof. The answer has ours. */
+static Status
+ask(NodeLogin *n, const uint8_t *p, Buf *out)
+{
+	const Control *control = kvstore_control();
+	uint8_t said[PROTO_AUTH_SAID], answer[NODE_PROOF_ANSWER_SIZE];
+	SecretClaim claim = { PROTO_AUTH_ASKS, { slice_of(said, PROTO_AUTH_ASKED) } };
+	int line;
+
+	memcpy(said, control->cluster_id, sizeof control->cluster_id);
+	memcpy(said + 16, p, 8);
+	put_u64(said + 24, control->node_incarnation);
+	memcpy(said + 32, p + 8, SECRET_NONCE);
+	line = secret_of_proof(&claim, p + 8 + SECRET_NONCE);
+	if (line == SECRET_NONE)
+		return unknown_secret();
+	KV_TRY(proc_random(answer, SECRET_NONCE));
+	memcpy(said + PROTO_AUTH_ASKED, answer, SECRET_NONCE);
+	claim = (SecretClaim){ PROTO_AUTH_ANSWERS, { slice_of(said, sizeof said) } };
+	secret_prove(line, &claim, answer + SECRET_NONCE);
+	claim.purpose = PROTO_AUTH_READS;
+	secret_prove(line, &claim, n->proof);
+	n->node = get_u64(p);
+	n->asked = true;
+	return buf_append(out, answer, sizeof answer);
+}
+
+/* Takes the credential off the end of *name. A node of an older release sends none. */
+static Credential
+take_credential(Slice *name)
+{
+	Credential c = { .kind = LOGIN_NONE };
+	const uint8_t *p;
+
+	if (name->len < IDENTITY_CREDENTIAL)
+		return c;
+	p = name->data + name->len - IDENTITY_CREDENTIAL;
+	if (p[0] != 0 || p[1] > LOGIN_NODE)
+		return c;
+	c.kind = (LoginKind) p[1];
+	memcpy(c.id, p + 2, sizeof c.id);
+	name->len -= IDENTITY_CREDENTIAL;
+	return c;
+}
+
+/* Step 3: whose requests follow. They are judged as if that client were here. */
+static Status
+speak(const NodeLogin *n, Slice rest)
+{
+	Identity client = { .tls = false };
+	Slice name = rest.len > IDENTITY_HEAD ? slice_of(rest.data + IDENTITY_HEAD, rest.len - IDENTITY_HEAD)
+										  : slice_str("");
+
+	if (!n->proved)
+		return status_fail(ST_FOREIGN, "only a node that has proved itself speaks for others");
+	client.credential = take_credential(&name);
+	if (rest.len < IDENTITY_HEAD || name.len > USER_NAME_MAX || memchr(name.data, 0, name.len) != NULL)
+		return status_fail(ST_BAD_REQUEST, "for whom it speaks is a flag, an address and a user's name");
+	client.loopback = (rest.data[0] & PROTO_AUTH_NEAR) != 0;
+	client.tls = (rest.data[0] & PROTO_AUTH_ENCRYPTED) != 0;
+	client.family = rest.data[1] == 4 || rest.data[1] == 6 ? rest.data[1] : 0;
+	memcpy(client.address, rest.data + 2, sizeof client.address);
+	memcpy(client.user, name.data, name.len);
+	identity_speak(&client);
+	return ST_OK;
+}
+
+Status
+login_node(NodeLogin *n, Slice request, Buf *out)
+{
+	bool asked = n->asked;
+	int step = request.data[0];
+	Slice rest = slice_of(request.data + PROTO_AUTH_HEAD, request.len - PROTO_AUTH_HEAD);
+
+	if (step == 0 && rest.len == 0)
+		return tell_who(out);
+	if (step == 3)
+		return speak(n, rest);
+	n->asked = n->proved = false;
+	if (step == 1 && request.len == NODE_PROOF_ASK_SIZE)
+		return ask(n, rest.data, out);
+	if (step != 2 || request.len != NODE_PROOF_READ_SIZE || !asked)
+		return status_fail(ST_BAD_REQUEST, "a node proves itself in two steps");
+	n->proved = secret_equal(rest.data, n->proof, SECRET_PROOF);
+	if (!n->proved)
+		return unknown_secret();
+	identity_set("", (Credential){ .kind = LOGIN_NODE });
+	login_door.node = true;
+	login_pass();
+	return ST_OK;
+}

@@ -1,0 +1,403 @@
+/*
+ * rights.c - what the client that is served may do: read from what is stored of its user, and judged.
+ *
+ * The grants of the user and of its groups together cut all keys into ranges (grants.h). What was found out last is
+ * remembered as numbers, so that most requests ask no more than whether their key is within.
+ */
+#include "backend/rights.h"
+
+#include <stdio.h>
+#include <stdlib.h>
+#include <string.h>
+
+#include "backend/key.h"
+#include "storage/op.h"
+#include "backend/users.h"
+#include "common/escape.h"
+#include "common/process_local.h"
+#include "grants.h"
+#include "ipc/epoch.h"
+#include "login_check.h"
+
+#define WAIT_MS 10000 /* for a change that is being applied */
+#define SHOWN_MAX 80  /* bytes of a prefix in a message */
+
+#define NO_GLANCE ((KeyGlance){ .shortest = SIZE_MAX }) /* no key is so long */
+
+CLIENT_STATE Rights rights = { .number = RIGHTS_UNKNOWN,
+							   .looked = RIGHTS_UNKNOWN,
+							   .fresh = RIGHTS_UNKNOWN,
+							   .glance = { .shortest = SIZE_MAX } };
+
+static CLIENT_STATE Grants grants;
+static CLIENT_STATE Status refused; /* not OK: nothing is allowed, for this reason: */
+static CLIENT_STATE char why[STATUS_DETAIL_MAX];
+static CLIENT_STATE bool own_user; /* rights_change_own() */
+
+static void
+refuse(Status st, const char *text)
+{
+	refused = st;
+	snprintf(why, sizeof why, "%s", text);
+	rights.all = rights.cluster = rights.until_ms = 0;
+	rights.reads = rights.writes = (KeySpan){ 0 };
+	rights.glance = NO_GLANCE;
+	grants_clear(&grants);
+}
+
+/* Keys that begin with `prefix` may be read. */
+static void
+set_glance(Slice prefix)
+{
+	uint8_t front[2 * GLANCE_FRONT] = { 0 };
+	KeyGlance g = { .shortest = GLANCE_FRONT + (prefix.len > 0 ? prefix.len : 1) };
+
+	rights.glance = NO_GLANCE;
+	if (shard_number() != 0 || audit_keys_on() || prefix.len > sizeof front - GLANCE_FRONT)
+		return;
+	if (prefix.len > 0)
+		memcpy(front + GLANCE_FRONT, prefix.data, prefix.len);
+	g.more = GLANCE_FRONT + op_key_max() - g.shortest;
+	g.at[1] = GLANCE_FRONT + prefix.len - 8;
+	g.at[0] = prefix.len > 8 ? g.at[1] - 8 : g.at[1];
+	g.is[0] = key_word_at(front + g.at[0]);
+	g.is[1] = key_word_at(front + g.at[1]);
+	rights.glance = g;
+}
+
+/* ---- reading ---------------------------------------------------------------- */
+
+static Status
+add_grants(const User *u, bool group)
+{
+	rights.cluster |= user_cluster_rights(u);
+	for (int i = 0; i < u->grants; i++)
+		if (u->grant[i].kind == GRANT_PREFIX)
+			KV_TRY(grants_add(&grants, u->grant[i].text, u->grant[i].rights, !group));
+	return ST_OK;
+}
+
+/* REQUIRES a read. A group that is switched off or no longer valid gives nothing. */
+static Status
+add_groups(Snapshot *s, const User *u)
+{
+	static User group;
+	uint8_t key[USER_KEY_MAX];
+	Entry e;
+
+	for (int i = 0; i < u->grants; i++) {
+		Status st;
+
+		if (u->grant[i].kind != GRANT_GROUP)
+			continue;
+		st = kvstore_get(s, user_key(u->grant[i].text, key), &e);
+		if (st == ST_NOT_FOUND)
+			continue;
+		KV_TRY(st);
+		KV_TRY(user_decode(e.value, &group));
+		if ((group.flags & USER_DISABLED) != 0 || login_time_is_over(group.until_ms))
+			continue;
+		rights.until_ms = login_earlier_end(rights.until_ms, group.until_ms);
+		KV_TRY(add_grants(&group, true));
+	}
+	return ST_OK;
+}
+
+static Status
+read_user(Snapshot *s, const Identity *who, CheckedLogin *login)
+{
+	KV_TRY(login_check(s, who, login));
+	rights.until_ms = login->until_ms;
+	KV_TRY(add_grants(&login->user, false));
+	return add_groups(s, &login->user);
+}
+
+/* What the grants add up to. */
+static Status
+settle(void)
+{
+	const GrantRange *r;
+
+	KV_TRY(grants_settle(&grants));
+	if ((rights.cluster & RIGHT_ADMIN) != 0) {
+		rights.cluster = RIGHTS_ALL & ~(unsigned) RIGHTS_OF_KEYS;
+		rights.all = RIGHTS_OF_KEYS;
+	} else if (grants_ranges(&grants, &r) == 1)
+		rights.all = r->rights;
+	return ST_OK;
+}
+
+static Status
+allow_all(void)
+{
+	rights.cluster = RIGHT_ADMIN;
+	return settle();
+}
+
+/* Not within a read. */
+static Status
+read_rights(const Identity *who)
+{
+	static CheckedLogin login;
+	Snapshot s;
+	Status st;
+
+	if (who->login == LOGIN_HOUSE || strcmp(who->user, USER_HOUSE) == 0 ||
+		(who->login == LOGIN_NODE && who->user[0] == '\0'))
+		return allow_all();
+	if (who->login == LOGIN_NONE) {
+		KV_TRY(users_ask_login(who) ? users_refuse() : users_known());
+		return allow_all();
+	}
+	kvstore_begin_read(&s, 0);
+	st = read_user(&s, who, &login);
+	kvstore_end_read();
+	buf_free(&login.stored);
+	return st == ST_OK ? settle() : st;
+}
+
+static void
+renew_glance(void)
+{
+	rights.glance = NO_GLANCE;
+	if ((rights.all & RIGHT_READ) != 0)
+		set_glance(slice_of(NULL, 0));
+}
+
+void
+rights_renew(void)
+{
+	uint64_t looked = judged_number(), number = access_number();
+	Status st = ST_OK;
+
+	/* Reads do not nest: within one what was true when it began counts. */
+	if (epoch_pinned())
+		return;
+	if (number == rights.number && !login_time_is_over(rights.until_ms)) {
+		rights.looked = looked;
+		if (rights.until_ms == 0)
+			rights.fresh = looked;
+		rights.reads = rights.writes = (KeySpan){ 0 }; /* keys may begin with their slots now */
+		renew_glance();
+		return;
+	}
+	rights = (Rights){ .number = number, .looked = looked, .fresh = RIGHTS_UNKNOWN, .glance = NO_GLANCE };
+	grants_clear(&grants);
+	if (number != 0 && kvstore_applied() <= number)
+		st = kvstore_wait_applied(number, WAIT_MS);
+	if (st == ST_OK)
+		st = read_rights(identity());
+	refused = ST_OK;
+	if (st != ST_OK)
+		refuse(st, status_detail());
+	if (st != ST_OK && st != ST_DENIED && st != ST_LOGIN_NEEDED)
+		rights.number = RIGHTS_UNKNOWN; /* it could not be read: the next one tries again */
+	else if (rights.until_ms == 0)
+		rights.fresh = looked;
+	renew_glance();
+}
+
+void
+rights_forget(void)
+{
+	rights.number = rights.looked = rights.fresh = RIGHTS_UNKNOWN;
+	refuse(ST_DENIED, "it is not known yet what this client may do");
+}
+
+void
+rights_reload(void)
+{
+	rights.fresh = RIGHTS_UNKNOWN;
+	rights.glance = NO_GLANCE;
+}
+
+Status
+rights_login_valid(void)
+{
+	rights_look();
+	return !RIGHTS_JUDGED || refused == ST_OK ? ST_OK : status_fail(refused, "%s", why);
+}
+
+Status
+rights_change_own(bool may)
+{
+	own_user = may && refused == ST_OK;
+	return may && refused != ST_OK ? status_fail(refused, "%s", why) : ST_OK;
+}
+
+static bool
+is_own_user(Slice key)
+{
+	uint8_t own[USER_KEY_MAX];
+
+	return own_user && slice_eq(key, user_key(slice_str(identity()->user), own));
+}
+
+/* ---- judging ---------------------------------------------------------------- */
+
+static const char *
+who_is_it(void)
+{
+	return identity()->user;
+}
+
+/* range NULL: there are no grants. */
+static Status
+denied(const GrantRange *range, unsigned wanted, const char *what)
+{
+	bool granted = range != NULL && range->prefix >= 0;
+	const char *word =
+		(wanted & RIGHT_WRITE) == 0 || (granted && (range->rights & RIGHT_WRITE) != 0) ? "read" : "write";
+	Slice prefix;
+	Buf shown = { 0 };
+	Status st;
+
+	if (refused != ST_OK)
+		return status_fail(refused, "%s", why);
+	if (!granted)
+		return status_fail(ST_DENIED, "user %s may not %s %s: no grant has its prefix", who_is_it(), word,
+						   what);
+	prefix = grants_prefix(&grants, range);
+	st = escape_text(&shown, slice_of(prefix.data, prefix.len < SHOWN_MAX ? prefix.len : SHOWN_MAX));
+	if (st == ST_OK)
+		st = buf_append(&shown, "", 1);
+	if (st == ST_OK)
+		st = status_fail(ST_DENIED, "user %s may not %s %s: the grant for \"%s\" is %s", who_is_it(), word,
+						 what, (const char *) shown.data, user_letters(range->rights));
+	buf_free(&shown);
+	return st;
+}
+
+Status
+rights_judge_key(Slice internal, unsigned wanted)
+{
+	const GrantRange *r = grants_find(&grants, op_key_given(internal));
+
+	if (r == NULL || (r->rights & wanted) != wanted)
+		return denied(r, wanted, "this key");
+	if (internal.data[0] == KEYSPACE_SYSTEM || shard_is_hashed())
+		return ST_OK;
+	if ((r->rights & RIGHT_READ) != 0) {
+		Slice prefix;
+
+		rights.reads = grants_span(&grants, r, internal.data[0]);
+		if (internal.data[0] == KEYSPACE_USER && grants_whole(&grants, r, &prefix))
+			set_glance(prefix);
+	}
+	if (r->rights == RIGHTS_OF_KEYS)
+		rights.writes = grants_span(&grants, r, internal.data[0]);
+	return ST_OK;
+}
+
+/* All keys from start on, before end. */
+static Status
+judge_span(Slice start, Slice end, bool unbounded, unsigned wanted)
+{
+	const GrantRange *all, *r = grants_find(&grants, start);
+	size_t n = grants_ranges(&grants, &all);
+
+	if (r == NULL)
+		return denied(NULL, wanted, "all of this range");
+	do {
+		if ((r->rights & wanted) != wanted)
+			return denied(r, wanted, "all of this range");
+		r++;
+	} while (r < all + n && (unbounded || slice_cmp(grants_start(&grants, r), end) < 0));
+	return ST_OK;
+}
+
+Status
+rights_judge_range(const KeyRange *range, unsigned wanted)
+{
+	if (range->places && shard_is_hashed()) /* keys of all kinds are between any two places */
+		return judge_span(slice_of(NULL, 0), slice_of(NULL, 0), true, wanted);
+	return judge_span(range->start, range->end, range->unbounded, wanted);
+}
+
+Status
+rights_next_span(Buf *from, Slice to, bool unbounded, Buf *end, bool *last, bool *found)
+{
+	const GrantRange *r = grants_find(&grants, slice_buf(from)), *first = r, *stop;
+	size_t n = grants_ranges(&grants, &stop);
+
+	stop += n;
+	*found = false;
+	while (r != NULL && r < stop && (r->rights & RIGHT_READ) == 0)
+		r++;
+	if (r == NULL || r == stop)
+		return ST_OK;
+	if (r != first)
+		KV_TRY(buf_set(from, grants_start(&grants, r)));
+	if (!unbounded && slice_cmp(slice_buf(from), to) >= 0)
+		return ST_OK;
+	*found = true;
+	while (r < stop && (r->rights & RIGHT_READ) != 0)
+		r++;
+	*last = unbounded && r == stop;
+	if (*last)
+		return ST_OK;
+	return buf_set(end, r < stop && (unbounded || slice_cmp(grants_start(&grants, r), to) < 0)
+							? grants_start(&grants, r)
+							: to);
+}
+
+static Status
+judge_deleted(const Op *op)
+{
+	size_t before = op_key_before();
+	Slice none = slice_of(NULL, 0);
+	bool unbounded = op->value.len <= before;
+
+	return judge_span(op->key.len > before ? op_key_given(op->key) : none,
+					  unbounded ? none : op_key_given(op->value), unbounded, RIGHT_WRITE);
+}
+
+Status
+rights_judge_op(const Op *op)
+{
+	unsigned wanted = op->kind == OP_CHECK ? RIGHT_READ : RIGHT_WRITE;
+
+	if (op->key.data[0] == KEYSPACE_SYSTEM)
+		return op->kind == OP_CHECK || !access_is_about(op->key) || is_own_user(op->key)
+				   ? ST_OK
+				   : rights_command(ACCESS_ADMIN, "user");
+	if ((rights.all & RIGHTS_OF_KEYS) == RIGHTS_OF_KEYS)
+		return ST_OK;
+	if (op->kind == OP_DELETE_RANGE)
+		return judge_deleted(op);
+	/* Who is told whether a condition held, or what came out, learns what is there. */
+	if (op->condition != COND_NONE || op->kind == OP_INCR || op->kind == OP_TOUCH)
+		wanted |= RIGHT_READ;
+	return rights_judge_key(op->key, wanted);
+}
+
+Status
+rights_command(Access access, const char *name)
+{
+	static const struct {
+		unsigned right;
+		const char *word;
+	} asks[] = { [ACCESS_UNKNOWN] = { RIGHT_ADMIN, "admin" },
+				 [ACCESS_MONITOR] = { RIGHT_MONITOR, "monitor" },
+				 [ACCESS_BACKUP] = { RIGHT_BACKUP, "backup" },
+				 [ACCESS_ADMIN] = { RIGHT_ADMIN, "admin" } };
+	const GrantRange *r;
+	size_t n;
+	bool writer;
+
+	if (access == ACCESS_FREE || access == ACCESS_KEYS || access == ACCESS_OWN)
+		return ST_OK;
+	rights_look();
+	n = grants_ranges(&grants, &r);
+	writer = (rights.all & RIGHT_WRITE) != 0;
+	for (size_t i = 0; i < n && access == ACCESS_WRITER; i++)
+		writer |= (r[i].rights & RIGHT_WRITE) != 0;
+	if (access == ACCESS_WRITER ? writer : (rights.cluster & asks[access].right) != 0)
+		return ST_OK;
+	if (refused != ST_OK)
+		return status_fail(refused, "%s", why);
+	if (access == ACCESS_WRITER)
+		return status_fail(ST_DENIED, "user %s may not write anything (%s)", who_is_it(), name);
+	return status_fail(ST_DENIED, "%s needs the right %s, which user %s does not have", name,
+					   asks[access].word, who_is_it());
+}

@@ -1,0 +1,68 @@
+/*
+ * key.c - clients' keys as the engine has them, and back.
+ */
+#include "backend/key.h"
+#include "storage/range.h"
+
+Status
+op_check_key(Slice key)
+{
+	if (key.len == 0)
+		return status_fail(ST_BAD_REQUEST, "a key has at least 1 byte");
+	if (key.len > op_key_max())
+		return status_fail(ST_KEY_TOO_LARGE, "a key has at most %zu bytes, this one %zu", op_key_max(),
+						   key.len);
+	return ST_OK;
+}
+
+Slice
+op_key_hashed(Slice key, uint8_t keyspace)
+{
+	union {
+		const uint8_t *in;
+		uint8_t *out;
+	} before = { key.data - OP_KEY_ROOM };
+
+	(void) shard_place_prefix(PLACEMENT_HASHED, key, before.out + 1);
+	before.out[0] = keyspace;
+	return slice_of(before.in, key.len + OP_KEY_ROOM);
+}
+
+/* The same with the slot of others. */
+static Slice
+with_slot(Slice key, uint16_t slot)
+{
+	union {
+		const uint8_t *in;
+		uint8_t *out;
+	} before = { key.data - OP_KEY_ROOM };
+
+	before.out[0] = KEYSPACE_USER;
+	before.out[1] = (uint8_t) (slot >> 8);
+	before.out[2] = (uint8_t) slot;
+	return slice_of(before.in, key.len + OP_KEY_ROOM);
+}
+
+Status
+op_range_in_place(Slice start, Slice end, bool unbounded, Slice *first, Slice *last)
+{
+	uint16_t slot;
+
+	*last = range_user_end();
+	if (!shard_is_hashed()) {
+		*first = op_key_in_place(start);
+		if (!unbounded)
+			*last = op_key_in_place(end);
+		return ST_OK;
+	}
+	if (unbounded && (start.len == 0 || (start.len == 1 && start.data[0] == 0))) {
+		*first = op_key_plain(slice_of(start.data, 0), KEYSPACE_USER);
+		return ST_OK;
+	}
+	if (!shard_range_slot(start, end, unbounded, &slot))
+		return status_fail(ST_BAD_REQUEST,
+						   "keys are hashed: a range is deleted within one {tag}, or all keys at once");
+	*first = with_slot(start, slot);
+	*last = with_slot(end, slot);
+	return ST_OK;
+}

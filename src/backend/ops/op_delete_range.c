@@ -1,0 +1,209 @@
+/*
+ * op_delete_range.c - one bounded step of deleting a range.
+ *
+ * A step reads the keys that are there, and deletes them in one record. Keys put into the range meanwhile stay:
+ * the step deletes what it found. Applying it reads nothing of the range.
+ *
+ * The answer tells how many keys went and where to go on, which a repeated step, meeting an emptier range, could not
+ * know. So a stamped step puts its answer into the session's slot (storage/session.h), and is answered from there.
+ */
+#include "backend/audit_keys.h"
+#include "ops_internal.h"
+#include "common/proto.h"
+#include "storage/session.h"
+
+/* Operations of a step: the record has room for the stamp and its answer too. */
+#define STEP_BODY_MAX                                                                                        \
+	(KV_RECORD_MAX - WAL_HEADER_SIZE - 8 - OP_HEADER_SIZE - SLOT_KEY_SIZE - 8 - SLOT_ANSWER_MAX)
+/* An answer as the slot keeps it: u64 deleted, u8 more, 7 bytes 0, start of the next step. */
+#define ANSWER_HEAD 16
+
+typedef struct Step {
+	const KeyRange *range;
+	const WriteOptions *options;
+	uint32_t limit;
+	uint32_t count; /* keys that it deletes */
+	Status refused; /* OK; else keys of the range are another shard's, and the step is noted, not done */
+	Buf ops, answer;
+} Step;
+
+/* May the key be written now? Not while its range is on its way to another shard, though it is read. */
+static Status
+judge_delete(const Op *op)
+{
+	WriteRun run = { 0 };
+	WriteRequest w = { 0 };
+
+	if (shard_number() == 0)
+		return ST_OK;
+	KV_TRY(shard_judge_op(&run, &w, op));
+	return run.singly ? status_fail(ST_BUSY, "keys of this range are moving to another shard, try again")
+					  : shard_judge_request(&w);
+}
+
+/* ScanVisit: encode a delete for each key found, up to the limit; the first key left over goes behind the answer. */
+static Status
+add_delete(Client *c, void *arg, const Entry *e, bool *stop)
+{
+	Step *step = arg;
+	Op op = { .kind = OP_DELETE, .key = e->key };
+
+	(void) c;
+	*stop = step->count == step->limit || step->ops.len + op_encoded_size(&op) > STEP_BODY_MAX;
+	if (*stop)
+		return buf_append_slice(&step->answer, op_key_given(e->key));
+	if (step->count > 0 || step->options->stamped)
+		op.flags = OP_GROUPED;
+	KV_TRY(judge_delete(&op));
+	step->count++;
+	return op_encode(&step->ops, &op);
+}
+
+/* The operations of one step, and the answer to it as far as it is known before. */
+static Status
+make_step(Client *c, Step *step)
+{
+	uint8_t head[ANSWER_HEAD] = { 0 };
+	KeyRange range = *step->range;
+	ScanEnd end;
+	Status st;
+
+	range.noted = true;
+	KV_TRY(buf_append(&step->answer, head, sizeof head));
+	kvstore_begin_read(&c->snapshot, 0);
+	st = op_scan(c, &range, false, true, add_delete, step, &end);
+	kvstore_end_read();
+	KV_TRY(st);
+	if (end == SCAN_PAUSED) /* the last one looked at: it has gone, or goes now */
+		KV_TRY(buf_append_slice(&step->answer, op_key_at_place(slice_buf(&c->key))));
+	put_u64(step->answer.data, step->count);
+	step->answer.data[8] = step->answer.len > ANSWER_HEAD;
+	return ST_OK;
+}
+
+/* The step is done by now: that there is no memory to say so must not say that it was not. */
+static Status
+tell(Client *c, uint64_t version, Slice answer, DeletedRange *out)
+{
+	if (buf_set(&c->key, slice_of(answer.data + ANSWER_HEAD, answer.len - ANSWER_HEAD)) != ST_OK)
+		return status_prefix(ST_OUTCOME_UNKNOWN, "the step is done, but its answer is lost");
+	*out = (DeletedRange){ .version = shard_version(version),
+						   .deleted = get_u64(answer.data),
+						   .more = answer.data[8] != 0,
+						   .next = slice_buf(&c->key) };
+	return ST_OK;
+}
+
+static Status
+write_step(Client *c, Step *step, uint32_t generation, DeletedRange *out)
+{
+	const WriteOptions *o = step->options;
+	uint64_t version = 0;
+
+	if (step->count > 0)
+		KV_TRY(kvstore_write(generation, &step->ops, step->count, o->ack, o->timeout_ms, true, &version));
+	if (o->ack != ACK_QUORUM)
+		c->own_version = version;
+	return tell(c, o->ack == ACK_QUORUM ? version : 0, slice_buf(&step->answer), out);
+}
+
+/* The answer that the slot keeps: of this step, or of the same one when it was done before. */
+static Status
+tell_from_slot(Client *c, const Step *step, uint64_t version, DeletedRange *out)
+{
+	const WriteOptions *o = step->options;
+	Snapshot snapshot;
+	SlotValue slot;
+	uint64_t done;
+	Status st;
+
+	kvstore_begin_own_read(&snapshot);
+	st = kvstore_stamp_outcome(o->session, o->serial, version, &slot, &done);
+	if (st == ST_OK && slot.status == ST_WRONG_SHARD)
+		st = step->refused != ST_OK ? shard_refusal(step->refused) : shard_was_wrong();
+	else if (st == ST_OK && slot.answer.len < ANSWER_HEAD)
+		st = status_fail(ST_BAD_REQUEST, "serial %llu was used for another command",
+						 (unsigned long long) o->serial);
+	else if (st != ST_OK && st != ST_SESSION_EXPIRED)
+		st = status_prefix(ST_OUTCOME_UNKNOWN, "cannot read the outcome");
+	if (st == ST_OK)
+		st = tell(c, get_u64(slot.answer.data) > 0 ? done + 1 : 0, slot.answer, out);
+	kvstore_end_read();
+	return st;
+}
+
+/* A stamped step is written also when it deletes nothing: the one it may repeat did. */
+static Status
+write_stamped_step(Client *c, Step *step, uint32_t generation, DeletedRange *out)
+{
+	const WriteOptions *o = step->options;
+	Buf body = { 0 };
+	uint64_t version = 0;
+	Status st = session_encode_stamp(&body, o->session, o->serial, slice_buf(&step->answer));
+
+	if (st == ST_OK)
+		st = buf_append_slice(&body, slice_buf(&step->ops));
+	if (st == ST_OK) {
+		op_header_refuse(body.data, step->refused != ST_OK);
+		kvstore_hold();
+		st = kvstore_write(generation, &body, step->count + 1, ACK_QUORUM, o->timeout_ms, true, &version);
+		if (st == ST_OK)
+			st = tell_from_slot(c, step, version, out);
+		kvstore_release();
+	}
+	buf_free(&body);
+	return st;
+}
+
+static Status
+delete_step(Client *c, const KeyRange *range, uint32_t limit, const WriteOptions *o, DeletedRange *out)
+{
+	Step step = { .range = range, .options = o, .limit = limit };
+	uint32_t generation = wal_generation();
+	uint64_t looked;
+	Status st;
+
+	if (limit == 0 || limit > PROTO_DELETE_STEP)
+		step.limit = PROTO_DELETE_STEP;
+	if (!replstate_may_lead())
+		return replstate_not_leader();
+	KV_TRY(kvstore_wait_gate(generation, o->timeout_ms));
+	looked = rights_look();
+	KV_TRY(rights_range(range, RIGHT_WRITE));
+	if (shard_number() != 0) {
+		shard_unfreeze(generation); /* the last try may have met a range that leaves */
+		looked = rights_look();
+		KV_TRY(rights_range(range, RIGHT_WRITE));
+	}
+	wal_fence = (WalFence){ judged_word, looked };
+	st = make_step(c, &step);
+	if ((st == ST_WRONG_SHARD || st == ST_CROSS_SHARD) && o->stamped && kvstore_session_is_own(o->session)) {
+		step.refused = st; /* it may have been done before (storage/session.h) */
+		step.count = 0;
+		buf_clear(&step.ops);
+		step.answer.len = ANSWER_HEAD;
+		st = ST_OK;
+	}
+	if (st == ST_OK)
+		st = o->stamped ? write_stamped_step(c, &step, generation, out)
+						: write_step(c, &step, generation, out);
+	if (st == ST_WRONG_SHARD && judged_number() != wal_fence.value)
+		st = status_fail(ST_BUSY, "what this shard has, or who may write, is changing, try again");
+	wal_fence.word = NULL;
+	buf_free(&step.ops);
+	buf_free(&step.answer);
+	return st;
+}
+
+Status
+op_delete_range(Client *c, const KeyRange *range, uint32_t limit, const WriteOptions *o, DeletedRange *out)
+{
+	WriteOptions checked = *o;
+	Status st = o->stamped ? op_session_check(&checked.session, o->timeout_ms) : ST_OK;
+
+	if (st == ST_OK)
+		st = delete_step(c, range, limit, &checked, out);
+	if (audit_keys_on())
+		audit_range("delete range", range, st);
+	return st;
+}

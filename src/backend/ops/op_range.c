@@ -1,0 +1,460 @@
+/*
+ * op_range.c - reads of a range: its entries, their number, and about how many there are.
+ *
+ * All are bounded in the work done (kvstore_scan_next()), so that no request keeps a pin for long.
+ */
+#include "backend/audit_keys.h"
+#include "backend/shards.h"
+#include "ops_internal.h"
+#include "storage/range.h"
+#include "txn_walk.h"
+
+/* For an estimate of some keys of each slot, so many keys of so many slots are looked at. */
+#define SAMPLE_SLOTS 128
+#define SAMPLE_KEYS 8
+
+/* A range in internal keys: [first, last). */
+typedef struct Bounds {
+	Buf first, last;
+	bool slots; /* of each slot only the keys that the client's range has */
+	bool all_slots;
+} Bounds;
+
+static void
+bounds_free(Bounds *b)
+{
+	buf_free(&b->first);
+	buf_free(&b->last);
+}
+
+/* No upper end means the end of the keyspace. before: the slot, or nothing. */
+static Status
+put_bounds(const KeyRange *range, uint8_t space, Slice before, Bounds *b)
+{
+	static const uint8_t zero = 0;
+
+	KV_TRY(buf_append(&b->first, &space, 1));
+	KV_TRY(buf_append_slice(&b->first, before));
+	KV_TRY(buf_append_slice(&b->first, range->start));
+	if (range->after_start)
+		KV_TRY(buf_append(&b->first, &zero, 1)); /* the next possible key */
+	if (range->unbounded)
+		return buf_append_slice(&b->last, range_space_end(space));
+	KV_TRY(buf_append(&b->last, &space, 1));
+	KV_TRY(buf_append_slice(&b->last, before));
+	return buf_append_slice(&b->last, range->end);
+}
+
+/* Leave out what an earlier walk has done. */
+static Status
+go_on(const KeyRange *range, uint8_t space, bool reverse, Bounds *b)
+{
+	Buf from = { 0 }, *bound = reverse ? &b->last : &b->first;
+	Status st = buf_append(&from, &space, 1);
+
+	if (st == ST_OK)
+		st = buf_append_slice(&from, range->from);
+	if (st == ST_OK && !reverse && range->after_from)
+		st = buf_append(&from, "", 1);
+	if (st == ST_OK && (slice_cmp(slice_buf(&from), slice_buf(bound)) < 0) == reverse)
+		st = buf_set(bound, slice_buf(&from));
+	buf_free(&from);
+	return st;
+}
+
+/* The first place of a slot, as an internal key; behind the last one: the end of the keyspace. */
+static Status
+set_slot(Buf *to, uint8_t space, uint32_t slot)
+{
+	uint8_t begin[OP_KEY_ROOM] = { space, (uint8_t) (slot >> 8), (uint8_t) slot };
+
+	return buf_set(to, slot < SHARD_SLOTS ? slice_of(begin, sizeof begin) : range_space_end(space));
+}
+
+/* Keys of several slots, each of which has a part of the range. */
+static Status
+put_slots(const KeyRange *range, uint8_t space, Bounds *b)
+{
+	uint32_t last = range->some_slots ? range->last_slot : SHARD_SLOTS - 1;
+
+	b->slots = range->start.len > 0 || !range->unbounded;
+	b->all_slots = !range->some_slots;
+	KV_TRY(set_slot(&b->first, space, range->some_slots ? range->first_slot : 0));
+	return set_slot(&b->last, space, last + 1);
+}
+
+/* Whatever comes of it, free it. */
+static Status
+bounds_of(const KeyRange *range, bool reverse, Bounds *b)
+{
+	uint8_t space = range->space != 0 ? range->space : KEYSPACE_USER, prefix[SHARD_PLACE_PREFIX];
+	uint16_t slot;
+
+	*b = (Bounds){ 0 };
+	if (range->places || !shard_is_hashed()) {
+		KV_TRY(put_bounds(range, space, slice_of(NULL, 0), b));
+	} else if (shard_range_slot(range->start, range->end, range->unbounded, &slot)) {
+		prefix[0] = (uint8_t) (slot >> 8);
+		prefix[1] = (uint8_t) slot;
+		KV_TRY(put_bounds(range, space, slice_of(prefix, sizeof prefix), b));
+	} else {
+		KV_TRY(put_slots(range, space, b));
+	}
+	return range->from.len > 0 ? go_on(range, space, reverse, b) : ST_OK;
+}
+
+/* ---- what a walk leaves out ------------------------------------------------- */
+
+/* In which slots, and of what shards, an entry may be that is visited. */
+typedef struct Sieve {
+	const KeyRange *range;
+	bool slots; /* Bounds.slots */
+	bool own;   /* only this shard's ranges */
+	bool reverse;
+	Buf next; /* where the walk goes on behind what it leaves out */
+} Sieve;
+
+/* Is the key before the client's range (-1), in it, or behind it (1)? */
+static int
+side_of(const KeyRange *r, Slice internal)
+{
+	Slice given = op_key_given(internal);
+	int at_start = slice_cmp(given, r->start);
+
+	if (at_start < 0 || (at_start == 0 && r->after_start))
+		return -1;
+	return !r->unbounded && slice_cmp(given, r->end) >= 0;
+}
+
+/* Does a slot's part of the client's range have this key? Else where it begins, or the next one. */
+static Status
+sieve_slot(Sieve *v, Slice key, bool *passes)
+{
+	const KeyRange *r = v->range;
+	int side = side_of(r, key);
+	bool high = side > 0;
+	uint32_t slot;
+
+	*passes = side == 0;
+	if (*passes)
+		return ST_OK;
+	slot = (uint32_t) key.data[1] << 8 | key.data[2];
+	KV_TRY(set_slot(&v->next, key.data[0], slot + (high && !v->reverse)));
+	if (v->reverse)
+		return high ? buf_append_slice(&v->next, r->end) : ST_OK;
+	KV_TRY(buf_append_slice(&v->next, r->start));
+	return r->after_start ? buf_append(&v->next, "", 1) : ST_OK;
+}
+
+static Status
+sieve(Client *c, Sieve *v, Slice key, bool *passes)
+{
+	*passes = true;
+	if (v->own)
+		KV_TRY(shard_pass(c, key, v->reverse, &v->next, passes));
+	return *passes && v->slots ? sieve_slot(v, key, passes) : ST_OK;
+}
+
+/* ---- walks ------------------------------------------------------------------ */
+
+/* A walk over what the client sees: in a transaction, its own writes are among it. */
+typedef struct Walk {
+	Scan *scan;
+	TxnWalk own; /* if there is a transaction */
+	Sieve sieve;
+} Walk;
+
+static void
+close_walk(Walk *w)
+{
+	txn_walk_close(&w->own);
+	buf_free(&w->sieve.next);
+	if (w->scan != NULL)
+		kvstore_scan_close(w->scan);
+}
+
+static bool
+only_own(const KeyRange *range)
+{
+	return range->own || shards_apart();
+}
+
+/* Is all of it this shard's, or does the caller want the part that is? */
+static Status
+judge_range(Client *c, const KeyRange *range, const Bounds *b)
+{
+	Status st;
+
+	if (shard_number() == 0 || slice_cmp(slice_buf(&b->first), slice_buf(&b->last)) >= 0)
+		return ST_OK;
+	if (only_own(range))
+		return shard_founded();
+	st = op_shard_read(c, slice_buf(&b->first), slice_buf(&b->last));
+	/* Nobody has all slots: to be sent on would lead round in a circle. */
+	if (st == ST_WRONG_SHARD && b->all_slots)
+		return status_fail(ST_CROSS_SHARD,
+						   "the range is on several shards: only keys with the same {tag} are on one");
+	return st;
+}
+
+static Status
+open_in(Client *c, const KeyRange *range, bool reverse, bool keys_only, Bounds *b, Walk *w)
+{
+	KV_TRY(rights_range(range, RIGHT_READ));
+	KV_TRY(bounds_of(range, reverse, b));
+	w->sieve = (Sieve){ .range = range, .slots = b->slots, .reverse = reverse };
+	w->sieve.own = only_own(range) && shard_number() != 0;
+	KV_TRY(judge_range(c, range, b));
+	KV_TRY(kvstore_scan_open(&c->snapshot, slice_buf(&b->first), slice_buf(&b->last), false, reverse, true,
+							 &w->scan));
+	if (keys_only)
+		kvstore_scan_keys_only(w->scan);
+	if (c->txn == NULL)
+		return ST_OK;
+	return txn_walk_open(&w->own, c->txn, w->scan, slice_buf(&b->first), slice_buf(&b->last), reverse);
+}
+
+/* Not OK: there is nothing to close. */
+static Status
+open_walk(Client *c, const KeyRange *range, bool reverse, bool keys_only, Walk *w)
+{
+	Bounds b = { 0 };
+	Status st;
+
+	*w = (Walk){ 0 };
+	st = open_in(c, range, reverse, keys_only, &b, w);
+	bounds_free(&b);
+	if (audit_keys_on() && !range->noted)
+		audit_range("read range", range, st);
+	if (st != ST_OK)
+		close_walk(w);
+	return st;
+}
+
+/* Past what the walk leaves out. A transaction's own writes stand in between: there it goes key by key. */
+static Status
+next_passing(Client *c, Walk *w, Entry *e)
+{
+	bool passes;
+
+	for (;;) {
+		KV_TRY(w->own.txn != NULL ? txn_walk_next(&w->own, e) : kvstore_scan_next(w->scan, e));
+		KV_TRY(sieve(c, &w->sieve, e->key, &passes));
+		if (passes)
+			return ST_OK;
+		if (w->own.txn == NULL)
+			KV_TRY(kvstore_scan_seek(w->scan, slice_buf(&w->sieve.next)));
+	}
+}
+
+static inline Status
+next_entry(Client *c, Walk *w, Entry *e)
+{
+	if (w->sieve.own || w->sieve.slots)
+		return next_passing(c, w, e);
+	return w->own.txn != NULL ? txn_walk_next(&w->own, e) : kvstore_scan_next(w->scan, e);
+}
+
+/* One scan or count may take several walks: see pass_hidden(). */
+typedef struct Rest {
+	KeyRange range; /* what is left of it */
+	Buf from;       /* of `range` */
+	bool goes_on;
+} Rest;
+
+/*
+ * The walk has paused at a key that is outside of the client's range, and that the client may not read. Its name must
+ * not be told as the place where to go on. So another walk begins at the next place that the range has.
+ */
+static Status
+pass_hidden(Walk *w, Slice key, Rest *rest)
+{
+	bool passes;
+
+	KV_TRY(sieve_slot(&w->sieve, key, &passes));
+	rest->goes_on = w->sieve.next.data[0] == key.data[0]; /* else that was the last slot */
+	KV_TRY(buf_set(&rest->from, op_key_place(slice_buf(&w->sieve.next))));
+	rest->range.from = slice_buf(&rest->from);
+	rest->range.after_from = false;
+	rest->range.noted = true;
+	return ST_OK;
+}
+
+/* The walk has come to its end, or has done what it may. */
+static Status
+tell_end(Client *c, Walk *w, Status st, Rest *rest, ScanEnd *end)
+{
+	Slice last;
+
+	*end = SCAN_DONE;
+	if (st != ST_BUSY)
+		return st == ST_NOT_FOUND ? ST_OK : st;
+	last = kvstore_scan_last(w->scan);
+	if (w->sieve.slots && side_of(&rest->range, last) != 0 && rights_key(last, RIGHT_READ) != ST_OK)
+		return pass_hidden(w, last, rest);
+	*end = SCAN_PAUSED;
+	return buf_set(&c->key, op_key_place(last));
+}
+
+/* After a walk has been closed: does another one follow? */
+static bool
+walks_on(Client *c, Status st, Rest *rest)
+{
+	bool goes_on = st == ST_OK && rest->goes_on;
+
+	rest->goes_on = false;
+	if (goes_on)
+		op_renew_read(c);
+	else
+		buf_free(&rest->from);
+	return goes_on;
+}
+
+static Status
+walk(Client *c, Walk *w, ScanVisit visit, void *arg, Rest *rest, ScanEnd *end)
+{
+	bool stop = false;
+	Entry e;
+	Status st;
+
+	while ((st = next_entry(c, w, &e)) == ST_OK) {
+		e.version = shard_version(e.version);
+		KV_TRY(visit(c, arg, &e, &stop));
+		if (stop) {
+			*end = SCAN_STOPPED;
+			return ST_OK;
+		}
+	}
+	return tell_end(c, w, st, rest, end);
+}
+
+Status
+op_scan(Client *c, const KeyRange *range, bool reverse, bool keys_only, ScanVisit visit, void *arg,
+		ScanEnd *end)
+{
+	Rest rest = { .range = *range };
+	Walk w;
+	Status st;
+
+	if (range->allowed && (rights.all & RIGHT_READ) == 0)
+		return op_scan_allowed(c, range, reverse, keys_only, visit, arg, end);
+	do {
+		st = open_walk(c, &rest.range, reverse, keys_only, &w);
+		if (st == ST_OK) {
+			st = walk(c, &w, visit, arg, &rest, end);
+			close_walk(&w);
+		}
+	} while (walks_on(c, st, &rest));
+	return st;
+}
+
+static Status
+count_keys(Client *c, Walk *w, uint32_t limit, uint64_t *count, Rest *rest, ScanEnd *end)
+{
+	Entry e;
+	Status st;
+
+	*end = SCAN_PAUSED;
+	for (; (st = next_entry(c, w, &e)) == ST_OK; (*count)++) {
+		if (*count >= limit)
+			return ST_OK;
+		if (*count + 1 == limit)
+			KV_TRY(buf_set(&c->key, op_key_place(e.key)));
+	}
+	return tell_end(c, w, st, rest, end);
+}
+
+Status
+op_count(Client *c, const KeyRange *range, uint32_t limit, uint64_t *count, ScanEnd *end)
+{
+	Rest rest = { .range = *range };
+	Walk w;
+	Status st;
+
+	if (range->allowed && (rights.all & RIGHT_READ) == 0)
+		return op_count_allowed(c, range, limit, count, end);
+	*count = 0;
+	do {
+		st = open_walk(c, &rest.range, false, true, &w);
+		if (st == ST_OK) {
+			st = count_keys(c, &w, limit, count, &rest, end);
+			close_walk(&w);
+		}
+	} while (walks_on(c, st, &rest));
+	return st;
+}
+
+/*
+ * Of the keys in all slots of the range, how many does the range itself have? Some keys are looked at, a few behind the
+ * beginning of each of a number of slots. Slots are computed from keys, so these are as good as any.
+ */
+static Status
+look_at_some(Client *c, const KeyRange *range, const Bounds *b, uint32_t *all, uint32_t *in)
+{
+	uint32_t first = range->some_slots ? range->first_slot : 0;
+	uint32_t n = (range->some_slots ? range->last_slot + 1u : SHARD_SLOTS) - first;
+	Status st = ST_OK;
+	Buf from = { 0 };
+
+	for (uint32_t i = 0; i < SAMPLE_SLOTS && st == ST_OK; i++) {
+		Scan *scan;
+		Entry e;
+
+		st = set_slot(&from, b->first.data[0], first + n * i / SAMPLE_SLOTS);
+		if (st == ST_OK)
+			st = kvstore_scan_open(&c->snapshot, slice_buf(&from), slice_buf(&b->last), false, false, true,
+								   &scan);
+		if (st != ST_OK)
+			break;
+		kvstore_scan_keys_only(scan);
+		for (int k = 0; k < SAMPLE_KEYS && (st = kvstore_scan_next(scan, &e)) == ST_OK; k++) {
+			++*all;
+			*in += side_of(range, e.key) == 0;
+		}
+		kvstore_scan_close(scan);
+		if (st == ST_NOT_FOUND || st == ST_BUSY)
+			st = ST_OK;
+	}
+	buf_free(&from);
+	return st;
+}
+
+static uint64_t
+part_of(uint64_t n, uint32_t in, uint32_t all)
+{
+	return all > 0 ? (uint64_t) ((double) n * in / all) : 0;
+}
+
+static Status
+narrow_estimate(Client *c, const KeyRange *range, const Bounds *b, EntrySum *sum)
+{
+	uint32_t all = 0, in = 0;
+
+	KV_TRY(look_at_some(c, range, b, &all, &in));
+	sum->entries = part_of(sum->entries, in, all);
+	sum->tombstones = part_of(sum->tombstones, in, all);
+	sum->bytes = part_of(sum->bytes, in, all);
+	sum->disk_bytes = part_of(sum->disk_bytes, in, all);
+	return ST_OK;
+}
+
+Status
+op_estimate(Client *c, const KeyRange *range, EntrySum *sum, uint32_t *cuts)
+{
+	Bounds b = { 0 };
+	Status st = rights_range(range, RIGHT_READ);
+
+	if (st == ST_OK)
+		st = bounds_of(range, false, &b);
+
+	if (st == ST_OK)
+		st = judge_range(c, range, &b);
+	if (st == ST_OK)
+		st = kvstore_estimate(slice_buf(&b.first), slice_buf(&b.last), false, sum, cuts);
+	if (st == ST_OK && b.slots)
+		st = narrow_estimate(c, range, &b, sum);
+	if (audit_keys_on())
+		audit_range("measure range", range, st);
+	bounds_free(&b);
+	return st;
+}

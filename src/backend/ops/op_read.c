@@ -1,0 +1,161 @@
+/*
+ * op_read.c - the read that consecutive requests share: how new it is, when it begins and ends. And reads of keys.
+ */
+#include "backend/ops.h"
+
+/* A follower that has not got a version by then, in a set of shards, has its leader say whose it is. */
+#define FOLLOWER_WAIT_MS 200
+#define FOLLOWER_LOOK_MS 20 /* a new base of versions may have come */
+
+/*
+ * In a set of shards the version may be another one's, which this shard never reaches. Who leads knows: it has applied
+ * whatever this shard has told to anybody before now.
+ */
+static Status
+reach_version(uint64_t version, const ReadOptions *o)
+{
+	int left = o->timeout_ms < FOLLOWER_WAIT_MS ? o->timeout_ms : FOLLOWER_WAIT_MS;
+
+	if (o->freshness == READ_LINEARIZABLE || kvstore_applied() > shard_position(version))
+		return ST_OK;
+	if (wal_generation_open(wal_generation()))
+		return replstate_read_barrier(o->timeout_ms);
+	for (; left > 0; left -= FOLLOWER_LOOK_MS)
+		if (kvstore_wait_applied(shard_position(version), FOLLOWER_LOOK_MS) == ST_OK)
+			return ST_OK;
+	return replstate_not_leader();
+}
+
+/* The position of a snapshot that clients name, which is the end of what it saw. */
+static Lsn
+snapshot_position(uint64_t snapshot)
+{
+	return snapshot == 0 ? 0 : shard_position(snapshot - 1) + 1;
+}
+
+/*
+ * Wait for what is asked: have applied at_least, this client's own writes, and the snapshot, if an older one is named:
+ * another node may have answered it, which was ahead. The leader has all there is, and waits for none.
+ */
+static __attribute__((noinline)) Status
+reach(const Client *c, const ReadOptions *o)
+{
+	uint64_t at = o->snapshot, at_least = o->at_least > c->told_version ? o->at_least : c->told_version;
+	bool shards = shard_number() != 0;
+
+	if (at > at_least + 1 && (shards || at <= wal_inserted() || !wal_generation_open(wal_generation())))
+		at_least = at - 1;
+	if (shards && at_least != 0) {
+		KV_TRY(reach_version(at_least, o));
+		at_least = 0;
+	}
+	if (at_least < c->own_version)
+		at_least = c->own_version;
+	if (at_least == 0 || kvstore_applied() > at_least)
+		return ST_OK;
+	return kvstore_wait_applied(at_least, o->timeout_ms);
+}
+
+/* Be the leader, if that is asked, and have what is asked: mostly nothing in particular. */
+static inline Status
+check_freshness(const Client *c, const ReadOptions *o)
+{
+	if (o->freshness == READ_LINEARIZABLE)
+		KV_TRY(replstate_read_barrier(o->timeout_ms));
+	return (o->snapshot | o->at_least | c->told_version | c->own_version) == 0 ? ST_OK : reach(c, o);
+}
+
+static Status
+start_read(Client *c, const ReadOptions *o)
+{
+	uint32_t generation = wal_generation();
+	uint64_t now = o->freshness == READ_LINEARIZABLE ? KVSTORE_ASK_CLOCK : 0;
+
+	op_end_read(c);
+	KV_TRY(check_freshness(c, o));
+	rights_look(); /* after the barrier: what was revoked before this read is known now */
+	/* Before the snapshot, which then holds at least what the lag is told of. An older one: not known. */
+	if (o->freshness == READ_LOCAL_TOLD)
+		c->read_lag_ms = o->snapshot == 0 ? replstate_lag_ms() : UINT32_MAX;
+	if (o->snapshot == 0)
+		kvstore_begin_read(&c->snapshot, now);
+	else
+		KV_TRY(kvstore_begin_read_at(&c->snapshot, now, snapshot_position(o->snapshot)));
+	c->reading = true;
+	/*
+	 * If this node was deposed between the barrier and the snapshot, it may have applied what the new leader has not
+	 * yet: a later read there could return older data than this one.
+	 */
+	if (o->freshness == READ_LINEARIZABLE && wal_generation() != generation) {
+		op_end_read(c);
+		return replstate_not_leader();
+	}
+	/* Only a read of now may serve the requests behind it, and only those that ask for the same freshness. */
+	c->shared_read = o->snapshot == 0;
+	c->read_freshness = o->freshness;
+	return ST_OK;
+}
+
+bool
+op_begin_read_at_once(Client *c)
+{
+	uint32_t generation = wal_generation();
+
+	if ((c->told_version | c->own_version) != 0 || !replstate_reads_at_once(generation))
+		return false;
+	kvstore_begin_read(&c->snapshot, KVSTORE_ASK_CLOCK);
+	c->reading = true;
+	c->shared_read = false;
+	c->read_freshness = READ_LINEARIZABLE;
+	/* Behind the snapshot, which holds no change that these do not tell of. The first one: as in start_read(). */
+	if (wal_generation() == generation && rights_are_fresh())
+		return true;
+	op_end_read(c);
+	return false;
+}
+
+/*
+ * All requests of a batch were received before the first of them was looked at, so before the barrier that the
+ * open read went through (rule R4). Its snapshot was taken after that and before any of them is answered: it is
+ * a linearizable answer to each of them, also if the lease has ended since.
+ */
+Status
+op_begin_read(Client *c, const ReadOptions *o)
+{
+	if (o->snapshot == 0 && c->reading && c->shared_read && c->read_freshness == o->freshness &&
+		o->at_least < c->snapshot.at && c->own_version < c->snapshot.at)
+		return ST_OK;
+	return start_read(c, o);
+}
+
+Status
+op_advance_time(Client *c)
+{
+	Status st;
+
+	op_await_range(c);
+	if (c->snapshot.now == KVSTORE_ASK_CLOCK) /* it was only the range that was waited for */
+		return ST_OK;
+	st = kvstore_advance_time(c->snapshot.now);
+	return st == ST_OK || st == ST_NOT_LEADER ? st : ST_BUSY;
+}
+
+Status
+op_get(Client *c, Slice key, Entry *e)
+{
+	Status st;
+
+	KV_TRY(op_check_key(key));
+	KV_TRY(buf_set(&c->key, slice_of("\0\0", OP_KEY_ROOM)));
+	KV_TRY(buf_append_slice(&c->key, key));
+	st = op_get_internal(c, op_key_in_place(slice_of(c->key.data + OP_KEY_ROOM, key.len)), e);
+	return st == ST_NOT_FOUND ? status_fail(st, "no such key") : st;
+}
+
+Status
+op_found(Client *c, Slice key, Status found, Entry *e)
+{
+	if (found == ST_NOT_FOUND)
+		return status_fail(found, "no such key");
+	return found == ST_OK ? ST_OK : op_get_internal(c, key, e);
+}

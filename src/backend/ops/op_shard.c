@@ -1,0 +1,423 @@
+/*
+ * op_shard.c - is this shard the one for it? Reads and writes are judged by the table of its ranges.
+ *
+ * Reads go by the table as of their snapshot: a process that slept between the two must not answer from a range that
+ * has been given away since, or is only half copied. Writes go by the newest table; the log's fence refuses what was
+ * judged by an older one (op_write.c).
+ */
+#include "backend/shards.h"
+#include "ops_internal.h"
+#include "common/process_local.h"
+#include "ipc/move_progress.h"
+#include "ipc/procslot.h"
+#include "port/clock.h"
+#include "storage/range.h"
+#include "storage/shard.h"
+
+#define ARRIVAL_MS 500    /* a read waits so long for a range that is about to arrive */
+#define SWITCH_MS 1000    /* longer ago, it may be that the other shard is not reached, and still has it */
+#define TABLE_NAP_US 1000 /* a range that leaves makes writes wait for some tens of milliseconds */
+
+static WrongShard wrong;
+static Cut wrong_start, wrong_end;
+
+const WrongShard *
+op_wrong_shard(void)
+{
+	return &wrong;
+}
+
+Slice
+op_shard_addresses(uint16_t shard)
+{
+	const ShardInfo *to = shard_map_shard(shards_map(), shard);
+
+	return to != NULL ? to->addresses : slice_of(NULL, 0);
+}
+
+Status
+shard_founded(void)
+{
+	return shard_number() != SHARD_AWAITED ? shards_serves()
+										   : status_fail(ST_STARTING, "this shard is being founded");
+}
+
+/* The table does not say who has it: the map does, as far as it is known here. */
+static void
+ask_map(const Ownership *o, Slice place)
+{
+	size_t n;
+	const ShardRange *r = shard_map_ranges(shards_map(), &n);
+
+	if (n == 0)
+		return;
+	r += shard_map_find(shards_map(), slice_of(NULL, 0), place);
+	if (r->shard == o->self)
+		return;
+	wrong.shard = r->shard;
+	wrong.move = r->move;
+}
+
+static void
+note_wrong(const Ownership *o, uint32_t at, Slice place)
+{
+	const OwnedRange *r = &o->range[at];
+
+	wrong = (WrongShard){ .move = r->move, .shard = r->other };
+	/* Not here yet: whoever is sent back has to follow when this very move sends him here again. */
+	if (r->state == RANGE_COMING)
+		wrong.move--;
+	if (shard_is_hashed() && place.len >= SHARD_PLACE_PREFIX)
+		wrong.slot = (uint16_t) (place.data[0] << 8 | place.data[1]);
+	if (wrong.shard == 0)
+		ask_map(o, place);
+	wrong_start = r->start;
+	wrong_end = at + 1 < o->n ? r[1].start : (Cut){ 0 };
+}
+
+Status
+op_wrong_range(Buf *out)
+{
+	KV_TRY(buf_append(out, &wrong_start.len, 1));
+	KV_TRY(buf_append(out, wrong_start.bytes, wrong_start.len));
+	KV_TRY(buf_append(out, &wrong_end.len, 1));
+	return buf_append(out, wrong_end.bytes, wrong_end.len);
+}
+
+static Status
+wrong_shard(void)
+{
+	if (wrong.shard == 0)
+		return status_fail(ST_WRONG_SHARD, "another shard has this key");
+	return status_fail(ST_WRONG_SHARD, "shard %u has this key", (unsigned) wrong.shard);
+}
+
+/* The move by which a range comes here that a request waits for; 0: it waits for one that leaves. */
+static CLIENT_STATE uint64_t awaited;
+static CLIENT_STATE uint64_t read_awaits; /* a read has met a range that comes by this move */
+
+bool
+shard_arrives(uint64_t move)
+{
+	MoveProgress p;
+
+	move_progress(&p);
+	return p.move == move && p.phase == MOVE_SWITCHES &&
+		   clock_mono_ns() < p.phase_ns + UINT64_C(1000000) * SWITCH_MS;
+}
+
+/* The ranges that [first, end) touches, internal keys; no end: only `first`. */
+static OwnershipVerdict
+judge(const Ownership *o, Slice first, Slice end, bool write)
+{
+	Slice none = slice_of(NULL, 0);
+	uint32_t from = ownership_find(o, none, slice_of(first.data + 1, first.len - 1)), to = from, at;
+	OwnershipVerdict v;
+
+	if (end.len == 1) { /* the end of the keyspace */
+		to = o->n - 1;
+	} else if (end.len > 1) {
+		Slice place = slice_of(end.data + 1, end.len - 1);
+
+		to = ownership_find(o, none, place);
+		if (to > from && slice_eq(slice_of(o->range[to].start.bytes, o->range[to].start.len), place))
+			to--; /* the end is not part of it */
+	}
+	v = ownership_judge(o, from, to, write, &at);
+	awaited = 0;
+	if (v != OWNERSHIP_ELSEWHERE)
+		return v;
+	note_wrong(o, at, slice_of(first.data + 1, first.len - 1));
+	if (o->range[at].state != RANGE_COMING || !shard_arrives(o->range[at].move))
+		return v;
+	awaited = o->range[at].move;
+	return OWNERSHIP_WAIT;
+}
+
+/* Further databases have no place: they stay where they are. */
+static bool
+has_place(Slice key)
+{
+	return key.data[0] == KEYSPACE_USER;
+}
+
+/* It was not here by the table as of a snapshot: is it now? */
+static bool
+has_come(const Ownership *then, Slice first, Slice end)
+{
+	uint64_t number;
+	const Ownership *now = shard_table(&number);
+
+	return now != then && judge(now, first, end, false) == OWNERSHIP_HERE;
+}
+
+Status
+op_shard_read(Client *c, Slice first, Slice end)
+{
+	const Ownership *o;
+
+	KV_TRY(shard_founded());
+	KV_TRY(shard_table_at(&c->snapshot, &o));
+	if (o == NULL || !has_place(first))
+		return ST_OK;
+	switch (judge(o, first, end, false)) {
+	case OWNERSHIP_WAIT:
+		read_awaits = awaited;
+		break;
+	case OWNERSHIP_ELSEWHERE:
+		if (!has_come(o, first, end))
+			return wrong_shard();
+		break;
+	case OWNERSHIP_HERE:
+		return ST_OK;
+	}
+	c->snapshot.time_behind = true; /* op_read_again() */
+	return wrong_shard();
+}
+
+void
+op_await_range(Client *c)
+{
+	uint64_t number = shard_number(), until = clock_mono_ns() + UINT64_C(1000000) * ARRIVAL_MS;
+
+	op_end_read(c);
+	while (read_awaits != 0 && shard_arrives(read_awaits) && shard_number() == number &&
+		   clock_mono_ns() < until)
+		procslot_sleep(procslot_prepare_sleep(), TABLE_NAP_US);
+	read_awaits = 0;
+}
+
+static Status
+look_up_judged(Client *c, Slice key, Status (*look_up)(Snapshot *s, Slice key, Entry *out), Entry *e)
+{
+	Status st = op_judge_read(c, key);
+
+	if (st == ST_OK)
+		st = look_up(&c->snapshot, key, e);
+	if (audit_keys_on())
+		audit_key_read(key, st);
+	if (st == ST_OK)
+		e->version = shard_version(e->version);
+	return st;
+}
+
+Status
+op_get_judged(Client *c, Slice key, Entry *e)
+{
+	return look_up_judged(c, key, kvstore_get, e);
+}
+
+Status
+op_peek_internal(Client *c, Slice key, Entry *e)
+{
+	return look_up_judged(c, key, kvstore_peek, e);
+}
+
+int
+op_get_many_judged(Client *c, const Slice *keys, int n, Entry *e, Status *found)
+{
+	n = kvstore_get_many(&c->snapshot, keys, n, e, found);
+	for (int i = 0; i < n; i++) {
+		Status st = op_judge_read(c, keys[i]);
+
+		if (st != ST_OK)
+			found[i] = st;
+		else if (found[i] == ST_OK)
+			e[i].version = shard_version(e[i].version);
+		/* Others are read by themselves. */
+		if (audit_keys_on() && (found[i] == ST_OK || found[i] == ST_NOT_FOUND))
+			audit_key_read(keys[i], found[i]);
+	}
+	return n;
+}
+
+/* A bound of a range as an internal key; the last range's end is the keyspace's. */
+static Status
+bound(const Ownership *o, uint32_t i, Buf *out)
+{
+	static const uint8_t user = KEYSPACE_USER;
+
+	if (i >= o->n)
+		return buf_set(out, range_user_end());
+	KV_TRY(buf_set(out, slice_of(&user, 1)));
+	return buf_append(out, o->range[i].start.bytes, o->range[i].start.len);
+}
+
+static bool
+is_read(const Ownership *o, uint32_t i)
+{
+	uint32_t at;
+
+	return ownership_judge(o, i, i, false, &at) != OWNERSHIP_ELSEWHERE;
+}
+
+Status
+op_next_own(Client *c, uint8_t space, uint32_t *i, Buf *first, Buf *last, bool *found)
+{
+	const Ownership *o;
+
+	KV_TRY(shard_founded());
+	KV_TRY(shard_table_at(&c->snapshot, &o));
+	if (o == NULL || space != KEYSPACE_USER) {
+		*found = *i == 0;
+		*i = 1;
+		KV_TRY(buf_set(first, slice_of(&space, 1)));
+		return buf_set(last, range_space_end(space));
+	}
+	while (*i < o->n && !is_read(o, *i))
+		++*i;
+	*found = *i < o->n;
+	if (!*found)
+		return ST_OK;
+	KV_TRY(bound(o, *i, first));
+	while (*i < o->n && is_read(o, *i))
+		++*i;
+	return bound(o, *i, last);
+}
+
+Status
+shard_pass(Client *c, Slice key, bool reverse, Buf *next, bool *passes)
+{
+	const Ownership *o;
+	uint32_t i;
+
+	*passes = true;
+	KV_TRY(shard_table_at(&c->snapshot, &o));
+	if (o == NULL || !has_place(key))
+		return ST_OK;
+	i = ownership_find(o, slice_of(NULL, 0), op_key_place(key));
+	*passes = is_read(o, i);
+	return *passes ? ST_OK : bound(o, reverse ? i : i + 1, next);
+}
+
+/* A connection may have selected its database before the second shard was added. */
+static Status
+check_database(const Op *op)
+{
+	if (op->key.data[0] == KEYSPACE_SYSTEM || op->kind == OP_DELETE || op->kind == OP_DELETE_RANGE ||
+		op->kind == OP_CHECK || shards_take_databases())
+		return ST_OK;
+	return status_fail(ST_BAD_REQUEST, "with several shards, keys can be stored only in database 0");
+}
+
+Status
+shard_judge_op(WriteRun *run, WriteRequest *w, const Op *op)
+{
+	uint64_t number;
+	const Ownership *o = shard_table(&number);
+
+	KV_TRY(shard_founded());
+	if (o == NULL)
+		return ST_OK;
+	if (!has_place(op->key))
+		return check_database(op);
+	switch (judge(o, op->key, op->kind == OP_DELETE_RANGE ? op->value : slice_of(NULL, 0), true)) {
+	case OWNERSHIP_ELSEWHERE:
+		w->elsewhere = true;
+		break;
+	case OWNERSHIP_WAIT:
+		run->singly = true;
+		w->here = true;
+		break;
+	case OWNERSHIP_HERE:
+		w->here = true;
+		break;
+	}
+	return ST_OK;
+}
+
+Status
+shard_judge_request(const WriteRequest *w)
+{
+	if (!w->elsewhere)
+		return ST_OK;
+	return shard_refusal(w->here ? ST_CROSS_SHARD : ST_WRONG_SHARD);
+}
+
+Status
+shard_refusal(Status judged)
+{
+	if (judged == ST_WRONG_SHARD)
+		return wrong_shard();
+	return status_fail(judged, "its keys are on several shards: only what one shard has can happen at once");
+}
+
+Status
+shard_was_wrong(void)
+{
+	wrong = (WrongShard){ 0 };
+	wrong_start = wrong_end = (Cut){ 0 };
+	return status_fail(ST_WRONG_SHARD,
+					   "the key was another shard's when this write came first: it was refused, and "
+					   "stays so; send it as a new one");
+}
+
+Status
+op_judge_keys(const Slice *keys, size_t n, size_t step)
+{
+	uint64_t number;
+	const Ownership *o = shard_table(&number);
+	WriteRequest all = { 0 };
+
+	KV_TRY(shard_founded());
+	for (size_t i = 0; o != NULL && i < n; i += step) {
+		uint8_t prefix[SHARD_PLACE_PREFIX];
+		size_t len = shard_place_prefix(o->placement, keys[i], prefix);
+		uint32_t at = ownership_find(o, slice_of(prefix, len), keys[i]), wrong_at;
+		bool here = ownership_judge(o, at, at, false, &wrong_at) == OWNERSHIP_HERE;
+
+		/* Also if this shard has both slots: the next move may part them. */
+		if (i > 0 && o->placement == PLACEMENT_HASHED && shard_slot(keys[i]) != shard_slot(keys[0]))
+			return shard_refusal(ST_CROSS_SHARD);
+		if (!here) {
+			note_wrong(o, at, slice_of(prefix, len));
+			read_awaits = o->range[at].state == RANGE_COMING ? o->range[at].move : 0;
+		}
+		all.here |= here;
+		all.elsewhere |= !here;
+	}
+	return shard_judge_request(&all);
+}
+
+bool
+op_has_databases(void)
+{
+	return shards_take_databases() || shards_have_database_keys();
+}
+
+void
+shard_unfreeze(uint32_t generation)
+{
+	WalFence fence = wal_fence; /* the request's, not this one's */
+
+	wal_fence.word = NULL;
+	(void) !kvstore_shard_unfreeze(generation, SHARD_FREEZE_MS);
+	wal_fence = fence;
+}
+
+Status
+shard_wait(uint32_t generation, uint64_t number, uint64_t deadline_ns)
+{
+	while (shard_number() == number && (awaited == 0 || shard_arrives(awaited))) {
+		if (clock_mono_ns() >= deadline_ns)
+			return status_fail(ST_TIMEOUT, "the key is moving to another shard, which takes too long");
+		if (awaited == 0)
+			shard_unfreeze(generation);
+		procslot_sleep(procslot_prepare_sleep(), TABLE_NAP_US);
+	}
+	return ST_OK;
+}
+
+void
+op_await_switch(Slice key)
+{
+	uint64_t number, until = clock_mono_ns() + UINT64_C(1000000) * ARRIVAL_MS;
+	const Ownership *o = shard_table(&number);
+	uint8_t prefix[SHARD_PLACE_PREFIX];
+	size_t len = o != NULL ? shard_place_prefix(o->placement, key, prefix) : 0;
+
+	awaited = 0;
+	while (o != NULL && o->range[ownership_find(o, slice_of(prefix, len), key)].state == RANGE_LEAVING &&
+		   shard_wait(wal_generation(), number, until) == ST_OK)
+		o = shard_table(&number);
+}

@@ -1,0 +1,567 @@
+/*
+ * op_write.c - consecutive writes of a drained batch become one log record, one wait, one set of answers.
+ *
+ * Plain writes need nothing but the record's LSN for their answers. What became of others is looked up
+ * (write_outcome.c); versions from before the insertion on are held meanwhile.
+ */
+#include "backend/audit_keys.h"
+#include "common/config.h"
+#include "common/kv_assert.h"
+#include "common/process_local.h"
+#include "ipc/delegate.h"
+#include "ipc/latency.h"
+#include "port/clock.h"
+#include "replication/replstate.h"
+#include "ops_internal.h"
+#include "storage/level.h"
+#include "storage/range.h"
+#include "storage/session.h"
+#include "txn_turn.h"
+
+/* A run of writes is committed at this size although more writes follow: bounds the log record of small ones. */
+#define WRITE_RUN_BYTES (1024 * 1024)
+/* Header and padding of the record around the run's body. */
+#define RUN_BODY_MAX (KV_RECORD_MAX - WAL_HEADER_SIZE - 8)
+/* An operation grows by what is put before its keys, at most two of them, when it enters the run. */
+#define OP_GROWTH (2 * OP_KEY_ROOM)
+
+static bool
+op_is_conditional(const Op *op)
+{
+	return op->condition != COND_NONE || op->kind == OP_INCR || op->kind == OP_TOUCH;
+}
+
+static void
+run_reset(WriteRun *run)
+{
+	buf_clear(&run->body);
+	buf_clear(&run->requests);
+	run->whole = 0;
+	run->ops = 0;
+	run->sum = (WriteSum){ .deletes_only = true };
+	run->conditional = false;
+	run->singly = false;
+	run->judged = shard_number(); /* before any of them is judged */
+}
+
+/* The request that is being added. */
+static WriteRequest *
+next_request(const WriteRun *run)
+{
+	return (WriteRequest *) (void *) (run->requests.data + run->requests.len);
+}
+
+bool
+op_write_fits(const Client *c, const WriteOptions *o, uint32_t count, size_t bytes)
+{
+	const WriteRun *run = &c->run;
+	uint32_t ops = count + o->stamped;
+
+	return run->ops == 0 || (run->ack == o->ack && run->ops + ops <= OP_RECORD_MAX &&
+							 run->sum.ranges <= OP_RANGES_MAX - KV_BATCH_RANGES_MAX &&
+							 run->whole + bytes + (size_t) ops * OP_GROWTH <= WRITE_RUN_BYTES);
+}
+
+Status
+op_write_begin(Client *c, const WriteOptions *o)
+{
+	WriteRun *run = &c->run;
+	WriteRequest *w;
+
+	if (run->ops == 0) {
+		run->looked = rights_look();
+		run_reset(run);
+	}
+	run->body.len = run->whole;
+	run->next = (WriteSum){ .deletes_only = true };
+	KV_TRY(buf_reserve(&run->requests, sizeof *w));
+	w = next_request(run);
+	*w = (WriteRequest){ .at = run->whole, .first = run->ops + o->stamped, .stamped = o->stamped };
+	w->separate = o->separate;
+	if (o->stamped) {
+		w->session = o->session;
+		w->serial = o->serial;
+		KV_TRY(op_session_check(&w->session, o->timeout_ms));
+		KV_TRY(session_encode_stamp(&run->body, w->session, o->serial, slice_of(NULL, 0)));
+	}
+	w->body_at = run->body.len;
+	return ST_OK;
+}
+
+static Status
+judge_op(const Op *op)
+{
+	Status st = rights_judge_op(op);
+
+	if (st != ST_OK && audit_keys_on())
+		audit_op(op, st);
+	return st;
+}
+
+/* Mostly a look tells that the client may do that. Of a range this is only the start. */
+static inline bool
+may_at_once(const Op *op)
+{
+	return rights_on_all(RIGHTS_OF_KEYS) || key_span_has(&rights.writes, op->key);
+}
+
+static Status
+check_level(const Op *op)
+{
+	if (kvstore_level_allows(op_level(op)))
+		return ST_OK;
+	if (!replstate_may_lead())
+		return replstate_not_leader(); /* which knows better */
+	return status_fail(ST_BUSY,
+					   "some members of the cluster do not know this operation yet: it can be used once "
+					   "all of them run this release");
+}
+
+Status
+op_write_add(Client *c, Op *op)
+{
+	WriteSum *sum = &c->run.next;
+	WriteRequest *w = next_request(&c->run);
+
+	if (!op_is_sound(op)) /* nodes stop at what they cannot apply */
+		return status_fail(ST_BAD_REQUEST, "an impossible operation (kind %d)", (int) op->kind);
+	if (!may_at_once(op))
+		KV_TRY(judge_op(op));
+	if (!kvstore_level_allows(LEVEL_NEWEST))
+		KV_TRY(check_level(op));
+	if ((w->count > 0 && !w->separate) || w->stamped)
+		op->flags |= OP_GROUPED;
+	w->count++;
+	w->conditional |= op_is_conditional(op);
+	if (c->run.judged != 0)
+		KV_TRY(shard_judge_op(&c->run, w, op));
+	sum->deletes_only &= op->kind == OP_DELETE || op->kind == OP_DELETE_RANGE || op->kind == OP_CHECK;
+	if (op->kind == OP_DELETE_RANGE) {
+		if (!rights_on_all(RIGHTS_OF_KEYS))
+			KV_TRY(judge_op(op));
+		sum->ranges++;
+		sum->range_bytes += op->key.len + op->value.len;
+	}
+	return op_encode(&c->run.body, op);
+}
+
+/* May the request that is being added be written at all? */
+static Status
+check_next(const WriteRun *run, bool conditional, Ack ack)
+{
+	const WriteSum *next = &run->next;
+
+	if (next->ranges > KV_BATCH_RANGES_MAX)
+		return status_fail(ST_BATCH_TOO_LARGE, "a batch deletes at most %d ranges, this one %u",
+						   KV_BATCH_RANGES_MAX, next->ranges);
+	if (next->ranges > 0)
+		KV_TRY(
+			kvstore_admit_ranges(run->sum.ranges + next->ranges, run->sum.range_bytes + next->range_bytes));
+	if (conditional && ack != ACK_QUORUM)
+		return status_fail(ST_BAD_REQUEST, "conditions and increments need ack 0 (quorum)");
+	if (run->body.len > RUN_BODY_MAX)
+		return status_fail(ST_BATCH_TOO_LARGE, "the operations take %zu bytes of log, more than %d",
+						   run->body.len, (int) RUN_BODY_MAX);
+	return ST_OK;
+}
+
+/*
+ * All of its operations are judged. A request that is stamped is written also when its keys are not here: this shard
+ * knows whether it was done before, and if not, notes that it is refused (storage/session.h).
+ */
+static Status
+refuse_request(const WriteRun *run, const WriteRequest *w)
+{
+	Status st = shard_judge_request(w);
+	bool noted = st != ST_OK && w->stamped && kvstore_session_is_own(w->session);
+
+	if (w->stamped)
+		op_header_refuse(run->body.data + w->at, noted);
+	return noted ? ST_OK : st;
+}
+
+Status
+op_write_end(Client *c, const WriteOptions *o, uint64_t tag)
+{
+	WriteRun *run = &c->run;
+	WriteRequest *w = next_request(run);
+
+	KV_TRY(check_next(run, w->conditional, o->ack));
+	if (w->elsewhere)
+		KV_TRY(refuse_request(run, w));
+	w->tag = tag;
+	if (run->ops == 0 || o->timeout_ms > run->timeout_ms)
+		run->timeout_ms = o->timeout_ms;
+	run->whole = run->body.len;
+	run->requests.len += sizeof *w;
+	run->ack = o->ack;
+	run->ops += w->count + w->stamped;
+	run->sum.ranges += run->next.ranges;
+	run->sum.range_bytes += run->next.range_bytes;
+	run->sum.deletes_only &= run->next.deletes_only;
+	run->conditional |= w->conditional || w->stamped;
+	return ST_OK;
+}
+
+/* ---- answers -------------------------------------------------------------- */
+
+/* Requests of a run that make one log record. */
+typedef struct Part {
+	size_t from, to; /* requests */
+	size_t at, end;  /* their bytes of the run's body */
+	uint32_t first;  /* operation */
+	uint32_t ops;
+} Part;
+
+/*
+ * From request `from` on: all of the run, unless values that are touched make its record too large (storage/op.h).
+ * False: the request that is all of *part is too large alone.
+ */
+static bool
+next_part(const WriteRun *run, size_t from, Part *part)
+{
+	const WriteRequest *all = (const WriteRequest *) (const void *) run->requests.data;
+	size_t n = run->requests.len / sizeof *all, size = 0;
+
+	*part = (Part){ .from = from, .at = all[from].at, .first = all[from].first - all[from].stamped };
+	for (part->to = from; part->to < n; part->to++) {
+		const WriteRequest *w = &all[part->to];
+		size_t end = part->to + 1 < n ? w[1].at : run->body.len, own = end - w->at + w->touched;
+
+		if (part->to > from && size + own > KV_RECORD_MAX)
+			break;
+		size += own;
+		part->end = end;
+		part->ops = w->first + w->count - part->first;
+	}
+	return size <= KV_RECORD_MAX;
+}
+
+/* What became of the keys that are audited. */
+static void
+note_request(const WriteRun *run, const WriteRequest *w, Status st)
+{
+	Reader reader = reader_of(run->body.data + w->body_at, run->body.len - w->body_at);
+	Op op;
+
+	for (uint32_t i = 0; i < w->count && op_decode(&reader, &op) == ST_OK; i++)
+		audit_op(&op, st);
+}
+
+/* As clients see them: until here they are positions. */
+static inline void
+tell_versions(WriteOutcome *out)
+{
+	if (shard_number() == 0)
+		return;
+	out->version = shard_version(out->version);
+	out->found_version = shard_version(out->found_version);
+}
+
+/* Have the requests of a part answered, which begins at `version` if it was written. */
+static Status
+answer_part(Client *c, const Part *part, Status st, uint64_t version)
+{
+	const WriteRequest *all = (const WriteRequest *) (const void *) c->run.requests.data;
+	bool read = c->run.conditional && st == ST_OK;
+	Snapshot snapshot;
+	Status result = ST_OK;
+	WriteOutcome out = { .status = st };
+
+	if (st == ST_NOT_LEADER)
+		(void) replstate_not_leader(); /* its text says where to go */
+	if (read)
+		kvstore_begin_own_read(&snapshot);
+	for (size_t i = part->from; i < part->to && result == ST_OK; i++) {
+		uint64_t own = version + (all[i].first - part->first);
+
+		if (read)
+			write_outcome(&c->run, &all[i], own, &out);
+		else if (st == ST_OK && c->run.ack == ACK_QUORUM)
+			out.version = own;
+		if (audit_keys_on())
+			note_request(&c->run, &all[i], out.status);
+		out.tag = all[i].tag;
+		if (c->run.outcome != NULL) {
+			if (out.status == ST_OK && c->run.look != NULL &&
+				c->run.look(c->run.look_arg, out.version) != ST_OK)
+				out.status = status_prefix(ST_OUTCOME_UNKNOWN, "it is done, but its results cannot be read");
+			tell_versions(&out);
+			*c->run.outcome = out;
+		} else {
+			tell_versions(&out);
+			result = c->protocol->answer_write(c, &out);
+		}
+	}
+	if (read)
+		kvstore_end_read();
+	return result;
+}
+
+/* The same for all requests of the run. */
+static Status
+answer_run(Client *c, Status st, uint64_t version)
+{
+	Part all = { .to = c->run.requests.len / sizeof(WriteRequest) };
+
+	return answer_part(c, &all, st, version);
+}
+
+/* Read before insertion what applying this operation will read. IO_ERROR: it can't be read. */
+static Status
+warm_up_op(Snapshot *snapshot, const Op *op, size_t *value)
+{
+	uint8_t key[SESSION_KEY_SIZE];
+	Entry e;
+	Status st;
+
+	*value = 0;
+	if (op->kind != OP_STAMP && !op_is_conditional(op))
+		return ST_OK;
+	st = (op->kind == OP_STAMP || op_needs_value(op) ? kvstore_get : kvstore_peek)(snapshot, op->key, &e);
+	if (st == ST_OK)
+		*value = e.value.len;
+	if (op->kind == OP_STAMP && st != ST_IO_ERROR)
+		st = kvstore_get(snapshot, session_key(session_of_slot(op->key), key), &e);
+	return st == ST_IO_ERROR ? st : ST_OK;
+}
+
+#define WARM_UP_RENEW 256
+
+/*
+ * Read the keys of conditional operations, and the slots of stamps, before they enter the log, so that applying
+ * them rarely waits for the disk. Notes how large the values are that requests touch.
+ */
+static void
+warm_up(WriteRun *run)
+{
+	WriteRequest *w = (WriteRequest *) (void *) run->requests.data;
+	Reader reader = reader_of(run->body.data, run->body.len);
+	size_t value, largest = 0; /* that the run itself has written so far: it may be what is touched */
+	Snapshot snapshot;
+	Op op;
+
+	kvstore_begin_read(&snapshot, 0);
+	for (uint32_t n = 1; reader_left(&reader) > 0 && op_decode(&reader, &op) == ST_OK; n++) {
+		if (n > w->first + w->count)
+			w++;
+		if (warm_up_op(&snapshot, &op, &value) != ST_OK)
+			break; /* the apply will meet it, and say so */
+		if (op.kind == OP_TOUCH) {
+			w->touches = true;
+			w->touched += value > largest ? value : largest;
+		} else if (op.value.len > largest && op.kind == OP_PUT)
+			largest = op.value.len;
+		if (n % WARM_UP_RENEW != 0)
+			continue;
+		kvstore_end_read(); /* no pin lasts as long as a slow disk takes for all of them */
+		kvstore_begin_read(&snapshot, 0);
+	}
+	kvstore_end_read();
+}
+
+/*
+ * Many clients: somebody is flushing already, or is going to. Insert, leave the answers to the WAL writer, go back to
+ * the socket. *done false: not possible here, nothing has happened.
+ */
+static Status
+delegate_run(Client *c, uint32_t generation, bool *done)
+{
+	size_t n = c->run.requests.len / sizeof(WriteRequest);
+	Lsn start, end;
+	Status st;
+
+	*done = false;
+	/*
+	 * Among others what was inserted may be cut off, and another leader's record applied at its position (rule P5). And
+	 * a version is told here before its record is applied: not while a new base may come first (rule M8).
+	 */
+	if (!wal_alone() || shard_rising())
+		return ST_OK;
+	if (c->run.conditional || c->run.ack != ACK_QUORUM || c->out.len > 0 || c->run.singly ||
+		conn_sealed_most(&c->conn, n * c->protocol->write_answer_max) > DELEGATE_REPLY_MAX ||
+		!kvstore_flush_comes() || !delegate_ready(&c->conn) || audit_keys_on()) /* whose lines come first */
+		return ST_OK;
+	st = kvstore_insert(generation, &c->run.body, c->run.ops, c->run.timeout_ms, c->run.sum.deletes_only,
+						&start, &end);
+	if (st == ST_WRONG_SHARD)
+		return ST_OK; /* they are judged again */
+	*done = true;
+	if (st != ST_OK)
+		return answer_run(c, st, 0);
+	KV_TRY(answer_run(c, ST_OK, start));
+	n = conn_seal(&c->conn, c->out.data, c->out.len, delegate_buffer());
+	if (n == 0)
+		return status_fail(ST_CLOSED, "the answer to a write could not be encrypted");
+	delegate_offer(n, end, generation);
+	count_bytes(0, c->out.len);
+	buf_clear(&c->out);
+	return ST_OK;
+}
+
+/* What it was judged by has changed: by the newest rights. */
+static Status
+judge_rights(WriteRun *run, const WriteRequest *w)
+{
+	Reader reader = reader_of(run->body.data + w->body_at, run->body.len - w->body_at);
+	Op op;
+
+	run->looked = rights_look();
+	for (uint32_t i = 0; i < w->count; i++) {
+		KV_TRY(op_decode(&reader, &op));
+		KV_TRY(rights_judge_op(&op));
+	}
+	return ST_OK;
+}
+
+/* Judge a request anew by the newest table, for as long as its range is on its way to another shard. */
+static Status
+judge_again(WriteRun *run, uint32_t generation, WriteRequest *w)
+{
+	uint64_t deadline_ns = clock_mono_ns() + (uint64_t) run->timeout_ms * 1000000;
+
+	/* The server became one of several shards, and its keys begin with their slots: those of the request do not. */
+	if (run->judged == 0 && shard_is_hashed())
+		return status_fail(ST_BUSY, "this server is just becoming a shard, try again");
+	for (;;) {
+		Reader reader = reader_of(run->body.data + w->body_at, run->body.len - w->body_at);
+		Op op;
+
+		KV_TRY(judge_rights(run, w));
+		run->judged = shard_number();
+		run->singly = w->here = w->elsewhere = false;
+		for (uint32_t i = 0; i < w->count && run->judged != 0; i++) {
+			KV_TRY(op_decode(&reader, &op));
+			KV_TRY(shard_judge_op(run, w, &op));
+		}
+		KV_TRY(refuse_request(run, w));
+		if (!run->singly)
+			return ST_OK;
+		KV_TRY(shard_wait(generation, run->judged, deadline_ns));
+	}
+}
+
+/* Ranges are moving: *part becomes its first request alone. False: that is not this shard's any more, as *st says. */
+static bool
+take_singly(WriteRun *run, uint32_t generation, size_t from, Part *part, Status *st)
+{
+	WriteRequest *w = (WriteRequest *) (void *) run->requests.data + from;
+
+	if (part->to > from + 1) {
+		part->to = from + 1;
+		part->end = w[1].at;
+		part->ops = w->count + w->stamped;
+	}
+	*st = judge_again(run, generation, w);
+	run->singly = true;
+	return *st == ST_OK;
+}
+
+/* Write the part that begins with request *from, wait, and have it answered; moves *from on. */
+static Status
+write_part(Client *c, uint32_t generation, size_t *from)
+{
+	static CLIENT_STATE unsigned measured;
+	uint64_t version = 0, began = 0;
+	Part part;
+	Buf body;
+	Status st, judged = ST_OK;
+
+	if (next_part(&c->run, *from, &part) &&
+		(!c->run.singly || take_singly(&c->run, generation, *from, &part, &judged))) {
+		body = (Buf){ .data = c->run.body.data + part.at, .len = part.end - part.at };
+		if (c->run.conditional)
+			kvstore_hold();
+		if (c->run.ack == ACK_QUORUM && measured++ % LATENCY_COMMIT_SAMPLE == 0)
+			began = clock_mono_ns();
+		wal_fence.value = c->run.looked;
+		st = kvstore_write(generation, &body, part.ops, c->run.ack, c->run.timeout_ms,
+						   c->run.sum.deletes_only, &version);
+		if (st == ST_WRONG_SHARD) { /* what they were judged by has changed, nothing was written */
+			kvstore_release();
+			c->run.singly = true;
+			return ST_OK;
+		}
+		if (began != 0 && st == ST_OK)
+			latency_add(LATENCY_COMMIT, clock_mono_ns() - began);
+		if (st == ST_OK && c->run.ack != ACK_QUORUM)
+			c->own_version = version;
+	} else if (judged != ST_OK)
+		st = judged;
+	else
+		st = status_fail(ST_BATCH_TOO_LARGE, "%s", write_reason(ST_BATCH_TOO_LARGE));
+	st = answer_part(c, &part, st, version);
+	kvstore_release();
+	*from = part.to;
+	return st;
+}
+
+/* A transaction insists on its turn (txn_turn.h): wait for it, if it is about a key of these. */
+static void
+heed_turns(const WriteRun *run)
+{
+	Reader reader = reader_of(run->body.data, run->body.len);
+	Op op;
+
+	while (reader_left(&reader) > 0 && op_decode(&reader, &op) == ST_OK)
+		if (op.kind != OP_STAMP)
+			turn_heed(op.key);
+}
+
+Status
+op_write_run(Client *c, bool last)
+{
+	uint32_t generation;
+	bool done = false;
+	Status st = ST_OK;
+
+	c->run.body.len = c->run.whole;
+	if (turns_insisted() && c->run.outcome == NULL) /* op_write_one(): it may be the one that insists */
+		heed_turns(&c->run);
+	generation = wal_generation();
+	if (!replstate_may_lead()) {
+		st = answer_run(c, ST_NOT_LEADER, 0);
+		run_reset(&c->run);
+		return st;
+	}
+	st = kvstore_wait_gate(generation, c->run.timeout_ms);
+	if (st != ST_OK) {
+		st = answer_run(c, st, 0);
+		run_reset(&c->run);
+		return st;
+	}
+	if (c->run.judged != 0 && shard_is_paced())
+		shard_slow_down(&c->run);
+	/* Also what was judged by less than this node had not applied when it was elected is refused by the fence. */
+	wal_fence = (WalFence){ JUDGED ? judged_word : NULL, c->run.looked };
+	if (last)
+		st = delegate_run(c, generation, &done);
+	if (!done && c->run.conditional)
+		warm_up(&c->run);
+	for (size_t from = 0; !done && st == ST_OK && from < c->run.requests.len / sizeof(WriteRequest);)
+		st = write_part(c, generation, &from);
+	wal_fence.word = NULL;
+	run_reset(&c->run);
+	return st;
+}
+
+Status
+op_write_one(Client *c, WriteOutcome *out, Status (*look)(void *arg, uint64_t version), void *arg)
+{
+	Status st;
+
+	KV_ASSERT(c->run.requests.len == sizeof(WriteRequest));
+	c->run.outcome = out;
+	c->run.look = look;
+	c->run.look_arg = arg;
+	st = op_write_commit(c, false);
+	c->run.outcome = NULL;
+	return st;
+}
+
+void
+write_run_free(WriteRun *run)
+{
+	buf_free(&run->body);
+	buf_free(&run->requests);
+}

@@ -1,0 +1,57 @@
+/*
+ * ops_internal.h - what the files of this folder share.
+ */
+#ifndef BACKEND_OPS_INTERNAL_H
+#define BACKEND_OPS_INTERNAL_H
+
+#include "backend/counters.h"
+#include "backend/ops.h"
+
+/* ---- op_shard.c */
+/* STARTING: this shard is being founded, and serves nobody. */
+KV_CHECK Status shard_founded(void);
+/*
+ * Where is what an operation touches? Notes it in the request, and if it has to wait, in the run. REQUIRES that the
+ * shard has a table, whose number the run has noted before.
+ */
+KV_CHECK Status shard_judge_op(WriteRun *run, WriteRequest *w, const Op *op);
+/* All of its operations are judged: WRONG_SHARD, CROSS_SHARD. */
+KV_CHECK Status shard_judge_request(const WriteRequest *w);
+/* The same text again, for what was judged last. */
+KV_CHECK Status shard_refusal(Status judged);
+/* WRONG_SHARD, for a stamped write that was refused for that before, and whose keys are here now. */
+KV_CHECK Status shard_was_wrong(void);
+/*
+ * Within a read: is an internal key that a walk meets this shard's? *next: else the walk goes on there, or, in reverse,
+ * before it.
+ */
+KV_CHECK Status shard_pass(Client *c, Slice key, bool reverse, Buf *next, bool *passes);
+/* Leader: a request meets a range that leaves. If that takes too long the range stays (kvstore_shard_unfreeze()). */
+void shard_unfreeze(uint32_t generation);
+/*
+ * Leader: does another shard give a range away to this one, by this move, just now? Who is sent on here waits for it,
+ * or he would be sent to and fro.
+ */
+bool shard_arrives(uint64_t move);
+/* Leader: wait for another table than the one with this number; a little, at most until the deadline. TIMEOUT. */
+KV_CHECK Status shard_wait(uint32_t generation, uint64_t number, uint64_t deadline_ns);
+
+/* Leader: a range is on its way to another shard, and clients write faster to it than it is copied: op_pace.c */
+void shard_slow_down(const WriteRun *run);
+
+/* ---- op_allowed.c: op_scan() and op_count() of what the client may read, where that is not everything */
+KV_CHECK Status op_scan_allowed(Client *c, const KeyRange *range, bool reverse, bool keys_only,
+								ScanVisit visit, void *arg, ScanEnd *end);
+KV_CHECK Status op_count_allowed(Client *c, const KeyRange *range, uint32_t limit, uint64_t *count,
+								 ScanEnd *end);
+
+/* ---- write_outcome.c */
+/*
+ * REQUIRES a read that began after the record was applied, and versions held since before it was inserted. What became
+ * of a request of a run that has conditions or stamps, whose first operation has `version`: a position.
+ */
+void write_outcome(const WriteRun *run, const WriteRequest *w, uint64_t version, WriteOutcome *out);
+/* Why an operation did not take effect, for people. */
+const char *write_reason(Status st);
+
+#endif

@@ -1,0 +1,497 @@
+/*
+ * shards.c - founding a shard, and this process's copy of the map.
+ *
+ * The plan, a file of a directory whose shard may not have been founded yet (little-endian):
+ *
+ *   u32 checksum of all behind it, u16 format 1, u16 this shard's id, then the map
+ *
+ * It stays when the shard is founded, and says nothing any more: there is a table then.
+ */
+#include "backend/shards.h"
+
+#include <stdlib.h>
+
+#include "ops_internal.h"
+#include "common/coding.h"
+#include "common/config.h"
+#include "common/crc32c.h"
+#include "common/elog.h"
+#include "common/process_local.h"
+#include "ipc/childsig.h"
+#include "ipc/procslot.h"
+#include "port/clock.h"
+#include "port/fs.h"
+#include "replication/address.h"
+#include "replication/claim.h"
+#include "replication/mapper.h"
+#include "replication/replstate.h"
+#include "shard/shard_list.h"
+#include "storage/op.h"
+
+#define PLAN_FILE "kvd.shard"
+#define PLAN_HEADER 8
+#define PLAN_FORMAT 1
+#define PLAN_MAX 1048576
+
+/*
+ * A try, and how long a client waits for the founding; then it is told that the server starts. Short, since whoever
+ * asks whether the server lives waits, too.
+ */
+#define FOUND_MS 500
+#define WAIT_MS 500
+#define PAUSE_US 10000 /* between two looks */
+/* The map may have changed without this shard's table: other shards move and lose nodes, too. */
+#define MAP_AGE_NS UINT64_C(100000000)
+
+enum { SETTING_AUTO, SETTING_ORDERED, SETTING_HASHED }; /* of `placement` */
+
+static ShardMap map; /* points into map_bytes */
+static Buf map_bytes;
+static uint64_t map_of;                 /* the table's number when it was read */
+static uint64_t map_version;            /* of the key */
+static CLIENT_STATE uint64_t looked_ns; /* when it was looked at last */
+static uint16_t self;
+static bool apart;
+static bool has_database_keys; /* as of the table with the number map_of */
+
+static Slice
+map_key(void)
+{
+	return slice_of(MAP_KEY, sizeof MAP_KEY - 1);
+}
+
+/* ---- the plan */
+
+static Status
+make_plan(Buf *out)
+{
+	Placement placement = config.placement == SETTING_ORDERED ? PLACEMENT_ORDERED : PLACEMENT_HASHED;
+	uint8_t head[PLAN_HEADER] = { 0 };
+	ShardMap m = { 0 };
+	uint16_t id;
+
+	KV_TRY(buf_append(out, head, sizeof head));
+	KV_TRY(shard_list_map(config.shards, placement, out));
+	KV_TRY(shard_map_decode(&m, slice_of(out->data + PLAN_HEADER, out->len - PLAN_HEADER)));
+	id = shard_list_id(&m, config.shard);
+	shard_map_free(&m);
+	if (id == 0)
+		return status_fail(ST_BAD_SETTING,
+						   config.shard[0] == '\0'
+							   ? "shards is set, but shard is not: it says which of them this node belongs to"
+							   : "shard is %s, which shards does not name",
+						   config.shard);
+	put_u16(out->data + 4, PLAN_FORMAT);
+	put_u16(out->data + 6, id);
+	put_u32(out->data, crc32c(0, out->data + 4, out->len - 4));
+	return ST_OK;
+}
+
+Status
+shards_check_settings(void)
+{
+	Buf plan = { 0 };
+	Status st;
+
+	KV_TRY(readdress_check_setting());
+	if (config.shards[0] == '\0')
+		return config.shard[0] == '\0' && config.placement != SETTING_HASHED
+				   ? ST_OK
+				   : status_fail(ST_BAD_SETTING, "%s is set, but shards is not: it names all shards",
+								 config.shard[0] != '\0' ? "shard" : "placement");
+	st = make_plan(&plan);
+	buf_free(&plan);
+	return st;
+}
+
+Status
+shards_keep_plan(void)
+{
+	Buf plan = { 0 };
+	Status st;
+
+	if (config.shards[0] == '\0') { /* an initialisation that was cut off may have left one */
+		st = fs_unlink(PLAN_FILE);
+		return st == ST_NOT_FOUND ? ST_OK : st;
+	}
+	st = make_plan(&plan);
+	if (st == ST_OK)
+		st = fs_replace_file(PLAN_FILE, plan.data, plan.len);
+	buf_free(&plan);
+	return st;
+}
+
+bool
+shards_settings_count(void)
+{
+	Buf now = { 0 };
+	char *then;
+	size_t len;
+	bool same;
+
+	if (config.shards[0] == '\0')
+		return config.shard[0] == '\0' && config.placement != SETTING_HASHED;
+	if (fs_read_file(PLAN_FILE, PLAN_MAX, &then, &len) != ST_OK)
+		return false;
+	same = make_plan(&now) == ST_OK && slice_eq(slice_buf(&now), slice_of(then, len));
+	buf_free(&now);
+	free(then);
+	return same;
+}
+
+/* NOT_FOUND: there is none. *bytes is to be freed, *m points into it. */
+static Status
+read_plan(char **bytes, ShardMap *m, uint16_t *id)
+{
+	const uint8_t *p;
+	size_t len;
+	Status st;
+
+	KV_TRY(fs_read_file(PLAN_FILE, PLAN_MAX, bytes, &len));
+	p = (const uint8_t *) *bytes;
+	if (len < PLAN_HEADER || get_u32(p) != crc32c(0, p + 4, len - 4))
+		st = status_fail(ST_CORRUPT, "%s is damaged", PLAN_FILE);
+	else if (get_u16(p + 4) != PLAN_FORMAT)
+		st = status_fail(ST_FOREIGN, "%s has a format that this release does not know", PLAN_FILE);
+	else
+		st = shard_map_decode(m, slice_of(p + PLAN_HEADER, len - PLAN_HEADER));
+	if (st == ST_OK)
+		*id = get_u16(p + 6);
+	else
+		free(*bytes);
+	return st;
+}
+
+Status
+shards_await(void)
+{
+	ShardMap m = { 0 };
+	char *bytes;
+	uint16_t id;
+	Status st;
+
+	KV_TRY(claim_load(apart));
+	st = read_plan(&bytes, &m, &id);
+	if (st == ST_NOT_FOUND)
+		return ST_OK;
+	KV_TRY(st);
+	shard_map_free(&m);
+	free(bytes);
+	kvstore_shard_await();
+	return ST_OK;
+}
+
+/* ---- founding */
+
+static Status
+write_map(uint32_t generation, const ShardMap *m)
+{
+	Buf value = { 0 }, body = { 0 };
+	uint64_t version;
+	Op op = { .kind = OP_PUT, .key = map_key() };
+	Status st = shard_map_encode(m, &value);
+
+	op.value = slice_buf(&value);
+	if (st == ST_OK)
+		st = op_encode(&body, &op);
+	if (st == ST_OK)
+		st = kvstore_write(generation, &body, 1, ACK_QUORUM, FOUND_MS, false, &version);
+	buf_free(&value);
+	buf_free(&body);
+	return st;
+}
+
+static Status
+found(uint32_t generation)
+{
+	static Ownership table; /* large */
+	ShardMap m = { 0 };
+	char *bytes;
+	uint16_t id;
+	Status st;
+
+	KV_TRY(read_plan(&bytes, &m, &id));
+	if (shard_list_ownership(&m, id, &table))
+		st = write_map(generation, &m);
+	else
+		st = status_fail(ST_CORRUPT, "%s names more ranges than a shard can have", PLAN_FILE);
+	if (st == ST_OK)
+		st = kvstore_shard_found(generation, &table, FOUND_MS);
+	if (st == ST_OK)
+		elog(LOG_LEVEL_LOG, "this is shard %.*s of %zu now", (int) shard_map_shard(&m, id)->name.len,
+			 (const char *) shard_map_shard(&m, id)->name.data, m.shards.len / sizeof(ShardInfo));
+	shard_map_free(&m);
+	free(bytes);
+	return st;
+}
+
+/* Another process may be faster, here or on another node: what counts is that there is a table. */
+static void
+wait_for_founding(void)
+{
+	uint64_t until = clock_mono_ns() + UINT64_C(1000000) * WAIT_MS;
+	bool complained = false;
+
+	while (shard_number() == SHARD_AWAITED && clock_mono_ns() < until && !child_stop) {
+		uint32_t generation = wal_generation();
+		char leader[MEMBERSHIP_ADDRESS_MAX + 1];
+		Status st;
+
+		if (wal_generation_open(generation)) {
+			st = found(generation);
+			if (st != ST_OK && st != ST_CONDITION_FAILED && !complained)
+				elog(LOG_LEVEL_WARNING, "this shard could not be founded yet: %s", status_detail());
+			complained |= st != ST_OK && st != ST_CONDITION_FAILED;
+		} else {
+			replstate_leader_address(leader);
+			if (leader[0] != '\0')
+				return; /* requests that need the leader find it founding the shard */
+		}
+		if (shard_number() == SHARD_AWAITED)
+			procslot_sleep(procslot_prepare_sleep(), PAUSE_US);
+	}
+}
+
+/* ---- the claim to be this shard */
+
+static bool
+is_undecided(void)
+{
+	return claim_state() == CLAIM_UNCHECKED || claim_state() == CLAIM_WAITS;
+}
+
+/* The check takes a moment after a start. A process waits for it once, and not for long. */
+static Status
+wait_for_claim(void)
+{
+	static bool has_waited;
+	uint64_t number = shard_number(), until = clock_mono_ns() + UINT64_C(1000000) * WAIT_MS;
+	bool restored = claim_state() == CLAIM_WAITS;
+
+	if (has_waited || !wal_generation_open(wal_generation()))
+		return ST_OK;
+	has_waited = true;
+	while (is_undecided() && clock_mono_ns() < until && !child_stop) {
+		mapper_hurry();
+		procslot_sleep(procslot_prepare_sleep(), PAUSE_US);
+	}
+	if (restored && shard_number() != number) /* the request's snapshot may show ranges that have left */
+		return status_fail(ST_STARTING, "this shard has just taken its place among the others: try again");
+	return ST_OK;
+}
+
+Status
+shards_serves(void)
+{
+	if (shard_number() == 0 || claim_state() == CLAIM_HOLDS)
+		return ST_OK;
+	if (is_undecided())
+		KV_TRY(wait_for_claim());
+	return claim_serves();
+}
+
+/* ---- the map */
+
+Status
+shards_apart_load(void)
+{
+	int fd;
+	Status st = fs_open(SHARDS_APART_FILE, FS_READ, &fd);
+
+	apart = st == ST_OK;
+	return apart ? fs_close(fd) : st == ST_NOT_FOUND ? ST_OK : st;
+}
+
+bool
+shards_apart(void)
+{
+	return apart;
+}
+
+/* As if there were no other shard. */
+static Status
+leave_self(uint16_t id)
+{
+	static char address[MEMBERSHIP_ADDRESS_MAX + 1];
+	char peers[MEMBERSHIP_ADDRESS_MAX + 1];
+	const ShardInfo *known = shard_map_shard(&map, id);
+	ShardInfo one = { .id = id, .name = known != NULL ? known->name : slice_str("shard") };
+	ShardRange all = { .shard = id };
+
+	KV_TRY(address_of_self(peers, address));
+	one.addresses = slice_str(address);
+	KV_TRY(buf_set(&map.shards, slice_of(&one, sizeof one)));
+	return buf_set(&map.ranges, slice_of(&all, sizeof all));
+}
+
+static Status
+read_map(uint16_t id)
+{
+	uint64_t version = map_version;
+	size_t used;
+	Snapshot s;
+	Entry e;
+	Status st;
+
+	kvstore_begin_read(&s, 0);
+	st = kvstore_get(&s, map_key(), &e);
+	if (st == ST_OK && e.version != version) {
+		version = e.version;
+		st = buf_set(&map_bytes, e.value);
+	}
+	kvstore_end_read();
+	KV_TRY(st);
+	if (version == map_version)
+		return ST_OK;
+	KV_TRY(shard_map_decode_front(&map, slice_buf(&map_bytes), &used));
+	if (apart)
+		KV_TRY(leave_self(id));
+	map_version = version;
+	return ST_OK;
+}
+
+void
+shards_look_again(void)
+{
+	const Ownership *table;
+	uint64_t number, now;
+
+	if (shard_number() == SHARD_AWAITED)
+		wait_for_founding();
+	number = shard_number();
+	now = clock_mono_ns();
+	if (number == SHARD_AWAITED || (number == map_of && now - looked_ns < MAP_AGE_NS))
+		return;
+	looked_ns = now;
+	table = shard_table(&number);
+	if (read_map(table->self) == ST_OK && (number == map_of || table->placement == PLACEMENT_HASHED ||
+										   map_has_database_keys(&has_database_keys) == ST_OK)) {
+		map_of = number;
+		self = table->self; /* whoever finds it set goes on to look into the map */
+	} else
+		elog(LOG_LEVEL_WARNING, "the map of shards cannot be read: %s", status_detail());
+}
+
+void
+shards_look_now(void)
+{
+	looked_ns = 0;
+	shards_look();
+}
+
+const ShardMap *
+shards_map(void)
+{
+	return &map;
+}
+
+bool
+shards_take_databases(void)
+{
+	return shard_number() == 0 ||
+		   (self != 0 && map.placement == PLACEMENT_ORDERED && map.shards.len == sizeof(ShardInfo));
+}
+
+bool
+shards_have_database_keys(void)
+{
+	return has_database_keys;
+}
+
+uint16_t
+shards_self(void)
+{
+	return self;
+}
+
+/* What this shard has given away or got since the map was made, its own table knows. 0: the map tells. */
+static uint16_t
+owner_by_table(Slice place, Slice key, uint64_t move)
+{
+	uint64_t number;
+	const Ownership *o = shard_table(&number);
+	const OwnedRange *r = o != NULL ? &o->range[ownership_find(o, place, key)] : NULL;
+
+	if (r == NULL || r->move <= move)
+		return 0;
+	switch (r->state) {
+	case RANGE_OWNED:
+	case RANGE_LEAVING:
+		return o->self;
+	case RANGE_GONE:
+		return r->other;
+	case RANGE_COMING:
+		return shard_arrives(r->move) ? o->self : 0;
+	default:
+		return 0;
+	}
+}
+
+const ShardInfo *
+shards_owner(Slice key)
+{
+	uint8_t prefix[SHARD_PLACE_PREFIX];
+	size_t n = shard_place_prefix(map.placement, key, prefix), ranges;
+	const ShardRange *r = shard_map_ranges(&map, &ranges);
+	const ShardInfo *newer;
+
+	/* A copy refuses the request itself: what is meant for it must not reach the running shards. */
+	if (claim_state() == CLAIM_COPY && shard_map_shard(&map, self) != NULL)
+		return shard_map_shard(&map, self);
+	r += shard_map_find(&map, slice_of(prefix, n), key);
+	newer = shard_map_shard(&map, owner_by_table(slice_of(prefix, n), key, r->move));
+	return newer != NULL ? newer : shard_map_shard(&map, r->shard);
+}
+
+bool
+shards_node_is_down(const ShardInfo *s, unsigned place)
+{
+	static Home home; /* few clients ask, so only they have all of map_bytes decoded */
+	static uint64_t home_version;
+
+	if (home_version != map_version && home_decode(&home, slice_buf(&map_bytes)) != ST_OK)
+		elog(LOG_LEVEL_WARNING, "the map of shards does not tell which nodes are down: %s", status_detail());
+	home_version = map_version;
+	return home_node_is_down(&home, s, place);
+}
+
+bool
+shards_gave(Slice key, uint16_t *shard)
+{
+	uint8_t prefix[SHARD_PLACE_PREFIX];
+	size_t n = shard_place_prefix(map.placement, key, prefix);
+
+	*shard = owner_by_table(slice_of(prefix, n), key, 0);
+	return *shard != 0 && *shard != self && shard_map_shard(&map, *shard) != NULL;
+}
+
+bool
+shards_give(void)
+{
+	static uint64_t number;
+	static bool gives;
+	uint64_t now;
+	const Ownership *o = shard_table(&now);
+
+	if (o == NULL || now == number)
+		return o != NULL && gives;
+	number = now;
+	gives = false;
+	for (uint32_t i = 0; i < o->n; i++)
+		gives |= o->range[i].keep != 0 || o->range[i].state == RANGE_LEAVING;
+	return gives;
+}
+
+bool
+shards_give_key(Slice key)
+{
+	uint8_t prefix[SHARD_PLACE_PREFIX];
+	uint64_t number;
+	const Ownership *o = shards_give() ? shard_table(&number) : NULL;
+	const OwnedRange *r;
+
+	if (o == NULL)
+		return false;
+	r = &o->range[ownership_find(o, slice_of(prefix, shard_place_prefix(o->placement, key, prefix)), key)];
+	return r->keep != 0 || r->state == RANGE_LEAVING;
+}

@@ -1,0 +1,40 @@
+/*
+ * txn_turn.h - transactions that want the same key go one after the other.
+ *
+ * Transactions take no locks: who is late runs again. Where many meet at one key, most would be late each time. So
+ * after a conflict a transaction takes the key's turn before it runs again, and others that come to the key wait for
+ * theirs.
+ * Plain writes go on, unless they have made the owner late once more: then it insists, and they wait for it, too.
+ *
+ * Turns only spare vain runs. Nothing is wrong if one is not heeded: it lasts for TURN_MS at most, in case its owner is
+ * gone, and who waits for too long goes on without.
+ */
+#ifndef BACKEND_TXN_TURN_H
+#define BACKEND_TXN_TURN_H
+
+#include <stdatomic.h>
+#include <stdbool.h>
+#include <stddef.h>
+#include <stdint.h>
+
+#include "backend/txn.h"
+#include "common/bytes.h"
+
+#define TURN_MS 1000
+#define TURN_NONE UINT32_MAX
+
+/* The number of a key's turn. Keys share them. */
+uint32_t turn_of(Slice key);
+/* Has anybody this turn? One load. */
+bool turn_is_taken(uint32_t turn);
+/* Wait for it until deadline_ns (clock_mono_ns()). One at a time; false: go on without. */
+bool turn_take(uint32_t turn, uint64_t deadline_ns);
+/* The owner: from now on plain writes wait, too. */
+void turn_insist(uint32_t turn);
+void turn_release(uint32_t turn);
+
+/* Before a plain write. Does anybody insist? One load. If so, turn_heed() each of its keys; no pin over that. */
+bool turns_insisted(void);
+void turn_heed(Slice key);
+
+#endif

@@ -1,0 +1,454 @@
+/*
+ * txn_view.c - what a transaction sees: the snapshot, with its own writes laid over it.
+ *
+ * A table of keys, each with what was seen of it and what shall become of it.
+ */
+#include "txn_view.h"
+
+#include <stdio.h>
+
+#include "ops_internal.h"
+#include "common/integer.h"
+#include "storage/shard.h"
+
+/* Memory for values, some of which grew several times. */
+#define TXN_BYTES_MAX (4 * (size_t) KV_RECORD_MAX)
+/* After so many look-ups memtables and files that the read holds are let go. */
+#define TXN_RENEW 256
+
+/* The first such failure is what op_txn() gives. */
+static Status
+broken(Txn *t, Status st)
+{
+	if (t->broken == ST_OK) {
+		t->broken = st;
+		memcpy(t->why, status_detail(), strlen(status_detail()) + 1);
+	}
+	return st;
+}
+
+/* `room` bytes that begin with these. NULL: the transaction is broken. */
+static uint8_t *
+copy_bytes(Txn *t, Slice s, size_t room)
+{
+	uint8_t *copy = room <= TXN_BYTES_MAX - t->taken ? arena_alloc(&t->memory, room) : NULL;
+
+	if (copy == NULL) {
+		(void) broken(
+			t,
+			room > TXN_BYTES_MAX - t->taken
+				? status_fail(ST_BATCH_TOO_LARGE, "the transaction takes more than %zu bytes", TXN_BYTES_MAX)
+				: status_fail(ST_OUT_OF_MEMORY, "no memory for %zu bytes of a transaction", room));
+		return NULL;
+	}
+	t->taken += room;
+	if (s.len > 0)
+		memcpy(copy, s.data, s.len);
+	return copy;
+}
+
+/* Keys of two slots may be in one shard today, but the next move can part them: never together, then. */
+static bool
+is_beside(Txn *t, Slice key)
+{
+	uint16_t slot;
+
+	if (!shard_is_hashed() || key.data[0] != KEYSPACE_USER)
+		return true;
+	slot = (uint16_t) (key.data[1] << 8 | key.data[2]);
+	if (!t->slotted)
+		t->slot = slot;
+	t->slotted = true;
+	return slot == t->slot;
+}
+
+/* What the transaction knows of a key. It lives until it is asked for another. NULL: the transaction is broken. */
+static TxnKey *
+any_entry_of(Txn *t, Slice key)
+{
+	TxnKey *k;
+
+	if (!is_beside(t, key)) {
+		(void) broken(t, shard_refusal(ST_CROSS_SHARD));
+		return NULL;
+	}
+	k = key_table_entry(&t->keys, key);
+	t->numbered = false;
+	if (k == NULL)
+		(void) broken(t, ST_OUT_OF_MEMORY);
+	return k;
+}
+
+/* A sum that only the log knows is wanted now: the body runs again without such. */
+static Status
+spoil(Txn *t)
+{
+	t->spoilt = true;
+	return broken(t, status_fail(ST_BUSY, "the transaction runs again"));
+}
+
+static Status
+entry_of(Txn *t, Slice key, TxnKey **out)
+{
+	*out = any_entry_of(t, key);
+	if (*out == NULL)
+		return t->broken;
+	return (*out)->write != WRITE_ADD ? ST_OK : spoil(t);
+}
+
+bool
+txn_range_deleted(const Txn *t, Slice key)
+{
+	const TxnRange *r = (const TxnRange *) (const void *) t->ranges.data;
+	size_t n = t->ranges.len / sizeof *r;
+
+	for (size_t i = 0; i < n; i++)
+		if (slice_cmp(r[i].start, key) <= 0 && slice_cmp(key, r[i].end) < 0)
+			return true;
+	return false;
+}
+
+/* Has this transaction deleted it with a range, and not written since? */
+static bool
+in_deleted_range(const Txn *t, const TxnKey *k)
+{
+	return k->write == WRITE_NOTHING && txn_range_deleted(t, k->key);
+}
+
+/* ---- for bodies ------------------------------------------------------------ */
+
+Client *
+txn_client(const Txn *t)
+{
+	return t->client;
+}
+
+uint64_t
+txn_now(const Txn *t)
+{
+	return kvstore_read_time(&t->client->snapshot);
+}
+
+static Status
+absent(void)
+{
+	return status_fail(ST_NOT_FOUND, "no such key");
+}
+
+/* What the snapshot has of it, and what the transaction now depends on. */
+static Status
+look_up(Txn *t, TxnKey *k, TxnNeed need, bool with_value, Entry *e)
+{
+	Client *c = t->client;
+	Status st;
+
+	if (++t->reads % TXN_RENEW == 0)
+		op_renew_read(c);
+	st = with_value ? op_get_internal(c, k->key, e) : op_peek_internal(c, k->key, e);
+	if (st != ST_OK && st != ST_NOT_FOUND)
+		return broken(t, st);
+	k->seen = st == ST_OK ? e->version : 0;
+	if (k->need < need)
+		k->need = need;
+	return st == ST_OK ? ST_OK : absent();
+}
+
+/* A value that is there for this transaction: its own, or the snapshot's. */
+static Status
+find(Txn *t, TxnKey *k, TxnNeed need, bool with_value, Entry *e)
+{
+	if (k->write == WRITE_DELETE || in_deleted_range(t, k))
+		return absent();
+	if (k->write == WRITE_PUT) {
+		*e = (Entry){ .key = k->key, .value = slice_of(k->value, k->len), .expire_ms = k->expire_ms };
+		return ST_OK;
+	}
+	KV_TRY(look_up(t, k, need, with_value, e));
+	if (k->write == WRITE_TOUCH)
+		e->expire_ms = k->expire_ms;
+	return ST_OK;
+}
+
+Status
+txn_get(Txn *t, Slice key, Entry *e)
+{
+	TxnKey *k;
+
+	KV_TRY(entry_of(t, key, &k));
+	return find(t, k, NEED_VERSION, true, e);
+}
+
+Status
+txn_peek(Txn *t, Slice key, Entry *e)
+{
+	TxnKey *k;
+
+	KV_TRY(entry_of(t, key, &k));
+	return find(t, k, NEED_VERSION, false, e);
+}
+
+Status
+txn_exists(Txn *t, Slice key, bool *there)
+{
+	TxnKey *k;
+	Entry e;
+	Status st;
+
+	KV_TRY(entry_of(t, key, &k));
+	st = find(t, k, NEED_PRESENCE, false, &e);
+	*there = st == ST_OK;
+	return st == ST_NOT_FOUND ? ST_OK : st;
+}
+
+static bool
+is_over(const Txn *t, uint64_t expire_ms)
+{
+	return expire_ms != 0 && expire_ms <= txn_now(t);
+}
+
+/* Make `value` the key's own, in room for `len` bytes. A value that grows takes room ahead. */
+static Status
+keep_value(Txn *t, TxnKey *k, Slice value, size_t len)
+{
+	if (len > k->room) {
+		size_t room = len > 2 * k->room ? len : 2 * k->room;
+		uint8_t *copy = copy_bytes(t, value, room);
+
+		if (copy == NULL)
+			return t->broken;
+		k->value = copy;
+		k->room = room;
+	} else if (value.len > 0 && value.data != k->value)
+		memmove(k->value, value.data, value.len);
+	k->len = len;
+	k->write = WRITE_PUT;
+	return ST_OK;
+}
+
+Status
+txn_put(Txn *t, Slice key, Slice value, uint64_t expire_ms)
+{
+	TxnKey *k;
+
+	if (is_over(t, expire_ms))
+		return txn_delete(t, key);
+	KV_TRY(entry_of(t, key, &k));
+	k->expire_ms = expire_ms;
+	return keep_value(t, k, value, value.len);
+}
+
+Status
+txn_patch(Txn *t, Slice key, const Entry *old, size_t at, Slice part)
+{
+	size_t had = old->value.len;
+	TxnKey *k;
+
+	if (is_over(t, old->expire_ms))
+		return txn_delete(t, key);
+	KV_TRY(entry_of(t, key, &k));
+	k->expire_ms = old->expire_ms;
+	KV_TRY(keep_value(t, k, old->value, at + part.len > had ? at + part.len : had));
+	if (at > had)
+		memset(k->value + had, 0, at - had);
+	if (part.len > 0)
+		memcpy(k->value + at, part.data, part.len);
+	return ST_OK;
+}
+
+Status
+txn_delete(Txn *t, Slice key)
+{
+	TxnKey *k;
+
+	KV_TRY(entry_of(t, key, &k));
+	k->write = WRITE_DELETE;
+	return ST_OK;
+}
+
+Status
+txn_touch(Txn *t, Slice key, uint64_t expire_ms)
+{
+	TxnKey *k = any_entry_of(t, key);
+	Entry e;
+
+	if (k == NULL)
+		return t->broken;
+	if (k->write == WRITE_ADD && (expire_ms == 0 || is_over(t, expire_ms)))
+		return spoil(t);
+	if (k->write != WRITE_ADD)
+		KV_TRY(find(t, k, NEED_PRESENCE, false, &e));
+	if (is_over(t, expire_ms))
+		k->write = WRITE_DELETE;
+	else if (k->write != WRITE_PUT && k->write != WRITE_ADD)
+		k->write = WRITE_TOUCH;
+	k->expire_ms = expire_ms;
+	return ST_OK;
+}
+
+Status
+txn_incr(Txn *t, Slice key, int64_t step, int64_t *number)
+{
+	Entry e = { 0 };
+	Status st = txn_get(t, key, &e);
+	int64_t old = 0;
+	char text[INTEGER_TEXT_MAX + 2];
+
+	if (st != ST_OK && st != ST_NOT_FOUND)
+		return st;
+	if (st == ST_OK && !integer_parse(e.value, &old))
+		return status_fail(ST_NOT_INTEGER, "the value is not a decimal 64-bit integer");
+	if (__builtin_add_overflow(old, step, number))
+		return status_fail(ST_OUT_OF_RANGE, "the result would leave the range of 64-bit integers");
+	snprintf(text, sizeof text, "%lld", (long long) *number);
+	return txn_put(t, key, slice_str(text), e.expire_ms);
+}
+
+void
+txn_be_exact(Txn *t)
+{
+	t->exact = true;
+}
+
+bool
+txn_add(Txn *t, Slice key, int64_t step)
+{
+	TxnSum sum = { .at = t->client->out.len };
+	TxnKey *k = t->exact ? NULL : any_entry_of(t, key);
+
+	if (k == NULL || k->write != WRITE_NOTHING || in_deleted_range(t, k))
+		return false;
+	/* That the key exists can be a condition of the increment: other increments keep it true. */
+	if (k->need != NEED_NOTHING && (k->need != NEED_PRESENCE || k->seen == 0))
+		return false;
+	sum.key = (size_t) (k - txn_key_at(t, 0));
+	if (buf_append(&t->sums, &sum, sizeof sum) != ST_OK)
+		return false;
+	put_u64(k->step, (uint64_t) step);
+	k->write = WRITE_ADD;
+	return true;
+}
+
+/* Ranges are written before all else, so one that lies in another adds nothing. */
+static Status
+add_range(Txn *t, Slice start, Slice end)
+{
+	const TxnRange *old = (const TxnRange *) (const void *) t->ranges.data;
+	const uint8_t *first, *last;
+	TxnRange r;
+
+	for (size_t i = 0; i < t->ranges.len / sizeof *old; i++)
+		if (slice_cmp(old[i].start, start) <= 0 && slice_cmp(end, old[i].end) <= 0)
+			return ST_OK;
+	first = copy_bytes(t, start, start.len);
+	last = copy_bytes(t, end, end.len);
+	if (first == NULL || last == NULL)
+		return t->broken;
+	r = (TxnRange){ slice_of(first, start.len), slice_of(last, end.len) };
+	return buf_append(&t->ranges, &r, sizeof r) == ST_OK ? ST_OK : broken(t, ST_OUT_OF_MEMORY);
+}
+
+/* Ranges are written first: what they delete of the own writes is forgotten here. */
+Status
+txn_delete_range(Txn *t, Slice start, Slice end)
+{
+	t->numbered = false;
+	KV_TRY(add_range(t, start, end));
+	for (size_t i = 0; i < t->keys.n; i++) {
+		TxnKey *k = txn_key_at(t, i);
+
+		if (slice_cmp(start, k->key) > 0 || slice_cmp(k->key, end) >= 0)
+			continue;
+		if (k->write == WRITE_ADD)
+			return spoil(t);
+		k->write = WRITE_NOTHING;
+	}
+	return ST_OK;
+}
+
+/* ---- operations ------------------------------------------------------------ */
+
+/* Does the condition hold? OK, NOT_FOUND, CONDITION_FAILED; *judged false: that is why it can't be said. */
+static Status
+judge(Txn *t, const Op *op, bool *judged)
+{
+	bool there = false, as_said = op->condition == COND_NONE;
+	Entry e = { 0 };
+	Status st = ST_OK;
+
+	if (op->condition == COND_ABSENT || op->condition == COND_PRESENT) {
+		st = txn_exists(t, op->key, &there);
+		as_said = there == (op->condition == COND_PRESENT);
+	} else if (op->condition != COND_NONE) {
+		st = txn_get(t, op->key, &e);
+		there = st == ST_OK;
+		as_said = there && (op->condition == COND_VERSION ? e.version == get_u64(op->expected.data)
+														  : slice_eq(e.value, op->expected));
+	}
+	*judged = st == ST_OK || st == ST_NOT_FOUND;
+	if (!*judged || as_said)
+		return *judged ? ST_OK : st;
+	return op->condition == COND_PRESENT ? ST_NOT_FOUND : ST_CONDITION_FAILED;
+}
+
+/* The deadline that the operation gives its value. */
+static Status
+deadline_of(Txn *t, const Op *op, uint64_t *expire_ms)
+{
+	Entry e = { 0 };
+	Status st = ST_OK;
+
+	if ((op->flags & OP_KEEP_TTL) != 0)
+		st = txn_peek(t, op->key, &e);
+	else if ((op->flags & OP_TTL) != 0)
+		e.expire_ms = op->ttl_ms + ((op->flags & OP_AT) != 0 ? 0 : txn_now(t));
+	*expire_ms = e.expire_ms;
+	return st == ST_NOT_FOUND ? ST_OK : st;
+}
+
+static Status
+do_incr(Txn *t, const Op *op, uint64_t expire_ms, uint64_t *number)
+{
+	int64_t n = 0;
+	Status st = txn_incr(t, op->key, (int64_t) get_u64(op->value.data), &n);
+
+	*number = (uint64_t) n;
+	return st == ST_OK && (op->flags & OP_TTL) != 0 ? txn_touch(t, op->key, expire_ms) : st;
+}
+
+/* An answer to who asked, as against a failure to find one. */
+static bool
+is_answer(Status st)
+{
+	return st == ST_NOT_FOUND || st == ST_NOT_INTEGER || st == ST_OUT_OF_RANGE;
+}
+
+Status
+txn_do(Txn *t, const Op *op, WriteOutcome *out)
+{
+	uint64_t expire_ms;
+	bool judged;
+
+	out->status = judge(t, op, &judged);
+	if (!judged || out->status != ST_OK)
+		return judged ? ST_OK : out->status;
+	KV_TRY(deadline_of(t, op, &expire_ms));
+	switch (op->kind) {
+	case OP_CHECK:
+		break;
+	case OP_PUT:
+		return txn_put(t, op->key, op->value, expire_ms);
+	case OP_DELETE:
+		return txn_delete(t, op->key);
+	case OP_INCR:
+		out->status = do_incr(t, op, expire_ms, &out->number);
+		break;
+	case OP_TOUCH:
+		out->status = txn_touch(t, op->key, expire_ms);
+		break;
+	case OP_DELETE_RANGE:
+		return txn_delete_range(t, op->key, op->value);
+	default:
+		return status_fail(ST_INTERNAL, "operation %d in a transaction", (int) op->kind);
+	}
+	return is_answer(out->status) ? ST_OK : out->status;
+}

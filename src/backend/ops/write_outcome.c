@@ -1,0 +1,175 @@
+/*
+ * write_outcome.c - what became of a write that has conditions or a stamp.
+ *
+ * The record is applied by then. What the apply made of a conditional write is looked up at the write's own version
+ * (rule A8), that of a stamped one in a slot of its session (storage/session.h).
+ */
+#include <stdlib.h>
+
+#include "ops_internal.h"
+#include "common/kv_assert.h"
+#include "storage/session.h"
+
+/* Which operation of a group that did not take effect failed first, and why. OK: none of them would fail now. */
+static Status
+find_reason(const WriteRun *run, const WriteRequest *w, uint64_t version, WriteOutcome *out)
+{
+	Reader reader = reader_of(run->body.data + w->body_at, run->body.len - w->body_at);
+	Op op;
+
+	for (uint32_t i = 0; i < w->count; i++) {
+		Status st;
+
+		KV_TRY(op_decode(&reader, &op));
+		kvstore_judge(&op, version, &st, &out->found_version);
+		out->failed = st != ST_OK ? i : 0;
+		if (st != ST_OK)
+			return st;
+	}
+	return ST_OK;
+}
+
+/* The first operation of a request that leaves an entry if the request takes effect; w->count: there is none. */
+static Status
+first_effect(const WriteRun *run, const WriteRequest *w, Op *op, uint32_t *place)
+{
+	Reader reader = reader_of(run->body.data + w->body_at, run->body.len - w->body_at);
+
+	for (*place = 0; *place < w->count; ++*place) {
+		KV_TRY(op_decode(&reader, op));
+		if (op->kind != OP_CHECK)
+			break;
+	}
+	return ST_OK;
+}
+
+const char *
+write_reason(Status st)
+{
+	switch (st) {
+	case ST_NOT_INTEGER:
+		return "the value is not a decimal 64-bit integer";
+	case ST_OUT_OF_RANGE:
+		return "the result would leave the range of 64-bit integers";
+	case ST_NOT_FOUND:
+		return "no such key";
+	case ST_BUSY:
+		return "a value whose deadline was to change has grown meanwhile: nothing was changed, try again";
+	case ST_BATCH_TOO_LARGE:
+		return "the values whose deadlines were to change are too large together, nothing was changed";
+	default:
+		return "the condition did not hold, nothing was changed";
+	}
+}
+
+/* The new value of an increment. */
+static uint64_t
+number_of(const Entry *e)
+{
+	char text[24] = { 0 };
+
+	KV_ASSERT(e->value.len < sizeof text);
+	memcpy(text, e->value.data, e->value.len);
+	return (uint64_t) strtoll(text, NULL, 10);
+}
+
+/* REQUIRES a read. What became of a conditional request whose first operation has `version`. */
+static Status
+outcome_conditional(const WriteRun *run, const WriteRequest *w, uint64_t version, WriteOutcome *out)
+{
+	Status st = ST_NOT_FOUND;
+	uint32_t place;
+	Entry e;
+	Op op;
+
+	KV_TRY(first_effect(run, w, &op, &place));
+	if (place < w->count)
+		st = op.kind == OP_INCR ? kvstore_outcome(op.key, version + place, &e)
+								: kvstore_took_effect(op.key, version + place);
+	if (st == ST_OK && op.kind == OP_INCR && w->count == 1)
+		out->number = number_of(&e);
+	if (st != ST_OK && st != ST_NOT_FOUND) /* it is applied, but what became of it cannot be read */
+		return status_prefix(ST_OUTCOME_UNKNOWN, "cannot read the outcome");
+	if (st == ST_NOT_FOUND) {
+		st = find_reason(run, w, version, out);
+		if (st == ST_OK && place < w->count)
+			st = w->touches ? ST_BUSY : ST_CONDITION_FAILED;
+	}
+	if (st != ST_OK)
+		return status_fail(st, "%s", write_reason(st));
+	out->version = version;
+	return ST_OK;
+}
+
+/* REQUIRES a read. Count the separate operations that took effect; the first one has `version`. */
+static Status
+outcome_separate(const WriteRun *run, const WriteRequest *w, uint64_t version, WriteOutcome *out)
+{
+	Reader reader = reader_of(run->body.data + w->body_at, run->body.len - w->body_at);
+	Op op;
+
+	for (uint32_t i = 0; i < w->count; i++) {
+		Status st = op_decode(&reader, &op);
+
+		if (st == ST_OK)
+			st = kvstore_took_effect(op.key, version + i);
+		if (st != ST_OK && st != ST_NOT_FOUND)
+			return status_prefix(ST_OUTCOME_UNKNOWN, "cannot read the outcome");
+		out->number += st == ST_OK;
+	}
+	out->version = version;
+	return ST_OK;
+}
+
+/* Keys of a request were another shard's when it came. Are they still? The answer says where they are. */
+static Status
+outcome_refused(const WriteRun *run, const WriteRequest *w)
+{
+	Reader reader = reader_of(run->body.data + w->body_at, run->body.len - w->body_at);
+	WriteRequest now = { 0 };
+	WriteRun unused = { 0 };
+	Op op;
+
+	for (uint32_t i = 0; i < w->count; i++) {
+		KV_TRY(op_decode(&reader, &op));
+		KV_TRY(shard_judge_op(&unused, &now, &op));
+	}
+	KV_TRY(shard_judge_request(&now));
+	return shard_was_wrong();
+}
+
+/* REQUIRES a read. What became of the stamped request whose first operation has `version`, now or earlier. */
+static Status
+outcome_stamped(const WriteRun *run, const WriteRequest *w, uint64_t version, WriteOutcome *out)
+{
+	SlotValue slot;
+	uint64_t done;
+	Status st = kvstore_stamp_outcome(w->session, w->serial, version - 1, &slot, &done);
+
+	if (st != ST_OK)
+		return st == ST_SESSION_EXPIRED ? st : status_prefix(ST_OUTCOME_UNKNOWN, "cannot read the outcome");
+	if (slot.status == ST_WRONG_SHARD)
+		return outcome_refused(run, w);
+	if (slot.status != ST_OK) {
+		out->failed = slot.place;
+		out->found_version = slot.detail;
+		return status_fail(slot.status, "%s", write_reason(slot.status));
+	}
+	out->version = done + 1;
+	out->number = slot.detail;
+	return ST_OK;
+}
+
+void
+write_outcome(const WriteRun *run, const WriteRequest *w, uint64_t version, WriteOutcome *out)
+{
+	*out = (WriteOutcome){ 0 };
+	if (w->stamped)
+		out->status = outcome_stamped(run, w, version, out);
+	else if (w->separate)
+		out->status = outcome_separate(run, w, version, out);
+	else if (w->conditional)
+		out->status = outcome_conditional(run, w, version, out);
+	else
+		out->version = version; /* such a run has ack QUORUM */
+}

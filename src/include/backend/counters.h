@@ -1,0 +1,50 @@
+/*
+ * counters.h - what backends count for STATS, and how long requests take.
+ */
+#ifndef BACKEND_COUNTERS_H
+#define BACKEND_COUNTERS_H
+
+#include "common/bytes.h"
+
+typedef Status (*StatsEmit)(void *arg, const char *name, uint64_t value);
+
+/* Shared by all backends; postmaster, before fork. */
+size_t counters_shmem_size(int slots);
+void counters_shmem_init(void *mem, int slots);
+
+/* `command` as in common/proto.h, 0 an unknown one. */
+void count_command(int command);
+/* What all other clients have sent; changes whenever one of them asks for something. */
+uint64_t bytes_of_others(void);
+void count_error(Status code);
+/* Of the client that is served: no other has had it since the node started. */
+uint64_t client_number(void);
+void count_bytes(uint64_t in, uint64_t out);
+/* In and out, of all clients that this slot has had. */
+uint64_t counted_bytes(void);
+/* A process has begun; it has another client than its first. */
+void count_process(void);
+void count_reuse(void);
+/* A transaction has begun; one has to run again, because others were faster. */
+void count_transaction(bool late);
+/* This process's CPU time until now. Costs a system call. */
+void count_cpu(void);
+KV_CHECK Status counters_emit(StatsEmit emit, void *arg);
+/* Requests of all clients so far. */
+uint64_t command_count(int command);
+/* This slot's requests by command: PROTO_COMMANDS of them. */
+void counted_commands(uint64_t *out);
+
+/* ---- request_time.c */
+extern uint32_t request_time_left; /* batches until one is timed, itself included */
+bool request_time_start(void);
+/* What has arrived is going to be handled. True: it is timed, and request_time_end() follows. */
+static inline bool
+request_time_begin(void)
+{
+	return --request_time_left == 0 && request_time_start();
+}
+/* Answers left to the WAL writer are counted when the next batch begins, or by another call when the client leaves. */
+void request_time_end(void);
+
+#endif

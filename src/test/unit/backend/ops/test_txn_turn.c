@@ -1,0 +1,193 @@
+/*
+ * test_txn_turn.c - turns: one at a time, for whoever waits, and never for ever.
+ */
+#include <setjmp.h>
+#include <stdarg.h>
+#include <stddef.h>
+#include <stdint.h>
+
+#include <cmocka.h>
+
+#include <signal.h>
+#include <stdatomic.h>
+#include <stdio.h>
+#include <string.h>
+#include <sys/wait.h>
+#include <time.h>
+#include <unistd.h>
+
+#include "../../../../backend/ops/txn_turn.h"
+#include "../../../lib/child.h"
+#include "../../../lib/shared.h"
+#include "ipc/procslot.h"
+#include "port/clock.h"
+
+#define PROCESSES 4
+#define ROUNDS 300
+#define FOR_EVER UINT64_MAX
+
+typedef struct Seen {
+	_Atomic int inside, most, taken, heeded;
+	_Atomic bool late; /* an owner was held up for so long that its turn may have been void */
+} Seen;
+
+static Seen *seen;
+static uint32_t turn;
+
+static Slice
+key(void)
+{
+	return slice_str("key");
+}
+
+static int
+setup(void **state)
+{
+	(void) state;
+	procslot_shmem_init(shared_new(procslot_shmem_size(PROC_AUX_COUNT + PROCESSES + 1)),
+						PROC_AUX_COUNT + PROCESSES + 1);
+	turns_shmem_init(shared_new(turns_shmem_size()));
+	seen = shared_new(sizeof *seen);
+	procslot_attach(PROC_AUX_COUNT, PROC_BACKEND);
+	turn = turn_of(key());
+	return 0;
+}
+
+static int
+teardown(void **state)
+{
+	(void) state;
+	procslot_detach();
+	shared_free_all();
+	return 0;
+}
+
+static pid_t
+fork_process(int i, void (*body)(void))
+{
+	pid_t pid = fork();
+
+	assert_true(pid >= 0);
+	if (pid == 0) {
+		my_slot = NULL;
+		procslot_attach(PROC_AUX_COUNT + 1 + i, PROC_BACKEND);
+		body();
+		_exit(0);
+	}
+	return pid;
+}
+
+static void
+release_since(uint64_t began_ns)
+{
+	if (clock_mono_ns() - began_ns > TURN_MS / 2 * UINT64_C(1000000))
+		seen->late = true;
+	turn_release(turn);
+}
+
+static void
+take_turns(void)
+{
+	for (int i = 0; i < ROUNDS; i++) {
+		uint64_t began;
+		int n;
+
+		if (!turn_take(turn, FOR_EVER))
+			_exit(1);
+		began = clock_mono_ns();
+		n = atomic_fetch_add(&seen->inside, 1) + 1;
+		if (n > seen->most)
+			seen->most = n;
+		seen->taken++;
+		if (i % 16 == 0)
+			nanosleep(&(struct timespec){ .tv_nsec = 100000 }, NULL);
+		seen->inside--;
+		release_since(began);
+	}
+}
+
+static void
+one_at_a_time(void **state)
+{
+	pid_t pid[PROCESSES];
+
+	(void) state;
+	for (int i = 0; i < PROCESSES; i++)
+		pid[i] = fork_process(i, take_turns);
+	for (int i = 0; i < PROCESSES; i++)
+		assert_int_equal(end_of(pid[i]), 0);
+	assert_int_equal(seen->taken, PROCESSES * ROUNDS);
+	assert_true(seen->most == 1 || seen->late);
+	assert_false(turn_is_taken(turn));
+}
+
+static void
+take_and_die(void)
+{
+	if (turn_take(turn, FOR_EVER))
+		turn_insist(turn);
+	raise(SIGKILL);
+}
+
+/* Nobody waits for a dead owner for longer than a turn lasts. */
+static void
+a_dead_owner_is_passed(void **state)
+{
+	uint64_t began;
+
+	(void) state;
+	assert_int_equal(end_of(fork_process(0, take_and_die)), -SIGKILL);
+	assert_true(turn_is_taken(turn) && turns_insisted());
+	began = clock_mono_ns();
+	assert_false(turn_take(turn, began + 1000000)); /* who is in a hurry goes on without */
+	turn_heed(key());
+	assert_true(clock_mono_ns() - began >= TURN_MS / 2 * UINT64_C(1000000));
+	assert_true(turn_take(turn, FOR_EVER));
+	turn_release(turn);
+	assert_false(turn_is_taken(turn));
+	turn_heed(key());
+	assert_false(turns_insisted());
+}
+
+static void
+heed_once(void)
+{
+	turn_heed(key());
+	seen->heeded = 1 + seen->inside;
+}
+
+/* A plain write waits only for an owner that insists, and then until it is done. */
+static void
+plain_writes_heed_who_insists(void **state)
+{
+	uint64_t began = clock_mono_ns();
+	pid_t pid;
+
+	(void) state;
+	assert_true(turn_take(turn, FOR_EVER));
+	assert_false(turns_insisted());
+	turn_heed(key());
+	turn_insist(turn);
+	assert_true(turns_insisted());
+	seen->inside = 1;
+	pid = fork_process(0, heed_once);
+	nanosleep(&(struct timespec){ .tv_nsec = 20000000 }, NULL); /* it may sleep by now, or not */
+	seen->inside = 0;
+	release_since(began);
+	assert_int_equal(end_of(pid), 0);
+	assert_true(seen->heeded == 1 || seen->late);
+}
+
+#define TEST(f) cmocka_unit_test_setup_teardown(f, setup, teardown)
+
+int
+main(void)
+{
+	const struct CMUnitTest tests[] = {
+		TEST(one_at_a_time),
+		TEST(a_dead_owner_is_passed),
+		TEST(plain_writes_heed_who_insists),
+	};
+
+	return cmocka_run_group_tests(tests, NULL, NULL);
+}
