@@ -52,6 +52,8 @@ KV_CHECK Status backup_first_moment(const Repo *r, const Backup *b, uint64_t *ms
 bool passing_marked(const Repo *r, const char *id);
 /* Is it a record by which keys pass? */
 bool passing_is(const WalRecord *r);
+/* Does it store a map with a shard that the set lacks? */
+bool passing_adds_shard(const WalRecord *r, const BackupSet *set);
 /* Up to when all shards have everything whose folders stand beside this one; end_ms: this one has. */
 uint64_t passing_others_end(const Repo *r, uint64_t end_ms);
 /*

@@ -35,8 +35,10 @@ read_all(const Repo *r, Backups *all)
 	Status st = repo_backups(r, &ids, &n);
 
 	*all = (Backups){ .b = calloc(n + 1, sizeof *all->b) };
-	if (st == ST_OK && all->b == NULL)
-		st = status_fail(ST_OUT_OF_MEMORY, "no memory for the list of %zu backups", n);
+	if (all->b == NULL) {
+		buf_free(&ids);
+		return status_fail(ST_OUT_OF_MEMORY, "no memory for the list of %zu backups", n);
+	}
 	id = (const char *) ids.data;
 	for (size_t i = 0; st == ST_OK && i < n; i++, id += strlen(id) + 1) {
 		char dir[FS_PATH_MAX];

@@ -30,6 +30,26 @@ passing_is(const WalRecord *r)
 		   (step.kind == STEP_GONE || step.kind == STEP_OWN);
 }
 
+bool
+passing_adds_shard(const WalRecord *r, const BackupSet *set)
+{
+	Reader body = reader_of(r->body.data, r->body.len);
+	ShardMap map = { 0 };
+	size_t used, shards = 0, members, known = 0;
+	const SetMember *m = set_members(set, &members);
+	Op op;
+
+	if (r->header.kind != WAL_WRITE || r->body.len < OP_HEADER_SIZE || op_decode(&body, &op) != ST_OK ||
+		op.kind != OP_PUT || !slice_eq(op.key, slice_of(MAP_KEY, sizeof MAP_KEY - 1)))
+		return false;
+	if (shard_map_decode_front(&map, op.value, &used) == ST_OK)
+		(void) shard_map_shards(&map, &shards);
+	for (size_t i = 0; shards > 0 && i < members; i++)
+		known += shard_map_shard(&map, m[i].shard) != NULL;
+	shard_map_free(&map);
+	return known < shards;
+}
+
 /* ---- backups that were made meanwhile */
 
 bool

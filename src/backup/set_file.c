@@ -29,6 +29,18 @@ set_member(const BackupSet *s, const uint8_t cluster_id[16])
 	return NULL;
 }
 
+bool
+set_has_members_of(const BackupSet *s, const BackupSet *other)
+{
+	size_t n;
+	const SetMember *m = set_members(other, &n);
+
+	for (size_t i = 0; i < n; i++)
+		if (set_member(s, m[i].cluster_id) == NULL)
+			return false;
+	return true;
+}
+
 void
 set_free(BackupSet *s)
 {

@@ -22,6 +22,7 @@ typedef struct Search {
 	/* out */
 	Obstacle obstacle;
 	uint64_t before_ms, after_ms; /* PASSING: the nearest moments that are far enough from it */
+	bool moved;                   /* PASSING: as in Walk */
 } Search;
 
 /* Is its state, before any log, not yet beyond what is wanted? */
@@ -145,6 +146,7 @@ typedef struct Walk {
 	LogChain chain;
 	bool stopped; /* a record is there that is not wanted */
 	Buf passed;   /* uint64_t[]: when keys passed between shards, if no set shows that it does no harm */
+	bool moved;   /* false: the times are only those at which a shard was added */
 } Walk;
 
 /*
@@ -176,10 +178,14 @@ static Status
 step(Walk *w, WalRecord *record)
 {
 	Slice raw;
+	bool adds;
 
 	KV_TRY(log_chain_next(&w->chain, record, &raw));
-	if (!passing_is(record) || is_harmless(w, record))
+	/* A map that names a shard without backups would leave the restored shards waiting for it. */
+	adds = w->search->set != NULL && !w->search->wish.apart && passing_adds_shard(record, w->search->set);
+	if ((!adds && !passing_is(record)) || is_harmless(w, record))
 		return ST_OK;
+	w->moved = w->moved || !adds;
 	return buf_append(&w->passed, &w->chain.now.time, sizeof w->chain.now.time);
 }
 
@@ -239,6 +245,7 @@ is_passing(Search *s, const Target *t, const Walk *walk)
 		from = end = at[0];
 	else if (s->wish.time_ms == 0) /* the others end elsewhere */
 		from = passing_others_end(s->repo, end);
+	s->moved = walk->moved;
 	return passing_is_near(at, n, from, end, &s->before_ms, &s->after_ms);
 }
 
@@ -348,8 +355,9 @@ advise_times(const Search *s, Buf *advice)
 static Status
 refuse_passing(const Search *s, const Target *t)
 {
-	static const char why[] =
-		"just then keys passed from one shard to another: two shards might have them, or none";
+	const char *why =
+		s->moved ? "just then keys passed from one shard to another: two shards might have them, or none"
+				 : "a shard was added after the newest set, and no set has its backup";
 	Buf advice = { 0 };
 	Status st = advise_times(s, &advice);
 

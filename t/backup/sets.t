@@ -174,8 +174,15 @@ ok(!-e "$dir/expired/b", '... and then removes it');
 is(restored(['expired/a']), $new, '... and the newest set stays');
 
 say_why('a new shard gets the same name');
+kill 'STOP', $archiver; # its process for shard a goes on
 my $again = Kvd::Test->new('b2')->init(port => keep_port())->start;
+kvctl(qw(shard pause));
 kvctl('shard', 'add', 'b', '127.0.0.1:' . $again->port);
+poll_until(sub { ($r = Kvd::Backup->new('log/a')->restore)->{code} != 0 }, 60, 'the archive to have the new map');
+like($r->{err}, qr/a shard was added/, 'before the next set the newest state is refused');
+is(restored(['log/a'], advice($r->{err})), $new, '... and the advice works');
+kill 'CONT', $archiver;
+kvctl(qw(shard resume));
 moves_done();
 move('b', '0-8191') if kvctl(qw(shard --format tsv)) !~ /^b\t.*\d-\d/m;
 $r = $home->kvctl('backup', "$dir/bk");

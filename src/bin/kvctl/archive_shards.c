@@ -196,13 +196,7 @@ measure_folders(Archiver *g)
 static bool
 same_members(const BackupSet *a, const BackupSet *b)
 {
-	size_t n;
-	const SetMember *m = set_members(a, &n);
-	bool same = a->members.len == b->members.len;
-
-	for (size_t i = 0; same && i < n; i++)
-		same = set_member(b, m[i].cluster_id) != NULL;
-	return same;
+	return a->members.len == b->members.len && set_has_members_of(a, b);
 }
 
 /* An archive that is started again goes on with its last set, so that sets do not pile up. */

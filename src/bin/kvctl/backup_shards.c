@@ -188,15 +188,24 @@ prepare_folders(Ctl *ctl, const char *root, const Survey *s)
 	char path[FS_PATH_MAX], aside[FS_PATH_MAX], text[2 * FS_PATH_MAX];
 	size_t n;
 	const SetMember *m = set_members(&s->set, &n);
+	const char *silent = NULL;
 	bool ours = false;
 
 	KV_TRY(repo_check_name(root));
 	KV_TRY(fs_mkdir(root));
-	for (size_t i = 0; i < n && !ours; i++)
+	for (size_t i = 0; i < n && !ours; i++) {
 		ours = occupant_of(root, &m[i], path) == OCCUPANT_SAME;
+		silent = is_known(m[i].cluster_id) ? silent : m[i].name;
+	}
 	for (size_t i = 0; i < n; i++) {
 		if (occupant_of(root, &m[i], path) != OCCUPANT_OTHER)
 			continue;
+		if (!ours && silent != NULL)
+			return status_fail(
+				ST_CANNOT_CONNECT,
+				"shard %s does not answer, and no other shard has backups in \"%s\": run it again "
+				"when that shard is back",
+				silent, root);
 		if (!ours)
 			return repo_of_another_cluster(root);
 		KV_TRY(repo_set_aside(path, aside));
@@ -210,7 +219,11 @@ prepare_folders(Ctl *ctl, const char *root, const Survey *s)
 int
 survey_prepare_folders(Ctl *ctl, const char *root, const Survey *s)
 {
-	return prepare_folders(ctl, root, s) == ST_OK ? EXIT_DONE : ctl_fail_hint(ctl, KV_USAGE, "");
+	Status st = prepare_folders(ctl, root, s);
+
+	if (st == ST_OK)
+		return EXIT_DONE;
+	return ctl_fail_hint(ctl, st == ST_CANNOT_CONNECT ? KV_CANNOT_CONNECT : KV_USAGE, "");
 }
 
 /* ---- backups */
@@ -287,6 +300,8 @@ close_set(Ctl *ctl, const char *root, Survey *before)
 
 	if (code == KV_OK)
 		code = survey_again(ctl, before, &after, &same);
+	if (code == KV_OK && !set_has_members_of(&before->set, &after.set))
+		code = status_fail(ST_BUSY, "a shard was added meanwhile (kvctl shard)");
 	survey_free(&after);
 	if (code == KV_OK && !same)
 		code = status_fail(ST_BUSY, "keys have moved between shards meanwhile (kvctl shard)");

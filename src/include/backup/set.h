@@ -41,6 +41,8 @@ set_members(const BackupSet *s, size_t *n)
 KV_CHECK Status set_write(const char *root, const BackupSet *s);
 /* NULL: this cluster is no member. */
 const SetMember *set_member(const BackupSet *s, const uint8_t cluster_id[16]);
+/* Is each member of `other` one of `s`? */
+bool set_has_members_of(const BackupSet *s, const BackupSet *other);
 void set_free(BackupSet *s);
 
 /* ---- sets.c: the sets that several shards' folders have */

@@ -25,6 +25,7 @@
 #define SHARD_ID_MAX 8191    /* 1 is the first; 0 is no shard */
 #define SHARD_NAME_MAX 32
 #define SHARD_ADDRESSES_MAX 1024 /* bytes: HOST:PORT of each node, separated by commas */
+#define MAP_KEY "\0map"          /* the internal key under which each shard stores the map */
 
 typedef enum Placement { PLACEMENT_ORDERED = 0, PLACEMENT_HASHED = 1 } Placement;
 

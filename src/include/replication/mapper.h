@@ -13,7 +13,6 @@
 #include "storage/kvstore.h"
 
 /* ---- the map in this shard's log: home_log.c. REQUIRES no read under way */
-#define MAP_KEY "\0map"
 /* The newest that this node has applied. *version: for map_store(). NOT_FOUND: there is none; h is empty. */
 KV_CHECK Status map_load(Home *h, uint64_t *version);
 /*
