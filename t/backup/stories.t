@@ -18,7 +18,7 @@ use Kvd::Story::Restore;
 use Kvd::Story::Steps;
 use Kvd::Story::World;
 
-use constant { CHAPTERS => 2, STEPS => 6, STORIES => 4, SOAK_SECONDS => 7200, FAILURES_MAX => 5 };
+use constant { CHAPTERS => 2, STEPS => 6, STORIES => 4, SOAK_SECONDS => 7200 };
 
 $ENV{TZ} = 'UTC';
 $ENV{KVD_SEED} //= 1 if !$ENV{KVD_SOAK};
@@ -47,18 +47,18 @@ sub tell_story
 		Kvd::Story::Restore::check($world, $kind, $tools[1]);
 	}
 	Kvd::Story::Restore::verify($world);
-	return 1;
+	return !$world->faults;
 }
 
-my $failures = 0;
-for (my $seed = $first; $seed < $first + $stories && time < $until && $failures < FAILURES_MAX; $seed++) {
+for (my $seed = $first; $seed < $first + $stories && time < $until; $seed++) {
 	srand $seed;
 	my $world = Kvd::Story::World->new($seed);
 	$world->{knows_addresses} = $knows_addresses;
 	my $good = eval { tell_story($world) };
-	my $why = $@;
+	my $why = join '; ', $world->faults, $@ || ();
 	$world->end(!$good);
-	$failures++ if !ok($good, "story $seed");
+	ok($good, "story $seed");
 	diag join "\n", $world->lines, "story $seed fails: $why" if !$good;
+	last if !$good && $ENV{KVD_SOAK}; # the directories of failed stories are kept
 }
 done_testing();

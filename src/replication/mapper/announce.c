@@ -66,7 +66,7 @@ Status
 map_take_announcement(Slice map, int timeout_ms)
 {
 	uint32_t generation = wal_generation();
-	uint64_t version;
+	uint64_t version = 0;
 	Home own = { 0 }, news = { 0 };
 	Status st = home_decode(&news, map);
 

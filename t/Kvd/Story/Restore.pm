@@ -186,16 +186,16 @@ sub check
 	$w->end_archiver('TERM');
 	my $wish = wish($w, $kind);
 	my $refusal = $restore->($w, $wish) // return;
-	$w->fail('the backups of a command that ended with 0 are refused') if $wish->{ids};
+	return $w->note_fault('the backups of a command that ended with 0 are refused') if $wish->{ids};
 	my @advice = advice($w, $refusal);
 	if (!@advice) {
-		$w->fail('a command ended with 0, but the refusal names nothing that can be restored') if $w->promises;
+		$w->note_fault('a command ended with 0, but the refusal names nothing that can be restored') if $w->promises;
 		return;
 	}
 	my $next = $wish->{newest} ? $advice[-1] : pick(@advice);
 	$w->tell("follow the advice: @{ $next->{options} }");
-	$w->fail('the advice is refused, too') if defined $restore->($w, $next);
-	$w->fail('the advice loses writes that a successful command has saved')
+	return $w->note_fault('the advice is refused, too') if defined $restore->($w, $next);
+	$w->note_fault('the advice loses writes that a successful command has saved')
 		if $wish->{newest} && $next->{until} < $wish->{from};
 	return;
 }

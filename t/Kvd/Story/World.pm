@@ -9,8 +9,9 @@ Kvd::Story::World - the running shards of a story, their clients, and the folder
 A story begins with two hashed shards, or with one server that has keys and so grows into ordered shards. A shard has
 one node. Its name keeps its port, also when a new shard takes the name of a removed one.
 
-C<tell> adds a line to the story, and C<fail> ends it. C<promises> lists the commands that have ended with 0: everything
-that was written before such a command began has to be restored.
+C<tell> adds a line to the story. C<fail> ends it; after C<note_fault> it goes on, and fails at its end.
+C<promises> lists the commands that have ended with 0: everything that was written before such a command began has to
+be restored.
 
 =cut
 
@@ -54,6 +55,16 @@ sub tell
 	my ($self, $line) = @_;
 	my $dir = $self->dir;
 	push @{ $self->{lines} }, sprintf '%6.2f s  %s', time - $self->{began}, $line =~ s/\Q$dir\E/DIR/gr =~ s/\s+\z//r;
+	return;
+}
+
+sub faults { return @{ $_[0]{faults} || [] } }
+
+sub note_fault
+{
+	my ($self, $why) = @_;
+	$self->tell("FAULT: $why");
+	push @{ $self->{faults} }, $why;
 	return;
 }
 
