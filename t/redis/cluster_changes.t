@@ -49,6 +49,7 @@ print('ready', read(), flush=True)
 while not os.path.exists(sys.argv[2]): time.sleep(0.05)
 print('done', read(), len(set(c.scan_iter('key:*'))), flush=True)
 END
+my $only_lists = $python =~ s/^def read.*/def read(): return len(c.keys('key:*', target_nodes=c.PRIMARIES))/mr;
 my $js = <<'END';
 (async () => {
   const [port, moved] = process.argv.slice(1);
@@ -70,6 +71,7 @@ END
 my %library;
 my $with = python_with('redis.cluster');
 $library{'redis-py'} = [ $with, '-c', $python ] if $with;
+$library{'redis-py without GET'} = [ $with, '-c', $only_lists ] if $with;
 $library{'node-redis'} = [ 'node', '-e', $js ] if run_command('sh', '-c', "node -e \"require('redis')\"")->{code} == 0;
 
 sub printed
@@ -99,6 +101,9 @@ is(values_of(on($first), @staying, $leaving[0])->[-1], $moved, '... also a new o
 is_deeply(values_of($ordinary, @of_first, @keys), [ @of_first, @keys ], 'an ordinary client gets its values');
 is($few_keys->call(GET => $leaving[0]), $leaving[0], '... also one that has used few keys');
 is_deeply(values_of($lister, @of_first), \@of_first, '... and one that has its keys from a listing');
+like($lister->call('DBSIZE'), qr/\ACLUSTERDOWN another shard has keys now/, 'a listing by the old map is refused');
+is($lister->call('DBSIZE'), scalar @staying, '... once');
+is($ordinary->call('DBSIZE'), scalar @staying, '... and not for a client without a map');
 is_deeply([ map { $turned->call(GET => $_) } $leaving[0], $foreign, $leaving[0] ], [ $moved, $foreign, $leaving[0] ],
 	'a key that the shard never had shows that a client has no map');
 spew("$dir/moved", '');

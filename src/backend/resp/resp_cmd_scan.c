@@ -352,12 +352,12 @@ cmd_dbsize(RespClient *k, const RespRequest *r)
 }
 
 const RespCommand resp_scan_commands[] = {
-	{ "dbsize", cmd_dbsize, 1, RESP_READ, ACCESS_KEYS, RESP_NO_KEYS, PROTO_COUNT, "generic", "",
-	  "Returns the number of keys in the database." },
-	{ "keys", cmd_keys, 2, RESP_READ | RESP_PATTERN, ACCESS_KEYS, RESP_NO_KEYS, PROTO_SCAN, "generic",
-	  "pattern", "Returns all keys that match a pattern." },
-	{ "scan", cmd_scan, -2, RESP_READ | RESP_PATTERN, ACCESS_KEYS, RESP_NO_KEYS, PROTO_SCAN, "generic",
-	  "cursor [MATCH pattern] [COUNT count] [TYPE type]",
+	{ "dbsize", cmd_dbsize, 1, RESP_READ | RESP_ALL_KEYS, ACCESS_KEYS, RESP_NO_KEYS, PROTO_COUNT, "generic",
+	  "", "Returns the number of keys in the database." },
+	{ "keys", cmd_keys, 2, RESP_READ | RESP_PATTERN | RESP_ALL_KEYS, ACCESS_KEYS, RESP_NO_KEYS, PROTO_SCAN,
+	  "generic", "pattern", "Returns all keys that match a pattern." },
+	{ "scan", cmd_scan, -2, RESP_READ | RESP_PATTERN | RESP_ALL_KEYS, ACCESS_KEYS, RESP_NO_KEYS, PROTO_SCAN,
+	  "generic", "cursor [MATCH pattern] [COUNT count] [TYPE type]",
 	  "Returns some keys, and a cursor for the next ones." },
 	{ 0 },
 };

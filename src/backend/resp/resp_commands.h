@@ -28,6 +28,7 @@
 	2048 /* a client that has to log in may send it before it has; all others are refused */
 #define RESP_SUBSCRIBED 4096 /* a client of RESP2 may send it while it has subscriptions */
 #define RESP_PATTERN 8192    /* it lists the keys that match a pattern: resp_pattern_prefix() */
+#define RESP_ALL_KEYS 16384  /* it is about all keys, so clients of Redis Cluster send it to each shard */
 
 /* The keys of a request: every `step`-th one of `span` arguments. span 0: it has none. */
 typedef struct RespKeys {

@@ -341,6 +341,12 @@ dispatch(RespClient *k)
 	resp_script_prepare(&r);
 	if (shard_number() != 0)
 		resp_slot_guess_request(k, &r);
+	if (shard_number() != 0 && resp_slot_guess_is_stale(k, &r)) {
+		KV_TRY(resp_commit(k));
+		resp_queue_spoil(k);
+		return resp_error(
+			k, "CLUSTERDOWN another shard has keys now: read the map again (CLUSTER SLOTS), and repeat this");
+	}
 	if (shard_number() != 0 && !resp_queueing(k) && resp_goes_across(k, &r, &shard)) {
 		op_end_read(&k->client);
 		return resp_pass_across(k, &r, shard);

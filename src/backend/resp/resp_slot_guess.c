@@ -19,6 +19,7 @@ typedef struct SlotGuess {
 	uint32_t slots;       /* bits that are set in `used` */
 	uint64_t oldest_move; /* of the ranges that it has asked for and that have left; 0: there are none */
 	uint64_t listed_ns;   /* monotonic: when it last listed keys; 0: not lately */
+	uint64_t owners; /* owners_now() at its first request, or when it was last told of the map; 0: not yet */
 	uint8_t used[SHARD_SLOTS / 8];
 } SlotGuess;
 
@@ -95,11 +96,38 @@ resp_slot_guess_key(RespClient *k, Slice key)
 	k->routes = chance(o) < CHANCE_MAX;
 }
 
+/* The shards that have slots, a bit for each. */
+static uint64_t
+owners_now(void)
+{
+	size_t n;
+	const ShardRange *r = shard_map_ranges(shards_map(), &n);
+	uint64_t owners = 0;
+
+	for (size_t i = 0; i < n; i++)
+		owners |= UINT64_C(1) << r[i].shard % 64;
+	return owners;
+}
+
+bool
+resp_slot_guess_is_stale(const RespClient *k, const RespRequest *r)
+{
+	uint64_t known = guess.owners;
+
+	if ((r->command->flags & RESP_ALL_KEYS) == 0 || k->passed || !resp_has_slots() ||
+		(guess.settled && !k->routes))
+		return false;
+	guess.owners = owners_now();
+	return (guess.owners & ~known) != 0;
+}
+
 void
 resp_slot_guess_request(RespClient *k, const RespRequest *r)
 {
 	RespKeys keys = resp_keys(r);
 
+	if (guess.owners == 0)
+		guess.owners = owners_now();
 	if (r->command->counts == PROTO_SCAN)
 		guess.listed_ns = clock_mono_ns();
 	else if (keys.span > 0)
@@ -110,12 +138,14 @@ void
 resp_slot_guess_settle(RespClient *k)
 {
 	guess.settled = true;
+	guess.owners = owners_now();
 	k->routes = true;
 }
 
 void
 resp_slot_guess_end(void)
 {
-	if (guess.settled || guess.slots > 0 || guess.listed_ns != 0 || guess.oldest_move != 0)
+	if (guess.settled || guess.slots > 0 || guess.listed_ns != 0 || guess.oldest_move != 0 ||
+		guess.owners != 0)
 		guess = (SlotGuess){ 0 };
 }
