@@ -13,6 +13,7 @@ use FindBin;
 use lib $FindBin::Bin;
 use Kvd::Browser;
 use Kvd::Cluster;
+use Kvd::Http;
 use Kvd::Test;
 
 my $missing = Kvd::Browser->missing;
@@ -27,9 +28,13 @@ $client->put("b\0\xff", $binary);
 $client->put('c', "first\nsecond", ttl => 3_600_000);
 my $page = Kvd::Browser->new->visit($home);
 $page->wait_for('document.getElementById("headline").textContent === "All is well."', 'the overview');
-like($page->run('document.getElementById("summary").textContent'), qr/^attic runs alone.* holds about \d+ keys\./,
+like($page->run('document.getElementById("summary").textContent'), qr/^attic runs alone.* holds 3 keys\./,
 	'the overview says what this is');
 $page->wait_for('document.querySelectorAll(".chart path").length > 0', 'the graphs');
+like($page->text(".chart:nth-child($_) .time"), qr/^\d\d:\d\d:\d\d(\|\d\d:\d\d:\d\d)+$/, "graph $_ has a time axis")
+	for 1 .. 4;
+like($page->text('.chart:nth-child(2) figcaption'), qr/^Median.*logarithmic/s, 'latency says median and logarithmic');
+like($page->text('.chart:nth-child(4) .legend'), qr/^about /, 'the stored bytes are called an estimate');
 
 # A row of the list of keys, as text.
 sub row { my ($i) = @_; return $page->run("document.querySelectorAll('#key-list li')[$i].innerText") }
@@ -148,6 +153,16 @@ is_deeply([ grep { !/^(?:\Q$home\E|data:)/ } $page->requests ], [], 'nothing was
 is_deeply([ $page->complaints ], [], 'and the browser had nothing to complain about');
 $node->stop;
 
+# More keys than are counted.
+my $large = Kvd::Test->new('large')->init->start;
+my $many = join ',', map {qq({"put":"k$_","value":1})} 1 .. 23_456;
+Kvd::Http->new($large->port)
+	->ask(POST => '/v1/txn', body => qq({"then":[$many]}), fields => ['Content-Type: application/json']);
+$page->visit('http://localhost:' . $large->port . '/');
+$page->wait_for('document.getElementById("headline").textContent === "All is well."', 'the overview');
+like($page->text('#summary'), qr/holds about \d\d,000 keys\./, 'an estimate says so, and has two digits');
+$large->stop;
+
 # 6. Who comes when there is no room, or too early, gets in by himself. Browsers connect more often than they ask.
 my $small = Kvd::Test->new('small')->init(max_connections => 1, reserved_connections => 0)->start;
 my $only = $small->client;
@@ -160,17 +175,26 @@ $page->wait_for('document.getElementById("headline")?.textContent === "All is we
 pass('a browser asks again until there is room');
 $small->stop;
 
-# 7. A follower's page: who leads, and the way there.
+# 7. A follower's page changes keys through the leader. If it may not forward, it shows the way there.
 my $cluster = Kvd::Cluster->new(nodes => 3, proxy => 0)->start;
 my $leader = $cluster->wait_leader;
 my ($follower) = $cluster->followers;
 $leader->client->put('k', 'v');
 $page->visit('http://localhost:' . $follower->port . '/#/keys');
 $page->wait_for('document.querySelectorAll("#key-list li").length === 1', 'a follower to show keys');
+$page->click('#key-list button')->wait_for('document.querySelector("textarea").value === "v"', 'the value');
+put_value('w');
+save();
+closed();
+is($leader->client->get('k')->{value}, 'w', 'a key is changed on the page of a follower');
+$follower->kvctl(qw(config set follower_requests redirect));
+$page->wait_for('document.querySelector("#elsewhere a") !== null', 'the page to see the setting');
 is($page->run('document.querySelector("#elsewhere a").href'), 'http://127.0.0.1:' . $leader->port . '/#/keys',
 	'a follower says where keys can be changed');
+poll_until(sub { Kvd::Http->new($follower->port)->ask(GET => '/v1/kv/k?freshness=local')->{body} eq 'w' }, 60,
+	'the follower to have the value');
 $page->run('document.querySelector("#key-list button").click()');
-$page->wait_for('document.querySelector("textarea").value === "v"', 'the value');
+$page->wait_for('document.querySelector("textarea").value === "w"', 'the value');
 is($page->run('document.querySelectorAll("dialog .main").length'), 0, '... and does not offer it');
 $page->run('document.querySelector("dialog").close(); location.hash = "#/"');
 like($page->run('document.getElementById("summary").textContent'), qr/follows ${\$leader->name}\b/, '... nor to lead');

@@ -12,7 +12,11 @@ Kvd::Browser - a Chromium without a window, for tests of the console
   $page->press('Tab', 'Enter');
   $page->type('text');
   my $value = $page->run('[...document.links].length');
+  $page->click('#more');
+  $page->text('h1');                              # and texts(): of all such elements that can be seen
+  $page->log_in('user', 'password');              # for the requests from now on
   $page->requests;                                # addresses that were asked for, the newest last
+  $page->refused;                                 # those that were answered with 403
   $page->complaints;                              # errors that the page has met
   $page->quit;
 
@@ -30,6 +34,7 @@ use IO::Handle;
 use IO::Select;
 use JSON::PP ();
 use Kvd::Test;
+use MIME::Base64 qw(encode_base64);
 use POSIX ();
 
 use constant PATIENCE_S => 60;
@@ -63,7 +68,8 @@ sub new
 		$> == 0 ? '--no-sandbox' : ());
 	my $pid = start_command({ err => "$base.log" }, 'sh', '-c', 'base=$1; shift; exec "$@" 3<"$base.in" 4>"$base.out"',
 		'sh', $base, program(), @options, 'about:blank');
-	my $self = bless { pid => $pid, next => 0, text => '', requests => [], complaints => [] }, $class;
+	my $self = bless { pid => $pid, next => 0, text => '', requests => [], complaints => [],
+		refused => [] }, $class;
 	local $SIG{ALRM} = sub { die "the browser does not start:\n" . slurp("$base.log") };
 	alarm PATIENCE_S;
 	open $self->{to}, '>', "$base.in" or die "cannot open $base.in: $!\n";
@@ -115,6 +121,8 @@ sub note
 		if $method eq 'Runtime.exceptionThrown';
 	push @{ $self->{complaints} }, "$p->{entry}{source}: $p->{entry}{text}"
 		if $method eq 'Log.entryAdded' && $p->{entry}{level} eq 'error' && $p->{entry}{source} ne 'network';
+	push @{ $self->{refused} }, $p->{response}{url}
+		if $method eq 'Network.responseReceived' && $p->{response}{status} == 403;
 	$self->{loaded} = 1 if $method eq 'Page.loadEventFired';
 	return;
 }
@@ -185,7 +193,32 @@ sub type
 	return $self;
 }
 
+sub click
+{
+	my ($self, $selector) = @_;
+	$self->run('document.querySelector(' . $json->encode($selector) . ').click()');
+	return $self;
+}
+
+sub texts
+{
+	my ($self, $selector) = @_;
+	return @{ $self->run('[...document.querySelectorAll(' . $json->encode($selector) . ')]'
+		. '.filter((e) => e.checkVisibility()).map((e) => e.innerText ?? e.textContent)') };
+}
+
+sub text { my ($self, $selector) = @_; return join '|', $self->texts($selector) }
+
+sub log_in
+{
+	my ($self, $user, $password) = @_;
+	$self->call('Network.setExtraHTTPHeaders',
+		{ headers => { Authorization => 'Basic ' . encode_base64("$user:$password", '') } });
+	return $self;
+}
+
 sub requests { return @{ $_[0]{requests} } }
+sub refused { return @{ $_[0]{refused} } }
 sub complaints { return @{ $_[0]{complaints} } }
 
 sub quit

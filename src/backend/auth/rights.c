@@ -341,6 +341,20 @@ rights_next_span(Buf *from, Slice to, bool unbounded, Buf *end, bool *last, bool
 							: to);
 }
 
+Status
+rights_each_grant(RightsVisit visit, void *arg)
+{
+	const GrantRange *r;
+	size_t n = grants_ranges(&grants, &r);
+
+	if (rights.all != 0)
+		return visit(arg, slice_str(""), rights.all);
+	for (size_t i = 0; i < n; i++)
+		if (r[i].prefix >= 0 && slice_eq(grants_start(&grants, &r[i]), grants_prefix(&grants, &r[i])))
+			KV_TRY(visit(arg, grants_start(&grants, &r[i]), r[i].rights));
+	return ST_OK;
+}
+
 static Status
 judge_deleted(const Op *op)
 {

@@ -129,7 +129,13 @@ KV_CHECK Status http_serve_or_forward(HttpClient *k, const HttpHead *h, HttpServ
 /* For http_refuse(). True: the request that failed with st is forwarded, so no answer is to be appended. */
 bool http_forward_takes(HttpClient *k, Status st);
 /* Is the body needed, if the checks of the head have ended with st? */
-bool http_forward_wants_body(const HttpClient *k, Status st);
+bool http_forward_wants_body(const HttpClient *k, const HttpHead *h, Status st);
+/*
+ * Send a GET of this node's own, in the client's name, to the leader of a shard (0: of this one). *body is that of a
+ * short answer with code 200, and lives until the next request is sent. TIMEOUT; BAD_REQUEST: another answer came.
+ */
+KV_CHECK Status http_forward_fetch(HttpClient *k, const HttpHead *h, uint16_t shard, int timeout_ms,
+								   Slice *body);
 void http_forward_shrink(HttpForward *f, size_t keep);
 void http_forward_end(HttpForward *f);
 
@@ -159,6 +165,16 @@ bool http_wants_openmetrics(Slice accept);
 KV_CHECK Status http_console(HttpClient *k, const HttpHead *h, HttpAnswer *a);
 /* http_status.c */
 KV_CHECK Status http_status(HttpClient *k, const HttpHead *h, HttpAnswer *a);
+/* http_me.c */
+KV_CHECK Status http_me(HttpClient *k, const HttpHead *h, HttpAnswer *a);
+/* ---- http_shards.c: /v1/shards */
+KV_CHECK Status http_shards(HttpClient *k, const HttpHead *h);
+/* REQUIRES a read. About how much is in the ranges that this shard has. DENIED. */
+KV_CHECK Status http_estimate_own(Client *c, uint64_t *keys, uint64_t *bytes);
+/* With hashed keys: the slot of a place; 0 for the empty one. */
+uint16_t http_slot_at(Slice place);
+/* ---- http_keys.c: /v1/keys */
+KV_CHECK Status http_keys(HttpClient *k, const HttpHead *h);
 /* ---- http_settings.c: /v1/settings */
 bool http_settings_wants_body(HttpClient *k, const HttpHead *h, size_t *max);
 KV_CHECK Status http_settings(HttpClient *k, const HttpHead *h);

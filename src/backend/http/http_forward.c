@@ -1,15 +1,16 @@
 /*
  * http_forward.c - where a request for keys is served: here, by the leader, or by another shard. A backend.
  *
- * Each request is tried here first. With follower_requests = forward, a refusal that would be a redirect becomes a
- * destination instead (http_forward_takes()), and so does such a refusal by the next node. The relay finds the leader
- * and sends again what may be sent again; this file only follows from shard to shard.
+ * Each request is tried here first. With follower_requests = forward, or the client's option `forward`, a refusal that
+ * would be a redirect becomes a destination instead (http_forward_takes()), and so does such a refusal by the next
+ * node. The relay finds the leader and sends again what may be sent again; this file only follows from shard to shard.
  */
 #include <stdlib.h>
 
 #include "backend/shards.h"
 #include "common/proto.h"
 #include "http_link.h"
+#include "http_options.h"
 #include "ipc/childsig.h"
 #include "ipc/procslot.h"
 #include "port/clock.h"
@@ -19,15 +20,23 @@
 #define PAUSE_US 20000 /* before each further hop: keys or leadership are on their way */
 
 static bool
-may_forward(const HttpClient *k)
+may_forward(const HttpClient *k, const HttpHead *h)
 {
-	return relay_allowed(true) && !k->node.greeted;
+	return relay_allowed(http_forward_asked(h) == 0) && !k->node.greeted;
+}
+
+static int
+timeout_of(const HttpHead *h)
+{
+	int asked_ms = http_forward_asked(h);
+
+	return asked_ms != 0 ? asked_ms : PROTO_DEADLINE_MS;
 }
 
 bool
-http_forward_wants_body(const HttpClient *k, Status st)
+http_forward_wants_body(const HttpClient *k, const HttpHead *h, Status st)
 {
-	return st == ST_OK || (st == ST_NOT_LEADER && (may_forward(k) || k->node.greeted));
+	return st == ST_OK || (st == ST_NOT_LEADER && (may_forward(k, h) || k->node.greeted));
 }
 
 bool
@@ -98,7 +107,7 @@ forward_once(HttpClient *k, const HttpHead *h, HttpServe serve)
 	Status st = choose_link(f, &l);
 
 	if (st == ST_OK)
-		st = http_link_ask(l, k, h, &item, &reply);
+		st = http_link_ask(l, k, h, timeout_of(h), &item, &reply);
 	if (st != ST_OK || l == NULL || item == NULL)
 		return http_refuse(k, h, st, 0);
 	if (item->state == RELAY_DONE) {
@@ -115,7 +124,7 @@ forward_once(HttpClient *k, const HttpHead *h, HttpServe serve)
 						l->relay.silent),
 			0);
 	f->allowed = !l->refused; /* then the client is redirected */
-	if (l->refused || (f->shard == 0 && !relay_wanted(true)))
+	if (l->refused || (f->shard == 0 && !relay_wanted(false)))
 		return serve(k, h); /* or this node was elected meanwhile */
 	return http_refuse(k, h, not_reached(f), 0);
 }
@@ -127,13 +136,13 @@ http_serve_or_forward(HttpClient *k, const HttpHead *h, HttpServe serve)
 	uint64_t until_ns = 0;
 	Status st;
 
-	f->allowed = may_forward(k);
+	f->allowed = may_forward(k, h);
 	f->pending = false;
 	st = serve(k, h);
 	for (int hops = 0; st == ST_OK && f->pending; hops++) {
 		f->pending = false;
 		if (hops == 0)
-			until_ns = clock_mono_ns() + UINT64_C(1000000) * PROTO_DEADLINE_MS;
+			until_ns = clock_mono_ns() + UINT64_C(1000000) * (uint64_t) timeout_of(h);
 		if (hops >= PROMPT_HOPS) {
 			procslot_sleep(procslot_prepare_sleep(), PAUSE_US);
 			shards_look();
@@ -143,6 +152,31 @@ http_serve_or_forward(HttpClient *k, const HttpHead *h, HttpServe serve)
 	}
 	f->allowed = false;
 	return st;
+}
+
+Status
+http_forward_fetch(HttpClient *k, const HttpHead *h, uint16_t shard, int timeout_ms, Slice *body)
+{
+	const RelayItem *item = NULL;
+	HttpLink *l = NULL;
+	HttpReply reply;
+	bool whole;
+
+	k->forward.shard = shard;
+	KV_TRY(choose_link(&k->forward, &l));
+	KV_ASSERT(l != NULL);
+	KV_TRY(http_link_ask(l, k, h, timeout_ms, &item, &reply));
+	if (l->refused)
+		return status_fail(ST_BAD_REQUEST, "its node runs an older release, or is closed to HTTP");
+	if (item->state != RELAY_DONE)
+		return status_fail(ST_TIMEOUT, "no leader can be reached");
+	*body = slice_of(l->relay.answers.data + item->answer_at + reply.head, item->answer_len - reply.head);
+	whole = !reply.chunked && body->len == reply.length;
+	if (reply.code == 200 && whole)
+		return ST_OK;
+	if (!whole)
+		relay_end(&l->relay); /* the rest would be taken for the next answer */
+	return status_fail(ST_BAD_REQUEST, "its node answers with HTTP code %d", reply.code);
 }
 
 void

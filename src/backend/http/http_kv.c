@@ -200,7 +200,7 @@ http_kv_wants_body(HttpClient *k, const HttpHead *h, size_t *max)
 	if (h->method != HTTP_PUT || http_kv_parse(h, &k->key, &q) != ST_OK)
 		return false;
 	*max = body_max(&q);
-	return http_forward_wants_body(k, check_write(h, &q));
+	return http_forward_wants_body(k, h, check_write(h, &q));
 }
 
 /* Is there a key with spaces where ?key= has a plus? */

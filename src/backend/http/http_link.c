@@ -137,7 +137,8 @@ put_request(Buf *out, const HttpHead *h, Slice body)
 }
 
 Status
-http_link_ask(HttpLink *l, const HttpClient *k, const HttpHead *h, const RelayItem **item, HttpReply *reply)
+http_link_ask(HttpLink *l, const HttpClient *k, const HttpHead *h, int timeout_ms, const RelayItem **item,
+			  HttpReply *reply)
 {
 	bool write = h->method != HTTP_GET && h->method != HTTP_HEAD;
 	Relay *r = &l->relay;
@@ -146,8 +147,7 @@ http_link_ask(HttpLink *l, const HttpClient *k, const HttpHead *h, const RelayIt
 	l->refused = false;
 	*reply = (HttpReply){ 0 };
 	KV_TRY(put_request(&r->requests, h, k->has_value ? k->value : slice_of(NULL, 0)));
-	KV_TRY(
-		relay_add(r, 0, (RelayItem){ .tag = h->method, .write = write, .once = write }, PROTO_DEADLINE_MS));
+	KV_TRY(relay_add(r, 0, (RelayItem){ .tag = h->method, .write = write, .once = write }, timeout_ms));
 	*item = relay_next(r, &kind);
 	if (l->refused)
 		r->plain = false; /* it was not the encryption that failed */

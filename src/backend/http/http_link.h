@@ -17,8 +17,8 @@ typedef struct HttpLink {
  * Send the request that is served, as the client that is served, and wait as relay_next() does. If *item is RELAY_DONE,
  * *reply is the head of its answer, and http_link_answer() has to follow unless reply->elsewhere.
  */
-KV_CHECK Status http_link_ask(HttpLink *l, const HttpClient *k, const HttpHead *h, const RelayItem **item,
-							  HttpReply *reply);
+KV_CHECK Status http_link_ask(HttpLink *l, const HttpClient *k, const HttpHead *h, int timeout_ms,
+							  const RelayItem **item, HttpReply *reply);
 /* Give the answer to the client; a large one is sent as it comes. Not OK closes the client's connection. */
 KV_CHECK Status http_link_answer(HttpLink *l, HttpClient *k, const HttpHead *h, const RelayItem *item,
 								 const HttpReply *reply);

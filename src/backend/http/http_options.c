@@ -95,7 +95,31 @@ take_ack(void *q, Slice value)
 			   : status_fail(ST_BAD_REQUEST, "ack is local or none, or left out");
 }
 
+static Status
+forward_time(Slice value, int *ms)
+{
+	uint64_t n = PROTO_DEADLINE_MS;
+
+	if (value.data != NULL &&
+		(duration_parse(value, DURATION_NEEDS_UNIT, &n) != ST_OK || n == 0 || n > PROTO_DEADLINE_MS))
+		return status_fail(ST_BAD_REQUEST, "forward stands alone, or is a time from 1ms to %ds",
+						   PROTO_DEADLINE_MS / 1000);
+	*ms = (int) n;
+	return ST_OK;
+}
+
+/* It is only checked here: http_forward_asked() has it before a route does. */
+static Status
+take_forward(void *q, Slice value)
+{
+	int ms;
+
+	(void) q;
+	return forward_time(value, &ms);
+}
+
 static const HttpOption shared[] = {
+	{ "forward", HTTP_READS | HTTP_WRITES, take_forward },
 	{ "freshness", HTTP_READS, take_freshness },
 	{ "at_least", HTTP_READS, take_at_least },
 	{ "ack", HTTP_WRITES, take_ack },
@@ -110,16 +134,41 @@ find(const HttpOption *known, size_t n, Slice name, HttpMethod method)
 	return NULL;
 }
 
+/* Take the next option off a query. value->data NULL: it has none. */
+static bool
+next_option(Slice *query, Slice *name, Slice *value)
+{
+	const uint8_t *equals;
+	Slice word;
+
+	if (!http_next_element(query, '&', &word))
+		return false;
+	equals = word.len > 0 ? memchr(word.data, '=', word.len) : NULL;
+	*name = slice_of(word.data, equals != NULL ? (size_t) (equals - word.data) : word.len);
+	*value = equals != NULL ? slice_of(equals + 1, word.len - name->len - 1) : slice_of(NULL, 0);
+	return true;
+}
+
+int
+http_forward_asked(const HttpHead *h)
+{
+	Slice query = h->query, name, value;
+	int ms = 0;
+
+	while (query.len > 0 && next_option(&query, &name, &value))
+		if (slice_eq(name, slice_str("forward")) && forward_time(value, &ms) != ST_OK)
+			return 0;
+	return ms;
+}
+
 Status
 http_options(const HttpHead *h, const HttpOption *known, size_t n, void *q)
 {
 	HttpTerms *terms = q;
-	Slice query = h->query, word;
+	Slice query = h->query, name, value;
 
 	terms->read.timeout_ms = terms->write.timeout_ms = PROTO_DEADLINE_MS;
-	while (http_next_element(&query, '&', &word)) {
-		const uint8_t *equals = word.len > 0 ? memchr(word.data, '=', word.len) : NULL;
-		Slice name = slice_of(word.data, equals != NULL ? (size_t) (equals - word.data) : word.len);
+	while (next_option(&query, &name, &value)) {
 		const HttpOption *o = find(known, n, name, h->method);
 
 		if (o == NULL)
@@ -127,8 +176,7 @@ http_options(const HttpHead *h, const HttpOption *known, size_t n, void *q)
 		if (o == NULL)
 			return status_fail(ST_BAD_REQUEST, "%.*s is no option of this request",
 							   (int) (name.len < 64 ? name.len : 64), (const char *) name.data);
-		KV_TRY(
-			o->take(q, equals != NULL ? slice_of(equals + 1, word.len - name.len - 1) : slice_of(NULL, 0)));
+		KV_TRY(o->take(q, value));
 	}
 	return ST_OK;
 }

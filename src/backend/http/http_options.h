@@ -27,6 +27,8 @@ typedef struct HttpOption {
 
 /* Hand each word of the query to its option, and to those of HttpTerms. BAD_REQUEST: one that this method has not. */
 KV_CHECK Status http_options(const HttpHead *h, const HttpOption *known, size_t n, void *q);
+/* For how many ms does the option `forward` ask this node to try other nodes? 0: it is not there, or not valid. */
+int http_forward_asked(const HttpHead *h);
 
 /* Append what stands for itself or as %XX; it is decoded once. BAD_REQUEST. */
 KV_CHECK Status http_decode(Slice from, bool plus_is_space, Buf *out);

@@ -23,6 +23,7 @@ static const struct {
 	{ "/", http_console, FOR_ANYBODY },      { "/livez", http_livez, FOR_PROBES },
 	{ "/readyz", http_readyz, FOR_PROBES },  { "/leader", http_leader, FOR_PROBES },
 	{ "/metrics", http_metrics, FOR_USERS }, { "/v1/status", http_status, FOR_USERS },
+	{ "/v1/me", http_me, FOR_USERS },
 };
 #define PAGES (sizeof pages / sizeof *pages)
 
@@ -40,6 +41,8 @@ typedef struct Route {
 static const Route routes[] = {
 	{ "/v1/kv", true, HTTP_READS | HTTP_WRITES, http_kv_wants_body, http_kv, true },
 	{ "/v1/scan", false, HTTP_READS | HTTP_DELETES, NULL, http_scan, true },
+	{ "/v1/keys", false, HTTP_READS, NULL, http_keys, true },
+	{ "/v1/shards", false, HTTP_READS, NULL, http_shards, true },
 	{ "/v1/txn", false, HTTP_POSTS, http_txn_wants_body, http_txn, true },
 	{ "/v1/settings", false, HTTP_READS | HTTP_PUTS, http_settings_wants_body, http_settings, false },
 };

@@ -43,8 +43,8 @@ put_preview(Buf *out, Slice value, size_t n)
 	return json_put_bytes(out, "value", slice_of(value.data, n));
 }
 
-static Status
-put_entry(Buf *out, const Entry *e, Slice key, const HttpScan *q)
+Status
+http_scan_put_entry(Buf *out, const Entry *e, Slice key, const HttpScan *q)
 {
 	char tail[80];
 	int n = snprintf(tail, sizeof tail, ",\"version\":\"%" PRIu64 "\"", e->version);
@@ -78,7 +78,7 @@ add_line(Client *c, void *arg, const Entry *e, bool *stop)
 	if (shard_is_hashed())
 		KV_TRY(buf_set(&l->last, op_key_place(e->key)));
 	l->entries++;
-	return put_entry(&c->out, e, key, q);
+	return http_scan_put_entry(&c->out, e, key, q);
 }
 
 static Status

@@ -3,46 +3,13 @@
  *
  * Looks at shared memory only, so that a page which asks each second costs nothing.
  */
+#include "backend/shards.h"
 #include "common/config.h"
 #include "common/escape.h"
-#include "http_client.h"
+#include "http_json.h"
 #include "ipc/latency.h"
 #include "ipc/nodestate.h"
 #include "port/clock.h"
-
-/* ,"name":"text"; an empty text is null. */
-static Status
-put_text(Buf *b, const char *name, const char *text)
-{
-	KV_TRY(buf_printf(b, ",\"%s\":", name));
-	return text == NULL || text[0] == '\0' ? buf_append(b, "null", 4) : escape_json(b, slice_str(text));
-}
-
-static Status
-put_number(Buf *b, const char *name, bool known, uint64_t n)
-{
-	return known ? buf_printf(b, ",\"%s\":%llu", name, (unsigned long long) n)
-				 : buf_printf(b, ",\"%s\":null", name);
-}
-
-/* The comma before the first one is taken back: each member of an object puts one in front. */
-static Status
-open_list(Buf *b, const char *name, char bracket)
-{
-	return buf_printf(b, ",\"%s\":%c", name, bracket);
-}
-
-static Status
-close_list(Buf *b, char bracket)
-{
-	return buf_append(b, &bracket, 1);
-}
-
-static bool
-is_first(const Buf *b)
-{
-	return b->data[b->len - 1] == '[' || b->data[b->len - 1] == '{';
-}
 
 static Status
 put_node(Buf *b, const ReplView *v)
@@ -53,13 +20,13 @@ put_node(Buf *b, const ReplView *v)
 												   : "follower";
 
 	KV_TRY(buf_printf(b, "{\"version\":\"%s\"", KVD_VERSION));
-	KV_TRY(put_text(b, "node", config.node_name));
-	KV_TRY(put_text(b, "role", role));
-	KV_TRY(put_text(b, "leader", leader != NULL ? leader->name : NULL));
-	KV_TRY(put_text(b, "leader_address", leader != NULL ? leader->client_address : NULL));
-	KV_TRY(put_number(b, "time_ms", true, clock_wall_ms()));
-	KV_TRY(put_number(b, "started_ms", true, nodestate()->started_ms));
-	return put_text(b, "alarm", v->alarm != REPL_NO_ALARM ? v->alarm_text : NULL);
+	KV_TRY(http_json_text(b, "node", config.node_name));
+	KV_TRY(http_json_text(b, "role", role));
+	KV_TRY(http_json_text(b, "leader", leader != NULL ? leader->name : NULL));
+	KV_TRY(http_json_text(b, "leader_address", leader != NULL ? leader->client_address : NULL));
+	KV_TRY(http_json_number(b, "time_ms", true, clock_wall_ms()));
+	KV_TRY(http_json_number(b, "started_ms", true, nodestate()->started_ms));
+	return http_json_text(b, "alarm", v->alarm != REPL_NO_ALARM ? v->alarm_text : NULL);
 }
 
 /* The checks of /readyz. */
@@ -69,36 +36,36 @@ put_health(Buf *b)
 	HealthCheck check[HEALTH_CHECKS];
 
 	op_health(check);
-	KV_TRY(open_list(b, "trouble", '{'));
+	KV_TRY(http_json_open(b, "trouble", '{'));
 	for (int i = 0; i < HEALTH_CHECKS; i++) {
 		if (check[i].trouble == NULL)
 			continue;
-		KV_TRY(buf_printf(b, "%s\"%s\":", is_first(b) ? "" : ",", check[i].name));
+		KV_TRY(http_json_name(b, check[i].name));
 		KV_TRY(escape_json(b, slice_str(check[i].trouble)));
 	}
-	return close_list(b, '}');
+	return http_json_close(b, '}');
 }
 
 static Status
 put_members(Buf *b, const ReplView *v)
 {
-	KV_TRY(open_list(b, "members", '['));
+	KV_TRY(http_json_open(b, "members", '['));
 	for (int i = 0; i < v->n; i++) {
 		OpMember m;
 
 		op_member(v, i, &m);
 		KV_TRY(buf_printf(b, "%s{\"self\":%s", i > 0 ? "," : "", m.self ? "true" : "false"));
-		KV_TRY(put_text(b, "name", m.peer->name));
-		KV_TRY(put_text(b, "role", m.role));
-		KV_TRY(put_text(b, "state", m.state));
-		KV_TRY(put_text(b, "address", m.client_address));
-		KV_TRY(put_number(b, "lag_bytes", m.lag_known, m.lag_bytes));
-		KV_TRY(put_number(b, "lag_ms", m.lag_known, m.lag_ms));
-		KV_TRY(put_number(b, "heard_ms", m.heard, m.heard_ms));
-		KV_TRY(put_text(b, "problem", m.peer->trouble));
-		KV_TRY(close_list(b, '}'));
+		KV_TRY(http_json_text(b, "name", m.peer->name));
+		KV_TRY(http_json_text(b, "role", m.role));
+		KV_TRY(http_json_text(b, "state", m.state));
+		KV_TRY(http_json_text(b, "address", m.client_address));
+		KV_TRY(http_json_number(b, "lag_bytes", m.lag_known, m.lag_bytes));
+		KV_TRY(http_json_number(b, "lag_ms", m.lag_known, m.lag_ms));
+		KV_TRY(http_json_number(b, "heard_ms", m.heard, m.heard_ms));
+		KV_TRY(http_json_text(b, "problem", m.peer->trouble));
+		KV_TRY(http_json_close(b, '}'));
 	}
-	return close_list(b, ']');
+	return http_json_close(b, ']');
 }
 
 /* [upper bound in ns, how many], eight for each power of two, those that have any. */
@@ -107,17 +74,18 @@ put_histogram(Buf *b, const char *name, const Histogram *h)
 {
 	unsigned next = 0;
 
-	KV_TRY(buf_printf(b, "%s\"%s\":[", is_first(b) ? "" : ",", name));
+	KV_TRY(http_json_open(b, name, '['));
 	for (unsigned i = 0; next < HISTOGRAM_BUCKETS; i++) {
 		uint64_t bound = (uint64_t) (8 + i % 8) << (5 + i / 8), n = 0;
 
 		for (; next < HISTOGRAM_BUCKETS && next <= histogram_bucket(bound); next++)
 			n += h->bucket[next];
-		if (n > 0)
-			KV_TRY(buf_printf(b, "%s[%llu,%llu]", is_first(b) ? "" : ",", (unsigned long long) bound,
-							  (unsigned long long) n));
+		if (n == 0)
+			continue;
+		KV_TRY(http_json_element(b, '['));
+		KV_TRY(buf_printf(b, "%llu,%llu]", (unsigned long long) bound, (unsigned long long) n));
 	}
-	return close_list(b, ']');
+	return http_json_close(b, ']');
 }
 
 /* How long requests take, as clients would say: what they read, and what they write. */
@@ -136,7 +104,7 @@ put_latency(Buf *b)
 	};
 	Histogram h, sum;
 
-	KV_TRY(open_list(b, "latency", '{'));
+	KV_TRY(http_json_open(b, "latency", '{'));
 	for (size_t i = 0; i < sizeof groups / sizeof *groups; i++) {
 		latency_read(groups[i].kinds[0], &sum);
 		for (int k = 1; groups[i].kinds[k] != 0; k++) {
@@ -145,32 +113,61 @@ put_latency(Buf *b)
 		}
 		KV_TRY(put_histogram(b, groups[i].name, &sum));
 	}
-	return close_list(b, '}');
+	return http_json_close(b, '}');
+}
+
+/* A monitor that may not read all keys gets no estimate. That is no refusal for the audit log. */
+static Status
+begin_estimate(Client *c)
+{
+	ReadOptions now = { .freshness = READ_LOCAL };
+
+	KV_TRY(op_begin_read(c, &now));
+	return rights_on_all(RIGHT_READ) ? ST_OK : ST_DENIED;
 }
 
 /* About how much is stored. Files and memory say so of themselves; no key is looked at. */
 static Status
 put_estimate(Client *c, Buf *b)
 {
-	ReadOptions now = { .freshness = READ_LOCAL };
 	KeyRange all = { .unbounded = true };
 	uint32_t cuts = 0;
 	EntrySum sum = { 0 };
-	Status st = op_begin_read(c, &now);
+	Status st = begin_estimate(c);
 
 	if (st == ST_OK)
 		st = op_estimate(c, &all, &sum, &cuts);
 	op_end_read(c);
-	KV_TRY(put_number(b, "keys", st == ST_OK, entry_sum_keys(&sum)));
-	return put_number(b, "bytes", st == ST_OK, sum.bytes);
+	KV_TRY(http_json_number(b, "keys", st == ST_OK, entry_sum_keys(&sum)));
+	return http_json_number(b, "bytes", st == ST_OK, sum.bytes);
+}
+
+/* This node's shard, and about how much it stores. */
+static Status
+put_shard(Client *c, Buf *b)
+{
+	const ShardInfo *self = shard_map_shard(shards_map(), shards_self());
+	uint64_t keys = 0, bytes = 0;
+	Status st;
+
+	KV_TRY(http_json_name(b, "shard"));
+	if (self == NULL)
+		return buf_append(b, "null", 4);
+	KV_TRY(buf_printf(b, "{\"name\":"));
+	KV_TRY(escape_json(b, self->name));
+	st = begin_estimate(c);
+	if (st == ST_OK)
+		st = http_estimate_own(c, &keys, &bytes);
+	op_end_read(c);
+	KV_TRY(http_json_number(b, "keys", st == ST_OK, keys));
+	KV_TRY(http_json_number(b, "bytes", st == ST_OK, bytes));
+	return http_json_close(b, '}');
 }
 
 static Status
 put_figure(void *arg, const char *name, uint64_t value)
 {
-	Buf *b = arg;
-
-	return buf_printf(b, "%s\"%s\":%llu", is_first(b) ? "" : ",", name, (unsigned long long) value);
+	return http_json_number(arg, name, true, value);
 }
 
 Status
@@ -186,8 +183,9 @@ http_status(HttpClient *k, const HttpHead *h, HttpAnswer *a)
 	KV_TRY(put_health(b));
 	KV_TRY(put_members(b, &v));
 	KV_TRY(put_estimate(&k->client, b));
+	KV_TRY(put_shard(&k->client, b));
 	KV_TRY(put_latency(b));
-	KV_TRY(open_list(b, "figures", '{'));
+	KV_TRY(http_json_open(b, "figures", '{'));
 	KV_TRY(op_stats(put_figure, b));
 	return buf_append(b, "}}\n", 3);
 }

@@ -173,7 +173,7 @@ bool
 http_txn_wants_body(HttpClient *k, const HttpHead *h, size_t *max)
 {
 	*max = KV_FRAME_MAX;
-	return http_forward_wants_body(k, check_request(h));
+	return http_forward_wants_body(k, h, check_request(h));
 }
 
 Status

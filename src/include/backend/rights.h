@@ -144,6 +144,9 @@ rights_range(const struct KeyRange *range, unsigned wanted)
  * *from to *end, which is the end of all keys where *last is true. *found false: there is none.
  */
 KV_CHECK Status rights_next_span(Buf *from, Slice to, bool unbounded, Buf *end, bool *last, bool *found);
+/* The prefixes of the client's own grants and those of its groups, in order. For a key the longest one decides. */
+typedef Status (*RightsVisit)(void *arg, Slice prefix, unsigned granted);
+KV_CHECK Status rights_each_grant(RightsVisit visit, void *arg);
 
 /* ---- commands: access_table.c */
 /* What a command asks for. */

@@ -3,7 +3,7 @@
  * pointer or the arrow keys have chosen.
  */
 import { fill, make, makeSvg, setText } from './dom.js';
-import { formatSpan } from './format.js';
+import { formatClock, formatSpan } from './format.js';
 import { GAP_MS, WINDOW_MS } from './history.js';
 
 /** @typedef {import('./history.js').Point} Point */
@@ -15,11 +15,13 @@ import { GAP_MS, WINDOW_MS } from './history.js';
  * @property {Value} value      which of a point's values
  * @property {Value} [upTo]     the area reaches from it to this one, not down to nothing
  * @property {string} label
+ * @property {(n: number) => string} [format]  instead of that of the graph
  */
 
 /**
  * @typedef {object} ChartOptions
  * @property {string} title
+ * @property {string} [note]    how to read it
  * @property {Line[]} lines
  * @property {(n: number) => string} format
  * @property {1 | 1024} step    what a thousand is
@@ -29,6 +31,9 @@ import { GAP_MS, WINDOW_MS } from './history.js';
 
 const FIRST_MS = 20e3;
 const TOP = 14; /* px above the highest value, for its label */
+const AXIS = 22; /* px below the lowest value, for the times */
+const TIME_WIDTH = 64; /* px that a time takes, with space around it */
+const TIME_STEPS_MS = [5e3, 10e3, 15e3, 30e3, 60e3];
 
 /**
  * Where a scale ends: 1, 2 or 5 times a power of ten, at least n. step 1024: the same of kB, MB ...
@@ -41,6 +46,16 @@ function endOfScale(n, step) {
 		unit *= step;
 	const power = 10 ** Math.floor(Math.log10(n / unit));
 	return unit * (n <= unit ? 1 : power * ([1, 2, 5].find((factor) => factor * power * unit >= n * 0.9999) || 10));
+}
+
+/**
+ * @param {Record<string, string | number>} properties
+ * @param {string} text
+ */
+function svgText(properties, text) {
+	const element = makeSvg('text', properties);
+	element.textContent = text;
+	return element;
 }
 
 export class Chart {
@@ -114,30 +129,48 @@ export class Chart {
 		const point = this.chosen || this.points[this.points.length - 1];
 		this.options.lines.forEach((line, i) => {
 			const value = point ? point[line.value] : null;
-			setText(this.numbers[i], value === null ? '–' : this.options.format(value));
+			setText(this.numbers[i], value === null ? '–' : (line.format || this.options.format)(value));
 		});
 		const ago = this.chosen ? this.points[this.points.length - 1].time - this.chosen.time : 0;
-		setText(this.when, ago >= 1000 ? `${formatSpan(ago)} ago` : '');
+		setText(this.when, ago >= 1000 ? `${formatSpan(ago)} ago` : this.options.note || '');
 		if (point && this.svg.clientWidth > 0)
 			this.drawLines();
 	}
 
 	drawLines() {
-		const { clientWidth: width, clientHeight: height } = this.svg;
+		const width = this.svg.clientWidth;
+		const height = this.svg.clientHeight - AXIS;
 		const { lines, least, lowest, step } = this.options;
 		const values = this.points.flatMap((point) => lines.map((line) => point[line.upTo || line.value] || 0));
 		const end = endOfScale(Math.max(...values, least), step);
 		const part = (/** @type {number} */ value) => (lowest ? Math.log(Math.max(value, lowest) / lowest)
 			/ Math.log(end / lowest) : value / end);
 		const y = (/** @type {number} */ value) => height - (height - TOP) * part(value);
-		const label = makeSvg('text', { x: width - 8, y: TOP - 4, 'text-anchor': 'end' });
-		label.textContent = this.options.format(end);
+		const marks = [end, lowest ? 10 ** Math.round(Math.log10(end * lowest) / 2) : end / 2];
 		fill(this.svg,
-			makeSvg('line', { class: 'grid', x1: 0, x2: width, y1: TOP, y2: TOP }),
-			makeSvg('line', { class: 'grid', x1: 0, x2: width, y1: (TOP + height) / 2, y2: (TOP + height) / 2 }),
-			label,
+			...[...marks.map(y), height].map((at) => makeSvg('line', { class: 'grid', x2: width, y1: at, y2: at })),
 			...lines.flatMap((line, i) => this.pathsOf(line, i, y, height)),
+			...marks.map((mark) => svgText({ class: 'scale', x: 8, y: y(mark) - 4 }, this.options.format(mark))),
+			...this.timeAxis(width, height),
 			...this.cursor(y, height));
+	}
+
+	/**
+	 * Round times of day, as many as have room.
+	 * @param {number} width
+	 * @param {number} top
+	 */
+	timeAxis(width, top) {
+		const newest = this.points[this.points.length - 1].time;
+		const step = TIME_STEPS_MS.find((ms) => width - this.x(newest - ms) >= TIME_WIDTH * 1.25) || WINDOW_MS;
+		const parts = [];
+		for (let time = newest - newest % step; this.x(time) >= TIME_WIDTH / 2; time -= step) {
+			const x = this.x(time);
+			if (x <= width - TIME_WIDTH / 2)
+				parts.push(makeSvg('line', { class: 'tick', x1: x, x2: x, y1: top, y2: top + 4 }),
+					svgText({ class: 'time', x, y: top + 15, 'text-anchor': 'middle' }, formatClock(time)));
+		}
+		return parts;
 	}
 
 	/**

@@ -7,9 +7,10 @@
 import { bytesOf, escapeBytes, keyOf, plainText, sameBytes, unescapeBytes } from './bytes.js';
 import { AS_TYPED, byId, fill, make } from './dom.js';
 import { formatSize, formatSpan } from './format.js';
+import { grantFor, reachesLeader } from './permissions.js';
 import { addressOf, readKey, sentence, writeKey } from './server.js';
 
-/** @typedef {import('./server.js').Role} Role */
+/** @typedef {import('./server.js').Me} Me */
 /** @typedef {import('./server.js').Value} Value */
 
 const dialog = /** @type {HTMLDialogElement} */ (byId('dialog'));
@@ -22,20 +23,20 @@ let current = null;
 class Editor {
 	/**
 	 * @param {Uint8Array | null} key  null: a new one
-	 * @param {Role | null} server
+	 * @param {Me} me
 	 * @param {() => void} changed
 	 */
-	constructor(key, server, changed) {
+	constructor(key, me, changed) {
 		this.key = key;
 		this.changed = changed;
-		this.server = server;
-		this.mayWrite = server === null || server.role === 'leader';
+		this.me = me;
+		this.mayWrite = reachesLeader(me) && (!key || grantFor(me, key).write);
 		/** @type {Value | null} */
 		this.value = null;
 		this.escaped = false;
 		this.warned = false;
 		this.name = make('input', { ...AS_TYPED, id: 'dialog-title', 'aria-label': 'Key', placeholder: 'Key',
-			required: true, oninput: () => { this.value = null; } });
+			required: true, oninput: () => this.onName() });
 		this.text = make('textarea', { ...AS_TYPED, 'aria-label': 'Value', placeholder: 'Value', rows: 8 });
 		this.expiry = make('input', { ...AS_TYPED, size: 8, placeholder: 'never', list: 'spans' });
 		this.note = make('p', { class: 'note' });
@@ -55,7 +56,7 @@ class Editor {
 
 	/** @param {(string | Node)[]} children */
 	say(...children) {
-		fill(this.message, ...children);
+		fill(this.message, ...children.filter((child) => child !== ''));
 	}
 
 	/**
@@ -73,6 +74,17 @@ class Editor {
 		this.save.disabled = this.remove.disabled = false;
 	}
 
+	/** While the name of a new key is typed, say what the permissions make of it. */
+	onName() {
+		const { read, write } = grantFor(this.me, keyOf(this.name.value));
+		this.value = null;
+		this.save.disabled = !write;
+		if (!write)
+			this.say('You may not write a key that begins like this.');
+		else
+			this.say(read ? '' : 'You may not read this key. If it has a value, Save replaces it.');
+	}
+
 	show() {
 		const title = this.key ? make('h2', { id: 'dialog-title', class: 'key' }, escapeBytes(this.key)) : this.name;
 		const form = make('form', { onsubmit: (/** @type {Event} */ event) => this.onSave(event) },
@@ -87,18 +99,20 @@ class Editor {
 		dialog.showModal();
 		if (this.key)
 			void this.try(() => this.load());
+		else
+			this.onName();
 		(this.key ? this.text : this.name).focus();
 	}
 
 	async load() {
 		if (!this.key)
 			return;
-		const value = await readKey(this.key, !this.mayWrite);
+		const value = await readKey(this.key, !reachesLeader(this.me));
 		if (!this.isOpen)
 			return;
 		this.take(value);
 		if (!value)
-			this.say('This key is gone. Save stores it again.');
+			this.say(`This key is gone.${this.mayWrite ? ' Save stores it again.' : ''}`);
 	}
 
 	/** @param {Value | null} value */
@@ -147,10 +161,13 @@ class Editor {
 	/** @param {Event} event */
 	onSave(event) {
 		event.preventDefault();
+		if (!this.mayWrite)
+			return; /* Enter in a field submits the form */
 		void this.try(async () => {
 			const key = this.key || keyOf(this.name.value);
 			const bytes = this.bytes();
-			if (await writeKey(key, bytes, this.value && this.value.tag, this.expiryOption()))
+			const tag = grantFor(this.me, key).read ? this.value && this.value.tag : undefined;
+			if (await writeKey(key, bytes, tag, this.expiryOption()))
 				this.done();
 			else
 				await this.onConflict(key, bytes);
@@ -225,11 +242,13 @@ function shortSpan(ms) {
 
 /**
  * @param {Uint8Array | null} key  null: a new one
- * @param {Role | null} server
+ * @param {Me} me
  * @param {() => void} changed     called when something was stored or deleted
+ * @param {string} start           of the name of a new one
  */
-export function editKey(key, server, changed) {
-	current = new Editor(key, server, changed);
+export function editKey(key, me, changed, start) {
+	current = new Editor(key, me, changed);
+	current.name.value = start;
 	current.show();
 }
 

@@ -23,15 +23,32 @@ export function formatCount(n) {
 }
 
 /**
+ * Two digits are all that an estimate has.
+ * @param {number} n
+ */
+export function roughly(n) {
+	return Number(n.toPrecision(2));
+}
+
+/**
+ * about 190,000
+ * @param {number} n
+ */
+export function formatEstimate(n) {
+	return `about ${formatCount(roughly(n))}`;
+}
+
+/**
  * Of 1024 bytes, as the settings have them.
  * @param {number} bytes
+ * @param {(n: number) => number} round
  */
-export function formatSize(bytes) {
+export function formatSize(bytes, round = (n) => n) {
 	const units = ['B', 'kB', 'MB', 'GB', 'TB', 'PB'];
 	let i = 0;
 	for (; bytes >= 999.5 && i < units.length - 1; i++)
 		bytes /= 1024;
-	return `${i === 0 ? Math.round(bytes) : short(bytes)} ${units[i]}`;
+	return `${i === 0 ? Math.round(round(bytes)) : short(round(bytes))} ${units[i]}`;
 }
 
 /**
@@ -43,6 +60,14 @@ export function formatTime(ms) {
 	if (ms < 999.5)
 		return `${short(ms)} ms`;
 	return ms < 59500 ? `${short(ms / 1000)} s` : formatSpan(ms);
+}
+
+/**
+ * The time of day where the browser is: 14:05:30.
+ * @param {number} ms  since 1970
+ */
+export function formatClock(ms) {
+	return new Date(ms).toLocaleTimeString('en', { hourCycle: 'h23' });
 }
 
 /**

@@ -17,7 +17,7 @@
  * @property {number | null} writeSlow
  * @property {number | null} sync      ms that the disk takes for a piece of log
  * @property {number | null} syncSlow
- * @property {number | null} stored   bytes of keys and values
+ * @property {number | null} stored   bytes of keys and values, an estimate
  * @property {number | null} files    bytes that they take on disk
  * @property {number | null} log      bytes a second
  * @property {number | null} tables
@@ -108,7 +108,7 @@ function pointOf(now, before) {
 		writeSlow,
 		sync,
 		syncSlow,
-		stored: now.bytes,
+		stored: (now.shard || now).bytes,
 		files: fileBytes(now),
 		log: rate('log.flush_bytes'),
 		tables: rate('flush.bytes', 'compaction.bytes_out')

@@ -5,25 +5,25 @@ import { escapeBytes, keyOf } from './bytes.js';
 import { byId, fill, inputById, make, setText } from './dom.js';
 import { editKey } from './editor.js';
 import { count, formatSize, formatSpan } from './format.js';
+import { grantFor, reachesLeader, readsBelow } from './permissions.js';
 import { findKeys } from './server.js';
 
 /** @typedef {import('./server.js').Row} Row */
-/** @typedef {import('./server.js').Role} Role */
+/** @typedef {import('./server.js').Me} Me */
+/** @typedef {import('./server.js').Grant} Grant */
 
 /** A longer key is cut in the list. */
 const KEY_SHOWN = 300;
 const TYPING_MS = 200;
 
-/** @type {Role | null} */
-let server = null;
+/** @type {Me | null} */
+let viewer = null;
 /** Of the newest search: an answer to an older one is thrown away. */
 let search = 0;
 /** @type {string | null} */
 let next = null;
 /** @type {number | undefined} */
 let typing;
-
-const follows = () => server !== null && server.role !== 'leader';
 
 /** @param {number} ms */
 function expiryText(ms) {
@@ -42,27 +42,57 @@ function keyRow(row) {
 
 /** @param {Uint8Array | null} key */
 function openKey(key) {
-	editKey(key, server, () => void find(false));
+	if (viewer)
+		editKey(key, viewer, () => void find(false), key ? '' : startOfNewKey(viewer));
+}
+
+/**
+ * A new key begins with what was searched for, or else with a prefix that may be written.
+ * @param {Me} me
+ */
+function startOfNewKey(me) {
+	const typed = inputById('prefix').value;
+	if (grantFor(me, keyOf(typed)).write)
+		return typed;
+	return escapeBytes(me.grants.find((grant) => grant.write)?.prefix || new Uint8Array());
+}
+
+/**
+ * @param {Me} me
+ * @param {string} prefix
+ * @param {number} n  keys in the list
+ */
+function foundText(me, prefix, n) {
+	if (!readsBelow(me, keyOf(prefix)))
+		return prefix ? `You may not read keys that begin with ${prefix}.` : 'You may not read any key.';
+	const all = me.grants.every((grant) => grant.read) && grantFor(me, new Uint8Array()).read;
+	if (n === 0 && byId('missing').textContent)
+		return '';
+	if (n === 0)
+		return prefix ? `No key${all ? '' : ' that you may read'} begins with ${prefix}.`
+			: `There are no keys${all ? '' : ' that you may read'}.`;
+	return `${next ? 'The first ' : ''}${count(n, 'key')}${me.hashed && n > 1 ? ', in the order of their slots' : ''}.`;
 }
 
 /**
  * @param {boolean} more  the next ones of the same search
  */
 async function find(more) {
-	if (!server)
-		return; /* knowServer() comes back to it */
+	const me = viewer;
+	if (!me)
+		return; /* knowUser() comes back to it */
 	const number = ++search;
 	const prefix = inputById('prefix').value;
 	const list = byId('key-list');
 	try {
-		const found = await findKeys(keyOf(prefix), more ? next : null, follows());
+		const found = await findKeys(keyOf(prefix), more ? next : null, !reachesLeader(me), () => number === search);
 		if (number !== search)
 			return;
 		next = found.next;
 		fill(list, ...(more ? list.children : []), ...found.rows.map(keyRow));
-		const n = list.childElementCount;
-		setText(byId('found'), n === 0 ? `No key begins with ${prefix || 'anything: there are none'}.`
-			: next ? `The first ${count(n, 'key')}.` : `${count(n, 'key')}.`);
+		if (found.missing || !more)
+			setText(byId('missing'), found.missing ? `Some keys are missing from this list. ${found.missing}` : '');
+		setText(byId('found'), foundText(me, prefix, list.childElementCount));
 		byId('more').hidden = !next;
 	} catch (error) {
 		if (number === search)
@@ -78,18 +108,34 @@ export function showKeys(prefix) {
 }
 
 /**
- * Where keys can be changed, if not here.
- * @param {Role} status
+ * "app: (read and write)"; a prefix that may be read leads to its keys.
+ * @param {Grant} grant
  */
-export function knowServer(status) {
-	const changed = server === null || server.role !== status.role || server.leader !== status.leader;
-	server = status;
-	byId('new-key').hidden = follows();
+function grantText({ prefix, read, write }) {
+	const name = escapeBytes(prefix);
+	const what = read && write ? 'read and write' : read ? 'read only' : write ? 'write only' : 'no access';
+	const link = read ? make('a', { class: 'key', href: `#/keys/${encodeURIComponent(name)}` }, name)
+		: make('span', { class: 'key' }, name);
+	return [', ', name === '' ? 'all keys' : link, ` (${what})`];
+}
+
+/**
+ * Say what the user may do with keys, and where they can be changed if not here.
+ * @param {Me} me
+ */
+export function knowUser(me) {
+	const changed = JSON.stringify(viewer) !== JSON.stringify(me);
+	const writes = me.grants.some((grant) => grant.write);
+	const limited = me.grants.some((grant) => grant.prefix.length > 0 || !grant.read || !grant.write);
+	viewer = me;
 	if (!changed)
 		return;
-	const elsewhere = follows() && status.leader_address
-		&& make('a', { href: `//${status.leader_address}/#/keys` }, status.leader);
-	fill(byId('elsewhere'), ...(elsewhere ? ['Keys can be changed on ', elsewhere, ', which leads.'] : []));
+	byId('new-key').hidden = !writes || !reachesLeader(me);
+	fill(byId('grants'), ...(limited ? ['Your permissions: ', ...me.grants.flatMap(grantText).slice(1), '.'] : []));
+	const elsewhere = me.leader_address
+		? ['Keys can be changed on ', make('a', { href: `//${me.leader_address}/#/keys` }, 'the leader'), '.']
+		: ['Keys cannot be changed while no leader is known.'];
+	fill(byId('elsewhere'), ...(writes && !reachesLeader(me) ? elsewhere : []));
 	if (!byId('keys').hidden)
 		void find(false);
 }

@@ -4,32 +4,49 @@
 import { byId, setText } from './dom.js';
 import { formatSpan } from './format.js';
 import { remember } from './history.js';
-import { knowServer, showKeys } from './keys.js';
-import { showDenied, showLost, showOverview } from './overview.js';
-import { Denial, getRole, getStatus, Refusal } from './server.js';
+import { knowUser, showKeys } from './keys.js';
+import { showLost, showNoPermission, showOverview } from './overview.js';
+import { pagesOf } from './permissions.js';
+import { getMe, getShards, getStatus, Refusal } from './server.js';
 import { showSettings } from './settings.js';
 
+/** @typedef {import('./server.js').Me} Me */
+/** @typedef {import('./server.js').Shard} Shard */
+
 const POLL_MS = 1000;
+/** Permissions and other shards are asked for less often than the status. */
+const SLOW_POLL_MS = 5000;
 /** After so many failures in a row it is asked less often. */
 const PATIENCE = 10;
 
 const PAGES = ['overview', 'keys', 'settings'];
 
+/** @type {Me | null} */
+let me = null;
+/** @type {Shard[]} */
+let knownShards = [];
+/** When each of the two was asked for last. */
+const askedAt = { me: -Infinity, shards: -Infinity };
+
 /** #/keys/PREFIX: the page, and what it is to show. */
 function showPage() {
 	const [, name, detail = ''] = location.hash.split('/');
-	const page = PAGES.includes(name) ? name : 'overview';
+	const allowed = me ? pagesOf(me) : [];
+	const page = allowed.includes(name) ? name : allowed[0] || 'overview';
 	for (const other of PAGES)
 		byId(other).hidden = other !== page;
-	for (const link of document.querySelectorAll('nav a'))
-		if (/** @type {HTMLElement} */ (link).dataset.page === page)
+	for (const link of /** @type {NodeListOf<HTMLElement>} */ (document.querySelectorAll('nav a'))) {
+		link.hidden = !allowed.includes(link.dataset.page || '');
+		if (link.dataset.page === page)
 			link.setAttribute('aria-current', 'page');
 		else
 			link.removeAttribute('aria-current');
+	}
+	askedAt.shards = -Infinity; /* keys may have been added on another page */
 	if (page === 'keys')
 		showKeys(decodeURIComponent(detail));
 	if (page === 'settings')
-		void showSettings();
+		void showSettings(me?.admin);
 }
 
 /** @param {number} ms */
@@ -43,31 +60,46 @@ async function shown() {
 
 /** Of the server when the page was loaded. */
 let version = '';
-/** The status was refused. It is not asked for again, since each refusal is a line of the audit log. */
-let denied = false;
 
-async function refreshStatus() {
+/** @param {keyof askedAt} what */
+const isDue = (what) => performance.now() - askedAt[what] >= SLOW_POLL_MS;
+
+async function refreshMe() {
+	const before = me;
+	me = await getMe();
+	askedAt.me = performance.now();
+	setText(byId('node'), me.node);
+	setText(byId('user'), me.user ? `logged in as ${me.user}` : '');
+	document.title = `${me.node} · kvd`;
+	knowUser(me);
+	if (!before || before.admin !== me.admin || pagesOf(before).join() !== pagesOf(me).join())
+		showPage();
+	return me;
+}
+
+/** The overview does without shards if they are refused, as when all connections are in use. */
+async function refreshShards() {
+	knownShards = await getShards().catch((error) => {
+		if (error instanceof Refusal)
+			return [];
+		throw error;
+	});
+	askedAt.shards = performance.now();
+}
+
+async function refresh() {
+	const user = me && !isDue('me') ? me : await refreshMe();
+	if (!user.monitor) {
+		showNoPermission();
+		return;
+	}
+	if (!byId('overview').hidden && isDue('shards'))
+		await refreshShards();
 	const status = await getStatus();
 	version = version || status.version;
 	if (version !== status.version && !document.querySelector('dialog[open]'))
 		location.reload(); /* the server has a newer page now */
-	setText(byId('node'), status.node);
-	document.title = `${status.node} · kvd`;
-	showOverview(status, remember(status));
-	knowServer(status);
-}
-
-async function refresh() {
-	try {
-		if (!denied)
-			return await refreshStatus();
-	} catch (error) {
-		if (!(error instanceof Denial))
-			throw error;
-		denied = true;
-	}
-	knowServer(await getRole());
-	showDenied();
+	showOverview(status, remember(status), knownShards, user);
 }
 
 async function watch() {
@@ -81,6 +113,7 @@ async function watch() {
 			heard = Date.now();
 		} catch (error) {
 			failures++;
+			askedAt.me = -Infinity;
 			const why = error instanceof Refusal ? error.message
 				: `The server has not answered for ${formatSpan(Date.now() - heard)}.`;
 			setText(byId('lost'), `${why} This page goes on by itself.`);
@@ -88,7 +121,7 @@ async function watch() {
 		}
 		byId('lost').hidden = failures === 0 || !byId('overview').hidden; /* which says so itself */
 		document.body.classList.toggle('stale', failures > 0);
-		await sleep(denied || failures > PATIENCE ? 5 * POLL_MS : POLL_MS);
+		await sleep(failures > PATIENCE ? 5 * POLL_MS : POLL_MS);
 	}
 }
 

@@ -1,13 +1,18 @@
 /**
  * overview.js - how the server does, in a sentence, four graphs and two lists.
  */
+import { bytesOf } from './bytes.js';
 import { Chart } from './chart.js';
 import { byId, fill, make, mendList, setText } from './dom.js';
-import { count, formatCount, formatSize, formatSpan, formatTime } from './format.js';
+import { count, formatCount, formatEstimate, formatSize, formatSpan, formatTime, roughly } from './format.js';
+import { grantFor, reachesLeader } from './permissions.js';
 import { sentence } from './server.js';
+import { keysOfAll, showShards } from './shards.js';
 
 /** @typedef {import('./server.js').Status} Status */
 /** @typedef {import('./server.js').Member} Member */
+/** @typedef {import('./server.js').Me} Me */
+/** @typedef {import('./server.js').Shard} Shard */
 /** @typedef {import('./history.js').Point} Point */
 
 const charts = [
@@ -16,11 +21,12 @@ const charts = [
 		lines: [{ value: 'reads', label: 'reads a second' }, { value: 'writes', label: 'writes a second' }]
 	}),
 	new Chart({
-		title: 'How long it takes', format: formatTime, step: 1, least: 1, lowest: 0.001,
+		title: 'Median latency', note: 'logarithmic scale; shaded up to the 99th percentile',
+		format: (ms) => formatTime(roughly(ms)), step: 1, least: 1, lowest: 0.001,
 		lines: [
 			{ value: 'read', upTo: 'readSlow', label: 'a read' },
 			{ value: 'write', upTo: 'writeSlow', label: 'a write' },
-			{ value: 'sync', upTo: 'syncSlow', label: 'the disk' }
+			{ value: 'sync', upTo: 'syncSlow', label: 'a disk sync' }
 		]
 	}),
 	new Chart({
@@ -29,7 +35,10 @@ const charts = [
 	}),
 	new Chart({
 		title: 'Stored', format: formatSize, step: 1024, least: 1024,
-		lines: [{ value: 'stored', label: 'keys and values' }, { value: 'files', label: 'in tables on disk' }]
+		lines: [
+			{ value: 'stored', label: 'keys and values', format: (bytes) => `about ${formatSize(bytes, roughly)}` },
+			{ value: 'files', label: 'in tables on disk' }
+		]
 	})
 ];
 
@@ -40,40 +49,69 @@ fill(byId('charts'), ...charts.map((chart) => chart.element));
 /** @param {Status} status */
 function roleOf(status) {
 	const n = status.members.length;
+	const where = status.shard ? ` in shard ${status.shard.name}` : '';
 	if (n < 2)
-		return `${status.node} runs alone`;
+		return status.shard ? `${status.node} serves shard ${status.shard.name}` : `${status.node} runs alone`;
 	if (status.role === 'leader')
-		return `${status.node} leads ${n} nodes`;
-	return status.leader ? `${status.node} follows ${status.leader}` : `${status.node} looks for a leader`;
+		return `${status.node} leads ${n} nodes${where}`;
+	return `${status.node} ${status.leader ? `follows ${status.leader}` : 'looks for a leader'}${where}`;
 }
 
 /**
  * What somebody should know first.
  * @param {Status} status
+ * @param {Shard[]} shards
  * @returns {['good' | 'fair' | 'bad', string, string]}  how bad it is; the headline; what to add
  */
-function healthOf(status) {
+function healthOf(status, shards) {
 	const away = status.members.filter((member) => member.state === 'down').map((member) => member.name);
+	const silent = shards.filter((shard) => !shard.state).map((shard) => shard.name);
+	const weak = shards.find(({ state }) => state && state.up < state.nodes);
 	const trouble = Object.values(status.trouble)[0] || status.alarm;
 	if (trouble)
 		return ['bad', sentence(trouble), ''];
+	if (silent.length > 0)
+		return ['bad', `No status from ${silent.length > 1 ? 'shards' : 'shard'} ${silent.join(' and ')}.`, ''];
 	if (away.length > 0)
 		return ['fair', `${away.join(' and ')} cannot be reached.`, 'The others go on. '];
+	if (weak)
+		return ['fair', `Not all nodes of shard ${weak.name} are up.`, 'The others go on. '];
 	return ['good', 'All is well.', ''];
 }
 
-/** @param {Status} status */
-function showHealth(status) {
-	const [state, headline, more] = healthOf(status);
-	const keys = status.keys === null ? '' : status.keys === 0 ? ' and holds no keys yet'
-		: ` and holds about ${count(status.keys, 'key')}`;
+/**
+ * What follows the role: the number of keys, and of shards if there are any.
+ * @param {Status} status
+ * @param {import('./server.js').KeyCount} counted
+ */
+function keysText(status, { keys, exact }) {
+	const n = status.figures['shard.count'];
+	let held = '';
+	if (keys !== null)
+		held = !exact ? `${formatEstimate(keys)} keys` : keys === 0 ? 'no keys yet' : count(keys, 'key');
+	if (n > 1)
+		return held ? `. The ${n} shards hold ${held}` : `, one of ${n}`;
+	return held && ` and holds ${held}`;
+}
+
+/**
+ * @param {Status} status
+ * @param {Shard[]} shards  none: they are not known
+ * @param {Me} user
+ */
+function showHealth(status, shards, user) {
+	const [state, headline, more] = healthOf(status, status.shard ? shards : []);
+	const counted = shards.length > 0 ? keysOfAll(shards) : { keys: status.keys, exact: false };
+	const address = `${location.origin}${location.pathname}v1/kv/hello`;
 	byId('health').dataset.state = state;
 	setText(byId('headline'), headline);
-	setText(byId('summary'), `${more}${roleOf(status)}${keys}. `
-		+ `Up for ${formatSpan(status.time_ms - status.started_ms)}, ${formatSize(status.figures['space.free'])} free `
-		+ 'on its disk.');
-	byId('first').hidden = status.keys !== 0 || status.role !== 'leader';
-	setText(byId('first-command'), `curl -X PUT --data-binary world ${location.origin}${location.pathname}v1/kv/hello`);
+	setText(byId('summary'), `${more}${roleOf(status)}${keysText(status, counted)}. `
+		+ `${status.shard ? 'This node is up' : 'Up'} for ${formatSpan(status.time_ms - status.started_ms)}, `
+		+ `${formatSize(status.figures['space.free'])} free on its disk.`);
+	byId('first').hidden = !counted.exact || counted.keys !== 0 || !reachesLeader(user)
+		|| !grantFor(user, bytesOf('hello')).write;
+	setText(byId('first-command'), `curl ${user.user ? `-u ${user.user} --location-trusted` : '-L'} -X PUT `
+		+ `--data-binary world ${address}`);
 }
 
 /**
@@ -87,12 +125,14 @@ export function showLost(why) {
 	setText(byId('summary'), why);
 }
 
-/** The user may work with keys, but may not see how the server does. */
-export function showDenied() {
+/** The user may not see how the server does. The overview is shown only if no other page is of use either. */
+export function showNoPermission() {
 	delete byId('health').dataset.state;
-	byId('first').hidden = true;
-	setText(byId('headline'), 'You may not see this page.');
-	setText(byId('summary'), 'The overview needs the permission --monitor. The page Keys works without it.');
+	for (const id of ['first', 'shards', 'scope', 'charts', 'cards'])
+		byId(id).hidden = true;
+	setText(byId('headline'), 'Nothing to show.');
+	setText(byId('summary'), 'The console needs the permission --monitor, or a permission for some keys. '
+		+ 'An administrator can grant them with kvctl user.');
 }
 
 /* ---- nodes */
@@ -127,21 +167,6 @@ function memberRow(member, connections) {
 		member.problem && make('small', {}, member.problem));
 }
 
-/**
- * @param {Record<string, number>} figures
- * @returns {string}  '' if this server has all keys
- */
-function shardsText(figures) {
-	const moves = figures['shard.moves_running'] + figures['shard.moves_waiting'];
-	const rate = figures['shard.move_rate'];
-	if (!(figures['shard.count'] > 1))
-		return '';
-	return `This is one of ${figures['shard.count']} shards, which divide the keys.`
-		+ (moves > 0 ? ` ${count(moves, 'move')} between shards ${moves === 1 ? 'is' : 'are'} not done.` : '')
-		+ (rate > 0 ? ` ${formatSize(rate)} come here each second.` : '')
-		+ (figures['shard.move_trouble'] > 0 ? ' The move to this shard does not get on: see kvctl shard moves.' : '');
-}
-
 /* ---- where the data is */
 
 /**
@@ -161,9 +186,9 @@ function levelRow(name, what, bytes, most) {
 function mergingText(figures) {
 	const [done, total] = [figures['compaction.running_done'], figures['compaction.running_total']];
 	if (total > 0)
-		return `Merging ${formatSize(total)} into level ${figures['compaction.running_level']}: `
+		return `Compacting ${formatSize(total)} into level ${figures['compaction.running_level']}: `
 			+ `${Math.min(Math.round(100 * done / total), 100)} %.`;
-	return figures['memtable.frozen'] > 0 ? 'Writing memory to a table.' : 'Nothing has to be merged now.';
+	return figures['memtable.frozen'] > 0 ? 'Writing memory to a table.' : 'No compaction is running.';
 }
 
 /** @param {Status} status */
@@ -184,14 +209,18 @@ function showStorage({ figures }) {
 /**
  * @param {Status} status
  * @param {Point[]} points
+ * @param {Shard[]} shards  none: they are not known
+ * @param {Me} user
  */
-export function showOverview(status, points) {
-	showHealth(status);
+export function showOverview(status, points, shards, user) {
+	showHealth(status, shards, user);
+	showShards(status.shard ? shards : [], status.figures);
+	byId('charts').hidden = byId('cards').hidden = false;
+	byId('scope').hidden = !status.shard;
+	setText(byId('scope'), `The rest of this page is about the node ${status.node}.`);
+	setText(byId('members-title'), status.shard ? `Nodes of shard ${status.shard.name}` : 'Nodes');
 	charts.forEach((chart) => chart.show(points));
 	const connections = status.figures['process.backends'];
 	mendList(byId('member-list'), ...status.members.map((member) => memberRow(member, connections)));
-	const shards = shardsText(status.figures);
-	setText(byId('shards'), shards);
-	byId('shards').hidden = shards === '';
 	showStorage(status);
 }

@@ -33,11 +33,14 @@ import { bytesOf, bytesOfBase64, percentBytes } from './bytes.js';
  * @property {Member[]} members
  * @property {number | null} keys
  * @property {number | null} bytes
+ * @property {{ name: string, bytes: number | null } | null} shard
  * @property {Record<'read' | 'write' | 'log_sync', Histogram>} latency
  * @property {Record<string, number>} figures
  */
 
 const TIMEOUT_MS = 10000;
+/** The page can reach only its own node, so that one has to forward. It gives up well before the page does. */
+const FORWARD = 'forward=2s';
 
 /** @type {Promise<unknown>} */
 let last = Promise.resolve();
@@ -71,8 +74,8 @@ export function ask(path, options = {}) {
 /** What the server says against a request; its text is for people. */
 export class Refusal extends Error {}
 
-/** The user may not do this. */
-export class Denial extends Refusal {}
+/** Another node has to serve this, and the request did not get there. */
+class Unreached extends Refusal {}
 
 /**
  * What an answer that is an error says.
@@ -81,11 +84,11 @@ export class Denial extends Refusal {}
  */
 async function refusalOf(answer) {
 	if (answer.type === 'opaqueredirect')
-		return new Refusal('This node does not lead any more.');
+		return new Unreached('Another node has to serve this, and this one does not forward requests to it.');
 	const text = await answer.text();
 	try {
 		const { error, message } = JSON.parse(text);
-		return new (error === 'DENIED' ? Denial : Refusal)(sentence(message));
+		return new (['TIMEOUT', 'BUSY', 'NOT_LEADER'].includes(error) ? Unreached : Refusal)(sentence(message));
 	} catch {
 		return new Refusal(`The server answered ${answer.status}.`);
 	}
@@ -98,27 +101,54 @@ export function sentence(text) {
 	return `${text.charAt(0).toUpperCase()}${text.slice(1)}${/[.!?]$/.test(text) ? '' : '.'}`;
 }
 
-/**
- * @returns {Promise<Status>}
- */
-export async function getStatus() {
-	const answer = await ask('v1/status');
+/** @param {string} path */
+async function getJson(path) {
+	const answer = await ask(path);
 	if (!answer.ok)
 		throw await refusalOf(answer);
 	return answer.json();
 }
 
-/** @typedef {Pick<Status, 'role' | 'leader' | 'leader_address'>} Role  whether keys can be changed here */
+/** @returns {Promise<Status>} */
+export const getStatus = () => getJson('v1/status');
+
+/** @typedef {{ prefix: Uint8Array, read: boolean, write: boolean }} Grant */
 
 /**
- * For a user who may not see the status.
- * @returns {Promise<Role>}
+ * @typedef {object} Me  GET /v1/me
+ * @property {string | null} user
+ * @property {boolean} monitor
+ * @property {boolean} admin
+ * @property {Grant[]} grants
+ * @property {string} node
+ * @property {boolean} leads
+ * @property {string | null} leader_address  of another node
+ * @property {boolean} forwards
+ * @property {boolean} hashed
  */
-export async function getRole() {
-	const answer = await ask('leader');
-	const address = /^the leader is (.*)/.exec(await answer.text())?.[1] || null;
-	return { role: answer.ok ? 'leader' : 'follower', leader: address, leader_address: address };
+
+/** @returns {Promise<Me>} */
+export async function getMe() {
+	const me = await getJson('v1/me');
+	for (const grant of me.grants)
+		grant.prefix = bytesIn(grant, 'prefix');
+	return me;
 }
+
+/** @typedef {{ keys: number | null, exact: boolean }} KeyCount */
+/** @typedef {{ nodes: number, up: number, leader: string | null, leader_address: string | null }} ShardNodes */
+
+/**
+ * @typedef {object} Shard  GET /v1/shards
+ * @property {string | null} name  null: the server has no shards
+ * @property {boolean} self
+ * @property {Record<string, any>[]} ranges
+ * @property {KeyCount & ShardNodes | null} state
+ * @property {string | null} problem  why there is no state
+ */
+
+/** @returns {Promise<Shard[]>} */
+export const getShards = () => getJson('v1/shards');
 
 /* ---- keys */
 
@@ -133,7 +163,8 @@ export async function getRole() {
 /**
  * @typedef {object} Found
  * @property {Row[]} rows
- * @property {string | null} next  to go on with
+ * @property {string | null} next     to go on with
+ * @property {string | null} missing  why the keys of some shard are left out
  */
 
 /**
@@ -146,46 +177,72 @@ export async function getRole() {
 
 /** A value that is larger is not for a text field. */
 const SHOWN_MAX = 1024 * 1024;
+/** So many keys are added to the list at a time. */
+const ROWS = 100;
 
 /** @param {Uint8Array} key */
-export const addressOf = (key) => `v1/kv?key=${percentBytes(key)}`;
+export const addressOf = (key) => `v1/kv?key=${percentBytes(key)}&${FORWARD}`;
 
 /**
  * @param {Record<string, any>} line
  * @param {string} name
  * @returns {Uint8Array | null}
  */
-function bytesIn(line, name) {
+export function bytesIn(line, name) {
 	if (`${name}64` in line)
 		return bytesOfBase64(line[`${name}64`]);
 	return name in line ? bytesOf(line[name]) : null;
 }
 
 /**
- * @param {Uint8Array} prefix
- * @param {string | null} cursor  from an earlier answer
- * @param {boolean} local         what this node has, whoever leads
- * @returns {Promise<Found>}
+ * @param {string} path
+ * @returns {Promise<Record<string, any>[]>}
  */
-export async function findKeys(prefix, cursor, local) {
-	const from = cursor ? `cursor=${encodeURIComponent(cursor)}` : `prefix=${percentBytes(prefix)}&limit=100`;
-	const path = `v1/scan?${from}&preview=100${local ? '&freshness=local' : ''}`;
-	let answer = await ask(path);
-	if (answer.status === 403) /* then the keys that this user may read */
-		answer = await ask(`${path}&readable`);
+async function getLines(path) {
+	const answer = await ask(path);
 	if (!answer.ok)
 		throw await refusalOf(answer);
-	const lines = (await answer.text()).trimEnd().split('\n').map((line) => JSON.parse(line));
-	const last = lines.pop();
-	return {
-		rows: lines.map((line) => ({
-			key: bytesIn(line, 'key') || new Uint8Array(),
-			value: bytesIn(line, 'value'),
-			size: line.size,
-			expires: line.expires_ms || null
-		})),
-		next: last.next || null
-	};
+	return (await answer.text()).trimEnd().split('\n').map((line) => JSON.parse(line));
+}
+
+/**
+ * Add the next page of /v1/keys to what is found. A shard that is out of reach is left out.
+ * @param {Found} found
+ * @param {string} query
+ */
+async function findPage(found, query) {
+	const cursor = found.next ? `&cursor=${encodeURIComponent(found.next)}` : '';
+	const path = `v1/keys?${query}&limit=${ROWS - found.rows.length}${cursor}`;
+	const lines = await getLines(path).catch((error) => {
+		if (!(error instanceof Unreached))
+			throw error;
+		found.missing = error.message;
+		return getLines(`${path}&skip`);
+	});
+	found.next = lines.pop()?.next || null;
+	found.rows.push(...lines.map((line) => ({
+		key: bytesIn(line, 'key') || new Uint8Array(),
+		value: bytesIn(line, 'value'),
+		size: line.size,
+		expires: line.expires_ms || null
+	})));
+}
+
+/**
+ * The next keys that the user may read, of all shards.
+ * @param {Uint8Array} prefix
+ * @param {string | null} cursor    from an earlier answer
+ * @param {boolean} local           what a node has, whoever leads
+ * @param {() => boolean} isWanted  false: nobody waits for the result any more
+ * @returns {Promise<Found>}
+ */
+export async function findKeys(prefix, cursor, local, isWanted) {
+	/** @type {Found} */
+	const found = { rows: [], next: cursor, missing: null };
+	do
+		await findPage(found, `prefix=${percentBytes(prefix)}&${FORWARD}${local ? '&freshness=local' : ''}`);
+	while (found.next && found.rows.length < ROWS && isWanted());
+	return found;
 }
 
 /**
@@ -212,9 +269,10 @@ export async function readKey(key, local) {
 
 /**
  * Store a value (null: delete the key) if the key still has the version that `tag` names; null: if it is not there.
+ * Without a tag it is stored in any case.
  * @param {Uint8Array} key
  * @param {Uint8Array | null} value
- * @param {string | null} tag
+ * @param {string | null | undefined} tag
  * @param {string} options  of the address, each with an & in front
  * @returns {Promise<boolean>}  false: somebody else was faster, and nothing has changed
  */
@@ -222,7 +280,7 @@ export async function writeKey(key, value, tag, options = '') {
 	const answer = await ask(addressOf(key) + options, {
 		method: value ? 'PUT' : 'DELETE',
 		body: value,
-		headers: tag ? { 'If-Match': tag } : { 'If-None-Match': '*' }
+		headers: tag ? { 'If-Match': tag } : tag === null ? { 'If-None-Match': '*' } : {}
 	});
 	if (!answer.ok && answer.status !== 412)
 		throw await refusalOf(answer);
@@ -244,12 +302,7 @@ export async function writeKey(key, value, tag, options = '') {
  */
 
 /** @returns {Promise<Setting[]>} */
-export async function getSettings() {
-	const answer = await ask('v1/settings');
-	if (!answer.ok)
-		throw await refusalOf(answer);
-	return answer.json();
-}
+export const getSettings = () => getJson('v1/settings');
 
 /**
  * @param {string} name

@@ -10,6 +10,7 @@ const settingDialog = /** @type {HTMLDialogElement} */ (byId('dialog'));
 
 /** @type {Setting[]} */
 let settings = [];
+let isAdmin = false;
 
 /** @param {Setting} setting */
 function whereFrom(setting) {
@@ -35,7 +36,8 @@ function showList() {
 	fill(byId('setting-list'), ...(rows.length > 0 ? rows : [make('li', {}, 'No setting is called so.')]));
 }
 
-export async function showSettings() {
+export async function showSettings(admin = isAdmin) {
+	isAdmin = admin;
 	try {
 		settings = await getSettings();
 		showList();
@@ -62,6 +64,8 @@ function openSetting(setting) {
 		make('code', {}, `kvctl config set ${setting.name} VALUE`));
 	if (setting.name === 'protocols')
 		fill(byHand, 'To change it, run ', make('code', {}, 'kvctl config set protocols VALUE'), ' on the server.');
+	if (!isAdmin)
+		fill(byHand, 'Only an administrator can change settings.');
 	fill(settingDialog, make('form', {
 		onsubmit: (/** @type {Event} */ event) => {
 			event.preventDefault();

@@ -1,0 +1,85 @@
+/**
+ * shards.js - the table of shards in the overview, and what all shards add up to.
+ */
+import { escapeBytes } from './bytes.js';
+import { byId, make, mendList, setText } from './dom.js';
+import { count, formatCount, formatEstimate, formatSize } from './format.js';
+import { bytesIn, sentence } from './server.js';
+
+/** @typedef {import('./server.js').Shard} Shard */
+/** @typedef {import('./server.js').KeyCount} KeyCount */
+
+/** Of more ranges the table shows only the number. */
+const RANGES_SHOWN = 3;
+
+/**
+ * @param {Shard[]} shards
+ * @returns {KeyCount}  keys null: some shard has not told
+ */
+export function keysOfAll(shards) {
+	const counts = shards.flatMap((shard) => shard.state?.keys ?? []);
+	return {
+		keys: counts.length === shards.length ? counts.reduce((sum, n) => sum + n, 0) : null,
+		exact: shards.every((shard) => shard.state?.exact)
+	};
+}
+
+/** @param {Record<string, any>} range */
+function rangeText(range) {
+	if ('first_slot' in range)
+		return range.first_slot === range.last_slot ? `${range.first_slot}` : `${range.first_slot}–${range.last_slot}`;
+	const [start, end] = ['start', 'end'].map((name) => escapeBytes(bytesIn(range, name) || new Uint8Array()));
+	if (end === '')
+		return start === '' ? 'all keys' : `from ${start}`;
+	return start === '' ? `before ${end}` : `from ${start} before ${end}`;
+}
+
+/** @param {Shard} shard */
+function rangesText({ ranges }) {
+	const more = ranges.length - RANGES_SHOWN;
+	return (ranges.slice(0, RANGES_SHOWN).map(rangeText).join(', ') || 'none') + (more > 0 ? ` and ${more} more` : '');
+}
+
+/** @param {Shard} shard */
+function leaderCell({ state, problem }) {
+	if (!state)
+		return make('span', {}, sentence(problem || 'not known'));
+	return state.leader_address ? make('a', { href: `//${state.leader_address}/` }, state.leader)
+		: make('span', {}, state.leader);
+}
+
+/** @param {Shard} shard */
+function shardRow(shard) {
+	const { state } = shard;
+	const keys = state?.keys ?? null;
+	return make('tr', { 'data-state': !state ? 'bad' : state.up < state.nodes ? 'fair' : 'good' },
+		make('th', { scope: 'row' },
+			make('b', {}, shard.name), make('span', { class: 'what' }, shard.self && ' this shard')),
+		make('td', {}, state ? `${state.up} of ${state.nodes}` : '–'),
+		make('td', {}, leaderCell(shard)),
+		make('td', { class: 'ranges' }, rangesText(shard)),
+		make('td', { class: 'number' }, keys === null ? '–' : (state?.exact ? formatCount : formatEstimate)(keys)));
+}
+
+/** @param {Record<string, number>} figures */
+function movesText(figures) {
+	const moves = figures['shard.moves_running'] + figures['shard.moves_waiting'];
+	const rate = figures['shard.move_rate'];
+	return [
+		moves > 0 && `${count(moves, 'move')} between shards ${moves === 1 ? 'is' : 'are'} unfinished.`,
+		rate > 0 && `This shard receives ${formatSize(rate)} each second.`,
+		figures['shard.move_trouble'] > 0 && 'The move to this shard makes no progress: see kvctl shard moves.'
+	].filter(Boolean).join(' ');
+}
+
+/**
+ * @param {Shard[]} shards  none: this server has all keys
+ * @param {Record<string, number>} figures
+ */
+export function showShards(shards, figures) {
+	const hashed = shards.some((shard) => shard.ranges.some((range) => 'first_slot' in range));
+	byId('shards').hidden = shards.length === 0;
+	setText(byId('ranges-title'), hashed ? 'Slots' : 'Ranges');
+	mendList(byId('shard-list'), ...shards.map(shardRow));
+	setText(byId('moves'), movesText(figures));
+}

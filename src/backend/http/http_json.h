@@ -1,0 +1,21 @@
+/*
+ * http_json.h - members of the JSON objects that describe a node. Each function adds the comma that is needed.
+ */
+#ifndef BACKEND_HTTP_JSON_H
+#define BACKEND_HTTP_JSON_H
+
+#include "http_client.h"
+
+/* "name": and nothing else. The caller appends the value. */
+KV_CHECK Status http_json_name(Buf *b, const char *name);
+/* NULL and the empty text become null. */
+KV_CHECK Status http_json_text(Buf *b, const char *name, const char *text);
+/* A number that is not known becomes null. */
+KV_CHECK Status http_json_number(Buf *b, const char *name, bool known, uint64_t n);
+KV_CHECK Status http_json_flag(Buf *b, const char *name, bool value);
+/* Begin an array or object: as a member, or as the next element of an array. */
+KV_CHECK Status http_json_open(Buf *b, const char *name, char bracket);
+KV_CHECK Status http_json_element(Buf *b, char bracket);
+KV_CHECK Status http_json_close(Buf *b, char bracket);
+
+#endif

@@ -1,0 +1,384 @@
+/*
+ * http_keys.c - GET /v1/keys: a list of the keys that the client may read, page by page through all shards. A backend.
+ *
+ * Permissions divide the keys into *spans* that may be read. The list goes through the spans, and through each span
+ * in the order of places (ops.h). A cursor is a position: a span and a place. A page ends where the span or this
+ * shard's range does. The next request is then refused here with WRONG_SHARD, and so reaches the shard that has the
+ * place by then. Pages are no common snapshot, but no key is listed twice, and none is left out because it has moved.
+ */
+#include "backend/shards.h"
+#include "common/coding.h"
+#include "common/escape.h"
+#include "common/integer.h"
+#include "http_scan.h"
+
+#define PAGE_KEYS 100 /* unless `limit` says otherwise */
+#define PAGE_KEYS_MAX 1000
+#define PREVIEW_BYTES 100
+#define CURSOR_PLACE_MAX 2048 /* a page does not end at a longer key: the cursor has to fit into a request */
+
+typedef struct Listing {
+	HttpTerms terms;
+	Slice given_prefix, given_cursor;
+	uint32_t limit, listed;
+	bool skip;
+	Buf prefix, prefix_end;
+	bool all_after; /* the prefix has no end */
+	/* The position: */
+	Buf start, end; /* of the span */
+	bool unbounded; /* the span has no end */
+	Buf place;      /* the first one that is left in the span; empty: all of it is */
+	bool over;      /* no span is left */
+} Listing;
+
+/* ---- the request */
+
+static Status
+take_prefix(void *q, Slice value)
+{
+	((Listing *) q)->given_prefix = value;
+	return ST_OK;
+}
+
+static Status
+take_cursor(void *q, Slice value)
+{
+	((Listing *) q)->given_cursor = value;
+	return ST_OK;
+}
+
+static Status
+take_limit(void *q, Slice value)
+{
+	uint64_t n;
+
+	if (!integer_parse_u64(value, &n) || n == 0 || n > PAGE_KEYS_MAX)
+		return status_fail(ST_BAD_REQUEST, "limit is a number from 1 to %d", PAGE_KEYS_MAX);
+	((Listing *) q)->limit = (uint32_t) n;
+	return ST_OK;
+}
+
+static Status
+take_skip(void *q, Slice value)
+{
+	return http_flag(value, "skip", &((Listing *) q)->skip);
+}
+
+static const HttpOption options[] = {
+	{ "prefix", HTTP_READS, take_prefix },
+	{ "cursor", HTTP_READS, take_cursor },
+	{ "limit", HTTP_READS, take_limit },
+	{ "skip", HTTP_READS, take_skip },
+};
+
+/* A cursor is base64 of: the length of the span's start after the prefix (4 bytes), these bytes, and the place. */
+static Status
+decode_cursor(Listing *l, Slice bytes)
+{
+	Reader r = reader_of(bytes.data, bytes.len);
+	Slice start = read_bytes(&r, read_u32(&r));
+
+	if (!reader_ok(&r))
+		return status_fail(ST_BAD_REQUEST, "this is no cursor: send the text after \"next\" as it is");
+	KV_TRY(buf_append_slice(&l->start, start));
+	return buf_set(&l->place, slice_of(r.p, reader_left(&r)));
+}
+
+static Status
+parse_cursor(Listing *l)
+{
+	Buf text = { 0 }, bytes = { 0 };
+	Status st = http_decode(l->given_cursor, false, &text);
+
+	if (st == ST_OK && base64_decode(&bytes, (const char *) text.data, text.len) != ST_OK)
+		buf_clear(&bytes);
+	if (st == ST_OK)
+		st = decode_cursor(l, slice_buf(&bytes));
+	buf_free(&text);
+	buf_free(&bytes);
+	return st;
+}
+
+static Status
+parse(const HttpHead *h, Listing *l)
+{
+	KV_TRY(http_options(h, options, sizeof options / sizeof *options, l));
+	KV_TRY(http_decode_query(l->given_prefix, &l->prefix));
+	if (l->prefix.len > 0)
+		KV_TRY(op_check_key(slice_buf(&l->prefix)));
+	KV_TRY(slice_prefix_end(slice_buf(&l->prefix), &l->prefix_end, &l->all_after));
+	KV_TRY(buf_set(&l->start, slice_buf(&l->prefix)));
+	return l->given_cursor.data != NULL ? parse_cursor(l) : ST_OK;
+}
+
+static Status
+put_cursor(const Listing *l, Buf *out)
+{
+	size_t n = l->start.len - l->prefix.len;
+	Buf all = { 0 };
+	uint8_t len[4];
+	Status st;
+
+	put_u32(len, (uint32_t) n);
+	st = buf_append(&all, len, sizeof len);
+	if (st == ST_OK && n > 0)
+		st = buf_append(&all, l->start.data + l->prefix.len, n);
+	if (st == ST_OK)
+		st = buf_append_slice(&all, slice_buf(&l->place));
+	if (st == ST_OK)
+		st = base64_encode(out, slice_buf(&all));
+	buf_free(&all);
+	return st;
+}
+
+/* ---- the position */
+
+/* Move the position to where keys may be read, unless it is there. */
+static Status
+find_span(Listing *l)
+{
+	Buf asked = { 0 };
+	bool found = true;
+	Status st;
+
+	if (rights_on_all(RIGHT_READ)) {
+		l->unbounded = l->all_after;
+		return buf_set(&l->end, slice_buf(&l->prefix_end));
+	}
+	st = buf_set(&asked, slice_buf(&l->start));
+	if (st == ST_OK)
+		st = rights_next_span(&l->start, slice_buf(&l->prefix_end), l->all_after, &l->end, &l->unbounded,
+							  &found);
+	if (shard_is_hashed() && !slice_eq(slice_buf(&asked), slice_buf(&l->start)))
+		buf_clear(&l->place); /* permissions have changed, and this is another span */
+	buf_free(&asked);
+	l->over = !found;
+	return st;
+}
+
+static Status
+end_span(Listing *l)
+{
+	l->over =
+		l->unbounded || (!l->all_after && slice_cmp(slice_buf(&l->end), slice_buf(&l->prefix_end)) >= 0);
+	buf_clear(&l->place);
+	if (l->over)
+		return ST_OK;
+	KV_TRY(buf_set(&l->start, slice_buf(&l->end)));
+	return find_span(l);
+}
+
+/* With hashed keys: do all keys of the span have one slot? */
+static bool
+has_one_slot(const Listing *l, uint16_t *slot)
+{
+	return shard_range_slot(slice_buf(&l->start), slice_buf(&l->end), l->unbounded, slot);
+}
+
+/* Move the place up to the first one that a key of the span can have. */
+static Status
+enter_span(Listing *l)
+{
+	uint8_t bytes[SHARD_PLACE_PREFIX] = { 0 };
+	Slice first = slice_buf(&l->start);
+	uint16_t slot;
+
+	if (shard_is_hashed()) {
+		if (has_one_slot(l, &slot)) {
+			bytes[0] = (uint8_t) (slot >> 8);
+			bytes[1] = (uint8_t) slot;
+		}
+		first = slice_of(bytes, sizeof bytes);
+	}
+	if (slice_cmp(slice_buf(&l->place), first) < 0)
+		KV_TRY(buf_set(&l->place, first));
+	if (shard_is_hashed() && (l->place.len < SHARD_PLACE_PREFIX || l->place.data[0] >= SHARD_SLOTS >> 8))
+		return status_fail(ST_BAD_REQUEST,
+						   "this cursor names no slot: send the text after \"next\" as it is");
+	return ST_OK;
+}
+
+/* Does the span go on at `border`, where another shard's range begins? Empty: there is none. */
+static bool
+span_crosses(const Listing *l, Slice border)
+{
+	uint16_t slot;
+
+	if (border.len == 0)
+		return false;
+	if (shard_is_hashed())
+		return !has_one_slot(l, &slot);
+	return l->unbounded || slice_cmp(border, slice_buf(&l->end)) < 0;
+}
+
+static Status
+move_to_border(Listing *l, Slice border)
+{
+	return span_crosses(l, border) ? buf_set(&l->place, border) : end_span(l);
+}
+
+/* Leave out what the shard at the position has there, by the map. */
+static Status
+skip_shard(Listing *l)
+{
+	size_t n, at, next;
+	const ShardRange *range = shard_map_ranges(shards_map(), &n);
+
+	if (n == 0)
+		return end_span(l);
+	at = shard_map_find(shards_map(), slice_of(NULL, 0), slice_buf(&l->place));
+	for (next = at + 1; next < n && range[next].shard == range[at].shard;)
+		next++;
+	return move_to_border(l, next < n ? range[next].start : slice_of(NULL, 0));
+}
+
+/* ---- a page */
+
+/* REQUIRES a read. *border: the end of this shard's range at the position, an internal key. WRONG_SHARD. */
+static Status
+find_border(Client *c, const Listing *l, Buf *border)
+{
+	static const uint8_t space = KEYSPACE_USER;
+	Buf at = { 0 }, first = { 0 };
+	bool found = true;
+	Status st = buf_set(&at, slice_of(&space, 1));
+
+	if (st == ST_OK)
+		st = buf_append_slice(&at, slice_buf(&l->place));
+	if (st == ST_OK && shard_number() != 0 && !shards_apart())
+		st = op_shard_read(c, slice_buf(&at), slice_of(NULL, 0));
+	for (uint32_t i = 0; st == ST_OK && found && slice_cmp(slice_buf(border), slice_buf(&at)) <= 0;)
+		st = op_next_own(c, KEYSPACE_USER, &i, &first, border, &found);
+	if (st == ST_OK && !found)
+		st = buf_set(border, slice_of(&space, 1)); /* its place is empty, as that of the end of all keys */
+	buf_free(&at);
+	buf_free(&first);
+	return st;
+}
+
+/* The part of the span from the position up to the border. */
+static KeyRange
+range_to(const Listing *l, Slice border)
+{
+	KeyRange range = { .start = slice_buf(&l->start), .end = slice_buf(&l->end), .unbounded = l->unbounded };
+	bool crosses = span_crosses(l, border);
+
+	if (!shard_is_hashed()) {
+		range.start = slice_buf(&l->place);
+		range.end = crosses ? border : range.end;
+		range.unbounded &= !crosses;
+		return range;
+	}
+	range.from = slice_buf(&l->place);
+	range.some_slots = true;
+	range.first_slot = http_slot_at(range.from);
+	range.last_slot = (uint16_t) ((crosses ? http_slot_at(border) : SHARD_SLOTS) - 1);
+	return range;
+}
+
+/* ScanVisit. The key that has no room is where the next page begins. */
+static Status
+add_key(Client *c, void *arg, const Entry *e, bool *stop)
+{
+	const HttpScan shown = { .preview = PREVIEW_BYTES };
+	Listing *l = arg;
+
+	*stop = l->listed >= l->limit && e->key.len <= CURSOR_PLACE_MAX;
+	if (*stop)
+		return buf_set(&c->key, op_key_place(e->key));
+	l->listed++;
+	return http_scan_put_entry(&http_client(c)->body, e, op_key_given(e->key), &shown);
+}
+
+static Status
+read_to(Client *c, Listing *l, Slice border)
+{
+	ScanEnd end;
+
+	do {
+		KeyRange range = range_to(l, border);
+
+		KV_TRY(op_scan(c, &range, false, true, add_key, l, &end));
+		if (end == SCAN_DONE)
+			return move_to_border(l, border);
+		KV_TRY(buf_set(&l->place, slice_buf(&c->key)));
+		if (end == SCAN_PAUSED)
+			KV_TRY(buf_append(&l->place, "", 1)); /* the next possible place */
+		op_renew_read(c);
+	} while (end == SCAN_PAUSED && l->place.len > CURSOR_PLACE_MAX);
+	return ST_OK;
+}
+
+/* Append the keys of a page to the body, and move the position. It leaves a read open. */
+static Status
+read_page(Client *c, Listing *l)
+{
+	Buf border = { 0 };
+	Status st;
+
+	if (!l->skip)
+		KV_TRY(op_begin_read(c, &l->terms.read));
+	KV_TRY(find_span(l));
+	if (l->over)
+		return ST_OK;
+	KV_TRY(enter_span(l));
+	if (!shard_is_hashed() && !l->unbounded && slice_cmp(slice_buf(&l->place), slice_buf(&l->end)) >= 0)
+		return end_span(l); /* permissions have changed */
+	if (l->skip)
+		return skip_shard(l);
+	st = find_border(c, l, &border);
+	if (st == ST_OK)
+		st = read_to(c, l, op_key_place(slice_buf(&border)));
+	buf_free(&border);
+	return st;
+}
+
+static Status
+put_last_line(const Listing *l, Buf *out)
+{
+	if (l->over)
+		return buf_printf(out, "{\"end\":true}\n");
+	KV_TRY(buf_printf(out, "{\"next\":\""));
+	KV_TRY(put_cursor(l, out));
+	return buf_printf(out, "\"}\n");
+}
+
+/* Make the body of the answer. It leaves a read open. */
+static Status
+list(HttpClient *k, const HttpHead *h)
+{
+	Listing l = { .limit = PAGE_KEYS };
+	Status st = parse(h, &l);
+
+	buf_clear(&k->body);
+	if (st == ST_OK)
+		st = rights_login_valid();
+	if (st == ST_OK)
+		st = read_page(&k->client, &l);
+	if (st == ST_OK)
+		st = put_last_line(&l, &k->body);
+	buf_free(&l.prefix);
+	buf_free(&l.prefix_end);
+	buf_free(&l.start);
+	buf_free(&l.end);
+	buf_free(&l.place);
+	return st;
+}
+
+Status
+http_keys(HttpClient *k, const HttpHead *h)
+{
+	HttpAnswer a = { .code = 200, .type = "application/x-ndjson", .fields = "" };
+	Client *c = &k->client;
+	Status again, st;
+
+	count_command(PROTO_SCAN);
+	st = list(k, h);
+	if (op_read_again(c, c->out.len, &again))
+		st = again == ST_OK ? list(k, h) : again;
+	op_end_read(c);
+	if (st != ST_OK)
+		return http_refuse(k, h, st, 0);
+	a.body = slice_buf(&k->body);
+	return http_answer(&c->out, h, c->closing, &a);
+}

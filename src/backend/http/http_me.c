@@ -1,0 +1,70 @@
+/*
+ * http_me.c - GET /v1/me: who the client is, what it may do, and whether this node forwards for it, as JSON.
+ *
+ * The console offers only what this allows. Every user may ask: it tells nothing of other users, and of the node only
+ * what / and /leader tell everybody.
+ */
+#include "backend/relay.h"
+#include "common/config.h"
+#include "common/json.h"
+#include "http_json.h"
+#include "ipc/nodestate.h"
+
+static Status
+put_letters(Buf *b, unsigned granted)
+{
+	KV_TRY(http_json_flag(b, "read", (granted & RIGHT_READ) != 0));
+	return http_json_flag(b, "write", (granted & RIGHT_WRITE) != 0);
+}
+
+/* RightsVisit */
+static Status
+put_grant(void *arg, Slice prefix, unsigned granted)
+{
+	Buf *b = arg;
+
+	KV_TRY(http_json_element(b, '{'));
+	KV_TRY(json_put_bytes(b, "prefix", prefix));
+	KV_TRY(put_letters(b, granted));
+	return http_json_close(b, '}');
+}
+
+static Status
+put_user(Buf *b)
+{
+	KV_TRY(http_json_text(b, "user", identity()->user));
+	KV_TRY(http_json_flag(b, "monitor", (rights.cluster & RIGHT_MONITOR) != 0));
+	KV_TRY(http_json_flag(b, "admin", (rights.cluster & RIGHT_ADMIN) != 0));
+	KV_TRY(http_json_open(b, "grants", '['));
+	KV_TRY(rights_each_grant(put_grant, b));
+	return http_json_close(b, ']');
+}
+
+static Status
+put_node(const Client *c, Buf *b)
+{
+	char leader[MEMBERSHIP_ADDRESS_MAX + 1];
+	ReplView v;
+
+	replstate_view(&v);
+	op_leader_address(c, leader);
+	KV_TRY(http_json_text(b, "node", config.node_name));
+	KV_TRY(http_json_flag(b, "leads", v.role == NODE_LEADER));
+	KV_TRY(http_json_text(b, "leader_address", leader));
+	KV_TRY(http_json_flag(b, "forwards", relay_allowed(false)));
+	return http_json_flag(b, "hashed", shard_is_hashed());
+}
+
+Status
+http_me(HttpClient *k, const HttpHead *h, HttpAnswer *a)
+{
+	Buf *b = &k->body;
+
+	(void) h;
+	a->type = "application/json";
+	rights_look();
+	KV_TRY(buf_append(b, "{", 1));
+	KV_TRY(put_user(b));
+	KV_TRY(put_node(&k->client, b));
+	return buf_append(b, "}\n", 2);
+}

@@ -1,0 +1,250 @@
+/*
+ * http_shards.c - GET /v1/shards: each shard with its keys and nodes, as JSON. A backend.
+ *
+ * The map gives names and ranges. Only the leader of a shard knows which of its nodes are up, so this node asks each
+ * leader for /v1/shards?own, in the client's name. A server without shards lists itself as the only one.
+ */
+#include "backend/shards.h"
+#include "common/escape.h"
+#include "common/json.h"
+#include "http_json.h"
+#include "http_options.h"
+#include "port/clock.h"
+
+#define COUNTED_MAX 20000 /* so many keys are counted, which takes a few ms; more are estimated */
+#define LEADER_MS 500     /* for the answer of one leader; the relay adds a second */
+#define ALL_MS 5000       /* no further leader is asked after this time */
+
+/* ---- what this shard says of itself */
+
+static Status
+add_estimate(Client *c, const Buf *first, const Buf *last, EntrySum *all)
+{
+	KeyRange range = { .start = op_key_place(slice_buf(first)),
+					   .end = op_key_place(slice_buf(last)),
+					   .unbounded = last->len == 1,
+					   .places = true,
+					   .own = true };
+	EntrySum sum = { 0 };
+	uint32_t cuts = 0;
+
+	KV_TRY(op_estimate(c, &range, &sum, &cuts));
+	all->entries += entry_sum_keys(&sum);
+	all->bytes += sum.bytes;
+	return ST_OK;
+}
+
+Status
+http_estimate_own(Client *c, uint64_t *keys, uint64_t *bytes)
+{
+	Buf first = { 0 }, last = { 0 };
+	EntrySum all = { 0 };
+	bool found = true;
+	Status st = ST_OK;
+
+	for (uint32_t i = 0; st == ST_OK && found;) {
+		st = op_next_own(c, KEYSPACE_USER, &i, &first, &last, &found);
+		if (st == ST_OK && found)
+			st = add_estimate(c, &first, &last, &all);
+	}
+	buf_free(&first);
+	buf_free(&last);
+	*keys = all.entries;
+	*bytes = all.bytes;
+	return st;
+}
+
+/* REQUIRES a read. A user who may not read all keys does not learn how many there are. */
+static Status
+put_keys(Client *c, Buf *b)
+{
+	const KeyRange all = { .unbounded = true, .own = true };
+	uint64_t counted = 0, keys = 0, bytes = 0;
+	bool known = rights_on_all(RIGHT_READ);
+	ScanEnd end = SCAN_PAUSED;
+
+	if (known) {
+		KV_TRY(op_count(c, &all, COUNTED_MAX, &counted, &end));
+		KV_TRY(http_estimate_own(c, &keys, &bytes));
+	}
+	KV_TRY(http_json_number(b, "keys", known, end == SCAN_DONE || counted > keys ? counted : keys));
+	return http_json_flag(b, "exact", end == SCAN_DONE);
+}
+
+static Status
+put_nodes(Buf *b)
+{
+	const ReplPeer *leader;
+	uint64_t up = 0;
+	ReplView v;
+
+	replstate_view(&v);
+	for (int i = 0; i < v.n; i++) {
+		OpMember m;
+
+		op_member(&v, i, &m);
+		up += strcmp(m.state, "down") != 0;
+	}
+	leader = v.leader != 0 ? replview_peer(&v, v.leader) : NULL;
+	KV_TRY(http_json_number(b, "nodes", true, (uint64_t) v.n));
+	KV_TRY(http_json_number(b, "up", true, up));
+	KV_TRY(http_json_text(b, "leader", leader != NULL ? leader->name : NULL));
+	return http_json_text(b, "leader_address", leader != NULL ? leader->client_address : NULL);
+}
+
+/* Append one object, or nothing. NOT_LEADER: this shard's leader has to be asked. */
+static Status
+put_own_state(Client *c, Buf *b)
+{
+	ReadOptions read = { .timeout_ms = LEADER_MS };
+	size_t mark = b->len;
+	Status st;
+
+	if (shards_self() == 0)
+		read.freshness = READ_LOCAL; /* /v1/status tells of the nodes, and every node has the keys */
+	st = op_begin_read(c, &read);
+	if (st == ST_OK)
+		st = buf_append(b, "{", 1);
+	if (st == ST_OK)
+		st = put_keys(c, b);
+	op_end_read(c);
+	if (st == ST_OK)
+		st = put_nodes(b);
+	if (st == ST_OK)
+		return http_json_close(b, '}');
+	b->len = mark;
+	return st;
+}
+
+/* ---- all shards */
+
+static Status
+put_leaders_state(HttpClient *k, uint16_t shard, Buf *b)
+{
+	const HttpHead own = { .method = HTTP_GET, .path = slice_str("/v1/shards"), .query = slice_str("own") };
+	Buf memory = { 0 };
+	size_t mark = b->len;
+	Slice body;
+	Json j;
+	Status st;
+
+	KV_TRY(http_forward_fetch(k, &own, shard, LEADER_MS, &body));
+	j = json_of(body);
+	st = json_copy(&j, &memory, b);
+	buf_free(&memory);
+	if (st != ST_OK)
+		b->len = mark;
+	return st;
+}
+
+/* Append what the shard says of itself, or null and the reason. */
+static Status
+put_state(HttpClient *k, uint16_t shard, uint64_t until_ns, Buf *b)
+{
+	bool self = shard == shards_self();
+	Status st;
+
+	KV_TRY(http_json_name(b, "state"));
+	st = self ? put_own_state(&k->client, b) : ST_NOT_LEADER;
+	if (st == ST_NOT_LEADER && clock_mono_ns() > until_ns)
+		st = status_fail(ST_TIMEOUT, "it was not asked, because other shards took too long");
+	if (st == ST_NOT_LEADER)
+		st = put_leaders_state(k, self ? 0 : shard, b);
+	if (st != ST_OK)
+		KV_TRY(buf_append(b, "null", 4));
+	return http_json_text(b, "problem", st != ST_OK ? status_detail() : NULL);
+}
+
+uint16_t
+http_slot_at(Slice place)
+{
+	return (uint16_t) (place.len < SHARD_PLACE_PREFIX ? 0 : place.data[0] << 8 | place.data[1]);
+}
+
+/* next NULL: the range is the last one. */
+static Status
+put_range(Buf *b, const ShardRange *range, const ShardRange *next)
+{
+	KV_TRY(http_json_element(b, '{'));
+	if (shard_is_hashed()) {
+		KV_TRY(http_json_number(b, "first_slot", true, http_slot_at(range->start)));
+		KV_TRY(http_json_number(b, "last_slot", true,
+								(next != NULL ? http_slot_at(next->start) : SHARD_SLOTS) - 1U));
+		return http_json_close(b, '}');
+	}
+	KV_TRY(json_put_bytes(b, "start", range->start));
+	if (next != NULL) {
+		KV_TRY(buf_append(b, ",", 1));
+		KV_TRY(json_put_bytes(b, "end", next->start));
+	}
+	return http_json_close(b, '}');
+}
+
+/* Neighbouring ranges of the map that belong to one shard are shown as one. */
+static Status
+put_ranges(Buf *b, uint16_t shard)
+{
+	size_t n, next;
+	const ShardRange *range = shard_map_ranges(shards_map(), &n);
+
+	KV_TRY(http_json_open(b, "ranges", '['));
+	for (size_t i = 0; i < n; i = next) {
+		for (next = i + 1; next < n && range[next].shard == range[i].shard;)
+			next++;
+		if (range[i].shard == shard)
+			KV_TRY(put_range(b, &range[i], next < n ? &range[next] : NULL));
+	}
+	return http_json_close(b, ']');
+}
+
+static Status
+put_shard(HttpClient *k, ShardInfo s, uint64_t until_ns, Buf *b)
+{
+	KV_TRY(http_json_element(b, '{'));
+	KV_TRY(http_json_name(b, "name"));
+	KV_TRY(s.id != 0 ? escape_json(b, s.name) : buf_append(b, "null", 4));
+	KV_TRY(http_json_flag(b, "self", s.id == shards_self()));
+	KV_TRY(put_ranges(b, s.id));
+	KV_TRY(put_state(k, s.id, until_ns, b));
+	return http_json_close(b, '}');
+}
+
+static Status
+put_shards(HttpClient *k, Buf *b)
+{
+	uint64_t until_ns = clock_mono_ns() + UINT64_C(1000000) * ALL_MS;
+	size_t n;
+
+	KV_TRY(buf_append(b, "[", 1));
+	if (shards_self() == 0)
+		KV_TRY(put_shard(k, (ShardInfo){ 0 }, until_ns, b));
+	for (size_t i = 0;; i++) {
+		const ShardInfo *all = shard_map_shards(shards_map(), &n);
+
+		if (i >= n)
+			return http_json_close(b, ']');
+		if (!shards_apart() || all[i].id == shards_self())
+			KV_TRY(put_shard(k, all[i], until_ns, b));
+	}
+}
+
+Status
+http_shards(HttpClient *k, const HttpHead *h)
+{
+	HttpAnswer a = { .code = 200, .type = "application/json", .fields = "" };
+	Status st;
+
+	buf_clear(&k->body);
+	if (slice_eq(h->query, slice_str("own")))
+		st = put_own_state(&k->client, &k->body);
+	else if (h->query.len > 0 || k->node.greeted)
+		st = status_fail(ST_BAD_REQUEST, "the only option of /v1/shards is own, and a node has to send it");
+	else
+		st = put_shards(k, &k->body);
+	if (st == ST_OK)
+		st = buf_append(&k->body, "\n", 1);
+	if (st != ST_OK)
+		return http_refuse(k, h, st, 0);
+	a.body = slice_buf(&k->body);
+	return http_answer(&k->client.out, h, k->client.closing, &a);
+}
