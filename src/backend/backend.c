@@ -305,8 +305,8 @@ serve(Client *c, const Protocol *const *protocols)
 /*
  * Rule P6: nothing of a client is left for the next one of this process. What a client can leave behind is in
  * Client, in this process's slot (pins, log and tables held for a follower), with the WAL writer (a descriptor of its
- * socket), or the text of its last error. Whatever is added to one of them is let go here; t/305_next_client.t meets a
- * process again and again.
+ * socket), or the text of its last error. Whatever is added to one of them is let go here; t/process/next_client.t
+ * meets a process again and again.
  */
 static void
 forget_client(Client *c)

@@ -223,7 +223,7 @@ soak: $(sim)/kvsim $(sim)/kvmoves $(kvmodel)
 	@$(MAKE) --no-print-directory tsan THREADS_OPS=20000 THREADS_SEEDS=100
 	@$(sim)/kvsim --first $(SOAK_FIRST) --seeds $(SOAK_SEEDS) --steps $(SOAK_STEPS)
 	@$(sim)/kvmoves --first $(SOAK_FIRST) --seeds 5000000
-	@KVD_SOAK=1 $(MAKE) --no-print-directory tap TESTS="t/359_shard_links.t t/365_shard_moves_faults.t t/380_backup.t t/381_archive.t t/383_restore_some.t"
+	@KVD_SOAK=1 $(MAKE) --no-print-directory tap TESTS="t/shards/links.t t/shards/move_faults.t t/backup/backup.t t/backup/archive.t t/backup/restore_some.t"
 	@KVD_SOAK=1 KVD_BIN=$(abspath $(bin)) KVD_BUILD=$(abspath $(BUILD)) $(PROVE) -It t/backup/stories.t
 	@$(MAKE) --no-print-directory arm64-tap
 
@@ -302,7 +302,7 @@ tap: deps-for-tests
 ARM64 = aarch64-linux-gnu
 ARM64_BUILD = $(BUILD)-arm64
 # No suites of the Redis protocol: they expect the floats of x86, and counts that take longer than 50 ms under emulation.
-ARM64_TESTS = t/001_start.t t/002_crash.t t/004_malformed.t t/005_examples.t t/200_bootstrap.t t/210_failover.t t/308_http_keys.t
+ARM64_TESTS = t/001_start.t t/002_crash.t t/004_malformed.t t/005_examples.t t/200_bootstrap.t t/210_failover.t t/http/values.t
 .PHONY: arm64 arm64-tap
 arm64:
 	@mkdir -p $(BUILD); command -v $(ARM64)-gcc >/dev/null || { echo "arm64: skipped, $(ARM64)-gcc is not installed"; exit 0; }; \

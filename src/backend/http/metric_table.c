@@ -1,7 +1,7 @@
 /*
  * metric_table.c - the figures of STATS as metrics: names with base units, as Prometheus wants them.
  *
- * Every figure has a row, also one that is no metric: t/307_metrics.t looks for it.
+ * Every figure has a row, also one that is no metric: t/monitoring/metrics.t looks for it.
  */
 #include <stddef.h>
 

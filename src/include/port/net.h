@@ -51,8 +51,8 @@ KV_CHECK Status net_connect_from(const char *host, uint16_t port, unsigned first
 /* "127.0.0.1:54321" of the other end, for logs. */
 void net_peer_name(int fd, char *out, size_t size);
 /*
- * Where the other end is: 4 or 6 with as many bytes as such an address has, 0: not known. loopback: it is 127.0.0.1, ::1
- * or the address that was connected to.
+ * Where the other end is: 4 or 6 with as many bytes as such an address has, 0: not known. loopback: it is 127.0.0.1,
+ * ::1 or the address that was connected to.
  */
 uint8_t net_peer_address(int fd, uint8_t out[16], bool *loopback);
 /* The port of this end; 0: not known. */

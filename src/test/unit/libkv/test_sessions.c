@@ -363,7 +363,7 @@ test_refused_after_loss(void **state)
 		bool asked_again = st == ST_NOT_LEADER || st == ST_BUSY || st == ST_TIMEOUT || st == ST_OUTCOME_UNKNOWN ||
 			st == ST_STARTING || st == ST_SHUTTING_DOWN; /* until the deadline: test_ends() */
 
-		/* WRONG_SHARD is followed to another one: t/354_moved_sessions.t */
+		/* WRONG_SHARD is followed to another one: t/shards/moved_sessions.t */
 		if (st != ST_OK && st < ST_CANNOT_CONNECT && !asked_again && st != ST_WRONG_SHARD)
 			check_end(DROP_AFTER, KINDS + (int) st, (int) outcome_with_doubt(st), 1);
 	}

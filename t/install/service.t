@@ -1,0 +1,87 @@
+#!/usr/bin/perl
+#
+# service.t - kvd under systemd: it says when it is ready, and its unit is what the manager understands.
+#
+# Why so: a unit of Type=notify whose message never comes is killed after a while, and one with a mistyped line runs
+# without what that line protects. There is no systemd in a test; a socket takes its place.
+#
+use strict;
+use warnings;
+use Test::More;
+use FindBin;
+use lib "$FindBin::Bin/..";
+use IO::Select;
+use IO::Socket::UNIX;
+use Socket qw(SOCK_DGRAM);
+use Kvd::Test;
+
+my $dir = test_dir();
+my $unit_file = "$FindBin::Bin/../../contrib/systemd/kvd.service";
+
+# The next message, as { NAME => value }.
+sub message
+{
+	my ($socket) = @_;
+	my $text = '';
+	ok(IO::Select->new($socket)->can_read(60), 'a message comes') or return {};
+	$socket->recv($text, 4096);
+	return { map { split /=/, $_, 2 } split /\n/, $text };
+}
+
+# 1. Each state is told once, in both kinds of address.
+my $name = "kvd-test-$$";
+for my $address ("$dir/notify", $^O eq 'linux' ? "\@$name" : ()) {
+	SKIP: {
+		skip 'the path is too long for a socket', 1 if length $address > 100;
+		my $socket = IO::Socket::UNIX->new(Type => SOCK_DGRAM, Local => $address =~ s/^@/\0/r) or die "no socket: $!\n";
+		local $ENV{NOTIFY_SOCKET} = $address;
+		my $node = Kvd::Test->new($address =~ /^@/ ? 'abstract' : 'path')->init->start;
+		like(message($socket)->{STATUS}, qr/^starting/, 'it starts');
+		my $ready = message($socket);
+		is($ready->{READY}, 1, 'it is ready');
+		is($node->client->put('k', 'v')->{status}, 'OK', '... and is');
+		if ($address !~ /^@/) {
+			$node->kill9('walwriter');
+			$node->wait_restart(1);
+			my $m = message($socket);
+			ok(!$m->{STOPPING} && $m->{STATUS} =~ /^starting/, 'a crash of a process is no stop') or diag explain $m;
+			is(message($socket)->{READY}, 1, 'ready again');
+		}
+		$node->stop;
+		is(message($socket)->{STOPPING}, 1, 'it stops');
+	}
+}
+
+# 2. A node that waits for its cluster has started, or a restart of the service would hang. Its status says more.
+{
+	my $socket = IO::Socket::UNIX->new(Type => SOCK_DGRAM, Local => "\0$name-2") or last;
+	local $ENV{NOTIFY_SOCKET} = "\@$name-2";
+	my $pid = start_command({ out => "$dir/blank.log", err => "$dir/blank.log" }, kvd_bin('kvd'), '-D', "$dir/blank",
+		'--join', '-c', 'node_name=n2', '-p', keep_port(), '-c', 'peer_port=' . keep_port());
+	my $m = message($socket);
+	ok($m->{READY} && $m->{STATUS} =~ /^waiting/, 'a blank node waits') or diag explain($m), slurp("$dir/blank.log");
+	kill 'INT', $pid;
+	waitpid $pid, 0;
+}
+
+# 3. A manager that is gone costs a warning, not the server.
+{
+	local $ENV{NOTIFY_SOCKET} = "$dir/nobody";
+	my $node = Kvd::Test->new('alone')->init->start;
+	like($node->log, qr/the service manager does not know that this server is ready/, 'it says so');
+	is($node->stop, 0, '... and works');
+}
+
+# 4. The unit.
+SKIP: {
+	skip 'systemd-analyze is not installed', 2 if run_command('sh', '-c', 'command -v systemd-analyze')->{code} != 0;
+	my $program = kvd_bin('kvd');
+	spew("$dir/kvd.service", slurp($unit_file) =~ s{/usr/bin/kvd}{$program}r);
+	my $r = run_command('systemd-analyze', 'verify', '--man=no', "$dir/kvd.service");
+	unlike($r->{out} . $r->{err}, qr/kvd\.service/, 'systemd understands every line');
+	$r = run_command('systemd-analyze', 'security', '--offline=yes', '--threshold=20', "$dir/kvd.service");
+	skip 'this systemd-analyze reads no files', 1 if $r->{err} =~ /unrecognized option|Unknown/;
+	is($r->{code}, 0, 'and finds it closed (at most 2.0 of 10)') or diag $r->{out}, $r->{err};
+}
+
+done_testing;

@@ -1,0 +1,42 @@
+#!/usr/bin/perl
+#
+# answers.t - the commands on strings and keys answer what Redis 7.0 answers, byte by byte.
+#
+# Why so: libraries were written against Redis, not against a document, and take its answers and errors apart. So the
+# lists of t/data hold what redis-server 7.0.15 said to odd requests too, and what kvd says otherwise on purpose. With
+# KVD_RECORD=1 they are made anew by the redis-server of this machine.
+#
+use strict;
+use warnings;
+use Test::More;
+use FindBin;
+use lib "$FindBin::Bin/..";
+use Kvd::Test;
+use Kvd::Redis;
+
+my @lists = glob "$FindBin::Bin/../data/redis_*.txt";
+if ($ENV{KVD_RECORD}) {
+	my $port = start_redis() or die "redis-server 7.0 is needed to record\n";
+	Kvd::Redis::write_answers($_, $port) for @lists;
+}
+
+my $node = Kvd::Test->new('main')->init->start;
+
+for my $path (@lists) {
+	my ($list) = $path =~ /redis_(\w+)/;
+	for my $version (2, 3) {
+		my $c = Kvd::Redis->new($node->port);
+		$c->ask([ 'HELLO', $version ], ['FLUSHALL']);
+		my (@wrong, %of);
+		for my $case (read_answers($path)) {
+			my ($got) = $c->ask($case->{words});
+			next if answer_is($case, $version, $got);
+			push @wrong, sprintf "%s:%d: %s\n  wanted %s\n  got    %s\n", $list, $case->{line}, $case->{text},
+				shown($case->{other} // $case->{$version}), shown($got);
+		}
+		ok(!@wrong, "$list in RESP$version") or diag(@wrong);
+	}
+}
+
+$node->stop;
+done_testing;

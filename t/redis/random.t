@@ -1,0 +1,148 @@
+#!/usr/bin/perl
+#
+# random.t - random commands over a few keys: kvd and redis-server get the same bytes and answer the same.
+#
+# Why so: a written list has the cases that somebody thought of. What one command leaves for the next, a deadline, an
+# empty string, zeros behind an end, shows only when all kinds of commands meet on the same keys.
+#
+use strict;
+use warnings;
+use Test::More;
+use FindBin;
+use lib "$FindBin::Bin/..";
+use Kvd::Test;
+use Kvd::Redis;
+
+use constant { BATCH => 100, BATCHES => $ENV{KVD_REDIS_BATCHES} || 50, NEAR_MS => 60_000 };
+
+my $redis_port = start_redis();
+plan skip_all => 'redis-server 7.0 is not installed' if !$redis_port;
+my $node = Kvd::Test->new('main')->init->start;
+seed();
+
+sub one { return $_[ rand @_ ] }
+sub some { my ($n, $make) = @_; return map { $make->() } 1 .. 1 + int rand $n }
+sub maybe { my (@words) = @_; return rand() < 0.5 ? @words : () }
+
+my @keys = qw(a b c d {a}x);
+sub key { return one(@keys) }
+sub bytes { return join '', map { one('a', 'b', "\0", "\xff", '0', ' ') } 1 .. rand 12 }
+my @largest = qw(9223372036854775807 -9223372036854775808);
+sub integer { return one(0, 1, 2, 7, -1, -3, 10, 64, 100, @largest, '+1', '01', 'x', '') }
+sub small { return int(rand 40) - 12 }
+sub fraction { return one(integer(), 0.1, 0.2, -1.5, '1e3', '3.0', '.5', 'inf') }
+sub value { return rand() < 0.4 ? integer() : bytes() }
+# Times are so far away that nothing expires while this runs, or they are over. Those from now on are so far apart that
+# it does not matter which server was asked first.
+sub odd { return one(0, -1, '+1', '01', 'x', '', @largest) }
+sub seconds { return (rand() < 0.7 ? 5000 + int rand 1e9 : odd()) }
+sub millis { return (rand() < 0.7 ? 5_000_000 + int rand 1e12 : odd()) }
+sub at_ms { return one(4_000_000_000_000, 4_000_000_000_500, 4_000_000_001_499, 1, odd()) }
+sub at_s { return one(4_000_000_000, 4_000_000_001, 1, odd()) }
+sub until_when { return one([ 'EX', seconds() ], [ 'PX', millis() ], [ 'EXAT', at_s() ], [ 'PXAT', at_ms() ]) }
+sub when { return maybe(one(qw(NX XX GT LT nx lt)), maybe(one(qw(NX XX GT LT foo)))) }
+sub unit { return maybe(small(), maybe(one(small(), small(), 'x'), maybe(one(qw(BIT BYTE bit foo))))) }
+sub pattern { return join '', map { one(qw(* ? a b [a-c] [^a] [ab] \\a { } x [ ] ^ -), '') } 1 .. 1 + rand 4 }
+
+sub field_step
+{
+	my ($type, $at) = (one(qw(u1 u8 u7 i8 i5 i64 u63 i1 i16 u64 x)), one(int(rand 70), '#' . int rand 5, -1));
+	return one([ 'GET', $type, $at ], [ 'GET', $type, $at ],
+		[ 'SET', $type, $at, one(0, 1, -1, 127, 200, -200, integer()) ],
+		[ 'INCRBY', $type, $at, one(1, -1, 100, -100, integer()) ], [ 'OVERFLOW', one(qw(WRAP SAT FAIL fail x)) ]);
+}
+
+my @commands = (
+	sub { ('SET', key(), value(), maybe(one(qw(NX XX GET KEEPTTL nx foo))), maybe(@{ until_when() })) },
+	sub { ('SET', key(), value(), maybe('KEEPTTL'), maybe('GET')) },
+	sub { ('SET', key(), value()) },
+	sub { ('GET', key()) },
+	sub { (one(qw(GETDEL STRLEN TYPE INCR DECR PERSIST TTL PTTL EXPIRETIME PEXPIRETIME)), key()) },
+	sub { (one(qw(GETSET SETNX APPEND APPEND)), key(), value()) },
+	sub { ('GETEX', key(), maybe(one(qw(PERSIST KEEPTTL EX)))) },
+	sub { ('GETEX', key(), @{ until_when() }) },
+	sub { ('SETEX', key(), seconds(), value()) },
+	sub { ('PSETEX', key(), millis(), value()) },
+	sub { ('MGET', some(4, \&key)) },
+	sub { (one(qw(MSET MSETNX)), some(3, sub { (key(), value()) }), rand() < 0.1 ? 'a' : ()) },
+	sub { (one(qw(INCRBY DECRBY)), key(), integer()) },
+	sub { ('INCRBYFLOAT', key(), fraction()) },
+	sub { ('SETRANGE', key(), one(0, 1, 5, 20, -1, 'x'), bytes()) },
+	sub { (one(qw(GETRANGE SUBSTR)), key(), small(), small()) },
+	sub { ('LCS', key(), key(), maybe('IDX', maybe('MINMATCHLEN', small())), maybe(one(qw(LEN WITHMATCHLEN)))) },
+	sub { ('SETBIT', key(), int rand 100, one(0, 1, 1, 2)) },
+	sub { ('GETBIT', key(), int rand 100) },
+	sub { ('BITCOUNT', key(), unit()) },
+	sub { ('BITPOS', key(), one(0, 1), unit()) },
+	sub { ('BITOP', one(qw(AND OR XOR NOT or)), key(), some(3, \&key)) },
+	sub { ('BITFIELD', key(), some(4, sub { @{ field_step() } })) },
+	sub { ('BITFIELD_RO', key(), 'GET', 'u8', int rand 90) },
+	sub { (one(qw(DEL UNLINK EXISTS TOUCH)), some(4, \&key)) },
+	sub { (one(qw(RENAME RENAMENX)), key(), key()) },
+	sub { ('COPY', key(), key(), maybe('REPLACE'), maybe('DB', one(0, 1, 2, 99))) },
+	sub { ('MOVE', key(), one(0, 1)) },
+	sub { ('EXPIRE', key(), seconds(), when()) },
+	sub { ('PEXPIRE', key(), millis(), when()) },
+	sub { ('EXPIREAT', key(), at_s(), when()) },
+	sub { ('PEXPIREAT', key(), at_ms(), when()) },
+	sub { ('KEYS', pattern()) },
+	sub { ('SCAN', 0, 'COUNT', 1000, maybe('MATCH', pattern())) },
+	sub { (one(qw(DBSIZE RANDOMKEY))) },
+	sub { rand() < 0.2 ? ('FLUSHDB') : rand() < 0.2 ? ('SWAPDB', one(0, 1, 2), one(0, 1)) : ('DBSIZE') },
+	sub { ('SELECT', one(0, 0, 0, 1)) },
+);
+
+# Some commands together in a transaction.
+sub together
+{
+	my @queue = grep { $_->[0] ne 'SWAPDB' } map { [ one(@commands)->() ] } 1 .. 1 + int rand 12;
+	return (['MULTI'], @queue, [ rand() < 0.9 ? 'EXEC' : 'DISCARD' ]);
+}
+
+sub sorted { my ($list) = @_; return join "\0", sort @$list }
+
+# The same answer, but for what no two servers say alike: moments, and the order of keys.
+sub same
+{
+	my ($name, $redis, $kvd, @queue) = @_;
+	return 1 if $redis eq $kvd;
+	if ($name eq 'EXEC') {
+		my ($r, $k) = ([ elements($redis) ], [ elements($kvd) ]);
+		return @$r && @$r == @$k && @$r == @queue && !grep { !same($queue[$_], $r->[$_], $k->[$_]) } 0 .. $#queue;
+	}
+	my ($r, $k) = (value_of($redis), value_of($kvd));
+	return defined $r && defined $k if $name eq 'RANDOMKEY';
+	return 0 if substr($redis, 0, 1) ne substr $kvd, 0, 1;
+	return $k <= $r if $name eq 'DBSIZE'; # Redis counts what is over until it meets it
+	return abs($r - $k) <= ($name =~ /\AP/ ? NEAR_MS : NEAR_MS / 1000) if $name =~ /TTL|EXPIRETIME/ && $r > 0 && $k > 0;
+	return sorted($r) eq sorted($k) if $name eq 'KEYS' && ref $r && ref $k;
+	return $r->[0] eq $k->[0] && sorted($r->[1]) eq sorted($k->[1]) if $name eq 'SCAN' && ref $r && ref $k;
+	return 0;
+}
+
+sub text { return join ' ', map { /\A[!-~]+\z/ ? $_ : '"' . shown($_) . '"' } @_ }
+
+for my $version (2, 3) {
+	my ($redis, $kvd) = map { Kvd::Redis->new($_) } $redis_port, $node->port;
+	$_->ask([ 'HELLO', $version ], ['FLUSHALL']) for $redis, $kvd;
+	my (@past, $wrong);
+	for (1 .. BATCHES) {
+		my @batch = map { rand() < 0.02 ? together() : [ one(@commands)->() ] } 1 .. BATCH;
+		my @wanted = $redis->ask(@batch);
+		my @got = $kvd->ask(@batch);
+		my @queue;
+		for my $i (0 .. $#batch) {
+			@queue = () if $batch[$i][0] eq 'MULTI';
+			push @queue, $batch[$i][0] if $wanted[$i] eq "+QUEUED\r\n";
+			push @past, text(@{ $batch[$i] }) . '   ' . shown($wanted[$i]);
+			next if same($batch[$i][0], $wanted[$i], $got[$i], @queue);
+			$wrong = join "\n", (@past > 25 ? @past[ -25 .. -1 ] : @past), 'kvd: ' . shown($got[$i]);
+			last;
+		}
+		last if $wrong;
+	}
+	ok(!$wrong, "RESP$version: the same answers to " . BATCH * BATCHES . ' commands') or diag($wrong);
+}
+
+$node->stop;
+done_testing;
