@@ -2,7 +2,7 @@
 #
 # users.t - users, what they may do, and who has to log in.
 #
-# 365_access.t tries every command with every right. This one follows users as kvctl makes and changes them.
+# t/security/access.t tries every command with every right. This one follows users as kvctl makes and changes them.
 #
 use strict;
 use warnings;

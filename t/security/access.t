@@ -1,6 +1,6 @@
 #!/usr/bin/perl
 #
-# 365_access.t - every command, every right, every protocol.
+# access.t - every command, every right, every protocol.
 #
 # Why so: rights are worth nothing if one way in forgets them. So users that have one right each try all that the binary
 # protocol, Redis' and HTTP have, and the test knows from the documented rules which of them have to be refused. What is
@@ -10,7 +10,7 @@ use strict;
 use warnings;
 use Test::More;
 use FindBin;
-use lib $FindBin::Bin;
+use lib "$FindBin::Bin/..";
 use MIME::Base64;
 use Kvd::Http;
 use Kvd::Proto qw(:all);
@@ -134,7 +134,7 @@ sub redis_client
 		map { @$_ } values %redis,
 		[ map { $_->[0] } @internal ];
 	my $source = join '', map { slurp($_) =~ /^const RespCommand (.*)/ms }
-		glob "$FindBin::Bin/../src/backend/resp/resp_cmd_*.c";
+		glob "$FindBin::Bin/../../src/backend/resp/resp_cmd_*.c";
 	my @all = $source =~ /^\t\{ "([a-z_|-]+)"/mg;
 	cmp_ok(@all, '>', 100, 'the names of Redis commands are found');
 	is_deeply([ grep { !$known{$_} } @all ], [], 'every command of the Redis protocol is tried');
@@ -171,7 +171,7 @@ my @http = (
 	[ '/v1/settings', PUT => '/v1/settings', 'a', '{"log_level":"log"}' ],
 	[ '/KEY', GET => '/k', 'r' ], [ '/KEY', PUT => '/k', 'w', '{"value":"v"}' ], [ '/KEY', DELETE => '/k', 'w' ]);
 {
-	my $source = slurp("$FindBin::Bin/../src/backend/http/http_route.c");
+	my $source = slurp("$FindBin::Bin/../../src/backend/http/http_route.c");
 	my %all = map { $_ => 1 } $source =~ /\{ "(\/[^"]*)"/g;
 	my %known = map { $_->[0] => 1 } @http;
 	is_deeply([ sort keys %known ], [ sort keys %all ], 'every path of HTTP is tried');

@@ -1,6 +1,6 @@
 #!/usr/bin/perl
 #
-# 346_console_page.t - the console in a real browser: what people see, type and change there.
+# console_page.t - the console in a real browser: what people see, type and change there.
 #
 # Why so: it shows keys and values that anybody may have written, so text has to stay text. Who edits a value must not
 # destroy what somebody else has written meanwhile, nor bytes that a text field does not know. And a page that is left
@@ -10,7 +10,7 @@ use strict;
 use warnings;
 use Test::More;
 use FindBin;
-use lib $FindBin::Bin;
+use lib "$FindBin::Bin/..";
 use Kvd::Browser;
 use Kvd::Cluster;
 use Kvd::Http;
