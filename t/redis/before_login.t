@@ -3,7 +3,7 @@
 # before_login.t - a Redis client that has not logged in gets NOAUTH for all but a few commands.
 #
 # Why so: each command that such a client reaches is a way to take memory or to meet a fault. The list here is written
-# from doc/security.md, and all other commands of the server's table have to be refused.
+# from doc/users.md, and all other commands of the server's table have to be refused.
 #
 use strict;
 use warnings;

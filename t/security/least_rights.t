@@ -1,6 +1,6 @@
 #!/usr/bin/perl
 #
-# least_rights.t - each command of kvctl, and kvbench, works with the least right that doc/security.md names for it.
+# least_rights.t - each command of kvctl, and kvbench, works with the least right that doc/users.md names for it.
 #
 # Why so: a tool often asks the server for more than its task, such as the status of the cluster. An administrator never
 # notices that. So each command runs as the weakest user who should be allowed, and has to succeed without a warning; as
