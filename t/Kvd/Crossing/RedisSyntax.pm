@@ -1,0 +1,143 @@
+package Kvd::Crossing::RedisSyntax;
+
+# Reads the commands of a server from COMMAND and COMMAND DOCS, and draws arguments from the syntax that they describe.
+#
+# A new command needs nothing here, unless it has an argument with a new name. Then %VALUES needs a row.
+
+use strict;
+use warnings;
+use Kvd::Shards;
+use Kvd::Crossing::Binary;
+use Kvd::Crossing::Data;
+use Kvd::Crossing::Draw;
+use Kvd::Crossing::Identities;
+use Kvd::Crossing::Site;
+
+# A script that releases a lock, and the digest that SCRIPT LOAD gives for it.
+my $DIGEST = '68861aa8724846c4d49fb1b44ff4aa7d57e0fe5c';
+my $SCRIPT = 'if redis.call("get",KEYS[1]) == ARGV[1] then return redis.call("del",KEYS[1]) else return 0 end';
+
+sub small { return pick(0, 1, 2, 5, -1, -3, 100) }
+sub guest { return Kvd::Crossing::Identities::GUEST }
+
+# Values by the name of the argument, or by "COMMAND NAME". Each function gets the context of draw().
+my @VALUES = (
+	[ qr/\A(?:key\d?|destkey|newkey|source|destination)\z/, sub { $_[0]{key}->() } ],
+	[ 'internal-key', sub { "\1" . $_[0]{key}->() } ],
+	[ 'setbit value', sub { pick(0, 1) } ],
+	[ 'bitfield value', \&small ],
+	[ 'client|setinfo value', sub {'crossing'} ],
+	[ 'config|set value', sub {0} ],
+	[ qr/\A(?:value|arg|message)\z/, sub { $_[0]{value}->() } ],
+	[ qr/\A(?:start|end|increment|decrement|min-match-len)\z/, \&small ],
+	[ 'offset', sub { pick(0, 1, 7, 30, 200) } ],
+	[ 'bit', sub { pick(0, 1) } ],
+	[ qr/\Abitfield(?:_ro)? type\z/, sub { pick(qw(u8 i5 u1 i64)) } ],
+	[ 'scan type', sub { pick(qw(string list)) } ],
+	[ 'client|list type', sub {'normal'} ],
+	[ 'seconds', sub { chance(10) ? -1 : draw_seconds() } ],
+	[ 'milliseconds', sub { chance(10) ? 0 : 1000 * draw_seconds() } ],
+	[ 'unix-time-seconds', sub { chance(10) ? 1 : draw_time() } ],
+	[ 'unix-time-milliseconds', sub { chance(10) ? 1 : 1000 * draw_time() } ],
+	[ qr/\A(?:db|destination-db|index\d?)\z/, sub { chance(10) ? 99 : below(DATABASES) } ],
+	[ 'channel', sub { pick('+switch-master', '+switch-master', 'other') } ],
+	[ qr/\Ap(?:un)?subscribe pattern\z/, sub {'+switch-*'} ],
+	[ 'pattern', sub { draw_prefix() . pick('*', '*', '?', '[12]') } ],
+	[ 'count', sub { pick(100, 1000) } ],
+	[ qr/\A(?:cursor|numreplicas|id)\z/, sub {0} ],
+	[ qr/\A(?:timeout|numkeys)\z/, sub {1} ],
+	[ 'version', sub { pick(0, 1) } ],
+	[ 'slot', sub { pick(0, Kvd::Shards::slot(TAG)) } ],
+	[ 'script', sub {$SCRIPT} ],
+	[ 'sha1', sub {$DIGEST} ],
+	[ 'protover', sub { pick(2, 3, 4) } ],
+	[ 'username', \&guest ],
+	[ 'password', sub { chance(10) ? 'wrong' : Kvd::Crossing::Site::first_password(guest()) } ],
+	[ 'payload', sub { Kvd::Crossing::Binary::node_auth_payload() } ],
+	[ qr/\A(?:connection-name|clientname|module-name|event)\z/, sub {'crossing'} ],
+	[ qr/client-id/, sub {999_999_999} ],
+	[ 'ip:port', sub {'127.0.0.1:1'} ],
+	[ 'master-name', sub { pick(qw(mymaster mymaster other)) } ],
+	[ qr/\A(?:command|command-name)\z/, sub { pick(qw(get mset nothing)) } ],
+	[ 'category', sub {'read'} ],
+	[ 'parameter', sub {'timeout'} ],
+	[ 'section', sub { pick(qw(server keyspace replication all)) } ],
+);
+
+# Arguments that are sent exactly once. AUTH and EVAL would mostly fail otherwise, and each channel has its own answer.
+my $SENT_ONCE = qr/\A(?:auth username|eval(?:sha)? (?:key|arg)|p?(?:un)?subscribe \w+)\z/;
+
+sub value_for
+{
+	my ($command, $name) = @_;
+	for my $wanted ("$command $name", $name) {
+		ref $_->[0] ? $wanted =~ $_->[0] : $wanted eq $_->[0] and return $_->[1] for @VALUES;
+	}
+	die "the crossing test cannot draw the argument '$name' of $command: add a row to \@VALUES in " . __FILE__ . "\n";
+}
+
+sub argument_of
+{
+	my ($command, $fields) = @_;
+	my %argument = @$fields;
+	$argument{$_} = 1 for @{ $argument{flags} || [] };
+	delete @argument{qw(optional multiple)} if "$command $argument{name}" =~ $SENT_ONCE;
+	if ($argument{arguments}) {
+		$argument{arguments} = [ map { argument_of($command, $_) } @{ $argument{arguments} } ];
+	} elsif ($argument{type} ne 'pure-token') {
+		$argument{draw} = value_for($command, $argument{name});
+	}
+	return \%argument;
+}
+
+sub commands_of
+{
+	my ($info, $all_docs) = @_;
+	my ($name, $arity, $flags, $first, $last, $step, @rest) = @$info;
+	my %docs = @{ $all_docs->{$name} };
+	my $command = { name => $name, first => $first, last => $last, step => $step, group => $docs{group},
+		(map { ($_ => 1) } @$flags), arguments => [ map { argument_of($name, $_) } @{ $docs{arguments} || [] } ] };
+	my @children = map { commands_of($_, { @{ $docs{subcommands} } }) } @{ $rest[3] };
+	return (@children && $arity < -1 ? () : $command), @children;
+}
+
+# All commands and subcommands: { name, group, first, last, step, arguments, and each flag such as write }.
+sub read_commands
+{
+	my ($client) = @_;
+	my %docs = @{ $client->call('COMMAND', 'DOCS') };
+	return map { commands_of($_, \%docs) } @{ $client->call('COMMAND') };
+}
+
+sub words_of
+{
+	my ($argument, $context) = @_;
+	my $is_wide = $argument->{multiple} && $context->{width};
+	return if $argument->{optional} && !$is_wide && chance(55);
+	my $times = $is_wide ? $context->{width} : $argument->{multiple} ? pick(1, 2, 2, 3) : 1;
+	my @parts = @{ $argument->{arguments} || [] };
+	return map {
+		($argument->{token} // (), $argument->{draw} ? $argument->{draw}->($context) : (),
+			map { words_of($_, $context) } $argument->{type} eq 'oneof' ? pick(@parts) : @parts)
+	} 1 .. $times;
+}
+
+# The words of a request. Context: key and value (functions that give the next one), width (how often an argument is
+# repeated that may be).
+sub draw
+{
+	my ($command, %context) = @_;
+	%context = (key => \&draw_key, value => \&draw_value, %context);
+	return (split(/\|/, uc $command->{name}), map { words_of($_, \%context) } @{ $command->{arguments} });
+}
+
+sub keys_in
+{
+	my ($command, @words) = @_;
+	return if !$command->{first};
+	my $last = $command->{last} < 0 ? @words + $command->{last} : $command->{last};
+	my ($first, $step) = @$command{qw(first step)};
+	return map { $words[$_] // () } grep { ($_ - $first) % $step == 0 } $first .. $last;
+}
+
+1;

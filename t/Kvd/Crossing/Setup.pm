@@ -1,0 +1,82 @@
+package Kvd::Crossing::Setup;
+
+# Starts the sites (Site.pm) that the ways name. All require a login, and speak TLS where that is available.
+
+use strict;
+use warnings;
+use Kvd::Cluster;
+use Kvd::Test;
+use Kvd::Tls;
+use Kvd::Crossing::Data;
+use Kvd::Crossing::Site;
+
+use constant ELECTION_MS => 3000; # so long that a busy machine seldom causes an election
+
+sub common_settings
+{
+	my $secret = test_dir() . '/secret';
+	my $admin = Kvd::Crossing::Site::ADMIN;
+	my $has_tls = !defined tls_missing();
+	die "cannot make $secret\n" if run_command(kvd_bin('kvd'), '--make-secret', $secret)->{code} != 0;
+	Kvd::Tls->new('ca')->issue('node') if $has_tls;
+	return { first_auth => 'required', first_user => $admin, peer_secret_file => $secret,
+		first_password_file => Kvd::Crossing::Site::password_file(Kvd::Crossing::Site::first_password($admin)),
+		login_timeout => '5min', snapshot_retention => '2s', $has_tls ? tls_settings('node') : () };
+}
+
+# %shards has for each shard the setting follower_requests of each of its nodes. It does not wait for them.
+sub clusters
+{
+	my ($settings, %shards) = @_;
+	my %cluster = map {
+		$_ => Kvd::Cluster->new(nodes => scalar @{ $shards{$_} }, letter => $_, proxy => 0, election => ELECTION_MS,
+			settings => $settings)
+	} keys %shards;
+	my %nodes = map { ($_ => [ $cluster{$_}->nodes ]) } keys %shards;
+	my $list = join ' ', map { "$_=" . join ',', map { '127.0.0.1:' . $_->port } @{ $nodes{$_} } } sort keys %shards;
+	for my $name (keys %shards) {
+		my @modes = @{ $shards{$name} };
+		for my $node (@{ $nodes{$name} }) {
+			$node->{settings} =
+				{ follower_requests => shift @modes, keys %shards > 1 ? (shards => $list, shard => $name) : () };
+			$cluster{$name}->start_node($node, no_wait => 1);
+		}
+	}
+	return Kvd::Crossing::Site->new(nodes => \%nodes, has_tls => $settings->{tls});
+}
+
+sub single
+{
+	my ($settings, $name) = @_;
+	my %all = (%Kvd::Test::SMALL, %$settings, port => keep_port(), follower_requests => 'forward');
+	my $node = Kvd::Test->new($name)->start(args => [ map { ('-c', "$_=$all{$_}") } sort keys %all ]);
+	return Kvd::Crossing::Site->new(nodes => { $name => [$node] }, has_tls => $settings->{tls});
+}
+
+# Two shards with ordered keys. A server keeps the order if it has keys when the first shard is added.
+sub ordered
+{
+	my ($settings) = @_;
+	my ($first, $second) = map { single($settings, $_)->settle } qw(s1 s2);
+	$first->contents->replace(Kvd::Crossing::Data::initial());
+	$first->kvctl('shard', 'add', 's2', '127.0.0.1:' . $second->leader->port);
+	my $site = Kvd::Crossing::Site->new(nodes => { s1 => [ $first->nodes ], s2 => [ $second->nodes ] },
+		has_tls => $settings->{tls}, is_ordered => 1)->settle;
+	return $site->finish_change($site->start_move);
+}
+
+sub start_sites
+{
+	my $settings = common_settings();
+	my %sites = (
+		cluster => clusters($settings, n => [qw(forward forward redirect)]),
+		hashed => clusters($settings, a => [qw(forward forward)], b => [qw(forward forward)]),
+		single => single($settings, 'single'),
+		ordered => ordered($settings),
+	);
+	$_->wait_ready for map { $_->nodes } values %sites;
+	$_->settle for values %sites;
+	return \%sites;
+}
+
+1;

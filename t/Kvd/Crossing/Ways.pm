@@ -1,0 +1,43 @@
+package Kvd::Crossing::Ways;
+
+# The ways by which a request reaches its keys.
+#
+#   site      its name in Setup.pm
+#   node      the node that the client connects to
+#   start     begins a change that goes on during the step; see start_transfer() of Site.pm
+#   away      the keys may be another shard's
+#   turns     the kinds of answers that may say "not here" or "not now" to any request
+
+use strict;
+use warnings;
+use Kvd::Crossing::Site;
+
+sub redirects { return Kvd::Crossing::Site::redirects($_[0]) }
+sub one_of { my ($number, @nodes) = @_; return $nodes[ $number % @nodes ] }
+
+sub shard_ways
+{
+	my ($site, $weight) = @_;
+	return map { +{ %$_, name => "$_->{name} ($site)", site => $site, weight => $weight * $_->{weight} } }
+		{ name => 'own shard', weight => 2, node => sub { one_of($_[1], $_[0]->leader, $_[0]->followers) } },
+		{ name => 'other shard', weight => 3, away => 1,
+			node => sub { one_of($_[1], $_[0]->leader($_[0]->other), $_[0]->followers($_[0]->other)) } },
+		{ name => 'during a move', weight => 1, away => 1, start => sub { $_[0]->start_move },
+			node => sub { one_of($_[1], $_[0]->nodes) } };
+}
+
+our $PLAINEST = { name => 'single node', site => 'single', node => sub { $_[0]->leader } };
+
+our @ALL = (
+	{ name => 'leader', weight => 6, site => 'cluster', node => sub { $_[0]->leader } },
+	{ name => 'follower that forwards', weight => 14, site => 'cluster',
+		node => sub { (grep { !redirects($_) } $_[0]->followers)[0] } },
+	{ name => 'follower that redirects', weight => 6, site => 'cluster', turns => { elsewhere => 1 },
+		node => sub { (grep { redirects($_) } $_[0]->followers)[0] } },
+	shard_ways('hashed', 2),
+	shard_ways('ordered', 1),
+	{ name => 'during a change of leader', weight => 2, site => 'cluster', start => sub { $_[0]->start_transfer },
+		turns => { elsewhere => 1, later => 1, unknown => 1 }, node => sub { one_of($_[1], $_[0]->nodes) } },
+);
+
+1;

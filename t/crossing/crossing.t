@@ -1,0 +1,38 @@
+#!/usr/bin/perl
+#
+# crossing.t - every command keeps its promises in every combination of protocol, way, identity and wrapping.
+#
+# Why so: each of these has suites of its own, but faults lie where they meet, and there are too many combinations to
+# write them down. So the steps are drawn, and general rules judge them. doc/testing.md describes both.
+#
+use strict;
+use warnings;
+use Test::More;
+use FindBin;
+use lib "$FindBin::Bin/..";
+use Kvd::Test;
+use Kvd::Crossing::Findings;
+use Kvd::Crossing::Plan;
+use Kvd::Crossing::World;
+
+$ENV{KVD_SEED} //= 1 if !$ENV{KVD_SOAK};
+$ENV{HOME} = test_dir(); # kvctl must not find a ~/.kvpass
+$SIG{PIPE} = 'IGNORE';
+my $seed = seed();
+my $steps = $ENV{KVD_STEP} // $ENV{KVD_STEPS} // ($ENV{KVD_SOAK} ? 150_000 : 900);
+
+my $world = Kvd::Crossing::World->start;
+note 'redis-server 7.0 is not installed: no answers are compared with it' if !$world->{redis};
+note 'TLS is not available: all steps run without it' if !$world->{sites}{single}{has_tls};
+my $plan = Kvd::Crossing::Plan->new($seed, @{ $world->{protocols} });
+my $findings = Kvd::Crossing::Findings->new($seed);
+
+for (1 .. $steps) {
+	my $step = $plan->next_step;
+	next if $ENV{KVD_STEP} && $step->{number} != $ENV{KVD_STEP};
+	$findings->add($step, $_) for $world->run($step);
+}
+my @kinds = $findings->summary;
+is(scalar @kinds, 0, "$steps steps break no rule") or diag join "\n", @kinds;
+is($_->stop, 0, $_->name . ' stops') for map { $_->nodes } $world->sites;
+done_testing;
