@@ -68,8 +68,10 @@ read_key(HttpClient *k, const HttpHead *h, const HttpKv *q)
 	size_t mark = c->out.len;
 	Status again, st = read_once(k, h, q);
 
-	if (st == ST_OK && op_read_again(c, mark, &again))
+	if (st == ST_OK && op_read_again(c, mark, &again)) {
+		k->forward.pending = false; /* a refusal that was to be forwarded is taken back, too */
 		st = again == ST_OK ? read_once(k, h, q) : http_refuse(k, h, again, 0);
+	}
 	op_end_read(c);
 	return st;
 }

@@ -290,6 +290,7 @@ cmd_kvd_versions(RespClient *k, const RespRequest *r)
 									: status_fail(ST_BAD_REQUEST, "this is no internal key");
 		if (st != ST_OK && st != ST_NOT_FOUND) {
 			k->client.out.len = mark;
+			k->one_way |= st == ST_WRONG_SHARD; /* no node forwards it to another shard */
 			return resp_refuse(k, st);
 		}
 		KV_TRY(resp_int(k, (int64_t) version_to_watch(&k->client, st, &e)));
