@@ -306,7 +306,7 @@ DOCS = $(DESTDIR)$(PREFIX)/share/doc/kvd
 install-documents:
 	install -d $(DOCS)/doc $(DOCS)/contrib/monitoring $(DOCS)/contrib/container
 	install -m 644 README.md CONTRIBUTING.md LICENSE $(DOCS)/
-	install -m 644 doc/*.md $(DOCS)/doc/
+	install -m 644 doc/*.md doc/*.png $(DOCS)/doc/
 	install -m 644 contrib/monitoring/* $(DOCS)/contrib/monitoring/
 	install -m 644 contrib/container/* $(DOCS)/contrib/container/
 

@@ -48,8 +48,6 @@ sub open_key
 {
 	my ($i) = @_;
 	$page->run('document.querySelector("dialog").close()');
-	$page->wait_for('!document.querySelector("dialog").open', 'the dialog to close');
-	$page->run('new Promise((done) => { requestAnimationFrame(() => requestAnimationFrame(done)); })'); # its event
 	$page->click("#key-list li:nth-child($i) button");
 	$page->wait_for('document.querySelector("textarea")?.value === "old"', 'the value');
 	return $page->text('dialog button');

@@ -164,4 +164,17 @@ is(ask($node_a, '', GET => '/v1/kv/' . $hashed->key_of('c') . '?forward')->{code
 	'follower_requests = redirect overrules the option');
 Kvd::Shards::stop($node_a, $node_c);
 
+# 5. Shards of several nodes, asked at a follower.
+my ($links, %cluster) = Kvd::Shards::clusters(x => 3, y => 1);
+my $leader = $cluster{x}->wait_leader;
+my ($follower, $other) = $cluster{x}->followers;
+is_deeply([ grep { ask($follower, '', PUT => "/v1/kv/m:$_?forward", body => 'v')->{code} != 204 } 1 .. 12 ], [],
+	'a follower takes keys of all shards');
+is_deeply(list($follower, '', 'forward'), $by_slot->(map {"m:$_"} 1 .. 12), '... and lists them');
+$cluster{x}->stop_node($other);
+poll_until(sub { ($state = json($follower, '', '/v1/shards')->[0]{state}) && $state->{up} == 2 }, 60, 'a node down');
+is("$state->{nodes} $state->{leader}", '3 ' . $cluster{x}->wait_leader->name, '... and knows the nodes of its shard');
+$cluster{x}->stop_node($_) for $follower, $leader;
+$cluster{y}->stop_node($_) for $cluster{y}->nodes;
+
 done_testing;

@@ -254,5 +254,6 @@ export function editKey(key, me, changed, start) {
 
 dialog.addEventListener('cancel', (event) => current?.onCancel(event));
 dialog.addEventListener('close', () => {
-	current = null;
+	if (!dialog.open) /* the event comes later, when the next key may be open already */
+		current = null;
 });

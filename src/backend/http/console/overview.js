@@ -21,12 +21,12 @@ const charts = [
 		lines: [{ value: 'reads', label: 'reads a second' }, { value: 'writes', label: 'writes a second' }]
 	}),
 	new Chart({
-		title: 'Median latency', note: 'logarithmic scale; shaded up to the 99th percentile',
+		title: 'Median latency', note: 'logarithmic, shaded to the 99th percentile',
 		format: (ms) => formatTime(roughly(ms)), step: 1, least: 1, lowest: 0.001,
 		lines: [
-			{ value: 'read', upTo: 'readSlow', label: 'a read' },
-			{ value: 'write', upTo: 'writeSlow', label: 'a write' },
-			{ value: 'sync', upTo: 'syncSlow', label: 'a disk sync' }
+			{ value: 'read', upTo: 'readSlow', label: 'read' },
+			{ value: 'write', upTo: 'writeSlow', label: 'write' },
+			{ value: 'sync', upTo: 'syncSlow', label: 'disk sync' }
 		]
 	}),
 	new Chart({
@@ -106,7 +106,7 @@ function showHealth(status, shards, user) {
 	byId('health').dataset.state = state;
 	setText(byId('headline'), headline);
 	setText(byId('summary'), `${more}${roleOf(status)}${keysText(status, counted)}. `
-		+ `${status.shard ? 'This node is up' : 'Up'} for ${formatSpan(status.time_ms - status.started_ms)}, `
+		+ `${status.shard ? 'This node has been up' : 'Up'} for ${formatSpan(status.time_ms - status.started_ms)}, `
 		+ `${formatSize(status.figures['space.free'])} free on its disk.`);
 	byId('first').hidden = !counted.exact || counted.keys !== 0 || !reachesLeader(user)
 		|| !grantFor(user, bytesOf('hello')).write;
