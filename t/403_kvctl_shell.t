@@ -154,7 +154,7 @@ type("put p '{\"a\":1}'\n");
 expect(qr/OK.*?$prompt/s, 'with quotes');
 is($node->kvctl('get', 'p')->{out}, '{"a":1}', 'it is stored as typed');
 type("put p 5;\n");
-expect(qr/5;: no ; ends a line here.*?$prompt/s, 'the end of SQL is asked about');
+expect(qr/5;: a line does not end with ; here.*?$prompt/s, 'the end of SQL is asked about');
 is($node->kvctl('get', 'p')->{out}, '{"a":1}', 'and nothing is stored');
 type("put soon x --ttl 5\n");
 expect(qr/--ttl 5 means milliseconds; write 5s.*?$prompt/s, 'a time without a unit: what it means');

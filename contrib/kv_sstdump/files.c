@@ -52,7 +52,7 @@ one_table(uint64_t number, Status (*fn)(const TableFile *t))
 
 	table_path(number, path, sizeof path);
 	if (st == ST_NOT_FOUND)
-		st = status_fail(st, "%s is not there", path);
+		st = status_fail(st, "%s does not exist", path);
 	if (st == ST_OK)
 		st = fn(&t);
 	table_files_close_all();
@@ -95,7 +95,7 @@ each_table(char **names, int n, Status (*fn)(const TableFile *t))
 		return each_of_directory(names[0], fn);
 	for (int i = 0; i < n; i++) {
 		if (!offline_file(names[i], TABLE_ENDING, &number, dir, sizeof dir))
-			offline_usage(&dump.tool, "no table file (16 hex digits and " TABLE_ENDING "): ", names[i]);
+			offline_usage(&dump.tool, "not a table file (16 hex digits and " TABLE_ENDING "): ", names[i]);
 		table_files_dir(dir);
 		snprintf(values, sizeof values, "%s/../%s", dir, VALUE_DIR);
 		value_files_dir(values);

@@ -635,7 +635,7 @@ settle_all_memcached(Run *r, Link *c, uint64_t now, size_t *at)
 
 	while ((n = memcached_answer(slice_of(c->in + *at, c->in_len - *at), &a)) != 0) {
 		if (n == SIZE_MAX)
-			return lost(c, "this is no answer of memcached");
+			return lost(c, "this is not a memcached answer");
 		KV_TRY(settle_memcached(r, c, &a, now));
 		*at += n;
 	}

@@ -84,7 +84,7 @@ usage(void)
 		"      --memcached          the server is a memcached, to compare with: gets and sets only\n"
 		"      --log FILE           append a line for each operation: when it was due, in microseconds since its\n"
 		"                           workload began, how many it took, and the number of its key\n"
-		"      --tls FILE           encrypt; FILE holds the CA that is believed. system: those of the system; none:\n"
+		"      --tls FILE           encrypt; FILE holds the trusted CA. system: those of the system; none:\n"
 		"                           do not check the server's certificate\n"
 		"      --help, --version\n\n"
 		"Examples:\n"

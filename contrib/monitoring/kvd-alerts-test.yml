@@ -53,7 +53,7 @@ tests:
         exp_alerts:
           - exp_labels: { severity: warning, job: kvd, cluster: main, instance: db1 }
             exp_annotations:
-              summary: Data that moves to the shard of db1 does not get on
+              summary: Data that moves to the shard of db1 makes no progress
               description: Clients are served as before. The other moves to this shard wait.
 
   - name: leaders come and go
@@ -129,7 +129,7 @@ tests:
         exp_alerts:
           - exp_labels: { severity: warning, job: kvd, cluster: main, instance: db1 }
             exp_annotations:
-              summary: The certificate of db1 ends in 13d 22h 55m 0s
+              summary: The certificate of db1 expires in 13d 22h 55m 0s
               description: Put a new one in its place (tls_cert_file, tls_key_file). Afterwards clients refuse to connect.
 
   - name: data is in danger

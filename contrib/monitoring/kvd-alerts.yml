@@ -55,7 +55,7 @@ groups:
         for: 10m
         labels: { severity: warning }
         annotations:
-          summary: 'Data that moves to the shard of {{ $labels.instance }} does not get on'
+          summary: 'Data that moves to the shard of {{ $labels.instance }} makes no progress'
           description: Clients are served as before. The other moves to this shard wait.
 
       - alert: KvdCrashed
@@ -77,7 +77,7 @@ groups:
         for: 1h
         labels: { severity: warning }
         annotations:
-          summary: 'The certificate of {{ $labels.instance }} ends in {{ $value | humanizeDuration }}'
+          summary: 'The certificate of {{ $labels.instance }} expires in {{ $value | humanizeDuration }}'
           description: Put a new one in its place (tls_cert_file, tls_key_file). Afterwards clients refuse to connect.
 
   - name: kvd-data

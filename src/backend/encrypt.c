@@ -108,7 +108,7 @@ client_encrypt(Client *c)
 	t = node ? tls_node_server() : tls_own();
 	if (t == NULL)
 		return status_fail(ST_BAD_SETTING,
-						   "this server takes no encrypted connections (its setting tls is off)");
+						   "this server accepts no encrypted connections (its setting tls is off)");
 	KV_TRY(tls_accept(&c->conn, t, slice_buf(&c->in)));
 	buf_clear(&c->in);
 	identity_begin(&c->conn); /* it is another connection now */
@@ -125,7 +125,7 @@ client_check_tls(const Client *c)
 {
 	if (config.tls != TLS_REQUIRE || !conn_is_plain(&c->conn) || identity()->loopback)
 		return ST_OK;
-	return status_fail(ST_TLS_NEEDED, "this server takes only encrypted connections from other "
+	return status_fail(ST_TLS_NEEDED, "this server accepts only encrypted connections from other "
 									  "machines (its setting tls): use kvs://, https:// or rediss://");
 }
 
@@ -139,6 +139,7 @@ client_encrypted_enough(const Client *c, const Protocol *p)
 	agreed = tls_protocol(&c->conn);
 	if (agreed[0] == '\0' || (p->alpn != NULL && strcmp(agreed, p->alpn) == 0))
 		return ST_OK;
-	return status_fail(ST_BAD_REQUEST, "%s was agreed on for this connection (ALPN), but %s came", agreed,
+	return status_fail(ST_BAD_REQUEST,
+					   "%s was agreed on for this connection (ALPN), but the client speaks %s", agreed,
 					   p->name);
 }

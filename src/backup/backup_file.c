@@ -253,7 +253,7 @@ parse(Backup *b, char *text, size_t len, const char *path)
 		return status_fail(ST_FOREIGN, "\"%s\" has format %llu, this program knows %d: use a newer one", path,
 						   (unsigned long long) format, REPO_FORMAT);
 	if (!decode(b, text, end))
-		return status_fail(ST_CORRUPT, "\"%s\" says what cannot be", path);
+		return status_fail(ST_CORRUPT, "\"%s\" has impossible values", path);
 	if (b->control.format < LEVEL_FIRST || b->control.format > CONTROL_FORMAT)
 		return status_fail(
 			ST_FOREIGN,

@@ -109,7 +109,7 @@ log_file_next(LogFile *f, WalRecord *out, Slice *raw, bool *torn)
 			*torn = true;
 			return ST_NOT_FOUND;
 		}
-		return status_fail(ST_CORRUPT, "\"%s\" is damaged: no sound record at log position %llu", f->path,
+		return status_fail(ST_CORRUPT, "\"%s\" is damaged: no valid record at log position %llu", f->path,
 						   (unsigned long long) f->now.at);
 	}
 }

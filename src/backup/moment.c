@@ -185,11 +185,11 @@ offset(const char *p, int64_t *seconds)
 static Status
 fail_spelling(const char *text)
 {
-	return status_fail(
-		ST_USAGE,
-		"\"%s\" is no moment: write \"2026-12-18 14:59:07\" for local time, add Z or an offset such as "
-		"+01:00 for another zone, or write @ and the seconds since 1970",
-		text);
+	return status_fail(ST_USAGE,
+					   "\"%s\" is not a valid time: write \"2026-12-18 14:59:07\" for local time, add Z or "
+					   "an offset such as "
+					   "+01:00 for another zone, or write @ and the seconds since 1970",
+					   text);
 }
 
 /* "@1798272718", with a fraction or without. The @ may be missing before ten digits, as metrics print them. */
@@ -217,20 +217,20 @@ calendar_time(const char *text, int64_t seconds[2], int *ms)
 	if (!date_and_time(&zone, &t, ms))
 		return fail_spelling(text);
 	if (t.tm_mday > days_of_month(&t))
-		return status_fail(ST_USAGE, "\"%s\" is no moment: that month has %d days", text, days_of_month(&t));
+		return status_fail(ST_USAGE, "\"%s\" is not a valid time: that month has %d days", text,
+						   days_of_month(&t));
 	zone += strspn(zone, " ");
 	tzset();
 	if (strcasecmp(zone, "Z") == 0 || strcasecmp(zone, "UTC") == 0 || strcasecmp(zone, "GMT") == 0 ||
 		offset(zone, &ahead))
 		seconds[0] = utc_seconds(&t) - ahead;
 	else if (*zone == '\0' || (strcmp(zone, tzname[0]) == 0 && strcmp(zone, tzname[1]) == 0))
-		return local_readings(&t, seconds)
-				   ? ST_OK
-				   : status_fail(
-						 ST_USAGE,
-						 "\"%s\" is no moment: the clocks of this time zone skip it; add Z or an offset "
-						 "such as +01:00 if you mean another zone",
-						 text);
+		return local_readings(&t, seconds) ? ST_OK
+										   : status_fail(ST_USAGE,
+														 "\"%s\" is not a valid time: the clocks of this "
+														 "time zone skip it; add Z or an offset "
+														 "such as +01:00 if you mean another zone",
+														 text);
 	else if (strcmp(zone, tzname[0]) == 0 || strcmp(zone, tzname[1]) == 0)
 		seconds[0] = local_seconds(t, strcmp(zone, tzname[1]) == 0);
 	else
@@ -251,7 +251,7 @@ moment_readings(const char *text, uint64_t *earlier_ms, uint64_t *later_ms)
 		KV_TRY(calendar_time(text, seconds, &rest));
 	/* To a restore the time 0 means "the newest". */
 	if (seconds[0] <= 0)
-		return status_fail(ST_USAGE, "\"%s\" is no moment that a backup can have: it is too early", text);
+		return status_fail(ST_USAGE, "\"%s\" is not a time that a backup can have: it is too early", text);
 	*earlier_ms = (uint64_t) seconds[0] * 1000 + (uint64_t) rest;
 	*later_ms = (uint64_t) seconds[1] * 1000 + (uint64_t) rest;
 	return ST_OK;

@@ -220,7 +220,7 @@ repo_open_to_write(Repo *r, const char *root)
 	repo_path(r, "", LOCK, path);
 	st = child_lock_file(path, &r->lock, &holder);
 	if (st == ST_BUSY)
-		return status_fail(st, "process %ld is at work in \"%s\": wait until it has ended", (long) holder,
+		return status_fail(st, "process %ld is working in \"%s\": wait until it has ended", (long) holder,
 						   root);
 	KV_TRY(st);
 	st = make_folders(r);

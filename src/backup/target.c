@@ -83,7 +83,7 @@ choose_without_set(const Search *s, const ShardFolder *own, Backup *out)
 	return status_fail(
 		ST_USAGE,
 		"\"%s\" has no backup that belongs together with those of the other shards: kvctl backup "
-		"failed, or keys passed from one shard to another meanwhile. Make a new backup, or restore "
+		"failed, or keys moved from one shard to another meanwhile. Make a new backup, or restore "
 		"this shard by itself with --apart",
 		s->repo->root);
 }
@@ -356,8 +356,9 @@ static Status
 refuse_passing(const Search *s, const Target *t)
 {
 	const char *why =
-		s->moved ? "just then keys passed from one shard to another: two shards might have them, or none"
-				 : "a shard was added after the newest set, and no set has its backup";
+		s->moved
+			? "at that time keys were moving from one shard to another: two shards might have them, or none"
+			: "a shard was added after the newest set, and no set has its backup";
 	Buf advice = { 0 };
 	Status st = advise_times(s, &advice);
 
@@ -462,7 +463,7 @@ note_shards(const Search *s, Target *t)
 	len = (size_t) snprintf(
 		t->note, sizeof t->note, "%srestore each of these shards with the same options:",
 		s->set != NULL && set != &all[n - 1]
-			? "warning: a newer set of backups is passed over, because a shard's folder lacks its part\n"
+			? "warning: a newer set of backups is skipped, because a shard's folder lacks its part\n"
 			: "");
 	m = set_members(set, &n);
 	for (size_t i = 0; i < n && len < sizeof t->note - 2 * sizeof m->name; i++)

@@ -171,10 +171,10 @@ take_head(ScramServer *s, Slice text, Slice binding, size_t *len)
 	}
 	if (!slice_has_prefix(text, slice_str(head)))
 		return s->bound ? bad("the only channel binding here is tls-exporter")
-						: bad("the first text begins with n,, and speaks for nobody else");
+						: bad("the first message must begin with n,, and name no other identity");
 	if (head[0] == 'y' && binding.len > 0)
 		return status_fail(ST_FOREIGN, "this server offers channel binding, but the client was told that "
-									   "it does not: somebody stands between them");
+									   "it does not: the connection may be intercepted");
 	*len = strlen(head);
 	return put_binding(&s->binding, head, s->bound ? binding : SCRAM_UNBOUND);
 }
@@ -192,7 +192,7 @@ scram_server_begin(ScramServer *s, Slice text, Slice binding)
 	rest = slice_of(text.data + head, text.len - head);
 	KV_TRY(buf_append_slice(&s->said, rest));
 	if (!next_field(&rest, 'n', &user) || !next_field(&rest, 'r', &nonce) || !is_nonce(nonce))
-		return bad("the first text has to be n,,n=USER,r=NONCE");
+		return bad("the first message has to be n,,n=USER,r=NONCE");
 	KV_TRY(take_user(s, user));
 	return buf_append_slice(&s->nonce, nonce);
 }
@@ -258,19 +258,20 @@ scram_server_finish(ScramServer *s, Slice text, const ScramKeys *keys, int n, Bu
 	if (text.len > SCRAM_TEXT_MAX)
 		return bad("the text is too long");
 	if (!next_field(&rest, 'c', &binding) || !next_field(&rest, 'r', &nonce))
-		return bad("the last text has to be c=BINDING,r=NONCE,p=PROOF");
+		return bad("the last message has to be c=BINDING,r=NONCE,p=PROOF");
 	while (rest.len > 1 && rest.data[0] != 'p') /* extensions, of which we know none */
 		if (!next_field(&rest, (char) rest.data[0], &other))
-			return bad("the last text has a field without a name");
+			return bad("the last message has a field without a name");
 	before = text.len - rest.len - 1;
 	if (rest.len == 0 || !next_field(&rest, 'p', &proof) || rest.len != 0)
-		return bad("the last text ends with its proof");
+		return bad("the last message must end with its proof");
 	if (!slice_eq(binding, slice_buf(&s->binding)))
-		return s->bound ? status_fail(ST_FOREIGN, "this login belongs to another connection: somebody stands "
-												  "between client and server")
-						: bad("the last text begins otherwise than the first one did");
+		return s->bound ? status_fail(ST_FOREIGN,
+									  "this login belongs to another connection: it may be intercepted "
+									  "between client and server")
+						: bad("the last message does not repeat the header of the first one");
 	if (s->nonce.len == 0 || !slice_eq(nonce, slice_buf(&s->nonce)))
-		return bad("the last text has another nonce");
+		return bad("the last message has another nonce");
 	return answer(s, slice_of(text.data, before), proof, keys, n, out);
 }
 
@@ -324,7 +325,7 @@ scram_client_challenge(ScramClient *c, Slice text)
 
 	if (text.len > SCRAM_TEXT_MAX || !next_field(&rest, 'r', &nonce) || !next_field(&rest, 's', &salt) ||
 		!next_field(&rest, 'i', &rounds))
-		return not_scram("its first text is not r=NONCE,s=SALT,i=ROUNDS");
+		return not_scram("its first message is not r=NONCE,s=SALT,i=ROUNDS");
 	if (!is_nonce(nonce) || nonce.len <= c->nonce.len || !slice_has_prefix(nonce, slice_buf(&c->nonce)))
 		return not_scram("it did not add to our nonce");
 	buf_clear(&c->salt);
@@ -376,8 +377,8 @@ scram_client_check(const ScramClient *c, Slice text)
 	buf_free(&signature);
 	return right ? ST_OK
 				 : status_fail(ST_PROTOCOL,
-							   "the server does not prove that it knows this user: it may be another "
-							   "one than it says, so nothing was sent to it");
+							   "the server does not prove that it knows this user: it may be an impostor, so "
+							   "nothing was sent to it");
 }
 
 void

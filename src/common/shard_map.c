@@ -217,12 +217,12 @@ decode(ShardMap *m, Reader *r)
 	ShardRange range;
 
 	if (head == NULL || head[8] > PLACEMENT_HASHED || head[9] != 0)
-		return status_fail(ST_CORRUPT, "this is no map of shards");
+		return status_fail(ST_CORRUPT, "this is not a map of shards");
 	m->version = get_u64(head);
 	m->placement = (Placement) head[8];
 	for (uint32_t i = 0; i < get_u16(head + 10); i++) {
 		if (!decode_shard(m, r, &shard))
-			return status_fail(ST_CORRUPT, "shard %u of the map is not sound", i + 1);
+			return status_fail(ST_CORRUPT, "shard %u of the map is invalid", i + 1);
 		KV_TRY(buf_append(&m->shards, &shard, sizeof shard));
 	}
 	for (uint32_t i = 0; i < get_u32(head + 12); i++) {
@@ -230,7 +230,7 @@ decode(ShardMap *m, Reader *r)
 		const ShardRange *all = shard_map_ranges(m, &n);
 
 		if (!decode_range(m, r, n == 0 ? NULL : &all[n - 1], &range))
-			return status_fail(ST_CORRUPT, "range %u of the map is not sound", i + 1);
+			return status_fail(ST_CORRUPT, "range %u of the map is invalid", i + 1);
 		KV_TRY(buf_append(&m->ranges, &range, sizeof range));
 	}
 	return ST_OK;
@@ -260,7 +260,7 @@ shard_map_decode(ShardMap *m, Slice bytes)
 	if (used == bytes.len)
 		return ST_OK;
 	shard_map_free(m);
-	return status_fail(ST_CORRUPT, "there is more behind the map of shards");
+	return status_fail(ST_CORRUPT, "there are extra bytes after the map of shards");
 }
 
 void

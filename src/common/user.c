@@ -54,7 +54,7 @@ user_key(Slice name, uint8_t *out)
 static Status
 damaged(void)
 {
-	return status_fail(ST_CORRUPT, "what is stored of a user is damaged, or of a newer release");
+	return status_fail(ST_CORRUPT, "the stored record of a user is damaged, or from a newer release");
 }
 
 static void

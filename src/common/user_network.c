@@ -44,7 +44,7 @@ user_network_parse(Slice text, UserNetwork *out)
 		out->bits = (uint8_t) bits;
 	if (out->family == 0)
 		return status_fail(ST_BAD_REQUEST,
-						   "\"%.*s\" is no network: say 10.0.0.0/8, 192.168.1.7, fd00::/8 or anywhere",
+						   "\"%.*s\" is not a network: write 10.0.0.0/8, 192.168.1.7, fd00::/8 or anywhere",
 						   (int) (text.len < 64 ? text.len : 64), (const char *) text.data);
 	cut(out);
 	return ST_OK;

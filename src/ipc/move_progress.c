@@ -63,13 +63,13 @@ move_trouble_text(MoveTrouble trouble)
 {
 	static const char *const texts[MOVE_TROUBLES] = {
 		[MOVE_NO_TROUBLE] = "",
-		[MOVE_NO_SOURCE] = "the shard that has the range is not reached, or refuses",
+		[MOVE_NO_SOURCE] = "the source shard cannot be reached, or refuses",
 		[MOVE_NO_LOG] = "this shard cannot write",
 		[MOVE_TOO_FAST] = "more is written to the range than can be copied, even slowed down: trying again",
-		[MOVE_NO_ROOM] = "the disk of the shard that gets it is nearly full",
+		[MOVE_NO_ROOM] = "the disk of the target shard is nearly full",
 		[MOVE_CLOCKS] = "the clocks of the two shards differ by more than a second",
 		[MOVE_PACED] = "writes to the range are slowed down, as more is written than can be copied",
-		[MOVE_RANGES] = "the shard that gets it is still working on range deletions"
+		[MOVE_RANGES] = "the target shard is still working on range deletions"
 	};
 
 	return trouble < MOVE_TROUBLES ? texts[trouble] : "";

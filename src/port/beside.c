@@ -58,7 +58,7 @@ beside_wait(Beside *b)
 	if (b->pid == 0)
 		return ST_OK;
 	if (reap(b) != 0)
-		return status_fail(ST_INTERNAL, "a process that worked for this one was killed");
+		return status_fail(ST_INTERNAL, "a helper process was killed");
 	return b->shared->status == ST_OK ? ST_OK : status_fail(b->shared->status, "%s", b->shared->words);
 }
 

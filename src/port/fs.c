@@ -43,7 +43,8 @@ posix_open(const char *path, FsOpen how, int *fd)
 
 	KV_ASSERT((unsigned) how < sizeof flags / sizeof flags[0]);
 	if (how == FS_DIRECT && DIRECT == 0)
-		return status_fail(ST_IO_ERROR, "cannot open \"%s\" past the page cache: this system has no such call", path);
+		return status_fail(ST_IO_ERROR, "cannot open \"%s\" without the page cache: this system has no such call",
+			path);
 	do
 		*fd = open(path, flags[how] | O_CLOEXEC, 0600);
 	while (*fd < 0 && errno == EINTR);

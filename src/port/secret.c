@@ -110,12 +110,12 @@ check_owner(int fd, const char *path)
 	if (fstat(fd, &st) != 0)
 		return status_fail_errno(ST_BAD_SETTING, "cannot look at peer_secret_file \"%s\"", path);
 	if (!S_ISREG(st.st_mode))
-		return status_fail(ST_BAD_SETTING, "peer_secret_file \"%s\" is no file", path);
+		return status_fail(ST_BAD_SETTING, "peer_secret_file \"%s\" is not a file", path);
 	if ((st.st_mode & READABLE_BY_OTHERS) != 0)
 		return status_fail(
 			ST_BAD_SETTING,
-			"peer_secret_file \"%s\" may be used by others than its owner (mode %04o): chmod 600 it", path,
-			(unsigned) (st.st_mode & 07777));
+			"peer_secret_file \"%s\" is accessible to users other than its owner (mode %04o): chmod 600 it",
+			path, (unsigned) (st.st_mode & 07777));
 	return ST_OK;
 }
 

@@ -45,7 +45,7 @@ supervisor_tell(const char *lines)
 		return ST_OK;
 	len = address_of(name, &address);
 	if (len == 0)
-		return status_fail(ST_USAGE, "NOTIFY_SOCKET=%s is no path of a socket", name);
+		return status_fail(ST_USAGE, "NOTIFY_SOCKET=%s is not the path of a socket", name);
 	fd = socket(AF_UNIX, SOCK_DGRAM, 0);
 	if (fd < 0)
 		return status_fail_errno(ST_IO_ERROR, "cannot make a socket");

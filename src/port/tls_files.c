@@ -135,7 +135,7 @@ check_key_mode(const char *path, const struct stat *st)
 	if ((st->st_mode & others) == 0)
 		return ST_OK;
 	return status_fail(ST_BAD_SETTING,
-					   "others than its owner may use the key \"%s\" (mode %04o): chmod 600 it", path,
+					   "users other than its owner can access the key \"%s\" (mode %04o): chmod 600 it", path,
 					   (unsigned) (st->st_mode & 07777));
 }
 

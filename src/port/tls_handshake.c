@@ -41,7 +41,7 @@ agreed(const Tls *t)
 	SSL_get0_alpn_selected(t->ssl, &name, &len);
 	if (t->protocol == NULL || slice_eq(slice_of(name, len), slice_str(t->protocol)))
 		return true;
-	tls_note(t->ssl, "the server speaks TLS but does not know %s: it is no kvd, or something stands between",
+	tls_note(t->ssl, "the server speaks TLS but does not know %s: it is not kvd, or a proxy is in between",
 			 t->protocol);
 	return false;
 }

@@ -82,7 +82,8 @@ tls_from_node(Slice came)
 #define SUITES "TLS_AES_128_GCM_SHA256:TLS_CHACHA20_POLY1305_SHA256"
 #define STRANGER "the other side does not know this cluster's secret (peer_secret_file)"
 #define NO_CERTIFICATE                                                                                       \
-	"one of the two has no certificate that the other one takes: compare peer_tls, peer_ca_file and "        \
+	"one of the two nodes has no certificate that the other one accepts: compare peer_tls, peer_ca_file "    \
+	"and "                                                                                                   \
 	"tls_cert_file of both nodes"
 /* What a node without a pre-shared key is known by, as a protocol's name (RFC 7301): it stands in its first bytes. */
 #define PROTOCOL "\x0a" NAME "1"

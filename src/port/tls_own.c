@@ -60,7 +60,7 @@ make(TlsContext **out)
 	if (config.tls == TLS_REQUIRE && config.peer_port != 0 && tls_nodes() == TLS_NODES_PLAIN)
 		return status_fail(ST_BAD_SETTING,
 						   "tls = require in a cluster needs peer_secret_file: without it the nodes "
-						   "cannot encrypt what they pass on to each other");
+						   "cannot encrypt what they forward to each other");
 	return tls_server_context(&f, out);
 }
 

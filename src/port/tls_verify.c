@@ -88,11 +88,11 @@ tls_verify(int ok, X509_STORE_CTX *store)
 		return ok;
 	switch (error) {
 	case X509_V_ERR_CERT_HAS_EXPIRED:
-		tls_note(ssl, "the certificate of %s ended on %s", tls_name_of(X509_get_subject_name(cert), text),
+		tls_note(ssl, "the certificate of %s expired on %s", tls_name_of(X509_get_subject_name(cert), text),
 				 date(X509_get0_notAfter(cert), when));
 		break;
 	case X509_V_ERR_CERT_NOT_YET_VALID:
-		tls_note(ssl, "the certificate of %s begins only on %s: is a clock wrong?",
+		tls_note(ssl, "the certificate of %s is not valid before %s: is a clock wrong?",
 				 tls_name_of(X509_get_subject_name(cert), text), date(X509_get0_notBefore(cert), when));
 		break;
 	case X509_V_ERR_HOSTNAME_MISMATCH:
@@ -104,11 +104,11 @@ tls_verify(int ok, X509_STORE_CTX *store)
 	case X509_V_ERR_UNABLE_TO_VERIFY_LEAF_SIGNATURE:
 	case X509_V_ERR_DEPTH_ZERO_SELF_SIGNED_CERT:
 	case X509_V_ERR_SELF_SIGNED_CERT_IN_CHAIN:
-		tls_note(ssl, "the certificate is signed by a CA that is not believed here: %s",
+		tls_note(ssl, "the certificate is signed by a CA that is not trusted here: %s",
 				 tls_name_of(X509_get_issuer_name(cert), text));
 		break;
 	default:
-		tls_note(ssl, "the certificate of %s is not believed: %s",
+		tls_note(ssl, "the certificate of %s is not trusted: %s",
 				 tls_name_of(X509_get_subject_name(cert), text), X509_verify_cert_error_string(error));
 		break;
 	}

@@ -26,13 +26,14 @@ warn_of_period(const TlsValidity *v)
 
 	if (v->begins.at > now)
 		elog(LOG_LEVEL_WARNING,
-			 "%s begins only in %lld minutes: until then clients that check it refuse to connect. Is a clock "
+			 "%s becomes valid only in %lld minutes: until then clients that check it refuse to connect. Is "
+			 "a clock "
 			 "wrong?",
 			 v->begins.what, (long long) ((v->begins.at - now + 59) / 60));
 	if (left <= 0)
-		elog(LOG_LEVEL_WARNING, "%s has ended: connections that check it fail" NEW_FILE, v->ends.what);
+		elog(LOG_LEVEL_WARNING, "%s has expired: connections that check it fail" NEW_FILE, v->ends.what);
 	else if (left <= WARN_S)
-		elog(LOG_LEVEL_WARNING, "%s ends in %lld days" NEW_FILE, v->ends.what, (long long) (left / DAY_S));
+		elog(LOG_LEVEL_WARNING, "%s expires in %lld days" NEW_FILE, v->ends.what, (long long) (left / DAY_S));
 	return v->begins.at > now || left <= WARN_S;
 }
 
@@ -88,7 +89,7 @@ follow(void)
 
 	looked_ns = clock_mono_ns();
 	if (tls_own_load() != ST_OK)
-		elog(LOG_LEVEL_ERROR, "clients go on to see the certificate as it was: %s", status_detail());
+		elog(LOG_LEVEL_ERROR, "clients still see the previous certificate: %s", status_detail());
 	if (tls_own() == before)
 		return false;
 	warned_ns = 0;

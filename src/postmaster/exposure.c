@@ -70,7 +70,7 @@ exposure_warn(void)
 		return;
 	elog(LOG_LEVEL_WARNING,
 		 "other machines can reach this node (peer_listen_addresses = %s), and it has no peer_secret_file: "
-		 "whoever reaches it can copy its log and tables or pass for a member. To close that: "
+		 "whoever reaches it can copy its log and tables or impersonate a member. To prevent that: "
 		 "kvd --make-secret FILE, then set peer_secret_file (doc/security.md)",
 		 config.peer_listen_addresses);
 }
@@ -81,7 +81,7 @@ exposure_warn_open(void)
 	if (is_open(config.listen_addresses) && users_mode() == USER_MODE_OPEN)
 		elog(LOG_LEVEL_WARNING,
 			 "other machines can reach this node (listen_addresses = %s), and nobody has to log in: whoever "
-			 "reaches it can read and change everything. To close that: kvctl -D DIR auth local "
+			 "reaches it can read and change everything. To prevent that: kvctl -D DIR auth local "
 			 "(doc/security.md)",
 			 config.listen_addresses);
 }

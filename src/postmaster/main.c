@@ -58,11 +58,11 @@ static const char help_text[] =
 	"                  for good. kvd prints what may be lost; it changes something only with --yes\n"
 	"  --restore FOLDER  make the data directory DIR from a backup (kvctl backup FOLDER), then end\n"
 	"  --time TIME     with --restore: the data as it was then, such as '2026-12-18 14:59:07'; local time, or\n"
-	"                  with Z behind it UTC. Without it: the newest data that FOLDER has\n"
+	"                  UTC with a Z after it. Without it: the newest data that FOLDER has\n"
 	"  --lsn N         with --restore: all writes whose version is below N\n"
 	"  --backup ID     with --restore: the data as of the end of this backup; the first digits are enough\n"
-	"  --apart         with --restore: one shard by itself, to look at it while the others are running\n"
-	"  --anyway        the same, also as of a moment when keys passed between shards\n"
+	"  --apart         with --restore: restore one shard alone, to inspect it while the others are running\n"
+	"  --anyway        like --apart, and allow a time during a handover between shards\n"
 	"  --hash          with --restore: print the hash of the contents, as kvctl cluster check does\n"
 	"  --make-secret FILE  make a secret for the nodes of a cluster, for the setting peer_secret_file\n"
 	"  --help          print this text\n"
@@ -290,10 +290,10 @@ say_what_is_past(void)
 {
 	if (!first_auth_counts())
 		elog(LOG_LEVEL_LOG, "first_auth and first_user have no effect: this node's data directory was made without "
-		     "them. kvctl auth tells and changes who has to log in, kvctl user who may do what");
+		     "them. kvctl auth shows and changes who has to log in; kvctl user manages permissions");
 	if (!shards_settings_count())
 		elog(LOG_LEVEL_LOG, "shards, shard and placement have no effect: this node's data directory was made without "
-		     "them, or with other ones. kvctl shard tells and changes what shards there are");
+		     "them, or with other ones. kvctl shard shows and changes the shards");
 }
 
 /* Other machines would be told to come to themselves. */

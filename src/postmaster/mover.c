@@ -15,7 +15,7 @@ mover_main(void)
 {
 	worker_stops_anywhere();
 	proc_sched_batch();
-	worker_loop("bringing ranges of other shards here", mover_step);
+	worker_loop("moving ranges from other shards", mover_step);
 	procslot_detach();
 	child_exit(0);
 }

@@ -232,7 +232,7 @@ on_ended(PmState *s, PmActions *a, const PmEvent *e)
 	if (gives_up(e) && (s->phase == PM_STARTING || s->phase == PM_RUNNING)) {
 		s->exit_code = EXIT_FATAL;
 		a->why = s->phase == PM_STARTING ? "giving up: the node does not start, see the messages above"
-		                                 : "stopping: the node cannot go on, see the message above";
+		                                 : "stopping: the node cannot continue, see the message above";
 		kill_all(s, a, e->now_ms);
 		return;
 	}

@@ -100,7 +100,7 @@ write_log(const WalRecovery *log, Vote *vote, const Membership *alone)
 	wal_open_gate();
 	st = membership_insert(alone, &start, &end);
 	if (!wal_close_gate(CLOSE_GATE_MS, &stuck) && st == ST_OK)
-		st = status_fail(ST_INTERNAL, "the log's gate does not close");
+		st = status_fail(ST_INTERNAL, "the log cannot be closed to new writes");
 	KV_TRY(st);
 	while (wal_durable() < end)
 		if (!wal_flush() && wal_out_of_space())

@@ -126,7 +126,7 @@ damaged(const char *why)
 {
 	return status_fail(
 		ST_CORRUPT,
-		"nothing was restored: %s. Other backups may be whole: kvctl backup FOLDER --list shows "
+		"nothing was restored: %s. Other backups may be intact: kvctl backup FOLDER --list shows "
 		"them, --backup ID restores one",
 		why);
 }
@@ -473,7 +473,7 @@ restore_do(const char *shown, bool hash)
 		return damaged(why);
 	return status_fail(
 		st,
-		"%s. %s is not whole, and no server starts there. Once the cause is gone, run the same "
+		"%s. %s is incomplete, and no server starts there. Once the cause is gone, run the same "
 		"command again",
 		why, shown);
 }

@@ -108,7 +108,7 @@ copy_ask_decode(CopyAsk *a, Slice bytes)
 	cut_decode(&r, &a->end);
 	a->last = read_bytes(&r, reader_left(&r));
 	if (!reader_ok(&r) || a->last.len > SHARD_PLACE_PREFIX + KV_KEY_MAX)
-		return status_fail(ST_CORRUPT, "the bounds of the range are not sound");
+		return status_fail(ST_CORRUPT, "the bounds of the range are invalid");
 	return ST_OK;
 }
 
@@ -141,7 +141,7 @@ copy_page_decode(CopyPage *p, Slice bytes)
 	p->last = read_bytes(&r, get_u32(head + 32));
 	p->ops = read_bytes(&r, reader_left(&r));
 	if (!reader_ok(&r) || get_u32(head + 24) > PAGE_MORE)
-		return status_fail(ST_CORRUPT, "a page of a range is not sound");
+		return status_fail(ST_CORRUPT, "a page of a range is invalid");
 	return ST_OK;
 }
 
@@ -164,7 +164,7 @@ copy_progress_decode(CopyProgress *p, Slice bytes)
 	const uint8_t *head = bytes.data;
 
 	if (bytes.len < PROGRESS_HEAD || head[24] > PROGRESS_COPIED)
-		return status_fail(ST_CORRUPT, "the progress of a copy is not sound");
+		return status_fail(ST_CORRUPT, "the progress of a copy is invalid");
 	p->since = get_u64(head);
 	p->ranges = get_u64(head + 8);
 	p->begun = get_u64(head + 16);

@@ -73,7 +73,7 @@ decode_move(Home *h, Reader *r)
 	HomeMove m;
 
 	if (p == NULL || p[20] > HOME_ENDS || p[21] > CUT_MAX || p[22] > CUT_MAX)
-		return status_fail(ST_CORRUPT, "a move of the map of shards is not sound");
+		return status_fail(ST_CORRUPT, "a move of the map of shards is invalid");
 	m = (HomeMove){
 		.move = get_u64(p), .bytes = get_u64(p + 8), .from = get_u16(p + 16), .to = get_u16(p + 18)
 	};

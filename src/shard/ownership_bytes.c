@@ -152,7 +152,7 @@ ownership_decode(Ownership *o, Slice bytes)
 	if (decode_table(o, &r))
 		return ST_OK;
 	ownership_init(o, 0, PLACEMENT_ORDERED, false);
-	return status_fail(ST_CORRUPT, "the table of this shard's ranges is not sound");
+	return status_fail(ST_CORRUPT, "the table of this shard's ranges is invalid");
 }
 
 Status
@@ -178,7 +178,7 @@ move_step_decode(MoveStep *s, Slice bytes, size_t *used)
 	const uint8_t *head = reader_take(&r, STEP_HEADER);
 
 	if (head == NULL || head[0] < STEP_COMING || head[0] > STEP_KIND_MAX || head[1] != 0)
-		return status_fail(ST_CORRUPT, "this is no step of a move");
+		return status_fail(ST_CORRUPT, "this is not a step of a move");
 	*s = (MoveStep){ .kind = (StepKind) head[0],
 					 .other = get_u16(head + 2),
 					 .move = get_u64(head + 4),
@@ -189,7 +189,6 @@ move_step_decode(MoveStep *s, Slice bytes, size_t *used)
 	cut_decode(&r, &s->start);
 	cut_decode(&r, &s->end);
 	*used = (size_t) (r.p - bytes.data);
-	return reader_ok(&r) && s->other <= SHARD_ID_MAX
-			   ? ST_OK
-			   : status_fail(ST_CORRUPT, "a step of a move is not sound");
+	return reader_ok(&r) && s->other <= SHARD_ID_MAX ? ST_OK
+													 : status_fail(ST_CORRUPT, "a step of a move is invalid");
 }

@@ -423,7 +423,7 @@ commit_wait(uint32_t generation, Lsn start, Lsn end, int timeout_ms)
 	Wait w = { .term = wal_term(), .generation = generation, .after_ms = (uint64_t) config.election_timeout };
 
 	if (wal_generation() != generation) /* read after the term: so that was the one of this generation */
-		return status_fail(ST_NOT_LEADER, "the log's gate is closed or belongs to another term");
+		return status_fail(ST_NOT_LEADER, "the log is closed to new writes, or is in another term");
 	if (!wal_alone())
 		w.until_ns = clock_mono_ns() + (uint64_t) timeout_ms * 1000000;
 	w.start = start;
@@ -578,7 +578,7 @@ kvstore_wait_gate(uint32_t generation, int timeout_ms)
 
 		left -= ms;
 		if (wal_generation() != generation) /* it may never be applied */
-			return status_fail(ST_NOT_LEADER, "the log's gate is closed or belongs to another term");
+			return status_fail(ST_NOT_LEADER, "the log is closed to new writes, or is in another term");
 		if (st != ST_OK && left <= 0)
 			return st;
 	}

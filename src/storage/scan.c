@@ -218,7 +218,7 @@ next_forward(Scan *sc, Entry *out)
 		if (!sc->unbounded && key_cmp(it->entry.key, slice_buf(&sc->end)) >= 0)
 			return ST_NOT_FOUND;
 		if (spent(sc))
-			return status_fail(ST_BUSY, "a walk has done what it may within one read");
+			return status_fail(ST_BUSY, "a scan has reached the limit of one read");
 		KV_TRY(key_keep(&sc->key, it->entry.key));
 		if (it->entry.version >= at) {
 			skip_versions(sc, at);
@@ -286,7 +286,7 @@ next_reverse(Scan *sc, Entry *out)
 		Entry best = { 0 };
 
 		if (spent(sc))
-			return status_fail(ST_BUSY, "a walk has done what it may within one read");
+			return status_fail(ST_BUSY, "a scan has reached the limit of one read");
 		KV_TRY(pass_key_back(sc, &best));
 		best.key = slice_buf(&sc->key);
 		best.value = slice_buf(&sc->value);

@@ -88,7 +88,7 @@ for my $text ('2001-01-01 00:00', '2099-01-01 00:00') {
 	is($r->{code}, 1, "$text is refused");
 	like($r->{err}, qr/every moment from 20\S+ \S+ \S+ to 20/, '... and it says what can be restored');
 }
-like($backups->restore('--time', 'yesterday')->{err}, qr/is no moment: write/, 'a time that is none');
+like($backups->restore('--time', 'yesterday')->{err}, qr/is not a valid time: write/, 'a time that is none');
 
 say_why('a gap: the server has let go of the log, although a client that was forgotten still reads it');
 $journal = Kvd::Journal->start($node, 1, large => 400_000);

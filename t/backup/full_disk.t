@@ -102,7 +102,7 @@ for my $room (0, 3000, 7000, 7700, 11_000) {
 	$r = filled("$disk/new/kvd.restore", $room, @restore);
 	if ($r->{code} != 0) {
 		like($r->{err}, qr/space/i, "a disk that has room for $room KB is the cause that it names");
-		like($r->{err}, qr/is not whole.*run the same command again/, '... and it says what to do');
+		like($r->{err}, qr/is incomplete.*run the same command again/, '... and it says what to do');
 		unlike($r->{err}, qr/assert|PANIC/, '... and nothing else fails');
 		isnt(run_command(kvd_bin('kvd'), '-D', "$disk/new", '-p', 0)->{code}, 0, '... no server starts there');
 		$r = run_command(@restore);

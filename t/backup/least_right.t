@@ -54,7 +54,7 @@ is(admin($leader, qw(auth required))->{code}, 0, 'logins are required');
 poll_until(sub { run_command(@reader, '-p', $follower->port, 'ping')->{code} == 0 }, 60, 'the follower to know users');
 my $backups = Kvd::Backup->new('cluster');
 my $r = run_command(@reader, '-p', $leader->port, 'backup', $backups->dir);
-like($r->{err}, qr/needs the right backup/, 'a user without the right gets nothing');
+like($r->{err}, qr/needs the permission backup/, 'a user without the right gets nothing');
 
 $cluster->isolate($follower);
 is(admin($leader, qw(put k acknowledged))->{code}, 0, 'a write that the follower lacks');

@@ -95,7 +95,7 @@ $_->stop for $shards->nodes;
 my ($then, @good);
 for (my $t = int $moved; $t >= int $asked && !@good; $t--) {
 	my @said = restore('then', '--time', moment($t));
-	my $names = qr/just then keys passed.*--time '([^']+)' or '([^']+)'/;
+	my $names = qr/at that time keys were moving.*--time '([^']+)' or '([^']+)'/;
 	@good = map { $_->{code} == 1 && $_->{err} =~ $names ? [ $1, $2 ] : () } @said;
 	$then = $t;
 	undo();

@@ -140,12 +140,12 @@ copy('early/a', 'elsewhere/alone');
 symlink "$dir/early/a", "$dir/link" or die "symlink: $!\n";
 for my $name (qw(early/a early/a/ early/a/. link elsewhere/alone)) {
 	$r = Kvd::Backup->new($name)->restore;
-	like($r->{err}, qr/keys passed from one shard to another/, "$name is refused");
+	like($r->{err}, qr/keys were moving from one shard to another/, "$name is refused");
 }
 is(restored([qw(elsewhere/alone early/b)], advice($r->{err})), $second, '... and the advice works');
 is(brought('early', advice(brought('early'))), $second, 'so does that of kvctl restore');
 as_before_sets('early');
-like(Kvd::Backup->new('early/a/')->restore->{err}, qr/keys passed/, 'a folder without sets is refused, too');
+like(Kvd::Backup->new('early/a/')->restore->{err}, qr/keys were moving/, 'a folder without sets is refused, too');
 
 say_why('a shard is removed');
 my ($both) = kvctl('backup', "$dir/bk") =~ /^(\d{8}T\d{6}Z)/m;

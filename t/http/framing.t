@@ -33,7 +33,7 @@ my @requests = (
 	[ 204, qr/\A\z/, DELETE => '/v1/kv/K' ],
 	[ 204, qr/\A\z/, DELETE => '/v1/scan?prefix=K' ],
 	[ 404, qr/NOT_FOUND/, GET => '/v1/kv/K' ],
-	[ 400, qr/no option/, GET => '/v1/kv/K?what' ],
+	[ 400, qr/not an option/, GET => '/v1/kv/K?what' ],
 	[ 405, qr/takes POST/, GET => '/v1/txn' ],
 	[ 200, qr/"figures"/, GET => '/v1/status' ],
 	[ 200, qr/"writable"/, GET => '/v1/settings' ],

@@ -85,7 +85,7 @@ for my $case (
 		"PUT / HTTP/1.1\r\nHost: h\r\nContent-Length: 5\r\nTransfer-Encoding: chunked\r\n\r\n0\r\n\r\n" ],
 	[ 400, qr/needs a Host/, "GET / HTTP/1.1\r\n\r\n" ],
 	[ 400, qr/16384 bytes/, "GET /$big HTTP/1.1\r\nHost: h\r\n\r\n" ],
-	[ 403, qr/Host is no name/, "GET /livez HTTP/1.1\r\nHost: evil.example\r\n\r\n" ],
+	[ 403, qr/Host is not a name/, "GET /livez HTTP/1.1\r\nHost: evil.example\r\n\r\n" ],
 	[ 403, qr/another site/, "GET /livez HTTP/1.1\r\nHost: localhost\r\nOrigin: http://evil.example\r\n\r\n" ],
 ) {
 	my ($code, $why, $bytes) = @$case;

@@ -78,7 +78,7 @@ my %first = (reverse => 's2', 'reverse=true' => 's2', 'reverse=True' => 's2', 'r
 	'reverse=0' => 's1');
 like(ask(GET => "/v1/scan?prefix=s&$_")->{body}, qr/\A\{"key":"$first{$_}","value"/, $_) for sort keys %first;
 unlike(ask(GET => '/v1/scan?prefix=s&keys=true')->{body}, qr/"value"|error/, 'keys=true');
-like(said(ask(GET => '/v1/scan?keys=perhaps')), qr/\A400 .*keys .* true or false/, 'keys=perhaps');
+like(said(ask(GET => '/v1/scan?keys=perhaps')), qr/\A400 .*keys .* true, false, or without a value/, 'keys=perhaps');
 my %minutes = ('5m' => 5, '5min' => 5, '1.5h' => 90, '1d12h' => 2160, '2w' => 20160);
 is(ask(PUT => "/v1/kv/t?ttl=$_", 'v')->{code} . ' ' . minutes('t'), "204 $minutes{$_}",
 	"ttl=$_") for sort keys %minutes;

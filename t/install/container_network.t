@@ -198,7 +198,7 @@ subtest 'a server that is started as before' => sub {
 	start_service('a');
 	poll_until(sub { kvctl_in('a', 'ping')->{code} == 0 }, 60, 'the server');
 	is(kvctl_in('b', qw(-u kv://a/ put hello world))->{code}, 0, 'other machines need no login');
-	like(slurp(test_dir() . '/a.log'), qr/nobody has to log in.*To close that: kvctl -D DIR auth local/,
+	like(slurp(test_dir() . '/a.log'), qr/nobody has to log in.*To prevent that: kvctl -D DIR auth local/,
 		'... and the log says how to close it');
 	is(kvctl_in('a', qw(-D), $dir{a}, qw(auth local))->{out}, "local\n", 'the command that it names');
 	like(kvctl_in('b', qw(-u kv://a/ get hello))->{err}, qr/log in/, '... closes it');

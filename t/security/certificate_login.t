@@ -89,7 +89,7 @@ poll_until(sub { -e $said && slurp($said) eq "one\n" }, 60, 'a connection that s
 is(local_ctl(qw(user revoke app --certificate))->{code}, 0, 'certificates do no longer do');
 print $in "get app:1\n";
 poll_until(sub { slurp($said) =~ /\Aone\n.+\n/ }, 60, 'its next answer');
-like(slurp($said), qr/\Aone\n.*a certificate does not do/, '... not on a connection that stands either');
+like(slurp($said), qr/\Aone\n.*this user may not log in by certificate/, '... not on a connection that stands either');
 close $in;
 like(ctl('app', 'get', 'app:1')->{err}, qr/log in first/, '... and nobody gets in');
 
@@ -98,7 +98,7 @@ $ENV{KVD_USER} = 'boss';
 $ENV{KVD_PASSWORD} = $password;
 is(ctl('', 'get', 'app:1')->{out}, 'one', 'a login by password');
 ok(eval { $node->client(user => 'boss', password => $password); 1 }, '... without TLS, too');
-is(local_ctl(qw(user set boss --tls-only))->{code}, 0, 'this user may only come by TLS');
+is(local_ctl(qw(user set boss --tls-only))->{code}, 0, 'this user may only connect over TLS');
 ok(!eval { $node->client(user => 'boss', password => $password); 1 }, '... and does not come without');
 is(ctl('', 'get', 'app:1')->{out}, 'one', '... but so');
 is(local_ctl(qw(user revoke boss --tls-only))->{code}, 0, '... until that is lifted');
@@ -124,7 +124,7 @@ sub between
 }
 my $through = uri('', between(tunnel($node->port, 'ca')));
 $r = run_command(kvd_bin('kvctl'), '-u', $through, 'get', 'app:1');
-like($r->{err}, qr/this login belongs to another connection: somebody stands between/, 'who passes it on is found out');
+like($r->{err}, qr/this login belongs to another connection: it may be intercepted between/, 'who passes it on is found out');
 unlike($r->{out}, qr/one/, '... and gets nothing');
 
 # Something that ends TLS for the server, and which the client believes, is no such one.

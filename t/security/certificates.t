@@ -129,11 +129,11 @@ join_files('both.pem', qw(soon.pem renewed.pem));
 like(serve('soon-chain.pem', 'below-soon.key'), qr/WARNING.*CN = soon in ".*soon-chain\.pem" ends in 5 days/,
 	'an intermediate that ends soon');
 is(days_left(), 5, '... is what the metric shows');
-like(serve('ended-chain.pem', 'below-ended.key'), qr/WARNING.*CN = ended in .* has ended/, 'one that has ended');
+like(serve('ended-chain.pem', 'below-ended.key'), qr/WARNING.*CN = ended in .* has expired/, 'one that has ended');
 is(run_command(kvd_bin('kvd'), '--make-secret', "$dir/secret")->{code}, 0, 'a secret for peer_ca_file');
 my %nodes = (peer_secret_file => '@secret');
 for my $setting (qw(tls_ca_file peer_ca_file)) {
-	like(serve('chain.pem', 'leaf.key', %nodes, $setting => '@soon.pem'), qr/WARNING.*CN = soon in .* ends in 5 days/,
+	like(serve('chain.pem', 'leaf.key', %nodes, $setting => '@soon.pem'), qr/WARNING.*CN = soon in .* expires in 5 days/,
 		"a CA in $setting");
 	is(days_left(), 5, '... is what the metric shows');
 }

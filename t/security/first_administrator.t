@@ -69,7 +69,7 @@ my $old = Kvd::Test->new('old')->init;
 $old->append_conf(first_auth => 'local');
 $old->start;
 is($old->kvctl('put', 'a', 'b')->{code}, 0, 'nobody has to log in');
-like($old->log, qr/first_auth and first_user have no effect: .* kvctl auth tells/, '... which the log says');
+like($old->log, qr/first_auth and first_user have no effect: .* kvctl auth shows/, '... which the log says');
 unlike($node->log, qr/have no effect/, '... but not where they counted');
 is(ctl($old, 'auth')->{out}, "open\n", '... as before');
 
@@ -78,7 +78,7 @@ mkdir $old->dir . '/admin.key.tmp' or die "mkdir: $!\n"; # as if there was no ro
 my $key = slurp($old->dir . '/admin.key');
 $old->restart;
 is(slurp($old->dir . '/admin.key'), $key, 'the key cannot be written anew');
-like($old->log, qr/WARNING: +admin\.key is not new at this start/, '... which the log says');
+like($old->log, qr/WARNING: +admin\.key could not be renewed at this start/, '... which the log says');
 is(ctl($old, 'auth', 'local')->{code}, 0, 'the one of before stays good');
 spew($old->dir . '/admin.key', '0' x 64 . "\n");
 is(ctl($old, 'get', 'a')->{out}, 'b', 'with a wrong one kvctl may do what anybody may');

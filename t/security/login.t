@@ -110,7 +110,7 @@ SKIP: {
 	is($code, 0, 'kvctl asks a person, and takes the answer');
 	unlike($seen, qr/$canary/, '... without showing it');
 	($code, $seen) = at_terminal([ '-D', $node->dir, qw(user passwd app --password-file -) ],
-		'New password: ' => $canary, 'The same again: ' => $canary, 'OK' => undef);
+		'New password: ' => $canary, 'Repeat it: ' => $canary, 'OK' => undef);
 	is($code, 0, 'a new password is typed twice');
 	unlike($seen, qr/$canary/, '... unseen, too');
 }

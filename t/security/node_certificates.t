@@ -136,7 +136,7 @@ sub comes_with
 comes_with(qr/node n3 shows a certificate that is not its own: it is for n1, n1\.example\.org/, files('n1'));
 pass('a member with the certificate of another one is refused');
 Kvd::Tls->new('other')->issue('strange', names => 'DNS:n3');
-comes_with(qr/signed by a CA that is not believed here: CN = other/, files('strange'));
+comes_with(qr/signed by a CA that is not trusted here: CN = other/, files('strange'));
 pass('... and one of another CA');
 
 # --- another CA, without a restart -----------------------------------------------------------------------------------

@@ -43,7 +43,7 @@ chmod 0600, Kvd::Tls::file('n1.csr');
 refused(qr/holds no key/, 'another file as key', 'tls=on', $cert, 'tls_key_file=' . Kvd::Tls::file('n1.csr'));
 refused(qr/does not belong to the certificate/, 'the key of another', 'tls=on', $cert,
 	'tls_key_file=' . Kvd::Tls::file('old.key'));
-refused(qr/others than its owner may use the key .*chmod 600/, 'a key for everybody', 'tls=on', $cert,
+refused(qr/users other than its owner can access the key .*chmod 600/, 'a key for everybody', 'tls=on', $cert,
 	'tls_key_file=' . Kvd::Tls::file('n2.key'))
 	if $> != 0 || chown 12345, -1, Kvd::Tls::file('n2.key');
 chmod 0600, Kvd::Tls::file('n2.key');

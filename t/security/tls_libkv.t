@@ -47,7 +47,7 @@ sub show
 
 my $r = ask('kvs://localhost:PORT/?sslrootcert=CA/ca.pem', 'ping');
 is($r->{code}, 3, 'a server without TLS');
-like($r->{err}, qr/takes no encrypted connections/, '... says so');
+like($r->{err}, qr/accepts no encrypted connections/, '... says so');
 
 show('n1');
 my $good = 'kvs://localhost:PORT/?sslrootcert=CA/ca.pem';
@@ -56,12 +56,12 @@ is(ask('kvs://127.0.0.1:PORT/?sslrootcert=CA/ca.pem', 'get', 'k')->{out}, 'v', '
 is(ask('kv://127.0.0.1:PORT/?sslmode=require', 'get', 'k')->{out}, 'v', 'sslmode=require');
 {
 	local @ENV{qw(KVD_SSLMODE KVD_SSLROOTCERT)} = ('verify-full', "$file/stranger.pem");
-	like($node->kvctl('get', 'k')->{err}, qr/CA that is not believed/, 'the environment counts for -p');
+	like($node->kvctl('get', 'k')->{err}, qr/CA that is not trusted/, 'the environment counts for -p');
 	is(run_command(kvd_bin('kvctl'), '-D', $node->dir, 'get', 'k')->{out}, 'v', '... but not for -D');
 }
 
 my $day = sub { strftime('%Y-%m-%d', gmtime(time + $_[0])) };
-for my $case ([ 'n1', 'stranger', qr/signed by a CA that is not believed here: CN = ca/ ],
+for my $case ([ 'n1', 'stranger', qr/signed by a CA that is not trusted here: CN = ca/ ],
 	[ 'over', 'ca', qr/certificate of CN = over ended on @{[ $day->(-86400) ]} \d\d:\d\d UTC/ ],
 	[ 'later', 'ca', qr/certificate of CN = later begins only on @{[ $day->(86400) ]}/ ],
 	[ 'elsewhere', 'ca', qr/is for another host: it names other\.example, 192\.0\.2\.1/ ])
@@ -73,7 +73,7 @@ for my $case ([ 'n1', 'stranger', qr/signed by a CA that is not believed here: C
 	like($r->{err}, $why, '... and why');
 }
 show('n1');
-like(ask('kvs://localhost:PORT/', 'get', 'k')->{err}, qr/CA that is not believed/, 'the default: CAs of the system');
+like(ask('kvs://localhost:PORT/', 'get', 'k')->{err}, qr/CA that is not trusted/, 'the default: CAs of the system');
 like(ask('kvs://localhost:PORT/?sslrootcert=none', 'get', 'k')->{err}, qr/"none": No such file/, 'no such file');
 
 # A large value, and many small ones in a pipeline.

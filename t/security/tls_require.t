@@ -85,7 +85,7 @@ chomp(my $password = run_command(@local, qw(user add app =rw))->{out});
 is(run_command(@local, qw(auth local))->{code}, 0, 'who comes from elsewhere has to log in');
 my $basic = $http =~ s/\r\n\r\n/"\r\nAuthorization: Basic " . encode_base64("app:$password", '') . "\r\n\r\n"/er;
 $basic =~ s{/v1/status}{/v1/kv/none};
-like(from_there($basic), qr/^HTTP\/1\.1 401 .*only taken over TLS or from this machine/s,
+like(from_there($basic), qr/^HTTP\/1\.1 401 .*only accepted over TLS or from this machine/s,
 	'HTTP: no password in plain text');
 like(from_there($basic, $here), qr/^HTTP\/1\.1 404 /, '... but from this machine, by whichever of its addresses');
 like(from_there("GET /v1/kv/k HTTP/1.1\r\nHost: kvd.example.org\r\n\r\n"), qr/^HTTP\/1\.1 401 /,
@@ -129,10 +129,10 @@ reload(tls => 'require');
 progress($plain, $encrypted);
 my $refused = from_there($hello);
 is(code($refused), $CODE{TLS_NEEDED}, 'tls = require: a plain client from elsewhere is refused');
-like($refused, qr/takes only encrypted connections.*kvs:\/\//, '... with what to do');
-like(from_there("PING\r\n"), qr/^-\w+ .*takes only encrypted/, '... as Redis says it');
-like(from_there("AUTH app $password\r\n"), qr/^-\w+ .*takes only encrypted/, '... and no login either');
-like(from_there($http), qr/^HTTP\/1\.1 403 .*takes only encrypted/s, '... and HTTP');
+like($refused, qr/accepts only encrypted connections.*kvs:\/\//, '... with what to do');
+like(from_there("PING\r\n"), qr/^-\w+ .*accepts only encrypted/, '... as Redis says it');
+like(from_there("AUTH app $password\r\n"), qr/^-\w+ .*accepts only encrypted/, '... and no login either');
+like(from_there($http), qr/^HTTP\/1\.1 403 .*accepts only encrypted/s, '... and HTTP');
 my $own = IO::Socket::INET->new(PeerAddr => $here, PeerPort => $port) or die "connect: $!\n";
 syswrite $own, $hello;
 sysread $own, my $answer, 4096;

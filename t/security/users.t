@@ -147,7 +147,7 @@ is(local_ctl('user', 'grant', 'nobody', '--group', 'staff')->{code}, 0, 'a membe
 is(local_ctl('user', 'del', 'staff')->{code}, 0, 'a group is deleted');
 is(local_ctl('user', 'add', 'staff', '--admin', '--no-password')->{code}, 0, '... and another one gets its name');
 isnt(as_user('nobody', $password{nobody}, 'config', 'list')->{code}, 0, '... which has no members yet');
-like(local_ctl('user', 'add', 'x', '--group', 'x')->{err}, qr/no group of its own/, 'nobody is in himself');
+like(local_ctl('user', 'add', 'x', '--group', 'x')->{err}, qr/cannot be its own group/, 'nobody is in himself');
 
 # --- one's own password -------------------------------------------------------------------------------------
 spew(test_dir() . '/new', "my own choice\n");
@@ -159,14 +159,14 @@ $r = as_user('nobody', $password{nobody}, 'user', 'show');
 like($r->{out}, qr/^nobody\t/m, '... logs in with it, and sees himself') or diag $r->{err};
 for my $more ([ '--admin' ], [ '--grant', '=rw' ], [ '--no-password' ], [ '--valid', '0' ]) {
 	$r = as_user('nobody', $password{nobody}, @change, @$more);
-	like($r->{err}, qr/needs the right admin/, "... but cannot add @$more");
+	like($r->{err}, qr/needs the permission admin/, "... but cannot add @$more");
 }
 $r = as_user('nobody', $password{nobody}, 'user', 'passwd', 'boss');
-like($r->{err}, qr/needs the right admin/, '... nor change others');
+like($r->{err}, qr/needs the permission admin/, '... nor change others');
 is(local_ctl('user', 'set', 'nobody', '--disable')->{code}, 0, 'who is switched off');
 isnt($c->call($CMD{USER}, pack('C x3 V v', 3, 0, 0) . pack('v/a', 'passwords=1'))->{status}, 'OK',
 	'... changes nothing by a connection that he has');
-like(local_ctl(@change)->{err}, qr/you have not logged in as a user: say which one/, 'the directory\'s key is no user');
+like(local_ctl(@change)->{err}, qr/you have not logged in as a user: name the user/, 'the directory\'s key is no user');
 
 # --- nobody is locked out -----------------------------------------------------------------------------------
 for my $last ([qw(user del boss)], [qw(user revoke boss --admin)], [qw(user set boss --disable)]) {
@@ -176,7 +176,7 @@ for my $last ([qw(user del boss)], [qw(user revoke boss --admin)], [qw(user set 
 is(local_ctl('user', 'passwd', 'boss')->{code}, 0, 'a forgotten password is replaced from the directory');
 is(local_ctl('auth', 'open')->{out}, "open\n", '... and the door opened');
 is(local_ctl('user', 'del', 'boss')->{code}, 0, 'then the last administrator may go');
-like(local_ctl('auth', 'required')->{err}, qr/no administrator could log in/, '... but the door not be closed');
+like(local_ctl('auth', 'required')->{err}, qr/no administrator who can log in/, '... but the door not be closed');
 
 # --- the log of it ------------------------------------------------------------------------------------------
 my $audit = slurp($node->dir . '/audit.log');

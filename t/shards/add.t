@@ -78,12 +78,12 @@ my %slots = map { $_->[3] => do { my ($a, $b) = split /-/, $_->[4]; $b - $a + 1 
 ok($slots{s2} > 6300 && $slots{s2} < 6800 && $slots{s3} > 3100 && $slots{s3} < 3400, '... by weight')
 	or diag explain \%slots;
 is($n2->kvctl('shard', 'moves')->{out}, '', '... and has not');
-says('a slot that is none', 4, qr/"99999" is no slot/, $n1, 'move', 's2', '99999');
+says('a slot that is none', 4, qr/"99999" is not a slot/, $n1, 'move', 's2', '99999');
 says('to nobody', 4, qr/there is no shard s9/, $n1, 'move', 's9', '5');
 
 # --- one leaves ------------------------------------------------------------------------------------
 
-says('it had nothing', 0, qr/s3 is no shard any more/, $n1, 'remove', 's3');
+says('it had nothing', 0, qr/s3 is no longer a shard/, $n1, 'remove', 's3');
 wait_shards($_, 's1:1:16384 s2:1:0') for $n1, $n2, $n3;
 # Another backend may answer, whose copy of the map is up to 100 ms old.
 my $redis = Kvd::Redis->new($n3->port);

@@ -43,7 +43,7 @@ is($first->kvctl(qw(shard remove s2))->{code}, 0, 'remove');
 like($first->kvctl(qw(shard moves))->{out}, qr/^\tplanning\ts2\t/, 'the list names the shard');
 is($first->kvctl(qw(shard resume))->{code}, 0, 'resume');
 wait_moves($first);
-like($first->kvctl(qw(shard remove s2))->{out}, qr/no shard any more/, 'when the list is empty, so is the shard');
+like($first->kvctl(qw(shard remove s2))->{out}, qr/no longer a shard/, 'when the list is empty, so is the shard');
 is($first->kvctl(qw(get key))->{out}, 'value', 'its key is back');
 
 say_why('the last shard has all databases again, and is checked again');

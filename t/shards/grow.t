@@ -120,7 +120,7 @@ for my $kind (qw(hashed ordered)) {
 	like(shard($n1, 'remove', 's2'), qr/goes to the other shards/, "$kind: one leaves");
 	poll_until(sub { my %now = keys_of($n1); !$now{s2} }, 120, 's2 to be empty');
 	wait_moves($n1);
-	like(shard($n1, 'remove', 's2'), qr/s2 is no shard any more/, '... for good');
+	like(shard($n1, 'remove', 's2'), qr/s2 is no longer a shard/, '... for good');
 	is($n2->stop, 0, '... and is stopped');
 	like($n3->kvctl('get', sprintf 'key%05d', $_)->{out}, qr/\A(?:$_)?$value\z/, "key $_ is there")
 		for 1, KEYS / 2, KEYS + 300;
@@ -135,8 +135,8 @@ for my $kind (qw(hashed ordered)) {
 	poll_until(sub { my %now = keys_of($n3); !$now{s1} }, 120, 's1 to be empty');
 	wait_moves($n3);
 	my $said = shard($n3, 'remove', 's1');
-	like($said, qr/s1 is no shard any more/, '... for good');
-	like($said, qr/wait \d+ min with that: \d+ clients?/, '... but clients may ask it what became of their writes');
+	like($said, qr/s1 is no longer a shard/, '... for good');
+	like($said, qr/wait \d+ min before you stop them: \d+ clients?/, '... but clients may ask it what became of their writes');
 	is($n1->stop, 0, '... and is stopped');
 	is($n3->kvctl('count')->{out}, KEYS + 300 . "\n", 'all keys are with the one that is left');
 	is($n3->stop, 0, 'stop');

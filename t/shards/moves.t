@@ -117,7 +117,7 @@ sub begin_with_b_still    # so that the move does not end before
 	$cluster->stop($single);
 	leader_ctl('move', 'a', $range);
 	$begun++;
-	poll_until(sub { $leader->log =~ /move $begun: a range of shard 2 comes here/ }, 60, 'it to begin');
+	poll_until(sub { $leader->log =~ /move $begun: receiving a range from shard 2/ }, 60, 'it to begin');
 	return;
 }
 

@@ -54,7 +54,7 @@ Status
 user_no_admin(const char *what)
 {
 	return status_fail(ST_BAD_REQUEST,
-					   "%s: no administrator could log in then. Make another one first: "
+					   "%s: that would leave no administrator who can log in. Add another one first: "
 					   "kvctl user add NAME --admin",
 					   what);
 }
@@ -183,7 +183,7 @@ do_user(Client *c, const UserRequest *q, Buf *out)
 	look_free(&l);
 	l = (Look){ 0 };
 	if (st == ST_CONDITION_FAILED)
-		return status_fail(ST_BUSY, "others change this user all the time: nothing was changed, try again");
+		return status_fail(ST_BUSY, "other clients keep changing this user: nothing was changed, try again");
 	if (st != ST_OK)
 		return said_again(c, q, st);
 	KV_TRY(change_settle(c, q->timeout_ms));
@@ -343,7 +343,7 @@ find_name(UserRequest *q)
 		return ST_OK;
 	if (q->name.len == 0 && (q->action == PROTO_USER_SHOW || q->action == PROTO_USER_CHANGE)) {
 		if (identity()->user[0] == '\0' || identity()->user[0] == USER_HOUSE[0])
-			return status_fail(ST_BAD_REQUEST, "you have not logged in as a user: say which one is meant");
+			return status_fail(ST_BAD_REQUEST, "you have not logged in as a user: name the user");
 		q->name = slice_str(identity()->user);
 	}
 	if (!user_name_ok(q->name))

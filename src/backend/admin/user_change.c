@@ -34,7 +34,8 @@ change_grant(User *u, Slice value)
 		g.rights |= right;
 	}
 	if (at == 0)
-		return bad_value("grant", value, "say PREFIX=r, PREFIX=w, PREFIX=rw, or PREFIX= for nothing at all");
+		return bad_value("grant", value,
+						 "expected PREFIX=r, PREFIX=w, PREFIX=rw, or PREFIX= for nothing at all");
 	g.text = slice_of(value.data, at - 1);
 	if (g.text.len > USER_PREFIX_MAX)
 		return status_fail(ST_KEY_TOO_LARGE, "the prefix of a grant has at most %d bytes", USER_PREFIX_MAX);
@@ -47,14 +48,14 @@ change_revoke(User *u, Slice value)
 	if (user_revoke(u, GRANT_PREFIX, value))
 		return ST_OK;
 	return bad_value("revoke", value,
-					 "there is no grant for exactly this prefix, which is written without its rights");
+					 "there is no grant for exactly this prefix, written without its permissions");
 }
 
 static Status
 take_yes(const char *word, Slice value, bool *yes)
 {
 	*yes = slice_eq(value, slice_str("yes"));
-	return *yes || slice_eq(value, slice_str("no")) ? ST_OK : bad_value(word, value, "say yes or no");
+	return *yes || slice_eq(value, slice_str("no")) ? ST_OK : bad_value(word, value, "expected yes or no");
 }
 
 static Status
@@ -133,7 +134,7 @@ take_verifier(Slice value, uint32_t *rounds, uint8_t salt[SCRAM_SALT], ScramKeys
 		number > SCRAM_ROUNDS_MAX || !take_hex(slice_of(comma + 1, VERIFIER_TEXT), bytes))
 		return status_fail(
 			ST_BAD_REQUEST,
-			"password: say ROUNDS,HEX, where HEX is 16 bytes of salt, StoredKey and ServerKey, and "
+			"password: expected ROUNDS,HEX, where HEX is 16 bytes of salt, StoredKey and ServerKey, and "
 			"there are %d to %d rounds",
 			SCRAM_ROUNDS_RANDOM, SCRAM_ROUNDS_MAX);
 	*rounds = (uint32_t) number;
@@ -162,11 +163,12 @@ change_add_password(User *u, Slice value)
 
 	KV_TRY(take_verifier(value, &rounds, salt, &keys));
 	if (u->passwords != 1)
-		return status_fail(ST_BAD_REQUEST, u->passwords == 0
-											   ? "there is no password beside which this one could be"
-											   : "there are two passwords: drop the older one first");
+		return status_fail(ST_BAD_REQUEST,
+						   u->passwords == 0 ? "the user has no password yet, so a second one cannot be added"
+											 : "there are two passwords: drop the older one first");
 	if (rounds != u->rounds || memcmp(salt, u->salt, sizeof salt) != 0)
-		return status_fail(ST_BAD_REQUEST, "a second password has the rounds and the salt of the first");
+		return status_fail(ST_BAD_REQUEST,
+						   "a second password must have the rounds and the salt of the first");
 	u->keys[1] = u->keys[0];
 	u->keys[0] = keys;
 	u->passwords = 2;
@@ -179,7 +181,7 @@ change_passwords(User *u, Slice value)
 	uint64_t n;
 
 	if (!integer_parse_u64(value, &n) || n > 1 || (int) n > u->passwords)
-		return bad_value("passwords", value, "say 1 to drop the older one, 0 to drop all");
+		return bad_value("passwords", value, "expected 1 to drop the older one, 0 to drop all");
 	for (int i = (int) n; i < 2; i++)
 		memset(&u->keys[i], 0, sizeof u->keys[i]);
 	u->passwords = (int) n;
@@ -194,7 +196,8 @@ change_from(User *u, Slice value)
 		return ST_OK;
 	}
 	if (u->networks == USER_NETWORKS_MAX)
-		return status_fail(ST_BATCH_TOO_LARGE, "a user comes from at most %d networks", USER_NETWORKS_MAX);
+		return status_fail(ST_BATCH_TOO_LARGE, "a user can be limited to at most %d networks",
+						   USER_NETWORKS_MAX);
 	KV_TRY(user_network_parse(value, &u->network[u->networks]));
 	u->networks++;
 	return ST_OK;
@@ -205,7 +208,7 @@ change_until(User *u, Slice value)
 {
 	return integer_parse_u64(value, &u->until_ms)
 			   ? ST_OK
-			   : bad_value("until", value, "say milliseconds since 1970, or 0 for always");
+			   : bad_value("until", value, "expected milliseconds since 1970, or 0 for always");
 }
 
 static Status
@@ -214,7 +217,8 @@ change_connections(User *u, Slice value)
 	uint64_t n;
 
 	if (!integer_parse_u64(value, &n) || n > UINT16_MAX)
-		return bad_value("connections", value, "say how many at one node, up to 65535, or 0 for any number");
+		return bad_value("connections", value,
+						 "expected the connections per node, up to 65535, or 0 for any number");
 	u->connections = (uint16_t) n;
 	return ST_OK;
 }
@@ -282,7 +286,7 @@ user_next_change(Reader *changes, Slice *word, Slice *value, Status *st)
 	s = read_bytes(changes, read_u16(changes));
 	is = reader_ok(changes) && s.len > 0 ? memchr(s.data, '=', s.len) : NULL;
 	if (is == NULL) {
-		*st = status_fail(ST_BAD_REQUEST, "a change is WORD=VALUE, behind its length");
+		*st = status_fail(ST_BAD_REQUEST, "a change is WORD=VALUE, after its length");
 		return false;
 	}
 	*word = slice_of(s.data, (size_t) (is - s.data));
@@ -303,7 +307,7 @@ user_change(User *u, Slice changes)
 		while (i < n && !slice_eq(word, slice_str(words[i].word)))
 			i++;
 		if (i == n)
-			return status_fail(ST_BAD_REQUEST, "nothing of a user is called \"%.*s\"",
+			return status_fail(ST_BAD_REQUEST, "a user has no property \"%.*s\"",
 							   (int) (word.len < 40 ? word.len : 40), (const char *) word.data);
 		KV_TRY(words[i].change(u, value));
 	}

@@ -64,7 +64,7 @@ groups_check(Change *ch, Slice own, Slice changes)
 		if (!slice_eq(word, slice_str("group")))
 			continue;
 		if (slice_eq(value, own))
-			st = status_fail(ST_BAD_REQUEST, "a user is no group of its own");
+			st = status_fail(ST_BAD_REQUEST, "a user cannot be its own group");
 		if (st == ST_OK)
 			st = stored_read(user_key(value, key), &group);
 		if (st == ST_OK && group.version == 0)

@@ -32,7 +32,7 @@ take_start(Slice hex, Listing *l)
 	}
 	if (!ok)
 		return status_fail(ST_BAD_REQUEST,
-						   "page= is empty, or has what the last line of the page before named");
+						   "page= must be empty, or the value from the last line of the previous page");
 	l->start_len = hex.len / 2;
 	l->paged = true;
 	return ST_OK;

@@ -48,11 +48,11 @@ check_members(UserMode to)
 	for (int i = 0; i < v.n && st == ST_OK; i++)
 		st = buf_printf(&names, "%s%s", i > 0 ? ", " : "", v.peer[i].name);
 	if (st == ST_OK)
-		st = status_fail(
-			ST_BAD_REQUEST,
-			"the nodes of this cluster (%s) do not prove to each other who they are, so followers could "
-			"not pass requests on: give all of them a peer_secret_file first (doc/security.md)",
-			(const char *) names.data);
+		st = status_fail(ST_BAD_REQUEST,
+						 "the nodes of this cluster (%s) do not prove to each other who they are, so "
+						 "followers could not forward "
+						 "requests: give all of them a peer_secret_file first (doc/security.md)",
+						 (const char *) names.data);
 	buf_free(&names);
 	return st;
 }
@@ -103,7 +103,8 @@ mode_do(Client *c, const UserRequest *q, Buf *out)
 		return buf_printf(out, "%s\n", user_mode_name(users_mode()));
 	}
 	if (!slice_eq(word, slice_str("mode")) || !user_mode_parse(value, &to) || reader_left(&r) != 0)
-		return status_fail(ST_BAD_REQUEST, "who has to log in? Say open, local or required (mode=WORD)");
+		return status_fail(ST_BAD_REQUEST,
+						   "the mode is missing or unknown: use open, local or required (mode=WORD)");
 	KV_TRY(set_mode(c, q, to));
 	KV_TRY(change_settle(c, q->timeout_ms));
 	return buf_printf(out, "%s\n", user_mode_name(to));

@@ -123,8 +123,8 @@ change_settle(Client *c, int timeout_ms)
 		st = op_write_one(c, &out, NULL, NULL);
 	if (st == ST_OK)
 		st = out.status;
-	return st == ST_OK
-			   ? ST_OK
-			   : status_prefix(ST_OUTCOME_UNKNOWN,
-							   "it is stored, but writes that began before may still come: repeat it");
+	return st == ST_OK ? ST_OK
+					   : status_prefix(
+							 ST_OUTCOME_UNKNOWN,
+							 "the change is stored, but earlier writes may still arrive: repeat the command");
 }

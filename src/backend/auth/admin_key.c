@@ -68,7 +68,7 @@ house_key_make(void)
 	if (st == ST_OK)
 		return;
 	snprintf(why, sizeof why, "%s", status_detail());
-	elog(LOG_LEVEL_WARNING, "%s is not new at this start%s: %s", HOUSE_KEY_FILE,
+	elog(LOG_LEVEL_WARNING, "%s could not be renewed at this start%s: %s", HOUSE_KEY_FILE,
 		 know_old() == ST_OK ? "" : ", and kvctl -D cannot log in", why);
 }
 

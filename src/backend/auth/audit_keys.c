@@ -65,7 +65,7 @@ read_setting(void)
 		p += len + (p[len] != '\0');
 	}
 	if (st != ST_OK)
-		elog(LOG_LEVEL_WARNING, "audit_keys: %s; it counts up to there", status_detail());
+		elog(LOG_LEVEL_WARNING, "audit_keys: %s; only the prefixes before that are used", status_detail());
 }
 
 static Slice

@@ -71,11 +71,11 @@ first_auth_check(void)
 		return status_fail(ST_BAD_SETTING, "first_user is a name of 1 to %d letters, digits and . _ - @",
 						   SCRAM_USER_MAX);
 	if (config.first_auth != USER_MODE_OPEN && config.cluster_members[0] != '\0' && !secret_required())
-		return status_fail(
-			ST_BAD_SETTING,
-			"first_auth asks for logins, but the nodes of this cluster could not tell each other from "
-			"strangers: set peer_secret_file, too (kvd --make-secret FILE makes it), or first_auth = "
-			"open");
+		return status_fail(ST_BAD_SETTING,
+						   "first_auth asks for logins, but the nodes of this cluster could not authenticate "
+						   "each other: set "
+						   "peer_secret_file, too (kvd --make-secret FILE makes it), or first_auth = "
+						   "open");
 	if (!user && config.first_auth == USER_MODE_REQUIRED)
 		return status_fail(
 			ST_BAD_SETTING,

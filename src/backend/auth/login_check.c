@@ -49,7 +49,7 @@ login_read_token(Snapshot *s, const uint8_t hash[SHA256_SIZE], Slice *user, uint
 	memcpy(key + 2, hash, SHA256_SIZE);
 	KV_TRY(kvstore_get(s, slice_of(key, sizeof key), &e));
 	if (e.value.len <= USER_TOKEN_HEAD || e.value.len > USER_TOKEN_HEAD + USER_NAME_MAX)
-		return status_fail(ST_CORRUPT, "a token is damaged, or of a newer release");
+		return status_fail(ST_CORRUPT, "a token is damaged, or from a newer release");
 	*user = slice_of(e.value.data + USER_TOKEN_HEAD, e.value.len - USER_TOKEN_HEAD);
 	*until_ms = get_u64(e.value.data + 8);
 	return login_time_is_over(*until_ms) ? ST_NOT_FOUND : ST_OK;
@@ -78,7 +78,9 @@ check_credential(Snapshot *s, const Identity *who, const User *u, uint64_t *unti
 						   "log in again",
 						   who->user);
 	if (who->credential.kind == LOGIN_CERTIFICATE && (u->flags & USER_CERTIFICATE) == 0)
-		return status_fail(ST_DENIED, "a certificate does not do: kvctl user set %s --certificate allows it",
+		return status_fail(ST_DENIED,
+						   "this user may not log in by certificate: kvctl user set %s "
+						   "--certificate allows it",
 						   who->user);
 	return ST_OK;
 }
@@ -89,15 +91,15 @@ check_limits(const Identity *who, const User *u)
 	bool in_network = u->networks == 0;
 
 	if ((u->flags & USER_DISABLED) != 0)
-		return status_fail(ST_DENIED, "user %s is switched off", who->user);
+		return status_fail(ST_DENIED, "user %s is disabled", who->user);
 	if (login_time_is_over(u->until_ms))
 		return status_fail(ST_DENIED, "user %s is no longer valid", who->user);
 	for (int i = 0; i < u->networks && !in_network; i++)
 		in_network = user_network_has(&u->network[i], who->family, who->address);
 	if (!in_network)
-		return status_fail(ST_DENIED, "user %s may not come from this address", who->user);
+		return status_fail(ST_DENIED, "user %s may not connect from this address", who->user);
 	if ((u->flags & USER_TLS_ONLY) != 0 && !who->tls)
-		return status_fail(ST_DENIED, "user %s may only come by TLS", who->user);
+		return status_fail(ST_DENIED, "user %s may only connect over TLS", who->user);
 	return ST_OK;
 }
 

@@ -119,7 +119,7 @@ login_was_readable(const Conn *c)
 	elog(LOG_LEVEL_WARNING,
 		 "the Redis client %s has sent the password of user %s without encryption: whoever can read the "
 		 "packets knows it now. Let such clients use TLS (setting tls), give them new passwords, then set "
-		 "tls = require, which refuses others (doc/security.md). Said once a day",
+		 "tls = require, which refuses others (doc/security.md). Logged once a day",
 		 peer, identity()->user);
 }
 

@@ -14,10 +14,9 @@ _Static_assert(PROTO_AUTH_SAID == 16 + 8 + 8 + 2 * SECRET_NONCE, "what a proof i
 static Status
 unknown_secret(void)
 {
-	return status_fail(ST_FOREIGN,
-					   secret_known()
-						   ? "the secret of this node is another one: compare peer_secret_file on both"
-						   : "this node has no secret: set peer_secret_file");
+	return status_fail(ST_FOREIGN, secret_known()
+									   ? "this node has a different secret: compare peer_secret_file on both"
+									   : "this node has no secret: set peer_secret_file");
 }
 
 /* Step 0: whom has it reached? */
@@ -86,10 +85,11 @@ speak(const NodeLogin *n, Slice rest)
 										  : slice_str("");
 
 	if (!n->proved)
-		return status_fail(ST_FOREIGN, "only a node that has proved itself speaks for others");
+		return status_fail(ST_FOREIGN, "only an authenticated node may forward requests for clients");
 	client.credential = take_credential(&name);
 	if (rest.len < IDENTITY_HEAD || name.len > USER_NAME_MAX || memchr(name.data, 0, name.len) != NULL)
-		return status_fail(ST_BAD_REQUEST, "for whom it speaks is a flag, an address and a user's name");
+		return status_fail(ST_BAD_REQUEST, "the client of a forwarded request must be a flag, an "
+										   "address and a user's name");
 	client.loopback = (rest.data[0] & PROTO_AUTH_NEAR) != 0;
 	client.tls = (rest.data[0] & PROTO_AUTH_ENCRYPTED) != 0;
 	client.family = rest.data[1] == 4 || rest.data[1] == 6 ? rest.data[1] : 0;
@@ -114,7 +114,7 @@ login_node(NodeLogin *n, Slice request, Buf *out)
 	if (step == 1 && request.len == NODE_PROOF_ASK_SIZE)
 		return ask(n, rest.data, out);
 	if (step != 2 || request.len != NODE_PROOF_READ_SIZE || !asked)
-		return status_fail(ST_BAD_REQUEST, "a node proves itself in two steps");
+		return status_fail(ST_BAD_REQUEST, "a node authenticates in two steps");
 	n->proved = secret_equal(rest.data, n->proof, SECRET_PROOF);
 	if (!n->proved)
 		return unknown_secret();

@@ -201,7 +201,7 @@ void
 rights_forget(void)
 {
 	rights.number = rights.looked = rights.fresh = RIGHTS_UNKNOWN;
-	refuse(ST_DENIED, "it is not known yet what this client may do");
+	refuse(ST_DENIED, "the permissions of this client are not known yet");
 }
 
 void
@@ -412,6 +412,6 @@ rights_command(Access access, const char *name)
 		return status_fail(refused, "%s", why);
 	if (access == ACCESS_WRITER)
 		return status_fail(ST_DENIED, "user %s may not write anything (%s)", who_is_it(), name);
-	return status_fail(ST_DENIED, "%s needs the right %s, which user %s does not have", name,
+	return status_fail(ST_DENIED, "%s needs the permission %s, which user %s does not have", name,
 					   asks[access].word, who_is_it());
 }

@@ -56,7 +56,7 @@ renew_mode(void)
 		st = read_key(slice_of(USER_MODE_KEY, USER_MODE_KEY_SIZE), &value);
 	if (st == ST_OK &&
 		(value.len != USER_MODE_SIZE || value.data[0] != 1 || value.data[1] > USER_MODE_REQUIRED))
-		st = status_fail(ST_CORRUPT, "the cluster's mode is damaged, or of a newer release");
+		st = status_fail(ST_CORRUPT, "the cluster's mode is damaged, or from a newer release");
 	if (st == ST_OK)
 		memcpy(mode.value, value.data, sizeof mode.value);
 	if (st == ST_OK || st == ST_NOT_FOUND)
@@ -106,7 +106,7 @@ users_known(void)
 	if (v.voter && !v.recovering)
 		return ST_OK;
 	return status_fail(ST_STARTING,
-					   "this node still copies the cluster's data, and does not know all users yet: "
+					   "this node is still copying the cluster's data, and does not know all users yet: "
 					   "ask another node");
 }
 

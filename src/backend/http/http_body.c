@@ -36,13 +36,13 @@ http_chunk_line(Slice in, size_t *size, size_t *end)
 		return status_fail(ST_BAD_REQUEST, "a chunk does not begin with its size");
 	for (size_t i = digits; i < in.len; i++) {
 		if (i >= CHUNK_LINE_MAX)
-			return status_fail(ST_BAD_REQUEST, "the line in front of a chunk is too long");
+			return status_fail(ST_BAD_REQUEST, "the line before a chunk is too long");
 		if (in.data[i] == '\n' && in.data[i - 1] == '\r') {
 			*end = i + 1;
 			return ST_OK;
 		}
 		if (in.data[i] == '\n' || in.data[i - 1] == '\r' || (in.data[i] < ' ' && in.data[i] != '\r'))
-			return status_fail(ST_BAD_REQUEST, "the line in front of a chunk does not end in CR LF");
+			return status_fail(ST_BAD_REQUEST, "the line before a chunk does not end in CR LF");
 	}
 	return ST_OK;
 }
@@ -63,7 +63,7 @@ skip_trailer(HttpChunks *s, const uint8_t *p, size_t n, bool *whole)
 			continue;
 		*whole = i == s->at + 1;
 		if (!*whole && !http_is_field(slice_of(p + s->at, i - s->at)))
-			return status_fail(ST_BAD_REQUEST, "a line after the last chunk is no field");
+			return status_fail(ST_BAD_REQUEST, "a line after the last chunk is not a header field");
 		s->trailer += i + 1 - s->at;
 		s->at = i + 1;
 	}
@@ -86,7 +86,8 @@ http_chunks(HttpChunks *s, uint8_t *p, size_t n, size_t max, bool *whole)
 			break;
 		}
 		if (s->len > max || size > max - s->len)
-			return status_fail(ST_VALUE_TOO_LARGE, "the body of this request has at most %zu bytes", max);
+			return status_fail(ST_VALUE_TOO_LARGE, "the body of this request may have at most %zu bytes",
+							   max);
 		if (n - s->at < line + size + 2)
 			return ST_OK;
 		if (memcmp(p + s->at + line + size, "\r\n", 2) != 0)

@@ -65,7 +65,7 @@ lines(HttpClient *k, const HttpHead *h, HttpAnswer *a)
 
 	a->fields = "Vary: Accept\r\n";
 	name_us(h, us);
-	KV_TRY(buf_printf(&k->body, "kvd %s, node %s. In a browser, http%s://%s/ shows how it does.\n\n",
+	KV_TRY(buf_printf(&k->body, "kvd %s, node %s. In a browser, http%s://%s/ shows its state.\n\n",
 					  KVD_VERSION, config.node_name, plain ? "" : "s", us));
 	for (size_t i = 0; i < sizeof examples / sizeof *examples; i++)
 		KV_TRY(buf_printf(&k->body, "  %s%s%s%s%s\n", examples[i].command, plain ? "" : "https://", us,

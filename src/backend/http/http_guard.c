@@ -92,7 +92,7 @@ http_guard(const HttpHead *h, bool local)
 	if (local && !owned_by_nobody(name) && !listed(name, config.http_hosts) &&
 		!listed(name, config.advertise_address) && !listed(name, config.listen_addresses) &&
 		!listed(name, config.node_name))
-		return status_fail(ST_BAD_REQUEST, "Host is no name of this node: use an address or localhost, or "
+		return status_fail(ST_BAD_REQUEST, "Host is not a name of this node: use an address or localhost, or "
 										   "add the name to the setting http_hosts");
 	return ST_OK;
 }

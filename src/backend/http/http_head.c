@@ -105,13 +105,13 @@ http_head_end(Slice in, size_t *looked, size_t *end)
 		bool after_return = i > 0 && p[i - 1] == '\r';
 
 		if (i >= HTTP_HEAD_MAX)
-			return bad("the head of a request has at most 16384 bytes");
+			return bad("the head of a request may have at most 16384 bytes");
 		if (p[i] == '\n' && !after_return)
 			return bad("a line ends in LF alone instead of CR LF");
 		if (p[i] != '\n' && after_return)
-			return bad("a CR stands inside a line");
+			return bad("a line contains a CR");
 		if ((p[i] < ' ' && p[i] != '\r' && p[i] != '\n' && p[i] != '\t') || p[i] == 0x7f)
-			return bad("a control character stands in the head of the request");
+			return bad("the head of the request contains a control character");
 		if (p[i] == '\n' && (i < 2 || p[i - 2] == '\n')) {
 			*end = i + 1;
 			return ST_OK;
@@ -185,7 +185,7 @@ parse_target(Slice target, HttpHead *out, Slice *authority)
 		target = slice_str("/");
 	if (target.len == 0 ||
 		(target.data[0] != '/' && !(out->method == HTTP_OTHER && slice_eq(target, slice_str("*")))))
-		return bad("the path of a request begins with /");
+		return bad("the path of a request must begin with /");
 	mark = memchr(target.data, '?', target.len);
 	out->path = slice_of(target.data, mark != NULL ? (size_t) (mark - target.data) : target.len);
 	out->query = mark != NULL ? slice_of(mark + 1, target.len - out->path.len - 1) : slice_of(NULL, 0);
@@ -282,7 +282,7 @@ take_expect(HttpHead *out, Seen *seen, Slice value)
 	if (out->old)
 		return ST_OK; /* such a client would take "100 Continue" for the answer: RFC 9110 10.1.1 */
 	out->expects_continue = http_same_word(value, "100-continue");
-	return out->expects_continue ? ST_OK : bad("the only thing to Expect here is 100-continue");
+	return out->expects_continue ? ST_OK : bad("the only supported Expect value is 100-continue");
 }
 
 static Status
@@ -405,12 +405,12 @@ parse_field(Slice line, HttpHead *out, Seen *seen)
 	Slice name;
 
 	if (is_blank(line.data[0]))
-		return bad("a header line begins with a blank: folded lines are not taken");
+		return bad("a header line begins with a space: folded lines are not supported");
 	if (colon == NULL)
 		return bad("a header line has no colon");
 	name = slice_of(line.data, (size_t) (colon - line.data));
 	if (!is_token(name))
-		return bad("the name of a header has a blank or another character that it may not have");
+		return bad("the name of a header contains a space or another invalid character");
 	for (size_t i = 0; i < sizeof known / sizeof *known; i++)
 		if (http_same_word(name, known[i].name))
 			return known[i].take(out, seen, trim(slice_of(colon + 1, line.len - name.len - 1)));

@@ -16,7 +16,7 @@ take_key(void *q, Slice value)
 	HttpKv *kv = q;
 
 	if (kv->given.data != NULL || value.data == NULL)
-		return status_fail(ST_BAD_REQUEST, "key= stands once, with a key");
+		return status_fail(ST_BAD_REQUEST, "key= must appear once, with a key");
 	kv->given = value;
 	kv->in_query = true;
 	return ST_OK;
@@ -65,8 +65,9 @@ parse_conditions(const HttpHead *h, HttpKv *q)
 	if (q->none_match.match == MATCH_NOTHING)
 		return ST_OK;
 	if (h->method != HTTP_PUT || q->none_match.match != MATCH_ANY || q->match.match != MATCH_NOTHING)
-		return status_fail(ST_BAD_REQUEST,
-						   "of writes only PUT takes If-None-Match, only *, and not beside If-Match");
+		return status_fail(
+			ST_BAD_REQUEST,
+			"among writes only PUT accepts If-None-Match, only as *, and not together with If-Match");
 	return ST_OK;
 }
 
@@ -75,7 +76,7 @@ static Status
 check_options(const HttpHead *h, const HttpKv *q)
 {
 	if (q->keep_ttl && q->ttl_ms != 0)
-		return status_fail(ST_BAD_REQUEST, "ttl or keep_ttl, not both");
+		return status_fail(ST_BAD_REQUEST, "use ttl or keep_ttl, not both");
 	if (h->method == HTTP_POST && !q->increments)
 		return status_fail(ST_BAD_REQUEST, "POST adds to a number: ?incr=1; PUT stores a value");
 	return ST_OK;
@@ -95,7 +96,7 @@ http_kv_parse(const HttpHead *h, Buf *key, HttpKv *q)
 	KV_TRY(parse_conditions(h, q));
 	if (h->path.len >= before) {
 		if (q->given.data != NULL)
-			return status_fail(ST_BAD_REQUEST, "the key stands in the path or in key=, not in both");
+			return status_fail(ST_BAD_REQUEST, "give the key in the path or in key=, not in both");
 		q->given = slice_of(h->path.data + before, h->path.len - before);
 	}
 	KV_TRY(buf_set(key, slice_of("\0\0", OP_KEY_ROOM))); /* it will be an internal key */

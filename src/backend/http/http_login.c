@@ -35,7 +35,7 @@ log_in_by_password(Slice value)
 
 		st = login_password(slice_of(text.data, user), slice_of(colon + 1, text.len - user - 1));
 	} else if (st != ST_OUT_OF_MEMORY) {
-		st = status_fail(ST_LOGIN_FAILED, "Authorization: Basic has USER:PASSWORD in base64");
+		st = status_fail(ST_LOGIN_FAILED, "Authorization: Basic needs USER:PASSWORD in base64");
 	}
 	secret_wipe(text.data, text.cap);
 	buf_free(&text);
@@ -77,7 +77,7 @@ log_in_readably(Slice value)
 		return st;
 	return status_fail(
 		ST_LOGIN_FAILED,
-		"passwords and tokens are only taken over TLS or from this machine, since anybody could "
+		"passwords and tokens are only accepted over TLS or from this machine, since anybody could "
 		"read them on their way: use https:// (settings tls, tls_cert_file, tls_key_file), or "
 		"connect on the machine of the node. Only a valid token of a user who has nothing but --monitor "
 		"needs neither");
@@ -106,7 +106,7 @@ http_log_in(const HttpHead *h, bool private_link)
 	else if (take_scheme(&value, "Bearer"))
 		st = login_token(value);
 	else
-		st = status_fail(ST_LOGIN_FAILED, "Authorization is Basic or Bearer here");
+		st = status_fail(ST_LOGIN_FAILED, "Authorization must be Basic or Bearer");
 	if (st == ST_OK)
 		login_keep(h->authorization);
 	return st;

@@ -22,7 +22,8 @@ http_decode(Slice from, bool plus_is_space, Buf *out)
 
 			if (high < 0 || low < 0)
 				return status_fail(ST_BAD_REQUEST,
-								   "a %% in a key is followed by two hexadecimal digits; itself it is %%25");
+								   "a %% in a key must be followed by two hexadecimal digits; "
+								   "write %%25 for %% itself");
 			c = (uint8_t) (high * 16 + low);
 			i += 2;
 		}
@@ -62,7 +63,7 @@ http_flag(Slice value, const char *name, bool *out)
 	*out = value.len == 0 || http_same_word(value, "true") || http_same_word(value, "1");
 	if (*out || http_same_word(value, "false") || http_same_word(value, "0"))
 		return ST_OK;
-	return status_fail(ST_BAD_REQUEST, "%s stands alone, or is true or false", name);
+	return status_fail(ST_BAD_REQUEST, "%s must be true, false, or without a value", name);
 }
 
 /* ---- of all reads, and of all writes */
@@ -73,7 +74,7 @@ take_freshness(void *q, Slice value)
 	((HttpTerms *) q)->read.freshness = READ_LOCAL;
 	return slice_eq(value, slice_str("local"))
 			   ? ST_OK
-			   : status_fail(ST_BAD_REQUEST, "freshness is local, or left out");
+			   : status_fail(ST_BAD_REQUEST, "freshness must be local, or left out");
 }
 
 static Status
@@ -81,7 +82,7 @@ take_at_least(void *q, Slice value)
 {
 	return integer_parse_u64(value, &((HttpTerms *) q)->read.at_least)
 			   ? ST_OK
-			   : status_fail(ST_BAD_REQUEST, "at_least is a version");
+			   : status_fail(ST_BAD_REQUEST, "at_least must be a version");
 }
 
 static Status
@@ -92,7 +93,7 @@ take_ack(void *q, Slice value)
 	o->ack = slice_eq(value, slice_str("none")) ? ACK_NONE : ACK_LOCAL;
 	return o->ack == ACK_NONE || slice_eq(value, slice_str("local"))
 			   ? ST_OK
-			   : status_fail(ST_BAD_REQUEST, "ack is local or none, or left out");
+			   : status_fail(ST_BAD_REQUEST, "ack must be local or none, or left out");
 }
 
 static Status
@@ -174,7 +175,7 @@ http_options(const HttpHead *h, const HttpOption *known, size_t n, void *q)
 		if (o == NULL)
 			o = find(shared, sizeof shared / sizeof *shared, name, h->method);
 		if (o == NULL)
-			return status_fail(ST_BAD_REQUEST, "%.*s is no option of this request",
+			return status_fail(ST_BAD_REQUEST, "%.*s is not an option of this request",
 							   (int) (name.len < 64 ? name.len : 64), (const char *) name.data);
 		KV_TRY(o->take(q, value));
 	}

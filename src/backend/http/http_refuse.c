@@ -126,5 +126,5 @@ http_break_off(Status st)
 {
 	audit_error(st);
 	log_failure(st);
-	return status_prefix(ST_CLOSED, "an answer breaks off");
+	return status_prefix(ST_CLOSED, "an answer is incomplete");
 }

@@ -299,7 +299,7 @@ delete_range(HttpClient *k, const HttpHead *h, const HttpScan *q)
 	Op op = { .kind = OP_DELETE_RANGE };
 
 	if (start.len == 0 && q->unbounded) /* perhaps a variable of a script was empty */
-		return status_fail(ST_BAD_REQUEST, "this would delete every key: if it is meant, say start=%%00");
+		return status_fail(ST_BAD_REQUEST, "this would delete every key: if you mean that, send start=%%00");
 	if (!q->unbounded && slice_cmp(start, end) >= 0)
 		return status_fail(ST_BAD_REQUEST, "the start of a range has to lie before its end");
 	if (h->if_match.data != NULL || h->if_none_match.data != NULL)

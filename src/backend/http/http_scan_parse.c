@@ -26,7 +26,7 @@ static Status
 take_word(Slice *to, Slice value, const char *name)
 {
 	if (to->data != NULL || value.data == NULL)
-		return status_fail(ST_BAD_REQUEST, "%s= stands once, with a value", name);
+		return status_fail(ST_BAD_REQUEST, "%s= must appear once, with a value", name);
 	*to = value;
 	return ST_OK;
 }
@@ -135,7 +135,7 @@ range_of_options(HttpScan *q)
 	Status st;
 
 	if (q->prefix.data != NULL && (q->first.data != NULL || q->last.data != NULL))
-		return status_fail(ST_BAD_REQUEST, "prefix, or start and end, not both");
+		return status_fail(ST_BAD_REQUEST, "use prefix, or start and end, not both");
 	KV_TRY(decode_key(q->prefix.data != NULL ? q->prefix : q->first, &q->start));
 	q->unbounded = q->last.len == 0;
 	KV_TRY(decode_key(q->last, &q->end));
@@ -223,7 +223,7 @@ decode_cursor(HttpScan *q, Slice bytes)
 
 	if (!reader_ok(&r) || version != (shard_is_hashed() ? CURSOR_PLACE : CURSOR_VERSION) ||
 		behind.len > INTERNAL_KEY_MAX || start.len > KV_KEY_MAX || end.len > KV_KEY_MAX + 1 || snapshot == 0)
-		return status_fail(ST_BAD_REQUEST, "this is no cursor: send the text behind \"next\" as it is");
+		return status_fail(ST_BAD_REQUEST, "this is not a cursor: send the value of \"next\" unchanged");
 	q->reverse = (flags & CURSOR_REVERSE) != 0;
 	q->keys_only |= (flags & CURSOR_KEYS) != 0;
 	q->readable |= (flags & CURSOR_READABLE) != 0;
@@ -235,7 +235,7 @@ decode_cursor(HttpScan *q, Slice bytes)
 	q->terms.read.freshness = READ_LOCAL; /* the same on all nodes, and for ever */
 	if ((asked.reverse && !q->reverse) || slice_cmp(start, http_scan_key(&asked.start)) < 0 ||
 		(!asked.unbounded && (q->unbounded || slice_cmp(end, http_scan_key(&asked.end)) > 0)))
-		return status_fail(ST_BAD_REQUEST, "the cursor is of another range: it may also stand alone");
+		return status_fail(ST_BAD_REQUEST, "the cursor belongs to another range: send it without a range");
 	KV_TRY(buf_set(&q->behind, behind));
 	KV_TRY(set_key(&q->start, start));
 	return set_key(&q->end, end);

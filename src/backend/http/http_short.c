@@ -73,7 +73,7 @@ http_short_body(Slice body, Buf *memory, HttpKv *q, Slice *value)
 			"PUT /KEY takes {\"value\":\"x\",\"ttl\":SECONDS}, PUT /v1/kv/KEY any bytes as they are");
 	KV_TRY(st);
 	if (s.ttl != 0 && (q->ttl_ms != 0 || q->keep_ttl))
-		return status_fail(ST_BAD_REQUEST, "ttl stands in the JSON or in the path, not in both");
+		return status_fail(ST_BAD_REQUEST, "give ttl in the JSON or in the path, not in both");
 	if (s.ttl != 0)
 		q->ttl_ms = s.ttl * 1000;
 	*value = s.value;

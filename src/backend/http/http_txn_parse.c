@@ -221,7 +221,7 @@ take_member(Parser *p, const TxnMember *members, Slice name, Item *i)
 			return http_in_member(name, members->take(p, i, base64));
 		}
 	}
-	return status_fail(ST_BAD_REQUEST, "\"%.*s\" means nothing here", (int) (name.len < 64 ? name.len : 64),
+	return status_fail(ST_BAD_REQUEST, "\"%.*s\" is not allowed here", (int) (name.len < 64 ? name.len : 64),
 					   (const char *) name.data);
 }
 
@@ -279,7 +279,7 @@ parse_list(Parser *p, HttpSteps list)
 	bool begun = false, found;
 
 	if (p->txn->list[list].len > 0)
-		return bad("if, then and else stand once each");
+		return bad("if, then and else may each appear once");
 	for (;;) {
 		KV_TRY(json_more(&p->json, '[', &begun, &found));
 		if (!found)

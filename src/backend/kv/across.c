@@ -241,7 +241,7 @@ across_pass(KvClient *k, const Request *r, uint16_t shard)
 	size_t at;
 
 	if (way == NULL)
-		return status_fail(ST_OUT_OF_MEMORY, "no memory to pass a request on");
+		return status_fail(ST_OUT_OF_MEMORY, "no memory to forward a request");
 	if (gathers(r)) {
 		if (!joins(a, r, way)) {
 			KV_TRY(across_commit(k));

@@ -12,9 +12,8 @@ check_proved(const Client *c)
 {
 	if (!secret_required() || ((const KvClient *) (const void *) c)->node.proved)
 		return ST_OK;
-	return status_fail(ST_FOREIGN,
-					   "log and tables are only for who proves to know the secret of this cluster: nodes by "
-					   "peer_secret_file, kvctl by --secret-file FILE or -D DIR");
+	return status_fail(ST_FOREIGN, "reading log and tables needs the secret of this cluster: nodes by "
+								   "peer_secret_file, kvctl by --secret-file FILE or -D DIR");
 }
 
 Status
@@ -27,9 +26,10 @@ check_may_back_up(const Client *c)
 		return rights_command(ACCESS_BACKUP, "a backup");
 	if (check_proved(c) == ST_OK)
 		return ST_OK;
-	return status_fail(ST_FOREIGN,
-					   "this cluster has a secret: log in as a user with the right backup, or give kvctl the "
-					   "secret by --secret-file FILE or -D DIR");
+	return status_fail(
+		ST_FOREIGN,
+		"this cluster has a secret: log in as a user with the permission backup, or give kvctl the "
+		"secret by --secret-file FILE or -D DIR");
 }
 
 Status

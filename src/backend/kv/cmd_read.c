@@ -235,7 +235,8 @@ estimate(Client *c, const Request *r, EntrySum *sum, uint32_t *cuts)
 
 	KV_TRY(decode_range(r, PROTO_RANGE_UNBOUNDED | PROTO_RANGE_AFTER_START | PROTO_RANGE_SLOTS, &q));
 	if (q.snapshot != 0 || q.limit != 0 || q.page_bytes != 0)
-		return status_fail(ST_BAD_REQUEST, "ESTIMATE is of now: snapshot, most entries and page size are 0");
+		return status_fail(ST_BAD_REQUEST, "ESTIMATE uses the current data: snapshot, most entries "
+										   "and page size must be 0");
 	KV_TRY(begin_range_read(c, r, &q));
 	return op_estimate(c, &q.range, sum, cuts);
 }

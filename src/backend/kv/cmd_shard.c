@@ -87,7 +87,7 @@ change(const Client *c, const Request *r, uint32_t generation, MoveStep *s, uint
 	if (p[0] == PROTO_SHARD_COPY)
 		return copy(generation, s, slice_of(what.data + used, what.len - used), timeout_ms, position);
 	if (used != what.len || s->kind == STEP_COPY)
-		return status_fail(ST_BAD_REQUEST, "this is no step that is told alone");
+		return status_fail(ST_BAD_REQUEST, "this step cannot be sent alone");
 	KV_TRY(check_target(s));
 	return kvstore_shard_step(generation, s, timeout_ms, position);
 }

@@ -35,7 +35,7 @@ ask_home(const Request *r, MapRequest *q, int timeout_ms, Buf *out)
 	q->what = read_bytes(&reader, read_u16(&reader));
 	q->more = read_bytes(&reader, read_u16(&reader));
 	if (!reader_ok(&reader) || reader_left(&reader) != 0)
-		return status_fail(ST_BAD_REQUEST, "behind the head of SHARD_MAP stand three texts");
+		return status_fail(ST_BAD_REQUEST, "three texts must follow the head of SHARD_MAP");
 	KV_TRY(shards_serves());
 	st = map_request(q, timeout_ms, out);
 	note_change(q, st);

@@ -128,7 +128,8 @@ cmd_snapshot_read(Client *c, const Request *r)
 	if (length > READ_BYTES_MAX)
 		length = READ_BYTES_MAX;
 	KV_TRY(answer_begin(c, &at));
-	st = offset > INT64_MAX - READ_BYTES_MAX ? status_fail(ST_BAD_REQUEST, "no file is so long")
-											 : read_piece(number, offset, length, &c->out);
+	st = offset > INT64_MAX - READ_BYTES_MAX
+			 ? status_fail(ST_BAD_REQUEST, "the offset is too large for a file")
+			 : read_piece(number, offset, length, &c->out);
 	return answer_done(c, r, at, st);
 }

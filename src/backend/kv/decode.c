@@ -63,7 +63,7 @@ decode_slots(Reader *r, KeyRange *range, bool given)
 	range->last_slot = get_u16(slots + 2);
 	key = read_bytes(r, reader_left(r));
 	if (range->first_slot > range->last_slot || range->last_slot >= SHARD_SLOTS)
-		return status_fail(ST_BAD_REQUEST, "slots are 0 to %d, the first one not behind the last",
+		return status_fail(ST_BAD_REQUEST, "slots are 0 to %d, the first one not after the last",
 						   SHARD_SLOTS - 1);
 	if (key.len == 0)
 		return ST_OK;

@@ -35,9 +35,8 @@ parts_open(Parts *p, const KeyRange *range, bool reverse)
 	*p = (Parts){ .range = range, .reverse = reverse, .unbounded = range->unbounded };
 	p->until_ns = clock_mono_ns() + PAUSE_NS;
 	if (shard_is_hashed())
-		return status_fail(
-			ST_BAD_REQUEST,
-			"keys are hashed, so those that you may read are everywhere: name a prefix of your grants");
+		return status_fail(ST_BAD_REQUEST, "keys are hashed, so the keys that you may read are spread over "
+										   "all slots: name a prefix of your grants");
 	KV_TRY(buf_set(&p->from, range->start));
 	return buf_set(&p->to, range->end);
 }

@@ -188,7 +188,7 @@ delete_step(Client *c, const KeyRange *range, uint32_t limit, const WriteOptions
 		st = o->stamped ? write_stamped_step(c, &step, generation, out)
 						: write_step(c, &step, generation, out);
 	if (st == ST_WRONG_SHARD && judged_number() != wal_fence.value)
-		st = status_fail(ST_BUSY, "what this shard has, or who may write, is changing, try again");
+		st = status_fail(ST_BUSY, "this shard's ranges or the write permissions are changing, try again");
 	wal_fence.word = NULL;
 	buf_free(&step.ops);
 	buf_free(&step.answer);

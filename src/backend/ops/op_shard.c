@@ -339,7 +339,8 @@ shard_refusal(Status judged)
 {
 	if (judged == ST_WRONG_SHARD)
 		return wrong_shard();
-	return status_fail(judged, "its keys are on several shards: only what one shard has can happen at once");
+	return status_fail(judged,
+					   "its keys are on several shards: an atomic operation must stay within one shard");
 }
 
 Status
@@ -348,8 +349,8 @@ shard_was_wrong(void)
 	wrong = (WrongShard){ 0 };
 	wrong_start = wrong_end = (Cut){ 0 };
 	return status_fail(ST_WRONG_SHARD,
-					   "the key was another shard's when this write came first: it was refused, and "
-					   "stays so; send it as a new one");
+					   "another shard had the key when this write first arrived, so it was refused for good; "
+					   "send it as a new write");
 }
 
 Status

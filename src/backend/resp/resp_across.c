@@ -115,7 +115,7 @@ resp_pass_across(RespClient *k, const RespRequest *r, uint16_t shard)
 		k->going = link_to(k, shard);
 	}
 	if (k->going == NULL)
-		return status_fail(ST_OUT_OF_MEMORY, "no memory to pass a request on");
+		return status_fail(ST_OUT_OF_MEMORY, "no memory to forward a request");
 	relay = &k->going->relay;
 	at = relay->requests.len;
 	KV_TRY(resp_put_request(&relay->requests, r->arg, r->n));

@@ -207,6 +207,7 @@ const RespCommand resp_client_commands[] = {
 	{ "client|reply", cmd_client_reply, 3, RESP_ALONE | RESP_NO_MULTI, ACCESS_FREE, RESP_NO_KEYS, PROTO_PING,
 	  "connection", "ON|OFF|SKIP", "Sets whether the connection gets answers." },
 	{ "client|setinfo", cmd_client_setinfo, 4, RESP_ALONE | RESP_BEFORE_LOGIN, ACCESS_FREE, RESP_NO_KEYS,
-	  PROTO_PING, "connection", "LIB-NAME|LIB-VER value", "Takes what a library tells of itself." },
+	  PROTO_PING, "connection", "LIB-NAME|LIB-VER value",
+	  "Accepts the name and version of a client library." },
 	{ 0 },
 };

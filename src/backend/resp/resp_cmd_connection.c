@@ -212,9 +212,10 @@ cmd_kvd_shard(RespClient *k, const RespRequest *r)
 
 const RespCommand resp_connection_commands[] = {
 	{ "kvd", cmd_kvd_passed, -2, RESP_ALONE | RESP_PARENT | RESP_NO_MULTI, ACCESS_FREE, RESP_NO_KEYS,
-	  PROTO_CLUSTER, "cluster", "", "Commands by which a node passes requests on to the leader." },
+	  PROTO_CLUSTER, "cluster", "", "Commands by which a node forwards requests to the leader." },
 	{ "kvd|passed", cmd_kvd_passed, 2, RESP_ALONE | RESP_NO_MULTI | RESP_BEFORE_LOGIN, ACCESS_FREE,
-	  RESP_NO_KEYS, PROTO_HELLO, "cluster", "", "Says that requests were passed on: they go no further." },
+	  RESP_NO_KEYS, PROTO_HELLO, "cluster", "",
+	  "Marks requests as forwarded: they are not forwarded again." },
 	{ "kvd|shard", cmd_kvd_shard, 3, RESP_ALONE | RESP_NO_MULTI | RESP_BEFORE_LOGIN, ACCESS_FREE,
 	  RESP_NO_KEYS, PROTO_SHARDS, "cluster", "id", "Refuses unless this node belongs to the shard." },
 	{ "client|setname", cmd_client_setname, 3, RESP_ALONE | RESP_BEFORE_LOGIN, ACCESS_FREE, RESP_NO_KEYS,

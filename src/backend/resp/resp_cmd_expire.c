@@ -139,8 +139,8 @@ const RespCommand resp_expire_commands[] = {
 	{ "pexpiretime", cmd_pexpiretime, 2, RESP_READ | RESP_FAST, ACCESS_KEYS, RESP_KEY(1), PROTO_GET,
 	  "generic", "key", "Returns when a key expires, in milliseconds since 1970." },
 	{ "pttl", cmd_pttl, 2, RESP_READ | RESP_FAST, ACCESS_KEYS, RESP_KEY(1), PROTO_GET, "generic", "key",
-	  "Returns how long a key lives on, in milliseconds." },
+	  "Returns the remaining TTL of a key, in milliseconds." },
 	{ "ttl", cmd_ttl, 2, RESP_READ | RESP_FAST, ACCESS_KEYS, RESP_KEY(1), PROTO_GET, "generic", "key",
-	  "Returns how long a key lives on, in seconds." },
+	  "Returns the remaining TTL of a key, in seconds." },
 	{ 0 },
 };

@@ -238,6 +238,6 @@ cmd_info(RespClient *k, const RespRequest *r)
 
 const RespCommand resp_info_commands[] = {
 	{ "info", cmd_info, -1, RESP_ALONE, ACCESS_OWN, RESP_NO_KEYS, PROTO_STATS, "server", "[section ...]",
-	  "Returns figures of the server." },
+	  "Returns statistics of the server." },
 	{ 0 },
 };

@@ -258,7 +258,7 @@ watch_there(RespClient *k, void *arg, bool *moved)
 	if (answer.data[0] == '-')
 		return buf_append_slice(&k->client.out, answer); /* the leader's refusal is the client's */
 	if (!resp_take_number(&answer, &n) || n != (int64_t) (m->watches.n - m->settled))
-		return status_fail(ST_BUSY, "the leader does not tell versions now");
+		return status_fail(ST_BUSY, "the leader does not report versions now");
 	for (size_t i = m->settled; i < m->watches.n && resp_take_number(&answer, &n); i++)
 		((Watch *) key_table_at(&m->watches, i))->version = (uint64_t) n;
 	return ST_OK;
@@ -287,7 +287,7 @@ cmd_kvd_versions(RespClient *k, const RespRequest *r)
 		if (i % VERSIONS_RENEW == 0)
 			op_renew_read(&k->client);
 		st = is_internal(r->arg[i]) ? op_peek_internal(&k->client, r->arg[i], &e)
-									: status_fail(ST_BAD_REQUEST, "this is no internal key");
+									: status_fail(ST_BAD_REQUEST, "this is not an internal key");
 		if (st != ST_OK && st != ST_NOT_FOUND) {
 			k->client.out.len = mark;
 			k->one_way |= st == ST_WRONG_SHARD; /* no node forwards it to another shard */
@@ -649,13 +649,13 @@ const RespCommand resp_multi_commands[] = {
 	{ "discard", cmd_discard, 1, RESP_ALONE | RESP_FAST | RESP_AT_ONCE, ACCESS_FREE, RESP_NO_KEYS,
 	  PROTO_BATCH, "transactions", "", "Forgets the commands since MULTI, and what is watched." },
 	{ "exec", cmd_exec, 1, RESP_ALONE | RESP_AT_ONCE, ACCESS_FREE, RESP_NO_KEYS, PROTO_BATCH, "transactions",
-	  "", "Carries out the commands since MULTI as one." },
+	  "", "Runs the commands since MULTI atomically." },
 	{ "multi", cmd_multi, 1, RESP_ALONE | RESP_FAST | RESP_AT_ONCE, ACCESS_FREE, RESP_NO_KEYS, PROTO_BATCH,
 	  "transactions", "", "Begins a transaction: the commands that follow wait for EXEC." },
 	{ "unwatch", cmd_unwatch, 1, RESP_ALONE | RESP_PURE | RESP_FAST, ACCESS_FREE, RESP_NO_KEYS, PROTO_BATCH,
 	  "transactions", "", "Watches no keys any more." },
 	{ "watch", cmd_watch, -2, RESP_ALONE | RESP_FAST | RESP_AT_ONCE, ACCESS_KEYS, RESP_KEYS(1, -1, 1),
 	  PROTO_BATCH, "transactions", "key [key ...]",
-	  "Has the next EXEC do nothing if one of these keys is changed until then." },
+	  "Makes the next EXEC fail if one of these keys changes before it." },
 	{ 0 },
 };

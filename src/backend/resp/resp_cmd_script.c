@@ -390,7 +390,7 @@ const RespCommand resp_script_commands[] = {
 	  PROTO_PUT,
 	  "scripting",
 	  "sha1 numkeys [key ...] [arg ...]",
-	  "The same by the digest of the script." },
+	  "Runs a known script by its digest." },
 	{ "script", resp_cmd_nothing_to_do, -2, RESP_ALONE | RESP_PARENT, ACCESS_FREE, RESP_NO_KEYS, PROTO_PING,
 	  "scripting", "", "Commands about scripts." },
 	{ "script|exists", cmd_script_exists, -3, RESP_ALONE | RESP_PURE, ACCESS_FREE, RESP_NO_KEYS, PROTO_PING,

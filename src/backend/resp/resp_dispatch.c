@@ -629,7 +629,7 @@ resp_handle(Client *c)
 		resp_roster_enter(k);
 		k->entered = true;
 	} else if (resp_roster_asked()) {
-		return status_fail(ST_CLOSED, "another client had this connection ended (CLIENT KILL)");
+		return status_fail(ST_CLOSED, "another client has ended this connection (CLIENT KILL)");
 	}
 	k->answered = c->out.len;
 	k->moved_since_ns = 0;

@@ -126,7 +126,7 @@ survey_take(Ctl *ctl, Survey *out)
 		if (code != KV_OK || holdings_coverage(&out->set.map) == COVERAGE_WHOLE)
 			return code;
 		if (clock_mono_ns() >= until || ctl_interrupted)
-			return status_fail(ST_BUSY, "keys are passing from one shard to another (kvctl shard moves)");
+			return status_fail(ST_BUSY, "keys are moving from one shard to another (kvctl shard moves)");
 		clock_nap_us(SETTLE_NAP_US);
 	}
 }

@@ -67,7 +67,7 @@ const Command command_table[] = {
 	  DEL_OPTIONS },
 	{ "scan", "[PREFIX] [--start S] [--end E] [--limit N] [--reverse] [--keys]", "list keys and values in order",
 	  "The whole list shows one moment: writes that come during the scan do not appear.\n"
-	  "If there are several shards, this is true of each by itself.\n" RANGE_HELP
+	  "With several shards, it uses one snapshot for each shard.\n" RANGE_HELP
 	  "  --limit N          print at most N rows\n"
 	  "  --reverse          begin with the last key\n"
 	  "  --keys             print keys without values\n"
@@ -90,7 +90,7 @@ const Command command_table[] = {
 	  "The exit code is 1 if the key has another value or does not exist.\n"
 	  "  --ttl TIME         delete the key after this time\n", run_cas, 3, 3,
 	  { VALUE("--ttl") } },
-	{ "begin", "", "begin a transaction: what follows happens together, at commit",
+	{ "begin", "", "begin a transaction: its writes are stored together, at commit",
 	  "From here on put, get, del, incr and cas see the data of one moment and their own changes, which are stored by\n"
 	  "commit: all of them, or none if another client has changed a key that the transaction has read. Other\n"
 	  "clients do not wait meanwhile. commit also refuses if a condition of cas, put or del did not hold, or, in a\n"
@@ -138,7 +138,7 @@ const Command command_table[] = {
 	  "is new since the one before is copied. If backup is interrupted, run it again: it goes on with what is there.\n"
 	  "In a cluster it copies from a follower. To restore: kvd -D NEW --restore FOLDER. See doc/backup.md.\n"
 	  "  --node NAME        copy from this node of the cluster\n"
-	  "  --rate SIZE        copy at most so much in a second, such as 50MB\n"
+	  "  --rate SIZE        copy at most this much per second, such as 50MB\n"
 	  "  --secret-file FILE    the secret of the cluster (peer_secret_file), instead of a login; -D DIR finds it\n"
 	  "  --drill DIR        then restore it into DIR, compare it with what the server has, and remove DIR\n"
 	  "Without a server:\n"
@@ -165,7 +165,7 @@ const Command command_table[] = {
 	  "that it makes a copy in FOLDER, which needs room for all of the data, and removes it at the end. To restore\n"
 	  "everything: kvd -D NEW --restore FOLDER.\n"
 	  "  --prefix P         only keys that begin with P\n"
-	  "  --as P2            write them with P2 in the place of P, beside those that are there\n"
+	  "  --as P2            write them with P2 instead of P, and keep the existing keys\n"
 	  "  --time TIME        as they were then, such as '2026-12-18 14:59:07'; without it, the newest that FOLDER has\n"
 	  "  --lsn N            as the writes with versions below N had left them\n"
 	  "  --backup ID        as of the end of this backup; the first digits are enough\n"
@@ -187,7 +187,7 @@ const Command command_table[] = {
 	  "  reload             read the settings files again\n",
 	  run_config, 0, 3, NO_OPTIONS },
 	{ "checkpoint", "[--compact]", "write the data in memory to tables on disk",
-	  "  --compact          then merge all tables, which frees the space of deleted and overwritten data\n",
+	  "  --compact          then compact all tables, which frees the space of deleted and overwritten data\n",
 	  run_checkpoint, 0, 0, { FLAG("--compact") } },
 	{ "cluster", "[ACTION [NAME] [HOST:PORT]] [--dry-run]", "show or change the nodes of a cluster",
 	  "You can send a change to any node; it forwards the change to the leader. The leader refuses an unsafe change\n"
@@ -203,29 +203,29 @@ const Command command_table[] = {
 	  "  repair NAME             replace a node's data, if it differs, by that of the majority\n"
 	  "  --dry-run               print what the command would do, or why it would be refused, and change nothing\n",
 	  run_cluster, 0, 3, { FLAG("--dry-run") } },
-	{ "user", "[ACTION [NAME] [PREFIX=RIGHTS...]] [OPTIONS]", "show or change who may do what",
+	{ "user", "[ACTION [NAME] [PREFIX=RIGHTS...]] [OPTIONS]", "show or change users and their permissions",
 	  "RIGHTS are r (read), w (write), rw, or nothing: the longest prefix that fits a key decides. So app:=rw with\n"
 	  "app:secret:= allows all keys that begin with app:, but not those that begin with app:secret:.\n"
 	  "  list                    all users\n"
 	  "  show [NAME]             one user; without NAME yourself\n"
 	  "  add NAME [RIGHTS...]    make a user; a random password is printed once\n"
-	  "  grant NAME [RIGHTS...]  give rights, or other ones for the same prefix\n"
-	  "  revoke NAME [PREFIX...] take rights away; when this returns, nothing more is written with them\n"
+	  "  grant NAME [RIGHTS...]  give permissions, or replace those for the same prefix\n"
+	  "  revoke NAME [PREFIX...] remove permissions; when this returns, nothing more is written with them\n"
 	  "  set NAME                change only what the options say\n"
 	  "  passwd                  change your own password, which you type\n"
 	  "  passwd NAME             set a new random password and print it\n"
 	  "  del NAME                delete a user\n"
 	  "  --grant PREFIX=RIGHTS   the same as RIGHTS after the name; may be repeated\n"
-	  "  --admin, --monitor, --backup    the right to do everything, to see metrics and settings, to copy all data\n"
-	  "  --group NAME            also what this other user may do; may be repeated\n"
+	  "  --admin, --monitor, --backup    permission to do everything, to see metrics and settings, to copy all data\n"
+	  "  --group NAME            also give the permissions of this other user; may be repeated\n"
 	  "  --from NETWORK          only from there, such as 10.0.0.0/8; may be repeated; anywhere lifts all limits\n"
 	  "  --valid TIME            only for this time from now on, such as 90d; 0 means always\n"
-	  "  --connections N         at most so many connections to each node at a time; 0 means any number\n"
+	  "  --connections N         at most N connections to each node at a time; 0 means any number\n"
 	  "  --password-file FILE    take the password from the first line of FILE (-: type it, or standard input)\n"
 	  "  --no-password           nobody can log in as this user: it is a group\n"
 	  "  --add                   passwd: the older password stays valid, too\n"
 	  "  --drop-old              passwd: only the newest password stays valid\n"
-	  "  --disable, --enable     switch a user off, and on again\n"
+	  "  --disable, --enable     disable a user, or enable it again\n"
 	  "  --tls-only              only by encrypted connections, until user revoke NAME --tls-only\n"
 	  "  --certificate           a certificate with this name (CN) logs in, too: see the setting tls_ca_file\n",
 	  run_user, 0, -1, { LIST("--grant"), LIST("--group"), LIST("--from"), FLAG("--admin"), FLAG("--monitor"),
@@ -253,7 +253,7 @@ const Command command_table[] = {
 	  "  remove NAME             move a shard's data to the others; when it has none left, remove the shard\n"
 	  "  rebalance               move data until each shard has its share\n"
 	  "  move NAME SLOTS         move slots, like 0-99, to the shard NAME. If keys are ordered: move NAME FIRST END\n"
-	  "  moves                   what moves, and what waits for its turn\n"
+	  "  moves                   list the running and the waiting moves\n"
 	  "  pause, resume           pause all moves, including running ones; continue them\n"
 	  "  cancel [NUMBER]         cancel all moves, or the one with this number, as far as that is still possible\n"
 	  "  --weight N              of a shard that is added: 200 gets twice as much data as 100, the usual weight\n"

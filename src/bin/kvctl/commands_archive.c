@@ -157,10 +157,8 @@ after_round(Archiving *g, int code)
 	}
 	if (!gap)
 		return backup_fail(g->ctl, g->repo.root, code);
-	ctl_warn(
-		g->ctl,
-		"the server no longer has the log that comes next: the archive has a gap, and goes on behind a new "
-		"backup");
+	ctl_warn(g->ctl, "the server no longer has the log that comes next: the archive has a gap, and continues "
+					 "after a new backup");
 	archive_close(&g->archive);
 	g->open = false;
 	return open_archive(g, true);

@@ -104,7 +104,7 @@ make_room(Restoring *r)
 	if (code == KV_OK)
 		return status_fail(
 			ST_USAGE,
-			"the server has keys that begin with \"%.*s\". Restore beside them (--as PREFIX), or "
+			"the server has keys that begin with \"%.*s\". Restore under another prefix (--as PREFIX), or "
 			"delete them first (--replace)",
 			(int) r->as.len, (const char *) r->as.data);
 	return code == KV_NOT_FOUND ? KV_OK : code;
@@ -151,7 +151,7 @@ restore_from(Restoring *r, const RestoreWish *w)
 	scratch_resume_signals();
 	if (code != EXIT_DONE || r->keys > 0)
 		return code;
-	(void) status_fail(ST_NOT_FOUND, "the backup has no key that begins so: nothing was changed");
+	(void) status_fail(ST_NOT_FOUND, "the backup has no key with this prefix: nothing was changed");
 	return ctl_fail(r->ctl, KV_NOT_FOUND);
 }
 

@@ -23,14 +23,13 @@ static const struct {
 	{ "rebalance", KV_SHARD_REBALANCE, 0, 0, true, "nothing" },
 	{ "move", KV_SHARD_MOVE, 2, 3, true,
 	  "the NAME of the shard that gets them and slots, like 0-99; where keys are ordered, the first key and "
-	  "the one "
-	  "behind the last" },
+	  "the one after the last" },
 	{ "pause", KV_SHARD_PAUSE, 0, 0, false, "nothing" },
 	{ "resume", KV_SHARD_RESUME, 0, 0, false, "nothing" },
 	{ "cancel", KV_SHARD_CANCEL, 0, 2, false,
 	  "nothing, the number of a move, or what moves: slots, like 0-99; where keys are ordered, the first key "
 	  "and "
-	  "the one behind the last" },
+	  "the one after the last" },
 };
 #define ACTIONS ((int) (sizeof actions / sizeof *actions))
 
@@ -190,7 +189,7 @@ show_notes(Ctl *ctl, kv_client *client, const kv_shard_map *map, const Table *se
 			fprintf(f, "\n%s has no data left: kvctl shard remove %s removes it\n", name, name);
 	}
 	if (strcmp(cell(set, "paused"), "1") == 0)
-		fprintf(f, "\nmoves are paused: kvctl shard resume lets them go on\n");
+		fprintf(f, "\nmoves are paused: kvctl shard resume continues them\n");
 	if (*moves->next != '\0') {
 		fputc('\n', f);
 		show_moves(ctl, client, map, moves);
@@ -317,9 +316,9 @@ change(Ctl *ctl, int action, const Args *a, bool dry_run)
 	if (client == NULL)
 		return code;
 	if (action == KV_SHARD_MOVE && a->n == 3 && lacks_end(client))
-		return ctl_usage(ctl,
-						 "keys are in order here, without slots: name the first key and the one behind the "
-						 "last (\"\": all that follow)");
+		return ctl_usage(
+			ctl, "keys are in order here, without slots: name the first key and the one after the last "
+				 "(\"\": all that follow)");
 	code = confirm_empty(ctl, action, a);
 	if (code != EXIT_DONE)
 		return code;

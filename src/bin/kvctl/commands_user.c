@@ -123,7 +123,7 @@ confirm_grant(Ctl *ctl, kv_bytes grant)
 		return EXIT_DONE;
 	return confirm_doubt(
 		ctl,
-		"the star in \"%.80s\" is no pattern: it matches only a star in a key. A prefix needs "
+		"the star in \"%.80s\" is not a wildcard: it matches only a star in a key. A prefix needs "
 		"none: write \"%.*s%.8s\"",
 		text, (int) (star - text < 80 ? star - text : 80), text, rights);
 }
@@ -195,12 +195,12 @@ type_password(char out[PASSWORD_MAX + 2])
 {
 	char again[PASSWORD_MAX + 2] = "";
 	bool typed = login_ask_secret("New password: ", out, PASSWORD_MAX + 2) &&
-				 login_ask_secret("The same again: ", again, sizeof again);
+				 login_ask_secret("Repeat it: ", again, sizeof again);
 	bool same = typed && strcmp(out, again) == 0;
 
 	secret_wipe(again, sizeof again);
 	return same ? ST_OK
-				: status_fail(ST_USAGE, typed ? "these are two passwords: nothing has changed"
+				: status_fail(ST_USAGE, typed ? "the passwords differ: nothing has changed"
 											  : "no password was typed, or one that is too long");
 }
 
@@ -269,7 +269,7 @@ take_salt(const char *shown, uint32_t *rounds, uint8_t salt[SCRAM_SALT])
 	const char *at = shown != NULL ? strstr(shown, "\tsalt\t") : NULL, *hex;
 
 	if (at == NULL)
-		return status_fail(ST_USAGE, "the user has no password beside which another one could be");
+		return status_fail(ST_USAGE, "the user has no password yet, so a second one cannot be added");
 	*rounds = (uint32_t) strtoul(at + 6, NULL, 10);
 	hex = strchr(at, ',');
 	for (int i = 0; i < SCRAM_SALT; i++) {
@@ -466,7 +466,7 @@ change_user(Ctl *ctl, kv_client *client, UserAction action, const Args *a)
 	if (code == KV_OK)
 		code = (int) gather(&c, action, a, shown.data, password);
 	if (code == KV_OK && c.n == 0 && action != DEL)
-		code = (int) status_fail(ST_USAGE, "nothing to change was named");
+		code = (int) status_fail(ST_USAGE, "no change was given");
 	if (code == KV_OK)
 		code = kv_user(client,
 					   action == ADD   ? KV_USER_ADD

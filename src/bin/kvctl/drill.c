@@ -46,7 +46,7 @@ ask_server(Ctl *ctl, kv_client *client, Contents *c)
 	kv_value_free(&text);
 	if (code == KV_OK && c->at == 0)
 		code = status_fail(ST_USAGE,
-						   "the server does not tell the hash of its contents: it is an older release");
+						   "the server does not report the hash of its contents: it is an older release");
 	return code == KV_OK ? EXIT_DONE : ctl_fail(ctl, code);
 }
 

@@ -185,7 +185,7 @@ shell_meta_help(FILE *f)
 	fputs("shell:\n", f);
 	for (size_t i = 0; i < sizeof table / sizeof table[0]; i++)
 		fprintf(f, "  %-10s %-10s %s\n", table[i].name, table[i].arguments, table[i].help);
-	fputs("Write a word with blanks or special bytes in quotes: \"a b\" and \"\\x00\\n\" (with C escapes), or\n"
+	fputs("Write a word with spaces or special bytes in quotes: \"a b\" and \"\\x00\\n\" (with C escapes), or\n"
 		"'C:\\as\\it\\is' (without). # begins a comment.\n", f);
 }
 

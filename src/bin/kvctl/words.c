@@ -44,7 +44,7 @@ static const char escape_doubt[] =
 static const char quote_doubt[] =
 	"quotes within a word would be left out; write '...' around all of it to keep them";
 static const char end_doubt[] =
-	"no ; ends a line here; leave it out, or write '...' to keep it in the word";
+	"a line does not end with ; here; leave it out, or write '...' to keep it in the word";
 
 /* Text outside of quotes. */
 static Status

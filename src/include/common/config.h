@@ -49,23 +49,23 @@ typedef enum ConfigSource {
 #define CONFIG_LIST(X) \
 	X(STRING, listen_addresses, "127.0.0.1", 0, 255, "", RESTART, "Addresses to listen on for clients, separated by commas; * means all.") \
 	X(INT, port, 7400, 0, 65535, "", RESTART, "TCP port for clients; with 0 the system chooses one.") \
-	X(SET, protocols, "http,redis", 0, 0, "http,redis", RELOAD, "What clients may speak on the port beside the protocol of kvctl, the client library and other nodes; empty: nothing else.") \
+	X(SET, protocols, "http,redis", 0, 0, "http,redis", RELOAD, "Protocols that the port accepts besides the binary one of kvctl, the client library and other nodes; empty: no others.") \
 	X(INT, http_port, 0, 0, 65535, "", RESTART, "Another TCP port on which clients speak HTTP and nothing else; 0: none.") \
 	X(STRING, http_hosts, "", 0, 255, "", RELOAD, "More names by which HTTP clients may call this node, such as that of a proxy: NAME or NAME:PORT, separated by commas.") \
 	X(ENUM, http_query_plus, "plus", 0, 0, "plus,space", RELOAD, "What a + in the query of an HTTP request stands for: plus is the character itself, space is what HTML forms and most libraries mean.") \
 	X(INT, redis_port, 0, 0, 65535, "", RESTART, "Another TCP port on which clients speak the Redis protocol and nothing else; 0: none.") \
-	X(ENUM, tls, "off", 0, 0, "off,on,require", RELOAD, "Encrypted connections of clients: on takes them on the same ports as plain ones, require takes plain ones from this machine only.") \
-	X(STRING, tls_cert_file, "", 0, 255, "", RELOAD, "Certificate that clients see, with its chain behind it, as PEM; relative to the data directory. A new file is noticed.") \
+	X(ENUM, tls, "off", 0, 0, "off,on,require", RELOAD, "Encrypted connections of clients: on accepts them on the same ports as plain ones, require accepts plain ones from this machine only.") \
+	X(STRING, tls_cert_file, "", 0, 255, "", RELOAD, "Certificate that clients see, followed by its chain, as PEM; relative to the data directory. A new file is loaded automatically.") \
 	X(STRING, tls_key_file, "", 0, 255, "", RELOAD, "Key of that certificate, which only kvd's user may read.") \
 	X(STRING, tls_ca_file, "", 0, 255, "", RELOAD, "Certificates of the CAs that sign those of users who log in by certificate, as PEM; empty: nobody does.") \
-	X(ENUM, tls_min_version, "1.3", 0, 0, "1.2,1.3", RELOAD, "Oldest version of TLS that clients may speak.") \
+	X(ENUM, tls_min_version, "1.3", 0, 0, "1.2,1.3", RELOAD, "Oldest version of TLS that clients may use.") \
 	X(INT, max_connections, 1024, 1, 65536, "", RESTART, "Largest number of client connections; reserved_connections come on top.") \
 	X(INT, reserved_connections, 3, 0, 64, "", RESTART, "Additional connections for administration; kvctl uses them when all others are taken.") \
 	X(INT, spare_backends, 8, 0, 1024, "", RELOAD, "Processes that wait for new clients, so that connecting is fast; 0: each client gets a new process.") \
 	X(SIZE, wal_buffers, 72 * MB, 66 * MB, 16384 * MB, "", RESTART, "Shared memory for new log records on their way to disk; must hold four of the largest records.") \
 	X(SIZE_POW2, wal_segment_size, 16 * MB, 1 * MB, 1024 * MB, "", RESTART, "Size of a log file; fixed when the data directory is made.") \
 	X(SIZE, wal_keep, 64 * MB, 0, 1024 * 1024 * MB, "", RELOAD, "Amount of old log to keep, although tables hold its data, for followers and for kv_waldump.") \
-	X(BOOL, wal_direct, 1, 0, 1, "", RESTART, "Write the log past the system's page cache, where the file system can (O_DIRECT).") \
+	X(BOOL, wal_direct, 1, 0, 1, "", RESTART, "Write the log without the system's page cache, where the file system can (O_DIRECT).") \
 	X(INT, wal_spare_segments, 3, 1, 64, "", RELOAD, "Empty log files to prepare in advance, so that no write waits for one.") \
 	X(SIZE, memtable_size, 64 * MB, 32 * MB, 65536 * MB, "", RESTART, "Amount of new data to keep in memory before the server writes it to a table.") \
 	X(INT, memtable_count, 3, 2, 16, "", RESTART, "Number of memtables: one takes new writes, the others wait to be written to tables.") \
@@ -76,41 +76,41 @@ typedef enum ConfigSource {
 	X(SIZE, blob_threshold, 1024, 0, 16 * MB, "", RELOAD, "Values of at least this size are stored in files of their own, apart from the keys; 0: none are.") \
 	X(ENUM, compression, "none", 0, 0, "none,lz4,zstd", RESTART, "Compression of tables below level 0; existing tables stay as they are until a compaction rewrites them.") \
 	X(INT, l0_trigger, 4, 2, 64, "", RELOAD, "Number of tables in level 0 that starts a compaction.") \
-	X(INT, l0_slowdown, 12, 4, 256, "", RELOAD, "Number of tables in level 0 from which on the server slows writes down.") \
+	X(INT, l0_slowdown, 12, 4, 256, "", RELOAD, "Number of tables in level 0 at which the server slows writes down.") \
 	X(INT, level_ratio, 10, 2, 100, "", RELOAD, "How many times larger each level is than the one above.") \
 	X(TIME_MS, snapshot_retention, 60000, 0, 86400000, "", RELOAD, "How long the server keeps old versions, so that long scans can continue.") \
 	X(SIZE, max_value_size, 16 * MB, 1, 16 * MB, "", RELOAD, "Largest value that the server accepts; the protocol allows up to 16MB.") \
 	X(TIME_MS, idle_timeout, 0, 0, 86400000, "", RELOAD, "Close a connection whose client has sent nothing for this long; 0: never.") \
-	X(TIME_MS, http_idle_timeout, 60000, 0, 86400000, "", RELOAD, "The same for HTTP clients, which often keep connections that they no longer need.") \
+	X(TIME_MS, http_idle_timeout, 60000, 0, 86400000, "", RELOAD, "The idle timeout for HTTP clients, which often keep connections that they no longer need.") \
 	X(TIME_MS, client_timeout, 30000, 100, 3600000, "", RELOAD, "Close a connection when its client stops in the middle of a request or does not read its answers.") \
 	X(TIME_MS, login_timeout, 10000, 1000, 600000, "", RELOAD, "Close a connection that has to log in and has not done so after this time.") \
 	X(SIZE, disk_reserve, 384 * MB, 0, 1024 * 1024 * 1024 * MB, "", RELOAD, "Refuse writes while the file system has less free space than this; deletes still work.") \
 	X(ENUM, log_level, "log", 0, 0, "debug,info,log,warning,error", RELOAD, "Lowest level of messages to log.") \
 	X(ENUM, log_format, "text", 0, 0, "text,json", RELOAD, "Format of log messages.") \
 	X(STRING, audit_log, "", 0, 255, "", RELOAD, "File for lines of JSON about logins, refusals and changes of users, settings and nodes, relative to the data directory; empty: none.") \
-	X(TEXT, audit_keys, "", 0, 1023, "", RELOAD, "Prefixes of keys, separated by blanks: whoever reads or writes such keys gets a line in audit_log, too; * means all keys.") \
+	X(TEXT, audit_keys, "", 0, 1023, "", RELOAD, "Prefixes of keys, separated by spaces: each read or write of such a key adds a line to audit_log; * means all keys.") \
 	X(STRING, log_file, "", 0, 255, "", RESTART, "Log file, relative to the data directory; empty means standard error.") \
 	X(STRING, node_name, "node1", 1, 63, "", RESTART, "Name of this node in its cluster.") \
 	X(INT, peer_port, 0, 0, 65535, "", RESTART, "TCP port for the other nodes of a cluster; 0: this node runs alone.") \
 	X(STRING, peer_listen_addresses, "127.0.0.1", 0, 255, "", RESTART, "Addresses to listen on for other nodes, separated by commas; * means all.") \
-	X(STRING, advertise_address, "", 0, 127, "", RESTART, "Address for clients that other nodes name for this one: host or host:port; empty: the first of listen_addresses, and port.") \
+	X(STRING, advertise_address, "", 0, 127, "", RESTART, "Address of this node that is given to clients: host or host:port; empty: the first of listen_addresses, and port.") \
 	X(STRING, peer_advertise_address, "", 0, 127, "", RESTART, "Address where other nodes reach this one: host or host:port; empty: the first of peer_listen_addresses, and peer_port.") \
 	X(STRING, peer_secret_file, "", 0, 255, "", RELOAD, "File with the secret that the nodes of a cluster share, made by kvd --make-secret; relative to the data directory; empty: none.") \
-	X(ENUM, peer_auth, "auto", 0, 0, "auto,prefer,require", RELOAD, "Which nodes this one talks to: require means those that prove to know the secret, prefer also others, auto is require if there is a secret.") \
-	X(ENUM, peer_tls, "auto", 0, 0, "auto,off,prefer,require,certificate", RELOAD, "Encryption between nodes, by the secret that they share: require takes nothing else, prefer also plain connections; auto is like peer_auth; certificate asks for certificates, too.") \
+	X(ENUM, peer_auth, "auto", 0, 0, "auto,prefer,require", RELOAD, "Which nodes this one talks to: require means only those that prove that they know the secret, prefer allows others too, auto is require if there is a secret.") \
+	X(ENUM, peer_tls, "auto", 0, 0, "auto,off,prefer,require,certificate", RELOAD, "Encryption between nodes, by the secret that they share: require accepts nothing else, prefer allows plain connections too; auto is like peer_auth; certificate asks for certificates, too.") \
 	X(STRING, peer_ca_file, "", 0, 255, "", RELOAD, "Certificates of the CAs that sign those of nodes, as PEM; a node shows tls_cert_file to others. Relative to the data directory; empty: nodes use no certificates.") \
 	X(STRING, cluster_members, "", 0, 255, "", RESTART, "First members of a cluster: name@host:peer_port of each, separated by commas. New nodes form the cluster; later it only helps them find each other.") \
-	X(TEXT, shards, "", 0, 2047, "", RESTART, "All shards that share one set of keys: name=host:port,host:port of each, separated by blanks. Only read when the data directory is made.") \
+	X(TEXT, shards, "", 0, 2047, "", RESTART, "All shards that share one set of keys: name=host:port,host:port of each, separated by spaces. Only read when the data directory is made.") \
 	X(STRING, shard, "", 0, 32, "", RESTART, "Which of the shards this node belongs to. Only read when the data directory is made.") \
 	X(TEXT, shard_addresses, "", 0, 2047, "", RESTART, "New addresses of shards that cannot find each other any more, written like shards. Each value counts once, at the first start with it.") \
 	X(ENUM, placement, "auto", 0, 0, "auto,ordered,hashed", RESTART, "How keys are divided among shards: auto is hashed where shards names any. Only read when the data directory is made.") \
-	X(BOOL, rebalance, 0, 0, 1, "", RELOAD, "Move data between shards by itself when one has more than its share. Counts on the leader of the shards' home.") \
-	X(ENUM, first_auth, "open", 0, 0, "open,local,required", RESTART, "Who has to log in to a new cluster: nobody, who comes from another machine, or everybody. Only read when the data directory is made; later kvctl auth changes it.") \
+	X(BOOL, rebalance, 0, 0, 1, "", RELOAD, "Move data between shards automatically when one has more than its share. The value on the leader of the coordinator shard counts.") \
+	X(ENUM, first_auth, "open", 0, 0, "open,local,required", RESTART, "Who has to log in to a new cluster: nobody, clients on other machines, or everybody. Only read when the data directory is made; later kvctl auth changes it.") \
 	X(STRING, first_user, "", 0, 63, "", RESTART, "An administrator of a new cluster. Only read when the data directory is made.") \
 	X(STRING, first_password_file, "", 0, 255, "", RESTART, "File with the password of first_user in its first line.") \
 	X(TIME_MS, election_timeout, 1000, 50, 60000, "", RESTART, "How long followers wait for a leader before they elect another one; the value of the node that founds the cluster counts.") \
 	X(BOOL, lease_reads, 1, 0, 1, "", RELOAD, "Let the leader answer reads without asking the other nodes, while its lease lasts.") \
-	X(ENUM, follower_requests, "auto", 0, 0, "redirect,forward,auto", RELOAD, "What a follower does with requests that need the leader: redirect tells the client its address, forward passes them on, auto does the latter only for Redis clients, who take no address.") \
+	X(ENUM, follower_requests, "auto", 0, 0, "redirect,forward,auto", RELOAD, "What a follower does with requests that need the leader: redirect tells the client its address, forward sends them to the leader, auto forwards only for Redis clients, which cannot follow a redirect.") \
 	X(STRING, sentinel_master_name, "mymaster", 1, 127, "", RELOAD, "Name of the cluster for clients of Redis Sentinel, in SENTINEL MASTERS and in messages; the same on all nodes.") \
 	X(SIZE, replication_window, 32 * MB, 18 * MB, 1024 * MB, "", RELOAD, "Largest amount of log sent to a follower that it has not acknowledged yet; must hold the largest record.") \
 	X(SIZE, wal_keep_max, 1024 * MB, 0, 1024 * 1024 * MB, "", RELOAD, "Largest amount of log to keep for a follower that is behind; one that is further behind gets tables instead.") \

@@ -95,7 +95,7 @@ encrypt_settle(Encryption *e)
 		return files ? status_fail(ST_USAGE, "sslmode=disable uses no certificates: leave the others out")
 					 : ST_OK;
 	if (e->mode == SSLMODE_REQUIRE && e->root[0] != '\0')
-		return status_fail(ST_USAGE, "sslmode=require does not look at the server's certificate: use "
+		return status_fail(ST_USAGE, "sslmode=require does not check the server's certificate: use "
 									 "sslmode=verify-full with sslrootcert");
 	if (e->root[0] == '\0' && e->mode == SSLMODE_VERIFY_FULL)
 		memcpy(e->root, TLS_SYSTEM_CA, sizeof TLS_SYSTEM_CA);

@@ -98,10 +98,11 @@ place_ordered(const ShardMap *m, const PlacedOp *op, size_t first, uint64_t numb
 
 	if (r[at].shard == r[first].shard && (!op->range || has_to_the_end(m, at, op)))
 		return ST_OK;
-	return status_fail(ST_CROSS_SHARD,
-					   "operation %llu is about keys of another shard: only what one shard has can happen at "
-					   "once; nothing was done",
-					   (unsigned long long) number);
+	return status_fail(
+		ST_CROSS_SHARD,
+		"operation %llu is about keys of another shard: an atomic operation must stay within one "
+		"shard; nothing was done",
+		(unsigned long long) number);
 }
 
 static Status

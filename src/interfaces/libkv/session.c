@@ -120,6 +120,6 @@ session_verdict(Status st, bool doubt, ProtoCommand command)
 	if (!doubt || outcome_with_doubt(st) != ST_OUTCOME_UNKNOWN)
 		return st;
 	snprintf(why, sizeof why, "%s", status_detail());
-	return status_fail(ST_OUTCOME_UNKNOWN, "the %s was sent, but the server did not tell its outcome in time: %s",
+	return status_fail(ST_OUTCOME_UNKNOWN, "the %s was sent, but the server did not report its outcome in time: %s",
 		proto_command_name(command), why);
 }

@@ -241,7 +241,7 @@ login_parse(const char *text, size_t len, Login *l)
 	Status st;
 
 	if (user_len == 0 || user_len >= sizeof user || password_len >= sizeof password)
-		return status_fail(ST_USAGE, "what stands before the @ of a URI is USER or USER:PASSWORD");
+		return status_fail(ST_USAGE, "the part before the @ of a URI must be USER or USER:PASSWORD");
 	KV_TRY(percent_decode(text, user_len, user));
 	st = password_len > 0 ? percent_decode(colon + 1, password_len, password) : ST_OK;
 	st = st == ST_OK ? login_set(l, user, password)

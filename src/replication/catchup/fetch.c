@@ -136,7 +136,7 @@ fetch_stands(const FetchJob *job)
 Status
 fetch_not_ordered(void)
 {
-	return status_fail(ST_BUSY, "the consensus worker gave another order");
+	return status_fail(ST_BUSY, "the consensus worker asked for something else");
 }
 
 void
@@ -181,8 +181,8 @@ after_failure(const FetchJob *job, Status st)
 	if (!may_pass(st))
 		return st;
 	if (complained_ns == 0 || now - complained_ns >= COMPLAIN_NS) {
-		elog(LOG_LEVEL_WARNING, "cannot fetch %s from %s, trying again: %s", job->order.snapshot ? "tables" : "log",
-			 job->order.address, status_detail());
+		elog(LOG_LEVEL_WARNING, "cannot fetch %s from %s, trying again: %s",
+			 job->order.snapshot ? "tables" : "log", job->order.address, status_detail());
 		complained_ns = now;
 	}
 	return ST_OK;
@@ -195,7 +195,8 @@ do_log(FetchJob *job, FetchClient *c, bool *done)
 
 	if (st == ST_NOT_FOUND) {
 		/* Retired since the leader looked: go on with tables. */
-		elog(LOG_LEVEL_LOG, "%s no longer has the log that this node needs: fetching its tables", job->order.address);
+		elog(LOG_LEVEL_LOG, "%s no longer has the log that this node needs: fetching its tables",
+			 job->order.address);
 		job->order.snapshot = true;
 		return fetch_snapshot(job, c);
 	}
@@ -250,7 +251,8 @@ sweep(void)
 		return;
 	swept_ns = now;
 	if (snapshot_sweep() != ST_OK)
-		elog(LOG_LEVEL_WARNING, "cannot remove snapshots without readers, trying again later: %s", status_detail());
+		elog(LOG_LEVEL_WARNING, "cannot remove snapshots without readers, trying again later: %s",
+			 status_detail());
 }
 
 Status

@@ -227,7 +227,7 @@ check_text(const CheckVerdict *v, const CheckRound *r, char *out, size_t size)
 				 lsn);
 		break;
 	case CHECK_UNKNOWN:
-		snprintf(out, size, "too few nodes could tell what they held as of %llu (%d of %d answered)", lsn,
+		snprintf(out, size, "too few nodes could report their contents as of %llu (%d of %d answered)", lsn,
 				 v->answered, v->asked);
 		break;
 	}

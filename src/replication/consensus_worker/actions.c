@@ -174,7 +174,8 @@ publish_role(void)
 		cons.elections++;
 	if (r->role == RAFT_LEADER && before != RAFT_LEADER) {
 		cons.terms_led++;
-		elog(LOG_LEVEL_LOG, "leader in term %" PRIu64 " of %d nodes", r->vote.term, cons.current.members.n);
+		elog(LOG_LEVEL_LOG, "this node is the leader (term %" PRIu64 ", cluster of %d)", r->vote.term,
+			 cons.current.members.n);
 	} else if (r->leader != 0 && r->leader != leader && r->leader != r->self) {
 		const Member *m = membership_find(&cons.current.members, r->leader);
 

@@ -148,8 +148,9 @@ say_where_we_are(void)
 			 "kvctl cluster add");
 	if (was != NULL && strcmp(was->name, config.node_name) != 0)
 		elog(LOG_LEVEL_WARNING,
-			 "node_name is \"%s\", but this node has been called %s since its directory was made, "
-			 "and stays so: the setting has no effect",
+			 "node_name is \"%s\", but this node has been called %s since its directory was made, and keeps "
+			 "that name: "
+			 "the setting has no effect",
 			 config.node_name, was->name);
 	if (was == NULL || was->peer_address[0] == '\0' || cons.current.members.n == 1 || address_is_guess() ||
 		moves_self(&self) != ST_OK)

@@ -73,7 +73,7 @@ map_take_announcement(Slice map, int timeout_ms)
 	if (st == ST_OK)
 		st = map_load(&own, &version);
 	if (st == ST_CORRUPT || st == ST_NOT_FOUND || (st == ST_OK && !is_from_home(&own, &news)))
-		st = status_fail(ST_BAD_REQUEST, "this is not a map from the home of this shard");
+		st = status_fail(ST_BAD_REQUEST, "this map does not come from this shard's coordinator");
 	if (st == ST_OK && news.map.version > own.map.version)
 		st = map_store(generation, &news, version, timeout_ms);
 	home_free(&own);

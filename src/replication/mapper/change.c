@@ -175,7 +175,7 @@ take_slots(Slice text, Cut *start, Cut *end)
 	if (!integer_parse(first, &from) || !integer_parse(last, &to) || from < 0 || to < from ||
 		to >= SHARD_SLOTS)
 		return status_fail(ST_BAD_REQUEST,
-						   "\"%.*s\" is no slot, and no range of slots like 0-99; the last one is %d",
+						   "\"%.*s\" is not a slot or a range of slots like 0-99; the last one is %d",
 						   (int) text.len, (const char *) text.data, SHARD_SLOTS - 1);
 	*start = shard_cut_of_slot((uint32_t) from);
 	*end = shard_cut_of_slot((uint32_t) to + 1);
@@ -369,7 +369,8 @@ say_until_when(Slice nodes, Buf *text)
 	if (sessions_left(nodes, &open, &left_ms) != ST_OK || open == 0)
 		return ST_OK;
 	return buf_printf(
-		text, ". But wait %llu min with that: %llu %s may ask them until then whether a write was done",
+		text,
+		". But wait %llu min before you stop them: %llu %s may ask them until then whether a write was done",
 		(unsigned long long) left_ms / 60000 + 1, (unsigned long long) open,
 		open == 1 ? "client" : "clients");
 }
@@ -384,7 +385,7 @@ say_removed(const Home *h, const Home *before, const MapRequest *q, Buf *text)
 
 	if (home_find(h, q->name) == NULL) {
 		KV_TRY(buf_printf(
-			text, "%.*s is no shard any more: its nodes can be stopped%s", (int) q->name.len,
+			text, "%.*s is no longer a shard: its nodes can be stopped%s", (int) q->name.len,
 			(const char *) q->name.data,
 			q->dry_run || all_know(h) ? "" : " once all other shards are up, which have to hear of it"));
 		return was != NULL ? say_until_when(was->addresses, text) : ST_OK;
@@ -420,12 +421,12 @@ say_changed(const Home *h, const Home *before, const MapRequest *q, size_t moves
 	case PROTO_MAP_REMOVE:
 		return say_removed(h, before, q, text);
 	case PROTO_MAP_MOVE:
-		return buf_printf(text, "%.*s gets the range when it is its turn", (int) q->name.len,
+		return buf_printf(text, "%.*s gets the range after the moves that are ahead of it", (int) q->name.len,
 						  (const char *) q->name.data);
 	case PROTO_MAP_PAUSE:
 		return buf_printf(text, "moves are paused (%zu unfinished)", moves);
 	case PROTO_MAP_RESUME:
-		return buf_printf(text, "moves go on (%zu unfinished)", moves);
+		return buf_printf(text, "moves are resumed (%zu unfinished)", moves);
 	default:
 		if (q->name.len > 0 || q->what.len > 0 || q->more.len > 0)
 			return buf_printf(text, "cancelled. What had begun ends as soon as it can; %zu moves are left",

@@ -200,7 +200,7 @@ map_join(Slice request, int timeout_ms, Buf *addresses)
 	Status st;
 
 	if (request.len < HEAD || request.data[0] > 1 || request.data[1] != 0)
-		return status_fail(ST_BAD_REQUEST, "a request to join begins with a flag and the shard's id");
+		return status_fail(ST_BAD_REQUEST, "a request to join must begin with a flag and the shard's id");
 	id = get_u16(request.data + 2);
 	st = home_decode(&h, slice_of(request.data + HEAD, request.len - HEAD));
 	s = st == ST_OK ? shard_map_shard(&h.map, id) : NULL;

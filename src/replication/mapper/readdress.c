@@ -21,7 +21,7 @@ static Status
 parse(Buf *bytes, ShardMap *list)
 {
 	if (shard_list_map(config.shard_addresses, PLACEMENT_HASHED, bytes) != ST_OK)
-		return status_prefix(ST_BAD_SETTING, "shard_addresses is written like shards");
+		return status_prefix(ST_BAD_SETTING, "shard_addresses must be written like shards");
 	return shard_map_decode(list, slice_buf(bytes));
 }
 

@@ -78,7 +78,7 @@ ask_from(ShardLink *l, Slice first, int command, Slice request, Slice *answer)
 	Status st = ST_NOT_LEADER;
 
 	if (first.len > MEMBERSHIP_ADDRESS_MAX)
-		return status_fail(ST_CANNOT_CONNECT, "\"%.*s\" is no address", (int) first.len,
+		return status_fail(ST_CANNOT_CONNECT, "\"%.*s\" is not an address", (int) first.len,
 						   (const char *) first.data);
 	memcpy(address, first.data, first.len);
 	address[first.len] = '\0';

@@ -110,11 +110,11 @@ map_users(Slice known, bool proved, Buf *out)
 Status
 map_may_have_users(void)
 {
-	return secret_known() ? ST_OK
-						  : status_fail(ST_BAD_REQUEST,
-										"shards tell each other of users only if their nodes know the same "
-										"secret: give all of them a peer_secret_file first "
-										"(doc/security.md)");
+	return secret_known()
+			   ? ST_OK
+			   : status_fail(ST_BAD_REQUEST, "shards share users only if their nodes know the same "
+											 "secret: give all of them a peer_secret_file first "
+											 "(doc/security.md)");
 }
 
 /* ---- taking over */
@@ -279,8 +279,9 @@ users_copy(ShardLink *l, Slice home, uint32_t generation, int timeout_ms, bool *
 	if (st == ST_OK)
 		st = ask_users(l, home, slice_buf(&own), &answer);
 	if (st == ST_OK && !is_sound(answer))
-		st = status_fail(ST_CLOSED,
-						 "the home's list of users is not understood here: is this an older release?");
+		st = status_fail(
+			ST_CLOSED,
+			"the coordinator shard's list of users is not understood here: is this an older release?");
 	*same = st == ST_OK && (answer.len == 0 || is_settled(answer));
 	if (*same && answer.len > 0)
 		st = take_over(&c, slice_buf(&own), answer);

@@ -78,7 +78,7 @@ complain(MoveTrouble trouble, const char *detail)
 	if (job.complained_ns != 0 && now - job.complained_ns < COMPLAIN_NS)
 		return;
 	job.complained_ns = now;
-	elog(LOG_LEVEL_WARNING, "move %llu of a range from shard %u does not get on: %s%s%s",
+	elog(LOG_LEVEL_WARNING, "move %llu of a range from shard %u makes no progress: %s%s%s",
 		 (unsigned long long) job.mover.step.move, (unsigned) job.mover.source, move_trouble_text(trouble),
 		 detail[0] != '\0' ? ": " : "", detail);
 }
@@ -140,7 +140,7 @@ begin(uint32_t generation)
 		job.told_move = r->move;
 		job.began_ns = clock_mono_ns();
 		job.bytes = job.frozen_ns = job.waited_ms = 0;
-		elog(LOG_LEVEL_LOG, "move %llu: a range of shard %u comes here", (unsigned long long) r->move,
+		elog(LOG_LEVEL_LOG, "move %llu: receiving a range from shard %u", (unsigned long long) r->move,
 			 (unsigned) r->other);
 	}
 	return true;
@@ -201,7 +201,7 @@ log_step(void)
 	look_here(s, position, &told);
 	if (s->kind == STEP_COMING && told.view.state == RANGE_COMING) {
 		if (told.view.attempt != position)
-			return status_fail(ST_NOT_LEADER, "another node has taken the move on");
+			return status_fail(ST_NOT_LEADER, "another node has taken over the move");
 		KV_TRY(kvstore_shard_progress(s->move, &job.copy));
 		told.progress = (MoverProgress){ job.copy.move, job.copy.since };
 	}

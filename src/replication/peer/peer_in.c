@@ -297,7 +297,7 @@ greet(PeerIn *in)
 	net_peer_name(in->conn.fd, from, sizeof from);
 	if (st == ST_OK && conn_is_plain(&in->conn) && tls_nodes() == TLS_NODES_REQUIRE)
 		st = status_fail(ST_BUSY,
-						 "node %s takes only encrypted connections, and node %s does not encrypt: compare "
+						 "node %s accepts only encrypted connections, and node %s does not encrypt: compare "
 						 "their peer_secret_file and peer_tls",
 						 peer_self.name, h.name);
 	if (st == ST_OK)

@@ -67,7 +67,7 @@ leave_recovery(Step *s)
 		return;
 	r->vote.recovering = false;
 	s->out->persist = true;
-	s->out->note = "the log is whole again: this node votes and counts";
+	s->out->note = "the log is complete again: this node votes, and counts for majorities";
 }
 
 void

@@ -85,7 +85,7 @@ raft_on_fetched(Step *s, const RaftAppend *a)
 		a->head.end <= a->head.pos)
 		return;
 	if (a->head.pos > r->end || raft_conflict(r, a) != UINT64_MAX) {
-		s->out->note = "fetched log does not fit to ours: ignored";
+		s->out->note = "fetched log does not match this node's: ignored";
 		return;
 	}
 	if (a->head.end > r->end)

@@ -97,7 +97,7 @@ raft_transfer_go_on(Step *s)
 	if (s->now >= r->transfer_until_us) {
 		r->transferring = false;
 		s->out->open_gate = true;
-		s->out->note = "leadership was not taken over: goes on leading";
+		s->out->note = "leadership was not taken over: this node still leads";
 		return;
 	}
 	if (!raft_timeout_now_due(r) || (r->timeout_us != 0 && s->now < r->timeout_us + r->timing.heartbeat_us))

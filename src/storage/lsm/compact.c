@@ -400,7 +400,7 @@ check_room(const Pick *p, const LsmCompactOptions *opt)
 	if (!p->any || p->trivial || opt->room == 0)
 		return ST_OK;
 	if (bytes > opt->room)
-		return status_fail(ST_NO_SPACE, "merging %llu MB needs as much free space, but only %llu MB may be used",
+		return status_fail(ST_NO_SPACE, "compacting %llu MB needs as much free space, but only %llu MB may be used",
 		                   (unsigned long long) (bytes / MB), (unsigned long long) (opt->room / MB));
 	return check_values_room(p, opt);
 }

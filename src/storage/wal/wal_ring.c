@@ -306,7 +306,7 @@ reserve(int slot, uint32_t generation, WalKind kind, uint64_t size, Lsn *start)
 		Lsn pos = wal_word_pos(w);
 
 		if (wal_word_generation(w) != generation) {
-			s = status_fail(ST_NOT_LEADER, "the log's gate is closed or belongs to another term");
+			s = status_fail(ST_NOT_LEADER, "the log is closed to new writes, or is in another term");
 			break;
 		}
 		if (pos + size > WAL_LSN_MAX) {
@@ -322,7 +322,7 @@ reserve(int slot, uint32_t generation, WalKind kind, uint64_t size, Lsn *start)
 			break;
 		}
 		if (kind == WAL_WRITE && wal_fence.word != NULL && atomic_load(wal_fence.word) != wal_fence.value) {
-			s = status_fail(ST_WRONG_SHARD, "what this shard has, or who may write, is changing");
+			s = status_fail(ST_WRONG_SHARD, "this shard's ranges or the write permissions are changing");
 			break;
 		}
 		atomic_store(&wal_sh->insert_from[slot], w);
@@ -418,7 +418,7 @@ wal_insert(uint32_t generation, WalKind kind, uint32_t count, uint64_t log_time,
 
 	KV_ASSERT(kind == WAL_WRITE || ((kind == WAL_CONFIG || kind == WAL_TIME || kind == WAL_HASH) && count == 0));
 	if (!wal_generation_open(generation))
-		return status_fail(ST_NOT_LEADER, "the log's gate is closed");
+		return status_fail(ST_NOT_LEADER, "the log is closed to new writes");
 	for (int i = 0; i < nparts; i++)
 		body += parts[i].len;
 	if (body > wal_sh->record_max || wal_record_size((size_t) body) > wal_sh->record_max)

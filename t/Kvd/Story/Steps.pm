@@ -189,7 +189,7 @@ sub remove_shard
 	$w->tell("remove $name");
 	poll_until(sub {
 		$r = $w->{node}{$stays}->kvctl('shard', 'remove', $name);
-		return 1 if $r->{out} =~ /no shard any more/;
+		return 1 if $r->{out} =~ /no longer a shard/;
 		$w->finish_moves($w->{node}{$stays});
 		return 0;
 	}, 60, sub {"$name to be removed: $r->{out}$r->{err}"});

@@ -187,7 +187,7 @@ one_is_away(void **state)
 	says(1, 7);
 	v = late();
 	assert_int_equal(v.outcome, CHECK_UNKNOWN);
-	assert_string_equal(text(v), "too few nodes could tell what they held as of 4096 (1 of 3 answered)");
+	assert_string_equal(text(v), "too few nodes could report their contents as of 4096 (1 of 3 answered)");
 	/* Two that contradict each other: one is wrong, nobody knows which. */
 	cluster(3, 0);
 	says(1, 7);
