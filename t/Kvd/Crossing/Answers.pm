@@ -44,9 +44,6 @@ sub agree
 	return $request->{tolerance} && @numbers == 2 && abs($numbers[0] - $numbers[1]) <= $request->{tolerance};
 }
 
-# On a busy machine, a scan or a count may reach its time limit and answer with a part.
-sub may_end_early { return $_[0]{range} || $_[0]{whole_shard} }
-
 # Returns the other server's visit, and the first difference as a finding.
 sub compare
 {
@@ -57,10 +54,14 @@ sub compare
 	for my $n (grep { defined $replay[$_][0] } 0 .. $#replay) {
 		my ($i, $request) = @{ $replay[$n] };
 		my $wanted = $plain->{outcomes}[$n] // last;
+		if ($outcomes->[$i]{partial} || $wanted->{partial}) {
+			return $plain if $request->{writes};
+			next;
+		}
 		next if $outcomes->[$i]{kind} eq 'dropped' && $outcomes->[$i]{raw} eq $plain->{wire}{answers}[$n]{raw};
 		next if ($step->{way}{away} && $request->{whole_shard}) || agree($request, $outcomes->[$i], $wanted);
 		return ($plain, { rule => "the answers are those of $other->{name}", request => $request,
-			got => $outcomes->[$i]{raw}, wanted => $wanted->{raw}, needs_repeat => may_end_early($request) });
+			got => $outcomes->[$i]{raw}, wanted => $wanted->{raw} });
 	}
 	my @places = Kvd::Crossing::Contents::differences($visit->{contents}, $plain->{contents},
 		Kvd::Crossing::Contents::CLOCKS_APART_MS) or return $plain;

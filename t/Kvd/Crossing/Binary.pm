@@ -20,6 +20,9 @@ my %KINDS = (LOGIN_NEEDED => 'login', LOGIN_FAILED => 'login', DENIED => 'denied
 	(map { ($_ => 'ok') } qw(OK NOT_FOUND CONDITION_FAILED)), (map { ($_ => 'elsewhere') } qw(NOT_LEADER WRONG_SHARD)),
 	(map { ($_ => 'later') } qw(BUSY TIMEOUT STARTING)));
 
+# The field "more" of an answer that has reached the server's limit of keys or time.
+my %PAUSED = (SCAN => qr/\A.{12}\x02/s, COUNT => qr/\A.{16}\x01/s, DELETE_RANGE => qr/\A.{16}\x01/s);
+
 my %BEFORE_LOGIN = map { ($_ => 1) } qw(HELLO PING SHARDS AUTH);
 
 # An operation of this kind, as arguments of op().
@@ -178,7 +181,8 @@ sub take
 	die "answer $number has the id $header->{id} and the type $header->{type}: $status\n"
 		if $header->{id} != $number || $header->{type} != ANSWER + ($self->{numbers}{ $request->{name} // '' } // 0);
 	my $shows = $status eq 'OK' && $COMMANDS{ $request->{name} }{shows};
-	return { kind => $KINDS{$status} // 'error', raw => "$status $payload",
+	my $paused = $status eq 'OK' && $PAUSED{ $request->{name} };
+	return { kind => $KINDS{$status} // 'error', raw => "$status $payload", partial => $paused && $payload =~ $paused,
 		text => $shows ? "$status " . $shows->($payload) : $status };
 }
 

@@ -25,6 +25,7 @@ A protocol is an object with a C<name> and a C<family>. A new one needs a module
   keys, writes          the keys that it names; whether it may change keys
   needs                 monitor, backup or admin
   compare               "access": the answer describes the node, so only a refusal is compared
+  unordered, has_cursor the answer is a set; it begins with a cursor
   tolerance             by how much a number in the answer may differ
   closes, once          the server closes the connection after it; it must not be repeated
   before_login          a client may send it without a login
@@ -42,6 +43,7 @@ A protocol is an object with a C<name> and a C<family>. A new one needs a module
 
 C<raw> has all its bytes, and C<text> what two servers must agree on. C<kind> is one of: ok, error, login (it is needed
 or has failed), denied, elsewhere (ask another node), later (try again), unknown (a write may have been done).
+It is C<partial> if it covers only a part of a range. Where such an answer ends differs between servers.
 
 =cut
 

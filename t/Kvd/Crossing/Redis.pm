@@ -28,6 +28,8 @@ my @TRAITS = (
 	[ qr/\Aswapdb\z/, own_error => qr/not allowed inside a transaction/ ],
 	[ qr/\Aeval\z/, own_error => qr/this script takes/ ],
 	[ qr/\A\@pubsub\z/, before_login => 1, ends_redis => 1 ],
+	[ qr/\Ascan\z/, has_cursor => 1 ],
+	[ qr/\Adbsize\z/, compare => 'access' ], # it is an estimate where many deleted keys lie
 	[ qr/\Aquit\z/, closes => 1 ],
 	[ qr/\A(?:lastsave|client\|(?:list|no-evict)|config\|get|latency\|latest|module\|list|slowlog\|(?:get|len))\z/,
 		needs => 'monitor' ],
@@ -176,7 +178,8 @@ sub answer_of
 	my ($word) = $raw =~ /\A-(\w+)/;
 	my $kind = !defined $word ? 'ok' : $raw =~ /\A-ERR outcome unknown/ ? 'unknown' : $KINDS{$word} // 'error';
 	my $text = $request->{unordered} && $raw =~ /\A\*/ ? Kvd::Redis::sorted($raw) : $raw;
-	return { kind => $kind, raw => $raw, text => $text };
+	return { kind => $kind, raw => $raw, text => $text,
+		partial => $request->{has_cursor} && scalar $raw =~ /\A\*2\r\n\$\d+\r\n[1-9]/ };
 }
 
 sub take

@@ -54,7 +54,7 @@ sub run
 		$_->recover for @findings ? $self->sites : ();
 		my @crashes = map { $_->crashes } $self->sites;
 		return { rule => 'no process crashes', got => join("\n", @crashes), wanted => 'no restart' } if @crashes;
-		# A busy machine may cause an election, a long wait or a short page, but not each time.
+		# A busy machine may cause an election or a long wait, but not each time.
 		last if !$had_election && !grep { $_->{needs_repeat} } @findings;
 	}
 	return @findings;
