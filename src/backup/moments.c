@@ -144,3 +144,22 @@ sets_advice(const Sets *s, Buf *options)
 	}
 	return ST_OK;
 }
+
+Status
+repo_advice(const char *root, Buf *options)
+{
+	char moment[MOMENT_TEXT];
+	Buf windows = { 0 };
+	size_t n = 0;
+	Status st = ST_OK;
+	Repo r;
+
+	if (repo_open(&r, root) == ST_OK && repo_windows(&r, &windows, &n) == ST_OK && n > 0) {
+		const RepoWindow *w = windows_of(&windows, &n);
+
+		moment_text_exact(w[n - 1].until_ms, moment);
+		st = buf_printf(options, "--time '%s'", moment);
+	}
+	buf_free(&windows);
+	return st;
+}

@@ -441,6 +441,32 @@ refuse_missing(const Search *s)
 
 /* ---- what else has to be restored */
 
+/* Does the member's folder end before a moment that lies after the set? It may have been removed by then. */
+static bool
+ends_before(const Search *s, const BackupSet *set, const SetMember *m)
+{
+	const ShardFolder *f = sets_folder(s->sets, m->cluster_id);
+
+	return f != NULL && s->wish.time_ms > set->until_ms && s->wish.time_ms > f->newest_ms;
+}
+
+static void
+note_ended(const Search *s, const BackupSet *set, Target *t)
+{
+	size_t n;
+	const SetMember *m = set_members(set, &n);
+
+	for (size_t i = 0; i < n; i++) {
+		size_t len = strlen(t->note);
+
+		if (ends_before(s, set, &m[i]))
+			snprintf(
+				t->note + len, sizeof t->note - len,
+				"warning: the backups of shard %s end earlier. If it still had keys then, they are missing\n",
+				m[i].name);
+	}
+}
+
 static void
 note_shards(const Search *s, Target *t)
 {
@@ -467,11 +493,13 @@ note_shards(const Search *s, Target *t)
 			: "");
 	m = set_members(set, &n);
 	for (size_t i = 0; i < n && len < sizeof t->note - 2 * sizeof m->name; i++)
-		len += (size_t) snprintf(t->note + len, sizeof t->note - len, " %s", m[i].name);
+		if (!ends_before(s, set, &m[i]))
+			len += (size_t) snprintf(t->note + len, sizeof t->note - len, " %s", m[i].name);
 	snprintf(t->note + len, sizeof t->note - len, "%s\n",
 			 len >= sizeof t->note - 2 * sizeof m->name ? " ..."
 			 : s->wish.time_ms > set->until_ms          ? ", and any that was added since"
 														: "");
+	note_ended(s, set, t);
 }
 
 static Status

@@ -21,6 +21,7 @@
 
 #include "backend/shards.h"
 #include "backup/moment.h"
+#include "backup/set.h"
 #include "backup/target.h"
 #include "common/config.h"
 #include "common/elog.h"
@@ -131,6 +132,26 @@ damaged(const char *why)
 		why);
 }
 
+/* The backups from before there were shards may be the only complete ones. */
+static Status
+check_undivided(const char *repo)
+{
+	char why[STATUS_DETAIL_MAX];
+	Buf options = { 0 };
+	Status st = repo_undivided(repo);
+
+	if (st != ST_USAGE)
+		return st;
+	snprintf(why, sizeof why, "%s", status_detail());
+	if (repo_advice(repo, &options) == ST_OK && options.len > 0)
+		st = status_fail(ST_USAGE, "%s. For the last state from before there were shards, add %.*s", why,
+						 (int) options.len, (const char *) options.data);
+	else
+		st = status_fail(ST_USAGE, "%s", why);
+	buf_free(&options);
+	return st;
+}
+
 Status
 restore_check(const char *repo, const Wish *wish)
 {
@@ -141,7 +162,7 @@ restore_check(const char *repo, const Wish *wish)
 	todo.apart = wish->apart || wish->anyway;
 	KV_TRY(repo_open(&todo.repo, repo));
 	if (wish->backup == NULL && wish->time_ms == 0 && wish->lsn == 0)
-		KV_TRY(repo_undivided(repo));
+		KV_TRY(check_undivided(repo));
 	KV_TRY(target_find(&todo.repo, wish, &todo.from));
 	KV_TRY(check_space(0)); /* disk_reserve is not known before the settings are read */
 	moment_text_exact(todo.from.until_ms, moment);

@@ -55,6 +55,20 @@ take_map(Survey *s, const kv_shard_map *m, bool as_table)
 	return ST_OK;
 }
 
+/* Shards hear of a new one a second after the home. Ids are never used again, so a new shard has the highest. */
+static bool
+names_newer_shard(const kv_shard_map *m, const kv_shard_map *known)
+{
+	int highest = 0;
+
+	for (size_t i = 0; i < known->shard_count; i++)
+		highest = known->shards[i].id > highest ? known->shards[i].id : highest;
+	for (size_t i = 0; i < m->shard_count; i++)
+		if (m->version > known->version && m->shards[i].id > highest)
+			return true;
+	return false;
+}
+
 static int
 ask_shard(kv_client *client, Survey *s, SetMember *member)
 {
@@ -69,6 +83,7 @@ ask_shard(kv_client *client, Survey *s, SetMember *member)
 		code = kv_shards(client, 0, &m);
 	if (code == KV_OK && m.self != member->shard)
 		code = status_fail(ST_BUSY, "the server at its address is not this shard; try again in a moment");
+	s->lacks_shard = s->lacks_shard || (code == KV_OK && names_newer_shard(&m, &s->shards));
 	if (code == KV_OK)
 		code = take_map(s, &m, state.older);
 	if (code == KV_OK && !state.older)
@@ -123,10 +138,12 @@ survey_take(Ctl *ctl, Survey *out)
 
 		survey_free(out);
 		code = survey_once(ctl, out);
-		if (code != KV_OK || holdings_coverage(&out->set.map) == COVERAGE_WHOLE)
+		if (code != KV_OK || (holdings_coverage(&out->set.map) == COVERAGE_WHOLE && !out->lacks_shard))
 			return code;
 		if (clock_mono_ns() >= until || ctl_interrupted)
-			return status_fail(ST_BUSY, "keys are moving from one shard to another (kvctl shard moves)");
+			return status_fail(
+				ST_BUSY, out->lacks_shard ? "this server has not heard of a new shard yet (kvctl shard)"
+										  : "keys are moving from one shard to another (kvctl shard moves)");
 		clock_nap_us(SETTLE_NAP_US);
 	}
 }

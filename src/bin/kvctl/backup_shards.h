@@ -13,6 +13,7 @@ typedef struct Survey {
 	BackupSet set;       /* a member for each of them; from and to are its position now */
 	uint64_t finished;   /* the newest move that a shard's map shows as done */
 	bool older;          /* a server of an older release gave its map instead of its table */
+	bool lacks_shard;    /* a shard knows of one that was added after `shards` */
 } Survey;
 
 /* Is the server one of several shards? An exit code, after a message. */

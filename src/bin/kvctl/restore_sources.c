@@ -193,6 +193,8 @@ refuse(Copying *c, Coverage coverage)
 	Status st = sets_advice(&c->sets, &options);
 
 	if (st == ST_OK && options.len == 0)
+		st = repo_advice(c->wish->root, &options);
+	if (st == ST_OK && options.len == 0)
 		st = buf_printf(&options, "the folder of one shard");
 	if (st == ST_OK)
 		(void) status_fail(

@@ -105,5 +105,7 @@ KV_CHECK Status repo_common_windows(const Repo *r, Buf *windows, size_t *n);
 KV_CHECK Status repo_has_moment(const Repo *r, uint64_t *ms, bool *has);
 /* Appends the options of kvd --restore that work for all shards, such as "--backup ID". Nothing: none are known. */
 KV_CHECK Status sets_advice(const Sets *s, Buf *options);
+/* The same for the newest moment in `root` itself, which has the backups from before there were shards. */
+KV_CHECK Status repo_advice(const char *root, Buf *options);
 
 #endif

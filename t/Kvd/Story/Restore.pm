@@ -99,7 +99,9 @@ sub restore_all
 	}
 	my @refused = grep { !$node{$_} } sort keys %{ %needed ? \%needed : \%refusal };
 	return [ @node{ sort keys %node } ] if %node && !@refused;
-	return (undef, join '', (map { $refusal{$_} // "$_ has no folder\n" } @refused), $whole->{err});
+	my $said = join '', map { $refusal{$_} // "$_ has no folder\n" } @refused;
+	my @advice = advice($w, $said);
+	return (undef, @advice ? $said : $said . $whole->{err});
 }
 
 sub keys_of

@@ -1,0 +1,58 @@
+#!/usr/bin/perl
+#
+# changing_shards.t - backups and restores around the moments at which shards come and go.
+#
+# Why so: the stories found these cases, but meet them only with some timings. Here each one is made to happen.
+#
+use strict;
+use warnings;
+use Test::More;
+use FindBin;
+use lib "$FindBin::Bin/..";
+use POSIX qw(strftime);
+use Time::HiRes qw(time);
+use Kvd::Test;
+use Kvd::Backup;
+
+$ENV{TZ} = 'UTC';
+$Kvd::Test::KVCTL_OPTIONS = '?timeout=50s';
+my ($home, $second, $third) = map { Kvd::Test->new($_)->init(port => keep_port())->start } qw(s1 s2 s3);
+my $folder = test_dir() . '/repo';
+
+sub add { my ($node) = @_; return $home->kvctl('shard', 'add', $node->name, '127.0.0.1:' . $node->port)->{code} }
+
+say_why('the only complete backup is from before there were shards');
+is($home->kvctl(qw(put key value))->{code}, 0, 'a key');
+is($home->kvctl('backup', $folder)->{code}, 0, 'a backup of the single server');
+is(add($second), 0, 'a second shard');
+$home->stop;
+isnt($second->kvctl('archive', $folder, '--once')->{code}, 0, 'the archive fails without the first one');
+$home->start;
+my @restore = ('restore', $folder, qw(--prefix key --as old));
+my ($moment) = $home->kvctl(@restore)->{err} =~ /--time '([^']+)'/;
+is($home->kvctl(@restore, '--time', $moment // 'none')->{code}, 0, 'kvctl restore names a moment that works');
+is($home->kvctl(qw(get old))->{out}, 'value', '... and has the key');
+like(Kvd::Backup->new('repo')->restore->{err}, qr/--time '\Q$moment\E'/, 'kvd names it, too');
+
+say_why('the node that is asked has not heard of a new shard');
+my $mapper;
+poll_until(sub { ($mapper) = @{ $second->children->{mapper} || [] } }, 60, 'the mapper');
+kill 'STOP', $mapper;
+is(add($third), 0, 'a third shard');
+my $r = $second->kvctl('backup', $folder);
+is($r->{code}, 4, 'no set is made without it');
+like($r->{err}, qr/not heard of a new shard/, '... and kvctl says why');
+kill 'CONT', $mapper;
+is($second->kvctl('backup', $folder)->{code}, 0, 'later it waits for the news');
+ok(-d "$folder/s3/sets", '... and the set has the new shard');
+
+say_why('a moment between two sets, after a shard was removed');
+is($home->kvctl('archive', $folder, '--once')->{code}, 0, 'a set with three shards');
+like($home->kvctl(qw(shard remove s3))->{out}, qr/no shard any more/, 'the third one goes');
+my $after = int(time) + 1;
+poll_until(sub { time > $after }, 60, 'the next second');
+is($home->kvctl('archive', $folder, '--once')->{code}, 0, 'a set without it');
+$r = Kvd::Backup->new('repo/s1')->restore('--time', strftime('%Y-%m-%d %H:%M:%S', gmtime $after));
+like($r->{out} . $r->{err}, qr/same options: s1 s2\b(?! s3)/, 'the restore names the shards that can be restored');
+$_->stop for $home, $second, $third;
+done_testing();
