@@ -171,7 +171,7 @@ home_add(Home *h, Slice name, Slice addresses, uint16_t weight, uint16_t *id)
 		return status_fail(ST_BAD_REQUEST, "there is a shard %.*s already", (int) name.len,
 						   (const char *) name.data);
 	if (weight == 0 || weight > HOME_WEIGHT_MAX)
-		return status_fail(ST_BAD_REQUEST, "a weight is 1 to %d; that of most shards is %d", HOME_WEIGHT_MAX,
+		return status_fail(ST_BAD_REQUEST, "a weight must be 1 to %d; the default is %d", HOME_WEIGHT_MAX,
 						   HOME_WEIGHT);
 	if (h->last_shard == SHARD_ID_MAX)
 		return status_fail(ST_BAD_REQUEST, "%d shards were added in all, and no more can be", SHARD_ID_MAX);
@@ -462,7 +462,7 @@ home_move(Home *h, const Cut *start, const Cut *end, uint16_t to, uint64_t bytes
 		if (overlap(&m[i], from, until))
 			return status_fail(ST_BAD_REQUEST, "a part of the range is moving already, or waits for it");
 	if (n == HOME_MOVES_MAX)
-		return status_fail(ST_BAD_REQUEST, "%d moves wait already", HOME_MOVES_MAX);
+		return status_fail(ST_BAD_REQUEST, "%d moves are waiting already", HOME_MOVES_MAX);
 	KV_TRY(check_table_room(h, move.from, &move));
 	KV_TRY(check_table_room(h, move.to, &move));
 	return buf_append(&h->moves, &move, sizeof move);

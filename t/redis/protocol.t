@@ -94,7 +94,7 @@ is($binary->get('k')->{value}, 'a b', '... none of them has written');
 my $c = Kvd::Redis->new($node->port);
 is(said($c, 'SET a 1', 'SET b 2', 'SET a', 'GET a', [ SET => '', 1 ], 'SET c 3', 'PING', 'DEL a b x', 'DEL a', 'foo'),
 	join("\r\n", '+OK', '+OK', "-ERR wrong number of arguments for 'set' command", '$1', 1,
-		'-ERR a key has at least 1 byte', '+OK', '+PONG', ':2', ':0',
+		'-ERR a key must have at least 1 byte', '+OK', '+PONG', ':2', ':0',
 		"-ERR unknown command 'foo', with args beginning with: ", ''),
 	'mixed');
 sub records { return $binary->stats('log.records')->{'log.records'} }

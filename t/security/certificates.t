@@ -126,7 +126,7 @@ $root->issuing_ca('ended', from => -2 * DAY, to => -DAY)->issue('below-ended');
 $root->issuing_ca('renewed', cn => 'soon', to => 40 * DAY);
 join_files("$_-chain.pem", "below-$_.pem", "$_.pem") for qw(soon ended);
 join_files('both.pem', qw(soon.pem renewed.pem));
-like(serve('soon-chain.pem', 'below-soon.key'), qr/WARNING.*CN = soon in ".*soon-chain\.pem" ends in 5 days/,
+like(serve('soon-chain.pem', 'below-soon.key'), qr/WARNING.*CN = soon in ".*soon-chain\.pem" expires in 5 days/,
 	'an intermediate that ends soon');
 is(days_left(), 5, '... is what the metric shows');
 like(serve('ended-chain.pem', 'below-ended.key'), qr/WARNING.*CN = ended in .* has expired/, 'one that has ended');
@@ -143,7 +143,7 @@ is(days_left(), 30, '... also in the metric');
 say_why('certificates that every client will refuse');
 $root->issue('early', from => DAY)->issue('client', for => 'clientAuth')->issue('server', for => 'serverAuth')
 	->issue('bare', cn => 'localhost', names => '');
-like(serve('early.pem', 'early.key'), qr/WARNING.*tls_cert_file begins only in/, 'one that has not begun');
+like(serve('early.pem', 'early.key'), qr/WARNING.*tls_cert_file becomes valid only in/, 'one that has not begun');
 like(serve('client.pem', 'client.key'), qr/WARNING.*is not for servers/, 'one for clients only');
 unlike(serve('server.pem', 'server.key'), qr/WARNING/, 'one for servers only is right for clients');
 like(serve('server.pem', 'server.key', %nodes, peer_ca_file => '@root.pem'), qr/WARNING.*is not for clients/,

@@ -179,7 +179,7 @@ is($node->wait_end(60), 0, 'the server has stopped');
 # --- a certificate that is over ----------------------------------------------------------------------------------
 $node->append_conf(tls_settings('old'));
 $node->start;
-like($node->log, qr/WARNING.*certificate of tls_cert_file has ended/, 'one that is over: a warning at the start');
+like($node->log, qr/WARNING.*certificate of tls_cert_file has expired/, 'one that is over: a warning at the start');
 like(s_client($get), qr/certificate has expired/, '... and clients see it');
 $node->stop;
 kill 'KILL', $pid;

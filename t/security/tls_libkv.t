@@ -62,8 +62,8 @@ is(ask('kv://127.0.0.1:PORT/?sslmode=require', 'get', 'k')->{out}, 'v', 'sslmode
 
 my $day = sub { strftime('%Y-%m-%d', gmtime(time + $_[0])) };
 for my $case ([ 'n1', 'stranger', qr/signed by a CA that is not trusted here: CN = ca/ ],
-	[ 'over', 'ca', qr/certificate of CN = over ended on @{[ $day->(-86400) ]} \d\d:\d\d UTC/ ],
-	[ 'later', 'ca', qr/certificate of CN = later begins only on @{[ $day->(86400) ]}/ ],
+	[ 'over', 'ca', qr/certificate of CN = over expired on @{[ $day->(-86400) ]} \d\d:\d\d UTC/ ],
+	[ 'later', 'ca', qr/certificate of CN = later is not valid before @{[ $day->(86400) ]}/ ],
 	[ 'elsewhere', 'ca', qr/is for another host: it names other\.example, 192\.0\.2\.1/ ])
 {
 	my ($name, $root, $why) = @$case;

@@ -120,7 +120,7 @@ says('a range of keys has an end', 2, qr/keys are in order here/, $n4, 'move', '
 says('nothing is to begin', 0, qr/moves are paused/, $n4, 'pause');
 says('it waits', 0, qr/s2 gets the range/, $full, 'move', 's2', 'x', '');
 says('another shard tells it at once', 0, qr/waiting\ts1\ts2\t"x" to the end/, $n4, 'moves');
-says('it is forgotten', 0, qr/nothing moves/, $n4, 'cancel');
+says('it is forgotten', 0, qr/no moves are left/, $n4, 'cancel');
 
 # --- an empty server is started at a shard's address: it must not answer for it ------------------------
 

@@ -20,7 +20,7 @@ leader(const ReplView *v)
 	if (v->leader == 0)
 		return "no leader is known";
 	if (v->leader == v->self && atomic_load(&nodestate()->gate_open) == 0)
-		return "this node is about to lead";
+		return "this node is becoming the leader";
 	return NULL;
 }
 

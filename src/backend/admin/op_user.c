@@ -347,7 +347,8 @@ find_name(UserRequest *q)
 		q->name = slice_str(identity()->user);
 	}
 	if (!user_name_ok(q->name))
-		return status_fail(ST_BAD_REQUEST, "a name has 1 to %d letters, digits and . _ - @", SCRAM_USER_MAX);
+		return status_fail(ST_BAD_REQUEST, "a name must have 1 to %d letters, digits and . _ - @",
+						   SCRAM_USER_MAX);
 	return ST_OK;
 }
 

@@ -55,7 +55,8 @@ http_tags_parse(Slice field, bool takes_weak, HttpTags *out)
 		bool weak;
 
 		if (!take_tag(&field, &weak, &version))
-			return status_fail(ST_BAD_REQUEST, "a condition is * or a list of ETags, each with its quotes");
+			return status_fail(ST_BAD_REQUEST,
+							   "a condition must be * or a list of ETags, each with its quotes");
 		out->has_weak |= weak;
 		if (version != 0 && (takes_weak || !weak)) {
 			out->versions++;

@@ -422,7 +422,7 @@ static Status
 check_together(const HttpHead *h, const Seen *seen)
 {
 	if (seen->length && seen->coding)
-		return bad("a request has Content-Length or Transfer-Encoding, not both");
+		return bad("a request may have Content-Length or Transfer-Encoding, not both");
 	if (seen->coding && h->old)
 		return bad("HTTP/1.0 has no Transfer-Encoding");
 	if (!h->old && h->host.data == NULL)
@@ -441,7 +441,7 @@ http_head_parse(Slice head, HttpHead *out)
 	KV_TRY(parse_request_line(line, out, &authority));
 	for (line = next_line(&head); line.len > 0; line = next_line(&head)) {
 		if (++fields > HTTP_FIELDS_MAX)
-			return bad("a request has at most 100 headers");
+			return bad("a request may have at most 100 headers");
 		KV_TRY(parse_field(line, out, &seen));
 	}
 	KV_TRY(check_together(out, &seen));

@@ -53,7 +53,7 @@ take_limit(void *q, Slice value)
 	uint64_t n;
 
 	if (!integer_parse_u64(value, &n) || n == 0 || n > PAGE_KEYS_MAX)
-		return status_fail(ST_BAD_REQUEST, "limit is a number from 1 to %d", PAGE_KEYS_MAX);
+		return status_fail(ST_BAD_REQUEST, "limit must be a number from 1 to %d", PAGE_KEYS_MAX);
 	((Listing *) q)->limit = (uint32_t) n;
 	return ST_OK;
 }
@@ -79,7 +79,7 @@ decode_cursor(Listing *l, Slice bytes)
 	Slice start = read_bytes(&r, read_u32(&r));
 
 	if (!reader_ok(&r))
-		return status_fail(ST_BAD_REQUEST, "this is no cursor: send the text after \"next\" as it is");
+		return status_fail(ST_BAD_REQUEST, "this is not a cursor: send the value of \"next\" unchanged");
 	KV_TRY(buf_append_slice(&l->start, start));
 	return buf_set(&l->place, slice_of(r.p, reader_left(&r)));
 }
@@ -193,8 +193,7 @@ enter_span(Listing *l)
 	if (slice_cmp(slice_buf(&l->place), first) < 0)
 		KV_TRY(buf_set(&l->place, first));
 	if (shard_is_hashed() && (l->place.len < SHARD_PLACE_PREFIX || l->place.data[0] >= SHARD_SLOTS >> 8))
-		return status_fail(ST_BAD_REQUEST,
-						   "this cursor names no slot: send the text after \"next\" as it is");
+		return status_fail(ST_BAD_REQUEST, "this cursor names no slot: send the value of \"next\" unchanged");
 	return ST_OK;
 }
 

@@ -40,7 +40,8 @@ take_incr(void *q, Slice value)
 	HttpKv *kv = q;
 
 	kv->increments = integer_parse(value, &kv->step);
-	return kv->increments ? ST_OK : status_fail(ST_BAD_REQUEST, "incr is a whole number, such as 1 or -5");
+	return kv->increments ? ST_OK
+						  : status_fail(ST_BAD_REQUEST, "incr must be a whole number, such as 1 or -5");
 }
 
 static const HttpOption options[] = {

@@ -49,12 +49,12 @@ http_duration(Slice value, uint64_t *ms)
 						   "ttl needs a unit: write %llus for seconds, %llums for milliseconds",
 						   (unsigned long long) n, (unsigned long long) n);
 	if (value.len == 0)
-		return status_fail(ST_BAD_REQUEST, "ttl is a time such as 500ms, 60s, 5min, 12h or 7d");
+		return status_fail(ST_BAD_REQUEST, "ttl must be a time such as 500ms, 60s, 5min, 12h or 7d");
 	if (duration_parse(value, DURATION_NEEDS_UNIT, ms) != ST_OK)
 		return status_prefix(ST_BAD_REQUEST, "ttl");
 	return *ms > 0 && *ms <= PROTO_TTL_MAX
 			   ? ST_OK
-			   : status_fail(ST_BAD_REQUEST, "ttl is from 1ms to 2^53 ms; leave it out for none");
+			   : status_fail(ST_BAD_REQUEST, "ttl must be from 1ms to 2^53 ms; leave it out for none");
 }
 
 Status
@@ -103,7 +103,7 @@ forward_time(Slice value, int *ms)
 
 	if (value.data != NULL &&
 		(duration_parse(value, DURATION_NEEDS_UNIT, &n) != ST_OK || n == 0 || n > PROTO_DEADLINE_MS))
-		return status_fail(ST_BAD_REQUEST, "forward stands alone, or is a time from 1ms to %ds",
+		return status_fail(ST_BAD_REQUEST, "forward must have no value, or a time from 1ms to %ds",
 						   PROTO_DEADLINE_MS / 1000);
 	*ms = (int) n;
 	return ST_OK;

@@ -61,7 +61,7 @@ take_number(uint32_t *to, Slice value, const char *name)
 	uint64_t n;
 
 	if (!integer_parse_u64(value, &n) || n == 0 || n > UINT32_MAX)
-		return status_fail(ST_BAD_REQUEST, "%s is a number from 1 to %u", name, UINT32_MAX);
+		return status_fail(ST_BAD_REQUEST, "%s must be a number from 1 to %u", name, UINT32_MAX);
 	*to = (uint32_t) n;
 	return ST_OK;
 }

@@ -87,7 +87,7 @@ take_value(Json *j, Buf *memory, Buf *value, bool *reset)
 		return json_copy(j, memory, value); /* a number, true, false */
 	KV_TRY(json_string(j, memory, &text));
 	if (text.len > 0 && memchr(text.data, '\0', text.len) != NULL)
-		return status_fail(ST_USAGE, "no setting has a NUL byte in it");
+		return status_fail(ST_USAGE, "a setting cannot contain a NUL byte");
 	return buf_append_slice(value, text);
 }
 
@@ -111,7 +111,7 @@ take_change(Slice body, Buf *memory, Buf *value, int *index, bool *reset)
 	KV_TRY(take_value(&j, memory, value, reset));
 	KV_TRY(buf_append(value, "", 1));
 	KV_TRY(json_member(&j, &begun, memory, &word, &more));
-	return more ? status_fail(ST_USAGE, "one setting at a time") : json_end(&j);
+	return more ? status_fail(ST_USAGE, "change one setting at a time") : json_end(&j);
 }
 
 static Status
@@ -125,7 +125,7 @@ change(HttpClient *k, const HttpHead *h, int *index)
 	/* Any address is guarded as 127.0.0.1 is: no name that a stranger may own, see http_guard.c. */
 	KV_TRY(http_guard(h, true));
 	if (!k->has_value)
-		return status_fail(ST_BAD_REQUEST, "the body is {\"NAME\":\"VALUE\"}, and has at most %d bytes",
+		return status_fail(ST_BAD_REQUEST, "the body must be {\"NAME\":\"VALUE\"}, of at most %d bytes",
 						   CHANGE_MAX);
 	st = take_change(k->value, &memory, &value, index, &reset);
 	if (st == ST_OK)

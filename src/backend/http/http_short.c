@@ -24,7 +24,7 @@ take_ttl(Json *j, Short *out)
 	KV_TRY(json_whole(j, &negative, &out->ttl));
 	return !negative && out->ttl > 0 && out->ttl <= PROTO_TTL_MAX / 1000
 			   ? ST_OK
-			   : status_fail(ST_USAGE, "it is a number of seconds, at least 1; leave it out for none");
+			   : status_fail(ST_USAGE, "it must be a number of seconds, at least 1; leave it out for none");
 }
 
 static Status

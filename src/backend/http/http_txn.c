@@ -160,7 +160,7 @@ check_request(const HttpHead *h)
 
 	/* A page in somebody's browser can send any text without asking, but not this type (http_guard.c). */
 	if (!http_next_element(&type, ';', &first) || !http_same_word(first, "application/json"))
-		return status_fail(ST_BAD_REQUEST, "a transaction is sent with Content-Type: application/json");
+		return status_fail(ST_BAD_REQUEST, "a transaction must be sent with Content-Type: application/json");
 	if (h->if_match.data != NULL || h->if_none_match.data != NULL)
 		return status_fail(ST_BAD_REQUEST, "a transaction has no ETag: write its conditions into \"if\"");
 	if (h->body > KV_FRAME_MAX)

@@ -52,7 +52,7 @@ take_key(Parser *p, Item *i, bool base64)
 	Slice key = { 0 };
 
 	if (i->has_key)
-		return bad("an object names one key, and one thing to do with it");
+		return bad("an object must name one key and one operation");
 	i->has_key = true;
 	KV_TRY(base64 ? json_base64(&p->json, &p->text, &key) : json_string(&p->json, &p->text, &key));
 	KV_TRY(keep(p, key, &key));
@@ -79,7 +79,7 @@ take_value(Parser *p, Item *i, bool base64)
 	KV_TRY(base64 ? json_base64(&p->json, &p->text, &value) : json_text(&p->json, &p->text, &value));
 	KV_TRY(keep(p, value, &value));
 	if (i->has_value)
-		return bad("an object has one value");
+		return bad("an object may have only one value");
 	if (value.len > (uint64_t) max)
 		return status_fail(ST_VALUE_TOO_LARGE, "a value has at most %lld bytes%s, this one %zu", max,
 						   compared ? "" : " (max_value_size)", value.len);
@@ -98,7 +98,7 @@ take_by(Parser *p, Item *i, bool base64)
 	(void) base64;
 	KV_TRY(json_whole(&p->json, &negative, &n));
 	if (n > (uint64_t) INT64_MAX + negative)
-		return bad("it is a 64-bit integer");
+		return bad("it must be a 64-bit integer");
 	put_u64(i->step.number, negative ? 0 - n : n);
 	i->has_step = true;
 	return ST_OK;
@@ -114,14 +114,15 @@ take_ttl(Parser *p, Item *i, bool base64)
 		return ST_OK;
 	KV_TRY(json_whole(&p->json, &negative, &i->step.op.ttl_ms));
 	i->step.op.flags |= OP_TTL;
-	return !negative && i->step.op.ttl_ms > 0 && i->step.op.ttl_ms <= PROTO_TTL_MAX ? ST_OK
-																					: bad("it is 1 to 2^53");
+	return !negative && i->step.op.ttl_ms > 0 && i->step.op.ttl_ms <= PROTO_TTL_MAX
+			   ? ST_OK
+			   : bad("it must be 1 to 2^53");
 }
 
 static Status
 want_true(Parser *p)
 {
-	return json_take_word(&p->json, "true") ? ST_OK : bad("it is true, or left out");
+	return json_take_word(&p->json, "true") ? ST_OK : bad("it must be true, or left out");
 }
 
 static Status
@@ -131,14 +132,14 @@ take_keep_ttl(Parser *p, Item *i, bool base64)
 	if (json_take_word(&p->json, "null") || json_take_word(&p->json, "false"))
 		return ST_OK;
 	i->step.op.flags |= OP_KEEP_TTL;
-	return json_take_word(&p->json, "true") ? ST_OK : bad("it is true or false");
+	return json_take_word(&p->json, "true") ? ST_OK : bad("it must be true or false");
 }
 
 static Status
 set_condition(Item *i, OpCondition condition)
 {
 	if (i->step.op.condition != COND_NONE)
-		return bad("an object of \"if\" has one condition");
+		return bad("an object of \"if\" may have only one condition");
 	i->step.op.condition = condition;
 	return ST_OK;
 }
@@ -152,10 +153,10 @@ take_version(Parser *p, Item *i, bool base64)
 	(void) base64;
 	KV_TRY(set_condition(i, COND_VERSION));
 	if (json_peek(&p->json) != '"')
-		return bad("a version is a string: many programs would round the number");
+		return bad("a version must be a string: many programs would round the number");
 	KV_TRY(json_string(&p->json, &p->text, &s));
 	if (!integer_parse_u64(s, &version))
-		return bad("a version is a whole number in quotes");
+		return bad("a version must be a whole number in quotes");
 	put_u64(i->step.number, version);
 	return ST_OK;
 }
@@ -232,7 +233,7 @@ check_condition(const Item *i)
 {
 	return i->has_key && i->step.op.condition != COND_NONE
 			   ? ST_OK
-			   : bad("an object of \"if\" has a key and one of version, value, absent and present");
+			   : bad("an object of \"if\" needs a key and one of version, value, absent and present");
 }
 
 static Status
@@ -242,7 +243,7 @@ check_step(const Item *i)
 	bool put = i->has_key && op->kind == OP_PUT, incr = i->has_key && op->kind == OP_INCR;
 
 	if (!i->has_key)
-		return bad("an object has one of get, put, del and incr, with the key");
+		return bad("an object needs one of get, put, del and incr, with the key");
 	if (put != i->has_value)
 		return bad("a value belongs to put, and put needs one");
 	if ((op->flags != 0 && !put && !(incr && op->flags == OP_TTL)) || op->flags == (OP_TTL | OP_KEEP_TTL))

@@ -88,7 +88,7 @@ decode_op(Reader *r, OpKind want, Op *op)
 		return status_fail(ST_BAD_REQUEST, "bad flags %u of an operation", op->flags);
 	op->ttl_ms = (op->flags & OP_TTL) ? read_u64(r) : 0;
 	if (op->ttl_ms > PROTO_TTL_MAX || (op->flags == OP_TTL && op->ttl_ms == 0))
-		return status_fail(ST_BAD_REQUEST, "a TTL is 1 to 2^53 ms");
+		return status_fail(ST_BAD_REQUEST, "a TTL must be 1 to 2^53 ms");
 	op->key = read_bytes(r, get_u32(p + 4));
 	if (get_u32(p + 4) == 0 || get_u32(p + 4) > KV_KEY_MAX)
 		return op_check_key(slice_of(NULL, get_u32(p + 4)));

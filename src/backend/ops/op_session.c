@@ -69,7 +69,7 @@ op_session_open(uint64_t *ttl_ms, int timeout_ms, uint64_t *id)
 	if (*ttl_ms == 0)
 		*ttl_ms = PROTO_SESSION_TTL;
 	if (*ttl_ms < PROTO_SESSION_TTL_MIN || *ttl_ms > PROTO_SESSION_TTL_MAX)
-		return status_fail(ST_BAD_REQUEST, "a session lives for %d to %d ms", PROTO_SESSION_TTL_MIN,
+		return status_fail(ST_BAD_REQUEST, "the life of a session must be %d to %d ms", PROTO_SESSION_TTL_MIN,
 						   PROTO_SESSION_TTL_MAX);
 	KV_TRY(catch_up(generation, timeout_ms));
 	st = access_number() == 0 ? open_unowned(&body, *ttl_ms, timeout_ms, id)

@@ -304,9 +304,10 @@ op_txn(Client *c, int timeout_ms, TxnBody body, void *arg, uint64_t *version)
 	if (st != ST_OK || again)
 		c->out.len = mark;
 	if (st == ST_OK && again)
-		return status_fail(ST_BUSY,
-						   "others changed what this transaction read, %d times: nothing was done, try again",
-						   TXN_RUNS_MAX);
+		return status_fail(
+			ST_BUSY,
+			"other clients changed what this transaction read, %d times: nothing was done, try again",
+			TXN_RUNS_MAX);
 	if (version != NULL)
 		*version = r.version;
 	return st;

@@ -285,7 +285,8 @@ answer_part(Client *c, const Part *part, Status st, uint64_t version)
 		if (c->run.outcome != NULL) {
 			if (out.status == ST_OK && c->run.look != NULL &&
 				c->run.look(c->run.look_arg, out.version) != ST_OK)
-				out.status = status_prefix(ST_OUTCOME_UNKNOWN, "it is done, but its results cannot be read");
+				out.status =
+					status_prefix(ST_OUTCOME_UNKNOWN, "the write is done, but its results cannot be read");
 			tell_versions(&out);
 			*c->run.outcome = out;
 		} else {

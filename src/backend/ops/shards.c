@@ -276,7 +276,7 @@ wait_for_claim(void)
 		procslot_sleep(procslot_prepare_sleep(), PAUSE_US);
 	}
 	if (restored && shard_number() != number) /* the request's snapshot may show ranges that have left */
-		return status_fail(ST_STARTING, "this shard has just taken its place among the others: try again");
+		return status_fail(ST_STARTING, "this shard has just rejoined the others: try again");
 	return ST_OK;
 }
 

@@ -176,7 +176,7 @@ verify(Ctl *ctl, const Repo *repo)
 	(void) status_fail(
 		ST_CORRUPT,
 		"damage in %zu place%s. Remove the damaged files, then run kvctl backup: it copies again what "
-		"the server still has. Backups that need others of them are lost",
+		"the server still has. Backups that need the other damaged files are lost",
 		found, found == 1 ? "" : "s");
 	return fail_here(ctl);
 }

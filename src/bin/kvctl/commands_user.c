@@ -233,9 +233,9 @@ read_password(const char *path, char out[PASSWORD_MAX + 2])
 		if (out[i] < ' ' || out[i] > '~')
 			n = 0;
 	if (n < PASSWORD_MIN || n > PASSWORD_MAX)
-		return status_fail(ST_USAGE,
-						   "a password has %d to %d letters, digits and other printable ASCII characters",
-						   PASSWORD_MIN, PASSWORD_MAX);
+		return status_fail(
+			ST_USAGE, "a password must have %d to %d letters, digits and other printable ASCII characters",
+			PASSWORD_MIN, PASSWORD_MAX);
 	return ST_OK;
 }
 

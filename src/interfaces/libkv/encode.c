@@ -76,7 +76,7 @@ Status
 encode_check_key(kv_bytes key)
 {
 	if (key.len == 0)
-		return status_fail(ST_USAGE, "a key has at least one byte");
+		return status_fail(ST_USAGE, "a key must have at least one byte");
 	if (key.len > KV_KEY_MAX)
 		return status_fail(ST_KEY_TOO_LARGE, "the key has %zu bytes; at most %d are allowed", key.len, KV_KEY_MAX);
 	return ST_OK;

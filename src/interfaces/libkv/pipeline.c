@@ -247,7 +247,7 @@ kv_append_get(kv_client *c, kv_bytes key, const kv_read_options *o)
 	Status st;
 
 	if (key.len == 0)
-		return status_fail(ST_USAGE, "a key has at least one byte");
+		return status_fail(ST_USAGE, "a key must have at least one byte");
 	if (key.len > KV_KEY_MAX)
 		return status_fail(ST_KEY_TOO_LARGE, "the key has %zu bytes; at most %d are allowed", key.len, KV_KEY_MAX);
 	KV_TRY(append_begin(c, &at, false));

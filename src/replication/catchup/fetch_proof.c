@@ -3,7 +3,7 @@
  * secret.
  *
  * Fetcher process. What comes from the other node becomes data here, so it has to prove itself as well. The other end:
- * backend/kv/cmd_auth.c; format: doc/protocol.md.
+ * backend/kv/cmd_auth.c; format: doc/protocol-nodes.md.
  */
 #include "fetch_internal.h"
 #include "port/node_proof.h"

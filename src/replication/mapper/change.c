@@ -50,7 +50,7 @@ take_weight(Slice text, uint16_t *weight)
 	int64_t n = HOME_WEIGHT;
 
 	if (text.len > 0 && (!integer_parse(text, &n) || n < 1 || n > HOME_WEIGHT_MAX))
-		return status_fail(ST_BAD_REQUEST, "a weight is 1 to %d; that of most shards is %d", HOME_WEIGHT_MAX,
+		return status_fail(ST_BAD_REQUEST, "a weight must be 1 to %d; the default is %d", HOME_WEIGHT_MAX,
 						   HOME_WEIGHT);
 	*weight = (uint16_t) n;
 	return ST_OK;
@@ -117,7 +117,7 @@ say_added(const Addition *a, int timeout_ms, Buf *text)
 	KV_TRY(buf_printf(text, "%.*s is a shard now. ", (int) a->name.len, (const char *) a->name.data));
 	if (st == ST_OK)
 		return buf_printf(text, "It has no data yet: kvctl shard rebalance gives it its share");
-	return buf_printf(text, "It is told so as soon as it answers (%s)", status_detail());
+	return buf_printf(text, "It will be notified as soon as it answers (%s)", status_detail());
 }
 
 static Status
@@ -384,10 +384,11 @@ say_removed(const Home *h, const Home *before, const MapRequest *q, Buf *text)
 	const ShardInfo *home = shard_map_shards(&h->map, &n);
 
 	if (home_find(h, q->name) == NULL) {
-		KV_TRY(buf_printf(
-			text, "%.*s is no longer a shard: its nodes can be stopped%s", (int) q->name.len,
-			(const char *) q->name.data,
-			q->dry_run || all_know(h) ? "" : " once all other shards are up, which have to hear of it"));
+		KV_TRY(buf_printf(text, "%.*s is no longer a shard: its nodes can be stopped%s", (int) q->name.len,
+						  (const char *) q->name.data,
+						  q->dry_run || all_know(h)
+							  ? ""
+							  : " once all other shards are up, because they have to learn of it"));
 		return was != NULL ? say_until_when(was->addresses, text) : ST_OK;
 	}
 	if (home_id(&before->map) != home->id)
@@ -429,10 +430,9 @@ say_changed(const Home *h, const Home *before, const MapRequest *q, size_t moves
 		return buf_printf(text, "moves are resumed (%zu unfinished)", moves);
 	default:
 		if (q->name.len > 0 || q->what.len > 0 || q->more.len > 0)
-			return buf_printf(text, "cancelled. What had begun ends as soon as it can; %zu moves are left",
+			return buf_printf(text, "cancelled. Running moves end as soon as possible; %zu moves are left",
 							  moves);
-		return buf_printf(text, moves > 0 ? "%zu moves end as soon as they can" : "nothing moves any more",
-						  moves);
+		return buf_printf(text, moves > 0 ? "%zu moves end as soon as they can" : "no moves are left", moves);
 	}
 }
 

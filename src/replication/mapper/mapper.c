@@ -270,7 +270,7 @@ mapper_step(uint64_t *nap_us)
 	}
 	if (claim_check(generation, o->self) != ST_OK) {
 		if (wal_generation_open(generation))
-			complain("this shard cannot take its place among the others yet");
+			complain("this shard cannot rejoin the others yet");
 		return ST_OK;
 	}
 	if (claim_state() == CLAIM_COPY)

@@ -169,7 +169,7 @@ what_cannot_be_is_refused(void **state)
 	refused(home_add(&h, slice_str("a b"), slice_str("h:1"), 1, &id), "name has at most");
 	refused(home_add(&h, slice_str("s2"), slice_str("h1:1"), 1, &id), "h1:1 belongs to shard s1");
 	refused(home_add(&h, slice_str("s2"), slice_str("h1"), 1, &id), "\"h1\" is not HOST:PORT");
-	refused(home_add(&h, slice_str("s2"), slice_str("h:1"), 0, &id), "a weight is 1 to");
+	refused(home_add(&h, slice_str("s2"), slice_str("h:1"), 0, &id), "a weight must be 1 to");
 	refused(home_add(&h, slice_str("s2"), slice_str("127.0.0.1:1"), 1, &id), "cannot reach both");
 	refused(home_remove(&h, slice_str("s1"), &left), "no other shard is there");
 	refused(home_remove(&h, slice_str("s9"), &left), "there is no shard s9");
