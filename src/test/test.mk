@@ -136,7 +136,7 @@ FUZZ_SECONDS ?= 0
 SOAK_FUZZ_SECONDS ?= 600
 CLANG ?= clang
 .PHONY: fuzz fuzz-soak fuzz-libfuzzer
-fuzz: $(FUZZERS)
+fuzz:
 	@$(MAKE) --no-print-directory -j$(JOBS) $(FUZZERS:$(BUILD)/fuzz/%=run-%)
 run-fuzz_%: $(BUILD)/fuzz/fuzz_%
 	@$(call limit,$$((1800 + $(FUZZ_SECONDS)))) $< --runs $(FUZZ_RUNS) --seconds $(FUZZ_SECONDS)
@@ -165,7 +165,7 @@ $(BUILD)/test/kvthreads: $(call objs_of,src/test/threads) $(call archives_to,sto
 tsan:
 	@if echo 'int main(void) { return 0; }' | $(CC) -x c -fsanitize=thread -o /dev/null - 2>/dev/null; \
 	then $(MAKE) --no-print-directory -j$(JOBS) SANITIZE=thread THREADS=1 BUILD=$(BUILD)-threads tsan-run; \
-	else echo "tsan: $(CC) has no thread sanitizer: left out"; fi
+	else echo "tsan: skipped, $(CC) has no thread sanitizer"; fi
 tsan-run: $(BUILD)/test/kvthreads
 	@set -e; for s in $$(seq $(THREADS_SEEDS)); do TSAN_OPTIONS=halt_on_error=1:exitcode=66 \
 		$(call limit,$$((600 + $(THREADS_OPS) / 10))) $< $(THREADS_OPS) $$s; done
@@ -208,7 +208,7 @@ ARGS_install = --seeds 150
 .PHONY: $(MODEL_PARTS:%=kvmodel-%)
 $(MODEL_PARTS:%=kvmodel-%): kvmodel-%: $(kvmodel)
 	@$(kvmodel) $* $(ARGS_$*)
-model: $(kvmodel)
+model:
 	@$(MAKE) --no-print-directory -j$(JOBS) --output-sync $(MODEL_PARTS:%=kvmodel-%)
 
 soak: $(sim)/kvsim $(sim)/kvmoves $(kvmodel)
@@ -320,13 +320,22 @@ arm64-tap: arm64 $(TEST_PROGRAMS)
 	done; \
 	KVD_BIN=$(abspath $(ARM64_BUILD))/emulated/bin KVD_BUILD=$(abspath $(ARM64_BUILD)) $(PROVE) -It $(ARM64_TESTS)
 
+# `make check` runs what is quick, and `make check-world` everything. check-slow is the difference.
+SLOW_TESTS = $(LONG_TESTS) $(filter-out $(LONG_TESTS),$(wildcard t/1*.t t/2*.t t/3*.t t/cluster/*.t t/install/*.t \
+	t/monitoring/*.t t/process/*.t t/shards/*.t contrib/*/t/*.t))
+QUICK_STAGES = unit sim suites-quick
+SLOW_STAGES = model fuzz tsan suites-slow
+stages = src/tools/run_stages $(BUILD)/logs $(MAKE)
+.PHONY: check-world check-slow test-programs suites-quick suites-slow
+test-programs:
+	@$(MAKE) --no-print-directory -j$(JOBS) all $(UNIT_BIN) $(TEST_PROGRAMS) $(sim)/kvsim $(sim)/kvmoves
+suites-quick:
+	@$(MAKE) --no-print-directory tap TESTS='$(filter-out $(SLOW_TESTS),$(TESTS))' PROVE_FLAGS='$(PROVE_FLAGS) --directives --timer'
+suites-slow:
+	@$(MAKE) --no-print-directory tap TESTS='$(filter $(SLOW_TESTS),$(TESTS))' PROVE_FLAGS='$(PROVE_FLAGS) --directives --timer'
 check: deps-for-tests
-	@$(MAKE) --no-print-directory layers
-	@$(MAKE) --no-print-directory -j$(JOBS) all $(UNIT_BIN) $(TEST_PROGRAMS) $(sim)/kvsim $(sim)/kvmoves $(kvmodel) $(FUZZERS)
-	@$(MAKE) --no-print-directory unit
-	@$(MAKE) --no-print-directory sim
-	@$(MAKE) --no-print-directory model
-	@$(MAKE) --no-print-directory fuzz
-	@$(MAKE) --no-print-directory tsan
-	@$(MAKE) --no-print-directory tap
-
+	@$(stages) layers test-programs $(QUICK_STAGES)
+check-slow: deps-for-tests
+	@$(stages) test-programs $(SLOW_STAGES)
+check-world: deps-for-tests
+	@$(stages) layers test-programs $(QUICK_STAGES) $(SLOW_STAGES)
