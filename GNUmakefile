@@ -113,7 +113,8 @@ PROGRAMS = $(bin)/kvd $(bin)/kvctl $(bin)/kvbench $(bin)/kv_waldump $(bin)/kv_ss
 LIBKV = $(lib)/libkv.a $(lib)/libkv.so
 
 .PHONY: all check unit tap start cluster shards bench clean install install-documents install-pages uninstall help layers deps-for-tests
-all: $(PROGRAMS) $(LIBKV)
+SETTINGS_PAGE = $(BUILD)/man/kvd.conf.5
+all: $(PROGRAMS) $(LIBKV) $(SETTINGS_PAGE)
 	@$(tell) "Built kvd $(VERSION) in $(bin), with $(call features_of,$(OPTIONAL))."
 	@$(if $(CPPFLAGS_OPENSSL),,$(tell) "Without TLS, clients and the nodes of a cluster talk in plain text.")
 	@$(if $(NOT_FOUND),$(tell) "Libraries are missing. Install them and run make again. On Debian:")
@@ -170,6 +171,15 @@ $(obj)/console_page.c: $(BUILD)/tools/pack_page $(wildcard $(PAGE)/*.html $(PAGE
 $(obj)/console_page.o: $(obj)/console_page.c src/backend/http/console_page.h
 	$(CC) $(CFLAGS_KVD) $(CFLAGS) $(CPPFLAGS_KVD) $(CPPFLAGS) -Isrc/backend/http -c -o $@ $<
 $(call archive_of,backend/http): $(obj)/console_page.o
+
+# The manual page of the settings, from CONFIG_LIST. Its tool runs here, too.
+$(BUILD)/tools/settings_page: src/tools/settings_page.c $(wildcard src/common/*.[ch] src/include/common/*.h)
+	@mkdir -p $(@D)
+	$(HOSTCC) -std=c11 $(WARN) $(CPPFLAGS_KVD) -o $@ $(filter %.c,$^) -lm
+$(SETTINGS_PAGE): $(BUILD)/tools/settings_page doc/man/kvd.conf.5.in
+	@$(step) GEN $@
+	@mkdir -p $(@D)
+	$< < doc/man/kvd.conf.5.in > $@.new && mv $@.new $@
 
 # The client library stands alone: its own objects and the pure ones of common and port, built
 # as position-independent code with hidden symbols.
@@ -291,9 +301,10 @@ refresh_linker_cache = if [ -z "$(DESTDIR)" ] && [ "$$(id -u)" = 0 ] && command 
 
 # Manual pages, what shells complete, and what systemd needs.
 SHARE = $(DESTDIR)$(PREFIX)/share
-install-pages:
+MAN_PAGES = $(wildcard doc/man/*.[1-8]) $(SETTINGS_PAGE)
+install-pages: $(MAN_PAGES)
 	install -d $(SHARE)/man/man1 $(SHARE)/man/man3 $(SHARE)/man/man5 $(SHARE)/man/man8
-	set -e; for page in doc/man/*.[1-8]; do install -m 644 $$page $(SHARE)/man/man$${page##*.}/; done
+	set -e; for page in $(MAN_PAGES); do install -m 644 $$page $(SHARE)/man/man$${page##*.}/; done
 	install -d $(SHARE)/bash-completion/completions $(SHARE)/zsh/site-functions
 	install -m 644 contrib/completion/kvctl.bash $(SHARE)/bash-completion/completions/kvctl
 	install -m 644 contrib/completion/_kvctl $(SHARE)/zsh/site-functions/
@@ -314,7 +325,7 @@ install-documents:
 uninstall:
 	rm -f $(addprefix $(DESTDIR)$(PREFIX)/,$(addprefix bin/,$(notdir $(PROGRAMS))) include/kv.h lib/sysusers.d/kvd.conf)
 	rm -f $(addprefix $(DESTDIR)$(LIBDIR)/,libkv.a libkv.so.0 libkv.so pkgconfig/libkv.pc)
-	rm -f $(foreach page,$(notdir $(wildcard doc/man/*.[1-8])),$(SHARE)/man/man$(subst .,,$(suffix $(page)))/$(page))
+	rm -f $(foreach page,$(notdir $(MAN_PAGES)),$(SHARE)/man/man$(subst .,,$(suffix $(page)))/$(page))
 	rm -f $(SHARE)/bash-completion/completions/kvctl $(SHARE)/zsh/site-functions/_kvctl $(DESTDIR)$(UNITDIR)/kvd.service
 	rm -rf '$(DOCS)'
 	@$(refresh_linker_cache)

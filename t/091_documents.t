@@ -22,7 +22,8 @@ my $tree = abs_path("$FindBin::Bin/..");
 my $dir = test_dir();
 my $readme = slurp("$tree/README.md");
 my %page = map { $_ => slurp("$tree/doc/$_.md") } qw(configuration kvctl metrics running troubleshooting);
-my %man = map { $_ => slurp("$tree/doc/man/$_") } qw(kvctl.1 kvd.conf.5 kvd.8);
+my %man = map { $_ => slurp("$tree/doc/man/$_") } qw(kvctl.1 kvd.8);
+$man{'kvd.conf.5'} = slurp(($ENV{KVD_BUILD} || "$tree/build") . '/man/kvd.conf.5');
 
 # 1. Settings: rows "| `name` | default | range | reload or restart | what for |".
 my %row;
@@ -37,22 +38,23 @@ my (undef, @lines) = split /\n/, $r->{out};
 cmp_ok(scalar @lines, '>', 20, 'there are settings');
 is(run_command(kvd_bin('kvd'), '-D', "$dir/sample", '--init-only')->{code}, 0, 'a directory for the sample file');
 my $sample = slurp("$dir/sample/kvd.conf");
-my %in_man = $man{'kvd.conf.5'} =~ /^\.It Ic (\w+)\n(.*)\.$/mg; # "default; range; reload or restart."
+my %in_man = $man{'kvd.conf.5'} =~ /^\.It Ic (\w+)\n(.*?)\n(?=\.It|\.El)/msg;
 for my $line (@lines) {
 	my ($name, undef, undef, undef, $default) = split /\t/, $line, -1;
 	my $said = delete $row{$name};
 	ok($said, "doc/configuration.md has a row for $name") or next;
 	is($said->{default}, $default eq '' ? 'empty' : $default, "$name: default");
-	my ($range, $restart) = $sample =~ /^# (.*)\.( \(restart\))?\n#$name = /m;
+	my ($help, $range, $restart) = $sample =~ /^# (.*)\n# (.*)\.( \(restart\))?\n#$name = /m;
 	ok(defined $range, "$name is in the sample file") or next;
+	my $entry = (delete $in_man{$name} // 'no entry') =~ s/\\&//gr =~ s/\n\.Pp\n|\n/ /gr =~ s/\\e/\\/gr;
+	is($entry, "$help Default: $said->{default}. Allowed: \l$range. Takes effect at $said->{context}.",
+		"$name: its entry in the manual page");
 	$range =~ s/^One of // and $range =~ s/,/, /g;
 	is(lc $said->{range}, lc $range, "$name: range");
 	is($said->{context}, $restart ? 'restart' : 'reload', "$name: takes effect");
-	is(lc((delete $in_man{$name} // 'no entry') =~ s/; one of /; /r), lc "$said->{default}; $range; $said->{context}",
-		"$name: its entry in doc/man/kvd.conf.5");
 }
 is_deeply([ sort keys %row ], [], 'doc/configuration.md names no setting that does not exist');
-is_deeply([ sort keys %in_man ], [], '... nor does doc/man/kvd.conf.5');
+is_deeply([ sort keys %in_man ], [], '... nor does the manual page');
 
 # 2. Figures: families are level.N, command.NAME, latency.NAME, error.NAME, process.NAME.
 my $node = Kvd::Test->new('main')->init->start;

@@ -7,10 +7,10 @@
 
 #include "config_internal.h"
 
-/* What is allowed, as a sentence. */
-static void
-write_allowed(FILE *out, const Setting *s)
+void
+config_write_allowed(FILE *out, int i)
 {
+	const Setting *s = &config_table[i];
 	char min[CONFIG_TEXT_MAX], max[CONFIG_TEXT_MAX];
 
 	switch (s->type) {
@@ -56,7 +56,7 @@ config_write_sample(FILE *out)
 		config_value_default(s, &defaults);
 		config_value_format(s, &defaults, text);
 		fprintf(out, "\n# %s\n# ", s->help);
-		write_allowed(out, s);
+		config_write_allowed(out, i);
 		fprintf(out, "%s\n", s->context == CONFIG_RESTART ? " (restart)" : "");
 		fprintf(out, "#%s = %s%s%s\n", s->name, quote, text, quote);
 	}

@@ -42,7 +42,7 @@ is(make(@one, "PKG_CONFIG=$dir/finds-all", '-s'), '', 'make -s prints nothing');
 unlike(make(@one, 'PKG_CONFIG=false', 'V=1', 'WERROR='), qr/-Werror/, 'packages can do without -Werror');
 
 say_why('the last lines of a build');
-my @summary = ("BUILD=$dir/one", 'all', 'PROGRAMS=', 'LIBKV=');
+my @summary = ("BUILD=$dir/one", 'all', 'PROGRAMS=', 'LIBKV=', 'SETTINGS_PAGE=');
 like(make(@summary, "PKG_CONFIG=$dir/finds-all"), qr/\ABuilt .* tls=yes lz4=yes zstd=yes line-editing=yes\.\n\z/,
 	'with all libraries: one line');
 my ($packages) = make(@summary, 'PKG_CONFIG=false') =~ /tls=no .*in plain text.*sudo apt install ([^\n]+)\n\z/s;

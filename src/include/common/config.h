@@ -197,6 +197,8 @@ int config_find(const char *name);
 KV_CHECK Status config_check(const char *name, const char *value);
 /* The same, and puts the value into *c. */
 KV_CHECK Status config_assign(const char *name, const char *value, Config *c);
+/* The values that setting i allows, as a sentence. */
+void config_write_allowed(FILE *out, int i);
 /* The commented sample file. */
 void config_write_sample(FILE *out);
 /*
