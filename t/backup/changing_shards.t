@@ -48,11 +48,22 @@ ok(-d "$folder/s3/sets", '... and the set has the new shard');
 
 say_why('a moment between two sets, after a shard was removed');
 is($home->kvctl('archive', $folder, '--once')->{code}, 0, 'a set with three shards');
-like($home->kvctl(qw(shard remove s3))->{out}, qr/no shard any more/, 'the third one goes');
+like($home->kvctl(qw(shard remove s3))->{out}, qr/is no longer a shard/, 'the third one goes');
 my $after = int(time) + 1;
 poll_until(sub { time > $after }, 60, 'the next second');
 is($home->kvctl('archive', $folder, '--once')->{code}, 0, 'a set without it');
 $r = Kvd::Backup->new('repo/s1')->restore('--time', strftime('%Y-%m-%d %H:%M:%S', gmtime $after));
 like($r->{out} . $r->{err}, qr/same options: s1 s2\b(?! s3)/, 'the restore names the shards that can be restored');
-$_->stop for $home, $second, $third;
+
+say_why('a shard whose only backup failed is removed: no later backup can fill its folder');
+my $fourth = Kvd::Test->new('s4')->init(port => keep_port())->start;
+is(add($fourth), 0, 'a fourth shard');
+$second->stop;
+isnt($home->kvctl('backup', $folder)->{code}, 0, 'a backup fails');
+ok(-d "$folder/s4", '... and leaves a folder for it');
+$second->start;
+like($home->kvctl(qw(shard remove s4))->{out}, qr/is no longer a shard/, 'it goes');
+is($home->kvctl('backup', $folder)->{code}, 0, 'a backup without it');
+is($home->kvctl('backup', $folder, '--verify')->{code}, 0, '--verify passes');
+$_->stop for $home, $second, $third, $fourth;
 done_testing();

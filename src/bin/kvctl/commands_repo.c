@@ -142,8 +142,19 @@ tell_damage(void *arg, const char *text)
 	fprintf(v->ctl->out.file, "%s\n", text);
 }
 
+/* Beside a complete set, a folder may have nothing to restore: no backup fills that of a removed shard. */
+static bool
+has_set(const char *root)
+{
+	Sets sets;
+	bool has = sets_of_root(root, &sets) == ST_OK && sets_newest(&sets, false) != NULL;
+
+	sets_free(&sets);
+	return has;
+}
+
 static int
-verified(Ctl *ctl, const Repo *repo, const char *size)
+verified(Ctl *ctl, const Repo *repo, const char *top, const char *size)
 {
 	bool nothing;
 
@@ -151,14 +162,14 @@ verified(Ctl *ctl, const Repo *repo, const char *size)
 		fprintf(ctl->out.file, "%s read: every byte is as it was written\n", size);
 	if (show_windows(ctl->quiet ? NULL : ctl->out.file, repo, "", &nothing) != ST_OK)
 		return fail_here(ctl);
-	if (!nothing)
+	if (!nothing || has_set(top))
 		return EXIT_DONE;
 	(void) status_fail(ST_NOT_FOUND, "\"%s\" has no complete backup: run kvctl backup", repo->root);
 	return fail_here(ctl);
 }
 
 static int
-verify(Ctl *ctl, const Repo *repo)
+verify(Ctl *ctl, const Repo *repo, const char *top)
 {
 	Verifying v = { .ctl = ctl };
 	BackupProgress p = { .step = step, .arg = &v };
@@ -172,7 +183,7 @@ verify(Ctl *ctl, const Repo *repo)
 		fputs("\r\033[K", stderr);
 	size_text((double) v.bytes, size, sizeof size);
 	if (found == 0)
-		return verified(ctl, repo, size);
+		return verified(ctl, repo, top, size);
 	(void) status_fail(
 		ST_CORRUPT,
 		"damage in %zu place%s. Remove the damaged files, then run kvctl backup: it copies again what "
@@ -248,8 +259,9 @@ repo_tar(Ctl *ctl, const char *root, const char *path)
 	return st == ST_OK ? EXIT_DONE : fail_here(ctl);
 }
 
+/* top: the folder that was named; it is `root` or its parent. */
 static int
-one_repository(Ctl *ctl, const char *root, bool verifying, const char *age)
+one_repository(Ctl *ctl, const char *top, const char *root, bool verifying, const char *age)
 {
 	Repo repo;
 
@@ -258,7 +270,7 @@ one_repository(Ctl *ctl, const char *root, bool verifying, const char *age)
 		return expire(ctl, root, age);
 	if (repo_open(&repo, root) != ST_OK)
 		return fail_here(ctl);
-	return verifying ? verify(ctl, &repo) : list(ctl, &repo);
+	return verifying ? verify(ctl, &repo, top) : list(ctl, &repo);
 }
 
 /* ---- a folder with one of them for each shard */
@@ -292,16 +304,16 @@ repo_command(Ctl *ctl, const char *root, bool verifying, const char *age)
 
 	if (repo_open(&repo, root) == ST_OK) { /* beside it, there may be some of shards that came later */
 		found++;
-		code = one_repository(ctl, root, verifying, age);
+		code = one_repository(ctl, root, root, verifying, age);
 	}
 	while (repo_next_part(root, name, path)) {
 		found++;
 		if (for_people(ctl))
 			fprintf(ctl->out.file, "%s%s:\n", found > 1 ? "\n" : "", path);
-		one = one_repository(ctl, path, verifying, age);
+		one = one_repository(ctl, root, path, verifying, age);
 		code = one > code ? one : code;
 	}
 	if (verifying && code == EXIT_DONE)
 		code = verify_members(ctl, root);
-	return found > 0 ? code : one_repository(ctl, root, verifying, age);
+	return found > 0 ? code : one_repository(ctl, root, root, verifying, age);
 }

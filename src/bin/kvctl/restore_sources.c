@@ -193,8 +193,6 @@ refuse(Copying *c, Coverage coverage)
 	Status st = sets_advice(&c->sets, &options);
 
 	if (st == ST_OK && options.len == 0)
-		st = repo_advice(c->wish->root, &options);
-	if (st == ST_OK && options.len == 0)
 		st = buf_printf(&options, "the folder of one shard");
 	if (st == ST_OK)
 		(void) status_fail(
@@ -225,6 +223,22 @@ copy_shards(Copying *c)
 	}
 	holdings_free(&held);
 	return code == EXIT_DONE && coverage != COVERAGE_WHOLE ? refuse(c, coverage) : code;
+}
+
+/* Until the shards have a set, the backups from before there were shards are the only complete ones. */
+static void
+advise_before_shards(Copying *c)
+{
+	char text[STATUS_DETAIL_MAX];
+	Buf options = { 0 };
+
+	if (sets_newest(&c->sets, false) == NULL && repo_advice(c->wish->root, &options) == ST_OK &&
+		options.len > 0) {
+		snprintf(text, sizeof text, "for the last state from before there were shards, use %.*s",
+				 (int) options.len, (const char *) options.data);
+		ctl_warn(c->ctl, text);
+	}
+	buf_free(&options);
 }
 
 static void
@@ -259,6 +273,8 @@ restore_make_copies(Ctl *ctl, const RestoreWish *w, Buf *copies)
 		code = make_copy(&c, w->root, "--anyway", &dir);
 	else
 		code = copy_shards(&c);
+	if (code != EXIT_DONE && c.sets.folders.len > 0)
+		advise_before_shards(&c);
 	buf_free(&c.sources);
 	sets_free(&c.sets);
 	return code;

@@ -206,7 +206,14 @@ sub verify
 {
 	my ($w) = @_;
 	$w->end_archiver('TERM');
-	$w->must('backup', $w->spelled($w->folder), '--verify') if $w->promises;
+	return if !$w->promises;
+	my @verify = ('backup', $w->spelled($w->folder), '--verify');
+	my $r = $w->kvctl(@verify);
+	return if $r->{code} == 0;
+	$w->fail('--verify finds a fault') if $r->{err} !~ /has no complete backup: run kvctl backup/;
+	$w->settle;
+	$w->must('backup', $w->folder);
+	$w->must(@verify);
 	return;
 }
 
