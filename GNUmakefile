@@ -246,7 +246,8 @@ include src/test/test.mk
 ## make start         build, then run kvd -D data in the foreground
 ## make cluster       build, then run three nodes on loopback to try; Ctrl-C stops them
 ## make shards        the same with three shards, of one node each
-## make check         build and run every test: layers, unit, sim, model, fuzz, tsan, tap
+## make check         build and run the quick tests: layers, unit, sim, most suites
+## make check-world   all tests: also model, fuzz, tsan and the slow suites
 ## make unit          unit tests only;  make unit-ROOM for one room (e.g. unit-storage/wal)
 ## make lint          formatter and linter on source files added since the first release
 ## make sim           the cluster simulator: many seeds, then every known mistake
