@@ -80,7 +80,7 @@ credentials_skip_mark(char *text, const char *path)
 	if (strncmp(text, "\xff\xfe", 2) == 0 || strncmp(text, "\xfe\xff", 2) == 0)
 		return status_fail(ST_USAGE, "\"%s\" is UTF-16 text; save it as UTF-8", path);
 	if (strncmp(text, BYTE_ORDER_MARK, mark) == 0)
-		memmove(text, text + mark, strlen(text + mark) + 1);
+		memmove(text, text + mark, strlen(text) - mark + 1);
 	return ST_OK;
 }
 

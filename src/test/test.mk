@@ -295,7 +295,7 @@ suite_limit = $(if $(TIMEOUT),$(if $(KVD_SOAK),,--exec '$(TIMEOUT) --foreground 
 # A make of its own builds, so that it finds the libraries that were installed just now.
 tap: deps-for-tests
 	@$(MAKE) --no-print-directory all $(TEST_PROGRAMS)
-	@KVD_BIN=$(abspath $(bin)) KVD_BUILD=$(abspath $(BUILD)) $(PROVE) $(PROVE_FLAGS) $(suite_limit) -It $(TESTS)
+	@KVD_BIN=$(abspath $(bin)) KVD_BUILD=$(abspath $(BUILD)) $(PROVE) $(PROVE_FLAGS) $(suite_limit) -It -r $(TESTS)
 
 # The same for machines with 64-bit ARM processors, where a compiler for them is installed. Suites run it under qemu:
 # that finds wrong sizes, alignment and byte order, but no wrong order of memory accesses, since this machine has a

@@ -124,7 +124,8 @@ sub between
 }
 my $through = uri('', between(tunnel($node->port, 'ca')));
 $r = run_command(kvd_bin('kvctl'), '-u', $through, 'get', 'app:1');
-like($r->{err}, qr/this login belongs to another connection: it may be intercepted between/, 'who passes it on is found out');
+like($r->{err}, qr/this login belongs to another connection: it may be intercepted between/,
+	'who passes it on is found out');
 unlike($r->{out}, qr/one/, '... and gets nothing');
 
 # Something that ends TLS for the server, and which the client believes, is no such one.

@@ -133,7 +133,8 @@ like(serve('ended-chain.pem', 'below-ended.key'), qr/WARNING.*CN = ended in .* h
 is(run_command(kvd_bin('kvd'), '--make-secret', "$dir/secret")->{code}, 0, 'a secret for peer_ca_file');
 my %nodes = (peer_secret_file => '@secret');
 for my $setting (qw(tls_ca_file peer_ca_file)) {
-	like(serve('chain.pem', 'leaf.key', %nodes, $setting => '@soon.pem'), qr/WARNING.*CN = soon in .* expires in 5 days/,
+	like(serve('chain.pem', 'leaf.key', %nodes, $setting => '@soon.pem'),
+		qr/WARNING.*CN = soon in .* expires in 5 days/,
 		"a CA in $setting");
 	is(days_left(), 5, '... is what the metric shows');
 }

@@ -24,7 +24,8 @@ sub rights_of { return (split /\t/, $node->kvctl('user', 'show', $_[0])->{out})[
 # --- a star, and a time without a unit --------------------------------------------------------------------------------
 my $r = $node->kvctl(qw(user add app app:=rw app:secret:*=));
 is($r->{code}, 0, 'a script may grant a prefix with a star');
-like($r->{err}, qr/warning: the star in "app:secret:\*=" is not a wildcard.* write "app:secret:="/, '... and is warned');
+like($r->{err}, qr/warning: the star in "app:secret:\*=" is not a wildcard.* write "app:secret:="/,
+	'... and is warned');
 like($node->kvctl(qw(user grant app --grant *=r))->{err}, qr/warning: .* write "=r"/, '... also with --grant');
 is_deeply([ @{ $node->kvctl(qw(user revoke app * app:secret:*)) }{qw(code err)} ], [ 0, '' ], 'revoking it is silent');
 is($node->kvctl(qw(user grant app b=r --valid 0))->{err}, '', '... and so are a plain prefix and --valid 0');

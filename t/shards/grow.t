@@ -136,7 +136,8 @@ for my $kind (qw(hashed ordered)) {
 	wait_moves($n3);
 	my $said = shard($n3, 'remove', 's1');
 	like($said, qr/s1 is no longer a shard/, '... for good');
-	like($said, qr/wait \d+ min before you stop them: \d+ clients?/, '... but clients may ask it what became of their writes');
+	like($said, qr/wait \d+ min before you stop them: \d+ clients?/,
+		'... but clients may ask it what became of their writes');
 	is($n1->stop, 0, '... and is stopped');
 	is($n3->kvctl('count')->{out}, KEYS + 300 . "\n", 'all keys are with the one that is left');
 	is($n3->stop, 0, 'stop');
