@@ -181,8 +181,8 @@ sub take
 	die "answer $number has the id $header->{id} and the type $header->{type}: $status\n"
 		if $header->{id} != $number || $header->{type} != ANSWER + ($self->{numbers}{ $request->{name} // '' } // 0);
 	my $shows = $status eq 'OK' && $COMMANDS{ $request->{name} }{shows};
-	my $paused = $status eq 'OK' && $PAUSED{ $request->{name} };
-	return { kind => $KINDS{$status} // 'error', raw => "$status $payload", partial => $paused && $payload =~ $paused,
+	my $paused = $status eq 'OK' && $PAUSED{ $request->{name} } && $payload =~ $PAUSED{ $request->{name} };
+	return { kind => $KINDS{$status} // 'error', raw => "$status $payload", partial => !!$paused,
 		text => $shows ? "$status " . $shows->($payload) : $status };
 }
 
