@@ -288,7 +288,7 @@ unit-soak: deps-for-tests
 	done
 
 # Those that take minutes come first, or the last one would run alone.
-LONG_TESTS = t/crossing/crossing.t t/212_catch_up.t t/002_crash.t t/100_log_damage.t t/218_full_ring.t
+LONG_TESTS = t/212_catch_up.t t/002_crash.t t/100_log_damage.t t/218_full_ring.t
 TESTS ?= $(LONG_TESTS) $(filter-out $(LONG_TESTS),$(sort $(wildcard t/*.t t/*/*.t contrib/*/t/*.t)))
 # A suite that hangs fails, so that the others are still reported. It ends its own servers, so only it gets the signal.
 suite_limit = $(if $(TIMEOUT),$(if $(KVD_SOAK),,--exec '$(TIMEOUT) --foreground -k 30 1800 perl -It'))
