@@ -132,7 +132,7 @@ sub s_client
 my $get = "GET /livez HTTP/1.1\r\nHost: localhost\r\n\r\n";
 like(s_client($get, '-alpn', 'http/1.1'), qr/TLSv1\.3.*ALPN protocol: http\/1\.1.*ok$/ms, 'TLS 1.3, and ALPN');
 unlike(s_client($get), qr/Session-ID|TLS session ticket/, '... no session to resume');
-like(s_client($get, '-alpn', 'h2,kvd/1'), qr/ALPN protocol: kvd\/1.*kvd\/1 was agreed on.*but HTTP came/s,
+like(s_client($get, '-alpn', 'h2,kvd/1'), qr/ALPN protocol: kvd\/1.*kvd\/1 was agreed on.*but the client speaks HTTP/s,
 	'who agreed on another protocol is refused');
 like(s_client($get, '-alpn', 'smtp'), qr/alert no application protocol/, '... or on one that kvd does not know');
 like(s_client($get, '-tls1_2'), qr/alert protocol version/, 'TLS 1.2 is too old');
