@@ -141,6 +141,34 @@ ask_list(kv_client *c, const UserCall *list, kv_value *out)
 	return st;
 }
 
+/* Is the user the same on both shards, or absent from both? */
+static bool
+user_is_same(kv_client *c, const UserCall *u, uint16_t home, uint16_t shard)
+{
+	UserCall show = { .action = KV_USER_SHOW, .timeout_ms = u->timeout_ms, .name = u->name };
+	kv_value here = { 0 }, there = { 0 };
+	Status st = ask_users(c, &show, home, &here);
+	bool same = (st == ST_OK || st == ST_BAD_REQUEST || st == ST_NOT_FOUND) &&
+				ask_users(c, &show, shard, &there) == st &&
+				(st != ST_OK || slice_eq(slice_of(here.data, here.len), slice_of(there.data, there.len)));
+
+	kv_value_free(&here);
+	kv_value_free(&there);
+	return same;
+}
+
+/* Repeats a change that the home has made. The shard refuses it if it has copied the home's users meanwhile. */
+static Status
+repeat_change(kv_client *c, const UserCall *u, uint16_t home, uint16_t shard, kv_value *out)
+{
+	bool of_user = u->action == KV_USER_ADD || u->action == KV_USER_CHANGE || u->action == KV_USER_DELETE;
+	Status st = ask_users(c, u, shard, of_user ? NULL : out);
+
+	if (!of_user || (st != ST_BAD_REQUEST && st != ST_NOT_FOUND))
+		return st;
+	return user_is_same(c, u, home, shard) ? ST_OK : ask_users(c, u, shard, NULL);
+}
+
 /* Each shard has users of its own: all get the same change. */
 static Status
 ask_all_shards(kv_client *c, const UserCall *u, kv_value *out)
@@ -161,7 +189,7 @@ ask_all_shards(kv_client *c, const UserCall *u, kv_value *out)
 	for (size_t i = 0; i < n; i++) /* the map may be read again meanwhile */
 		id[i] = shards[i].id;
 	for (size_t i = 0; i < n && st == ST_OK; i++)
-		st = ask_users(c, u, id[i], out);
+		st = i == 0 ? ask_users(c, u, id[0], out) : repeat_change(c, u, id[0], id[i], out);
 	return n > 0 ? st : ask_users(c, u, 0, out);
 }
 
