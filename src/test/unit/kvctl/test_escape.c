@@ -130,7 +130,8 @@ test_records_round_trip(void **state)
 
 	(void) state;
 	for (int i = 0; i < 20000; i++) {
-		Record r = { { key, random_bytes(key, sizeof key - 1) }, { value, random_bytes(value, sizeof value) }, 0 };
+		Record r = { .key = { key, random_bytes(key, sizeof key - 1) },
+					 .value = { value, random_bytes(value, sizeof value) } };
 		bool json = i % 2 == 1;
 		Record back;
 
