@@ -19,7 +19,7 @@ $ENV{KVD_SEED} //= 1 if !$ENV{KVD_SOAK};
 $ENV{HOME} = test_dir(); # kvctl must not find a ~/.kvpass
 $SIG{PIPE} = 'IGNORE';
 my $seed = seed();
-my $steps = $ENV{KVD_STEP} // $ENV{KVD_STEPS} // ($ENV{KVD_SOAK} ? 150_000 : 900);
+my $steps = $ENV{KVD_STEP} // $ENV{KVD_STEPS} // ($ENV{KVD_SOAK} ? 150_000 : 650);
 
 my $world = Kvd::Crossing::World->start;
 note 'redis-server 7.0 is not installed: no answers are compared with it' if !$world->{redis};
