@@ -81,6 +81,12 @@ across_wanted(const KvClient *k, const Request *r, uint16_t *shard)
 		*shard = home_id(shards_map());
 		return *shard != shards_self();
 	}
+	/* The key of a data directory is valid only here, so its owner cannot ask the other shards. */
+	if (r->header.type == PROTO_USER && r->header.length >= PROTO_USER_SHARD_AT + 2 &&
+		identity()->login == LOGIN_HOUSE && shards_self() != 0 && !k->forwarded) {
+		*shard = get_u16(r->payload + PROTO_USER_SHARD_AT);
+		return *shard != 0 && *shard != shards_self() && shard_map_shard(shards_map(), *shard) != NULL;
+	}
 	if (!sends_on(k) || r->header.flags != 0 || r->header.status != 0 || !first_key(r, &key))
 		return false;
 	if (r->header.type != PROTO_GET && r->header.type != PROTO_MGET)

@@ -1,6 +1,7 @@
 /*
  * cmd_user.c - USER: who may do what.
  */
+#include "backend/shards.h"
 #include "backend/users.h"
 #include "kv_client.h"
 
@@ -11,10 +12,14 @@ decode_user(const Request *r, UserRequest *q)
 {
 	Reader reader = reader_of(r->payload, r->header.length);
 	const uint8_t *p = reader_take(&reader, USER_HEAD);
+	uint16_t shard;
 
-	if (p == NULL || p[0] > PROTO_USER_TOKEN_DELETE || p[1] != 0 || p[2] != 0 || p[3] != 0)
+	if (p == NULL || p[0] > PROTO_USER_TOKEN_DELETE || p[1] != 0)
 		return status_fail(ST_BAD_REQUEST,
-						   "USER begins with a known action, three zero bytes and a deadline");
+						   "USER begins with a known action, a zero byte, a shard and a deadline");
+	shard = get_u16(p + PROTO_USER_SHARD_AT);
+	if (shard != 0 && shard != shards_self())
+		return status_fail(ST_BAD_REQUEST, "this node does not forward USER to shard %u", (unsigned) shard);
 	*q = (UserRequest){ .action = (ProtoUserAction) p[0], .timeout_ms = deadline_of(get_u32(p + 4)) };
 	q->name = read_bytes(&reader, read_u16(&reader));
 	if (!reader_ok(&reader))

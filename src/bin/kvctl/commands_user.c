@@ -452,6 +452,13 @@ gather(Changes *c, UserAction action, const Args *a, const char *shown, char pas
 	return ST_OK;
 }
 
+/* Then a new password or token may be in force, and has to be shown. */
+static bool
+may_be_done(int code)
+{
+	return code == KV_OK || code == KV_OUTCOME_UNKNOWN;
+}
+
 static int
 change_user(Ctl *ctl, kv_client *client, UserAction action, const Args *a)
 {
@@ -477,7 +484,7 @@ change_user(Ctl *ctl, kv_client *client, UserAction action, const Args *a)
 	kv_value_free(&shown);
 	if (code == KV_OK && changed.len > 0) /* it ends its line */
 		((char *) changed.data)[changed.len - 1] = '\0';
-	if (code == KV_OK && password[0] != '\0')
+	if (may_be_done(code) && password[0] != '\0')
 		output_fact(&ctl->out, "password", CELL_OF_STR(password), NULL);
 	else if (code == KV_OK)
 		output_fact(&ctl->out, "user", CELL_OF_STR(changed.len > 0 ? (char *) changed.data : name), "OK");
@@ -601,9 +608,10 @@ add_token(Ctl *ctl, kv_client *client, const char *user, const kv_bytes *valid)
 	if (code == KV_OK)
 		code = kv_user(client, KV_USER_TOKEN_ADD, user, c.text, c.n, (int) ctl->timeout_ms, NULL);
 	free_changes(&c);
+	if (may_be_done(code))
+		output_fact(&ctl->out, "token", CELL_OF_STR(token), NULL);
 	if (code != KV_OK)
 		return ctl_fail(ctl, code);
-	output_fact(&ctl->out, "token", CELL_OF_STR(token), NULL);
 	fflush(ctl->out.file);
 	if (!ctl->quiet)
 		fprintf(stderr, "the ID of this token is %.*s\n", TOKEN_ID_DIGITS, hash);

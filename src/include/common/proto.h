@@ -131,6 +131,7 @@ typedef enum ProtoUserAction {
 	PROTO_USER_TOKEN_ADD,
 	PROTO_USER_TOKEN_DELETE
 } ProtoUserAction;
+#define PROTO_USER_SHARD_AT 2 /* in a request USER: u16, the shard that it is for; 0: that of the node */
 
 /* First byte of SHARD_MAP. Up to LAST_CHANGE people ask, and the home's leader does it; the others are for nodes. */
 typedef enum ProtoMapAction {

@@ -25,6 +25,23 @@ encode_text(Buf *b, const char *text)
 	return buf_append(b, text, len);
 }
 
+/*
+ * The key of a data directory logs in only at its own node. If another node wants a login, the own node forwards the
+ * request.
+ */
+static Status
+call_or_forward(kv_client *c, Call *call, kv_value *out)
+{
+	Status st = call_text(c, call, out);
+
+	if (st != ST_LOGIN_NEEDED || call->shard == 0 || c->options.login.only.name[0] == '\0')
+		return st;
+	if (call->command == PROTO_USER)
+		put_u16(c->out.data + PROTO_HEADER_SIZE + PROTO_USER_SHARD_AT, call->shard);
+	call->shard = 0;
+	return call_text(c, call, out);
+}
+
 /* An action of CLUSTER or SHARD_MAP with its texts; 0 is the status. */
 static int
 administer(kv_client *c, int command, int action, const char *const *texts, int n, int dry_run, int timeout_ms,
@@ -47,7 +64,7 @@ administer(kv_client *c, int command, int action, const char *const *texts, int 
 	if (st == ST_OK && change && command == PROTO_SHARD_MAP)
 		st = route_home(c, deadline_in(call.timeout_ms), &call.shard);
 	if (st == ST_OK)
-		st = call_text(c, &call, out);
+		st = call_or_forward(c, &call, out);
 	return call_end(c, st);
 }
 
@@ -91,7 +108,7 @@ ask_users(kv_client *c, const UserCall *u, uint16_t shard, kv_value *out)
 	KV_TRY(encode_u32(&c->out, 0));
 	KV_TRY(encode_text(&c->out, u->name));
 	KV_TRY(encode_changes(&c->out, u->changes, u->n));
-	return call_text(c, &call, out);
+	return call_or_forward(c, &call, out);
 }
 
 /* Takes the line that names the next page off the end of a list. Empty: this is the last page. */
@@ -169,6 +186,15 @@ repeat_change(kv_client *c, const UserCall *u, uint16_t home, uint16_t shard, kv
 	return user_is_same(c, u, home, shard) ? ST_OK : ask_users(c, u, shard, NULL);
 }
 
+/* The first shard has made the change, and the others copy its users. So no failure after that is a refusal. */
+static Status
+not_on_all_shards(void)
+{
+	return status_prefix(ST_OUTCOME_UNKNOWN,
+						 "the first shard has made the change, and the others will copy it, "
+						 "but one has not confirmed it");
+}
+
 /* Each shard has users of its own: all get the same change. */
 static Status
 ask_all_shards(kv_client *c, const UserCall *u, kv_value *out)
@@ -188,9 +214,10 @@ ask_all_shards(kv_client *c, const UserCall *u, kv_value *out)
 		return status_fail(ST_USAGE, "users of more than %d shards cannot be changed at once", KV_USER_SHARDS_MAX);
 	for (size_t i = 0; i < n; i++) /* the map may be read again meanwhile */
 		id[i] = shards[i].id;
-	for (size_t i = 0; i < n && st == ST_OK; i++)
-		st = i == 0 ? ask_users(c, u, id[0], out) : repeat_change(c, u, id[0], id[i], out);
-	return n > 0 ? st : ask_users(c, u, 0, out);
+	KV_TRY(ask_users(c, u, n > 0 ? id[0] : 0, out));
+	for (size_t i = 1; i < n && st == ST_OK; i++)
+		st = repeat_change(c, u, id[0], id[i], out);
+	return st == ST_OK ? ST_OK : not_on_all_shards();
 }
 
 int

@@ -377,6 +377,11 @@ ask_shard(kv_client *c, uint16_t shard, Slice addresses, Call *call, uint64_t de
 	c->answerer = m;
 	if (st == ST_CANNOT_CONNECT) /* perhaps its nodes are others now */
 		c->router->refresh_ns = clock_mono_ns();
+	if (st == ST_LOGIN_NEEDED && c->options.login.only.name[0] != '\0')
+		return status_fail(st,
+						   "%s:%u needs a login, and admin.key is valid only at its own node: "
+						   "connect with -h and -p, and log in as a user",
+						   m->at.name, m->at.port);
 	return st;
 }
 
