@@ -128,6 +128,16 @@ is_of_shard(const char *path)
 }
 
 Status
+repo_check_for_shards(const char *root)
+{
+	if (!is_of_shard(root))
+		return ST_OK;
+	return status_fail(ST_USAGE,
+					   "\"%s\" is the folder of one shard: name the folder that contains it, or a new one",
+					   root);
+}
+
+Status
 repo_undivided(const char *root)
 {
 	char name[FS_PATH_MAX] = "", first[FS_PATH_MAX], second[FS_PATH_MAX];

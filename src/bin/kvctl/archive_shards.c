@@ -10,17 +10,21 @@
 #include <unistd.h>
 
 #include "backup_shards.h"
+#include "kv_raw.h"
 #include "port/clock.h"
 #include "port/net.h"
 #include "port/proc.h"
 
 #define TICK_MS 100 /* so often it looks whether the folders have reached a new set */
 #define ONCE_TRIES 3
+#define ADDRESSES_MAX 2048
 
 typedef struct Child {
 	int shard;
 	pid_t pid; /* 0: it has ended */
 	int code;  /* then its exit code */
+	bool has_old_key;
+	char addresses[ADDRESSES_MAX]; /* those that it was started with, each between commas */
 } Child;
 
 typedef struct Archiver {
@@ -34,6 +38,7 @@ typedef struct Archiver {
 	bool has_base;
 	bool written; /* there is a set of it */
 	bool troubled;
+	kv_client *stand_in; /* gives the map while the node that the user named does not; or NULL */
 } Archiver;
 
 /* ---- processes */
@@ -86,6 +91,7 @@ start(Archiver *g, const kv_shard *shard, Child *c)
 		_exit(code);
 	}
 	*c = (Child){ .shard = shard->id, .pid = pid > 0 ? pid : 0 };
+	snprintf(c->addresses, sizeof c->addresses, ",%s,", shard->addresses);
 	if (pid < 0) {
 		(void) status_fail_errno(ST_IO_ERROR, "cannot start a process for shard %s", shard->name);
 		c->code = ctl_fail_hint(g->ctl, KV_USAGE, "");
@@ -123,7 +129,35 @@ child_of(const Archiver *g, int shard)
 	return NULL;
 }
 
-/* New shards get a process. A shard that could not be reached gets another one as soon as all answer. */
+static bool
+knows_addresses(const Child *c, const kv_shard *shard)
+{
+	char one[SOURCE_ADDRESS_MAX + 2];
+
+	for (const char *p = shard->addresses; *p != '\0'; p += strspn(p, ",")) {
+		size_t len = strcspn(p, ",");
+
+		snprintf(one, sizeof one, ",%.*s,", (int) len, p);
+		if (strstr(c->addresses, one) == NULL)
+			return false;
+		p += len;
+	}
+	return true;
+}
+
+/* A process keeps the login and the addresses that it was started with. */
+static void
+stop_outdated(Archiver *g, const kv_shard_map *m)
+{
+	for (size_t i = 0; i < m->shard_count; i++) {
+		Child *c = child_of(g, m->shards[i].id);
+
+		if (c != NULL && (c->has_old_key || !knows_addresses(c, &m->shards[i])))
+			stop(c);
+	}
+}
+
+/* New shards get a process. One that has failed or is outdated is replaced as soon as all shards answer. */
 static int
 follow_shards(Archiver *g, const Survey *s, bool all_answer)
 {
@@ -132,11 +166,13 @@ follow_shards(Archiver *g, const Survey *s, bool all_answer)
 
 	if (s->shards.shard_count > 0)
 		stop_removed(g, &s->shards);
+	if (all_answer)
+		stop_outdated(g, &s->shards);
 	for (size_t i = 0; code == EXIT_DONE && i < s->shards.shard_count; i++) {
 		const kv_shard *shard = &s->shards.shards[i];
 		Child *c = child_of(g, shard->id), fresh = { .shard = shard->id };
 
-		if (c != NULL && (c->pid != 0 || c->code != EXIT_CONNECT || !all_answer))
+		if (c != NULL && (c->pid != 0 || !all_answer))
 			continue;
 		code = prepared ? EXIT_DONE : survey_prepare_folders(g->ctl, g->root, s);
 		prepared = true;
@@ -236,6 +272,43 @@ write_set(Archiver *g, const Survey *now)
 	return set_write(g->root, &g->base.set);
 }
 
+static int
+survey_through(Archiver *g, kv_client *client, Survey *out, bool *same)
+{
+	kv_client *named = g->ctl->client;
+	int code;
+
+	g->ctl->client = client;
+	code = g->has_base ? survey_again(g->ctl, &g->base, out, same) : survey_take(g->ctl, out);
+	g->ctl->client = named;
+	return code;
+}
+
+static void
+close_stand_in(Archiver *g)
+{
+	kv_close(g->stand_in);
+	g->stand_in = NULL;
+}
+
+/* The node that the user named may be down, or removed for good. Any shard can give the map instead. */
+static int
+survey(Archiver *g, Survey *out, bool *same)
+{
+	const kv_shard_map *known = &g->base.shards;
+	int code = survey_through(g, g->stand_in != NULL ? g->stand_in : g->ctl->client, out, same);
+
+	for (size_t i = 0; out->shards.shard_count == 0 && i < known->shard_count && !ctl_interrupted; i++) {
+		close_stand_in(g);
+		code = kv_raw_open(&g->stand_in, g->ctl->client, known->shards[i].addresses);
+		if (code == KV_OK)
+			code = survey_through(g, g->stand_in, out, same);
+	}
+	if (code != KV_OK)
+		close_stand_in(g);
+	return code;
+}
+
 /*
  * Surveys the shards. Writes the set if the ranges are those of the base; else the survey becomes the base. A code of
  * libkv. *now: what follow_shards() goes by, which is `scratch` or the base.
@@ -244,7 +317,7 @@ static int
 advance(Archiver *g, Survey *scratch, const Survey **now)
 {
 	bool reached = g->has_base && measure_folders(g), same = false;
-	int code = g->has_base ? survey_again(g->ctl, &g->base, scratch, &same) : survey_take(g->ctl, scratch);
+	int code = survey(g, scratch, &same);
 
 	*now = scratch;
 	if (code != KV_OK)
@@ -288,12 +361,27 @@ archive_once(Archiver *g, Survey *scratch)
 			   : ctl_fail_hint(g->ctl, asked, "the archives of the shards do not end together. Run it again");
 }
 
+static void
+renew_key(Archiver *g)
+{
+	size_t n;
+	Child *c = children_of(g, &n);
+
+	if (!ctl_renew_key(g->ctl))
+		return;
+	close_stand_in(g);
+	for (size_t i = 0; i < n; i++)
+		c[i].has_old_key = true;
+}
+
 static int
 archive_round(Archiver *g, Survey *scratch)
 {
 	const Survey *now;
-	int asked = advance(g, scratch, &now);
+	int asked;
 
+	renew_key(g);
+	asked = advance(g, scratch, &now);
 	if (asked != KV_OK && !g->troubled) {
 		(void) status_prefix((Status) asked,
 							 "for now, newer writes cannot be restored for all shards together");
@@ -339,6 +427,7 @@ shards_archive(Ctl *ctl, const char *root, uint64_t every_ms, BackupTask task, S
 	for (size_t i = 0; i < n; i++)
 		stop(&c[i]);
 	buf_free(&g.children);
+	close_stand_in(&g);
 	survey_free(&scratch);
 	survey_free(&g.base);
 	return code;

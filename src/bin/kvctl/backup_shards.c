@@ -209,6 +209,7 @@ prepare_folders(Ctl *ctl, const char *root, const Survey *s)
 	bool ours = false;
 
 	KV_TRY(repo_check_name(root));
+	KV_TRY(repo_check_for_shards(root));
 	KV_TRY(fs_mkdir(root));
 	for (size_t i = 0; i < n && !ours; i++) {
 		ours = occupant_of(root, &m[i], path) == OCCUPANT_SAME;

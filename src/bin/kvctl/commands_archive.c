@@ -203,6 +203,8 @@ archive_loop(Archiving *g, uint64_t every_ms, bool once)
 		return code;
 	code = open_archive(g, false);
 	while (code == EXIT_DONE && !ctl_interrupted) {
+		if (g->task->shard == 0) /* the process of a shard is started again instead */
+			(void) ctl_renew_key(g->ctl);
 		round = archive_round(g, client);
 		if (once && round != KV_OK && round != ST_NOT_FOUND)
 			return backup_fail(g->ctl, g->repo.root, round);

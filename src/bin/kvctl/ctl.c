@@ -4,6 +4,7 @@
 #include <stdarg.h>
 #include <stdlib.h>
 
+#include "common/crc32c.h"
 #include "common/sha256.h"
 #include "kvctl.h"
 #include "port/fs.h"
@@ -165,6 +166,21 @@ fail_to_connect(Ctl *ctl, int code)
 	return hint != NULL ? ctl_fail_hint(ctl, code, hint) : ctl_fail(ctl, code);
 }
 
+static bool
+read_key(const char *dir, char **key, size_t *len)
+{
+	char path[CTL_PATH_MAX];
+
+	return snprintf(path, sizeof path, "%s/admin.key", dir) < (int) sizeof path &&
+		fs_read_file(path, CTL_PATH_MAX, key, len) == ST_OK;
+}
+
+static bool
+uses_key(const Ctl *ctl)
+{
+	return ctl->dir != NULL && ctl->uri == NULL && ctl->host == NULL && ctl->port == NULL;
+}
+
 /*
  * Whoever may read a data directory is an administrator of its server: with -D, the key in it is the login. Older
  * servers have none.
@@ -172,18 +188,35 @@ fail_to_connect(Ctl *ctl, int code)
 int
 ctl_key_login(const char *dir, kv_client *client)
 {
-	char path[CTL_PATH_MAX], *key;
+	char *key;
 	size_t len;
 	int code;
 
-	if (snprintf(path, sizeof path, "%s/admin.key", dir) >= (int) sizeof path ||
-		fs_read_file(path, CTL_PATH_MAX, &key, &len) != ST_OK)
+	if (!read_key(dir, &key, &len))
 		return KV_OK;
 	key[strcspn(key, "\n")] = '\0';
 	code = kv_set_login(client, "#local", key);
 	secret_wipe(key, len);
 	free(key);
 	return code;
+}
+
+bool
+ctl_renew_key(Ctl *ctl)
+{
+	char *key;
+	size_t len;
+	uint32_t sum;
+
+	if (!uses_key(ctl) || !read_key(ctl->dir, &key, &len))
+		return false;
+	sum = crc32c(0, key, len);
+	secret_wipe(key, len);
+	free(key);
+	if (sum == ctl->key_sum || ctl_key_login(ctl->dir, ctl->client) != KV_OK)
+		return false;
+	ctl->key_sum = sum;
+	return true;
 }
 
 /* A URI that says admin=yes or admin=no decides by itself. */
@@ -209,8 +242,10 @@ ctl_client(Ctl *ctl, int *exit_code)
 		code = kv_open(&ctl->client, uri, "kvctl");
 	if (code == KV_OK)
 		choose_connections(ctl);
-	if (code == KV_OK && ctl->dir != NULL && ctl->uri == NULL && ctl->host == NULL && ctl->port == NULL)
+	if (code == KV_OK && uses_key(ctl))
 		code = ctl_key_login(ctl->dir, ctl->client);
+	if (code == KV_OK)
+		(void) ctl_renew_key(ctl); /* notes which key that was */
 	if (code == KV_OK && ctl->timeout_ms > 0)
 		kv_set_timeout(ctl->client, (int) ctl->timeout_ms);
 	/* A failover in the middle is not worth a word, nor a second thought whether the write was done. */

@@ -96,6 +96,7 @@ typedef struct Ctl {
 	bool quiet;                    /* no progress */
 	bool mute;                     /* no messages either: somebody is typing */
 	kv_client *client;             /* made by ctl_client() */
+	uint32_t key_sum;              /* checksum of the admin.key that ctl_renew_key() saw last */
 	bool administers;              /* the command may take a reserved connection */
 	Output out;
 	const char *command;           /* being run, for messages */
@@ -117,6 +118,11 @@ extern volatile sig_atomic_t ctl_interrupted;
 
 /* Let the handle log in with the key of this data directory, if there is one. */
 int ctl_key_login(const char *dir, kv_client *client);
+/*
+ * For commands that outlive a restart of the server in -D, which rewrites its key: ctl->client logs in with the present
+ * one. True: the key has changed.
+ */
+bool ctl_renew_key(Ctl *ctl);
 /* The handle, made at the first call and connected; NULL after a message (*exit_code tells). */
 kv_client *ctl_client(Ctl *ctl, int *exit_code);
 /* Print "kvctl: command: error; hint" for a failure with status_detail(). Returns the exit code that belongs to it. */

@@ -46,6 +46,8 @@ KV_CHECK Status repo_open(Repo *r, const char *root);
  * them is not the newest data.
  */
 KV_CHECK Status repo_undivided(const char *root);
+/* USAGE: it is the folder of one shard. Folders of shards inside it would hide its backups. */
+KV_CHECK Status repo_check_for_shards(const char *root);
 /* To change it: made if missing or empty; one at a time (BUSY). FOREIGN: it holds something else. */
 KV_CHECK Status repo_open_to_write(Repo *r, const char *root);
 void repo_close(Repo *r);
