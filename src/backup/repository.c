@@ -132,9 +132,8 @@ repo_check_for_shards(const char *root)
 {
 	if (!is_of_shard(root))
 		return ST_OK;
-	return status_fail(ST_USAGE,
-					   "\"%s\" is the folder of one shard: name the folder that contains it, or a new one",
-					   root);
+	return status_fail(
+		ST_USAGE, "\"%s\" is the folder of one shard: name the folder that contains it, or a new one", root);
 }
 
 Status

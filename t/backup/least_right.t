@@ -93,6 +93,8 @@ for my $job ([ 'backup', "$dir/shards" ], [ 'archive', "$dir/shards", '--once' ]
 	is("$r->{code} $r->{err}", '0 ', "$job->[0] gives no warning");
 }
 is(Kvd::Backup->new("shards/$_")->restore->{code}, 0, "shard $_ is restored") for $shards->names;
+$r = run_command(@saver, '-p', $home->port, 'backup', "$dir/shards", qw(--node elsewhere));
+like("$r->{code} $r->{err}", qr/^0 .*warning: one shard has no node "elsewhere"/, 'a shard without the node of --node');
 $_->stop for $shards->nodes;
 
 say_why('a secret that was named on the command line of the server');

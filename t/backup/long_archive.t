@@ -32,13 +32,18 @@ sub is_archived
 	my ($node, $folder, $key, $name) = @_;
 	my $value = 'value' . ++$writes;
 	poll_until(sub { kvctl($node, 'put', $key, $value)->{code} == 0 }, 60, 'the write');
-	my $after = time + 1;
+	my $tried = time;
 	my $r;
-	poll_until(sub { time >= $after && ($r = Kvd::Backup->new($folder)->restore('--time', "\@$after"))->{code} == 0 },
-		60, "the archive: $name");
+	# Each second is tried once: one that is close to a handover can never be restored.
+	my $restores = sub {
+		return 0 if time - 1 <= $tried;
+		$tried = time - 1;
+		return ($r = Kvd::Backup->new($folder)->restore('--time', "\@$tried"))->{code} == 0;
+	};
+	poll_until($restores, 60, "the archive: $name");
 	if ($folder =~ m{/}) {
-		open my $apart, '>', $r->{node}->dir . '/kvd.apart' or die "kvd.apart: $!\n";
-		close $apart;
+		open my $file, '>', $r->{node}->dir . '/kvd.apart' or die "kvd.apart: $!\n";
+		close $file;
 	}
 	is(kvctl($r->{node}->start, 'get', $key)->{out}, $value, $name);
 	$r->{node}->stop;
@@ -73,6 +78,14 @@ is($r->{code}, 0, 'the restore');
 $other = $r->{node};
 $other->append_conf(port => keep_port());
 is_archived($other->start, 'all/b', $other_key, 'the archive follows it');
+
+say_why('a shard that was restored with --apart has only some ranges, for good');
+my $apart = Kvd::Backup->new('all/b')->restore('--apart')->{node}->start;
+is(kvctl($apart, 'backup', "$dir/apart")->{code}, 0, 'its backup is complete');
+$apart->stop;
+$apart = Kvd::Backup->new('apart/b')->restore('--apart')->{node}->start;
+is(kvctl($apart, 'get', $other_key)->{out}, "value$writes", '... and restores');
+$apart->stop;
 
 say_why('the folder of one shard is named by mistake');
 for my $job ([ 'backup', "$dir/all/b" ], [ 'archive', "$dir/all/b/.", '--once' ]) {

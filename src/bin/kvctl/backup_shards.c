@@ -88,6 +88,12 @@ ask_shard(kv_client *client, Survey *s, SetMember *member)
 		code = take_map(s, &m, state.older);
 	if (code == KV_OK && !state.older)
 		code = holdings_add_table(&s->set.map, slice_buf(&state.table));
+	/* A shard that was restored with --apart shows a map of itself alone. It will never get the other ranges. */
+	if (code == KV_OK && m.shard_count == 1 && s->shards.shard_count == 1 &&
+		holdings_coverage(&s->set.map) == COVERAGE_GAP) {
+		holdings_free(&s->set.map);
+		code = take_map(s, &m, true);
+	}
 	kv_shards_free(&m);
 	source_state_free(&state);
 	return code;

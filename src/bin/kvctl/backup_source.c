@@ -251,9 +251,9 @@ source_state_free(SourceState *s)
 
 /* The node with this name, or a follower that is in step. It cuts up the text. */
 static bool
-find_node(SourceState *s, const char *name, char *address)
+find_node(char *nodes, const char *name, char *address)
 {
-	char *members = strstr((char *) s->nodes.data, "\n\n");
+	char *members = strstr(nodes, "\n\n");
 	Table t;
 
 	if (members == NULL)
@@ -271,20 +271,36 @@ find_node(SourceState *s, const char *name, char *address)
 	return false;
 }
 
-int
-source_node(Ctl *ctl, SourceState *s, const kv_bytes *node, char *address)
+static bool
+choose_node(Ctl *ctl, const SourceState *s, const char *name, char *address)
 {
-	const char *name = node != NULL ? node->data : NULL;
+	Buf text = { 0 };
 	bool found;
 
 	snprintf(address, SOURCE_ADDRESS_MAX, "%s", s->asked);
 	if (name == NULL && s->asked_follows)
+		return true;
+	if (s->nodes.len == 0)
+		return cluster_node_to_copy(ctl->client, name, address, SOURCE_ADDRESS_MAX);
+	found = buf_set(&text, slice_buf(&s->nodes)) == ST_OK && find_node((char *) text.data, name, address);
+	buf_free(&text);
+	return found;
+}
+
+int
+source_node(Ctl *ctl, const SourceState *s, const kv_bytes *node, bool of_shard, char *address)
+{
+	const char *name = node != NULL ? node->data : NULL;
+	char text[2 * SOURCE_ADDRESS_MAX];
+
+	if (choose_node(ctl, s, name, address) || name == NULL)
 		return EXIT_DONE;
-	found = s->nodes.len > 0 ? find_node(s, name, address)
-							 : cluster_node_to_copy(ctl->client, name, address, SOURCE_ADDRESS_MAX);
-	if (found || name == NULL)
-		return EXIT_DONE;
-	return ctl_usage(ctl, "the cluster has no node \"%s\" that clients can reach", name);
+	if (!of_shard)
+		return ctl_usage(ctl, "the cluster has no node \"%s\" that clients can reach", name);
+	(void) choose_node(ctl, s, NULL, address);
+	snprintf(text, sizeof text, "one shard has no node \"%.100s\", and is copied from %s", name, address);
+	ctl_warn(ctl, text);
+	return EXIT_DONE;
 }
 
 /* ---- by a connection of libkv */

@@ -29,9 +29,10 @@ int source_ask(kv_client *client, SourceState *out);
 void source_state_free(SourceState *s);
 /*
  * Where to copy from: the node that was named, a follower, or, where there is none, whoever answers. address:
- * SOURCE_ADDRESS_MAX bytes. EXIT_DONE, or another exit code after a message.
+ * SOURCE_ADDRESS_MAX bytes. EXIT_DONE, or another exit code after a message. of_shard: the name may be that of a node
+ * in another shard, so an unknown one gives only a warning.
  */
-int source_node(Ctl *ctl, SourceState *s, const kv_bytes *node, char *address);
+int source_node(Ctl *ctl, const SourceState *s, const kv_bytes *node, bool of_shard, char *address);
 
 /* A connection that logs in and encrypts as a client does. Zero-initialise; it must not move while it is open. */
 typedef struct SourceLink {

@@ -74,7 +74,7 @@ connect_to_node(Archiving *g)
 
 	if (fetch_client_is_open(&g->client))
 		return KV_OK;
-	if (source_node(g->ctl, &g->state, g->task->node, address) != EXIT_DONE)
+	if (source_node(g->ctl, &g->state, g->task->node, g->task->shard != 0, address) != EXIT_DONE)
 		return KV_USAGE;
 	code = connect_to(g, address);
 	return code != KV_OK && strcmp(g->state.leader, address) != 0 ? connect_to(g, g->state.leader) : code;

@@ -180,7 +180,7 @@ back_up(Ctl *ctl, const Repo *repo, const BackupTask *task, SourceState *state)
 	int code = ask_leader(ctl, repo->root, state, &led);
 
 	if (code == EXIT_DONE)
-		code = source_node(ctl, state, task->node, address);
+		code = source_node(ctl, state, task->node, task->shard != 0, address);
 	if (code != EXIT_DONE)
 		return code;
 	job.at_least = state->position;
