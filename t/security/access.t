@@ -202,5 +202,10 @@ for my $user (sort keys %may) {
 	my @said = map { join '', $c->ask([ split / / ]) } 'MULTI', 'BGSAVE', 'SET k v', 'EXEC';
 	like("@said", qr/\A\+OK\r\n -NOPERM .*\r\n \+QUEUED\r\n -EXECABORT /, 'MULTI refuses at once what EXEC may not do');
 }
+for my $read ('GET k', 'KEYS *', 'SCAN 0', 'DBSIZE', 'RANDOMKEY') {
+	my @said = redis_client('writer')->ask(map { [ split / / ] } 'MULTI', 'SET half 1', $read, 'EXEC');
+	like($said[-1], qr/\A-(?:NOPERM user writer may not|EXECABORT)/, "a forbidden $read refuses the whole transaction");
+	is(redis_client('both')->call('DEL', 'half'), 0, '... and nothing is written');
+}
 is($node->stop, 0, 'stop');
 done_testing;

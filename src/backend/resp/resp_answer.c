@@ -285,7 +285,7 @@ resp_refuse(RespClient *k, Status st)
 		k->strayed = true;
 		return ST_OK;
 	}
-	if (st == ST_BATCH_TOO_LARGE && k->txn != NULL)
+	if ((st == ST_BATCH_TOO_LARGE || st == ST_DENIED) && k->txn != NULL)
 		return st; /* the whole transaction is refused */
 	if (looks_again(k, st))
 		return ST_OK;
