@@ -56,6 +56,7 @@ resp_places(const Client *c, RespPlaces *out)
 		RespPlace *p = leader ? &out->leader : &out->follower[out->followers++];
 
 		take(c, &v, &v.peer[i], p);
+		out->voters += v.peer[i].voter;
 		if (self)
 			take_self(c, p);
 		else
