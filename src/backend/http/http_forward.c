@@ -126,7 +126,8 @@ forward_once(HttpClient *k, const HttpHead *h, HttpServe serve)
 	f->allowed = !l->refused; /* then the client is redirected */
 	if (l->refused || (f->shard == 0 && !relay_wanted(false)))
 		return serve(k, h); /* or this node was elected meanwhile */
-	return http_refuse(k, h, not_reached(f), 0);
+	st = relay_had_room(&l->relay);
+	return http_refuse(k, h, st != ST_OK ? st : not_reached(f), 0);
 }
 
 Status
@@ -168,6 +169,8 @@ http_forward_fetch(HttpClient *k, const HttpHead *h, uint16_t shard, int timeout
 	KV_TRY(http_link_ask(l, k, h, timeout_ms, &item, &reply));
 	if (l->refused)
 		return status_fail(ST_BAD_REQUEST, "its node runs an older release, or is closed to HTTP");
+	if (item->state == RELAY_TODO)
+		KV_TRY(relay_had_room(&l->relay));
 	if (item->state != RELAY_DONE)
 		return status_fail(ST_TIMEOUT, "no leader can be reached");
 	*body = slice_of(l->relay.answers.data + item->answer_at + reply.head, item->answer_len - reply.head);

@@ -100,6 +100,8 @@ prepare(Relay *r, bool fresh, uint64_t deadline_ns)
 		return r->sent >= r->send_to && relay_speak(r, &kind, false, false, deadline_ns);
 	if (!converse(r, slice_of(NULL, 0), deadline_ns, &reply, &answer))
 		return false;
+	if (reply.code == 503 && slice_has_prefix(answer, slice_str("{\"error\":\"TOO_MANY_CONNECTIONS\"")))
+		relay_note_full(r);
 	if (reply.code != 200 && reply.code != 503) {
 		((HttpLink *) (void *) r)->refused = true;
 		r->deadline_ns = 1; /* it is of no use to try again */

@@ -211,8 +211,10 @@ say_hello(Relay *f, bool fresh, uint64_t deadline_ns)
 	bool ok = true;
 
 	if (fresh) {
-		ok = put_hello(&hello) == ST_OK && converse(f, slice_buf(&hello), deadline_ns, &h, &answer) &&
-			 h.status == ST_OK && h.type == (PROTO_HELLO | PROTO_ANSWER);
+		ok = put_hello(&hello) == ST_OK && converse(f, slice_buf(&hello), deadline_ns, &h, &answer);
+		if (ok && h.status == ST_TOO_MANY_CONNECTIONS)
+			relay_note_full(f);
+		ok = ok && h.status == ST_OK && h.type == (PROTO_HELLO | PROTO_ANSWER);
 		buf_free(&hello);
 	}
 	return ok &&
@@ -249,6 +251,15 @@ judge_answer(KvClient *k, const Relay *f, const RelayItem *i, size_t at)
 }
 
 static Status
+not_reached(const Relay *f)
+{
+	KV_TRY(relay_had_room(f));
+	return status_fail(ST_TIMEOUT, "%s could be reached in time%s%.*s",
+					   f->nodes.len > 0 ? "no node of the shard that has this key" : "no leader",
+					   f->nodes.len > 0 ? ": " : "", (int) f->nodes.len, (const char *) f->nodes.data);
+}
+
+static Status
 answer_item(KvClient *k, const Relay *f, const RelayItem *i, CommandFn here)
 {
 	const uint8_t *p = f->answers.data + i->answer_at;
@@ -270,10 +281,9 @@ answer_item(KvClient *k, const Relay *f, const RelayItem *i, CommandFn here)
 		if (!i->doubt)
 			return ST_OK;
 	} else {
-		(void) status_fail(ST_TIMEOUT, "%s could be reached in time%s%.*s",
-						   f->nodes.len > 0 ? "no node of the shard that has this key" : "no leader",
-						   f->nodes.len > 0 ? ": " : "", (int) f->nodes.len, (const char *) f->nodes.data);
-		KV_TRY(proto_error(&k->client.out, (uint32_t) i->tag, command_of(i) | PROTO_ANSWER, ST_TIMEOUT, 0,
+		Status why = not_reached(f);
+
+		KV_TRY(proto_error(&k->client.out, (uint32_t) i->tag, command_of(i) | PROTO_ANSWER, why, 0,
 						   status_detail()));
 	}
 	return judge_answer(k, f, i, at);

@@ -98,6 +98,8 @@ put_answer(RespClient *k, const Relay *relay, const RelayItem *i)
 	if (i->state == RELAY_LOST)
 		return resp_refuse(
 			k, status_fail(ST_OUTCOME_UNKNOWN, "it was sent to %s, and no answer came", relay->silent));
+	if (relay_had_room(relay) != ST_OK)
+		return resp_refuse(k, ST_TOO_MANY_CONNECTIONS);
 	return resp_error(k, "CLUSTERDOWN no node of the shard that has this key can be reached: %.*s",
 					  (int) relay->nodes.len, (const char *) relay->nodes.data);
 }

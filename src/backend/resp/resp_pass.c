@@ -113,6 +113,17 @@ ask(Relay *r, Slice payload, Slice *answer, uint64_t deadline_ns)
 	return true;
 }
 
+/* Does the answer that has come refuse the connection for lack of room? Tells the relay. */
+static bool
+is_full(Relay *r)
+{
+	bool full = slice_has_prefix(relay_heard(r), slice_str("-ERR max number of clients"));
+
+	if (full)
+		relay_note_full(r);
+	return full;
+}
+
 /* Before the greeting, which a stranger gets no answer to. */
 static bool
 speak(Relay *r, bool fresh, uint64_t deadline_ns)
@@ -126,6 +137,7 @@ speak(Relay *r, bool fresh, uint64_t deadline_ns)
 		buf_free(&out);
 		while (ok && len == 0)
 			ok = relay_hear(r, deadline_ns) && resp_answer_length(relay_heard(r), &len);
+		ok = ok && !is_full(r);
 		asked = ok && slice_has_prefix(relay_heard(r), slice_str("+" RESP_PROVE));
 		r->in_at += ok ? len : 0;
 	}
@@ -147,7 +159,7 @@ greet(Relay *r, bool fresh, uint64_t deadline_ns)
 		Slice heard = relay_heard(r);
 		size_t len = 0;
 
-		ok = heard.len == 0 || (resp_answer_length(heard, &len) && heard.data[0] != '-');
+		ok = heard.len == 0 || (!is_full(r) && resp_answer_length(heard, &len) && heard.data[0] != '-');
 		if (ok && len == 0)
 			ok = relay_hear(r, deadline_ns);
 		r->in_at += ok ? len : 0;
@@ -235,6 +247,7 @@ outcome(const Relay *relay, const RelayItem *i)
 {
 	if (i->state == RELAY_LOST)
 		return status_fail(ST_OUTCOME_UNKNOWN, "it was sent to %s, and no answer came", relay->silent);
+	KV_TRY(relay_had_room(relay));
 	return ST_NOT_LEADER;
 }
 

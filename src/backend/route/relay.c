@@ -29,6 +29,7 @@
 #define PAUSE_US 20000 /* between tries while there is no leader: an election takes a few of these */
 #define GRACE_MS 1000  /* the leader's own answer to a deadline that has passed is waited for */
 #define STOP_MS 1000   /* what is under way may end when the server stops */
+#define FULL_MS 1000   /* a free connection is waited for so long */
 #define RECEIVE_BYTES 65536
 #define LOOK_MS 500 /* who waits looks so often whether the other node still leads */
 #define PATIENCE_MS                                                                                          \
@@ -119,6 +120,27 @@ bool
 relay_hear(Relay *r, uint64_t deadline_ns)
 {
 	return link_wait(r, CONN_READ, &deadline_ns) && link_receive(r);
+}
+
+void
+relay_note_full(Relay *r)
+{
+	uint64_t now = clock_mono_ns();
+
+	memcpy(r->full, r->address, sizeof r->full);
+	if (r->full_since_ns == 0)
+		r->full_since_ns = now;
+	if (now - r->full_since_ns >= UINT64_C(1000000) * FULL_MS)
+		r->deadline_ns = now;
+}
+
+Status
+relay_had_room(const Relay *r)
+{
+	if (r->full[0] == '\0')
+		return ST_OK;
+	return status_fail(ST_TOO_MANY_CONNECTIONS,
+					   "the request cannot be forwarded to %s, which has reached max_connections", r->full);
 }
 
 /* The node whose turn it is; "" if there is none. */
@@ -226,8 +248,12 @@ link_open(Relay *r, const RelayKind *kind, bool once, uint64_t deadline_ns)
 		}
 	}
 	until = until < deadline_ns ? until : deadline_ns;
-	if (kind->prepare(r, fresh, until) && (!fresh || !direct || is_own_cluster(r, kind, until)))
+	if (kind->prepare(r, fresh, until) && (!fresh || !direct || is_own_cluster(r, kind, until))) {
+		r->full_since_ns = 0;
+		if (strcmp(r->full, r->address) == 0)
+			r->full[0] = '\0';
 		return true;
+	}
 	/* A node that does not encrypt yet is asked in plain text, if the setting peer_tls allows it. */
 	r->plain = fresh && !conn_is_plain(&r->conn) && tls_nodes() == TLS_NODES_PREFER;
 	link_close(r);
@@ -479,7 +505,8 @@ relay_clear(Relay *r)
 	if (r->next < r->end) /* nobody waits for these answers any more */
 		link_close(r);
 	r->told = r->next = r->end = 0;
-	r->deadline_ns = 0;
+	r->deadline_ns = r->full_since_ns = 0;
+	r->full[0] = '\0';
 	buf_clear(&r->items);
 	buf_clear(&r->requests);
 	buf_clear(&r->answers);

@@ -46,12 +46,15 @@ typedef struct Relay {
 	size_t in_at;
 	/* The node that got the last write of which no answer came: messages name it. */
 	char silent[MEMBERSHIP_ADDRESS_MAX + 1];
-	int timeout_ms;       /* the longest of the deadlines asked for */
-	uint64_t deadline_ns; /* when it is over; 0: nothing has been sent */
-	int told;             /* so many items from the first on relay_next() has given */
-	int next, end;        /* [next, end) are under way: they are being sent, or wait for their answers */
-	size_t sent, send_to; /* bytes of `requests` */
-	bool kept;            /* they left on a connection that was there already */
+	/* A node that has refused a connection for these requests, because all are in use. "": none. */
+	char full[MEMBERSHIP_ADDRESS_MAX + 1];
+	uint64_t full_since_ns; /* since then no node has accepted one; 0: one has */
+	int timeout_ms;         /* the longest of the deadlines asked for */
+	uint64_t deadline_ns;   /* when it is over; 0: nothing has been sent */
+	int told;               /* so many items from the first on relay_next() has given */
+	int next, end;          /* [next, end) are under way: they are being sent, or wait for their answers */
+	size_t sent, send_to;   /* bytes of `requests` */
+	bool kept;              /* they left on a connection that was there already */
 	uint64_t heard_ns, patience_ns; /* when they left; how long the other node may say nothing */
 	/* Another shard: HOST:PORT of its nodes, separated by commas, tried in turn. Empty: whoever leads this one. */
 	Buf nodes;
@@ -96,6 +99,8 @@ void relay_begin(Relay *r, const RelayKind *kind);
  * node leads itself. It and its answer live until the next call.
  */
 RelayItem *relay_next(Relay *r, const RelayKind *kind);
+/* Why is a request still RELAY_TODO? TOO_MANY_CONNECTIONS: a node that was tried had no free connection. Else OK. */
+KV_CHECK Status relay_had_room(const Relay *r);
 /* Have relay_next() give the same request again, and pass it on if it is RELAY_TODO. */
 static inline void
 relay_again(Relay *r)
@@ -118,6 +123,8 @@ void relay_end(Relay *r);
  * Have the other node know for whom the next requests are. asked: it wants a login. False: the connection is of no use.
  */
 bool relay_speak(Relay *r, const RelayKind *kind, bool fresh, bool asked, uint64_t deadline_ns);
+/* The other node has refused the connection, because all are in use. */
+void relay_note_full(Relay *r);
 /* Send all of it. */
 bool relay_say(Relay *r, Slice s, uint64_t deadline_ns);
 /* Wait until more has come, and take it in. */

@@ -332,7 +332,11 @@ call_here(kv_client *c, Call *call, uint64_t deadline)
 	if (c->fd >= 0 && clock_mono_ns() - c->used_ns > IDLE_CHECK_NS && io_is_stale(c))
 		io_close(c);
 	call->stamped = call->write && (c->out.data[PROTO_HEADER_SIZE + 1] & PROTO_WRITE_STAMPED) != 0;
+	c->full.name[0] = '\0';
 	st = run_until(c, call, deadline);
+	if (st == ST_NOT_LEADER && c->full.name[0] != '\0')
+		st = status_fail(ST_TOO_MANY_CONNECTIONS, "the leader %s:%u has reached max_connections", c->full.name,
+			c->full.port);
 	return call->stamped ? session_verdict(st, call->doubt, call->command) : st;
 }
 

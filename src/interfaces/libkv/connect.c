@@ -184,6 +184,10 @@ connect_round(kv_client *c, uint64_t deadline_ns, Round *r)
 
 		c->leader.name[0] = '\0';
 		st = try_host(c, &leader, deadline_left_ms(deadline_ns) / (n + 1) + 1, r);
+		if (st == ST_TOO_MANY_CONNECTIONS)
+			c->full = leader;
+		else if (st == ST_OK || leader.port != c->full.port || strcmp(leader.name, c->full.name) != 0)
+			c->full.name[0] = '\0'; /* the last try before a deadline may be too short to tell */
 		if (st == ST_OK || st == ST_LOGIN_FAILED || st == ST_LOGIN_NEEDED)
 			return st;
 	}

@@ -97,6 +97,7 @@ struct kv_client {
 	_Atomic bool cancelled;
 	int host;                   /* place in options.hosts of the last one tried */
 	unsigned address;           /* which of a name's addresses is tried first: there may be a node behind each */
+	Host full;                  /* that leader, if all its connections were in use; name "" = they were not */
 	Host leader;                /* where a NOT_LEADER answer pointed to; name "" = nowhere */
 	Host at;                    /* the host of the connection */
 	bool was_connected;
