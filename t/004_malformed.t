@@ -205,8 +205,10 @@ is(answer_to(frame(id => 5, type => $CMD{HELLO}, payload => hello_payload(versio
 	'BAD_VERSION id 5, then closed', 'a version too low');
 is(answer_to(frame(id => 5, type => $CMD{HELLO}, payload => 'KVDX' . substr(hello_payload(), 4)), hello => 0),
 	'BAD_REQUEST id 5, then closed', 'a wrong magic');
-is(answer_to("\x16\x03\x01\x02\x00\x01\x00\x01\xfc\x03\x03" . 'x' x 40, hello => 0) =~ /then closed/ ? 1 : 0, 1,
-	'somebody who expects encryption');
+my $tls = $node->client(hello => 0);
+$tls->send_bytes("\x16\x03\x01\x02\x00\x01\x00\x01\xfc\x03\x03" . 'x' x 40);
+is(unpack('H*', join '', readline $tls->socket), '15030300020228',
+	'somebody who expects encryption gets the alert handshake_failure, then the end');
 
 # A client that stops in the middle of a request is left after client_timeout, others do not wait for it.
 is($witness->config('set', 'client_timeout=300ms')->{status}, 'OK', 'client_timeout=300ms');
