@@ -33,7 +33,8 @@ my ($foreign) = grep { $shards->name_of($_) eq 'b' } @keys;
 
 sub values_of { my ($c, @some) = @_; return [ map { value_of($_) } $c->ask(map { [ GET => $_ ] } @some) ] }
 
-my ($ordinary, $few_keys, $lister, $routing, $turned) = map { on($first) } 1 .. 5;
+my ($ordinary, $few_keys, $lister, $only_lister, $routing, $turned) = map { on($first) } 1 .. 6;
+$only_lister->call('DBSIZE');
 $ordinary->ask(map { [ SET => $_, $_ ] } @keys);
 values_of($few_keys, (@staying[ 0 .. 2 ]) x 50);
 values_of($lister, @{ $lister->call(qw(KEYS *)) });
@@ -101,9 +102,9 @@ is(values_of(on($first), @staying, $leaving[0])->[-1], $moved, '... also a new o
 is_deeply(values_of($ordinary, @of_first, @keys), [ @of_first, @keys ], 'an ordinary client gets its values');
 is($few_keys->call(GET => $leaving[0]), $leaving[0], '... also one that has used few keys');
 is_deeply(values_of($lister, @of_first), \@of_first, '... and one that has its keys from a listing');
-like($lister->call('DBSIZE'), qr/\ACLUSTERDOWN another shard has keys now/, 'a listing by the old map is refused');
-is($lister->call('DBSIZE'), scalar @staying, '... once');
-is($ordinary->call('DBSIZE'), scalar @staying, '... and not for a client without a map');
+like($only_lister->call('DBSIZE'), qr/\ACLUSTERDOWN another shard has keys now/, 'a listing by the old map is refused');
+is($only_lister->call('DBSIZE'), scalar @staying, '... once');
+is($_->call('DBSIZE'), scalar @staying, '... and not after a command on a key') for $ordinary, $routing;
 is_deeply([ map { $turned->call(GET => $_) } $leaving[0], $foreign, $leaving[0] ], [ $moved, $foreign, $leaving[0] ],
 	'a key that the shard never had shows that a client has no map');
 spew("$dir/moved", '');

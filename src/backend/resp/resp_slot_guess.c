@@ -19,7 +19,8 @@ typedef struct SlotGuess {
 	uint32_t slots;       /* bits that are set in `used` */
 	uint64_t oldest_move; /* of the ranges that it has asked for and that have left; 0: there are none */
 	uint64_t listed_ns;   /* monotonic: when it last listed keys; 0: not lately */
-	uint64_t owners; /* owners_now() at its first request, or when it was last told of the map; 0: not yet */
+	uint64_t shards;      /* those that the client may know, a bit for each */
+	uint64_t table;       /* shard_number() when they were noted; 0: not yet */
 	uint8_t used[SHARD_SLOTS / 8];
 } SlotGuess;
 
@@ -71,6 +72,38 @@ count_slot(unsigned slot)
 	guess.used[slot / 8] |= bit;
 }
 
+static uint64_t
+bit_of(uint16_t shard)
+{
+	return UINT64_C(1) << shard % 64;
+}
+
+/* The shards to which this one has given slots. */
+static uint64_t
+receivers(void)
+{
+	uint64_t number, shards = 0;
+	const Ownership *o = shard_table(&number);
+
+	for (uint32_t i = 0; o != NULL && i < o->n; i++)
+		if (o->range[i].state == RANGE_GONE)
+			shards |= bit_of(o->range[i].other);
+	return shards;
+}
+
+/* The client has just connected, has read the map, or uses keys and so gets MOVED. */
+static void
+note_shards(void)
+{
+	size_t n;
+	const ShardRange *r = shard_map_ranges(shards_map(), &n);
+
+	guess.table = shard_number();
+	guess.shards = receivers();
+	for (size_t i = 0; i < n; i++)
+		guess.shards |= bit_of(r[i].shard);
+}
+
 void
 resp_slot_guess_key(RespClient *k, Slice key)
 {
@@ -79,6 +112,8 @@ resp_slot_guess_key(RespClient *k, Slice key)
 	const Ownership *o;
 	const OwnedRange *r;
 
+	if (guess.table != shard_number())
+		note_shards();
 	if (guess.settled || k->passed || !resp_has_slots())
 		return;
 	o = shard_table(&number);
@@ -96,29 +131,17 @@ resp_slot_guess_key(RespClient *k, Slice key)
 	k->routes = chance(o) < CHANCE_MAX;
 }
 
-/* The shards that have slots, a bit for each. */
-static uint64_t
-owners_now(void)
-{
-	size_t n;
-	const ShardRange *r = shard_map_ranges(shards_map(), &n);
-	uint64_t owners = 0;
-
-	for (size_t i = 0; i < n; i++)
-		owners |= UINT64_C(1) << r[i].shard % 64;
-	return owners;
-}
-
 bool
 resp_slot_guess_is_stale(const RespClient *k, const RespRequest *r)
 {
-	uint64_t known = guess.owners;
+	bool stale;
 
 	if ((r->command->flags & RESP_ALL_KEYS) == 0 || k->passed || !resp_has_slots() ||
 		(guess.settled && !k->routes))
 		return false;
-	guess.owners = owners_now();
-	return (guess.owners & ~known) != 0;
+	stale = (receivers() & ~guess.shards) != 0;
+	note_shards();
+	return stale;
 }
 
 void
@@ -126,8 +149,8 @@ resp_slot_guess_request(RespClient *k, const RespRequest *r)
 {
 	RespKeys keys = resp_keys(r);
 
-	if (guess.owners == 0)
-		guess.owners = owners_now();
+	if (guess.table == 0)
+		note_shards();
 	if (r->command->counts == PROTO_SCAN)
 		guess.listed_ns = clock_mono_ns();
 	else if (keys.span > 0)
@@ -138,7 +161,7 @@ void
 resp_slot_guess_settle(RespClient *k)
 {
 	guess.settled = true;
-	guess.owners = owners_now();
+	note_shards();
 	k->routes = true;
 }
 
@@ -146,6 +169,6 @@ void
 resp_slot_guess_end(void)
 {
 	if (guess.settled || guess.slots > 0 || guess.listed_ns != 0 || guess.oldest_move != 0 ||
-		guess.owners != 0)
+		guess.table != 0)
 		guess = (SlotGuess){ 0 };
 }

@@ -21,8 +21,8 @@ void resp_slot_guess_settle(RespClient *k);
 /* The client has left. */
 void resp_slot_guess_end(void);
 /*
- * Is the request about all keys of this shard, and has a shard got its first slots since the connection began? A client
- * that sends it to every shard of an old map would miss keys. True only once for each such change.
+ * Is the request about all keys of this shard, which has given slots to a new shard since the connection last used a
+ * key? A client that sends it to every shard of an old map would miss keys. True only once for each new shard.
  */
 bool resp_slot_guess_is_stale(const RespClient *k, const RespRequest *r);
 
