@@ -22,7 +22,17 @@ check_answers(Slice out)
 	}
 }
 
-/* The number of requests that are answered. */
+/* Each channel has an answer of its own, and another one when UNSUBSCRIBE without arguments ends it. */
+static int
+answers_at_most(const RespParser *p)
+{
+	int n;
+	const RespCommand *c = resp_find(resp_args(p, &n)[0]);
+
+	return c != NULL && strstr(c->name, "subscribe") != NULL && n > 1 ? 2 * (n - 1) : 1;
+}
+
+/* The number of answers that the requests may have. */
 static int
 requests(const uint8_t *data, size_t size)
 {
@@ -37,7 +47,7 @@ requests(const uint8_t *data, size_t size)
 	while ((found = resp_parse(&p, slice_of(copy + at, size - at), &used)) != RESP_MORE &&
 		   found != RESP_BROKEN) {
 		at += used;
-		n += found != RESP_NOTHING;
+		n += found == RESP_REQUEST ? answers_at_most(&p) : found != RESP_NOTHING;
 	}
 	buf_free(&p.args);
 	free(copy);
