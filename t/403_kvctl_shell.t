@@ -219,7 +219,7 @@ SKIP: {
 		[ 'get tab:o', qr/tab:one +tab:other/, "ther\n", qr/<tab:other>/ ],
 		[ 'get "tab t', qr/get "tab two" /, "\n", qr/<tab two>/ ],
 		[ "get 'tab\"", qr/get "tab\\"\\\\" /, "\n", qr/<tab"\\\\>/ ],
-		[ "load \"$home/a f", qr/a file" /, "\n", qr/1 record/ ],
+		[ "load \"$home/a f", qr/ile" /, "\n", qr/1 record/ ], # a long path wraps the line
 		[ 'scan tab:l --ke', qr/--keys +--keep-going/, "ys\n", qr/tab:loaded/ ],
 		[ '\\fo', qr/\\format /, "table\n", qr/format is table/ ],
 	) {

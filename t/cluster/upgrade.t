@@ -30,7 +30,7 @@ sub old_programs
 	make_path($source);
 	my $r = run_command('sh', '-c', 'git -C "$1" archive "$2" | tar -x -C "$3"', 'sh', $root, RELEASE, $source);
 	die "cannot unpack the first release: $r->{err}" if $r->{code} != 0;
-	delete local @ENV{qw(MAKEFLAGS MFLAGS MAKELEVEL)};
+	delete local @ENV{qw(MAKEFLAGS MFLAGS MAKELEVEL SANITIZE)};
 	$r = run_command({ timeout => 900 }, 'make', '-C', $source, '-j2', 'CFLAGS=-O1 -g0 -Wno-error', 'build/bin/kvd',
 		'build/bin/kvctl');
 	die "cannot build the first release: $r->{out}$r->{err}" if $r->{code} != 0;

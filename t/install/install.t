@@ -25,7 +25,7 @@ sub has { return run_command('sh', '-c', "command -v $_[0]")->{code} == 0 }
 
 # 1. make install, of what is built already.
 my $r = run_command('make', '-C', $tree, '-o', 'all', 'install', "BUILD=$build", "DESTDIR=$root", 'PREFIX=/usr',
-	'LIBDIR=/usr/lib/here');
+	'SANITIZE=', 'LIBDIR=/usr/lib/here');
 is($r->{code}, 0, 'make install') or BAIL_OUT($r->{err});
 ok(-x "$root/usr/bin/$_", "$_ is installed") for qw(kvd kvctl kvbench kv_waldump kv_sstdump);
 ok(-s "$root/usr/$_", "$_, too") for qw(include/kv.h lib/here/libkv.so.0 lib/here/libkv.so lib/here/libkv.a

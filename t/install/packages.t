@@ -30,7 +30,7 @@ like(slurp("$tree/src/interfaces/libkv/kv.h"), qr/KV_VERSION "\Q$version\E"/, '.
 
 # 2. Each installed file is in one package.
 my $r = run_command('make', '-C', $tree, '-o', 'all', 'install', "BUILD=$build", "DESTDIR=$root", 'PREFIX=/usr',
-	'LIBDIR=/usr/lib/here', 'UNITDIR=/lib/systemd/system');
+	'SANITIZE=', 'LIBDIR=/usr/lib/here', 'UNITDIR=/lib/systemd/system');
 is($r->{code}, 0, 'make install') or BAIL_OUT($r->{err});
 my @installed;
 find({ no_chdir => 1, wanted => sub { push @installed, s{^\Q$root\E/}{}r if !-d } }, $root);

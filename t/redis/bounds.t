@@ -69,7 +69,7 @@ is($c->call('EXEC')->[-1], 4_000_000, '40,000 APPENDs in one transaction');
 is_deeply([ map { value_of($_) } ($c->ask(['MULTI'], [qw(SETRANGE gap 2 a)], [qw(DEL gap)], [qw(SETRANGE gap 4 b)],
 	[qw(APPEND gap c)], ['EXEC'], [qw(GET gap)]))[ -2, -1 ] ],
 	[ [ 3, 1, 5, 6 ], "\0\0\0\0bc" ], 'a gap is filled with zeros');
-$c->call('MSET', map { ($_, $_ x 11_000) } qw(a b));
+$c->call('MSET', map { ($_, $_ x ($sanitized ? 3000 : 11_000)) } qw(a b));
 is(scalar(grep { $_ eq ":0\r\n" } $c->ask(([qw(LCS a b LEN)]) x 25)), 25, 'a pipeline of slow reads');
 $c->call('MSET', map { ('a' x 65_000 . $_, 1) } 1 .. 20);
 like($c->call('KEYS', '*' . 'a' x 32_000 . 'b'), qr/\AERR the pattern takes more than 32 steps/, 'a costly pattern');

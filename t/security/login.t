@@ -218,6 +218,7 @@ sub kept_mb
 }
 SKIP: {
 	skip 'no /proc/net/tcp', 4 if !-r '/proc/net/tcp';
+	skip 'sanitizers need memory of their own', 4 if ($ENV{KVD_BIN} || '') =~ /address|thread/;
 	my $put = "PUT /v1/kv/k HTTP/1.1\r\nHost: localhost\r\nContent-Length: 16000000\r\n";
 	my $set = "*3\r\n\$3\r\nSET\r\n\$1\r\nk\r\n\$16000000\r\n";
 	my $friend = Kvd::Redis->new($port);
