@@ -18,6 +18,7 @@ use Kvd::Proto qw(:all);
 use Kvd::Redis;
 
 seed();
+$ENV{ASAN_OPTIONS} .= ':handle_segv=0'; # The address sanitizer would take the signal before the server does.
 my ($key, $value) = map { "Canary-$_-" . join '', map { chr 97 + int rand 26 } 1 .. 30 } qw(key value);
 my @with_cores = ('sh', '-c', 'ulimit -c $(ulimit -H -c); exec "$@"', 'sh');
 my $node = Kvd::Test->new('main')->init(log_level => 'debug')->start(under => \@with_cores);
