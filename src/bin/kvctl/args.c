@@ -123,6 +123,7 @@ args_parse(Ctl *ctl, const Command *c, kv_bytes *words, int n, Args *a)
 	bool options = true;
 
 	*a = (Args){ 0 };
+	ctl->attached = NULL; /* It points into the words of the last command. */
 	if (n > ARGS_WORDS_MAX) {
 		ctl_usage(ctl, "more than %d arguments", ARGS_WORDS_MAX);
 		return false;

@@ -115,7 +115,8 @@ fields(void **state)
 								 bits_get(slice_of(before, sizeof before), i));
 		if (f.bits < 64 && v < 0) {
 			f.is_signed = false;
-			assert_true(field_get(slice_of(bytes, sizeof bytes), f) == v + ((int64_t) 1 << (f.bits - 1)) * 2);
+			assert_true((uint64_t) field_get(slice_of(bytes, sizeof bytes), f) ==
+						(uint64_t) v + (1ULL << f.bits));
 		}
 	}
 }
