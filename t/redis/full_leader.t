@@ -22,7 +22,8 @@ sub fill
 {
 	my ($node) = @_;
 	my @held;
-	poll_until(sub { push @held, on($node); ($held[-1]->ask(['PING']))[0] =~ /max number of clients/ }, 60, 'a full node');
+	poll_until(sub { push @held, on($node); ($held[-1]->ask(['PING']))[0] =~ /max number of clients/ },
+		60, 'a full node');
 	pop @held;
 	return @held;
 }
@@ -38,7 +39,8 @@ my $cause = qr/127\.0\.0\.1:${\ $leader->port}\b.* has reached max_connections/;
 
 my @held = fill($leader);
 my $c = on($follower);
-like($_, qr/\A-ERR max number of clients reached: .*$cause/, 'Redis') for $c->ask([qw(INCR n)], [qw(GET n)], [qw(WATCH n)]);
+like($_, qr/\A-ERR max number of clients reached: .*$cause/, 'Redis')
+	for $c->ask([qw(INCR n)], [qw(GET n)], [qw(WATCH n)]);
 my $r = Kvd::Http->new($follower->port)->ask(POST => '/v1/kv/n?incr=1', body => '');
 is($r->{code}, 503, 'HTTP');
 like($r->{body}, qr/TOO_MANY_CONNECTIONS.*$cause/, '... with the cause');
