@@ -166,7 +166,7 @@ client_wipe(Client *c)
 }
 
 /* One try. *done: bytes of `out` that have left. */
-static Status
+static inline Status
 send_some(Client *c, size_t *done)
 {
 	ssize_t n = conn_send(&c->conn, c->out.data + *done, c->out.len - *done);
@@ -262,16 +262,11 @@ send_slowly(Client *c, size_t *done)
 	return ST_OK;
 }
 
-Status
-client_send(Client *c)
+/* The first try, which ended with `st`, sent only `done` bytes. */
+static __attribute__((noinline)) Status
+send_rest(Client *c, size_t done, Status st)
 {
-	size_t done = 0;
-	Status st = ST_OK;
-
-	audit_keys_send();
-	if (c->out.len > 0)
-		st = send_some(c, &done);
-	if (st == ST_OK && done < c->out.len)
+	if (st == ST_OK)
 		st = send_slowly(c, &done);
 	count_bytes(0, done);
 	/* What the client has not got stays: a goodbye may follow, and no byte may come twice. */
@@ -279,4 +274,21 @@ client_send(Client *c)
 	if (c->out.len > 0)
 		memmove(c->out.data, c->out.data + done, c->out.len);
 	return st;
+}
+
+Status
+client_send(Client *c)
+{
+	size_t done = 0;
+	Status st;
+
+	audit_keys_send();
+	if (c->out.len == 0)
+		return ST_OK;
+	st = send_some(c, &done);
+	if (done < c->out.len)
+		return send_rest(c, done, st);
+	count_bytes(0, done);
+	c->out.len = 0;
+	return ST_OK;
 }

@@ -71,7 +71,7 @@ dispatch_here(Client *c, const Request *r)
 }
 
 /* Send on what has gathered for the leader or other shards, and append the answers. */
-static Status
+static inline Status
 forwarded_answers(Client *c)
 {
 	KvClient *k = kv_client(c);
