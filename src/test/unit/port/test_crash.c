@@ -23,7 +23,11 @@
 #include "port/core.h"
 #include "port/crash.h"
 
+#ifdef __clang__
+#define NOINLINE __attribute__((noinline))
+#else
 #define NOINLINE __attribute__((noinline, noclone))
+#endif
 
 static const int all[] = { SIGSEGV, SIGABRT, SIGBUS, SIGILL, SIGFPE, SIGSYS };
 static char said[8192], found[8192];

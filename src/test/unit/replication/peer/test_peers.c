@@ -828,7 +828,8 @@ main(void)
 		ring[i] = (uint8_t) (i * 2654435761u >> 13);
 	failed = cmocka_run_group_tests(both, NULL, NULL) + cmocka_run_group_tests(tests, NULL, NULL);
 	for (int i = 0; i < 3; i++, know_a_secret()) {
-		config.peer_tls = fake_conn_on = i < 2; /* at last encrypted in earnest */
+		fake_conn_on = i < 2; /* at last encrypted in earnest */
+		config.peer_tls = i < 2;
 		failed += cmocka_run_group_tests(both, NULL, NULL);
 	}
 	return failed + (fake_conn_handshakes == 0 || fake_conn_again == 0);

@@ -44,7 +44,7 @@ static BlockHandle
 data_block(const TableInfo *t, uint32_t i)
 {
 	BlockFile file = table_blocks(t);
-	BlockHandle root = { t->root_offset, t->root_size }, h;
+	BlockHandle root = { t->root_offset, t->root_size }, h = { 0 };
 	Buf own = { 0 };
 	Slice block;
 	IndexView v;
