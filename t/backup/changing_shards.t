@@ -65,5 +65,16 @@ $second->start;
 like($home->kvctl(qw(shard remove s4))->{out}, qr/is no longer a shard/, 'it goes');
 is($home->kvctl('backup', $folder)->{code}, 0, 'a backup without it');
 is($home->kvctl('backup', $folder, '--verify')->{code}, 0, '--verify passes');
-$_->stop for $home, $second, $third, $fourth;
+
+say_why('at the moment that is restored, the newest shard was still an empty server of its own');
+my $fifth = Kvd::Test->new('s5')->init(port => keep_port())->start;
+is($fifth->kvctl(@$_)->{code}, 0, "it is tried out: @$_") for [qw(put trial 1)], [qw(delete trial)];
+my $before = int(time) + 1;
+poll_until(sub { time > $before + 1 }, 60, 'the second to pass');
+is(add($fifth), 0, 'a fifth shard');
+is($home->kvctl('archive', $folder, '--once')->{code}, 0, 'a set with it');
+$r = $home->kvctl('restore', $folder, qw(--prefix key --as then --time), strftime('%Y-%m-%d %H:%M:%S', gmtime $before));
+is($r->{code}, 0, 'kvctl restore reads the shards of that moment') or diag $r->{err};
+is($home->kvctl(qw(get then))->{out}, 'value', '... and has the key');
+$_->stop for $home, $second, $third, $fourth, $fifth;
 done_testing();

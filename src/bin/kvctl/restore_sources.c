@@ -13,9 +13,12 @@
 #include "backup/set.h"
 #include "backup_source.h"
 
+#define FIRST_SHARD 1 /* the number of the cluster that had all keys before there were shards */
+
 typedef struct Source {
 	char root[REPO_ROOT_MAX];
 	uint64_t newest_ms;
+	bool joined; /* it became a shard beside an older one, so what it had before was no part of the store */
 } Source;
 
 typedef struct Copying {
@@ -27,13 +30,28 @@ typedef struct Copying {
 } Copying;
 
 static Status
-add_source(Copying *c, const char *root, uint64_t newest_ms)
+add_source(Copying *c, const char *root, uint64_t newest_ms, bool joined)
 {
-	Source s = { .newest_ms = newest_ms };
+	Source s = { .newest_ms = newest_ms, .joined = joined };
 
 	if ((size_t) snprintf(s.root, sizeof s.root, "%s", root) >= sizeof s.root)
 		return status_fail(ST_USAGE, "the name of the folder is too long");
 	return buf_append(&c->sources, &s, sizeof s);
+}
+
+static bool
+has_joined(const Sets *sets, const ShardFolder *f)
+{
+	size_t n;
+	const BackupSet *set = sets_list(sets, &n);
+
+	for (size_t i = 0; i < n; i++) {
+		const SetMember *m = set_member(&set[i], f->cluster_id);
+
+		if (m != NULL)
+			return m->shard != FIRST_SHARD;
+	}
+	return false;
 }
 
 static Status
@@ -53,7 +71,7 @@ add_members(Copying *c, const BackupSet *set)
 				"\"%s\" lacks the backups of shard %s. To restore the keys of one shard only, name "
 				"its folder",
 				c->wish->root, m[i].name);
-		KV_TRY(add_source(c, f->repo.root, f->newest_ms));
+		KV_TRY(add_source(c, f->repo.root, f->newest_ms, has_joined(&c->sets, f)));
 	}
 	return ST_OK;
 }
@@ -71,7 +89,7 @@ add_folders(Copying *c)
 		if (ms != 0)
 			KV_TRY(repo_has_moment(&f[i].repo, &ms, &has));
 		if (has)
-			KV_TRY(add_source(c, f[i].repo.root, f[i].newest_ms));
+			KV_TRY(add_source(c, f[i].repo.root, f[i].newest_ms, has_joined(&c->sets, &f[i])));
 	}
 	return ST_OK;
 }
@@ -110,7 +128,7 @@ find_sources(Copying *c)
 	const BackupSet *set = NULL;
 
 	if (is_before_shards(w))
-		return add_source(c, w->root, 0);
+		return add_source(c, w->root, 0, false);
 	if (w->time_ms == 0)
 		set = w->backup != NULL ? sets_named(&c->sets, w->backup) : sets_newest(&c->sets, false);
 	if (set == NULL && w->backup != NULL)
@@ -161,8 +179,16 @@ make_copy(Copying *c, const char *root, const char *how, const char **dir)
 	return code;
 }
 
+static void
+drop_last_copy(Copying *c)
+{
+	c->copies->len -= sizeof(ScratchDir);
+	scratch_drop(c->ctl, (ScratchDir *) (void *) (c->copies->data + c->copies->len));
+}
+
+/* *belongs: the copy was a part of the store at that moment. */
 static int
-ask_ranges(Ctl *ctl, const char *dir, Holdings *held)
+ask_ranges(Ctl *ctl, const Source *source, const char *dir, Holdings *held, bool *belongs)
 {
 	SourceState state = { .position = 0 };
 	int code = EXIT_REFUSED;
@@ -176,6 +202,8 @@ ask_ranges(Ctl *ctl, const char *dir, Holdings *held)
 				ST_USAGE, "the kvd on this machine is older than kvctl: install the same release of both");
 		else if (code == KV_OK && state.table.len > 0)
 			code = holdings_add_table(held, slice_buf(&state.table));
+		else if (code == KV_OK && source->joined)
+			*belongs = false;
 		else if (code == KV_OK) /* it was no shard yet */
 			code = holdings_add(held, 0, slice_of(NULL, 0), slice_of(NULL, 0));
 		code = code == KV_OK ? EXIT_DONE : ctl_fail(ctl, code);
@@ -216,9 +244,13 @@ copy_shards(Copying *c)
 	const char *dir = NULL;
 
 	for (size_t i = 0; code == EXIT_DONE && coverage == COVERAGE_GAP && i < c->sources.len / sizeof *s; i++) {
+		bool belongs = true;
+
 		code = make_copy(c, s[i].root, "--apart", &dir);
 		if (code == EXIT_DONE)
-			code = ask_ranges(c->ctl, dir, &held);
+			code = ask_ranges(c->ctl, &s[i], dir, &held, &belongs);
+		if (!belongs)
+			drop_last_copy(c);
 		coverage = holdings_coverage(&held);
 	}
 	holdings_free(&held);
