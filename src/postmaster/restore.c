@@ -435,8 +435,14 @@ tell_about_shard(void)
 {
 	int fd;
 
-	if (todo.apart || fs_open(CLAIM_RESTORED_FILE, FS_READ, &fd) != ST_OK || fs_close(fd) != ST_OK)
+	if (todo.apart)
 		return;
+	if (fs_open(CLAIM_RESTORED_FILE, FS_READ, &fd) != ST_OK || fs_close(fd) != ST_OK) {
+		if (todo.from.backup.shard > FIRST_SHARD)
+			printf("warning: this server was no shard at that moment, so it has none of the shards' keys. "
+				   "Start the others without it.\n");
+		return;
+	}
 	printf("This is one of several shards. It serves nothing while its original runs, and replaces an "
 		   "original that has stopped.\n"
 		   "  only to look at it:        restore it with --apart\n"

@@ -13,8 +13,6 @@
 #include "backup/set.h"
 #include "backup_source.h"
 
-#define FIRST_SHARD 1 /* the number of the cluster that had all keys before there were shards */
-
 typedef struct Source {
 	char root[REPO_ROOT_MAX];
 	uint64_t newest_ms;

@@ -93,6 +93,7 @@ sub restore_all
 			$refusal{$name} .= $r->{err};
 			next;
 		}
+		next if $r->{out} =~ /was no shard at that moment/;
 		$w->fail("two folders restore the shard $name") if $node{$name};
 		$node{$name} = $r->{node};
 		$needed{$_} = 1 for map { split ' ' } "$r->{out}$r->{err}" =~ /each of these shards[^:]*:([\w ]+)/;
