@@ -34,7 +34,7 @@ beside_start(Beside *b, Status (*work)(void *arg), void *arg)
 	if (b->pid != 0)
 		return ST_OK;
 	child_unblock_signals();
-	(void) proc_die_with_parent(parent);
+	proc_never_outlive(parent);
 	b->shared->status = work(arg);
 	snprintf(b->shared->words, sizeof b->shared->words, "%s", status_detail());
 	child_exit(0);

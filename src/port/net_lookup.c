@@ -93,7 +93,7 @@ look_up(int out, pid_t parent, const char *host, uint16_t port)
 	sigprocmask(SIG_UNBLOCK, &only_alarm, NULL);
 	alarm(CHILD_SECONDS);
 	proc_title("lookup");
-	(void) proc_die_with_parent(parent);
+	proc_never_outlive(parent);
 	if (getppid() != parent)
 		_exit(0);
 	close_all_but(out);

@@ -34,6 +34,13 @@ proc_die_with_parent(pid_t parent)
 }
 
 void
+proc_never_outlive(pid_t parent)
+{
+	if (!proc_die_with_parent(parent) && getppid() != parent)
+		_exit(1);
+}
+
+void
 proc_sched_batch(void)
 {
 #ifdef __linux__

@@ -265,7 +265,7 @@ fork_stage(const char *what, Status (*stage)(void), pid_t *pid)
 	if (*pid != 0)
 		return ST_OK;
 	child_unblock_signals();
-	(void) proc_die_with_parent(parent);
+	proc_never_outlive(parent);
 	st = stage();
 	if (st != ST_OK)
 		fprintf(stderr, "kvd: %s: %s\n", what, status_detail());

@@ -85,7 +85,7 @@ start(Archiver *g, const kv_shard *shard, Child *c)
 	(void) fflush(NULL);
 	pid = fork();
 	if (pid == 0) {
-		(void) proc_die_with_parent(parent);
+		proc_never_outlive(parent);
 		code = shard_run(g->ctl, shard, g->root, g->task, g->run, g->arg);
 		(void) fflush(NULL);
 		_exit(code);

@@ -63,7 +63,7 @@ become(const char *kvd, const char *const *argv, pid_t parent)
 {
 	char **list = private_environment();
 
-	(void) proc_die_with_parent(parent);
+	proc_never_outlive(parent);
 	(void) setpgid(0, 0);
 	(void) signal(SIGTTOU, SIG_IGN); /* it writes its failures to the terminal */
 	if (list != NULL)

@@ -37,6 +37,8 @@ KV_CHECK Status proc_shm_join(void *large_page);
 
 /* Die (SIGKILL) when the parent dies, where the system can. False: not supported, or `parent` is gone already. */
 bool proc_die_with_parent(pid_t parent);
+/* The same, and the process exits at once if `parent` is gone already. */
+void proc_never_outlive(pid_t parent);
 /* Throughput scheduling for this process (SCHED_BATCH) where the system has it. */
 void proc_sched_batch(void);
 /* Others who want the processor get it before this process and its children (nice). For work that can wait. */

@@ -138,6 +138,13 @@ a_parent_that_has_gone_is_noticed(void **state)
 		_exit(proc_die_with_parent(getpid()) ? 1 : 0); /* that is not our parent */
 	assert_true(pid > 0);
 	assert_int_equal(end_of(pid), 0);
+	pid = fork();
+	if (pid == 0) {
+		proc_never_outlive(getpid());
+		_exit(0);
+	}
+	assert_true(pid > 0);
+	assert_int_not_equal(end_of(pid), 0);
 }
 
 /* A plain file instead of the kernel's: lowering the real value needs a privilege. */
