@@ -50,6 +50,7 @@ static Buf map_bytes;
 static uint64_t map_of;                 /* the table's number when it was read */
 static uint64_t map_version;            /* of the key */
 static CLIENT_STATE uint64_t looked_ns; /* when it was looked at last */
+static CLIENT_STATE bool looked_early;  /* before a restored shard had stored its new map */
 static uint16_t self;
 static bool apart;
 static bool has_database_keys; /* as of the table with the number map_of */
@@ -283,11 +284,14 @@ wait_for_claim(void)
 Status
 shards_serves(void)
 {
-	if (shard_number() == 0 || claim_state() == CLAIM_HOLDS)
+	if (shard_number() == 0 || (claim_state() == CLAIM_HOLDS && !looked_early))
 		return ST_OK;
 	if (is_undecided())
 		KV_TRY(wait_for_claim());
-	return claim_serves();
+	KV_TRY(claim_serves());
+	if (looked_early && config.shard_addresses[0] != '\0') /* this map would lead to the originals */
+		return status_fail(ST_STARTING, "the shards have just got their new addresses: try again");
+	return ST_OK;
 }
 
 /* ---- the map */
@@ -360,9 +364,10 @@ shards_look_again(void)
 		wait_for_founding();
 	number = shard_number();
 	now = clock_mono_ns();
-	if (number == SHARD_AWAITED || (number == map_of && now - looked_ns < MAP_AGE_NS))
+	if (number == SHARD_AWAITED || (number == map_of && now - looked_ns < MAP_AGE_NS && !looked_early))
 		return;
 	looked_ns = now;
+	looked_early = claim_state() == CLAIM_WAITS;
 	table = shard_table(&number);
 	if (read_map(table->self) == ST_OK && (number == map_of || table->placement == PLACEMENT_HASHED ||
 										   map_has_database_keys(&has_database_keys) == ST_OK)) {
