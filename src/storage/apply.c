@@ -352,8 +352,10 @@ run_group(Reader *r, uint64_t version, uint64_t now_ms, bool wanted, uint32_t *n
 		apply_judge(&op, version, now_ms, &v);
 		e = effect_of(&op, &v, version + i, now_ms, text);
 		batch_add(&e);
-		if (e.key.data[0] == KEYSPACE_SYSTEM)
+		if (e.key.data[0] == KEYSPACE_SYSTEM) {
 			access_apply(e.key, e.version);
+			shard_map_apply(e.key, e.version);
+		}
 		if (op.kind == OP_INCR || op.kind == OP_TOUCH)
 			batch_flush(); /* its value is in `text`, or what was looked up */
 		batch.touched += v.value.len;

@@ -268,6 +268,8 @@ typedef struct ShardEffect {
  * if there is one. CORRUPT: not known to this release.
  */
 KV_CHECK Status shard_apply(const Op *op, uint64_t version, uint64_t now_ms, ShardEffect *out);
+/* REQUIRES APPLY. A key of the system keyspace is written: backends must see whether it is the map of shards. */
+void shard_map_apply(Slice key, uint64_t version);
 
 /*
  * Compaction worker: deletions that have to stay, since a range is being copied; valid until the next call. Taken after

@@ -8,6 +8,7 @@
 
 #include "common/elog.h"
 #include "common/process_local.h"
+#include "common/shard_map.h"
 #include "ipc/lwlock.h"
 #include "ipc/procslot.h"
 #include "kvstore_internal.h"
@@ -205,6 +206,13 @@ shard_kept(void)
 }
 
 /* ---- applying: REQUIRES APPLY */
+
+void
+shard_map_apply(Slice key, uint64_t version)
+{
+	if (slice_eq(key, slice_of(MAP_KEY, sizeof MAP_KEY - 1)))
+		atomic_store(&kvs->shard.map_version, version);
+}
 
 /* Is there any live entry of users below `below`? */
 static Status

@@ -85,11 +85,7 @@ says('to nobody', 4, qr/there is no shard s9/, $n1, 'move', 's9', '5');
 
 says('it had nothing', 0, qr/s3 is no longer a shard/, $n1, 'remove', 's3');
 wait_shards($_, 's1:1:16384 s2:1:0') for $n1, $n2, $n3;
-# Another backend may answer, whose copy of the map is up to 100 ms old.
-my $redis = Kvd::Redis->new($n3->port);
-poll_until(sub { join('', $redis->ask([qw(CLUSTER MYID)])) =~ /shard was removed/ }, 60, 'its node to say so');
-undef $redis;
-pass('its node says so');
+like(join('', Kvd::Redis->new($n3->port)->ask([qw(CLUSTER MYID)])), qr/shard was removed/, 'its node says so');
 is($n3->kvctl('get', 'k1')->{out}, 'v1', '... and passes requests on until it is stopped');
 unlike($n3->log, qr/restarting the node/, '... all the while');
 

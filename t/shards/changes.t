@@ -31,7 +31,6 @@ is($first->kvctl(@add)->{code}, 0, 'a second shard');
 for my $node ($first, $second) {
 	like(Kvd::Redis->new($node->port)->call(qw(SELECT 1)), qr/not allowed/, $node->name . ' refuses SELECT at once');
 }
-poll_until(sub { $early->call(qw(SELECT 1)) ne 'OK' }, 30, 'the open connection to know of the second shard');
 like($early->call(qw(SET late value)), qr/only in database 0/, 'a connection that had selected it stores nothing');
 is($early->call(qw(GET late)), undef, '... indeed');
 

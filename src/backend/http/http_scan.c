@@ -169,7 +169,7 @@ is_on_one_shard(const HttpScan *q)
 
 	if (shard_is_hashed())
 		return shard_range_slot(start, end, q->unbounded, &slot);
-	shards_look_now();
+	shards_look();
 	range = shard_map_ranges(shards_map(), &n);
 	if (n == 0)
 		return false;

@@ -16,7 +16,7 @@ cmd_shards(Client *c, const Request *r)
 	/* This map would send clients to the original. To ask a copy again does not help. */
 	if (shards_serves() != ST_OK)
 		return answer_error(c, r, claim_state() == CLAIM_COPY ? ST_BAD_REQUEST : ST_STARTING, 0);
-	shards_look_now();
+	shards_look();
 	put_u16(head, shards_self());
 	KV_TRY(answer_begin(c, &at));
 	KV_TRY(buf_append(&c->out, head, sizeof head));

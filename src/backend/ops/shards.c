@@ -40,17 +40,14 @@
 #define FOUND_MS 500
 #define WAIT_MS 500
 #define PAUSE_US 10000 /* between two looks */
-/* The map may have changed without this shard's table: other shards move and lose nodes, too. */
-#define MAP_AGE_NS UINT64_C(100000000)
 
 enum { SETTING_AUTO, SETTING_ORDERED, SETTING_HASHED }; /* of `placement` */
 
 static ShardMap map; /* points into map_bytes */
 static Buf map_bytes;
-static uint64_t map_of;                 /* the table's number when it was read */
-static uint64_t map_version;            /* of the key */
-static CLIENT_STATE uint64_t looked_ns; /* when it was looked at last */
-static CLIENT_STATE bool looked_early;  /* before a restored shard had stored its new map */
+static uint64_t map_of;                /* the table's number when it was read */
+static uint64_t map_version;           /* of the key */
+static CLIENT_STATE bool looked_early; /* before a restored shard had stored its new map */
 static uint16_t self;
 static bool apart;
 static bool has_database_keys; /* as of the table with the number map_of */
@@ -358,16 +355,14 @@ void
 shards_look_again(void)
 {
 	const Ownership *table;
-	uint64_t number, now;
+	uint64_t number;
 
 	if (shard_number() == SHARD_AWAITED)
 		wait_for_founding();
 	number = shard_number();
-	now = clock_mono_ns();
-	if (number == SHARD_AWAITED || (number == map_of && now - looked_ns < MAP_AGE_NS && !looked_early))
-		return;
-	looked_ns = now;
 	looked_early = claim_state() == CLAIM_WAITS;
+	if (number == SHARD_AWAITED || (number == map_of && map_version >= shard_map_version()))
+		return;
 	table = shard_table(&number);
 	if (read_map(table->self) == ST_OK && (number == map_of || table->placement == PLACEMENT_HASHED ||
 										   map_has_database_keys(&has_database_keys) == ST_OK)) {
@@ -375,13 +370,6 @@ shards_look_again(void)
 		self = table->self; /* whoever finds it set goes on to look into the map */
 	} else
 		elog(LOG_LEVEL_WARNING, "the map of shards cannot be read: %s", status_detail());
-}
-
-void
-shards_look_now(void)
-{
-	looked_ns = 0;
-	shards_look();
 }
 
 const ShardMap *

@@ -179,7 +179,7 @@ static bool
 has_slots(RespClient *k)
 {
 	if (!k->client.reading)
-		shards_look_now();
+		shards_look();
 	if (!resp_has_slots())
 		return false;
 	resp_slot_guess_settle(k);

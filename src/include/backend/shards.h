@@ -5,7 +5,7 @@
  * it when the first client comes: it writes the map (common/shard_map.h) under a key of the system keyspace, then what
  * this shard has (storage/shard.h). So every node gets both from the log, and the settings count no more.
  *
- * Each process has a copy of the map, and reads it again when this shard's table has changed.
+ * Each process has a copy of the map, and reads it again when the map or this shard's table has changed.
  */
 #ifndef BACKEND_SHARDS_H
 #define BACKEND_SHARDS_H
@@ -46,8 +46,6 @@ shards_look(void)
 	if (shard_number() != 0)
 		shards_look_again();
 }
-/* shards_look() keeps a map for up to 100 ms. This reads the newest one, for clients that route by it. */
-void shards_look_now(void);
 /* The map as of the last shards_look(); without ranges: there is one shard, without a map. */
 const ShardMap *shards_map(void);
 /* This shard's id; 0: there is one shard, without a map. */

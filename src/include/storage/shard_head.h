@@ -19,6 +19,7 @@ typedef struct ShardHead {
 	_Atomic uint32_t bases;  /* how often versions were raised */
 	_Atomic uint32_t rising; /* they will be soon: tell no version of what is not applied yet */
 	_Atomic uint64_t paced_until_ns; /* writes to a range that moves are slowed; 0: never were */
+	_Atomic uint64_t map_version;    /* of the last write of the map of shards since the start; 0: none */
 } ShardHead;
 extern const ShardHead *shard_head;
 
@@ -36,6 +37,13 @@ static inline uint64_t
 shard_number(void)
 {
 	return JUDGED ? atomic_load_explicit(&shard_head->number, memory_order_acquire) : 0;
+}
+
+/* A copy of the map with a lower version is out of date. The write may become readable a moment later. */
+static inline uint64_t
+shard_map_version(void)
+{
+	return atomic_load_explicit(&shard_head->map_version, memory_order_acquire);
 }
 
 static inline bool
