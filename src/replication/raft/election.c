@@ -10,6 +10,15 @@
 #include "bug.h"
 #include "raft_internal.h"
 
+#define FIRST_ELECTION_US 300000
+
+/* A node in term 0 has never answered a leader, so no lease depends on it. A new cluster elects its leader soon. */
+uint64_t
+raft_election_us(const Raft *r)
+{
+	return r->vote.term == 0 && r->timing.election_us > FIRST_ELECTION_US ? FIRST_ELECTION_US : r->timing.election_us;
+}
+
 /* R1. contact_us is also the time of the own start. */
 static bool
 leader_may_have_lease(const Step *s)
@@ -28,7 +37,7 @@ leader_may_have_lease(const Step *s)
 		return false;
 	if (BUG(VOTE_AFTER_START) && r->stamp_us == 0)
 		return false;
-	return s->now < r->contact_us + r->timing.election_us;
+	return s->now < r->contact_us + raft_election_us(r);
 }
 
 /* Paper 5.4.1. */
@@ -135,7 +144,7 @@ raft_campaign(Step *s, bool force)
 	clear_votes(r);
 	r->role = RAFT_PRECANDIDATE;
 	/* Costs nobody anything: who asked a moment too early for R1 asks again soon. */
-	r->deadline_us = raft_random_timeout(s, r->timing.election_us / 4);
+	r->deadline_us = raft_random_timeout(s, raft_election_us(r) / 4);
 	ask_for_votes(s, RAFT_PREVOTE, r->vote.term + 1);
 }
 

@@ -48,6 +48,20 @@ three_elect_a_leader(void)
 }
 
 static void
+only_the_first_election_comes_early(void)
+{
+	nodes(3, 0);
+	pass(ELECTION * 3 / 4);
+	CHECK(leads(1) + leads(2) + leads(3) == 1);
+	for (int id = 1; id <= 3; id++) {
+		crash(id);
+		restart(id);
+	}
+	pass(ELECTION - MS);
+	CHECK(term(1) == 1 && term(2) == 1 && term(3) == 1);
+}
+
+static void
 alone_it_leads_in_one_step(void)
 {
 	nodes(1, 1);
@@ -286,6 +300,10 @@ no_vote_right_after_the_start(void)
 	RaftMsg m;
 
 	nodes(3, 0);
+	elect(1);
+	crash(2);
+	wait_blind(ELECTION / 2);
+	restart(2);
 	m = vote_request(RAFT_VOTE, 3, 2, 9, 1, AT(5));
 	wait_blind(ELECTION - 1);
 	give(&m); /* may have promised a leader before it stopped */
@@ -413,6 +431,7 @@ the_median_of_the_clocks(void)
 
 static const Story stories[] = {
 	{ "three elect a leader, who stays", three_elect_a_leader, { BUG_NONE } },
+	{ "only the first election comes early", only_the_first_election_comes_early, { BUG_NONE } },
 	{ "alone it leads in one step", alone_it_leads_in_one_step, { BUG_NONE } },
 	{ "a minority elects nobody", a_minority_elects_nobody, { BUG_MAJORITY_OFF_BY_ONE } },
 	{ "a candidate needs a majority", a_candidate_needs_a_majority, { BUG_MAJORITY_OFF_BY_ONE } },
