@@ -16,6 +16,7 @@
 #include "common/elog.h"
 #include "common/process_local.h"
 #include "ipc/childsig.h"
+#include "ipc/nodestate.h"
 #include "ipc/procslot.h"
 #include "port/child.h"
 #include "port/config_files.h"
@@ -47,7 +48,7 @@ backend_listeners(const int *fds, int n)
 bool
 reload_if_asked(void)
 {
-	if (!child_reload)
+	if (!nodestate_take_reload() && !child_reload)
 		return false;
 	child_reload = 0;
 	if (config_load(".", true, NULL) != ST_OK) {

@@ -5,7 +5,10 @@
 
 #include <string.h>
 
+#include "common/process_local.h"
+
 static NodeState *state;
+static CLIENT_STATE uint32_t reloads_seen;
 
 size_t
 nodestate_shmem_size(void)
@@ -18,10 +21,22 @@ nodestate_shmem_init(void *mem)
 {
 	state = mem;
 	memset(state, 0, sizeof *state);
+	reloads_seen = 0;
 }
 
 NodeState *
 nodestate(void)
 {
 	return state;
+}
+
+bool
+nodestate_take_reload(void)
+{
+	uint32_t reloads = atomic_load(&state->reloads);
+
+	if (reloads == reloads_seen)
+		return false;
+	reloads_seen = reloads;
+	return true;
 }

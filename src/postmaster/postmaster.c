@@ -496,6 +496,7 @@ reload(void)
 {
 	int waiting = 0;
 
+	(void) nodestate_take_reload(); /* Children that are forked from now on have these settings. */
 	if (config_load(".", true, &waiting) != ST_OK) {
 		elog(LOG_LEVEL_ERROR, "settings not reloaded: %s", status_detail());
 		return;

@@ -21,7 +21,10 @@
 #define CONFIG_LOCK_RETRY_US 2000
 #define CONFIG_LOCK_TIMEOUT_MS 5000
 
-/* This process at once; the others by the postmaster, as if an operator had sent it SIGHUP. */
+/*
+ * This process reloads at once, and other backends before their next request. The postmaster tells all other processes,
+ * as if an operator had sent it SIGHUP.
+ */
 Status
 op_config_reload(void)
 {
@@ -29,6 +32,7 @@ op_config_reload(void)
 
 	KV_TRY(config_load(".", true, NULL));
 	st = secret_load();
+	atomic_fetch_add(&nodestate()->reloads, 1);
 	child_ask_reload();
 	return st == ST_OK
 			   ? ST_OK

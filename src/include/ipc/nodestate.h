@@ -26,6 +26,8 @@ typedef struct NodeState {
 	uint64_t memory_mapped;          /* bytes of shared memory */
 	uint64_t memory_limit;           /* most that could have been had then */
 	_Atomic uint64_t memory_large;   /* bytes in large pages; later written by the compaction worker */
+	/* raised by any backend that has changed the settings, before it answers its client */
+	_Atomic uint32_t reloads;
 	/* written by the replay process; never fall back */
 	_Alignas(64) _Atomic uint32_t manifest_open; /* 1: tables are known: the compaction worker may work */
 	_Atomic uint32_t replayed;       /* 1: the log has been read and all that is certain applied */
@@ -44,5 +46,7 @@ typedef struct NodeState {
 size_t nodestate_shmem_size(void);
 void nodestate_shmem_init(void *mem);
 NodeState *nodestate(void);
+/* Has `reloads` risen since this process asked last? A child inherits what the postmaster has seen. */
+bool nodestate_take_reload(void);
 
 #endif
