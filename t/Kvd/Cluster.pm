@@ -22,6 +22,10 @@ or by another letter if C<letter> says so.
 Their ports are kept (C<keep_port> of L<Kvd::Test>), also while a node is down. C<$node-E<gt>{settings}> are settings
 of this node alone. The first start forms the cluster by C<cluster_members>.
 
+A suite that relies on one node staying the leader says C<steady =E<gt> 1>. The default of C<election> is 4000 then, so
+a busy machine causes no election. The first election takes no longer for that. C<start> of such a cluster also calls
+C<wait_settled>, so the suite may ask any node once about the others.
+
 Whatever waits dies after its time with the state of all nodes and the ends of their logs.
 
 =head2 Nodes
@@ -37,9 +41,12 @@ C<stats(NODE)> are a node's figures (undef if it does not answer), C<term(NODE)>
 that leads with the highest term, or undef; C<wait_leader(%o)> waits for one that all running nodes but those of C<not>
 (or all of C<of>) follow in one term. C<by_leader(CODE, %o)> calls CODE with a connection to the leader (of those of
 C<of>), whoever that is by then, until the answer is OK, and returns it: what is asked must do no harm when it is done
-twice. C<followers> are the others. C<wait_same> waits until all running nodes have applied the same position; then it
-tests that their contents are equal, key by key as C<kvctl dump> with local reads shows them and by their own C<cluster
-check>, and that no process crashed but those that were killed.
+twice. C<followers> are the others. C<wait_settled> waits until there is a leader, all running nodes are connected to
+each other, and each has applied the leader's log.
+
+C<wait_same> waits until all running nodes have applied the same position; then it tests that their contents are equal,
+key by key as C<kvctl dump> with local reads shows them and by their own C<cluster check>, and that no process crashed
+but those that were killed.
 
 =head2 Links
 
@@ -63,12 +70,13 @@ use Test::More ();
 use Kvd::Test;
 use Kvd::Proxy;
 
-use constant { LOG_TAIL => 12, ROLE_LEADER => 2 };
+use constant { LOG_TAIL => 12, ROLE_LEADER => 2, STEADY_ELECTION_MS => 4000 };
 
 sub new
 {
 	my ($class, %o) = @_;
-	my $self = bless { size => $o{nodes} || 3, election => $o{election} || 500, settings => $o{settings} || {},
+	my $self = bless { size => $o{nodes} || 3, settings => $o{settings} || {},
+		steady => $o{steady}, election => $o{election} || ($o{steady} ? STEADY_ELECTION_MS : 500),
 		with_proxy => defined $o{proxy} ? $o{proxy} : 1, node => {}, members => [],
 		spare => $o{spare} || 0, host => $o{host} || '127.0.0.1' },
 		$class;
@@ -168,6 +176,7 @@ sub start
 	my ($self) = @_;
 	for my $node ($self->nodes) { $self->start_node($node, no_wait => 1) }
 	eval { $_->wait_ready for $self->nodes; 1 } or $self->give_up($@);
+	$self->wait_settled if $self->{steady};
 	return $self;
 }
 
@@ -303,6 +312,23 @@ sub wait_leader
 		return 1;
 	}, $o{seconds} || $self->patience, 'a leader that ' . join(', ', names(@asked)) . ' agree on');
 	return $found;
+}
+
+sub wait_settled
+{
+	my ($self) = @_;
+	$self->wait_for(sub {
+		my $leader = $self->wait_leader;
+		my $of_leader = $self->stats($leader) or return 0;
+		for my $node ($self->running) {
+			my $s = $self->stats($node) or return 0;
+			return 0 if $s->{'log.applied'} < $of_leader->{'log.inserted'};
+			return 0 if grep { $_ != $node && !$s->{ 'replication.peer.' . $_->name . '.up' } } $self->running;
+			return 0 if $node != $leader && !$of_leader->{ 'replication.peer.' . $node->name . '.acked' };
+		}
+		return 1;
+	}, $self->patience, 'all nodes to be connected and in step');
+	return;
 }
 
 sub by_leader

@@ -20,7 +20,7 @@ my $json = 'Content-Type: application/json';
 my $secret = test_dir() . '/secret';
 run_command(kvd_bin('kvd'), '--make-secret', $secret)->{code} == 0 or die "no secret\n";
 
-my $cluster = Kvd::Cluster->new(nodes => 3, proxy => 0, election => 1500,
+my $cluster = Kvd::Cluster->new(nodes => 3, proxy => 0, steady => 1, election => 1500,
 	settings => { follower_requests => 'forward', peer_secret_file => $secret });
 my $leader = $cluster->start->wait_leader;
 my ($follower) = $cluster->followers;

@@ -131,7 +131,7 @@ $_->close for $old, $admin;
 is($node->stop, 0, 'stop');
 
 # 6. Alive, ready and leading; a follower sends on who needs the leader.
-my $cluster = Kvd::Cluster->new(nodes => 3, proxy => 0)->start;
+my $cluster = Kvd::Cluster->new(nodes => 3, proxy => 0, steady => 1, election => 1500)->start;
 my $leader = $cluster->wait_leader;
 my ($follower, $other) = $cluster->followers;
 is(ask('/leader', node => $leader)->{code}, 200, '/leader of the leader');

@@ -118,9 +118,10 @@ for (1 .. CLIENTS) {
 		Kvd::Test::die_with_parent(getppid);
 		$s = dial();
 		my $swaps = 0;
-		for (1 .. STEPS) {
-			txn('{"if":[{"key":"gate","absent":true}],"then":[{"incr":"sum"},{"incr":"sum2","by":2}]}') =~ /\A200/
-				or POSIX::_exit(1);
+		# A client may lose each of its swaps by chance. It tries on then, and wins when the others have ended.
+		for (my $step = 1; $step <= STEPS || (!$swaps && $step <= 2 * CLIENTS * STEPS); $step++) {
+			my $add = '{"if":[{"key":"gate","absent":true}],"then":[{"incr":"sum"},{"incr":"sum2","by":2}]}';
+			POSIX::_exit(1) if $step <= STEPS && txn($add) !~ /\A200/;
 			my ($old, $v) = txn('{"then":[{"get":"swap"}]}') =~ /"value":"(\d+)","version":"(\d+)"/;
 			my ($if, $new) = defined $v ? (qq("version":"$v"), $old + 1) : ('"absent":true', 1);
 			$swaps++ if txn(qq({"if":[{"key":"swap",$if}],)

@@ -14,7 +14,7 @@ use Kvd::Test;
 use Kvd::Cluster;
 use Kvd::Metrics;
 
-my $cluster = Kvd::Cluster->new(nodes => 3, proxy => 0)->start;
+my $cluster = Kvd::Cluster->new(nodes => 3, proxy => 0, steady => 1, election => 1000)->start;
 my $leader = $cluster->wait_leader;
 my ($heir, $other) = $cluster->followers;
 my $election_s = $cluster->election / 1000;

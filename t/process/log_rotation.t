@@ -45,7 +45,8 @@ sub rotates
 
 $node->start;
 rotates('log_file', $node->pid, $_, $log) for qw(USR1 HUP);
-like(slurp($log), qr/ backend DEBUG:  connection from \S+ ends/, 'lines of a process that was there before');
+ok(poll_until(sub { slurp($log) =~ / backend DEBUG:  connection from \S+ ends/ }, 60, 'the line of the idle backend'),
+	'lines of a process that was there before');
 
 # HUP still reads the settings.
 $node->append_conf(max_value_size => 1000);

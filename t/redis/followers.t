@@ -24,7 +24,7 @@ sub unread
 	return grep { /^\s*\d+: \w+:$port \w+:\w+ 01 \w+:(?!0{8})/ } split /\n/, slurp('/proc/net/tcp');
 }
 
-my $cluster = Kvd::Cluster->new(nodes => 3, proxy => 0)->start;
+my $cluster = Kvd::Cluster->new(nodes => 3, proxy => 0, steady => 1, election => 1500)->start;
 my $leader = $cluster->wait_leader;
 my ($near, $other) = $cluster->followers;
 

@@ -15,7 +15,7 @@ use Kvd::Test;
 use Kvd::Cluster;
 use Kvd::Redis;
 
-my $cluster = Kvd::Cluster->new(nodes => 3, proxy => 0, election => 1000,
+my $cluster = Kvd::Cluster->new(nodes => 3, proxy => 0, steady => 1, election => 2000,
 	settings => { sentinel_master_name => 'cache' })->start;
 my $leader = $cluster->wait_leader;
 my ($near, $far) = $cluster->followers;
