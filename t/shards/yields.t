@@ -4,6 +4,7 @@
 #
 # Why so: a copy that never gets shorter rounds would never end, so writes have to wait for it a little. And a source
 # keeps range deletions for the copy, but has room for so many only: clients must not meet that, however long it takes.
+# A slow link makes the copy slow: it carries ten values a second, which the writers exceed on a busy machine, too.
 #
 use strict;
 use warnings;
@@ -15,10 +16,13 @@ use Kvd::Test;
 use Kvd::Proto qw(:all);
 use Kvd::Shards;
 
-use constant { KEYS => 50, RANGES => 400 };    # metadata_size has room for 181
+use constant RANGES => 400;    # metadata_size has room for 181
+use constant { WRITERS => 4, LINK_RATE => 1_000_000, GONE => 10 };
 
-my $shards = Kvd::Shards->new(2, metadata_size => '1MB', snapshot_retention => '100ms')->start;
-my ($a, $b) = $shards->nodes;
+$Kvd::Test::KVCTL_OPTIONS = '?timeout=50s';
+my $shards = Kvd::Shards->new(2, metadata_size => '1MB', snapshot_retention => '100ms');
+my $links = Kvd::Shards::links($shards->nodes);
+my ($a, $b) = $shards->start->nodes;
 my $key = $shards->key_of('a');
 my $slot = Kvd::Shards::slot($key);
 
@@ -29,7 +33,6 @@ sub shard
 	return;
 }
 
-sub mover { my $pid; poll_until(sub { ($pid) = @{ $b->children->{mover} || [] } }, 60, 'a mover'); return $pid }
 sub slowed { return $a->client->stats('write')->{'write.slowed'} }
 
 sub wait_moves
@@ -42,13 +45,13 @@ sub wait_moves
 
 my $c = $a->client(forwarded => 1);
 is($c->put("{$key}k$_", 'x')->{status}, 'OK', "put $_") for 1 .. 3;
-Kvd::Shards::without_movers($b);
+my $mover = Kvd::Shards::hold($b, 'mover');
 shard('move', 'b', "$slot-$slot");
 poll_until(sub { $a->kvctl('shard', 'moves')->{out} =~ /moving/ }, 60, 'the move to be given out');
 shard('pause');
 poll_until(sub { $b->client(forwarded => 1)->call($NODE_CMD{SHARD_MAP}, "\0" x 8)->{payload} =~ /^\d+\thashed\t1\t/m },
 	60, 'b to hear of it');
-kill 'CONT', mover();
+kill 'CONT', $mover;
 wait_moves(qr/\| paused/, 'the move to rest');
 my $busy = 0;
 for my $n (1 .. RANGES / 20) {
@@ -76,43 +79,39 @@ $key = $shards->key_of('a');
 $slot = Kvd::Shards::slot($key);
 my $large = 'v' x 100_000;
 
-sub in_background
+sub start_writer
 {
-	my ($what) = @_;
-	my ($pid, $stop) = (fork // die, 0);
-	return $pid if $pid;
+	my ($i) = @_;
+	my ($parent, $stop) = ($$, 0);
 	local $SIG{TERM} = sub { $stop = 1 };
-	$what->() until $stop;
+	my $pid = fork // die "cannot fork: $!\n";
+	return $pid if $pid;
+	Kvd::Test::die_with_parent($parent);
+	my $client = $a->client;
+	until ($stop) {
+		my $r = $client->put("{$key}$i", $large);
+		next if $r->{status} eq 'OK';
+		print STDERR "# a write failed: $r->{status} $r->{text}\n";
+		POSIX::_exit(1);
+	}
 	POSIX::_exit(0);
 }
 
-my $parent = $$;
-my @writers = map {
-	my ($i, $client) = ($_ * 1000, undef);
-	in_background(sub {
-		POSIX::_exit(2) if getppid() != $parent;
-		$client ||= $a->client(timeout => 60);
-		my $r = $client->put("{$key}" . $i++ % KEYS, $large);
-		return if $r->{status} eq 'OK';
-		print STDERR "# a write failed: $r->{status} $r->{text}\n";
-		POSIX::_exit(1);
-	});
-} 1 .. 4;
-my $pid = mover();
-my $slow = in_background(sub {    # the copy gets little of the time
-	POSIX::_exit(2) if getppid() != $parent;
-	kill 'STOP', $pid;
-	select undef, undef, undef, 0.15;
-	kill 'CONT', $pid;
-	select undef, undef, undef, 0.005;
-});
+# The last step of the move is held. If the writers paused and the mover came so far, a write ends its freeze.
+my @hold_switch = ('b>a', hold => '-', gate => "ask $NODE_CMD{SHARD_STEP} " . GONE);
+my @writers = map { start_writer($_) } 1 .. WRITERS;
+$links->set(@hold_switch, rate => LINK_RATE);
 shard('move', 'b', "$slot-$slot");
-wait_moves(qr/writes to the range are slowed down/, 'writes to be slowed');
+poll_until(sub {
+	$links->set(@hold_switch) if $links->at_gate && $c->put("{$key}0", 'x')->{status} eq 'OK';
+	return $a->kvctl('--format', 'table', 'shard', 'moves')->{out} =~ /writes to the range are slowed down/;
+}, 60, 'writes to be slowed');
+$links->set('b>a', hold => '-', gate => '-');
 poll_until(sub { my @done = $b->log =~ /this shard has the range now/g; @done == 2 }, 120, 'the move to end');
-for my $child (@writers, $slow) {
-	kill 'TERM', $child;
-	waitpid $child, 0;
-	is($?, 0, $child == $slow ? 'the copy was slow' : 'no write failed');
+for my $writer (@writers) {
+	kill 'TERM', $writer;
+	waitpid $writer, 0;
+	is($?, 0, 'no write failed');
 }
 
 # --- the source slows writes to the range, for as long as it is asked to -----------------------------
