@@ -24,7 +24,7 @@ use constant MOMENTS => $ENV{KVD_SOAK} ? 200 : 6;
 seed();
 $Kvd::Test::KVCTL_OPTIONS = '?timeout=50s';
 my $backups = Kvd::Backup->new('repo');
-my $node = Kvd::Test->new('main')->init(wal_keep_max => '4MB')->start;
+my $node = Kvd::Test->new('main')->init->start;
 
 sub archiver
 {
@@ -37,6 +37,8 @@ sub ended { my ($pid) = @_; kill 'KILL', $pid; waitpid $pid, 0; return }
 my $journal = Kvd::Journal->start($node, 3);
 for my $round (1 .. 4) {
 	my ($pid, $before) = (archiver(), $journal->written);
+	# Until the server knows of the archive, it keeps no log for it, and the first backup has locked the folder.
+	poll_until(sub { $node->client->stats('backup')->{'backup.archived_ms'} }, 60, 'the archive to begin');
 	poll_until(sub { $journal->written > $before + 200 }, 60, 'the writers');
 	is($node->kvctl('checkpoint', $round == 2 ? '--compact' : ())->{code}, 0, 'tables');
 	is($node->kvctl('backup', $backups->dir)->{code}, 0, 'a backup beside it') if $round == 3;
@@ -96,6 +98,7 @@ poll_until(sub { $journal->written > 400 }, 60, 'the writer');
 $journal->stop;
 $node->client->put("pad-$_", 'x' x 1_000_000) for 1 .. 6;
 is($node->kvctl('checkpoint')->{code}, 0, 'tables');
+$node->append_conf(wal_keep_max => '4MB');
 $node->restart; # the log goes when tables have it: some of it at once, the rest when files are made
 my $forgotten = $node->client;
 my $hello = $forgotten->call($CMD{HELLO}, hello_payload());

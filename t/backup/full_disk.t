@@ -99,7 +99,7 @@ unmount();
 # The tables take 6 MB, their log 1, and the table that is made of the log 1.
 for my $room (0, 3000, 7000, 7700, 11_000) {
 	prepare(60);
-	$r = filled("$disk/new/kvd.restore", $room, @restore);
+	$r = filled("$disk/new/kvd.{restore,control}", $room, @restore); # It may have ended before the first look.
 	if ($r->{code} != 0) {
 		like($r->{err}, qr/space/i, "a disk that has room for $room KB is the cause that it names");
 		like($r->{err}, qr/is incomplete.*run the same command again/, '... and it says what to do');

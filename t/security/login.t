@@ -229,11 +229,11 @@ SKIP: {
 	my $asks = Kvd::Http->new($port)->send_bytes("${put}Expect: 100-continue\r\n\r\n");
 	is($asks->head->{code}, 401, '... who asks before sending it is told so');
 }
-is(local_ctl(qw(config set login_timeout 1s))->{code}, 0, 'a short login_timeout');
 my $c = $node->client(name => 'x');
 my $a = $c->call($CMD{PUT}, 'x' x 2000);
 is($a->{status}, 'LOGIN_NEEDED', 'a stranger may not send much');
 ok(!defined eval { $c->call($CMD{PING}, '') }, '... and is left');
+is(local_ctl(qw(config set login_timeout 1s))->{code}, 0, 'a short login_timeout');
 $c = $node->client;
 ok(!defined $c->receive, 'who does not log in is left after login_timeout');
 my $slow = IO::Socket::INET->new(PeerAddr => '127.0.0.1', PeerPort => $port) or die "connect: $!\n";
@@ -243,7 +243,8 @@ my @rest = split //, frame(id => 1, type => $CMD{HELLO}, payload => 'x' x 900);
 	select undef, undef, undef, 0.05 while @rest && !IO::Select->new($slow)->can_read(0) && syswrite $slow, shift @rest;
 }
 cmp_ok(scalar @rest, '>', 0, '... also who sends a byte now and then');
-local_ctl(qw(config set login_timeout 10min));
+# On a busy machine, kvctl itself may need more than that second to log in.
+poll_until(sub { local_ctl(qw(config set login_timeout 10min))->{code} == 0 }, 60, 'a long login_timeout');
 my $user = $node->client(user => 'app', password => $canary);
 is($user->call($CMD{PING}, 'still')->{payload}, 'still', 'who has logged in may stay');
 

@@ -20,7 +20,7 @@ plan skip_all => $missing if defined $missing;
 my $ca = Kvd::Tls->new('ca')->issue('n1')->issue('over', from => -90000, to => -86400)
 	->issue('later', from => 86400)->issue('elsewhere', names => 'DNS:other.example,IP:192.0.2.1');
 Kvd::Tls->new('stranger');
-my $node = Kvd::Test->new('main')->init->start;
+my $node = Kvd::Test->new('main')->init(port => keep_port())->start;
 my $file = test_dir();
 
 sub ask
@@ -100,8 +100,8 @@ if ($pid == 0) {
 	Kvd::Test::die_with_parent(getppid);
 	while (my $s = $fake->accept) {
 		sysread $s, my $bytes, 65536;
+		spew("$file/heard", $bytes); # kvctl ends as soon as it has the answer.
 		syswrite $s, "HTTP/1.1 200 OK\r\n\r\n";
-		spew("$file/heard", $bytes);
 	}
 	POSIX::_exit(0);
 }
