@@ -20,8 +20,12 @@ C<step(CLIENT, KIND, ...)> has a shard log a step of moving slots from one to th
   my $coming = Kvd::Shards::step($client, 'COMING', move => 1, other => 1, slots => [ 1000, 3000 ]);
   # state move attempt freeze keep fence position version time; more for some steps: attempt position version time
 
-C<without_movers(NODES)> stops the processes that would carry on a move which a test takes step by step, until
-C<stop(NODES)>.
+C<wait_moves(NODE)> waits until the coordinator lists no move. Other shards get that map later, and the target may not
+have logged the end yet.
+
+C<hold(NODE, KIND)> stops the node's process of this kind with SIGSTOP, and returns its pid. It waits until the process
+sleeps, because one that runs may have a lock. C<without_movers(NODES)> holds the processes that would carry on a move
+which a test takes step by step, until C<stop(NODES)>.
 
 C<links(NODES)> puts a L<Kvd::Proxy> between nodes that are not started yet: C<xE<gt>y> carries what node x asks of node
 y at its port for clients, and the answers. What clients ask does not go there.
@@ -57,6 +61,7 @@ sub new
 	my %node = map {
 		$_ => Kvd::Test->new($_)->init(port => $port{$_}, shards => $list, shard => $_, %settings)
 	} @names;
+	$node{$_}{client_port} = $port{$_} for @names;
 	return bless { names => \@names, node => \%node, list => $list, next => 0 }, $class;
 }
 
@@ -126,20 +131,38 @@ sub clusters
 	}
 	my $links = links(map { $_->nodes } values %cluster);
 	$_->start for values %cluster;
-	wait_founded($_->wait_leader) for values %cluster;
+	wait_founded($_->wait_leader, $_->nodes) for values %cluster;
 	return ($links, %cluster);
+}
+
+# A kvctl that fails prints no moves either.
+sub wait_moves
+{
+	my ($node) = @_;
+	my $r;
+	poll_until(sub { $r = $node->kvctl(qw(shard moves)); $r->{code} == 0 && $r->{out} eq '' }, 120,
+		sub {"the moves to end: $r->{out}$r->{err}"});
+	return;
+}
+
+sub process_state { my ($pid) = @_; return (eval { slurp("/proc/$pid/stat") } // '') =~ /.*\) (\S)/s ? $1 : '' }
+
+sub hold
+{
+	my ($node, $kind) = @_;
+	my $pid;
+	poll_until(sub { ($pid) = grep { process_state($_) eq 'S' } @{ $node->children->{$kind} || [] } }, 60,
+		"the $kind of " . $node->name . ' to sleep');
+	kill 'STOP', $pid;
+	poll_until(sub { process_state($pid) eq 'T' }, 60, "the $kind of " . $node->name . ' to stop');
+	return $pid;
 }
 
 my @held;
 
 sub without_movers
 {
-	for my $node (@_) {
-		my $mover;
-		poll_until(sub { ($mover) = @{ $node->children->{mover} || [] } }, 60, $node->name . ' to have a mover');
-		kill 'STOP', $mover;
-		push @held, $mover;
-	}
+	push @held, map { hold($_, 'mover') } @_;
 	return;
 }
 

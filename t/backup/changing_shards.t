@@ -13,6 +13,7 @@ use POSIX qw(strftime);
 use Time::HiRes qw(time);
 use Kvd::Test;
 use Kvd::Backup;
+use Kvd::Shards;
 
 $ENV{TZ} = 'UTC';
 $Kvd::Test::KVCTL_OPTIONS = '?timeout=50s';
@@ -35,9 +36,7 @@ is($home->kvctl(qw(get old))->{out}, 'value', '... and has the key');
 like(Kvd::Backup->new('repo')->restore->{err}, qr/--time '\Q$moment\E'/, 'kvd names it, too');
 
 say_why('the node that is asked has not heard of a new shard');
-my $mapper;
-poll_until(sub { ($mapper) = @{ $second->children->{mapper} || [] } }, 60, 'the mapper');
-kill 'STOP', $mapper;
+my $mapper = Kvd::Shards::hold($second, 'mapper');
 is(add($third), 0, 'a third shard');
 my $r = $second->kvctl('backup', $folder);
 is($r->{code}, 4, 'no set is made without it');

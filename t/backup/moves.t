@@ -65,7 +65,7 @@ sub whole
 	my ($what) = @_;
 	$_->start for $shards->nodes;
 	Kvd::Shards::wait_founded($shards->nodes);
-	poll_until(sub { $here->kvctl('shard', 'moves', '--format', 'tsv')->{out} eq '' }, 60, 'the moves to end');
+	Kvd::Shards::wait_moves($here);
 	is($here->kvctl('count')->{out}, KEYS . "\n", "$what: each key is there once");
 	my %seen;
 	$seen{ (split /\t/)[0] }++ for split /\n/, $there->kvctl('scan', '--format', 'tsv')->{out};
@@ -119,7 +119,7 @@ Kvd::Shards::wait_founded($shards->nodes);
 my $single = test_dir() . '/single';
 is($here->kvctl('backup', $single)->{code}, 0, 'a backup');
 my $pid = start_command({ err => test_dir() . '/backup.err' }, kvd_bin('kvctl'), '-p', $here->port, 'backup', $single,
-	'--rate', '1kB');
+	qw(--rate 1kB --timeout 60s));
 poll_until(sub { -e "$single/a/backups/unfinished/LIST" }, 60, 'the next one to begin');
 kill 'STOP', $pid;
 is($here->kvctl(qw(shard move b 4001-5000))->{code}, 0, 'a move meanwhile');

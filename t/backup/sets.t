@@ -43,13 +43,11 @@ sub write_all
 	return $text;
 }
 
-sub moves_done { poll_until(sub { kvctl(qw(shard moves --format tsv)) eq '' }, 60, 'the moves'); return }
-
 sub move
 {
 	my ($to, $slots) = @_;
 	kvctl('shard', 'move', $to, $slots);
-	moves_done();
+	Kvd::Shards::wait_moves($home);
 	return;
 }
 
@@ -183,7 +181,7 @@ like($r->{err}, qr/a shard was added/, 'before the next set the newest state is 
 is(restored(['log/a'], advice($r->{err})), $new, '... and the advice works');
 kill 'CONT', $archiver;
 kvctl(qw(shard resume));
-moves_done();
+Kvd::Shards::wait_moves($home);
 move('b', '0-8191') if kvctl(qw(shard --format tsv)) !~ /^b\t.*\d-\d/m;
 $r = $home->kvctl('backup', "$dir/bk");
 is($r->{code}, 0, 'the backup goes on') or diag $r->{err};

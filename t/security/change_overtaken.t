@@ -11,6 +11,7 @@ use Test::More;
 use FindBin;
 use lib "$FindBin::Bin/..";
 use Kvd::Proto qw(:all);
+use Kvd::Shards;
 use Kvd::Test;
 use Kvd::Crossing::Setup;
 
@@ -19,8 +20,7 @@ use constant { CHANGE => 3, DELETE => 4 };
 $ENV{HOME} = test_dir(); # kvctl must not find a ~/.kvpass
 my $site = Kvd::Crossing::Setup::ordered(Kvd::Crossing::Setup::common_settings());
 my $second = $site->leader('s2');
-my $mapper = poll_until(sub { ($second->children->{mapper} || [])->[0] }, 60, 'the process that copies the users');
-kill 'STOP', $mapper;
+my $mapper = Kvd::Shards::hold($second, 'mapper'); # It would copy the users.
 
 sub on_second
 {

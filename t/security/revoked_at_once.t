@@ -15,6 +15,7 @@ use POSIX qw(_exit);
 use Kvd::Test;
 use Kvd::Cluster;
 use Kvd::Proto qw(:all);
+use Kvd::Shards;
 
 use constant { ROUNDS => $ENV{KVD_SOAK} ? 100 : 3, WRITERS => 4, REFUSALS => 5 };
 
@@ -43,14 +44,13 @@ for my $node ($cluster->nodes) {
 	is(ctl('user', 'grant', 'app', 'late=rw')->{code}, 0, 'a right');
 	my $leader = $cluster->wait_leader;
 	my ($next) = $cluster->followers;
-	my $c = $next->client(user => 'app', password => $password);
+	my $c = poll_until(sub { eval { $next->client(user => 'app', password => $password) } }, 60, 'the user to arrive');
 	poll_until(sub { $c->get('late', read => 'local')->{status} eq 'NOT_FOUND' }, 30, 'the follower to know it');
-	my ($replay) = @{ $next->children->{replay} };
-	kill 'STOP', $replay;
+	my $replay = Kvd::Shards::hold($next, 'replay');
 	is(ctl('user', 'grant', 'app', 'late=')->{code}, 0, '... is taken away while a follower applies nothing');
 	is($c->get('late', read => 'local')->{status}, 'NOT_FOUND', '... which reads its own copy by the old one');
 	is(ctl('cluster', 'transfer', $next->name)->{code}, 0, '... until it leads');
-	poll_until(sub { ($cluster->stats($next) || {})->{'replication.role'} == 2 }, 30, 'the new leader');
+	poll_until(sub { (($cluster->stats($next) || {})->{'replication.role'} // 0) == 2 }, 30, 'the new leader');
 	my $write = $c->request($CMD{PUT}, put_payload('late', 1)); # it waits until the node has applied what was before
 	kill 'CONT', $replay;
 	is($c->answer($write, $CMD{PUT})->{status}, 'DENIED', '... where it refuses a write that it had allowed before');

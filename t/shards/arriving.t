@@ -18,6 +18,8 @@ use Kvd::Shards;
 
 use constant KEYS => 300;
 
+$Kvd::Test::KVCTL_OPTIONS = '?timeout=50s';
+
 my ($links, %cluster) = Kvd::Shards::clusters(a => 1, b => 3);
 my ($old) = $cluster{a}->nodes;
 my $new = $cluster{b}->wait_leader;
@@ -74,9 +76,9 @@ is(scalar(() = ctl($new, 'scan', '--format', 'tsv') =~ /\n/g), KEYS + @own, '...
 # Whoever carries on needs nothing of it once more.
 $new->kill9('mover');
 $links->heal;
-sub wait_moved { poll_until(sub { moves() eq '' }, 60, 'the move to end'); return }
-wait_moved();
-like(join('', map { $_->log } $cluster{b}->nodes), qr/has the range now; 0 kB came/, 'what was copied stays');
+Kvd::Shards::wait_moves($new);
+my $logged = poll_until(sub { (map { $_->log =~ /(has the range now.*)/ } $cluster{b}->nodes)[0] }, 60, 'the log line');
+like($logged, qr/; 0 kB came/, 'what was copied stays');
 is($r->call('DBSIZE'), KEYS + @own, 'then they are there');
 is(ctl($new, 'count'), KEYS + @own . "\n", '... and nowhere else');
 
@@ -91,7 +93,7 @@ pass('a shard copies nothing that its disk has no room for');
 is($old->client(forwarded => 1)->put('bar', 'x')->{status}, 'OK', '... its clients write');
 is($new->client(forwarded => 1)->get($moving[0])->{value}, 'value', '... and the range stays where it was');
 ctl($old, 'config', 'set', 'disk_reserve', '1MB');
-wait_moved();
+Kvd::Shards::wait_moves($new);
 is($old->client(forwarded => 1)->get($moving[0])->{value}, 'value', 'with room it comes');
 
 # --- what the new shard has not stored ---------------------------------------------------------------------
@@ -108,7 +110,7 @@ poll_until(sub { $new->log($before) =~ /no longer leads/ }, 60, 'the leader to n
 is_deeply([ $links->at_gate ], [], 'a shard that cannot store the last writes does not ask for the range');
 $links->heal;
 $cluster{b}->cont($_) for @others;
-wait_moved();
+Kvd::Shards::wait_moves($new);
 is($cluster{b}->wait_leader->client(forwarded => 1)->get($moving[0])->{value}, 'last', 'it comes whole');
 
 is($_->stop, 0, $_->name . ' stops') for $old, $cluster{b}->nodes;

@@ -19,8 +19,6 @@ use constant ACTION_MOVE => 4;
 
 $Kvd::Test::KVCTL_OPTIONS = '?timeout=50s';
 
-sub wait_moves { my ($node) = @_; poll_until(sub { $node->kvctl(qw(shard moves))->{out} eq '' }, 60, 'moves'); return }
-
 say_why('keys of other Redis databases cannot move, so several shards take none');
 my ($first, $second) = map { Kvd::Test->new($_)->init(port => keep_port())->start } qw(first second);
 my @add = (qw(shard add s2), '127.0.0.1:' . $second->port);
@@ -36,12 +34,12 @@ is($early->call(qw(GET late)), undef, '... indeed');
 
 say_why('the moves of a shard that is removed are listed from the first moment on');
 is($first->kvctl(qw(shard move s2 k l))->{code}, 0, 'the second shard gets a range');
-wait_moves($first);
+Kvd::Shards::wait_moves($first);
 is($first->kvctl(qw(shard pause))->{code}, 0, 'nothing is planned while moves are paused');
 is($first->kvctl(qw(shard remove s2))->{code}, 0, 'remove');
 like($first->kvctl(qw(shard moves))->{out}, qr/^\tplanning\ts2\t/, 'the list names the shard');
 is($first->kvctl(qw(shard resume))->{code}, 0, 'resume');
-wait_moves($first);
+Kvd::Shards::wait_moves($first);
 like($first->kvctl(qw(shard remove s2))->{out}, qr/no longer a shard/, 'when the list is empty, so is the shard');
 is($first->kvctl(qw(get key))->{out}, 'value', 'its key is back');
 

@@ -113,7 +113,7 @@ my @set = map { restored("moved-$_", $_, port => $port{$_}, shard_addresses => $
 is($set[1]->kvctl('get', $key{$_})->{out}, 'saved', "the new set has the key of $_") for $shards->names;
 put_all($set[0], 'separate');
 is($set[0]->kvctl(qw(shard move a 16000-16383))->{code}, 0, 'a move in the new set');
-poll_until(sub { $set[0]->kvctl(qw(shard moves))->{out} eq '' }, 60, 'the move');
+Kvd::Shards::wait_moves($set[0]);
 is($home->kvctl('get', $key{$_})->{out}, 'live', "the old set keeps the key of $_") for $shards->names;
 is(address_of('a', $other), address($home), '... and its map');
 $_->stop for @set;
@@ -128,7 +128,7 @@ kill 'CONT', @frozen;
 is_copy($second, 'b', $other);
 is($home->kvctl('shard', 'move', 'a', Kvd::Shards::slot($key{b}))->{code}, 0, 'a slot leaves the original');
 is($home->kvctl('shard', 'move', 'b', Kvd::Shards::slot($key{a}))->{code}, 0, 'another one arrives');
-poll_until(sub { $home->kvctl(qw(shard moves))->{out} eq '' }, 60, 'the moves');
+Kvd::Shards::wait_moves($home);
 $other->stop;
 unlink $second->dir . '/kvd.copy';
 ok(map_names($home, 'b', $second), 'the advice makes the copy the shard');

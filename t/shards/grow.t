@@ -15,8 +15,11 @@ use lib "$FindBin::Bin/..";
 use Kvd::Test;
 use Kvd::Proto qw(:all);
 use Kvd::Redis;
+use Kvd::Shards;
 
 use constant KEYS => 1500;
+
+$Kvd::Test::KVCTL_OPTIONS = '?timeout=50s';
 
 sub at { return '127.0.0.1:' . $_[0]->port }
 
@@ -33,13 +36,6 @@ sub keys_of
 {
 	my ($node) = @_;
 	return map { (split /\t/)[ 0, 6 ] } split /\n/, $node->kvctl('shard', '--format', 'tsv')->{out};
-}
-
-sub wait_moves
-{
-	my ($node) = @_;
-	poll_until(sub { my $r = $node->kvctl('shard', 'moves'); $r->{code} == 0 && $r->{out} eq '' }, 120, 'moves to end');
-	return;
 }
 
 # A shell of kvctl that has read the map, and asks nothing more for now. The result gives it a last command, and
@@ -89,7 +85,7 @@ for my $kind (qw(hashed ordered)) {
 	$load->(1, KEYS) if $kind eq 'hashed';
 	shard($n2, 'rebalance');
 	$load->(KEYS + 1, KEYS + 300);             # while it moves
-	wait_moves($n1);
+	Kvd::Shards::wait_moves($n1);
 	my %keys = keys_of($n1);
 	ok($keys{s1} > KEYS / 4 && $keys{s2} > KEYS / 4, "$kind: both have about the same") or diag explain \%keys;
 
@@ -108,7 +104,7 @@ for my $kind (qw(hashed ordered)) {
 		}
 	} while ($n1->kvctl('shard', 'moves')->{out} ne '');
 	is_deeply(\%wrong, {}, "$kind: each of $i writes of others was done");
-	wait_moves($n1);
+	Kvd::Shards::wait_moves($n1);
 	%keys = keys_of($n1);
 	ok($keys{s3} > KEYS / 10 && $keys{s3} < $keys{s1} && $keys{s3} < $keys{s2}, '... and the third one its share')
 		or diag explain \%keys;
@@ -119,7 +115,7 @@ for my $kind (qw(hashed ordered)) {
 	my @shells = map { resting_shell($n1) } @asked;
 	like(shard($n1, 'remove', 's2'), qr/goes to the other shards/, "$kind: one leaves");
 	poll_until(sub { my %now = keys_of($n1); !$now{s2} }, 120, 's2 to be empty');
-	wait_moves($n1);
+	Kvd::Shards::wait_moves($n1);
 	like(shard($n1, 'remove', 's2'), qr/s2 is no longer a shard/, '... for good');
 	is($n2->stop, 0, '... and is stopped');
 	like($n3->kvctl('get', sprintf 'key%05d', $_)->{out}, qr/\A(?:$_)?$value\z/, "key $_ is there")
@@ -133,7 +129,7 @@ for my $kind (qw(hashed ordered)) {
 
 	like(shard($n3, 'remove', 's1'), qr/s3 keeps the map .* data of s1 goes/, "$kind: the first server goes, too");
 	poll_until(sub { my %now = keys_of($n3); !$now{s1} }, 120, 's1 to be empty');
-	wait_moves($n3);
+	Kvd::Shards::wait_moves($n3);
 	my $said = shard($n3, 'remove', 's1');
 	like($said, qr/s1 is no longer a shard/, '... for good');
 	like($said, qr/wait \d+ min before you stop them: \d+ clients?/,

@@ -20,7 +20,7 @@ my $list = 'a=' . join(',', map {"127.0.0.1:$_->{client_port}"} $cluster->nodes)
 $_->{settings} = { shards => $list, shard => 'a' } for $cluster->nodes;
 $cluster->start;
 my $leader = $cluster->wait_leader;
-Kvd::Shards::wait_founded($leader);
+Kvd::Shards::wait_founded($leader, $cluster->nodes);
 my ($next) = $cluster->followers;
 
 my ($key, $i) = ('', 0);
@@ -36,8 +36,7 @@ $r = $leader->client(forwarded => 1)->get($key, read => 'local', at_least => 1e1
 is($r->{value}, 'old', '... who knows that it is none of this shard');
 
 # --- a range that has gone, which the next leader does not know yet ----------------------------------------
-my ($replay) = @{ $next->children->{replay} };
-kill 'STOP', $replay;
+my $replay = Kvd::Shards::hold($next, 'replay');
 my %move = (move => 1, attempt => 5, other => 2, slots => [ 1000, 3000 ]);
 my $mover = $leader->client(forwarded => 1);
 my $state = '';

@@ -111,8 +111,7 @@ for my $i (1 .. FAULTS) {
 	nap(0.5);
 }
 $cluster->heal;
-poll_until(sub { my $r = $single->kvctl('shard', 'moves', '--format', 'tsv'); $r->{code} == 0 && $r->{out} eq '' }, 120,
-	'all moves to end');
+Kvd::Shards::wait_moves($single);
 $journal->wait_progress;
 cmp_ok($moves, '>', 0, "$moves moves");
 

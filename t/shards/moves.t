@@ -52,10 +52,10 @@ sub moves_to
 sub wait_moved
 {
 	my ($shard) = @_;
+	Kvd::Shards::wait_moves($single);
 	poll_until(sub {
-		my $with_b = $single->kvctl('shard', '--format', 'tsv')->{out} =~ /^b\t.*\b$first-$last\b/m;
-		return $with_b == ($shard eq 'b')
-			&& $single->kvctl('shard', 'moves', '--format', 'tsv')->{out} eq '';
+		my $r = $single->kvctl('shard', '--format', 'tsv');
+		return $r->{code} == 0 && ($r->{out} =~ /^b\t.*\b$first-$last\b/m ? 'b' : 'a') eq $shard;
 	}, 60, "the range to be with $shard");
 	return;
 }
@@ -110,6 +110,12 @@ sub leader_ctl
 	return $r->{out};
 }
 
+sub wait_logged
+{
+	my ($line) = @_;
+	return poll_until(sub { scalar grep { $_->log =~ $line } $cluster->nodes }, 60, "a node to log $line");
+}
+
 my $begun = 3;
 sub begin_with_b_still    # so that the move does not end before
 {
@@ -117,7 +123,7 @@ sub begin_with_b_still    # so that the move does not end before
 	$cluster->stop($single);
 	leader_ctl('move', 'a', $range);
 	$begun++;
-	poll_until(sub { $leader->log =~ /move $begun: receiving a range from shard 2/ }, 60, 'it to begin');
+	wait_logged(qr/move $begun: receiving a range from shard 2/);
 	return;
 }
 
@@ -127,7 +133,7 @@ $cluster->cont($single);
 poll_until(sub { $leader->kvctl('--format', 'table', 'shard', 'moves')->{out} =~ /\| paused/ }, 60, 'the move to rest');
 like(ctl('shard', '--format', 'tsv'), qr/^b\t.*-16383\b/m, 'the range stays with its shard while moves are paused');
 leader_ctl('resume');
-poll_until(sub { $leader->log =~ /move $begun: this shard has the range now/ }, 60, 'it to go on');
+wait_logged(qr/move $begun: this shard has the range now/);
 
 begin_with_b_still('16000-16383');
 leader_ctl('move', 'a', '15800-15809');
@@ -136,9 +142,9 @@ leader_ctl('cancel', $begun);
 is($leader->kvctl('shard', 'cancel', '15805')->{code}, 4, '... and a number no slot');
 leader_ctl('cancel', '15805-15805');
 $cluster->cont($single);
-poll_until(sub { $leader->kvctl('shard', 'moves', '--format', 'tsv')->{out} eq '' }, 60, 'the cancelled move to end');
+Kvd::Shards::wait_moves($leader);
 like(ctl('shard', '--format', 'tsv'), qr/^b\t.*-16383\b/m, 'the range stays where it was');
-like($leader->log, qr/move $begun was cancelled/, '... and the log says so');
+ok(wait_logged(qr/move $begun was cancelled/), '... and the log says so');
 contents_are_exact('after a cancelled move');
 
 # --- a mover that is killed ----------------------------------------------------------------------------

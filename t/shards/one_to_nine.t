@@ -85,7 +85,10 @@ for my $block (@blocks) {
 
 sub settled
 {
-	poll_until(sub { run_command(qw(kvctl -h), "$net.1", qw(shard moves --format tsv))->{out} eq '' }, 60, 'the moves');
+	poll_until(sub {
+		my $r = run_command(qw(kvctl -h), "$net.1", qw(shard moves --format tsv));
+		return $r->{code} == 0 && $r->{out} eq '';
+	}, 60, 'the moves');
 	return;
 }
 settled();

@@ -49,7 +49,7 @@ spew($source->dir . '/kvd.conf', $conf);
 my $r = run_command(kvd_bin('kvd'), '-D', $source->dir, '--restore', "$folder/a");
 is($r->{code}, 0, 'the source is restored') or diag $r->{err};
 is($source->start->kvctl(qw(shard resume))->{code}, 0, 'the move goes on');
-poll_until(sub { moves() eq '' }, 60, 'the move to end');
+Kvd::Shards::wait_moves($source);
 like($source->kvctl('shard')->{out}, qr/^b\t.*\b$slot-$slot\b/m, 'the target has the slot');
 is_deeply(Kvd::Redis->new($target->port)->call('MGET', @keys), [ ('old') x @keys ], 'all keys are as in the backup');
 $_->stop for $shards->nodes;

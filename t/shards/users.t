@@ -11,6 +11,7 @@ use FindBin;
 use lib "$FindBin::Bin/..";
 use Kvd::Test;
 use Kvd::Proto qw(:all);
+use Kvd::Shards;
 
 my $secret = test_dir() . '/secret';
 is(run_command(kvd_bin('kvd'), '--make-secret', $secret)->{code}, 0, 'a secret');
@@ -50,29 +51,32 @@ is($backup->{code}, 0, '... and so does a backup') or diag $backup->{err};
 is($_->stop, 0, 'stop') for $n1, $n2;
 
 # A new shard gets neither data nor the map before it has the users: a server without users serves everybody.
-my ($n3, $n4) = map { Kvd::Test->new($_)->init(port => keep_port(), peer_secret_file => $secret)->start } qw(n3 n4);
+my ($n3, $n4) = map { Kvd::Test->new($_) } qw(n3 n4);
+$_->init(port => $_->{client_port} = keep_port(), peer_secret_file => $secret) for $n3, $n4;
+my $links = Kvd::Shards::links($n3, $n4);
+$links->set('n4>n3', state => 'blocked'); # The new shard cannot fetch the users.
+$_->start for $n3, $n4;
 is($n3->kvctl('user', 'add', 'ann', '--admin', '--password-file', $password)->{code}, 0, 'a server has a user');
 is($n3->kvctl('auth', 'required')->{code}, 0, '... and asks for logins');
 $as_ann = 'kv://ann:longpassword1@127.0.0.1:' . $n3->port;
 sub by_ann { return run_command(kvd_bin('kvctl'), '-u', $as_ann, @_) }
 is(by_ann('shard', 'add', 's2', '127.0.0.1:' . $n4->port)->{code}, 0, 'a second shard');
-my $mapper;
-poll_until(sub { ($mapper) = @{ $n4->children->{mapper} || [] } }, 60, 'the process that copies the users');
-kill 'STOP', $mapper;
 is(strangers($n4), 'OK', 's2 has no users yet');
 my $early = by_ann('shard', 'remove', 's1');
 isnt($early->{code}, 0, 'so the home cannot be removed');
 like($early->{err}, qr/does not have all users yet/, '... which says why');
 is(by_ann('shard', 'rebalance')->{code}, 0, 'half of the data is to go to s2');
-kill 'CONT', $mapper;
 my %seen;
-poll_until(
-	sub {
-		my $stranger = $n4->client(forwarded => 1);
-		$seen{ $stranger->get("key$_")->{status} }++ for 1 .. 12;
-		return $seen{LOGIN_NEEDED};
-	},
-	60, 's2 to ask for logins');
+
+sub try_keys
+{
+	my $stranger = $n4->client(forwarded => 1);
+	$seen{ $stranger->get("key$_")->{status} }++ for 1 .. 12;
+	return $seen{LOGIN_NEEDED};
+}
+try_keys();
+$links->heal;
+poll_until(\&try_keys, 60, 's2 to ask for logins');
 is(join(' ', sort keys %seen), 'LOGIN_NEEDED WRONG_SHARD', 'nobody could read there without');
 poll_until(sub { by_ann('shard', 'remove', 's1')->{code} == 0 }, 60, 's2 to have the users');
 is(strangers($n4), 'LOGIN_NEEDED', 'the next home asks for logins');

@@ -146,9 +146,8 @@ sub pause_move
 	$w->settle;
 	my $group = pick(Kvd::Story::Model::groups());
 	my @range = $w->{ordered} ? ($group, "$group~") : (Kvd::Shards::slot($group));
-	my @movers = map { @{ $_->children->{mover} || [] } } $w->nodes;
+	my @movers = map { Kvd::Shards::hold($_, 'mover') } $w->nodes;
 	my ($node) = $w->running;
-	kill 'STOP', @movers;
 	for my $name ($w->names) {
 		next if $w->kvctl('shard', 'move', $name, @range)->{code} != 0;
 		poll_until(sub { $node->kvctl(qw(shard moves))->{out} !~ /\twaiting\t/ }, 60, 'the move to begin');

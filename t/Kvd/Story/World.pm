@@ -170,8 +170,7 @@ sub finish_moves
 	my $r;
 	poll_until(sub { $r = $node->kvctl(qw(shard resume)); $r->{code} == 0 || $r->{err} =~ /there is one shard/ }, 60,
 		sub {"moves to be resumed: $r->{err}"});
-	poll_until(sub { $r = $node->kvctl(qw(shard moves)); $r->{code} == 0 && $r->{out} eq '' }, 60,
-		sub {"the moves to end: $r->{out}$r->{err}"});
+	Kvd::Shards::wait_moves($node);
 	return;
 }
 
