@@ -119,8 +119,8 @@ Kvd::Shards::wait_founded($shards->nodes);
 my $single = test_dir() . '/single';
 is($here->kvctl('backup', $single)->{code}, 0, 'a backup');
 my $pid = start_command({ err => test_dir() . '/backup.err' }, kvd_bin('kvctl'), '-p', $here->port, 'backup', $single,
-	qw(--rate 1kB --timeout 60s));
-poll_until(sub { -e "$single/a/backups/unfinished/LIST" }, 60, 'the next one to begin');
+	qw(--rate 8kB --timeout 60s));
+poll_until(sub { -e "$single/a/backups/unfinished" }, 60, 'the next one to begin');
 kill 'STOP', $pid;
 is($here->kvctl(qw(shard move b 4001-5000))->{code}, 0, 'a move meanwhile');
 poll_until(sub { $here->kvctl('shard', '--format', 'tsv')->{out} =~ /^b\t.*\b0-5000\b/m }, 60, 'the move');
