@@ -31,7 +31,8 @@ C<links(NODES)> puts a L<Kvd::Proxy> between nodes that are not started yet: C<x
 y at its port for clients, and the answers. What clients ask does not go there.
 
 C<clusters(NAME =E<gt> SIZE, ...)> starts shards of so many nodes with such links; it returns the proxy, and the names
-with their L<Kvd::Cluster>. Nodes are called a1, a2 ...
+with their L<Kvd::Cluster>. Nodes are called a1, a2 ... The clusters are C<steady>. A leading hash has more options for
+them, such as a shorter C<election> for a suite that waits for a failover.
 
 C<record(NAME, @options)> starts a recorder on all shards, as that of L<Kvd::Cluster>. C<of(NODES)> are shards that the
 test has made itself; they only have C<record>.
@@ -122,8 +123,9 @@ sub links
 
 sub clusters
 {
+	my %options = ref $_[0] ? %{ +shift } : ();
 	my (%size) = @_;
-	my %cluster = map { $_ => Kvd::Cluster->new(nodes => $size{$_}, letter => $_, election => 300) } keys %size;
+	my %cluster = map { $_ => Kvd::Cluster->new(nodes => $size{$_}, letter => $_, steady => 1, %options) } keys %size;
 	my $list = join ' ', map { my $name = $_;
 		"$name=" . join ',', map {"127.0.0.1:$_->{client_port}"} $cluster{$name}->nodes } sort keys %cluster;
 	for my $name (keys %cluster) {

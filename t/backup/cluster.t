@@ -20,7 +20,8 @@ seed();
 say_why('three nodes with a secret');
 my $secret = test_dir() . '/secret';
 is(run_command(kvd_bin('kvd'), '--make-secret', $secret)->{code}, 0, 'a secret');
-my $cluster = Kvd::Cluster->new(nodes => 3, proxy => 0, settings => { peer_secret_file => $secret })->start;
+my $cluster = Kvd::Cluster->new(nodes => 3, proxy => 0, steady => 1, election => 1000,
+	settings => { peer_secret_file => $secret })->start;
 my $backups = Kvd::Backup->new('cluster');
 my @uri = ('-u', $cluster->uri);
 my $written = 0;

@@ -149,7 +149,7 @@ for my $case (@bench) {
 }
 $node->stop;
 
-my $cluster = Kvd::Cluster->new(nodes => 2, proxy => 0, election => 2000,
+my $cluster = Kvd::Cluster->new(nodes => 2, proxy => 0, steady => 1,
 	settings => { peer_secret_file => $secret })->start;
 my $leader = $cluster->wait_leader;
 my ($follower) = $cluster->followers;

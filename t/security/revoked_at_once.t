@@ -21,8 +21,7 @@ use constant { ROUNDS => $ENV{KVD_SOAK} ? 100 : 3, WRITERS => 4, REFUSALS => 5 }
 
 seed();
 $ENV{HOME} = test_dir(); # no ~/.kvpass
-my $cluster = Kvd::Cluster->new(nodes => 3, election => 400, proxy => 0)->start;
-$cluster->wait_leader;
+my $cluster = Kvd::Cluster->new(nodes => 3, proxy => 0, steady => 1, election => 1000)->start;
 
 sub ctl { return run_command(kvd_bin('kvctl'), '-u', $cluster->uri . '?timeout=60s', @_) }
 

@@ -55,7 +55,7 @@ sub check_session
 }
 
 # --- three nodes ----------------------------------------------------------------------------------------------------
-my $cluster = Kvd::Cluster->new(nodes => 3, proxy => 0, election => 1000,
+my $cluster = Kvd::Cluster->new(nodes => 3, proxy => 0, steady => 1, election => 1000,
 	settings => { peer_secret_file => $secret, follower_requests => 'forward' })->start;
 my $leader = $cluster->wait_leader;
 my ($follower) = $cluster->followers;

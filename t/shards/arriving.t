@@ -20,7 +20,7 @@ use constant KEYS => 300;
 
 $Kvd::Test::KVCTL_OPTIONS = '?timeout=50s';
 
-my ($links, %cluster) = Kvd::Shards::clusters(a => 1, b => 3);
+my ($links, %cluster) = Kvd::Shards::clusters({ election => 1000 }, a => 1, b => 3);
 my ($old) = $cluster{a}->nodes;
 my $new = $cluster{b}->wait_leader;
 my @asked = Kvd::Cluster->between([ $cluster{b}->nodes ], [$old]); # by the new shard

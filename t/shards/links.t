@@ -24,7 +24,7 @@ use constant KINDS => (qw(mover mapper backend walwriter consensus replay compac
 	NODES > 1 ? qw(fetcher checker) : ());
 
 my $seed = seed();
-my ($links, %cluster) = Kvd::Shards::clusters(a => NODES, b => NODES);
+my ($links, %cluster) = Kvd::Shards::clusters({ election => 300 }, a => NODES, b => NODES);
 my @all = map { $_->nodes } @cluster{qw(a b)};
 my $both = Kvd::Shards->of(@all);
 

@@ -16,7 +16,7 @@ use Kvd::Proto qw(:all);
 use Kvd::Redis;
 use Kvd::Shards;
 
-my $cluster = Kvd::Cluster->new(nodes => 3, spare => 1, proxy => 0);
+my $cluster = Kvd::Cluster->new(nodes => 3, spare => 1, proxy => 0, steady => 1, election => 1000);
 my $port = keep_port();
 my $list = 'a=' . join(',', map {"127.0.0.1:$_->{client_port}"} $cluster->nodes) . " b=127.0.0.1:$port";
 $_->{settings} = { shards => $list, shard => 'a' } for $cluster->nodes;
