@@ -27,7 +27,7 @@ furthest(Step *s)
 	for (int i = 0; i < r->npeers; i++) {
 		RaftPeer *p = &r->peer[i];
 
-		if (may_take_over(s, p) && (best == NULL || p->acked > best->acked))
+		if (p->up && may_take_over(s, p) && (best == NULL || p->acked > best->acked))
 			best = p;
 	}
 	return best;

@@ -48,6 +48,21 @@ the_furthest_is_chosen(void)
 }
 
 static void
+a_node_that_has_just_stopped_is_not_chosen(void)
+{
+	nodes(3, 0);
+	elect(1);
+	pass(HEARTBEAT);
+	disconnect(1, 2);
+	disconnect(1, 3);
+	CHECK(transfer(1, 0) == RAFT_NO_QUORUM && gate_open(1));
+	connect_again(1, 3);
+	pass(HEARTBEAT);
+	disconnect(1, 2);
+	CHECK(transfer(1, 0) == RAFT_ACCEPTED && node(1)->transfer_to == 3);
+}
+
+static void
 it_is_given_up(void)
 {
 	nodes(3, 0);
@@ -142,6 +157,7 @@ static const Story stories[] = {
 	{ "it goes to whom it was promised", it_goes_to_whom_it_was_promised, { BUG_LEASE_KEPT_IN_TRANSFER } },
 	{ "it waits until the target has everything", it_waits_until_the_target_has_everything, { BUG_NONE } },
 	{ "the furthest is chosen", the_furthest_is_chosen, { BUG_NONE } },
+	{ "a node that has just stopped is not chosen", a_node_that_has_just_stopped_is_not_chosen, { BUG_NONE } },
 	{ "it is given up", it_is_given_up, { BUG_NONE } },
 	{ "no lease while the word may be on its way",
 	  no_lease_while_the_word_may_be_on_its_way,
