@@ -15,6 +15,7 @@ use POSIX ();
 use Time::HiRes qw(time);
 use Kvd::Test;
 use Kvd::Proto qw(:all);
+use Kvd::Redis;
 
 my $node = Kvd::Test->new('main')->init->start;
 my $c = $node->client;
@@ -160,9 +161,11 @@ is(batch_of({ kind => 'check', key => 'guard' }), 'BAD_REQUEST 0', '... without 
 is(batch_of({ kind => 'touch', key => 'guard', ttl => 500_000 }), 'OK 0', 'a touch');
 my $touched = $c->get('guard');
 ok($touched->{value} eq 'v' && $touched->{ttl} > 400_000 && $touched->{version} > $a->{version}, '... sets the TTL');
-is(batch_of({ kind => 'touch', key => 'guard', at => 1000 * (time + 1000) }), 'OK 0', '... at a point in time');
-$touched = $c->get('guard')->{ttl};
-ok($touched > 900_000 && $touched <= 1_000_000, "... which is $touched ms from now");
+my $at = int(1000 * (time + 1000));
+is(batch_of({ kind => 'touch', key => 'guard', at => $at }), 'OK 0', '... at a point in time');
+cmp_ok($c->get('guard')->{ttl}, '>', 900_000, '... which is far from now');
+# The server's clock may be a millisecond behind this one, so the TTL has no exact bound. The point in time is exact.
+is(Kvd::Redis->new($node->port)->call(qw(PEXPIRETIME guard)), $at, '... and is the one that was given');
 is(batch_of({ kind => 'touch', key => 'guard' }) . $c->get('guard')->{ttl}, 'OK 00', '... takes it away');
 is(batch_of({ kind => 'touch', key => 'guard', at => 1 }), 'OK 0', '... to a time that is over');
 is($c->get('guard')->{status}, 'NOT_FOUND', '... deletes the key');
