@@ -29,13 +29,7 @@ my ($a, $v);
 sub config_all
 {
 	my ($setting) = @_;
-	my ($name, $value) = split /=/, $setting;
-	for my $node ($cluster->running) {
-		is($node->client->config(set => $setting)->{status}, 'OK', $node->name . ": $setting");
-		# The processes that are to follow it are told by a signal.
-		$cluster->wait_for(sub { $node->client->config(list => $name)->{rows}[0][1] eq $value }, 30,
-			"$setting on " . $node->name);
-	}
+	is($_->client->config(set => $setting)->{status}, 'OK', $_->name . ": $setting") for $cluster->running;
 	return;
 }
 

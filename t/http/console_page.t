@@ -197,6 +197,7 @@ $page->run('document.querySelector("#key-list button").click()');
 $page->wait_for('document.querySelector("textarea").value === "w"', 'the value');
 is($page->run('document.querySelectorAll("dialog .main").length'), 0, '... and does not offer it');
 $page->run('document.querySelector("dialog").close(); location.hash = "#/"');
+$page->wait_for('document.getElementById("headline").checkVisibility()', 'the overview');
 like($page->run('document.getElementById("summary").textContent'), qr/follows ${\$leader->name}\b/, '... nor to lead');
 $page->quit;
 $cluster->stop_node($_) for $cluster->followers, $leader;

@@ -78,8 +78,7 @@ sub set
 }
 $r = set('{"l0_trigger":"7"}');
 is("$r->{code} " . decode_json($r->{body})->[0]{value}, '200 7', 'a setting is changed');
-poll_until(sub { $client->config('list', 'l0_trigger')->{rows}[0][1] == 7 }, 60, 'the other backends to be told');
-pass('... for everybody');
+is($client->config('list', 'l0_trigger')->{rows}[0][1], 7, '... for everybody');
 is(decode_json(set('{"l0_trigger":null}')->{body})->[0]{source}, 'default', '... and back to its default');
 is(set($_)->{code}, 400, "refused: $_") for '{"l0_trigger":1}', '{"log_file":"/tmp/x"}', '{"listen_addresses":"*"}',
 	'{"protocols":""}', '{"l0_trigger":7,"l0_slowdown":9}', '{"none":1}', '{}', '7', '';

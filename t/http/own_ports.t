@@ -31,6 +31,14 @@ is($client->get('a')->{value}, 'x', '... but what is always spoken there');
 like($node->log, qr/^HTTP also on port $http_port$/m, 'the start tells of the ports');
 
 # 2. They count, and HTTP does not keep the last places.
+sub wait_connections
+{
+	my ($n) = @_;
+	poll_until(sub { ($http->ask(GET => '/metrics')->{body} =~ /^kvd_connections (\d+)/m)[0] == $n }, 60,
+		"all but $n clients to leave");
+	return;
+}
+wait_connections(3);
 my @others = map { $node->client } 1 .. 6;
 my $last = Kvd::Http->new($http_port);
 my $more = $last->ask(GET => '/v1/kv/a');
@@ -45,7 +53,7 @@ is($more->{code}, 503, '... nothing else is');
 like($more->{body}, qr/TOO_MANY_CONNECTIONS/, '... and why');
 $_->close for $client, @others;
 undef $redis;
-poll_until(sub { ($http->ask(GET => '/metrics')->{body} =~ /^kvd_connections (\d+)/m)[0] == 1 }, 60, 'them to leave');
+wait_connections(1);
 
 # 3. What is not of its protocol gets nowhere.
 eval { Kvd::Client->new(port => $http_port, timeout => 30) };

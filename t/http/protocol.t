@@ -18,7 +18,7 @@ use Kvd::Proto qw(:all);
 use Kvd::Cluster;
 use Kvd::Http;
 
-my $node = Kvd::Test->new('main')->init(max_connections => 2, reserved_connections => 1)->start;
+my $node = Kvd::Test->new('main')->init->start;
 
 sub dial
 {
@@ -98,9 +98,9 @@ for my $case (
 }
 
 # 4. All connections are taken: this node is alive, and a supervisor hears so.
-undef $s;
-my $second;
-poll_until(sub { $second = eval { my $c = $node->client; $c->ping('x'); $c } }, 60, 'the other connections to end');
+$node->append_conf(max_connections => 2, reserved_connections => 1)->restart;
+$old = $node->client;
+my $second = $node->client;
 is(ask('/livez')->{code}, 200, 'a reserved connection serves probes');
 is(ask('/x')->{code}, 503, '... and nothing else');
 my $admin;
@@ -113,7 +113,6 @@ $second->close;
 
 # 5. Closed, and idle.
 is($old->config('set', $_)->{status}, 'OK', $_) for 'client_timeout=100ms', 'http_idle_timeout=100ms';
-poll_until(sub { $old->config('list', 'http_idle_timeout')->{rows}[0][1] eq '100ms' }, 60, 'the setting');
 poll_until(sub {
 	$s = dial();
 	print $s "GET /x HTTP/1.1\r\nHost: h\r\n\r\n";
@@ -123,10 +122,11 @@ poll_until(sub {
 }, 60, 'an idle connection to be left');
 pass('an idle HTTP connection is left');
 is($old->ping('x')->{status}, 'OK', '... one of the binary protocol is not');
+is($old->config('reset', $_)->{status}, 'OK', "$_ is long again") for qw(client_timeout http_idle_timeout);
 is($old->config('set', 'protocols=')->{status}, 'OK', 'protocols= closes HTTP');
 poll_until(sub { $r = ask('/livez'); $r->{code} == 403 }, 60, 'HTTP to be closed');
 like($r->{body}, qr/HTTP is switched off on this port \(setting protocols\)/, 'who speaks it is told');
-is($node->client->ping('x')->{status}, 'OK', '... and the binary protocol goes on');
+is(Kvd::Client->new_patiently(port => $node->port)->ping('x')->{status}, 'OK', '... and the binary protocol goes on');
 $_->close for $old, $admin;
 is($node->stop, 0, 'stop');
 

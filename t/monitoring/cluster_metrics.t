@@ -48,8 +48,9 @@ for my $node ($heir, $other) {
 }
 
 # 3. The time without a leader is told while it lasts.
-my ($last) = $cluster->followers;
-$cluster->kill9($cluster->leader);
+$leader = $cluster->wait_leader;
+my ($last) = grep { $_ != $leader } $heir, $other;
+$cluster->kill9($leader);
 $cluster->wait_for(sub { !m_of($last)->{kvd_leader_known} }, 60, 'a node that knows no leader');
 my $missed = m_of($last)->{kvd_leaderless_seconds_total};
 $cluster->wait_for(sub { m_of($last)->{kvd_leaderless_seconds_total} > $missed + $election_s }, 60,

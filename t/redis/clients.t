@@ -12,6 +12,7 @@ use warnings;
 use Test::More;
 use FindBin;
 use lib "$FindBin::Bin/..";
+use Time::HiRes qw(time);
 use Kvd::Test;
 
 my $node = Kvd::Test->new('main')->init->start;
@@ -199,12 +200,22 @@ int main(int argc, char **argv)
 }
 END
 
+# Runs a client. Its TTL of 100 s counts as right if no more of it has passed than the whole program took.
+sub run_client
+{
+	my $began = time;
+	my $r = run_command(@_);
+	my $least = int(100.5 - (time - $began));
+	$r->{out} =~ s/^expiry +\K(\d+)$/$1 >= $least && $1 < 100 ? 100 : $1/me;
+	return $r;
+}
+
 # Each in a database of its own.
 my $database = 0;
 sub works
 {
 	my ($name, @command) = @_;
-	my $r = run_command(@command[ 0 .. 1 ], $port, ++$database, @command[ 2 .. $#command ]);
+	my $r = run_client(@command[ 0 .. 1 ], $port, ++$database, @command[ 2 .. $#command ]);
 	my ($found) = $r->{out} =~ s/^sentinel (.*)\n//m ? $1 : 'OK'; # clients that look for the leader find it
 	is($r->{out} . $found, "${wanted}OK", $name) or diag("exit code $r->{code}: $r->{err}");
 	return;
@@ -245,7 +256,7 @@ spew("$dir/client.c", $hiredis);
 SKIP: {
 	my $r = run_command($ENV{CC} || 'cc', '-o', "$dir/client", "$dir/client.c", '-lhiredis');
 	skip 'hiredis is not installed', 1 if $r->{code} != 0;
-	$r = run_command("$dir/client", $port, ++$database);
+	$r = run_client("$dir/client", $port, ++$database);
 	is($r->{out} =~ s/  +/ /gr, $wanted, 'hiredis') or diag("exit code $r->{code}: $r->{err}");
 }
 is($node->stop, 0, 'stop');
