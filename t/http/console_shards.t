@@ -87,7 +87,7 @@ my ($first, $second) = map { Kvd::Test->new($_)->init(port => keep_port(), node_
 $first->kvctl('put', $_, 'old') for 'a' .. 'f';
 $first->kvctl(qw(shard add s2), '127.0.0.1:' . $second->port);
 $first->kvctl(qw(shard move s2 c e));
-poll_until(sub { $first->kvctl(qw(shard moves))->{out} eq '' }, 60, 'the move');
+Kvd::Shards::wait_moves($first);
 poll_until(sub { Kvd::Http->new($first->port)->ask(GET => '/v1/shards')->{body} =~ /"start":"c"/ }, 60, 'the map');
 open_page($first, '');
 is_deeply(shard_rows(), [ 's1 this shard 1 of 1 first before c, from e 4', 's2 1 of 1 second from c before e 2' ],

@@ -15,6 +15,7 @@ use MIME::Base64;
 use Kvd::Test;
 use Kvd::Cluster;
 use Kvd::Http;
+use Kvd::Shards;
 
 my $json = 'Content-Type: application/json';
 my $secret = test_dir() . '/secret';
@@ -136,7 +137,7 @@ for my $command ([ qw(add b), '127.0.0.1:' . $second->port ], [ qw(move b m), ''
 	my $r = $first->kvctl('shard', @$command);
 	die "kvctl shard @$command: $r->{err}" if $r->{code} != 0;
 }
-poll_until(sub { $first->kvctl(qw(shard moves))->{out} eq '' }, 60, 'the move');
+Kvd::Shards::wait_moves($first);
 $http = Kvd::Http->new($first->port);
 my $there = 'http://127.0.0.1:' . $second->port;
 poll_until(sub { ask($http, GET => '/v1/scan?prefix=x')->{code} != 409 }, 20,

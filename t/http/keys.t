@@ -59,7 +59,7 @@ sub move
 {
 	my ($node, @what) = @_;
 	kvctl($node, qw(shard move), @what);
-	poll_until(sub { kvctl($node, qw(shard moves)) eq '' }, 60, 'the move');
+	Kvd::Shards::wait_moves($node);
 	return;
 }
 
