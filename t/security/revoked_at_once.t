@@ -48,6 +48,7 @@ for my $node ($cluster->nodes) {
 	my $replay = Kvd::Shards::hold($next, 'replay');
 	is(ctl('user', 'grant', 'app', 'late=')->{code}, 0, '... is taken away while a follower applies nothing');
 	is($c->get('late', read => 'local')->{status}, 'NOT_FOUND', '... which reads its own copy by the old one');
+	like($next->kvctl(qw(user show app))->{out}, qr/\Aapp\t(?!.*late=rw)/, '... but has the leader show the user');
 	is(ctl('cluster', 'transfer', $next->name)->{code}, 0, '... until it leads');
 	poll_until(sub { (($cluster->stats($next) || {})->{'replication.role'} // 0) == 2 }, 30, 'the new leader');
 	my $write = $c->request($CMD{PUT}, put_payload('late', 1)); # it waits until the node has applied what was before

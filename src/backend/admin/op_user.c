@@ -352,6 +352,18 @@ find_name(UserRequest *q)
 	return ST_OK;
 }
 
+/* A follower's copy may lack the last change. It answers from that copy only while it knows no leader. */
+static bool
+follows_a_leader(void)
+{
+	char leader[MEMBERSHIP_ADDRESS_MAX + 1];
+
+	if (replstate_may_lead())
+		return false;
+	replstate_leader_address(leader);
+	return leader[0] != '\0';
+}
+
 Status
 op_user(Client *c, const UserRequest *request, Buf *out)
 {
@@ -362,6 +374,8 @@ op_user(Client *c, const UserRequest *request, Buf *out)
 		if (!replstate_may_lead())
 			return replstate_not_leader();
 		KV_TRY(kvstore_wait_gate(wal_generation(), q->timeout_ms));
+	} else if (follows_a_leader()) {
+		return replstate_not_leader();
 	}
 	rights_look();
 	KV_TRY(find_name(q));
