@@ -24,7 +24,7 @@ $(BUILD)/unit/port/test_conn $(BUILD)/unit/replication/peer/test_peers: UNIT_WRA
 $(BUILD)/unit/replication/catchup/test_fetch_client: UNIT_WRAP = conn_open
 $(BUILD)/unit/backend/kv/test_forward: UNIT_WRAP = conn_open client_send
 $(BUILD)/unit/backend/test_client_io: UNIT_WRAP = conn_open
-$(BUILD)/unit/backend/resp/test_resp_moved: UNIT_WRAP = kvstore_write resp_key_across resp_goes_across resp_pass_across
+$(BUILD)/unit/backend/resp/test_resp_moved: UNIT_WRAP = kvstore_write route_place_of_key route_place route_add
 EXTRA_src_test_unit_replication_catchup_test_fetch_client = -Isrc/interfaces/libkv
 $(BUILD)/unit/backend/http/test_http_login: UNIT_WRAP = login_password login_token login_keep users_ask_login
 $(BUILD)/unit/port/test_net: UNIT_WRAP = accept4 bind getaddrinfo freeaddrinfo

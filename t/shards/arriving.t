@@ -43,6 +43,10 @@ ctl($old, { stdin => join '', map {"put $_ value\n"} @moving, @own });
 $links->set(\@asked, gate => "ask $NODE_CMD{SHARD_STEP} 8");
 ctl($old, 'shard', 'move', 'b', "$first-$last");
 poll_until(sub { $links->at_gate }, 60, 'all to be copied');
+# The new shard expects the range now, and keeps requests for it. When the range does not come, it has to forward them.
+my @plain = map { $new->client } 1, 2;
+my @kept = ($plain[0]->request($CMD{PUT}, put_payload($moving[2], 'value')),
+	$plain[1]->request($CMD{GET}, get_payload($moving[2])));
 sub moves { my $x = $new->kvctl('shard', 'moves', '--format', 'tsv'); return $x->{code} == 0 ? $x->{out} : $x->{err} }
 like(moves(), qr/^1\tmoving\ta\tb\t$first-$last\t\d+\t[1-9]\d*\t/m, 'kvctl shard moves says how far it is');
 
@@ -76,6 +80,8 @@ is(scalar(() = ctl($new, 'scan', '--format', 'tsv') =~ /\n/g), KEYS + @own, '...
 # Whoever carries on needs nothing of it once more.
 $new->kill9('mover');
 $links->heal;
+is($plain[0]->answer($kept[0], $CMD{PUT})->{status}, 'OK', 'a write that came during a failed switch is done');
+is($plain[1]->answer($kept[1], $CMD{GET})->{status}, 'OK', '... and so is a read');
 Kvd::Shards::wait_moves($new);
 my $logged = poll_until(sub { (map { $_->log =~ /(has the range now.*)/ } $cluster{b}->nodes)[0] }, 60, 'the log line');
 like($logged, qr/; 0 kB came/, 'what was copied stays');

@@ -11,6 +11,7 @@
 #include "backend/login.h"
 #include "backend/ops.h"
 #include "backend/own_port.h"
+#include "backend/route.h"
 #include "http_body.h"
 #include "http_head.h"
 
@@ -21,14 +22,6 @@ typedef struct HttpNode {
 	bool greeted;
 	NodeLogin login;
 } HttpNode;
-
-/* Requests that this node forwards: http_forward.c */
-typedef struct HttpForward {
-	bool allowed;           /* the request that is served may be forwarded */
-	bool pending;           /* it has no answer yet, and has to go to ... */
-	uint16_t shard;         /* ... this shard; 0: to this one's leader */
-	struct HttpLink *links; /* NULL: nothing has been forwarded */
-} HttpForward;
 
 /* A client, and what only this protocol has to know of it. */
 typedef struct HttpClient {
@@ -50,7 +43,7 @@ typedef struct HttpClient {
 	bool brief;            /* its connection is not kept: few places are left */
 	bool unread;           /* it is left although it has more to send */
 	HttpNode node;
-	HttpForward forward;
+	Router router;
 } HttpClient;
 
 static inline HttpClient *
@@ -126,8 +119,6 @@ KV_CHECK Status http_serve(HttpClient *k, const HttpHead *h);
 typedef Status (*HttpServe)(HttpClient *k, const HttpHead *h);
 /* Append the answer to a request for keys: that of `serve`, or of the node that it would redirect the client to. */
 KV_CHECK Status http_serve_or_forward(HttpClient *k, const HttpHead *h, HttpServe serve);
-/* For http_refuse(). True: the request that failed with st is forwarded, so no answer is to be appended. */
-bool http_forward_takes(HttpClient *k, Status st);
 /* Is the body needed, if the checks of the head have ended with st? */
 bool http_forward_wants_body(const HttpClient *k, const HttpHead *h, Status st);
 /*
@@ -136,8 +127,7 @@ bool http_forward_wants_body(const HttpClient *k, const HttpHead *h, Status st);
  */
 KV_CHECK Status http_forward_fetch(HttpClient *k, const HttpHead *h, uint16_t shard, int timeout_ms,
 								   Slice *body);
-void http_forward_shrink(HttpForward *f, size_t keep);
-void http_forward_end(HttpForward *f);
+extern const RouteKind http_route_kind;
 
 /* ---- http_node.c */
 /* Is this the greeting of another node, or a step of its login? */

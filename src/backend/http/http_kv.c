@@ -69,7 +69,7 @@ read_key(HttpClient *k, const HttpHead *h, const HttpKv *q)
 	Status again, st = read_once(k, h, q);
 
 	if (st == ST_OK && op_read_again(c, mark, &again)) {
-		k->forward.pending = false; /* a refusal that was to be forwarded is taken back, too */
+		route_forget_refusal(&k->router);
 		st = again == ST_OK ? read_once(k, h, q) : http_refuse(k, h, again, 0);
 	}
 	op_end_read(c);

@@ -87,7 +87,7 @@ ask(Relay *r, Slice payload, Slice *answer, uint64_t deadline_ns)
 
 static bool prepare(Relay *r, bool fresh, uint64_t deadline_ns);
 
-static const RelayKind kind = { .prepare = prepare, .ask = ask, .answer = answer_to };
+const RelayKind http_relay_kind = { .prepare = prepare, .ask = ask, .answer = answer_to };
 
 /* RelayKind.prepare() */
 static bool
@@ -97,17 +97,15 @@ prepare(Relay *r, bool fresh, uint64_t deadline_ns)
 	HttpReply reply;
 
 	if (!fresh) /* if an answer came before all of its request was sent, the other node still waits for the rest */
-		return r->sent >= r->send_to && relay_speak(r, &kind, false, false, deadline_ns);
+		return r->sent >= r->send_to && relay_speak(r, &http_relay_kind, false, false, deadline_ns);
 	if (!converse(r, slice_of(NULL, 0), deadline_ns, &reply, &answer))
 		return false;
 	if (reply.code == 503 && slice_has_prefix(answer, slice_str("{\"error\":\"TOO_MANY_CONNECTIONS\"")))
 		relay_note_full(r);
-	if (reply.code != 200 && reply.code != 503) {
-		((HttpLink *) (void *) r)->refused = true;
-		r->deadline_ns = 1; /* it is of no use to try again */
-	}
+	if (reply.code != 200 && reply.code != 503)
+		relay_note_unsupported(r);
 	return reply.code == 200 && !reply.closes &&
-		   relay_speak(r, &kind, true, slice_eq(answer, slice_str("1")), deadline_ns);
+		   relay_speak(r, &http_relay_kind, true, slice_eq(answer, slice_str("1")), deadline_ns);
 }
 
 /* ---- the request */
@@ -120,8 +118,8 @@ put_field(Buf *out, const char *name, Slice value)
 			   : buf_printf(out, "%s: %.*s\r\n", name, (int) value.len, (const char *) value.data);
 }
 
-static Status
-put_request(Buf *out, const HttpHead *h, Slice body)
+Status
+http_link_put_request(Buf *out, const HttpHead *h, Slice body)
 {
 	KV_TRY(buf_printf(out, "%s %.*s", http_method_name(h->method), (int) h->path.len,
 					  (const char *) h->path.data));
@@ -136,27 +134,6 @@ put_request(Buf *out, const HttpHead *h, Slice body)
 	KV_TRY(put_field(out, "If-None-Match", h->if_none_match));
 	KV_TRY(buf_printf(out, "Content-Length: %zu\r\n\r\n", body.len));
 	return buf_append_slice(out, body);
-}
-
-Status
-http_link_ask(HttpLink *l, const HttpClient *k, const HttpHead *h, int timeout_ms, const RelayItem **item,
-			  HttpReply *reply)
-{
-	bool write = h->method != HTTP_GET && h->method != HTTP_HEAD;
-	Relay *r = &l->relay;
-
-	relay_clear(r);
-	l->refused = false;
-	*reply = (HttpReply){ 0 };
-	KV_TRY(put_request(&r->requests, h, k->has_value ? k->value : slice_of(NULL, 0)));
-	KV_TRY(relay_add(r, 0, (RelayItem){ .tag = h->method, .write = write, .once = write }, timeout_ms));
-	*item = relay_next(r, &kind);
-	if (l->refused)
-		r->plain = false; /* it was not the encryption that failed */
-	if ((*item)->state == RELAY_DONE &&
-		!http_reply_parse(slice_of(r->answers.data + (*item)->answer_at, (*item)->answer_len), reply))
-		return status_fail(ST_OUTCOME_UNKNOWN, "the answer of %s cannot be read", r->address);
-	return ST_OK;
 }
 
 /* ---- the answer */
@@ -213,11 +190,10 @@ copy_chunks(Relay *r, Client *c, bool framed)
 }
 
 Status
-http_link_answer(HttpLink *l, HttpClient *k, const HttpHead *h, const RelayItem *item, const HttpReply *reply)
+http_link_answer(Relay *r, HttpClient *k, const HttpHead *h, const RelayItem *item, const HttpReply *reply)
 {
 	HttpAnswer a = { .code = reply->code, .streamed = true }; /* the fields say how long it is */
 	Client *c = &k->client;
-	Relay *r = &l->relay;
 	Status st;
 
 	c->closing |= reply->chunked && h->old; /* only the end of the connection ends it */

@@ -4,7 +4,6 @@
  * The console offers only what this allows. Every user may ask: it tells nothing of other users, and of the node only
  * what / and /leader tell everybody.
  */
-#include "backend/relay.h"
 #include "common/config.h"
 #include "common/json.h"
 #include "http_json.h"
@@ -41,17 +40,17 @@ put_user(Buf *b)
 }
 
 static Status
-put_node(const Client *c, Buf *b)
+put_node(const HttpClient *k, Buf *b)
 {
 	char leader[MEMBERSHIP_ADDRESS_MAX + 1];
 	ReplView v;
 
 	replstate_view(&v);
-	op_leader_address(c, leader);
+	op_leader_address(&k->client, leader);
 	KV_TRY(http_json_text(b, "node", config.node_name));
 	KV_TRY(http_json_flag(b, "leads", v.role == NODE_LEADER));
 	KV_TRY(http_json_text(b, "leader_address", leader));
-	KV_TRY(http_json_flag(b, "forwards", relay_allowed(false)));
+	KV_TRY(http_json_flag(b, "forwards", route_forwards(&k->router, false)));
 	return http_json_flag(b, "hashed", shard_is_hashed());
 }
 
@@ -65,6 +64,6 @@ http_me(HttpClient *k, const HttpHead *h, HttpAnswer *a)
 	rights_look();
 	KV_TRY(buf_append(b, "{", 1));
 	KV_TRY(put_user(b));
-	KV_TRY(put_node(&k->client, b));
+	KV_TRY(put_node(k, b));
 	return buf_append(b, "}\n", 2);
 }

@@ -40,7 +40,7 @@ http_node_admit(HttpClient *k, const HttpHead *h, bool for_keys)
 static Status
 greet(HttpClient *k)
 {
-	k->node.greeted = true;
+	k->node.greeted = k->router.from_node = true;
 	identity_reset();
 	return buf_append(&k->body, users_mode() != USER_MODE_OPEN || access_number() != 0 ? "1" : "0", 1);
 }

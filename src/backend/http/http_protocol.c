@@ -18,7 +18,7 @@ begin(void)
 {
 	static CLIENT_STATE HttpClient k; /* a process has one client at a time */
 
-	k = (HttpClient){ 0 };
+	k = (HttpClient){ .router = { .kind = &http_route_kind, .client = &k.client } };
 	return &k.client;
 }
 
@@ -213,7 +213,7 @@ refuse(Buf *out, Slice came, Status code, const char *text)
 static void
 shrink(Client *c, size_t keep)
 {
-	http_forward_shrink(&http_client(c)->forward, keep);
+	route_shrink(&http_client(c)->router, keep);
 	if (http_client(c)->body.cap > keep)
 		buf_free(&http_client(c)->body);
 	if (http_client(c)->key.cap > keep)
@@ -225,7 +225,7 @@ end(Client *c)
 {
 	if (http_client(c)->unread)
 		conn_finish(&c->conn); /* it was told off in the middle of sending */
-	http_forward_end(&http_client(c)->forward);
+	route_end(&http_client(c)->router);
 	buf_free(&http_client(c)->body);
 	buf_free(&http_client(c)->key);
 }

@@ -85,7 +85,7 @@ http_refuse(HttpClient *k, const HttpHead *h, Status st, uint64_t version)
 	char fields[FIELDS_MAX] = "", leader[MEMBERSHIP_ADDRESS_MAX + 1];
 	int code = code_of(st);
 
-	if (http_forward_takes(k, st))
+	if (route_takes(&k->router, st))
 		return ST_OK;
 	audit_error(st);
 	if (k->node.greeted && (st == ST_NOT_LEADER || st == ST_WRONG_SHARD))

@@ -30,8 +30,8 @@ check_hello(Client *c, const Request *r)
 	if (!reader_ok(&reader) || reader_left(&reader) != 0 || n > PROTO_NAME_MAX ||
 		!slice_eq(magic, slice_str(PROTO_MAGIC)))
 		return status_fail(ST_BAD_REQUEST, "this is not a HELLO of the kvd protocol");
-	kv_client(c)->forwarded = (flags & PROTO_HELLO_FORWARDED) != 0;
-	kv_client(c)->routes = (flags & PROTO_HELLO_SHARDS) != 0;
+	kv_client(c)->router.from_node = (flags & PROTO_HELLO_FORWARDED) != 0;
+	kv_client(c)->router.knows_shards = (flags & PROTO_HELLO_SHARDS) != 0;
 	if (version < PROTO_VERSION)
 		return status_fail(ST_BAD_VERSION, "this server speaks protocol version %d", PROTO_VERSION);
 	if (child_retire) /* the queue had it when the stop began */

@@ -4,6 +4,7 @@
  * Order of answers = order of requests: a run of writes is committed, and its answers appended, before any other
  * command is looked at; a read ends (unpins) before a write is committed or anything is sent (rule A7).
  */
+#include "backend/users.h"
 #include "cmd_cluster_data.h"
 #include "kv_client.h"
 #include "storage/shard.h"
@@ -70,31 +71,27 @@ dispatch_here(Client *c, const Request *r)
 	return ST_OK;
 }
 
-/* Send on what has gathered for the leader or other shards, and append the answers. */
 static inline Status
 forwarded_answers(Client *c)
 {
-	KvClient *k = kv_client(c);
-
-	if (across_gathers(k)) {
-		op_end_read(c);
-		return across_commit(k);
-	}
-	return k->forward.items.len > 0 ? forward_commit(k, dispatch_here, across_follow) : ST_OK;
+	return route_finish(&kv_client(c)->router);
 }
 
-/* To another shard. */
+/* To the leader or another shard. ROUTE_HERE: it runs here by itself, and may have to follow its key. */
 static Status
-go_across(Client *c, const Request *r, uint16_t shard)
+forward(Client *c, const Request *r, RoutePlace place)
 {
+	Router *router = &kv_client(c)->router;
+	RouteRequest q = routing_request(r);
 	Status may;
 
 	KV_TRY(op_write_commit(c, false));
 	op_end_read(c);
 	may = relay_serves();
-	if (!across_gathers(kv_client(c)) || may != ST_OK)
-		KV_TRY(forwarded_answers(c));
-	return may == ST_OK ? across_pass(kv_client(c), r, shard) : answer_error(c, r, may, 0);
+	if (may == ST_OK && place != ROUTE_HERE)
+		return route_add(router, place, &q);
+	KV_TRY(route_finish(router));
+	return may == ST_OK ? route_run(router, &q) : answer_error(c, r, users_refuse(), 0);
 }
 
 static Status
@@ -103,8 +100,7 @@ dispatch(Client *c, const Request *r)
 	KvClient *k = kv_client(c);
 	int command = r->header.type;
 	bool known = command > 0 && command < PROTO_COMMANDS;
-	bool shards = shard_number() != 0;
-	uint16_t shard;
+	RoutePlace place;
 
 	count_command(known ? command : 0);
 	if (!k->hello_done && command != PROTO_HELLO) {
@@ -112,25 +108,13 @@ dispatch(Client *c, const Request *r)
 		(void) status_fail(ST_BAD_REQUEST, "the first request must be HELLO");
 		return answer_error(c, r, ST_BAD_REQUEST, 0);
 	}
-	if (shards && across_wanted(k, r, &shard))
-		return go_across(c, r, shard);
-	if (!wal_generation_open(wal_generation()) && forward_wanted(k, r)) {
-		KV_TRY(op_write_commit(c, false));
-		op_end_read(c);
-		if (across_gathers(k))
-			KV_TRY(across_commit(k));
-		if (relay_serves() != ST_OK) {
-			KV_TRY(forwarded_answers(c));
-			return answer_error(c, r, relay_serves(), 0);
-		}
-		KV_TRY(forward_add(k, r));
-		return relay_full(&k->forward) ? forwarded_answers(c) : ST_OK;
-	}
-	if (!across_gathers(k) || !across_mixes(k, r))
+	if (!route_all_here() && !routing_stays(k, r, &place))
+		return forward(c, r, place);
+	if (route_gathers(&k->router) && (command != PROTO_GET || !route_lets_reads_pass(&k->router)))
 		KV_TRY(forwarded_answers(c));
 	if (known && commands[command].class == CLASS_WRITE) {
 		op_end_read(c);
-		return shards && across_may_leave(k, r) ? across_write(k, r) : write_add(c, r);
+		return write_add(c, r);
 	}
 	KV_TRY(op_write_commit(c, false));
 	if (!known || commands[command].handle == NULL) {

@@ -1,116 +1,28 @@
 /*
- * forward.c - a follower passes requests on to the leader, and any node to other shards (backend/relay.h).
+ * forward.c - forwarded requests of the binary protocol and their answers: the RouteKind of backend/route.h.
  *
  * Frames pass unchanged in both directions. The leader is told in HELLO that these are forwarded. A read, a stamped
  * write and opening a session may be sent again; any other write that has left and got no answer may not.
  *
  * What may be said: once a copy of a write has left and got no answer, it may have been done or still be, whatever a
- * later copy is answered. So the client then gets what the log has decided, or OUTCOME_UNKNOWN (answer_item()).
+ * later copy is answered. So the client then gets what the log has decided, or OUTCOME_UNKNOWN (check_doubt()).
  */
 #include "common/outcome.h"
 #include "kv_client.h"
 
 #define HELLO_FLAGS_AT 21 /* in the answer to HELLO */
 
-/* What a request is known by: RelayItem.tag. */
-#define TAG(command, quorum, id) ((uint64_t) (quorum) << 40 | (uint64_t) (command) << 32 | (id))
-
 static uint8_t
-command_of(const RelayItem *i)
+command_of(uint64_t tag)
 {
-	return (uint8_t) (i->tag >> 32);
+	return (uint8_t) (tag >> 32);
 }
 
 /* Does the answer begin with the version that the write made? */
 static bool
-has_version(const RelayItem *i)
+has_version(uint64_t tag)
 {
-	return (i->tag >> 40) != 0;
-}
-
-/* ---- which requests ------------------------------------------------------- */
-
-static bool
-is_write(const Request *r)
-{
-	switch (r->header.type) {
-	case PROTO_PUT:
-	case PROTO_DELETE:
-	case PROTO_DELETE_RANGE:
-	case PROTO_BATCH:
-	case PROTO_INCR:
-	case PROTO_SESSION:
-	case PROTO_USER: /* also when it only reads: an administrator wants to see what he has just changed */
-		return true;
-	case PROTO_CLUSTER:
-		return r->header.length > 0 && r->payload[0] != PROTO_CLUSTER_STATUS;
-	case PROTO_SHARD_MAP:
-		return across_changes_map(r);
-	default:
-		return false;
-	}
-}
-
-static bool
-is_linearizable_read(const Request *r)
-{
-	switch (r->header.type) {
-	case PROTO_GET:
-	case PROTO_MGET:
-	case PROTO_SCAN:
-	case PROTO_COUNT:
-	case PROTO_ESTIMATE:
-		return r->header.length > 0 && r->payload[0] == READ_LINEARIZABLE;
-	default:
-		return false;
-	}
-}
-
-/* Is it done at most once however often it comes, or does it do no harm? */
-static bool
-is_repeatable(const Request *r)
-{
-	if (!is_write(r) || r->header.type == PROTO_SESSION)
-		return true;
-	return r->header.type != PROTO_CLUSTER && r->header.type != PROTO_SHARD_MAP &&
-		   r->header.type != PROTO_USER && r->header.length > 1 && (r->payload[1] & PROTO_WRITE_STAMPED) != 0;
-}
-
-bool
-forward_wanted(const KvClient *k, const Request *r)
-{
-	/* The key of a data directory is good for its own node, which therefore does not send its owner elsewhere. */
-	bool tells = identity()->login != LOGIN_HOUSE;
-
-	return relay_wanted(tells) && !k->forwarded && r->header.flags == 0 && r->header.status == 0 &&
-		   (is_write(r) || is_linearizable_read(r));
-}
-
-Status
-forward_queue(Relay *f, const Request *r)
-{
-	size_t at = f->requests.len;
-	bool write = is_write(r), quorum;
-	int ms = PROTO_DEADLINE_MS;
-
-	if (r->header.length >= 8) /* prefixes, CLUSTER and SHARD_MAP have their deadline at the same place */
-		ms = deadline_of(get_u32(r->payload + 4));
-	quorum = write && r->header.length > 0 && r->payload[0] == ACK_QUORUM &&
-			 r->header.type != PROTO_SESSION && r->header.type != PROTO_CLUSTER &&
-			 r->header.type != PROTO_SHARD_MAP;
-	KV_TRY(buf_append(&f->requests, r->payload - PROTO_HEADER_SIZE,
-					  PROTO_HEADER_SIZE + (size_t) r->header.length));
-	return relay_add(f, at,
-					 (RelayItem){ .tag = TAG(r->header.type, quorum, r->header.id),
-								  .write = write,
-								  .once = !is_repeatable(r) },
-					 ms);
-}
-
-Status
-forward_add(KvClient *k, const Request *r)
-{
-	return forward_queue(&k->forward, r);
+	return (tag >> 40) != 0;
 }
 
 /* ---- frames of the leader -------------------------------------------------- */
@@ -141,7 +53,7 @@ answer_to(const RelayItem *i, Slice in, size_t *len, bool *refused)
 		return false;
 	*refused = *len > 0 && h.status == ST_NOT_LEADER;
 	/* Another one may be a goodbye, which has id 0. */
-	return *len == 0 || (h.id == (uint32_t) i->tag && h.type == (command_of(i) | PROTO_ANSWER));
+	return *len == 0 || (h.id == (uint32_t) i->tag && h.type == (command_of(i->tag) | PROTO_ANSWER));
 }
 
 static Status
@@ -226,102 +138,134 @@ say_hello(Relay *f, bool fresh, uint64_t deadline_ns)
 /* ---- answers ---------------------------------------------------------------- */
 
 /*
- * The answer at `at` in `out` is the last copy's. When another copy may have been done, a refusal is not what became
- * of the write (common/outcome.h).
+ * The answer at `at` in `out` is the last copy's. If a copy that was sent on `doubt` may have been done, a refusal is
+ * not what became of the write (common/outcome.h). answered: the last copy's answer came from another node.
  */
 static Status
-judge_answer(KvClient *k, const Relay *f, const RelayItem *i, size_t at)
+check_doubt(Client *c, uint64_t tag, size_t at, const RouteLink *doubt, bool answered)
 {
 	ProtoHeader h;
 	Status code;
 
-	proto_get_header(k->client.out.data + at, &h);
-	code = i->doubt ? outcome_with_doubt(h.status) : (Status) h.status;
+	proto_get_header(c->out.data + at, &h);
+	code = doubt != NULL ? outcome_with_doubt(h.status) : (Status) h.status;
 	if (code != ST_OK)
 		audit_error(code);
-	if (code == (Status) h.status)
+	if (doubt == NULL || code == (Status) h.status)
 		return ST_OK;
-	k->client.out.len = at;
+	c->out.len = at;
 	(void) status_fail(code, "the %s was sent to %s and no answer came: it may have been done or not%s%s",
-					   proto_command_name(command_of(i)), f->silent,
-					   i->state == RELAY_DONE ? "; sent again, it was answered " : "",
-					   i->state == RELAY_DONE ? status_name(h.status) : "");
-	return proto_error(&k->client.out, (uint32_t) i->tag, command_of(i) | PROTO_ANSWER, code, 0,
-					   status_detail());
+					   proto_command_name(command_of(tag)), doubt->relay.silent,
+					   answered ? "; sent again, it was answered " : "",
+					   answered ? status_name(h.status) : "");
+	return proto_error(&c->out, (uint32_t) tag, command_of(tag) | PROTO_ANSWER, code, 0, status_detail());
 }
 
-static Status
-not_reached(const Relay *f)
+/*
+ * Was the answer at `at` in `out` WRONG_SHARD? *shard: to which one it sends on; 0: it does not know. *nodes: where
+ * they are, as long as the answer stands there.
+ */
+static bool
+is_sent_on(const Client *c, size_t at, uint16_t *shard, Slice *nodes)
 {
-	KV_TRY(relay_had_room(f));
-	return status_fail(ST_TIMEOUT, "%s could be reached in time%s%.*s",
-					   f->nodes.len > 0 ? "no node of the shard that has this key" : "no leader",
-					   f->nodes.len > 0 ? ": " : "", (int) f->nodes.len, (const char *) f->nodes.data);
+	const uint8_t *p = c->out.data + at, *text = p + PROTO_HEADER_SIZE + 8, *zero, *end;
+	ProtoHeader h;
+	size_t left;
+
+	proto_get_header(p, &h);
+	if (h.status != ST_WRONG_SHARD || h.length < 8)
+		return false;
+	zero = memchr(text, '\0', h.length - 8);
+	left = zero != NULL ? h.length - 8 - (size_t) (zero - text) : 0;
+	*shard = left >= 3 ? get_u16(zero + 1) : 0;
+	if (*shard == 0)
+		return true;
+	end = memchr(zero + 3, '\0', left - 3);
+	*nodes = slice_of(zero + 3, end != NULL ? (size_t) (end - zero) - 3 : left - 3);
+	return true;
 }
 
-static Status
-answer_item(KvClient *k, const Relay *f, const RelayItem *i, CommandFn here)
+static Request
+request_of(Slice frame)
 {
-	const uint8_t *p = f->answers.data + i->answer_at;
-	size_t at = k->client.out.len;
+	Request r = { .payload = (uint8_t *) (uintptr_t) frame.data + PROTO_HEADER_SIZE };
+
+	proto_get_header(frame.data, &r.header);
+	return r;
+}
+
+/* If the answer at `at` in `out` names another shard for the request's key, the request follows. */
+static void
+redirect(Router *router, const RouteRequest *q, size_t at)
+{
+	Request r = request_of(q->bytes);
+	Slice key, nodes = { NULL, 0 };
+	uint16_t shard = 0;
+
+	if (router->client->out.len >= at + PROTO_HEADER_SIZE && is_sent_on(router->client, at, &shard, &nodes) &&
+		shard != 0 && routing_key(&r, &key))
+		(void) route_redirect(router, shard, nodes);
+}
+
+/* RouteKind.answer() */
+static Status
+put_answer(RouteLink *l, const RouteRequest *q, const RelayItem *i)
+{
+	Client *c = l->router->client;
+	Slice answer = relay_answer(&l->relay, i);
+	size_t at = c->out.len;
 	ProtoHeader h;
 
-	if (i->state == RELAY_DONE || i->state == RELAY_REFUSED) {
-		proto_get_header(p, &h);
-		/* Later reads of this connection see it, here too. Versions of another shard say nothing here. */
-		if (f == &k->forward && has_version(i) && h.status == ST_OK && h.length >= 8 &&
-			get_u64(p + PROTO_HEADER_SIZE) > k->client.told_version)
-			k->client.told_version = get_u64(p + PROTO_HEADER_SIZE);
-		KV_TRY(buf_append(&k->client.out, p, i->answer_len));
-	} else if (here != NULL && i->state == RELAY_TODO && wal_generation_open(wal_generation())) {
-		Request r = { .payload = f->requests.data + i->at + PROTO_HEADER_SIZE };
+	proto_get_header(answer.data, &h);
+	/* Later reads of this connection see it, here too. Versions of another shard say nothing here. */
+	if (l->place == ROUTE_LEADER && has_version(q->tag) && h.status == ST_OK && h.length >= 8 &&
+		get_u64(answer.data + PROTO_HEADER_SIZE) > c->told_version)
+		c->told_version = get_u64(answer.data + PROTO_HEADER_SIZE);
+	KV_TRY(buf_append_slice(&c->out, answer));
+	KV_TRY(check_doubt(c, q->tag, at, i->doubt ? l : NULL, i->state == RELAY_DONE));
+	redirect(l->router, q, at);
+	return ST_OK;
+}
 
-		proto_get_header(r.payload - PROTO_HEADER_SIZE, &r.header);
-		KV_TRY(here(&k->client, &r)); /* this node was elected meanwhile; its errors are counted there */
-		if (!i->doubt)
-			return ST_OK;
-	} else {
-		Status why = not_reached(f);
+/* RouteKind.run(). Keys are made in place, so it runs a copy: the request may have to follow afterwards. */
+static Status
+run_here(Router *router, const RouteRequest *q, const RouteLink *doubt)
+{
+	Client *c = router->client;
+	size_t at = c->out.len;
+	Buf copy = { 0 };
+	Status st = buf_set(&copy, q->bytes);
 
-		KV_TRY(proto_error(&k->client.out, (uint32_t) i->tag, command_of(i) | PROTO_ANSWER, why, 0,
-						   status_detail()));
+	if (st == ST_OK) {
+		Request r = request_of(slice_buf(&copy));
+
+		st = dispatch_here(c, &r);
 	}
-	return judge_answer(k, f, i, at);
+	buf_free(&copy);
+	KV_TRY(st);
+	if (doubt != NULL)
+		return check_doubt(c, q->tag, at, doubt, false);
+	redirect(router, q, at);
+	return ST_OK;
 }
 
-void
-forward_begin(Relay *f)
+/* RouteKind.refuse() */
+static Status
+refuse(Router *router, const RouteRequest *q, RoutePlace place, Status why, const RouteLink *doubt)
 {
-	relay_begin(f, &kind);
+	Client *c = router->client;
+	size_t at = c->out.len;
+
+	(void) place;
+	KV_TRY(
+		proto_error(&c->out, (uint32_t) q->tag, command_of(q->tag) | PROTO_ANSWER, why, 0, status_detail()));
+	return check_doubt(c, q->tag, at, doubt, false);
 }
 
-Status
-forward_answer(KvClient *k, Relay *f, Request *r)
-{
-	const RelayItem *i = relay_next(f, &kind);
-
-	r->payload = f->requests.data + i->at + PROTO_HEADER_SIZE;
-	proto_get_header(r->payload - PROTO_HEADER_SIZE, &r->header);
-	return answer_item(k, f, i, NULL);
-}
-
-Status
-forward_commit(KvClient *k, CommandFn here, Status (*follow)(KvClient *k, const Request *r, size_t at))
-{
-	const RelayItem *i;
-	Status st = ST_OK;
-
-	while (st == ST_OK && (i = relay_next(&k->forward, &kind)) != NULL) {
-		Request r = { .payload = k->forward.requests.data + i->at + PROTO_HEADER_SIZE };
-		size_t at = k->client.out.len;
-
-		st = answer_item(k, &k->forward, i, here);
-		proto_get_header(r.payload - PROTO_HEADER_SIZE, &r.header);
-		if (st == ST_OK)
-			st = follow(k, &r, at);
-		if (st == ST_OK && k->client.out.len >= OUT_FLUSH_BYTES)
-			st = client_send(&k->client);
-	}
-	relay_clear(&k->forward);
-	return st;
-}
+const RouteKind kv_route_kind = {
+	.relay = &kind,
+	.link_size = sizeof(RouteLink),
+	.answer = put_answer,
+	.run = run_here,
+	.refuse = refuse,
+};

@@ -49,7 +49,7 @@ gather(Client *c, const Request *r, GetRun *run)
 {
 	Request next;
 	bool shards = shard_number() != 0;
-	uint16_t shard;
+	RoutePlace place;
 
 	run->n = 0;
 	run->hashed = shard_is_hashed();
@@ -64,7 +64,7 @@ gather(Client *c, const Request *r, GetRun *run)
 		proto_get_header(p, &next.header);
 		next.payload = p + PROTO_HEADER_SIZE;
 		if (next.header.length > c->in.len - run->end - PROTO_HEADER_SIZE || !joins_run(run, &next) ||
-			!proto_crc_ok(p, &next.header) || (shards && across_wanted(kv_client(c), &next, &shard)))
+			!proto_crc_ok(p, &next.header) || (shards && !routing_stays(kv_client(c), &next, &place)))
 			return;
 		add(run, &next);
 		run->end += PROTO_HEADER_SIZE + next.header.length;

@@ -10,29 +10,16 @@
 #include "backend/kv.h"
 #include "backend/login.h"
 #include "backend/ops.h"
-#include "backend/relay.h"
+#include "backend/route.h"
 #include "common/proto.h"
 #include "port/secret.h"
-
-/* Requests on their way to other shards: across.c. */
-typedef struct KvAcross {
-	struct KvWay *ways;  /* a list: one for each shard that was needed */
-	Buf queue;           /* Queued[]: what has gathered, for any of them, in the order of the requests */
-	bool writes;         /* there are writes among it: then all of it is for one shard */
-	uint64_t keys[64];   /* a bit for each of their keys, by its hash */
-	Relay aside;         /* for what goes by itself */
-	uint16_t aside_from; /* to this shard */
-} KvAcross;
 
 /* A client, and what only this protocol has to know of it. */
 typedef struct KvClient {
 	Client client; /* comes first: kv_client() */
 	bool hello_done;
-	bool forwarded; /* the client is a follower: its requests go no further */
 	NodeLogin node; /* the client may be another node, which proves itself */
-	bool routes;    /* the client knows the map of shards: it is told where to go */
-	Relay forward;  /* requests on their way to the leader: forward.c */
-	KvAcross across;
+	Router router;
 } KvClient;
 
 static inline KvClient *
@@ -146,61 +133,19 @@ KV_CHECK Status decode_write_prefix(Reader *r, WriteOptions *o);
  */
 KV_CHECK Status decode_slots(Reader *r, KeyRange *range, bool given);
 
+/* ---- routing.c */
+/* RouteRequest.tag. has_version: the answer begins with the version that the write has made. */
+#define ROUTING_TAG(command, has_version, id)                                                                \
+	((uint64_t) (has_version) << 40 | (uint64_t) (command) << 32 | (id))
+/* The key that decides the request's shard: its only one, or the first. False: there is none. */
+bool routing_key(const Request *r, Slice *key);
+/* Does it run here, together with others? Else *place is for route_add(), or ROUTE_HERE for route_run(). */
+bool routing_stays(const KvClient *k, const Request *r, RoutePlace *place);
+/* For route_add() and route_run(). */
+RouteRequest routing_request(const Request *r);
+
 /* ---- forward.c */
-/* Is it for the leader, elsewhere, and may it be passed on? */
-bool forward_wanted(const KvClient *k, const Request *r);
-/* REQUIRES no write run and no read under way: answers keep their order. */
-KV_CHECK Status forward_add(KvClient *k, const Request *r);
-/*
- * Send what was added, wait, append the answers. `here` answers what was not sent because this node leads now. `follow`
- * is told of each request whose answer begins at `at` in `out`, and may put another one there.
- */
-KV_CHECK Status forward_commit(KvClient *k, CommandFn here,
-							   Status (*follow)(KvClient *k, const Request *r, size_t at));
-
-/*
- * For other shards. Add to what is sent to the nodes of f; send it; append the answer to the next one. *r: that
- * request, as long as the answer lives.
- */
-KV_CHECK Status forward_queue(Relay *f, const Request *r);
-void forward_begin(Relay *f);
-KV_CHECK Status forward_answer(KvClient *k, Relay *f, Request *r);
-
-/* ---- across.c */
-/* Is it about a key of another shard, by the map, and does the client not know shards? *shard: which one. */
-bool across_wanted(const KvClient *k, const Request *r, uint16_t *shard);
-/* Is it a change of the map of shards? Only the home's leader can do it. */
-bool across_changes_map(const Request *r);
-/*
- * Have it gather with others. Those for several shards go out together, and so may reads here be answered meanwhile.
- * REQUIRES no write run and no read under way.
- */
-KV_CHECK Status across_pass(KvClient *k, const Request *r, uint16_t shard);
-/* Has anything gathered? */
-static inline bool
-across_gathers(const KvClient *k)
-{
-	return k->across.queue.len > 0;
-}
-/* May a GET be answered before it? */
-static inline bool
-across_mixes(const KvClient *k, const Request *r)
-{
-	return r->header.type == PROTO_GET && !k->across.writes;
-}
-/* Send it, and put the answers among those that are there. REQUIRES the same. */
-KV_CHECK Status across_commit(KvClient *k);
-/*
- * The leader of this shard has answered, and may know of a move that this node has not heard of yet: then the request
- * follows its range, if the client knows no shards.
- */
-KV_CHECK Status across_follow(KvClient *k, const Request *r, size_t at);
-void across_shrink(KvClient *k, size_t keep);
-void across_end(KvClient *k);
-/* May this write's range go to another shard before it is done, and does the client not know shards? */
-bool across_may_leave(const KvClient *k, const Request *r);
-/* Then it is written by itself, and follows. REQUIRES the same. */
-KV_CHECK Status across_write(KvClient *k, const Request *r);
+extern const RouteKind kv_route_kind;
 
 /* The deadline a client asks for, ms: 0 means the default, too long ones are cut. */
 static inline int

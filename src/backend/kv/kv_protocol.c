@@ -12,7 +12,7 @@ begin(void)
 {
 	static CLIENT_STATE KvClient k; /* a process has one client at a time */
 
-	k = (KvClient){ 0 };
+	k = (KvClient){ .router = { .kind = &kv_route_kind, .client = &k.client } };
 	return &k.client;
 }
 
@@ -32,15 +32,13 @@ refuse(Buf *out, Slice came, Status code, const char *text)
 static void
 shrink(Client *c, size_t keep)
 {
-	relay_shrink(&kv_client(c)->forward, keep);
-	across_shrink(kv_client(c), keep);
+	route_shrink(&kv_client(c)->router, keep);
 }
 
 static void
 end(Client *c)
 {
-	relay_end(&kv_client(c)->forward);
-	across_end(kv_client(c));
+	route_end(&kv_client(c)->router);
 	cluster_data_end();
 }
 

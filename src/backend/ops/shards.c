@@ -458,33 +458,41 @@ shards_gave(Slice key, uint16_t *shard)
 	return *shard != 0 && *shard != self && shard_map_shard(&map, *shard) != NULL;
 }
 
+static bool
+leaves(const OwnedRange *r)
+{
+	return r->keep != 0 || r->state == RANGE_LEAVING;
+}
+
 bool
-shards_give(void)
+shards_move(void)
 {
 	static uint64_t number;
-	static bool gives;
+	static bool moves;
 	uint64_t now;
 	const Ownership *o = shard_table(&now);
 
 	if (o == NULL || now == number)
-		return o != NULL && gives;
+		return o != NULL && moves;
 	number = now;
-	gives = false;
+	moves = false;
 	for (uint32_t i = 0; i < o->n; i++)
-		gives |= o->range[i].keep != 0 || o->range[i].state == RANGE_LEAVING;
-	return gives;
+		moves |= leaves(&o->range[i]) || o->range[i].state == RANGE_COMING;
+	return moves;
 }
 
-bool
-shards_give_key(Slice key)
+KeyMove
+shards_move_of(Slice key)
 {
 	uint8_t prefix[SHARD_PLACE_PREFIX];
 	uint64_t number;
-	const Ownership *o = shards_give() ? shard_table(&number) : NULL;
+	const Ownership *o = shards_move() ? shard_table(&number) : NULL;
 	const OwnedRange *r;
 
 	if (o == NULL)
-		return false;
+		return KEY_STAYS;
 	r = &o->range[ownership_find(o, slice_of(prefix, shard_place_prefix(o->placement, key, prefix)), key)];
-	return r->keep != 0 || r->state == RANGE_LEAVING;
+	if (r->state == RANGE_COMING)
+		return KEY_COMES;
+	return leaves(r) ? KEY_LEAVES : KEY_STAYS;
 }

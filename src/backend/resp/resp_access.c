@@ -5,7 +5,6 @@
 #include "common/config.h"
 #include "ipc/logclock.h"
 #include "resp_answer.h"
-#include "resp_pass.h"
 #include "resp_roster.h"
 #include "storage/level.h"
 
@@ -122,16 +121,15 @@ resp_op_deadline(const RespClient *k, Op *op, int64_t at_ms)
 Status
 resp_commit(RespClient *k)
 {
-	Status st = resp_pass_on(k);
+	Status st = route_finish(&k->router);
 
 	if (st == ST_OK)
 		st = op_write_commit(&k->client, false);
 	k->answered = k->client.out.len;
-	if (k->moved)
+	if (k->router.rewinds)
 		return ST_NOT_LEADER; /* resp_handle() goes on from the last safe place */
-	k->safe_at = k->request_at;
-	k->safe_out = k->answered;
-	k->one_way = false;
+	route_mark(&k->router, k->request_at, k->answered);
+	k->router.final = k->is_inline;
 	return st;
 }
 
@@ -355,11 +353,12 @@ resp_answer_write(Client *c, const WriteOutcome *o)
 	RespSays says = (RespSays) (o->tag & ((1U << SAYS_BITS) - 1));
 
 	KV_TRY(answer_outcome(k, o, says));
-	if (k->moved && o->status == ST_WRONG_SHARD) /* those behind it may be this shard's: not before it */
+	if (k->router.rewinds &&
+		o->status == ST_WRONG_SHARD) /* those behind it may be this shard's: not before it */
 		return ST_NOT_LEADER;
-	if (k->txn == NULL && !k->moved) {
-		k->safe_at = (size_t) (o->tag >> SAYS_BITS);
-		k->safe_out = c->out.len;
+	if (k->txn == NULL && !k->router.rewinds) {
+		k->router.safe_in = (size_t) (o->tag >> SAYS_BITS);
+		k->router.safe_out = c->out.len;
 	}
 	return ST_OK;
 }

@@ -11,8 +11,6 @@
 #include "common/elog.h"
 #include "common/integer.h"
 #include "replication/address.h"
-#include "resp_multi.h"
-#include "resp_pass.h"
 
 #define NUMBER_MAX 24 /* a type, a number of 64 bits, CR LF */
 
@@ -262,37 +260,19 @@ say_moved(RespClient *k, Status *st)
 	return true;
 }
 
-/*
- * What was judged by who led, or had the range, a moment ago is looked at again, and goes where it belongs now. Nobody
- * sees the refusal. Clients that know the shards are told where to go instead.
- */
-static bool
-looks_again(RespClient *k, Status st)
-{
-	if (k->one_way || k->txn != NULL ||
-		(st != ST_NOT_LEADER && (st != ST_WRONG_SHARD || k->routes || resp_queueing(k))))
-		return false;
-	k->moved = k->moved || resp_may_retry(k);
-	return k->moved;
-}
-
 Status
 resp_refuse(RespClient *k, Status st)
 {
 	Status said;
 
-	if (st == ST_WRONG_SHARD && k->follows) {
-		k->strayed = true;
-		return ST_OK;
-	}
 	if ((st == ST_BATCH_TOO_LARGE || st == ST_DENIED) && k->txn != NULL)
 		return st; /* the whole transaction is refused */
-	if (looks_again(k, st))
+	if (route_takes(&k->router, st))
 		return ST_OK;
 	if (st == ST_WRONG_SHARD && say_moved(k, &said))
 		return said;
 	audit_error(st);
-	if (st == ST_NOT_LEADER && !k->passed && leader_known())
+	if (st == ST_NOT_LEADER && !k->router.from_node && leader_known())
 		return resp_error(k, "READONLY You can't write against a read only replica.");
 	if (st == ST_CORRUPT || st == ST_IO_ERROR)
 		elog(LOG_LEVEL_ERROR, "Redis command failed: %s", status_detail());

@@ -10,8 +10,8 @@
 #include "backend/login.h"
 #include "backend/ops.h"
 #include "backend/own_port.h"
-#include "backend/relay.h"
 #include "backend/resp.h"
+#include "backend/route.h"
 #include "backend/txn.h"
 #include "resp_parse.h"
 
@@ -34,15 +34,6 @@ typedef enum RespReply {
 	REPLY_SKIP_NEXT
 } RespReply;
 
-/* The way to the leader, where another node is, or to another shard: resp_pass.c, resp_across.c. */
-typedef struct RespLink {
-	Relay relay;
-	struct RespClient *client;
-	int version, database; /* as the other node was told */
-	bool busy;             /* answers are being taken: nothing is passed on now */
-	uint16_t shard;        /* 0: the own one */
-} RespLink;
-
 /* A client, and what only this protocol has to know of it. */
 typedef struct RespClient {
 	Client client; /* comes first: resp_client() */
@@ -58,24 +49,11 @@ typedef struct RespClient {
 	size_t answered;   /* the answers to all requests before the present one end here in `out` */
 	size_t read_bytes; /* that were looked up since the read was last renewed */
 	Buf held;          /* an answer that waits for those of earlier writes */
-	RespLink link;
-	Buf across;      /* the ways to other shards that were needed: resp_across.c */
-	RespLink *going; /* of these, the one where requests have gathered; NULL: none */
-	bool routes;     /* the client goes to the right shard by itself, when it is told which one that is */
-	bool passed;     /* the client is another node: its requests go no further */
-	bool
-		follows; /* the present command follows its keys if they leave before it is done: nothing is answered ... */
-	bool strayed;     /* ... but this is noted */
-	bool needs_proof; /* of `node`, before any other command: the port is closed to Redis clients */
-	NodeLogin node;   /* which proves itself, and says for whom they are */
-	/*
-	 * Leadership or a range may move while requests are carried out. Those that were refused for that are looked at
-	 * again, from safe_at in the input on: what is before is done, and its answers end at safe_out.
-	 */
-	bool moved;
-	bool one_way;            /* one of these can't be read again */
-	uint64_t moved_since_ns; /* monotonic; 0: not in this batch */
-	size_t request_at, safe_at, safe_out;
+	size_t request_at; /* the present request begins here in the input */
+	bool is_inline;    /* it is a line of words, which is taken apart in place and so cannot be read again */
+	bool needs_proof;  /* of `node`, before any other command: the port is closed to Redis clients */
+	NodeLogin node;    /* which proves itself, and says for whom they are */
+	Router router;
 } RespClient;
 
 static inline RespClient *
@@ -101,8 +79,9 @@ typedef Status (*RespHandler)(RespClient *k, const RespRequest *r);
 /* ---- resp_dispatch.c */
 /* Protocol.handle() */
 KV_CHECK Status resp_handle(Client *c);
-/* Carry out a whole request that was to be passed on, and append its answer. */
-KV_CHECK Status resp_run_here(RespClient *k, Slice request);
+/* Run one request by itself, and append its answer. The second form parses it first. */
+KV_CHECK Status resp_run_here(RespClient *k, const RespRequest *r);
+KV_CHECK Status resp_run_bytes_here(RespClient *k, Slice request);
 
 /* Run a command that is not about keys, which ask when they are touched: if the client may. Not within a read. */
 KV_CHECK Status resp_run_allowed(RespClient *k, const RespRequest *r);

@@ -187,12 +187,12 @@ resp_refuse_closed(RespClient *k)
 static Status
 cmd_kvd_passed(RespClient *k, const RespRequest *r)
 {
-	bool closed = !k->passed && !k->client.own_port && (config.protocols & PROTOCOLS_REDIS) == 0;
+	bool closed = !k->router.from_node && !k->client.own_port && (config.protocols & PROTOCOLS_REDIS) == 0;
 
 	(void) r;
 	if (closed && !has_other_nodes())
 		return resp_refuse_closed(k);
-	k->passed = true;
+	k->router.from_node = true;
 	k->needs_proof |= closed && secret_known();
 	return k->needs_proof ? resp_simple(k, RESP_PROVE) : resp_ok(k);
 }

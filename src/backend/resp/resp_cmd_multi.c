@@ -20,9 +20,10 @@
 #include "port/clock.h"
 #include "resp_answer.h"
 #include "resp_commands.h"
+#include "resp_forward.h"
 #include "resp_length.h"
+#include "resp_link.h"
 #include "resp_multi.h"
-#include "resp_pass.h"
 
 /* Requests that wait for EXEC, with their arguments: what one transaction can write, and a little. */
 #define QUEUE_BYTES_MAX (2 * (size_t) KV_RECORD_MAX)
@@ -180,26 +181,6 @@ cmd_discard(RespClient *k, const RespRequest *r)
 	return resp_ok(k);
 }
 
-/* ---- here or at the leader --------------------------------------------------- */
-
-/* *moved: this node leads meanwhile, and nothing was done. */
-typedef Status (*There)(RespClient *k, void *arg, bool *moved);
-
-static Status
-here_or_there(RespClient *k, Status (*here)(RespClient *k, void *arg), There there, void *arg)
-{
-	k->one_way = true; /* what it gives is final */
-	for (;;) {
-		bool passes = resp_passes(k), moved = false;
-		Status st = passes ? there(k, arg, &moved) : here(k, arg);
-
-		if (!passes)
-			moved = st == ST_NOT_LEADER && resp_may_retry(k);
-		if (!moved)
-			return st;
-	}
-}
-
 /* ---- WATCH ------------------------------------------------------------------- */
 
 /* Watch.version, after a look-up that gave `found`. */
@@ -227,33 +208,39 @@ look_at_watched(Txn *t, void *arg)
 	return ST_OK;
 }
 
+/* RouteHere */
 static Status
-watch_here(RespClient *k, void *arg)
+watch_here(void *arg)
 {
-	return op_txn(&k->client, RESP_DEADLINE_MS, look_at_watched, arg, NULL);
+	RespClient *k = arg;
+
+	return op_txn(&k->client, RESP_DEADLINE_MS, look_at_watched, k->multi, NULL);
 }
 
-/* There */
 static Status
-watch_there(RespClient *k, void *arg, bool *moved)
+put_versions_request(const struct RespMulti *m, Buf *out)
 {
-	struct RespMulti *m = arg;
-	const Slice words[2] = { slice_str("KVD"), slice_str("VERSIONS") };
+	KV_TRY(buf_printf(out, "*%zu\r\n$3\r\nKVD\r\n$8\r\nVERSIONS\r\n", 2 + m->watches.n - m->settled));
+	for (size_t i = m->settled; i < m->watches.n; i++)
+		KV_TRY(resp_put_argument(out, ((const Watch *) key_table_at(&m->watches, i))->key));
+	return ST_OK;
+}
+
+/* RouteThere */
+static Status
+watch_there(void *arg, bool *elected)
+{
+	RespClient *k = arg;
+	struct RespMulti *m = k->multi;
 	Buf request = { 0 };
-	Status st = buf_append(&request, words, sizeof words);
+	Status st = put_versions_request(m, &request);
 	Slice answer;
 	int64_t n;
-	size_t at;
 
-	for (size_t i = m->settled; i < m->watches.n && st == ST_OK; i++)
-		st = buf_append(&request, &((Watch *) key_table_at(&m->watches, i))->key, sizeof(Slice));
 	if (st == ST_OK)
-		st = resp_put_request(resp_pass_begin(k, &at), (const Slice *) (const void *) request.data,
-							  (int) (request.len / sizeof(Slice)));
+		st = resp_ask_leader(k, slice_buf(&request), 1, &answer, elected);
 	buf_free(&request);
-	if (st == ST_OK)
-		st = resp_pass_end(k, at, 1, &answer, moved);
-	if (st != ST_OK || *moved)
+	if (st != ST_OK || *elected)
 		return st;
 	if (answer.data[0] == '-')
 		return buf_append_slice(&k->client.out, answer); /* the leader's refusal is the client's */
@@ -290,7 +277,7 @@ cmd_kvd_versions(RespClient *k, const RespRequest *r)
 									: status_fail(ST_BAD_REQUEST, "this is not an internal key");
 		if (st != ST_OK && st != ST_NOT_FOUND) {
 			k->client.out.len = mark;
-			k->one_way |= st == ST_WRONG_SHARD; /* no node forwards it to another shard */
+			k->router.final |= st == ST_WRONG_SHARD; /* no node forwards it to another shard */
 			return resp_refuse(k, st);
 		}
 		KV_TRY(resp_int(k, (int64_t) version_to_watch(&k->client, st, &e)));
@@ -365,7 +352,7 @@ cmd_watch(RespClient *k, const RespRequest *r)
 	for (int i = 1; i < r->n && st == ST_OK; i++)
 		st = add_watch(k->multi, resp_internal(k, r->arg[i]), 0);
 	if (st == ST_OK && k->multi->settled < k->multi->watches.n)
-		st = here_or_there(k, watch_here, watch_there, k->multi);
+		st = route_at_leader(&k->router, watch_here, watch_there, k);
 	refused = k->client.out.len > mark; /* by the leader */
 	settle(k->multi, st != ST_OK || refused);
 	if (refused)
@@ -519,10 +506,13 @@ run_others(const Exec *x)
 	return st;
 }
 
+/* RouteHere */
 static Status
-exec_here(RespClient *k, void *arg)
+exec_here(void *arg)
 {
-	return op_txn(&k->client, RESP_DEADLINE_MS, run_queue, arg, NULL);
+	const Exec *x = arg;
+
+	return op_txn(&x->k->client, RESP_DEADLINE_MS, run_queue, arg, NULL);
 }
 
 /* All requests that the leader needs. */
@@ -581,21 +571,23 @@ take_answers(const Exec *x, Slice answers)
 	return buf_append_slice(&x->k->client.out, answers);
 }
 
-/* There */
+/* RouteThere */
 static Status
-exec_there(RespClient *k, void *arg, bool *moved)
+exec_there(void *arg, bool *elected)
 {
 	Exec *x = arg;
+	RespClient *k = x->k;
+	Buf block = { 0 };
 	Slice answer, elements;
 	int requests;
 	int64_t n;
-	size_t at;
+	Status st = put_block(x->m, &block, &requests);
 
-	KV_TRY(put_block(x->m, resp_pass_begin(k, &at), &requests));
-	KV_TRY(resp_pass_end(k, at, requests, &answer, moved));
-	if (*moved)
-		return ST_OK;
-	k->link.database = -1; /* it may have selected another one */
+	if (st == ST_OK)
+		st = resp_ask_leader(k, slice_buf(&block), requests, &answer, elected);
+	buf_free(&block);
+	if (st != ST_OK || *elected)
+		return st;
 	elements = answer;
 	if (answer.data[0] == '*' && resp_take_number(&elements, &n) && n >= 0)
 		return take_answers(x, elements);
@@ -615,7 +607,7 @@ run_exec(RespClient *k, struct RespMulti *m)
 	(void) queue_of(m, &n);
 	KV_TRY(resp_array(k, n));
 	x.begin = out->len;
-	st = m->changed ? ST_OK : here_or_there(k, exec_here, exec_there, &x);
+	st = m->changed ? ST_OK : route_at_leader(&k->router, exec_here, exec_there, &x);
 	if (x.refused)
 		return ST_OK;
 	if (st == ST_OK && !m->changed)

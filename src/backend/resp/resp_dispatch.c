@@ -7,23 +7,17 @@
 #include <stdio.h>
 
 #include "backend/login.h"
-#include "backend/shards.h"
 #include "backend/users.h"
 #include "common/config.h"
-#include "ipc/procslot.h"
 #include "port/clock.h"
 #include "resp_answer.h"
 #include "resp_commands.h"
+#include "resp_forward.h"
 #include "resp_multi.h"
-#include "resp_pass.h"
 #include "resp_roster.h"
 #include "resp_slot_guess.h"
 #include "resp_subscribe.h"
 #include "resp_word.h"
-
-/* A command whose keys are just going from one shard to another is tried for so long. */
-#define FOLLOW_NS UINT64_C(5000000000)
-#define FOLLOW_NAP_US 1000
 
 /* ---- one command ---------------------------------------------------------- */
 
@@ -69,6 +63,7 @@ run_read(RespClient *k, const RespRequest *r)
 			op_end_read(&k->client);
 		return ST_OK;
 	}
+	route_forget_refusal(&k->router);
 	return st == ST_OK ? r->command->run(k, r) : resp_refuse(k, st);
 }
 
@@ -84,6 +79,7 @@ atomic_body(Txn *t, void *arg)
 	RespClient *k = resp_client(txn_client(t));
 	Status st;
 
+	route_forget_refusal(&k->router); /* of an earlier run of this body */
 	k->txn = t;
 	st = call->run(k, call->request);
 	k->txn = NULL;
@@ -198,7 +194,7 @@ find_command(RespClient *k, RespRequest *r)
 }
 
 static Status
-run(RespClient *k, RespRequest *r)
+run(RespClient *k, const RespRequest *r)
 {
 	if ((r->command->flags & RESP_ATOMIC) != 0)
 		return resp_atomic(k, r, r->command->run);
@@ -208,7 +204,18 @@ run(RespClient *k, RespRequest *r)
 }
 
 Status
-resp_run_here(RespClient *k, Slice request)
+resp_run_here(RespClient *k, const RespRequest *r)
+{
+	Status st = run(k, r);
+
+	if (st == ST_OK)
+		st = resp_commit(k);
+	op_end_read(&k->client);
+	return st;
+}
+
+Status
+resp_run_bytes_here(RespClient *k, Slice request)
 {
 	RespParser p = { .max_value = SIZE_MAX, .max_request = SIZE_MAX, .room = op_key_before() };
 	RespRequest r = { 0 };
@@ -220,10 +227,7 @@ resp_run_here(RespClient *k, Slice request)
 		st = find_command(k, &r);
 	}
 	if (st == ST_OK && r.command != NULL)
-		st = run(k, &r);
-	if (st == ST_OK)
-		st = resp_commit(k);
-	op_end_read(&k->client);
+		st = resp_run_here(k, &r);
 	buf_free(&p.args);
 	buf_free(&p.copies);
 	return st;
@@ -233,15 +237,17 @@ resp_run_here(RespClient *k, Slice request)
 static bool
 stays_here(const RespClient *k, const RespRequest *r)
 {
-	return k->routes || resp_queueing(k) || !resp_touches_keys(r->command);
+	return k->router.knows_shards || resp_queueing(k) || !resp_touches_keys(r->command);
 }
 
-/* Are the command's keys this shard's, all of them? Else nothing of it is done. *refused: it is answered. */
+/*
+ * Are all keys of the command this shard's? Else nothing of it is done. *place: where it runs, which may change.
+ * *refused: it is answered.
+ */
 static Status
-judge_keys(RespClient *k, const RespRequest *r, bool *refused)
+check_shard(RespClient *k, const RespRequest *r, RoutePlace *place, bool *refused)
 {
 	RespKeys keys = resp_keys(r);
-	uint16_t shard;
 	Status st = keys.span > 0 ? op_judge_keys(keys.first, keys.span, keys.step) : ST_OK;
 
 	*refused = false;
@@ -250,60 +256,55 @@ judge_keys(RespClient *k, const RespRequest *r, bool *refused)
 	KV_TRY(resp_commit(k)); /* what came before is answered first, and may say something else */
 	op_await_range(&k->client);
 	st = op_judge_keys(keys.first, keys.span, keys.step);
-	*refused = st != ST_OK && (st != ST_STARTING || !resp_passes(k)); /* the leader may have started */
-	if (!*refused)
+	if (st == ST_OK ||
+		(st == ST_STARTING && route_to_leader(&k->router, false))) /* the leader may have started */
 		return ST_OK;
-	if (st == ST_WRONG_SHARD && !resp_queueing(k) && resp_goes_across(k, r, &shard)) /* it has just left */
-		return resp_pass_across(k, r, shard);
-	k->one_way |= stays_here(k, r);
+	if (st == ST_WRONG_SHARD && (*place = resp_place(k, r)) > ROUTE_LEADER) /* it has just left */
+		return ST_OK;
+	*refused = true;
+	k->router.final |= stays_here(k, r);
 	resp_queue_spoil(k);
 	return resp_refuse(k, st);
 }
 
-/* Is the key here, but on its way to another shard, and is the client not told where it goes? */
-static bool
-key_leaves(const RespClient *k, Slice key)
+static Status
+refuse_old_map(RespClient *k)
 {
-	return shard_number() != 0 && !k->routes && relay_allowed(false) && shards_give_key(key);
+	KV_TRY(resp_commit(k));
+	resp_queue_spoil(k);
+	return resp_error(
+		k, "CLUSTERDOWN another shard has keys now: read the map again (CLUSTER SLOTS), and repeat this");
 }
 
 static bool
-request_may_leave(const RespClient *k, const RespRequest *r)
+may_follow(const RespClient *k, const RespRequest *r)
 {
 	RespKeys keys = resp_keys(r);
 
-	return keys.span > 0 && !resp_queueing(k) && resp_touches_keys(r->command) && key_leaves(k, *keys.first);
+	return keys.span > 0 && !stays_here(k, r) &&
+		   route_may_follow(&k->router, *keys.first, (r->command->flags & RESP_READ) == 0);
 }
 
-/*
- * The command's keys may be another shard's before it is done. Then nothing of it was, and it follows; or it is done
- * here after all, if they stay.
- */
+/* On a follower, or with shards. *taken: the request is forwarded or answered. */
 static Status
-run_and_follow(RespClient *k, RespRequest *r)
+route(RespClient *k, const RespRequest *r, bool *taken)
 {
-	uint64_t until = clock_mono_ns() + FOLLOW_NS;
-	uint16_t shard;
-	size_t mark;
-	Status st;
+	bool shards = shard_number() != 0;
+	RoutePlace place;
 
-	KV_TRY(resp_commit(k));
-	mark = k->client.out.len;
-	for (;;) {
-		k->follows = clock_mono_ns() < until;
-		k->strayed = false;
-		st = run(k, r);
-		if (st == ST_OK)
-			st = resp_commit(k);
-		k->follows = false;
-		if (st != ST_OK || !k->strayed)
-			return st;
-		op_end_read(&k->client);
-		k->client.out.len = k->answered = mark;
-		if (resp_goes_across(k, r, &shard))
-			return resp_pass_across(k, r, shard);
-		procslot_sleep(procslot_prepare_sleep(), FOLLOW_NAP_US);
+	*taken = true;
+	if (shards)
+		resp_slot_guess_request(k, r);
+	if (shards && resp_slot_guess_is_stale(k, r))
+		return refuse_old_map(k);
+	place = resp_place(k, r);
+	if (shards && (place == ROUTE_HERE || (place == ROUTE_LEADER && stays_here(k, r)))) {
+		KV_TRY(check_shard(k, r, &place, taken));
+		if (*taken)
+			return ST_OK;
 	}
+	*taken = place != ROUTE_HERE || (shards && may_follow(k, r));
+	return *taken ? resp_forward(k, r, place) : ST_OK;
 }
 
 /* A MULTI that was opened before a login became necessary does not survive this. */
@@ -321,8 +322,7 @@ static Status
 dispatch(RespClient *k)
 {
 	RespRequest r;
-	uint16_t shard;
-	bool queued, refused;
+	bool taken;
 
 	r.arg = resp_args(&k->parser, &r.n);
 	KV_TRY(find_command(k, &r));
@@ -339,38 +339,18 @@ dispatch(RespClient *k)
 	if (resp_only_listens(k) && !resp_listener_may(&r))
 		return resp_refuse_listener(k, &r);
 	resp_script_prepare(&r);
-	if (shard_number() != 0)
-		resp_slot_guess_request(k, &r);
-	if (shard_number() != 0 && resp_slot_guess_is_stale(k, &r)) {
-		KV_TRY(resp_commit(k));
-		resp_queue_spoil(k);
-		return resp_error(
-			k, "CLUSTERDOWN another shard has keys now: read the map again (CLUSTER SLOTS), and repeat this");
-	}
-	if (shard_number() != 0 && !resp_queueing(k) && resp_goes_across(k, &r, &shard)) {
-		op_end_read(&k->client);
-		return resp_pass_across(k, &r, shard);
-	}
-	if (shard_number() != 0 && (!resp_passes(k) || stays_here(k, &r))) {
-		KV_TRY(judge_keys(k, &r, &refused));
-		if (refused)
+	if (!route_all_here()) {
+		KV_TRY(route(k, &r, &taken));
+		if (taken)
 			return ST_OK;
 	}
+	if (route_gathers(&k->router))
+		KV_TRY(resp_commit(k));
 	if (resp_queueing(k)) {
-		KV_TRY(resp_queue(k, &r, &queued));
-		if (queued)
+		KV_TRY(resp_queue(k, &r, &taken));
+		if (taken)
 			return ST_OK;
 	}
-	if ((r.command->flags & (RESP_READ | RESP_WRITE | RESP_ATOMIC | RESP_LEADER)) != 0 && resp_passes(k)) {
-		if (k->client.run.ops > 0 || k->going != NULL)
-			KV_TRY(resp_commit(k));
-		op_end_read(&k->client);
-		return resp_pass(k, &r);
-	}
-	if (resp_gathers(k))
-		KV_TRY(resp_commit(k));
-	if (shard_number() != 0 && request_may_leave(k, &r))
-		return run_and_follow(k, &r);
 	return run(k, &r);
 }
 
@@ -379,12 +359,17 @@ static Status
 dispatch_silently(RespClient *k)
 {
 	size_t mark;
+	Status st;
 
 	k->reply = k->reply == REPLY_SKIP_NEXT ? REPLY_SKIP : k->reply;
 	KV_TRY(resp_commit(k));
 	mark = k->client.out.len;
-	KV_TRY(dispatch(k));
-	KV_TRY(resp_commit(k));
+	k->router.holds_answers = true;
+	st = dispatch(k);
+	if (st == ST_OK)
+		st = resp_commit(k);
+	k->router.holds_answers = false;
+	KV_TRY(st);
 	if (k->reply != REPLY_ON)
 		k->client.out.len = k->answered = mark;
 	if (k->reply == REPLY_SKIP)
@@ -472,10 +457,8 @@ answer_gets_twice(RespClient *k, GetRun *run)
 static bool
 get_stays(RespClient *k, Slice key)
 {
-	uint16_t shard;
-
 	resp_slot_guess_key(k, key);
-	return !resp_key_across(k, key, &shard) && !key_leaves(k, key);
+	return route_place_of_key(&k->router, key) == ROUTE_HERE && !route_may_follow(&k->router, key, false);
 }
 
 /* The GETs at the front of the input, if there are several. */
@@ -537,15 +520,6 @@ refuse_size(RespClient *k)
 	return resp_error(k, "ERR %s", why);
 }
 
-/* All that was asked for is done and answered. */
-static void
-here_is_safe(RespClient *k)
-{
-	k->safe_at = k->client.in_at;
-	k->safe_out = k->client.out.len;
-	k->one_way = false;
-}
-
 /* The next request. False: wait for more. */
 static bool
 next_request(RespClient *k, Status *st)
@@ -556,10 +530,11 @@ next_request(RespClient *k, Status *st)
 	bool taken = false;
 
 	k->request_at = c->in_at;
-	if (c->run.ops == 0 && !resp_gathers(k))
-		here_is_safe(k);
+	k->is_inline = c->in.data[c->in_at] != '*';
+	if (c->run.ops == 0 && !route_gathers(&k->router))
+		route_mark(&k->router, c->in_at, c->out.len);
 	if (!resp_coming(&k->parser) && !resp_queueing(k) && k->reply == REPLY_ON && !c->subscribed &&
-		(!k->needs_proof || k->node.proved) && !resp_passes(k)) {
+		(!k->needs_proof || k->node.proved) && !route_to_leader(&k->router, false)) {
 		*st = get_run(k, &taken);
 		if (taken || *st != ST_OK)
 			return true;
@@ -574,7 +549,7 @@ next_request(RespClient *k, Status *st)
 		return false;
 	}
 	c->request_since_ns = 0;
-	k->one_way |= c->in.data[k->request_at] != '*'; /* words are taken apart in place */
+	k->router.final |= k->is_inline;
 	if (found == RESP_REQUEST)
 		*st = k->reply == REPLY_ON ? dispatch(k) : dispatch_silently(k);
 	else if (found == RESP_BROKEN)
@@ -592,7 +567,7 @@ flush(RespClient *k)
 	KV_TRY(resp_commit(k));
 	op_end_read(&k->client);
 	KV_TRY(client_send(&k->client));
-	k->answered = k->safe_out = 0;
+	k->answered = k->router.safe_out = 0;
 	return ST_OK;
 }
 
@@ -601,7 +576,7 @@ static Status
 finish(RespClient *k)
 {
 	k->request_at = k->client.in_at;
-	KV_TRY(resp_pass_on(k));
+	KV_TRY(route_finish(&k->router));
 	return op_write_commit(&k->client, !k->client.closing);
 }
 
@@ -609,12 +584,10 @@ finish(RespClient *k)
 static bool
 go_back(RespClient *k, Status *st)
 {
-	if (!k->moved)
+	if (!k->router.rewinds)
 		return false;
-	op_end_read(&k->client);
-	k->moved = false;
-	k->client.in_at = k->safe_at;
-	k->client.out.len = k->answered = k->safe_out;
+	route_rewind(&k->router);
+	k->answered = k->client.out.len;
 	*st = ST_OK;
 	return true;
 }
@@ -632,15 +605,16 @@ resp_handle(Client *c)
 		return status_fail(ST_CLOSED, "another client has ended this connection (CLIENT KILL)");
 	}
 	k->answered = c->out.len;
-	k->moved_since_ns = 0;
+	k->router.tries = (RouteTries){ 0 };
 	/* An argument may be a key or a value. Commands check which one it is. */
 	k->parser.max_value = config.max_value_size > KV_KEY_MAX ? (size_t) config.max_value_size : KV_KEY_MAX;
 	k->parser.room = op_key_before();
 	do {
-		while (st == ST_OK && !k->moved && !c->closing && c->in_at < c->in.len && next_request(k, &st))
+		while (st == ST_OK && !k->router.rewinds && !c->closing && c->in_at < c->in.len &&
+			   next_request(k, &st))
 			if (st == ST_OK && c->out.len >= OUT_FLUSH_BYTES)
 				st = flush(k);
-		if (st == ST_OK && !k->moved)
+		if (st == ST_OK && !k->router.rewinds)
 			st = finish(k);
 	} while (go_back(k, &st));
 	op_end_read(c);

@@ -5,7 +5,7 @@
 #include "common/config.h"
 #include "resp_answer.h"
 #include "resp_multi.h"
-#include "resp_pass.h"
+#include "resp_forward.h"
 #include "resp_roster.h"
 #include "resp_slot_guess.h"
 #include "resp_subscribe.h"
@@ -15,7 +15,7 @@ begin(void)
 {
 	static CLIENT_STATE RespClient k; /* a process has one client at a time */
 
-	k = (RespClient){ .version = 2, .link = { .client = &k } };
+	k = (RespClient){ .version = 2, .router = { .kind = &resp_route_kind, .client = &k.client } };
 	return &k.client;
 }
 
@@ -53,8 +53,7 @@ shrink(Client *c, size_t keep)
 {
 	RespClient *k = resp_client(c);
 
-	relay_shrink(&k->link.relay, keep);
-	resp_across_shrink(k, keep);
+	route_shrink(&k->router, keep);
 	if (k->held.cap > keep)
 		buf_free(&k->held);
 	if (k->parser.args.cap > keep && !resp_coming(&k->parser))
@@ -70,8 +69,7 @@ end(Client *c)
 
 	resp_multi_end(k);
 	resp_unsubscribe_all(k);
-	relay_end(&k->link.relay);
-	resp_across_end(k);
+	route_end(&k->router);
 	resp_roster_leave();
 	resp_slot_guess_end();
 	buf_free(&k->parser.args);

@@ -15,7 +15,7 @@
 #define LISTED_NS UINT64_C(60000000000)
 
 typedef struct SlotGuess {
-	bool settled;         /* k->routes stays as it is */
+	bool settled;         /* k->router.knows_shards stays as it is */
 	uint32_t slots;       /* bits that are set in `used` */
 	uint64_t oldest_move; /* of the ranges that it has asked for and that have left; 0: there are none */
 	uint64_t listed_ns;   /* monotonic: when it last listed keys; 0: not lately */
@@ -114,13 +114,13 @@ resp_slot_guess_key(RespClient *k, Slice key)
 
 	if (guess.table != shard_number())
 		note_shards();
-	if (guess.settled || k->passed || !resp_has_slots())
+	if (guess.settled || k->router.from_node || !resp_has_slots())
 		return;
 	o = shard_table(&number);
 	r = &o->range[ownership_find(o, slice_of(place, shard_place_prefix(PLACEMENT_HASHED, key, place)), key)];
 	if (!is_here(r) && r->move == 0) {
 		guess.settled = true;
-		k->routes = false;
+		k->router.knows_shards = false;
 		return;
 	}
 	count_slot((unsigned) place[0] << 8 | place[1]);
@@ -128,7 +128,7 @@ resp_slot_guess_key(RespClient *k, Slice key)
 		return;
 	if (guess.oldest_move == 0 || r->move < guess.oldest_move)
 		guess.oldest_move = r->move;
-	k->routes = chance(o) < CHANCE_MAX;
+	k->router.knows_shards = chance(o) < CHANCE_MAX;
 }
 
 bool
@@ -136,8 +136,8 @@ resp_slot_guess_is_stale(const RespClient *k, const RespRequest *r)
 {
 	bool stale;
 
-	if ((r->command->flags & RESP_ALL_KEYS) == 0 || k->passed || !resp_has_slots() ||
-		(guess.settled && !k->routes))
+	if ((r->command->flags & RESP_ALL_KEYS) == 0 || k->router.from_node || !resp_has_slots() ||
+		(guess.settled && !k->router.knows_shards))
 		return false;
 	stale = (receivers() & ~guess.shards) != 0;
 	note_shards();
@@ -162,7 +162,7 @@ resp_slot_guess_settle(RespClient *k)
 {
 	guess.settled = true;
 	note_shards();
-	k->routes = true;
+	k->router.knows_shards = true;
 }
 
 void

@@ -12,7 +12,6 @@
  */
 #include "backend/relay.h"
 
-#include "common/config.h"
 #include "common/proto.h"
 #include "ipc/childsig.h"
 #include "ipc/procslot.h"
@@ -34,22 +33,6 @@
 #define LOOK_MS 500 /* who waits looks so often whether the other node still leads */
 #define PATIENCE_MS                                                                                          \
 	2000 /* with a node of another shard that says nothing while others of it could; then twice that */
-
-/* Of the setting follower_requests. */
-enum { REQUESTS_REDIRECT, REQUESTS_FORWARD, REQUESTS_AUTO };
-
-bool
-relay_allowed(bool tells)
-{
-	return config.follower_requests == REQUESTS_FORWARD ||
-		   (config.follower_requests == REQUESTS_AUTO && !tells);
-}
-
-bool
-relay_wanted(bool tells)
-{
-	return !wal_generation_open(wal_generation()) && relay_allowed(tells);
-}
 
 /* ---- the connection ------------------------------------------------------- */
 
@@ -132,6 +115,13 @@ relay_note_full(Relay *r)
 		r->full_since_ns = now;
 	if (now - r->full_since_ns >= UINT64_C(1000000) * FULL_MS)
 		r->deadline_ns = now;
+}
+
+void
+relay_note_unsupported(Relay *r)
+{
+	r->unsupported = true;
+	r->deadline_ns = 1;
 }
 
 Status
@@ -255,7 +245,7 @@ link_open(Relay *r, const RelayKind *kind, bool once, uint64_t deadline_ns)
 		return true;
 	}
 	/* A node that does not encrypt yet is asked in plain text, if the setting peer_tls allows it. */
-	r->plain = fresh && !conn_is_plain(&r->conn) && tls_nodes() == TLS_NODES_PREFER;
+	r->plain = fresh && !r->unsupported && !conn_is_plain(&r->conn) && tls_nodes() == TLS_NODES_PREFER;
 	link_close(r);
 	return false;
 }
@@ -484,10 +474,10 @@ relay_next(Relay *r, const RelayKind *kind)
 }
 
 Status
-relay_add(Relay *r, size_t at, RelayItem item, int timeout_ms)
+relay_add(Relay *r, size_t at, RelayItem item)
 {
-	if (r->items.len == 0 || timeout_ms > r->timeout_ms)
-		r->timeout_ms = timeout_ms;
+	if (r->items.len == 0 || item.timeout_ms > r->timeout_ms)
+		r->timeout_ms = item.timeout_ms;
 	item.at = at;
 	item.len = r->requests.len - at;
 	return buf_append(&r->items, &item, sizeof item);
@@ -507,6 +497,7 @@ relay_clear(Relay *r)
 	r->told = r->next = r->end = 0;
 	r->deadline_ns = r->full_since_ns = 0;
 	r->full[0] = '\0';
+	r->unsupported = false;
 	buf_clear(&r->items);
 	buf_clear(&r->requests);
 	buf_clear(&r->answers);
@@ -517,9 +508,6 @@ relay_shrink(Relay *r, size_t keep)
 {
 	Buf *all[] = { &r->items, &r->requests, &r->answers };
 
-	/* Nothing was passed on: the usual case, after each batch of requests. */
-	if ((r->items.cap | r->requests.cap | r->answers.cap | r->in.cap) == 0)
-		return;
 	for (int i = 0; i < 3; i++)
 		if (all[i]->cap > keep)
 			buf_free(all[i]);

@@ -1,10 +1,8 @@
 /*
- * relay.h - requests on their way from a follower to the leader, or to another shard, in whatever protocol they came.
+ * relay.h - one connection on which requests go to the leader, or to another shard, in whatever protocol they came.
  *
- * Consecutive requests of a batch that need the leader gather here and go out together on one connection, which the
- * backend keeps. Then the protocol takes what became of them, one after the other, as the answers come. Answers keep
- * the order of the requests. A node never passes on what was passed on to it, so that two
- * nodes that take each other for the leader cannot play ball: the protocol says so when it greets.
+ * Requests gather here and go out together. Then backend/route.h takes what became of them, one after the other, as the
+ * answers come. A protocol only says how to greet the other node, and where an answer ends.
  */
 #ifndef BACKEND_RELAY_H
 #define BACKEND_RELAY_H
@@ -28,6 +26,7 @@ typedef struct RelayItem {
 	bool write;
 	bool once;  /* must not be sent again after it has left */
 	bool doubt; /* a write of which a copy has left and got no answer */
+	int timeout_ms;
 	RelayState state;
 	size_t at, len;               /* its bytes in Relay.requests */
 	size_t answer_at, answer_len; /* and the answer's in Relay.answers, if it is DONE or REFUSED */
@@ -38,7 +37,9 @@ typedef struct RelayItem {
 typedef struct Relay {
 	bool open;
 	bool plain; /* the next connection does without encryption: the last one failed with it */
-	Conn conn;  /* to `address`, if open */
+	bool
+		unsupported; /* the other node takes no forwarded requests of this protocol: relay_note_unsupported() */
+	Conn conn;       /* to `address`, if open */
 	char address[MEMBERSHIP_ADDRESS_MAX + 1];
 	Buf items; /* RelayItem[] */
 	Buf requests, answers;
@@ -78,17 +79,13 @@ typedef struct RelayKind {
 	bool (*answer)(const RelayItem *i, Slice in, size_t *len, bool *refused);
 } RelayKind;
 
-/* Does this node pass requests on? tells: the protocol has a way to tell a client where the leader is. */
-bool relay_allowed(bool tells);
-/* Is what only the leader can do to be passed on now? False where this node leads. */
-bool relay_wanted(bool tells);
 /*
  * Is anything passed on for the client? LOGIN_NEEDED: not while it has to log in, or strangers here would take the
  * place of other clients there. Not within a read.
  */
 KV_CHECK Status relay_serves(void);
-/* A request whose bytes stand in r->requests from `at` on. item: tag, write and once. */
-KV_CHECK Status relay_add(Relay *r, size_t at, RelayItem item, int timeout_ms);
+/* A request whose bytes stand in r->requests from `at` on. item: tag, write, once and timeout_ms. */
+KV_CHECK Status relay_add(Relay *r, size_t at, RelayItem item);
 /* Has so much gathered that it must be sent before more is added? */
 bool relay_full(const Relay *r);
 /* Send what was added, as far as that goes at once: other nodes can be asked, or work be done here, meanwhile. */
@@ -101,11 +98,15 @@ void relay_begin(Relay *r, const RelayKind *kind);
 RelayItem *relay_next(Relay *r, const RelayKind *kind);
 /* Why is a request still RELAY_TODO? TOO_MANY_CONNECTIONS: a node that was tried had no free connection. Else OK. */
 KV_CHECK Status relay_had_room(const Relay *r);
-/* Have relay_next() give the same request again, and pass it on if it is RELAY_TODO. */
-static inline void
-relay_again(Relay *r)
+static inline bool
+relay_has_answer(const RelayItem *i)
 {
-	r->told--;
+	return i->state == RELAY_DONE || i->state == RELAY_REFUSED;
+}
+static inline Slice
+relay_answer(const Relay *r, const RelayItem *i)
+{
+	return slice_of(r->answers.data + i->answer_at, i->answer_len);
 }
 static inline RelayItem *
 relay_items(const Relay *r, int *n)
@@ -125,6 +126,8 @@ void relay_end(Relay *r);
 bool relay_speak(Relay *r, const RelayKind *kind, bool fresh, bool asked, uint64_t deadline_ns);
 /* The other node has refused the connection, because all are in use. */
 void relay_note_full(Relay *r);
+/* The other node takes no forwarded requests of this protocol, so they are not tried again. */
+void relay_note_unsupported(Relay *r);
 /* Send all of it. */
 bool relay_say(Relay *r, Slice s, uint64_t deadline_ns);
 /* Wait until more has come, and take it in. */

@@ -60,9 +60,9 @@ const ShardInfo *shards_owner(Slice key);
 bool shards_node_is_down(const ShardInfo *s, unsigned place);
 /* Has this shard given the key away itself? *shard: to which one. */
 bool shards_gave(Slice key, uint16_t *shard);
-/* Is a range of this shard being copied to another one? */
-bool shards_give(void);
-/* The very one with this key? */
-bool shards_give_key(Slice key);
+/* Is a range being copied from this shard or to it? */
+bool shards_move(void);
+typedef enum KeyMove { KEY_STAYS, KEY_LEAVES, KEY_COMES } KeyMove;
+KeyMove shards_move_of(Slice key);
 
 #endif

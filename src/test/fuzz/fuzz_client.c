@@ -28,6 +28,7 @@ talk(const uint8_t *data, size_t size, bool greeted)
 	KvClient k = { .client = { .protocol = &kv_protocol, .conn = CONN_NONE }, .hello_done = greeted };
 	Client *c = &k.client;
 
+	k.router = (Router){ .kind = &kv_route_kind, .client = c };
 	FUZZ_MUST(buf_append(&c->in, data, size));
 	(void) !kv_handle(c);
 	check_answers(slice_buf(&c->out));
@@ -37,7 +38,7 @@ talk(const uint8_t *data, size_t size, bool greeted)
 	buf_free(&c->key);
 	buf_free(&c->run.body);
 	buf_free(&c->run.requests);
-	relay_end(&k.forward);
+	route_end(&k.router);
 }
 
 static void

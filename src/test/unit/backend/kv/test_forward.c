@@ -72,7 +72,8 @@ setup(void **state)
 		snprintf(address[i], sizeof address[i], "127.0.0.1:%u", port);
 	}
 	publish(0);
-	s = (KvClient){ .client = { .protocol = &kv_protocol }, .hello_done = true };
+	s = (KvClient){ .client = { .protocol = &kv_protocol }, .hello_done = true,
+.router = { .kind = &kv_route_kind, .client = &s.client } };
 	return 0;
 }
 
@@ -80,7 +81,7 @@ static int
 teardown(void **state)
 {
 	(void) state;
-	relay_end(&s.forward);
+	route_end(&s.router);
 	buf_free(&s.client.out);
 	for (int i = 0; i < LEADERS; i++)
 		net_close(listener[i]);
@@ -212,7 +213,7 @@ leader_ends(pid_t pid, int code)
 {
 	int status;
 
-	relay_end(&s.forward);
+	route_end(&s.router);
 	assert_int_equal(waitpid(pid, &status, 0), pid);
 	assert_true(WIFEXITED(status));
 	assert_int_equal(WEXITSTATUS(status), code);
@@ -220,19 +221,29 @@ leader_ends(pid_t pid, int code)
 
 /* ---- requests and answers ------------------------------------------------- */
 
+static bool
+goes_to_leader(const Request *r)
+{
+	RoutePlace place;
+
+	return !routing_stays(&s, r, &place) && place == ROUTE_LEADER;
+}
+
 /* w write, s stamped write, r read, with a deadline and an id. */
 static void
 add(char kind, uint32_t id, uint32_t ms)
 {
 	uint8_t frame[PROTO_HEADER_SIZE + 64] = { 0 };
 	Request r = { .payload = frame + PROTO_HEADER_SIZE };
+	RouteRequest q;
 
 	put_u32(r.payload + 4, ms);
 	r.payload[1] = kind == 's';
 	proto_put_header(frame, 64, id, kind == 'r' ? PROTO_GET : PROTO_PUT, 0);
 	proto_get_header(frame, &r.header);
-	assert_true(forward_wanted(&s, &r));
-	assert_int_equal(forward_add(&s, &r), ST_OK);
+	assert_true(goes_to_leader(&r));
+	q = routing_request(&r);
+	assert_int_equal(route_add(&s.router, ROUTE_LEADER, &q), ST_OK);
 }
 
 static void
@@ -272,26 +283,26 @@ what_is_for_the_leader_is_passed_on(void **state)
 	Request r = { .payload = payload, .header = { .type = PROTO_GET, .length = 16 } };
 
 	(void) state;
-	assert_true(forward_wanted(&s, &r));
+	assert_true(goes_to_leader(&r));
 	payload[0] = READ_LOCAL;
-	assert_false(forward_wanted(&s, &r));
+	assert_false(goes_to_leader(&r));
 	payload[0] = 0;
-	s.forwarded = true; /* no ball games */
-	assert_false(forward_wanted(&s, &r));
-	s.forwarded = false;
+	s.router.from_node = true; /* no ball games */
+	assert_false(goes_to_leader(&r));
+	s.router.from_node = false;
 	config.follower_requests = 0;
-	assert_false(forward_wanted(&s, &r));
+	assert_false(goes_to_leader(&r));
 	config.follower_requests = 1;
 	r.header.type = PROTO_CLUSTER;
-	assert_false(forward_wanted(&s, &r));
+	assert_false(goes_to_leader(&r));
 	payload[0] = PROTO_CLUSTER_CHECK;
-	assert_true(forward_wanted(&s, &r));
+	assert_true(goes_to_leader(&r));
 	r.header.type = PROTO_STATS;
-	assert_false(forward_wanted(&s, &r));
+	assert_false(goes_to_leader(&r));
 	r.header.type = PROTO_PUT;
-	assert_true(forward_wanted(&s, &r));
+	assert_true(goes_to_leader(&r));
 	atomic_store(&wal_sh->reserve, wal_word(9, 8192)); /* this node leads */
-	assert_false(forward_wanted(&s, &r));
+	assert_false(goes_to_leader(&r));
 }
 
 static void
@@ -301,13 +312,13 @@ answers_come_in_order(void **state)
 
 	(void) state;
 	add_all("wrw", 20000);
-	assert_int_equal(forward_commit(&s, dispatch_here, across_follow), ST_OK);
+	assert_int_equal(route_finish(&s.router), ST_OK);
 	EXPECT(ST_OK, ST_OK, ST_OK);
 	assert_int_equal(s.client.told_version, 1002); /* later reads here wait for it */
 	add_all("rrr", 20000); /* on the same connection; answers larger than a socket holds */
-	assert_int_equal(forward_commit(&s, dispatch_here, across_follow), ST_OK);
+	assert_int_equal(route_finish(&s.router), ST_OK);
 	EXPECT(ST_OK, ST_OK, ST_OK);
-	assert_int_equal(forward_commit(&s, dispatch_here, across_follow), ST_OK); /* nothing there */
+	assert_int_equal(route_finish(&s.router), ST_OK); /* nothing there */
 	assert_int_equal(s.client.out.len, 0);
 	leader_ends(pid, 0);
 }
@@ -320,10 +331,10 @@ a_lost_write_is_in_doubt_and_never_sent_again(void **state)
 	(void) state;
 	/* All have left: the second write is lost, and the plain one behind it; reads and stamped writes go again. */
 	add_all("wwrws", 20000);
-	assert_int_equal(forward_commit(&s, dispatch_here, across_follow), ST_OK);
+	assert_int_equal(route_finish(&s.router), ST_OK);
 	EXPECT(ST_OK, ST_OUTCOME_UNKNOWN, ST_OK, ST_OUTCOME_UNKNOWN, ST_OK);
 	add_all("w", 20000);
-	assert_int_equal(forward_commit(&s, dispatch_here, across_follow), ST_OK);
+	assert_int_equal(route_finish(&s.router), ST_OK);
 	EXPECT(ST_OK);
 	leader_ends(pid, 0);
 }
@@ -335,7 +346,7 @@ a_new_leader_gets_what_the_old_one_refused(void **state)
 
 	(void) state;
 	add_all("www", 20000);
-	assert_int_equal(forward_commit(&s, dispatch_here, across_follow), ST_OK);
+	assert_int_equal(route_finish(&s.router), ST_OK);
 	EXPECT(ST_OK, ST_OK, ST_OK);
 	leader_ends(new, 0);
 	leader_ends(old, 0);
@@ -349,10 +360,10 @@ order_comes_before_success(void **state)
 	(void) state;
 	/* The second was done: the first may not be done behind it. */
 	add_all("ww", 20000);
-	assert_int_equal(forward_commit(&s, dispatch_here, across_follow), ST_OK);
+	assert_int_equal(route_finish(&s.router), ST_OK);
 	EXPECT(ST_NOT_LEADER, ST_OK);
 	add_all("w", 20000);
-	assert_int_equal(forward_commit(&s, dispatch_here, across_follow), ST_OK);
+	assert_int_equal(route_finish(&s.router), ST_OK);
 	EXPECT(ST_OK);
 	leader_ends(pid, 0);
 }
@@ -366,15 +377,15 @@ deadlines_are_kept(void **state)
 	(void) state;
 	publish(-1);
 	add_all("wr", 50); /* nobody leads: certainly not done */
-	assert_int_equal(forward_commit(&s, dispatch_here, across_follow), ST_OK);
+	assert_int_equal(route_finish(&s.router), ST_OK);
 	EXPECT(ST_TIMEOUT, ST_TIMEOUT);
 	publish(0);
 	pid = leader(0, "o---");
 	add_all("w", 20000); /* the connection stands */
-	assert_int_equal(forward_commit(&s, dispatch_here, across_follow), ST_OK);
+	assert_int_equal(route_finish(&s.router), ST_OK);
 	EXPECT(ST_OK);
 	add_all("wsr", 50); /* the leader says nothing: a stamp makes it no more certain */
-	assert_int_equal(forward_commit(&s, dispatch_here, across_follow), ST_OK);
+	assert_int_equal(route_finish(&s.router), ST_OK);
 	EXPECT(ST_OUTCOME_UNKNOWN, ST_OUTCOME_UNKNOWN, ST_TIMEOUT);
 	assert_true(clock_mono_ns() - began >= UINT64_C(100000000));
 	leader_ends(pid, 0);
@@ -403,10 +414,10 @@ no_refusal_hides_a_lost_copy(void **state)
 		scripted = codes[i];
 		pid = leader(0, "xcc");
 		add_all("s", 20000);
-		assert_int_equal(forward_commit(&s, dispatch_here, across_follow), ST_OK);
+		assert_int_equal(route_finish(&s.router), ST_OK);
 		EXPECT(outcome_of(scripted) == OUTCOME_REFUSED ? ST_OUTCOME_UNKNOWN : outcome_with_doubt(scripted));
 		add_all("s", 20000);
-		assert_int_equal(forward_commit(&s, dispatch_here, across_follow), ST_OK);
+		assert_int_equal(route_finish(&s.router), ST_OK);
 		EXPECT(scripted);
 		leader_ends(pid, 0);
 	}
@@ -420,13 +431,13 @@ no_refusal_here_hides_one(void **state)
 
 	(void) state;
 	add_all("s", 20000);
-	assert_int_equal(forward_commit(&s, dispatch_here, across_follow), ST_OK);
+	assert_int_equal(route_finish(&s.router), ST_OK);
 	EXPECT(ST_BAD_REQUEST); /* the leader had refused it: there is no other copy */
 	leader_ends(pid, 0);
 	atomic_store(&wal_sh->reserve, wal_word(10, 8192));
 	pid = leader(0, "E");
 	add_all("s", 20000);
-	assert_int_equal(forward_commit(&s, dispatch_here, across_follow), ST_OK);
+	assert_int_equal(route_finish(&s.router), ST_OK);
 	EXPECT(ST_OUTCOME_UNKNOWN);
 	leader_ends(pid, 0);
 }

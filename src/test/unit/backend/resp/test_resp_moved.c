@@ -62,34 +62,32 @@ write_late(uint32_t generation, const Buf *body, uint32_t count, Ack ack, int ti
 	return __real_kvstore_write(generation, body, count, ack, timeout_ms, deletes_only, version);
 }
 
-bool __wrap_resp_key_across(const RespClient *k, Slice key, uint16_t *shard);
-bool __wrap_resp_goes_across(const RespClient *k, const RespRequest *r, uint16_t *shard);
-Status __wrap_resp_pass_across(RespClient *k, const RespRequest *r, uint16_t shard);
+RoutePlace __wrap_route_place_of_key(const Router *r, Slice key);
+RoutePlace __wrap_route_place(const Router *r, const RouteRequest *q);
+Status __wrap_route_add(Router *r, RoutePlace place, const RouteRequest *q);
 
-bool
-__wrap_resp_key_across(const RespClient *k, Slice key, uint16_t *shard)
+RoutePlace
+__wrap_route_place_of_key(const Router *r, Slice key)
 {
 	bool gone = leaves == HAS_LEFT && key.data[0] == 'm';
 
-	(void) k;
-	*shard = gone ? 2 : 1;
+	(void) r;
 	if (leaves == BEFORE_A_READ && key.data[0] == 'm')
 		leave();
-	return gone;
+	return gone ? 2 : ROUTE_HERE;
 }
 
-bool
-__wrap_resp_goes_across(const RespClient *k, const RespRequest *r, uint16_t *shard)
+RoutePlace
+__wrap_route_place(const Router *r, const RouteRequest *q)
 {
-	return r->n > 1 && leaves == HAS_LEFT && __wrap_resp_key_across(k, r->arg[1], shard);
+	return q->key.data != NULL && leaves == HAS_LEFT ? __wrap_route_place_of_key(r, q->key) : ROUTE_HERE;
 }
 
 Status
-__wrap_resp_pass_across(RespClient *k, const RespRequest *r, uint16_t shard)
+__wrap_route_add(Router *r, RoutePlace place, const RouteRequest *q)
 {
-	(void) r;
-	KV_TRY(resp_commit(k));
-	return resp_simple(k, shard == 2 ? "passed on" : "where to?");
+	(void) q;
+	return resp_simple(resp_client(r->client), place == 2 ? "passed on" : "where to?");
 }
 
 /* ---- */

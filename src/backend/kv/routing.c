@@ -1,0 +1,150 @@
+/*
+ * routing.c - describes a request of the binary protocol to backend/route.h.
+ *
+ * A stamped write is not forwarded to another shard: its session belongs to this one, so the other one could not
+ * recognise a copy. It is refused with WRONG_SHARD.
+ */
+#include "backend/shards.h"
+#include "kv_client.h"
+#include "shard/home.h"
+
+#define OP_FLAG_TTL 1
+
+bool
+routing_key(const Request *r, Slice *key)
+{
+	Reader reader = reader_of(r->payload, r->header.length);
+	const uint8_t *op;
+	uint32_t len;
+
+	switch (r->header.type) {
+	case PROTO_GET:
+		(void) reader_take(&reader, PROTO_READ_PREFIX);
+		*key = slice_of(reader.p, reader_left(&reader));
+		return reader_ok(&reader) && key->len > 0;
+	case PROTO_MGET:
+		(void) reader_take(&reader, PROTO_READ_PREFIX + 8);
+		*key = read_bytes(&reader, read_u32(&reader));
+		return reader_ok(&reader) && key->len > 0;
+	case PROTO_PUT:
+	case PROTO_DELETE:
+	case PROTO_INCR:
+	case PROTO_BATCH:
+		(void) reader_take(&reader, PROTO_WRITE_PREFIX + (r->header.type == PROTO_BATCH ? 8 : 0));
+		op = reader_take(&reader, PROTO_OP_HEADER);
+		if (op == NULL || (r->payload[1] & PROTO_WRITE_STAMPED) != 0 || op[0] == PROTO_OP_DELETE_RANGE)
+			return false;
+		len = get_u32(op + 4);
+		(void) reader_take(&reader, (op[2] & OP_FLAG_TTL) != 0 ? 8 : 0);
+		*key = read_bytes(&reader, len);
+		return reader_ok(&reader) && key->len > 0;
+	default:
+		return false;
+	}
+}
+
+static bool
+changes_map(const Request *r)
+{
+	return r->header.type == PROTO_SHARD_MAP && r->header.length > 0 && r->payload[0] != PROTO_MAP_STATUS &&
+		   r->payload[0] <= PROTO_MAP_LAST_CHANGE;
+}
+
+static bool
+is_write(const Request *r)
+{
+	switch (r->header.type) {
+	case PROTO_PUT:
+	case PROTO_DELETE:
+	case PROTO_DELETE_RANGE:
+	case PROTO_BATCH:
+	case PROTO_INCR:
+	case PROTO_SESSION:
+	case PROTO_USER: /* also when it only reads: an administrator wants to see what he has just changed */
+		return true;
+	case PROTO_CLUSTER:
+		return r->header.length > 0 && r->payload[0] != PROTO_CLUSTER_STATUS;
+	case PROTO_SHARD_MAP:
+		return changes_map(r);
+	default:
+		return false;
+	}
+}
+
+static bool
+is_linearizable_read(const Request *r)
+{
+	switch (r->header.type) {
+	case PROTO_GET:
+	case PROTO_MGET:
+	case PROTO_SCAN:
+	case PROTO_COUNT:
+	case PROTO_ESTIMATE:
+		return r->header.length > 0 && r->payload[0] == READ_LINEARIZABLE;
+	default:
+		return false;
+	}
+}
+
+/* Is it done at most once however often it comes, or does it do no harm? */
+static bool
+is_repeatable(const Request *r)
+{
+	if (!is_write(r) || r->header.type == PROTO_SESSION)
+		return true;
+	return r->header.type != PROTO_CLUSTER && r->header.type != PROTO_SHARD_MAP &&
+		   r->header.type != PROTO_USER && r->header.length > 1 && (r->payload[1] & PROTO_WRITE_STAMPED) != 0;
+}
+
+/* The shard that a request without keys is for; 0: this one. */
+static uint16_t
+named_shard(const Request *r)
+{
+	if (changes_map(r))
+		return shards_self() != 0 && shards_serves() == ST_OK ? home_id(shards_map()) : 0;
+	/* The key of a data directory is valid only here, so its owner cannot ask the other shards. */
+	if (r->header.type == PROTO_USER && r->header.length >= PROTO_USER_SHARD_AT + 2 &&
+		identity()->login == LOGIN_HOUSE)
+		return get_u16(r->payload + PROTO_USER_SHARD_AT);
+	return 0;
+}
+
+bool
+routing_stays(const KvClient *k, const Request *r, RoutePlace *place)
+{
+	RouteRequest q;
+
+	if (r->header.flags != 0 || r->header.status != 0)
+		return true; /* it is refused here */
+	q = (RouteRequest){ .write = is_write(r) };
+	if (!routing_key(r, &q.key)) {
+		q.key = slice_of(NULL, 0);
+		q.shard = named_shard(r);
+	}
+	q.needs_leader = q.write || is_linearizable_read(r);
+	/* The key of a data directory is good for its own node, which therefore does not send its owner elsewhere. */
+	q.tells = identity()->login != LOGIN_HOUSE;
+	*place = route_place(&k->router, &q);
+	return *place == ROUTE_HERE && (q.key.data == NULL || !route_may_follow(&k->router, q.key, q.write));
+}
+
+RouteRequest
+routing_request(const Request *r)
+{
+	uint8_t type = r->header.type;
+	RouteRequest q = { .write = is_write(r),
+					   .once = !is_repeatable(r),
+					   .many_keys = type == PROTO_MGET || type == PROTO_BATCH,
+					   .timeout_ms = PROTO_DEADLINE_MS,
+					   .bytes = slice_of(r->payload - PROTO_HEADER_SIZE,
+										 PROTO_HEADER_SIZE + (size_t) r->header.length) };
+	bool has_version = q.write && r->header.length > 0 && r->payload[0] == ACK_QUORUM &&
+					   type != PROTO_SESSION && type != PROTO_CLUSTER && type != PROTO_SHARD_MAP;
+
+	if (!routing_key(r, &q.key))
+		q.key = slice_of(NULL, 0);
+	if (r->header.length >= 8) /* prefixes, CLUSTER and SHARD_MAP have their deadline at the same place */
+		q.timeout_ms = deadline_of(get_u32(r->payload + 4));
+	q.tag = ROUTING_TAG(type, has_version, r->header.id);
+	return q;
+}

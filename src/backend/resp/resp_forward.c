@@ -1,0 +1,144 @@
+/*
+ * resp_forward.c - describes Redis requests to backend/route.h, and words what became of them. A backend.
+ *
+ * A write that has left and got no answer is not sent again. Its client is told that the outcome is unknown, by an
+ * error after which clients repeat nothing.
+ */
+#include "resp_forward.h"
+
+#include "resp_answer.h"
+#include "resp_commands.h"
+#include "resp_link.h"
+#include "resp_multi.h"
+
+/* A client waits so long for a leader. Libraries for Redis give up sooner than ours. */
+#define PATIENCE_MS 10000
+
+static bool
+is_write(const RespCommand *c)
+{
+	return (c->flags & (RESP_WRITE | RESP_ATOMIC)) != 0;
+}
+
+/* Where keys are ordered, KEYS and SCAN go to the shard that has the first key that may match. */
+static RoutePlace
+place_of_pattern(const RespClient *k, const RespRequest *r, RouteRequest *q)
+{
+	Buf prefix = { 0 };
+	RoutePlace place;
+
+	if (resp_pattern_prefix(r, &prefix) == ST_OK && prefix.len > 0)
+		q->key = slice_buf(&prefix);
+	place = route_place(&k->router, q);
+	buf_free(&prefix);
+	return place;
+}
+
+RoutePlace
+resp_place(const RespClient *k, const RespRequest *r)
+{
+	const RespCommand *c = r->command;
+	RouteRequest q = { .write = is_write(c),
+					   .needs_leader = resp_touches_keys(c) || (c->flags & RESP_LEADER) != 0 };
+	RespKeys keys;
+
+	if (resp_queueing(k))
+		return ROUTE_HERE;
+	if ((c->flags & RESP_PATTERN) != 0 && shard_number() != 0 && !shard_is_hashed())
+		return place_of_pattern(k, r, &q);
+	keys = resp_keys(r);
+	if (keys.span > 0 && resp_touches_keys(c))
+		q.key = *keys.first;
+	return route_place(&k->router, &q);
+}
+
+/* RouteRequest.put() */
+static Status
+put_parsed(const void *parsed, Buf *out)
+{
+	const RespRequest *r = parsed;
+
+	return resp_put_request(out, r->arg, r->n);
+}
+
+Status
+resp_forward(RespClient *k, const RespRequest *r, RoutePlace place)
+{
+	/* The leader forwards no such request to another shard. */
+	bool takes_moved = place == ROUTE_LEADER && (k->router.knows_shards || r->command->keys.first == 0);
+	const RouteRequest q = { .write = is_write(r->command),
+							 .once = is_write(r->command),
+							 .tag = 1 | (takes_moved ? RESP_TAG_TAKES_MOVED : 0),
+							 .timeout_ms = PATIENCE_MS,
+							 .parsed = r,
+							 .put = put_parsed };
+
+	if (place == ROUTE_HERE || k->client.run.ops > 0)
+		KV_TRY(resp_commit(k));
+	op_end_read(&k->client);
+	return place == ROUTE_HERE ? route_run(&k->router, &q) : route_add(&k->router, place, &q);
+}
+
+Status
+resp_ask_leader(RespClient *k, Slice requests, int n, Slice *answer, bool *elected)
+{
+	const RouteRequest q = { .write = true,
+							 .once = true,
+							 .tag = (uint64_t) n | RESP_TAG_TAKES_MOVED,
+							 .timeout_ms = PATIENCE_MS,
+							 .bytes = requests };
+	RouteAnswer a;
+	size_t from, len;
+	Status st = route_ask(&k->router, ROUTE_LEADER, &q, &a);
+
+	*elected = a.elected;
+	*answer = a.bytes;
+	if (st != ST_OK || a.elected)
+		return st == ST_TIMEOUT ? ST_NOT_LEADER : st;
+	if (n > 1) /* one of them may have selected another database */
+		((RespLink *) (void *) a.link)->database = -1;
+	if (resp_last_answer(a.bytes, (uint64_t) n, &from, &len))
+		*answer = slice_of(a.bytes.data + from, len);
+	return ST_OK;
+}
+
+/* ---- RouteKind */
+
+static Status
+put_answer(RouteLink *l, const RouteRequest *q, const RelayItem *i)
+{
+	(void) q;
+	return buf_append_slice(&l->router->client->out, relay_answer(&l->relay, i));
+}
+
+static Status
+run_here(Router *router, const RouteRequest *q, const RouteLink *doubt)
+{
+	RespClient *k = resp_client(router->client);
+
+	(void) doubt; /* no write is sent twice */
+	return q->parsed != NULL ? resp_run_here(k, q->parsed) : resp_run_bytes_here(k, q->bytes);
+}
+
+static Status
+refuse(Router *router, const RouteRequest *q, RoutePlace place, Status why, const RouteLink *doubt)
+{
+	RespClient *k = resp_client(router->client);
+
+	(void) q;
+	(void) doubt;
+	if (why != ST_TIMEOUT)
+		return resp_refuse(k, why);
+	return place == ROUTE_LEADER ? resp_refuse(k, ST_NOT_LEADER)
+								 : resp_error(k, "CLUSTERDOWN %s", status_detail());
+}
+
+const RouteKind resp_route_kind = {
+	.relay = &resp_relay_kind,
+	.link_size = sizeof(RespLink),
+	.sends_on = true,
+	.rereads_ms = PATIENCE_MS,
+	.answer = put_answer,
+	.run = run_here,
+	.refuse = refuse,
+};

@@ -1,0 +1,21 @@
+/*
+ * resp_forward.h - Redis requests that run at the leader or on another shard (backend/route.h).
+ */
+#ifndef BACKEND_RESP_FORWARD_H
+#define BACKEND_RESP_FORWARD_H
+
+#include "resp_client.h"
+
+extern const RouteKind resp_route_kind;
+
+/* Where does the request run? One that MULTI queues, or that leaves something with the connection, stays here. */
+RoutePlace resp_place(const RespClient *k, const RespRequest *r);
+/* Have it gather with others for the same place. ROUTE_HERE: run it by itself, and have it follow if its keys leave. */
+KV_CHECK Status resp_forward(RespClient *k, const RespRequest *r, RoutePlace place);
+/*
+ * Send the leader n requests that take effect together. *answer: that to the last one; it lives until the next request
+ * is forwarded. *elected: this node leads meanwhile, and nothing was done. Not OK: what became of them.
+ */
+KV_CHECK Status resp_ask_leader(RespClient *k, Slice requests, int n, Slice *answer, bool *elected);
+
+#endif

@@ -1,0 +1,192 @@
+/*
+ * resp_link.c - forwarded Redis requests on the wire: the greeting, and where an answer ends.
+ */
+#include "resp_link.h"
+
+#include <stdio.h>
+
+#include "resp_length.h"
+
+static RespLink *
+link_of(Relay *r)
+{
+	return (RespLink *) (void *) r;
+}
+
+/* ---- the connection ------------------------------------------------------- */
+
+static Status
+put_words(Buf *out, const char *first, const char *second, int number)
+{
+	char text[16];
+	Slice arg[3] = { slice_str(first), slice_str(second) };
+	int n = second[0] != '\0' ? 2 : 1;
+
+	if (number >= 0) {
+		snprintf(text, sizeof text, "%d", number);
+		arg[n++] = slice_str(text);
+	}
+	return resp_put_request(out, arg, n);
+}
+
+/* What the other node has to know before the next requests; *n: requests that say so. */
+static Status
+put_greeting(const RespLink *l, bool fresh, Buf *out, int *n)
+{
+	const RespClient *k = resp_client(l->link.router->client);
+
+	*n = 0;
+	if (fresh) {
+		++*n;
+		KV_TRY(put_words(out, "KVD", "PASSED", -1));
+	}
+	if (fresh && l->link.place != ROUTE_LEADER) {
+		++*n;
+		KV_TRY(put_words(out, "KVD", "SHARD", l->link.place));
+	}
+	if (fresh || l->version != k->version) {
+		++*n;
+		KV_TRY(put_words(out, "HELLO", "", k->version));
+	}
+	if (fresh || l->database != k->database) {
+		++*n;
+		KV_TRY(put_words(out, "SELECT", "", k->database));
+	}
+	return ST_OK;
+}
+
+/* RelayKind.ask(): KVD AUTH has the same payload and answer as AUTH of the binary protocol. */
+static bool
+ask(Relay *r, Slice payload, Slice *answer, uint64_t deadline_ns)
+{
+	const Slice words[] = { slice_str("KVD"), slice_str("AUTH"), payload };
+	const uint8_t *body = NULL;
+	Buf out = { 0 };
+	size_t len = 0;
+	bool ok = resp_put_request(&out, words, 3) == ST_OK && relay_say(r, slice_buf(&out), deadline_ns);
+
+	buf_free(&out);
+	while (ok && len == 0)
+		ok = relay_hear(r, deadline_ns) && resp_answer_length(relay_heard(r), &len);
+	if (!ok)
+		return false;
+	if (relay_heard(r).data[0] == '$')
+		body = memchr(relay_heard(r).data, '\n', len);
+	*answer = slice_of(NULL, 0);
+	if (body != NULL && len >= (size_t) (body + 3 - relay_heard(r).data))
+		*answer = slice_of(body + 1, len - (size_t) (body + 3 - relay_heard(r).data));
+	r->in_at += len;
+	return true;
+}
+
+/* Does the answer that has come refuse the connection for lack of room? Tells the relay. */
+static bool
+is_full(Relay *r)
+{
+	bool full = slice_has_prefix(relay_heard(r), slice_str("-ERR max number of clients"));
+
+	if (full)
+		relay_note_full(r);
+	return full;
+}
+
+/* Before the greeting, which a stranger gets no answer to. */
+static bool
+speak(Relay *r, bool fresh, uint64_t deadline_ns)
+{
+	Buf out = { 0 };
+	size_t len = 0;
+	bool ok = true, asked = false;
+
+	if (fresh && secret_known()) {
+		ok = put_words(&out, "KVD", "PASSED", -1) == ST_OK && relay_say(r, slice_buf(&out), deadline_ns);
+		buf_free(&out);
+		while (ok && len == 0)
+			ok = relay_hear(r, deadline_ns) && resp_answer_length(relay_heard(r), &len);
+		ok = ok && !is_full(r);
+		asked = ok && slice_has_prefix(relay_heard(r), slice_str("+" RESP_PROVE));
+		r->in_at += ok ? len : 0;
+	}
+	return ok && relay_speak(r, &resp_relay_kind, fresh, asked, deadline_ns);
+}
+
+/* RelayKind.prepare() */
+static bool
+greet(Relay *r, bool fresh, uint64_t deadline_ns)
+{
+	RespLink *l = link_of(r);
+	const RespClient *k = resp_client(l->link.router->client);
+	Buf out = { 0 };
+	int n;
+	bool ok = speak(r, fresh, deadline_ns) && put_greeting(l, fresh, &out, &n) == ST_OK &&
+			  (n == 0 || relay_say(r, slice_buf(&out), deadline_ns));
+
+	buf_free(&out);
+	while (ok && n > 0) {
+		Slice heard = relay_heard(r);
+		size_t len = 0;
+
+		ok = heard.len == 0 || (!is_full(r) && resp_answer_length(heard, &len) && heard.data[0] != '-');
+		if (ok && len == 0)
+			ok = relay_hear(r, deadline_ns);
+		r->in_at += ok ? len : 0;
+		n -= len > 0;
+	}
+	l->version = k->version;
+	l->database = k->database;
+	return ok;
+}
+
+bool
+resp_last_answer(Slice in, uint64_t answers, size_t *at, size_t *len)
+{
+	*at = 0;
+	for (*len = 0; answers > 0; answers--) {
+		*at += *len;
+		if (!resp_answer_length(slice_of(in.data + *at, in.len - *at), len))
+			return false;
+		if (*len == 0)
+			return true;
+	}
+	return true;
+}
+
+/* RelayKind.answer() */
+static bool
+answer_to(const RelayItem *i, Slice in, size_t *len, bool *refused)
+{
+	size_t at;
+
+	if (!resp_last_answer(in, i->tag & ~RESP_TAG_TAKES_MOVED, &at, len))
+		return false;
+	if (*len == 0)
+		return true;
+	/* MOVED: its keys are on their way, and that node has not heard where they are. */
+	*refused = slice_has_prefix(slice_of(in.data + at, *len), slice_str("-MASTERDOWN ")) ||
+			   ((i->tag & RESP_TAG_TAKES_MOVED) == 0 &&
+				slice_has_prefix(slice_of(in.data + at, *len), slice_str("-MOVED "))) ||
+			   slice_has_prefix(slice_of(in.data + at, *len), slice_str("-READONLY "));
+	*len += at;
+	return true;
+}
+
+const RelayKind resp_relay_kind = { .prepare = greet, .ask = ask, .answer = answer_to };
+
+/* ---- requests ------------------------------------------------------------- */
+
+Status
+resp_put_argument(Buf *out, Slice arg)
+{
+	KV_TRY(buf_printf(out, "$%zu\r\n", arg.len));
+	KV_TRY(buf_append_slice(out, arg));
+	return buf_append(out, "\r\n", 2);
+}
+
+Status
+resp_put_request(Buf *out, const Slice *arg, int n)
+{
+	KV_TRY(buf_printf(out, "*%d\r\n", n));
+	for (int i = 0; i < n; i++)
+		KV_TRY(resp_put_argument(out, arg[i]));
+	return ST_OK;
+}

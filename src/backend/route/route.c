@@ -1,0 +1,83 @@
+/*
+ * route.c - decides where a request runs. A backend.
+ *
+ * A request of another node is never forwarded to the leader, so two nodes that take each other for the leader cannot
+ * send it to and fro. It goes on to another shard only if this one has given the key away, which is never a way back.
+ */
+#include "backend/ops.h"
+#include "backend/shards.h"
+#include "common/config.h"
+#include "route_internal.h"
+
+/* Of the setting follower_requests. */
+enum { REQUESTS_REDIRECT, REQUESTS_FORWARD, REQUESTS_AUTO };
+
+static bool
+setting_allows(bool tells)
+{
+	return config.follower_requests == REQUESTS_FORWARD ||
+		   (config.follower_requests == REQUESTS_AUTO && !tells);
+}
+
+bool
+route_forwards(const Router *r, bool tells)
+{
+	return !r->from_node && setting_allows(tells);
+}
+
+bool
+route_crosses_shards(const Router *r)
+{
+	return !r->knows_shards && (!r->from_node || r->kind->sends_on) && setting_allows(false);
+}
+
+RoutePlace
+route_place_of_key(const Router *r, Slice key)
+{
+	uint16_t shard;
+
+	if (shards_self() == 0 || !route_crosses_shards(r))
+		return ROUTE_HERE;
+	if (r->from_node)
+		return shards_gave(key, &shard) ? shard : ROUTE_HERE;
+	shard = shards_owner(key)->id;
+	return shard != shards_self() ? shard : ROUTE_HERE;
+}
+
+static RoutePlace
+shard_of(const Router *r, const RouteRequest *q)
+{
+	if (q->shard != 0)
+		return !r->from_node && q->shard != shards_self() && op_shard_addresses(q->shard).len > 0
+				   ? q->shard
+				   : ROUTE_HERE;
+	if (q->key.data == NULL)
+		return ROUTE_HERE;
+	if (q->write && route_crosses_shards(r))
+		op_await_switch(q->key);
+	return route_place_of_key(r, q->key);
+}
+
+RoutePlace
+route_place(const Router *r, const RouteRequest *q)
+{
+	RoutePlace place = shard_number() != 0 ? shard_of(r, q) : ROUTE_HERE;
+
+	if (place == ROUTE_HERE && q->needs_leader && route_to_leader(r, q->tells))
+		return ROUTE_LEADER;
+	return place;
+}
+
+bool
+route_may_follow(const Router *r, Slice key, bool write)
+{
+	KeyMove move;
+
+	if (!shards_move() || !route_crosses_shards(r))
+		return false;
+	/* A write waits for others in its run, and the next move may begin meanwhile. */
+	if (write && r->kind->rereads_ms == 0)
+		return true;
+	move = shards_move_of(key);
+	return move == KEY_LEAVES || (move == KEY_COMES && !r->from_node);
+}

@@ -1,0 +1,123 @@
+/*
+ * route_link.c - a client's connections to other nodes. A backend.
+ *
+ * A link stays open for the client's next requests. There is one for each place that was needed, and a second one if a
+ * request had to follow there while the first one was in use.
+ */
+#include <stdlib.h>
+
+#include "backend/ops.h"
+#include "route_internal.h"
+
+static RouteLink *
+new_link(Router *r, RoutePlace place)
+{
+	RouteLink *l = calloc(1, r->kind->link_size);
+
+	if (l == NULL)
+		return NULL;
+	l->router = r;
+	l->place = place;
+	l->next = r->links;
+	r->links = l;
+	return l;
+}
+
+Status
+link_for(Router *r, RoutePlace place, Slice nodes, RouteLink **out)
+{
+	RouteLink *l = r->links;
+
+	if (place != ROUTE_LEADER && nodes.len == 0)
+		nodes = op_shard_addresses((uint16_t) place);
+	if (place != ROUTE_LEADER && nodes.len == 0)
+		return status_fail(ST_BUSY, "the address of shard %d is not known here yet", place);
+	while (l != NULL && (l->place != place || l->relay.items.len > 0))
+		l = l->next;
+	*out = l != NULL ? l : new_link(r, place);
+	if (*out == NULL)
+		return status_fail(ST_OUT_OF_MEMORY, "no memory to forward a request");
+	return buf_set(&(*out)->relay.nodes, nodes);
+}
+
+Status
+link_add(RouteLink *l, const RouteRequest *q)
+{
+	Buf *requests = &l->relay.requests;
+	size_t at = requests->len;
+
+	KV_TRY(q->parsed != NULL ? q->put(q->parsed, requests) : buf_append_slice(requests, q->bytes));
+	return relay_add(
+		&l->relay, at,
+		(RelayItem){ .tag = q->tag, .write = q->write, .once = q->once, .timeout_ms = q->timeout_ms });
+}
+
+bool
+link_left_it_here(const RouteLink *l, const RelayItem *i)
+{
+	return i->state == RELAY_TODO && l->place == ROUTE_LEADER && wal_generation_open(wal_generation());
+}
+
+Status
+link_failure(const RouteLink *l, const RelayItem *i)
+{
+	const Relay *relay = &l->relay;
+
+	if (i->state == RELAY_LOST)
+		return status_fail(ST_OUTCOME_UNKNOWN,
+						   "the request was sent to %s and no answer came: it may have been done or not",
+						   relay->silent);
+	if (relay->unsupported)
+		return status_fail(ST_UNKNOWN_COMMAND,
+						   "its node runs an older release, or is closed to this protocol");
+	KV_TRY(relay_had_room(relay));
+	if (l->place == ROUTE_LEADER)
+		return status_fail(ST_TIMEOUT, "no leader could be reached in time");
+	return status_fail(ST_TIMEOUT, "no node of the shard that has this key could be reached in time: %.*s",
+					   (int) relay->nodes.len, (const char *) relay->nodes.data);
+}
+
+Status
+route_ask(Router *r, RoutePlace place, const RouteRequest *q, RouteAnswer *out)
+{
+	const RelayItem *i;
+	RouteLink *l = NULL;
+	Status st = ST_OK;
+
+	*out = (RouteAnswer){ 0 };
+	KV_TRY(link_for(r, place, slice_of(NULL, 0), &l));
+	KV_ASSERT(l != NULL);
+	out->link = l;
+	st = link_add(l, q);
+	if (st == ST_OK) {
+		i = relay_next(&l->relay, r->kind->relay);
+		out->elected = link_left_it_here(l, i);
+		if (relay_has_answer(i))
+			out->bytes = relay_answer(&l->relay, i);
+		else if (!out->elected)
+			st = link_failure(l, i);
+	}
+	relay_clear(&l->relay); /* its memory stays */
+	return st;
+}
+
+void
+route_shrink_links(Router *r, size_t keep)
+{
+	for (RouteLink *l = r->links; l != NULL; l = l->next)
+		relay_shrink(&l->relay, keep);
+}
+
+void
+route_end(Router *r)
+{
+	for (RouteLink *l = r->links, *next; l != NULL; l = next) {
+		next = l->next;
+		relay_end(&l->relay);
+		free(l);
+	}
+	r->links = NULL;
+	buf_free(&r->queue);
+	buf_free(&r->keys);
+	buf_free(&r->to_nodes);
+}

@@ -1,0 +1,163 @@
+/*
+ * route_queue.c - consecutive requests for other nodes gather, leave together, and are answered in order. A backend.
+ *
+ * As a rule, all requests of the queue are for one place. More care is needed where the other shard does not send
+ * requests on (RouteKind.sends_on). It may refuse one request, because its range has just moved, and do the next one.
+ * The refused request then follows its range, and must not arrive after a later one about its key. So there:
+ *  - Reads of one key gather for any number of shards, and reads may be answered here between them.
+ *  - A write gathers only with requests for the same shard and about other keys.
+ *  - A request about several keys goes by itself.
+ */
+#include "backend/ops.h"
+#include "common/hash.h"
+#include "route_internal.h"
+
+#define KEY_BITS 4096 /* of Router.keys */
+
+/* An element of Router.queue. */
+typedef struct Queued {
+	RouteLink *link;
+	size_t at; /* its answer belongs here in `out`, after the answers that this node has given before it */
+} Queued;
+
+static const Queued *
+queue_of(const Buf *queue, size_t *n)
+{
+	*n = queue->len / sizeof(Queued);
+	return (const Queued *) (const void *) queue->data;
+}
+
+/* ---- gathering */
+
+static size_t
+bit_of(Slice key)
+{
+	return (size_t) (hash64(key.data, key.len, 0) % KEY_BITS);
+}
+
+static bool
+is_by_key(const Router *r, RoutePlace place)
+{
+	return place != ROUTE_LEADER && !r->kind->sends_on;
+}
+
+static bool
+goes_alone(const Router *r, RoutePlace place, const RouteRequest *q)
+{
+	return is_by_key(r, place) && (q->many_keys || q->key.data == NULL);
+}
+
+/* May the request leave together with the queue, which is not empty? */
+static bool
+joins(const Router *r, RoutePlace place, const RouteRequest *q)
+{
+	size_t n, bit;
+	const Queued *first = queue_of(&r->queue, &n);
+
+	if (!r->by_key || !is_by_key(r, place))
+		return first->link->place == place;
+	if (goes_alone(r, place, q))
+		return false;
+	if (!q->write && !r->writes)
+		return true;
+	bit = bit_of(q->key);
+	/* One read may go before the first write. No answer of this node may be in between. */
+	return first->link->place == place && (r->writes || n == 1) && first->at == r->client->out.len &&
+		   (r->keys.data[bit / 8] >> bit % 8 & 1) == 0;
+}
+
+static Status
+note_key(Router *r, const RouteRequest *q)
+{
+	size_t bit = bit_of(q->key);
+
+	if (r->keys.len == 0) {
+		KV_TRY(buf_reserve(&r->keys, KEY_BITS / 8));
+		r->keys.len = KEY_BITS / 8;
+		memset(r->keys.data, 0, r->keys.len);
+	}
+	r->keys.data[bit / 8] |= (uint8_t) (1U << bit % 8);
+	return ST_OK;
+}
+
+/* The link on which requests for this place have gathered, or else one that is free. */
+static Status
+gathering_link(Router *r, RoutePlace place, RouteLink **out)
+{
+	for (*out = r->links; *out != NULL; *out = (*out)->next)
+		if ((*out)->place == place && (*out)->relay.items.len > 0)
+			return ST_OK;
+	return link_for(r, place, slice_of(NULL, 0), out);
+}
+
+Status
+route_add(Router *r, RoutePlace place, const RouteRequest *q)
+{
+	bool alone = goes_alone(r, place, q);
+	RouteLink *l = NULL;
+	Status st;
+
+	if (route_gathers(r) && !joins(r, place, q))
+		KV_TRY(route_finish_queue(r));
+	st = gathering_link(r, place, &l);
+	if (st == ST_BUSY && !route_gathers(r)) /* the shard has left the map while the queue was answered */
+		return r->kind->refuse(r, q, place, st, NULL);
+	KV_TRY(st);
+	r->by_key = is_by_key(r, place);
+	r->writes |= q->write;
+	if (r->by_key && !alone)
+		KV_TRY(note_key(r, q));
+	KV_TRY(link_add(l, q));
+	KV_TRY(buf_append(&r->queue, &(Queued){ l, r->client->out.len }, sizeof(Queued)));
+	return alone || relay_full(&l->relay) ? route_finish_queue(r) : ST_OK;
+}
+
+/* ---- answering */
+
+/* own: the answers that this node has given since the first request of the queue. */
+static Status
+answer_all(Router *r, const Queued *queue, size_t n, Slice own)
+{
+	Client *c = r->client;
+	size_t done = 0;
+
+	for (size_t i = 0; i < n; i++) {
+		size_t before = queue[i].at - queue[0].at;
+
+		if (before > done)
+			KV_TRY(buf_append(&c->out, own.data + done, before - done));
+		done = before;
+		KV_TRY(retry_answer(queue[i].link, relay_next(&queue[i].link->relay, r->kind->relay)));
+		if (c->out.len >= OUT_FLUSH_BYTES && !r->holds_answers)
+			KV_TRY(client_send(c));
+	}
+	return done < own.len ? buf_append(&c->out, own.data + done, own.len - done) : ST_OK;
+}
+
+Status
+route_finish_queue(Router *r)
+{
+	Buf *out = &r->client->out, own = { 0 };
+	size_t n;
+	const Queued *queue = queue_of(&r->queue, &n);
+	Status st = ST_OK;
+
+	op_end_read(r->client);
+	buf_clear(&r->queue); /* a request that runs here after all finds nothing gathered */
+	buf_clear(&r->keys);
+	r->by_key = r->writes = false;
+	for (RouteLink *l = r->links; l != NULL; l = l->next)
+		if (l->relay.items.len > 0)
+			relay_begin(&l->relay, r->kind->relay);
+	if (out->len > queue[0].at) {
+		st = buf_set(&own, slice_of(out->data + queue[0].at, out->len - queue[0].at));
+		out->len = queue[0].at;
+	}
+	if (st == ST_OK)
+		st = answer_all(r, queue, n, slice_buf(&own));
+	KV_ASSERT(!route_gathers(r));
+	buf_free(&own);
+	for (RouteLink *l = r->links; l != NULL; l = l->next)
+		relay_clear(&l->relay);
+	return st;
+}

@@ -1,0 +1,206 @@
+/*
+ * route_retry.c - requests that were refused because leadership or a range has moved are tried again. A backend.
+ *
+ * Such a request has done nothing. There are two ways, with the same pauses:
+ *  - A request that was forwarded, or that runs by itself, follows from place to place: follow().
+ *  - Requests of a pipeline that ran here together are read again from the input, and so are routed anew:
+ *    route_rewind(). Only a protocol whose clients do not repeat requests themselves asks for this.
+ *
+ * What may be sent twice to the same place is the business of relay.c.
+ */
+#include "backend/ops.h"
+#include "backend/shards.h"
+#include "ipc/childsig.h"
+#include "ipc/procslot.h"
+#include "port/clock.h"
+#include "route_internal.h"
+
+/* The first tries do not wait: one goes to the leader, and one to the shard that it names. */
+#define PROMPT_TRIES 2
+#define FIRST_PAUSE_US 1000 /* each further pause is twice as long ... */
+#define DOUBLINGS 4         /* ... up to 16 ms */
+
+/* ---- pauses */
+
+static bool
+has_time(RouteTries *t, int timeout_ms)
+{
+	uint64_t now = clock_mono_ns();
+
+	if (t->since_ns == 0)
+		t->since_ns = now;
+	return !child_stop && now - t->since_ns <= UINT64_C(1000000) * (uint64_t) timeout_ms;
+}
+
+/* The read that is open ends, since the map is read again. */
+static void
+before_next_try(Router *r, RouteTries *t)
+{
+	int pauses = t->n++ - PROMPT_TRIES;
+
+	op_end_read(r->client);
+	if (pauses >= 0)
+		procslot_sleep(procslot_prepare_sleep(),
+					   (uint64_t) FIRST_PAUSE_US << (pauses < DOUBLINGS ? pauses : DOUBLINGS));
+	shards_look();
+}
+
+/* ---- refusals */
+
+bool
+route_redirect(Router *r, RoutePlace shard, Slice nodes)
+{
+	if (!r->following || (shard != ROUTE_LEADER && !route_crosses_shards(r)))
+		return false;
+	if (shard == ROUTE_LEADER || shard == shards_self()) {
+		shard = ROUTE_LEADER;
+		nodes = slice_of(NULL, 0);
+	} else if (nodes.len == 0 && op_shard_addresses((uint16_t) shard).len == 0) {
+		return false;
+	}
+	r->to = shard;
+	r->pending = buf_set(&r->to_nodes, nodes) == ST_OK;
+	return r->pending;
+}
+
+bool
+route_takes(Router *r, Status st)
+{
+	bool to_leader = st == ST_NOT_LEADER;
+
+	if (to_leader ? !route_forwards(r, false) : st != ST_WRONG_SHARD)
+		return false;
+	if (r->following)
+		return (to_leader || op_wrong_shard()->shard != 0) &&
+			   route_redirect(r, to_leader ? ROUTE_LEADER : op_wrong_shard()->shard, slice_of(NULL, 0));
+	if (r->kind->rereads_ms == 0 || r->final || r->client->txn != NULL || !route_forwards(r, false) ||
+		(!to_leader && r->knows_shards))
+		return false;
+	r->rewinds = r->rewinds || has_time(&r->tries, r->kind->rereads_ms);
+	return r->rewinds;
+}
+
+/* ---- one request follows */
+
+static Status
+refuse(Router *r, const RouteRequest *q, RoutePlace place, Status why, const RouteLink *doubt)
+{
+	r->following = false;
+	r->final = true;
+	return r->kind->refuse(r, q, place, why, doubt);
+}
+
+static Status
+take_item(RouteLink *l, const RouteRequest *q, const RelayItem *i)
+{
+	Router *r = l->router;
+	const RouteLink *doubt = i->doubt ? l : NULL;
+
+	if (relay_has_answer(i))
+		return r->kind->answer(l, q, i);
+	if (link_left_it_here(l, i))
+		return r->kind->run(r, q, doubt);
+	return refuse(r, q, l->place, link_failure(l, i), doubt);
+}
+
+/* One try at Router.to. */
+static Status
+try_there(Router *r, const RouteRequest *q)
+{
+	RouteLink *l = NULL;
+	Status st;
+
+	if (r->to == ROUTE_LEADER && !route_to_leader(r, false))
+		return r->kind->run(r, q, NULL);
+	st = link_for(r, r->to, slice_buf(&r->to_nodes), &l);
+	if (st != ST_OK || l == NULL)
+		return refuse(r, q, r->to, st, NULL);
+	st = link_add(l, q);
+	if (st == ST_OK)
+		st = take_item(l, q, relay_next(&l->relay, r->kind->relay));
+	relay_clear(&l->relay);
+	return st;
+}
+
+static Status
+time_is_over(const Router *r)
+{
+	return status_fail(ST_TIMEOUT, r->to == ROUTE_LEADER
+									   ? "no leader took the request in time, and nothing was done"
+									   : "the key is moving to another shard, which takes too long");
+}
+
+/* After the first try, which has ended with st and whose answer begins at `mark` in `out`. */
+static Status
+follow(Router *r, const RouteRequest *q, size_t mark, Status st)
+{
+	RouteTries tries = { 0 };
+
+	while (st == ST_OK && r->pending) {
+		r->pending = false;
+		r->client->out.len = mark;
+		if (has_time(&tries, q->timeout_ms)) {
+			before_next_try(r, &tries);
+			st = try_there(r, q);
+		} else {
+			st = refuse(r, q, r->to, time_is_over(r), NULL);
+		}
+	}
+	r->following = r->pending = false;
+	return st;
+}
+
+Status
+retry_answer(RouteLink *l, const RelayItem *i)
+{
+	Router *r = l->router;
+	size_t mark = r->client->out.len;
+	const RouteRequest q = { .bytes = slice_of(l->relay.requests.data + i->at, i->len),
+							 .tag = i->tag,
+							 .write = i->write,
+							 .once = i->once,
+							 .timeout_ms = i->timeout_ms };
+
+	r->following = true;
+	return follow(r, &q, mark, take_item(l, &q, i));
+}
+
+Status
+route_run(Router *r, const RouteRequest *q)
+{
+	size_t mark = r->client->out.len;
+
+	KV_ASSERT(!route_gathers(r) && !r->following);
+	r->following = true;
+	return follow(r, q, mark, r->kind->run(r, q, NULL));
+}
+
+/* ---- a pipeline is read again */
+
+void
+route_rewind(Router *r)
+{
+	before_next_try(r, &r->tries);
+	r->rewinds = false;
+	r->client->in_at = r->safe_in;
+	r->client->out.len = r->safe_out;
+}
+
+/* ---- steps of a command */
+
+Status
+route_at_leader(Router *r, RouteHere here, RouteThere there, void *arg)
+{
+	r->final = true;
+	for (;;) {
+		bool forwards = route_to_leader(r, false), elected = false;
+		Status st = forwards ? there(arg, &elected) : here(arg);
+
+		if (elected)
+			continue;
+		if (forwards || st != ST_NOT_LEADER || !route_forwards(r, false) ||
+			!has_time(&r->tries, r->kind->rereads_ms))
+			return st;
+		before_next_try(r, &r->tries);
+	}
+}

@@ -1,0 +1,222 @@
+/*
+ * route.h - where a request runs, its way there, and what is tried again. All protocols use it.
+ *
+ * 1. A protocol describes a request and asks route_place(). The answer is this node, the leader, or another shard. A
+ *    client that is to be redirected gets ROUTE_HERE: the operations then refuse the request, and name the right node.
+ * 2. Requests for other nodes gather in a queue (route_add()). route_finish() sends them and appends the answers in
+ *    order. The protocol calls it before it runs anything here.
+ * 3. Leadership or a range may move meanwhile. A request that is refused for that reason has done nothing. The protocol
+ *    reports the refusal with route_takes() or route_redirect(), and the request follows until its time is over.
+ *
+ * A protocol only names a request's key, copies its bytes, finds the end of an answer, and encodes errors.
+ */
+#ifndef BACKEND_ROUTE_H
+#define BACKEND_ROUTE_H
+
+#include "backend/client.h"
+#include "backend/relay.h"
+#include "storage/shard_head.h"
+
+/* Where a request runs: one of these two, or the id of another shard. */
+typedef int RoutePlace;
+#define ROUTE_HERE (-1)
+#define ROUTE_LEADER 0
+
+typedef struct Router Router;
+
+/* A connection to the leader or to another shard. A protocol may keep more after it: RouteKind.link_size. */
+typedef struct RouteLink {
+	Relay relay; /* comes first */
+	Router *router;
+	RoutePlace place;
+	struct RouteLink *next;
+} RouteLink;
+
+typedef struct RouteRequest {
+	/* For route_place(). */
+	Slice key;         /* the first one, as the client gave it; data NULL: no key decides the shard */
+	uint16_t shard;    /* the request is for this shard, whatever the client knows; 0: the key decides */
+	bool needs_leader; /* a follower cannot answer it */
+	bool tells;        /* the protocol can tell this client where the leader is */
+	bool write;
+	/* For forwarding. */
+	bool once;      /* it must not be sent again after it has left */
+	bool many_keys; /* it may have more keys than `key` */
+	uint64_t tag;   /* the protocol's: RelayItem.tag */
+	int timeout_ms;
+	/* Either its bytes, or the protocol's own form and a function that appends the bytes. */
+	Slice bytes;
+	const void *parsed;
+	Status (*put)(const void *parsed, Buf *out);
+} RouteRequest;
+
+/* One table for each protocol. Each function appends the answer to one request; not OK closes the connection. */
+typedef struct RouteKind {
+	const RelayKind *relay;
+	size_t link_size;
+	/*
+	 * Set: a node that gets a forwarded request sends it on if it has just given the key away, so the order is kept.
+	 * Not set: that node refuses it, and this one follows. Then only requests that cannot overtake each other gather.
+	 */
+	bool sends_on;
+	/* For so long the protocol reads a refused pipeline again, from the last route_mark() on. 0: it never does. */
+	int rereads_ms;
+	/* The other node has answered: i is RELAY_DONE or RELAY_REFUSED. */
+	Status (*answer)(RouteLink *l, const RouteRequest *q, const RelayItem *i);
+	/* Run it on this node. doubt: a copy of it got no answer from l; else NULL. */
+	Status (*run)(Router *r, const RouteRequest *q, const RouteLink *doubt);
+	/*
+	 * No answer will come. why: OUTCOME_UNKNOWN, TOO_MANY_CONNECTIONS, TIMEOUT, or UNKNOWN_COMMAND if the other node
+	 * takes no forwarded requests of this protocol.
+	 */
+	Status (*refuse)(Router *r, const RouteRequest *q, RoutePlace place, Status why, const RouteLink *doubt);
+} RouteKind;
+
+/* The tries of a request, or of a pipeline that makes no progress. All zero: there was none yet. */
+typedef struct RouteTries {
+	uint64_t since_ns;
+	int n;
+} RouteTries;
+
+/* One for each client. The protocol sets the first five members, and the rest begins as zero. */
+struct Router {
+	const RouteKind *kind;
+	Client *client;
+	bool from_node;     /* the client is another node, which forwards requests */
+	bool knows_shards;  /* the client goes to the right shard when it is told which one that is */
+	bool holds_answers; /* answers may be taken back, so none is sent early */
+
+	RouteLink *links; /* route_link.c */
+
+	/* route_queue.c */
+	Buf queue;
+	bool by_key; /* the queue is for other shards, which do not send requests on */
+	bool writes; /* it has a write */
+	Buf keys;    /* a bit for each of its keys, by their hashes */
+
+	/* route_retry.c: the request that runs by itself. */
+	bool following;
+	bool pending;  /* it has no answer yet, and has to go ... */
+	RoutePlace to; /* ... there */
+	Buf to_nodes;
+
+	/* route_retry.c: a pipeline that runs here. All before safe_in is done, and its answers end at safe_out. */
+	bool rewinds; /* a request after that was refused, and is to be read again */
+	bool final;   /* one of those cannot be read again, so a refusal goes to the client */
+	size_t safe_in, safe_out;
+	RouteTries tries; /* the protocol sets it to zero before each batch */
+};
+
+/* ---- route.c: where a request runs */
+
+/* Does every request run here? This is the usual case, in which a protocol need not describe requests. */
+static inline bool
+route_all_here(void)
+{
+	return shard_number() == 0 && wal_generation_open(wal_generation());
+}
+/* May requests of this client be forwarded? tells: the protocol can tell the client where to go instead. */
+bool route_forwards(const Router *r, bool tells);
+/* Is what needs the leader to be forwarded now? */
+static inline bool
+route_to_leader(const Router *r, bool tells)
+{
+	return !wal_generation_open(wal_generation()) && route_forwards(r, tells);
+}
+/* The shard that gets requests about this key from this client, or ROUTE_HERE. */
+RoutePlace route_place_of_key(const Router *r, Slice key);
+/* A write waits here while its key is being handed over to another shard. */
+RoutePlace route_place(const Router *r, const RouteRequest *q);
+/*
+ * A request that route_place() has kept here may have to follow all the same: its key may leave, or fail to arrive. Is
+ * that so? Then use route_run().
+ */
+bool route_may_follow(const Router *r, Slice key, bool write);
+
+/* ---- route_queue.c: requests for other nodes */
+
+/* Have the request gather with others. It may send those. REQUIRES no write run and no read under way. */
+KV_CHECK Status route_add(Router *r, RoutePlace place, const RouteRequest *q);
+/* Are there requests that have gathered and are not answered? */
+static inline bool
+route_gathers(const Router *r)
+{
+	return r->queue.len > 0;
+}
+/* May a read of one key be answered here while they wait? Its answer is put in its place later. */
+static inline bool
+route_lets_reads_pass(const Router *r)
+{
+	return r->by_key && !r->writes;
+}
+KV_CHECK Status route_finish_queue(Router *r);
+/* Send what has gathered, and append the answers. If there is any, the read that is open ends. */
+static inline Status
+route_finish(Router *r)
+{
+	return route_gathers(r) ? route_finish_queue(r) : ST_OK;
+}
+
+/* ---- route_retry.c: requests that are refused because leadership or a range has moved */
+
+/*
+ * Run one request here, by itself, and have it follow until it has an answer. REQUIRES that nothing has gathered, and
+ * no write run.
+ */
+KV_CHECK Status route_run(Router *r, const RouteRequest *q);
+/*
+ * An operation here has refused the request with st. True: the request is tried again, and the protocol appends no
+ * answer.
+ */
+bool route_takes(Router *r, Status st);
+/*
+ * For RouteKind's functions: an answer says that the request belongs to this shard, which has these nodes (none: the
+ * map tells). True: the request follows, and what was appended for it is taken back.
+ */
+bool route_redirect(Router *r, RoutePlace shard, Slice nodes);
+/* The request is run again here at once, so forget the refusal that route_takes() has taken. */
+static inline void
+route_forget_refusal(Router *r)
+{
+	r->pending = false;
+}
+
+/* For RouteKind.rereads_ms. All requests before `in` are done, and their answers end at `out`. */
+static inline void
+route_mark(Router *r, size_t in, size_t out)
+{
+	r->safe_in = in;
+	r->safe_out = out;
+	r->final = false;
+}
+/* If Router.rewinds is set: wait a moment, and put the client's input and output back to the last mark. */
+void route_rewind(Router *r);
+
+/* Steps of one command that need the leader. *elected: this node leads meanwhile, and nothing was done. */
+typedef Status (*RouteHere)(void *arg);
+typedef Status (*RouteThere)(void *arg, bool *elected);
+/* Call `here` on the leader and `there` on a follower, again after each change of leader. The outcome is final. */
+KV_CHECK Status route_at_leader(Router *r, RouteHere here, RouteThere there, void *arg);
+
+/* ---- route_link.c: connections */
+
+typedef struct RouteAnswer {
+	RouteLink *link;
+	Slice bytes;  /* they live until the link is used again */
+	bool elected; /* this node leads meanwhile, and nothing was done */
+} RouteAnswer;
+
+/* Send one request and wait for its answer, which is not for the client. Fails as `why` of RouteKind.refuse(); BUSY. */
+KV_CHECK Status route_ask(Router *r, RoutePlace place, const RouteRequest *q, RouteAnswer *out);
+void route_shrink_links(Router *r, size_t keep);
+/* Give back buffers larger than `keep`. */
+static inline void
+route_shrink(Router *r, size_t keep)
+{
+	if (r->links != NULL)
+		route_shrink_links(r, keep);
+}
+/* The client has left. */
+void route_end(Router *r);
+
+#endif
