@@ -95,6 +95,17 @@ http_is_field(Slice line)
 
 /* ---- where it ends -------------------------------------------------------- */
 
+/* The first place from `at` on that has no printable ASCII, or `last`. */
+static size_t
+skip_text(const uint8_t *p, size_t at, size_t last)
+{
+	if (last > HTTP_HEAD_MAX)
+		last = HTTP_HEAD_MAX;
+	while (at < last && p[at] >= ' ' && p[at] < 0x7f)
+		at++;
+	return at;
+}
+
 Status
 http_head_end(Slice in, size_t *looked, size_t *end)
 {
@@ -104,6 +115,8 @@ http_head_end(Slice in, size_t *looked, size_t *end)
 	for (size_t i = *looked; i < in.len; i++) {
 		bool after_return = i > 0 && p[i - 1] == '\r';
 
+		if (!after_return)
+			i = skip_text(p, i, in.len - 1);
 		if (i >= HTTP_HEAD_MAX)
 			return bad("the head of a request may have at most 16384 bytes");
 		if (p[i] == '\n' && !after_return)

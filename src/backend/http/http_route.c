@@ -57,6 +57,8 @@ page_of(const HttpHead *h)
 {
 	size_t i = 0;
 
+	if (slice_has_prefix(h->path, slice_str("/v1/kv/"))) /* as most requests have */
+		return PAGES;
 	while (i < PAGES && !slice_eq(h->path, slice_str(pages[i].path)))
 		i++;
 	return i;
