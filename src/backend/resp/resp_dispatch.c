@@ -7,6 +7,7 @@
 #include <stdio.h>
 
 #include "backend/login.h"
+#include "backend/shards.h"
 #include "backend/users.h"
 #include "common/config.h"
 #include "port/clock.h"
@@ -303,7 +304,7 @@ route(RespClient *k, const RespRequest *r, bool *taken)
 		if (*taken)
 			return ST_OK;
 	}
-	*taken = place != ROUTE_HERE || (shards && may_follow(k, r));
+	*taken = place != ROUTE_HERE || (shards && shards_move() && may_follow(k, r));
 	return *taken ? resp_forward(k, r, place) : ST_OK;
 }
 
@@ -473,7 +474,7 @@ get_run(RespClient *k, bool *taken)
 	run.n = 0;
 	while (run.n < KVSTORE_BATCH_MAX &&
 		   (used = take_get(c->in.data + end, c->in.len - end, &run.key[run.n])) > 0 &&
-		   (shard_number() == 0 || get_stays(k, run.key[run.n]))) {
+		   used < c->in.len - c->in_at && (shard_number() == 0 || get_stays(k, run.key[run.n]))) {
 		run.n++;
 		end += used;
 	}
