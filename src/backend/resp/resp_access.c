@@ -129,7 +129,6 @@ resp_commit(RespClient *k)
 	if (k->router.rewinds)
 		return ST_NOT_LEADER; /* resp_handle() goes on from the last safe place */
 	route_mark(&k->router, k->request_at, k->answered);
-	k->router.final = k->is_inline;
 	return st;
 }
 

@@ -50,7 +50,6 @@ typedef struct RespClient {
 	size_t read_bytes; /* that were looked up since the read was last renewed */
 	Buf held;          /* an answer that waits for those of earlier writes */
 	size_t request_at; /* the present request begins here in the input */
-	bool is_inline;    /* it is a line of words, which is taken apart in place and so cannot be read again */
 	bool needs_proof;  /* of `node`, before any other command: the port is closed to Redis clients */
 	NodeLogin node;    /* which proves itself, and says for whom they are */
 	Router router;

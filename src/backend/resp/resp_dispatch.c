@@ -531,7 +531,6 @@ next_request(RespClient *k, Status *st)
 	bool taken = false;
 
 	k->request_at = c->in_at;
-	k->is_inline = c->in.data[c->in_at] != '*';
 	if (c->run.ops == 0 && !route_gathers(&k->router))
 		route_mark(&k->router, c->in_at, c->out.len);
 	if (!resp_coming(&k->parser) && !resp_queueing(k) && k->reply == REPLY_ON && !c->subscribed &&
@@ -550,7 +549,6 @@ next_request(RespClient *k, Status *st)
 		return false;
 	}
 	c->request_since_ns = 0;
-	k->router.final |= k->is_inline;
 	if (found == RESP_REQUEST)
 		*st = k->reply == REPLY_ON ? dispatch(k) : dispatch_silently(k);
 	else if (found == RESP_BROKEN)

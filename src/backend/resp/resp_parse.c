@@ -84,16 +84,13 @@ take_character(const uint8_t *line, size_t end, size_t *at)
 	return known != NULL ? (uint8_t) bytes[known - letters] : p[1];
 }
 
-/*
- * The word at *at, made in place: it never gets longer. False: a quote has no end, or something stands right behind it.
- */
+/* Append the word at *at to `out`, which has room. False: a quote has no end, or something follows it at once. */
 static bool
-take_word(uint8_t *line, size_t end, size_t *at, Slice *word)
+take_word(const uint8_t *line, size_t end, size_t *at, Buf *out)
 {
-	size_t from = *at, to = from;
 	uint8_t quote = 0;
 
-	for (; *at < end; to++) {
+	while (*at < end) {
 		uint8_t c = line[*at];
 
 		if (quote == 0 && ends_word(c))
@@ -101,32 +98,25 @@ take_word(uint8_t *line, size_t end, size_t *at, Slice *word)
 		if (quote == 0 && (c == '"' || c == '\'')) {
 			quote = c;
 			++*at;
-			to--;
 		} else if (quote != 0 && c == quote) {
 			++*at;
-			*word = slice_of(line + from, to - from);
 			return *at == end || is_blank(line[*at]);
 		} else if (quote == '"') {
-			line[to] = take_character(line, end, at);
+			out->data[out->len++] = take_character(line, end, at);
 		} else {
 			*at += quote != 0 && c == '\\' && *at + 1 < end && line[*at + 1] == '\'' ? 2 : 1;
-			line[to] = line[*at - 1];
+			out->data[out->len++] = line[*at - 1];
 		}
 	}
-	*word = slice_of(line + from, to - from);
 	return quote == 0;
 }
 
+/* The words are copied, so the line stays as it came and can be parsed again. */
 static RespFound
 parse_words(RespParser *p, Slice in, size_t *used)
 {
-	union {
-		const uint8_t *in;
-		uint8_t *out;
-	} line = { in.data };
 	const uint8_t *end = memchr(in.data + p->at, '\n', in.len - p->at);
-	size_t len;
-	Slice word;
+	size_t len, from, room = p->room > 1 ? p->room : 1;
 
 	p->at = in.len;
 	if (end == NULL && in.len <= RESP_LINE_MAX)
@@ -137,16 +127,22 @@ parse_words(RespParser *p, Slice in, size_t *used)
 	}
 	len = (size_t) (end - in.data);
 	*used = len + 1;
+	buf_clear(&p->copies);
+	if (buf_reserve(&p->copies, len + (len / 2 + 1) * room) != ST_OK) {
+		refuse(p, ST_OUT_OF_MEMORY);
+		return RESP_REFUSED;
+	}
 	for (size_t at = 0;;) {
 		while (at < len && is_blank(in.data[at]))
 			at++;
 		if (at == len || in.data[at] == '\0')
 			break;
-		if (!take_word(line.out, len, &at, &word)) {
+		from = p->copies.len += room;
+		if (!take_word(in.data, len, &at, &p->copies)) {
 			(void) status_fail(ST_PROTOCOL, "unbalanced quotes in request");
 			return RESP_BROKEN;
 		}
-		if (!add(p, word.data, word.len))
+		if (!add(p, p->copies.data + from, p->copies.len - from))
 			return RESP_REFUSED;
 	}
 	return p->args.len > 0 ? RESP_REQUEST : RESP_NOTHING;
@@ -324,7 +320,7 @@ set_apart(RespParser *p)
 RespFound
 resp_parse(RespParser *p, Slice in, size_t *used)
 {
-	bool fresh = !resp_coming(p);
+	bool fresh = !resp_coming(p), words;
 	RespFound found;
 
 	*used = 0;
@@ -336,7 +332,8 @@ resp_parse(RespParser *p, Slice in, size_t *used)
 	if (in.len == 0)
 		return RESP_MORE;
 	/* The first byte of a request that is thrown away has gone; only an array can be. */
-	if (p->missing == 0 && in.data[0] != '*') {
+	words = p->missing == 0 && in.data[0] != '*';
+	if (words) {
 		found = parse_words(p, in, used);
 	} else {
 		found = parse_array(p, in);
@@ -345,7 +342,7 @@ resp_parse(RespParser *p, Slice in, size_t *used)
 	}
 	if (found == RESP_REQUEST && resp_refusing(p))
 		found = say_refused(p);
-	if (found == RESP_REQUEST && p->room > 1)
+	if (found == RESP_REQUEST && p->room > 1 && !words)
 		found = set_apart(p);
 	if (found != RESP_MORE)
 		p->missing = 0;

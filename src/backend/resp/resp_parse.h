@@ -38,7 +38,7 @@ typedef struct RespParser {
 	int64_t bulk;    /* bytes of the argument that comes now, with the two behind it; 0: its length comes */
 	Status refused;  /* what is wrong with it, as a whole */
 	Buf args;        /* Slice[] */
-	Buf copies;      /* of them, if there has to be room; free it, too */
+	Buf copies;      /* of words, or if there has to be room; free it, too */
 } RespParser;
 
 /*

@@ -102,7 +102,7 @@ struct Router {
 
 	/* route_retry.c: a pipeline that runs here. All before safe_in is done, and its answers end at safe_out. */
 	bool rewinds; /* a request after that was refused, and is to be read again */
-	bool final;   /* one of those cannot be read again, so a refusal goes to the client */
+	bool final;   /* one of those must not be read again, so a refusal goes to the client */
 	size_t safe_in, safe_out;
 	RouteTries tries; /* the protocol sets it to zero before each batch */
 };

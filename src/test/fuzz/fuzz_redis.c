@@ -50,6 +50,7 @@ requests(const uint8_t *data, size_t size)
 		n += found == RESP_REQUEST ? answers_at_most(&p) : found != RESP_NOTHING;
 	}
 	buf_free(&p.args);
+	buf_free(&p.copies);
 	free(copy);
 	return n;
 }

@@ -20,10 +20,11 @@ take(const RespParser *p, Slice in, size_t used, uint64_t *sum)
 {
 	int n;
 	const Slice *arg = resp_args(p, &n);
+	Slice home = in.data[0] == '*' ? slice_of(in.data, used) : slice_buf(&p->copies);
 
 	FUZZ_CHECK(n > 0 && (size_t) n <= used);
 	for (int i = 0; i < n; i++) {
-		FUZZ_CHECK(arg[i].data >= in.data && arg[i].data + arg[i].len <= in.data + used);
+		FUZZ_CHECK(arg[i].data > home.data && arg[i].data + arg[i].len <= home.data + home.len);
 		FUZZ_CHECK(arg[i].len <= MAX_VALUE || in.data[0] != '*');
 		mix(sum, arg[i].len);
 		for (size_t at = 0; at < arg[i].len; at++)
@@ -69,6 +70,7 @@ requests_in(const uint8_t *data, size_t size, size_t step)
 	} while (found != RESP_BROKEN);
 	free(in);
 	buf_free(&p.args);
+	buf_free(&p.copies);
 	return sum;
 }
 

@@ -148,6 +148,21 @@ moved(void)
 }
 
 static void
+moved_inline(void)
+{
+	start_node();
+	refused = 2;
+	CHECK(strcmp(ask("INCR a\r\nINCR \"\\x62\"\r\nINCR b\r\n"), ":1\r\n:1\r\n:2\r\n") == 0);
+}
+
+static void
+inline_commands_are_read_again(void **state)
+{
+	(void) state;
+	run_child(moved_inline);
+}
+
+static void
 each_write_is_done_once(void **state)
 {
 	(void) state;
@@ -203,6 +218,8 @@ main(void)
 {
 	const struct CMUnitTest tests[] = {
 		cmocka_unit_test_setup_teardown(each_write_is_done_once, engine_test_setup, engine_test_teardown),
+		cmocka_unit_test_setup_teardown(inline_commands_are_read_again, engine_test_setup,
+										engine_test_teardown),
 		cmocka_unit_test_setup_teardown(writes_follow_a_range, engine_test_setup, engine_test_teardown),
 		cmocka_unit_test_setup_teardown(reads_follow_a_range, engine_test_setup, engine_test_teardown),
 	};

@@ -31,10 +31,11 @@ parse(const char *text, size_t len, size_t step, char *said, size_t size)
 		if (found == RESP_REQUEST) {
 			int count;
 			const Slice *arg = resp_args(&p, &count);
+			Slice home = in[at] == '*' ? slice_of(in + at, used) : slice_buf(&p.copies);
 
 			assert_true(count > 0);
 			for (int i = 0; i < count; i++) {
-				assert_true(arg[i].data > in + at - 1 && arg[i].data + arg[i].len <= in + at + used);
+				assert_true(arg[i].data > home.data && arg[i].data + arg[i].len <= home.data + home.len);
 				n += (size_t) snprintf(said + n, size - n, "%s%.*s", i > 0 ? "|" : "", (int) arg[i].len,
 									   (const char *) arg[i].data);
 			}
@@ -68,6 +69,7 @@ parse(const char *text, size_t len, size_t step, char *said, size_t size)
 		snprintf(said + n, size - n, "?");
 	free(in);
 	buf_free(&p.args);
+	buf_free(&p.copies);
 }
 
 static void
@@ -170,6 +172,7 @@ too_large(void **state)
 	assert_int_equal(used, n + 100); /* nothing of it is kept */
 	assert_true(resp_refusing(&p) && resp_coming(&p));
 	buf_free(&p.args);
+	buf_free(&p.copies);
 
 	n = (size_t) snprintf(text, sizeof text, "*20\r\n");
 	for (int i = 0; i < 20; i++)
