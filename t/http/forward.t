@@ -145,6 +145,12 @@ poll_until(sub { ask($http, GET => '/v1/scan?prefix=x')->{code} != 409 }, 20,
 is(ask($http, $_ => '/v1/scan?prefix=x')->{field}{location}, "$there/v1/scan?prefix=x", "$_ of the other shard's range")
 	for qw(GET DELETE);
 is(ask($http, $_ => '/v1/scan?start=a')->{code}, 409, "$_ of a range on both shards") for qw(GET DELETE);
+for my $steps ('"then":[{"get":"a1"},{"get":"x1"}]', '"then":[{"incr":"x9"},{"incr":"a9"}]',
+	'"then":[{"put":"a9","value":"1"},{"get":"x1"}]')
+{
+	like(said($http, POST => "/v1/txn$_", "{$steps}", $json), qr/\A409 .*CROSS_SHARD/, "txn$_ on both shards: $steps")
+		for '', '?forward';
+}
 is(said($http, PUT => '/v1/settings', '{"follower_requests":"forward"}') =~ s/ .*//sr, 200,
 	'follower_requests = forward');
 is(said($http, PUT => '/v1/kv/x4', 'x4') . $second->client->get('x4')->{value}, '204x4',

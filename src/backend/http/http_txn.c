@@ -20,8 +20,9 @@ typedef struct Result {
 typedef struct Run {
 	HttpClient *k;
 	const HttpTxn *txn;
-	bool done;   /* the conditions held */
-	Buf results; /* Result[] */
+	bool decided; /* the conditions have been evaluated, and ... */
+	bool done;    /* ... they held */
+	Buf results;  /* Result[] */
 } Run;
 
 /* What a GET of the key would tell now. */
@@ -101,7 +102,9 @@ run(Txn *t, void *arg)
 
 	buf_clear(&r->k->body);
 	buf_clear(&r->results);
+	r->decided = false;
 	KV_TRY(judge(t, r));
+	r->decided = true;
 	step = steps_of(r->txn, r->done ? STEPS_THEN : STEPS_ELSE, &n);
 	for (size_t i = 0; i < n; i++)
 		KV_TRY(run_step(t, r, &step[i]));
@@ -110,6 +113,35 @@ run(Txn *t, void *arg)
 		if (result[i].written)
 			result[i].place = txn_place(t, step[i].op.key);
 	return ST_OK;
+}
+
+static Status
+append_keys(const HttpTxn *t, HttpSteps list, Buf *keys)
+{
+	size_t n;
+	const HttpStep *step = steps_of(t, list, &n);
+
+	for (size_t i = 0; i < n; i++) {
+		Slice key = op_key_given(step[i].op.key);
+
+		KV_TRY(buf_append(keys, &key, sizeof key));
+	}
+	return ST_OK;
+}
+
+/* Another shard has one of the keys. If this shard has one too, the other one would send the client back. */
+static Status
+refusal_of_keys(const Run *r)
+{
+	Buf keys = { 0 };
+	Status st = append_keys(r->txn, STEPS_IF, &keys);
+
+	if (st == ST_OK && r->decided)
+		st = append_keys(r->txn, r->done ? STEPS_THEN : STEPS_ELSE, &keys);
+	if (st == ST_OK)
+		st = op_judge_keys((const Slice *) (const void *) keys.data, keys.len / sizeof(Slice), 1);
+	buf_free(&keys);
+	return st == ST_OK ? ST_WRONG_SHARD : st;
 }
 
 static Status
@@ -191,6 +223,8 @@ http_txn(HttpClient *k, const HttpHead *h)
 		st = http_txn_parse(k->value, &txn);
 	if (st == ST_OK)
 		st = op_txn(&k->client, PROTO_DEADLINE_MS, run, &r, &version);
+	if (st == ST_WRONG_SHARD)
+		st = refusal_of_keys(&r);
 	st = st == ST_OK ? answer(k, h, &r, version) : http_refuse(k, h, st, 0);
 	buf_free(&r.results);
 	http_txn_free(&txn);
