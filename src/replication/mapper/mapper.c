@@ -43,7 +43,9 @@ complain(const char *what)
 	if (last_ns != 0 && now - last_ns < COMPLAIN_NS)
 		return;
 	last_ns = now;
-	elog(LOG_LEVEL_WARNING, "%s: %s; trying again", what, status_detail());
+	/* The detail of NOT_LEADER is the leader's address, if one is known. */
+	elog(LOG_LEVEL_WARNING, "%s: %s; trying again", what,
+		 status_detail()[0] != '\0' ? status_detail() : "this node cannot confirm that it leads");
 }
 
 /* Half as long to half as long again, so that shards do not ask at the same time. */
