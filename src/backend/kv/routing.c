@@ -125,7 +125,8 @@ routing_stays(const KvClient *k, const Request *r, RoutePlace *place)
 	/* The key of a data directory is good for its own node, which therefore does not send its owner elsewhere. */
 	q.tells = identity()->login != LOGIN_HOUSE;
 	*place = route_place(&k->router, &q);
-	return *place == ROUTE_HERE && (q.key.data == NULL || !route_may_follow(&k->router, q.key, q.write));
+	return *place == ROUTE_HERE &&
+		   (q.key.data == NULL || !shards_move() || !route_may_follow(&k->router, q.key, q.write));
 }
 
 RouteRequest
