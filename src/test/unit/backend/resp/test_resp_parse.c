@@ -31,7 +31,7 @@ parse(const char *text, size_t len, size_t step, char *said, size_t size)
 		if (found == RESP_REQUEST) {
 			int count;
 			const Slice *arg = resp_args(&p, &count);
-			Slice home = in[at] == '*' ? slice_of(in + at, used) : slice_buf(&p.copies);
+			Slice home = in != NULL && in[at] == '*' ? slice_of(in + at, used) : slice_buf(&p.copies);
 
 			assert_true(count > 0);
 			for (int i = 0; i < count; i++) {
