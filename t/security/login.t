@@ -25,7 +25,9 @@ seed();
 delete @ENV{ grep {/^KVD_(?:USER|PASSWORD)/} keys %ENV };
 my $home = $ENV{HOME} = test_dir();
 my $canary = 'Canary-' . join '', map { chr 97 + int rand 26 } 1 .. 20;
+# Connections that have logged out are used again after failed logins, which take seconds: so login_timeout is long.
 my $node = Kvd::Test->new('main')->init(max_connections => 200, log_level => 'debug', audit_log => 'audit.log',
+	login_timeout => '10min',
 	client_timeout => '10min')->start; # a busy disk holds up whoever waits for a line of audit.log
 my $port = $node->port;
 
@@ -304,7 +306,7 @@ sub nowhere
 }
 
 chomp($token = local_ctl(qw(token add app))->{out});
-$http = Kvd::Http->new($port); # the last one has logged out, and login_timeout has closed it
+($http, $redis) = (Kvd::Http->new($port), Kvd::Redis->new($port));
 is(http_says('/v1/kv/app:1', "Authorization: Bearer $token")->{body}, 'v', 'a token and ...');
 is(redis_says($redis, 'AUTH', 'app', $canary), '+OK', '... a password have just been sent');
 undef $_ for $user, $redis, $http;
