@@ -345,10 +345,16 @@ procslot_sleep(uint32_t token, uint64_t timeout_us)
 static void
 wake_sleeper(ProcSlot *s)
 {
-	if (atomic_load_explicit(&s->piped, memory_order_relaxed))
+	if (atomic_load_explicit(&s->piped, memory_order_relaxed)) {
 		child_pipe_put(wake_pipe[1], 'w');
-	else
-		unpark(&s->wake, 1);
+		return;
+	}
+	/*
+	 * The `sleeping` that was taken away may be that of a sleep which is just beginning, with a token that includes
+	 * this wake. That sleep must not happen, because no later waker would see it.
+	 */
+	atomic_fetch_add(&s->wake, 1);
+	unpark(&s->wake, 1);
 }
 
 /*
