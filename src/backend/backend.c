@@ -30,6 +30,7 @@
 #include "port/proc.h"
 #include "port/tls.h"
 #include "backend_internal.h"
+#include "crowd.h"
 
 /* More than this is given back when a buffer is empty. */
 #define KEEP_BYTES 65536
@@ -43,14 +44,15 @@ static CLIENT_STATE _Atomic(Conn *) conn_for_signal; /* NULL: none */
 size_t
 backend_shmem_size(int slots)
 {
-	return turns_shmem_size() + counters_shmem_size(slots);
+	return turns_shmem_size() + crowd_shmem_size() + counters_shmem_size(slots);
 }
 
 void
 backend_shmem_init(void *mem, int slots)
 {
 	turns_shmem_init(mem);
-	counters_shmem_init((uint8_t *) mem + turns_shmem_size(), slots);
+	crowd_shmem_init((uint8_t *) mem + turns_shmem_size());
+	counters_shmem_init((uint8_t *) mem + turns_shmem_size() + crowd_shmem_size(), slots);
 }
 
 static void
@@ -268,6 +270,8 @@ serve(Client *c, const Protocol *const *protocols)
 		Status st = receive(c);
 		bool timed;
 
+		if (config.sched_batch)
+			crowd_schedule();
 		if (reload_if_asked())
 			waits_ms = take_timeouts(c->conn.fd);
 		if (st == ST_OK)
@@ -367,8 +371,6 @@ void
 backend_main(const Protocol *const *protocols, int client_fd, bool reserved)
 {
 	proc_signal(SIGTERM, on_terminate);
-	if (config.sched_batch)
-		proc_sched_batch();
 	count_process();
 	if (client_fd >= 0) {
 		procslot_set_duty(DUTY_SERVING);

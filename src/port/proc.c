@@ -50,6 +50,28 @@ proc_sched_batch(void)
 #endif
 }
 
+bool
+proc_sched_batch_begin(void)
+{
+#ifdef __linux__
+	struct sched_param param = { 0 };
+
+	return sched_getscheduler(0) == SCHED_OTHER && sched_setscheduler(0, SCHED_BATCH, &param) == 0;
+#else
+	return false;
+#endif
+}
+
+void
+proc_sched_batch_end(void)
+{
+#ifdef __linux__
+	struct sched_param param = { 0 };
+
+	(void) sched_setscheduler(0, SCHED_OTHER, &param); /* a hint; sched(7) asks no privilege for it */
+#endif
+}
+
 void
 proc_let_others_first(void)
 {

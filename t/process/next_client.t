@@ -136,6 +136,18 @@ SKIP: {
 	my $faults = (split / /, slurp("/proc/$pid/stat") =~ s/\A.*\) //sr)[7];
 	cmp_ok($faults, '>=', $large / 2097152 / 2, 'one that waits has touched the memory already');
 }
+# With throughput scheduling, a single client would wait for a tick at each step on a busy machine.
+SKIP: {
+	skip 'another system', 1 if !-r "/proc/$$/stat";
+	my $alone = Kvd::Test->new('alone')->init(spare_backends => 0)->start;
+	my $client = $alone->client;
+	$client->put('k', 'v') for 1 .. 200;
+	my ($pid) = @{ $alone->children->{backend} };
+	my ($its, $mine) = map { (split / /, slurp("/proc/$_/stat") =~ s/\A.*\) //sr)[38] } $pid, $$; # proc(5): policy
+	is($its, $mine, 'the backend of a single client has the usual scheduling');
+	undef $client;
+	$alone->stop;
+}
 my ($served, $cut) = (0, 0);
 for my $round (1 .. 15) {
 	poll_until(sub { spares() > 0 }, 60, 'a backend that waits');

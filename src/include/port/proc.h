@@ -41,6 +41,12 @@ bool proc_die_with_parent(pid_t parent);
 void proc_never_outlive(pid_t parent);
 /* Throughput scheduling for this process (SCHED_BATCH) where the system has it. */
 void proc_sched_batch(void);
+/*
+ * The same until proc_sched_batch_end(), which may follow only after true. False: nothing changed, because the system
+ * does not have it or allow it, or because an operator chose another scheduling for this process.
+ */
+bool proc_sched_batch_begin(void);
+void proc_sched_batch_end(void);
 /* Others who want the processor get it before this process and its children (nice). For work that can wait. */
 void proc_let_others_first(void);
 /*

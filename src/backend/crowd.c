@@ -1,0 +1,64 @@
+/* crowd.c - throughput scheduling while many clients are active; see crowd.h. Runs in backends; no locks. */
+#include "crowd.h"
+
+#include "common/process_local.h"
+#include "port/clock.h"
+#include "port/proc.h"
+
+#define SECOND_NS UINT64_C(1000000000)
+
+static CrowdShared *node;
+static CLIENT_STATE Crowd mine;
+static CLIENT_STATE bool is_batch; /* this file has changed the scheduling of the process */
+
+/* The counts are those of the other backends during `ns`. */
+static bool
+is_crowd(uint64_t receives, uint64_t samples, uint64_t ns)
+{
+	return receives >= ns / (SECOND_NS / CROWD_RATE) && samples >= ns / (CROWD_SAMPLE_NS / CROWD_BACKENDS);
+}
+
+bool
+crowd_count(Crowd *c, CrowdShared *shared, uint64_t now_ns)
+{
+	uint64_t receives, samples;
+
+	c->own_receives++;
+	if (now_ns - c->sampled_ns < CROWD_SAMPLE_NS)
+		return c->crowded;
+	receives = atomic_fetch_add_explicit(&shared->receives, c->own_receives, memory_order_relaxed);
+	samples = atomic_fetch_add_explicit(&shared->samples, 1, memory_order_relaxed);
+	c->crowded =
+		c->sampled_ns != 0 && is_crowd(receives - c->receives, samples - c->samples, now_ns - c->sampled_ns);
+	c->receives = receives + c->own_receives;
+	c->samples = samples + 1;
+	c->own_receives = 0;
+	c->sampled_ns = now_ns;
+	return c->crowded;
+}
+
+size_t
+crowd_shmem_size(void)
+{
+	return sizeof *node;
+}
+
+void
+crowd_shmem_init(void *mem)
+{
+	node = mem;
+	atomic_init(&node->receives, 0);
+	atomic_init(&node->samples, 0);
+}
+
+void
+crowd_schedule(void)
+{
+	bool before = mine.crowded;
+
+	if (crowd_count(&mine, node, clock_mono_ns()) == before)
+		return;
+	if (is_batch)
+		proc_sched_batch_end();
+	is_batch = mine.crowded && proc_sched_batch_begin();
+}

@@ -1,0 +1,49 @@
+/*
+ * crowd.h - backends use throughput scheduling only while many clients send many requests (setting sched_batch).
+ *
+ * A process with SCHED_BATCH does not take the CPU from another one when it is woken (Linux, sched(7)). With many
+ * clients that saves many switches: 50 clients get 40 % more GETs. But if other programs use all CPUs, the process then
+ * waits for a tick of the scheduler, which takes milliseconds. Many clients have enough requests in flight to use their
+ * turn when it comes. A few clients do not, however fast each one is.
+ *
+ * So each backend measures how many other backends are active, and how often they receive. It needs both to be high.
+ */
+#ifndef BACKEND_CROWD_H
+#define BACKEND_CROWD_H
+
+#include <stdatomic.h>
+#include <stdbool.h>
+#include <stddef.h>
+#include <stdint.h>
+
+/* A backend takes at most one sample in this time. So the number of samples in it is the number of active backends. */
+#define CROWD_SAMPLE_NS UINT64_C(10000000)
+/* The least number of other active backends that is a crowd. */
+#define CROWD_BACKENDS 12
+/* The least number of their receives a second. Below it, the switches cost a few hundredths of one CPU. */
+#define CROWD_RATE 10000
+
+/* Shared memory. Each backend adds to both fields when it takes a sample. */
+typedef struct CrowdShared {
+	_Alignas(64) _Atomic uint64_t receives;
+	_Atomic uint64_t samples;
+} CrowdShared;
+
+/* The state of one process; all 0 in a new one. */
+typedef struct Crowd {
+	uint64_t sampled_ns;
+	uint64_t receives, samples; /* of CrowdShared, after that sample */
+	uint32_t own_receives;      /* since then */
+	bool crowded;
+} Crowd;
+
+/* Count a receive at now_ns, and tell whether there is a crowd. It changes nothing but its arguments. */
+bool crowd_count(Crowd *c, CrowdShared *shared, uint64_t now_ns);
+
+/* Postmaster, before fork. */
+size_t crowd_shmem_size(void);
+void crowd_shmem_init(void *mem);
+/* This backend has received requests. Change its scheduling if a crowd has come or gone. */
+void crowd_schedule(void);
+
+#endif

@@ -1,0 +1,150 @@
+/* test_crowd.c - which loads are a crowd. The backends and their clock are simulated. */
+#define _GNU_SOURCE
+#include <setjmp.h>
+#include <stdarg.h>
+#include <stddef.h>
+#include <stdint.h>
+
+#include <cmocka.h>
+
+#include <sched.h>
+#include <string.h>
+
+#include "../../../backend/crowd.h"
+#include "port/clock.h"
+#include "port/proc.h"
+
+#define SECOND_NS UINT64_C(1000000000)
+#define BACKENDS_MAX 1000
+
+static CrowdShared shared;
+static Crowd backends[BACKENDS_MAX];
+static uint64_t now_ns;
+
+static int
+begin(void **state)
+{
+	(void) state;
+	memset(backends, 0, sizeof backends);
+	now_ns = SECOND_NS;
+	return 0;
+}
+
+/* So many clients take turns for a second, at `rate` in all. Returns the percentage of receives that met a crowd. */
+static uint64_t
+percent_crowded(uint64_t clients, uint64_t rate)
+{
+	uint64_t crowded = 0;
+
+	for (uint64_t i = 0; i < rate; i++) {
+		now_ns += SECOND_NS / rate;
+		crowded += crowd_count(&backends[i % clients], &shared, now_ns);
+	}
+	return (100 * crowded + rate - 1) / rate;
+}
+
+static void
+test_few_clients_are_no_crowd_at_any_rate(void **state)
+{
+	for (uint64_t clients = 1; clients <= CROWD_BACKENDS; clients++) {
+		for (uint64_t rate = 100; rate <= 1000000; rate *= 10) {
+			begin(state);
+			assert_int_equal(percent_crowded(clients, rate), 0);
+		}
+	}
+}
+
+static void
+test_many_clients_are_a_crowd_only_at_a_high_rate(void **state)
+{
+	static const uint64_t counts[] = { 16, 50, BACKENDS_MAX };
+
+	for (size_t i = 0; i < sizeof counts / sizeof *counts; i++) {
+		begin(state);
+		assert_int_equal(percent_crowded(counts[i], CROWD_RATE * 9 / 10), 0);
+		assert_in_range(percent_crowded(counts[i], UINT64_C(2) * CROWD_RATE), 90, 100);
+	}
+}
+
+static void
+test_clients_that_stay_notice_that_the_crowd_has_gone(void **state)
+{
+	(void) state;
+	assert_in_range(percent_crowded(50, 100000), 95, 100);
+	assert_in_range(percent_crowded(8, 100000), 0, 3);
+	assert_int_equal(percent_crowded(8, 100000), 0);
+}
+
+static void
+test_a_new_backend_ignores_earlier_counts(void **state)
+{
+	(void) state;
+	atomic_store(&shared.receives, UINT32_MAX);
+	atomic_store(&shared.samples, UINT32_MAX);
+	assert_int_equal(percent_crowded(1, 1000), 0);
+}
+
+static void
+test_shared_memory_is_written_only_by_samples(void **state)
+{
+	uint64_t before;
+
+	(void) state;
+	crowd_count(backends, &shared, now_ns);
+	before = atomic_load(&shared.receives);
+	crowd_count(backends, &shared, now_ns + CROWD_SAMPLE_NS - 1);
+	assert_int_equal(atomic_load(&shared.receives), before);
+	crowd_count(backends, &shared, now_ns + CROWD_SAMPLE_NS);
+	assert_int_equal(atomic_load(&shared.receives), before + 2);
+}
+
+#ifdef __linux__
+/* The scheduling of this process after two samples, with other backends that add `others` between its receives. */
+static int
+policy_with(uint64_t others)
+{
+	for (int i = 0; i < 2; i++) {
+		uint64_t due_ns = clock_mono_ns() + CROWD_SAMPLE_NS;
+
+		while (clock_mono_ns() < due_ns)
+			sched_yield();
+		shared.receives += others;
+		shared.samples += others;
+		crowd_schedule();
+	}
+	return sched_getscheduler(0);
+}
+
+static void
+test_the_scheduling_follows_unless_an_operator_chose_one(void **state)
+{
+	(void) state;
+	if (!proc_sched_batch_begin())
+		skip(); /* a sandbox may refuse it */
+	proc_sched_batch_end();
+	crowd_shmem_init(&shared);
+	assert_int_equal(policy_with(0), SCHED_OTHER);
+	assert_int_equal(policy_with(UINT32_MAX), SCHED_BATCH);
+	assert_int_equal(policy_with(0), SCHED_OTHER);
+	proc_sched_batch(); /* as chrt --batch does */
+	assert_int_equal(policy_with(UINT32_MAX), SCHED_BATCH);
+	assert_int_equal(policy_with(0), SCHED_BATCH);
+}
+#endif
+
+int
+main(void)
+{
+	const struct CMUnitTest tests[] = {
+		cmocka_unit_test(test_few_clients_are_no_crowd_at_any_rate),
+		cmocka_unit_test(test_many_clients_are_a_crowd_only_at_a_high_rate),
+		cmocka_unit_test_setup(test_clients_that_stay_notice_that_the_crowd_has_gone, begin),
+		cmocka_unit_test_setup(test_a_new_backend_ignores_earlier_counts, begin),
+		cmocka_unit_test_setup(test_shared_memory_is_written_only_by_samples, begin),
+#ifdef __linux__
+		cmocka_unit_test(test_the_scheduling_follows_unless_an_operator_chose_one),
+#endif
+	};
+
+	return cmocka_run_group_tests(tests, NULL, NULL);
+}
