@@ -13,7 +13,7 @@ use lib $FindBin::Bin;
 use File::Path qw(make_path);
 use Kvd::Test;
 
-my $node = Kvd::Test->new('main')->init->start;
+my $node = Kvd::Test->new('main')->init(max_connections => 1024)->start; # all by name, so that nothing shrinks
 my $s = $node->client->stats;
 my $mapped = $s->{'memory.mapped'};
 my $parts = 0;
@@ -60,9 +60,9 @@ my $tight = $needed - 8;
 sub in_group
 {
 	my ($own, %limits) = @_;
-	make_path("$groups$_") for qw(/memory /a/b /a/c);
+	make_path("$groups$_") for qw(/memory/a/c /a/b /a/c);
 	spew("$groups/$_", "max\n") for map { ("$_/memory.max", "$_/memory.high") } '.', qw(a a/b a/c);
-	spew("$groups/memory/memory.limit_in_bytes", "9223372036854771712\n"); # version 1 says "none" so
+	spew("$groups/$_/memory.limit_in_bytes", "9223372036854771712\n") for qw(memory memory/a); # "none" in version 1
 	spew("$groups/$_", "$limits{$_}\n") for keys %limits;
 	spew("$groups/self", "12:memory:/a/c\n0::$own\n");
 	return;
@@ -72,7 +72,8 @@ $ENV{KVD_TEST_CGROUPS} = $groups;
 for my $case (
 	[ 'its own', '/a/b', 'a/b/memory.max' ], [ 'the one above it', '/a/b', 'a/memory.max' ],
 	[ 'MemoryHigh of systemd', '/a/b', 'a/b/memory.high' ],
-	[ "a container's", '/', 'memory.max' ], [ 'a container, of version 1', '/', 'memory/memory.limit_in_bytes' ])
+	[ "a container's", '/', 'memory.max' ], [ 'a container, of version 1', '/', 'memory/memory.limit_in_bytes' ],
+	[ 'the one above it, of version 1', '/', 'memory/a/memory.limit_in_bytes' ])
 {
 	my ($what, $own, $file) = @$case;
 	in_group($own, $file => $tight);

@@ -9,6 +9,7 @@
 #include <stdio.h>
 #include <string.h>
 
+#include "common/config_memory.h"
 #include "common/environment.h"
 #include "common/kv_assert.h"
 #include "config_internal.h"
@@ -27,6 +28,8 @@ static bool differs[SETTINGS_MAX]; /* the layers hold another value, which needs
 
 static char warning[CONFIG_WARNING_MAX]; /* of the last config_apply() */
 
+static MemoryLimits memory_limits;
+
 static Config command_line;
 static bool on_command_line[SETTINGS_MAX];
 
@@ -39,6 +42,7 @@ config_init(void)
 		config_value_default(&config_table[i], &config);
 	memset(origin, 0, sizeof origin);
 	memset(differs, 0, sizeof differs);
+	memory_limits = (MemoryLimits){ 0 };
 	memset(on_command_line, 0, sizeof on_command_line);
 }
 
@@ -194,6 +198,58 @@ config_blame(Status st, const char *name)
 		variable_of(i, variable));
 }
 
+void
+config_set_limits(MemoryLimits limits)
+{
+	memory_limits = limits;
+}
+
+static bool
+is_named(const Origin *from, const char *name)
+{
+	return from[config_find(name)].source != SOURCE_DEFAULT;
+}
+
+/* Give the settings that are still at their defaults the values that follow from `memory` and the limits. */
+static void
+fit_memory(Config *c, Origin *from)
+{
+	Config before = *c;
+	MemoryNamed named = {
+		.memtable_size = is_named(from, "memtable_size"),
+		.memtable_count = is_named(from, "memtable_count"),
+		.block_cache_size = is_named(from, "block_cache_size"),
+		.metadata_size = is_named(from, "metadata_size"),
+		.max_connections = is_named(from, "max_connections"),
+		.disk_reserve = is_named(from, "disk_reserve"),
+	};
+
+	config_memory_fit(c, named, memory_limits);
+	for (int i = 0; i < config_table_count; i++)
+		if (!config_value_equal(&config_table[i], &before, c))
+			from[i].source = SOURCE_MEMORY;
+}
+
+Status
+config_preview(const char *name, const char *value, Config *out)
+{
+	Origin from[SETTINGS_MAX];
+	int changed;
+
+	*out = config;
+	memcpy(from, origin, sizeof from);
+	for (int i = 0; i < config_table_count; i++) {
+		if (from[i].source != SOURCE_MEMORY)
+			continue;
+		config_value_default(&config_table[i], out);
+		from[i].source = SOURCE_DEFAULT;
+	}
+	KV_TRY(assign(name, value, out, &changed));
+	from[changed].source = SOURCE_AUTO_FILE;
+	fit_memory(out, from);
+	return ST_OK;
+}
+
 Status
 config_apply(Slice conf, Slice auto_conf, bool reload, int *restart_needed)
 {
@@ -208,12 +264,15 @@ config_apply(Slice conf, Slice auto_conf, bool reload, int *restart_needed)
 	KV_TRY(read_text(auto_conf, "kvd.auto.conf", SOURCE_AUTO_FILE, &next, from));
 	KV_TRY(read_environment(&next, from));
 	for (int i = 0; i < config_table_count; i++) {
-		const Setting *s = &config_table[i];
-
 		if (on_command_line[i]) {
-			config_value_copy(s, &next, &command_line);
+			config_value_copy(&config_table[i], &next, &command_line);
 			from[i] = (Origin){ SOURCE_COMMAND_LINE, 0 };
 		}
+	}
+	fit_memory(&next, from);
+	for (int i = 0; i < config_table_count; i++) {
+		const Setting *s = &config_table[i];
+
 		differs[i] = reload && s->context == CONFIG_RESTART && !config_value_equal(s, &config, &next);
 		waiting += differs[i];
 		if (differs[i])
@@ -254,7 +313,8 @@ config_item(int i, ConfigItem *out)
 const char *
 config_source_name(ConfigSource s)
 {
-	static const char *const names[] = { "default", "kvd.conf", "kvd.auto.conf", "environment", "command line" };
+	static const char *const names[] = { "default", "kvd.conf", "kvd.auto.conf", "environment", "command line",
+		"memory" };
 
 	KV_ASSERT((unsigned) s < sizeof names / sizeof names[0]);
 	return names[s];

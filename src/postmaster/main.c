@@ -522,6 +522,7 @@ main(int argc, char **argv)
 	child_private_umask();
 	elog_process("postmaster");
 	config_init();
+	memory_find_limits();
 	parse(argc, argv, &a);
 	if (a.dir == NULL) { /* no files: environment and arguments over the defaults */
 		must(config_apply(slice_of(NULL, 0), slice_of(NULL, 0), false, NULL));

@@ -3,13 +3,14 @@
  *
  * Postmaster, before it forks. All of it is touched when it is mapped, so that it can't run out later; where it can't
  * be had, the system would end this process, or another one, without a word. So it is refused here, with the sum.
+ * Before that, the settings are told the limits, so that those which are not set by name fit (common/config_memory.h).
  */
 #include <inttypes.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
 
-#include "common/config.h"
+#include "common/config_memory.h"
 #include "common/elog.h"
 #include "port/proc.h"
 #include "postmaster_internal.h"
@@ -19,7 +20,7 @@
 #define SHARE 7
 #define CGROUP_TEXT_MAX 4096
 
-#define LOWER_THESE "lower memtable_size, memtable_count, block_cache_size, wal_buffers or metadata_size in kvd.conf"
+#define PARTS "memtable_size, memtable_count, block_cache_size, wal_buffers or metadata_size in kvd.conf"
 
 typedef struct Limit {
 	uint64_t bytes; /* UINT64_MAX: none known */
@@ -45,7 +46,7 @@ read_number(const char *path)
 static void
 bound_by_file(Limit *l, const char *groups, const char *group, const char *file)
 {
-	char path[2 * CGROUP_TEXT_MAX];
+	char path[3 * CGROUP_TEXT_MAX];
 
 	snprintf(path, sizeof path, "%s%s/%s", groups, group, file);
 	bound(l, read_number(path), "this control group");
@@ -59,32 +60,51 @@ bound_by_group(Limit *l, const char *groups, const char *group)
 	bound_by_file(l, groups, group, "memory.high");
 }
 
+/* The same for version 1 of control groups. */
+static void
+bound_by_old_group(Limit *l, const char *groups, const char *group)
+{
+	char below[CGROUP_TEXT_MAX + sizeof "/memory"];
+
+	snprintf(below, sizeof below, "/memory%s", group);
+	bound_by_file(l, groups, below, "memory.limit_in_bytes");
+}
+
+/* Apply `one` to the group whose path begins at the end of `mark` in /proc/self/cgroup, and to the groups above it. */
+static void
+bound_by_own(Limit *l, const char *groups, const char *self, const char *mark,
+             void (*one)(Limit *, const char *, const char *))
+{
+	const char *path = strstr(self, mark);
+	char group[CGROUP_TEXT_MAX], *end;
+
+	if (path == NULL)
+		return;
+	path += strlen(mark) - 1;
+	snprintf(group, sizeof group, "%.*s", (int) strcspn(path, "\n"), path);
+	while ((end = strrchr(group, '/')) != NULL) {
+		one(l, groups, group);
+		*end = '\0';
+	}
+}
+
 /*
- * Of the control group we are in and those above it (Linux, version 2); of a container's, which looks like the root.
+ * Of the control group we are in and those above it (Linux); of a container's, which looks like the root.
  * The test hook has groups of its own, and says in a file beside them which we are in.
  */
 static void
 bound_by_groups(Limit *l)
 {
 	const char *test = getenv("KVD_TEST_CGROUPS"), *groups = test != NULL ? test : "/sys/fs/cgroup";
-	char text[CGROUP_TEXT_MAX], self[CGROUP_TEXT_MAX], *group, *end;
+	char text[CGROUP_TEXT_MAX], self[CGROUP_TEXT_MAX];
 
 	bound_by_group(l, groups, "");
-	bound_by_file(l, groups, "/memory", "memory.limit_in_bytes");
+	bound_by_old_group(l, groups, "");
 	snprintf(self, sizeof self, "%s%s", test != NULL ? test : "/proc", test != NULL ? "/self" : "/self/cgroup");
 	if (!proc_read_text(self, text, sizeof text))
 		return;
-	group = strstr(text, "0::/");
-	if (group != NULL) {
-		group += strlen("0::");
-		group[strcspn(group, "\n")] = '\0';
-		while ((end = strrchr(group, '/')) != NULL && group[1] != '\0') {
-			bound_by_group(l, groups, group);
-			*end = '\0';
-			if (end == group)
-				break;
-		}
-	}
+	bound_by_own(l, groups, text, "0::/", bound_by_group);
+	bound_by_own(l, groups, text, ":memory:/", bound_by_old_group);
 }
 
 /* The test hook says what the machine has; else nobody knows better than the machine. */
@@ -101,6 +121,15 @@ machine(void)
 	bound(&l, proc_memory_bytes(), "this machine");
 	bound_by_groups(&l);
 	return l;
+}
+
+void
+memory_find_limits(void)
+{
+	uint64_t total = machine().bytes, address_space = proc_address_limit();
+
+	config_set_limits((MemoryLimits){ .total = total <= INT64_MAX ? (int64_t) total : 0,
+	                                  .address_space = address_space <= INT64_MAX ? (int64_t) address_space : 0 });
 }
 
 uint64_t
@@ -120,7 +149,7 @@ static const char *
 sum_text(uint64_t bytes, char *out, size_t size)
 {
 	uint64_t memtables = (uint64_t) (config.memtable_count * config.memtable_size);
-	uint64_t named = (uint64_t) (config.wal_buffers + config.block_cache_size + config.metadata_size) + memtables;
+	uint64_t named = (uint64_t) config_memory_parts(&config);
 
 	snprintf(out, size, "%" PRIu64 " MB of shared memory (wal_buffers %" PRIu64 ", memtable_count x memtable_size %"
 	         PRIu64 ", block_cache_size %" PRIu64 ", metadata_size %" PRIu64 ", processes and the rest %" PRIu64 ")",
@@ -150,11 +179,19 @@ way_out(char *out, size_t size)
 		if (parts[i].bytes > parts[most].bytes)
 			most = i;
 	config_item(config_find(parts[most].name), &item);
+	if (item.source == SOURCE_MEMORY)
+		config_item(config_find("memory"), &item);
 	out[0] = '\0';
 	if (item.source == SOURCE_AUTO_FILE)
 		snprintf(out, size, ". kvd.auto.conf has %s in line %d: start with -c %s=VALUE, then kvctl config reset %s",
-		         parts[most].name, item.line, parts[most].name, parts[most].name);
+		         item.name, item.line, item.name, item.name);
 	return out;
+}
+
+static const char *
+what_to_lower(void)
+{
+	return config.memory > 0 ? "memory, " PARTS : PARTS;
 }
 
 Status
@@ -166,8 +203,8 @@ memory_check(uint64_t bytes)
 
 	if (bytes <= limit)
 		return ST_OK;
-	return status_fail(ST_BAD_SETTING, "the settings ask for %s, but %s gives at most %" PRIu64 " MB: " LOWER_THESE
-	                   "%s", sum_text(bytes, sum, sizeof sum), what, limit >> 20, way_out(how, sizeof how));
+	return status_fail(ST_BAD_SETTING, "the settings ask for %s, but %s gives at most %" PRIu64 " MB: lower %s%s",
+	                   sum_text(bytes, sum, sizeof sum), what, limit >> 20, what_to_lower(), way_out(how, sizeof how));
 }
 
 Status
@@ -175,8 +212,37 @@ memory_failed(Status st, uint64_t bytes)
 {
 	char sum[256], how[192];
 
-	return status_prefix(st, "cannot get %s: " LOWER_THESE "%s", sum_text(bytes, sum, sizeof sum),
+	return status_prefix(st, "cannot get %s: lower %s%s", sum_text(bytes, sum, sizeof sum), what_to_lower(),
 	                     way_out(how, sizeof how));
+}
+
+/* Has `memory` or a limit changed this setting? */
+static bool
+is_fitted(const char *name)
+{
+	ConfigItem item;
+
+	config_item(config_find(name), &item);
+	return item.source == SOURCE_MEMORY;
+}
+
+void
+memory_explain(uint64_t bytes)
+{
+	char sum[256];
+	const char *what;
+
+	(void) memory_limit(&what);
+	sum_text(bytes, sum, sizeof sum);
+	if (config.memory > 0 && bytes > (uint64_t) config.memory)
+		elog(LOG_LEVEL_WARNING, "the server takes %s, which is more than memory = %" PRId64 "MB: parts that are set by "
+		     "name keep their size, and the others are as small as they can be", sum, config.memory / MB);
+	if (config.memory == 0 &&
+	    (is_fitted("block_cache_size") || is_fitted("memtable_size") || is_fitted("memtable_count")))
+		elog(LOG_LEVEL_LOG, "the default sizes are too large for %s, so the server takes %s", what, sum);
+	if (is_fitted("max_connections"))
+		elog(LOG_LEVEL_LOG, "max_connections is %" PRId64 ", because %s has too little memory for more; set it by name "
+		     "to change that", config.max_connections, machine().what);
 }
 
 void

@@ -114,12 +114,16 @@ void pidfile_remove(void);
 KV_CHECK Status announce_state(const char *dir, uint64_t started_ms, int port, const char *state);
 
 /* ---- memory.c */
+/* Tell the settings the limits of this machine, before they are read. */
+void memory_find_limits(void);
 /* Most that may be mapped now, and who says so; UINT64_MAX: nobody knows of a bound. */
 uint64_t memory_limit(const char **what);
 /* BAD_SETTING with the sum of the settings if that is less. */
 KV_CHECK Status memory_check(uint64_t bytes);
 /* The failure of mapping them, with the sum. */
 Status memory_failed(Status st, uint64_t bytes);
+/* Log where the sizes are not what the settings say. */
+void memory_explain(uint64_t bytes);
 void memory_log(uint64_t bytes, uint64_t large);
 
 /* ---- pages.c: shared memory in large pages */

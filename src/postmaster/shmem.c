@@ -229,6 +229,7 @@ map_all(void)
 	mapping_bytes = pages_round(mapping_bytes);
 	limit = memory_limit(&what); /* before it is taken */
 	KV_TRY(memory_check(mapping_bytes));
+	memory_explain(mapping_bytes);
 	st = pages_map(mapping_bytes, &mapping);
 	return st == ST_OK || st == ST_BAD_SETTING ? st : memory_failed(st, mapping_bytes);
 }

@@ -6,6 +6,7 @@
 #include <stdio.h>
 
 #include "backend/audit.h"
+#include "common/config_memory.h"
 #include "ipc/childsig.h"
 #include "ipc/nodestate.h"
 #include "ipc/procslot.h"
@@ -56,26 +57,20 @@ write_setting(const char *name, const char *value)
 	return st != ST_OK ? st : closed;
 }
 
-/* Shared memory that settings ask for by themselves. */
-static uint64_t
-memory_of(const Config *c)
-{
-	return (uint64_t) (c->memtable_count * c->memtable_size + c->block_cache_size + c->wal_buffers +
-					   c->metadata_size);
-}
-
 /* A value with which this build or this machine cannot start: better refused now than by the next start. */
 static Status
 check_next_start(const char *name, const char *value)
 {
 	const NodeState *n = nodestate();
-	Config next = config;
+	Config next;
+	int64_t more;
 	uint64_t needed;
 
-	KV_TRY(config_assign(name, value, &next));
+	KV_TRY(config_preview(name, value, &next));
 	KV_TRY(kvstore_check_compression(next.compression));
-	needed = n->memory_mapped - memory_of(&config) + memory_of(&next);
-	if (memory_of(&next) <= memory_of(&config) || needed <= n->memory_limit)
+	more = config_memory_parts(&next) - config_memory_parts(&config);
+	needed = n->memory_mapped + (uint64_t) more;
+	if (more <= 0 || needed <= n->memory_limit)
 		return ST_OK;
 	return status_fail(ST_BAD_SETTING,
 					   "%s = %s: the server would need %llu MB of shared memory but can get only %llu MB, "

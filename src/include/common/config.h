@@ -36,7 +36,8 @@ typedef enum ConfigSource {
 	SOURCE_FILE,
 	SOURCE_AUTO_FILE,
 	SOURCE_ENV,
-	SOURCE_COMMAND_LINE
+	SOURCE_COMMAND_LINE,
+	SOURCE_MEMORY /* not set by name, and not the default: see config_memory.h */
 } ConfigSource;
 
 /*
@@ -62,6 +63,7 @@ typedef enum ConfigSource {
 	X(INT, max_connections, 1024, 1, 65536, "", RESTART, "Largest number of client connections; reserved_connections come on top.") \
 	X(INT, reserved_connections, 3, 0, 64, "", RESTART, "Additional connections for administration; kvctl uses them when all others are taken.") \
 	X(INT, spare_backends, 8, 0, 1024, "", RELOAD, "Processes that wait for new clients, so that connecting is fast; 0: each client gets a new process.") \
+	X(SIZE, memory, 0, 0, 1024 * 1024 * MB, "", RESTART, "Shared memory in all, which sizes the parts that are not set by name; 0: their defaults, or less if the machine or the container has too little.") \
 	X(SIZE, wal_buffers, 72 * MB, 66 * MB, 16384 * MB, "", RESTART, "Shared memory for new log records on their way to disk; must hold four of the largest records.") \
 	X(SIZE_POW2, wal_segment_size, 16 * MB, 1 * MB, 1024 * MB, "", RESTART, "Size of a log file; fixed when the data directory is made.") \
 	X(SIZE, wal_keep, 64 * MB, 0, 1024 * 1024 * MB, "", RELOAD, "Amount of old log to keep, although tables hold its data, for followers and for kv_waldump.") \

@@ -1,0 +1,127 @@
+/* config_memory.c - sizes of the parts of shared memory; see config_memory.h. Pure. */
+#include "common/config_memory.h"
+
+#include "common/kv_assert.h"
+
+/* Shared memory besides the parts, with room for rounding up to a large page. t/process/memory_setting.t checks it. */
+#define REST_BYTES (8 * MB)
+#define REST_CONNECTION_BYTES INT64_C(5120)
+
+/* What a limit must leave for the processes and the system's page cache: 3/8, but of a large limit only this or 1/8. */
+#define HEADROOM_BYTES (288 * MB)
+/* Private memory of the processes that serve no client, and of a connection with its page tables and its socket. */
+#define WORKERS_BYTES (24 * MB)
+#define CONNECTION_BYTES (MB / 4)
+#define CONNECTIONS_MIN 64
+
+#define MEMTABLE_MIN (32 * MB)
+#define MEMTABLE_MAX (256 * MB) /* larger ones make the replay after a crash too long */
+#define MEMTABLES_MIN 2
+#define CACHE_MIN (8 * MB)
+/* A large `memory` gives these fractions to each memtable and to the list of tables. */
+#define MEMTABLE_PART 32
+#define METADATA_PART 64
+
+static int64_t
+smaller(int64_t a, int64_t b)
+{
+	return a < b ? a : b;
+}
+
+static int64_t
+larger(int64_t a, int64_t b)
+{
+	return a > b ? a : b;
+}
+
+static int64_t
+whole_mb(int64_t bytes)
+{
+	return bytes / MB * MB;
+}
+
+static int64_t
+memtables(const Config *c)
+{
+	return c->memtable_count * c->memtable_size;
+}
+
+int64_t
+config_memory_parts(const Config *c)
+{
+	return c->wal_buffers + memtables(c) + c->block_cache_size + c->metadata_size;
+}
+
+static int64_t
+rest(const Config *c)
+{
+	return REST_BYTES + c->max_connections * REST_CONNECTION_BYTES;
+}
+
+/* The shared memory that is suitable under a limit. */
+static int64_t
+budget_under(int64_t limit)
+{
+	return limit == 0 ? INT64_MAX : limit - larger(limit / 8, smaller(limit / 8 * 3, HEADROOM_BYTES));
+}
+
+static void
+grow(Config *c, MemoryNamed named)
+{
+	if (!named.metadata_size)
+		c->metadata_size = larger(c->metadata_size, whole_mb(c->memory / METADATA_PART));
+	if (!named.memtable_size)
+		c->memtable_size =
+			larger(c->memtable_size, smaller(whole_mb(c->memory / MEMTABLE_PART), MEMTABLE_MAX));
+}
+
+/* Make them smaller first, and then fewer. */
+static void
+shrink_memtables(Config *c, MemoryNamed named, int64_t room)
+{
+	KV_ASSERT(c->memtable_size > 0 && c->memtable_count > 0);
+	if (!named.memtable_size)
+		c->memtable_size =
+			smaller(c->memtable_size, larger(whole_mb(room / c->memtable_count), MEMTABLE_MIN));
+	if (!named.memtable_count)
+		c->memtable_count = smaller(c->memtable_count, larger(room / c->memtable_size, MEMTABLES_MIN));
+}
+
+/* Divide `room` between the memtables and the cache. If both must shrink, they keep the ratio of their defaults. */
+static void
+share(Config *c, MemoryNamed named, int64_t room)
+{
+	int64_t for_cache =
+		named.block_cache_size ? c->block_cache_size : smaller(c->block_cache_size, room / 5 * 2);
+
+	shrink_memtables(c, named, room - for_cache);
+	if (named.block_cache_size)
+		return;
+	for_cache = larger(whole_mb(room - memtables(c)), CACHE_MIN);
+	c->block_cache_size = c->memory > 0 ? for_cache : smaller(c->block_cache_size, for_cache);
+}
+
+/* It is better to refuse a client than to have the system end the node for lack of memory. */
+static void
+limit_connections(Config *c, int64_t total)
+{
+	int64_t left = total - config_memory_parts(c) - rest(c) - WORKERS_BYTES;
+
+	c->max_connections = smaller(c->max_connections, larger(left / CONNECTION_BYTES, CONNECTIONS_MIN));
+}
+
+void
+config_memory_fit(Config *c, MemoryNamed named, MemoryLimits limits)
+{
+	int64_t budget = c->memory, memtable_before = c->memtable_size;
+
+	if (budget == 0)
+		budget = smaller(budget_under(limits.total), budget_under(limits.address_space));
+	grow(c, named);
+	share(c, named, budget - rest(c) - c->wal_buffers - c->metadata_size);
+	/* The reserve must take all memtables when the disk is full (doc/troubleshooting.md). */
+	if (!named.disk_reserve && c->memtable_size > memtable_before)
+		c->disk_reserve += (c->memtable_count + 1) * (c->memtable_size - memtable_before);
+	if (!named.max_connections && limits.total > 0)
+		limit_connections(c, limits.total);
+}
