@@ -10,7 +10,7 @@
 static void
 flush(int n, int step, int rest, uint64_t first, bool deletes)
 {
-	static char keys[OLD_KEYS][8], value[VALUE_BYTES];
+	static char keys[OLD_KEYS][16], value[VALUE_BYTES];
 	Entry *e = calloc((size_t) n, sizeof *e);
 	LsmState state = { first + (uint64_t) n, 1, 1 };
 	Version *v;
