@@ -91,6 +91,10 @@ for my $part (0 .. $N / 10_000 - 1) {
 $c->put('zzz', 'the last');
 for my $reverse (0, 1) {
 	my ($requests, @found, $a) = (0);
+	if ($reverse) { # or it would skip the tombstones that the forward scan has found
+		$node->restart;
+		$c = $node->client(timeout => 120);
+	}
 	my %o = $reverse ? (reverse => 1, end => 'zzz') : ();
 	do {
 		$a = $c->scan(%o, snapshot => $a ? $a->{snapshot} : 0);

@@ -7,6 +7,7 @@
 #include <stdatomic.h>
 
 #include "common/config.h"
+#include "dead_runs.h"
 #include "storage/cache.h"
 #include "storage/kvstore.h"
 #include "storage/lsm.h"
@@ -151,6 +152,9 @@ typedef struct KvShared {
 	int history_count;
 	/* -- snapshots of paged scans, and when a page was last read, monotonic ms; anyone who reads a page */
 	struct { _Atomic Lsn at; _Atomic uint64_t used_ms; } scans[SCANS_KEPT];
+	/* -- clients' scans add: dead keys stepped over, runs of them skipped */
+	_Alignas(64) _Atomic uint64_t dead_steps, dead_skips;
+	_Alignas(64) DeadRuns dead_runs;
 	/* -- under SUPERVERSION */
 	int nmem;
 	MemSlot mem[MEMTABLES_MAX];
@@ -288,12 +292,15 @@ typedef struct RecentKeys {
 	Buf keys; /* Slice[n], sorted, each once; they point into `log` */
 	size_t n;
 	Buf log;
+	bool ranges; /* that log has range deletions, which may have changed any keys */
 } RecentKeys;
 /*
  * Keys of [start, end) that the applied records of [from, to) may have changed. False: the log's ring does not have all
  * of them, or they are too many.
  */
 bool shard_recent_keys(Lsn from, Lsn to, Slice start, Slice end, RecentKeys *out);
+/* The same, if that is at most `most` bytes of log. */
+bool recent_keys(Lsn from, Lsn to, uint64_t most, Slice start, Slice end, RecentKeys *out);
 void shard_recent_free(RecentKeys *r);
 extern uint64_t shard_recent_log; /* bytes; tests make it smaller */
 

@@ -39,6 +39,7 @@ struct Scan {
 	uint32_t keys, look_at; /* keys looked at; from how many on spent() looks closer */
 	uint32_t keys_max;
 	uint64_t until_ns;
+	DeadWalk dead;
 };
 
 /* What comes into the memtable that is written to may be newer than what hides the rest: it is walked through. */
@@ -110,8 +111,13 @@ Status
 kvstore_scan_open(Snapshot *s, Slice start, Slice end, bool unbounded, bool reverse, bool fill_cache,
 				  Scan **out)
 {
-	return open_scan(read_superversion(), s, start, end, unbounded, reverse,
-					 (TableIterOptions){ .fill_cache = fill_cache }, out);
+	const Superversion *sv = read_superversion();
+
+	KV_TRY(open_scan(sv, s, start, end, unbounded, reverse, (TableIterOptions){ .fill_cache = fill_cache }, out));
+	if (!fill_cache || (start.len > 0 && start.data[0] == KEYSPACE_SYSTEM))
+		return ST_OK;
+	(*out)->dead = (DeadWalk){ .snapshot = s, .reverse = reverse, .tables_time = sv->version->flushed_time };
+	return ST_OK;
 }
 
 Status
@@ -129,6 +135,7 @@ scan_open_in(const Superversion *sv, Snapshot *s, Slice start, Scan **out)
 void
 kvstore_scan_close(Scan *sc)
 {
+	dead_walk_close(&sc->dead);
 	iter_close(sc->it);
 	buf_free(&sc->start);
 	buf_free(&sc->end);
@@ -198,6 +205,23 @@ skip_versions(Scan *sc, uint64_t version)
 	}
 }
 
+/* sc->key is dead. True: the iterator has moved past a known run of dead keys, or past a part of one. */
+static inline bool
+skip_dead(Scan *sc, const Entry *e)
+{
+	uint64_t expired = e->expire_ms <= sc->snapshot->log_time ? e->expire_ms : 0;
+	DeadSkip to = dead_walk_step(&sc->dead, slice_buf(&sc->key), expired);
+
+	if (to.key.len == 0)
+		return false;
+	/* Version 0 is after all versions of a key, UINT64_MAX before them. */
+	if (sc->reverse)
+		iter_seek_before(sc->it, to.key, to.past ? UINT64_MAX : 0);
+	else
+		iter_seek(sc->it, to.key, to.past ? 0 : UINT64_MAX);
+	return true;
+}
+
 static Status
 next_forward(Scan *sc, Entry *out)
 {
@@ -230,7 +254,8 @@ next_forward(Scan *sc, Entry *out)
 			sc->answered = true;
 			return ST_OK;
 		}
-		skip_versions(sc, 1);
+		if (!skip_dead(sc, &it->entry))
+			skip_versions(sc, 1);
 	}
 	return it->status != ST_OK ? it->status : ST_NOT_FOUND;
 }
@@ -294,6 +319,8 @@ next_reverse(Scan *sc, Entry *out)
 			*out = best;
 			return ST_OK;
 		}
+		if (it->valid && best.version != 0)
+			(void) skip_dead(sc, &best);
 	}
 	return !it->valid && it->status != ST_OK ? it->status : ST_NOT_FOUND;
 }
@@ -302,6 +329,7 @@ Status
 kvstore_scan_next(Scan *sc, Entry *out)
 {
 	KV_TRY(sc->reverse ? next_reverse(sc, out) : next_forward(sc, out));
+	dead_walk_break(&sc->dead);
 	if (out->kind == ENTRY_PUT)
 		return ST_OK;
 	if (sc->keys_only)
@@ -317,6 +345,7 @@ kvstore_scan_next(Scan *sc, Entry *out)
 Status
 kvstore_scan_seek(Scan *sc, Slice key)
 {
+	dead_walk_break(&sc->dead);
 	sc->positioned = false;
 	if (!sc->reverse)
 		return buf_set(&sc->start, key);

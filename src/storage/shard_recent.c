@@ -20,7 +20,7 @@ copy_log(Lsn from, Lsn to, Buf *log)
 	int n;
 
 	buf_clear(log);
-	if (to - from > shard_recent_log || buf_reserve(log, (size_t) (to - from)) != ST_OK)
+	if (buf_reserve(log, (size_t) (to - from)) != ST_OK)
 		return false;
 	n = wal_ring_pieces(from, to, piece);
 	for (int i = 0; i < n; i++)
@@ -32,7 +32,7 @@ copy_log(Lsn from, Lsn to, Buf *log)
 
 /* Range deletions travel by themselves. */
 static bool
-take_keys(const WalRecord *r, Slice start, Slice end, Buf *keys)
+take_keys(const WalRecord *r, Slice start, Slice end, RecentKeys *out)
 {
 	Reader in = reader_of(r->body.data, r->body.len);
 	Op op;
@@ -40,8 +40,9 @@ take_keys(const WalRecord *r, Slice start, Slice end, Buf *keys)
 	while (r->header.kind == WAL_WRITE && reader_left(&in) > 0) {
 		if (op_decode(&in, &op) != ST_OK)
 			return false;
+		out->ranges |= op.kind == OP_DELETE_RANGE;
 		if (op.kind != OP_DELETE_RANGE && slice_cmp(start, op.key) <= 0 && slice_cmp(op.key, end) < 0 &&
-			buf_append(keys, &op.key, sizeof op.key) != ST_OK)
+			buf_append(&out->keys, &op.key, sizeof op.key) != ST_OK)
 			return false;
 	}
 	return true;
@@ -54,7 +55,7 @@ key_order(const void *a, const void *b)
 }
 
 bool
-shard_recent_keys(Lsn from, Lsn to, Slice start, Slice end, RecentKeys *out)
+recent_keys(Lsn from, Lsn to, uint64_t most, Slice start, Slice end, RecentKeys *out)
 {
 	uint64_t term = wal_term_at(from - 8);
 	Slice *key;
@@ -62,16 +63,18 @@ shard_recent_keys(Lsn from, Lsn to, Slice start, Slice end, RecentKeys *out)
 
 	buf_clear(&out->keys);
 	out->n = 0;
+	out->ranges = false;
 	if (from >= to)
 		return true;
-	if (term == 0 || !copy_log(from, to, &out->log))
+	/* A client may name any position as its snapshot. */
+	if (term == 0 || to - from > most || (from | to) % 8 != 0 || !copy_log(from, to, &out->log))
 		return false;
 	for (Lsn at = from; at < to;) {
 		size_t off = (size_t) (at - from);
 		WalRecord r;
 
 		if (wal_record_at(slice_of(out->log.data + off, out->log.len - off), at, term, &r) != ST_OK ||
-			!take_keys(&r, start, end, &out->keys))
+			!take_keys(&r, start, end, out))
 			return false;
 		term = r.header.term;
 		at = r.end;
@@ -84,6 +87,12 @@ shard_recent_keys(Lsn from, Lsn to, Slice start, Slice end, RecentKeys *out)
 		if (out->n == 0 || !slice_eq(key[out->n - 1], key[i]))
 			key[out->n++] = key[i];
 	return true;
+}
+
+bool
+shard_recent_keys(Lsn from, Lsn to, Slice start, Slice end, RecentKeys *out)
+{
+	return recent_keys(from, to, shard_recent_log, start, end, out);
 }
 
 void

@@ -153,6 +153,8 @@ const Metric metric_table[] = {
 	COUNTER("compaction.trivial_moves", 0, "kvd_compaction_moves", NULL,
 		"Tables moved down a level without rewriting."),
 	COUNTER("compaction.files_deleted", 0, "kvd_files_deleted", NULL, "Files removed after compactions."),
+	COUNTER("scan.dead_keys", 0, "kvd_scan_dead_keys", NULL, "Deleted or expired keys that scans stepped over."),
+	COUNTER("scan.skips", 0, "kvd_scan_skips", NULL, "Known runs of such keys that scans skipped with one seek."),
 	COUNTER("compaction.rewrites", 0, "kvd_compaction_rewrites", NULL,
 		"Tables rewritten in their own level to drop dead data."),
 	GAUGE("values.files", 0, "kvd_value_files", NULL, "Value files."),

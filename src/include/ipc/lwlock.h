@@ -21,6 +21,7 @@
 	X(WAL_FLUSH, 1, "flush ownership: writing and syncing the log") \
 	X(WAL_SEGMENT, 1, "making, recycling and retiring log files") \
 	X(SHARD_TABLE, 1, "the table of this shard's ranges") \
+	X(DEAD_RUNS, 1, "the runs of dead keys that scans have found") \
 	X(HEAP, 1, "the shared heap's free lists") \
 	X(CACHE, LWLOCK_CACHE_SHARDS, "changing one shard of the block cache")
 

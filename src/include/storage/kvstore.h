@@ -248,8 +248,9 @@ uint64_t kvstore_applied_time(void);
 /*
  * A walk over live entries of [start, end) within a read, upwards; reverse: downwards, from the last one before `end`.
  * unbounded: to the last key, `end` is not looked at. start and end are copied; `s` is not, and has to outlive the
- * walk. fill_cache: blocks that are read stay in the cache, first to be replaced. Within that read only, not once it
- * is renewed. OUT_OF_MEMORY: also when a table's iterator could not be made for another reason; there is nothing to
+ * walk. fill_cache: it is a client's walk. Blocks that are read stay in the cache, first to be replaced, and known runs
+ * of dead keys are skipped (dead_runs.c). Within that read only, not once it is renewed.
+ * OUT_OF_MEMORY: also when a table's iterator could not be made for another reason; there is nothing to
  * close then. Damage and failures of reading are kvstore_scan_next()'s.
  */
 typedef struct Scan Scan;

@@ -128,6 +128,7 @@ settings_small(void)
 	config.wal_spare_segments = 1;
 	config.blob_threshold = s->blob_threshold;
 	config.compression = table_codec_built(s->codec) ? s->codec : 0;
+	dead_run_look = dead_run_min = 2;
 }
 
 static void

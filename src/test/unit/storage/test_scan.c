@@ -100,6 +100,7 @@ static void
 bounded_by_keys(void)
 {
 	start_engine();
+	dead_run_look = UINT32_MAX; /* each walk steps over all tombstones */
 	kvstore_hold(); /* no tombstone is dropped */
 	for (int tables = 0; tables < 2; tables++) {
 		for (uint32_t n = NARROW - 1; n <= NARROW + 1; n++) {
@@ -140,6 +141,7 @@ bounded_by_time(void)
 	Entry e;
 
 	start_engine();
+	dead_run_look = UINT32_MAX; /* each walk steps over all tombstones */
 	for (int part = 0; part < 4; part++) {
 		for (uint32_t n = SCAN_KEYS_SURE - 1; n <= SCAN_KEYS_SURE + 1; n++) {
 			Walk w = { .from = n * RANGE, .to = (n + 1) * RANGE, .reverse = part % 2, .keys_max = SCAN_KEYS_MAX };
