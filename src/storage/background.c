@@ -22,6 +22,7 @@
 #define COMPACT_WAIT_MAX_MS 10000 /* up to this */
 #define TELL_MS 60000          /* it is said so often at most */
 #define FLUSH_WAIT_NS UINT64_C(250000000) /* after a flush without space: purge, reclaim and others come in between */
+#define SURVEY_BYTES (UINT64_C(16) << 20) /* of tables whose deadlines are read between two naps; at least one */
 #define WALWRITER_LONG_MS 1000 /* sleep when idle; whoever commits wakes us */
 #define WALWRITER_OTHERS_MS 1  /* somebody else is flushing, or still copying what could be flushed */
 #define WALWRITER_SHORT_MS                                                                                   \
@@ -320,6 +321,44 @@ compact_on_request(bool *did)
 	return ST_OK;
 }
 
+/* Tables that were there at the start are read slowly: reading their deadlines is the least urgent work. */
+static Status
+survey(void)
+{
+	Status failed = ST_OK, st;
+	LsmCompactOptions opt = { .between = between_blocks, .between_arg = &failed };
+	uint64_t bytes, all = 0;
+
+	do {
+		st = lsm_survey(&opt, &bytes);
+		KV_TRY(failed);
+		KV_TRY(st);
+		all += bytes;
+	} while (bytes > 0 && all < SURVEY_BYTES);
+	return ST_OK;
+}
+
+/* One step of a compaction that reads or expired keys have made worthwhile. */
+static Status
+compact_to_tidy(bool *did)
+{
+	Lsn oldest = oldest_snapshot(), kept = shard_kept().from;
+	const LsmDown *down;
+	Status st;
+
+	/* Deletions that a shard's copy still needs would stay. */
+	KV_TRY(tidy_next(kept != 0 && kept < oldest ? kept : oldest, &down));
+	if (down == NULL)
+		return survey();
+	st = compact(down, did);
+	if (st != ST_OK && st != ST_NO_SPACE)
+		return st;
+	if (st == ST_NO_SPACE || !*did)
+		tidy_ended(st == ST_OK);
+	*did = st == ST_OK;
+	return ST_OK;
+}
+
 /* What may bring space back, or is otherwise less urgent than a flush. */
 static Status
 after_flush(bool *did)
@@ -329,7 +368,9 @@ after_flush(bool *did)
 		KV_TRY(reclaim(did));
 	if (!*did)
 		KV_TRY(compact_on_request(did));
-	return *did ? ST_OK : compact_if_room(did);
+	if (!*did)
+		KV_TRY(compact_if_room(did));
+	return *did ? ST_OK : compact_to_tidy(did);
 }
 
 Status

@@ -87,6 +87,8 @@ typedef struct Moment {
 	_Atomic uint64_t time;
 } Moment;
 
+typedef enum TidyReason { TIDY_FOR_READS, TIDY_FOR_EXPIRY, TIDY_REASONS } TidyReason;
+
 typedef struct KvShared {
 	/* -- line 1: positions. Writer: holder of APPLY. Readers: anyone; late only means an older snapshot. */
 	_Alignas(64) _Atomic Lsn applied;
@@ -152,8 +154,9 @@ typedef struct KvShared {
 	int history_count;
 	/* -- snapshots of paged scans, and when a page was last read, monotonic ms; anyone who reads a page */
 	struct { _Atomic Lsn at; _Atomic uint64_t used_ms; } scans[SCANS_KEPT];
-	/* -- clients' scans add: dead keys stepped over, runs of them skipped */
-	_Alignas(64) _Atomic uint64_t dead_steps, dead_skips;
+	/* -- clients' scans add: dead keys stepped over, runs of them skipped, tables of level 0 searched */
+	_Alignas(64) _Atomic uint64_t dead_steps, dead_skips, level0_seeks;
+	_Atomic uint64_t tidied[TIDY_REASONS]; /* compaction worker: jobs of tidy.c that have ended */
 	_Alignas(64) DeadRuns dead_runs;
 	/* -- under SUPERVERSION */
 	int nmem;
@@ -418,6 +421,21 @@ void throttle_drained(bool idle);
 KV_CHECK Status range_purge(Lsn oldest, Version **out);
 /* Have the active memtable written out if its range deletions make whole tables superfluous. */
 void range_ask_for_flush(Lsn oldest);
+
+/* ---- estimate.c. REQUIRES a pin. Expiry is as of log time now_ms. */
+/* As kvstore_estimate(). */
+KV_CHECK Status estimate_in(const Superversion *sv, Slice start, Slice end, bool unbounded, uint64_t now_ms,
+							EntrySum *sum, uint32_t *cuts);
+/* Add what the memtables have to *sum. */
+void estimate_memtables(const Superversion *sv, Slice start, Slice end, bool unbounded, uint64_t now_ms, EntrySum *sum);
+
+/* ---- tidy.c: compaction worker */
+/* The compaction to go on with, if reads or expiry have made one worthwhile; *out NULL: none. */
+KV_CHECK Status tidy_next(Lsn oldest, const LsmDown **out);
+/* That compaction has no step left, or is given up for lack of space. */
+void tidy_ended(bool had_room);
+/* Fewer reads than this cause no compaction. Tests change it. */
+extern uint64_t tidy_reads_min;
 
 /* ---- replica.c: WAL writer */
 /* A HASH record of a process that has gone, on a node where those who ask hash by themselves. */

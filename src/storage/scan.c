@@ -117,6 +117,8 @@ kvstore_scan_open(Snapshot *s, Slice start, Slice end, bool unbounded, bool reve
 	if (!fill_cache || (start.len > 0 && start.data[0] == KEYSPACE_SYSTEM))
 		return ST_OK;
 	(*out)->dead = (DeadWalk){ .snapshot = s, .reverse = reverse, .tables_time = sv->version->flushed_time };
+	if (sv->version->ntables[0] > 0)
+		atomic_fetch_add_explicit(&kvs->level0_seeks, sv->version->ntables[0], memory_order_relaxed);
 	return ST_OK;
 }
 

@@ -64,7 +64,7 @@ put_keys(Client *c, Buf *b)
 	ScanEnd end = SCAN_PAUSED;
 
 	if (known) {
-		KV_TRY(op_count(c, &all, COUNTED_MAX, &counted, &end));
+		KV_TRY(op_count_now(c, &all, COUNTED_MAX, &counted, &end));
 		KV_TRY(http_estimate_own(c, &keys, &bytes));
 	}
 	KV_TRY(http_json_number(b, "keys", known, end == SCAN_DONE || counted > keys ? counted : keys));

@@ -384,6 +384,18 @@ op_count(Client *c, const KeyRange *range, uint32_t limit, uint64_t *count, Scan
 	return st;
 }
 
+Status
+op_count_now(Client *c, const KeyRange *range, uint32_t limit, uint64_t *count, ScanEnd *end)
+{
+	uint64_t log_time = c->snapshot.log_time;
+	Status st;
+
+	c->snapshot.log_time = kvstore_clock();
+	st = op_count(c, range, limit, count, end);
+	c->snapshot.log_time = log_time;
+	return st;
+}
+
 /*
  * Of the keys in all slots of the range, how many does the range itself have? Some keys are looked at, a few behind the
  * beginning of each of a number of slots. Slots are computed from keys, so these are as good as any.
@@ -433,6 +445,8 @@ narrow_estimate(Client *c, const KeyRange *range, const Bounds *b, EntrySum *sum
 	KV_TRY(look_at_some(c, range, b, &all, &in));
 	sum->entries = part_of(sum->entries, in, all);
 	sum->tombstones = part_of(sum->tombstones, in, all);
+	sum->expired = part_of(sum->expired, in, all);
+	sum->expired_bytes = part_of(sum->expired_bytes, in, all);
 	sum->bytes = part_of(sum->bytes, in, all);
 	sum->disk_bytes = part_of(sum->disk_bytes, in, all);
 	return ST_OK;

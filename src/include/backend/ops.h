@@ -177,6 +177,8 @@ KV_CHECK Status op_scan(Client *c, const KeyRange *range, bool reverse, bool key
 						void *arg, ScanEnd *end);
 /* Count up to `limit` keys, fewer when that takes long: then *end is SCAN_PAUSED. */
 KV_CHECK Status op_count(Client *c, const KeyRange *range, uint32_t limit, uint64_t *count, ScanEnd *end);
+/* As op_count(), for statistics: it leaves out what has expired by kvstore_clock(), and writes no TIME record. */
+KV_CHECK Status op_count_now(Client *c, const KeyRange *range, uint32_t limit, uint64_t *count, ScanEnd *end);
 /* As kvstore_estimate(). Of a range over several slots, by the share that it has of a thousand keys. */
 KV_CHECK Status op_estimate(Client *c, const KeyRange *range, EntrySum *sum, uint32_t *cuts);
 

@@ -91,13 +91,16 @@ entry_copy_fresh(Entry *to, const volatile Entry *from)
 typedef struct EntrySum {
 	uint64_t entries, tombstones, bytes;
 	uint64_t disk_bytes; /* of the files that they take */
+	uint64_t expired, expired_bytes; /* among the entries, and among the bytes */
 } EntrySum;
 
 /* A guess: a tombstone hides one entry, beside itself. Old versions count until they are merged away. */
 static inline uint64_t
 entry_sum_keys(const EntrySum *sum)
 {
-	return sum->entries > 2 * sum->tombstones ? sum->entries - 2 * sum->tombstones : 0;
+	uint64_t gone = 2 * sum->tombstones + sum->expired;
+
+	return sum->entries > gone ? sum->entries - gone : 0;
 }
 
 /* Order of (key, version) pairs as above. */

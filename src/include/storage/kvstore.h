@@ -278,9 +278,12 @@ void kvstore_scan_close(Scan *sc);
 /* Before the first kvstore_scan_next(): values that would cost a read are left out: data NULL, but their length. */
 void kvstore_scan_keys_only(Scan *sc);
 
+/* The time for statistics: a leader's log clock, elsewhere the applied log time. It proves no expiry (rule T3). */
+uint64_t kvstore_clock(void);
 /*
  * Within a read, in microseconds: about what lies in [start, end) (unbounded: to the end), in memtables
  * (memtable_estimate()) and tables (lsm_estimate(), *cuts as there). Bytes are those of users' keys and values.
+ * Expiry is as of kvstore_clock().
  */
 KV_CHECK Status kvstore_estimate(Slice start, Slice end, bool unbounded, EntrySum *sum, uint32_t *cuts);
 

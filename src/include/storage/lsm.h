@@ -36,6 +36,9 @@ typedef struct Table {
 	 */
 	bool rewrite;
 	bool rewrite_ranges;         /* a range deletion is one reason: it gains also where no values are copied */
+	/* When its entries expire; NULL: none does. The compaction worker fills it in once, then sets deadlines_known. */
+	_Atomic bool deadlines_known;
+	Deadlines *deadlines;
 } Table;
 
 typedef struct RangeSet RangeSet;
@@ -169,10 +172,10 @@ uint32_t lsm_level0_depth(const Version *v);
  * Exact for tables that lie in it wholly. What `view` (NULL: nothing) hides of tables that hold nothing newer does not
  * count. *cuts: at how many places an end of the range, or of what is hidden, cuts a table: each adds an error of up to
  * a block of disk_bytes, and of what stands in it. Reads index blocks only, and is bounded: of about a thousand places
- * (*cuts, ESTIMATE_LOOKUPS) on, a table counts wholly unless all of it is hidden.
+ * (*cuts, ESTIMATE_LOOKUPS) on, a table counts wholly unless all of it is hidden. Expiry is as of log time now_ms.
  */
 KV_CHECK Status lsm_estimate(const Version *v, Slice start, Slice end, bool unbounded, const RangeView *view,
-							 EntrySum *sum, uint32_t *cuts);
+							 uint64_t now_ms, EntrySum *sum, uint32_t *cuts);
 
 /* ---- the writer (compaction worker only): keeps the newest Version itself */
 /* Take over: start a fresh manifest from *v, delete files no version names. */
@@ -260,10 +263,31 @@ KV_CHECK Status lsm_purge(uint64_t oldest, const LsmKept *kept, bool edges, Vers
 typedef struct LsmDown {
 	uint64_t flushed;    /* what had been flushed: entries below go down */
 	uint64_t number;     /* tables before this one are written anew */
+	/*
+	 * Only tables that share keys with [first, last], and in the last level only those with tombstones or deadlines.
+	 * first empty: all tables.
+	 */
+	Slice first, last;
+	bool only_level0;    /* it ends when they have left level 0 */
 } LsmDown;
 LsmDown lsm_down_begin(void);
 KV_CHECK Status lsm_compact_down(const LsmCompactOptions *opt, const LsmDown *down, Version **out);
-/* The same in one compaction, which takes twice the space: for small trees, and tests. */
+/* Entries that a compaction of all of level 0 rewrites, at most. Pure. */
+uint64_t lsm_level0_cost(const Version *v);
+/* The same for taking [first, last] down to the last level. flush: some of its keys are still in memtables. Pure. */
+uint64_t lsm_range_cost(const Version *v, Slice first, Slice last, bool flush);
+/*
+ * A table in whose range so much has expired by now_ms that taking the range down pays, but for the first `skip` such
+ * tables. NULL: there is none. *below: the expired entries are older than this version. Pure.
+ */
+#define LSM_EXPIRED_BYTES_MIN (UINT64_C(256) << 10)
+const Table *lsm_find_expired(const Version *v, uint64_t now_ms, uint64_t oldest, uint32_t skip, uint64_t *below);
+/*
+ * Read one table of which it is not known when its entries expire. *bytes: its size; 0: there is none. Uses
+ * opt->between. BUSY and OUT_OF_MEMORY may be tried again; a damaged table is logged and passed over.
+ */
+KV_CHECK Status lsm_survey(const LsmCompactOptions *opt, uint64_t *bytes);
+/* Everything into the last level in one compaction, which takes twice the space: for small trees, and tests. */
 KV_CHECK Status lsm_compact_all(const LsmCompactOptions *opt, Version **out);
 /*
  * v was replaced for readers (by *out of the above, published): free it and its files when no pin can see it.

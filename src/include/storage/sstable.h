@@ -12,6 +12,7 @@
 #include <stdint.h>
 
 #include "storage/cache.h"
+#include "storage/deadlines.h"
 #include "storage/entry.h"
 
 /* What a reader must know of a table; kept in the manifest and, while it lives, in shared memory. */
@@ -55,6 +56,8 @@ KV_CHECK Status table_builder_open(const TableBuildOptions *opt, TableBuilder **
 KV_CHECK Status table_builder_add(TableBuilder *b, const Entry *e);
 /* What it refers to so far, in the order of ids; valid until the next call. At most VALUE_SHARES_MAX (asserted). */
 const struct ValueShare *table_builder_shares(const TableBuilder *b, uint32_t *n);
+/* When its entries expire. False: none does. No entry may be added afterwards. */
+bool table_builder_deadlines(TableBuilder *b, Deadlines *out);
 /* File bytes written and buffered so far. */
 uint64_t table_builder_bytes(const TableBuilder *b);
 /*

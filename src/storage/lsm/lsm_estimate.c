@@ -101,9 +101,10 @@ shown_part(const Table *t, const Keys *k, const RangeView *view, uint32_t *cuts,
 }
 
 static void
-add(EntrySum *sum, const Table *t, double part)
+add(EntrySum *sum, const Table *t, double part, uint64_t now_ms)
 {
 	const TableInfo *info = &t->info;
+	TableExpired expired = table_expired(t, now_ms);
 
 	/* All of it: exactly. A double has no room for every 64-bit number. */
 	if (part >= 1) {
@@ -111,17 +112,21 @@ add(EntrySum *sum, const Table *t, double part)
 		sum->tombstones += info->tombstones;
 		sum->bytes += info->key_bytes + info->value_bytes;
 		sum->disk_bytes += table_bytes(t);
+		sum->expired += expired.entries;
+		sum->expired_bytes += expired.bytes;
 		return;
 	}
 	sum->entries += (uint64_t) ((double) info->entries * part);
 	sum->tombstones += (uint64_t) ((double) info->tombstones * part);
 	sum->bytes += (uint64_t) ((double) (info->key_bytes + info->value_bytes) * part);
 	sum->disk_bytes += (uint64_t) ((double) table_bytes(t) * part);
+	sum->expired += (uint64_t) ((double) expired.entries * part);
+	sum->expired_bytes += (uint64_t) ((double) expired.bytes * part);
 }
 
 Status
-lsm_estimate(const Version *v, Slice start, Slice end, bool unbounded, const RangeView *view, EntrySum *sum,
-			 uint32_t *cuts)
+lsm_estimate(const Version *v, Slice start, Slice end, bool unbounded, const RangeView *view, uint64_t now_ms,
+			 EntrySum *sum, uint32_t *cuts)
 {
 	Keys k = { start, end, unbounded };
 
@@ -142,7 +147,7 @@ lsm_estimate(const Version *v, Slice start, Slice end, bool unbounded, const Ran
 			if (slice_cmp(t->largest, start) < 0)
 				continue;
 			KV_TRY(view == NULL ? part_of(t, &k, cuts, &part) : shown_part(t, &k, view, cuts, &part));
-			add(sum, t, part);
+			add(sum, t, part, now_ms);
 		}
 	}
 	return ST_OK;

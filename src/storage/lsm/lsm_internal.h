@@ -128,6 +128,8 @@ KV_CHECK Status heap_full(void);
 void version_drop(Version *v, void (*dead)(Table *t), void (*dead_values)(ValueFile *f));
 /* lsm_level0_depth() of the tables [first, first + n) of level 0. */
 uint32_t version_level0_depth(const Version *v, uint32_t first, uint32_t n);
+/* Call visit for each table that shares keys with [first, last]. */
+void version_visit(const Version *v, Slice first, Slice last, void (*visit)(const Table *t, void *arg), void *arg);
 /* First table of a sorted run whose largest key is >= key; n if none. */
 uint32_t version_find(Table *const *tables, uint32_t n, Slice key);
 /*
@@ -145,6 +147,12 @@ static inline bool
 tables_share_keys(const Table *a, const Table *b)
 {
 	return slice_cmp(a->smallest, b->largest) <= 0 && slice_cmp(b->smallest, a->largest) <= 0;
+}
+
+static inline bool
+table_overlaps(const Table *t, Slice first, Slice last)
+{
+	return slice_cmp(t->smallest, last) <= 0 && slice_cmp(first, t->largest) <= 0;
 }
 
 static inline bool
@@ -321,6 +329,15 @@ KV_CHECK Iter *level_iter(Table *const *tables, uint32_t n, TableIterOptions opt
 KV_CHECK Iter *level_iter_through(Table *const *tables, uint32_t n, TableIterOptions opt, const RangeView *view);
 /* Is all of the table hidden by range deletions newer than anything in it? */
 bool table_hidden(const Table *t, const RangeView *view);
+
+/* ---- expired entries: expiry.c */
+typedef struct TableExpired {
+	uint64_t entries, bytes;
+} TableExpired;
+/* An estimate; 0 while the table's deadlines are not known. */
+TableExpired table_expired(const Table *t, uint64_t now_ms);
+/* Compaction worker, once. REQUIRES t->deadlines. */
+void table_set_deadlines(Table *t, const Deadlines *d);
 
 /* ---- estimates: lsm_estimate.c */
 /* Places in tables that one call looks up, at most. Tests make it smaller. */

@@ -375,17 +375,30 @@ pick_compaction(const PickConfig *c, const Version *v, uint64_t oldest)
 	return pick_idle(v, oldest, 0);
 }
 
+static bool
+goes_down(const LsmDown *down, const Table *t)
+{
+	return t->info.version_min < down->flushed && (down->first.len == 0 || table_overlaps(t, down->first, down->last));
+}
+
+static bool
+written_anew(const LsmDown *down, const Table *t)
+{
+	return t->info.number < down->number &&
+		(down->first.len == 0 || (goes_down(down, t) && t->info.tombstones + t->info.expiring > 0));
+}
+
 /* Tables of the last level, one or several beside each other, that were there when it began. */
 static Pick
-pick_anew(const PickConfig *c, const Version *v, uint64_t number)
+pick_anew(const PickConfig *c, const Version *v, const LsmDown *down)
 {
 	uint32_t last = LSM_LEVELS - 1, i = 0, n = 0;
 	Table *const *t = v->tables[last];
 	uint64_t bytes = 0;
 
-	while (i < v->ntables[last] && t[i]->info.number >= number)
+	while (i < v->ntables[last] && !written_anew(down, t[i]))
 		i++;
-	for (; i + n < v->ntables[last] && t[i + n]->info.number < number; n++) {
+	for (; i + n < v->ntables[last] && written_anew(down, t[i + n]); n++) {
 		bytes += t[i + n]->info.bytes;
 		if (n > 0 && bytes > ANEW_TABLES * c->table_size)
 			break;
@@ -400,14 +413,17 @@ pick_down(const PickConfig *c, const Version *v, const LsmDown *down)
 	Pick p;
 
 	pick_levels(c, v, &plan);
-	if (v->ntables[0] > 0 && v->tables[0][v->ntables[0] - 1]->info.version_min < down->flushed)
-		return pick_l0(c, &plan, v);
+	for (uint32_t i = 0; i < v->ntables[0]; i++)
+		if (goes_down(down, v->tables[0][i]))
+			return pick_l0(c, &plan, v);
+	if (down->only_level0)
+		return (Pick){ .any = false };
 	for (uint32_t level = 1; level < LSM_LEVELS - 1; level++) {
 		for (uint32_t i = 0; i < v->ntables[level]; i++) {
 			const Table *t = v->tables[level][i];
 			uint32_t to = level_below(&plan, v, level);
 
-			if (t->info.version_min >= down->flushed)
+			if (!goes_down(down, t))
 				continue;
 			p = pick_run(level, i, 1, to);
 			(void) overlap(v, to, t->smallest, t->largest, &p.first[to], &p.n[to]);
@@ -415,7 +431,7 @@ pick_down(const PickConfig *c, const Version *v, const LsmDown *down)
 			return p;
 		}
 	}
-	return pick_anew(c, v, down->number);
+	return pick_anew(c, v, down);
 }
 
 Pick
@@ -428,6 +444,41 @@ pick_all(const Version *v)
 		p.any = p.any || p.n[level] > 0;
 	}
 	return p;
+}
+
+static void
+count_entries(const Table *t, void *entries)
+{
+	*(uint64_t *) entries += t->info.entries;
+}
+
+uint64_t
+lsm_level0_cost(const Version *v)
+{
+	PickConfig c = pick_config();
+	LevelPlan plan;
+	uint64_t entries = 0;
+	uint32_t to;
+
+	pick_levels(&c, v, &plan);
+	to = level_below(&plan, v, 0);
+	for (uint32_t i = 0; i < v->ntables[0]; i++)
+		count_entries(v->tables[0][i], &entries);
+	for (uint32_t i = 0; i < v->ntables[to]; i++)
+		count_entries(v->tables[to][i], &entries);
+	return entries;
+}
+
+uint64_t
+lsm_range_cost(const Version *v, Slice first, Slice last, bool flush)
+{
+	uint64_t entries = 0;
+	bool level0 = flush;
+
+	version_visit(v, first, last, count_entries, &entries);
+	for (uint32_t i = 0; i < v->ntables[0]; i++)
+		level0 = level0 || table_overlaps(v->tables[0][i], first, last);
+	return entries + (level0 ? lsm_level0_cost(v) : 0);
 }
 
 bool

@@ -60,7 +60,8 @@ Status
 version_table(const TableInfo *info, Slice smallest, Slice largest, const ValueShare *shares, Table **out)
 {
 	size_t list = info->value_files * sizeof *shares;
-	Table *t = shheap_alloc(sizeof *t + list + smallest.len + largest.len);
+	size_t deadlines = info->expiring > 0 ? sizeof(Deadlines) : 0;
+	Table *t = shheap_alloc(sizeof *t + list + deadlines + smallest.len + largest.len);
 	uint8_t *keys;
 
 	if (t == NULL)
@@ -68,7 +69,9 @@ version_table(const TableInfo *info, Slice smallest, Slice largest, const ValueS
 	if (list > 0)
 		memcpy(t + 1, shares, list);
 	t->values = (const ValueShare *) (t + 1);
-	keys = (uint8_t *) (t + 1) + list;
+	t->deadlines = deadlines > 0 ? (Deadlines *) (void *) ((uint8_t *) (t + 1) + list) : NULL;
+	atomic_init(&t->deadlines_known, false);
+	keys = (uint8_t *) (t + 1) + list + deadlines;
 	memcpy(keys, smallest.data, smallest.len);
 	memcpy(keys + smallest.len, largest.data, largest.len);
 	t->info = *info;
@@ -302,6 +305,21 @@ version_drop(Version *v, void (*dead)(Table *t), void (*dead_values)(ValueFile *
 			dead_values(f);
 	}
 	shheap_free(v);
+}
+
+void
+version_visit(const Version *v, Slice first, Slice last, void (*visit)(const Table *t, void *arg), void *arg)
+{
+	for (uint32_t level = 0; level < LSM_LEVELS; level++) {
+		uint32_t i = level == 0 ? 0 : version_find(v->tables[level], v->ntables[level], first);
+
+		for (; i < v->ntables[level]; i++) {
+			if (table_overlaps(v->tables[level][i], first, last))
+				visit(v->tables[level][i], arg);
+			else if (level > 0)
+				break;
+		}
+	}
 }
 
 uint32_t

@@ -265,6 +265,8 @@ writer_finish(TableBuilder *b, Edit *e, uint32_t level, uint64_t *bytes)
 	Buf smallest = { 0 }, largest = { 0 }, shares = { 0 };
 	Table *t = NULL;
 	char path[FS_PATH_MAX];
+	Deadlines deadlines;
+	bool expires = table_builder_deadlines(b, &deadlines);
 	Status st = copy_shares(b, &shares);
 
 	if (st == ST_OK)
@@ -276,6 +278,8 @@ writer_finish(TableBuilder *b, Edit *e, uint32_t level, uint64_t *bytes)
 	if (st == ST_OK) {
 		st = version_table(&info, slice_buf(&smallest), slice_buf(&largest),
 		                   (const ValueShare *) (const void *) shares.data, &t);
+		if (st == ST_OK && expires)
+			table_set_deadlines(t, &deadlines);
 		if (st == ST_OK)
 			st = edit_add(e, level, t);
 		if (st != ST_OK) {

@@ -12,9 +12,23 @@
 /* The error of a sample of n is about 1 in sqrt(n): 6 %. The walk is at most a few times as long. */
 #define SAMPLE_MIN 256
 
+/* A value that the node only names counts with its own length: that is what expires. */
+static void
+add_expired(const Node *n, uint64_t now_ms, EntrySum *sum)
+{
+	Slice value = slice_of(node_key(n).data + n->key_len, n->value_len);
+	uint64_t expire_ms;
+
+	memcpy(&expire_ms, node_payload(n), sizeof expire_ms);
+	if (expire_ms > now_ms)
+		return;
+	sum->expired++;
+	sum->expired_bytes += n->key_len + (n->kind == ENTRY_PUT ? value.len : same_value_length(value));
+}
+
 /* Nodes of the level from `at` on that are before `end` (NULL: all). */
 static void
-add_up(const Memtable *m, Link at, int level, const Target *end, EntrySum *sum)
+add_up(const Memtable *m, Link at, int level, const Target *end, uint64_t now_ms, EntrySum *sum)
 {
 	*sum = (EntrySum){ 0 };
 	for (; at != 0; at = next_of(m, at, level)) {
@@ -25,11 +39,13 @@ add_up(const Memtable *m, Link at, int level, const Target *end, EntrySum *sum)
 		sum->entries++;
 		sum->tombstones += n->kind == ENTRY_DELETE;
 		sum->bytes += n->key_len + (uint64_t) n->value_len;
+		if (n->expires && n->kind != ENTRY_DELETE)
+			add_expired(n, now_ms, sum);
 	}
 }
 
 void
-memtable_estimate(const Memtable *m, Slice start, Slice end, bool unbounded, EntrySum *sum)
+memtable_estimate(const Memtable *m, Slice start, Slice end, bool unbounded, uint64_t now_ms, EntrySum *sum)
 {
 	Target from = target_of(start, UINT64_MAX), to = target_of(end, UINT64_MAX);
 	int level = (int) atomic_load_explicit(&m->height, memory_order_relaxed);
@@ -38,9 +54,11 @@ memtable_estimate(const Memtable *m, Slice start, Slice end, bool unbounded, Ent
 	(void) memtable_search(m, &from, path);
 	do {
 		level--;
-		add_up(m, next_of(m, path[level], level), level, unbounded ? NULL : &to, sum);
+		add_up(m, next_of(m, path[level], level), level, unbounded ? NULL : &to, now_ms, sum);
 	} while (level > 0 && sum->entries < SAMPLE_MIN);
 	sum->entries <<= BRANCH_BITS * level;
 	sum->tombstones <<= BRANCH_BITS * level;
 	sum->bytes <<= BRANCH_BITS * level;
+	sum->expired <<= BRANCH_BITS * level;
+	sum->expired_bytes <<= BRANCH_BITS * level;
 }

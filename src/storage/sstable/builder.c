@@ -28,6 +28,7 @@ struct TableBuilder {
 	Buf smallest, separator;
 	Buf shares;                      /* ValueShare[] */
 	ValueRef counted;                /* there last */
+	DeadlineSample deadlines;
 };
 
 /* ---- output */
@@ -188,6 +189,8 @@ add_entry(TableBuilder *b, const Entry *e)
 	if (data_builder_full(&b->data, e, common))
 		KV_TRY(data_flush(b, e));
 	KV_TRY(data_builder_add(&b->data, e, common));
+	if (e->expire_ms != 0)
+		deadlines_add(&b->deadlines, e);
 	count_entry(&b->info, e);
 	return e->kind == ENTRY_VALUE_REF ? count_value(b, e->value) : ST_OK;
 }
@@ -330,6 +333,14 @@ table_builder_add(TableBuilder *b, const Entry *e)
 		snprintf(b->failed_detail, sizeof(b->failed_detail), "%s", status_detail());
 	}
 	return st;
+}
+
+bool
+table_builder_deadlines(TableBuilder *b, Deadlines *out)
+{
+	if (b->deadlines.seen > 0)
+		deadlines_summarize(&b->deadlines, out);
+	return b->deadlines.seen > 0;
 }
 
 uint64_t

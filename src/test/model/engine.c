@@ -129,6 +129,7 @@ settings_small(void)
 	config.blob_threshold = s->blob_threshold;
 	config.compression = table_codec_built(s->codec) ? s->codec : 0;
 	dead_run_look = dead_run_min = 2;
+	tidy_reads_min = 64;
 }
 
 static void

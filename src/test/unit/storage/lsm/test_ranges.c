@@ -648,7 +648,7 @@ test_estimate_bound(void **state)
 		EntrySum sum;
 
 		estimate_lookups_max = most;
-		ok(lsm_estimate(published, slice_str(""), slice_str(""), true, &view.base, &sum, &cuts));
+		ok(lsm_estimate(published, slice_str(""), slice_str(""), true, &view.base, 0, &sum, &cuts));
 		assert_true(cuts <= most);
 		assert_true(sum.entries <= 18);
 		if (most < 4)

@@ -1,0 +1,65 @@
+/*
+ * deadlines.c - a summary of when the entries of a table expire.
+ *
+ * Pure; any process. The same entries always give the same summary.
+ */
+#include "storage/deadlines.h"
+
+#include <stdlib.h>
+
+#include "common/hash.h"
+#include "storage/value_file.h"
+
+void
+deadlines_add(DeadlineSample *s, const Entry *e)
+{
+	uint64_t place = s->seen++;
+	ValueRef ref;
+
+	s->bytes += e->key.len;
+	s->bytes += e->kind == ENTRY_VALUE_REF && value_ref_decode(e->value, &ref) ? ref.length : e->value.len;
+	if (s->first == 0 || e->expire_ms < s->first)
+		s->first = e->expire_ms;
+	if (e->expire_ms > s->last)
+		s->last = e->expire_ms;
+	/* Reservoir sampling: a fixed stride could match a pattern in the keys. */
+	if (place >= DEADLINE_SAMPLES)
+		place = hash64(&s->seen, sizeof s->seen, 0) % s->seen;
+	if (place < DEADLINE_SAMPLES)
+		s->sample[place] = e->expire_ms;
+}
+
+static int
+time_order(const void *a, const void *b)
+{
+	uint64_t x = *(const uint64_t *) a, y = *(const uint64_t *) b;
+
+	return (x > y) - (x < y);
+}
+
+void
+deadlines_summarize(DeadlineSample *s, Deadlines *out)
+{
+	size_t n = s->seen < DEADLINE_SAMPLES ? (size_t) s->seen : DEADLINE_SAMPLES;
+
+	qsort(s->sample, n, sizeof s->sample[0], time_order);
+	out->bytes = s->bytes;
+	out->at[0] = s->first;
+	for (size_t i = 1; i < DEADLINE_STEPS; i++)
+		out->at[i] = s->sample[i * n / DEADLINE_STEPS];
+	out->at[DEADLINE_STEPS] = s->last;
+}
+
+double
+deadlines_passed(const Deadlines *d, uint64_t now_ms)
+{
+	int i = 0;
+
+	if (now_ms < d->at[0])
+		return 0;
+	if (now_ms >= d->at[DEADLINE_STEPS])
+		return 1;
+	while (d->at[i + 1] <= now_ms)
+		i++;
+	return (i + (double) (now_ms - d->at[i]) / (double) (d->at[i + 1] - d->at[i])) / DEADLINE_STEPS;
+}
