@@ -18,6 +18,7 @@
 #include "ipc/lwlock.h"
 #include "ipc/procslot.h"
 #include "kvstore_internal.h"
+#include "storage/ahead.h"
 #include "storage/session.h"
 
 /* A record may have 65,536 operations that read a cold disk: that takes its time, and nobody is stuck meanwhile. */
@@ -80,12 +81,32 @@ op_reads(const Op *op)
 		   (op->flags & OP_KEEP_TTL) != 0;
 }
 
+/* The operation against the key's entry, which counts only if it is `present`. */
+static inline void
+judge_entry(const Op *op, bool present, const Entry *e, OpVerdict *out)
+{
+	int64_t old = 0;
+
+	out->version = present ? e->version : 0;
+	out->expire_ms = present ? e->expire_ms : 0;
+	out->status = condition_verdict(op, present, e);
+	if (out->status == ST_OK && op->kind == OP_TOUCH) {
+		out->status = present ? ST_OK : ST_NOT_FOUND;
+		out->value = present ? e->value : slice_of(NULL, 0);
+	}
+	if (out->status != ST_OK || op->kind != OP_INCR)
+		return;
+	if (present && !integer_parse(e->value, &old))
+		out->status = ST_NOT_INTEGER;
+	else if (__builtin_add_overflow(old, (int64_t) get_u64(op->value.data), &out->number))
+		out->status = ST_OUT_OF_RANGE;
+}
+
 void
 apply_judge(const Op *op, Lsn below, uint64_t now_ms, OpVerdict *out)
 {
 	Entry e;
 	bool present;
-	int64_t old = 0;
 
 	*out = (OpVerdict){ .status = ST_OK };
 	if (!op_reads(op))
@@ -94,19 +115,7 @@ apply_judge(const Op *op, Lsn below, uint64_t now_ms, OpVerdict *out)
 	if (out->status != ST_OK && out->status != ST_NOT_FOUND)
 		return;
 	present = out->status == ST_OK && e.kind == ENTRY_PUT && (e.expire_ms == 0 || e.expire_ms > now_ms);
-	out->version = present ? e.version : 0;
-	out->expire_ms = present ? e.expire_ms : 0;
-	out->status = condition_verdict(op, present, &e);
-	if (out->status == ST_OK && op->kind == OP_TOUCH) {
-		out->status = present ? ST_OK : ST_NOT_FOUND;
-		out->value = present ? e.value : slice_of(NULL, 0);
-	}
-	if (out->status != ST_OK || op->kind != OP_INCR)
-		return;
-	if (present && !integer_parse(e.value, &old))
-		out->status = ST_NOT_INTEGER;
-	else if (__builtin_add_overflow(old, (int64_t) get_u64(op->value.data), &out->number))
-		out->status = ST_OUT_OF_RANGE;
+	judge_entry(op, present, &e, out);
 }
 
 /*
@@ -271,6 +280,23 @@ effect_of(const Op *op, const OpVerdict *v, uint64_t version, uint64_t now_ms, c
 	else if (op->kind == OP_INCR || (op->flags & OP_KEEP_TTL))
 		e.expire_ms = v->expire_ms;
 	return e;
+}
+
+Status
+apply_predict(const Op *op, uint64_t version, uint64_t now_ms, Entry *e, int64_t *number, char *text)
+{
+	OpVerdict v = { .status = ST_OK };
+	Op done = *op;
+
+	judge_entry(op, e->kind != ENTRY_DELETE, e, &v);
+	*number = v.number;
+	if (op->kind == OP_TOUCH) { /* the caller needs the value itself, wherever it lies */
+		done.kind = OP_PUT;
+		done.value = v.value;
+	}
+	if (v.status == ST_OK && op->kind != OP_CHECK)
+		*e = effect_of(&done, &v, version, now_ms, text);
+	return v.status;
 }
 
 /* A verdict that is an answer, as against a failure to find one. */

@@ -431,6 +431,16 @@ commit_wait(uint32_t generation, Lsn start, Lsn end, int timeout_ms)
 	return wait_for(&w);
 }
 
+Status
+commit_wait_in(uint32_t generation, uint64_t term, Lsn end, uint64_t until_ns)
+{
+	Wait w = { .want = end, .start = end - 8, .term = term, .generation = generation };
+
+	w.after_ms = (uint64_t) config.election_timeout;
+	w.until_ns = wal_alone() ? 0 : until_ns;
+	return wait_for(&w);
+}
+
 bool
 commit_serve_delegated(void)
 {

@@ -130,7 +130,7 @@ typedef struct KvShared {
 	_Atomic uint32_t hash_claimed;           /* anyone sets, for good: HASH records here are for those in hashing[] */
 	_Atomic uint64_t hash_time;              /* effective log time there; holder of APPLY, while hash_lsn is 0 */
 	_Alignas(64) Throttle throttle;
-	/* -- figures; writers: holder of APPLY */
+	/* -- figures; writers: holder of APPLY, and for condition_failures also ahead.c */
 	_Alignas(64) _Atomic uint64_t applied_records, applied_ops, freezes, stalls, condition_failures;
 	_Atomic uint64_t session_repeats, session_refusals; /* stamped groups met again; without a session */
 	_Atomic uint64_t range_deletes;
@@ -456,6 +456,8 @@ bool commit_flush(Lsn end);
  * kvstore_write().
  */
 KV_CHECK Status commit_wait(uint32_t generation, Lsn start, Lsn end, int timeout_ms);
+/* The same for the record of this term that has the byte before `end`, also if the generation is over already. */
+KV_CHECK Status commit_wait_in(uint32_t generation, uint64_t term, Lsn end, uint64_t until_ns);
 /* Wake everybody whose position is reached, and one that must flush next. */
 void commit_wake(void);
 /* Wake everybody who waits for anything. */

@@ -22,6 +22,7 @@
 	X(WAL_SEGMENT, 1, "making, recycling and retiring log files") \
 	X(SHARD_TABLE, 1, "the table of this shard's ranges") \
 	X(DEAD_RUNS, 1, "the runs of dead keys that scans have found") \
+	X(TAIL_INDEX, 1, "extending the index of the log's tail") \
 	X(HEAP, 1, "the shared heap's free lists") \
 	X(CACHE, LWLOCK_CACHE_SHARDS, "changing one shard of the block cache")
 

@@ -108,6 +108,24 @@ op_header_of_system(const uint8_t *p)
 	return op_header_kind(p) >= OP_STAMP && (op_header_kind(p) <= OP_SESSION_CLOSE || op_header_kind(p) == OP_SHARD);
 }
 static inline uint8_t op_header_flags(const uint8_t *p) { return p[2]; }
+static inline uint8_t op_header_condition(const uint8_t *p) { return p[1]; }
+static inline uint32_t op_header_key_length(const uint8_t *p) { return get_u32(p + 4); }
+static inline uint32_t op_header_value_length(const uint8_t *p) { return get_u32(p + 8); }
+/* Where its key begins, from p on. */
+static inline size_t
+op_header_key_offset(const uint8_t *p)
+{
+	return OP_HEADER_SIZE + ((op_header_flags(p) & OP_TTL) != 0 ? 8 : 0);
+}
+/* Does its outcome depend on what was there? */
+static inline bool
+op_header_reads(const uint8_t *p)
+{
+	return op_header_condition(p) != COND_NONE || op_header_kind(p) == OP_INCR || op_header_kind(p) == OP_TOUCH ||
+		   (op_header_flags(p) & OP_KEEP_TTL) != 0;
+}
+/* For a copy of a put without a condition that ends after its key. */
+static inline void op_header_drop_value(uint8_t *p) { put_u32(p + 8, 0); }
 /* Of a stamp that is encoded at p: is its group refused? */
 static inline void
 op_header_refuse(uint8_t *p, bool refused)

@@ -203,6 +203,16 @@ bool wal_alone(void);
  */
 KV_CHECK Status wal_insert(uint32_t generation, WalKind kind, uint32_t count, uint64_t log_time,
                            const Slice *parts, int nparts, Lsn *start, Lsn *end);
+/* A WRITE record whose checksum is computed once, however often its insertion is tried. */
+typedef struct WalPrepared {
+	Slice body;
+	uint32_t count, crc;
+} WalPrepared;
+/* BATCH_TOO_LARGE. */
+KV_CHECK Status wal_prepare(Slice body, uint32_t count, WalPrepared *out);
+/* As wal_insert(), but only at the position `at` (0: anywhere). CONDITION_FAILED: the log does not end there. */
+KV_CHECK Status wal_insert_at(uint32_t generation, Lsn at, const WalPrepared *record, uint64_t log_time,
+                              Lsn *start, Lsn *end);
 /*
  * This process's WRITE records depend on what a word in shared memory says: they are inserted only while it has this
  * value, else WRONG_SHARD. Whoever changes the word, and inserts a record of his own after that, knows: what was
@@ -271,6 +281,13 @@ bool wal_out_of_space(void);
  * otherwise knows that `released` <= lsn.
  */
 KV_CHECK Status wal_ring_read(Lsn lsn, Buf *scratch, WalRecord *out);
+/*
+ * Without any lock: copy bytes that were inserted before or in this generation. False: the ring has reused them or the
+ * generation is over, and the copy is garbage.
+ */
+bool wal_ring_fetch(uint32_t generation, Lsn from, void *to, size_t len);
+/* The same for the header of the record at `lsn`. */
+bool wal_ring_fetch_header(uint32_t generation, Lsn lsn, WalHeader *out);
 /*
  * From the files; checks CRC, LSN and the term chain. until: at most wal_written(), or UINT64_MAX: to the
  * end of a log that nobody writes (kvd --check): NOT_FOUND where the log ends at or above the durable mark.

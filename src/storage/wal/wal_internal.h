@@ -186,7 +186,8 @@ const char *wal_record_check(const uint8_t *raw, const WalHeader *h, uint64_t pr
 /* ---- wal_ring.c */
 /*
  * The record into the ring as `slot`; the generation may be an even one (begin_term). CRC of the body is
- * given. A TERM record is in the term history before a flusher can see it.
+ * given. A TERM record is in the term history before a flusher can see it. h->lsn: the only position
+ * that it may get (else CONDITION_FAILED), or 0.
  */
 KV_CHECK Status wal_put(int slot, uint32_t generation, WalHeader *h, uint32_t body_crc, const Slice *parts,
 						int nparts, Lsn *start, Lsn *end);

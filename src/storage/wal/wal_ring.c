@@ -295,7 +295,7 @@ kept_from(WalKind kind)
 	return kind == WAL_WRITE ? WAL_RING_RESERVE : WAL_RING_TERMS;
 }
 
-/* Steps 1 to 3. On failure the mark is cleared again. */
+/* Steps 1 to 3. On failure the mark is cleared again. *start: the position that is asked for, or 0. */
 static Status
 reserve(int slot, uint32_t generation, WalKind kind, uint64_t size, Lsn *start)
 {
@@ -307,6 +307,10 @@ reserve(int slot, uint32_t generation, WalKind kind, uint64_t size, Lsn *start)
 
 		if (wal_word_generation(w) != generation) {
 			s = status_fail(ST_NOT_LEADER, "the log is closed to new writes, or is in another term");
+			break;
+		}
+		if (*start != 0 && pos != *start) {
+			s = ST_CONDITION_FAILED; /* without a text: the caller tries again at once */
 			break;
 		}
 		if (pos + size > WAL_LSN_MAX) {
@@ -407,6 +411,16 @@ wal_put(int slot, uint32_t generation, WalHeader *h, uint32_t body_crc, const Sl
 	return ST_OK;
 }
 
+static inline Status
+check_size(uint64_t body)
+{
+	if (body > wal_sh->record_max || wal_record_size((size_t) body) > wal_sh->record_max)
+		return status_fail(ST_BATCH_TOO_LARGE, "a log record of %llu bytes is larger than %llu",
+						   (unsigned long long) wal_record_size((size_t) body),
+						   (unsigned long long) wal_sh->record_max);
+	return ST_OK;
+}
+
 Status
 wal_insert(uint32_t generation, WalKind kind, uint32_t count, uint64_t log_time, const Slice *parts,
 		   int nparts, Lsn *start, Lsn *end)
@@ -421,10 +435,7 @@ wal_insert(uint32_t generation, WalKind kind, uint32_t count, uint64_t log_time,
 		return status_fail(ST_NOT_LEADER, "the log is closed to new writes");
 	for (int i = 0; i < nparts; i++)
 		body += parts[i].len;
-	if (body > wal_sh->record_max || wal_record_size((size_t) body) > wal_sh->record_max)
-		return status_fail(ST_BATCH_TOO_LARGE, "a log record of %llu bytes is larger than %llu",
-						   (unsigned long long) wal_record_size((size_t) body),
-						   (unsigned long long) wal_sh->record_max);
+	KV_TRY(check_size(body));
 	for (int i = 0; i < nparts; i++)
 		if (parts[i].len > 0)
 			crc = crc32c(crc, parts[i].data, parts[i].len);
@@ -435,7 +446,49 @@ wal_insert(uint32_t generation, WalKind kind, uint32_t count, uint64_t log_time,
 	return s;
 }
 
+Status
+wal_prepare(Slice body, uint32_t count, WalPrepared *out)
+{
+	KV_TRY(check_size(body.len));
+	*out = (WalPrepared){ body, count, crc32c(wal_sh->crc_seed, body.data, body.len) };
+	return ST_OK;
+}
+
+Status
+wal_insert_at(uint32_t generation, Lsn at, const WalPrepared *record, uint64_t log_time, Lsn *start, Lsn *end)
+{
+	WalHeader h = { .lsn = at, .log_time = log_time, .kind = WAL_WRITE, .count = record->count };
+	Status s;
+
+	if (!wal_generation_open(generation))
+		return status_fail(ST_NOT_LEADER, "the log is closed to new writes");
+	h.length = (uint32_t) (WAL_HEADER_SIZE + record->body.len);
+	critical_enter();
+	s = wal_put(my_slot_no, generation, &h, record->crc, &record->body, 1, start, end);
+	critical_leave();
+	return s;
+}
+
 /* ---- reading */
+
+bool
+wal_ring_fetch(uint32_t generation, Lsn from, void *to, size_t len)
+{
+	wal_ring_copy_out(from, to, len);
+	return wal_ring_floor() <= from && wal_generation() == generation;
+}
+
+bool
+wal_ring_fetch_header(uint32_t generation, Lsn lsn, WalHeader *out)
+{
+	uint8_t header[WAL_HEADER_SIZE];
+
+	if (!wal_ring_fetch(generation, lsn, header, sizeof header))
+		return false;
+	wal_header_decode(header, out);
+	KV_ASSERT(out->lsn == lsn);
+	return true;
+}
 
 Status
 wal_ring_read(Lsn lsn, Buf *scratch, WalRecord *out)

@@ -1,0 +1,281 @@
+/*
+ * ahead.c - reads that see the tail of the log, and records that are inserted only if what was read still holds.
+ *
+ * Run by backends of a leader. It takes no lock of its own. The check and the insertion are one step because the record
+ * goes exactly where the check ended, or not at all (rule X1).
+ */
+#include "storage/ahead.h"
+
+#include "common/integer.h"
+#include "ipc/logclock.h"
+#include "ipc/procslot.h"
+#include "kvstore_internal.h"
+#include "tail_index.h"
+
+/* A read follows at most so many operations of which each depends on the one before. */
+#define DERIVED_MAX 256
+/* A view copies at most so many bytes from the tail. */
+#define COPIED_MAX (2 * (size_t) KV_RECORD_MAX)
+/* How often an insertion checks again because other records came first. */
+#define TRIES_MAX 64
+/* A writer that is still copying its record after so many tries has probably lost the CPU: sleep for it. */
+#define TRIES_AWAKE 8
+#define STRAGGLER_US 50
+
+typedef struct Watched {
+	uint64_t hash;
+	size_t tag;
+} Watched;
+
+void
+ahead_begin(Ahead *a, const Snapshot *s, uint32_t generation)
+{
+	*a = (Ahead){ .at = s->at, .needs = { .term = wal_term(), .generation = generation } };
+	a->sees_tail = true;
+	if (wal_reserved() > s->at) {
+		Lsn end = tail_index_extend(generation, s->at);
+
+		a->sees_tail = tail_index_covers(generation, s->at);
+		if (a->sees_tail)
+			a->at = end;
+	}
+}
+
+bool
+ahead_fall_back(Ahead *a, const Snapshot *s)
+{
+	if (a->needs.end != 0)
+		return false;
+	a->at = s->at;
+	a->sees_tail = false;
+	return true;
+}
+
+void
+ahead_free(Ahead *a)
+{
+	buf_free(&a->watched);
+	arena_free(&a->memory);
+}
+
+/* ---- reading */
+
+static Status
+not_known(void)
+{
+	return status_fail(ST_BUSY, "the key has a write under way whose result is not known yet");
+}
+
+/* NULL: the view has copied enough, or there is no memory. */
+static uint8_t *
+take_memory(Ahead *a, size_t bytes)
+{
+	a->copied += bytes;
+	return a->copied <= COPIED_MAX ? arena_alloc(&a->memory, bytes) : NULL;
+}
+
+/* Copy an operation from the ring. Without `with_value`, a large value of a plain put is left out. */
+static Status
+fetch_op(Ahead *a, const TailOp *found, bool with_value, Op *op)
+{
+	uint8_t header[OP_HEADER_SIZE], *bytes;
+	size_t size, left_out = 0;
+	Reader r;
+
+	if (!wal_ring_fetch(a->needs.generation, found->at, header, sizeof header))
+		return not_known();
+	if (!with_value && found->kind == TAIL_PLAIN && op_header_value_length(header) > AHEAD_SMALL_VALUE)
+		left_out = op_header_value_length(header);
+	size = OP_HEADER_SIZE + op_header_rest(header) - left_out;
+	bytes = take_memory(a, size);
+	if (bytes == NULL || !wal_ring_fetch(a->needs.generation, found->at, bytes, size))
+		return not_known();
+	if (left_out > 0)
+		op_header_drop_value(bytes);
+	r = reader_of(bytes, size);
+	KV_TRY(op_decode(&r, op));
+	if (left_out > 0)
+		op->value = slice_of(NULL, left_out);
+	return ST_OK;
+}
+
+/* The latest log time at which a record of the view may be applied. */
+static uint64_t
+latest_time(Snapshot *s)
+{
+	uint64_t now = kvstore_read_time(s), stamped = tail_index_time();
+
+	return now > stamped ? now : stamped;
+}
+
+/* *e is the key's entry before an operation of the tail, and becomes the one after it. */
+static Status
+follow_op(Ahead *a, Snapshot *s, const TailOp *found, bool with_value, Entry *e)
+{
+	char *text = NULL;
+	int64_t number;
+	Op op = { 0 };
+
+	if (e->kind != ENTRY_DELETE && e->expire_ms != 0 && e->expire_ms <= latest_time(s)) {
+		if (e->expire_ms > s->log_time) /* it expires before or after this operation */
+			return not_known();
+		e->kind = ENTRY_DELETE;
+	}
+	KV_TRY(fetch_op(a, found, with_value, &op));
+	if (!slice_eq(op.key, e->key)) /* another key with the same hash */
+		return not_known();
+	if (op.kind == OP_INCR && (text = (char *) take_memory(a, INTEGER_TEXT_MAX + 2)) == NULL)
+		return not_known();
+	(void) apply_predict(&op, found->version, s->log_time, e, &number,
+						 text); /* a failure leaves *e as it is */
+	return ST_OK;
+}
+
+/* The key's operations in the view, newest first, as far back as its entry depends on them. */
+static Status
+find_ops(const Ahead *a, const Snapshot *s, Slice key, TailOp found[DERIVED_MAX], int *n)
+{
+	uint64_t hash = tail_index_hash(key);
+	TailOp op = { .kind = TAIL_DERIVED };
+
+	for (*n = 0; op.kind == TAIL_DERIVED && tail_index_next(hash, s->at, a->at, &op); found[(*n)++] = op)
+		if (op.kind == TAIL_OPAQUE || *n == DERIVED_MAX)
+			return not_known();
+	return tail_index_covers(a->needs.generation, s->at) ? ST_OK : not_known();
+}
+
+/* The entry that n > 0 operations of the tail leave. */
+static Status
+get_from_tail(Ahead *a, Snapshot *s, Slice key, const TailOp *found, int n, bool with_value, Entry *out)
+{
+	/* Not above the end of the operation's record, and above its start. */
+	Lsn needed = (found[0].at + 8) & ~(Lsn) 7;
+	Status st = found[n - 1].kind == TAIL_DERIVED ? kvstore_get(s, key, out) : ST_NOT_FOUND;
+
+	if (st != ST_OK && st != ST_NOT_FOUND)
+		return st;
+	if (st == ST_NOT_FOUND)
+		*out = (Entry){ .key = key, .kind = ENTRY_DELETE };
+	for (int i = n - 1; i >= 0; i--)
+		KV_TRY(follow_op(a, s, &found[i], with_value || n > 1, out));
+	if (needed > a->needs.end)
+		a->needs.end = needed; /* rule X4 */
+	return read_entry_live(s, out) ? ST_OK : ST_NOT_FOUND;
+}
+
+Status
+ahead_get(Ahead *a, Snapshot *s, Slice key, bool with_value, Entry *out)
+{
+	TailOp found[DERIVED_MAX];
+	int n = 0;
+
+	if (a->at > s->at)
+		KV_TRY(find_ops(a, s, key, found, &n));
+	if (n > 0)
+		KV_TRY(get_from_tail(a, s, key, found, n, with_value, out));
+	else
+		KV_TRY(with_value ? kvstore_get(s, key, out) : kvstore_peek(s, key, out));
+	ahead_rely_on(a, out);
+	return ST_OK;
+}
+
+bool
+ahead_is_opaque(const Ahead *a, const Snapshot *s, Slice key)
+{
+	TailOp found[DERIVED_MAX];
+	int n;
+
+	return a->at > s->at && find_ops(a, s, key, found, &n) != ST_OK;
+}
+
+/* ---- writing */
+
+Status
+ahead_watch(Ahead *a, Slice key, size_t tag)
+{
+	Watched w = { tail_index_hash(key), tag };
+
+	return buf_append(&a->watched, &w, sizeof w);
+}
+
+/* Are the watched keys untouched in [from, to)? If not, *result says why. */
+static bool
+is_untouched(const Ahead *a, Lsn from, Lsn to, AheadResult *result)
+{
+	const Watched *w = (const Watched *) (const void *) a->watched.data;
+
+	for (size_t i = 0; i < a->watched.len / sizeof *w; i++) {
+		TailOp op = { 0 };
+
+		if (tail_index_next(w[i].hash, from, to, &op)) {
+			result->verdict = op.kind == TAIL_PLAIN ? AHEAD_CHANGED : AHEAD_MAYBE_CHANGED;
+			result->tag = w[i].tag;
+			return false;
+		}
+	}
+	return tail_index_covers(a->needs.generation, from);
+}
+
+/* Rule X5: would a value that was read as live have expired at a record with this stamp? */
+static bool
+expires_by(const Ahead *a, uint64_t stamp)
+{
+	return a->deadline_ms != 0 && (a->deadline_ms <= stamp || a->deadline_ms <= tail_index_time() ||
+								   a->deadline_ms <= kvstore_applied_time());
+}
+
+AheadResult
+ahead_insert(Ahead *a, const Buf *body, uint32_t count)
+{
+	AheadResult result = { .verdict = AHEAD_UNSURE };
+	WalPrepared record;
+	Lsn checked = a->at, end = 0;
+	Status st = ST_CONDITION_FAILED;
+
+	if (kvstore_no_space() || wal_prepare(slice_buf(body), count, &record) != ST_OK)
+		return result;
+	for (int tries = 0; st == ST_CONDITION_FAILED && tries < TRIES_MAX; tries++) {
+		uint64_t stamp;
+
+		if (a->watched.len > 0 && wal_reserved() != checked) {
+			Lsn from = checked;
+
+			checked = tail_index_extend(a->needs.generation, from);
+			if (checked > from && !is_untouched(a, from, checked, &result))
+				return result;
+			if (checked == from && tries >= TRIES_AWAKE)
+				procslot_sleep(procslot_prepare_sleep(), STRAGGLER_US);
+		}
+		stamp = logclock_now();
+		if (expires_by(a, stamp))
+			return result;
+		st = wal_insert_at(a->needs.generation, a->watched.len > 0 ? checked : 0, &record, stamp,
+						   &result.version, &end);
+	}
+	if (st != ST_OK)
+		return result;
+	if (!wal_alone())
+		procslot_wake(PROC_CONSENSUS);
+	a->needs.end = end;
+	result.verdict = AHEAD_INSERTED;
+	/* Afterwards, because a pause between reading and inserting would let other writers come between. */
+	throttle_write(body->len + WAL_HEADER_SIZE);
+	return result;
+}
+
+void
+ahead_count_failures(uint64_t n)
+{
+	if (n > 0)
+		atomic_fetch_add_explicit(&kvs->condition_failures, n, memory_order_relaxed);
+}
+
+Status
+ahead_wait(const AheadMark *m, uint64_t deadline_ns)
+{
+	if (m->end == 0)
+		return ST_OK;
+	KV_TRY(commit_wait_in(m->generation, m->term, m->end, deadline_ns));
+	commit_poke_walwriter();
+	return ST_OK;
+}
