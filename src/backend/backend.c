@@ -319,6 +319,7 @@ forget_client(Client *c)
 	audit_keys_send();
 	c->protocol->end(c);
 	write_run_free(&c->run);
+	op_held_free(c);
 	client_io_forget();
 	buf_free(&c->in);
 	buf_free(&c->out);

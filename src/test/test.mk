@@ -23,6 +23,7 @@ $(BUILD)/unit/common/test_elog: UNIT_WRAP = clock_gettime
 $(BUILD)/unit/port/test_conn $(BUILD)/unit/replication/peer/test_peers: UNIT_WRAP = conn_open
 $(BUILD)/unit/replication/catchup/test_fetch_client: UNIT_WRAP = conn_open
 $(BUILD)/unit/backend/kv/test_forward: UNIT_WRAP = conn_open client_send
+$(BUILD)/unit/backend/ops/test_txn_ahead: UNIT_WRAP = wal_insert_at
 $(BUILD)/unit/backend/test_client_io: UNIT_WRAP = conn_open
 $(BUILD)/unit/backend/resp/test_resp_moved: UNIT_WRAP = kvstore_write route_place_of_key route_place route_add
 EXTRA_src_test_unit_replication_catchup_test_fetch_client = -Isrc/interfaces/libkv

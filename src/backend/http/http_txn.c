@@ -92,6 +92,18 @@ judge(Txn *t, Run *r)
 	return ST_OK;
 }
 
+static bool
+may_write(const HttpTxn *txn, HttpSteps list)
+{
+	size_t n;
+	const HttpStep *step = steps_of(txn, list, &n);
+
+	for (size_t i = 0; i < n; i++)
+		if (!step[i].reads)
+			return true;
+	return false;
+}
+
 static Status
 run(Txn *t, void *arg)
 {
@@ -103,6 +115,8 @@ run(Txn *t, void *arg)
 	buf_clear(&r->k->body);
 	buf_clear(&r->results);
 	r->decided = false;
+	if (!may_write(r->txn, STEPS_THEN) && !may_write(r->txn, STEPS_ELSE))
+		KV_TRY(txn_leave_tail(t));
 	KV_TRY(judge(t, r));
 	r->decided = true;
 	step = steps_of(r->txn, r->done ? STEPS_THEN : STEPS_ELSE, &n);

@@ -211,6 +211,7 @@ open_in(Client *c, const KeyRange *range, bool reverse, bool keys_only, Bounds *
 		kvstore_scan_keys_only(w->scan);
 	if (c->txn == NULL)
 		return ST_OK;
+	KV_TRY(txn_leave_tail(c->txn)); /* a walk does not see it (rule X3) */
 	return txn_walk_open(&w->own, c->txn, w->scan, slice_buf(&b->first), slice_buf(&b->last), reverse);
 }
 

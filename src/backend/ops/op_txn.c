@@ -1,8 +1,9 @@
 /*
- * op_txn.c - transactions: run a body at a snapshot, write what it wrote if what it read is still so, or run it again.
+ * op_txn.c - transactions: run a body, write what it wrote if what it read is still so, or run it again.
  *
- * All of a transaction lives as long as op_txn() runs: nothing is left for the next client. The conditions in the log
- * decide, in the order of the log, so that leadership may move at any moment.
+ * As a rule the body reads ahead of the commit, and its record is checked before it enters the log (storage/ahead.h).
+ * Where that is not possible, conditions in the log decide. That is always right, but the key's next writer has to wait
+ * for the sync.
  */
 #include "ops_internal.h"
 #include "common/kv_assert.h"
@@ -12,7 +13,11 @@
 #include "txn_view.h"
 
 /* A body that meets others' changes each time gives up after so many runs. */
-#define TXN_RUNS_MAX 10
+#define TXN_RUNS_MAX 12
+/* After so many conflicts that were found before the log, it just runs again. Then it takes the key's turn. */
+#define CONFLICTS_FREE 2
+/* After so many it leaves its increments to the log. */
+#define CONFLICTS_EXACT 4
 
 /* ---- the record: ranges, then keys that are written, then those that are only checked */
 
@@ -46,14 +51,19 @@ op_of(const Txn *t, const TxnKey *k, uint8_t version[8])
 	return op;
 }
 
+static Op
+op_of_range(const Txn *t, size_t i)
+{
+	const TxnRange *r = (const TxnRange *) (const void *) t->ranges.data;
+
+	return (Op){ .kind = OP_DELETE_RANGE, .key = r[i].start, .value = r[i].end };
+}
+
 static Status
 add_ranges(const Txn *t)
 {
-	const TxnRange *r = (const TxnRange *) (const void *) t->ranges.data;
-	size_t n = t->ranges.len / sizeof *r;
-
-	for (size_t i = 0; i < n; i++) {
-		Op op = { .kind = OP_DELETE_RANGE, .key = r[i].start, .value = r[i].end };
+	for (size_t i = 0; i < t->ranges.len / sizeof(TxnRange); i++) {
+		Op op = op_of_range(t, i);
 
 		KV_TRY(op_write_add(t->client, &op));
 	}
@@ -75,6 +85,45 @@ add_keys(const Txn *t, bool written)
 		KV_TRY(op_write_add(t->client, &op));
 	}
 	return ST_OK;
+}
+
+static Status
+encode_effect(Op *op, Buf *body, uint32_t *count)
+{
+	op->condition = COND_NONE;
+	op->expected = slice_of(NULL, 0);
+	if ((*count)++ > 0)
+		op->flags |= OP_GROUPED;
+	return op_encode(body, op);
+}
+
+/* The same writes at the same places, without conditions. False: only apply knows the result of one, or no memory. */
+static bool
+encode_effects(const Txn *t, Buf *body, uint32_t *count)
+{
+	uint8_t version[8];
+	Status st = ST_OK;
+
+	*count = 0;
+	for (size_t i = 0; i < t->ranges.len / sizeof(TxnRange) && st == ST_OK; i++) {
+		Op op = op_of_range(t, i);
+
+		st = encode_effect(&op, body, count);
+	}
+	for (size_t i = 0; i < t->keys.n && st == ST_OK; i++) {
+		const TxnKey *k = txn_key_at(t, i);
+		Op op = op_of(t, k, version);
+
+		if (k->write == WRITE_ADD || (k->write == WRITE_TOUCH && !k->has_value))
+			return false;
+		if (k->write == WRITE_TOUCH) {
+			op.kind = OP_PUT;
+			op.value = slice_of(k->value, k->len);
+		}
+		if (txn_is_written(k))
+			st = encode_effect(&op, body, count);
+	}
+	return st == ST_OK;
 }
 
 /* Give each operation its place. *writes: does it change anything? Returns how many they are. */
@@ -152,8 +201,9 @@ tell_sums(const Txn *t)
 	return st;
 }
 
+/* The record with its conditions becomes the client's run. That checks permissions, shards and sizes. */
 static Status
-write_all(Txn *t, uint32_t n, int timeout_ms, WriteOutcome *out)
+add_all(Txn *t, uint32_t n, int timeout_ms)
 {
 	WriteOptions o = { .ack = ACK_QUORUM, .timeout_ms = timeout_ms };
 	Client *c = t->client;
@@ -165,8 +215,7 @@ write_all(Txn *t, uint32_t n, int timeout_ms, WriteOutcome *out)
 	KV_TRY(add_ranges(t));
 	KV_TRY(add_keys(t, true));
 	KV_TRY(add_keys(t, false));
-	KV_TRY(op_write_end(c, &o, 0));
-	return op_write_one(c, out, t->sums.len > 0 ? read_sums : NULL, t);
+	return op_write_end(c, &o, 0);
 }
 
 /* ---- running ----------------------------------------------------------------- */
@@ -175,10 +224,17 @@ typedef struct Run {
 	TxnBody body;
 	void *arg;
 	int timeout_ms;
+	uint64_t deadline_ns;
 	uint32_t turn;   /* that it has, TURN_NONE: none (txn_turn.h) */
 	uint32_t wanted; /* it has to run again, with this one */
 	bool exact;      /* it has to know what its increments make (txn_add()) */
+	bool blind;      /* it had better not read them */
+	bool no_tail;    /* the next run reads only what is applied */
+	int conflicts;   /* that were found before the log */
+	/* What the last run has left */
 	uint64_t version;
+	Lsn inserted;    /* the position of its record, if that is not known to be applied; else 0 */
+	AheadMark needs; /* its answer holds only if the log up to here is applied */
 } Run;
 
 /* The turn of a key that somebody else is about to write: this run would be late. */
@@ -204,55 +260,129 @@ turn_of_place(const Txn *t, uint32_t place)
 	return TURN_NONE;
 }
 
+/* Is another run better than a record with conditions, which would probably fail? */
+static bool
+runs_again(const Txn *t, Run *r, const AheadResult *found)
+{
+	const TxnKey *k;
+
+	if (found->verdict == AHEAD_UNSURE || !t->view.sees_tail)
+		return false;
+	k = txn_key_at(t, found->tag);
+	if (r->conflicts >= CONFLICTS_FREE) {
+		if (found->verdict != AHEAD_CHANGED || k->need != NEED_VERSION)
+			return false;
+		r->wanted = turn_of(k->key);
+	}
+	r->blind |= ++r->conflicts >= CONFLICTS_EXACT;
+	return true;
+}
+
+/* Check before the log. False: conditions have to decide. */
+static bool
+write_checked(Txn *t, Run *r, bool *again)
+{
+	AheadResult result = { .verdict = AHEAD_UNSURE };
+	Buf body = { 0 };
+	uint32_t count;
+
+	if (encode_effects(t, &body, &count))
+		result = write_ahead(t->client, &t->view, &body, count);
+	buf_free(&body);
+	if (result.verdict == AHEAD_INSERTED) {
+		r->inserted = result.version;
+		r->needs = t->view.needs;
+	} else if (runs_again(t, r, &result))
+		*again = true;
+	else
+		return false;
+	write_run_reset(&t->client->run);
+	return true;
+}
+
+static Status
+write_with_conditions(Txn *t, Run *r, bool *again)
+{
+	WriteRun *run = &t->client->run;
+	WriteOutcome out = { 0 };
+	bool used_tail = t->view.needs.end != 0;
+
+	/* Rule X6: in another generation, a version that was read in the tail may be another write's. */
+	run->generation = used_tail ? t->view.needs.generation : 0;
+	KV_TRY(op_write_one(t->client, &out, t->sums.len > 0 ? read_sums : NULL, t));
+	r->version = out.version;
+	if (out.status == ST_OK)
+		return tell_sums(t) == ST_OK ? ST_OK
+									 : status_prefix(ST_OUTCOME_UNKNOWN, "it is done, but not answered");
+	if (out.status == ST_NOT_INTEGER || out.status == ST_OUT_OF_RANGE) {
+		r->exact = *again = true; /* one command has that error, not all */
+	} else if (out.status == ST_CONDITION_FAILED || out.status == ST_NOT_FOUND || out.status == ST_BUSY) {
+		r->blind = *again = true;
+		r->wanted = turn_of_place(t, out.failed);
+	} else
+		*again = out.status == ST_NOT_LEADER && used_tail && replstate_may_lead();
+	return *again ? ST_OK : out.status;
+}
+
 /* The body has run. *again: others have changed what it read, or are about to; nothing has happened. */
 static Status
 finish(Txn *t, Run *r, bool *again)
 {
-	WriteOutcome out = { 0 };
 	bool writes;
 	uint32_t n = number_ops(t, &writes);
 
-	r->version = 0;
 	if (!writes)
 		return ST_OK;
 	if (r->turn == TURN_NONE && (r->wanted = turn_of_others(t)) != TURN_NONE) {
 		*again = true;
 		return ST_OK;
 	}
-	KV_TRY(write_all(t, n, r->timeout_ms, &out));
-	r->version = out.version;
-	if (out.status == ST_OK)
-		return tell_sums(t) == ST_OK ? ST_OK
-									 : status_prefix(ST_OUTCOME_UNKNOWN, "it is done, but not answered");
-	r->exact = out.status == ST_NOT_INTEGER ||
-			   out.status == ST_OUT_OF_RANGE; /* one command has that error, not all */
-	*again =
-		r->exact || out.status == ST_CONDITION_FAILED || out.status == ST_NOT_FOUND || out.status == ST_BUSY;
-	if (*again && !r->exact)
-		r->wanted = turn_of_place(t, out.failed);
-	return *again ? ST_OK : out.status;
+	KV_TRY(add_all(t, n, r->timeout_ms));
+	r->needs.end = 0; /* the own record comes later in the log */
+	return write_checked(t, r, again) ? ST_OK : write_with_conditions(t, r, again);
+}
+
+/* Begin the read and the view, which includes the client's own records. */
+static Status
+begin_view(Txn *t, const Run *r)
+{
+	ReadOptions read = { .timeout_ms = r->timeout_ms };
+	Client *c = t->client;
+	AheadMark *own = &c->held.newest;
+	uint32_t generation = wal_generation();
+	bool no_tail = r->no_tail || audit_keys_on();
+
+	op_end_read(c);
+	if (own->end != 0 && (no_tail || own->generation != generation)) {
+		(void) !ahead_wait(own, r->deadline_ns); /* a failure is reported with the answer that is held */
+		own->end = 0;
+	}
+	KV_TRY(op_begin_read(c, &read));
+	ahead_begin(&t->view, &c->snapshot, generation);
+	return no_tail || t->view.at < own->end ? txn_leave_tail(t) : ST_OK;
 }
 
 /* One run, from a new snapshot to the log. */
 static Status
 run_once(Client *c, Run *r, bool *again)
 {
-	ReadOptions read = { .timeout_ms = r->timeout_ms };
-	Txn t = { .client = c, .keys.entry_size = sizeof(TxnKey), .exact = r->exact };
-	Status st = op_begin_read(c, &read);
+	Txn t = { .client = c, .keys.entry_size = sizeof(TxnKey), .exact = r->exact, .blind = r->blind };
+	Status st = begin_view(&t, r);
 
 	r->wanted = TURN_NONE;
-	*again = false;
+	r->version = r->inserted = 0;
 	c->txn = &t;
 	if (st == ST_OK)
 		st = r->body(&t, r->arg);
 	c->txn = NULL;
 	if (st == ST_OK && t.broken != ST_OK)
 		st = status_fail(t.broken, "%s", t.why);
-	if (t.spoilt) {
-		r->exact = *again = true;
+	r->exact |= t.spoilt;
+	r->no_tail = t.too_early;
+	r->needs = t.view.needs;
+	*again = t.spoilt || t.too_early;
+	if (*again)
 		st = ST_OK;
-	}
 	if (c->reading && c->snapshot.time_behind) { /* rule T3: what is over has to be over in the log, too */
 		st = op_advance_time(c);
 		*again = st == ST_OK;
@@ -260,6 +390,7 @@ run_once(Client *c, Run *r, bool *again)
 	op_end_read(c);
 	if (st == ST_OK && !*again)
 		st = finish(&t, r, again);
+	ahead_free(&t.view);
 	arena_free(&t.memory);
 	key_table_free(&t.keys);
 	buf_free(&t.ranges);
@@ -267,9 +398,17 @@ run_once(Client *c, Run *r, bool *again)
 	return st;
 }
 
+static void
+release_turn(Run *r)
+{
+	if (r->turn != TURN_NONE)
+		turn_release(r->turn);
+	r->turn = TURN_NONE;
+}
+
 /* Before the next run: take the turn that it wants. Who has it and was late all the same insists. */
 static void
-take_turn(Run *r, uint64_t deadline_ns)
+take_turn(Run *r)
 {
 	if (r->wanted == TURN_NONE)
 		return;
@@ -277,30 +416,53 @@ take_turn(Run *r, uint64_t deadline_ns)
 		turn_insist(r->turn);
 		return;
 	}
-	if (r->turn != TURN_NONE)
-		turn_release(r->turn);
-	r->turn = turn_take(r->wanted, deadline_ns) ? r->wanted : TURN_NONE;
+	release_turn(r);
+	r->turn = turn_take(r->wanted, r->deadline_ns) ? r->wanted : TURN_NONE;
 }
 
-Status
-op_txn(Client *c, int timeout_ms, TxnBody body, void *arg, uint64_t *version)
+/*
+ * Rule X4: a run that wrote nothing and ended with `st` has read the tail. Its answer, also an error, holds only once
+ * that is applied. *again: it may be lost.
+ */
+static Status
+confirm_reads(Run *r, Status st, bool *again)
 {
-	Run r = { .body = body, .arg = arg, .timeout_ms = timeout_ms, .turn = TURN_NONE };
-	uint64_t deadline_ns = clock_mono_ns() + (uint64_t) timeout_ms * 1000000;
+	char why[STATUS_DETAIL_MAX];
+	Status waited;
+
+	memcpy(why, status_detail(), strlen(status_detail()) + 1);
+	release_turn(r);
+	waited = ahead_wait(&r->needs, r->deadline_ns);
+	r->needs.end = 0;
+	if (waited == ST_OK)
+		return st == ST_OK ? ST_OK : status_fail(st, "%s", why);
+	if (clock_mono_ns() >= r->deadline_ns)
+		return status_fail(ST_TIMEOUT, "a write that this transaction read was not committed in time");
+	*again = true;
+	return ST_OK;
+}
+
+/* Run it until it is through. Its record, if r->inserted says so, is still to be waited for. */
+static Status
+run_all(Client *c, Run *r)
+{
 	size_t mark = c->out.len;
 	bool again = true;
 	Status st = ST_OK;
 
 	KV_ASSERT(c->run.ops == 0);
+	r->turn = TURN_NONE;
+	r->deadline_ns = clock_mono_ns() + (uint64_t) r->timeout_ms * 1000000;
 	for (int runs = 0; again && st == ST_OK && runs < TXN_RUNS_MAX; runs++) {
 		c->out.len = mark;
 		count_transaction(runs > 0);
 		if (runs > 0)
-			take_turn(&r, deadline_ns);
-		st = run_once(c, &r, &again);
+			take_turn(r);
+		st = run_once(c, r, &again);
+		if (!again && r->inserted == 0 && r->needs.end != 0)
+			st = confirm_reads(r, st, &again);
 	}
-	if (r.turn != TURN_NONE)
-		turn_release(r.turn);
+	release_turn(r);
 	if (st != ST_OK || again)
 		c->out.len = mark;
 	if (st == ST_OK && again)
@@ -308,7 +470,46 @@ op_txn(Client *c, int timeout_ms, TxnBody body, void *arg, uint64_t *version)
 			ST_BUSY,
 			"other clients changed what this transaction read, %d times: nothing was done, try again",
 			TXN_RUNS_MAX);
-	if (version != NULL)
-		*version = r.version;
 	return st;
+}
+
+/* Wait for the record of the last run. Not OK: its answer, from `mark` on, is taken back. */
+static Status
+await_record(Client *c, Run *r, size_t mark)
+{
+	Status st = write_await(&r->needs, r->deadline_ns);
+
+	r->needs.end = 0;
+	if (st != ST_OK)
+		c->out.len = mark;
+	return st;
+}
+
+Status
+op_txn(Client *c, int timeout_ms, TxnBody body, void *arg, uint64_t *version)
+{
+	Run r = { .body = body, .arg = arg, .timeout_ms = timeout_ms };
+	size_t mark = c->out.len;
+
+	KV_ASSERT(!op_writes_wait(c));
+	KV_TRY(run_all(c, &r));
+	KV_TRY(await_record(c, &r, mark));
+	if (version != NULL)
+		*version = r.inserted != 0 ? shard_version(r.inserted) : r.version;
+	return ST_OK;
+}
+
+Status
+op_txn_held(Client *c, int timeout_ms, TxnBody body, void *arg, size_t mark, uint64_t tag)
+{
+	Run r = { .body = body, .arg = arg, .timeout_ms = timeout_ms };
+	size_t before = c->out.len;
+
+	KV_TRY(run_all(c, &r));
+	if (c->out.len - mark > OUT_FLUSH_BYTES) /* mostly that spares the copy */
+		KV_TRY(await_record(c, &r, before));
+	if ((r.needs.end == 0 && !op_writes_wait(c)) || held_add(c, mark, tag, &r.needs, r.deadline_ns) == ST_OK)
+		return ST_OK;
+	c->out.len = before;
+	return status_prefix(ST_OUTCOME_UNKNOWN, "the transaction cannot be answered");
 }

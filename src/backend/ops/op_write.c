@@ -31,8 +31,8 @@ op_is_conditional(const Op *op)
 	return op->condition != COND_NONE || op->kind == OP_INCR || op->kind == OP_TOUCH;
 }
 
-static void
-run_reset(WriteRun *run)
+void
+write_run_reset(WriteRun *run)
 {
 	buf_clear(&run->body);
 	buf_clear(&run->requests);
@@ -41,6 +41,7 @@ run_reset(WriteRun *run)
 	run->sum = (WriteSum){ .deletes_only = true };
 	run->conditional = false;
 	run->singly = false;
+	run->generation = 0;
 	run->judged = shard_number(); /* before any of them is judged */
 }
 
@@ -70,7 +71,7 @@ op_write_begin(Client *c, const WriteOptions *o)
 
 	if (run->ops == 0) {
 		run->looked = rights_look();
-		run_reset(run);
+		write_run_reset(run);
 	}
 	run->body.len = run->whole;
 	run->next = (WriteSum){ .deletes_only = true };
@@ -361,6 +362,32 @@ warm_up(WriteRun *run)
 	kvstore_end_read();
 }
 
+bool
+write_may_delegate(Client *c, size_t bytes)
+{
+	/*
+	 * Among others what was inserted may be cut off, and another leader's record applied at its position (rule P5). And
+	 * a version is told here before its record is applied: not while a new base may come first (rule M8).
+	 */
+	if (!wal_alone() || shard_rising())
+		return false;
+	return kvstore_flush_comes() && conn_sealed_most(&c->conn, bytes) <= DELEGATE_REPLY_MAX &&
+		   delegate_ready(&c->conn) && !audit_keys_on(); /* whose lines come first */
+}
+
+Status
+write_delegate(Client *c, Lsn end, uint32_t generation)
+{
+	size_t len = c->out.len, sealed = conn_seal(&c->conn, c->out.data, len, delegate_buffer());
+
+	buf_clear(&c->out);
+	if (sealed == 0)
+		return status_fail(ST_CLOSED, "the answer to a write could not be encrypted");
+	delegate_offer(sealed, end, generation);
+	count_bytes(0, len);
+	return ST_OK;
+}
+
 /*
  * Many clients: somebody is flushing already, or is going to. Insert, leave the answers to the WAL writer, go back to
  * the socket. *done false: not possible here, nothing has happened.
@@ -373,15 +400,8 @@ delegate_run(Client *c, uint32_t generation, bool *done)
 	Status st;
 
 	*done = false;
-	/*
-	 * Among others what was inserted may be cut off, and another leader's record applied at its position (rule P5). And
-	 * a version is told here before its record is applied: not while a new base may come first (rule M8).
-	 */
-	if (!wal_alone() || shard_rising())
-		return ST_OK;
 	if (c->run.conditional || c->run.ack != ACK_QUORUM || c->out.len > 0 || c->run.singly ||
-		conn_sealed_most(&c->conn, n * c->protocol->write_answer_max) > DELEGATE_REPLY_MAX ||
-		!kvstore_flush_comes() || !delegate_ready(&c->conn) || audit_keys_on()) /* whose lines come first */
+		!write_may_delegate(c, n * c->protocol->write_answer_max))
 		return ST_OK;
 	st = kvstore_insert(generation, &c->run.body, c->run.ops, c->run.timeout_ms, c->run.sum.deletes_only,
 						&start, &end);
@@ -391,13 +411,7 @@ delegate_run(Client *c, uint32_t generation, bool *done)
 	if (st != ST_OK)
 		return answer_run(c, st, 0);
 	KV_TRY(answer_run(c, ST_OK, start));
-	n = conn_seal(&c->conn, c->out.data, c->out.len, delegate_buffer());
-	if (n == 0)
-		return status_fail(ST_CLOSED, "the answer to a write could not be encrypted");
-	delegate_offer(n, end, generation);
-	count_bytes(0, c->out.len);
-	buf_clear(&c->out);
-	return ST_OK;
+	return write_delegate(c, end, generation);
 }
 
 /* What it was judged by has changed: by the newest rights. */
@@ -520,15 +534,15 @@ op_write_run(Client *c, bool last)
 	if (turns_insisted() && c->run.outcome == NULL) /* op_write_one(): it may be the one that insists */
 		heed_turns(&c->run);
 	generation = wal_generation();
-	if (!replstate_may_lead()) {
+	if (!replstate_may_lead() || (c->run.generation != 0 && c->run.generation != generation)) {
 		st = answer_run(c, ST_NOT_LEADER, 0);
-		run_reset(&c->run);
+		write_run_reset(&c->run);
 		return st;
 	}
 	st = kvstore_wait_gate(generation, c->run.timeout_ms);
 	if (st != ST_OK) {
 		st = answer_run(c, st, 0);
-		run_reset(&c->run);
+		write_run_reset(&c->run);
 		return st;
 	}
 	if (c->run.judged != 0 && shard_is_paced())
@@ -542,7 +556,7 @@ op_write_run(Client *c, bool last)
 	for (size_t from = 0; !done && st == ST_OK && from < c->run.requests.len / sizeof(WriteRequest);)
 		st = write_part(c, generation, &from);
 	wal_fence.word = NULL;
-	run_reset(&c->run);
+	write_run_reset(&c->run);
 	return st;
 }
 
@@ -555,9 +569,37 @@ op_write_one(Client *c, WriteOutcome *out, Status (*look)(void *arg, uint64_t ve
 	c->run.outcome = out;
 	c->run.look = look;
 	c->run.look_arg = arg;
-	st = op_write_commit(c, false);
+	st = op_write_run(c, false);
 	c->run.outcome = NULL;
 	return st;
+}
+
+AheadResult
+write_ahead(Client *c, Ahead *view, const Buf *body, uint32_t count)
+{
+	AheadResult result = { .verdict = AHEAD_UNSURE };
+
+	if (c->run.singly || audit_keys_on() || !replstate_may_lead() || kvstore_applied() < wal_gate_from())
+		return result;
+	wal_fence = (WalFence){ JUDGED ? judged_word : NULL, c->run.looked };
+	result = ahead_insert(view, body, count);
+	wal_fence.word = NULL;
+	if (result.verdict == AHEAD_INSERTED && c->run.judged != 0 && shard_is_paced())
+		shard_slow_down(&c->run);
+	return result;
+}
+
+Status
+write_await(const AheadMark *needs, uint64_t deadline_ns)
+{
+	static CLIENT_STATE unsigned measured;
+	bool measures = needs->end > kvstore_applied() && measured++ % LATENCY_COMMIT_SAMPLE == 0;
+	uint64_t began = measures ? clock_mono_ns() : 0;
+
+	KV_TRY(ahead_wait(needs, deadline_ns));
+	if (measures)
+		latency_add(LATENCY_COMMIT, clock_mono_ns() - began);
+	return ST_OK;
 }
 
 void

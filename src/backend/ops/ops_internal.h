@@ -45,6 +45,25 @@ KV_CHECK Status op_scan_allowed(Client *c, const KeyRange *range, bool reverse, 
 KV_CHECK Status op_count_allowed(Client *c, const KeyRange *range, uint32_t limit, uint64_t *count,
 								 ScanEnd *end);
 
+/* ---- op_write.c */
+/* Forget the requests of the run. */
+void write_run_reset(WriteRun *run);
+/*
+ * The run has been checked for permissions and shards. Insert `body`, which has its effects without conditions, in its
+ * place: ahead_insert(). The run stays as it is.
+ */
+AheadResult write_ahead(Client *c, Ahead *view, const Buf *body, uint32_t count);
+/* ahead_wait(), measured for the metrics. */
+KV_CHECK Status write_await(const AheadMark *needs, uint64_t deadline_ns);
+/* Should answers of so many bytes be left to the WAL writer (rule P5)? */
+bool write_may_delegate(Client *c, size_t bytes);
+/* Have it send Client.out once the log below `end` is applied. Client.out is empty afterwards. CLOSED. */
+KV_CHECK Status write_delegate(Client *c, Lsn end, uint32_t generation);
+
+/* ---- op_held.c */
+/* Take the answer from `mark` on out of Client.out, until the log up to `needs` is applied. OUT_OF_MEMORY. */
+KV_CHECK Status held_add(Client *c, size_t mark, uint64_t tag, const AheadMark *needs, uint64_t deadline_ns);
+
 /* ---- write_outcome.c */
 /*
  * REQUIRES a read that began after the record was applied, and versions held since before it was inserted. What became

@@ -1,5 +1,5 @@
 /*
- * txn_view.c - what a transaction sees: the snapshot, with its own writes laid over it.
+ * txn_view.c - what a transaction sees: the snapshot, the tail of the log, and its own writes, in this order.
  *
  * A table of keys, each with what was seen of it and what shall become of it.
  */
@@ -15,6 +15,9 @@
 #define TXN_BYTES_MAX (4 * (size_t) KV_RECORD_MAX)
 /* After so many look-ups memtables and files that the read holds are let go. */
 #define TXN_RENEW 256
+
+/* Values are copied for WRITE_TOUCH only while the transaction has taken less memory than this. */
+#define TOUCHED_BYTES_MAX ((size_t) 1 << 20)
 
 /* The first such failure is what op_txn() gives. */
 static Status
@@ -135,7 +138,38 @@ absent(void)
 	return status_fail(ST_NOT_FOUND, "no such key");
 }
 
-/* What the snapshot has of it, and what the transaction now depends on. */
+Status
+txn_leave_tail(Txn *t)
+{
+	Client *c = t->client;
+
+	if (c->held.newest.end <= c->snapshot.at && ahead_fall_back(&t->view, &c->snapshot))
+		return ST_OK;
+	t->too_early = true;
+	return broken(t, status_fail(ST_BUSY, "the transaction runs again"));
+}
+
+/* As op_get_internal() or op_peek_internal(), in the view. */
+static Status
+read_view(Txn *t, Slice key, bool with_value, Entry *e)
+{
+	Client *c = t->client;
+	Status st = op_judge_read(c, key);
+
+	if (st == ST_OK)
+		st = ahead_get(&t->view, &c->snapshot, key, with_value, e);
+	if (st == ST_BUSY && t->view.sees_tail) { /* rule X2 */
+		KV_TRY(txn_leave_tail(t));
+		st = ahead_get(&t->view, &c->snapshot, key, with_value, e);
+	}
+	if (audit_keys_on())
+		audit_key_read(key, st);
+	if (st == ST_OK)
+		e->version = shard_version(e->version);
+	return st;
+}
+
+/* What the view has of it, and what the transaction now depends on. */
 static Status
 look_up(Txn *t, TxnKey *k, TxnNeed need, bool with_value, Entry *e)
 {
@@ -144,16 +178,18 @@ look_up(Txn *t, TxnKey *k, TxnNeed need, bool with_value, Entry *e)
 
 	if (++t->reads % TXN_RENEW == 0)
 		op_renew_read(c);
-	st = with_value ? op_get_internal(c, k->key, e) : op_peek_internal(c, k->key, e);
+	st = read_view(t, k->key, with_value, e);
 	if (st != ST_OK && st != ST_NOT_FOUND)
 		return broken(t, st);
+	if (k->need == NEED_NOTHING && ahead_watch(&t->view, k->key, (size_t) (k - txn_key_at(t, 0))) != ST_OK)
+		return broken(t, ST_OUT_OF_MEMORY);
 	k->seen = st == ST_OK ? e->version : 0;
 	if (k->need < need)
 		k->need = need;
 	return st == ST_OK ? ST_OK : absent();
 }
 
-/* A value that is there for this transaction: its own, or the snapshot's. */
+/* A value that is there for this transaction: its own, or the view's. */
 static Status
 find(Txn *t, TxnKey *k, TxnNeed need, bool with_value, Entry *e)
 {
@@ -265,11 +301,22 @@ txn_delete(Txn *t, Slice key)
 	return ST_OK;
 }
 
+/* Only apply knows the result of OP_TOUCH, so a small value is better written again. */
+static Status
+touch_value(Txn *t, TxnKey *k, Slice value)
+{
+	k->has_value = value.data != NULL && value.len <= AHEAD_SMALL_VALUE && t->taken < TOUCHED_BYTES_MAX;
+	if (k->has_value)
+		KV_TRY(keep_value(t, k, value, value.len));
+	k->write = WRITE_TOUCH;
+	return ST_OK;
+}
+
 Status
 txn_touch(Txn *t, Slice key, uint64_t expire_ms)
 {
 	TxnKey *k = any_entry_of(t, key);
-	Entry e;
+	Entry e = { 0 };
 
 	if (k == NULL)
 		return t->broken;
@@ -280,7 +327,7 @@ txn_touch(Txn *t, Slice key, uint64_t expire_ms)
 	if (is_over(t, expire_ms))
 		k->write = WRITE_DELETE;
 	else if (k->write != WRITE_PUT && k->write != WRITE_ADD)
-		k->write = WRITE_TOUCH;
+		KV_TRY(touch_value(t, k, e.value));
 	k->expire_ms = expire_ms;
 	return ST_OK;
 }
@@ -316,6 +363,9 @@ txn_add(Txn *t, Slice key, int64_t step)
 	TxnKey *k = t->exact ? NULL : any_entry_of(t, key);
 
 	if (k == NULL || k->write != WRITE_NOTHING || in_deleted_range(t, k))
+		return false;
+	/* A sum that is known keeps the key readable for the next transaction. */
+	if (!t->blind && t->view.sees_tail && !ahead_is_opaque(&t->view, &t->client->snapshot, key))
 		return false;
 	/* That the key exists can be a condition of the increment: other increments keep it true. */
 	if (k->need != NEED_NOTHING && (k->need != NEED_PRESENCE || k->seen == 0))

@@ -6,6 +6,7 @@
 
 #include "backend/txn.h"
 #include "common/key_table.h"
+#include "storage/ahead.h"
 
 /* What of a key has to be still so when the transaction is written. */
 typedef enum TxnNeed { NEED_NOTHING, NEED_PRESENCE, NEED_VERSION } TxnNeed;
@@ -16,10 +17,11 @@ typedef struct TxnKey {
 	Slice key; /* comes first: common/key_table.h */
 	TxnNeed need;
 	TxnWrite write;
-	uint64_t seen;      /* its version at the snapshot, 0 absent; if anything of it is needed */
+	uint64_t seen;      /* its version in the view, 0 absent; if anything of it is needed */
 	uint64_t expire_ms; /* WRITE_PUT, WRITE_TOUCH; WRITE_ADD: 0 leaves the one that is there */
 	uint8_t *value;     /* WRITE_PUT; WRITE_ADD: the sum, once it is known */
 	size_t len, room;
+	bool has_value;  /* WRITE_TOUCH: `value` is the one that stays, so a put can do the same */
 	uint8_t step[8]; /* WRITE_ADD, as OP_INCR has it */
 	uint32_t place;  /* of its operation in the record, once they are numbered */
 } TxnKey;
@@ -36,13 +38,16 @@ typedef struct TxnSum {
 
 struct Txn {
 	Client *client;
-	KeyTable keys; /* TxnKey[] */
-	Buf ranges;    /* TxnRange[]: deleted before any of the writes in `keys` */
-	Arena memory;  /* of values and ranges */
-	size_t taken;  /* bytes of it */
-	Buf sums;      /* TxnSum[], in the order of their places */
-	bool exact;    /* no WRITE_ADD */
-	bool spoilt;   /* somebody wanted to know a sum: run again, exactly */
+	Ahead view;     /* what it reads where it has not written */
+	KeyTable keys;  /* TxnKey[] */
+	Buf ranges;     /* TxnRange[]: deleted before any of the writes in `keys` */
+	Arena memory;   /* of values and ranges */
+	size_t taken;   /* bytes of it */
+	Buf sums;       /* TxnSum[], in the order of their places */
+	bool exact;     /* no WRITE_ADD */
+	bool blind;     /* WRITE_ADD wherever it can be: reading the numbers has led to conflicts */
+	bool spoilt;    /* somebody wanted to know a sum: run again, exactly */
+	bool too_early; /* it has read the tail, and cannot go on there: run again, at the snapshot alone */
 	uint32_t reads;
 	uint16_t slot; /* of its keys, if they have slots */
 	bool slotted;  /* `slot` is known */

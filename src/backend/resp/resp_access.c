@@ -148,6 +148,12 @@ tag_of(const RespClient *k, RespSays says)
 }
 
 Status
+resp_txn(RespClient *k, TxnBody body, void *arg, size_t mark)
+{
+	return op_txn_held(&k->client, RESP_DEADLINE_MS, body, arg, mark, tag_of(k, RESP_AS_HELD));
+}
+
+Status
 resp_check_value(Slice value)
 {
 	if (value.len <= (size_t) config.max_value_size)
@@ -338,6 +344,8 @@ answer_outcome(RespClient *k, const WriteOutcome *o, RespSays says)
 		return resp_int(k, o->status == ST_OK);
 	if (o->status != ST_OK)
 		return resp_refuse(k, o->status);
+	if (says == RESP_AS_HELD)
+		return buf_append_slice(&k->client.out, o->answer);
 	return says == RESP_NUMBER ? resp_int(k, (int64_t) o->number) : resp_ok(k);
 }
 

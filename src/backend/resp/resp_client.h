@@ -98,9 +98,10 @@ void resp_wipe(RespClient *k);
 /* How the outcome of a write is answered. */
 typedef enum RespSays {
 	RESP_OK,
-	RESP_OK_OR_NULL, /* null if its condition did not hold */
-	RESP_NUMBER,     /* WriteOutcome.number */
-	RESP_ONE_OR_ZERO /* did it take effect? */
+	RESP_OK_OR_NULL,  /* null if its condition did not hold */
+	RESP_NUMBER,      /* WriteOutcome.number */
+	RESP_ONE_OR_ZERO, /* did it take effect? */
+	RESP_AS_HELD      /* WriteOutcome.answer */
 } RespSays;
 
 /* The keyspace of a database. */
@@ -169,6 +170,8 @@ KV_CHECK Status resp_write_pairs(RespClient *k, const Slice *pair, int n, OpCond
 								 RespSays says);
 /* Delete the keys that exist, and answer how many they were. Not OK: refuse the command. */
 KV_CHECK Status resp_delete(RespClient *k, const Slice *keys, int n);
+/* op_txn_held() for the present request, whose answer begins at `mark` in `out`. */
+KV_CHECK Status resp_txn(RespClient *k, TxnBody body, void *arg, size_t mark);
 /* VALUE_TOO_LARGE: may a client store this value? */
 KV_CHECK Status resp_check_value(Slice value);
 /* BAD_REQUEST, KEY_TOO_LARGE: may this be a key? */

@@ -2,7 +2,7 @@
  * resp_cmd_multi.c - MULTI, EXEC, DISCARD, WATCH, UNWATCH.
  *
  * Requests behind MULTI are kept as they came. EXEC runs them one after the other in one transaction (backend/txn.h),
- * at a snapshot, each seeing what those before it have done; it may have to run them again. A watched key is one whose
+ * at one moment, each seeing what those before it have done; it may have to run them again. A watched key is one whose
  * version the transaction compares first.
  *
  * Commands about the connection or the server (CLIENT, INFO, CONFIG) run once, when the transaction is through, and
@@ -196,6 +196,7 @@ look_at_watched(Txn *t, void *arg)
 {
 	struct RespMulti *m = arg;
 
+	KV_TRY(txn_leave_tail(t));
 	for (size_t i = m->settled; i < m->watches.n; i++) {
 		Watch *w = key_table_at(&m->watches, i);
 		Entry e;
@@ -410,6 +411,18 @@ has_others(const struct RespMulti *m)
 	return false;
 }
 
+static bool
+may_write(const struct RespMulti *m)
+{
+	size_t n;
+	const Queued *q = queue_of(m, &n);
+
+	for (size_t i = 0; i < n; i++)
+		if ((q[i].command->flags & (RESP_WRITE | RESP_ATOMIC)) != 0)
+			return true;
+	return false;
+}
+
 /* Is every watched key as it was? */
 static Status
 compare_watched(Txn *t, struct RespMulti *m)
@@ -457,6 +470,9 @@ run_queue(Txn *t, void *arg)
 	k->database = x->database;
 	if (has_others(x->m))
 		txn_be_exact(t);
+	if (!may_write(x->m))
+		KV_TRY(txn_leave_tail(t));
+	x->m->changed = false; /* the write that an earlier run met may have been lost */
 	KV_TRY(compare_watched(t, x->m));
 	if (x->m->changed)
 		return ST_OK;
@@ -512,7 +528,9 @@ exec_here(void *arg)
 {
 	const Exec *x = arg;
 
-	return op_txn(&x->k->client, RESP_DEADLINE_MS, run_queue, arg, NULL);
+	if (has_others(x->m)) /* they run once it is committed */
+		return op_txn(&x->k->client, RESP_DEADLINE_MS, run_queue, arg, NULL);
+	return resp_txn(x->k, run_queue, arg, x->mark);
 }
 
 /* All requests that the leader needs. */

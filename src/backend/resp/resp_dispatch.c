@@ -29,7 +29,7 @@ put_in_order(RespClient *k)
 	Buf *out = &k->client.out;
 	Status st = ST_OK;
 
-	if (out->len > k->answered && k->client.run.ops > 0) {
+	if (out->len > k->answered && op_writes_wait(&k->client)) {
 		KV_TRY(buf_set(&k->held, slice_of(out->data + k->answered, out->len - k->answered)));
 		out->len = k->answered;
 		st = resp_commit(k);
@@ -91,13 +91,21 @@ Status
 resp_atomic(RespClient *k, const RespRequest *r, RespHandler run)
 {
 	AtomicCall call = { r, run };
+	Client *c = &k->client;
+	char why[STATUS_DETAIL_MAX];
 	Status st;
 
 	if (k->txn != NULL)
 		return run(k, r);
+	/* It need not wait for the transactions before it, which are in the log. */
+	if (c->run.ops > 0 || !op_writes_wait(c) || op_held_is_full(c))
+		KV_TRY(resp_commit(k));
+	st = resp_txn(k, atomic_body, &call, c->out.len);
+	if (st == ST_OK)
+		return ST_OK;
+	memcpy(why, status_detail(), strlen(status_detail()) + 1);
 	KV_TRY(resp_commit(k));
-	st = op_txn(&k->client, RESP_DEADLINE_MS, atomic_body, &call, NULL);
-	return st == ST_OK ? ST_OK : resp_refuse(k, st);
+	return resp_refuse(k, status_fail(st, "%s", why));
 }
 
 Status

@@ -73,7 +73,7 @@ resp_forward(RespClient *k, const RespRequest *r, RoutePlace place)
 							 .parsed = r,
 							 .put = put_parsed };
 
-	if (place == ROUTE_HERE || k->client.run.ops > 0)
+	if (place == ROUTE_HERE || op_writes_wait(&k->client))
 		KV_TRY(resp_commit(k));
 	op_end_read(&k->client);
 	return place == ROUTE_HERE ? route_run(&k->router, &q) : route_add(&k->router, place, &q);

@@ -14,6 +14,7 @@
 #include "backend/awake.h"
 #include "common/bytes.h"
 #include "port/conn.h"
+#include "storage/ahead.h"
 #include "storage/kvstore.h"
 
 /* Output gathered before it is sent although requests are left: bounds memory and how long a pin is kept. */
@@ -119,11 +120,18 @@ typedef struct WriteRun {
 	uint64_t judged; /* number of the table of ranges by which they are this shard's (storage/shard.h) */
 	uint64_t looked; /* judged_number() of then, by which the log refuses them if that has changed */
 	bool singly; /* ranges or rights change: judge each request again, just before it is written by itself */
+	uint32_t generation; /* of the gate in which alone they may be written (rule X6); 0: any */
 	/* op_write_one(): the outcome goes there instead of being answered; what is to be looked at then. */
 	WriteOutcome *outcome;
 	Status (*look)(void *arg, uint64_t version);
 	void *look_arg;
 } WriteRun;
+
+/* Answers that wait until the records of their transactions are applied: op_held.c. */
+typedef struct HeldAnswers {
+	Buf items, bytes;
+	AheadMark newest; /* of these records; the client's next transaction has to see it */
+} HeldAnswers;
 
 struct Client {
 	const Protocol *protocol;
@@ -140,6 +148,7 @@ struct Client {
 	Awake awake;
 	uint64_t request_since_ns; /* when the first byte of an incomplete request came; 0 none */
 	Buf out;
+	HeldAnswers held; /* they come after `out`, and before those of `run` */
 	WriteRun run;
 
 	struct Txn *txn; /* whose body runs, NULL: none. Ranges are read as it sees them (backend/txn.h) */

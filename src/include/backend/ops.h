@@ -203,6 +203,7 @@ struct WriteOutcome {
 	uint64_t number;        /* what a single increment made; of separate operations: how many took effect */
 	uint32_t failed;        /* the first operation that did not take effect, from 0 ... */
 	uint64_t found_version; /* ... and the version its key had, 0 absent */
+	Slice answer;           /* op_txn_held(): what is to be sent if `status` is OK */
 };
 
 /* May a request of so many operations in so many bytes join those that wait? False: op_write_commit() first. */
@@ -218,9 +219,19 @@ KV_CHECK Status op_write_end(Client *c, const WriteOptions *o, uint64_t tag);
  * nothing of this batch comes after it, so the answers may be left to the WAL writer.
  */
 KV_CHECK Status op_write_run(Client *c, bool last);
+/* The same for the answers that op_txn_held() has kept: op_held.c. */
+KV_CHECK Status op_held_answer(Client *c, bool last);
+/* Do requests wait for op_write_commit()? Then nothing else may be answered. */
+static inline bool
+op_writes_wait(const Client *c)
+{
+	return c->run.ops > 0 || c->held.items.len > 0;
+}
 static inline Status
 op_write_commit(Client *c, bool last)
 {
+	if (c->held.items.len > 0)
+		KV_TRY(op_held_answer(c, last && c->run.ops == 0));
 	return c->run.ops == 0 ? ST_OK
 						   : op_write_run(c, last); /* mostly there is nothing: reads come by here, too */
 }
@@ -233,6 +244,9 @@ KV_CHECK Status op_write_one(Client *c, WriteOutcome *out, Status (*look)(void *
 							 void *arg);
 
 void write_run_free(WriteRun *run);
+/* Is it time for op_write_commit(), before the next op_txn_held()? */
+bool op_held_is_full(const Client *c);
+void op_held_free(Client *c);
 
 /* One bounded step of deleting what is in a range now: op_delete_range.c. */
 typedef struct DeletedRange {

@@ -1,10 +1,10 @@
 /*
  * txn.h - transactions: reads and writes that happen at one moment, or not at all.
  *
- * A body reads at one snapshot, with its own writes laid over it; its writes stay in memory. At the end all becomes one
- * group of operations in one log record: each write on condition that what was read of its key is still so, and a check
- * for each key that was only read. If somebody was faster, nothing has happened, and the body runs again at a new
- * snapshot. Nobody waits for a lock. A body that wrote nothing costs no record: its snapshot was one moment.
+ * A body reads one snapshot, the tail of the log (storage/ahead.h) and its own writes, which stay in memory. At the end
+ * these become one group of operations in one log record. It enters the log only if no key that the body read has been
+ * written since; else the body runs again. Where that cannot be checked before, the group gets a condition for each
+ * such key. Nobody waits for a lock. A body that wrote nothing costs no record: what it read was one moment.
  *
  * So a body may run several times, and has to do the same each time: it depends on what it reads and on its argument,
  * and changes nothing outside but Client.out, which is cut back before it runs again.
@@ -38,6 +38,12 @@ typedef Status (*TxnBody)(Txn *t, void *arg);
  * done. OUTCOME_UNKNOWN.
  */
 KV_CHECK Status op_txn(Client *c, int timeout_ms, TxnBody body, void *arg, uint64_t *version);
+/*
+ * The same without waiting for the commit, so that the client's next transaction shares its sync. REQUIRES that only
+ * answers of this function wait. If it is OK, the answer from `mark` on may have been taken out of Client.out. Then
+ * op_write_commit() gives it to Protocol.answer_write(), with `tag`, or OUTCOME_UNKNOWN in its place.
+ */
+KV_CHECK Status op_txn_held(Client *c, int timeout_ms, TxnBody body, void *arg, size_t mark, uint64_t tag);
 
 /*
  * Inside of a body. Keys are internal; keys and values are copied. An Entry, and what its slices point to, lives until
@@ -47,6 +53,11 @@ KV_CHECK Status op_txn(Client *c, int timeout_ms, TxnBody body, void *arg, uint6
 Client *txn_client(const Txn *t);
 /* The time that decides here whether something has expired, log time in ms. */
 uint64_t txn_now(const Txn *t);
+/*
+ * From now on read only what is applied. A body that will not write calls it first, and so never waits for the writes
+ * of others. Not OK: give it back, the body runs again.
+ */
+KV_CHECK Status txn_leave_tail(Txn *t);
 /* The value and its deadline. Its version is 0 if this transaction wrote it. NOT_FOUND. */
 KV_CHECK Status txn_get(Txn *t, Slice key, Entry *e);
 /* The same for a body that needs no bytes of the value: op_peek_internal(). */
@@ -70,7 +81,7 @@ KV_CHECK Status txn_touch(Txn *t, Slice key, uint64_t expire_ms);
 KV_CHECK Status txn_incr(Txn *t, Slice key, int64_t step, int64_t *number);
 /*
  * Add to a number that this transaction does not need to know: others may do the same meanwhile, and nobody is late.
- * Its new value will stand, in decimal, where Client.out ends now. False: not here, use txn_incr().
+ * Its new value will stand, in decimal, where Client.out ends now. False, as a rule: use txn_incr().
  */
 bool txn_add(Txn *t, Slice key, int64_t step);
 /* For a body whose answers have to be whole when it ends: txn_add() says no. */

@@ -363,9 +363,9 @@ ask_for_presence(Txn *t, void *arg)
 
 	(void) arg;
 	MUST(txn_exists(t, key("x"), &there));
-	CHECK(there == (runs < 2));
-	if (runs++ == 0)
-		other_put("x", "3");
+	CHECK(there);
+	runs++;
+	other_put("x", "3");
 	return txn_put(t, key("y"), slice_str(there ? "there" : "gone"), 0);
 }
 
@@ -409,7 +409,7 @@ others_between(void)
 	CHECK(runs == 2);
 	IS("y", "theirs");
 	MUST(run(ask_for_presence));
-	CHECK(runs == 1);
+	CHECK(runs == 3); /* then a condition in the log decides */
 	IS("y", "there");
 	MUST(run(lose_presence));
 	CHECK(runs == 2);
@@ -434,6 +434,7 @@ static Status
 add_blindly(Txn *t, void *arg)
 {
 	(void) arg;
+	MUST(txn_leave_tail(t)); /* else it would rather read them */
 	MUST(put_text("["));
 	CHECK(txn_add(t, key("n"), 5));
 	MUST(put_text(","));
@@ -454,6 +455,7 @@ add_and_ask(Txn *t, void *arg)
 	int64_t n = -1;
 
 	(void) arg;
+	MUST(txn_leave_tail(t));
 	MUST(put_text("<"));
 	if (runs++ == 0)
 		CHECK(txn_add(t, key("n"), 1) && txn_incr(t, key("n"), 1, &n) == ST_BUSY);
@@ -471,6 +473,7 @@ add_to_text(Txn *t, void *arg)
 	int64_t n;
 
 	(void) arg;
+	MUST(txn_leave_tail(t));
 	MUST(txn_put(t, key("y"), slice_str("done"), 0));
 	if (txn_add(t, key("text"), 1))
 		return runs++ == 0 ? ST_OK : ST_INTERNAL;
@@ -485,6 +488,7 @@ add_and_delete(Txn *t, void *arg)
 
 	(void) arg;
 	runs++;
+	MUST(txn_leave_tail(t));
 	if (!txn_add(t, key("n"), 1))
 		MUST(txn_incr(t, key("n"), 1, &n));
 	return txn_delete_range(t, key("a"), key("o"));
@@ -588,7 +592,7 @@ refusals(void)
 
 	start_node();
 	CHECK(run(never_through) == ST_BUSY);
-	CHECK(runs == 10 && client.out.len == 0);
+	CHECK(runs == 12 && client.out.len == 0);
 	IS("y", "-");
 	CHECK(run(give_up) == ST_BAD_REQUEST && strcmp(status_detail(), "no more") == 0);
 	CHECK(client.out.len == 0);

@@ -133,6 +133,7 @@ ask(const char *requests)
 }
 
 #define INCR(key) "*2\r\n$4\r\nINCR\r\n$1\r\n" key "\r\n"
+#define APPEND(key) "*3\r\n$6\r\nAPPEND\r\n$1\r\n" key "\r\n$1\r\nx\r\n"
 #define GET(key) "*2\r\n$3\r\nGET\r\n$1\r\n" key "\r\n"
 
 static void
@@ -191,6 +192,16 @@ a_range_leaves_before_a_write(void)
 	CHECK(strcmp(ask(INCR("a")), ":3\r\n") == 0);
 }
 
+/* The answers of the transactions are still held when the write after them is refused. */
+static void
+a_range_leaves_after_transactions(void)
+{
+	range_leaves();
+	leaves = BEFORE_A_WRITE;
+	CHECK(strcmp(ask(APPEND("a") APPEND("a") INCR("m") APPEND("a") INCR("m") APPEND("a")),
+				 ":1\r\n:2\r\n+passed on\r\n:3\r\n+passed on\r\n:4\r\n") == 0);
+}
+
 static void
 a_range_leaves_before_a_read(void)
 {
@@ -204,6 +215,13 @@ writes_follow_a_range(void **state)
 {
 	(void) state;
 	run_child(a_range_leaves_before_a_write);
+}
+
+static void
+transactions_are_done_once(void **state)
+{
+	(void) state;
+	run_child(a_range_leaves_after_transactions);
 }
 
 static void
@@ -221,6 +239,7 @@ main(void)
 		cmocka_unit_test_setup_teardown(inline_commands_are_read_again, engine_test_setup,
 										engine_test_teardown),
 		cmocka_unit_test_setup_teardown(writes_follow_a_range, engine_test_setup, engine_test_teardown),
+		cmocka_unit_test_setup_teardown(transactions_are_done_once, engine_test_setup, engine_test_teardown),
 		cmocka_unit_test_setup_teardown(reads_follow_a_range, engine_test_setup, engine_test_teardown),
 	};
 
