@@ -400,7 +400,7 @@ delegate_run(Client *c, uint32_t generation, bool *done)
 	Status st;
 
 	*done = false;
-	if (c->run.conditional || c->run.ack != ACK_QUORUM || c->out.len > 0 || c->run.singly ||
+	if (c->run.ack != ACK_QUORUM || c->out.len > 0 || c->run.singly ||
 		!write_may_delegate(c, n * c->protocol->write_answer_max))
 		return ST_OK;
 	st = kvstore_insert(generation, &c->run.body, c->run.ops, c->run.timeout_ms, c->run.sum.deletes_only,
@@ -550,7 +550,7 @@ op_write_run(Client *c, bool last)
 	/* Also what was judged by less than this node had not applied when it was elected is refused by the fence. */
 	wal_fence = (WalFence){ JUDGED ? judged_word : NULL, c->run.looked };
 	if (last)
-		st = delegate_run(c, generation, &done);
+		st = (c->run.conditional ? write_predicted : delegate_run)(c, generation, &done);
 	if (!done && c->run.conditional)
 		warm_up(&c->run);
 	for (size_t from = 0; !done && st == ST_OK && from < c->run.requests.len / sizeof(WriteRequest);)

@@ -60,6 +60,13 @@ bool write_may_delegate(Client *c, size_t bytes);
 /* Have it send Client.out once the log below `end` is applied. Client.out is empty afterwards. CLOSED. */
 KV_CHECK Status write_delegate(Client *c, Lsn end, uint32_t generation);
 
+/* ---- write_predict.c */
+/*
+ * REQUIRES the run's fence. Write and answer a run with conditions or increments without waiting for apply.
+ * *done false: that is not possible now, and nothing has happened. Not OK closes the connection.
+ */
+KV_CHECK Status write_predicted(Client *c, uint32_t generation, bool *done);
+
 /* ---- op_held.c */
 /* Take the answer from `mark` on out of Client.out, until the log up to `needs` is applied. OUT_OF_MEMORY. */
 KV_CHECK Status held_add(Client *c, size_t mark, uint64_t tag, const AheadMark *needs, uint64_t deadline_ns);
