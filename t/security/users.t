@@ -117,7 +117,6 @@ like(local_ctl('user', 'show', 'few')->{out}, qr/\t2$/m, 'the limit is shown');
 is(as_user('boss', $password{boss}, 'get', 'b')->{out}, 'v', 'others come in');
 pop @open;
 poll_until(sub { as_user(@few, 'get', 'b')->{code} == 0 }, 60, 'a connection to be over');
-@open = map { $node->client(user => 'few', password => $password{few}) } 1;
 is(local_ctl('user', 'set', 'few', '--connections', '0')->{code}, 0, 'no limit any more');
 push @open, map { $node->client(user => 'few', password => $password{few}) } 1 .. 4;
 is($open[-1]->get('b')->{value}, 'v', '... and many come in');
