@@ -295,7 +295,7 @@ typedef struct RecentKeys {
 	Buf keys; /* Slice[n], sorted, each once; they point into `log` */
 	size_t n;
 	Buf log;
-	bool ranges; /* that log has range deletions, which may have changed any keys */
+	bool ranges; /* that log has range deletions or steps of moves, which may have changed any keys */
 } RecentKeys;
 /*
  * Keys of [start, end) that the applied records of [from, to) may have changed. False: the log's ring does not have all

@@ -40,7 +40,7 @@ take_keys(const WalRecord *r, Slice start, Slice end, RecentKeys *out)
 	while (r->header.kind == WAL_WRITE && reader_left(&in) > 0) {
 		if (op_decode(&in, &op) != ST_OK)
 			return false;
-		out->ranges |= op.kind == OP_DELETE_RANGE;
+		out->ranges |= op.kind == OP_DELETE_RANGE || op.kind == OP_SHARD;
 		if (op.kind != OP_DELETE_RANGE && slice_cmp(start, op.key) <= 0 && slice_cmp(op.key, end) < 0 &&
 			buf_append(&out->keys, &op.key, sizeof op.key) != ST_OK)
 			return false;

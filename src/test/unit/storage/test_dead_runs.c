@@ -4,6 +4,9 @@
  */
 #include "queue_test.h"
 
+#include "storage/level.h"
+#include "storage/shard.h"
+
 #define FEW_STEPS 40 /* twice the steps before a scan looks for a run, and a few new deletions */
 
 static void
@@ -58,6 +61,36 @@ child_older_snapshot(void)
 	before = figure("scan.dead_keys");
 	CHECK(first_key(at, false) == 10000);
 	CHECK(figure("scan.dead_keys") - before <= FEW_STEPS);
+}
+
+/* A step of a move deletes the range that has left, and its record does not name the keys. */
+static void
+child_dropped_range(void)
+{
+	static const StepKind steps[] = { STEP_OUT, STEP_FREEZE, STEP_GONE, STEP_DROP };
+	static Ownership table;
+	MoveStep s = {
+		.other = 2, .move = 7, .attempt = 1, .start = { 3, { 0, 0, 40 } }, .end = { 3, { 0, 0, 41 } }
+	};
+	uint64_t position;
+	Lsn at;
+
+	start_engine();
+	kvstore_set_level(LEVEL_NEWEST);
+	ownership_init(&table, 1, PLACEMENT_ORDERED, true);
+	MUST(kvstore_shard_found(wal_generation(), &table, 60000));
+	write_keys(OP_PUT, 0, 20000, 0);
+	write_keys(OP_DELETE, 0, 40 * 256, 0);
+	at = kvstore_applied();
+	for (size_t i = 0; i < sizeof steps / sizeof *steps; i++) {
+		s.kind = steps[i];
+		MUST(kvstore_shard_step(wal_generation(), &s, 60000, &position));
+		if (s.kind == STEP_FREEZE)
+			s.position = position;
+	}
+	write_keys(OP_DELETE, 41 * 256, 41 * 256 + 1, 0);
+	(void) steps_to(41 * 256 + 1, false);
+	CHECK(first_key(at, false) == 40 * 256);
 }
 
 /* ---- random histories */
@@ -161,6 +194,7 @@ main(void)
 		IN_CHILD("the head of a queue costs a few steps after a million deletions", child_queue),
 		IN_CHILD("so does the top of a stack", child_stack),
 		IN_CHILD("an older snapshot uses a newer run", child_older_snapshot),
+		IN_CHILD("but not across a range that a move has dropped", child_dropped_range),
 		IN_CHILD("skipping changes no result", child_random),
 	};
 
