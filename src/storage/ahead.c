@@ -30,7 +30,9 @@ typedef struct Watched {
 void
 ahead_begin(Ahead *a, const Snapshot *s, uint32_t generation)
 {
-	*a = (Ahead){ .at = s->at, .needs = { .term = wal_term(), .generation = generation } };
+	*a = (Ahead){ .at = s->at,
+				  .log_time = s->log_time,
+				  .needs = { .term = wal_term(), .generation = generation } };
 	a->sees_tail = true;
 	if (wal_reserved() > s->at) {
 		Lsn end = tail_index_extend(generation, s->at);
@@ -150,8 +152,12 @@ get_from_tail(Ahead *a, Snapshot *s, Slice key, const TailOp *found, int n, bool
 {
 	/* Not above the end of the operation's record, and above its start. */
 	Lsn needed = (found[0].at + 8) & ~(Lsn) 7;
-	Status st = found[n - 1].kind == TAIL_DERIVED ? kvstore_get(s, key, out) : ST_NOT_FOUND;
+	Status st;
 
+	/* Rule X5: a read that was renewed has a later time than the one at which these operations are applied. */
+	if (found[0].kind == TAIL_DERIVED && s->log_time != a->log_time)
+		return not_known();
+	st = found[n - 1].kind == TAIL_DERIVED ? kvstore_get(s, key, out) : ST_NOT_FOUND;
 	if (st != ST_OK && st != ST_NOT_FOUND)
 		return st;
 	if (st == ST_NOT_FOUND)

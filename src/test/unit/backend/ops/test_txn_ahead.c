@@ -496,6 +496,35 @@ x5_an_expired_key_does_not_come_back(void)
 	}
 }
 
+static Status
+renew_and_append(Txn *t, void *arg)
+{
+	let_it_happen();
+	op_renew_read(&client);
+	return append_to_a(t, arg);
+}
+
+/* The deadline is removed in the tail. It would have passed before the transaction reads the key. */
+static void
+x5_a_key_that_was_kept_does_not_expire(void)
+{
+	Op op = put_op('a', "old"), keep = { .kind = OP_TOUCH, .key = key('a') };
+	bool in_time = false;
+
+	start_node();
+	op.flags = OP_TTL | OP_AT;
+	for (uint64_t ttl_ms = 20; !in_time; ttl_ms *= 2) { /* on a busy machine it may be gone too early */
+		CHECK(ttl_ms < 20000);
+		op.ttl_ms = deadline_ms = logclock_now() + ttl_ms;
+		write_op(&op);
+		insert_op(keep);
+		in_time = logclock_now() < deadline_ms;
+		meanwhile = let_a_expire;
+		MUST(run(renew_and_append));
+	}
+	CHECK(is_stored('a', "oldx"));
+}
+
 /* ---- X6 */
 
 static Lsn lost_version;
@@ -555,6 +584,7 @@ x6_a_version_of_a_lost_tail_proves_nothing(void)
 	X(x4_an_answer_waits_for_what_it_read) \
 	X(x4_a_failed_sync_leaves_no_answer) \
 	X(x5_an_expired_key_does_not_come_back) \
+	X(x5_a_key_that_was_kept_does_not_expire) \
 	X(x6_the_index_forgets_a_lost_tail) \
 	X(x6_a_version_of_a_lost_tail_proves_nothing)
 
