@@ -359,6 +359,22 @@ compact_to_tidy(bool *did)
 	return ST_OK;
 }
 
+/* Nobody depends on this work. So damage only ends it, and the node goes on serving what it can read. */
+static Status
+tidy_unless_damaged(bool *did)
+{
+	static bool damaged;
+	Status st = damaged ? ST_OK : compact_to_tidy(did);
+
+	if (st != ST_CORRUPT)
+		return st;
+	elog(LOG_LEVEL_ERROR, "reads and expiry cause no more compactions until the next start: %s; run kvd --check",
+	     status_detail());
+	damaged = true;
+	*did = false;
+	return ST_OK;
+}
+
 /* What may bring space back, or is otherwise less urgent than a flush. */
 static Status
 after_flush(bool *did)
@@ -370,7 +386,7 @@ after_flush(bool *did)
 		KV_TRY(compact_on_request(did));
 	if (!*did)
 		KV_TRY(compact_if_room(did));
-	return *did ? ST_OK : compact_to_tidy(did);
+	return *did ? ST_OK : tidy_unless_damaged(did);
 }
 
 Status

@@ -4,6 +4,9 @@
  */
 #include "queue_test.h"
 
+#include <fcntl.h>
+#include <glob.h>
+
 #define RETENTION_S 60
 #define KEYS 40000
 
@@ -96,6 +99,23 @@ fill_level0(void)
 	}
 	pass_seconds(2);
 	CHECK(figure("level.0.tables") == 3);
+}
+
+static void
+child_damage(void)
+{
+	glob_t tables;
+	int fd;
+
+	fill_level0();
+	get_keys(KEYS);
+	CHECK(glob("tables/*.kvt", 0, NULL, &tables) == 0);
+	fd = open(tables.gl_pathv[0], O_WRONLY); /* the oldest one, which no read needs */
+	CHECK(fd >= 0 && pwrite(fd, "damage", 6, 20000) == 6 && close(fd) == 0);
+	globfree(&tables);
+	pass_seconds(5);
+	CHECK(figure("level.0.tables") > 0 && figure("compaction.for_reads") == 0);
+	get_keys(KEYS);
 }
 
 static void
@@ -262,7 +282,8 @@ main(void)
 {
 	const struct CMUnitTest tests[] = {
 		IN_CHILD("many point reads empty level 0", child_point_reads),
-		IN_CHILD("so do scans", child_scans),
+		IN_CHILD("a damaged block ends that, but not the node", child_damage),
+		IN_CHILD("scans empty level 0, too", child_scans),
 		IN_CHILD("reads among many writes do not", child_mixed_load),
 		IN_CHILD("tombstones that a scan met go once no snapshot needs them", child_queue),
 		IN_CHILD("expired keys leave the estimate and the disk without writes", child_expiry),
