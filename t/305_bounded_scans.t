@@ -72,6 +72,7 @@ my $busy = $node->client;
 $busy->send_bytes(join '', map { frame(id => $id++, type => $CMD{COUNT}, payload => count_payload()) } 1 .. 100);
 write_all('third');
 old_files_go($old, 'the old files go');
+$busy->receive for 1 .. 100; # a COUNT that still ran later would find the tombstones first
 $busy->close;
 my ($seconds, $other, $rest) = (0, 0, '');
 while (1) {
@@ -84,18 +85,15 @@ is(Kvd::Test::wait_for($pid, 30), 0, 'the dump goes on when it is taken');
 is("$seconds $other", "$N 0", '... and is all of one snapshot');
 
 say_why('tombstones');
-for my $part (0 .. $N / 10_000 - 1) {
-	my @keys = map { sprintf 'key-%06d', $part * 10_000 + $_ } 0 .. 9_999;
-	$c->batch([ map { op(kind => 'delete', key => $_) } @keys ]);
-}
 $c->put('zzz', 'the last');
 for my $reverse (0, 1) {
 	my ($requests, @found, $a) = (0);
-	if ($reverse) { # or it would skip the tombstones that the forward scan has found
-		$node->restart;
-		$c = $node->client(timeout => 120);
+	# Each direction has tombstones of its own, since a scan skips those that another one has found.
+	for my $part (0 .. $N / 10_000 - 1) {
+		my @keys = map { sprintf '%s-%06d', $reverse ? 'back' : 'key', $part * 10_000 + $_ } 0 .. 9_999;
+		$c->batch([ map { op(kind => 'delete', key => $_) } @keys ]);
 	}
-	my %o = $reverse ? (reverse => 1, end => 'zzz') : ();
+	my %o = $reverse ? (reverse => 1, end => 'c') : ();
 	do {
 		$a = $c->scan(%o, snapshot => $a ? $a->{snapshot} : 0);
 		die "SCAN: $a->{status}" if $a->{code} != 0;
