@@ -66,7 +66,8 @@ for my $b (@backups) {
 	$new->start;
 	is_deeply(Kvd::Journal->contents($new), $journal->state_at($b->{position}), '... has what was written up to there');
 	my $c = $new->client;
-	cmp_ok($c->put('new', 'x')->{version}, '>', $journal->notes->[-1][0] + 2**40, 'new versions are far above');
+	# The restore cannot know what was written after the newest backup, so the jump is counted from there.
+	cmp_ok($c->put('new', 'x')->{version}, '>', $backups[-1]{position} + 2**40, 'new versions are far above');
 	is($c->put('w1-000', 'x', stamp => [ $journal->notes->[-1][0], 1, 0 ])->{status}, 'SESSION_EXPIRED',
 		'a session of the lost future is unknown');
 	$c->close;
