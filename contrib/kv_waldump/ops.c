@@ -28,6 +28,7 @@ op_name(OpKind kind)
 	case OP_CHECK: return "check";
 	case OP_TOUCH: return "touch";
 	case OP_SHARD: return "shard";
+	case OP_MESSAGE: return "message";
 	}
 	return "?";
 }

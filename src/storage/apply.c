@@ -265,6 +265,8 @@ effect_of(const Op *op, const OpVerdict *v, uint64_t version, uint64_t now_ms, c
 		e.kind = ENTRY_DELETE;
 		return e;
 	}
+	if (op->kind == OP_MESSAGE)
+		return e;
 	e.value = op->kind == OP_TOUCH ? v->value : op->value;
 	if (op->kind == OP_TOUCH && stays_where_it_is(v->value)) {
 		e.kind = ENTRY_SAME_VALUE;

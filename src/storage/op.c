@@ -5,10 +5,11 @@
 
 #include "common/kv_assert.h"
 #include "storage/level.h"
+#include "storage/message.h"
 #include "storage/range.h"
 #include "storage/session.h"
 
-enum { AT_KIND = 0, AT_CONDITION = 1, AT_FLAGS = 2, AT_ZERO = 3, AT_KEY = 4, AT_VALUE = 8, AT_EXPECTED = 12 };
+enum { AT_KIND = 0, AT_CONDITION = 1, AT_FLAGS = 2, AT_CAUSE = 3, AT_KEY = 4, AT_VALUE = 8, AT_EXPECTED = 12 };
 
 size_t
 op_encoded_size(const Op *op)
@@ -26,7 +27,7 @@ op_encode(Buf *body, const Op *op)
 	p[AT_KIND] = (uint8_t) op->kind;
 	p[AT_CONDITION] = (uint8_t) op->condition;
 	p[AT_FLAGS] = op->flags;
-	p[AT_ZERO] = 0;
+	p[AT_CAUSE] = op->cause;
 	put_u32(p + AT_KEY, (uint32_t) op->key.len);
 	put_u32(p + AT_VALUE, (uint32_t) op->value.len);
 	put_u32(p + AT_EXPECTED, (uint32_t) op->expected.len);
@@ -91,6 +92,8 @@ op_is_sound(const Op *op)
 	case OP_SHARD: /* what the value says is for who applies it */
 		return op->condition == COND_NONE && op->flags == 0 && op->value.len > 0 && op->value.len <= KV_VALUE_MAX &&
 			   slice_eq(op->key, slice_of("\0shard", 6));
+	case OP_MESSAGE:
+		return message_is_sound(op);
 	case OP_STAMP:
 	case OP_SESSION_OPEN:
 	case OP_SESSION_CLOSE:
@@ -118,11 +121,12 @@ op_decode(Reader *r, Op *op)
 	op->kind = (OpKind) p[AT_KIND];
 	op->condition = (OpCondition) p[AT_CONDITION];
 	op->flags = p[AT_FLAGS];
+	op->cause = p[AT_CAUSE];
 	op->ttl_ms = (op->flags & OP_TTL) ? read_u64(r) : 0;
 	op->key = read_bytes(r, get_u32(p + AT_KEY));
 	op->value = read_bytes(r, get_u32(p + AT_VALUE));
 	op->expected = read_bytes(r, get_u32(p + AT_EXPECTED));
-	if (!reader_ok(r) || p[AT_ZERO] != 0 || !op_is_sound(op))
+	if (!reader_ok(r) || !op_is_sound(op))
 		return status_fail(ST_CORRUPT, "log record holds an impossible operation (kind %d)", (int) op->kind);
 	return ST_OK;
 }

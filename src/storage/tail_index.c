@@ -160,7 +160,7 @@ add_op(uint32_t generation, const WalHeader *record, const uint8_t *op, Lsn at, 
 		return false;
 	if (kind == OP_SHARD)
 		return wal_ring_fetch(generation, key_at + len, &step, 1) && step_is_harmless(step);
-	if (kind == OP_CHECK || op_header_of_system(op))
+	if (kind == OP_CHECK || kind == OP_MESSAGE || op_header_of_system(op))
 		return true;
 	if (!wal_ring_fetch(generation, key_at, key, len))
 		return false;

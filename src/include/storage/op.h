@@ -9,7 +9,7 @@
  *        0    1  kind        OpKind
  *        1    1  condition   OpCondition
  *        2    1  flags       OP_TTL, OP_GROUPED, OP_KEEP_TTL, OP_AT, OP_REFUSED
- *        3    1  0
+ *        3    1  cause       Cause (storage/message.h); apply ignores it
  *        4    4  key length     (internal key: keyspace byte + user key)
  *        8    4  value length   (PUT: the value; INCR: 8, the signed step; DELETE_RANGE: the end; others: 0)
  *       12    4  expected length (condition VALUE: the expected value; VERSION: 8, the version; else 0)
@@ -36,6 +36,8 @@
  * SHARD changes the table of the ranges that this shard has (storage/shard.h), and is alone in its record. Clients do
  * not write it.
  *
+ * MESSAGE is described in storage/message.h.
+ *
  * STAMP, SESSION_OPEN and SESSION_CLOSE are described in storage/session.h. A stamp begins a group: the operations
  * behind it, if any, are flagged OP_GROUPED.
  */
@@ -54,7 +56,8 @@ typedef enum OpKind {
 	OP_DELETE_RANGE = 7,
 	OP_CHECK = 8,
 	OP_TOUCH = 9,
-	OP_SHARD = 10
+	OP_SHARD = 10,
+	OP_MESSAGE = 11
 } OpKind;
 
 /* A client's largest batch and its stamp. */
@@ -86,6 +89,7 @@ typedef struct Op {
 	OpKind kind;
 	OpCondition condition;
 	uint8_t flags;
+	uint8_t cause;
 	uint64_t ttl_ms;           /* with OP_TTL; from the record's effective log time, with OP_AT from 1970 */
 	Slice key, value, expected;
 } Op;

@@ -1,0 +1,104 @@
+/*
+ * message.h - the operation MESSAGE, and the causes of operations.
+ *
+ * A message passes through the log and stores nothing for clients. Its key is always MESSAGE_KEY. Applying it leaves an
+ * empty entry there, so kvstore_outcome() tells whether its group took effect. Its value is:
+ *
+ *   offset size
+ *        0    4  length of the channel, 1 to INTERNAL_KEY_MAX
+ *        4    .  the channel
+ *             .  the payload
+ *
+ * A channel has the form of an internal key, with a first byte that no stored key has. So channels are watched as keys
+ * and ranges of keys are, and no watcher of stored keys meets one. The name after the first byte may be empty.
+ */
+#ifndef STORAGE_MESSAGE_H
+#define STORAGE_MESSAGE_H
+
+#include "storage/entry.h"
+#include "storage/op.h"
+
+#define MESSAGE_KEY "\0p"
+#define MESSAGE_KEY_SIZE 2
+#define MESSAGE_HEADER_SIZE 4
+
+/* The first byte of a channel. In the log: never renumber. */
+typedef enum ChannelSpace {
+	CHANNEL_PLAIN = 0xc0, /* PUBLISH */
+	CHANNEL_SHARD = 0xc1, /* SPUBLISH */
+	/*
+	 * Plus a keyspace of users, and then the rest of an internal key: the message's cause happened to that key. It
+	 * reports a command whose write was merged with a later one of the same transaction.
+	 */
+	CHANNEL_CAUSES = 0xe0
+} ChannelSpace;
+
+/*
+ * Byte 3 of an operation: the command that it stands for, as far as Redis' keyspace events tell commands apart. Apply
+ * ignores it. In the log: never renumber. A reader treats a number that it does not know as CAUSE_KIND.
+ */
+typedef enum Cause {
+	CAUSE_KIND = 0,   /* the kind and the flags of the operation say it */
+	CAUSE_SILENT = 1, /* no event of its own */
+	CAUSE_SET = 2,
+	CAUSE_SET_EXPIRE = 3,
+	CAUSE_DEL = 4,
+	CAUSE_EXPIRE = 5,
+	CAUSE_PERSIST = 6,
+	CAUSE_INCRBY = 7,
+	CAUSE_INCRBYFLOAT = 8,
+	CAUSE_APPEND = 9,
+	CAUSE_SETRANGE = 10,
+	CAUSE_SETBIT = 11,
+	CAUSE_RENAME_FROM = 12,
+	CAUSE_RENAME_TO = 13,
+	CAUSE_MOVE_FROM = 14,
+	CAUSE_MOVE_TO = 15,
+	CAUSE_COPY_TO = 16,
+	CAUSE_LAST = CAUSE_COPY_TO
+} Cause;
+
+static inline Slice
+message_key(void)
+{
+	return slice_of(MESSAGE_KEY, MESSAGE_KEY_SIZE);
+}
+
+/* The next three REQUIRE a sound operation. */
+static inline Slice
+message_channel(const Op *op)
+{
+	return slice_of(op->value.data + MESSAGE_HEADER_SIZE, get_u32(op->value.data));
+}
+
+static inline Slice
+message_payload(const Op *op)
+{
+	size_t before = MESSAGE_HEADER_SIZE + get_u32(op->value.data);
+
+	return slice_of(op->value.data + before, op->value.len - before);
+}
+
+/* What a watcher's keys and ranges are compared with: the channel of a message, else the key. */
+static inline Slice
+op_watched_key(const Op *op)
+{
+	return op->kind == OP_MESSAGE ? message_channel(op) : op->key;
+}
+
+/* Is this first byte that of a channel, not of a stored key? */
+static inline bool
+is_channel_space(uint8_t space)
+{
+	return space == CHANNEL_PLAIN || space == CHANNEL_SHARD ||
+		   (space >= CHANNEL_CAUSES + KEYSPACE_USER && space <= CHANNEL_CAUSES + KEYSPACE_LAST);
+}
+
+/* Makes *op a message. Its value is built in `value`, which is cleared first. OUT_OF_MEMORY. */
+KV_CHECK Status message_make(uint8_t space, Slice name, Slice payload, Buf *value, Op *op);
+/* For op_is_sound(). */
+bool message_is_sound(const Op *op);
+/* The cause of an operation, never CAUSE_KIND. */
+Cause cause_of(OpKind kind, uint8_t flags, uint8_t cause);
+
+#endif
