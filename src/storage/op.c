@@ -108,6 +108,8 @@ op_level(const Op *op)
 {
 	bool later = op->kind >= OP_CHECK || (op->flags & (OP_AT | OP_REFUSED)) != 0 || op->key.data[0] > KEYSPACE_USER;
 
+	if (op->kind >= OP_MESSAGE || op->cause != 0)
+		return LEVEL_HISTORY;
 	return later ? LEVEL_CHECKS : LEVEL_FIRST;
 }
 

@@ -57,7 +57,8 @@ typedef enum OpKind {
 	OP_CHECK = 8,
 	OP_TOUCH = 9,
 	OP_SHARD = 10,
-	OP_MESSAGE = 11
+	OP_MESSAGE = 11,
+	OP_HISTORY = 12
 } OpKind;
 
 /* A client's largest batch and its stamp. */

@@ -15,7 +15,7 @@
 #include "replication/peers.h"
 #include "replication/raft.h"
 
-#define PEER_VERSION 2        /* newest spoken here: the same bytes as 1; who speaks it knows LEVEL_CHECKS */
+#define PEER_VERSION 3        /* newest spoken here; peer_version_level() says what each version implies */
 #define PEER_VERSION_OLDEST 1 /* oldest spoken here */
 #define PEER_PRELUDE 16       /* of hello and answer: the same in all versions */
 #define PEER_HELLO_MAX 1024   /* longest hello or answer; version 1 needs half: later ones may say more */
@@ -73,7 +73,7 @@ KV_CHECK Status peer_answer_decode(Slice in, PeerAnswer *a, size_t *used);
 static inline uint32_t
 peer_version_level(uint16_t version)
 {
-	return version >= 2 ? LEVEL_CHECKS : LEVEL_FIRST;
+	return version >= 3 ? LEVEL_HISTORY : version == 2 ? LEVEL_CHECKS : LEVEL_FIRST;
 }
 
 /* ---- frames, after the hello */

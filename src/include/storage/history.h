@@ -1,0 +1,97 @@
+/*
+ * history.h - the recent past of the store: how far back it reaches, and how a position or a time is found in it.
+ *
+ * History begins with an operation in the log (feature level 3). From then on the node keeps the log and all versions
+ * from the *floor* on. A *cursor* is an exclusive bound, like a snapshot: the past below it. A *revision* is the
+ * version of a write's first operation after its stamp. All numbers here are positions of the log; callers translate
+ * them for clients (storage/shard_head.h).
+ */
+#ifndef STORAGE_HISTORY_H
+#define STORAGE_HISTORY_H
+
+#include "storage/kvstore.h"
+
+/* ---- any process, at any time */
+/* Has this node applied the beginning of history? Once true, it stays true. */
+bool history_begun(void);
+/*
+ * OK if history has begun. Waits a moment if the cluster has the level and the beginning is on its way. BUSY, with a
+ * message for the client: some members run an older release. REQUIRES no read.
+ */
+KV_CHECK Status history_require(void);
+/* The lowest cursor that this node serves; it only rises. 0: history has not begun. */
+Lsn history_floor(void);
+/* Compaction has dropped no entry whose deadline is later than this log time. */
+uint64_t history_floor_time(void);
+
+/* The three values belong to one moment. */
+typedef struct HistoryNow {
+	Lsn applied;
+	uint64_t time; /* log time at `applied` */
+	Lsn revision;  /* of the last write, or the position of a last record that has none */
+} HistoryNow;
+HistoryNow history_now(void);
+
+/* ---- the steady clock: log time without its steps at TERM and OWN records. Leases age by it. */
+/*
+ * The sum of the steps since history began, in ms. It is equal on all replicas at one position. While a record is
+ * applied, now_ms - history_steps() is the steady time of that record. Elsewhere the sum may be a moment ahead of
+ * kvstore_applied(), so a steady time that is computed from it is never too late.
+ */
+uint64_t history_steps(void);
+/* Within a read: the sum as of the snapshot. s->log_time - *steps is the steady time there. */
+KV_CHECK Status history_steps_at(const Snapshot *s, uint64_t *steps);
+
+/* ---- reading the past */
+/*
+ * Begin a read of everything that is applied (*s as from kvstore_begin_read(), judged by log time alone). In this read
+ * the log, all versions and all expired entries from *cursor on are there, and so is the state as of *cursor. To read
+ * that state, copy *s, and set `at` and `log_time` from history_locate().
+ *
+ * A cursor below the log's first position is raised to it; with HISTORY_FROM_FLOOR it is set to the floor. It may be
+ * above s->at. The read uses the slot's hold on the log (kvstore_hold_log()).
+ * SNAPSHOT_GONE: *cursor is below history_floor(). BUSY: history has not begun. No read has begun after a failure.
+ */
+KV_CHECK Status history_begin_read(Snapshot *s, Lsn *cursor);
+#define HISTORY_FROM_FLOOR UINT64_MAX
+/* As kvstore_renew_read(); then checks the floor again. SNAPSHOT_GONE: the caller must end the read. */
+KV_CHECK Status history_renew_read(Snapshot *s, Lsn cursor);
+void history_end_read(void);
+
+typedef struct HistoryPlace {
+	Lsn cursor;           /* never inside a write; after a record's last operation it is the record's end */
+	uint64_t time;        /* log time at `cursor`: what had expired by then is gone there */
+	Lsn record;           /* start of the record that `cursor` lies in; equal to `cursor` between two records */
+	uint64_t record_time; /* log time at `record`, before that record's own stamp counts */
+} HistoryPlace;
+/*
+ * Within history_begin_read(): where a cursor lies. One inside a write moves to the write's end; the revision of a
+ * stamped write is not inside it. Reads up to 64 KiB of log, and one more record. REQUIRES that the cursor is between
+ * the one of history_begin_read() and s->at.
+ */
+KV_CHECK Status history_locate(const Snapshot *s, Lsn cursor, HistoryPlace *out);
+/*
+ * Within history_begin_read(HISTORY_FROM_FLOOR): the end of the last record whose log time is at most `time`, up to
+ * s->at. SNAPSHOT_GONE: that is below the floor.
+ */
+KV_CHECK Status history_locate_time(const Snapshot *s, uint64_t time, HistoryPlace *out);
+
+/*
+ * Applied records, one after the other, from the ring or from the files. Set `at` and `time` from HistoryPlace.record
+ * and record_time, and `until` to at most s->at; zero the rest. REQUIRES that the log is held from `at` on.
+ */
+typedef struct HistoryWalk {
+	Lsn at, until; /* the next record begins at `at` */
+	/*
+	 * The running maximum of the stamps: the log time of the record that was returned last. An OWN that takes effect
+	 * raises log time further; history_locate() of its record's end knows how far.
+	 */
+	uint64_t time;
+	Buf copy;
+	WalReader *reader;
+} HistoryWalk;
+/* NOT_FOUND at `until`. *out is valid until the next call. */
+KV_CHECK Status history_walk_next(HistoryWalk *w, WalRecord *out);
+void history_walk_end(HistoryWalk *w);
+
+#endif
