@@ -59,7 +59,7 @@ typedef struct Protocol {
 	Status (*handle)(Client *c);
 	/*
 	 * Append what has become due without a request. While Client.subscribed is set, it is called before handle(), and
-	 * at least every CLIENT_DUE_MS. Not OK closes the connection. NULL: the protocol has no subscriptions.
+	 * after each wake-up (backend/sleep.h). Not OK closes the connection. NULL: the protocol has no subscriptions.
 	 */
 	Status (*put_due)(Client *c);
 	/* Append the answer to one request of a run of writes. Not OK closes the connection. */
@@ -142,7 +142,8 @@ struct Client {
 	bool subscribed;    /* it waits for Protocol.put_due(), and so is never idle */
 	bool copies;        /* another node copies data: large answers follow each other */
 	bool reserved_slot; /* one of reserved_connections: for administrators only */
-	Buf in;             /* received, from in_at on not yet handled */
+	uint64_t due_ns; /* subscribed: call put_due() by then. 0: every CLIENT_DUE_MS; WAIT_FOREVER: no time */
+	Buf in;          /* received, from in_at on not yet handled */
 	size_t in_at;
 	uint64_t discard; /* bytes still to come of a request that was refused for its size */
 	Awake awake;

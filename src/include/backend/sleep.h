@@ -1,0 +1,38 @@
+/*
+ * sleep.h - a backend sleeps for its client until something changes. storage/wait.h says what it waits for.
+ *
+ * There are two ways to wait:
+ * - Inside a request (a long poll, a lock, a stream of pages): call client_sleep() in a loop.
+ * - Between requests (subscriptions, invalidations): set Client.subscribed and Client.due_ns, and return. The backend
+ *   then sleeps until a request comes, an interest matches, the role changes or due_ns passes, and calls
+ *   Protocol.put_due().
+ */
+#ifndef BACKEND_SLEEP_H
+#define BACKEND_SLEEP_H
+
+#include "backend/client.h"
+#include "storage/wait.h"
+
+typedef struct ClientSleep {
+	uint64_t deadline_ns; /* as in WaitSleep */
+	Lsn position;
+	const Conn *other; /* a relay, for example: WOKEN_OTHER when it has bytes */
+	/*
+	 * End with WOKEN_CLIENT when the client has sent more than the bytes in Client.in; the caller checks those itself.
+	 * Otherwise such bytes are kept for later. Client.in does not move in either case.
+	 */
+	bool until_input;
+	bool needs_leader; /* fail with NOT_LEADER once client_check_leader() does */
+} ClientSleep;
+
+/*
+ * End the open read, send Client.out, and sleep. *woken: WOKEN_* bits, never 0 and never WOKEN_SIGNAL. Gathered writes
+ * must have been committed and answered before. The time asleep counts neither as idle nor as latency.
+ * CLOSED: the client has gone, or does not read. SHUTTING_DOWN: the server stops; answer so. NOT_LEADER: see above.
+ */
+KV_CHECK Status client_sleep(Client *c, const ClientSleep *how, unsigned *woken);
+
+/* NOT_LEADER: this node has had no leader for three election timeouts, so its waiters may miss changes. */
+KV_CHECK Status client_check_leader(void);
+
+#endif

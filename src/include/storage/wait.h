@@ -1,0 +1,141 @@
+/*
+ * wait.h - the one way for a backend to wait for changes.
+ *
+ * A backend states its interests, and the notifier process wakes it when a record that may concern them is applied on
+ * this node. The notifier delivers nothing, and a wake-up may be needless. So every waiter has this loop:
+ *
+ *   wait_add(interest_key(key));
+ *   while (the store or the log does not show what is wanted)
+ *       KV_TRY(client_sleep(c, &how, &woken));     (backend/sleep.h: wait_sleep() for a backend with a client)
+ *   wait_remove(interest_key(key));                (on errors, too)
+ *
+ * The promise: a matching record that is not yet applied when wait_add() returns ends a sleep, now or later. So add
+ * first, and look afterwards. The end of a client withdraws all its interests, and so does the death of its backend.
+ *
+ * What matches:
+ * - An operation matches by Op.key, in any keyspace, whether or not its condition holds. CHECK and the operations of
+ *   sessions match nothing. A range deletion matches each interest that it overlaps.
+ * - Steps of moves and changes of users match every waiter.
+ *
+ * All keys are internal keys. No function here fails or blocks, except that wait_sleep() sleeps.
+ */
+#ifndef STORAGE_WAIT_H
+#define STORAGE_WAIT_H
+
+#include <stdbool.h>
+#include <stdint.h>
+
+#include "common/bytes.h"
+#include "port/conn.h"
+#include "storage/wal.h"
+
+/* ---- interests */
+
+/* A backend with more interests than this waits for everything, until wait_clear(). */
+#define WAIT_INTERESTS_MAX 65536
+
+typedef enum InterestKind {
+	INTEREST_KEY,
+	/*
+	 * A place in the key's line: a change wakes only the backend that has waited longest. Whenever that one leaves the
+	 * line, or dies, the next one is woken. So a waiter that does not use a change has to leave.
+	 */
+	INTEREST_FIRST,
+	INTEREST_RANGE,  /* [key, end) */
+	INTEREST_PREFIX, /* all keys that begin with `key`; one byte is a whole keyspace */
+	INTEREST_EVERYTHING
+} InterestKind;
+
+typedef struct Interest {
+	InterestKind kind;
+	Slice key, end;
+} Interest;
+
+static inline Interest
+interest_key(Slice key)
+{
+	return (Interest){ .kind = INTEREST_KEY, .key = key };
+}
+
+static inline Interest
+interest_first(Slice key)
+{
+	return (Interest){ .kind = INTEREST_FIRST, .key = key };
+}
+
+static inline Interest
+interest_range(Slice start, Slice end)
+{
+	return (Interest){ .kind = INTEREST_RANGE, .key = start, .end = end };
+}
+
+static inline Interest
+interest_prefix(Slice prefix)
+{
+	return (Interest){ .kind = INTEREST_PREFIX, .key = prefix };
+}
+
+static inline Interest
+interest_everything(void)
+{
+	return (Interest){ .kind = INTEREST_EVERYTHING };
+}
+
+/* The bytes are copied. Interests are counted: one that was added twice stays until it is removed twice. */
+void wait_add(Interest interest);
+/* Nothing happens if there is no such interest. */
+void wait_remove(Interest interest);
+/*
+ * Wait also for this log time (ms since 1970; 0: for none). It replaces the previous one. The leader inserts a TIME
+ * record when it comes, also for a follower. From then on each sleep ends at once with WOKEN_CHANGE, until another time
+ * is set.
+ */
+void wait_set_time(uint64_t log_time);
+/* Withdraw all interests and the time, whichever part of the backend added them. */
+void wait_clear(void);
+
+/* ---- sleeping */
+
+/* Why a sleep has ended; several may be set. */
+enum {
+	WOKEN_CHANGE = 1, /* an interest may have matched, or the time has come: look again */
+	WOKEN_DEADLINE = 2,
+	WOKEN_POSITION = 4,
+	WOKEN_ROLE = 8,    /* this node has another role or another leader than at the previous sleep */
+	WOKEN_SIGNAL = 16, /* child_stop, child_retire or child_reload is set (ipc/childsig.h) */
+	WOKEN_CLIENT = 32, /* WaitSleep.client has bytes, or has ended */
+	WOKEN_OTHER = 64   /* the same for WaitSleep.other */
+};
+
+#define WAIT_FOREVER UINT64_MAX
+
+typedef struct WaitSleep {
+	uint64_t deadline_ns; /* of clock_mono_ns(), or WAIT_FOREVER. If it has passed (0), the call only looks */
+	Lsn position;         /* end when kvstore_applied() >= position; 0: never */
+	const Conn *client, *other; /* NULL: none. Bytes that TLS holds count, too */
+} WaitSleep;
+
+/* Returns WOKEN_* bits, never 0. REQUIRES no pin, and no answer that is left to the WAL writer (rule P5). */
+unsigned wait_sleep(const WaitSleep *how);
+
+/*
+ * Call it after sending a page of events that was not full. While the notifier wakes too many processes it publishes a
+ * pause, and for so long no change ends this backend's sleep. So pages grow, and writers keep the processors. Usually
+ * the pause is 0. A backend that stands in a line never pauses.
+ */
+void wait_pause(void);
+
+/* ---- for those who read the log */
+
+/*
+ * Move a cursor up over log that is known to match no interest of this backend, the time included. Call it before the
+ * floor is checked. Returns true if the caller has to read the log from *cursor up to kvstore_applied(), in as many
+ * pages as it likes. Returns false if it may sleep: *cursor is then the progress to report.
+ *
+ * It uses what the last wait_sleep() learned, and changes no state, so it serves any number of cursors. A backend that
+ * is too busy to sleep calls wait_sleep() with a deadline of 0 between its pages. A cursor that it moves ends on a
+ * record's boundary. Add the interests in keys, and set the time, before the call.
+ */
+bool wait_skip(Lsn *cursor);
+
+#endif
