@@ -76,6 +76,8 @@ condition_text(const Op *op, bool full, Buf *out)
 		return buf_printf(out, "present");
 	case COND_VERSION:
 		return buf_printf(out, "version=%" PRIu64, get_u64(op->expected.data));
+	case COND_CREATED:
+		return buf_printf(out, "created=%" PRIu64, get_u64(op->expected.data));
 	case COND_VALUE:
 		KV_TRY(buf_printf(out, "value="));
 		return escape_text(out, shown(op->expected, full));

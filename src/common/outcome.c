@@ -17,6 +17,7 @@ outcome_of(int code)
 	case ST_OUT_OF_RANGE:
 	case ST_WRONG_SHARD:
 	case ST_CROSS_SHARD:
+	case ST_LEASE_GONE:
 		return OUTCOME_JUDGED;
 	case ST_BAD_REQUEST:
 	case ST_UNKNOWN_COMMAND:

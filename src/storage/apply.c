@@ -54,6 +54,13 @@ state_get(const Op *op, Lsn below, Entry *out)
 	return ST_OK;
 }
 
+/* entry_created() of an entry whose version is still a position. */
+static uint64_t
+created_of(const Entry *e)
+{
+	return e->has_attributes ? e->attributes.created : shard_version(e->version);
+}
+
 static Status
 condition_verdict(const Op *op, bool present, const Entry *now)
 {
@@ -69,6 +76,8 @@ condition_verdict(const Op *op, bool present, const Entry *now)
 																					: ST_CONDITION_FAILED;
 	case COND_VALUE:
 		return present && slice_eq(now->value, op->expected) ? ST_OK : ST_CONDITION_FAILED;
+	case COND_CREATED:
+		return present && created_of(now) == get_u64(op->expected.data) ? ST_OK : ST_CONDITION_FAILED;
 	}
 	return ST_INTERNAL;
 }

@@ -63,13 +63,36 @@ keyspace_name(uint8_t space)
 
 #define INTERNAL_KEY_MAX (KV_KEY_MAX + 1)
 
+/*
+ * What a COUNTED put stores beside its value (storage/op.h). Revisions here are versions as clients see them, so they
+ * stay true when the key moves to another shard.
+ */
+typedef struct Attributes {
+	uint64_t distance; /* the entry's version less the revision of its write */
+	uint64_t created;  /* the revision at which the key came to life */
+	uint64_t counter;  /* puts since then, from 1 */
+	uint64_t lease;    /* 0: none. An entry has a lease or a deadline, not both */
+} Attributes;
+
 typedef struct Entry {
 	Slice key;          /* internal key, 1 .. INTERNAL_KEY_MAX bytes */
 	Slice value;        /* empty for a tombstone */
 	uint64_t version;   /* LSN of the record + place of the operation in it; never 0 */
 	uint64_t expire_ms; /* log time at which it is gone; 0 = never */
 	EntryKind kind;
+	bool has_attributes;   /* never a tombstone */
+	Attributes attributes; /* undefined without has_attributes: use the functions below */
 } Entry;
+
+/* The first two REQUIRE an entry whose version is as clients see it, as those of backend/ops.h are. */
+static inline uint64_t
+entry_revision(const Entry *e)
+{
+	return e->version - (e->has_attributes ? e->attributes.distance : 0);
+}
+static inline uint64_t entry_created(const Entry *e) { return e->has_attributes ? e->attributes.created : e->version; }
+static inline uint64_t entry_counter(const Entry *e) { return e->has_attributes ? e->attributes.counter : 1; }
+static inline uint64_t entry_lease(const Entry *e) { return e->has_attributes ? e->attributes.lease : 0; }
 
 /*
  * *to = *from, for an entry whose fields were stored a moment ago. A compiler copies 16 bytes at a time, and a load
@@ -85,6 +108,9 @@ entry_copy_fresh(Entry *to, const volatile Entry *from)
 	to->version = from->version;
 	to->expire_ms = from->expire_ms;
 	to->kind = from->kind;
+	to->has_attributes = from->has_attributes;
+	if (to->has_attributes)
+		to->attributes = from->attributes;
 }
 
 /* Of a range of keys, estimates: entries of all versions, tombstones among them, bytes of their keys and values. */

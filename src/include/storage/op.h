@@ -8,12 +8,14 @@
  *   offset size
  *        0    1  kind        OpKind
  *        1    1  condition   OpCondition
- *        2    1  flags       OP_TTL, OP_GROUPED, OP_KEEP_TTL, OP_AT, OP_REFUSED
+ *        2    1  flags       OP_TTL, OP_GROUPED, OP_KEEP_TTL, OP_AT, OP_REFUSED, OP_COUNTED, OP_ATTRIBUTES
  *        3    1  cause       Cause (storage/message.h); apply ignores it
  *        4    4  key length     (internal key: keyspace byte + user key)
  *        8    4  value length   (PUT: the value; INCR: 8, the signed step; DELETE_RANGE: the end; others: 0)
- *       12    4  expected length (condition VALUE: the expected value; VERSION: 8, the version; else 0)
+ *       12    4  expected length (condition VALUE: the expected value; VERSION, CREATED: 8, the number; else 0)
  *       16    8  only with OP_TTL: ms from the record's time on; with OP_AT: the deadline itself, ms since 1970
+ *             8  only with OP_ATTRIBUTES and OP_COUNTED: the lease
+ *            32  only with OP_ATTRIBUTES alone: distance, created, counter, lease
  *             .  key, value, expected
  *
  * The i-th operation of a record has version LSN + i. A record holds at most OP_RECORD_MAX.
@@ -38,6 +40,13 @@
  *
  * MESSAGE is described in storage/message.h.
  *
+ * A PUT with OP_COUNTED reads the key's entry, and leaves one with attributes (storage/entry.h). If it names a lease,
+ * it fails with LEASE_GONE unless that lives. INCR, TOUCH and OP_KEEP_TTL keep the attributes that they find and count
+ * on; a new deadline takes the key off its lease. Any other PUT leaves none, unless it gives them outright.
+ *
+ * LEASE changes a lease (storage/lease.h). RELEASE deletes its key if that is on the lease whose id is its value. It
+ * never fails, and it leaves no entry if it deletes nothing. Clients write neither.
+ *
  * STAMP, SESSION_OPEN and SESSION_CLOSE are described in storage/session.h. A stamp begins a group: the operations
  * behind it, if any, are flagged OP_GROUPED.
  */
@@ -45,6 +54,7 @@
 #define STORAGE_OP_H
 
 #include "common/coding.h"
+#include "storage/entry.h"
 
 typedef enum OpKind {
 	OP_PUT = 1,
@@ -58,7 +68,9 @@ typedef enum OpKind {
 	OP_TOUCH = 9,
 	OP_SHARD = 10,
 	OP_MESSAGE = 11,
-	OP_HISTORY = 12
+	OP_HISTORY = 12,
+	OP_LEASE = 13,
+	OP_RELEASE = 14
 } OpKind;
 
 /* A client's largest batch and its stamp. */
@@ -74,7 +86,8 @@ typedef enum OpCondition {
 	COND_ABSENT = 1,   /* no live value */
 	COND_PRESENT = 2,  /* a live value */
 	COND_VERSION = 3,  /* a live value with exactly this version */
-	COND_VALUE = 4     /* a live value equal to this one */
+	COND_VALUE = 4,    /* a live value equal to this one */
+	COND_CREATED = 5   /* a live value with exactly this entry_created() */
 } OpCondition;
 
 #define OP_TTL 1
@@ -82,6 +95,8 @@ typedef enum OpCondition {
 #define OP_KEEP_TTL 4 /* PUT: the deadline of the value it replaces stays */
 #define OP_AT 8       /* PUT, TOUCH, INCR, with OP_TTL: an absolute deadline. One that is over leaves nothing */
 #define OP_REFUSED 16 /* STAMP: keys of its group are another shard's. The group is not done, and the slot says so */
+#define OP_COUNTED 32    /* PUT: apply works out the entry's attributes */
+#define OP_ATTRIBUTES 64 /* PUT: with OP_COUNTED, it names a lease; alone, it gives all attributes outright (a move) */
 #define OP_FLAGS_ALL 15 /* but for OP_REFUSED, which stands alone */
 
 #define OP_HEADER_SIZE 16
@@ -93,7 +108,28 @@ typedef struct Op {
 	uint8_t cause;
 	uint64_t ttl_ms;           /* with OP_TTL; from the record's effective log time, with OP_AT from 1970 */
 	Slice key, value, expected;
+	Attributes attributes;     /* only with OP_ATTRIBUTES; with OP_COUNTED only the lease */
 } Op;
+
+/* Make a PUT put its key on a lease. id is not 0. */
+static inline void
+op_set_lease(Op *op, uint64_t id)
+{
+	op->flags |= OP_COUNTED | OP_ATTRIBUTES;
+	op->attributes = (Attributes){ .lease = id };
+}
+/* The lease that it puts its key on; 0: it names none. */
+static inline uint64_t op_lease(const Op *op) { return (op->flags & OP_ATTRIBUTES) != 0 ? op->attributes.lease : 0; }
+/* Bytes between the header and the key of an operation with these flags. */
+static inline size_t
+op_extra_size(uint8_t flags)
+{
+	size_t ttl = (flags & OP_TTL) != 0 ? 8 : 0;
+
+	if ((flags & OP_ATTRIBUTES) == 0)
+		return ttl;
+	return ttl + ((flags & OP_COUNTED) != 0 ? 8 : 32);
+}
 
 /*
  * Append it. OUT_OF_MEMORY, and nothing else: body is as before then, no part of an operation is ever left in it. What
@@ -120,14 +156,14 @@ static inline uint32_t op_header_value_length(const uint8_t *p) { return get_u32
 static inline size_t
 op_header_key_offset(const uint8_t *p)
 {
-	return OP_HEADER_SIZE + ((op_header_flags(p) & OP_TTL) != 0 ? 8 : 0);
+	return OP_HEADER_SIZE + op_extra_size(op_header_flags(p));
 }
 /* Does its outcome depend on what was there? */
 static inline bool
 op_header_reads(const uint8_t *p)
 {
 	return op_header_condition(p) != COND_NONE || op_header_kind(p) == OP_INCR || op_header_kind(p) == OP_TOUCH ||
-		   (op_header_flags(p) & OP_KEEP_TTL) != 0;
+		   (op_header_flags(p) & (OP_KEEP_TTL | OP_COUNTED)) != 0 || op_header_kind(p) == OP_RELEASE;
 }
 /* For a copy of a put without a condition that ends after its key. */
 static inline void op_header_drop_value(uint8_t *p) { put_u32(p + 8, 0); }
@@ -141,7 +177,7 @@ op_header_refuse(uint8_t *p, bool refused)
 static inline size_t
 op_header_rest(const uint8_t *p)
 {
-	return ((op_header_flags(p) & OP_TTL) != 0 ? 8 : 0) + (size_t) get_u32(p + 4) + get_u32(p + 8) + get_u32(p + 12);
+	return op_extra_size(op_header_flags(p)) + (size_t) get_u32(p + 4) + get_u32(p + 8) + get_u32(p + 12);
 }
 /* Bytes op_encode() will add. */
 size_t op_encoded_size(const Op *op);

@@ -95,6 +95,7 @@ enum kv_code {
 	KV_LOGIN_FAILED = 32,        /* wrong user or password, or the user may not come in so */
 	KV_DENIED = 33,              /* the user may not do this; certainly not applied */
 	KV_TLS_NEEDED = 34,          /* the server takes only encrypted connections: kvs://; certainly not applied */
+	KV_LEASE_GONE = 35,          /* the lease has ended, or never was; certainly not applied */
 	KV_IO_ERROR = 40,
 	KV_CORRUPT = 41,
 	KV_INTERNAL = 42,

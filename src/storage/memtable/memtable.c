@@ -393,6 +393,7 @@ memtable_node_entry(const Node *n, Entry *out)
 	out->version = n->version;
 	out->kind = (EntryKind) n->kind;
 	out->expire_ms = 0;
+	out->has_attributes = false;
 	if (n->expires) {
 		memcpy(&out->expire_ms, p, 8);
 		p += 8;

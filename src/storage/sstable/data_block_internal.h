@@ -139,6 +139,7 @@ entry_times(const EntryView *e, const uint8_t *end, Entry *out)
 	const uint8_t *p = version_get(e->version_at, end, &out->version);
 
 	out->expire_ms = 0;
+	out->has_attributes = false;
 	return p != NULL && (e->flags & ENTRY_FLAG_EXPIRE) != 0 ? get_varint(p, end, &out->expire_ms) : p;
 }
 
