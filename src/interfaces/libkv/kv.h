@@ -562,6 +562,105 @@ typedef enum kv_user_action {
 KV_API int kv_user(kv_client *c, int action, const char *name, const kv_bytes *changes, size_t n, int timeout_ms,
                    kv_value *out);
 
+/* --- watches --------------------------------------------------------------------------------- */
+
+/*
+ * A watch delivers the changes of a key or a range: each committed write once, whole, and in order (doc/watch.md).
+ *
+ *	kv_watch_options o = { .range.prefix = kv_str("config/"), .flags = KV_WATCH_INITIAL };
+ *	const kv_change *change;
+ *	kv_watch *w;
+ *	int code = kv_watch_open(c, &o, &w);
+ *
+ *	while (code == KV_OK && (code = kv_watch_next(w, -1, &change)) == KV_OK)
+ *		for (size_t i = 0; i < change->count; i++)
+ *			apply(change->events[i]);
+ *	kv_watch_close(w);
+ *
+ * It has a connection of its own to each shard that it needs. If a connection breaks, or is silent for three progress
+ * intervals, the watch resumes on the next host, without a gap and without a repeat. It follows keys that move to
+ * another shard. With several shards, order holds for each key and within each shard, but not between shards.
+ *
+ * A watch belongs to one thread at a time.
+ */
+typedef struct kv_watch kv_watch;
+
+enum kv_watch_flag {
+	KV_WATCH_INITIAL = 1,      /* first deliver the keys as of the cursor: one change from each shard, even if empty */
+	KV_WATCH_PREVIOUS = 2,     /* events carry the entry that they replace */
+	KV_WATCH_KEYS_ONLY = 4,    /* events carry no values */
+	KV_WATCH_EXPAND = 8,       /* a range deletion comes as one KV_EVENT_DELETE for each key */
+	KV_WATCH_NO_EXPIRY = 16    /* no KV_EVENT_EXPIRE; the server then need not walk the range first */
+};
+
+typedef struct kv_watch_options {
+	kv_bytes key;              /* one key; if it is empty, `range` counts */
+	kv_range range;
+	const char *cursor;        /* from kv_watch_cursor(), or the first version to deliver; NULL or "": now */
+	unsigned flags;            /* enum kv_watch_flag */
+	int progress_ms;           /* an idle server reports its cursor this often; 0 = 5,000 */
+	uint32_t page_bytes;       /* sent at a time; 0 = the server's 256 KiB */
+} kv_watch_options;
+
+/* Skip events of kinds that you do not know. */
+enum kv_event_kind { KV_EVENT_PUT = 1, KV_EVENT_DELETE = 2, KV_EVENT_EXPIRE = 3, KV_EVENT_DELETE_RANGE = 4 };
+
+/* Only the library allocates this struct and the next. Later releases may add fields at their ends. */
+typedef struct kv_event {
+	int kind;                  /* enum kv_event_kind */
+	int lease_ended;           /* delete: the key went with its lease */
+	kv_bytes key;              /* range: its start */
+	kv_bytes end;              /* range: its end, not included; empty: no upper end */
+	kv_bytes value;            /* put */
+	uint64_t version;
+	uint64_t expires_ms;       /* put: the deadline, in ms since 1970; 0 = none */
+	uint64_t previous_version; /* KV_WATCH_PREVIOUS; 0: the key did not exist */
+	kv_bytes previous_value;
+} kv_event;
+
+/* What one write did to the watched keys. */
+typedef struct kv_change {
+	uint64_t revision;         /* the write's first version */
+	uint64_t time_ms;          /* the log's time, in ms since 1970 */
+	int initial;               /* 1: not a write, but the keys that KV_WATCH_INITIAL asks for */
+	size_t count;
+	const kv_event *const *events;
+} kv_change;
+
+/*
+ * Start a watch. After KV_OK it misses no write that begins later. It copies the handle's hosts, login, encryption,
+ * timeout and kv_set_allowed(), and does not use the handle again. Free with kv_watch_close(). On failure *out is NULL.
+ * KV_USAGE: no key can be in the range, or the cursor is malformed. Other codes are as for kv_watch_next().
+ */
+KV_API int kv_watch_open(kv_client *c, const kv_watch_options *o, kv_watch **out);
+/*
+ * The next change, valid until the next call of this function. It waits for at most timeout_ms; 0: not at all; -1:
+ * without a limit. An attempt to connect again may add up to the handle's timeout. After two codes the watch goes on:
+ *	KV_TIMEOUT         no change came in time, or a signal ended the wait
+ *	KV_CANNOT_CONNECT  no node has served the watch for the handle's timeout; the next call tries again
+ * Any other code ends it, and later calls return the same:
+ *	KV_SNAPSHOT_GONE   the cursor is older than the history of each host that answers: start with KV_WATCH_INITIAL
+ *	KV_FOREIGN         another cluster now answers at these hosts
+ *	KV_DENIED          the user may not read the keys, or no longer
+ *	KV_OUT_OF_MEMORY   also if one change has more than 1 GiB: scan such a range, and watch from the scan's snapshot
+ */
+KV_API int kv_watch_next(kv_watch *w, int timeout_ms, const kv_change **out);
+/*
+ * For event loops: a descriptor that is readable when kv_watch_next() has work. Then call that with timeout 0 until it
+ * returns KV_TIMEOUT. The descriptor stays the same for the life of the watch; do not read or close it. -1: the system
+ * has no such descriptor (only Linux has), or none is left.
+ */
+KV_API int kv_watch_fd(kv_watch *w);
+/*
+ * The position after the last change that kv_watch_next() returned, as ASCII text without spaces. A watch of the same
+ * keys resumes there. It also advances while nothing changes, so save it after KV_TIMEOUT, too. It is a decimal version
+ * if one shard has all the keys. It is "" until all initial keys are delivered. Valid until the next call with this
+ * watch; NULL: out of memory.
+ */
+KV_API const char *kv_watch_cursor(kv_watch *w);
+/* NULL is allowed. */
+KV_API void kv_watch_close(kv_watch *w);
+
 /* --- pipelining ------------------------------------------------------------------------------ */
 
 /*
