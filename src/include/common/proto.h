@@ -50,7 +50,8 @@
 	X(SHARD_READ, 24, "shard_read") \
 	X(SHARD_MAP, 25, "shard_map") \
 	X(USER, 26, "user") \
-	X(HOLD, 27, "hold")
+	X(HOLD, 27, "hold") \
+	X(WATCH, 28, "watch")
 
 typedef enum ProtoCommand {
 #define PROTO_ENUM(name, number, word) PROTO_##name = number,
@@ -164,6 +165,56 @@ typedef enum ProtoClusterAction {
 	PROTO_CLUSTER_CHECK,
 	PROTO_CLUSTER_REPAIR
 } ProtoClusterAction;
+
+/* WATCH (doc/protocol-watch.md). In the flags of an answer's frame: more frames answer the same request. */
+#define PROTO_FRAME_MORE 1
+/* Sizes of the fixed parts: of the request, its ranges and its pieces; of a page, its changes, items and pieces. */
+#define PROTO_WATCH_HEAD 32
+#define PROTO_WATCH_RANGE 20
+#define PROTO_WATCH_CURSOR_PIECE 10
+#define PROTO_WATCH_PAGE 32
+#define PROTO_WATCH_CHANGE 24
+#define PROTO_WATCH_ITEM 32
+#define PROTO_WATCH_ATTRIBUTES 32
+#define PROTO_WATCH_PIECE 24
+#define PROTO_WATCH_RANGES_MAX 65536
+#define PROTO_WATCH_PIECES_MAX 4096
+#define PROTO_WATCH_PROGRESS_MS 5000
+#define PROTO_WATCH_PROGRESS_MIN_MS 10
+/* Flags of the request. */
+#define PROTO_WATCH_STREAM 1
+#define PROTO_WATCH_KEYS_ONLY 2
+#define PROTO_WATCH_PREVIOUS 4
+#define PROTO_WATCH_EXPAND 8
+#define PROTO_WATCH_INITIAL 16
+#define PROTO_WATCH_ALLOWED 32
+#define PROTO_WATCH_NO_EXPIRY 64
+#define PROTO_WATCH_PIECES 128
+/* Flag of a range, besides PROTO_RANGE_UNBOUNDED; of a piece of the cursor. */
+#define PROTO_WATCH_SINGLE 1
+#define PROTO_WATCH_NO_INITIAL 1
+/* Flags of a page. */
+#define PROTO_PAGE_FRAGMENT 1
+#define PROTO_PAGE_INITIAL 2
+#define PROTO_PAGE_MORE 4
+#define PROTO_PAGE_PIECES 8
+/* Flags of an item. */
+#define PROTO_ITEM_HAS_PREVIOUS 1
+#define PROTO_ITEM_HAS_ATTRIBUTES 2
+typedef enum ProtoItemKind {
+	PROTO_ITEM_PUT = 1,
+	PROTO_ITEM_DELETE,
+	PROTO_ITEM_EXPIRE,
+	PROTO_ITEM_RANGE,
+	PROTO_ITEM_PREVIOUS = 6
+} ProtoItemKind;
+typedef enum ProtoPieceState {
+	PROTO_PIECE_HERE,
+	PROTO_PIECE_HANDED_ON,
+	PROTO_PIECE_EARLIER,
+	PROTO_PIECE_ELSEWHERE,
+	PROTO_PIECE_COMING
+} ProtoPieceState;
 
 #define PROTO_WRITE_PREFIX 8
 /* Flag of a write prefix: PROTO_STAMP bytes follow it, that make sending the request again safe. */

@@ -1,0 +1,90 @@
+/*
+ * watch.h - a client follows the changes of some keys or channels. All protocols use this.
+ *
+ *   watch_open(&o, &w); watch_add(w, &range) ...;
+ *   for (;;) {
+ *       watch_read(c, w, put_event, arg, &page);      put_event() appends to Client.out
+ *       end the page; send it if it has events, or if progress is due
+ *       watch_wait(c, w, deadline_ns, true, &woken);  it does not sleep while page.more is set
+ *   }
+ *   watch_close(w);                                   on errors, too
+ *
+ * A protocol that serves other requests meanwhile calls watch_read() from Protocol.put_due(), and sleeps by itself
+ * (backend/sleep.h). A backend may have several watches, but only one of them may report expiry.
+ *
+ * A watch runs on the node that its client has asked, leader or follower. It is never forwarded. It delivers each
+ * committed change from its cursor on, once and in order, or it fails. After a failure only watch_floor() and
+ * watch_close() are allowed; the client resumes from the cursor of the last page. Events that were given to the
+ * visitor by a call that fails are to be taken back.
+ */
+#ifndef BACKEND_WATCH_H
+#define BACKEND_WATCH_H
+
+#include "backend/client.h"
+#include "storage/changes.h"
+
+typedef struct Watch Watch;
+
+/* What happens where keys are divided among shards. Channels are in every shard. */
+typedef enum WatchShards {
+	/*
+	 * All watched keys must be on this shard, else WRONG_SHARD (op_wrong_shard()) or CROSS_SHARD. When they leave, one
+	 * page has FeedPage.moved and the cursor for the next shard, and the next call fails so.
+	 */
+	WATCH_WHOLE,
+	WATCH_PIECES, /* the client follows FeedPage.pieces from shard to shard (doc/protocol.md) */
+	WATCH_OWN /* the keys that this shard has at each moment; FeedPage.moved says that they are others now */
+} WatchShards;
+
+/* When are permissions checked? In each case again before the first page after users have changed. */
+typedef enum WatchRights {
+	WATCH_ALL_OR_DENIED, /* the client must be allowed to read all ranges */
+	WATCH_ALLOWED_ONLY,  /* what it may not read is left out, and range events are cut to what it may */
+	WATCH_UNCHECKED /* the visitor checks each event with rights_key(); the permissions are up to date there */
+} WatchRights;
+
+typedef struct WatchOptions {
+	unsigned flags;            /* FEED_* */
+	uint64_t cursor;           /* 0: what this node has applied now */
+	const CursorPiece *pieces; /* in place of `cursor`, with WATCH_PIECES; they are copied */
+	uint32_t npieces;
+	size_t
+		page_bytes; /* of keys and values, about; 0: PROTO_PAGE_DEFAULT. A larger event is a page's only one */
+	WatchShards shards;
+	WatchRights rights;
+	bool
+		future; /* a leader waits for a cursor that it has not reached, as a follower does. Else BAD_REQUEST */
+} WatchOptions;
+
+/* REQUIRES no read. BUSY: the cluster does not keep history yet. BAD_REQUEST, OUT_OF_MEMORY. */
+KV_CHECK Status watch_open(const WatchOptions *o, Watch **out);
+/* NULL is allowed. Protocol.end() has to close what is open. */
+void watch_close(Watch *w);
+
+/*
+ * Add a range, at any time but inside a visitor; its bytes are copied. After the first page, a range begins at
+ * FeedRange.from, or with 0 at what this node has applied now; it never begins below the last page's cursor. Ranges are
+ * counted: one that was added twice stays until it is removed twice.
+ * BAD_REQUEST, KEY_TOO_LARGE; BATCH_TOO_LARGE: more than FEED_RANGES_MAX.
+ */
+KV_CHECK Status watch_add(Watch *w, const FeedRange *r);
+/* FeedRange.from is not compared. Nothing happens if there is no such range. */
+void watch_remove(Watch *w, const FeedRange *r);
+
+/*
+ * Read one page, without sleeping: at most page_bytes, or 50 ms of work. It ends the open read first, and gathered
+ * writes must have been committed. `visit` runs under a pin: it must not send, wait or read the store.
+ * SNAPSHOT_GONE: the cursor is too old. DENIED, LOGIN_NEEDED. WRONG_SHARD, CROSS_SHARD, STARTING. BAD_REQUEST: the
+ * cursor is from the future. NOT_LEADER: this node has had no leader for three election timeouts.
+ */
+KV_CHECK Status watch_read(Client *c, Watch *w, EventVisit visit, void *arg, FeedPage *page);
+/*
+ * Send Client.out. Then sleep until there may be something to read, the deadline passes, or, with until_input, the
+ * client sends more. *woken and failures are those of client_sleep().
+ */
+KV_CHECK Status watch_wait(Client *c, Watch *w, uint64_t deadline_ns, bool until_input, unsigned *woken);
+
+/* After SNAPSHOT_GONE: the lowest cursor that this node serves. */
+uint64_t watch_floor(void);
+
+#endif

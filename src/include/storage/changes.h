@@ -1,0 +1,112 @@
+/*
+ * changes.h - what happened to some keys, in order: the only source of events for all protocols.
+ *
+ * The log is the index, and the store says what took effect. A Feed is the private state of one reader: its ranges,
+ * its cursors and the next deadlines of its keys. It holds no pin, lock or log between two pages. Backends use it
+ * through backend/watch.h, which adds permissions and waiting.
+ *
+ * All versions, revisions and cursors here are those that clients see (storage/shard_head.h).
+ */
+#ifndef STORAGE_CHANGES_H
+#define STORAGE_CHANGES_H
+
+#include "shard/ownership.h"
+#include "storage/entry.h"
+
+/* On the wire: never renumber. */
+typedef enum EventKind {
+	EVENT_PUT = 1,
+	EVENT_DELETE = 2,
+	EVENT_EXPIRE = 3,
+	EVENT_RANGE = 4, /* all keys of [key, end) were deleted */
+	EVENT_MESSAGE = 5
+} EventKind;
+
+/* Of EVENT_DELETE. On the wire: never renumber. */
+typedef enum DeleteReason { REASON_DELETED = 0, REASON_LEASE_ENDED = 1 } DeleteReason;
+
+/* It lives only while the function runs that it is given to. */
+typedef struct Event {
+	EventKind kind;
+	DeleteReason reason;
+	uint8_t cause; /* cause_of() its operation (storage/message.h); 0 for expiry and for initial keys */
+	uint8_t space; /* keyspace, or the space of a channel */
+	/* The events of one write are one change. When all of them are delivered, revision + 1 is a cursor. */
+	uint64_t revision, time;
+	bool
+		first; /* of its change in this page; so a change that continues from the last page has a second one */
+	Slice key; /* as clients name it; RANGE: the start; MESSAGE: the channel's name */
+	Slice end; /* RANGE; empty: to the last key */
+	/*
+	 * All kinds have a version; that of EXPIRE is the revision. PUT has value, deadline and attributes, MESSAGE the
+	 * payload as its value, EXPIRE the deadline that has passed. entry.key is the internal key, but empty for RANGE.
+	 */
+	Entry entry;
+	const Entry *previous; /* what was live before; NULL: nothing, or FEED_PREVIOUS is not set */
+} Event;
+
+typedef Status (*EventVisit)(void *arg, const Event *e);
+
+enum {
+	FEED_PREVIOUS = 1,
+	FEED_KEYS_ONLY = 2, /* entries have empty values, also previous ones. Messages keep their payload */
+	/*
+	 * A range deletion gives an EVENT_DELETE for each key that was live. That happens without this flag, too, for a
+	 * watched single key, and where keys are hashed for the deletion of all keys of a shard.
+	 */
+	FEED_EXPAND = 4,
+	FEED_NEVER_EXPAND = 8, /* a range deletion that touches anything watched gives one EVENT_RANGE, not cut */
+	FEED_INITIAL = 16,     /* begin with all keys as of the cursor, as one change of EVENT_PUTs */
+	FEED_NO_EXPIRY = 32
+};
+
+#define FEED_RANGES_MAX 65536
+#define FEED_PIECES_MAX 4096
+
+/* Keys as clients name them, without a slot; or names of channels. Ranges may overlap: each event comes once. */
+typedef struct FeedRange {
+	uint8_t space;    /* a keyspace of users or a ChannelSpace; 0: KEYSPACE_USER */
+	Slice start, end; /* [start, end) */
+	bool single;      /* only the key `start` */
+	bool unbounded;   /* to the last key */
+	uint64_t from;    /* changes below this cursor are left out; 0: none are */
+} FeedRange;
+
+/* With several shards a cursor has pieces. Each reaches to the next one's start; the first start is empty. */
+typedef struct CursorPiece {
+	Cut start;        /* a place (common/shard_map.h) */
+	uint64_t version; /* 0: from now */
+	bool no_initial;  /* FEED_INITIAL does not apply to it */
+} CursorPiece;
+
+/* Which shard has the next change of a piece. On the wire: never renumber. */
+typedef enum PieceState {
+	PIECE_HERE = 0,
+	PIECE_HANDED_ON = 1, /* this shard has delivered it up to `version`, where `move` took it to `shard` */
+	PIECE_EARLIER = 2,   /* its version is from before `move` brought it here from `shard` */
+	PIECE_ELSEWHERE = 3, /* `move` took it to `shard`; 0: the map tells */
+	PIECE_COMING = 4     /* `move` is about to bring it here from `shard` */
+} PieceState;
+
+typedef struct FeedPiece {
+	Cut start, end;
+	uint64_t version, move;
+	uint16_t shard;
+	PieceState state;
+} FeedPiece;
+
+/* What one page came to. */
+typedef struct FeedPage {
+	uint64_t cursor; /* all changes below it are delivered; with pieces, of those that are here */
+	uint64_t time;   /* log time there */
+	uint32_t events;
+	bool fragment; /* the last change continues in the next page */
+	bool initial;  /* the page is the initial change, or a fragment of it, and may have no event */
+	bool more;     /* there is more to read without waiting */
+	bool moved;    /* the state of a piece has changed since the last page */
+	/* The pieces that hold watched keys, ascending. None: this server is not one of several shards. */
+	const FeedPiece *pieces;
+	uint32_t npieces;
+} FeedPage;
+
+#endif
