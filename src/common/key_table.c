@@ -6,6 +6,8 @@
 #include "common/hash.h"
 
 #define PLACES_FIRST 32
+/* The memory of removed keys is given back once it is this much, and more than the other keys take. */
+#define REMOVED_BYTES_MIN 65536
 
 /* Every entry begins with its key. */
 static Slice
@@ -62,6 +64,7 @@ add(KeyTable *t, Slice key, uint32_t *place)
 	memset(entry, 0, t->entry_size);
 	*entry = slice_of(copy, key.len);
 	t->entries.len += t->entry_size;
+	t->key_bytes += key.len + 1;
 	*place = (uint32_t) ++t->n;
 	return entry;
 }
@@ -77,11 +80,74 @@ key_table_entry(KeyTable *t, Slice key)
 	return *place != 0 ? key_table_at(t, *place - 1) : add(t, key, place);
 }
 
+void *
+key_table_find(const KeyTable *t, Slice key)
+{
+	uint32_t number = t->n > 0 ? *place_of(t, key) : 0;
+
+	return number != 0 ? key_table_at(t, number - 1) : NULL;
+}
+
+/* Free a place. The keys that follow it without a gap may have stepped over it, so they are placed anew. */
+static void
+free_place(KeyTable *t, uint32_t *place)
+{
+	uint32_t *places = (uint32_t *) (void *) t->places.data;
+	size_t mask = t->places.len / sizeof *places - 1;
+
+	*place = 0;
+	for (size_t i = (size_t) (place - places + 1) & mask; places[i] != 0; i = (i + 1) & mask) {
+		uint32_t number = places[i];
+
+		places[i] = 0;
+		*place_of(t, key_of(t, number - 1)) = number;
+	}
+}
+
+/* Copy the keys into new memory. If there is none, the old memory stays. */
+static void
+pack_keys(KeyTable *t)
+{
+	Arena memory = { .block_size = t->memory.block_size };
+	uint8_t *to = arena_alloc(&memory, t->key_bytes + 1);
+
+	if (to == NULL)
+		return;
+	for (size_t i = 0; i < t->n; i++) {
+		Slice *key = key_table_at(t, i);
+
+		key->data = memcpy(to, key->data, key->len);
+		to += key->len;
+	}
+	arena_free(&t->memory);
+	t->memory = memory;
+	t->removed_bytes = 0;
+}
+
+void
+key_table_remove(KeyTable *t, void *entry)
+{
+	Slice key = *(Slice *) entry;
+	uint32_t *place = place_of(t, key), number = *place, last = (uint32_t) t->n;
+
+	free_place(t, place);
+	if (number != last) {
+		*place_of(t, key_of(t, last - 1)) = number;
+		memcpy(entry, key_table_at(t, last - 1), t->entry_size);
+	}
+	t->n--;
+	t->entries.len -= t->entry_size;
+	t->key_bytes -= key.len + 1;
+	t->removed_bytes += key.len + 1;
+	if (t->removed_bytes > REMOVED_BYTES_MIN && t->removed_bytes > t->key_bytes)
+		pack_keys(t);
+}
+
 void
 key_table_free(KeyTable *t)
 {
 	buf_free(&t->entries);
 	buf_free(&t->places);
 	arena_free(&t->memory);
-	t->n = 0;
+	t->n = t->key_bytes = t->removed_bytes = 0;
 }

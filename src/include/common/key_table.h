@@ -16,6 +16,7 @@ typedef struct KeyTable {
 	Buf entries;  /* theirs, one behind the other */
 	Buf places;   /* uint32_t[], a power of two: number of an entry + 1, 0 free */
 	Arena memory; /* of the keys */
+	size_t key_bytes, removed_bytes; /* of `memory`: the keys that are there, and those that were removed */
 } KeyTable;
 
 /*
@@ -23,6 +24,10 @@ typedef struct KeyTable {
  * with status_detail().
  */
 KV_CHECK void *key_table_entry(KeyTable *t, Slice key);
+/* NULL: the key has no entry. */
+void *key_table_find(const KeyTable *t, Slice key);
+/* The last entry takes this one's place. The bytes of all keys may move. */
+void key_table_remove(KeyTable *t, void *entry);
 /* The i-th, i < n. */
 static inline void *
 key_table_at(const KeyTable *t, size_t i)

@@ -57,10 +57,45 @@ each_key_has_its_entry(void **state)
 	}
 }
 
+/* Keys come and go at random, so often that their memory is packed many times. */
+static void
+removed_keys_are_gone_and_others_stay(void **state)
+{
+	static int there[KEYS];
+	KeyTable t = { .entry_size = sizeof(Counted) };
+	uint32_t random = 1;
+	size_t n = 0;
+	char buf[16];
+
+	(void) state;
+	assert_null(key_table_find(&t, slice_str("")));
+	for (int step = 1; step <= 100 * KEYS; step++) {
+		int i = (int) ((random = random * 1103515245U + 12345U) >> 16) % KEYS;
+		Slice key = slice_of(buf, (size_t) snprintf(buf, sizeof buf, "%.0d", i));
+		Counted *e = key_table_find(&t, key);
+
+		assert_int_equal(e != NULL ? e->n : 0, there[i]);
+		if (e != NULL) {
+			key_table_remove(&t, e);
+			there[i] = 0;
+			n--;
+		} else {
+			e = key_table_entry(&t, key);
+			assert_non_null(e);
+			there[i] = e->n = step;
+			n++;
+		}
+		assert_int_equal(t.n, n);
+		assert_true(t.removed_bytes < 100000);
+	}
+	key_table_free(&t);
+}
+
 int
 main(void)
 {
-	const struct CMUnitTest tests[] = { cmocka_unit_test(each_key_has_its_entry) };
+	const struct CMUnitTest tests[] = { cmocka_unit_test(each_key_has_its_entry),
+										cmocka_unit_test(removed_keys_are_gone_and_others_stay) };
 
 	return cmocka_run_group_tests(tests, NULL, NULL);
 }
