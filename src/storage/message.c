@@ -41,6 +41,6 @@ cause_of(OpKind kind, uint8_t flags, uint8_t cause)
 	if (kind == OP_TOUCH)
 		return (flags & OP_TTL) != 0 ? CAUSE_EXPIRE : CAUSE_PERSIST;
 	if (kind == OP_INCR)
-		return CAUSE_INCRBY;
-	return kind == OP_DELETE ? CAUSE_DEL : CAUSE_SILENT;
+		return (flags & OP_TTL) != 0 ? CAUSE_INCRBY_EXPIRE : CAUSE_INCRBY;
+	return kind == OP_DELETE || kind == OP_DELETE_RANGE ? CAUSE_DEL : CAUSE_SILENT;
 }

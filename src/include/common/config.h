@@ -51,6 +51,7 @@ typedef enum ConfigSource {
 	X(STRING, listen_addresses, "127.0.0.1", 0, 255, "", RESTART, "Addresses to listen on for clients, separated by commas; * means all.") \
 	X(INT, port, 7400, 0, 65535, "", RESTART, "TCP port for clients; with 0 the system chooses one.") \
 	X(SET, protocols, "http,redis", 0, 0, "http,redis", RELOAD, "Protocols that the port accepts besides the binary one of kvctl, the client library and other nodes; empty: no others.") \
+	X(SET, notify_keyspace_events, "", 0, 0, "keyspace,keyevent,generic,string,list,set,hash,zset,expired,evicted,stream,module,new,keymiss", RELOAD, "Keyspace notifications that Redis clients of this node can subscribe to; empty: none.") \
 	X(INT, http_port, 0, 0, 65535, "", RESTART, "Another TCP port on which clients speak HTTP and nothing else; 0: none.") \
 	X(STRING, http_hosts, "", 0, 255, "", RELOAD, "More names by which HTTP clients may call this node, such as that of a proxy: NAME or NAME:PORT, separated by commas.") \
 	X(ENUM, http_query_plus, "plus", 0, 0, "plus,space", RELOAD, "What a + in the query of an HTTP request stands for: plus is the character itself, space is what HTML forms and most libraries mean.") \

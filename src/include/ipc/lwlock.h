@@ -23,6 +23,8 @@
 	X(SHARD_TABLE, 1, "the table of this shard's ranges") \
 	X(DEAD_RUNS, 1, "the runs of dead keys that scans have found") \
 	X(TAIL_INDEX, 1, "extending the index of the log's tail") \
+	X(CHANNELS, 1, "the subscriptions of Redis clients") \
+	X(MAILBOX, 1, "invalidations that Redis clients have redirected to others") \
 	X(HEAP, 1, "the shared heap's free lists") \
 	X(CACHE, LWLOCK_CACHE_SHARDS, "changing one shard of the block cache")
 

@@ -27,7 +27,7 @@ typedef enum ChannelSpace {
 	CHANNEL_PLAIN = 0xc0, /* PUBLISH */
 	CHANNEL_SHARD = 0xc1, /* SPUBLISH */
 	/*
-	 * Plus a keyspace of users, and then the rest of an internal key: the message's cause happened to that key. It
+	 * Plus a keyspace of users, and then a key as clients name it: the message's cause happened to that key. It
 	 * reports a command whose write was merged with a later one of the same transaction.
 	 */
 	CHANNEL_CAUSES = 0xe0
@@ -55,7 +55,8 @@ typedef enum Cause {
 	CAUSE_MOVE_FROM = 14,
 	CAUSE_MOVE_TO = 15,
 	CAUSE_COPY_TO = 16,
-	CAUSE_LAST = CAUSE_COPY_TO
+	CAUSE_INCRBY_EXPIRE = 17,
+	CAUSE_LAST = CAUSE_INCRBY_EXPIRE
 } Cause;
 
 static inline Slice
