@@ -13,7 +13,7 @@
  * first, and look afterwards. The end of a client withdraws all its interests, and so does the death of its backend.
  *
  * What matches:
- * - An operation matches by Op.key, in any keyspace, whether or not its condition holds. CHECK and the operations of
+ * - An operation matches by op_watched_key(), in any keyspace, whether or not its condition holds. CHECK and the operations of
  *   sessions match nothing. A range deletion matches each interest that it overlaps.
  * - Steps of moves and changes of users match every waiter.
  *
@@ -102,7 +102,7 @@ enum {
 	WOKEN_DEADLINE = 2,
 	WOKEN_POSITION = 4,
 	WOKEN_ROLE = 8,    /* this node has another role or another leader than at the previous sleep */
-	WOKEN_SIGNAL = 16, /* child_stop, child_retire or child_reload is set (ipc/childsig.h) */
+	WOKEN_SIGNAL = 16, /* child_stop or child_reload is set; once: child_retire is (ipc/childsig.h) */
 	WOKEN_CLIENT = 32, /* WaitSleep.client has bytes, or has ended */
 	WOKEN_OTHER = 64   /* the same for WaitSleep.other */
 };
@@ -124,6 +124,9 @@ unsigned wait_sleep(const WaitSleep *how);
  * the pause is 0. A backend that stands in a line never pauses.
  */
 void wait_pause(void);
+
+/* Any process: end the present or the next sleep of this slot with WOKEN_CHANGE, with or without interests. */
+void wait_poke(int slot);
 
 /* ---- for those who read the log */
 
