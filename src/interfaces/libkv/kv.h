@@ -572,9 +572,11 @@ KV_API int kv_user(kv_client *c, int action, const char *name, const kv_bytes *c
  *	kv_watch *w;
  *	int code = kv_watch_open(c, &o, &w);
  *
- *	while (code == KV_OK && (code = kv_watch_next(w, -1, &change)) == KV_OK)
- *		for (size_t i = 0; i < change->count; i++)
+ *	while (code == KV_OK || (w != NULL && (code == KV_TIMEOUT || code == KV_CANNOT_CONNECT))) {
+ *		code = kv_watch_next(w, -1, &change);
+ *		for (size_t i = 0; code == KV_OK && i < change->count; i++)
  *			apply(change->events[i]);
+ *	}
  *	kv_watch_close(w);
  *
  * It has a connection of its own to each shard that it needs. If a connection breaks, or is silent for three progress
