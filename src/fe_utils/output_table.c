@@ -216,9 +216,34 @@ print_held(Output *o)
 void
 table_begin(Output *o)
 {
-	o->widths_fixed = o->cut = false;
+	o->widths_fixed = o->streams = o->cut = false;
 	o->held_rows = 0;
 	o->shown = 0;
+}
+
+void
+output_stream(Output *o, const size_t *widths)
+{
+	if (o->now != FORMAT_TABLE)
+		return;
+	for (int i = 0; i < o->column_count; i++)
+		o->width[i] = widths[i] > o->width[i] ? widths[i] : o->width[i];
+	o->widths_fixed = o->streams = true;
+	if (!o->expanded)
+		print_heads(o);
+}
+
+/* One long cell must not push the other columns out of the window for all later rows. */
+static void
+grow_widths(Output *o, const char *text)
+{
+	size_t most = o->window > 0 ? o->window * 2 / (size_t) (o->column_count + 1) : SIZE_MAX;
+
+	for (int i = 0; i < o->column_count - 1; i++, text += strlen(text) + 1) {
+		size_t width = width_of(o, text) < most ? width_of(o, text) : most;
+
+		o->width[i] = width > o->width[i] ? width : o->width[i];
+	}
 }
 
 void
@@ -235,6 +260,8 @@ table_row(Output *o, const Cell *cells)
 		}
 	}
 	text = (const char *) o->held.data + at;
+	if (o->streams)
+		grow_widths(o, text);
 	if (o->widths_fixed) {
 		if (o->expanded)
 			print_expanded(o, text);

@@ -134,6 +134,7 @@ args_parse(Ctl *ctl, const Command *c, kv_bytes *words, int n, Args *a)
 		int k, taken;
 
 		plain[i] = !options || !is_option(words[i]);
+		a->before_dashes += options && plain[i];
 		if (plain[i])
 			continue;
 		if (words[i].len == 2 && memcmp(words[i].data, "--", 2) == 0) {

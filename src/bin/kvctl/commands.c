@@ -90,6 +90,22 @@ const Command command_table[] = {
 	  "The exit code is 1 if the key has another value or does not exist.\n"
 	  "  --ttl TIME         delete the key after this time\n", run_cas, 3, 3,
 	  { VALUE("--ttl") } },
+	{ "watch", "KEY | --prefix P | --range START END [OPTIONS] [-- COMMAND...]", "print changes as they happen",
+	  "watch prints a row for each event, until Ctrl-C: put, delete, expire, or range for a deleted range, with its\n"
+	  "start and end. It resumes by itself after a restart or a failover, without a gap. See doc/watch.md.\n"
+	  "  --prefix P         watch all keys that begin with P\n"
+	  "  --range            watch the keys from START on and before END; END \"\" means up to the last key\n"
+	  "  --from CURSOR      begin with the write of this version, or at a saved cursor, instead of now\n"
+	  "  --initial          first print all keys as they are\n"
+	  "  --prev             also print the previous value\n"
+	  "  --keys             print no values\n"
+	  "  --expand           print a delete for each key of a deleted range\n"
+	  "  --count N          end after N events; all events of the last write are printed\n"
+	  "  --cursor-file F    save the cursor in F. If F exists, resume there and ignore --from and --initial\n"
+	  "COMMAND runs for each event, without a shell. It gets the value on standard input, and KVD_EVENT, KVD_KEY and\n"
+	  "KVD_VERSION in its environment. If it fails, watch ends with exit code 2. With -q, watch prints no rows then.\n",
+	  run_watch, 0, -1, { VALUE("--prefix"), FLAG("--range"), VALUE("--from"), FLAG("--initial"), FLAG("--prev"),
+	    FLAG("--keys"), FLAG("--expand"), VALUE("--count"), VALUE("--cursor-file") } },
 	{ "begin", "", "begin a transaction: its writes are stored together, at commit",
 	  "From here on put, get, del, incr and cas see the data of one moment and their own changes, which are stored by\n"
 	  "commit: all of them, or none if another client has changed a key that the transaction has read. Other\n"

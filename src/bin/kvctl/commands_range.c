@@ -58,7 +58,7 @@ scan_row(Ctl *ctl, const kv_item *item, bool keys, bool with_version)
 }
 
 /* Somebody who may read only a part gets that part, and is told. */
-static bool
+bool
 try_allowed(Ctl *ctl, kv_client *client, int code)
 {
 	if (code != KV_DENIED)

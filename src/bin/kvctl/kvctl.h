@@ -6,6 +6,7 @@
  * commands_data.c commands_txn.c commands_range.c commands_admin.c commands_cluster.c
  * commands_shard.c commands_shard_change.c commands_backup.c commands_archive.c backup_source.c commands_user.c
  *                                            what talks to a server
+ * commands_watch.c watch_command.c           watch, and the command that it runs for each event
  * commands_repo.c                            what folders of backups hold
  * backup_shards.h restore_sources.h          backups of several shards as one set
  * commands_restore.c drill.c scratch.h       what restores a copy for a while
@@ -196,6 +197,7 @@ typedef struct Args {
 	const kv_bytes *option[ARGS_OPTIONS_MAX]; /* value of specs[i]; for one without value: not NULL when given */
 	const kv_bytes *positional;               /* the rest */
 	int n;
+	int before_dashes;                        /* how many of them come before a -- */
 	const char *list[ARGS_LIST_MAX];
 	int list_of[ARGS_LIST_MAX];               /* and whose value each is: place of the option */
 	int listed;
@@ -274,6 +276,7 @@ int run_cas(Ctl *ctl, const Args *a);
 int run_scan(Ctl *ctl, const Args *a);
 int run_count(Ctl *ctl, const Args *a);
 int run_size(Ctl *ctl, const Args *a);
+int run_watch(Ctl *ctl, const Args *a);
 int run_ping(Ctl *ctl, const Args *a);
 int run_stats(Ctl *ctl, const Args *a);
 int run_config(Ctl *ctl, const Args *a);
@@ -349,6 +352,8 @@ void users_each(Ctl *ctl, void (*each)(void *arg, const char *name), void *arg);
 /* --- commands_range.c: options that name a range --- */
 /* prefix, start, end may be NULL (not given). */
 kv_range range_from(const kv_bytes *prefix, const kv_bytes *start, const kv_bytes *end);
+/* After KV_DENIED: warns, and lets the handle leave out what the user may not read. True: try again. */
+bool try_allowed(Ctl *ctl, kv_client *client, int code);
 
 /* --- address.c ------------------------------------------------------------------------------- */
 

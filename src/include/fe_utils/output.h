@@ -54,6 +54,7 @@ typedef struct Output {
 	int column_count;
 	uint64_t rows;
 	bool widths_fixed;
+	bool streams;             /* output_stream() */
 	size_t width[OUTPUT_COLUMNS_MAX];
 	Buf held;                 /* table: text of the cells of held rows, each ended by NUL */
 	size_t held_rows;
@@ -65,6 +66,11 @@ typedef struct Output {
 
 /* Rows with these names. Default format: table on a terminal, otherwise tsv. */
 void output_begin(Output *o, int n, const char *const *columns);
+/*
+ * After output_begin(), for rows that come over time: a table prints its heading now, and holds back no row. Its
+ * columns have at least these widths, and grow with their cells.
+ */
+void output_stream(Output *o, const size_t *widths);
 void output_row(Output *o, const Cell *cells);
 /* footer: table on a terminal says how many rows. */
 void output_end(Output *o, bool footer);

@@ -1,0 +1,20 @@
+/*
+ * commands_watch.h - what watch needs of processes and signals (watch_command.c).
+ */
+#ifndef COMMANDS_WATCH_H
+#define COMMANDS_WATCH_H
+
+#include "kvctl.h"
+
+/* From now on SIGINT, SIGTERM and SIGHUP only set ctl_interrupted, unless they are ignored. */
+void watch_signals_catch(void);
+/* Restores the handlers. A signal that came is raised again after a flush, except for Ctrl-C in the shell. */
+void watch_signals_release(const Ctl *ctl);
+
+/*
+ * Runs the command with the event in its environment and the value on its standard input, and waits for its end.
+ * USAGE: it could not be started, or it failed.
+ */
+KV_CHECK Status watch_command_run(char *const *command, const char *event_name, const kv_event *e);
+
+#endif
