@@ -126,6 +126,8 @@ $(BUILD)/fuzz/fuzz_history: $(obj)/src/test/lin/history.o
 EXTRA_src_test_fuzz_fuzz_files = -Isrc/interfaces/libkv -Isrc/bin/kvctl
 $(BUILD)/fuzz/fuzz_files: $(patsubst %,$(obj)/src/bin/kvctl/%.o,csv csv_look csv_repeats encoding lines records records_csv \
 	records_json records_tsv words)
+EXTRA_src_test_fuzz_fuzz_watch_page = -Isrc/interfaces/libkv
+$(BUILD)/fuzz/fuzz_watch_page: $(patsubst %,$(obj)/src/interfaces/libkv/%.o,encode watch_cursor watch_page)
 $(BUILD)/fuzz/fuzz_client $(BUILD)/fuzz/fuzz_redis: $(obj)/src/test/fuzz/here.o $(filter-out %/main.o,$(call objs_of,src/test/model))
 $(BUILD)/fuzz/fuzz_client $(BUILD)/fuzz/fuzz_redis: FUZZ_WRAP = $(MODEL_WRAP:%=-Wl,--wrap=%) -Wl,--wrap=child_signal
 $(BUILD)/fuzz/%: $(obj)/src/test/fuzz/%.o $(FUZZ_PARTS)
