@@ -29,6 +29,7 @@
 #include "port/net.h"
 #include "port/proc.h"
 #include "port/tls.h"
+#include "storage/wait.h"
 #include "backend_internal.h"
 #include "crowd.h"
 
@@ -36,8 +37,6 @@
 #define KEEP_BYTES 65536
 /* Who is refused is known by so much. */
 #define FIRST_LINE_BYTES 4096
-/* How often a client that has to log in is looked at. */
-#define STRANGER_LOOK_MS 1000
 
 static CLIENT_STATE _Atomic(Conn *) conn_for_signal; /* NULL: none */
 
@@ -65,6 +64,8 @@ on_terminate(int signo)
 	child_stop = 1;
 	if (conn != NULL)
 		conn_stop_reading(conn);
+	if (my_slot_no >= 0)
+		procslot_wake(my_slot_no);
 	errno = saved;
 }
 
@@ -101,21 +102,12 @@ shrink(Client *c)
 	c->protocol->shrink(c, KEEP_BYTES);
 }
 
-/* How long one wait for the client's bytes may last. */
-static int
-receive_ms(void)
-{
-	if (login_door.provisional)
-		return LOGIN_PROVISIONAL_LOOK_MS;
-	return login_door.stranger ? STRANGER_LOOK_MS : (int) config.client_timeout;
-}
-
-/* Returns receive_ms(). */
+/* Returns client_receive_ms(). */
 static int
 take_timeouts(int fd)
 {
-	net_set_timeouts(fd, receive_ms(), CLIENT_SEND_MS);
-	return receive_ms();
+	net_set_timeouts(fd, client_receive_ms(), CLIENT_SEND_MS);
+	return client_receive_ms();
 }
 
 /* Who speaks? came, all: as in Protocol.begins(). NULL: more must come. */
@@ -300,7 +292,7 @@ serve(Client *c, const Protocol *const *protocols)
 			return c;
 		if (login_door.watched || identity()->login == LOGIN_NONE)
 			login_review(keeps_reserved(c, protocols));
-		if (waits_ms != receive_ms())
+		if (waits_ms != client_receive_ms())
 			waits_ms = take_timeouts(c->conn.fd);
 		shrink(c);
 	}
@@ -309,8 +301,8 @@ serve(Client *c, const Protocol *const *protocols)
 /*
  * Rule P6: nothing of a client is left for the next one of this process. What a client can leave behind is in
  * Client, in this process's slot (pins, log and tables held for a follower), with the WAL writer (a descriptor of its
- * socket), or the text of its last error. Whatever is added to one of them is let go here; t/process/next_client.t
- * meets a process again and again.
+ * socket), with the notifier (interests), or the text of its last error. Whatever is added to one of them is let go
+ * here; t/process/next_client.t meets a process again and again.
  */
 static void
 forget_client(Client *c)
@@ -321,6 +313,7 @@ forget_client(Client *c)
 	write_run_free(&c->run);
 	op_held_free(c);
 	client_io_forget();
+	wait_clear();
 	buf_free(&c->in);
 	buf_free(&c->out);
 	buf_free(&c->key);

@@ -14,8 +14,22 @@ KV_CHECK Status client_receive(Client *c);
 #define CLIENT_SEND_MS 10
 /* Wait until the WAL writer has sent the answer that was left to it. The client may send all before it reads. */
 KV_CHECK Status client_await_answer(Client *c);
+/* How long one wait for the client's bytes may last. */
+int client_receive_ms(void);
+/*
+ * Requests that come while Client.in is in use are kept apart, up to a limit; client_receive() takes them later.
+ * client_receive_ahead() REQUIRES that the connection is readable. CLOSED: the client has ended it. With
+ * serves_rest, that is no failure while there are requests left.
+ */
+bool client_has_ahead(void);
+bool client_may_receive_ahead(void);
+KV_CHECK Status client_receive_ahead(Client *c, bool serves_rest);
 /* The client has left: drop what was received and not handled. */
 void client_io_forget(void);
+
+/* ---- sleep.c */
+/* Sleep until it is time for Protocol.put_due(). True: the connection is readable. */
+bool subscriber_sleep(Client *c);
 
 /* ---- encrypt.c */
 /* The client's first bytes are TLS: do the handshake. BAD_SETTING: it cannot be done here, and nothing was sent. */

@@ -29,6 +29,8 @@
 #define AHEAD_PIECE_BYTES ((size_t) 262144)
 /* poll() tells of room for sending only when there is much of it. A slow client makes little: try so often. */
 #define SEND_AGAIN_NS UINT64_C(250000000)
+/* How often a client that has to log in is looked at. */
+#define STRANGER_LOOK_MS 1000
 
 /* Requests that came while a send was blocked. They cannot join Client.in then: commands hold pointers into it. */
 static CLIENT_STATE struct {
@@ -111,11 +113,12 @@ take_ahead(Client *c)
 	return ST_OK;
 }
 
-/* Has nothing come for CLIENT_DUE_MS? Then it is time for Protocol.put_due(). */
-static bool
-is_silent(Client *c)
+int
+client_receive_ms(void)
 {
-	return conn_wait(&c->conn, CONN_READ, clock_mono_ns() + CLIENT_DUE_MS * UINT64_C(1000000)) == 0;
+	if (login_door.provisional)
+		return LOGIN_PROVISIONAL_LOOK_MS;
+	return login_door.stranger ? STRANGER_LOOK_MS : (int) config.client_timeout;
 }
 
 Status
@@ -134,7 +137,7 @@ client_receive(Client *c)
 
 		if (child_retire && only_idles(c))
 			return status_fail(ST_CLOSED, "the server is shutting down, and the client is idle");
-		if (c->subscribed && is_silent(c))
+		if (c->subscribed && !subscriber_sleep(c))
 			n = CONN_AGAIN;
 		else
 			n = conn_recv(&c->conn, c->in.data + c->in.len, c->in.cap - c->in.len);
@@ -196,6 +199,29 @@ static bool
 ahead_is_full(void)
 {
 	return ahead.bytes.len - ahead.at >= AHEAD_BYTES_MAX;
+}
+
+bool
+client_has_ahead(void)
+{
+	return ahead.bytes.len > ahead.at;
+}
+
+bool
+client_may_receive_ahead(void)
+{
+	return !ahead_is_full();
+}
+
+Status
+client_receive_ahead(Client *c, bool serves_rest)
+{
+	bool ended;
+
+	KV_TRY(receive_ahead(c, &ended));
+	if (ended && !(serves_rest && client_has_ahead()))
+		return status_fail(ST_CLOSED, "client closed the connection");
+	return ST_OK;
 }
 
 Status

@@ -80,6 +80,14 @@ request_time_end(void)
 	began_ns = 0;
 }
 
+void
+request_time_drop(void)
+{
+	if (began_ns != 0)
+		draw(began_ns);
+	began_ns = 0;
+}
+
 bool
 request_time_start(void)
 {

@@ -167,6 +167,7 @@ procslot_reap(void (*cleared)(int slot))
 		clear_pins(s);
 		atomic_store(&s->sleeping, 0);
 		atomic_store(&s->piped, 0);
+		atomic_store(&s->awaits_change, 0);
 		atomic_store(&s->critical, 0);
 		atomic_store(&s->pid, 0);
 		atomic_store(&duties[i], DUTY_NONE);
@@ -176,7 +177,8 @@ procslot_reap(void (*cleared)(int slot))
 	}
 	/* The dead may have eaten a wake-up that was meant to be passed on (rule P2). */
 	for (int i = 0, high = reaped > 0 ? procslot_high_water() : 0; i < high; i++)
-		procslot_wake(i);
+		if (atomic_load(&table->slots[i].awaits_change) == 0)
+			procslot_wake(i);
 	return reaped;
 }
 

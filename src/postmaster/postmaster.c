@@ -163,7 +163,7 @@ launch_kinds(unsigned mask)
 		if (!(mask & PM_BIT(kind)))
 			continue;
 		/* A failed fork may have changed the phase: then the rest of the mask is not started either. */
-		if (state.phase == PM_STARTING || state.phase == PM_RUNNING) {
+		if (state.phase == PM_STARTING || state.phase == PM_RUNNING || state.phase == PM_SMART) {
 			if (launch_child((ProcKind) kind, kind, -1, close_in_child, &children[kind].pid) == ST_OK)
 				continue;
 			if (pm_is_like_backend((ProcKind) kind))
@@ -594,6 +594,9 @@ turn(void)
 	int n = 2 + clients_poll_fds(fds + 2, POLL_FDS - 2, keep_spares());
 	bool quiet = state.phase == PM_STARTING || state.phase == PM_RUNNING || state.phase == PM_SMART;
 
+	/* Waiters are not woken until a killed notifier's slot is clean and has a new one. */
+	if (state.alive[PROC_NOTIFIER] == 0 && !procslot_is_free(PROC_NOTIFIER))
+		quiet = false;
 	child_poll(fds, ready, n, clients_timeout(quiet ? look_ms : BUSY_TICK_MS));
 	handle_signals();
 	/* Reports first: who died after its report did its work. */
@@ -606,6 +609,8 @@ turn(void)
 	certificate_tick();
 	if (shard_number() != 0 && !shards_apart() && misses_shard_process())
 		step((PmEvent){ .event = PM_EV_SHARDS });
+	if (state.alive[PROC_NOTIFIER] == 0 && procslot_is_free(PROC_NOTIFIER))
+		step((PmEvent){ .event = PM_EV_NOTIFIER });
 	step((PmEvent){ .event = PM_EV_TICK });
 	if (now_ms() - looked_ms >= (uint64_t) look_ms) {
 		looked_ms = now_ms();

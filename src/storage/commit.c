@@ -26,6 +26,7 @@
 #include "ipc/procslot.h"
 #include "kvstore_internal.h"
 #include "port/clock.h"
+#include "wait_shared.h"
 
 #define SLEEP_US UINT64_C(1000000) /* rule P2: every sleep re-checks within a second */
 #define STALL_SLEEP_US                                                                                       \
@@ -91,6 +92,7 @@ commit_wake(void)
 		procslot_wake(next);
 	else if (!wal_alone() && my_slot_no != PROC_REPLAY && apply_free())
 		procslot_wake(PROC_REPLAY); /* it may have found the lock held (rule A2) */
+	wait_wake_notifier();
 }
 
 void
@@ -602,6 +604,7 @@ kvstore_slot_cleared(int slot)
 	atomic_store(&kvs->hold[slot], 0);
 	atomic_store(&kvs->hashing[slot], 0);
 	delegate_forget(slot);
+	wait_withdraw_slot(slot);
 	/* It may have been woken to flush next: pass that on. */
 	commit_wake();
 }

@@ -13,6 +13,7 @@
 #include "ipc/shheap.h"
 #include "kvstore_internal.h"
 #include "tail_index.h"
+#include "wait_shared.h"
 
 /* Applied between two looks at whether somebody else wants the lock: records, and bytes of log (to a record's end). */
 #define REPLAY_BATCH 4096
@@ -41,7 +42,7 @@ kvstore_shmem_size(int slots)
 	return kvs_size(slots) + round_line(wal_shmem_size((size_t) config.wal_buffers, slots)) +
 		   round_line(cache_shmem_size((size_t) config.block_cache_size)) + round_line(lsm_shmem_size()) +
 		   round_line((size_t) config.metadata_size) + round_line(sizeof(Ownership)) +
-		   round_line(tail_index_shmem_size()) +
+		   round_line(tail_index_shmem_size()) + round_line(wait_shmem_size(slots)) +
 		   (size_t) config.memtable_count * round_line((size_t) config.memtable_size);
 }
 
@@ -74,6 +75,8 @@ kvstore_shmem_init(void *mem, const Control *control)
 	p += round_line(sizeof(Ownership));
 	tail_index_shmem_init(p);
 	p += round_line(tail_index_shmem_size());
+	wait_shmem_init(p, procslot_count());
+	p += round_line(wait_shmem_size(procslot_count()));
 	kvs->control = *control;
 	atomic_store(&kvs->control_format, control->format);
 	kvs->nmem = (int) config.memtable_count;

@@ -117,16 +117,33 @@ replica_drop_unclaimed_hash(void)
 	atomic_compare_exchange_strong(&kvs->hash_lsn, &lsn, 0);
 }
 
-Status
-kvstore_insert_hash(uint32_t generation, Lsn *lsn)
+/* A record without a body, for which nobody waits. */
+static Status
+insert_empty(uint32_t generation, WalKind kind, uint64_t log_time, Lsn *lsn)
 {
 	Lsn end;
 
-	KV_TRY(wal_insert(generation, WAL_HASH, 0, logclock_now(), NULL, 0, lsn, &end));
+	KV_TRY(wal_insert(generation, kind, 0, log_time, NULL, 0, lsn, &end));
 	if (wal_alone())
 		commit_poke_walwriter();
 	else
 		procslot_wake(PROC_CONSENSUS);
+	return ST_OK;
+}
+
+Status
+kvstore_insert_hash(uint32_t generation, Lsn *lsn)
+{
+	return insert_empty(generation, WAL_HASH, logclock_now(), lsn);
+}
+
+Status
+kvstore_insert_time(uint32_t generation, uint64_t now_ms)
+{
+	Lsn lsn;
+
+	KV_TRY(insert_empty(generation, WAL_TIME, now_ms, &lsn));
+	procslot_wake(PROC_WALWRITER);
 	return ST_OK;
 }
 

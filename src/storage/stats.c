@@ -8,6 +8,7 @@
 #include "ipc/epoch.h"
 #include "ipc/shheap.h"
 #include "kvstore_internal.h"
+#include "storage/notifier.h"
 
 typedef struct Out {
 	Status (*emit)(void *arg, const char *name, uint64_t value);
@@ -192,6 +193,20 @@ emit_sessions(const Out *o, Snapshot *s)
 	return ST_OK;
 }
 
+static Status
+emit_waiters(const Out *o)
+{
+	NotifierStats n;
+
+	notifier_stats(&n);
+	EMIT(o, "wait.interests", n.interests);
+	EMIT(o, "wait.lag_bytes", n.lag_bytes);
+	EMIT(o, "wait.pause_us", n.pause_us);
+	EMIT(o, "wait.waiters", n.waiters);
+	EMIT(o, "wait.wakeups", n.wakeups);
+	return ST_OK;
+}
+
 Status
 kvstore_stats(Status (*emit)(void *arg, const char *name, uint64_t value), void *arg)
 {
@@ -213,6 +228,8 @@ kvstore_stats(Status (*emit)(void *arg, const char *name, uint64_t value), void 
 		st = emit_memtables(&o);
 	if (st == ST_OK)
 		st = emit_sessions(&o, &s);
+	if (st == ST_OK)
+		st = emit_waiters(&o);
 	kvstore_end_read();
 	return st;
 }

@@ -46,5 +46,7 @@ request_time_begin(void)
 }
 /* Answers left to the WAL writer are counted when the next batch begins, or by another call when the client leaves. */
 void request_time_end(void);
+/* A request of this batch waits for a change, so the time of the batch says nothing. */
+void request_time_drop(void);
 
 #endif

@@ -31,6 +31,7 @@ typedef enum ProcKind {
 	PROC_CHECKER,
 	PROC_MAPPER, /* these two where there are other shards */
 	PROC_MOVER,
+	PROC_NOTIFIER,
 	PROC_AUX_COUNT,
 	PROC_BACKEND = PROC_AUX_COUNT
 } ProcKind;
@@ -51,6 +52,7 @@ typedef struct ProcSlot {
 	_Atomic uint64_t critical_stay;           /* another number whenever critical leaves 0, or work goes on inside */
 	_Atomic uint32_t syncing;                 /* 1: waiting for the disk, where being killed helps nobody */
 	_Atomic uint32_t piped;                   /* 1: the owner waits for the pipe below, not for `wake` */
+	_Atomic uint32_t awaits_change;           /* 1: in wait_sleep(), where the owner passes no wake-up on */
 	/* -- line 2: pins (rule A5). Stale reads only make others keep things longer. */
 	_Alignas(64) _Atomic uint64_t pin_epoch;  /* PROC_NO_PIN or an epoch (ipc/epoch.h) */
 	_Atomic uint64_t pin_version;             /* PROC_NO_PIN or the snapshot: versions < it may be read */

@@ -54,6 +54,8 @@ void proc_let_others_first(void);
  * tell.
  */
 uint64_t proc_queued_ns(void);
+/* Processors that are online; 1 where the system does not tell. */
+int proc_cpu_count(void);
 /* Title shown by ps, where it can be set without tricks. */
 void proc_title(const char *title);
 /* Cryptographically random bytes from the system. */

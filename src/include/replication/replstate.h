@@ -52,6 +52,7 @@ typedef struct ReplView {
 	uint64_t elections, terms_led;    /* begun and won by this node since its start */
 	uint64_t leader_changes;          /* leaders that it has had since then, each term's counted */
 	uint64_t leaderless_ms;           /* how long it has missed one, in all */
+	uint64_t leader_heard_ms;         /* monotonic: when it last had one, or else when it started */
 	uint64_t config_lsn;
 	uint32_t election_ms;
 	uint32_t level;                   /* the cluster's (storage/level.h); 0 not known yet */

@@ -98,6 +98,8 @@ KV_CHECK Status kvstore_hash_all(uint64_t *hash, uint64_t *entries);
 void kvstore_hash_claim(void);
 /* Insert a HASH record (leader). NOT_LEADER, BUSY. */
 KV_CHECK Status kvstore_insert_hash(uint32_t generation, Lsn *lsn);
+/* The same for a TIME record. Nobody waits for it: the WAL writer flushes it. */
+KV_CHECK Status kvstore_insert_time(uint32_t generation, uint64_t now_ms);
 
 /* ---- writing: backends */
 typedef enum Ack { ACK_QUORUM = 0, ACK_LOCAL = 1, ACK_NONE = 2 } Ack; /* on the wire: never renumber */

@@ -293,7 +293,9 @@ on_message(const PeerEvent *p)
 	RaftEvent e = { .kind = RAFT_EV_MESSAGE, .msg = &m };
 
 	report_heard(p->id);
-	if (m.kind >= RAFT_HOST_KINDS)
+	if (m.kind == WANTED_TIME_MSG)
+		wanted_time_message(&m);
+	else if (m.kind >= RAFT_HOST_KINDS)
 		compare_message(&m);
 	else if (m.kind != RAFT_APPEND)
 		consensus_event(&e, slice_of(NULL, 0), NULL);
@@ -404,8 +406,11 @@ every_while(uint64_t us)
 void
 consensus_turn(void)
 {
+	static uint64_t wanted_us = UINT64_MAX;
 	uint64_t deadline_ns = raft_deadline_us(&cons.raft) * 1000, most = clock_mono_ns() + TURN_MAX_NS, us;
 
+	if (wanted_us < most / 1000)
+		most = wanted_us * 1000;
 	peers_wait(deadline_ns < most ? deadline_ns : most);
 	cons.sent_after_ns = sent_after_ns(clock_mono_ns());
 	look_at_log();
@@ -423,6 +428,7 @@ consensus_turn(void)
 		consensus_tell(RAFT_EV_TICK, 0, 0, 0);
 	admin_turn();
 	compare_turn(us);
+	wanted_us = wanted_time_turn(us);
 	send_ranges();
 	peers_flush();
 	every_while(us);

@@ -124,6 +124,12 @@ KV_CHECK Status compare_begin(Lsn *lsn);
 KV_CHECK Status compare_repair(const char *name, bool dry_run);
 void compare_show(ReplView *v);
 
+/* ---- wanted_time.c: processes wait for a log time */
+#define WANTED_TIME_MSG (RAFT_HOST_KINDS + 10) /* follower to leader: the earliest one in clock_ms; 0: none */
+void wanted_time_message(const RaftMsg *m);
+/* Returns when it needs the next turn; UINT64_MAX: at no particular time. */
+uint64_t wanted_time_turn(uint64_t us);
+
 /* ---- report.c */
 /* A message came from this node. */
 void report_heard(uint64_t id);

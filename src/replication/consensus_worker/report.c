@@ -10,6 +10,7 @@
 #include "ipc/nodestate.h"
 #include "lag.h"
 #include "storage/level.h"
+#include "storage/notifier.h"
 #include "storage/wal.h"
 
 #define REPORT_US 100000
@@ -124,6 +125,7 @@ follow_leaders(ReplView *v, uint64_t us)
 	if (newest > seen_us + patience_us)
 		missed_us += newest - seen_us;
 	seen_us = newest > seen_us ? newest : seen_us;
+	v->leader_heard_ms = seen_us / 1000;
 	v->leaderless_ms = (missed_us + (us > seen_us + patience_us ? us - seen_us : 0)) / 1000;
 }
 
@@ -173,11 +175,13 @@ void
 report_turn(uint64_t us)
 {
 	static uint64_t next_us, term, leader, config, states;
+	static bool gate_open;
 	const Raft *r = &cons.raft;
 	uint64_t states_now = states_of_members();
+	bool new_role = leader != r->leader || gate_open != cons.gate_open;
 
 	lag_note(cons.end_told, us);
-	if (us < next_us && term == r->vote.term && leader == r->leader && config == cons.current.start &&
+	if (us < next_us && term == r->vote.term && !new_role && config == cons.current.start &&
 		states == states_now)
 		return;
 	states = states_now;
@@ -185,5 +189,8 @@ report_turn(uint64_t us)
 	term = r->vote.term;
 	leader = r->leader;
 	config = cons.current.start;
+	gate_open = cons.gate_open;
 	publish(us);
+	if (new_role)
+		notifier_role_changed();
 }

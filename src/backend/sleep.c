@@ -1,0 +1,114 @@
+/*
+ * sleep.c - a backend sleeps within a request, or for a subscriber between requests (backend/sleep.h).
+ */
+#include "backend/sleep.h"
+
+#include "backend/login.h"
+#include "backend/shards.h"
+#include "backend_internal.h"
+#include "common/config.h"
+#include "ipc/childsig.h"
+#include "ipc/delegate.h"
+#include "port/clock.h"
+#include "replication/replstate.h"
+
+#define MS_NS UINT64_C(1000000)
+#define LEADERLESS_TIMEOUTS 3
+
+/* When this node will count as cut off, unless it hears from a leader. The answer may be too early, but never late. */
+static uint64_t
+cut_off_at_ns(uint64_t now)
+{
+	static CLIENT_STATE uint64_t at_ns;
+	ReplView view;
+
+	if (wal_alone())
+		return WAIT_FOREVER;
+	if (now >= at_ns) {
+		replstate_view(&view);
+		at_ns = (view.leader_heard_ms + LEADERLESS_TIMEOUTS * (uint64_t) view.election_ms) * MS_NS;
+	}
+	return at_ns;
+}
+
+Status
+client_check_leader(void)
+{
+	uint64_t now = clock_mono_ns();
+
+	return now < cut_off_at_ns(now) ? ST_OK : replstate_not_leader();
+}
+
+static uint64_t
+earliest(uint64_t a, uint64_t b)
+{
+	return a < b ? a : b;
+}
+
+/* Wake up in time to close deleted files, and to look at a client that has yet to log in. */
+static uint64_t
+housekeeping_ns(uint64_t now)
+{
+	return now + MS_NS * (uint64_t) client_receive_ms();
+}
+
+static Status
+check_may_wait(const ClientSleep *how)
+{
+	if (child_stop || child_retire)
+		return status_fail(ST_SHUTTING_DOWN, "the server is shutting down");
+	KV_TRY(login_in_time());
+	return how->needs_leader ? client_check_leader() : ST_OK;
+}
+
+/* One sleep. *woken may be 0. */
+static Status
+sleep_once(Client *c, const ClientSleep *how, unsigned *woken)
+{
+	uint64_t now = clock_mono_ns();
+	WaitSleep sleep = { .deadline_ns = earliest(how->deadline_ns, housekeeping_ns(now)),
+						.position = how->position,
+						.client = client_may_receive_ahead() ? &c->conn : NULL,
+						.other = how->other };
+
+	if (how->needs_leader)
+		sleep.deadline_ns = earliest(sleep.deadline_ns, cut_off_at_ns(now));
+	if (how->until_input && client_has_ahead())
+		sleep.deadline_ns = 0;
+	kvstore_release_files();
+	*woken = wait_sleep(&sleep);
+	(void) reload_if_asked();
+	KV_TRY(check_may_wait(how));
+	if ((*woken & WOKEN_CLIENT) != 0)
+		KV_TRY(client_receive_ahead(c, how->until_input));
+	*woken &= ~(unsigned) (WOKEN_CLIENT | WOKEN_SIGNAL | WOKEN_DEADLINE);
+	if (how->until_input && client_has_ahead())
+		*woken |= WOKEN_CLIENT;
+	if (clock_mono_ns() >= how->deadline_ns)
+		*woken |= WOKEN_DEADLINE;
+	return ST_OK;
+}
+
+Status
+client_sleep(Client *c, const ClientSleep *how, unsigned *woken)
+{
+	*woken = 0;
+	op_end_read(c);
+	KV_TRY(client_await_answer(c));
+	request_time_drop();
+	KV_TRY(client_send(c));
+	KV_TRY(check_may_wait(how));
+	while (*woken == 0)
+		KV_TRY(sleep_once(c, how, woken));
+	shards_look();
+	return ST_OK;
+}
+
+bool
+subscriber_sleep(Client *c)
+{
+	uint64_t now = clock_mono_ns(), due_ns = c->due_ns != 0 ? c->due_ns : now + CLIENT_DUE_MS * MS_NS;
+	const WaitSleep sleep = { .deadline_ns = earliest(due_ns, housekeeping_ns(now)), .client = &c->conn };
+
+	return (wait_sleep(&sleep) & WOKEN_CLIENT) != 0;
+}

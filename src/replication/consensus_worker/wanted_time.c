@@ -1,0 +1,88 @@
+/*
+ * wanted_time.c - log time moves on for processes that wait for it, also while nobody writes.
+ *
+ * Consensus worker only. A follower tells the leader the earliest time that its processes wait for. It repeats that with
+ * each heartbeat interval, since messages may be lost. The leader inserts a TIME record when such a time has come.
+ */
+#include "consensus_internal.h"
+#include "ipc/logclock.h"
+#include "storage/kvstore.h"
+#include "storage/level.h"
+#include "storage/notifier.h"
+
+#define RECORDS_APART_US 10000
+
+/* The leader's: by the members' places in the configuration. 0: none. */
+static uint64_t wanted_by[MEMBERSHIP_NODES_MAX];
+
+void
+wanted_time_message(const RaftMsg *m)
+{
+	for (int i = 0; i < cons.current.members.n; i++)
+		if (cons.current.members.node[i].incarnation == m->from)
+			wanted_by[i] = m->clock_ms;
+}
+
+static uint64_t
+tell_leader(uint64_t us)
+{
+	static uint64_t told, told_to, again_us;
+	uint64_t wanted = notifier_wanted_time(), leader = cons.raft.leader;
+	const RaftMsg m = { .kind = WANTED_TIME_MSG, .to = leader, .term = cons.raft.vote.term, .clock_ms = wanted };
+
+	if ((wanted == 0 && told == 0) || leader == 0 || peers_level(leader) < LEVEL_HISTORY)
+		return UINT64_MAX;
+	if (wanted != told || leader != told_to || us >= again_us) {
+		peers_send(&m);
+		told = wanted;
+		told_to = leader;
+		again_us = us + cons.raft.timing.heartbeat_us;
+	}
+	return again_us;
+}
+
+/* The earliest time after `reached` that any node waits for; 0: none. */
+static uint64_t
+earliest_after(uint64_t reached)
+{
+	uint64_t earliest = notifier_wanted_time();
+
+	if (earliest <= reached)
+		earliest = 0;
+	for (int i = 0; i < cons.current.members.n; i++)
+		if (wanted_by[i] > reached && (earliest == 0 || wanted_by[i] < earliest))
+			earliest = wanted_by[i];
+	return earliest;
+}
+
+static uint64_t
+move_time(uint64_t us)
+{
+	static uint64_t stamp, allowed_us; /* of the last TIME record, and when the next one may follow */
+	static uint32_t generation;
+	uint64_t applied = kvstore_applied_time(), wanted, now;
+
+	if (generation != wal_generation())
+		stamp = 0; /* that record may have been cut off */
+	generation = wal_generation();
+	wanted = earliest_after(stamp > applied ? stamp : applied);
+	if (wanted == 0)
+		return UINT64_MAX;
+	now = logclock_now();
+	if (now < wanted)
+		return wanted - now < UINT32_MAX ? us + (wanted - now) * 1000 : UINT64_MAX;
+	if (us < allowed_us)
+		return allowed_us;
+	allowed_us = us + RECORDS_APART_US;
+	if (!wal_out_of_space() && kvstore_insert_time(generation, now) == ST_OK) /* else it is tried again */
+		stamp = now;
+	return allowed_us;
+}
+
+uint64_t
+wanted_time_turn(uint64_t us)
+{
+	if (cons.raft.role != RAFT_LEADER)
+		return tell_leader(us);
+	return cons.gate_open ? move_time(us) : UINT64_MAX;
+}

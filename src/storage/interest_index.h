@@ -1,0 +1,73 @@
+/*
+ * interest_index.h - who is interested in which keys. Private memory of one process; pure.
+ *
+ * The notifier has the interests of all backends in one index, and each backend has its own in another.
+ */
+#ifndef STORAGE_INTEREST_INDEX_H
+#define STORAGE_INTEREST_INDEX_H
+
+#include "storage/wait.h"
+
+/* Keys are compared by so many of their first bytes. */
+#define SPAN_BYTES 64
+
+/* All keys whose first SPAN_BYTES lie in [low, high]. It covers an interest, and perhaps more. */
+typedef struct Span {
+	Slice low, high;
+	uint64_t hash; /* of a single key that is longer than SPAN_BYTES; else 0 */
+	bool line;     /* INTEREST_FIRST */
+} Span;
+
+typedef struct Topic Topic;
+typedef struct Member Member;
+
+/* A backend. All zero but for `slot`: it has no interest. */
+typedef struct Holder {
+	int slot;
+	Member *members;
+} Holder;
+
+/* One interest of one holder. */
+struct Member {
+	Topic *topic;
+	Holder *holder;
+	Member *previous, *next;                 /* of the topic; in a line by their tickets */
+	Member *previous_held, *next_held;       /* of the holder */
+	uint64_t ticket;                         /* when it joined the line */
+	uint32_t count;                          /* how often it was added; the caller's, 0 at first */
+	bool was_first;
+};
+
+/* All interests with the same span: a node of a tree that is ordered by spans and balanced by random priorities. */
+struct Topic {
+	Span span;
+	Member *first, *last;
+	uint64_t round; /* the caller's, 0 at first */
+	Topic *parent, *child[2];
+	Slice reach; /* the greatest `high` in this subtree */
+	uint64_t priority;
+	uint8_t bytes[]; /* of the span */
+};
+
+/* All zero: empty. */
+typedef struct InterestIndex {
+	Topic *root;
+	size_t members;
+	uint64_t topics_made;
+} InterestIndex;
+
+/* The spans point into their arguments, or into `room`. */
+Span span_of_key(Slice key);
+Span span_of_range(Slice start, Slice end);
+Span span_of_interest(Interest interest, uint8_t room[SPAN_BYTES]);
+
+/* NULL: the holder has no such interest. */
+Member *index_find(const InterestIndex *index, const Holder *holder, const Span *span);
+/* REQUIRES that the holder does not have it. NULL: out of memory. */
+Member *index_add(InterestIndex *index, Holder *holder, const Span *span, uint64_t ticket);
+/* Frees the member. Returns the holder whose turn has come in its line, or NULL. */
+Holder *index_remove(InterestIndex *index, Member *member);
+/* The next topic after `after` (NULL: the first one) that overlaps the span. NULL: there is no more. */
+Topic *index_next_match(const InterestIndex *index, const Span *span, Topic *after);
+
+#endif

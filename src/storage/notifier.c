@@ -1,0 +1,457 @@
+/*
+ * notifier.c - matches applied records against the interests of backends, and wakes them. The notifier process.
+ *
+ * The order within a round is rule W1: load `applied`, drain the queues, match the records up to there, publish `seen`,
+ * wake. It takes no lock and no pin, and reads no file.
+ */
+#include "storage/notifier.h"
+
+#include <stdlib.h>
+
+#include "ipc/childsig.h"
+#include "ipc/procslot.h"
+#include "port/proc.h"
+#include "storage/access.h"
+#include "storage/kvstore.h"
+#include "storage/message.h"
+#include "wait_shared.h"
+
+#define SECOND_NS UINT64_C(1000000000)
+/* A round matches so much log, to a record's end. After a time without interests, more than this is left out. */
+#define ROUND_BYTES 1048576
+/* After so many rounds without a match, writers stop waking the notifier, and it naps between rounds. */
+#define ROUNDS_BEFORE_NAPS 64
+#define NAP_NS 500000
+/* Beyond so many interests in all, a backend that adds one is woken by every record. */
+#define INTERESTS_MAX 1048576
+/* Above this rate of hits, watchers pause between their pages. */
+#define HITS_PER_SECOND_AND_CPU 10000
+#define PAUSE_WINDOW_NS (SECOND_NS / 10)
+#define PAUSE_MAX_US 250000
+
+/* What the notifier knows of a slot. */
+typedef struct Waiter {
+	Holder holder;
+	uint64_t time;   /* 0: none */
+	uint64_t window; /* the last one in which it had a hit */
+	bool everything;
+	bool listed; /* in to_wake */
+} Waiter;
+
+typedef struct Notifier {
+	InterestIndex index;
+	Waiter *waiters;
+	int *to_wake, n_to_wake;
+	int n_everything, n_timed;
+	uint64_t earliest_time; /* no waiter has an earlier one; 0: none has any */
+	bool times_changed;
+	Lsn seen;
+	uint64_t round;
+	uint32_t role_changes;
+	bool matched;         /* in this round */
+	int unmatched_rounds; /* in a row */
+	Buf body;             /* of the record that is matched */
+	/* For the pause: hits, and slots that had one, since the window began. */
+	uint64_t window, window_ns, window_hits, window_slots, hits_per_second_max;
+} Notifier;
+
+static PROCESS_LOCAL Notifier my;
+
+/* ---- hits */
+
+static void
+wake_later(int slot)
+{
+	if (!my.waiters[slot].listed)
+		my.to_wake[my.n_to_wake++] = slot;
+	my.waiters[slot].listed = true;
+}
+
+/* Rule W2. A slot that has a hit already was woken for it. */
+static void
+give_hit(int slot, Lsn at)
+{
+	WaitSlot *s = &wait_shared->slots[slot];
+	Lsn before = atomic_load(&s->hit);
+
+	my.matched = true;
+	while ((before == 0 || before > at) && !atomic_compare_exchange_weak(&s->hit, &before, at))
+		;
+	if (before != 0)
+		return;
+	my.window_hits++;
+	my.window_slots += my.waiters[slot].window != my.window;
+	my.waiters[slot].window = my.window;
+	atomic_fetch_add_explicit(&wait_shared->wakeups, 1, memory_order_relaxed);
+	if (atomic_load(&s->paused) == 0)
+		wake_later(slot);
+}
+
+static void
+hit_all(Lsn at)
+{
+	for (int i = 0, high = procslot_high_water(); i < high; i++)
+		if (my.waiters[i].holder.members != NULL || my.waiters[i].time != 0 || my.waiters[i].everything)
+			give_hit(i, at);
+}
+
+static void
+wake_if_waiting(int slot)
+{
+	if (atomic_load(&procslot_get(slot)->awaits_change) != 0)
+		procslot_wake(slot);
+}
+
+static void
+wake_all(void)
+{
+	for (int i = 0, high = procslot_high_water(); i < high; i++)
+		wake_if_waiting(i);
+}
+
+static void
+wake_listed(void)
+{
+	for (int i = 0; i < my.n_to_wake; i++) {
+		my.waiters[my.to_wake[i]].listed = false;
+		wake_if_waiting(my.to_wake[i]);
+	}
+	my.n_to_wake = 0;
+}
+
+/* The pause is as long as it takes to wake each busy watcher once at the highest rate that is allowed. */
+static void
+update_pause(void)
+{
+	uint64_t now = clock_mono_ns(), rate, pause_us;
+
+	if (now - my.window_ns < PAUSE_WINDOW_NS)
+		return;
+	rate = my.window_hits * SECOND_NS / (now - my.window_ns);
+	pause_us = my.window_slots * 1000000 / my.hits_per_second_max;
+	if (rate > my.hits_per_second_max)
+		atomic_store(&wait_shared->pause_us, (uint32_t) (pause_us < PAUSE_MAX_US ? pause_us : PAUSE_MAX_US));
+	else if (rate < my.hits_per_second_max / 4)
+		atomic_store(&wait_shared->pause_us, 0);
+	my.window++;
+	my.window_ns = now;
+	my.window_hits = my.window_slots = 0;
+}
+
+/* ---- the queues */
+
+static void
+set_time(Waiter *w, uint64_t time)
+{
+	if (time == w->time)
+		return;
+	my.n_timed += (time != 0) - (w->time != 0);
+	my.times_changed = true;
+	w->time = time;
+	if (time != 0 && (my.earliest_time == 0 || time < my.earliest_time))
+		my.earliest_time = time;
+}
+
+static void
+set_everything(Waiter *w, bool everything)
+{
+	my.n_everything += (int) everything - (int) w->everything;
+	w->everything = everything;
+}
+
+/* Rule W6. */
+static void
+remove_member(Member *m)
+{
+	const Holder *next = index_remove(&my.index, m);
+
+	if (next != NULL)
+		give_hit(next->slot, my.seen);
+}
+
+static void
+clear_waiter(Waiter *w)
+{
+	while (w->holder.members != NULL)
+		remove_member(w->holder.members);
+	set_time(w, 0);
+	set_everything(w, false);
+}
+
+/* A note may be meant for the previous notifier. So it may add what is there, or remove what is not. */
+static void
+take_note(Waiter *w, const Note *note)
+{
+	const Span span = note_span(note);
+	Member *m = NULL;
+
+	if (note->kind == NOTE_ADD || note->kind == NOTE_REMOVE)
+		m = index_find(&my.index, &w->holder, &span);
+	switch ((NoteKind) note->kind) {
+	case NOTE_ADD:
+		if (m == NULL &&
+			(my.index.members >= INTERESTS_MAX || index_add(&my.index, &w->holder, &span, note->number) == NULL))
+			set_everything(w, true);
+		break;
+	case NOTE_REMOVE:
+		if (m != NULL)
+			remove_member(m);
+		break;
+	case NOTE_TIME:
+		set_time(w, note->number);
+		break;
+	case NOTE_EVERYTHING:
+		set_everything(w, true);
+		break;
+	case NOTE_CLEAR:
+		clear_waiter(w);
+		break;
+	}
+}
+
+/* It ends after as many notes as a queue holds. Those that came meanwhile are announced again. */
+static void
+drain_slot(int slot)
+{
+	Note note;
+
+	for (size_t n = 0; n < WAIT_QUEUE_BYTES / NOTE_HEAD_BYTES && queue_pop(slot, &note); n++)
+		take_note(&my.waiters[slot], &note);
+	if (atomic_load(&wait_shared->slots[slot].wants_room) != 0)
+		wake_later(slot);
+}
+
+static int
+filled_words(void)
+{
+	return (procslot_high_water() + 63) / 64;
+}
+
+static void
+drain_queues(void)
+{
+	int words = filled_words();
+
+	for (int i = procslot_next_set(wait_shared->filled, 0, words); i < words;
+		 i = procslot_next_set(wait_shared->filled, i + 1, words))
+		for (uint64_t bits = atomic_exchange(&wait_shared->filled[i], 0); bits != 0; bits &= bits - 1)
+			drain_slot(i * 64 + __builtin_ctzll(bits));
+	atomic_store_explicit(&wait_shared->interests, my.index.members, memory_order_relaxed);
+}
+
+/* ---- the log */
+
+/* Once in a round is enough for a topic: its members read the log from their hit up to `applied` themselves. */
+static void
+match_span(Span span, Lsn at)
+{
+	for (Topic *t = index_next_match(&my.index, &span, NULL); t != NULL; t = index_next_match(&my.index, &span, t)) {
+		if (t->round == my.round)
+			continue;
+		t->round = my.round;
+		for (const Member *m = t->first; m != NULL; m = t->span.line ? NULL : m->next)
+			give_hit(m->holder->slot, at);
+	}
+}
+
+/* False: the record may concern every waiter. */
+static bool
+match_operations(Slice body, Lsn at)
+{
+	Reader r = reader_of(body.data, body.len);
+	Op op;
+
+	while (reader_left(&r) > 0) {
+		if (op_decode(&r, &op) != ST_OK || op.kind == OP_SHARD || access_is_about(op.key))
+			return false;
+		if (op.kind == OP_DELETE_RANGE)
+			match_span(span_of_range(op.key, op.value), at);
+		else if (op.kind != OP_CHECK && (op.kind < OP_STAMP || op.kind > OP_SESSION_CLOSE))
+			match_span(span_of_key(op_watched_key(&op)), at);
+	}
+	return true;
+}
+
+/* The first record whose log time reaches a time has a stamp that does. A time fires once. */
+static void
+match_time(uint64_t stamp, Lsn at)
+{
+	if (my.earliest_time == 0 || stamp < my.earliest_time)
+		return;
+	my.earliest_time = 0;
+	for (int i = 0, high = procslot_high_water(); i < high; i++) {
+		Waiter *w = &my.waiters[i];
+
+		if (w->time != 0 && w->time <= stamp) {
+			give_hit(i, at);
+			set_time(w, 0);
+		} else if (w->time != 0 && (my.earliest_time == 0 || w->time < my.earliest_time)) {
+			my.earliest_time = w->time;
+		}
+	}
+}
+
+/* Match the record at my.seen, and move behind it. False: the ring no longer has it, or memory is short. */
+static bool
+match_record(void)
+{
+	uint32_t generation = wal_generation();
+	WalHeader h;
+	size_t len;
+
+	if (!wal_ring_fetch_header(generation, my.seen, &h))
+		return false;
+	len = h.length - WAL_HEADER_SIZE;
+	match_time(h.log_time, my.seen);
+	if (h.kind == WAL_WRITE) {
+		if (buf_reserve(&my.body, len) != ST_OK ||
+			!wal_ring_fetch(generation, my.seen + WAL_HEADER_SIZE, my.body.data, len))
+			return false;
+		if (!match_operations(slice_of(my.body.data, len), my.seen))
+			hit_all(my.seen);
+	}
+	my.seen += wal_record_size(len);
+	return true;
+}
+
+static bool
+has_interests(void)
+{
+	return my.index.members > 0 || my.n_everything > 0 || my.n_timed > 0;
+}
+
+/* Rule W4: whenever records are left out, every waiter gets a hit at the first of them. */
+static void
+match_log(Lsn applied, bool was_idle)
+{
+	Lsn from = my.seen;
+	bool whole = has_interests() && !(was_idle && applied - from > ROUND_BYTES);
+
+	for (int i = 0, high = my.n_everything > 0 ? procslot_high_water() : 0; i < high; i++)
+		if (my.waiters[i].everything)
+			give_hit(i, from);
+	while (whole && my.seen < applied && my.seen - from < ROUND_BYTES)
+		whole = match_record();
+	if (my.body.cap > ROUND_BYTES)
+		buf_free(&my.body);
+	if (whole)
+		return;
+	if (has_interests())
+		hit_all(my.seen);
+	my.seen = applied;
+}
+
+static void
+publish_wanted_time(void)
+{
+	uint64_t reached = kvstore_applied_time(), before = atomic_load(&wait_shared->wanted_time), wanted = 0;
+
+	if (!my.times_changed && (before == 0 || before > reached))
+		return;
+	my.times_changed = false;
+	for (int i = 0, high = my.n_timed > 0 ? procslot_high_water() : 0; i < high; i++)
+		if (my.waiters[i].time > reached && (wanted == 0 || my.waiters[i].time < wanted))
+			wanted = my.waiters[i].time;
+	atomic_store(&wait_shared->wanted_time, wanted);
+	if (wanted != 0 && wanted != before)
+		procslot_wake(PROC_CONSENSUS);
+}
+
+/* ---- rounds */
+
+/* Rule W1: set the flag first, then look again. */
+static uint64_t
+sleep_until(bool moved)
+{
+	int words = filled_words();
+
+	if (my.matched)
+		my.unmatched_rounds = 0;
+	else if (moved && my.unmatched_rounds < ROUNDS_BEFORE_NAPS)
+		my.unmatched_rounds++;
+	if (has_interests() && moved && my.unmatched_rounds == ROUNDS_BEFORE_NAPS)
+		return kvstore_applied() - my.seen >= ROUND_BYTES ? 0 : clock_mono_ns() + NAP_NS;
+	if (has_interests()) {
+		atomic_store(&wait_shared->follows, 1);
+		atomic_thread_fence(memory_order_seq_cst);
+		if (kvstore_applied() > my.seen)
+			return 0;
+	}
+	return procslot_next_set(wait_shared->filled, 0, words) < words ? 0 : WAIT_FOREVER;
+}
+
+uint64_t
+notifier_round(void)
+{
+	uint32_t role_changes = atomic_load(&wait_shared->role_changes);
+	bool was_idle = !has_interests(), moved;
+	Lsn applied;
+
+	atomic_store(&wait_shared->follows, 0);
+	atomic_thread_fence(memory_order_seq_cst);
+	applied = kvstore_applied();
+	atomic_thread_fence(memory_order_seq_cst);
+	moved = applied > my.seen;
+	my.round++;
+	my.matched = false;
+	update_pause();
+	drain_queues();
+	if (moved)
+		match_log(applied, was_idle);
+	atomic_store(&wait_shared->seen, my.seen);
+	publish_wanted_time();
+	wake_listed();
+	if (role_changes != my.role_changes)
+		wake_all();
+	my.role_changes = role_changes;
+	return sleep_until(moved);
+}
+
+bool
+notifier_turn(void)
+{
+	uint32_t token = atomic_load(&my_slot->wake);
+	uint64_t until_ns = notifier_round();
+
+	if (until_ns == 0 || child_stop || child_reload)
+		return false;
+	wait_nap(token, until_ns);
+	return until_ns == WAIT_FOREVER && atomic_load(&my_slot->wake) == token;
+}
+
+/* Rule W5. */
+Status
+notifier_start(void)
+{
+	int slots = procslot_count();
+
+	my = (Notifier){ .waiters = calloc((size_t) slots, sizeof *my.waiters),
+					 .to_wake = calloc((size_t) slots, sizeof *my.to_wake),
+					 .seen = kvstore_applied(),
+					 .role_changes = atomic_load(&wait_shared->role_changes),
+					 .times_changed = true,
+					 .window = 1,
+					 .hits_per_second_max = (uint64_t) proc_cpu_count() * HITS_PER_SECOND_AND_CPU };
+	if (my.waiters == NULL || my.to_wake == NULL)
+		return status_fail(ST_OUT_OF_MEMORY, "no memory for the interests of %d processes", slots);
+	for (int i = 0; i < slots; i++)
+		my.waiters[i].holder.slot = i;
+	atomic_fetch_add(&wait_shared->epoch, 1);
+	/* The previous notifier may have taken a queue's bit, and not its notes. */
+	for (int i = 0, high = procslot_high_water(); i < high; i++)
+		queue_announce(i);
+	wake_all();
+	return ST_OK;
+}
+
+void
+notifier_end(void)
+{
+	for (int i = 0; my.waiters != NULL && i < procslot_count(); i++)
+		while (my.waiters[i].holder.members != NULL)
+			(void) index_remove(&my.index, my.waiters[i].holder.members);
+	free(my.waiters);
+	free(my.to_wake);
+	buf_free(&my.body);
+	my = (Notifier){ 0 };
+}

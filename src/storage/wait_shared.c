@@ -1,0 +1,197 @@
+/*
+ * wait_shared.c - the queues from backends to the notifier, and what other processes read and write beside them.
+ *
+ * A queue has one writer and one reader, and needs no lock. Every note but NOTE_CLEAR leaves room for one NOTE_CLEAR. So
+ * a queue without that room ends in a NOTE_CLEAR already.
+ */
+#include "wait_shared.h"
+
+#include <stdlib.h>
+
+#include "ipc/procslot.h"
+#include "storage/kvstore.h"
+#include "storage/notifier.h"
+
+WaitShared *wait_shared;
+
+static size_t
+filled_size(int slots)
+{
+	return ((size_t) slots + 511) / 512 * 64;
+}
+
+size_t
+wait_shmem_size(int slots)
+{
+	return sizeof(WaitShared) + filled_size(slots) + (size_t) slots * sizeof(WaitSlot);
+}
+
+void
+wait_shmem_init(void *mem, int slots)
+{
+	uint8_t *filled = (uint8_t *) mem + sizeof(WaitShared);
+
+	memset(mem, 0, sizeof(WaitShared) + filled_size(slots));
+	wait_shared = mem;
+	wait_shared->filled = (_Atomic uint64_t *) (void *) filled;
+	wait_shared->slots = (WaitSlot *) (void *) (filled + filled_size(slots));
+	for (int i = 0; i < slots; i++)
+		memset(&wait_shared->slots[i], 0, offsetof(WaitSlot, queue));
+}
+
+/* ---- notes and queues */
+
+Note
+note_make(NoteKind kind, const Span *span, uint64_t number)
+{
+	Note note = { .kind = (uint8_t) kind, .number = number };
+
+	if (span == NULL)
+		return note;
+	note.hash = span->hash;
+	note.line = span->line;
+	note.low_len = (uint8_t) span->low.len;
+	note.high_len = (uint8_t) span->high.len;
+	if (note.low_len > 0)
+		memcpy(note.bytes, span->low.data, note.low_len);
+	if (note.high_len > 0)
+		memcpy(note.bytes + note.low_len, span->high.data, note.high_len);
+	return note;
+}
+
+Span
+note_span(const Note *note)
+{
+	return (Span){ .low = slice_of(note->bytes, note->low_len),
+				   .high = slice_of(note->bytes + note->low_len, note->high_len),
+				   .hash = note->hash,
+				   .line = note->line != 0 };
+}
+
+/* How many of `len` bytes lie before the end of the queue's memory. */
+static size_t
+before_wrap(uint32_t at, size_t len)
+{
+	size_t left = WAIT_QUEUE_BYTES - at % WAIT_QUEUE_BYTES;
+
+	return len < left ? len : left;
+}
+
+bool
+queue_push(int slot, const Note *note)
+{
+	WaitSlot *s = &wait_shared->slots[slot];
+	uint32_t at = atomic_load(&s->pushed), used = at - atomic_load(&s->drained);
+	size_t len = note_size(note), first = before_wrap(at, len);
+
+	if (used + len + (note->kind == NOTE_CLEAR ? 0 : NOTE_HEAD_BYTES) > WAIT_QUEUE_BYTES)
+		return false;
+	memcpy(s->queue + at % WAIT_QUEUE_BYTES, note, first);
+	memcpy(s->queue, (const uint8_t *) note + first, len - first);
+	atomic_store(&s->pushed, at + (uint32_t) len);
+	return true;
+}
+
+void
+queue_announce(int slot)
+{
+	atomic_fetch_or(&wait_shared->filled[slot / 64], UINT64_C(1) << slot % 64);
+}
+
+static void
+copy_out(const WaitSlot *s, uint32_t at, Note *note, size_t len)
+{
+	size_t first = before_wrap(at, len);
+
+	memcpy(note, s->queue + at % WAIT_QUEUE_BYTES, first);
+	memcpy((uint8_t *) note + first, s->queue, len - first);
+}
+
+bool
+queue_pop(int slot, Note *note)
+{
+	WaitSlot *s = &wait_shared->slots[slot];
+	uint32_t at = atomic_load(&s->drained);
+
+	if (at == atomic_load(&s->pushed))
+		return false;
+	copy_out(s, at, note, NOTE_HEAD_BYTES);
+	copy_out(s, at, note, note_size(note));
+	atomic_store(&s->drained, at + (uint32_t) note_size(note));
+	return true;
+}
+
+void
+wait_withdraw_slot(int slot)
+{
+	WaitSlot *s = &wait_shared->slots[slot];
+	const Note clear = note_make(NOTE_CLEAR, NULL, 0);
+
+	atomic_store(&s->paused, 0);
+	if (atomic_load(&s->in_use) == 0)
+		return;
+	(void) queue_push(slot, &clear);
+	queue_announce(slot);
+	atomic_store(&s->wants_room, 0);
+	atomic_store(&s->in_use, 0);
+	procslot_wake(PROC_NOTIFIER);
+}
+
+/* ---- sleeping and waking */
+
+void
+wait_wake_notifier(void)
+{
+	if (atomic_load(&wait_shared->follows) != 0 && atomic_load(&wait_shared->seen) < kvstore_applied() &&
+		atomic_exchange(&wait_shared->follows, 0) != 0)
+		procslot_wake(PROC_NOTIFIER);
+}
+
+void
+wait_poke(int slot)
+{
+	atomic_store(&wait_shared->slots[slot].poked, 1);
+	procslot_wake(slot);
+}
+
+void
+wait_nap(uint32_t token, uint64_t until_ns)
+{
+	static CLIENT_STATE PROCESS_LOCAL enum { UNKNOWN, EACH_SECOND, ONLY_WHEN_WOKEN } looks;
+
+	if (looks == UNKNOWN)
+		looks = getenv("KVD_TEST_NO_PERIODIC_LOOK") != NULL ? ONLY_WHEN_WOKEN : EACH_SECOND;
+	do
+		procslot_sleep_until(token, until_ns);
+	while (looks == ONLY_WHEN_WOKEN && atomic_load(&my_slot->wake) == token && clock_mono_ns() < until_ns);
+}
+
+/* ---- for other processes */
+
+void
+notifier_role_changed(void)
+{
+	atomic_fetch_add(&wait_shared->role_changes, 1);
+	procslot_wake(PROC_NOTIFIER);
+}
+
+uint64_t
+notifier_wanted_time(void)
+{
+	return atomic_load(&wait_shared->wanted_time);
+}
+
+void
+notifier_stats(NotifierStats *out)
+{
+	Lsn seen = atomic_load(&wait_shared->seen);
+
+	*out = (NotifierStats){ .interests = atomic_load(&wait_shared->interests),
+							.wakeups = atomic_load(&wait_shared->wakeups) };
+	for (int i = 0, high = procslot_high_water(); i < high; i++)
+		out->waiters += atomic_load(&wait_shared->slots[i].in_use);
+	if (out->waiters == 0)
+		return;
+	out->pause_us = atomic_load(&wait_shared->pause_us);
+	out->lag_bytes = seen != 0 ? kvstore_applied() - seen : 0;
+}

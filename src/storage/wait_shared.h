@@ -1,0 +1,88 @@
+/*
+ * wait_shared.h - the shared memory between waiting backends (wait.c) and the notifier (notifier.c).
+ *
+ * Each change of it is one atomic operation, so a process that is killed leaves nothing half done. All loads and stores
+ * are sequentially consistent; rules W1 to W6 depend on their order.
+ */
+#ifndef STORAGE_WAIT_SHARED_H
+#define STORAGE_WAIT_SHARED_H
+
+#include <stdatomic.h>
+
+#include "interest_index.h"
+
+#define WAIT_QUEUE_BYTES 2048
+
+typedef enum NoteKind {
+	NOTE_ADD,
+	NOTE_REMOVE,
+	NOTE_TIME,
+	NOTE_EVERYTHING, /* any record, until NOTE_CLEAR */
+	NOTE_CLEAR
+} NoteKind;
+
+/* What a backend tells the notifier. In a queue, the bytes end after low_len + high_len. */
+typedef struct Note {
+	uint64_t number; /* the ticket of NOTE_ADD, the time of NOTE_TIME */
+	uint64_t hash;
+	uint8_t kind, line, low_len, high_len;
+	uint8_t bytes[2 * SPAN_BYTES];
+} Note;
+
+#define NOTE_HEAD_BYTES offsetof(Note, bytes)
+
+/* The owner is the slot's process, or the WAL writer after that one's death. */
+typedef struct WaitSlot {
+	_Alignas(64) _Atomic Lsn hit;  /* the first record that may match; 0: none. The notifier lowers it, the owner takes it */
+	_Atomic uint32_t pushed;       /* bytes ever put into the queue; owner */
+	_Atomic uint32_t drained;      /* bytes ever taken out; notifier */
+	_Atomic uint8_t in_use;        /* the notifier may have interests of this slot; owner */
+	_Atomic uint8_t wants_room;    /* wake the owner when the queue is drained; owner */
+	_Atomic uint8_t paused;        /* do not wake the owner for a hit; owner */
+	_Atomic uint8_t poked;         /* wait_poke() sets it, the owner takes it */
+	uint8_t queue[WAIT_QUEUE_BYTES]; /* owner */
+} WaitSlot;
+
+typedef struct WaitShared {
+	_Alignas(64) _Atomic uint32_t follows; /* 1: wake the notifier when `applied` moves. It sets it, and wakers clear it */
+	_Atomic uint32_t role_changes;         /* consensus worker */
+	/* The notifier writes these. */
+	_Alignas(64) _Atomic Lsn seen; /* all records below it have been matched */
+	_Atomic uint32_t epoch;        /* how many notifiers have started */
+	_Atomic uint32_t pause_us;
+	_Atomic uint64_t wanted_time; /* the earliest log time that is waited for and not reached; 0: none */
+	_Atomic uint64_t interests, wakeups;
+	/* Constant. */
+	_Alignas(64) WaitSlot *slots;
+	_Atomic uint64_t *filled; /* a bit for each slot whose queue has notes. Owners set them, the notifier takes them */
+} WaitShared;
+
+extern WaitShared *wait_shared;
+
+/* For kvstore.c and commit.c. */
+size_t wait_shmem_size(int slots);
+void wait_shmem_init(void *mem, int slots);
+/* After `applied` may have moved, and after a full fence. */
+void wait_wake_notifier(void);
+/* Withdraw all that a slot's owner has told the notifier. It never lacks room. */
+void wait_withdraw_slot(int slot);
+
+Note note_make(NoteKind kind, const Span *span, uint64_t number);
+Span note_span(const Note *note);
+
+static inline size_t
+note_size(const Note *note)
+{
+	return NOTE_HEAD_BYTES + note->low_len + note->high_len;
+}
+
+/* The owner. False: the queue has no room. The note counts after queue_announce(). */
+bool queue_push(int slot, const Note *note);
+void queue_announce(int slot);
+/* The notifier. False: the queue is empty. */
+bool queue_pop(int slot, Note *note);
+
+/* procslot_sleep_until(). Tests can forbid that it ends after a second without a wake-up, which hides lost ones. */
+void wait_nap(uint32_t token, uint64_t until_ns);
+
+#endif
