@@ -284,7 +284,8 @@ index_remove(InterestIndex *index, Member *member)
 
 	*(member->previous != NULL ? &member->previous->next : &t->first) = member->next;
 	*(member->next != NULL ? &member->next->previous : &t->last) = member->previous;
-	*(member->previous_held != NULL ? &member->previous_held->next_held : &member->holder->members) = member->next_held;
+	*(member->previous_held != NULL ? &member->previous_held->next_held : &member->holder->members) =
+		member->next_held;
 	if (member->next_held != NULL)
 		member->next_held->previous_held = member->previous_held;
 	free(member);

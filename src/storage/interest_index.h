@@ -31,10 +31,10 @@ typedef struct Holder {
 struct Member {
 	Topic *topic;
 	Holder *holder;
-	Member *previous, *next;                 /* of the topic; in a line by their tickets */
-	Member *previous_held, *next_held;       /* of the holder */
-	uint64_t ticket;                         /* when it joined the line */
-	uint32_t count;                          /* how often it was added; the caller's, 0 at first */
+	Member *previous, *next;           /* of the topic; in a line by their tickets */
+	Member *previous_held, *next_held; /* of the holder */
+	uint64_t ticket;                   /* when it joined the line */
+	uint32_t count;                    /* how often it was added; the caller's, 0 at first */
 	bool was_first;
 };
 

@@ -189,8 +189,8 @@ take_note(Waiter *w, const Note *note)
 		m = index_find(&my.index, &w->holder, &span);
 	switch ((NoteKind) note->kind) {
 	case NOTE_ADD:
-		if (m == NULL &&
-			(my.index.members >= INTERESTS_MAX || index_add(&my.index, &w->holder, &span, note->number) == NULL))
+		if (m == NULL && (my.index.members >= INTERESTS_MAX ||
+						  index_add(&my.index, &w->holder, &span, note->number) == NULL))
 			set_everything(w, true);
 		break;
 	case NOTE_REMOVE:
@@ -245,7 +245,8 @@ drain_queues(void)
 static void
 match_span(Span span, Lsn at)
 {
-	for (Topic *t = index_next_match(&my.index, &span, NULL); t != NULL; t = index_next_match(&my.index, &span, t)) {
+	for (Topic *t = index_next_match(&my.index, &span, NULL); t != NULL;
+		 t = index_next_match(&my.index, &span, t)) {
 		if (t->round == my.round)
 			continue;
 		t->round = my.round;

@@ -92,7 +92,8 @@ keep_note(NoteKind kind, const Span *span, uint64_t number)
 
 	if (my.tell_anew)
 		return;
-	my.tell_anew = my.unsent.len > UNSENT_BYTES_MAX || buf_append(&my.unsent, &note, note_size(&note)) != ST_OK;
+	my.tell_anew =
+		my.unsent.len > UNSENT_BYTES_MAX || buf_append(&my.unsent, &note, note_size(&note)) != ST_OK;
 }
 
 static void
@@ -413,7 +414,8 @@ wait_sleep(const WaitSleep *how)
 	learn_role();
 	atomic_store(&my_slot->awaits_change, 1);
 	if (how->position != 0)
-		atomic_store(&kvs->want[my_slot_no], ((earlier(how->position, WAL_LSN_MAX) + 7) & ~UINT64_C(7)) | WANT_WATCH);
+		atomic_store(&kvs->want[my_slot_no],
+					 ((earlier(how->position, WAL_LSN_MAX) + 7) & ~UINT64_C(7)) | WANT_WATCH);
 	for (bool first = true;; first = false) {
 		uint32_t token = procslot_prepare_sleep();
 		uint64_t now = clock_mono_ns();

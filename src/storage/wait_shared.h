@@ -33,19 +33,21 @@ typedef struct Note {
 
 /* The owner is the slot's process, or the WAL writer after that one's death. */
 typedef struct WaitSlot {
-	_Alignas(64) _Atomic Lsn hit;  /* the first record that may match; 0: none. The notifier lowers it, the owner takes it */
-	_Atomic uint32_t pushed;       /* bytes ever put into the queue; owner */
-	_Atomic uint32_t drained;      /* bytes ever taken out; notifier */
-	_Atomic uint8_t in_use;        /* the notifier may have interests of this slot; owner */
-	_Atomic uint8_t wants_room;    /* wake the owner when the queue is drained; owner */
-	_Atomic uint8_t paused;        /* do not wake the owner for a hit; owner */
-	_Atomic uint8_t poked;         /* wait_poke() sets it, the owner takes it */
+	_Alignas(64) _Atomic Lsn
+		hit; /* the first record that may match; 0: none. The notifier lowers it, the owner takes it */
+	_Atomic uint32_t pushed;         /* bytes ever put into the queue; owner */
+	_Atomic uint32_t drained;        /* bytes ever taken out; notifier */
+	_Atomic uint8_t in_use;          /* the notifier may have interests of this slot; owner */
+	_Atomic uint8_t wants_room;      /* wake the owner when the queue is drained; owner */
+	_Atomic uint8_t paused;          /* do not wake the owner for a hit; owner */
+	_Atomic uint8_t poked;           /* wait_poke() sets it, the owner takes it */
 	uint8_t queue[WAIT_QUEUE_BYTES]; /* owner */
 } WaitSlot;
 
 typedef struct WaitShared {
-	_Alignas(64) _Atomic uint32_t follows; /* 1: wake the notifier when `applied` moves. It sets it, and wakers clear it */
-	_Atomic uint32_t role_changes;         /* consensus worker */
+	_Alignas(64) _Atomic uint32_t
+		follows; /* 1: wake the notifier when `applied` moves. It sets it, and wakers clear it */
+	_Atomic uint32_t role_changes; /* consensus worker */
 	/* The notifier writes these. */
 	_Alignas(64) _Atomic Lsn seen; /* all records below it have been matched */
 	_Atomic uint32_t epoch;        /* how many notifiers have started */
@@ -54,7 +56,8 @@ typedef struct WaitShared {
 	_Atomic uint64_t interests, wakeups;
 	/* Constant. */
 	_Alignas(64) WaitSlot *slots;
-	_Atomic uint64_t *filled; /* a bit for each slot whose queue has notes. Owners set them, the notifier takes them */
+	_Atomic uint64_t
+		*filled; /* a bit for each slot whose queue has notes. Owners set them, the notifier takes them */
 } WaitShared;
 
 extern WaitShared *wait_shared;

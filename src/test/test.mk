@@ -33,6 +33,7 @@ $(BUILD)/unit/port/test_fs: UNIT_WRAP = fsync fdatasync sync_file_range
 $(BUILD)/unit/replication/catchup/test_fetch_install: UNIT_WRAP = fetch_client_call fetch_client_ask_bytes fetch_client_take_bytes
 $(BUILD)/unit/port/test_shm_large: UNIT_WRAP = madvise mmap
 $(BUILD)/unit/storage/wal/test_mark $(BUILD)/unit/storage/test_kept_scans: UNIT_WRAP = clock_mono_ns
+$(BUILD)/unit/storage/test_wait: UNIT_WRAP = net_signal_ready
 $(BUILD)/unit/storage/test_tidy: UNIT_WRAP = clock_mono_ns
 $(BUILD)/unit/postmaster/test_lock: UNIT_WRAP = clock_mono_ns child_poll
 $(BUILD)/unit/libkv/test_addresses: UNIT_WRAP = getaddrinfo freeaddrinfo

@@ -23,6 +23,12 @@ typedef struct HttpNode {
 	NodeLogin login;
 } HttpNode;
 
+/* The node that has answered the last forwarded request, and its code. */
+typedef struct HttpForwarded {
+	RoutePlace to;
+	int code;
+} HttpForwarded;
+
 /* A client, and what only this protocol has to know of it. */
 typedef struct HttpClient {
 	Client client; /* comes first: http_client() */
@@ -43,6 +49,7 @@ typedef struct HttpClient {
 	bool brief;            /* its connection is not kept: few places are left */
 	bool unread;           /* it is left although it has more to send */
 	HttpNode node;
+	HttpForwarded forwarded;
 	Router router;
 } HttpClient;
 
@@ -119,6 +126,9 @@ KV_CHECK Status http_serve(HttpClient *k, const HttpHead *h);
 typedef Status (*HttpServe)(HttpClient *k, const HttpHead *h);
 /* Append the answer to a request for keys: that of `serve`, or of the node that it would redirect the client to. */
 KV_CHECK Status http_serve_or_forward(HttpClient *k, const HttpHead *h, HttpServe serve);
+/* The same, but another node gets the head `sent`, and has wait_ms more for its answer. */
+KV_CHECK Status http_serve_or_forward_as(HttpClient *k, const HttpHead *h, const HttpHead *sent, int wait_ms,
+										 HttpServe serve);
 /* Is the body needed, if the checks of the head have ended with st? */
 bool http_forward_wants_body(const HttpClient *k, const HttpHead *h, Status st);
 /*
@@ -171,6 +181,8 @@ KV_CHECK Status http_settings(HttpClient *k, const HttpHead *h);
 /* ---- http_kv.c: /v1/kv */
 bool http_kv_wants_body(HttpClient *k, const HttpHead *h, size_t *max);
 KV_CHECK Status http_kv(HttpClient *k, const HttpHead *h);
+/* ---- http_poll.c: a read of /v1/kv with the option `wait` */
+KV_CHECK Status http_poll(HttpClient *k, const HttpHead *h);
 /* ---- http_txn.c: /v1/txn */
 bool http_txn_wants_body(HttpClient *k, const HttpHead *h, size_t *max);
 KV_CHECK Status http_txn(HttpClient *k, const HttpHead *h);

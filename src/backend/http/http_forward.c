@@ -10,7 +10,7 @@
 
 /* RouteRequest.parsed */
 typedef struct HttpRequest {
-	const HttpHead *head;
+	const HttpHead *head, *sent; /* the client's, and what another node gets */
 	Slice body;
 	HttpServe serve;
 } HttpRequest;
@@ -33,7 +33,7 @@ put_parsed(const void *parsed, Buf *out)
 {
 	const HttpRequest *r = parsed;
 
-	return http_link_put_request(out, r->head, r->body);
+	return http_link_put_request(out, r->sent, r->body);
 }
 
 static RouteRequest
@@ -52,21 +52,27 @@ describe(const HttpRequest *r, int timeout_ms)
 Status
 http_serve_or_forward(HttpClient *k, const HttpHead *h, HttpServe serve)
 {
+	return http_serve_or_forward_as(k, h, h, 0, serve);
+}
+
+Status
+http_serve_or_forward_as(HttpClient *k, const HttpHead *h, const HttpHead *sent, int wait_ms, HttpServe serve)
+{
 	int asked_ms = http_forward_asked(h);
 	HttpRequest r;
 	RouteRequest q;
 
 	if (!route_forwards(&k->router, asked_ms == 0))
 		return serve(k, h);
-	r = (HttpRequest){ h, k->has_value ? k->value : slice_of(NULL, 0), serve };
-	q = describe(&r, asked_ms != 0 ? asked_ms : PROTO_DEADLINE_MS);
+	r = (HttpRequest){ h, sent, k->has_value ? k->value : slice_of(NULL, 0), serve };
+	q = describe(&r, (asked_ms != 0 ? asked_ms : PROTO_DEADLINE_MS) + wait_ms);
 	return route_run(&k->router, &q);
 }
 
 Status
 http_forward_fetch(HttpClient *k, const HttpHead *h, uint16_t shard, int timeout_ms, Slice *body)
 {
-	const HttpRequest r = { .head = h };
+	const HttpRequest r = { .head = h, .sent = h };
 	const RouteRequest q = describe(&r, timeout_ms);
 	HttpReply reply;
 	RouteAnswer a;
@@ -115,6 +121,8 @@ put_answer(RouteLink *l, const RouteRequest *q, const RelayItem *i)
 	/* Later reads of this connection see the write, local ones too. Another shard's versions say nothing here. */
 	if (l->place == ROUTE_LEADER && reply.version > k->client.told_version)
 		k->client.told_version = reply.version;
+	if (!reply.elsewhere)
+		k->forwarded = (HttpForwarded){ .to = l->place, .code = reply.code };
 	st = reply.elsewhere ? take_redirect(l, r->head, (uint16_t) reply.shard)
 						 : http_link_answer(&l->relay, k, r->head, i, &reply);
 	if (reply.closes)

@@ -9,9 +9,10 @@
 
 typedef struct HttpKv {
 	HttpTerms terms;
-	Slice key;       /* in the client's scratch buffer, behind a byte that may be overwritten */
-	Slice given;     /* the same as it was sent */
-	uint64_t ttl_ms; /* 0: none */
+	Slice key;        /* in the client's scratch buffer, behind a byte that may be overwritten */
+	Slice given;      /* the same as it was sent */
+	uint64_t ttl_ms;  /* 0: none */
+	uint64_t wait_ms; /* for http_poll.c */
 	bool keep_ttl;
 	bool in_query;   /* the key came as ?key= */
 	bool is_short;   /* /KEY instead of /v1/kv/KEY: the body of a PUT is JSON */

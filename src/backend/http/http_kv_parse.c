@@ -44,11 +44,18 @@ take_incr(void *q, Slice value)
 						  : status_fail(ST_BAD_REQUEST, "incr must be a whole number, such as 1 or -5");
 }
 
+static Status
+take_wait(void *q, Slice value)
+{
+	return http_wait_time(value, "wait", &((HttpKv *) q)->wait_ms);
+}
+
 static const HttpOption options[] = {
 	{ "key", HTTP_READS | HTTP_WRITES, take_key },
 	{ "ttl", HTTP_PUTS | HTTP_POSTS, take_ttl },
 	{ "keep_ttl", HTTP_PUTS, take_keep_ttl },
 	{ "incr", HTTP_POSTS, take_incr },
+	{ "wait", HTTP_READS, take_wait },
 };
 
 /* ---- conditions */

@@ -8,6 +8,8 @@
 #include "common/proto.h"
 #include "http_options.h"
 
+#define WAIT_MAX_MINUTES 10
+
 Status
 http_decode(Slice from, bool plus_is_space, Buf *out)
 {
@@ -55,6 +57,16 @@ http_duration(Slice value, uint64_t *ms)
 	return *ms > 0 && *ms <= PROTO_TTL_MAX
 			   ? ST_OK
 			   : status_fail(ST_BAD_REQUEST, "ttl must be from 1ms to 2^53 ms; leave it out for none");
+}
+
+Status
+http_wait_time(Slice value, const char *name, uint64_t *ms)
+{
+	if (value.len > 0 && duration_parse(value, DURATION_NEEDS_UNIT, ms) == ST_OK &&
+		*ms <= WAIT_MAX_MINUTES * UINT64_C(60000))
+		return ST_OK;
+	return status_fail(ST_BAD_REQUEST, "%s must be a time such as 500ms or 30s, and at most %dmin", name,
+					   WAIT_MAX_MINUTES);
 }
 
 Status
@@ -160,6 +172,32 @@ http_forward_asked(const HttpHead *h)
 		if (slice_eq(name, slice_str("forward")) && forward_time(value, &ms) != ST_OK)
 			return 0;
 	return ms;
+}
+
+bool
+http_has_option(const HttpHead *h, const char *name)
+{
+	Slice query = h->query, given, value;
+
+	while (query.len > 0 && next_option(&query, &given, &value))
+		if (slice_eq(given, slice_str(name)))
+			return true;
+	return false;
+}
+
+Status
+http_query_without(const HttpHead *h, const char *name, Buf *out)
+{
+	Slice query = h->query, given, value;
+
+	buf_clear(out);
+	while (query.len > 0 && next_option(&query, &given, &value)) {
+		if (slice_eq(given, slice_str(name)))
+			continue;
+		KV_TRY(buf_append(out, "&", out->len > 0 ? 1 : 0));
+		KV_TRY(buf_append(out, given.data, given.len + (value.data != NULL ? 1 + value.len : 0)));
+	}
+	return ST_OK;
 }
 
 Status

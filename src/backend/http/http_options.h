@@ -29,6 +29,9 @@ typedef struct HttpOption {
 KV_CHECK Status http_options(const HttpHead *h, const HttpOption *known, size_t n, void *q);
 /* For how many ms does the option `forward` ask this node to try other nodes? 0: it is not there, or not valid. */
 int http_forward_asked(const HttpHead *h);
+bool http_has_option(const HttpHead *h, const char *name);
+/* Replace the content of `out` by the query without this option. */
+KV_CHECK Status http_query_without(const HttpHead *h, const char *name, Buf *out);
 
 /* Append what stands for itself or as %XX; it is decoded once. BAD_REQUEST. */
 KV_CHECK Status http_decode(Slice from, bool plus_is_space, Buf *out);
@@ -36,6 +39,8 @@ KV_CHECK Status http_decode(Slice from, bool plus_is_space, Buf *out);
 KV_CHECK Status http_decode_query(Slice from, Buf *out);
 /* A time with a unit. BAD_REQUEST: also more than PROTO_TTL_MAX, or 0. */
 KV_CHECK Status http_duration(Slice value, uint64_t *ms);
+/* How long to wait: a time with a unit, from 0 to 10 minutes. BAD_REQUEST. */
+KV_CHECK Status http_wait_time(Slice value, const char *name, uint64_t *ms);
 /* An option that stands alone, or is true or false. BAD_REQUEST. */
 KV_CHECK Status http_flag(Slice value, const char *name, bool *out);
 

@@ -202,6 +202,8 @@ serve_route(HttpClient *k, const HttpHead *h, const Route *r)
 	code = content_refusal(h);
 	if (code != 0)
 		return refuse(k, h, code, code == 415 ? "Accept-Encoding: identity\r\n" : "", ST_BAD_REQUEST);
+	if (r->serve == http_kv && (HTTP_READS >> h->method & 1) != 0 && http_has_option(h, "wait"))
+		return http_poll(k, h);
 	return r->for_keys ? http_serve_or_forward(k, h, r->serve) : r->serve(k, h);
 }
 

@@ -28,7 +28,9 @@ tell_leader(uint64_t us)
 {
 	static uint64_t told, told_to, again_us;
 	uint64_t wanted = notifier_wanted_time(), leader = cons.raft.leader;
-	const RaftMsg m = { .kind = WANTED_TIME_MSG, .to = leader, .term = cons.raft.vote.term, .clock_ms = wanted };
+	const RaftMsg m = {
+		.kind = WANTED_TIME_MSG, .to = leader, .term = cons.raft.vote.term, .clock_ms = wanted
+	};
 
 	if ((wanted == 0 && told == 0) || leader == 0 || peers_level(leader) < LEVEL_HISTORY)
 		return UINT64_MAX;

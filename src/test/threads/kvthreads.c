@@ -31,7 +31,7 @@
 #include "port/fs.h"
 #include "port/proc.h"
 
-#define SLOTS 24
+#define SLOTS (PROC_AUX_COUNT + 16)
 #define BACKENDS 3
 #define KEYS 40 /* of each backend */
 #define KEY_SIZE 32

@@ -21,7 +21,7 @@
 #include "ipc/procslot.h"
 #include "port/net.h"
 
-#define SLOTS 16
+#define SLOTS (PROC_AUX_COUNT + 8)
 #define LARGE (4 * 1048576)
 
 static const Protocol protocol = { .idle_timeout = &config.idle_timeout };

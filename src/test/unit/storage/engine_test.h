@@ -31,7 +31,7 @@
 #include "port/clock.h"
 #include "port/fs.h"
 
-#define SLOTS 16
+#define SLOTS (PROC_AUX_COUNT + 8)
 
 static const char *dir; /* the working directory of the test */
 

@@ -30,7 +30,7 @@
 #include "port/proc.h"
 #include "replication/replstate.h"
 
-#define SLOTS 16
+#define SLOTS (PROC_AUX_COUNT + 8)
 #define LEADERS 2
 
 static int listener[LEADERS];

@@ -26,7 +26,7 @@
 #include "port/proc.h"
 #include "replication/replstate.h"
 
-#define SLOTS 16
+#define SLOTS (PROC_AUX_COUNT + 8)
 #define FIRST PROC_AUX_COUNT /* slot of the first backend */
 #define READERS 4
 #define ELECTION_MS 200

@@ -34,7 +34,7 @@
 #define TEST_SEGMENT 4096u
 #define TEST_RECORD_MAX 1024u
 #define TEST_RING (128 * 1024)
-#define TEST_SLOTS 16
+#define TEST_SLOTS (PROC_AUX_COUNT + 8)
 
 static Control wal_test_control;
 
