@@ -1,8 +1,8 @@
 /*
  * interest_index.c - an interval tree of interests. Pure.
  *
- * The tree is a treap: ordered by spans, and a heap by priorities. Each node knows the greatest upper bound below it, so
- * a search skips the subtrees that end before its key.
+ * The tree is a treap: ordered by spans, and a heap by priorities. Each node knows the greatest upper bound below it,
+ * so a search skips the subtrees that end before its key.
  */
 #include "interest_index.h"
 

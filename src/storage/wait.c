@@ -266,7 +266,9 @@ wait_clear(void)
 
 /* ---- skipping the log */
 
-/* Learn how far the notifier has come. True: an interest may have matched. The order of the loads is rules W2 and W5. */
+/*
+ * Learn how far the notifier has come. True: an interest may have matched. The order of the loads is rules W2 and W5.
+ */
 static bool
 take_hit(void)
 {

@@ -1,8 +1,8 @@
 /*
  * wait_shared.c - the queues from backends to the notifier, and what other processes read and write beside them.
  *
- * A queue has one writer and one reader, and needs no lock. Every note but NOTE_CLEAR leaves room for one NOTE_CLEAR. So
- * a queue without that room ends in a NOTE_CLEAR already.
+ * A queue has one writer and one reader, and needs no lock. Every note but NOTE_CLEAR leaves room for one NOTE_CLEAR.
+ * So a queue without that room ends in a NOTE_CLEAR already.
  */
 #include "wait_shared.h"
 

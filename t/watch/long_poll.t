@@ -33,7 +33,7 @@ sub ask
 	return Kvd::Http->new($node->port)->ask($method, "/v1/kv/$target", body => $body, fields => \@fields);
 }
 # Returns the header with which a request waits for the next change.
-sub put { my ($node, $target, $value) = @_; return 'If-None-Match: ' . ask($node, PUT => $target, $value)->{field}{etag} }
+sub put { my ($node, @put) = @_; return 'If-None-Match: ' . ask($node, PUT => @put)->{field}{etag} }
 sub start_poll
 {
 	my ($node, $target, @fields) = @_;
@@ -84,7 +84,7 @@ Kvd::Http->new($node->port)->ask(DELETE => '/v1/scan?start=j&end=l');
 is(said($http->answer), 404, 'a range deletion');
 $seen = put($node, 'k?ttl=1200ms', 'brief');
 is(said(start_poll($node, 'k', $seen)->answer), 404, 'expiry while nobody writes, later than http_idle_timeout');
-cmp_ok(figure($node, 'latency.request.get_max_ns'), '<', 1e9, '... which counts as no latency');
+cmp_ok(figure($node, 'latency.get_ns_max'), '<', 1e9, '... which counts as no latency');
 
 # 2. Clients and processes that go.
 close waiting($node, 'gone')->socket;
@@ -142,11 +142,11 @@ like(start_poll($follower, 'k')->answer->{field}{location}, qr{/v1/kv/k\?wait=10
 for my $option (qw(freshness=local forward)) {
 	$http = waiting($follower, "$option?$option");
 	is(figure($leader, 'wait.waiters'), 0, "$option: the follower waits");
-	$seen = put($leader, "$option?ttl=1h", 'v');
+	put($leader, "$option?ttl=1h", 'v');
 	is(said($http->answer), 'v', '... for a write');
-	my $version = ask($leader, PUT => "$option?ttl=300ms", 'w')->{field}{etag};
-	is(said(start_poll($follower, "$option?$option&at_least=" . $version =~ tr/"//dr, "If-None-Match: $version")->answer),
-		404, '... and for expiry');
+	$seen = put($leader, "$option?ttl=300ms", 'w');
+	is(said(start_poll($follower, "$option?$option&at_least=" . $seen =~ tr/0-9//cdr, $seen)->answer), 404,
+		'... and for expiry');
 }
 my @waits = (waiting($follower, 'moved?forward'), waiting($leader, 'moved'));
 poll_until(sub { $cluster->kvctl(qw(cluster transfer), $follower->name); $cluster->wait_leader == $follower }, 60,

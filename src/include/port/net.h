@@ -85,8 +85,8 @@ bool net_number(const char *host, uint16_t port, NetAddress *out);
  */
 KV_CHECK Status net_resolve(const char *host, uint16_t port, NetAddress *out, int max, int *n, bool *named);
 /*
- * Have the handler called when the socket gets bytes or room, or ends; NULL: no more. A process uses one handler for all
- * its sockets. False: this system cannot do that.
+ * Have the handler called when the socket gets bytes or room, or ends; NULL: no more. A process uses one handler for
+ * all its sockets. False: this system cannot do that.
  */
 bool net_signal_ready(int fd, void (*handler)(int signo));
 /* A name looked up by a process of its own, while this one goes on. All zero: none. */

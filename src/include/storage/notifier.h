@@ -1,8 +1,8 @@
 /*
  * notifier.h - the work of the notifier process, and what the consensus worker has to do with it.
  *
- * The notifier follows the applied log, and wakes the backends whose interests it matches (storage/wait.h). It keeps the
- * interests in private memory. It may be killed at any moment: the backends tell its successor again.
+ * The notifier follows the applied log, and wakes the backends whose interests it matches (storage/wait.h). It keeps
+ * the interests in private memory. It may be killed at any moment: the backends tell its successor again.
  */
 #ifndef STORAGE_NOTIFIER_H
 #define STORAGE_NOTIFIER_H
@@ -15,7 +15,9 @@
 /* ---- the notifier */
 /* OUT_OF_MEMORY. */
 KV_CHECK Status notifier_start(void);
-/* Read the queues, match new records, and wake backends. Returns the monotonic time until which it may sleep; 0: not. */
+/*
+ * Read the queues, match new records, and wake backends. Returns the monotonic time until which it may sleep; 0: not.
+ */
 uint64_t notifier_round(void);
 /* A round, and the sleep after it. True: it has slept for long, and nobody has woken it. */
 bool notifier_turn(void);

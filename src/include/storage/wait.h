@@ -13,8 +13,8 @@
  * first, and look afterwards. The end of a client withdraws all its interests, and so does the death of its backend.
  *
  * What matches:
- * - An operation matches by op_watched_key(), in any keyspace, whether or not its condition holds. CHECK and the operations of
- *   sessions match nothing. A range deletion matches each interest that it overlaps.
+ * - An operation matches by op_watched_key(), in any keyspace, whether or not its condition holds. CHECK and the
+ *   operations of sessions match nothing. A range deletion matches each interest that it overlaps.
  * - Steps of moves and changes of users match every waiter.
  *
  * All keys are internal keys. No function here fails or blocks, except that wait_sleep() sleeps.

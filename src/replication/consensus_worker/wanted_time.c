@@ -1,8 +1,8 @@
 /*
  * wanted_time.c - log time moves on for processes that wait for it, also while nobody writes.
  *
- * Consensus worker only. A follower tells the leader the earliest time that its processes wait for. It repeats that with
- * each heartbeat interval, since messages may be lost. The leader inserts a TIME record when such a time has come.
+ * Consensus worker only. A follower tells the leader the earliest time that its processes wait for. It repeats that
+ * with each heartbeat interval, since messages may be lost. The leader inserts a TIME record when such a time has come.
  */
 #include "consensus_internal.h"
 #include "ipc/logclock.h"

@@ -1,8 +1,8 @@
 /*
  * test_wait.c - waiting for changes: rules W1 to W6.
  *
- * In the stories one process is writer, waiter and notifier in turn, so each step has its place. The last test runs them
- * as processes, and kills the notifier.
+ * In the stories one process is writer, waiter and notifier in turn, so each step has its place. The last test runs
+ * them as processes, and kills the notifier.
  */
 #include <sys/socket.h>
 
