@@ -25,9 +25,12 @@ op_name(OpKind kind)
 	case OP_SESSION_OPEN: return "session_open";
 	case OP_SESSION_CLOSE: return "session_close";
 	case OP_DELETE_RANGE: return "delete_range";
+	case OP_LEASE: return "lease";
+	case OP_RELEASE: return "release";
 	case OP_CHECK: return "check";
 	case OP_TOUCH: return "touch";
 	case OP_SHARD: return "shard";
+	case OP_HISTORY: return "history";
 	case OP_MESSAGE: return "message";
 	}
 	return "?";

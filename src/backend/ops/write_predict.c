@@ -48,7 +48,8 @@ own_entry(Prediction *p, Slice key, Entry *e)
 		reader = reader_of(p->body.data + r->at, p->body.len - r->at);
 		st = op_decode(&reader, &op);
 		KV_ASSERT(st == ST_OK);
-		*e = (Entry){ key, op.value, r->version, op.ttl_ms, op.kind == OP_PUT ? ENTRY_PUT : ENTRY_DELETE };
+		*e = (Entry){ .key = key, .value = op.value, .version = r->version, .expire_ms = op.ttl_ms };
+		e->kind = op.kind == OP_PUT ? ENTRY_PUT : ENTRY_DELETE;
 		ahead_rely_on(&p->view, e);
 		return true;
 	}
