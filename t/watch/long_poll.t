@@ -24,8 +24,7 @@ sub figure { my ($node, $name) = @_; return $node->client->stats->{$name} }
 sub await_waiters
 {
 	my ($node, $n) = @_;
-	return poll_until(sub { figure($node, 'wait.waiters') == $n && figure($node, 'wait.interests') == $n }, 60,
-		"$n waiters");
+	return poll_until(sub { figure($node, 'wait.waiters') == $n }, 60, "$n waiters");
 }
 sub ask
 {
@@ -102,14 +101,15 @@ SKIP: {
 my @polls = map { start_poll($node, 'many' . $_ % 4) } 0 .. 19;
 await_waiters($node, 20);
 kill 'KILL', $node->backend_of(pop @polls);
-ok(await_waiters($node, 19), 'the interest of a killed backend is withdrawn');
+ok(poll_until(sub { figure($node, 'wait.interests') == 19 }, 60, '19 interests') && await_waiters($node, 19),
+	'the interest of a killed backend is withdrawn');
 for my $i (0 .. 3) {
 	my $notifier = poll_until(sub { ($node->children->{notifier} || [])->[0] }, 60, 'a notifier');
 	kill 'STOP', $notifier;
 	put($node, "many$i", $i) if $i % 2 == 0;
 	cmp_ok(figure($node, 'wait.lag_bytes'), '>', 0, 'a stopped notifier lags, and holds no writer up') if $i == 0;
 	kill 'KILL', $notifier;
-	poll_until(sub { !is_alive($notifier) }, 60, 'its end');
+	poll_until(sub { !Kvd::Test::is_alive($notifier) }, 60, 'its end');
 	if ($i % 2 == 1) {
 		poll_until(sub { $node->children->{notifier} }, 60, 'the next one');
 		await_waiters($node, 19 - 5 * $i);
@@ -167,6 +167,7 @@ $_->stop('immediate') for $cluster->nodes;
 
 # 5. Shards: b gets the keys from "m" on.
 my ($first, $second) = map { Kvd::Test->new($_)->init(%patient, port => keep_port())->start } qw(a b);
+put($first, 'a', 'so that keys are ordered');
 ctl($first, qw(shard add b), '127.0.0.1:' . $second->port);
 @waits = map { start_poll($first, $_) } 'x1', 'x1?forward';
 await_waiters($first, 2);

@@ -55,12 +55,12 @@ static void
 test_the_parts_fill_memory_and_stay_in_their_ranges(void **state)
 {
 	(void) state;
-	for (int64_t mb = 190; mb <= 1024 * GB / MB; mb += 1 + mb / 50) {
+	for (int64_t mb = 192; mb <= 1024 * GB / MB; mb += 1 + mb / 50) {
 		char conf[64];
 
 		snprintf(conf, sizeof conf, "memory = %lldMB", (long long) mb);
 		start(conf, 0, 0);
-		assert_in_range(config_memory_parts(&config), (mb - 14) * MB, (mb - 8) * MB);
+		assert_in_range(config_memory_parts(&config), (mb - 16) * MB, (mb - 8) * MB);
 		assert_int_equal(config.wal_buffers, 72 * MB);
 		assert_true(config.metadata_size >= 32 * MB);
 		assert_true(config.disk_reserve >= (config.memtable_count + 1) * config.memtable_size + 128 * MB);

@@ -19,7 +19,8 @@
 #define FETCHER PM_BIT(PROC_FETCHER)
 #define CHECKER PM_BIT(PROC_CHECKER)
 #define MAPPER (PM_BIT(PROC_MAPPER) | PM_BIT(PROC_MOVER)) /* with which the mover comes */
-#define HELPERS (FETCHER | CHECKER | MAPPER) /* end with the consensus worker, if they run */
+#define NOTIFIER PM_BIT(PROC_NOTIFIER)
+#define HELPERS (FETCHER | CHECKER | MAPPER | NOTIFIER) /* end with the consensus worker, if they run */
 
 static PmState s;
 static uint64_t now;
@@ -118,6 +119,24 @@ clients_come_and_go(void **state)
 	assert_true(a.mark_dead);
 	assert_int_equal(s.phase, PM_RUNNING);
 	assert_string_equal(pm_state_name(&s), "ready");
+}
+
+static void
+the_notifier_runs_as_long_as_clients_may_wait(void **state)
+{
+	(void) state;
+	running(1);
+	happens(PM_EV_NOTIFIER);
+	assert_int_equal(a.launch, NOTIFIER);
+	happens(PM_EV_SMART);
+	ends(PROC_NOTIFIER, SIGKILL, 0, false);
+	assert_true(a.mark_dead);
+	happens(PM_EV_NOTIFIER);
+	assert_int_equal(a.launch, NOTIFIER);
+	exits(PROC_BACKEND, 0);
+	exits(PROC_NOTIFIER, 0);
+	happens(PM_EV_NOTIFIER);
+	assert_nothing();
 }
 
 static void
@@ -669,6 +688,7 @@ main(void)
 {
 	const struct CMUnitTest tests[] = {
 		cmocka_unit_test(clients_come_and_go),
+		cmocka_unit_test(the_notifier_runs_as_long_as_clients_may_wait),
 		cmocka_unit_test(processes_for_other_shards_run_once_there_are_some),
 		cmocka_unit_test(fast_stop_ends_one_kind_after_the_other),
 		cmocka_unit_test(fast_stop_without_clients),
