@@ -83,7 +83,7 @@ enum { C_OFFSET, C_EDIT, C_LEVEL, C_TABLE, C_BYTES, C_ENTRIES, C_SMALLEST, C_LAR
 
 static const char *const edit_names[] = { [MANIFEST_ADD] = "add", [MANIFEST_DELETE] = "delete",
 	[MANIFEST_STATE] = "state", [MANIFEST_NEXT] = "next", [MANIFEST_RANGE] = "range",
-	[MANIFEST_RANGE_DROP] = "range_drop", [MANIFEST_VALUES] = "values" };
+	[MANIFEST_RANGE_DROP] = "range_drop", [MANIFEST_VALUES] = "values", [MANIFEST_FLOOR] = "floor" };
 
 static bool
 known(ManifestOp op)
@@ -133,6 +133,10 @@ edit_row(void *arg, const ManifestEdit *e)
 		c[C_ENTRIES] = CELL_OF_U64(e->table->info.entries);
 		c[C_SMALLEST] = CELL_OF_BYTES(slice_buf(&text->smallest));
 		c[C_LARGEST] = CELL_OF_BYTES(slice_buf(&text->largest));
+	}
+	if (e->op == MANIFEST_FLOOR) {
+		c[C_VERSION] = CELL_OF_U64(e->floor.at);
+		c[C_TIME] = CELL_OF_U64(e->floor.time);
 	}
 	if (e->op == MANIFEST_STATE) {
 		c[C_FLUSHED] = CELL_OF_U64(e->state.flushed);

@@ -58,6 +58,8 @@ value_cell(const Op *op, bool full)
 {
 	if (op->kind == OP_SHARD)
 		return CELL_OF_STR(shard_step_name(op->value.data[0]));
+	if (op->kind == OP_HISTORY && op->value.len > 0)
+		return CELL_OF_U64(get_u64(op->value.data));
 	if (op->kind == OP_INCR)
 		return CELL_OF_I64((int64_t) get_u64(op->value.data));
 	if (op->kind == OP_DELETE_RANGE && op->value.len > 1)

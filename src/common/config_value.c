@@ -78,6 +78,10 @@ config_number_format(const Setting *s, int64_t v, char out[CONFIG_TEXT_MAX])
 {
 	const Unit *best = units_of(s);
 
+	if (s->type == CONFIG_TIME_MS && v == CONFIG_WORD && s->choices[0] != '\0') {
+		snprintf(out, CONFIG_TEXT_MAX, "%s", s->choices);
+		return;
+	}
 	if (best == NULL || v == 0) {
 		snprintf(out, CONFIG_TEXT_MAX, "%lld", (long long) v);
 		return;
@@ -96,7 +100,8 @@ fail_syntax(const Setting *s, const char *text)
 		: s->type == CONFIG_BOOL                ? "on or off"
 		                                        : "a whole number";
 
-	return status_fail(ST_BAD_SETTING, "\"%s\" is not a valid value for \"%s\": expected %s", text, s->name, expected);
+	return status_fail(ST_BAD_SETTING, "\"%s\" is not a valid value for \"%s\": expected %s%s%s", text, s->name,
+	                   expected, s->choices[0] != '\0' ? " or " : "", s->choices);
 }
 
 static Status
@@ -312,7 +317,10 @@ config_value_parse(const Setting *s, const char *text, Config *c)
 	case CONFIG_SIZE_POW2:
 		return parse_number(s, text, number_of(s, c));
 	case CONFIG_TIME_MS:
-		return parse_time(s, text, number_of(s, c));
+		if (s->choices[0] == '\0' || !same_word(slice_str(s->choices), text, strlen(text)))
+			return parse_time(s, text, number_of(s, c));
+		*number_of(s, c) = CONFIG_WORD;
+		return ST_OK;
 	case CONFIG_ENUM:
 		return parse_enum(s, text, number_of(s, c));
 	case CONFIG_SET:

@@ -33,6 +33,8 @@ config_write_allowed(FILE *out, int i)
 	case CONFIG_TIME_MS:
 		config_number_format(s, s->min, min);
 		config_number_format(s, s->max, max);
+		if (s->choices[0] != '\0')
+			fprintf(out, "%s, or ", s->choices);
 		fprintf(out, s->type == CONFIG_SIZE_POW2 ? "%s to %s, a power of two." : "%s to %s.", min, max);
 	}
 }

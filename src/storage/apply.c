@@ -14,6 +14,7 @@
 #include "common/integer.h"
 #include "common/kv_assert.h"
 #include "common/process_local.h"
+#include "history_internal.h"
 #include "ipc/epoch.h"
 #include "ipc/lwlock.h"
 #include "ipc/procslot.h"
@@ -137,6 +138,8 @@ static struct {
 	size_t cost;   /* arena bytes they will take at most */
 	Lsn at;        /* end of the last record that is in the memtable or in the batch */
 	uint64_t time; /* effective log time there */
+	Lsn revision;  /* of the last write below `at` (storage/history.h) */
+	bool wants_mark; /* the record has begun history */
 	uint64_t records, ops;
 	size_t touched, touched_max; /* bytes of values that the record has copied (TOUCH), and may copy */
 } batch;
@@ -178,22 +181,16 @@ apply_begin(void)
 	batch.cost = 0;
 	batch.at = atomic_load_explicit(&kvs->applied, memory_order_relaxed);
 	batch.time = atomic_load_explicit(&kvs->applied_time, memory_order_relaxed);
+	batch.revision = history_now().revision;
 }
 
-/*
- * A reader that meets the change of a moment which has been replaced sees that `moments` has moved on: the fence puts
- * its last store before this one's first. A process that is stopped in here holds nobody up.
- */
 void
-apply_set_moment(Lsn at, uint64_t time)
+apply_set_moment(Lsn at, uint64_t time, Lsn revision)
 {
-	uint64_t n = atomic_load_explicit(&kvs->moments, memory_order_relaxed) + 1;
-	Moment *m = &kvs->moment[n & 1];
+	uint64_t next = atomic_load_explicit(&kvs->moments, memory_order_relaxed) + 1;
 
-	atomic_thread_fence(memory_order_release);
-	atomic_store_explicit(&m->at, at, memory_order_relaxed);
-	atomic_store_explicit(&m->time, time, memory_order_relaxed);
-	atomic_store_explicit(&kvs->moments, n, memory_order_release);
+	atomic_store_explicit(&kvs->history.revision[next & 1], revision, memory_order_release);
+	moment_store(&kvs->moments, kvs->moment, at, time);
 	atomic_store_explicit(&kvs->applied_time, time, memory_order_release);
 	atomic_store_explicit(&kvs->applied, at, memory_order_release);
 }
@@ -201,15 +198,7 @@ apply_set_moment(Lsn at, uint64_t time)
 void
 apply_moment(Lsn *at, uint64_t *time)
 {
-	uint64_t n, again = atomic_load_explicit(&kvs->moments, memory_order_acquire);
-
-	do {
-		n = again;
-		*at = atomic_load_explicit(&kvs->moment[n & 1].at, memory_order_relaxed);
-		*time = atomic_load_explicit(&kvs->moment[n & 1].time, memory_order_relaxed);
-		atomic_thread_fence(memory_order_acquire);
-		again = atomic_load_explicit(&kvs->moments, memory_order_acquire);
-	} while (again != n);
+	(void) moment_load(&kvs->moments, kvs->moment, at, time);
 }
 
 void
@@ -219,7 +208,7 @@ apply_publish(void)
 	atomic_fetch_add_explicit(&kvs->applied_records, batch.records, memory_order_relaxed);
 	atomic_fetch_add_explicit(&kvs->applied_ops, batch.ops, memory_order_relaxed);
 	batch.records = batch.ops = 0;
-	apply_set_moment(batch.at, batch.time);
+	apply_set_moment(batch.at, batch.time, batch.revision);
 }
 
 /*
@@ -437,8 +426,10 @@ apply_stamped(Reader *r, const Op *stamp, uint64_t version, uint64_t now_ms, uin
 	/* Sessions and slots are never left in the batch: what is read here is in the memtable. */
 	KV_TRY(session_judge(stamp, version, now_ms, &known, &expire_ms));
 	*n = 0;
-	if (group_goes_on(r))
+	if (group_goes_on(r)) {
+		batch.revision = version + 1;
 		KV_TRY(run_group(r, version + 1, now_ms, known == STAMP_NEW && !(stamp->flags & OP_REFUSED), n, &verdict));
+	}
 	++*n;
 	if (stamp->flags & OP_REFUSED)
 		verdict = (GroupVerdict){ .op.status = ST_WRONG_SHARD };
@@ -482,6 +473,11 @@ apply_system_group(Reader *r, uint64_t version, uint64_t now_ms, uint32_t *n)
 	if (op.kind == OP_SHARD)
 		return apply_shard(r, &op, version, now_ms, n);
 	*n = 1;
+	if (op.kind == OP_HISTORY) {
+		batch.wants_mark = !history_begun();
+		history_apply(&op, (LogPoint){ batch.at, batch.time }, batch.ops + atomic_load(&kvs->applied_ops) == 0);
+		return ST_OK;
+	}
 	e.key = op.kind == OP_SESSION_OPEN ? session_key(kvstore_session_id(version), key) : op.key;
 	e.kind = op.kind == OP_SESSION_OPEN ? ENTRY_PUT : ENTRY_DELETE;
 	e.expire_ms = op.kind == OP_SESSION_OPEN ? now_ms + op.ttl_ms : 0;
@@ -496,6 +492,7 @@ apply_group(Reader *r, uint64_t version, uint64_t now_ms, uint32_t *n)
 {
 	GroupVerdict verdict;
 
+	batch.revision = version;
 	if (op_header_of_system(r->p))
 		return apply_system_group(r, version, now_ms, n);
 	return run_group(r, version, now_ms, true, n, &verdict);
@@ -582,7 +579,7 @@ has_room(size_t cost)
 static Status
 make_memtable_room(const WalRecord *rec)
 {
-	size_t cost = record_cost(rec), touched = 0;
+	size_t cost = record_cost(rec) + HISTORY_MARK_COST, touched = 0;
 
 	if (has_room(cost + touched_max(rec)))
 		return ST_OK; /* whatever it touches */
@@ -640,7 +637,7 @@ apply_config(const WalRecord *rec)
 
 /*
  * Replicas compare their contents as of here (rule C7). In force before `applied` passes the record, so
- * that the history floor cannot pass it first.
+ * that the snapshot floor cannot pass it first.
  */
 static void
 apply_hash(const WalRecord *rec, uint64_t now_ms)
@@ -650,10 +647,23 @@ apply_hash(const WalRecord *rec, uint64_t now_ms)
 	atomic_store(&kvs->hash_lsn, rec->header.lsn);
 }
 
+/* A mark of history, after a record that moved log time from `before` to `now_ms`, and perhaps further. */
+static void
+mark_record(const WalRecord *rec, uint64_t before, uint64_t now_ms)
+{
+	uint64_t time = batch.time > now_ms ? batch.time : now_ms;
+
+	batch.wants_mark = false;
+	if (history_begun())
+		history_mark(rec, time, time - (rec->header.kind == WAL_TERM ? before : now_ms));
+}
+
 Status
 apply_take(const WalRecord *rec)
 {
 	uint64_t now_ms = rec->header.log_time > batch.time ? rec->header.log_time : batch.time;
+	uint64_t before = batch.time;
+	bool marked = history_mark_due(rec);
 	Status st = ST_OK;
 
 	KV_DEBUG_ASSERT(lwlock_mine(LWLOCK_APPLY, 0));
@@ -662,13 +672,19 @@ apply_take(const WalRecord *rec)
 		st = apply_write(rec, now_ms);
 	else if (rec->header.kind == WAL_CONFIG)
 		st = apply_config(rec);
-	else if (rec->header.kind == WAL_HASH)
+	else if (marked && memtable_room(active_memtable()) < HISTORY_MARK_COST + batch.cost)
+		st = make_memtable_room(rec);
+	if (st == ST_OK && rec->header.kind == WAL_HASH)
 		apply_hash(rec, now_ms);
 	if (st == ST_BUSY)
 		return st;
 	if (st != ST_OK)
 		elog_panic("cannot apply log record at %llu: %s", (unsigned long long) rec->header.lsn,
 				   status_detail());
+	if (marked || batch.wants_mark || batch.time > now_ms)
+		mark_record(rec, before, now_ms);
+	if (rec->header.kind != WAL_WRITE)
+		batch.revision = rec->header.lsn;
 	batch.records++;
 	if (now_ms > batch.time) /* it may have been raised by what was applied */
 		batch.time = now_ms;

@@ -9,6 +9,7 @@
 
 #include "common/elog.h"
 #include "common/kv_assert.h"
+#include "history_internal.h"
 #include "ipc/delegate.h"
 #include "ipc/epoch.h"
 #include "ipc/procslot.h"
@@ -60,13 +61,20 @@ kvstore_jump(Lsn to)
 	return st;
 }
 
-/* Smallest snapshot anyone may still ask for. */
+/*
+ * Smallest snapshot anyone may still ask for. History's floor is loaded last: a history that begins after that begins
+ * above `applied`. The next edit of the manifest records it (rule H2).
+ */
 static Lsn
 oldest_snapshot(void)
 {
-	Lsn floor = atomic_load(&kvs->history_floor);
+	Lsn floor = atomic_load(&kvs->snapshot_floor);
 	Lsn applied = kvstore_applied();
+	LogPoint history = history_kept();
 
+	lsm_set_floor((LsmFloor){ history.at, history.time });
+	if (history.at != 0 && history.at < floor)
+		floor = history.at;
 	return epoch_min_version(floor < applied ? floor : applied);
 }
 
@@ -174,6 +182,7 @@ between_blocks(void *arg)
 		*failed = lsm_collect();
 	if (superversion_reclaim())
 		unstall();
+	history_trim();
 	throttle_level0(newest);
 	return *failed != ST_OK;
 }
@@ -182,6 +191,7 @@ between_blocks(void *arg)
  * Expired is what had expired when the tables end, not what has by now: the log behind them may be replayed, from that
  * time on, and must meet the values that it met before (rule A4). Nor what had not when the replicas are to be compared
  * as of an earlier moment: the flushed time is taken before looking for that, so a later one has a later time.
+ * Nor what had not at history's floor.
  */
 static uint64_t
 expired_by(void)
@@ -189,7 +199,7 @@ expired_by(void)
 	uint64_t flushed = superversion_version()->flushed_time, hash;
 	Lsn lsn;
 
-	return kvstore_hash_wanted(&lsn, &hash) && hash < flushed ? hash : flushed;
+	return history_expired_by(kvstore_hash_wanted(&lsn, &hash) && hash < flushed ? hash : flushed);
 }
 
 static LsmCompactOptions
@@ -304,6 +314,7 @@ compact_on_request(bool *did)
 		under_way = true;
 		request = wanted;
 		down = lsm_down_begin();
+		history_trim(); /* it yields to the request */
 	}
 	due_next = !due_next;
 	if (!due_next) {
@@ -398,6 +409,7 @@ kvstore_compactor_step(bool *did)
 	if (superversion_reclaim())
 		unstall();
 	KV_TRY(lsm_collect());
+	history_trim();
 	flushed = flush_oldest(did);
 	if (flushed == ST_OK)
 		return *did ? ST_OK : after_flush(did);
@@ -413,14 +425,14 @@ kvstore_compactor_step(bool *did)
 
 /* Snapshots below `to` are gone; but not those below which the replicas are being compared. */
 static void
-raise_history_floor(Lsn to)
+raise_snapshot_floor(Lsn to)
 {
 	Lsn hash = atomic_load(&kvs->hash_lsn);
 
 	if (hash != 0 && hash < to)
 		to = hash;
-	if (to > atomic_load(&kvs->history_floor))
-		atomic_store(&kvs->history_floor, to);
+	if (to > atomic_load(&kvs->snapshot_floor))
+		atomic_store(&kvs->snapshot_floor, to);
 }
 
 /* The oldest snapshot of a paged scan that has read a page within `keep`, but at most `to`. */
@@ -438,26 +450,26 @@ oldest_scan(Lsn to, uint64_t keep, uint64_t now_ms)
 
 /* Sample (time, applied); the floor is what was applied snapshot_retention ago, or what scans under way still need. */
 static void
-move_history_floor(uint64_t now_ms)
+move_snapshot_floor(uint64_t now_ms)
 {
 	uint64_t keep = (uint64_t) config.snapshot_retention;
-	uint64_t step = keep / (HISTORY_SAMPLES / 2);
-	int n = kvs->history_count, old = 0;
+	uint64_t step = keep / (SNAPSHOT_SAMPLES / 2);
+	int n = kvs->nsamples, old = 0;
 
 	if (atomic_load(&kvs->no_space))
-		raise_history_floor(kvstore_applied()); /* what they keep is what the disk lacks (space.c) */
-	if (n > 0 && now_ms < kvs->history[n - 1].mono_ms + step)
+		raise_snapshot_floor(kvstore_applied()); /* what they keep is what the disk lacks (space.c) */
+	if (n > 0 && now_ms < kvs->samples[n - 1].mono_ms + step)
 		return;
-	while (old < n && kvs->history[old].mono_ms + keep <= now_ms)
+	while (old < n && kvs->samples[old].mono_ms + keep <= now_ms)
 		old++;
 	if (old > 0)
-		raise_history_floor(oldest_scan(kvs->history[old - 1].applied, keep, now_ms));
-	if (n == HISTORY_SAMPLES && old == 0)
+		raise_snapshot_floor(oldest_scan(kvs->samples[old - 1].applied, keep, now_ms));
+	if (n == SNAPSHOT_SAMPLES && old == 0)
 		return; /* retention was raised: samples are spaced too densely; wait until the oldest may go */
-	memmove(kvs->history, kvs->history + old, (size_t) (n - old) * sizeof kvs->history[0]);
-	kvs->history[n - old].mono_ms = now_ms;
-	kvs->history[n - old].applied = kvstore_applied();
-	kvs->history_count = n - old + 1;
+	memmove(kvs->samples, kvs->samples + old, (size_t) (n - old) * sizeof kvs->samples[0]);
+	kvs->samples[n - old].mono_ms = now_ms;
+	kvs->samples[n - old].applied = kvstore_applied();
+	kvs->nsamples = n - old + 1;
 }
 
 /* Of the log that is only lent, what lies below may go. */
@@ -523,8 +535,9 @@ static Status
 retire_log(void)
 {
 	uint64_t segment = kvs->control.wal_segment_size;
-	Lsn old = atomic_load(&kvs->log_floor), below = retire_target() / segment * segment;
+	Lsn old = atomic_load(&kvs->log_floor), below = retire_target(), history = history_kept().at;
 
+	below = (history != 0 && history < below ? history : below) / segment * segment;
 	if (below <= old)
 		return ST_OK;
 	/* Who wants to hold it from now on sees that it is going; who did so before is seen (kvstore_hold_log()). */
@@ -628,7 +641,7 @@ kvstore_walwriter_step(uint32_t *sleep_ms)
 	bound_log();
 	replica_drop_unclaimed_hash();
 	space_check(now_ms);
-	move_history_floor(now_ms);
+	move_snapshot_floor(now_ms);
 	KV_TRY(retire_log()); /* what is let go saves making new ones */
 	KV_TRY(wal_prepare_segments((int) config.wal_spare_segments, &prepared));
 	KV_TRY(wal_update_mark(&marked));

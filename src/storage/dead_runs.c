@@ -2,7 +2,7 @@
  * dead_runs.c - scans remember long runs of deleted or expired keys, so that the next scan skips them with one seek.
  *
  * Run by any process inside a read. The head of a queue is such a run. Compaction cannot remove it for
- * snapshot_retention, because older snapshots still see the keys.
+ * history_retention, because older snapshots still see the keys.
  *
  * A run is a fact about one snapshot, so writers never have to update it. A scan at another snapshot reads the log
  * between the two, and stops at each key of the run that was written there. If that log is not in the ring, or is

@@ -7,6 +7,7 @@
 #include <string.h>
 
 #include "common/kv_assert.h"
+#include "history_internal.h"
 #include "ipc/epoch.h"
 #include "ipc/lwlock.h"
 #include "ipc/procslot.h"
@@ -111,11 +112,12 @@ kvstore_open(void)
 	Version *v;
 
 	KV_TRY(lsm_open(&v));
-	apply_set_moment(v->flushed, v->flushed_time);
+	apply_set_moment(v->flushed, v->flushed_time, v->flushed - 1); /* a number within the last record */
 	atomic_store(&kvs->flushed, v->flushed);
 	atomic_store(&kvs->flushed_term, v->flushed_term);
 	KV_TRY(superversion_first(v));
 	KV_TRY(access_open());
+	KV_TRY(history_open());
 	return shard_open();
 }
 
@@ -213,10 +215,11 @@ kvstore_replay(bool alone)
 	if (until < from)
 		until = from;
 	wal_set_commit(until);
+	KV_TRY(history_fit_log());
 	KV_TRY(replay_log(from, until));
 	/* What was compared before the start is past: nothing kept the versions for it. */
 	atomic_store(&kvs->hash_lsn, 0);
-	atomic_store(&kvs->history_floor, until);
+	atomic_store(&kvs->snapshot_floor, until);
 	return ST_OK;
 }
 

@@ -22,8 +22,8 @@
  * request, so a handful is usual; when all are in use the next change waits for a pin to go.
  */
 #define SUPERVERSIONS 64
-/* Samples of (time, applied) for the history floor: one each 1/64 of snapshot_retention. */
-#define HISTORY_SAMPLES 128
+/* Samples of (time, applied) for the snapshot floor: one each 1/64 of snapshot_retention. */
+#define SNAPSHOT_SAMPLES 128
 /* Paged scans whose snapshots are kept for longer than that, as long as their pages are read. */
 #define SCANS_KEPT 64
 /* The log may be this many memtables ahead of the tables before a memtable is flushed that is not full. */
@@ -87,6 +87,50 @@ typedef struct Moment {
 	_Atomic uint64_t time;
 } Moment;
 
+/*
+ * A moment that one process replaces and others read: m[*count & 1]. A reader that meets the change of a moment which
+ * has been replaced sees that *count has moved on: the fence puts its last store before this one's first. A process
+ * that is stopped in here holds nobody up.
+ */
+static inline void
+moment_store(_Atomic uint64_t *count, Moment m[2], Lsn at, uint64_t time)
+{
+	uint64_t n = atomic_load_explicit(count, memory_order_relaxed) + 1;
+
+	atomic_thread_fence(memory_order_release);
+	atomic_store_explicit(&m[n & 1].at, at, memory_order_relaxed);
+	atomic_store_explicit(&m[n & 1].time, time, memory_order_relaxed);
+	atomic_store_explicit(count, n, memory_order_release);
+}
+
+/* Returns the count that the moment belongs to. */
+static inline uint64_t
+moment_load(_Atomic uint64_t *count, Moment m[2], Lsn *at, uint64_t *time)
+{
+	uint64_t n, again = atomic_load_explicit(count, memory_order_acquire);
+
+	do {
+		n = again;
+		*at = atomic_load_explicit(&m[n & 1].at, memory_order_relaxed);
+		*time = atomic_load_explicit(&m[n & 1].time, memory_order_relaxed);
+		atomic_thread_fence(memory_order_acquire);
+		again = atomic_load_explicit(count, memory_order_acquire);
+	} while (again != n);
+	return n;
+}
+
+/* storage/history.h */
+typedef struct HistoryShared {
+	/* Holder of APPLY. revision[i] belongs to KvShared.moment[i]. */
+	_Atomic Lsn revision[2];
+	_Atomic uint64_t steps;
+	_Atomic Lsn compacted;
+	/* The floor. The start or the holder of APPLY sets the first one, the compaction worker all later ones. */
+	_Alignas(64) _Atomic uint64_t kept_count;
+	Moment kept[2];
+	_Atomic uint64_t yields; /* compaction worker */
+} HistoryShared;
+
 typedef enum TidyReason { TIDY_FOR_READS, TIDY_FOR_EXPIRY, TIDY_REASONS } TidyReason;
 
 typedef struct KvShared {
@@ -102,7 +146,7 @@ typedef struct KvShared {
 	/* Writer: holder of SUPERVERSION. Readers: anyone with a pin. */
 	_Atomic(Superversion *) current;
 	/* -- line 2: seldom written */
-	_Alignas(64) _Atomic Lsn history_floor;  /* WAL writer; snapshots below are gone (rule A10) */
+	_Alignas(64) _Atomic Lsn snapshot_floor; /* WAL writer; snapshots below are gone (rule A10) */
 	_Atomic uint32_t answering_many;         /* WAL writer: 1 while it answers many clients, or gathers them */
 	_Atomic uint32_t walwriter_idle;         /* WAL writer sets 1 before a long sleep; who clears it wakes it */
 	_Atomic uint32_t stalled;                /* applier: no free memtable; compactor clears it and wakes the waiters */
@@ -149,9 +193,10 @@ typedef struct KvShared {
 	_Atomic uint64_t access;        /* version of the newest change of users: access.c */
 	/* -- recovery result; replay process writes once, before the consensus worker starts */
 	WalRecovery recovered;
-	/* -- history samples: WAL writer only */
-	struct { uint64_t mono_ms; Lsn applied; } history[HISTORY_SAMPLES];
-	int history_count;
+	/* -- samples for the snapshot floor: WAL writer only */
+	struct { uint64_t mono_ms; Lsn applied; } samples[SNAPSHOT_SAMPLES];
+	int nsamples;
+	_Alignas(64) HistoryShared history;
 	/* -- snapshots of paged scans, and when a page was last read, monotonic ms; anyone who reads a page */
 	struct { _Atomic Lsn at; _Atomic uint64_t used_ms; } scans[SCANS_KEPT];
 	/* -- clients' scans add: dead keys stepped over, runs of them skipped, tables of level 0 searched */
@@ -228,7 +273,7 @@ void apply_count_read(void);
 /* REQUIRES APPLY, after apply_begin(): end of what was taken in. */
 Lsn apply_taken(void);
 /* REQUIRES APPLY. All below `at` is visible from now on; the log time there is `time`. */
-void apply_set_moment(Lsn at, uint64_t time);
+void apply_set_moment(Lsn at, uint64_t time, Lsn revision);
 /* Anyone: a position that is visible, and the log time there. Not behind kvstore_applied() as loaded before. */
 void apply_moment(Lsn *at, uint64_t *time);
 /*
@@ -353,12 +398,19 @@ KV_CHECK Status superversion_get(const Superversion *sv, Slice key, Lsn at, Entr
 KV_CHECK Status superversion_peek(const Superversion *sv, Slice key, Lsn at, Entry *out);
 /* An entry of a memtable or table becomes one of that kind. */
 void read_leave_value_out(Entry *e);
+/* As kvstore_renew_read(), but the snapshot moves on to all that is applied. */
+void kvstore_catch_up(Snapshot *s);
 /* Superversion of the read this process is in. */
 const Superversion *read_superversion(void);
 
 /* ---- ranges.c */
 /* Range deletions in its memtables and beside its tables. */
 uint32_t superversion_ranges(const Superversion *sv);
+/* How many of them are older than this version, in all and in one memtable. */
+uint32_t superversion_ranges_below(const Superversion *sv, Lsn version);
+uint32_t memtable_ranges_below(const Memtable *m, Lsn version);
+/* Have they used up half of what kvstore_admit_ranges() allows? */
+bool superversion_ranges_half_full(const Superversion *sv);
 /* What a snapshot sees of the range deletions of a superversion, for walks over many keys. */
 typedef struct SuperversionRanges {
 	RangeView base;

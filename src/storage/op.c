@@ -67,6 +67,15 @@ condition_is_sound(const Op *op)
 	return op->condition >= COND_VERSION || op->expected.len == 0;
 }
 
+static bool
+history_op_is_sound(const Op *op)
+{
+	bool begins = slice_eq(op->key, slice_of(HISTORY_CLOCK_KEY, sizeof HISTORY_CLOCK_KEY - 1));
+	bool compacts = slice_eq(op->key, slice_of(HISTORY_COMPACTED_KEY, sizeof HISTORY_COMPACTED_KEY - 1));
+
+	return op->condition == COND_NONE && op->flags == 0 && (begins || compacts) && op->value.len == (begins ? 0 : 8);
+}
+
 bool
 op_is_sound(const Op *op)
 {
@@ -94,6 +103,8 @@ op_is_sound(const Op *op)
 			   slice_eq(op->key, slice_of("\0shard", 6));
 	case OP_MESSAGE:
 		return message_is_sound(op);
+	case OP_HISTORY:
+		return history_op_is_sound(op);
 	case OP_STAMP:
 	case OP_SESSION_OPEN:
 	case OP_SESSION_CLOSE:

@@ -48,22 +48,6 @@ range_purge(Lsn oldest, Version **out)
 	return ST_OK;
 }
 
-/* Range deletions of a memtable that every snapshot sees. */
-static uint32_t
-old_ranges(const Memtable *m, Lsn oldest)
-{
-	uint32_t n = memtable_ranges(m);
-	RangeDelete r;
-
-	while (n > 0) {
-		memtable_range(m, n - 1, &r);
-		if (r.version < oldest)
-			break;
-		n--;
-	}
-	return n;
-}
-
 /*
  * The list of tables learns of a range deletion when its memtable is written out. If that is a good bargain, more bytes
  * of tables hidden than are to be written, it is not left until the memtable is full. Nor are many: what they hide may
@@ -82,7 +66,7 @@ range_ask_for_flush(Lsn oldest)
 	if (pin)
 		epoch_enter();
 	sv = atomic_load(&kvs->current);
-	n = old_ranges(sv->active, oldest);
+	n = memtable_ranges_below(sv->active, oldest);
 	superversion_ranges_view(&view, sv, oldest);
 	/* Looked at again when there are more, or the tables are others. */
 	if (n > 0 && (n != asked || sv->version->number != asked_version) &&

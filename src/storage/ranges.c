@@ -17,6 +17,31 @@ superversion_ranges(const Superversion *sv)
 	return n;
 }
 
+uint32_t
+memtable_ranges_below(const Memtable *m, Lsn version)
+{
+	uint32_t n = memtable_ranges(m);
+	RangeDelete r;
+
+	while (n > 0) {
+		memtable_range(m, n - 1, &r);
+		if (r.version < version)
+			break;
+		n--;
+	}
+	return n;
+}
+
+uint32_t
+superversion_ranges_below(const Superversion *sv, Lsn version)
+{
+	uint32_t n = memtable_ranges_below(sv->active, version) + lsm_ranges_below(sv->version, version);
+
+	for (int i = 0; i < sv->nfrozen; i++)
+		n += memtable_ranges_below(sv->frozen[i], version);
+	return n;
+}
+
 static size_t
 superversion_range_bytes(const Superversion *sv)
 {
@@ -63,6 +88,13 @@ size_t
 kvstore_range_bytes_max(void)
 {
 	return (size_t) config.metadata_size / 8;
+}
+
+bool
+superversion_ranges_half_full(const Superversion *sv)
+{
+	return superversion_ranges(sv) >= kvstore_ranges_max() / 2 ||
+		   superversion_range_bytes(sv) >= kvstore_range_bytes_max() / 2;
 }
 
 Status

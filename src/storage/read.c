@@ -117,7 +117,7 @@ kvstore_begin_read_at(Snapshot *s, uint64_t now, Lsn at)
 						   (unsigned long long) at);
 	/* Pin first, then look at the floor: whoever raised it before will see the pin or be seen (rule A10). */
 	epoch_pin(at);
-	if (at < atomic_load(&kvs->history_floor)) {
+	if (at < atomic_load(&kvs->snapshot_floor)) {
 		epoch_unpin();
 		return status_fail(ST_SNAPSHOT_GONE,
 						   "snapshot %llu is older than snapshot_retention: begin the scan again",
@@ -141,6 +141,13 @@ kvstore_renew_read(Snapshot *s)
 	epoch_enter();
 	enter_read(s, s->at, s->now);
 	s->time_behind = behind;
+}
+
+void
+kvstore_catch_up(Snapshot *s)
+{
+	s->at = 0;
+	kvstore_renew_read(s);
 }
 
 void
@@ -258,7 +265,7 @@ kvstore_peek(Snapshot *s, Slice key, Entry *out)
 	return read_entry_live(s, out) ? ST_OK : ST_NOT_FOUND;
 }
 
-/* Memtables drop nothing, and tables nothing from the history floor on, which only rises. */
+/* Memtables drop nothing, and tables nothing from the snapshot floor on, which only rises. */
 Status
 kvstore_untouched(const Snapshot *s, Slice key, Lsn since, bool *untouched)
 {
@@ -268,7 +275,7 @@ kvstore_untouched(const Snapshot *s, Slice key, Lsn since, bool *untouched)
 	if (st != ST_OK && st != ST_NOT_FOUND)
 		return st;
 	*untouched = (st == ST_NOT_FOUND || e.version < since) &&
-				 (since >= reading->version->flushed || since >= atomic_load(&kvs->history_floor));
+				 (since >= reading->version->flushed || since >= atomic_load(&kvs->snapshot_floor));
 	return ST_OK;
 }
 

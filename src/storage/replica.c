@@ -2,7 +2,7 @@
  * replica.c - what a cluster asks of the engine: its configuration, log kept for others, contents compared.
  *
  * Consensus worker and those who serve followers. The replicas' contents are compared as of a HASH record (rule C7):
- * apply.c notes it, the history floor does not pass it and compaction drops nothing that expired later, until
+ * apply.c notes it, the snapshot floor does not pass it and compaction drops nothing that expired later, until
  * kvstore_hash_done() or the next HASH record.
  */
 #include "common/coding.h"

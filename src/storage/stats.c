@@ -5,6 +5,7 @@
  */
 #include <stdio.h>
 
+#include "history_internal.h"
 #include "ipc/epoch.h"
 #include "ipc/shheap.h"
 #include "kvstore_internal.h"
@@ -121,6 +122,21 @@ emit_ranges(const Out *o)
 }
 
 static Status
+emit_history(const Out *o)
+{
+	LogPoint kept = history_kept();
+	HistoryNow now = history_now();
+	uint64_t clock = kvstore_clock();
+
+	EMIT(o, "history.bytes", kept.at != 0 && now.applied > kept.at ? now.applied - kept.at : 0);
+	EMIT(o, "history.floor", shard_version(history_floor()));
+	EMIT(o, "history.ms", kept.at != 0 && clock > kept.time ? clock - kept.time : 0);
+	EMIT(o, "history.revision", shard_version(now.revision));
+	EMIT(o, "history.yields", atomic_load(&kvs->history.yields));
+	return ST_OK;
+}
+
+static Status
 emit_log(const Out *o)
 {
 	WalStats w;
@@ -158,7 +174,7 @@ emit_memtables(const Out *o)
 	EMIT(o, "memtable.stalls", atomic_load(&kvs->stalls));
 	EMIT(o, "metadata.bytes_total", shheap_total());
 	EMIT(o, "metadata.bytes_used", shheap_used());
-	EMIT(o, "snapshot.floor", atomic_load(&kvs->history_floor));
+	EMIT(o, "snapshot.floor", atomic_load(&kvs->snapshot_floor));
 	EMIT(o, "snapshot.oldest_pin", epoch_min_version(kvstore_applied()));
 	EMIT(o, "backup.archived_ms", atomic_load(&kvs->archived_ms));
 	EMIT(o, "backup.last_ms", atomic_load(&kvs->backup_ms));
@@ -222,6 +238,8 @@ kvstore_stats(Status (*emit)(void *arg, const char *name, uint64_t value), void 
 		st = emit_values(&o);
 	if (st == ST_OK)
 		st = emit_ranges(&o);
+	if (st == ST_OK)
+		st = emit_history(&o);
 	if (st == ST_OK)
 		st = emit_log(&o);
 	if (st == ST_OK)

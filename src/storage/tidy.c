@@ -7,6 +7,7 @@
  *   3. A large part of a range has expired (lsm/expiry.c).
  * Each node decides by itself. The compactions follow the usual rules, so no snapshot sees a difference.
  */
+#include "history_internal.h"
 #include "ipc/epoch.h"
 #include "ipc/procslot.h"
 #include "kvstore_internal.h"
@@ -160,7 +161,7 @@ plan_run(Lsn oldest)
 	for (int i = 0; i < WAITING_MAX; i++) {
 		DeadRun *r = &tidy.waiting[i];
 
-		if (r->at == 0 || r->at > oldest || r->time > kvstore_applied_time())
+		if (r->at == 0 || r->at > oldest || r->time > history_expired_by(kvstore_applied_time()))
 			continue;
 		KV_TRY(plan(TIDY_FOR_READS, run_key(&r->first), run_key(&r->last), r->at, r->time));
 		r->at = 0;
@@ -218,7 +219,8 @@ flush_expired(const Superversion *sv)
 {
 	EntrySum sum = { 0 };
 
-	estimate_memtables(sv, slice_of(users_begin, 1), slice_of(NULL, 0), true, kvstore_applied_time(), &sum);
+	estimate_memtables(sv, slice_of(users_begin, 1), slice_of(NULL, 0), true,
+					   history_expired_by(kvstore_applied_time()), &sum);
 	if (sum.expired_bytes >= (uint64_t) config.memtable_size / IDLE_FLUSH_PART)
 		flush_soon();
 }
@@ -226,9 +228,9 @@ flush_expired(const Superversion *sv)
 static Status
 plan_expired(const Version *v, Lsn oldest)
 {
-	uint64_t time = kvstore_applied_time(), below;
+	uint64_t time = history_expired_by(kvstore_applied_time()), below;
 	/* What has expired within the tables' own time needs no flush. */
-	const Table *t = lsm_find_expired(v, v->flushed_time, oldest, tidy.without_room, &below);
+	const Table *t = lsm_find_expired(v, history_expired_by(v->flushed_time), oldest, tidy.without_room, &below);
 
 	if (t != NULL)
 		return plan(TIDY_FOR_EXPIRY, t->smallest, t->largest, below, v->flushed_time);

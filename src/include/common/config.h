@@ -30,6 +30,8 @@ typedef enum ConfigType {
 	CONFIG_ENUM,
 	CONFIG_SET
 } ConfigType;
+/* A time may have a word in place of a number, which the list names as its choice. This is its value then. */
+#define CONFIG_WORD (-1)
 typedef enum ConfigContext { CONFIG_RESTART, CONFIG_RELOAD } ConfigContext;
 typedef enum ConfigSource {
 	SOURCE_DEFAULT,
@@ -82,6 +84,8 @@ typedef enum ConfigSource {
 	X(INT, l0_slowdown, 12, 4, 256, "", RELOAD, "Number of tables in level 0 at which the server slows writes down.") \
 	X(INT, level_ratio, 10, 2, 100, "", RELOAD, "How many times larger each level is than the one above.") \
 	X(TIME_MS, snapshot_retention, 60000, 0, 86400000, "", RELOAD, "How long the server keeps old versions, so that long scans can continue.") \
+	X(TIME_MS, history_retention, 600000, 0, 365 * INT64_C(86400000), "manual", RELOAD, "How long old and deleted data stays readable, for watches and reads of the past; manual: until it is compacted.") \
+	X(SIZE, history_max_size, 256 * MB, MB, 1024 * 1024 * MB, "", RELOAD, "History reaches back at most this much log, whatever history_retention says.") \
 	X(SIZE, max_value_size, 16 * MB, 1, 16 * MB, "", RELOAD, "Largest value that the server accepts; the protocol allows up to 16MB.") \
 	X(TIME_MS, idle_timeout, 0, 0, 86400000, "", RELOAD, "Close a connection whose client has sent nothing for this long; 0: never.") \
 	X(TIME_MS, http_idle_timeout, 60000, 0, 86400000, "", RELOAD, "The idle timeout for HTTP clients, which often keep connections that they no longer need.") \

@@ -24,6 +24,9 @@ Lsn history_floor(void);
 /* Compaction has dropped no entry whose deadline is later than this log time. */
 uint64_t history_floor_time(void);
 
+/* SNAPSHOT_GONE, with a message for the client that names the floor. */
+KV_CHECK Status history_too_old(void);
+
 /* The three values belong to one moment. */
 typedef struct HistoryNow {
 	Lsn applied;
@@ -31,6 +34,16 @@ typedef struct HistoryNow {
 	Lsn revision;  /* of the last write, or the position of a last record that has none */
 } HistoryNow;
 HistoryNow history_now(void);
+
+/* ---- on the leader */
+/* Consensus worker: insert the operation that begins history. Fails as wal_insert() does. */
+KV_CHECK Status history_insert_beginning(uint32_t generation, Lsn *end);
+/*
+ * COMPACT: all nodes raise their floor to `below`, which must be applied. HISTORY_COMPACT_ALL: to this operation.
+ * SNAPSHOT_GONE, without a message: an earlier COMPACT went as far. Else as kvstore_write(); works on a full disk.
+ */
+KV_CHECK Status history_compact(uint32_t generation, Lsn below, int timeout_ms);
+#define HISTORY_COMPACT_ALL 0
 
 /* ---- the steady clock: log time without its steps at TERM and OWN records. Leases age by it. */
 /*

@@ -180,7 +180,7 @@ void kvstore_release_files(void);
  */
 void kvstore_begin_own_read(Snapshot *s);
 /*
- * The same at an older position (paged scan). SNAPSHOT_GONE below the history floor (rule A10); nothing is
+ * The same at an older position (paged scan). SNAPSHOT_GONE below the snapshot floor (rule A10); nothing is
  * pinned then.
  */
 KV_CHECK Status kvstore_begin_read_at(Snapshot *s, uint64_t now, Lsn at);

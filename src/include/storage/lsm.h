@@ -100,6 +100,13 @@ void lsm_shmem_init(void *mem);
  */
 KV_CHECK Status lsm_open(Version **out);
 
+/* The floor of history (storage/history.h): a position and the log time there. at 0: none. */
+typedef struct LsmFloor {
+	uint64_t at, time;
+} LsmFloor;
+/* What the manifest said when lsm_open() read it. */
+LsmFloor lsm_floor_at_start(void);
+
 /* ---- readers, under a pin */
 /*
  * Newest version < snapshot, tombstones included; what is hidden by a range deletion is given as a tombstone
@@ -180,6 +187,8 @@ KV_CHECK Status lsm_estimate(const Version *v, Slice start, Slice end, bool unbo
 /* ---- the writer (compaction worker only): keeps the newest Version itself */
 /* Take over: start a fresh manifest from *v, delete files no version names. */
 KV_CHECK Status lsm_writer_open(Version *v);
+/* No flush or compaction so far has dropped what history needs from here on. Each later edit records it. */
+void lsm_set_floor(LsmFloor floor);
 typedef struct LsmState {    /* what the manifest remembers besides tables (rule L9) */
 	uint64_t flushed, flushed_term, flushed_time;
 } LsmState;

@@ -21,7 +21,8 @@ typedef enum ManifestOp {
 	MANIFEST_NEXT = 4,
 	MANIFEST_VALUES = 5,
 	MANIFEST_RANGE = 6,
-	MANIFEST_RANGE_DROP = 7
+	MANIFEST_RANGE_DROP = 7,
+	MANIFEST_FLOOR = 8
 } ManifestOp;
 
 typedef struct ManifestTable {
@@ -33,6 +34,7 @@ typedef struct ManifestTable {
 typedef struct ManifestImage {
 	uint64_t number, next_number;
 	LsmState state;
+	LsmFloor floor;
 	ManifestTable *tables;
 	size_t ntables;
 	RangeDelete *ranges;       /* by version; keys into `file` */
@@ -77,6 +79,7 @@ typedef struct ManifestEdit {
 	RangeDelete range;         /* RANGE; RANGE_DROP: its version */
 	const ValueFileInfo *values; /* VALUES */
 	LsmState state;            /* STATE */
+	LsmFloor floor;            /* FLOOR */
 } ManifestEdit;
 /*
  * As manifest_read(), and `see` gets each operation in the order of the file (its slices point into the image, which

@@ -47,6 +47,9 @@
  * LEASE changes a lease (storage/lease.h). RELEASE deletes its key if that is on the lease whose id is its value. It
  * never fails, and it leaves no entry if it deletes nothing. Clients write neither.
  *
+ * HISTORY is alone in its record, too. With HISTORY_CLOCK_KEY it begins history. With HISTORY_COMPACTED_KEY it ends the
+ * history below the position in its value (storage/history.h).
+ *
  * STAMP, SESSION_OPEN and SESSION_CLOSE are described in storage/session.h. A stamp begins a group: the operations
  * behind it, if any, are flagged OP_GROUPED.
  */
@@ -72,6 +75,9 @@ typedef enum OpKind {
 	OP_LEASE = 13,
 	OP_RELEASE = 14
 } OpKind;
+
+#define HISTORY_CLOCK_KEY "\0clock"
+#define HISTORY_COMPACTED_KEY "\0compacted"
 
 /* A client's largest batch and its stamp. */
 #define OP_RECORD_MAX (KV_BATCH_OPS_MAX + 1)
@@ -146,7 +152,8 @@ static inline uint8_t op_header_kind(const uint8_t *p) { return p[0]; }
 static inline bool
 op_header_of_system(const uint8_t *p)
 {
-	return op_header_kind(p) >= OP_STAMP && (op_header_kind(p) <= OP_SESSION_CLOSE || op_header_kind(p) == OP_SHARD);
+	return op_header_kind(p) >= OP_STAMP &&
+		   (op_header_kind(p) <= OP_SESSION_CLOSE || op_header_kind(p) == OP_SHARD || op_header_kind(p) == OP_HISTORY);
 }
 static inline uint8_t op_header_flags(const uint8_t *p) { return p[2]; }
 static inline uint8_t op_header_condition(const uint8_t *p) { return p[1]; }

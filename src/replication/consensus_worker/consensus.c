@@ -173,6 +173,7 @@ consensus_start(const Control *control)
 	if (membership_alone(&cons.current.members, cons.raft.self) && raft_voters(&cons.raft.config) == 1) {
 		KV_TRY(lead_alone());
 		raise_level_alone();
+		history_begin_turn();
 	}
 	atomic_store(&node->phase, NODE_RUNNING);
 	report_turn(now_us());
@@ -413,6 +414,7 @@ consensus_turn(void)
 		most = wanted_us * 1000;
 	peers_wait(deadline_ns < most ? deadline_ns : most);
 	cons.sent_after_ns = sent_after_ns(clock_mono_ns());
+	history_begin_turn();
 	look_at_log();
 	look_at_fetcher();
 	look_at_peers();

@@ -87,6 +87,10 @@ void gate_change_alone(bool alone);
 /* Alone again, once everything is committed that was inserted while others counted. */
 void gate_turn(void);
 
+/* ---- history_begin.c */
+/* Log the beginning of history, if that is due. Costs a few loads otherwise. */
+void history_begin_turn(void);
+
 /* ---- read_rounds.c */
 /* Do readers wait for a round that raft has to begin (RAFT_EV_READ)? Refuses them if this node does not lead. */
 bool read_rounds_begin(void);

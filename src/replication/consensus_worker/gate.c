@@ -71,6 +71,7 @@ gate_open(void)
 		return;
 	wal_open_gate();
 	cons.gate_open = true;
+	history_begin_turn(); /* in a new cluster, before any client writes */
 	atomic_store(&nodestate()->gate_open, 1);
 }
 

@@ -32,7 +32,7 @@ static Status
 write_list_file(const Version *v, const char *dir, uint64_t next_number, uint64_t *bytes)
 {
 	char path[FS_PATH_MAX];
-	Manifest m;
+	Manifest m = { .fd = -1 };
 	Status st, closed;
 
 	snprintf(path, sizeof path, "%s/" LSM_LIST, dir);

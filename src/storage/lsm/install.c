@@ -303,7 +303,7 @@ static Status
 write_manifest(const LsmPlan *plan, const LsmList *l)
 {
 	char path[FS_PATH_MAX];
-	Manifest m;
+	Manifest m = { .fd = -1 };
 	Status st;
 
 	for (size_t i = 0; i < l->img.ntables; i++)

@@ -30,7 +30,7 @@ Status
 lsm_create(uint64_t first_lsn)
 {
 	Version empty = { .number = 1, .flushed = first_lsn };
-	Manifest m;
+	Manifest m = { .fd = -1 };
 
 	KV_TRY(fs_mkdir(LSM_TABLES_DIR));
 	KV_TRY(fs_mkdir(VALUE_DIR));
@@ -136,8 +136,15 @@ lsm_open(Version **out)
 	st = build(&img, out);
 	lsm_shared->next_number = img.next_number;
 	lsm_shared->manifest_number = img.number;
+	lsm_shared->floor = img.floor;
 	manifest_image_free(&img);
 	return st;
+}
+
+LsmFloor
+lsm_floor_at_start(void)
+{
+	return lsm_shared->floor;
 }
 
 /* ---- reading; point reads are in lsm_get.c */

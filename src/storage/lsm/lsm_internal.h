@@ -39,6 +39,7 @@ typedef struct LsmShared {
 	/* lsm_open() writes, lsm_writer_open() reads; the processes follow each other. */
 	uint64_t next_number;      /* table files */
 	uint64_t manifest_number;
+	LsmFloor floor;
 } LsmShared;
 extern LsmShared *lsm_shared;
 
@@ -236,7 +237,8 @@ extern uint32_t value_gc_shares_max, value_gc_shares_end;
 
 /* ---- the manifest: manifest.c (writing); reading it is storage/manifest.h */
 #define MANIFEST_MAGIC "KVDMANIF"
-#define MANIFEST_FORMAT 2u
+#define MANIFEST_FORMAT 3u
+#define MANIFEST_FORMAT_NO_FLOOR 2u /* written until history has begun, so that older releases read it */
 #define MANIFEST_HEADER 40
 #define MANIFEST_RECORD_HEADER 8
 _Static_assert(sizeof MANIFEST_MAGIC - 1 == 8 && MANIFEST_HEADER == 8 + 2 * sizeof(uint64_t) + 4 * sizeof(uint32_t),
@@ -251,6 +253,7 @@ typedef struct Manifest {
 	uint64_t number;
 	uint64_t base;             /* bytes of the list it began with */
 	uint64_t length;           /* bytes in effect; the next record goes here */
+	LsmFloor floor;            /* the next edit records it; at 0: this file's format has none */
 	bool broken;               /* a write is in doubt: nothing more goes in */
 } Manifest;
 
@@ -263,7 +266,7 @@ uint32_t manifest_header_crc(const uint8_t header[MANIFEST_HEADER]);
  * close it.
  */
 KV_CHECK Status manifest_write(Manifest *m, const char *path, uint64_t number, const Version *v, uint64_t next_number);
-/* Write MANIFEST-<number> with all of v, sync it and name it in CURRENT; *m (fd -1) gets it. */
+/* Write MANIFEST-<number> with all of v, sync it and name it in CURRENT; *m (fd -1, floor set or zero) gets it. */
 KV_CHECK Status manifest_create(Manifest *m, uint64_t number, const Version *v, uint64_t next_number);
 /* Append an edit, synced. After a failed sync every later call fails. */
 KV_CHECK Status manifest_append(Manifest *m, const Edit *e, uint64_t next_number);
@@ -351,6 +354,7 @@ typedef struct Writer {
 	Version *retired;          /* newest first */
 	Manifest manifest;
 	uint64_t next_number;
+	LsmFloor floor;            /* lsm_set_floor() */
 } Writer;
 extern Writer lsm_writer;
 

@@ -99,6 +99,17 @@ put_state(Buf *b, const LsmState *s)
 	return buf_append(b, p, sizeof p);
 }
 
+static Status
+put_floor(Buf *b, LsmFloor floor)
+{
+	uint8_t p[17];
+
+	p[0] = MANIFEST_FLOOR;
+	put_u64(p + 1, floor.at);
+	put_u64(p + 9, floor.time);
+	return floor.at != 0 ? buf_append(b, p, sizeof p) : ST_OK;
+}
+
 /* NEXT, RANGE_DROP: an operation that is one number. */
 static Status
 put_number(Buf *b, ManifestOp op, uint64_t number)
@@ -187,6 +198,7 @@ write_list(Manifest *m, Buf *b, const Version *v, uint64_t next_number)
 
 	KV_TRY(record_begin(b, &at));
 	KV_TRY(put_state(b, &state));
+	KV_TRY(put_floor(b, m->floor));
 	KV_TRY(put_number(b, MANIFEST_NEXT, next_number));
 	record_end(b, at, m->number, m->length + at);
 	for (uint32_t i = 0; i < v->nvalues; i++) {
@@ -221,7 +233,7 @@ write_header(Manifest *m)
 	uint8_t h[MANIFEST_HEADER] = { 0 };
 
 	memcpy(h, MANIFEST_MAGIC, 8);
-	put_u32(h + 8, MANIFEST_FORMAT);
+	put_u32(h + 8, m->floor.at != 0 ? MANIFEST_FORMAT : MANIFEST_FORMAT_NO_FLOOR);
 	put_u64(h + 16, m->number);
 	put_u64(h + 24, m->base);
 	put_u32(h + MANIFEST_HEADER - 4, manifest_header_crc(h));
@@ -245,7 +257,7 @@ manifest_write(Manifest *m, const char *path, uint64_t number, const Version *v,
 	Buf b = { 0 };
 	Status st;
 
-	*m = (Manifest){ .fd = -1, .number = number, .length = MANIFEST_HEADER };
+	*m = (Manifest){ .fd = -1, .number = number, .length = MANIFEST_HEADER, .floor = m->floor };
 	KV_TRY(fs_open(path, FS_CREATE_NEW, &m->fd));
 	st = write_list(m, &b, v, next_number);
 	buf_free(&b);
@@ -328,6 +340,8 @@ manifest_append(Manifest *m, const Edit *e, uint64_t next_number)
 	if (m->broken)
 		return status_fail(ST_IO_ERROR, "the manifest is in doubt after a failed write: restart the node");
 	st = record_begin(&b, &at);
+	if (st == ST_OK)
+		st = put_floor(&b, m->floor);
 	if (st == ST_OK)
 		st = encode_edit(&b, e, next_number);
 	if (st == ST_OK) {

@@ -181,6 +181,21 @@ read_state(Loader *l, Reader *r, uint64_t offset)
 }
 
 static Status
+read_floor(Loader *l, Reader *r, uint64_t offset)
+{
+	ManifestEdit e = { .offset = offset, .op = MANIFEST_FLOOR };
+
+	e.floor.at = read_u64(r);
+	e.floor.time = read_u64(r);
+	if (!reader_ok(r) || l->format < MANIFEST_FORMAT || e.floor.at == 0 || e.floor.at % 8 != 0)
+		return damaged(l, offset, "malformed floor of history");
+	l->img->floor = e.floor;
+	if (l->see != NULL)
+		l->see(l->arg, &e);
+	return ST_OK;
+}
+
+static Status
 read_next(Loader *l, Reader *r, uint64_t offset)
 {
 	ManifestEdit e = { .offset = offset, .op = MANIFEST_NEXT, .number = read_u64(r) };
@@ -261,6 +276,8 @@ read_op(Loader *l, Reader *r, uint64_t offset)
 		return note_table_op(l, &op);
 	case MANIFEST_STATE:
 		return read_state(l, r, offset);
+	case MANIFEST_FLOOR:
+		return read_floor(l, r, offset);
 	case MANIFEST_NEXT:
 		return read_next(l, r, offset);
 	case MANIFEST_RANGE:
@@ -398,6 +415,8 @@ load(Loader *l)
 	KV_TRY(read_records(l, base));
 	if (!l->has_state)
 		return damaged(l, MANIFEST_HEADER, "it contains no list of tables");
+	if (l->img->floor.at > l->img->state.flushed)
+		return damaged(l, MANIFEST_HEADER, "a floor of history that is newer than the list");
 	KV_TRY(fold(l));
 	KV_TRY(take_ranges(l));
 	st = manifest_values_settle(l->img, &l->values);

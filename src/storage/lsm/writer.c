@@ -127,7 +127,7 @@ lsm_writer_open(Version *v)
 	Status st;
 
 	KV_TRY(manifest_close(&w->manifest));
-	*w = (Writer){ .manifest = { .fd = -1 } };
+	*w = (Writer){ .manifest = { .fd = -1, .floor = lsm_shared->floor }, .floor = lsm_shared->floor };
 	KV_TRY(fs_mkdir(VALUE_DIR)); /* of a directory of an earlier version */
 	/* The CURRENT that was read may have been in the page cache alone, and the one on disk name what goes here. */
 	KV_TRY(fs_sync_dir("."));
@@ -149,12 +149,26 @@ lsm_writer_open(Version *v)
 }
 
 /* ---- a change */
+void
+lsm_set_floor(LsmFloor floor)
+{
+	if (floor.at > lsm_writer.floor.at)
+		lsm_writer.floor = floor;
+}
+
+/* A start replays the log after the tables, which brings back all versions from there on. */
+static LsmFloor
+floor_of(const Version *v)
+{
+	return lsm_writer.floor.at <= v->flushed ? lsm_writer.floor : (LsmFloor){ v->flushed, v->flushed_time };
+}
+
 /* The manifest has outgrown its list: go on in a new one. A full disk or memory leaves the old one in use. */
 static Status
 rotate(void)
 {
 	Writer *w = &lsm_writer;
-	Manifest next;
+	Manifest next = { .fd = -1, .floor = floor_of(w->current) };
 	uint64_t number = w->manifest.number + 1, named;
 	char path[FS_PATH_MAX];
 	Status st = manifest_create(&next, number, w->current, w->next_number);
@@ -174,13 +188,16 @@ rotate(void)
 }
 
 static Status
-make_durable(const Edit *e)
+make_durable(const Edit *e, const Version *v)
 {
 	Writer *w = &lsm_writer;
 	uint64_t edits = w->manifest.length - w->manifest.base;
 
-	if (edits > MANIFEST_ROTATE_BYTES && edits > w->manifest.base)
+	/* The first floor needs a file of the newer format. Without a floor, a start has history from `flushed` on. */
+	if ((edits > MANIFEST_ROTATE_BYTES && edits > w->manifest.base) || (w->floor.at != 0 && w->manifest.floor.at == 0))
 		KV_TRY(rotate());
+	if (w->manifest.floor.at != 0)
+		w->manifest.floor = floor_of(v);
 	return manifest_append(&w->manifest, e, w->next_number);
 }
 
@@ -225,7 +242,7 @@ writer_install(const Edit *e)
 		elog(LOG_LEVEL_ERROR, "%s", status_detail());
 		KV_ASSERT(!"a new Version breaks the order of its tables");
 	}
-	st = make_durable(e);
+	st = make_durable(e, v);
 	if (st != ST_OK) {
 		version_drop(v, keep_table, keep_values);
 		return st;

@@ -97,7 +97,7 @@ static void
 add_manifest(FuzzAdd add, const Version *v, const Edit *e)
 {
 	ManifestImage img;
-	Manifest m;
+	Manifest m = { .fd = -1, .floor = { 8, 1 } };
 
 	fuzz_file("seed", "", 0);
 	FUZZ_MUST(fs_unlink("seed"));

@@ -225,7 +225,7 @@ check_held(Prng *g)
 		return;
 	st = kvstore_begin_read_at(&s, 0, held[i].at);
 	if (st == ST_SNAPSHOT_GONE) {
-		CHECK(held[i].at < atomic_load(&kvs->history_floor));
+		CHECK(held[i].at < atomic_load(&kvs->snapshot_floor));
 		held[i].at = 0;
 		world->gone++;
 		return;

@@ -144,7 +144,7 @@ in_tables(void)
 	CHECK(sum.entries == 2 * KEYS + KEYS / 10 && sum.tombstones == KEYS / 10 && cuts == 0);
 	/* merged, only what is there counts */
 	kvstore_release();
-	for (int i = 0; i < 2; i++) /* the history floor moves on, to what the step before saw */
+	for (int i = 0; i < 2; i++) /* the snapshot floor moves on, to what the step before saw */
 		MUST(kvstore_walwriter_step(&ms));
 	atomic_fetch_add(&kvs->compact_wanted, 1);
 	run_compactor();

@@ -357,7 +357,7 @@ expire_and_compact(void)
 	put("brief", slice_str("second"), COND_PRESENT, 0);
 	check_brief("brief", "second");
 	for (int i = 0; i < 2; i++)
-		MUST(kvstore_walwriter_step(&ms)); /* moves the history floor: nobody asks for old versions */
+		MUST(kvstore_walwriter_step(&ms)); /* moves the snapshot floor: nobody asks for old versions */
 	MUST(kvstore_advance_time(kvstore_applied_time() + 2 * BRIEF_MS));
 	atomic_fetch_add(&kvs->compact_wanted, 1);
 	run_compactor();

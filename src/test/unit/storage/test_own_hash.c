@@ -70,7 +70,7 @@ start_hash(int slot, pid_t *pid)
 		write_key();
 		walwriter();
 	}
-	CHECK(wanted() > before && atomic_load(&kvs->history_floor) <= wanted());
+	CHECK(wanted() > before && atomic_load(&kvs->snapshot_floor) <= wanted());
 	return wanted();
 }
 
@@ -83,7 +83,7 @@ end_hash(int slot, pid_t pid)
 	walwriter();
 }
 
-/* The history floor moves on, with what is written. */
+/* The snapshot floor moves on, with what is written. */
 static void
 check_let_go(Lsn lsn)
 {
@@ -92,7 +92,7 @@ check_let_go(Lsn lsn)
 		write_key();
 		walwriter();
 	}
-	CHECK(atomic_load(&kvs->history_floor) > lsn);
+	CHECK(atomic_load(&kvs->snapshot_floor) > lsn);
 }
 
 static void

@@ -160,7 +160,7 @@ compact_all(void)
 	run_compactor();
 }
 
-/* Twice: the history floor is what was applied at the look before. */
+/* Twice: the snapshot floor is what was applied at the look before. */
 static void
 forget_history(void)
 {

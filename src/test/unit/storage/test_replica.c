@@ -187,7 +187,7 @@ compute_hash(void)
 							  &report->entries));
 }
 
-/* Everything that could spoil the old contents: writes, expiry, the history floor, compaction of all. */
+/* Everything that could spoil the old contents: writes, expiry, the snapshot floor, compaction of all. */
 static void
 leader_with_hash(void)
 {
@@ -218,7 +218,7 @@ leader_with_hash(void)
 	MUST(kvstore_advance_time(kvstore_applied_time() + 20 * TTL_MS));
 	for (int i = 0; i < 4; i++)
 		walwriter();
-	CHECK(atomic_load(&kvs->history_floor) == lsn);
+	CHECK(atomic_load(&kvs->snapshot_floor) == lsn);
 	ask_for_flush();
 	atomic_fetch_add(&kvs->compact_wanted, 1);
 	run_compactor();
@@ -231,7 +231,7 @@ leader_with_hash(void)
 		  ST_SNAPSHOT_GONE);
 	for (int i = 0; i < 4; i++)
 		walwriter();
-	CHECK(atomic_load(&kvs->history_floor) > lsn);
+	CHECK(atomic_load(&kvs->snapshot_floor) > lsn);
 	report->end = wal_durable();
 	CHECK(report->end == wal_inserted());
 }

@@ -514,7 +514,7 @@ live_and_die(void)
 	run_one(&w);
 	CHECK(model->refusals >= 1);
 	for (int i = 0; i < 2; i++)
-		MUST(kvstore_walwriter_step(&ms)); /* moves the history floor */
+		MUST(kvstore_walwriter_step(&ms)); /* moves the snapshot floor */
 	ask_for_flush();
 	run_compactor();
 	MUST(kvstore_advance_time(kvstore_applied_time() + 1));

@@ -1,0 +1,28 @@
+/*
+ * history_begin.c - the leader logs the beginning of history once the cluster has the feature level for it.
+ *
+ * Consensus worker only. Apply learns of the level from this record, never from shared memory (rule A4). A new leader
+ * may repeat a beginning that it has not applied yet; the second one does nothing.
+ */
+#include "common/elog.h"
+#include "consensus_internal.h"
+#include "ipc/procslot.h"
+#include "storage/history.h"
+#include "storage/level.h"
+
+void
+history_begin_turn(void)
+{
+	static uint64_t logged_term;
+	Lsn end;
+
+	if (!cons.gate_open || history_begun() || logged_term == cons.raft.vote.term ||
+		!kvstore_level_allows(LEVEL_HISTORY) || wal_out_of_space())
+		return;
+	if (history_insert_beginning(wal_generation(), &end) != ST_OK) {
+		elog(LOG_LEVEL_DEBUG, "cannot log the beginning of history yet: %s", status_detail());
+		return;
+	}
+	logged_term = cons.raft.vote.term;
+	procslot_wake(PROC_WALWRITER);
+}

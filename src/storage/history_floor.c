@@ -1,0 +1,254 @@
+/*
+ * history_floor.c - how far back this node keeps history.
+ *
+ * Run by the compaction worker, between its steps and between the blocks of a long compaction. The floor is the start
+ * of the newest record that is older than history_retention, at most history_max_size of log back, and not below the
+ * record that COMPACT has named. Where history would cost too much it yields, as far as paged scans allow. Each node
+ * decides by itself, and nothing that is applied depends on it.
+ */
+#include "common/elog.h"
+#include "history_internal.h"
+#include "ipc/procslot.h"
+#include "port/clock.h"
+
+#define TRIM_EVERY_MS 100
+/* An idle leader logs an empty record after this part of history_retention, and not sooner than IDLE_MIN_MS. */
+#define IDLE_PART 10
+#define IDLE_MIN_MS 500
+#define TELL_EVERY_MS 600000
+
+typedef struct Trim {
+	Snapshot s;
+	LogPoint from; /* the floor so far */
+} Trim;
+
+static uint64_t
+mono_ms(void)
+{
+	return clock_mono_ns() / 1000000;
+}
+
+/* Raise the floor to the start of the record that has this position. */
+static Status
+raise_to_record(Trim *t, Lsn at)
+{
+	HistoryPlace place;
+	LogPoint record;
+
+	if (at <= t->from.at || at > t->s.at)
+		return ST_OK;
+	KV_TRY(history_locate_from(&t->s, t->from, at, &place, &record));
+	t->from = record;
+	return ST_OK;
+}
+
+/* ---- the limits */
+
+static Status
+trim_by_size(Trim *t)
+{
+	uint64_t most = (uint64_t) config.history_max_size;
+
+	return t->s.at - t->from.at > most ? history_point_below(t->from, t->s.at - most, &t->from) : ST_OK;
+}
+
+/* Log time stands still while nothing is written. The wall clock may jump, so the monotonic one continues it. */
+static uint64_t
+log_time_now(const Snapshot *s)
+{
+	static uint64_t time, since_ms;
+
+	if (s->log_time != time) {
+		time = s->log_time;
+		since_ms = mono_ms();
+	}
+	return time + (mono_ms() - since_ms);
+}
+
+/* *due: the time of the first record that is too young, 0 if there is none. */
+static Status
+pass_old_records(Trim *t, uint64_t old, uint64_t *due)
+{
+	HistoryWalk w = { .until = t->s.at };
+	LogPoint start;
+	WalRecord rec;
+	Status st;
+
+	/* The newest old record may end at the mark that is found, so the walk begins one mark earlier. */
+	KV_TRY(history_point_before(&t->s, t->from, old, &start));
+	if (start.at > t->from.at)
+		KV_TRY(history_point_below(t->from, start.at - 1, &start));
+	w.at = start.at;
+	w.time = start.time;
+	while ((st = history_walk_next(&w, &rec)) == ST_OK && w.time <= old)
+		start.at = rec.header.lsn;
+	history_walk_end(&w);
+	*due = st == ST_OK ? w.time : 0;
+	return st == ST_OK || st == ST_NOT_FOUND ? raise_to_record(t, start.at) : st;
+}
+
+static Status
+trim_by_age(Trim *t)
+{
+	static uint64_t due; /* of the last search, which ended at `searched` */
+	static Lsn searched;
+	uint64_t now = log_time_now(&t->s), old;
+
+	if (config.history_retention == CONFIG_WORD || now < t->from.time + (uint64_t) config.history_retention)
+		return ST_OK;
+	old = now - (uint64_t) config.history_retention;
+	if (due != 0 ? old < due : searched == t->s.at)
+		return ST_OK;
+	KV_TRY(pass_old_records(t, old, &due));
+	searched = t->s.at;
+	return ST_OK;
+}
+
+/* ---- yielding */
+
+static uint64_t
+hidden_bytes(const Superversion *sv, Lsn at)
+{
+	SuperversionRanges view;
+
+	superversion_ranges_view(&view, sv, at);
+	return lsm_hidden_bytes(sv->version, &view.base);
+}
+
+/* Do the range deletions of [from, to), which only history keeps, cost too much? */
+static bool
+ranges_cost_too_much(Lsn from, Lsn to)
+{
+	static uint64_t measured_version;
+	static Lsn measured_to;
+	const Superversion *sv = read_superversion();
+
+	if (superversion_ranges_below(sv, from) == superversion_ranges_below(sv, to))
+		return false;
+	if (superversion_ranges_half_full(sv))
+		return true;
+	/* Estimates read index blocks, so they are repeated only after a change. */
+	if (sv->version->number == measured_version &&
+		superversion_ranges_below(sv, measured_to) == superversion_ranges_below(sv, to))
+		return false;
+	measured_version = sv->version->number;
+	measured_to = to;
+	return hidden_bytes(sv, to) > hidden_bytes(sv, from) + (uint64_t) config.history_max_size;
+}
+
+static bool
+compaction_requested(void)
+{
+	return atomic_load(&kvs->compact_wanted) != atomic_load(&kvs->compact_done);
+}
+
+/* NULL: history need not yield. */
+static const char *
+reason_to_yield(Lsn from, Lsn to)
+{
+	if (atomic_load(&kvs->no_space))
+		return "the disk is nearly full";
+	if (compaction_requested())
+		return "a compaction was requested";
+	return ranges_cost_too_much(from, to) ? "range deletions wait to be removed" : NULL;
+}
+
+static Status
+yield(Trim *t, Lsn snapshot_floor)
+{
+	static uint64_t told_ms;
+	const char *why = snapshot_floor > t->from.at ? reason_to_yield(t->from.at, snapshot_floor) : NULL;
+	Lsn before = t->from.at;
+
+	if (why == NULL)
+		return ST_OK;
+	KV_TRY(raise_to_record(t, snapshot_floor));
+	if (t->from.at == before)
+		return ST_OK;
+	atomic_fetch_add(&kvs->history.yields, 1);
+	if (told_ms == 0 || mono_ms() - told_ms >= TELL_EVERY_MS) {
+		elog(LOG_LEVEL_LOG, "history is shorter than history_retention, because %s", why);
+		told_ms = mono_ms();
+	}
+	return ST_OK;
+}
+
+/* ---- an idle leader */
+
+/*
+ * The floor never passes the start of the last record, so that the current revision stays valid. Without another record
+ * the last deletion would stay readable for ever. This one carries the old time, so that no key expires by it.
+ */
+static void
+log_empty_record(const Trim *t)
+{
+	static Lsn applied, own_end;
+	static uint64_t since_ms;
+	bool by_age = config.history_retention != CONFIG_WORD;
+	uint64_t wait_ms = by_age && t->from.at < t->s.at ? (uint64_t) config.history_retention / IDLE_PART : 0;
+	Lsn start;
+
+	if (t->s.at != applied) {
+		applied = t->s.at;
+		since_ms = mono_ms();
+	}
+	if (t->from.at < t->s.at ? !by_age || applied == own_end : kvstore_no_space())
+		return;
+	if (mono_ms() - since_ms < (wait_ms > IDLE_MIN_MS ? wait_ms : IDLE_MIN_MS) ||
+		!wal_generation_open(wal_generation()) || wal_inserted() != applied || wal_out_of_space())
+		return;
+	if (wal_insert(wal_generation(), WAL_TIME, 0, t->s.log_time, NULL, 0, &start, &own_end) != ST_OK)
+		return; /* no longer the leader, or no room: the next call tries again */
+	procslot_wake(PROC_WALWRITER);
+	if (!wal_alone())
+		procslot_wake(PROC_CONSENSUS);
+}
+
+/* ---- one step */
+
+static Status
+find_floor(Trim *t, Lsn snapshot_floor)
+{
+	KV_TRY(trim_by_size(t));
+	KV_TRY(raise_to_record(t, atomic_load(&kvs->history.compacted)));
+	KV_TRY(trim_by_age(t));
+	return yield(t, snapshot_floor);
+}
+
+void
+history_trim(void)
+{
+	static uint64_t next_ms;
+	Lsn snapshot_floor = atomic_load(&kvs->snapshot_floor), segment = kvs->control.wal_segment_size;
+	LogPoint kept = history_kept();
+	Trim t = { .from = kept };
+	Status st;
+
+	/* There is no snapshot floor before the start has replayed the log. */
+	if (kept.at == 0 || snapshot_floor == 0 || kept.at > kvstore_applied() ||
+		(mono_ms() < next_ms && !compaction_requested()))
+		return;
+	next_ms = mono_ms() + TRIM_EVERY_MS;
+	kvstore_begin_read(&t.s, 0);
+	st = find_floor(&t, snapshot_floor);
+	kvstore_end_read();
+	/* The node can go on without its past. If the floor stayed, nothing would be removed any more. */
+	if (st != ST_OK && st != ST_OUT_OF_MEMORY) {
+		elog(LOG_LEVEL_ERROR, "this node gives up its history so far, because it cannot be read: %s",
+			 status_detail());
+		t.from = (LogPoint){ t.s.at, t.s.log_time };
+	}
+	if (t.from.at > kept.at)
+		history_set_kept(t.from);
+	if (t.from.at / segment > kept.at / segment)
+		commit_poke_walwriter();
+	log_empty_record(&t);
+}
+
+uint64_t
+history_expired_by(uint64_t time)
+{
+	LogPoint kept = history_kept();
+
+	return kept.at != 0 && kept.time < time ? kept.time : time;
+}

@@ -1,0 +1,325 @@
+/*
+ * history_read.c - reads of the past: holding it, and finding a position or a time in it (storage/history.h).
+ *
+ * Run by any process. A search begins at a mark (history_apply.c) or at the floor, and walks the log from there.
+ */
+#include "common/process_local.h"
+#include "history_internal.h"
+#include "ipc/epoch.h"
+#include "ipc/procslot.h"
+#include "storage/level.h"
+
+/* A leader logs the beginning as soon as the cluster has the level. A request waits so often, and so long, for it. */
+#define BEGIN_WAITS 100
+#define BEGIN_WAIT_MS 10
+#define CATCH_UP_TRIES 100
+
+/* Where the log is held from, in this process's read of history. */
+static CLIENT_STATE PROCESS_LOCAL LogPoint held;
+
+/* ---- holding the past */
+
+static Status
+not_begun(void)
+{
+	if (kvstore_level() == 0 || kvstore_level_allows(LEVEL_HISTORY))
+		return status_fail(ST_BUSY, "history has not begun on this node yet: try again");
+	return status_fail(ST_BUSY, "some members of the cluster do not keep history yet: this can be used once all "
+								"of them run this release");
+}
+
+Status
+history_require(void)
+{
+	for (int i = 0; i < BEGIN_WAITS && !history_begun() && kvstore_level_allows(LEVEL_HISTORY); i++)
+		procslot_sleep(procslot_prepare_sleep(), BEGIN_WAIT_MS * UINT64_C(1000));
+	return history_begun() ? ST_OK : not_begun();
+}
+
+Status
+history_too_old(void)
+{
+	return status_fail(ST_SNAPSHOT_GONE,
+					   "history reaches back only to version %llu on this node (history_retention, "
+					   "history_max_size)",
+					   (unsigned long long) shard_version(history_floor()));
+}
+
+/* The WAL writer recycles log only below a floor that was published before. So a second try has the newer floor. */
+static bool
+hold_from_floor(void)
+{
+	for (;;) {
+		held = history_kept();
+		if (kvstore_hold_log(held.at))
+			return true;
+		if (history_kept().at == held.at)
+			return false;
+	}
+}
+
+/* Pin, take the superversion, hold the log, and only then check the floor (rule H3). */
+Status
+history_begin_read(Snapshot *s, Lsn *cursor)
+{
+	Lsn first = wal_first_lsn(&kvs->control), floor;
+	bool from_floor = *cursor == HISTORY_FROM_FLOOR, has_log;
+
+	if (!history_begun())
+		return not_begun();
+	if (*cursor < first)
+		*cursor = first;
+	epoch_hold(from_floor ? history_floor() : *cursor < kvstore_applied() ? *cursor : kvstore_applied());
+	kvstore_begin_own_read(s);
+	has_log = hold_from_floor();
+	/* The floor may have passed the snapshot, which was taken a moment before. */
+	for (int i = 0; (floor = history_floor()) > s->at && i < CATCH_UP_TRIES; i++) {
+		kvstore_catch_up(s);
+		has_log = hold_from_floor();
+	}
+	if (from_floor)
+		*cursor = floor < s->at ? floor : s->at;
+	if (has_log && *cursor >= floor)
+		return ST_OK;
+	history_end_read();
+	return history_too_old();
+}
+
+Status
+history_renew_read(Snapshot *s, Lsn cursor)
+{
+	kvstore_renew_read(s);
+	return cursor >= history_floor() ? ST_OK : history_too_old();
+}
+
+void
+history_end_read(void)
+{
+	kvstore_release_log();
+	kvstore_end_read();
+}
+
+/* ---- walking the log */
+
+/* *found false: the ring has reused the record's place. */
+static Status
+copy_from_ring(HistoryWalk *w, WalRecord *out, bool *found)
+{
+	*found = false;
+	/* Applied records never change, so a new generation only means another try. */
+	while (!*found && w->at >= wal_ring_floor()) {
+		uint32_t generation = wal_generation();
+		size_t length;
+
+		if (!wal_ring_fetch_header(generation, w->at, &out->header))
+			continue;
+		length = out->header.length - WAL_HEADER_SIZE;
+		buf_clear(&w->copy);
+		KV_TRY(buf_reserve(&w->copy, length + 1));
+		*found = wal_ring_fetch(generation, w->at + WAL_HEADER_SIZE, w->copy.data, length);
+		out->body = slice_of(w->copy.data, length);
+		out->end = w->at + wal_record_size(length);
+	}
+	return ST_OK;
+}
+
+/* The files may end before `until`: a majority can commit what this node has not written yet (rule L9). */
+static Status
+next_record(HistoryWalk *w, WalRecord *out)
+{
+	Lsn written;
+	bool found;
+
+	if (w->reader != NULL) {
+		Status st = wal_reader_next(w->reader, out);
+
+		if (st != ST_NOT_FOUND)
+			return st;
+		wal_reader_close(w->reader);
+		w->reader = NULL;
+	}
+	KV_TRY(copy_from_ring(w, out, &found));
+	if (found)
+		return ST_OK;
+	written = wal_written();
+	if (written <= w->at)
+		return status_fail(ST_INTERNAL, "log position %llu is neither in wal_buffers nor in the files",
+						   (unsigned long long) w->at);
+	KV_TRY(wal_reader_open(w->at, w->until < written ? w->until : written, &w->reader));
+	return wal_reader_next(w->reader, out);
+}
+
+Status
+history_walk_next(HistoryWalk *w, WalRecord *out)
+{
+	if (w->at >= w->until)
+		return ST_NOT_FOUND;
+	KV_TRY(next_record(w, out));
+	w->at = out->end;
+	if (out->header.log_time > w->time)
+		w->time = out->header.log_time;
+	return ST_OK;
+}
+
+void
+history_walk_end(HistoryWalk *w)
+{
+	wal_reader_close(w->reader);
+	w->reader = NULL;
+	buf_free(&w->copy);
+}
+
+/* ---- from a position */
+
+Status
+history_point_below(LogPoint kept, Lsn at, LogPoint *out)
+{
+	KV_TRY(history_mark_below(at, out));
+	if (out->at < kept.at) /* compaction may have dropped the marks after this one */
+		*out = kept;
+	return ST_OK;
+}
+
+/* The first cursor from `cursor` on that is not inside a write of this record. */
+static Status
+end_of_write(const WalRecord *rec, Lsn cursor, Lsn *out)
+{
+	Reader r = reader_of(rec->body.data, rec->body.len);
+	bool after_stamp = false;
+	Op op;
+
+	for (uint32_t i = 0; rec->header.kind == WAL_WRITE && i < rec->header.count; i++) {
+		*out = rec->header.lsn + i;
+		KV_TRY(op_decode(&r, &op));
+		if (*out >= cursor && ((op.flags & OP_GROUPED) == 0 || (after_stamp && *out == cursor)))
+			return ST_OK;
+		after_stamp = op.kind == OP_STAMP;
+	}
+	*out = rec->end;
+	return ST_OK;
+}
+
+static HistoryPlace
+place_between_records(LogPoint p)
+{
+	return (HistoryPlace){ .cursor = p.at, .time = p.time, .record = p.at, .record_time = p.time };
+}
+
+/* The cursor lies inside this record, which begins at `start`; `time` is the record's own. */
+static Status
+place_in_record(const WalRecord *rec, LogPoint start, uint64_t time, Lsn cursor, HistoryPlace *out)
+{
+	LogPoint mark;
+
+	*out = place_between_records(start);
+	KV_TRY(end_of_write(rec, cursor, &out->cursor));
+	if (out->cursor == rec->end) {
+		KV_TRY(history_mark_below(rec->end, &mark)); /* only the mark knows how far an OWN has moved log time */
+		*out = place_between_records((LogPoint){ rec->end, mark.at == rec->end ? mark.time : time });
+	} else if (out->cursor > start.at + 1 || op_header_kind(rec->body.data) != OP_STAMP) {
+		out->time = time; /* else the record's first write, with which its keys expire, is still to come */
+	}
+	return ST_OK;
+}
+
+static Status
+walk_to(HistoryWalk *w, Lsn cursor, HistoryPlace *out, LogPoint *record)
+{
+	WalRecord rec;
+
+	while (w->at < cursor) {
+		*record = (LogPoint){ w->at, w->time };
+		KV_TRY(history_walk_next(w, &rec));
+		if (rec.end > cursor)
+			return place_in_record(&rec, *record, w->time, cursor, out);
+	}
+	*record = (LogPoint){ w->at, w->time };
+	*out = place_between_records(*record);
+	return ST_OK;
+}
+
+Status
+history_locate_from(const Snapshot *s, LogPoint kept, Lsn cursor, HistoryPlace *out, LogPoint *record)
+{
+	HistoryWalk w = { .until = s->at };
+	Status st;
+
+	if (cursor < kept.at || cursor > s->at)
+		return status_fail(ST_INTERNAL, "position %llu is outside the history that this read holds",
+						   (unsigned long long) cursor);
+	KV_TRY(history_point_below(kept, cursor, record));
+	w.at = record->at;
+	w.time = record->time;
+	st = walk_to(&w, cursor, out, record);
+	history_walk_end(&w);
+	return st;
+}
+
+Status
+history_locate(const Snapshot *s, Lsn cursor, HistoryPlace *out)
+{
+	LogPoint record;
+
+	return history_locate_from(s, held, cursor, out, &record);
+}
+
+/* ---- from a time */
+
+Status
+history_point_before(const Snapshot *s, LogPoint kept, uint64_t time, LogPoint *out)
+{
+	Lsn low = kept.at, high = s->at; /* the point is *out, or lies in (low, high] */
+
+	*out = kept;
+	while (low < high) {
+		Lsn middle = low + (high - low + 1) / 2;
+		LogPoint mark;
+
+		KV_TRY(history_mark_below(middle, &mark));
+		if (mark.at > low && mark.time > time) {
+			high = mark.at - 1;
+			continue;
+		}
+		if (mark.at > low)
+			*out = mark;
+		low = middle;
+	}
+	return ST_OK;
+}
+
+/* The walk meets no mark whose time is early enough. So a record with a mark ends it, whatever its own stamp says. */
+static Status
+walk_to_time(HistoryWalk *w, uint64_t time, LogPoint *out)
+{
+	WalRecord rec;
+	Status st;
+
+	while ((st = history_walk_next(w, &rec)) == ST_OK && w->time <= time) {
+		LogPoint mark = { 0 };
+
+		if (rec.header.kind == WAL_WRITE && op_header_kind(rec.body.data) == OP_SHARD)
+			KV_TRY(history_mark_below(rec.end, &mark));
+		if (mark.at == rec.end)
+			break;
+		*out = (LogPoint){ w->at, w->time };
+	}
+	return st == ST_NOT_FOUND ? ST_OK : st;
+}
+
+Status
+history_locate_time(const Snapshot *s, uint64_t time, HistoryPlace *out)
+{
+	HistoryWalk w = { .until = s->at };
+	LogPoint p;
+	Status st;
+
+	if (time < held.time)
+		return history_too_old();
+	KV_TRY(history_point_before(s, held, time, &p));
+	w.at = p.at;
+	w.time = p.time;
+	st = walk_to_time(&w, time, &p);
+	history_walk_end(&w);
+	*out = place_between_records(p);
+	return st == ST_OK && p.at < history_floor() ? history_too_old() : st;
+}
