@@ -66,3 +66,13 @@ op_range_in_place(Slice start, Slice end, bool unbounded, Slice *first, Slice *l
 	*last = with_slot(end, slot);
 	return ST_OK;
 }
+
+Status
+op_key_copy(Slice key, Buf *memory, Slice *internal)
+{
+	KV_TRY(op_check_key(key));
+	KV_TRY(buf_set(memory, slice_of("\0\0", OP_KEY_ROOM)));
+	KV_TRY(buf_append_slice(memory, key));
+	*internal = op_key_in_place(slice_of(memory->data + OP_KEY_ROOM, key.len));
+	return ST_OK;
+}

@@ -9,6 +9,9 @@
 #include <strings.h>
 #include <time.h>
 
+#include "common/duration.h"
+#include "common/integer.h"
+
 #define DIGITS "0123456789"
 #define UNIX_DIGITS_MAX 11 /* a longer number is not in seconds */
 #define UNIX_DIGITS_NOW 10
@@ -263,6 +266,38 @@ moment_parse(const char *text, uint64_t *ms)
 	uint64_t earlier;
 
 	return moment_readings(text, &earlier, ms);
+}
+
+/* The text before "ago" and the space, which a URL may write as a plus. */
+static Status
+time_ago(const char *text, size_t len, uint64_t now_ms, uint64_t *ms)
+{
+	uint64_t ago;
+
+	len -= len > 0 && (text[len - 1] == ' ' || text[len - 1] == '+');
+	if (duration_parse(slice_of(text, len), DURATION_NEEDS_UNIT, &ago) != ST_OK)
+		return ST_USAGE;
+	*ms = ago < now_ms ? now_ms - ago : 1;
+	return ST_OK;
+}
+
+Status
+moment_or_version(const char *text, uint64_t now_ms, uint64_t *out, bool *is_time)
+{
+	size_t len = strlen(text);
+
+	*is_time = strspn(text, DIGITS) < len;
+	if (!*is_time && integer_parse_u64(slice_str(text), out) && *out != 0)
+		return ST_OK;
+	if (len >= 3 && strcmp(text + len - 3, "ago") == 0)
+		return time_ago(text, len - 3, now_ms, out);
+	if (*is_time && moment_parse(text, out) == ST_OK)
+		return ST_OK;
+	return status_fail(ST_USAGE,
+					   "\"%.64s\" is no version and no time: write a number, \"5min ago\", "
+					   "\"2026-12-18 14:59:07\" with Z or an offset for another zone, or @ and the seconds "
+					   "since 1970",
+					   text);
 }
 
 bool

@@ -10,6 +10,7 @@
 #include "ipc/logclock.h"
 #include "kvstore_internal.h"
 #include "port/clock.h"
+#include "storage/history.h"
 
 /* This process's read: NULL outside of one. */
 static CLIENT_STATE PROCESS_LOCAL const Superversion *reading;
@@ -51,7 +52,7 @@ enter_read(Snapshot *s, Lsn at, uint64_t now)
 	if (at != 0)
 		s->at = at;
 	s->now = now;
-	s->time_behind = false;
+	s->time_behind = s->past = false;
 	reading = atomic_load_explicit(&kvs->current, memory_order_acquire);
 	release_files(reading->version);
 }
@@ -132,7 +133,7 @@ kvstore_begin_read_at(Snapshot *s, uint64_t now, Lsn at)
 void
 kvstore_renew_read(Snapshot *s)
 {
-	bool behind = s->time_behind;
+	Snapshot before = *s;
 
 	KV_ASSERT(reading != NULL);
 	reading = NULL;
@@ -140,7 +141,12 @@ kvstore_renew_read(Snapshot *s)
 	epoch_leave();
 	epoch_enter();
 	enter_read(s, s->at, s->now);
-	s->time_behind = behind;
+	s->time_behind = before.time_behind;
+	if (!before.past)
+		return;
+	/* The pin keeps no expired entries. If the floor has passed, the read begins again, and is refused then. */
+	*s = before;
+	s->time_behind |= history_floor_time() > s->log_time;
 }
 
 void

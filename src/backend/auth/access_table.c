@@ -40,6 +40,8 @@ static const struct {
 	{ PROTO_LOG_READ, ANY, ACCESS_BACKUP },
 	{ PROTO_SNAPSHOT_OPEN, ANY, ACCESS_BACKUP },
 	{ PROTO_SNAPSHOT_READ, ANY, ACCESS_BACKUP },
+	{ PROTO_HISTORY, ANY, ACCESS_KEYS },
+	{ PROTO_COMPACT, ANY, ACCESS_ADMIN },
 	{ PROTO_ESTIMATE, ANY, ACCESS_KEYS },
 	{ PROTO_SHARDS, ANY, ACCESS_FREE }, /* clients find their keys by it */
 	{ PROTO_AUTH, ANY, ACCESS_FREE },
@@ -65,6 +67,7 @@ static const struct {
 	{ "/v1/shards", ACCESS_MONITOR, ACCESS_MONITOR },
 	{ "/v1/me", ACCESS_FREE, ACCESS_FREE },
 	{ "/v1/keys", ACCESS_KEYS, ACCESS_KEYS },
+	{ "/v1/history", ACCESS_KEYS, ACCESS_KEYS },
 	{ "/v1/kv", ACCESS_KEYS, ACCESS_KEYS },
 	{ "/v1/scan", ACCESS_KEYS, ACCESS_KEYS },
 	{ "/v1/txn", ACCESS_KEYS, ACCESS_KEYS },

@@ -175,6 +175,8 @@ KV_CHECK Status http_estimate_own(Client *c, uint64_t *keys, uint64_t *bytes);
 uint16_t http_slot_at(Slice place);
 /* ---- http_keys.c: /v1/keys */
 KV_CHECK Status http_keys(HttpClient *k, const HttpHead *h);
+/* ---- http_history.c: /v1/history */
+KV_CHECK Status http_history(HttpClient *k, const HttpHead *h);
 /* ---- http_settings.c: /v1/settings */
 bool http_settings_wants_body(HttpClient *k, const HttpHead *h, size_t *max);
 KV_CHECK Status http_settings(HttpClient *k, const HttpHead *h);

@@ -52,6 +52,7 @@ take_wait(void *q, Slice value)
 
 static const HttpOption options[] = {
 	{ "key", HTTP_READS | HTTP_WRITES, take_key },
+	{ "at", HTTP_READS, http_take_at },
 	{ "ttl", HTTP_PUTS | HTTP_POSTS, take_ttl },
 	{ "keep_ttl", HTTP_PUTS, take_keep_ttl },
 	{ "incr", HTTP_POSTS, take_incr },

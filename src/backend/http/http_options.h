@@ -44,6 +44,9 @@ KV_CHECK Status http_wait_time(Slice value, const char *name, uint64_t *ms);
 /* An option that stands alone, or is true or false. BAD_REQUEST. */
 KV_CHECK Status http_flag(Slice value, const char *name, bool *out);
 
+/* HttpOption.take() for `at`: a version or a time. In http_history.c. */
+KV_CHECK Status http_take_at(void *q, Slice value);
+
 /* ---- http_plus.c. These read keys. given: the value of an option as it was sent */
 /* Has it a plus that the client may have meant as a space? */
 bool http_plus_is_unclear(Slice given);

@@ -41,6 +41,7 @@ typedef struct Route {
 static const Route routes[] = {
 	{ "/v1/kv", true, HTTP_READS | HTTP_WRITES, http_kv_wants_body, http_kv, true },
 	{ "/v1/scan", false, HTTP_READS | HTTP_DELETES, NULL, http_scan, true },
+	{ "/v1/history", true, HTTP_READS, NULL, http_history, true },
 	{ "/v1/keys", false, HTTP_READS, NULL, http_keys, true },
 	{ "/v1/shards", false, HTTP_READS, NULL, http_shards, true },
 	{ "/v1/txn", false, HTTP_POSTS, http_txn_wants_body, http_txn, true },

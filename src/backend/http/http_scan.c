@@ -29,9 +29,8 @@ typedef struct Lines {
 	Buf last;         /* where keys are hashed: the place of the last entry */
 } Lines;
 
-/* ,"size":N and the first bytes, if they are at hand; no character is cut in two. */
-static Status
-put_preview(Buf *out, Slice value, size_t n)
+Status
+http_put_preview(Buf *out, Slice value, size_t n)
 {
 	KV_TRY(buf_printf(out, ",\"size\":%zu", value.len));
 	if (value.data == NULL && value.len > 0)
@@ -52,7 +51,7 @@ http_scan_put_entry(Buf *out, const Entry *e, Slice key, const HttpScan *q)
 	KV_TRY(buf_append(out, "{", 1));
 	KV_TRY(json_put_bytes(out, "key", key));
 	if (q->preview != 0) {
-		KV_TRY(put_preview(out, e->value, q->preview));
+		KV_TRY(http_put_preview(out, e->value, q->preview));
 	} else if (!q->keys_only) {
 		KV_TRY(buf_append(out, ",", 1));
 		KV_TRY(json_put_bytes(out, "value", e->value));

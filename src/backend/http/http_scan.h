@@ -36,5 +36,7 @@ KV_CHECK Status http_scan_cursor(const HttpScan *q, Lsn snapshot, Buf *out);
 bool http_scan_cursor_fits(const HttpScan *q, Slice key);
 /* Append the line of an entry, whose key is `key` for clients. */
 KV_CHECK Status http_scan_put_entry(Buf *out, const Entry *e, Slice key, const HttpScan *q);
+/* Append ,"size":N and the first n bytes, if they are at hand; no character is cut in two. */
+KV_CHECK Status http_put_preview(Buf *out, Slice value, size_t n);
 
 #endif

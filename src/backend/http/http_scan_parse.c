@@ -18,6 +18,8 @@
 #define CURSOR_AFTER 4
 #define CURSOR_UNBOUNDED 8
 #define CURSOR_READABLE 16
+#define CURSOR_AT 32 /* in place of the snapshot stands the option `at` */
+#define CURSOR_AT_TIME 64
 #define CURSOR_MAX (HTTP_HEAD_MAX / 4 * 3) /* of its text: clients send more than that */
 
 /* ---- options */
@@ -100,6 +102,7 @@ static const HttpOption options[] = {
 	{ "prefix", HTTP_READS | HTTP_DELETES, take_prefix },
 	{ "start", HTTP_READS | HTTP_DELETES, take_start },
 	{ "end", HTTP_READS | HTTP_DELETES, take_end },
+	{ "at", HTTP_READS, http_take_at },
 	{ "limit", HTTP_READS, take_limit },
 	{ "reverse", HTTP_READS, take_reverse },
 	{ "keys", HTTP_READS, take_keys },
@@ -186,6 +189,10 @@ http_scan_cursor(const HttpScan *q, Lsn snapshot, Buf *out)
 	head[1] = (uint8_t) ((q->reverse ? CURSOR_REVERSE : 0) | (q->keys_only ? CURSOR_KEYS : 0) |
 						 (q->after_start ? CURSOR_AFTER : 0) | (q->unbounded ? CURSOR_UNBOUNDED : 0) |
 						 (q->readable ? CURSOR_READABLE : 0));
+	if (q->terms.read.at != 0) {
+		head[1] |= q->terms.read.at_time ? CURSOR_AT | CURSOR_AT_TIME : CURSOR_AT;
+		snapshot = q->terms.read.at;
+	}
 	put_u32(head + 2, q->limit);
 	put_u64(head + 6, snapshot);
 	put_u32(head + 14, q->preview);
@@ -232,6 +239,8 @@ decode_cursor(HttpScan *q, Slice bytes)
 	q->limit = q->limit != 0 ? q->limit : limit;
 	q->preview = q->preview != 0 ? q->preview : preview;
 	q->terms.read.snapshot = snapshot;
+	q->terms.read.at = (flags & CURSOR_AT) != 0 ? snapshot : 0;
+	q->terms.read.at_time = (flags & CURSOR_AT_TIME) != 0;
 	q->terms.read.freshness = READ_LOCAL; /* the same on all nodes, and for ever */
 	if ((asked.reverse && !q->reverse) || slice_cmp(start, http_scan_key(&asked.start)) < 0 ||
 		(!asked.unbounded && (q->unbounded || slice_cmp(end, http_scan_key(&asked.end)) > 0)))

@@ -4,6 +4,7 @@
 #include "common/elog.h"
 #include "replication/replstate.h"
 #include "kv_client.h"
+#include "storage/history.h"
 
 #define GET_HEAD 16 /* version, ttl */
 
@@ -44,6 +45,8 @@ answer_error(Client *c, const Request *r, Status code, uint64_t detail)
 	audit_error(code);
 	if (code == ST_NOT_LEADER)
 		(void) replstate_not_leader(); /* its text says where to go */
+	if (code == ST_SNAPSHOT_GONE && detail == 0)
+		detail = shard_version(history_floor());
 	if (code == ST_CORRUPT || code == ST_IO_ERROR)
 		elog(LOG_LEVEL_ERROR, "%s failed: %s", proto_command_name(r->header.type), status_detail());
 	return answer_refusal(c, r->header.id, r->header.type | PROTO_ANSWER, code, detail);

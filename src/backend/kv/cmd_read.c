@@ -37,7 +37,8 @@ cmd_get(Client *c, const Request *r)
 		return answer_error(c, r, st, 0);
 	st = get_in_place(c, r, &e);
 	if (st != ST_OK)
-		return answer_error(c, r, st, c->read_freshness == READ_LOCAL_TOLD ? op_snapshot(c) : 0);
+		return answer_error(c, r, st,
+							c->read_freshness == READ_LOCAL_TOLD && st != ST_SNAPSHOT_GONE ? op_snapshot(c) : 0);
 	return answer_value(c, r, &e);
 }
 
@@ -237,6 +238,8 @@ estimate(Client *c, const Request *r, EntrySum *sum, uint32_t *cuts)
 	if (q.snapshot != 0 || q.limit != 0 || q.page_bytes != 0)
 		return status_fail(ST_BAD_REQUEST, "ESTIMATE uses the current data: snapshot, most entries "
 										   "and page size must be 0");
+	if (r->payload[1] != 0)
+		return status_fail(ST_BAD_REQUEST, "ESTIMATE uses the current data: its read prefix has no flags");
 	KV_TRY(begin_range_read(c, r, &q));
 	return op_estimate(c, &q.range, sum, cuts);
 }

@@ -8,12 +8,18 @@ decode_read_prefix(const Request *r, ReadOptions *o)
 {
 	const uint8_t *p = r->payload;
 
-	if (r->header.length < PROTO_READ_PREFIX || p[0] > READ_LOCAL_TOLD || p[1] != 0 || p[2] != 0 || p[3] != 0)
-		return status_fail(ST_BAD_REQUEST, "bad read prefix: freshness is 0, 1 or 2, the next three bytes 0");
+	if (r->header.length < PROTO_READ_PREFIX || p[0] > READ_LOCAL_TOLD || p[1] > PROTO_READ_AT_TIME ||
+		p[2] != 0 || p[3] != 0)
+		return status_fail(ST_BAD_REQUEST, "bad read prefix: freshness and flags are 0, 1 or 2, then two bytes 0");
 	*o = (ReadOptions){ .freshness = (ReadFreshness) p[0],
 						.timeout_ms = deadline_of(get_u32(p + 4)),
 						.at_least = get_u64(p + 8) };
-	return ST_OK;
+	if ((p[1] & (PROTO_READ_AT_REVISION | PROTO_READ_AT_TIME)) == 0)
+		return ST_OK;
+	o->at = o->at_least;
+	o->at_time = (p[1] & PROTO_READ_AT_TIME) != 0;
+	o->at_least = 0;
+	return o->at != 0 ? ST_OK : status_fail(ST_BAD_REQUEST, "0 is no revision and no time to read at");
 }
 
 Status

@@ -35,6 +35,8 @@ static const struct {
 	[PROTO_LOG_READ] = { CLASS_OTHER, cmd_log_read },
 	[PROTO_SNAPSHOT_OPEN] = { CLASS_OTHER, cmd_snapshot_open },
 	[PROTO_SNAPSHOT_READ] = { CLASS_OTHER, cmd_snapshot_read },
+	[PROTO_HISTORY] = { CLASS_OTHER, cmd_history },
+	[PROTO_COMPACT] = { CLASS_OTHER, cmd_compact },
 	[PROTO_ESTIMATE] = { CLASS_OTHER, cmd_estimate },
 	[PROTO_SHARDS] = { CLASS_OTHER, cmd_shards },
 	[PROTO_AUTH] = { CLASS_OTHER, cmd_auth },

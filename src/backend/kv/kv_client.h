@@ -77,6 +77,8 @@ KV_CHECK Status cmd_scan(Client *c, const Request *r);
 KV_CHECK Status cmd_count(Client *c, const Request *r);
 KV_CHECK Status cmd_shard_step(Client *c, const Request *r);
 KV_CHECK Status cmd_shard_read(Client *c, const Request *r);
+KV_CHECK Status cmd_history(Client *c, const Request *r);
+KV_CHECK Status cmd_compact(Client *c, const Request *r);
 KV_CHECK Status cmd_estimate(Client *c, const Request *r);
 KV_CHECK Status cmd_delete_range(Client *c, const Request *r);
 KV_CHECK Status cmd_stats(Client *c, const Request *r);

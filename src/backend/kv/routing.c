@@ -19,7 +19,8 @@ routing_key(const Request *r, Slice *key)
 
 	switch (r->header.type) {
 	case PROTO_GET:
-		(void) reader_take(&reader, PROTO_READ_PREFIX);
+	case PROTO_HISTORY:
+		(void) reader_take(&reader, PROTO_READ_PREFIX + (r->header.type == PROTO_GET ? 0 : PROTO_HISTORY_ASKED));
 		*key = slice_of(reader.p, reader_left(&reader));
 		return reader_ok(&reader) && key->len > 0;
 	case PROTO_MGET:
@@ -58,6 +59,7 @@ is_write(const Request *r)
 	case PROTO_DELETE:
 	case PROTO_DELETE_RANGE:
 	case PROTO_BATCH:
+	case PROTO_COMPACT:
 	case PROTO_INCR:
 	case PROTO_SESSION:
 	case PROTO_USER: /* also when it only reads: an administrator wants to see what he has just changed */
@@ -78,6 +80,7 @@ is_linearizable_read(const Request *r)
 	case PROTO_GET:
 	case PROTO_MGET:
 	case PROTO_SCAN:
+	case PROTO_HISTORY:
 	case PROTO_COUNT:
 	case PROTO_ESTIMATE:
 		return r->header.length > 0 && r->payload[0] == READ_LINEARIZABLE;

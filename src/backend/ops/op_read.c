@@ -1,7 +1,7 @@
 /*
  * op_read.c - the read that consecutive requests share: how new it is, when it begins and ends. And reads of keys.
  */
-#include "backend/ops.h"
+#include "ops_internal.h"
 
 /* A follower that has not got a version by then, in a set of shards, has its leader say whose it is. */
 #define FOLLOWER_WAIT_MS 200
@@ -26,11 +26,16 @@ reach_version(uint64_t version, const ReadOptions *o)
 	return replstate_not_leader();
 }
 
-/* The position of a snapshot that clients name, which is the end of what it saw. */
+/*
+ * The position of a snapshot that clients name, which is the end of what it saw. One inside a write would show half of
+ * it. Mostly it is that of this process's last read, which is inside none.
+ */
 static Lsn
-snapshot_position(uint64_t snapshot)
+snapshot_position(const Client *c, uint64_t snapshot)
 {
-	return snapshot == 0 ? 0 : shard_position(snapshot - 1) + 1;
+	Lsn at = shard_position(snapshot - 1) + 1;
+
+	return at == c->snapshot.at ? at : past_round_snapshot(at);
 }
 
 /*
@@ -40,7 +45,8 @@ snapshot_position(uint64_t snapshot)
 static __attribute__((noinline)) Status
 reach(const Client *c, const ReadOptions *o)
 {
-	uint64_t at = o->snapshot, at_least = o->at_least > c->told_version ? o->at_least : c->told_version;
+	uint64_t at = o->at == 0 ? o->snapshot : o->at_time ? 0 : o->at + 1;
+	uint64_t at_least = o->at_least > c->told_version ? o->at_least : c->told_version;
 	bool shards = shard_number() != 0;
 
 	if (at > at_least + 1 && (shards || at <= wal_inserted() || !wal_generation_open(wal_generation())))
@@ -62,7 +68,7 @@ check_freshness(const Client *c, const ReadOptions *o)
 {
 	if (o->freshness == READ_LINEARIZABLE)
 		KV_TRY(replstate_read_barrier(o->timeout_ms));
-	return (o->snapshot | o->at_least | c->told_version | c->own_version) == 0 ? ST_OK : reach(c, o);
+	return (o->snapshot | o->at | o->at_least | c->told_version | c->own_version) == 0 ? ST_OK : reach(c, o);
 }
 
 static Status
@@ -76,11 +82,13 @@ start_read(Client *c, const ReadOptions *o)
 	rights_look(); /* after the barrier: what was revoked before this read is known now */
 	/* Before the snapshot, which then holds at least what the lag is told of. An older one: not known. */
 	if (o->freshness == READ_LOCAL_TOLD)
-		c->read_lag_ms = o->snapshot == 0 ? replstate_lag_ms() : UINT32_MAX;
-	if (o->snapshot == 0)
+		c->read_lag_ms = (o->snapshot | o->at) == 0 ? replstate_lag_ms() : UINT32_MAX;
+	if (o->at != 0)
+		KV_TRY(past_begin_read(c, o));
+	else if (o->snapshot == 0)
 		kvstore_begin_read(&c->snapshot, now);
 	else
-		KV_TRY(kvstore_begin_read_at(&c->snapshot, now, snapshot_position(o->snapshot)));
+		KV_TRY(kvstore_begin_read_at(&c->snapshot, now, snapshot_position(c, o->snapshot)));
 	c->reading = true;
 	/*
 	 * If this node was deposed between the barrier and the snapshot, it may have applied what the new leader has not
@@ -91,7 +99,7 @@ start_read(Client *c, const ReadOptions *o)
 		return replstate_not_leader();
 	}
 	/* Only a read of now may serve the requests behind it, and only those that ask for the same freshness. */
-	c->shared_read = o->snapshot == 0;
+	c->shared_read = (o->snapshot | o->at) == 0;
 	c->read_freshness = o->freshness;
 	return ST_OK;
 }
@@ -122,7 +130,7 @@ op_begin_read_at_once(Client *c)
 Status
 op_begin_read(Client *c, const ReadOptions *o)
 {
-	if (o->snapshot == 0 && c->reading && c->shared_read && c->read_freshness == o->freshness &&
+	if ((o->snapshot | o->at) == 0 && c->reading && c->shared_read && c->read_freshness == o->freshness &&
 		o->at_least < c->snapshot.at && c->own_version < c->snapshot.at)
 		return ST_OK;
 	return start_read(c, o);

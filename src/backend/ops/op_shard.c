@@ -151,13 +151,9 @@ has_come(const Ownership *then, Slice first, Slice end)
 	return now != then && judge(now, first, end, false) == OWNERSHIP_HERE;
 }
 
-Status
-op_shard_read(Client *c, Slice first, Slice end)
+static Status
+judge_read(Client *c, const Ownership *o, Slice first, Slice end)
 {
-	const Ownership *o;
-
-	KV_TRY(shard_founded());
-	KV_TRY(shard_table_at(&c->snapshot, &o));
 	if (o == NULL || !has_place(first))
 		return ST_OK;
 	switch (judge(o, first, end, false)) {
@@ -173,6 +169,32 @@ op_shard_read(Client *c, Slice first, Slice end)
 	}
 	c->snapshot.time_behind = true; /* op_read_again() */
 	return wrong_shard();
+}
+
+Status
+op_shard_read(Client *c, Slice first, Slice end)
+{
+	const Ownership *o;
+
+	KV_TRY(shard_founded());
+	if (c->snapshot.past)
+		return past_judge(c, first, end);
+	KV_TRY(shard_table_at(&c->snapshot, &o));
+	return judge_read(c, o, first, end);
+}
+
+bool
+shard_has(const Ownership *o, Slice first, Slice end)
+{
+	return !has_place(first) || judge(o, first, end, false) == OWNERSHIP_HERE;
+}
+
+Status
+shard_has_now(Client *c, Slice first, Slice end)
+{
+	uint64_t number;
+
+	return judge_read(c, shard_table(&number), first, end);
 }
 
 void

@@ -26,6 +26,11 @@ KV_CHECK Status shard_was_wrong(void);
  * before it.
  */
 KV_CHECK Status shard_pass(Client *c, Slice key, bool reverse, Buf *next, bool *passes);
+/* Does this table give [first, end) to this shard, to be read? Internal keys; no end: only `first`. */
+struct Ownership;
+bool shard_has(const struct Ownership *o, Slice first, Slice end);
+/* The same by the newest table, as op_shard_read() says it. */
+KV_CHECK Status shard_has_now(Client *c, Slice first, Slice end);
 /* Leader: a request meets a range that leaves. If that takes too long the range stays (kvstore_shard_unfreeze()). */
 void shard_unfreeze(uint32_t generation);
 /*
@@ -38,6 +43,14 @@ KV_CHECK Status shard_wait(uint32_t generation, uint64_t number, uint64_t deadli
 
 /* Leader: a range is on its way to another shard, and clients write faster to it than it is copied: op_pace.c */
 void shard_slow_down(const WriteRun *run);
+
+/* ---- op_history.c */
+/* Take the snapshot of a read with ReadOptions.at. */
+KV_CHECK Status past_begin_read(Client *c, const ReadOptions *o);
+/* op_shard_read() for such a read. SNAPSHOT_GONE also if the keys have come to this shard since. */
+KV_CHECK Status past_judge(Client *c, Slice first, Slice end);
+/* Outside a read: the end of the write that this position lies in, as far as history knows; else the position. */
+Lsn past_round_snapshot(Lsn at);
 
 /* ---- op_allowed.c: op_scan() and op_count() of what the client may read, where that is not everything */
 KV_CHECK Status op_scan_allowed(Client *c, const KeyRange *range, bool reverse, bool keys_only,

@@ -18,6 +18,8 @@
 	"  --end E            only keys before E; E is not included\n"
 #define LOCAL_HELP \
 	"  --local            read this server's own copy, which may be older than the leader's\n"
+#define AT_HELP \
+	"  --at MOMENT        read the past: at a version, or at a time such as '5min ago' or '2026-12-18 14:59:07'\n"
 #define VERSION_HELP \
 	"  --with-version     also print the version and the remaining TTL\n"
 #define CONDITION_OPTIONS \
@@ -58,10 +60,10 @@ const Command command_table[] = {
 	{ "get", "KEY... [--with-version] [--local]", "read values",
 	  "With one key, get prints only the value: with C escapes on a terminal, otherwise byte for byte and without a\n"
 	  "newline. With several keys, it prints one row for each. The exit code is 1 if a key does not exist.\n"
-	  VERSION_HELP LOCAL_HELP,
-	  run_get, 1, -1, { FLAG("--with-version"), FLAG("--local") } },
+	  VERSION_HELP LOCAL_HELP AT_HELP,
+	  run_get, 1, -1, { FLAG("--with-version"), FLAG("--local"), VALUE("--at") } },
 	{ "mget", "KEY... [--with-version] [--local]", "the same as get", "", run_get, 1, -1,
-	  { FLAG("--with-version"), FLAG("--local") } },
+	  { FLAG("--with-version"), FLAG("--local"), VALUE("--at") } },
 	{ "del", "KEY... | --prefix P | --range START END", "delete keys", DEL_HELP, run_del, 0, -1, DEL_OPTIONS },
 	{ "delete", "KEY... | --prefix P | --range START END", "the same as del", DEL_HELP, run_del, 0, -1,
 	  DEL_OPTIONS },
@@ -71,17 +73,25 @@ const Command command_table[] = {
 	  "  --limit N          print at most N rows\n"
 	  "  --reverse          begin with the last key\n"
 	  "  --keys             print keys without values\n"
-	  VERSION_HELP LOCAL_HELP,
+	  VERSION_HELP LOCAL_HELP AT_HELP,
 	  run_scan, 0, 1, { RANGE_OPTIONS, VALUE("--limit"), FLAG("--reverse"), FLAG("--keys"),
-	    FLAG("--with-version"), FLAG("--local") } },
-	{ "count", "[PREFIX] [--start S] [--end E]", "count keys", RANGE_HELP LOCAL_HELP
+	    FLAG("--with-version"), FLAG("--local"), VALUE("--at") } },
+	{ "count", "[PREFIX] [--start S] [--end E]", "count keys", RANGE_HELP LOCAL_HELP AT_HELP
 	  "  --estimate         print a fast estimate instead of the exact number (see size)\n",
-	  run_count, 0, 1, { RANGE_OPTIONS, FLAG("--local"), FLAG("--estimate") } },
+	  run_count, 0, 1, { RANGE_OPTIONS, FLAG("--local"), FLAG("--estimate"), VALUE("--at") } },
 	{ "size", "[PREFIX] [--start S] [--end E]", "estimate how much data there is", RANGE_HELP LOCAL_HELP
 	  "size prints the number of keys, the bytes of keys and values, the bytes on disk, and the number of entries and\n"
 	  "tombstones (marks of deleted keys). The server estimates them from the indexes of its files. Old versions and\n"
 	  "deleted keys count until a compaction removes them. Each end of the range can be wrong by up to 4 KiB.\n",
 	  run_size, 0, 1, { RANGE_OPTIONS, FLAG("--local") } },
+	{ "history", "KEY [--limit N] [--sizes] | --compact VERSION", "list what happened to a key recently",
+	  "history prints the key's values, deletions and expiries, newest first, as far back as the setting\n"
+	  "history_retention reaches (10 minutes). Times are local in a table, else milliseconds since 1970.\n"
+	  "The exit code is 1 if there is nothing. To read an old value: get KEY --at VERSION. See doc/history.md.\n"
+	  "  --limit N          print at most N rows\n"
+	  "  --sizes            print the sizes of the values instead of the values\n" LOCAL_HELP
+	  "  --compact VERSION  end the history of ALL keys below this version, on all nodes; now: end all of it\n",
+	  run_history, 0, 1, { VALUE("--limit"), FLAG("--sizes"), FLAG("--local"), VALUE("--compact") } },
 	{ "incr", "KEY [STEP]", "add to a number and print the new value",
 	  "STEP may be negative; it is 1 if left out. A key that does not exist counts as 0.\n"
 	  "  --ttl TIME         delete the key after this time; without this option, its TTL does not change\n",

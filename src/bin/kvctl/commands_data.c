@@ -218,10 +218,10 @@ show_items(Ctl *ctl, const kv_item *items, size_t n, bool with_version)
 }
 
 static int
-get_one(Ctl *ctl, kv_client *client, kv_bytes key, const kv_read_options *o, bool with_version)
+get_one(Ctl *ctl, kv_client *client, kv_bytes key, const kv_at *at, const kv_read_options *o, bool with_version)
 {
 	kv_value v = { 0 };
-	int code = key_get(ctl, client, key, o, &v);
+	int code = at != NULL ? kv_get_at(client, key, *at, o, &v) : key_get(ctl, client, key, o, &v);
 
 	if (code != KV_OK) {
 		kv_value_free(&v);
@@ -242,15 +242,18 @@ run_get(Ctl *ctl, const Args *a)
 {
 	kv_read_options o = { .read = a->option[1] != NULL ? KV_READ_LOCAL : KV_READ_DEFAULT };
 	bool with_version = a->option[0] != NULL;
+	bool past = a->option[2] != NULL;
 	kv_items items;
-	int code = EXIT_DONE;
-	kv_client *client = ctl_client(ctl, &code);
+	kv_at at;
+	int code = EXIT_USAGE;
+	kv_client *client = at_option(ctl, a->option[2], &at) ? ctl_client(ctl, &code) : NULL;
 
 	if (client == NULL)
 		return code;
 	if (a->n == 1)
-		return get_one(ctl, client, a->positional[0], &o, with_version);
-	code = key_mget(ctl, client, a->positional, (size_t) a->n, &o, &items);
+		return get_one(ctl, client, a->positional[0], past ? &at : NULL, &o, with_version);
+	code = past ? kv_mget_at(client, a->positional, (size_t) a->n, at, &o, &items)
+		: key_mget(ctl, client, a->positional, (size_t) a->n, &o, &items);
 	if (code != KV_OK)
 		return ctl_fail(ctl, code);
 	code = show_items(ctl, items.items, items.n, with_version);

@@ -70,34 +70,35 @@ try_allowed(Ctl *ctl, kv_client *client, int code)
 
 /* The iterator, and its first item. */
 static int
-begin_scan(Ctl *ctl, kv_client *client, const kv_scan_options *o, kv_iter **it, kv_item *first)
+begin_scan(Ctl *ctl, kv_client *client, kv_at at, const kv_scan_options *o, kv_iter **it, kv_item *first)
 {
-	int code = kv_scan(client, o, it);
+	int code = kv_scan_at(client, at, o, it);
 
 	if (code == KV_OK)
 		code = kv_iter_next(*it, first);
 	if (!try_allowed(ctl, client, code))
 		return code;
 	kv_iter_free(*it);
-	code = kv_scan(client, o, it);
+	code = kv_scan_at(client, at, o, it);
 	return code == KV_OK ? kv_iter_next(*it, first) : code;
 }
 
 int
 run_scan(Ctl *ctl, const Args *a)
 {
-	enum { LIMIT = END + 1, REVERSE, KEYS, WITH_VERSION, LOCAL };
+	enum { LIMIT = END + 1, REVERSE, KEYS, WITH_VERSION, LOCAL, AT };
 	bool keys = a->option[KEYS] != NULL;
 	bool with_version = a->option[WITH_VERSION] != NULL;
 	const char *columns[4] = { "key", keys ? "version" : "value", keys ? "ttl_ms" : "version", "ttl_ms" };
 	kv_scan_options o = { .keys_only = keys, .reverse = a->option[REVERSE] != NULL };
 	kv_item item;
 	kv_iter *it;
+	kv_at at;
 	int code = EXIT_DONE;
 	kv_client *client;
 
 	o.read.read = a->option[LOCAL] != NULL ? KV_READ_LOCAL : KV_READ_DEFAULT;
-	if (!range_args(ctl, a, &o.range))
+	if (!range_args(ctl, a, &o.range) || !at_option(ctl, a->option[AT], &at))
 		return EXIT_USAGE;
 	if (a->option[LIMIT] != NULL && u64_parse(a->option[LIMIT]->data, &o.limit) != ST_OK)
 		return ctl_usage(ctl, "--limit: %s", status_detail());
@@ -106,7 +107,7 @@ run_scan(Ctl *ctl, const Args *a)
 		return code;
 	if (a->option[LIMIT] != NULL && o.limit == 0)
 		return EXIT_DONE;
-	code = begin_scan(ctl, client, &o, &it, &item);
+	code = begin_scan(ctl, client, at, &o, &it, &item);
 	if (code != KV_OK && code != KV_NOT_FOUND) { /* no heading and no "(0 rows)": nothing was read */
 		kv_iter_free(it);
 		kv_set_allowed(client, 0);
@@ -124,20 +125,23 @@ run_scan(Ctl *ctl, const Args *a)
 int
 run_count(Ctl *ctl, const Args *a)
 {
-	enum { LOCAL = END + 1, ESTIMATE };
+	enum { LOCAL = END + 1, ESTIMATE, AT };
 	kv_read_options o = { .read = a->option[LOCAL] != NULL ? KV_READ_LOCAL : KV_READ_DEFAULT };
 	kv_range r;
 	kv_size size;
 	uint64_t count;
-	int code;
-	kv_client *client = range_client(ctl, a, &r, &code);
+	kv_at at;
+	int code = EXIT_USAGE;
+	kv_client *client = at_option(ctl, a->option[AT], &at) ? range_client(ctl, a, &r, &code) : NULL;
 
 	if (client == NULL)
 		return code;
+	if (a->option[ESTIMATE] != NULL && a->option[AT] != NULL)
+		return ctl_usage(ctl, "--estimate knows only the present: leave it out, or --at");
 	if (a->option[ESTIMATE] == NULL) {
-		code = kv_count(client, &r, &o, &count);
+		code = kv_count_at(client, &r, at, &o, &count);
 		if (try_allowed(ctl, client, code))
-			code = kv_count(client, &r, &o, &count);
+			code = kv_count_at(client, &r, at, &o, &count);
 		kv_set_allowed(client, 0);
 	} else if ((code = kv_estimate(client, &r, &o, &size)) == KV_OK)
 		count = size.keys;

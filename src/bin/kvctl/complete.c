@@ -60,6 +60,7 @@ static const Expected arguments[] = {
 	{ "scan", KEYS, NULL },
 	{ "count", KEYS, NULL },
 	{ "size", KEYS, NULL },
+	{ "history", KEYS, NULL },
 	{ "watch", KEYS, NULL },
 	{ "load", FILES, NULL },
 	{ "dump", FILES, NULL },

@@ -52,6 +52,8 @@ hint_of(int code)
 	case KV_NO_SPACE:
 		return "free disk space; reads and deletes still work";
 	case KV_SNAPSHOT_GONE:
+		if (strstr(kv_error(), "history") != NULL)
+			return "choose a later moment; a backup may have an earlier one (kvctl restore)";
 		return "run the command again, or raise the setting snapshot_retention";
 	case KV_BAD_SETTING:
 		return "see: kvctl config list";

@@ -3,7 +3,7 @@
  *
  * main.c        entry                       options.c   options of the command line
  * commands.c    THE table of commands, help  args.c      arguments of one command
- * commands_data.c commands_txn.c commands_range.c commands_admin.c commands_cluster.c
+ * commands_data.c commands_txn.c commands_range.c commands_history.c commands_admin.c commands_cluster.c
  * commands_shard.c commands_shard_change.c commands_backup.c commands_archive.c backup_source.c commands_user.c
  *                                            what talks to a server
  * commands_watch.c watch_command.c           watch, and the command that it runs for each event
@@ -276,6 +276,9 @@ int run_cas(Ctl *ctl, const Args *a);
 int run_scan(Ctl *ctl, const Args *a);
 int run_count(Ctl *ctl, const Args *a);
 int run_size(Ctl *ctl, const Args *a);
+int run_history(Ctl *ctl, const Args *a);
+/* The moment that --at names; option NULL: none. False after a message. */
+bool at_option(Ctl *ctl, const kv_bytes *option, kv_at *at);
 int run_watch(Ctl *ctl, const Args *a);
 int run_ping(Ctl *ctl, const Args *a);
 int run_stats(Ctl *ctl, const Args *a);

@@ -70,6 +70,8 @@ typedef struct ReadOptions {
 	int timeout_ms;
 	uint64_t at_least; /* a version that the read must see */
 	uint64_t snapshot; /* read at this one, which op_snapshot() told earlier; 0: now */
+	uint64_t at;       /* read the past as of this revision, and ignore `snapshot`; 0: no */
+	bool at_time;      /* `at` is a time, in ms since 1970 */
 } ReadOptions;
 
 /* Goes on with the read that is open if that serves. NOT_LEADER, TIMEOUT, SNAPSHOT_GONE. */

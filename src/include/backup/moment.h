@@ -26,6 +26,8 @@ void moment_text_utc(uint64_t ms, char out[MOMENT_TEXT]);
 KV_CHECK Status moment_readings(const char *text, uint64_t *earlier_ms, uint64_t *later_ms);
 /* The later reading. */
 KV_CHECK Status moment_parse(const char *text, uint64_t *ms);
+/* A moment of the recent past: a number is a version; "5min ago" and what moment_parse() takes are times. USAGE. */
+KV_CHECK Status moment_or_version(const char *text, uint64_t now_ms, uint64_t *out, bool *is_time);
 /* For an option (moment_ask.c). If the readings differ, a person is asked; a script gets the later, and a warning. */
 KV_CHECK Status moment_ask(const char *program, const char *text, uint64_t *ms);
 /* "20261218T135907Z". As a time it lacks the milliseconds and can lie before its backup, so look it up by name. */

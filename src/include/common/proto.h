@@ -51,7 +51,9 @@
 	X(SHARD_MAP, 25, "shard_map") \
 	X(USER, 26, "user") \
 	X(HOLD, 27, "hold") \
-	X(WATCH, 28, "watch")
+	X(WATCH, 28, "watch") \
+	X(HISTORY, 29, "history") \
+	X(COMPACT, 32, "compact")
 
 typedef enum ProtoCommand {
 #define PROTO_ENUM(name, number, word) PROTO_##name = number,
@@ -231,6 +233,14 @@ typedef enum ProtoPieceState {
 #define PROTO_SESSION_TTL_MAX 86400000
 typedef enum ProtoSessionAction { PROTO_SESSION_OPEN, PROTO_SESSION_CLOSE } ProtoSessionAction;
 #define PROTO_READ_PREFIX 16
+/* Flags of a read prefix: its last field is no at_least, but the moment of the past that is read. */
+#define PROTO_READ_AT_REVISION 1
+#define PROTO_READ_AT_TIME 2
+/* HISTORY: between the read prefix and the key; before the events of the answer; one event without its value. */
+#define PROTO_HISTORY_ASKED 16
+#define PROTO_HISTORY_HEAD 24
+#define PROTO_HISTORY_EVENT 32
+#define PROTO_HISTORY_NO_VALUES 1
 #define PROTO_OP_HEADER 16
 
 typedef struct ProtoHeader {

@@ -89,6 +89,30 @@ KV_CHECK Status history_locate(const Snapshot *s, Lsn cursor, HistoryPlace *out)
  */
 KV_CHECK Status history_locate_time(const Snapshot *s, uint64_t time, HistoryPlace *out);
 
+/* What happened to a key. On the wire: never renumber. */
+typedef enum KeyEventKind { KEY_PUT = 1, KEY_DELETED = 2, KEY_EXPIRED = 3 } KeyEventKind;
+typedef struct KeyEvent {
+	KeyEventKind kind;
+	uint64_t time; /* log time; 0 for a put that is older than the floor */
+	Entry entry;   /* all kinds have a version, a put has everything, an expiry the deadline */
+} KeyEvent;
+typedef struct KeyPast {
+	Slice key;   /* internal */
+	Lsn below;   /* only older versions; 0: all */
+	bool values; /* else a value that would cost a read is left out: data NULL, and its length */
+	void *arg;
+	Status (*visit)(void *arg, const KeyEvent *event);
+	/* Asked after each put, which comes together with the event that ended it. */
+	bool (*full)(void *arg);
+	/* Did this shard serve the key when this version was written? If not, it is the last one that is visited. */
+	Status (*served)(void *arg, Lsn version, bool *served);
+} KeyPast;
+/*
+ * Within history_begin_read(HISTORY_FROM_FLOOR), which gave `floor`: visit the events of a key, newest first, for a
+ * bounded time. *next: `below` of the next call; 0: there is no more. SNAPSHOT_GONE: `below` is below the floor.
+ */
+KV_CHECK Status history_of_key(Snapshot *s, Lsn floor, const KeyPast *asked, Lsn *next);
+
 /*
  * Applied records, one after the other, from the ring or from the files. Set `at` and `time` from HistoryPlace.record
  * and record_time, and `until` to at most s->at; zero the rest. REQUIRES that the log is held from `at` on.

@@ -161,6 +161,7 @@ typedef struct Snapshot {
 	uint64_t now;       /* leader's log clock; 0: judge by log_time only; KVSTORE_ASK_CLOCK: not asked yet */
 	bool time_behind;   /* set by reads: met an entry with log_time < expire_ms <= now. Then end the read,
 	                       kvstore_advance_time(now), begin again */
+	bool past;          /* log_time is that of an earlier moment, and stays when the read is renewed */
 } Snapshot;
 /* Snapshot.now: the clock is asked when the first deadline is met. Most reads meet none. */
 #define KVSTORE_ASK_CLOCK UINT64_MAX

@@ -61,13 +61,14 @@ Status
 encode_read_prefix(const kv_client *c, Buf *b, const ReadOptions *o)
 {
 	uint8_t read = c->options.read;
+	int past = past_flags(o), asked = o != NULL ? o->read - (past << PAST_SHIFT) : KV_READ_DEFAULT;
 
-	if (o != NULL && o->read != KV_READ_DEFAULT) {
-		if (o->read < KV_READ_LINEARIZABLE || o->read > KV_READ_LOCAL)
-			return status_fail(ST_USAGE, "read %d is not one of enum kv_read", o->read);
-		read = (uint8_t) (o->read - KV_READ_LINEARIZABLE);
+	if (asked != KV_READ_DEFAULT) {
+		if (asked < KV_READ_LINEARIZABLE || asked > KV_READ_LOCAL)
+			return status_fail(ST_USAGE, "read %d is not one of enum kv_read", asked);
+		read = (uint8_t) (asked - KV_READ_LINEARIZABLE);
 	}
-	KV_TRY(encode_u32(b, read));
+	KV_TRY(encode_u32(b, read | (uint32_t) past << 8));
 	KV_TRY(encode_u32(b, o != NULL && o->timeout_ms > 0 ? (uint32_t) o->timeout_ms : PROTO_DEADLINE_MS));
 	return encode_u64(b, o != NULL ? o->at_least : 0);
 }

@@ -353,6 +353,58 @@ KV_API uint64_t kv_iter_snapshot(const kv_iter *it);
 KV_API void kv_iter_free(kv_iter *it);
 
 /*
+ * The past, as far as the server's history reaches (doc/history.md). Set one of the two fields; with none, the
+ * functions below read the present. TTLs are those that were left then; at_least of the options is ignored.
+ *	KV_SNAPSHOT_GONE  history does not reach back so far, or the keys have moved to another shard since
+ *	KV_BAD_REQUEST    the moment is in the future
+ *	KV_CROSS_SHARD    a revision belongs to one shard, and the keys are on several
+ *	KV_BUSY           some members of the cluster run a release without history
+ */
+typedef struct kv_at {
+	uint64_t revision;         /* just after the write that has this version; a batch counts as a whole */
+	uint64_t time_ms;          /* since 1970, by the server's clock */
+} kv_at;
+KV_API int kv_get_at(kv_client *c, kv_bytes key, kv_at at, const kv_read_options *o, kv_value *out);
+KV_API int kv_mget_at(kv_client *c, const kv_bytes *keys, size_t n, kv_at at, const kv_read_options *o, kv_items *out);
+KV_API int kv_count_at(kv_client *c, const kv_range *r, kv_at at, const kv_read_options *o, uint64_t *count);
+KV_API int kv_scan_at(kv_client *c, kv_at at, const kv_scan_options *o, kv_iter **out);
+
+enum kv_history_kind { KV_HISTORY_PUT = 1, KV_HISTORY_DELETE = 2, KV_HISTORY_EXPIRE = 3 };
+typedef struct kv_history_event {
+	int kind;                  /* enum kv_history_kind */
+	uint64_t version;
+	uint64_t time_ms;          /* since 1970; 0 for a put that is older than history */
+	uint64_t expires_ms;       /* deadline of a put, since 1970; 0: none */
+	size_t size;               /* of a put's value */
+	kv_bytes value;            /* empty with no_values */
+} kv_history_event;
+
+typedef struct kv_history_options {
+	uint64_t below;            /* only older versions; 0 = all */
+	uint32_t limit;            /* most events, 0 = 1,000; one more if a put comes with the event that ended it */
+	int no_values;
+	kv_read_options read;
+} kv_history_options;
+
+typedef struct kv_history_page {
+	kv_history_event *events;  /* newest first */
+	size_t n;
+	uint64_t next;             /* `below` of the next page, which may be empty; 0: there is none */
+	uint64_t floor;            /* history is complete from this version on */
+	void *memory;              /* the library's own */
+} kv_history_page;
+
+/* One page of what happened to a key. KV_OK also if nothing did. Free with kv_history_free(). */
+KV_API int kv_history(kv_client *c, kv_bytes key, const kv_history_options *o, kv_history_page *out);
+KV_API void kv_history_free(kv_history_page *page);
+/*
+ * End the history below a revision, on all nodes of the shard that this handle is connected to. 0: end all history so
+ * far, on all shards. Needs the permission admin. *floor (may be NULL): where history begins now; of several shards the
+ * highest. KV_SNAPSHOT_GONE: an earlier call went as far.
+ */
+KV_API int kv_history_compact(kv_client *c, uint64_t revision, uint64_t *floor);
+
+/*
  * A list of operations that take effect together or not at all. Belongs to one thread at a time.
  *
  * Bulk load: batches of some 256 KiB, 8 of them outstanding by kv_append_batch(), keys in ascending order. Each becomes

@@ -4,6 +4,7 @@
  * Layers, upper ones call lower ones:
  *	txn.c                            transactions, made of the calls
  *	write.c read.c scan.c admin.c    the calls: encode, call, decode
+ *	history.c                        the past: the same calls at a moment, the events of a key
  *	pipeline.c pipeline_resume.c     append and get_reply
  *	route_pipeline.c                 one pipeline over several shards
  *	route_walk.c                     ranges that several shards have
@@ -279,6 +280,13 @@ typedef struct kv_read_options ReadOptions;
 bool encode_is_stamped(const kv_client *c, const WriteOptions *o, bool conditional);
 /* The prefix and, if it is to be stamped, room for the stamp. */
 KV_CHECK Status encode_write_prefix(const kv_client *c, Buf *b, const WriteOptions *o, bool conditional);
+/* A read of the past (history.c) has the flags of its prefix in `read`, from this bit on; its moment in `at_least`. */
+#define PAST_SHIFT 24
+static inline int
+past_flags(const ReadOptions *o)
+{
+	return o != NULL && o->read > 0 ? o->read >> PAST_SHIFT & (PROTO_READ_AT_REVISION | PROTO_READ_AT_TIME) : 0;
+}
 KV_CHECK Status encode_read_prefix(const kv_client *c, Buf *b, const ReadOptions *o);
 /* USAGE, KEY_TOO_LARGE */
 KV_CHECK Status encode_check_key(kv_bytes key);

@@ -143,7 +143,7 @@ mget_here(kv_client *c, uint16_t shard, const kv_bytes *keys, size_t n, const Re
 		KV_TRY(decode_mget(c, call.answer, asked, items + done, g, offset + done, &snapshot, &got));
 		done += got;
 		/* A snapshot reads versions below it: the rest may not be older than that. */
-		if (snapshot > 0 && options.at_least < snapshot - 1)
+		if (snapshot > 0 && options.at_least < snapshot - 1 && past_flags(o) == 0)
 			options.at_least = snapshot - 1;
 	}
 	return ST_OK;
@@ -188,6 +188,8 @@ mget_portions(kv_client *c, const kv_bytes *keys, size_t n, const ReadOptions *o
 			p->keys[p->n++] = keys[i];
 			owner[i] = 0;
 		}
+		if (p->n > 0 && p->n < n && past_flags(o) == PROTO_READ_AT_REVISION)
+			return past_needs_one_shard();
 		if (p->n > 0)
 			KV_TRY(mget_portion(c, shard, p, o, items, g));
 	}
@@ -282,6 +284,7 @@ ask_range(kv_client *c, RouteWalk *w, const ReadOptions *o, Call *call, bool *ag
 	KV_TRY(call_again(c));
 	KV_TRY(route_ready(c, deadline_in(c->options.timeout_ms)));
 	KV_TRY(walk_part(c, w));
+	KV_TRY(past_check_part(w, o));
 	call->shard = w->shard;
 	KV_TRY(encode_count(c, w, o, c->options.allowed && call->command == PROTO_COUNT ? PROTO_RANGE_ALLOWED : 0));
 	return walk_answered(c, w, call_run(c, call), again);

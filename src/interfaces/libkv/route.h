@@ -134,4 +134,10 @@ KV_CHECK Status walk_answered(kv_client *c, RouteWalk *w, Status st, bool *again
 /* Options for a range: a position of one shard says nothing to others, so what is newest is read. */
 ReadOptions walk_read(const kv_client *c, const ReadOptions *o);
 
+/* ---- history.c */
+/* CROSS_SHARD: the read is at a revision, and another part follows the one at hand. */
+KV_CHECK Status past_check_part(const RouteWalk *w, const ReadOptions *o);
+/* That refusal. */
+KV_CHECK Status past_needs_one_shard(void);
+
 #endif

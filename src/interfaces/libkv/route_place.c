@@ -12,7 +12,7 @@ bool
 route_has_key(int command)
 {
 	return command == PROTO_GET || command == PROTO_PUT || command == PROTO_DELETE || command == PROTO_INCR ||
-		   command == PROTO_BATCH;
+		   command == PROTO_BATCH || command == PROTO_HISTORY;
 }
 
 bool
@@ -149,8 +149,8 @@ route_place(const ShardMap *m, int command, Slice payload, RouteTarget *out, uin
 {
 	Reader r = reader_of(payload.data, payload.len);
 
-	if (command == PROTO_GET) {
-		(void) read_bytes(&r, PROTO_READ_PREFIX);
+	if (command == PROTO_GET || command == PROTO_HISTORY) {
+		(void) read_bytes(&r, PROTO_READ_PREFIX + (command == PROTO_GET ? 0 : PROTO_HISTORY_ASKED));
 		*out = route_owner(m, slice_of(r.p, reader_left(&r)));
 		return ST_OK;
 	}

@@ -286,7 +286,7 @@ walk_read(const kv_client *c, const ReadOptions *o)
 {
 	ReadOptions r = o != NULL ? *o : (ReadOptions){ 0 };
 
-	if (c->router != NULL && r.at_least != 0) {
+	if (c->router != NULL && r.at_least != 0 && past_flags(o) == 0) {
 		r.at_least = 0;
 		r.read = KV_READ_LINEARIZABLE;
 	}

@@ -120,6 +120,7 @@ fetch(kv_client *c, kv_iter *it)
 		KV_TRY(call_again(c));
 		KV_TRY(route_ready(c, deadline_in(c->options.timeout_ms)));
 		KV_TRY(walk_part(c, &it->walk));
+		KV_TRY(past_check_part(&it->walk, &it->read));
 		call.shard = it->walk.shard;
 		KV_TRY(encode_scan(c, it));
 		KV_TRY(walk_answered(c, &it->walk, call_run(c, &call), &again));

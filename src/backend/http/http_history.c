@@ -1,0 +1,157 @@
+/*
+ * http_history.c - GET /v1/history/KEY: one line of JSON for each event of a key; and the option `at` of reads.
+ */
+#include <inttypes.h>
+
+#include "backend/history.h"
+#include "backup/moment.h"
+#include "common/integer.h"
+#include "common/json.h"
+#include "common/proto.h"
+#include "http_scan.h"
+#include "port/clock.h"
+
+#define PATH_BEFORE_KEY "/v1/history/"
+#define PAGE_EVENTS 100 /* unless `limit` says otherwise */
+
+Status
+http_take_at(void *q, Slice value)
+{
+	ReadOptions *o = &((HttpTerms *) q)->read;
+	Buf text = { 0 };
+	Status st = http_decode(value, false, &text);
+
+	if (st == ST_OK)
+		st = buf_append(&text, "", 1);
+	if (st == ST_OK && strlen((const char *) text.data) + 1 != text.len)
+		st = status_fail(ST_USAGE, "it has a byte 0");
+	if (st == ST_OK)
+		st = moment_or_version((const char *) text.data, clock_wall_ms(), &o->at, &o->at_time);
+	buf_free(&text);
+	return st == ST_USAGE ? status_prefix(ST_BAD_REQUEST, "at") : st;
+}
+
+typedef struct HttpHistory {
+	HttpTerms terms;
+	Slice given; /* key=, as it was sent */
+	uint64_t below, limit, preview;
+} HttpHistory;
+
+static Status
+take_key(void *q, Slice value)
+{
+	((HttpHistory *) q)->given = value;
+	return ST_OK;
+}
+
+static Status
+take_number(uint64_t *to, Slice value, const char *name, uint64_t most)
+{
+	if (integer_parse_u64(value, to) && *to > 0 && *to <= most)
+		return ST_OK;
+	return status_fail(ST_BAD_REQUEST, "%s must be a number from 1 to %" PRIu64, name, most);
+}
+
+static Status
+take_below(void *q, Slice value)
+{
+	return take_number(&((HttpHistory *) q)->below, value, "below", UINT64_MAX);
+}
+
+static Status
+take_limit(void *q, Slice value)
+{
+	return take_number(&((HttpHistory *) q)->limit, value, "limit", HISTORY_PAGE_EVENTS);
+}
+
+static Status
+take_preview(void *q, Slice value)
+{
+	return take_number(&((HttpHistory *) q)->preview, value, "preview", UINT32_MAX);
+}
+
+static const HttpOption options[] = {
+	{ "key", HTTP_READS, take_key },
+	{ "below", HTTP_READS, take_below },
+	{ "limit", HTTP_READS, take_limit },
+	{ "preview", HTTP_READS, take_preview },
+};
+
+static Status
+parse(const HttpHead *h, HttpHistory *q, Buf *key)
+{
+	size_t before = strlen(PATH_BEFORE_KEY);
+
+	KV_TRY(http_options(h, options, sizeof options / sizeof *options, q));
+	buf_clear(key);
+	if (h->path.len < before)
+		return http_decode_query(q->given, key);
+	if (q->given.data != NULL)
+		return status_fail(ST_BAD_REQUEST, "give the key in the path or in key=, not in both");
+	return http_decode(slice_of(h->path.data + before, h->path.len - before), false, key);
+}
+
+static Status
+put_value(Buf *out, const Entry *e, const HttpHistory *q)
+{
+	if (q->preview != 0) {
+		KV_TRY(http_put_preview(out, e->value, (size_t) q->preview));
+	} else {
+		KV_TRY(buf_append(out, ",", 1));
+		KV_TRY(json_put_bytes(out, "value", e->value));
+	}
+	return e->expire_ms != 0 ? buf_printf(out, ",\"expires_ms\":%" PRIu64, e->expire_ms) : ST_OK;
+}
+
+static Status
+put_event(Buf *out, const KeyEvent *event, void *arg)
+{
+	static const char *const names[] = { [KEY_PUT] = "put", [KEY_DELETED] = "delete", [KEY_EXPIRED] = "expire" };
+
+	KV_TRY(buf_printf(out, "{\"event\":\"%s\",\"version\":\"%" PRIu64 "\"", names[event->kind],
+					  event->entry.version));
+	if (event->time != 0)
+		KV_TRY(buf_printf(out, ",\"time_ms\":%" PRIu64, event->time));
+	if (event->kind == KEY_PUT)
+		KV_TRY(put_value(out, &event->entry, arg));
+	return buf_append(out, "}\n", 2);
+}
+
+/* Make the body of the answer. It leaves a read open. */
+static Status
+list(HttpClient *k, HttpHistory *q)
+{
+	HistoryPage page = { .key = slice_buf(&k->key),
+						 .below = q->below,
+						 .limit = (uint32_t) q->limit,
+						 .values = q->preview == 0,
+						 .out = &k->body,
+						 .put = put_event,
+						 .arg = q };
+
+	buf_clear(&k->body);
+	KV_TRY(op_history(&k->client, &q->terms.read, &page));
+	if (page.next == 0)
+		return buf_printf(&k->body, "{\"end\":true,\"floor\":\"%" PRIu64 "\"}\n", page.floor);
+	return buf_printf(&k->body, "{\"next\":\"%" PRIu64 "\",\"floor\":\"%" PRIu64 "\"}\n", page.next, page.floor);
+}
+
+Status
+http_history(HttpClient *k, const HttpHead *h)
+{
+	HttpAnswer a = { .code = 200, .type = "application/x-ndjson", .fields = "" };
+	HttpHistory q = { .limit = PAGE_EVENTS };
+	Client *c = &k->client;
+	Status again, st = parse(h, &q, &k->key);
+
+	count_command(PROTO_HISTORY);
+	if (st == ST_OK)
+		st = list(k, &q);
+	if (op_read_again(c, c->out.len, &again))
+		st = again == ST_OK ? list(k, &q) : again;
+	op_end_read(c);
+	if (st != ST_OK)
+		return http_refuse(k, h, st, 0);
+	a.body = slice_buf(&k->body);
+	return http_answer(&c->out, h, c->closing, &a);
+}

@@ -1,0 +1,127 @@
+/*
+ * commands_history.c - history, and the option --at of reads.
+ */
+#include <inttypes.h>
+
+#include "backup/moment.h"
+#include "kvctl.h"
+#include "port/clock.h"
+
+enum { LIMIT, SIZES, LOCAL, COMPACT };
+
+bool
+at_option(Ctl *ctl, const kv_bytes *option, kv_at *at)
+{
+	uint64_t number = 0;
+	bool is_time = false;
+
+	if (option != NULL && moment_or_version(option->data, clock_wall_ms(), &number, &is_time) != ST_OK) {
+		ctl_usage(ctl, "--at: %s", status_detail());
+		return false;
+	}
+	*at = (kv_at){ .revision = is_time ? 0 : number, .time_ms = is_time ? number : 0 };
+	return true;
+}
+
+/* People get their local time, which --at takes. Programs get milliseconds since 1970. */
+static Cell
+time_cell(const Ctl *ctl, uint64_t ms, char text[MOMENT_TEXT])
+{
+	if (ms == 0)
+		return (Cell){ .kind = CELL_NONE };
+	if (ctl->out.now != FORMAT_TABLE)
+		return CELL_OF_U64(ms);
+	moment_text_exact(ms, text);
+	return CELL_OF_STR(text);
+}
+
+static void
+event_row(Ctl *ctl, const kv_history_event *e, bool values)
+{
+	static const char *const names[] = {
+		[KV_HISTORY_PUT] = "put", [KV_HISTORY_DELETE] = "delete", [KV_HISTORY_EXPIRE] = "expire"
+	};
+	char time[MOMENT_TEXT], expires[MOMENT_TEXT];
+	bool known = e->kind >= KV_HISTORY_PUT && e->kind <= KV_HISTORY_EXPIRE;
+	Cell cells[5] = { CELL_OF_U64(e->version), time_cell(ctl, e->time_ms, time),
+					  CELL_OF_STR(known ? names[e->kind] : "?") };
+
+	if (e->kind == KV_HISTORY_PUT) {
+		cells[3] = time_cell(ctl, e->expires_ms, expires);
+		cells[4] = values ? CELL_OF_BYTES(e->value) : CELL_OF_U64(e->size);
+	}
+	output_row(&ctl->out, cells);
+}
+
+/* Rows of this page and of those after it. Frees the page. */
+static int
+show_pages(Ctl *ctl, kv_bytes key, kv_history_options *o, kv_history_page *page, uint64_t limit)
+{
+	int code = KV_OK;
+
+	while (code == KV_OK) {
+		for (size_t i = 0; i < page->n && ctl->out.rows < limit; i++)
+			event_row(ctl, &page->events[i], !o->no_values);
+		o->below = page->next;
+		kv_history_free(page);
+		if (o->below == 0 || ctl->out.rows >= limit || ctl_interrupted || output_lost(&ctl->out))
+			break;
+		code = kv_history(ctl->client, key, o, page);
+	}
+	return code;
+}
+
+static int
+list_history(Ctl *ctl, const Args *a)
+{
+	kv_history_options o = { .no_values = a->option[SIZES] != NULL };
+	const char *const columns[] = { "version", "time", "event", "expires", o.no_values ? "size" : "value" };
+	uint64_t limit = UINT64_MAX;
+	kv_history_page page;
+	int code = EXIT_DONE;
+
+	o.read.read = a->option[LOCAL] != NULL ? KV_READ_LOCAL : KV_READ_DEFAULT;
+	if (a->option[LIMIT] != NULL && u64_parse(a->option[LIMIT]->data, &limit) != ST_OK)
+		return ctl_usage(ctl, "--limit: %s", status_detail());
+	o.limit = limit < UINT32_MAX ? (uint32_t) limit : 0;
+	if (ctl_client(ctl, &code) == NULL)
+		return code;
+	code = kv_history(ctl->client, a->positional[0], &o, &page);
+	if (code != KV_OK)
+		return ctl_fail(ctl, code);
+	output_begin(&ctl->out, 5, columns);
+	code = show_pages(ctl, a->positional[0], &o, &page, limit);
+	output_end(&ctl->out, true);
+	if (code == KV_OK && ctl->out.rows == 0 && limit > 0)
+		code = status_fail(ST_NOT_FOUND, "the key does not exist, and history has nothing of it");
+	return code == KV_OK ? EXIT_DONE : ctl_fail(ctl, code);
+}
+
+static int
+compact_history(Ctl *ctl, const char *version)
+{
+	uint64_t revision = 0, floor;
+	char shown[64];
+	int code = EXIT_DONE;
+
+	if (strcmp(version, "now") != 0 && (u64_parse(version, &revision) != ST_OK || revision == 0))
+		return ctl_usage(ctl, "--compact takes a version, or now");
+	if (ctl_client(ctl, &code) == NULL)
+		return code;
+	code = kv_history_compact(ctl->client, revision, &floor);
+	if (code != KV_OK)
+		return code == KV_SNAPSHOT_GONE ? ctl_fail_hint(ctl, code, "") : ctl_fail(ctl, code);
+	snprintf(shown, sizeof shown, "OK (history begins at version %" PRIu64 ")", floor);
+	output_fact(&ctl->out, "floor", CELL_OF_U64(floor), shown);
+	return EXIT_DONE;
+}
+
+int
+run_history(Ctl *ctl, const Args *a)
+{
+	if (a->option[COMPACT] == NULL)
+		return a->n == 1 ? list_history(ctl, a) : ctl_usage(ctl, "the key is missing");
+	if (a->n > 0 || a->option[LIMIT] != NULL || a->option[SIZES] != NULL || a->option[LOCAL] != NULL)
+		return ctl_usage(ctl, "--compact applies to all keys, and takes no key and no other option");
+	return compact_history(ctl, a->option[COMPACT]->data);
+}

@@ -1,0 +1,123 @@
+/*
+ * history_key.c - the past of one key, newest first (storage/history.h).
+ *
+ * Run by any process within history_begin_read(). Point reads lead from each version to the one before. A tombstone is
+ * an event only if the key was live below it, and an expiry is derived from the deadline, as a watch derives it.
+ */
+#include "history_internal.h"
+#include "port/clock.h"
+
+/* So many versions are read however slow the machine is, so that each call gets further. */
+#define STEPS_SURE 16
+
+typedef struct KeyWalk {
+	Snapshot *s;
+	const KeyPast *asked;
+	Lsn floor;
+	Lsn below;   /* versions from here on are done */
+	Lsn deleted; /* the oldest tombstone that was passed since the last put; 0: none */
+} KeyWalk;
+
+/* Log time when the operation of this version was applied. */
+static Status
+time_of(const Snapshot *s, Lsn version, uint64_t *time)
+{
+	HistoryPlace place;
+
+	*time = s->log_time;
+	if (version >= s->at)
+		return ST_OK;
+	KV_TRY(history_locate(s, version + 1, &place));
+	*time = place.time;
+	return ST_OK;
+}
+
+/* A key expires with the first record whose time reaches its deadline. An increment may be over as it is written. */
+static Status
+expiry_of(const KeyWalk *w, const Entry *put, KeyEvent *out)
+{
+	HistoryPlace place = { 0 };
+	Status st = history_locate_time(w->s, put->expire_ms - 1, &place);
+
+	*out = (KeyEvent){ .kind = KEY_EXPIRED, .time = put->expire_ms, .entry.expire_ms = put->expire_ms };
+	out->entry.version = place.cursor > put->version ? place.cursor : put->version;
+	return st == ST_SNAPSHOT_GONE ? ST_OK : st;
+}
+
+/* What ended this put, if anything but a newer put did. */
+static Status
+visit_end(const KeyWalk *w, const Entry *put)
+{
+	KeyEvent event = { .kind = KEY_DELETED, .entry.version = w->deleted };
+
+	if (w->deleted == 0 && put->expire_ms == 0)
+		return ST_OK;
+	KV_TRY(time_of(w->s, w->deleted != 0 ? w->deleted : w->below, &event.time));
+	if (put->expire_ms != 0 && put->expire_ms <= event.time)
+		KV_TRY(expiry_of(w, put, &event));
+	else if (w->deleted == 0)
+		return ST_OK;
+	return w->asked->visit(w->asked->arg, &event);
+}
+
+/* A put below the floor belongs to history if it was still live there. Its time is not known. */
+static Status
+visit_put(const KeyWalk *w, Lsn version, uint64_t expire_ms)
+{
+	KeyEvent event = { .kind = KEY_PUT, .entry = { .version = version, .expire_ms = expire_ms } };
+	HistoryPlace floor;
+
+	if (version >= w->floor) {
+		KV_TRY(time_of(w->s, version, &event.time));
+	} else if (expire_ms != 0) {
+		KV_TRY(history_locate(w->s, w->floor, &floor));
+		if (expire_ms <= floor.time)
+			return ST_OK;
+	}
+	KV_TRY(visit_end(w, &event.entry));
+	/* Last, because the look-ups above may reuse the memory of a value. */
+	KV_TRY((w->asked->values ? superversion_get : superversion_peek)(read_superversion(), w->asked->key,
+																	 version + 1, &event.entry));
+	return w->asked->visit(w->asked->arg, &event);
+}
+
+/* One version further. *over: no older one belongs to history. */
+static Status
+step(KeyWalk *w, bool *over)
+{
+	bool served = true;
+	Entry e;
+	Status st = superversion_peek(read_superversion(), w->asked->key, w->below, &e);
+
+	*over = true;
+	if (st != ST_OK)
+		return st == ST_NOT_FOUND ? ST_OK : st;
+	if (w->below == w->s->at)
+		(void) read_entry_live(w->s, &e); /* it notes a deadline that the clock has passed (rule T3) */
+	if (e.version >= w->floor)
+		KV_TRY(w->asked->served(w->asked->arg, e.version, &served));
+	*over = e.version < w->floor || !served;
+	if (e.kind != ENTRY_DELETE)
+		KV_TRY(visit_put(w, e.version, e.expire_ms));
+	w->deleted = e.kind == ENTRY_DELETE ? e.version : 0;
+	w->below = e.version;
+	return ST_OK;
+}
+
+Status
+history_of_key(Snapshot *s, Lsn floor, const KeyPast *asked, Lsn *next)
+{
+	KeyWalk w = { .s = s, .asked = asked, .floor = floor, .below = s->at };
+	uint64_t until_ns = clock_mono_ns() + SCAN_MS_MAX * UINT64_C(1000000);
+	bool over = false;
+
+	if (asked->below != 0 && asked->below < s->at)
+		w.below = asked->below;
+	if (w.below < floor)
+		return history_too_old();
+	for (int i = 0; !over && !asked->full(asked->arg) && (i < STEPS_SURE || clock_mono_ns() < until_ns); i++)
+		KV_TRY(step(&w, &over));
+	/* Whether the last tombstone is an event depends on what lies below it, so the next call meets it again. */
+	*next = over ? 0 : w.deleted != 0 ? w.deleted + 1 : w.below;
+	return ST_OK;
+}
