@@ -75,6 +75,16 @@ void lock_close_in_child(bool attached);
 /* ---- blank.c: wait until a blank directory belongs to a cluster; *control is the new one. TIMEOUT: told to stop. */
 KV_CHECK Status blank_wait(const char *dir, Control *control);
 
+/* ---- jump.c: offline. The caller has made no shared memory; each function makes its own, in another process. */
+/* Where the log begins anew: far above a position that was known so long ago. OUT_OF_RANGE. */
+KV_CHECK Status jump_target(const Control *control, Lsn known, uint64_t seconds_since, Lsn *to);
+/* Run a stage that opens the engine. `what` (may be NULL) comes before the text of its failure. */
+KV_CHECK Status jump_stage(const char *what, Status (*stage)(void *arg), void *arg);
+/* Apply all of the log, call `replayed` (may be NULL), and write everything to tables. */
+KV_CHECK Status jump_replay(const Control *control, Status (*replayed)(void));
+/* After that: kvstore_jump(). */
+KV_CHECK Status jump_tables(const Control *control, Lsn to);
+
 /* ---- recover_alone.c */
 /* BUSY: one was begun and cut off. */
 KV_CHECK Status recover_alone_pending(void);

@@ -2,15 +2,15 @@
  * recover_alone.c - kvd --recover-alone: a majority of the cluster is lost for good, and this node goes on
  * without it.
  *
- * Offline, one process, holding the directory's lock. Gives up what Raft promises, so it says what may be
+ * Offline, holding the directory's lock. Gives up what Raft promises, so it says what may be
  * lost, and does nothing without --yes. The node becomes a cluster of one under a new cluster id: the old
  * members are strangers to it from then on, and it to them; what they may have agreed on meanwhile can
  * never be mixed with what it agrees on.
  *
  * In this order, each step synced; cut off anywhere, a start is refused (the marker) until it was done
  * again:
- *   marker; kvd.control with a new cluster id; term in the vote file; TERM and CONFIG {this node} in the
- *   log; kvd.members; marker away.
+ *   marker; kvd.control with a new cluster id; the log replayed into tables, and the jump of versions (jump.c);
+ *   term in the vote file; TERM and CONFIG {this node} in a new log; kvd.members; marker away.
  */
 #include <inttypes.h>
 #include <stdio.h>
@@ -29,6 +29,7 @@
 #include "replication/membership.h"
 #include "replication/votefile.h"
 #include "storage/kvstore.h"
+#include "storage/transfer.h"
 #include "storage/wal.h"
 
 #define MARKER "kvd.recover-alone"
@@ -125,8 +126,9 @@ alone_begin(const Control *self, const WalRecovery *log, Vote *vote, const Membe
 	return membership_file_write(&alone, wal_inserted());
 }
 
+/* From here on the directory is refused until the command has come to its end. */
 static Status
-do_it(const Control *control, const WalRecovery *log, Vote *vote, const Membership *m)
+leave_cluster(const Control *control, const Membership *m)
 {
 	Control next = *control;
 
@@ -135,42 +137,108 @@ do_it(const Control *control, const WalRecovery *log, Vote *vote, const Membersh
 	KV_TRY(proc_random(next.cluster_id, sizeof next.cluster_id));
 	KV_TRY(initdir_make_marker(MARKER));
 	KV_TRY(initdir_make_marker(CLAIM_RESTORED_FILE)); /* of a shard, the majority may be running after all */
-	KV_TRY(control_write(&next));
-	KV_TRY(alone_begin(&next, log, vote, m));
-	KV_TRY(fs_unlink(MARKER));
-	return fs_sync_dir(".");
+	return control_write(&next);
+}
+
+/* The engine, and the log's end. jumped: the tables may be ahead of the log, which then begins anew after them. */
+static Status
+open_log(const Control *control, bool jumped, WalRecovery *log)
+{
+	TransferSum tables;
+	bool installed, kept;
+
+	KV_TRY(shmem_create(control));
+	procslot_attach(PROC_REPLAY, PROC_REPLAY);
+	KV_TRY(fetch_install(&installed)); /* as every start does: tables that came whole from another node count */
+	KV_TRY(transfer_tables_end(&tables));
+	if (jumped)
+		KV_TRY(wal_restart_at(tables.flushed, tables.term, &kept));
+	KV_TRY(kvstore_open());
+	KV_TRY(kvstore_recover(false));
+	kvstore_recovered(log);
+	return ST_OK;
+}
+
+typedef struct Asked {
+	const Control *control;
+	bool yes;
+} Asked;
+
+/* Say what may be lost, and leave the cluster if that is wanted. Without a marker afterwards there is nothing to do. */
+static Status
+decide(void *arg)
+{
+	const Asked *asked = arg;
+	uint64_t self = asked->control->node_incarnation;
+	MembershipAt now, before;
+	WalRecovery log;
+	Vote vote;
+	bool again;
+	Status st;
+
+	KV_TRY(has_marker(&again));
+	KV_TRY(votefile_read(self, &vote));
+	KV_TRY(open_log(asked->control, again, &log));
+	st = membership_at_start(&now, &before);
+	if (!again && (st == ST_NOT_FOUND || (st == ST_OK && membership_alone(&now.members, self)))) {
+		printf("This node is alone already: nothing to do.\n");
+		fflush(stdout);
+		return ST_OK;
+	}
+	KV_TRY(st);
+	tell(&log, &vote, &now.members, self);
+	if (!asked->yes)
+		printf("Nothing was changed. If the majority is lost for good and you choose this node, add --yes\n");
+	fflush(stdout);
+	return asked->yes ? leave_cluster(asked->control, &now.members) : status_fail(ST_USAGE, "not done without --yes");
+}
+
+static Status
+begin_alone(void *arg)
+{
+	const Control *control = arg;
+	MembershipAt now, before;
+	WalRecovery log;
+	Vote vote;
+
+	KV_TRY(votefile_read(control->node_incarnation, &vote));
+	KV_TRY(open_log(control, true, &log));
+	KV_TRY(membership_at_start(&now, &before));
+	return alone_begin(control, &log, &vote, &now.members);
+}
+
+/* The lost writes have had the versions that would come next. */
+static Status
+raise_versions(const Control *control)
+{
+	uint64_t now = clock_wall_ms();
+	TransferSum tables;
+	Lsn to;
+
+	KV_TRY(jump_replay(control, NULL));
+	KV_TRY(transfer_tables_end(&tables));
+	KV_TRY(jump_target(control, tables.flushed,
+					   tables.log_time != 0 && now > tables.log_time ? (now - tables.log_time) / 1000 : 0,
+					   &to));
+	return jump_tables(control, to);
 }
 
 Status
 recover_alone(const Control *control, bool yes)
 {
-	uint64_t self = control->node_incarnation;
-	MembershipAt now, before;
-	WalRecovery log;
-	Vote vote;
-	bool again, installed;
-	Status st;
+	Asked asked = { control, yes };
+	Control next;
+	bool left;
 
-	KV_TRY(has_marker(&again));
-	KV_TRY(votefile_read(self, &vote));
-	KV_TRY(shmem_create(control));
-	procslot_attach(PROC_REPLAY, PROC_REPLAY);
-	KV_TRY(fetch_install(&installed)); /* as every start does: tables that came whole from another node count */
-	KV_TRY(kvstore_open());
-	KV_TRY(kvstore_recover(false));
-	kvstore_recovered(&log);
-	st = membership_at_start(&now, &before);
-	if (!again && (st == ST_NOT_FOUND || (st == ST_OK && membership_alone(&now.members, self)))) {
-		printf("This node is alone already: nothing to do.\n");
+	KV_TRY(jump_stage(NULL, decide, &asked));
+	KV_TRY(has_marker(&left));
+	if (!left)
 		return ST_OK;
-	}
-	KV_TRY(st);
-	tell(&log, &vote, &now.members, self);
-	if (!yes) {
-		printf("Nothing was changed. If the majority is lost for good and you choose this node, add --yes\n");
-		return status_fail(ST_USAGE, "not done without --yes");
-	}
-	KV_TRY(do_it(control, &log, &vote, &now.members));
+	KV_TRY(control_read(&next));
+	KV_TRY(raise_versions(&next));
+	KV_TRY(jump_stage("beginning a new log", begin_alone, &next));
+	KV_TRY(fs_unlink(MARKER));
+	KV_TRY(fs_sync_dir("."));
 	printf("Done: this node is a cluster of one, with a new identity. Start it, then add others: kvctl "
 		   "cluster add\n");
 	return ST_OK;

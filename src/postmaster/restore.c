@@ -3,19 +3,13 @@
  *
  * Offline. First all that can be seen without reading tables is checked; then, in this order:
  *   marker; tables copied and checked; tables and log in their places; the log replayed into tables; the jump
- *   (below); this node alone in its configuration; kvd.control; marker away.
+ *   (jump.c); this node alone in its configuration; kvd.control; marker away.
  * Cut off anywhere, the directory has the marker and no kvd.control: a start is refused, and the same command begins
  * anew.
  *
- * The jump: clients may know versions, sessions and snapshots from after the moment that is restored. If versions went
- * on from there, new writes would get the same ones, and a compare by version would succeed wrongly. So the log begins
- * anew far above all that was ever given. It gets a new cluster id, too: the old nodes, if they still run, are
- * strangers.
- *
- * Shared memory holds state that is made for one start, so each stage that opens the engine is a process of its own.
+ * The directory gets a new cluster id, too: the old nodes, if they still run, are strangers.
  */
 #include <inttypes.h>
-#include <signal.h>
 #include <stdio.h>
 #include <string.h>
 
@@ -25,10 +19,6 @@
 #include "backup/target.h"
 #include "common/config.h"
 #include "common/elog.h"
-#include "ipc/childsig.h"
-#include "ipc/nodestate.h"
-#include "port/beside.h"
-#include "port/child.h"
 #include "port/clock.h"
 #include "port/config_files.h"
 #include "port/fs.h"
@@ -40,12 +30,7 @@
 #include "storage/kvstore.h"
 
 #define PIECE 1048576
-#define FLUSH_MS 86400000
 #define CACHE (16 * MB)
-/* Beyond the newest position that is known: so much, and more for each second since, as others restored meanwhile. */
-#define JUMP (UINT64_C(1) << 40)
-#define JUMP_SECOND (UINT64_C(1) << 22)
-#define JUMP_SECONDS_MAX (UINT64_C(1) << 24)
 
 static struct {
 	Repo repo;
@@ -254,47 +239,6 @@ copy_log(void)
 
 /* ---- stages that open the engine */
 
-/* A child of this process that does one thing. */
-static Status
-fork_stage(const char *what, Status (*stage)(void), pid_t *pid)
-{
-	pid_t parent = child_self();
-	Status st;
-
-	KV_TRY(child_fork(pid));
-	if (*pid != 0)
-		return ST_OK;
-	child_unblock_signals();
-	proc_never_outlive(parent);
-	st = stage();
-	if (st != ST_OK)
-		fprintf(stderr, "kvd: %s: %s\n", what, status_detail());
-	child_exit(st == ST_OK ? 0 : EXIT_FATAL);
-}
-
-typedef struct Stage {
-	Status (*run)(void);
-} Stage;
-
-static Status
-do_stage(void *arg)
-{
-	return ((const Stage *) arg)->run();
-}
-
-static Status
-run_stage(const char *what, Status (*run)(void))
-{
-	Stage stage = { run };
-	Beside process = { 0 };
-	Status st = beside_start(&process, do_stage, &stage);
-
-	if (st == ST_OK)
-		st = beside_wait(&process);
-	beside_end(&process);
-	return st == ST_OK ? ST_OK : status_prefix(st, "%s", what);
-}
-
 /* What replicas agree on when they compare their contents there (rule C7). */
 static Status
 tell_hash(void)
@@ -308,69 +252,24 @@ tell_hash(void)
 }
 
 static Status
-replay(void)
+check_replayed(void)
 {
-	procslot_attach(PROC_REPLAY, PROC_REPLAY);
-	KV_TRY(kvstore_open());
-	atomic_store(&nodestate()->manifest_open, 1);
-	KV_TRY(kvstore_recover(false));
-	KV_TRY(kvstore_replay(true));
 	if (kvstore_applied() != todo.from.end.at)
 		return status_fail(ST_CORRUPT, "the log ends at %" PRIu64 " instead of %" PRIu64, kvstore_applied(),
 						   todo.from.end.at);
-	if (todo.hash)
-		KV_TRY(tell_hash());
-	return kvstore_checkpoint(FLUSH_MS);
-}
-
-/* All of the log into tables: one process replays, another one writes tables, as in a start. */
-static Status
-replay_log(void)
-{
-	pid_t replayer, compactor = 0;
-	ChildEnd end = { 0 };
-
-	KV_TRY(shmem_create(&todo.control));
-	KV_TRY(launch_make_pipes());
-	KV_TRY(fork_stage("replaying the log", replay, &replayer));
-	while (!child_reap(&end)) {
-		if (compactor == 0 && atomic_load(&nodestate()->manifest_open))
-			KV_TRY(launch_child(PROC_COMPACTOR, PROC_COMPACTOR, -1, worker_ends_without_room, &compactor));
-		child_poll(NULL, NULL, 0, 2);
-	}
-	if (end.pid == replayer && end.signal == 0 && end.code == 0) {
-		if (compactor == 0) /* it had nothing to write, and ended before the other one was started */
-			return ST_OK;
-		child_signal(compactor, CHILDSIG_STOP_WORKER);
-		while (!child_reap(&end))
-			child_poll(NULL, NULL, 0, 2);
-		return ST_OK;
-	}
-	if (end.pid != replayer || compactor != 0) /* it may have failed before the other one was started */
-		child_signal(end.pid == replayer ? compactor : replayer, SIGKILL);
-	return status_fail(ST_INTERNAL, "%s, as said above",
-					   end.pid == replayer ? "the log could not be replayed" : "tables could not be written");
-}
-
-static Status
-jump(void)
-{
-	KV_TRY(shmem_create(&todo.control));
-	procslot_attach(PROC_COMPACTOR, PROC_COMPACTOR);
-	KV_TRY(kvstore_open());
-	KV_TRY(kvstore_compactor_open());
-	return kvstore_jump(todo.jump);
+	return todo.hash ? tell_hash() : ST_OK;
 }
 
 /* The log begins anew; where the data knows of a cluster, this node is the only member. */
 static Status
-begin_anew(void)
+begin_anew(void *arg)
 {
 	MembershipAt now, before;
 	WalRecovery log;
 	Vote vote;
 	Status st;
 
+	(void) arg;
 	KV_TRY(votefile_read(todo.control.node_incarnation, &vote));
 	KV_TRY(shmem_create(&todo.control));
 	procslot_attach(PROC_REPLAY, PROC_REPLAY);
@@ -403,16 +302,9 @@ make_control(void)
 	KV_TRY(control_make(&todo.control, (uint32_t) segment));
 	todo.control.crc_seed = todo.from.backup.control.crc_seed;
 	KV_TRY(repo_find(&todo.repo, NULL, &newest));
-	if (since > JUMP_SECONDS_MAX)
-		since = JUMP_SECONDS_MAX;
 	known = x->n > 0 && x->files[x->n - 1].end > newest.end ? x->files[x->n - 1].end : newest.end;
-	todo.jump = (known + JUMP + since * JUMP_SECOND + segment) & ~(segment - 1);
 	backup_free(&newest);
-	if (todo.jump > WAL_LSN_MAX / 2 + WAL_LSN_MAX / 4)
-		return status_fail(ST_OUT_OF_RANGE,
-						   "this data was restored so often that its log positions are used up: load "
-						   "a dump (kvctl dump) into a new server instead");
-	return ST_OK;
+	return jump_target(&todo.control, known, since, &todo.jump);
 }
 
 static void
@@ -470,9 +362,9 @@ restore_all(void)
 	KV_TRY(install_tables());
 	KV_TRY(copy_log());
 	if (todo.hash || todo.from.end.at > todo.from.backup.flushed)
-		KV_TRY(run_stage("replaying the log", replay_log));
-	KV_TRY(run_stage("raising the versions", jump));
-	KV_TRY(run_stage("beginning a new log", begin_anew));
+		KV_TRY(jump_replay(&todo.control, check_replayed));
+	KV_TRY(jump_tables(&todo.control, todo.jump));
+	KV_TRY(jump_stage("beginning a new log", begin_anew, NULL));
 	KV_TRY(fs_sync_dir("."));
 	KV_TRY(fs_give_to_owner(".")); /* the service that runs there may not be root's */
 	KV_TRY(control_write(&todo.control));

@@ -126,11 +126,21 @@ transfer_installed(const TransferPlan *plan, bool *done)
 }
 
 Status
+transfer_tables_end(TransferSum *out)
+{
+	LsmSum sum = { 0 };
+
+	KV_TRY(lsm_state_now(&sum.state));
+	*out = sum_of(&sum);
+	return ST_OK;
+}
+
+Status
 transfer_flushed(Lsn *flushed)
 {
-	LsmState state;
+	TransferSum end;
 
-	KV_TRY(lsm_state_now(&state));
-	*flushed = state.flushed;
+	KV_TRY(transfer_tables_end(&end));
+	*flushed = end.flushed;
 	return ST_OK;
 }

@@ -71,5 +71,7 @@ KV_CHECK Status transfer_install(const TransferPlan *plan, const TransferList *l
 KV_CHECK Status transfer_installed(const TransferPlan *plan, bool *done);
 /* What the tables in effect contain. */
 KV_CHECK Status transfer_flushed(Lsn *flushed);
+/* The same with the term and the log time there; the other fields are 0. */
+KV_CHECK Status transfer_tables_end(TransferSum *out);
 
 #endif
