@@ -137,7 +137,7 @@ my $sources = '';
 find({ no_chdir => 1, wanted => sub { $sources .= slurp($_) if /\.[ch]$/ && !m{/src/test/} } }, "$tree/src");
 # Rules that the sources cite by number are explained in doc/rules.md.
 my %rule = map { $_ => 1 } slurp("$tree/doc/rules.md") =~ /^\| ([A-Z]\d+) \|/mg;
-my %cited = map { $_ => 1 } map { /\b([LGAXTRCP]\d+)\b/g } $sources =~ /\brules? ((?:[LGAXTRCP]\d+(?:, | and )?)+)/g;
+my %cited = map { $_ => 1 } map { /\b([LGAXTHRCP]\d+)\b/g } $sources =~ /\brules? ((?:[LGAXTHRCP]\d+(?:, | and )?)+)/g;
 cmp_ok(scalar keys %cited, '>', 20, 'the sources cite rules');
 is_deeply([ grep { !$rule{$_} } sort keys %cited ], [], 'doc/rules.md explains each');
 $sources =~ s/"\s*PRI\w+\s*"/0/g;

@@ -94,7 +94,8 @@ read_value(Slice key, Lsn at, size_t size, const uint8_t **value)
 	if (st != ST_OK)
 		return st == ST_NOT_FOUND ? ST_OK : st;
 	if (e.value.len != size)
-		return status_fail(ST_CORRUPT, "the system key \"%.*s\" has %zu bytes instead of %zu: run kvd --check",
+		return status_fail(ST_CORRUPT,
+						   "the system key \"%.*s\" has %zu bytes instead of %zu: run kvd --check",
 						   (int) key.len - 1, (const char *) key.data + 1, e.value.len, size);
 	*value = e.value.data;
 	return ST_OK;

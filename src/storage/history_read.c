@@ -24,8 +24,9 @@ not_begun(void)
 {
 	if (kvstore_level() == 0 || kvstore_level_allows(LEVEL_HISTORY))
 		return status_fail(ST_BUSY, "history has not begun on this node yet: try again");
-	return status_fail(ST_BUSY, "some members of the cluster do not keep history yet: this can be used once all "
-								"of them run this release");
+	return status_fail(ST_BUSY,
+					   "some members of the cluster do not keep history yet: this can be used once all "
+					   "of them run this release");
 }
 
 Status
@@ -214,7 +215,8 @@ place_in_record(const WalRecord *rec, LogPoint start, uint64_t time, Lsn cursor,
 	*out = place_between_records(start);
 	KV_TRY(end_of_write(rec, cursor, &out->cursor));
 	if (out->cursor == rec->end) {
-		KV_TRY(history_mark_below(rec->end, &mark)); /* only the mark knows how far an OWN has moved log time */
+		KV_TRY(
+			history_mark_below(rec->end, &mark)); /* only the mark knows how far an OWN has moved log time */
 		*out = place_between_records((LogPoint){ rec->end, mark.at == rec->end ? mark.time : time });
 	} else if (out->cursor > start.at + 1 || op_header_kind(rec->body.data) != OP_STAMP) {
 		out->time = time; /* else the record's first write, with which its keys expire, is still to come */

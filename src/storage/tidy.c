@@ -230,7 +230,8 @@ plan_expired(const Version *v, Lsn oldest)
 {
 	uint64_t time = history_expired_by(kvstore_applied_time()), below;
 	/* What has expired within the tables' own time needs no flush. */
-	const Table *t = lsm_find_expired(v, history_expired_by(v->flushed_time), oldest, tidy.without_room, &below);
+	const Table *t =
+		lsm_find_expired(v, history_expired_by(v->flushed_time), oldest, tidy.without_room, &below);
 
 	if (t != NULL)
 		return plan(TIDY_FOR_EXPIRY, t->smallest, t->largest, below, v->flushed_time);

@@ -298,6 +298,23 @@ sub mget
 	return $a->{code} == 0 ? { %$a, %{ parse_mget($a->{payload}) } } : $a;
 }
 
+# One page: as parse_history().
+sub history
+{
+	my ($self, $key, %o) = @_;
+	my $a = $self->call($CMD{HISTORY}, history_payload($key, %o));
+	return $a->{code} == 0 ? { %$a, %{ parse_history($a->{payload}) } } : $a;
+}
+
+# { version }: the floor. Revision 0 ends all history.
+sub compact
+{
+	my ($self, $revision) = @_;
+	my $a = $self->call($CMD{COMPACT}, pack 'x8Q<', $revision);
+	$a->{version} = unpack 'Q<', $a->{payload} if $a->{code} == 0;
+	return $a;
+}
+
 # { session, ttl }; of a session to stamp writes with: put(..., stamp => [ $session, $serial, $confirmed ])
 sub session_open
 {

@@ -24,11 +24,12 @@ our (%CMD, %NODE_CMD, %CODE, %CODE_NAME);
 our @EXPORT_OK = qw(%CMD %NODE_CMD %CODE %CODE_NAME crc32c frame header frame_ok error_payload hello_payload
 	write_prefix
 	read_prefix op put_payload get_payload mget_payload scan_payload count_payload delete_range_payload batch_payload
-	parse_scan parse_mget check_answer prefix_end);
+	history_payload parse_history parse_scan parse_mget check_answer prefix_end);
 our %EXPORT_TAGS = (all => \@EXPORT_OK);
 
 %CMD = (HELLO => 1, PING => 2, PUT => 3, GET => 4, MGET => 5, DELETE => 6, DELETE_RANGE => 7, SCAN => 8, COUNT => 9,
 	BATCH => 10, INCR => 11, STATS => 12, CONFIG => 13, CHECKPOINT => 14, SESSION => 15,
+	HISTORY => 29, COMPACT => 32,
 	CLUSTER => 16, ESTIMATE => 20, SHARDS => 21, USER => 26);
 
 # Between nodes: clients do not send them.
@@ -126,10 +127,34 @@ sub write_prefix
 		. ($o{stamp} ? pack('Q<3', @{ $o{stamp} }) : '');
 }
 
+# at: a revision; at_time: ms since 1970
 sub read_prefix
 {
 	my (%o) = @_;
-	return pack 'Cx3VQ<', defined $o{read} ? $READ{ $o{read} } : 0, $o{deadline} || 0, $o{at_least} || 0;
+	return pack 'CCx2VQ<', defined $o{read} ? $READ{ $o{read} } : 0, defined $o{at} ? 1 : defined $o{at_time} ? 2 : 0,
+		$o{deadline} || 0, $o{at} // $o{at_time} // $o{at_least} // 0;
+}
+
+sub history_payload
+{
+	my ($key, %o) = @_;
+	return read_prefix(%o) . pack('Q<VV', $o{below} || 0, $o{limit} || 0, 0) . $key;
+}
+
+# { floor, next, events => [ { kind, version, time, expires, value } ] }
+sub parse_history
+{
+	my ($p) = @_;
+	my ($at, @events) = (0);
+	my ($floor, $next, $count) = unpack 'Q<Q<V', take(\$p, \$at, 24);
+	for (1 .. $count) {
+		my ($kind, $size, %e);
+		($kind, $size, @e{qw(version time expires)}) = unpack 'VVQ<3', take(\$p, \$at, 32);
+		$e{kind} = (undef, qw(put delete expire))[$kind] // die "answer to HISTORY has the kind $kind\n";
+		push @events, { %e, value => take(\$p, \$at, $size) };
+	}
+	die "answer to HISTORY has " . (length($p) - $at) . " bytes too many\n" if $at != length $p;
+	return { floor => $floor, next => $next, events => \@events };
 }
 
 my %KIND = (put => 1, delete => 2, incr => 3, delete_range => 4, check => 8, touch => 9);

@@ -11,35 +11,15 @@ use warnings;
 use Test::More;
 use FindBin;
 use lib "$FindBin::Bin/..";
-use File::Path qw(make_path remove_tree);
+use File::Path qw(remove_tree);
 use Kvd::Test;
 use Kvd::Cluster;
 use Kvd::Proto qw(:all);
+use Kvd::Release;
 
-use constant { RELEASE => '333f0fa', LEVEL => 2, ELECTION_MS => 500 };
+use constant { RELEASE => '333f0fa', LEVEL => 3, ELECTION_MS => 500 };
 
-# The directory of the old programs, or why there are none.
-sub old_programs
-{
-	my ($build) = test_dir() =~ m{\A(.*)/t/[^/]+\z};
-	my ($kept, $source, $root) = ("$build/release-" . RELEASE, test_dir() . '/source', "$FindBin::Bin/../..");
-	return $kept if -x "$kept/kvctl";
-	return (undef, 'no git') if run_command('sh', '-c', 'command -v git')->{code} != 0;
-	return (undef, 'the history of the repository is not here')
-		if run_command('git', '-C', $root, 'cat-file', '-e', RELEASE . '^{commit}')->{code} != 0;
-	make_path($source);
-	my $r = run_command('sh', '-c', 'git -C "$1" archive "$2" | tar -x -C "$3"', 'sh', $root, RELEASE, $source);
-	die "cannot unpack the first release: $r->{err}" if $r->{code} != 0;
-	delete local @ENV{qw(MAKEFLAGS MFLAGS MAKELEVEL SANITIZE)};
-	$r = run_command({ timeout => 900 }, 'make', '-C', $source, '-j2', 'CFLAGS=-O1 -g0 -Wno-error', 'build/bin/kvd',
-		'build/bin/kvctl');
-	die "cannot build the first release: $r->{out}$r->{err}" if $r->{code} != 0;
-	rename "$source/build/bin", $kept or die "cannot keep the programs of the first release: $!\n";
-	remove_tree($source);
-	return $kept;
-}
-
-my ($old, $why) = old_programs();
+my ($old, $why) = release_programs(RELEASE);
 plan skip_all => $why if !defined $old;
 seed();
 
@@ -55,7 +35,7 @@ sub refused_by_old
 {
 	my ($node, $args) = @_;
 	my $r = with_old(sub { $node->start(fails => 1, args => $args) });
-	ok($r->{code} != 0 && $r->{out} =~ /"kvd.control" has format 2, this kvd knows 1: use a newer kvd/,
+	ok($r->{code} != 0 && $r->{out} =~ /"kvd.control" has format 3, this kvd knows 1: use a newer kvd/,
 		'the first release refuses the directory, and says why') or diag "$r->{code}: $r->{out}";
 	return;
 }
@@ -153,7 +133,7 @@ $cluster->by_leader(sub { $_[0]->put('here', 'still') });
 if ($cluster->wait_leader->name ne $leader->name) {
 	asked_too_early('it is of the first one');
 	my $said = $cluster->wait_leader->kvctl('--format', 'table', 'cluster')->{out};
-	like($said, qr/^feature level 1; it becomes 2 .*: @{[$leader->name]}$/m, 'kvctl cluster says who is missing');
+	like($said, qr/^feature level 1; it becomes 3 .*: @{[$leader->name]}$/m, 'kvctl cluster says who is missing');
 }
 upgrade($leader);
 $cluster->wait_for(sub { levels() eq join ' ', (LEVEL) x 3 }, 60, 'the level to rise');

@@ -4,9 +4,9 @@
 #include <inttypes.h>
 
 #include "backend/history.h"
-#include "backup/moment.h"
 #include "common/integer.h"
 #include "common/json.h"
+#include "common/moment.h"
 #include "common/proto.h"
 #include "http_scan.h"
 #include "port/clock.h"
@@ -106,7 +106,9 @@ put_value(Buf *out, const Entry *e, const HttpHistory *q)
 static Status
 put_event(Buf *out, const KeyEvent *event, void *arg)
 {
-	static const char *const names[] = { [KEY_PUT] = "put", [KEY_DELETED] = "delete", [KEY_EXPIRED] = "expire" };
+	static const char *const names[] = {
+		[KEY_PUT] = "put", [KEY_DELETED] = "delete", [KEY_EXPIRED] = "expire"
+	};
 
 	KV_TRY(buf_printf(out, "{\"event\":\"%s\",\"version\":\"%" PRIu64 "\"", names[event->kind],
 					  event->entry.version));
@@ -133,7 +135,8 @@ list(HttpClient *k, HttpHistory *q)
 	KV_TRY(op_history(&k->client, &q->terms.read, &page));
 	if (page.next == 0)
 		return buf_printf(&k->body, "{\"end\":true,\"floor\":\"%" PRIu64 "\"}\n", page.floor);
-	return buf_printf(&k->body, "{\"next\":\"%" PRIu64 "\",\"floor\":\"%" PRIu64 "\"}\n", page.next, page.floor);
+	return buf_printf(&k->body, "{\"next\":\"%" PRIu64 "\",\"floor\":\"%" PRIu64 "\"}\n", page.next,
+					  page.floor);
 }
 
 Status

@@ -37,8 +37,8 @@ cmd_get(Client *c, const Request *r)
 		return answer_error(c, r, st, 0);
 	st = get_in_place(c, r, &e);
 	if (st != ST_OK)
-		return answer_error(c, r, st,
-							c->read_freshness == READ_LOCAL_TOLD && st != ST_SNAPSHOT_GONE ? op_snapshot(c) : 0);
+		return answer_error(
+			c, r, st, c->read_freshness == READ_LOCAL_TOLD && st != ST_SNAPSHOT_GONE ? op_snapshot(c) : 0);
 	return answer_value(c, r, &e);
 }
 

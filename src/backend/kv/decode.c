@@ -10,7 +10,8 @@ decode_read_prefix(const Request *r, ReadOptions *o)
 
 	if (r->header.length < PROTO_READ_PREFIX || p[0] > READ_LOCAL_TOLD || p[1] > PROTO_READ_AT_TIME ||
 		p[2] != 0 || p[3] != 0)
-		return status_fail(ST_BAD_REQUEST, "bad read prefix: freshness and flags are 0, 1 or 2, then two bytes 0");
+		return status_fail(ST_BAD_REQUEST,
+						   "bad read prefix: freshness and flags are 0, 1 or 2, then two bytes 0");
 	*o = (ReadOptions){ .freshness = (ReadFreshness) p[0],
 						.timeout_ms = deadline_of(get_u32(p + 4)),
 						.at_least = get_u64(p + 8) };

@@ -20,7 +20,8 @@ routing_key(const Request *r, Slice *key)
 	switch (r->header.type) {
 	case PROTO_GET:
 	case PROTO_HISTORY:
-		(void) reader_take(&reader, PROTO_READ_PREFIX + (r->header.type == PROTO_GET ? 0 : PROTO_HISTORY_ASKED));
+		(void) reader_take(&reader,
+						   PROTO_READ_PREFIX + (r->header.type == PROTO_GET ? 0 : PROTO_HISTORY_ASKED));
 		*key = slice_of(reader.p, reader_left(&reader));
 		return reader_ok(&reader) && key->len > 0;
 	case PROTO_MGET:

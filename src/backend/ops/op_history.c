@@ -7,7 +7,6 @@
 
 #include "backend/audit.h"
 #include "backend/shards.h"
-#include "backup/set.h"
 #include "common/process_local.h"
 #include "ipc/logclock.h"
 #include "ops_internal.h"
@@ -28,7 +27,8 @@ static Status
 in_the_future(uint64_t revision)
 {
 	return status_fail(ST_BAD_REQUEST, "version %llu is in the future: the newest one is %llu",
-					   (unsigned long long) revision, (unsigned long long) shard_version(history_now().revision));
+					   (unsigned long long) revision,
+					   (unsigned long long) shard_version(history_now().revision));
 }
 
 /* ---- reads at a revision or a time */
@@ -247,7 +247,8 @@ compact(uint64_t revision, int timeout_ms)
 	st = history_compact(generation, below, timeout_ms);
 	if (st != ST_SNAPSHOT_GONE)
 		return st;
-	return status_fail(st, "the history below version %llu was compacted already", (unsigned long long) revision);
+	return status_fail(st, "the history below version %llu was compacted already",
+					   (unsigned long long) revision);
 }
 
 Status

@@ -3,7 +3,7 @@
  */
 #include <inttypes.h>
 
-#include "backup/moment.h"
+#include "common/moment.h"
 #include "kvctl.h"
 #include "port/clock.h"
 

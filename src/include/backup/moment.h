@@ -1,36 +1,12 @@
 /*
- * moment.h - moments as people write them, for choosing what to restore. Milliseconds since 1970.
+ * moment.h - choosing the moment to restore.
  */
 #ifndef BACKUP_MOMENT_H
 #define BACKUP_MOMENT_H
 
-#include <stdbool.h>
-#include <stddef.h>
-#include <stdint.h>
+#include "common/moment.h"
 
-#include "common/status.h"
-
-#define MOMENT_TEXT 40
-
-/* "2026-12-18 14:59:07 CET": by the time zone of this process (TZ). */
-void moment_text(uint64_t ms, char out[MOMENT_TEXT]);
-/* The same with milliseconds, if it has any: for a moment that somebody may give to --time. */
-void moment_text_exact(uint64_t ms, char out[MOMENT_TEXT]);
-/* "2026-12-18T13:59:07Z": for programs. */
-void moment_text_utc(uint64_t ms, char out[MOMENT_TEXT]);
-/*
- * "2026-12-18 14:59", also with T between, seconds and a fraction; in the time zone of this process unless Z, UTC or
- * an offset such as +01:00 follows. Or "@1798272718". What the functions above print is understood. USAGE says what is
- * expected. The two readings differ only for a local time in the hour that the clocks repeat.
- */
-KV_CHECK Status moment_readings(const char *text, uint64_t *earlier_ms, uint64_t *later_ms);
-/* The later reading. */
-KV_CHECK Status moment_parse(const char *text, uint64_t *ms);
-/* A moment of the recent past: a number is a version; "5min ago" and what moment_parse() takes are times. USAGE. */
-KV_CHECK Status moment_or_version(const char *text, uint64_t now_ms, uint64_t *out, bool *is_time);
 /* For an option (moment_ask.c). If the readings differ, a person is asked; a script gets the later, and a warning. */
 KV_CHECK Status moment_ask(const char *program, const char *text, uint64_t *ms);
-/* "20261218T135907Z". As a time it lacks the milliseconds and can lie before its backup, so look it up by name. */
-bool moment_is_backup_id(const char *text);
 
 #endif

@@ -12,7 +12,6 @@
 #include "backup/holdings.h"
 
 #define REPO_SETS "sets"
-#define FIRST_SHARD 1 /* the number of the cluster that had all keys before there were shards */
 
 typedef struct SetMember {
 	uint16_t shard;

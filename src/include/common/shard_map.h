@@ -20,6 +20,7 @@
 
 #include "common/bytes.h"
 
+#define FIRST_SHARD 1 /* the number of the cluster that had all keys before there were shards */
 #define SHARD_SLOTS 16384
 #define SHARD_PLACE_PREFIX 2 /* bytes in front of a key that is hashed */
 #define SHARD_ID_MAX 8191    /* 1 is the first; 0 is no shard */

@@ -72,9 +72,9 @@ KV_CHECK Status history_renew_read(Snapshot *s, Lsn cursor);
 void history_end_read(void);
 
 typedef struct HistoryPlace {
-	Lsn cursor;           /* never inside a write; after a record's last operation it is the record's end */
-	uint64_t time;        /* log time at `cursor`: what had expired by then is gone there */
-	Lsn record;           /* start of the record that `cursor` lies in; equal to `cursor` between two records */
+	Lsn cursor;    /* never inside a write; after a record's last operation it is the record's end */
+	uint64_t time; /* log time at `cursor`: what had expired by then is gone there */
+	Lsn record;    /* start of the record that `cursor` lies in; equal to `cursor` between two records */
 	uint64_t record_time; /* log time at `record`, before that record's own stamp counts */
 } HistoryPlace;
 /*

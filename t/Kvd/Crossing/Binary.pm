@@ -54,6 +54,7 @@ sub batch
 
 sub mget { return (payload => mget_payload([@_]), keys => [@_], text => "@_") }
 sub get { return (payload => get_payload($_[0]), keys => [@_], text => $_[0]) }
+sub history { return (payload => history_payload($_[0]), keys => [@_], text => $_[0]) }
 
 sub range
 {
@@ -102,6 +103,8 @@ my %COMMANDS = (
 	LOG_READ => { draw => sub { of_node("\0" x 48, 'backup') } },
 	SNAPSHOT_OPEN => { draw => sub { of_node("\0" x 24, 'backup') } },
 	SNAPSHOT_READ => { draw => sub { of_node("\0" x 24, 'backup') } },
+	HISTORY => { draw => sub { history(draw_key()) } },
+	COMPACT => { draw => sub { of_node(pack('x8Q<', 1 << 62), 'admin') } },
 	ESTIMATE => { draw => sub { range(\&count_payload) } },
 	SHARDS => { draw => sub { of_node('') } },
 	AUTH => { draw => sub { of_node(node_auth_payload()) } },

@@ -70,6 +70,10 @@ my %PATHS = (
 	'/v1/me' => page(compare => 'access'),
 	'/v1/kv' => sub { one_key('/v1/kv/', \&draw_value, qw(GET GET HEAD PUT PUT POST DELETE)) },
 	'/KEY' => sub { one_key('/', sub { $JSON->encode({ value => draw_value() }) }, qw(GET HEAD PUT DELETE)) },
+	'/v1/history' => sub {
+		my $key = draw_key();
+		(method => 'GET', target => "$_[0]/" . escaped($key), keys => [$key], compare => 'access');
+	},
 	'/v1/scan' => \&scan,
 	'/v1/keys' => sub { (method => 'GET', target => "$_[0]?prefix=" . escaped(draw_prefix()), compare => 'access') },
 	'/v1/txn' => \&draw_txn,

@@ -1,7 +1,7 @@
 /*
  * moment.c - moments to text and back. Pure, but for the time zone.
  */
-#include "backup/moment.h"
+#include "common/moment.h"
 
 #include <stdio.h>
 #include <stdlib.h>

@@ -1,0 +1,47 @@
+package Kvd::Release;
+
+=head1 NAME
+
+Kvd::Release - the programs of an earlier release, for tests of upgrades
+
+=head1 SYNOPSIS
+
+  my ($bin, $why) = release_programs('333f0fa');    # a value for KVD_BIN, or why there is none
+
+=head1 DESCRIPTION
+
+kvd and kvctl are built from the history of this repository, and kept in the build directory.
+
+=cut
+
+use strict;
+use warnings;
+use Exporter 'import';
+use File::Basename qw(dirname);
+use File::Path qw(make_path remove_tree);
+use Kvd::Test;
+
+our @EXPORT = qw(release_programs);
+
+sub release_programs
+{
+	my ($commit) = @_;
+	my ($build) = test_dir() =~ m{\A(.*)/t/[^/]+\z};
+	my ($kept, $source, $root) = ("$build/release-$commit", test_dir() . '/source', dirname(__FILE__) . '/../..');
+	return $kept if -x "$kept/kvctl";
+	return (undef, 'no git') if run_command('sh', '-c', 'command -v git')->{code} != 0;
+	return (undef, 'the history of the repository is not here')
+		if run_command('git', '-C', $root, 'cat-file', '-e', "$commit^{commit}")->{code} != 0;
+	make_path($source);
+	my $r = run_command('sh', '-c', 'git -C "$1" archive "$2" | tar -x -C "$3"', 'sh', $root, $commit, $source);
+	die "cannot unpack release $commit: $r->{err}" if $r->{code} != 0;
+	delete local @ENV{qw(MAKEFLAGS MFLAGS MAKELEVEL SANITIZE)};
+	$r = run_command({ timeout => 900 }, 'make', '-C', $source, '-j2', 'CFLAGS=-O0 -g0 -Wno-error', 'build/bin/kvd',
+		'build/bin/kvctl');
+	die "cannot build release $commit: $r->{out}$r->{err}" if $r->{code} != 0;
+	rename "$source/build/bin", $kept or die "cannot keep the programs of release $commit: $!\n";
+	remove_tree($source);
+	return $kept;
+}
+
+1;
