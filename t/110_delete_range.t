@@ -116,7 +116,7 @@ is($c->put('many-0000005', 'again')->{status}, 'OK', 'a new key in the range');
 # killed before anything of it is in tables
 is(figure('ranges.tables_dropped'), 0, 'no table has gone: the old snapshot may still be asked for');
 $node->kill9('postmaster');
-$node->append_conf(snapshot_retention => '5s')->start;
+$node->append_conf(snapshot_retention => '5s', history_max_size => '1MB')->start;
 $c = $node->client(timeout => 60);
 is(keys_of($c, start => 'l', end => 'n'), 'lot many-0000005 more', 'killed and started: the same');
 ok(poll_until(sub { table_bytes() < $full / 10 }, 60, 'space'), 'space comes back without a command');
@@ -130,7 +130,8 @@ is(run_command(kvd_bin('kvd'), '-D', $node->dir, '--check')->{code}, 0, 'all is 
 
 # --- on other nodes: by the log, and by tables --------------------------------------------------------
 my $cluster = Kvd::Cluster->new(nodes => 3, election => 400, proxy => 0,
-	settings => { wal_keep_max => '1MB', snapshot_retention => '10min', follower_requests => 'forward' })->start;
+	settings => { wal_keep_max => '1MB', history_max_size => '1MB',
+		snapshot_retention => '10min', follower_requests => 'forward' })->start;
 my ($late, $other) = $cluster->followers;
 
 sub local_keys { my ($n) = @_; return keys_of($n->client(timeout => 30), read => 'local') }

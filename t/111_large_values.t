@@ -19,7 +19,7 @@ use constant { KEYS => 2000, VALUE => 4096, ROUNDS => 20 };
 
 my $kvd = kvd_bin('kvd');
 my $node = Kvd::Test->new('main')->init(memtable_size => '32MB', table_size => '2MB', l0_trigger => 2,
-	snapshot_retention => '0')->start;
+	snapshot_retention => '0', history_retention => 0)->start;
 my $c = $node->client(timeout => 30);
 my @sizes = (0, 1, 1023, 1024, 1025, 2048, 4095, 4096, 4097, 100_000, 1_000_000);
 

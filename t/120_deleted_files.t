@@ -62,7 +62,8 @@ sub read_all
 # Values beside their keys, and apart from them.
 for my $kind (qw(tables values)) {
 	$node = Kvd::Test->new("main_$kind")->init(block_cache_size => '1MB', client_timeout => '1s',
-		snapshot_retention => 0, blob_threshold => $kind eq 'values' ? '1kB' : 0)->start;
+		snapshot_retention => 0, history_retention => 0,
+		blob_threshold => $kind eq 'values' ? '1kB' : 0)->start;
 	$writer = $node->client;
 	$reader = $node->client;
 	fill('a');

@@ -23,8 +23,8 @@ use Kvd::Proto qw(:all);
 use constant { ELECTION_MS => 400, BACKLOG => 40, VALUE => 300_000, SYNC_MS => 100, ROUNDS => $ENV{KVD_SOAK} ? 60 : 6 };
 
 seed();
-my $cluster =
-	Kvd::Cluster->new(nodes => 3, election => ELECTION_MS, proxy => 0, settings => { wal_keep_max => '1MB' })->start;
+my $cluster = Kvd::Cluster->new(nodes => 3, election => ELECTION_MS, proxy => 0,
+	settings => { wal_keep_max => '1MB', history_max_size => '1MB' })->start;
 my ($late) = $cluster->followers;
 is($cluster->by_leader(sub { $_[0]->put('old', 'state') })->{status}, 'OK', 'an old state');
 $cluster->wait_same;

@@ -98,7 +98,7 @@ poll_until(sub { $journal->written > 400 }, 60, 'the writer');
 $journal->stop;
 $node->client->put("pad-$_", 'x' x 1_000_000) for 1 .. 6;
 is($node->kvctl('checkpoint')->{code}, 0, 'tables');
-$node->append_conf(wal_keep_max => '4MB');
+$node->append_conf(wal_keep_max => '4MB', history_max_size => '1MB');
 $node->restart; # the log goes when tables have it: some of it at once, the rest when files are made
 my $forgotten = $node->client;
 my $hello = $forgotten->call($CMD{HELLO}, hello_payload());

@@ -17,7 +17,7 @@ use Kvd::Shards;
 
 use constant { FROM => 1000, TO => 3000, MOVE => 4, SHARD_COPY => 2, COPY => 4, NOBODY => 99 };
 
-my $shards = Kvd::Shards->new(2, snapshot_retention => 0, blob_threshold => '64kB')->start;
+my $shards = Kvd::Shards->new(2, snapshot_retention => 0, history_retention => 0, blob_threshold => '64kB')->start;
 my ($old, $new) = $shards->nodes;
 my $c = $old->client(forwarded => 1);
 my $source = $old->client(forwarded => 1);
