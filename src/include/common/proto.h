@@ -53,6 +53,8 @@
 	X(HOLD, 27, "hold") \
 	X(WATCH, 28, "watch") \
 	X(HISTORY, 29, "history") \
+	X(LEASE, 30, "lease") \
+	X(LOCK, 31, "lock") \
 	X(COMPACT, 32, "compact")
 
 typedef enum ProtoCommand {
