@@ -55,7 +55,7 @@ take_fragments(kv_watch *w, Stream *s)
 	buf_free(&w->joined);
 	w->joined = s->fragments;
 	s->fragments = (Buf){ 0 };
-	s->unfinished = false;
+	s->unfinished = s->initial = false;
 	return (PageChange){ s->revision, s->time_ms, slice_buf(&w->joined) };
 }
 
@@ -72,6 +72,7 @@ read_initial_page(kv_watch *w, bool *have)
 	PageChange part = { .revision = w->page.cursor - 1, .time_ms = w->page.time_ms };
 	bool advanced;
 
+	w->current->initial = true;
 	KV_TRY(add_fragment(w->current, &part));
 	while (w->page.changes_left > 0) {
 		part = page_take_change(&w->page);
@@ -121,7 +122,10 @@ read_page(kv_watch *w, bool *have)
 	*have = false;
 	if ((w->page.flags & PROTO_PAGE_INITIAL) != 0)
 		return read_initial_page(w, have);
-	KV_TRY(take_whole_change(w, &whole, have));
+	if (w->current->initial && w->page.changes_left > 0)
+		return status_fail(ST_PROTOCOL, "the server sent a change before the end of the initial keys");
+	if (!w->current->initial)
+		KV_TRY(take_whole_change(w, &whole, have));
 	if (!*have)
 		return finish_page(w, &advanced);
 	w->delivered = whole.revision + 1;

@@ -115,6 +115,7 @@ typedef struct Stream {
 
 	Buf fragments; /* the items of an unfinished change */
 	bool unfinished;
+	bool initial; /* that is the initial change, which only a page of it can end */
 	uint64_t revision, time_ms; /* of that change */
 
 	uint64_t down_ns;  /* since when no node serves it, or when that was last reported; 0: one does */

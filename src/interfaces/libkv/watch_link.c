@@ -95,7 +95,7 @@ void
 stream_forget_request(Stream *s)
 {
 	s->request = 0;
-	s->unfinished = false;
+	s->unfinished = s->initial = false;
 	buf_free(&s->fragments);
 }
 
