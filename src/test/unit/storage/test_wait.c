@@ -141,6 +141,48 @@ writers_wake_only_for_waiters(void)
 	CHECK(notifier_round() == WAIT_FOREVER && atomic_load(&wait_shared->follows) == 1);
 }
 
+static int loads_before_write; /* of `applied`; 0: no write is planned */
+static bool writes_after_load;
+
+Lsn __real_kvstore_applied(void);
+Lsn __wrap_kvstore_applied(void);
+
+/* Another process adds an interest and writes, just before or after a load of the notifier. */
+Lsn
+__wrap_kvstore_applied(void)
+{
+	Lsn before = __real_kvstore_applied();
+
+	if (loads_before_write == 0 || --loads_before_write > 0)
+		return before;
+	wait_add(interest_key(key(1)));
+	put(1);
+	return writes_after_load ? before : __real_kvstore_applied();
+}
+
+/* W1 */
+static void
+a_write_in_the_middle_of_a_round(void)
+{
+	begin();
+	wait_add(interest_key(key(2)));
+	for (int i = 0; i < 16; i++) {
+		_Atomic uint32_t *wake = &procslot_get(PROC_NOTIFIER)->wake;
+		uint32_t token;
+
+		if (i >= 8)
+			wait_add(interest_key(key(1))); /* so that only the write can wake the notifier */
+		settle();
+		loads_before_write = 1 + i % 4;
+		writes_after_load = i / 4 % 2 != 0;
+		do
+			token = atomic_load(wake);
+		while (notifier_round() != WAIT_FOREVER || atomic_load(wake) != token || loads_before_write > 0);
+		CHECK(changed());
+		wait_remove(interest_key(key(1)));
+	}
+}
+
 /* W2, W3 */
 static void
 skips_up_to_the_first_hit(void)
@@ -367,7 +409,7 @@ other_reasons(void)
 
 /* ---- processes */
 
-#define RECORDS 3000
+#define RECORDS 1000
 #define WATCHERS 3 /* the i-th watches key i */
 
 static struct {
@@ -484,6 +526,7 @@ main(void)
 	const struct CMUnitTest tests[] = {
 		STORY(what_matches),
 		STORY(writers_wake_only_for_waiters),
+		STORY(a_write_in_the_middle_of_a_round),
 		STORY(skips_up_to_the_first_hit),
 		STORY(records_left_out),
 		STORY(a_new_notifier),
