@@ -27,6 +27,7 @@
 #include "kvstore_internal.h"
 #include "port/clock.h"
 #include "wait_shared.h"
+#include "storage/range_check.h"
 
 #define SLEEP_US UINT64_C(1000000) /* rule P2: every sleep re-checks within a second */
 #define STALL_SLEEP_US                                                                                       \
@@ -275,16 +276,17 @@ make_room(void)
 	return commit_work(kvstore_applied() < wal_commit() ? 0 : wal_inserted());
 }
 
-/* Insert, helping to make room in the ring while it is full (rule L11). */
+/* Insert, helping to make room in the ring while it is full (rule L11). `check` may be NULL. */
 static Status
 insert_record(uint32_t generation, WalKind kind, const Buf *body, uint32_t count, uint64_t log_time,
-			  int timeout_ms, Lsn *start, Lsn *end)
+			  RangeCheck *check, int timeout_ms, Lsn *start, Lsn *end)
 {
 	uint64_t deadline = 0;
 	Slice part = slice_buf(body);
 
 	for (;;) {
-		Status st = wal_insert(generation, kind, count, log_time, &part, 1, start, end);
+		Status st = check != NULL ? range_check_insert(check, generation, part, count, start, end)
+								  : wal_insert(generation, kind, count, log_time, &part, 1, start, end);
 
 		if (st == ST_OK && !wal_alone())
 			procslot_wake(PROC_CONSENSUS); /* it sends while we sync */
@@ -301,9 +303,9 @@ insert_record(uint32_t generation, WalKind kind, const Buf *body, uint32_t count
 	}
 }
 
-Status
-kvstore_insert(uint32_t generation, const Buf *body, uint32_t count, int timeout_ms, bool deletes_only,
-			   Lsn *start, Lsn *end)
+static Status
+insert_write(uint32_t generation, const Buf *body, uint32_t count, int timeout_ms, bool deletes_only,
+			 RangeCheck *check, Lsn *start, Lsn *end)
 {
 	KV_ASSERT(count > 0 && count <= OP_RECORD_MAX);
 	if (deletes_only ? wal_out_of_space() : kvstore_no_space()) {
@@ -315,7 +317,14 @@ kvstore_insert(uint32_t generation, const Buf *body, uint32_t count, int timeout
 	/* Deletes on a full disk bring the space back that writers wait for. */
 	if (!deletes_only || !kvstore_no_space())
 		throttle_write(body->len + WAL_HEADER_SIZE);
-	return insert_record(generation, WAL_WRITE, body, count, logclock_now(), timeout_ms, start, end);
+	return insert_record(generation, WAL_WRITE, body, count, logclock_now(), check, timeout_ms, start, end);
+}
+
+Status
+kvstore_insert(uint32_t generation, const Buf *body, uint32_t count, int timeout_ms, bool deletes_only,
+			   Lsn *start, Lsn *end)
+{
+	return insert_write(generation, body, count, timeout_ms, deletes_only, NULL, start, end);
 }
 
 /* The WAL writer and the replay process do what nobody waits for; they may be napping. */
@@ -399,9 +408,9 @@ kvstore_flush_comes(void)
 	return atomic_load_explicit(&kvs->answering_many, memory_order_relaxed) != 0 || kvstore_flush_busy();
 }
 
-Status
-kvstore_write(uint32_t generation, const Buf *body, uint32_t count, Ack ack, int timeout_ms,
-			  bool deletes_only, uint64_t *version)
+static Status
+write_record(uint32_t generation, const Buf *body, uint32_t count, Ack ack, int timeout_ms, bool deletes_only,
+			 RangeCheck *check, uint64_t *version)
 {
 	Wait w = { .term = wal_term(), .generation = generation, .after_ms = (uint64_t) config.election_timeout };
 	Lsn end;
@@ -410,13 +419,27 @@ kvstore_write(uint32_t generation, const Buf *body, uint32_t count, Ack ack, int
 		bound_unwaited(generation, timeout_ms, deletes_only);
 	if (ack == ACK_QUORUM && !wal_alone())
 		w.until_ns = clock_mono_ns() + (uint64_t) timeout_ms * 1000000;
-	KV_TRY(kvstore_insert(generation, body, count, timeout_ms, deletes_only, version, &end));
+	KV_TRY(insert_write(generation, body, count, timeout_ms, deletes_only, check, version, &end));
 	w.want = ack == ACK_LOCAL ? end | WANT_LOCAL : end;
 	w.start = *version;
 	if (ack != ACK_NONE)
 		KV_TRY(wait_for(&w));
 	commit_poke_walwriter();
 	return ST_OK;
+}
+
+Status
+kvstore_write(uint32_t generation, const Buf *body, uint32_t count, Ack ack, int timeout_ms,
+			  bool deletes_only, uint64_t *version)
+{
+	return write_record(generation, body, count, ack, timeout_ms, deletes_only, NULL, version);
+}
+
+Status
+kvstore_write_checked(uint32_t generation, const Buf *body, uint32_t count, int timeout_ms, bool deletes_only,
+					  RangeCheck *c, uint64_t *version)
+{
+	return write_record(generation, body, count, ACK_QUORUM, timeout_ms, deletes_only, c, version);
 }
 
 Status
@@ -549,7 +572,7 @@ kvstore_advance_time(uint64_t now_ms)
 		if (kvstore_applied_time() >= now_ms)
 			return ST_OK;
 	}
-	KV_TRY(insert_record(generation, WAL_TIME, &empty, 0, now_ms, TIME_WAIT_MS, &w.start, &end));
+	KV_TRY(insert_record(generation, WAL_TIME, &empty, 0, now_ms, NULL, TIME_WAIT_MS, &w.start, &end));
 	atomic_store(&kvs->pending_time_end, pending_word(end, generation));
 	atomic_store(&kvs->pending_time, now_ms);
 	w.want = end;

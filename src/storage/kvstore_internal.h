@@ -403,6 +403,12 @@ void kvstore_catch_up(Snapshot *s);
 /* Superversion of the read this process is in. */
 const Superversion *read_superversion(void);
 
+/* ---- range_check.c */
+struct RangeCheck;
+/* As wal_insert() of a WRITE record, where the check of the log ends. CONDITION_FAILED: there is a conflict. */
+KV_CHECK Status range_check_insert(struct RangeCheck *c, uint32_t generation, Slice body, uint32_t count, Lsn *start,
+								   Lsn *end);
+
 /* ---- ranges.c */
 /* Range deletions in its memtables and beside its tables. */
 uint32_t superversion_ranges(const Superversion *sv);

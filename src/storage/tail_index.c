@@ -14,7 +14,6 @@
 
 #include "common/process_local.h"
 #include "ipc/lwlock.h"
-#include "shard/ownership.h"
 #include "storage/entry.h"
 #include "storage/op.h"
 
@@ -140,13 +139,6 @@ kind_of(const uint8_t *op, const WalHeader *record)
 	return TAIL_PLAIN;
 }
 
-/* These steps come all the time during a move. They change neither keys that are served, nor versions, nor the time. */
-static bool
-step_is_harmless(uint8_t step)
-{
-	return step == STEP_COPY || step == STEP_KEEP || step == STEP_PASSED || step == STEP_PACE;
-}
-
 /* The operation at `at`, whose header is `op`. False: the index cannot describe its record (rule X3). */
 static bool
 add_op(uint32_t generation, const WalHeader *record, const uint8_t *op, Lsn at, uint64_t version)
@@ -159,7 +151,7 @@ add_op(uint32_t generation, const WalHeader *record, const uint8_t *op, Lsn at, 
 	if (kind == OP_DELETE_RANGE)
 		return false;
 	if (kind == OP_SHARD)
-		return wal_ring_fetch(generation, key_at + len, &step, 1) && step_is_harmless(step);
+		return wal_ring_fetch(generation, key_at + len, &step, 1) && tail_step_is_harmless(step);
 	if (kind == OP_CHECK || kind == OP_MESSAGE || op_header_of_system(op))
 		return true;
 	if (!wal_ring_fetch(generation, key_at, key, len))

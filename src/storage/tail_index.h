@@ -8,6 +8,7 @@
 #define STORAGE_TAIL_INDEX_H
 
 #include "common/hash.h"
+#include "shard/ownership.h"
 #include "storage/wal.h"
 
 #define TAIL_NODES 32768 /* operations that the index holds; a power of two */
@@ -34,6 +35,13 @@ static inline uint64_t
 tail_index_hash(Slice key)
 {
 	return hash64(key.data, key.len, 0);
+}
+
+/* These steps come all the time during a move. They change neither keys that are served, nor versions, nor the time. */
+static inline bool
+tail_step_is_harmless(uint8_t step)
+{
+	return step == STEP_COPY || step == STEP_KEEP || step == STEP_PASSED || step == STEP_PACE;
 }
 
 /*

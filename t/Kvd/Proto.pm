@@ -24,7 +24,7 @@ our (%CMD, %NODE_CMD, %CODE, %CODE_NAME);
 our @EXPORT_OK = qw(%CMD %NODE_CMD %CODE %CODE_NAME crc32c frame header frame_ok error_payload hello_payload
 	write_prefix
 	read_prefix op put_payload get_payload mget_payload scan_payload count_payload delete_range_payload batch_payload
-	history_payload parse_history parse_scan parse_mget check_answer prefix_end);
+	check_range history_payload parse_history parse_scan parse_mget check_answer prefix_end);
 our %EXPORT_TAGS = (all => \@EXPORT_OK);
 
 %CMD = (HELLO => 1, PING => 2, PUT => 3, GET => 4, MGET => 5, DELETE => 6, DELETE_RANGE => 7, SCAN => 8, COUNT => 9,
@@ -194,11 +194,19 @@ sub mget_payload
 	return read_prefix(%o) . pack('VV', scalar @$keys, 0) . join '', map { pack('V', length) . $_ } @$keys;
 }
 
-# ops: payloads made by op()
+# start, end (undef: none), snapshot, keys
+sub check_range
+{
+	my (%o) = @_;
+	my $end = $o{end} // '';
+	return pack 'VVVVa*a*Q<Q<', 5, length $o{start}, length $end, 16, $o{start}, $end, $o{snapshot} // 0, $o{keys} // 0;
+}
+
+# ops: payloads made by op(). checks: so many of the last ones are made by check_range()
 sub batch_payload
 {
 	my ($ops, %o) = @_;
-	return write_prefix(%o) . pack('VV', scalar @$ops, 0) . join '', @$ops;
+	return write_prefix(%o) . pack('VV', scalar @$ops, $o{checks} // 0) . join '', @$ops;
 }
 
 # start, end (undef: none), snapshot, limit, page, reverse, keys_only, after

@@ -54,7 +54,7 @@ for ([ 'commit', qr/no transaction is open/ ], [ 'rollback', qr/no transaction i
 	like(script([ $_->[0] ])->{err}, $_->[1], "$_->[0] alone");
 }
 for ([ 'begin', qr/open already/ ], [ 'load /dev/null', qr/can't be loaded/ ], [ 'del --prefix a', qr/range can't/ ],
-	[ 'put a 1 --ack local', qr/--ack/ ], [ 'scan', qr/warning: .*without what/ ]) {
+	[ 'put a 1 --ack local', qr/--ack/ ], [ 'scan --local', qr/warning: .*without what/ ]) {
 	like(script([ 'begin', $_->[0] ])->{err}, $_->[1], "$_->[0] within another");
 }
 like($node->kvctl('begin')->{err}, qr/takes several commands/, 'begin from the command line');

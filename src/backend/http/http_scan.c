@@ -157,26 +157,30 @@ put_chunk(Client *c, Lines *l, bool *more)
 	return *more ? buf_append(&c->out, "\r\n", 2) : buf_printf(&c->out, "\r\n0\r\n\r\n");
 }
 
-/* Does the map give all of the range to one shard? */
-static bool
-is_on_one_shard(const HttpScan *q)
+bool
+http_is_on_one_shard(Slice start, Slice end, bool unbounded)
 {
-	Slice start = http_scan_key(&q->start), end = http_scan_key(&q->end);
 	const ShardRange *range;
 	size_t n, first;
 	uint16_t slot;
 
 	if (shard_is_hashed())
-		return shard_range_slot(start, end, q->unbounded, &slot);
+		return shard_range_slot(start, end, unbounded, &slot);
 	shards_look();
 	range = shard_map_ranges(shards_map(), &n);
 	if (n == 0)
 		return false;
 	first = shard_map_find(shards_map(), slice_of(NULL, 0), start);
-	for (size_t i = first + 1; i < n && (q->unbounded || slice_cmp(range[i].start, end) < 0); i++)
+	for (size_t i = first + 1; i < n && (unbounded || slice_cmp(range[i].start, end) < 0); i++)
 		if (range[i].shard != range[first].shard)
 			return false;
 	return true;
+}
+
+static bool
+is_on_one_shard(const HttpScan *q)
+{
+	return http_is_on_one_shard(http_scan_key(&q->start), http_scan_key(&q->end), q->unbounded);
 }
 
 /* The snapshot of a cursor means nothing to other shards than its own. WRONG_SHARD if that is why st came, else st. */

@@ -34,6 +34,8 @@ KV_CHECK Status http_scan_move(HttpScan *q, Slice key, bool with_it);
 KV_CHECK Status http_scan_cursor(const HttpScan *q, Lsn snapshot, Buf *out);
 /* Would that text fit into the head of a request if it went on at this key? */
 bool http_scan_cursor_fits(const HttpScan *q, Slice key);
+/* Does the map give all of this range of clients' keys to one shard? */
+bool http_is_on_one_shard(Slice start, Slice end, bool unbounded);
 /* Append the line of an entry, whose key is `key` for clients. */
 KV_CHECK Status http_scan_put_entry(Buf *out, const Entry *e, Slice key, const HttpScan *q);
 /* Append ,"size":N and the first n bytes, if they are at hand; no character is cut in two. */

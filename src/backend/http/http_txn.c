@@ -8,7 +8,9 @@
 #include "common/config.h"
 #include "common/json.h"
 #include "common/proto.h"
+#include "http_scan.h"
 #include "http_txn.h"
+#include "port/clock.h"
 
 /* A result: its JSON goes on to `end` in the client's body, without the closing bracket. */
 typedef struct Result {
@@ -20,9 +22,10 @@ typedef struct Result {
 typedef struct Run {
 	HttpClient *k;
 	const HttpTxn *txn;
-	bool decided; /* the conditions have been evaluated, and ... */
-	bool done;    /* ... they held */
-	Buf results;  /* Result[] */
+	bool decided;      /* the conditions have been evaluated, and ... */
+	bool done;         /* ... they held */
+	Buf results;       /* Result[] */
+	uint64_t until_ns; /* for reading ranges */
 } Run;
 
 /* What a GET of the key would tell now. */
@@ -46,24 +49,31 @@ put_value(Txn *t, Run *r, const HttpStep *step, Result *result)
 }
 
 static Status
-run_step(Txn *t, Run *r, const HttpStep *step)
+run_key_step(Txn *t, Run *r, const HttpStep *step, Result *result)
 {
 	WriteOutcome done = { 0 };
-	Result result = { 0 };
-	Buf *out = &r->k->body;
 
 	if (!step->reads)
 		KV_TRY(txn_do(t, &step->op, &done));
 	if (done.status != ST_OK)
 		return done.status;
-	KV_TRY(buf_append(out, "{", 1));
-	KV_TRY(json_put_bytes(out, "key", op_key_given(step->op.key)));
+	KV_TRY(json_put_bytes(&r->k->body, "key", op_key_given(step->op.key)));
 	if (step->reads || step->op.kind == OP_INCR)
-		KV_TRY(put_value(t, r, step, &result));
-	if (out->len > TXN_ANSWERS_MAX)
-		return status_fail(ST_BATCH_TOO_LARGE, "the results of a transaction take more than %zu bytes",
-						   TXN_ANSWERS_MAX);
-	result.written |= step->op.kind == OP_PUT;
+		KV_TRY(put_value(t, r, step, result));
+	result->written |= step->op.kind == OP_PUT;
+	return ST_OK;
+}
+
+static Status
+run_step(Txn *t, Run *r, const HttpStep *step)
+{
+	Result result = { 0 };
+	Buf *out = &r->k->body;
+
+	KV_TRY(buf_append(out, "{", 1));
+	KV_TRY(step->range != NULL ? http_txn_put_range(t, step, r->until_ns, out)
+							   : run_key_step(t, r, step, &result));
+	KV_TRY(http_txn_check_size(out));
 	result.end = out->len;
 	return buf_append(&r->results, &result, sizeof result);
 }
@@ -86,6 +96,10 @@ judge(Txn *t, Run *r)
 	for (size_t i = 0; i < n && r->done; i++) {
 		WriteOutcome out = { 0 };
 
+		if (step[i].range != NULL) {
+			KV_TRY(http_txn_is_empty(t, &step[i], r->until_ns, &r->done));
+			continue;
+		}
 		KV_TRY(txn_do(t, &step[i].op, &out));
 		r->done = out.status == ST_OK;
 	}
@@ -115,6 +129,7 @@ run(Txn *t, void *arg)
 	buf_clear(&r->k->body);
 	buf_clear(&r->results);
 	r->decided = false;
+	r->until_ns = clock_mono_ns() + UINT64_C(1000000) * PROTO_DEADLINE_MS;
 	if (!may_write(r->txn, STEPS_THEN) && !may_write(r->txn, STEPS_ELSE))
 		KV_TRY(txn_leave_tail(t));
 	KV_TRY(judge(t, r));
@@ -136,8 +151,12 @@ append_keys(const HttpTxn *t, HttpSteps list, Buf *keys)
 	const HttpStep *step = steps_of(t, list, &n);
 
 	for (size_t i = 0; i < n; i++) {
-		Slice key = op_key_given(step[i].op.key);
+		const HttpRange *range = step[i].range;
+		Slice key = range != NULL ? range->start : op_key_given(step[i].op.key);
 
+		if (range != NULL && !http_is_on_one_shard(range->start, range->end, range->end.len == 0))
+			return status_fail(ST_CROSS_SHARD,
+							   "several shards have keys of a range: a transaction reads only one");
 		KV_TRY(buf_append(keys, &key, sizeof key));
 	}
 	return ST_OK;

@@ -4,12 +4,21 @@
 #ifndef BACKEND_HTTP_TXN_H
 #define BACKEND_HTTP_TXN_H
 
+#include "backend/txn.h"
 #include "common/arena.h"
 #include "http_client.h"
 
+/* Of the condition "empty", and of the steps "scan" and "count". */
+typedef struct HttpRange {
+	Slice start, end; /* clients' keys; an empty end means none */
+	uint64_t limit;   /* 0: none */
+	bool reverse, keys_only, counts;
+} HttpRange;
+
 /* One of "if", whose op is an OP_CHECK, or one thing to do. Keys are internal. */
 typedef struct HttpStep {
-	bool reads; /* {"get": KEY}; else: */
+	const HttpRange *range; /* NULL: it is about a key */
+	bool reads;             /* {"get": KEY}, or a range; else: */
 	Op op;
 	uint8_t number[8]; /* memory for op: a version, or the step of an increment */
 } HttpStep;
@@ -27,5 +36,20 @@ typedef struct HttpTxn {
  */
 KV_CHECK Status http_txn_parse(Slice json, HttpTxn *out);
 void http_txn_free(HttpTxn *t);
+
+/* BATCH_TOO_LARGE: the results so far take too much memory. */
+static inline Status
+http_txn_check_size(const Buf *results)
+{
+	if (results->len <= TXN_ANSWERS_MAX)
+		return ST_OK;
+	return status_fail(ST_BATCH_TOO_LARGE, "the results of a transaction take more than %zu bytes",
+					   TXN_ANSWERS_MAX);
+}
+
+/* ---- http_txn_range.c, for a step with a range. They give up at until_ns, by clock_mono_ns() */
+KV_CHECK Status http_txn_is_empty(Txn *t, const HttpStep *step, uint64_t until_ns, bool *empty);
+/* Append the members of its result. */
+KV_CHECK Status http_txn_put_range(Txn *t, const HttpStep *step, uint64_t until_ns, Buf *out);
 
 #endif

@@ -22,6 +22,8 @@ typedef struct Parser {
 typedef struct Item {
 	HttpStep step;
 	bool has_key, has_value, has_step;
+	HttpRange *range; /* step.range, while its members come */
+	Slice prefix;     /* of it */
 } Item;
 
 static Status
@@ -184,6 +186,71 @@ take_present(Parser *p, Item *i, bool base64)
 	return want_true(p);
 }
 
+static Status
+take_bound(Parser *p, bool base64, Slice *out)
+{
+	Slice key = { 0 };
+
+	if (out->data != NULL)
+		return bad("it may appear only once");
+	KV_TRY(base64 ? json_base64(&p->json, &p->text, &key) : json_string(&p->json, &p->text, &key));
+	KV_TRY(keep(p, key, out));
+	return key.len > 0 ? op_check_key(key) : ST_OK;
+}
+
+static Status
+take_prefix(Parser *p, Item *i, bool base64)
+{
+	return take_bound(p, base64, &i->prefix);
+}
+
+static Status
+take_start(Parser *p, Item *i, bool base64)
+{
+	return take_bound(p, base64, &i->range->start);
+}
+
+static Status
+take_end(Parser *p, Item *i, bool base64)
+{
+	return take_bound(p, base64, &i->range->end);
+}
+
+static Status
+take_limit(Parser *p, Item *i, bool base64)
+{
+	bool negative;
+
+	(void) base64;
+	KV_TRY(json_whole(&p->json, &negative, &i->range->limit));
+	return !negative && i->range->limit > 0 ? ST_OK : bad("it must be at least 1");
+}
+
+static Status
+take_flag(Parser *p, bool *flag)
+{
+	*flag = json_take_word(&p->json, "true");
+	return *flag || json_take_word(&p->json, "false") ? ST_OK : bad("it must be true or false");
+}
+
+static Status
+take_reverse(Parser *p, Item *i, bool base64)
+{
+	(void) base64;
+	return take_flag(p, &i->range->reverse);
+}
+
+static Status
+take_keys(Parser *p, Item *i, bool base64)
+{
+	(void) base64;
+	return take_flag(p, &i->range->keys_only);
+}
+
+static Status take_empty(Parser *p, Item *i, bool base64);
+static Status take_scan(Parser *p, Item *i, bool base64);
+static Status take_count(Parser *p, Item *i, bool base64);
+
 typedef struct TxnMember {
 	const char *name;
 	bool bytes; /* NAME64 is the same, as base64 */
@@ -192,9 +259,13 @@ typedef struct TxnMember {
 } TxnMember;
 
 static const TxnMember condition_members[] = {
-	{ "key", true, take_key, 0 },          { "version", false, take_version, 0 },
-	{ "value", true, take_expected, 0 },   { "absent", false, take_absent, 0 },
-	{ "present", false, take_present, 0 }, { 0 },
+	{ "key", true, take_key, 0 },
+	{ "version", false, take_version, 0 },
+	{ "value", true, take_expected, 0 },
+	{ "absent", false, take_absent, 0 },
+	{ "present", false, take_present, 0 },
+	{ "empty", false, take_empty, 0 },
+	{ 0 },
 };
 
 static const TxnMember step_members[] = {
@@ -206,6 +277,20 @@ static const TxnMember step_members[] = {
 	{ "del", true, take_key, OP_DELETE },
 	{ "incr", true, take_key, OP_INCR },
 	{ "by", false, take_by, 0 },
+	{ "scan", false, take_scan, 0 },
+	{ "count", false, take_count, 0 },
+	{ 0 },
+};
+
+/* "count" has the members from MEMBERS_OF_COUNT on, "empty" those from MEMBERS_OF_EMPTY on. */
+enum { MEMBERS_OF_SCAN, MEMBERS_OF_COUNT = 2, MEMBERS_OF_EMPTY };
+static const TxnMember range_members[] = {
+	{ "reverse", false, take_reverse, 0 },
+	{ "keys", false, take_keys, 0 },
+	{ "limit", false, take_limit, 0 },
+	{ "prefix", true, take_prefix, 0 },
+	{ "start", true, take_start, 0 },
+	{ "end", true, take_end, 0 },
 	{ 0 },
 };
 
@@ -229,11 +314,74 @@ take_member(Parser *p, const TxnMember *members, Slice name, Item *i)
 /* ---- objects and lists ------------------------------------------------------- */
 
 static Status
+range_of_prefix(Parser *p, Item *i)
+{
+	Buf end = { 0 };
+	bool unbounded;
+	Status st;
+
+	if (i->range->start.data != NULL || i->range->end.data != NULL)
+		return bad("use prefix, or start and end, not both");
+	i->range->start = i->prefix;
+	st = slice_prefix_end(i->prefix, &end, &unbounded);
+	if (st == ST_OK && !unbounded)
+		st = keep(p, slice_buf(&end), &i->range->end);
+	buf_free(&end);
+	return st;
+}
+
+/* The name of the outer member stays in Parser.name, for messages. */
+static Status
+take_range(Parser *p, Item *i, const TxnMember *members)
+{
+	bool begun = false, found;
+	Buf memory = { 0 };
+	Slice name;
+	Status st;
+
+	if (i->range != NULL)
+		return bad("an object may have only one range");
+	i->range = arena_alloc(&p->txn->memory, sizeof *i->range);
+	if (i->range == NULL)
+		return status_fail(ST_OUT_OF_MEMORY, "no memory for a transaction");
+	*i->range = (HttpRange){ .counts = members != range_members };
+	i->step.range = i->range;
+	i->step.reads = true;
+	while ((st = json_member(&p->json, &begun, &memory, &name, &found)) == ST_OK && found &&
+		   (st = take_member(p, members, name, i)) == ST_OK)
+		;
+	buf_free(&memory);
+	return st == ST_OK && i->prefix.data != NULL ? range_of_prefix(p, i) : st;
+}
+
+static Status
+take_empty(Parser *p, Item *i, bool base64)
+{
+	(void) base64;
+	return take_range(p, i, range_members + MEMBERS_OF_EMPTY);
+}
+
+static Status
+take_scan(Parser *p, Item *i, bool base64)
+{
+	(void) base64;
+	return take_range(p, i, range_members + MEMBERS_OF_SCAN);
+}
+
+static Status
+take_count(Parser *p, Item *i, bool base64)
+{
+	(void) base64;
+	return take_range(p, i, range_members + MEMBERS_OF_COUNT);
+}
+
+static Status
 check_condition(const Item *i)
 {
 	return i->has_key && i->step.op.condition != COND_NONE
 			   ? ST_OK
-			   : bad("an object of \"if\" needs a key and one of version, value, absent and present");
+			   : bad("an object of \"if\" needs a key and one of version, value, absent and present, or "
+					 "empty");
 }
 
 static Status
@@ -243,7 +391,7 @@ check_step(const Item *i)
 	bool put = i->has_key && op->kind == OP_PUT, incr = i->has_key && op->kind == OP_INCR;
 
 	if (!i->has_key)
-		return bad("an object needs one of get, put, del and incr, with the key");
+		return bad("an object needs one of get, put, del and incr, with the key, or scan or count");
 	if (put != i->has_value)
 		return bad("a value belongs to put, and put needs one");
 	if ((op->flags != 0 && !put && !(incr && op->flags == OP_TTL)) || op->flags == (OP_TTL | OP_KEEP_TTL))
@@ -257,6 +405,7 @@ parse_item(Parser *p, HttpSteps list)
 {
 	Item i = { .step.op.kind = list == STEPS_IF ? OP_CHECK : OP_DELETE };
 	bool begun = false, found;
+	size_t members = 0;
 	Slice name;
 
 	put_u64(i.step.number, 1); /* an increment without "by" */
@@ -265,8 +414,12 @@ parse_item(Parser *p, HttpSteps list)
 		if (!found)
 			break;
 		KV_TRY(take_member(p, list == STEPS_IF ? condition_members : step_members, name, &i));
+		members++;
 	}
-	KV_TRY(list == STEPS_IF ? check_condition(&i) : check_step(&i));
+	if (i.range == NULL)
+		KV_TRY(list == STEPS_IF ? check_condition(&i) : check_step(&i));
+	else if (members > 1)
+		return bad("an object with a range has no other member");
 	if (list == STEPS_IF && i.has_value) {
 		i.step.op.expected = i.step.op.value;
 		i.step.op.value = slice_of(NULL, 0);

@@ -106,31 +106,100 @@ decode_op(Reader *r, OpKind want, Op *op)
 	return ST_OK;
 }
 
-/* How many operations the payload says it holds. */
+/* How many operations the payload says it holds, and how many of the last ones check a range. */
 static Status
-decode_count(const Request *r, Reader *reader, uint32_t *count)
+decode_count(const Request *r, Reader *reader, uint32_t *count, uint32_t *checks)
 {
 	*count = 1;
 	if (r->header.type != PROTO_BATCH)
 		return ST_OK;
 	*count = read_u32(reader);
-	if (read_u32(reader) != 0 || !reader_ok(reader) || *count == 0)
-		return status_fail(ST_BAD_REQUEST,
-						   "a batch begins with its count of operations, at least 1, and four zero bytes");
+	*checks = read_u32(reader);
+	if (!reader_ok(reader) || *checks >= *count)
+		return status_fail(ST_BAD_REQUEST, "a batch begins with its count of operations, at least 1, and the "
+										   "smaller count of those that check a range");
 	if (*count > KV_BATCH_OPS_MAX)
 		return status_fail(ST_BATCH_TOO_LARGE, "a batch has at most %d operations, this one %u",
 						   KV_BATCH_OPS_MAX, *count);
 	return ST_OK;
 }
 
-/* Prefix, stamp and count, before anything is written. */
+/* Prefix, stamp and counts, before anything is written. */
 static Status
-decode_head(const Request *r, Reader *reader, WriteOptions *o, uint32_t *count)
+decode_head(const Request *r, Reader *reader, WriteOptions *o, uint32_t *count, uint32_t *checks)
 {
 	if (r->header.flags != 0 || r->header.status != 0)
 		return status_fail(ST_BAD_REQUEST, "flags and status of a request must be 0");
 	KV_TRY(decode_write_prefix(reader, o));
-	return decode_count(r, reader, count);
+	return decode_count(r, reader, count, checks);
+}
+
+static Status
+decode_range_check(Reader *r, SeenRange *seen)
+{
+	const uint8_t *p = reader_take(r, PROTO_OP_HEADER);
+	uint16_t slot;
+
+	if (p == NULL || get_u32(p) != PROTO_OP_CHECK_RANGE || get_u32(p + 12) != PROTO_CHECK_RANGE_EXPECTED)
+		return status_fail(ST_BAD_REQUEST,
+						   "the check of a range has kind %d, no condition, no flags, and %d "
+						   "expected bytes",
+						   PROTO_OP_CHECK_RANGE, PROTO_CHECK_RANGE_EXPECTED);
+	/* One more byte, for the range that ends just after the longest key. */
+	if (get_u32(p + 4) > KV_KEY_MAX || get_u32(p + 8) > KV_KEY_MAX + 1)
+		return status_fail(ST_KEY_TOO_LARGE, "a key has at most %d bytes", KV_KEY_MAX);
+	seen->start = read_bytes(r, get_u32(p + 4));
+	seen->end = read_bytes(r, get_u32(p + 8));
+	seen->snapshot = read_u64(r);
+	seen->keys = read_u64(r);
+	if (!reader_ok(r))
+		return status_fail(ST_BAD_REQUEST, "request ends inside an operation");
+	if (seen->end.len > 0 && slice_cmp(seen->start, seen->end) >= 0)
+		return status_fail(ST_BAD_REQUEST, "the start of a range has to lie before its end");
+	if (shard_is_hashed() && !shard_range_slot(seen->start, seen->end, seen->end.len == 0, &slot))
+		return status_fail(ST_CROSS_SHARD, "keys are hashed: a range is checked within one {tag}");
+	return ST_OK;
+}
+
+/* ops: as the log has them. ranges: SeenRange[]. */
+static Status
+decode_checked_batch(Reader *reader, uint32_t count, uint32_t checks, Buf *ops, Buf *ranges)
+{
+	for (uint32_t i = 0; i < count - checks; i++) {
+		Op op = { 0 };
+
+		KV_TRY(decode_op(reader, 0, &op));
+		if (!op_is_sound(&op))
+			return status_fail(ST_BAD_REQUEST, "an impossible operation (kind %d)", (int) op.kind);
+		KV_TRY(op_encode(ops, &op));
+	}
+	for (uint32_t i = 0; i < checks; i++) {
+		SeenRange seen;
+
+		KV_TRY(decode_range_check(reader, &seen));
+		KV_TRY(buf_append(ranges, &seen, sizeof seen));
+	}
+	return reader_left(reader) == 0 ? ST_OK
+									: status_fail(ST_BAD_REQUEST, "bytes left over after the last operation");
+}
+
+/* A batch that checks ranges has a record of its own, because the requests before it may write into them. */
+static Status
+write_checked_batch(Client *c, const Request *r, Reader *reader, const WriteOptions *o, uint32_t count,
+					uint32_t checks)
+{
+	Buf ops = { 0 }, ranges = { 0 };
+	WriteOutcome out = { 0 };
+
+	KV_TRY(op_write_commit(c, false));
+	out.status = o->ack == ACK_QUORUM ? decode_checked_batch(reader, count, checks, &ops, &ranges)
+									  : status_fail(ST_BAD_REQUEST, "checks of ranges need ack 0 (quorum)");
+	if (out.status == ST_OK)
+		op_write_seen(c, o, slice_buf(&ops), (const SeenRange *) (const void *) ranges.data, checks, &out);
+	buf_free(&ops);
+	buf_free(&ranges);
+	out.tag = tag_of(r);
+	return write_answer(c, &out);
 }
 
 static Status
@@ -157,9 +226,11 @@ write_add(Client *c, const Request *r)
 	Reader reader = reader_of(r->payload, r->header.length);
 	char detail[STATUS_DETAIL_MAX];
 	WriteOptions o = { 0 };
-	uint32_t count = 0;
-	Status st = decode_head(r, &reader, &o, &count);
+	uint32_t count = 0, checks = 0;
+	Status st = decode_head(r, &reader, &o, &count, &checks);
 
+	if (st == ST_OK && checks > 0)
+		return write_checked_batch(c, r, &reader, &o, count, checks);
 	if (st == ST_OK && !op_write_fits(c, &o, count, r->header.length))
 		KV_TRY(op_write_commit(c, false));
 	if (st == ST_OK)

@@ -162,11 +162,14 @@ typedef struct Walk {
 	Scan *scan;
 	TxnWalk own; /* if there is a transaction */
 	Sieve sieve;
+	Bounds bounds;
+	bool at_end; /* of its range */
 } Walk;
 
 static void
 close_walk(Walk *w)
 {
+	bounds_free(&w->bounds);
 	txn_walk_close(&w->own);
 	buf_free(&w->sieve.next);
 	if (w->scan != NULL)
@@ -219,12 +222,10 @@ open_in(Client *c, const KeyRange *range, bool reverse, bool keys_only, Bounds *
 static Status
 open_walk(Client *c, const KeyRange *range, bool reverse, bool keys_only, Walk *w)
 {
-	Bounds b = { 0 };
 	Status st;
 
 	*w = (Walk){ 0 };
-	st = open_in(c, range, reverse, keys_only, &b, w);
-	bounds_free(&b);
+	st = open_in(c, range, reverse, keys_only, &w->bounds, w);
 	if (audit_keys_on() && !range->noted)
 		audit_range("read range", range, st);
 	if (st != ST_OK)
@@ -249,11 +250,47 @@ next_passing(Client *c, Walk *w, Entry *e)
 }
 
 static inline Status
-next_entry(Client *c, Walk *w, Entry *e)
+next_seen(Client *c, Walk *w, Entry *e)
 {
 	if (w->sieve.own || w->sieve.slots)
 		return next_passing(c, w, e);
 	return w->own.txn != NULL ? txn_walk_next(&w->own, e) : kvstore_scan_next(w->scan, e);
+}
+
+static inline Status
+next_entry(Client *c, Walk *w, Entry *e)
+{
+	Status st = next_seen(c, w, e);
+
+	w->at_end = st == ST_NOT_FOUND;
+	if (c->walked != NULL && st == ST_OK && e->version != 0) /* 0: the transaction has written it */
+		range_check_deadline(c->walked, e);
+	return st;
+}
+
+/* The write that follows depends on the range up to the last key that the walk has looked at (rule X7). */
+static Status
+note_walked(Client *c, const Walk *w)
+{
+	Slice first = slice_buf(&w->bounds.first), last = slice_buf(&w->bounds.last);
+	Slice reached = kvstore_scan_last(w->scan);
+
+	if (w->at_end || w->own.ahead == AHEAD_END || reached.len == 0)
+		return range_check_add(c->walked, first, last, false);
+	return w->sieve.reverse ? range_check_add(c->walked, reached, last, false)
+							: range_check_add(c->walked, first, reached, true);
+}
+
+/* Close a walk that came to `st`. */
+static Status
+end_walk(Client *c, Walk *w, Status st)
+{
+	Status noted = c->walked != NULL ? note_walked(c, w) : ST_OK;
+
+	close_walk(w);
+	if (noted == ST_OK)
+		return st;
+	return c->txn != NULL ? txn_break(c->txn, noted) : noted;
 }
 
 /* One scan or count may take several walks: see pass_hidden(). */
@@ -341,10 +378,8 @@ op_scan(Client *c, const KeyRange *range, bool reverse, bool keys_only, ScanVisi
 		return op_scan_allowed(c, range, reverse, keys_only, visit, arg, end);
 	do {
 		st = open_walk(c, &rest.range, reverse, keys_only, &w);
-		if (st == ST_OK) {
-			st = walk(c, &w, visit, arg, &rest, end);
-			close_walk(&w);
-		}
+		if (st == ST_OK)
+			st = end_walk(c, &w, walk(c, &w, visit, arg, &rest, end));
 	} while (walks_on(c, st, &rest));
 	return st;
 }
@@ -377,10 +412,8 @@ op_count(Client *c, const KeyRange *range, uint32_t limit, uint64_t *count, Scan
 	*count = 0;
 	do {
 		st = open_walk(c, &rest.range, false, true, &w);
-		if (st == ST_OK) {
-			st = count_keys(c, &w, limit, count, &rest, end);
-			close_walk(&w);
-		}
+		if (st == ST_OK)
+			st = end_walk(c, &w, count_keys(c, &w, limit, count, &rest, end));
 	} while (walks_on(c, st, &rest));
 	return st;
 }

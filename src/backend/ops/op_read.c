@@ -2,6 +2,7 @@
  * op_read.c - the read that consecutive requests share: how new it is, when it begins and ends. And reads of keys.
  */
 #include "ops_internal.h"
+#include "txn_turn.h"
 
 /* A follower that has not got a version by then, in a set of shards, has its leader say whose it is. */
 #define FOLLOWER_WAIT_MS 200
@@ -144,6 +145,8 @@ op_advance_time(Client *c)
 	op_await_range(c);
 	if (c->snapshot.now == KVSTORE_ASK_CLOCK) /* it was only the range that was waited for */
 		return ST_OK;
+	if (turns_insisted()) /* only a turn for all keys: it needs the log time to stand still (rule X8) */
+		(void) turn_heed_ranges(slice_of(NULL, 0), slice_of(NULL, 0));
 	st = kvstore_advance_time(c->snapshot.now);
 	return st == ST_OK || st == ST_NOT_LEADER ? st : ST_BUSY;
 }

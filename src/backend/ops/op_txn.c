@@ -3,12 +3,13 @@
  *
  * As a rule the body reads ahead of the commit, and its record is checked before it enters the log (storage/ahead.h).
  * Where that is not possible, conditions in the log decide. That is always right, but the key's next writer has to wait
- * for the sync.
+ * for the sync. A body that has walked a range always writes that way, and its ranges are checked (txn_ranges.h).
  */
 #include "ops_internal.h"
 #include "common/kv_assert.h"
 #include "port/clock.h"
 #include "storage/level.h"
+#include "txn_ranges.h"
 #include "txn_turn.h"
 #include "txn_view.h"
 
@@ -231,11 +232,20 @@ typedef struct Run {
 	bool blind;      /* it had better not read them */
 	bool no_tail;    /* the next run reads only what is applied */
 	int conflicts;   /* that were found before the log */
+	RangeRuns ranges;
 	/* What the last run has left */
 	uint64_t version;
 	Lsn inserted;    /* the position of its record, if that is not known to be applied; else 0 */
 	AheadMark needs; /* its answer holds only if the log up to here is applied */
 } Run;
+
+static void
+release_turn(Run *r)
+{
+	if (r->turn != TURN_NONE)
+		turn_release(r->turn);
+	r->turn = TURN_NONE;
+}
 
 /* The turn of a key that somebody else is about to write: this run would be late. */
 static uint32_t
@@ -309,7 +319,10 @@ write_with_conditions(Txn *t, Run *r, bool *again)
 
 	/* Rule X6: in another generation, a version that was read in the tail may be another write's. */
 	run->generation = used_tail ? t->view.needs.generation : 0;
-	KV_TRY(op_write_one(t->client, &out, t->sums.len > 0 ? read_sums : NULL, t));
+	if (range_check_is_empty(&t->walked))
+		KV_TRY(op_write_one(t->client, &out, t->sums.len > 0 ? read_sums : NULL, t));
+	else
+		KV_TRY(ranges_write(t->client, &t->walked, &out, t->sums.len > 0 ? read_sums : NULL, t));
 	r->version = out.version;
 	if (out.status == ST_OK)
 		return tell_sums(t) == ST_OK ? ST_OK
@@ -324,6 +337,22 @@ write_with_conditions(Txn *t, Run *r, bool *again)
 	return *again ? ST_OK : out.status;
 }
 
+/* The turn for ranges replaces that of a key, and so it covers the keys that were read, too. */
+static Status
+write_with_ranges(Txn *t, Run *r, bool *again)
+{
+	KV_TRY(write_with_conditions(t, r, again));
+	if (!*again || r->wanted == TURN_NONE)
+		return ST_OK;
+	r->wanted = TURN_NONE;
+	release_turn(r);
+	for (size_t i = 0; i < t->keys.n; i++)
+		if (txn_key_at(t, i)->need != NEED_NOTHING)
+			KV_TRY(range_check_add(&t->walked, txn_key_at(t, i)->key, txn_key_at(t, i)->key, true));
+	ranges_after_conflict(&r->ranges, &t->walked);
+	return ST_OK;
+}
+
 /* The body has run. *again: others have changed what it read, or are about to; nothing has happened. */
 static Status
 finish(Txn *t, Run *r, bool *again)
@@ -333,18 +362,20 @@ finish(Txn *t, Run *r, bool *again)
 
 	if (!writes)
 		return ST_OK;
-	if (r->turn == TURN_NONE && (r->wanted = turn_of_others(t)) != TURN_NONE) {
+	if (r->turn == TURN_NONE && r->ranges.conflicts == 0 && (r->wanted = turn_of_others(t)) != TURN_NONE) {
 		*again = true;
 		return ST_OK;
 	}
 	KV_TRY(add_all(t, n, r->timeout_ms));
 	r->needs.end = 0; /* the own record comes later in the log */
+	if (!range_check_is_empty(&t->walked))
+		return write_with_ranges(t, r, again);
 	return write_checked(t, r, again) ? ST_OK : write_with_conditions(t, r, again);
 }
 
 /* Begin the read and the view, which includes the client's own records. */
 static Status
-begin_view(Txn *t, const Run *r)
+begin_view(Txn *t, Run *r)
 {
 	ReadOptions read = { .timeout_ms = r->timeout_ms };
 	Client *c = t->client;
@@ -358,6 +389,7 @@ begin_view(Txn *t, const Run *r)
 		own->end = 0;
 	}
 	KV_TRY(op_begin_read(c, &read));
+	ranges_begin(c, &r->ranges, &t->walked);
 	ahead_begin(&t->view, &c->snapshot, generation);
 	return no_tail || t->view.at < own->end ? txn_leave_tail(t) : ST_OK;
 }
@@ -375,10 +407,11 @@ run_once(Client *c, Run *r, bool *again)
 	if (st == ST_OK)
 		st = r->body(&t, r->arg);
 	c->txn = NULL;
+	ranges_end_walks(c);
 	if (st == ST_OK && t.broken != ST_OK)
 		st = status_fail(t.broken, "%s", t.why);
 	r->exact |= t.spoilt;
-	r->no_tail = t.too_early;
+	r->no_tail = t.too_early || !range_check_is_empty(&t.walked);
 	r->needs = t.view.needs;
 	*again = t.spoilt || t.too_early;
 	if (*again)
@@ -386,24 +419,18 @@ run_once(Client *c, Run *r, bool *again)
 	if (c->reading && c->snapshot.time_behind) { /* rule T3: what is over has to be over in the log, too */
 		st = op_advance_time(c);
 		*again = st == ST_OK;
+		r->ranges.time_advanced |= !range_check_is_empty(&t.walked);
 	}
 	op_end_read(c);
 	if (st == ST_OK && !*again)
 		st = finish(&t, r, again);
 	ahead_free(&t.view);
+	range_check_free(&t.walked);
 	arena_free(&t.memory);
 	key_table_free(&t.keys);
 	buf_free(&t.ranges);
 	buf_free(&t.sums);
 	return st;
-}
-
-static void
-release_turn(Run *r)
-{
-	if (r->turn != TURN_NONE)
-		turn_release(r->turn);
-	r->turn = TURN_NONE;
 }
 
 /* Before the next run: take the turn that it wants. Who has it and was late all the same insists. */
@@ -453,7 +480,8 @@ run_all(Client *c, Run *r)
 	KV_ASSERT(c->run.ops == 0);
 	r->turn = TURN_NONE;
 	r->deadline_ns = clock_mono_ns() + (uint64_t) r->timeout_ms * 1000000;
-	for (int runs = 0; again && st == ST_OK && runs < TXN_RUNS_MAX; runs++) {
+	r->ranges.deadline_ns = r->deadline_ns;
+	for (int runs = 0; again && st == ST_OK && runs < TXN_RUNS_MAX; runs += !ranges_have_turn(&r->ranges)) {
 		c->out.len = mark;
 		count_transaction(runs > 0);
 		if (runs > 0)
@@ -463,6 +491,7 @@ run_all(Client *c, Run *r)
 			st = confirm_reads(r, st, &again);
 	}
 	release_turn(r);
+	ranges_end(&r->ranges);
 	if (st != ST_OK || again)
 		c->out.len = mark;
 	if (st == ST_OK && again)

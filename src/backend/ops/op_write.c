@@ -42,6 +42,7 @@ write_run_reset(WriteRun *run)
 	run->conditional = false;
 	run->singly = false;
 	run->generation = 0;
+	run->check = NULL;
 	run->judged = shard_number(); /* before any of them is judged */
 }
 
@@ -490,8 +491,12 @@ write_part(Client *c, uint32_t generation, size_t *from)
 		if (c->run.ack == ACK_QUORUM && measured++ % LATENCY_COMMIT_SAMPLE == 0)
 			began = clock_mono_ns();
 		wal_fence.value = c->run.looked;
-		st = kvstore_write(generation, &body, part.ops, c->run.ack, c->run.timeout_ms,
-						   c->run.sum.deletes_only, &version);
+		if (c->run.check != NULL)
+			st = kvstore_write_checked(generation, &body, part.ops, c->run.timeout_ms,
+									   c->run.sum.deletes_only, c->run.check, &version);
+		else
+			st = kvstore_write(generation, &body, part.ops, c->run.ack, c->run.timeout_ms,
+							   c->run.sum.deletes_only, &version);
 		if (st == ST_WRONG_SHARD) { /* what they were judged by has changed, nothing was written */
 			kvstore_release();
 			c->run.singly = true;
@@ -511,16 +516,23 @@ write_part(Client *c, uint32_t generation, size_t *from)
 	return st;
 }
 
-/* A transaction insists on its turn (txn_turn.h): wait for it, if it is about a key of these. */
+/*
+ * A transaction insists on its turn (txn_turn.h): wait for it, if it is about a key of these. Only plain writes wait
+ * for the turn of a key; any other may be the one that insists.
+ */
 static void
-heed_turns(const WriteRun *run)
+heed_turns(const WriteRun *run, bool plain)
 {
-	Reader reader = reader_of(run->body.data, run->body.len);
+	Reader reader = reader_of(run->body.data, run->whole);
+	bool waited = false;
 	Op op;
 
-	while (reader_left(&reader) > 0 && op_decode(&reader, &op) == ST_OK)
-		if (op.kind != OP_STAMP)
+	while (reader_left(&reader) > 0 && op_decode(&reader, &op) == ST_OK) {
+		if (plain && op.kind != OP_STAMP)
 			turn_heed(op.key);
+		if (!waited && op.kind != OP_CHECK)
+			waited = turn_heed_ranges(op.key, op.kind == OP_DELETE_RANGE ? op.value : op.key);
+	}
 }
 
 Status
@@ -531,8 +543,8 @@ op_write_run(Client *c, bool last)
 	Status st = ST_OK;
 
 	c->run.body.len = c->run.whole;
-	if (turns_insisted() && c->run.outcome == NULL) /* op_write_one(): it may be the one that insists */
-		heed_turns(&c->run);
+	if (turns_insisted())
+		heed_turns(&c->run, c->run.outcome == NULL);
 	generation = wal_generation();
 	if (!replstate_may_lead() || (c->run.generation != 0 && c->run.generation != generation)) {
 		st = answer_run(c, ST_NOT_LEADER, 0);
@@ -581,6 +593,8 @@ write_ahead(Client *c, Ahead *view, const Buf *body, uint32_t count)
 
 	if (c->run.singly || audit_keys_on() || !replstate_may_lead() || kvstore_applied() < wal_gate_from())
 		return result;
+	if (turns_insisted())
+		heed_turns(&c->run, false);
 	wal_fence = (WalFence){ JUDGED ? judged_word : NULL, c->run.looked };
 	result = ahead_insert(view, body, count);
 	wal_fence.word = NULL;

@@ -14,7 +14,9 @@
 #include "port/clock.h"
 #include "port/park.h"
 
-#define TURNS 256 /* a power of two */
+/* The turn for ranges names so many of them, and so many bytes of each bound. More are joined, longer ones widened. */
+#define SPANS 16
+#define BOUND_BYTES 63
 
 enum { OWNER = 0x3fffffff, INSISTS = 0x40000000 };
 #define AWAITED 0x80000000U /* somebody may sleep */
@@ -24,10 +26,17 @@ typedef struct Turn {
 	_Atomic uint64_t void_ns; /* from then on anybody may take it; stored by whoever is about to */
 } Turn;
 
+/* The owner of TURN_RANGES writes it. A reader may see a mixture of two, and then waits or goes on by mistake. */
+typedef struct Bound {
+	_Atomic uint8_t len, bytes[BOUND_BYTES];
+} Bound;
+
 /* Writers: backends. */
 typedef struct Turns {
 	_Alignas(64) _Atomic uint64_t insisted_ns; /* somebody may insist until then; 0 nobody */
-	Turn turn[TURNS];
+	Turn turn[TURNS + 1];
+	_Atomic uint32_t spans; /* of TURN_RANGES, by its owner; 0: all keys */
+	Bound first[SPANS], last[SPANS];
 } Turns;
 
 static Turns *sh;
@@ -71,10 +80,10 @@ await(Turn *t, uint32_t word, uint64_t now, uint64_t until)
 		park(&t->word, word | AWAITED, (until - now) / 1000 + 1);
 }
 
-bool
-turn_take(uint32_t turn, uint64_t deadline_ns)
+/* Returns when the turn ends; 0: it was not taken. */
+static uint64_t
+take(Turn *t, uint64_t lasts_ns, uint64_t deadline_ns)
 {
-	Turn *t = &sh->turn[turn];
 	uint32_t mine = my_owner();
 
 	while (!child_stop) {
@@ -82,17 +91,29 @@ turn_take(uint32_t turn, uint64_t deadline_ns)
 		uint64_t now = clock_mono_ns(), until = atomic_load(&t->void_ns);
 
 		if (now >= deadline_ns)
-			return false;
+			return 0;
 		if (word == 0 || now >= until) {
-			atomic_store(&t->void_ns, now + TURN_MS * UINT64_C(1000000));
+			atomic_store(&t->void_ns, now + lasts_ns);
 			if (atomic_compare_exchange_strong(&t->word, &word, mine | (word & AWAITED)))
-				return true;
+				return now + lasts_ns;
 			continue;
 		}
 		mine |= AWAITED;
 		await(t, word, now, until < deadline_ns ? until : deadline_ns);
 	}
-	return false;
+	return 0;
+}
+
+bool
+turn_take(uint32_t turn, uint64_t deadline_ns)
+{
+	return take(&sh->turn[turn], TURN_MS * UINT64_C(1000000), deadline_ns) != 0;
+}
+
+uint64_t
+turn_take_ranges(uint64_t lasts_ns, uint64_t deadline_ns)
+{
+	return take(&sh->turn[TURN_RANGES], lasts_ns, deadline_ns);
 }
 
 void
@@ -100,11 +121,54 @@ turn_insist(uint32_t turn)
 {
 	Turn *t = &sh->turn[turn];
 	uint32_t word = atomic_load(&t->word);
+	uint64_t until = atomic_load(&t->void_ns), insisted = atomic_load(&sh->insisted_ns);
 
 	while ((word & OWNER) == my_owner() && (word & INSISTS) == 0 &&
 		   !atomic_compare_exchange_weak(&t->word, &word, word | INSISTS))
 		;
-	atomic_store(&sh->insisted_ns, clock_mono_ns() + TURN_MS * UINT64_C(1000000));
+	while (insisted < until && !atomic_compare_exchange_weak(&sh->insisted_ns, &insisted, until))
+		;
+}
+
+static Slice
+cut(Slice key)
+{
+	return slice_of(key.data, key.len < BOUND_BYTES ? key.len : BOUND_BYTES);
+}
+
+static void
+store_bound(Bound *b, Slice key)
+{
+	key = cut(key);
+	for (size_t i = 0; i < key.len; i++)
+		atomic_store_explicit(&b->bytes[i], key.data[i], memory_order_relaxed);
+	atomic_store_explicit(&b->len, (uint8_t) key.len, memory_order_relaxed);
+}
+
+/* As slice_cmp() of the bound and the beginning of the key. */
+static int
+compare_bound(Bound *b, Slice key)
+{
+	uint8_t bytes[BOUND_BYTES], len = atomic_load_explicit(&b->len, memory_order_relaxed);
+
+	for (size_t i = 0; i < len; i++)
+		bytes[i] = atomic_load_explicit(&b->bytes[i], memory_order_relaxed);
+	return slice_cmp(slice_of(bytes, len), cut(key));
+}
+
+void
+turn_insist_on_ranges(const CheckedRange *ranges, size_t n)
+{
+	size_t spans = n < SPANS ? n : SPANS;
+
+	if ((atomic_load(&sh->turn[TURN_RANGES].word) & OWNER) != my_owner())
+		return;
+	for (size_t i = 0; i < spans; i++) {
+		store_bound(&sh->first[i], ranges[i * n / spans].first);
+		store_bound(&sh->last[i], ranges[(i + 1) * n / spans - 1].last);
+	}
+	atomic_store(&sh->spans, (uint32_t) spans);
+	turn_insist(TURN_RANGES);
 }
 
 void
@@ -128,11 +192,20 @@ turns_insisted(void)
 	return atomic_load_explicit(&sh->insisted_ns, memory_order_relaxed) != 0;
 }
 
+/* Spare the writes after the last insisting turn their look at the turns. */
+static void
+forget_insisting(void)
+{
+	uint64_t insisted = atomic_load(&sh->insisted_ns);
+
+	if (insisted != 0 && clock_mono_ns() >= insisted) /* unless somebody has begun to insist meanwhile */
+		atomic_compare_exchange_strong(&sh->insisted_ns, &insisted, 0);
+}
+
 void
 turn_heed(Slice key)
 {
 	Turn *t = &sh->turn[turn_of(key)];
-	uint64_t insisted = atomic_load(&sh->insisted_ns);
 	uint32_t word;
 
 	while (((word = atomic_load(&t->word)) & INSISTS) != 0 && !child_stop) {
@@ -142,6 +215,33 @@ turn_heed(Slice key)
 			break;
 		await(t, word, now, until);
 	}
-	if (insisted != 0 && clock_mono_ns() >= insisted) /* unless somebody has begun to insist meanwhile */
-		atomic_compare_exchange_strong(&sh->insisted_ns, &insisted, 0);
+	forget_insisting();
+}
+
+static bool
+spans_have(Slice first, Slice last)
+{
+	uint32_t spans = atomic_load(&sh->spans);
+
+	for (uint32_t i = 0; i < spans; i++)
+		if (compare_bound(&sh->first[i], last) <= 0 && compare_bound(&sh->last[i], first) >= 0)
+			return true;
+	return spans == 0;
+}
+
+bool
+turn_heed_ranges(Slice first, Slice last)
+{
+	Turn *t = &sh->turn[TURN_RANGES];
+	uint32_t word = atomic_load(&t->word), owner = word & ~AWAITED;
+	uint64_t until = atomic_load(&t->void_ns), now;
+
+	forget_insisting();
+	if ((word & INSISTS) == 0 || (word & OWNER) == my_owner() || !spans_have(first, last))
+		return false;
+	while ((word & ~AWAITED) == owner && !child_stop && (now = clock_mono_ns()) < until) {
+		await(t, word, now, until);
+		word = atomic_load(&t->word);
+	}
+	return true;
 }

@@ -6,6 +6,9 @@
  * theirs.
  * Plain writes go on, unless they have made the owner late once more: then it insists, and they wait for it, too.
  *
+ * One more turn is for ranges. Its owner always insists, and all writes into its ranges wait, also those of
+ * transactions.
+ *
  * Turns only spare vain runs. Nothing is wrong if one is not heeded: it lasts for TURN_MS at most, in case its owner is
  * gone, and who waits for too long goes on without.
  */
@@ -19,8 +22,11 @@
 
 #include "backend/txn.h"
 #include "common/bytes.h"
+#include "storage/range_check.h"
 
 #define TURN_MS 1000
+#define TURNS 256 /* of keys; a power of two */
+#define TURN_RANGES TURNS
 #define TURN_NONE UINT32_MAX
 
 /* The number of a key's turn. Keys share them. */
@@ -33,8 +39,18 @@ bool turn_take(uint32_t turn, uint64_t deadline_ns);
 void turn_insist(uint32_t turn);
 void turn_release(uint32_t turn);
 
+/* As turn_take() of TURN_RANGES, for `lasts_ns`. Returns when it ends; 0: go on without. */
+uint64_t turn_take_ranges(uint64_t lasts_ns, uint64_t deadline_ns);
+/* Its owner: from now on writes into these ranges wait, or all writes if n is 0. The ranges are in order. */
+void turn_insist_on_ranges(const CheckedRange *ranges, size_t n);
+
 /* Before a plain write. Does anybody insist? One load. If so, turn_heed() each of its keys; no pin over that. */
 bool turns_insisted(void);
 void turn_heed(Slice key);
+/*
+ * The same for TURN_RANGES, before any write of the keys from `first` to `last`. True: it has waited. A write waits for
+ * one owner only, so a line of owners cannot starve it.
+ */
+bool turn_heed_ranges(Slice first, Slice last);
 
 #endif

@@ -19,9 +19,8 @@
 /* Values are copied for WRITE_TOUCH only while the transaction has taken less memory than this. */
 #define TOUCHED_BYTES_MAX ((size_t) 1 << 20)
 
-/* The first such failure is what op_txn() gives. */
-static Status
-broken(Txn *t, Status st)
+Status
+txn_break(Txn *t, Status st)
 {
 	if (t->broken == ST_OK) {
 		t->broken = st;
@@ -37,7 +36,7 @@ copy_bytes(Txn *t, Slice s, size_t room)
 	uint8_t *copy = room <= TXN_BYTES_MAX - t->taken ? arena_alloc(&t->memory, room) : NULL;
 
 	if (copy == NULL) {
-		(void) broken(
+		(void) txn_break(
 			t,
 			room > TXN_BYTES_MAX - t->taken
 				? status_fail(ST_BATCH_TOO_LARGE, "the transaction takes more than %zu bytes", TXN_BYTES_MAX)
@@ -65,20 +64,24 @@ is_beside(Txn *t, Slice key)
 	return slot == t->slot;
 }
 
+Status
+txn_use_slot(Txn *t, Slice key)
+{
+	return is_beside(t, key) ? ST_OK : txn_break(t, shard_refusal(ST_CROSS_SHARD));
+}
+
 /* What the transaction knows of a key. It lives until it is asked for another. NULL: the transaction is broken. */
 static TxnKey *
 any_entry_of(Txn *t, Slice key)
 {
 	TxnKey *k;
 
-	if (!is_beside(t, key)) {
-		(void) broken(t, shard_refusal(ST_CROSS_SHARD));
+	if (txn_use_slot(t, key) != ST_OK)
 		return NULL;
-	}
 	k = key_table_entry(&t->keys, key);
 	t->numbered = false;
 	if (k == NULL)
-		(void) broken(t, ST_OUT_OF_MEMORY);
+		(void) txn_break(t, ST_OUT_OF_MEMORY);
 	return k;
 }
 
@@ -87,7 +90,7 @@ static Status
 spoil(Txn *t)
 {
 	t->spoilt = true;
-	return broken(t, status_fail(ST_BUSY, "the transaction runs again"));
+	return txn_break(t, status_fail(ST_BUSY, "the transaction runs again"));
 }
 
 static Status
@@ -146,7 +149,7 @@ txn_leave_tail(Txn *t)
 	if (c->held.newest.end <= c->snapshot.at && ahead_fall_back(&t->view, &c->snapshot))
 		return ST_OK;
 	t->too_early = true;
-	return broken(t, status_fail(ST_BUSY, "the transaction runs again"));
+	return txn_break(t, status_fail(ST_BUSY, "the transaction runs again"));
 }
 
 /* As op_get_internal() or op_peek_internal(), in the view. */
@@ -180,9 +183,9 @@ look_up(Txn *t, TxnKey *k, TxnNeed need, bool with_value, Entry *e)
 		op_renew_read(c);
 	st = read_view(t, k->key, with_value, e);
 	if (st != ST_OK && st != ST_NOT_FOUND)
-		return broken(t, st);
+		return txn_break(t, st);
 	if (k->need == NEED_NOTHING && ahead_watch(&t->view, k->key, (size_t) (k - txn_key_at(t, 0))) != ST_OK)
-		return broken(t, ST_OUT_OF_MEMORY);
+		return txn_break(t, ST_OUT_OF_MEMORY);
 	k->seen = st == ST_OK ? e->version : 0;
 	if (k->need < need)
 		k->need = need;
@@ -394,7 +397,7 @@ add_range(Txn *t, Slice start, Slice end)
 	if (first == NULL || last == NULL)
 		return t->broken;
 	r = (TxnRange){ slice_of(first, start.len), slice_of(last, end.len) };
-	return buf_append(&t->ranges, &r, sizeof r) == ST_OK ? ST_OK : broken(t, ST_OUT_OF_MEMORY);
+	return buf_append(&t->ranges, &r, sizeof r) == ST_OK ? ST_OK : txn_break(t, ST_OUT_OF_MEMORY);
 }
 
 /* Ranges are written first: what they delete of the own writes is forgotten here. */

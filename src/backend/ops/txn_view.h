@@ -7,6 +7,7 @@
 #include "backend/txn.h"
 #include "common/key_table.h"
 #include "storage/ahead.h"
+#include "storage/range_check.h"
 
 /* What of a key has to be still so when the transaction is written. */
 typedef enum TxnNeed { NEED_NOTHING, NEED_PRESENCE, NEED_VERSION } TxnNeed;
@@ -38,16 +39,17 @@ typedef struct TxnSum {
 
 struct Txn {
 	Client *client;
-	Ahead view;     /* what it reads where it has not written */
-	KeyTable keys;  /* TxnKey[] */
-	Buf ranges;     /* TxnRange[]: deleted before any of the writes in `keys` */
-	Arena memory;   /* of values and ranges */
-	size_t taken;   /* bytes of it */
-	Buf sums;       /* TxnSum[], in the order of their places */
-	bool exact;     /* no WRITE_ADD */
-	bool blind;     /* WRITE_ADD wherever it can be: reading the numbers has led to conflicts */
-	bool spoilt;    /* somebody wanted to know a sum: run again, exactly */
-	bool too_early; /* it has read the tail, and cannot go on there: run again, at the snapshot alone */
+	Ahead view;        /* what it reads where it has not written */
+	RangeCheck walked; /* the ranges that it has read */
+	KeyTable keys;     /* TxnKey[] */
+	Buf ranges;        /* TxnRange[]: deleted before any of the writes in `keys` */
+	Arena memory;      /* of values and ranges */
+	size_t taken;      /* bytes of it */
+	Buf sums;          /* TxnSum[], in the order of their places */
+	bool exact;        /* no WRITE_ADD */
+	bool blind;        /* WRITE_ADD wherever it can be: reading the numbers has led to conflicts */
+	bool spoilt;       /* somebody wanted to know a sum: run again, exactly */
+	bool too_early;    /* it has read the tail, and cannot go on there: run again, at the snapshot alone */
 	uint32_t reads;
 	uint16_t slot; /* of its keys, if they have slots */
 	bool slotted;  /* `slot` is known */
@@ -62,6 +64,8 @@ txn_key_at(const Txn *t, size_t i)
 	return key_table_at(&t->keys, i);
 }
 
+/* Nothing is written, whatever the body makes of this failure. op_txn() gives the first one. Returns `st`. */
+Status txn_break(Txn *t, Status st);
 /* Is the key in a range that the transaction has deleted? What it wrote there since is not. */
 bool txn_range_deleted(const Txn *t, Slice key);
 

@@ -1,8 +1,7 @@
 /*
  * txn_walk.c - ranges as a transaction sees them: a walk over the snapshot, with the own writes put in between.
  *
- * The keys that were written are few, and known: they are sorted once for each walk. Nothing here is checked when the
- * transaction is written: a key that came into the range meanwhile is not noticed (backend/txn.h).
+ * The keys that were written are few, and known: they are sorted once for each walk.
  */
 #include "txn_walk.h"
 

@@ -117,10 +117,10 @@ const Command command_table[] = {
 	  run_watch, 0, -1, { VALUE("--prefix"), FLAG("--range"), VALUE("--from"), FLAG("--initial"), FLAG("--prev"),
 	    FLAG("--keys"), FLAG("--expand"), VALUE("--count"), VALUE("--cursor-file") } },
 	{ "begin", "", "begin a transaction: its writes are stored together, at commit",
-	  "From here on put, get, del, incr and cas see the data of one moment and their own changes, which are stored by\n"
-	  "commit: all of them, or none if another client has changed a key that the transaction has read. Other\n"
+	  "From here on put, get, del, incr, cas, scan and count see the data of one moment and their own changes.\n"
+	  "commit stores all of these, or none if another client has changed a key or a range that was read. Other\n"
 	  "clients do not wait meanwhile. commit also refuses if a condition of cas, put or del did not hold, or, in a\n"
-	  "script, if a command failed. scan, count, size and dump do not belong to the transaction.\n"
+	  "script, if a command failed. size, dump, --local, --estimate and --at do not belong to the transaction.\n"
 	  "A transaction can read for as long as the setting snapshot_retention says (1 minute).\n",
 	  run_begin, 0, 0, NO_OPTIONS },
 	{ "commit", "", "store what was written since begin",

@@ -68,15 +68,25 @@ try_allowed(Ctl *ctl, kv_client *client, int code)
 	return true;
 }
 
+/* Does this read belong to the open transaction? If one is open and it does not, the user is warned. */
+static bool
+in_transaction(Ctl *ctl, bool can)
+{
+	if (ctl->txn != NULL && !can)
+		txn_warn_outside(ctl);
+	return ctl->txn != NULL && can;
+}
+
 /* The iterator, and its first item. */
 static int
 begin_scan(Ctl *ctl, kv_client *client, kv_at at, const kv_scan_options *o, kv_iter **it, kv_item *first)
 {
-	int code = kv_scan_at(client, at, o, it);
+	bool joins = in_transaction(ctl, o->read.read != KV_READ_LOCAL && at.revision == 0 && at.time_ms == 0);
+	int code = joins ? kv_txn_scan(ctl->txn, o, it) : kv_scan_at(client, at, o, it);
 
 	if (code == KV_OK)
 		code = kv_iter_next(*it, first);
-	if (!try_allowed(ctl, client, code))
+	if (joins || !try_allowed(ctl, client, code))
 		return code;
 	kv_iter_free(*it);
 	code = kv_scan_at(client, at, o, it);
@@ -138,7 +148,9 @@ run_count(Ctl *ctl, const Args *a)
 		return code;
 	if (a->option[ESTIMATE] != NULL && a->option[AT] != NULL)
 		return ctl_usage(ctl, "--estimate knows only the present: leave it out, or --at");
-	if (a->option[ESTIMATE] == NULL) {
+	if (in_transaction(ctl, a->option[LOCAL] == NULL && a->option[ESTIMATE] == NULL && a->option[AT] == NULL)) {
+		code = kv_txn_count(ctl->txn, &r, &count);
+	} else if (a->option[ESTIMATE] == NULL) {
 		code = kv_count_at(client, &r, at, &o, &count);
 		if (try_allowed(ctl, client, code))
 			code = kv_count_at(client, &r, at, &o, &count);

@@ -202,21 +202,24 @@ run_commit(Ctl *ctl, const Args *a)
 	return code == KV_OK ? show_version(ctl, version) : ctl_fail(ctl, code);
 }
 
+void
+txn_warn_outside(Ctl *ctl)
+{
+	ctl_warn(ctl, "this shows what is stored, without what the open transaction has written");
+}
+
 /* Writes that a transaction can't hold; and what reads without it. */
 bool
 txn_allows(Ctl *ctl, const Command *c)
 {
-	static const CommandFn readers[] = { run_scan, run_count, run_size, run_dump };
-
 	if (ctl->txn == NULL)
 		return true;
 	if (c->run == run_load) {
 		refuse(ctl, "a file can't be loaded in a transaction: commit or rollback first");
 		return false;
 	}
-	for (size_t i = 0; i < sizeof readers / sizeof *readers; i++)
-		if (readers[i] == c->run)
-			ctl_warn(ctl, "this shows what is stored, without what the open transaction has written");
+	if (c->run == run_size || c->run == run_dump)
+		txn_warn_outside(ctl);
 	return true;
 }
 

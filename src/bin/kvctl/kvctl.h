@@ -324,6 +324,8 @@ int key_delete(Ctl *ctl, kv_client *client, kv_bytes key, const kv_write_options
 int key_incr(Ctl *ctl, kv_client *client, kv_bytes key, int64_t step, const kv_write_options *o, int64_t *result);
 /* May the command run now? False after a message. */
 bool txn_allows(Ctl *ctl, const Command *c);
+/* Say that a read does not belong to the open transaction. */
+void txn_warn_outside(Ctl *ctl);
 /* Of a script: after a failure nothing of the transaction may be done. */
 void txn_command_ended(Ctl *ctl, int code);
 /* At the end: one that is still open is rolled back, and that is told. Returns the exit code. */

@@ -120,7 +120,8 @@ typedef struct WriteRun {
 	uint64_t judged; /* number of the table of ranges by which they are this shard's (storage/shard.h) */
 	uint64_t looked; /* judged_number() of then, by which the log refuses them if that has changed */
 	bool singly; /* ranges or rights change: judge each request again, just before it is written by itself */
-	uint32_t generation; /* of the gate in which alone they may be written (rule X6); 0: any */
+	uint32_t generation;      /* of the gate in which alone they may be written (rule X6); 0: any */
+	struct RangeCheck *check; /* they are written only if these ranges are unchanged (rule X7); NULL: none */
 	/* op_write_one(): the outcome goes there instead of being answered; what is to be looked at then. */
 	WriteOutcome *outcome;
 	Status (*look)(void *arg, uint64_t version);
@@ -153,6 +154,8 @@ struct Client {
 	WriteRun run;
 
 	struct Txn *txn; /* whose body runs, NULL: none. Ranges are read as it sees them (backend/txn.h) */
+	struct RangeCheck
+		*walked; /* walks note their ranges here, for the write that follows; NULL: they do not */
 
 	/* The read that is open: op_read.c */
 	bool reading;     /* inside kvstore_begin_read() */

@@ -245,6 +245,19 @@ op_write_commit(Client *c, bool last)
 KV_CHECK Status op_write_one(Client *c, WriteOutcome *out, Status (*look)(void *arg, uint64_t version),
 							 void *arg);
 
+/* Clients' keys, [start, end), of which a client saw `keys` at `snapshot`. An empty end means none. */
+typedef struct SeenRange {
+	Slice start, end;
+	uint64_t snapshot, keys;
+} SeenRange;
+/*
+ * op_write_seen.c: write one group if the ranges still have the keys and versions that were seen. `ops` was made by
+ * op_encode(). REQUIRES ACK_QUORUM, and that no writes wait. If a range differs, the status is CONDITION_FAILED, and
+ * `failed` is the number of operations.
+ */
+void op_write_seen(Client *c, const WriteOptions *o, Slice ops, const SeenRange *ranges, size_t n,
+				   WriteOutcome *out);
+
 void write_run_free(WriteRun *run);
 /* Is it time for op_write_commit(), before the next op_txn_held()? */
 bool op_held_is_full(const Client *c);

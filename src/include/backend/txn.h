@@ -9,7 +9,8 @@
  * So a body may run several times, and has to do the same each time: it depends on what it reads and on its argument,
  * and changes nothing outside but Client.out, which is cut back before it runs again.
  *
- * Ranges that a body walks are not checked: a key that came into one meanwhile is not noticed.
+ * Ranges that a body walks are checked, too, each up to the last key that it looked at (storage/range_check.h). A write
+ * or an expiry in one of them makes the body run again.
  */
 #ifndef BACKEND_TXN_H
 #define BACKEND_TXN_H
@@ -58,6 +59,8 @@ uint64_t txn_now(const Txn *t);
  * of others. Not OK: give it back, the body runs again.
  */
 KV_CHECK Status txn_leave_tail(Txn *t);
+/* Before a walk over the slot of this key: CROSS_SHARD if keys are hashed, and the transaction has another slot. */
+KV_CHECK Status txn_use_slot(Txn *t, Slice key);
 /* The value and its deadline. Its version is 0 if this transaction wrote it. NOT_FOUND. */
 KV_CHECK Status txn_get(Txn *t, Slice key, Entry *e);
 /* The same for a body that needs no bytes of the value: op_peek_internal(). */

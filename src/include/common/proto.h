@@ -86,6 +86,9 @@ typedef enum ProtoCommand {
 #define PROTO_MORE_BEHIND 2
 /* Kind of an operation, of DELETE and BATCH: its key is the start of a range, its value the end (empty: none). */
 #define PROTO_OP_DELETE_RANGE 4
+/* Kind of the last operations of a BATCH: such a range, and as the expected value a snapshot and a number of keys. */
+#define PROTO_OP_CHECK_RANGE 5
+#define PROTO_CHECK_RANGE_EXPECTED 16
 #define PROTO_HELLO_ADMIN 1
 #define PROTO_HELLO_FORWARDED 2 /* a follower passes its clients' requests on: they go no further */
 #define PROTO_HELLO_SHARDS 4    /* the client knows the map of shards: WRONG_SHARD tells it where to go */

@@ -146,7 +146,7 @@ encode_batch(Buf *b, const kv_batch *batch)
 	if (batch->count == 0)
 		return status_fail(ST_USAGE, "the batch is empty");
 	KV_TRY(encode_u32(b, batch->count));
-	KV_TRY(encode_u32(b, 0));
+	KV_TRY(encode_u32(b, batch->checked_ranges));
 	return buf_append_slice(b, slice_buf(&batch->ops));
 }
 

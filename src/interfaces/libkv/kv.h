@@ -475,6 +475,16 @@ typedef struct kv_txn kv_txn;
 KV_API int kv_txn_begin(kv_client *c, kv_txn **out);
 /* Read a key. KV_NOT_FOUND leaves *out alone. What the transaction wrote has version 0, and the TTL it was given. */
 KV_API int kv_txn_get(kv_txn *t, kv_bytes key, kv_value *out);
+/*
+ * As kv_scan(), of the snapshot and of what the transaction had written before this call. The commit fails if a key
+ * was added, changed, deleted or has expired in the part of the range that kv_iter_next() has gone through. Of o->read
+ * only the time limit counts. The iterator ends with the commit or rollback; it still has to be freed.
+ * KV_CROSS_SHARD: the range is not one shard's or, with hashed keys, not within one {tag}. KV_DENIED: the user may not
+ * read all of it, whatever the option allowed says.
+ */
+KV_API int kv_txn_scan(kv_txn *t, const kv_scan_options *o, kv_iter **out);
+/* As kv_count(), with the same promise for all of the range. After own writes into it, it has to fetch the keys. */
+KV_API int kv_txn_count(kv_txn *t, const kv_range *r, uint64_t *count);
 /* Of the options ttl_ms, counted from the commit on, and keep_ttl count. Copied; nothing is sent. */
 KV_API int kv_txn_put(kv_txn *t, kv_bytes key, kv_bytes value, const kv_write_options *o);
 KV_API int kv_txn_delete(kv_txn *t, kv_bytes key);

@@ -2,7 +2,7 @@
  * libkv_internal.h - the handle and what the files of libkv share.
  *
  * Layers, upper ones call lower ones:
- *	txn.c                            transactions, made of the calls
+ *	txn.c txn_range.c                transactions, made of the calls
  *	write.c read.c scan.c admin.c    the calls: encode, call, decode
  *	history.c                        the past: the same calls at a moment, the events of a key
  *	pipeline.c pipeline_resume.c     append and get_reply
@@ -316,10 +316,14 @@ void range_free(Range *r);
 struct kv_batch {
 	Buf ops;
 	uint32_t count, ranges;
+	uint32_t checked_ranges; /* so many of the last operations check a range */
 	bool conditional; /* holds a condition or an increment */
 };
 /* What PUT, DELETE, INCR and BATCH carry behind the write prefix. */
 KV_CHECK Status encode_batch(Buf *b, const kv_batch *batch);
+
+/* After all other operations: [start, end) had `keys` keys at the snapshot. An empty end means none. */
+KV_CHECK Status batch_check_range(kv_batch *b, Slice start, Slice end, uint64_t snapshot, uint64_t keys);
 
 /*
  * As kv_batch_write(), and sent as with the option retry. Takes the lock; the code may be that of a condition.
@@ -337,6 +341,18 @@ typedef struct Moment {
  * moved to another shard since. Takes the lock.
  */
 KV_CHECK Status scan_one(kv_client *c, kv_bytes key, Moment *at, kv_value *out);
+
+/* The same for the next item of an iterator, whose range has to lie in one shard or slot: CROSS_SHARD. */
+KV_CHECK Status scan_next_at(kv_iter *it, Moment *at, kv_item *item);
+/* The same for kv_count(), in read.c. */
+KV_CHECK Status count_at(kv_client *c, const kv_range *r, Moment *at, uint64_t *count);
+/* What kv_iter_next() and kv_iter_free() call for an iterator that shows more than the stored keys. */
+typedef struct IterView {
+	Status (*next)(kv_iter *it, void *arg, kv_item *item);
+	void (*free)(void *arg);
+	void *arg;
+} IterView;
+void scan_set_view(kv_iter *it, const IterView *view);
 
 /* Copy into a kv_value. */
 KV_CHECK Status value_set(kv_value *v, Slice s);

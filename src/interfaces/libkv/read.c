@@ -286,13 +286,14 @@ ask_range(kv_client *c, RouteWalk *w, const ReadOptions *o, Call *call, bool *ag
 	KV_TRY(walk_part(c, w));
 	KV_TRY(past_check_part(w, o));
 	call->shard = w->shard;
-	KV_TRY(encode_count(c, w, o, c->options.allowed && call->command == PROTO_COUNT ? PROTO_RANGE_ALLOWED : 0));
+	KV_TRY(encode_count(c, w, o,
+		c->options.allowed && call->command == PROTO_COUNT && !w->whole ? PROTO_RANGE_ALLOWED : 0));
 	return walk_answered(c, w, call_run(c, call), again);
 }
 
-/* One step of COUNT; the walk moves on to behind the last key counted. */
+/* One step of COUNT; the walk moves on to behind the last key counted. *at (may be NULL): what it has read. */
 static Status
-count_step(kv_client *c, RouteWalk *w, const ReadOptions *o, uint64_t *count)
+count_step(kv_client *c, RouteWalk *w, const ReadOptions *o, Moment *at, uint64_t *count)
 {
 	Call call = { .command = PROTO_COUNT, .deadline_at = 4, .timeout_ms = timeout_of(o) };
 	bool again, more;
@@ -310,11 +311,15 @@ count_step(kv_client *c, RouteWalk *w, const ReadOptions *o, uint64_t *count)
 	if (!reader_ok(&r))
 		return call_short_answer(c, PROTO_COUNT);
 	*count += n;
+	if (at != NULL) {
+		*at = (Moment){ w->snapshot, w->shard };
+		walk_at(w, at);
+	}
 	return more ? walk_on(w, slice_of(r.p, reader_left(&r)), true) : walk_next(w);
 }
 
-int
-kv_count(kv_client *c, const kv_range *r, const kv_read_options *o, uint64_t *count)
+static Status
+count_range(kv_client *c, const kv_range *r, const ReadOptions *o, Moment *at, uint64_t *count)
 {
 	RouteWalk w;
 	uint64_t n = 0;
@@ -322,12 +327,27 @@ kv_count(kv_client *c, const kv_range *r, const kv_read_options *o, uint64_t *co
 
 	KV_TRY(call_begin(c));
 	st = walk_open(&w, r, false);
+	w.whole = at != NULL;
+	if (at != NULL)
+		walk_at(&w, at);
 	while (st == ST_OK && !w.over)
-		st = c->cancelled ? status_fail(ST_CLOSED, "cancelled") : count_step(c, &w, o, &n);
+		st = c->cancelled ? status_fail(ST_CLOSED, "cancelled") : count_step(c, &w, o, at, &n);
 	walk_free(&w);
 	if (st == ST_OK)
 		*count = n;
 	return call_end(c, st);
+}
+
+int
+kv_count(kv_client *c, const kv_range *r, const kv_read_options *o, uint64_t *count)
+{
+	return count_range(c, r, o, NULL, count);
+}
+
+Status
+count_at(kv_client *c, const kv_range *r, Moment *at, uint64_t *count)
+{
+	return count_range(c, r, &(ReadOptions){ .read = KV_READ_LINEARIZABLE }, at, count);
 }
 
 /* Add what one shard has. */

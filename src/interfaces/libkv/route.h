@@ -100,6 +100,7 @@ typedef struct RouteWalk {
 	uint64_t snapshot; /* of the part at hand; 0: now */
 	bool fixed;        /* it was given, by `fixed_shard`, and no other one will do */
 	uint16_t fixed_shard;
+	bool whole;     /* one shard has to have all of the range, and with hashed keys one slot */
 	uint16_t shard; /* that has it; 0: none was chosen, or there is no map */
 	bool chosen;
 	bool cut; /* ordered: the part ends at `bound`, in reverse it begins there */
@@ -116,6 +117,8 @@ typedef struct RouteWalk {
 /* Free with walk_free(), after failures too. */
 KV_CHECK Status walk_open(RouteWalk *w, const kv_range *r, bool reverse);
 void walk_free(RouteWalk *w);
+/* Before its first request: it reads at this moment, or now if there is none. */
+void walk_at(RouteWalk *w, const Moment *at);
 /* Choose the part that comes next, unless there is one at hand. SNAPSHOT_GONE: a fixed one is another shard's. */
 KV_CHECK Status walk_part(kv_client *c, RouteWalk *w);
 /* The part's keys; true: it has no upper end. Of hashed ones, those in its slots. */

@@ -71,7 +71,7 @@ next_op(Reader *r, PlacedOp *op)
 	op->key = read_bytes(r, key);
 	v = read_bytes(r, value);
 	(void) read_bytes(r, expected);
-	op->range = kind == PROTO_OP_DELETE_RANGE;
+	op->range = kind == PROTO_OP_DELETE_RANGE || kind == PROTO_OP_CHECK_RANGE;
 	op->end = v;
 	return reader_ok(r);
 }

@@ -23,6 +23,14 @@ walk_open(RouteWalk *w, const kv_range *r, bool reverse)
 }
 
 void
+walk_at(RouteWalk *w, const Moment *at)
+{
+	w->snapshot = at->snapshot;
+	w->fixed = at->snapshot != 0;
+	w->fixed_shard = at->shard;
+}
+
+void
 walk_free(RouteWalk *w)
 {
 	range_free(&w->range);
@@ -109,6 +117,24 @@ moved_away(void)
 	return status_fail(ST_SNAPSHOT_GONE, "what was read has moved to another shard since: begin again");
 }
 
+/* Is the part at hand all of the range? */
+static Status
+check_whole(const RouteWalk *w)
+{
+	Slice bound = slice_buf(&w->bound);
+	bool inside = w->reverse ? slice_cmp(bound, slice_buf(&w->range.start)) > 0
+							 : w->range.unbounded || slice_cmp(bound, slice_buf(&w->range.end)) < 0;
+
+	if (w->hashed && !w->one_slot)
+		return status_fail(ST_CROSS_SHARD,
+						   "keys are hashed: a range of a transaction must lie within one {tag}, as "
+						   "the prefix {tag}: does");
+	if (!w->hashed && w->cut && inside)
+		return status_fail(ST_CROSS_SHARD,
+						   "several shards have keys of this range: a transaction reads only one");
+	return ST_OK;
+}
+
 Status
 walk_part(kv_client *c, RouteWalk *w)
 {
@@ -119,6 +145,8 @@ walk_part(kv_client *c, RouteWalk *w)
 		part_hashed(&c->router->map, w);
 	else if (c->router != NULL)
 		KV_TRY(part_ordered(&c->router->map, w));
+	if (w->whole)
+		KV_TRY(check_whole(w));
 	if (w->fixed && w->shard != 0 && w->fixed_shard == 0)
 		return moved_away();
 	if (w->fixed)

@@ -26,6 +26,7 @@ struct kv_iter {
 	Buf page;
 	Reader entries;         /* what is left of the page */
 	uint32_t left;          /* entries in it */
+	IterView view;          /* next NULL: none */
 };
 
 int
@@ -61,6 +62,8 @@ kv_iter_free(kv_iter *it)
 {
 	if (it == NULL)
 		return;
+	if (it->view.free != NULL)
+		it->view.free(it->view.arg);
 	walk_free(&it->walk);
 	buf_free(&it->page);
 	free(it);
@@ -106,6 +109,8 @@ read_page(kv_client *c, kv_iter *it, Slice answer)
 	}
 	it->snapshot = it->walk.snapshot = snapshot;
 	it->snapshot_shard = it->walk.shard;
+	if (it->walk.whole) /* no other snapshot will do for the next page */
+		walk_at(&it->walk, &(Moment){ snapshot, it->walk.shard });
 	return ST_OK;
 }
 
@@ -149,8 +154,8 @@ leave_page(kv_iter *it, Slice last)
 	return ST_OK;
 }
 
-int
-kv_iter_next(kv_iter *it, kv_item *item)
+static Status
+next_stored(kv_iter *it, kv_item *item)
 {
 	uint32_t k, v;
 	Slice key, value;
@@ -182,6 +187,39 @@ kv_iter_next(kv_iter *it, kv_item *item)
 	return --it->left == 0 ? leave_page(it, key) : KV_OK;
 }
 
+int
+kv_iter_next(kv_iter *it, kv_item *item)
+{
+	return it->view.next != NULL ? it->view.next(it, it->view.arg, item) : next_stored(it, item);
+}
+
+void
+scan_set_view(kv_iter *it, const IterView *view)
+{
+	it->view = *view;
+}
+
+static Status
+next_at(kv_iter *it, Moment *at, bool whole, kv_item *item)
+{
+	Status st;
+
+	it->allowed = false; /* a key that may not be read is not absent */
+	it->walk.whole = whole;
+	if (it->snapshot == 0)
+		walk_at(&it->walk, at);
+	st = next_stored(it, item);
+	if (it->snapshot != 0)
+		*at = (Moment){ .snapshot = it->snapshot, .shard = it->snapshot_shard };
+	return st;
+}
+
+Status
+scan_next_at(kv_iter *it, Moment *at, kv_item *item)
+{
+	return next_at(it, at, true, item);
+}
+
 Status
 scan_one(kv_client *c, kv_bytes key, Moment *at, kv_value *out)
 {
@@ -197,15 +235,8 @@ scan_one(kv_client *c, kv_bytes key, Moment *at, kv_value *out)
 		o.range.end = (kv_bytes){ end.data, end.len };
 	if (st == ST_OK)
 		st = kv_scan(c, &o, &it);
-	if (st == ST_OK) {
-		it->allowed = false; /* a key that may not be read is not absent */
-		it->walk.snapshot = at->snapshot;
-		it->walk.fixed = at->snapshot != 0;
-		it->walk.fixed_shard = at->shard;
-		st = kv_iter_next(it, &item);
-		if (it->snapshot != 0)
-			*at = (Moment){ .snapshot = it->snapshot, .shard = it->snapshot_shard };
-	}
+	if (st == ST_OK) /* the range of the longest key has no end, so it need not be one shard's */
+		st = next_at(it, at, key.len < KV_KEY_MAX, &item);
 	if (st == ST_OK && !slice_eq(slice_of(item.key.data, item.key.len), slice_of(key.data, key.len)))
 		st = status_fail(ST_NOT_FOUND, "no such key");
 	if (st == ST_OK)

@@ -10,33 +10,13 @@
 #include <stdlib.h>
 
 #include "common/integer.h"
-#include "common/key_table.h"
-#include "libkv_internal.h"
 #include "port/clock.h"
 #include "route.h"
+#include "txn.h"
 
 /* Pauses between runs while others are faster. */
 #define PAUSE_FIRST_MS 1
 #define PAUSE_MAX_MS 64
-
-typedef enum TxnWrite { WRITE_NOTHING, WRITE_PUT, WRITE_DELETE, WRITE_ADD } TxnWrite;
-
-typedef struct TxnKey {
-	Slice key; /* comes first: common/key_table.h */
-	bool read;
-	TxnWrite write;
-	uint64_t version;
-	uint64_t ttl_ms; /* as read, or as it will be */
-	bool keep_ttl;
-	kv_value value; /* WRITE_PUT */
-	int64_t step;   /* WRITE_ADD: to a number that was not read */
-} TxnKey;
-
-struct kv_txn {
-	kv_client *client;
-	Moment at;     /* of what was read */
-	KeyTable keys; /* TxnKey[] */
-};
 
 int
 kv_txn_begin(kv_client *c, kv_txn **out)
@@ -55,7 +35,10 @@ kv_txn_rollback(kv_txn *t)
 	for (size_t i = 0; i < t->keys.n; i++)
 		kv_value_free(&((TxnKey *) key_table_at(&t->keys, i))->value);
 	key_table_free(&t->keys);
+	txn_forget_ranges(t);
+	buf_free(&t->first);
 	t->at = (Moment){ 0 };
+	t->run++;
 }
 
 void
@@ -64,6 +47,13 @@ kv_txn_free(kv_txn *t)
 	if (t != NULL)
 		kv_txn_rollback(t);
 	free(t);
+}
+
+Status
+txn_before_read(kv_txn *t, Slice key)
+{
+	return t->at.snapshot == 0 ? buf_set(&t->first, key)
+							   : route_together(t->client, slice_buf(&t->first), key);
 }
 
 static Status
@@ -108,8 +98,7 @@ kv_txn_get(kv_txn *t, kv_bytes key, kv_value *out)
 		out->ttl_ms = k->ttl_ms;
 		return KV_OK;
 	}
-	if (t->at.snapshot != 0)
-		KV_TRY(route_together(t->client, ((TxnKey *) key_table_at(&t->keys, 0))->key, k->key));
+	KV_TRY(txn_before_read(t, k->key));
 	st = scan_one(t->client, key, &t->at, out);
 	if (st == ST_OK || st == ST_NOT_FOUND) {
 		k->read = true;
@@ -232,14 +221,14 @@ make_batch(const kv_txn *t, kv_batch *b, bool *checks)
 	if (writes > 0)
 		KV_TRY(add_keys(t, b, false));
 	*checks = kv_batch_count(b) > writes;
-	return ST_OK;
+	return writes > 0 ? txn_add_ranges(t, b) : ST_OK;
 }
 
 static Status
 commit(kv_txn *t, uint64_t *version)
 {
 	kv_batch *b = kv_batch_new();
-	bool checks = false;
+	bool checks = false, ranges;
 	Status st = ST_OK;
 
 	*version = 0;
@@ -248,9 +237,12 @@ commit(kv_txn *t, uint64_t *version)
 	st = make_batch(t, b, &checks);
 	if (st == ST_OK && kv_batch_count(b) > 0)
 		st = batch_write_once(t->client, b, version);
+	ranges = b->checked_ranges > 0;
 	kv_batch_free(b);
 	if (st == ST_CONDITION_FAILED)
 		return status_fail(st, "another client changed what the transaction had read; nothing was done");
+	if (st == ST_BAD_REQUEST && ranges)
+		return status_prefix(st, "this server may be too old for transactions that scan or count");
 	if (st == ST_BAD_REQUEST && checks) /* the first release knows no checks */
 		return status_fail(
 			st, "this server is too old for transactions that write some keys and only read others");

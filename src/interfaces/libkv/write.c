@@ -251,6 +251,30 @@ kv_batch_drop_range(kv_batch *b, const kv_range *r)
 	return KV_OK;
 }
 
+static Status
+encode_range_check(Buf *b, Slice start, Slice end, uint64_t snapshot, uint64_t keys)
+{
+	KV_TRY(encode_u32(b, PROTO_OP_CHECK_RANGE));
+	KV_TRY(encode_u32(b, (uint32_t) start.len));
+	KV_TRY(encode_u32(b, (uint32_t) end.len));
+	KV_TRY(encode_u32(b, PROTO_CHECK_RANGE_EXPECTED));
+	KV_TRY(buf_append_slice(b, start));
+	KV_TRY(buf_append_slice(b, end));
+	KV_TRY(encode_u64(b, snapshot));
+	return encode_u64(b, keys);
+}
+
+Status
+batch_check_range(kv_batch *b, Slice start, Slice end, uint64_t snapshot, uint64_t keys)
+{
+	size_t before = b->ops.len;
+
+	KV_TRY(batch_added(b, before, encode_range_check(&b->ops, start, end, snapshot, keys)));
+	b->checked_ranges++;
+	b->conditional = true;
+	return ST_OK;
+}
+
 size_t
 kv_batch_count(const kv_batch *b)
 {
@@ -267,7 +291,7 @@ void
 kv_batch_clear(kv_batch *b)
 {
 	buf_clear(&b->ops);
-	b->count = b->ranges = 0;
+	b->count = b->ranges = b->checked_ranges = 0;
 	b->conditional = false;
 }
 

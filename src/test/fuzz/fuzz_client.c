@@ -84,11 +84,14 @@ add_frame(Buf *b, uint8_t command, Slice payload)
 	proto_finish(b, at, command, command, 0);
 }
 
-/* A BATCH of each kind of operation, on one key. */
+/* A BATCH of each kind of operation, on one key; and the same with the check of a range. */
 static void
 add_operations(Buf *out)
 {
 	static const uint8_t kinds[] = { OP_PUT, OP_CHECK, OP_TOUCH, OP_INCR, OP_DELETE, PROTO_OP_DELETE_RANGE };
+	static const uint8_t check[PROTO_OP_HEADER + PROTO_CHECK_RANGE_EXPECTED] = {
+		PROTO_OP_CHECK_RANGE, [12] = PROTO_CHECK_RANGE_EXPECTED
+	};
 	uint8_t head[16] = { [8] = sizeof kinds }, number[8] = { 1 };
 	Buf b = { 0 };
 
@@ -102,6 +105,10 @@ add_operations(Buf *out)
 		FUZZ_MUST(buf_append(&b, number, op[8]));
 	}
 	buf_clear(out);
+	add_frame(out, PROTO_BATCH, slice_buf(&b));
+	b.data[8]++;
+	b.data[12] = 1;
+	FUZZ_MUST(buf_append(&b, check, sizeof check));
 	add_frame(out, PROTO_BATCH, slice_buf(&b));
 	buf_free(&b);
 }

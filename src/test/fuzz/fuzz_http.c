@@ -125,6 +125,10 @@ look_at_txn(Slice json)
 				FUZZ_CHECK(step->reads || op_is_sound(&step->op));
 				fuzz_touch(step->op.key);
 				fuzz_touch(step->op.value);
+				if (step->range != NULL) {
+					fuzz_touch(step->range->start);
+					fuzz_touch(step->range->end);
+				}
 			}
 		}
 	http_txn_free(&t);
@@ -189,6 +193,8 @@ fuzz_seeds(FuzzAdd add)
 		"HTTP/1.1 421 No\r\nKvd-Shard: 2\r\nContent-Length: 2\r\nConnection: close\r\n\r\n{}",
 		"1\r\na\r\n0\r\nDigest: x\r\n\r\n",
 		"PUT /v1/kv?key=a+b HTTP/1.1\r\nHost: h\r\nIf-Match: \"1\", W/\"2\"\r\n\r\n",
+		"{\"if\":[{\"empty\":{\"prefix\":\"a\"}}],\"then\":[{\"count\":{\"start64\":\"AA==\",\"end\":\"b\"}},"
+		"{\"scan\":{\"limit\":2,\"reverse\":true,\"keys\":false}}]}",
 		"{\"then\":[{\"incr\":\"n\",\"by\":-1.5e1,\"ttl_ms\":\"5\"}]}",
 	};
 

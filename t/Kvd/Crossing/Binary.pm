@@ -64,6 +64,15 @@ sub range
 		range => 1, not_with_shards => $prefix eq '');
 }
 
+# A batch that expects a range to be empty.
+sub checked_batch
+{
+	my ($op, $prefix) = (draw_op('put'), draw_prefix());
+	my $check = check_range(start => $prefix, end => prefix_end($prefix));
+	return (payload => batch_payload([ op(%$op), $check ], checks => 1), keys => [ $op->{key} ], writes => 1,
+		text => describe($op) . "; if '$prefix'* is empty", range => 1, not_with_shards => 1);
+}
+
 # What a node says to another one in AUTH: its step, and in step 3 the client for whom it speaks.
 sub node_auth_payload
 {
@@ -93,7 +102,9 @@ my %COMMANDS = (
 	SCAN => { draw => sub { range(\&scan_payload, reverse => chance(30), limit => pick(0, 0, 2)) },
 		shows => sub { entries(@{ parse_scan($_[0])->{entries} }) } },
 	COUNT => { draw => sub { range(\&count_payload) }, shows => sub { unpack 'x8Q<', $_[0] } },
-	BATCH => { draw => sub { batch(map { draw_op(pick(qw(put put delete incr check touch))) } 0 .. below(4)) } },
+	BATCH => { draw => sub {
+		chance(20) ? checked_batch() : batch(map { draw_op(pick(qw(put put delete incr check touch))) } 0 .. below(4));
+	} },
 	INCR => { draw => sub { one_write('incr') }, shows => sub { unpack 'x8q<', $_[0] } },
 	STATS => { draw => sub { of_node('node.', 'monitor') } },
 	CONFIG => { draw => sub { look_or_change("\0\0\0\0port", "\2\0\0\0log_level") } },

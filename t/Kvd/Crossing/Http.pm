@@ -49,14 +49,22 @@ sub scan
 sub txn
 {
 	my (%parts) = @_;
-	my @keys = map { $_->{key} // $_->{get} // $_->{put} // $_->{incr} // $_->{del} }
+	my @keys = map { $_->{key} // $_->{get} // $_->{put} // $_->{incr} // $_->{del} // () }
 		map {@$_} @parts{ sort keys %parts };
 	return (method => 'POST', target => '/v1/txn', keys => \@keys, writes => 1, body => $JSON->encode(\%parts),
 		fields => ['Content-Type: application/json']);
 }
 
+sub range_txn
+{
+	my $range = sub { +{ prefix => draw_prefix() } };
+	return (txn(if => [ map { +{ empty => $range->() } } 1 .. below(2) ], else => [ { count => $range->() } ],
+		then => [ { put => draw_key(), value => 7 }, { scan => $range->() } ]), range => 1, not_with_shards => 1);
+}
+
 sub draw_txn
 {
+	return range_txn() if chance(20);
 	my $condition = sub { +{ key => draw_key(), @{ pick([ absent => \1 ], [ present => \1 ], [ value => 'one' ]) } } };
 	my $step = sub { chance(40) ? { put => draw_key(), value => 7 } : { pick(qw(get incr del)) => draw_key() } };
 	return txn(if => [ map { $condition->() } 1 .. below(3) ], then => [ map { $step->() } 0 .. below(3) ],

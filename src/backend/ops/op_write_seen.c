@@ -1,0 +1,159 @@
+/*
+ * op_write_seen.c - a group that is written only if ranges still have the keys that a client saw at its snapshot.
+ *
+ * The ranges are walked again now. A live key with a version below the snapshot was there at the snapshot, with this
+ * value. So if all live keys are that old, and as many as the client saw, they are the same keys. This needs no
+ * tombstones and no log time of the past, and it holds across failovers and moves. txn_ranges.h covers the time from
+ * this walk to the insertion.
+ */
+#include "ops_internal.h"
+#include "port/clock.h"
+#include "txn_ranges.h"
+
+/* After so many runs that writes under way have spoilt, the ranges count as changed. */
+#define RUNS_MAX 12
+
+typedef struct SeenWrite {
+	Client *client;
+	const WriteOptions *options;
+	Slice ops;
+	const SeenRange *ranges;
+	size_t n;
+	RangeRuns runs;
+	bool changed; /* a range is not as the client saw it */
+} SeenWrite;
+
+typedef struct Recount {
+	const SeenRange *seen;
+	uint64_t keys;
+} Recount;
+
+/* ScanVisit: stops at the first key that the client cannot have seen. */
+static Status
+count_key(Client *c, void *arg, const Entry *e, bool *stop)
+{
+	Recount *r = arg;
+
+	(void) c;
+	*stop = e->version >= r->seen->snapshot || ++r->keys > r->seen->keys;
+	return ST_OK;
+}
+
+static Status
+recount(SeenWrite *w, const SeenRange *seen)
+{
+	Client *c = w->client;
+	Recount r = { .seen = seen };
+	KeyRange range = { .start = seen->start, .end = seen->end, .unbounded = seen->end.len == 0 };
+	ScanEnd end = SCAN_PAUSED;
+	Buf from = { 0 };
+	Status st = ST_OK;
+
+	while (st == ST_OK && end == SCAN_PAUSED) {
+		op_renew_read(c);
+		st = clock_mono_ns() < w->runs.deadline_ns
+				 ? op_scan(c, &range, false, true, count_key, &r, &end)
+				 : status_fail(ST_TIMEOUT,
+							   "checking the ranges takes longer than the request may: nothing was done");
+		if (st == ST_OK && end == SCAN_PAUSED)
+			st = buf_set(&from, slice_buf(&c->key));
+		range.from = slice_buf(&from);
+		range.after_from = range.noted = true;
+	}
+	buf_free(&from);
+	w->changed = end != SCAN_DONE || r.keys != seen->keys;
+	return st;
+}
+
+/* *again: the log time had to advance first. */
+static Status
+recount_all(SeenWrite *w, RangeCheck *check, bool *again)
+{
+	Client *c = w->client;
+	Status st = ST_OK;
+
+	op_end_read(c);
+	KV_TRY(op_begin_read(c, &(ReadOptions){ .timeout_ms = w->options->timeout_ms }));
+	ranges_begin(c, &w->runs, check);
+	w->changed = false;
+	for (size_t i = 0; i < w->n && st == ST_OK && !w->changed; i++)
+		st = recount(w, &w->ranges[i]);
+	ranges_end_walks(c);
+	if (st == ST_WRONG_SHARD) { /* it has moved */
+		w->changed = true;
+		st = ST_OK;
+	}
+	*again = st == ST_OK && !w->changed && c->snapshot.time_behind;
+	if (*again)
+		st = op_advance_time(c); /* rule T3 */
+	w->runs.time_advanced |= *again;
+	op_end_read(c);
+	return st;
+}
+
+/*
+ * A group whose ranges have changed gets a condition that never holds, and is logged all the same. So the repeat of a
+ * stamped write gets its first answer, although that write itself has changed the ranges.
+ */
+static Status
+add_group(const SeenWrite *w)
+{
+	static const uint8_t key[] = { KEYSPACE_SYSTEM }, no_version[8];
+	Reader reader = reader_of(w->ops.data, w->ops.len);
+	Op op;
+
+	KV_TRY(op_write_begin(w->client, w->options));
+	while (reader_left(&reader) > 0) {
+		KV_TRY(op_decode(&reader, &op));
+		KV_TRY(op_write_add(w->client, &op));
+	}
+	op = (Op){ .kind = OP_CHECK,
+			   .condition = COND_VERSION,
+			   .key = slice_of(key, sizeof key),
+			   .expected = slice_of(no_version, sizeof no_version) };
+	if (w->changed)
+		KV_TRY(op_write_add(w->client, &op));
+	return op_write_end(w->client, w->options, 0);
+}
+
+/* *again: nothing was written, and it is not known yet whether the ranges have changed. */
+static Status
+run_once(SeenWrite *w, bool last, WriteOutcome *out, bool *again)
+{
+	RangeCheck check = { 0 };
+	Status st = ST_OK;
+
+	*again = false;
+	if (last)
+		w->changed = true;
+	else
+		st = recount_all(w, &check, again);
+	if (st == ST_OK && !*again)
+		st = add_group(w);
+	if (st == ST_OK && !*again)
+		st = w->changed ? op_write_one(w->client, out, NULL, NULL)
+						: ranges_write(w->client, &check, out, NULL, NULL);
+	if (st == ST_OK && check.conflict != CONFLICT_NONE) {
+		ranges_after_conflict(&w->runs, &check);
+		*again = true;
+	}
+	range_check_free(&check);
+	return st;
+}
+
+void
+op_write_seen(Client *c, const WriteOptions *o, Slice ops, const SeenRange *ranges, size_t n,
+			  WriteOutcome *out)
+{
+	SeenWrite w = { .client = c, .options = o, .ops = ops, .ranges = ranges, .n = n };
+	bool again = true;
+	Status st = ST_OK;
+
+	KV_ASSERT(!op_writes_wait(c) && o->ack == ACK_QUORUM);
+	w.runs.deadline_ns = clock_mono_ns() + UINT64_C(1000000) * (uint64_t) o->timeout_ms;
+	for (int runs = 0; again && st == ST_OK; runs += !ranges_have_turn(&w.runs))
+		st = run_once(&w, runs == RUNS_MAX, out, &again);
+	ranges_end(&w.runs);
+	if (st != ST_OK)
+		*out = (WriteOutcome){ .status = st };
+}

@@ -1,0 +1,48 @@
+/*
+ * txn_ranges.h - writes that depend on ranges which were walked: the check, and what to do after a conflict.
+ *
+ *     do {
+ *         op_begin_read(), ranges_begin(), walks, ranges_end_walks(), op_end_read();
+ *         op_write_begin() ... op_write_end(), ranges_write();
+ *     } while (conflict && ranges_after_conflict());
+ *     ranges_end();
+ */
+#ifndef BACKEND_TXN_RANGES_H
+#define BACKEND_TXN_RANGES_H
+
+#include "backend/ops.h"
+#include "storage/range_check.h"
+
+/* What the runs of one request have in common. Begin with zeros and the deadline. */
+typedef struct RangeRuns {
+	uint64_t deadline_ns; /* of the request, by clock_mono_ns() */
+	uint64_t began_ns;    /* of the last run, if that followed a conflict */
+	uint64_t turn_ns;     /* it has the turn for ranges until then; 0: it has not taken it */
+	int conflicts, turns;
+	bool time_advanced; /* the log time has passed the request's arrival */
+	bool stops_all;     /* its turn is for all keys */
+} RangeRuns;
+
+/* REQUIRES a read of now. From here on op_scan() and op_count() note in `check` what they walk. */
+void ranges_begin(Client *c, RangeRuns *runs, RangeCheck *check);
+static inline void
+ranges_end_walks(Client *c)
+{
+	c->walked = NULL;
+}
+/* As op_write_one(), if the ranges are as they were. If not, check->conflict says why, and nothing was written. */
+KV_CHECK Status ranges_write(Client *c, RangeCheck *check, WriteOutcome *out,
+							 Status (*look)(void *arg, uint64_t version), void *arg);
+/*
+ * Prepare the next run: wait until it can see the writes under way. After repeated conflicts, also take the turn for
+ * the ranges of `check`, so that further writes wait. REQUIRES no read, and no turn of a key.
+ */
+void ranges_after_conflict(RangeRuns *runs, RangeCheck *check);
+/*
+ * Do other writes wait for this request? Then a conflict comes from one that was already past the turn. Each writer has
+ * only one of these, so such a run does not count towards giving up.
+ */
+bool ranges_have_turn(const RangeRuns *runs);
+void ranges_end(RangeRuns *runs);
+
+#endif

@@ -1,0 +1,79 @@
+/*
+ * range_check.h - a record that enters the log only if nothing has changed in some ranges since a snapshot.
+ *
+ * The leader's backend checks this before it inserts. Apply cannot: replicas differ in which tombstones they still
+ * have (rule A4), and a walk there would stall all writers. Rules X7 and X8 (doc/rules.md).
+ *
+ *     range_check_begin(&check, &snapshot);
+ *     ... walk; range_check_add() for each range, range_check_deadline() for each entry; end the read ...
+ *     range_check_applied(&check, generation);
+ *     kvstore_write_checked(..., &check, ...);
+ *     range_check_free(&check);
+ */
+#ifndef STORAGE_RANGE_CHECK_H
+#define STORAGE_RANGE_CHECK_H
+
+#include "common/arena.h"
+#include "storage/kvstore.h"
+
+/* Internal keys: [first, last). */
+typedef struct CheckedRange {
+	Slice first, last;
+} CheckedRange;
+
+typedef enum RangeConflict {
+	CONFLICT_NONE,
+	CONFLICT_WRITE, /* an operation names a key of the ranges; it may be one whose condition fails */
+	CONFLICT_OTHER  /* a key has expired, a range has moved, or other records came first too often */
+} RangeConflict;
+
+typedef struct RangeCheck {
+	Buf ranges;   /* CheckedRange[] */
+	bool sorted;  /* they are in order, and do not touch each other */
+	Arena memory; /* of their keys */
+	size_t bytes;
+	Lsn checked;          /* the log below this position has no conflict */
+	uint64_t time_ms;     /* the log time there is at most this */
+	uint64_t deadline_ms; /* the earliest one of the keys that were live in the ranges; 0: none */
+	RangeConflict conflict;
+} RangeCheck;
+
+/* REQUIRES a read of what is applied now. */
+static inline void
+range_check_begin(RangeCheck *c, const Snapshot *s)
+{
+	*c = (RangeCheck){ .checked = s->at, .time_ms = s->log_time };
+}
+
+static inline bool
+range_check_is_empty(const RangeCheck *c)
+{
+	return c->ranges.len == 0;
+}
+
+/* An entry of the ranges was read as live. */
+static inline void
+range_check_deadline(RangeCheck *c, const Entry *e)
+{
+	if (e->expire_ms != 0 && (c->deadline_ms == 0 || e->expire_ms < c->deadline_ms))
+		c->deadline_ms = e->expire_ms;
+}
+
+/* Check [first, last), or with `with_last` also `last` itself. The keys are copied. BATCH_TOO_LARGE, OUT_OF_MEMORY. */
+KV_CHECK Status range_check_add(RangeCheck *c, Slice first, Slice last, bool with_last);
+/* The ranges in order, joined where they touch. They live until the next range_check_add(). */
+const CheckedRange *range_check_ranges(RangeCheck *c, size_t *n);
+/*
+ * REQUIRES no read, and no kvstore_hold(). Check what has been applied since the snapshot, also if it has left the
+ * ring. `generation` is the gate's. CONDITION_FAILED: `conflict` says why. Failures of reading.
+ */
+KV_CHECK Status range_check_applied(RangeCheck *c, uint32_t generation);
+/*
+ * As kvstore_write() with ACK_QUORUM, but the record goes exactly where the check of the log ends (rule X7).
+ * CONDITION_FAILED: nothing was inserted, and `conflict` says why.
+ */
+KV_CHECK Status kvstore_write_checked(uint32_t generation, const Buf *body, uint32_t count, int timeout_ms,
+									  bool deletes_only, RangeCheck *c, uint64_t *version);
+void range_check_free(RangeCheck *c);
+
+#endif

@@ -1,0 +1,299 @@
+/*
+ * range_check.c - finds changes in ranges since a snapshot, and inserts a record where there were none.
+ *
+ * Run by backends of a leader, without a lock. The ring shows the log up to its end, so it is read first. The store is
+ * asked only for log that has left the ring.
+ */
+#include "storage/range_check.h"
+
+#include <stdlib.h>
+
+#include "common/process_local.h"
+#include "ipc/logclock.h"
+#include "ipc/procslot.h"
+#include "kvstore_internal.h"
+#include "tail_index.h"
+
+/* The keys of all ranges take at most so much memory. */
+#define BYTES_MAX (4 * (size_t) KV_RECORD_MAX)
+/* How often an insertion checks again because other records came first. */
+#define TRIES_MAX 64
+/* A writer that is still copying its record after so many tries has probably lost the CPU: sleep for it. */
+#define TRIES_AWAKE 8
+#define STRAGGLER_US 50
+
+/* ---- the ranges */
+
+Status
+range_check_add(RangeCheck *c, Slice first, Slice last, bool with_last)
+{
+	size_t size = first.len + last.len + with_last;
+	CheckedRange range;
+	uint8_t *copy;
+
+	if (slice_cmp(first, last) >= (with_last ? 1 : 0))
+		return ST_OK;
+	c->bytes += size + sizeof range;
+	if (c->bytes > BYTES_MAX)
+		return status_fail(ST_BATCH_TOO_LARGE, "the ranges that a transaction reads take more than %zu bytes",
+						   BYTES_MAX);
+	copy = arena_alloc(&c->memory, size);
+	if (copy == NULL)
+		return status_fail(ST_OUT_OF_MEMORY, "no memory for the ranges of a transaction");
+	memcpy(copy, first.data, first.len);
+	memcpy(copy + first.len, last.data, last.len);
+	if (with_last)
+		copy[size - 1] = 0; /* the next possible key */
+	range = (CheckedRange){ slice_of(copy, first.len), slice_of(copy + first.len, size - first.len) };
+	c->sorted = false;
+	return buf_append(&c->ranges, &range, sizeof range);
+}
+
+static int
+range_order(const void *a, const void *b)
+{
+	return slice_cmp(((const CheckedRange *) a)->first, ((const CheckedRange *) b)->first);
+}
+
+const CheckedRange *
+range_check_ranges(RangeCheck *c, size_t *n)
+{
+	CheckedRange *r = (CheckedRange *) (void *) c->ranges.data;
+	size_t kept = 0;
+
+	*n = c->ranges.len / sizeof *r;
+	if (c->sorted || *n == 0)
+		return r;
+	qsort(r, *n, sizeof *r, range_order);
+	for (size_t i = 1; i < *n; i++) {
+		if (slice_cmp(r[i].first, r[kept].last) > 0)
+			r[++kept] = r[i];
+		else if (slice_cmp(r[i].last, r[kept].last) > 0)
+			r[kept].last = r[i].last;
+	}
+	*n = kept + 1;
+	c->ranges.len = *n * sizeof *r;
+	c->sorted = true;
+	return r;
+}
+
+void
+range_check_free(RangeCheck *c)
+{
+	buf_free(&c->ranges);
+	arena_free(&c->memory);
+}
+
+/* Does a range have `key`, or, if `end` is not empty, a key of [key, end)? */
+static bool
+is_checked(RangeCheck *c, Slice key, Slice end)
+{
+	size_t n, low = 0;
+	const CheckedRange *r = range_check_ranges(c, &n);
+
+	for (size_t high = n; low < high;) { /* the first range that ends after the key */
+		size_t middle = low + (high - low) / 2;
+
+		if (slice_cmp(r[middle].last, key) <= 0)
+			low = middle + 1;
+		else
+			high = middle;
+	}
+	return low < n && (slice_cmp(r[low].first, key) <= 0 || slice_cmp(r[low].first, end) < 0);
+}
+
+static Status
+conflict(RangeCheck *c, RangeConflict kind)
+{
+	c->conflict = kind;
+	return status_fail(ST_CONDITION_FAILED, "a range that the transaction read has changed");
+}
+
+/* ---- in the ring. NOT_FOUND: it no longer has that part of the log, or the generation is another one */
+
+/* The operation at `at`, whose header is `op`. */
+static Status
+check_op(RangeCheck *c, uint32_t generation, const uint8_t *op, Lsn at)
+{
+	static PROCESS_LOCAL uint8_t keys[2 * INTERNAL_KEY_MAX];
+	size_t len = op_header_key_length(op);
+	size_t end_len = op_header_kind(op) == OP_DELETE_RANGE ? op_header_value_length(op) : 0;
+
+	if (op_header_kind(op) == OP_CHECK)
+		return ST_OK;
+	if (!wal_ring_fetch(generation, at + op_header_key_offset(op), keys, len + end_len))
+		return ST_NOT_FOUND;
+	return is_checked(c, slice_of(keys, len), slice_of(keys + len, end_len)) ? conflict(c, CONFLICT_WRITE)
+																			 : ST_OK;
+}
+
+/* A step of a move is alone in its record, with the keys that it copies. Nobody is served these yet. */
+static Status
+check_step(RangeCheck *c, uint32_t generation, const uint8_t *op, Lsn at)
+{
+	uint8_t step;
+
+	if (!wal_ring_fetch(generation, at + op_header_key_offset(op) + op_header_key_length(op), &step, 1))
+		return ST_NOT_FOUND;
+	return tail_step_is_harmless(step) ? ST_OK : conflict(c, CONFLICT_OTHER);
+}
+
+static Status
+check_record(RangeCheck *c, uint32_t generation, const WalHeader *record)
+{
+	Lsn at = record->lsn + WAL_HEADER_SIZE;
+
+	for (uint32_t i = 0; i < record->count; i++) {
+		uint8_t op[OP_HEADER_SIZE];
+
+		if (!wal_ring_fetch(generation, at, op, sizeof op))
+			return ST_NOT_FOUND;
+		if (op_header_kind(op) == OP_SHARD)
+			return check_step(c, generation, op, at);
+		KV_TRY(check_op(c, generation, op, at));
+		at += OP_HEADER_SIZE + op_header_rest(op);
+	}
+	return ST_OK;
+}
+
+static Status
+check_ring(RangeCheck *c, uint32_t generation, Lsn until)
+{
+	while (c->checked < until) {
+		WalHeader record;
+
+		if (!wal_ring_fetch_header(generation, c->checked, &record))
+			return ST_NOT_FOUND;
+		KV_TRY(check_record(c, generation, &record));
+		if (record.log_time > c->time_ms)
+			c->time_ms = record.log_time;
+		c->checked += wal_record_size(record.length - WAL_HEADER_SIZE);
+	}
+	return ST_OK;
+}
+
+/* ---- in the store */
+
+static Status
+check_range_deletions(RangeCheck *c, const Snapshot *s, const CheckedRange *r)
+{
+	SuperversionRanges deletions;
+	Cover cover = { .to = r->first };
+
+	superversion_ranges_view(&deletions, read_superversion(), s->at);
+	while (cover.to.len > 0 && slice_cmp(cover.to, r->last) < 0)
+		if (range_view_at(&deletions.base, cover.to, &cover) >= c->checked)
+			return conflict(c, CONFLICT_WRITE);
+	return ST_OK;
+}
+
+/* One walk from `from` on. BUSY: it has done what one read may, and `from` is where the next one begins. */
+static Status
+check_some_entries(RangeCheck *c, Snapshot *s, Buf *from, Slice last)
+{
+	Scan *scan;
+	Entry e;
+	Status st;
+
+	KV_TRY(scan_open_changes(s, slice_buf(from), last, c->checked, &scan));
+	kvstore_scan_keys_only(scan);
+	st = kvstore_scan_next(scan, &e);
+	if (st == ST_BUSY && buf_set(from, kvstore_scan_last(scan)) != ST_OK)
+		st = ST_OUT_OF_MEMORY;
+	kvstore_scan_close(scan);
+	if (st == ST_OK)
+		return conflict(c, CONFLICT_WRITE);
+	return st == ST_NOT_FOUND ? ST_OK : st;
+}
+
+static Status
+check_stored_range(RangeCheck *c, Snapshot *s, const CheckedRange *r)
+{
+	Buf from = { 0 };
+	Status st = buf_set(&from, r->first);
+
+	if (st != ST_OK)
+		return st;
+	do {
+		kvstore_renew_read(s);
+		st = check_some_entries(c, s, &from, r->last);
+	} while (st == ST_BUSY);
+	buf_free(&from);
+	return st == ST_OK ? check_range_deletions(c, s, r) : st;
+}
+
+static Status
+check_store(RangeCheck *c, Snapshot *s)
+{
+	size_t n;
+	const CheckedRange *r = range_check_ranges(c, &n);
+	bool untouched;
+
+	for (size_t i = 0; i < n; i++)
+		KV_TRY(check_stored_range(c, s, &r[i]));
+	/* This comes last, because it also says whether compaction has kept the traces of all changes. */
+	KV_TRY(kvstore_untouched(s, slice_of(SHARD_KEY, sizeof SHARD_KEY - 1), c->checked, &untouched));
+	return untouched ? ST_OK : conflict(c, CONFLICT_OTHER);
+}
+
+Status
+range_check_applied(RangeCheck *c, uint32_t generation)
+{
+	Status st = check_ring(c, generation, kvstore_applied());
+	Snapshot s;
+	uint64_t time_ms;
+
+	if (st != ST_NOT_FOUND)
+		return st;
+	kvstore_begin_read(&s, 0);
+	time_ms = s.log_time;
+	st = check_store(c, &s);
+	kvstore_end_read();
+	KV_TRY(st);
+	c->checked = s.at;
+	c->time_ms = time_ms > c->time_ms ? time_ms : c->time_ms;
+	return ST_OK;
+}
+
+/* ---- inserting */
+
+/*
+ * Rule X8: the record is applied before the earliest deadline. Its own stamp stays below that deadline, so only other
+ * records can make a key expire first. False: one has.
+ */
+static bool
+choose_stamp(const RangeCheck *c, uint64_t *stamp)
+{
+	*stamp = logclock_now();
+	if (c->deadline_ms == 0)
+		return true;
+	if (*stamp >= c->deadline_ms)
+		*stamp = c->deadline_ms - 1;
+	return c->time_ms < c->deadline_ms;
+}
+
+Status
+range_check_insert(RangeCheck *c, uint32_t generation, Slice body, uint32_t count, Lsn *start, Lsn *end)
+{
+	WalPrepared record;
+
+	KV_TRY(wal_prepare(body, count, &record));
+	for (int tries = 0; tries < TRIES_MAX; tries++) {
+		Lsn from = c->checked;
+		uint64_t stamp;
+		Status st = check_ring(c, generation, wal_inserted());
+
+		if (wal_generation() != generation)
+			return status_fail(ST_NOT_LEADER, "the log is closed to new writes");
+		if (st != ST_OK && st != ST_NOT_FOUND)
+			return st;
+		if (st == ST_NOT_FOUND || !choose_stamp(c, &stamp))
+			break;
+		st = wal_insert_at(generation, c->checked, &record, stamp, start, end);
+		if (st != ST_CONDITION_FAILED)
+			return st;
+		if (c->checked == from && tries >= TRIES_AWAKE)
+			procslot_sleep(procslot_prepare_sleep(), STRAGGLER_US);
+	}
+	return conflict(c, CONFLICT_OTHER);
+}
