@@ -21,6 +21,7 @@ typedef struct Counters {
 	_Atomic uint64_t bytes_in, bytes_out;
 	_Atomic uint64_t started, reused;
 	_Atomic uint64_t transactions, transactions_late;
+	_Atomic uint64_t watch_events, watch_too_old;
 	_Atomic uint64_t cpu_ns; /* of all processes that had the slot */
 } Counters;
 
@@ -103,6 +104,13 @@ count_transaction(bool late)
 }
 
 void
+count_watch_page(uint32_t events, bool too_old)
+{
+	add(&all[my_slot_no].watch_events, events);
+	add(&all[my_slot_no].watch_too_old, too_old);
+}
+
+void
 count_reuse(void)
 {
 	add(&all[my_slot_no].reused, 1);
@@ -162,6 +170,8 @@ counters_emit(StatsEmit emit, void *arg)
 	KV_TRY(emit(arg, "process.started", sum(offsetof(Counters, started))));
 	KV_TRY(emit(arg, "transaction.run", sum(offsetof(Counters, transactions))));
 	KV_TRY(emit(arg, "transaction.repeated", sum(offsetof(Counters, transactions_late))));
+	KV_TRY(emit(arg, "watch.events", sum(offsetof(Counters, watch_events))));
+	KV_TRY(emit(arg, "watch.too_old", sum(offsetof(Counters, watch_too_old))));
 	for (int i = 1; i < PROTO_COMMANDS; i++) {
 		if (proto_command_name(i)[0] == '?')
 			continue; /* no command has this number */

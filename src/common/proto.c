@@ -26,15 +26,21 @@ proto_get_header(const uint8_t *p, ProtoHeader *h)
 	h->status = get_u16(p + AT_STATUS);
 }
 
-void
-proto_put_header(uint8_t *p, uint32_t length, uint32_t id, uint8_t type, uint16_t status)
+static inline void
+put_header(uint8_t *p, uint32_t length, uint32_t id, uint8_t type, uint8_t flags, uint16_t status)
 {
 	put_u32(p + AT_LENGTH, length);
 	put_u32(p + AT_ID, id);
 	p[AT_TYPE] = type;
-	p[AT_FLAGS] = 0;
+	p[AT_FLAGS] = flags;
 	put_u16(p + AT_STATUS, status);
 	put_u32(p + AT_CRC, crc32c(0, p + CRC_FROM, PROTO_HEADER_SIZE - CRC_FROM + (size_t) length));
+}
+
+void
+proto_put_header(uint8_t *p, uint32_t length, uint32_t id, uint8_t type, uint16_t status)
+{
+	put_header(p, length, id, type, 0, status);
 }
 
 bool
@@ -57,6 +63,13 @@ proto_finish(Buf *b, size_t at, uint32_t id, uint8_t type, uint16_t status)
 {
 	KV_ASSERT(b->len - at - PROTO_HEADER_SIZE <= KV_FRAME_MAX);
 	proto_put_header(b->data + at, (uint32_t) (b->len - at - PROTO_HEADER_SIZE), id, type, status);
+}
+
+void
+proto_finish_more(Buf *b, size_t at, uint32_t id, uint8_t type)
+{
+	KV_ASSERT(b->len - at - PROTO_HEADER_SIZE <= KV_FRAME_MAX);
+	put_header(b->data + at, (uint32_t) (b->len - at - PROTO_HEADER_SIZE), id, type, PROTO_FRAME_MORE, ST_OK);
 }
 
 Status

@@ -24,6 +24,7 @@ ownership_init(Ownership *o, uint16_t self, Placement placement, bool all)
 	o->placement = placement;
 	o->n = 1;
 	o->bases = 0;
+	o->gones = 0;
 	o->range[0] = (OwnedRange){ .state = all ? RANGE_OWNED : RANGE_NONE, .attempt = ATTEMPT_OVER };
 }
 
@@ -140,10 +141,14 @@ join(Ownership *o)
 	for (uint32_t i = 1; i < o->n; i++) {
 		OwnedRange *last = &o->range[n - 1];
 
-		if (!joins(last, &o->range[i]))
+		if (!joins(last, &o->range[i])) {
 			o->range[n++] = o->range[i];
-		else if (o->range[i].move > last->move)
+			continue;
+		}
+		if (o->range[i].move > last->move)
 			last->move = o->range[i].move;
+		if (o->range[i].gone_version != last->gone_version)
+			last->gone_version = last->gone_time = 0; /* both are dropped, so no mover asks for them */
 	}
 	o->n = n;
 }
@@ -360,4 +365,14 @@ ownership_step(Ownership *o, const MoveStep *s, uint64_t position)
 	}
 	join(o); /* also what was cut for a step that does not hold */
 	return good;
+}
+
+void
+ownership_note_gone(Ownership *o, const MoveStep *s, uint64_t position, uint64_t time)
+{
+	OwnedRange *r = &o->range[at_cut(o, &s->start)];
+
+	r->gone_version = ownership_version(o, position) + 1;
+	r->gone_time = time;
+	o->gones++;
 }

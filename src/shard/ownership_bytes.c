@@ -7,6 +7,7 @@
  *           each range: u8 state, u8 flags (1 rising, 2 dropped), u16 other, u64 move, attempt, freeze, keep, ranges,
  *           cut
  *           each base: u64 from, u64 add
+ *           format 2 goes on with u64 gones, and for each range u64 gone_version, u64 gone_time
  *   step    u8 kind, u8 0, u16 other, u64 move, attempt, position, version, time, cut start,
  *           cut end
  *   cut     u8 length, the bytes
@@ -14,6 +15,7 @@
 #include "cut_bytes.h"
 
 #define TABLE_FORMAT 1
+#define TABLE_FORMAT_GONES 2
 #define TABLE_HEADER 12
 #define RANGE_HEADER 44
 #define STEP_HEADER 44
@@ -63,7 +65,7 @@ encode_range(const OwnedRange *r, Buf *out)
 }
 
 Status
-ownership_encode(const Ownership *o, Buf *out)
+ownership_encode_ranges(const Ownership *o, Buf *out)
 {
 	uint8_t head[TABLE_HEADER] = { TABLE_FORMAT, (uint8_t) o->placement };
 
@@ -81,6 +83,37 @@ ownership_encode(const Ownership *o, Buf *out)
 		KV_TRY(buf_append(out, base, sizeof base));
 	}
 	return ST_OK;
+}
+
+Status
+ownership_encode(const Ownership *o, Buf *out)
+{
+	size_t start = out->len;
+	uint8_t numbers[16];
+
+	KV_TRY(ownership_encode_ranges(o, out));
+	if (o->gones == 0)
+		return ST_OK;
+	out->data[start] = TABLE_FORMAT_GONES;
+	put_u64(numbers, o->gones);
+	KV_TRY(buf_append(out, numbers, 8));
+	for (uint32_t i = 0; i < o->n; i++) {
+		put_u64(numbers, o->range[i].gone_version);
+		put_u64(numbers + 8, o->range[i].gone_time);
+		KV_TRY(buf_append(out, numbers, sizeof numbers));
+	}
+	return ST_OK;
+}
+
+static bool
+decode_gones(Ownership *o, Reader *r)
+{
+	o->gones = read_u64(r);
+	for (uint32_t i = 0; i < o->n; i++) {
+		o->range[i].gone_version = read_u64(r);
+		o->range[i].gone_time = read_u64(r);
+	}
+	return reader_ok(r) && o->gones > 0;
 }
 
 static bool
@@ -121,7 +154,7 @@ decode_table(Ownership *o, Reader *r)
 	const uint8_t *head = reader_take(r, TABLE_HEADER);
 	uint32_t n, bases;
 
-	if (head == NULL || head[0] != TABLE_FORMAT || head[1] > PLACEMENT_HASHED)
+	if (head == NULL || head[0] < TABLE_FORMAT || head[0] > TABLE_FORMAT_GONES || head[1] > PLACEMENT_HASHED)
 		return false;
 	o->placement = (Placement) head[1];
 	o->self = get_u16(head + 2);
@@ -141,7 +174,8 @@ decode_table(Ownership *o, Reader *r)
 		if (!decode_base(r, &o->base[o->bases]) ||
 			(o->bases > 0 && o->base[o->bases - 1].from >= o->base[o->bases].from))
 			return false;
-	return reader_left(r) == 0;
+	o->gones = 0;
+	return (head[0] == TABLE_FORMAT || decode_gones(o, r)) && reader_left(r) == 0;
 }
 
 Status

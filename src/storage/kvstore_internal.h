@@ -303,7 +303,7 @@ void apply_entry(const Entry *e);
 
 /* ---- shard.c */
 /* Most bytes of the table as it is stored. */
-#define SHARD_VALUE_MAX (12 + OWNERSHIP_RANGES_MAX * (37 + CUT_MAX) + OWNERSHIP_BASES_MAX * 16)
+#define SHARD_VALUE_MAX (20 + OWNERSHIP_RANGES_MAX * (61 + CUT_MAX) + OWNERSHIP_BASES_MAX * 16)
 /* mem: for sizeof(Ownership), of any contents. */
 void shard_shmem_init(void *mem);
 /* Start: publish the table that memtables and tables have. */
@@ -332,6 +332,8 @@ LsmKept shard_kept(void);
 void shard_pace_set(uint64_t move, uint64_t rate);
 /* A cut as an internal key, which lies in buf; end: an empty one is behind all of users' keys. */
 Slice shard_cut_key(const Cut *c, bool end, uint8_t buf[1 + CUT_MAX]);
+/* Is this applied record a step of a move? It need not have held. */
+bool shard_step_of(const WalRecord *rec, MoveStep *out);
 /* Append the operation OP_SHARD with this value. BUSY: some members do not know it; OUT_OF_MEMORY. */
 KV_CHECK Status shard_op_encode(const Buf *value, Buf *body);
 

@@ -13,6 +13,7 @@
 #include "ipc/procslot.h"
 #include "kvstore_internal.h"
 #include "port/clock.h"
+#include "storage/history.h"
 #include "storage/level.h"
 #include "storage/range.h"
 
@@ -48,6 +49,7 @@ copy_table(Ownership *to, const Ownership *from, uint32_t bases)
 	to->placement = from->placement;
 	to->n = from->n;
 	to->bases = from->bases;
+	to->gones = from->gones;
 	memcpy(to->range, from->range, from->n * sizeof *from->range);
 	if (from->bases > bases)
 		memcpy(to->base + bases, from->base + bases, (from->bases - bases) * sizeof *from->base);
@@ -324,7 +326,7 @@ carry_out(const MoveStep *s, Slice rest, uint64_t version, ShardEffect *out)
 }
 
 static Status
-take_step(Slice value, uint64_t version, ShardEffect *out)
+take_step(Slice value, uint64_t version, uint64_t now_ms, ShardEffect *out)
 {
 	MoveStep s;
 	size_t used;
@@ -337,6 +339,8 @@ take_step(Slice value, uint64_t version, ShardEffect *out)
 	copy_table(&as_of, kvs->shard_table, 0); /* not this process's copy: some changes do not make it newer */
 	if (!ownership_step(&as_of, &s, version))
 		return ST_OK;
+	if (s.kind == STEP_GONE && history_begun())
+		ownership_note_gone(&as_of, &s, version, now_ms);
 	KV_TRY(carry_out(&s, slice_of(value.data + used, value.len - used), version, out));
 	if (s.kind == STEP_COPY || s.kind == STEP_WIPE || s.kind == STEP_PACE)
 		return ST_OK;
@@ -350,12 +354,24 @@ shard_apply(const Op *op, uint64_t version, uint64_t now_ms, ShardEffect *out)
 
 	*out = (ShardEffect){ 0 };
 	if (op->value.data[0] != SHARD_FOUND)
-		return take_step(op->value, version, out);
+		return take_step(op->value, version, now_ms, out);
 	KV_TRY(found(slice_of(op->value.data + 1, op->value.len - 1), version, now_ms, &held));
 	if (!held)
 		return ST_OK;
 	atomic_store(&kvs->shard_founded, version);
 	return put_table(version, false);
+}
+
+bool
+shard_step_of(const WalRecord *rec, MoveStep *out)
+{
+	Reader r = reader_of(rec->body.data, rec->body.len);
+	size_t used;
+	Op op;
+
+	return rec->header.kind == WAL_WRITE && rec->body.len > 0 && op_header_kind(rec->body.data) == OP_SHARD &&
+		   op_decode(&r, &op) == ST_OK && op.value.data[0] != SHARD_FOUND &&
+		   move_step_decode(out, op.value, &used) == ST_OK;
 }
 
 /* ---- writing */
@@ -391,7 +407,7 @@ kvstore_shard_found(uint32_t generation, const Ownership *o, int timeout_ms)
 	Status st = buf_append(&value, &kind, 1);
 
 	if (st == ST_OK)
-		st = ownership_encode(o, &value);
+		st = ownership_encode_ranges(o, &value);
 	if (st == ST_OK)
 		st = write_value(generation, &value, timeout_ms, &version);
 	buf_free(&value);

@@ -28,6 +28,7 @@ our @EXPORT_OK = qw(%CMD %NODE_CMD %CODE %CODE_NAME crc32c frame header frame_ok
 our %EXPORT_TAGS = (all => \@EXPORT_OK);
 
 %CMD = (HELLO => 1, PING => 2, PUT => 3, GET => 4, MGET => 5, DELETE => 6, DELETE_RANGE => 7, SCAN => 8, COUNT => 9,
+	WATCH => 28,
 	BATCH => 10, INCR => 11, STATS => 12, CONFIG => 13, CHECKPOINT => 14, SESSION => 15,
 	HISTORY => 29, COMPACT => 32,
 	CLUSTER => 16, ESTIMATE => 20, SHARDS => 21, USER => 26);

@@ -54,6 +54,7 @@ my @kv = (
 	[ DELETE => $write . one_op(2, 0, ''), 'w' ], [ INCR => $write . one_op(3, 0, pack 'q<', 1), 'rw' ],
 	[ BATCH => $write . pack('V x4', 1) . one_op(1, 0, 'v'), 'w' ], [ SCAN => $range, 'r' ],
 	[ COUNT => $range, 'r' ], [ ESTIMATE => $range, 'r' ],
+	[ WATCH => pack('V4 Q< V V V3 Q<', 0, 1, 0, 0, 0, 1, 0, 1, 1, 0, 0) . 'k', 'r' ],
 	[ DELETE_RANGE => $write . pack('V V V V', 0, 4, 1, 0) . 'y', 'rw' ],
 	[ SESSION => pack('C x3 V Q<', 0, 0, 1000), 'w' ], [ STATS => 'client.', 'm' ], [ CONFIG => pack('V', 0), 'm' ],
 	[ CONFIG => pack('V', 3), 'a' ], [ CHECKPOINT => pack('V V', 0, 0), 'a' ],

@@ -137,7 +137,7 @@ put_position(Client *c)
 	put_u64(head, c->snapshot.at);
 	KV_TRY(buf_append(&c->out, head, sizeof head));
 	if (table != NULL)
-		KV_TRY(ownership_encode(table, &c->out));
+		KV_TRY(ownership_encode_ranges(table, &c->out));
 	put_u32(c->out.data + at + 8, (uint32_t) (c->out.len - at - sizeof head));
 	return ST_OK;
 }

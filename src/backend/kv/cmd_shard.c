@@ -108,8 +108,9 @@ look(const MoveStep *s, uint8_t answer[PROTO_SHARD_STEP_ANSWER])
 	if (o == NULL)
 		return status_fail(ST_CONDITION_FAILED, "this server is not one of several shards");
 	range = &o->range[ownership_find(o, slice_of(NULL, 0), slice_of(s->start.bytes, s->start.len))];
-	put_u64(answer + 8, ownership_version(o, now.at));
-	put_u64(answer + 16, now.log_time);
+	/* The target's OWN has to repeat exactly where the range has left (rule F6). */
+	put_u64(answer + 8, range->gone_version != 0 ? range->gone_version : ownership_version(o, now.at));
+	put_u64(answer + 16, range->gone_version != 0 ? range->gone_time : now.log_time);
 	answer[24] = (uint8_t) range->state;
 	answer[25] = (uint8_t) (range->rising | range->dropped << 1);
 	put_u16(answer + 26, range->other);

@@ -25,6 +25,7 @@ static const struct {
 	[PROTO_DELETE_RANGE] = { CLASS_OTHER, cmd_delete_range },
 	[PROTO_SCAN] = { CLASS_OTHER, cmd_scan },
 	[PROTO_COUNT] = { CLASS_OTHER, cmd_count },
+	[PROTO_WATCH] = { CLASS_OTHER, cmd_watch },
 	[PROTO_BATCH] = { CLASS_WRITE, NULL },
 	[PROTO_INCR] = { CLASS_WRITE, NULL },
 	[PROTO_STATS] = { CLASS_OTHER, cmd_stats },

@@ -75,6 +75,7 @@ bool get_at_once(Client *c, const Request *r, Status *st);
 KV_CHECK Status cmd_mget(Client *c, const Request *r);
 KV_CHECK Status cmd_scan(Client *c, const Request *r);
 KV_CHECK Status cmd_count(Client *c, const Request *r);
+KV_CHECK Status cmd_watch(Client *c, const Request *r);
 KV_CHECK Status cmd_shard_step(Client *c, const Request *r);
 KV_CHECK Status cmd_shard_read(Client *c, const Request *r);
 KV_CHECK Status cmd_history(Client *c, const Request *r);

@@ -92,6 +92,22 @@ wrong_shard(void)
 	return status_fail(ST_WRONG_SHARD, "shard %u has this key", (unsigned) wrong.shard);
 }
 
+Status
+shard_refuse_range(const Cut *start, const Cut *end, uint16_t shard, uint64_t move)
+{
+	uint64_t number;
+	const Ownership *o = shard_table(&number);
+
+	wrong = (WrongShard){ .move = move, .shard = shard };
+	if (shard_is_hashed() && start->len >= SHARD_PLACE_PREFIX)
+		wrong.slot = (uint16_t) (start->bytes[0] << 8 | start->bytes[1]);
+	if (shard == 0)
+		ask_map(o, slice_of(start->bytes, start->len));
+	wrong_start = *start;
+	wrong_end = *end;
+	return wrong_shard();
+}
+
 /* The move by which a range comes here that a request waits for; 0: it waits for one that leaves. */
 static CLIENT_STATE uint64_t awaited;
 static CLIENT_STATE uint64_t read_awaits; /* a read has met a range that comes by this move */

@@ -6,6 +6,7 @@
 
 #include "backend/counters.h"
 #include "backend/ops.h"
+#include "shard/ownership.h"
 
 /* ---- op_shard.c */
 /* STARTING: this shard is being founded, and serves nobody. */
@@ -19,6 +20,8 @@ KV_CHECK Status shard_judge_op(WriteRun *run, WriteRequest *w, const Op *op);
 KV_CHECK Status shard_judge_request(const WriteRequest *w);
 /* The same text again, for what was judged last. */
 KV_CHECK Status shard_refusal(Status judged);
+/* WRONG_SHARD for these places, which `move` took to `shard`; 0: the map tells. REQUIRES a table. */
+KV_CHECK Status shard_refuse_range(const Cut *start, const Cut *end, uint16_t shard, uint64_t move);
 /* WRONG_SHARD, for a stamped write that was refused for that before, and whose keys are here now. */
 KV_CHECK Status shard_was_wrong(void);
 /*

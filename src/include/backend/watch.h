@@ -4,7 +4,7 @@
  *   watch_open(&o, &w); watch_add(w, &range) ...;
  *   for (;;) {
  *       watch_read(c, w, put_event, arg, &page);      put_event() appends to Client.out
- *       end the page; send it if it has events, or if progress is due
+ *       end the page; send it if page.news is set, or if progress is due
  *       watch_wait(c, w, deadline_ns, true, &woken);  it does not sleep while page.more is set
  *   }
  *   watch_close(w);                                   on errors, too
@@ -31,9 +31,10 @@ typedef enum WatchShards {
 	 * All watched keys must be on this shard, else WRONG_SHARD (op_wrong_shard()) or CROSS_SHARD. When they leave, one
 	 * page has FeedPage.moved and the cursor for the next shard, and the next call fails so.
 	 */
-	WATCH_WHOLE,
-	WATCH_PIECES, /* the client follows FeedPage.pieces from shard to shard (doc/protocol.md) */
-	WATCH_OWN /* the keys that this shard has at each moment; FeedPage.moved says that they are others now */
+	WATCH_WHOLE = FEED_WHOLE,
+	WATCH_PIECES = FEED_PIECES, /* the client follows FeedPage.pieces from shard to shard (doc/protocol.md) */
+	WATCH_OWN =
+		FEED_OWN /* the keys that this shard has at each moment; FeedPage.moved says that they are others now */
 } WatchShards;
 
 /* When are permissions checked? In each case again before the first page after users have changed. */
@@ -65,7 +66,7 @@ void watch_close(Watch *w);
  * Add a range, at any time but inside a visitor; its bytes are copied. After the first page, a range begins at
  * FeedRange.from, or with 0 at what this node has applied now; it never begins below the last page's cursor. Ranges are
  * counted: one that was added twice stays until it is removed twice.
- * BAD_REQUEST, KEY_TOO_LARGE; BATCH_TOO_LARGE: more than FEED_RANGES_MAX.
+ * BAD_REQUEST, KEY_TOO_LARGE; BATCH_TOO_LARGE: more than FEED_RANGES_MAX. DENIED, LOGIN_NEEDED.
  */
 KV_CHECK Status watch_add(Watch *w, const FeedRange *r);
 /* FeedRange.from is not compared. Nothing happens if there is no such range. */
@@ -78,6 +79,11 @@ void watch_remove(Watch *w, const FeedRange *r);
  * cursor is from the future. NOT_LEADER: this node has had no leader for three election timeouts.
  */
 KV_CHECK Status watch_read(Client *c, Watch *w, EventVisit visit, void *arg, FeedPage *page);
+/*
+ * A barrier: the next pages, up to the first one without FeedPage.more, have all changes that this node has applied.
+ * Otherwise a page may end a moment earlier, where the notifier stands.
+ */
+void watch_catch_up(Watch *w);
 /*
  * Send Client.out. Then sleep until there may be something to read, the deadline passes, or, with until_input, the
  * client sends more. *woken and failures are those of client_sleep().

@@ -86,6 +86,7 @@ typedef enum ConfigSource {
 	X(TIME_MS, snapshot_retention, 60000, 0, 86400000, "", RELOAD, "How long the server keeps old versions, so that long scans can continue.") \
 	X(TIME_MS, history_retention, 600000, 0, 365 * INT64_C(86400000), "manual", RELOAD, "How long old and deleted data stays readable, for watches and reads of the past; manual: until it is compacted.") \
 	X(SIZE, history_max_size, 256 * MB, MB, 1024 * 1024 * MB, "", RELOAD, "History reaches back at most this much log, whatever history_retention says.") \
+	X(SIZE, watch_memory, 16 * MB, 1024, 1024 * MB, "", RELOAD, "Memory of one watch for the next deadlines of its keys.") \
 	X(SIZE, max_value_size, 16 * MB, 1, 16 * MB, "", RELOAD, "Largest value that the server accepts; the protocol allows up to 16MB.") \
 	X(TIME_MS, idle_timeout, 0, 0, 86400000, "", RELOAD, "Close a connection whose client has sent nothing for this long; 0: never.") \
 	X(TIME_MS, http_idle_timeout, 60000, 0, 86400000, "", RELOAD, "The idle timeout for HTTP clients, which often keep connections that they no longer need.") \

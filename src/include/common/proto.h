@@ -266,6 +266,8 @@ bool proto_crc_ok(const uint8_t *p, const ProtoHeader *h);
 /* Start a frame at the end of `b`: reserves the header, *at = its place. Then append the payload and finish. */
 KV_CHECK Status proto_begin(Buf *b, size_t *at);
 void proto_finish(Buf *b, size_t at, uint32_t id, uint8_t type, uint16_t status);
+/* The same for an answer with status OK that further frames continue. */
+void proto_finish_more(Buf *b, size_t at, uint32_t id, uint8_t type);
 /* A whole error answer. */
 KV_CHECK Status proto_error(Buf *b, uint32_t id, uint8_t type, Status code, uint64_t detail, const char *text);
 /* "put" for PROTO_PUT; "?" for unknown numbers. */

@@ -52,8 +52,10 @@ typedef struct OwnedRange {
 	uint64_t freeze;  /* LEAVING: position of the FREEZE */
 	uint64_t keep;    /* from here on deletions stay in tables, since a target copies them; 0: as usual */
 	uint64_t ranges;  /* the same of range deletions, which the target gets sooner: never below `keep` */
-	bool rising;      /* COMING: a higher base of versions is announced */
-	bool dropped;     /* GONE: its entries are deleted */
+	/* GONE: the version and the log time at which it left, which the target's OWN repeats; 0: not known */
+	uint64_t gone_version, gone_time;
+	bool rising;  /* COMING: a higher base of versions is announced */
+	bool dropped; /* GONE: its entries are deleted */
 } OwnedRange;
 
 /* Versions at positions from `from` on are the position plus `add`. */
@@ -66,6 +68,7 @@ typedef struct Ownership {
 	Placement placement;
 	uint32_t n;     /* ranges, at least one */
 	uint32_t bases; /* ascending; none: versions are positions */
+	uint64_t gones; /* ranges that this shard has given away since its history began */
 	OwnedRange range[OWNERSHIP_RANGES_MAX];
 	VersionBase base[OWNERSHIP_BASES_MAX];
 } Ownership;
@@ -114,6 +117,8 @@ bool ownership_assign(Ownership *o, const Cut *start, const Cut *end, bool owned
  * changed. What it does to entries is the caller's.
  */
 bool ownership_step(Ownership *o, const MoveStep *s, uint64_t position);
+/* After a GONE that held, at feature level 3: count it, and keep its version and log time. */
+void ownership_note_gone(Ownership *o, const MoveStep *s, uint64_t position, uint64_t time);
 /* Does the record of a step with `version` have too low a version? Then it did not hold, and the base has to rise. */
 bool ownership_version_low(const Ownership *o, const MoveStep *s, uint64_t position);
 
@@ -137,6 +142,8 @@ OwnershipVerdict ownership_judge(const Ownership *o, uint32_t first, uint32_t la
 
 /* As it is stored under a key of the system (doc/formats-ops.md). OUT_OF_MEMORY. */
 KV_CHECK Status ownership_encode(const Ownership *o, Buf *out);
+/* The same in format 1, which every release reads: without what ownership_note_gone() keeps. */
+KV_CHECK Status ownership_encode_ranges(const Ownership *o, Buf *out);
 /* CORRUPT: o is as after ownership_init() with nothing. */
 KV_CHECK Status ownership_decode(Ownership *o, Slice bytes);
 /* A step as the value of its operation; OUT_OF_MEMORY. What follows it there is the caller's. */

@@ -97,16 +97,62 @@ typedef struct FeedPiece {
 
 /* What one page came to. */
 typedef struct FeedPage {
-	uint64_t cursor; /* all changes below it are delivered; with pieces, of those that are here */
-	uint64_t time;   /* log time there */
+	uint64_t cursor;   /* all changes below it are delivered; with pieces, of those that are here */
+	uint64_t time;     /* log time there, or a moment later; 0: this node has not reached the cursor */
+	uint64_t revision; /* of the change that `fragment` is about */
 	uint32_t events;
 	bool fragment; /* the last change continues in the next page */
 	bool initial;  /* the page is the initial change, or a fragment of it, and may have no event */
 	bool more;     /* there is more to read without waiting */
 	bool moved;    /* the state of a piece has changed since the last page */
-	/* The pieces that hold watched keys, ascending. None: this server is not one of several shards. */
+	bool
+		news; /* set by watch_read(): it has events, ends a fragment, is initial or has moved. Else it is progress */
+	/* Where this server is one of several shards: the pieces that hold watched keys, ascending. */
+	bool sharded;
 	const FeedPiece *pieces;
 	uint32_t npieces;
 } FeedPage;
+
+typedef struct Feed Feed;
+
+/* Which keys does a feed deliver where keys are divided among shards? See WatchShards (backend/watch.h). */
+typedef enum FeedShards { FEED_WHOLE, FEED_PIECES, FEED_OWN } FeedShards;
+
+typedef struct FeedOptions {
+	unsigned flags;
+	uint64_t cursor;           /* 0: what is applied now */
+	const CursorPiece *pieces; /* in place of `cursor` */
+	uint32_t npieces;
+	size_t page_bytes;
+	size_t deadline_bytes; /* memory for the next deadlines */
+	FeedShards shards;
+} FeedOptions;
+
+/* BAD_REQUEST: the pieces are not in order. OUT_OF_MEMORY. */
+KV_CHECK Status changes_open(const FeedOptions *o, Feed **out);
+void changes_close(Feed *f);
+
+/* A range, and the internal keys [first, last) that contain its keys. */
+typedef Status (*RangeVisit)(void *arg, const FeedRange *r, Slice first, Slice last);
+/* Ranges are counted. `added` (may be NULL) is called for one that is new, `removed` for one that goes. */
+KV_CHECK Status changes_add(Feed *f, const FeedRange *r, RangeVisit added, void *arg);
+KV_CHECK Status changes_remove(Feed *f, const FeedRange *r, RangeVisit removed, void *arg);
+KV_CHECK Status changes_each_range(const Feed *f, RangeVisit visit, void *arg);
+uint32_t changes_ranges(const Feed *f);
+
+/*
+ * Read the next page, of log below `until`, which is a value of kvstore_applied(). REQUIRES no read. `skip` (may be
+ * NULL) is wait_skip() (storage/wait.h), for a caller that has interests in all ranges and in changes_due().
+ * SNAPSHOT_GONE: the cursor is too old. WRONG_SHARD, CROSS_SHARD: with FEED_WHOLE; page->pieces is then the first piece
+ * that is not here, and the call may be repeated. After any other failure the feed can only be closed.
+ */
+KV_CHECK Status changes_read(Feed *f, uint64_t until, bool (*skip)(uint64_t *position), EventVisit visit,
+							 void *arg, FeedPage *page);
+/* After a page: the log time at which a watched key may expire; 0: none does. */
+uint64_t changes_due(const Feed *f);
+/* After a page: the position that has to be applied before the feed goes on; 0: there is none. */
+uint64_t changes_awaited(const Feed *f);
+/* After a page: the highest cursor that this shard is to deliver from. */
+uint64_t changes_highest(const Feed *f);
 
 #endif

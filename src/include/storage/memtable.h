@@ -53,6 +53,8 @@ size_t memtable_room(const Memtable *m);
 size_t memtable_used(const Memtable *m);
 /* Entries, every version and tombstone; range deletions do not count. */
 uint64_t memtable_count(const Memtable *m);
+/* Has any user's entry a deadline? True for every reader whose snapshot sees such an entry. */
+bool memtable_has_deadlines(const Memtable *m);
 /*
  * Add a range deletion, newer than all that is there; its keys take at most start + end + 16 bytes of the arena.
  * BUSY: no room, or MEMTABLE_RANGES_MAX of them (nothing changed).

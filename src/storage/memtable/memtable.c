@@ -129,6 +129,12 @@ memtable_used(const Memtable *m)
 	return atomic_load_explicit(&m->used, memory_order_relaxed);
 }
 
+bool
+memtable_has_deadlines(const Memtable *m)
+{
+	return atomic_load_explicit(&m->deadlines, memory_order_relaxed);
+}
+
 uint64_t
 memtable_count(const Memtable *m)
 {
@@ -256,6 +262,8 @@ insert_behind(Memtable *m, const Entry *e, const Target *t, unsigned height, Lin
 	if (height > atomic_load_explicit(&m->height, memory_order_relaxed))
 		atomic_store_explicit(&m->height, height, memory_order_relaxed);
 	node_fill(n, e, t, height);
+	if (e->expire_ms != 0 && e->key.data[0] != KEYSPACE_SYSTEM && !memtable_has_deadlines(m))
+		atomic_store_explicit(&m->deadlines, true, memory_order_relaxed);
 	if (e->kind == ENTRY_SAME_VALUE)
 		share_value(m, n);
 	for (unsigned level = 0; level < height; level++)

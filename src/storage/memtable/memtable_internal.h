@@ -59,6 +59,7 @@ struct Memtable {
 	_Atomic uint64_t used;
 	_Atomic uint64_t count;
 	_Atomic uint32_t height; /* levels in use; readers: a stale value only makes the search start lower */
+	_Atomic bool deadlines;  /* set before `applied` passes the first user's entry that has one */
 	/* APPLY holder only. */
 	uint32_t hint_valid;
 	uint64_t random;

@@ -10,6 +10,7 @@ use File::Basename qw(dirname);
 use Kvd::Client;
 use Kvd::Proto qw(:all);
 use Kvd::Test;
+use Kvd::Watch;
 use Kvd::Crossing::Data;
 use Kvd::Crossing::Draw;
 use Kvd::Crossing::Identities;
@@ -73,6 +74,15 @@ sub checked_batch
 		text => describe($op) . "; if '$prefix'* is empty", range => 1, not_with_shards => 1);
 }
 
+# The initial keys come at once, from whichever node and shard is asked. So they are checked, but not compared.
+sub watch
+{
+	my %what = chance(30) ? (key => draw_key()) : (prefix => draw_prefix());
+	my $allowed = chance(40);
+	return (of_node(Kvd::Watch::payload(%what, initial => 1, follows => 1, allowed => $allowed)),
+		keys => [ $allowed ? () : $what{key} // () ], text => join ' ', %what, $allowed ? 'allowed' : ());
+}
+
 # What a node says to another one in AUTH: its step, and in step 3 the client for whom it speaks.
 sub node_auth_payload
 {
@@ -105,6 +115,7 @@ my %COMMANDS = (
 	BATCH => { draw => sub {
 		chance(20) ? checked_batch() : batch(map { draw_op(pick(qw(put put delete incr check touch))) } 0 .. below(4));
 	} },
+	WATCH => { draw => \&watch },
 	INCR => { draw => sub { one_write('incr') }, shows => sub { unpack 'x8q<', $_[0] } },
 	STATS => { draw => sub { of_node('node.', 'monitor') } },
 	CONFIG => { draw => sub { look_or_change("\0\0\0\0port", "\2\0\0\0log_level") } },

@@ -1,0 +1,21 @@
+/*
+ * watch_request.h - the payload of WATCH (doc/protocol-watch.md).
+ */
+#ifndef BACKEND_KV_WATCH_REQUEST_H
+#define BACKEND_KV_WATCH_REQUEST_H
+
+#include "backend/watch.h"
+
+typedef struct WatchRequest {
+	WatchOptions options; /* its pieces are in `pieces` */
+	bool stream;
+	uint32_t deadline_ms, progress_ms; /* the deadline as it was sent */
+	Buf ranges;                        /* FeedRange[]; they point into the payload */
+	Buf pieces;                        /* CursorPiece[] */
+} WatchRequest;
+
+/* BAD_REQUEST, BATCH_TOO_LARGE, OUT_OF_MEMORY. Free it in any case. */
+KV_CHECK Status watch_request_decode(Slice payload, WatchRequest *q);
+void watch_request_free(WatchRequest *q);
+
+#endif

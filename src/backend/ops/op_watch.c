@@ -1,0 +1,345 @@
+/*
+ * op_watch.c - a watch: the feed of storage/changes.h with permissions, waiting and the node's state
+ * (backend/watch.h).
+ *
+ * Permissions are checked after the end of the page's log is fixed. So no change that follows a revocation in the log
+ * is delivered (rule F4).
+ */
+#include "backend/watch.h"
+
+#include <stdlib.h>
+
+#include "backend/sleep.h"
+#include "common/proto.h"
+#include "ipc/procslot.h"
+#include "ops_internal.h"
+#include "port/clock.h"
+#include "storage/history.h"
+
+#define BARRIER_MS 1000
+/* A client that follows its keys here waits so long for them, or it would be sent to and fro. */
+#define ARRIVAL_MS 500
+#define ARRIVAL_NAP_US 1000
+
+struct Watch {
+	Feed *feed;
+	unsigned flags;
+	WatchRights rights;
+	uint64_t rights_number, rights_until_ms; /* of the permissions by which all ranges were checked */
+	bool begun;                              /* a page was read */
+	bool catches_up;                         /* watch_catch_up() */
+	bool may_be_future;                      /* the cursor is still to be checked */
+	bool more, fragment;                     /* of the last page */
+
+	/* The caller's visitor, and what has reached it, where events are filtered. */
+	EventVisit visit;
+	void *arg;
+	uint32_t events;
+	uint64_t last_revision;
+	Buf from, to; /* scratch: a part of a range that may be read */
+};
+
+/* ---- ranges */
+
+static Interest
+interest_of(const FeedRange *r, Slice first, Slice last)
+{
+	return r->single ? interest_key(first) : interest_range(first, last);
+}
+
+static Status
+add_interest(void *arg, const FeedRange *r, Slice first, Slice last)
+{
+	(void) arg;
+	wait_add(interest_of(r, first, last));
+	return ST_OK;
+}
+
+static Status
+remove_interest(void *arg, const FeedRange *r, Slice first, Slice last)
+{
+	(void) arg;
+	wait_remove(interest_of(r, first, last));
+	return ST_OK;
+}
+
+static void
+note_rights(Watch *w)
+{
+	w->rights_number = rights.number;
+	w->rights_until_ms = rights.until_ms;
+}
+
+Status
+watch_open(const WatchOptions *o, Watch **out)
+{
+	FeedOptions feed = { .flags = o->flags,
+						 .cursor = o->cursor,
+						 .pieces = o->pieces,
+						 .npieces = o->npieces,
+						 .page_bytes = o->page_bytes != 0 ? o->page_bytes : PROTO_PAGE_DEFAULT,
+						 .deadline_bytes = (size_t) config.watch_memory,
+						 .shards = (FeedShards) o->shards };
+	Watch *w;
+	Status st;
+
+	KV_TRY(rights_login_valid());
+	KV_TRY(shard_founded());
+	KV_TRY(history_require());
+	w = calloc(1, sizeof *w);
+	if (w == NULL)
+		return status_fail(ST_OUT_OF_MEMORY, "out of memory opening a watch");
+	st = changes_open(&feed, &w->feed);
+	if (st != ST_OK) {
+		free(w);
+		return st;
+	}
+	w->flags = o->flags;
+	w->rights = o->rights;
+	w->may_be_future = !o->future;
+	note_rights(w);
+	*out = w;
+	return ST_OK;
+}
+
+void
+watch_close(Watch *w)
+{
+	if (w == NULL)
+		return;
+	(void) !changes_each_range(w->feed, remove_interest, NULL);
+	if ((w->flags & FEED_NO_EXPIRY) == 0)
+		wait_set_time(0);
+	changes_close(w->feed);
+	buf_free(&w->from);
+	buf_free(&w->to);
+	free(w);
+}
+
+/* ---- permissions */
+
+/* Permissions are checked for a range's start even if it is empty, so a single key needs no end. */
+static Status
+may_read(Slice start, Slice end, bool unbounded)
+{
+	return rights_range(&(KeyRange){ .start = start, .end = end, .unbounded = unbounded }, RIGHT_READ);
+}
+
+static Status
+check_range(void *arg, const FeedRange *r, Slice first, Slice last)
+{
+	(void) arg;
+	(void) first;
+	(void) last;
+	return r->single ? may_read(r->start, r->start, false) : may_read(r->start, r->end, r->unbounded);
+}
+
+static Status
+audit_watch(Watch *w, const FeedRange *r, Status st)
+{
+	KeyRange range = { .start = r->start, .end = r->end, .unbounded = r->unbounded && !r->single };
+
+	if (r->space > KEYSPACE_LAST)
+		return st;
+	if (r->single) {
+		KV_TRY(buf_set(&w->to, r->start));
+		KV_TRY(buf_append(&w->to, "", 1));
+		range.end = slice_buf(&w->to);
+	}
+	range.space = r->space;
+	audit_range("watch", &range, st);
+	return st;
+}
+
+Status
+watch_add(Watch *w, const FeedRange *r)
+{
+	FeedRange range = *r;
+	Slice none = slice_of(NULL, 0);
+	Status st = w->rights == WATCH_ALL_OR_DENIED ? check_range(NULL, r, none, none) : ST_OK;
+
+	KV_TRY(audit_keys_on() ? audit_watch(w, r, st) : st);
+	if (w->begun && range.from == 0)
+		range.from = shard_version(kvstore_applied());
+	return changes_add(w->feed, &range, add_interest, NULL);
+}
+
+void
+watch_remove(Watch *w, const FeedRange *r)
+{
+	(void) !changes_remove(w->feed, r, remove_interest, NULL);
+}
+
+static Status
+check_rights(Watch *w)
+{
+	KV_TRY(rights_login_valid());
+	if (w->rights != WATCH_ALL_OR_DENIED ||
+		(rights.number == w->rights_number && rights.until_ms == w->rights_until_ms))
+		return ST_OK;
+	KV_TRY(changes_each_range(w->feed, check_range, NULL));
+	note_rights(w);
+	return ST_OK;
+}
+
+static Status
+pass_on(Watch *w, Event e)
+{
+	e.first = w->events == 0 || e.revision != w->last_revision;
+	w->last_revision = e.revision;
+	w->events++;
+	return w->visit(w->arg, &e);
+}
+
+static Status
+pass_on_parts(Watch *w, const Event *e)
+{
+	bool last = false, found;
+
+	KV_TRY(buf_set(&w->from, e->key));
+	while (!last) {
+		Event part = *e;
+
+		KV_TRY(rights_next_span(&w->from, e->end, e->end.len == 0, &w->to, &last, &found));
+		if (!found)
+			break;
+		part.key = slice_buf(&w->from);
+		part.end = last ? slice_of(NULL, 0) : slice_buf(&w->to);
+		KV_TRY(pass_on(w, part));
+		KV_TRY(buf_set(&w->from, part.end));
+	}
+	return ST_OK;
+}
+
+static Status
+pass_on_allowed(void *arg, const Event *e)
+{
+	Watch *w = arg;
+
+	if (rights_on_all(RIGHT_READ))
+		return pass_on(w, *e);
+	if (e->kind == EVENT_RANGE)
+		return pass_on_parts(w, e);
+	return may_read(e->key, e->key, false) == ST_OK ? pass_on(w, *e) : ST_OK;
+}
+
+/* ---- pages */
+
+void
+watch_catch_up(Watch *w)
+{
+	w->catches_up = true;
+}
+
+/* The notifier may not have matched all that is applied. */
+static bool
+skip_and_read_rest(Lsn *position)
+{
+	(void) wait_skip(position);
+	return *position < kvstore_applied();
+}
+
+static Status
+read_feed(Watch *w, EventVisit visit, void *arg, FeedPage *page)
+{
+	bool (*skip)(Lsn * position) = w->catches_up ? skip_and_read_rest : wait_skip;
+	Lsn until = kvstore_applied();
+
+	KV_TRY(check_rights(w));
+	if (w->rights != WATCH_ALLOWED_ONLY)
+		return changes_read(w->feed, until, skip, visit, arg, page);
+	w->visit = visit;
+	w->arg = arg;
+	w->events = 0;
+	KV_TRY(changes_read(w->feed, until, skip, pass_on_allowed, w, page));
+	page->events = w->events;
+	page->fragment &= page->initial || w->last_revision == page->revision;
+	return ST_OK;
+}
+
+static bool
+is_coming(Status st, const FeedPage *page)
+{
+	return (st == ST_WRONG_SHARD || st == ST_CROSS_SHARD) && page->pieces->state == PIECE_COMING &&
+		   page->pieces->version != 0;
+}
+
+static Status
+read_here(Watch *w, EventVisit visit, void *arg, FeedPage *page)
+{
+	Status st = read_feed(w, visit, arg, page);
+	const FeedPiece *away;
+
+	for (int i = 0; is_coming(st, page) && i < ARRIVAL_MS * 1000 / ARRIVAL_NAP_US; i++) {
+		procslot_sleep(procslot_prepare_sleep(), ARRIVAL_NAP_US);
+		st = read_feed(w, visit, arg, page);
+	}
+	if (st != ST_WRONG_SHARD)
+		return st;
+	/* A client that is sent back has to follow when this very move sends it here again. */
+	away = page->pieces;
+	return shard_refuse_range(&away->start, &away->end, away->shard,
+							  away->move - (away->state == PIECE_COMING || away->state == PIECE_EARLIER));
+}
+
+/* Only a leader that has confirmed its term knows that nobody has given out this cursor. */
+static Status
+check_future(Watch *w)
+{
+	uint64_t highest = changes_highest(w->feed);
+
+	if (highest > shard_version(kvstore_applied())) {
+		if (!wal_generation_open(wal_generation()) || replstate_read_barrier(BARRIER_MS) != ST_OK)
+			return ST_OK;
+		if (highest > shard_version(kvstore_applied()))
+			return status_fail(
+				ST_BAD_REQUEST, "cursor %llu is from the future: this cluster has reached only version %llu",
+				(unsigned long long) highest, (unsigned long long) shard_version(kvstore_applied()));
+	}
+	w->may_be_future = false;
+	return ST_OK;
+}
+
+Status
+watch_read(Client *c, Watch *w, EventVisit visit, void *arg, FeedPage *page)
+{
+	Status st;
+
+	op_end_read(c);
+	KV_TRY(client_check_leader());
+	st = read_here(w, visit, arg, page);
+	if (st == ST_OK && w->may_be_future)
+		st = check_future(w);
+	count_watch_page(st == ST_OK ? page->events : 0, st == ST_SNAPSHOT_GONE);
+	KV_TRY(st);
+	page->news = page->events > 0 || page->initial || page->moved || (w->fragment && !page->fragment);
+	w->begun = true;
+	w->more = page->more;
+	w->catches_up &= page->more;
+	w->fragment = page->fragment;
+	if ((w->flags & FEED_NO_EXPIRY) == 0)
+		wait_set_time(changes_due(w->feed));
+	if (page->events > 0 && !page->more)
+		wait_pause();
+	return ST_OK;
+}
+
+Status
+watch_wait(Client *c, Watch *w, uint64_t deadline_ns, bool until_input, unsigned *woken)
+{
+	ClientSleep how = { .deadline_ns = w->more ? 0 : deadline_ns,
+						.position = changes_awaited(w->feed),
+						.until_input = until_input,
+						.needs_leader = true };
+
+	KV_TRY(client_sleep(c, &how, woken));
+	if (w->more && clock_mono_ns() < deadline_ns)
+		*woken = (*woken & ~(unsigned) WOKEN_DEADLINE) | WOKEN_CHANGE;
+	return ST_OK;
+}
+
+uint64_t
+watch_floor(void)
+{
+	return shard_version(history_floor());
+}

@@ -1,0 +1,479 @@
+/*
+ * changes.c - a feed's pass over the log, one page at a time (storage/changes.h).
+ *
+ * Each page is one read of history: pin, hold the log, check the floor, read, let go (rule F2). The pass always begins
+ * at the start of a record. Changes of that record that lie below the cursor are left out by their revisions.
+ */
+#include <stdlib.h>
+
+#include "changes_internal.h"
+#include "port/clock.h"
+
+#define PAGE_NS UINT64_C(50000000)
+#define STEPS_PER_LOOK 64 /* at the clock */
+/* Reading so little log costs less than finding the log time after it. */
+#define SKIP_BYTES_MIN 16384
+#define PREVIOUS_KEPT 65536
+
+Status
+changes_open(const FeedOptions *o, Feed **out)
+{
+	Feed *f = calloc(1, sizeof *f);
+	Status st;
+
+	if (f == NULL)
+		return status_fail(ST_OUT_OF_MEMORY, "out of memory opening a watch");
+	f->flags = o->flags;
+	f->shards = o->shards;
+	f->page_bytes = o->page_bytes;
+	f->cursor = o->cursor != 0 ? o->cursor : shard_version(kvstore_applied());
+	f->initial = (o->flags & FEED_INITIAL) != 0;
+	f->expiry.bytes_max = o->deadline_bytes;
+	st = pieces_open(&f->pieces, o);
+	if (st != ST_OK) {
+		changes_close(f);
+		return st;
+	}
+	*out = f;
+	return ST_OK;
+}
+
+void
+changes_close(Feed *f)
+{
+	watched_free(&f->watched);
+	pieces_free(&f->pieces);
+	expiry_free(&f->expiry);
+	buf_free(&f->pass.next);
+	buf_free(&f->previous);
+	free(f);
+}
+
+Status
+changes_end_page(Feed *f)
+{
+	f->page_over = true;
+	return ST_BUSY;
+}
+
+Status
+changes_step(Feed *f)
+{
+	if (++f->steps % STEPS_PER_LOOK == 0 && clock_mono_ns() > f->until_ns)
+		return changes_end_page(f);
+	return ST_OK;
+}
+
+static bool
+is_stopped(const Feed *f)
+{
+	return f->pass.record >= f->pieces.stop;
+}
+
+uint64_t
+changes_due(const Feed *f)
+{
+	return is_stopped(f) || f->awaited != 0 ? 0 : expiry_next(&f->expiry);
+}
+
+uint64_t
+changes_awaited(const Feed *f)
+{
+	return f->awaited;
+}
+
+static bool
+is_delivered(const Piece *piece)
+{
+	return piece->watched && piece->state == PIECE_HERE;
+}
+
+uint64_t
+changes_highest(const Feed *f)
+{
+	uint64_t highest = f->watched.unplaced > 0 ? f->cursor : 0;
+	size_t n;
+	const Piece *list = pieces_list(&f->pieces, &n);
+
+	for (size_t i = 0; i < n; i++)
+		if (is_delivered(&list[i]) && list[i].version > highest)
+			highest = list[i].version;
+	return highest;
+}
+
+/* ---- records */
+
+static bool
+write_goes_on(const Reader *r)
+{
+	return reader_left(r) >= OP_HEADER_SIZE && (op_header_flags(r->p) & OP_GROUPED) != 0;
+}
+
+/* A write begins with the pass's next operation, which r points to. Only one plain operation cannot fail. */
+static void
+begin_write(Pass *p, Reader r)
+{
+	const uint8_t *op = reader_take(&r, OP_HEADER_SIZE);
+	bool group;
+
+	p->write = p->revision = p->record + p->op;
+	p->took_effect = false;
+	if (op == NULL)
+		return;
+	(void) reader_take(&r, op_header_rest(op));
+	group = write_goes_on(&r);
+	p->revision += group && op_header_kind(op) == OP_STAMP;
+	p->took_effect = !group && !op_header_reads(op);
+}
+
+static Reader
+operations_of(const WalRecord *rec, size_t offset)
+{
+	if (rec->header.kind != WAL_WRITE)
+		return reader_of(NULL, 0);
+	return reader_of(rec->body.data + offset, rec->body.len - offset);
+}
+
+/* Rule F7: deadlines between the two shards' times are reported here, unless compaction may have dropped them. */
+static Status
+check_arrival(uint64_t own_time)
+{
+	if (history_floor_time() <= own_time)
+		return ST_OK;
+	return status_fail(ST_SNAPSHOT_GONE,
+					   "keys that expired while they moved here are no longer in the history");
+}
+
+/* An OWN that holds raises log time, and the deadlines of its keys count from the time at which they left. */
+static Status
+enter_own(Feed *f, const MoveStep *s)
+{
+	Pass *p = &f->pass;
+	uint64_t left;
+	Status st = kvstore_took_effect(slice_of(SHARD_KEY, sizeof SHARD_KEY - 1), p->record);
+
+	if (st != ST_OK)
+		return st == ST_NOT_FOUND ? ST_OK : st;
+	if (s->time > p->time)
+		p->time = s->time;
+	if (!pieces_arrive(&f->pieces, p->record, &left))
+		return ST_OK;
+	f->moved |= f->shards == FEED_OWN;
+	expiry_restart(&f->expiry, left < p->time_before ? left : p->time_before);
+	return ST_OK;
+}
+
+static Status
+enter_record(Feed *f, const WalRecord *rec)
+{
+	Pass *p = &f->pass;
+	MoveStep s;
+
+	p->time = rec->header.log_time > p->time_before ? rec->header.log_time : p->time_before;
+	p->op = 0;
+	p->offset = 0;
+	p->expired = (f->flags & FEED_NO_EXPIRY) != 0;
+	p->entered = true;
+	begin_write(p, operations_of(rec, 0));
+	return shard_step_of(rec, &s) && s.kind == STEP_OWN ? enter_own(f, &s) : ST_OK;
+}
+
+/* A page that is nearly full ends between two changes, so small changes are not cut. */
+static Status
+between_writes(Feed *f)
+{
+	return f->bytes > f->page_bytes / 4 * 3 ? changes_end_page(f) : ST_OK;
+}
+
+static Status
+read_operations(Feed *f, const WalRecord *rec)
+{
+	Pass *p = &f->pass;
+	Reader r = operations_of(rec, p->offset);
+	Op op;
+
+	while (reader_left(&r) > 0) {
+		KV_TRY(changes_step(f));
+		KV_TRY(op_decode(&r, &op));
+		KV_TRY(changes_of_op(f, &op, p->record + p->op));
+		p->op++;
+		p->offset = rec->body.len - reader_left(&r);
+		if (reader_left(&r) > 0 && !write_goes_on(&r)) {
+			begin_write(p, r);
+			KV_TRY(between_writes(f));
+		}
+	}
+	return ST_OK;
+}
+
+/* Steps of moves are no events, and neither is what they copy. *left: a piece has left with this record. */
+static Status
+read_record(Feed *f, const WalRecord *rec, bool *left)
+{
+	Pass *p = &f->pass;
+	bool step =
+		rec->header.kind == WAL_WRITE && rec->body.len > 0 && op_header_kind(rec->body.data) == OP_SHARD;
+	uint64_t own_time;
+
+	if (!p->entered)
+		KV_TRY(enter_record(f, rec));
+	if (!p->expired && step && pieces_arrive(&f->pieces, p->record, &own_time))
+		KV_TRY(check_arrival(own_time));
+	if (!p->expired)
+		KV_TRY(expiry_report(f));
+	p->expired = true;
+	if (step)
+		*left = pieces_leave(f, p->record);
+	else
+		KV_TRY(read_operations(f, rec));
+	p->record = rec->end;
+	p->time_before = p->time;
+	p->entered = false;
+	return ST_OK;
+}
+
+static Status
+read_records(Feed *f, HistoryWalk *walk, bool *left)
+{
+	while (f->pass.record < walk->until && !is_stopped(f)) {
+		WalRecord rec;
+
+		KV_TRY(between_writes(f));
+		KV_TRY(changes_step(f));
+		KV_TRY(history_walk_next(walk, &rec));
+		KV_TRY(read_record(f, &rec, left));
+		if (*left)
+			return changes_end_page(f);
+	}
+	return (f->flags & FEED_NO_EXPIRY) != 0 || f->pass.entered || is_stopped(f) ? ST_OK : expiry_prepare(f);
+}
+
+/* ---- the initial change */
+
+static Status
+deliver_initial(Feed *f, const Entry *e)
+{
+	Event event = { .kind = EVENT_PUT, .entry = *e };
+
+	return changes_deliver(f, &event, NULL);
+}
+
+/* Send the keys of [start, end) as of a cursor. */
+static Status
+send_keys(Feed *f, const Snapshot *s, KeyWalk w, Lsn cursor)
+{
+	HistoryPlace place;
+
+	KV_TRY(history_locate(s, cursor > f->pass.record ? cursor : f->pass.record, &place));
+	w.at = place.cursor;
+	w.time = place.time;
+	return changes_walk(f, &w, &f->pass.next);
+}
+
+/* A piece whose cursor is before its OWN has the keys that it left its source with. */
+static Status
+send_piece(Feed *f, const Snapshot *s, KeyWalk w, const Piece *piece)
+{
+	uint8_t start[1 + CUT_MAX], end[1 + CUT_MAX];
+
+	w.start = shard_cut_key(&piece->start, false, start);
+	w.end = piece_end(&f->pieces, piece, end);
+	if (slice_cmp(slice_buf(&f->pass.next), w.end) >= 0) /* a move has cut the piece since the last page */
+		return ST_OK;
+	if (piece_position(piece) != piece->own)
+		return send_keys(f, s, w, piece_position(piece));
+	KV_TRY(check_arrival(piece->own_time));
+	w.at = piece->own;
+	w.time = piece->own_time;
+	return changes_walk(f, &w, &f->pass.next);
+}
+
+static uint64_t
+initial_cursor(const Feed *f)
+{
+	uint64_t lowest = UINT64_MAX, pass = shard_version(f->pass.record);
+	size_t n;
+	const Piece *list = pieces_list(&f->pieces, &n);
+
+	for (size_t i = 0; i < n; i++)
+		if (is_delivered(&list[i]) && list[i].version < lowest)
+			lowest = list[i].version;
+	if (lowest == UINT64_MAX)
+		lowest = f->cursor;
+	return lowest > pass ? lowest : pass;
+}
+
+static Status
+send_initial(Feed *f, const Snapshot *s)
+{
+	KeyWalk w = { .spans = SPANS_ALL,
+				  .keys_only = (f->flags & FEED_KEYS_ONLY) != 0,
+				  .visit = deliver_initial };
+	size_t n;
+	Piece *list = pieces_list(&f->pieces, &n);
+
+	f->page->initial = true;
+	f->pass.time = f->pass.time_before;
+	f->initial_revision = initial_cursor(f) - 1;
+	for (Piece *piece = list; piece < list + n; piece++) {
+		if (!is_delivered(piece) || !piece->initial)
+			continue;
+		KV_TRY(send_piece(f, s, w, piece));
+		piece->initial = false;
+	}
+	w.start = range_user_end();
+	w.end = range_space_end(KEYSPACE_LAST);
+	if (f->watched.unplaced > 0)
+		KV_TRY(send_keys(f, s, w, cursor_position(f->cursor)));
+	f->initial = false;
+	return changes_end_page(f);
+}
+
+/* ---- pages */
+
+/*
+ * Where does the pass have to be? It leaves out log that no piece needs. Keys without a piece need all of it, and so
+ * does a feed that takes up each piece that arrives.
+ */
+static Lsn
+needed_position(const Feed *f)
+{
+	Lsn lowest = NO_POSITION;
+	size_t n;
+	const Piece *list = pieces_list(&f->pieces, &n);
+
+	if (f->shards == FEED_OWN || f->watched.unplaced > 0 || f->watched.count == 0)
+		lowest = f->pass.record != 0 ? f->pass.record : cursor_position(f->cursor);
+	for (size_t i = 0; i < n; i++)
+		if (is_delivered(&list[i]) && piece_position(&list[i]) < lowest)
+			lowest = piece_position(&list[i]);
+	return lowest != NO_POSITION ? lowest : f->pieces.known;
+}
+
+/* The position that this node must have applied before the pass can go on. */
+static Lsn
+position_to_reach(const Feed *f, Lsn needed)
+{
+	Lsn highest = f->initial && changes_highest(f) != 0 ? cursor_position(changes_highest(f)) : 0;
+
+	return highest > needed ? highest : needed;
+}
+
+/* Find the record and the log time for a pass that begins, or that has left out some log. */
+static Status
+locate(Feed *f, const Snapshot *s, Lsn cursor, bool skipped)
+{
+	Pass *p = &f->pass;
+	HistoryPlace place;
+
+	KV_TRY(history_locate(s, cursor, &place));
+	p->record = place.record;
+	p->time_before = place.record_time;
+	p->located = true;
+	if (!skipped)
+		expiry_restart(&f->expiry, p->time_before);
+	return ST_OK;
+}
+
+static Status
+read_page(Feed *f, const Snapshot *s, Lsn from, bool jumps, Lsn until, bool *left)
+{
+	HistoryWalk walk = { .until = until };
+	Status st;
+
+	if (pieces_stale(f)) /* the table has changed a moment ago, and this snapshot may have that record */
+		return changes_end_page(f);
+	if (jumps || !f->pass.located)
+		KV_TRY(locate(f, s, from, !jumps));
+	if (f->initial)
+		return send_initial(f, s);
+	walk.at = f->pass.record;
+	walk.time = f->pass.time_before;
+	st = read_records(f, &walk, left);
+	history_walk_end(&walk);
+	return st;
+}
+
+/* Returns false if there is nothing to read. */
+static bool
+skip_log(Feed *f, bool (*skip)(Lsn *position))
+{
+	Pass *p = &f->pass;
+	Lsn to = p->record;
+	bool must_read;
+
+	if (skip == NULL || p->entered || f->initial || expiry_needs_walk(f) || f->pieces.stop != NO_POSITION)
+		return true;
+	must_read = skip(&to);
+	if (to > p->record && (!must_read || !p->located || to - p->record >= SKIP_BYTES_MIN)) {
+		p->record = to;
+		p->located = false;
+	}
+	return must_read;
+}
+
+static Status
+advance(Feed *f, Lsn until, bool (*skip)(Lsn *position))
+{
+	Pass *p = &f->pass;
+	Lsn from = needed_position(f);
+	bool jumps = p->record == 0 || (from > p->record && !p->entered && !f->initial), left = false;
+	Snapshot s;
+	Status st;
+
+	f->awaited = position_to_reach(f, from) > kvstore_applied() ? position_to_reach(f, from) : 0;
+	if (f->awaited != 0 || (!jumps && !skip_log(f, skip)))
+		return ST_OK;
+	if (!jumps)
+		from = p->record;
+	KV_TRY(history_begin_read(&s, &from));
+	st = read_page(f, &s, from, jumps, until, &left);
+	history_end_read();
+	if (st == ST_BUSY && f->page_over)
+		st = ST_OK;
+	return st == ST_OK && left ? pieces_update(f) : st;
+}
+
+static Status
+finish_page(Feed *f)
+{
+	const Pass *p = &f->pass;
+	FeedPage *page = f->page;
+	Lsn delivered = p->entered ? p->write : p->record;
+
+	page->initial |= f->initial && f->initial_revision != 0; /* also if it had no time for a key */
+	if (page->initial) {
+		page->fragment = f->initial;
+		page->revision = f->initial_revision;
+	} else if (p->entered) {
+		page->fragment = f->last_revision == p->revision;
+		page->revision = shard_version(p->revision);
+	}
+	page->more = f->page_over;
+	page->moved = f->moved;
+	f->moved = false;
+	if (f->awaited == 0 && p->record != 0)
+		page->time = !p->located ? kvstore_applied_time() : delivered > p->record ? p->time : p->time_before;
+	if (f->previous.cap > PREVIOUS_KEPT)
+		buf_free(&f->previous);
+	return pieces_report(f, delivered, kvstore_applied());
+}
+
+Status
+changes_read(Feed *f, Lsn until, bool (*skip)(Lsn *position), EventVisit visit, void *arg, FeedPage *page)
+{
+	*page = (FeedPage){ 0 };
+	f->page = page;
+	f->visit = visit;
+	f->arg = arg;
+	f->bytes = 0;
+	f->steps = 0;
+	f->page_over = false;
+	f->until_ns = clock_mono_ns() + PAGE_NS;
+	if (pieces_stale(f))
+		KV_TRY(pieces_update(f));
+	if (f->shards == FEED_WHOLE && f->pieces.sharded)
+		KV_TRY(pieces_check_whole(f));
+	KV_TRY(advance(f, until, skip));
+	return finish_page(f);
+}
