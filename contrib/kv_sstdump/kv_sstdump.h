@@ -16,6 +16,7 @@ typedef struct Dump {
 	OfflineTool tool;
 	const char *from, *to;  /* scan: bounds, C escapes; NULL: none */
 	bool full, system;      /* scan: whole values; keys of the system keyspace */
+	bool attributes;        /* scan: one more column */
 	uint64_t limit;         /* scan: entries */
 	int values_code;        /* scan: the worst of values that could not be read */
 } Dump;

@@ -27,6 +27,7 @@ static const char help_text[] =
 	"  --to KEY        scan: end before this key\n"
 	"  --limit N       scan: print at most N entries\n"
 	"  --full          scan: print values in full (default: their first 40 bytes)\n"
+	"  --attributes    scan: add a column with the attributes of entries, such as their leases\n"
 	"  --system        scan: print the server's own keys (sessions, configuration) instead of users' keys\n"
 	"  --format F      how to print results: " OUTPUT_FORMATS " (default: table on a terminal, else tsv)\n"
 	"  --json          the same as --format json\n"
@@ -48,6 +49,7 @@ main(int argc, char **argv)
 	const char *limit = NULL;
 	const OfflineOption options[] = { { "--from", &dump.from, NULL }, { "--to", &dump.to, NULL },
 		{ "--limit", &limit, NULL }, { "--full", NULL, &dump.full }, { "--system", NULL, &dump.system },
+		{ "--attributes", NULL, &dump.attributes },
 		{ NULL, NULL, NULL } };
 	int n;
 

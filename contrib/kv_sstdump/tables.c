@@ -72,7 +72,7 @@ run_properties(char **names, int n)
 
 /* ---- scan */
 
-enum { C_SPACE, C_KEY, C_VERSION, C_KIND, C_VALUE, C_BYTES, C_EXPIRES, C_PLACE, COLUMNS };
+enum { C_SPACE, C_KEY, C_VERSION, C_KIND, C_VALUE, C_BYTES, C_EXPIRES, C_PLACE, C_ATTRIBUTES, COLUMNS };
 
 /* A bound as internal key, from its C escapes. NULL: to the last one of its kind. */
 static Status
@@ -112,7 +112,7 @@ static Status
 show_entry(const Entry *e, ValueReader *reader)
 {
 	static const char *const kinds[] = { [ENTRY_PUT] = "put", [ENTRY_DELETE] = "delete", [ENTRY_VALUE_REF] = "ref" };
-	char place[64];
+	char place[64], attributes[128];
 	Slice key = slice_of(e->key.data + 1, e->key.len - 1), value = e->value;
 	Cell c[COLUMNS] = { [C_SPACE] = CELL_OF_STR(keyspace_name(e->key.data[0])),
 		[C_KEY] = CELL_OF_BYTES(key), [C_VERSION] = CELL_OF_U64(e->version), [C_KIND] = CELL_OF_STR(kinds[e->kind]) };
@@ -126,6 +126,14 @@ show_entry(const Entry *e, ValueReader *reader)
 		c[C_VALUE] = value_cell(value);
 	if (e->expire_ms != 0)
 		c[C_EXPIRES] = CELL_OF_U64(e->expire_ms);
+	if (e->has_attributes) {
+		const Attributes *a = &e->attributes;
+
+		snprintf(attributes, sizeof attributes, "distance=%llu created=%llu counter=%llu lease=%016llx",
+		         (unsigned long long) a->distance, (unsigned long long) a->created, (unsigned long long) a->counter,
+		         (unsigned long long) a->lease);
+		c[C_ATTRIBUTES] = CELL_OF_STR(attributes);
+	}
 	output_row(&dump.tool.out, c);
 	return st;
 }
@@ -173,10 +181,10 @@ int
 run_scan(char **names, int n)
 {
 	static const char *const columns[COLUMNS] = { "space", "key", "version", "kind", "value", "value_bytes",
-		"expires", "place" };
+		"expires", "place", "attributes" };
 	int code;
 
-	output_begin(&dump.tool.out, COLUMNS, columns);
+	output_begin(&dump.tool.out, dump.attributes ? COLUMNS : C_ATTRIBUTES, columns);
 	code = each_table(names, n, scan_one);
 	output_end(&dump.tool.out, false);
 	return worse(code, dump.values_code);

@@ -7,6 +7,7 @@
 #include "common/escape.h"
 #include "kv_waldump.h"
 #include "storage/entry.h"
+#include "storage/lease_format.h"
 #include "storage/op.h"
 
 enum { C_VERSION, C_TERM, C_OP, C_SPACE, C_KEY, C_VALUE, C_BYTES, C_CONDITION, C_TTL, C_GROUP, COLUMNS };
@@ -53,9 +54,20 @@ shard_step_name(uint8_t kind)
 	return kind < sizeof names / sizeof *names ? names[kind] : "?";
 }
 
+/* The lease that a key is put on, or released from; 0: none. */
+static uint64_t
+lease_of(const Op *op)
+{
+	return op->kind == OP_RELEASE ? get_u64(op->value.data) : op->lease;
+}
+
 static Cell
 value_cell(const Op *op, bool full)
 {
+	static const char *const actions[] = { "?", "grant", "renew", "revoke", "bring", "settle" };
+
+	if (op->kind == OP_LEASE)
+		return CELL_OF_STR(actions[lease_change_of(op).action]);
 	if (op->kind == OP_SHARD)
 		return CELL_OF_STR(shard_step_name(op->value.data[0]));
 	if (op->kind == OP_HISTORY && op->value.len > 0)
@@ -107,7 +119,11 @@ op_row(Output *o, uint64_t version, uint64_t term, const Op *op, bool full, Buf 
 	if (text->len > 0)
 		c[C_CONDITION] = CELL_OF_BYTES(slice_buf(text));
 	snprintf(deadline, sizeof deadline, "at=%" PRIu64, op->ttl_ms);
-	if ((op->flags & OP_AT) != 0)
+	if (lease_of(op) != 0)
+		snprintf(deadline, sizeof deadline, "lease=%016" PRIx64, lease_of(op));
+	if ((op->flags & (OP_COUNTED | OP_ATTRIBUTES)) != 0)
+		c[C_OP] = CELL_OF_STR("put_counted");
+	if ((op->flags & OP_AT) != 0 || lease_of(op) != 0)
 		c[C_TTL] = CELL_OF_STR(deadline);
 	else if ((op->flags & OP_TTL) != 0)
 		c[C_TTL] = CELL_OF_U64(op->ttl_ms);

@@ -31,6 +31,7 @@ static const ChildKind kinds[] = {
 	[PROC_MAPPER] = { "mapper", mapper_main, true, false },
 	[PROC_MOVER] = { "mover", mover_main, true, false },
 	[PROC_NOTIFIER] = { "notifier", notifier_main, true, false },
+	[PROC_REAPER] = { "reaper", reaper_main, true, false },
 	[PROC_BACKEND] = { "backend", NULL, true, true },
 };
 

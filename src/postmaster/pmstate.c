@@ -9,8 +9,8 @@
  *
  * Invariants:
  * 1. Fresh memory is asked for only when no child is alive (rule P2).
- * 2. A dead child is forgiven only if it is a backend, mapper, mover or notifier outside a critical section that left
- *    by itself (exit 0 or EXIT_FATAL) or by SIGKILL (rule P1).
+ * 2. A dead child is forgiven only if it is a backend, mapper, mover, notifier or reaper outside a critical section
+ *    that left by itself (exit 0 or EXIT_FATAL) or by SIGKILL (rule P1).
  * 3. In KILLING nothing is launched.
  * 4. A fetcher that ends with EXIT_INSTALL restarts the node like a crash, but is none.
  */
@@ -64,7 +64,7 @@ ending(PmPhase phase)
 		return PM_BIT(PROC_BACKEND);
 	case PM_STOP_CONSENSUS:
 		return PM_BIT(PROC_CONSENSUS) | PM_BIT(PROC_FETCHER) | PM_BIT(PROC_CHECKER) | PM_BIT(PROC_MAPPER) |
-		       PM_BIT(PROC_MOVER) | PM_BIT(PROC_NOTIFIER);
+		       PM_BIT(PROC_MOVER) | PM_BIT(PROC_NOTIFIER) | PM_BIT(PROC_REAPER);
 	case PM_STOP_ENGINE:
 		return PM_BIT(PROC_REPLAY) | PM_BIT(PROC_COMPACTOR);
 	case PM_STOP_WALWRITER:
@@ -154,7 +154,8 @@ on_stop(PmState *s, PmActions *a, const PmEvent *e)
 bool
 pm_is_like_backend(ProcKind kind)
 {
-	return kind == PROC_BACKEND || kind == PROC_MAPPER || kind == PROC_MOVER || kind == PROC_NOTIFIER;
+	return kind == PROC_BACKEND || kind == PROC_MAPPER || kind == PROC_MOVER || kind == PROC_NOTIFIER ||
+	       kind == PROC_REAPER;
 }
 
 static bool
@@ -323,6 +324,10 @@ pm_step(PmState *s, const PmEvent *e)
 	case PM_EV_NOTIFIER:
 		if (s->phase == PM_RUNNING || s->phase == PM_SMART)
 			launch(s, &a, PROC_NOTIFIER);
+		break;
+	case PM_EV_REAPER:
+		if (s->phase == PM_RUNNING || s->phase == PM_SMART)
+			launch(s, &a, PROC_REAPER);
 		break;
 	case PM_EV_BACKEND:
 		s->alive[PROC_BACKEND]++;

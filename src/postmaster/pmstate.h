@@ -29,6 +29,7 @@ typedef enum PmEventKind {
 	PM_EV_READY,
 	PM_EV_SHARDS,         /* this node is of one of several shards; again: a process for them is missing */
 	PM_EV_NOTIFIER,       /* there is no notifier, and its slot is clean */
+	PM_EV_REAPER,         /* the same of the reaper, and the node has had a lease */
 	PM_EV_BACKEND,        /* a backend was forked */
 	PM_EV_ENDED,          /* a child has ended: kind, signal, code, critical */
 	PM_EV_SMART,

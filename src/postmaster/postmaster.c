@@ -30,6 +30,7 @@
 #include "port/proc.h"
 #include "port/secret.h"
 #include "postmaster_internal.h"
+#include "storage/lease.h"
 #include "spares.h"
 
 #define TICK_MS 1000     /* looking for stuck processes; more often if stuck_timeout is short */
@@ -611,6 +612,8 @@ turn(void)
 		step((PmEvent){ .event = PM_EV_SHARDS });
 	if (state.alive[PROC_NOTIFIER] == 0 && procslot_is_free(PROC_NOTIFIER))
 		step((PmEvent){ .event = PM_EV_NOTIFIER });
+	if (state.alive[PROC_REAPER] == 0 && procslot_is_free(PROC_REAPER) && reaper_is_needed())
+		step((PmEvent){ .event = PM_EV_REAPER });
 	step((PmEvent){ .event = PM_EV_TICK });
 	if (now_ms() - looked_ms >= (uint64_t) look_ms) {
 		looked_ms = now_ms();

@@ -205,6 +205,7 @@ _Noreturn void checker_main(void);
 _Noreturn void mapper_main(void);
 _Noreturn void mover_main(void);
 _Noreturn void notifier_main(void);
+_Noreturn void reaper_main(void);
 
 /* ---- clients.c: listening sockets, accepting, refusing */
 /* On all ports for clients. *port: what is asked for (0: any), then what it became. */

@@ -88,7 +88,7 @@ static bool
 op_reads(const Op *op)
 {
 	return op->condition != COND_NONE || op->kind == OP_INCR || op->kind == OP_TOUCH ||
-		   (op->flags & OP_KEEP_TTL) != 0;
+		   (op->flags & (OP_KEEP_TTL | OP_COUNTED)) != 0 || op->kind == OP_LEASE || op->kind == OP_RELEASE;
 }
 
 /* The operation against the key's entry, which counts only if it is `present`. */
@@ -99,6 +99,12 @@ judge_entry(const Op *op, bool present, const Entry *e, OpVerdict *out)
 
 	out->version = present ? e->version : 0;
 	out->expire_ms = present ? e->expire_ms : 0;
+	out->has_attributes = present && e->has_attributes;
+	if (out->has_attributes || (present && (op->flags & OP_COUNTED) != 0)) {
+		out->created = created_of(e);
+		out->counter = entry_counter(e);
+		out->lease = entry_lease(e);
+	}
 	out->status = condition_verdict(op, present, e);
 	if (out->status == ST_OK && op->kind == OP_TOUCH) {
 		out->status = present ? ST_OK : ST_NOT_FOUND;
@@ -121,6 +127,12 @@ apply_judge(const Op *op, Lsn below, uint64_t now_ms, OpVerdict *out)
 	*out = (OpVerdict){ .status = ST_OK };
 	if (!op_reads(op))
 		return; /* plain PUT and DELETE never read */
+	if (op->kind == OP_LEASE)
+		out->status = lease_judge_op(op, below, now_ms);
+	else if (op->lease != 0)
+		out->status = lease_judge(op->lease, below, now_ms);
+	if (op->kind == OP_LEASE || out->status != ST_OK)
+		return;
 	out->status = state_get(op, below, &e);
 	if (out->status != ST_OK && out->status != ST_NOT_FOUND)
 		return;
@@ -162,8 +174,8 @@ batch_flush(void)
 static inline void
 batch_add(const Entry *e)
 {
-	batch.entry[batch.n++] = *e;
-	batch.cost += memtable_cost(e->key.len, e->value.len);
+	entry_copy_fresh(&batch.entry[batch.n++], e);
+	batch.cost += memtable_cost(e->key.len, memtable_value_size(e));
 	if (batch.n == MEMTABLE_BATCH)
 		batch_flush();
 }
@@ -250,36 +262,59 @@ stays_where_it_is(Slice value)
 _Static_assert(SAME_VALUE_SIZE <= INTEGER_TEXT_MAX, "effect_of() has room for it");
 
 /*
- * The effect of one operation that holds. text: room for the number of an INCR, or for what a TOUCH has in place of its
- * value; INTEGER_TEXT_MAX + 2.
+ * The effect of one operation that holds, but for attributes. text: room for the number of an INCR, or for what a TOUCH
+ * has in place of its value; INTEGER_TEXT_MAX + 2.
  */
-static Entry
-effect_of(const Op *op, const OpVerdict *v, uint64_t version, uint64_t now_ms, char *text)
+static inline void
+effect_of(const Op *op, const OpVerdict *v, uint64_t version, uint64_t now_ms, char *text, Entry *e)
 {
-	Entry e = { .key = op->key, .version = version, .kind = ENTRY_PUT };
-
+	e->key = op->key;
+	e->value = slice_of(NULL, 0);
+	e->version = version;
+	e->expire_ms = 0;
+	e->kind = ENTRY_PUT;
+	e->has_attributes = false;
 	/* Of an increment the number is wanted, even if it is over at once. */
-	if (op->kind == OP_DELETE || ((op->flags & OP_AT) && op->ttl_ms <= now_ms && op->kind != OP_INCR)) {
-		e.kind = ENTRY_DELETE;
-		return e;
+	if (op->kind == OP_DELETE || op->kind == OP_RELEASE ||
+		((op->flags & OP_AT) && op->ttl_ms <= now_ms && op->kind != OP_INCR)) {
+		e->kind = ENTRY_DELETE;
+		return;
 	}
 	if (op->kind == OP_MESSAGE)
-		return e;
-	e.value = op->kind == OP_TOUCH ? v->value : op->value;
+		return;
+	e->value = op->kind == OP_TOUCH ? v->value : op->value;
 	if (op->kind == OP_TOUCH && stays_where_it_is(v->value)) {
-		e.kind = ENTRY_SAME_VALUE;
-		e.value = same_value_encode(v->version, (uint32_t) v->value.len, (uint8_t *) text);
+		e->kind = ENTRY_SAME_VALUE;
+		e->value = same_value_encode(v->version, (uint32_t) v->value.len, (uint8_t *) text);
 	}
 	if (op->kind == OP_INCR)
-		e.value =
+		e->value =
 			slice_of(text, (size_t) snprintf(text, INTEGER_TEXT_MAX + 2, "%lld", (long long) v->number));
 	if (op->flags & OP_AT)
-		e.expire_ms = op->ttl_ms > 0 ? op->ttl_ms : 1; /* 0 would be never */
+		e->expire_ms = op->ttl_ms > 0 ? op->ttl_ms : 1; /* 0 would be never */
 	else if (op->flags & OP_TTL)
-		e.expire_ms = now_ms + op->ttl_ms;
+		e->expire_ms = now_ms + op->ttl_ms;
 	else if (op->kind == OP_INCR || (op->flags & OP_KEEP_TTL))
-		e.expire_ms = v->expire_ms;
-	return e;
+		e->expire_ms = v->expire_ms;
+}
+
+/* The attributes of that effect. revision: the position of its group. */
+static inline void
+attributes_of(const Op *op, const OpVerdict *v, Lsn revision, Entry *e)
+{
+	bool keeps = op->kind != OP_PUT || (op->flags & OP_KEEP_TTL) != 0;
+
+	if (((op->flags & (OP_COUNTED | OP_ATTRIBUTES)) == 0 && !(keeps && v->has_attributes)) || e->kind == ENTRY_DELETE)
+		return;
+	e->has_attributes = true;
+	if ((op->flags & (OP_COUNTED | OP_ATTRIBUTES)) == OP_ATTRIBUTES) {
+		e->attributes = op_given_attributes(op);
+		return;
+	}
+	e->attributes = (Attributes){ .distance = e->version - revision,
+								  .created = v->counter != 0 ? v->created : shard_version(revision),
+								  .counter = v->counter + 1,
+								  .lease = keeps && e->expire_ms == 0 ? v->lease : op->lease };
 }
 
 Status
@@ -294,8 +329,10 @@ apply_predict(const Op *op, uint64_t version, uint64_t now_ms, Entry *e, int64_t
 		done.kind = OP_PUT;
 		done.value = v.value;
 	}
-	if (v.status == ST_OK && op->kind != OP_CHECK)
-		*e = effect_of(&done, &v, version, now_ms, text);
+	if (v.status == ST_OK && op->kind != OP_CHECK) {
+		effect_of(&done, &v, version, now_ms, text, e);
+		attributes_of(op, &v, version, e);
+	}
 	return v.status;
 }
 
@@ -304,7 +341,7 @@ static bool
 is_verdict(Status s)
 {
 	return s == ST_OK || s == ST_NOT_FOUND || s == ST_CONDITION_FAILED || s == ST_NOT_INTEGER ||
-		   s == ST_OUT_OF_RANGE || s == ST_BATCH_TOO_LARGE;
+		   s == ST_OUT_OF_RANGE || s == ST_BATCH_TOO_LARGE || s == ST_LEASE_GONE;
 }
 
 /* What a group comes to: OK and the first operation's verdict, or that of the first one that fails. */
@@ -313,11 +350,14 @@ typedef struct GroupVerdict {
 	uint32_t place;
 } GroupVerdict;
 
-/* A value that a group touches may be copied into the memtable, which has room for the largest record only. */
+/*
+ * A value that a group touches may be copied into the memtable, and so is the index key of a key that it puts on a
+ * lease. The memtable has room for the largest record only.
+ */
 static void
-judge_touched(OpVerdict *v, size_t *touched)
+judge_touched(const Op *op, OpVerdict *v, size_t *touched)
 {
-	*touched += v->value.len;
+	*touched += v->value.len + lease_index_cost(op);
 	if (v->status == ST_OK && *touched > batch.touched_max)
 		v->status = ST_BATCH_TOO_LARGE;
 }
@@ -345,8 +385,8 @@ judge_group(Reader r, uint64_t version, uint64_t now_ms, uint32_t *n, GroupVerdi
 		apply_judge(&op, version, now_ms, out);
 		if (!is_verdict(out->status))
 			return out->status;
-		if (op.kind == OP_TOUCH)
-			judge_touched(out, &touched);
+		if (op.kind == OP_TOUCH || op.lease != 0)
+			judge_touched(&op, out, &touched);
 		if (*n > 0 && verdict->op.status == ST_OK && v.status != ST_OK)
 			*verdict = (GroupVerdict){ v, *n };
 		++*n;
@@ -375,9 +415,21 @@ run_group(Reader *r, uint64_t version, uint64_t now_ms, bool wanted, uint32_t *n
 			KV_TRY(effect_of_range(&op, version + i));
 			continue;
 		}
+		if (op.kind == OP_LEASE) {
+			KV_TRY(lease_apply(&op, version, version + i, now_ms));
+			continue;
+		}
 		apply_judge(&op, version, now_ms, &v);
-		e = effect_of(&op, &v, version + i, now_ms, text);
+		KV_TRY(v.status); /* it held a moment ago: a read has failed */
+		if (op.kind == OP_RELEASE && v.lease != get_u64(op.value.data))
+			continue;
+		effect_of(&op, &v, version + i, now_ms, text, &e);
+		attributes_of(&op, &v, version, &e);
 		batch_add(&e);
+		if (op.lease != 0) {
+			lease_add_index(&op, version + i);
+			batch.touched += lease_index_cost(&op);
+		}
 		if (e.key.data[0] == KEYSPACE_SYSTEM) {
 			access_apply(e.key, e.version);
 			shard_map_apply(e.key, e.version);
@@ -500,14 +552,15 @@ apply_group(Reader *r, uint64_t version, uint64_t now_ms, uint32_t *n)
 
 /*
  * Bound of the arena bytes the whole record may take, but for values that it touches; an increment's step of 8 bytes
- * may become a text of 20.
+ * may become a text of 20, and any entry may get attributes.
  */
 static size_t
 record_cost(const WalRecord *rec)
 {
 	if (rec->header.kind == WAL_CONFIG)
 		return memtable_cost(sizeof CONFIG_KEY - 1, CONFIG_HEADER_SIZE + rec->body.len);
-	return rec->body.len + (size_t) rec->header.count * (MEMTABLE_ENTRY_OVERHEAD + INTEGER_TEXT_MAX - 8);
+	return rec->body.len +
+		   (size_t) rec->header.count * (MEMTABLE_ENTRY_OVERHEAD + INTEGER_TEXT_MAX - 8 + sizeof(Attributes));
 }
 
 _Static_assert(OP_RANGES_MAX <= MEMTABLE_RANGES_MAX, "a memtable has room for any record");
@@ -528,7 +581,8 @@ touches(const WalRecord *rec)
 
 	if (rec->header.kind != WAL_WRITE)
 		return false;
-	while ((p = reader_take(&r, OP_HEADER_SIZE)) != NULL && op_header_kind(p) < OP_TOUCH)
+	while ((p = reader_take(&r, OP_HEADER_SIZE)) != NULL && op_header_kind(p) < OP_TOUCH &&
+		   (op_header_flags(p) & OP_ATTRIBUTES) == 0)
 		(void) reader_take(&r, op_header_rest(p));
 	return p != NULL;
 }
@@ -560,6 +614,7 @@ touched_cost(const WalRecord *rec, size_t *out)
 			return st;
 		if (op.kind == OP_TOUCH)
 			*out += st == ST_OK && e.value.len > own ? e.value.len : own;
+		*out += lease_index_cost(&op);
 	}
 	if (*out > touched_max(rec))
 		*out = touched_max(rec);

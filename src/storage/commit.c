@@ -443,6 +443,23 @@ kvstore_write_checked(uint32_t generation, const Buf *body, uint32_t count, int 
 }
 
 Status
+kvstore_write_urgent(uint32_t generation, const Buf *body, uint32_t count, int timeout_ms, uint64_t *version)
+{
+	Wait w = { .term = wal_term(), .generation = generation, .after_ms = (uint64_t) config.election_timeout };
+
+	if (wal_out_of_space()) /* it is refused there, with the usual message */
+		return kvstore_write(generation, body, count, ACK_QUORUM, timeout_ms, true, version);
+	if (!wal_alone())
+		w.until_ns = clock_mono_ns() + (uint64_t) timeout_ms * 1000000;
+	KV_TRY(insert_record(generation, WAL_WRITE, body, count, logclock_now(), NULL, timeout_ms, &w.start,
+						 &w.want));
+	*version = w.start;
+	KV_TRY(wait_for(&w));
+	commit_poke_walwriter();
+	return ST_OK;
+}
+
+Status
 commit_wait(uint32_t generation, Lsn start, Lsn end, int timeout_ms)
 {
 	Wait w = { .term = wal_term(), .generation = generation, .after_ms = (uint64_t) config.election_timeout };

@@ -118,6 +118,7 @@ kvstore_open(void)
 	KV_TRY(superversion_first(v));
 	KV_TRY(access_open());
 	KV_TRY(history_open());
+	KV_TRY(lease_open());
 	return shard_open();
 }
 

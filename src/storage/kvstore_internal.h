@@ -10,6 +10,7 @@
 #include "dead_runs.h"
 #include "storage/cache.h"
 #include "storage/kvstore.h"
+#include "storage/lease.h"
 #include "storage/lsm.h"
 #include "storage/memtable.h"
 #include "storage/op.h"
@@ -202,6 +203,9 @@ typedef struct KvShared {
 	/* -- clients' scans add: dead keys stepped over, runs of them skipped, tables of level 0 searched */
 	_Alignas(64) _Atomic uint64_t dead_steps, dead_skips, level0_seeks;
 	_Atomic uint64_t tidied[TIDY_REASONS]; /* compaction worker: jobs of tidy.c that have ended */
+	/* Holder of APPLY, and the start: rises with each change of a lease that the reaper could not foresee. */
+	_Atomic uint64_t lease_changes;
+	_Atomic uint64_t leases_expired; /* the reaper */
 	_Alignas(64) DeadRuns dead_runs;
 	/* -- under SUPERVERSION */
 	int nmem;
@@ -289,10 +293,13 @@ bool apply_below_ring(void);
  */
 typedef struct OpVerdict {
 	Status status;       /* OK, NOT_FOUND, CONDITION_FAILED, NOT_INTEGER, OUT_OF_RANGE; others: cannot tell */
+	bool has_attributes; /* the value that was there */
 	Slice value;         /* TOUCH: the value that stays, until the next look-up; data NULL: it was not read */
 	uint64_t version;    /* of the key when judged; 0 absent */
 	int64_t number;      /* INCR: the new value */
 	uint64_t expire_ms;  /* deadline of the value that was there; 0 none or absent */
+	/* Of the value that was there, as entry_created() and so on; counter 0: absent. */
+	uint64_t created, counter, lease;
 } OpVerdict;
 void apply_judge(const Op *op, Lsn below, uint64_t now_ms, OpVerdict *out);
 
@@ -366,6 +373,26 @@ void access_judge_anew(void);
 KV_CHECK Status access_open(void);
 /* REQUIRES APPLY. This key of the system keyspace gets a new value, or none. */
 void access_apply(Slice key, uint64_t version);
+
+/* ---- lease_apply.c */
+/* Is the move that brings keys of the lease still under way, by this table (NULL: there is none)? */
+bool lease_is_coming(const Lease *lease, const Ownership *o);
+/* Has that move ended? Then the lease lives, whatever its deadline, until it is settled. */
+bool lease_has_arrived(const Lease *lease, const Ownership *o);
+/* Does the lease live, in the state below `below` and at this log time? OK, LEASE_GONE; others: cannot tell. */
+KV_CHECK Status lease_judge(uint64_t id, Lsn below, uint64_t now_ms);
+/* REQUIRES APPLY, and an empty batch. Does an OP_LEASE hold? OK, CONDITION_FAILED; others: cannot tell. */
+KV_CHECK Status lease_judge_op(const Op *op, Lsn below, uint64_t now_ms);
+/* REQUIRES the same as apply_entry(). Carry out an OP_LEASE that holds. */
+KV_CHECK Status lease_apply(const Op *op, Lsn below, uint64_t version, uint64_t now_ms);
+/* REQUIRES the same. The operation has put its key on a lease. */
+void lease_add_index(const Op *op, uint64_t version);
+
+/* ---- lease_read.c */
+/* Start: note whether memtables and tables have leases. */
+KV_CHECK Status lease_open(void);
+/* Within a read: count the leases that have not ended. *all is false if that has met a limit. */
+KV_CHECK Status lease_count(Snapshot *s, uint64_t *n, bool *all);
 
 /* ---- session.c */
 typedef enum StampVerdict {

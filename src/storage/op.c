@@ -4,6 +4,7 @@
 #include "storage/op.h"
 
 #include "common/kv_assert.h"
+#include "storage/lease_format.h"
 #include "storage/level.h"
 #include "storage/message.h"
 #include "storage/range.h"
@@ -14,7 +15,7 @@ enum { AT_KIND = 0, AT_CONDITION = 1, AT_FLAGS = 2, AT_CAUSE = 3, AT_KEY = 4, AT
 size_t
 op_encoded_size(const Op *op)
 {
-	return OP_HEADER_SIZE + ((op->flags & OP_TTL) ? 8 : 0) + op->key.len + op->value.len + op->expected.len;
+	return OP_HEADER_SIZE + op_extra_size(op->flags) + op->key.len + op->value.len + op->expected.len;
 }
 
 Status
@@ -36,6 +37,10 @@ op_encode(Buf *body, const Op *op)
 		put_u64(p, op->ttl_ms);
 		p += 8;
 	}
+	if (op->flags & OP_ATTRIBUTES) {
+		put_u64(p, op->lease);
+		p += 8;
+	}
 	memcpy(p, op->key.data, op->key.len);
 	p += op->key.len;
 	if (op->value.len > 0)
@@ -47,12 +52,46 @@ op_encode(Buf *body, const Op *op)
 	return ST_OK;
 }
 
+void
+op_give_attributes(Op *op, const Attributes *a, uint8_t room[OP_GIVEN_SIZE])
+{
+	put_u64(room, a->distance);
+	put_u64(room + 8, a->created);
+	put_u64(room + 16, a->counter);
+	op->flags |= OP_ATTRIBUTES;
+	op->lease = a->lease;
+	op->expected = slice_of(room, OP_GIVEN_SIZE);
+}
+
+Attributes
+op_given_attributes(const Op *op)
+{
+	const uint8_t *p = op->expected.data;
+
+	return (Attributes){ get_u64(p), get_u64(p + 8), get_u64(p + 16), op->lease };
+}
+
+/* Of an operation with OP_COUNTED or OP_ATTRIBUTES. */
+static bool
+attributes_are_sound(const Op *op)
+{
+	if (op->kind != OP_PUT || op->key.data[0] == KEYSPACE_SYSTEM)
+		return false;
+	if ((op->flags & OP_ATTRIBUTES) == 0)
+		return true;
+	if (op->lease == 0)
+		return (op->flags & (OP_COUNTED | OP_KEEP_TTL)) == 0;
+	return (op->flags & (OP_TTL | OP_KEEP_TTL)) == 0 && op->key.len <= LEASE_INTERNAL_KEY_MAX;
+}
+
 /* Does a flag stand where it means nothing? Of the old ones some always did, and are ignored. */
 static bool
 flags_are_sound(const Op *op)
 {
 	if ((op->flags & ~OP_FLAGS_ALL) != 0)
 		return op->flags == OP_REFUSED && op->kind == OP_STAMP;
+	if ((op->flags & (OP_COUNTED | OP_ATTRIBUTES)) != 0 && !attributes_are_sound(op))
+		return false;
 	if (op->flags & OP_AT)
 		return (op->flags & (OP_TTL | OP_KEEP_TTL)) == OP_TTL &&
 			   (op->kind == OP_PUT || op->kind == OP_TOUCH || op->kind == OP_INCR);
@@ -62,9 +101,11 @@ flags_are_sound(const Op *op)
 static bool
 condition_is_sound(const Op *op)
 {
-	if (op->condition > COND_VALUE || (op->condition == COND_VERSION && op->expected.len != 8))
-		return false;
-	return op->condition >= COND_VERSION || op->expected.len == 0;
+	if ((op->flags & (OP_COUNTED | OP_ATTRIBUTES)) == OP_ATTRIBUTES)
+		return op->condition == COND_NONE && op->expected.len == OP_GIVEN_SIZE;
+	if (op->condition == COND_VERSION || op->condition == COND_CREATED)
+		return op->expected.len == 8;
+	return op->condition == COND_VALUE || (op->condition < COND_VERSION && op->expected.len == 0);
 }
 
 static bool
@@ -105,6 +146,9 @@ op_is_sound(const Op *op)
 		return message_is_sound(op);
 	case OP_HISTORY:
 		return history_op_is_sound(op);
+	case OP_LEASE:
+	case OP_RELEASE:
+		return lease_op_is_sound(op);
 	case OP_STAMP:
 	case OP_SESSION_OPEN:
 	case OP_SESSION_CLOSE:
@@ -121,6 +165,8 @@ op_level(const Op *op)
 
 	if (op->kind >= OP_MESSAGE || op->cause != 0)
 		return LEVEL_HISTORY;
+	if ((op->flags & (OP_COUNTED | OP_ATTRIBUTES)) != 0 || op->condition == COND_CREATED)
+		return LEVEL_HISTORY;
 	return later ? LEVEL_CHECKS : LEVEL_FIRST;
 }
 
@@ -136,6 +182,7 @@ op_decode(Reader *r, Op *op)
 	op->flags = p[AT_FLAGS];
 	op->cause = p[AT_CAUSE];
 	op->ttl_ms = (op->flags & OP_TTL) ? read_u64(r) : 0;
+	op->lease = (op->flags & OP_ATTRIBUTES) ? read_u64(r) : 0;
 	op->key = read_bytes(r, get_u32(p + AT_KEY));
 	op->value = read_bytes(r, get_u32(p + AT_VALUE));
 	op->expected = read_bytes(r, get_u32(p + AT_EXPECTED));

@@ -309,6 +309,13 @@ kvstore_judge(const Op *op, Lsn below, Status *status, uint64_t *version)
 	OpVerdict v;
 
 	apply_judge(op, below, absent ? held_time : kvstore_applied_time(), &v);
+	/* The lease may have lived when the operation was applied, and have been renewed since. */
+	if (v.status == ST_LEASE_GONE && lease_judge(op->lease, kvstore_applied(), kvstore_applied_time()) == ST_OK) {
+		Op without = *op;
+
+		without.lease = 0;
+		apply_judge(&without, below, kvstore_applied_time(), &v);
+	}
 	*status = v.status;
 	*version = v.version;
 }

@@ -167,6 +167,14 @@ hash_entry(HashWalk *w, const Entry *e)
 	put_u64(parts + 32, e->version);
 	w->hash = hash64(parts, sizeof parts, 3);
 	w->entries++;
+	if (!e->has_attributes)
+		return; /* older releases get the same hash */
+	put_u64(parts, w->hash);
+	put_u64(parts + 8, e->attributes.distance);
+	put_u64(parts + 16, e->attributes.created);
+	put_u64(parts + 24, e->attributes.counter);
+	put_u64(parts + 32, e->attributes.lease);
+	w->hash = hash64(parts, sizeof parts, 4);
 }
 
 /* Some entries within a read. NOT_FOUND: that was the last. */

@@ -310,8 +310,9 @@ next_reverse(Scan *sc, Entry *out)
 			iter_seek_before(it, slice_buf(&sc->end), UINT64_MAX);
 	}
 	while (it->valid && slice_cmp(it->entry.key, slice_buf(&sc->start)) >= 0) {
-		Entry best = { 0 };
+		Entry best; /* no initializer: at this size a compiler clears it slowly */
 
+		best.version = 0;
 		if (spent(sc))
 			return status_fail(ST_BUSY, "a scan has reached the limit of one read");
 		KV_TRY(pass_key_back(sc, &best));

@@ -7,6 +7,8 @@
 #include "storage/shard_copy.h"
 
 #include "kvstore_internal.h"
+#include "storage/history.h"
+#include "storage/level.h"
 #include "storage/range.h"
 
 #define PROGRESS_KEY (sizeof SHARD_KEY - 1 + 8)
@@ -64,14 +66,19 @@ kvstore_shard_progress(uint64_t move, CopyProgress *out)
 
 typedef struct PageSum {
 	uint32_t ops, ranges;
-	size_t range_bytes;
+	size_t range_bytes, index_bytes;
+	bool needs_history; /* it has attributes or leases */
 } PageSum;
 
-/* Would the operation change anything but keys of the range? */
+/* Does the operation change nothing but keys of the range and their leases, and can it not fail? */
 static bool
-belongs(const Op *op, Slice start, Slice end)
+belongs(const Op *op, uint64_t move, Slice start, Slice end)
 {
-	if ((op->flags & OP_GROUPED) == 0 || op->condition != COND_NONE || slice_cmp(op->key, start) < 0)
+	if ((op->flags & (OP_GROUPED | OP_COUNTED)) != OP_GROUPED || op->condition != COND_NONE)
+		return false;
+	if (op->kind == OP_LEASE)
+		return lease_change_of(op).action == LEASE_BRING && lease_change_of(op).move == move;
+	if (slice_cmp(op->key, start) < 0)
 		return false;
 	if (op->kind == OP_DELETE_RANGE)
 		return slice_cmp(op->value, end) <= 0;
@@ -89,9 +96,11 @@ check_page(const MoveStep *s, const CopyPage *page, PageSum *sum)
 
 	*sum = (PageSum){ 0 };
 	while (reader_left(&r) > 0) {
-		if (op_decode(&r, &op) != ST_OK || !belongs(&op, start, end))
+		if (op_decode(&r, &op) != ST_OK || !belongs(&op, s->move, start, end))
 			return status_fail(ST_BAD_REQUEST, "operation %u of a page is not one of this range", sum->ops);
 		sum->ops++;
+		sum->index_bytes += lease_index_cost(&op);
+		sum->needs_history |= op_level(&op) >= LEVEL_HISTORY;
 		if (op.kind == OP_DELETE_RANGE) {
 			sum->ranges++;
 			sum->range_bytes += op.key.len + op.value.len;
@@ -165,11 +174,16 @@ kvstore_shard_copy(uint32_t generation, MoveStep *step, const CopyProgress *prog
 	Status st;
 
 	KV_TRY(check_page(step, page, &sum));
+	if (sum.needs_history)
+		KV_TRY(history_require());
 	if (sum.ranges > 0)
 		KV_TRY(kvstore_admit_ranges(sum.ranges, sum.range_bytes));
 	step->kind = STEP_COPY;
 	step->version = page->version;
 	st = encode_copy(step, progress, page, &body);
+	if (st == ST_OK && sum.index_bytes > 0 && body.len + sum.index_bytes > KV_RECORD_MAX)
+		st = status_fail(ST_BAD_REQUEST,
+						 "a page has too many keys on leases"); /* apply would leave them out */
 	if (st == ST_OK && behind == NULL)
 		st = kvstore_write(generation, &body, sum.ops + 1, ACK_QUORUM, timeout_ms, false, position);
 	else if (st == ST_OK)

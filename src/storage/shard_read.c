@@ -27,7 +27,9 @@ typedef struct Page {
 	Slice done;       /* the target has something below this one at most */
 	uint8_t bounds[2][1 + CUT_MAX];
 	CopyPage head;
-	size_t ops_at; /* in out */
+	size_t ops_at;      /* in out */
+	size_t index_bytes; /* what the index keys of its leases will take at the target */
+	uint64_t lease;     /* that was put into it last */
 	Buf *out;
 } Page;
 
@@ -162,15 +164,44 @@ op_of(const Page *p, const Entry *e)
 	return op;
 }
 
+/* The lease of a key travels with it (rule E4). */
+static Status
+add_lease(Page *p, uint64_t id)
+{
+	LeaseChange bring = { .action = LEASE_BRING, .id = id, .move = p->ask->move };
+	Lease lease = { .ttl_ms = LEASE_TTL_MIN_MS }; /* a key whose lease is missing ends at the target */
+	Status st;
+
+	if (id == 0 || id == p->lease)
+		return ST_OK;
+	st = lease_get(&p->snapshot, id, &lease);
+	if (st != ST_OK && st != ST_NOT_FOUND)
+		return st;
+	bring.ttl_ms = lease.ttl_ms;
+	bring.user = slice_str(lease.user);
+	p->lease = id;
+	p->head.count++;
+	return lease_encode_change(p->out, &bring, OP_GROUPED);
+}
+
+/* The entry gets a new version at the target, which is its revision there. It keeps its other attributes. */
 static Status
 add_entry(Page *p, const Entry *e, bool *full)
 {
 	size_t most = p->ask->most < PAGE_BYTES ? p->ask->most : PAGE_BYTES;
+	uint8_t given[OP_GIVEN_SIZE];
 	Op op = op_of(p, e);
 
-	*full = p->head.count == PAGE_OPS ||
-			(p->head.count > 0 && p->out->len - p->ops_at + op_encoded_size(&op) > most);
-	return *full ? ST_OK : add_op(p, &op);
+	if (op.kind == OP_PUT && e->has_attributes)
+		op_give_attributes(&op, &(Attributes){ 0, entry_created(e), entry_counter(e), entry_lease(e) },
+						   given);
+	*full = p->head.count + (op.lease != 0) >= PAGE_OPS ||
+			(p->head.count > 0 && p->out->len - p->ops_at + p->index_bytes + op_encoded_size(&op) > most);
+	if (*full)
+		return ST_OK;
+	p->index_bytes += lease_index_cost(&op);
+	KV_TRY(add_op(p, &op));
+	return add_lease(p, op.lease);
 }
 
 /* Entries behind ask->last, until the page is full. NOT_FOUND: that was all; BUSY: the walk has done what it may. */

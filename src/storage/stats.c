@@ -198,6 +198,19 @@ emit_memtables(const Out *o)
 }
 
 static Status
+emit_leases(const Out *o, Snapshot *s)
+{
+	uint64_t n = 0;
+	bool all;
+
+	if (reaper_is_needed())
+		KV_TRY(lease_count(s, &n, &all));
+	EMIT(o, "leases.open", n);
+	EMIT(o, "leases.expired", atomic_load(&kvs->leases_expired));
+	return ST_OK;
+}
+
+static Status
 emit_sessions(const Out *o, Snapshot *s)
 {
 	uint64_t open, last;
@@ -248,6 +261,8 @@ kvstore_stats(Status (*emit)(void *arg, const char *name, uint64_t value), void 
 		st = emit_sessions(&o, &s);
 	if (st == ST_OK)
 		st = emit_waiters(&o);
+	if (st == ST_OK)
+		st = emit_leases(&o, &s);
 	kvstore_end_read();
 	return st;
 }

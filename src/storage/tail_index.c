@@ -130,11 +130,13 @@ kind_of(const uint8_t *op, const WalHeader *record)
 
 	if ((flags & (OP_TTL | OP_AT)) == OP_TTL)
 		return TAIL_OPAQUE;
+	if ((flags & OP_ATTRIBUTES) != 0 || kind == OP_LEASE || kind == OP_RELEASE)
+		return TAIL_OPAQUE; /* they depend on leases */
 	/* It fails if the values that its record touches are too large together. */
 	if (kind == OP_TOUCH)
 		return record->count == 1 && record->length <= KV_RECORD_MAX - KV_VALUE_MAX ? TAIL_DERIVED
 																					: TAIL_OPAQUE;
-	if (op_header_condition(op) != COND_NONE || kind == OP_INCR || (flags & OP_KEEP_TTL) != 0)
+	if (op_header_condition(op) != COND_NONE || kind == OP_INCR || (flags & (OP_KEEP_TTL | OP_COUNTED)) != 0)
 		return TAIL_DERIVED;
 	return TAIL_PLAIN;
 }

@@ -66,6 +66,9 @@ const Metric metric_table[] = {
 		"Repeated writes that were recognised and not done again."),
 	COUNTER("session.refusals", 0, "kvd_session_refusals", NULL,
 		"Writes refused because their session was unknown or had expired."),
+	GAUGE("leases.open", 0, "kvd_leases", NULL, "Leases of clients."),
+	COUNTER("leases.expired", 0, "kvd_leases_expired", NULL,
+		"Leases that this node has ended because they were not renewed."),
 	/* latency: histograms in http_metrics.c */
 	NO_METRIC("latency.*", "see kvd_log_sync_duration_seconds, kvd_commit_ and kvd_request_"),
 	/* log */

@@ -85,6 +85,7 @@ decode_op(Reader *r, OpKind want, Op *op)
 	op->condition = (OpCondition) p[1];
 	op->flags = p[2];
 	op->cause = 0;
+	op->lease = 0;
 	if (!flags_fit(op))
 		return status_fail(ST_BAD_REQUEST, "bad flags %u of an operation", op->flags);
 	op->ttl_ms = (op->flags & OP_TTL) ? read_u64(r) : 0;

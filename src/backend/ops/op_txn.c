@@ -49,6 +49,10 @@ op_of(const Txn *t, const TxnKey *k, uint8_t version[8])
 		op.flags = at ? OP_TTL | OP_AT : OP_TTL;
 		op.ttl_ms = at ? k->expire_ms : op_ttl_left(t->client, k->expire_ms);
 	}
+	if (k->write == WRITE_PUT && k->names_lease)
+		op_set_lease(&op, k->lease);
+	else if (k->write == WRITE_PUT && k->counted)
+		op.flags |= k->lease != 0 ? OP_COUNTED | OP_KEEP_TTL : OP_COUNTED;
 	return op;
 }
 
@@ -115,7 +119,7 @@ encode_effects(const Txn *t, Buf *body, uint32_t *count)
 		const TxnKey *k = txn_key_at(t, i);
 		Op op = op_of(t, k, version);
 
-		if (k->write == WRITE_ADD || (k->write == WRITE_TOUCH && !k->has_value))
+		if (k->write == WRITE_ADD || (k->write == WRITE_TOUCH && !k->has_value) || op.lease != 0)
 			return false;
 		if (k->write == WRITE_TOUCH) {
 			op.kind = OP_PUT;
@@ -329,6 +333,8 @@ write_with_conditions(Txn *t, Run *r, bool *again)
 									 : status_prefix(ST_OUTCOME_UNKNOWN, "it is done, but not answered");
 	if (out.status == ST_NOT_INTEGER || out.status == ST_OUT_OF_RANGE) {
 		r->exact = *again = true; /* one command has that error, not all */
+	} else if (out.status == ST_LEASE_GONE) {
+		*again = true; /* the body will find that, too */
 	} else if (out.status == ST_CONDITION_FAILED || out.status == ST_NOT_FOUND || out.status == ST_BUSY) {
 		r->blind = *again = true;
 		r->wanted = turn_of_place(t, out.failed);

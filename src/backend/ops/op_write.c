@@ -13,6 +13,7 @@
 #include "port/clock.h"
 #include "replication/replstate.h"
 #include "ops_internal.h"
+#include "storage/lease.h"
 #include "storage/level.h"
 #include "storage/range.h"
 #include "storage/session.h"
@@ -28,7 +29,7 @@
 static bool
 op_is_conditional(const Op *op)
 {
-	return op->condition != COND_NONE || op->kind == OP_INCR || op->kind == OP_TOUCH;
+	return op->condition != COND_NONE || op->kind == OP_INCR || op->kind == OP_TOUCH || op->lease != 0;
 }
 
 void
@@ -125,6 +126,10 @@ op_write_add(Client *c, Op *op)
 	WriteSum *sum = &c->run.next;
 	WriteRequest *w = next_request(&c->run);
 
+	if ((op->flags & OP_ATTRIBUTES) != 0) {
+		KV_TRY(lease_check_put(op));
+		w->touched += lease_index_cost(op);
+	}
 	if (!op_is_sound(op)) /* nodes stop at what they cannot apply */
 		return status_fail(ST_BAD_REQUEST, "an impossible operation (kind %d)", (int) op->kind);
 	if (!may_at_once(op))
@@ -319,7 +324,7 @@ warm_up_op(Snapshot *snapshot, const Op *op, size_t *value)
 	Status st;
 
 	*value = 0;
-	if (op->kind != OP_STAMP && !op_is_conditional(op))
+	if (op->kind != OP_STAMP && !op_is_conditional(op) && (op->flags & OP_COUNTED) == 0)
 		return ST_OK;
 	st = (op->kind == OP_STAMP || op_needs_value(op) ? kvstore_get : kvstore_peek)(snapshot, op->key, &e);
 	if (st == ST_OK)

@@ -76,6 +76,10 @@ bool write_may_delegate(Client *c, size_t bytes);
 /* Have it send Client.out once the log below `end` is applied. Client.out is empty afterwards. CLOSED. */
 KV_CHECK Status write_delegate(Client *c, Lsn end, uint32_t generation);
 
+/* ---- op_lease.c */
+/* May a client's operation with OP_ATTRIBUTES be written? BAD_REQUEST, KEY_TOO_LARGE. */
+KV_CHECK Status lease_check_put(const Op *op);
+
 /* ---- write_predict.c */
 /*
  * REQUIRES the run's fence. Write and answer a run with conditions or increments without waiting for apply.

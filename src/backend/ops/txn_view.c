@@ -8,6 +8,7 @@
 #include <stdio.h>
 
 #include "ops_internal.h"
+#include "backend/lease.h"
 #include "common/integer.h"
 #include "storage/shard.h"
 
@@ -189,7 +190,10 @@ look_up(Txn *t, TxnKey *k, TxnNeed need, bool with_value, Entry *e)
 	k->seen = st == ST_OK ? e->version : 0;
 	if (k->need < need)
 		k->need = need;
-	return st == ST_OK ? ST_OK : absent();
+	if (st == ST_OK)
+		return ST_OK;
+	*e = (Entry){ 0 }; /* it may be an entry that has expired */
+	return absent();
 }
 
 /* A value that is there for this transaction: its own, or the view's. */
@@ -200,11 +204,14 @@ find(Txn *t, TxnKey *k, TxnNeed need, bool with_value, Entry *e)
 		return absent();
 	if (k->write == WRITE_PUT) {
 		*e = (Entry){ .key = k->key, .value = slice_of(k->value, k->len), .expire_ms = k->expire_ms };
+		txn_show_attributes(k, e);
 		return ST_OK;
 	}
 	KV_TRY(look_up(t, k, need, with_value, e));
-	if (k->write == WRITE_TOUCH)
+	if (k->write == WRITE_TOUCH) {
 		e->expire_ms = k->expire_ms;
+		txn_show_attributes(k, e);
+	}
 	return ST_OK;
 }
 
@@ -264,16 +271,33 @@ keep_value(Txn *t, TxnKey *k, Slice value, size_t len)
 	return ST_OK;
 }
 
+/* The next put of the key keeps the deadline and the attributes of `old`. */
+static void
+keep_the_rest(TxnKey *k, const Entry *old)
+{
+	k->expire_ms = old->expire_ms;
+	k->counted = old->has_attributes;
+	k->created = old->has_attributes ? old->attributes.created : 0;
+	k->lease = entry_lease(old);
+	k->names_lease &= k->write == WRITE_PUT && k->lease != 0;
+}
+
 Status
-txn_put(Txn *t, Slice key, Slice value, uint64_t expire_ms)
+txn_replace(Txn *t, Slice key, const Entry *old, Slice value)
 {
 	TxnKey *k;
 
-	if (is_over(t, expire_ms))
+	if (is_over(t, old->expire_ms))
 		return txn_delete(t, key);
 	KV_TRY(entry_of(t, key, &k));
-	k->expire_ms = expire_ms;
+	keep_the_rest(k, old);
 	return keep_value(t, k, value, value.len);
+}
+
+Status
+txn_put(Txn *t, Slice key, Slice value, uint64_t expire_ms)
+{
+	return txn_replace(t, key, &(Entry){ .expire_ms = expire_ms }, value);
 }
 
 Status
@@ -285,7 +309,7 @@ txn_patch(Txn *t, Slice key, const Entry *old, size_t at, Slice part)
 	if (is_over(t, old->expire_ms))
 		return txn_delete(t, key);
 	KV_TRY(entry_of(t, key, &k));
-	k->expire_ms = old->expire_ms;
+	keep_the_rest(k, old);
 	KV_TRY(keep_value(t, k, old->value, at + part.len > had ? at + part.len : had));
 	if (at > had)
 		memset(k->value + had, 0, at - had);
@@ -304,11 +328,14 @@ txn_delete(Txn *t, Slice key)
 	return ST_OK;
 }
 
-/* Only apply knows the result of OP_TOUCH, so a small value is better written again. */
+/* Only apply knows the result of OP_TOUCH, so a small value is better written again. That would lose attributes. */
 static Status
-touch_value(Txn *t, TxnKey *k, Slice value)
+touch_value(Txn *t, TxnKey *k, const Entry *e)
 {
-	k->has_value = value.data != NULL && value.len <= AHEAD_SMALL_VALUE && t->taken < TOUCHED_BYTES_MAX;
+	Slice value = e->value;
+
+	k->has_value = value.data != NULL && value.len <= AHEAD_SMALL_VALUE && t->taken < TOUCHED_BYTES_MAX &&
+				   !e->has_attributes;
 	if (k->has_value)
 		KV_TRY(keep_value(t, k, value, value.len));
 	k->write = WRITE_TOUCH;
@@ -330,8 +357,12 @@ txn_touch(Txn *t, Slice key, uint64_t expire_ms)
 	if (is_over(t, expire_ms))
 		k->write = WRITE_DELETE;
 	else if (k->write != WRITE_PUT && k->write != WRITE_ADD)
-		KV_TRY(touch_value(t, k, e.value));
+		KV_TRY(touch_value(t, k, &e));
 	k->expire_ms = expire_ms;
+	if (expire_ms != 0) { /* a key has a lease or a deadline */
+		k->lease = 0;
+		k->names_lease = false;
+	}
 	return ST_OK;
 }
 
@@ -350,7 +381,7 @@ txn_incr(Txn *t, Slice key, int64_t step, int64_t *number)
 	if (__builtin_add_overflow(old, step, number))
 		return status_fail(ST_OUT_OF_RANGE, "the result would leave the range of 64-bit integers");
 	snprintf(text, sizeof text, "%lld", (long long) *number);
-	return txn_put(t, key, slice_str(text), e.expire_ms);
+	return txn_replace(t, key, &e, slice_str(text));
 }
 
 void
@@ -420,6 +451,14 @@ txn_delete_range(Txn *t, Slice start, Slice end)
 
 /* ---- operations ------------------------------------------------------------ */
 
+static bool
+is_as_expected(const Op *op, const Entry *e)
+{
+	if (op->condition == COND_VALUE)
+		return slice_eq(e->value, op->expected);
+	return (op->condition == COND_VERSION ? e->version : entry_created(e)) == get_u64(op->expected.data);
+}
+
 /* Does the condition hold? OK, NOT_FOUND, CONDITION_FAILED; *judged false: that is why it can't be said. */
 static Status
 judge(Txn *t, const Op *op, bool *judged)
@@ -434,8 +473,7 @@ judge(Txn *t, const Op *op, bool *judged)
 	} else if (op->condition != COND_NONE) {
 		st = txn_get(t, op->key, &e);
 		there = st == ST_OK;
-		as_said = there && (op->condition == COND_VERSION ? e.version == get_u64(op->expected.data)
-														  : slice_eq(e.value, op->expected));
+		as_said = there && is_as_expected(op, &e);
 	}
 	*judged = st == ST_OK || st == ST_NOT_FOUND;
 	if (!*judged || as_said)
@@ -443,19 +481,44 @@ judge(Txn *t, const Op *op, bool *judged)
 	return op->condition == COND_PRESENT ? ST_NOT_FOUND : ST_CONDITION_FAILED;
 }
 
-/* The deadline that the operation gives its value. */
-static Status
-deadline_of(Txn *t, const Op *op, uint64_t *expire_ms)
+/* The deadline that the operation names; 0: none. */
+static uint64_t
+deadline_of(Txn *t, const Op *op)
 {
-	Entry e = { 0 };
-	Status st = ST_OK;
+	if ((op->flags & OP_TTL) == 0)
+		return 0;
+	return op->ttl_ms + ((op->flags & OP_AT) != 0 ? 0 : txn_now(t));
+}
 
-	if ((op->flags & OP_KEEP_TTL) != 0)
-		st = txn_peek(t, op->key, &e);
-	else if ((op->flags & OP_TTL) != 0)
-		e.expire_ms = op->ttl_ms + ((op->flags & OP_AT) != 0 ? 0 : txn_now(t));
-	*expire_ms = e.expire_ms;
-	return st == ST_NOT_FOUND ? ST_OK : st;
+static Status
+do_put(Txn *t, const Op *op, uint64_t expire_ms)
+{
+	Entry old = { .expire_ms = expire_ms };
+	Status st = (op->flags & OP_KEEP_TTL) != 0 ? txn_peek(t, op->key, &old) : ST_OK;
+	TxnKey *k;
+
+	if (st != ST_OK && st != ST_NOT_FOUND)
+		return st;
+	KV_TRY(txn_replace(t, op->key, &old, op->value));
+	if ((op->flags & OP_COUNTED) == 0)
+		return ST_OK;
+	KV_TRY(entry_of(t, op->key, &k));
+	k->counted = true;
+	if (op->lease != 0) {
+		k->lease = op->lease;
+		k->names_lease = true;
+	}
+	return ST_OK;
+}
+
+/* May the operation put its key on a lease? OK; LEASE_GONE is an answer. The log checks the lease again. */
+static Status
+judge_lease(Txn *t, const Op *op)
+{
+	LeaseInfo unused;
+
+	KV_TRY(lease_check_put(op));
+	return op_lease_get(t->client, op->lease, &unused);
 }
 
 static Status
@@ -481,15 +544,18 @@ txn_do(Txn *t, const Op *op, WriteOutcome *out)
 	uint64_t expire_ms;
 	bool judged;
 
+	out->status = (op->flags & OP_ATTRIBUTES) != 0 ? judge_lease(t, op) : ST_OK;
+	if (out->status != ST_OK)
+		return out->status == ST_LEASE_GONE ? ST_OK : out->status;
 	out->status = judge(t, op, &judged);
 	if (!judged || out->status != ST_OK)
 		return judged ? ST_OK : out->status;
-	KV_TRY(deadline_of(t, op, &expire_ms));
+	expire_ms = deadline_of(t, op);
 	switch (op->kind) {
 	case OP_CHECK:
 		break;
 	case OP_PUT:
-		return txn_put(t, op->key, op->value, expire_ms);
+		return do_put(t, op, expire_ms);
 	case OP_DELETE:
 		return txn_delete(t, op->key);
 	case OP_INCR:

@@ -22,7 +22,11 @@ typedef struct TxnKey {
 	uint64_t expire_ms; /* WRITE_PUT, WRITE_TOUCH; WRITE_ADD: 0 leaves the one that is there */
 	uint8_t *value;     /* WRITE_PUT; WRITE_ADD: the sum, once it is known */
 	size_t len, room;
-	bool has_value;  /* WRITE_TOUCH: `value` is the one that stays, so a put can do the same */
+	bool has_value;   /* WRITE_TOUCH: `value` is the one that stays, so a put can do the same */
+	bool counted;     /* WRITE_PUT: it leaves attributes, of which the next two are known */
+	bool names_lease; /* the put names `lease`; else the key was on it before, and stays */
+	uint64_t created; /* 0: not known */
+	uint64_t lease;
 	uint8_t step[8]; /* WRITE_ADD, as OP_INCR has it */
 	uint32_t place;  /* of its operation in the record, once they are numbered */
 } TxnKey;
@@ -68,6 +72,17 @@ txn_key_at(const Txn *t, size_t i)
 Status txn_break(Txn *t, Status st);
 /* Is the key in a range that the transaction has deleted? What it wrote there since is not. */
 bool txn_range_deleted(const Txn *t, Slice key);
+
+/* Give an entry the attributes that the transaction's write of its key leaves, as far as they are known. */
+static inline void
+txn_show_attributes(const TxnKey *k, Entry *e)
+{
+	if (k->write == WRITE_PUT) {
+		e->has_attributes = k->counted;
+		e->attributes = (Attributes){ .created = k->created, .counter = 1, .lease = k->lease };
+	} else if (k->expire_ms != 0)
+		e->attributes.lease = 0;
+}
 
 /* Is there anything to do in the log? What is known to be absent need not be deleted. */
 static inline bool

@@ -91,6 +91,7 @@ own_entry(const TxnKey *k, const Entry *theirs, Entry *out)
 	}
 	if (k->write != WRITE_ADD || k->expire_ms != 0)
 		out->expire_ms = k->expire_ms;
+	txn_show_attributes(k, out);
 	return true;
 }
 

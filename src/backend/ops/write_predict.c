@@ -64,7 +64,7 @@ entry_before(Prediction *p, const Op *op, Entry *e)
 	Status st;
 
 	if (own_entry(p, op->key, e))
-		return op->condition != COND_VERSION;
+		return op->condition != COND_VERSION && op->condition != COND_CREATED;
 	if (op_judge_read(c, op->key) != ST_OK || ahead_watch(&p->view, op->key, 0) != ST_OK)
 		return false;
 	st = ahead_get(&p->view, &c->snapshot, op->key, op_needs_value(op), e);
@@ -98,7 +98,7 @@ predict_one(Prediction *p, Reader *reader)
 	Op op;
 
 	if (op_decode(reader, &op) != ST_OK || (op.kind > OP_INCR && op.kind != OP_TOUCH) ||
-		(reads && !entry_before(p, &op, &e)))
+		(op.flags & OP_COUNTED) != 0 || (reads && !entry_before(p, &op, &e)))
 		return false;
 	if (op.kind == OP_TOUCH && e.value.len > 0) {
 		if (e.value.data == NULL || e.value.len > sizeof touched)
@@ -110,7 +110,8 @@ predict_one(Prediction *p, Reader *reader)
 							  &r->number, text);
 	r->version = r->status == ST_OK || e.kind != ENTRY_DELETE ? e.version : 0;
 	p->n++;
-	return r->status != ST_OK || add_effect(p, &e) == ST_OK;
+	/* A plain put would lose the attributes that the operation keeps. */
+	return r->status != ST_OK || (!e.has_attributes && add_effect(p, &e) == ST_OK);
 }
 
 /* All requests, in a new view. */

@@ -133,16 +133,16 @@ run_steps(RespClient *k, const RespRequest *r, const Buf *steps, int64_t last)
 {
 	const Step *step = (const Step *) (const void *) steps->data;
 	size_t n = steps->len / sizeof *step;
-	uint64_t expire_ms;
+	Entry before;
 	Buf value = { 0 };
-	Status st = resp_take_bits(k, r->arg[1], last, &value, &expire_ms);
+	Status st = resp_take_bits(k, r->arg[1], last, &value, &before);
 
 	if (st == ST_OK)
 		st = resp_array(k, n);
 	for (size_t i = 0; i < n && st == ST_OK; i++)
 		st = run_step(k, &step[i], &value);
 	if (st == ST_OK && last >= 0)
-		st = txn_put(k->txn, resp_internal(k, r->arg[1]), slice_buf(&value), expire_ms);
+		st = txn_replace(k->txn, resp_internal(k, r->arg[1]), &before, slice_buf(&value));
 	buf_free(&value);
 	return st;
 }

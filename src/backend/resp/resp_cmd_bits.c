@@ -26,7 +26,7 @@ resp_bad_offset(RespClient *k)
 }
 
 Status
-resp_take_bits(RespClient *k, Slice key, int64_t last, Buf *value, uint64_t *expire_ms)
+resp_take_bits(RespClient *k, Slice key, int64_t last, Buf *value, Entry *old)
 {
 	Entry e = { 0 };
 	size_t len = (size_t) (last + 8) / 8;
@@ -40,7 +40,7 @@ resp_take_bits(RespClient *k, Slice key, int64_t last, Buf *value, uint64_t *exp
 	if (e.value.len > 0)
 		memcpy(value->data, e.value.data, e.value.len);
 	value->len = len;
-	*expire_ms = e.expire_ms;
+	*old = e;
 	return ST_OK;
 }
 
@@ -48,7 +48,7 @@ static Status
 cmd_setbit(RespClient *k, const RespRequest *r)
 {
 	BitField f = { .bits = 1 };
-	uint64_t expire_ms;
+	Entry before;
 	Buf value = { 0 };
 	int64_t bit;
 	bool old = false;
@@ -60,11 +60,11 @@ cmd_setbit(RespClient *k, const RespRequest *r)
 		return resp_error(k, "ERR bit is not an integer or out of range");
 	if (f.at / 8 >= (uint64_t) config.max_value_size)
 		return resp_too_long(k);
-	st = resp_take_bits(k, r->arg[1], (int64_t) f.at, &value, &expire_ms);
+	st = resp_take_bits(k, r->arg[1], (int64_t) f.at, &value, &before);
 	if (st == ST_OK) {
 		old = bits_get(slice_buf(&value), f.at);
 		field_set(value.data, f, bit);
-		st = txn_put(k->txn, resp_internal(k, r->arg[1]), slice_buf(&value), expire_ms);
+		st = txn_replace(k->txn, resp_internal(k, r->arg[1]), &before, slice_buf(&value));
 	}
 	buf_free(&value);
 	return st == ST_OK ? resp_int(k, old) : st;

@@ -121,8 +121,8 @@ bool resp_bit_offset(Slice arg, int64_t factor, uint64_t *at);
 KV_CHECK Status resp_bad_offset(RespClient *k);
 /*
  * RESP_ATOMIC: replace *value by that of the key, with zeros behind it so that the bit `last` is in it (-1: as it is).
- * Not OK: give it back.
+ * *old is for txn_replace(). Not OK: give it back.
  */
-KV_CHECK Status resp_take_bits(RespClient *k, Slice key, int64_t last, Buf *value, uint64_t *expire_ms);
+KV_CHECK Status resp_take_bits(RespClient *k, Slice key, int64_t last, Buf *value, Entry *old);
 
 #endif

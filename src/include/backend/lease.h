@@ -38,10 +38,14 @@ typedef struct LeaseInfo {
 } LeaseInfo;
 
 /*
- * Grant a lease to the client's user. id 0 asks for a random one below 2^63. CONDITION_FAILED: a lease with this id
- * lives. BAD_REQUEST: the TTL is not within LEASE_TTL_MIN_MS and LEASE_TTL_MAX_MS.
+ * Grant a lease to the client's user. id 0 asks for a random one below 2^63. It is safe to repeat: if a lease with
+ * this id, user and TTL lives, that is renewed. CONDITION_FAILED: another lease has the id.
+ * BAD_REQUEST: the TTL is not within LEASE_TTL_MIN_MS and LEASE_TTL_MAX_MS.
  */
 KV_CHECK Status op_lease_grant(uint64_t id, uint64_t ttl_ms, int timeout_ms, LeaseInfo *out);
+
+/* How many ranges this shard has given away. When it changes, keys of a lease may be at other shards. */
+uint64_t op_lease_gones(void);
 
 typedef struct LeaseRenewal {
 	uint64_t id;     /* set by the caller */
@@ -51,12 +55,12 @@ typedef struct LeaseRenewal {
 
 /*
  * Renew 1 to LEASE_RENEW_MAX leases with one record; each has its own outcome. It is safe to repeat.
- * *gones: how many ranges this shard has given away. When it changes, keys of the leases may be at other shards.
+ * *gones: op_lease_gones() after the renewal. BAD_REQUEST: an id is 0.
  */
 KV_CHECK Status op_lease_renew(LeaseRenewal *leases, uint32_t n, int timeout_ms, uint64_t *gones);
 
 /*
- * End a lease now. With OK its keys are deleted, and *version is that of the last write that it took. LEASE_GONE,
+ * End a lease now. With OK its keys are deleted, and a read of *version sees that. LEASE_GONE,
  * DENIED. After OUTCOME_UNKNOWN it is safe to repeat.
  */
 KV_CHECK Status op_lease_revoke(uint64_t id, int timeout_ms, uint64_t *version);

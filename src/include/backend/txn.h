@@ -61,7 +61,7 @@ uint64_t txn_now(const Txn *t);
 KV_CHECK Status txn_leave_tail(Txn *t);
 /* Before a walk over the slot of this key: CROSS_SHARD if keys are hashed, and the transaction has another slot. */
 KV_CHECK Status txn_use_slot(Txn *t, Slice key);
-/* The value and its deadline. Its version is 0 if this transaction wrote it. NOT_FOUND. */
+/* The value and its deadline. Its version is 0 if this transaction wrote it, and so may `created` be. NOT_FOUND. */
 KV_CHECK Status txn_get(Txn *t, Slice key, Entry *e);
 /* The same for a body that needs no bytes of the value: op_peek_internal(). */
 KV_CHECK Status txn_peek(Txn *t, Slice key, Entry *e);
@@ -69,6 +69,8 @@ KV_CHECK Status txn_peek(Txn *t, Slice key, Entry *e);
 KV_CHECK Status txn_exists(Txn *t, Slice key, bool *there);
 /* The value may lie in what txn_get() gave. BATCH_TOO_LARGE: all that it writes does not fit into a record. */
 KV_CHECK Status txn_put(Txn *t, Slice key, Slice value, uint64_t expire_ms);
+/* Another value for `old`, which txn_get() has given for this key (all zero if it is absent). All else of it stays. */
+KV_CHECK Status txn_replace(Txn *t, Slice key, const Entry *old, Slice value);
 /*
  * Put `old`, which txn_get() has just given for this key (all zero if it is absent), with `part` at offset `at` and
  * zeros in between. Only the first change of a key copies its value.

@@ -117,6 +117,12 @@ typedef enum Ack { ACK_QUORUM = 0, ACK_LOCAL = 1, ACK_NONE = 2 } Ack; /* on the 
 KV_CHECK Status kvstore_write(uint32_t generation, const Buf *body, uint32_t count, Ack ack, int timeout_ms,
                               bool deletes_only, uint64_t *version);
 /*
+ * The same with ack QUORUM, for what must not be late: it is taken on a full disk, as deletions are, and is never
+ * slowed down.
+ */
+KV_CHECK Status kvstore_write_urgent(uint32_t generation, const Buf *body, uint32_t count, int timeout_ms,
+                                     uint64_t *version);
+/*
  * What a leader judges a write by has to include all that was in the log when it was elected. At once as a rule; just
  * after an election it waits until that is applied. generation: of the gate. NOT_LEADER, TIMEOUT.
  */

@@ -47,6 +47,12 @@ KV_CHECK Status memtable_add_many(Memtable *m, const Entry *e, int n);
  * memtable_room().
  */
 size_t memtable_cost(size_t key_len, size_t value_len);
+/* The value_len of an entry for memtable_cost(): its attributes count, too. */
+static inline size_t
+memtable_value_size(const Entry *e)
+{
+	return e->value.len + (e->has_attributes ? sizeof e->attributes : 0);
+}
 /* Bytes of the arena that are left. The writer; to others it is a hint. */
 size_t memtable_room(const Memtable *m);
 /* Bytes in use, its head and hash index included, so that an empty one has some. A hint, as all figures here. */

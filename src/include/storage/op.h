@@ -14,8 +14,7 @@
  *        8    4  value length   (PUT: the value; INCR: 8, the signed step; DELETE_RANGE: the end; others: 0)
  *       12    4  expected length (condition VALUE: the expected value; VERSION, CREATED: 8, the number; else 0)
  *       16    8  only with OP_TTL: ms from the record's time on; with OP_AT: the deadline itself, ms since 1970
- *             8  only with OP_ATTRIBUTES and OP_COUNTED: the lease
- *            32  only with OP_ATTRIBUTES alone: distance, created, counter, lease
+ *             8  only with OP_ATTRIBUTES: the lease
  *             .  key, value, expected
  *
  * The i-th operation of a record has version LSN + i. A record holds at most OP_RECORD_MAX.
@@ -42,7 +41,8 @@
  *
  * A PUT with OP_COUNTED reads the key's entry, and leaves one with attributes (storage/entry.h). If it names a lease,
  * it fails with LEASE_GONE unless that lives. INCR, TOUCH and OP_KEEP_TTL keep the attributes that they find and count
- * on; a new deadline takes the key off its lease. Any other PUT leaves none, unless it gives them outright.
+ * on; a new deadline takes the key off its lease. Any other PUT leaves none, unless it gives them outright:
+ * then it has no condition, and `expected` is distance, created and counter (OP_GIVEN_SIZE bytes).
  *
  * LEASE changes a lease (storage/lease.h). RELEASE deletes its key if that is on the lease whose id is its value. It
  * never fails, and it leaves no entry if it deletes nothing. Clients write neither.
@@ -103,7 +103,7 @@ typedef enum OpCondition {
 #define OP_REFUSED 16 /* STAMP: keys of its group are another shard's. The group is not done, and the slot says so */
 #define OP_COUNTED 32    /* PUT: apply works out the entry's attributes */
 #define OP_ATTRIBUTES 64 /* PUT: with OP_COUNTED, it names a lease; alone, it gives all attributes outright (a move) */
-#define OP_FLAGS_ALL 15 /* but for OP_REFUSED, which stands alone */
+#define OP_FLAGS_ALL 111 /* but for OP_REFUSED, which stands alone */
 
 #define OP_HEADER_SIZE 16
 
@@ -114,27 +114,28 @@ typedef struct Op {
 	uint8_t cause;
 	uint64_t ttl_ms;           /* with OP_TTL; from the record's effective log time, with OP_AT from 1970 */
 	Slice key, value, expected;
-	Attributes attributes;     /* only with OP_ATTRIBUTES; with OP_COUNTED only the lease */
+	uint64_t lease;            /* with OP_ATTRIBUTES: the one that it puts its key on; else 0 */
 } Op;
+_Static_assert(sizeof(Op) <= 80, "gcc clears a larger one with a string instruction, which each write would pay for");
+
+#define OP_GIVEN_SIZE 24
 
 /* Make a PUT put its key on a lease. id is not 0. */
 static inline void
 op_set_lease(Op *op, uint64_t id)
 {
 	op->flags |= OP_COUNTED | OP_ATTRIBUTES;
-	op->attributes = (Attributes){ .lease = id };
+	op->lease = id;
 }
-/* The lease that it puts its key on; 0: it names none. */
-static inline uint64_t op_lease(const Op *op) { return (op->flags & OP_ATTRIBUTES) != 0 ? op->attributes.lease : 0; }
+/* Make a PUT give these attributes outright. The operation points into `room`. */
+void op_give_attributes(Op *op, const Attributes *a, uint8_t room[OP_GIVEN_SIZE]);
+/* REQUIRES OP_ATTRIBUTES without OP_COUNTED. */
+Attributes op_given_attributes(const Op *op);
 /* Bytes between the header and the key of an operation with these flags. */
 static inline size_t
 op_extra_size(uint8_t flags)
 {
-	size_t ttl = (flags & OP_TTL) != 0 ? 8 : 0;
-
-	if ((flags & OP_ATTRIBUTES) == 0)
-		return ttl;
-	return ttl + ((flags & OP_COUNTED) != 0 ? 8 : 32);
+	return ((flags & OP_TTL) != 0 ? 8u : 0u) + ((flags & OP_ATTRIBUTES) != 0 ? 8u : 0u);
 }
 
 /*
@@ -170,7 +171,8 @@ static inline bool
 op_header_reads(const uint8_t *p)
 {
 	return op_header_condition(p) != COND_NONE || op_header_kind(p) == OP_INCR || op_header_kind(p) == OP_TOUCH ||
-		   (op_header_flags(p) & (OP_KEEP_TTL | OP_COUNTED)) != 0 || op_header_kind(p) == OP_RELEASE;
+		   (op_header_flags(p) & (OP_KEEP_TTL | OP_COUNTED)) != 0 || op_header_kind(p) == OP_LEASE ||
+		   op_header_kind(p) == OP_RELEASE;
 }
 /* For a copy of a put without a condition that ends after its key. */
 static inline void op_header_drop_value(uint8_t *p) { put_u32(p + 8, 0); }

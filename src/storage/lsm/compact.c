@@ -159,6 +159,7 @@ judge(Compaction *c, Entry *e, bool *keep, bool *new_key)
 	e->kind = ENTRY_DELETE;
 	e->value = slice_of(NULL, 0);
 	e->expire_ms = 0;
+	e->has_attributes = false;
 	return ST_OK;
 }
 

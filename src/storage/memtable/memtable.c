@@ -7,7 +7,7 @@
  *
  * Memory: header (with the head tower), hash buckets, nodes. Links are 32-bit offsets from the header in
  * units of 16 bytes, which reaches 64 GiB; 0 is "none". A node is 28 bytes, its tower, 8 bytes of expiry if
- * there is one, key, value. Nodes never move or go away before memtable_init().
+ * there is one, key, value, and attributes if there are any. Nodes never move or go away before memtable_init().
  *
  * Invariants:
  *   1. Level l holds a subset of level l-1, all in entry order (key ascending, version descending).
@@ -217,6 +217,7 @@ node_fill(Node *n, const Entry *e, const Target *t, unsigned height)
 	n->height = height & 0x1f;
 	n->kind = e->kind & 3;
 	n->expires = e->expire_ms != 0;
+	n->attributed = e->has_attributes;
 	atomic_init(&n->chain, 0);
 	p = (uint8_t *) n + offsetof(Node, next) + height * sizeof(Link);
 	if (n->expires) {
@@ -226,6 +227,8 @@ node_fill(Node *n, const Entry *e, const Target *t, unsigned height)
 	memcpy(p, e->key.data, e->key.len);
 	if (e->value.len > 0)
 		memcpy(p + e->key.len, e->value.data, e->value.len);
+	if (e->has_attributes)
+		memcpy(p + e->key.len + e->value.len, &e->attributes, sizeof e->attributes);
 }
 
 /* Of a new ENTRY_SAME_VALUE that no reader reaches yet: if the version that it names is here, follow it now. */
@@ -268,7 +271,7 @@ insert_behind(Memtable *m, const Entry *e, const Target *t, unsigned height, Lin
 		share_value(m, n);
 	for (unsigned level = 0; level < height; level++)
 		atomic_init(&n->next[level], next_of(m, path[level], (int) level));
-	used += node_size(e->key.len, e->value.len, height, e->expire_ms != 0);
+	used += node_size(e->key.len, memtable_value_size(e), height, e->expire_ms != 0);
 	atomic_store_explicit(&m->used, used, memory_order_relaxed);
 	for (unsigned level = 0; level < height; level++) {
 		atomic_store_explicit(&tower(m, path[level])[level], link, memory_order_release);
@@ -288,7 +291,7 @@ draw_height(Memtable *m, const Entry *e, unsigned *height)
 	KV_ASSERT(e->key.len >= 1 && e->key.len <= INTERNAL_KEY_MAX && e->value.len <= KV_VALUE_MAX);
 	KV_ASSERT(e->version != 0 && e->kind != ENTRY_VALUE_REF);
 	*height = random_height(&random);
-	size = node_size(e->key.len, e->value.len, *height, e->expire_ms != 0);
+	size = node_size(e->key.len, memtable_value_size(e), *height, e->expire_ms != 0);
 	if (size > memtable_room(m))
 		return status_fail(ST_BUSY, "memtable is full: %zu bytes wanted, %zu left", size, memtable_room(m));
 	m->random = random;
@@ -401,13 +404,15 @@ memtable_node_entry(const Node *n, Entry *out)
 	out->version = n->version;
 	out->kind = (EntryKind) n->kind;
 	out->expire_ms = 0;
-	out->has_attributes = false;
+	out->has_attributes = n->attributed;
 	if (n->expires) {
 		memcpy(&out->expire_ms, p, 8);
 		p += 8;
 	}
 	out->key = slice_of(p, n->key_len);
 	out->value = slice_of(p + n->key_len, n->value_len);
+	if (n->attributed)
+		memcpy(&out->attributes, p + n->key_len + n->value_len, sizeof out->attributes);
 	if (n->kind == NODE_SHARED) {
 		out->kind = ENTRY_PUT;
 		out->value = slice_of((const uint8_t *) n - same_value_version(out->value), same_value_length(out->value));

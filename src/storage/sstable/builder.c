@@ -18,6 +18,7 @@ struct TableBuilder {
 	TableInfo info;
 	uint32_t filter_bits;
 	uint8_t codec;
+	bool attributes;                 /* an entry has some */
 	Status failed;                   /* sticky */
 	char failed_detail[STATUS_DETAIL_MAX];
 	BlockOut out;
@@ -191,6 +192,7 @@ add_entry(TableBuilder *b, const Entry *e)
 	KV_TRY(data_builder_add(&b->data, e, common));
 	if (e->expire_ms != 0)
 		deadlines_add(&b->deadlines, e);
+	b->attributes |= e->has_attributes;
 	count_entry(&b->info, e);
 	return e->kind == ENTRY_VALUE_REF ? count_value(b, e->value) : ST_OK;
 }
@@ -231,7 +233,7 @@ filter_write(TableBuilder *b)
 static Status
 tail_write(TableBuilder *b, Slice largest)
 {
-	Footer f = { .file_id = b->info.file_id };
+	Footer f = { .file_id = b->info.file_id, .attributes = b->attributes };
 	uint8_t raw[FOOTER_BYTES];
 	BlockHandle h;
 	Buf props = { 0 };

@@ -5,7 +5,7 @@
  *   header:  bytes of all entries (u32), number of restarts (u16)
  *   restart: offset of the entry among the entries (u16), of its value among the values (u16)
  *   entry:   shared, unshared, value length (varints); kind and flags (u8); version (varint);
- *            expire (varint, if flagged); unshared key bytes
+ *            expire (varint, if flagged); attributes (attributes.c, if flagged); unshared key bytes
  * Values lie apart from the entries, in the same order, so that a search through the keys reads few cache
  * lines (half the time of a read from memory). Restarts come first: they share a cache line with the first keys.
  * Every 16th entry is a restart: shared = 0. Otherwise shared is the longest prefix in common with the
@@ -41,6 +41,8 @@ data_builder_full(const DataBuilder *b, const Entry *e, size_t common)
 	size_t entry = varint_len(shared) + varint_len(unshared) + varint_len(e->value.len) + 1 +
 		varint_len(e->version) + (e->expire_ms != 0 ? varint_len(e->expire_ms) : 0) + unshared;
 
+	if (e->has_attributes)
+		entry += attributes_size(e);
 	return b->entries > 0 && b->keys.len + entry + b->values.len + e->value.len + restarts * RESTART_BYTES +
 		DATA_HEADER > BLOCK_TARGET;
 }
@@ -65,10 +67,13 @@ data_builder_add(DataBuilder *b, const Entry *e, size_t common)
 	p = put_varint(p, shared);
 	p = put_varint(p, unshared);
 	p = put_varint(p, e->value.len);
-	*p++ = (uint8_t) e->kind | (e->expire_ms != 0 ? ENTRY_FLAG_EXPIRE : 0);
+	*p++ = (uint8_t) e->kind | (e->expire_ms != 0 ? ENTRY_FLAG_EXPIRE : 0) |
+		(e->has_attributes ? ENTRY_FLAG_ATTRIBUTES : 0);
 	p = put_varint(p, e->version);
 	if (e->expire_ms != 0)
 		p = put_varint(p, e->expire_ms);
+	if (e->has_attributes)
+		p = attributes_put(p, e);
 	if (unshared > 0)
 		memcpy(p, e->key.data + shared, unshared);
 	b->keys.len = (size_t) (p + unshared - b->keys.data);

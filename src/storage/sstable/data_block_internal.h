@@ -8,11 +8,18 @@
 #include "sstable_internal.h"
 
 typedef struct EntryView {
-	const uint8_t *version_at;     /* version and expire lie in [version_at, delta) */
+	const uint8_t *version_at;     /* version, expire and attributes lie in [version_at, delta) */
 	const uint8_t *delta, *next;   /* unshared key bytes; the following entry */
 	uint32_t shared, unshared, value_len;
 	uint8_t flags;
 } EntryView;
+
+/* ---- attributes.c. Each returns the byte after them; NULL: they are malformed. */
+uint8_t *attributes_put(uint8_t *p, const Entry *e);
+size_t attributes_size(const Entry *e);
+/* REQUIRES the entry's version. */
+const uint8_t *attributes_get(const uint8_t *p, const uint8_t *end, Entry *e);
+const uint8_t *attributes_skip(const uint8_t *p, const uint8_t *end);
 
 static inline bool
 data_view(DataView *v, Slice block)
@@ -86,7 +93,7 @@ entry_head(const DataView *v, const uint8_t *p, EntryView *e)
 		return NULL;
 	e->flags = *p++;
 	e->version_at = p;
-	return (e->flags & ~(ENTRY_KIND_MASK | ENTRY_FLAG_EXPIRE)) != 0 || (e->flags & ENTRY_KIND_MASK) > ENTRY_KIND_MAX
+	return (e->flags & ~(ENTRY_KIND_MASK | ENTRY_FLAGS)) != 0 || (e->flags & ENTRY_KIND_MASK) > ENTRY_KIND_MAX
 		? NULL : p;
 }
 
@@ -105,7 +112,11 @@ data_entry(const DataView *v, const uint8_t *p, EntryView *e)
 {
 	if ((p = entry_head(v, p, e)) == NULL || (p = varint_skip(p, v->limit)) == NULL)
 		return false;
+	if ((e->flags & ENTRY_FLAGS) == 0)
+		return entry_tail(v, p, e);
 	if ((e->flags & ENTRY_FLAG_EXPIRE) != 0 && (p = varint_skip(p, v->limit)) == NULL)
+		return false;
+	if ((e->flags & ENTRY_FLAG_ATTRIBUTES) != 0 && (p = attributes_skip(p, v->limit)) == NULL)
 		return false;
 	return entry_tail(v, p, e);
 }
@@ -132,7 +143,7 @@ version_get(const uint8_t *p, const uint8_t *end, uint64_t *v)
 	return p + __builtin_ctzll(last) / 8 + 1;
 }
 
-/* Version and deadline of an entry with a good head; NULL: malformed. */
+/* Version, deadline and attributes of an entry with a good head; NULL: malformed. */
 static inline const uint8_t *
 entry_times(const EntryView *e, const uint8_t *end, Entry *out)
 {
@@ -140,7 +151,11 @@ entry_times(const EntryView *e, const uint8_t *end, Entry *out)
 
 	out->expire_ms = 0;
 	out->has_attributes = false;
-	return p != NULL && (e->flags & ENTRY_FLAG_EXPIRE) != 0 ? get_varint(p, end, &out->expire_ms) : p;
+	if (p == NULL || (e->flags & ENTRY_FLAGS) == 0)
+		return p;
+	if ((e->flags & ENTRY_FLAG_EXPIRE) != 0)
+		p = get_varint(p, end, &out->expire_ms);
+	return p != NULL && (e->flags & ENTRY_FLAG_ATTRIBUTES) != 0 ? attributes_get(p, end, out) : p;
 }
 
 static inline bool

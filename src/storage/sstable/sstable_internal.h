@@ -17,7 +17,8 @@
 
 /* ---- format */
 #define TABLE_MAGIC "KVDTABLE"
-#define TABLE_FORMAT_VERSION 2u    /* 2: blocks may be compressed */
+#define TABLE_FORMAT_VERSION 3u    /* entries may have attributes. Only a table that has some is of this format */
+#define TABLE_FORMAT_PLAIN 2u      /* blocks may be compressed. All other tables, so that older releases read them */
 #define TABLE_FORMAT_OLDEST 1u     /* still read */
 #define BLOCK_TARGET 4096          /* blocks are cut before they exceed it, unless one entry alone does */
 #define BLOCK_TRAILER 5            /* codec, crc32c */
@@ -28,10 +29,13 @@
 #define RESTART_BYTES 4            /* offset of the entry, offset of its value */
 #define DATA_HEADER 6              /* bytes of entries, number of restarts */
 #define ENTRY_BYTES_MIN 5          /* shared, unshared, value length, flags, version: one byte each */
-#define ENTRY_HEADER_MAX (3 * CODING_VARINT32_MAX + 1 + 2 * CODING_VARINT64_MAX)
+#define ATTRIBUTES_BYTES_MAX 41
+#define ENTRY_HEADER_MAX (3 * CODING_VARINT32_MAX + 1 + 2 * CODING_VARINT64_MAX + ATTRIBUTES_BYTES_MAX)
 #define ENTRY_KIND_MASK 0x03
 #define ENTRY_KIND_MAX ENTRY_VALUE_REF
+#define ENTRY_FLAG_ATTRIBUTES 0x40
 #define ENTRY_FLAG_EXPIRE 0x80
+#define ENTRY_FLAGS (ENTRY_FLAG_ATTRIBUTES | ENTRY_FLAG_EXPIRE)
 #define INDEX_HEADER 8             /* count, prefix length */
 #define INDEX_ITEM 12              /* key head, offset of the item */
 #define INDEX_ITEM_HEADER_MAX (2 * CODING_VARINT64_MAX + CODING_VARINT32_MAX)
@@ -80,6 +84,7 @@ KV_CHECK Status footer_check(const uint8_t in[FOOTER_BYTES], const FooterKind *k
 typedef struct Footer {
 	uint64_t file_id, root_offset, props_offset;
 	uint32_t root_size, index_height, props_size;
+	bool attributes;               /* entries may have some: format 3 */
 } Footer;
 void footer_encode(const Footer *f, uint8_t out[FOOTER_BYTES]);
 /* CORRUPT or FOREIGN; `path` for the detail. */

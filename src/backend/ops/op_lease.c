@@ -1,0 +1,327 @@
+/*
+ * op_lease.c - the operations on leases, for all protocols (backend/lease.h).
+ *
+ * An operation carries the client's user into the log, and apply compares it with the lease's. The outcome is read at
+ * the operation's own version (rule A8).
+ */
+#include "backend/lease.h"
+
+#include "ops_internal.h"
+#include "port/clock.h"
+#include "port/proc.h"
+#include "storage/history.h"
+#include "storage/shard.h"
+
+/* How often a grant is tried whose id belongs to a lease that is over, or to another one by chance. */
+#define GRANT_TRIES 3
+
+static Status
+gone(uint64_t id)
+{
+	return status_fail(ST_LEASE_GONE, "lease %016llx has ended, or never was", (unsigned long long) id);
+}
+
+static bool
+is_administrator(void)
+{
+	return rights_command(ACCESS_ADMIN, "lease") == ST_OK;
+}
+
+Status
+lease_check_put(const Op *op)
+{
+	if ((op->flags & OP_COUNTED) == 0 || op->kind != OP_PUT || op->lease == 0)
+		return status_fail(ST_BAD_REQUEST, "only a put can name a lease, and no lease has the id 0");
+	if ((op->flags & (OP_TTL | OP_KEEP_TTL)) != 0)
+		return status_fail(ST_BAD_REQUEST, "a key can have a lease or a TTL, not both");
+	if (op->key.len > LEASE_KEY_MAX + op_key_before())
+		return status_fail(ST_KEY_TOO_LARGE, "a key on a lease has at most %d bytes, this one %zu",
+						   LEASE_KEY_MAX, op->key.len - op_key_before());
+	return ST_OK;
+}
+
+uint64_t
+op_lease_gones(void)
+{
+	uint64_t number;
+	const Ownership *o = shard_table(&number);
+
+	return o != NULL ? o->gones : 0;
+}
+
+/* ---- writing */
+
+/* Be a leader that may write leases, and knows all users. */
+static Status
+prepare(uint32_t generation, int timeout_ms)
+{
+	if (!replstate_may_lead())
+		return replstate_not_leader();
+	KV_TRY(kvstore_wait_gate(generation, timeout_ms));
+	KV_TRY(shard_founded());
+	return history_require();
+}
+
+/* REQUIRES a read. What became of the change at this version? */
+static Status
+read_outcome(const Snapshot *now, const LeaseChange *change, Lsn version, LeaseRenewal *out)
+{
+	Snapshot then = { .at = version + 1, .log_time = now->log_time };
+	Lease lease;
+	Status st = lease_get(&then, out->id, &lease);
+
+	out->status = ST_LEASE_GONE;
+	if (st != ST_OK)
+		return st == ST_NOT_FOUND ? ST_OK : status_prefix(ST_OUTCOME_UNKNOWN, "cannot read the outcome");
+	out->ttl_ms = lease.ttl_ms;
+	if (lease.version == version)
+		out->status = ST_OK;
+	else if (!change->any_user && !slice_eq(change->user, slice_str(lease.user)))
+		out->status = ST_DENIED;
+	return ST_OK;
+}
+
+static Status
+write_and_read(uint32_t generation, const Buf *body, const LeaseChange *change, LeaseRenewal *leases,
+			   uint32_t n, int timeout_ms)
+{
+	uint64_t version;
+	Snapshot s;
+	Status st;
+
+	kvstore_hold();
+	st = kvstore_write_urgent(generation, body, n, timeout_ms, &version);
+	if (st != ST_OK) {
+		kvstore_release();
+		return st == ST_NOT_LEADER ? replstate_not_leader() : st;
+	}
+	kvstore_begin_own_read(&s);
+	for (uint32_t i = 0; i < n && st == ST_OK; i++)
+		st = read_outcome(&s, change, version + i, &leases[i]);
+	kvstore_end_read();
+	return st;
+}
+
+/* Make the same change to each lease, in one record. No id is 0. */
+static Status
+change_all(uint32_t generation, LeaseChange change, LeaseRenewal *leases, uint32_t n, int timeout_ms)
+{
+	Buf body = { 0 };
+	Status st = prepare(generation, timeout_ms);
+
+	change.user = slice_str(identity()->user);
+	change.any_user = st == ST_OK && change.action != LEASE_GRANT && is_administrator();
+	for (uint32_t i = 0; i < n && st == ST_OK; i++) {
+		change.id = leases[i].id;
+		st = lease_encode_change(&body, &change, 0);
+	}
+	if (st == ST_OK)
+		st = write_and_read(generation, &body, &change, leases, n, timeout_ms);
+	buf_free(&body);
+	return st;
+}
+
+static Status
+draw_id(uint64_t *id)
+{
+	KV_TRY(proc_random(id, sizeof *id));
+	*id = *id >> 1 != 0 ? *id >> 1 : 1;
+	return ST_OK;
+}
+
+Status
+op_lease_grant(uint64_t id, uint64_t ttl_ms, int timeout_ms, LeaseInfo *out)
+{
+	LeaseChange change = { .action = LEASE_GRANT, .ttl_ms = ttl_ms };
+	LeaseRenewal lease = { .id = id, .status = ST_LEASE_GONE };
+	uint32_t generation = wal_generation();
+	LeaseEnded ended;
+
+	if (ttl_ms < LEASE_TTL_MIN_MS || ttl_ms > LEASE_TTL_MAX_MS)
+		return status_fail(ST_BAD_REQUEST, "the TTL of a lease must be %d to %llu ms", LEASE_TTL_MIN_MS,
+						   (unsigned long long) LEASE_TTL_MAX_MS);
+	for (int i = 0; i < GRANT_TRIES && lease.status != ST_OK; i++) {
+		if (id == 0)
+			KV_TRY(draw_id(&lease.id));
+		else if (i > 0) /* the lease that has the id may be over */
+			KV_TRY(lease_end(generation, &id, 1, timeout_ms, &ended));
+		KV_TRY(change_all(generation, change, &lease, 1, timeout_ms));
+	}
+	if (lease.status != ST_OK)
+		return status_fail(ST_CONDITION_FAILED, "another lease has the id %016llx: choose another id",
+						   (unsigned long long) lease.id);
+	*out = (LeaseInfo){ .id = lease.id, .ttl_ms = ttl_ms, .left_ms = ttl_ms };
+	memcpy(out->user, identity()->user, sizeof out->user);
+	return ST_OK;
+}
+
+Status
+op_lease_renew(LeaseRenewal *leases, uint32_t n, int timeout_ms, uint64_t *gones)
+{
+	if (n == 0 || n > LEASE_RENEW_MAX)
+		return status_fail(ST_BAD_REQUEST, "one request renews 1 to %d leases, this one %u", LEASE_RENEW_MAX,
+						   n);
+	for (uint32_t i = 0; i < n; i++)
+		if (leases[i].id == 0)
+			return status_fail(ST_BAD_REQUEST, "no lease has the id 0");
+	KV_TRY(change_all(wal_generation(), (LeaseChange){ .action = LEASE_RENEW }, leases, n, timeout_ms));
+	*gones = op_lease_gones();
+	return ST_OK;
+}
+
+/* Delete the keys of a revoked lease. Like any write, it waits for a range that is leaving. */
+static Status
+end_revoked(uint32_t generation, uint64_t id, int timeout_ms, uint64_t *version)
+{
+	uint64_t deadline_ns = clock_mono_ns() + (uint64_t) timeout_ms * 1000000;
+
+	for (;;) {
+		uint64_t table = shard_number();
+		LeaseEnded ended;
+
+		KV_TRY(lease_end(generation, &id, 1, timeout_ms, &ended));
+		/* Without a record of its own, the reaper was faster. */
+		*version = shard_version(ended.version != 0 ? ended.version : kvstore_applied() - 1);
+		if (!ended.leaving)
+			return ST_OK;
+		KV_TRY(shard_wait(generation, table, deadline_ns));
+	}
+}
+
+Status
+op_lease_revoke(uint64_t id, int timeout_ms, uint64_t *version)
+{
+	uint32_t generation = wal_generation();
+	LeaseRenewal lease = { .id = id, .status = ST_LEASE_GONE };
+
+	if (id != 0)
+		KV_TRY(change_all(generation, (LeaseChange){ .action = LEASE_REVOKE }, &lease, 1, timeout_ms));
+	if (lease.status == ST_DENIED)
+		return status_fail(ST_DENIED, "lease %016llx belongs to another user", (unsigned long long) id);
+	if (lease.status != ST_OK)
+		return gone(id);
+	if (end_revoked(generation, id, timeout_ms, version) != ST_OK)
+		return status_prefix(ST_OUTCOME_UNKNOWN, "the lease is revoked, but its keys may not be deleted yet");
+	return ST_OK;
+}
+
+/* ---- reading */
+
+/* LEASE_GONE: it is over. */
+static Status
+describe(Client *c, const Lease *lease, LeaseInfo *out)
+{
+	out->id = lease->id;
+	out->ttl_ms = lease->ttl_ms;
+	memcpy(out->user, lease->user, sizeof out->user);
+	KV_TRY(lease_left(&c->snapshot, lease, &out->left_ms));
+	return out->left_ms > 0 ? ST_OK : gone(lease->id);
+}
+
+Status
+op_lease_get(Client *c, uint64_t id, LeaseInfo *out)
+{
+	Lease lease;
+	Status st;
+
+	KV_TRY(shard_founded());
+	st = lease_get(&c->snapshot, id, &lease);
+	if (st != ST_OK)
+		return st == ST_NOT_FOUND ? gone(id) : st;
+	return describe(c, &lease, out);
+}
+
+typedef struct Listing {
+	Client *client;
+	ScanVisit visit_key;
+	LeaseVisit visit_lease;
+	void *arg;
+	bool all_users;
+	bool stopped;
+	Buf unused;
+} Listing;
+
+static Status
+list_key(void *arg, const Entry *index, bool *stop)
+{
+	Listing *l = arg;
+	bool here;
+	Entry e;
+	Status st = lease_indexed_entry(&l->client->snapshot, index->key, &e);
+
+	if (st != ST_OK)
+		return st == ST_NOT_FOUND ? ST_OK : st;
+	e.key = slice_of(index->key.data + LEASE_KEY_SIZE, index->key.len - LEASE_KEY_SIZE);
+	e.value.data = NULL;
+	e.version = shard_version(e.version);
+	KV_TRY(shard_pass(l->client, e.key, false, &l->unused, &here));
+	if (!here || rights_key(e.key, RIGHT_READ) != ST_OK)
+		return ST_OK;
+	if (audit_keys_on())
+		audit_key_read(e.key, ST_OK);
+	KV_TRY(l->visit_key(l->client, l->arg, &e, stop));
+	l->stopped = *stop;
+	return ST_OK;
+}
+
+static Status
+list_lease(void *arg, const Entry *e, bool *stop)
+{
+	Listing *l = arg;
+	LeaseInfo info;
+	Lease lease;
+	Status st;
+
+	KV_TRY(lease_decode(e, &lease));
+	if (!l->all_users && strcmp(lease.user, identity()->user) != 0)
+		return ST_OK;
+	st = describe(l->client, &lease, &info);
+	if (st != ST_OK)
+		return st == ST_LEASE_GONE ? ST_OK : st;
+	KV_TRY(l->visit_lease(l->client, l->arg, &info, stop));
+	l->stopped = *stop;
+	return ST_OK;
+}
+
+static Status
+list_some(Listing *l, LeaseWalk *w, LeaseWalkVisit visit, ScanEnd *end)
+{
+	KV_TRY(shard_founded());
+	KV_TRY(lease_walk_on(w, &l->client->snapshot, visit, l));
+	*end = l->stopped ? SCAN_STOPPED : SCAN_PAUSED;
+	if (w->done)
+		*end = SCAN_DONE;
+	return ST_OK;
+}
+
+Status
+op_lease_keys(Client *c, uint64_t id, Slice after, ScanVisit visit, void *arg, ScanEnd *end)
+{
+	Listing l = { .client = c, .visit_key = visit, .arg = arg };
+	LeaseWalk w = { 0 };
+	Status st = lease_walk_keys(&w, id, after);
+
+	if (st == ST_OK)
+		st = list_some(&l, &w, list_key, end);
+	if (st == ST_OK && *end == SCAN_PAUSED) /* the walk goes on at that key with a zero byte appended */
+		st = buf_set(&c->key, slice_of(w.next.data + LEASE_KEY_SIZE, w.next.len - LEASE_KEY_SIZE - 1));
+	lease_walk_free(&w);
+	buf_free(&l.unused);
+	return st;
+}
+
+Status
+op_lease_list(Client *c, uint64_t *after, LeaseVisit visit, void *arg, ScanEnd *end)
+{
+	Listing l = { .client = c, .visit_lease = visit, .arg = arg };
+	LeaseWalk w = { 0 };
+	Status st = lease_walk_leases(&w, *after);
+
+	l.all_users = is_administrator() || rights_command(ACCESS_MONITOR, "lease") == ST_OK;
+	if (st == ST_OK)
+		st = list_some(&l, &w, list_lease, end);
+	if (st == ST_OK && *end != SCAN_DONE)
+		*after = lease_id_of(slice_buf(&w.next)) - l.stopped;
+	lease_walk_free(&w);
+	return st;
+}

@@ -1,0 +1,177 @@
+/*
+ * lease_read.c - reading leases and their index.
+ *
+ * Any process, within a read of its own.
+ */
+#include "kvstore_internal.h"
+#include "storage/history.h"
+#include "storage/shard.h"
+
+/* Statistics count no further. */
+#define COUNT_MAX 10000
+
+Status
+lease_get(Snapshot *s, uint64_t id, Lease *out)
+{
+	uint8_t key[LEASE_KEY_SIZE];
+	Entry e;
+
+	KV_TRY(kvstore_get(s, lease_key(id, key), &e));
+	return lease_decode(&e, out);
+}
+
+Status
+lease_left(Snapshot *s, const Lease *lease, uint64_t *left_ms)
+{
+	const Ownership *o = NULL;
+	uint64_t steps, now;
+
+	if (lease->move != 0)
+		KV_TRY(shard_table_at(s, &o));
+	*left_ms = lease_has_arrived(lease, o) ? lease->ttl_ms : 0;
+	KV_TRY(history_steps_at(s, &steps));
+	if (*left_ms != 0 || lease->deadline <= s->log_time - steps)
+		return ST_OK;
+	now = kvstore_read_time(s) - steps;
+	s->time_behind |= lease->deadline <= now;
+	*left_ms = lease->deadline > now ? lease->deadline - now : 1;
+	return ST_OK;
+}
+
+Status
+lease_indexed_entry(Snapshot *s, Slice index_key, Entry *out)
+{
+	KV_TRY(kvstore_peek(s, slice_of(index_key.data + LEASE_KEY_SIZE, index_key.len - LEASE_KEY_SIZE), out));
+	return entry_lease(out) == lease_id_of(index_key) ? ST_OK : ST_NOT_FOUND;
+}
+
+/* ---- walks */
+
+/* Go on with the first key that there can be after this one. */
+static Status
+move_behind(LeaseWalk *w, Slice key)
+{
+	KV_TRY(buf_set(&w->next, key));
+	return buf_append(&w->next, "", 1);
+}
+
+/* End after the last key that has this tag. */
+static Status
+end_with_tag(LeaseWalk *w, uint8_t tag)
+{
+	const uint8_t end[] = { KEYSPACE_SYSTEM, (uint8_t) (tag + 1) };
+
+	w->done = false;
+	return buf_set(&w->end, slice_of(end, sizeof end));
+}
+
+Status
+lease_walk_leases(LeaseWalk *w, uint64_t after)
+{
+	uint8_t key[LEASE_KEY_SIZE];
+
+	KV_TRY(move_behind(w, lease_key(after, key)));
+	return end_with_tag(w, LEASE_TAG);
+}
+
+Status
+lease_walk_index(LeaseWalk *w)
+{
+	uint8_t key[LEASE_KEY_SIZE];
+
+	KV_TRY(move_behind(w, lease_index_key(0, slice_of(NULL, 0), key)));
+	return end_with_tag(w, LEASE_INDEX_TAG);
+}
+
+Status
+lease_walk_keys(LeaseWalk *w, uint64_t id, Slice after)
+{
+	static const uint8_t no_keyspace = KEYSPACE_LAST + 1;
+	uint8_t key[LEASE_KEY_SIZE + 1];
+
+	w->done = false;
+	KV_TRY(buf_set(&w->end, lease_index_key(id, slice_of(&no_keyspace, 1), key)));
+	KV_TRY(buf_set(&w->next, slice_of(key, LEASE_KEY_SIZE)));
+	KV_TRY(buf_append_slice(&w->next, after));
+	return buf_append(&w->next, "", 1);
+}
+
+static Status
+visit_entries(LeaseWalk *w, Scan *sc, LeaseWalkVisit visit, void *arg)
+{
+	for (;;) {
+		bool stop = false;
+		Entry e;
+		Status st = kvstore_scan_next(sc, &e);
+
+		w->done = st == ST_NOT_FOUND;
+		if (st == ST_BUSY)
+			return move_behind(w, kvstore_scan_last(sc));
+		if (st != ST_OK)
+			return w->done ? ST_OK : st;
+		KV_TRY(visit(arg, &e, &stop));
+		if (stop)
+			return buf_set(&w->next, e.key);
+	}
+}
+
+Status
+lease_walk_on(LeaseWalk *w, Snapshot *s, LeaseWalkVisit visit, void *arg)
+{
+	Scan *sc;
+	Status st;
+
+	KV_TRY(kvstore_scan_open(s, slice_buf(&w->next), slice_buf(&w->end), false, false, true, &sc));
+	st = visit_entries(w, sc, visit, arg);
+	kvstore_scan_close(sc);
+	return st;
+}
+
+void
+lease_walk_free(LeaseWalk *w)
+{
+	buf_free(&w->next);
+	buf_free(&w->end);
+}
+
+/* ---- counting */
+
+static Status
+count_lease(void *arg, const Entry *e, bool *stop)
+{
+	uint64_t *n = arg;
+
+	(void) e;
+	*stop = ++*n == COUNT_MAX;
+	return ST_OK;
+}
+
+Status
+lease_count(Snapshot *s, uint64_t *n, bool *all)
+{
+	LeaseWalk w = { 0 };
+	Status st = lease_walk_leases(&w, 0);
+
+	*n = 0;
+	if (st == ST_OK)
+		st = lease_walk_on(&w, s, count_lease, n);
+	*all = w.done;
+	lease_walk_free(&w);
+	return st;
+}
+
+Status
+lease_open(void)
+{
+	Snapshot s;
+	uint64_t n;
+	bool all;
+	Status st;
+
+	kvstore_begin_read(&s, 0);
+	st = lease_count(&s, &n, &all);
+	kvstore_end_read();
+	if (st == ST_OK && (n > 0 || !all))
+		atomic_fetch_add(&kvs->lease_changes, 1);
+	return st;
+}

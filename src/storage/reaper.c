@@ -1,0 +1,235 @@
+/*
+ * reaper.c - the reaper's turns: it ends the leases that are over, on the leader.
+ *
+ * It keeps nothing that the store does not have, so it may be killed at any time. Twice a second it walks over all
+ * leases, and lists those that may be over before the next walk. A lease that is granted or renewed after a walk lasts
+ * at least LEASE_TTL_MIN_MS, so the next walk finds it in time, and apply never has to wake the reaper. A walk is left
+ * out while no deadline is near and no lease has been granted.
+ */
+#include <stdlib.h>
+
+#include "common/process_local.h"
+#include "ipc/logclock.h"
+#include "ipc/lwlock.h"
+#include "kvstore_internal.h"
+#include "port/clock.h"
+#include "storage/history.h"
+
+#define WALK_MS (LEASE_TTL_MIN_MS / 2)
+/* With very many leases the walks take at most this part of the time, and leases may end late. */
+#define WALK_SHARE 4
+#define WRITE_TIMEOUT_MS 5000
+/* The time since the last record is lost at an election. So an idle leader logs the time, more often near an end. */
+#define TICK_MIN_MS WALK_MS
+#define TICK_MAX_MS 4000
+#define SWEEP_FIRST_MS (60 * 1000)
+#define SWEEP_MS (30 * 60 * 1000)
+/* Leases that are given to lease_end() at once. */
+#define END_MAX 4096
+
+typedef struct Due {
+	uint64_t deadline, id;
+} Due;
+
+/* Times that end in _ms are monotonic, the others steady. */
+typedef struct Reaper {
+	uint32_t generation; /* of the gate; 0: it does not lead */
+	uint64_t changes;    /* lease_changes before the last walk */
+	uint64_t walk_ms;    /* no walk before */
+	uint64_t horizon;    /* the last walk has listed the leases up to this deadline */
+	uint64_t earliest;   /* of all deadlines that it saw; UINT64_MAX: there are no leases */
+	Buf due;             /* Due[], ascending */
+	size_t next;         /* the first of them that is not done */
+	uint64_t sweep_ms;   /* when the next sweep begins */
+	LeaseWalk sweep;
+} Reaper;
+
+static PROCESS_LOCAL Reaper reaper;
+
+bool
+reaper_is_needed(void)
+{
+	return atomic_load(&kvs->lease_changes) != 0;
+}
+
+static uint64_t
+mono_ms(void)
+{
+	return clock_mono_ns() / 1000000;
+}
+
+/* By the leader's clock. It only says when to look: the log decides what is over. */
+static uint64_t
+steady_now(void)
+{
+	uint64_t clock = logclock_now(), applied = kvstore_applied_time();
+
+	return (clock > applied ? clock : applied) - history_steps();
+}
+
+/* ---- the walk */
+
+/* An arriving lease is looked at after each walk, because its move may end at any time. */
+static Status
+note_lease(void *arg, const Entry *e, bool *stop)
+{
+	Reaper *r = arg;
+	Lease lease;
+	Due due;
+
+	*stop = false;
+	KV_TRY(lease_decode(e, &lease));
+	due = (Due){ lease.move != 0 ? 0 : lease.deadline, lease.id };
+	if (lease.deadline < r->earliest)
+		r->earliest = lease.deadline;
+	return due.deadline <= r->horizon ? buf_append(&r->due, &due, sizeof due) : ST_OK;
+}
+
+static int
+by_deadline(const void *a, const void *b)
+{
+	const Due *x = a, *y = b;
+
+	return (x->deadline > y->deadline) - (x->deadline < y->deadline);
+}
+
+static Status
+walk(Reaper *r)
+{
+	uint64_t began_ms = mono_ms(), rest_ms;
+	LeaseWalk w = { 0 };
+	Status st = lease_walk_leases(&w, 0);
+
+	r->changes = atomic_load(&kvs->lease_changes);
+	r->horizon = steady_now() + LEASE_TTL_MIN_MS;
+	r->earliest = UINT64_MAX;
+	r->next = 0;
+	buf_clear(&r->due);
+	/* The number rises before `applied` passes the change: look once more if one is under way. */
+	if (lwlock_held(LWLOCK_APPLY, 0))
+		r->changes = 0;
+	while (st == ST_OK && !w.done) {
+		Snapshot s;
+
+		kvstore_begin_read(&s, 0);
+		st = lease_walk_on(&w, &s, note_lease, r);
+		kvstore_end_read();
+	}
+	lease_walk_free(&w);
+	if (r->due.len > 0)
+		qsort(r->due.data, r->due.len / sizeof(Due), sizeof(Due), by_deadline);
+	rest_ms = (mono_ms() - began_ms) * WALK_SHARE;
+	r->walk_ms = began_ms + (rest_ms > WALK_MS ? rest_ms : WALK_MS);
+	return st;
+}
+
+static bool
+needs_walk(const Reaper *r)
+{
+	return mono_ms() >= r->walk_ms && (r->due.len > 0 || r->changes != atomic_load(&kvs->lease_changes) ||
+									   r->earliest <= steady_now() + LEASE_TTL_MIN_MS);
+}
+
+/* ---- writing */
+
+/* NULL: no listed lease is left. */
+static const Due *
+next_due(const Reaper *r)
+{
+	return r->next < r->due.len / sizeof(Due) ? (const Due *) (const void *) r->due.data + r->next : NULL;
+}
+
+static Status
+end_due(Reaper *r)
+{
+	static PROCESS_LOCAL uint64_t ids[END_MAX];
+	uint64_t now = steady_now();
+	LeaseEnded ended;
+	size_t n = 0;
+	Status st;
+
+	for (; n < END_MAX && next_due(r) != NULL && next_due(r)->deadline <= now; r->next++)
+		ids[n++] = next_due(r)->id;
+	if (n == 0)
+		return ST_OK;
+	st = lease_end(r->generation, ids, n, WRITE_TIMEOUT_MS, &ended);
+	atomic_fetch_add(&kvs->leases_expired, ended.expired);
+	return st;
+}
+
+static Status
+log_time_if_idle(const Reaper *r)
+{
+	uint64_t steady = steady_now(), now = logclock_now();
+	uint64_t idle = r->earliest > steady ? (r->earliest - steady) / 2 : 0;
+
+	idle = idle < TICK_MIN_MS ? TICK_MIN_MS : idle;
+	idle = idle > TICK_MAX_MS ? TICK_MAX_MS : idle;
+	return r->earliest != UINT64_MAX && now >= kvstore_applied_time() + idle ? kvstore_advance_time(now)
+																			 : ST_OK;
+}
+
+/* One step for each turn. */
+static Status
+sweep(Reaper *r)
+{
+	if (r->sweep.done && mono_ms() >= r->sweep_ms) {
+		r->sweep_ms = mono_ms() + SWEEP_MS;
+		KV_TRY(lease_walk_index(&r->sweep));
+	}
+	return r->sweep.done ? ST_OK : lease_sweep(r->generation, &r->sweep, WRITE_TIMEOUT_MS);
+}
+
+/* ---- turns */
+
+static void
+begin_leading(Reaper *r, uint32_t generation)
+{
+	r->generation = generation;
+	r->changes = r->walk_ms = 0;
+	r->sweep.done = true;
+	r->sweep_ms = mono_ms() + SWEEP_FIRST_MS;
+}
+
+static uint64_t
+nap_ms(const Reaper *r)
+{
+	uint64_t now_ms = mono_ms(), now = steady_now();
+	uint64_t nap = r->walk_ms > now_ms && r->walk_ms - now_ms < WALK_MS ? r->walk_ms - now_ms : WALK_MS;
+	const Due *due = next_due(r);
+
+	if (needs_walk(r) || (due != NULL && due->deadline <= now))
+		return 0;
+	return due != NULL && due->deadline - now < nap ? due->deadline - now : nap;
+}
+
+static Status
+turn(Reaper *r)
+{
+	if (needs_walk(r))
+		KV_TRY(walk(r));
+	KV_TRY(end_due(r));
+	KV_TRY(log_time_if_idle(r));
+	return sweep(r);
+}
+
+Status
+reaper_step(uint64_t *nap_us)
+{
+	uint32_t generation = wal_generation();
+	Reaper *r = &reaper;
+	Status st;
+
+	*nap_us = UINT64_C(1000) * WALK_MS / 2;
+	if (!wal_generation_open(generation) || kvstore_applied() < wal_gate_from())
+		return ST_OK;
+	if (generation != r->generation)
+		begin_leading(r, generation);
+	st = turn(r);
+	if (st == ST_OK) {
+		*nap_us = nap_ms(r) * 1000;
+		return ST_OK;
+	}
+	r->changes = 0; /* the next walk finds what was left undone */
+	return st == ST_NOT_LEADER || st == ST_TIMEOUT || st == ST_OUTCOME_UNKNOWN ? ST_OK : st;
+}
