@@ -65,6 +65,8 @@ fuzz_seeds(FuzzAdd add)
 
 			e.key = slice_of(key, (size_t) snprintf(key, sizeof key, "\1key-%04d", i / 3));
 			e.value = e.kind == ENTRY_PUT ? slice_str("some value") : slice_of(NULL, 0);
+			e.has_attributes = e.kind == ENTRY_PUT && i % 2 == 0;
+			e.attributes = (Attributes){ (uint64_t) i % 3, 90, (uint64_t) i + 1, i % 5 == 0 ? 0 : UINT64_MAX };
 			FUZZ_MUST(data_builder_add(&b, &e, data_builder_common(&b, e.key)));
 		}
 		FUZZ_MUST(data_builder_finish(&b));

@@ -8,6 +8,8 @@
 
 #include "../../storage/engine_test.h"
 
+#include <sys/socket.h>
+
 #include "../../../../backend/backend_internal.h"
 #include "backend/backend.h"
 #include "backend/txn.h"
@@ -43,6 +45,21 @@ start_node(void)
 	replstate_set_lease(UINT64_MAX, 0);
 	backend_shmem_init(shared_new(backend_shmem_size(SLOTS)), SLOTS);
 	client.protocol = &protocol;
+}
+
+/* From now on answers may be left to the WAL writer. Returns the client's end of the connection. */
+static inline int
+make_node_busy(void)
+{
+	int pair[2];
+
+	CHECK(socketpair(AF_UNIX, SOCK_STREAM, 0, pair) == 0);
+	client.conn = (Conn) CONN_NONE;
+	client.conn.fd = pair[0];
+	CHECK(!delegate_ready(&client.conn));
+	delegate_collect();
+	atomic_store(&kvs->answering_many, 1);
+	return pair[1];
 }
 
 /* Keys are one letter. */

@@ -18,16 +18,8 @@ static int peer; /* the client's end of the connection */
 static void
 start_busy_node(void)
 {
-	int pair[2];
-
 	start_node();
-	CHECK(socketpair(AF_UNIX, SOCK_STREAM, 0, pair) == 0);
-	client.conn = (Conn) CONN_NONE;
-	client.conn.fd = pair[0];
-	peer = pair[1];
-	CHECK(!delegate_ready(&client.conn));
-	delegate_collect();
-	atomic_store(&kvs->answering_many, 1);
+	peer = make_node_busy();
 }
 
 /* Returns how many bytes of answers have reached the client. */

@@ -21,7 +21,7 @@ flush_letters(const char *keys, uint64_t version, size_t len)
 
 	memset(bytes, (int) version, len);
 	for (int i = 0; i < n; i++)
-		e[i] = (Entry){ slice_of(keys + i, 1), slice_of(bytes, len), version + (uint64_t) i, 0, ENTRY_PUT };
+		e[i] = (Entry){ slice_of(keys + i, 1), slice_of(bytes, len), version + (uint64_t) i, 0, .kind = ENTRY_PUT };
 	st = flush_array(e, n, &state);
 	if (st == ST_OK)
 		ok(lsm_collect());

@@ -222,7 +222,7 @@ static void
 test_compressed_below_level_0(void **state)
 {
 	static char value[3000];
-	Entry e = { slice_str("k"), slice_of(value, sizeof value), 5, 0, ENTRY_PUT }, out;
+	Entry e = { slice_str("k"), slice_of(value, sizeof value), 5, 0, .kind = ENTRY_PUT }, out;
 	LsmCompactOptions opt = { .oldest = 1000 };
 	uint64_t bytes[2];
 	Version *v;

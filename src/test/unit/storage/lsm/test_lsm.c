@@ -230,7 +230,7 @@ flush(void)
 		const Put *p = &mo->put[i];
 
 		e[n] = (Entry){ key_of(p->key, kb[n]), value_of(p, vb[n]), p->version, p->expire,
-			        p->deleted ? ENTRY_DELETE : ENTRY_PUT };
+			        .kind = p->deleted ? ENTRY_DELETE : ENTRY_PUT };
 	}
 	qsort(e, (size_t) n, sizeof *e, entry_order);
 	it = array_iter(e, n);

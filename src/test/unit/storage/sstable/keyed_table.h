@@ -32,7 +32,7 @@ make_table(uint64_t n, TableInfo *t)
 
 	assert_ok(table_builder_open(&opt, &b));
 	for (uint64_t i = 0; i < n; i++) {
-		Entry e = { key_of(2 * i, key), slice_of(value, sizeof(value)), FIRST_VERSION + i % 100, 0, ENTRY_PUT };
+		Entry e = { key_of(2 * i, key), slice_of(value, sizeof(value)), FIRST_VERSION + i % 100, 0, .kind = ENTRY_PUT };
 
 		assert_ok(table_builder_add(b, &e));
 	}

@@ -104,7 +104,7 @@ model_add(Model *m, const void *key, size_t klen, uint64_t version, EntryKind ki
 		memcpy(k + klen, value, vlen);
 	if (m->n == m->cap)
 		m->e = realloc(m->e, (m->cap = m->cap * 2 + 64) * sizeof(Entry));
-	m->e[m->n++] = (Entry){ { k, klen }, { k + klen, vlen }, version, expire, kind };
+	m->e[m->n++] = (Entry){ { k, klen }, { k + klen, vlen }, version, expire, .kind = kind };
 }
 
 static inline int

@@ -191,7 +191,7 @@ write_table(int n)
 	assert_ok(table_builder_open(&opt, &b));
 	for (int i = 0; i < n && st == ST_OK; i++) {
 		uint8_t key = (uint8_t) i;
-		Entry e = { slice_of(&key, 1), slice_of(value, sizeof(value)), 1, 0, ENTRY_PUT };
+		Entry e = { slice_of(&key, 1), slice_of(value, sizeof(value)), 1, 0, .kind = ENTRY_PUT };
 
 		st = table_builder_add(b, &e);
 	}

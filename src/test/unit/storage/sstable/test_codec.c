@@ -286,7 +286,7 @@ test_format_1(void **state)
 	build_table(&m, next_number++, 10, &t);
 	read_file(&t, path, &bytes, &len);
 	footer = (uint8_t *) bytes + len - FOOTER_BYTES;
-	assert_int_equal(get_u32(footer + 48), TABLE_FORMAT_VERSION);
+	assert_int_equal(get_u32(footer + 48), TABLE_FORMAT_PLAIN);
 	for (uint32_t version = 0; version <= TABLE_FORMAT_VERSION + 1; version++) {
 		bool known = version >= TABLE_FORMAT_OLDEST && version <= TABLE_FORMAT_VERSION;
 

@@ -172,7 +172,7 @@ test_million(void **state)
 	assert_ok(table_builder_open(&opt, &b));
 	for (uint64_t i = 0; i < n; i++) {
 		Entry e = { { (uint8_t *) key, (size_t) snprintf(key, sizeof(key), "%012llu", (unsigned long long) i * 2) },
-			        { (uint8_t *) &i, sizeof(i) }, i + 1, 0, ENTRY_PUT };
+			        { (uint8_t *) &i, sizeof(i) }, i + 1, 0, .kind = ENTRY_PUT };
 
 		assert_ok(table_builder_add(b, &e));
 	}
@@ -350,7 +350,7 @@ test_failing_disk(void **state)
 		fs = &faulty;
 		for (uint32_t i = 0; i < 3000; i++) {
 			uint8_t key[4] = { (uint8_t) (i >> 16), (uint8_t) (i >> 8), (uint8_t) i, 0 };
-			Entry e = { slice_of(key, 4), slice_of(big, i == 2000 ? 300000 : 300), 1, 0, ENTRY_PUT };
+			Entry e = { slice_of(key, 4), slice_of(big, i == 2000 ? 300000 : 300), 1, 0, .kind = ENTRY_PUT };
 			Status one = table_builder_add(b, &e);
 
 			if (st != ST_OK)
@@ -394,7 +394,7 @@ test_no_memory_for_keys(void **state)
 	(void) state;
 	for (int i = 0; i < 2; i++) {
 		TableBuildOptions opt = { next_number++, 5, 10, 0, TABLE_CODEC_NONE };
-		Entry e = { slice_str("k"), slice_str("v"), 1, 0, ENTRY_PUT };
+		Entry e = { slice_str("k"), slice_str("v"), 1, 0, .kind = ENTRY_PUT };
 		Buf keys = { 0 }, full = { .len = SIZE_MAX, .cap = SIZE_MAX }; /* nothing fits behind it */
 		TableBuilder *b;
 		TableInfo t;
