@@ -161,6 +161,18 @@ sub take_chunks
 	return;
 }
 
+# The next chunk of an answer that has no end yet; '' is the last one.
+sub chunk
+{
+	my ($self) = @_;
+	return patiently(sub {
+		my $line = readline($self->{socket}) // die "the answer breaks off\n";
+		my $bytes = $self->take(hex(($line =~ /\A([0-9a-f]+)\r\n\z/)[0] // die "no size of a chunk: $line"), {});
+		die "a chunk does not end at its size\n" if $self->take(2, {}) ne "\r\n";
+		return $bytes;
+	});
+}
+
 # What belongs to that head: RFC 9112 6.3.
 sub body
 {

@@ -167,6 +167,7 @@ my @http = (
 	[ '/v1/kv', PUT => '/v1/kv/k', 'w', 'v' ], [ '/v1/kv', POST => '/v1/kv/n?incr=1', 'rw', '' ],
 	[ '/v1/kv', DELETE => '/v1/kv/k', 'w' ], [ '/v1/scan', GET => '/v1/scan', 'r' ],
 	[ '/v1/scan', DELETE => '/v1/scan?prefix=k', 'w' ], [ '/v1/txn', POST => '/v1/txn', 'r', $txn ],
+	[ '/v1/watch', GET => '/v1/watch?key=k&wait=0s', 'r' ], [ '/v1/kv', GET => '/v1/kv/k?wait=0s', 'r' ],
 	[ '/v1/shards', GET => '/v1/shards', 'm' ], [ '/v1/me', GET => '/v1/me', '' ],
 	[ '/v1/keys', GET => '/v1/keys', '' ], [ '/v1/settings', GET => '/v1/settings', 'm' ],
 	[ '/v1/settings', PUT => '/v1/settings', 'a', '{"log_level":"log"}' ],

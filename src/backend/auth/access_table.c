@@ -71,6 +71,7 @@ static const struct {
 	{ "/v1/history", ACCESS_KEYS, ACCESS_KEYS },
 	{ "/v1/kv", ACCESS_KEYS, ACCESS_KEYS },
 	{ "/v1/scan", ACCESS_KEYS, ACCESS_KEYS },
+	{ "/v1/watch", ACCESS_KEYS, ACCESS_KEYS },
 	{ "/v1/txn", ACCESS_KEYS, ACCESS_KEYS },
 	{ "/v1/settings", ACCESS_MONITOR, ACCESS_ADMIN },
 	{ "/KEY", ACCESS_KEYS, ACCESS_KEYS },

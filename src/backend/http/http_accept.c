@@ -53,3 +53,9 @@ http_accepts(Slice accept, const char *type, const char *version)
 	}
 	return best;
 }
+
+bool
+http_wants_event_stream(const HttpHead *h)
+{
+	return slice_eq(h->path, slice_str("/v1/watch")) && http_accepts(h->accept, HTTP_EVENT_STREAM, "") > 0;
+}

@@ -125,17 +125,26 @@ put_json_text(Buf *out, const char *text)
 }
 
 Status
+http_put_failure(Buf *out, bool event_stream, Status st, const char *text)
+{
+	KV_TRY(buf_printf(out, "%s{\"error\":\"%s\",\"message\":",
+					  event_stream ? "retry: 1000\nevent: failure\ndata: " : "", status_name(st)));
+	KV_TRY(put_json_text(out, text));
+	return buf_append_slice(out, slice_str(event_stream ? "}\n\n" : "}\n"));
+}
+
+Status
 http_error(Buf *out, const HttpHead *h, bool closing, int code, const char *fields, Status st,
 		   const char *text)
 {
-	HttpAnswer a = { .code = code, .type = "application/json", .fields = fields };
+	/* A browser's EventSource gives up for good at any code but 200. */
+	bool retries = code == 503 && h != NULL && http_wants_event_stream(h);
+	HttpAnswer a = { .code = retries ? 200 : code,
+					 .type = retries ? HTTP_EVENT_STREAM : "application/json",
+					 .fields = retries ? "" : fields };
 	Buf body = { 0 };
-	Status made = buf_printf(&body, "{\"error\":\"%s\",\"message\":", status_name(st));
+	Status made = http_put_failure(&body, retries, st, text);
 
-	if (made == ST_OK)
-		made = put_json_text(&body, text);
-	if (made == ST_OK)
-		made = buf_append(&body, "}\n", 2);
 	a.body = slice_buf(&body);
 	if (made == ST_OK)
 		made = http_answer(out, h, closing, &a);

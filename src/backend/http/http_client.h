@@ -78,6 +78,8 @@ KV_CHECK Status http_answer(Buf *out, const HttpHead *h, bool closing, const Htt
 /* The same, an error as JSON. fields: as in HttpAnswer. */
 KV_CHECK Status http_error(Buf *out, const HttpHead *h, bool closing, int code, const char *fields, Status st,
 						   const char *text);
+/* Append only that JSON, as a line or as a Server-Sent Event. */
+KV_CHECK Status http_put_failure(Buf *out, bool event_stream, Status st, const char *text);
 
 /* ---- http_refuse.c */
 /*
@@ -87,6 +89,8 @@ KV_CHECK Status http_error(Buf *out, const HttpHead *h, bool closing, int code, 
 KV_CHECK Status http_refuse(HttpClient *k, const HttpHead *h, Status st, uint64_t version);
 /* Put the name of a member of JSON in front of the text of a failure. Returns st. */
 KV_CHECK Status http_in_member(Slice name, Status st);
+/* Count, audit and log a failure that does not pass http_refuse(). */
+void http_note_failure(Status st);
 /* An answer that has begun can't go on. Returns what ends the connection. */
 KV_CHECK Status http_break_off(Status st);
 
@@ -96,6 +100,9 @@ KV_CHECK Status http_break_off(Status st);
  * counts where the client names a version.
  */
 int http_accepts(Slice accept, const char *type, const char *version);
+#define HTTP_EVENT_STREAM "text/event-stream"
+/* Does it ask for a watch as Server-Sent Events? */
+bool http_wants_event_stream(const HttpHead *h);
 
 /* ---- http_guard.c */
 /*
@@ -191,6 +198,8 @@ KV_CHECK Status http_txn(HttpClient *k, const HttpHead *h);
 /* Protocol.answer_write(), and the most that it appends for a plain write. */
 KV_CHECK Status http_kv_answer(Client *c, const WriteOutcome *o);
 #define HTTP_WRITE_ANSWER_MAX 256
+/* ---- http_watch.c: /v1/watch */
+KV_CHECK Status http_watch(HttpClient *k, const HttpHead *h);
 /* ---- http_scan.c: /v1/scan */
 KV_CHECK Status http_scan(HttpClient *k, const HttpHead *h);
 

@@ -333,6 +333,16 @@ take_none_match(HttpHead *out, Seen *seen, Slice value)
 }
 
 static Status
+take_event_id(HttpHead *out, Seen *seen, Slice value)
+{
+	(void) seen;
+	if (out->last_event_id.data != NULL)
+		return bad("there is more than one Last-Event-ID");
+	out->last_event_id = value;
+	return ST_OK;
+}
+
+static Status
 take_authorization(HttpHead *out, Seen *seen, Slice value)
 {
 	(void) seen;
@@ -409,6 +419,7 @@ parse_field(Slice line, HttpHead *out, Seen *seen)
 		{ "Content-Encoding", take_encoding },
 		{ "If-Match", take_match },
 		{ "If-None-Match", take_none_match },
+		{ "Last-Event-ID", take_event_id },
 		{ "Forwarded", take_proxy },
 		{ "X-Forwarded-For", take_proxy },
 		{ "X-Real-IP", take_proxy },

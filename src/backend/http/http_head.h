@@ -22,7 +22,7 @@ typedef enum HttpMethod { HTTP_GET, HTTP_HEAD, HTTP_POST, HTTP_PUT, HTTP_DELETE,
 typedef struct HttpHead {
 	HttpMethod method;
 	Slice path, query; /* as they were sent: the target up to its first '?', and what is behind it */
-	Slice host, origin, authorization, accept, content_type, if_match, if_none_match;
+	Slice host, origin, authorization, accept, content_type, if_match, if_none_match, last_event_id;
 	uint64_t body; /* Content-Length; 0 without one */
 	bool chunked;  /* a body comes, and only its end tells how long it is */
 	bool expects_continue;

@@ -205,24 +205,6 @@ http_kv_wants_body(HttpClient *k, const HttpHead *h, size_t *max)
 	return http_forward_wants_body(k, h, check_write(h, &q));
 }
 
-/* Is there a key with spaces where ?key= has a plus? */
-static Status
-check_plus(Client *c, const HttpKv *q)
-{
-	Buf key = { 0 };
-	Status st;
-
-	if (!q->in_query || !http_plus_is_unclear(q->given))
-		return ST_OK;
-	st = http_decode(q->given, true, &key);
-	if (st == ST_OK)
-		st = buf_append(&key, "", 1); /* the next possible key */
-	if (st == ST_OK)
-		st = http_plus_check(c, &q->terms.read, "key", slice_of(key.data, key.len - 1), slice_buf(&key));
-	buf_free(&key);
-	return st;
-}
-
 /* A write has one version as its condition. Of several in If-Match, take the one that the key has now. */
 static Status
 choose_version(Client *c, HttpKv *q)
@@ -269,8 +251,8 @@ http_kv(HttpClient *k, const HttpHead *h)
 	st = http_kv_parse(h, &k->key, &q);
 	if (st == ST_OK && !reads)
 		st = prepare_write(k, h, &q, &value);
-	if (st == ST_OK)
-		st = check_plus(&k->client, &q);
+	if (st == ST_OK && q.in_query)
+		st = http_plus_check_key(&k->client, &q.terms.read, q.given);
 	if (st != ST_OK)
 		return http_refuse(k, h, st, 0);
 	return reads ? read_key(k, h, &q) : write_key(k, h, &q, value);

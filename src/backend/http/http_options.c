@@ -70,6 +70,15 @@ http_wait_time(Slice value, const char *name, uint64_t *ms)
 }
 
 Status
+http_take_word(Slice *to, Slice value, const char *name)
+{
+	if (to->data != NULL || value.data == NULL)
+		return status_fail(ST_BAD_REQUEST, "%s= must appear once, with a value", name);
+	*to = value;
+	return ST_OK;
+}
+
+Status
 http_flag(Slice value, const char *name, bool *out)
 {
 	*out = value.len == 0 || http_same_word(value, "true") || http_same_word(value, "1");

@@ -41,6 +41,8 @@ KV_CHECK Status http_decode_query(Slice from, Buf *out);
 KV_CHECK Status http_duration(Slice value, uint64_t *ms);
 /* How long to wait: a time with a unit, from 0 to 10 minutes. BAD_REQUEST. */
 KV_CHECK Status http_wait_time(Slice value, const char *name, uint64_t *ms);
+/* An option that needs a value, and may appear once. BAD_REQUEST. */
+KV_CHECK Status http_take_word(Slice *to, Slice value, const char *name);
 /* An option that stands alone, or is true or false. BAD_REQUEST. */
 KV_CHECK Status http_flag(Slice value, const char *name, bool *out);
 
@@ -55,6 +57,8 @@ KV_CHECK Status http_plus_readings(Slice given, Buf *with_spaces, Buf *up_to_plu
 /* BAD_REQUEST, which names the option: this shard has a key in [start, end) that the client may read. */
 KV_CHECK Status http_plus_check(Client *c, const ReadOptions *read, const char *option, Slice start,
 								Slice end);
+/* The same for the option `key`: is there a key with spaces where it has a plus? */
+KV_CHECK Status http_plus_check_key(Client *c, const ReadOptions *read, Slice given);
 /* Has the range a key? It is a read of its own, and fails as op_begin_read() and op_scan() do. */
 KV_CHECK Status http_find_key(Client *c, const ReadOptions *read, const KeyRange *range, bool *found);
 

@@ -80,3 +80,20 @@ http_plus_check(Client *c, const ReadOptions *read, const char *option, Slice st
 		"%%20 for a space and %%2B for a plus, or set http_query_plus to space",
 		option);
 }
+
+Status
+http_plus_check_key(Client *c, const ReadOptions *read, Slice given)
+{
+	Buf key = { 0 };
+	Status st;
+
+	if (!http_plus_is_unclear(given))
+		return ST_OK;
+	st = http_decode(given, true, &key);
+	if (st == ST_OK)
+		st = buf_append(&key, "", 1); /* the next possible key */
+	if (st == ST_OK)
+		st = http_plus_check(c, read, "key", slice_of(key.data, key.len - 1), slice_buf(&key));
+	buf_free(&key);
+	return st;
+}

@@ -196,18 +196,29 @@ asks_for(Slice came, const char *path)
 		   slice_has_prefix(slice_of(came.data + 4, came.len - 4), slice_str(path));
 }
 
+/* Is `came` a whole head that asks for Server-Sent Events? */
+static bool
+is_event_source(Slice came, HttpHead *h)
+{
+	size_t looked = 0, end = 0;
+
+	return asks_for(came, "/v1/watch") && http_head_end(came, &looked, &end) == ST_OK && end > 0 &&
+		   http_head_parse(slice_of(came.data, end), h) == ST_OK && http_wants_event_stream(h);
+}
+
 /* Whoever can say why it does not serve is alive. A browser that was too early asks again by itself: Refresh. */
 static Status
 refuse(Buf *out, Slice came, Status code, const char *text)
 {
 	HttpAnswer a = { .code = 200, .type = HTTP_TEXT, .fields = "", .body = slice_str("ok\n") };
 	const char *later = asks_for(came, "/ ") ? "Retry-After: 1\r\nRefresh: 1\r\n" : "Retry-After: 1\r\n";
+	HttpHead h;
 
 	if (code != ST_BAD_REQUEST && asks_for(came, "/livez "))
 		return http_answer(out, NULL, true, &a);
 	if (code == ST_BAD_REQUEST)
 		return http_error(out, NULL, true, 403, "", code, text);
-	return http_error(out, NULL, true, 503, later, code, text);
+	return http_error(out, is_event_source(came, &h) ? &h : NULL, true, 503, later, code, text);
 }
 
 static void

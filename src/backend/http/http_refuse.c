@@ -42,6 +42,7 @@ code_of(Status st)
 	case ST_BUSY:
 	case ST_TIMEOUT:
 	case ST_OUT_OF_MEMORY:
+	case ST_STARTING:
 	case ST_SHUTTING_DOWN:
 	case ST_TOO_MANY_CONNECTIONS:
 		return 503; /* certainly not done: it may be sent again */
@@ -121,10 +122,16 @@ http_in_member(Slice name, Status st)
 						 (const char *) name.data);
 }
 
-Status
-http_break_off(Status st)
+void
+http_note_failure(Status st)
 {
 	audit_error(st);
 	log_failure(st);
+}
+
+Status
+http_break_off(Status st)
+{
+	http_note_failure(st);
 	return status_prefix(ST_CLOSED, "an answer is incomplete");
 }

@@ -43,6 +43,7 @@ static const Route routes[] = {
 	{ "/v1/scan", false, HTTP_READS | HTTP_DELETES, NULL, http_scan, true },
 	{ "/v1/history", true, HTTP_READS, NULL, http_history, true },
 	{ "/v1/keys", false, HTTP_READS, NULL, http_keys, true },
+	{ "/v1/watch", false, HTTP_READS, NULL, http_watch, false },
 	{ "/v1/shards", false, HTTP_READS, NULL, http_shards, true },
 	{ "/v1/txn", false, HTTP_POSTS, http_txn_wants_body, http_txn, true },
 	{ "/v1/settings", false, HTTP_READS | HTTP_PUTS, http_settings_wants_body, http_settings, false },

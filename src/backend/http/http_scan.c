@@ -234,9 +234,8 @@ check_bound(Client *c, const HttpScan *q, const char *option, Slice given, Slice
 	return st;
 }
 
-/* Would the range have other keys if each plus in the query were a space? */
-static Status
-check_plus(Client *c, const HttpScan *q)
+Status
+http_scan_check_plus(Client *c, const HttpScan *q)
 {
 	bool prefix = q->prefix.data != NULL, unbounded;
 	Buf text = { 0 }, end = { 0 }; /* of the range with spaces; empty: it has none */
@@ -322,7 +321,7 @@ http_scan(HttpClient *k, const HttpHead *h)
 
 	count_command(deletes ? PROTO_DELETE_RANGE : PROTO_SCAN);
 	if (st == ST_OK)
-		st = check_plus(&k->client, &q);
+		st = http_scan_check_plus(&k->client, &q);
 	if (st == ST_OK && deletes)
 		st = judge_refusal(&k->client, &q, delete_range(k, h, &q));
 	if (st != ST_OK) {

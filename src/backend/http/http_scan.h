@@ -23,6 +23,16 @@ typedef struct HttpScan {
 KV_CHECK Status http_scan_parse(const HttpHead *h, HttpScan *q);
 void http_scan_free(HttpScan *q);
 
+/* For other routes that name a range: options for their tables, and then the bounds that follow from them. */
+KV_CHECK Status http_scan_take_prefix(void *q, Slice value);
+KV_CHECK Status http_scan_take_start(void *q, Slice value);
+KV_CHECK Status http_scan_take_end(void *q, Slice value);
+KV_CHECK Status http_scan_take_keys(void *q, Slice value);
+KV_CHECK Status http_scan_take_readable(void *q, Slice value);
+KV_CHECK Status http_scan_range(HttpScan *q);
+/* BAD_REQUEST: the range would have other keys if each plus in the query were a space. */
+KV_CHECK Status http_scan_check_plus(Client *c, const HttpScan *q);
+
 static inline Slice
 http_scan_key(const Buf *b)
 {

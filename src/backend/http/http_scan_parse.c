@@ -24,37 +24,28 @@
 
 /* ---- options */
 
-static Status
-take_word(Slice *to, Slice value, const char *name)
+Status
+http_scan_take_prefix(void *q, Slice value)
 {
-	if (to->data != NULL || value.data == NULL)
-		return status_fail(ST_BAD_REQUEST, "%s= must appear once, with a value", name);
-	*to = value;
-	return ST_OK;
+	return http_take_word(&((HttpScan *) q)->prefix, value, "prefix");
 }
 
-static Status
-take_prefix(void *q, Slice value)
+Status
+http_scan_take_start(void *q, Slice value)
 {
-	return take_word(&((HttpScan *) q)->prefix, value, "prefix");
+	return http_take_word(&((HttpScan *) q)->first, value, "start");
 }
 
-static Status
-take_start(void *q, Slice value)
+Status
+http_scan_take_end(void *q, Slice value)
 {
-	return take_word(&((HttpScan *) q)->first, value, "start");
-}
-
-static Status
-take_end(void *q, Slice value)
-{
-	return take_word(&((HttpScan *) q)->last, value, "end");
+	return http_take_word(&((HttpScan *) q)->last, value, "end");
 }
 
 static Status
 take_cursor(void *q, Slice value)
 {
-	return take_word(&((HttpScan *) q)->cursor, value, "cursor");
+	return http_take_word(&((HttpScan *) q)->cursor, value, "cursor");
 }
 
 static Status
@@ -86,27 +77,27 @@ take_reverse(void *q, Slice value)
 	return http_flag(value, "reverse", &((HttpScan *) q)->reverse);
 }
 
-static Status
-take_keys(void *q, Slice value)
+Status
+http_scan_take_keys(void *q, Slice value)
 {
 	return http_flag(value, "keys", &((HttpScan *) q)->keys_only);
 }
 
-static Status
-take_readable(void *q, Slice value)
+Status
+http_scan_take_readable(void *q, Slice value)
 {
 	return http_flag(value, "readable", &((HttpScan *) q)->readable);
 }
 
 static const HttpOption options[] = {
-	{ "prefix", HTTP_READS | HTTP_DELETES, take_prefix },
-	{ "start", HTTP_READS | HTTP_DELETES, take_start },
-	{ "end", HTTP_READS | HTTP_DELETES, take_end },
+	{ "prefix", HTTP_READS | HTTP_DELETES, http_scan_take_prefix },
+	{ "start", HTTP_READS | HTTP_DELETES, http_scan_take_start },
+	{ "end", HTTP_READS | HTTP_DELETES, http_scan_take_end },
 	{ "at", HTTP_READS, http_take_at },
 	{ "limit", HTTP_READS, take_limit },
 	{ "reverse", HTTP_READS, take_reverse },
-	{ "keys", HTTP_READS, take_keys },
-	{ "readable", HTTP_READS, take_readable },
+	{ "keys", HTTP_READS, http_scan_take_keys },
+	{ "readable", HTTP_READS, http_scan_take_readable },
 	{ "preview", HTTP_READS, take_preview },
 	{ "cursor", HTTP_READS, take_cursor },
 };
@@ -131,8 +122,8 @@ decode_key(Slice from, Buf *to)
 	return ST_OK;
 }
 
-static Status
-range_of_options(HttpScan *q)
+Status
+http_scan_range(HttpScan *q)
 {
 	Buf end = { 0 };
 	Status st;
@@ -270,7 +261,7 @@ http_scan_parse(const HttpHead *h, HttpScan *q)
 {
 	*q = (HttpScan){ 0 };
 	KV_TRY(http_options(h, options, sizeof options / sizeof *options, q));
-	KV_TRY(range_of_options(q));
+	KV_TRY(http_scan_range(q));
 	return q->cursor.data != NULL ? take_up_cursor(q) : ST_OK;
 }
 

@@ -6,6 +6,7 @@
 #include "../../backend/http/http_reply.h"
 #include "../../backend/http/http_scan.h"
 #include "../../backend/http/http_txn.h"
+#include "../../backend/http/http_watch.h"
 #include "common/config.h"
 #include "fuzz.h"
 
@@ -44,6 +45,23 @@ look_at_range(const HttpHead *h)
 }
 
 static void
+look_at_watch(const HttpHead *h)
+{
+	Buf query = { 0 };
+	HttpHead rest = *h;
+	HttpWatch q;
+
+	if (http_watch_parse(h, &q) == ST_OK)
+		FUZZ_CHECK(q.range.unbounded ||
+				   slice_cmp(http_scan_key(&q.range.start), http_scan_key(&q.range.end)) < 0);
+	http_scan_free(&q.range);
+	FUZZ_MUST(http_query_without(h, "wait", &query));
+	rest.query = slice_buf(&query);
+	FUZZ_CHECK(!http_has_option(&rest, "wait"));
+	buf_free(&query);
+}
+
+static void
 look(Slice head)
 {
 	HttpHead h;
@@ -70,6 +88,7 @@ look(Slice head)
 	}
 	if (slice_has_prefix(h.path, slice_str("/v1/scan")))
 		look_at_range(&h);
+	look_at_watch(&h);
 }
 
 #define BODY_MAX 64

@@ -31,7 +31,8 @@ sub one_key
 	my ($base, $body_of, @methods) = @_;
 	my ($method, $key) = (pick(@methods), draw_key());
 	my @options = ($method eq 'POST' ? 'incr=' . pick(1, -5) : (),
-		$method =~ /\AP/ && chance(25) ? 'ttl=' . draw_seconds() . 's' : ());
+		$method =~ /\AP/ && chance(25) ? 'ttl=' . draw_seconds() . 's' : (),
+		$method =~ /GET|HEAD/ && chance(20) ? 'wait=2ms' : ());
 	return (method => $method, target => $base . escaped($key) . (@options ? '?' . join '&', @options : ''),
 		keys => [$key], writes => scalar $method !~ /GET|HEAD/, body => $method eq 'PUT' ? $body_of->() : undef,
 		fields => [ chance(25) ? pick('If-Match: *', 'If-None-Match: *', 'If-Match: "1"') : () ],
@@ -44,6 +45,16 @@ sub scan
 	my $option = $method eq 'GET' ? pick('', '&reverse', '&keys', '&limit=2') : '';
 	return (method => $method, target => '/v1/scan?prefix=' . escaped($prefix) . $option, writes => $method ne 'GET',
 		range => 1, not_with_shards => $prefix eq '');
+}
+
+# Revisions differ between servers. A node may not have applied the newest write, so only a refusal is compared.
+sub watch
+{
+	my ($key, $prefix) = (draw_key(), draw_prefix());
+	my %what = chance(50) ? (target => 'key=' . escaped($key), keys => [$key])
+		: (target => 'prefix=' . escaped($prefix), not_with_shards => $prefix eq '');
+	return (%what, method => pick(qw(GET GET GET HEAD)), compare => 'access', any_node => 1, range => 1,
+		target => "/v1/watch?$what{target}&initial&wait=10s" . pick('', '&keys', '&prev'));
 }
 
 sub txn
@@ -84,6 +95,7 @@ my %PATHS = (
 	},
 	'/v1/scan' => \&scan,
 	'/v1/keys' => sub { (method => 'GET', target => "$_[0]?prefix=" . escaped(draw_prefix()), compare => 'access') },
+	'/v1/watch' => \&watch,
 	'/v1/txn' => \&draw_txn,
 	'/v1/settings' => sub {
 		(page(compare => 'access', needs => 'monitor')->(@_),

@@ -1,0 +1,170 @@
+/*
+ * http_watch.c - GET /v1/watch: the changes of a key or a range, as a stream or as one page.
+ *
+ * The head of the answer leaves with the first message. A failure before that is an ordinary error. A later one is the
+ * last message, and the answer still ends properly.
+ */
+#include "http_watch.h"
+
+#include <stdio.h>
+
+#include "common/proto.h"
+#include "port/clock.h"
+
+#define MS_NS UINT64_C(1000000)
+/* nginx would otherwise hold messages back until its buffer is full. */
+#define COMMON_FIELDS                                                                                        \
+	"Cache-Control: no-store\r\nX-Content-Type-Options: nosniff\r\nX-Accel-Buffering: no\r\n"
+
+typedef struct Stream {
+	HttpClient *k;
+	const HttpHead *h;
+	const HttpWatch *q;
+	Watch *watch;
+	ChangeWriter writer; /* into HttpClient.body */
+	bool begun;          /* the head is in Client.out, or has left */
+	uint64_t due_ns;     /* of the next message, even if nothing happens */
+} Stream;
+
+/* ---- the answer */
+
+static Status
+put_head(Stream *s)
+{
+	Client *c = &s->k->client;
+	char fields[sizeof COMMON_FIELDS + 128];
+	const HttpAnswer a = { .code = 200, .fields = fields, .streamed = true };
+
+	snprintf(fields, sizeof fields, "Content-Type: %s\r\n" COMMON_FIELDS "%s",
+			 s->writer.event_stream ? HTTP_EVENT_STREAM : "application/x-ndjson",
+			 s->h->old ? "" : "Transfer-Encoding: chunked\r\n");
+	s->begun = true;
+	c->closing |= s->h->old; /* only the end of the connection ends it */
+	return http_answer(&c->out, s->h, c->closing, &a);
+}
+
+/* Append a piece of the body. An empty one ends it. */
+static Status
+put_chunk(Stream *s, Slice bytes)
+{
+	Buf *out = &s->k->client.out;
+
+	if (!s->begun)
+		KV_TRY(put_head(s));
+	if (s->h->old)
+		return buf_append_slice(out, bytes);
+	KV_TRY(buf_printf(out, "%zx\r\n", bytes.len));
+	KV_TRY(buf_append_slice(out, bytes));
+	return buf_append(out, "\r\n", 2);
+}
+
+static Status
+put_failure(Stream *s, Status st)
+{
+	Buf *text = &s->k->body;
+
+	s->k->client.closing |= st == ST_SHUTTING_DOWN;
+	if (!s->begun)
+		return http_refuse(s->k, s->h, st, 0);
+	if (st == ST_NOT_LEADER)
+		(void) status_fail(st, "this node has no leader: resume at another one");
+	http_note_failure(st);
+	buf_clear(text);
+	KV_TRY(http_put_failure(text, s->writer.event_stream, st, status_detail()));
+	KV_TRY(put_chunk(s, slice_buf(text)));
+	return put_chunk(s, slice_of(NULL, 0));
+}
+
+/* ---- pages */
+
+/* *said: the page has given a message. */
+static Status
+put_page(Stream *s, FeedPage *page, bool *said)
+{
+	Buf *text = &s->k->body;
+	uint64_t now;
+
+	buf_clear(text);
+	KV_TRY(watch_read(&s->k->client, s->watch, http_put_event, &s->writer, page));
+	now = clock_mono_ns();
+	if (s->q->one_page && now >= s->due_ns && s->writer.owes_initial && !page->initial && !page->more)
+		return status_fail(ST_TIMEOUT, "this node has not reached the cursor yet");
+	KV_TRY(http_end_page(&s->writer, page, page->moved || now >= s->due_ns));
+	*said = text->len > 0;
+	if (*said && !s->q->one_page)
+		s->due_ns = now + s->q->progress_ms * MS_NS;
+	if (s->h->method == HTTP_HEAD)
+		return put_head(s);
+	return *said ? put_chunk(s, slice_buf(text)) : ST_OK;
+}
+
+/* OK: the answer is complete. */
+static Status
+put_pages(Stream *s)
+{
+	for (;;) {
+		FeedPage page;
+		unsigned woken;
+		bool said = false;
+
+		KV_TRY(put_page(s, &page, &said));
+		if (s->h->method == HTTP_HEAD)
+			return ST_OK;
+		if (s->q->one_page && said && !page.fragment && !s->writer.owes_initial)
+			return put_chunk(s, slice_of(NULL, 0));
+		KV_TRY(watch_wait(&s->k->client, s->watch, s->due_ns, false, &woken));
+	}
+}
+
+static unsigned
+feed_flags(const HttpWatch *q)
+{
+	return (q->previous ? FEED_PREVIOUS : 0U) | (q->range.keys_only ? FEED_KEYS_ONLY : 0U) |
+		   (q->expand ? FEED_EXPAND : 0U) | (q->initial ? FEED_INITIAL : 0U) |
+		   (q->no_expiry ? FEED_NO_EXPIRY : 0U);
+}
+
+static Status
+open_watch(Client *c, const HttpWatch *q, Watch **watch)
+{
+	const HttpScan *r = &q->range;
+	bool single = q->key.data != NULL;
+	const WatchOptions options = { .flags = feed_flags(q),
+								   .cursor = q->from,
+								   .shards = WATCH_WHOLE,
+								   .rights = r->readable ? WATCH_ALLOWED_ONLY : WATCH_ALL_OR_DENIED };
+	const FeedRange range = { .start = http_scan_key(&r->start),
+							  .end = http_scan_key(&r->end),
+							  .single = single,
+							  .unbounded = r->unbounded && !single };
+
+	KV_TRY(single ? http_plus_check_key(c, &r->terms.read, q->key) : http_scan_check_plus(c, r));
+	op_end_read(c);
+	KV_TRY(watch_open(&options, watch));
+	return watch_add(*watch, &range);
+}
+
+Status
+http_watch(HttpClient *k, const HttpHead *h)
+{
+	HttpWatch q;
+	Stream s = { .k = k, .h = h, .q = &q };
+	Status st = http_watch_parse(h, &q);
+
+	count_command(PROTO_WATCH);
+	if (st == ST_OK)
+		st = open_watch(&k->client, &q, &s.watch);
+	if (st == ST_OK) {
+		s.writer = (ChangeWriter){ .out = &k->body,
+								   .event_stream = http_wants_event_stream(h),
+								   .keys_only = q.range.keys_only,
+								   .owes_initial = q.initial };
+		s.due_ns = q.one_page ? clock_mono_ns() + q.wait_ms * MS_NS : 0;
+		st = put_pages(&s);
+	}
+	if (st != ST_OK && st != ST_CLOSED)
+		st = put_failure(&s, st);
+	watch_close(s.watch);
+	http_scan_free(&q.range);
+	return st;
+}
