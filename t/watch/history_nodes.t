@@ -45,7 +45,10 @@ subtest 'fetched tables' => sub {
 	for my $node ($cluster->running) {
 		$node->client->checkpoint;
 		poll_until(sub { !-e $node->dir . '/wal/0000000000000001.kvw' }, 60, 'the old log to go');
+		$cluster->stop_node($node); # its memory has that log, too
+		$cluster->start_node($node);
 	}
+	$cluster->wait_leader;
 	$cluster->start_node($late);
 	$cluster->wait_for(sub { $late->log =~ /restarting the node with the tables/ }, 60, 'tables to be fetched');
 	my $after = put('key', 'after');
