@@ -50,7 +50,7 @@ is_deeply([ map { $_->{level} } @list ], [ 0, 0, 0 ], 'three tables in level 0')
 cmp_ok($list[0]{version_min}, '>', $list[1]{version_max}, '... newest first');
 is($list[0]{tombstones}, 1, '... a tombstone in the newer');
 is("$list[1]{smallest} $list[1]{largest}", 'user:k10 user:k29', '... key range of the older');
-is("$list[2]{smallest} $list[2]{largest}", 'system:config system:config', '... the system has one of its own');
+is("$list[2]{smallest} $list[2]{largest}", 'system:clock system:config', '... the system has one of its own');
 my ($newer, $older, $system) = map { $node->dir . "/tables/$_->{table}.kvt" } @list;
 is($list[0]{bytes}, -s $newer, '... bytes are those of the file');
 
@@ -71,7 +71,7 @@ is_deeply([ map { $_->{key} } dump_json('scan', '--from', 'k12', '--to', 'k1\x35
 	'--from and --to, with escapes');
 is(scalar(dump_json('scan', '--limit', 4, $node->dir)), 4, '--limit');
 is(scalar(dump_json('scan', $node->dir)), 23, 'all tables of a directory');
-is((dump_json('scan', '--system', $system))[0]{key}, 'config', '--system');
+is((dump_json('scan', '--system', $system))[-1]{key}, 'config', '--system');
 
 my @edits = dump_json('manifest', $node->dir);
 is_deeply([ map { $_->{table} } grep { $_->{edit} eq 'add' } @edits ], [ map { $_->{table} } reverse @list ],
