@@ -221,12 +221,13 @@ history_trim(void)
 	static uint64_t next_ms;
 	Lsn snapshot_floor = atomic_load(&kvs->snapshot_floor), segment = kvs->control.wal_segment_size;
 	LogPoint kept = history_kept();
+	bool urgent = compaction_requested() || atomic_load(&kvs->no_space);
 	Trim t = { .from = kept };
 	Status st;
 
 	/* There is no snapshot floor before the start has replayed the log. */
 	if (kept.at == 0 || snapshot_floor == 0 || kept.at > kvstore_applied() ||
-		(mono_ms() < next_ms && !compaction_requested()))
+		(mono_ms() < next_ms && !urgent))
 		return;
 	next_ms = mono_ms() + TRIM_EVERY_MS;
 	kvstore_begin_read(&t.s, 0);
