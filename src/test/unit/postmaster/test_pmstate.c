@@ -20,7 +20,8 @@
 #define CHECKER PM_BIT(PROC_CHECKER)
 #define MAPPER (PM_BIT(PROC_MAPPER) | PM_BIT(PROC_MOVER)) /* with which the mover comes */
 #define NOTIFIER PM_BIT(PROC_NOTIFIER)
-#define HELPERS (FETCHER | CHECKER | MAPPER | NOTIFIER) /* end with the consensus worker, if they run */
+#define REAPER PM_BIT(PROC_REAPER)
+#define HELPERS (FETCHER | CHECKER | MAPPER | NOTIFIER | REAPER) /* end with the consensus worker, if they run */
 
 static PmState s;
 static uint64_t now;
@@ -137,6 +138,20 @@ the_notifier_runs_as_long_as_clients_may_wait(void **state)
 	exits(PROC_NOTIFIER, 0);
 	happens(PM_EV_NOTIFIER);
 	assert_nothing();
+}
+
+static void
+a_killed_reaper_is_replaced(void **state)
+{
+	(void) state;
+	running(0);
+	assert_false(s.alive[PROC_REAPER]);
+	happens(PM_EV_REAPER);
+	assert_int_equal(a.launch, REAPER);
+	ends(PROC_REAPER, SIGKILL, 0, false);
+	assert_true(a.mark_dead);
+	happens(PM_EV_REAPER);
+	assert_int_equal(a.launch, REAPER);
 }
 
 static void
@@ -689,6 +704,7 @@ main(void)
 	const struct CMUnitTest tests[] = {
 		cmocka_unit_test(clients_come_and_go),
 		cmocka_unit_test(the_notifier_runs_as_long_as_clients_may_wait),
+		cmocka_unit_test(a_killed_reaper_is_replaced),
 		cmocka_unit_test(processes_for_other_shards_run_once_there_are_some),
 		cmocka_unit_test(fast_stop_ends_one_kind_after_the_other),
 		cmocka_unit_test(fast_stop_without_clients),

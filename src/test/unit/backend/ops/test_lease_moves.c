@@ -59,7 +59,7 @@ give_away(void)
 	gone.position = take_step(step_of(STEP_FREEZE, 1, ATTEMPT));
 	take_step(gone);
 	take_step(step_of(STEP_DROP, 1, ATTEMPT));
-	CHECK(is_stored('h', "-"));
+	CHECK(is_stored('h', "-") && op_lease_gones() == 1);
 }
 
 static void
