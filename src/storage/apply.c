@@ -153,6 +153,7 @@ static struct {
 	Lsn revision;  /* of the last write below `at` (storage/history.h) */
 	bool wants_mark; /* the record has begun history */
 	uint64_t records, ops;
+	bool keeps_expired; /* a COPY is applied: an entry stays even if its deadline is over here (rule F7) */
 	size_t touched, touched_max; /* bytes of values that the record has copied (TOUCH), and may copy */
 } batch;
 
@@ -276,7 +277,7 @@ effect_of(const Op *op, const OpVerdict *v, uint64_t version, uint64_t now_ms, c
 	e->has_attributes = false;
 	/* Of an increment the number is wanted, even if it is over at once. */
 	if (op->kind == OP_DELETE || op->kind == OP_RELEASE ||
-		((op->flags & OP_AT) && op->ttl_ms <= now_ms && op->kind != OP_INCR)) {
+		((op->flags & OP_AT) && op->ttl_ms <= now_ms && op->kind != OP_INCR && !batch.keeps_expired)) {
 		e->kind = ENTRY_DELETE;
 		return;
 	}
@@ -505,8 +506,10 @@ apply_shard(Reader *r, const Op *op, uint64_t version, uint64_t now_ms, uint32_t
 	if (effect.time > batch.time)
 		batch.time = effect.time;
 	*n = 0;
+	batch.keeps_expired = history_begun();
 	if (group_goes_on(r))
 		KV_TRY(run_group(r, version + 1, now_ms, effect.copies, n, &verdict));
+	batch.keeps_expired = false;
 	++*n;
 	return ST_OK;
 }

@@ -76,10 +76,12 @@ my @keys = sort map { $shards->key_of('b') } 1 .. 20;
 put($b_node, $_, 1) for @keys, map {"{$_}other"} @keys;
 $w = Kvd::Watch->start($b_node->client, prefix => 'key', follows => 1, initial => 1, page => 300);
 is_deeply([ sort map { $_->{key} } @{ $w->change->{events} } ], \@keys, 'a shard sends its initial keys of all slots');
-is_deeply([ map { $_->{state} } grep { $_->{version} == 0 } @{ $w->{page}{pieces} } ], [ ('elsewhere') x 3 ],
-	"... and gives no version to the other shard's pieces") or diag explain $w->{page};
+is_deeply([ map { $_->{state} } grep { $_->{version} == 0 } @{ $w->{page}{pieces} } ], ['elsewhere'],
+	"... and gives no version to the other shard's pieces");
 put($b_node, $keys[0], 2, ttl => 20);
 is($w->text(2), "put $keys[0]=2; expire $keys[0]", 'events come without their slots');
+# So many keys are flushed by range deletions.
+$b_node->client->batch([ map { op(kind => 'put', key => "{$keys[0]}$_", value => '') } 1 .. 1001 ]);
 is(Kvd::Redis->new($b_node->port)->call('FLUSHALL'), 'OK', 'the shard deletes all its keys');
 is_deeply([ sort map {"$_->{kind} $_->{key}"} @{ $w->change->{events} } ], [ map {"delete $_"} @keys[ 1 .. $#keys ] ],
 	'... which is reported key by key, because the range has keys of other shards, too');

@@ -213,7 +213,7 @@ target_waits_for_the_piece(void)
 	early = open_feed(FEED_PIECES, 0, from, LEFT);
 	CHECK(delivers(f, "+a") && moved_piece_is(PIECE_COMING, LEFT - 1));
 	CHECK(delivers(early, "+a") && moved_piece_is(PIECE_COMING, LEFT));
-	at = own(attempt, 0);
+	at = own(attempt, kvstore_applied_time());
 	put('b', 0);
 	put('o', 0);
 	CHECK(delivers(f, "") && moved_piece_is(PIECE_EARLIER, LEFT - 1) && page.pieces[0].version == at);
@@ -240,11 +240,11 @@ arrive_with_deadlines(int ahead_ms, bool history_passes)
 	copy(attempt, 'n', left);
 	copy(attempt, 'o', left + 50);
 	copy(attempt, 'p', left + 500);
-	write_tables();
 	if (history_passes) {
 		from = kvstore_applied();
 		MUST(history_compact(wal_generation(), from, 1000));
 	}
+	write_tables();
 	(void) own(attempt, left);
 	f = open_feed(FEED_PIECES, 0, from, LEFT);
 	if (history_passes) {
