@@ -1,13 +1,14 @@
 /*
  * test_changes_random.c - the keys as of S, plus the changes in [S, T), are the keys as of T.
  *
- * A real engine takes random records: conditions that fail, stamps that come again, range deletions, deadlines. A plain
- * scan after each record says what the keys are. Feeds with random ranges, options and page sizes keep a copy each,
- * resume at random, and compare it with those scans. A run is a function of its seed.
+ * A real engine takes random records: conditions that fail, stamps that come again, range deletions, deadlines, leases.
+ * A plain scan after each record says what the keys are. Feeds with random ranges, options and page sizes keep a copy
+ * each, resume at random, and compare it with those scans. A run is a function of its seed.
  */
 #include "../../lib/seed.h"
 #include "changes_test.h"
 #include "common/hash.h"
+#include "storage/lease.h"
 #include "storage/session.h"
 
 #define KEYS 24 /* one letter each, from 'A' */
@@ -15,10 +16,11 @@
 #define FOLLOWERS 6
 #define RANGES 3
 #define RUNS 3
+#define LEASE 77
 
 /* version 0: the key is absent. */
 typedef struct KeyState {
-	uint64_t version, deadline, value_hash;
+	uint64_t version, deadline, value_hash, attributes_hash;
 } KeyState;
 
 typedef struct State {
@@ -41,7 +43,7 @@ static Prng rng;
 static State after[RECORDS + 1]; /* after[i]: the keys after i records */
 static int records;
 static uint64_t session, serial;
-static uint64_t kinds_seen[EVENT_MESSAGE], fragments_seen;
+static uint64_t kinds_seen[EVENT_MESSAGE], fragments_seen, releases_seen;
 
 static uint64_t
 below(uint64_t n)
@@ -49,10 +51,13 @@ below(uint64_t n)
 	return prng_below(&rng, n);
 }
 
-static uint64_t
-value_hash(Slice value)
+static KeyState
+key_state(const Entry *e)
 {
-	return hash64(value.data, value.len, 1);
+	uint64_t attributes[] = { entry_revision(e), entry_created(e), entry_counter(e), entry_lease(e) };
+
+	return (KeyState){ e->version, e->expire_ms, hash64(e->value.data, e->value.len, 1),
+					   hash64(attributes, sizeof attributes, 1) };
 }
 
 /* ---- writing */
@@ -70,7 +75,7 @@ scan_state(State *out)
 	*out = (State){ .at = s.at };
 	MUST(kvstore_scan_open(&s, slice_of(&user, 1), range_user_end(), false, false, false, &sc));
 	while ((st = kvstore_scan_next(sc, &e)) == ST_OK)
-		out->key[e.key.data[1] - 'A'] = (KeyState){ e.version, e.expire_ms, value_hash(e.value) };
+		out->key[e.key.data[1] - 'A'] = key_state(&e);
 	CHECK(st == ST_NOT_FOUND);
 	kvstore_scan_close(sc);
 	kvstore_end_read();
@@ -92,10 +97,10 @@ draw_deadline(Op *op)
 static void
 add_op(Buf *body, bool grouped)
 {
-	static const OpKind kinds[] = { OP_PUT,    OP_PUT,  OP_PUT,   OP_PUT,   OP_PUT,         OP_DELETE,
-									OP_DELETE, OP_INCR, OP_TOUCH, OP_CHECK, OP_DELETE_RANGE };
+	static const OpKind kinds[] = { OP_PUT,    OP_PUT,  OP_PUT,   OP_PUT,   OP_PUT,          OP_DELETE,
+									OP_DELETE, OP_INCR, OP_TOUCH, OP_CHECK, OP_DELETE_RANGE, OP_RELEASE };
 	static char value[3000];
-	uint8_t key[] = { KEYSPACE_USER, (uint8_t) ('A' + below(KEYS)) }, step[8] = { 1 };
+	uint8_t key[] = { KEYSPACE_USER, (uint8_t) ('A' + below(KEYS)) }, step[8] = { 1 }, lease[8] = { LEASE };
 	uint8_t end[] = { KEYSPACE_USER, (uint8_t) (key[1] + 1 + below(8)) };
 	Op op = { .kind = kinds[below(sizeof kinds / sizeof *kinds)], .key = slice_of(key, 2) };
 	size_t digits = (size_t) snprintf(value, sizeof value, "%d", 1 + (int) below(1000000));
@@ -110,7 +115,13 @@ add_op(Buf *body, bool grouped)
 		draw_deadline(&op);
 	if (op.kind == OP_PUT && op.flags == 0 && below(4) == 0)
 		op.flags = OP_KEEP_TTL;
-	if (op.kind == OP_CHECK || (op.kind != OP_DELETE_RANGE && below(8) == 0))
+	if (op.kind == OP_PUT && op.flags == 0 && below(2) == 0)
+		op_set_lease(&op, LEASE + (below(8) == 0)); /* the other lease does not exist */
+	else if (op.kind == OP_PUT && below(4) == 0)
+		op.flags |= OP_COUNTED;
+	if (op.kind == OP_RELEASE)
+		op.value = slice_of(lease, sizeof lease);
+	if (op.kind == OP_CHECK || (op.kind != OP_DELETE_RANGE && op.kind != OP_RELEASE && below(8) == 0))
 		op.condition = below(2) == 0 ? COND_ABSENT : COND_PRESENT;
 	op.flags |= grouped ? OP_GROUPED : 0;
 	CHECK(op_is_sound(&op));
@@ -146,13 +157,15 @@ write_record(void)
 }
 
 static void
-open_session(void)
+open_session_and_lease(void)
 {
 	Buf body = { 0 };
 	uint64_t version;
 
 	MUST(session_encode_open(&body, DAY_MS));
-	MUST(kvstore_write(wal_generation(), &body, 1, ACK_QUORUM, 1000, false, &version));
+	MUST(lease_encode_change(&body, &(LeaseChange){ .action = LEASE_GRANT, .id = LEASE, .ttl_ms = DAY_MS },
+							 0));
+	MUST(kvstore_write(wal_generation(), &body, 2, ACK_QUORUM, 1000, false, &version));
 	buf_free(&body);
 	session = kvstore_session_id(version);
 	serial = 1;
@@ -179,13 +192,13 @@ state_of(const Follower *f, const Entry *e)
 	bool keys_only = (f->options.flags & FEED_KEYS_ONLY) != 0;
 
 	CHECK(!keys_only || e->value.len == 0);
-	return (KeyState){ e->version, e->expire_ms, value_hash(e->value) };
+	return key_state(e);
 }
 
 static bool
 is_same(const Follower *f, KeyState a, KeyState b)
 {
-	return a.version == b.version && a.deadline == b.deadline &&
+	return a.version == b.version && a.deadline == b.deadline && a.attributes_hash == b.attributes_hash &&
 		   (a.value_hash == b.value_hash || (f->options.flags & FEED_KEYS_ONLY) != 0);
 }
 
@@ -213,6 +226,7 @@ take_key(Follower *f, const Event *e)
 	CHECK((e->previous != NULL) == ((f->options.flags & FEED_PREVIOUS) != 0 && now->version != 0));
 	CHECK(e->previous == NULL || is_same(f, state_of(f, e->previous), *now));
 	CHECK(e->entry.version > now->version);
+	CHECK(e->reason == REASON_DELETED || e->previous == NULL || entry_lease(e->previous) == LEASE);
 	*now = e->kind == EVENT_PUT ? state_of(f, &e->entry) : (KeyState){ 0 };
 }
 
@@ -236,6 +250,7 @@ take_event(void *arg, const Event *e)
 	f->revision = e->revision;
 	f->digest = hash64(e->key.data, e->key.len, hash64(numbers, sizeof numbers, f->digest));
 	kinds_seen[e->kind]++;
+	releases_seen += e->reason == REASON_LEASE_ENDED;
 	if (e->kind == EVENT_RANGE)
 		take_range(f, e);
 	else
@@ -357,7 +372,7 @@ run(void)
 
 	start_with_history();
 	config.l0_trigger = 2;
-	open_session();
+	open_session_and_lease();
 	scan_state(&after[0]);
 	for (int i = 0; i < FOLLOWERS; i++) {
 		draw_follower(&live[i], &after[0]);
@@ -378,7 +393,7 @@ run(void)
 		changes_close(live[i].feed);
 	for (int kind = EVENT_PUT; kind <= EVENT_RANGE; kind++)
 		CHECK(kinds_seen[kind] > 0);
-	CHECK(fragments_seen > 0 && figure("compaction.count") > 0);
+	CHECK(fragments_seen > 0 && releases_seen > 0 && figure("compaction.count") > 0);
 }
 
 static void
