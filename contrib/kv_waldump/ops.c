@@ -8,7 +8,7 @@
 #include "kv_waldump.h"
 #include "storage/entry.h"
 #include "storage/lease_format.h"
-#include "storage/op.h"
+#include "storage/message.h"
 
 enum { C_VERSION, C_TERM, C_OP, C_SPACE, C_KEY, C_VALUE, C_BYTES, C_CONDITION, C_TTL, C_GROUP, COLUMNS };
 
@@ -72,6 +72,8 @@ value_cell(const Op *op, bool full)
 		return CELL_OF_STR(shard_step_name(op->value.data[0]));
 	if (op->kind == OP_HISTORY && op->value.len > 0)
 		return CELL_OF_U64(get_u64(op->value.data));
+	if (op->kind == OP_MESSAGE)
+		return CELL_OF_BYTES(shown(message_payload(op), full));
 	if (op->kind == OP_INCR)
 		return CELL_OF_I64((int64_t) get_u64(op->value.data));
 	if (op->kind == OP_DELETE_RANGE && op->value.len > 1)
@@ -102,6 +104,18 @@ condition_text(const Op *op, bool full, Buf *out)
 	return ST_OK;
 }
 
+/* A message is shown with its channel in place of the key. */
+static void
+describe_message(const Op *op, Cell *c)
+{
+	Slice channel = message_channel(op);
+	uint8_t space = channel.data[0];
+
+	c[C_SPACE] = CELL_OF_STR(space == CHANNEL_PLAIN ? "channel" : space == CHANNEL_SHARD ? "shard_channel" : "cause");
+	c[C_KEY] = CELL_OF_BYTES(slice_of(channel.data + 1, channel.len - 1));
+	c[C_BYTES] = CELL_OF_U64(message_payload(op).len);
+}
+
 static Status
 op_row(Output *o, uint64_t version, uint64_t term, const Op *op, bool full, Buf *text)
 {
@@ -116,6 +130,8 @@ op_row(Output *o, uint64_t version, uint64_t term, const Op *op, bool full, Buf 
 	KV_TRY(condition_text(op, full, text));
 	c[C_SPACE] = CELL_OF_STR(keyspace_name(op->key.data[0]));
 	c[C_KEY] = CELL_OF_BYTES(key);
+	if (op->kind == OP_MESSAGE)
+		describe_message(op, c);
 	if (text->len > 0)
 		c[C_CONDITION] = CELL_OF_BYTES(slice_buf(text));
 	snprintf(deadline, sizeof deadline, "at=%" PRIu64, op->ttl_ms);

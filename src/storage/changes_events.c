@@ -282,7 +282,7 @@ static Status
 deliver_deleted(Feed *f, const Entry *was)
 {
 	Event e = { .kind = EVENT_DELETE,
-				.cause = (uint8_t) cause_of(OP_DELETE_RANGE, 0, CAUSE_KIND),
+				.cause = f->pass.range_cause,
 				.entry = { .key = was->key, .version = f->pass.record + f->pass.op, .kind = ENTRY_DELETE } };
 	bool wanted, in_range = false;
 	Entry previous = *was;
@@ -326,6 +326,7 @@ events_of_range(Feed *f, const Op *op, Lsn version)
 			KV_TRY(deliver_spans(f, op, version));
 			f->pass.spans_sent = true;
 		}
+		f->pass.range_cause = (uint8_t) cause_of(op->kind, op->flags, op->cause);
 		KV_TRY(changes_walk(f, &w, &f->pass.next));
 	}
 	f->pass.spans_sent = false;

@@ -11,7 +11,7 @@
 #include <string.h>
 
 #include "backend/key.h"
-#include "storage/op.h"
+#include "storage/message.h"
 #include "backend/users.h"
 #include "common/escape.h"
 #include "common/process_local.h"
@@ -289,6 +289,23 @@ rights_judge_key(Slice internal, unsigned wanted)
 	return ST_OK;
 }
 
+Status
+rights_judge_name(Slice name, unsigned wanted, const char *what)
+{
+	const GrantRange *r = grants_find(&grants, name);
+
+	return r != NULL && (r->rights & wanted) == wanted ? ST_OK : denied(r, wanted, what);
+}
+
+static Status
+judge_message(const Op *op)
+{
+	Slice channel = message_channel(op);
+
+	return rights_name(slice_of(channel.data + 1, channel.len - 1), RIGHT_WRITE,
+					   channel.data[0] > CHANNEL_CAUSES ? "this key" : "this channel");
+}
+
 /* All keys from start on, before end. */
 static Status
 judge_span(Slice start, Slice end, bool unbounded, unsigned wanted)
@@ -371,6 +388,8 @@ rights_judge_op(const Op *op)
 {
 	unsigned wanted = op->kind == OP_CHECK ? RIGHT_READ : RIGHT_WRITE;
 
+	if (op->kind == OP_MESSAGE)
+		return judge_message(op);
 	if (op->key.data[0] == KEYSPACE_SYSTEM)
 		return op->kind == OP_CHECK || !access_is_about(op->key) || is_own_user(op->key)
 				   ? ST_OK

@@ -20,7 +20,7 @@
 /* After so many it leaves its increments to the log. */
 #define CONFLICTS_EXACT 4
 
-/* ---- the record: ranges, then keys that are written, then those that are only checked */
+/* ---- the record: ranges, then keys that are written, then messages, then keys that are only checked */
 
 /* The operation for a key: its write, or a check; on condition of what was seen. version: room for it. */
 static Op
@@ -39,6 +39,7 @@ op_of(const Txn *t, const TxnKey *k, uint8_t version[8])
 	if (!txn_is_written(k))
 		return op;
 	op.kind = kinds[k->write];
+	op.cause = txn_logged_cause(t, k->cause, k->merged);
 	op.value = k->write == WRITE_PUT   ? slice_of(k->value, k->len)
 			   : k->write == WRITE_ADD ? slice_of(k->step, sizeof k->step)
 									   : slice_of(NULL, 0);
@@ -61,7 +62,10 @@ op_of_range(const Txn *t, size_t i)
 {
 	const TxnRange *r = (const TxnRange *) (const void *) t->ranges.data;
 
-	return (Op){ .kind = OP_DELETE_RANGE, .key = r[i].start, .value = r[i].end };
+	return (Op){ .kind = OP_DELETE_RANGE,
+				 .cause = txn_logged_cause(t, r[i].cause, false),
+				 .key = r[i].start,
+				 .value = r[i].end };
 }
 
 static Status
@@ -102,6 +106,25 @@ encode_effect(Op *op, Buf *body, uint32_t *count)
 	return op_encode(body, op);
 }
 
+typedef struct Effects {
+	Buf *body;
+	uint32_t *count;
+} Effects;
+
+/* TxnOpVisit */
+static Status
+encode_message(void *effects, Op *op)
+{
+	return encode_effect(op, ((Effects *) effects)->body, ((Effects *) effects)->count);
+}
+
+/* TxnOpVisit */
+static Status
+add_message(void *client, Op *op)
+{
+	return op_write_add(client, op);
+}
+
 /* The same writes at the same places, without conditions. False: only apply knows the result of one, or no memory. */
 static bool
 encode_effects(const Txn *t, Buf *body, uint32_t *count)
@@ -128,18 +151,19 @@ encode_effects(const Txn *t, Buf *body, uint32_t *count)
 		if (txn_is_written(k))
 			st = encode_effect(&op, body, count);
 	}
-	return st == ST_OK;
+	return st == ST_OK && txn_each_message(t, encode_message, &(Effects){ body, count }) == ST_OK;
 }
 
 /* Give each operation its place. *writes: does it change anything? Returns how many they are. */
 static uint32_t
-number_ops(const Txn *t, bool *writes)
+number_ops(Txn *t, bool *writes)
 {
 	uint32_t n = (uint32_t) (t->ranges.len / sizeof(TxnRange));
 
 	for (size_t i = 0; i < t->keys.n; i++)
 		if (txn_is_written(txn_key_at(t, i)))
 			txn_key_at(t, i)->place = n++;
+	n += txn_settle_messages(t);
 	*writes = n > 0;
 	for (size_t i = 0; i < t->keys.n; i++) {
 		TxnKey *k = txn_key_at(t, i);
@@ -219,6 +243,7 @@ add_all(Txn *t, uint32_t n, int timeout_ms)
 	KV_TRY(op_write_begin(c, &o));
 	KV_TRY(add_ranges(t));
 	KV_TRY(add_keys(t, true));
+	KV_TRY(txn_each_message(t, add_message, c));
 	KV_TRY(add_keys(t, false));
 	return op_write_end(c, &o, 0);
 }
@@ -436,6 +461,8 @@ run_once(Client *c, Run *r, bool *again)
 	key_table_free(&t.keys);
 	buf_free(&t.ranges);
 	buf_free(&t.sums);
+	buf_free(&t.events);
+	buf_free(&t.published);
 	return st;
 }
 

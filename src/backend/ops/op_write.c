@@ -5,6 +5,7 @@
  * (write_outcome.c); versions from before the insertion on are held meanwhile.
  */
 #include "backend/audit_keys.h"
+#include "backend/own_writes.h"
 #include "common/config.h"
 #include "common/kv_assert.h"
 #include "common/process_local.h"
@@ -416,6 +417,7 @@ delegate_run(Client *c, uint32_t generation, bool *done)
 	*done = true;
 	if (st != ST_OK)
 		return answer_run(c, st, 0);
+	own_writes_note(generation, start, c->run.ops);
 	KV_TRY(answer_run(c, ST_OK, start));
 	return write_delegate(c, end, generation);
 }
@@ -509,6 +511,8 @@ write_part(Client *c, uint32_t generation, size_t *from)
 		}
 		if (began != 0 && st == ST_OK)
 			latency_add(LATENCY_COMMIT, clock_mono_ns() - began);
+		if (st == ST_OK)
+			own_writes_note(generation, version, part.ops);
 		if (st == ST_OK && c->run.ack != ACK_QUORUM)
 			c->own_version = version;
 	} else if (judged != ST_OK)
@@ -603,6 +607,8 @@ write_ahead(Client *c, Ahead *view, const Buf *body, uint32_t count)
 	wal_fence = (WalFence){ JUDGED ? judged_word : NULL, c->run.looked };
 	result = ahead_insert(view, body, count);
 	wal_fence.word = NULL;
+	if (result.verdict == AHEAD_INSERTED)
+		own_writes_note(view->needs.generation, result.version, count);
 	if (result.verdict == AHEAD_INSERTED && c->run.judged != 0 && shard_is_paced())
 		shard_slow_down(&c->run);
 	return result;

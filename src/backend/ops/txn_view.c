@@ -252,6 +252,12 @@ is_over(const Txn *t, uint64_t expire_ms)
 	return expire_ms != 0 && expire_ms <= txn_now(t);
 }
 
+static Status
+note_write(Txn *t, TxnKey *k, Cause usual)
+{
+	return txn_note_write(t, k, usual) == ST_OK ? ST_OK : txn_break(t, ST_OUT_OF_MEMORY);
+}
+
 /* Make `value` the key's own, in room for `len` bytes. A value that grows takes room ahead. */
 static Status
 keep_value(Txn *t, TxnKey *k, Slice value, size_t len)
@@ -290,6 +296,7 @@ txn_replace(Txn *t, Slice key, const Entry *old, Slice value)
 	if (is_over(t, old->expire_ms))
 		return txn_delete(t, key);
 	KV_TRY(entry_of(t, key, &k));
+	KV_TRY(note_write(t, k, old->expire_ms != 0 ? CAUSE_SET_EXPIRE : CAUSE_SET));
 	keep_the_rest(k, old);
 	return keep_value(t, k, value, value.len);
 }
@@ -309,6 +316,7 @@ txn_patch(Txn *t, Slice key, const Entry *old, size_t at, Slice part)
 	if (is_over(t, old->expire_ms))
 		return txn_delete(t, key);
 	KV_TRY(entry_of(t, key, &k));
+	KV_TRY(note_write(t, k, CAUSE_SETRANGE));
 	keep_the_rest(k, old);
 	KV_TRY(keep_value(t, k, old->value, at + part.len > had ? at + part.len : had));
 	if (at > had)
@@ -325,7 +333,7 @@ txn_delete(Txn *t, Slice key)
 
 	KV_TRY(entry_of(t, key, &k));
 	k->write = WRITE_DELETE;
-	return ST_OK;
+	return note_write(t, k, CAUSE_DEL);
 }
 
 /* Only apply knows the result of OP_TOUCH, so a small value is better written again. That would lose attributes. */
@@ -363,7 +371,9 @@ txn_touch(Txn *t, Slice key, uint64_t expire_ms)
 		k->lease = 0;
 		k->names_lease = false;
 	}
-	return ST_OK;
+	if (k->write == WRITE_DELETE)
+		return note_write(t, k, CAUSE_DEL);
+	return note_write(t, k, expire_ms != 0 ? CAUSE_EXPIRE : CAUSE_PERSIST);
 }
 
 Status
@@ -381,7 +391,7 @@ txn_incr(Txn *t, Slice key, int64_t step, int64_t *number)
 	if (__builtin_add_overflow(old, step, number))
 		return status_fail(ST_OUT_OF_RANGE, "the result would leave the range of 64-bit integers");
 	snprintf(text, sizeof text, "%lld", (long long) *number);
-	return txn_replace(t, key, &e, slice_str(text));
+	return txn_replace(txn_with_cause(t, CAUSE_INCRBY), key, &e, slice_str(text));
 }
 
 void
@@ -405,7 +415,7 @@ txn_add(Txn *t, Slice key, int64_t step)
 	if (k->need != NEED_NOTHING && (k->need != NEED_PRESENCE || k->seen == 0))
 		return false;
 	sum.key = (size_t) (k - txn_key_at(t, 0));
-	if (buf_append(&t->sums, &sum, sizeof sum) != ST_OK)
+	if (note_write(t, k, CAUSE_INCRBY) != ST_OK || buf_append(&t->sums, &sum, sizeof sum) != ST_OK)
 		return false;
 	put_u64(k->step, (uint64_t) step);
 	k->write = WRITE_ADD;
@@ -414,7 +424,7 @@ txn_add(Txn *t, Slice key, int64_t step)
 
 /* Ranges are written before all else, so one that lies in another adds nothing. */
 static Status
-add_range(Txn *t, Slice start, Slice end)
+add_range(Txn *t, Slice start, Slice end, Cause cause)
 {
 	const TxnRange *old = (const TxnRange *) (const void *) t->ranges.data;
 	const uint8_t *first, *last;
@@ -427,7 +437,7 @@ add_range(Txn *t, Slice start, Slice end)
 	last = copy_bytes(t, end, end.len);
 	if (first == NULL || last == NULL)
 		return t->broken;
-	r = (TxnRange){ slice_of(first, start.len), slice_of(last, end.len) };
+	r = (TxnRange){ slice_of(first, start.len), slice_of(last, end.len), cause };
 	return buf_append(&t->ranges, &r, sizeof r) == ST_OK ? ST_OK : txn_break(t, ST_OUT_OF_MEMORY);
 }
 
@@ -435,8 +445,11 @@ add_range(Txn *t, Slice start, Slice end)
 Status
 txn_delete_range(Txn *t, Slice start, Slice end)
 {
+	Cause cause = t->next_cause;
+
+	t->next_cause = CAUSE_KIND;
 	t->numbered = false;
-	KV_TRY(add_range(t, start, end));
+	KV_TRY(add_range(t, start, end, cause));
 	for (size_t i = 0; i < t->keys.n; i++) {
 		TxnKey *k = txn_key_at(t, i);
 
@@ -444,6 +457,7 @@ txn_delete_range(Txn *t, Slice start, Slice end)
 			continue;
 		if (k->write == WRITE_ADD)
 			return spoil(t);
+		k->merged |= k->write != WRITE_NOTHING;
 		k->write = WRITE_NOTHING;
 	}
 	return ST_OK;
@@ -499,7 +513,8 @@ do_put(Txn *t, const Op *op, uint64_t expire_ms)
 
 	if (st != ST_OK && st != ST_NOT_FOUND)
 		return st;
-	KV_TRY(txn_replace(t, op->key, &old, op->value));
+	KV_TRY(
+		txn_replace(txn_with_cause(t, cause_of(op->kind, op->flags, op->cause)), op->key, &old, op->value));
 	if ((op->flags & OP_COUNTED) == 0)
 		return ST_OK;
 	KV_TRY(entry_of(t, op->key, &k));

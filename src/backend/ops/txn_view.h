@@ -29,10 +29,13 @@ typedef struct TxnKey {
 	uint64_t lease;
 	uint8_t step[8]; /* WRITE_ADD, as OP_INCR has it */
 	uint32_t place;  /* of its operation in the record, once they are numbered */
+	Cause cause;     /* of its last write; CAUSE_KIND: it has none */
+	bool merged;     /* `cause` does not stand for all its writes */
 } TxnKey;
 
 typedef struct TxnRange {
 	Slice start, end;
+	Cause cause;
 } TxnRange;
 
 /* The sum of a WRITE_ADD key has to be put into Client.out. */
@@ -60,6 +63,13 @@ struct Txn {
 	bool numbered; /* each key has its place, and nothing was asked or done since */
 	Status broken; /* a read or a copy failed: whatever the body makes of it, nothing is written */
 	char why[STATUS_DETAIL_MAX];
+
+	/* txn_messages.c */
+	Cause next_cause; /* txn_with_cause() */
+	Buf events;       /* causes and publications, in their order */
+	Buf published;    /* the values of these messages */
+	size_t causes;    /* how many writes had one */
+	bool reports;     /* messages report the causes of keys that are `merged` */
 };
 
 static inline TxnKey *
@@ -91,5 +101,15 @@ txn_is_written(const TxnKey *k)
 	return k->write != WRITE_NOTHING &&
 		   !(k->write == WRITE_DELETE && k->need != NEED_NOTHING && k->seen == 0);
 }
+
+/* ---- txn_messages.c */
+/* The key is being written. usual: the cause, unless txn_with_cause() has given another. OUT_OF_MEMORY. */
+KV_CHECK Status txn_note_write(Txn *t, TxnKey *k, Cause usual);
+/* After the body: decides which messages the record has, and returns their number. The next two REQUIRE that. */
+uint32_t txn_settle_messages(Txn *t);
+/* Op.cause of a write. */
+uint8_t txn_logged_cause(const Txn *t, Cause cause, bool merged);
+typedef Status (*TxnOpVisit)(void *arg, Op *op);
+KV_CHECK Status txn_each_message(const Txn *t, TxnOpVisit visit, void *arg);
 
 #endif

@@ -5,10 +5,12 @@
  * backend evaluates a run ahead of the commit (storage/ahead.h), and logs its effects as plain puts and deletes. If
  * that is not possible, the run goes into the log as it is, and apply decides.
  */
+#include "backend/own_writes.h"
 #include "common/integer.h"
 #include "ops_internal.h"
 #include "port/clock.h"
 #include "storage/level.h"
+#include "storage/message.h"
 
 #define REQUESTS_MAX 128
 /* How often the run is evaluated if other writes come between. */
@@ -74,7 +76,7 @@ entry_before(Prediction *p, const Op *op, Entry *e)
 }
 
 static Status
-add_effect(Prediction *p, const Entry *e)
+add_effect(Prediction *p, const Op *asked, const Entry *e)
 {
 	Op op = { .kind = e->kind == ENTRY_DELETE ? OP_DELETE : OP_PUT, .key = e->key, .value = e->value };
 
@@ -82,6 +84,8 @@ add_effect(Prediction *p, const Entry *e)
 		op.flags = OP_TTL | OP_AT;
 		op.ttl_ms = e->expire_ms;
 	}
+	if (kvstore_level_allows(LEVEL_HISTORY))
+		op.cause = (uint8_t) cause_of(asked->kind, asked->flags, asked->cause);
 	p->effects++;
 	return op_encode(&p->body, &op);
 }
@@ -111,7 +115,7 @@ predict_one(Prediction *p, Reader *reader)
 	r->version = r->status == ST_OK || e.kind != ENTRY_DELETE ? e.version : 0;
 	p->n++;
 	/* A plain put would lose the attributes that the operation keeps. */
-	return r->status != ST_OK || (!e.has_attributes && add_effect(p, &e) == ST_OK);
+	return r->status != ST_OK || (!e.has_attributes && add_effect(p, &op, &e) == ST_OK);
 }
 
 /* All requests, in a new view. */
@@ -150,6 +154,8 @@ predict_and_insert(Prediction *p, uint32_t generation, uint64_t *version)
 			return true;
 		result = ahead_insert(&p->view, &p->body, p->effects);
 		*version = result.version;
+		if (result.verdict == AHEAD_INSERTED)
+			own_writes_note(generation, result.version, p->effects);
 		if (result.verdict == AHEAD_INSERTED || result.verdict == AHEAD_UNSURE)
 			return result.verdict == AHEAD_INSERTED;
 	}

@@ -133,6 +133,13 @@ rights_key(Slice internal, unsigned wanted)
 {
 	return rights_on_all(wanted) ? ST_OK : rights_judge_key(internal, wanted);
 }
+/* The same for a key as clients name it, or for a channel. what: "this channel", for the message. */
+KV_CHECK Status rights_judge_name(Slice name, unsigned wanted, const char *what);
+static inline Status
+rights_name(Slice name, unsigned wanted, const char *what)
+{
+	return rights_on_all(wanted) ? ST_OK : rights_judge_name(name, wanted, what);
+}
 /* All of it. */
 static inline Status
 rights_range(const struct KeyRange *range, unsigned wanted)

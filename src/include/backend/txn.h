@@ -16,6 +16,7 @@
 #define BACKEND_TXN_H
 
 #include "backend/ops.h"
+#include "storage/message.h"
 
 /*
  * Answers of a transaction wait in memory until it is written. Bodies give up with BATCH_TOO_LARGE at so many bytes: a
@@ -96,6 +97,13 @@ void txn_be_exact(Txn *t);
  * out: `status` (also of a condition that does not hold) and `number`. Not OK: it can't be judged, or does not fit.
  */
 KV_CHECK Status txn_do(Txn *t, const Op *op, WriteOutcome *out);
+/*
+ * The next write has this cause, and not that of the function that makes it. Returns `t`, so that it can stand in that
+ * call: txn_put(txn_with_cause(t, CAUSE_APPEND), ...).
+ */
+Txn *txn_with_cause(Txn *t, Cause cause);
+/* Publish a message (message_make()) together with the writes. It is copied. BATCH_TOO_LARGE, OUT_OF_MEMORY. */
+KV_CHECK Status txn_publish(Txn *t, const Op *message);
 /* Delete all in [start, end), as OP_DELETE_RANGE does. */
 KV_CHECK Status txn_delete_range(Txn *t, Slice start, Slice end);
 /*

@@ -71,6 +71,7 @@ fuzz_seeds(FuzzAdd add)
 		{ .kind = OP_DELETE, .key = key, .condition = COND_PRESENT, .flags = OP_GROUPED },
 		{ .kind = OP_DELETE_RANGE, .key = slice_of("\1a", 2), .value = slice_of("\1b", 2) },
 		{ .kind = OP_DELETE_RANGE, .key = slice_of("\20a", 2), .value = range_space_end(KEYSPACE_LAST) },
+		{ .kind = OP_MESSAGE, .cause = 2, .key = slice_of("\0p", 2), .value = slice_of("\2\0\0\0\300cm", 7) },
 		{ .kind = OP_CHECK, .key = key, .condition = COND_ABSENT },
 		{ .kind = OP_CHECK, .key = key, .condition = COND_CREATED, .expected = slice_of(number, 8) },
 		{ .kind = OP_PUT, .key = key, .flags = OP_COUNTED | OP_ATTRIBUTES, .lease = 7 },

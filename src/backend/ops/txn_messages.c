@@ -1,0 +1,145 @@
+/*
+ * txn_messages.c - the messages of a transaction, and the causes of its writes (storage/message.h). A backend.
+ *
+ * A transaction writes each key once, and that operation has room for one cause. If several commands have changed a
+ * key, the operation is silent, and a message reports each command. Messages follow the writes in the record, in the
+ * order of the commands.
+ */
+#include "storage/level.h"
+#include "txn_view.h"
+
+/* A transaction with more commands, or a larger one, reports only the last cause of each key. It must still fit. */
+#define REPORTS_MAX 4096
+#define REPORTING_BYTES_MAX ((size_t) KV_VALUE_MAX / 2)
+#define REPORTING_KEYS_MAX (KV_BATCH_OPS_MAX / 2)
+#define OP_OVERHEAD 64 /* bytes of an operation besides its key and value, at most */
+
+/* An element of Txn.events. */
+typedef struct TxnEvent {
+	Cause cause; /* CAUSE_KIND: something was published */
+	size_t at;   /* the key's number in Txn.keys; of a publication, where its value is in Txn.published */
+	size_t len;  /* of that value */
+} TxnEvent;
+
+static const TxnEvent *
+events_of(const Txn *t, size_t *n)
+{
+	*n = t->events.len / sizeof(TxnEvent);
+	return (const TxnEvent *) (const void *) t->events.data;
+}
+
+Txn *
+txn_with_cause(Txn *t, Cause cause)
+{
+	t->next_cause = cause;
+	return t;
+}
+
+/* The one cause that stands for both. CAUSE_KIND: there is none. */
+static Cause
+joined(Cause first, Cause second)
+{
+	if (second != CAUSE_EXPIRE)
+		return CAUSE_KIND;
+	return first == CAUSE_SET ? CAUSE_SET_EXPIRE : first == CAUSE_INCRBY ? CAUSE_INCRBY_EXPIRE : CAUSE_KIND;
+}
+
+Status
+txn_note_write(Txn *t, TxnKey *k, Cause usual)
+{
+	TxnEvent e = { .cause = t->next_cause != CAUSE_KIND ? t->next_cause : usual,
+				   .at = (size_t) (k - txn_key_at(t, 0)) };
+	Cause both = joined(k->cause, e.cause);
+
+	t->next_cause = CAUSE_KIND;
+	k->merged |= k->cause != CAUSE_KIND && both == CAUSE_KIND;
+	k->cause = both != CAUSE_KIND ? both : e.cause;
+	if (e.cause == CAUSE_SILENT || ++t->causes > REPORTS_MAX)
+		return ST_OK;
+	return buf_append(&t->events, &e, sizeof e);
+}
+
+Status
+txn_publish(Txn *t, const Op *message)
+{
+	TxnEvent e = { .at = t->published.len, .len = message->value.len };
+
+	if (t->published.len + e.len > KV_RECORD_MAX)
+		return status_fail(ST_BATCH_TOO_LARGE, "the messages of a transaction take more than %d bytes",
+						   (int) KV_RECORD_MAX);
+	t->numbered = false;
+	KV_TRY(buf_append_slice(&t->published, message->value));
+	return buf_append(&t->events, &e, sizeof e);
+}
+
+/* Is there room in the record for a message for each cause? */
+static bool
+can_report(const Txn *t)
+{
+	size_t n, bytes = t->published.len;
+	const TxnEvent *e = events_of(t, &n);
+
+	if (t->causes > REPORTS_MAX || t->keys.n + n > REPORTING_KEYS_MAX || !kvstore_level_allows(LEVEL_HISTORY))
+		return false;
+	for (size_t i = 0; i < t->keys.n; i++)
+		bytes += txn_key_at(t, i)->key.len + txn_key_at(t, i)->len + OP_OVERHEAD;
+	for (size_t i = 0; i < n; i++)
+		bytes += (e[i].cause != CAUSE_KIND ? txn_key_at(t, e[i].at)->key.len : 0) + OP_OVERHEAD;
+	return bytes <= REPORTING_BYTES_MAX;
+}
+
+uint32_t
+txn_settle_messages(Txn *t)
+{
+	size_t n;
+	const TxnEvent *e = events_of(t, &n);
+	uint32_t published = 0, reports = 0;
+
+	for (size_t i = 0; i < n; i++) {
+		published += e[i].cause == CAUSE_KIND;
+		reports += e[i].cause != CAUSE_KIND && txn_key_at(t, e[i].at)->merged;
+	}
+	t->reports = reports > 0 && can_report(t);
+	return published + (t->reports ? reports : 0);
+}
+
+uint8_t
+txn_logged_cause(const Txn *t, Cause cause, bool merged)
+{
+	if (!kvstore_level_allows(LEVEL_HISTORY))
+		return CAUSE_KIND;
+	return (uint8_t) (merged && t->reports ? CAUSE_SILENT : cause);
+}
+
+static Status
+visit_event(const Txn *t, const TxnEvent *e, Buf *value, TxnOpVisit visit, void *arg)
+{
+	Op op = { .kind = OP_MESSAGE, .key = message_key() };
+	const TxnKey *k;
+
+	if (e->cause == CAUSE_KIND) {
+		op.value = slice_of(t->published.data + e->at, e->len);
+		return visit(arg, &op);
+	}
+	k = txn_key_at(t, e->at);
+	if (!t->reports || !k->merged)
+		return ST_OK;
+	KV_TRY(message_make((uint8_t) (CHANNEL_CAUSES + k->key.data[0]), op_key_given(k->key), slice_of(NULL, 0),
+						value, &op));
+	op.cause = (uint8_t) e->cause;
+	return visit(arg, &op);
+}
+
+Status
+txn_each_message(const Txn *t, TxnOpVisit visit, void *arg)
+{
+	size_t n;
+	const TxnEvent *e = events_of(t, &n);
+	Buf value = { 0 };
+	Status st = ST_OK;
+
+	for (size_t i = 0; i < n && st == ST_OK; i++)
+		st = visit_event(t, &e[i], &value, visit, arg);
+	buf_free(&value);
+	return st;
+}

@@ -1,0 +1,30 @@
+/*
+ * own_writes.h - the newest log records that the client of this backend has written.
+ *
+ * With them a client can be spared the events of its own writes. Older records are forgotten, so a write that is not
+ * listed may still be the client's own.
+ */
+#ifndef BACKEND_OWN_WRITES_H
+#define BACKEND_OWN_WRITES_H
+
+#include "storage/wal.h"
+
+#define OWN_WRITES_MAX 64
+
+typedef struct OwnWrites {
+	uint32_t n;
+	struct {
+		uint64_t version; /* of the record's first operation, as clients see it */
+		uint32_t ops;
+	} record[OWN_WRITES_MAX];
+} OwnWrites;
+
+/* A record was inserted at `position`, in this generation of the gate. */
+void own_writes_note(uint32_t generation, Lsn position, uint32_t ops);
+/* The records that are certain: they are applied, and the gate has not closed since they were inserted. */
+void own_writes_list(OwnWrites *out);
+bool own_writes_have(const OwnWrites *w, uint64_t version);
+/* Another client is served. */
+void own_writes_forget(void);
+
+#endif
