@@ -186,6 +186,19 @@ roster_make(void *mem)
 	return ST_OK;
 }
 
+static size_t
+pubsub_size(void)
+{
+	return resp_pubsub_shmem_size(shmem_slots());
+}
+
+static Status
+pubsub_make(void *mem)
+{
+	resp_pubsub_shmem_init(mem, shmem_slots());
+	return ST_OK;
+}
+
 /* In this order: storage may take locks while it initialises. */
 static const struct {
 	size_t (*size)(void);
@@ -203,6 +216,7 @@ static const struct {
 	{ resp_shmem_size, resp_shmem_init },
 	{ resp_digests_shmem_size, resp_digests_shmem_init },
 	{ roster_size, roster_make },
+	{ pubsub_size, pubsub_make },
 	{ replstate_size, replstate_make },
 	{ fetch_shmem_size, fetch_make },
 	{ check_shmem_size, check_make },

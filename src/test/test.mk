@@ -247,6 +247,7 @@ unit-replication: $(patsubst %,unit-%,$(filter replication/%,$(UNIT_ROOMS)))
 
 deps-for-tests:
 	@src/tools/test_deps
+	@src/tools/test_deps npm
 
 layers:
 	@src/tools/check_layers

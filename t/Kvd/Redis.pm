@@ -43,7 +43,8 @@ use Exporter 'import';
 use IO::Socket::INET;
 use Kvd::Test;
 
-our @EXPORT = qw(read_answers write_answers answer_is value_of elements start_redis python_with shown);
+our @EXPORT = qw(read_answers write_answers answer_is value_of elements start_redis python_with node_with shown
+	wait_for_channels);
 
 use constant PATIENCE_S => 60;
 
@@ -186,6 +187,32 @@ sub is_quiet
 	my $word = 'quiet' . ++$self->{pings};
 	my $value = $self->call('PING', $word);
 	return ((ref $value ? $value->[-1] : $value) // '') eq $word && $self->{in} eq '';
+}
+
+# All that comes before the answer to a PING, each as its bytes.
+sub pending
+{
+	my ($self) = @_;
+	my $word = 'pending' . ++$self->{pings};
+	my @came;
+	$self->send_bytes(encoded('PING', $word));
+	do { push @came, $self->answer } until $came[-1] =~ /\n$word\r\n\z/;
+	return @came[ 0 .. $#came - 1 ];
+}
+
+# The next n messages or answers, each as one line: its words without the structure, and "null" for null.
+sub lines
+{
+	my ($self, $n) = @_;
+	return map { as_line($self->answer) } 1 .. $n;
+}
+
+sub as_line
+{
+	my ($bytes) = @_;
+	my @words = value_of($bytes);
+	@words = map { ref ? @$_ : $_ } @words while grep {ref} @words;
+	return join ' ', map { $_ // 'null' } @words;
 }
 
 # One request; its answer as value_of() gives it.
@@ -349,6 +376,17 @@ sub start_redis
 	return $port;
 }
 
+# A new cluster refuses subscriptions until all members have agreed on its feature level.
+sub wait_for_channels
+{
+	for my $node (@_) {
+		my $c = Kvd::Redis->new($node->port);
+		poll_until(sub { ref $c->call(qw(SUBSCRIBE ready)) }, PATIENCE_S, 'the cluster to keep history');
+		$c->call('UNSUBSCRIBE');
+	}
+	return;
+}
+
 # A Python that can import this module. undef: there is none.
 sub python_with
 {
@@ -357,6 +395,15 @@ sub python_with
 		return $program if -x $program && run_command($program, '-c', "import $module")->{code} == 0;
 	}
 	return undef;
+}
+
+# The command that runs Node.js with these modules, of NODE_PATH or of src/tools/test_deps. Empty: there is none.
+sub node_with
+{
+	my (@modules) = @_;
+	my $cache = $ENV{XDG_CACHE_HOME} || ($ENV{HOME} // '') . '/.cache';
+	my @node = ('env', 'NODE_PATH=' . join(':', "$cache/kvd-test/node_modules", $ENV{NODE_PATH} // ()), 'node');
+	return run_command(@node, '-e', join ';', map {"require('$_')"} @modules)->{code} == 0 ? @node : ();
 }
 
 1;

@@ -100,13 +100,9 @@ SKIP: {
 	}
 }
 
-# --- no general pub/sub ----------------------------------------------------------------------------
+# --- refusals --------------------------------------------------------------------------------------
 
-like($c->call(@$_), qr/\AERR kvd has only the channels of Sentinel/, "@$_ is refused")
-	for [qw(SUBSCRIBE news)], [qw(PSUBSCRIBE news.*)], [qw(SUBSCRIBE +switch-master news)], [qw(SUBSCRIBE *)];
-like($c->call('PSUBSCRIBE', map { '*' x $_ } (1 .. 64), 1), qr/at most 64 subscriptions/, 'subscriptions have a bound');
-is($c->call('PING'), 'PONG', '... and nothing of a refused command is done');
-like($c->call(qw(PUBLISH +switch-master x)), qr/unknown command/, 'nobody publishes');
+like($c->call(qw(PUBLISH +switch-master x)), qr/only the nodes publish/, 'no client publishes as a sentinel');
 like(($c->ask(['MULTI'], [qw(SUBSCRIBE +switch-master)], ['DISCARD']))[1], qr/not allowed inside/, 'not in MULTI');
 
 # --- the leader freezes ----------------------------------------------------------------------------
@@ -185,6 +181,10 @@ $cluster->stop_node($_) for $cluster->running;
 my $node = Kvd::Test->new('alone')->init(idle_timeout => '1s', login_timeout => '1s')->start;
 $node->kvctl(@$_) for [qw(user add boss --admin)], [qw(auth required)];
 my $listener = on($node->port);
+like($listener->call(@$_), qr/\ANOAUTH/, "@$_ needs a login")
+	for [qw(SUBSCRIBE news)], [qw(PSUBSCRIBE news.*)], [qw(SUBSCRIBE +switch-master news)], [qw(SUBSCRIBE *)];
+like($listener->call('PSUBSCRIBE', map {"[+$_]*"} 1 .. 65), qr/at most 64 subs/, 'a stranger has a bound');
+is($listener->call('PING'), 'PONG', '... and nothing of a refused command is done');
 is_deeply($listener->call(qw(SUBSCRIBE +switch-master)), [ 'subscribe', '+switch-master', 1 ], 'no login is needed');
 for (1, 2) {
 	my $idle = on($node->port);

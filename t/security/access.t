@@ -93,6 +93,9 @@ my %redis = (
 		'CLUSTER SLOTS', 'ASKING', 'READONLY',
 		'READWRITE', 'KVD AUTH x', 'KVD SHARD x', 'SENTINEL GET-MASTER-ADDR-BY-NAME kvd', 'SENTINEL MASTER kvd',
 		'SENTINEL CKQUORUM kvd', 'SENTINEL MYID', 'SUBSCRIBE +tilt', 'UNSUBSCRIBE', 'PSUBSCRIBE +tilt', 'PUNSUBSCRIBE',
+		'SUNSUBSCRIBE', 'PUBSUB CHANNELS', 'PUBSUB SHARDCHANNELS', 'PUBSUB NUMPAT', 'CLIENT TRACKING OFF',
+		'CLIENT CACHING YES', 'CLIENT GETREDIR', 'CLIENT TRACKINGINFO', 'KVD LISTEN 0 c', 'KVD UNLISTEN 0 c',
+		'KVD WRITTEN',
 		'SENTINEL MASTERS', 'SENTINEL REPLICAS kvd', 'SENTINEL SENTINELS kvd', 'SENTINEL SLAVES kvd', 'MULTI',
 		'DISCARD',
 		'MULTI', 'EXEC', 'UNWATCH', 'SELECT 0', 'HELLO', 'WAIT 0 1', 'KVD PASSED', 'AUTH x y', 'RESET', 'QUIT' ],
@@ -100,8 +103,9 @@ my %redis = (
 		'GET k', 'MGET k n', 'EXISTS k', 'TOUCH k', 'TTL k', 'PTTL k', 'EXPIRETIME k', 'PEXPIRETIME k', 'TYPE k',
 		'STRLEN k', 'GETRANGE k 0 1', 'SUBSTR k 0 1', 'LCS k n', 'GETBIT k 1', 'BITCOUNT k', 'BITPOS k 1',
 		'BITFIELD_RO k GET u8 0', 'OBJECT ENCODING k', 'MEMORY USAGE k', 'SCAN 0', 'KEYS *', 'DBSIZE', 'RANDOMKEY',
-		'WATCH k' ],
-	w => [ 'SET k v', 'SETEX k 100 v', 'PSETEX k 100000 v', 'MSET k 1 l 2' ],
+		'WATCH k', 'PUBSUB NUMSUB c', 'PUBSUB SHARDNUMSUB c', 'SUBSCRIBE c', 'PSUBSCRIBE c*', 'SSUBSCRIBE c' ],
+	w => [ 'SET k v', 'SETEX k 100 v', 'PSETEX k 100000 v', 'MSET k 1 l 2', 'PUBLISH c m', 'SPUBLISH c m',
+		'KVD PUBLISH c m' ],
 	rw => [
 		"EVAL ifredis.call('get',KEYS[1])==ARGV[1]thenreturnredis.call('expire',KEYS[1],ARGV[2])elsereturn0end"
 			. ' 1 k v 1000',
@@ -152,7 +156,7 @@ sub try_redis
 		$c ||= redis_client($user);
 		my ($answer) = $c->ask([ split / /, $line ]);
 		push @wrong, "$line: $answer" if ($answer =~ /\A-(?:NOPERM|NOAUTH)/) == allowed($user, $needs);
-		undef $c if $line =~ /^(?:KVD|AUTH|RESET|QUIT)/;
+		undef $c if $line =~ /^(?:KVD|AUTH|RESET|QUIT|.?SUBSCRIBE c)/;
 	}
 	return @wrong;
 }

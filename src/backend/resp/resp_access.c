@@ -138,8 +138,12 @@ resp_room(RespClient *k, uint32_t ops, size_t bytes)
 	return k->txn != NULL || op_write_fits(&k->client, &write_durably, ops, bytes) ? ST_OK : resp_commit(k);
 }
 
-/* What a write of the run is known by: how its outcome is told, and where the input goes on behind its request. */
+/*
+ * What a write of the run is known by: how its outcome is told, where the input goes on behind its request (32 bits),
+ * and the receivers of a message.
+ */
 #define SAYS_BITS 8
+#define RECEIVERS_AT 40
 
 static uint64_t
 tag_of(const RespClient *k, RespSays says)
@@ -185,6 +189,20 @@ resp_write(RespClient *k, Op *op, RespSays says)
 	KV_TRY(op_write_begin(&k->client, &write_durably));
 	KV_TRY(op_write_add(&k->client, op));
 	return op_write_end(&k->client, &write_durably, tag_of(k, says));
+}
+
+Status
+resp_write_message(RespClient *k, Op *message, uint32_t receivers)
+{
+	if (k->txn != NULL) {
+		KV_TRY(txn_publish(k->txn, message));
+		return resp_int(k, receivers);
+	}
+	KV_TRY(resp_room(k, 1, message->value.len));
+	KV_TRY(op_write_begin(&k->client, &write_durably));
+	KV_TRY(op_write_add(&k->client, message));
+	return op_write_end(&k->client, &write_durably,
+						(uint64_t) receivers << RECEIVERS_AT | tag_of(k, RESP_RECEIVERS));
 }
 
 /* In a transaction: nothing is written unless all conditions hold. */
@@ -346,6 +364,8 @@ answer_outcome(RespClient *k, const WriteOutcome *o, RespSays says)
 		return resp_refuse(k, o->status);
 	if (says == RESP_AS_HELD)
 		return buf_append_slice(&k->client.out, o->answer);
+	if (says == RESP_RECEIVERS)
+		return resp_int(k, (int64_t) (o->tag >> RECEIVERS_AT));
 	return says == RESP_NUMBER ? resp_int(k, (int64_t) o->number) : resp_ok(k);
 }
 
@@ -364,7 +384,7 @@ resp_answer_write(Client *c, const WriteOutcome *o)
 		o->status == ST_WRONG_SHARD) /* those behind it may be this shard's: not before it */
 		return ST_NOT_LEADER;
 	if (k->txn == NULL && !k->router.rewinds) {
-		k->router.safe_in = (size_t) (o->tag >> SAYS_BITS);
+		k->router.safe_in = (uint32_t) (o->tag >> SAYS_BITS);
 		k->router.safe_out = c->out.len;
 	}
 	return ST_OK;

@@ -44,7 +44,10 @@ typedef struct RespClient {
 	RespReply reply;
 	bool entered; /* its card says what is true now: resp_roster.h */
 	struct RespMulti *multi;
-	struct RespSubscriptions *subscriptions; /* resp_cmd_subscribe.c; NULL: none */
+	struct RespSubscriptions *subscriptions; /* resp_subscribe.h; NULL: none */
+	struct RespTracking *tracking;           /* resp_tracking.h; NULL: it is off */
+	struct RespFeed *feed;                   /* resp_feed.c; NULL: neither needs it */
+	bool counts_for_follower;                /* it has sent KVD LISTEN: resp_announce.h */
 	Txn *txn;                                /* in which commands run now; NULL: each by itself */
 	size_t answered;   /* the answers to all requests before the present one end here in `out` */
 	size_t read_bytes; /* that were looked up since the read was last renewed */
@@ -101,7 +104,8 @@ typedef enum RespSays {
 	RESP_OK_OR_NULL,  /* null if its condition did not hold */
 	RESP_NUMBER,      /* WriteOutcome.number */
 	RESP_ONE_OR_ZERO, /* did it take effect? */
-	RESP_AS_HELD      /* WriteOutcome.answer */
+	RESP_AS_HELD,     /* WriteOutcome.answer */
+	RESP_RECEIVERS    /* the number that resp_write_message() was given */
 } RespSays;
 
 /* The keyspace of a database. */
@@ -168,6 +172,8 @@ KV_CHECK Status resp_write(RespClient *k, Op *op, RespSays says);
  */
 KV_CHECK Status resp_write_pairs(RespClient *k, const Slice *pair, int n, OpCondition condition,
 								 RespSays says);
+/* Publish a message, and answer with this number. Not OK: refuse the command. */
+KV_CHECK Status resp_write_message(RespClient *k, Op *message, uint32_t receivers);
 /* Delete the keys that exist, and answer how many they were. Not OK: refuse the command. */
 KV_CHECK Status resp_delete(RespClient *k, const Slice *keys, int n);
 /* op_txn_held() for the present request, whose answer begins at `mark` in `out`. */

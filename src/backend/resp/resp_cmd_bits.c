@@ -64,7 +64,8 @@ cmd_setbit(RespClient *k, const RespRequest *r)
 	if (st == ST_OK) {
 		old = bits_get(slice_buf(&value), f.at);
 		field_set(value.data, f, bit);
-		st = txn_replace(k->txn, resp_internal(k, r->arg[1]), &before, slice_buf(&value));
+		st = txn_replace(txn_with_cause(k->txn, CAUSE_SETBIT), resp_internal(k, r->arg[1]), &before,
+						 slice_buf(&value));
 	}
 	buf_free(&value);
 	return st == ST_OK ? resp_int(k, old) : st;

@@ -61,13 +61,17 @@ cmd_client_no_evict(RespClient *k, const RespRequest *r)
 static Status
 put_card(const RespCard *c, Buf *b)
 {
+	static const char *const flags[2][2] = { { "N", "t" }, { "P", "Pt" } };
+	const uint32_t *n = c->subscriptions;
 	uint64_t now = clock_wall_ms();
 
 	return buf_printf(
-		b, "id=%llu addr=%s name=%s age=%llu flags=N db=%d sub=0 psub=0 multi=-1 user=%s resp=%d\n",
+		b,
+		"id=%llu addr=%s name=%s age=%llu flags=%s db=%d sub=%u psub=%u ssub=%u multi=-1 user=%s resp=%d\n",
 		(unsigned long long) c->id, c->address, c->name,
-		(unsigned long long) (now > c->since_ms ? (now - c->since_ms) / 1000 : 0), c->database, c->user,
-		c->version);
+		(unsigned long long) (now > c->since_ms ? (now - c->since_ms) / 1000 : 0),
+		flags[resp_card_subscribes(c)][c->tracks], c->database, n[TO_CHANNEL], n[TO_PATTERN],
+		n[TO_SHARD_CHANNEL], c->user, c->version);
 }
 
 static Status
@@ -87,6 +91,12 @@ cmd_client_info(RespClient *k, const RespRequest *r)
 	(void) r;
 	resp_roster_enter(k);
 	return answer_lines(k, resp_roster_read(my_slot_no, &c) ? put_card(&c, &b) : ST_OK, &b);
+}
+
+static bool
+is_of_type(const RespCard *c, Slice type)
+{
+	return resp_is_word(type, resp_card_subscribes(c) ? "pubsub" : "normal");
 }
 
 /* Is it one of the numbers behind CLIENT LIST ID? */
@@ -114,8 +124,7 @@ cmd_client_list(RespClient *k, const RespRequest *r)
 		return resp_error(k, "ERR syntax error");
 	resp_roster_enter(k);
 	for (int i = 0; i < procslot_high_water() && st == ST_OK; i++)
-		if (resp_roster_read(i, &c) && (!by_id || listed(&c, r)) &&
-			(!by_type || resp_is_word(r->arg[3], "normal")))
+		if (resp_roster_read(i, &c) && (!by_id || listed(&c, r)) && (!by_type || is_of_type(&c, r->arg[3])))
 			st = put_card(&c, &b);
 	return answer_lines(k, st, &b);
 }
@@ -126,6 +135,7 @@ typedef struct Victims {
 	int64_t id;    /* 0: any */
 	Slice address; /* data NULL: any */
 	Slice user;    /* the same */
+	Slice type;    /* the same */
 	bool skip_me;
 } Victims;
 
@@ -147,10 +157,11 @@ take_option(Slice name, Slice value, Victims *v)
 		v->user = value;
 		return true;
 	}
-	return resp_is_word(name, "type") && resp_is_word(value, "normal");
+	v->type = value;
+	return resp_is_word(name, "type") && (resp_is_word(value, "normal") || resp_is_word(value, "pubsub"));
 }
 
-/* They leave with their next request, which is not carried out. */
+/* They leave with their next request, which is not carried out. Subscribers leave at once. */
 static int
 ask_to_leave(RespClient *k, const Victims *v)
 {
@@ -161,7 +172,7 @@ ask_to_leave(RespClient *k, const Victims *v)
 		if (!resp_roster_read(i, &c) || (v->id != 0 && (uint64_t) v->id != c.id) ||
 			(v->address.data != NULL && !slice_eq(v->address, slice_str(c.address))) ||
 			(v->user.data != NULL && !slice_eq(v->user, slice_str(c.user))) ||
-			(v->skip_me && i == my_slot_no))
+			(v->type.data != NULL && !is_of_type(&c, v->type)) || (v->skip_me && i == my_slot_no))
 			continue;
 		n++;
 		if (i == my_slot_no)

@@ -46,9 +46,8 @@ static const struct {
 	int flags; /* any of these */
 	const char *flag, *category;
 } words[] = {
-	{ RESP_READ, "readonly", "@read" },
-	{ RESP_WRITE | RESP_ATOMIC, "write", "@write" },
-	{ RESP_ADMIN, "admin", "@admin" },
+	{ RESP_READ, "readonly", "@read" }, { RESP_WRITE | RESP_ATOMIC, "write", "@write" },
+	{ RESP_ADMIN, "admin", "@admin" },  { RESP_PUBSUB, "pubsub", "@pubsub" },
 	{ RESP_FAST, "fast", "@fast" },
 };
 #define WORDS (sizeof words / sizeof *words)

@@ -10,6 +10,7 @@
 #include "ipc/nodestate.h"
 #include "resp_answer.h"
 #include "resp_commands.h"
+#include "resp_keyspace.h"
 #include "resp_match.h"
 #include "resp_word.h"
 
@@ -29,7 +30,9 @@ static const Parameter parameters[] = {
 	{ .name = "maxclients", .number = &config.max_connections, .unit = 1 },
 	{ .name = "maxmemory", .text = "0" },
 	{ .name = "maxmemory-policy", .text = "noeviction" },
-	{ .name = "notify-keyspace-events", .text = "" },
+	{ .name = "notify-keyspace-events",
+	  .number = &config.notify_keyspace_events,
+	  .setting = "notify_keyspace_events" },
 	{ .name = "port", .text = NULL },
 	{ .name = "proto-max-bulk-len",
 	  .number = &config.max_value_size,
@@ -42,16 +45,25 @@ static const Parameter parameters[] = {
 	{ .name = "timeout", .number = &config.idle_timeout, .unit = 1000, .setting = "idle_timeout" },
 };
 #define PARAMETERS (sizeof parameters / sizeof *parameters)
-#define VALUE_MAX 24
+#define VALUE_MAX NOTIFY_TEXT_MAX
+
+/* Its value is letters, and that of its setting words. */
+static bool
+is_about_notifications(const Parameter *p)
+{
+	return p->number == &config.notify_keyspace_events;
+}
 
 static const char *
 value_of(const Parameter *p, char room[VALUE_MAX])
 {
-	int64_t n = p->number != NULL ? *p->number / p->unit : nodestate()->port;
-
 	if (p->text != NULL)
 		return p->text;
-	snprintf(room, VALUE_MAX, "%lld", (long long) n);
+	if (is_about_notifications(p))
+		resp_keyspace_letters(*p->number, room);
+	else
+		snprintf(room, VALUE_MAX, "%lld",
+				 (long long) (p->number != NULL ? *p->number / p->unit : nodestate()->port));
 	return room;
 }
 
@@ -95,6 +107,10 @@ set_parameter(const Parameter *p, Slice value)
 	char room[VALUE_MAX], text[VALUE_MAX + 4];
 	int64_t n;
 
+	if (is_about_notifications(p)) {
+		KV_TRY(resp_keyspace_words(value, text));
+		return op_config_set(p->setting, text);
+	}
 	if (slice_eq(value, slice_str(value_of(p, room))))
 		return ST_OK;
 	if (p->setting == NULL)

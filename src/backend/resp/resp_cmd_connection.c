@@ -7,6 +7,7 @@
 #include "replication/replstate.h"
 #include "resp_answer.h"
 #include "resp_commands.h"
+#include "resp_feed.h"
 #include "resp_multi.h"
 #include "resp_subscribe.h"
 #include "resp_word.h"
@@ -17,6 +18,8 @@ cmd_ping(RespClient *k, const RespRequest *r)
 {
 	if (r->n > 2)
 		return resp_error(k, "ERR wrong number of arguments for 'ping' command");
+	if (k->txn == NULL)
+		KV_TRY(resp_feed_catch_up(k, 0));
 	if (resp_only_listens(k)) {
 		KV_TRY(resp_array(k, 2));
 		KV_TRY(resp_text(k, "pong"));
@@ -154,7 +157,7 @@ cmd_reset(RespClient *k, const RespRequest *r)
 {
 	(void) r;
 	resp_multi_end(k);
-	resp_unsubscribe_all(k);
+	resp_feed_end(k);
 	identity_reset();
 	buf_clear(&k->name);
 	k->version = 2;

@@ -22,7 +22,7 @@ flush_range(RespClient *k, int database)
 	while (st == ST_OK && found) {
 		st = op_next_own(&k->client, resp_space(database), &next, &first, &last, &found);
 		if (st == ST_OK && found)
-			st = txn_delete_range(k->txn, slice_buf(&first), slice_buf(&last));
+			st = txn_delete_range(txn_with_cause(k->txn, CAUSE_SILENT), slice_buf(&first), slice_buf(&last));
 	}
 	buf_free(&first);
 	buf_free(&last);
@@ -35,7 +35,7 @@ delete_one(Client *c, void *arg, const Entry *e, bool *stop)
 {
 	(void) c;
 	(void) stop;
-	return txn_delete(arg, e->key);
+	return txn_delete(txn_with_cause(arg, CAUSE_SILENT), e->key);
 }
 
 /* REQUIRES a transaction that has written nothing. */

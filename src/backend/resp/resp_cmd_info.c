@@ -126,11 +126,13 @@ put_stats(Buf *b, const Figures *f)
 	return buf_printf(b,
 					  "total_connections_received:%llu\r\ntotal_commands_processed:%llu\r\n"
 					  "total_net_input_bytes:%llu\r\ntotal_net_output_bytes:%llu\r\nevicted_keys:0\r\n"
-					  "total_error_replies:%llu\r\nkeyspace_hits:%llu\r\nkeyspace_misses:%llu\r\n",
+					  "total_error_replies:%llu\r\nkeyspace_hits:%llu\r\nkeyspace_misses:%llu\r\n"
+					  "pubsub_channels:%u\r\npubsub_patterns:%u\r\npubsubshard_channels:%u\r\n",
 					  (unsigned long long) f->clients, (unsigned long long) f->commands,
 					  (unsigned long long) f->bytes_in, (unsigned long long) f->bytes_out,
 					  (unsigned long long) f->errors, (unsigned long long) resp_roster_lookups(true),
-					  (unsigned long long) resp_roster_lookups(false));
+					  (unsigned long long) resp_roster_lookups(false), resp_channels_names(TO_CHANNEL),
+					  resp_channels_names(TO_PATTERN), resp_channels_names(TO_SHARD_CHANNEL));
 }
 
 static Status

@@ -61,9 +61,9 @@ cmd_object_encoding(RespClient *k, const RespRequest *r)
 
 /* A value and its deadline go to another place; both keys are internal, and of this transaction. */
 static Status
-copy_to(RespClient *k, const Entry *e, Slice to)
+copy_to(RespClient *k, Cause cause, const Entry *e, Slice to)
 {
-	return txn_put(k->txn, to, e->value, e->expire_ms);
+	return txn_put(txn_with_cause(k->txn, cause), to, e->value, e->expire_ms);
 }
 
 static Status
@@ -83,8 +83,8 @@ rename_key(RespClient *k, const RespRequest *r, bool only_new)
 		KV_TRY(resp_get(k, r->arg[1], &e));
 	}
 	if (!same && !there) {
-		KV_TRY(copy_to(k, &e, resp_internal(k, r->arg[2])));
-		KV_TRY(txn_delete(k->txn, resp_internal(k, r->arg[1])));
+		KV_TRY(copy_to(k, CAUSE_RENAME_TO, &e, resp_internal(k, r->arg[2])));
+		KV_TRY(txn_delete(txn_with_cause(k->txn, CAUSE_RENAME_FROM), resp_internal(k, r->arg[1])));
 	}
 	return only_new ? resp_int(k, !same && !there) : resp_ok(k);
 }
@@ -103,7 +103,7 @@ cmd_renamenx(RespClient *k, const RespRequest *r)
 
 /* COPY, MOVE: into a key of some database, unless there is one already. *done: it was copied. */
 static Status
-copy_key(RespClient *k, Slice from, Slice to, int database, bool replace, bool *done)
+copy_key(RespClient *k, Cause cause, Slice from, Slice to, int database, bool replace, bool *done)
 {
 	bool there = false;
 	Entry e;
@@ -121,7 +121,7 @@ copy_key(RespClient *k, Slice from, Slice to, int database, bool replace, bool *
 		KV_TRY(resp_get(k, from, &e));
 	}
 	*done = true;
-	return copy_to(k, &e, resp_internal_in(to, database));
+	return copy_to(k, cause, &e, resp_internal_in(to, database));
 }
 
 /* False: an error was answered. */
@@ -160,7 +160,7 @@ cmd_copy(RespClient *k, const RespRequest *r)
 		return resp_error(k, "ERR Copying to another database is not allowed in cluster mode");
 	if (database == k->database && slice_eq(r->arg[1], r->arg[2]))
 		return resp_error(k, "ERR source and destination objects are the same");
-	KV_TRY(copy_key(k, r->arg[1], r->arg[2], database, replace, &done));
+	KV_TRY(copy_key(k, CAUSE_COPY_TO, r->arg[1], r->arg[2], database, replace, &done));
 	return resp_int(k, done);
 }
 
@@ -177,9 +177,9 @@ cmd_move(RespClient *k, const RespRequest *r)
 		return answered;
 	if (database == k->database)
 		return resp_error(k, "ERR source and destination objects are the same");
-	KV_TRY(copy_key(k, r->arg[1], r->arg[1], database, false, &done));
+	KV_TRY(copy_key(k, CAUSE_MOVE_TO, r->arg[1], r->arg[1], database, false, &done));
 	if (done)
-		KV_TRY(txn_delete(k->txn, resp_internal(k, r->arg[1])));
+		KV_TRY(txn_delete(txn_with_cause(k->txn, CAUSE_MOVE_FROM), resp_internal(k, r->arg[1])));
 	return resp_int(k, done);
 }
 

@@ -399,6 +399,23 @@ queue_of(const struct RespMulti *m, size_t *n)
 	return (Queued *) (void *) m->queue.data;
 }
 
+void
+resp_queue_visit(RespClient *k, QueuedVisit visit)
+{
+	Slice *args = (Slice *) (void *) k->multi->args.data;
+	int database = k->database;
+	size_t n;
+	const Queued *q = queue_of(k->multi, &n);
+	int64_t selected;
+
+	for (size_t i = 0; i < n; args += q[i++].n) {
+		if (resp_command_is(q[i].command, "select") && integer_parse(args[1], &selected) && selected >= 0 &&
+			selected < (op_has_databases() ? RESP_DATABASES : 1))
+			database = (int) selected;
+		visit(k, &(RespRequest){ q[i].command, q[i].n, args }, database);
+	}
+}
+
 static bool
 has_others(const struct RespMulti *m)
 {
@@ -522,15 +539,41 @@ run_others(const Exec *x)
 	return st;
 }
 
+static bool
+goes_to_all_shards(const struct RespMulti *m)
+{
+	size_t n;
+	const Queued *q = queue_of(m, &n);
+
+	for (size_t i = 0; i < n && shard_number() != 0; i++)
+		if (resp_goes_to_all_shards(q[i].command))
+			return true;
+	return false;
+}
+
+static Status
+publish_elsewhere(const Exec *x)
+{
+	Slice *args = (Slice *) (void *) x->m->args.data;
+	size_t n;
+	const Queued *q = queue_of(x->m, &n);
+
+	for (size_t i = 0; i < n; args += q[i++].n)
+		if (resp_goes_to_all_shards(q[i].command))
+			KV_TRY(resp_publish_elsewhere(x->k, &(RespRequest){ q[i].command, q[i].n, args }));
+	return ST_OK;
+}
+
 /* RouteHere */
 static Status
 exec_here(void *arg)
 {
 	const Exec *x = arg;
 
-	if (has_others(x->m)) /* they run once it is committed */
-		return op_txn(&x->k->client, RESP_DEADLINE_MS, run_queue, arg, NULL);
-	return resp_txn(x->k, run_queue, arg, x->mark);
+	if (!has_others(x->m) && !goes_to_all_shards(x->m)) /* they are done once it is committed */
+		return resp_txn(x->k, run_queue, arg, x->mark);
+	KV_TRY(op_txn(&x->k->client, RESP_DEADLINE_MS, run_queue, arg, NULL));
+	return x->m->changed ? ST_OK : publish_elsewhere(x);
 }
 
 /* All requests that the leader needs. */

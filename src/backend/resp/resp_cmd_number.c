@@ -75,7 +75,7 @@ cmd_incrbyfloat(RespClient *k, const RespRequest *r)
 		return resp_error(k, "ERR increment would produce NaN or Infinity");
 	sum = slice_of(text, resp_float_text(n, text));
 	KV_TRY(resp_bulk(k, sum));
-	return txn_replace(k->txn, resp_internal(k, r->arg[1]), &e, sum);
+	return txn_replace(txn_with_cause(k->txn, CAUSE_INCRBYFLOAT), resp_internal(k, r->arg[1]), &e, sum);
 }
 
 const RespCommand resp_number_commands[] = {

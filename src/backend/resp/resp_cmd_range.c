@@ -17,11 +17,11 @@ resp_too_long(RespClient *k)
 
 /* Put `part` at a place of the value, with zeros in between, and answer the new length. */
 static Status
-change(RespClient *k, Slice key, const Entry *e, size_t at, Slice part)
+change(RespClient *k, Cause cause, Slice key, const Entry *e, size_t at, Slice part)
 {
 	size_t len = at + part.len > e->value.len ? at + part.len : e->value.len;
 
-	KV_TRY(txn_patch(k->txn, resp_internal(k, key), e, at, part));
+	KV_TRY(txn_patch(txn_with_cause(k->txn, cause), resp_internal(k, key), e, at, part));
 	return resp_int(k, (int64_t) len);
 }
 
@@ -35,7 +35,7 @@ cmd_append(RespClient *k, const RespRequest *r)
 		return st;
 	if (e.value.len + r->arg[2].len > (size_t) config.max_value_size)
 		return resp_too_long(k);
-	return change(k, r->arg[1], &e, e.value.len, r->arg[2]);
+	return change(k, CAUSE_APPEND, r->arg[1], &e, e.value.len, r->arg[2]);
 }
 
 static Status
@@ -56,7 +56,7 @@ cmd_setrange(RespClient *k, const RespRequest *r)
 		return resp_int(k, (int64_t) e.value.len);
 	if (at > config.max_value_size || (size_t) at + r->arg[3].len > (size_t) config.max_value_size)
 		return resp_too_long(k);
-	return change(k, r->arg[1], &e, (size_t) at, r->arg[3]);
+	return change(k, CAUSE_SETRANGE, r->arg[1], &e, (size_t) at, r->arg[3]);
 }
 
 static Status

@@ -1,167 +1,197 @@
 /*
- * resp_cmd_subscribe.c - SUBSCRIBE, PSUBSCRIBE and their opposites, for the channels of Sentinel.
+ * resp_cmd_subscribe.c - SUBSCRIBE, PSUBSCRIBE, SSUBSCRIBE and their opposites.
  *
- * Nobody publishes. Each subscriber's backend keeps the state of the cluster that it last reported, and compares it
- * with the present one. Any other channel is refused, since its subscriber would wait for ever.
+ * A subscription gets what is published after the leader's position at that moment. A client that has not logged in
+ * may listen to Sentinel's channels, and gets nothing from the log.
  */
-#include <stdlib.h>
-
-#include "common/config.h"
 #include "resp_answer.h"
 #include "resp_commands.h"
 #include "resp_events.h"
-#include "resp_match.h"
+#include "resp_feed.h"
 #include "resp_subscribe.h"
+#include "storage/history.h"
 
-enum { SUBSCRIPTIONS_MAX = 64, NAME_SIZE_MAX = 64 };
+/* Limits for subscriptions that get nothing from the log. */
+enum { SENTINEL_SUBSCRIPTIONS_MAX = 64, SENTINEL_NAME_MAX = 64 };
 
-typedef struct Subscription {
-	bool is_pattern;
-	size_t len;
-	uint8_t name[NAME_SIZE_MAX];
-} Subscription;
-
-struct RespSubscriptions {
-	RespPlaces reported;
-	int n;
-	Subscription to[SUBSCRIPTIONS_MAX];
-};
-
-static Slice
-name_of(const Subscription *s)
+static SubscriptionKind
+kind_of(const RespRequest *r)
 {
-	return slice_of(s->name, s->len);
+	const char *name = r->command->name;
+
+	if (name[0] == 'p')
+		return TO_PATTERN;
+	return name[0] == 's' && !resp_command_is(r->command, "subscribe") ? TO_SHARD_CHANNEL : TO_CHANNEL;
 }
 
-static int
-count(const RespClient *k)
+/* The number in a confirmation. Shard channels are counted apart. */
+static size_t
+count(const RespClient *k, SubscriptionKind kind)
 {
-	return k->subscriptions != NULL ? k->subscriptions->n : 0;
+	return kind == TO_SHARD_CHANNEL ? resp_subscriptions(k, kind)
+									: resp_subscriptions(k, TO_CHANNEL) + resp_subscriptions(k, TO_PATTERN);
 }
 
-/* The first one of this kind with this name, or with any if name is NULL. -1: there is none. */
-static int
-find(const RespClient *k, bool is_pattern, const Slice *name)
+static Subscription *
+subscription_at(const RespClient *k, SubscriptionKind kind, size_t i)
 {
-	for (int i = 0; i < count(k); i++) {
-		const Subscription *s = &k->subscriptions->to[i];
-
-		if (s->is_pattern == is_pattern && (name == NULL || slice_eq(name_of(s), *name)))
-			return i;
-	}
-	return -1;
-}
-
-static bool
-is_about_patterns(const RespRequest *r)
-{
-	return r->command->name[0] == 'p';
-}
-
-static Status
-confirm(RespClient *k, const RespRequest *r, const Slice *name)
-{
-	KV_TRY(resp_push(k, 3));
-	KV_TRY(resp_text(k, r->command->name));
-	KV_TRY(name != NULL ? resp_bulk(k, *name) : resp_null(k));
-	return resp_int(k, count(k));
+	return key_table_at(&k->subscriptions->of[kind], i);
 }
 
 /* ---- subscribing */
 
-/* The whole command is checked before any of it is done. BAD_REQUEST. */
-static Status
-check_names(const RespClient *k, const RespRequest *r)
+/* Does it get messages from the log? Sentinel's clients must be served without a login, and by any release. */
+static bool
+needs_log(SubscriptionKind kind, Slice name)
 {
-	int total = count(k);
-
-	for (int i = 1; i < r->n; i++) {
-		if (r->arg[i].len > NAME_SIZE_MAX || !resp_events_have(r->arg[i], is_about_patterns(r)))
-			return status_fail(
-				ST_BAD_REQUEST,
-				"kvd has only the channels of Sentinel, such as +switch-master, and not '%.*s'",
-				RESP_SHOWN(r->arg[i]));
-		total += find(k, is_about_patterns(r), &r->arg[i]) < 0;
-		if (total > SUBSCRIPTIONS_MAX)
-			return status_fail(ST_BAD_REQUEST, "a connection may have at most %d subscriptions",
-							   SUBSCRIPTIONS_MAX);
-	}
-	return ST_OK;
+	if (kind == TO_SHARD_CHANNEL || name.len > SENTINEL_NAME_MAX ||
+		!resp_events_have(name, kind == TO_PATTERN))
+		return true;
+	return kind == TO_PATTERN && rights_login_valid() == ST_OK && history_require() == ST_OK;
 }
 
 static Status
-begin_subscriptions(RespClient *k)
+subscribe_to(RespClient *k, SubscriptionKind kind, Slice name)
 {
-	k->subscriptions = calloc(1, sizeof *k->subscriptions);
-	if (k->subscriptions == NULL)
-		return status_fail(ST_OUT_OF_MEMORY, "no memory for a subscription");
-	resp_places(&k->client, &k->subscriptions->reported);
-	k->client.subscribed = true;
-	return ST_OK;
+	const struct RespSubscriptions *all = k->subscriptions;
+
+	if (all != NULL && key_table_find(&all->of[kind], name) != NULL)
+		return ST_OK;
+	if (!needs_log(kind, name)) {
+		if (all != NULL && all->to_sentinel >= SENTINEL_SUBSCRIPTIONS_MAX)
+			return status_fail(ST_BAD_REQUEST,
+							   "a connection may have at most %d subscriptions to Sentinel's channels",
+							   SENTINEL_SUBSCRIPTIONS_MAX);
+		return resp_subscribe(k, kind, name, 0);
+	}
+	KV_TRY(rights_login_valid());
+	KV_TRY(resp_may_subscribe(kind, name));
+	KV_TRY(resp_feed_open(k, kind != TO_SHARD_CHANNEL && resp_events_have(name, kind == TO_PATTERN)));
+	return resp_subscribe(k, kind, name, shard_version(kvstore_applied()));
+}
+
+/* Tell the leader of the subscriptions from `first` on. They begin at its position, since this node may be behind. */
+static Status
+announce_new(RespClient *k, SubscriptionKind kind, size_t first)
+{
+	size_t end = resp_subscriptions(k, kind);
+	Buf names = { 0 };
+	Lsn position = 0;
+	Status st = ST_OK;
+
+	for (size_t i = first; i < end && st == ST_OK; i++)
+		if (subscription_at(k, kind, i)->from != 0)
+			st = buf_append(&names, &subscription_at(k, kind, i)->name, sizeof(Slice));
+	if (st == ST_OK)
+		st = resp_announce(k, true, kind, (const Slice *) (const void *) names.data,
+						   names.len / sizeof(Slice), &position);
+	buf_free(&names);
+	for (size_t i = first; i < end && position != 0; i++) {
+		Subscription *s = subscription_at(k, kind, i);
+
+		if (s->from != 0 && s->from < shard_version(position))
+			s->from = shard_version(position);
+	}
+	return st;
+}
+
+/* Nothing of a refused command stays. */
+static Status
+refuse_new(RespClient *k, SubscriptionKind kind, size_t first, Status st)
+{
+	char why[STATUS_DETAIL_MAX];
+
+	memcpy(why, status_detail(), strlen(status_detail()) + 1);
+	for (size_t i = resp_subscriptions(k, kind); i-- > first;)
+		KV_TRY(resp_unsubscribe(k, kind, subscription_at(k, kind, i)->name));
+	resp_subscriptions_settle(k);
+	k->router.final = true; /* no other node can subscribe for this client */
+	return resp_refuse(k, status_fail(st, "%s", why));
 }
 
 static Status
 cmd_subscribe(RespClient *k, const RespRequest *r)
 {
-	Status st = check_names(k, r);
+	SubscriptionKind kind = kind_of(r);
+	size_t next = resp_subscriptions(k, kind), n = count(k, kind);
+	Status st = ST_OK;
 
-	if (st == ST_OK && k->subscriptions == NULL)
-		st = begin_subscriptions(k);
-	if (st != ST_OK || k->subscriptions == NULL)
-		return resp_refuse(k, st);
+	for (int i = 1; i < r->n && st == ST_OK; i++)
+		st = subscribe_to(k, kind, r->arg[i]);
+	if (st == ST_OK)
+		st = announce_new(k, kind, next);
+	if (st != ST_OK)
+		return refuse_new(k, kind, next, st);
+	resp_subscriptions_settle(k);
 	for (int i = 1; i < r->n; i++) {
-		if (find(k, is_about_patterns(r), &r->arg[i]) < 0) {
-			Subscription *s = &k->subscriptions->to[k->subscriptions->n++];
+		bool is_new =
+			next < resp_subscriptions(k, kind) && slice_eq(subscription_at(k, kind, next)->name, r->arg[i]);
 
-			*s = (Subscription){ .is_pattern = is_about_patterns(r), .len = r->arg[i].len };
-			memcpy(s->name, r->arg[i].data, s->len);
-		}
-		KV_TRY(confirm(k, r, &r->arg[i]));
+		next += is_new;
+		n += is_new;
+		KV_TRY(resp_confirm(k, r->command->name, &r->arg[i], n));
 	}
 	return ST_OK;
 }
 
 /* ---- unsubscribing */
 
-void
-resp_unsubscribe_all(RespClient *k)
+/* What was published before this command still arrives, also on a follower that is a little behind. */
+static Status
+unsubscribe(RespClient *k, const RespRequest *r, const Slice *names, size_t n)
 {
-	free(k->subscriptions);
-	k->subscriptions = NULL;
-	k->client.subscribed = false;
+	SubscriptionKind kind = kind_of(r);
+	Lsn position;
+
+	if (resp_subscribed_to_log(k)) {
+		Status st = resp_announce(k, false, kind, names, n, &position);
+
+		if (st == ST_OUT_OF_MEMORY)
+			return st;
+		KV_TRY(resp_feed_catch_up(k, position));
+	}
+	for (size_t i = 0; i < n; i++) {
+		KV_TRY(resp_unsubscribe(k, kind, names[i]));
+		KV_TRY(resp_confirm(k, r->command->name, &names[i], count(k, kind)));
+	}
+	resp_subscriptions_settle(k);
+	return ST_OK;
 }
 
+/* Append a Slice for each subscription of this kind, with a copy of its name. */
 static Status
-unsubscribe(RespClient *k, const RespRequest *r, Slice name)
+copy_names(const RespClient *k, SubscriptionKind kind, Arena *memory, Buf *names)
 {
-	struct RespSubscriptions *all = k->subscriptions;
-	int i = find(k, is_about_patterns(r), &name);
+	for (size_t i = 0; i < resp_subscriptions(k, kind); i++) {
+		Slice name = subscription_at(k, kind, i)->name;
+		uint8_t *copy = arena_alloc(memory, name.len + 1);
 
-	if (i >= 0) {
-		all->n--;
-		memmove(&all->to[i], &all->to[i + 1], (size_t) (all->n - i) * sizeof *all->to);
+		if (copy == NULL)
+			return status_fail(ST_OUT_OF_MEMORY, "no memory for the name of a channel");
+		name.data = memcpy(copy, name.data, name.len);
+		KV_TRY(buf_append(names, &name, sizeof name));
 	}
-	if (count(k) == 0)
-		resp_unsubscribe_all(k);
-	return confirm(k, r, &name);
+	return ST_OK;
 }
 
 /* Without arguments it ends all subscriptions of its kind. */
 static Status
 cmd_unsubscribe(RespClient *k, const RespRequest *r)
 {
-	int at = r->n == 1 ? find(k, is_about_patterns(r), NULL) : -1;
+	Arena memory = { 0 };
+	Buf names = { 0 };
+	Status st;
 
-	if (r->n == 1 && at < 0)
-		return confirm(k, r, NULL);
-	for (; at >= 0; at = find(k, is_about_patterns(r), NULL)) {
-		Subscription copy = k->subscriptions->to[at];
-
-		KV_TRY(unsubscribe(k, r, name_of(&copy)));
-	}
-	for (int i = 1; i < r->n; i++)
-		KV_TRY(unsubscribe(k, r, r->arg[i]));
-	return ST_OK;
+	if (r->n > 1)
+		return unsubscribe(k, r, r->arg + 1, (size_t) r->n - 1);
+	if (resp_subscriptions(k, kind_of(r)) == 0)
+		return resp_confirm(k, r->command->name, NULL, count(k, kind_of(r)));
+	st = copy_names(k, kind_of(r), &memory, &names);
+	if (st == ST_OK)
+		st = unsubscribe(k, r, (const Slice *) (const void *) names.data, names.len / sizeof(Slice));
+	buf_free(&names);
+	arena_free(&memory);
+	return st;
 }
 
 /* ---- a client that is subscribed */
@@ -181,58 +211,20 @@ resp_refuse_listener(RespClient *k, const RespRequest *r)
 					  r->command->name);
 }
 
-static Status
-put_message(RespClient *k, const Subscription *s, const char *channel, const char *message)
-{
-	KV_TRY(resp_push(k, s->is_pattern ? 4 : 3));
-	KV_TRY(resp_text(k, s->is_pattern ? "pmessage" : "message"));
-	if (s->is_pattern)
-		KV_TRY(resp_bulk(k, name_of(s)));
-	KV_TRY(resp_text(k, channel));
-	return resp_text(k, message);
-}
-
-/* RespEventEmit */
-static Status
-deliver(void *arg, const char *channel, const char *message)
-{
-	RespClient *k = arg;
-
-	for (int i = 0; i < count(k); i++) {
-		const Subscription *s = &k->subscriptions->to[i];
-
-		if (s->is_pattern ? resp_match(name_of(s), slice_str(channel))
-						  : slice_eq(name_of(s), slice_str(channel)))
-			KV_TRY(put_message(k, s, channel, message));
-	}
-	return ST_OK;
-}
-
-Status
-resp_put_messages(Client *c)
-{
-	RespClient *k = resp_client(c);
-	RespPlaces *reported = &k->subscriptions->reported, now;
-
-	login_listens();
-	resp_places(c, &now);
-	if (now.leader.port == 0) /* clients could only be told that there is no master */
-		return ST_OK;
-	KV_TRY(resp_events_between(reported, &now, config.sentinel_master_name, deliver, k));
-	*reported = now;
-	return ST_OK;
-}
+#define OF_SUBSCRIBER (RESP_ALONE | RESP_PUBSUB | RESP_NO_MULTI | RESP_SUBSCRIBED)
 
 const RespCommand resp_subscribe_commands[] = {
-	{ "psubscribe", cmd_subscribe, -2, RESP_ALONE | RESP_NO_MULTI | RESP_BEFORE_LOGIN | RESP_SUBSCRIBED,
-	  ACCESS_FREE, RESP_NO_KEYS, PROTO_CLUSTER, "pubsub", "pattern [pattern ...]",
-	  "Listens to the channels of Sentinel that match a pattern." },
-	{ "punsubscribe", cmd_unsubscribe, -1, RESP_ALONE | RESP_NO_MULTI | RESP_BEFORE_LOGIN | RESP_SUBSCRIBED,
-	  ACCESS_FREE, RESP_NO_KEYS, PROTO_CLUSTER, "pubsub", "[pattern ...]", "Stops listening to patterns." },
-	{ "subscribe", cmd_subscribe, -2, RESP_ALONE | RESP_NO_MULTI | RESP_BEFORE_LOGIN | RESP_SUBSCRIBED,
-	  ACCESS_FREE, RESP_NO_KEYS, PROTO_CLUSTER, "pubsub", "channel [channel ...]",
-	  "Listens to channels of Sentinel; there are no others." },
-	{ "unsubscribe", cmd_unsubscribe, -1, RESP_ALONE | RESP_NO_MULTI | RESP_BEFORE_LOGIN | RESP_SUBSCRIBED,
-	  ACCESS_FREE, RESP_NO_KEYS, PROTO_CLUSTER, "pubsub", "[channel ...]", "Stops listening to channels." },
+	{ "psubscribe", cmd_subscribe, -2, OF_SUBSCRIBER | RESP_BEFORE_LOGIN, ACCESS_FREE, RESP_NO_KEYS,
+	  PROTO_WATCH, "pubsub", "pattern [pattern ...]", "Listens to the channels that match a pattern." },
+	{ "punsubscribe", cmd_unsubscribe, -1, OF_SUBSCRIBER | RESP_BEFORE_LOGIN, ACCESS_FREE, RESP_NO_KEYS,
+	  PROTO_WATCH, "pubsub", "[pattern ...]", "Stops listening to patterns." },
+	{ "ssubscribe", cmd_subscribe, -2, OF_SUBSCRIBER, ACCESS_KEYS, RESP_KEYS(1, -1, 1), PROTO_WATCH, "pubsub",
+	  "shardchannel [shardchannel ...]", "Listens to channels of this shard." },
+	{ "subscribe", cmd_subscribe, -2, OF_SUBSCRIBER | RESP_BEFORE_LOGIN, ACCESS_FREE, RESP_NO_KEYS,
+	  PROTO_WATCH, "pubsub", "channel [channel ...]", "Listens to channels." },
+	{ "sunsubscribe", cmd_unsubscribe, -1, OF_SUBSCRIBER, ACCESS_FREE, RESP_KEYS(1, -1, 1), PROTO_WATCH,
+	  "pubsub", "[shardchannel ...]", "Stops listening to channels of this shard." },
+	{ "unsubscribe", cmd_unsubscribe, -1, OF_SUBSCRIBER | RESP_BEFORE_LOGIN, ACCESS_FREE, RESP_NO_KEYS,
+	  PROTO_WATCH, "pubsub", "[channel ...]", "Stops listening to channels." },
 	{ 0 },
 };

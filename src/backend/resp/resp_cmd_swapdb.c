@@ -65,8 +65,9 @@ static Status
 put_or_delete(RespClient *k, Slice key, int database, bool there, const Entry *e)
 {
 	Slice internal = resp_internal_in(key, database);
+	Txn *t = txn_with_cause(k->txn, CAUSE_SILENT);
 
-	return there ? txn_put(k->txn, internal, e->value, e->expire_ms) : txn_delete(k->txn, internal);
+	return there ? txn_put(t, internal, e->value, e->expire_ms) : txn_delete(t, internal);
 }
 
 static Status

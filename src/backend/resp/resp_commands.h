@@ -29,6 +29,7 @@
 #define RESP_SUBSCRIBED 4096 /* a client of RESP2 may send it while it has subscriptions */
 #define RESP_PATTERN 8192    /* it lists the keys that match a pattern: resp_pattern_prefix() */
 #define RESP_ALL_KEYS 16384  /* it is about all keys, so clients of Redis Cluster send it to each shard */
+#define RESP_PUBSUB 32768    /* it is about channels */
 
 /* The keys of a request: every `step`-th one of `span` arguments. span 0: it has none. */
 typedef struct RespKeys {
@@ -66,8 +67,8 @@ typedef struct RespCommand {
 /* clang-format off */
 #define RESP_COMMAND_FILES(X) \
 	X(auth) X(bitfield) X(bits) X(client) X(cluster) X(command) X(config) X(connection) \
-	X(database) X(expire) X(info) X(key) X(multi) X(number) X(random) X(range) \
-	X(scan) X(script) X(sentinel) X(server) X(string) X(subscribe) X(swapdb)
+	X(database) X(expire) X(info) X(key) X(multi) X(number) X(publish) X(pubsub) X(random) X(range) \
+	X(scan) X(script) X(sentinel) X(server) X(string) X(subscribe) X(swapdb) X(tracking)
 /* clang-format on */
 #define RESP_DECLARE_TABLE(name) extern const RespCommand resp_##name##_commands[];
 RESP_COMMAND_FILES(RESP_DECLARE_TABLE)
@@ -103,6 +104,11 @@ bool resp_has_slots(void);
 /* ---- resp_cmd_command.c */
 /* The answer to CLIENT HELP and its like, for people. */
 KV_CHECK Status resp_help(RespClient *k, const RespCommand *parent);
+/* ---- resp_cmd_publish.c */
+/* Does this command have to reach other shards, too? */
+bool resp_goes_to_all_shards(const RespCommand *c);
+/* Such a request is committed here: send it to the others. OUTCOME_UNKNOWN: one of them has not confirmed it. */
+KV_CHECK Status resp_publish_elsewhere(RespClient *k, const RespRequest *r);
 /* ---- resp_cmd_script.c */
 /* For every request, before it is queued or forwarded: note the digest of a script, or translate the one it names. */
 void resp_script_prepare(RespRequest *r);

@@ -18,6 +18,7 @@
 #include "resp_roster.h"
 #include "resp_slot_guess.h"
 #include "resp_subscribe.h"
+#include "resp_tracking.h"
 #include "resp_word.h"
 
 /* ---- one command ---------------------------------------------------------- */
@@ -348,6 +349,8 @@ dispatch(RespClient *k)
 	if (resp_only_listens(k) && !resp_listener_may(&r))
 		return resp_refuse_listener(k, &r);
 	resp_script_prepare(&r);
+	if (k->tracking != NULL)
+		KV_TRY(resp_tracking_request(k, &r));
 	if (!route_all_here()) {
 		KV_TRY(route(k, &r, &taken));
 		if (taken)
@@ -599,18 +602,23 @@ go_back(RespClient *k, Status *st)
 	return true;
 }
 
+static inline void
+renew_card(RespClient *k)
+{
+	if (!k->entered)
+		resp_roster_enter(k);
+	k->entered = true;
+}
+
 Status
 resp_handle(Client *c)
 {
 	RespClient *k = resp_client(c);
 	Status st = ST_OK;
 
-	if (!k->entered) {
-		resp_roster_enter(k);
-		k->entered = true;
-	} else if (resp_roster_asked()) {
+	if (resp_roster_asked())
 		return status_fail(ST_CLOSED, "another client has ended this connection (CLIENT KILL)");
-	}
+	renew_card(k);
 	k->answered = c->out.len;
 	k->router.tries = (RouteTries){ 0 };
 	/* An argument may be a key or a value. Commands check which one it is. */
@@ -625,5 +633,6 @@ resp_handle(Client *c)
 			st = finish(k);
 	} while (go_back(k, &st));
 	op_end_read(c);
+	renew_card(k);
 	return st;
 }

@@ -132,6 +132,7 @@ greet(Relay *r, bool fresh, uint64_t deadline_ns)
 		r->in_at += ok ? len : 0;
 		n -= len > 0;
 	}
+	l->connections += fresh;
 	l->version = k->version;
 	l->database = k->database;
 	return ok;

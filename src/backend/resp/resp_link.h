@@ -12,6 +12,7 @@
 typedef struct RespLink {
 	RouteLink link;        /* comes first */
 	int version, database; /* as the other node was told */
+	uint64_t connections;  /* how many it has begun */
 } RespLink;
 
 /* RelayItem.tag is the number of its answers, and this bit if MOVED is for the client and no reason to try again. */

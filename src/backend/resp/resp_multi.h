@@ -12,6 +12,9 @@ bool resp_queueing(const RespClient *k);
 KV_CHECK Status resp_queue(RespClient *k, const RespRequest *r, bool *taken);
 /* A request was refused while others wait: EXEC will do none of them. */
 void resp_queue_spoil(RespClient *k);
+/* Visit the requests that wait, each with the database in which it will run. */
+typedef void (*QueuedVisit)(RespClient *k, const RespRequest *r, int database);
+void resp_queue_visit(RespClient *k, QueuedVisit visit);
 /* Forget MULTI and WATCH, and give their memory back. */
 void resp_multi_end(RespClient *k);
 

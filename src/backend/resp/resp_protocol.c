@@ -1,14 +1,36 @@
 /*
  * resp_protocol.c - the Redis protocol as a backend sees it: a client comes, is served (resp_dispatch.c), and leaves.
  */
+#include "backend/own_writes.h"
 #include "common/process_local.h"
 #include "common/config.h"
 #include "resp_answer.h"
+#include "resp_channels.h"
+#include "resp_feed.h"
+#include "resp_mailbox.h"
 #include "resp_multi.h"
 #include "resp_forward.h"
 #include "resp_roster.h"
 #include "resp_slot_guess.h"
-#include "resp_subscribe.h"
+
+static size_t
+channels_room(int slots)
+{
+	return (resp_channels_shmem_size(slots) + 63) / 64 * 64;
+}
+
+size_t
+resp_pubsub_shmem_size(int slots)
+{
+	return channels_room(slots) + resp_mailbox_shmem_size(slots);
+}
+
+void
+resp_pubsub_shmem_init(void *mem, int slots)
+{
+	resp_channels_shmem_init(mem, slots);
+	resp_mailbox_shmem_init((uint8_t *) mem + channels_room(slots), slots);
+}
 
 static Client *
 begin(void)
@@ -16,6 +38,7 @@ begin(void)
 	static CLIENT_STATE RespClient k; /* a process has one client at a time */
 
 	k = (RespClient){ .version = 2, .router = { .kind = &resp_route_kind, .client = &k.client } };
+	own_writes_forget();
 	return &k.client;
 }
 
@@ -68,7 +91,7 @@ end(Client *c)
 	RespClient *k = resp_client(c);
 
 	resp_multi_end(k);
-	resp_unsubscribe_all(k);
+	resp_feed_end(k);
 	route_end(&k->router);
 	resp_roster_leave();
 	resp_slot_guess_end();
@@ -87,7 +110,7 @@ const Protocol resp_protocol = {
 	.begins = begins,
 	.from_node = from_node,
 	.handle = resp_handle,
-	.put_due = resp_put_messages,
+	.put_due = resp_feed_put_due,
 	.answer_write = resp_answer_write,
 	.write_answer_max = RESP_WRITE_ANSWER_MAX,
 	.refuse = refuse,

@@ -8,9 +8,12 @@
 #include "ipc/procslot.h"
 #include "port/clock.h"
 #include "port/net.h"
+#include "resp_subscribe.h"
+#include "storage/wait.h"
 
 typedef struct SharedCard {
 	_Alignas(64) _Atomic uint64_t id; /* 0: there is none, or it is being written */
+	_Atomic uint64_t owner;           /* the same, but it stays while the card is written */
 	_Atomic uint64_t asked;           /* the client with this id shall leave; written by anybody */
 	_Atomic uint64_t lookups[2];      /* misses, hits: of all clients that the slot has had */
 	RespCard card;
@@ -52,11 +55,16 @@ resp_roster_enter(const RespClient *k)
 	c->id = client_number();
 	c->database = k->database;
 	c->version = k->version;
+	for (int kind = 0; kind < SUBSCRIPTION_KINDS; kind++)
+		c->subscriptions[kind] = (uint32_t) resp_subscriptions(k, (SubscriptionKind) kind);
+	c->tracks = k->tracking != NULL;
+	c->listens = k->client.subscribed;
 	memset(c->user, 0, sizeof c->user);
 	memcpy(c->user, resp_user(), strlen(resp_user()));
 	memset(c->name, 0, sizeof c->name);
 	if (n > 0)
 		memcpy(c->name, k->name.data, n);
+	atomic_store(&s->owner, c->id);
 	atomic_store(&s->id, c->id);
 }
 
@@ -64,6 +72,13 @@ void
 resp_roster_leave(void)
 {
 	atomic_store(&all[my_slot_no].id, 0);
+	atomic_store(&all[my_slot_no].owner, 0);
+}
+
+bool
+resp_roster_has(int slot, uint64_t id)
+{
+	return atomic_load(&all[slot].owner) == id && procslot_duty(slot) == DUTY_SERVING;
 }
 
 bool
@@ -83,6 +98,16 @@ void
 resp_roster_ask(const RespCard *card)
 {
 	atomic_store(&all[card->slot].asked, card->id);
+	if (card->listens)
+		wait_poke(card->slot);
+}
+
+bool
+resp_card_subscribes(const RespCard *card)
+{
+	const uint32_t *n = card->subscriptions;
+
+	return n[TO_CHANNEL] + n[TO_PATTERN] + n[TO_SHARD_CHANNEL] > 0;
 }
 
 bool

@@ -8,12 +8,16 @@
 #define BACKEND_RESP_ROSTER_H
 
 #include "backend/identity.h"
+#include "resp_channels.h"
 #include "resp_client.h"
 
 typedef struct RespCard {
 	uint64_t id; /* client_number() */
 	uint64_t since_ms;
 	int slot, database, version;
+	uint32_t subscriptions[SUBSCRIPTION_KINDS];
+	bool tracks;                  /* CLIENT TRACKING */
+	bool listens;                 /* its backend can be woken to send something */
 	char address[64], name[64];   /* a longer name is cut */
 	char user[USER_NAME_MAX + 1]; /* "default": nobody has logged in */
 } RespCard;
@@ -25,9 +29,13 @@ void resp_roster_enter(const RespClient *k);
 void resp_roster_leave(void);
 /* False: nobody is in this slot. */
 bool resp_roster_read(int slot, RespCard *out);
+/* Is this client still served in this slot? */
+bool resp_roster_has(int slot, uint64_t id);
 /* Ask the client of a card to leave, and has this one been asked? */
 void resp_roster_ask(const RespCard *card);
 bool resp_roster_asked(void);
+/* Is it the card of a subscriber? */
+bool resp_card_subscribes(const RespCard *card);
 /* A command has looked up a key. The sums over all clients are keyspace_hits and keyspace_misses of INFO. */
 void resp_roster_count_lookup(bool hit);
 uint64_t resp_roster_lookups(bool hits);

@@ -22,6 +22,19 @@ check_answers(Slice out)
 	}
 }
 
+/* A message or an invalidation answers no request. */
+static bool
+is_unasked(Slice out)
+{
+	static const char *const starts[] = { "3\r\n$7\r\nmessage", "4\r\n$8\r\npmessage", "3\r\n$8\r\nsmessage",
+										  "2\r\n$10\r\ninvalidate" };
+
+	for (size_t i = 0; i < sizeof starts / sizeof *starts; i++)
+		if (slice_has_prefix(slice_of(out.data + 1, out.len - 1), slice_str(starts[i])))
+			return true;
+	return false;
+}
+
 /* Each channel has an answer of its own, and another one when UNSUBSCRIBE without arguments ends it. */
 static int
 answers_at_most(const RespParser *p)
@@ -70,8 +83,10 @@ LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
 		size_t len;
 		int n = requests(data, size);
 
-		for (; out.len > 0; out = slice_of(out.data + len, out.len - len), n--)
+		for (; out.len > 0; out = slice_of(out.data + len, out.len - len)) {
 			FUZZ_CHECK(resp_answer_length(out, &len) && len > 0);
+			n -= !is_unasked(out);
+		}
 		FUZZ_CHECK(n >= 0); /* CLIENT REPLY SKIP leaves some out */
 	}
 	check_answers(slice_buf(&c->out));
@@ -98,6 +113,10 @@ fuzz_seeds(FuzzAdd add)
 		"IDX\n",
 		"*3\r\n$3\r\nSET\r\n$1\r\nk\r\n$2\r\nvw\r\n*2\r\n$3\r\nGET\r\n$1\r\nk\r\n*2\r\n$3\r\nGET\r\n$"
 		"1\r\nk\r\n",
+		"HELLO 3\nCLIENT TRACKING ON OPTIN NOLOOP\nCLIENT CACHING YES\nMGET a b\nSET a 1\nCLIENT "
+		"TRACKINGINFO\n",
+		"HELLO 3\nPSUBSCRIBE __keyspace@0__:a* c?\nMULTI\nPUBLISH c1 m\nINCR a\nDEL a\nEXEC\nPUBSUB "
+		"CHANNELS\n",
 		"PEXPIREAT k 99999999999999 GT\nPERSIST k\nCOPY k l REPLACE\nRENAME l m\nMOVE m 2\nCLIENT REPLY "
 		"SKIP\nPING\n",
 	};

@@ -75,6 +75,7 @@ here_start(void)
 	FUZZ_MUST(resp_shmem_init(memory(resp_shmem_size())));
 	FUZZ_MUST(resp_digests_shmem_init(memory(resp_digests_shmem_size())));
 	resp_roster_shmem_init(memory(resp_roster_shmem_size(slots)), slots);
+	resp_pubsub_shmem_init(memory(resp_pubsub_shmem_size(slots)), slots);
 	atomic_store(&nodestate()->role, NODE_LEADER);
 	replstate_publish(&v);
 	replstate_set_lease(UINT64_MAX, 0); /* or every read would wait for other nodes */

@@ -27,7 +27,10 @@ my @TRAITS = (
 	[ qr/\Akvd\|passed\z/, acts_as_node => 1 ],
 	[ qr/\Aswapdb\z/, own_error => qr/not allowed inside a transaction/ ],
 	[ qr/\Aeval\z/, own_error => qr/this script takes/ ],
-	[ qr/\A\@pubsub\z/, before_login => 1, ends_redis => 1 ],
+	[ qr/\Ap?(?:un)?subscribe\z/, before_login => 1 ],
+	[ qr/\A\@pubsub\z/, ends_redis => 1 ],
+	[ qr/\A(?:s?publish|pubsub\|.*|kvd\|(?:publish|written|(?:un)?listen))\z/, compare => 'access' ],
+	[ qr/\As(?:un)?subscribe\z/, stays_in_shard => 1 ],
 	[ qr/\Ascan\z/, has_cursor => 1 ],
 	[ qr/\Adbsize\z/, compare => 'access' ], # it is an estimate where many deleted keys lie
 	[ qr/\Aquit\z/, closes => 1 ],
@@ -69,7 +72,8 @@ sub request
 	my @keys = Kvd::Crossing::RedisSyntax::keys_in($command, @words);
 	my $is_data = $command->{readonly} || $command->{write};
 	my %request = (name => $name, text => "@words", bytes => Kvd::Redis::encoded(@words), writes => $command->{write},
-		keys => [ $is_data || $name eq 'watch' ? map {s/\A\x01//r} @keys : () ], whole_shard => $is_data && !@keys,
+		keys => [ $is_data || $name eq 'watch' ? map {s/\A\x01//r} @keys : () ],
+		whole_shard => $is_data && !@keys && !$command->{pubsub},
 		$command->{admin} ? (needs => 'admin') : ());
 	for my $row (@TRAITS) {
 		my ($pattern, %traits) = @$row;
@@ -186,7 +190,7 @@ sub take
 {
 	my ($self, $in, $request) = @_;
 	my $end = end_of($in, 0) // return undef;
-	if ($$in =~ /\A[*>][34]\r\n\$[78]\r\np?message\r\n/) { # it is for a subscriber, and answers no request
+	if ($$in =~ /\A(?:[*>][34]\r\n\$[78]\r\n[ps]?message|>2\r\n\$10\r\ninvalidate)\r\n/) { # it answers no request
 		substr $$in, 0, $end, '';
 		return $self->take($in, $request);
 	}

@@ -40,8 +40,11 @@ my @VALUES = (
 	[ 'unix-time-seconds', sub { chance(10) ? 1 : draw_time() } ],
 	[ 'unix-time-milliseconds', sub { chance(10) ? 1 : 1000 * draw_time() } ],
 	[ qr/\A(?:db|destination-db|index\d?)\z/, sub { chance(10) ? 99 : below(DATABASES) } ],
-	[ 'channel', sub { pick('+switch-master', '+switch-master', 'other') } ],
-	[ qr/\Ap(?:un)?subscribe pattern\z/, sub {'+switch-*'} ],
+	[ 'channel', sub { chance(30) ? '+switch-master' : $_[0]{key}->() } ],
+	[ 'shardchannel', sub { $_[0]{key}->() } ],
+	[ 'kind', sub { below(3) } ],
+	[ 'prefix', sub { draw_prefix() } ],
+	[ qr/\Ap(?:un)?subscribe pattern\z/, sub { chance(50) ? '+switch-*' : draw_prefix() . '*' } ],
 	[ 'pattern', sub { draw_prefix() . pick('*', '*', '?', '[12]') } ],
 	[ 'count', sub { pick(100, 1000) } ],
 	[ qr/\A(?:cursor|numreplicas|id)\z/, sub {0} ],
@@ -65,7 +68,7 @@ my @VALUES = (
 );
 
 # Arguments that are sent exactly once. AUTH and EVAL would mostly fail otherwise, and each channel has its own answer.
-my $SENT_ONCE = qr/\A(?:auth username|eval(?:sha)? (?:key|arg)|p?(?:un)?subscribe \w+)\z/;
+my $SENT_ONCE = qr/\A(?:auth username|eval(?:sha)? (?:key|arg)|[ps]?(?:un)?subscribe \w+)\z/;
 
 sub value_for
 {

@@ -1,0 +1,146 @@
+/*
+ * resp_announce.c - tells the leader of a follower's subscriptions. A backend.
+ */
+#include "resp_announce.h"
+
+#include "port/clock.h"
+#include "resp_forward.h"
+#include "resp_length.h"
+#include "resp_link.h"
+#include "resp_subscribe.h"
+
+/* No message is delivered while the backend waits for the leader. So it waits briefly, and rarely tries again. */
+#define PATIENCE_MS 1000
+#define RETRY_NS (10 * RESP_ANNOUNCE_CHECK_NS)
+
+void
+resp_announce_end(RespAnnounced *a)
+{
+	route_end(&a->router);
+	a->link = NULL;
+	a->check_ns = 0;
+}
+
+/* Is there another node to tell? A new term ends what the last leader was told. */
+static bool
+has_leader_to_tell(RespClient *k, RespAnnounced *a)
+{
+	ReplView v;
+
+	if (!route_to_leader(&k->router, false)) {
+		resp_announce_end(a);
+		return false;
+	}
+	replstate_view(&v);
+	if (v.term != a->term)
+		resp_announce_end(a);
+	a->term = v.term;
+	return v.leader != 0 && v.leader != v.self;
+}
+
+/* Send KVD LISTEN or UNLISTEN with n names. After a failure, or if the connection is a new one, a->link is NULL. */
+static Status
+ask(RespClient *k, bool listen, SubscriptionKind kind, Slice names, size_t n, Lsn *position)
+{
+	RespAnnounced *a = &k->subscriptions->announced;
+	RouteRequest q = { .tag = 1, .timeout_ms = PATIENCE_MS };
+	RouteAnswer answer = { 0 };
+	Buf request = { 0 };
+	int64_t applied = 0;
+	Status st = buf_printf(&request, "*%zu\r\n$3\r\nKVD\r\n%s\r\n$1\r\n%d\r\n", n + 3,
+						   listen ? "$6\r\nLISTEN" : "$8\r\nUNLISTEN", (int) kind);
+
+	if (st == ST_OK)
+		st = buf_append_slice(&request, names);
+	q.bytes = slice_buf(&request);
+	a->router.kind = &resp_route_kind;
+	a->router.client = &k->client;
+	if (st == ST_OK && route_ask(&a->router, ROUTE_LEADER, &q, &answer) == ST_OK &&
+		slice_has_prefix(answer.bytes, slice_str("-ERR ")))
+		st = status_fail(ST_BATCH_TOO_LARGE, "%.*s", (int) answer.bytes.len - 7,
+						 (const char *) answer.bytes.data + 5);
+	buf_free(&request);
+	if (!slice_has_prefix(answer.bytes, slice_str(":")) || !resp_take_number(&answer.bytes, &applied) ||
+		(a->link != NULL && ((RespLink *) (void *) answer.link)->connections != a->connection)) {
+		resp_announce_end(a);
+		return st;
+	}
+	a->link = answer.link;
+	a->connection = ((RespLink *) (void *) answer.link)->connections;
+	if (*position == 0)
+		*position = (Lsn) applied;
+	return ST_OK;
+}
+
+/* All subscriptions of one kind. *failed: the leader does not know them. */
+static Status
+announce_kind(RespClient *k, SubscriptionKind kind, Lsn *position, bool *failed)
+{
+	const KeyTable *t = &k->subscriptions->of[kind];
+	Buf names = { 0 };
+	size_t n = 0;
+	Status st = ST_OK;
+
+	for (size_t i = 0; i < t->n && st == ST_OK; i++) {
+		const Subscription *s = key_table_at(t, i);
+
+		n += s->from != 0;
+		st = s->from != 0 ? resp_put_argument(&names, s->name) : ST_OK;
+	}
+	if (st == ST_OK && n > 0)
+		st = ask(k, true, kind, slice_buf(&names), n, position);
+	*failed = n > 0 && k->subscriptions->announced.link == NULL;
+	buf_free(&names);
+	return st;
+}
+
+static Status
+announce_all(RespClient *k, Lsn *position)
+{
+	RespAnnounced *a = &k->subscriptions->announced;
+	bool failed = false;
+	Status st = ST_OK;
+
+	for (SubscriptionKind kind = 0; kind < SUBSCRIPTION_KINDS && st == ST_OK && !failed; kind++)
+		st = announce_kind(k, kind, position, &failed);
+	if (st != ST_OK)
+		resp_announce_end(a);
+	a->check_ns = clock_mono_ns() + (a->link != NULL ? RESP_ANNOUNCE_CHECK_NS : RETRY_NS);
+	return st;
+}
+
+Status
+resp_announce(RespClient *k, bool listen, SubscriptionKind kind, const Slice *names, size_t n, Lsn *position)
+{
+	RespAnnounced *a = &k->subscriptions->announced;
+	Buf encoded = { 0 };
+	Status st = ST_OK;
+
+	*position = 0;
+	if (n == 0 || !has_leader_to_tell(k, a))
+		return ST_OK;
+	for (size_t i = 0; i < n && st == ST_OK && a->link != NULL; i++)
+		st = resp_put_argument(&encoded, names[i]);
+	if (st == ST_OK && a->link != NULL)
+		st = ask(k, listen, kind, slice_buf(&encoded), n, position);
+	buf_free(&encoded);
+	return st == ST_OK && listen && a->link == NULL ? announce_all(k, position) : st;
+}
+
+Status
+resp_announce_check(RespClient *k)
+{
+	RespAnnounced *a = &k->subscriptions->announced;
+	Lsn position = 0;
+	Status st;
+
+	if (!has_leader_to_tell(k, a) || clock_mono_ns() < a->check_ns)
+		return ST_OK;
+	a->check_ns = clock_mono_ns() + RESP_ANNOUNCE_CHECK_NS;
+	if (a->link != NULL && !conn_stale(&a->link->relay.conn))
+		return ST_OK;
+	resp_announce_end(a);
+	KV_TRY(client_send(&k->client));
+	st = announce_all(k, &position);
+	return st == ST_BATCH_TOO_LARGE ? ST_OK : st;
+}

@@ -1,0 +1,37 @@
+/*
+ * resp_announce.h - a follower's backend tells the leader of its client's subscriptions, so that they are counted.
+ *
+ * It sends KVD LISTEN and KVD UNLISTEN on a connection of its own. The leader's backend enters the names into the table
+ * of channels (resp_channels.h), where they stay until that connection ends. Messages never travel on it. So a
+ * subscriber whose leader cannot be told still gets all messages, and is only missing from the counts.
+ */
+#ifndef BACKEND_RESP_ANNOUNCE_H
+#define BACKEND_RESP_ANNOUNCE_H
+
+#include "resp_channels.h"
+#include "resp_client.h"
+
+/* resp_announce_check() has to be called so often, and when the leader changes. */
+#define RESP_ANNOUNCE_CHECK_NS UINT64_C(1000000000)
+
+/* It begins as zeros. */
+typedef struct RespAnnounced {
+	Router router;
+	RouteLink *link;     /* on which the leader knows all subscriptions; NULL: it does not */
+	uint64_t connection; /* RespLink.connections then */
+	uint64_t term;       /* of the last try */
+	uint64_t check_ns;   /* the next look at the connection, or the next try */
+} RespAnnounced;
+
+/*
+ * The client has just subscribed to these names (`listen`), or is about to unsubscribe. *position: what the leader had
+ * applied then; 0 if this node leads or the leader was not reached. BATCH_TOO_LARGE: the leader's table is full.
+ */
+KV_CHECK Status resp_announce(RespClient *k, bool listen, SubscriptionKind kind, const Slice *names, size_t n,
+							  Lsn *position);
+/* Tell a leader everything if it does not know it. OUT_OF_MEMORY. */
+KV_CHECK Status resp_announce_check(RespClient *k);
+/* Have the leader forget everything. The next check tells it anew. */
+void resp_announce_end(RespAnnounced *a);
+
+#endif

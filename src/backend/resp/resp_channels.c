@@ -1,0 +1,375 @@
+/*
+ * resp_channels.c - the table of subscribers in shared memory. Backends.
+ *
+ * A Name is a channel or a pattern with its count, and a Member says which slot has added to that count. Both are
+ * numbered from 1. The bytes of the names are appended to one area, which is packed when it is full.
+ *
+ * Patterns are never matched under the lock, because that can take long. Each publisher has a copy of them.
+ */
+#include "resp_channels.h"
+
+#include "common/hash.h"
+#include "common/key_table.h"
+#include "ipc/lwlock.h"
+#include "ipc/procslot.h"
+#include "resp_match.h"
+
+#define BUCKETS 16384
+#define SWEEP_NS UINT64_C(100000000)
+#define TEXT_HEAD 8 /* before the bytes of a name: its number, and their length */
+
+typedef struct Name {
+	uint32_t next;  /* in its bucket, or among the free ones */
+	uint32_t count; /* 0: it is free */
+	uint32_t at;    /* of its head in Channels.text */
+	uint16_t bucket;
+	uint8_t kind;
+} Name;
+
+typedef struct Member {
+	uint32_t name; /* of a free one: the next free one */
+	int32_t slot;  /* -1: it is free */
+} Member;
+
+typedef struct Owner {
+	uint32_t generation; /* of the slot, when its members joined */
+	uint32_t members;
+} Owner;
+
+/* The holder of the lock CHANNELS writes all fields. Only the atomic ones are read without it. */
+typedef struct Channels {
+	_Atomic uint32_t members;
+	_Atomic uint64_t pattern_changes;
+	uint64_t swept_ns;
+	uint32_t names[SUBSCRIPTION_KINDS];
+	uint32_t names_used, free_name, members_used, free_member;
+	uint32_t text_used, text_live;
+	uint32_t bucket[BUCKETS];
+	/* What follows is not cleared at a start. */
+	Name name[RESP_SUBSCRIPTIONS_MAX + 1];
+	Member member[RESP_SUBSCRIPTIONS_MAX + 1];
+	uint8_t text[RESP_CHANNEL_BYTES];
+	Owner owner[];
+} Channels;
+
+static Channels *sh;
+
+/* What this backend has joined. */
+typedef struct Joined {
+	Slice name; /* comes first: common/key_table.h */
+	uint32_t member;
+} Joined;
+static CLIENT_STATE KeyTable joined[SUBSCRIPTION_KINDS];
+
+/* The copy of the patterns, as of Channels.pattern_changes. */
+static CLIENT_STATE struct {
+	Buf list;
+	uint64_t changes;
+} patterns;
+
+size_t
+resp_channels_shmem_size(int slots)
+{
+	return sizeof(Channels) + (size_t) slots * sizeof(Owner);
+}
+
+void
+resp_channels_shmem_init(void *mem, int slots)
+{
+	sh = mem;
+	memset(mem, 0, offsetof(Channels, name));
+	memset(sh->owner, 0, (size_t) slots * sizeof(Owner));
+}
+
+/* ---- names and members: REQUIRES the lock */
+
+static Slice
+text_at(uint32_t at)
+{
+	return slice_of(sh->text + at + TEXT_HEAD, get_u32(sh->text + at + 4));
+}
+
+static uint16_t
+bucket_of(Slice text)
+{
+	return (uint16_t) (hash64(text.data, text.len, 0) % BUCKETS);
+}
+
+/* 0: there is none. */
+static uint32_t
+find_name(SubscriptionKind kind, Slice text)
+{
+	uint32_t i = sh->bucket[bucket_of(text)];
+
+	while (i != 0 && (sh->name[i].kind != kind || !slice_eq(text_at(sh->name[i].at), text)))
+		i = sh->name[i].next;
+	return i;
+}
+
+static void
+pack_text(void)
+{
+	uint32_t to = 0;
+
+	for (uint32_t at = 0, size; at < sh->text_used; at += size) {
+		Name *n = &sh->name[get_u32(sh->text + at)];
+
+		size = TEXT_HEAD + (uint32_t) text_at(at).len;
+		if (n->count == 0 || n->at != at)
+			continue;
+		memmove(sh->text + to, sh->text + at, size);
+		n->at = to;
+		to += size;
+	}
+	sh->text_used = to;
+}
+
+/* 0: there is no room for its bytes. */
+static uint32_t
+add_name(SubscriptionKind kind, Slice text)
+{
+	uint32_t size = TEXT_HEAD + (uint32_t) text.len, i = sh->free_name;
+	uint16_t bucket = bucket_of(text);
+
+	if (sh->text_live + size > RESP_CHANNEL_BYTES)
+		return 0;
+	if (sh->text_used + size > RESP_CHANNEL_BYTES)
+		pack_text();
+	if (i != 0)
+		sh->free_name = sh->name[i].next;
+	else
+		i = ++sh->names_used;
+	sh->name[i] =
+		(Name){ .next = sh->bucket[bucket], .at = sh->text_used, .bucket = bucket, .kind = (uint8_t) kind };
+	sh->bucket[bucket] = i;
+	put_u32(sh->text + sh->text_used, i);
+	put_u32(sh->text + sh->text_used + 4, (uint32_t) text.len);
+	if (text.len > 0)
+		memcpy(sh->text + sh->text_used + TEXT_HEAD, text.data, text.len);
+	sh->text_used += size;
+	sh->text_live += size;
+	sh->names[kind]++;
+	return i;
+}
+
+static void
+drop_name(uint32_t i)
+{
+	Name *n = &sh->name[i];
+	uint32_t *link = &sh->bucket[n->bucket];
+
+	while (*link != i)
+		link = &sh->name[*link].next;
+	*link = n->next;
+	n->next = sh->free_name;
+	sh->free_name = i;
+	sh->text_live -= TEXT_HEAD + (uint32_t) text_at(n->at).len;
+	sh->names[n->kind]--;
+}
+
+/* 0: there is no room. */
+static uint32_t
+add_member(SubscriptionKind kind, Slice text)
+{
+	uint32_t name, i = sh->free_member;
+
+	if (sh->members == RESP_SUBSCRIPTIONS_MAX)
+		return 0;
+	name = find_name(kind, text);
+	if (name == 0 && (name = add_name(kind, text)) == 0)
+		return 0;
+	if (i != 0)
+		sh->free_member = sh->member[i].name;
+	else
+		i = ++sh->members_used;
+	sh->member[i] = (Member){ .name = name, .slot = my_slot_no };
+	sh->name[name].count++;
+	sh->owner[my_slot_no].generation = atomic_load(&my_slot->generation);
+	sh->owner[my_slot_no].members++;
+	sh->members++;
+	sh->pattern_changes += kind == TO_PATTERN;
+	return i;
+}
+
+static void
+drop_member(uint32_t i)
+{
+	Member *m = &sh->member[i];
+
+	sh->pattern_changes += sh->name[m->name].kind == TO_PATTERN;
+	if (--sh->name[m->name].count == 0)
+		drop_name(m->name);
+	sh->owner[m->slot].members--;
+	sh->members--;
+	*m = (Member){ .name = sh->free_member, .slot = -1 };
+	sh->free_member = i;
+}
+
+/* Drop the members of a backend that was killed. */
+static void
+sweep_slot(int slot)
+{
+	const Owner *o = &sh->owner[slot];
+	const ProcSlot *p = procslot_get(slot);
+
+	if (o->members == 0 ||
+		(atomic_load(&p->state) == PROC_LIVE && atomic_load(&p->generation) == o->generation))
+		return;
+	for (uint32_t i = 1; i <= sh->members_used && o->members > 0; i++)
+		if (sh->member[i].slot == slot)
+			drop_member(i);
+}
+
+static void
+lock(void)
+{
+	uint64_t now = clock_mono_ns();
+
+	lwlock_acquire(LWLOCK_CHANNELS, 0);
+	if (now < sh->swept_ns + SWEEP_NS)
+		return;
+	sh->swept_ns = now;
+	for (int slot = 0; slot < procslot_high_water(); slot++)
+		sweep_slot(slot);
+}
+
+static void
+unlock(void)
+{
+	lwlock_release(LWLOCK_CHANNELS, 0);
+}
+
+/* ---- joining and leaving */
+
+Status
+resp_channels_join(SubscriptionKind kind, Slice name)
+{
+	Joined *j;
+
+	joined[kind].entry_size = sizeof(Joined);
+	j = key_table_entry(&joined[kind], name);
+	if (j == NULL)
+		return ST_OUT_OF_MEMORY;
+	if (j->member != 0)
+		return ST_OK;
+	lock();
+	sweep_slot(my_slot_no);
+	j->member = add_member(kind, name);
+	unlock();
+	if (j->member != 0)
+		return ST_OK;
+	key_table_remove(&joined[kind], j);
+	return status_fail(
+		ST_BATCH_TOO_LARGE,
+		"all clients together may have %d subscriptions, whose names take %zu MB: use patterns",
+		RESP_SUBSCRIPTIONS_MAX, RESP_CHANNEL_BYTES >> 20);
+}
+
+void
+resp_channels_leave(SubscriptionKind kind, Slice name)
+{
+	Joined *j = key_table_find(&joined[kind], name);
+
+	if (j == NULL)
+		return;
+	lock();
+	drop_member(j->member);
+	unlock();
+	key_table_remove(&joined[kind], j);
+}
+
+void
+resp_channels_end(void)
+{
+	for (int kind = 0; kind < SUBSCRIPTION_KINDS; kind++) {
+		if (joined[kind].n > 0) {
+			lock();
+			for (size_t i = 0; i < joined[kind].n; i++)
+				drop_member(((const Joined *) key_table_at(&joined[kind], i))->member);
+			unlock();
+		}
+		key_table_free(&joined[kind]);
+	}
+	buf_free(&patterns.list);
+	patterns.changes = 0;
+}
+
+/* ---- counting */
+
+uint32_t
+resp_channels_subscribers(SubscriptionKind kind, Slice name)
+{
+	uint32_t i, n;
+
+	if (sh->members == 0)
+		return 0;
+	lock();
+	i = find_name(kind, name);
+	n = i != 0 ? sh->name[i].count : 0;
+	unlock();
+	return n;
+}
+
+uint32_t
+resp_channels_names(SubscriptionKind kind)
+{
+	uint32_t n;
+
+	lock();
+	n = sh->names[kind];
+	unlock();
+	return n;
+}
+
+Status
+resp_channels_list(SubscriptionKind kind, Buf *list)
+{
+	Status st = ST_OK;
+
+	buf_clear(list);
+	lock();
+	for (uint32_t i = 1, left = sh->names[kind]; left > 0 && st == ST_OK; i++) {
+		const Name *n = &sh->name[i];
+		size_t at = list->len;
+
+		if (n->count == 0 || n->kind != kind)
+			continue;
+		left--;
+		st = buf_append(list, sh->text + n->at, TEXT_HEAD + text_at(n->at).len);
+		if (st == ST_OK)
+			put_u32(list->data + at, n->count); /* in place of its number */
+	}
+	unlock();
+	return st;
+}
+
+bool
+resp_channels_next(Reader *list, Slice *name, uint32_t *subscribers)
+{
+	if (reader_left(list) == 0)
+		return false;
+	*subscribers = read_u32(list);
+	*name = read_bytes(list, read_u32(list));
+	return true;
+}
+
+Status
+resp_channels_receivers(Slice channel, uint32_t *n)
+{
+	uint64_t changes;
+	uint32_t subscribers;
+	Reader list;
+	Slice pattern;
+
+	*n = resp_channels_subscribers(TO_CHANNEL, channel);
+	changes = sh->pattern_changes;
+	if (changes != patterns.changes)
+		KV_TRY(resp_channels_list(TO_PATTERN, &patterns.list));
+	patterns.changes = changes;
+	if (patterns.list.len == 0)
+		return ST_OK;
+	list = reader_of(patterns.list.data, patterns.list.len);
+	while (resp_channels_next(&list, &pattern, &subscribers))
+		*n += resp_match(pattern, channel) ? subscribers : 0;
+	return ST_OK;
+}

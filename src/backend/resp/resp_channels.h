@@ -1,0 +1,43 @@
+/*
+ * resp_channels.h - how many subscribers each channel and each pattern has. Shared memory.
+ *
+ * The table delivers nothing: PUBLISH and PUBSUB count with it. It has the subscribers of this node. On a leader it has
+ * those of the followers, too (resp_announce.h). A backend's entries go when its client leaves, or within 100 ms after
+ * its death.
+ */
+#ifndef BACKEND_RESP_CHANNELS_H
+#define BACKEND_RESP_CHANNELS_H
+
+#include "common/coding.h"
+
+#define RESP_SUBSCRIPTIONS_MAX 65536
+#define RESP_CHANNEL_BYTES ((size_t) 2 << 20) /* for all different names, each with 8 bytes more */
+
+/* Nodes send these numbers: never renumber. */
+typedef enum SubscriptionKind {
+	TO_CHANNEL,
+	TO_PATTERN,
+	TO_SHARD_CHANNEL,
+	SUBSCRIPTION_KINDS
+} SubscriptionKind;
+
+size_t resp_channels_shmem_size(int slots);
+void resp_channels_shmem_init(void *mem, int slots);
+
+/* Count this backend, once however often it asks. BATCH_TOO_LARGE: the table is full. OUT_OF_MEMORY. */
+KV_CHECK Status resp_channels_join(SubscriptionKind kind, Slice name);
+void resp_channels_leave(SubscriptionKind kind, Slice name);
+/* Leave all, and give this process's memory back. */
+void resp_channels_end(void);
+
+uint32_t resp_channels_subscribers(SubscriptionKind kind, Slice name);
+/* The subscribers of a channel, and of all patterns that match it. OUT_OF_MEMORY. */
+KV_CHECK Status resp_channels_receivers(Slice channel, uint32_t *n);
+/* How many different names have subscribers. */
+uint32_t resp_channels_names(SubscriptionKind kind);
+/* Replace *list by these names, for resp_channels_next(). OUT_OF_MEMORY. */
+KV_CHECK Status resp_channels_list(SubscriptionKind kind, Buf *list);
+/* False: the list has no more. */
+bool resp_channels_next(Reader *list, Slice *name, uint32_t *subscribers);
+
+#endif

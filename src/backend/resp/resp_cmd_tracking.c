@@ -1,0 +1,299 @@
+/*
+ * resp_cmd_tracking.c - CLIENT TRACKING, CACHING, GETREDIR and TRACKINGINFO (resp_tracking.h).
+ */
+#include <stdlib.h>
+
+#include "common/integer.h"
+#include "ipc/procslot.h"
+#include "resp_answer.h"
+#include "resp_commands.h"
+#include "resp_feed.h"
+#include "resp_roster.h"
+#include "resp_tracking.h"
+#include "resp_word.h"
+
+#define PREFIXES_MAX 256
+
+/* What CLIENT TRACKING asks for. The functions that check it fail with Redis' words. */
+typedef struct Wish {
+	TrackingOptions o;
+	Slice prefix[PREFIXES_MAX];
+	size_t prefixes;
+} Wish;
+
+static Status
+mistake(const char *text)
+{
+	return status_fail(ST_BAD_REQUEST, "%s", text);
+}
+
+static Status
+take_redirect(const RespClient *k, Slice arg, TrackingOptions *o)
+{
+	RespCard card;
+	int64_t id;
+
+	if (o->redirect != 0)
+		return mistake("A client can only redirect to a single other client");
+	if (!integer_parse(arg, &id))
+		return mistake("value is not an integer or out of range");
+	resp_roster_enter(k);
+	for (int slot = 0; slot < procslot_high_water(); slot++) {
+		if (!resp_roster_read(slot, &card) || card.id != (uint64_t) id)
+			continue;
+		if (strcmp(card.user, resp_user()) != 0)
+			return status_fail(ST_DENIED,
+							   "invalidations can be redirected only to a client of the same user");
+		/* A client of RESP2 gets nothing before it subscribes, as in Redis. */
+		if (card.version == 3 && !card.listens && slot != my_slot_no)
+			return mistake("the client that you redirect to has to subscribe to __redis__:invalidate first");
+		o->redirect = card.id;
+		o->redirect_slot = slot;
+		return ST_OK;
+	}
+	return mistake("The client ID you want redirect to does not exist");
+}
+
+static Status
+take_prefix(Slice arg, Wish *w)
+{
+	if (w->prefixes == PREFIXES_MAX || arg.len > op_key_max())
+		return status_fail(ST_BAD_REQUEST, "a client may track %d prefixes of at most %zu bytes",
+						   PREFIXES_MAX, op_key_max());
+	w->prefix[w->prefixes++] = arg;
+	return ST_OK;
+}
+
+static Status
+take_options(const RespClient *k, const RespRequest *r, Wish *w)
+{
+	for (int i = 3; i < r->n; i++) {
+		Slice word = r->arg[i];
+
+		if (resp_is_word(word, "redirect") && i + 1 < r->n)
+			KV_TRY(take_redirect(k, r->arg[++i], &w->o));
+		else if (resp_is_word(word, "prefix") && i + 1 < r->n)
+			KV_TRY(take_prefix(r->arg[++i], w));
+		else if (resp_is_word(word, "bcast"))
+			w->o.bcast = true;
+		else if (resp_is_word(word, "optin"))
+			w->o.optin = true;
+		else if (resp_is_word(word, "optout"))
+			w->o.optout = true;
+		else if (resp_is_word(word, "noloop"))
+			w->o.noloop = true;
+		else
+			return mistake("syntax error");
+	}
+	return ST_OK;
+}
+
+#define SWITCH_BACK                                                                                          \
+	"before disabling tracking for this client, and then re-enabling it with a different mode."
+
+/* before: NULL if tracking is off. */
+static Status
+check_modes(const TrackingOptions *before, const Wish *w)
+{
+	const TrackingOptions *o = &w->o;
+
+	if (!o->bcast && w->prefixes > 0)
+		return mistake("PREFIX option requires BCAST mode to be enabled");
+	if (before != NULL && before->bcast != o->bcast)
+		return mistake("You can't switch BCAST mode on/off " SWITCH_BACK);
+	if (o->bcast && (o->optin || o->optout))
+		return mistake("OPTIN and OPTOUT are not compatible with BCAST");
+	if (o->optin && o->optout)
+		return mistake("You can't specify both OPTIN mode and OPTOUT mode");
+	if (before != NULL && ((o->optin && before->optout) || (o->optout && before->optin)))
+		return mistake("You can't switch OPTIN/OPTOUT mode " SWITCH_BACK);
+	return ST_OK;
+}
+
+static Status
+check_apart(Slice prefix, const char *which, Slice other)
+{
+	if (!slice_has_prefix(prefix, other) && !slice_has_prefix(other, prefix))
+		return ST_OK;
+	return status_fail(
+		ST_BAD_REQUEST,
+		"Prefix '%.*s' overlaps with %s prefix '%.*s'. Prefixes for a single client must not overlap.",
+		RESP_SHOWN(prefix), which, RESP_SHOWN(other));
+}
+
+static Status
+check_prefixes(const struct RespTracking *t, const Wish *w)
+{
+	size_t had = t != NULL ? t->prefixes.n : 0;
+
+	if (had + w->prefixes > PREFIXES_MAX)
+		return status_fail(ST_BAD_REQUEST, "a client may track %d prefixes", PREFIXES_MAX);
+	for (size_t i = 0; i < w->prefixes; i++) {
+		for (size_t j = 0; j < had; j++)
+			KV_TRY(check_apart(w->prefix[i], "an existing", *(const Slice *) key_table_at(&t->prefixes, j)));
+		for (size_t j = i + 1; j < w->prefixes; j++)
+			KV_TRY(check_apart(w->prefix[i], "another provided", w->prefix[j]));
+	}
+	return ST_OK;
+}
+
+/* *broken: it has failed half way. */
+static Status
+turn_on(RespClient *k, const Wish *w, bool *broken)
+{
+	KV_TRY(check_modes(k->tracking != NULL ? &k->tracking->o : NULL, w));
+	KV_TRY(check_prefixes(k->tracking, w));
+	*broken = k->tracking == NULL;
+	KV_TRY(resp_tracking_begin(k, &w->o));
+	*broken = true;
+	if (w->o.bcast && w->prefixes == 0)
+		KV_TRY(resp_tracking_add_prefix(k, slice_str("")));
+	for (size_t i = 0; i < w->prefixes; i++)
+		KV_TRY(resp_tracking_add_prefix(k, w->prefix[i]));
+	*broken = false;
+	return ST_OK;
+}
+
+static Status
+cmd_tracking(RespClient *k, const RespRequest *r)
+{
+	Wish w = { .prefixes = 0 };
+	bool was_on = k->tracking != NULL, broken = false;
+	Status st = take_options(k, r, &w);
+
+	if (st == ST_OK && resp_is_word(r->arg[2], "on"))
+		st = turn_on(k, &w, &broken);
+	else if (st == ST_OK && resp_is_word(r->arg[2], "off"))
+		resp_tracking_end(k);
+	else if (st == ST_OK)
+		st = mistake("syntax error");
+	if (broken) {
+		resp_tracking_end(k);
+		k->client.closing |= was_on; /* it must not go on trusting its cache */
+	}
+	resp_feed_settle(k);
+	k->router.final = true; /* no other node can track for this client */
+	return st == ST_OK ? resp_ok(k) : resp_refuse(k, st);
+}
+
+static Status
+cmd_caching(RespClient *k, const RespRequest *r)
+{
+	struct RespTracking *t = k->tracking;
+	bool yes = resp_is_word(r->arg[2], "yes");
+
+	if (t == NULL)
+		return resp_error(
+			k, "ERR CLIENT CACHING can be called only when the client is in tracking mode with OPTIN or "
+			   "OPTOUT mode enabled");
+	if (!yes && !resp_is_word(r->arg[2], "no"))
+		return resp_error(k, "ERR syntax error");
+	if (yes ? !t->o.optin : !t->o.optout)
+		return resp_error(k, "ERR CLIENT CACHING %s is only valid when tracking is enabled in %s mode.",
+						  yes ? "YES" : "NO", yes ? "OPTIN" : "OPTOUT");
+	t->caching = true;
+	return resp_ok(k);
+}
+
+static Status
+cmd_getredir(RespClient *k, const RespRequest *r)
+{
+	(void) r;
+	return resp_int(k, k->tracking != NULL ? (int64_t) k->tracking->o.redirect : -1);
+}
+
+static Status
+put_flags(RespClient *k, const struct RespTracking *t)
+{
+	const struct {
+		bool set;
+		const char *word;
+	} flags[] = {
+		{ k->tracking == NULL, "off" },
+		{ k->tracking != NULL, "on" },
+		{ t->o.bcast, "bcast" },
+		{ t->o.optin, "optin" },
+		{ t->o.optin && t->caching, "caching-yes" },
+		{ t->o.optout, "optout" },
+		{ t->o.optout && t->caching, "caching-no" },
+		{ t->o.noloop, "noloop" },
+		{ t->broken, "broken_redirect" },
+	};
+	size_t n = 0;
+
+	for (size_t i = 0; i < sizeof flags / sizeof *flags; i++)
+		n += flags[i].set;
+	KV_TRY(resp_set(k, n));
+	for (size_t i = 0; i < sizeof flags / sizeof *flags; i++)
+		if (flags[i].set)
+			KV_TRY(resp_text(k, flags[i].word));
+	return ST_OK;
+}
+
+static int
+compare_slices(const void *a, const void *b)
+{
+	return slice_cmp(*(const Slice *) a, *(const Slice *) b);
+}
+
+static Status
+put_prefixes(RespClient *k, const KeyTable *prefixes)
+{
+	Slice sorted[PREFIXES_MAX + 1]; /* the empty one may have come last */
+
+	for (size_t i = 0; i < prefixes->n; i++)
+		sorted[i] = *(const Slice *) key_table_at(prefixes, i);
+	qsort(sorted, prefixes->n, sizeof *sorted, compare_slices);
+	KV_TRY(resp_array(k, prefixes->n));
+	for (size_t i = 0; i < prefixes->n; i++)
+		KV_TRY(resp_bulk(k, sorted[i]));
+	return ST_OK;
+}
+
+static Status
+cmd_trackinginfo(RespClient *k, const RespRequest *r)
+{
+	static const struct RespTracking off;
+	const struct RespTracking *t = k->tracking != NULL ? k->tracking : &off;
+
+	KV_TRY(resp_map(k, 3));
+	KV_TRY(resp_text(k, "flags"));
+	KV_TRY(put_flags(k, t));
+	KV_TRY(resp_text(k, "redirect"));
+	KV_TRY(cmd_getredir(k, r));
+	KV_TRY(resp_text(k, "prefixes"));
+	return put_prefixes(k, &t->prefixes);
+}
+
+/* KVD WRITTEN: a follower asks for NOLOOP which records its connection has written here. */
+static Status
+cmd_kvd_written(RespClient *k, const RespRequest *r)
+{
+	OwnWrites own = { 0 };
+
+	(void) r;
+	if (k->router.from_node)
+		own_writes_list(&own);
+	KV_TRY(resp_array(k, 2 * (size_t) own.n));
+	for (uint32_t i = 0; i < own.n; i++) {
+		KV_TRY(resp_int(k, (int64_t) own.record[i].version));
+		KV_TRY(resp_int(k, own.record[i].ops));
+	}
+	return ST_OK;
+}
+
+const RespCommand resp_tracking_commands[] = {
+	{ "client|caching", cmd_caching, 3, RESP_ALONE | RESP_NO_MULTI, ACCESS_FREE, RESP_NO_KEYS, PROTO_WATCH,
+	  "connection", "YES|NO", "Sets whether the keys of the next command are tracked." },
+	{ "client|getredir", cmd_getredir, 2, RESP_ALONE, ACCESS_FREE, RESP_NO_KEYS, PROTO_WATCH, "connection",
+	  "", "Returns the client that gets this connection's invalidations." },
+	{ "client|tracking", cmd_tracking, -3, RESP_ALONE | RESP_NO_MULTI, ACCESS_KEYS, RESP_NO_KEYS, PROTO_WATCH,
+	  "connection", "ON|OFF [REDIRECT client-id] [PREFIX prefix] [BCAST] [OPTIN] [OPTOUT] [NOLOOP]",
+	  "Tells the client when keys change that it may have cached." },
+	{ "client|trackinginfo", cmd_trackinginfo, 2, RESP_ALONE, ACCESS_FREE, RESP_NO_KEYS, PROTO_WATCH,
+	  "connection", "", "Describes the tracking of this connection." },
+	{ "kvd|written", cmd_kvd_written, 2, RESP_ALONE | RESP_NO_MULTI, ACCESS_FREE, RESP_NO_KEYS, PROTO_WATCH,
+	  "cluster", "",
+	  "Returns the versions of the newest writes that a follower has forwarded on this connection." },
+	{ 0 },
+};

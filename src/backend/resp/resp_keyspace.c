@@ -1,0 +1,196 @@
+/*
+ * resp_keyspace.c - keyspace notifications as Redis names them. Pure.
+ */
+#include "resp_keyspace.h"
+
+#include <stdio.h>
+
+#include "storage/message.h"
+
+#define DATABASES (KEYSPACE_LAST - KEYSPACE_USER + 1)
+#define HEAD_MAX 24 /* "__keyspace@15__:" */
+
+/* ---- classes */
+
+/* In the order of the setting's choices. */
+static const struct {
+	char letter;
+	const char *word;
+} classes_known[] = {
+	{ 'K', "keyspace" }, { 'E', "keyevent" }, { 'g', "generic" }, { '$', "string" },  { 'l', "list" },
+	{ 's', "set" },      { 'h', "hash" },     { 'z', "zset" },    { 'x', "expired" }, { 'e', "evicted" },
+	{ 't', "stream" },   { 'd', "module" },   { 'n', "new" },     { 'm', "keymiss" },
+};
+#define CLASSES (sizeof classes_known / sizeof *classes_known)
+#define NOTIFY_ALL (NOTIFY_NEW - NOTIFY_GENERIC) /* the letter A: from generic to module */
+
+static int64_t
+class_of(uint8_t letter)
+{
+	for (size_t i = 0; i < CLASSES; i++)
+		if ((uint8_t) classes_known[i].letter == letter)
+			return INT64_C(1) << i;
+	return letter == 'A' ? NOTIFY_ALL : 0;
+}
+
+void
+resp_keyspace_letters(int64_t classes, char out[NOTIFY_TEXT_MAX])
+{
+	/* Redis 7.0 has this order, and leaves out the n after an A. */
+	const char *letter = (classes & NOTIFY_ALL) == NOTIFY_ALL ? "AKEm" : "g$lshzxetdnKEm";
+
+	for (; *letter != '\0'; letter++)
+		if ((classes & class_of((uint8_t) *letter)) != 0)
+			*out++ = *letter;
+	*out = '\0';
+}
+
+Status
+resp_keyspace_words(Slice letters, char out[NOTIFY_TEXT_MAX])
+{
+	int64_t classes = 0;
+	size_t len = 0;
+
+	for (size_t i = 0; i < letters.len; i++) {
+		if (class_of(letters.data[i]) == 0)
+			return status_fail(ST_BAD_REQUEST, "Invalid event class character. Use 'Ag$lshzxeKEtmdn'.");
+		classes |= class_of(letters.data[i]);
+	}
+	out[0] = '\0';
+	for (size_t i = 0; i < CLASSES; i++)
+		if ((classes >> i & 1) != 0)
+			len += (size_t) snprintf(out + len, NOTIFY_TEXT_MAX - len, "%s%s", len > 0 ? "," : "",
+									 classes_known[i].word);
+	return ST_OK;
+}
+
+/* ---- events */
+
+typedef struct Notification {
+	int64_t in_class; /* 0: there is none */
+	const char *name;
+} Notification;
+
+static const Notification by_cause[CAUSE_LAST + 1][2] = {
+	[CAUSE_SET] = { { NOTIFY_STRING, "set" } },
+	[CAUSE_SET_EXPIRE] = { { NOTIFY_STRING, "set" }, { NOTIFY_GENERIC, "expire" } },
+	[CAUSE_DEL] = { { NOTIFY_GENERIC, "del" } },
+	[CAUSE_EXPIRE] = { { NOTIFY_GENERIC, "expire" } },
+	[CAUSE_PERSIST] = { { NOTIFY_GENERIC, "persist" } },
+	[CAUSE_INCRBY] = { { NOTIFY_STRING, "incrby" } },
+	[CAUSE_INCRBY_EXPIRE] = { { NOTIFY_STRING, "incrby" }, { NOTIFY_GENERIC, "expire" } },
+	[CAUSE_INCRBYFLOAT] = { { NOTIFY_STRING, "incrbyfloat" } },
+	[CAUSE_APPEND] = { { NOTIFY_STRING, "append" } },
+	[CAUSE_SETRANGE] = { { NOTIFY_STRING, "setrange" } },
+	[CAUSE_SETBIT] = { { NOTIFY_STRING, "setbit" } },
+	[CAUSE_RENAME_FROM] = { { NOTIFY_GENERIC, "rename_from" } },
+	[CAUSE_RENAME_TO] = { { NOTIFY_GENERIC, "rename_to" } },
+	[CAUSE_MOVE_FROM] = { { NOTIFY_GENERIC, "move_from" } },
+	[CAUSE_MOVE_TO] = { { NOTIFY_GENERIC, "move_to" } },
+	[CAUSE_COPY_TO] = { { NOTIFY_GENERIC, "copy_to" } },
+};
+
+/* Up to three. The others stay as they are. */
+static void
+notifications_of(const Event *e, Notification out[3])
+{
+	uint8_t cause = e->cause <= CAUSE_LAST ? e->cause : CAUSE_SILENT;
+
+	if (e->kind == EVENT_EXPIRE || (e->kind == EVENT_DELETE && e->reason == REASON_LEASE_ENDED)) {
+		out[0] = (Notification){ NOTIFY_EXPIRED, "expired" };
+		return;
+	}
+	/* A write whose deadline is over has deleted the key. */
+	if (e->kind == EVENT_DELETE && cause != CAUSE_SILENT && cause != CAUSE_RENAME_FROM &&
+		cause != CAUSE_MOVE_FROM)
+		cause = CAUSE_DEL;
+	if (e->kind == EVENT_PUT && e->previous == NULL)
+		out[0] = (Notification){ NOTIFY_NEW, "new" };
+	if (e->kind != EVENT_RANGE)
+		memcpy(out + 1, by_cause[cause], sizeof by_cause[cause]);
+}
+
+static Slice
+head_of(const char *kind, int database, char room[HEAD_MAX])
+{
+	return slice_of(room, (size_t) snprintf(room, HEAD_MAX, NOTIFY_PREFIX "%s@%d__:", kind, database));
+}
+
+static Status
+make_channel(Buf *channel, const char *kind, int database, Slice rest)
+{
+	char room[HEAD_MAX];
+
+	KV_TRY(buf_set(channel, head_of(kind, database, room)));
+	return buf_append_slice(channel, rest);
+}
+
+Status
+resp_keyspace_notify(const Event *e, int64_t classes, Buf *scratch, KeyspaceEmit emit, void *arg)
+{
+	int database = e->space - (e->kind == EVENT_MESSAGE ? CHANNEL_CAUSES : 0) - KEYSPACE_USER;
+	Notification all[3] = { { 0 } };
+
+	notifications_of(e, all);
+	for (const Notification *n = all; n < all + 3; n++) {
+		if ((classes & n->in_class) == 0)
+			continue;
+		if ((classes & NOTIFY_KEYSPACE) != 0) {
+			KV_TRY(make_channel(scratch, "space", database, e->key));
+			KV_TRY(emit(arg, slice_buf(scratch), slice_str(n->name)));
+		}
+		if ((classes & NOTIFY_KEYEVENT) != 0) {
+			KV_TRY(make_channel(scratch, "event", database, slice_str(n->name)));
+			KV_TRY(emit(arg, slice_buf(scratch), e->key));
+		}
+	}
+	return ST_OK;
+}
+
+/* ---- ranges */
+
+Status
+resp_visit_prefix(uint8_t space, Slice prefix, bool whole, FeedRangeVisit visit, void *arg)
+{
+	FeedRange range = { .space = space, .start = prefix, .single = whole };
+	Buf end = { 0 };
+	Status st = whole ? ST_OK : slice_prefix_end(prefix, &end, &range.unbounded);
+
+	range.end = slice_buf(&end);
+	if (st == ST_OK)
+		st = visit(arg, &range);
+	buf_free(&end);
+	return st;
+}
+
+/* The keys, and the messages that report their earlier causes. */
+static Status
+visit_keys(int database, Slice prefix, bool whole, FeedRangeVisit visit, void *arg)
+{
+	uint8_t space = (uint8_t) (KEYSPACE_USER + database);
+
+	if (whole && prefix.len == 0) /* no key is empty */
+		return ST_OK;
+	KV_TRY(resp_visit_prefix(space, prefix, whole, visit, arg));
+	return resp_visit_prefix((uint8_t) (CHANNEL_CAUSES + space), prefix, whole, visit, arg);
+}
+
+Status
+resp_keyspace_ranges(Slice prefix, bool whole, FeedRangeVisit visit, void *arg)
+{
+	if (!slice_has_prefix(prefix, slice_str(NOTIFY_PREFIX)) &&
+		!slice_has_prefix(slice_str(NOTIFY_PREFIX), prefix))
+		return ST_OK;
+	for (int database = 0; database < DATABASES; database++) {
+		char room[2][HEAD_MAX];
+		Slice space = head_of("space", database, room[0]), event = head_of("event", database, room[1]);
+
+		if (slice_has_prefix(prefix, space))
+			return visit_keys(database, slice_of(prefix.data + space.len, prefix.len - space.len), whole,
+							  visit, arg);
+		if (slice_has_prefix(prefix, event) ||
+			(!whole && (slice_has_prefix(space, prefix) || slice_has_prefix(event, prefix))))
+			KV_TRY(visit_keys(database, slice_str(""), false, visit, arg));
+	}
+	return ST_OK;
+}

@@ -1,0 +1,39 @@
+/*
+ * resp_keyspace.h - keyspace notifications: their classes, their names, and the keys that a channel is about. Pure.
+ */
+#ifndef BACKEND_RESP_KEYSPACE_H
+#define BACKEND_RESP_KEYSPACE_H
+
+#include "storage/changes.h"
+
+/* Bits of the setting notify_keyspace_events. Its other classes never have events. */
+enum {
+	NOTIFY_KEYSPACE = 1 << 0,
+	NOTIFY_KEYEVENT = 1 << 1,
+	NOTIFY_GENERIC = 1 << 2,
+	NOTIFY_STRING = 1 << 3,
+	NOTIFY_EXPIRED = 1 << 8,
+	NOTIFY_NEW = 1 << 12
+};
+
+/* All channels of notifications begin so. */
+#define NOTIFY_PREFIX "__key"
+#define NOTIFY_TEXT_MAX 128
+
+/* The classes as CONFIG GET shows them. */
+void resp_keyspace_letters(int64_t classes, char out[NOTIFY_TEXT_MAX]);
+/* Translate the letters of CONFIG SET into the words of the setting. BAD_REQUEST. */
+KV_CHECK Status resp_keyspace_words(Slice letters, char out[NOTIFY_TEXT_MAX]);
+
+typedef Status (*KeyspaceEmit)(void *arg, Slice channel, Slice message);
+/* Emit the notifications that an event of the feed gives with these classes. scratch: memory for the channels. */
+KV_CHECK Status resp_keyspace_notify(const Event *e, int64_t classes, Buf *scratch, KeyspaceEmit emit,
+									 void *arg);
+
+typedef Status (*FeedRangeVisit)(void *arg, const FeedRange *range);
+/* Visit all keys or channels of `space` that begin with `prefix`; with `whole`, only that one. */
+KV_CHECK Status resp_visit_prefix(uint8_t space, Slice prefix, bool whole, FeedRangeVisit visit, void *arg);
+/* Visit what has to be watched for the notifications whose channels begin with `prefix`, or with `whole` equal it. */
+KV_CHECK Status resp_keyspace_ranges(Slice prefix, bool whole, FeedRangeVisit visit, void *arg);
+
+#endif

@@ -1,0 +1,113 @@
+/*
+ * resp_mailbox.c - the ring of redirected invalidations. Backends.
+ *
+ * An item is the receiver's id (8 bytes), the key's length (4), and the key. Positions only rise.
+ */
+#include "resp_mailbox.h"
+
+#include "common/coding.h"
+#include "ipc/lwlock.h"
+#include "ipc/procslot.h"
+
+#define RING_BYTES ((size_t) 256 << 10)
+#define ITEM_HEAD 12
+
+/* The holder of the lock MAILBOX writes all fields. A backend reads its own `unread` without it. */
+typedef struct Mailbox {
+	uint64_t end; /* begins at 1 */
+	uint8_t ring[RING_BYTES];
+	_Atomic uint64_t unread[]; /* for each slot, the position of its oldest item; 0: it has none */
+} Mailbox;
+
+static Mailbox *sh;
+
+size_t
+resp_mailbox_shmem_size(int slots)
+{
+	return sizeof(Mailbox) + (size_t) slots * sizeof(uint64_t);
+}
+
+void
+resp_mailbox_shmem_init(void *mem, int slots)
+{
+	sh = mem;
+	sh->end = 1;
+	for (int i = 0; i < slots; i++)
+		atomic_init(&sh->unread[i], 0);
+}
+
+/* The part of the ring from position `at` on, up to `len` bytes or to its end. */
+static size_t
+piece_at(uint64_t at, size_t len)
+{
+	size_t room = RING_BYTES - at % RING_BYTES;
+
+	return len < room ? len : room;
+}
+
+static void
+append(Slice s)
+{
+	for (size_t done = 0, n; done < s.len; done += n, sh->end += n) {
+		n = piece_at(sh->end, s.len - done);
+		memcpy(sh->ring + sh->end % RING_BYTES, s.data + done, n);
+	}
+}
+
+void
+resp_mailbox_post(int slot, uint64_t id, Slice key)
+{
+	uint8_t head[ITEM_HEAD];
+
+	put_u64(head, id);
+	put_u32(head + 8, (uint32_t) key.len);
+	lwlock_acquire(LWLOCK_MAILBOX, 0);
+	if (sh->unread[slot] == 0)
+		sh->unread[slot] = sh->end;
+	append(slice_of(head, sizeof head));
+	append(key);
+	lwlock_release(LWLOCK_MAILBOX, 0);
+}
+
+/* Copy the ring from this slot's oldest item on. *lost: that has been overwritten. */
+static Status
+copy_unread(Buf *items, bool *lost)
+{
+	Status st = ST_OK;
+	uint64_t at;
+
+	lwlock_acquire(LWLOCK_MAILBOX, 0);
+	at = atomic_exchange(&sh->unread[my_slot_no], 0);
+	*lost = sh->end - at > RING_BYTES;
+	for (size_t n; !*lost && at < sh->end && st == ST_OK; at += n) {
+		n = piece_at(at, (size_t) (sh->end - at));
+		st = buf_append(items, sh->ring + at % RING_BYTES, n);
+	}
+	lwlock_release(LWLOCK_MAILBOX, 0);
+	return st;
+}
+
+Status
+resp_mailbox_take(uint64_t id, MailVisit visit, void *arg)
+{
+	Buf items = { 0 };
+	bool lost;
+	Reader r;
+	Status st;
+
+	if (sh->unread[my_slot_no] == 0)
+		return ST_OK;
+	st = copy_unread(&items, &lost);
+	if (st == ST_OK && lost)
+		return visit(arg, slice_of(NULL, 0));
+	r = reader_of(items.data, items.len);
+	while (st == ST_OK && reader_left(&r) > 0) {
+		uint64_t to = read_u64(&r);
+		Slice key = read_bytes(&r, read_u32(&r));
+
+		if (to == id)
+			st = visit(arg, key);
+	}
+	buf_free(&items);
+	return st;
+}

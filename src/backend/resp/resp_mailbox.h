@@ -1,0 +1,21 @@
+/*
+ * resp_mailbox.h - invalidations on their way to another connection of this node (CLIENT TRACKING with REDIRECT).
+ *
+ * All clients share one ring in shared memory. A sender never waits. A receiver whose mail has been overwritten is
+ * told to invalidate everything.
+ */
+#ifndef BACKEND_RESP_MAILBOX_H
+#define BACKEND_RESP_MAILBOX_H
+
+#include "common/bytes.h"
+
+size_t resp_mailbox_shmem_size(int slots);
+void resp_mailbox_shmem_init(void *mem, int slots);
+
+/* Send a key to the client `id`, which is served in `slot`. An empty key stands for all keys. It wakes nobody. */
+void resp_mailbox_post(int slot, uint64_t id, Slice key);
+/* Visit the keys that were sent to the client `id` of this backend. `visit` runs without a lock. OUT_OF_MEMORY. */
+typedef Status (*MailVisit)(void *arg, Slice key);
+KV_CHECK Status resp_mailbox_take(uint64_t id, MailVisit visit, void *arg);
+
+#endif

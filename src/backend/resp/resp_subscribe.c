@@ -1,0 +1,396 @@
+/*
+ * resp_subscribe.c - the subscriptions of a connection: what they watch, and the messages that they get. A backend.
+ *
+ * Permissions are checked twice. A subscription is refused if the client may not read its channels. And each message is
+ * checked when it is sent, because grants change, and because a notification needs the permission for its key.
+ */
+#include "resp_subscribe.h"
+
+#include <stdlib.h>
+
+#include "common/config.h"
+#include "resp_answer.h"
+#include "resp_events.h"
+#include "resp_feed.h"
+#include "resp_match.h"
+#include "storage/history.h"
+
+/* Each publisher matches each pattern, at a cost that grows with both lengths. */
+#define PATTERN_MAX 1024
+
+/* ---- permissions */
+
+/* FeedRangeVisit */
+static Status
+may_read_range(void *arg, const FeedRange *r)
+{
+	(void) arg;
+	if (r->single)
+		return rights_name(r->start, RIGHT_READ, "this channel");
+	return rights_range(&(KeyRange){ .start = r->start, .end = r->end, .unbounded = r->unbounded },
+						RIGHT_READ);
+}
+
+/* What all channels of a subscription begin with. *whole: it has only that one. */
+static Status
+prefix_of(SubscriptionKind kind, Slice name, Buf *prefix, bool *whole)
+{
+	*whole = true;
+	return kind == TO_PATTERN ? resp_match_prefix(name, prefix, whole) : buf_set(prefix, name);
+}
+
+/* Every user may subscribe to these, since each of their messages is checked by its key. */
+static bool
+is_about_keys(SubscriptionKind kind, Slice prefix)
+{
+	return kind != TO_SHARD_CHANNEL && (slice_has_prefix(prefix, slice_str(NOTIFY_PREFIX)) ||
+										slice_eq(prefix, slice_str(RESP_INVALIDATE_CHANNEL)));
+}
+
+static bool
+is_sentinel(SubscriptionKind kind, Slice name)
+{
+	return kind != TO_SHARD_CHANNEL && resp_events_have(name, kind == TO_PATTERN);
+}
+
+Status
+resp_may_subscribe(SubscriptionKind kind, Slice name)
+{
+	Buf prefix = { 0 };
+	bool whole;
+	Status st;
+
+	if (kind == TO_PATTERN && name.len > PATTERN_MAX)
+		return status_fail(ST_KEY_TOO_LARGE, "a pattern has at most %d bytes", PATTERN_MAX);
+	if (name.len > op_key_max())
+		return status_fail(ST_KEY_TOO_LARGE, "a channel has at most %zu bytes", op_key_max());
+	if (is_sentinel(kind, name))
+		return ST_OK;
+	st = prefix_of(kind, name, &prefix, &whole);
+	if (st == ST_OK && !is_about_keys(kind, slice_buf(&prefix)))
+		st = resp_visit_prefix(CHANNEL_PLAIN, slice_buf(&prefix), whole, may_read_range, NULL);
+	buf_free(&prefix);
+	return st;
+}
+
+/* ---- ranges of the watch */
+
+typedef struct RangeWalk {
+	RespClient *client;
+	uint64_t from;
+	FeedRangeVisit visit;
+	size_t done, limit; /* ranges that were visited; those from `limit` on are left out */
+} RangeWalk;
+
+/* FeedRangeVisit */
+static Status
+walk_range(void *arg, const FeedRange *range)
+{
+	RangeWalk *w = arg;
+	FeedRange r = *range;
+
+	if (w->done == w->limit)
+		return ST_OK;
+	r.from = w->from;
+	KV_TRY(w->visit(w->client, &r));
+	w->done++;
+	return ST_OK;
+}
+
+/*
+ * A client that names notifications watches its keys even while they are off. So it has seen all earlier writes when
+ * they are switched on, and reports none of them. The pattern * does not pay that price.
+ */
+static Status
+walk_ranges(RangeWalk *w, SubscriptionKind kind, Slice name)
+{
+	Buf prefix = { 0 };
+	bool whole;
+	Status st = prefix_of(kind, name, &prefix, &whole);
+	Slice p = slice_buf(&prefix);
+
+	if (st == ST_OK)
+		st = resp_visit_prefix(kind == TO_SHARD_CHANNEL ? CHANNEL_SHARD : CHANNEL_PLAIN, p, whole, walk_range,
+							   w);
+	if (st == ST_OK && kind != TO_SHARD_CHANNEL &&
+		(is_about_keys(kind, p) || resp_feed_classes(w->client) != 0))
+		st = resp_keyspace_ranges(p, whole, walk_range, w);
+	buf_free(&prefix);
+	return st;
+}
+
+/* All ranges of a subscription, or none. */
+static Status
+watch(RespClient *k, SubscriptionKind kind, Slice name, uint64_t from)
+{
+	RangeWalk add = { .client = k, .from = from, .visit = resp_feed_add, .limit = SIZE_MAX };
+	Status st = walk_ranges(&add, kind, name);
+
+	if (st != ST_OK)
+		KV_TRY(walk_ranges(&(RangeWalk){ .client = k, .visit = resp_feed_remove, .limit = add.done }, kind,
+						   name));
+	return st;
+}
+
+Status
+resp_subscriptions_watch(RespClient *k)
+{
+	for (SubscriptionKind kind = 0; kind < SUBSCRIPTION_KINDS; kind++)
+		for (size_t i = 0; i < resp_subscriptions(k, kind); i++) {
+			const Subscription *s = key_table_at(&k->subscriptions->of[kind], i);
+
+			if (s->from != 0)
+				KV_TRY(watch(k, kind, s->name, s->from));
+		}
+	return ST_OK;
+}
+
+/* ---- subscribing and unsubscribing */
+
+static Status
+begin_subscriptions(RespClient *k)
+{
+	struct RespSubscriptions *all = calloc(1, sizeof *all);
+
+	if (all == NULL)
+		return status_fail(ST_OUT_OF_MEMORY, "no memory for a subscription");
+	for (int kind = 0; kind < SUBSCRIPTION_KINDS; kind++)
+		all->of[kind].entry_size = sizeof(Subscription);
+	k->subscriptions = all;
+	return ST_OK;
+}
+
+static Status
+join_log(RespClient *k, SubscriptionKind kind, Slice name, uint64_t from)
+{
+	Status st;
+
+	KV_TRY(resp_channels_join(kind, name));
+	st = watch(k, kind, name, from);
+	if (st != ST_OK)
+		resp_channels_leave(kind, name);
+	return st;
+}
+
+Status
+resp_subscribe(RespClient *k, SubscriptionKind kind, Slice name, uint64_t from)
+{
+	struct RespSubscriptions *all;
+	Subscription *s;
+	Status st;
+
+	if (k->subscriptions == NULL)
+		KV_TRY(begin_subscriptions(k));
+	all = k->subscriptions;
+	if (key_table_find(&all->of[kind], name) != NULL)
+		return ST_OK;
+	s = key_table_entry(&all->of[kind], name);
+	if (s == NULL)
+		return ST_OUT_OF_MEMORY;
+	st = from != 0 ? join_log(k, kind, name, from) : ST_OK;
+	if (st != ST_OK) {
+		key_table_remove(&all->of[kind], s);
+		return st;
+	}
+	s->from = from;
+	s->sentinel = is_sentinel(kind, name);
+	all->to_log += from != 0;
+	if (s->sentinel && all->to_sentinel++ == 0)
+		resp_places(&k->client, &all->reported);
+	return ST_OK;
+}
+
+Status
+resp_unsubscribe(RespClient *k, SubscriptionKind kind, Slice name)
+{
+	struct RespSubscriptions *all = k->subscriptions;
+	Subscription *s = all != NULL ? key_table_find(&all->of[kind], name) : NULL;
+
+	if (s == NULL)
+		return ST_OK;
+	if (s->from != 0) {
+		KV_TRY(walk_ranges(&(RangeWalk){ .client = k, .visit = resp_feed_remove, .limit = SIZE_MAX }, kind,
+						   name));
+		resp_channels_leave(kind, name);
+		all->to_log--;
+	}
+	all->to_sentinel -= s->sentinel;
+	key_table_remove(&all->of[kind], s);
+	return ST_OK;
+}
+
+void
+resp_unsubscribe_all(RespClient *k)
+{
+	struct RespSubscriptions *all = k->subscriptions;
+
+	if (all == NULL)
+		return;
+	for (int kind = 0; kind < SUBSCRIPTION_KINDS; kind++)
+		key_table_free(&all->of[kind]);
+	buf_free(&all->channel);
+	resp_announce_end(&all->announced);
+	free(all);
+	k->subscriptions = NULL;
+}
+
+void
+resp_subscriptions_settle(RespClient *k)
+{
+	if (!resp_subscribed_to_log(k) && !resp_subscribed_to_sentinel(k))
+		resp_unsubscribe_all(k);
+	resp_feed_settle(k);
+}
+
+Status
+resp_confirm(RespClient *k, const char *command, const Slice *name, size_t count)
+{
+	KV_TRY(resp_push(k, 3));
+	KV_TRY(resp_text(k, command));
+	KV_TRY(name != NULL ? resp_bulk(k, *name) : resp_null(k));
+	return resp_int(k, (int64_t) count);
+}
+
+/* ---- messages */
+
+typedef struct Delivery {
+	RespClient *client;
+	uint64_t revision; /* 0: it is a message of Sentinel */
+} Delivery;
+
+static bool
+is_for(const Subscription *s, const Delivery *d)
+{
+	return s != NULL && (d->revision == 0 || (s->from != 0 && d->revision >= s->from));
+}
+
+static Status
+put_message(RespClient *k, const char *word, const Slice *pattern, Slice channel, Slice message)
+{
+	if (k->client.out.len > TXN_ANSWERS_MAX)
+		return status_fail(ST_BATCH_TOO_LARGE, "the messages for this client take more than %zu MB at once",
+						   TXN_ANSWERS_MAX >> 20);
+	KV_TRY(resp_push(k, pattern != NULL ? 4 : 3));
+	KV_TRY(resp_text(k, word));
+	if (pattern != NULL)
+		KV_TRY(resp_bulk(k, *pattern));
+	KV_TRY(resp_bulk(k, channel));
+	return resp_bulk(k, message);
+}
+
+/* KeyspaceEmit */
+static Status
+deliver(void *arg, Slice channel, Slice message)
+{
+	const Delivery *d = arg;
+	const KeyTable *of = d->client->subscriptions->of;
+
+	if (is_for(key_table_find(&of[TO_CHANNEL], channel), d))
+		KV_TRY(put_message(d->client, "message", NULL, channel, message));
+	for (size_t i = 0; i < of[TO_PATTERN].n; i++) {
+		const Subscription *s = key_table_at(&of[TO_PATTERN], i);
+
+		if (is_for(s, d) && resp_match(s->name, channel))
+			KV_TRY(put_message(d->client, "pmessage", &s->name, channel, message));
+	}
+	return ST_OK;
+}
+
+Status
+resp_subscriptions_event(RespClient *k, const Event *e)
+{
+	struct RespSubscriptions *all = k->subscriptions;
+	Delivery d = { k, e->revision };
+
+	if (rights_name(e->key, RIGHT_READ, "this") != ST_OK)
+		return ST_OK;
+	if (e->space == CHANNEL_PLAIN)
+		return deliver(&d, e->key, e->entry.value);
+	if (e->space != CHANNEL_SHARD)
+		return resp_keyspace_notify(e, resp_feed_classes(k), &all->channel, deliver, &d);
+	if (is_for(key_table_find(&all->of[TO_SHARD_CHANNEL], e->key), &d))
+		return put_message(k, "smessage", NULL, e->key, e->entry.value);
+	return ST_OK;
+}
+
+/* RespEventEmit */
+static Status
+deliver_sentinel(void *arg, const char *channel, const char *message)
+{
+	return deliver(&(Delivery){ .client = arg }, slice_str(channel), slice_str(message));
+}
+
+static Status
+put_sentinel_messages(RespClient *k)
+{
+	RespPlaces *reported = &k->subscriptions->reported, now;
+
+	login_listens();
+	resp_places(&k->client, &now);
+	if (now.leader.port == 0) /* clients could only be told that there is no master */
+		return ST_OK;
+	KV_TRY(resp_events_between(reported, &now, config.sentinel_master_name, deliver_sentinel, k));
+	*reported = now;
+	return ST_OK;
+}
+
+/* A pattern that was subscribed before the login, or during an upgrade, gets messages from the log once it can. */
+static void
+connect_patterns(RespClient *k)
+{
+	struct RespSubscriptions *all = k->subscriptions;
+
+	for (size_t i = 0; i < all->of[TO_PATTERN].n; i++) {
+		Subscription *s = key_table_at(&all->of[TO_PATTERN], i);
+		uint64_t from;
+
+		if (s->from != 0 || !history_begun() || rights_login_valid() != ST_OK ||
+			resp_feed_open(k, true) != ST_OK)
+			continue;
+		from = shard_version(kvstore_applied());
+		if (join_log(k, TO_PATTERN, s->name, from) != ST_OK)
+			return;
+		s->from = from;
+		all->to_log++;
+		resp_announce_end(&all->announced);
+	}
+}
+
+/* A shard channel whose slot has moved away is unsubscribed, so that the client subscribes at the new shard. */
+static Status
+leave_moved_channels(RespClient *k)
+{
+	const KeyTable *t = &k->subscriptions->of[TO_SHARD_CHANNEL];
+	size_t before = t->n;
+
+	for (size_t i = t->n; i-- > 0;) {
+		Slice name = ((const Subscription *) key_table_at(t, i))->name;
+
+		if (op_judge_keys(&name, 1, 1) != ST_WRONG_SHARD)
+			continue;
+		KV_TRY(resp_confirm(k, "sunsubscribe", &name, t->n - 1));
+		KV_TRY(resp_unsubscribe(k, TO_SHARD_CHANNEL, name));
+	}
+	if (t->n < before) {
+		resp_announce_end(&k->subscriptions->announced);
+		resp_subscriptions_settle(k);
+	}
+	return ST_OK;
+}
+
+Status
+resp_subscriptions_put_due(RespClient *k)
+{
+	struct RespSubscriptions *all = k->subscriptions;
+
+	if (all->to_sentinel > 0) {
+		KV_TRY(put_sentinel_messages(k));
+		connect_patterns(k);
+	}
+	if (all->to_log > 0)
+		KV_TRY(resp_announce_check(k));
+	if (all->shard_table == shard_number())
+		return ST_OK;
+	all->shard_table = shard_number();
+	return leave_moved_channels(k);
+}

@@ -1,0 +1,401 @@
+/*
+ * resp_tracking.c - which keys a client may have cached, and their invalidations. A backend.
+ */
+#include "resp_tracking.h"
+
+#include <stdlib.h>
+
+#include "resp_answer.h"
+#include "resp_commands.h"
+#include "resp_feed.h"
+#include "resp_forward.h"
+#include "resp_length.h"
+#include "resp_mailbox.h"
+#include "resp_multi.h"
+#include "resp_roster.h"
+#include "resp_subscribe.h"
+#include "storage/wait.h"
+
+/* A client that reads more has everything invalidated, and begins anew. */
+#define KEYS_MAX 60000
+#define KEY_BYTES_MAX ((size_t) 16 << 20)
+
+static Slice
+slice_at(const KeyTable *t, size_t i)
+{
+	return *(const Slice *) key_table_at(t, i);
+}
+
+/* The client's key in an entry of RespTracking.keys or .changed. */
+static Slice
+name_of(Slice entry)
+{
+	return slice_of(entry.data + 1, entry.len - 1);
+}
+
+static FeedRange
+range_of(Slice entry)
+{
+	return (FeedRange){ .space = entry.data[0], .start = name_of(entry), .single = true };
+}
+
+static bool
+may_read(Slice key)
+{
+	return rights_name(key, RIGHT_READ, "this key") == ST_OK;
+}
+
+/* ---- on and off */
+
+Status
+resp_tracking_begin(RespClient *k, const TrackingOptions *o)
+{
+	struct RespTracking *t = k->tracking;
+
+	KV_TRY(rights_login_valid());
+	if (t == NULL) {
+		t = k->tracking = calloc(1, sizeof *t);
+		if (t == NULL)
+			return status_fail(ST_OUT_OF_MEMORY, "no memory for tracking");
+		t->prefixes.entry_size = t->keys.entry_size = t->changed.entry_size = sizeof(Slice);
+		t->shard_table = shard_number();
+		t->rights_number = rights.number;
+		memcpy(t->user, identity()->user, sizeof t->user);
+	}
+	KV_TRY(resp_feed_open(k, false));
+	t->o = *o;
+	t->broken = false;
+	return ST_OK;
+}
+
+/* Redis tracks names, whatever their database is. */
+static Status
+visit_prefix(RespClient *k, Slice prefix, FeedRangeVisit visit)
+{
+	for (int database = 0; database < RESP_DATABASES; database++)
+		KV_TRY(resp_visit_prefix(resp_space(database), prefix, false, visit, k));
+	return ST_OK;
+}
+
+Status
+resp_tracking_add_prefix(RespClient *k, Slice prefix)
+{
+	if (key_table_find(&k->tracking->prefixes, prefix) != NULL)
+		return ST_OK;
+	if (key_table_entry(&k->tracking->prefixes, prefix) == NULL)
+		return ST_OUT_OF_MEMORY;
+	return visit_prefix(k, prefix, resp_feed_add);
+}
+
+Status
+resp_tracking_watch(RespClient *k)
+{
+	const struct RespTracking *t = k->tracking;
+
+	for (size_t i = 0; t != NULL && i < t->prefixes.n; i++)
+		KV_TRY(visit_prefix(k, slice_at(&t->prefixes, i), resp_feed_add));
+	for (size_t i = 0; t != NULL && i < t->keys.n; i++) {
+		FeedRange range = range_of(slice_at(&t->keys, i));
+
+		KV_TRY(resp_feed_add(k, &range));
+	}
+	return ST_OK;
+}
+
+void
+resp_tracking_end(RespClient *k)
+{
+	struct RespTracking *t = k->tracking;
+
+	if (t == NULL)
+		return;
+	key_table_free(&t->prefixes);
+	key_table_free(&t->keys);
+	key_table_free(&t->changed);
+	buf_free(&t->scratch);
+	free(t);
+	k->tracking = NULL;
+	resp_feed_outdate(k);
+}
+
+/* ---- reads */
+
+/* The entry for a key, in RespTracking.scratch. Empty: there is no memory, and everything is invalidated. */
+static Slice
+make_entry(struct RespTracking *t, uint8_t space, Slice key)
+{
+	if (buf_set(&t->scratch, slice_of(&space, 1)) == ST_OK && buf_append_slice(&t->scratch, key) == ST_OK)
+		return slice_buf(&t->scratch);
+	t->all_changed = true;
+	return slice_of(NULL, 0);
+}
+
+static void
+note_change(struct RespTracking *t, Slice entry)
+{
+	if (!t->all_changed && key_table_entry(&t->changed, entry) == NULL)
+		t->all_changed = true;
+}
+
+static bool
+watch_key(RespClient *k, Slice entry)
+{
+	struct RespTracking *t = k->tracking;
+	FeedRange range = range_of(entry);
+	void *added;
+
+	if (key_table_find(&t->keys, entry) != NULL)
+		return true;
+	if (t->keys.n == KEYS_MAX || t->keys.key_bytes > KEY_BYTES_MAX)
+		return false;
+	added = key_table_entry(&t->keys, entry);
+	if (added == NULL || resp_feed_add(k, &range) == ST_OK)
+		return added != NULL;
+	key_table_remove(&t->keys, added);
+	return false;
+}
+
+static void
+track_key(RespClient *k, int database, Slice key)
+{
+	struct RespTracking *t = k->tracking;
+	Slice entry = make_entry(t, resp_space(database), key);
+
+	if (t->all_changed || resp_check_key(key) != ST_OK)
+		return;
+	/* Another shard's key cannot be watched here, and a refused read must not reveal when its key changes. */
+	if (!may_read(key) || (shard_number() != 0 && op_judge_keys(&key, 1, 1) != ST_OK))
+		note_change(t, entry);
+	else if (!t->o.bcast && !watch_key(k, entry))
+		t->all_changed = true;
+}
+
+/* QueuedVisit */
+static void
+track_request(RespClient *k, const RespRequest *r, int database)
+{
+	struct RespTracking *t = k->tracking;
+	RespKeys keys = resp_keys(r);
+
+	if ((r->command->flags & RESP_READ) == 0 || (t->o.optin ? !t->caching : t->o.optout && t->caching))
+		return;
+	for (size_t i = 0; i < keys.span; i += keys.step)
+		track_key(k, database, keys.first[i]);
+	if (t->all_changed || t->changed.n > 0)
+		resp_feed_hurry(k);
+}
+
+Status
+resp_tracking_request(RespClient *k, const RespRequest *r)
+{
+	struct RespTracking *t = k->tracking;
+	bool exec = resp_command_is(r->command, "exec");
+
+	if (resp_queueing(k) && !exec && !resp_command_is(r->command, "discard"))
+		return ST_OK;
+	if (exec || (r->command->flags & (RESP_WRITE | RESP_ATOMIC)) != 0)
+		t->wrote_at_leader |= route_to_leader(&k->router, false);
+	/* A read waits for these anyway, and the watch need not report them. */
+	if ((exec || (r->command->flags & RESP_READ) != 0) && op_writes_wait(&k->client))
+		KV_TRY(resp_commit(k));
+	(void) rights_look();
+	if (exec && resp_queueing(k))
+		resp_queue_visit(k, track_request);
+	else
+		track_request(k, r, k->database);
+	if (!resp_command_is(r->command, "multi") && strncmp(r->command->name, "client|", 7) != 0)
+		t->caching = false;
+	return ST_OK;
+}
+
+/* ---- changes */
+
+/* The leader's backend that has made this client's writes knows their versions. Without an answer none is known. */
+static void
+ask_own_writes(RespClient *k, OwnWrites *own)
+{
+	Slice answer;
+	int64_t n, version, ops;
+	bool elected;
+
+	own->n = 0;
+	if (resp_ask_leader(k, slice_str("*2\r\n$3\r\nKVD\r\n$7\r\nWRITTEN\r\n"), 1, &answer, &elected) !=
+			ST_OK ||
+		elected || answer.data[0] != '*' || !resp_take_number(&answer, &n))
+		return;
+	while (own->n < OWN_WRITES_MAX && resp_take_number(&answer, &version) &&
+		   resp_take_number(&answer, &ops)) {
+		own->record[own->n].version = (uint64_t) version;
+		own->record[own->n++].ops = (uint32_t) ops;
+	}
+}
+
+void
+resp_tracking_prepare(RespClient *k)
+{
+	struct RespTracking *t = k->tracking;
+
+	if (t == NULL)
+		return;
+	/* The client may have cached keys that have left this shard, or of which it may not be told any more. */
+	t->all_changed |= t->shard_table != shard_number() ||
+					  (!rights_on_all(RIGHT_READ) &&
+					   (t->rights_number != rights.number || strcmp(t->user, identity()->user) != 0));
+	t->shard_table = shard_number();
+	t->rights_number = rights.number;
+	memcpy(t->user, identity()->user, sizeof t->user);
+	if (t->o.noloop && !route_to_leader(&k->router, false))
+		own_writes_list(&t->own);
+	else if (t->o.noloop && t->wrote_at_leader)
+		ask_own_writes(k, &t->own);
+	t->wrote_at_leader = false;
+}
+
+static bool
+has_tracked_prefix(const struct RespTracking *t, Slice key)
+{
+	for (size_t i = 0; i < t->prefixes.n; i++)
+		if (slice_has_prefix(key, slice_at(&t->prefixes, i)))
+			return true;
+	return false;
+}
+
+void
+resp_tracking_event(RespClient *k, const Event *e)
+{
+	struct RespTracking *t = k->tracking;
+	Slice entry;
+
+	t->all_changed |= e->kind == EVENT_RANGE;
+	/* After an own write the key stays watched: the client may have read it again since. */
+	if (t->o.noloop && e->kind != EVENT_EXPIRE && own_writes_have(&t->own, e->entry.version))
+		return;
+	entry = make_entry(t, e->space, e->key);
+	if (!t->all_changed && (has_tracked_prefix(t, e->key) || key_table_find(&t->keys, entry) != NULL))
+		note_change(t, entry);
+}
+
+void
+resp_tracking_lose(RespClient *k)
+{
+	if (k->tracking != NULL)
+		k->tracking->all_changed = true;
+}
+
+/* ---- invalidations */
+
+/* Append an invalidation of n keys; n 0: of all. RESP2 can get it only as a subscriber. */
+static Status
+put_invalidation(RespClient *k, const Slice *keys, size_t n)
+{
+	if (k->version == 2 && k->subscriptions == NULL)
+		return ST_OK;
+	KV_TRY(resp_push(k, k->version == 2 ? 3 : 2));
+	if (k->version == 2)
+		KV_TRY(resp_text(k, "message"));
+	KV_TRY(resp_text(k, k->version == 2 ? RESP_INVALIDATE_CHANNEL : "invalidate"));
+	KV_TRY(n == 0 ? resp_null(k) : resp_array(k, n));
+	for (size_t i = 0; i < n; i++)
+		KV_TRY(resp_bulk(k, keys[i]));
+	return ST_OK;
+}
+
+static Status
+redirect_invalidation(RespClient *k, const Slice *keys, size_t n)
+{
+	const TrackingOptions *o = &k->tracking->o;
+
+	if (resp_roster_has(o->redirect_slot, o->redirect)) {
+		if (n == 0)
+			resp_mailbox_post(o->redirect_slot, o->redirect, slice_of(NULL, 0));
+		for (size_t i = 0; i < n; i++)
+			resp_mailbox_post(o->redirect_slot, o->redirect, keys[i]);
+		wait_poke(o->redirect_slot);
+		return ST_OK;
+	}
+	k->tracking->broken = true;
+	if (k->version == 2)
+		return ST_OK;
+	KV_TRY(resp_push(k, 2));
+	KV_TRY(resp_text(k, "tracking-redir-broken"));
+	return resp_int(k, (int64_t) o->redirect);
+}
+
+static Status
+invalidate(RespClient *k, const Slice *keys, size_t n)
+{
+	if (k->tracking->o.redirect != 0)
+		return redirect_invalidation(k, keys, n);
+	return k->version == 3 ? put_invalidation(k, keys, n) : ST_OK;
+}
+
+static Status
+unwatch_key(RespClient *k, Slice entry)
+{
+	FeedRange range = range_of(entry);
+
+	return resp_feed_remove(k, &range);
+}
+
+static Status
+invalidate_all(RespClient *k)
+{
+	struct RespTracking *t = k->tracking;
+
+	for (size_t i = 0; i < t->keys.n; i++)
+		KV_TRY(unwatch_key(k, slice_at(&t->keys, i)));
+	key_table_free(&t->keys);
+	return invalidate(k, NULL, 0);
+}
+
+/* BCAST has one message for all keys, and the default mode one for each. */
+static Status
+invalidate_changed(RespClient *k, Buf *names)
+{
+	struct RespTracking *t = k->tracking;
+
+	for (size_t i = 0; i < t->changed.n; i++) {
+		Slice entry = slice_at(&t->changed, i), name = name_of(entry);
+		void *watched = key_table_find(&t->keys, entry);
+
+		if (watched != NULL) {
+			KV_TRY(unwatch_key(k, entry));
+			key_table_remove(&t->keys, watched);
+		}
+		if (may_read(name))
+			KV_TRY(t->o.bcast ? buf_append(names, &name, sizeof name) : invalidate(k, &name, 1));
+	}
+	return names->len > 0
+			   ? invalidate(k, (const Slice *) (const void *) names->data, names->len / sizeof(Slice))
+			   : ST_OK;
+}
+
+Status
+resp_tracking_flush(RespClient *k)
+{
+	struct RespTracking *t = k->tracking;
+	Buf names = { 0 };
+	Status st;
+
+	if (t == NULL || (!t->all_changed && t->changed.n == 0))
+		return ST_OK;
+	st = t->all_changed ? invalidate_all(k) : invalidate_changed(k, &names);
+	buf_free(&names);
+	key_table_free(&t->changed);
+	t->all_changed = false;
+	return st;
+}
+
+/* MailVisit. This client may have logged in as another user since the redirection began. */
+static Status
+take_mail(void *arg, Slice key)
+{
+	return put_invalidation(arg, &key, key.len > 0 && may_read(key) ? 1 : 0);
+}
+
+Status
+resp_tracking_put_mail(RespClient *k)
+{
+	(void) rights_look();
+	return resp_mailbox_take(client_number(), take_mail, k);
+}

@@ -1,0 +1,63 @@
+/*
+ * resp_tracking.h - CLIENT TRACKING: a client that caches values is told when they change.
+ *
+ * The backend watches a key from before it is read (resp_feed.h), and stops when it has sent the invalidation. With
+ * BCAST it watches prefixes. Wherever it cannot be sure to see a change, it invalidates the key, or everything.
+ */
+#ifndef BACKEND_RESP_TRACKING_H
+#define BACKEND_RESP_TRACKING_H
+
+#include "backend/own_writes.h"
+#include "common/key_table.h"
+#include "resp_client.h"
+#include "storage/changes.h"
+
+typedef struct TrackingOptions {
+	bool bcast, optin, optout, noloop;
+	uint64_t redirect; /* the id of the client that gets the invalidations; 0: this one */
+	int redirect_slot;
+} TrackingOptions;
+
+struct RespTracking {
+	TrackingOptions o;
+	bool caching; /* CLIENT CACHING has turned the default around for the next command */
+	bool broken;  /* the client of `redirect` has left */
+
+	/* Each is a table of Slice. In `keys` and `changed`, the keyspace stands before each key. */
+	KeyTable prefixes;
+	KeyTable keys;    /* that are watched */
+	KeyTable changed; /* whose invalidations are still to be sent */
+	bool all_changed;
+	Buf scratch;
+
+	/* What the client has cached depends on these. */
+	uint64_t shard_table, rights_number;
+	char user[USER_NAME_MAX + 1];
+
+	OwnWrites own;        /* NOLOOP */
+	bool wrote_at_leader; /* since `own` was filled */
+};
+
+/* Turn it on, or change its options. Call resp_tracking_end() if a first call fails. As resp_feed_open(). */
+KV_CHECK Status resp_tracking_begin(RespClient *k, const TrackingOptions *o);
+/* BCAST: watch a prefix, too. REQUIRES that it overlaps no other one. */
+KV_CHECK Status resp_tracking_add_prefix(RespClient *k, Slice prefix);
+/* resp_feed_settle() has to follow. */
+void resp_tracking_end(RespClient *k);
+/* Before each request of a client that tracks: watch the keys that it will read. It may commit earlier writes. */
+KV_CHECK Status resp_tracking_request(RespClient *k, const RespRequest *r);
+
+/* ---- for resp_feed.c. All but resp_tracking_event() may be called while tracking is off. */
+/* Add all keys and prefixes to a new watch. */
+KV_CHECK Status resp_tracking_watch(RespClient *k);
+/* Before the watch is read. */
+void resp_tracking_prepare(RespClient *k);
+void resp_tracking_event(RespClient *k, const Event *e);
+/* Changes may be missed, so everything is to be invalidated. */
+void resp_tracking_lose(RespClient *k);
+/* Send the invalidations that have gathered. REQUIRES that all requests so far have their answers. */
+KV_CHECK Status resp_tracking_flush(RespClient *k);
+/* Append the invalidations that other clients have redirected to this one. */
+KV_CHECK Status resp_tracking_put_mail(RespClient *k);
+
+#endif
