@@ -152,6 +152,7 @@ static struct {
 	uint64_t time; /* effective log time there */
 	Lsn revision;  /* of the last write below `at` (storage/history.h) */
 	bool wants_mark; /* the record has begun history */
+	uint32_t count;  /* operations of the record */
 	uint64_t records, ops;
 	bool keeps_expired; /* a COPY is applied: an entry stays even if its deadline is over here (rule F7) */
 	size_t touched, touched_max; /* bytes of values that the record has copied (TOUCH), and may copy */
@@ -428,7 +429,8 @@ run_group(Reader *r, uint64_t version, uint64_t now_ms, bool wanted, uint32_t *n
 		attributes_of(&op, &v, version, &e);
 		batch_add(&e);
 		if (op.lease != 0) {
-			lease_add_index(&op, version + i);
+			/* No two entries share a version: the tables of level 0 are ordered by their newest. */
+			lease_add_index(&op, version + i + batch.count);
 			batch.touched += lease_index_cost(&op);
 		}
 		if (e.key.data[0] == KEYSPACE_SYSTEM) {
@@ -659,6 +661,7 @@ apply_write(const WalRecord *rec, uint64_t now_ms)
 	uint32_t n, done = 0;
 
 	KV_TRY(make_memtable_room(rec));
+	batch.count = rec->header.count;
 	batch.touched = 0;
 	batch.touched_max = touched_max(rec);
 	while (reader_left(&r) > 0) {

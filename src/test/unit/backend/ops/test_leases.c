@@ -51,6 +51,17 @@ a_lease_lives_while_it_is_renewed(void)
 	CHECK(index_keys() == 0 && figure("leases.open") == 0);
 }
 
+/* A flush writes the key and its index key into two tables, each of which has it as its newest entry. */
+static void
+a_put_on_a_lease_is_flushed_at_once(void)
+{
+	start_lease_node();
+	MUST(put_on('a', grant(5)));
+	flush_and_compact();
+	pass_time(TTL_MS);
+	CHECK(reap(5).expired == 1 && is_stored('a', "-") && index_keys() == 0);
+}
+
 static void
 keys_that_left_a_lease_stay(void)
 {
@@ -285,6 +296,7 @@ a_full_disk_refuses_no_lease(void)
 
 #define CASES(X)                                                                                             \
 	X(a_lease_lives_while_it_is_renewed)                                                                     \
+	X(a_put_on_a_lease_is_flushed_at_once)                                                                   \
 	X(keys_that_left_a_lease_stay)                                                                           \
 	X(the_sweep_removes_stale_index_keys)                                                                    \
 	X(an_id_can_be_granted_again)                                                                            \
