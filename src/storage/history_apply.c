@@ -275,7 +275,7 @@ history_compact(uint32_t generation, Lsn below, int timeout_ms)
 	put_u64(value, below);
 	KV_TRY(op_encode(&body, &op));
 	kvstore_hold();
-	st = kvstore_write(generation, &body, 1, ACK_QUORUM, timeout_ms, true, &version);
+	st = kvstore_write_urgent(generation, &body, 1, timeout_ms, &version);
 	buf_free(&body);
 	if (st == ST_OK)
 		return compact_outcome(version);

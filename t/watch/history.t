@@ -206,6 +206,17 @@ subtest 'history yields' => sub {
 	pass('twice as many range deletions as are kept');
 };
 
+subtest 'a full disk' => sub {
+	my $v = $c->put('k1', 'before')->{version};
+	$c->put('k1', 'after');
+	set('disk_reserve=1024TB');
+	wait_gone($v, 'history yields');
+	is($c->put('k1', 'refused')->{status}, 'NO_SPACE', 'writes are refused');
+	is($c->compact(0)->{status}, 'OK', '... but COMPACT is not');
+	set('disk_reserve=0');
+	poll_until(sub { $c->put('k1', 'again')->{code} == 0 }, 60, 'writes to be taken');
+};
+
 subtest 'history_retention' => sub {
 	$c->put('k1', 'secret');
 	my $v = $c->delete('k1')->{version};

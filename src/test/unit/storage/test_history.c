@@ -201,11 +201,53 @@ test_history_of_an_older_store(void **state)
 	run_child(begin_late);
 }
 
+/* The key was written below the floor, and expires above it. */
+static void
+expire_above_the_floor(void)
+{
+	uint8_t name[5];
+	Slice key = number_key(9, name);
+	Snapshot s, then;
+	HistoryPlace p;
+	Lsn floor;
+	Entry e;
+
+	start_engine();
+	config.l0_trigger = 2;
+	begin_history();
+	write_op(&(Op){ .kind = OP_PUT, .flags = OP_TTL, .ttl_ms = HOUR_MS, .key = key });
+	floor = write_record(1);
+	MUST(history_compact(wal_generation(), floor, 1000));
+	config.history_retention = CONFIG_WORD;
+	for (int i = 0; i < 3; i++) {
+		(void) write_record(kvstore_applied_time() + HOUR_MS);
+		atomic_store(&kvs->snapshot_floor, kvstore_applied());
+		ask_for_flush();
+		run_compactor();
+	}
+	CHECK(figure("compaction.count") > 0 && figure("history.bytes") == kvstore_applied() - floor);
+	MUST(history_begin_read(&s, &floor));
+	MUST(history_locate(&s, floor, &p));
+	then = (Snapshot){ .at = p.cursor, .log_time = p.time };
+	CHECK(kvstore_get(&s, key, &e) == ST_NOT_FOUND);
+	MUST(kvstore_get(&then, key, &e));
+	history_end_read();
+}
+
+static void
+test_compaction_keeps_what_expired_later(void **state)
+{
+	(void) state;
+	run_child(expire_above_the_floor);
+}
+
 int
 main(void)
 {
 	const struct CMUnitTest tests[] = {
 		cmocka_unit_test_setup_teardown(test_positions_and_times, engine_test_setup, engine_test_teardown),
+		cmocka_unit_test_setup_teardown(test_compaction_keeps_what_expired_later, engine_test_setup,
+										engine_test_teardown),
 		cmocka_unit_test_setup_teardown(test_steps, engine_test_setup, engine_test_teardown),
 		cmocka_unit_test_setup_teardown(test_history_of_an_older_store, engine_test_setup,
 										engine_test_teardown),

@@ -11,7 +11,7 @@
 #include <string.h>
 #include <time.h>
 
-#include "backup/moment.h"
+#include "common/moment.h"
 
 static uint64_t
 parsed(const char *text)
