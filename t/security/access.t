@@ -49,6 +49,8 @@ sub one_op
 	return pack('C C x2 V V V', $kind, $cond, 1, length $value, 0) . "k$value";
 }
 my @kv = (
+	[ HISTORY => history_payload('k'), 'r' ], [ GET => get_payload('k', at => 1), 'r' ],
+	[ COMPACT => pack('x8 Q<', 1 << 62), 'a' ],
 	[ PING => '', '' ], [ PUT => $write . one_op(1, 0, 'v'), 'w' ], [ PUT => $write . one_op(1, 2, 'v'), 'rw' ],
 	[ GET => $read . 'k', 'r' ], [ MGET => $read . pack('V V V', 1, 0, 1) . 'k', 'r' ],
 	[ DELETE => $write . one_op(2, 0, ''), 'w' ], [ INCR => $write . one_op(3, 0, pack 'q<', 1), 'rw' ],
@@ -172,6 +174,7 @@ my @http = (
 	[ '/v1/kv', DELETE => '/v1/kv/k', 'w' ], [ '/v1/scan', GET => '/v1/scan', 'r' ],
 	[ '/v1/scan', DELETE => '/v1/scan?prefix=k', 'w' ], [ '/v1/txn', POST => '/v1/txn', 'r', $txn ],
 	[ '/v1/watch', GET => '/v1/watch?key=k&wait=0s', 'r' ], [ '/v1/kv', GET => '/v1/kv/k?wait=0s', 'r' ],
+	[ '/v1/history', GET => '/v1/history/k', 'r' ], [ '/v1/kv', GET => '/v1/kv/k?at=1', 'r' ],
 	[ '/v1/shards', GET => '/v1/shards', 'm' ], [ '/v1/me', GET => '/v1/me', '' ],
 	[ '/v1/keys', GET => '/v1/keys', '' ], [ '/v1/settings', GET => '/v1/settings', 'm' ],
 	[ '/v1/settings', PUT => '/v1/settings', 'a', '{"log_level":"log"}' ],
