@@ -12,6 +12,8 @@
 # Behind each ten of them clients go by doc/protocol.md alone (Kvd::Stamped), and the leader's backends, which serve
 # them and the followers, stand still until somebody gives up. What was answered "not done" then must not be done later.
 #
+# Two watchers follow all of it: one the histories, and one the journal. They must see each acknowledged write once.
+#
 use strict;
 use warnings;
 use Test::More;
@@ -21,6 +23,7 @@ use Time::HiRes qw(time sleep);
 use Kvd::Test;
 use Kvd::Cluster;
 use Kvd::Stamped;
+use Kvd::Watcher;
 
 use constant {
 	HISTORIES => $ENV{KVD_HISTORIES} || ($ENV{KVD_SOAK} ? 200 : 10),
@@ -39,6 +42,7 @@ use constant {
 my $seed = seed();
 my $cluster = Kvd::Cluster->new(nodes => 3, election => ELECTION_MS)->start;
 $cluster->wait_leader;
+my %watcher = map { $_ => Kvd::Watcher->start($_, $cluster->uri(PATIENT), '--prefix', $_) } qw(h journal);
 my $journal = $cluster->journal('journal', '-c', 2, '-r', 200);
 $journal->wait_progress;
 
@@ -91,6 +95,7 @@ my @schedules = (
 		} ],
 	[ 'processes killed' => sub {
 			my $node = any();
+			$_->kill9('notifier') for $cluster->nodes;
 			$node->kill9((qw(consensus walwriter backend replay))[ rand 4 ]);
 			$cluster->wait_for(sub { $cluster->stats($node) }, 30, 'the node to be ready again');
 			nap(0.1, 0.4);
@@ -107,7 +112,7 @@ my @schedules = (
 		} ],
 );
 
-my ($operations, $unknown) = (0, 0);
+my ($operations, $unknown, @histories) = (0, 0);
 
 # Do followers pass requests on?
 sub forwarding
@@ -158,11 +163,16 @@ for my $i (0 .. HISTORIES - 1) {
 	$unknown += $r->{unknown};
 	$history->check_history("$name ($steps steps): $r->{operations} operations, $r->{unknown} in doubt, linearizable");
 	$cluster->wait_leader;
+	push @histories, $history;
+	$watcher{journal}->check_at_cursor($name) if $i % 5 == 2;
 	stamped_history("s$i") if $i % @schedules == $#schedules;
 }
 $journal->wait_progress;
 $journal->finish;
 $journal->verify;
+$watcher{h}->check('at the end', @histories);
+$watcher{journal}->check('at the end', $journal);
+$_->stop for values %watcher;
 $cluster->wait_same;
 note "$operations operations, $unknown of them in doubt";
 cmp_ok($operations, '>=', HISTORIES * OPERATIONS, 'as many operations as there should be');

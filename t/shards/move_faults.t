@@ -7,6 +7,9 @@
 # shows when the next one goes on, or when the range comes back. One shard has three nodes, the other has one; faults
 # come at random while a move is under way. KVD_SOAK=1 makes them 200.
 #
+# Watchers follow the keys: one those of the history, which all move, and one those of the journal, which are in all
+# slots. A third one sleeps through all moves, and then catches up.
+#
 use strict;
 use warnings;
 use Test::More;
@@ -16,11 +19,12 @@ use Time::HiRes qw(time sleep);
 use Kvd::Test;
 use Kvd::Cluster;
 use Kvd::Shards;
+use Kvd::Watcher;
 
 use constant {
 	FAULTS => $ENV{KVD_SOAK} ? 200 : 12,
 	KEYS => 2000, # some megabytes: several pages
-	KINDS => [qw(mover mapper backend walwriter consensus replay)],
+	KINDS => [qw(mover mapper backend walwriter consensus replay notifier)],
 };
 
 my $seed = seed();
@@ -90,6 +94,10 @@ my @faults = (
 # --- rounds --------------------------------------------------------------------------------------------
 
 my $all = Kvd::Shards->of($cluster->nodes, $single);
+my %watched = (history => '{bar}h', journal => 'j-', asleep => '{bar}h');
+my %watcher = map { $_ => Kvd::Watcher->start({ shards => 1 }, $_, $all->uri('timeout=20s'), '--prefix', $watched{$_}) }
+	sort keys %watched;
+$watcher{asleep}->stop if !$ENV{KVD_SOAK}; # a soak lasts longer than the history
 my $history = $all->record('h', '-p', '{bar}h', '-c', 5, '-k', 4, '-r', 300, { uri => 'timeout=20s' });
 my $journal = $all->record('j', '-j', '-c', 2, '-r', 100, { uri => 'timeout=60s' });
 $journal->wait_progress;
@@ -122,6 +130,9 @@ cmp_ok($r->{ok}, '>', 0, "clients: $r->{ok} requests answered, $r->{unknown} in 
 $history->check_history('their history is linearizable', '--moves');
 $journal->finish;
 $journal->verify;
+$watcher{asleep}->resume if !$ENV{KVD_SOAK};
+$watcher{$_}->check('at the end', $_ eq 'journal' ? $journal : $history) for sort keys %watcher;
+$_->stop for values %watcher;
 $r = $single->kvctl('scan', '--prefix', '{t', '--format', 'tsv');
 ok(join(' ', sort split /\n/, $r->{out}) eq join(' ', sort map {"$_\t$expected{$_}"} keys %expected),
 	'each key is there once, with its value') or diag $r->{err};
