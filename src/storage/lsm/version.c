@@ -238,10 +238,8 @@ version_check_order(uint32_t level, const Table *a, const Table *b)
 {
 	bool good;
 
-	/* A put on a lease and its index key have one version, and one flush puts them into two tables. */
 	if (level == 0)
-		good = tables_share_keys(a, b) ? b->info.version_max < a->info.version_min
-		                               : b->info.version_max <= a->info.version_max;
+		good = b->info.version_max < (tables_share_keys(a, b) ? a->info.version_min : a->info.version_max);
 	else
 		good = slice_cmp(a->largest, b->smallest) < 0;
 	if (good)
