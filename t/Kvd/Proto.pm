@@ -31,6 +31,7 @@ our %EXPORT_TAGS = (all => \@EXPORT_OK);
 	WATCH => 28,
 	BATCH => 10, INCR => 11, STATS => 12, CONFIG => 13, CHECKPOINT => 14, SESSION => 15,
 	HISTORY => 29, COMPACT => 32,
+	LEASE => 30, LOCK => 31,
 	CLUSTER => 16, ESTIMATE => 20, SHARDS => 21, USER => 26);
 
 # Between nodes: clients do not send them.
@@ -132,7 +133,8 @@ sub write_prefix
 sub read_prefix
 {
 	my (%o) = @_;
-	return pack 'CCx2VQ<', defined $o{read} ? $READ{ $o{read} } : 0, defined $o{at} ? 1 : defined $o{at_time} ? 2 : 0,
+	return pack 'CCx2VQ<', defined $o{read} ? $READ{ $o{read} } : 0,
+		(defined $o{at} ? 1 : defined $o{at_time} ? 2 : 0) | ($o{attributes} ? 4 : 0),
 		$o{deadline} || 0, $o{at} // $o{at_time} // $o{at_least} // 0;
 }
 
@@ -159,21 +161,22 @@ sub parse_history
 }
 
 my %KIND = (put => 1, delete => 2, incr => 3, delete_range => 4, check => 8, touch => 9);
-my %CONDITION = (none => 0, absent => 1, present => 2, version => 3, value => 4);
+my %CONDITION = (none => 0, absent => 1, present => 2, version => 3, value => 4, created => 5);
 
-# kind, key, value (incr: the step), ttl (ms), at (instead: ms since 1970), keep_ttl, expect,
-# if => absent | present | version | value
+# kind, key, value (incr: the step), ttl (ms), at (instead: ms since 1970), keep_ttl, counted, lease, expect,
+# if => absent | present | version | value | created
 sub op
 {
 	my (%o) = @_;
 	my $kind = $KIND{ $o{kind} } || die "no kind of operation: $o{kind}";
 	my $if = $CONDITION{ $o{if} || 'none' };
 	my $value = $kind == 3 ? pack('q<', $o{value}) : defined $o{value} ? $o{value} : '';
-	my $expect = $if == 3 ? pack('Q<', $o{expect}) : $if == 4 ? $o{expect} : '';
+	my $expect = $if == 3 || $if == 5 ? pack('Q<', $o{expect}) : $if == 4 ? $o{expect} : '';
 	my $ttl = defined $o{at} ? $o{at} : $o{ttl};
-	my $flags = (defined $ttl ? 1 : 0) | ($o{keep_ttl} ? 4 : 0) | (defined $o{at} ? 8 : 0);
+	my $flags = (defined $ttl ? 1 : 0) | ($o{keep_ttl} ? 4 : 0) | (defined $o{at} ? 8 : 0)
+		| (defined $o{lease} ? 96 : $o{counted} ? 32 : 0);
 	return pack('CCCxVVV', $kind, $if, $flags, length $o{key}, length $value, length $expect)
-		. (defined $ttl ? pack('Q<', $ttl) : '')
+		. pack('Q<*', grep {defined} $ttl, $o{lease})
 		. $o{key} . $value . $expect;
 }
 
@@ -254,12 +257,12 @@ sub take
 # { snapshot, more, last: the key to go on behind, if more; entries => [ { key, value, version, ttl } ] }
 sub parse_scan
 {
-	my ($p) = @_;
+	my ($p, $attributes) = @_;
 	my ($at, @entries) = (0);
 	my ($snapshot, $count, $more, $zeros) = unpack 'Q<VCa3', take(\$p, \$at, 16);
 	die "answer to SCAN has a wrong head\n" if $more > 2 || $zeros ne "\0\0\0" || ($more == 1 && $count == 0);
 	for (1 .. $count) {
-		my ($k, $v, $version, $ttl) = unpack 'VVQ<Q<', take(\$p, \$at, 24);
+		my ($k, $v, $version, $ttl) = unpack 'VVQ<Q<', take(\$p, \$at, $attributes ? 56 : 24);
 		push @entries, { key => take(\$p, \$at, $k), value => take(\$p, \$at, $v), version => $version, ttl => $ttl };
 	}
 	my $last = $more == 1 ? $entries[-1]{key} : $more == 2 ? substr $p, $at : undef;
@@ -270,12 +273,12 @@ sub parse_scan
 # { snapshot, entries => [ undef or { value, version, ttl } ] }
 sub parse_mget
 {
-	my ($p) = @_;
+	my ($p, $attributes) = @_;
 	my ($at, @entries) = (0);
 	my ($snapshot, $count, $zero) = unpack 'Q<VV', take(\$p, \$at, 16);
 	die "answer to MGET has a wrong head\n" if $count == 0 || $zero != 0;
 	for (1 .. $count) {
-		my ($found, $v, $version, $ttl) = unpack 'VVQ<Q<', take(\$p, \$at, 24);
+		my ($found, $v, $version, $ttl) = unpack 'VVQ<Q<', take(\$p, \$at, $attributes ? 56 : 24);
 		die "answer to MGET has a wrong entry\n" if $found > 1 || (!$found && $v != 0);
 		my $value = take(\$p, \$at, $v);
 		push @entries, $found ? { value => $value, version => $version, ttl => $ttl } : undef;
@@ -303,9 +306,10 @@ my %SHAPE = (
 my %CMD_NAME = reverse %CMD;
 
 # Dies unless header and payload are those of an answer. aged: the request was a read with freshness 2.
+# attributes: it has asked for them.
 sub check_answer
 {
-	my ($h, $payload, $aged) = @_;
+	my ($h, $payload, $aged, $attributes) = @_;
 	my $name = $CMD_NAME{ $h->{type} - 128 } // "type $h->{type}";
 	die "answer to $name has the flags $h->{flags}\n" if $h->{flags} != 0;
 	die "answer to $name has the unknown status $h->{status}\n" if !$CODE_NAME{ $h->{status} };
@@ -314,7 +318,7 @@ sub check_answer
 	die "answer to $name has a wrong form, or lacks its age\n"
 		if $aged && ($name !~ /GET|SCAN|COUNT|ESTIMATE/ || $payload !~ s/\A.{12}\0{4}//s);
 	die "answer to $name has a wrong form; its length is " . length($payload) . "\n"
-		if !(ref $shape eq 'CODE' ? $shape->($payload) : $payload =~ $shape);
+		if !(ref $shape eq 'CODE' ? $shape->($payload, $attributes) : $payload =~ $shape);
 	return;
 }
 

@@ -13,6 +13,7 @@ use FindBin;
 use lib "$FindBin::Bin/..";
 use MIME::Base64;
 use Kvd::Http;
+use Kvd::Locks;
 use Kvd::Proto qw(:all);
 use Kvd::Redis;
 use Kvd::Test;
@@ -61,6 +62,10 @@ my @kv = (
 	[ SESSION => pack('C x3 V Q<', 0, 0, 1000), 'w' ], [ STATS => 'client.', 'm' ], [ CONFIG => pack('V', 0), 'm' ],
 	[ CONFIG => pack('V', 3), 'a' ], [ CHECKPOINT => pack('V V', 0, 0), 'a' ],
 	[ CLUSTER => pack('C x3 V v v', 0, 0, 0, 0), 'm' ], [ CLUSTER => pack('C C x2 V v v', 4, 1, 0, 0, 0), 'a' ],
+	[ LEASE => lease_payload('grant', ttl => 1000), 'w' ], [ LEASE => lease_payload('renew', id => 1), 'w' ],
+	[ LEASE => lease_payload('revoke', id => 1), 'w' ], [ LEASE => lease_payload('list'), '' ],
+	[ LOCK => lock_payload('holder', name => 'l'), 'r' ], [ LOCK => lock_payload('list'), '' ],
+	[ LOCK => lock_payload('release', name => 'l', lease => 1), 'w' ],
 	[ SHARDS => '', '' ], [ USER => pack('C x3 V v', 0, 0, 0), 'a' ], [ USER => pack('C x3 V v', 5, 0, 0), '' ],
 	[ LOG_READ => '', 'b' ], [ SNAPSHOT_OPEN => '', 'b' ], [ SNAPSHOT_READ => '', 'b' ], [ SHARD_STEP => '', 'a' ],
 	[ SHARD_READ => '', 'b' ], [ SHARD_MAP => pack('C x3 V v v v', 0, 0, 0, 0, 0), 'm' ],
@@ -175,6 +180,8 @@ my @http = (
 	[ '/v1/scan', DELETE => '/v1/scan?prefix=k', 'w' ], [ '/v1/txn', POST => '/v1/txn', 'r', $txn ],
 	[ '/v1/watch', GET => '/v1/watch?key=k&wait=0s', 'r' ], [ '/v1/kv', GET => '/v1/kv/k?wait=0s', 'r' ],
 	[ '/v1/history', GET => '/v1/history/k', 'r' ], [ '/v1/kv', GET => '/v1/kv/k?at=1', 'r' ],
+	[ '/v1/lease', POST => '/v1/lease?ttl=1s', 'w', '' ], [ '/v1/lease', GET => '/v1/lease', '' ],
+	[ '/v1/lock', GET => '/v1/lock/l', 'r' ], [ '/v1/lock', DELETE => '/v1/lock/l?lease=1', 'w' ],
 	[ '/v1/shards', GET => '/v1/shards', 'm' ], [ '/v1/me', GET => '/v1/me', '' ],
 	[ '/v1/keys', GET => '/v1/keys', '' ], [ '/v1/settings', GET => '/v1/settings', 'm' ],
 	[ '/v1/settings', PUT => '/v1/settings', 'a', '{"log_level":"log"}' ],

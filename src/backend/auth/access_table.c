@@ -8,7 +8,7 @@
 #include <string.h>
 
 #include "backend/rights.h"
-#include "common/proto.h"
+#include "common/proto_lease.h"
 
 #define ANY (-1)
 
@@ -35,6 +35,10 @@ static const struct {
 	{ PROTO_CONFIG, ANY, ACCESS_ADMIN },
 	{ PROTO_CHECKPOINT, ANY, ACCESS_ADMIN },
 	{ PROTO_SESSION, ANY, ACCESS_WRITER },
+	{ PROTO_LEASE, PROTO_LEASE_SHOW, ACCESS_KEYS },
+	{ PROTO_LEASE, PROTO_LEASE_LIST, ACCESS_KEYS },
+	{ PROTO_LEASE, ANY, ACCESS_WRITER },
+	{ PROTO_LOCK, ANY, ACCESS_KEYS },
 	{ PROTO_CLUSTER, PROTO_CLUSTER_STATUS, ACCESS_MONITOR },
 	{ PROTO_CLUSTER, PROTO_CLUSTER_CHECK, ACCESS_MONITOR },
 	{ PROTO_CLUSTER, ANY, ACCESS_ADMIN },
@@ -70,6 +74,8 @@ static const struct {
 	{ "/v1/keys", ACCESS_KEYS, ACCESS_KEYS },
 	{ "/v1/history", ACCESS_KEYS, ACCESS_KEYS },
 	{ "/v1/kv", ACCESS_KEYS, ACCESS_KEYS },
+	{ "/v1/lease", ACCESS_KEYS, ACCESS_WRITER },
+	{ "/v1/lock", ACCESS_KEYS, ACCESS_KEYS },
 	{ "/v1/scan", ACCESS_KEYS, ACCESS_KEYS },
 	{ "/v1/watch", ACCESS_KEYS, ACCESS_KEYS },
 	{ "/v1/txn", ACCESS_KEYS, ACCESS_KEYS },

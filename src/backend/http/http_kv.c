@@ -141,6 +141,10 @@ add_write(HttpClient *k, const HttpHead *h, const HttpKv *q, Slice value)
 		op.value = slice_of(step, sizeof step);
 	}
 	op.flags = q->ttl_ms != 0 ? OP_TTL : q->keep_ttl ? OP_KEEP_TTL : 0;
+	if (q->lease != 0 && op.flags != 0)
+		return status_fail(ST_BAD_REQUEST, "a key has a lease or a TTL, not both");
+	if (q->lease != 0)
+		op_set_lease(&op, q->lease);
 	set_condition(&op, q, version);
 	KV_TRY(op_write_begin(&k->client, &q->terms.write));
 	KV_TRY(op_write_add(&k->client, &op));

@@ -13,6 +13,7 @@ typedef struct HttpKv {
 	Slice given;      /* the same as it was sent */
 	uint64_t ttl_ms;  /* 0: none */
 	uint64_t wait_ms; /* for http_poll.c */
+	uint64_t lease;   /* 0: none */
 	bool keep_ttl;
 	bool in_query;   /* the key came as ?key= */
 	bool is_short;   /* /KEY instead of /v1/kv/KEY: the body of a PUT is JSON */

@@ -4,6 +4,7 @@
  * A key is any bytes (http_decode()). Clients take a/../b apart before they send it: such keys come as ?key=.
  */
 #include "common/integer.h"
+#include "common/lock_key.h"
 #include "http_kv.h"
 
 #define KV_PATH "/v1/kv"
@@ -26,6 +27,12 @@ static Status
 take_ttl(void *q, Slice value)
 {
 	return http_duration(value, &((HttpKv *) q)->ttl_ms);
+}
+
+static Status
+take_lease(void *q, Slice value)
+{
+	return lease_id_parse(value, &((HttpKv *) q)->lease);
 }
 
 static Status
@@ -54,6 +61,7 @@ static const HttpOption options[] = {
 	{ "key", HTTP_READS | HTTP_WRITES, take_key },
 	{ "at", HTTP_READS, http_take_at },
 	{ "ttl", HTTP_PUTS | HTTP_POSTS, take_ttl },
+	{ "lease", HTTP_PUTS, take_lease },
 	{ "keep_ttl", HTTP_PUTS, take_keep_ttl },
 	{ "incr", HTTP_POSTS, take_incr },
 	{ "wait", HTTP_READS, take_wait },

@@ -32,6 +32,7 @@ code_of(Status st)
 	case ST_WRONG_SHARD:
 		return 421;
 	case ST_SNAPSHOT_GONE:
+	case ST_LEASE_GONE:
 		return 410;
 	case ST_VALUE_TOO_LARGE:
 	case ST_BATCH_TOO_LARGE:

@@ -5,7 +5,7 @@
 
 #include "backend/users.h"
 #include "common/config.h"
-#include "http_options.h"
+#include "http_lease.h"
 
 /* Who is served. Whatever is not in the table of pages needs a login where the cluster asks for one. */
 typedef enum Audience {
@@ -44,6 +44,8 @@ static const Route routes[] = {
 	{ "/v1/history", true, HTTP_READS, NULL, http_history, true },
 	{ "/v1/keys", false, HTTP_READS, NULL, http_keys, true },
 	{ "/v1/watch", false, HTTP_READS, NULL, http_watch, false },
+	{ "/v1/lease", true, HTTP_READS | HTTP_POSTS | HTTP_DELETES, NULL, http_lease, true },
+	{ "/v1/lock", true, HTTP_READS | HTTP_WRITES, http_lock_wants_body, http_lock, true },
 	{ "/v1/shards", false, HTTP_READS, NULL, http_shards, true },
 	{ "/v1/txn", false, HTTP_POSTS, http_txn_wants_body, http_txn, true },
 	{ "/v1/settings", false, HTTP_READS | HTTP_PUTS, http_settings_wants_body, http_settings, false },

@@ -4,6 +4,7 @@
 #include "common/config.h"
 #include "common/integer.h"
 #include "common/json.h"
+#include "common/lock_key.h"
 #include "common/proto.h"
 #include "http_txn.h"
 
@@ -147,19 +148,45 @@ set_condition(Item *i, OpCondition condition)
 }
 
 static Status
-take_version(Parser *p, Item *i, bool base64)
+take_number(Parser *p, Item *i, OpCondition condition)
 {
 	uint64_t version;
 	Slice s;
 
-	(void) base64;
-	KV_TRY(set_condition(i, COND_VERSION));
+	KV_TRY(set_condition(i, condition));
 	if (json_peek(&p->json) != '"')
 		return bad("a version must be a string: many programs would round the number");
 	KV_TRY(json_string(&p->json, &p->text, &s));
 	if (!integer_parse_u64(s, &version))
 		return bad("a version must be a whole number in quotes");
 	put_u64(i->step.number, version);
+	return ST_OK;
+}
+
+static Status
+take_version(Parser *p, Item *i, bool base64)
+{
+	(void) base64;
+	return take_number(p, i, COND_VERSION);
+}
+
+static Status
+take_created(Parser *p, Item *i, bool base64)
+{
+	(void) base64;
+	return take_number(p, i, COND_CREATED);
+}
+
+static Status
+take_lease(Parser *p, Item *i, bool base64)
+{
+	uint64_t id;
+	Slice s;
+
+	(void) base64;
+	KV_TRY(json_string(&p->json, &p->text, &s));
+	KV_TRY(lease_id_parse(s, &id));
+	op_set_lease(&i->step.op, id);
 	return ST_OK;
 }
 
@@ -259,13 +286,10 @@ typedef struct TxnMember {
 } TxnMember;
 
 static const TxnMember condition_members[] = {
-	{ "key", true, take_key, 0 },
-	{ "version", false, take_version, 0 },
-	{ "value", true, take_expected, 0 },
-	{ "absent", false, take_absent, 0 },
-	{ "present", false, take_present, 0 },
-	{ "empty", false, take_empty, 0 },
-	{ 0 },
+	{ "key", true, take_key, 0 },          { "version", false, take_version, 0 },
+	{ "created", false, take_created, 0 }, { "value", true, take_expected, 0 },
+	{ "absent", false, take_absent, 0 },   { "present", false, take_present, 0 },
+	{ "empty", false, take_empty, 0 },     { 0 },
 };
 
 static const TxnMember step_members[] = {
@@ -274,6 +298,7 @@ static const TxnMember step_members[] = {
 	{ "value", true, take_value, 0 },
 	{ "ttl_ms", false, take_ttl, 0 },
 	{ "keep_ttl", false, take_keep_ttl, 0 },
+	{ "lease", false, take_lease, 0 },
 	{ "del", true, take_key, OP_DELETE },
 	{ "incr", true, take_key, OP_INCR },
 	{ "by", false, take_by, 0 },
@@ -380,7 +405,8 @@ check_condition(const Item *i)
 {
 	return i->has_key && i->step.op.condition != COND_NONE
 			   ? ST_OK
-			   : bad("an object of \"if\" needs a key and one of version, value, absent and present, or "
+			   : bad("an object of \"if\" needs a key and one of version, created, value, absent and "
+					 "present, or "
 					 "empty");
 }
 
@@ -394,6 +420,8 @@ check_step(const Item *i)
 		return bad("an object needs one of get, put, del and incr, with the key, or scan or count");
 	if (put != i->has_value)
 		return bad("a value belongs to put, and put needs one");
+	if (op->lease != 0 && (!put || (op->flags & (OP_TTL | OP_KEEP_TTL)) != 0))
+		return bad("lease belongs to a put without ttl_ms and keep_ttl");
 	if ((op->flags != 0 && !put && !(incr && op->flags == OP_TTL)) || op->flags == (OP_TTL | OP_KEEP_TTL))
 		return bad("ttl_ms belongs to put or incr, keep_ttl to a put without ttl_ms");
 	return i->has_step && !incr ? bad("\"by\" belongs to incr") : ST_OK;
@@ -480,7 +508,7 @@ http_txn_parse(Slice json, HttpTxn *out)
 		HttpStep *step = (HttpStep *) (void *) out->list[list].data;
 
 		for (size_t n = out->list[list].len / sizeof *step; n > 0; n--, step++) {
-			if (step->op.condition == COND_VERSION)
+			if (step->op.condition == COND_VERSION || step->op.condition == COND_CREATED)
 				step->op.expected = slice_of(step->number, sizeof step->number);
 			if (step->op.kind == OP_INCR)
 				step->op.value = slice_of(step->number, sizeof step->number);

@@ -94,19 +94,36 @@ answer_at(const Client *c, size_t at)
 	return c->out.data + at + PROTO_HEADER_SIZE + (c->read_freshness == READ_LOCAL_TOLD ? FRESHNESS_HEAD : 0);
 }
 
-static Status
-answer_value_told(Client *c, const Request *r, const Entry *e)
+void
+put_attributes(uint8_t *p, const Entry *e)
 {
-	uint8_t head[GET_HEAD];
+	put_u64(p, entry_revision(e));
+	put_u64(p + 8, entry_created(e));
+	put_u64(p + 16, entry_counter(e));
+	put_u64(p + 24, entry_lease(e));
+}
+
+/* With the age that the read's freshness asks for, and so many bytes of attributes. */
+static Status
+answer_value_and_more(Client *c, const Request *r, const Entry *e, size_t attributes)
+{
+	uint8_t head[GET_HEAD + PROTO_ATTRIBUTES_SIZE];
 	size_t at;
 
 	KV_TRY(answer_begin_read(c, &at));
 	put_u64(head, e->version);
 	put_u64(head + 8, op_ttl_left(c, e->expire_ms));
-	KV_TRY(buf_append(&c->out, head, sizeof head));
+	put_attributes(head + GET_HEAD, e);
+	KV_TRY(buf_append(&c->out, head, GET_HEAD + attributes));
 	KV_TRY(buf_append_slice(&c->out, e->value));
 	answer_end(c, r, at);
 	return ST_OK;
+}
+
+Status
+answer_value_with_attributes(Client *c, const Request *r, const Entry *e)
+{
+	return answer_value_and_more(c, r, e, PROTO_ATTRIBUTES_SIZE);
 }
 
 Status
@@ -116,7 +133,7 @@ answer_value(Client *c, const Request *r, const Entry *e)
 	uint8_t *p;
 
 	if (c->read_freshness == READ_LOCAL_TOLD)
-		return answer_value_told(c, r, e);
+		return answer_value_and_more(c, r, e, 0);
 	KV_TRY(buf_reserve(&c->out, PROTO_HEADER_SIZE + GET_HEAD + e->value.len));
 	p = c->out.data + at + PROTO_HEADER_SIZE;
 	put_u64(p, e->version);

@@ -16,6 +16,7 @@ typedef struct Mget {
 	Reader reader; /* keys that are left */
 	uint32_t left, answered;
 	size_t at; /* where the answer begins */
+	size_t head; /* bytes of an item before its value */
 	bool full; /* the next item would not fit */
 	int n;
 	Slice key[KVSTORE_BATCH_MAX]; /* internal: bytes before each, of its length, are borrowed */
@@ -50,10 +51,10 @@ end_batch(Mget *m)
 static Status
 answer_item(Client *c, Mget *m, const Entry *e)
 {
-	uint8_t item[MGET_ITEM] = { 0 };
+	uint8_t item[MGET_ITEM + PROTO_ATTRIBUTES_SIZE] = { 0 };
 	Slice value = e != NULL ? e->value : slice_of(NULL, 0);
 
-	m->full = c->out.len - m->at - PROTO_HEADER_SIZE + MGET_ITEM + value.len > KV_FRAME_MAX;
+	m->full = c->out.len - m->at - PROTO_HEADER_SIZE + m->head + value.len > KV_FRAME_MAX;
 	if (m->full)
 		return ST_OK;
 	if (e != NULL) {
@@ -61,9 +62,11 @@ answer_item(Client *c, Mget *m, const Entry *e)
 		put_u32(item + 4, (uint32_t) value.len);
 		put_u64(item + 8, e->version);
 		put_u64(item + 16, op_ttl_left(c, e->expire_ms));
+		if (m->head > MGET_ITEM)
+			put_attributes(item + MGET_ITEM, e);
 	}
 	m->answered++;
-	KV_TRY(buf_append(&c->out, item, sizeof item));
+	KV_TRY(buf_append(&c->out, item, m->head));
 	return buf_append_slice(&c->out, value);
 }
 
@@ -117,7 +120,7 @@ answer_keys(Client *c, Mget *m)
 static Status
 decode_mget(const Request *r, Mget *m)
 {
-	*m = (Mget){ .reader = reader_of(r->payload, r->header.length) };
+	*m = (Mget){ .reader = reader_of(r->payload, r->header.length), .head = MGET_ITEM + attributes_size(r) };
 	(void) reader_take(&m->reader, PROTO_READ_PREFIX);
 	m->left = read_u32(&m->reader);
 	if (read_u32(&m->reader) != 0 || !reader_ok(&m->reader) || m->left == 0)

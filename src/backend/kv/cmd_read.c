@@ -39,7 +39,7 @@ cmd_get(Client *c, const Request *r)
 	if (st != ST_OK)
 		return answer_error(
 			c, r, st, c->read_freshness == READ_LOCAL_TOLD && st != ST_SNAPSHOT_GONE ? op_snapshot(c) : 0);
-	return answer_value(c, r, &e);
+	return attributes_size(r) == 0 ? answer_value(c, r, &e) : answer_value_with_attributes(c, r, &e);
 }
 
 bool
@@ -78,6 +78,7 @@ typedef struct RangeRequest {
 	KeyRange range;
 	Lsn snapshot;
 	uint32_t limit, page_bytes, flags;
+	size_t attributes; /* bytes of them in each entry */
 } RangeRequest;
 
 static Status
@@ -107,6 +108,7 @@ decode_range(const Request *r, uint32_t flags_allowed, RangeRequest *q)
 		return status_fail(ST_BAD_REQUEST, "bad flags %u of a range", q->flags);
 	if (start_len > KV_KEY_MAX || end_len > KV_KEY_MAX)
 		return status_fail(ST_KEY_TOO_LARGE, "a key has at most %d bytes", KV_KEY_MAX);
+	q->attributes = attributes_size(r);
 	return ST_OK;
 }
 
@@ -123,6 +125,7 @@ begin_range_read(Client *c, const Request *r, const RangeRequest *q)
 /* A page of entries, as it is being made. */
 typedef struct Page {
 	size_t from, bytes; /* where it begins in `out`, and how many it may have */
+	size_t head;        /* bytes of an entry before its key */
 	uint32_t count, limit;
 	bool keys_only;
 } Page;
@@ -136,20 +139,22 @@ page_add(Client *c, void *arg, const Entry *e, bool *stop)
 	Slice key = op_key_given(e->key);
 	Slice value = p->keys_only ? slice_of(NULL, 0) : e->value;
 
-	*stop = p->count > 0 && (c->out.len - p->from + SCAN_ITEM + e->key.len + value.len > p->bytes ||
+	*stop = p->count > 0 && (c->out.len - p->from + p->head + e->key.len + value.len > p->bytes ||
 							 (p->limit != 0 && p->count >= p->limit));
 	if (*stop)
 		return ST_OK;
-	KV_TRY(buf_reserve(&c->out, SCAN_ITEM + key.len + value.len));
+	KV_TRY(buf_reserve(&c->out, p->head + key.len + value.len));
 	item = c->out.data + c->out.len;
 	put_u32(item, (uint32_t) key.len);
 	put_u32(item + 4, (uint32_t) value.len);
 	put_u64(item + 8, e->version);
 	put_u64(item + 16, op_ttl_left(c, e->expire_ms));
-	memcpy(item + SCAN_ITEM, key.data, key.len);
+	if (p->head > SCAN_ITEM)
+		put_attributes(item + SCAN_ITEM, e);
+	memcpy(item + p->head, key.data, key.len);
 	if (value.len > 0)
-		memcpy(item + SCAN_ITEM + key.len, value.data, value.len);
-	c->out.len += SCAN_ITEM + key.len + value.len;
+		memcpy(item + p->head + key.len, value.data, value.len);
+	c->out.len += p->head + key.len + value.len;
 	p->count++;
 	return ST_OK;
 }
@@ -161,6 +166,7 @@ scan_page(Client *c, const RangeRequest *q, size_t at)
 	static const uint8_t more[] = { [SCAN_STOPPED] = PROTO_MORE, [SCAN_PAUSED] = PROTO_MORE_BEHIND };
 	uint8_t head[SCAN_HEAD] = { 0 };
 	Page p = { .bytes = q->page_bytes == 0 ? PROTO_PAGE_DEFAULT : q->page_bytes,
+			   .head = SCAN_ITEM + q->attributes,
 			   .limit = q->limit,
 			   .keys_only = (q->flags & PROTO_SCAN_KEYS_ONLY) != 0 };
 	ScanEnd end;
@@ -210,8 +216,8 @@ cmd_count(Client *c, const Request *r)
 		q.limit = PROTO_COUNT_STEP;
 	if (st == ST_OK)
 		st = begin_range_read(c, r, &q);
-	if (st == ST_OK && q.page_bytes != 0)
-		st = status_fail(ST_BAD_REQUEST, "COUNT has no page size");
+	if (st == ST_OK && (q.page_bytes != 0 || q.attributes != 0))
+		st = status_fail(ST_BAD_REQUEST, "COUNT has no page size and no attributes");
 	if (st == ST_OK)
 		st = op_count(c, &q.range, q.limit, &count, &end);
 	if (st != ST_OK)

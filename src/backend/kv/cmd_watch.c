@@ -87,15 +87,6 @@ begin_change(Answer *a, const Event *e)
 	return buf_append(&a->client->out, head, sizeof head);
 }
 
-static void
-put_attributes(uint8_t *p, const Entry *e)
-{
-	put_u64(p, entry_revision(e));
-	put_u64(p + 8, entry_created(e));
-	put_u64(p + 16, entry_counter(e));
-	put_u64(p + 24, entry_lease(e));
-}
-
 /* The event itself, or its previous entry. */
 static Status
 put_item(Answer *a, const Event *e, bool previous)

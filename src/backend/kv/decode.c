@@ -8,10 +8,11 @@ decode_read_prefix(const Request *r, ReadOptions *o)
 {
 	const uint8_t *p = r->payload;
 
-	if (r->header.length < PROTO_READ_PREFIX || p[0] > READ_LOCAL_TOLD || p[1] > PROTO_READ_AT_TIME ||
-		p[2] != 0 || p[3] != 0)
-		return status_fail(ST_BAD_REQUEST,
-						   "bad read prefix: freshness and flags are 0, 1 or 2, then two bytes 0");
+	if (r->header.length < PROTO_READ_PREFIX || p[0] > READ_LOCAL_TOLD ||
+		(p[1] & ~PROTO_READ_ATTRIBUTES) > PROTO_READ_AT_TIME || p[2] != 0 || p[3] != 0)
+		return status_fail(
+			ST_BAD_REQUEST,
+			"bad read prefix: freshness is 0, 1 or 2; so are the flags, plus 4; then two bytes 0");
 	*o = (ReadOptions){ .freshness = (ReadFreshness) p[0],
 						.timeout_ms = deadline_of(get_u32(p + 4)),
 						.at_least = get_u64(p + 8) };
@@ -27,13 +28,18 @@ Status
 decode_write_prefix(Reader *r, WriteOptions *o)
 {
 	const uint8_t *b = reader_take(r, PROTO_WRITE_PREFIX);
-	uint64_t confirmed;
 
 	if (b == NULL || b[0] > ACK_NONE || (b[1] & ~PROTO_WRITE_STAMPED) != 0 || b[2] != 0 || b[3] != 0)
 		return status_fail(ST_BAD_REQUEST, "bad write prefix: ack is 0, 1 or 2, flags 0 or 1, two bytes 0");
 	*o = (WriteOptions){ .ack = (Ack) b[0], .timeout_ms = deadline_of(get_u32(b + 4)), .stamped = b[1] != 0 };
-	if (!o->stamped)
-		return ST_OK;
+	return o->stamped ? decode_stamp(r, o) : ST_OK;
+}
+
+Status
+decode_stamp(Reader *r, WriteOptions *o)
+{
+	uint64_t confirmed;
+
 	o->session = read_u64(r);
 	o->serial = read_u64(r);
 	confirmed = read_u64(r);

@@ -32,6 +32,8 @@ static const struct {
 	[PROTO_CONFIG] = { CLASS_OTHER, cmd_config },
 	[PROTO_CHECKPOINT] = { CLASS_OTHER, cmd_checkpoint },
 	[PROTO_SESSION] = { CLASS_OTHER, cmd_session },
+	[PROTO_LEASE] = { CLASS_OTHER, cmd_lease },
+	[PROTO_LOCK] = { CLASS_OTHER, cmd_lock },
 	[PROTO_CLUSTER] = { CLASS_OTHER, cmd_cluster },
 	[PROTO_LOG_READ] = { CLASS_OTHER, cmd_log_read },
 	[PROTO_SNAPSHOT_OPEN] = { CLASS_OTHER, cmd_snapshot_open },

@@ -11,7 +11,7 @@
 #include "backend/login.h"
 #include "backend/ops.h"
 #include "backend/route.h"
-#include "common/proto.h"
+#include "common/proto_lease.h"
 #include "port/secret.h"
 
 /* A client, and what only this protocol has to know of it. */
@@ -85,6 +85,8 @@ KV_CHECK Status cmd_delete_range(Client *c, const Request *r);
 KV_CHECK Status cmd_stats(Client *c, const Request *r);
 KV_CHECK Status cmd_config(Client *c, const Request *r);
 KV_CHECK Status cmd_checkpoint(Client *c, const Request *r);
+KV_CHECK Status cmd_lease(Client *c, const Request *r);
+KV_CHECK Status cmd_lock(Client *c, const Request *r);
 KV_CHECK Status cmd_session(Client *c, const Request *r);
 KV_CHECK Status cmd_cluster(Client *c, const Request *r);
 KV_CHECK Status cmd_shards(Client *c, const Request *r);
@@ -113,6 +115,16 @@ KV_CHECK Status answer_begin_read(Client *c, size_t *at);
 uint8_t *answer_at(const Client *c, size_t at);
 /* The answer to a GET that found e. */
 KV_CHECK Status answer_value(Client *c, const Request *r, const Entry *e);
+/* The same for one that asks for attributes. */
+KV_CHECK Status answer_value_with_attributes(Client *c, const Request *r, const Entry *e);
+/* p: PROTO_ATTRIBUTES_SIZE bytes. */
+void put_attributes(uint8_t *p, const Entry *e);
+/* REQUIRES a request with a read prefix. How many bytes of attributes does it want with each entry? */
+static inline size_t
+attributes_size(const Request *r)
+{
+	return (r->payload[1] & PROTO_READ_ATTRIBUTES) != 0 ? PROTO_ATTRIBUTES_SIZE : 0;
+}
 
 /* ---- get_run.c */
 /* r, a GET, and those behind it, answered together. *taken false: r is on its own, nothing has happened. */
@@ -128,6 +140,8 @@ KV_CHECK Status write_answer(Client *c, const WriteOutcome *o);
 /* ---- decode.c: BAD_REQUEST */
 /* The prefix of 16 bytes before reads, at the start of the payload. */
 KV_CHECK Status decode_read_prefix(const Request *r, ReadOptions *o);
+/* A stamp alone. */
+KV_CHECK Status decode_stamp(Reader *r, WriteOptions *o);
 /* The write prefix and the stamp behind it, if there is one. */
 KV_CHECK Status decode_write_prefix(Reader *r, WriteOptions *o);
 /*

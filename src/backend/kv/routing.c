@@ -5,10 +5,35 @@
  * recognise a copy. It is refused with WRONG_SHARD.
  */
 #include "backend/shards.h"
+#include "common/lock_key.h"
 #include "kv_client.h"
 #include "shard/home.h"
 
 #define OP_FLAG_TTL 1
+
+static bool
+key_of_lease(const Request *r, Slice *key)
+{
+	ProtoLease q;
+
+	if (proto_lease_decode(slice_of(r->payload, r->header.length), &q) != ST_OK)
+		return false;
+	*key = q.key;
+	return key->len > 0;
+}
+
+static bool
+key_of_lock(const Request *r, Slice *key)
+{
+	static LockKey made; /* until the next request */
+	ProtoLock q;
+
+	if (proto_lock_decode(slice_of(r->payload, r->header.length), &q) != ST_OK || q.stamped ||
+		q.action == PROTO_LOCK_LIST || lock_key_make(&made, q.name, q.lease, q.number) != ST_OK)
+		return false;
+	*key = lock_key_prefix(&made);
+	return true;
+}
 
 bool
 routing_key(const Request *r, Slice *key)
@@ -38,8 +63,13 @@ routing_key(const Request *r, Slice *key)
 			return false;
 		len = get_u32(op + 4);
 		(void) reader_take(&reader, (op[2] & OP_FLAG_TTL) != 0 ? 8 : 0);
+		(void) reader_take(&reader, (op[2] & PROTO_OP_LEASE) != 0 ? 8 : 0);
 		*key = read_bytes(&reader, len);
 		return reader_ok(&reader) && key->len > 0;
+	case PROTO_LEASE:
+		return key_of_lease(r, key);
+	case PROTO_LOCK:
+		return key_of_lock(r, key);
 	default:
 		return false;
 	}
@@ -69,6 +99,10 @@ is_write(const Request *r)
 		return r->header.length > 0 && r->payload[0] != PROTO_CLUSTER_STATUS;
 	case PROTO_SHARD_MAP:
 		return changes_map(r);
+	case PROTO_LEASE:
+		return r->header.length > 0 && r->payload[0] <= PROTO_LEASE_REVOKE;
+	case PROTO_LOCK:
+		return r->header.length > 0 && r->payload[0] != PROTO_LOCK_HOLDER && r->payload[0] != PROTO_LOCK_LIST;
 	default:
 		return false;
 	}
@@ -85,6 +119,9 @@ is_linearizable_read(const Request *r)
 	case PROTO_COUNT:
 	case PROTO_ESTIMATE:
 		return r->header.length > 0 && r->payload[0] == READ_LINEARIZABLE;
+	case PROTO_LEASE:
+	case PROTO_LOCK:
+		return true;
 	default:
 		return false;
 	}
@@ -96,6 +133,8 @@ is_repeatable(const Request *r)
 {
 	if (!is_write(r) || r->header.type == PROTO_SESSION)
 		return true;
+	if (r->header.type == PROTO_LEASE) /* a second revocation would say that nothing was done */
+		return r->payload[0] != PROTO_LEASE_REVOKE;
 	return r->header.type != PROTO_CLUSTER && r->header.type != PROTO_SHARD_MAP &&
 		   r->header.type != PROTO_USER && r->header.length > 1 && (r->payload[1] & PROTO_WRITE_STAMPED) != 0;
 }
@@ -137,14 +176,16 @@ RouteRequest
 routing_request(const Request *r)
 {
 	uint8_t type = r->header.type;
-	RouteRequest q = { .write = is_write(r),
-					   .once = !is_repeatable(r),
-					   .many_keys = type == PROTO_MGET || type == PROTO_BATCH,
-					   .timeout_ms = PROTO_DEADLINE_MS,
-					   .bytes = slice_of(r->payload - PROTO_HEADER_SIZE,
-										 PROTO_HEADER_SIZE + (size_t) r->header.length) };
+	RouteRequest q = {
+		.write = is_write(r),
+		.once = !is_repeatable(r),
+		.many_keys = type == PROTO_MGET || type == PROTO_BATCH || type == PROTO_LEASE || type == PROTO_LOCK,
+		.timeout_ms = PROTO_DEADLINE_MS,
+		.bytes = slice_of(r->payload - PROTO_HEADER_SIZE, PROTO_HEADER_SIZE + (size_t) r->header.length)
+	};
 	bool has_version = q.write && r->header.length > 0 && r->payload[0] == ACK_QUORUM &&
-					   type != PROTO_SESSION && type != PROTO_CLUSTER && type != PROTO_SHARD_MAP;
+					   type != PROTO_SESSION && type != PROTO_CLUSTER && type != PROTO_SHARD_MAP &&
+					   type != PROTO_LEASE && type != PROTO_LOCK;
 
 	if (!routing_key(r, &q.key))
 		q.key = slice_of(NULL, 0);

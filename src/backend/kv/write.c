@@ -44,6 +44,10 @@ kind_fits(uint8_t kind, OpKind want)
 	return (kind >= OP_PUT && kind <= OP_INCR) || kind == OP_CHECK || kind == OP_TOUCH;
 }
 
+_Static_assert(PROTO_OP_COUNTED == OP_COUNTED && PROTO_OP_LEASE == OP_ATTRIBUTES &&
+				   PROTO_IF_CREATED == COND_CREATED,
+			   "operations have the same numbers in the protocol and in the log");
+
 static bool
 flags_fit(const Op *op)
 {
@@ -54,6 +58,11 @@ flags_fit(const Op *op)
 	case OP_TTL | OP_AT:
 		return op->kind == OP_PUT || op->kind == OP_INCR || op->kind == OP_TOUCH;
 	case OP_KEEP_TTL:
+	case OP_COUNTED:
+	case OP_COUNTED | OP_KEEP_TTL:
+	case OP_COUNTED | OP_TTL:
+	case OP_COUNTED | OP_TTL | OP_AT:
+	case OP_COUNTED | OP_ATTRIBUTES:
 		return op->kind == OP_PUT;
 	default:
 		return false;
@@ -63,8 +72,9 @@ flags_fit(const Op *op)
 static bool
 sizes_fit(const Op *op)
 {
-	if (op->condition == COND_VERSION ? op->expected.len != 8
-									  : op->condition < COND_VERSION && op->expected.len != 0)
+	if (op->condition == COND_VERSION || op->condition == COND_CREATED
+			? op->expected.len != 8
+			: op->condition < COND_VERSION && op->expected.len != 0)
 		return false;
 	return op->kind == OP_PUT || op->value.len == (op->kind == OP_INCR ? 8 : 0);
 }
@@ -79,7 +89,7 @@ decode_op(Reader *r, OpKind want, Op *op)
 		return status_fail(ST_BAD_REQUEST, "request ends inside an operation");
 	if (p[0] == PROTO_OP_DELETE_RANGE && (want == 0 || want == OP_DELETE))
 		return decode_range(r, p, op);
-	if (!kind_fits(p[0], want) || p[1] > COND_VALUE || p[3] != 0)
+	if (!kind_fits(p[0], want) || p[1] > COND_CREATED || p[3] != 0)
 		return status_fail(ST_BAD_REQUEST, "bad operation: kind %u, condition %u", p[0], p[1]);
 	op->kind = (OpKind) p[0];
 	op->condition = (OpCondition) p[1];
@@ -89,8 +99,14 @@ decode_op(Reader *r, OpKind want, Op *op)
 	if (!flags_fit(op))
 		return status_fail(ST_BAD_REQUEST, "bad flags %u of an operation", op->flags);
 	op->ttl_ms = (op->flags & OP_TTL) ? read_u64(r) : 0;
-	if (op->ttl_ms > PROTO_TTL_MAX || (op->flags == OP_TTL && op->ttl_ms == 0))
+	if (op->ttl_ms > PROTO_TTL_MAX || ((op->flags & (OP_TTL | OP_AT)) == OP_TTL && op->ttl_ms == 0))
 		return status_fail(ST_BAD_REQUEST, "a TTL must be 1 to 2^53 ms");
+	if ((op->flags & OP_ATTRIBUTES) != 0) {
+		op_set_lease(op, read_u64(r));
+		if (op->lease == 0)
+			return status_fail(ST_BAD_REQUEST,
+							   "flag 64 of an operation needs the id of a lease, which is not 0");
+	}
 	op->key = read_bytes(r, get_u32(p + 4));
 	if (get_u32(p + 4) == 0 || get_u32(p + 4) > KV_KEY_MAX)
 		return op_check_key(slice_of(NULL, get_u32(p + 4)));

@@ -152,14 +152,29 @@ op_advance_time(Client *c)
 }
 
 Status
+op_read_with(Client *c, const ReadOptions *o, OpRead body, void *arg)
+{
+	size_t mark = c->out.len;
+	Status st, again;
+
+	KV_TRY(start_read(c, o));
+	st = body(c, arg);
+	if (op_read_again(c, mark, &again)) {
+		st = again == ST_OK ? start_read(c, o) : again;
+		if (st == ST_OK)
+			st = body(c, arg);
+	}
+	op_end_read(c);
+	return st;
+}
+
+Status
 op_get(Client *c, Slice key, Entry *e)
 {
 	Status st;
 
-	KV_TRY(op_check_key(key));
-	KV_TRY(buf_set(&c->key, slice_of("\0\0", OP_KEY_ROOM)));
-	KV_TRY(buf_append_slice(&c->key, key));
-	st = op_get_internal(c, op_key_in_place(slice_of(c->key.data + OP_KEY_ROOM, key.len)), e);
+	KV_TRY(op_key_copy(key, &c->key, &key));
+	st = op_get_internal(c, key, e);
 	return st == ST_NOT_FOUND ? status_fail(st, "no such key") : st;
 }
 

@@ -121,6 +121,7 @@ args_parse(Ctl *ctl, const Command *c, kv_bytes *words, int n, Args *a)
 {
 	static bool plain[ARGS_WORDS_MAX];
 	bool options = true;
+	int arguments = 0;
 
 	*a = (Args){ 0 };
 	ctl->attached = NULL; /* It points into the words of the last command. */
@@ -135,6 +136,8 @@ args_parse(Ctl *ctl, const Command *c, kv_bytes *words, int n, Args *a)
 
 		plain[i] = !options || !is_option(words[i]);
 		a->before_dashes += options && plain[i];
+		if (plain[i] && ++arguments == 2 && c->max == ARGS_THEN_COMMAND)
+			options = false;
 		if (plain[i])
 			continue;
 		if (words[i].len == 2 && memcmp(words[i].data, "--", 2) == 0) {

@@ -54,9 +54,10 @@ const Command command_table[] = {
 	  "  --file PATH        read the value from a file\n"
 	  "  --ttl TIME         delete the key after this time (500ms, 5s, 7d; a bare number is milliseconds)\n"
 	  "  --keep-ttl         keep the TTL that the key has; without this option, put removes it\n"
+	  "  --lease ID         delete the key when this lease ends (see lease)\n"
 	  CONDITION_HELP ACK_HELP, run_put, 1, 2,
 	  { VALUE("--ttl"), CONDITION_OPTIONS, VALUE("--ack"), FLAG("-x"), VALUE("--file"),
-	    FLAG("--keep-ttl") } },
+	    FLAG("--keep-ttl"), VALUE("--lease") } },
 	{ "get", "KEY... [--with-version] [--local]", "read values",
 	  "With one key, get prints only the value: with C escapes on a terminal, otherwise byte for byte and without a\n"
 	  "newline. With several keys, it prints one row for each. The exit code is 1 if a key does not exist.\n"
@@ -127,6 +128,27 @@ const Command command_table[] = {
 	  "The exit code is 1 if nothing was stored, because another client was faster or a condition did not hold.\n"
 	  "Then begin again.\n", run_commit, 0, 0, NO_OPTIONS },
 	{ "rollback", "", "forget what was written since begin", "", run_rollback, 0, 0, NO_OPTIONS },
+	{ "lock", "NAME [--ttl TIME] [--wait TIME] [--value V] COMMAND... | --list [PREFIX]",
+	  "run a command while holding a lock",
+	  "lock waits for the lock NAME, runs COMMAND without a shell, and releases the lock. Waiters get it in the order\n"
+	  "of their arrival. No lock excludes a holder that is paused: pass KVD_LOCK_TOKEN on, which is higher for each\n"
+	  "later holder, and refuse lower tokens there. COMMAND also gets KVD_LOCK_KEY and KVD_LOCK_LEASE.\n"
+	  "See doc/locks.md.\n"
+	  "  --ttl TIME         if kvctl dies, the lock is free after this time (default: 15s)\n"
+	  "  --wait TIME        give up after this time, with exit code 1; 0 does not wait (default: no limit)\n"
+	  "  --value V          what others see of the holder (default: HOST:PID)\n"
+	  "  --list             list the holders and waiters of all locks, or of those whose names begin with PREFIX\n"
+	  "Options go before COMMAND. lock passes signals on and returns the exit code of COMMAND. If it cannot renew its\n"
+	  "lease, it sends SIGTERM to the process group of COMMAND at 0.7 TTL and SIGKILL at 0.85 TTL, and returns 5.\n",
+	  run_lock, 0, ARGS_THEN_COMMAND, { VALUE("--ttl"), VALUE("--wait"), VALUE("--value"), FLAG("--list") } },
+	{ "lease", "[grant [TIME] | keep ID [--once] | revoke ID | list]", "manage leases, which keep keys alive",
+	  "The keys on a lease (put --lease ID) are deleted when it is not renewed within its TTL. See doc/locks.md.\n"
+	  "  grant [TIME]       make a lease with this TTL (default: 15s) and print its id; --ttl TIME is the same\n"
+	  "  keep ID            renew the lease until kvctl is ended; the exit code is 4 if the lease is lost\n"
+	  "  keep ID --once     renew it once\n"
+	  "  revoke ID          end the lease now; this also frees a lock that is held on it\n"
+	  "  list               your leases; administrators and monitors see all\n",
+	  run_lease, 0, 2, { VALUE("--ttl"), FLAG("--once") } },
 	{ "load", "[FILE] [--csv | --json | --tsv]", "store the records of a file",
 	  "load reads FILE, or standard input if FILE is left out or -. Its name or an option tells the format:\n"
 	  "  .csv, --csv        a table. One or two columns are key and value. If there are more, the first row names\n"
@@ -152,7 +174,7 @@ const Command command_table[] = {
 	  "dump writes the records in the order of their keys, as of one moment, in a format that load reads. They go to\n"
 	  "FILE, or to standard output if FILE is left out or -. FILE appears under its name when it is complete.\n"
 	  "The end of the name tells the format: .csv (for spreadsheets), .json, .jsonl or .ndjson; any other is TSV.\n"
-	  "Only JSON keeps the remaining TTLs.\n" RANGE_HELP
+	  "Only JSON keeps the remaining TTLs. dump leaves out keys that are on leases, and says how many.\n" RANGE_HELP
 	  "  --csv, --json, --tsv    choose the format, whatever the name is\n"
 	  "  --delimiter C      CSV: the character between cells (default: comma); some spreadsheets expect ;\n"
 	  LOCAL_HELP,
@@ -318,6 +340,7 @@ typedef struct CommandGroup {
 static const CommandGroup groups[] = {
 	{ run_put, "Keys and values", false },
 	{ run_begin, "Transactions, in the shell and in scripts", false },
+	{ run_lock, "Locks and leases", false },
 	{ run_load, "Files", false },
 	{ run_backup, "Backups", false },
 	{ run_ping, "Administration", true },

@@ -6,6 +6,7 @@
 #include <stdlib.h>
 #include <unistd.h>
 
+#include "common/lock_key.h"
 #include "kvctl.h"
 
 /* Everything that fd gives, to its end. */
@@ -113,8 +114,9 @@ show_version(Ctl *ctl, uint64_t version)
 	return EXIT_DONE;
 }
 
+/* lease 0: none. */
 static int
-put(Ctl *ctl, kv_bytes key, kv_bytes value, const kv_write_options *o)
+put(Ctl *ctl, kv_bytes key, kv_bytes value, uint64_t lease, const kv_write_options *o)
 {
 	uint64_t version = 0;
 	int code = EXIT_DONE;
@@ -122,7 +124,8 @@ put(Ctl *ctl, kv_bytes key, kv_bytes value, const kv_write_options *o)
 
 	if (client == NULL)
 		return code;
-	code = key_put(ctl, client, key, value, o, &version);
+	code = lease != 0 ? kv_put_leased(client, key, value, lease, o, &version)
+		: key_put(ctl, client, key, value, o, &version);
 	if (code != KV_OK)
 		return fail_condition(ctl, code, version);
 	return show_version(ctl, version);
@@ -131,10 +134,11 @@ put(Ctl *ctl, kv_bytes key, kv_bytes value, const kv_write_options *o)
 int
 run_put(Ctl *ctl, const Args *a)
 {
-	enum { TTL, ABSENT, PRESENT, VERSION, VALUE, ACK, STDIN, FROM_FILE, KEEP_TTL };
+	enum { TTL, ABSENT, PRESENT, VERSION, VALUE, ACK, STDIN, FROM_FILE, KEEP_TTL, LEASE };
 	kv_write_options o = { .keep_ttl = a->option[KEEP_TTL] != NULL };
 	bool elsewhere = a->option[STDIN] != NULL || a->option[FROM_FILE] != NULL;
 	Buf from = { 0 };
+	uint64_t lease = 0;
 	Status st = ttl_parse(ctl, a->option[TTL], &o);
 	int code;
 
@@ -142,6 +146,9 @@ run_put(Ctl *ctl, const Args *a)
 		st = ack_parse(a->option[ACK], &o);
 	if (st == ST_OK)
 		st = condition_parse(a->option[ABSENT], a->option[PRESENT], a->option[VERSION], a->option[VALUE], &o);
+	if (st == ST_OK && a->option[LEASE] != NULL)
+		st = ctl->txn == NULL ? lease_id_parse(slice_kv(*a->option[LEASE]), &lease)
+			: status_fail(ST_USAGE, "--lease does not work in a transaction");
 	if (st == ST_OK && a->option[STDIN] != NULL && ctl->shell)
 		st = status_fail(ST_USAGE, "-x does not work here, because standard input gives the commands; use --file");
 	if (st != ST_OK)
@@ -150,9 +157,9 @@ run_put(Ctl *ctl, const Args *a)
 		return ctl_usage(ctl, elsewhere ? "the value is given twice: use one of VALUE, -x and --file"
 			: "the value is missing");
 	if (!elsewhere)
-		return put(ctl, a->positional[0], a->positional[1], &o);
+		return put(ctl, a->positional[0], a->positional[1], lease, &o);
 	st = read_value(a->option[FROM_FILE] != NULL ? a->option[FROM_FILE]->data : NULL, &from);
-	code = st != ST_OK ? ctl_fail(ctl, st) : put(ctl, a->positional[0], (kv_bytes){ from.data, from.len }, &o);
+	code = st != ST_OK ? ctl_fail(ctl, st) : put(ctl, a->positional[0], (kv_bytes){ from.data, from.len }, lease, &o);
 	buf_free(&from);
 	return code;
 }
@@ -164,7 +171,7 @@ run_cas(Ctl *ctl, const Args *a)
 
 	if (ttl_parse(ctl, a->option[0], &o) != ST_OK)
 		return ctl_usage(ctl, "%s", status_detail());
-	return put(ctl, a->positional[0], a->positional[2], &o);
+	return put(ctl, a->positional[0], a->positional[2], 0, &o);
 }
 
 int

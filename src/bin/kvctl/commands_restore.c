@@ -23,7 +23,7 @@ typedef struct Restoring {
 	Buf key;
 	bool alone;   /* keys may be on several shards: each is written by itself */
 	bool replace; /* what is there goes when the first copy has something to bring */
-	uint64_t keys;
+	uint64_t keys, leased;
 } Restoring;
 
 static int
@@ -57,22 +57,6 @@ copy_item(Restoring *r, const kv_item *item)
 	if (code == KV_BATCH_TOO_LARGE && (code = flush(r)) == KV_OK)
 		code = kv_batch_put(r->batch, key, item->value, &o);
 	return code == KV_OK && kv_batch_bytes(r->batch) >= BATCH_BYTES ? flush(r) : code;
-}
-
-static int
-copy_all(Restoring *r, kv_client *from)
-{
-	kv_scan_options o = { .range = range_from(&r->prefix, NULL, NULL) };
-	kv_item item;
-	kv_iter *it;
-	int code = kv_scan(from, &o, &it);
-
-	if (code != KV_OK)
-		return code;
-	while ((code = kv_iter_next(it, &item)) == KV_OK && (code = copy_item(r, &item)) == KV_OK)
-		;
-	kv_iter_free(it);
-	return code == KV_NOT_FOUND ? flush(r) : code;
 }
 
 /* Is there a key that begins so? OK, NOT_FOUND. */
@@ -110,6 +94,29 @@ make_room(Restoring *r)
 	return code == KV_NOT_FOUND ? KV_OK : code;
 }
 
+/* A wrong prefix or moment must not delete what is there, so room is made only when there is a key to copy. */
+static int
+copy_all(Restoring *r, kv_client *from)
+{
+	kv_scan_options o = { .range = range_from(&r->prefix, NULL, NULL) };
+	kv_item item;
+	kv_iter *it;
+	int code = kv_scan_attributes(from, &o, &it);
+
+	while (code == KV_OK && (code = kv_iter_next(it, &item)) == KV_OK) {
+		if (kv_iter_attributes(it)->lease != 0) {
+			r->leased++;
+			continue;
+		}
+		if (r->keys == 0 && !ctl_interrupted)
+			code = make_room(r);
+		if (code == KV_OK)
+			code = copy_item(r, &item);
+	}
+	kv_iter_free(it);
+	return code == KV_NOT_FOUND ? flush(r) : code;
+}
+
 static int
 copy_from(Restoring *r, const char *dir)
 {
@@ -118,11 +125,7 @@ copy_from(Restoring *r, const char *dir)
 	kv_client *from = scratch_start(r->ctl, dir, &pid);
 
 	if (from != NULL) {
-		code = look_for(from, &r->prefix); /* a wrong prefix or moment must not delete what is there */
-		if (code == KV_OK && r->keys == 0 && !ctl_interrupted)
-			code = make_room(r);
-		if (code == KV_OK)
-			code = copy_all(r, from);
+		code = copy_all(r, from);
 		if (code != KV_OK && r->keys > 0)
 			(void) status_prefix((Status) code, "after %" PRIu64 " keys", r->keys);
 		code = code == KV_OK || code == KV_NOT_FOUND ? EXIT_DONE : ctl_fail(r->ctl, code);
@@ -149,9 +152,11 @@ restore_from(Restoring *r, const RestoreWish *w)
 	}
 	buf_free(&list);
 	scratch_resume_signals();
+	warn_of_leased_keys(r->ctl, r->leased);
 	if (code != EXIT_DONE || r->keys > 0)
 		return code;
-	(void) status_fail(ST_NOT_FOUND, "the backup has no key with this prefix: nothing was changed");
+	(void) status_fail(ST_NOT_FOUND, "the backup has no %skey with this prefix: nothing was changed",
+					   r->leased > 0 ? "other " : "");
 	return ctl_fail(r->ctl, KV_NOT_FOUND);
 }
 

@@ -218,6 +218,10 @@ txn_allows(Ctl *ctl, const Command *c)
 		refuse(ctl, "a file can't be loaded in a transaction: commit or rollback first");
 		return false;
 	}
+	if (c->run == run_lock) {
+		refuse(ctl, "lock does not work in a transaction: commit or rollback first");
+		return false;
+	}
 	if (c->run == run_size || c->run == run_dump)
 		txn_warn_outside(ctl);
 	return true;

@@ -77,6 +77,7 @@ static const Expected arguments[] = {
 	{ "cluster transfer", MEMBERS, NULL },
 	{ "cluster replace", MEMBERS, NULL },
 	{ "cluster repair", MEMBERS, NULL },
+	{ "lease", LIST, "grant keep revoke list" },
 	{ "auth", LIST, "open local required" },
 	{ "token", LIST, "list add del" },
 	{ "token add", USERS, NULL },

@@ -18,7 +18,7 @@ typedef struct Dump {
 	FILE *file;
 	bool tty;
 	Buf text;
-	uint64_t records, bytes;
+	uint64_t records, bytes, leased;
 	Progress progress;
 } Dump;
 
@@ -60,6 +60,10 @@ dump(Dump *d, kv_iter *it)
 	while (code == KV_OK && !ctl_interrupted && (code = kv_iter_next(it, &item)) == KV_OK) {
 		Record r = { .key = item.key, .value = item.value, .ttl_ms = item.ttl_ms };
 
+		if (kv_iter_attributes(it)->lease != 0) {
+			d->leased++;
+			continue;
+		}
 		KV_TRY(write_record(d, &r));
 		d->records++;
 		if (d->text.len >= WRITE_BYTES)
@@ -160,7 +164,7 @@ run_dump(Ctl *ctl, const Args *a)
 	if (out.is_stdout)
 		fflush(ctl->out.file);
 	progress_start(&d.progress, isatty(STDERR_FILENO) && !ctl->quiet && (path != NULL || !ctl->out.tty), 0, "dumped");
-	code = kv_scan(client, &o, &it);
+	code = kv_scan_attributes(client, &o, &it);
 	if (code == KV_OK) {
 		code = dump(&d, it);
 		kv_iter_free(it);
@@ -173,6 +177,7 @@ run_dump(Ctl *ctl, const Args *a)
 		(void) status_prefix((Status) code, "after %" PRIu64 " record%s", d.records, d.records == 1 ? "" : "s");
 		return ctl_fail(ctl, code);
 	}
+	warn_of_leased_keys(ctl, d.leased);
 	if (path != NULL && !out.is_stdout && !d.progress.shown && !ctl->quiet)
 		output_fact(&ctl->out, "records", CELL_OF_U64(d.records), NULL);
 	return EXIT_DONE;

@@ -7,6 +7,7 @@
  * commands_shard.c commands_shard_change.c commands_backup.c commands_archive.c backup_source.c commands_user.c
  *                                            what talks to a server
  * commands_watch.c watch_command.c           watch, and the command that it runs for each event
+ * commands_lock.h                            leases, and commands that run under a lock
  * commands_repo.c                            what folders of backups hold
  * backup_shards.h restore_sources.h          backups of several shards as one set
  * commands_restore.c drill.c scratch.h       what restores a copy for a while
@@ -205,6 +206,9 @@ typedef struct Args {
 
 /* --- commands.c ------------------------------------------------------------------------------ */
 
+/* Command.max: any number, and the second one begins another program's command line, where kvctl has no options. */
+#define ARGS_THEN_COMMAND (-2)
+
 typedef struct Command Command;
 typedef int (*CommandFn)(Ctl *ctl, const Args *a);
 struct Command {
@@ -273,6 +277,8 @@ int run_begin(Ctl *ctl, const Args *a);
 int run_commit(Ctl *ctl, const Args *a);
 int run_rollback(Ctl *ctl, const Args *a);
 int run_cas(Ctl *ctl, const Args *a);
+int run_lease(Ctl *ctl, const Args *a);
+int run_lock(Ctl *ctl, const Args *a);
 int run_scan(Ctl *ctl, const Args *a);
 int run_count(Ctl *ctl, const Args *a);
 int run_size(Ctl *ctl, const Args *a);
@@ -314,6 +320,9 @@ int run_help(Ctl *ctl, const Args *a);
 int show_version(Ctl *ctl, uint64_t version);
 /* The value of --ack; NULL: it is not given. */
 KV_CHECK Status ack_parse(const kv_bytes *text, kv_write_options *o);
+
+/* --- commands_lease.c: so many keys on leases were left out of a copy; 0 prints nothing --- */
+void warn_of_leased_keys(Ctl *ctl, uint64_t n);
 
 /* --- commands_txn.c --- */
 /* As kv_get() and so on; in the open transaction if there is one. */

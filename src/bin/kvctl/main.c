@@ -88,7 +88,11 @@ main(int argc, char **argv)
 	} else if (i < argc && argv[i][0] == '-') {
 		ctl_usage(&ctl, "unknown option %s; see kvctl --help", argv[i]);
 	} else if (i < argc) {
-		if (!(ctl.escapes || wants_escapes(argv + i, argc - i)) || unescape_words(&ctl, words + i, argc - i, argv + i))
+		const Command *c = command_find(argv[i]);
+		bool own_words = c == NULL || c->max != ARGS_THEN_COMMAND; /* the others undo the escapes of their own words */
+
+		if (!(own_words && (ctl.escapes || wants_escapes(argv + i, argc - i))) ||
+			unescape_words(&ctl, words + i, argc - i, argv + i))
 			code = command_run(&ctl, words + i, argc - i);
 	} else
 		code = isatty(STDIN_FILENO) ? shell_run(&ctl) : shell_script(&ctl, "-");

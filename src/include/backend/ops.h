@@ -125,6 +125,12 @@ op_read_again(Client *c, size_t mark, Status *st)
 	*st = op_advance_time(c);
 	return true;
 }
+/*
+ * Call `body` in a read of its own, and once more if op_read_again() says so. If it fails, it may have appended to
+ * Client.out. No read is open afterwards.
+ */
+typedef Status (*OpRead)(Client *c, void *arg);
+KV_CHECK Status op_read_with(Client *c, const ReadOptions *o, OpRead body, void *arg);
 /* What is left of a deadline, ms, at least 1; 0 for none. */
 static inline uint64_t
 op_ttl_left(Client *c, uint64_t expire_ms)

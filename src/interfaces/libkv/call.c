@@ -187,7 +187,7 @@ broken_outcome(const Call *call, bool left, Status st)
 static bool
 may_leave_silent(const Call *call)
 {
-	return call->stamped || call->command == PROTO_GET || call->command == PROTO_MGET;
+	return call->stamped || call->repeatable || call->command == PROTO_GET || call->command == PROTO_MGET;
 }
 
 /* May the request be sent again whose connection was lost with st? left: it may have arrived. */
@@ -223,7 +223,7 @@ try_once(kv_client *c, Call *call, uint64_t deadline_ns, bool *again)
 	if (h.status == ST_OK)
 		return ST_OK;
 	st = call_error(h.status, call->answer, &call->detail, &text);
-	*again = answer_invites_retry(h.status) || (call->stamped && session_may_repeat(st));
+	*again = answer_invites_retry(h.status) || ((call->stamped || call->repeatable) && session_may_repeat(st));
 	call->doubt |= call->stamped && st == ST_OUTCOME_UNKNOWN;
 	if (h.status == ST_NOT_LEADER) {
 		connect_follow(c, text);
@@ -294,7 +294,7 @@ run_until(kv_client *c, Call *call, uint64_t deadline)
 		if (st == ST_OK || !again)
 			return st;
 		first = answer_invites_retry((uint16_t) st) ? ST_OK : st;
-		if (first != ST_OK && ++broken == BROKEN_MAX && !call->stamped)
+		if (first != ST_OK && ++broken == BROKEN_MAX && !call->stamped && !call->repeatable)
 			return st;
 		snprintf(why, sizeof why, "%s", status_detail());
 		/* A first hint to the leader is followed at once; a second one may be two servers that point at each other. */

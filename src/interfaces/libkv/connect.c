@@ -292,6 +292,10 @@ kv_open(kv_client **out, const char *uri, const char *name)
 	}
 	if (st == ST_OK && pthread_mutex_init(&c->lock, NULL) != 0)
 		st = status_fail(ST_OUT_OF_MEMORY, "cannot make a mutex");
+	if (st == ST_OK && pthread_mutex_init(&c->lease_lock, NULL) != 0) {
+		pthread_mutex_destroy(&c->lock);
+		st = status_fail(ST_OUT_OF_MEMORY, "cannot make a mutex");
+	}
 	if (st != ST_OK) {
 		core_unmap_hidden(c, sizeof *c);
 		return st;
@@ -300,6 +304,28 @@ kv_open(kv_client **out, const char *uri, const char *name)
 	c->conn = (Conn) CONN_NONE;
 	*out = c;
 	return KV_OK;
+}
+
+Status
+connect_open_twin(const kv_client *c, kv_client **out)
+{
+	KV_TRY((Status) kv_open(out, "kv://localhost", NULL));
+	(*out)->options = c->options;
+	(*out)->host = c->host;
+	(*out)->was_connected = c->was_connected;
+	return ST_OK;
+}
+
+void
+connect_copy_options(kv_client *twin, const kv_client *c)
+{
+	const Credentials *had = &twin->options.login.who, *has = &c->options.login.who;
+
+	if (strcmp(had->user, has->user) != 0 || strcmp(had->password, has->password) != 0) {
+		io_close(twin);
+		route_free(twin);
+	}
+	twin->options = c->options;
 }
 
 int
@@ -339,12 +365,14 @@ kv_close(kv_client *c)
 {
 	if (c == NULL)
 		return;
+	leases_free(c);
 	io_close(c);
 	route_free(c);
 	kv_close(c->aside);
 	buf_free(&c->in);
 	buf_free(&c->out);
 	free(c->pending);
+	pthread_mutex_destroy(&c->lease_lock);
 	pthread_mutex_destroy(&c->lock);
 	core_unmap_hidden(c, sizeof *c);
 }
@@ -409,6 +437,9 @@ kv_cancel(kv_client *c)
 	int fd;
 
 	c->cancelled = true;
+	for (const LockWaiter *w = c->waiters; w != NULL; w = w->next)
+		if (w->busy)
+			kv_cancel(w->twin);
 	for (kv_client *m = c->asking; m != NULL; m = c->asking) {
 		c = m;
 		c->cancelled = true;

@@ -4,6 +4,7 @@
  * Pure functions on the caller's memory. What the server would refuse by size is refused here already, so
  * that a large value need not travel for that.
  */
+#include "common/proto_lease.h"
 #include "libkv_internal.h"
 
 enum { OP_FLAG_TTL = 1, OP_FLAG_KEEP_TTL = 4, KIND_PUT = 1 };
@@ -92,7 +93,7 @@ check_op(int kind, kv_bytes key, kv_bytes value, const WriteOptions *o)
 			KV_VALUE_MAX);
 	if (o == NULL)
 		return ST_OK;
-	if (o->condition < KV_IF_ALWAYS || o->condition > KV_IF_VALUE)
+	if (o->condition < KV_IF_ALWAYS || o->condition > KV_IF_CREATED)
 		return status_fail(ST_USAGE, "condition %d is not one of enum kv_condition", o->condition);
 	if (o->condition == KV_IF_VALUE && o->if_value.len > KV_VALUE_MAX)
 		return status_fail(ST_VALUE_TOO_LARGE, "the expected value has %zu bytes; at most %d are allowed",
@@ -104,8 +105,9 @@ check_op(int kind, kv_bytes key, kv_bytes value, const WriteOptions *o)
 	return ST_OK;
 }
 
-Status
-encode_op(Buf *b, int kind, kv_bytes key, kv_bytes value, const WriteOptions *o)
+/* lease 0: none. An operation with a lease has no TTL. */
+static Status
+encode_any_op(Buf *b, int kind, kv_bytes key, kv_bytes value, uint64_t lease, const WriteOptions *o)
 {
 	static const WriteOptions none;
 	uint8_t header[PROTO_OP_HEADER + 8];
@@ -118,7 +120,7 @@ encode_op(Buf *b, int kind, kv_bytes key, kv_bytes value, const WriteOptions *o)
 		o = &none;
 	if (o->condition == KV_IF_VALUE)
 		expected = slice_of(o->if_value.data, o->if_value.len);
-	if (o->condition == KV_IF_VERSION) {
+	if (o->condition == KV_IF_VERSION || o->condition == KV_IF_CREATED) {
 		put_u64(version, o->if_version);
 		expected = slice_of(version, sizeof version);
 	}
@@ -129,8 +131,10 @@ encode_op(Buf *b, int kind, kv_bytes key, kv_bytes value, const WriteOptions *o)
 	put_u32(header + 4, (uint32_t) key.len);
 	put_u32(header + 8, (uint32_t) value.len);
 	put_u32(header + 12, (uint32_t) expected.len);
-	if (o->ttl_ms > 0) {
-		put_u64(header + 16, o->ttl_ms);
+	if (lease != 0)
+		header[2] = PROTO_OP_COUNTED | PROTO_OP_LEASE;
+	if (o->ttl_ms > 0 || lease != 0) {
+		put_u64(header + 16, lease != 0 ? lease : o->ttl_ms);
 		header_len += 8;
 	}
 	KV_TRY(buf_reserve(b, header_len + key.len + value.len + expected.len));
@@ -138,6 +142,22 @@ encode_op(Buf *b, int kind, kv_bytes key, kv_bytes value, const WriteOptions *o)
 	KV_TRY(buf_append(b, key.data, key.len));
 	KV_TRY(buf_append(b, value.data, value.len));
 	return buf_append_slice(b, expected);
+}
+
+Status
+encode_op(Buf *b, int kind, kv_bytes key, kv_bytes value, const WriteOptions *o)
+{
+	return encode_any_op(b, kind, key, value, 0, o);
+}
+
+Status
+encode_leased_put(Buf *b, kv_bytes key, kv_bytes value, uint64_t lease, const WriteOptions *o)
+{
+	if (lease == 0)
+		return status_fail(ST_USAGE, "0 is not the id of a lease");
+	if (o != NULL && (o->ttl_ms > 0 || o->keep_ttl))
+		return status_fail(ST_USAGE, "a key has a lease or a TTL, not both");
+	return encode_any_op(b, KIND_PUT, key, value, lease, o);
 }
 
 Status

@@ -215,11 +215,11 @@ KV_API void kv_get_info(kv_client *c, kv_info *info);
 
 enum kv_ack { KV_ACK_DEFAULT, KV_ACK_QUORUM, KV_ACK_LOCAL, KV_ACK_NONE };
 enum kv_read { KV_READ_DEFAULT, KV_READ_LINEARIZABLE, KV_READ_LOCAL };
-enum kv_condition { KV_IF_ALWAYS, KV_IF_ABSENT, KV_IF_PRESENT, KV_IF_VERSION, KV_IF_VALUE };
+enum kv_condition { KV_IF_ALWAYS, KV_IF_ABSENT, KV_IF_PRESENT, KV_IF_VERSION, KV_IF_VALUE, KV_IF_CREATED };
 
 typedef struct kv_write_options {
 	int condition;             /* enum kv_condition; needs quorum acknowledgement */
-	uint64_t if_version;       /* KV_IF_VERSION */
+	uint64_t if_version;       /* KV_IF_VERSION; KV_IF_CREATED: the revision at which the key came to life */
 	kv_bytes if_value;         /* KV_IF_VALUE */
 	uint64_t ttl_ms;           /* put, incr: the key expires after this time; 0 = never */
 	int keep_ttl;              /* put: the TTL that the key has stays */
@@ -724,6 +724,111 @@ KV_API int kv_watch_fd(kv_watch *w);
 KV_API const char *kv_watch_cursor(kv_watch *w);
 /* NULL is allowed. */
 KV_API void kv_watch_close(kv_watch *w);
+
+/* --- leases and locks ------------------------------------------------------------------------ */
+
+/*
+ * A lease is a heartbeat: the keys on it are deleted when it is not renewed within its TTL. No lock excludes a holder
+ * that is paused; only a check of its token does. doc/locks.md explains both, and has an example.
+ *
+ * These calls repeat a request whose answer was lost, whatever the option retry says; kv_put_leased() is as kv_put().
+ * KV_BUSY: some nodes run a release without leases. Only a lease's user and administrators may renew or revoke it.
+ */
+
+/* The TTL is at least 1,000 ms. With several shards, each of them grants the lease and has to answer its renewals. */
+KV_API int kv_lease_grant(kv_client *c, uint64_t ttl_ms, uint64_t *lease);
+/*
+ * The same, but only at the shard of this key; for a lock, that is "lock:{NAME}/". The lease then depends on no other
+ * shard, until this handle uses it there. Other handles can use it only where it exists.
+ */
+KV_API int kv_lease_grant_for(kv_client *c, kv_bytes key, uint64_t ttl_ms, uint64_t *lease);
+/* Give it its whole TTL again, also at shards to which its keys have moved. Call it at a third of the TTL. */
+KV_API int kv_lease_renew(kv_client *c, uint64_t lease);
+/*
+ * How long the program may still rely on the lease: until 0.85 TTL after this handle sent the last grant or renewal
+ * that was answered. It sends nothing and waits for no other call. KV_LEASE_GONE, with 0 ms: that time is over.
+ */
+KV_API int kv_lease_left(kv_client *c, uint64_t lease, uint64_t *left_ms);
+/* It runs in the renewing thread, where kv_error() says why. It must not use the handle. */
+typedef void (*kv_lease_lost)(uint64_t lease, void *arg);
+/*
+ * Start a thread with a connection of its own, which renews the lease until kv_lease_revoke() or kv_close(). It is the
+ * only kind of thread that the library starts. If kv_lease_left() reaches 0, the thread calls `lost` (may be NULL) and
+ * renews no more, and the lease stays lost for this handle.
+ */
+KV_API int kv_lease_keep(kv_client *c, uint64_t lease, kv_lease_lost lost, void *arg);
+/*
+ * End the lease now; with KV_OK its keys are deleted. KV_LEASE_GONE: it had ended before, perhaps by an earlier copy of
+ * this request. The handle renews it no more in any case. kv_close() revokes nothing.
+ */
+KV_API int kv_lease_revoke(kv_client *c, uint64_t lease);
+/* As kv_put() without a TTL; the key goes when the lease ends. Any other put takes it off. KV_LEASE_GONE. */
+KV_API int kv_put_leased(kv_client *c, kv_bytes key, kv_bytes value, uint64_t lease, const kv_write_options *o,
+                         uint64_t *version);
+
+/* Only the library allocates the structs of this section. Later releases may add fields at their ends. */
+typedef struct kv_attributes {
+	uint64_t revision;         /* the first version of the key's last write */
+	uint64_t created;          /* for KV_IF_CREATED */
+	uint64_t counter;          /* puts since then; a put without a lease begins anew, as if the key were created */
+	uint64_t lease;            /* 0: none */
+} kv_attributes;
+/* As kv_scan(). After each kv_iter_next(), kv_iter_attributes() has the item's attributes. */
+KV_API int kv_scan_attributes(kv_client *c, const kv_scan_options *o, kv_iter **out);
+KV_API const kv_attributes *kv_iter_attributes(const kv_iter *it);
+
+typedef struct kv_lease_info {
+	uint64_t id, ttl_ms, left_ms;
+	kv_bytes user;             /* empty: a client without a login */
+	int shard;                 /* 0: there is one shard */
+} kv_lease_info;
+/* A visitor must not use the handle, nor keep what it gets. Any code but KV_OK ends the list, and is returned. */
+typedef int (*kv_lease_visit)(const kv_lease_info *lease, void *arg);
+/* Visit the live leases of each shard. Administrators and monitors see all, other users their own. */
+KV_API int kv_lease_list(kv_client *c, kv_lease_visit visit, void *arg);
+
+/* A lock that was taken. It is valid until kv_unlock() or kv_close(). */
+typedef struct kv_held {
+	kv_bytes key;              /* it exists as long as the lock is held */
+	uint64_t token;            /* the fencing token: each later holder has a higher one */
+	uint64_t lease;
+} kv_held;
+
+/*
+ * Take a lock. Waiters get it in the order of their arrival. The name has 1 to 1,000 bytes and no "}". kv_holder()
+ * shows the value to others, which makes the lock an election. The lock is not recursive. On failure *out is NULL.
+ *
+ * It waits for at most wait_ms, -1: without a limit, and keeps its place through failovers. It waits on another
+ * connection, so other threads can use the handle. Meanwhile it renews a lease that this handle has granted or renewed
+ * before. kv_cancel() ends all waits of the handle. KV_TIMEOUT, KV_LEASE_GONE. KV_NOT_FOUND: somebody deleted the
+ * waiter's key.
+ *
+ * After a failure of this call or the next two, the key may remain in the line until the lease's next renewal.
+ */
+KV_API int kv_lock(kv_client *c, kv_bytes name, uint64_t lease, kv_bytes value, int wait_ms, kv_held **out);
+/* The same without waiting. KV_CONDITION_FAILED: another client holds it. */
+KV_API int kv_trylock(kv_client *c, kv_bytes name, uint64_t lease, kv_bytes value, kv_held **out);
+/* Release the lock, and free `held` in any case. KV_OK also if the lock was lost before. NULL is allowed. */
+KV_API int kv_unlock(kv_held *held);
+/* Give the held lock another value; the token stays. KV_LEASE_GONE, KV_NOT_FOUND, KV_CONDITION_FAILED: it was lost. */
+KV_API int kv_proclaim(const kv_held *held, kv_bytes value);
+/*
+ * The batch is done only while this key holds its lock with this token; otherwise it fails with KV_CONDITION_FAILED.
+ * With hashed keys, the other keys of the batch need the tag {NAME} of the lock.
+ */
+KV_API int kv_batch_check_lock(kv_batch *b, kv_bytes key, uint64_t token);
+/* The holder's value; out->version is its token. KV_NOT_FOUND: the lock is free. */
+KV_API int kv_holder(kv_client *c, kv_bytes name, kv_value *out);
+
+typedef struct kv_lock_info {
+	kv_bytes name, key;
+	kv_bytes value;            /* its first 100 bytes; empty if it is in a value file */
+	uint64_t token, lease;
+	uint32_t position;         /* in the line; 0 is the holder */
+} kv_lock_info;
+typedef int (*kv_lock_visit)(const kv_lock_info *waiter, void *arg);
+/* Visit the holder and the waiters of each lock that the user may read and whose name begins with prefix. */
+KV_API int kv_lock_list(kv_client *c, kv_bytes prefix, kv_lock_visit visit, void *arg);
 
 /* --- pipelining ------------------------------------------------------------------------------ */
 

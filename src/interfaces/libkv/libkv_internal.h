@@ -3,6 +3,7 @@
  *
  * Layers, upper ones call lower ones:
  *	txn.c txn_range.c                transactions, made of the calls
+ *	lock.c lease.c                   locks and leases (lease.h)
  *	write.c read.c scan.c admin.c    the calls: encode, call, decode
  *	history.c                        the past: the same calls at a moment, the events of a key
  *	pipeline.c pipeline_resume.c     append and get_reply
@@ -89,7 +90,14 @@ typedef struct Pending {
 	kv_client *member; /* a shard's handle, which has the request; NULL: this one has it */
 } Pending;
 
-/* Access to all fields is controlled by `lock`, except the two atomics. */
+/* A twin of a handle, on which kv_lock() waits. It lives as long as the handle, so kv_cancel() may walk the list. */
+typedef struct LockWaiter {
+	kv_client *twin;
+	_Atomic bool busy;
+	struct LockWaiter *next;
+} LockWaiter;
+
+/* Access to all fields is controlled by `lock`, except the atomics and those of leases. */
 struct kv_client {
 	pthread_mutex_t lock;
 	Options options;
@@ -130,6 +138,13 @@ struct kv_client {
 	void *give_up_arg;
 	bool refused;               /* a shard refused a request of the pipeline under way */
 	kv_client *aside;           /* for what was refused of a pipeline that began without a map; NULL: not needed */
+
+	/* Leases and locks (lease.h). */
+	pthread_mutex_t lease_lock; /* controls the next three */
+	Buf leases;
+	size_t leases_kept;         /* when those that had ended were removed last */
+	struct Place *places;
+	_Atomic(LockWaiter *) waiters;
 
 	uint32_t last_id;           /* of the newest request */
 	Pending *pending;           /* ring of KV_OUTSTANDING_MAX, made at the first append */
@@ -197,6 +212,15 @@ void connect_skip(kv_client *c);
 /* Sleep, unless cancelled or the deadline comes first. False: do not try again. */
 bool connect_pause(kv_client *c, int ms, uint64_t deadline_ns);
 
+/* Another handle with the same options, for a thread that must not occupy this one. It is not connected yet. */
+KV_CHECK Status connect_open_twin(const kv_client *c, kv_client **out);
+/* The options of the handle may have changed since. */
+void connect_copy_options(kv_client *twin, const kv_client *c);
+
+/* --- lease.c --- */
+/* For kv_close(): end the threads that renew leases, and free what the handle knows of leases and locks. */
+void leases_free(kv_client *c);
+
 /* --- login.c --- */
 /* As credentials_set(). */
 KV_CHECK Status login_set(Login *l, const char *user, const char *password);
@@ -222,6 +246,7 @@ uint64_t call_try_deadline(const kv_client *c, uint64_t deadline_ns);
 typedef struct Call {
 	ProtoCommand command;
 	bool write;
+	bool repeatable;      /* not a `write`: a second copy does no harm, and the answer comes at once */
 	bool stamped;         /* call_run()'s own, like the next two */
 	bool doubt;
 	uint64_t session;
@@ -292,6 +317,7 @@ KV_CHECK Status encode_read_prefix(const kv_client *c, Buf *b, const ReadOptions
 KV_CHECK Status encode_check_key(kv_bytes key);
 /* kind: 1 put, 2 delete, 3 increment, 8 only the condition. Checks what can be checked here (sizes, options). */
 KV_CHECK Status encode_op(Buf *b, int kind, kv_bytes key, kv_bytes value, const WriteOptions *o);
+KV_CHECK Status encode_leased_put(Buf *b, kv_bytes key, kv_bytes value, uint64_t lease, const WriteOptions *o);
 KV_CHECK Status encode_u32(Buf *b, uint32_t v);
 KV_CHECK Status encode_u64(Buf *b, uint64_t v);
 /* A kv_range as the protocol wants it. */

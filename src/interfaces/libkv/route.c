@@ -311,6 +311,20 @@ route_home(kv_client *c, uint64_t deadline_ns, uint16_t *shard)
 	return ST_OK;
 }
 
+Status
+route_learn_from_home(kv_client *c, uint64_t deadline_ns)
+{
+	size_t n;
+	const ShardInfo *s = shard_map_shards(&c->router->map, &n);
+	kv_client *home = NULL;
+	Status st = n > 0 ? route_member(c, s[0].id, slice_of(NULL, 0), false, &home) : ST_OK;
+
+	if (home == NULL)
+		return st;
+	home->cancelled = c->cancelled;
+	return ask_map(c, home, call_try_deadline(home, deadline_ns));
+}
+
 /* ---- requests ------------------------------------------------------------- */
 
 /* A shard that is being asked. */

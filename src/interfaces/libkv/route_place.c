@@ -4,6 +4,8 @@
  * Pure functions. What one request does at once has to be in one shard. With hashed keys it even has to be in one
  * slot: keys of two slots may share a shard today and be parted by the next move.
  */
+#include "common/lock_key.h"
+#include "common/proto_lease.h"
 #include "route.h"
 
 #define OP_FLAG_TTL 1
@@ -12,7 +14,8 @@ bool
 route_has_key(int command)
 {
 	return command == PROTO_GET || command == PROTO_PUT || command == PROTO_DELETE || command == PROTO_INCR ||
-		   command == PROTO_BATCH || command == PROTO_HISTORY;
+		   command == PROTO_BATCH || command == PROTO_HISTORY || command == PROTO_LEASE ||
+		   command == PROTO_LOCK;
 }
 
 bool
@@ -67,6 +70,8 @@ next_op(Reader *r, PlacedOp *op)
 	value = read_u32(r);
 	expected = read_u32(r);
 	if ((flags & OP_FLAG_TTL) != 0)
+		(void) read_u64(r);
+	if ((flags & PROTO_OP_LEASE) != 0)
 		(void) read_u64(r);
 	op->key = read_bytes(r, key);
 	v = read_bytes(r, value);
@@ -144,11 +149,35 @@ place_ops(const ShardMap *m, Reader *r, RouteTarget *out, uint64_t *failed)
 	return ST_OK;
 }
 
+static Status
+place_lease(const ShardMap *m, Slice payload, RouteTarget *out)
+{
+	ProtoLease q;
+
+	KV_TRY(proto_lease_decode(payload, &q));
+	*out = route_owner(m, q.key);
+	return ST_OK;
+}
+
+static Status
+place_lock(const ShardMap *m, Slice payload, RouteTarget *out)
+{
+	ProtoLock q;
+	LockKey key;
+
+	KV_TRY(proto_lock_decode(payload, &q));
+	KV_TRY(lock_key_make(&key, q.name, q.lease, q.number));
+	*out = route_owner(m, lock_key_prefix(&key));
+	return ST_OK;
+}
+
 Status
 route_place(const ShardMap *m, int command, Slice payload, RouteTarget *out, uint64_t *failed)
 {
 	Reader r = reader_of(payload.data, payload.len);
 
+	if (command == PROTO_LEASE || command == PROTO_LOCK)
+		return (command == PROTO_LEASE ? place_lease : place_lock)(m, payload, out);
 	if (command == PROTO_GET || command == PROTO_HISTORY) {
 		(void) read_bytes(&r, PROTO_READ_PREFIX + (command == PROTO_GET ? 0 : PROTO_HISTORY_ASKED));
 		*out = route_owner(m, slice_of(r.p, reader_left(&r)));

@@ -8,6 +8,7 @@
  */
 #include <stdlib.h>
 
+#include "common/proto_lease.h"
 #include "libkv_internal.h"
 #include "route.h"
 
@@ -18,6 +19,8 @@ struct kv_iter {
 	bool allowed;           /* what the user may not read is left out, if the handle says so; else it is an error */
 	bool more;              /* another page follows: behind its last entry, or, */
 	bool behind;            /* of the page at hand, behind the key that stands after the entries */
+	bool with_attributes;   /* the page at hand has them, and the next one is asked for them */
+	kv_attributes attributes; /* of the last item */
 	uint32_t page_bytes;
 	uint64_t limit;         /* items still wanted; UINT64_MAX = all */
 	uint64_t snapshot;      /* of the newest page */
@@ -57,6 +60,22 @@ kv_scan(kv_client *c, const kv_scan_options *o, kv_iter **out)
 	return KV_OK;
 }
 
+int
+kv_scan_attributes(kv_client *c, const kv_scan_options *o, kv_iter **out)
+{
+	int code = kv_scan(c, o, out);
+
+	if (*out != NULL)
+		(*out)->with_attributes = true;
+	return code;
+}
+
+const kv_attributes *
+kv_iter_attributes(const kv_iter *it)
+{
+	return &it->attributes;
+}
+
 void
 kv_iter_free(kv_iter *it)
 {
@@ -81,6 +100,8 @@ encode_scan(kv_client *c, const kv_iter *it)
 	ReadOptions read = walk_read(c, &it->read);
 
 	KV_TRY(encode_read_prefix(c, &c->out, &read));
+	if (it->with_attributes)
+		c->out.data[PROTO_HEADER_SIZE + 1] |= PROTO_READ_ATTRIBUTES;
 	KV_TRY(encode_u64(&c->out, it->walk.snapshot));
 	KV_TRY(encode_u32(&c->out, it->limit > UINT32_MAX ? 0 : (uint32_t) it->limit));
 	KV_TRY(encode_u32(&c->out, it->page_bytes));
@@ -121,6 +142,7 @@ fetch(kv_client *c, kv_iter *it)
 
 	while (again) {
 		Call call = { .command = PROTO_SCAN, .deadline_at = 4, .timeout_ms = it->read.timeout_ms };
+		Status st;
 
 		KV_TRY(call_again(c));
 		KV_TRY(route_ready(c, deadline_in(c->options.timeout_ms)));
@@ -128,11 +150,25 @@ fetch(kv_client *c, kv_iter *it)
 		KV_TRY(past_check_part(&it->walk, &it->read));
 		call.shard = it->walk.shard;
 		KV_TRY(encode_scan(c, it));
-		KV_TRY(walk_answered(c, &it->walk, call_run(c, &call), &again));
+		st = call_run(c, &call);
+		if (st == ST_BAD_REQUEST && it->with_attributes) { /* an older server: its keys have none */
+			it->with_attributes = false;
+			continue;
+		}
+		KV_TRY(walk_answered(c, &it->walk, st, &again));
 		if (!again)
 			return read_page(c, it, call.answer);
 	}
 	return ST_OK;
+}
+
+static void
+read_attributes(kv_iter *it)
+{
+	it->attributes.revision = read_u64(&it->entries);
+	it->attributes.created = read_u64(&it->entries);
+	it->attributes.counter = read_u64(&it->entries);
+	it->attributes.lease = read_u64(&it->entries);
 }
 
 /* The page has been walked; `last` is its last key, if it had any. */
@@ -172,6 +208,10 @@ next_stored(kv_iter *it, kv_item *item)
 	v = read_u32(&it->entries);
 	item->version = read_u64(&it->entries);
 	item->ttl_ms = read_u64(&it->entries);
+	if (it->with_attributes)
+		read_attributes(it);
+	else
+		it->attributes = (kv_attributes){ .revision = item->version, .created = item->version, .counter = 1 };
 	key = read_bytes(&it->entries, k);
 	value = read_bytes(&it->entries, v);
 	if (!reader_ok(&it->entries)) {

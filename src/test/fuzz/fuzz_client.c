@@ -113,6 +113,30 @@ add_operations(Buf *out)
 	buf_free(&b);
 }
 
+/* Each action of LEASE and LOCK. The lease is the same, so that they reach each other's keys. */
+static void
+add_leases_and_locks(FuzzAdd add)
+{
+	Buf b = { 0 }, frames = { 0 };
+
+	for (int action = 0; action <= PROTO_LOCK_JOIN; action++) {
+		bool reads = action == PROTO_LOCK_HOLDER || action == PROTO_LOCK_LIST;
+		ProtoLock lock = { .action = (ProtoLockAction) action, .deadline_ms = 1, .lease = !reads,
+			.name = slice_str("n") };
+		ProtoLease lease = { .action = (ProtoLeaseAction) action, .id = 1, .ttl_ms = action == 0 ? 1000 : 0 };
+
+		buf_clear(&b);
+		FUZZ_MUST(proto_lease_encode(&b, &lease));
+		add_frame(&frames, PROTO_LEASE, slice_buf(&b));
+		buf_clear(&b);
+		FUZZ_MUST(proto_lock_encode(&b, &lock));
+		add_frame(&frames, PROTO_LOCK, slice_buf(&b));
+		add(frames.data, frames.len);
+	}
+	buf_free(&b);
+	buf_free(&frames);
+}
+
 void
 fuzz_seeds(FuzzAdd add)
 {
@@ -131,6 +155,7 @@ fuzz_seeds(FuzzAdd add)
 	add(all.data, all.len);
 	add_operations(&one);
 	add(one.data, one.len);
+	add_leases_and_locks(add);
 	buf_free(&all);
 	buf_free(&one);
 }

@@ -8,6 +8,7 @@ use strict;
 use warnings;
 use File::Basename qw(dirname);
 use Kvd::Client;
+use Kvd::Locks;
 use Kvd::Proto qw(:all);
 use Kvd::Test;
 use Kvd::Watch;
@@ -33,8 +34,9 @@ sub draw_op
 	my %op = (kind => $kind, key => draw_key());
 	$op{value} = $kind eq 'put' ? draw_value() : pick(1, -5, 1 << 62) if $kind =~ /put|incr/;
 	$op{ttl} = 1000 * draw_seconds() if $kind =~ /put|incr|touch/ && chance(25);
-	$op{if} = pick(qw(absent present value version)) if $kind eq 'check' || chance(25);
-	$op{expect} = $op{if} eq 'version' ? 1 : pick('one', '20') if $op{if};
+	$op{lease} = pick(LEASE, LEASE, LEASE + 1) if $kind eq 'put' && !$op{ttl} && chance(15);
+	$op{if} = pick(qw(absent present value version created)) if $kind eq 'check' || chance(25);
+	$op{expect} = $op{if} =~ /version|created/ ? 1 : pick('one', '20') if $op{if};
 	return \%op;
 }
 
@@ -83,6 +85,24 @@ sub watch
 		keys => [ $allowed ? () : $what{key} // () ], text => join ' ', %what, $allowed ? 'allowed' : ());
 }
 
+# Ids and times differ between servers, and so do the leases that earlier steps have left.
+sub draw_lease
+{
+	my @request = @{ pick([ 'grant', ttl => 1000 ], [ 'renew', id => LEASE ], [ 'revoke', id => LEASE + 1 ],
+		[ 'show', id => LEASE ], ['list']) };
+	push @request, key => draw_key() if chance(50);
+	return (payload => lease_payload(@request), text => "@request", compare => 'access');
+}
+
+# No request leaves a key, because the contents of a step have none but those of TAG.
+sub draw_lock
+{
+	my $action = pick(qw(acquire try join proclaim release holder list));
+	my @request = ($action, name => LOCK_NAME, $action =~ /holder|list/ ? () : (lease => LEASE + 1));
+	return (payload => lock_payload(@request), text => "@request",
+		$action eq 'list' ? (compare => 'access') : (keys => [ 'lock:{' . LOCK_NAME . '}/' ]));
+}
+
 # What a node says to another one in AUTH: its step, and in step 3 the client for whom it speaks.
 sub node_auth_payload
 {
@@ -121,6 +141,8 @@ my %COMMANDS = (
 	CONFIG => { draw => sub { look_or_change("\0\0\0\0port", "\2\0\0\0log_level") } },
 	CHECKPOINT => { draw => sub { of_node(pack('VV', 0, 0), 'admin') } },
 	SESSION => { draw => sub { (payload => pack('Cx3VQ<', 0, 0, 1000)) } },
+	LEASE => { draw => \&draw_lease },
+	LOCK => { draw => \&draw_lock },
 	CLUSTER => { draw => sub { look_or_change(action(0, '', ''), action(2, 'none', '')) } },
 	LOG_READ => { draw => sub { of_node("\0" x 48, 'backup') } },
 	SNAPSHOT_OPEN => { draw => sub { of_node("\0" x 24, 'backup') } },

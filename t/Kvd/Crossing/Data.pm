@@ -9,7 +9,8 @@ use warnings;
 use Exporter 'import';
 use Kvd::Crossing::Draw;
 
-our @EXPORT = qw(TAG OWN HIDDEN CANARY DATABASES draw_key draw_value draw_prefix draw_seconds draw_time);
+our @EXPORT = qw(TAG OWN HIDDEN CANARY DATABASES LEASE LOCK_NAME
+	draw_key draw_value draw_prefix draw_seconds draw_time);
 
 use constant {
 	TAG => '{t}',
@@ -17,6 +18,8 @@ use constant {
 	HIDDEN => '{t}hid:', # only administrators may use this one
 	CANARY => 'CANARY',  # is in hidden values and in the name of a hidden key, and never in a request
 	DATABASES => 2,
+	LEASE => 7,          # each shard has this lease, which outlasts the test. Other ids never exist
+	LOCK_NAME => 't',    # only administrators may use this lock; where keys are hashed, it moves with them
 	FUTURE_S => 4_000_000_000,
 };
 

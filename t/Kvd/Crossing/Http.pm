@@ -32,7 +32,8 @@ sub one_key
 	my ($method, $key) = (pick(@methods), draw_key());
 	my @options = ($method eq 'POST' ? 'incr=' . pick(1, -5) : (),
 		$method =~ /\AP/ && chance(25) ? 'ttl=' . draw_seconds() . 's' : (),
-		$method =~ /GET|HEAD/ && chance(20) ? 'wait=2ms' : ());
+		$method =~ /GET|HEAD/ && chance(20) ? 'wait=2ms' : (),
+		$method eq 'PUT' && chance(15) ? 'lease=' . pick(LEASE, LEASE + 1) : ());
 	return (method => $method, target => $base . escaped($key) . (@options ? '?' . join '&', @options : ''),
 		keys => [$key], writes => scalar $method !~ /GET|HEAD/, body => $method eq 'PUT' ? $body_of->() : undef,
 		fields => [ chance(25) ? pick('If-Match: *', 'If-None-Match: *', 'If-Match: "1"') : () ],
@@ -76,10 +77,28 @@ sub range_txn
 sub draw_txn
 {
 	return range_txn() if chance(20);
-	my $condition = sub { +{ key => draw_key(), @{ pick([ absent => \1 ], [ present => \1 ], [ value => 'one' ]) } } };
+	my $condition = sub { +{ key => draw_key(), @{ pick([ absent => \1 ], [ present => \1 ], [ value => 'one' ],
+		[ created => '1' ]) } } };
 	my $step = sub { chance(40) ? { put => draw_key(), value => 7 } : { pick(qw(get incr del)) => draw_key() } };
 	return txn(if => [ map { $condition->() } 1 .. below(3) ], then => [ map { $step->() } 0 .. below(3) ],
 		else => [ map { $step->() } 1 .. below(2) ]);
+}
+
+# See draw_lease() and draw_lock() of Binary.pm.
+sub lease
+{
+	my ($method, $rest) =
+		@{ pick([ POST => '?ttl=1s&' ], [ POST => '/' . LEASE . '?' ], [ DELETE => '/' . (LEASE + 1) . '?' ],
+			[ GET => '/' . LEASE . '?' ], [ GET => '?' ]) };
+	return (method => $method, target => "/v1/lease${rest}key=" . escaped(draw_key()), compare => 'access');
+}
+
+sub lock_request
+{
+	my $method = pick(qw(GET POST POST PUT DELETE));
+	return (method => 'GET', target => '/v1/lock?prefix=' . LOCK_NAME, compare => 'access') if chance(20);
+	my $query = $method eq 'GET' ? '' : '?lease=' . (LEASE + 1) . ($method eq 'POST' ? pick('', '&wait=1s') : '');
+	return (method => $method, target => '/v1/lock/' . LOCK_NAME . $query, keys => [ 'lock:{' . LOCK_NAME . '}/' ]);
 }
 
 my %PATHS = (
@@ -93,6 +112,8 @@ my %PATHS = (
 		my $key = draw_key();
 		(method => 'GET', target => "$_[0]/" . escaped($key), keys => [$key], compare => 'access');
 	},
+	'/v1/lease' => \&lease,
+	'/v1/lock' => \&lock_request,
 	'/v1/scan' => \&scan,
 	'/v1/keys' => sub { (method => 'GET', target => "$_[0]?prefix=" . escaped(draw_prefix()), compare => 'access') },
 	'/v1/watch' => \&watch,

@@ -5,6 +5,7 @@ package Kvd::Crossing::Setup;
 use strict;
 use warnings;
 use Kvd::Cluster;
+use Kvd::Locks;
 use Kvd::Test;
 use Kvd::Tls;
 use Kvd::Crossing::Data;
@@ -65,6 +66,17 @@ sub ordered
 	return $site->finish_change($site->start_move);
 }
 
+sub grant_lease
+{
+	my ($site) = @_;
+	for my $leader (map { $site->leader($_) } @{ $site->{names} }) {
+		poll_until(sub { lease($site->admin($leader), 'grant', id => LEASE, ttl => 1000 * 86_400_000)->{code} == 0 },
+			60,
+			'a lease at ' . $leader->name);
+	}
+	return;
+}
+
 sub start_sites
 {
 	my $settings = common_settings();
@@ -75,7 +87,7 @@ sub start_sites
 		ordered => ordered($settings),
 	);
 	$_->wait_ready for map { $_->nodes } values %sites;
-	$_->settle for values %sites;
+	grant_lease($_->settle) for values %sites;
 	return \%sites;
 }
 

@@ -1,0 +1,47 @@
+/*
+ * http_lease.h - what the routes of leases and locks share.
+ */
+#ifndef BACKEND_HTTP_LEASE_H
+#define BACKEND_HTTP_LEASE_H
+
+#include "common/lock_key.h"
+#include "http_json.h"
+#include "http_options.h"
+
+/* ---- http_lease.c */
+KV_CHECK Status http_lease(HttpClient *k, const HttpHead *h);
+KV_CHECK Status http_json_lease(Buf *b, const char *name, uint64_t id);
+
+/* ---- http_lock.c */
+bool http_lock_wants_body(HttpClient *k, const HttpHead *h, size_t *max);
+KV_CHECK Status http_lock(HttpClient *k, const HttpHead *h);
+
+/* ---- http_list.c */
+/* One shard's part of a list. It is cut at this size, which another node takes in one piece. */
+#define HTTP_LIST_BYTES (OUT_FLUSH_BYTES / 2)
+
+/* A list of all shards: {"NAME":[...],"more":false}. */
+typedef struct HttpList {
+	const char *name;
+	const ReadOptions *options;
+	bool own;    /* the request asks only for this shard's part */
+	OpRead read; /* it gets this struct, appends this shard's elements to `out`, and sets `cut` */
+	void *arg;
+	/* Set by http_list(). */
+	Buf *out;
+	size_t from; /* where this shard's elements begin */
+	bool cut;
+} HttpList;
+
+static inline bool
+http_list_is_full(const HttpList *l)
+{
+	return l->out->len - l->from >= HTTP_LIST_BYTES;
+}
+
+/* Append the list to k->body. */
+KV_CHECK Status http_list(HttpClient *k, const HttpHead *h, HttpList *l);
+/* Answer with k->body, or with 204 if that is empty; or refuse if st is not OK. */
+KV_CHECK Status http_json_answer(HttpClient *k, const HttpHead *h, Status st);
+
+#endif

@@ -1,0 +1,129 @@
+/*
+ * http_list.c - a list to which each shard gives its part. A backend.
+ *
+ * This node asks the leader of each shard for the same path with the option `own`, in the client's name.
+ */
+#include "backend/shards.h"
+#include "common/json.h"
+#include "http_lease.h"
+
+#define SHARD_MS 5000 /* for the answer of one shard */
+
+/* OpRead */
+static Status
+read_own(Client *c, void *arg)
+{
+	HttpList *l = arg;
+
+	l->out->len = l->from;
+	l->cut = false;
+	return l->read(c, l);
+}
+
+static Status
+copy_elements(Json *j, Buf *memory, Buf *out)
+{
+	bool begun = false, found;
+
+	for (;;) {
+		KV_TRY(json_more(j, '[', &begun, &found));
+		if (!found)
+			return ST_OK;
+		KV_TRY(buf_append(out, ",", out->data[out->len - 1] != '['));
+		KV_TRY(json_copy(j, memory, out));
+	}
+}
+
+static Status
+copy_part(Slice body, Buf *memory, HttpList *l)
+{
+	Json j = json_of(body);
+	bool begun = false, found;
+	Slice name;
+
+	KV_TRY(json_member(&j, &begun, memory, &name, &found));
+	KV_TRY(copy_elements(&j, memory, l->out));
+	KV_TRY(json_member(&j, &begun, memory, &name, &found));
+	l->cut = json_take_word(&j, "true");
+	return ST_OK;
+}
+
+/* shard 0: this one's leader. */
+static Status
+fetch_part(HttpClient *k, const HttpHead *h, uint16_t shard, HttpList *l)
+{
+	HttpHead own = { .method = HTTP_GET, .path = h->path };
+	int asked_ms = http_forward_asked(h);
+	Buf query = { 0 }, memory = { 0 };
+	Slice body;
+	Status st = buf_printf(&query, "own%s", h->query.len > 0 ? "&" : "");
+
+	if (st == ST_OK)
+		st = buf_append_slice(&query, h->query);
+	own.query = slice_buf(&query);
+	if (st == ST_OK)
+		st = http_forward_fetch(k, &own, shard, asked_ms != 0 && asked_ms < SHARD_MS ? asked_ms : SHARD_MS,
+								&body);
+	if (st == ST_OK)
+		st = copy_part(body, &memory, l);
+	buf_free(&query);
+	buf_free(&memory);
+	return st == ST_OK
+			   ? ST_OK
+			   : status_prefix(ST_BUSY, "shard %u did not send its part", shard != 0 ? shard : shards_self());
+}
+
+/* alone: no other node is asked. */
+static Status
+put_part(HttpClient *k, const HttpHead *h, uint16_t shard, bool alone, HttpList *l)
+{
+	Status st;
+
+	if (shard != shards_self())
+		return fetch_part(k, h, shard, l);
+	l->from = l->out->len;
+	st = op_read_with(&k->client, l->options, read_own, l);
+	if (st != ST_NOT_LEADER || alone)
+		return st;
+	l->out->len = l->from;
+	return fetch_part(k, h, 0, l);
+}
+
+Status
+http_list(HttpClient *k, const HttpHead *h, HttpList *l)
+{
+	bool alone = l->own || shards_self() == 0 || shards_apart(), more;
+	size_t n;
+
+	l->out = &k->body;
+	KV_TRY(http_json_element(l->out, '{'));
+	KV_TRY(http_json_open(l->out, l->name, '['));
+	KV_TRY(put_part(k, h, shards_self(), alone, l));
+	more = l->cut;
+	for (size_t i = 0; !alone; i++) {
+		const ShardInfo *all = shard_map_shards(shards_map(), &n);
+
+		if (i >= n)
+			break;
+		if (all[i].id != shards_self())
+			KV_TRY(put_part(k, h, all[i].id, false, l));
+		more |= l->cut;
+	}
+	KV_TRY(http_json_close(l->out, ']'));
+	KV_TRY(http_json_flag(l->out, "more", more));
+	return http_json_close(l->out, '}');
+}
+
+Status
+http_json_answer(HttpClient *k, const HttpHead *h, Status st)
+{
+	HttpAnswer a = { .code = 204, .fields = "" };
+
+	if (st == ST_OK && k->body.len > 0) {
+		st = buf_append(&k->body, "\n", 1);
+		a = (HttpAnswer){
+			.code = 200, .type = "application/json", .fields = "", .body = slice_buf(&k->body)
+		};
+	}
+	return st == ST_OK ? http_answer(&k->client.out, h, k->client.closing, &a) : http_refuse(k, h, st, 0);
+}

@@ -1,0 +1,36 @@
+/*
+ * lease_page.c - pages of leases, and of the keys on a lease. A backend.
+ */
+#include "backend/lease_page.h"
+
+Status
+op_lease_page(Client *c, uint64_t after, LeaseVisit visit, void *arg, bool *more)
+{
+	ScanEnd end;
+
+	for (;;) {
+		KV_TRY(op_lease_list(c, &after, visit, arg, &end));
+		*more = end == SCAN_STOPPED;
+		if (end != SCAN_PAUSED)
+			return ST_OK;
+		op_renew_read(c);
+	}
+}
+
+Status
+op_lease_page_of_keys(Client *c, uint64_t id, Slice after, ScanVisit visit, void *arg, bool *more)
+{
+	ScanEnd end = SCAN_DONE;
+	Buf memory = { 0 };
+	Status st = after.len > 0 ? op_key_copy(after, &memory, &after) : ST_OK;
+
+	while (st == ST_OK && (st = op_lease_keys(c, id, after, visit, arg, &end)) == ST_OK &&
+		   end == SCAN_PAUSED) {
+		st = buf_set(&memory, slice_buf(&c->key));
+		after = slice_buf(&memory);
+		op_renew_read(c);
+	}
+	*more = end == SCAN_STOPPED;
+	buf_free(&memory);
+	return st;
+}

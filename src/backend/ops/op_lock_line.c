@@ -1,0 +1,183 @@
+/*
+ * op_lock_line.c - reads the lines of locks. A backend.
+ *
+ * A line is in the order of `created`, not of the keys, so all of it is read and then sorted.
+ */
+#include <stdlib.h>
+
+#include "backend/lock.h"
+#include "common/lock_key.h"
+
+void
+lock_line_free(LockLine *line)
+{
+	buf_free(&line->places);
+	arena_free(&line->memory);
+	*line = (LockLine){ 0 };
+}
+
+/* ScanVisit. A key without a lease does not count. */
+static Status
+add_place(Client *c, void *arg, const Entry *e, bool *stop)
+{
+	LockLine *line = arg;
+	Slice key = op_key_given(e->key);
+	size_t preview = e->value.len < LOCK_PREVIEW ? e->value.len : LOCK_PREVIEW;
+	LockPlace place = { .lease = entry_lease(e), .token = entry_created(e) };
+	uint8_t *copy;
+
+	(void) c;
+	*stop = false;
+	if (place.lease == 0)
+		return ST_OK;
+	copy = arena_alloc(&line->memory, key.len + preview);
+	if (copy == NULL)
+		return status_fail(ST_OUT_OF_MEMORY, "no memory for the waiters of a lock");
+	place.key = slice_of(memcpy(copy, key.data, key.len), key.len);
+	if (e->value.data != NULL)
+		place.preview = slice_of(memcpy(copy + key.len, e->value.data, preview), preview);
+	return buf_append(&line->places, &place, sizeof place);
+}
+
+/* Keys that one batch has created have the same token. */
+static int
+compare_places(const void *left, const void *right)
+{
+	const LockPlace *a = left, *b = right;
+
+	if (a->token != b->token)
+		return a->token < b->token ? -1 : 1;
+	return slice_cmp(a->key, b->key);
+}
+
+static void
+sort_line(LockLine *line)
+{
+	if (line->places.len > 0)
+		qsort(line->places.data, line->places.len / sizeof(LockPlace), sizeof(LockPlace), compare_places);
+}
+
+/* Walk the keys that begin with range.start at one snapshot, however many deleted keys are among them. */
+static Status
+walk_prefix(Client *c, KeyRange range, ScanVisit visit, void *arg, ScanEnd *end)
+{
+	Buf bound = { 0 }, from = { 0 };
+	Status st = slice_prefix_end(range.start, &bound, &range.unbounded);
+
+	range.end = slice_buf(&bound);
+	/* A walk leaves out what may not be read only where keys are ordered, so that is asked for only if it is needed. */
+	range.allowed = range.allowed && rights_range(&range, RIGHT_READ) != ST_OK;
+	while (st == ST_OK && (st = op_scan(c, &range, false, true, visit, arg, end)) == ST_OK &&
+		   *end == SCAN_PAUSED) {
+		st = buf_set(&from, slice_buf(&c->key));
+		range.from = slice_buf(&from);
+		range.after_from = range.noted = true;
+		op_renew_read(c);
+	}
+	buf_free(&bound);
+	buf_free(&from);
+	return st;
+}
+
+Status
+op_lock_line(Client *c, Slice prefix, LockLine *line)
+{
+	ScanEnd end;
+
+	lock_line_free(line);
+	KV_TRY(walk_prefix(c, (KeyRange){ .start = prefix }, add_place, line, &end));
+	sort_line(line);
+	return ST_OK;
+}
+
+Status
+op_lock_holder(Client *c, Slice prefix, LockLine *line, Entry *e)
+{
+	const LockPlace *first;
+	size_t n;
+
+	KV_TRY(op_lock_line(c, prefix, line));
+	first = lock_places(line, &n);
+	return n > 0 ? op_get(c, first->key, e) : status_fail(ST_NOT_FOUND, "nobody holds this lock");
+}
+
+/* ---- all locks. The keys of one lock are neighbours, also where keys are hashed */
+
+typedef struct Listing {
+	LockVisit visit;
+	void *arg;
+	Buf name; /* of the line that is being read */
+	LockLine line;
+} Listing;
+
+static Status
+finish_line(Listing *l, bool *stop)
+{
+	Status st = ST_OK;
+
+	sort_line(&l->line);
+	if (l->line.places.len > 0)
+		st = l->visit(l->arg, slice_buf(&l->name), &l->line, stop);
+	lock_line_free(&l->line);
+	return st;
+}
+
+/* ScanVisit */
+static Status
+list_entry(Client *c, void *arg, const Entry *e, bool *stop)
+{
+	Listing *l = arg;
+	Slice name;
+
+	*stop = false;
+	if (entry_lease(e) == 0 || !lock_key_name(op_key_given(e->key), &name))
+		return ST_OK;
+	if (!slice_eq(name, slice_buf(&l->name))) {
+		KV_TRY(finish_line(l, stop));
+		KV_TRY(buf_set(&l->name, name));
+	}
+	return *stop ? ST_OK : add_place(c, &l->line, e, stop);
+}
+
+/* The first place after the keys of a lock. It lives in `memory`. */
+static Status
+place_after(Slice name, Buf *memory, Slice *place)
+{
+	LockKey key;
+
+	KV_TRY(lock_key_make(&key, name, 0, 0));
+	key.text[key.prefix_len - 1]++;
+	KV_TRY(op_key_copy(lock_key_prefix(&key), memory, place));
+	*place = op_key_place(*place);
+	return ST_OK;
+}
+
+Status
+op_lock_list(Client *c, Slice beginning, Slice after, LockVisit visit, void *arg, bool *more)
+{
+	KeyRange range = { .allowed = true, .own = true };
+	Listing l = { .visit = visit, .arg = arg };
+	Buf start = { 0 }, from = { 0 };
+	ScanEnd end = SCAN_DONE;
+	bool stop = false;
+	Status st;
+
+	if (beginning.len > LOCK_NAME_MAX)
+		return status_fail(ST_BAD_REQUEST, "the name of a lock has at most %d bytes", LOCK_NAME_MAX);
+	st = buf_set(&start, slice_str(LOCK_KEY_START));
+	if (st == ST_OK)
+		st = buf_append_slice(&start, beginning);
+	if (st == ST_OK && after.len > 0)
+		st = place_after(after, &from, &range.from);
+	range.start = slice_buf(&start);
+	if (st == ST_OK)
+		st = walk_prefix(c, range, list_entry, &l, &end);
+	if (st == ST_OK)
+		st = finish_line(&l, &stop);
+	*more = end != SCAN_DONE;
+	lock_line_free(&l.line);
+	buf_free(&l.name);
+	buf_free(&start);
+	buf_free(&from);
+	return st;
+}

@@ -1,0 +1,155 @@
+/*
+ * commands_lease.c - lease grant, keep, revoke and list.
+ */
+#include "commands_lock.h"
+
+#define TTL_MIN_MS 1000
+
+/* Options in the order of the command's table. */
+enum { TTL, ONCE };
+
+Status
+lease_ttl_parse(const kv_bytes *text, uint64_t *ttl_ms)
+{
+	*ttl_ms = CTL_LEASE_TTL_MS;
+	if (text != NULL)
+		KV_TRY(time_parse(text->data, ttl_ms));
+	return *ttl_ms >= TTL_MIN_MS
+			   ? ST_OK
+			   : status_fail(ST_USAGE, "the TTL must be at least 1s; a bare number is milliseconds");
+}
+
+void
+warn_of_leased_keys(Ctl *ctl, uint64_t n)
+{
+	char text[128];
+
+	snprintf(text, sizeof text, "%" PRIu64 " %s left out, because a copy would never expire", n,
+			 n == 1 ? "key is on a lease and was" : "keys are on leases and were");
+	if (n > 0)
+		ctl_warn(ctl, text);
+}
+
+/* The actions get the TTL or the lease as their argument. They return a code of libkv. */
+
+static int
+grant(Ctl *ctl, const Args *a, uint64_t ttl_ms)
+{
+	char text[LEASE_ID_TEXT];
+	uint64_t lease;
+
+	(void) a;
+	KV_TRY((Status) kv_lease_grant(ctl->client, ttl_ms, &lease));
+	snprintf(text, sizeof text, LEASE_ID_FORMAT, lease);
+	output_fact(&ctl->out, "lease", CELL_OF_STR(text), NULL);
+	return KV_OK;
+}
+
+static int
+keep(Ctl *ctl, const Args *a, uint64_t lease)
+{
+	int code;
+
+	if (a->option[ONCE] != NULL)
+		return kv_lease_renew(ctl->client, lease);
+	/* The thread renews for as long as the handle lives, and a shell keeps its handle. */
+	if (ctl->shell)
+		return status_fail(ST_USAGE, "in the shell and in scripts, keep needs --once");
+	KV_TRY(lock_signals_catch(ctl->client));
+	code = lock_keep_lease(ctl, lease);
+	if (code == KV_OK && ctl->out.tty && !ctl->quiet)
+		fputs("renewing the lease until you press Ctrl-C\n", stderr);
+	if (code == KV_OK)
+		code = lock_await_loss(ctl);
+	lock_signals_release(ctl);
+	return code;
+}
+
+static int
+revoke_lease(Ctl *ctl, const Args *a, uint64_t lease)
+{
+	(void) a;
+	KV_TRY((Status) kv_lease_revoke(ctl->client, lease));
+	if (ctl->out.tty && !ctl->quiet)
+		fputs("OK (the lease's keys are deleted)\n", ctl->out.file);
+	return KV_OK;
+}
+
+/* kv_lease_visit */
+static int
+print_lease(const kv_lease_info *lease, void *out)
+{
+	char id[LEASE_ID_TEXT];
+
+	snprintf(id, sizeof id, LEASE_ID_FORMAT, lease->id);
+	output_row(out, (Cell[]){ CELL_OF_STR(id), CELL_OF_U64(lease->ttl_ms), CELL_OF_U64(lease->left_ms),
+							  CELL_OF_BYTES(lease->user), CELL_OF_U64((uint64_t) lease->shard) });
+	return KV_OK;
+}
+
+static int
+list(Ctl *ctl, const Args *a, uint64_t unused)
+{
+	static const char *const columns[] = { "lease", "ttl_ms", "left_ms", "user", "shard" };
+	int code;
+
+	(void) a;
+	(void) unused;
+	output_begin(&ctl->out, sizeof columns / sizeof *columns, columns);
+	code = kv_lease_list(ctl->client, print_lease, &ctl->out);
+	if (code == KV_OK || ctl->out.rows > 0)
+		output_end(&ctl->out, code == KV_OK && !ctl->quiet);
+	return code;
+}
+
+typedef enum Takes { TAKES_NOTHING, TAKES_TTL, TAKES_LEASE } Takes;
+
+typedef struct LeaseAction {
+	const char *name;
+	Takes takes;
+	int (*run)(Ctl *ctl, const Args *a, uint64_t argument);
+} LeaseAction;
+
+static const LeaseAction actions[] = {
+	{ "list", TAKES_NOTHING, list },
+	{ "grant", TAKES_TTL, grant },
+	{ "keep", TAKES_LEASE, keep },
+	{ "revoke", TAKES_LEASE, revoke_lease },
+};
+
+static Status
+parse_argument(const Args *a, const LeaseAction *action, uint64_t *out)
+{
+	const kv_bytes *word = a->n > 1 ? &a->positional[1] : NULL;
+
+	if (a->option[TTL] != NULL && (action->takes != TAKES_TTL || word != NULL))
+		return status_fail(ST_USAGE, "--ttl belongs to grant, in place of its TIME");
+	if (a->option[ONCE] != NULL && action->run != keep)
+		return status_fail(ST_USAGE, "--once belongs to keep");
+	if (action->takes == TAKES_TTL)
+		return lease_ttl_parse(word != NULL ? word : a->option[TTL], out);
+	if (action->takes == TAKES_NOTHING)
+		return word == NULL ? ST_OK : status_fail(ST_USAGE, "too many arguments");
+	return word != NULL ? lease_id_parse(slice_kv(*word), out)
+						: status_fail(ST_USAGE, "the id of the lease is missing");
+}
+
+int
+run_lease(Ctl *ctl, const Args *a)
+{
+	const LeaseAction *action = actions, *end = actions + sizeof actions / sizeof *actions;
+	uint64_t argument = 0;
+	int code = EXIT_DONE;
+
+	while (a->n > 0 && action < end && strcmp(a->positional[0].data, action->name) != 0)
+		action++;
+	if (action == end)
+		return ctl_usage(ctl, "unknown action \"%s\"; there are grant, keep, revoke and list",
+						 (const char *) a->positional[0].data);
+	if (parse_argument(a, action, &argument) != ST_OK)
+		return ctl_usage(ctl, "%s", status_detail());
+	if (ctl_client(ctl, &code) == NULL)
+		return code;
+	code = action->run(ctl, a, argument);
+	return code == KV_OK ? EXIT_DONE : ctl_fail(ctl, code);
+}

@@ -1,0 +1,81 @@
+/*
+ * lock.h - fair locks and elections, below all protocols.
+ *
+ * A lock is the keys with one prefix that are on leases. They form its *line*, in the order in which they were created.
+ * The first one holds the lock, and its `created` is the fencing token. An election is a lock whose keys have values.
+ * common/lock_key.h names the keys of kvd's own locks; only op_lock_list() depends on those names.
+ *
+ * A key holds its place until it is deleted, also in the moment between the end of its lease and that deletion. So a
+ * write with the condition "created = token" on the key succeeds only while nobody else holds the lock.
+ *
+ * Every function that writes is safe to repeat: the key keeps its place. After a failure other than CONDITION_FAILED of
+ * op_lock_try(), the key may be in the line. They run on the leader, and REQUIRE that no write of the client waits.
+ * The client needs the right to read the prefix and to write its key.
+ */
+#ifndef BACKEND_LOCK_H
+#define BACKEND_LOCK_H
+
+#include "backend/ops.h"
+#include "common/arena.h"
+
+typedef struct LockWaiter {
+	Slice prefix, key; /* a client's keys; the key begins with the prefix */
+	uint64_t lease;
+	Slice value;
+	WriteOptions write; /* timeout and stamp. A late copy of a stamped request does not join the line again */
+	uint64_t token; /* 0: not known; a function that finds the key sets it. Otherwise the key must have it */
+	bool holds;     /* set with the token */
+} LockWaiter;
+
+/* Put the key at the end of the line, unless it is there. LEASE_GONE. */
+KV_CHECK Status op_lock_join(Client *c, LockWaiter *w);
+/*
+ * Join the line unless the token is known, and wait until the key is first. TIMEOUT, after write.timeout_ms: the key
+ * keeps its place. LEASE_GONE. NOT_FOUND: somebody has deleted the key. Otherwise it fails as client_sleep() does.
+ */
+KV_CHECK Status op_lock_acquire(Client *c, LockWaiter *w);
+/* Take the lock if nobody is before this key. CONDITION_FAILED: somebody is, and the key is not in the line. */
+KV_CHECK Status op_lock_try(Client *c, LockWaiter *w);
+/* Leave the line. It is OK, too, if the key is not there or has another token. */
+KV_CHECK Status op_lock_release(Client *c, const LockWaiter *w);
+/* Give the holder's key a new value. CONDITION_FAILED: this key does not hold the lock. LEASE_GONE, NOT_FOUND. */
+KV_CHECK Status op_lock_proclaim(Client *c, LockWaiter *w);
+
+/* ---- reading. These REQUIRE op_begin_read() */
+
+/* A line keeps so many bytes of each value, and none of a value that is in a value file. */
+#define LOCK_PREVIEW 100
+
+typedef struct LockPlace {
+	Slice key, preview;
+	uint64_t lease, token;
+} LockPlace;
+
+/* It begins as zero. */
+typedef struct LockLine {
+	Buf places; /* LockPlace[] */
+	Arena memory;
+} LockLine;
+
+static inline const LockPlace *
+lock_places(const LockLine *line, size_t *n)
+{
+	*n = line->places.len / sizeof(LockPlace);
+	return (const LockPlace *) (const void *) line->places.data;
+}
+
+/* Replace the contents of `line`. It is empty if the lock is free. */
+KV_CHECK Status op_lock_line(Client *c, Slice prefix, LockLine *line);
+/* The same, and the entry of the first key. NOT_FOUND: the lock is free. */
+KV_CHECK Status op_lock_holder(Client *c, Slice prefix, LockLine *line, Entry *e);
+void lock_line_free(LockLine *line);
+
+/* It sets *stop to see no further locks. It must not read. */
+typedef Status (*LockVisit)(void *arg, Slice name, const LockLine *line, bool *stop);
+/*
+ * Visit this shard's locks whose names begin with `beginning`, after the lock `after` (empty: from the first). Those
+ * that the client may not read are left out. *more: the visitor has stopped before the end.
+ */
+KV_CHECK Status op_lock_list(Client *c, Slice beginning, Slice after, LockVisit visit, void *arg, bool *more);
+
+#endif

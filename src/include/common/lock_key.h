@@ -1,0 +1,46 @@
+/*
+ * lock_key.h - the keys of locks, and ids of leases as text. Server and clients both use them.
+ *
+ * The lock NAME is the keys "lock:{NAME}/LEASE-NUMBER", one for each waiter. The braces make NAME the keys' tag, so
+ * they share a slot where keys are hashed.
+ */
+#ifndef COMMON_LOCK_KEY_H
+#define COMMON_LOCK_KEY_H
+
+#include <inttypes.h>
+
+#include "common/bytes.h"
+
+#define LOCK_KEY_START "lock:{"
+#define LOCK_NAME_MAX 1000
+#define LEASE_ID_FORMAT "%016" PRIx64
+#define LEASE_ID_TEXT 17 /* bytes, with the NUL */
+
+/* A key of a lock. Its first prefix_len bytes are the same for all waiters. */
+typedef struct LockKey {
+	char text[sizeof LOCK_KEY_START + LOCK_NAME_MAX + sizeof "}/-4294967295" + LEASE_ID_TEXT];
+	size_t len, prefix_len;
+} LockKey;
+
+/* BAD_REQUEST: the name is empty, too long, or contains "}". */
+KV_CHECK Status lock_key_make(LockKey *out, Slice name, uint64_t lease, uint32_t number);
+
+static inline Slice
+lock_key_whole(const LockKey *k)
+{
+	return slice_of(k->text, k->len);
+}
+
+static inline Slice
+lock_key_prefix(const LockKey *k)
+{
+	return slice_of(k->text, k->prefix_len);
+}
+
+/* The name within a client's key. False: the key belongs to no lock. */
+bool lock_key_name(Slice key, Slice *name);
+
+/* Takes 1 to 16 hexadecimal digits. BAD_REQUEST: the text is something else, or 0. */
+KV_CHECK Status lease_id_parse(Slice text, uint64_t *id);
+
+#endif

@@ -1,0 +1,64 @@
+/*
+ * proto_lease.h - the numbers of leases and locks in the client protocol (doc/protocol-leases.md), for both ends.
+ */
+#ifndef COMMON_PROTO_LEASE_H
+#define COMMON_PROTO_LEASE_H
+
+#include "common/proto.h"
+
+/* Flags of an operation. A u64 lease follows the header with the second one. */
+#define PROTO_OP_COUNTED 32
+#define PROTO_OP_LEASE 64
+#define PROTO_IF_CREATED 5
+
+/* A flag of the read prefix: each entry of the answer has u64 revision, created, counter and lease after its TTL. */
+#define PROTO_READ_ATTRIBUTES 4
+#define PROTO_ATTRIBUTES_SIZE 32
+
+typedef enum ProtoLeaseAction {
+	PROTO_LEASE_GRANT,
+	PROTO_LEASE_RENEW,
+	PROTO_LEASE_REVOKE,
+	PROTO_LEASE_SHOW,
+	PROTO_LEASE_LIST
+} ProtoLeaseAction;
+
+/* A request LEASE, decoded in place. */
+typedef struct ProtoLease {
+	ProtoLeaseAction action;
+	uint32_t deadline_ms;
+	uint64_t id; /* LIST: the id after which it goes on */
+	uint64_t ttl_ms;
+	Slice key;  /* the request is for the shard of this key; empty: for the shard that gets it */
+	Slice rest; /* RENEW: further ids. SHOW: the key after which it goes on */
+} ProtoLease;
+
+typedef enum ProtoLockAction {
+	PROTO_LOCK_ACQUIRE,
+	PROTO_LOCK_TRY,
+	PROTO_LOCK_RELEASE,
+	PROTO_LOCK_PROCLAIM,
+	PROTO_LOCK_HOLDER,
+	PROTO_LOCK_LIST,
+	PROTO_LOCK_JOIN
+} ProtoLockAction;
+
+/* A request LOCK, decoded in place. It begins like a write prefix, with the action in the place of the ack. */
+typedef struct ProtoLock {
+	ProtoLockAction action;
+	bool stamped;
+	uint32_t deadline_ms;
+	uint64_t lease, token;
+	uint32_t number;
+	Slice name;  /* LIST: the beginning of the names */
+	Slice value; /* LIST: the name after which it goes on */
+} ProtoLock;
+
+/* These append a payload. A stamp is left zero. */
+KV_CHECK Status proto_lease_encode(Buf *out, const ProtoLease *q);
+KV_CHECK Status proto_lock_encode(Buf *out, const ProtoLock *q);
+/* BAD_REQUEST. */
+KV_CHECK Status proto_lease_decode(Slice payload, ProtoLease *q);
+KV_CHECK Status proto_lock_decode(Slice payload, ProtoLock *q);
+
+#endif

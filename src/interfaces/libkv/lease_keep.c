@@ -1,0 +1,142 @@
+/*
+ * lease_keep.c - a thread that renews one lease, on a connection of its own.
+ *
+ * The thread blocks all signals. It ends when the lease is lost or keeper_stop() asks it to.
+ */
+#include <stdlib.h>
+
+#include "lease.h"
+#include "port/clock.h"
+#include "port/thread.h"
+
+#define RETRY_NS (50 * NS_PER_MS)
+#define SLEEP_MAX_NS (1000 * NS_PER_MS) /* the clock of a sleep stands still while the machine is suspended */
+
+struct Keeper {
+	kv_client *owner, *twin;
+	uint64_t lease;
+	kv_lease_lost lost;
+	void *arg;
+	pthread_t thread;
+	bool started;
+	pthread_cond_t wake; /* with the owner's lease_lock, which also protects `stops` */
+	bool stops;
+};
+
+/* It may return earlier. False: the thread is to end. */
+static bool
+sleep_until(Keeper *k, uint64_t until_ns)
+{
+	uint64_t now = clock_mono_ns(), ns = until_ns > now ? until_ns - now : 0;
+	bool goes_on;
+
+	pthread_mutex_lock(&k->owner->lease_lock);
+	if (!k->stops)
+		thread_sleep(&k->wake, &k->owner->lease_lock, ns < SLEEP_MAX_NS ? ns : SLEEP_MAX_NS);
+	goes_on = !k->stops;
+	pthread_mutex_unlock(&k->owner->lease_lock);
+	return goes_on;
+}
+
+static Status
+renew(Keeper *k, uint64_t lost_ns)
+{
+	uint64_t deadline_ns;
+
+	KV_TRY(call_begin(k->twin));
+	if (pthread_mutex_trylock(&k->owner->lock) == 0) {
+		connect_copy_options(k->twin, k->owner);
+		pthread_mutex_unlock(&k->owner->lock);
+	}
+	deadline_ns = deadline_in(k->twin->options.timeout_ms);
+	return (Status) call_end(
+		k->twin, lease_renew(k->owner, k->twin, k->lease, deadline_ns < lost_ns ? deadline_ns : lost_ns));
+}
+
+static void *
+keep(void *arg)
+{
+	Keeper *k = arg;
+	Status last = ST_OK;
+
+	for (uint64_t next_ns = 0; sleep_until(k, next_ns);) {
+		LeaseState state = lease_state(k->owner, k->lease);
+
+		if (clock_mono_ns() >= lease_lost_ns(&state)) {
+			lease_note_gone(k->owner, k->lease);
+			if (last == ST_OK || last == ST_LEASE_GONE)
+				(void) lease_gone(k->lease);
+			else
+				(void) status_prefix(last, "lease " LEASE_ID_FORMAT " could not be renewed in time",
+									 k->lease);
+			if (k->lost != NULL)
+				k->lost(k->lease, k->arg);
+			break;
+		}
+		next_ns = lease_due_ns(&state);
+		if (clock_mono_ns() < next_ns)
+			continue;
+		last = renew(k, lease_lost_ns(&state));
+		next_ns = last == ST_OK || last == ST_LEASE_GONE ? 0 : clock_mono_ns() + RETRY_NS;
+	}
+	return NULL;
+}
+
+void
+keeper_stop(Keeper *k)
+{
+	pthread_mutex_lock(&k->owner->lease_lock);
+	k->stops = true;
+	pthread_cond_signal(&k->wake);
+	pthread_mutex_unlock(&k->owner->lease_lock);
+	if (k->started)
+		pthread_join(k->thread, NULL);
+	kv_close(k->twin);
+	pthread_cond_destroy(&k->wake);
+	free(k);
+}
+
+static Status
+start_thread(Keeper *k)
+{
+	k->started = thread_start(&k->thread, keep, k);
+	return k->started ? ST_OK : status_fail(ST_OUT_OF_MEMORY, "cannot start a thread to renew the lease");
+}
+
+/* The handle's lock keeps kv_lease_revoke() away from a keeper that is not complete. */
+static Status
+start_keeper(kv_client *c, uint64_t lease, kv_lease_lost lost, void *arg)
+{
+	LeaseState state = lease_state(c, lease);
+	Keeper *k;
+	Status st;
+
+	if (state.keeper != NULL)
+		return status_fail(ST_USAGE, "kv_lease_keep() was called for this lease before");
+	if (clock_mono_ns() >= lease_due_ns(&state) || state.gone)
+		KV_TRY(lease_renew(c, c, lease, deadline_in(c->options.timeout_ms)));
+	k = calloc(1, sizeof *k);
+	if (k == NULL || !thread_condition_make(&k->wake)) {
+		free(k);
+		return status_fail(ST_OUT_OF_MEMORY, "out of memory to renew the lease");
+	}
+	k->owner = c;
+	k->lease = lease;
+	k->lost = lost;
+	k->arg = arg;
+	st = connect_open_twin(c, &k->twin);
+	if (st == ST_OK)
+		st = lease_swap_keeper(c, lease, NULL, k) ? start_thread(k) : lease_gone(lease);
+	if (st != ST_OK) {
+		(void) lease_swap_keeper(c, lease, k, NULL);
+		keeper_stop(k);
+	}
+	return st;
+}
+
+int
+kv_lease_keep(kv_client *c, uint64_t lease, kv_lease_lost lost, void *arg)
+{
+	KV_TRY(call_begin(c));
+	return call_end(c, start_keeper(c, lease, lost, arg));
+}

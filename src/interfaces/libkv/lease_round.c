@@ -1,0 +1,268 @@
+/*
+ * lease_round.c - one request to each shard that knows a lease.
+ *
+ * Runs in the client's threads. A lease exists at each shard by itself, and a key that moves takes it along. So:
+ *  1. A round asks the shards that are known to have the lease. Each answer says how many ranges its shard has given
+ *     away.
+ *  2. If such a number has changed, the round asks all shards, and keeps those that know the lease.
+ *  3. If that finds anything new, the next round asks all shards again. A key may have moved on in between, and a lease
+ *     has its whole TTL when a move ends.
+ * A round counts when all shards that it asked have answered.
+ */
+#include <stdio.h>
+
+#include "lease.h"
+#include "port/clock.h"
+#include "route.h"
+
+Status
+lease_call(kv_client *via, uint16_t shard, const ProtoLease *q, uint64_t deadline_ns, LeaseAnswer *out)
+{
+	Call call = { .command = PROTO_LEASE,
+				  .repeatable = true,
+				  .shard = shard,
+				  .deadline_at = 4,
+				  .timeout_ms = deadline_left_ms(deadline_ns) + 1 };
+
+	KV_TRY(call_again(via));
+	KV_TRY(proto_lease_encode(&via->out, q));
+	KV_TRY(call_run(via, &call));
+	out->leases = reader_of(call.answer.data, call.answer.len);
+	out->shard.moves = read_u64(&out->leases);
+	out->shard.id = read_u16(&out->leases);
+	out->more = (read_u16(&out->leases) & 1) != 0;
+	out->count = read_u32(&out->leases);
+	return reader_ok(&out->leases) ? ST_OK : call_short_answer(via, PROTO_LEASE);
+}
+
+Status
+lease_next(kv_client *via, LeaseAnswer *a, kv_lease_info *out, Status *status)
+{
+	Slice user;
+
+	*out = (kv_lease_info){ .id = read_u64(&a->leases), .shard = a->shard.id };
+	out->ttl_ms = read_u64(&a->leases);
+	out->left_ms = read_u64(&a->leases);
+	*status = (Status) read_u16(&a->leases);
+	user = read_bytes(&a->leases, read_u16(&a->leases));
+	out->user = (kv_bytes){ user.data, user.len };
+	return reader_ok(&a->leases) ? ST_OK : call_short_answer(via, PROTO_LEASE);
+}
+
+Status
+lease_all_shards(kv_client *via, uint64_t deadline_ns, Buf *out)
+{
+	static const uint16_t only = 0;
+	const ShardInfo *all;
+	size_t n;
+
+	KV_TRY(route_ready(via, deadline_ns));
+	if (via->router == NULL)
+		return buf_append(out, &only, sizeof only);
+	KV_TRY(route_learn_from_home(via, deadline_ns));
+	all = shard_map_shards(&via->router->map, &n);
+	for (size_t i = 0; i < n; i++)
+		KV_TRY(buf_append(out, &all[i].id, sizeof all[i].id));
+	return ST_OK;
+}
+
+/* A grant or a renewal at one shard. */
+static Status
+prolong(kv_client *via, uint16_t shard, const ProtoLease *q, uint64_t deadline_ns, LeaseAnswer *a,
+		kv_lease_info *lease)
+{
+	Status status;
+
+	KV_TRY(lease_call(via, shard, q, deadline_ns, a));
+	KV_TRY(lease_next(via, a, lease, &status));
+	if (status == ST_OK)
+		return ST_OK;
+	if (status == ST_LEASE_GONE)
+		return lease_gone(q->id);
+	return status_fail(status, "lease " LEASE_ID_FORMAT " was not renewed: %s", q->id,
+					   status == ST_DENIED ? "it belongs to another user" : status_text(status));
+}
+
+Status
+lease_grant_at(kv_client *c, uint16_t shard, const ProtoLease *q, uint64_t deadline_ns)
+{
+	kv_lease_info lease = { 0 };
+	LeaseAnswer a = { 0 };
+
+	KV_TRY(prolong(c, shard, q, deadline_ns, &a, &lease));
+	return lease_note_shard(c, q->id, a.shard, lease.ttl_ms, true);
+}
+
+/* ---- rounds */
+
+typedef struct Round {
+	kv_client *owner, *via;
+	ProtoLease request;
+	uint64_t deadline_ns;
+	Buf known;         /* LeaseShard[], as the round began */
+	bool found;        /* a shard had the lease */
+	bool lost;         /* a shard that was known to have it has it no more */
+	bool moved;        /* step 2 is needed */
+	uint64_t searched; /* for lease_note_round() */
+	Status failure;    /* of the first shard that did not answer */
+	char why[STATUS_DETAIL_MAX];
+} Round;
+
+static const LeaseShard *
+known_shards(const Round *r, size_t *n)
+{
+	*n = r->known.len / sizeof(LeaseShard);
+	return (const LeaseShard *) (const void *) r->known.data;
+}
+
+static const LeaseShard *
+find_known(const Round *r, uint16_t shard)
+{
+	size_t n;
+	const LeaseShard *known = known_shards(r, &n);
+
+	for (size_t i = 0; i < n; i++)
+		if (known[i].id == shard)
+			return &known[i];
+	return NULL;
+}
+
+static Status
+send_request(Round *r, uint16_t shard, uint64_t deadline_ns, LeaseAnswer *a)
+{
+	kv_lease_info lease = { 0 };
+
+	if (r->request.action == PROTO_LEASE_REVOKE)
+		return lease_call(r->via, shard, &r->request, deadline_ns, a);
+	KV_TRY(prolong(r->via, shard, &r->request, deadline_ns, a, &lease));
+	return lease_note_shard(r->owner, r->request.id, a->shard, lease.ttl_ms, false);
+}
+
+/* A shard that is down must leave time for the others. `left` of them remain, with this one. */
+static void
+ask(Round *r, uint16_t shard, size_t left)
+{
+	const LeaseShard *known = find_known(r, shard);
+	LeaseAnswer a = { 0 };
+	Status st = send_request(r, shard, deadline_in(deadline_left_ms(r->deadline_ns) / (int) left), &a);
+
+	r->found |= st == ST_OK;
+	r->lost |= st == ST_LEASE_GONE && known != NULL;
+	if (st == ST_OK) {
+		r->moved |=
+			a.shard.id != 0 && (known == NULL || known->id != a.shard.id || known->moves != a.shard.moves);
+	} else if (st != ST_LEASE_GONE && r->failure == ST_OK) {
+		r->failure = st;
+		snprintf(r->why, sizeof r->why, "%s", status_detail());
+	}
+}
+
+/* Step 1 */
+static void
+ask_known(Round *r)
+{
+	size_t n;
+	const LeaseShard *known = known_shards(r, &n);
+
+	for (size_t i = 0; i < n; i++) {
+		const Router *router = r->via->router;
+
+		if (router != NULL && shard_map_shard(&router->map, known[i].id) == NULL) {
+			lease_drop_shard(r->owner, r->request.id, known[i].id);
+			r->moved = true;
+		} else {
+			ask(r, known[i].id, n - i);
+		}
+	}
+}
+
+/* Step 2 */
+static Status
+ask_all(Round *r)
+{
+	Buf shards = { 0 };
+	Status st = ST_OK;
+
+	r->searched = lease_state(r->owner, r->request.id).changes;
+	if (r->moved && r->via->router == NULL) /* the server has become a shard since this connection began */
+		st = route_learn(r->via, r->deadline_ns);
+	if (st == ST_OK)
+		st = lease_all_shards(r->via, r->deadline_ns, &shards);
+	for (size_t i = 0, n = shards.len / sizeof(uint16_t); st == ST_OK && i < n; i++)
+		ask(r, ((const uint16_t *) (const void *) shards.data)[i], n - i);
+	buf_free(&shards);
+	return st;
+}
+
+static Status
+run_round(Round *r)
+{
+	LeaseState state;
+	bool revokes = r->request.action == PROTO_LEASE_REVOKE;
+
+	KV_TRY(route_ready(r->via, r->deadline_ns));
+	KV_TRY(lease_shards(r->owner, r->request.id, &r->known));
+	ask_known(r);
+	state = lease_state(r->owner, r->request.id);
+	if (r->known.len == 0 || r->moved || state.changes != state.searched ||
+		(revokes && r->lost && r->via->router != NULL))
+		KV_TRY(ask_all(r));
+	if (r->moved && r->via->router == NULL) /* only that first answer has told of other shards */
+		KV_TRY(ask_all(r));
+	if (r->lost && !revokes)
+		return lease_gone(r->request.id);
+	if (r->failure != ST_OK)
+		return status_fail(r->failure, "%s", r->why);
+	return r->found ? ST_OK : lease_gone(r->request.id);
+}
+
+Status
+lease_renew(kv_client *owner, kv_client *via, uint64_t id, uint64_t deadline_ns)
+{
+	Round r = { .owner = owner,
+				.via = via,
+				.request = { .action = PROTO_LEASE_RENEW, .id = id },
+				.deadline_ns = deadline_ns };
+	uint64_t sent_ns = clock_mono_ns();
+	Status st = lease_state(owner, id).gone ? lease_gone(id) : run_round(&r);
+
+	buf_free(&r.known);
+	if (st == ST_LEASE_GONE) {
+		lease_note_gone(owner, id);
+		places_clean(owner, NULL, id, 0);
+	} else if (st == ST_OK) {
+		lease_note_round(owner, id, sent_ns, r.searched);
+		places_clean(owner, via, id, deadline_ns);
+	}
+	return st;
+}
+
+Status
+lease_revoke(kv_client *c, uint64_t id, uint64_t deadline_ns)
+{
+	Round r = { .owner = c,
+				.via = c,
+				.request = { .action = PROTO_LEASE_REVOKE, .id = id },
+				.deadline_ns = deadline_ns };
+	Status st;
+
+	lease_note_gone(c, id);
+	places_clean(c, NULL, id, 0);
+	st = run_round(&r);
+	buf_free(&r.known);
+	return st;
+}
+
+Status
+lease_extend(kv_client *c, uint64_t id, Slice key)
+{
+	uint64_t deadline_ns = deadline_in(c->options.timeout_ms);
+	LeaseState state = lease_state(c, id);
+
+	if (!state.granted || c->router == NULL)
+		return ST_LEASE_GONE; /* with the server's text */
+	KV_TRY(lease_renew(c, c, id, deadline_ns));
+	return lease_grant_at(
+		c, 0, &(ProtoLease){ .action = PROTO_LEASE_GRANT, .id = id, .ttl_ms = state.ttl_ms, .key = key },
+		deadline_ns);
+}

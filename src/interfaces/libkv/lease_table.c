@@ -1,0 +1,225 @@
+/*
+ * lease_table.c - what a handle knows of the leases that it has granted or renewed.
+ *
+ * Runs in the client's threads. The table is sorted by id. No pointer into it is used without lease_lock.
+ */
+#include "lease.h"
+#include "port/clock.h"
+
+#define PRUNE_FIRST 64 /* leases that have ended are removed whenever the table has doubled */
+
+typedef struct Lease {
+	uint64_t id;
+	LeaseState state;
+	Buf shards; /* LeaseShard[] */
+} Lease;
+
+static Lease *
+all_leases(const kv_client *c, size_t *n)
+{
+	*n = c->leases.len / sizeof(Lease);
+	return (Lease *) (void *) c->leases.data;
+}
+
+/* The index of the first lease whose id is not smaller. */
+static size_t
+position(const kv_client *c, uint64_t id)
+{
+	size_t low = 0, high;
+	const Lease *all = all_leases(c, &high);
+
+	while (low < high) {
+		size_t middle = low + (high - low) / 2;
+
+		if (all[middle].id < id)
+			low = middle + 1;
+		else
+			high = middle;
+	}
+	return low;
+}
+
+/* Takes the lock. NULL: the lease is unknown. */
+static Lease *
+enter(kv_client *c, uint64_t id)
+{
+	size_t n, at;
+	Lease *all;
+
+	pthread_mutex_lock(&c->lease_lock);
+	all = all_leases(c, &n);
+	at = position(c, id);
+	return at < n && all[at].id == id ? &all[at] : NULL;
+}
+
+static void
+leave(kv_client *c)
+{
+	pthread_mutex_unlock(&c->lease_lock);
+}
+
+static void
+prune(kv_client *c)
+{
+	uint64_t now = clock_mono_ns();
+	size_t n, kept = 0;
+	Lease *all = all_leases(c, &n);
+
+	if (n < PRUNE_FIRST + 2 * c->leases_kept)
+		return;
+	for (size_t i = 0; i < n; i++) {
+		if (all[i].state.keeper != NULL || now < lease_lost_ns(&all[i].state))
+			all[kept++] = all[i];
+		else
+			buf_free(&all[i].shards);
+	}
+	c->leases.len = kept * sizeof(Lease);
+	c->leases_kept = kept;
+}
+
+/* NULL: out of memory. */
+static Lease *
+insert(kv_client *c, uint64_t id, bool granted)
+{
+	size_t n, at;
+	Lease *all;
+
+	prune(c);
+	if (buf_reserve(&c->leases, sizeof(Lease)) != ST_OK)
+		return NULL;
+	all = all_leases(c, &n);
+	at = position(c, id);
+	memmove(&all[at + 1], &all[at], (n - at) * sizeof(Lease));
+	all[at] = (Lease){ .id = id, .state.granted = granted };
+	c->leases.len += sizeof(Lease);
+	return &all[at];
+}
+
+static LeaseShard *
+find_shard(const Lease *l, uint16_t id)
+{
+	LeaseShard *all = (LeaseShard *) (void *) l->shards.data;
+
+	for (size_t i = 0; i < l->shards.len / sizeof *all; i++)
+		if (all[i].id == id)
+			return &all[i];
+	return NULL;
+}
+
+LeaseState
+lease_state(kv_client *owner, uint64_t id)
+{
+	const Lease *l = enter(owner, id);
+	LeaseState state = l != NULL ? l->state : (LeaseState){ 0 };
+
+	leave(owner);
+	return state;
+}
+
+Status
+lease_shards(kv_client *owner, uint64_t id, Buf *out)
+{
+	const Lease *l = enter(owner, id);
+	Status st = l != NULL ? buf_append_slice(out, slice_buf(&l->shards)) : ST_OK;
+
+	leave(owner);
+	return st;
+}
+
+static Status
+note_shard(Lease *l, LeaseShard shard, uint64_t ttl_ms, bool granted)
+{
+	LeaseShard *known = find_shard(l, shard.id);
+
+	l->state.ttl_ms = ttl_ms;
+	l->state.changes += known != NULL ? known->moves != shard.moves : !granted && shard.id != 0;
+	if (known == NULL)
+		return buf_append(&l->shards, &shard, sizeof shard);
+	known->moves = shard.moves;
+	return ST_OK;
+}
+
+Status
+lease_note_shard(kv_client *owner, uint64_t id, LeaseShard shard, uint64_t ttl_ms, bool granted)
+{
+	Lease *l = enter(owner, id);
+	Status st;
+
+	if (l == NULL)
+		l = insert(owner, id, granted);
+	st = l != NULL ? note_shard(l, shard, ttl_ms, granted) : ST_OUT_OF_MEMORY;
+	leave(owner);
+	return st;
+}
+
+void
+lease_drop_shard(kv_client *owner, uint64_t id, uint16_t shard)
+{
+	Lease *l = enter(owner, id);
+	LeaseShard *known = l != NULL ? find_shard(l, shard) : NULL;
+
+	if (known != NULL) {
+		l->shards.len -= sizeof *known;
+		memmove(known, l->shards.data + l->shards.len, sizeof *known);
+		l->state.changes++;
+	}
+	leave(owner);
+}
+
+void
+lease_note_round(kv_client *owner, uint64_t id, uint64_t sent_ns, uint64_t searched)
+{
+	Lease *l = enter(owner, id);
+
+	if (l != NULL) {
+		LeaseState *s = &l->state;
+
+		/* A kept lease that was lost stays lost, because the program may have acted on that. */
+		s->gone |= s->keeper != NULL && clock_mono_ns() >= lease_lost_ns(s);
+		s->sent_ns = sent_ns > s->sent_ns ? sent_ns : s->sent_ns;
+		s->searched = searched > s->searched ? searched : s->searched;
+	}
+	leave(owner);
+}
+
+void
+lease_note_gone(kv_client *owner, uint64_t id)
+{
+	Lease *l = enter(owner, id);
+
+	if (l != NULL)
+		l->state.gone = true;
+	leave(owner);
+}
+
+bool
+lease_swap_keeper(kv_client *owner, uint64_t id, Keeper *from, Keeper *to)
+{
+	Lease *l = enter(owner, id);
+	bool swaps = l != NULL && l->state.keeper == from;
+
+	if (swaps)
+		l->state.keeper = to;
+	leave(owner);
+	return swaps;
+}
+
+void
+lease_table_free(kv_client *owner, void (*stop)(Keeper *k))
+{
+	size_t n;
+	Lease *all = all_leases(owner, &n); /* keepers add no lease, so the table does not move */
+
+	for (size_t i = 0; i < n; i++)
+		if (all[i].state.keeper != NULL)
+			stop(all[i].state.keeper);
+	for (size_t i = 0; i < n; i++)
+		buf_free(&all[i].shards);
+	buf_free(&owner->leases);
+}
+
+Status
+lease_gone(uint64_t id)
+{
+	return status_fail(ST_LEASE_GONE, "lease " LEASE_ID_FORMAT " has ended, or was not renewed in time", id);
+}

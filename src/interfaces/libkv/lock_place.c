@@ -1,0 +1,151 @@
+/*
+ * lock_place.c - the keys that a handle has in the lines of locks.
+ *
+ * Runs in the client's threads. A key that stays behind on a live lease blocks the line for everybody. So a place is
+ * forgotten only when its release was answered or its lease has ended.
+ */
+#include <stdlib.h>
+
+#include "lease.h"
+#include "port/proc.h"
+
+static bool
+is_taken(const kv_client *owner, const LockKey *key)
+{
+	for (const Place *p = owner->places; p != NULL; p = p->next)
+		if (slice_eq(lock_key_whole(&p->key), lock_key_whole(key)))
+			return true;
+	return false;
+}
+
+/*
+ * The handle that granted a lease reuses small numbers, so that few deleted keys gather. Any other handle begins at a
+ * random one: two waiters with one key would both hold the lock.
+ */
+static Status
+choose_key(kv_client *owner, Slice name, Place *p)
+{
+	Status st = ST_OK;
+
+	if (!lease_state(owner, p->held.lease).granted) {
+		KV_TRY(proc_random(&p->number, sizeof p->number));
+		p->number |= UINT32_C(1) << 31;
+	}
+	pthread_mutex_lock(&owner->lease_lock);
+	while ((st = lock_key_make(&p->key, name, p->held.lease, p->number)) == ST_OK && is_taken(owner, &p->key))
+		p->number++;
+	if (st == ST_OK) {
+		p->name = slice_of(p->key.text + strlen(LOCK_KEY_START), name.len);
+		p->held.key = (kv_bytes){ p->key.text, p->key.len };
+		p->next = owner->places;
+		owner->places = p;
+	}
+	pthread_mutex_unlock(&owner->lease_lock);
+	return st == ST_OK ? ST_OK : ST_USAGE;
+}
+
+Status
+place_open(kv_client *owner, kv_bytes name, uint64_t lease, Place **out)
+{
+	Place *p;
+	Status st;
+
+	*out = NULL;
+	if (lease == 0)
+		return status_fail(ST_USAGE, "a lock needs a lease: see kv_lease_grant()");
+	p = calloc(1, sizeof *p);
+	if (p == NULL)
+		return status_fail(ST_OUT_OF_MEMORY, "out of memory for a lock");
+	p->owner = owner;
+	p->held.lease = lease;
+	st = choose_key(owner, slice_of(name.data, name.len), p);
+	if (st == ST_OK)
+		*out = p;
+	else
+		free(p);
+	return st;
+}
+
+void
+place_free(Place *p)
+{
+	kv_client *owner = p->owner;
+	Place **link = &owner->places;
+
+	pthread_mutex_lock(&owner->lease_lock);
+	while (*link != p)
+		link = &(*link)->next;
+	*link = p->next;
+	pthread_mutex_unlock(&owner->lease_lock);
+	free(p);
+}
+
+void
+place_abandon(Place *p)
+{
+	kv_client *owner = p->owner;
+
+	pthread_mutex_lock(&owner->lease_lock);
+	p->abandoned = true;
+	pthread_mutex_unlock(&owner->lease_lock);
+}
+
+Status
+place_call(kv_client *via, const Place *p, ProtoLockAction action, kv_bytes value, Call *call)
+{
+	ProtoLock q = { .action = action,
+					.stamped = action != PROTO_LOCK_ACQUIRE && action != PROTO_LOCK_RELEASE,
+					.lease = p->held.lease,
+					.token = p->held.token,
+					.number = p->number,
+					.name = p->name,
+					.value = slice_of(value.data, value.len) };
+
+	call->command = PROTO_LOCK;
+	call->write = q.stamped;
+	call->deadline_at = 4;
+	KV_TRY(call_again(via));
+	KV_TRY(proto_lock_encode(&via->out, &q));
+	return call_run(via, call);
+}
+
+Status
+place_release(kv_client *via, Place *p, int timeout_ms)
+{
+	Call call = { .repeatable = true, .timeout_ms = timeout_ms };
+	Status st = place_call(via, p, PROTO_LOCK_RELEASE, (kv_bytes){ NULL, 0 }, &call);
+
+	if (st == ST_OK)
+		place_free(p);
+	else
+		place_abandon(p);
+	return st;
+}
+
+/* It is the caller's then. NULL: there is none. */
+static Place *
+take_abandoned(kv_client *owner, uint64_t lease)
+{
+	Place *p;
+
+	pthread_mutex_lock(&owner->lease_lock);
+	for (p = owner->places; p != NULL && !(p->abandoned && p->held.lease == lease);)
+		p = p->next;
+	if (p != NULL)
+		p->abandoned = false;
+	pthread_mutex_unlock(&owner->lease_lock);
+	return p;
+}
+
+void
+places_clean(kv_client *owner, kv_client *via, uint64_t lease, uint64_t deadline_ns)
+{
+	Place *p;
+
+	while ((p = take_abandoned(owner, lease)) != NULL) {
+		if (via == NULL)
+			place_free(p);
+		else if (place_release(via, p, deadline_left_ms(deadline_ns) + 1) != ST_OK)
+			return;
+	}
+}
