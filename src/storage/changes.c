@@ -370,7 +370,9 @@ locate(Feed *f, const Snapshot *s, Lsn cursor, bool skipped)
 	p->record = place.record;
 	p->time_before = place.record_time;
 	p->located = true;
-	if (!skipped)
+	if (skipped)
+		expiry_set_done(&f->expiry, p->time_before);
+	else
 		expiry_restart(&f->expiry, p->time_before);
 	return ST_OK;
 }

@@ -51,9 +51,8 @@ set_mark(ExpiryMark *m, const Deadline *d)
 	return buf_set(&m->key, key_of(d));
 }
 
-/* All deadlines up to this log time are done with. */
-static void
-set_done(Expiry *x, uint64_t time)
+void
+expiry_set_done(Expiry *x, uint64_t time)
 {
 	x->done.deadline = time + 1;
 	buf_clear(&x->done.key);
@@ -174,7 +173,7 @@ void
 expiry_restart(Expiry *x, uint64_t time)
 {
 	empty_heap(x);
-	set_done(x, time);
+	expiry_set_done(x, time);
 }
 
 void
@@ -292,7 +291,7 @@ expiry_report(Feed *f)
 		KV_TRY(set_mark(&x->done, d));
 		pop(x);
 	}
-	set_done(x, f->pass.time);
+	expiry_set_done(x, f->pass.time);
 	return ST_OK;
 }
 

@@ -152,6 +152,8 @@ typedef struct Expiry {
 
 /* Forget all deadlines. A walk will find those after this log time. */
 void expiry_restart(Expiry *x, uint64_t time);
+/* No deadline up to this log time is to be reported any more. */
+void expiry_set_done(Expiry *x, uint64_t time);
 void expiry_free(Expiry *x);
 /* A watched key has got this deadline. */
 KV_CHECK Status expiry_add(Expiry *x, Slice key, uint64_t deadline);

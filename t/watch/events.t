@@ -14,6 +14,7 @@ use Kvd::Test;
 use Kvd::Proto qw(:all);
 use Kvd::Watch;
 
+$ENV{KVD_TEST_NO_PERIODIC_LOOK} = 1; # it would hide a lost wake-up
 my $node = Kvd::Test->new('main')->init(watch_memory => '1kB')->start;
 my $c = $node->client;
 

@@ -16,6 +16,7 @@ use Kvd::Proto qw(:all);
 use Kvd::Shards;
 use Kvd::Watch;
 
+$ENV{KVD_TEST_NO_PERIODIC_LOOK} = 1; # it would hide a lost wake-up
 my $cluster = Kvd::Cluster->new(nodes => 3, steady => 1, election => 1500)->start;
 my $leader = $cluster->wait_leader;
 my ($follower, $other) = $cluster->followers;

@@ -16,6 +16,7 @@ use Kvd::Redis;
 use Kvd::Shards;
 use Kvd::Watch;
 
+$ENV{KVD_TEST_NO_PERIODIC_LOOK} = 1; # it would hide a lost wake-up
 my $shards = Kvd::Shards->new(2)->start;
 my ($a_node, $b_node) = $shards->nodes;
 my $tag = '{' . $shards->key_of('a') . '}';

@@ -13,6 +13,7 @@ use Kvd::Test;
 use Kvd::Proto qw(:all);
 use Kvd::Watch;
 
+$ENV{KVD_TEST_NO_PERIODIC_LOOK} = 1; # it would hide a lost wake-up
 $ENV{HOME} = test_dir(); # no ~/.kvpass
 my $audit = test_dir() . '/audit.log';
 my $node = Kvd::Test->new('main')->init(audit_log => $audit, audit_keys => 'app/')->start;

@@ -1,10 +1,11 @@
 /*
- * test_changes_moves.c - a feed while a range leaves its shard or arrives (rules F5 to F7), and ranges that are added
- * to a running feed.
+ * test_changes_moves.c - a feed while a range leaves its shard or arrives (rules F5 to F7), ranges that are added
+ * to a running feed, and the end of a lease.
  *
  * There is one engine. The test plays the other shard: it logs the steps of the move with that shard's numbers.
  */
 #include "changes_test.h"
+#include "storage/lease.h"
 #include "storage/shard_copy.h"
 
 #define OTHER 2
@@ -129,7 +130,8 @@ static Status
 note(void *arg, const Event *e)
 {
 	(void) arg;
-	return buf_printf(&seen, "%c%.*s", " +-x"[e->kind & 3], (int) e -> key.len, (const char *) e->key.data);
+	return buf_printf(&seen, "%c%.*s", e->reason == REASON_LEASE_ENDED ? '!' : " +-x"[e->kind & 3],
+					  (int) e -> key.len, (const char *) e->key.data);
 }
 
 static Status
@@ -142,7 +144,7 @@ read_all(Feed *f)
 	return ST_OK;
 }
 
-/* +a is a put, -a a deletion, xa an expiry. */
+/* +a is a put, -a a deletion, xa an expiry, !a the end of its lease. */
 static bool
 delivers(Feed *f, const char *events)
 {
@@ -323,6 +325,57 @@ ranges_come_and_go(void)
 	changes_close(f);
 }
 
+static bool
+skip_all(uint64_t *position)
+{
+	*position = kvstore_applied();
+	return false;
+}
+
+/* A deadline that is over would end each sleep at once. */
+static void
+added_key_expired_in_skipped_log(void)
+{
+	Feed *f;
+
+	start_with_history();
+	MUST(changes_open(&(FeedOptions){ .page_bytes = 1000, .deadline_bytes = 1000 }, &f));
+	CHECK(delivers(f, ""));
+	put('a', kvstore_applied_time() + 10);
+	pass_time(20);
+	MUST(changes_read(f, kvstore_applied(), skip_all, note, NULL, &page));
+	MUST(changes_add(f, &(FeedRange){ .start = slice_str("a"), .single = true }, NULL, NULL));
+	CHECK(delivers(f, "") && changes_due(f) == 0);
+	changes_close(f);
+}
+
+static void
+lease_ends(void)
+{
+	uint8_t key[2];
+	Op op = put_of(key, 'a', 0);
+	uint64_t id = 5, version;
+	LeaseEnded ended;
+	Buf body = { 0 };
+	Feed *f;
+
+	start_with_history();
+	f = open_feed(FEED_WHOLE, 0, 0, 0);
+	MUST(lease_encode_change(&body, &(LeaseChange){ .action = LEASE_GRANT, .id = id, .ttl_ms = 1000 }, 0));
+	MUST(kvstore_write(wal_generation(), &body, 1, ACK_QUORUM, 1000, false, &version));
+	buf_free(&body);
+	op_set_lease(&op, id);
+	write_op(&op);
+	write_tables();
+	key[1] = 'b';
+	write_op(&op);
+	put('b', 0); /* it leaves the lease */
+	pass_time(1000);
+	MUST(lease_end(wal_generation(), &id, 1, 1000, &ended));
+	CHECK(delivers(f, "+a+b+b!a"));
+	changes_close(f);
+}
+
 #define CASE(body)                                                                                           \
 	static void test_##body(void **state)                                                                    \
 	{                                                                                                        \
@@ -336,6 +389,8 @@ CASE(target_is_behind)
 CASE(target_may_have_dropped_them)
 CASE(own_keys_follow_moves)
 CASE(ranges_come_and_go)
+CASE(added_key_expired_in_skipped_log)
+CASE(lease_ends)
 
 #define IN_DIR(test) cmocka_unit_test_setup_teardown(test, engine_test_setup, engine_test_teardown)
 
@@ -350,6 +405,8 @@ main(void)
 		IN_DIR(test_target_may_have_dropped_them),
 		IN_DIR(test_own_keys_follow_moves),
 		IN_DIR(test_ranges_come_and_go),
+		IN_DIR(test_added_key_expired_in_skipped_log),
+		IN_DIR(test_lease_ends),
 	};
 
 	return cmocka_run_group_tests(tests, NULL, NULL);
