@@ -60,7 +60,8 @@ ask(RespClient *k, bool listen, SubscriptionKind kind, Slice names, size_t n, Ls
 		st = status_fail(ST_BATCH_TOO_LARGE, "%.*s", (int) answer.bytes.len - 7,
 						 (const char *) answer.bytes.data + 5);
 	buf_free(&request);
-	if (!slice_has_prefix(answer.bytes, slice_str(":")) || !resp_take_number(&answer.bytes, &applied) ||
+	if (answer.link == NULL || !slice_has_prefix(answer.bytes, slice_str(":")) ||
+		!resp_take_number(&answer.bytes, &applied) ||
 		(a->link != NULL && ((RespLink *) (void *) answer.link)->connections != a->connection)) {
 		resp_announce_end(a);
 		return st;

@@ -108,8 +108,8 @@ set_parameter(const Parameter *p, Slice value)
 	int64_t n;
 
 	if (is_about_notifications(p)) {
-		KV_TRY(resp_keyspace_words(value, text));
-		return op_config_set(p->setting, text);
+		KV_TRY(resp_keyspace_words(value, &n, text));
+		return n == *p->number ? ST_OK : op_config_set(p->setting, text);
 	}
 	if (slice_eq(value, slice_str(value_of(p, room))))
 		return ST_OK;

@@ -46,19 +46,19 @@ resp_keyspace_letters(int64_t classes, char out[NOTIFY_TEXT_MAX])
 }
 
 Status
-resp_keyspace_words(Slice letters, char out[NOTIFY_TEXT_MAX])
+resp_keyspace_words(Slice letters, int64_t *classes, char out[NOTIFY_TEXT_MAX])
 {
-	int64_t classes = 0;
 	size_t len = 0;
 
+	*classes = 0;
 	for (size_t i = 0; i < letters.len; i++) {
 		if (class_of(letters.data[i]) == 0)
 			return status_fail(ST_BAD_REQUEST, "Invalid event class character. Use 'Ag$lshzxeKEtmdn'.");
-		classes |= class_of(letters.data[i]);
+		*classes |= class_of(letters.data[i]);
 	}
 	out[0] = '\0';
 	for (size_t i = 0; i < CLASSES; i++)
-		if ((classes >> i & 1) != 0)
+		if ((*classes >> i & 1) != 0)
 			len += (size_t) snprintf(out + len, NOTIFY_TEXT_MAX - len, "%s%s", len > 0 ? "," : "",
 									 classes_known[i].word);
 	return ST_OK;

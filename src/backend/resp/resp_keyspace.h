@@ -22,8 +22,8 @@ enum {
 
 /* The classes as CONFIG GET shows them. */
 void resp_keyspace_letters(int64_t classes, char out[NOTIFY_TEXT_MAX]);
-/* Translate the letters of CONFIG SET into the words of the setting. BAD_REQUEST. */
-KV_CHECK Status resp_keyspace_words(Slice letters, char out[NOTIFY_TEXT_MAX]);
+/* Translate the letters of CONFIG SET into classes, and into the words of the setting. BAD_REQUEST. */
+KV_CHECK Status resp_keyspace_words(Slice letters, int64_t *classes, char out[NOTIFY_TEXT_MAX]);
 
 typedef Status (*KeyspaceEmit)(void *arg, Slice channel, Slice message);
 /* Emit the notifications that an event of the feed gives with these classes. scratch: memory for the channels. */

@@ -70,12 +70,14 @@ sub compare
 		wanted => Kvd::Crossing::Contents::describe($plain->{contents}, @places) });
 }
 
-# No other server can say what is right after a write in doubt, or after one to all keys of some shard.
+# No other server can say what is right after a write in doubt, after one to all keys of some shard, or when a move may
+# end a subscription.
 sub is_comparable
 {
 	my ($step, $visit) = @_;
 	my ($way, $sent) = ($step->{way}, $visit->{wire}{sent});
 	return 0 if ($way->{turns} || {})->{unknown} && grep { $_->{kind} eq 'unknown' } @{ $visit->{outcomes} };
+	return 0 if $way->{away} && $way->{start} && grep { $_->{ends_with_move} } @$sent;
 	return !($way->{away} && grep { $_->{whole_shard} && $_->{writes} } @$sent);
 }
 

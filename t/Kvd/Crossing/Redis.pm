@@ -30,7 +30,7 @@ my @TRAITS = (
 	[ qr/\Ap?(?:un)?subscribe\z/, before_login => 1 ],
 	[ qr/\A\@pubsub\z/, ends_redis => 1 ],
 	[ qr/\A(?:s?publish|pubsub\|.*|kvd\|(?:publish|written|(?:un)?listen))\z/, compare => 'access' ],
-	[ qr/\As(?:un)?subscribe\z/, stays_in_shard => 1 ],
+	[ qr/\As(?:un)?subscribe\z/, stays_in_shard => 1, ends_with_move => 1 ],
 	[ qr/\Ascan\z/, has_cursor => 1 ],
 	[ qr/\Adbsize\z/, compare => 'access' ], # it is an estimate where many deleted keys lie
 	[ qr/\Aquit\z/, closes => 1 ],
@@ -186,16 +186,24 @@ sub answer_of
 		partial => $request->{has_cursor} && scalar $raw =~ /\A\*2\r\n\$\d+\r\n[1-9]/ };
 }
 
+# As end_of(), but what answers no request is removed first. A slot that moves ends the subscriptions to its channels.
+sub end_of_answer
+{
+	my ($in, $at, $request) = @_;
+	while (defined(my $end = end_of($in, $at))) {
+		my ($word) = substr($$in, $at, 32) =~ /\A[*>][234]\r\n\$\d+\r\n([ps]?message|invalidate|sunsubscribe)\r\n/;
+		return $end if !$word || $word eq ($request->{name} // '');
+		substr $$in, $at, $end - $at, '';
+	}
+	return undef;
+}
+
 sub take
 {
 	my ($self, $in, $request) = @_;
-	my $end = end_of($in, 0) // return undef;
-	if ($$in =~ /\A(?:[*>][34]\r\n\$[78]\r\n[ps]?message|>2\r\n\$10\r\ninvalidate)\r\n/) { # it answers no request
-		substr $$in, 0, $end, '';
-		return $self->take($in, $request);
-	}
+	my $end = end_of_answer($in, 0, $request) // return undef;
 	my $parts = $request->{silences} && $$in =~ /\A\+OK/ ? 1 : $request->{parts} // 1;
-	$end = end_of($in, $end) // return undef for 2 .. $parts;
+	$end = end_of_answer($in, $end, $request) // return undef for 2 .. $parts;
 	return answer_of($request, substr $$in, 0, $end, '');
 }
 
