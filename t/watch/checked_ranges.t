@@ -183,25 +183,27 @@ for my $database (sort keys %size_by) {
 }
 
 say_why('MULTI with DBSIZE and a write does not starve');
-for my $load ([ 'plain writes', 'SET', 1 ], [ 'other transactions', 'APPEND', 1 ],
-	[ 'keys that expire all the time', 'SET', 1, 'PX', 20 ]) {
-	my ($name, $command, @arguments) = @$load;
+for my $load ([ 'plain writes', 'SET' ], [ 'other transactions', 'APPEND' ], [ 'writes amid expiry', 'SET', 1 ]) {
+	my ($name, $command, $expires) = @$load;
 	my $stop = test_dir() . '/stop';
 	my $redis = Kvd::Redis->new($node->port);
 	unlink $stop;
-	$redis->ask([ 'SELECT', 4 ], ['FLUSHDB']);
+	# Counting these takes longer than a write does. With $expires, five of them expire in each millisecond.
+	$redis->ask([ 'SELECT', 4 ], ['FLUSHDB'],
+		map { [ 'SET', "x$_", 1, $expires ? (PX => 1 + int($_ / 5)) : () ] } 1 .. 20_000);
 	my @writers = start_children(3, sub {
+		my ($me) = @_;
 		my $writer = Kvd::Redis->new($node->port);
 		$writer->call('SELECT', 4);
-		for (my $i = 0; !-e $stop && $i < 1e6; $i++) {
-			$writer->call($command, "w$_[0]." . $i % 500, @arguments);
+		for (my $i = 0; !-e $stop && $i < 10_000; $i++) {
+			$writer->ask(map { [ $command, "w$me.$_", 1 ] } 0 .. 199);
 		}
 	});
-	poll_until(sub { $redis->call('DBSIZE') > 1 }, 30, 'the writers');
-	my $done = grep { eval { multi($redis, ['DBSIZE'], [ 'SET', 'mine', $_ ]) } or !diag $@ } 1 .. 30;
+	poll_until(sub { $redis->call(qw(EXISTS w1.0 w2.0 w3.0)) == 3 }, 30, 'the writers');
+	my $done = grep { eval { multi($redis, ['DBSIZE'], [ 'SET', 'mine', $_ ]) } or !diag $@ } 1 .. 10;
 	spew($stop, '');
 	ok(all_succeed(@writers), "$name go on");
-	is($done, 30, '... and each EXEC succeeds');
+	is($done, 10, '... and each EXEC succeeds');
 }
 
 say_why('kvctl and libkv: scan and count between begin and commit');

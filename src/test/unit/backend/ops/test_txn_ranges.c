@@ -245,6 +245,37 @@ x8_the_own_record_makes_nothing_expire(void)
 		CHECK(is_stored('z', "2"));
 }
 
+static Status
+count_a_little_later(Txn *t, void *arg)
+{
+	deadline_ms = logclock_now() + 2;
+	pass_the_deadline();
+	return count_into_z(t, arg);
+}
+
+/* A key expires in each millisecond, so the clock is past a deadline in each run. */
+static void
+x8_the_log_time_is_advanced_once(void)
+{
+	uint64_t now;
+	Buf body = { 0 };
+
+	start_node();
+	now = logclock_now();
+	for (uint32_t i = 0; i < 5000; i++) {
+		uint8_t name[] = { KEYSPACE_USER, 'f', (uint8_t) (i >> 8), (uint8_t) i };
+		Op op = {
+			.kind = OP_PUT, .key = slice_of(name, sizeof name), .flags = OP_TTL | OP_AT, .ttl_ms = now + i
+		};
+
+		MUST(op_encode(&body, &op));
+	}
+	insert_body(&body, 5000);
+	commit_tail();
+	MUST(op_txn(&client, 60000, count_a_little_later, NULL, NULL));
+	CHECK(runs <= 2);
+}
+
 #define CASES(X)                                                                                             \
 	X(x7_a_write_into_the_range_is_a_conflict)                                                               \
 	X(x7_a_write_elsewhere_is_none)                                                                          \
@@ -252,6 +283,7 @@ x8_the_own_record_makes_nothing_expire(void)
 	X(x7_only_what_was_walked_counts)                                                                        \
 	X(x7_the_store_tells_what_has_left_the_ring)                                                             \
 	X(after_two_conflicts_it_takes_the_turn)                                                                 \
+	X(x8_the_log_time_is_advanced_once)                                                                      \
 	X(x8_an_expiry_is_a_conflict)                                                                            \
 	X(x8_the_own_record_makes_nothing_expire)
 RUN_CASES(CASES)

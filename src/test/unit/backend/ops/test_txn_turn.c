@@ -178,6 +178,52 @@ plain_writes_heed_who_insists(void **state)
 	assert_true(seen->heeded == 1 || seen->late);
 }
 
+static const CheckedRange ranges[] = { { { (const uint8_t *) "c", 1 }, { (const uint8_t *) "e", 1 } },
+									   { { (const uint8_t *) "m", 1 }, { (const uint8_t *) "p", 1 } } };
+
+/* The turn ends at once, so nobody sleeps, and the result says who would have. */
+static void
+insist_for_a_moment(size_t n)
+{
+	assert_true(turn_take_ranges(1, FOR_EVER) != 0);
+	turn_insist_on_ranges(ranges, n);
+}
+
+static bool
+waits(const char *first, const char *last)
+{
+	return turn_heed_ranges(slice_str(first), slice_str(last));
+}
+
+static void
+write_beside_and_into_ranges(void)
+{
+	seen->heeded = !waits("b", "b") && waits("c", "c") && waits("dd", "dd") && !waits("f", "l") &&
+				   waits("a", "z") && waits("o", "o") && !waits("q", "q") && !waits("", "");
+}
+
+static void
+write_anywhere(void)
+{
+	seen->heeded = waits("b", "b") && waits("", "");
+}
+
+static void
+writes_into_ranges_wait(void **state)
+{
+	(void) state;
+	insist_for_a_moment(2);
+	assert_false(waits("c", "c")); /* the owner does not */
+	assert_int_equal(end_of(fork_process(0, write_beside_and_into_ranges)), 0);
+	assert_true(seen->heeded);
+	insist_for_a_moment(0);
+	assert_int_equal(end_of(fork_process(1, write_anywhere)), 0);
+	assert_true(seen->heeded);
+	turn_release(TURN_RANGES);
+	assert_int_equal(end_of(fork_process(2, write_anywhere)), 0);
+	assert_false(seen->heeded);
+}
+
 #define TEST(f) cmocka_unit_test_setup_teardown(f, setup, teardown)
 
 int
@@ -187,6 +233,7 @@ main(void)
 		TEST(one_at_a_time),
 		TEST(a_dead_owner_is_passed),
 		TEST(plain_writes_heed_who_insists),
+		TEST(writes_into_ranges_wait),
 	};
 
 	return cmocka_run_group_tests(tests, NULL, NULL);
