@@ -30,6 +30,7 @@
 #include "port/proc.h"
 #include "port/tls.h"
 #include "storage/wait.h"
+#include "backend/watchers.h"
 #include "backend_internal.h"
 #include "crowd.h"
 
@@ -43,15 +44,20 @@ static CLIENT_STATE _Atomic(Conn *) conn_for_signal; /* NULL: none */
 size_t
 backend_shmem_size(int slots)
 {
-	return turns_shmem_size() + crowd_shmem_size() + counters_shmem_size(slots);
+	return turns_shmem_size() + crowd_shmem_size() + watchers_shmem_size(slots) + counters_shmem_size(slots);
 }
 
 void
 backend_shmem_init(void *mem, int slots)
 {
-	turns_shmem_init(mem);
-	crowd_shmem_init((uint8_t *) mem + turns_shmem_size());
-	counters_shmem_init((uint8_t *) mem + turns_shmem_size() + crowd_shmem_size(), slots);
+	uint8_t *next = mem;
+
+	turns_shmem_init(next);
+	next += turns_shmem_size();
+	crowd_shmem_init(next);
+	next += crowd_shmem_size();
+	watchers_shmem_init(next, slots);
+	counters_shmem_init(next + watchers_shmem_size(slots), slots);
 }
 
 static void
@@ -366,6 +372,7 @@ backend_main(const Protocol *const *protocols, int client_fd, bool reserved)
 {
 	proc_signal(SIGTERM, on_terminate);
 	count_process();
+	watchers_leave();
 	if (client_fd >= 0) {
 		procslot_set_duty(DUTY_SERVING);
 		serve_client(protocols, client_fd, reserved);

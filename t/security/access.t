@@ -183,6 +183,7 @@ my @http = (
 	[ '/v1/lease', POST => '/v1/lease?ttl=1s', 'w', '' ], [ '/v1/lease', GET => '/v1/lease', '' ],
 	[ '/v1/lock', GET => '/v1/lock/l', 'r' ], [ '/v1/lock', DELETE => '/v1/lock/l?lease=1', 'w' ],
 	[ '/v1/shards', GET => '/v1/shards', 'm' ], [ '/v1/me', GET => '/v1/me', '' ],
+	[ '/v1/watchers', GET => '/v1/watchers', 'm' ],
 	[ '/v1/keys', GET => '/v1/keys', '' ], [ '/v1/settings', GET => '/v1/settings', 'm' ],
 	[ '/v1/settings', PUT => '/v1/settings', 'a', '{"log_level":"log"}' ],
 	[ '/KEY', GET => '/k', 'r' ], [ '/KEY', PUT => '/k', 'w', '{"value":"v"}' ], [ '/KEY', DELETE => '/k', 'w' ]);

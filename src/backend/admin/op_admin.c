@@ -5,6 +5,7 @@
 
 #include "backend/users.h"
 #include "admin_internal.h"
+#include "backend/watchers.h"
 #include "common/config.h"
 #include "ipc/latency.h"
 #include "ipc/nodestate.h"
@@ -109,6 +110,7 @@ Status
 op_stats(StatsEmit emit, void *arg)
 {
 	KV_TRY(counters_emit(emit, arg));
+	KV_TRY(emit(arg, "watch.watchers", watchers_count()));
 	KV_TRY(kvstore_stats(emit, arg));
 	KV_TRY(emit_node(emit, arg));
 	KV_TRY(emit_processes(emit, arg));

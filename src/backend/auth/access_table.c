@@ -70,6 +70,7 @@ static const struct {
 	{ "/metrics", ACCESS_MONITOR, ACCESS_MONITOR },
 	{ "/v1/status", ACCESS_MONITOR, ACCESS_MONITOR },
 	{ "/v1/shards", ACCESS_MONITOR, ACCESS_MONITOR },
+	{ "/v1/watchers", ACCESS_MONITOR, ACCESS_MONITOR },
 	{ "/v1/me", ACCESS_FREE, ACCESS_FREE },
 	{ "/v1/keys", ACCESS_KEYS, ACCESS_KEYS },
 	{ "/v1/history", ACCESS_KEYS, ACCESS_KEYS },

@@ -172,6 +172,8 @@ bool http_wants_openmetrics(Slice accept);
 KV_CHECK Status http_console(HttpClient *k, const HttpHead *h, HttpAnswer *a);
 /* http_status.c */
 KV_CHECK Status http_status(HttpClient *k, const HttpHead *h, HttpAnswer *a);
+/* http_watchers.c */
+KV_CHECK Status http_watchers(HttpClient *k, const HttpHead *h, HttpAnswer *a);
 /* http_me.c */
 KV_CHECK Status http_me(HttpClient *k, const HttpHead *h, HttpAnswer *a);
 /* ---- http_shards.c: /v1/shards */

@@ -23,7 +23,7 @@ static const struct {
 	{ "/", http_console, FOR_ANYBODY },      { "/livez", http_livez, FOR_PROBES },
 	{ "/readyz", http_readyz, FOR_PROBES },  { "/leader", http_leader, FOR_PROBES },
 	{ "/metrics", http_metrics, FOR_USERS }, { "/v1/status", http_status, FOR_USERS },
-	{ "/v1/me", http_me, FOR_USERS },
+	{ "/v1/me", http_me, FOR_USERS },        { "/v1/watchers", http_watchers, FOR_USERS },
 };
 #define PAGES (sizeof pages / sizeof *pages)
 

@@ -41,6 +41,7 @@ const Metric metric_table[] = {
 	COUNTER("error.*", 0, "kvd_errors", "code", "Answers that were errors."),
 	COUNTER("write.records", 0, "kvd_write_records", NULL, "Log records applied."),
 	COUNTER("write.operations", 0, "kvd_write_operations", NULL, "Operations applied."),
+	GAUGE("watch.watchers", 0, "kvd_watchers", NULL, "Connections that watch keys or subscribe to channels."),
 	COUNTER("watch.events", 0, "kvd_watch_events", NULL, "Events delivered to watchers and subscribers."),
 	COUNTER("watch.too_old", 0, "kvd_watch_too_old", NULL, "Watches that ended because their cursor was too old."),
 	COUNTER("transaction.run", 0, "kvd_transactions", NULL, "Transactions, and commands that read before they write."),

@@ -10,6 +10,8 @@
 #include <stdlib.h>
 
 #include "backend/sleep.h"
+#include "backend/watchers.h"
+#include "common/process_local.h"
 #include "common/proto.h"
 #include "ipc/procslot.h"
 #include "ops_internal.h"
@@ -38,6 +40,48 @@ struct Watch {
 	uint64_t last_revision;
 	Buf from, to; /* scratch: a part of a range that may be read */
 };
+
+/* The watch that the list of watchers shows for this backend; NULL: the next one that is read. */
+static CLIENT_STATE const Watch *listed;
+
+/* ---- the list of watchers */
+
+typedef struct Listing {
+	const Client *client;
+	uint32_t ranges;
+} Listing;
+
+static Status
+list_first_range(void *arg, const FeedRange *r, Slice first, Slice last)
+{
+	const Listing *l = arg;
+
+	(void) first;
+	(void) last;
+	watchers_enter(l->client, l->ranges, r);
+	return ST_NOT_FOUND; /* no further range is wanted */
+}
+
+static void
+list_page(const Client *c, const Watch *w, const FeedPage *page)
+{
+	if (listed == NULL || listed == w)
+		watchers_progress(page->cursor);
+	if (listed == NULL && changes_ranges(w->feed) > 0) {
+		(void) !changes_each_range(w->feed, list_first_range, &(Listing){ c, changes_ranges(w->feed) });
+		listed = w;
+	}
+}
+
+/* Its ranges change, or it ends. */
+static void
+unlist(const Watch *w)
+{
+	if (listed != w)
+		return;
+	watchers_leave();
+	listed = NULL;
+}
 
 /* ---- ranges */
 
@@ -107,6 +151,7 @@ watch_close(Watch *w)
 {
 	if (w == NULL)
 		return;
+	unlist(w);
 	(void) !changes_each_range(w->feed, remove_interest, NULL);
 	if ((w->flags & FEED_NO_EXPIRY) == 0)
 		wait_set_time(0);
@@ -161,12 +206,14 @@ watch_add(Watch *w, const FeedRange *r)
 	KV_TRY(audit_keys_on() ? audit_watch(w, r, st) : st);
 	if (w->begun && range.from == 0)
 		range.from = shard_version(kvstore_applied());
+	unlist(w);
 	return changes_add(w->feed, &range, add_interest, NULL);
 }
 
 void
 watch_remove(Watch *w, const FeedRange *r)
 {
+	unlist(w);
 	(void) !changes_remove(w->feed, r, remove_interest, NULL);
 }
 
@@ -313,6 +360,7 @@ watch_read(Client *c, Watch *w, EventVisit visit, void *arg, FeedPage *page)
 	count_watch_page(st == ST_OK ? page->events : 0, st == ST_SNAPSHOT_GONE);
 	KV_TRY(st);
 	page->news = page->events > 0 || page->initial || page->moved || (w->fragment && !page->fragment);
+	list_page(c, w, page);
 	w->begun = true;
 	w->more = page->more;
 	w->catches_up &= page->more;

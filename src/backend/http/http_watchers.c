@@ -1,0 +1,97 @@
+/*
+ * http_watchers.c - GET /v1/watchers: the clients that watch at this node, as JSON. Those furthest behind come first.
+ *
+ * It needs the permission monitor. What they watch is named only to a user who may read all keys.
+ */
+#include <stdlib.h>
+
+#include "backend/watchers.h"
+#include "common/config.h"
+#include "common/json.h"
+#include "http_json.h"
+#include "ipc/procslot.h"
+
+#define LISTED_MAX 1000
+
+typedef struct Listed {
+	Watcher watcher;
+	uint64_t lag_bytes;
+	int slot;
+} Listed;
+
+static int
+by_lag(const void *a, const void *b)
+{
+	const Listed *x = a, *y = b;
+
+	if (x->lag_bytes != y->lag_bytes)
+		return x->lag_bytes > y->lag_bytes ? -1 : 1;
+	return x->slot - y->slot;
+}
+
+static const char *
+protocol_word(int64_t setting)
+{
+	if (setting == PROTOCOLS_HTTP)
+		return "http";
+	return setting == PROTOCOLS_REDIS ? "redis" : "kvd";
+}
+
+static Status
+put_ranges(Buf *b, const Watcher *w)
+{
+	KV_TRY(http_json_number(b, "ranges", true, w->ranges));
+	KV_TRY(http_json_flag(b, "channels", w->channels));
+	KV_TRY(http_json_flag(b, "single", w->single));
+	if (!rights_on_all(RIGHT_READ))
+		return ST_OK;
+	KV_TRY(buf_append(b, ",", 1));
+	return json_put_bytes(b, "first", slice_of(w->first, w->first_len));
+}
+
+static Status
+put_watcher(Buf *b, const Listed *l)
+{
+	KV_TRY(http_json_element(b, '{'));
+	KV_TRY(http_json_text(b, "address", l->watcher.address));
+	KV_TRY(http_json_text(b, "user", l->watcher.user));
+	KV_TRY(http_json_text(b, "protocol", protocol_word(l->watcher.protocol)));
+	KV_TRY(put_ranges(b, &l->watcher));
+	KV_TRY(http_json_number(b, "lag_bytes", true, l->lag_bytes));
+	return http_json_close(b, '}');
+}
+
+static Status
+put_all(Buf *b, const Listed *listed, size_t n)
+{
+	KV_TRY(buf_append(b, "{", 1));
+	KV_TRY(http_json_open(b, "watchers", '['));
+	for (size_t i = 0; i < n && i < LISTED_MAX; i++)
+		KV_TRY(put_watcher(b, &listed[i]));
+	KV_TRY(http_json_close(b, ']'));
+	KV_TRY(http_json_flag(b, "more", n > LISTED_MAX));
+	return buf_append(b, "}\n", 2);
+}
+
+Status
+http_watchers(HttpClient *k, const HttpHead *h, HttpAnswer *a)
+{
+	int slots = procslot_high_water();
+	Listed *listed = calloc((size_t) slots, sizeof *listed);
+	size_t n = 0;
+	Status st;
+
+	(void) h;
+	if (listed == NULL)
+		return status_fail(ST_OUT_OF_MEMORY, "no memory for the list of watchers");
+	a->type = "application/json";
+	rights_look();
+	for (int slot = 0; slot < slots; slot++) {
+		listed[n].slot = slot;
+		n += watchers_read(slot, &listed[n].watcher, &listed[n].lag_bytes);
+	}
+	qsort(listed, n, sizeof *listed, by_lag);
+	st = put_all(&k->body, listed, n);
+	free(listed);
+	return st;
+}
