@@ -1,5 +1,5 @@
 /**
- * editor.js - one key in a dialog: its value, when it expires, save and delete.
+ * editor.js - one key in a dialog: its value, when it expires, its history; save, delete and restore.
  *
  * What is saved replaces exactly the version that was read. If somebody else has changed the key meanwhile, both values
  * are shown, and nothing is lost without a decision.
@@ -8,7 +8,8 @@ import { bytesOf, escapeBytes, keyOf, plainText, sameBytes, unescapeBytes } from
 import { AS_TYPED, byId, fill, make } from './dom.js';
 import { formatSize, formatSpan } from './format.js';
 import { grantFor, reachesLeader } from './permissions.js';
-import { addressOf, readKey, sentence, writeKey } from './server.js';
+import { addressOf, readKey, readVersion, sentence, writeKey } from './server.js';
+import { Versions } from './versions.js';
 
 /** @typedef {import('./server.js').Me} Me */
 /** @typedef {import('./server.js').Value} Value */
@@ -43,6 +44,8 @@ class Editor {
 		this.message = make('div', { class: 'message', role: 'alert' });
 		this.save = make('button', { class: 'main' }, 'Save');
 		this.remove = make('button', { type: 'button', onclick: () => this.onDelete() }, 'Delete');
+		this.versions = key && new Versions(key, !reachesLeader(me),
+			this.mayWrite ? (version) => void this.try(() => this.restore(key, version)) : null);
 	}
 
 	get isChanged() {
@@ -95,7 +98,7 @@ class Editor {
 			make('p', { class: 'buttons' }, this.mayWrite && this.save, this.mayWrite && this.key && this.remove,
 				make('button', { type: 'button', onclick: () => dialog.close() }, this.mayWrite ? 'Cancel' : 'Close')));
 		this.text.readOnly = this.expiry.readOnly = !this.mayWrite;
-		fill(dialog, form);
+		fill(dialog, form, this.versions?.element);
 		dialog.showModal();
 		if (this.key)
 			void this.try(() => this.load());
@@ -189,6 +192,24 @@ class Editor {
 	}
 
 	/**
+	 * Store an old value in place of the version that was read, with the expiry that the dialog shows.
+	 * @param {Uint8Array} key
+	 * @param {import('./server.js').Version} version
+	 */
+	async restore(key, version) {
+		const bytes = await readVersion(key, version);
+		if (await writeKey(key, bytes, this.value && this.value.tag, this.expiryOption())) {
+			this.done();
+			return;
+		}
+		await this.load();
+		await this.versions?.load(false);
+		if (this.isOpen)
+			this.say('Somebody else has changed this key since you opened it. Nothing is restored. '
+				+ 'You now see the new state.');
+	}
+
+	/**
 	 * Somebody else was faster. From now on the version that is there now would be replaced, which this says.
 	 * @param {Uint8Array} key
 	 * @param {Uint8Array} mine
@@ -245,11 +266,14 @@ function shortSpan(ms) {
  * @param {Me} me
  * @param {() => void} changed     called when something was stored or deleted
  * @param {string} start           of the name of a new one
+ * @param {boolean} withHistory    it is open from the start
  */
-export function editKey(key, me, changed, start) {
+export function editKey(key, me, changed, start, withHistory) {
 	current = new Editor(key, me, changed);
 	current.name.value = start;
 	current.show();
+	if (current.versions)
+		current.versions.element.open = withHistory;
 }
 
 dialog.addEventListener('cancel', (event) => current?.onCancel(event));

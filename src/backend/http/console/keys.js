@@ -1,12 +1,13 @@
 /**
- * keys.js - keys that begin with what was typed. One that is chosen opens in editor.js.
+ * keys.js - keys that begin with what was typed. follow.js keeps them up to date, editor.js opens one.
  */
-import { escapeBytes, keyOf } from './bytes.js';
+import { escapeBytes, keyOf, sameBytes } from './bytes.js';
 import { byId, fill, inputById, make, setText } from './dom.js';
 import { editKey } from './editor.js';
+import { follow, outdateList } from './follow.js';
 import { count, formatSize, formatSpan } from './format.js';
 import { grantFor, reachesLeader, readsBelow } from './permissions.js';
-import { findKeys } from './server.js';
+import { findKeys, ROWS } from './server.js';
 
 /** @typedef {import('./server.js').Row} Row */
 /** @typedef {import('./server.js').Me} Me */
@@ -24,26 +25,63 @@ let search = 0;
 let next = null;
 /** @type {number | undefined} */
 let typing;
+/** @type {Row[]} */
+let listed = [];
+/** The prefix of those. */
+let listedPrefix = '';
+/** Searches that the user has begun, and that are not answered yet. */
+let searching = 0;
+/** @type {number | undefined} */
+let expiring;
+/**
+ * The items of the list, by their keys.
+ * @type {Map<string, HTMLElement>}
+ */
+let keyItems = new Map();
 
 /** @param {number} ms */
 function expiryText(ms) {
 	return ms <= 0 ? 'expired' : `${formatSpan(ms)} left`;
 }
 
-/** @param {Row} row */
-function keyRow(row) {
+/**
+ * The item of a key. One that is in the list already is used again, so that it keeps the focus.
+ * @param {Row} row
+ */
+function keyItem(row) {
 	const key = escapeBytes(row.key.subarray(0, KEY_SHOWN)) + (row.key.length > KEY_SHOWN ? ' …' : '');
-	const value = row.value && escapeBytes(row.value) + (row.size > row.value.length ? ' …' : '');
-	return make('li', {}, make('button', { type: 'button', onclick: () => openKey(row.key) },
-		make('span', { class: 'key' }, key),
-		make('span', { class: 'value' }, value),
-		make('span', { class: 'size' }, row.expires ? expiryText(row.expires - Date.now()) : formatSize(row.size))));
+	const value = row.value ? escapeBytes(row.value) + (row.size > row.value.length ? ' …' : '') : '';
+	const item = keyItems.get(String(row.key))
+		|| make('li', {}, make('button', { type: 'button', onclick: () => openKey(row.key) },
+			...['key', 'value', 'size'].map((name) => make('span', { class: name }))));
+	const texts = [key, value, row.expires ? expiryText(row.expires - Date.now()) : formatSize(row.size)];
+	item.querySelectorAll('span').forEach((span, i) => setText(span, texts[i]));
+	return item;
 }
 
-/** @param {Uint8Array | null} key */
-function openKey(key) {
+/** @param {Row[]} rows */
+function showRows(rows) {
+	const list = byId('key-list');
+	listed = rows;
+	keyItems = new Map(rows.map((row) => [String(row.key), keyItem(row)]));
+	const wanted = new Set(keyItems.values());
+	for (const item of [...list.querySelectorAll('li')].filter((old) => !wanted.has(old)))
+		item.remove();
+	[...wanted].forEach((item, i) => list.children[i] === item || list.insertBefore(item, list.children[i] || null));
+	/* The stream does not report expiry. */
+	const soonest = rows.reduce((ms, row) => Math.min(ms, row.expires || Infinity), Infinity) - Date.now();
+	clearTimeout(expiring);
+	if (soonest < Infinity)
+		expiring = setTimeout(outdateList, soonest < 60e3 ? 1000 : 30e3);
+}
+
+/**
+ * @param {Uint8Array | null} key
+ * @param {boolean} withHistory
+ */
+function openKey(key, withHistory = false) {
 	if (viewer)
-		editKey(key, viewer, () => void find(false), key ? '' : startOfNewKey(viewer));
+		editKey(key, viewer, () => void reread(), key ? '' : startOfNewKey(viewer), withHistory);
 }
 
 /**
@@ -75,29 +113,59 @@ function foundText(me, prefix, n) {
 }
 
 /**
- * @param {boolean} more  the next ones of the same search
+ * @param {string} prefix
+ * @param {Row[]} before   rows that stay; the search goes on after them
+ * @param {number} wanted  further rows
  */
-async function find(more) {
+async function readRows(prefix, before, wanted) {
 	const me = viewer;
 	if (!me)
 		return; /* knowUser() comes back to it */
 	const number = ++search;
-	const prefix = inputById('prefix').value;
-	const list = byId('key-list');
+	const key = keyOf(prefix);
 	try {
-		const found = await findKeys(keyOf(prefix), more ? next : null, !reachesLeader(me), () => number === search);
+		const cursor = before.length > 0 ? next : null;
+		const found = await findKeys(key, cursor, wanted, !reachesLeader(me), () => number === search);
 		if (number !== search)
 			return;
 		next = found.next;
-		fill(list, ...(more ? list.children : []), ...found.rows.map(keyRow));
-		if (found.missing || !more)
+		showRows([...before, ...found.rows]);
+		if (found.missing || before.length === 0)
 			setText(byId('missing'), found.missing ? `Some keys are missing from this list. ${found.missing}` : '');
-		setText(byId('found'), foundText(me, prefix, list.childElementCount));
+		setText(byId('found'), foundText(me, prefix, listed.length));
 		byId('more').hidden = !next;
+		byId('past').hidden = prefix === '' || !grantFor(me, key).read || listed.some((row) => sameBytes(row.key, key));
+		setText(byId('past'), `Show the history of the key ${prefix}`);
 	} catch (error) {
 		if (number === search)
 			setText(byId('found'), error instanceof Error ? error.message : String(error));
 	}
+}
+
+/** Read as many keys again as the list has. What the user has asked for comes first. */
+async function reread() {
+	const number = search + 1;
+	if (searching === 0)
+		await readRows(listedPrefix, [], Math.max(ROWS, Math.ceil(listed.length / ROWS) * ROWS));
+	if (search !== number)
+		outdateList();
+}
+
+/** @type {import('./follow.js').Listener} */
+const listListener = { reread, say: (text) => setText(byId('following'), text) };
+
+/**
+ * @param {boolean} more  the next ones of the same search
+ */
+async function find(more) {
+	if (!more)
+		listedPrefix = inputById('prefix').value;
+	const key = keyOf(listedPrefix);
+	searching++;
+	const reading = readRows(listedPrefix, more ? listed : [], ROWS);
+	follow(viewer && readsBelow(viewer, key) && !byId('keys').hidden ? key : null, listListener);
+	await reading;
+	searching--;
 }
 
 /** @param {string} prefix */
@@ -105,6 +173,10 @@ export function showKeys(prefix) {
 	if (inputById('prefix').value !== prefix)
 		inputById('prefix').value = prefix;
 	void find(false);
+}
+
+export function leaveKeys() {
+	follow(null, listListener);
 }
 
 /**
@@ -153,3 +225,4 @@ byId('prefix').addEventListener('input', () => {
 });
 byId('more').addEventListener('click', () => void find(true));
 byId('new-key').addEventListener('click', () => openKey(null));
+byId('past').addEventListener('click', () => openKey(keyOf(listedPrefix), true));

@@ -4,7 +4,7 @@
 import { byId, setText } from './dom.js';
 import { formatSpan } from './format.js';
 import { remember } from './history.js';
-import { knowUser, showKeys } from './keys.js';
+import { knowUser, leaveKeys, showKeys } from './keys.js';
 import { showLost, showNoPermission, showOverview } from './overview.js';
 import { pagesOf } from './permissions.js';
 import { getMe, getShards, getStatus, Refusal } from './server.js';
@@ -45,6 +45,8 @@ function showPage() {
 	askedAt.shards = -Infinity; /* keys may have been added on another page */
 	if (page === 'keys')
 		showKeys(decodeURIComponent(detail));
+	else
+		leaveKeys();
 	if (page === 'settings')
 		void showSettings(me?.admin);
 }

@@ -178,7 +178,7 @@ export const getShards = () => getJson('v1/shards');
 /** A value that is larger is not for a text field. */
 const SHOWN_MAX = 1024 * 1024;
 /** So many keys are added to the list at a time. */
-const ROWS = 100;
+export const ROWS = 100;
 
 /** @param {Uint8Array} key */
 export const addressOf = (key) => `v1/kv?key=${percentBytes(key)}&${FORWARD}`;
@@ -209,10 +209,11 @@ async function getLines(path) {
  * Add the next page of /v1/keys to what is found. A shard that is out of reach is left out.
  * @param {Found} found
  * @param {string} query
+ * @param {number} wanted  rows in all
  */
-async function findPage(found, query) {
+async function findPage(found, query, wanted) {
 	const cursor = found.next ? `&cursor=${encodeURIComponent(found.next)}` : '';
-	const path = `v1/keys?${query}&limit=${ROWS - found.rows.length}${cursor}`;
+	const path = `v1/keys?${query}&limit=${Math.min(wanted - found.rows.length, ROWS)}${cursor}`;
 	const lines = await getLines(path).catch((error) => {
 		if (!(error instanceof Unreached))
 			throw error;
@@ -232,17 +233,32 @@ async function findPage(found, query) {
  * The next keys that the user may read, of all shards.
  * @param {Uint8Array} prefix
  * @param {string | null} cursor    from an earlier answer
+ * @param {number} wanted           how many
  * @param {boolean} local           what a node has, whoever leads
  * @param {() => boolean} isWanted  false: nobody waits for the result any more
  * @returns {Promise<Found>}
  */
-export async function findKeys(prefix, cursor, local, isWanted) {
+export async function findKeys(prefix, cursor, wanted, local, isWanted) {
 	/** @type {Found} */
 	const found = { rows: [], next: cursor, missing: null };
 	do
-		await findPage(found, `prefix=${percentBytes(prefix)}&${FORWARD}${local ? '&freshness=local' : ''}`);
-	while (found.next && found.rows.length < ROWS && isWanted());
+		await findPage(found, `prefix=${percentBytes(prefix)}&${FORWARD}${local ? '&freshness=local' : ''}`, wanted);
+	while (found.next && found.rows.length < wanted && isWanted());
 	return found;
+}
+
+/**
+ * Without expiry, because reporting that begins with a walk over all keys of the prefix.
+ * @param {Uint8Array} prefix
+ */
+export const watchAddress = (prefix) => `v1/watch?prefix=${percentBytes(prefix)}&keys&readable&no_expiry`;
+
+/**
+ * Does this node serve a stream for the prefix? An EventSource would follow a redirection to another shard.
+ * @param {Uint8Array} prefix
+ */
+export function canWatch(prefix) {
+	return getLines(`${watchAddress(prefix)}&wait=1ms`).then(() => true, () => false);
 }
 
 /**
@@ -285,6 +301,58 @@ export async function writeKey(key, value, tag, options = '') {
 	if (!answer.ok && answer.status !== 412)
 		throw await refusalOf(answer);
 	return answer.ok;
+}
+
+/* ---- history */
+
+/**
+ * @typedef {object} Version  of a key
+ * @property {string} type              put, delete or expire
+ * @property {string} version
+ * @property {string} at                where its value can be read
+ * @property {number | null} time       ms since 1970; null: before the history that is kept
+ * @property {Uint8Array | null} value  its first bytes, if they are at hand
+ * @property {number} size              of the value
+ */
+
+/** So many versions are added to the list at a time, each with so many bytes of its value. */
+const VERSION_ROWS = 20;
+const VERSION_PREVIEW = 200;
+
+/**
+ * The versions of a key, newest first.
+ * @param {Uint8Array} key
+ * @param {string | null} below  `next` of an earlier answer
+ * @param {boolean} local
+ * @returns {Promise<{ versions: Version[], next: string | null }>}
+ */
+export async function readVersions(key, below, local) {
+	const lines = await getLines(`v1/history?key=${percentBytes(key)}&limit=${VERSION_ROWS}&preview=${VERSION_PREVIEW}`
+		+ `&${FORWARD}${below ? `&below=${below}` : ''}${local ? '&freshness=local' : ''}`);
+	const { next = null, floor } = lines.pop() || {};
+	const versions = lines.map((line) => ({
+		type: line.event,
+		version: line.version,
+		at: line.time_ms ? line.version : floor,
+		time: line.time_ms || null,
+		value: bytesIn(line, 'value'),
+		size: line.size
+	}));
+	return { versions, next };
+}
+
+/**
+ * The whole value that a key had in this version.
+ * @param {Uint8Array} key
+ * @param {Version} version
+ */
+export async function readVersion(key, { at, version }) {
+	const answer = await ask(`${addressOf(key)}&at=${at}`);
+	if (!answer.ok)
+		throw await refusalOf(answer);
+	if (answer.headers.get('ETag')?.replace(/\D/g, '') !== version)
+		throw new Refusal('This version can no longer be read.');
+	return new Uint8Array(await answer.arrayBuffer());
 }
 
 /* ---- settings */
