@@ -72,7 +72,7 @@ sub open_setting
 }
 
 # 1. A user with some prefixes.
-is(come_as('app', ''), 'Keys', 'a user with prefixes has only the keys');
+is(come_as('app', ''), 'Keys|Locks', 'a user with prefixes has only keys and locks');
 is(listed(), 'app:1|cfg:1', '... and starts with those that it may read');
 is($page->text('#grants'), 'Your permissions: app: (read and write), cfg: (read only), inbox: (write only).',
 	'... and is told its permissions');
@@ -91,17 +91,23 @@ save('letter');
 is($client->get('inbox:1')->{value}, 'letter', '... and is stored');
 
 # 2. The others.
-is(come_as('reader', 'settings'), 'Keys', 'a reader has only the keys, whatever the address says');
+is(come_as('reader', 'settings'), 'Keys|Locks', 'a reader has only those, whatever the address says');
 is(listed(), 'app:1|cfg:1|inbox:1|other', '... all of them');
 is($page->text('#new-key') . open_key(1), 'Close', '... and no button that writes');
-is(come_as('watch', 'keys'), 'Overview|Settings', 'a monitor has no keys');
+is(come_as('watch', 'keys'), 'Overview|Locks|Settings', 'a monitor has no keys');
 $page->wait_for('document.getElementById("headline").textContent === "All is well."', 'the overview');
 unlike($page->text('#summary'), qr/keys/, '... nor their number');
 come_as('watch', 'settings');
 is(open_setting(), 'Close', '... and cannot change a setting');
 like($page->text('dialog'), qr/Only an administrator/, '... but is told who can');
-is(come_as('boss', 'settings'), 'Overview|Keys|Settings', 'an administrator has all pages');
+is(come_as('boss', 'settings'), 'Overview|Keys|Locks|Settings', 'an administrator has all pages');
 is(open_setting(), 'Save|Cancel', '... and can change a setting');
+for my $case ([ app => 'Locks|Leases' ], [ watch => 'Leases|Watchers of this node' ]) {
+	come_as($case->[0], 'locks');
+	$page->wait_for('[...document.querySelectorAll("#locks .card:not([hidden]) .note")].at(-1)?.textContent',
+		'the lists');
+	is($page->text('#locks h2'), $case->[1], "the page of locks, for $case->[0]");
+}
 is(come_as('keeper', ''), '', 'a user for backups has no page');
 like($page->text('#summary'), qr/needs the permission/, '... and is told why');
 is_deeply([ $page->refused ], [], 'the server has refused nobody anything');

@@ -1,6 +1,6 @@
 #!/usr/bin/perl
 #
-# console.t - the console in a real browser: a list that follows changes, and a key's history.
+# console.t - the console in a real browser: a list that follows changes, a key's history, locks and watchers.
 #
 # Why so: a list that says it is up to date must be, also after a restart of the server. A stream takes one of the six
 # connections that a browser allows, so a hidden tab must give it back. And putting an old version back must never
@@ -98,6 +98,31 @@ shows('#versions > button', qr/Show older/, 'a long history has pages');
 $page->click('#versions > button');
 shows('#versions li > :nth-child(2)', qr/\A20\|19\|.*\|1\|\\x00.*\|theirs\|deleted\|/, '... that join');
 $page->run('document.querySelector("dialog").close()');
+
+say_why('locks, leases, watchers');
+$page->run('location.hash = "#/locks"');
+shows('#locks .note', qr/\ANo lock is held.\|There are no leases.\|Nobody watches/, 'nothing, not even this page');
+my $stop = test_dir() . '/stop';
+my @lockers;
+for my $name (qw(first second)) {
+	push @lockers, start_command({}, kvd_bin('kvctl'), '-p', $node->port, qw(lock job --ttl 1min --value), $name,
+		'sh', '-c', "while [ ! -e $stop ]; do sleep 0.1; done");
+	shows('#lock-list', qr/$name/, "the $name in line");
+}
+shows('#lock-list tr', qr/\Ajob holds it first [0-9a-f]{16} \d+\| ?waits, number 1 second [0-9a-f]{16} \d+\z/,
+	'a lock with its line');
+shows('#lease-list tr', qr/\A[0-9a-f]{16} 1 minute [^|]+\|[0-9a-f]{16} 1 minute [^|]+\z/, 'their leases');
+spew($stop, '');
+waitpid $_, 0 for @lockers;
+shows('#lock-note', qr/No lock/, 'they are gone when they end');
+
+my $stalled = Kvd::Http->new($node->port, receive_buffer => 4096);
+$stalled->send_request(GET => '/v1/watch?prefix=big/');
+shows('#watcher-list tr', qr{\A127\.0\.0\.1:\d+ http keys from big/ up to date\z}, 'a watcher');
+$client->put('big/k', 'x' x 1_000_000) for 1 .. 16;
+shows('#watcher-list .number', qr/MB of log/, 'it does not read, and falls behind');
+close $stalled->socket;
+shows('#watcher-note', qr/Nobody/, 'it leaves');
 is_deeply([ $page->complaints ], [], 'the browser had nothing to complain about');
 $page->quit;
 

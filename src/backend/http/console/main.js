@@ -5,6 +5,7 @@ import { byId, setText } from './dom.js';
 import { formatSpan } from './format.js';
 import { remember } from './history.js';
 import { knowUser, leaveKeys, showKeys } from './keys.js';
+import { showLocks } from './locks.js';
 import { showLost, showNoPermission, showOverview } from './overview.js';
 import { pagesOf } from './permissions.js';
 import { getMe, getShards, getStatus, Refusal } from './server.js';
@@ -19,7 +20,7 @@ const SLOW_POLL_MS = 5000;
 /** After so many failures in a row it is asked less often. */
 const PATIENCE = 10;
 
-const PAGES = ['overview', 'keys', 'settings'];
+const PAGES = ['overview', 'keys', 'locks', 'settings'];
 
 /** @type {Me | null} */
 let me = null;
@@ -47,6 +48,8 @@ function showPage() {
 		showKeys(decodeURIComponent(detail));
 	else
 		leaveKeys();
+	if (page === 'locks' && me)
+		showLocks(me).catch(() => undefined); /* watch() asks again, and reports a failure */
 	if (page === 'settings')
 		void showSettings(me?.admin);
 }
@@ -91,6 +94,8 @@ async function refreshShards() {
 
 async function refresh() {
 	const user = me && !isDue('me') ? me : await refreshMe();
+	if (!byId('locks').hidden)
+		await showLocks(user);
 	if (!user.monitor) {
 		showNoPermission();
 		return;

@@ -41,5 +41,7 @@ export const reachesLeader = (me) => me.leads || (me.forwards && me.leader_addre
  */
 export function pagesOf(me) {
 	const keys = me.grants.some((grant) => grant.read || grant.write);
-	return [me.monitor && 'overview', keys && 'keys', me.monitor && 'settings'].flatMap((page) => page || []);
+	const locks = me.monitor || me.grants.some((grant) => grant.read);
+	return [me.monitor && 'overview', keys && 'keys', locks && 'locks', me.monitor && 'settings']
+		.flatMap((page) => page || []);
 }

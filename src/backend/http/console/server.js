@@ -355,6 +355,38 @@ export async function readVersion(key, { at, version }) {
 	return new Uint8Array(await answer.arrayBuffer());
 }
 
+/* ---- locks, leases, watchers */
+
+/** @typedef {{ waiting: number, line: { lease: string, token: string }[] }} Lock  the first of the line holds it */
+/** @typedef {{ id: string, ttl_ms: number, left_ms: number, user: string | null, shard: string | null }} Lease */
+
+/**
+ * @typedef {object} Watcher  GET /v1/watchers
+ * @property {string} address
+ * @property {string | null} user
+ * @property {string} protocol
+ * @property {number} ranges
+ * @property {boolean} channels  its first range is one of channels ...
+ * @property {boolean} single    ... and has one name only
+ * @property {number} lag_bytes
+ */
+
+/**
+ * @param {string} path
+ * @param {string} name  of the list in the answer
+ */
+async function getList(path, name) {
+	const answer = await getJson(path);
+	return { items: answer[name], more: answer.more === true };
+}
+
+/** @returns {Promise<{ items: Lock[], more: boolean }>} */
+export const getLocks = () => getList(`v1/lock?${FORWARD}`, 'locks');
+/** @returns {Promise<{ items: Lease[], more: boolean }>} */
+export const getLeases = () => getList(`v1/lease?${FORWARD}`, 'leases');
+/** @returns {Promise<{ items: Watcher[], more: boolean }>} */
+export const getWatchers = () => getList('v1/watchers', 'watchers');
+
 /* ---- settings */
 
 /**
