@@ -73,8 +73,8 @@ export class Versions {
 			fill(this.list, ...(older ? this.list.children : []),
 				...versions.map((version, i) => this.row(version, !older && i === 0)));
 			this.more.hidden = !next;
-			const end = this.list.childElementCount > 0 ? 'Older versions are not kept.' : 'No version is kept.';
-			fill(this.note, !next && `${end} The setting history_retention says for how long they are.`);
+			const end = this.list.childElementCount > 0 ? 'There are no older versions.' : 'There are no versions.';
+			fill(this.note, !next && `${end} The setting history_retention limits how long they are kept.`);
 		} catch (error) {
 			fill(this.note, sentence(error instanceof Error ? error.message : String(error)));
 		}
