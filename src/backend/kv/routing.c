@@ -168,6 +168,9 @@ routing_stays(const KvClient *k, const Request *r, RoutePlace *place)
 	/* The key of a data directory is good for its own node, which therefore does not send its owner elsewhere. */
 	q.tells = identity()->login != LOGIN_HOUSE;
 	*place = route_place(&k->router, &q);
+	if (r->header.type == PROTO_LOCK &&
+		q.key.data != NULL) /* it may wait until after a move that is yet to begin */
+		return false;
 	return *place == ROUTE_HERE &&
 		   (q.key.data == NULL || !shards_move() || !route_may_follow(&k->router, q.key, q.write));
 }

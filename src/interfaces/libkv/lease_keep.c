@@ -64,8 +64,11 @@ keep(void *arg)
 
 		if (clock_mono_ns() >= lease_lost_ns(&state)) {
 			lease_note_gone(k->owner, k->lease);
-			if (last == ST_OK || last == ST_LEASE_GONE)
+			if (state.gone)
 				(void) lease_gone(k->lease);
+			else if (last == ST_OK)
+				(void) status_fail(ST_LEASE_GONE, "lease " LEASE_ID_FORMAT " was not renewed in time",
+								   k->lease);
 			else
 				(void) status_prefix(last, "lease " LEASE_ID_FORMAT " could not be renewed in time",
 									 k->lease);

@@ -221,5 +221,5 @@ lease_table_free(kv_client *owner, void (*stop)(Keeper *k))
 Status
 lease_gone(uint64_t id)
 {
-	return status_fail(ST_LEASE_GONE, "lease " LEASE_ID_FORMAT " has ended, or was not renewed in time", id);
+	return status_fail(ST_LEASE_GONE, "lease " LEASE_ID_FORMAT " has ended, was lost, or never existed", id);
 }
