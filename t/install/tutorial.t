@@ -4,8 +4,9 @@
 #
 # Why so: a newcomer types the tutorial, and the first output that differs costs their trust. So every line of its
 # ```console blocks that begins with $ is run, in order, and the lines below it are compared. Numbers may differ only in
-# the lines that VARIES names. Ports are replaced, so that the suite runs beside others. A line ending in `&` starts
-# a node. The C program is compiled and run, too.
+# the lines that VARIES names, and so may the versions and times of events. Ports are replaced, so that the suite runs
+# beside others. A version that a command names is replaced by the one that this run printed in its place. A line ending
+# in `&` starts a node. The C program is compiled and run, too.
 #
 use strict;
 use warnings;
@@ -20,7 +21,7 @@ use Kvd::Test;
 
 my @VARIES = (
 	qr/^OK \(version/, qr/the key's version is/, qr/^session:42 /, qr/^loaded: /, qr/^server is ready/,
-	qr/^write\.records/,
+	qr/^write\.records/, qr/^working, with token/,
 );
 
 my ($tty, $tty_name) = open_terminal() or plan skip_all => 'no pseudo terminal';
@@ -47,6 +48,7 @@ sub comparable
 	my @lines = split /\n/, $text;
 	for my $line (@lines) {
 		$line =~ s/[\d.,]*\d( [um]?s\b)?/N/g if grep { $line =~ $_ } @VARIES;
+		$line =~ s/^\d+( +\| )(?:[\d-]+ [\d:.]+ \S+)?/VERSION$1/; # rows of watch and history
 		$line =~ s/data in \S+/data in DIR/;
 		$line =~ s/^\.+(?=server is ready)//; # a point for each second that a busy machine takes
 		$line =~ s/ {2,}/ /g;
@@ -79,12 +81,14 @@ sub shown
 }
 
 my @background;
+my %version; # in the document => in this run
 
 sub type_line
 {
 	my ($command) = @_;
 	return '' if $command =~ /^export PATH=/;    # done above, for the programs under test
 	$command =~ s/\b($doc_ports)\b/$port{$1}/g;
+	$command =~ s/(--from|--at) (\d+)/$1 $version{$2}/;
 	if ($command =~ s/ 2>\w+\.log &$//) {
 		$command =~ s/\$PWD\b/$dir/g;
 		my ($node, $client_port) = $command =~ /-D (\w+) -p (\d+)/;
@@ -113,7 +117,10 @@ while ($tutorial =~ /^```console\n(.*?)^```$/msg) {
 	for my $step (split /^(?=\$ )/m, $1) {
 		my ($command, $expected) = $step =~ /\A\$ ([^\n]+)\n(.*)\z/s or die "not a command and its output: $step\n";
 		$data->forget if $command =~ /^kill -9 .*\bdata\b/;
-		is(comparable(type_line($command)), comparable($expected), $command);
+		my $text = type_line($command);
+		is(comparable($text), comparable($expected), $command);
+		my ($written, $printed) = map { /\AOK \(version (\d+)/ } $expected, $text;
+		$version{$written} = $printed if defined $printed;
 		$typed++;
 	}
 }
