@@ -49,6 +49,7 @@ is(watch('b', '--count', 1, '--format', 'csv')->{out} =~ s/\r//gr, "version,even
 	'CSV');
 like(watch('b', '--count', 1, '--format', 'table')->{out},
 	qr/\Aversion +\| event .*\n[-+]+\n$v[1] +\| put +\| b +\| other\n\z/, 'a table');
+is($node->kvctl('--complete', 'watch', '--cur')->{out}, "--cursor-file\n", 'completion');
 my $long = 'k' x 65536;
 $c->put($long, 'v');
 like($node->kvctl({ stdin => "watch $long --from $v[0] --count 1\n" })->{out}, qr/\tput\tk+\tv\n\z/, 'the longest key');

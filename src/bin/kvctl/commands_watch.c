@@ -308,7 +308,7 @@ watch_until_end(Watching *w)
 		print_heading(w);
 	watch_signals_catch();
 	code = follow(w);
-	if (ctl_interrupted && w->ctl->out.tty)
+	if (ctl_interrupted && w->ctl->out.tty && (w->ctl->shell || w->ctl->out.cut))
 		(void) fputc('\n', w->ctl->out.file); /* after the terminal's ^C */
 	if (w->prints)
 		output_end(&w->ctl->out, false);

@@ -203,12 +203,19 @@ set_keys(kv_watch *w, const kv_watch_options *o)
 }
 
 static Status
+check_flags(unsigned flags)
+{
+	if ((flags & ~(unsigned) FLAGS_KNOWN) != 0)
+		return status_fail(ST_USAGE, "this library does not know the flags %#x of a watch", flags);
+	return ST_OK;
+}
+
+static Status
 set_options(kv_watch *w, kv_client *c, const kv_watch_options *o)
 {
 	Status st;
 
-	if ((o->flags & ~(unsigned) FLAGS_KNOWN) != 0)
-		return status_fail(ST_USAGE, "this library does not know the flags %#x of a watch", o->flags);
+	KV_TRY(check_flags(o->flags));
 	KV_TRY(set_keys(w, o));
 	KV_TRY(cursor_parse(&w->cursor, o->cursor, (o->flags & KV_WATCH_INITIAL) != 0));
 	pthread_mutex_lock(&c->lock);
