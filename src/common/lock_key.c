@@ -39,6 +39,15 @@ lock_key_name(Slice key, Slice *name)
 	return name->len > 0 && name->len <= LOCK_NAME_MAX;
 }
 
+size_t
+lock_key_cut_inside(Slice bound)
+{
+	Slice name;
+	size_t prefix = lock_key_name(bound, &name) ? START_LEN + name.len + 2 : 0;
+
+	return bound.len > prefix ? prefix : 0;
+}
+
 Status
 lease_id_parse(Slice text, uint64_t *id)
 {

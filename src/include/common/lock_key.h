@@ -39,6 +39,8 @@ lock_key_prefix(const LockKey *k)
 
 /* The name within a client's key. False: the key belongs to no lock. */
 bool lock_key_name(Slice key, Slice *name);
+/* Would a range that begins or ends at this key part the keys of a lock? Returns their prefix's length; 0: no. */
+size_t lock_key_cut_inside(Slice bound);
 
 /* Takes 1 to 16 hexadecimal digits. BAD_REQUEST: the text is something else, or 0. */
 KV_CHECK Status lease_id_parse(Slice text, uint64_t *id);

@@ -10,6 +10,7 @@
 
 #include "common/config.h"
 #include "common/integer.h"
+#include "common/lock_key.h"
 #include "ipc/procslot.h"
 #include "storage/access.h"
 #include "storage/shard.h"
@@ -215,6 +216,11 @@ move_range(Home *h, const MapRequest *q)
 		return status_fail(ST_BAD_REQUEST, "there is no shard %.*s", (int) q->name.len,
 						   (const char *) q->name.data);
 	KV_TRY(take_places(h, q, &start, &end));
+	if (h->map.placement == PLACEMENT_ORDERED &&
+		lock_key_cut_inside(q->what) + lock_key_cut_inside(q->more) > 0)
+		return status_fail(ST_BAD_REQUEST,
+						   "the keys of a lock stay in one shard: let the range begin or end with "
+						   "lock:{NAME}/, or with lock:{NAME}0, which is after them");
 	return home_move(h, &start, &end, to->id, 0);
 }
 

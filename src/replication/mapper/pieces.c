@@ -8,6 +8,7 @@
  */
 #include "mapper_internal.h"
 
+#include "common/lock_key.h"
 #include "storage/range.h"
 #include "storage/shard.h"
 
@@ -110,6 +111,19 @@ next_cut(const Cut *start, const Cut *end, uint64_t wanted, Cut *out, bool *foun
 	return ST_OK;
 }
 
+/* The waiters of a lock stay together: a cut among them moves after them. False: no cut is left before `end`. */
+static bool
+pass_lock(Cut *cut, const Cut *end)
+{
+	size_t prefix = lock_key_cut_inside(slice_of(cut->bytes, cut->len));
+
+	if (prefix == 0)
+		return true;
+	cut->len = (uint8_t) prefix;
+	cut->bytes[prefix - 1]++;
+	return end->len == 0 || slice_cmp(slice_of(cut->bytes, cut->len), slice_of(end->bytes, end->len)) < 0;
+}
+
 static Status
 cut_keys(const Cut *start, const Cut *end, uint64_t wanted, Snapshot *s, Buf *out)
 {
@@ -120,6 +134,7 @@ cut_keys(const Cut *start, const Cut *end, uint64_t wanted, Snapshot *s, Buf *ou
 	while (found) {
 		kvstore_renew_read(s);
 		KV_TRY(next_cut(&from, end, wanted, &to, &found));
+		found = found && pass_lock(&to, end);
 		if (!found)
 			to = *end;
 		KV_TRY(size_between(&from, &to, &bytes));
