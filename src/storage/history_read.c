@@ -16,6 +16,8 @@
 
 /* Where the log is held from, in this process's read of history. */
 static CLIENT_STATE PROCESS_LOCAL LogPoint held;
+/* The slot's hold before that read: the same connection may be copying tables. */
+static CLIENT_STATE PROCESS_LOCAL Lsn hold_before;
 
 /* ---- holding the past */
 
@@ -50,9 +52,12 @@ history_too_old(void)
 static bool
 hold_from_floor(void)
 {
+	Lsn other = hold_before & ~(Lsn) HOLD_LENT;
+
 	for (;;) {
 		held = history_kept();
-		if (kvstore_hold_log(held.at))
+		atomic_store(&kvs->hold[my_slot_no], other != 0 && other < held.at ? other : held.at);
+		if (held.at >= atomic_load(&kvs->log_floor) && held.at >= wal_files_floor())
 			return true;
 		if (history_kept().at == held.at)
 			return false;
@@ -72,6 +77,7 @@ history_begin_read(Snapshot *s, Lsn *cursor)
 		*cursor = first;
 	epoch_hold(from_floor ? history_floor() : *cursor < kvstore_applied() ? *cursor : kvstore_applied());
 	kvstore_begin_own_read(s);
+	hold_before = atomic_load(&kvs->hold[my_slot_no]);
 	has_log = hold_from_floor();
 	/* The floor may have passed the snapshot, which was taken a moment before. */
 	for (int i = 0; (floor = history_floor()) > s->at && i < CATCH_UP_TRIES; i++) {
@@ -94,9 +100,15 @@ history_renew_read(Snapshot *s, Lsn cursor)
 }
 
 void
+history_release_log(void)
+{
+	atomic_store(&kvs->hold[my_slot_no], hold_before);
+}
+
+void
 history_end_read(void)
 {
-	kvstore_release_log();
+	history_release_log();
 	kvstore_end_read();
 }
 

@@ -37,22 +37,22 @@ in_the_future(uint64_t revision)
 static Status
 pass_time(uint64_t time)
 {
-	uint64_t until_ns = clock_mono_ns() + 2 * CLOCK_AHEAD_MS * UINT64_C(1000000);
+	uint64_t until_ns = clock_mono_ns() + UINT64_C(2000000) * CLOCK_AHEAD_MS, now;
 	Status st;
 
 	if (kvstore_applied_time() > time)
 		return ST_OK;
 	if (!wal_generation_open(wal_generation()))
 		return replstate_not_leader();
-	while (logclock_now() <= time) {
-		if (time - logclock_now() > CLOCK_AHEAD_MS && logclock_now() <= time)
+	while ((now = logclock_now()) <= time) {
+		if (time - now > CLOCK_AHEAD_MS)
 			return status_fail(ST_BAD_REQUEST, "the time is in the future, by %llu ms on the server's clock",
-							   (unsigned long long) (time - logclock_now()));
+							   (unsigned long long) (time - now));
 		if (clock_mono_ns() > until_ns)
 			return status_fail(ST_BUSY, "the server's clock has not reached the time yet");
 		clock_nap_us(CLOCK_NAP_US);
 	}
-	st = kvstore_advance_time(logclock_now());
+	st = kvstore_advance_time(now);
 	return st == ST_OK || st == ST_NOT_LEADER ? st : ST_BUSY;
 }
 
@@ -72,7 +72,7 @@ begin_at(Snapshot *s, const ReadOptions *o)
 		history_end_read();
 		return st;
 	}
-	kvstore_release_log();
+	history_release_log();
 	s->at = place.cursor;
 	s->log_time = o->at_time ? o->at : place.time;
 	return ST_OK;
@@ -225,7 +225,7 @@ op_history(Client *c, const ReadOptions *o, HistoryPage *page)
 	page->events = 0;
 	page->floor = shard_version(floor);
 	st = list_events(c, page, floor);
-	kvstore_release_log();
+	history_release_log();
 	return st;
 }
 

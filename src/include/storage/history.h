@@ -62,7 +62,7 @@ KV_CHECK Status history_steps_at(const Snapshot *s, uint64_t *steps);
  * that state, copy *s, and set `at` and `log_time` from history_locate().
  *
  * A cursor below the log's first position is raised to it; with HISTORY_FROM_FLOOR it is set to the floor. It may be
- * above s->at. The read uses the slot's hold on the log (kvstore_hold_log()).
+ * above s->at.
  * SNAPSHOT_GONE: *cursor is below history_floor(). BUSY: history has not begun. No read has begun after a failure.
  */
 KV_CHECK Status history_begin_read(Snapshot *s, Lsn *cursor);
@@ -70,6 +70,8 @@ KV_CHECK Status history_begin_read(Snapshot *s, Lsn *cursor);
 /* As kvstore_renew_read(); then checks the floor again. SNAPSHOT_GONE: the caller must end the read. */
 KV_CHECK Status history_renew_read(Snapshot *s, Lsn cursor);
 void history_end_read(void);
+/* The read goes on without the log, and then ends with kvstore_end_read(). */
+void history_release_log(void);
 
 typedef struct HistoryPlace {
 	Lsn cursor;    /* never inside a write; after a record's last operation it is the record's end */

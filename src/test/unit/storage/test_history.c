@@ -104,7 +104,9 @@ static void
 locate_again(void)
 {
 	start_engine();
+	CHECK(kvstore_lend_log(starts[5]));
 	check_records(starts, times[0]);
+	CHECK(atomic_load(&kvs->hold[my_slot_no]) == (starts[5] | HOLD_LENT)); /* a backup's hold survives */
 }
 
 static void
