@@ -166,7 +166,13 @@ subtest 'COMPACT' => sub {
 	is($c->compact(1 << 40)->{status}, 'BAD_REQUEST', '... nor into the future');
 	$c->put('kept', 'old');
 	$c->put($_, 'secret') for qw(kept secret);
-	$c->delete('secret');
+	my $deleted = $c->delete('secret')->{version};
+	$c->compact($deleted);
+	my $revision = figure('history.revision');
+	$c->checkpoint;
+	$c = $node->restart('immediate')->client;
+	is(join(' ', events('secret')), 'delete secret', 'COMPACT at a deletion keeps that event, and the value before it');
+	cmp_ok(figure('history.revision'), '>=', $revision, 'the revision does not fall in a crash');
 	is($c->compact(0)->{status}, 'OK', 'all history ends');
 	is(join(' ', events('secret')), '', 'nothing is left of a deleted key');
 	is_deeply([ map {"$_->{value} $_->{time}"} @{ $c->history('kept')->{events} } ], ['secret 0'],
