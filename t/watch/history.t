@@ -209,6 +209,7 @@ subtest 'history yields' => sub {
 	for (1 .. 2 * figure('ranges.kept_max') / 64) {
 		poll_until(sub { $c->batch($ranges)->{status} eq 'OK' }, 60, 'room for range deletions');
 	}
+	poll_until(sub { figure('ranges.kept') < figure('ranges.kept_max') / 2 }, 60, 'history to stop yielding');
 	pass('twice as many range deletions as are kept');
 };
 
@@ -216,6 +217,7 @@ subtest 'a full disk' => sub {
 	my $v = $c->put('k1', 'before')->{version};
 	$c->put('k1', 'after');
 	set('disk_reserve=1024TB');
+	poll_until(sub { figure('space.full') }, 60, 'the disk to count as full');
 	wait_gone($v, 'history yields');
 	is($c->put('k1', 'refused')->{status}, 'NO_SPACE', 'writes are refused');
 	is($c->compact(0)->{status}, 'OK', '... but COMPACT is not');
