@@ -160,7 +160,7 @@ chdir '/' and system('umount', '-l', $disk);
 my $large = mount_disk('default', '1400m');
 $node = Kvd::Test->new('default')->init(compression => 'none', wal_keep => 0, wal_keep_max => 0, blob_threshold => 0,
 	memtable_size => '64MB', memtable_count => 3, table_size => '64MB', wal_segment_size => '16MB',
-	wal_spare_segments => 3, l0_slowdown => 4)->start;
+	wal_spare_segments => 3, l0_slowdown => 4, history_max_size => '1MB')->start;
 my $records = 12_000; # 16 kB each
 my $tsv = test_dir() . '/records.tsv';
 open my $out, '>', $tsv or die $!;

@@ -143,6 +143,7 @@ next_record(HistoryWalk *w, WalRecord *out)
 	Lsn written;
 	bool found;
 
+	*out = (WalRecord){ 0 };
 	if (w->reader != NULL) {
 		Status st = wal_reader_next(w->reader, out);
 
