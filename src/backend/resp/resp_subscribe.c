@@ -147,17 +147,15 @@ resp_subscriptions_watch(RespClient *k)
 
 /* ---- subscribing and unsubscribing */
 
-static Status
-begin_subscriptions(RespClient *k)
+/* NULL: out of memory. */
+static struct RespSubscriptions *
+new_subscriptions(void)
 {
 	struct RespSubscriptions *all = calloc(1, sizeof *all);
 
-	if (all == NULL)
-		return status_fail(ST_OUT_OF_MEMORY, "no memory for a subscription");
-	for (int kind = 0; kind < SUBSCRIPTION_KINDS; kind++)
+	for (int kind = 0; all != NULL && kind < SUBSCRIPTION_KINDS; kind++)
 		all->of[kind].entry_size = sizeof(Subscription);
-	k->subscriptions = all;
-	return ST_OK;
+	return all;
 }
 
 static Status
@@ -180,8 +178,10 @@ resp_subscribe(RespClient *k, SubscriptionKind kind, Slice name, uint64_t from)
 	Status st;
 
 	if (k->subscriptions == NULL)
-		KV_TRY(begin_subscriptions(k));
+		k->subscriptions = new_subscriptions();
 	all = k->subscriptions;
+	if (all == NULL)
+		return status_fail(ST_OUT_OF_MEMORY, "no memory for a subscription");
 	if (key_table_find(&all->of[kind], name) != NULL)
 		return ST_OK;
 	s = key_table_entry(&all->of[kind], name);
