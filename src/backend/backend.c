@@ -271,7 +271,7 @@ serve(Client *c, const Protocol *const *protocols)
 		bool timed;
 
 		if (config.sched_batch)
-			crowd_schedule();
+			crowd_schedule(my_slot_no);
 		if (reload_if_asked())
 			waits_ms = take_timeouts(c->conn.fd);
 		if (st == ST_OK)

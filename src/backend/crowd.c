@@ -52,7 +52,7 @@ crowd_shmem_init(void *mem)
 }
 
 void
-crowd_schedule(void)
+crowd_schedule(int slot)
 {
 	bool before = mine.crowded;
 
@@ -60,5 +60,5 @@ crowd_schedule(void)
 		return;
 	if (is_batch)
 		proc_sched_batch_end();
-	is_batch = mine.crowded && proc_sched_batch_begin();
+	is_batch = mine.crowded && slot % CROWD_ORDINARY != 0 && proc_sched_batch_begin();
 }

@@ -101,7 +101,7 @@ test_shared_memory_is_written_only_by_samples(void **state)
 #ifdef __linux__
 /* The scheduling of this process after two samples, with other backends that add `others` between its receives. */
 static int
-policy_with(uint64_t others)
+policy_with(int slot, uint64_t others)
 {
 	for (int i = 0; i < 2; i++) {
 		uint64_t due_ns = clock_mono_ns() + CROWD_SAMPLE_NS;
@@ -110,7 +110,7 @@ policy_with(uint64_t others)
 			sched_yield();
 		shared.receives += others;
 		shared.samples += others;
-		crowd_schedule();
+		crowd_schedule(slot);
 	}
 	return sched_getscheduler(0);
 }
@@ -123,12 +123,14 @@ test_the_scheduling_follows_unless_an_operator_chose_one(void **state)
 		skip(); /* a sandbox may refuse it */
 	proc_sched_batch_end();
 	crowd_shmem_init(&shared);
-	assert_int_equal(policy_with(0), SCHED_OTHER);
-	assert_int_equal(policy_with(UINT32_MAX), SCHED_BATCH);
-	assert_int_equal(policy_with(0), SCHED_OTHER);
+	assert_int_equal(policy_with(1, 0), SCHED_OTHER);
+	assert_int_equal(policy_with(1, UINT32_MAX), SCHED_BATCH);
+	assert_int_equal(policy_with(1, 0), SCHED_OTHER);
+	assert_int_equal(policy_with(CROWD_ORDINARY, UINT32_MAX), SCHED_OTHER);
+	assert_int_equal(policy_with(CROWD_ORDINARY, 0), SCHED_OTHER);
 	proc_sched_batch(); /* as chrt --batch does */
-	assert_int_equal(policy_with(UINT32_MAX), SCHED_BATCH);
-	assert_int_equal(policy_with(0), SCHED_BATCH);
+	assert_int_equal(policy_with(1, UINT32_MAX), SCHED_BATCH);
+	assert_int_equal(policy_with(1, 0), SCHED_BATCH);
 }
 #endif
 
