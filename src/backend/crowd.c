@@ -21,19 +21,20 @@ is_crowd(uint64_t receives, uint64_t samples, uint64_t ns)
 bool
 crowd_count(Crowd *c, CrowdShared *shared, uint64_t now_ns)
 {
-	uint64_t receives, samples;
+	CrowdSample now = { .ns = now_ns };
 
-	c->own_receives++;
-	if (now_ns - c->sampled_ns < CROWD_SAMPLE_NS)
+	c->receives++;
+	if (now_ns - c->last.ns < CROWD_SAMPLE_NS)
 		return c->crowded;
-	receives = atomic_fetch_add_explicit(&shared->receives, c->own_receives, memory_order_relaxed);
-	samples = atomic_fetch_add_explicit(&shared->samples, 1, memory_order_relaxed);
-	c->crowded =
-		c->sampled_ns != 0 && is_crowd(receives - c->receives, samples - c->samples, now_ns - c->sampled_ns);
-	c->receives = receives + c->own_receives;
-	c->samples = samples + 1;
-	c->own_receives = 0;
-	c->sampled_ns = now_ns;
+	now.receives =
+		atomic_fetch_add_explicit(&shared->receives, c->receives - c->added_receives, memory_order_relaxed) -
+		c->added_receives;
+	now.samples = atomic_fetch_add_explicit(&shared->samples, 1, memory_order_relaxed) - c->samples++;
+	c->added_receives = c->receives;
+	c->crowded = c->earlier.ns != 0 && is_crowd(now.receives - c->earlier.receives,
+												now.samples - c->earlier.samples, now_ns - c->earlier.ns);
+	c->earlier = c->last;
+	c->last = now;
 	return c->crowded;
 }
 

@@ -35,11 +35,18 @@ typedef struct CrowdShared {
 	_Atomic uint64_t samples;
 } CrowdShared;
 
-/* The state of one process; all 0 in a new one. */
+/* What the other backends had added to CrowdShared at some time. */
+typedef struct CrowdSample {
+	uint64_t ns, receives, samples;
+} CrowdSample;
+
+/*
+ * The state of one process; all 0 in a new one. A new sample is compared with the one before the last. Writers that
+ * share a sync take their samples at the same moments, so a single interval may count each of them twice.
+ */
 typedef struct Crowd {
-	uint64_t sampled_ns;
-	uint64_t receives, samples; /* of CrowdShared, after that sample */
-	uint32_t own_receives;      /* since then */
+	CrowdSample last, earlier;
+	uint64_t receives, added_receives, samples; /* its own */
 	bool crowded;
 } Crowd;
 

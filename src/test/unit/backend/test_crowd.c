@@ -54,6 +54,28 @@ test_few_clients_are_no_crowd_at_any_rate(void **state)
 	}
 }
 
+/* Writers that share a sync send in rounds, each in another order. Returns the receives that met a crowd. */
+static uint64_t
+crowded_in_rounds(uint64_t clients, uint64_t rounds)
+{
+	uint64_t crowded = 0;
+
+	for (uint64_t round = 0; round < rounds; round++) {
+		now_ns += CROWD_SAMPLE_NS / 21 + 1; /* an odd number of rounds between two samples */
+		for (uint64_t i = 0; i < clients; i++)
+			crowded += crowd_count(&backends[round % 2 == 0 ? i : clients - 1 - i], &shared, now_ns);
+	}
+	return crowded;
+}
+
+static void
+test_clients_that_send_in_rounds_are_counted_once(void **state)
+{
+	assert_int_equal(crowded_in_rounds(8, 1000), 0);
+	begin(state);
+	assert_in_range(crowded_in_rounds(50, 1000), 47500, 50000);
+}
+
 static void
 test_many_clients_are_a_crowd_only_at_a_high_rate(void **state)
 {
@@ -99,11 +121,11 @@ test_shared_memory_is_written_only_by_samples(void **state)
 }
 
 #ifdef __linux__
-/* The scheduling of this process after two samples, with other backends that add `others` between its receives. */
+/* The scheduling of this process after three samples, with other backends that add `others` between its receives. */
 static int
 policy_with(int slot, uint64_t others)
 {
-	for (int i = 0; i < 2; i++) {
+	for (int i = 0; i < 3; i++) {
 		uint64_t due_ns = clock_mono_ns() + CROWD_SAMPLE_NS;
 
 		while (clock_mono_ns() < due_ns)
@@ -139,6 +161,7 @@ main(void)
 {
 	const struct CMUnitTest tests[] = {
 		cmocka_unit_test(test_few_clients_are_no_crowd_at_any_rate),
+		cmocka_unit_test_setup(test_clients_that_send_in_rounds_are_counted_once, begin),
 		cmocka_unit_test(test_many_clients_are_a_crowd_only_at_a_high_rate),
 		cmocka_unit_test_setup(test_clients_that_stay_notice_that_the_crowd_has_gone, begin),
 		cmocka_unit_test_setup(test_a_new_backend_ignores_earlier_counts, begin),
