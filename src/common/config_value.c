@@ -91,7 +91,7 @@ config_number_format(const Setting *s, int64_t v, char out[CONFIG_TEXT_MAX])
 static Status
 fail_syntax(const Setting *s, const char *text)
 {
-	const char *expected = is_size(s) ? "a size such as 64MB (units B, kB, MB, GB, TB)"
+	const char *expected = is_size(s) ? "a size such as 64MB (units B, kB, MB, GB, TB; no fractions)"
 		: s->type == CONFIG_TIME_MS             ? "a time such as 250ms (units " DURATION_UNITS ")"
 		: s->type == CONFIG_BOOL                ? "on or off"
 		                                        : "a whole number";
