@@ -257,7 +257,7 @@ include src/test/test.mk
 ## make arm64         build for 64-bit ARM, if a compiler for it is installed;  make arm64-tap: some suites under qemu
 ## make soak          hours of sim, model, fuzz and tsan, then arm64-tap
 ## make tap           TAP suites only;  make tap TESTS=t/001_start.t for some
-## make bench         the comparison of doc/benchmarks.md
+## make bench         compare one node with redis-server; doc/benchmarks.md has the other benchmarks
 ## make enginebench   the storage engine alone; ARGS="--num=10000000 ..." (build/test/enginebench --help)
 ## make install       PREFIX=/usr/local LIBDIR=PREFIX/lib DESTDIR=
 ## make uninstall     remove what make install has put there, given the same variables; data stays
