@@ -11,6 +11,7 @@ use Test::More;
 use FindBin;
 use lib "$FindBin::Bin/..";
 use Kvd::Test;
+use Kvd::Locks;
 use Kvd::Proto qw(:all);
 use Kvd::Watch;
 
@@ -102,6 +103,16 @@ $w = watch(prefix => 'm/');
 $c->batch([ puts([ ttl => 30 ], reverse @many) ]);
 $w->change;
 is($w->text, join(', ', map {"expire $_"} @many), 'more deadlines than fit into watch_memory come in order');
+
+# --- attributes and leases ---------------------------------------------------------------------------------
+my $lease = lease($c, 'grant', ttl => 600_000)->{leases}[0]{id};
+$w = watch(prefix => 'l/', previous => 1);
+$version = $c->batch([ puts([ lease => $lease ], 'l/1', 'l/2') ])->{version};
+is("@{ $w->change->{events}[1] }{qw(revision created counter lease)}", "$version $version 1 $lease",
+	'a put has its attributes');
+lease($c, 'revoke', id => $lease);
+is_deeply([ map {"$_->{kind} $_->{key} $_->{reason} $_->{previous}{lease}"} @{ $w->change->{events} } ],
+	[ map {"delete l/$_ 1 $lease"} 1, 2 ], 'the end of a lease is one change, which says why its keys are deleted');
 
 # --- a restart ---------------------------------------------------------------------------------------------
 $w = watch(prefix => 'e/');

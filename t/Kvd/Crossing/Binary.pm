@@ -16,7 +16,7 @@ use Kvd::Crossing::Data;
 use Kvd::Crossing::Draw;
 use Kvd::Crossing::Identities;
 
-use constant { HEADER => 16, ANSWER => 128, CHECKED_BYTES => 65536 };
+use constant { HEADER => 16, ANSWER => 128, MORE => 1, CHECKED_BYTES => 65536 };
 
 my %KINDS = (LOGIN_NEEDED => 'login', LOGIN_FAILED => 'login', DENIED => 'denied', OUTCOME_UNKNOWN => 'unknown',
 	(map { ($_ => 'ok') } qw(OK NOT_FOUND CONDITION_FAILED)), (map { ($_ => 'elsewhere') } qw(NOT_LEADER WRONG_SHARD)),
@@ -219,9 +219,15 @@ sub log_in
 sub take
 {
 	my ($self, $in, $request, $number) = @_;
-	return undef if length $$in < HEADER;
-	my $header = header(substr $$in, 0, HEADER);
-	return undef if length $$in < HEADER + $header->{length};
+	my ($at, $header) = (0);
+	while (1) { # WATCH may answer with several frames
+		return undef if length $$in < $at + HEADER;
+		$header = header(substr $$in, $at, HEADER);
+		return undef if length $$in < $at + HEADER + $header->{length};
+		last if $header->{flags} != MORE || ($request->{name} // '') ne 'WATCH';
+		$at += HEADER + $header->{length};
+	}
+	my $earlier = substr $$in, 0, $at, '';
 	my $payload = substr substr($$in, 0, HEADER + $header->{length}, ''), HEADER;
 	my $status = $CODE_NAME{ $header->{status} } // $header->{status};
 	die "answer $number has a wrong CRC\n" if length $payload < CHECKED_BYTES && !frame_ok($header, $payload);
@@ -229,7 +235,7 @@ sub take
 		if $header->{id} != $number || $header->{type} != ANSWER + ($self->{numbers}{ $request->{name} // '' } // 0);
 	my $shows = $status eq 'OK' && $COMMANDS{ $request->{name} }{shows};
 	my $paused = $status eq 'OK' && $PAUSED{ $request->{name} } && $payload =~ $PAUSED{ $request->{name} };
-	return { kind => $KINDS{$status} // 'error', raw => "$status $payload", partial => !!$paused,
+	return { kind => $KINDS{$status} // 'error', raw => "$status $earlier$payload", partial => !!$paused,
 		text => $shows ? "$status " . $shows->($payload) : $status };
 }
 

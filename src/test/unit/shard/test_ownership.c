@@ -272,6 +272,37 @@ table_and_steps_come_back_from_bytes(void **state)
 	buf_free(&twice);
 }
 
+static void
+a_gone_is_kept_in_format_2(void **state)
+{
+	static Ownership back;
+	MoveStep gone = step(STEP_GONE, 1, 100, 5100);
+	Buf bytes = { 0 };
+
+	(void) state;
+	assert_true(take(&source, STEP_OUT, 1, 100, 0, 5000));
+	assert_true(take(&source, STEP_FREEZE, 1, 100, 0, 5100));
+	assert_true(ownership_step(&source, &gone, 5200));
+	ownership_note_gone(&source, &gone, 5200, 77);
+	assert_int_equal(ownership_encode(&source, &bytes), ST_OK);
+	assert_int_equal(bytes.data[0], 2);
+	for (size_t len = 0; len < bytes.len; len++)
+		assert_int_equal(ownership_decode(&back, slice_of(bytes.data, len)), ST_CORRUPT);
+	assert_int_equal(ownership_decode(&back, slice_buf(&bytes)), ST_OK);
+	assert_int_equal(back.gones, 1);
+	assert_int_equal(range_of(&back, "h")->gone_version, 5201);
+	assert_int_equal(range_of(&back, "h")->gone_time, 77);
+
+	/* Backups get the format that every release reads. */
+	buf_clear(&bytes);
+	assert_int_equal(ownership_encode_ranges(&source, &bytes), ST_OK);
+	assert_int_equal(bytes.data[0], 1);
+	assert_int_equal(ownership_decode(&back, slice_buf(&bytes)), ST_OK);
+	assert_int_equal(range_of(&back, "h")->state, RANGE_GONE);
+	assert_int_equal(back.gones + range_of(&back, "h")->gone_version, 0);
+	buf_free(&bytes);
+}
+
 int
 main(void)
 {
@@ -287,6 +318,7 @@ main(void)
 		cmocka_unit_test_setup(a_move_ends_though_the_table_is_full, begin),
 		cmocka_unit_test_setup(bounds_the_wrong_way_round_change_nothing, begin),
 		cmocka_unit_test_setup(table_and_steps_come_back_from_bytes, begin),
+		cmocka_unit_test_setup(a_gone_is_kept_in_format_2, begin),
 	};
 
 	return cmocka_run_group_tests(tests, NULL, NULL);
