@@ -74,5 +74,22 @@ write_all();
 is(Kvd::Test::wait_for($pid, 60), 0, 'a watch from now');
 is_deeply([ sort(slurp($out) =~ /,put,(\w+),$round\b/g) ], \@keys, '... gets the next writes of both shards');
 
-is($_->stop, 0, $_->name . ' stops') for $first, $second;
+# The changes that a shard has not delivered go with it.
+$steady->resume;
+$steady->check('before a shard is removed');
+done('shard', 'remove', 'second');
+Kvd::Shards::wait_moves($first);
+write_all();
+$steady->check('its keys have left');
+poll_until(sub { $first->kvctl('shard', 'remove', 'second'); done('shard') !~ /^second/m }, 60,
+	'the shard to be removed');
+is($second->stop, 0, 'the removed shard stops');
+write_all();
+$steady->check('the shard is removed');
+$steady->stop;
+$away->resume;
+is(Kvd::Test::wait_for($away->{pid}, 60), 4, 'a cursor that lies in the removed shard');
+like($away->messages, qr/too old.*--initial/, '... is too old');
+
+is($first->stop, 0, 'stop');
 done_testing;
