@@ -41,7 +41,7 @@ sub said { my ($node, $what) = @_; my @n = $node->log =~ /$what/g; return scalar
 # --- by log -----------------------------------------------------------------------------------------
 {
 	my $cluster = Kvd::Cluster->new(nodes => 3, election => 4000, proxy => 0,
-		settings => { memtable_size => '40MB', wal_keep => '500MB' })->start;
+		settings => { memtable_size => '40MB', wal_keep => '500MB', history_max_size => '1MB' })->start;
 	my ($away) = $cluster->followers;
 
 	fill($cluster, 1, 5);

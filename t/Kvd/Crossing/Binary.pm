@@ -57,7 +57,14 @@ sub batch
 
 sub mget { return (payload => mget_payload([@_]), keys => [@_], text => "@_") }
 sub get { return (payload => get_payload($_[0]), keys => [@_], text => $_[0]) }
-sub history { return (payload => history_payload($_[0]), keys => [@_], text => $_[0]) }
+
+# An administrator's earlier step may have copied a hidden value to a key of others. So only hidden keys show values.
+sub history
+{
+	my ($key) = @_;
+	return (payload => read_prefix() . pack('x12V', index($key, HIDDEN) == 0 ? 0 : 1) . $key, keys => [$key],
+		text => $key);
+}
 
 sub range
 {

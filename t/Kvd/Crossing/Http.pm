@@ -110,7 +110,8 @@ my %PATHS = (
 	'/KEY' => sub { one_key('/', sub { $JSON->encode({ value => draw_value() }) }, qw(GET HEAD PUT DELETE)) },
 	'/v1/history' => sub {
 		my $key = draw_key();
-		(method => 'GET', target => "$_[0]/" . escaped($key), keys => [$key], compare => 'access');
+		# One byte of each value: an administrator's earlier step may have copied a hidden one here.
+		(method => 'GET', target => "$_[0]/" . escaped($key) . '?preview=1', keys => [$key], compare => 'access');
 	},
 	'/v1/lease' => \&lease,
 	'/v1/lock' => \&lock_request,
