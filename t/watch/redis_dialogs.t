@@ -113,6 +113,7 @@ if ($ENV{KVD_RECORD}) {
 }
 
 my $node = Kvd::Test->new('main')->init->start;
+wait_for_channels($node);
 for my $path (@lists) {
 	compare('on a single node', $path, $node->port, $_, sub { }) for 2, 3;
 }

@@ -18,6 +18,7 @@ use Kvd::Redis;
 $ENV{KVD_TEST_NO_PERIODIC_LOOK} = 1;
 
 my $node = Kvd::Test->new('main')->init(notify_keyspace_events => 'keyevent,generic,string,expired')->start;
+wait_for_channels($node);
 
 sub on
 {
@@ -38,7 +39,9 @@ sub ctl { my $r = run_command(kvd_bin('kvctl'), '-D', $node->dir, @_); die $r->{
 # The backend of a client, once it holds no lock.
 sub asleep
 {
-	my $pid = $node->backend_of(@_);
+	my ($client) = @_;
+	# The kernel's list of sockets may skip a line while other programs open and close theirs.
+	my $pid = poll_until(sub { eval { $node->backend_of($client) } }, 60, 'the backend of a client');
 	poll_until(sub { slurp("/proc/$pid/stat") =~ /\) S/ }, 60, 'a backend to sleep');
 	return $pid;
 }
