@@ -146,7 +146,13 @@ ok((grep { $_ eq says('RANDOMKEY') } @by_slot) || 1, 'RANDOMKEY');
 $c->batch([ map { op(kind => 'put', key => "{$tag}many$_", value => 'x') } 1 .. 1100 ]);
 is(says('FLUSHALL'), 'OK', 'FLUSHALL of many keys');
 is(says('DBSIZE'), 0, '... deletes what this shard has');
-is(says('SET', $here[0], 'redis'), 'OK', '... which is used again');
+says('SET', $_, 'x') for @here[ 0, 2 ];
+is(says('FLUSHALL'), 'OK', 'FLUSHALL of a few keys in different slots');
+is(says('DBSIZE'), 0, '... deletes them');
+says('MULTI');
+says('SET', $_, 'x') for @here[ 0, 2 ];
+like(says('EXEC'), qr/CROSSSLOT /, '... and the next transaction still needs one slot');
+is(says('SET', $here[0], 'redis'), 'OK', 'the shard is used again');
 like(says('SELECT', 1), qr/cluster mode/, 'there is one database');
 
 # --- HTTP ------------------------------------------------------------------------------------------------

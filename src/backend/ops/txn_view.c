@@ -56,7 +56,7 @@ is_beside(Txn *t, Slice key)
 {
 	uint16_t slot;
 
-	if (!shard_is_hashed() || key.data[0] != KEYSPACE_USER)
+	if (!shard_is_hashed() || key.data[0] != KEYSPACE_USER || t->any_slot)
 		return true;
 	slot = (uint16_t) (key.data[1] << 8 | key.data[2]);
 	if (!t->slotted)
@@ -289,6 +289,12 @@ txn_patch(Txn *t, Slice key, const Entry *old, size_t at, Slice part)
 	if (part.len > 0)
 		memcpy(k->value + at, part.data, part.len);
 	return ST_OK;
+}
+
+void
+txn_allow_any_slot(Txn *t)
+{
+	t->any_slot = true;
 }
 
 Status

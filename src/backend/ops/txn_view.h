@@ -51,6 +51,7 @@ struct Txn {
 	uint32_t reads;
 	uint16_t slot; /* of its keys, if they have slots */
 	bool slotted;  /* `slot` is known */
+	bool any_slot; /* txn_allow_any_slot() */
 	bool numbered; /* each key has its place, and nothing was asked or done since */
 	Status broken; /* a read or a copy failed: whatever the body makes of it, nothing is written */
 	char why[STATUS_DETAIL_MAX];

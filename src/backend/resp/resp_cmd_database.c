@@ -73,6 +73,7 @@ flush(RespClient *k, const RespRequest *r, Status (*one)(RespClient *k, int data
 static Status
 flush_alone(RespClient *k, const RespRequest *r)
 {
+	txn_allow_any_slot(k->txn);
 	return flush(k, r, flush_few);
 }
 

@@ -91,6 +91,8 @@ void txn_be_exact(Txn *t);
  * out: `status` (also of a condition that does not hold) and `number`. Not OK: it can't be judged, or does not fit.
  */
 KV_CHECK Status txn_do(Txn *t, const Op *op, WriteOutcome *out);
+/* The keys of this run may be in different slots, because the command is about all that this shard has. */
+void txn_allow_any_slot(Txn *t);
 /* Delete all in [start, end), as OP_DELETE_RANGE does. */
 KV_CHECK Status txn_delete_range(Txn *t, Slice start, Slice end);
 /*
