@@ -104,6 +104,8 @@ KV_CHECK Status txn_do(Txn *t, const Op *op, WriteOutcome *out);
 Txn *txn_with_cause(Txn *t, Cause cause);
 /* Publish a message (message_make()) together with the writes. It is copied. BATCH_TOO_LARGE, OUT_OF_MEMORY. */
 KV_CHECK Status txn_publish(Txn *t, const Op *message);
+/* The keys of this run may be in different slots, because the command is about all that this shard has. */
+void txn_allow_any_slot(Txn *t);
 /* Delete all in [start, end), as OP_DELETE_RANGE does. */
 KV_CHECK Status txn_delete_range(Txn *t, Slice start, Slice end);
 /*
