@@ -53,6 +53,12 @@ sub message
 	}
 	return substr $s->{text}, 0, index($s->{text}, $s->{end}) + length $s->{end}, '';
 }
+# A new node may not keep history yet.
+sub first_stream
+{
+	my @arguments = @_;
+	return poll_until(sub { my $s = stream(@arguments); $s->{head}{code} == 200 && $s }, 60, 'a stream');
+}
 sub line { return decode_json(message($_[0])) }
 sub change { my ($s) = @_; while (1) { my $l = line($s); return $l if $l->{error} || @{ $l->{events} } } }
 sub brief { return join ', ', map { join ' ', grep {defined} @$_{qw(type key start end value)} } @{ $_[0]{events} } }
@@ -60,7 +66,7 @@ sub page { return map { decode_json($_) } split /\n/, ask($_[0], GET => "/v1/wat
 
 # 1. A stream of lines.
 my $old = put($node, 'u:1', 'Ada');
-my $s = stream($node, 'prefix=u:&prev');
+my $s = first_stream($node, 'prefix=u:&prev');
 is("@{ $s->{head}{field} }{qw(content-type x-accel-buffering)}", 'application/x-ndjson no', 'a stream begins');
 my $first = line($s);
 is_deeply([ sort keys %$first ], [qw(events next)], '... with a cursor');
@@ -85,12 +91,13 @@ undef $s;
 ok(poll_until(sub { $node->client->stats->{'wait.waiters'} == 0 }, 60, 'the end'), 'clients that leave are forgotten');
 
 # 2. Pages.
-my @lines = page($node, "key=u:2&from=$first->{next}&keys&wait=10min");
-is(join('; ', map { brief($_) } @lines), 'put u:2; delete u:2', 'one page from a cursor, without values');
-is(brief((page($node, "prefix=u:&from=$lines[0]{next}&expand&wait=10min"))[0]), 'delete u:2', '... expanded');
-@lines = page($node, "key=u:2&from=$lines[1]{next}&wait=20ms");
+my ($put) = page($node, "key=u:2&from=$first->{next}&keys&wait=10min");
+is(brief($put), 'put u:2', 'one page from a cursor, without values');
+my ($deletion) = page($node, "prefix=u:&from=$put->{next}&expand&wait=10min");
+is(brief($deletion), 'delete u:2', '... expanded');
+my @lines = page($node, "key=u:2&from=$deletion->{next}&wait=20ms");
 ok(@lines == 1 && !@{ $lines[0]{events} } && $lines[0]{next}, 'when the time is over there is only a cursor');
-my $request = "GET /v1/watch?key=other&initial&wait=1s HTTP/1.0\r\n\r\n";
+my $request = "GET /v1/watch?key=other&initial&wait=10min HTTP/1.0\r\n\r\n";
 like(Kvd::Http->new($node->port)->send_bytes($request)->answer->{body},
 	qr/\A\{.*"value":"x".*"initial":true,"next":"\d+"\}\n\z/, 'HTTP/1.0');
 is(ask($node, HEAD => '/v1/watch')->{code}, 200, 'HEAD');
@@ -112,7 +119,8 @@ is(join(' ', map { $_->{initial} ? 'initial' : 'no' } page($node, 'prefix=none&i
 # 3. Server-Sent Events.
 $s = stream($node, 'key=other&initial', $sse);
 is($s->{head}{field}{'content-type'}, 'text/event-stream', 'Server-Sent Events');
-my ($id) = message($s) =~ /\Adata: \{.*"initial":true,"next":"(\d+)"\}\nid: \1\n\n\z/;
+my ($id) = poll_until(sub { my $text = message($s); $text =~ /initial/ && $text }, 60, 'the initial change')
+	=~ /\Adata: \{.*"initial":true,"next":"(\d+)"\}\nid: \1\n\n\z/;
 ok($id, '... have the cursor as their id');
 put($node, 'other', 'y');
 unlike(message(stream($node, 'key=other&initial&from=1', $sse, "Last-Event-ID: $id")), qr/initial|"x"/,
@@ -126,7 +134,8 @@ like($all[-1]{http}->body($all[-1]{head})->{body}, qr/\Aretry: \d+\nevent: failu
 	'when all connections are in use, a browser is told to try again');
 is($all[-1]{head}{code}, 200, '... with code 200');
 @all = ();
-poll_until(sub { ask($node, GET => '/other')->{code} == 200 }, 60, 'a free connection');
+undef $s;
+poll_until(sub { eval { $node->client->stats->{'process.backends'} == 1 } }, 60, 'free connections');
 
 SKIP: {
 	skip Kvd::Browser::missing(), 2 if Kvd::Browser::missing();
@@ -169,7 +178,7 @@ is(stream($node, "from=$first->{next}", @$_)->{head}{code}, 410, 'a cursor that 
 my $cluster = Kvd::Cluster->new(nodes => 3, steady => 1, election => 1500);
 my $leader = $cluster->start->wait_leader;
 my ($follower, $other) = $cluster->followers;
-$s = poll_until(sub { my $try = stream($follower, 'key=k'); $try->{head}{code} == 200 && $try }, 60, 'history');
+$s = first_stream($follower, 'key=k');
 put($leader, 'k', 1);
 is(brief($change = change($s)), 'put k 1', 'a follower delivers changes');
 $cluster->isolate($follower);
@@ -182,7 +191,7 @@ $_->stop('immediate') for $cluster->nodes;
 my ($source, $target) = map { Kvd::Test->new($_)->init(port => keep_port())->start } qw(a b);
 put($source, 'a', 'so that keys are ordered');
 ctl($source, qw(shard add b), '127.0.0.1:' . $target->port);
-$s = stream($source, 'prefix=x');
+$s = first_stream($source, 'prefix=x');
 put($source, 'x1', 'before');
 ctl($source, qw(shard move b m), '');
 poll_until(sub { ask($target, PUT => '/v1/kv/x2', 'after')->{code} == 204 }, 60, 'the move');

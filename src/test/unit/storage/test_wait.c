@@ -347,6 +347,53 @@ a_pause(void)
 	CHECK(wait_sleep(&(WaitSleep){ .deadline_ns = clock_mono_ns() + PATIENCE_NS }) == WOKEN_CHANGE);
 }
 
+static uint64_t frozen_ns; /* 0: the clock runs */
+
+uint64_t __real_clock_mono_ns(void);
+uint64_t __wrap_clock_mono_ns(void);
+int __wrap_proc_cpu_count(void);
+
+uint64_t
+__wrap_clock_mono_ns(void)
+{
+	return frozen_ns != 0 ? frozen_ns : __real_clock_mono_ns();
+}
+
+int
+__wrap_proc_cpu_count(void)
+{
+	return 1;
+}
+
+/* The pause after a tenth of a second with so many hits. They need no writes: another slot passes its turn on. */
+static uint64_t
+pause_after(int hits)
+{
+	uint8_t room[SPAN_BYTES];
+	const Span span = span_of_interest(interest_first(key(1)), room);
+	const Note join = note_make(NOTE_ADD, &span, 1), leave = note_make(NOTE_REMOVE, &span, 0);
+
+	for (int i = 0; i < hits; i++) {
+		CHECK(queue_push(OTHER, &join) && queue_push(OTHER, &leave));
+		queue_announce(OTHER);
+		CHECK(notified());
+	}
+	frozen_ns += 100000000;
+	run_notifier();
+	return figure("wait.pause_us");
+}
+
+static void
+too_many_hits(void)
+{
+	begin();
+	frozen_ns = clock_mono_ns();
+	wait_add(interest_first(key(1)));
+	CHECK(pause_after(0) == 0 && pause_after(1000) == 0);
+	CHECK(pause_after(1001) == 100 && pause_after(500) == 100);
+	CHECK(pause_after(100) == 0);
+}
+
 static int sockets[2];
 
 static void
@@ -534,6 +581,7 @@ main(void)
 		STORY(a_log_time),
 		STORY(the_first_of_a_line_dies),
 		STORY(a_pause),
+		STORY(too_many_hits),
 		STORY(other_reasons),
 		STORY(nothing_is_missed),
 	};
