@@ -16,6 +16,7 @@
 #include <cmocka.h>
 
 #include "../../../../storage/kvstore_internal.h"
+#include "../../../../storage/wait_shared.h"
 #include "../../../../storage/wal/wal_internal.h"
 #include "../../../lib/child.h"
 #include "../../../lib/shared.h"
@@ -42,6 +43,7 @@ setup(void **state)
 	(void) state;
 	procslot_shmem_init(shared_new(procslot_shmem_size(SLOTS)), SLOTS);
 	replstate_shmem_init(shared_new(replstate_shmem_size(SLOTS)), SLOTS);
+	wait_shmem_init(shared_new(wait_shmem_size(SLOTS)), SLOTS);
 	wal_sh = shared_new(sizeof *wal_sh);
 	kvs = shared_new(sizeof *kvs + SLOTS * 8);
 	word = shared_new(sizeof *word);
