@@ -222,12 +222,12 @@ index_next_match(const InterestIndex *index, const Span *span, Topic *after)
 
 /* ---- members */
 
-Member *
+TopicMember *
 index_find(const InterestIndex *index, const Holder *holder, const Span *span)
 {
 	Topic *parent;
 	const Topic *t = holder->members != NULL ? find_topic(index, span, &parent) : NULL;
-	Member *m = t != NULL ? t->first : NULL;
+	TopicMember *m = t != NULL ? t->first : NULL;
 
 	while (m != NULL && m->holder != holder)
 		m = m->next;
@@ -235,9 +235,9 @@ index_find(const InterestIndex *index, const Holder *holder, const Span *span)
 }
 
 static void
-join_topic(Topic *t, Member *m)
+join_topic(Topic *t, TopicMember *m)
 {
-	Member *before = t->last;
+	TopicMember *before = t->last;
 
 	while (t->span.line && before != NULL && before->ticket > m->ticket)
 		before = before->previous;
@@ -249,10 +249,10 @@ join_topic(Topic *t, Member *m)
 	m->was_first = before == NULL;
 }
 
-Member *
+TopicMember *
 index_add(InterestIndex *index, Holder *holder, const Span *span, uint64_t ticket)
 {
-	Member *m = calloc(1, sizeof *m);
+	TopicMember *m = calloc(1, sizeof *m);
 	Topic *parent, *t;
 
 	if (m == NULL)
@@ -276,7 +276,7 @@ index_add(InterestIndex *index, Holder *holder, const Span *span, uint64_t ticke
 }
 
 Holder *
-index_remove(InterestIndex *index, Member *member)
+index_remove(InterestIndex *index, TopicMember *member)
 {
 	Topic *t = member->topic;
 	/* A member that an older one has overtaken may have been woken before that. */

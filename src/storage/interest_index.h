@@ -19,29 +19,29 @@ typedef struct Span {
 } Span;
 
 typedef struct Topic Topic;
-typedef struct Member Member;
+typedef struct TopicMember TopicMember;
 
 /* A backend. All zero but for `slot`: it has no interest. */
 typedef struct Holder {
 	int slot;
-	Member *members;
+	TopicMember *members;
 } Holder;
 
 /* One interest of one holder. */
-struct Member {
+struct TopicMember {
 	Topic *topic;
 	Holder *holder;
-	Member *previous, *next;           /* of the topic; in a line by their tickets */
-	Member *previous_held, *next_held; /* of the holder */
-	uint64_t ticket;                   /* when it joined the line */
-	uint32_t count;                    /* how often it was added; the caller's, 0 at first */
+	TopicMember *previous, *next;           /* of the topic; in a line by their tickets */
+	TopicMember *previous_held, *next_held; /* of the holder */
+	uint64_t ticket;                        /* when it joined the line */
+	uint32_t count;                         /* how often it was added; the caller's, 0 at first */
 	bool was_first;
 };
 
 /* All interests with the same span: a node of a tree that is ordered by spans and balanced by random priorities. */
 struct Topic {
 	Span span;
-	Member *first, *last;
+	TopicMember *first, *last;
 	uint64_t round; /* the caller's, 0 at first */
 	Topic *parent, *child[2];
 	Slice reach; /* the greatest `high` in this subtree */
@@ -62,11 +62,11 @@ Span span_of_range(Slice start, Slice end);
 Span span_of_interest(Interest interest, uint8_t room[SPAN_BYTES]);
 
 /* NULL: the holder has no such interest. */
-Member *index_find(const InterestIndex *index, const Holder *holder, const Span *span);
+TopicMember *index_find(const InterestIndex *index, const Holder *holder, const Span *span);
 /* REQUIRES that the holder does not have it. NULL: out of memory. */
-Member *index_add(InterestIndex *index, Holder *holder, const Span *span, uint64_t ticket);
+TopicMember *index_add(InterestIndex *index, Holder *holder, const Span *span, uint64_t ticket);
 /* Frees the member. Returns the holder whose turn has come in its line, or NULL. */
-Holder *index_remove(InterestIndex *index, Member *member);
+Holder *index_remove(InterestIndex *index, TopicMember *member);
 /* The next topic after `after` (NULL: the first one) that overlaps the span. NULL: there is no more. */
 Topic *index_next_match(const InterestIndex *index, const Span *span, Topic *after);
 

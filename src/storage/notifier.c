@@ -161,7 +161,7 @@ set_everything(Waiter *w, bool everything)
 
 /* Rule W6. */
 static void
-remove_member(Member *m)
+remove_member(TopicMember *m)
 {
 	const Holder *next = index_remove(&my.index, m);
 
@@ -183,7 +183,7 @@ static void
 take_note(Waiter *w, const Note *note)
 {
 	const Span span = note_span(note);
-	Member *m = NULL;
+	TopicMember *m = NULL;
 
 	if (note->kind == NOTE_ADD || note->kind == NOTE_REMOVE)
 		m = index_find(&my.index, &w->holder, &span);
@@ -250,7 +250,7 @@ match_span(Span span, Lsn at)
 		if (t->round == my.round)
 			continue;
 		t->round = my.round;
-		for (const Member *m = t->first; m != NULL; m = t->span.line ? NULL : m->next)
+		for (const TopicMember *m = t->first; m != NULL; m = t->span.line ? NULL : m->next)
 			give_hit(m->holder->slot, at);
 	}
 }

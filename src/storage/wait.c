@@ -107,7 +107,7 @@ keep_all_interests(void)
 		keep_note(NOTE_EVERYTHING, NULL, 0);
 	if (my.time != 0)
 		keep_note(NOTE_TIME, NULL, my.time);
-	for (const Member *m = my.holder.members; m != NULL; m = m->next_held)
+	for (const TopicMember *m = my.holder.members; m != NULL; m = m->next_held)
 		keep_note(NOTE_ADD, &m->topic->span, m->ticket);
 }
 
@@ -198,7 +198,7 @@ wait_add(Interest interest)
 {
 	uint8_t room[SPAN_BYTES];
 	const Span span = span_of_interest(interest, room);
-	Member *m = index_find(&my.index, &my.holder, &span);
+	TopicMember *m = index_find(&my.index, &my.holder, &span);
 
 	if (m != NULL) {
 		m->count++;
@@ -224,7 +224,7 @@ wait_remove(Interest interest)
 {
 	uint8_t room[SPAN_BYTES];
 	const Span span = span_of_interest(interest, room);
-	Member *m = index_find(&my.index, &my.holder, &span);
+	TopicMember *m = index_find(&my.index, &my.holder, &span);
 
 	if (m == NULL || --m->count > 0)
 		return;

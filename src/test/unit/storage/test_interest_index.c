@@ -67,7 +67,7 @@ check_key(const InterestIndex *index, Wish *wishes, Slice key)
 	const Span span = span_of_key(key);
 
 	for (Topic *t = index_next_match(index, &span, NULL); t != NULL; t = index_next_match(index, &span, t))
-		for (const Member *m = t->first; m != NULL; m = m->next)
+		for (const TopicMember *m = t->first; m != NULL; m = m->next)
 			wishes[m->holder->slot].found = true;
 	for (Wish *w = wishes; w < wishes + HOLDERS; w++) {
 		bool wanted = w->holder.members != NULL && covers(w->interest, key);
