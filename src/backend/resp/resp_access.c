@@ -53,12 +53,22 @@ counted(Status st)
 	return st;
 }
 
+/* A lookup that finds an expired entry leaves it in *e, and commands take an absent key for an empty one. */
+static Status
+clear_if_absent(Status st, Entry *e)
+{
+	if (st == ST_NOT_FOUND)
+		*e = (Entry){ 0 };
+	return counted(st);
+}
+
 Status
 resp_get(RespClient *k, Slice key, Entry *e)
 {
 	KV_TRY(before_look_up(k, key));
 	key = resp_internal(k, key);
-	KV_TRY(counted(k->txn != NULL ? txn_get(k->txn, key, e) : op_get_internal(&k->client, key, e)));
+	KV_TRY(
+		clear_if_absent(k->txn != NULL ? txn_get(k->txn, key, e) : op_get_internal(&k->client, key, e), e));
 	k->read_bytes += e->value.len;
 	return ST_OK;
 }
@@ -68,7 +78,8 @@ resp_peek(RespClient *k, Slice key, Entry *e)
 {
 	KV_TRY(before_look_up(k, key));
 	key = resp_internal(k, key);
-	return counted(k->txn != NULL ? txn_peek(k->txn, key, e) : op_peek_internal(&k->client, key, e));
+	return clear_if_absent(k->txn != NULL ? txn_peek(k->txn, key, e) : op_peek_internal(&k->client, key, e),
+						   e);
 }
 
 Status
