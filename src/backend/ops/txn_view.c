@@ -186,7 +186,10 @@ look_up(Txn *t, TxnKey *k, TxnNeed need, bool with_value, Entry *e)
 	k->seen = st == ST_OK ? e->version : 0;
 	if (k->need < need)
 		k->need = need;
-	return st == ST_OK ? ST_OK : absent();
+	if (st == ST_OK)
+		return ST_OK;
+	*e = (Entry){ 0 }; /* it may be an entry that has expired */
+	return absent();
 }
 
 /* A value that is there for this transaction: its own, or the view's. */
