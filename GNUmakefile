@@ -3,7 +3,7 @@
 # Each folder under src/ that holds code is a room and becomes one archive. ROOMS is
 # ordered from the bottom up: a program links its own room and those before it.
 
-ROOMS = common port ipc shard \
+ROOMS = common port ipc shard types \
 	storage/cache storage/wal storage/memtable storage/sstable storage/lsm storage \
 	replication/raft replication/members replication/peer replication/catchup replication/compare replication/state \
 	replication/consensus_worker backup replication/mapper replication/mover backend backend/kv backend/http \

@@ -134,8 +134,13 @@ resp_internal(const RespClient *k, Slice key)
 }
 /* Have a read of now open. Not OK: resp_refuse(). */
 KV_CHECK Status resp_begin_read(RespClient *k);
-/* Read a key now. NOT_FOUND, with *e all zero; others: resp_refuse(). The entry lives until the next operation. */
+/*
+ * Read a string now. NOT_FOUND, with *e all zero; WRONG_TYPE for a collection, and the transaction may go on; others:
+ * resp_refuse(). The entry lives until the next operation.
+ */
 KV_CHECK Status resp_get(RespClient *k, Slice key, Entry *e);
+/* The same for a key of any type. If e->typed, the value is a head (types/collection.h), which no client may see. */
+KV_CHECK Status resp_get_any(RespClient *k, Slice key, Entry *e);
 /* The same for a command that needs no bytes of the value, only its length or its deadline. */
 KV_CHECK Status resp_peek(RespClient *k, Slice key, Entry *e);
 /*

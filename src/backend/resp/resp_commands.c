@@ -33,7 +33,7 @@ resp_keys(const RespRequest *r)
 	return (RespKeys){ r->arg + at->first, (size_t) (last - at->first) + 1, (size_t) at->step };
 }
 
-#define SLOTS 512 /* a power of two, at least twice the commands */
+#define SLOTS 1024 /* a power of two, at least twice the commands */
 
 static uint8_t
 lower(uint8_t c)

@@ -66,9 +66,32 @@ typedef struct RespCommand {
 /* The table of each file resp_cmd_NAME.c is resp_NAME_commands[]. It ends with a row without a name. */
 /* clang-format off */
 #define RESP_COMMAND_FILES(X) \
-	X(auth) X(bitfield) X(bits) X(client) X(cluster) X(command) X(config) X(connection) \
-	X(database) X(expire) X(info) X(key) X(multi) X(number) X(publish) X(pubsub) X(random) X(range) \
-	X(scan) X(script) X(sentinel) X(server) X(string) X(subscribe) X(swapdb) X(tracking)
+	X(auth) \
+	X(bitfield) \
+	X(bits) \
+	X(client) \
+	X(cluster) \
+	X(command) \
+	X(config) \
+	X(connection) \
+	X(database) \
+	X(expire) \
+	X(info) \
+	X(key) \
+	X(multi) \
+	X(number) \
+	X(publish) \
+	X(pubsub) \
+	X(random) \
+	X(range) \
+	X(scan) \
+	X(script) \
+	X(sentinel) \
+	X(server) \
+	X(string) \
+	X(subscribe) \
+	X(swapdb) \
+	X(tracking)
 /* clang-format on */
 #define RESP_DECLARE_TABLE(name) extern const RespCommand resp_##name##_commands[];
 RESP_COMMAND_FILES(RESP_DECLARE_TABLE)

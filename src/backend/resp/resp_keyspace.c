@@ -88,6 +88,50 @@ static const Notification by_cause[CAUSE_LAST + 1][2] = {
 	[CAUSE_MOVE_FROM] = { { NOTIFY_GENERIC, "move_from" } },
 	[CAUSE_MOVE_TO] = { { NOTIFY_GENERIC, "move_to" } },
 	[CAUSE_COPY_TO] = { { NOTIFY_GENERIC, "copy_to" } },
+	[CAUSE_RESTORE] = { { NOTIFY_GENERIC, "restore" } },
+	[CAUSE_PFADD] = { { NOTIFY_STRING, "pfadd" } },
+	[CAUSE_HSET] = { { NOTIFY_HASH, "hset" } },
+	[CAUSE_HDEL] = { { NOTIFY_HASH, "hdel" } },
+	[CAUSE_HINCRBY] = { { NOTIFY_HASH, "hincrby" } },
+	[CAUSE_HINCRBYFLOAT] = { { NOTIFY_HASH, "hincrbyfloat" } },
+	[CAUSE_LPUSH] = { { NOTIFY_LIST, "lpush" } },
+	[CAUSE_RPUSH] = { { NOTIFY_LIST, "rpush" } },
+	[CAUSE_LPOP] = { { NOTIFY_LIST, "lpop" } },
+	[CAUSE_RPOP] = { { NOTIFY_LIST, "rpop" } },
+	[CAUSE_LINSERT] = { { NOTIFY_LIST, "linsert" } },
+	[CAUSE_LSET] = { { NOTIFY_LIST, "lset" } },
+	[CAUSE_LREM] = { { NOTIFY_LIST, "lrem" } },
+	[CAUSE_LTRIM] = { { NOTIFY_LIST, "ltrim" } },
+	[CAUSE_SORTSTORE] = { { NOTIFY_LIST, "sortstore" } },
+	[CAUSE_SADD] = { { NOTIFY_SET, "sadd" } },
+	[CAUSE_SREM] = { { NOTIFY_SET, "srem" } },
+	[CAUSE_SPOP] = { { NOTIFY_SET, "spop" } },
+	[CAUSE_SINTERSTORE] = { { NOTIFY_SET, "sinterstore" } },
+	[CAUSE_SUNIONSTORE] = { { NOTIFY_SET, "sunionstore" } },
+	[CAUSE_SDIFFSTORE] = { { NOTIFY_SET, "sdiffstore" } },
+	[CAUSE_ZADD] = { { NOTIFY_ZSET, "zadd" } },
+	[CAUSE_ZINCR] = { { NOTIFY_ZSET, "zincr" } },
+	[CAUSE_ZREM] = { { NOTIFY_ZSET, "zrem" } },
+	[CAUSE_ZREMRANGEBYSCORE] = { { NOTIFY_ZSET, "zremrangebyscore" } },
+	[CAUSE_ZREMRANGEBYRANK] = { { NOTIFY_ZSET, "zremrangebyrank" } },
+	[CAUSE_ZREMRANGEBYLEX] = { { NOTIFY_ZSET, "zremrangebylex" } },
+	[CAUSE_ZPOPMIN] = { { NOTIFY_ZSET, "zpopmin" } },
+	[CAUSE_ZPOPMAX] = { { NOTIFY_ZSET, "zpopmax" } },
+	[CAUSE_ZINTERSTORE] = { { NOTIFY_ZSET, "zinterstore" } },
+	[CAUSE_ZUNIONSTORE] = { { NOTIFY_ZSET, "zunionstore" } },
+	[CAUSE_ZDIFFSTORE] = { { NOTIFY_ZSET, "zdiffstore" } },
+	[CAUSE_ZRANGESTORE] = { { NOTIFY_ZSET, "zrangestore" } },
+	[CAUSE_GEORADIUSSTORE] = { { NOTIFY_ZSET, "georadiusstore" } },
+	[CAUSE_GEOSEARCHSTORE] = { { NOTIFY_ZSET, "geosearchstore" } },
+	[CAUSE_XADD] = { { NOTIFY_STREAM, "xadd" } },
+	[CAUSE_XTRIM] = { { NOTIFY_STREAM, "xtrim" } },
+	[CAUSE_XDEL] = { { NOTIFY_STREAM, "xdel" } },
+	[CAUSE_XSETID] = { { NOTIFY_STREAM, "xsetid" } },
+	[CAUSE_XGROUP_CREATE] = { { NOTIFY_STREAM, "xgroup-create" } },
+	[CAUSE_XGROUP_SETID] = { { NOTIFY_STREAM, "xgroup-setid" } },
+	[CAUSE_XGROUP_DESTROY] = { { NOTIFY_STREAM, "xgroup-destroy" } },
+	[CAUSE_XGROUP_CREATECONSUMER] = { { NOTIFY_STREAM, "xgroup-createconsumer" } },
+	[CAUSE_XGROUP_DELCONSUMER] = { { NOTIFY_STREAM, "xgroup-delconsumer" } },
 };
 
 /* Up to three. The others stay as they are. */
@@ -98,6 +142,11 @@ notifications_of(const Event *e, Notification out[3])
 
 	if (e->kind == EVENT_EXPIRE || (e->kind == EVENT_DELETE && e->reason == REASON_LEASE_ENDED)) {
 		out[0] = (Notification){ NOTIFY_EXPIRED, "expired" };
+		return;
+	}
+	if (e->kind == EVENT_DELETE && cause >= CAUSE_FIRST_TYPED) {
+		out[0] = by_cause[cause][0];
+		out[1] = by_cause[CAUSE_DEL][0];
 		return;
 	}
 	/* A write whose deadline is over has deleted the key. */

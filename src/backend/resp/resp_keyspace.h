@@ -12,7 +12,12 @@ enum {
 	NOTIFY_KEYEVENT = 1 << 1,
 	NOTIFY_GENERIC = 1 << 2,
 	NOTIFY_STRING = 1 << 3,
+	NOTIFY_LIST = 1 << 4,
+	NOTIFY_SET = 1 << 5,
+	NOTIFY_HASH = 1 << 6,
+	NOTIFY_ZSET = 1 << 7,
 	NOTIFY_EXPIRED = 1 << 8,
+	NOTIFY_STREAM = 1 << 10,
 	NOTIFY_NEW = 1 << 12
 };
 

@@ -46,6 +46,7 @@
 	X(DENIED, 33, "not allowed") \
 	X(TLS_NEEDED, 34, "an encrypted connection is needed") \
 	X(LEASE_GONE, 35, "the lease has ended") \
+	X(WRONG_TYPE, 36, "the key has another type") \
 	X(IO_ERROR, 40, "input/output error") \
 	X(CORRUPT, 41, "data is damaged") \
 	X(INTERNAL, 42, "internal error") \

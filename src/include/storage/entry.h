@@ -80,6 +80,7 @@ typedef struct Entry {
 	uint64_t version;   /* LSN of the record + place of the operation in it; never 0 */
 	uint64_t expire_ms; /* log time at which it is gone; 0 = never */
 	EntryKind kind;
+	bool typed;            /* the value is the head of a collection (types/collection.h); never a tombstone */
 	bool has_attributes;   /* never a tombstone */
 	Attributes attributes; /* undefined without has_attributes: use the functions below */
 } Entry;
@@ -108,6 +109,7 @@ entry_copy_fresh(Entry *to, const volatile Entry *from)
 	to->version = from->version;
 	to->expire_ms = from->expire_ms;
 	to->kind = from->kind;
+	to->typed = from->typed;
 	to->has_attributes = from->has_attributes;
 	if (to->has_attributes)
 		to->attributes = from->attributes;

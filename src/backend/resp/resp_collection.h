@@ -1,0 +1,47 @@
+/*
+ * resp_collection.h - collections as Redis commands see them.
+ *
+ * A command that only reads is RESP_READ, and one that may write is RESP_ATOMIC. Both work the same way:
+ *
+ *     Collection *c;
+ *
+ *     ... check all arguments; answer a mistake with resp_error() ...
+ *     KV_TRY(resp_open(k, r->arg[1], TYPE_LIST, &c));
+ *     KV_TRY(list_push(c, ...));
+ *     KV_TRY(resp_save(c, CAUSE_LPUSH));
+ *     return resp_int(k, (int64_t) c->count);
+ *
+ * From its first call of a function below, a command may return any Status. resp_call() then takes back what it has
+ * answered so far, and answers the error. If the command has written something by then, its whole transaction fails. So
+ * open all keys and check all arguments before the first change. resp_call() also closes the collections.
+ */
+#ifndef BACKEND_RESP_COLLECTION_H
+#define BACKEND_RESP_COLLECTION_H
+
+#include "backend/collection.h"
+#include "resp_client.h"
+
+/* Runs a command's function. Whoever runs a command, also inside of EXEC or a script, does it through this. */
+KV_CHECK Status resp_call(RespClient *k, const RespRequest *r, RespHandler run);
+
+/* op_collection_open() and op_collection_replace() for a client's key, in the client's database. */
+KV_CHECK Status resp_open(RespClient *k, Slice key, CollectionType type, Collection **c);
+KV_CHECK Status resp_replace(RespClient *k, Slice key, CollectionType type, Collection **c);
+
+static inline KV_CHECK Status
+resp_save(Collection *c, Cause cause)
+{
+	return op_collection_save(c, cause);
+}
+
+/* VALUE_TOO_LARGE: one of n arguments is longer than max_value_size. */
+KV_CHECK Status resp_check_elements(RespClient *k, const Slice *arg, int n);
+/* resp_bulk() for answers of any length. BATCH_TOO_LARGE once they exceed TXN_ANSWERS_MAX. */
+KV_CHECK Status resp_element(RespClient *k, Slice s);
+/* The same error at once, if an answer of n elements cannot fit. */
+KV_CHECK Status resp_expect_elements(RespClient *k, uint64_t n);
+
+/* What CONFIG SET has made of Redis' parameters on this node. */
+EncodingLimits resp_encoding_limits(void);
+
+#endif

@@ -1,0 +1,48 @@
+/*
+ * collection.h - opens the collection under a key, for any protocol.
+ *
+ * In the body of a transaction (Client.txn) a collection can be read and changed. Outside of one it can only be read, at
+ * the snapshot of the read that is open. Keys are internal, and are copied. Permissions and shard are checked for the
+ * key, and its parts follow it. Commands of the Redis protocol use resp_collection.h instead.
+ *
+ * A transaction whose parts do not fit into a record is staged when it ends. Its body does not notice that.
+ */
+#ifndef BACKEND_COLLECTION_H
+#define BACKEND_COLLECTION_H
+
+#include "backend/txn.h"
+#include "types/collection.h"
+
+/* The longest key of a collection, as clients name it. */
+#define COLLECTION_KEY_MAX 16384
+
+/*
+ * An absent key gives a new, empty collection of `type`, whose `exists` is false. TYPE_NONE accepts any collection.
+ * A key that is open already gives the same pointer. WRONG_TYPE: the key is a string or has another type, and the
+ * transaction may go on.
+ */
+KV_CHECK Status op_collection_open(Client *c, Slice key, CollectionType type, Collection **out);
+/*
+ * A new, empty collection that replaces whatever the key has when it is saved, with its deadline and lease. Until then
+ * the key's old collection can be opened and read. `exists` says whether the key has a value of any type.
+ */
+KV_CHECK Status op_collection_replace(Client *c, Slice key, CollectionType type, Collection **out);
+/*
+ * Writes the head, with this keyspace event; deadline and lease stay. Each command that has changed a collection calls
+ * it, once for each of its events. An empty collection is deleted instead, unless it is a stream: the event "del"
+ * follows the command's own. It can be filled and saved again after that.
+ * KEY_TOO_LARGE; BAD_REQUEST: a member of the cluster is of an older release.
+ */
+KV_CHECK Status op_collection_save(Collection *c, Cause cause);
+/* Log time in ms; 0: none. A new one takes effect with the next save. */
+uint64_t op_collection_deadline(const Collection *c);
+void op_collection_set_deadline(Collection *c, uint64_t expire_ms);
+
+/*
+ * Collections stay open until op_collections_close() is called with a mark from before they were opened. It fails, and
+ * so does the transaction, if one has parts that were changed after its last save.
+ */
+size_t op_collections_mark(void);
+KV_CHECK Status op_collections_close(size_t mark);
+
+#endif

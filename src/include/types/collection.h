@@ -1,0 +1,123 @@
+/*
+ * collection.h - a hash, list, set, sorted set or stream: its head, and the operations that every type has. Pure.
+ *
+ * The head is the value under the collection's key:
+ *
+ *   u8 type | u8 form (0 inline, 1 parts) | varint elements | with parts: generation (8), varint next page | body
+ *
+ * The body belongs to the type. It has the elements of an inline collection, or the roots of one with parts.
+ * An empty inline collection with an empty body is a new one, and every type accepts that.
+ */
+#ifndef TYPES_COLLECTION_H
+#define TYPES_COLLECTION_H
+
+#include "types/parts.h"
+
+/* On disk and in the protocol: never renumber. */
+typedef enum CollectionType {
+	TYPE_NONE = 0, /* no collection; as a wish, any type */
+	TYPE_HASH = 1,
+	TYPE_LIST = 2,
+	TYPE_SET = 3,
+	TYPE_ZSET = 4,
+	TYPE_STREAM = 5,
+	TYPE_LAST = TYPE_STREAM
+} CollectionType;
+
+/* Each function of a type leaves `count` and `body` up to date, so the head can be saved between any two calls. */
+typedef struct Collection {
+	CollectionType type;
+	uint64_t count; /* of elements */
+	Buf body;
+	Parts *parts; /* never NULL: an inline collection uses its memory and its random numbers */
+	bool exists;  /* its key has a head */
+} Collection;
+
+static inline bool
+collection_is_inline(const Collection *c)
+{
+	return c->parts->generation == 0;
+}
+
+/* May an inline collection have this size? */
+static inline bool
+collection_fits_inline(uint64_t count, size_t body_bytes)
+{
+	return count <= type_limits.inline_elements && body_bytes <= type_limits.inline_bytes;
+}
+
+/* Gives an inline collection a new generation, for good. Its type then moves the elements from the body to parts. */
+void collection_use_parts(Collection *c);
+
+/* ---- heads */
+
+typedef struct Head {
+	CollectionType type;
+	uint64_t count, generation, next_page; /* the last two are 0 if it is inline */
+	Slice body;
+} Head;
+
+/* CORRUPT. The body points into `value`. */
+KV_CHECK Status head_decode(Slice value, Head *head);
+/* Replaces the contents of `out`. */
+KV_CHECK Status head_encode(const Collection *c, Buf *out);
+/* Sets all of *c and of its Parts that the head stores. The body is copied. CORRUPT, OUT_OF_MEMORY. */
+KV_CHECK Status collection_load(Collection *c, Slice value);
+/* Returns WRONG_TYPE, with a detail such as "this key is a list of 12 elements". */
+KV_CHECK Status head_refuse(Slice value);
+
+/* As Redis' TYPE says it: "hash", "list", "set", "zset", "stream"; "string" for TYPE_NONE. */
+const char *type_name(CollectionType type);
+/* TYPE_NONE: no collection has this name. Letters are of any case. */
+CollectionType type_by_name(Slice name);
+
+/* ---- what generic code does with any type */
+
+typedef struct Element {
+	/* A hash's field, a list's element, a member. Of a stream, the id: two big-endian numbers of 8 bytes. */
+	Slice member;
+	/* A hash's value. Of a stream: varint pairs, then each field and value behind its varint length. */
+	Slice value;
+	double score; /* of a sorted set */
+} Element;
+
+/* The element lives in the memory of the Parts, or in the body. The function must not change the collection. */
+typedef Status (*ElementVisit)(void *arg, const Element *e);
+
+/* Redis' parameters of these names. They steer what commands report, never the layout. */
+typedef struct EncodingLimits {
+	int64_t hash_max_listpack_entries, hash_max_listpack_value;
+	int64_t set_max_intset_entries;
+	int64_t zset_max_listpack_entries, zset_max_listpack_value;
+	int64_t list_max_listpack_size, list_compress_depth;
+	int64_t stream_node_max_entries, stream_node_max_bytes;
+	int64_t hll_sparse_max_bytes;
+} EncodingLimits;
+
+typedef struct TypeOps {
+	/*
+	 * Visits the elements at positions first to first + n - 1, which REQUIRES first + n <= count. The position is the
+	 * index of a list, the rank in a sorted set or a stream, and the slot in a hash or a set.
+	 */
+	Status (*each)(Collection *c, uint64_t first, uint64_t n, ElementVisit visit, void *arg);
+	/*
+	 * Adds an element: at the end of a list or a stream, and in place of an equal field or member. BAD_REQUEST: it
+	 * cannot be an element, such as an id that is too low or a score that is no number.
+	 */
+	Status (*add)(Collection *c, const Element *e);
+	/* Reads all of it, and checks counts and order. CORRUPT says what is wrong. *parts: how many it has found. */
+	Status (*verify)(Collection *c, uint64_t *parts);
+	/* The answer to OBJECT ENCODING. */
+	Status (*encoding)(Collection *c, const EncodingLimits *limits, const char **name);
+} TypeOps;
+
+/* Each type defines its table in its own file, and has a row in types/collection.c. */
+extern const TypeOps hash_type_ops, list_type_ops, set_type_ops, zset_type_ops, stream_type_ops;
+
+/* These call the table of c->type. collection_each() cuts `first` and `n` to the elements that there are. */
+KV_CHECK Status collection_each(Collection *c, uint64_t first, uint64_t n, ElementVisit visit, void *arg);
+KV_CHECK Status collection_add(Collection *c, const Element *e);
+KV_CHECK Status collection_verify(Collection *c, uint64_t *parts);
+KV_CHECK Status collection_encoding(Collection *c, const EncodingLimits *limits, const char **name);
+
+#endif

@@ -1,0 +1,56 @@
+/*
+ * collection.c - finds the operations of a collection's type, for code that handles any type. Pure.
+ */
+#include "types/collection.h"
+
+static const TypeOps *const tables[TYPE_LAST + 1] = {
+	/* types/hash.c */
+	[TYPE_HASH] = NULL,
+	/* types/list.c */
+	[TYPE_LIST] = NULL,
+	/* types/set.c */
+	[TYPE_SET] = NULL,
+	/* types/zset.c */
+	[TYPE_ZSET] = NULL,
+	/* types/stream.c */
+	[TYPE_STREAM] = NULL,
+};
+
+static Status
+check_type(const Collection *c)
+{
+	if (c->type <= TYPE_LAST && tables[c->type] != NULL)
+		return ST_OK;
+	return status_fail(ST_WRONG_TYPE, "a %s has no elements", type_name(c->type));
+}
+
+Status
+collection_each(Collection *c, uint64_t first, uint64_t n, ElementVisit visit, void *arg)
+{
+	if (first >= c->count || n == 0)
+		return ST_OK;
+	KV_TRY(check_type(c));
+	return tables[c->type]->each(c, first, n < c->count - first ? n : c->count - first, visit, arg);
+}
+
+Status
+collection_add(Collection *c, const Element *e)
+{
+	KV_TRY(check_type(c));
+	return tables[c->type]->add(c, e);
+}
+
+Status
+collection_verify(Collection *c, uint64_t *parts)
+{
+	*parts = 0;
+	KV_TRY(check_type(c));
+	return tables[c->type]->verify(c, parts);
+}
+
+Status
+collection_encoding(Collection *c, const EncodingLimits *limits, const char **name)
+{
+	KV_TRY(check_type(c));
+	return tables[c->type]->encoding(c, limits, name);
+}
