@@ -72,23 +72,34 @@ parts_damaged(const char *what)
 	return status_fail(ST_CORRUPT, "%s of this collection is damaged", what);
 }
 
+static Status
+look_up(Parts *p, PartKind kind, Slice name, Slice *value)
+{
+	return p->generation == 0 || name.len > PART_NAME_MAX ? ST_NOT_FOUND : p->ops->get(p, kind, name, value);
+}
+
 Status
 parts_get(Parts *p, PartKind kind, Slice name, Slice *value)
 {
-	if (p->generation == 0 || name.len > PART_NAME_MAX)
-		return ST_NOT_FOUND;
-	KV_TRY(p->ops->get(p, kind, name, value));
+	KV_TRY(look_up(p, kind, name, value));
 	return parts_copy(p, *value, value);
+}
+
+Status
+parts_borrow(Parts *p, PartKind kind, Slice name, Slice *value)
+{
+	Status st = look_up(p, kind, name, value);
+
+	if (st == ST_NOT_FOUND)
+		return status_fail(ST_CORRUPT, "a part of kind '%c' of this collection is missing", (char) kind);
+	return st;
 }
 
 Status
 parts_need(Parts *p, PartKind kind, Slice name, Slice *value)
 {
-	Status st = parts_get(p, kind, name, value);
-
-	if (st == ST_NOT_FOUND)
-		return status_fail(ST_CORRUPT, "a part of kind '%c' of this collection is missing", (char) kind);
-	return st;
+	KV_TRY(parts_borrow(p, kind, name, value));
+	return parts_copy(p, *value, value);
 }
 
 Status

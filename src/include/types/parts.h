@@ -60,6 +60,8 @@ void parts_forget(Parts *p);
 KV_CHECK Status parts_get(Parts *p, PartKind kind, Slice name, Slice *value);
 /* The same for a part that has to be there: CORRUPT if it is not. */
 KV_CHECK Status parts_need(Parts *p, PartKind kind, Slice name, Slice *value);
+/* As parts_need(), but without a copy: *value lives until the next read or write of any part or key. */
+KV_CHECK Status parts_borrow(Parts *p, PartKind kind, Slice name, Slice *value);
 /* Name and value are copied. REQUIRES collection_use_parts(), as the next one does. */
 KV_CHECK Status parts_put(Parts *p, PartKind kind, Slice name, Slice value);
 /* It reads nothing, and the part need not be there. */

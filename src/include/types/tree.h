@@ -10,7 +10,7 @@
  *   u8 height (0 for a leaf), varint items, and for each item: varint length, key, varint length, value, varint weight
  *
  * In an inner page, the key is the first key of the child, the value is its number as a varint, and the weight is its
- * sum. A page splits above the page size if it has TREE_SPLIT_ITEMS, and joins a neighbour below a quarter of the size.
+ * sum. A page splits as type_limits says, and joins a neighbour below a quarter of that size.
  *
  * All functions may fail with CORRUPT, OUT_OF_MEMORY, or what reading and writing parts gives. After a change has
  * failed, the tree and its cursors can only be freed.
@@ -20,7 +20,6 @@
 
 #include "common/coding.h"
 
-#define TREE_SPLIT_ITEMS 8
 #define TREE_LEVELS_MAX 40 /* an inner page has at least two children */
 
 struct Parts;

@@ -1,0 +1,64 @@
+/*
+ * tree_page.h - the pages of a tree in memory and in parts. Private to tree*.c.
+ *
+ * A page is checked when it is read. All other functions trust its bytes.
+ */
+#ifndef TYPES_TREE_PAGE_H
+#define TYPES_TREE_PAGE_H
+
+#include "types/tree.h"
+
+/* The item at an offset. Returns the offset of the next one. */
+static inline size_t
+page_item(const TreePage *p, size_t offset, TreeItem *item)
+{
+	const uint8_t *at = p->bytes.data + offset, *end = p->bytes.data + p->bytes.len;
+	uint64_t len = *at;
+
+	at = len < 0x80 ? at + 1 : get_varint(at, end, &len);
+	item->key = slice_of(at, (size_t) len);
+	at += len;
+	len = *at;
+	at = len < 0x80 ? at + 1 : get_varint(at, end, &len);
+	item->value = slice_of(at, (size_t) len);
+	at += len;
+	item->weight = *at;
+	at = item->weight < 0x80 ? at + 1 : get_varint(at, end, &item->weight);
+	return (size_t) (at - p->bytes.data);
+}
+
+/* Set `index` and `offset`. Returns the weight of the items before. */
+uint64_t page_go_to(TreePage *p, uint32_t index);
+/* The item of an inner page that stands for this page. It points into the page and into `number`. */
+TreeItem page_as_item(const TreePage *p, uint8_t number[CODING_VARINT64_MAX]);
+/* The number in such an item. */
+uint64_t page_number_in(TreeItem item);
+
+/* Put n items in place of `old` items at p->offset. The items may point into the page. */
+KV_CHECK Status page_splice(TreePage *p, uint32_t old, const TreeItem *items, int n);
+/* Append all items of another page. */
+KV_CHECK Status page_append(TreePage *p, const TreePage *other);
+/* Move the items from `index` on to `right`, in place of what it has. */
+KV_CHECK Status page_cut(TreePage *p, uint32_t index, TreePage *right);
+/* Copy the items. */
+KV_CHECK Status page_copy(TreePage *to, const TreePage *from);
+
+bool page_is_too_large(const TreePage *p);
+bool page_is_too_small(const TreePage *p, int height);
+
+/* The encoded form, in a head or a part. */
+KV_CHECK Status page_decode(Reader *r, TreePage *p, int *height, uint64_t *weight);
+KV_CHECK Status page_encode(const TreePage *p, int height, Buf *out);
+
+/* Read the child that an item of an inner page stands for. CORRUPT: it is missing, or does not match the item. */
+KV_CHECK Status page_read(const Tree *t, TreeItem item, int height, TreePage *p);
+/* Give the page a new number. */
+void page_allocate(Tree *t, TreePage *p);
+KV_CHECK Status page_write(Tree *t, const TreePage *p, int height);
+KV_CHECK Status page_delete(Tree *t, uint64_t number);
+
+/* ---- tree_read.c */
+/* Have room in the path for all levels of the tree. */
+KV_CHECK Status cursor_reserve(TreeCursor *c);
+
+#endif
