@@ -7,7 +7,7 @@ ROOMS = common port ipc shard types \
 	storage/cache storage/wal storage/memtable storage/sstable storage/lsm storage \
 	replication/raft replication/members replication/peer replication/catchup replication/compare replication/state \
 	replication/consensus_worker backup replication/mapper replication/mover backend backend/kv backend/http \
-	backend/resp postmaster
+	script backend/resp postmaster
 # Rooms that share their archive with src/backend, which has files below and above them.
 PARTS_backend = backend/auth backend/ops backend/admin backend/route
 
@@ -54,7 +54,7 @@ endif
 # --- optional libraries -----------------------------------------------------
 # Each is used if pkg-config finds it; WITH_NAME=no builds without it.
 PKG_CONFIG ?= pkg-config
-OPTIONAL = OPENSSL LZ4 ZSTD LIBEDIT
+OPTIONAL = OPENSSL LZ4 ZSTD LUA LIBEDIT
 # For each: its name for pkg-config, its feature in --version, and its package on Debian.
 # OpenSSL 1.1.1 is the first version with TLS 1.3.
 MODULE_OPENSSL = 'openssl >= 1.1.1'
@@ -66,6 +66,10 @@ PACKAGE_LZ4 = liblz4-dev
 MODULE_ZSTD = libzstd
 FEATURE_ZSTD = zstd
 PACKAGE_ZSTD = libzstd-dev
+# Each system has its own name for Lua 5.1. Scripts for Redis rely on this version.
+MODULE_LUA := $(shell for m in lua5.1 lua-5.1 lua51; do $(PKG_CONFIG) --exists $$m 2>/dev/null && break; done; echo $$m)
+FEATURE_LUA = lua
+PACKAGE_LUA = liblua5.1-0-dev
 MODULE_LIBEDIT = libedit
 FEATURE_LIBEDIT = line-editing
 PACKAGE_LIBEDIT = libedit-dev
@@ -87,13 +91,14 @@ LDLIBS_KVD += $(LIBS_OPENSSL)
 CODEC_CPPFLAGS = $(CPPFLAGS_LZ4) $(CPPFLAGS_ZSTD)
 CODEC_LIBS = $(LIBS_LZ4) $(LIBS_ZSTD)
 EXTRA_src_storage_sstable_codec = $(CODEC_CPPFLAGS)
+EXTRA_dir_src_script = $(CPPFLAGS_LUA:-I%=-isystem %)
 EDIT_CPPFLAGS = $(CPPFLAGS_LIBEDIT)
 EDIT_LIBS = $(LIBS_LIBEDIT)
 
 # The second line of --version, such as "tls=yes lz4=no".
 features_of = $(foreach l,$(1),$(FEATURE_$(l))=$(if $(CPPFLAGS_$(l)),yes,no))
-EXTRA_src_postmaster_main = -DKVD_FEATURES='"$(call features_of,OPENSSL LZ4 ZSTD)"'
-EXTRA_src_bin_kvctl_main = -DKVD_FEATURES='"$(call features_of,$(OPTIONAL))"'
+EXTRA_src_postmaster_main = -DKVD_FEATURES='"$(call features_of,OPENSSL LZ4 ZSTD LUA)"'
+EXTRA_src_bin_kvctl_main = -DKVD_FEATURES='"$(call features_of,OPENSSL LZ4 ZSTD LIBEDIT)"'
 MISSING = $(strip $(foreach l,$(OPTIONAL),$(if $(CPPFLAGS_$(l)),,$(l))))
 NOT_FOUND = $(strip $(foreach l,$(MISSING),$(if $(filter file,$(origin WITH_$(l))),$(l))))
 
@@ -211,7 +216,7 @@ $(lib)/libkv.so: $(LIBKV_OBJ)
 $(bin)/kvd: $(call archives_to,postmaster)
 	@mkdir -p $(@D)
 	@$(step) LD $@
-	$(CC) $(LDFLAGS_KVD) $(LDFLAGS) -o $@ -Wl,--whole-archive $(call archive_of,postmaster) -Wl,--no-whole-archive $(call archives_to,postmaster) $(CODEC_LIBS) $(LDLIBS_KVD) $(LIBS)
+	$(CC) $(LDFLAGS_KVD) $(LDFLAGS) -o $@ -Wl,--whole-archive $(call archive_of,postmaster) -Wl,--no-whole-archive $(call archives_to,postmaster) $(CODEC_LIBS) $(LIBS_LUA) $(LDLIBS_KVD) $(LIBS)
 
 # What programs for people share; not of the server.
 FE_UTILS = $(call objs_of,src/fe_utils)
@@ -262,7 +267,7 @@ include src/test/test.mk
 ## make install       PREFIX=/usr/local LIBDIR=PREFIX/lib DESTDIR=
 ## make uninstall     remove what make install has put there, given the same variables; data stays
 ## make V=1           print whole commands
-## make WITH_OPENSSL=no     build without a library that is installed; also WITH_LZ4, WITH_ZSTD, WITH_LIBEDIT
+## make WITH_OPENSSL=no     build without a library that is installed; also WITH_LZ4, WITH_ZSTD, WITH_LUA, WITH_LIBEDIT
 ## make SANITIZE=address,undefined check     the same under sanitizers
 start:
 	@$(MAKE) --no-print-directory -j$(JOBS) all

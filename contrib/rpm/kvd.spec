@@ -11,6 +11,7 @@ BuildRequires:  perl-Test-Harness
 BuildRequires:  pkgconfig(libedit)
 BuildRequires:  pkgconfig(liblz4)
 BuildRequires:  pkgconfig(libzstd)
+BuildRequires:  pkgconfig(lua-5.1)
 BuildRequires:  pkgconfig(openssl)
 BuildRequires:  systemd-rpm-macros
 Recommends:     kvd-client%{?_isa} = %{version}-%{release}

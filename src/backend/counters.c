@@ -21,6 +21,7 @@ typedef struct Counters {
 	_Atomic uint64_t bytes_in, bytes_out;
 	_Atomic uint64_t started, reused;
 	_Atomic uint64_t transactions, transactions_late;
+	_Atomic uint64_t scripts, scripts_stopped;
 	_Atomic uint64_t watch_events, watch_too_old;
 	_Atomic uint64_t cpu_ns; /* of all processes that had the slot */
 } Counters;
@@ -104,6 +105,13 @@ count_transaction(bool late)
 }
 
 void
+count_script(bool stopped)
+{
+	add(&all[my_slot_no].scripts, 1);
+	add(&all[my_slot_no].scripts_stopped, stopped);
+}
+
+void
 count_watch_page(uint32_t events, bool too_old)
 {
 	add(&all[my_slot_no].watch_events, events);
@@ -168,6 +176,8 @@ counters_emit(StatsEmit emit, void *arg)
 	KV_TRY(emit(arg, "process.backend.cpu_ms", sum(offsetof(Counters, cpu_ns)) / 1000000));
 	KV_TRY(emit(arg, "process.reused", sum(offsetof(Counters, reused))));
 	KV_TRY(emit(arg, "process.started", sum(offsetof(Counters, started))));
+	KV_TRY(emit(arg, "script.run", sum(offsetof(Counters, scripts))));
+	KV_TRY(emit(arg, "script.stopped", sum(offsetof(Counters, scripts_stopped))));
 	KV_TRY(emit(arg, "transaction.run", sum(offsetof(Counters, transactions))));
 	KV_TRY(emit(arg, "transaction.repeated", sum(offsetof(Counters, transactions_late))));
 	KV_TRY(emit(arg, "watch.events", sum(offsetof(Counters, watch_events))));

@@ -43,7 +43,7 @@ UNIT_WRAP_LD = $(UNIT_WRAP:%=-Wl,--wrap=%)
 define unit_rule
 $(BUILD)/unit/$(1)/%: $(obj)/src/test/unit/$(1)/%.o $(call archives_to,$(2)) $$(TEST_LIB)
 	@mkdir -p $$(@D)
-	$$(CC) $$(LDFLAGS_KVD) $$(LDFLAGS) $$(UNIT_WRAP_LD) -o $$@ $$< $$(TEST_LIB) $(call archives_to,$(2)) $$(CMOCKA_LIBS) $$(CODEC_LIBS) $$(LDLIBS_KVD)
+	$$(CC) $$(LDFLAGS_KVD) $$(LDFLAGS) $$(UNIT_WRAP_LD) -o $$@ $$< $$(TEST_LIB) $(call archives_to,$(2)) $$(CMOCKA_LIBS) $$(CODEC_LIBS) $$(LIBS_LUA) $$(LDLIBS_KVD)
 endef
 $(foreach r,$(filter-out replication/raft,$(ROOMS)),$(eval $(call unit_rule,$(r),$(r))))
 $(foreach r,$(PARTS_backend),$(eval $(call unit_rule,$(r),backend)))
@@ -139,7 +139,7 @@ $(BUILD)/fuzz/fuzz_client $(BUILD)/fuzz/fuzz_redis: $(obj)/src/test/fuzz/here.o 
 $(BUILD)/fuzz/fuzz_client $(BUILD)/fuzz/fuzz_redis: FUZZ_WRAP = $(MODEL_WRAP:%=-Wl,--wrap=%) -Wl,--wrap=child_signal
 $(BUILD)/fuzz/%: $(obj)/src/test/fuzz/%.o $(FUZZ_PARTS)
 	@mkdir -p $(@D)
-	$(CC) $(LDFLAGS_KVD) $(LDFLAGS) $(FUZZ_WRAP) -o $@ $(filter %.o,$^) $(filter-out $(obj)/%,$(FUZZ_MAIN)) $(TEST_LIB) $(call archives_to,backend/resp) $(CODEC_LIBS) $(LDLIBS_KVD)
+	$(CC) $(LDFLAGS_KVD) $(LDFLAGS) $(FUZZ_WRAP) -o $@ $(filter %.o,$^) $(filter-out $(obj)/%,$(FUZZ_MAIN)) $(TEST_LIB) $(call archives_to,backend/resp) $(CODEC_LIBS) $(LIBS_LUA) $(LDLIBS_KVD)
 
 # Short: so many inputs each, always the same (FUZZ_SECONDS, if not 0, ends it earlier). Long: by libFuzzer under sanitizers, if $(CLANG) has it, else by ours.
 FUZZ_RUNS ?= 1000000

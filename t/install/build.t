@@ -43,10 +43,12 @@ unlike(make(@one, 'PKG_CONFIG=false', 'V=1', 'WERROR='), qr/-Werror/, 'packages 
 
 say_why('the last lines of a build');
 my @summary = ("BUILD=$dir/one", 'all', 'PROGRAMS=', 'LIBKV=', 'SETTINGS_PAGE=');
-like(make(@summary, "PKG_CONFIG=$dir/finds-all"), qr/\ABuilt .* tls=yes lz4=yes zstd=yes line-editing=yes\.\n\z/,
+like(make(@summary, "PKG_CONFIG=$dir/finds-all"),
+	qr/\ABuilt .* tls=yes lz4=yes zstd=yes lua=yes line-editing=yes\.\n\z/,
 	'with all libraries: one line');
 my ($packages) = make(@summary, 'PKG_CONFIG=false') =~ /tls=no .*in plain text.*sudo apt install ([^\n]+)\n\z/s;
-is($packages, 'pkg-config libssl-dev liblz4-dev libzstd-dev libedit-dev', 'without: what that costs, what to install');
+is($packages, 'pkg-config libssl-dev liblz4-dev libzstd-dev liblua5.1-0-dev libedit-dev',
+	'without: what that costs, what to install');
 like(slurp("$tree/README.md"), qr/apt install gcc make \Q$packages\E/, "... as in the README's first line");
 unlike(make(@summary, "PKG_CONFIG=$dir/finds-all", 'WITH_LZ4=no'), qr/apt install/, 'one that is turned off');
 
@@ -72,7 +74,7 @@ find({ no_chdir => 1, wanted => sub {
 make(@bare, '-j2', "$bare/bin/kvd");
 my $kvctl = kvd_bin('kvctl');
 local $ENV{KVD_BIN} = "$bare/bin";
-like(run_command(kvd_bin('kvd'), '--version')->{out}, qr/\Akvd [\d.]+\nfeatures: tls=no lz4=no zstd=no\n\z/,
+like(run_command(kvd_bin('kvd'), '--version')->{out}, qr/\Akvd [\d.]+\nfeatures: tls=no lz4=no zstd=no lua=no\n\z/,
 	'--version says so');
 run_command(kvd_bin('kvd'), '--make-secret', "$dir/secret");
 my $node = Kvd::Test->new('main')->init(peer_port => keep_port(), peer_secret_file => "$dir/secret")->start;

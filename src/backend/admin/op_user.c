@@ -103,6 +103,10 @@ prepare(const UserRequest *q, Look *l, bool *gone)
 	was = is_admin(&l->now);
 	if (q->action != PROTO_USER_DELETE)
 		KV_TRY(user_change(&l->now, q->changes));
+	if ((user_cluster_rights(&l->now) & RIGHT_SCRIPT) != 0 && !kvstore_level_allows(LEVEL_HISTORY))
+		return status_fail(ST_BUSY,
+						   "some members of the cluster run a release that does not know the permission "
+						   "script: kvctl cluster names them");
 	*gone = was && (q->action == PROTO_USER_DELETE || !is_admin(&l->now));
 	buf_clear(&l->value);
 	return user_encode(&l->now, &l->value);

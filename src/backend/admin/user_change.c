@@ -92,6 +92,12 @@ change_monitor(User *u, Slice value)
 }
 
 static Status
+change_script(User *u, Slice value)
+{
+	return change_right(u, "script", value, RIGHT_SCRIPT);
+}
+
+static Status
 change_group(User *u, Slice value)
 {
 	if (!user_name_ok(value))
@@ -261,6 +267,7 @@ static const struct {
 	{ "admin", change_admin },
 	{ "backup", change_backup },
 	{ "monitor", change_monitor },
+	{ "script", change_script },
 	{ "group", change_group },
 	{ "leave", change_leave },
 	{ "password", change_password },
@@ -328,7 +335,10 @@ put_grant(Buf *out, const char *name, const UserGrant *g)
 	static const struct {
 		Right right;
 		const char *word;
-	} rights[] = { { RIGHT_ADMIN, "admin" }, { RIGHT_BACKUP, "backup" }, { RIGHT_MONITOR, "monitor" } };
+	} rights[] = { { RIGHT_ADMIN, "admin" },
+				   { RIGHT_BACKUP, "backup" },
+				   { RIGHT_MONITOR, "monitor" },
+				   { RIGHT_SCRIPT, "script" } };
 
 	for (size_t i = 0; i < sizeof rights / sizeof *rights && g->kind == GRANT_CLUSTER; i++)
 		if ((g->rights & rights[i].right) != 0)

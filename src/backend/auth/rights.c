@@ -413,6 +413,7 @@ rights_command(Access access, const char *name)
 	} asks[] = { [ACCESS_UNKNOWN] = { RIGHT_ADMIN, "admin" },
 				 [ACCESS_MONITOR] = { RIGHT_MONITOR, "monitor" },
 				 [ACCESS_BACKUP] = { RIGHT_BACKUP, "backup" },
+				 [ACCESS_SCRIPT] = { RIGHT_SCRIPT, "script" },
 				 [ACCESS_ADMIN] = { RIGHT_ADMIN, "admin" } };
 	const GrantRange *r;
 	size_t n;

@@ -44,6 +44,8 @@ const Metric metric_table[] = {
 	GAUGE("watch.watchers", 0, "kvd_watchers", NULL, "Connections that watch keys or subscribe to channels."),
 	COUNTER("watch.events", 0, "kvd_watch_events", NULL, "Events delivered to watchers and subscribers."),
 	COUNTER("watch.too_old", 0, "kvd_watch_too_old", NULL, "Watches that ended because their cursor was too old."),
+	COUNTER("script.run", 0, "kvd_scripts", NULL, "Runs of Lua scripts."),
+	COUNTER("script.stopped", 0, "kvd_scripts_stopped", NULL, "Scripts that a limit or SCRIPT KILL has ended."),
 	COUNTER("transaction.run", 0, "kvd_transactions", NULL, "Transactions, and commands that read before they write."),
 	COUNTER("transaction.repeated", 0, "kvd_transactions_repeated", NULL,
 		"Transactions that ran again because of a conflict."),

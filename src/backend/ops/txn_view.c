@@ -130,6 +130,12 @@ txn_client(const Txn *t)
 	return t->client;
 }
 
+Status
+txn_failure(const Txn *t)
+{
+	return t->broken == ST_OK ? ST_OK : status_fail(t->broken, "%s", t->why);
+}
+
 uint64_t
 txn_now(const Txn *t)
 {
@@ -158,7 +164,7 @@ static Status
 read_view(Txn *t, Slice key, bool with_value, Entry *e)
 {
 	Client *c = t->client;
-	Status st = op_judge_read(c, key);
+	Status st = key.data[0] == KEYSPACE_SYSTEM ? ST_OK : op_judge_read(c, key); /* no client names those */
 
 	if (st == ST_OK)
 		st = ahead_get(&t->view, &c->snapshot, key, with_value, e);

@@ -55,6 +55,7 @@ typedef struct RespClient {
 	size_t request_at; /* the present request begins here in the input */
 	bool needs_proof;  /* of `node`, before any other command: the port is closed to Redis clients */
 	NodeLogin node;    /* which proves itself, and says for whom they are */
+	Buf for_shards;    /* requests that the other shards get after the commit: resp_shards.h */
 	Router router;
 } RespClient;
 

@@ -265,6 +265,7 @@ const Command command_table[] = {
 	  "  del NAME                delete a user\n"
 	  "  --grant PREFIX=RIGHTS   the same as RIGHTS after the name; may be repeated\n"
 	  "  --admin, --monitor, --backup    permission to do everything, to see metrics and settings, to copy all data\n"
+	  "  --script                permission to run Lua scripts as a Redis client\n"
 	  "  --group NAME            also give the permissions of this other user; may be repeated\n"
 	  "  --from NETWORK          only from there, such as 10.0.0.0/8; may be repeated; anywhere lifts all limits\n"
 	  "  --valid TIME            only for this time from now on, such as 90d; 0 means always\n"
@@ -279,7 +280,7 @@ const Command command_table[] = {
 	  run_user, 0, -1, { LIST("--grant"), LIST("--group"), LIST("--from"), FLAG("--admin"), FLAG("--monitor"),
 	    FLAG("--backup"), VALUE("--valid"), VALUE("--password-file"), FLAG("--no-password"), FLAG("--add"),
 	    FLAG("--drop-old"), FLAG("--disable"), FLAG("--enable"), FLAG("--tls-only"),
-	    FLAG("--certificate"), VALUE("--connections") } },
+	    FLAG("--certificate"), VALUE("--connections"), FLAG("--script") } },
 	{ "token", "[ACTION [NAME] [ID]] [--valid TIME]", "show or change tokens, with which programs log in",
 	  "A token stands for a user. HTTP clients send it as: Authorization: Bearer TOKEN\n"
 	  "  list               the IDs of all tokens; the server does not know the tokens themselves\n"

@@ -44,7 +44,8 @@ enum {
 	OPT_ENABLE,
 	OPT_TLS_ONLY,
 	OPT_CERTIFICATE,
-	OPT_CONNECTIONS
+	OPT_CONNECTIONS,
+	OPT_SCRIPT
 };
 
 /* What the server is asked to change. */
@@ -149,12 +150,11 @@ add_options(Changes *c, const Args *a, bool revoke)
 	static const struct {
 		int option;
 		const char *word, *value, *revoked;
-	} flags[] = {
-		{ OPT_ADMIN, "admin", "yes", "no" },        { OPT_MONITOR, "monitor", "yes", "no" },
-		{ OPT_BACKUP, "backup", "yes", "no" },      { OPT_DISABLE, "disabled", "yes", "yes" },
-		{ OPT_ENABLE, "disabled", "no", "no" },     { OPT_TLS_ONLY, "tls", "yes", "no" },
-		{ OPT_NO_PASSWORD, "passwords", "0", "0" }, { OPT_CERTIFICATE, "certificate", "yes", "no" }
-	};
+	} flags[] = { { OPT_ADMIN, "admin", "yes", "no" },        { OPT_MONITOR, "monitor", "yes", "no" },
+				  { OPT_BACKUP, "backup", "yes", "no" },      { OPT_DISABLE, "disabled", "yes", "yes" },
+				  { OPT_ENABLE, "disabled", "no", "no" },     { OPT_TLS_ONLY, "tls", "yes", "no" },
+				  { OPT_NO_PASSWORD, "passwords", "0", "0" }, { OPT_CERTIFICATE, "certificate", "yes", "no" },
+				  { OPT_SCRIPT, "script", "yes", "no" } };
 
 	for (int i = 0; i < a->listed; i++) {
 		const char *word = a->list_of[i] == OPT_GRANT   ? "grant"
@@ -328,7 +328,8 @@ take_fact(Shown *s, const char *word, const char *value)
 		return append_word(&s->rights, "", value);
 	if (strcmp(word, "group") == 0)
 		return append_word(&s->rights, "group:", value);
-	if (strcmp(word, "admin") == 0 || strcmp(word, "backup") == 0 || strcmp(word, "monitor") == 0)
+	if (strcmp(word, "admin") == 0 || strcmp(word, "backup") == 0 || strcmp(word, "monitor") == 0 ||
+		strcmp(word, "script") == 0)
 		return append_word(&s->rights, word, "");
 	if (strcmp(word, "from") == 0)
 		return append_word(&s->from, "", value);

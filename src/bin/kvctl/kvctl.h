@@ -191,7 +191,7 @@ typedef struct ArgSpec {
 	bool many;              /* may be repeated: its values are in Args.list */
 } ArgSpec;
 
-#define ARGS_OPTIONS_MAX 16
+#define ARGS_OPTIONS_MAX 20
 #define ARGS_LIST_MAX 64
 
 typedef struct Args {

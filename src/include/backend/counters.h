@@ -27,6 +27,8 @@ void count_process(void);
 void count_reuse(void);
 /* A transaction has begun; one has to run again, because others were faster. */
 void count_transaction(bool late);
+/* A Lua script has run, perhaps again. stopped: by a limit or by SCRIPT KILL. */
+void count_script(bool stopped);
 /* A watch has read a page with so many events, or has found its cursor too old. */
 void count_watch_page(uint32_t events, bool too_old);
 /* This process's CPU time until now. Costs a system call. */

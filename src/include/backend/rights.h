@@ -164,6 +164,7 @@ typedef enum Access {
 	ACCESS_WRITER,  /* the right to write anything */
 	ACCESS_MONITOR,
 	ACCESS_BACKUP,
+	ACCESS_SCRIPT,
 	ACCESS_ADMIN,
 	ACCESS_OWN /* what it does decides: it asks itself */
 } Access;

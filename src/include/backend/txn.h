@@ -53,6 +53,8 @@ KV_CHECK Status op_txn_held(Client *c, int timeout_ms, TxnBody body, void *arg, 
  */
 /* The client whose transaction it is. Its read is open: op_scan() and op_count() see the own writes, too. */
 Client *txn_client(const Txn *t);
+/* Not OK: a call has failed so that nothing will be written. A body that could go on for long gives it back. */
+KV_CHECK Status txn_failure(const Txn *t);
 /* The time that decides here whether something has expired, log time in ms. */
 uint64_t txn_now(const Txn *t);
 /*

@@ -88,6 +88,9 @@ typedef enum ConfigSource {
 	X(SIZE, history_max_size, 256 * MB, MB, 1024 * 1024 * MB, "", RELOAD, "History reaches back at most this much log, whatever history_retention says.") \
 	X(SIZE, watch_memory, 16 * MB, 1024, 1024 * MB, "", RELOAD, "Memory of one watch for the next deadlines of its keys.") \
 	X(SIZE, max_value_size, 16 * MB, 1, 16 * MB, "", RELOAD, "Largest value that the server accepts; the protocol allows up to 16MB.") \
+	X(BOOL, scripts, 1, 0, 1, "", RELOAD, "Run the Lua scripts of Redis clients; off: only the built-in ones for locks and counters.") \
+	X(TIME_MS, script_timeout, 5000, 10, 600000, "", RELOAD, "End a Lua script that runs for longer than this; it has written nothing then.") \
+	X(SIZE, script_memory, 64 * MB, 1 * MB, 4096 * MB, "", RELOAD, "End a Lua script that takes more memory than this; it has written nothing then.") \
 	X(TIME_MS, idle_timeout, 0, 0, 86400000, "", RELOAD, "Close a connection whose client has sent nothing for this long; 0: never.") \
 	X(TIME_MS, http_idle_timeout, 60000, 0, 86400000, "", RELOAD, "The idle timeout for HTTP clients, which often keep connections that they no longer need.") \
 	X(TIME_MS, client_timeout, 30000, 100, 3600000, "", RELOAD, "Close a connection when its client stops in the middle of a request or does not read its answers.") \

@@ -49,16 +49,17 @@ const char *user_mode_name(int mode);
 /* False: there is no such mode. */
 bool user_mode_parse(Slice name, UserMode *out);
 
-/* What a user may do. Stored: never renumber. The last three are for the cluster, not for keys. */
+/* What a user may do. Stored: never renumber. The last four are for the cluster, not for keys. */
 typedef enum Right {
 	RIGHT_READ = 1,
 	RIGHT_WRITE = 2,
 	RIGHT_ADMIN = 4, /* everything */
 	RIGHT_BACKUP = 8,
-	RIGHT_MONITOR = 16
+	RIGHT_MONITOR = 16,
+	RIGHT_SCRIPT = 32
 } Right;
 #define RIGHTS_OF_KEYS (RIGHT_READ | RIGHT_WRITE)
-#define RIGHTS_ALL (RIGHTS_OF_KEYS | RIGHT_ADMIN | RIGHT_BACKUP | RIGHT_MONITOR)
+#define RIGHTS_ALL (RIGHTS_OF_KEYS | RIGHT_ADMIN | RIGHT_BACKUP | RIGHT_MONITOR | RIGHT_SCRIPT)
 
 typedef enum GrantKind {
 	GRANT_CLUSTER, /* rights that are not about keys */
