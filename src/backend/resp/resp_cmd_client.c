@@ -61,7 +61,7 @@ cmd_client_no_evict(RespClient *k, const RespRequest *r)
 static Status
 put_card(const RespCard *c, Buf *b)
 {
-	static const char *const flags[2][2] = { { "N", "t" }, { "P", "Pt" } };
+	static const char *const flags[] = { "N", "t", "b", "bt", "P", "Pt", "Pb", "Pbt" };
 	const uint32_t *n = c->subscriptions;
 	uint64_t now = clock_wall_ms();
 
@@ -70,8 +70,8 @@ put_card(const RespCard *c, Buf *b)
 		"id=%llu addr=%s name=%s age=%llu flags=%s db=%d sub=%u psub=%u ssub=%u multi=-1 user=%s resp=%d\n",
 		(unsigned long long) c->id, c->address, c->name,
 		(unsigned long long) (now > c->since_ms ? (now - c->since_ms) / 1000 : 0),
-		flags[resp_card_subscribes(c)][c->tracks], c->database, n[TO_CHANNEL], n[TO_PATTERN],
-		n[TO_SHARD_CHANNEL], c->user, c->version);
+		flags[4 * resp_card_subscribes(c) + 2 * c->blocked + c->tracks], c->database, n[TO_CHANNEL],
+		n[TO_PATTERN], n[TO_SHARD_CHANNEL], c->user, c->version);
 }
 
 static Status
@@ -161,7 +161,7 @@ take_option(Slice name, Slice value, Victims *v)
 	return resp_is_word(name, "type") && (resp_is_word(value, "normal") || resp_is_word(value, "pubsub"));
 }
 
-/* They leave with their next request, which is not carried out. Subscribers leave at once. */
+/* They leave with their next request, which is not carried out. Those that wait leave at once. */
 static int
 ask_to_leave(RespClient *k, const Victims *v)
 {
@@ -199,6 +199,27 @@ cmd_client_kill(RespClient *k, const RespRequest *r)
 	return resp_int(k, ask_to_leave(k, &v));
 }
 
+static Status
+cmd_client_unblock(RespClient *k, const RespRequest *r)
+{
+	bool error = r->n == 4 && resp_is_word(r->arg[3], "error");
+	int64_t id;
+	RespCard c;
+
+	if (r->n > 4)
+		return resp_error(k,
+						  "ERR unknown subcommand or wrong number of arguments for '%.*s'. Try CLIENT HELP.",
+						  RESP_SHOWN(r->arg[1]));
+	if (r->n == 4 && !error && !resp_is_word(r->arg[3], "timeout"))
+		return resp_error(k, "ERR CLIENT UNBLOCK reason should be TIMEOUT or ERROR");
+	if (!integer_parse(r->arg[2], &id))
+		return resp_refuse(k, ST_NOT_INTEGER);
+	for (int i = 0; i < procslot_high_water(); i++)
+		if (resp_roster_read(i, &c) && c.id == (uint64_t) id)
+			return resp_int(k, resp_roster_unblock(&c, error ? UNBLOCKED_ERROR : UNBLOCKED_TIMEOUT));
+	return resp_int(k, 0);
+}
+
 const RespCommand resp_client_commands[] = {
 	{ "client", cmd_client_id, -2, RESP_ALONE | RESP_PARENT, ACCESS_FREE, RESP_NO_KEYS, PROTO_PING,
 	  "connection", "", "Commands about connections." },
@@ -220,5 +241,8 @@ const RespCommand resp_client_commands[] = {
 	{ "client|setinfo", cmd_client_setinfo, 4, RESP_ALONE | RESP_BEFORE_LOGIN, ACCESS_FREE, RESP_NO_KEYS,
 	  PROTO_PING, "connection", "LIB-NAME|LIB-VER value",
 	  "Accepts the name and version of a client library." },
+	{ "client|unblock", cmd_client_unblock, -3, RESP_ALONE | RESP_ADMIN, ACCESS_ADMIN, RESP_NO_KEYS,
+	  PROTO_PING, "connection", "client-id [TIMEOUT|ERROR]",
+	  "Ends the blocking command of a connection to this node." },
 	{ 0 },
 };

@@ -48,7 +48,7 @@ static const struct {
 } words[] = {
 	{ RESP_READ, "readonly", "@read" }, { RESP_WRITE | RESP_ATOMIC, "write", "@write" },
 	{ RESP_ADMIN, "admin", "@admin" },  { RESP_PUBSUB, "pubsub", "@pubsub" },
-	{ RESP_FAST, "fast", "@fast" },
+	{ RESP_FAST, "fast", "@fast" },     { RESP_BLOCKS, "blocking", "@blocking" },
 };
 #define WORDS (sizeof words / sizeof *words)
 

@@ -95,8 +95,9 @@ static Status
 put_clients(Buf *b, const Figures *f)
 {
 	(void) f;
-	return buf_printf(b, "connected_clients:%d\r\nmaxclients:%lld\r\nblocked_clients:0\r\n",
-					  procslot_count_duty(DUTY_SERVING), (long long) config.max_connections);
+	return buf_printf(b, "connected_clients:%d\r\nmaxclients:%lld\r\nblocked_clients:%d\r\n",
+					  procslot_count_duty(DUTY_SERVING), (long long) config.max_connections,
+					  resp_roster_count_blocked());
 }
 
 static Status

@@ -30,6 +30,7 @@
 #define RESP_PATTERN 8192    /* it lists the keys that match a pattern: resp_pattern_prefix() */
 #define RESP_ALL_KEYS 16384  /* it is about all keys, so clients of Redis Cluster send it to each shard */
 #define RESP_PUBSUB 32768    /* it is about channels */
+#define RESP_BLOCKS 1048576  /* with READ or ATOMIC: it may wait for its keys to change (resp_block.h) */
 
 /* The keys of a request: every `step`-th one of `span` arguments. span 0: it has none. */
 typedef struct RespKeys {
@@ -91,7 +92,8 @@ typedef struct RespCommand {
 	X(string) \
 	X(subscribe) \
 	X(swapdb) \
-	X(tracking)
+	X(tracking) \
+	X(try)
 /* clang-format on */
 #define RESP_DECLARE_TABLE(name) extern const RespCommand resp_##name##_commands[];
 RESP_COMMAND_FILES(RESP_DECLARE_TABLE)

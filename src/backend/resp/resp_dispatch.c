@@ -12,6 +12,7 @@
 #include "common/config.h"
 #include "port/clock.h"
 #include "resp_answer.h"
+#include "resp_block.h"
 #include "resp_commands.h"
 #include "resp_forward.h"
 #include "resp_multi.h"
@@ -313,7 +314,8 @@ route(RespClient *k, const RespRequest *r, bool *taken)
 		if (*taken)
 			return ST_OK;
 	}
-	*taken = place != ROUTE_HERE || (shards && shards_move() && may_follow(k, r));
+	*taken = (place != ROUTE_HERE || (shards && shards_move() && may_follow(k, r))) &&
+			 (r->command->flags & RESP_BLOCKS) == 0; /* it waits here, and forwards its tries itself */
 	return *taken ? resp_forward(k, r, place) : ST_OK;
 }
 
@@ -363,19 +365,22 @@ dispatch(RespClient *k)
 		if (taken)
 			return ST_OK;
 	}
-	return run(k, &r);
+	return (r.command->flags & RESP_BLOCKS) != 0 ? resp_block(k, &r) : run(k, &r);
 }
 
 /* CLIENT REPLY: what is not wanted is taken back. */
 static Status
 dispatch_silently(RespClient *k)
 {
-	size_t mark;
 	Status st;
 
 	k->reply = k->reply == REPLY_SKIP_NEXT ? REPLY_SKIP : k->reply;
 	KV_TRY(resp_commit(k));
-	mark = k->client.out.len;
+	if (k->client.out.len > 0) { /* a command that blocks would send it, too */
+		op_end_read(&k->client);
+		KV_TRY(client_send(&k->client));
+		k->answered = k->router.safe_out = 0;
+	}
 	k->router.holds_answers = true;
 	st = dispatch(k);
 	if (st == ST_OK)
@@ -383,7 +388,7 @@ dispatch_silently(RespClient *k)
 	k->router.holds_answers = false;
 	KV_TRY(st);
 	if (k->reply != REPLY_ON)
-		k->client.out.len = k->answered = mark;
+		k->client.out.len = k->answered = 0;
 	if (k->reply == REPLY_SKIP)
 		k->reply = REPLY_ON;
 	return ST_OK;

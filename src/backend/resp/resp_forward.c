@@ -61,22 +61,39 @@ put_parsed(const void *parsed, Buf *out)
 	return resp_put_request(out, r->arg, r->n);
 }
 
+static RouteRequest
+request_of(const RespRequest *r, bool write, bool takes_moved)
+{
+	return (RouteRequest){ .write = write,
+						   .once = write,
+						   .tag = 1 | (takes_moved ? RESP_TAG_TAKES_MOVED : 0),
+						   .timeout_ms = PATIENCE_MS,
+						   .parsed = r,
+						   .put = put_parsed };
+}
+
 Status
 resp_forward(RespClient *k, const RespRequest *r, RoutePlace place)
 {
 	/* The leader forwards no such request to another shard. */
-	bool takes_moved = place == ROUTE_LEADER && (k->router.knows_shards || r->command->keys.first == 0);
-	const RouteRequest q = { .write = is_write(r->command),
-							 .once = is_write(r->command),
-							 .tag = 1 | (takes_moved ? RESP_TAG_TAKES_MOVED : 0),
-							 .timeout_ms = PATIENCE_MS,
-							 .parsed = r,
-							 .put = put_parsed };
+	bool takes_moved = place == ROUTE_LEADER && (k->router.knows_shards || resp_keys(r).span == 0);
+	const RouteRequest q = request_of(r, is_write(r->command), takes_moved);
 
 	if (place == ROUTE_HERE || op_writes_wait(&k->client))
 		KV_TRY(resp_commit(k));
 	op_end_read(&k->client);
 	return place == ROUTE_HERE ? route_run(&k->router, &q) : route_add(&k->router, place, &q);
+}
+
+Status
+resp_forward_alone(RespClient *k, const RespRequest *r, RoutePlace place, bool write)
+{
+	const RouteRequest q = request_of(r, write, place == ROUTE_LEADER && k->router.knows_shards);
+
+	if (place == ROUTE_HERE)
+		return route_run(&k->router, &q);
+	KV_TRY(route_add(&k->router, place, &q));
+	return route_finish(&k->router);
 }
 
 Status

@@ -12,6 +12,8 @@ extern const RouteKind resp_route_kind;
 RoutePlace resp_place(const RespClient *k, const RespRequest *r);
 /* Have it gather with others for the same place. ROUTE_HERE: run it by itself, and have it follow if its keys leave. */
 KV_CHECK Status resp_forward(RespClient *k, const RespRequest *r, RoutePlace place);
+/* Run a request here or at `place`, have it follow its keys, and append its answer. REQUIRES resp_commit(). */
+KV_CHECK Status resp_forward_alone(RespClient *k, const RespRequest *r, RoutePlace place, bool write);
 /*
  * Send the leader n requests that take effect together. *answer: that to the last one; it lives until the next request
  * is forwarded. *elected: this node leads meanwhile, and nothing was done. Not OK: what became of them.

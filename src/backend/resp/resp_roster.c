@@ -15,11 +15,18 @@ typedef struct SharedCard {
 	_Alignas(64) _Atomic uint64_t id; /* 0: there is none, or it is being written */
 	_Atomic uint64_t owner;           /* the same, but it stays while the card is written */
 	_Atomic uint64_t asked;           /* the client with this id shall leave; written by anybody */
+	_Atomic uint64_t blocked;         /* blocked_word(); anybody may change it from BLOCKED */
 	_Atomic uint64_t lookups[2];      /* misses, hits: of all clients that the slot has had */
 	RespCard card;
 } SharedCard;
 
 static SharedCard *all;
+
+static uint64_t
+blocked_word(uint64_t id, RespBlocked state)
+{
+	return id << 2 | state;
+}
 
 size_t
 resp_roster_shmem_size(int slots)
@@ -90,6 +97,7 @@ resp_roster_read(int slot, RespCard *out)
 	if (id == 0 || procslot_duty(slot) != DUTY_SERVING) /* a process that was killed has left its card */
 		return false;
 	*out = s->card;
+	out->blocked = atomic_load(&s->blocked) == blocked_word(id, BLOCKED);
 	atomic_thread_fence(memory_order_acquire);
 	return atomic_load(&s->id) == id && out->id == id;
 }
@@ -98,8 +106,42 @@ void
 resp_roster_ask(const RespCard *card)
 {
 	atomic_store(&all[card->slot].asked, card->id);
-	if (card->listens)
+	if (card->listens || atomic_load(&all[card->slot].blocked) == blocked_word(card->id, BLOCKED))
 		wait_poke(card->slot);
+}
+
+void
+resp_roster_set_blocked(bool blocked)
+{
+	atomic_store(&all[my_slot_no].blocked, blocked_word(client_number(), blocked ? BLOCKED : NOT_BLOCKED));
+}
+
+RespBlocked
+resp_roster_blocked(void)
+{
+	return (RespBlocked) (atomic_load(&all[my_slot_no].blocked) & 3);
+}
+
+bool
+resp_roster_unblock(const RespCard *card, RespBlocked how)
+{
+	uint64_t blocked = blocked_word(card->id, BLOCKED);
+
+	if (!atomic_compare_exchange_strong(&all[card->slot].blocked, &blocked, blocked_word(card->id, how)))
+		return false;
+	wait_poke(card->slot);
+	return true;
+}
+
+int
+resp_roster_count_blocked(void)
+{
+	int n = 0;
+
+	for (int i = 0, slots = procslot_high_water(); i < slots; i++)
+		n += atomic_load(&all[i].blocked) == blocked_word(atomic_load(&all[i].owner), BLOCKED) &&
+			 procslot_duty(i) == DUTY_SERVING;
+	return n;
 }
 
 bool

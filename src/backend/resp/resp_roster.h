@@ -1,8 +1,8 @@
 /*
  * resp_roster.h - who is connected with the Redis protocol, for CLIENT LIST and KILL. Shared memory.
  *
- * Each backend has a card that it alone writes, but for `asked`. Readers take no lock: a card that changes while it is
- * read is left out.
+ * Each backend has a card that it alone writes, but for `asked` and `blocked`. Readers take no lock: a card that changes
+ * while it is read is left out.
  */
 #ifndef BACKEND_RESP_ROSTER_H
 #define BACKEND_RESP_ROSTER_H
@@ -18,6 +18,7 @@ typedef struct RespCard {
 	uint32_t subscriptions[SUBSCRIPTION_KINDS];
 	bool tracks;                  /* CLIENT TRACKING */
 	bool listens;                 /* its backend can be woken to send something */
+	bool blocked;                 /* it waits in a blocking command */
 	char address[64], name[64];   /* a longer name is cut */
 	char user[USER_NAME_MAX + 1]; /* "default": nobody has logged in */
 } RespCard;
@@ -34,6 +35,13 @@ bool resp_roster_has(int slot, uint64_t id);
 /* Ask the client of a card to leave, and has this one been asked? */
 void resp_roster_ask(const RespCard *card);
 bool resp_roster_asked(void);
+/* The client that is served begins or ends waiting in a blocking command. */
+void resp_roster_set_blocked(bool blocked);
+typedef enum RespBlocked { NOT_BLOCKED, BLOCKED, UNBLOCKED_TIMEOUT, UNBLOCKED_ERROR } RespBlocked;
+RespBlocked resp_roster_blocked(void);
+/* CLIENT UNBLOCK. False: the client of this card is not blocked. */
+bool resp_roster_unblock(const RespCard *card, RespBlocked how);
+int resp_roster_count_blocked(void);
 /* Is it the card of a subscriber? */
 bool resp_card_subscribes(const RespCard *card);
 /* A command has looked up a key. The sums over all clients are keyspace_hits and keyspace_misses of INFO. */

@@ -1,0 +1,50 @@
+/*
+ * resp_block.h - commands that block: BLPOP, BZPOPMIN, XREAD and their like.
+ *
+ * The function of such a command never waits. It is one *try*: it answers, or it says what to wait for with
+ * resp_block_wait(). The backend then sleeps on its own node, and has the leader run the function again after a change.
+ * In MULTI and in scripts nothing blocks, so the function runs as any other.
+ */
+#ifndef BACKEND_RESP_BLOCK_H
+#define BACKEND_RESP_BLOCK_H
+
+#include "resp_commands.h"
+
+/* ---- resp_cmd_try.c: for the functions of the commands */
+
+typedef struct RespWait {
+	int64_t timeout_ms; /* 0: for ever */
+	int keys;           /* so many of the command's keys are waited for, from the first one on */
+	/* The command takes what it finds, so a change wakes only one waiter. REQUIRES that none of the keys exists. */
+	bool in_line;
+	Slice last_words; /* they replace the last arguments in later tries; each begins with a space */
+} RespWait;
+
+/* Is this a try? Otherwise the command has to answer at once. */
+bool resp_may_block(void);
+/* Has the command waited already? Then a try that finds nothing must write nothing, or it would wake itself. */
+bool resp_has_blocked(void);
+/* REQUIRES resp_may_block(). In place of an answer. */
+KV_CHECK Status resp_block_wait(RespClient *k, const RespWait *wait);
+/* A timeout in seconds with a fraction, and one in whole milliseconds. BAD_REQUEST: the text is Redis'. */
+KV_CHECK Status resp_timeout_seconds(const RespClient *k, Slice arg, int64_t *ms);
+KV_CHECK Status resp_timeout_ms(const RespClient *k, Slice arg, int64_t *ms);
+
+/* ---- resp_cmd_try.c: for resp_block.c */
+
+/* KVD TRY and KVD AWAIT have so many arguments before the command. */
+#define RESP_TRY_WORDS 3
+/* KVD AWAIT waits at most so long. */
+#define RESP_AWAIT_MS 1000
+
+/* Run one try on this node, in a transaction. *waits: as far as is known before the commit, it has found nothing. */
+KV_CHECK Status resp_try(RespClient *k, const RespRequest *r, bool again, bool *waits);
+/* Does the answer of a try say that the command has to wait? wait->last_words points into it. */
+bool resp_try_waits(Slice answer, RespWait *wait);
+
+/* ---- resp_block.c */
+
+/* Run a command that is RESP_BLOCKS, until it has an answer. REQUIRES that it is not in MULTI or in a script. */
+KV_CHECK Status resp_block(RespClient *k, const RespRequest *r);
+
+#endif

@@ -1,0 +1,242 @@
+/*
+ * resp_cmd_try.c - the leader's side of blocking commands (resp_block.h): KVD TRY and KVD AWAIT. A backend.
+ *
+ * A try that finds nothing answers "+WAIT timeout keys in_line last_words", which the client never sees.
+ */
+#include "backend/sleep.h"
+#include "common/integer.h"
+#include "common/process_local.h"
+#include "port/clock.h"
+#include "resp_answer.h"
+#include "resp_block.h"
+#include "resp_float.h"
+#include "resp_word.h"
+
+#define WAIT_ANSWER "+WAIT"
+
+/* Of the try that runs now. */
+static CLIENT_STATE struct {
+	bool runs, again, waits;
+} current;
+
+/* ---- for the commands */
+
+bool
+resp_may_block(void)
+{
+	return current.runs;
+}
+
+bool
+resp_has_blocked(void)
+{
+	return current.runs && current.again;
+}
+
+Status
+resp_block_wait(RespClient *k, const RespWait *wait)
+{
+	Buf *out = &k->client.out;
+
+	current.waits = true;
+	KV_TRY(
+		buf_printf(out, WAIT_ANSWER " %lld %d %d", (long long) wait->timeout_ms, wait->keys, wait->in_line));
+	KV_TRY(buf_append_slice(out, wait->last_words));
+	return buf_append(out, "\r\n", 2);
+}
+
+static Status
+check_timeout(const RespClient *k, int64_t ms)
+{
+	if (ms < 0)
+		return status_fail(ST_BAD_REQUEST, "timeout is negative");
+	return ms <= INT64_MAX - resp_now(k) ? ST_OK : status_fail(ST_BAD_REQUEST, "timeout is out of range");
+}
+
+Status
+resp_timeout_seconds(const RespClient *k, Slice arg, int64_t *ms)
+{
+	long double n;
+
+	if (!resp_float(arg, &n))
+		return status_fail(ST_BAD_REQUEST, "timeout is not a float or out of range");
+	n *= 1000;
+	/* Redis 7.0 calls a number that does not fit negative. */
+	*ms = n > (long double) INT64_MIN && n < (long double) INT64_MAX ? (int64_t) n : -1;
+	if (*ms == 0 && n > 0)
+		*ms = 1;
+	return check_timeout(k, *ms);
+}
+
+Status
+resp_timeout_ms(const RespClient *k, Slice arg, int64_t *ms)
+{
+	if (!integer_parse(arg, ms))
+		return status_fail(ST_BAD_REQUEST, "timeout is not an integer or out of range");
+	return check_timeout(k, *ms);
+}
+
+/* ---- one try */
+
+/* Take a space and a number off the front of the text. */
+static bool
+take_number(Slice *text, int64_t *n)
+{
+	size_t end = 1;
+
+	while (end < text->len && text->data[end] != ' ')
+		end++;
+	if (text->len < 2 || !integer_parse(slice_of(text->data + 1, end - 1), n) || *n < 0)
+		return false;
+	*text = slice_of(text->data + end, text->len - end);
+	return true;
+}
+
+bool
+resp_try_waits(Slice answer, RespWait *wait)
+{
+	const size_t head = strlen(WAIT_ANSWER);
+	Slice text;
+	int64_t keys, in_line;
+
+	if (!slice_has_prefix(answer, slice_str(WAIT_ANSWER " ")) || !slice_has_suffix(answer, slice_str("\r\n")))
+		return false;
+	text = slice_of(answer.data + head, answer.len - head - 2);
+	if (!take_number(&text, &wait->timeout_ms) || !take_number(&text, &keys) || keys > INT32_MAX ||
+		!take_number(&text, &in_line))
+		return false;
+	wait->keys = (int) keys;
+	wait->in_line = in_line != 0;
+	wait->last_words = text;
+	return true;
+}
+
+/* RespHandler, inside a transaction. */
+static Status
+run_try(RespClient *k, const RespRequest *r)
+{
+	Status st;
+
+	current.waits = false;
+	if ((r->command->flags & RESP_READ) != 0)
+		KV_TRY(txn_leave_tail(k->txn));
+	current.runs = true;
+	st = r->command->run(k, r);
+	current.runs = false;
+	return st;
+}
+
+Status
+resp_try(RespClient *k, const RespRequest *r, bool again, bool *waits)
+{
+	Status st;
+
+	current.again = again;
+	current.waits = false;
+	st = resp_atomic(k, r, run_try);
+	*waits = current.waits;
+	return st;
+}
+
+/* The blocking command in KVD TRY or KVD AWAIT. False: there is none. */
+static bool
+find_inner(const RespRequest *r, RespRequest *inner)
+{
+	const RespCommand *c = resp_find(r->arg[RESP_TRY_WORDS]);
+
+	*inner = (RespRequest){ c, r->n - RESP_TRY_WORDS, r->arg + RESP_TRY_WORDS };
+	return c != NULL && (c->flags & RESP_BLOCKS) != 0 &&
+		   (c->arity > 0 ? inner->n == c->arity : inner->n >= -c->arity);
+}
+
+static RespKeys
+inner_keys(const RespRequest *r)
+{
+	RespRequest inner;
+
+	return find_inner(r, &inner) ? resp_keys(&inner) : (RespKeys){ 0 };
+}
+
+static Status
+cmd_kvd_try(RespClient *k, const RespRequest *r)
+{
+	bool again = resp_is_word(r->arg[2], "again"), waits;
+	RespRequest inner;
+
+	if (!find_inner(r, &inner) || (!again && !resp_is_word(r->arg[2], "first")))
+		return resp_error(k, "ERR syntax error");
+	return resp_try(k, &inner, again, &waits);
+}
+
+/* ---- waiting for a node of another shard */
+
+/* TxnBody: a try whose writes and whose answer are thrown away. */
+static Status
+try_without_effect(Txn *t, void *request)
+{
+	RespClient *k = resp_client(txn_client(t));
+	Status st;
+
+	k->txn = t;
+	st = run_try(k, request);
+	k->txn = NULL;
+	return st == ST_OK ? ST_NOT_FOUND : st;
+}
+
+/* *ready: a real try is worth it. That one also reports any failure. */
+static Status
+await_answer(RespClient *k, RespRequest *inner, uint64_t deadline_ns, bool *ready)
+{
+	const ClientSleep how = { .deadline_ns = deadline_ns };
+	unsigned woken = 0;
+	Status st = ST_OK;
+
+	current.again = true;
+	while (st == ST_OK && woken != WOKEN_DEADLINE) {
+		*ready = op_txn(&k->client, RESP_DEADLINE_MS, try_without_effect, inner, NULL) != ST_NOT_FOUND ||
+				 !current.waits;
+		if (*ready || (woken & WOKEN_DEADLINE) != 0)
+			return ST_OK;
+		st = client_sleep(&k->client, &how, &woken);
+	}
+	*ready = st != ST_OK;
+	return st == ST_CLOSED ? st : ST_OK;
+}
+
+/* It takes nothing, so a client that leaves meanwhile loses no element, and a lost answer does no harm. */
+static Status
+cmd_kvd_await(RespClient *k, const RespRequest *r)
+{
+	RespRequest inner;
+	RespKeys keys;
+	int64_t ms;
+	bool ready = true;
+	Status st = ST_OK;
+
+	if (!find_inner(r, &inner) || !integer_parse(r->arg[2], &ms) || ms < 0 || ms > RESP_AWAIT_MS)
+		return resp_error(k, "ERR syntax error");
+	keys = resp_keys(&inner);
+	for (size_t i = 0; i < keys.span; i += keys.step)
+		if (resp_check_key(keys.first[i]) != ST_OK)
+			return resp_int(k, ready);
+	for (size_t i = 0; i < keys.span; i += keys.step)
+		wait_add(interest_key(resp_internal(k, keys.first[i])));
+	st = await_answer(k, &inner, clock_mono_ns() + UINT64_C(1000000) * (uint64_t) ms, &ready);
+	for (size_t i = 0; i < keys.span; i += keys.step)
+		wait_remove(interest_key(resp_internal(k, keys.first[i])));
+	return st == ST_OK ? resp_int(k, ready) : st;
+}
+
+/* clang-format off */
+#define KEYS_OF_INNER { 0, 0, 0, inner_keys }
+/* clang-format on */
+
+const RespCommand resp_try_commands[] = {
+	{ "kvd|await", cmd_kvd_await, -5, RESP_ALONE | RESP_NO_MULTI, ACCESS_KEYS, RESP_NO_KEYS, PROTO_PING,
+	  "cluster", "milliseconds command arg [arg ...]",
+	  "Waits until a blocking command would answer, and tells whether it would." },
+	{ "kvd|try", cmd_kvd_try, -5, RESP_ATOMIC | RESP_NO_MULTI, ACCESS_KEYS, KEYS_OF_INNER, PROTO_BATCH,
+	  "cluster", "FIRST|AGAIN command arg [arg ...]",
+	  "Runs a blocking command once, or tells what it waits for." },
+	{ 0 },
+};
