@@ -1,0 +1,52 @@
+/*
+ * sequence.h - byte strings in a given order, found by their index: the elements of a list or a stream. Pure.
+ *
+ * Inline, the body has each element behind its varint length. With parts, each element is a PART_ELEMENT with a number,
+ * and the body has:
+ *
+ *   u64 low | u64 high | the root of a tree of runs
+ *
+ * A *run* is elements with consecutive numbers. Its item has no key, the first number as a u64, and its length as the
+ * weight. All numbers in use are in [low, high). A new element takes --low or high++, and one that is removed at such
+ * an edge gives its number back. So a queue is one run, and no element is ever moved.
+ *
+ * Changes keep Collection.count up to date. The owner writes the body with sequence_put().
+ */
+#ifndef TYPES_SEQUENCE_H
+#define TYPES_SEQUENCE_H
+
+#include "types/collection.h"
+#include "types/tree.h"
+
+/* The fields are private. It must not be moved while it is open. */
+typedef struct Sequence {
+	Collection *collection;
+	Buf bytes; /* inline: the elements */
+	uint64_t low, high;
+	Tree runs;
+	TreeCursor cursor;
+	/* The last look-up: the elements from `index` on begin at this offset, or are `count` numbers from this one. */
+	struct {
+		uint64_t index, at, count;
+	} last;
+} Sequence;
+
+/* The sequence that comes next in the body. An inline one takes all of the rest. Close it even if this fails. */
+KV_CHECK Status sequence_open(Sequence *s, Collection *c, Reader *body);
+KV_CHECK Status sequence_put(const Sequence *s, Buf *body);
+void sequence_close(Sequence *s);
+
+/* REQUIRES index < count. *element lives until the next call that reads or writes a part of this collection. */
+KV_CHECK Status sequence_get(Sequence *s, uint64_t index, Slice *element);
+/* Put an element before this index; count: at the end. It must not come from sequence_get(). */
+KV_CHECK Status sequence_insert(Sequence *s, uint64_t index, Slice element);
+/* REQUIRES index < count. */
+KV_CHECK Status sequence_set(Sequence *s, uint64_t index, Slice element);
+/* REQUIRES first + n <= count. It reads no element. */
+KV_CHECK Status sequence_remove(Sequence *s, uint64_t first, uint64_t n);
+/* Have the elements in parts from now on. Changes do this by themselves when the inline limits are passed. */
+KV_CHECK Status sequence_use_parts(Sequence *s);
+/* Read all of it. CORRUPT says what is wrong. Adds the number of its parts to *parts. */
+KV_CHECK Status sequence_verify(Sequence *s, uint64_t *parts);
+
+#endif
