@@ -131,6 +131,20 @@ protocol_of(const Protocol *const *protocols, Slice came, bool all)
 	return protocols[0];
 }
 
+/* The same at the own port of `host`. */
+static const Protocol *
+protocol_at(const Protocol *const *protocols, const Protocol *host, Slice came, bool all)
+{
+	for (int i = 1; protocols[i] != NULL && came.len >= PROTOCOL_FIRST_BYTES; i++) {
+		Beginning b =
+			protocols[i]->guest_of == host->setting ? protocols[i]->begins(came, all) : BEGINS_OTHERWISE;
+
+		if (b != BEGINS_OTHERWISE)
+			return b == BEGINS_SO ? protocols[i] : NULL;
+	}
+	return host;
+}
+
 /* The client goes on as one of this protocol; nothing has been handled yet. */
 static Client *
 become(Client *c, const Protocol *protocol)
@@ -215,13 +229,15 @@ meet(Client *c, const Protocol *const *protocols, Status *st)
 			*st = turn_away(c, c->protocol, ST_BAD_REQUEST);
 		return c;
 	}
-	p = c->own_port ? c->protocol : protocol_of(protocols, slice_buf(&c->in), false);
+	p = c->own_port ? protocol_at(protocols, c->protocol, slice_buf(&c->in), false)
+					: protocol_of(protocols, slice_buf(&c->in), false);
 	if (p == NULL) {
 		if (c->request_since_ns == 0)
 			c->request_since_ns = clock_mono_ns();
 		return c;
 	}
 	c->known = true;
+	c->guest = c->own_port && p != c->protocol;
 	may = client_encrypted_enough(c, p);
 	if (may == ST_OK && p != protocols[0] && (config.protocols & p->setting) == 0 && !c->own_port &&
 	    (p->from_node == NULL || !p->from_node(slice_buf(&c->in))))
@@ -390,12 +406,13 @@ backend_refuse(const Protocol *const *protocols, int client_fd, Status code, con
 	int n = net_peek(client_fd, first, sizeof first);
 	const Protocol *p = own_port_protocol(protocols, client_fd);
 	Buf b = { 0 };
+	Slice came;
 
 	if (n < 0)
 		return false; /* as in say_goodbye() */
-	if (p == NULL)
-		p = protocol_of(protocols, slice_of(first, n > 0 ? (size_t) n : 0), true);
-	if (put_refusal(&b, p, slice_of(first, n > 0 ? (size_t) n : 0), code, text) == ST_OK &&
+	came = slice_of(first, (size_t) n);
+	p = p != NULL ? protocol_at(protocols, p, came, true) : protocol_of(protocols, came, true);
+	if (put_refusal(&b, p, came, code, text) == ST_OK &&
 		net_send_some(client_fd, b.data, b.len) < 0)
 		elog(LOG_LEVEL_DEBUG, "a refused client did not read the reason");
 	buf_free(&b);

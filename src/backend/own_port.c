@@ -1,16 +1,16 @@
 /*
- * own_port.c - ports where only one protocol is spoken (settings http_port and redis_port).
+ * own_port.c - ports where only one protocol is spoken (settings http_port, redis_port and etcd_port).
  */
 #include "backend/own_port.h"
 #include "common/config.h"
 #include "port/net.h"
 #include "replication/address.h"
 
-/* REQUIRES a protocol that the setting protocols names: its place there. */
+/* The place of a bit of the setting protocols. */
 static int
-place_of(const Protocol *p)
+place_of(int64_t setting)
 {
-	return __builtin_ctzll((unsigned long long) p->setting);
+	return __builtin_ctzll((unsigned long long) setting);
 }
 
 const Protocol *
@@ -19,7 +19,7 @@ own_port_protocol(const Protocol *const *protocols, int fd)
 	uint16_t port = 0;
 
 	for (int i = 0; protocols[i] != NULL; i++) {
-		uint16_t own = protocols[i]->setting != 0 ? config_own_port(place_of(protocols[i])) : 0;
+		uint16_t own = protocols[i]->setting != 0 ? config_own_port(place_of(protocols[i]->setting)) : 0;
 
 		if (own == 0)
 			continue;
@@ -36,15 +36,16 @@ op_address_for(const Client *c, const ReplPeer *node, char out[MEMBERSHIP_ADDRES
 {
 	char common[MEMBERSHIP_ADDRESS_MAX + 1] = "", peers[MEMBERSHIP_ADDRESS_MAX + 1];
 	int64_t closed = node != NULL ? node->closed : ~config.protocols;
+	int64_t setting = c->guest ? c->protocol->guest_of : c->protocol->setting;
 	uint16_t own = 0;
 
 	if (node != NULL)
 		memcpy(common, node->client_address, sizeof common);
 	else if (address_of_self(peers, common) != ST_OK)
 		common[0] = '\0';
-	closed &= c->protocol->setting;
+	closed &= setting;
 	if (c->own_port || closed != 0)
-		own = node != NULL ? node->own_port[place_of(c->protocol)] : config_own_port(place_of(c->protocol));
+		own = node != NULL ? node->own_port[place_of(setting)] : config_own_port(place_of(setting));
 	if (own == 0 && closed != 0) /* nowhere */
 		common[0] = '\0';
 	if (own == 0 || !address_at_port(common, own, out))

@@ -73,6 +73,12 @@ epoch_release(void)
 }
 
 void
+epoch_keep(uint64_t version)
+{
+	atomic_store(&my_slot->kept_version, version);
+}
+
+void
 epoch_pin(uint64_t version)
 {
 	store_epoch();
@@ -128,9 +134,13 @@ epoch_min_version(uint64_t limit)
 	atomic_thread_fence(memory_order_seq_cst);
 	for (int i = 0, high = procslot_high_water(); i < high; i++) {
 		uint64_t pin = atomic_load_explicit(&procslot_get(i)->pin_version, memory_order_acquire);
+		/* Second, because a reader keeps its version before it unpins. */
+		uint64_t kept = atomic_load(&procslot_get(i)->kept_version);
 
 		if (pin < min)
 			min = pin;
+		if (kept < min)
+			min = kept;
 	}
 	return min;
 }

@@ -65,6 +65,7 @@ procslot_shmem_init(void *mem, int n)
 	for (int i = 0; i < n; i++) {
 		atomic_init(&table->slots[i].pin_epoch, PROC_NO_PIN);
 		atomic_init(&table->slots[i].pin_version, PROC_NO_PIN);
+		atomic_init(&table->slots[i].kept_version, PROC_NO_PIN);
 	}
 }
 
@@ -104,6 +105,7 @@ clear_pins(ProcSlot *s)
 {
 	atomic_store(&s->pin_epoch, PROC_NO_PIN);
 	atomic_store(&s->pin_version, PROC_NO_PIN);
+	atomic_store(&s->kept_version, PROC_NO_PIN);
 }
 
 void

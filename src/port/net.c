@@ -396,6 +396,12 @@ set_timeout(int fd, int option, int ms)
 }
 
 void
+net_set_waiting(int fd, bool waits)
+{
+	(void) fcntl(fd, F_SETFL, waits ? 0 : O_NONBLOCK);
+}
+
+void
 net_set_timeouts(int fd, int recv_ms, int send_ms)
 {
 	set_timeout(fd, SO_RCVTIMEO, recv_ms);

@@ -110,7 +110,8 @@ static int
 choose_protocol(SSL *ssl, const unsigned char **out, unsigned char *out_len, const unsigned char *in,
 				unsigned in_len, void *arg)
 {
-	static const unsigned char known[] = "\x05" TLS_ALPN_KVD "\x08" TLS_ALPN_HTTP;
+	/* HTTP/2 comes last: it is only for gRPC, whose clients offer nothing else. Browsers and curl offer both. */
+	static const unsigned char known[] = "\x05" TLS_ALPN_KVD "\x08" TLS_ALPN_HTTP "\x02" TLS_ALPN_H2;
 	unsigned char *chosen;
 
 	(void) arg;

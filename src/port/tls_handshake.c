@@ -224,7 +224,7 @@ tls_binding(const Conn *c, uint8_t out[TLS_BINDING])
 const char *
 tls_protocol(const Conn *c)
 {
-	static const char *const known[] = { TLS_ALPN_KVD, TLS_ALPN_HTTP };
+	static const char *const known[] = { TLS_ALPN_KVD, TLS_ALPN_HTTP, TLS_ALPN_H2 };
 	const Tls *t = c->own;
 	const unsigned char *name = NULL;
 	unsigned len = 0;

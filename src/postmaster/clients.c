@@ -106,7 +106,7 @@ listen_on(int *port)
 Status
 clients_listen(int *port)
 {
-	static const char *const names[] = { "http_port", "redis_port" };
+	static const char *const names[] = { "http_port", "redis_port", "etcd_port" };
 
 	Status st;
 

@@ -136,6 +136,8 @@ announce_ready(void)
 		printf("HTTP also on port %d\n", (int) config.http_port);
 	if (config.redis_port != 0)
 		printf("Redis protocol also on port %d\n", (int) config.redis_port);
+	if (config.etcd_port != 0)
+		printf("etcd's API also on port %d\n", (int) config.etcd_port);
 	printf("try: kvctl -p %d put hello world\n", real_port);
 	fflush(stdout);
 }

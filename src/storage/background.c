@@ -633,6 +633,7 @@ kvstore_walwriter_step(uint32_t *sleep_ms)
 	bool prepared, marked, slow, flushed, worked;
 
 	atomic_store(&kvs->walwriter_idle, 0);
+	atomic_store(&kvs->want[my_slot_no], 0);
 	KV_TRY(serve_truncate());
 	worked = flushed = flush_unwaited();
 	procslot_reap(kvstore_slot_cleared);
@@ -655,6 +656,7 @@ kvstore_walwriter_step(uint32_t *sleep_ms)
 		atomic_store(&kvs->walwriter_idle, 1);
 		*sleep_ms = idle_nap(durable_before);
 	}
+	*sleep_ms = commit_nap_for_left(*sleep_ms);
 	return ST_OK;
 }
 

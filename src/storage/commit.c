@@ -40,6 +40,7 @@
 #define STRAGGLER_US UINT64_C(100)
 /* How long the WAL writer serves delegated replies before it looks after its other duties (rule L6: 50 ms). */
 #define DELEGATED_NS UINT64_C(20000000)
+#define SLOW_SYNC_NS UINT64_C(1000000)
 #define GATE_LOOK_MS 100 /* who waits for the log of before the election looks whether it still leads */
 #define TIME_WAIT_MS 5000 /* for a TIME record: ring room, which may be of the reserve, then a majority */
 
@@ -121,8 +122,17 @@ commit_poke_walwriter(void)
 static bool
 flush_up_to(Lsn end)
 {
-	if (wal_durable() >= end || !wal_flush())
+	uint64_t began;
+	uint32_t slow;
+
+	if (wal_durable() >= end)
 		return false;
+	began = clock_mono_ns();
+	if (!wal_flush())
+		return false;
+	slow = clock_mono_ns() - began >= SLOW_SYNC_NS;
+	if (atomic_load_explicit(&kvs->slow_sync, memory_order_relaxed) != slow)
+		atomic_store_explicit(&kvs->slow_sync, slow, memory_order_relaxed);
 	if (!wal_alone())
 		procslot_wake(PROC_CONSENSUS);
 	atomic_thread_fence(memory_order_seq_cst); /* it raises the flag, then looks at durable (rule L9) */
@@ -303,17 +313,23 @@ insert_record(uint32_t generation, WalKind kind, const Buf *body, uint32_t count
 	}
 }
 
+Status
+commit_check_space(bool deletes_only)
+{
+	if (!(deletes_only ? wal_out_of_space() : kvstore_no_space()))
+		return ST_OK;
+	atomic_fetch_add_explicit(&kvs->refused, 1, memory_order_relaxed);
+	kvstore_release_files(); /* a client that only writes would keep the space it waits for */
+	return status_fail(ST_NO_SPACE, "the data directory's file system is nearly full (disk_reserve): free space "
+					   "there, or delete keys; writes then go on by themselves");
+}
+
 static Status
 insert_write(uint32_t generation, const Buf *body, uint32_t count, int timeout_ms, bool deletes_only,
 			 RangeCheck *check, Lsn *start, Lsn *end)
 {
 	KV_ASSERT(count > 0 && count <= OP_RECORD_MAX);
-	if (deletes_only ? wal_out_of_space() : kvstore_no_space()) {
-		atomic_fetch_add_explicit(&kvs->refused, 1, memory_order_relaxed);
-		kvstore_release_files(); /* a client that only writes would keep the space it waits for */
-		return status_fail(ST_NO_SPACE, "the data directory's file system is nearly full (disk_reserve): free space "
-						   "there, or delete keys; writes then go on by themselves");
-	}
+	KV_TRY(commit_check_space(deletes_only));
 	/* Deletes on a full disk bring the space back that writers wait for. */
 	if (!deletes_only || !kvstore_no_space())
 		throttle_write(body->len + WAL_HEADER_SIZE);
@@ -481,6 +497,26 @@ commit_wait_in(uint32_t generation, uint64_t term, Lsn end, uint64_t until_ns)
 	w.after_ms = (uint64_t) config.election_timeout;
 	w.until_ns = wal_alone() ? 0 : until_ns;
 	return wait_for(&w);
+}
+
+void
+commit_help(uint32_t generation, uint64_t term, Lsn end, uint64_t until_ns)
+{
+	Wait w = { .want = end, .start = end - 8, .term = term, .generation = generation, .until_ns = until_ns };
+
+	(void) !wait_for(&w); /* the caller looks at the outcome itself */
+}
+
+uint32_t
+commit_nap_for_left(uint32_t most_ms)
+{
+	Lsn end = atomic_load(&kvs->left_end);
+
+	if ((wal_alone() ? kvstore_applied() : wal_durable()) >= end || end > wal_reserved() || most_ms == 0)
+		return most_ms;
+	/* Another process may be flushing what came before: be one of those who wait for it (rule A2). */
+	atomic_store(&kvs->want[my_slot_no], wal_alone() ? end : end | WANT_LOCAL);
+	return work_free(end) && !straggler(end) ? 0 : 1;
 }
 
 bool

@@ -149,6 +149,8 @@ typedef struct KvShared {
 	/* -- line 2: seldom written */
 	_Alignas(64) _Atomic Lsn snapshot_floor; /* WAL writer; snapshots below are gone (rule A10) */
 	_Atomic uint32_t answering_many;         /* WAL writer: 1 while it answers many clients, or gathers them */
+	_Atomic uint32_t slow_sync;              /* who flushed last: 1 if that took a millisecond or more */
+	_Atomic Lsn left_end;                    /* backends: the end of a record that was left to the WAL writer */
 	_Atomic uint32_t walwriter_idle;         /* WAL writer sets 1 before a long sleep; who clears it wakes it */
 	_Atomic uint32_t stalled;                /* applier: no free memtable; compactor clears it and wakes the waiters */
 	_Atomic uint32_t no_space;               /* WAL writer: less than disk_reserve is free */
@@ -494,6 +496,8 @@ double throttle_now(void);
 void throttle_charge(_Atomic uint64_t *paid_ns, uint64_t *own_ns, uint64_t bytes, double rate);
 /* Sleep for what a record of so many bytes costs. Holds no lock. */
 void throttle_write(uint64_t bytes);
+/* The same without the sleep: returns how long this process has to pause, in ns. */
+uint64_t throttle_write_later(uint64_t bytes);
 /* A writer was slowed for so long, here or elsewhere (write.slowed... of STATS). */
 void throttle_count(uint64_t us);
 /* Compaction worker: a flush of log bytes [from, to) took so long. */
@@ -551,6 +555,12 @@ void commit_wake(void);
 void commit_wake_all(void);
 /* WAL writer: flush, apply and send for backends that left their replies. False: there was none. */
 bool commit_serve_delegated(void);
+/* WAL writer, last in its step: how long it may nap, at most most_ms, for the sake of kvstore_leave(). */
+uint32_t commit_nap_for_left(uint32_t most_ms);
+/* NO_SPACE: such a write is refused now. */
+KV_CHECK Status commit_check_space(bool deletes_only);
+/* Wait as a writer does, and flush or apply if that is free, until `end` is applied or until_ns has passed. */
+void commit_help(uint32_t generation, uint64_t term, Lsn end, uint64_t until_ns);
 /* Wake the WAL writer if it sleeps long. */
 void commit_poke_walwriter(void);
 

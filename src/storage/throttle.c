@@ -153,8 +153,9 @@ throttle_count(uint64_t us)
 		;
 }
 
-void
-throttle_charge(_Atomic uint64_t *paid_ns, uint64_t *own_ns, uint64_t bytes, double rate)
+/* Returns the pause that is due. */
+static uint64_t
+charge(_Atomic uint64_t *paid_ns, uint64_t *own_ns, uint64_t bytes, double rate)
 {
 	uint64_t now = clock_mono_ns(), paid = atomic_load_explicit(paid_ns, memory_order_relaxed), next, pause;
 
@@ -163,23 +164,45 @@ throttle_charge(_Atomic uint64_t *paid_ns, uint64_t *own_ns, uint64_t bytes, dou
 	while (!atomic_compare_exchange_weak(paid_ns, &paid, next));
 	*own_ns += (uint64_t) cost_ns(bytes, rate);
 	pause = throttle_pause(next - now, *own_ns);
-	if (pause == 0)
+	if (pause != 0)
+		*own_ns = 0;
+	return pause;
+}
+
+static void
+pause_for(uint64_t pause_ns)
+{
+	uint64_t began;
+
+	if (pause_ns == 0)
 		return;
-	*own_ns = 0;
-	procslot_sleep(procslot_prepare_sleep(), pause / 1000);
-	throttle_count((clock_mono_ns() - now) / 1000);
+	began = clock_mono_ns();
+	procslot_sleep(procslot_prepare_sleep(), pause_ns / 1000);
+	throttle_count((clock_mono_ns() - began) / 1000);
+}
+
+void
+throttle_charge(_Atomic uint64_t *paid_ns, uint64_t *own_ns, uint64_t bytes, double rate)
+{
+	pause_for(charge(paid_ns, own_ns, bytes, rate));
+}
+
+uint64_t
+throttle_write_later(uint64_t bytes)
+{
+	static PROCESS_LOCAL uint64_t own_ns;
+	double rate = throttle_now();
+
+	if (rate != 0)
+		return charge(&kvs->throttle.paid_ns, &own_ns, bytes, rate);
+	own_ns = 0;
+	return 0;
 }
 
 void
 throttle_write(uint64_t bytes)
 {
-	static PROCESS_LOCAL uint64_t own_ns;
-	double rate = throttle_now();
-
-	if (rate == 0)
-		own_ns = 0;
-	else
-		throttle_charge(&kvs->throttle.paid_ns, &own_ns, bytes, rate);
+	pause_for(throttle_write_later(bytes));
 }
 
 /* ---- compaction worker */

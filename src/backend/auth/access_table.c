@@ -56,6 +56,7 @@ static const struct {
 	{ PROTO_SHARD_MAP, ANY, ACCESS_ADMIN },
 	{ PROTO_USER, ANY, ACCESS_OWN },
 	{ PROTO_HOLD, ANY, ACCESS_BACKUP },
+	{ PROTO_ETCD, ANY, ACCESS_FREE }, /* each call that follows is checked by itself */
 };
 
 /* The paths of backend/http/http_route.c. */

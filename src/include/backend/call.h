@@ -86,6 +86,11 @@ typedef struct Call {
 	 * on are there, so a copy of Client.snapshot with a lower `at` shows the state below any of its operations.
 	 */
 	uint64_t written;
+	/*
+	 * After call_read() with CALL_READ_CONFIRMED on a follower: the leader's revision. Read as of it, because this node
+	 * may have applied more than the leader has. 0 on the leader.
+	 */
+	uint64_t confirmed;
 	LeaseRenewal lease; /* the outcome of call_change_lease() */
 } Call;
 

@@ -40,6 +40,7 @@ typedef struct Protocol {
 	const char *name;
 	const char *alpn; /* its name in TLS (port/tls.h); NULL: none */
 	int64_t setting;  /* its bit in the setting protocols; 0: it is always spoken, and has no own port */
+	int64_t guest_of; /* it is also spoken at the own port of the protocol with this bit; 0: nowhere else */
 	const int64_t *idle_timeout; /* the setting that ends idle connections */
 	bool comes_back;             /* clients expect that an idle connection is closed, and open another */
 	bool checks_tls;             /* it calls client_check_tls() itself, for each request */
@@ -139,6 +140,7 @@ struct Client {
 	Conn conn;
 	bool known;         /* its port or its first bytes have told the protocol */
 	bool own_port;      /* it came by the port that only its protocol has */
+	bool guest;         /* that port is another protocol's: Protocol.guest_of */
 	bool closing;       /* after the answers that are in `out` */
 	bool subscribed;    /* it waits for Protocol.put_due(), and so is never idle */
 	bool copies;        /* another node copies data: large answers follow each other */

@@ -1,5 +1,5 @@
 /*
- * own_port.h - ports at which only one protocol is spoken (settings http_port and redis_port).
+ * own_port.h - ports at which only one protocol is spoken (settings http_port, redis_port and etcd_port).
  */
 #ifndef BACKEND_OWN_PORT_H
 #define BACKEND_OWN_PORT_H

@@ -52,12 +52,14 @@ typedef enum ConfigSource {
 #define CONFIG_LIST(X) \
 	X(STRING, listen_addresses, "127.0.0.1", 0, 255, "", RESTART, "Addresses to listen on for clients, separated by commas; * means all.") \
 	X(INT, port, 7400, 0, 65535, "", RESTART, "TCP port for clients; with 0 the system chooses one.") \
-	X(SET, protocols, "http,redis", 0, 0, "http,redis", RELOAD, "Protocols that the port accepts besides the binary one of kvctl, the client library and other nodes; empty: no others.") \
+	X(SET, protocols, "http,redis,etcd", 0, 0, "http,redis,etcd", RELOAD, "Protocols that the port accepts besides the binary one of kvctl, the client library and other nodes; empty: no others.") \
 	X(SET, notify_keyspace_events, "", 0, 0, "keyspace,keyevent,generic,string,list,set,hash,zset,expired,evicted,stream,module,new,keymiss", RELOAD, "Keyspace notifications that Redis clients of this node can subscribe to; empty: none.") \
 	X(INT, http_port, 0, 0, 65535, "", RESTART, "Another TCP port on which clients speak HTTP and nothing else; 0: none.") \
 	X(STRING, http_hosts, "", 0, 255, "", RELOAD, "More names by which HTTP clients may call this node, such as that of a proxy: NAME or NAME:PORT, separated by commas.") \
 	X(ENUM, http_query_plus, "plus", 0, 0, "plus,space", RELOAD, "What a + in the query of an HTTP request stands for: plus is the character itself, space is what HTML forms and most libraries mean.") \
 	X(INT, redis_port, 0, 0, 65535, "", RESTART, "Another TCP port on which clients speak the Redis protocol and nothing else; 0: none.") \
+	X(INT, etcd_port, 0, 0, 65535, "", RESTART, "Another TCP port on which clients speak etcd's API and nothing else; 0: none.") \
+	X(STRING, etcd_version, "3.6.5", 0, 31, "", RELOAD, "Version of etcd that this node reports to etcd's clients: three numbers with dots between them.") \
 	X(ENUM, tls, "off", 0, 0, "off,on,require", RELOAD, "Encrypted connections of clients: on accepts them on the same ports as plain ones, require accepts plain ones from this machine only.") \
 	X(STRING, tls_cert_file, "", 0, 255, "", RELOAD, "Certificate that clients see, followed by its chain, as PEM; relative to the data directory. A new file is loaded automatically.") \
 	X(STRING, tls_key_file, "", 0, 255, "", RELOAD, "Key of that certificate, which only kvd's user may read.") \
@@ -140,7 +142,8 @@ enum { TLS_OFF, TLS_ON, TLS_REQUIRE };
 /* Bits of the setting protocols, in the order of its choices. */
 #define PROTOCOLS_HTTP INT64_C(1)
 #define PROTOCOLS_REDIS INT64_C(2)
-#define PROTOCOLS_ALL 3u
+#define PROTOCOLS_ETCD INT64_C(4)
+#define PROTOCOLS_ALL 7u
 
 /* Values of the setting http_query_plus. */
 enum { QUERY_PLUS_PLUS, QUERY_PLUS_SPACE };
@@ -167,7 +170,7 @@ extern Config config;
 static inline uint16_t
 config_own_port(int i)
 {
-	return (uint16_t) (i == 0 ? config.http_port : config.redis_port);
+	return (uint16_t) (i == 0 ? config.http_port : i == 1 ? config.redis_port : config.etcd_port);
 }
 
 /* All defaults. */

@@ -55,7 +55,8 @@
 	X(HISTORY, 29, "history") \
 	X(LEASE, 30, "lease") \
 	X(LOCK, 31, "lock") \
-	X(COMPACT, 32, "compact")
+	X(COMPACT, 32, "compact") \
+	X(ETCD, 33, "etcd")
 
 typedef enum ProtoCommand {
 #define PROTO_ENUM(name, number, word) PROTO_##name = number,

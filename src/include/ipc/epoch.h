@@ -30,6 +30,11 @@ bool epoch_pinned(void);
 /* Compaction keeps what a snapshot >= version needs; nobody waits for this process to let go of memory. */
 void epoch_hold(uint64_t version);
 void epoch_release(void);
+/*
+ * As epoch_hold(), for a process with several calls under way: reads neither change nor end it. UINT64_MAX ends it. A
+ * version below what is applied may be given only while it is pinned or kept.
+ */
+void epoch_keep(uint64_t version);
 /* Both, with one fence: a read. `version` is a lower bound of the snapshot. */
 void epoch_pin(uint64_t version);
 void epoch_unpin(void);

@@ -57,6 +57,7 @@ typedef struct ProcSlot {
 	/* -- line 2: pins (rule A5). Stale reads only make others keep things longer. */
 	_Alignas(64) _Atomic uint64_t pin_epoch;  /* PROC_NO_PIN or an epoch (ipc/epoch.h) */
 	_Atomic uint64_t pin_version;             /* PROC_NO_PIN or the snapshot: versions < it may be read */
+	_Atomic uint64_t kept_version;            /* the same, but it outlasts reads: epoch_keep() */
 	_Atomic uint64_t pin_stay;                /* another number for each pin: if it stays for long, it is stuck */
 } ProcSlot;
 

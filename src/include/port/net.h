@@ -59,6 +59,8 @@ uint8_t net_peer_address(int fd, uint8_t out[16], bool *loopback);
 uint16_t net_local_port(int fd);
 /* SO_RCVTIMEO / SO_SNDTIMEO; 0 = none. */
 void net_set_timeouts(int fd, int recv_ms, int send_ms);
+/* Shall calls on this socket wait? It must not raise signals meanwhile. */
+void net_set_waiting(int fd, bool waits);
 /* As much as goes without blocking; 0 when the socket is full, -1 when the connection is broken. */
 int net_send_some(int fd, const void *data, size_t len);
 /* What has come, without waiting, and without taking it. -1: nothing yet; 0: the connection has ended or is broken. */
@@ -122,7 +124,7 @@ typedef struct NetPoll {
 void net_poll(NetPoll *list, int n, uint64_t until_ns);
 
 /* ---- several processes that accept connections from the same listening sockets */
-#define NET_LISTENERS_MAX 48
+#define NET_LISTENERS_MAX 64
 typedef struct NetAcceptor {
 	int listeners[NET_LISTENERS_MAX];
 	int n;

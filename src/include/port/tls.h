@@ -18,6 +18,7 @@ typedef struct TlsContext TlsContext;
 /* The protocol names of ALPN (RFC 7301) that a server of ours knows. */
 #define TLS_ALPN_KVD "kvd/1"
 #define TLS_ALPN_HTTP "http/1.1"
+#define TLS_ALPN_H2 "h2"
 
 #define TLS_SYSTEM_CA "system" /* TlsOptions.ca: those that the system believes */
 

@@ -17,7 +17,7 @@
 #define MEMBERSHIP_NAME_MAX 63     /* bytes: a DNS label */
 #define MEMBERSHIP_ADDRESS_MAX 127 /* bytes of "host:port" */
 #define MEMBERSHIP_NODES_MAX 16    /* more replicas only cost; leaves room for learners */
-#define MEMBER_OWN_PORTS 2         /* for HTTP and for the Redis protocol alone: bits of the setting protocols */
+#define MEMBER_OWN_PORTS 3         /* for HTTP, Redis and etcd alone: bits of the setting protocols */
 #define MEMBERSHIP_FILE "kvd.members"
 #define PLACES_FILE "kvd.moved"
 #define MEMBERSHIP_ELECTION_MS 1000 /* what format 1, which does not name it, stands for */

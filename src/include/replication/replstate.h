@@ -94,6 +94,10 @@ void replstate_set_lease(uint64_t until_ns, Lsn serve_from);
 KV_CHECK Status replstate_read_barrier(int timeout_ms);
 /* The same for the usual case: yes, at once. False: nothing has happened, replstate_read_barrier() knows more. */
 bool replstate_reads_at_once(uint32_t generation);
+/* For a backend that must not sleep: join the next round. Its end wakes wait_sleep(). Returns the ticket. */
+uint64_t replstate_read_ask(void);
+/* *index 0: the round has not ended. Else reads may begin once that position is applied. NOT_LEADER. */
+KV_CHECK Status replstate_read_poll(uint64_t ticket, uint32_t generation, Lsn *index);
 /*
  * Backend, before a write: may this node be the leader? False when the gate is closed or the lease ended
  * more than an election timeout ago (rule G5). Two loads for a node alone.

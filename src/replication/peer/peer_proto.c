@@ -11,12 +11,20 @@
 #include "common/coding.h"
 #include "common/config.h"
 #include "common/crc32c.h"
+#include "common/integer.h"
 #include "common/kv_assert.h"
 #include "common/sha256.h"
 
 static const char magic[8] = "KVDPEER";
 
 _Static_assert(sizeof magic + 2 + 2 + 4 == PEER_PRELUDE, "magic, two versions (or version and code), length");
+/*
+ * The first two own ports have fields in an answer. Released nodes allow no further field before the proof. So etcd's
+ * port travels among the moved members, in decimal digits, under a number that is no member's.
+ */
+#define PORT_FIELDS 2
+#define ETCD_PORT_ID UINT64_MAX
+
 _Static_assert(PEER_MESSAGE_FIXED == 1 + 1 + 2 + 4 + 7 * 8, "kind, nterms, zero, flags, seven numbers");
 _Static_assert(PEER_FRAME_HEAD == 4 + 2 + 1 + 1 + 4, "length, head length, type, zero, crc");
 _Static_assert(sizeof(RaftTerm) == 16, "two numbers");
@@ -27,7 +35,7 @@ _Static_assert(40 + 12 +
 				   PEER_FORM_MAX,
 			   "the largest configuration fits");
 _Static_assert(PEER_PRELUDE + 48 + 3 + MEMBERSHIP_NAME_MAX + MEMBERSHIP_ADDRESS_MAX + PEER_TEXT_MAX + 1 +
-					   2 * MEMBER_OWN_PORTS + PEER_PROOF_FIELD + 4 <=
+					   14 + 2 * PORT_FIELDS + PEER_PROOF_FIELD + 4 <=
 				   PEER_HELLO_MAX,
 			   "the longest hello and answer fit");
 
@@ -102,7 +110,7 @@ peer_hello_encode(const PeerHello *h, uint8_t out[PEER_HELLO_MAX])
 	return finish(&w);
 }
 
-#define OWN_PORTS_SIZE (2 * MEMBER_OWN_PORTS)
+#define OWN_PORTS_SIZE (2 * PORT_FIELDS)
 
 static void
 write_moved(Writer *w, const PeerAnswer *a)
@@ -110,7 +118,15 @@ write_moved(Writer *w, const PeerAnswer *a)
 	size_t count_at = w->len, behind = OWN_PORTS_SIZE + (a->proof_at != 0 ? PEER_PROOF_FIELD : 0) + 4;
 
 	write_u8(w, 0);
-	for (int i = 0; i < a->nmoved; i++) {
+	if (a->own_port[PORT_FIELDS] != 0) {
+		char digits[8];
+
+		snprintf(digits, sizeof digits, "%u", (unsigned) a->own_port[PORT_FIELDS]);
+		write_u64(w, ETCD_PORT_ID);
+		write_text(w, digits, MEMBERSHIP_ADDRESS_MAX);
+		w->out[count_at]++;
+	}
+	for (int i = 0; i < a->nmoved && w->out[count_at] < MEMBERSHIP_NODES_MAX; i++) {
 		if (w->len + 8 + 1 + strlen(a->moved[i].address) + behind > PEER_HELLO_MAX)
 			continue;
 		write_u64(w, a->moved[i].id);
@@ -130,7 +146,7 @@ write_later_fields(Writer *w, const PeerAnswer *a)
 	if (a->nmoved == 0 && !ports)
 		return;
 	write_moved(w, a);
-	for (int i = 0; ports && i < MEMBER_OWN_PORTS; i++) {
+	for (int i = 0; ports && i < PORT_FIELDS; i++) {
 		put_u16(w->out + w->len, a->own_port[i]);
 		w->len += 2;
 	}
@@ -249,10 +265,15 @@ read_moved(Reader *r, PeerAnswer *a)
 
 	if (n > MEMBERSHIP_NODES_MAX)
 		r->failed = true;
-	while (reader_ok(r) && a->nmoved < (int) n) {
+	for (; reader_ok(r) && n > 0; n--) {
+		uint64_t port;
+
 		a->moved[a->nmoved].id = read_u64(r);
 		read_text(r, a->moved[a->nmoved].address, MEMBERSHIP_ADDRESS_MAX);
-		a->nmoved++;
+		if (a->moved[a->nmoved].id != ETCD_PORT_ID)
+			a->nmoved++;
+		else if (reader_ok(r) && integer_parse_u64(slice_str(a->moved[a->nmoved].address), &port))
+			a->own_port[PORT_FIELDS] = (uint16_t) port;
 	}
 }
 
@@ -280,7 +301,7 @@ peer_answer_decode(Slice in, PeerAnswer *a, size_t *used)
 	read_text(&r, a->text, PEER_TEXT_MAX);
 	if (reader_ok(&r) && reader_left(&r) > 0)
 		read_moved(&r, a);
-	for (int i = 0; i < MEMBER_OWN_PORTS && reader_ok(&r) && reader_left(&r) >= 2; i++)
+	for (int i = 0; i < PORT_FIELDS && reader_ok(&r) && reader_left(&r) >= 2; i++)
 		a->own_port[i] = read_u16(&r);
 	a->proof_at = read_proof(&r, *used);
 	if (!reader_ok(&r) || (code == ST_OK && (a->version < PEER_VERSION_OLDEST || a->version > PEER_VERSION)))

@@ -11,10 +11,11 @@
 #define REPL_VIEW_WORDS ((sizeof(ReplView) + 7) / 8)
 #define REPL_TEXT_MAX 1024 /* of an answer: a few sentences, cut if longer */
 
-/* A reader's line; writer: the slot's process, but for `ticket`, which the consensus worker takes away. */
+/* A reader's line; writer: the slot's process, but for the tickets, which the consensus worker takes away. */
 typedef struct ReplReader {
 	_Alignas(64) _Atomic uint64_t ticket; /* that it sleeps for; 0 none */
 	_Atomic uint64_t by_lease, by_round;  /* counters; the slot's next process counts on */
+	_Atomic uint64_t polled_ticket; /* as `ticket`, of replstate_read_ask() */
 } ReplReader;
 
 typedef struct ReplShared {

@@ -24,6 +24,7 @@
 #include "port/clock.h"
 #include "replstate_internal.h"
 #include "storage/kvstore.h"
+#include "storage/wait.h"
 
 /* Such was committed at that time. One is remembered until it is applied here; then the newest takes its place. */
 static void
@@ -159,6 +160,27 @@ ask_others(uint32_t generation, uint64_t deadline_ns, Lsn *index)
 	return st;
 }
 
+uint64_t
+replstate_read_ask(void)
+{
+	ReplReader *me = &repl_sh->reader[my_slot_no];
+	uint64_t ticket = atomic_fetch_add(&repl_sh->tickets, 1) + 1;
+
+	atomic_store(&me->polled_ticket, ticket);
+	count(&me->by_round);
+	procslot_wake(PROC_CONSENSUS);
+	return ticket;
+}
+
+Status
+replstate_read_poll(uint64_t ticket, uint32_t generation, Lsn *index)
+{
+	bool done;
+
+	*index = 0;
+	return look(ticket, generation, 0, index, &done);
+}
+
 /* Alone (whatever lease_reads says), or under a lease: looked at after the request came (rule R4). */
 static inline bool
 has_lease(uint64_t until_ns)
@@ -233,6 +255,9 @@ replstate_reads_confirmed(uint64_t ticket, Lsn index)
 		/* Exchanged, not stored: the slot may draw a new one in this moment. */
 		if (t != 0 && t <= ticket && atomic_compare_exchange_strong(&repl_sh->reader[i].ticket, &t, 0))
 			procslot_wake(i);
+		t = atomic_load_explicit(&repl_sh->reader[i].polled_ticket, memory_order_relaxed);
+		if (t != 0 && t <= ticket && atomic_compare_exchange_strong(&repl_sh->reader[i].polled_ticket, &t, 0))
+			wait_poke(i);
 	}
 }
 
