@@ -4,12 +4,12 @@
 #include "types/collection.h"
 
 static const TypeOps *const tables[TYPE_LAST + 1] = {
-	/* types/hash.c */
-	[TYPE_HASH] = NULL,
+	/* types/fields.c */
+	[TYPE_HASH] = &hash_type_ops,
 	/* types/list.c */
 	[TYPE_LIST] = NULL,
-	/* types/set.c */
-	[TYPE_SET] = NULL,
+	/* types/fields.c */
+	[TYPE_SET] = &set_type_ops,
 	/* types/zset.c */
 	[TYPE_ZSET] = NULL,
 	/* types/stream.c */

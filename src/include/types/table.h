@@ -1,0 +1,49 @@
+/*
+ * table.h - fields with values in the parts of a collection, found by name and by number. Pure.
+ *
+ * Hashes, sets and the members of sorted sets are tables. Each field has a *slot*, and slots 0 to count - 1 are all in
+ * use: a removal moves the last field into the hole. So a random field costs two reads at any size. A field only moves
+ * down, so a scan from the highest slot down misses none.
+ *
+ *   PART_FIELD  short name   varint slot; if the name is a digest, varint length and the field;
+ *                            then u8 0 and the value, or u8 1 if a PART_VALUE has it
+ *   PART_SLOT   number       the short name
+ *   PART_VALUE  short name   a value of more than type_limits.inline_bytes
+ *
+ * A collection has one table, of c->count fields. All functions REQUIRE that it is not inline. None uses c->body.
+ */
+#ifndef TYPES_TABLE_H
+#define TYPES_TABLE_H
+
+#include "types/collection.h"
+
+/* Its slices live in the memory of the Parts. A removal of another field may change `slot`: read the row again then. */
+typedef struct TableRow {
+	Slice field;
+	Slice
+		value; /* empty while it is apart and table_load_value() has not read it. Up to 8 bytes are never apart */
+	uint64_t slot;
+	bool value_is_apart;
+} TableRow;
+
+/* One read. NOT_FOUND. */
+KV_CHECK Status table_find(Collection *c, Slice field, TableRow *row);
+/* The same for a short name that the table has: CORRUPT if it does not. */
+KV_CHECK Status table_by_name(Collection *c, Slice name, TableRow *row);
+/* Two reads. REQUIRES slot < c->count. */
+KV_CHECK Status table_at(Collection *c, uint64_t slot, TableRow *row);
+/* The field alone: one read, unless its name is a digest. */
+KV_CHECK Status table_field_at(Collection *c, uint64_t slot, Slice *field);
+KV_CHECK Status table_load_value(Collection *c, TableRow *row);
+
+/* Gives the next slot to a field that the table does not have, and increments c->count. It reads nothing. */
+KV_CHECK Status table_append(Collection *c, Slice field, Slice value);
+/* Gives the row's field another value. It reads nothing. */
+KV_CHECK Status table_update(Collection *c, const TableRow *row, Slice value);
+/* Decrements c->count. */
+KV_CHECK Status table_remove(Collection *c, const TableRow *row);
+
+/* Reads all slots, fields and values, and calls parts_forget(). CORRUPT. Adds the number of its parts to *parts. */
+KV_CHECK Status table_verify(Collection *c, uint64_t *parts);
+
+#endif

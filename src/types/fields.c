@@ -1,0 +1,300 @@
+/*
+ * fields.c - hashes and sets, inline and as a table (types/fields.h). Pure.
+ */
+#include "types/fields.h"
+
+#include "common/coding.h"
+#include "common/integer.h"
+#include "types/table.h"
+
+/* ---- the inline form */
+
+/* An element of the body, and where its bytes are. */
+typedef struct Place {
+	Element element;
+	size_t from, to;
+} Place;
+
+/* Goes to the element after *p. A Place of zeros is before the first one. */
+static Status
+next_place(CollectionType type, Slice body, Place *p)
+{
+	Reader r;
+
+	if (p->to >= body.len)
+		return parts_damaged("the number of elements");
+	r = reader_of(body.data + p->to, body.len - p->to);
+	p->element.member = read_bytes(&r, read_varint(&r));
+	if (type == TYPE_HASH)
+		p->element.value = read_bytes(&r, read_varint(&r));
+	p->from = p->to;
+	p->to = body.len - reader_left(&r);
+	return reader_ok(&r) ? ST_OK : parts_damaged("an element");
+}
+
+/* NOT_FOUND: *p is then the empty place where the field belongs. */
+static Status
+find_place(const Collection *c, Slice field, Place *p)
+{
+	int64_t number = 0, other;
+	bool is_sorted = c->type == TYPE_SET && integer_parse(field, &number);
+
+	*p = (Place){ 0 };
+	for (uint64_t i = 0; i < c->count; i++) {
+		KV_TRY(next_place(c->type, slice_buf(&c->body), p));
+		if (slice_eq(p->element.member, field))
+			return ST_OK;
+		if (is_sorted && (!integer_parse(p->element.member, &other) || other > number)) {
+			p->to = p->from;
+			break;
+		}
+	}
+	p->from = p->to;
+	return ST_NOT_FOUND;
+}
+
+static uint8_t *
+put_string(uint8_t *p, Slice s)
+{
+	p = put_varint(p, s.len);
+	if (s.len > 0)
+		memcpy(p, s.data, s.len);
+	return p + s.len;
+}
+
+/* Makes the place `bytes` long. */
+static Status
+resize_place(Buf *body, const Place *p, size_t bytes)
+{
+	KV_TRY(buf_reserve(body, bytes));
+	memmove(body->data + p->from + bytes, body->data + p->to, body->len - p->to);
+	body->len = body->len - (p->to - p->from) + bytes;
+	return ST_OK;
+}
+
+/* *fits false: nothing has changed. */
+static Status
+put_inline(Collection *c, Slice field, Slice value, bool *fits)
+{
+	size_t bytes = varint_len(field.len) + field.len;
+	Place p;
+	Status st = find_place(c, field, &p);
+	uint64_t count = c->count + (st == ST_NOT_FOUND);
+	uint8_t *end;
+
+	if (st != ST_OK && st != ST_NOT_FOUND)
+		return st;
+	if (c->type == TYPE_HASH)
+		bytes += varint_len(value.len) + value.len;
+	*fits = collection_fits_inline(count, c->body.len - (p.to - p.from) + bytes);
+	if (!*fits)
+		return ST_OK;
+	KV_TRY(resize_place(&c->body, &p, bytes));
+	end = put_string(c->body.data + p.from, field);
+	if (c->type == TYPE_HASH)
+		put_string(end, value);
+	c->count = count;
+	return ST_OK;
+}
+
+static Status
+move_to_table(Collection *c)
+{
+	uint64_t count = c->count;
+	Place p = { 0 };
+
+	collection_use_parts(c);
+	for (c->count = 0; c->count < count;) {
+		KV_TRY(next_place(c->type, slice_buf(&c->body), &p));
+		KV_TRY(table_append(c, p.element.member, p.element.value));
+	}
+	buf_clear(&c->body);
+	return ST_OK;
+}
+
+static Status
+each_inline(Collection *c, uint64_t first, uint64_t n, ElementVisit visit, void *arg)
+{
+	Place p = { 0 };
+
+	for (uint64_t i = 0; i < first + n; i++) {
+		KV_TRY(next_place(c->type, slice_buf(&c->body), &p));
+		if (i >= first)
+			KV_TRY(visit(arg, &p.element));
+	}
+	return ST_OK;
+}
+
+/* ---- both forms */
+
+Status
+fields_get(Collection *c, Slice field, Slice *value)
+{
+	TableRow row;
+	Place p;
+
+	if (collection_is_inline(c)) {
+		KV_TRY(find_place(c, field, &p));
+		*value = p.element.value;
+		return ST_OK;
+	}
+	KV_TRY(table_find(c, field, &row));
+	KV_TRY(table_load_value(c, &row));
+	*value = row.value;
+	return ST_OK;
+}
+
+Status
+fields_have(Collection *c, Slice field, bool *there)
+{
+	TableRow row;
+	Place p;
+	Status st = collection_is_inline(c) ? find_place(c, field, &p) : table_find(c, field, &row);
+
+	*there = st == ST_OK;
+	return st == ST_NOT_FOUND ? ST_OK : st;
+}
+
+Status
+fields_put(Collection *c, Slice field, Slice value)
+{
+	TableRow row;
+	bool fits;
+	Status st;
+
+	if (collection_is_inline(c)) {
+		KV_TRY(put_inline(c, field, value, &fits));
+		if (fits)
+			return ST_OK;
+		KV_TRY(move_to_table(c));
+	}
+	st = table_find(c, field, &row);
+	if (st != ST_OK)
+		return st == ST_NOT_FOUND ? table_append(c, field, value) : st;
+	return !row.value_is_apart && slice_eq(row.value, value) ? ST_OK : table_update(c, &row, value);
+}
+
+Status
+fields_remove(Collection *c, Slice field)
+{
+	TableRow row;
+	Place p;
+	Status st;
+
+	if (!collection_is_inline(c)) {
+		st = table_find(c, field, &row);
+		return st == ST_OK ? table_remove(c, &row) : st == ST_NOT_FOUND ? ST_OK : st;
+	}
+	st = find_place(c, field, &p);
+	if (st != ST_OK)
+		return st == ST_NOT_FOUND ? ST_OK : st;
+	c->count--;
+	return resize_place(&c->body, &p, 0);
+}
+
+Status
+fields_pop(Collection *c, Slice *field)
+{
+	uint64_t slot = parts_random(c->parts, c->count);
+	TableRow row;
+	Place p = { 0 };
+
+	if (!collection_is_inline(c)) {
+		KV_TRY(table_at(c, slot, &row));
+		*field = row.field;
+		return table_remove(c, &row);
+	}
+	for (uint64_t i = 0; i <= slot; i++)
+		KV_TRY(next_place(c->type, slice_buf(&c->body), &p));
+	KV_TRY(parts_copy(c->parts, p.element.member, field));
+	c->count--;
+	return resize_place(&c->body, &p, 0);
+}
+
+Status
+fields_each_name(Collection *c, uint64_t first, uint64_t n, ElementVisit visit, void *arg)
+{
+	if (collection_is_inline(c))
+		return each_inline(c, first, n, visit, arg);
+	for (uint64_t slot = first; slot < first + n; slot++) {
+		Element e = { 0 };
+
+		KV_TRY(table_field_at(c, slot, &e.member));
+		KV_TRY(visit(arg, &e));
+	}
+	return ST_OK;
+}
+
+/* ---- TypeOps */
+
+static Status
+each_pair(Collection *c, uint64_t first, uint64_t n, ElementVisit visit, void *arg)
+{
+	if (collection_is_inline(c))
+		return each_inline(c, first, n, visit, arg);
+	for (uint64_t slot = first; slot < first + n; slot++) {
+		TableRow row;
+
+		KV_TRY(table_at(c, slot, &row));
+		KV_TRY(table_load_value(c, &row));
+		KV_TRY(visit(arg, &(Element){ .member = row.field, .value = row.value }));
+	}
+	return ST_OK;
+}
+
+static Status
+add(Collection *c, const Element *e)
+{
+	return fields_put(c, e->member, c->type == TYPE_HASH ? e->value : slice_of(NULL, 0));
+}
+
+/* A search finds each element where it is, unless it is there twice or out of order. */
+static Status
+verify(Collection *c, uint64_t *parts)
+{
+	Place p = { 0 }, found;
+
+	if (!collection_is_inline(c))
+		KV_TRY(table_verify(c, parts));
+	for (uint64_t i = 0; collection_is_inline(c) && i < c->count; i++) {
+		KV_TRY(next_place(c->type, slice_buf(&c->body), &p));
+		if (find_place(c, p.element.member, &found) != ST_OK || found.from != p.from)
+			return parts_damaged("the order of the elements");
+	}
+	return p.to == c->body.len ? ST_OK : parts_damaged("the number of elements");
+}
+
+/* Would Redis keep these elements in its compact form? OUT_OF_RANGE ends the walk: it would not. */
+static Status
+is_short_pair(void *arg, const Element *e)
+{
+	const uint64_t *longest = arg;
+
+	return e->member.len <= *longest && e->value.len <= *longest ? ST_OK : ST_OUT_OF_RANGE;
+}
+
+static Status
+is_integer(void *arg, const Element *e)
+{
+	int64_t number;
+
+	(void) arg;
+	return integer_parse(e->member, &number) ? ST_OK : ST_OUT_OF_RANGE;
+}
+
+static Status
+encoding(Collection *c, const EncodingLimits *limits, const char **name)
+{
+	bool is_hash = c->type == TYPE_HASH;
+	uint64_t longest = (uint64_t) limits->hash_max_listpack_value;
+	int64_t most = is_hash ? limits->hash_max_listpack_entries : limits->set_max_intset_entries;
+	Status st = ST_OUT_OF_RANGE;
+
+	if (c->count <= (uint64_t) most)
+		st = collection_each(c, 0, c->count, is_hash ? is_short_pair : is_integer, &longest);
+	*name = st != ST_OK ? "hashtable" : is_hash ? "listpack" : "intset";
+	return st == ST_OUT_OF_RANGE ? ST_OK : st;
+}
+
+const TypeOps hash_type_ops = { each_pair, add, verify, encoding };
+const TypeOps set_type_ops = { fields_each_name, add, verify, encoding };

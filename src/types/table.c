@@ -1,0 +1,227 @@
+/*
+ * table.c - fields, slots and long values as parts (types/table.h). Pure.
+ */
+#include "types/table.h"
+
+#include "common/coding.h"
+
+#define NEVER_APART 8 /* bytes: a score */
+
+static bool
+is_short_name(Slice name)
+{
+	if (name.len == 0 || name.len > SHORT_NAME_MAX)
+		return false;
+	return !short_name_is_digest(name) || name.len == SHORT_NAME_MAX;
+}
+
+/* ---- reading */
+
+/* row->field may point into `name`. */
+static Status
+decode_row(const Collection *c, Slice name, Slice part, TableRow *row)
+{
+	Reader r = reader_of(part.data, part.len);
+	uint8_t apart;
+
+	row->slot = read_varint(&r);
+	row->field = short_name_is_digest(name) ? read_bytes(&r, read_varint(&r)) : short_name_field(name);
+	apart = read_u8(&r);
+	row->value_is_apart = apart == 1;
+	row->value = read_bytes(&r, reader_left(&r));
+	return reader_ok(&r) && apart <= 1 && row->slot < c->count ? ST_OK : parts_damaged("a field");
+}
+
+Status
+table_find(Collection *c, Slice field, TableRow *row)
+{
+	uint8_t room[SHORT_NAME_MAX];
+	Slice name = short_name(field, room), part;
+
+	KV_TRY(parts_get(c->parts, PART_FIELD, name, &part));
+	KV_TRY(decode_row(c, name, part, row));
+	return short_name_is_digest(name) ? ST_OK : parts_copy(c->parts, field, &row->field);
+}
+
+/* name: in the memory of the Parts. */
+static Status
+read_row(Collection *c, Slice name, TableRow *row)
+{
+	Slice part;
+
+	KV_TRY(parts_need(c->parts, PART_FIELD, name, &part));
+	return decode_row(c, name, part, row);
+}
+
+Status
+table_by_name(Collection *c, Slice name, TableRow *row)
+{
+	if (!is_short_name(name))
+		return parts_damaged("the name of a field");
+	KV_TRY(parts_copy(c->parts, name, &name));
+	return read_row(c, name, row);
+}
+
+static Status
+read_slot(Collection *c, uint64_t slot, Slice *name)
+{
+	uint8_t number[PART_NUMBER_SIZE];
+
+	KV_TRY(parts_need(c->parts, PART_SLOT, part_number(slot, number), name));
+	return is_short_name(*name) ? ST_OK : parts_damaged("a slot");
+}
+
+static Status
+read_slot_and_row(Collection *c, uint64_t slot, Slice *name, TableRow *row)
+{
+	KV_TRY(read_slot(c, slot, name));
+	KV_TRY(read_row(c, *name, row));
+	return row->slot == slot ? ST_OK : parts_damaged("the slot of a field");
+}
+
+Status
+table_at(Collection *c, uint64_t slot, TableRow *row)
+{
+	Slice name;
+
+	return read_slot_and_row(c, slot, &name, row);
+}
+
+Status
+table_field_at(Collection *c, uint64_t slot, Slice *field)
+{
+	TableRow row;
+	Slice name;
+
+	KV_TRY(read_slot(c, slot, &name));
+	*field = short_name_field(name);
+	if (!short_name_is_digest(name))
+		return ST_OK;
+	KV_TRY(read_row(c, name, &row));
+	*field = row.field;
+	return ST_OK;
+}
+
+Status
+table_load_value(Collection *c, TableRow *row)
+{
+	uint8_t room[SHORT_NAME_MAX];
+
+	if (!row->value_is_apart)
+		return ST_OK;
+	return parts_need(c->parts, PART_VALUE, short_name(row->field, room), &row->value);
+}
+
+/* ---- writing */
+
+static Status
+encode_row(Slice name, const TableRow *row, Buf *out)
+{
+	uint8_t numbers[2 * CODING_VARINT64_MAX], *end = put_varint(numbers, row->slot);
+	uint8_t apart = row->value_is_apart;
+
+	if (short_name_is_digest(name))
+		end = put_varint(end, row->field.len);
+	KV_TRY(buf_append(out, numbers, (size_t) (end - numbers)));
+	if (short_name_is_digest(name))
+		KV_TRY(buf_append_slice(out, row->field));
+	KV_TRY(buf_append(out, &apart, 1));
+	return row->value_is_apart ? ST_OK : buf_append_slice(out, row->value);
+}
+
+static Status
+write_row(Collection *c, Slice name, const TableRow *row)
+{
+	Buf part = { 0 };
+	Status st = encode_row(name, row, &part);
+
+	if (st == ST_OK)
+		st = parts_put(c->parts, PART_FIELD, name, slice_buf(&part));
+	buf_free(&part);
+	return st;
+}
+
+static Status
+write_value(Collection *c, Slice name, const TableRow *old, Slice value)
+{
+	TableRow row = { old->field, value, old->slot,
+					 value.len > type_limits.inline_bytes && value.len > NEVER_APART };
+
+	if (row.value_is_apart)
+		KV_TRY(parts_put(c->parts, PART_VALUE, name, value));
+	else if (old->value_is_apart)
+		KV_TRY(parts_delete(c->parts, PART_VALUE, name));
+	return row.value_is_apart && old->value_is_apart ? ST_OK : write_row(c, name, &row);
+}
+
+static Status
+write_slot(Collection *c, uint64_t slot, Slice name)
+{
+	uint8_t number[PART_NUMBER_SIZE];
+
+	return parts_put(c->parts, PART_SLOT, part_number(slot, number), name);
+}
+
+Status
+table_append(Collection *c, Slice field, Slice value)
+{
+	uint8_t room[SHORT_NAME_MAX];
+	Slice name = short_name(field, room);
+
+	KV_TRY(write_value(c, name, &(TableRow){ .field = field, .slot = c->count }, value));
+	return write_slot(c, c->count++, name);
+}
+
+Status
+table_update(Collection *c, const TableRow *row, Slice value)
+{
+	uint8_t room[SHORT_NAME_MAX];
+
+	return write_value(c, short_name(row->field, room), row, value);
+}
+
+static Status
+move_last_to(Collection *c, uint64_t slot)
+{
+	TableRow last;
+	Slice name;
+
+	KV_TRY(read_slot_and_row(c, c->count - 1, &name, &last));
+	last.slot = slot;
+	KV_TRY(write_row(c, name, &last));
+	return write_slot(c, slot, name);
+}
+
+Status
+table_remove(Collection *c, const TableRow *row)
+{
+	uint8_t room[SHORT_NAME_MAX], number[PART_NUMBER_SIZE];
+	Slice name = short_name(row->field, room);
+
+	if (row->slot + 1 < c->count)
+		KV_TRY(move_last_to(c, row->slot));
+	if (row->value_is_apart)
+		KV_TRY(parts_delete(c->parts, PART_VALUE, name));
+	KV_TRY(parts_delete(c->parts, PART_FIELD, name));
+	return parts_delete(c->parts, PART_SLOT, part_number(--c->count, number));
+}
+
+/* ---- checking */
+
+Status
+table_verify(Collection *c, uint64_t *parts)
+{
+	for (uint64_t slot = 0; slot < c->count; slot++) {
+		uint8_t room[SHORT_NAME_MAX];
+		TableRow row;
+		Slice name;
+
+		KV_TRY(read_slot_and_row(c, slot, &name, &row));
+		if (!slice_eq(name, short_name(row.field, room)))
+			return parts_damaged("the digest of a field");
+		KV_TRY(table_load_value(c, &row));
+		*parts += 2 + (uint64_t) row.value_is_apart;
+		parts_forget(c->parts);
+	}
+	return ST_OK;
+}
