@@ -1,0 +1,53 @@
+/*
+ * zset.h - sorted sets: members with scores, in the order of score and then of member. Pure.
+ *
+ * A rank counts from 0. Commands turn their ranges into ranks, and then read or remove by rank. Finding a rank costs
+ * log n, and each element after that costs the same at any size. A score is never NaN, and -0 is stored as 0.
+ */
+#ifndef TYPES_ZSET_H
+#define TYPES_ZSET_H
+
+#include "types/collection.h"
+
+typedef struct ZsetEntry {
+	Slice member;
+	double score;
+} ZsetEntry;
+
+/* The order of a sorted set: below 0, 0, or above 0. */
+int zset_compare(ZsetEntry a, ZsetEntry b);
+void zset_sort(ZsetEntry *entries, size_t n);
+
+/* ---- reading */
+
+/* NOT_FOUND, as for the next one. */
+KV_CHECK Status zset_score(Collection *c, Slice member, double *score);
+KV_CHECK Status zset_rank(Collection *c, Slice member, uint64_t *rank);
+
+/* A place in the order. By member, it is only meaningful if all scores are equal. */
+typedef struct ZsetPlace {
+	enum { ZSET_BY_SCORE, ZSET_BY_MEMBER, ZSET_BY_BOTH } by;
+	ZsetEntry at;
+	bool after; /* the elements that equal `at` come before the place */
+} ZsetPlace;
+
+/* How many elements come before a place. */
+KV_CHECK Status zset_count_before(Collection *c, const ZsetPlace *place, uint64_t *n);
+
+/* Visits the ranks first to first + n - 1, which have to exist; `reverse` begins with the last one. */
+KV_CHECK Status zset_walk(Collection *c, uint64_t first, uint64_t n, bool reverse, ElementVisit visit, void *arg);
+
+/* ---- changing. A member must not point into the body. */
+
+/* REQUIRES that it is no member. */
+KV_CHECK Status zset_insert(Collection *c, ZsetEntry e);
+/* REQUIRES that `old` is a member with its present score. */
+KV_CHECK Status zset_rescore(Collection *c, ZsetEntry old, double score);
+/* NOT_FOUND. */
+KV_CHECK Status zset_remove(Collection *c, Slice member);
+/* Removes the ranks first to first + n - 1, which have to exist. */
+KV_CHECK Status zset_remove_ranks(Collection *c, uint64_t first, uint64_t n);
+/* Fills a new collection with distinct members in their order. Each part is written once. */
+KV_CHECK Status zset_fill(Collection *c, const ZsetEntry *entries, size_t n);
+
+#endif
