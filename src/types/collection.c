@@ -7,13 +7,13 @@ static const TypeOps *const tables[TYPE_LAST + 1] = {
 	/* types/fields.c */
 	[TYPE_HASH] = &hash_type_ops,
 	/* types/list.c */
-	[TYPE_LIST] = NULL,
+	[TYPE_LIST] = &list_type_ops,
 	/* types/fields.c */
 	[TYPE_SET] = &set_type_ops,
 	/* types/zset.c */
 	[TYPE_ZSET] = NULL,
 	/* types/stream.c */
-	[TYPE_STREAM] = NULL,
+	[TYPE_STREAM] = &stream_type_ops,
 };
 
 static Status

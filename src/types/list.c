@@ -1,0 +1,204 @@
+/*
+ * list.c - lists (types/list.h). Pure.
+ */
+#include "types/list.h"
+
+#include "types/sequence.h"
+
+/* Close it even if this fails. */
+static Status
+open_list(Sequence *s, Collection *c)
+{
+	Reader body = reader_of(c->body.data, c->body.len);
+
+	KV_TRY(sequence_open(s, c, &body));
+	return reader_left(&body) == 0 ? ST_OK : parts_damaged("the head");
+}
+
+/* After changes that have ended with `st`. */
+static Status
+store_and_close(Sequence *s, Collection *c, Status st)
+{
+	if (st == ST_OK) {
+		buf_clear(&c->body);
+		st = sequence_put(s, &c->body);
+	}
+	sequence_close(s);
+	return st;
+}
+
+Status
+list_push(Collection *c, ListEnd end, const Slice *elements, size_t n)
+{
+	Sequence s;
+	Status st = open_list(&s, c);
+
+	for (size_t i = 0; i < n && st == ST_OK; i++)
+		st = sequence_insert(&s, end == LIST_LEFT ? 0 : c->count, elements[i]);
+	return store_and_close(&s, c, st);
+}
+
+Status
+list_insert(Collection *c, uint64_t index, Slice element)
+{
+	Sequence s;
+	Status st = open_list(&s, c);
+
+	return store_and_close(&s, c, st == ST_OK ? sequence_insert(&s, index, element) : st);
+}
+
+Status
+list_set(Collection *c, uint64_t index, Slice element)
+{
+	Sequence s;
+	Status st = open_list(&s, c);
+
+	return store_and_close(&s, c, st == ST_OK ? sequence_set(&s, index, element) : st);
+}
+
+Status
+list_trim(Collection *c, uint64_t left, uint64_t right)
+{
+	Sequence s;
+	Status st = open_list(&s, c);
+
+	if (st == ST_OK && right > 0)
+		st = sequence_remove(&s, c->count - right, right);
+	if (st == ST_OK && left > 0)
+		st = sequence_remove(&s, 0, left);
+	return store_and_close(&s, c, st);
+}
+
+Status
+list_walk(Collection *c, ListEnd from, uint64_t skip, uint64_t n, ListVisit visit, void *arg)
+{
+	Sequence s;
+	Status st = open_list(&s, c);
+
+	for (uint64_t i = skip; i < skip + n && st == ST_OK; i++) {
+		uint64_t index = from == LIST_LEFT ? i : c->count - 1 - i;
+		Slice element;
+
+		st = sequence_get(&s, index, &element);
+		if (st == ST_OK)
+			st = visit(arg, index, element);
+	}
+	sequence_close(&s);
+	return st == ST_NOT_FOUND ? ST_OK : st;
+}
+
+/* ---- searching */
+
+typedef struct Finding {
+	const ListSearch *search;
+	uint64_t matches; /* so far, with those that are left out */
+	Buf *indexes;
+} Finding;
+
+/* ListVisit */
+static Status
+note_match(void *arg, uint64_t index, Slice element)
+{
+	Finding *f = arg;
+
+	if (!slice_eq(element, f->search->element) || ++f->matches <= f->search->skip)
+		return ST_OK;
+	KV_TRY(buf_append(f->indexes, &index, sizeof index));
+	return f->matches - f->search->skip == f->search->matches ? ST_NOT_FOUND : ST_OK;
+}
+
+Status
+list_find(Collection *c, const ListSearch *search, Buf *indexes)
+{
+	uint64_t n = search->length != 0 && search->length < c->count ? search->length : c->count;
+
+	return list_walk(c, search->from, 0, n, note_match, &(Finding){ search, 0, indexes });
+}
+
+/* The i-th highest of n indexes that were found from this end. */
+static uint64_t
+highest(const uint64_t *index, size_t n, ListEnd from, size_t i)
+{
+	return index[from == LIST_RIGHT ? i : n - 1 - i];
+}
+
+/* From the highest index down, so that the others stay valid. Neighbours go together. */
+static Status
+remove_indexes(Collection *c, const uint64_t *index, size_t n, ListEnd from)
+{
+	Sequence s;
+	Status st = open_list(&s, c);
+
+	for (size_t i = 0, together; i < n && st == ST_OK; i += together) {
+		uint64_t last = highest(index, n, from, i);
+
+		together = 1;
+		while (i + together < n && highest(index, n, from, i + together) == last - together)
+			together++;
+		st = sequence_remove(&s, last + 1 - together, together);
+	}
+	return store_and_close(&s, c, st);
+}
+
+Status
+list_remove_matches(Collection *c, const ListSearch *search, uint64_t *removed)
+{
+	Buf indexes = { 0 };
+	Status st = list_find(c, search, &indexes);
+
+	*removed = indexes.len / sizeof(uint64_t);
+	if (st == ST_OK && *removed > 0)
+		st = remove_indexes(c, (const uint64_t *) (const void *) indexes.data, *removed, search->from);
+	buf_free(&indexes);
+	return st;
+}
+
+/* ---- TypeOps */
+
+static Status
+each(Collection *c, uint64_t first, uint64_t n, ElementVisit visit, void *arg)
+{
+	Sequence s;
+	Status st = open_list(&s, c);
+
+	for (uint64_t i = first; i < first + n && st == ST_OK; i++) {
+		Element e = { 0 };
+
+		st = sequence_get(&s, i, &e.member);
+		if (st == ST_OK)
+			st = parts_copy(c->parts, e.member, &e.member);
+		if (st == ST_OK)
+			st = visit(arg, &e);
+	}
+	sequence_close(&s);
+	return st;
+}
+
+static Status
+add(Collection *c, const Element *e)
+{
+	return list_push(c, LIST_RIGHT, &e->member, 1);
+}
+
+static Status
+verify(Collection *c, uint64_t *parts)
+{
+	Sequence s;
+	Status st = open_list(&s, c);
+
+	if (st == ST_OK)
+		st = sequence_verify(&s, parts);
+	sequence_close(&s);
+	return st;
+}
+
+static Status
+encoding(Collection *c, const EncodingLimits *limits, const char **name)
+{
+	(void) c;
+	(void) limits;
+	*name = "quicklist";
+	return ST_OK;
+}
+
+const TypeOps list_type_ops = { .each = each, .add = add, .verify = verify, .encoding = encoding };

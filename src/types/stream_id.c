@@ -1,0 +1,117 @@
+/*
+ * stream_id.c - the ids of a stream's entries, and their fields and values. Pure.
+ */
+#include <ctype.h>
+
+#include "common/integer.h"
+#include "types/stream.h"
+
+/* As in Redis, which allows leading zeros and spaces. */
+#define ID_TEXT_MAX 127
+
+bool
+stream_id_next(StreamId *id)
+{
+	if (stream_id_cmp(*id, STREAM_ID_MAX) == 0)
+		return false;
+	*id = id->seq == UINT64_MAX ? (StreamId){ id->ms + 1, 0 } : (StreamId){ id->ms, id->seq + 1 };
+	return true;
+}
+
+bool
+stream_id_previous(StreamId *id)
+{
+	if (stream_id_is_zero(*id))
+		return false;
+	*id = id->seq == 0 ? (StreamId){ id->ms - 1, UINT64_MAX } : (StreamId){ id->ms, id->seq - 1 };
+	return true;
+}
+
+Slice
+stream_id_bytes(StreamId id, uint8_t room[STREAM_ID_SIZE])
+{
+	(void) part_number(id.ms, room);
+	(void) part_number(id.seq, room + PART_NUMBER_SIZE);
+	return slice_of(room, STREAM_ID_SIZE);
+}
+
+StreamId
+stream_id_of(const uint8_t bytes[STREAM_ID_SIZE])
+{
+	return (StreamId){ part_number_of(bytes), part_number_of(bytes + PART_NUMBER_SIZE) };
+}
+
+Slice
+stream_id_text(StreamId id, char room[STREAM_ID_TEXT])
+{
+	size_t len = integer_format_u64(id.ms, room);
+
+	room[len++] = '-';
+	len += integer_format_u64(id.seq, room + len);
+	room[len] = '\0';
+	return slice_of(room, len);
+}
+
+static bool
+parse_half(Slice text, uint64_t *n)
+{
+	size_t at = 0;
+
+	while (at < text.len && isspace(text.data[at]))
+		at++;
+	at += at < text.len && text.data[at] == '+';
+	return at < text.len && integer_parse_u64(slice_of(text.data + at, text.len - at), n);
+}
+
+bool
+stream_id_parse(Slice text, uint64_t missing_seq, StreamId *id)
+{
+	size_t dash = 0;
+
+	while (dash < text.len && text.data[dash] != '-')
+		dash++;
+	id->seq = missing_seq;
+	return text.len <= ID_TEXT_MAX && parse_half(slice_of(text.data, dash), &id->ms) &&
+		   (dash == text.len || parse_half(slice_of(text.data + dash + 1, text.len - dash - 1), &id->seq));
+}
+
+/* ---- fields and values */
+
+static Status
+append_varint(Buf *out, uint64_t n)
+{
+	uint8_t room[10];
+
+	return buf_append(out, room, (size_t) (put_varint(room, n) - room));
+}
+
+Status
+stream_pairs_encode(const Slice *strings, size_t pairs, Buf *out)
+{
+	KV_TRY(append_varint(out, pairs));
+	for (size_t i = 0; i < 2 * pairs; i++) {
+		KV_TRY(append_varint(out, strings[i].len));
+		KV_TRY(buf_append_slice(out, strings[i]));
+	}
+	return ST_OK;
+}
+
+uint64_t
+stream_pairs_open(Slice pairs, Reader *strings)
+{
+	Reader r = reader_of(pairs.data, pairs.len);
+	uint64_t n = read_varint(&r);
+
+	*strings = r;
+	if (n > pairs.len)
+		return 0;
+	for (uint64_t i = 0; i < 2 * n; i++)
+		(void) stream_pairs_next(&r);
+	return reader_ok(&r) && reader_left(&r) == 0 ? n : 0;
+}
+
+Slice
+stream_pairs_next(Reader *strings)
+{
+	return read_bytes(strings, read_varint(strings));
+}
