@@ -132,6 +132,18 @@ resp_push(RespClient *k, size_t n)
 	return number(k, k->version == 2 ? '*' : '>', (int64_t) n);
 }
 
+void
+resp_put_first(RespClient *k, size_t at, size_t head)
+{
+	Buf *out = &k->client.out;
+	uint8_t bytes[64];
+	size_t len = out->len - head;
+
+	memcpy(bytes, out->data + head, len);
+	memmove(out->data + at + len, out->data + at, head - at);
+	memcpy(out->data + at, bytes, len);
+}
+
 Status
 resp_verbatim(RespClient *k, Slice text)
 {

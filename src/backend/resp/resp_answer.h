@@ -21,6 +21,8 @@ KV_CHECK Status resp_array(RespClient *k, size_t n);
 KV_CHECK Status resp_map(RespClient *k, size_t n);
 KV_CHECK Status resp_set(RespClient *k, size_t n);
 KV_CHECK Status resp_push(RespClient *k, size_t n);
+/* For an answer whose length is known last: move the bytes from `head` on, at most 64, before those from `at` on. */
+void resp_put_first(RespClient *k, size_t at, size_t head);
 /* A text for people. */
 KV_CHECK Status resp_verbatim(RespClient *k, Slice text);
 KV_CHECK Status resp_double(RespClient *k, double d);

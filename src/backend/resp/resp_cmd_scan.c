@@ -1,31 +1,22 @@
 /*
  * resp_cmd_scan.c - commands that walk through a database: SCAN, KEYS, RANDOMKEY, DBSIZE.
  */
-#include <ctype.h>
-#include <errno.h>
 #include <stdio.h>
 #include <stdlib.h>
 
 #include "backend/shards.h"
-#include "common/integer.h"
 #include "common/prng.h"
 #include "port/proc.h"
 #include "resp_answer.h"
 #include "resp_commands.h"
 #include "resp_cursor.h"
 #include "resp_match.h"
+#include "resp_options.h"
 #include "resp_word.h"
 #include "storage/range.h"
 
 /* A page of SCAN looks at so many keys at least: clients ask for ten, most of which may not match. */
 #define PAGE_LOOKS 1000
-
-/*
- * A pattern can cost its length times that of a key. A command may take so many steps, and so many more for each byte
- * of the keys that it looks at. Ordinary patterns need 2 to 6 for a byte.
- */
-#define MATCH_STEPS (INT64_C(1) << 28)
-#define MATCH_STEPS_PER_BYTE 32
 
 /*
  * Clients of Redis Cluster ask each shard for its keys. Where keys are ordered, clients know of no shards, and would
@@ -84,7 +75,7 @@ walk_begin(Walk *w)
 
 	KV_TRY(resp_match_prefix(w->pattern, &w->start, &whole));
 	w->all = w->pattern.len == w->start.len + 1 && !whole && w->pattern.data[w->start.len] == '*';
-	w->steps = MATCH_STEPS;
+	w->steps = RESP_MATCH_STEPS;
 	w->range = (KeyRange){ .space = resp_space(w->k->database), .own = shard_is_hashed() };
 	if (whole) { /* this key only */
 		KV_TRY(buf_append_slice(&w->end, slice_buf(&w->start)));
@@ -132,7 +123,7 @@ visit(Client *c, void *arg, const Entry *e, bool *stop)
 {
 	Walk *w = arg;
 	Slice key = op_key_given(e->key), place = op_key_place(e->key);
-	bool matches;
+	bool matches = true;
 
 	(void) c;
 	if (w->limit > 0 && (w->found >= w->limit || (w->looks >= w->limit && w->looks >= PAGE_LOOKS)) &&
@@ -143,13 +134,8 @@ visit(Client *c, void *arg, const Entry *e, bool *stop)
 	w->looks++;
 	if (w->limit > 0)
 		KV_TRY(buf_set(&w->last, cut(place)));
-	w->steps += MATCH_STEPS_PER_BYTE * (int64_t) key.len;
-	matches = w->all || resp_match_within(w->pattern, key, &w->steps);
-	if (w->steps < 0)
-		return status_fail(
-			ST_BAD_REQUEST,
-			"the pattern takes more than %d steps for each byte of the keys: use a simpler one",
-			MATCH_STEPS_PER_BYTE);
+	if (!w->all)
+		KV_TRY(resp_match_next(w->pattern, key, &w->steps, &matches));
 	if (!matches)
 		return ST_OK;
 	w->found++;
@@ -179,18 +165,6 @@ walk(Walk *w)
 	}
 }
 
-/* The bytes of `out` from `head` on belong before those from `at` on. */
-static void
-put_first(Buf *out, size_t at, size_t head)
-{
-	uint8_t bytes[64];
-	size_t len = out->len - head;
-
-	memcpy(bytes, out->data + head, len);
-	memmove(out->data + at + len, out->data + at, head - at);
-	memcpy(out->data + at, bytes, len);
-}
-
 static Status
 keys(RespClient *k, Slice pattern)
 {
@@ -204,7 +178,7 @@ keys(RespClient *k, Slice pattern)
 	if (st == ST_OK)
 		st = resp_array(k, (size_t) w.found);
 	if (st == ST_OK)
-		put_first(&k->client.out, at, head);
+		resp_put_first(k, at, head);
 	else
 		k->client.out.len = at;
 	walk_free(&w);
@@ -223,50 +197,6 @@ cmd_keys(RespClient *k, const RespRequest *r)
 
 /* ---- SCAN ----------------------------------------------------------------- */
 
-typedef struct ScanOptions {
-	uint64_t cursor;
-	Slice pattern;
-	int64_t count;
-	bool nothing; /* another type is asked for */
-} ScanOptions;
-
-/* Whatever strtoul() takes. */
-static bool
-take_cursor(Slice arg, uint64_t *cursor)
-{
-	char text[32], *end;
-
-	if (arg.len >= sizeof text || (arg.len > 0 && isspace(arg.data[0])))
-		return false;
-	if (arg.len > 0)
-		memcpy(text, arg.data, arg.len);
-	text[arg.len] = '\0';
-	errno = 0;
-	*cursor = strtoull(text, &end, 10);
-	return errno == 0 && end == text + arg.len;
-}
-
-static Status
-scan_options(const RespRequest *r, ScanOptions *o)
-{
-	*o = (ScanOptions){ .pattern = slice_str("*"), .count = 10 };
-	if (!take_cursor(r->arg[1], &o->cursor))
-		return status_fail(ST_BAD_REQUEST, "invalid cursor");
-	for (int i = 2; i < r->n; i += 2) {
-		Slice word = r->arg[i], value = i + 1 < r->n ? r->arg[i + 1] : slice_of(NULL, 0);
-
-		if (i + 1 < r->n && resp_is_word(word, "match"))
-			o->pattern = value;
-		else if (i + 1 < r->n && resp_is_word(word, "type"))
-			o->nothing = !resp_is_word(value, "string");
-		else if (i + 1 < r->n && resp_is_word(word, "count") && !integer_parse(value, &o->count))
-			return status_fail(ST_BAD_REQUEST, "value is not an integer or out of range");
-		else if (i + 1 == r->n || !resp_is_word(word, "count") || o->count < 1)
-			return status_fail(ST_BAD_REQUEST, "syntax error");
-	}
-	return ST_OK;
-}
-
 static Status
 answer_page(RespClient *k, const Walk *w, size_t at)
 {
@@ -279,22 +209,22 @@ answer_page(RespClient *k, const Walk *w, size_t at)
 	KV_TRY(resp_array(k, 2));
 	KV_TRY(resp_text(k, cursor));
 	KV_TRY(resp_array(k, (size_t) w->found));
-	put_first(&k->client.out, at, head);
+	resp_put_first(k, at, head);
 	return ST_OK;
 }
 
 /* An unknown cursor, such as another user's, begins anew: a key may come twice, but must not be missed. */
 static Status
-scan(RespClient *k, const ScanOptions *o)
+scan(RespClient *k, uint64_t cursor, const RespScanOptions *o)
 {
 	Walk w = { .k = k, .pattern = o->pattern, .limit = o->count };
 	size_t at = k->client.out.len;
 	bool known;
-	Status st = o->cursor != 0 ? resp_cursor_get(identity()->user, o->cursor, &w.from, &known) : ST_OK;
+	Status st = cursor != 0 ? resp_cursor_get(identity()->user, cursor, &w.from, &known) : ST_OK;
 
 	if (st == ST_OK)
 		st = walk_begin(&w);
-	if (st == ST_OK && !o->nothing)
+	if (st == ST_OK && (!o->has_type || resp_is_word(o->type, "string")))
 		st = walk(&w);
 	if (st == ST_OK)
 		st = answer_page(k, &w, at);
@@ -307,13 +237,16 @@ scan(RespClient *k, const ScanOptions *o)
 static Status
 cmd_scan(RespClient *k, const RespRequest *r)
 {
-	ScanOptions o;
-	Status st = scan_options(r, &o);
+	RespScanOptions o;
+	uint64_t cursor = 0;
+	Status st = resp_scan_cursor(r->arg[1], &cursor);
 
+	if (st == ST_OK)
+		st = resp_scan_options(r->arg + 2, r->n - 2, true, &o);
 	if (st == ST_OK)
 		st = resp_begin_read(k);
 	if (st == ST_OK)
-		st = scan(k, &o);
+		st = scan(k, cursor, &o);
 	return st == ST_OK ? ST_OK : resp_refuse(k, st);
 }
 

@@ -3,6 +3,8 @@
  */
 #include "resp_commands.h"
 
+#include "common/integer.h"
+
 #define TABLE(name) resp_##name##_commands,
 static const RespCommand *const tables[] = { RESP_COMMAND_FILES(TABLE) NULL };
 
@@ -31,6 +33,16 @@ resp_keys(const RespRequest *r)
 	if (at->first == 0 || last < at->first || last >= r->n)
 		return (RespKeys){ 0 };
 	return (RespKeys){ r->arg + at->first, (size_t) (last - at->first) + 1, (size_t) at->step };
+}
+
+RespKeys
+resp_counted_keys(const RespRequest *r, int at)
+{
+	int64_t n;
+
+	if (!integer_parse(r->arg[at], &n) || n < 1 || n >= r->n - at)
+		return (RespKeys){ 0 };
+	return (RespKeys){ r->arg + at + 1, (size_t) n, 1 };
 }
 
 #define SLOTS 1024 /* a power of two, at least twice the commands */

@@ -113,6 +113,8 @@ resp_touches_keys(const RespCommand *c)
 
 /* REQUIRES that the arity has been checked. */
 RespKeys resp_keys(const RespRequest *r);
+/* For RespKeyPlaces.find(): the keys that follow their number, which is arg[at]. None if that number is wrong. */
+RespKeys resp_counted_keys(const RespRequest *r, int at);
 /* The command after `c` in the tables, or the first one for NULL. NULL: that was the last one. */
 const RespCommand *resp_next(const RespCommand *c);
 /* NULL: there is none. The name is of any case. */

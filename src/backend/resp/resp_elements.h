@@ -27,6 +27,8 @@ KV_CHECK Status resp_random_elements(RespClient *k, const RespRequest *r, const 
 KV_CHECK Status resp_walk_elements(Collection *c, RespEachSlot each, ElementVisit visit, void *arg);
 /* An ElementVisit that appends the member to the answer of a RespClient. */
 KV_CHECK Status resp_put_member(void *client, const Element *e);
+/* Ends a STORE command: saves what resp_replace() gave, and answers its size. An empty result deletes the key. */
+KV_CHECK Status resp_answer_stored(RespClient *k, Collection *result, Cause cause);
 /* All of HDEL or SREM. */
 KV_CHECK Status resp_remove_fields(RespClient *k, const RespRequest *r, CollectionType type, Cause cause);
 

@@ -6,6 +6,8 @@
  */
 #include "resp_match.h"
 
+#define STEPS_PER_BYTE 32 /* ordinary patterns need 2 to 6 */
+
 /*
  * Is c in the class? *at: behind its [, then behind its end. A class that is not closed ends with the pattern; "a-]" is
  * a range, "]" is never a member unless escaped.
@@ -100,4 +102,16 @@ resp_match_prefix(Slice pattern, Buf *prefix, bool *whole)
 	}
 	*whole = p == end;
 	return ST_OK;
+}
+
+Status
+resp_match_next(Slice pattern, Slice text, int64_t *steps, bool *matches)
+{
+	*steps += STEPS_PER_BYTE * (int64_t) text.len;
+	*matches = resp_match_within(pattern, text, steps);
+	if (*steps >= 0)
+		return ST_OK;
+	return status_fail(ST_BAD_REQUEST,
+					   "the pattern takes more than %d steps for each byte of the keys: use a simpler one",
+					   STEPS_PER_BYTE);
 }

@@ -1,6 +1,10 @@
 /*
- * resp_options.c - options of SET, GETEX, EXPIRE and their like: what goes together, and times that are possible.
+ * resp_options.c - options of SET, GETEX, EXPIRE, SCAN and their like: what goes together, and times that are possible.
  */
+#include <ctype.h>
+#include <errno.h>
+#include <stdlib.h>
+
 #include "common/integer.h"
 #include "resp_options.h"
 #include "resp_word.h"
@@ -151,4 +155,39 @@ resp_expire_allowed(const RespExpireOptions *o, uint64_t old)
 
 	return !(o->nx && old != 0) && !(o->xx && old == 0) && !(o->gt && o->at_ms <= before) &&
 		   !(o->lt && old != 0 && o->at_ms >= before);
+}
+
+/* Whatever strtoul() takes. */
+Status
+resp_scan_cursor(Slice arg, uint64_t *cursor)
+{
+	char text[32] = "", *end;
+
+	if (arg.len > 0 && arg.len < sizeof text && !isspace(arg.data[0]))
+		memcpy(text, arg.data, arg.len);
+	errno = 0;
+	*cursor = strtoull(text, &end, 10);
+	return errno == 0 && (size_t) (end - text) == arg.len ? ST_OK
+														  : status_fail(ST_BAD_REQUEST, "invalid cursor");
+}
+
+Status
+resp_scan_options(const Slice *arg, int n, bool of_keys, RespScanOptions *o)
+{
+	*o = (RespScanOptions){ .pattern = slice_str("*"), .count = 10 };
+	for (int i = 0; i < n; i += 2) {
+		if (i + 1 == n)
+			return syntax();
+		if (resp_is_word(arg[i], "match")) {
+			o->pattern = arg[i + 1];
+		} else if (of_keys && resp_is_word(arg[i], "type")) {
+			o->has_type = true;
+			o->type = arg[i + 1];
+		} else if (resp_is_word(arg[i], "count") && !integer_parse(arg[i + 1], &o->count)) {
+			return status_fail(ST_BAD_REQUEST, "value is not an integer or out of range");
+		} else if (!resp_is_word(arg[i], "count") || o->count < 1) {
+			return syntax();
+		}
+	}
+	return ST_OK;
 }

@@ -1,5 +1,5 @@
 /*
- * resp_options.h - options of SET, GETEX, EXPIRE and their like. Pure.
+ * resp_options.h - options of SET, GETEX, EXPIRE, SCAN and their like. Pure.
  */
 #ifndef BACKEND_RESP_OPTIONS_H
 #define BACKEND_RESP_OPTIONS_H
@@ -51,5 +51,17 @@ KV_CHECK Status resp_expire_options(const char *command, const Slice *arg, int n
 									int64_t now_ms, RespExpireOptions *o);
 /* Do the options allow this deadline where `old` is, ms since 1970, 0 none? */
 bool resp_expire_allowed(const RespExpireOptions *o, uint64_t old);
+
+/* Of SCAN, HSCAN and their like. */
+typedef struct RespScanOptions {
+	Slice pattern;
+	int64_t count;
+	bool has_type;
+	Slice type;
+} RespScanOptions;
+
+/* These two fail with BAD_REQUEST and Redis' text. arg[0 .. n) follow the cursor. of_keys: TYPE is an option. */
+KV_CHECK Status resp_scan_cursor(Slice arg, uint64_t *cursor);
+KV_CHECK Status resp_scan_options(const Slice *arg, int n, bool of_keys, RespScanOptions *o);
 
 #endif
