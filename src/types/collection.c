@@ -11,7 +11,7 @@ static const TypeOps *const tables[TYPE_LAST + 1] = {
 	/* types/fields.c */
 	[TYPE_SET] = &set_type_ops,
 	/* types/zset.c */
-	[TYPE_ZSET] = NULL,
+	[TYPE_ZSET] = &zset_type_ops,
 	/* types/stream.c */
 	[TYPE_STREAM] = &stream_type_ops,
 };

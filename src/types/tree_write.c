@@ -8,8 +8,8 @@
 #include "tree_page.h"
 
 /*
- * Enter a changed page in place of `old` items of its parent, as two pages if it is too large. `spare` is for the second
- * one. If old is 2, it has the number of the second old page.
+ * Enter a changed page in place of `old` items of its parent, as two pages if it is too large. `spare` is for the
+ * second one. If old is 2, it has the number of the second old page.
  */
 static Status
 enter_in_parent(Tree *t, TreePage *page, int height, TreePage *spare, TreePage *parent, uint32_t old)

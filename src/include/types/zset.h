@@ -35,7 +35,10 @@ typedef struct ZsetPlace {
 KV_CHECK Status zset_count_before(Collection *c, const ZsetPlace *place, uint64_t *n);
 
 /* Visits the ranks first to first + n - 1, which have to exist; `reverse` begins with the last one. */
-KV_CHECK Status zset_walk(Collection *c, uint64_t first, uint64_t n, bool reverse, ElementVisit visit, void *arg);
+KV_CHECK Status zset_walk(Collection *c, uint64_t first, uint64_t n, bool reverse, ElementVisit visit,
+						  void *arg);
+/* The same by slots (types/table.h), for scans and random members. The slots of an inline set are its ranks. */
+KV_CHECK Status zset_each_slot(Collection *c, uint64_t first, uint64_t n, ElementVisit visit, void *arg);
 
 /* ---- changing. A member must not point into the body. */
 

@@ -1,0 +1,63 @@
+/*
+ * zset_form.h - the two forms of a sorted set. Private to zset*.c; types/zset.h has the contracts.
+ */
+#ifndef TYPES_ZSET_FORM_H
+#define TYPES_ZSET_FORM_H
+
+#include "common/coding.h"
+#include "types/zset.h"
+
+#define SCORE_SIZE 8
+
+/* A score in a body or a row: the bits of the double, little-endian. */
+static inline Slice
+score_encode(double score, uint8_t room[SCORE_SIZE])
+{
+	uint64_t bits;
+
+	score += 0.0; /* -0 becomes 0 */
+	memcpy(&bits, &score, sizeof bits);
+	put_u64(room, bits);
+	return slice_of(room, SCORE_SIZE);
+}
+
+static inline double
+score_of_bits(uint64_t bits)
+{
+	double score;
+
+	memcpy(&score, &bits, sizeof score);
+	return score;
+}
+
+static inline int
+score_compare(double a, double b)
+{
+	return (a > b) - (a < b);
+}
+
+typedef struct ZsetFormOps {
+	Status (*score)(Collection *c, Slice member, double *score);
+	Status (*count_before)(Collection *c, const ZsetPlace *place, uint64_t *n);
+	Status (*walk)(Collection *c, uint64_t first, uint64_t n, bool reverse, ElementVisit visit, void *arg);
+	Status (*insert)(Collection *c, ZsetEntry e);
+	Status (*rescore)(Collection *c, ZsetEntry old, double score);
+	Status (*remove)(Collection *c, Slice member);
+	Status (*remove_ranks)(Collection *c, uint64_t first, uint64_t n);
+	Status (*fill)(Collection *c, const ZsetEntry *entries, size_t n);
+	Status (*each_slot)(Collection *c, uint64_t first, uint64_t n, ElementVisit visit, void *arg);
+	Status (*verify)(Collection *c, uint64_t *parts);
+} ZsetFormOps;
+
+extern const ZsetFormOps zset_inline_form, zset_parts_form;
+
+/* The bytes that a member takes in the body of an inline sorted set. */
+static inline size_t
+zset_inline_size(Slice member)
+{
+	return SCORE_SIZE + varint_len(member.len) + member.len;
+}
+/* All elements of an inline sorted set, as an array in the memory of the Parts. Their members point into the body. */
+KV_CHECK Status zset_inline_entries(Collection *c, ZsetEntry **entries);
+
+#endif
