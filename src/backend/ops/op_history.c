@@ -31,6 +31,19 @@ in_the_future(uint64_t revision)
 					   (unsigned long long) shard_version(history_now().revision));
 }
 
+uint64_t
+op_read_revision(Client *c)
+{
+	HistoryNow now = history_now();
+
+	if (now.applied != c->snapshot.at) {
+		c->snapshot.at = now.applied;
+		op_renew_read(c);
+		c->snapshot.log_time = now.time;
+	}
+	return shard_version(now.revision);
+}
+
 /* ---- reads at a revision or a time */
 
 /* What was at a time is certain only once log time has passed it (rule T3). */

@@ -30,8 +30,12 @@ struct Watch {
 	uint64_t rights_number, rights_until_ms; /* of the permissions by which all ranges were checked */
 	bool begun;                              /* a page was read */
 	bool catches_up;                         /* watch_catch_up() */
-	bool may_be_future;                      /* the cursor is still to be checked */
-	bool more, fragment;                     /* of the last page */
+	Lsn until;                               /* watch_catch_up_to(); 0: none */
+	bool suspended;      /* the notifier does not know its deadlines, so it skips no log */
+	uint64_t due;        /* its next deadline, in log time; 0: none */
+	Watch *next_timed;   /* if it has one */
+	bool may_be_future;  /* the cursor is still to be checked */
+	bool more, fragment; /* of the last page */
 
 	/* The caller's visitor, and what has reached it, where events are filtered. */
 	EventVisit visit;
@@ -43,6 +47,34 @@ struct Watch {
 
 /* The watch that the list of watchers shows for this backend; NULL: the next one that is read. */
 static CLIENT_STATE const Watch *listed;
+
+/* The watches that have a deadline. */
+static CLIENT_STATE Watch *timed;
+
+/* The backend waits for the earliest deadline of all its watches. */
+static void
+set_due(Watch *w, uint64_t due)
+{
+	uint64_t earliest = 0;
+
+	if (due == w->due)
+		return;
+	if (w->due == 0) {
+		w->next_timed = timed;
+		timed = w;
+	}
+	w->due = due;
+	for (Watch **at = &timed; *at != NULL;) {
+		if ((*at)->due == 0) {
+			*at = (*at)->next_timed;
+			continue;
+		}
+		if (earliest == 0 || (*at)->due < earliest)
+			earliest = (*at)->due;
+		at = &(*at)->next_timed;
+	}
+	wait_set_time(earliest);
+}
 
 /* ---- the list of watchers */
 
@@ -153,8 +185,7 @@ watch_close(Watch *w)
 		return;
 	unlist(w);
 	(void) !changes_each_range(w->feed, remove_interest, NULL);
-	if ((w->flags & FEED_NO_EXPIRY) == 0)
-		wait_set_time(0);
+	set_due(w, 0);
 	changes_close(w->feed);
 	buf_free(&w->from);
 	buf_free(&w->to);
@@ -278,6 +309,19 @@ watch_catch_up(Watch *w)
 	w->catches_up = true;
 }
 
+void
+watch_catch_up_to(Watch *w, uint64_t position)
+{
+	w->until = position;
+}
+
+void
+watch_suspend(Watch *w)
+{
+	w->suspended |= w->due != 0;
+	set_due(w, 0);
+}
+
 /* The notifier may not have matched all that is applied. */
 static bool
 skip_and_read_rest(Lsn *position)
@@ -289,9 +333,11 @@ skip_and_read_rest(Lsn *position)
 static Status
 read_feed(Watch *w, EventVisit visit, void *arg, FeedPage *page)
 {
-	bool (*skip)(Lsn * position) = w->catches_up ? skip_and_read_rest : wait_skip;
-	Lsn until = kvstore_applied();
+	bool (*skip)(Lsn * position) = w->catches_up || w->until != 0 ? skip_and_read_rest : wait_skip;
+	Lsn until = w->until != 0 ? w->until : kvstore_applied();
 
+	if (w->suspended)
+		skip = NULL;
 	KV_TRY(check_rights(w));
 	if (w->rights != WATCH_ALLOWED_ONLY)
 		return changes_read(w->feed, until, skip, visit, arg, page);
@@ -364,9 +410,11 @@ watch_read(Client *c, Watch *w, EventVisit visit, void *arg, FeedPage *page)
 	w->begun = true;
 	w->more = page->more;
 	w->catches_up &= page->more;
+	w->suspended &= page->more || w->until != 0;
+	w->until = 0;
 	w->fragment = page->fragment;
 	if ((w->flags & FEED_NO_EXPIRY) == 0)
-		wait_set_time(changes_due(w->feed));
+		set_due(w, changes_due(w->feed));
 	if (page->events > 0 && !page->more)
 		wait_pause();
 	return ST_OK;

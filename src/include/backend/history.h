@@ -9,6 +9,12 @@
 #include "backend/ops.h"
 #include "storage/history.h"
 
+/*
+ * REQUIRES a read of now. The revision of the last write that it shows. Only the newest revision is known, so the read
+ * may move on to a later snapshot; then entries are gone, as after op_renew_read().
+ */
+uint64_t op_read_revision(Client *c);
+
 #define HISTORY_PAGE_EVENTS 1000
 
 typedef struct HistoryPage {

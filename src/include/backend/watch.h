@@ -10,7 +10,7 @@
  *   watch_close(w);                                   on errors, too
  *
  * A protocol that serves other requests meanwhile calls watch_read() from Protocol.put_due(), and sleeps by itself
- * (backend/sleep.h). A backend may have several watches, but only one of them may report expiry.
+ * (backend/sleep.h). A backend may have several watches.
  *
  * A watch runs on the node that its client has asked, leader or follower. It is never forwarded. It delivers each
  * committed change from its cursor on, once and in order, or it fails. After a failure only watch_floor() and
@@ -84,6 +84,13 @@ KV_CHECK Status watch_read(Client *c, Watch *w, EventVisit visit, void *arg, Fee
  * Otherwise a page may end a moment earlier, where the notifier stands.
  */
 void watch_catch_up(Watch *w);
+/* The same for one page, which has no change from this position on. It is a value of kvstore_applied(). */
+void watch_catch_up_to(Watch *w, uint64_t position);
+/*
+ * The caller will not read for a while, but the backend sleeps for other reasons. Until the next page, the expiry of a
+ * watched key does not end these sleeps.
+ */
+void watch_suspend(Watch *w);
 /*
  * Send Client.out. Then sleep until there may be something to read, the deadline passes, or, with until_input, the
  * client sends more. *woken and failures are those of client_sleep().
