@@ -10,6 +10,7 @@
 #include "backend/rights.h"
 #include "common/elog.h"
 #include "common/escape.h"
+#include "common/integer.h"
 #include "common/process_local.h"
 #include "common/user.h"
 #include "ipc/childsig.h"
@@ -249,5 +250,111 @@ login_token(Slice token)
 	KV_TRY(login_take_turn());
 	st = check_token(token);
 	login_end_turn();
+	return st;
+}
+
+/* ---- tickets: "ticket.", the end in ms since 1970, ".", the name, ".", and the HMAC of all that in hex */
+
+#define TICKET_PREFIX "ticket."
+#define TICKET_MS UINT64_C(3600000)
+#define TICKET_SEAL (2 * SHA256_SIZE)
+
+static void
+seal_ticket(const ScramKeys *keys, Slice text, char out[TICKET_SEAL + 1])
+{
+	uint8_t hash[SHA256_SIZE];
+
+	hmac_sha256(slice_of(keys, sizeof *keys), &text, 1, hash);
+	for (size_t i = 0; i < sizeof hash; i++)
+		snprintf(out + 2 * i, 3, "%02x", hash[i]);
+}
+
+Status
+login_make_ticket(Buf *out)
+{
+	const Identity *who = identity();
+	size_t at = out->len;
+	char seal[TICKET_SEAL + 1] = "";
+	UserLogin u;
+
+	KV_TRY(buf_printf(out, TICKET_PREFIX "%llu.%s.", (unsigned long long) (clock_wall_ms() + TICKET_MS),
+					  who->user));
+	KV_TRY(users_login(who->user, &u));
+	for (int i = 0; i < u.n; i++)
+		if (memcmp(credential_of(who->user, &u.keys[i]).id, who->credential.id, SHA256_SIZE) == 0)
+			seal_ticket(&u.keys[i], slice_of(out->data + at, out->len - at), seal);
+	secret_wipe(&u, sizeof u);
+	if (seal[0] == '\0')
+		return status_fail(ST_LOGIN_FAILED, "the password of user %s has just been changed", who->user);
+	return buf_append(out, seal, TICKET_SEAL);
+}
+
+bool
+login_is_ticket(Slice text)
+{
+	return slice_has_prefix(text, slice_str(TICKET_PREFIX));
+}
+
+/* False: it is malformed or over. */
+static bool
+read_ticket(Slice ticket, char name[USER_NAME_MAX + 1])
+{
+	const size_t prefix = sizeof TICKET_PREFIX - 1;
+	const uint8_t *dot;
+	uint64_t until_ms;
+	Slice rest, end;
+
+	if (!login_is_ticket(ticket) || ticket.len <= prefix + 1 + TICKET_SEAL)
+		return false;
+	rest = slice_of(ticket.data + prefix, ticket.len - prefix - 1 - TICKET_SEAL);
+	dot = memchr(rest.data, '.', rest.len);
+	if (dot == NULL)
+		return false;
+	end = slice_of(rest.data, (size_t) (dot - rest.data));
+	rest = slice_of(dot + 1, rest.len - end.len - 1);
+	if (!integer_parse_u64(end, &until_ms) || until_ms <= clock_wall_ms() || rest.len > USER_NAME_MAX)
+		return false;
+	snprintf(name, USER_NAME_MAX + 1, "%.*s", (int) rest.len, (const char *) rest.data);
+	return rest.len > 0 && strlen(name) == rest.len;
+}
+
+/* A guess of the password gives a ticket, so a wrong one is delayed like a wrong password. */
+static Status
+check_ticket(const char *name, Slice ticket)
+{
+	uint64_t now = clock_mono_ns();
+	Slice text = slice_of(ticket.data, ticket.len - TICKET_SEAL);
+	Credential credential = { .kind = LOGIN_NONE };
+	char seal[TICKET_SEAL + 1];
+	UserLogin u;
+
+	KV_TRY(users_login(name, &u));
+	for (int i = 0; i < u.n; i++) {
+		seal_ticket(&u.keys[i], text, seal);
+		if (secret_equal(seal, text.data + text.len, TICKET_SEAL))
+			credential = credential_of(name, &u.keys[i]);
+	}
+	secret_wipe(&u, sizeof u);
+	return credential.kind != LOGIN_NONE ? admit(name, credential, now) : fail(name, now);
+}
+
+Status
+login_ticket(Slice ticket)
+{
+	char name[USER_NAME_MAX + 1];
+	Status st;
+
+	if (!read_ticket(ticket, name)) {
+		identity_reset();
+		return status_fail(ST_LOGIN_FAILED, "the token is no longer valid: log in again");
+	}
+	if (login_stands(ticket))
+		return ST_OK;
+	identity_reset();
+	KV_TRY(login_take_turn());
+	st = check_ticket(name, ticket);
+	login_end_turn();
+	if (st == ST_OK)
+		login_keep(ticket);
 	return st;
 }

@@ -29,6 +29,13 @@ KV_CHECK Status login_finish(Slice text, Buf *out);
 KV_CHECK Status login_password(Slice user, Slice password);
 /* A token, which tells the user, too. */
 KV_CHECK Status login_token(Slice token);
+/*
+ * A ticket stands for a password for an hour, on every node, and nothing is stored: it is the user's name, its end, and
+ * an HMAC of both by the keys of the password. login_make_ticket() appends one after login_password() has succeeded.
+ */
+KV_CHECK Status login_make_ticket(Buf *out);
+bool login_is_ticket(Slice text);
+KV_CHECK Status login_ticket(Slice ticket);
 /* By the certificate that the connection has shown, if there is a user of that name who may; else nothing happens. */
 void login_certificate(const Conn *c);
 /* ---- login_node.c */
