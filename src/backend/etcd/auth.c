@@ -1,0 +1,98 @@
+/*
+ * auth.c - logins. The users are kvd's: Authenticate turns a password into a ticket (backend/login.h), which etcd's
+ * clients send with each call as their token. A token of "kvctl token add" works in its place.
+ */
+#include <stdio.h>
+
+#include "backend/login.h"
+#include "backend/users.h"
+#include "etcd_internal.h"
+
+static bool
+login_is_needed(void)
+{
+	Identity anonymous = *identity();
+
+	anonymous.login = LOGIN_NONE;
+	return users_ask_login(&anonymous);
+}
+
+static bool
+is_a_user(Slice name)
+{
+	char text[USER_NAME_MAX + 1];
+
+	if (!user_name_ok(name))
+		return false;
+	snprintf(text, sizeof text, "%.*s", (int) name.len, (const char *) name.data);
+	return users_exist(text);
+}
+
+static Status
+log_in(Call *call, const AuthenticateRequest *q, Buf *ticket)
+{
+	call_block(call);
+	if (!login_is_needed() && !is_a_user(q->name))
+		return etcd_fail(call, ETCD_AUTH_NOT_ENABLED);
+	KV_TRY(login_password(q->name, q->password));
+	login_was_readable(&call->client->conn);
+	return login_make_ticket(ticket);
+}
+
+static void
+wipe(Slice password)
+{
+	union {
+		const uint8_t *in;
+		uint8_t *out;
+	} bytes = { password.data };
+
+	if (password.len > 0)
+		secret_wipe(bytes.out, password.len);
+}
+
+Status
+step_authenticate(Call *call)
+{
+	AuthenticateRequest q;
+	Buf ticket = { 0 };
+	PbWriter w;
+	Status st;
+
+	KV_TRY(pb_decode(&pb_authenticate_request, call->request, &q));
+	st = log_in(call, &q, &ticket);
+	wipe(q.password);
+	if (st == ST_OK)
+		st = reply_begin(call, history_now().revision, &w);
+	if (st == ST_OK) {
+		pb_put_bytes(&w, AUTHENTICATE_TOKEN, slice_buf(&ticket));
+		st = reply_end(call, &w);
+	}
+	buf_free(&ticket);
+	return st;
+}
+
+Status
+step_auth_status(Call *call)
+{
+	PbWriter w;
+
+	op_end_read(call->client);
+	KV_TRY(rights_login_valid());
+	KV_TRY(reply_begin(call, history_now().revision, &w));
+	pb_put_number(&w, AUTH_STATUS_ENABLED, users_mode() != USER_MODE_OPEN);
+	return reply_end(call, &w);
+}
+
+/* Clients log in again when they are told that their token is invalid. */
+Status
+etcd_login(Call *call, Slice token)
+{
+	Slice scheme = slice_str("Bearer ");
+	Status st;
+
+	if (slice_has_prefix(token, scheme))
+		token = slice_of(token.data + scheme.len, token.len - scheme.len);
+	st = login_is_ticket(token) ? login_ticket(token) : login_token(token);
+	return st == ST_LOGIN_FAILED ? etcd_fail(call, ETCD_INVALID_TOKEN) : st;
+}

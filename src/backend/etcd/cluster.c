@@ -1,0 +1,176 @@
+/*
+ * cluster.c - the small calls about the cluster and this node: members, status, alarms, health, the leader.
+ */
+#include <stdio.h>
+
+#include "backend/admin.h"
+#include "backend/own_port.h"
+#include "common/config.h"
+#include "etcd_internal.h"
+#include "storage/range.h"
+
+static void
+put_url(PbWriter *w, uint32_t field, const char *scheme, const char *address)
+{
+	char url[sizeof "https://" + MEMBERSHIP_ADDRESS_MAX];
+
+	if (address[0] == '\0')
+		return;
+	snprintf(url, sizeof url, "%s://%s", scheme, address);
+	pb_put_any_bytes(w, field, slice_str(url));
+}
+
+/* Patroni asks for the members before it logs in. So this needs no login, but then tells only where clients connect. */
+Status
+step_members(Call *call)
+{
+	bool known = rights_login_valid() == ST_OK;
+	ReplView v;
+	PbWriter w;
+
+	replstate_view(&v);
+	KV_TRY(reply_begin(call, known ? history_now().revision : 0, &w));
+	for (const ReplPeer *p = v.peer; p < v.peer + v.n; p++) {
+		char address[MEMBERSHIP_ADDRESS_MAX + 1];
+		size_t begun = pb_begin(&w, MEMBERS_MEMBERS, 0);
+
+		op_address_for(call->client, p->id == v.self ? NULL : p, address);
+		pb_put_number(&w, MEMBER_ID, p->id);
+		pb_put_bytes(&w, MEMBER_NAME, slice_str(p->name));
+		put_url(&w, MEMBER_PEER_URLS, "kvd", known ? p->peer_address : "");
+		put_url(&w, MEMBER_CLIENT_URLS, identity()->tls ? "https" : "http", address);
+		pb_put_number(&w, MEMBER_IS_LEARNER, !p->voter);
+		pb_end(&w, begun);
+	}
+	return reply_end(call, &w);
+}
+
+/* REQUIRES a read. About what tables, value files and the log take. */
+static Status
+bytes_on_disk(uint64_t *bytes)
+{
+	static const uint8_t first = KEYSPACE_SYSTEM;
+	EntrySum sum = { 0 };
+	uint32_t cuts = 0;
+	Lsn floor = wal_files_floor();
+
+	KV_TRY(kvstore_estimate(slice_of(&first, 1), slice_of(NULL, 0), true, &sum, &cuts));
+	*bytes = sum.disk_bytes + (wal_inserted() > floor ? wal_inserted() - floor : 0);
+	return ST_OK;
+}
+
+static void
+put_errors(PbWriter *w, const ReplView *v)
+{
+	if (v->leader == 0)
+		pb_put_any_bytes(w, STATUS_ERRORS, slice_str("etcdserver: no leader"));
+	if (kvstore_no_space())
+		pb_put_any_bytes(w, STATUS_ERRORS, slice_str("alarm:NOSPACE"));
+	if (v->alarm != REPL_NO_ALARM)
+		pb_put_any_bytes(w, STATUS_ERRORS, slice_str("alarm:CORRUPT"));
+}
+
+Status
+step_status(Call *call)
+{
+	uint64_t bytes;
+	ReplView v;
+	PbWriter w;
+
+	KV_TRY(rights_login_valid());
+	KV_TRY(call_read(call, CALL_READ_LOCAL));
+	KV_TRY(bytes_on_disk(&bytes));
+	replstate_view(&v);
+	KV_TRY(reply_begin(call, op_read_revision(call->client), &w));
+	pb_put_bytes(&w, STATUS_VERSION, slice_str(config.etcd_version));
+	pb_put_number(&w, STATUS_DB_SIZE, bytes);
+	pb_put_number(&w, STATUS_LEADER, v.leader);
+	pb_put_number(&w, STATUS_RAFT_INDEX, call->client->snapshot.at);
+	pb_put_number(&w, STATUS_RAFT_TERM, v.term);
+	pb_put_number(&w, STATUS_RAFT_APPLIED_INDEX, call->client->snapshot.at);
+	put_errors(&w, &v);
+	pb_put_number(&w, STATUS_DB_SIZE_IN_USE, bytes);
+	pb_put_number(&w, STATUS_IS_LEARNER, !v.voter);
+	return reply_end(call, &w);
+}
+
+static void
+put_alarm(PbWriter *w, uint64_t member, uint64_t type)
+{
+	size_t begun = pb_begin(w, ALARMS_ALARMS, 0);
+
+	pb_put_number(w, ALARM_MEMBER_ID, member);
+	pb_put_number(w, ALARM_TYPE, type);
+	pb_end(w, begun);
+}
+
+/* An alarm ends with its cause, so disarming does nothing. */
+Status
+step_alarm(Call *call)
+{
+	AlarmRequest q;
+	ReplView v;
+	PbWriter w;
+
+	KV_TRY(etcd_request(call, &q));
+	if (q.action == ALARM_ACTIVATE)
+		return call_fail(call, CALL_UNIMPLEMENTED,
+						 "kvd raises and ends its alarms by itself: \"kvctl cluster\" shows them");
+	KV_TRY(call_read(call, CALL_READ_LEADER));
+	replstate_view(&v);
+	KV_TRY(reply_begin(call, op_read_revision(call->client), &w));
+	if (q.action == ALARM_GET && q.alarm != ALARM_CORRUPT && kvstore_no_space())
+		put_alarm(&w, v.self, ALARM_NOSPACE);
+	if (q.action == ALARM_GET && q.alarm != ALARM_NOSPACE && v.alarm != REPL_NO_ALARM)
+		put_alarm(&w, v.self, ALARM_CORRUPT);
+	return reply_end(call, &w);
+}
+
+/* Compaction gives space back by itself. */
+Status
+step_defragment(Call *call)
+{
+	KV_TRY(rights_command(ACCESS_ADMIN, "Defragment"));
+	return reply_header(call, history_now().revision);
+}
+
+Status
+step_move_leader(Call *call)
+{
+	ReplRequest transfer = { .action = REPL_TRANSFER };
+	const ReplPeer *target;
+	Buf text = { 0 };
+	IdRequest q;
+	ReplView v;
+	Status st = ST_OK;
+
+	KV_TRY(etcd_request(call, &q));
+	KV_TRY(rights_command(ACCESS_ADMIN, "MoveLeader"));
+	KV_TRY(call_read(call, CALL_READ_LEADER));
+	replstate_view(&v);
+	target = replview_peer(&v, (uint64_t) q.id);
+	if (target == NULL || !target->voter)
+		return etcd_fail(call, ETCD_BAD_TRANSFEREE);
+	memcpy(transfer.name, target->name, sizeof transfer.name);
+	call_block(call);
+	if (target->id != v.self)
+		st = op_cluster_change(&transfer, CALL_PATIENCE_MS, &text);
+	buf_free(&text);
+	KV_TRY(st);
+	return reply_header(call, history_now().revision);
+}
+
+Status
+step_health(Call *call)
+{
+	HealthCheck checks[HEALTH_CHECKS];
+	PbWriter w = { 0 };
+	bool serving = true;
+
+	op_health(checks);
+	for (int i = 0; i < HEALTH_CHECKS; i++)
+		serving &= checks[i].trouble == NULL;
+	KV_TRY(call_reply_begin(call, &w.out));
+	pb_put_number(&w, HEALTH_STATUS, serving ? HEALTH_SERVING : HEALTH_NOT_SERVING);
+	return reply_end(call, &w);
+}

@@ -1,0 +1,209 @@
+/*
+ * lease.c - the calls of the service Lease. etcd's leases are kvd's (backend/lease.h), with TTLs in seconds.
+ */
+#include "etcd_internal.h"
+#include "port/proc.h"
+
+#define TTL_MIN 2
+#define MS_PER_SECOND 1000
+
+static Status
+reply_lease(Call *call, uint64_t id, int64_t ttl, PbWriter *w)
+{
+	KV_TRY(reply_begin(call, history_now().revision, w));
+	pb_put_number(w, LEASE_ID, id);
+	pb_put_number(w, LEASE_TTL, (uint64_t) ttl);
+	return ST_OK;
+}
+
+static Status
+answer(Call *call, uint64_t id, int64_t ttl)
+{
+	PbWriter w;
+
+	KV_TRY(reply_lease(call, id, ttl, &w));
+	return reply_end(call, &w);
+}
+
+/* Unlike kvd's own grant, this one is refused if the lease lives. */
+static Status
+check_unused(Call *call, uint64_t id)
+{
+	LeaseInfo lease;
+	Status st = op_lease_get(call->client, id, &lease);
+
+	if (st == ST_OK)
+		return etcd_fail(call, ETCD_LEASE_EXISTS);
+	return st == ST_LEASE_GONE ? ST_OK : st;
+}
+
+/* Another grant of the same id may have come first; then this one has only renewed it. */
+static Status
+check_first(Call *call, uint64_t id)
+{
+	Snapshot before = { .at = call->written, .log_time = call->client->snapshot.log_time };
+	Lease lease;
+	Status st = lease_get(&before, id, &lease);
+
+	if (st == ST_OK)
+		return etcd_fail(call, ETCD_LEASE_EXISTS);
+	return st == ST_NOT_FOUND ? ST_OK : st;
+}
+
+static Status
+finish_grant(Call *call, const IdRequest *q)
+{
+	LeaseInfo lease = { .id = call->lease.id };
+	Status st;
+
+	if (call->lease.status == ST_OK) {
+		st = q->id != 0 ? check_first(call, lease.id) : ST_OK;
+	} else { /* a lease that is over may still have the id */
+		call_block(call);
+		st = op_lease_grant((uint64_t) q->id, (uint64_t) q->ttl * MS_PER_SECOND, CALL_PATIENCE_MS, &lease);
+	}
+	if (st == ST_CONDITION_FAILED)
+		return etcd_fail(call, ETCD_LEASE_EXISTS);
+	KV_TRY(st);
+	return answer(call, lease.id, q->ttl);
+}
+
+Status
+step_grant(Call *call)
+{
+	IdRequest q;
+	uint64_t id;
+
+	KV_TRY(etcd_request(call, &q));
+	KV_TRY(rights_command(ACCESS_WRITER, "LeaseGrant"));
+	if (q.ttl > (int64_t) (LEASE_TTL_MAX_MS / MS_PER_SECOND))
+		return etcd_fail(call, ETCD_TTL_TOO_LARGE);
+	if (q.ttl < TTL_MIN)
+		q.ttl = TTL_MIN;
+	if (call->written != 0)
+		return finish_grant(call, &q);
+	id = (uint64_t) q.id;
+	if (id != 0) {
+		KV_TRY(call_read(call, CALL_READ_LEADER));
+		KV_TRY(check_unused(call, id));
+	}
+	while (id == 0) {
+		KV_TRY(proc_random(&id, sizeof id));
+		id >>= 1;
+	}
+	return call_change_lease(call, LEASE_GRANT, id, (uint64_t) q.ttl * MS_PER_SECOND);
+}
+
+Status
+step_revoke(Call *call)
+{
+	IdRequest q;
+	uint64_t version;
+
+	KV_TRY(etcd_request(call, &q));
+	KV_TRY(rights_command(ACCESS_WRITER, "LeaseRevoke"));
+	KV_TRY(call_read(call, CALL_READ_LEADER));
+	call_block(call);
+	KV_TRY(op_lease_revoke((uint64_t) q.id, CALL_PATIENCE_MS, &version));
+	return reply_header(call, history_now().revision);
+}
+
+/* A lease that is gone has the TTL 0, and is no error. */
+Status
+step_keep_alive(Call *call)
+{
+	IdRequest q;
+
+	KV_TRY(etcd_request(call, &q));
+	KV_TRY(rights_command(ACCESS_WRITER, "LeaseKeepAlive"));
+	if (q.id == 0)
+		return answer(call, 0, 0);
+	if (call->written == 0)
+		return call_change_lease(call, LEASE_RENEW, (uint64_t) q.id, 0);
+	if (call->lease.status == ST_DENIED)
+		return status_fail(ST_DENIED, "lease %016llx belongs to another user", (unsigned long long) q.id);
+	return answer(call, (uint64_t) q.id,
+				  call->lease.status == ST_OK ? (int64_t) (call->lease.ttl_ms / MS_PER_SECOND) : 0);
+}
+
+static Status
+put_key(Client *c, void *arg, const Entry *e, bool *stop)
+{
+	PbWriter *w = arg;
+
+	(void) c;
+	*stop = w->out->len > CALL_REPLY_MAX; /* the reply is refused then */
+	if (e->key.data[0] == KEYSPACE_USER)
+		pb_put_any_bytes(w, LEASE_KEYS, op_key_given(e->key));
+	return w->status;
+}
+
+static Status
+put_keys(Client *c, uint64_t id, PbWriter *w, Buf *after)
+{
+	for (;;) {
+		ScanEnd end;
+
+		KV_TRY(op_lease_keys(c, id, slice_buf(after), put_key, w, &end));
+		if (end != SCAN_PAUSED)
+			return ST_OK;
+		KV_TRY(buf_set(after, slice_buf(&c->key)));
+		op_renew_read(c);
+	}
+}
+
+/* A lease that is gone has the TTL -1, and is no error. */
+Status
+step_time_to_live(Call *call)
+{
+	Buf after = { 0 };
+	LeaseInfo lease;
+	IdRequest q;
+	PbWriter w;
+	Status st;
+
+	KV_TRY(etcd_request(call, &q));
+	KV_TRY(call_read(call, CALL_READ_LEADER));
+	st = op_lease_get(call->client, (uint64_t) q.id, &lease);
+	if (st != ST_OK)
+		return st == ST_LEASE_GONE ? answer(call, (uint64_t) q.id, -1) : st;
+	KV_TRY(reply_lease(call, lease.id, (int64_t) (lease.left_ms / MS_PER_SECOND), &w));
+	pb_put_number(&w, LEASE_GRANTED_TTL, lease.ttl_ms / MS_PER_SECOND);
+	if (q.keys)
+		st = put_keys(call->client, lease.id, &w, &after);
+	buf_free(&after);
+	KV_TRY(st);
+	return reply_end(call, &w);
+}
+
+static Status
+put_lease(Client *c, void *arg, const LeaseInfo *lease, bool *stop)
+{
+	PbWriter *w = arg;
+	size_t begun = pb_begin(w, LEASES_LEASES, 0);
+
+	(void) c;
+	*stop = false;
+	pb_put_number(w, LEASE_STATUS_ID, lease->id);
+	pb_end(w, begun);
+	return w->status;
+}
+
+Status
+step_leases(Call *call)
+{
+	uint64_t after = 0;
+	PbWriter w;
+
+	KV_TRY(rights_login_valid());
+	KV_TRY(call_read(call, CALL_READ_LEADER));
+	KV_TRY(reply_begin(call, op_read_revision(call->client), &w));
+	for (;;) {
+		ScanEnd end;
+
+		KV_TRY(op_lease_list(call->client, &after, put_lease, &w, &end));
+		if (end == SCAN_DONE)
+			return reply_end(call, &w);
+		op_renew_read(call->client);
+	}
+}

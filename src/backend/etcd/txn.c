@@ -1,0 +1,225 @@
+/*
+ * txn.c - the calls Put, DeleteRange and Txn: their stages, and their answers (txn.h).
+ *
+ * The answer of a write is read after it is applied: each step sees the store below the next operation of the group
+ * (rule A8). So previous keys, counts and ranges are exact without any condition.
+ */
+#include "txn.h"
+
+static bool
+reads_past(const Step *s)
+{
+	return s->kind == REQUEST_RANGE && s->u.range.revision > 0;
+}
+
+/* ---- ranges with a revision */
+
+static Status
+list_past(Call *call, TxnState *t, const Step *s)
+{
+	PbWriter w = { &t->past, ST_OK };
+	bool done = false;
+
+	KV_TRY(keys_begin_past(call->client, (uint64_t) s->u.range.revision));
+	t->listing = (Listing){ .asked = s->u.range, .field = RANGE_KVS };
+	while (!done) {
+		KV_TRY(listing_continue(call, &t->listing, &w, &done));
+		op_renew_read(call->client);
+	}
+	listing_put_count(&t->listing, &w);
+	listing_free(&t->listing);
+	return w.status;
+}
+
+/*
+ * They need reads of their own, so they are answered before the path is known. A revision that cannot be read fails the
+ * call only if its step is on the path. *any: there are such steps, and the read has ended.
+ */
+static Status
+answer_past(Call *call, TxnState *t, bool *any)
+{
+	uint32_t n;
+	Step *steps = txn_steps(t, &n);
+
+	*any = false;
+	for (Step *s = steps; s < steps + n; s++) {
+		if (!reads_past(s))
+			continue;
+		*any = true;
+		s->past_at = t->past.len;
+		s->past_status = list_past(call, t, s);
+		s->past_len = t->past.len - s->past_at;
+		if (s->past_status != ST_SNAPSHOT_GONE && s->past_status != ST_OUT_OF_RANGE)
+			KV_TRY(s->past_status);
+	}
+	if (*any)
+		op_end_read(call->client);
+	return ST_OK;
+}
+
+/* ---- the answer */
+
+static void
+open_response(const TxnState *t, Step *s, PbWriter *w)
+{
+	size_t header;
+
+	s->begun_op = pb_begin(w, TXN_RESPONSES, 0);
+	s->begun_response = pb_begin(w, s->kind, 0);
+	header = pb_begin(w, RESPONSE_HEADER, 0);
+	pb_put_number(w, HEADER_REVISION, t->revision);
+	pb_end(w, header);
+}
+
+static void
+close_response(const Step *s, PbWriter *w)
+{
+	pb_end(w, s->begun_response);
+	pb_end(w, s->begun_op);
+}
+
+/* Close the responses of the transactions inside this one. */
+static void
+close_inside(TxnState *t, const Step *steps, uint32_t txn, PbWriter *w)
+{
+	for (; t->open != txn; t->open = steps[t->open].parent)
+		close_response(&steps[t->open], w);
+}
+
+/* False: the step's response has no keys, and no count. */
+static bool
+begin_listing(const Step *s, Listing *l)
+{
+	if (s->kind == REQUEST_RANGE && !reads_past(s))
+		*l = (Listing){ .asked = s->u.range, .field = RANGE_KVS };
+	else if (s->kind == REQUEST_PUT && s->u.put.prev_kv)
+		*l = (Listing){ .asked.key = s->u.put.key, .field = PUT_PREV_KV };
+	else if (s->kind == REQUEST_DELETE)
+		*l = (Listing){ .asked = { .key = s->u.del.key,
+								   .range_end = s->u.del.range_end,
+								   .count_only = !s->u.del.prev_kv },
+						.field = DELETE_PREV_KVS };
+	else
+		return false;
+	return true;
+}
+
+static Status
+continue_listing(Call *call, TxnState *t, const Step *s, PbWriter *w, bool *done)
+{
+	Snapshot *snapshot = &call->client->snapshot, now = *snapshot;
+	Status st;
+
+	if (call->written != 0)
+		*snapshot = (Snapshot){ .at = call->written + s->place, .log_time = now.log_time };
+	st = listing_continue(call, &t->listing, w, done);
+	if (call->written != 0)
+		*snapshot = now;
+	if (st != ST_OK || !*done)
+		return st;
+	if (s->kind == REQUEST_RANGE)
+		listing_put_count(&t->listing, w);
+	else if (s->kind == REQUEST_DELETE)
+		pb_put_number(w, DELETE_DELETED, t->listing.count);
+	listing_free(&t->listing);
+	t->listing_begun = false;
+	return ST_OK;
+}
+
+/* The first step's response is the reply itself. */
+static Status
+answer_step(Call *call, TxnState *t, Step *steps, PbWriter *w, bool *done)
+{
+	Step *s = &steps[t->at];
+
+	*done = true;
+	if (!t->listing_begun) {
+		close_inside(t, steps, s->parent, w);
+		if (t->at > 0)
+			open_response(t, s, w);
+		t->listing_begun = begin_listing(s, &t->listing);
+	}
+	if (t->listing_begun)
+		KV_TRY(continue_listing(call, t, s, w, done));
+	if (s->past_len > 0)
+		pb_put_encoded(w, slice_of(t->past.data + s->past_at, s->past_len));
+	if (s->kind == REQUEST_TXN) {
+		pb_put_number(w, TXN_SUCCEEDED, s->succeeded);
+		t->open = t->at;
+	} else if (*done && t->at > 0) {
+		close_response(s, w);
+	}
+	return w->status;
+}
+
+static Status
+answer(Call *call, TxnState *t)
+{
+	PbWriter w = { 0 };
+	uint32_t n;
+	Step *steps = txn_steps(t, &n);
+
+	if (t->stage == TXN_ANSWERING)
+		w.out = call_reply_buffer(call);
+	else
+		KV_TRY(reply_begin(call, t->revision, &w));
+	t->stage = TXN_ANSWERING;
+	for (; t->at < n; t->at++) {
+		bool done = true;
+
+		if (steps[t->at].on_path)
+			KV_TRY(answer_step(call, t, steps, &w, &done));
+		if (!done)
+			return call_pause(call);
+	}
+	close_inside(t, steps, 0, &w);
+	return reply_end(call, &w);
+}
+
+/* ---- the stages */
+
+/* Open the read in which the path is chosen. */
+static Status
+begin_read(Call *call, TxnState *t)
+{
+	bool ended = false;
+
+	KV_TRY(call_read(call, CALL_READ_LEADER));
+	if (t->stage == TXN_PARSED)
+		KV_TRY(answer_past(call, t, &ended));
+	t->stage = TXN_PAST_READ;
+	if (ended)
+		KV_TRY(call_read(call, CALL_READ_LEADER));
+	t->revision = op_read_revision(call->client);
+	return ST_OK;
+}
+
+Status
+step_txn(Call *call)
+{
+	TxnState *t = call->state;
+	bool writes;
+
+	if (call->written != 0)
+		t->revision = call->written;
+	if (call->written != 0 || t->stage == TXN_ANSWERING)
+		return answer(call, t);
+	if (t->stage == TXN_NEW) {
+		KV_TRY(txn_parse(call, t));
+		t->stage = TXN_PARSED;
+	}
+	if (t->reads)
+		KV_TRY(begin_read(call, t));
+	KV_TRY(txn_plan(call, t, &writes));
+	return writes ? ST_OK : answer(call, t);
+}
+
+void
+end_txn(Call *call)
+{
+	TxnState *t = call->state;
+
+	buf_free(&t->steps);
+	buf_free(&t->past);
+	listing_free(&t->listing);
+}

@@ -1,0 +1,64 @@
+/*
+ * txn.h - Put, DeleteRange and Txn are one mechanism; the first two are a transaction of one step.
+ *
+ * txn_parse.c refuses what is malformed. txn_plan.c decides the compares at a snapshot, and writes the chosen path as
+ * one group, with conditions that keep that path true. txn.c makes the answer: each step reads below the next write.
+ */
+#ifndef BACKEND_ETCD_TXN_H
+#define BACKEND_ETCD_TXN_H
+
+#include "listing.h"
+
+#define TXN_DEPTH_MAX 32
+
+/* A Txn is followed by the steps of its success branch, and then by those of its failure branch. */
+typedef struct Step {
+	RequestKind kind;
+	uint32_t parent;  /* the first step is its own */
+	uint32_t failure; /* Txn: where that branch begins */
+	uint32_t end;     /* the first step that is not inside this one */
+	union {
+		RangeRequest range;
+		PutRequest put;
+		DeleteRequest del;
+		PbList compares;
+	} u;
+
+	bool on_path, succeeded;
+	uint32_t place; /* so many operations of the group come before it */
+	/* A Range with a revision is answered before all others: TxnState.past has its fields. */
+	Status past_status;
+	size_t past_at, past_len;
+	size_t begun_op, begun_response; /* of its messages in the reply */
+} Step;
+
+typedef enum TxnStage { TXN_NEW, TXN_PARSED, TXN_PAST_READ, TXN_ANSWERING } TxnStage;
+
+typedef struct TxnState {
+	TxnStage stage;
+	Buf steps;  /* Step[] */
+	bool reads; /* the path, or what it writes, depends on the store */
+	Buf past;
+	uint64_t revision; /* of the answer */
+	uint32_t at;       /* the step that is being answered */
+	uint32_t open;     /* the innermost Txn whose response is open */
+	bool listing_begun;
+	Listing listing;
+} TxnState;
+
+static inline Step *
+txn_steps(const TxnState *t, uint32_t *n)
+{
+	*n = (uint32_t) (t->steps.len / sizeof(Step));
+	return (Step *) (void *) t->steps.data;
+}
+
+/* txn_parse.c: fill in the steps, and check them and the client's permissions. */
+KV_CHECK Status txn_parse(Call *call, TxnState *t);
+/*
+ * txn_plan.c: REQUIRES a read of now if TxnState.reads is set. Choose the path. If that writes, *writes is set and the
+ * call is suspended.
+ */
+KV_CHECK Status txn_plan(Call *call, TxnState *t, bool *writes);
+
+#endif

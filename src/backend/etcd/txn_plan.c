@@ -1,0 +1,428 @@
+/*
+ * txn_plan.c - decides the path of a transaction at a snapshot, and writes it as one group (txn.h).
+ *
+ * The group gets the weakest conditions that keep the path true. If one fails, the call starts again. A plain Put has
+ * none, so the puts of one key never collide.
+ */
+#include "storage/range.h"
+#include "txn.h"
+
+/* A range is deleted key by key if it has at most so many, and the group stays below the second number. */
+#define DELETED_SINGLY_MAX 1000
+#define GROUP_SINGLY_MAX 16384
+/* After so many conflicts a range is deleted as a whole, which needs no check. */
+#define CONFLICTS_MAX 2
+/* A longer value is no condition; the version is. */
+#define EXPECTED_VALUE_MAX 256
+
+/* An operation of the group. Its keys are the client's, and have their internal form only when it is added. */
+typedef struct Planned {
+	Op op;
+	uint64_t number; /* of the conditions VERSION and CREATED */
+} Planned;
+
+typedef struct Plan {
+	Call *call;
+	TxnState *txn;
+	Buf writes, guards;   /* Planned[] */
+	Buf ranges;           /* Keys[]: they must not change until the group is written */
+	uint64_t deadline_ms; /* the earliest in them */
+	size_t bytes;
+	Arena memory;
+} Plan;
+
+static uint32_t
+count_of(const Buf *planned)
+{
+	return (uint32_t) (planned->len / sizeof(Planned));
+}
+
+static Status
+plan_op(Plan *p, Buf *list, const Planned *planned)
+{
+	p->bytes += OP_HEADER_SIZE + planned->op.key.len + planned->op.value.len + planned->op.expected.len;
+	return buf_append(list, planned, sizeof *planned);
+}
+
+static Status
+copy_bytes(Plan *p, Slice bytes, Slice *out)
+{
+	uint8_t *copy = arena_alloc(&p->memory, bytes.len + 1);
+
+	if (copy == NULL)
+		return status_fail(ST_OUT_OF_MEMORY, "out of memory for a transaction");
+	if (bytes.len > 0)
+		memcpy(copy, bytes.data, bytes.len);
+	*out = slice_of(copy, bytes.len);
+	return ST_OK;
+}
+
+static void
+note_deadline(Plan *p, const Entry *e)
+{
+	if (e->expire_ms != 0 && (p->deadline_ms == 0 || e->expire_ms < p->deadline_ms))
+		p->deadline_ms = e->expire_ms;
+}
+
+/* ---- compares */
+
+typedef struct Comparison {
+	Plan *plan;
+	Compare asked;
+	bool found, holds;
+	Planned guard; /* for a single key */
+} Comparison;
+
+static bool
+has_result(int64_t result, int order)
+{
+	switch (result) {
+	case COMPARE_EQUAL:
+		return order == 0;
+	case COMPARE_GREATER:
+		return order > 0;
+	case COMPARE_LESS:
+		return order < 0;
+	case COMPARE_NOT_EQUAL:
+		return order != 0;
+	default:
+		return true;
+	}
+}
+
+static int
+order_of_numbers(const Compare *q, uint64_t actual)
+{
+	return ((int64_t) actual > q->number) - ((int64_t) actual < q->number);
+}
+
+static int
+order_of_entry(const Compare *q, const Entry *e)
+{
+	switch (q->target) {
+	case TARGET_VERSION:
+		return order_of_numbers(q, entry_counter(e));
+	case TARGET_CREATE:
+		return order_of_numbers(q, entry_created(e));
+	case TARGET_MOD:
+		return order_of_numbers(q, entry_revision(e));
+	case TARGET_LEASE:
+		return order_of_numbers(q, entry_lease(e));
+	case TARGET_VALUE:
+		return slice_cmp(e->value, q->value);
+	default:
+		return 0;
+	}
+}
+
+/* The weakest condition under which the compare has the same outcome as with this entry. */
+static void
+choose_guard(const Compare *q, const Entry *e, int order, Planned *guard)
+{
+	guard->op.condition = COND_VERSION;
+	guard->number = e->version;
+	if (q->target == TARGET_VALUE && order == 0 && q->value.len <= EXPECTED_VALUE_MAX) {
+		guard->op.condition = COND_VALUE;
+		guard->op.expected = q->value;
+	} else if (q->target >= TARGET_VERSION && q->target <= TARGET_MOD && q->number <= 0) {
+		guard->op.condition = COND_PRESENT;
+	} else if (q->target == TARGET_CREATE) {
+		guard->op.condition = COND_CREATED;
+		guard->number = entry_created(e);
+	}
+}
+
+static Status
+compare_entry(Client *c, void *arg, const Entry *e, bool *stop)
+{
+	Comparison *k = arg;
+	int order;
+
+	(void) c;
+	if (e->typed && k->asked.target == TARGET_VALUE)
+		return etcd_fail(k->plan->call, ETCD_COLLECTION);
+	order = order_of_entry(&k->asked, e);
+	k->found = true;
+	k->holds = has_result(k->asked.result, order);
+	choose_guard(&k->asked, e, order, &k->guard);
+	if (k->asked.range_end.len > 0)
+		note_deadline(k->plan, e);
+	*stop = !k->holds;
+	return ST_OK;
+}
+
+/* An operand that was given for another target counts as zero or empty. */
+static Status
+decode_compare(Slice message, Compare *q)
+{
+	KV_TRY(pb_decode(&pb_compare, message, q));
+	if ((uint64_t) q->target != (uint64_t) q->operand - COMPARE_FIRST_OPERAND) {
+		q->number = 0;
+		q->value = slice_of(NULL, 0);
+	}
+	return ST_OK;
+}
+
+/* All must hold. If one does not, the path depends on that one alone. */
+static Status
+decide(Plan *p, PbList compares, bool *holds)
+{
+	size_t guards = p->guards.len, ranges = p->ranges.len;
+	Slice message;
+
+	*holds = true;
+	while (*holds && pb_next(&compares, &message)) {
+		Comparison k = { .plan = p, .guard.op = { .kind = OP_CHECK, .condition = COND_ABSENT } };
+		Keys keys;
+
+		KV_TRY(decode_compare(message, &k.asked));
+		keys = (Keys){ k.asked.key, k.asked.range_end };
+		KV_TRY(keys_walk(p->call->client, keys, k.asked.target == TARGET_VALUE, compare_entry, &k));
+		if (!k.found)
+			k.holds =
+				k.asked.target != TARGET_VALUE && has_result(k.asked.result, order_of_numbers(&k.asked, 0));
+		*holds = k.holds;
+		if (!k.holds) {
+			p->guards.len = guards;
+			p->ranges.len = ranges;
+		}
+		k.guard.op.key = keys.key;
+		KV_TRY(keys_are_one(keys) ? plan_op(p, &p->guards, &k.guard)
+								  : buf_append(&p->ranges, &keys, sizeof keys));
+	}
+	return ST_OK;
+}
+
+/* ---- puts and deletions */
+
+/* What the put keeps is the key's as it is now. */
+static Status
+keep_from_entry(Plan *p, const PutRequest *q, Planned *put)
+{
+	Entry e;
+	Status st = keys_get(p->call->client, q->key, q->ignore_value, &e);
+
+	if (st != ST_OK)
+		return st == ST_NOT_FOUND ? etcd_fail(p->call, ETCD_KEY_NOT_FOUND) : st;
+	put->op.condition = COND_PRESENT;
+	if (q->ignore_lease)
+		put->op.flags |= OP_KEEP_TTL;
+	if (!q->ignore_value)
+		return ST_OK;
+	if (e.typed)
+		return etcd_fail(p->call, ETCD_COLLECTION);
+	put->op.condition = COND_VERSION;
+	put->number = e.version;
+	return copy_bytes(p, e.value, &put->op.value);
+}
+
+static Status
+plan_put(Plan *p, const PutRequest *q)
+{
+	Planned put = { .op = { .kind = OP_PUT, .flags = OP_COUNTED, .key = q->key, .value = q->value } };
+
+	if (q->lease != 0)
+		op_set_lease(&put.op, (uint64_t) q->lease);
+	if (q->ignore_value || q->ignore_lease)
+		KV_TRY(keep_from_entry(p, q, &put));
+	return plan_op(p, &p->writes, &put);
+}
+
+typedef struct Deletion {
+	Plan *plan;
+	uint32_t room; /* for single keys */
+	bool found, whole;
+} Deletion;
+
+static Status
+delete_entry(Client *c, void *arg, const Entry *e, bool *stop)
+{
+	Deletion *d = arg;
+	Planned del = { .op.kind = OP_DELETE };
+
+	(void) c;
+	d->found = true;
+	d->whole = *stop = d->room == 0 || d->plan->bytes > CALL_REQUEST_MAX / 4;
+	if (*stop)
+		return ST_OK;
+	d->room--;
+	note_deadline(d->plan, e);
+	KV_TRY(copy_bytes(d->plan, op_key_given(e->key), &del.op.key));
+	return plan_op(d->plan, &d->plan->writes, &del);
+}
+
+static Status
+note_found(Client *c, void *arg, const Entry *e, bool *stop)
+{
+	(void) c;
+	(void) e;
+	((Deletion *) arg)->found = *stop = true;
+	return ST_OK;
+}
+
+/* Range deletions are few, and history yields to them. So a small range is deleted key by key. */
+static Status
+plan_delete(Plan *p, Keys keys, bool *changes)
+{
+	bool singly = p->call->rounds < CONFLICTS_MAX && count_of(&p->writes) < GROUP_SINGLY_MAX;
+	Deletion d = { .plan = p, .room = singly ? DELETED_SINGLY_MAX : 0 };
+	size_t writes = p->writes.len, bytes = p->bytes;
+
+	KV_TRY(keys_walk(p->call->client, keys, false, keys_are_one(keys) ? note_found : delete_entry, &d));
+	*changes |= d.found;
+	if (keys_are_one(keys))
+		return plan_op(p, &p->writes, &(Planned){ .op = { .kind = OP_DELETE, .key = keys.key } });
+	if (!d.whole)
+		return buf_append(&p->ranges, &keys, sizeof keys);
+	p->writes.len = writes;
+	p->bytes = bytes;
+	return plan_op(p, &p->writes,
+				   &(Planned){ .op = { .kind = OP_DELETE_RANGE, .key = keys.key, .value = keys.end } });
+}
+
+/* *changes: the path does more than delete what is not there. */
+static Status
+plan_steps(Plan *p, bool *changes)
+{
+	uint32_t n;
+	Step *steps = txn_steps(p->txn, &n);
+
+	for (uint32_t i = 0; i < n; i++) {
+		Step *s = &steps[i];
+		const Step *parent = &steps[s->parent];
+
+		s->on_path = i == 0 || (parent->on_path && parent->succeeded == (i < parent->failure));
+		s->place = count_of(&p->writes);
+		if (!s->on_path)
+			continue;
+		*changes |= s->kind == REQUEST_PUT;
+		if (s->kind == REQUEST_TXN)
+			KV_TRY(decide(p, s->u.compares, &s->succeeded));
+		else if (s->kind == REQUEST_PUT)
+			KV_TRY(plan_put(p, &s->u.put));
+		else if (s->kind == REQUEST_DELETE)
+			KV_TRY(plan_delete(p, (Keys){ s->u.del.key, s->u.del.range_end }, changes));
+		else if (s->past_status != ST_OK)
+			return status_fail(s->past_status, "revision %lld cannot be read",
+							   (long long) s->u.range.revision);
+	}
+	return ST_OK;
+}
+
+/* ---- the group */
+
+/* The internal form of a bound, which may be longer than a key. */
+static Status
+internal_bound(Plan *p, Slice bound, Slice *out)
+{
+	uint8_t *copy = arena_alloc(&p->memory, bound.len + 1);
+
+	if (copy == NULL)
+		return status_fail(ST_OUT_OF_MEMORY, "out of memory for a transaction");
+	memcpy(copy + 1, bound.data, bound.len);
+	*out = op_key_plain(slice_of(copy + 1, bound.len), KEYSPACE_USER);
+	return ST_OK;
+}
+
+static Status
+internal_bounds(Plan *p, Keys keys, Slice *first, Slice *last)
+{
+	KV_TRY(internal_bound(p, keys.key, first));
+	*last = range_space_end(KEYSPACE_USER);
+	return keys_are_unbounded(keys) ? ST_OK : internal_bound(p, keys.end, last);
+}
+
+static Status
+add_ops(Plan *p, const Buf *list)
+{
+	const Planned *all = (const Planned *) (const void *) list->data;
+	Client *c = p->call->client;
+
+	for (uint32_t i = 0; i < count_of(list); i++) {
+		uint8_t number[8];
+		Op op = all[i].op;
+
+		if (op.kind == OP_DELETE_RANGE)
+			KV_TRY(internal_bounds(p, (Keys){ op.key, op.value }, &op.key, &op.value));
+		else
+			KV_TRY(op_key_copy(op.key, &c->key, &op.key));
+		if (op.condition == COND_VERSION || op.condition == COND_CREATED) {
+			put_u64(number, all[i].number);
+			op.expected = slice_of(number, sizeof number);
+		}
+		KV_TRY(op_write_add(c, &op));
+	}
+	return ST_OK;
+}
+
+/* A compare-and-swap becomes one operation. */
+static void
+join_last_guard(Plan *p)
+{
+	Planned *first = (Planned *) (void *) p->writes.data;
+	const Planned *guard;
+
+	if (p->guards.len == 0 || first->op.kind == OP_DELETE_RANGE || first->op.condition != COND_NONE)
+		return;
+	guard = (const Planned *) (const void *) p->guards.data + count_of(&p->guards) - 1;
+	if (!slice_eq(guard->op.key, first->op.key))
+		return;
+	first->op.condition = guard->op.condition;
+	first->op.expected = guard->op.expected;
+	first->number = guard->number;
+	p->guards.len -= sizeof *guard;
+}
+
+static Status
+fill_check(Plan *p, RangeCheck *check)
+{
+	const Keys *all = (const Keys *) (const void *) p->ranges.data;
+
+	range_check_begin(check, &p->call->client->snapshot);
+	check->deadline_ms = p->deadline_ms;
+	for (size_t i = 0; i < p->ranges.len / sizeof *all; i++) {
+		Slice first, last;
+
+		if (keys_are_none(all[i]))
+			continue;
+		KV_TRY(internal_bounds(p, all[i], &first, &last));
+		KV_TRY(range_check_add(check, first, last, false));
+	}
+	return ST_OK;
+}
+
+static Status
+write_group(Plan *p, RangeCheck *check)
+{
+	uint32_t count;
+
+	join_last_guard(p);
+	count = count_of(&p->writes) + count_of(&p->guards);
+	if (count > KV_BATCH_OPS_MAX)
+		return etcd_fail(p->call, ETCD_TOO_MANY_OPS);
+	if (p->ranges.len > 0)
+		KV_TRY(fill_check(p, check));
+	KV_TRY(call_write_begin(p->call, count, p->bytes));
+	KV_TRY(add_ops(p, &p->writes));
+	KV_TRY(add_ops(p, &p->guards));
+	return call_write_end(p->call, range_check_is_empty(check) ? NULL : check);
+}
+
+Status
+txn_plan(Call *call, TxnState *t, bool *writes)
+{
+	Plan p = { .call = call, .txn = t };
+	RangeCheck check = { 0 };
+	Status st;
+
+	*writes = false;
+	st = plan_steps(&p, writes);
+	if (st == ST_OK && *writes)
+		st = write_group(&p, &check);
+	range_check_free(&check);
+	buf_free(&p.writes);
+	buf_free(&p.guards);
+	buf_free(&p.ranges);
+	arena_free(&p.memory);
+	return st;
+}

@@ -1,0 +1,331 @@
+/*
+ * watch_pass.c - a pass over the log for some watchers of one stream (watch.h).
+ *
+ * The events of a page are encoded once, and each watcher gets those that concern it as one message. The events of a
+ * revision wait until all of them are read, because clients resume after the last revision that they have seen.
+ */
+#include <stdlib.h>
+
+#include "watch.h"
+
+/* A watcher that asks for fragments gets messages of about this size, which is below gRPC's usual limit. */
+#define FRAGMENT_BYTES (1 << 20)
+#define BYTES_KEPT 65536
+
+/* Pass.bytes has its key, then the field `kv`, then the field `prev_kv`. */
+typedef struct PassEvent {
+	uint64_t revision;
+	size_t at;
+	uint32_t key_len, kv_len, prev_len;
+	bool deletes;
+} PassEvent;
+
+static PassEvent *
+events_of(const Pass *p, size_t *n)
+{
+	*n = p->events.len / sizeof(PassEvent);
+	return (PassEvent *) (void *) p->events.data;
+}
+
+/* ---- watchers and their passes */
+
+static FeedRange
+range_of(const Watcher *w)
+{
+	return (FeedRange){ .start = w->keys.key,
+						.end = keys_are_unbounded(w->keys) ? slice_of(NULL, 0) : w->keys.end,
+						.single = keys_are_one(w->keys),
+						.unbounded = keys_are_unbounded(w->keys),
+						.from = w->next };
+}
+
+static void
+link_watcher(Pass *p, Watcher *w)
+{
+	w->pass = p;
+	w->before = p->last;
+	w->after = NULL;
+	*(p->last != NULL ? &p->last->after : &p->first) = w;
+	p->last = w;
+}
+
+static Status
+open_pass(WatchState *s, const Watcher *w, Lsn applied, Pass **out)
+{
+	WatchOptions o = { .flags = FEED_EXPAND | (w->prev_kv ? FEED_PREVIOUS : 0),
+					   .cursor = w->next < applied ? w->next : applied,
+					   .shards = WATCH_WHOLE,
+					   .future = true };
+	Pass **end = &s->passes, *p = calloc(1, sizeof *p);
+
+	if (p == NULL)
+		return status_fail(ST_OUT_OF_MEMORY, "out of memory opening a watch");
+	p->prev_kv = w->prev_kv;
+	p->behind = true;
+	p->sent = p->cursor = p->passed = o.cursor;
+	while (*end != NULL)
+		end = &(*end)->after;
+	*end = *out = p;
+	return watch_open(&o, &p->watch);
+}
+
+/* A watcher that is up to date does not wait for a pass that reads the past. */
+static bool
+may_join(const Pass *p, const Watcher *w, Lsn applied)
+{
+	return p->first != NULL && p->prev_kv == w->prev_kv && w->next >= p->passed &&
+		   (!p->behind || w->next < applied || p->passed >= applied);
+}
+
+Status
+pass_join(WatchState *s, Watcher *w)
+{
+	Lsn applied = kvstore_applied();
+	FeedRange range = range_of(w);
+	Pass *p = s->passes;
+
+	while (p != NULL && !may_join(p, w, applied))
+		p = p->after;
+	if (p == NULL)
+		KV_TRY(open_pass(s, w, applied, &p));
+	KV_TRY(watch_add(p->watch, &range));
+	link_watcher(p, w);
+	return ST_OK;
+}
+
+uint64_t
+pass_delivered(const Watcher *w)
+{
+	return (w->pass != NULL && w->pass->sent > w->next ? w->pass->sent : w->next) - 1;
+}
+
+void
+pass_leave(Watcher *w)
+{
+	FeedRange range = range_of(w);
+	Pass *p = w->pass;
+
+	if (p == NULL)
+		return;
+	w->next = pass_delivered(w) + 1;
+	watch_remove(p->watch, &range);
+	if (p->sending == w)
+		p->sending = w->after;
+	*(w->before != NULL ? &w->before->after : &p->first) = w->after;
+	*(w->after != NULL ? &w->after->before : &p->last) = w->before;
+	w->pass = NULL;
+}
+
+static bool
+has_caught_up(const Pass *p)
+{
+	return p->first != NULL && !p->behind && p->sending == NULL && p->events.len == 0;
+}
+
+/* Each range is added before it is removed, so the backend's interest in it lasts. */
+static Status
+move_watchers(Pass *from, Pass *to)
+{
+	while (from->first != NULL) {
+		Watcher *w = from->first;
+		FeedRange range = range_of(w);
+
+		range.from = pass_delivered(w) + 1;
+		KV_TRY(watch_add(to->watch, &range));
+		pass_leave(w);
+		link_watcher(to, w);
+	}
+	return ST_OK;
+}
+
+static Status
+merge_into_earlier(const WatchState *s, Pass *p)
+{
+	for (Pass *to = s->passes; to != p && has_caught_up(p); to = to->after)
+		if (has_caught_up(to) && to->prev_kv == p->prev_kv && p->sent >= to->passed) {
+			Status st = move_watchers(p, to);
+
+			return st == ST_DENIED ? ST_OK : st; /* the next page finds that, too, and cancels the watcher */
+		}
+	return ST_OK;
+}
+
+Status
+passes_tidy(WatchState *s)
+{
+	for (Pass **at = &s->passes; *at != NULL;) {
+		Pass *p = *at;
+
+		KV_TRY(merge_into_earlier(s, p));
+		if (p->first != NULL) {
+			at = &p->after;
+			continue;
+		}
+		*at = p->after;
+		watch_close(p->watch);
+		buf_free(&p->events);
+		buf_free(&p->bytes);
+		free(p);
+	}
+	return ST_OK;
+}
+
+/* ---- reading */
+
+static Status
+keep_event(void *arg, const Event *e)
+{
+	Pass *p = arg;
+	PbWriter w = { &p->bytes, ST_OK };
+	PassEvent kept = { .revision = e->revision,
+					   .at = p->bytes.len,
+					   .key_len = (uint32_t) e->key.len,
+					   .deletes = e->kind != EVENT_PUT };
+
+	if (p->bytes.len > CALL_REPLY_MAX)
+		return status_fail(ST_VALUE_TOO_LARGE, "the events of revision %llu take more than 1 GiB",
+						   (unsigned long long) e->revision);
+	pb_put_encoded(&w, e->key);
+	if (kept.deletes) {
+		size_t begun = pb_begin(&w, EVENT_KV, e->key.len);
+
+		pb_put_bytes(&w, KV_KEY, e->key);
+		pb_put_number(&w, KV_MOD_REVISION, e->revision);
+		pb_end(&w, begun);
+	} else {
+		put_key_value(&w, EVENT_KV, &e->entry, true);
+	}
+	kept.kv_len = (uint32_t) (p->bytes.len - kept.at - kept.key_len);
+	if (e->previous != NULL) {
+		Entry previous = *e->previous;
+
+		previous.key = e->entry.key;
+		put_key_value(&w, EVENT_PREV_KV, &previous, true);
+	}
+	kept.prev_len = (uint32_t) (p->bytes.len - kept.at - kept.key_len - kept.kv_len);
+	KV_TRY(w.status);
+	return buf_append(&p->events, &kept, sizeof kept);
+}
+
+static Status
+read_page(Call *call, const WatchState *s, Pass *p)
+{
+	FeedPage page;
+
+	if (s->target.applied != 0)
+		watch_catch_up_to(p->watch, s->target.applied);
+	KV_TRY(watch_read(call->client, p->watch, keep_event, p, &page));
+	p->behind = page.more;
+	if (page.cursor > p->cursor)
+		p->cursor = page.cursor;
+	p->passed = page.more ? kvstore_applied() : p->cursor;
+	if (p->events.len > 0 && ((const PassEvent *) (const void *) p->events.data)->revision < p->cursor)
+		p->sending = p->first;
+	return ST_OK;
+}
+
+/* ---- sending */
+
+static bool
+concerns(const Pass *p, const PassEvent *e, const Watcher *w)
+{
+	return e->revision >= w->next && !(e->deletes ? w->no_delete : w->no_put) &&
+		   keys_contain(w->keys, slice_of(p->bytes.data + e->at, e->key_len));
+}
+
+static void
+put_event(PbWriter *w, const Pass *p, const PassEvent *e)
+{
+	Slice fields = slice_of(p->bytes.data + e->at + e->key_len, (size_t) e->kv_len + e->prev_len);
+	size_t begun = pb_begin(w, WATCH_EVENTS, fields.len);
+
+	pb_put_number(w, EVENT_TYPE, e->deletes ? EVENT_TYPE_DELETE : EVENT_TYPE_PUT);
+	pb_put_encoded(w, fields);
+	pb_end(w, begun);
+}
+
+static Status
+begin_message(Call *call, const Watcher *watcher, uint64_t revision, PbWriter *w)
+{
+	KV_TRY(reply_begin(call, revision, w));
+	pb_put_number(w, WATCH_ID, (uint64_t) watcher->id);
+	return ST_OK;
+}
+
+/* The fragments of a message follow each other at once: the Go client joins only neighbours. */
+static Status
+send_events(Call *call, const Pass *p, Watcher *watcher)
+{
+	size_t n, bytes = 0;
+	const PassEvent *events = events_of(p, &n);
+	PbWriter w;
+
+	while (n > 0 && (events[n - 1].revision >= p->cursor || !concerns(p, &events[n - 1], watcher)))
+		n--;
+	if (n == 0)
+		return ST_OK;
+	watcher->quiet = false;
+	KV_TRY(begin_message(call, watcher, events[n - 1].revision, &w));
+	for (const PassEvent *e = events; e < events + n; e++) {
+		if (!concerns(p, e, watcher))
+			continue;
+		if (watcher->fragment && bytes > 0 && bytes + e->kv_len + e->prev_len > FRAGMENT_BYTES) {
+			pb_put_number(&w, WATCH_FRAGMENT, true);
+			KV_TRY(reply_end(call, &w));
+			KV_TRY(begin_message(call, watcher, events[n - 1].revision, &w));
+			bytes = 0;
+		}
+		put_event(&w, p, e);
+		bytes += (size_t) e->kv_len + e->prev_len;
+	}
+	return reply_end(call, &w);
+}
+
+/* The events of a revision that is not whole yet stay. */
+static void
+drop_sent(Pass *p)
+{
+	size_t n, sent = 0, bytes;
+	PassEvent *events = events_of(p, &n);
+
+	p->sent = p->cursor;
+	while (sent < n && events[sent].revision < p->cursor)
+		sent++;
+	if (sent == 0)
+		return;
+	bytes = sent < n ? events[sent].at : p->bytes.len;
+	for (size_t i = sent; i < n; i++) {
+		events[i - sent] = events[i];
+		events[i - sent].at -= bytes;
+	}
+	p->events.len -= sent * sizeof *events;
+	p->bytes.len -= bytes;
+	memmove(p->bytes.data, p->bytes.data + bytes, p->bytes.len);
+	if (p->bytes.len == 0 && p->bytes.cap > BYTES_KEPT) {
+		buf_free(&p->bytes);
+		buf_free(&p->events);
+	}
+}
+
+Status
+pass_advance(Call *call, const WatchState *s, Pass *p, bool *failed)
+{
+	*failed = false;
+	if (p->sending == NULL) {
+		Status st;
+
+		drop_sent(p); /* the last watchers that had to get them may have left */
+		st = read_page(call, s, p);
+		*failed = st != ST_OK;
+		KV_TRY(st);
+	}
+	while (p->sending != NULL && call_has_room(call)) {
+		KV_TRY(send_events(call, p, p->sending));
+		p->sending = p->sending->after;
+		if (p->sending != NULL && call_should_pause(call))
+			break;
+	}
+	if (p->sending == NULL)
+		drop_sent(p);
+	return ST_OK;
+}
