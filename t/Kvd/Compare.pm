@@ -1,0 +1,190 @@
+package Kvd::Compare;
+
+=head1 NAME
+
+Kvd::Compare - sends the same random commands to kvd and redis-server, and compares answers and keyspace events
+
+=head1 SYNOPSIS
+
+  my $compare = Kvd::Compare->new(redis => start_redis(), kvd => $node->port, version => 3);
+  my $failure = $compare->run(10);              # rounds
+  ok(!$failure, 'the same answers') or diag($failure);
+
+=head1 DESCRIPTION
+
+C<new> takes the two ports and the C<version> of the protocol. C<login> is the user and the password that send the
+commands to kvd. The node must not require a login, and needs the settings C<%Kvd::Compare::EVENTS>.
+
+A round empties both servers, fills some keys, sends random steps, and reads all keys. Steps travel alone, in pipelines
+and in MULTI. L<Kvd::Compare::Steps> draws them, and L<Kvd::Compare::Rules> says which answers agree. The events of each
+key must be the same, in the same order.
+
+C<run> returns nothing, or a report of the first difference. It removes steps for as long as the difference remains, so
+the report is usually a few commands long.
+
+=cut
+
+use strict;
+use warnings;
+use Kvd::Redis;
+use Kvd::Compare::Rules;
+use Kvd::Compare::Steps;
+
+use constant { SHRINK_TRIES => 300, TRACE_LINES => 40, SHOWN_BYTES => 300 };
+
+our %EVENTS = (notify_keyspace_events => 'keyspace,generic,string,list,set,hash,zset,stream');
+
+my @SERVERS = qw(redis kvd);
+
+sub new
+{
+	my ($class, %options) = @_;
+	my $self = bless { version => 2, %options }, $class;
+	$self->{$_} = { port => $self->{$_} } for @SERVERS;
+	$self->connect_all;
+	$self->{redis}{admin}->call(qw(CONFIG SET notify-keyspace-events Kg$lshzt));
+	return $self;
+}
+
+sub connect_all
+{
+	my ($self) = @_;
+	for my $name (@SERVERS) {
+		my $server = $self->{$name};
+		for my $role (qw(client admin listener)) {
+			my $login = $name eq 'kvd' && $role eq 'client' && $self->{login};
+			$server->{$role} = Kvd::Redis->new($server->{port});
+			die "$login->[0] cannot log in\n" if $login && $server->{$role}->call('AUTH', @$login) ne 'OK';
+		}
+		$server->{client}->call('HELLO', $self->{version});
+		ref $server->{listener}->call('PSUBSCRIBE', $_) or die "$name refuses PSUBSCRIBE\n" for '__keyspace@*', 'end';
+	}
+	return;
+}
+
+# The events since the last call: { channel => "event event ..." }.
+sub events_of
+{
+	my ($server) = @_;
+	my %events;
+	$server->{admin}->call(qw(PUBLISH end now));
+	for (;;) {
+		my (undef, undef, $channel, $event) = @{ value_of($server->{listener}->answer) };
+		return \%events if $channel eq 'end';
+		$events{$channel} .= " $event";
+	}
+}
+
+# --- one round --------------------------------------------------------------
+
+sub cut { my ($text) = @_; return length $text > SHOWN_BYTES ? substr($text, 0, SHOWN_BYTES) . '...' : $text }
+
+# A request as the lists of t/data write it.
+sub text_of
+{
+	my ($words) = @_;
+	return join ' ', map { /\A(\w)\1{30,}\z/ ? "`$1*" . length() . '`' : /\A[!#-~]+\z/ ? $_ : '"' . shown($_) . '"' }
+		@$words;
+}
+
+# Replaces the answer to each EXEC by the answers in it: [ request, answer of Redis, answer of kvd ] ...
+sub outcomes
+{
+	my ($requests, $redis, $kvd) = @_;
+	my (@outcomes, @queued);
+	for my $i (0 .. $#$requests) {
+		my @all = ($requests->[$i], $redis->[$i], $kvd->[$i]);
+		my @results = $all[0][0] eq 'EXEC' ? map { [ elements($_) ] } @all[ 1, 2 ] : ();
+		if ($all[1] eq "+QUEUED\r\n" && $all[2] eq $all[1]) {
+			push @queued, $all[0];
+		} elsif (@results && @queued && !grep { @$_ != @queued } @results) {
+			push @outcomes, map { [ $queued[$_], $results[0][$_], $results[1][$_] ] } 0 .. $#queued;
+		} else {
+			push @outcomes, \@all;
+		}
+		@queued = () if $all[0][0] =~ /\A(?:EXEC|DISCARD)\z/;
+	}
+	return @outcomes;
+}
+
+# Sends one pipeline to both servers. Returns { name, text } if an answer differs.
+sub play_pipeline
+{
+	my ($self, $requests) = @_;
+	my @redis = $self->{redis}{client}->ask(@$requests);
+	my @kvd = eval { $self->{kvd}{client}->ask(@$requests) } or return { name => 'connection', text => "kvd: $@" };
+	my $before;
+	for (outcomes($requests, \@redis, \@kvd)) {
+		my ($words, $redis, $kvd) = @$_;
+		return { name => $words->[0], text => join "\n", cut(text_of($words)), '  redis: ' . cut(shown($redis)),
+			'  kvd:   ' . cut(shown($kvd)) }
+			if !Kvd::Compare::Rules::agree({ words => $words, redis => $redis, kvd => $kvd, before => $before });
+		$before = $redis;
+	}
+	return;
+}
+
+sub compare_events
+{
+	my ($self) = @_;
+	my ($redis, $kvd) = map { events_of($self->{$_}) } @SERVERS;
+	my ($channel) = grep { ($redis->{$_} // '') ne ($kvd->{$_} // '') } sort keys %$redis, keys %$kvd or return;
+	return { name => 'events', text => join "\n", 'the events of ' . shown($channel),
+		'  redis:' . cut($redis->{$channel} // ''), '  kvd:  ' . cut($kvd->{$channel} // '') };
+}
+
+# Plays the steps from empty servers on. Returns { name, text } for the first difference.
+sub play
+{
+	my ($self, @steps) = @_;
+	for my $server (@$self{@SERVERS}) {
+		$server->{admin}->call('FLUSHALL');
+		$server->{client}->call('SELECT', 0);
+		events_of($server);
+	}
+	for my $requests (Kvd::Compare::Steps::pipelines(@steps)) {
+		my $difference = $self->play_pipeline($requests);
+		return $difference if $difference;
+	}
+	return $self->compare_events;
+}
+
+# --- reports ----------------------------------------------------------------
+
+# Removes ever smaller pieces of the steps while the same command still differs.
+sub shrink
+{
+	my ($self, $difference, @steps) = @_;
+	my $tries = 0;
+	for (my $size = int(@steps / 2); $size > 0; $size = int($size / 2)) {
+		for (my $at = @steps - $size; $at > -$size && $tries++ < SHRINK_TRIES; $at -= $size) {
+			my @fewer = @steps[ grep { $_ < $at || $_ >= $at + $size } 0 .. $#steps ];
+			my $still = $self->play(@fewer);
+			return ($still, @fewer) if $still && $still->{name} eq 'connection';
+			($difference, @steps) = ($still, @fewer) if $still && $still->{name} eq $difference->{name};
+		}
+	}
+	return ($difference, @steps);
+}
+
+sub report
+{
+	my ($difference, @steps) = @_;
+	my @lines = map { ((map { '  ' . cut(text_of($_)) } @$_), '  --') } Kvd::Compare::Steps::pipelines(@steps);
+	@lines = ('  ...', @lines[ -TRACE_LINES .. -1 ]) if @lines > TRACE_LINES;
+	return join "\n", 'After these requests ("--" ends a pipeline):', @lines, "this differs: $difference->{text}", '';
+}
+
+sub run
+{
+	my ($self, $rounds) = @_;
+	for (1 .. $rounds) {
+		my @steps = Kvd::Compare::Steps::draw_round();
+		my $difference = $self->play(@steps) or next;
+		return report($difference, @steps) if $difference->{name} eq 'connection'; # kvd may be restarting
+		return report($self->shrink($difference, @steps));
+	}
+	return;
+}
+
+1;

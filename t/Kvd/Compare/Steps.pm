@@ -1,0 +1,139 @@
+package Kvd::Compare::Steps;
+
+=head1 NAME
+
+Kvd::Compare::Steps - finds the generators of L<Kvd::Compare>, and draws the steps of a round from them
+
+=head1 DESCRIPTION
+
+A generator is a package in F<t/Kvd/Compare/Types>. It draws arguments with L<Kvd::Compare::Draw>. C<KVD_TYPES=Hash,Set>
+chooses some generators. A generator has:
+
+=over
+
+=item @COMMANDS
+
+Functions that each return a step: the words of one request, or several requests as array references. The requests of a
+step stay together. Both servers must be equal after each step, and no step may block.
+
+=item %RULES
+
+By the name of a command, how answers are compared that may differ: L<Kvd::Compare::Rules>.
+
+=item @EXACT
+
+A step of one request sometimes loses its last word or gets another one. That never happens to these commands.
+
+=item @NEEDS
+
+The generators that C<KVD_TYPES> chooses together with this one.
+
+=item $TYPE, fill(KEY, N), contents(KEY)
+
+If it has keys of its own: their name for C<key>, a step that adds about N elements, and a step that reads them all.
+
+=back
+
+=cut
+
+use strict;
+use warnings;
+use File::Basename;
+use Kvd::Compare::Draw;
+use Kvd::Compare::Rules;
+
+use constant STEPS => 250; # in a round
+
+my $FOLDER = dirname(__FILE__) . '/Types';
+
+sub load
+{
+	my ($name) = @_;
+	my $package = "Kvd::Compare::Types::$name";
+	require "Kvd/Compare/Types/$name.pm";
+	no strict 'refs';
+	no warnings 'once';
+	%Kvd::Compare::Rules::OF = (%Kvd::Compare::Rules::OF, %{"${package}::RULES"});
+	return { type => ${"${package}::TYPE"}, (map { (lc($_) => \@{"${package}::$_"}) } qw(COMMANDS EXACT NEEDS)),
+		map { ($_ => $package->can($_)) } qw(fill contents) };
+}
+
+sub generators
+{
+	my @names = $ENV{KVD_TYPES} ? split /,/, $ENV{KVD_TYPES} : map { basename($_, '.pm') } glob "$FOLDER/*.pm";
+	my %loaded;
+	while (my $name = shift @names) {
+		push @names, @{ ($loaded{$name} = load($name))->{needs} } if !$loaded{$name};
+	}
+	return @loaded{ sort keys %loaded };
+}
+
+my @GENERATORS = generators();
+my @WITH_KEYS = grep { $_->{type} } @GENERATORS;
+my %IS_EXACT = map { ($_ => 1) } map { @{ $_->{exact} } } @GENERATORS;
+@Kvd::Compare::Draw::TYPES = ('string', map { $_->{type} } @WITH_KEYS);
+
+sub requests_of { my (@step) = @_; return ref $step[0] ? \@step : [ \@step ] }
+
+sub draw_requests
+{
+	my ($generator) = @_;
+	my $requests = requests_of(one(@{ $generator->{commands} })->());
+	my $words = $requests->[0];
+	return $requests if @$requests > 1 || $IS_EXACT{ $words->[0] } || rand() > 0.03;
+	return [ [ @$words > 1 && rand() < 0.5 ? @$words[ 0 .. $#$words - 1 ] : (@$words, element()) ] ];
+}
+
+# Puts the lists of requests into pipelines and transactions: { requests, pipeline, multi, end } ...
+sub grouped
+{
+	my (@all) = @_;
+	my ($pipeline, $multi, $end, @steps) = (0, 0);
+	my $pipeline_ends = one(0.02, 0.1, 0.5);
+	for my $requests (@all) {
+		$end = undef if rand() < 0.2 || $requests->[0][0] eq 'MULTI';
+		$pipeline++ if !$end && rand() < $pipeline_ends;
+		($multi, $end) = ($multi + 1, mostly('EXEC', 'DISCARD'))
+			if !$end && rand() < 0.04 && $requests->[0][0] ne 'MULTI';
+		push @steps, { requests => $requests, pipeline => $pipeline, multi => $end ? $multi : 0, end => $end };
+	}
+	return @steps;
+}
+
+# A step for each key of each type, by this method of its generator.
+sub for_all_keys
+{
+	my ($method, $argument) = @_;
+	return map {
+		my $make = $_->{$method};
+		map { requests_of($make->($_, $argument ? $argument->() : ())) } keys_of($_->{type})
+	} @WITH_KEYS;
+}
+
+# Half of the steps come from one generator, so that its keys go through many changes.
+sub draw_round
+{
+	my $favourite = one(@GENERATORS);
+	$Kvd::Compare::Draw::POOL = one(4, 12, 12, 40, 300);
+	my @fill = grep { rand() < 0.7 } for_all_keys('fill', sub { one(1, 3, 10, $Kvd::Compare::Draw::POOL) });
+	my @middle = map { draw_requests(rand() < 0.5 ? $favourite : one(@GENERATORS)) } 1 .. STEPS;
+	return (grouped([ [ 'SET', 'k:string', 'text' ] ], @fill, @middle),
+		map { { requests => $_, pipeline => -1, multi => 0 } } for_all_keys('contents'));
+}
+
+# The requests of these steps, as one list for each pipeline.
+sub pipelines
+{
+	my (@steps) = @_;
+	my @pipelines;
+	for my $i (0 .. $#steps) {
+		my ($step, $before, $after) = ($steps[$i], $i > 0 ? $steps[ $i - 1 ] : undef, $steps[ $i + 1 ]);
+		push @pipelines, [] if !$before || $before->{pipeline} != $step->{pipeline};
+		push @{ $pipelines[-1] }, ['MULTI'] if $step->{multi} && (!$before || $before->{multi} != $step->{multi});
+		push @{ $pipelines[-1] }, @{ $step->{requests} };
+		push @{ $pipelines[-1] }, [ $step->{end} ] if $step->{multi} && (!$after || $after->{multi} != $step->{multi});
+	}
+	return @pipelines;
+}
+
+1;
