@@ -3,11 +3,11 @@
 # Each folder under src/ that holds code is a room and becomes one archive. ROOMS is
 # ordered from the bottom up: a program links its own room and those before it.
 
-ROOMS = common port ipc shard types \
+ROOMS = common port ipc shard types rdb \
 	storage/cache storage/wal storage/memtable storage/sstable storage/lsm storage \
 	replication/raft replication/members replication/peer replication/catchup replication/compare replication/state \
-	replication/consensus_worker backup replication/mapper replication/mover backend backend/kv backend/http \
-	script backend/resp postmaster
+	replication/consensus_worker backup replication/mapper replication/mover backend script backend/resp \
+	backend/kv backend/http postmaster
 # Rooms that share their archive with src/backend, which has files below and above them.
 PARTS_backend = backend/auth backend/ops backend/admin backend/route
 

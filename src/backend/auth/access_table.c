@@ -56,6 +56,8 @@ static const struct {
 	{ PROTO_SHARD_MAP, ANY, ACCESS_ADMIN },
 	{ PROTO_USER, ANY, ACCESS_OWN },
 	{ PROTO_HOLD, ANY, ACCESS_BACKUP },
+	{ PROTO_CALL, ANY, ACCESS_FREE }, /* each of its commands is checked by itself */
+	{ PROTO_ELEMENTS, ANY, ACCESS_KEYS },
 	{ PROTO_ETCD, ANY, ACCESS_FREE }, /* each call that follows is checked by itself */
 };
 

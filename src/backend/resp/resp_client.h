@@ -43,6 +43,7 @@ typedef struct RespClient {
 	Buf name;     /* CLIENT SETNAME */
 	RespReply reply;
 	bool entered; /* its card says what is true now: resp_roster.h */
+	bool called;  /* it has no connection, and runs the commands of a CALL: resp_guest.c */
 	struct RespMulti *multi;
 	struct RespSubscriptions *subscriptions; /* resp_subscribe.h; NULL: none */
 	struct RespTracking *tracking;           /* resp_tracking.h; NULL: it is off */

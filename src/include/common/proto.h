@@ -56,7 +56,9 @@
 	X(LEASE, 30, "lease") \
 	X(LOCK, 31, "lock") \
 	X(COMPACT, 32, "compact") \
-	X(ETCD, 33, "etcd")
+	X(ETCD, 33, "etcd") \
+	X(CALL, 34, "call") \
+	X(ELEMENTS, 35, "elements")
 
 typedef enum ProtoCommand {
 #define PROTO_ENUM(name, number, word) PROTO_##name = number,
@@ -82,6 +84,9 @@ typedef enum ProtoCommand {
 #define PROTO_RANGE_SLOTS 16
 /* Of SCAN and COUNT: what the client may not read is left out, instead of refusing the range. */
 #define PROTO_RANGE_ALLOWED 32
+/* Of SCAN: each entry has 8 more bytes, the type in the highest one and the number of elements in the others. */
+#define PROTO_SCAN_TYPED 64
+#define PROTO_TYPE_SHIFT 56
 /* In an answer to SCAN: there is more behind its last entry; behind the key that follows the entries. */
 #define PROTO_MORE 1
 #define PROTO_MORE_BEHIND 2
@@ -247,6 +252,11 @@ typedef enum ProtoSessionAction { PROTO_SESSION_OPEN, PROTO_SESSION_CLOSE } Prot
 #define PROTO_HISTORY_HEAD 24
 #define PROTO_HISTORY_EVENT 32
 #define PROTO_HISTORY_NO_VALUES 1
+/* doc/protocol-collections.md: before the commands of CALL; before the key of ELEMENTS, and before its items. */
+#define PROTO_CALL_HEAD 8
+#define PROTO_ELEMENTS_ASKED 32
+#define PROTO_ELEMENTS_HEAD 48
+#define PROTO_ELEMENTS_VERIFY 1
 #define PROTO_OP_HEADER 16
 
 typedef struct ProtoHeader {

@@ -1,0 +1,87 @@
+/*
+ * rdb.h - Redis' format of values (DUMP and RESTORE) and of whole files (RDB). Pure.
+ *
+ * The reader takes versions 1 to 14 of Redis and 80 of Valkey, and gives each collection as a series of items. It
+ * trusts no length: memory grows only with the bytes that are there. The writer writes Redis 7.0's version 10.
+ *
+ * The reader fails with CORRUPT if the bytes are damaged, and with BAD_VERSION if they have something that kvd cannot
+ * store. It also passes on what its source or its visitor returns.
+ */
+#ifndef RDB_RDB_H
+#define RDB_RDB_H
+
+#include "common/item.h"
+#include "types/collection.h"
+
+#define RDB_WRITTEN_VERSION 10
+/* The opcode before the text of a library of functions. */
+#define RDB_FUNCTION 245
+
+uint64_t rdb_crc64(uint64_t crc, Slice bytes);
+
+/* ---- reading */
+
+/* Gives the next bytes, which live until the next call. It gives none at the end. */
+typedef Status (*RdbSource)(void *arg, Slice *bytes);
+
+/* Set the first four members, and leave the others zero. Free it with rdb_reader_free(). */
+typedef struct RdbReader {
+	Slice bytes;      /* at hand, and not read yet */
+	RdbSource source; /* NULL: `bytes` is all */
+	void *arg;
+	size_t string_max; /* a longer string, or a larger block of elements, is VALUE_TOO_LARGE */
+
+	uint64_t offset, crc; /* of the bytes that were read */
+	int version;
+	int database;
+	Buf key, block, packed, first, second, pairs, pending;
+} RdbReader;
+void rdb_reader_free(RdbReader *r);
+
+/* One byte, or one string in any encoding, which replaces the contents of `out`. */
+KV_CHECK Status rdb_read_byte(RdbReader *r, uint8_t *byte);
+KV_CHECK Status rdb_read_string(RdbReader *r, Buf *out);
+
+/* What the first byte of a value stands for; TYPE_NONE is a string. BAD_VERSION names what kvd does not have. */
+KV_CHECK Status rdb_type_of(uint8_t encoding, CollectionType *type);
+/* The value after that byte. A string is one ITEM_MEMBER. Nobody has looked for members that come twice. */
+KV_CHECK Status rdb_read_value(RdbReader *r, uint8_t encoding, ItemVisit visit, void *arg);
+
+/* Check the version and the checksum at the end of a DUMP payload. *body is what comes before them. */
+KV_CHECK Status rdb_open_payload(Slice payload, Slice *body);
+
+typedef struct RdbRecord {
+	enum { RDB_KEY, RDB_LIBRARY, RDB_END } kind;
+	Slice name; /* the key, or the text of the library; it lives until the next record */
+	int database;
+	int64_t expire_ms; /* since 1970; -1: none */
+	uint8_t encoding;  /* the caller has to read the value with rdb_read_value() */
+} RdbRecord;
+/* The next record of a file. The first call reads its header, and the last one checks its checksum. */
+KV_CHECK Status rdb_read_record(RdbReader *r, RdbRecord *record);
+
+/* ---- writing */
+
+KV_CHECK Status rdb_put_string(Buf *out, Slice s);
+/* Make a DUMP payload of all that `out` has, by appending version and checksum. */
+KV_CHECK Status rdb_seal_payload(Buf *out);
+
+/* Begin with zeros. Free it with rdb_writer_free(). */
+typedef struct RdbWriter {
+	Buf out;
+	/* Of a stream: */
+	uint64_t count, written;
+	ItemId first_id, node_id;
+	Buf node, pending, consumers, owned;
+	uint64_t node_elements, groups, group_pending, group_consumers, consumer_pending;
+	size_t groups_at;
+} RdbWriter;
+/* Begin the payload of a value with so many elements. Then give it all items in order; a string is one ITEM_MEMBER. */
+KV_CHECK Status rdb_write_begin(RdbWriter *w, CollectionType type, uint64_t count);
+/* An ItemVisit. */
+KV_CHECK Status rdb_write_item(void *writer, const Item *item);
+/* Afterwards `out` has the whole payload. */
+KV_CHECK Status rdb_write_end(RdbWriter *w);
+void rdb_writer_free(RdbWriter *w);
+
+#endif

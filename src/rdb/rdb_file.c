@@ -1,0 +1,178 @@
+/*
+ * rdb_file.c - what surrounds values: the records of a file, and the end of a DUMP payload. Pure.
+ */
+#include "rdb_internal.h"
+
+#define HEADER_SIZE 9
+#define PAYLOAD_TRAILER 10 /* version and checksum */
+#define VERSION_WITH_CHECKSUM 5
+#define VERSION_NEWEST 14
+#define VERSION_VALKEY 80
+
+enum {
+	OPCODE_FIRST = 240, /* lower bytes begin a key */
+	OPCODE_SLOT_INFO = 244,
+	OPCODE_MODULE_DATA = 247,
+	OPCODE_IDLE = 248,
+	OPCODE_FREQUENCY = 249,
+	OPCODE_PROPERTY = 250,
+	OPCODE_SIZES = 251,
+	OPCODE_EXPIRE_MS = 252,
+	OPCODE_EXPIRE = 253,
+	OPCODE_DATABASE = 254,
+	OPCODE_END = 255
+};
+
+enum { MODULE_END, MODULE_SIGNED, MODULE_UNSIGNED, MODULE_FLOAT, MODULE_DOUBLE, MODULE_STRING };
+
+static Status
+check_version(uint64_t version)
+{
+	if ((version >= 1 && version <= VERSION_NEWEST) || version == VERSION_VALKEY)
+		return ST_OK;
+	return status_fail(ST_BAD_VERSION,
+					   "its format has version %u; kvd reads Redis' versions up to %d, and Valkey's %d",
+					   (unsigned) version, VERSION_NEWEST, VERSION_VALKEY);
+}
+
+Status
+rdb_open_payload(Slice payload, Slice *body)
+{
+	if (payload.len < PAYLOAD_TRAILER)
+		return rdb_damaged("the payload");
+	*body = slice_of(payload.data, payload.len - PAYLOAD_TRAILER);
+	if (rdb_crc64(0, slice_of(payload.data, payload.len - 8)) != get_u64(payload.data + payload.len - 8))
+		return status_fail(ST_CORRUPT, "the checksum of the payload is wrong");
+	return check_version(get_u16(payload.data + body->len));
+}
+
+static Status
+read_header(RdbReader *r)
+{
+	uint8_t bytes[HEADER_SIZE] = { 0 };
+	Slice header = slice_of(bytes, sizeof bytes);
+	Status st = rdb_read_raw(r, bytes, sizeof bytes);
+	size_t name = slice_has_prefix(header, slice_str("REDIS"))    ? strlen("REDIS")
+				  : slice_has_prefix(header, slice_str("VALKEY")) ? strlen("VALKEY")
+																  : 0;
+	uint64_t version;
+
+	if (st != ST_OK && st != ST_CORRUPT)
+		return st;
+	if (name == 0 || !integer_parse_u64(slice_of(bytes + name, sizeof bytes - name), &version))
+		return status_fail(ST_CORRUPT, "it is not an RDB file, which begins with REDIS or VALKEY");
+	KV_TRY(check_version(version));
+	r->version = (int) version;
+	r->crc = rdb_crc64(0, header);
+	return ST_OK;
+}
+
+/* A checksum of 0 means that the server has computed none. */
+static Status
+read_checksum(RdbReader *r)
+{
+	uint64_t computed = r->crc, stored = 0;
+
+	if (r->version >= VERSION_WITH_CHECKSUM)
+		KV_TRY(rdb_read_u64(r, &stored));
+	return stored == 0 || stored == computed ? ST_OK : status_fail(ST_CORRUPT, "the checksum is wrong");
+}
+
+/* A module's own state, which belongs to no key. */
+static Status
+skip_module_data(RdbReader *r)
+{
+	uint8_t number[8];
+	uint64_t kind;
+
+	KV_TRY(rdb_skip_lengths(r, 1)); /* the module's id */
+	do {
+		KV_TRY(rdb_read_length(r, &kind));
+		if (kind == MODULE_SIGNED || kind == MODULE_UNSIGNED)
+			KV_TRY(rdb_skip_lengths(r, 1));
+		else if (kind == MODULE_FLOAT || kind == MODULE_DOUBLE)
+			KV_TRY(rdb_read_raw(r, number, kind == MODULE_FLOAT ? 4 : 8));
+		else if (kind == MODULE_STRING)
+			KV_TRY(rdb_read_string(r, &r->block));
+		else if (kind != MODULE_END)
+			return rdb_damaged("the data of a module");
+	} while (kind != MODULE_END);
+	return ST_OK;
+}
+
+static Status
+read_deadline(RdbReader *r, size_t bytes, int64_t unit_ms, RdbRecord *record)
+{
+	uint8_t number[8] = { 0 };
+	int64_t at;
+
+	KV_TRY(rdb_read_raw(r, number, bytes));
+	at = rdb_signed(slice_of(number, bytes)) * unit_ms;
+	record->expire_ms = at < 0 ? 0 : at;
+	return ST_OK;
+}
+
+static Status
+read_database(RdbReader *r)
+{
+	uint64_t n;
+
+	KV_TRY(rdb_read_length(r, &n));
+	if (n > INT32_MAX)
+		return rdb_damaged("the number of a database");
+	r->database = (int) n;
+	return ST_OK;
+}
+
+/* An opcode that is no record of its own. */
+static Status
+read_opcode(RdbReader *r, uint8_t opcode, RdbRecord *record)
+{
+	switch (opcode) {
+	case OPCODE_SLOT_INFO:
+		return rdb_skip_lengths(r, 3);
+	case OPCODE_SIZES:
+		return rdb_skip_lengths(r, 2);
+	case OPCODE_IDLE:
+		return rdb_skip_lengths(r, 1);
+	case OPCODE_FREQUENCY:
+		return rdb_read_byte(r, &opcode);
+	case OPCODE_MODULE_DATA:
+		return skip_module_data(r);
+	case OPCODE_PROPERTY:
+		KV_TRY(rdb_read_string(r, &r->block));
+		return rdb_read_string(r, &r->block);
+	case OPCODE_EXPIRE_MS:
+		return read_deadline(r, 8, 1, record);
+	case OPCODE_EXPIRE:
+		return read_deadline(r, 4, 1000, record);
+	case OPCODE_DATABASE:
+		return read_database(r);
+	default:
+		return status_fail(ST_BAD_VERSION, "it has a record of kind %u, which kvd does not know", opcode);
+	}
+}
+
+Status
+rdb_read_record(RdbReader *r, RdbRecord *record)
+{
+	uint8_t first;
+
+	*record = (RdbRecord){ .kind = RDB_END, .expire_ms = -1 };
+	if (r->version == 0)
+		KV_TRY(read_header(r));
+	for (;;) {
+		KV_TRY(rdb_read_byte(r, &first));
+		if (first == OPCODE_END)
+			return read_checksum(r);
+		if (first < OPCODE_FIRST || first == RDB_FUNCTION)
+			break;
+		KV_TRY(read_opcode(r, first, record));
+	}
+	KV_TRY(rdb_read_string(r, &r->key));
+	record->kind = first == RDB_FUNCTION ? RDB_LIBRARY : RDB_KEY;
+	record->name = slice_buf(&r->key);
+	record->database = r->database;
+	record->encoding = first;
+	return ST_OK;
+}

@@ -1,0 +1,121 @@
+/*
+ * rdb_internal.h - what the files of this room share.
+ */
+#ifndef RDB_RDB_INTERNAL_H
+#define RDB_RDB_INTERNAL_H
+
+#include "common/integer.h"
+#include "rdb/rdb.h"
+
+/* The first byte of a value. */
+enum {
+	RDB_STRING = 0,
+	RDB_LIST = 1,
+	RDB_SET = 2,
+	RDB_ZSET_TEXT = 3,
+	RDB_HASH = 4,
+	RDB_ZSET = 5,
+	RDB_MODULE_OLD = 6,
+	RDB_MODULE = 7,
+	RDB_HASH_ZIPMAP = 9,
+	RDB_LIST_ZIPLIST = 10,
+	RDB_SET_INTSET = 11,
+	RDB_ZSET_ZIPLIST = 12,
+	RDB_HASH_ZIPLIST = 13,
+	RDB_LIST_ZIPLISTS = 14,
+	RDB_STREAM_1 = 15,
+	RDB_HASH_LISTPACK = 16,
+	RDB_ZSET_LISTPACK = 17,
+	RDB_LIST_LISTPACKS = 18,
+	RDB_STREAM_2 = 19, /* with counters */
+	RDB_SET_LISTPACK = 20,
+	RDB_STREAM_3 = 21, /* with the time at which each consumer was active */
+	RDB_HASH_DEADLINES_FIRST = 22,
+	RDB_HASH_DEADLINES_LAST = 25,
+	RDB_STREAM_4 = 26, /* with the ids of idempotent producers */
+	RDB_STREAM_5 = 27, /* with pending entries that have no consumer */
+	RDB_ENCODINGS
+};
+
+/* The first byte of a length. */
+#define RDB_LENGTH_14 0x40
+#define RDB_LENGTH_32 0x80
+#define RDB_LENGTH_64 0x81
+#define RDB_SPECIAL                                                                                          \
+	0xc0 /* no length: a string is an integer of 1, 2 or 4 bytes (0 to 2), or compressed (3) */
+
+#define RDB_ID_SIZE 16
+/* Flags of an entry in a stream's node. */
+#define RDB_ENTRY_DELETED 1
+#define RDB_ENTRY_SAME_FIELDS 2
+
+#define LISTPACK_HEADER 6
+#define PACKED_END 0xff
+
+static inline uint64_t
+rdb_big_endian(const uint8_t *p, size_t bytes)
+{
+	uint64_t n = 0;
+
+	for (size_t i = 0; i < bytes; i++)
+		n = n << 8 | p[i];
+	return n;
+}
+
+/* A signed little-endian integer of 1 to 8 bytes. */
+static inline int64_t
+rdb_signed(Slice bytes)
+{
+	uint64_t n = bytes.len > 0 && bytes.data[bytes.len - 1] >= 0x80 ? UINT64_MAX : 0;
+
+	for (size_t i = bytes.len; i > 0; i--)
+		n = n << 8 | bytes.data[i - 1];
+	return (int64_t) n;
+}
+
+/* ---- rdb_input.c */
+
+/* Returns CORRUPT. */
+KV_CHECK Status rdb_damaged(const char *what);
+KV_CHECK Status rdb_read_raw(RdbReader *r, void *out, size_t n);
+KV_CHECK Status rdb_read_u64(RdbReader *r, uint64_t *n);
+KV_CHECK Status rdb_read_length(RdbReader *r, uint64_t *n);
+KV_CHECK Status rdb_skip_lengths(RdbReader *r, int n);
+
+/* ---- rdb_packed.c: the encodings that keep many elements in one string */
+
+typedef enum PackedKind { PACKED_LISTPACK, PACKED_ZIPLIST, PACKED_ZIPMAP, PACKED_INTSET } PackedKind;
+
+typedef struct Packed {
+	PackedKind kind;
+	Reader rest;
+	size_t width;  /* of an intset's numbers */
+	bool at_value; /* of a zipmap */
+} Packed;
+
+/* An integer comes as its digits, too. The text may lie in the element, which therefore must not be copied. */
+typedef struct PackedElement {
+	Slice text;
+	char digits[INTEGER_TEXT_MAX];
+} PackedElement;
+
+Slice rdb_integer_text(int64_t n, char digits[INTEGER_TEXT_MAX]);
+KV_CHECK Status packed_open(Packed *p, PackedKind kind, Slice bytes);
+
+static inline bool
+packed_has_more(const Packed *p)
+{
+	return reader_left(&p->rest) > 0;
+}
+
+/* It is CORRUPT if none is left. */
+KV_CHECK Status packed_next(Packed *p, PackedElement *e);
+KV_CHECK Status packed_next_integer(Packed *p, int64_t *n);
+/* Append one element of a listpack. */
+KV_CHECK Status listpack_put_string(Buf *out, Slice s);
+KV_CHECK Status listpack_put_integer(Buf *out, int64_t n);
+
+/* ---- rdb_stream.c */
+KV_CHECK Status rdb_read_stream(RdbReader *r, uint8_t encoding, ItemVisit visit, void *arg);
+
+#endif

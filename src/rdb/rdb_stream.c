@@ -1,0 +1,267 @@
+/*
+ * rdb_stream.c - reads a stream with its groups. Pure.
+ *
+ * A node is a listpack. It begins with the numbers of live and deleted entries and with the fields of its first entry.
+ * Each entry has flags, its id as a difference from the node's, its fields unless they are the same, and its values.
+ */
+#include <stdlib.h>
+
+#include "rdb_internal.h"
+
+typedef struct StreamInput {
+	RdbReader *reader;
+	uint8_t encoding;
+	ItemVisit visit;
+	void *arg;
+	uint64_t entries;
+	ItemId last_entry;
+} StreamInput;
+
+typedef struct Pending {
+	ItemId id; /* comes first: compare_pending() */
+	uint64_t delivered_ms, deliveries;
+	bool owned;
+} Pending;
+
+static ItemId
+id_of(const uint8_t bytes[RDB_ID_SIZE])
+{
+	return (ItemId){ rdb_big_endian(bytes, 8), rdb_big_endian(bytes + 8, 8) };
+}
+
+static Status
+read_raw_id(RdbReader *r, ItemId *id)
+{
+	uint8_t bytes[RDB_ID_SIZE] = { 0 };
+
+	KV_TRY(rdb_read_raw(r, bytes, sizeof bytes));
+	*id = id_of(bytes);
+	return ST_OK;
+}
+
+static Status
+read_id(RdbReader *r, ItemId *id)
+{
+	KV_TRY(rdb_read_length(r, &id->ms));
+	return rdb_read_length(r, &id->seq);
+}
+
+/* ---- entries */
+
+typedef struct Node {
+	Packed rest, fields;
+	int64_t field_count;
+	ItemId id;
+} Node;
+
+static Status
+copy_string(Packed *from, Buf *to)
+{
+	PackedElement e;
+
+	KV_TRY(packed_next(from, &e));
+	return item_put_string(to, e.text);
+}
+
+static Status
+read_pairs(RdbReader *r, Node *node, bool same_fields)
+{
+	Packed fields = node->fields;
+	int64_t n = node->field_count;
+
+	if (!same_fields)
+		KV_TRY(packed_next_integer(&node->rest, &n));
+	if (n <= 0)
+		return rdb_damaged("an entry of a stream");
+	buf_clear(&r->pairs);
+	KV_TRY(item_put_varint(&r->pairs, (uint64_t) n));
+	for (; n > 0; n--) {
+		KV_TRY(copy_string(same_fields ? &fields : &node->rest, &r->pairs));
+		KV_TRY(copy_string(&node->rest, &r->pairs));
+	}
+	return ST_OK;
+}
+
+static Status
+read_entry(StreamInput *s, Node *node)
+{
+	Item item = { .kind = ITEM_ENTRY };
+	int64_t flags, ms, seq, elements;
+
+	KV_TRY(packed_next_integer(&node->rest, &flags));
+	KV_TRY(packed_next_integer(&node->rest, &ms));
+	KV_TRY(packed_next_integer(&node->rest, &seq));
+	KV_TRY(read_pairs(s->reader, node, (flags & RDB_ENTRY_SAME_FIELDS) != 0));
+	KV_TRY(packed_next_integer(&node->rest, &elements));
+	if ((flags & RDB_ENTRY_DELETED) != 0)
+		return ST_OK;
+	item.id = (ItemId){ node->id.ms + (uint64_t) ms, node->id.seq + (uint64_t) seq };
+	item.value = slice_buf(&s->reader->pairs);
+	if (item_id_cmp(item.id, s->last_entry) <= 0)
+		return rdb_damaged("the order of a stream");
+	s->last_entry = item.id;
+	s->entries++;
+	return s->visit(s->arg, &item);
+}
+
+static Status
+read_node(StreamInput *s)
+{
+	RdbReader *r = s->reader;
+	PackedElement skipped;
+	Node node;
+
+	KV_TRY(rdb_read_string(r, &r->block));
+	if (r->block.len != RDB_ID_SIZE)
+		return rdb_damaged("a node of a stream");
+	node.id = id_of(r->block.data);
+	KV_TRY(rdb_read_string(r, &r->block));
+	KV_TRY(packed_open(&node.rest, PACKED_LISTPACK, slice_buf(&r->block)));
+	KV_TRY(packed_next(&node.rest, &skipped));
+	KV_TRY(packed_next(&node.rest, &skipped));
+	KV_TRY(packed_next_integer(&node.rest, &node.field_count));
+	node.fields = node.rest;
+	for (int64_t left = node.field_count; left >= 0; left--) /* a zero follows the fields */
+		KV_TRY(packed_next(&node.rest, &skipped));
+	while (packed_has_more(&node.rest))
+		KV_TRY(read_entry(s, &node));
+	return ST_OK;
+}
+
+static Status
+read_counters(StreamInput *s)
+{
+	Item item = { .kind = ITEM_COUNTERS };
+
+	KV_TRY(rdb_read_length(s->reader, &item.count));
+	KV_TRY(read_id(s->reader, &item.id));
+	if (item.count != s->entries || item_id_cmp(item.id, s->last_entry) < 0)
+		return rdb_damaged("the length or the last id of a stream");
+	if (s->encoding >= RDB_STREAM_2) {
+		KV_TRY(rdb_skip_lengths(s->reader, 2)); /* the first id */
+		KV_TRY(read_id(s->reader, &item.deleted_id));
+		KV_TRY(rdb_read_length(s->reader, &item.count));
+	}
+	return s->visit(s->arg, &item);
+}
+
+/* ---- groups. A group lists its pending entries, and then each consumer names those that it has. */
+
+static int
+compare_pending(const void *a, const void *b)
+{
+	return item_id_cmp(*(const ItemId *) a, *(const ItemId *) b);
+}
+
+static Status
+read_pending(RdbReader *r, size_t *count)
+{
+	uint64_t n;
+
+	buf_clear(&r->pending);
+	KV_TRY(rdb_read_length(r, &n));
+	for (*count = 0; *count < n; ++*count) {
+		Pending p = { 0 };
+
+		KV_TRY(read_raw_id(r, &p.id));
+		KV_TRY(rdb_read_u64(r, &p.delivered_ms));
+		KV_TRY(rdb_read_length(r, &p.deliveries));
+		KV_TRY(buf_append(&r->pending, &p, sizeof p));
+	}
+	if (*count > 0)
+		qsort(r->pending.data, *count, sizeof(Pending), compare_pending);
+	return ST_OK;
+}
+
+/* *unowned: so many pending entries of the group have no consumer yet. */
+static Status
+read_consumer(StreamInput *s, size_t *unowned)
+{
+	RdbReader *r = s->reader;
+	Item item = { .kind = ITEM_CONSUMER, .group = slice_buf(&r->first) };
+	uint64_t n;
+
+	KV_TRY(rdb_read_string(r, &r->second));
+	item.member = slice_buf(&r->second);
+	KV_TRY(rdb_read_u64(r, &item.time_ms));
+	if (s->encoding >= RDB_STREAM_3)
+		KV_TRY(rdb_read_u64(r, &n)); /* when it was active */
+	KV_TRY(s->visit(s->arg, &item));
+	KV_TRY(rdb_read_length(r, &n));
+	for (item.kind = ITEM_PENDING; n > 0; n--) {
+		Pending *p = NULL;
+
+		KV_TRY(read_raw_id(r, &item.id));
+		if (*unowned > 0)
+			p = bsearch(&item.id, r->pending.data, r->pending.len / sizeof *p, sizeof *p, compare_pending);
+		if (p == NULL || p->owned)
+			return rdb_damaged("a consumer of a stream");
+		p->owned = true;
+		--*unowned;
+		item.time_ms = p->delivered_ms;
+		item.count = p->deliveries;
+		KV_TRY(s->visit(s->arg, &item));
+	}
+	return ST_OK;
+}
+
+static Status
+read_group(StreamInput *s)
+{
+	RdbReader *r = s->reader;
+	Item item = { .kind = ITEM_GROUP, .count = ITEM_UNKNOWN };
+	size_t unowned;
+	uint64_t n;
+
+	KV_TRY(rdb_read_string(r, &r->first));
+	item.group = slice_buf(&r->first);
+	KV_TRY(read_id(r, &item.id));
+	if (s->encoding >= RDB_STREAM_2)
+		KV_TRY(rdb_read_length(r, &item.count));
+	KV_TRY(s->visit(s->arg, &item));
+	KV_TRY(read_pending(r, &unowned));
+	KV_TRY(rdb_read_length(r, &n));
+	for (; n > 0; n--)
+		KV_TRY(read_consumer(s, &unowned));
+	if (s->encoding >= RDB_STREAM_5)
+		KV_TRY(rdb_read_length(r, &n));
+	if (n > 0)
+		return status_fail(ST_BAD_VERSION, "it is a stream with entries that XNACK has released, which kvd "
+										   "lacks (XCLAIM or XACK ends that state)");
+	return unowned == 0 ? ST_OK : rdb_damaged("a group of a stream");
+}
+
+/* What Redis 8.6 remembers so that a producer may repeat an XADD. kvd has no use for it. */
+static Status
+skip_producers(RdbReader *r)
+{
+	uint64_t producers, ids;
+
+	KV_TRY(rdb_skip_lengths(r, 2)); /* for how long, and how many */
+	KV_TRY(rdb_read_length(r, &producers));
+	for (; producers > 0; producers--) {
+		KV_TRY(rdb_read_string(r, &r->first));
+		KV_TRY(rdb_read_length(r, &ids));
+		for (; ids > 0; ids--) {
+			KV_TRY(rdb_read_string(r, &r->first));
+			KV_TRY(rdb_skip_lengths(r, 2));
+		}
+	}
+	return rdb_skip_lengths(r, 2); /* statistics */
+}
+
+Status
+rdb_read_stream(RdbReader *r, uint8_t encoding, ItemVisit visit, void *arg)
+{
+	StreamInput s = { .reader = r, .encoding = encoding, .visit = visit, .arg = arg };
+	uint64_t n;
+
+	KV_TRY(rdb_read_length(r, &n));
+	for (; n > 0; n--)
+		KV_TRY(read_node(&s));
+	KV_TRY(read_counters(&s));
+	KV_TRY(rdb_read_length(r, &n));
+	for (; n > 0; n--)
+		KV_TRY(read_group(&s));
+	return encoding >= RDB_STREAM_4 ? skip_producers(r) : ST_OK;
+}

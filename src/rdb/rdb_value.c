@@ -1,0 +1,197 @@
+/*
+ * rdb_value.c - reads one value in any of Redis' encodings. Pure.
+ */
+#include <math.h>
+#include <stdlib.h>
+
+#include "rdb_internal.h"
+
+/* The lengths that stand for a score without digits. */
+#define SCORE_NAN 253
+#define SCORE_INFINITE 254
+#define SCORE_MINUS_INFINITE 255
+/* A node of a list is one element, or a listpack. */
+#define NODE_PLAIN 1
+#define NODE_PACKED 2
+
+typedef struct Value Value;
+typedef struct Encoding {
+	Status (*read)(const Value *v);
+	CollectionType type;
+	PackedKind packed;
+} Encoding;
+
+struct Value {
+	RdbReader *reader;
+	uint8_t byte;
+	const Encoding *encoding;
+	ItemVisit visit;
+	void *arg;
+};
+
+static ItemKind
+kind_of(const Value *v)
+{
+	CollectionType type = v->encoding->type;
+
+	return type == TYPE_HASH ? ITEM_FIELD : type == TYPE_ZSET ? ITEM_SCORED : ITEM_MEMBER;
+}
+
+static Status
+parse_score(Slice text, double *score)
+{
+	char digits[SCORE_NAN], *end;
+
+	if (text.len == 0 || text.len >= sizeof digits)
+		return rdb_damaged("a score");
+	memcpy(digits, text.data, text.len);
+	digits[text.len] = '\0';
+	*score = strtod(digits, &end);
+	return end == digits + text.len && !isnan(*score) ? ST_OK : rdb_damaged("a score");
+}
+
+static Status
+read_text_score(RdbReader *r, double *score)
+{
+	uint8_t len, digits[SCORE_NAN];
+
+	KV_TRY(rdb_read_byte(r, &len));
+	if (len >= SCORE_INFINITE) {
+		*score = len == SCORE_MINUS_INFINITE ? -INFINITY : INFINITY;
+		return ST_OK;
+	}
+	if (len == SCORE_NAN)
+		return rdb_damaged("a score");
+	KV_TRY(rdb_read_raw(r, digits, len));
+	return parse_score(slice_of(digits, len), score);
+}
+
+static Status
+read_score(RdbReader *r, double *score)
+{
+	uint64_t bits = 0;
+
+	KV_TRY(rdb_read_u64(r, &bits));
+	memcpy(score, &bits, sizeof bits);
+	return isnan(*score) ? rdb_damaged("a score") : ST_OK;
+}
+
+/* One string, or one element of a collection that is not packed. */
+static Status
+read_element(const Value *v)
+{
+	RdbReader *r = v->reader;
+	Item item = { .kind = kind_of(v) };
+
+	KV_TRY(rdb_read_string(r, &r->first));
+	item.member = slice_buf(&r->first);
+	if (item.kind == ITEM_FIELD) {
+		KV_TRY(rdb_read_string(r, &r->second));
+		item.value = slice_buf(&r->second);
+	}
+	if (item.kind == ITEM_SCORED)
+		KV_TRY(v->byte == RDB_ZSET ? read_score(r, &item.score) : read_text_score(r, &item.score));
+	return v->visit(v->arg, &item);
+}
+
+static Status
+read_packed(const Value *v)
+{
+	Packed p;
+
+	KV_TRY(rdb_read_string(v->reader, &v->reader->block));
+	KV_TRY(packed_open(&p, v->encoding->packed, slice_buf(&v->reader->block)));
+	while (packed_has_more(&p)) {
+		Item item = { .kind = kind_of(v) };
+		PackedElement first, second;
+
+		KV_TRY(packed_next(&p, &first));
+		item.member = first.text;
+		if (item.kind != ITEM_MEMBER)
+			KV_TRY(packed_next(&p, &second));
+		if (item.kind == ITEM_FIELD)
+			item.value = second.text;
+		if (item.kind == ITEM_SCORED)
+			KV_TRY(parse_score(second.text, &item.score));
+		KV_TRY(v->visit(v->arg, &item));
+	}
+	return ST_OK;
+}
+
+static Status
+read_list_node(const Value *v)
+{
+	uint64_t container;
+
+	KV_TRY(rdb_read_length(v->reader, &container));
+	if (container != NODE_PLAIN && container != NODE_PACKED)
+		return rdb_damaged("a node of a list");
+	return container == NODE_PLAIN ? read_element(v) : read_packed(v);
+}
+
+/* A number, and then so many elements or nodes. */
+static Status
+read_series(const Value *v)
+{
+	uint64_t n;
+
+	KV_TRY(rdb_read_length(v->reader, &n));
+	for (; n > 0; n--)
+		KV_TRY(v->byte == RDB_LIST_LISTPACKS  ? read_list_node(v)
+			   : v->byte == RDB_LIST_ZIPLISTS ? read_packed(v)
+											  : read_element(v));
+	return ST_OK;
+}
+
+static Status
+read_stream(const Value *v)
+{
+	return rdb_read_stream(v->reader, v->byte, v->visit, v->arg);
+}
+
+static const Encoding encodings[RDB_ENCODINGS] = {
+	[RDB_STRING] = { .read = read_element, .type = TYPE_NONE },
+	[RDB_LIST] = { .read = read_series, .type = TYPE_LIST },
+	[RDB_SET] = { .read = read_series, .type = TYPE_SET },
+	[RDB_ZSET_TEXT] = { .read = read_series, .type = TYPE_ZSET },
+	[RDB_HASH] = { .read = read_series, .type = TYPE_HASH },
+	[RDB_ZSET] = { .read = read_series, .type = TYPE_ZSET },
+	[RDB_HASH_ZIPMAP] = { read_packed, TYPE_HASH, PACKED_ZIPMAP },
+	[RDB_LIST_ZIPLIST] = { read_packed, TYPE_LIST, PACKED_ZIPLIST },
+	[RDB_SET_INTSET] = { read_packed, TYPE_SET, PACKED_INTSET },
+	[RDB_ZSET_ZIPLIST] = { read_packed, TYPE_ZSET, PACKED_ZIPLIST },
+	[RDB_HASH_ZIPLIST] = { read_packed, TYPE_HASH, PACKED_ZIPLIST },
+	[RDB_LIST_ZIPLISTS] = { read_series, TYPE_LIST, PACKED_ZIPLIST },
+	[RDB_HASH_LISTPACK] = { read_packed, TYPE_HASH, PACKED_LISTPACK },
+	[RDB_ZSET_LISTPACK] = { read_packed, TYPE_ZSET, PACKED_LISTPACK },
+	[RDB_LIST_LISTPACKS] = { read_series, TYPE_LIST, PACKED_LISTPACK },
+	[RDB_SET_LISTPACK] = { read_packed, TYPE_SET, PACKED_LISTPACK },
+	[RDB_STREAM_1] = { .read = read_stream, .type = TYPE_STREAM },
+	[RDB_STREAM_2] = { .read = read_stream, .type = TYPE_STREAM },
+	[RDB_STREAM_3] = { .read = read_stream, .type = TYPE_STREAM },
+	[RDB_STREAM_4] = { .read = read_stream, .type = TYPE_STREAM },
+	[RDB_STREAM_5] = { .read = read_stream, .type = TYPE_STREAM },
+};
+
+Status
+rdb_type_of(uint8_t encoding, CollectionType *type)
+{
+	*type = encoding < RDB_ENCODINGS ? encodings[encoding].type : TYPE_NONE;
+	if (encoding < RDB_ENCODINGS && encodings[encoding].read != NULL)
+		return ST_OK;
+	if (encoding == RDB_MODULE || encoding == RDB_MODULE_OLD)
+		return status_fail(ST_BAD_VERSION, "its value belongs to a module, and kvd has no modules");
+	if (encoding >= RDB_HASH_DEADLINES_FIRST && encoding <= RDB_HASH_DEADLINES_LAST)
+		return status_fail(ST_BAD_VERSION,
+						   "it is a hash whose fields have TTLs, which kvd lacks (HPERSIST removes them)");
+	return status_fail(ST_BAD_VERSION, "its value has the type %u, which kvd does not know", encoding);
+}
+
+Status
+rdb_read_value(RdbReader *r, uint8_t encoding, ItemVisit visit, void *arg)
+{
+	CollectionType type;
+
+	KV_TRY(rdb_type_of(encoding, &type));
+	return encodings[encoding].read(&(Value){ r, encoding, &encodings[encoding], visit, arg });
+}

@@ -1,0 +1,282 @@
+/*
+ * rdb_write.c - writes the payload of DUMP. Pure.
+ *
+ * It uses the plain encodings, which every Redis reads and converts. Only a stream needs listpacks.
+ */
+#include "rdb_internal.h"
+
+#define NODE_ENTRIES 100
+#define LISTPACK_COUNT_MAX 65535 /* it stands for any higher number */
+
+static void
+put_big_endian(uint8_t *p, uint64_t n, size_t bytes)
+{
+	for (size_t i = 0; i < bytes; i++)
+		p[i] = (uint8_t) (n >> (8 * (bytes - 1 - i)));
+}
+
+static Status
+put_length(Buf *out, uint64_t n)
+{
+	size_t more = n < 64 ? 0 : n < 16384 ? 1 : n <= UINT32_MAX ? 4 : 8;
+	uint8_t bytes[9];
+
+	bytes[0] = (uint8_t) (more == 0   ? n
+						  : more == 1 ? RDB_LENGTH_14 | n >> 8
+						  : more == 4 ? RDB_LENGTH_32
+									  : RDB_LENGTH_64);
+	put_big_endian(bytes + 1, n, more);
+	return buf_append(out, bytes, 1 + more);
+}
+
+static Status
+put_fixed(Buf *out, uint64_t n)
+{
+	uint8_t bytes[8];
+
+	put_u64(bytes, n);
+	return buf_append(out, bytes, sizeof bytes);
+}
+
+Status
+rdb_put_string(Buf *out, Slice s)
+{
+	uint8_t bytes[5];
+	int64_t n;
+	int width;
+
+	if (!integer_parse(s, &n) || n < INT32_MIN || n > INT32_MAX) {
+		KV_TRY(put_length(out, s.len));
+		return buf_append_slice(out, s);
+	}
+	width = n >= INT8_MIN && n <= INT8_MAX ? 0 : n >= INT16_MIN && n <= INT16_MAX ? 1 : 2;
+	bytes[0] = (uint8_t) (RDB_SPECIAL | width);
+	put_u32(bytes + 1, (uint32_t) n);
+	return buf_append(out, bytes, 1 + ((size_t) 1 << width));
+}
+
+Status
+rdb_seal_payload(Buf *out)
+{
+	uint8_t version[2];
+
+	put_u16(version, RDB_WRITTEN_VERSION);
+	KV_TRY(buf_append(out, version, sizeof version));
+	return put_fixed(out, rdb_crc64(0, slice_buf(out)));
+}
+
+/* ---- the entries of a stream */
+
+static Status
+put_raw_id(Buf *out, ItemId id)
+{
+	uint8_t bytes[RDB_ID_SIZE];
+
+	put_big_endian(bytes, id.ms, 8);
+	put_big_endian(bytes + 8, id.seq, 8);
+	return buf_append(out, bytes, sizeof bytes);
+}
+
+static Status
+put_id(Buf *out, ItemId id)
+{
+	KV_TRY(put_length(out, id.ms));
+	return put_length(out, id.seq);
+}
+
+static Status
+node_integer(RdbWriter *w, uint64_t n)
+{
+	w->node_elements++;
+	return listpack_put_integer(&w->node, (int64_t) n);
+}
+
+/* The node gets the fields of its first entry, as Redis expects. */
+static Status
+begin_node(RdbWriter *w, const Item *entry)
+{
+	static const uint8_t header[LISTPACK_HEADER];
+	Reader strings = reader_of(entry->value.data, entry->value.len);
+	uint64_t pairs = read_varint(&strings), left = w->count - w->written;
+
+	w->node_id = entry->id;
+	w->node_elements = pairs;
+	KV_TRY(buf_set(&w->node, slice_of(header, sizeof header)));
+	KV_TRY(node_integer(w, left < NODE_ENTRIES ? left : NODE_ENTRIES));
+	KV_TRY(node_integer(w, 0)); /* none is deleted */
+	KV_TRY(node_integer(w, pairs));
+	for (uint64_t i = 0; i < pairs && reader_ok(&strings); i++) {
+		KV_TRY(listpack_put_string(&w->node, item_take_string(&strings)));
+		(void) item_take_string(&strings);
+	}
+	return node_integer(w, 0);
+}
+
+static Status
+end_node(RdbWriter *w)
+{
+	static const uint8_t end = PACKED_END;
+
+	KV_TRY(buf_append(&w->node, &end, 1));
+	put_u32(w->node.data, (uint32_t) w->node.len);
+	put_u16(w->node.data + 4,
+			(uint16_t) (w->node_elements < LISTPACK_COUNT_MAX ? w->node_elements : LISTPACK_COUNT_MAX));
+	KV_TRY(put_length(&w->out, RDB_ID_SIZE));
+	KV_TRY(put_raw_id(&w->out, w->node_id));
+	KV_TRY(rdb_put_string(&w->out, slice_buf(&w->node)));
+	buf_clear(&w->node);
+	return ST_OK;
+}
+
+static Status
+write_entry(RdbWriter *w, const Item *entry)
+{
+	Reader strings = reader_of(entry->value.data, entry->value.len);
+	uint64_t pairs = read_varint(&strings);
+
+	if (w->written == 0)
+		w->first_id = entry->id;
+	if (w->written % NODE_ENTRIES == 0)
+		KV_TRY(begin_node(w, entry));
+	KV_TRY(node_integer(w, 0)); /* flags */
+	KV_TRY(node_integer(w, entry->id.ms - w->node_id.ms));
+	KV_TRY(node_integer(w, entry->id.seq - w->node_id.seq));
+	KV_TRY(node_integer(w, pairs));
+	for (uint64_t i = 0; i < 2 * pairs && reader_ok(&strings); i++, w->node_elements++)
+		KV_TRY(listpack_put_string(&w->node, item_take_string(&strings)));
+	KV_TRY(node_integer(w, 4 + 2 * pairs)); /* the elements of this entry so far */
+	w->written++;
+	return w->written % NODE_ENTRIES == 0 || w->written == w->count ? end_node(w) : ST_OK;
+}
+
+/* The number of groups follows. It is known last, so it gets the form that has room for any. */
+static Status
+write_counters(RdbWriter *w, const Item *counters)
+{
+	static const uint8_t groups[9] = { RDB_LENGTH_64 };
+
+	KV_TRY(put_length(&w->out, w->count));
+	KV_TRY(put_id(&w->out, counters->id));
+	KV_TRY(put_id(&w->out, w->first_id));
+	KV_TRY(put_id(&w->out, counters->deleted_id));
+	KV_TRY(put_length(&w->out, counters->count));
+	w->groups_at = w->out.len + 1;
+	return buf_append(&w->out, groups, sizeof groups);
+}
+
+/* ---- the groups of a stream. Each list gathers until its length is known. */
+
+static Status
+put_list(Buf *out, uint64_t *n, Buf *list)
+{
+	KV_TRY(put_length(out, *n));
+	KV_TRY(buf_append_slice(out, slice_buf(list)));
+	*n = 0;
+	buf_clear(list);
+	return ST_OK;
+}
+
+static Status
+end_consumer(RdbWriter *w)
+{
+	return w->group_consumers > 0 ? put_list(&w->consumers, &w->consumer_pending, &w->owned) : ST_OK;
+}
+
+static Status
+end_group(RdbWriter *w)
+{
+	if (w->groups == 0)
+		return ST_OK;
+	put_big_endian(w->out.data + w->groups_at, w->groups, 8);
+	KV_TRY(end_consumer(w));
+	KV_TRY(put_list(&w->out, &w->group_pending, &w->pending));
+	return put_list(&w->out, &w->group_consumers, &w->consumers);
+}
+
+static Status
+write_group(RdbWriter *w, const Item *group)
+{
+	KV_TRY(end_group(w));
+	w->groups++;
+	KV_TRY(rdb_put_string(&w->out, group->group));
+	KV_TRY(put_id(&w->out, group->id));
+	return put_length(&w->out, group->count);
+}
+
+static Status
+write_consumer(RdbWriter *w, const Item *consumer)
+{
+	KV_TRY(end_consumer(w));
+	w->group_consumers++;
+	KV_TRY(rdb_put_string(&w->consumers, consumer->member));
+	return put_fixed(&w->consumers, consumer->time_ms);
+}
+
+static Status
+write_pending(RdbWriter *w, const Item *pending)
+{
+	w->group_pending++;
+	w->consumer_pending++;
+	KV_TRY(put_raw_id(&w->owned, pending->id));
+	KV_TRY(put_raw_id(&w->pending, pending->id));
+	KV_TRY(put_fixed(&w->pending, pending->time_ms));
+	return put_length(&w->pending, pending->count);
+}
+
+/* ---- any value */
+
+Status
+rdb_write_begin(RdbWriter *w, CollectionType type, uint64_t count)
+{
+	static const uint8_t encodings[] = {
+		[TYPE_NONE] = RDB_STRING, [TYPE_HASH] = RDB_HASH, [TYPE_LIST] = RDB_LIST,
+		[TYPE_SET] = RDB_SET,     [TYPE_ZSET] = RDB_ZSET, [TYPE_STREAM] = RDB_STREAM_2
+	};
+
+	w->count = count;
+	KV_TRY(buf_append(&w->out, &encodings[type], 1));
+	if (type == TYPE_NONE)
+		return ST_OK;
+	return put_length(&w->out, type == TYPE_STREAM ? (count + NODE_ENTRIES - 1) / NODE_ENTRIES : count);
+}
+
+static Status
+write_element(RdbWriter *w, const Item *item)
+{
+	uint64_t bits;
+
+	KV_TRY(rdb_put_string(&w->out, item->member));
+	if (item->kind == ITEM_FIELD)
+		return rdb_put_string(&w->out, item->value);
+	memcpy(&bits, &item->score, sizeof bits);
+	return item->kind == ITEM_SCORED ? put_fixed(&w->out, bits) : ST_OK;
+}
+
+Status
+rdb_write_item(void *writer, const Item *item)
+{
+	static Status (*const writers[ITEM_KINDS])(RdbWriter * w, const Item *item) = {
+		[ITEM_MEMBER] = write_element,    [ITEM_FIELD] = write_element,     [ITEM_SCORED] = write_element,
+		[ITEM_ENTRY] = write_entry,       [ITEM_COUNTERS] = write_counters, [ITEM_GROUP] = write_group,
+		[ITEM_CONSUMER] = write_consumer, [ITEM_PENDING] = write_pending
+	};
+
+	return writers[item->kind](writer, item);
+}
+
+Status
+rdb_write_end(RdbWriter *w)
+{
+	KV_TRY(end_group(w));
+	return rdb_seal_payload(&w->out);
+}
+
+void
+rdb_writer_free(RdbWriter *w)
+{
+	buf_free(&w->out);
+	buf_free(&w->node);
+	buf_free(&w->pending);
+	buf_free(&w->consumers);
+	buf_free(&w->owned);
+}
