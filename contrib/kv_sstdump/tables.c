@@ -81,7 +81,7 @@ bound(const char *text, bool end, Buf *out)
 	uint8_t space = dump.system ? KEYSPACE_SYSTEM : KEYSPACE_USER;
 
 	if (text == NULL && end)
-		space = dump.system ? KEYSPACE_USER : KEYSPACE_LAST + 1; /* users' keys: of all databases */
+		space = dump.system ? KEYSPACE_USER : UINT8_MAX; /* users' keys: of all databases, and their parts */
 	KV_TRY(buf_append(out, &space, 1));
 	return text != NULL ? unescape(out, text, strlen(text)) : ST_OK;
 }
@@ -124,6 +124,8 @@ show_entry(const Entry *e, ValueReader *reader)
 		st = show_ref(e->value, reader, c, place, sizeof place, &value);
 	if (e->kind != ENTRY_DELETE && st == ST_OK)
 		c[C_VALUE] = value_cell(value);
+	if (e->typed)
+		c[C_KIND] = CELL_OF_STR(e->kind == ENTRY_PUT ? "head" : "head_ref");
 	if (e->expire_ms != 0)
 		c[C_EXPIRES] = CELL_OF_U64(e->expire_ms);
 	if (e->has_attributes) {

@@ -139,6 +139,8 @@ op_row(Output *o, uint64_t version, uint64_t term, const Op *op, bool full, Buf 
 		snprintf(deadline, sizeof deadline, "lease=%016" PRIx64, lease_of(op));
 	if ((op->flags & (OP_COUNTED | OP_ATTRIBUTES)) != 0)
 		c[C_OP] = CELL_OF_STR("put_counted");
+	if ((op->flags & OP_TYPED) != 0)
+		c[C_OP] = CELL_OF_STR("put_head");
 	if ((op->flags & OP_AT) != 0 || lease_of(op) != 0)
 		c[C_TTL] = CELL_OF_STR(deadline);
 	else if ((op->flags & OP_TTL) != 0)

@@ -33,6 +33,7 @@
 #include "backend/watchers.h"
 #include "backend_internal.h"
 #include "crowd.h"
+#include "types/parts.h"
 
 /* More than this is given back when a buffer is empty. */
 #define KEEP_BYTES 65536
@@ -52,6 +53,7 @@ backend_shmem_init(void *mem, int slots)
 {
 	uint8_t *next = mem;
 
+	type_limits_from_environment();
 	turns_shmem_init(next);
 	next += turns_shmem_size();
 	crowd_shmem_init(next);

@@ -21,6 +21,7 @@ typedef struct Counters {
 	_Atomic uint64_t bytes_in, bytes_out;
 	_Atomic uint64_t started, reused;
 	_Atomic uint64_t transactions, transactions_late;
+	_Atomic uint64_t parts_read, parts_written, staged_builds;
 	_Atomic uint64_t scripts, scripts_stopped;
 	_Atomic uint64_t watch_events, watch_too_old;
 	_Atomic uint64_t cpu_ns; /* of all processes that had the slot */
@@ -105,6 +106,18 @@ count_transaction(bool late)
 }
 
 void
+count_part(bool written)
+{
+	add(written ? &all[my_slot_no].parts_written : &all[my_slot_no].parts_read, 1);
+}
+
+void
+count_staged_build(void)
+{
+	add(&all[my_slot_no].staged_builds, 1);
+}
+
+void
 count_script(bool stopped)
 {
 	add(&all[my_slot_no].scripts, 1);
@@ -176,6 +189,9 @@ counters_emit(StatsEmit emit, void *arg)
 	KV_TRY(emit(arg, "process.backend.cpu_ms", sum(offsetof(Counters, cpu_ns)) / 1000000));
 	KV_TRY(emit(arg, "process.reused", sum(offsetof(Counters, reused))));
 	KV_TRY(emit(arg, "process.started", sum(offsetof(Counters, started))));
+	KV_TRY(emit(arg, "collection.parts_read", sum(offsetof(Counters, parts_read))));
+	KV_TRY(emit(arg, "collection.parts_written", sum(offsetof(Counters, parts_written))));
+	KV_TRY(emit(arg, "collection.staged", sum(offsetof(Counters, staged_builds))));
 	KV_TRY(emit(arg, "script.run", sum(offsetof(Counters, scripts))));
 	KV_TRY(emit(arg, "script.stopped", sum(offsetof(Counters, scripts_stopped))));
 	KV_TRY(emit(arg, "transaction.run", sum(offsetof(Counters, transactions))));

@@ -18,6 +18,7 @@ outcome_of(int code)
 	case ST_WRONG_SHARD:
 	case ST_CROSS_SHARD:
 	case ST_LEASE_GONE:
+	case ST_WRONG_TYPE:
 		return OUTCOME_JUDGED;
 	case ST_BAD_REQUEST:
 	case ST_UNKNOWN_COMMAND:

@@ -1,18 +1,27 @@
 /*
- * reaper.c - the reaper process: ends leases that are over. It runs once the node has had a lease.
+ * reaper.c - the reaper process: ends leases that are over, and sweeps the parts of collections that are gone. It runs
+ * once the node has had a lease or a part.
  *
- * The work is in storage/reaper.c. All of it can be done again, so the stop signal ends the process at once, unless it
- * is inside a critical section.
+ * The work is in storage/reaper.c and storage/sweeper.c. All of it can be done again, so the stop signal ends the
+ * process at once, unless it is inside a critical section.
  */
 #include "port/child.h"
 #include "postmaster_internal.h"
 #include "storage/lease.h"
+#include "storage/twin.h"
+
+static Status
+step(uint64_t *nap_us)
+{
+	KV_TRY(reaper_step(nap_us));
+	return sweeper_step(nap_us);
+}
 
 void
 reaper_main(void)
 {
 	worker_stops_anywhere();
-	worker_loop("ending leases", reaper_step);
+	worker_loop("ending leases or sweeping parts", step);
 	procslot_detach();
 	child_exit(0);
 }

@@ -1,9 +1,10 @@
 /*
  * copy.c - the passes of a copy, and its bytes.
  *
- *   ask       u64 move, attempt, since, ranges, least, u32 most, wait_ms, cut start, cut end, last
- *   page      u64 at, ranges, version, u32 flags (1 more), u32 operations, u32 length of last, rest, last, operations
- *   progress  u64 since, ranges, begun, u8 flags (1 copied), last
+ *   ask       u64 move, attempt, since, ranges, least, u32 most (top bit: in parts), wait_ms, cut start, cut end, last
+ *   page      u64 at, ranges, version, u32 flags (1 more, 2 in parts), u32 operations, u32 length of last, rest, last,
+ *             operations
+ *   progress  u64 since, ranges, begun, u8 flags (1 copied, 2 in parts), last
  */
 #include "shard/copy.h"
 
@@ -14,6 +15,8 @@
 #define PROGRESS_HEAD 25
 #define PAGE_MORE 1
 #define PROGRESS_COPIED 1
+#define IN_PARTS 2
+#define ASK_IN_PARTS 0x80000000u
 
 /* ---- passes */
 
@@ -31,6 +34,7 @@ copy_pass(CopyProgress *p, uint64_t least)
 	if (p->begun != 0 && (p->begun >= least || !p->copied))
 		return;
 	buf_clear(&p->last);
+	p->in_parts = false;
 	p->begun = 0;
 	p->least = least;
 	p->fresh = true;
@@ -44,6 +48,7 @@ copy_ask(const CopyProgress *p, CopyAsk *ask)
 	ask->ranges = p->ranges;
 	ask->least = p->least > p->ranges ? p->least : p->ranges;
 	ask->last = slice_buf(&p->last);
+	ask->in_parts = p->in_parts;
 }
 
 Status
@@ -54,6 +59,8 @@ copy_got(CopyProgress *p, const CopyPage *page)
 		p->fresh = false;
 	}
 	p->ranges = page->ranges;
+	if (!page->more || page->last.len > 0)
+		p->in_parts = page->more && page->in_parts;
 	if (page->more)
 		return page->last.len > 0 ? buf_set(&p->last, page->last) : ST_OK;
 	buf_clear(&p->last);
@@ -81,7 +88,7 @@ copy_ask_encode(const CopyAsk *a, Buf *out)
 	put_u64(head + 16, a->since);
 	put_u64(head + 24, a->ranges);
 	put_u64(head + 32, a->least);
-	put_u32(head + 40, a->most);
+	put_u32(head + 40, (a->most & ~ASK_IN_PARTS) | (a->in_parts ? ASK_IN_PARTS : 0));
 	put_u32(head + 44, a->wait_ms);
 	KV_TRY(buf_append(out, head, sizeof head));
 	KV_TRY(cut_encode(&a->start, out));
@@ -102,7 +109,8 @@ copy_ask_decode(CopyAsk *a, Slice bytes)
 					.since = get_u64(head + 16),
 					.ranges = get_u64(head + 24),
 					.least = get_u64(head + 32),
-					.most = get_u32(head + 40),
+					.most = get_u32(head + 40) & ~ASK_IN_PARTS,
+					.in_parts = (get_u32(head + 40) & ASK_IN_PARTS) != 0,
 					.wait_ms = get_u32(head + 44) };
 	cut_decode(&r, &a->start);
 	cut_decode(&r, &a->end);
@@ -118,7 +126,7 @@ copy_page_head(const CopyPage *p, uint8_t head[COPY_PAGE_HEAD])
 	put_u64(head, p->at);
 	put_u64(head + 8, p->ranges);
 	put_u64(head + 16, p->version);
-	put_u32(head + 24, p->more ? PAGE_MORE : 0);
+	put_u32(head + 24, (p->more ? PAGE_MORE : 0) | (p->in_parts ? IN_PARTS : 0));
 	put_u32(head + 28, p->count);
 	put_u32(head + 32, (uint32_t) p->last.len);
 	put_u32(head + 36, p->rest_us);
@@ -135,12 +143,13 @@ copy_page_decode(CopyPage *p, Slice bytes)
 	*p = (CopyPage){ .at = get_u64(head),
 					 .ranges = get_u64(head + 8),
 					 .version = get_u64(head + 16),
-					 .more = get_u32(head + 24) == PAGE_MORE,
+					 .more = (get_u32(head + 24) & PAGE_MORE) != 0,
+					 .in_parts = (get_u32(head + 24) & IN_PARTS) != 0,
 					 .count = get_u32(head + 28),
 					 .rest_us = get_u32(head + 36) };
 	p->last = read_bytes(&r, get_u32(head + 32));
 	p->ops = read_bytes(&r, reader_left(&r));
-	if (!reader_ok(&r) || get_u32(head + 24) > PAGE_MORE)
+	if (!reader_ok(&r) || get_u32(head + 24) > (PAGE_MORE | IN_PARTS))
 		return status_fail(ST_CORRUPT, "a page of a range is invalid");
 	return ST_OK;
 }
@@ -153,7 +162,7 @@ copy_progress_encode(const CopyProgress *p, Buf *out)
 	put_u64(head, p->since);
 	put_u64(head + 8, p->ranges);
 	put_u64(head + 16, p->begun);
-	head[24] = p->copied ? PROGRESS_COPIED : 0;
+	head[24] = (uint8_t) ((p->copied ? PROGRESS_COPIED : 0) | (p->in_parts ? IN_PARTS : 0));
 	KV_TRY(buf_append(out, head, sizeof head));
 	return buf_append_slice(out, slice_buf(&p->last));
 }
@@ -163,12 +172,13 @@ copy_progress_decode(CopyProgress *p, Slice bytes)
 {
 	const uint8_t *head = bytes.data;
 
-	if (bytes.len < PROGRESS_HEAD || head[24] > PROGRESS_COPIED)
+	if (bytes.len < PROGRESS_HEAD || head[24] > (PROGRESS_COPIED | IN_PARTS))
 		return status_fail(ST_CORRUPT, "the progress of a copy is invalid");
 	p->since = get_u64(head);
 	p->ranges = get_u64(head + 8);
 	p->begun = get_u64(head + 16);
-	p->copied = head[24] == PROGRESS_COPIED;
+	p->copied = (head[24] & PROGRESS_COPIED) != 0;
+	p->in_parts = (head[24] & IN_PARTS) != 0;
 	p->least = 0;
 	p->fresh = false;
 	return buf_set(&p->last, slice_of(head + PROGRESS_HEAD, bytes.len - PROGRESS_HEAD));

@@ -166,7 +166,7 @@ get_from_tail(Ahead *a, Snapshot *s, Slice key, const TailOp *found, int n, bool
 		KV_TRY(follow_op(a, s, &found[i], with_value || n > 1, out));
 	if (needed > a->needs.end)
 		a->needs.end = needed; /* rule X4 */
-	return read_entry_live(s, out) ? ST_OK : ST_NOT_FOUND;
+	return read_if_live(s, ST_OK, out);
 }
 
 Status

@@ -76,6 +76,8 @@ condition_verdict(const Op *op, bool present, const Entry *now)
 		return present && shard_version(now->version) == get_u64(op->expected.data) ? ST_OK
 																					: ST_CONDITION_FAILED;
 	case COND_VALUE:
+		if (present && now->typed)
+			return ST_WRONG_TYPE;
 		return present && slice_eq(now->value, op->expected) ? ST_OK : ST_CONDITION_FAILED;
 	case COND_CREATED:
 		return present && created_of(now) == get_u64(op->expected.data) ? ST_OK : ST_CONDITION_FAILED;
@@ -99,6 +101,7 @@ judge_entry(const Op *op, bool present, const Entry *e, OpVerdict *out)
 
 	out->version = present ? e->version : 0;
 	out->expire_ms = present ? e->expire_ms : 0;
+	out->typed = present && e->typed;
 	out->has_attributes = present && e->has_attributes;
 	if (out->has_attributes || (present && (op->flags & OP_COUNTED) != 0)) {
 		out->created = created_of(e);
@@ -112,7 +115,9 @@ judge_entry(const Op *op, bool present, const Entry *e, OpVerdict *out)
 	}
 	if (out->status != ST_OK || op->kind != OP_INCR)
 		return;
-	if (present && !integer_parse(e->value, &old))
+	if (out->typed)
+		out->status = ST_WRONG_TYPE;
+	else if (present && !integer_parse(e->value, &old))
 		out->status = ST_NOT_INTEGER;
 	else if (__builtin_add_overflow(old, (int64_t) get_u64(op->value.data), &out->number))
 		out->status = ST_OUT_OF_RANGE;
@@ -275,7 +280,7 @@ effect_of(const Op *op, const OpVerdict *v, uint64_t version, uint64_t now_ms, c
 	e->version = version;
 	e->expire_ms = 0;
 	e->kind = ENTRY_PUT;
-	e->has_attributes = false;
+	e->typed = e->has_attributes = false;
 	/* Of an increment the number is wanted, even if it is over at once. */
 	if (op->kind == OP_DELETE || op->kind == OP_RELEASE ||
 		((op->flags & OP_AT) && op->ttl_ms <= now_ms && op->kind != OP_INCR && !batch.keeps_expired)) {
@@ -285,6 +290,7 @@ effect_of(const Op *op, const OpVerdict *v, uint64_t version, uint64_t now_ms, c
 	if (op->kind == OP_MESSAGE)
 		return;
 	e->value = op->kind == OP_TOUCH ? v->value : op->value;
+	e->typed = op->kind == OP_TOUCH ? v->typed : (op->flags & OP_TYPED) != 0;
 	if (op->kind == OP_TOUCH && stays_where_it_is(v->value)) {
 		e->kind = ENTRY_SAME_VALUE;
 		e->value = same_value_encode(v->version, (uint32_t) v->value.len, (uint8_t *) text);
@@ -330,6 +336,7 @@ apply_predict(const Op *op, uint64_t version, uint64_t now_ms, Entry *e, int64_t
 	if (op->kind == OP_TOUCH) { /* the caller needs the value itself, wherever it lies */
 		done.kind = OP_PUT;
 		done.value = v.value;
+		done.flags |= v.typed ? OP_TYPED : 0;
 	}
 	if (v.status == ST_OK && op->kind != OP_CHECK) {
 		effect_of(&done, &v, version, now_ms, text, e);
@@ -343,7 +350,7 @@ static bool
 is_verdict(Status s)
 {
 	return s == ST_OK || s == ST_NOT_FOUND || s == ST_CONDITION_FAILED || s == ST_NOT_INTEGER ||
-		   s == ST_OUT_OF_RANGE || s == ST_BATCH_TOO_LARGE || s == ST_LEASE_GONE;
+		   s == ST_OUT_OF_RANGE || s == ST_BATCH_TOO_LARGE || s == ST_LEASE_GONE || s == ST_WRONG_TYPE;
 }
 
 /* What a group comes to: OK and the first operation's verdict, or that of the first one that fails. */
@@ -436,7 +443,8 @@ run_group(Reader *r, uint64_t version, uint64_t now_ms, bool wanted, uint32_t *n
 		if (e.key.data[0] == KEYSPACE_SYSTEM) {
 			access_apply(e.key, e.version);
 			shard_map_apply(e.key, e.version);
-		}
+		} else if (e.key.data[0] > KEYSPACE_LAST && !atomic_load_explicit(&kvs->twin_used, memory_order_relaxed))
+			atomic_store(&kvs->twin_used, true);
 		if (op.kind == OP_INCR || op.kind == OP_TOUCH)
 			batch_flush(); /* its value is in `text`, or what was looked up */
 		batch.touched += v.value.len;

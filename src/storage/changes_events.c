@@ -28,7 +28,7 @@ static void
 translate(const Feed *f, Entry *e, bool keeps_value)
 {
 	e->version = shard_version(e->version);
-	if ((f->flags & FEED_KEYS_ONLY) != 0 && !keeps_value)
+	if (e->typed ? (f->flags & FEED_HEADS) == 0 : (f->flags & FEED_KEYS_ONLY) != 0 && !keeps_value)
 		e->value = slice_of(NULL, 0);
 }
 
@@ -37,6 +37,10 @@ changes_deliver(Feed *f, Event *e, Entry *previous)
 {
 	size_t bytes;
 
+	if ((f->flags & FEED_HEADS) != 0 && previous != NULL && (f->flags & FEED_PREVIOUS) != 0)
+		KV_TRY(kvstore_complete_head(previous));
+	if ((f->flags & FEED_HEADS) != 0 && e->kind == EVENT_PUT)
+		KV_TRY(kvstore_complete_head(&e->entry));
 	translate(f, &e->entry, e->kind == EVENT_MESSAGE);
 	if (e->kind != EVENT_RANGE) {
 		e->space = e->entry.key.data[0];
@@ -337,6 +341,8 @@ events_of_range(Feed *f, const Op *op, Lsn version)
 Status
 changes_of_op(Feed *f, const Op *op, Lsn version)
 {
+	if (is_twin_space(op->key.data[0]))
+		return ST_OK;
 	switch (op->kind) {
 	case OP_PUT:
 	case OP_DELETE:

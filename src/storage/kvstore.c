@@ -119,6 +119,7 @@ kvstore_open(void)
 	KV_TRY(access_open());
 	KV_TRY(history_open());
 	KV_TRY(lease_open());
+	twin_open();
 	return shard_open();
 }
 

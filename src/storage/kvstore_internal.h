@@ -208,6 +208,9 @@ typedef struct KvShared {
 	/* Holder of APPLY, and the start: rises with each change of a lease that the reaper could not foresee. */
 	_Atomic uint64_t lease_changes;
 	_Atomic uint64_t leases_expired; /* the reaper */
+	_Atomic bool twin_used;          /* holder of APPLY, and the start: twin_is_used() */
+	/* The reaper, as the sweeper. sweeper_behind_ns: when its last pass began; 0: it has nothing to do. */
+	_Atomic uint64_t parts_swept, sweeper_passes, sweeper_behind_ns;
 	_Alignas(64) DeadRuns dead_runs;
 	/* -- under SUPERVERSION */
 	int nmem;
@@ -294,8 +297,9 @@ bool apply_below_ring(void);
  * One group of operations against the state below `version`: does it take effect? Index of the first that fails, why.
  */
 typedef struct OpVerdict {
-	Status status;       /* OK, NOT_FOUND, CONDITION_FAILED, NOT_INTEGER, OUT_OF_RANGE; others: cannot tell */
+	Status status;       /* OK, NOT_FOUND, CONDITION_FAILED, NOT_INTEGER and its like; others: cannot tell */
 	bool has_attributes; /* the value that was there */
+	bool typed;          /* the same */
 	Slice value;         /* TOUCH: the value that stays, until the next look-up; data NULL: it was not read */
 	uint64_t version;    /* of the key when judged; 0 absent */
 	int64_t number;      /* INCR: the new value */
@@ -304,6 +308,9 @@ typedef struct OpVerdict {
 	uint64_t created, counter, lease;
 } OpVerdict;
 void apply_judge(const Op *op, Lsn below, uint64_t now_ms, OpVerdict *out);
+
+/* ---- twin.c: at the start, before the log is replayed */
+void twin_open(void);
 
 /* REQUIRES APPLY, while a record is applied whose memtable has room for it. */
 KV_CHECK Status apply_range(const RangeDelete *r);
@@ -458,6 +465,8 @@ void superversion_ranges_view(SuperversionRanges *v, const Superversion *sv, Lsn
 
 /* Is the entry a live value for this snapshot? Notes in it when log time has to move on to be sure. */
 bool read_entry_live(Snapshot *s, const Entry *e);
+/* What kvstore_get() makes of a look-up that gave `found` and *e. */
+KV_CHECK Status read_if_live(Snapshot *s, Status found, Entry *e);
 
 /* ---- scan.c */
 /* For who applies: upwards from `start` without an end, in the given superversion. Else as kvstore_scan_open(). */

@@ -92,6 +92,9 @@ flags_are_sound(const Op *op)
 		return op->flags == OP_REFUSED && op->kind == OP_STAMP;
 	if ((op->flags & (OP_COUNTED | OP_ATTRIBUTES)) != 0 && !attributes_are_sound(op))
 		return false;
+	if ((op->flags & OP_TYPED) != 0 &&
+		(op->kind != OP_PUT || op->key.data[0] == KEYSPACE_SYSTEM || op->key.data[0] > KEYSPACE_LAST))
+		return false;
 	if (op->flags & OP_AT)
 		return (op->flags & (OP_TTL | OP_KEEP_TTL)) == OP_TTL &&
 			   (op->kind == OP_PUT || op->kind == OP_TOUCH || op->kind == OP_INCR);
@@ -117,10 +120,17 @@ history_op_is_sound(const Op *op)
 	return op->condition == COND_NONE && op->flags == 0 && (begins || compacts) && op->value.len == (begins ? 0 : 8);
 }
 
+static bool
+may_be_on_part(const Op *op)
+{
+	return is_twin_space(op->key.data[0]) && (op->flags & (OP_COUNTED | OP_ATTRIBUTES)) == 0 &&
+		   (op->kind == OP_PUT || op->kind == OP_DELETE || op->kind == OP_DELETE_RANGE);
+}
+
 bool
 op_is_sound(const Op *op)
 {
-	if (op->key.len == 0 || op->key.len > INTERNAL_KEY_MAX || op->key.data[0] > KEYSPACE_LAST)
+	if (op->key.len == 0 || op->key.len > INTERNAL_KEY_MAX || (op->key.data[0] > KEYSPACE_LAST && !may_be_on_part(op)))
 		return false;
 	if (op->kind == OP_PUT && op->flags == 0 && op->condition == COND_NONE && op->expected.len == 0)
 		return op->value.len <= KV_VALUE_MAX; /* most are so */
@@ -163,7 +173,7 @@ op_level(const Op *op)
 {
 	bool later = op->kind >= OP_CHECK || (op->flags & (OP_AT | OP_REFUSED)) != 0 || op->key.data[0] > KEYSPACE_USER;
 
-	if (op->kind >= OP_MESSAGE || op->cause != 0)
+	if (op->kind >= OP_MESSAGE || op->cause != 0 || (op->flags & OP_TYPED) != 0 || is_twin_space(op->key.data[0]))
 		return LEVEL_HISTORY;
 	if ((op->flags & (OP_COUNTED | OP_ATTRIBUTES)) != 0 || op->condition == COND_CREATED)
 		return LEVEL_HISTORY;

@@ -258,17 +258,24 @@ read_entry_live(Snapshot *s, const Entry *e)
 }
 
 Status
+read_if_live(Snapshot *s, Status found, Entry *e)
+{
+	if (found == ST_OK ? read_entry_live(s, e) : found != ST_NOT_FOUND)
+		return found;
+	*e = (Entry){ 0 };
+	return ST_NOT_FOUND;
+}
+
+Status
 kvstore_get(Snapshot *s, Slice key, Entry *out)
 {
-	KV_TRY(superversion_get(reading, key, s->at, out));
-	return read_entry_live(s, out) ? ST_OK : ST_NOT_FOUND;
+	return read_if_live(s, superversion_get(reading, key, s->at, out), out);
 }
 
 Status
 kvstore_peek(Snapshot *s, Slice key, Entry *out)
 {
-	KV_TRY(superversion_peek(reading, key, s->at, out));
-	return read_entry_live(s, out) ? ST_OK : ST_NOT_FOUND;
+	return read_if_live(s, superversion_peek(reading, key, s->at, out), out);
 }
 
 /* Memtables drop nothing, and tables nothing from the snapshot floor on, which only rises. */
@@ -299,6 +306,18 @@ kvstore_outcome(Slice key, uint64_t version, Entry *out)
 {
 	KV_TRY(superversion_get(reading, key, version + 1, out));
 	return out->version == version ? ST_OK : ST_NOT_FOUND;
+}
+
+Status
+kvstore_complete_head(Entry *e)
+{
+	Entry whole;
+
+	if (!e->typed || e->value.data != NULL)
+		return ST_OK;
+	KV_TRY(superversion_get(reading, e->key, e->version + 1, &whole));
+	e->value = whole.value;
+	return ST_OK;
 }
 
 void

@@ -49,7 +49,7 @@ static PROCESS_LOCAL Reaper reaper;
 bool
 reaper_is_needed(void)
 {
-	return atomic_load(&kvs->lease_changes) != 0;
+	return atomic_load(&kvs->lease_changes) != 0 || atomic_load(&kvs->twin_used);
 }
 
 static uint64_t

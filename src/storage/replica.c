@@ -165,7 +165,7 @@ hash_entry(HashWalk *w, const Entry *e)
 	put_u64(parts + 16, hash64(e->value.data, e->value.len, 2));
 	put_u64(parts + 24, e->expire_ms);
 	put_u64(parts + 32, e->version);
-	w->hash = hash64(parts, sizeof parts, 3);
+	w->hash = hash64(parts, sizeof parts, e->typed ? 5 : 3);
 	w->entries++;
 	if (!e->has_attributes)
 		return; /* older releases get the same hash */

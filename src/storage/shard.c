@@ -16,6 +16,7 @@
 #include "storage/history.h"
 #include "storage/level.h"
 #include "storage/range.h"
+#include "storage/twin.h"
 
 /* First byte of an operation's value: a founding, whose table follows. Else it is the kind of a step. */
 #define SHARD_FOUND 0
@@ -186,6 +187,7 @@ LsmKept
 shard_kept(void)
 {
 	static PROCESS_LOCAL uint8_t start[1 + CUT_MAX], end[1 + CUT_MAX];
+	static PROCESS_LOCAL uint8_t twins[2][TWIN_BOUND_ROOM(1 + CUT_MAX)];
 	const Ownership *o = kvs->shard_table;
 	LsmKept k = { .from = 0 };
 
@@ -204,6 +206,10 @@ shard_kept(void)
 		k.from = k.from == 0 || r->keep < k.from ? r->keep : k.from;
 	}
 	lwlock_release(LWLOCK_SHARD_TABLE, 0);
+	if (k.from != 0) {
+		k.twin_start = twin_bound_in(k.start, twins[0]);
+		k.twin_end = twin_bound_in(k.end, twins[1]);
+	}
 	return k;
 }
 
@@ -235,7 +241,7 @@ has_keys(Lsn below, uint64_t now_ms, bool *any)
 		if (st != ST_OK)
 			break;
 		st = kvstore_scan_next(sc, &e);
-		*any = st == ST_OK;
+		*any = st == ST_OK && !is_twin_space(e.key.data[0]);
 		if (st == ST_BUSY)
 			st = buf_set(&next, kvstore_scan_last(sc));
 		else if (st == ST_OK)
@@ -265,15 +271,19 @@ found(Slice table, uint64_t version, uint64_t now_ms, bool *held)
 	return ST_OK;
 }
 
+/* The step is alone in its record, so the version after its own is free. An empty twin needs no deletion. */
 static Status
 delete_range(const MoveStep *s, uint64_t version)
 {
-	uint8_t start[1 + CUT_MAX], end[1 + CUT_MAX];
+	uint8_t start[1 + CUT_MAX], end[1 + CUT_MAX], twins[2][TWIN_BOUND_ROOM(1 + CUT_MAX)];
 	RangeDelete r = { .version = version };
 
 	r.start = shard_cut_key(&s->start, false, start);
 	r.end = shard_cut_key(&s->end, true, end);
-	return apply_range(&r);
+	KV_TRY(apply_range(&r));
+	if (!twin_is_used())
+		return ST_OK;
+	return apply_range(&(RangeDelete){ twin_bound_in(r.start, twins[0]), twin_bound_in(r.end, twins[1]), version + 1 });
 }
 
 /* The table has changed. quiet: in nothing that requests are judged by. */

@@ -10,6 +10,7 @@
 #include "storage/history.h"
 #include "storage/level.h"
 #include "storage/range.h"
+#include "storage/twin.h"
 
 #define PROGRESS_KEY (sizeof SHARD_KEY - 1 + 8)
 
@@ -67,7 +68,7 @@ kvstore_shard_progress(uint64_t move, CopyProgress *out)
 typedef struct PageSum {
 	uint32_t ops, ranges;
 	size_t range_bytes, index_bytes;
-	bool needs_history; /* it has attributes or leases */
+	bool needs_history; /* it has attributes, leases or collections */
 } PageSum;
 
 /* Does the operation change nothing but keys of the range and their leases, and can it not fail? */
@@ -91,12 +92,15 @@ check_page(const MoveStep *s, const CopyPage *page, PageSum *sum)
 {
 	uint8_t start_buf[1 + CUT_MAX], end_buf[1 + CUT_MAX];
 	Slice start = shard_cut_key(&s->start, false, start_buf), end = shard_cut_key(&s->end, true, end_buf);
+	uint8_t twins[2][TWIN_BOUND_ROOM(1 + CUT_MAX)];
+	Slice twin_start = twin_bound_in(start, twins[0]), twin_end = twin_bound_in(end, twins[1]);
 	Reader r = reader_of(page->ops.data, page->ops.len);
 	Op op;
 
-	*sum = (PageSum){ 0 };
+	*sum = (PageSum){ .needs_history = page->in_parts };
 	while (reader_left(&r) > 0) {
-		if (op_decode(&r, &op) != ST_OK || !belongs(&op, s->move, start, end))
+		if (op_decode(&r, &op) != ST_OK ||
+			!(belongs(&op, s->move, start, end) || belongs(&op, s->move, twin_start, twin_end)))
 			return status_fail(ST_BAD_REQUEST, "operation %u of a page is not one of this range", sum->ops);
 		sum->ops++;
 		sum->index_bytes += lease_index_cost(&op);

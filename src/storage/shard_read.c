@@ -10,6 +10,7 @@
 #include "shard/pace.h"
 #include "storage/range.h"
 #include "storage/shard_copy.h"
+#include "storage/twin.h"
 
 /* Range deletions of a page; those that are left go first, with no entry, in the next one. */
 #define PAGE_RANGES KV_BATCH_RANGES_MAX
@@ -20,12 +21,20 @@
 /* A larger one would hold up who waits behind its record at the target. */
 #define PAGE_BYTES (4u * 1048576)
 
+/* A pass copies the keys of the range, then their parts. */
+enum { KEYS, PARTS, STRETCHES };
+
+typedef struct Stretch {
+	Slice start, end; /* internal keys */
+	Slice from;       /* the first key that may be in this page */
+	Slice done;       /* the target has something below this one at most */
+} Stretch;
+
 typedef struct Page {
 	const CopyAsk *ask;
 	Snapshot snapshot;
-	Slice start, end; /* internal keys */
-	Slice done;       /* the target has something below this one at most */
-	uint8_t bounds[2][1 + CUT_MAX];
+	Stretch stretch[STRETCHES];
+	uint8_t bounds[2][1 + CUT_MAX], twin_bounds[2][TWIN_BOUND_ROOM(1 + CUT_MAX)];
 	CopyPage head;
 	size_t ops_at;      /* in out */
 	size_t index_bytes; /* what the index keys of its leases will take at the target */
@@ -102,9 +111,10 @@ add_op(Page *p, Op *op)
 static Status
 add_range(Page *p, const RangeDelete *r, bool *full)
 {
+	const Stretch *s = &p->stretch[is_twin_space(r->start.data[0]) ? PARTS : KEYS];
 	Op op = { .kind = OP_DELETE_RANGE,
-			  .key = slice_cmp(r->start, p->start) < 0 ? p->start : r->start,
-			  .value = slice_cmp(r->end, p->done) > 0 ? p->done : r->end };
+			  .key = slice_cmp(r->start, s->start) < 0 ? s->start : r->start,
+			  .value = slice_cmp(r->end, s->done) > 0 ? s->done : r->end };
 
 	if (r->version < p->ask->ranges || r->version >= p->snapshot.at || slice_cmp(op.key, op.value) >= 0)
 		return ST_OK;
@@ -161,6 +171,8 @@ op_of(const Page *p, const Entry *e)
 		op.flags = OP_TTL | OP_AT;
 		op.ttl_ms = e->expire_ms;
 	}
+	if (op.kind == OP_PUT && e->typed)
+		op.flags |= OP_TYPED;
 	return op;
 }
 
@@ -222,15 +234,15 @@ add_entries(Page *p, Scan *sc, Buf *last)
 
 /* *last: internal key of the last one that is done. */
 static Status
-walk(Page *p, Slice from, Buf *last)
+walk(Page *p, const Stretch *s, Buf *last)
 {
 	Scan *sc;
 	Status st;
 
 	if (p->ask->since != 0)
-		KV_TRY(scan_open_changes(&p->snapshot, from, p->end, p->ask->since, &sc));
+		KV_TRY(scan_open_changes(&p->snapshot, s->from, s->end, p->ask->since, &sc));
 	else
-		KV_TRY(kvstore_scan_open(&p->snapshot, from, p->end, false, false, false, &sc));
+		KV_TRY(kvstore_scan_open(&p->snapshot, s->from, s->end, false, false, false, &sc));
 	st = add_entries(p, sc, last);
 	p->head.more = st != ST_NOT_FOUND;
 	if (st == ST_BUSY)
@@ -280,29 +292,41 @@ add_recent(Page *p, const RecentKeys *r, Buf *last)
 
 /* ---- the page */
 
-/* The first key that may be in it. */
+/* Where the page begins, and what the target has. *from: memory for that. */
 static Status
-first_key(const Page *p, Buf *from)
+place_page(Page *p, Buf *from)
 {
-	static const uint8_t user = KEYSPACE_USER;
+	Stretch *keys = &p->stretch[KEYS], *parts = &p->stretch[PARTS];
+	Stretch *at = p->ask->in_parts ? parts : keys;
 
-	if (p->ask->last.len == 0)
-		return buf_set(from, p->start);
-	KV_TRY(buf_set(from, slice_of(&user, 1)));
-	KV_TRY(buf_append_slice(from, p->ask->last));
-	return buf_append(from, "", 1); /* a zero byte: the next key there can be */
+	keys->start = keys->from = shard_cut_key(&p->ask->start, false, p->bounds[0]);
+	keys->end = shard_cut_key(&p->ask->end, true, p->bounds[1]);
+	parts->start = parts->from = twin_bound_in(keys->start, p->twin_bounds[0]);
+	parts->end = twin_bound_in(keys->end, p->twin_bounds[1]);
+	if (at == parts)
+		keys->from = keys->end;
+	if (p->ask->last.len > 0) {
+		KV_TRY(buf_set(from, slice_of(at->start.data, 1)));
+		KV_TRY(buf_append_slice(from, p->ask->last));
+		KV_TRY(buf_append(from, "", 1)); /* a zero byte: the next key there can be */
+		at->from = slice_buf(from);
+	}
+	/* In the first pass entries are copied as they are after all range deletions until then. */
+	for (Stretch *s = keys; s <= parts; s++)
+		s->done = p->ask->since == 0 ? s->from : s->end;
+	return ST_OK;
 }
 
 static Status
-add_all(Page *p, Slice from, Buf *last)
+add_all(Page *p, const Stretch *s, Buf *last)
 {
 	RecentKeys recent = { 0 };
 	Status st;
 
-	if (p->ask->since != 0 && shard_recent_keys(p->ask->since, p->snapshot.at, from, p->end, &recent))
+	if (p->ask->since != 0 && shard_recent_keys(p->ask->since, p->snapshot.at, s->from, s->end, &recent))
 		st = add_recent(p, &recent, last);
 	else
-		st = walk(p, from, last);
+		st = walk(p, s, last);
 	shard_recent_free(&recent);
 	return st;
 }
@@ -317,14 +341,15 @@ fill(Page *p, Buf *last)
 
 	KV_TRY(judge(p));
 	p->head.at = p->head.ranges = p->snapshot.at;
-	st = first_key(p, &from);
-	/* In the first pass entries are copied as they are after all range deletions until then. */
-	p->done = p->ask->since == 0 ? slice_buf(&from) : p->end;
+	st = place_page(p, &from);
 	if (st == ST_OK)
 		st = add_ranges(p, &full);
 	p->head.more = full;
-	if (st == ST_OK && !full)
-		st = add_all(p, slice_buf(&from), last);
+	if (st == ST_OK && !p->head.more && !p->ask->in_parts)
+		st = add_all(p, &p->stretch[KEYS], last);
+	if (st == ST_OK && !p->head.more && twin_is_used())
+		st = add_all(p, &p->stretch[PARTS], last);
+	p->head.in_parts = p->head.more && last->len > 0 && is_twin_space(last->data[0]);
 	buf_free(&from);
 	return st;
 }
@@ -364,8 +389,6 @@ shard_read_page(const CopyAsk *ask, Buf *out)
 	out->len += COPY_PAGE_HEAD;
 	if (ask->least > 0)
 		KV_TRY(kvstore_wait_applied(ask->least - 1, (int) ask->wait_ms));
-	p.start = shard_cut_key(&ask->start, false, p.bounds[0]);
-	p.end = shard_cut_key(&ask->end, true, p.bounds[1]);
 	worked = clock_cpu_ns(0);
 	queued = proc_queued_ns();
 	kvstore_begin_read(&p.snapshot, 0);

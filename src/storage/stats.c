@@ -9,6 +9,7 @@
 #include "ipc/epoch.h"
 #include "ipc/shheap.h"
 #include "kvstore_internal.h"
+#include "port/clock.h"
 #include "storage/notifier.h"
 
 typedef struct Out {
@@ -211,6 +212,17 @@ emit_leases(const Out *o, Snapshot *s)
 }
 
 static Status
+emit_sweeper(const Out *o)
+{
+	uint64_t began_ns = atomic_load(&kvs->sweeper_behind_ns);
+
+	EMIT(o, "collection.parts_swept", atomic_load(&kvs->parts_swept));
+	EMIT(o, "collection.sweeps", atomic_load(&kvs->sweeper_passes));
+	EMIT(o, "collection.sweep_age_ms", began_ns != 0 ? (clock_mono_ns() - began_ns) / 1000000 : 0);
+	return ST_OK;
+}
+
+static Status
 emit_sessions(const Out *o, Snapshot *s)
 {
 	uint64_t open, last;
@@ -263,6 +275,8 @@ kvstore_stats(Status (*emit)(void *arg, const char *name, uint64_t value), void 
 		st = emit_waiters(&o);
 	if (st == ST_OK)
 		st = emit_leases(&o, &s);
+	if (st == ST_OK)
+		st = emit_sweeper(&o);
 	kvstore_end_read();
 	return st;
 }

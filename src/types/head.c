@@ -54,6 +54,14 @@ head_decode(Slice value, Head *head)
 	return ST_OK;
 }
 
+size_t
+head_generation_offset(Slice value)
+{
+	uint64_t count;
+
+	return (size_t) (get_varint(value.data + 2, value.data + value.len, &count) - value.data);
+}
+
 Status
 head_encode(const Collection *c, Buf *out)
 {

@@ -203,6 +203,8 @@ audit_op(const Op *op, Status st)
 	size_t before = op_key_before();
 	bool unbounded = op->kind == OP_DELETE_RANGE && op->value.len <= before;
 
+	if (is_twin_space(op->key.data[0])) /* its head has the line */
+		return;
 	if (op->kind == OP_DELETE_RANGE && op->key.data[0] != KEYSPACE_SYSTEM)
 		note_range("delete range", op->key.len > before ? op_key_given(op->key) : slice_of(NULL, 0),
 				   unbounded ? slice_of(NULL, 0) : op_key_given(op->value), unbounded, st);

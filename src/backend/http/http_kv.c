@@ -214,10 +214,13 @@ static Status
 choose_version(Client *c, HttpKv *q)
 {
 	Entry e = { 0 };
+	Slice key;
 	Status st = op_begin_read(c, &q->terms.read);
 
 	if (st == ST_OK)
-		st = op_get(c, q->key, &e);
+		st = op_key_copy(q->key, &c->key, &key);
+	if (st == ST_OK)
+		st = op_peek_internal(c, key, &e);
 	if (st == ST_OK && http_tags_match(&q->match, e.version))
 		q->match.version = e.version;
 	op_end_read(c);

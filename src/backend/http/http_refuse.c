@@ -28,6 +28,7 @@ code_of(Status st)
 	case ST_NOT_INTEGER:
 	case ST_OUT_OF_RANGE:
 	case ST_CROSS_SHARD:
+	case ST_WRONG_TYPE:
 		return 409;
 	case ST_WRONG_SHARD:
 		return 421;

@@ -17,6 +17,8 @@ typedef struct Listing {
 static Status
 put_entry(Buf *out, const Entry *e, bool keys_only)
 {
+	if (e->typed && !keys_only)
+		return op_refuse_collection(e->key);
 	KV_TRY(buf_append(out, "{", 1));
 	KV_TRY(json_put_bytes(out, "key", op_key_given(e->key)));
 	if (!keys_only) {

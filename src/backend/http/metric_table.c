@@ -72,6 +72,16 @@ const Metric metric_table[] = {
 	GAUGE("leases.open", 0, "kvd_leases", NULL, "Leases of clients."),
 	COUNTER("leases.expired", 0, "kvd_leases_expired", NULL,
 		"Leases that this node has ended because they were not renewed."),
+	/* collections */
+	COUNTER("collection.parts_read", 0, "kvd_collection_parts_read", NULL, "Parts of collections that commands read."),
+	COUNTER("collection.parts_written", 0, "kvd_collection_parts_written", NULL,
+		"Parts of collections that commands wrote or deleted."),
+	COUNTER("collection.staged", 0, "kvd_collections_staged", NULL,
+		"Collections that were written in several records."),
+	COUNTER("collection.parts_swept", 0, "kvd_collection_parts_swept", NULL,
+		"Parts of deleted or trimmed collections that this node has removed."),
+	COUNTER("collection.sweeps", 0, "kvd_collection_sweeps", NULL, "Passes of the sweeper that have ended."),
+	NO_METRIC("collection.sweep_age_ms", "see kvd_collection_sweeps"),
 	/* latency: histograms in http_metrics.c */
 	NO_METRIC("latency.*", "see kvd_log_sync_duration_seconds, kvd_commit_ and kvd_request_"),
 	/* log */

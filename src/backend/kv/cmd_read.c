@@ -59,7 +59,7 @@ get_at_once(Client *c, const Request *r, Status *st)
 		*st = kvstore_get(&c->snapshot, op_key_plain(slice_of(key, len - PROTO_READ_PREFIX), KEYSPACE_USER),
 						  &e);
 		key[-1] = 0;
-		done = !c->snapshot.time_behind; /* op_read_again() */
+		done = !c->snapshot.time_behind && !(*st == ST_OK && e.typed); /* else cmd_get() has it */
 	}
 	if (done) {
 		count_command(PROTO_GET);

@@ -171,6 +171,10 @@ list_event(void *arg, const KeyEvent *event)
 	Listing *l = arg;
 	KeyEvent shown = *event;
 
+	if (l->page->heads)
+		KV_TRY(kvstore_complete_head(&shown.entry));
+	else if (shown.entry.typed)
+		shown.entry.value = slice_of(NULL, 0);
 	shown.entry.version = shard_version(event->entry.version);
 	l->page->events++;
 	return l->page->put(l->page->out, &shown, l->page->arg);

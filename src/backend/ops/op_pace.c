@@ -6,6 +6,7 @@
 #include "ops_internal.h"
 #include "storage/range.h"
 #include "storage/shard.h"
+#include "storage/twin.h"
 
 void
 shard_slow_down(const WriteRun *run)
@@ -13,17 +14,22 @@ shard_slow_down(const WriteRun *run)
 	Reader reader = reader_of(run->body.data, run->body.len);
 	uint64_t move = shard_paced_move(), number, bytes = 0;
 	const Ownership *o = shard_table(&number);
+	Buf head = { 0 };
 	Op op;
 
 	while (move != 0 && o != NULL && reader_left(&reader) > 0 && op_decode(&reader, &op) == ST_OK) {
 		const OwnedRange *r;
+		Slice key = op.key;
 
-		if (op.key.data[0] != KEYSPACE_USER)
+		if (is_twin_space(key.data[0]) && op.kind != OP_DELETE_RANGE && twin_head_key(key, &head) == ST_OK)
+			key = slice_buf(&head);
+		if (key.data[0] != KEYSPACE_USER)
 			continue;
-		r = &o->range[ownership_find(o, slice_of(NULL, 0), slice_of(op.key.data + 1, op.key.len - 1))];
+		r = &o->range[ownership_find(o, slice_of(NULL, 0), op_key_place(key))];
 		if (r->move == move && r->keep != 0)
 			bytes += op_encoded_size(&op);
 	}
+	buf_free(&head);
 	if (bytes > 0)
 		shard_pay(bytes);
 }

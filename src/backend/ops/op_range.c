@@ -5,13 +5,17 @@
  */
 #include "backend/audit_keys.h"
 #include "backend/shards.h"
+#include "common/escape.h"
 #include "ops_internal.h"
 #include "storage/range.h"
+#include "storage/twin.h"
 #include "txn_walk.h"
 
 /* For an estimate of some keys of each slot, so many keys of so many slots are looked at. */
 #define SAMPLE_SLOTS 128
 #define SAMPLE_KEYS 8
+/* Of a key, so many bytes are in an error. */
+#define KEY_SHOWN 64
 
 /* A range in internal keys: [first, last). */
 typedef struct Bounds {
@@ -163,6 +167,7 @@ typedef struct Walk {
 	TxnWalk own; /* if there is a transaction */
 	Sieve sieve;
 	Bounds bounds;
+	bool keys_only;
 	bool at_end; /* of its range */
 } Walk;
 
@@ -224,7 +229,7 @@ open_walk(Client *c, const KeyRange *range, bool reverse, bool keys_only, Walk *
 {
 	Status st;
 
-	*w = (Walk){ 0 };
+	*w = (Walk){ .keys_only = keys_only };
 	st = open_in(c, range, reverse, keys_only, &w->bounds, w);
 	if (audit_keys_on() && !range->noted)
 		audit_range("read range", range, st);
@@ -348,6 +353,36 @@ walks_on(Client *c, Status st, Rest *rest)
 	return goes_on;
 }
 
+Status
+op_refuse_collection(Slice key)
+{
+	Buf shown = { 0 };
+	Slice given = op_key_given(key);
+	Status st = escape_text(&shown, slice_of(given.data, given.len < KEY_SHOWN ? given.len : KEY_SHOWN));
+
+	if (st == ST_OK)
+		st = status_fail(
+			ST_WRONG_TYPE,
+			"the key \"%.*s\" of this range is a collection, which has no value: ask for keys or types",
+			(int) shown.len, (const char *) shown.data);
+	buf_free(&shown);
+	return st;
+}
+
+static Status
+visit_collection(Client *c, const Walk *w, Entry *e, ScanVisit visit, void *arg, bool *stop)
+{
+	bool heads = w->sieve.range->heads;
+
+	if (heads)
+		KV_TRY(kvstore_complete_head(e));
+	else
+		e->value = slice_of(NULL, 0);
+	e->version = shard_version(e->version);
+	KV_TRY(visit(c, arg, e, stop));
+	return heads || w->keys_only || *stop ? ST_OK : op_refuse_collection(e->key);
+}
+
 static Status
 walk(Client *c, Walk *w, ScanVisit visit, void *arg, Rest *rest, ScanEnd *end)
 {
@@ -356,8 +391,12 @@ walk(Client *c, Walk *w, ScanVisit visit, void *arg, Rest *rest, ScanEnd *end)
 	Status st;
 
 	while ((st = next_entry(c, w, &e)) == ST_OK) {
-		e.version = shard_version(e.version);
-		KV_TRY(visit(c, arg, &e, &stop));
+		if (e.typed) {
+			KV_TRY(visit_collection(c, w, &e, visit, arg, &stop));
+		} else {
+			e.version = shard_version(e.version);
+			KV_TRY(visit(c, arg, &e, &stop));
+		}
 		if (stop) {
 			*end = SCAN_STOPPED;
 			return ST_OK;
@@ -499,6 +538,8 @@ op_estimate(Client *c, const KeyRange *range, EntrySum *sum, uint32_t *cuts)
 		st = judge_range(c, range, &b);
 	if (st == ST_OK)
 		st = kvstore_estimate(slice_buf(&b.first), slice_buf(&b.last), false, sum, cuts);
+	if (st == ST_OK)
+		st = twin_add_estimate(slice_buf(&b.first), slice_buf(&b.last), sum);
 	if (st == ST_OK && b.slots)
 		st = narrow_estimate(c, range, &b, sum);
 	if (audit_keys_on())

@@ -13,6 +13,7 @@
 #include "port/clock.h"
 #include "storage/range.h"
 #include "storage/shard.h"
+#include "storage/twin.h"
 
 #define ARRIVAL_MS 500    /* a read waits so long for a range that is about to arrive */
 #define SWITCH_MS 1000    /* longer ago, it may be that the other shard is not reached, and still has it */
@@ -338,8 +339,8 @@ check_database(const Op *op)
 	return status_fail(ST_BAD_REQUEST, "with several shards, keys can be stored only in database 0");
 }
 
-Status
-shard_judge_op(WriteRun *run, WriteRequest *w, const Op *op)
+static Status
+judge_key_op(WriteRun *run, WriteRequest *w, const Op *op)
 {
 	uint64_t number;
 	const Ownership *o = shard_table(&number);
@@ -362,6 +363,25 @@ shard_judge_op(WriteRun *run, WriteRequest *w, const Op *op)
 		break;
 	}
 	return ST_OK;
+}
+
+/* A part is written together with its head, or with the lease of a staged build, which is judged in its place. */
+Status
+shard_judge_op(WriteRun *run, WriteRequest *w, const Op *op)
+{
+	Buf head = { 0 };
+	TwinKey part;
+	Status st;
+
+	if (!is_twin_space(op->key.data[0]))
+		return judge_key_op(run, w, op);
+	if (op->key.data[op->key.len - 1] != PART_LEASE || !twin_parse(op->key, &part) || part.kind != PART_LEASE)
+		return ST_OK;
+	st = twin_head_key(op->key, &head);
+	if (st == ST_OK)
+		st = judge_key_op(run, w, &(Op){ .kind = op->kind, .key = slice_buf(&head) });
+	buf_free(&head);
+	return st;
 }
 
 Status

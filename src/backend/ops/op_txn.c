@@ -6,9 +6,11 @@
  * for the sync. A body that has walked a range always writes that way, and its ranges are checked (txn_ranges.h).
  */
 #include "ops_internal.h"
+#include "backend/collection.h"
 #include "common/kv_assert.h"
 #include "port/clock.h"
 #include "storage/level.h"
+#include "txn_parts.h"
 #include "txn_ranges.h"
 #include "txn_turn.h"
 #include "txn_view.h"
@@ -20,7 +22,7 @@
 /* After so many it leaves its increments to the log. */
 #define CONFLICTS_EXACT 4
 
-/* ---- the record: ranges, then keys that are written, then messages, then keys that are only checked */
+/* ---- the record: ranges, then keys that are written, then messages, then keys that are only checked, then parts */
 
 /* The operation for a key: its write, or a check; on condition of what was seen. version: room for it. */
 static Op
@@ -54,6 +56,8 @@ op_of(const Txn *t, const TxnKey *k, uint8_t version[8])
 		op_set_lease(&op, k->lease);
 	else if (k->write == WRITE_PUT && k->counted)
 		op.flags |= k->lease != 0 ? OP_COUNTED | OP_KEEP_TTL : OP_COUNTED;
+	if (k->write == WRITE_PUT && k->typed)
+		op.flags |= OP_TYPED;
 	return op;
 }
 
@@ -113,14 +117,14 @@ typedef struct Effects {
 
 /* TxnOpVisit */
 static Status
-encode_message(void *effects, Op *op)
+encode_visited(void *effects, Op *op)
 {
 	return encode_effect(op, ((Effects *) effects)->body, ((Effects *) effects)->count);
 }
 
 /* TxnOpVisit */
 static Status
-add_message(void *client, Op *op)
+add_visited(void *client, Op *op)
 {
 	return op_write_add(client, op);
 }
@@ -146,12 +150,14 @@ encode_effects(const Txn *t, Buf *body, uint32_t *count)
 			return false;
 		if (k->write == WRITE_TOUCH) {
 			op.kind = OP_PUT;
+			op.flags |= k->typed ? OP_TYPED : 0;
 			op.value = slice_of(k->value, k->len);
 		}
 		if (txn_is_written(k))
 			st = encode_effect(&op, body, count);
 	}
-	return st == ST_OK && txn_each_message(t, encode_message, &(Effects){ body, count }) == ST_OK;
+	return st == ST_OK && txn_each_message(t, encode_visited, &(Effects){ body, count }) == ST_OK &&
+		   txn_each_part(t, encode_visited, &(Effects){ body, count }) == ST_OK;
 }
 
 /* Give each operation its place. *writes: does it change anything? Returns how many they are. */
@@ -243,8 +249,9 @@ add_all(Txn *t, uint32_t n, int timeout_ms)
 	KV_TRY(op_write_begin(c, &o));
 	KV_TRY(add_ranges(t));
 	KV_TRY(add_keys(t, true));
-	KV_TRY(txn_each_message(t, add_message, c));
+	KV_TRY(txn_each_message(t, add_visited, c));
 	KV_TRY(add_keys(t, false));
+	KV_TRY(txn_each_part(t, add_visited, c));
 	return op_write_end(c, &o, 0);
 }
 
@@ -325,7 +332,7 @@ write_checked(Txn *t, Run *r, bool *again)
 	Buf body = { 0 };
 	uint32_t count;
 
-	if (encode_effects(t, &body, &count))
+	if (!t->staged && encode_effects(t, &body, &count))
 		result = write_ahead(t->client, &t->view, &body, count);
 	buf_free(&body);
 	if (result.verdict == AHEAD_INSERTED) {
@@ -356,7 +363,7 @@ write_with_conditions(Txn *t, Run *r, bool *again)
 	if (out.status == ST_OK)
 		return tell_sums(t) == ST_OK ? ST_OK
 									 : status_prefix(ST_OUTCOME_UNKNOWN, "it is done, but not answered");
-	if (out.status == ST_NOT_INTEGER || out.status == ST_OUT_OF_RANGE) {
+	if (out.status == ST_NOT_INTEGER || out.status == ST_OUT_OF_RANGE || out.status == ST_WRONG_TYPE) {
 		r->exact = *again = true; /* one command has that error, not all */
 	} else if (out.status == ST_LEASE_GONE) {
 		*again = true; /* the body will find that, too */
@@ -397,6 +404,10 @@ finish(Txn *t, Run *r, bool *again)
 		*again = true;
 		return ST_OK;
 	}
+	if (t->generations.n > 0 && n <= KV_BATCH_OPS_MAX)
+		KV_TRY(txn_stage(t, n, r->turn, r->timeout_ms, again));
+	if (*again)
+		return ST_OK;
 	KV_TRY(add_all(t, n, r->timeout_ms));
 	r->needs.end = 0; /* the own record comes later in the log */
 	if (!range_check_is_empty(&t->walked))
@@ -430,13 +441,16 @@ static Status
 run_once(Client *c, Run *r, bool *again)
 {
 	Txn t = { .client = c, .keys.entry_size = sizeof(TxnKey), .exact = r->exact, .blind = r->blind };
+	size_t collections = op_collections_mark();
 	Status st = begin_view(&t, r);
 
+	t.generations.entry_size = sizeof(TxnGeneration);
 	r->wanted = TURN_NONE;
 	r->version = r->inserted = 0;
 	c->txn = &t;
 	if (st == ST_OK)
 		st = r->body(&t, r->arg);
+	(void) !op_collections_close(collections); /* a failure breaks the transaction */
 	c->txn = NULL;
 	ranges_end_walks(c);
 	if (st == ST_OK && t.broken != ST_OK)
@@ -455,6 +469,7 @@ run_once(Client *c, Run *r, bool *again)
 	op_end_read(c);
 	if (st == ST_OK && !*again)
 		st = finish(&t, r, again);
+	txn_parts_free(&t);
 	ahead_free(&t.view);
 	range_check_free(&t.walked);
 	arena_free(&t.memory);

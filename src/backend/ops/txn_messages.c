@@ -51,6 +51,7 @@ txn_note_write(Txn *t, TxnKey *k, Cause usual)
 				   .at = (size_t) (k - txn_key_at(t, 0)) };
 	Cause both = joined(k->cause, e.cause);
 
+	t->writes++;
 	t->next_cause = CAUSE_KIND;
 	k->merged |= k->cause != CAUSE_KIND && both == CAUSE_KIND;
 	k->cause = both != CAUSE_KIND ? both : e.cause;
@@ -101,6 +102,18 @@ txn_settle_messages(Txn *t)
 	}
 	t->reports = reports > 0 && can_report(t);
 	return published + (t->reports ? reports : 0);
+}
+
+size_t
+txn_message_bytes(const Txn *t)
+{
+	size_t n, bytes = t->published.len;
+	const TxnEvent *e = events_of(t, &n);
+
+	for (size_t i = 0; i < n; i++)
+		if (e[i].cause == CAUSE_KIND || t->reports)
+			bytes += (e[i].cause != CAUSE_KIND ? txn_key_at(t, e[i].at)->key.len : 0) + OP_OVERHEAD;
+	return bytes;
 }
 
 uint8_t

@@ -130,6 +130,18 @@ turn_insist(uint32_t turn)
 		;
 }
 
+void
+turn_renew(uint32_t turn)
+{
+	uint32_t word = turn < TURNS ? atomic_load(&sh->turn[turn].word) : 0;
+
+	if ((word & OWNER) != my_owner())
+		return;
+	atomic_store(&sh->turn[turn].void_ns, clock_mono_ns() + TURN_MS * UINT64_C(1000000));
+	if ((word & INSISTS) != 0)
+		turn_insist(turn);
+}
+
 static Slice
 cut(Slice key)
 {

@@ -37,6 +37,8 @@ bool turn_is_taken(uint32_t turn);
 bool turn_take(uint32_t turn, uint64_t deadline_ns);
 /* The owner: from now on plain writes wait, too. */
 void turn_insist(uint32_t turn);
+/* The owner, who needs longer: it lasts for TURN_MS from now. TURN_NONE is ignored. */
+void turn_renew(uint32_t turn);
 void turn_release(uint32_t turn);
 
 /* As turn_take() of TURN_RANGES, for `lasts_ns`. Returns when it ends; 0: go on without. */

@@ -11,6 +11,7 @@
 #include "backend/lease.h"
 #include "common/integer.h"
 #include "storage/shard.h"
+#include "types/collection.h"
 
 /* Memory for values, some of which grew several times. */
 #define TXN_BYTES_MAX (4 * (size_t) KV_RECORD_MAX)
@@ -136,6 +137,12 @@ txn_failure(const Txn *t)
 	return t->broken == ST_OK ? ST_OK : status_fail(t->broken, "%s", t->why);
 }
 
+size_t
+txn_writes(const Txn *t)
+{
+	return t->writes;
+}
+
 uint64_t
 txn_now(const Txn *t)
 {
@@ -143,8 +150,9 @@ txn_now(const Txn *t)
 }
 
 static Status
-absent(void)
+absent(Entry *e)
 {
+	*e = (Entry){ 0 };
 	return status_fail(ST_NOT_FOUND, "no such key");
 }
 
@@ -159,7 +167,29 @@ txn_leave_tail(Txn *t)
 	return txn_break(t, status_fail(ST_BUSY, "the transaction runs again"));
 }
 
-/* As op_get_internal() or op_peek_internal(), in the view. */
+static Status
+read_ahead(Txn *t, Slice key, bool with_value, Entry *e)
+{
+	Status st = ahead_get(&t->view, &t->client->snapshot, key, with_value, e);
+
+	if (st != ST_BUSY || !t->view.sees_tail)
+		return st;
+	KV_TRY(txn_leave_tail(t)); /* rule X2 */
+	return ahead_get(&t->view, &t->client->snapshot, key, with_value, e);
+}
+
+Status
+txn_read_unchecked(Txn *t, Slice key, Entry *e)
+{
+	Status st;
+
+	if (++t->reads % TXN_RENEW == 0)
+		op_renew_read(t->client);
+	st = read_ahead(t, key, true, e);
+	return st == ST_OK || st == ST_NOT_FOUND ? st : txn_break(t, st);
+}
+
+/* As op_get_any() or op_peek_internal(), in the view. */
 static Status
 read_view(Txn *t, Slice key, bool with_value, Entry *e)
 {
@@ -167,11 +197,7 @@ read_view(Txn *t, Slice key, bool with_value, Entry *e)
 	Status st = key.data[0] == KEYSPACE_SYSTEM ? ST_OK : op_judge_read(c, key); /* no client names those */
 
 	if (st == ST_OK)
-		st = ahead_get(&t->view, &c->snapshot, key, with_value, e);
-	if (st == ST_BUSY && t->view.sees_tail) { /* rule X2 */
-		KV_TRY(txn_leave_tail(t));
-		st = ahead_get(&t->view, &c->snapshot, key, with_value, e);
-	}
+		st = read_ahead(t, key, with_value, e);
 	if (audit_keys_on())
 		audit_key_read(key, st);
 	if (st == ST_OK)
@@ -196,10 +222,7 @@ look_up(Txn *t, TxnKey *k, TxnNeed need, bool with_value, Entry *e)
 	k->seen = st == ST_OK ? e->version : 0;
 	if (k->need < need)
 		k->need = need;
-	if (st == ST_OK)
-		return ST_OK;
-	*e = (Entry){ 0 }; /* it may be an entry that has expired */
-	return absent();
+	return st == ST_OK ? ST_OK : absent(e);
 }
 
 /* A value that is there for this transaction: its own, or the view's. */
@@ -207,7 +230,7 @@ static Status
 find(Txn *t, TxnKey *k, TxnNeed need, bool with_value, Entry *e)
 {
 	if (k->write == WRITE_DELETE || in_deleted_range(t, k))
-		return absent();
+		return absent(e);
 	if (k->write == WRITE_PUT) {
 		*e = (Entry){ .key = k->key, .value = slice_of(k->value, k->len), .expire_ms = k->expire_ms };
 		txn_show_attributes(k, e);
@@ -222,12 +245,21 @@ find(Txn *t, TxnKey *k, TxnNeed need, bool with_value, Entry *e)
 }
 
 Status
-txn_get(Txn *t, Slice key, Entry *e)
+txn_get_any(Txn *t, Slice key, Entry *e)
 {
 	TxnKey *k;
 
 	KV_TRY(entry_of(t, key, &k));
-	return find(t, k, NEED_VERSION, true, e);
+	KV_TRY(find(t, k, NEED_VERSION, true, e));
+	e->key = k->key;
+	return ST_OK;
+}
+
+Status
+txn_get(Txn *t, Slice key, Entry *e)
+{
+	KV_TRY(txn_get_any(t, key, e));
+	return e->typed ? head_refuse(e->value) : ST_OK;
 }
 
 Status
@@ -287,6 +319,7 @@ keep_value(Txn *t, TxnKey *k, Slice value, size_t len)
 static void
 keep_the_rest(TxnKey *k, const Entry *old)
 {
+	k->typed = false;
 	k->expire_ms = old->expire_ms;
 	k->counted = old->has_attributes;
 	k->created = old->has_attributes ? old->attributes.created : 0;
@@ -294,8 +327,8 @@ keep_the_rest(TxnKey *k, const Entry *old)
 	k->names_lease &= k->write == WRITE_PUT && k->lease != 0;
 }
 
-Status
-txn_replace(Txn *t, Slice key, const Entry *old, Slice value)
+static Status
+put_value(Txn *t, Slice key, const Entry *old, Slice value, bool typed)
 {
 	TxnKey *k;
 
@@ -304,7 +337,20 @@ txn_replace(Txn *t, Slice key, const Entry *old, Slice value)
 	KV_TRY(entry_of(t, key, &k));
 	KV_TRY(note_write(t, k, old->expire_ms != 0 ? CAUSE_SET_EXPIRE : CAUSE_SET));
 	keep_the_rest(k, old);
+	k->typed = typed;
 	return keep_value(t, k, value, value.len);
+}
+
+Status
+txn_replace(Txn *t, Slice key, const Entry *old, Slice value)
+{
+	return put_value(t, key, old, value, false);
+}
+
+Status
+txn_put_head(Txn *t, Slice key, const Entry *old, Slice head)
+{
+	return put_value(t, key, old, head, true);
 }
 
 Status
@@ -358,6 +404,7 @@ touch_value(Txn *t, TxnKey *k, const Entry *e)
 				   !e->has_attributes;
 	if (k->has_value)
 		KV_TRY(keep_value(t, k, value, value.len));
+	k->typed = e->typed;
 	k->write = WRITE_TOUCH;
 	return ST_OK;
 }
@@ -485,7 +532,7 @@ is_as_expected(const Op *op, const Entry *e)
 	return (op->condition == COND_VERSION ? e->version : entry_created(e)) == get_u64(op->expected.data);
 }
 
-/* Does the condition hold? OK, NOT_FOUND, CONDITION_FAILED; *judged false: that is why it can't be said. */
+/* Does the condition hold? OK, NOT_FOUND, CONDITION_FAILED, WRONG_TYPE; *judged false: why it can't be said. */
 static Status
 judge(Txn *t, const Op *op, bool *judged)
 {
@@ -497,13 +544,15 @@ judge(Txn *t, const Op *op, bool *judged)
 		st = txn_exists(t, op->key, &there);
 		as_said = there == (op->condition == COND_PRESENT);
 	} else if (op->condition != COND_NONE) {
-		st = txn_get(t, op->key, &e);
+		st = (op->condition == COND_VALUE ? txn_get : txn_get_any)(t, op->key, &e);
 		there = st == ST_OK;
 		as_said = there && is_as_expected(op, &e);
 	}
-	*judged = st == ST_OK || st == ST_NOT_FOUND;
-	if (!*judged || as_said)
-		return *judged ? ST_OK : st;
+	*judged = st == ST_OK || st == ST_NOT_FOUND || st == ST_WRONG_TYPE;
+	if (st != ST_OK && st != ST_NOT_FOUND)
+		return st;
+	if (as_said)
+		return ST_OK;
 	return op->condition == COND_PRESENT ? ST_NOT_FOUND : ST_CONDITION_FAILED;
 }
 
@@ -525,8 +574,8 @@ do_put(Txn *t, const Op *op, uint64_t expire_ms)
 
 	if (st != ST_OK && st != ST_NOT_FOUND)
 		return st;
-	KV_TRY(
-		txn_replace(txn_with_cause(t, cause_of(op->kind, op->flags, op->cause)), op->key, &old, op->value));
+	KV_TRY(put_value(txn_with_cause(t, cause_of(op->kind, op->flags, op->cause)), op->key, &old, op->value,
+					 (op->flags & OP_TYPED) != 0));
 	if ((op->flags & OP_COUNTED) == 0)
 		return ST_OK;
 	KV_TRY(entry_of(t, op->key, &k));
@@ -562,7 +611,7 @@ do_incr(Txn *t, const Op *op, uint64_t expire_ms, uint64_t *number)
 static bool
 is_answer(Status st)
 {
-	return st == ST_NOT_FOUND || st == ST_NOT_INTEGER || st == ST_OUT_OF_RANGE;
+	return st == ST_NOT_FOUND || st == ST_NOT_INTEGER || st == ST_OUT_OF_RANGE || st == ST_WRONG_TYPE;
 }
 
 Status

@@ -23,6 +23,7 @@ typedef struct TxnKey {
 	uint8_t *value;     /* WRITE_PUT; WRITE_ADD: the sum, once it is known */
 	size_t len, room;
 	bool has_value;   /* WRITE_TOUCH: `value` is the one that stays, so a put can do the same */
+	bool typed;       /* WRITE_PUT, WRITE_TOUCH: the value is a head */
 	bool counted;     /* WRITE_PUT: it leaves attributes, of which the next two are known */
 	bool names_lease; /* the put names `lease`; else the key was on it before, and stays */
 	uint64_t created; /* 0: not known */
@@ -65,7 +66,14 @@ struct Txn {
 	Status broken; /* a read or a copy failed: whatever the body makes of it, nothing is written */
 	char why[STATUS_DETAIL_MAX];
 
+	/* txn_parts.h */
+	KeyTable generations; /* TxnGeneration[] */
+	size_t parts_taken;   /* bytes of memory for their parts */
+	Buf part_key;
+	bool staged; /* parts of it are in the log already */
+
 	/* txn_messages.c */
+	size_t writes;    /* of keys, so far */
 	Cause next_cause; /* txn_with_cause() */
 	Buf events;       /* causes and publications, in their order */
 	Buf published;    /* the values of these messages */
@@ -79,16 +87,17 @@ txn_key_at(const Txn *t, size_t i)
 	return key_table_at(&t->keys, i);
 }
 
-/* Nothing is written, whatever the body makes of this failure. op_txn() gives the first one. Returns `st`. */
-Status txn_break(Txn *t, Status st);
+/* Read a key that is neither judged nor watched. NOT_FOUND; any other failure breaks the transaction. */
+KV_CHECK Status txn_read_unchecked(Txn *t, Slice key, Entry *e);
 /* Is the key in a range that the transaction has deleted? What it wrote there since is not. */
 bool txn_range_deleted(const Txn *t, Slice key);
 
-/* Give an entry the attributes that the transaction's write of its key leaves, as far as they are known. */
+/* Give an entry the type and attributes that the transaction's write of its key leaves, as far as they are known. */
 static inline void
 txn_show_attributes(const TxnKey *k, Entry *e)
 {
 	if (k->write == WRITE_PUT) {
+		e->typed = k->typed;
 		e->has_attributes = k->counted;
 		e->attributes = (Attributes){ .created = k->created, .counter = 1, .lease = k->lease };
 	} else if (k->expire_ms != 0)
@@ -108,6 +117,8 @@ txn_is_written(const TxnKey *k)
 KV_CHECK Status txn_note_write(Txn *t, TxnKey *k, Cause usual);
 /* After the body: decides which messages the record has, and returns their number. The next two REQUIRE that. */
 uint32_t txn_settle_messages(Txn *t);
+/* At most so many bytes they take in the record. */
+size_t txn_message_bytes(const Txn *t);
 /* Op.cause of a write. */
 uint8_t txn_logged_cause(const Txn *t, Cause cause, bool merged);
 typedef Status (*TxnOpVisit)(void *arg, Op *op);

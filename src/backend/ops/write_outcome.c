@@ -51,6 +51,8 @@ write_reason(Status st)
 		return "the value is not a decimal 64-bit integer";
 	case ST_OUT_OF_RANGE:
 		return "the result would leave the range of 64-bit integers";
+	case ST_WRONG_TYPE:
+		return "the key is a collection, not a string: nothing was changed";
 	case ST_NOT_FOUND:
 		return "no such key";
 	case ST_BUSY:

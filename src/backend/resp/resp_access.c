@@ -34,8 +34,8 @@ renew_if_due(RespClient *k)
 	op_renew_read(&k->client);
 }
 
-static Status
-before_look_up(RespClient *k, Slice key)
+Status
+resp_before_look_up(RespClient *k, Slice key)
 {
 	KV_TRY(resp_check_key(key));
 	KV_TRY(resp_begin_read(k));
@@ -53,37 +53,33 @@ counted(Status st)
 	return st;
 }
 
-/* A lookup that finds an expired entry leaves it in *e, and commands take an absent key for an empty one. */
-static Status
-clear_if_absent(Status st, Entry *e)
-{
-	if (st == ST_NOT_FOUND)
-		*e = (Entry){ 0 };
-	return counted(st);
-}
-
 Status
-resp_get(RespClient *k, Slice key, Entry *e)
+resp_get_any(RespClient *k, Slice key, Entry *e)
 {
-	KV_TRY(before_look_up(k, key));
+	KV_TRY(resp_before_look_up(k, key));
 	key = resp_internal(k, key);
-	KV_TRY(
-		clear_if_absent(k->txn != NULL ? txn_get(k->txn, key, e) : op_get_internal(&k->client, key, e), e));
+	KV_TRY(counted(k->txn != NULL ? txn_get_any(k->txn, key, e) : op_get_any(&k->client, key, e)));
 	k->read_bytes += e->value.len;
 	return ST_OK;
 }
 
 Status
-resp_peek(RespClient *k, Slice key, Entry *e)
+resp_get(RespClient *k, Slice key, Entry *e)
 {
-	KV_TRY(before_look_up(k, key));
-	key = resp_internal(k, key);
-	return clear_if_absent(k->txn != NULL ? txn_peek(k->txn, key, e) : op_peek_internal(&k->client, key, e),
-						   e);
+	KV_TRY(resp_get_any(k, key, e));
+	return e->typed ? head_refuse(e->value) : ST_OK;
 }
 
 Status
-resp_values(RespClient *k, const Slice *keys, int n, size_t enough, int *done)
+resp_peek(RespClient *k, Slice key, Entry *e)
+{
+	KV_TRY(resp_before_look_up(k, key));
+	key = resp_internal(k, key);
+	return counted(k->txn != NULL ? txn_peek(k->txn, key, e) : op_peek_internal(&k->client, key, e));
+}
+
+Status
+resp_values(RespClient *k, const Slice *keys, int n, size_t enough, bool any_type, int *done)
 {
 	Entry entry[KVSTORE_BATCH_MAX];
 	Status found[KVSTORE_BATCH_MAX];
@@ -93,7 +89,7 @@ resp_values(RespClient *k, const Slice *keys, int n, size_t enough, int *done)
 	k->read_bytes += (size_t) n * LOOK_UP_BYTES;
 	looked_up = op_get_many(&k->client, keys, n, entry, found);
 	for (*done = 0; *done < looked_up && (*done == 0 || k->client.out.len < enough); ++*done) {
-		Status st = found[*done];
+		Status st = found[*done] == ST_WRONG_TYPE && any_type ? ST_NOT_FOUND : found[*done];
 
 		if (st != ST_OK && st != ST_NOT_FOUND)
 			st = op_found(&k->client, keys[*done], st, &entry[*done]);

@@ -11,6 +11,7 @@
 #include "common/elog.h"
 #include "common/integer.h"
 #include "replication/address.h"
+#include "resp_stats.h"
 
 #define NUMBER_MAX 24 /* a type, a number of 64 bits, CR LF */
 
@@ -187,6 +188,7 @@ put_line(Buf *out, const char *code, const char *text)
 
 	KV_TRY(buf_printf(out, "-%s%s%s", code, code[0] != '\0' ? " " : "", text));
 	no_line_ends(out->data + at, out->len - at);
+	resp_stats_count_error(slice_of(out->data + at + 1, out->len - at - 1));
 	return buf_append(out, "\r\n", 2);
 }
 
@@ -221,6 +223,7 @@ static const struct {
 	{ ST_NO_SPACE, "OOM", NULL },
 	{ ST_OUT_OF_MEMORY, "OOM", NULL },
 	{ ST_NOT_INTEGER, "ERR", "value is not an integer or out of range" },
+	{ ST_WRONG_TYPE, "WRONGTYPE", "Operation against a key holding the wrong kind of value" },
 	{ ST_OUT_OF_RANGE, "ERR", "increment or decrement would overflow" },
 	{ ST_OUTCOME_UNKNOWN, "ERR outcome unknown:", NULL },
 	{ ST_CROSS_SHARD, "CROSSSLOT", "Keys in request don't hash to the same slot" },

@@ -50,6 +50,7 @@ typedef struct RespClient {
 	struct RespFeed *feed;                   /* resp_feed.c; NULL: neither needs it */
 	bool counts_for_follower;                /* it has sent KVD LISTEN: resp_announce.h */
 	Txn *txn;                                /* in which commands run now; NULL: each by itself */
+	bool uses_collections;                   /* the present command does: resp_call() */
 	size_t answered;   /* the answers to all requests before the present one end here in `out` */
 	size_t read_bytes; /* that were looked up since the read was last renewed */
 	Buf held;          /* an answer that waits for those of earlier writes */
@@ -136,6 +137,8 @@ resp_internal(const RespClient *k, Slice key)
 }
 /* Have a read of now open. Not OK: resp_refuse(). */
 KV_CHECK Status resp_begin_read(RespClient *k);
+/* Before a key is looked up: check it, have a read open, and renew that now and then. */
+KV_CHECK Status resp_before_look_up(RespClient *k, Slice key);
 /*
  * Read a string now. NOT_FOUND, with *e all zero; WRONG_TYPE for a collection, and the transaction may go on; others:
  * resp_refuse(). The entry lives until the next operation.
@@ -148,9 +151,9 @@ KV_CHECK Status resp_peek(RespClient *k, Slice key, Entry *e);
 /*
  * REQUIRES resp_begin_read(), and no transaction. Append the values of the first *done of n internal keys, null for an
  * absent one: at least one, and no more once `out` has `enough` bytes. n is at most KVSTORE_BATCH_MAX. Not OK: the key
- * after these cannot be read.
+ * after these cannot be read, or is a collection. With `any_type` a collection gives null.
  */
-KV_CHECK Status resp_values(RespClient *k, const Slice *keys, int n, size_t enough, int *done);
+KV_CHECK Status resp_values(RespClient *k, const Slice *keys, int n, size_t enough, bool any_type, int *done);
 /* REQUIRES a read that is open. How many keys a database has; an estimate, if counting takes long. */
 KV_CHECK Status resp_count_keys(RespClient *k, int database, uint64_t *n);
 /* REQUIRES a read that is open. BAD_REQUEST: keys are ordered, and other shards have some of the database. */

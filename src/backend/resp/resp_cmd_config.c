@@ -10,8 +10,10 @@
 #include "ipc/nodestate.h"
 #include "resp_answer.h"
 #include "resp_commands.h"
+#include "resp_encodings.h"
 #include "resp_keyspace.h"
 #include "resp_match.h"
+#include "resp_stats.h"
 #include "resp_word.h"
 
 /* A parameter of Redis. Its value is `text`, or the number of a setting of kvd in units of `unit`. */
@@ -67,14 +69,21 @@ value_of(const Parameter *p, char room[VALUE_MAX])
 	return room;
 }
 
+/* The parameters above come first, then those of encodings. NULL: there is no such one. */
+static const char *
+name_at(size_t i)
+{
+	return i < PARAMETERS ? parameters[i].name : resp_encoding_name(i - PARAMETERS);
+}
+
 /* The name by which it is asked for: as it was written, or its own if that was a pattern. False: it is not. */
 static bool
-asked_for(const Parameter *p, const RespRequest *r, Slice *name)
+asked_for(const char *own, const RespRequest *r, Slice *name)
 {
 	for (int i = 2; i < r->n; i++) {
-		bool word = resp_is_word(r->arg[i], p->name);
+		bool word = resp_is_word(r->arg[i], own);
 
-		*name = word ? r->arg[i] : slice_str(p->name);
+		*name = word ? r->arg[i] : slice_str(own);
 		if (word || resp_match(r->arg[i], *name))
 			return true;
 	}
@@ -88,14 +97,15 @@ cmd_config_get(RespClient *k, const RespRequest *r)
 	size_t n = 0;
 	Slice name;
 
-	for (size_t i = 0; i < PARAMETERS; i++)
-		n += asked_for(&parameters[i], r, &name);
+	for (size_t i = 0; name_at(i) != NULL; i++)
+		n += asked_for(name_at(i), r, &name);
 	KV_TRY(resp_map(k, n));
-	for (size_t i = 0; i < PARAMETERS; i++) {
-		if (!asked_for(&parameters[i], r, &name))
+	for (size_t i = 0; name_at(i) != NULL; i++) {
+		if (!asked_for(name_at(i), r, &name))
 			continue;
 		KV_TRY(resp_bulk(k, name));
-		KV_TRY(resp_text(k, value_of(&parameters[i], room)));
+		KV_TRY(resp_text(k, i < PARAMETERS ? value_of(&parameters[i], room)
+										   : resp_encoding_value(i - PARAMETERS, room)));
 	}
 	return ST_OK;
 }
@@ -128,18 +138,27 @@ cmd_config_set(RespClient *k, const RespRequest *r)
 	if (r->n % 2 != 0)
 		return resp_error(k, "ERR syntax error");
 	for (int i = 2; i < r->n; i += 2) {
-		const Parameter *p = NULL;
+		Slice value = r->arg[i + 1];
+		size_t j = 0;
 
-		for (size_t j = 0; j < PARAMETERS && p == NULL; j++)
-			if (resp_is_word(r->arg[i], parameters[j].name))
-				p = &parameters[j];
-		if (p == NULL)
+		while (name_at(j) != NULL && !resp_is_word(r->arg[i], name_at(j)))
+			j++;
+		if (name_at(j) == NULL)
 			return resp_error(k, "ERR Unknown option or number of arguments for CONFIG SET - '%.*s'",
 							  RESP_SHOWN(r->arg[i]));
-		if (set_parameter(p, r->arg[i + 1]) != ST_OK)
-			return resp_error(k, "ERR CONFIG SET failed (possibly related to argument '%s') - %s", p->name,
+		if ((j < PARAMETERS ? set_parameter(&parameters[j], value)
+							: resp_encoding_set(j - PARAMETERS, value)) != ST_OK)
+			return resp_error(k, "ERR CONFIG SET failed (possibly related to argument '%s') - %s", name_at(j),
 							  status_detail());
 	}
+	return resp_ok(k);
+}
+
+static Status
+cmd_config_resetstat(RespClient *k, const RespRequest *r)
+{
+	(void) r;
+	resp_stats_reset();
 	return resp_ok(k);
 }
 
@@ -148,6 +167,8 @@ const RespCommand resp_config_commands[] = {
 	  PROTO_CONFIG, "server", "", "Commands about settings." },
 	{ "config|get", cmd_config_get, -3, RESP_ALONE | RESP_ADMIN, ACCESS_MONITOR, RESP_NO_KEYS, PROTO_CONFIG,
 	  "server", "parameter [parameter ...]", "Returns settings under the names that Redis has." },
+	{ "config|resetstat", cmd_config_resetstat, 2, RESP_ALONE | RESP_ADMIN, ACCESS_ADMIN, RESP_NO_KEYS,
+	  PROTO_CONFIG, "server", "", "Resets the sections commandstats and errorstats of INFO." },
 	{ "config|set", cmd_config_set, -4, RESP_ALONE | RESP_ADMIN, ACCESS_ADMIN, RESP_NO_KEYS, PROTO_CONFIG,
 	  "server", "parameter value [parameter value ...]", "Changes settings under the names that Redis has." },
 	{ 0 },

@@ -4,6 +4,8 @@
 #include "resp_answer.h"
 #include "resp_commands.h"
 #include "resp_word.h"
+#include "storage/range.h"
+#include "storage/twin.h"
 
 /*
  * So many keys are deleted one by one. A deletion of a range costs reads a little until it is worked off, and only so
@@ -29,6 +31,22 @@ flush_range(RespClient *k, int database)
 	return st;
 }
 
+/*
+ * Beside the range deletion of a whole database, one more spares the sweeper its parts. Not in MULTI: a record deletes
+ * its ranges first, also what has been staged for it.
+ */
+static Status
+flush_with_parts(RespClient *k, int database)
+{
+	uint8_t space = resp_space(database), first[TWIN_BOUND_ROOM(1)], last[TWIN_BOUND_ROOM(1)];
+
+	KV_TRY(flush_range(k, database));
+	if (!twin_is_used() || shard_number() != 0)
+		return ST_OK;
+	return txn_delete_range(txn_with_cause(k->txn, CAUSE_SILENT), twin_bound_in(slice_of(&space, 1), first),
+							twin_bound_in(range_space_end(space), last));
+}
+
 /* ScanVisit */
 static Status
 delete_one(Client *c, void *arg, const Entry *e, bool *stop)
@@ -48,9 +66,9 @@ flush_few(RespClient *k, int database)
 
 	KV_TRY(op_count(&k->client, &range, FEW, &n, &end));
 	if (end != SCAN_DONE)
-		return flush_range(k, database);
+		return flush_with_parts(k, database);
 	KV_TRY(op_scan(&k->client, &range, false, true, delete_one, k->txn, &end));
-	return end == SCAN_DONE ? ST_OK : flush_range(k, database);
+	return end == SCAN_DONE ? ST_OK : flush_with_parts(k, database);
 }
 
 /* REQUIRES a transaction. one: how one database is emptied. */

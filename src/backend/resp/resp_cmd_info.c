@@ -15,6 +15,7 @@
 #include "resp_commands.h"
 #include "resp_places.h"
 #include "resp_roster.h"
+#include "resp_stats.h"
 #include "resp_word.h"
 
 /* Of STATS, what INFO tells. */
@@ -165,6 +166,20 @@ put_cluster(Buf *b, const Figures *f)
 	return buf_printf(b, "cluster_enabled:%d\r\n", resp_has_slots());
 }
 
+static Status
+put_commandstats(Buf *b, const Figures *f)
+{
+	(void) f;
+	return resp_stats_put_commands(b);
+}
+
+static Status
+put_errorstats(Buf *b, const Figures *f)
+{
+	(void) f;
+	return resp_stats_put_errors(b);
+}
+
 /* Of the databases that have keys, if the client may read them all. No other node is asked. */
 static Status
 put_keyspace(RespClient *k, Buf *b)
@@ -191,10 +206,16 @@ static const struct {
 	Status (*put)(Buf *b, const Figures *f);
 	bool for_monitors;
 } sections[] = {
-	{ "server", "Server", put_server, false },    { "clients", "Clients", put_clients, true },
-	{ "memory", "Memory", put_memory, false },    { "persistence", "Persistence", put_persistence, false },
-	{ "stats", "Stats", put_stats, true },        { "replication", "Replication", put_replication, false },
-	{ "cluster", "Cluster", put_cluster, false }, { "keyspace", "Keyspace", NULL, false },
+	{ "server", "Server", put_server, false },
+	{ "clients", "Clients", put_clients, true },
+	{ "memory", "Memory", put_memory, false },
+	{ "persistence", "Persistence", put_persistence, false },
+	{ "stats", "Stats", put_stats, true },
+	{ "replication", "Replication", put_replication, false },
+	{ "commandstats", "Commandstats", put_commandstats, true },
+	{ "errorstats", "Errorstats", put_errorstats, true },
+	{ "cluster", "Cluster", put_cluster, false },
+	{ "keyspace", "Keyspace", NULL, false },
 };
 
 static bool
@@ -211,14 +232,15 @@ static Status
 put_sections(RespClient *k, const RespRequest *r, Buf *b)
 {
 	Figures f = { .asks = &k->client, .monitors = rights_command(ACCESS_MONITOR, "info") == ST_OK };
-	bool all = r->n == 1 || named(r, "all") || named(r, "default") || named(r, "everything");
+	bool all = named(r, "all") || named(r, "everything"), usual = r->n == 1 || named(r, "default");
 
 	if (f.monitors)
 		KV_TRY(op_stats(take_figure, &f));
 	for (size_t i = 0; i < sizeof sections / sizeof *sections; i++) {
 		bool hidden = sections[i].for_monitors && !f.monitors;
+		bool included = all || (usual && sections[i].put != put_commandstats);
 
-		if (!named(r, sections[i].name) && (!all || hidden))
+		if (!named(r, sections[i].name) && (!included || hidden))
 			continue;
 		if (hidden)
 			KV_TRY(rights_command(ACCESS_MONITOR, "this section of INFO"));

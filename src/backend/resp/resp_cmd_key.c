@@ -3,6 +3,7 @@
  */
 #include "common/integer.h"
 #include "resp_answer.h"
+#include "resp_collection.h"
 #include "resp_commands.h"
 #include "resp_word.h"
 
@@ -37,9 +38,23 @@ cmd_type(RespClient *k, const RespRequest *r)
 	Entry e;
 	Status st = resp_peek(k, r->arg[1], &e);
 
+	if (st == ST_OK && e.typed && e.value.data == NULL)
+		st = resp_get_any(k, r->arg[1], &e);
 	if (st != ST_OK && st != ST_NOT_FOUND)
 		return resp_refuse(k, st);
-	return resp_simple(k, st == ST_OK ? "string" : "none");
+	return resp_simple(k, st == ST_OK ? type_name(e.typed ? head_type(e.value) : TYPE_NONE) : "none");
+}
+
+static Status
+collection_encoding_of(RespClient *k, Slice key)
+{
+	EncodingLimits limits = resp_encoding_limits();
+	const char *name;
+	Collection *c;
+
+	KV_TRY(resp_open(k, key, TYPE_NONE, &c));
+	KV_TRY(collection_encoding(c, &limits, &name));
+	return resp_text(k, name);
 }
 
 /* As Redis would store it if it came by SET. */
@@ -52,19 +67,28 @@ cmd_object_encoding(RespClient *k, const RespRequest *r)
 
 	if (st == ST_NOT_FOUND)
 		return resp_null(k);
+	if (st == ST_WRONG_TYPE)
+		return collection_encoding_of(k, r->arg[2]);
 	if (st != ST_OK)
 		return resp_refuse(k, st);
 	return resp_text(k, integer_parse(e.value, &n) ? "int" : e.value.len <= 44 ? "embstr" : "raw");
 }
 
-/* ---- one key becomes another ---------------------------------------------- */
-
-/* A value and its deadline go to another place; both keys are internal, and of this transaction. */
+/* KVD VERIFY key: answers how many parts the collection has. */
 static Status
-copy_to(RespClient *k, Cause cause, const Entry *e, Slice to)
+cmd_kvd_verify(RespClient *k, const RespRequest *r)
 {
-	return txn_put(txn_with_cause(k->txn, cause), to, e->value, e->expire_ms);
+	uint64_t parts;
+	Collection *c;
+
+	KV_TRY(resp_open(k, r->arg[2], TYPE_NONE, &c));
+	if (!c->exists)
+		return resp_null(k);
+	KV_TRY(collection_verify(c, &parts));
+	return resp_int(k, (int64_t) parts);
 }
+
+/* ---- one key becomes another ---------------------------------------------- */
 
 static Status
 rename_key(RespClient *k, const RespRequest *r, bool only_new)
@@ -74,16 +98,16 @@ rename_key(RespClient *k, const RespRequest *r, bool only_new)
 	Status st = resp_check_key(r->arg[2]);
 
 	KV_TRY(st);
-	st = resp_get(k, r->arg[1], &e);
+	st = resp_get_any(k, r->arg[1], &e);
 	if (st == ST_NOT_FOUND)
 		return resp_error(k, "ERR no such key");
 	KV_TRY(st);
 	if (only_new && !same) {
 		KV_TRY(txn_exists(k->txn, resp_internal(k, r->arg[2]), &there));
-		KV_TRY(resp_get(k, r->arg[1], &e));
+		KV_TRY(resp_get_any(k, r->arg[1], &e));
 	}
 	if (!same && !there) {
-		KV_TRY(copy_to(k, CAUSE_RENAME_TO, &e, resp_internal(k, r->arg[2])));
+		KV_TRY(op_put_copy(k->txn, &e, resp_internal(k, r->arg[2]), CAUSE_RENAME_TO));
 		KV_TRY(txn_delete(txn_with_cause(k->txn, CAUSE_RENAME_FROM), resp_internal(k, r->arg[1])));
 	}
 	return only_new ? resp_int(k, !same && !there) : resp_ok(k);
@@ -107,7 +131,7 @@ copy_key(RespClient *k, Cause cause, Slice from, Slice to, int database, bool re
 {
 	bool there = false;
 	Entry e;
-	Status st = resp_get(k, from, &e);
+	Status st = resp_get_any(k, from, &e);
 
 	*done = false;
 	if (st == ST_NOT_FOUND)
@@ -118,10 +142,10 @@ copy_key(RespClient *k, Cause cause, Slice from, Slice to, int database, bool re
 		KV_TRY(txn_exists(k->txn, resp_internal_in(to, database), &there));
 		if (there)
 			return ST_OK;
-		KV_TRY(resp_get(k, from, &e));
+		KV_TRY(resp_get_any(k, from, &e));
 	}
 	*done = true;
-	return copy_to(k, cause, &e, resp_internal_in(to, database));
+	return op_put_copy(k->txn, &e, resp_internal_in(to, database), cause);
 }
 
 /* False: an error was answered. */
@@ -191,6 +215,8 @@ const RespCommand resp_key_commands[] = {
 	  "key [key ...]", "Deletes keys and returns how many there were." },
 	{ "exists", cmd_exists, -2, RESP_READ | RESP_FAST, ACCESS_KEYS, RESP_KEYS(1, -1, 1), PROTO_GET, "generic",
 	  "key [key ...]", "Returns how many of the keys exist." },
+	{ "kvd|verify", cmd_kvd_verify, 3, RESP_READ, ACCESS_KEYS, RESP_KEY(2), PROTO_GET, "generic", "key",
+	  "Checks the structure of a collection, and returns the number of its parts." },
 	{ "move", cmd_move, 3, RESP_ATOMIC | RESP_FAST, ACCESS_KEYS, RESP_KEY(1), PROTO_PUT, "generic", "key db",
 	  "Moves a key to another database." },
 	{ "object", cmd_object_encoding, -2, RESP_READ | RESP_PARENT, ACCESS_KEYS, RESP_NO_KEYS, PROTO_GET,
@@ -204,7 +230,7 @@ const RespCommand resp_key_commands[] = {
 	{ "touch", cmd_exists, -2, RESP_READ | RESP_FAST, ACCESS_KEYS, RESP_KEYS(1, -1, 1), PROTO_GET, "generic",
 	  "key [key ...]", "Returns how many of the keys exist." },
 	{ "type", cmd_type, 2, RESP_READ | RESP_FAST, ACCESS_KEYS, RESP_KEY(1), PROTO_GET, "generic", "key",
-	  "Returns the type of a value, which is a string." },
+	  "Returns the type of a key." },
 	{ "unlink", cmd_del, -2, RESP_WRITE, ACCESS_KEYS, RESP_KEYS(1, -1, 1), PROTO_DELETE, "generic",
 	  "key [key ...]", "Deletes keys and returns how many there were." },
 	{ 0 },

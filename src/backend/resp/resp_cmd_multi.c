@@ -19,6 +19,7 @@
 #include "common/key_table.h"
 #include "port/clock.h"
 #include "resp_answer.h"
+#include "resp_collection.h"
 #include "resp_commands.h"
 #include "resp_forward.h"
 #include "resp_length.h"
@@ -497,7 +498,7 @@ run_queue(Txn *t, void *arg)
 	for (size_t i = 0; i < n && st == ST_OK; args += q[i++].n) {
 		q[i].answered = runs_in_turn(&q[i]);
 		if (q[i].answered)
-			st = q[i].command->run(k, &(RespRequest){ q[i].command, q[i].n, args });
+			st = resp_call(k, &(RespRequest){ q[i].command, q[i].n, args }, q[i].command->run);
 		q[i].answer = k->client.out.len - x->begin;
 		if (q[i].answer > TXN_ANSWERS_MAX)
 			st = status_fail(ST_BATCH_TOO_LARGE, "the answers of a transaction take more than %zu bytes",

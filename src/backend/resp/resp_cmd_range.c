@@ -186,15 +186,18 @@ cmd_lcs(RespClient *k, const RespRequest *r)
 	Entry e = { 0 };
 	Status st, answered;
 
-	if (!lcs_options(k, r, &o, &answered))
-		return answered;
 	st = resp_get(k, r->arg[1], &e);
 	if (st == ST_OK)
 		st = buf_append_slice(&a, e.value); /* the next look-up may take its place */
 	e = (Entry){ 0 };
 	if (st == ST_OK || st == ST_NOT_FOUND)
 		st = resp_get(k, r->arg[2], &e);
-	st = st == ST_OK || st == ST_NOT_FOUND ? answer_lcs(k, &o, slice_buf(&a), e.value) : resp_refuse(k, st);
+	if (st == ST_WRONG_TYPE)
+		st = resp_error(k, "ERR The specified keys must contain string values");
+	else if (st != ST_OK && st != ST_NOT_FOUND)
+		st = resp_refuse(k, st);
+	else
+		st = lcs_options(k, r, &o, &answered) ? answer_lcs(k, &o, slice_buf(&a), e.value) : answered;
 	buf_free(&a);
 	return st;
 }

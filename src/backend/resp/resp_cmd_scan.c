@@ -47,7 +47,9 @@ resp_check_all_here(RespClient *k)
 typedef struct Walk {
 	RespClient *k;
 	Slice pattern;
-	bool all; /* the pattern matches whatever is in the range */
+	bool all;   /* the pattern matches whatever is in the range */
+	bool typed; /* only keys of `type` match */
+	CollectionType type;
 	KeyRange range;
 	Buf start, end, from; /* of the range */
 	int64_t limit;        /* so many keys are wanted */
@@ -136,7 +138,7 @@ visit(Client *c, void *arg, const Entry *e, bool *stop)
 		KV_TRY(buf_set(&w->last, cut(place)));
 	if (!w->all)
 		KV_TRY(resp_match_next(w->pattern, key, &w->steps, &matches));
-	if (!matches)
+	if (!matches || (w->typed && w->type != (e->typed ? head_type(e->value) : TYPE_NONE)))
 		return ST_OK;
 	w->found++;
 	return resp_bulk(w->k, key);
@@ -224,7 +226,10 @@ scan(RespClient *k, uint64_t cursor, const RespScanOptions *o)
 
 	if (st == ST_OK)
 		st = walk_begin(&w);
-	if (st == ST_OK && (!o->has_type || resp_is_word(o->type, "string")))
+	w.typed = o->has_type;
+	w.type = type_by_name(o->type);
+	w.range.heads = w.type != TYPE_NONE;
+	if (st == ST_OK && (!w.typed || w.type != TYPE_NONE || resp_is_word(o->type, "string")))
 		st = walk(&w);
 	if (st == ST_OK)
 		st = answer_page(k, &w, at);

@@ -3,6 +3,7 @@
  */
 #include <stdio.h>
 
+#include "backend/collection.h"
 #include "common/integer.h"
 #include "ipc/procslot.h"
 #include "port/clock.h"
@@ -165,15 +166,18 @@ cmd_zero(RespClient *k, const RespRequest *r)
 static Status
 cmd_memory_usage(RespClient *k, const RespRequest *r)
 {
+	uint64_t parts = 0;
 	Entry e;
 	Status st;
 
 	if (r->n != 3 && !(r->n == 5 && resp_is_word(r->arg[3], "samples")))
 		return resp_error(k, "ERR syntax error");
 	st = resp_peek(k, r->arg[2], &e);
+	if (st == ST_OK && e.typed && (st = resp_get_any(k, r->arg[2], &e)) == ST_OK)
+		st = op_parts_bytes(&e, &parts);
 	if (st == ST_NOT_FOUND)
 		return resp_null(k);
-	return st == ST_OK ? resp_int(k, (int64_t) (r->arg[2].len + e.value.len + ENTRY_OVERHEAD))
+	return st == ST_OK ? resp_int(k, (int64_t) (r->arg[2].len + e.value.len + parts + ENTRY_OVERHEAD))
 					   : resp_refuse(k, st);
 }
 
@@ -186,8 +190,6 @@ const RespCommand resp_server_commands[] = {
 	  "scripting", "[ASYNC|SYNC]", "Does nothing: there are no functions." },
 	{ "bgsave", cmd_bgsave, -1, RESP_ALONE | RESP_ADMIN, ACCESS_ADMIN, RESP_NO_KEYS, PROTO_CHECKPOINT,
 	  "server", "[SCHEDULE]", "Begins to write what is in memory to tables." },
-	{ "config|resetstat", resp_cmd_nothing_to_do, 2, RESP_ALONE | RESP_ADMIN, ACCESS_ADMIN, RESP_NO_KEYS,
-	  PROTO_CONFIG, "server", "", "Does nothing: statistics are never reset." },
 	{ "lastsave", cmd_lastsave, 1, RESP_ALONE | RESP_FAST, ACCESS_MONITOR, RESP_NO_KEYS, PROTO_PING, "server",
 	  "", "Returns the present time: all that is written is saved." },
 	{ "latency", cmd_none, -2, RESP_ALONE | RESP_ADMIN | RESP_PARENT, ACCESS_MONITOR, RESP_NO_KEYS,

@@ -22,6 +22,8 @@ cmd_strlen(RespClient *k, const RespRequest *r)
 	Entry e;
 	Status st = resp_peek(k, r->arg[1], &e);
 
+	if (st == ST_OK && e.typed)
+		st = head_refuse(e.value.data != NULL ? e.value : slice_of(NULL, 0));
 	if (st != ST_OK && st != ST_NOT_FOUND)
 		return resp_refuse(k, st);
 	return resp_int(k, st == ST_OK ? (int64_t) e.value.len : 0);
@@ -35,7 +37,7 @@ values_in_txn(RespClient *k, const RespRequest *r)
 		Entry e;
 		Status st = resp_get(k, r->arg[i], &e);
 
-		if (st != ST_OK && st != ST_NOT_FOUND)
+		if (st != ST_OK && st != ST_NOT_FOUND && st != ST_WRONG_TYPE)
 			return st;
 		KV_TRY(st == ST_OK ? resp_bulk(k, e.value) : resp_null(k));
 	}
@@ -54,7 +56,7 @@ values(RespClient *k, const RespRequest *r)
 
 		for (; n < KVSTORE_BATCH_MAX && i + n < r->n; n++)
 			key[n] = resp_internal(k, r->arg[i + n]);
-		st = resp_values(k, key, n, SIZE_MAX, &done);
+		st = resp_values(k, key, n, SIZE_MAX, true, &done);
 	}
 	return st;
 }

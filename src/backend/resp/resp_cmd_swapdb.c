@@ -3,6 +3,7 @@
  *
  * A key that somebody adds meanwhile stays where it was put: as if that had come later.
  */
+#include "backend/collection.h"
 #include "common/integer.h"
 #include "resp_answer.h"
 #include "resp_commands.h"
@@ -65,9 +66,10 @@ static Status
 put_or_delete(RespClient *k, Slice key, int database, bool there, const Entry *e)
 {
 	Slice internal = resp_internal_in(key, database);
-	Txn *t = txn_with_cause(k->txn, CAUSE_SILENT);
 
-	return there ? txn_put(t, internal, e->value, e->expire_ms) : txn_delete(t, internal);
+	if (there)
+		return op_put_copy(k->txn, e, internal, CAUSE_SILENT);
+	return txn_delete(txn_with_cause(k->txn, CAUSE_SILENT), internal);
 }
 
 static Status
@@ -75,13 +77,13 @@ exchange(RespClient *k, Slice key, int a, int b)
 {
 	Entry in_a = { 0 }, in_b = { 0 };
 	Buf value = { 0 };
-	Status st = txn_get(k->txn, resp_internal_in(key, a), &in_a), found_a = st, found_b;
+	Status st = txn_get_any(k->txn, resp_internal_in(key, a), &in_a), found_a = st, found_b;
 
 	if (st == ST_OK)
 		st = buf_set(&value, in_a.value); /* lives on over the next look-up */
 	in_a.value = slice_buf(&value);
 	if (st == ST_OK || st == ST_NOT_FOUND)
-		st = txn_get(k->txn, resp_internal_in(key, b), &in_b);
+		st = txn_get_any(k->txn, resp_internal_in(key, b), &in_b);
 	found_b = st;
 	if (st == ST_OK || st == ST_NOT_FOUND)
 		st = put_or_delete(k, key, a, found_b == ST_OK, &in_b);

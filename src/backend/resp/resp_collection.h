@@ -14,6 +14,7 @@
  * From its first call of a function below, a command may return any Status. resp_call() then takes back what it has
  * answered so far, and answers the error. If the command has written something by then, its whole transaction fails. So
  * open all keys and check all arguments before the first change. resp_call() also closes the collections.
+ * Any command may return WRONG_TYPE and BAD_REQUEST so.
  */
 #ifndef BACKEND_RESP_COLLECTION_H
 #define BACKEND_RESP_COLLECTION_H
@@ -27,6 +28,8 @@ KV_CHECK Status resp_call(RespClient *k, const RespRequest *r, RespHandler run);
 /* op_collection_open() and op_collection_replace() for a client's key, in the client's database. */
 KV_CHECK Status resp_open(RespClient *k, Slice key, CollectionType type, Collection **c);
 KV_CHECK Status resp_replace(RespClient *k, Slice key, CollectionType type, Collection **c);
+/* resp_open() that is DENIED without the permission to write, also if the command would change nothing. */
+KV_CHECK Status resp_open_to_write(RespClient *k, Slice key, CollectionType type, Collection **c);
 
 static inline KV_CHECK Status
 resp_save(Collection *c, Cause cause)

@@ -13,11 +13,13 @@
 #include "port/clock.h"
 #include "resp_answer.h"
 #include "resp_block.h"
+#include "resp_collection.h"
 #include "resp_commands.h"
 #include "resp_forward.h"
 #include "resp_multi.h"
 #include "resp_roster.h"
 #include "resp_slot_guess.h"
+#include "resp_stats.h"
 #include "resp_subscribe.h"
 #include "resp_tracking.h"
 #include "resp_word.h"
@@ -60,14 +62,14 @@ run_read(RespClient *k, const RespRequest *r)
 
 	KV_TRY(resp_commit(k));
 	mark = k->client.out.len;
-	KV_TRY(r->command->run(k, r));
+	KV_TRY(resp_call(k, r, r->command->run));
 	if (!op_read_again(&k->client, mark, &st)) {
 		if ((r->command->flags & RESP_FAST) == 0) /* many of them would make one long read */
 			op_end_read(&k->client);
 		return ST_OK;
 	}
 	route_forget_refusal(&k->router);
-	return st == ST_OK ? r->command->run(k, r) : resp_refuse(k, st);
+	return st == ST_OK ? resp_call(k, r, r->command->run) : resp_refuse(k, st);
 }
 
 typedef struct AtomicCall {
@@ -84,7 +86,7 @@ atomic_body(Txn *t, void *arg)
 
 	route_forget_refusal(&k->router); /* of an earlier run of this body */
 	k->txn = t;
-	st = call->run(k, call->request);
+	st = resp_call(k, call->request, call->run);
 	k->txn = NULL;
 	return st;
 }
@@ -343,6 +345,7 @@ dispatch(RespClient *k)
 		return ST_OK;
 	}
 	count_command(r.command->counts);
+	resp_stats_count(r.command->name, 1);
 	if (k->needs_proof && !k->node.proved && !resp_command_is(r.command, "kvd|auth") &&
 		!resp_command_is(r.command, "kvd|passed"))
 		return resp_refuse_closed(k);
@@ -432,7 +435,7 @@ answer_gets(RespClient *k, GetRun *run, Status st)
 		int done = 0;
 
 		if (reading)
-			st = resp_values(k, run->key + at, run->n - at, OUT_FLUSH_BYTES, &done);
+			st = resp_values(k, run->key + at, run->n - at, OUT_FLUSH_BYTES, false, &done);
 		at += done;
 		if (st != ST_OK) {
 			KV_TRY(resp_refuse(k, st));
@@ -503,6 +506,7 @@ get_run(RespClient *k, bool *taken)
 	KV_TRY(answer_gets_twice(k, &run));
 	for (int i = 0; i < run.answered; i++)
 		count_command(PROTO_GET);
+	resp_stats_count(resp_find(slice_str("get"))->name, (uint64_t) run.answered);
 	last = run.key[run.answered - 1];
 	c->in_at = (size_t) (last.data + last.len + 2 - c->in.data);
 	if (shard_is_hashed())

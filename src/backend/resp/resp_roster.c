@@ -8,6 +8,8 @@
 #include "ipc/procslot.h"
 #include "port/clock.h"
 #include "port/net.h"
+#include "resp_encodings.h"
+#include "resp_stats.h"
 #include "resp_subscribe.h"
 #include "storage/wait.h"
 
@@ -31,14 +33,16 @@ blocked_word(uint64_t id, RespBlocked state)
 size_t
 resp_roster_shmem_size(int slots)
 {
-	return (size_t) slots * sizeof(SharedCard);
+	return (size_t) slots * sizeof(SharedCard) + resp_stats_shmem_size() + resp_encodings_shmem_size();
 }
 
 void
 resp_roster_shmem_init(void *mem, int slots)
 {
 	all = mem;
-	memset(mem, 0, resp_roster_shmem_size(slots));
+	memset(mem, 0, (size_t) slots * sizeof(SharedCard));
+	resp_stats_shmem_init(all + slots);
+	resp_encodings_shmem_init((uint8_t *) (all + slots) + resp_stats_shmem_size());
 }
 
 const char *

@@ -1,7 +1,7 @@
 /*
  * collection.h - opens the collection under a key, for any protocol.
  *
- * In the body of a transaction (Client.txn) a collection can be read and changed. Outside of one it can only be read, at
+ * In the body of a transaction (Client.txn) a collection can be read and changed. Elsewhere it can only be read, at
  * the snapshot of the read that is open. Keys are internal, and are copied. Permissions and shard are checked for the
  * key, and its parts follow it. Commands of the Redis protocol use resp_collection.h instead.
  *
@@ -44,5 +44,15 @@ void op_collection_set_deadline(Collection *c, uint64_t expire_ms);
  */
 size_t op_collections_mark(void);
 KV_CHECK Status op_collections_close(size_t mark);
+/* Would it fail so? */
+bool op_collections_changed(size_t mark);
+
+/*
+ * Puts a copy of `e` under another key, with its deadline or lease. txn_get_any() has given `e`, and it is of any type.
+ * The parts of a collection are copied when the transaction ends. It fails as a put on a lease or a save does.
+ */
+KV_CHECK Status op_put_copy(Txn *t, const Entry *e, Slice to, Cause cause);
+/* Within a read: about how many bytes the parts of a typed entry have. */
+KV_CHECK Status op_parts_bytes(const Entry *e, uint64_t *bytes);
 
 #endif

@@ -27,6 +27,9 @@ void count_process(void);
 void count_reuse(void);
 /* A transaction has begun; one has to run again, because others were faster. */
 void count_transaction(bool late);
+/* A command has read or written a part of a collection; a transaction has staged a collection. */
+void count_part(bool written);
+void count_staged_build(void);
 /* A Lua script has run, perhaps again. stopped: by a limit or by SCRIPT KILL. */
 void count_script(bool stopped);
 /* A watch has read a page with so many events, or has found its cursor too old. */

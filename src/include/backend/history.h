@@ -23,6 +23,7 @@ typedef struct HistoryPage {
 	uint64_t below; /* only older versions; 0: all */
 	uint32_t limit; /* at most HISTORY_PAGE_EVENTS; one more if a put comes with the event that ended it */
 	bool values;    /* as in KeyPast */
+	bool heads;     /* a typed entry has its head as its value; else that is empty */
 	Buf *out;       /* the page ends when OUT_FLUSH_BYTES have been added to it */
 	Status (*put)(Buf *out, const KeyEvent *event, void *arg);
 	void *arg;

@@ -82,6 +82,7 @@ typedef struct KeyRange {
 	bool places;      /* start and end are places */
 	bool allowed;     /* what the client may not read is left out; else such a range is refused with DENIED */
 	bool own;         /* what other shards have is left out; else such a range is refused with WRONG_SHARD */
+	bool heads;       /* a collection has its head as its value, also in a walk for keys only */
 	bool noted;       /* the caller tells audit_keys.h of it */
 	bool some_slots;  /* of a range of several slots, only first_slot to last_slot */
 	uint16_t first_slot, last_slot;

@@ -24,6 +24,7 @@
 #include "replication/replstate.h"
 #include "storage/op.h"
 #include "storage/shard_head.h"
+#include "types/collection.h"
 
 /* ---- which shard: op_shard.c */
 /* After WRONG_SHARD: who has it. */
@@ -144,19 +145,27 @@ op_ttl_left(Client *c, uint64_t expire_ms)
 }
 
 /* All of these REQUIRE op_begin_read(). Entries live until the next operation. */
-/* A client's key. */
+/* A client's key. WRONG_TYPE: it is a collection. */
 KV_CHECK Status op_get(Client *c, Slice key, Entry *e);
-/* An internal key. */
+/* An internal key of any type. If e->typed, the value is a head (types/collection.h), which no client may see. */
 static inline Status
-op_get_internal(Client *c, Slice key, Entry *e)
+op_get_any(Client *c, Slice key, Entry *e)
 {
 	if (shard_number() != 0 || !rights_reads(key) || audit_keys_on())
 		return op_get_judged(c, key, e);
 	return kvstore_get(&c->snapshot, key, e);
 }
-/* The same, but a value that would cost a read from a file is left out: data NULL, and its length. */
+/* An internal key. WRONG_TYPE: it is a collection. */
+static inline Status
+op_get_internal(Client *c, Slice key, Entry *e)
+{
+	Status st = op_get_any(c, key, e);
+
+	return st == ST_OK && e->typed ? head_refuse(e->value) : st;
+}
+/* As op_get_any(), but a value that would cost a read from a file is left out: data NULL, and its length. */
 KV_CHECK Status op_peek_internal(Client *c, Slice key, Entry *e);
-/* Internal keys, all at once: as kvstore_get_many(). The text of what is not OK comes with op_found(). */
+/* Internal keys, all at once: as kvstore_get_many(), or WRONG_TYPE. op_found() has the text of a failure. */
 static inline int
 op_get_many(Client *c, const Slice *keys, int n, Entry *e, Status *found)
 {
@@ -165,8 +174,13 @@ op_get_many(Client *c, const Slice *keys, int n, Entry *e, Status *found)
 	while (known < n && key_span_has(&rights.reads, keys[known]))
 		known++;
 	if (shard_number() != 0 || known < n || audit_keys_on())
-		return op_get_many_judged(c, keys, n, e, found);
-	return kvstore_get_many(&c->snapshot, keys, n, e, found);
+		n = op_get_many_judged(c, keys, n, e, found);
+	else
+		n = kvstore_get_many(&c->snapshot, keys, n, e, found);
+	for (int i = 0; i < n; i++)
+		if (found[i] == ST_OK && e[i].typed)
+			found[i] = ST_WRONG_TYPE;
+	return n;
 }
 /* For one of these keys: what was found, with its text. */
 KV_CHECK Status op_found(Client *c, Slice key, Status found, Entry *e);
@@ -180,14 +194,22 @@ typedef enum ScanEnd {
 /* Given each entry; its key is internal. */
 typedef Status (*ScanVisit)(Client *c, void *arg, const Entry *e, bool *stop);
 
-/* keys_only: values that would cost a read have data NULL, but their length. */
+/*
+ * keys_only: values that would cost a read have data NULL, but their length. A collection has an empty value, unless
+ * KeyRange.heads is set. If values are wanted without that, a collection is WRONG_TYPE, unless the visitor stops at it.
+ */
 KV_CHECK Status op_scan(Client *c, const KeyRange *range, bool reverse, bool keys_only, ScanVisit visit,
 						void *arg, ScanEnd *end);
+/* Returns that WRONG_TYPE, for an internal key. */
+KV_CHECK Status op_refuse_collection(Slice key);
 /* Count up to `limit` keys, fewer when that takes long: then *end is SCAN_PAUSED. */
 KV_CHECK Status op_count(Client *c, const KeyRange *range, uint32_t limit, uint64_t *count, ScanEnd *end);
 /* As op_count(), for statistics: it leaves out what has expired by kvstore_clock(), and writes no TIME record. */
 KV_CHECK Status op_count_now(Client *c, const KeyRange *range, uint32_t limit, uint64_t *count, ScanEnd *end);
-/* As kvstore_estimate(). Of a range over several slots, by the share that it has of a thousand keys. */
+/*
+ * As kvstore_estimate(), and the bytes include the parts of collections. Of a range over several slots, by the share
+ * that it has of a thousand keys.
+ */
 KV_CHECK Status op_estimate(Client *c, const KeyRange *range, EntrySum *sum, uint32_t *cuts);
 
 /* ---- writes: op_write.c */

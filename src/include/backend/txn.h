@@ -55,6 +55,10 @@ KV_CHECK Status op_txn_held(Client *c, int timeout_ms, TxnBody body, void *arg, 
 Client *txn_client(const Txn *t);
 /* Not OK: a call has failed so that nothing will be written. A body that could go on for long gives it back. */
 KV_CHECK Status txn_failure(const Txn *t);
+/* Nothing is written, whatever the body makes of this failure. op_txn() gives the first one. Returns `st`. */
+Status txn_break(Txn *t, Status st);
+/* How many writes of keys the body has made so far. */
+size_t txn_writes(const Txn *t);
 /* The time that decides here whether something has expired, log time in ms. */
 uint64_t txn_now(const Txn *t);
 /*
@@ -64,8 +68,13 @@ uint64_t txn_now(const Txn *t);
 KV_CHECK Status txn_leave_tail(Txn *t);
 /* Before a walk over the slot of this key: CROSS_SHARD if keys are hashed, and the transaction has another slot. */
 KV_CHECK Status txn_use_slot(Txn *t, Slice key);
-/* The value and its deadline. Its version is 0 if this transaction wrote it, and so may `created` be. NOT_FOUND. */
+/*
+ * The value and its deadline. Its version is 0 if this transaction wrote it, and so may `created` be. NOT_FOUND, with
+ * *e all zero. WRONG_TYPE: the key is a collection, and the transaction may go on.
+ */
 KV_CHECK Status txn_get(Txn *t, Slice key, Entry *e);
+/* The same for a key of any type: if e->typed, the value is a head. e->key lives as long as the transaction. */
+KV_CHECK Status txn_get_any(Txn *t, Slice key, Entry *e);
 /* The same for a body that needs no bytes of the value: op_peek_internal(). */
 KV_CHECK Status txn_peek(Txn *t, Slice key, Entry *e);
 /* Only whether there is a value: the transaction goes through although others change it meanwhile. */
@@ -74,6 +83,8 @@ KV_CHECK Status txn_exists(Txn *t, Slice key, bool *there);
 KV_CHECK Status txn_put(Txn *t, Slice key, Slice value, uint64_t expire_ms);
 /* Another value for `old`, which txn_get() has given for this key (all zero if it is absent). All else of it stays. */
 KV_CHECK Status txn_replace(Txn *t, Slice key, const Entry *old, Slice value);
+/* The same for the head of a collection. Only backend/collection.h needs it. */
+KV_CHECK Status txn_put_head(Txn *t, Slice key, const Entry *old, Slice head);
 /*
  * Put `old`, which txn_get() has just given for this key (all zero if it is absent), with `part` at offset `at` and
  * zeros in between. Only the first change of a key copies its value.
@@ -83,8 +94,8 @@ KV_CHECK Status txn_delete(Txn *t, Slice key);
 /* Another deadline, or none, for the value that is there. NOT_FOUND: there is none. */
 KV_CHECK Status txn_touch(Txn *t, Slice key, uint64_t expire_ms);
 /*
- * Add to a decimal number; an absent key counts as 0, a deadline stays. NOT_INTEGER, OUT_OF_RANGE: nothing was changed,
- * the transaction may go on.
+ * Add to a decimal number; an absent key counts as 0, a deadline stays. NOT_INTEGER, OUT_OF_RANGE, WRONG_TYPE:
+ * nothing was changed, the transaction may go on.
  */
 KV_CHECK Status txn_incr(Txn *t, Slice key, int64_t step, int64_t *number);
 /*

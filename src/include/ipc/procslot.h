@@ -32,7 +32,7 @@ typedef enum ProcKind {
 	PROC_MAPPER, /* these two where there are other shards */
 	PROC_MOVER,
 	PROC_NOTIFIER,
-	PROC_REAPER, /* once there is a lease */
+	PROC_REAPER, /* once there is a lease, or a part of a collection */
 	PROC_AUX_COUNT,
 	PROC_BACKEND = PROC_AUX_COUNT
 } ProcKind;

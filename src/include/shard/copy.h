@@ -4,7 +4,8 @@
  * Pure. The target asks for pages (command SHARD_READ), and puts each into its log as a COPY step
  * (storage/shard_copy.h). The copy goes over the range in *passes*. The first one brings what is there; each later one
  * only the keys that have changed since the last one began, deletions too. Each page shows the source as of now. Range
- * deletions travel ahead of the entries of their page.
+ * deletions travel ahead of the entries of their page. A pass has the range's keys first, then the parts of its
+ * collections (storage/twin.h). There `last` is the key of a part, without its keyspace.
  *
  *	copy_begin(&p, move, keep);                  after WIPE; or what kvstore_shard_progress() says
  *	copy_pass(&p, least);                        another pass: all that lies below `least` will be in it
@@ -27,6 +28,7 @@ typedef struct CopyProgress {
 	uint64_t least;  /* each page of the pass has to show at least this; not stored */
 	bool copied;     /* the first pass has ended */
 	bool fresh;      /* a pass is wanted that has no page yet; not stored */
+	bool in_parts;   /* `last` is of a part */
 	Buf last;        /* the pass under way is done up to this place and with it; empty: nowhere */
 } CopyProgress;
 
@@ -39,7 +41,8 @@ typedef struct CopyAsk {
 	uint32_t most;    /* bytes of operations, about; one entry in any case */
 	uint32_t wait_ms; /* TIMEOUT */
 	Cut start, end;
-	Slice last; /* go on behind this place; empty: at the start */
+	Slice last;    /* go on behind this place; empty: at the start */
+	bool in_parts; /* it is of a part */
 } CopyAsk;
 
 /* What came. Slices point into the answer. */
@@ -48,6 +51,7 @@ typedef struct CopyPage {
 	uint64_t ranges;  /* range deletions below this are in it, or were before */
 	uint64_t version; /* the newest that the source had given: `version` of the COPY step */
 	bool more;        /* the pass goes on behind `last` */
+	bool in_parts;    /* which is of a part */
 	uint32_t count;   /* operations; 0 is possible, also if there is more */
 	uint32_t rest_us; /* the source has clients to serve: it would rather be left alone for so long */
 	Slice last;       /* a place; empty: no key has been looked at yet */

@@ -57,7 +57,9 @@ enum {
 	FEED_EXPAND = 4,
 	FEED_NEVER_EXPAND = 8, /* a range deletion that touches anything watched gives one EVENT_RANGE, not cut */
 	FEED_INITIAL = 16,     /* begin with all keys as of the cursor, as one change of EVENT_PUTs */
-	FEED_NO_EXPIRY = 32
+	FEED_NO_EXPIRY = 32,
+	FEED_HEADS =
+		64 /* a typed entry has its head as its value, even with FEED_KEYS_ONLY. Else that is empty */
 };
 
 #define FEED_RANGES_MAX 65536

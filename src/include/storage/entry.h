@@ -51,13 +51,26 @@ static inline uint32_t same_value_length(Slice value) { return get_u32(value.dat
  */
 typedef enum Keyspace { KEYSPACE_SYSTEM = 0, KEYSPACE_USER = 1, KEYSPACE_LAST = 16 } Keyspace;
 
+/* A keyspace of users plus this is its twin, which has the parts of its collections (storage/twin.h). */
+#define KEYSPACE_TWIN 128
+
+static inline bool
+is_twin_space(uint8_t space)
+{
+	return space >= KEYSPACE_TWIN + KEYSPACE_USER && space <= KEYSPACE_TWIN + KEYSPACE_LAST;
+}
+
 /* For people; "?" is none. Databases are numbered as clients do it: 0 is the one that all of them see, "user". */
 static inline const char *
 keyspace_name(uint8_t space)
 {
 	static const char *const names[KEYSPACE_LAST + 1] = { "system", "user", "db1", "db2", "db3", "db4", "db5", "db6",
 		"db7", "db8", "db9", "db10", "db11", "db12", "db13", "db14", "db15" };
+	static const char *const twins[KEYSPACE_LAST] = { "parts", "parts1", "parts2", "parts3", "parts4", "parts5",
+		"parts6", "parts7", "parts8", "parts9", "parts10", "parts11", "parts12", "parts13", "parts14", "parts15" };
 
+	if (is_twin_space(space))
+		return twins[space - KEYSPACE_TWIN - KEYSPACE_USER];
 	return space <= KEYSPACE_LAST ? names[space] : "?";
 }
 

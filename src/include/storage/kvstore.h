@@ -197,8 +197,8 @@ KV_CHECK Status kvstore_begin_read_at(Snapshot *s, uint64_t now, Lsn at);
  */
 void kvstore_renew_read(Snapshot *s);
 void kvstore_end_read(void);
-/* Newest live version. NOT_FOUND also for tombstones and expired entries. Slices live until kvstore_end_read()
- * (or, for values over a cache block, the next kvstore_get()). */
+/* Newest live version. NOT_FOUND, with *out all zero, also for tombstones and expired entries. Slices live until
+ * kvstore_end_read() (or, for values over a cache block, the next kvstore_get()). */
 KV_CHECK Status kvstore_get(Snapshot *s, Slice key, Entry *out);
 /* The same, but a value that would cost a read is left out: data NULL, and its length. */
 KV_CHECK Status kvstore_peek(Snapshot *s, Slice key, Entry *out);
@@ -223,7 +223,9 @@ int kvstore_get_many(Snapshot *s, const Slice *keys, int n, Entry *out, Status *
  * NOT_FOUND: its condition failed.
  */
 KV_CHECK Status kvstore_outcome(Slice key, uint64_t version, Entry *out);
-/* The same for who does not need the entry: no value is read. */
+/* If *e is a head whose bytes were left out, read them. Its version is a position. */
+KV_CHECK Status kvstore_complete_head(Entry *e);
+/* As kvstore_outcome() for who does not need the entry: no value is read. */
 KV_CHECK Status kvstore_took_effect(Slice key, uint64_t version);
 /*
  * Why an operation did not take effect: judge it anew against the state below `below` (the first

@@ -73,7 +73,7 @@ KV_CHECK Status lease_end(uint32_t generation, const uint64_t *ids, size_t n, in
 KV_CHECK Status lease_sweep(uint32_t generation, LeaseWalk *w, int timeout_ms);
 
 /* ---- reaper.c */
-/* Any process, also the postmaster: has this node had a lease since its start? Only then it runs a reaper. */
+/* Any process, also the postmaster: has this node had a lease or a part since its start? Then it runs a reaper. */
 bool reaper_is_needed(void);
 /* One turn of the reaper. */
 KV_CHECK Status reaper_step(uint64_t *nap_us);

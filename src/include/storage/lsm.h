@@ -214,6 +214,7 @@ KV_CHECK Status lsm_flush_ranges(Iter *src, const RangeDelete *list, uint32_t n,
  */
 typedef struct LsmKept {
 	Slice start, end;
+	Slice twin_start, twin_end; /* the parts of these keys */
 	uint64_t from, ranges;
 } LsmKept;
 typedef struct LsmCompactOptions {

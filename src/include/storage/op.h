@@ -8,7 +8,7 @@
  *   offset size
  *        0    1  kind        OpKind
  *        1    1  condition   OpCondition
- *        2    1  flags       OP_TTL, OP_GROUPED, OP_KEEP_TTL, OP_AT, OP_REFUSED, OP_COUNTED, OP_ATTRIBUTES
+ *        2    1  flags       OP_TTL, OP_GROUPED, OP_KEEP_TTL, OP_AT, OP_REFUSED, OP_COUNTED, OP_ATTRIBUTES, OP_TYPED
  *        3    1  cause       Cause (storage/message.h); apply ignores it
  *        4    4  key length     (internal key: keyspace byte + user key)
  *        8    4  value length   (PUT: the value; INCR: 8, the signed step; DELETE_RANGE: the end; others: 0)
@@ -43,6 +43,9 @@
  * it fails with LEASE_GONE unless that lives. INCR, TOUCH and OP_KEEP_TTL keep the attributes that they find and count
  * on; a new deadline takes the key off its lease. Any other PUT leaves none, unless it gives them outright:
  * then it has no condition, and `expected` is distance, created and counter (OP_GIVEN_SIZE bytes).
+ *
+ * A PUT with OP_TYPED leaves a typed entry, and TOUCH keeps that. INCR and the condition VALUE fail on such an entry
+ * with WRONG_TYPE. Keys of a twin keyspace (storage/twin.h) have only PUT, DELETE and DELETE_RANGE.
  *
  * LEASE changes a lease (storage/lease.h). RELEASE deletes its key if that is on the lease whose id is its value. It
  * never fails, and it leaves no entry if it deletes nothing. Clients write neither.
@@ -103,7 +106,8 @@ typedef enum OpCondition {
 #define OP_REFUSED 16 /* STAMP: keys of its group are another shard's. The group is not done, and the slot says so */
 #define OP_COUNTED 32    /* PUT: apply works out the entry's attributes */
 #define OP_ATTRIBUTES 64 /* PUT: with OP_COUNTED, it names a lease; alone, it gives all attributes outright (a move) */
-#define OP_FLAGS_ALL 111 /* but for OP_REFUSED, which stands alone */
+#define OP_TYPED 128     /* PUT: the value is the head of a collection (types/collection.h) */
+#define OP_FLAGS_ALL 239 /* but for OP_REFUSED, which stands alone */
 
 #define OP_HEADER_SIZE 16
 

@@ -59,6 +59,14 @@ typedef struct Head {
 
 /* CORRUPT. The body points into `value`. */
 KV_CHECK Status head_decode(Slice value, Head *head);
+/* The first byte; TYPE_NONE if there is none. */
+static inline CollectionType
+head_type(Slice value)
+{
+	return value.len > 0 ? (CollectionType) value.data[0] : TYPE_NONE;
+}
+/* Where the generation is. REQUIRES a head with parts that head_decode() accepts. */
+size_t head_generation_offset(Slice value);
 /* Replaces the contents of `out`. */
 KV_CHECK Status head_encode(const Collection *c, Buf *out);
 /* Sets all of *c and of its Parts that the head stores. The body is copied. CORRUPT, OUT_OF_MEMORY. */

@@ -146,7 +146,7 @@ typedef struct TypeLimits {
 	size_t record_parts;    /* 60,000: a transaction that writes more parts is staged */
 } TypeLimits;
 
-/* Unit tests assign it. Suites give a server KVD_TEST_TYPE_LIMITS="4,64,64,4,8,500"; the last numbers may be left out. */
+/* Unit tests assign it. Suites give a server KVD_TEST_TYPE_LIMITS="4,64,64,4,8,500", or fewer numbers. */
 extern TypeLimits type_limits;
 void type_limits_from_environment(void);
 

@@ -96,6 +96,7 @@ enum kv_code {
 	KV_DENIED = 33,              /* the user may not do this; certainly not applied */
 	KV_TLS_NEEDED = 34,          /* the server takes only encrypted connections: kvs://; certainly not applied */
 	KV_LEASE_GONE = 35,          /* the lease has ended, or never was; certainly not applied */
+	KV_WRONG_TYPE = 36,          /* the key is a collection, or has another type; certainly not applied */
 	KV_IO_ERROR = 40,
 	KV_CORRUPT = 41,
 	KV_INTERNAL = 42,

@@ -11,6 +11,7 @@
 #include "common/lock_key.h"
 #include "storage/range.h"
 #include "storage/shard.h"
+#include "storage/twin.h"
 
 #define PIECES_WANTED 256 /* of ordered keys in a shard: so evenly can it give away */
 #define PIECE_BYTES_MIN 65536
@@ -29,6 +30,7 @@ size_between(const Cut *start, const Cut *end, uint64_t *bytes)
 	memcpy(last + 1, end->bytes, end->len);
 	*bytes = 0;
 	KV_TRY(kvstore_estimate(slice_of(first, (size_t) start->len + 1), to, false, &sum, &cuts));
+	KV_TRY(twin_add_estimate(slice_of(first, (size_t) start->len + 1), to, &sum));
 	*bytes = sum.bytes;
 	return ST_OK;
 }

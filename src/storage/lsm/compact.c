@@ -132,8 +132,11 @@ newer_above(const Compaction *c, Slice key, uint64_t version, bool *found)
 static bool
 is_kept(const LsmKept *kept, const Entry *e)
 {
-	return kept->from != 0 && e->version >= kept->from && slice_cmp(kept->start, e->key) <= 0 &&
-	       slice_cmp(e->key, kept->end) < 0;
+	bool twin = is_twin_space(e->key.data[0]);
+
+	return kept->from != 0 && e->version >= kept->from &&
+	       slice_cmp(twin ? kept->twin_start : kept->start, e->key) <= 0 &&
+	       slice_cmp(e->key, twin ? kept->twin_end : kept->end) < 0;
 }
 
 /* Rules 1 and 2. Changes *e when it is to be written differently. */
@@ -159,7 +162,7 @@ judge(Compaction *c, Entry *e, bool *keep, bool *new_key)
 	e->kind = ENTRY_DELETE;
 	e->value = slice_of(NULL, 0);
 	e->expire_ms = 0;
-	e->has_attributes = false;
+	e->typed = e->has_attributes = false;
 	return ST_OK;
 }
 

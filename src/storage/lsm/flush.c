@@ -50,7 +50,7 @@ typedef struct Flush {
 	KeepRule rule;
 	ValueWriter values;
 	TableBuilder *builder; /* NULL: no entry yet, or none behind the system's */
-	bool system;           /* the builder's entries are the system's */
+	KeyClass last_class;   /* of the builder's entries */
 	uint64_t bytes;
 	Source last; /* of the version of this key that was placed last */
 	Buf older;   /* what the tables have for an ENTRY_SAME_VALUE */
@@ -119,9 +119,9 @@ flush_entries(Flush *f, Iter *src)
 			f->last = (Source){ 0 };
 		if (keep == DROP)
 			continue;
-		if (f->builder != NULL && f->system && !is_system_key(e.key))
+		if (f->builder != NULL && f->last_class != key_class(e.key))
 			KV_TRY(finish_flush_table(f));
-		f->system = is_system_key(e.key);
+		f->last_class = key_class(e.key);
 		if (f->builder == NULL)
 			KV_TRY(writer_builder(0, 0, &f->builder));
 		KV_TRY(place_value(f, &e));

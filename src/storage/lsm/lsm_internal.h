@@ -144,6 +144,15 @@ is_system_key(Slice key)
 	return key.data[0] == KEYSPACE_SYSTEM;
 }
 
+/* The same holds for the parts of collections, which come after all other keys. No table has keys of two classes. */
+typedef enum KeyClass { CLASS_SYSTEM, CLASS_USER, CLASS_PARTS, KEY_CLASSES } KeyClass;
+
+static inline KeyClass
+key_class(Slice key)
+{
+	return is_system_key(key) ? CLASS_SYSTEM : key.data[0] < KEYSPACE_TWIN ? CLASS_USER : CLASS_PARTS;
+}
+
 static inline bool
 tables_share_keys(const Table *a, const Table *b)
 {
@@ -317,7 +326,7 @@ typedef struct OutputCut {
 	uint32_t n, i;             /* those before i lie before the last key */
 	uint64_t table_size;
 	uint64_t overlapped;       /* bytes of `below` that the output has passed */
-	bool system;               /* so is the last key */
+	KeyClass last_class;       /* of the last key */
 } OutputCut;
 OutputCut output_cut(const PickConfig *c, const Version *v, uint32_t out_level);
 /*

@@ -258,13 +258,13 @@ lsm_level0_depth(const Version *v)
 uint32_t
 version_level0_depth(const Version *v, uint32_t first, uint32_t n)
 {
-	uint32_t system = 0, user = 0;
+	uint32_t tables[KEY_CLASSES] = { 0 }, depth = 0;
 
-	for (uint32_t i = first; i < first + n; i++) {
-		system += is_system_key(v->tables[0][i]->smallest);
-		user += !is_system_key(v->tables[0][i]->largest);
-	}
-	return system > user ? system : user;
+	for (uint32_t i = first; i < first + n; i++)
+		for (KeyClass c = key_class(v->tables[0][i]->smallest); c <= key_class(v->tables[0][i]->largest); c++)
+			if (++tables[c] > depth)
+				depth = tables[c];
+	return depth;
 }
 
 Status

@@ -218,6 +218,7 @@ node_fill(Node *n, const Entry *e, const Target *t, unsigned height)
 	n->kind = e->kind & 3;
 	n->expires = e->expire_ms != 0;
 	n->attributed = e->has_attributes;
+	n->typed = e->typed;
 	atomic_init(&n->chain, 0);
 	p = (uint8_t *) n + offsetof(Node, next) + height * sizeof(Link);
 	if (n->expires) {
@@ -404,6 +405,7 @@ memtable_node_entry(const Node *n, Entry *out)
 	out->version = n->version;
 	out->kind = (EntryKind) n->kind;
 	out->expire_ms = 0;
+	out->typed = n->typed;
 	out->has_attributes = n->attributed;
 	if (n->expires) {
 		memcpy(&out->expire_ms, p, 8);

@@ -31,6 +31,7 @@ typedef struct Node {
 	uint32_t kind : 2;       /* an EntryKind, or NODE_SHARED */
 	uint32_t expires : 1;    /* 8 bytes of expire_ms follow the tower */
 	uint32_t attributed : 1; /* its Attributes follow the value */
+	uint32_t typed : 1;
 	_Atomic Link chain;      /* next node of the hash chain; writer: APPLY holder */
 	_Atomic Link next[];     /* [height]; writer: APPLY holder; a stale read misses newer versions only */
 } Node;

@@ -18,7 +18,7 @@ struct TableBuilder {
 	TableInfo info;
 	uint32_t filter_bits;
 	uint8_t codec;
-	bool attributes;                 /* an entry has some */
+	bool attributes;                 /* an entry has some, or is of a collection */
 	Status failed;                   /* sticky */
 	char failed_detail[STATUS_DETAIL_MAX];
 	BlockOut out;
@@ -192,7 +192,7 @@ add_entry(TableBuilder *b, const Entry *e)
 	KV_TRY(data_builder_add(&b->data, e, common));
 	if (e->expire_ms != 0)
 		deadlines_add(&b->deadlines, e);
-	b->attributes |= e->has_attributes;
+	b->attributes |= e->has_attributes || e->typed || is_twin_space(e->key.data[0]);
 	count_entry(&b->info, e);
 	return e->kind == ENTRY_VALUE_REF ? count_value(b, e->value) : ST_OK;
 }

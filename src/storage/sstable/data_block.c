@@ -68,7 +68,7 @@ data_builder_add(DataBuilder *b, const Entry *e, size_t common)
 	p = put_varint(p, unshared);
 	p = put_varint(p, e->value.len);
 	*p++ = (uint8_t) e->kind | (e->expire_ms != 0 ? ENTRY_FLAG_EXPIRE : 0) |
-		(e->has_attributes ? ENTRY_FLAG_ATTRIBUTES : 0);
+		(e->has_attributes ? ENTRY_FLAG_ATTRIBUTES : 0) | (e->typed ? ENTRY_FLAG_TYPED : 0);
 	p = put_varint(p, e->version);
 	if (e->expire_ms != 0)
 		p = put_varint(p, e->expire_ms);

@@ -150,9 +150,10 @@ entry_times(const EntryView *e, const uint8_t *end, Entry *out)
 	const uint8_t *p = version_get(e->version_at, end, &out->version);
 
 	out->expire_ms = 0;
-	out->has_attributes = false;
+	out->typed = out->has_attributes = false;
 	if (p == NULL || (e->flags & ENTRY_FLAGS) == 0)
 		return p;
+	out->typed = (e->flags & ENTRY_FLAG_TYPED) != 0;
 	if ((e->flags & ENTRY_FLAG_EXPIRE) != 0)
 		p = get_varint(p, end, &out->expire_ms);
 	return p != NULL && (e->flags & ENTRY_FLAG_ATTRIBUTES) != 0 ? attributes_get(p, end, out) : p;

@@ -17,7 +17,7 @@
 
 /* ---- format */
 #define TABLE_MAGIC "KVDTABLE"
-#define TABLE_FORMAT_VERSION 3u    /* entries may have attributes. Only a table that has some is of this format */
+#define TABLE_FORMAT_VERSION 3u    /* attributes, heads and parts. Only a table that has some is of this format */
 #define TABLE_FORMAT_PLAIN 2u      /* blocks may be compressed. All other tables, so that older releases read them */
 #define TABLE_FORMAT_OLDEST 1u     /* still read */
 #define BLOCK_TARGET 4096          /* blocks are cut before they exceed it, unless one entry alone does */
@@ -33,9 +33,10 @@
 #define ENTRY_HEADER_MAX (3 * CODING_VARINT32_MAX + 1 + 2 * CODING_VARINT64_MAX + ATTRIBUTES_BYTES_MAX)
 #define ENTRY_KIND_MASK 0x03
 #define ENTRY_KIND_MAX ENTRY_VALUE_REF
+#define ENTRY_FLAG_TYPED 0x04
 #define ENTRY_FLAG_ATTRIBUTES 0x40
 #define ENTRY_FLAG_EXPIRE 0x80
-#define ENTRY_FLAGS (ENTRY_FLAG_ATTRIBUTES | ENTRY_FLAG_EXPIRE)
+#define ENTRY_FLAGS (ENTRY_FLAG_TYPED | ENTRY_FLAG_ATTRIBUTES | ENTRY_FLAG_EXPIRE)
 #define INDEX_HEADER 8             /* count, prefix length */
 #define INDEX_ITEM 12              /* key head, offset of the item */
 #define INDEX_ITEM_HEADER_MAX (2 * CODING_VARINT64_MAX + CODING_VARINT32_MAX)

@@ -175,6 +175,8 @@ check_entry(Check *c, const Entry *e, uint64_t offset)
 		return table_damaged(c->t, offset, "an entry has version 0");
 	if (e->has_attributes && (e->kind == ENTRY_DELETE || (e->attributes.lease != 0 && e->expire_ms != 0)))
 		return table_damaged(c->t, offset, "an entry has attributes that it cannot have");
+	if (e->typed && e->kind == ENTRY_DELETE)
+		return table_damaged(c->t, offset, "a tombstone is typed");
 	if (c->t->filter_pages > 0) {
 		uint64_t hash = table_key_hash(e->key);
 		uint32_t page = filter_page_of(c->t->filter_pages, hash);

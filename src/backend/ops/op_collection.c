@@ -1,0 +1,410 @@
+/*
+ * op_collection.c - the collections that a command has open, and their parts in a transaction or at a snapshot.
+ */
+#include "backend/collection.h"
+
+#include <stdlib.h>
+
+#include "common/process_local.h"
+#include "ops_internal.h"
+#include "storage/history.h"
+#include "storage/level.h"
+#include "txn_parts.h"
+
+/* Outside a transaction, the read lets go of its memtables and files after so many parts. */
+#define RENEW_READS 256
+
+typedef struct Open {
+	Parts parts; /* comes first */
+	Collection collection;
+	struct Open *older;
+	Client *client;
+	Slice key;
+	Entry stored;        /* deadline and attributes of the head */
+	uint64_t generation; /* that the head has in the transaction; 0: none */
+	uint64_t prefixed;   /* the generation that `prefix` is of */
+	Buf prefix, scratch;
+	bool unsaved;  /* parts that the head names have changed */
+	bool replaces; /* it is not what the key has */
+	uint32_t reads;
+} Open;
+
+typedef struct Indexed {
+	Slice key; /* comes first: common/key_table.h */
+	Open *open;
+} Indexed;
+
+static CLIENT_STATE struct {
+	Open *newest;
+	size_t n;
+	KeyTable by_key; /* Indexed[] */
+} opened;
+
+static Open *
+open_of(const Collection *c)
+{
+	return (Open *) (void *) c->parts;
+}
+
+/* ---- parts */
+
+/* Kind and name in one piece. Also brings the prefix up to date. */
+static Status
+name_part(Open *o, PartKind kind, Slice name, uint8_t room[1 + PART_NAME_MAX], Slice *out)
+{
+	room[0] = (uint8_t) kind;
+	if (name.len > 0)
+		memcpy(room + 1, name.data, name.len);
+	*out = slice_of(room, 1 + name.len);
+	if (o->prefixed != o->parts.generation)
+		KV_TRY(twin_prefix(o->key, o->parts.generation, &o->prefix));
+	o->prefixed = o->parts.generation;
+	return ST_OK;
+}
+
+static bool
+is_new(const Open *o)
+{
+	return o->parts.generation != o->generation;
+}
+
+static Status
+get_part(Parts *p, PartKind kind, Slice name, Slice *value)
+{
+	Open *o = (Open *) (void *) p;
+	uint8_t room[1 + PART_NAME_MAX];
+	Slice both;
+	Entry e;
+
+	KV_TRY(name_part(o, kind, name, room, &both));
+	count_part(false);
+	if (o->client->txn != NULL)
+		return txn_part_get(o->client->txn, slice_buf(&o->prefix), is_new(o), both, value);
+	if (++o->reads % RENEW_READS == 0)
+		op_renew_read(o->client);
+	KV_TRY(twin_part_key(slice_buf(&o->prefix), kind, name, &o->scratch));
+	KV_TRY(kvstore_get(&o->client->snapshot, slice_buf(&o->scratch), &e));
+	*value = e.value;
+	return ST_OK;
+}
+
+static Status
+check_txn(const Open *o)
+{
+	return o->client->txn != NULL
+			   ? ST_OK
+			   : status_fail(ST_INTERNAL, "a command that only reads has changed a collection");
+}
+
+static Status
+write_part(Parts *p, PartKind kind, Slice name, const Slice *value)
+{
+	Open *o = (Open *) (void *) p;
+	uint8_t room[1 + PART_NAME_MAX];
+	Slice both;
+
+	KV_TRY(check_txn(o));
+	KV_TRY(name_part(o, kind, name, room, &both));
+	count_part(true);
+	o->unsaved |= !is_new(o);
+	return txn_part_write(o->client->txn, slice_buf(&o->prefix), is_new(o), both, value);
+}
+
+static Status
+put_part(Parts *p, PartKind kind, Slice name, Slice value)
+{
+	return write_part(p, kind, name, &value);
+}
+
+static Status
+remove_part(Parts *p, PartKind kind, Slice name)
+{
+	return write_part(p, kind, name, NULL);
+}
+
+/* ---- opening */
+
+/* An empty collection. NULL: out of memory. */
+static Open *
+add_open(Client *c, Slice key, CollectionType type)
+{
+	static const PartsOps ops = { get_part, put_part, remove_part };
+	Open *o = malloc(sizeof *o + key.len);
+
+	if (o == NULL) {
+		(void) status_fail(ST_OUT_OF_MEMORY, "no memory to open a collection");
+		return NULL;
+	}
+	*o = (Open){ .parts = { .ops = &ops, .random = txn_random() },
+				 .collection = { .type = type, .parts = &o->parts },
+				 .older = opened.newest,
+				 .client = c,
+				 .key = slice_of(memcpy(o + 1, key.data, key.len), key.len) };
+	opened.newest = o;
+	opened.n++;
+	return o;
+}
+
+/* The key is not open any more, as far as the next op_collection_open() is concerned. */
+static void
+forget_key(Slice key, const Open *only)
+{
+	Indexed *i = key_table_find(&opened.by_key, key);
+
+	if (i != NULL && (only == NULL || i->open == only))
+		i->open = NULL;
+}
+
+static Status
+refuse_type(const Entry *e)
+{
+	return e->typed ? head_refuse(e->value) : status_fail(ST_WRONG_TYPE, "this key is a string");
+}
+
+static Status
+load(Open *o, const Entry *e)
+{
+	KV_TRY(collection_load(&o->collection, e->value));
+	o->stored = *e;
+	o->stored.key = o->stored.value = slice_of(NULL, 0);
+	o->generation = o->parts.generation;
+	return ST_OK;
+}
+
+static Status
+open_again(Open *o, CollectionType type, Collection **out)
+{
+	Collection *c = &o->collection;
+
+	if (type != TYPE_NONE && c->type != type && (c->exists || c->count > 0))
+		return status_fail(ST_WRONG_TYPE, "this key is a %s", type_name(c->type));
+	if (type != TYPE_NONE)
+		c->type = type;
+	*out = c;
+	return ST_OK;
+}
+
+Status
+op_collection_open(Client *c, Slice key, CollectionType type, Collection **out)
+{
+	Indexed *known;
+	Entry e;
+	Open *o;
+	Status st;
+
+	opened.by_key.entry_size = sizeof(Indexed);
+	known = key_table_entry(&opened.by_key, key);
+	if (known == NULL)
+		return ST_OUT_OF_MEMORY;
+	if (known->open != NULL)
+		return open_again(known->open, type, out);
+	st = c->txn != NULL ? txn_get_any(c->txn, key, &e) : op_get_any(c, key, &e);
+	if (st != ST_OK && st != ST_NOT_FOUND)
+		return st;
+	if (st == ST_OK && (!e.typed || (type != TYPE_NONE && head_type(e.value) != type)))
+		return refuse_type(&e);
+	o = add_open(c, key, type);
+	if (o == NULL)
+		return ST_OUT_OF_MEMORY;
+	if (st == ST_OK)
+		KV_TRY(load(o, &e));
+	known->open = o;
+	*out = &o->collection;
+	return ST_OK;
+}
+
+Status
+op_collection_replace(Client *c, Slice key, CollectionType type, Collection **out)
+{
+	Open *o = add_open(c, key, type);
+
+	if (o == NULL)
+		return ST_OUT_OF_MEMORY;
+	KV_TRY(check_txn(o));
+	o->replaces = true;
+	*out = &o->collection;
+	return txn_exists(c->txn, key, &o->collection.exists);
+}
+
+size_t
+op_collections_mark(void)
+{
+	return opened.n;
+}
+
+bool
+op_collections_changed(size_t mark)
+{
+	const Open *o = opened.newest;
+
+	for (size_t n = opened.n; n > mark; n--, o = o->older)
+		if (o->unsaved)
+			return true;
+	return false;
+}
+
+Status
+op_collections_close(size_t mark)
+{
+	Status st = ST_OK;
+
+	for (; opened.n > mark; opened.n--) {
+		Open *o = opened.newest;
+
+		if (o->unsaved && o->client->txn != NULL)
+			st = txn_break(o->client->txn, status_fail(ST_INTERNAL, "a command has not saved a collection"));
+		opened.newest = o->older;
+		if (mark > 0)
+			forget_key(o->key, o);
+		parts_forget(&o->parts);
+		buf_free(&o->collection.body);
+		buf_free(&o->prefix);
+		buf_free(&o->scratch);
+		free(o);
+	}
+	if (mark == 0 && opened.by_key.n > 0)
+		key_table_free(&opened.by_key);
+	return st;
+}
+
+/* ---- saving */
+
+uint64_t
+op_collection_deadline(const Collection *c)
+{
+	return open_of(c)->stored.expire_ms;
+}
+
+void
+op_collection_set_deadline(Collection *c, uint64_t expire_ms)
+{
+	Entry *stored = &open_of(c)->stored;
+
+	stored->expire_ms = expire_ms;
+	if (expire_ms != 0) /* a key has a lease or a deadline */
+		stored->attributes.lease = 0;
+}
+
+/* May a collection be stored under this key now? */
+static Status
+check_key(Slice key)
+{
+	size_t len = op_key_given(key).len;
+
+	if (len > COLLECTION_KEY_MAX)
+		return status_fail(ST_KEY_TOO_LARGE, "the key of a collection has at most %d bytes, this one %zu",
+						   COLLECTION_KEY_MAX, len);
+	if (!kvstore_level_allows(LEVEL_HISTORY) && kvstore_level() != 0)
+		return status_fail(ST_BAD_REQUEST,
+						   "hashes, lists, sets, sorted sets and streams can be used once all "
+						   "members of the cluster run this release");
+	return history_require();
+}
+
+/* The key is gone, and the collection is a new one from now on. */
+static void
+begin_anew(Open *o)
+{
+	buf_clear(&o->collection.body);
+	o->collection.count = 0;
+	o->collection.exists = false;
+	o->parts.generation = o->parts.next_page = o->generation = 0;
+	o->stored = (Entry){ 0 };
+}
+
+static Status
+write_head(Open *o, Cause cause)
+{
+	Collection *c = &o->collection;
+	Txn *t = o->client->txn;
+
+	if (c->count == 0 && c->type != TYPE_STREAM) {
+		if (c->exists)
+			KV_TRY(txn_delete(txn_with_cause(t, o->replaces || cause == CAUSE_SILENT ? CAUSE_DEL : cause),
+							  o->key));
+		begin_anew(o);
+		return ST_OK;
+	}
+	KV_TRY(check_key(o->key));
+	KV_TRY(head_encode(c, &o->scratch));
+	KV_TRY(txn_put_head(txn_with_cause(t, cause), o->key, &o->stored, slice_buf(&o->scratch)));
+	c->exists = true;
+	o->generation = o->parts.generation;
+	return ST_OK;
+}
+
+Status
+op_collection_save(Collection *c, Cause cause)
+{
+	Open *o = open_of(c);
+
+	KV_TRY(check_txn(o));
+	KV_TRY(write_head(o, cause));
+	if (o->replaces)
+		forget_key(o->key, NULL);
+	o->unsaved = o->replaces = false;
+	return ST_OK;
+}
+
+/* ---- keys of any type */
+
+static Status
+put_on_lease(Txn *t, const Entry *e, Slice to, Slice value)
+{
+	Op op = { .kind = OP_PUT, .cause = (uint8_t) t->next_cause, .key = to, .value = value };
+	WriteOutcome out;
+
+	op.flags = e->typed ? OP_TYPED : 0;
+	op_set_lease(&op, entry_lease(e));
+	KV_TRY(txn_do(t, &op, &out));
+	return out.status == ST_LEASE_GONE ? txn_delete(t, to) : out.status;
+}
+
+Status
+op_put_copy(Txn *t, const Entry *e, Slice to, Cause cause)
+{
+	Entry rest = { .expire_ms = e->expire_ms };
+	Buf copy = { 0 };
+	Slice value = e->value;
+	Status st = e->typed ? check_key(to) : ST_OK;
+
+	if (st == ST_OK && e->typed)
+		st = txn_parts_copy(t, e, to, &copy);
+	else if (st == ST_OK && entry_lease(e) != 0)
+		st = buf_set(&copy, value); /* the lease is looked up before the put */
+	if (copy.len > 0)
+		value = slice_buf(&copy);
+	if (st == ST_OK && entry_lease(e) != 0)
+		st = put_on_lease(txn_with_cause(t, cause), e, to, value);
+	else if (st == ST_OK)
+		st = (e->typed ? txn_put_head : txn_replace)(txn_with_cause(t, cause), to, &rest, value);
+	t->next_cause = CAUSE_KIND;
+	buf_free(&copy);
+	return st;
+}
+
+Status
+op_parts_bytes(const Entry *e, uint64_t *bytes)
+{
+	Buf first = { 0 }, end = { 0 };
+	EntrySum sum = { 0 };
+	uint32_t cuts;
+	bool unbounded;
+	Head head;
+	Status st = head_decode(e->value, &head);
+
+	if (st == ST_OK && head.generation != 0) {
+		st = twin_prefix(e->key, head.generation, &first);
+		if (st == ST_OK)
+			st = slice_prefix_end(slice_buf(&first), &end, &unbounded);
+		if (st == ST_OK)
+			st = kvstore_estimate(slice_buf(&first), slice_buf(&end), false, &sum, &cuts);
+	}
+	/* Old versions and deleted parts do not count. */
+	*bytes = sum.entries > 0
+				 ? (uint64_t) ((double) sum.bytes * (double) entry_sum_keys(&sum) / (double) sum.entries)
+				 : 0;
+	buf_free(&first);
+	buf_free(&end);
+	return st;
+}

@@ -1,0 +1,184 @@
+/*
+ * txn_parts.c - the parts that a transaction sees: its own writes, then its view of the log's tail and the snapshot.
+ *
+ * A copy of a collection costs nothing here but the parts that the transaction has written. Its generation names the
+ * original's as its base, and txn_stage.c copies that when the transaction ends.
+ */
+#include "txn_parts.h"
+
+#include "common/process_local.h"
+#include "ipc/procslot.h"
+#include "port/clock.h"
+#include "port/proc.h"
+#include "types/collection.h"
+
+/* What the table of parts takes for each, besides its name and value. */
+#define PART_OVERHEAD 64
+
+Prng *
+txn_random(void)
+{
+	static CLIENT_STATE Prng random;
+	uint64_t seed;
+
+	if ((random.s[0] | random.s[1]) != 0)
+		return &random;
+	if (proc_random(&seed, sizeof seed) != ST_OK)
+		seed = clock_mono_ns() ^ clock_wall_ms() << 24 ^ (uint64_t) my_slot_no << 48;
+	prng_seed(&random, seed);
+	return &random;
+}
+
+uint64_t
+txn_new_generation(void)
+{
+	return prng_below(txn_random(), UINT64_MAX) + 1;
+}
+
+void
+txn_head_rename(Slice head, uint64_t generation)
+{
+	put_u64((uint8_t *) (uintptr_t) head.data + head_generation_offset(head), generation);
+}
+
+void
+txn_parts_free(Txn *t)
+{
+	for (size_t i = 0; i < t->generations.n; i++)
+		key_table_free(&txn_generation_at(t, i)->parts);
+	key_table_free(&t->generations);
+	buf_free(&t->part_key);
+}
+
+/* The generation with this prefix. It lives until another is added. */
+static Status
+generation_of(Txn *t, Slice prefix, bool is_new, TxnGeneration **out)
+{
+	TxnGeneration *g = *out = key_table_entry(&t->generations, prefix);
+
+	if (g == NULL)
+		return txn_break(t, ST_OUT_OF_MEMORY);
+	if (g->parts.entry_size != 0)
+		return ST_OK;
+	g->parts.entry_size = sizeof(TxnPart);
+	g->number = part_number_of(prefix.data + prefix.len - PART_NUMBER_SIZE);
+	if (!is_new)
+		g->base = g->prefix;
+	return ST_OK;
+}
+
+Status
+txn_part_get(Txn *t, Slice prefix, bool is_new, Slice kind_and_name, Slice *value)
+{
+	const TxnGeneration *g = key_table_find(&t->generations, prefix);
+	const TxnPart *own = g != NULL ? key_table_find(&g->parts, kind_and_name) : NULL;
+	Entry e;
+
+	if (own != NULL) {
+		*value = slice_of(own->value, own->len);
+		return own->deleted ? ST_NOT_FOUND : ST_OK;
+	}
+	if (g != NULL ? g->base.len == 0 : is_new)
+		return ST_NOT_FOUND;
+	if (buf_set(&t->part_key, g != NULL ? g->base : prefix) != ST_OK ||
+		buf_append_slice(&t->part_key, kind_and_name) != ST_OK)
+		return txn_break(t, ST_OUT_OF_MEMORY);
+	KV_TRY(txn_read_unchecked(t, slice_buf(&t->part_key), &e));
+	*value = e.value;
+	return ST_OK;
+}
+
+static Status
+count_memory(Txn *t, size_t bytes)
+{
+	t->parts_taken += bytes;
+	if (t->parts_taken <= PARTS_MEMORY_MAX)
+		return ST_OK;
+	return txn_break(t, status_fail(ST_BATCH_TOO_LARGE,
+									"the elements that one command or transaction writes take more than %zu MB",
+									PARTS_MEMORY_MAX >> 20));
+}
+
+static Status
+keep_value(Txn *t, TxnPart *p, Slice value)
+{
+	if (value.len > KV_VALUE_MAX)
+		return txn_break(t, status_fail(ST_VALUE_TOO_LARGE, "an element takes at most %d bytes, this one %zu",
+										KV_VALUE_MAX, value.len));
+	if (value.len > p->room) {
+		/* A page is written again and again while it grows. */
+		size_t room = value.len > 2 * (size_t) p->room ? value.len : 2 * (size_t) p->room;
+		uint8_t *memory;
+
+		KV_TRY(count_memory(t, room));
+		memory = arena_alloc(&t->memory, room);
+		if (memory == NULL)
+			return txn_break(t, status_fail(ST_OUT_OF_MEMORY, "no memory for %zu bytes of a transaction", room));
+		p->value = memory;
+		p->room = (uint32_t) room;
+	}
+	if (value.len > 0)
+		memmove(p->value, value.data, value.len);
+	p->len = (uint32_t) value.len;
+	return ST_OK;
+}
+
+Status
+txn_generation_write(Txn *t, TxnGeneration *g, Slice kind_and_name, const Slice *value)
+{
+	size_t before = g->parts.n;
+	TxnPart *p = key_table_entry(&g->parts, kind_and_name);
+
+	if (p == NULL)
+		return txn_break(t, ST_OUT_OF_MEMORY);
+	if (g->parts.n > before)
+		KV_TRY(count_memory(t, PART_OVERHEAD + kind_and_name.len));
+	p->deleted = value == NULL;
+	return keep_value(t, p, value != NULL ? *value : slice_of(NULL, 0));
+}
+
+Status
+txn_part_write(Txn *t, Slice prefix, bool is_new, Slice kind_and_name, const Slice *value)
+{
+	TxnGeneration *g;
+
+	KV_TRY(generation_of(t, prefix, is_new, &g));
+	return txn_generation_write(t, g, kind_and_name, value);
+}
+
+/* Txn.part_key is the prefix of the copy. */
+static Status
+copy_generation(Txn *t, size_t original)
+{
+	const TxnGeneration *from;
+	TxnGeneration *to;
+
+	KV_TRY(generation_of(t, slice_buf(&t->part_key), true, &to));
+	from = txn_generation_at(t, original);
+	to->base = from->base;
+	for (size_t i = 0; i < from->parts.n; i++) {
+		const TxnPart *p = key_table_at(&from->parts, i);
+		Slice value = slice_of(p->value, p->len);
+
+		KV_TRY(txn_generation_write(t, to, p->key, p->deleted ? NULL : &value));
+	}
+	return ST_OK;
+}
+
+Status
+txn_parts_copy(Txn *t, const Entry *from, Slice to, Buf *head)
+{
+	uint64_t generation = txn_new_generation();
+	TxnGeneration *original;
+	Head decoded;
+
+	KV_TRY(head_decode(from->value, &decoded));
+	KV_TRY(buf_set(head, from->value));
+	if (decoded.generation == 0)
+		return ST_OK;
+	txn_head_rename(slice_buf(head), generation);
+	KV_TRY(twin_prefix(from->key, decoded.generation, &t->part_key));
+	KV_TRY(generation_of(t, slice_buf(&t->part_key), false, &original));
+	KV_TRY(twin_prefix(to, generation, &t->part_key));
+	return copy_generation(t, (size_t) (original - txn_generation_at(t, 0)));
+}

@@ -1,0 +1,63 @@
+/*
+ * txn_parts.h - the parts of collections that a transaction reads and writes, and how they reach the log.
+ *
+ * Parts are neither checked nor watched. Each write of a part stands in a group with its head, and the transaction has
+ * read that head (rule K1).
+ */
+#ifndef BACKEND_TXN_PARTS_H
+#define BACKEND_TXN_PARTS_H
+
+#include "storage/twin.h"
+#include "txn_view.h"
+
+typedef struct TxnPart {
+	Slice key; /* kind and name; comes first: common/key_table.h */
+	uint8_t *value;
+	uint32_t len, room;
+	bool deleted;
+} TxnPart;
+
+/* One generation of one collection. */
+typedef struct TxnGeneration {
+	Slice prefix; /* of its parts; comes first: common/key_table.h */
+	Slice base;   /* the prefix under which the store has what is not in `parts`; empty: it has nothing */
+	uint64_t number;
+	KeyTable parts; /* TxnPart[] */
+	/* Set when the transaction ends */
+	size_t head; /* the number of its key in Txn.keys */
+	enum { GENERATION_DROPPED, GENERATION_DELETES, GENERATION_IN_RECORD, GENERATION_STAGED } goes;
+} TxnGeneration;
+
+static inline TxnGeneration *
+txn_generation_at(const Txn *t, size_t i)
+{
+	return key_table_at(&t->generations, i);
+}
+
+/* ---- txn_parts.c: inside of a body. A failure breaks the transaction. */
+/* NOT_FOUND. is_new: the store has no part with this prefix. The value lives until the next call. */
+KV_CHECK Status txn_part_get(Txn *t, Slice prefix, bool is_new, Slice kind_and_name, Slice *value);
+/* value NULL: delete it. */
+KV_CHECK Status txn_part_write(Txn *t, Slice prefix, bool is_new, Slice kind_and_name, const Slice *value);
+/* The same for a generation that the transaction has. */
+KV_CHECK Status txn_generation_write(Txn *t, TxnGeneration *g, Slice kind_and_name, const Slice *value);
+/* Makes `to` a copy of the collection whose head is `from`: *head becomes the copy's head. */
+KV_CHECK Status txn_parts_copy(Txn *t, const Entry *from, Slice to, Buf *head);
+/* Gives a head with parts another generation, in place. */
+void txn_head_rename(Slice head, uint64_t generation);
+/* Not 0. */
+uint64_t txn_new_generation(void);
+/* This process's random numbers. */
+Prng *txn_random(void);
+void txn_parts_free(Txn *t);
+
+/* ---- txn_stage.c: after the body, outside of a read */
+/*
+ * Decides which parts go into the transaction's record, beside `ops` other operations. It writes the others now, in
+ * records of their own, and renews `turn` meanwhile. Nothing has taken effect if it fails. *again: run the body again.
+ */
+KV_CHECK Status txn_stage(Txn *t, uint32_t ops, uint32_t turn, int timeout_ms, bool *again);
+/* REQUIRES txn_stage(). The operations on parts that the record has. Txn.staged: some have conditions. */
+KV_CHECK Status txn_each_part(const Txn *t, TxnOpVisit visit, void *arg);
+
+#endif

@@ -1,0 +1,456 @@
+/*
+ * txn_stage.c - gets the parts that a transaction has written into the log. A backend runs it when the body has ended.
+ *
+ * As a rule they all go into the transaction's record. A generation that does not fit is staged: its parts are written
+ * before, in records of their own, and no head names them yet. A lease keeps the sweeper away. The transaction's record
+ * then writes the head, on condition that the lease is still there and that nothing has changed which the body read.
+ *
+ * Parts that a head names already must not change before that record. So a collection with very many changes is staged
+ * as a whole, under a new generation.
+ */
+#include "ops_internal.h"
+#include "port/clock.h"
+#include "txn_parts.h"
+#include "txn_turn.h"
+#include "types/collection.h"
+
+#define LEASE_MS 60000
+/* Larger staged records would hold up other writers. */
+#define STAGED_PARTS 8192
+#define STAGED_BYTES ((size_t) 1 << 20)
+#define OP_OVERHEAD 48 /* bytes of an operation besides its key and value, at most */
+#define RECORD_BYTES ((size_t) KV_RECORD_MAX - 4096)
+
+/* A number of operations and their bytes in the log. */
+typedef struct Size {
+	size_t ops, bytes;
+} Size;
+
+typedef struct Stage {
+	Txn *txn;
+	TxnGeneration *generation;
+	Size room; /* that is left in the transaction's record */
+	uint32_t turn;
+	WriteOptions options;
+	Buf key, from, end;
+	Buf batch; /* the operations of the next staged record */
+	Buf left;  /* the first one of the record after that */
+	uint32_t batched;
+	bool has_lease;
+} Stage;
+
+static bool
+is_in_place(const TxnGeneration *g)
+{
+	return slice_eq(g->base, g->prefix);
+}
+
+static bool
+is_copy(const TxnGeneration *g)
+{
+	return g->base.len > 0 && !is_in_place(g);
+}
+
+/* Does the part have an operation, given where its generation goes? */
+static bool
+is_logged(const TxnGeneration *g, const TxnPart *p)
+{
+	return p->deleted ? is_in_place(g) : g->goes != GENERATION_DELETES;
+}
+
+static Status
+make_op(Slice prefix, Slice kind_and_name, const Slice *value, Buf *key, Op *op)
+{
+	KV_TRY(buf_set(key, prefix));
+	KV_TRY(buf_append_slice(key, kind_and_name));
+	*op = (Op){ .kind = value != NULL ? OP_PUT : OP_DELETE, .key = slice_buf(key) };
+	if (value != NULL)
+		op->value = *value;
+	return ST_OK;
+}
+
+static Status
+each_own_part(const TxnGeneration *g, Buf *key, TxnOpVisit visit, void *arg)
+{
+	for (size_t i = 0; i < g->parts.n; i++) {
+		const TxnPart *p = key_table_at(&g->parts, i);
+		Slice value = slice_of(p->value, p->len);
+		Op op;
+
+		if (!is_logged(g, p))
+			continue;
+		KV_TRY(make_op(g->prefix, p->key, p->deleted ? NULL : &value, key, &op));
+		KV_TRY(visit(arg, &op));
+	}
+	return ST_OK;
+}
+
+static Status
+make_lease_op(const TxnGeneration *g, OpKind kind, Buf *key, Op *op)
+{
+	KV_TRY(twin_part_key(g->prefix, PART_LEASE, slice_of(NULL, 0), key));
+	*op = (Op){ .kind = kind, .condition = COND_PRESENT, .key = slice_buf(key) };
+	return ST_OK;
+}
+
+Status
+txn_each_part(const Txn *t, TxnOpVisit visit, void *arg)
+{
+	Buf key = { 0 };
+	Status st = ST_OK;
+	Op op;
+
+	for (size_t i = 0; i < t->generations.n && st == ST_OK; i++) {
+		const TxnGeneration *g = txn_generation_at(t, i);
+
+		if (g->goes == GENERATION_STAGED && (st = make_lease_op(g, OP_DELETE, &key, &op)) == ST_OK)
+			st = visit(arg, &op);
+		else if (g->goes == GENERATION_IN_RECORD || g->goes == GENERATION_DELETES)
+			st = each_own_part(g, &key, visit, arg);
+	}
+	buf_free(&key);
+	return st;
+}
+
+/* ---- the parts that the store has */
+
+/* Given each part of the base that the transaction has not written. Not within a write. */
+typedef Status (*BaseVisit)(Stage *s, Slice kind_and_name, Slice value, bool *stop);
+
+/* One read's worth, from s->from on, which it moves on. NOT_FOUND: that was the last part. */
+static Status
+walk_base(Stage *s, BaseVisit visit, bool *stop)
+{
+	Client *c = s->txn->client;
+	size_t prefix = s->generation->base.len;
+	Scan *scan = NULL;
+	Entry e;
+	Status st = op_begin_read(c, &(ReadOptions){ .timeout_ms = s->options.timeout_ms });
+
+	*stop = false;
+	if (st == ST_OK)
+		st = kvstore_scan_open(&c->snapshot, slice_buf(&s->from), slice_buf(&s->end), false, false, false,
+							   &scan);
+	while (st == ST_OK && !*stop && (st = kvstore_scan_next(scan, &e)) == ST_OK) {
+		Slice name = slice_of(e.key.data + prefix, e.key.len - prefix);
+
+		if (key_table_find(&s->generation->parts, name) == NULL)
+			st = visit(s, name, e.value, stop);
+	}
+	if (scan != NULL && (st == ST_OK || st == ST_BUSY)) {
+		st = buf_set(&s->from, kvstore_scan_last(scan));
+		if (st == ST_OK)
+			st = buf_append(&s->from, "", 1);
+	}
+	if (scan != NULL)
+		kvstore_scan_close(scan);
+	op_end_read(c);
+	turn_renew(s->turn);
+	return st;
+}
+
+static Status
+begin_base(Stage *s)
+{
+	bool unbounded;
+
+	KV_TRY(buf_set(&s->from, s->generation->base));
+	return slice_prefix_end(s->generation->base, &s->end, &unbounded);
+}
+
+/* ---- into the transaction's record */
+
+static size_t
+part_bytes(const TxnGeneration *g, Slice kind_and_name, size_t value_len)
+{
+	return OP_HEADER_SIZE + g->prefix.len + kind_and_name.len + value_len;
+}
+
+static Size
+size_of(const TxnGeneration *g)
+{
+	Size size = { 0 };
+
+	for (size_t i = 0; i < g->parts.n; i++) {
+		const TxnPart *p = key_table_at(&g->parts, i);
+
+		if (is_logged(g, p)) {
+			size.ops++;
+			size.bytes += part_bytes(g, p->key, p->len);
+		}
+	}
+	return size;
+}
+
+static bool
+take_room(Size *room, Size size)
+{
+	if (size.ops > room->ops || size.bytes > room->bytes)
+		return false;
+	room->ops -= size.ops;
+	room->bytes -= size.bytes;
+	return true;
+}
+
+/* BaseVisit */
+static Status
+take_part(Stage *s, Slice kind_and_name, Slice value, bool *stop)
+{
+	*stop = !take_room(&s->room, (Size){ 1, part_bytes(s->generation, kind_and_name, value.len) });
+	return *stop ? ST_OK : txn_generation_write(s->txn, s->generation, kind_and_name, &value);
+}
+
+/* Has the record room for all of the generation? A copy then gets the parts of its base as its own. */
+static Status
+try_record(Stage *s, bool *fits)
+{
+	Size before = s->room;
+	bool stop = !take_room(&s->room, size_of(s->generation));
+	Status st = ST_OK;
+
+	if (!stop && is_copy(s->generation)) {
+		st = begin_base(s);
+		while (st == ST_OK && !stop)
+			st = walk_base(s, take_part, &stop);
+	}
+	*fits = !stop;
+	if (stop)
+		s->room = before;
+	return st == ST_NOT_FOUND ? ST_OK : st;
+}
+
+/* ---- into records of their own */
+
+/* Each record renews the lease, on condition that it is still there. That operation also carries the shard's check. */
+static Status
+write_batch(Stage *s)
+{
+	Client *c = s->txn->client;
+	Reader batch = reader_of(s->batch.data, s->batch.len);
+	WriteOutcome out = { 0 };
+	Op op;
+
+	KV_TRY(make_lease_op(s->generation, OP_PUT, &s->key, &op));
+	op.condition = s->has_lease ? COND_PRESENT : COND_NONE;
+	op.flags = OP_TTL;
+	op.ttl_ms = LEASE_MS;
+	KV_TRY(op_write_begin(c, &s->options));
+	KV_TRY(op_write_add(c, &op));
+	while (reader_left(&batch) > 0) {
+		KV_TRY(op_decode(&batch, &op));
+		KV_TRY(op_write_add(c, &op));
+	}
+	KV_TRY(op_write_end(c, &s->options, 0));
+	KV_TRY(op_write_one(c, &out, NULL, NULL));
+	turn_renew(s->turn);
+	buf_clear(&s->batch);
+	s->batched = 0;
+	s->has_lease = true;
+	if (out.status == ST_OUTCOME_UNKNOWN || out.status == ST_NOT_FOUND)
+		return status_fail(ST_BUSY,
+						   "writing a large collection was interrupted: nothing was changed, try again");
+	return out.status;
+}
+
+static bool
+has_room_for(const Stage *s, size_t bytes)
+{
+	return s->batched == 0 || (s->batched < STAGED_PARTS && s->batched < type_limits.record_parts &&
+							   s->batch.len + bytes <= STAGED_BYTES);
+}
+
+/* TxnOpVisit */
+static Status
+stage_own(void *arg, Op *op)
+{
+	Stage *s = arg;
+
+	if (!has_room_for(s, op_encoded_size(op)))
+		KV_TRY(write_batch(s));
+	s->batched++;
+	return op_encode(&s->batch, op);
+}
+
+/* BaseVisit. A part that has no room waits in `left` for the next batch, since no record is written within a read. */
+static Status
+stage_from_base(Stage *s, Slice kind_and_name, Slice value, bool *stop)
+{
+	Op op;
+
+	KV_TRY(make_op(s->generation->prefix, kind_and_name, &value, &s->key, &op));
+	*stop = !has_room_for(s, op_encoded_size(&op));
+	s->batched += !*stop;
+	return op_encode(*stop ? &s->left : &s->batch, &op);
+}
+
+static Status
+stage_base(Stage *s)
+{
+	bool stop;
+	Status st = begin_base(s);
+
+	while (st == ST_OK && (st = walk_base(s, stage_from_base, &stop)) == ST_OK) {
+		if (!stop)
+			continue;
+		KV_TRY(write_batch(s));
+		KV_TRY(buf_set(&s->batch, slice_buf(&s->left)));
+		buf_clear(&s->left);
+		s->batched = 1;
+	}
+	return st == ST_NOT_FOUND ? ST_OK : st;
+}
+
+/* The collection gets a new generation, whose base is the old one. */
+static Status
+leave_place(Stage *s, const TxnKey *head)
+{
+	TxnGeneration *g = s->generation;
+	uint8_t *prefix = arena_alloc(&s->txn->memory, g->prefix.len);
+
+	if (prefix == NULL)
+		return status_fail(ST_OUT_OF_MEMORY, "no memory for a transaction");
+	g->number = txn_new_generation();
+	memcpy(prefix, g->prefix.data, g->prefix.len);
+	(void) part_number(g->number, prefix + g->prefix.len - PART_NUMBER_SIZE);
+	g->prefix.data = prefix; /* nobody looks it up any more */
+	txn_head_rename(slice_of(head->value, head->len), g->number);
+	return ST_OK;
+}
+
+static Status
+stage_generation(Stage *s)
+{
+	TxnGeneration *g = s->generation;
+	const TxnKey *head = txn_key_at(s->txn, g->head);
+
+	KV_TRY(rights_key(head->key, RIGHTS_OF_KEYS));
+	if (is_in_place(g))
+		KV_TRY(leave_place(s, head));
+	s->has_lease = false;
+	s->txn->staged = true;
+	count_staged_build();
+	KV_TRY(each_own_part(g, &s->txn->part_key, stage_own, s));
+	if (g->base.len > 0)
+		KV_TRY(stage_base(s));
+	return write_batch(s);
+}
+
+/* ---- the plan */
+
+/* Which head names it when the transaction is through? One that has lost its head only deletes, to help the sweeper. */
+static Status
+find_head(Txn *t, TxnGeneration *g)
+{
+	const TxnKey *k;
+	Head head;
+
+	g->goes = GENERATION_DROPPED;
+	KV_TRY(twin_head_key(g->prefix, &t->part_key));
+	k = key_table_find(&t->keys, slice_buf(&t->part_key));
+	if (k == NULL || (k->write != WRITE_PUT && k->write != WRITE_DELETE))
+		return ST_OK;
+	g->head = (size_t) (k - txn_key_at(t, 0));
+	if (k->write == WRITE_PUT && k->typed && head_decode(slice_of(k->value, k->len), &head) == ST_OK &&
+		head.generation == g->number)
+		g->goes = GENERATION_IN_RECORD;
+	else if (is_in_place(g))
+		g->goes = GENERATION_DELETES;
+	return ST_OK;
+}
+
+/* What the record has left for parts. Each generation may need an operation for its lease. */
+static Size
+room_for_parts(const Txn *t, uint32_t ops)
+{
+	Size used = { ops + t->generations.n, txn_message_bytes(t) };
+	Size room = { KV_BATCH_OPS_MAX, RECORD_BYTES };
+	const TxnRange *range = (const TxnRange *) (const void *) t->ranges.data;
+
+	for (size_t i = 0; i < t->keys.n; i++)
+		used.bytes += txn_key_at(t, i)->key.len + txn_key_at(t, i)->len + OP_OVERHEAD;
+	for (size_t i = 0; i < t->ranges.len / sizeof *range; i++)
+		used.bytes += range[i].start.len + range[i].end.len + OP_OVERHEAD;
+	for (size_t i = 0; i < t->generations.n; i++)
+		used.bytes += txn_generation_at(t, i)->prefix.len + OP_OVERHEAD;
+	if (!take_room(&room, used))
+		return (Size){ 0 };
+	if (room.ops > type_limits.record_parts)
+		room.ops = type_limits.record_parts;
+	return room;
+}
+
+/* Staging what is in place costs the most, so that has the first claim to the record. */
+static int
+rank_of(const TxnGeneration *g)
+{
+	return g->goes == GENERATION_DELETES ? 2 : !is_in_place(g);
+}
+
+/* The base has to be as the body saw it, or newer. If it is newer, the check of its head will fail. */
+static Status
+await_view(Stage *s, bool *again)
+{
+	uint64_t deadline_ns = clock_mono_ns() + UINT64_C(1000000) * (uint64_t) s->options.timeout_ms;
+
+	*again = ahead_wait(&s->txn->view.needs, deadline_ns) != ST_OK;
+	if (*again && clock_mono_ns() >= deadline_ns)
+		return status_fail(ST_TIMEOUT, "a write that this transaction read was not committed in time");
+	return ST_OK;
+}
+
+static Status
+place_generation(Stage *s, bool *again)
+{
+	TxnGeneration *g = s->generation;
+	bool fits;
+
+	if (is_copy(g))
+		KV_TRY(await_view(s, again));
+	if (*again)
+		return ST_OK;
+	KV_TRY(try_record(s, &fits));
+	if (fits)
+		return ST_OK;
+	g->goes = g->goes == GENERATION_DELETES ? GENERATION_DROPPED : GENERATION_STAGED;
+	if (g->goes == GENERATION_STAGED && is_in_place(g))
+		return await_view(s, again);
+	return ST_OK;
+}
+
+static Status
+place_all(Stage *s, bool *again)
+{
+	Txn *t = s->txn;
+
+	for (size_t i = 0; i < t->generations.n; i++)
+		KV_TRY(find_head(t, txn_generation_at(t, i)));
+	for (int rank = 0; rank < 3; rank++)
+		for (size_t i = 0; i < t->generations.n && !*again; i++) {
+			s->generation = txn_generation_at(t, i);
+			if (s->generation->goes != GENERATION_DROPPED && rank_of(s->generation) == rank)
+				KV_TRY(place_generation(s, again));
+		}
+	for (size_t i = 0; i < t->generations.n && !*again; i++) {
+		s->generation = txn_generation_at(t, i);
+		if (s->generation->goes == GENERATION_STAGED)
+			KV_TRY(stage_generation(s));
+	}
+	return ST_OK;
+}
+
+Status
+txn_stage(Txn *t, uint32_t ops, uint32_t turn, int timeout_ms, bool *again)
+{
+	Stage s = { .txn = t,
+				.room = room_for_parts(t, ops),
+				.turn = turn,
+				.options = { .ack = ACK_QUORUM, .timeout_ms = timeout_ms } };
+	Status st = place_all(&s, again);
+
+	buf_free(&s.key);
+	buf_free(&s.from);
+	buf_free(&s.end);
+	buf_free(&s.batch);
+	buf_free(&s.left);
+	return st;
+}

@@ -1,0 +1,113 @@
+/*
+ * resp_collection.c - collections as Redis commands see them, and the errors of the commands that use them.
+ */
+#include "resp_collection.h"
+
+#include "resp_answer.h"
+#include "resp_roster.h"
+
+/* An answer takes at least so many bytes for each element. */
+#define ELEMENT_BYTES_MIN 6
+
+/* In a transaction, an error is the command's answer only if the command has changed nothing. */
+static Status
+answer_failure(RespClient *k, Status st, size_t mark, size_t opened, size_t writes)
+{
+	char why[STATUS_DETAIL_MAX];
+	bool broken;
+
+	memcpy(why, status_detail(), strlen(status_detail()) + 1);
+	if (k->txn != NULL && (op_collections_changed(opened) || txn_writes(k->txn) != writes))
+		(void) txn_break(k->txn, st);
+	(void) !op_collections_close(opened); /* it fails only if the transaction is broken already */
+	broken = k->txn != NULL && txn_failure(k->txn) != ST_OK;
+	(void) status_fail(st, "%s", why);
+	if (broken)
+		return st;
+	k->client.out.len = mark;
+	return resp_refuse(k, st);
+}
+
+Status
+resp_call(RespClient *k, const RespRequest *r, RespHandler run)
+{
+	size_t mark = k->client.out.len, opened = op_collections_mark();
+	size_t writes = k->txn != NULL ? txn_writes(k->txn) : 0;
+	bool outer = k->uses_collections, uses;
+	Status st;
+
+	k->uses_collections = false;
+	st = run(k, r);
+	uses = k->uses_collections;
+	k->uses_collections = outer;
+	if (st == ST_OK)
+		return uses ? op_collections_close(opened) : ST_OK;
+	if (uses || st == ST_WRONG_TYPE || st == ST_BAD_REQUEST)
+		return answer_failure(k, st, mark, opened, writes);
+	return st;
+}
+
+static Status
+before_open(RespClient *k, Slice key)
+{
+	k->uses_collections = true;
+	return resp_before_look_up(k, key);
+}
+
+Status
+resp_open(RespClient *k, Slice key, CollectionType type, Collection **c)
+{
+	KV_TRY(before_open(k, key));
+	KV_TRY(op_collection_open(&k->client, resp_internal(k, key), type, c));
+	resp_roster_count_lookup((*c)->exists);
+	return ST_OK;
+}
+
+Status
+resp_open_to_write(RespClient *k, Slice key, CollectionType type, Collection **c)
+{
+	KV_TRY(before_open(k, key));
+	KV_TRY(rights_key(resp_internal(k, key), RIGHTS_OF_KEYS));
+	return resp_open(k, key, type, c);
+}
+
+Status
+resp_replace(RespClient *k, Slice key, CollectionType type, Collection **c)
+{
+	KV_TRY(before_open(k, key));
+	return op_collection_replace(&k->client, resp_internal(k, key), type, c);
+}
+
+Status
+resp_check_elements(RespClient *k, const Slice *arg, int n)
+{
+	k->uses_collections = true;
+	for (int i = 0; i < n; i++)
+		KV_TRY(resp_check_value(arg[i]));
+	return ST_OK;
+}
+
+static Status
+check_answer(RespClient *k, uint64_t more)
+{
+	k->uses_collections = true;
+	if (k->client.out.len + more <= TXN_ANSWERS_MAX)
+		return ST_OK;
+	return status_fail(
+		ST_BATCH_TOO_LARGE,
+		"the answer would take more than %zu MB: ask for a range, or use HSCAN, SSCAN or ZSCAN",
+		TXN_ANSWERS_MAX >> 20);
+}
+
+Status
+resp_element(RespClient *k, Slice s)
+{
+	KV_TRY(check_answer(k, s.len));
+	return resp_bulk(k, s);
+}
+
+Status
+resp_expect_elements(RespClient *k, uint64_t n)
+{
+	return check_answer(k, (n < TXN_ANSWERS_MAX ? n : TXN_ANSWERS_MAX) * ELEMENT_BYTES_MIN);
+}

@@ -1,0 +1,161 @@
+/*
+ * resp_encodings.c - Redis' parameters for encodings, in shared memory. Any backend writes them.
+ *
+ * Deployment scripts set them, so CONFIG accepts them. They never change how a collection is stored.
+ */
+#include "resp_encodings.h"
+
+#include <stdatomic.h>
+#include <stdio.h>
+
+#include "common/integer.h"
+#include "resp_collection.h"
+#include "resp_word.h"
+
+enum {
+	HASH_ENTRIES,
+	HASH_VALUE,
+	SET_ENTRIES,
+	ZSET_ENTRIES,
+	ZSET_VALUE,
+	LIST_SIZE,
+	LIST_DEPTH,
+	STREAM_ENTRIES,
+	STREAM_BYTES,
+	HLL_BYTES,
+	SANITIZE,
+	VALUES
+};
+
+typedef enum Form { FORM_NUMBER, FORM_BYTES, FORM_WORD } Form;
+
+static const struct {
+	Form form;
+	int64_t initial, least, most;
+} values[VALUES] = {
+	[HASH_ENTRIES] = { FORM_NUMBER, 512, 0, INT64_MAX },
+	[HASH_VALUE] = { FORM_BYTES, 64, 0, INT64_MAX },
+	[SET_ENTRIES] = { FORM_NUMBER, 512, 0, INT64_MAX },
+	[ZSET_ENTRIES] = { FORM_NUMBER, 128, 0, INT64_MAX },
+	[ZSET_VALUE] = { FORM_BYTES, 64, 0, INT64_MAX },
+	[LIST_SIZE] = { FORM_NUMBER, -2, INT32_MIN, INT32_MAX },
+	[LIST_DEPTH] = { FORM_NUMBER, 0, 0, INT32_MAX },
+	[STREAM_ENTRIES] = { FORM_NUMBER, 100, 0, INT64_MAX },
+	[STREAM_BYTES] = { FORM_BYTES, 4096, 0, INT64_MAX },
+	[HLL_BYTES] = { FORM_BYTES, 3000, 0, INT64_MAX },
+	[SANITIZE] = { FORM_WORD, 0, 0, 2 },
+};
+
+/* Of SANITIZE. RESTORE checks every payload, whatever it says. */
+static const char *const words[] = { "no", "yes", "clients" };
+
+static const struct {
+	const char *name;
+	int value;
+} names[] = {
+	{ "hash-max-listpack-entries", HASH_ENTRIES }, { "hash-max-listpack-value", HASH_VALUE },
+	{ "hash-max-ziplist-entries", HASH_ENTRIES },  { "hash-max-ziplist-value", HASH_VALUE },
+	{ "hll-sparse-max-bytes", HLL_BYTES },         { "list-compress-depth", LIST_DEPTH },
+	{ "list-max-listpack-size", LIST_SIZE },       { "list-max-ziplist-size", LIST_SIZE },
+	{ "sanitize-dump-payload", SANITIZE },         { "set-max-intset-entries", SET_ENTRIES },
+	{ "stream-node-max-bytes", STREAM_BYTES },     { "stream-node-max-entries", STREAM_ENTRIES },
+	{ "zset-max-listpack-entries", ZSET_ENTRIES }, { "zset-max-listpack-value", ZSET_VALUE },
+	{ "zset-max-ziplist-entries", ZSET_ENTRIES },  { "zset-max-ziplist-value", ZSET_VALUE },
+};
+
+static const struct {
+	const char *suffix;
+	int64_t factor;
+} units[] = { { "", 1 },        { "b", 1 },        { "k", 1000 },       { "kb", 1 << 10 },
+			  { "m", 1000000 }, { "mb", 1 << 20 }, { "g", 1000000000 }, { "gb", 1 << 30 } };
+
+static _Atomic int64_t *current;
+
+size_t
+resp_encodings_shmem_size(void)
+{
+	return (VALUES * sizeof *current + 63) / 64 * 64;
+}
+
+void
+resp_encodings_shmem_init(void *mem)
+{
+	current = mem;
+	for (int i = 0; i < VALUES; i++)
+		atomic_init(&current[i], values[i].initial);
+}
+
+EncodingLimits
+resp_encoding_limits(void)
+{
+	return (EncodingLimits){ .hash_max_listpack_entries = current[HASH_ENTRIES],
+							 .hash_max_listpack_value = current[HASH_VALUE],
+							 .set_max_intset_entries = current[SET_ENTRIES],
+							 .zset_max_listpack_entries = current[ZSET_ENTRIES],
+							 .zset_max_listpack_value = current[ZSET_VALUE],
+							 .list_max_listpack_size = current[LIST_SIZE],
+							 .list_compress_depth = current[LIST_DEPTH],
+							 .stream_node_max_entries = current[STREAM_ENTRIES],
+							 .stream_node_max_bytes = current[STREAM_BYTES],
+							 .hll_sparse_max_bytes = current[HLL_BYTES] };
+}
+
+const char *
+resp_encoding_name(size_t i)
+{
+	return i < sizeof names / sizeof *names ? names[i].name : NULL;
+}
+
+const char *
+resp_encoding_value(size_t i, char room[ENCODING_TEXT_MAX])
+{
+	int64_t n = current[names[i].value];
+
+	if (values[names[i].value].form == FORM_WORD)
+		return words[n];
+	snprintf(room, ENCODING_TEXT_MAX, "%lld", (long long) n);
+	return room;
+}
+
+static bool
+parse_bytes(Slice text, int64_t *n)
+{
+	size_t digits = 0;
+
+	while (digits < text.len && text.data[digits] >= '0' && text.data[digits] <= '9')
+		digits++;
+	for (size_t i = 0; i < sizeof units / sizeof *units; i++)
+		if (resp_is_word(slice_of(text.data + digits, text.len - digits), units[i].suffix))
+			return integer_parse(slice_of(text.data, digits), n) &&
+				   !__builtin_mul_overflow(*n, units[i].factor, n);
+	return false;
+}
+
+static Status
+parse(Form form, Slice text, int64_t *n)
+{
+	if (form == FORM_BYTES)
+		return parse_bytes(text, n) ? ST_OK : status_fail(ST_BAD_REQUEST, "argument must be a memory value");
+	if (form == FORM_NUMBER)
+		return integer_parse(text, n)
+				   ? ST_OK
+				   : status_fail(ST_BAD_REQUEST, "argument couldn't be parsed into an integer");
+	for (*n = 0; *n < (int64_t) (sizeof words / sizeof *words); ++*n)
+		if (resp_is_word(text, words[*n]))
+			return ST_OK;
+	return status_fail(ST_BAD_REQUEST, "argument(s) must be one of the following: no, yes, clients");
+}
+
+Status
+resp_encoding_set(size_t i, Slice value)
+{
+	int which = names[i].value;
+	int64_t n = 0;
+
+	KV_TRY(parse(values[which].form, value, &n));
+	if (n < values[which].least || n > values[which].most)
+		return status_fail(ST_BAD_REQUEST, "argument must be between %lld and %lld inclusive",
+						   (long long) values[which].least, (long long) values[which].most);
+	current[which] = n;
+	return ST_OK;
+}

@@ -1,0 +1,21 @@
+/*
+ * resp_encodings.h - Redis' parameters for encodings, which CONFIG changes for this node until it restarts.
+ */
+#ifndef BACKEND_RESP_ENCODINGS_H
+#define BACKEND_RESP_ENCODINGS_H
+
+#include "common/bytes.h"
+
+#define ENCODING_TEXT_MAX 24
+
+/* Postmaster, before fork. */
+size_t resp_encodings_shmem_size(void);
+void resp_encodings_shmem_init(void *mem);
+
+/* The name of the i-th parameter; NULL: there are fewer. Some have two names. */
+const char *resp_encoding_name(size_t i);
+const char *resp_encoding_value(size_t i, char room[ENCODING_TEXT_MAX]);
+/* BAD_REQUEST, in Redis' words. */
+KV_CHECK Status resp_encoding_set(size_t i, Slice value);
+
+#endif

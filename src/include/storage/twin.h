@@ -1,0 +1,49 @@
+/*
+ * twin.h - the keys of the parts of collections, and the sweeper that deletes the parts that no head names.
+ *
+ * A collection's head is stored under its key. Its parts are in the twin of that keyspace:
+ *
+ *   keyspace + 128 | escaped place | 00 01 | generation (8, big-endian) | kind (1) | name
+ *
+ * Escaping turns each 00 into 00 FF, which keeps the order. So the parts of the keys in [a, b) are the range
+ * [twin_bound(a), twin_bound(b)). All up to the generation is the prefix of a part.
+ */
+#ifndef STORAGE_TWIN_H
+#define STORAGE_TWIN_H
+
+#include "storage/kvstore.h"
+#include "types/parts.h"
+
+/* ---- twin.c. Keys are internal. `out` is replaced. OUT_OF_MEMORY. */
+
+/* Room for the twin of a bound of `len` bytes. */
+#define TWIN_BOUND_ROOM(len) (2 * (len))
+Slice twin_bound_in(Slice bound, uint8_t *room);
+/* A bound may also be the end of a keyspace (range_space_end()). */
+KV_CHECK Status twin_bound(Slice bound, Buf *out);
+KV_CHECK Status twin_prefix(Slice key, uint64_t generation, Buf *out);
+KV_CHECK Status twin_part_key(Slice prefix, PartKind kind, Slice name, Buf *out);
+
+/* Its slices point into the key of the part. */
+typedef struct TwinKey {
+	Slice prefix;
+	uint64_t generation;
+	PartKind kind;
+	Slice name;
+} TwinKey;
+/* False: it is no key of a part. */
+bool twin_parse(Slice part, TwinKey *out);
+/* The key of the head. REQUIRES a part that twin_parse() accepts. */
+KV_CHECK Status twin_head_key(Slice part, Buf *out);
+
+/* Has this node had a part since its start? If not, its twin keyspaces are empty. Any process, also the postmaster. */
+bool twin_is_used(void);
+/* Within a read: adds the bytes of the parts of the keys in [start, end) to *sum, as kvstore_estimate() finds them. */
+KV_CHECK Status twin_add_estimate(Slice start, Slice end, EntrySum *sum);
+
+/* ---- sweeper.c */
+
+/* One step of the sweeper, in the reaper's process. It lowers *nap_us if the next one is due earlier. */
+KV_CHECK Status sweeper_step(uint64_t *nap_us);
+
+#endif

@@ -1,0 +1,347 @@
+/*
+ * sweeper.c - deletes the parts that no head names any more, through the log. The reaper runs it, on a leader.
+ *
+ * A pass goes through the twin keyspaces from generation to generation, and reads the head of each. It keeps nothing
+ * that the store does not have, so it may be killed at any time. It only deletes, so it works on a full disk.
+ *
+ * Its writes need no conditions. A generation that is dead in an applied snapshot of a range that the shard owns stays
+ * dead, and so do the elements that a trash part names (rules K2 to K4).
+ */
+#include "common/process_local.h"
+#include "kvstore_internal.h"
+#include "port/clock.h"
+#include "storage/range.h"
+#include "storage/twin.h"
+#include "types/collection.h"
+
+/* One step deletes at most so many parts one by one, in so many bytes, and looks for at most so long. */
+#define STEP_PARTS 4096
+#define STEP_BYTES ((size_t) 1 << 20)
+#define STEP_NS UINT64_C(5000000)
+/* After a step that has deleted nothing, the sweeper rests so many times as long. */
+#define REST_FACTOR 50
+#define PASS_REST_NS UINT64_C(500000000)
+#define WRITE_TIMEOUT_MS 5000
+
+typedef struct Sweeper {
+	uint32_t generation; /* of the gate */
+	Buf next;            /* the pass goes on at this key; empty: none is under way */
+	Buf in_trash;        /* if `next` is a trash part: its elements are deleted up to here; else empty */
+	uint64_t due_ns;     /* no step before */
+	Lsn pass_at;         /* what was applied when the last pass began */
+	uint64_t deadline;   /* the earliest that keeps a generation alive which that pass saw; 0: none */
+	/* Of one step */
+	Snapshot snapshot;
+	Buf body;
+	uint32_t ops, ranges;
+	uint64_t parts; /* that these delete */
+	Buf found, head, end, scratch;
+} Sweeper;
+
+static PROCESS_LOCAL Sweeper sweeper;
+
+static bool
+is_full(const Sweeper *w)
+{
+	return w->ops >= STEP_PARTS || w->body.len >= STEP_BYTES || w->ranges > 0;
+}
+
+static Status
+go_on_behind(Sweeper *w, Slice key)
+{
+	KV_TRY(buf_set(&w->next, key));
+	return buf_append(&w->next, "", 1);
+}
+
+/* ---- deleting */
+
+static Status
+add_deletion(Sweeper *w, Slice key)
+{
+	w->ops++;
+	w->parts++;
+	return op_encode(&w->body, &(Op){ .kind = OP_DELETE, .key = key });
+}
+
+/* One range deletion, if there are more parts than a record holds, and most range deletions are left to clients. */
+static Status
+delete_at_once(Sweeper *w, Slice start, Slice end, bool *done)
+{
+	EntrySum sum;
+	uint32_t cuts;
+
+	KV_TRY(kvstore_estimate(start, end, false, &sum, &cuts));
+	*done = entry_sum_keys(&sum) > type_limits.record_parts &&
+			kvstore_admit_ranges(kvstore_ranges_max() / 4 * 3, kvstore_range_bytes_max() / 4 * 3) == ST_OK;
+	if (!*done)
+		return ST_OK;
+	w->ops++;
+	w->ranges++;
+	w->parts += entry_sum_keys(&sum);
+	return op_encode(&w->body, &(Op){ .kind = OP_DELETE_RANGE, .key = start, .value = end });
+}
+
+/* NOT_FOUND: none is left. BUSY: the walk has done what it may. */
+static Status
+delete_found(Sweeper *w, Scan *scan)
+{
+	bool done;
+	Entry e;
+
+	KV_TRY(kvstore_scan_next(scan, &e));
+	KV_TRY(delete_at_once(w, e.key, slice_buf(&w->end), &done));
+	if (done)
+		return ST_NOT_FOUND;
+	for (;;) {
+		KV_TRY(add_deletion(w, e.key));
+		if (is_full(w))
+			return ST_OK;
+		KV_TRY(kvstore_scan_next(scan, &e));
+	}
+}
+
+/*
+ * Deletes the parts from *from up to w->end, as far as one step goes, and moves *from on. *done: none is left. It walks
+ * as a client does, so that runs of deleted parts are skipped, and compacted soon.
+ */
+static Status
+delete_parts(Sweeper *w, Buf *from, bool *done)
+{
+	Scan *scan;
+	Status st;
+
+	KV_TRY(kvstore_scan_open(&w->snapshot, slice_buf(from), slice_buf(&w->end), false, false, true, &scan));
+	kvstore_scan_keys_only(scan);
+	st = delete_found(w, scan);
+	*done = st == ST_NOT_FOUND;
+	if (st == ST_OK || st == ST_BUSY)
+		st = buf_set(from, kvstore_scan_last(scan));
+	if (st == ST_OK)
+		st = buf_append(from, "", 1);
+	kvstore_scan_close(scan);
+	return *done ? ST_OK : st;
+}
+
+/* ---- judging */
+
+/* NOT_FOUND. Notes when it will expire. */
+static Status
+look_up(Sweeper *w, Slice key, Entry *e)
+{
+	KV_TRY(kvstore_peek(&w->snapshot, key, e));
+	if (e->expire_ms != 0 && (w->deadline == 0 || e->expire_ms < w->deadline))
+		w->deadline = e->expire_ms;
+	return kvstore_complete_head(e);
+}
+
+/* The head of a range that is being copied here may still be to come. */
+static Status
+is_owned(Sweeper *w, Slice key, bool *owned)
+{
+	const Ownership *o;
+
+	KV_TRY(shard_table_at(&w->snapshot, &o));
+	*owned = o == NULL || key.data[0] != KEYSPACE_USER ||
+			 o->range[ownership_find(o, slice_of(NULL, 0), slice_of(key.data + 1, key.len - 1))].state ==
+				 RANGE_OWNED;
+	return ST_OK;
+}
+
+typedef enum Fate { FATE_LEFT_ALONE, FATE_LIVE, FATE_DEAD } Fate;
+
+static Status
+judge(Sweeper *w, const TwinKey *part, Fate *fate)
+{
+	bool owned;
+	Head head;
+	Entry e;
+	Status st;
+
+	*fate = FATE_LEFT_ALONE;
+	KV_TRY(twin_head_key(slice_buf(&w->found), &w->head));
+	KV_TRY(is_owned(w, slice_buf(&w->head), &owned));
+	if (!owned)
+		return ST_OK;
+	st = look_up(w, slice_buf(&w->head), &e);
+	if (st != ST_OK && st != ST_NOT_FOUND)
+		return st;
+	if (st == ST_OK && e.typed && head_decode(e.value, &head) != ST_OK)
+		return ST_OK;
+	if (st == ST_OK && e.typed && head.generation == part->generation) {
+		*fate = FATE_LIVE;
+		return ST_OK;
+	}
+	KV_TRY(twin_part_key(part->prefix, PART_LEASE, slice_of(NULL, 0), &w->scratch));
+	st = look_up(w, slice_buf(&w->scratch), &e);
+	if (st == ST_NOT_FOUND)
+		*fate = FATE_DEAD;
+	return st == ST_NOT_FOUND ? ST_OK : st;
+}
+
+/* ---- a generation */
+
+/* The trash part goes after its elements. Until then each step comes back to it. */
+static Status
+empty_trash(Sweeper *w, const TwinKey *trash)
+{
+	uint8_t number[PART_NUMBER_SIZE];
+	uint64_t first, count;
+	bool done;
+	Entry e;
+	Status st = kvstore_get(&w->snapshot, slice_buf(&w->found), &e);
+
+	if (st != ST_OK && st != ST_NOT_FOUND)
+		return st;
+	if (st == ST_NOT_FOUND || trash->name.len != PART_NUMBER_SIZE || e.value.len == 0 ||
+		get_varint(e.value.data, e.value.data + e.value.len, &count) == NULL)
+		return go_on_behind(w, slice_buf(&w->found));
+	first = part_number_of(trash->name.data);
+	KV_TRY(twin_part_key(trash->prefix, PART_ELEMENT, part_number(first + count, number), &w->end));
+	if (w->in_trash.len == 0 || !slice_eq(slice_buf(&w->next), slice_buf(&w->found)))
+		KV_TRY(twin_part_key(trash->prefix, PART_ELEMENT, part_number(first, number), &w->in_trash));
+	KV_TRY(delete_parts(w, &w->in_trash, &done));
+	if (!done)
+		return buf_set(&w->next, slice_buf(&w->found));
+	buf_clear(&w->in_trash);
+	KV_TRY(add_deletion(w, slice_buf(&w->found)));
+	return go_on_behind(w, slice_buf(&w->found));
+}
+
+/* w->found is the first key from w->next on, which may be a deleted one. Moves w->next on. */
+static Status
+sweep_generation(Sweeper *w)
+{
+	bool unbounded, done = true;
+	TwinKey part;
+	Fate fate;
+
+	if (!twin_parse(slice_buf(&w->found), &part))
+		return go_on_behind(w, slice_buf(&w->found));
+	KV_TRY(judge(w, &part, &fate));
+	if (fate == FATE_LIVE && part.kind <= PART_TRASH)
+		return part.kind == PART_TRASH ? empty_trash(w, &part) : go_on_behind(w, slice_buf(&w->found));
+	KV_TRY(slice_prefix_end(part.prefix, &w->end, &unbounded));
+	if (fate == FATE_DEAD) {
+		KV_TRY(buf_set(&w->next, slice_buf(&w->found)));
+		KV_TRY(delete_parts(w, &w->next, &done));
+	}
+	return done ? buf_set(&w->next, slice_buf(&w->end)) : ST_OK;
+}
+
+/* Sets w->found. A queue has many deleted parts before its first live one, so the walk is short. NOT_FOUND. */
+static Status
+find_next(Sweeper *w)
+{
+	Scan *scan;
+	Entry e;
+	Status st;
+
+	KV_TRY(
+		kvstore_scan_open(&w->snapshot, slice_buf(&w->next), slice_of(NULL, 0), true, false, false, &scan));
+	kvstore_scan_keys_only(scan);
+	scan_bound(scan, 0, 0);
+	st = kvstore_scan_next(scan, &e);
+	if (st == ST_OK || st == ST_BUSY)
+		st = buf_set(&w->found, kvstore_scan_last(scan));
+	kvstore_scan_close(scan);
+	return st;
+}
+
+/* ---- steps */
+
+/* Within a read. NOT_FOUND: the pass has reached its end. */
+static Status
+gather(Sweeper *w)
+{
+	uint64_t until_ns = clock_mono_ns() + STEP_NS;
+
+	do {
+		KV_TRY(find_next(w));
+		KV_TRY(sweep_generation(w));
+	} while (!is_full(w) && clock_mono_ns() < until_ns);
+	return ST_OK;
+}
+
+static Status
+take_step(Sweeper *w)
+{
+	uint64_t began_ns = clock_mono_ns(), now_ns, version;
+	Status st;
+
+	buf_clear(&w->body);
+	w->parts = w->ops = w->ranges = 0;
+	kvstore_begin_read(&w->snapshot, 0);
+	st = gather(w);
+	kvstore_end_read();
+	if (st != ST_OK && st != ST_NOT_FOUND)
+		return st;
+	now_ns = clock_mono_ns();
+	if (w->ops == 0 && !kvstore_no_space())
+		w->due_ns = now_ns + (now_ns - began_ns) * REST_FACTOR;
+	if (w->ops > 0)
+		KV_TRY(kvstore_write(w->generation, &w->body, w->ops, ACK_QUORUM, WRITE_TIMEOUT_MS, true, &version));
+	atomic_fetch_add(&kvs->parts_swept, w->parts);
+	if (st == ST_OK)
+		return ST_OK;
+	buf_clear(&w->next);
+	if (w->due_ns < now_ns + PASS_REST_NS)
+		w->due_ns = now_ns + PASS_REST_NS;
+	atomic_fetch_add(&kvs->sweeper_passes, 1);
+	return ST_OK;
+}
+
+/* While nothing is written and nothing expires, another pass would find nothing. */
+static Status
+begin_pass_if_due(Sweeper *w)
+{
+	static const uint8_t first = KEYSPACE_USER + KEYSPACE_TWIN;
+	uint64_t now = kvstore_clock();
+
+	if (w->deadline != 0 && w->deadline <= now && w->deadline > kvstore_applied_time())
+		KV_TRY(kvstore_advance_time(now));
+	if (kvstore_applied() == w->pass_at) {
+		atomic_store(&kvs->sweeper_behind_ns, 0);
+		return ST_OK;
+	}
+	w->pass_at = kvstore_applied();
+	w->deadline = 0;
+	atomic_store(&kvs->sweeper_behind_ns, clock_mono_ns());
+	return buf_set(&w->next, slice_of(&first, 1));
+}
+
+/* What a failed step has passed over is left to a new pass. */
+static void
+start_anew(Sweeper *w)
+{
+	buf_clear(&w->next);
+	buf_clear(&w->in_trash);
+	w->pass_at = 0;
+	atomic_store(&kvs->sweeper_behind_ns, 0);
+}
+
+Status
+sweeper_step(uint64_t *nap_us)
+{
+	uint32_t generation = wal_generation();
+	Sweeper *w = &sweeper;
+	uint64_t now_ns = clock_mono_ns();
+	Status st = ST_OK;
+
+	if (generation != w->generation)
+		start_anew(w);
+	w->generation = generation;
+	if (!twin_is_used() || !wal_generation_open(generation) || kvstore_applied() < wal_gate_from())
+		return ST_OK;
+	if (now_ns >= w->due_ns && w->next.len == 0)
+		st = begin_pass_if_due(w);
+	if (st == ST_OK && now_ns >= w->due_ns && w->next.len > 0)
+		st = take_step(w);
+	if (st != ST_OK) {
+		start_anew(w);
+		return st == ST_NOT_LEADER || st == ST_TIMEOUT || st == ST_OUTCOME_UNKNOWN ? ST_OK : st;
+	}
+	now_ns = clock_mono_ns();
+	if (w->next.len > 0 && w->due_ns < now_ns + *nap_us * 1000)
+		*nap_us = w->due_ns > now_ns ? (w->due_ns - now_ns) / 1000 : 0;
+	return ST_OK;
+}

@@ -1,0 +1,135 @@
+/*
+ * twin.c - builds and parses the keys of parts (storage/twin.h). Any process runs it.
+ */
+#include "storage/twin.h"
+
+#include "kvstore_internal.h"
+
+#define ESCAPED_ZERO 0xff
+#define PLACE_END 0x01
+#define GENERATION_SIZE 8
+
+Slice
+twin_bound_in(Slice bound, uint8_t *room)
+{
+	uint8_t *p = room;
+
+	*p++ = (uint8_t) (bound.data[0] + KEYSPACE_TWIN);
+	for (size_t i = 1; i < bound.len; i++) {
+		*p++ = bound.data[i];
+		if (bound.data[i] == 0)
+			*p++ = ESCAPED_ZERO;
+	}
+	return slice_of(room, (size_t) (p - room));
+}
+
+Status
+twin_bound(Slice bound, Buf *out)
+{
+	buf_clear(out);
+	KV_TRY(buf_reserve(out, TWIN_BOUND_ROOM(bound.len)));
+	out->len = twin_bound_in(bound, out->data).len;
+	return ST_OK;
+}
+
+Status
+twin_prefix(Slice key, uint64_t generation, Buf *out)
+{
+	uint8_t end[2 + GENERATION_SIZE] = { 0, PLACE_END };
+
+	(void) part_number(generation, end + 2);
+	KV_TRY(twin_bound(key, out));
+	return buf_append(out, end, sizeof end);
+}
+
+Status
+twin_part_key(Slice prefix, PartKind kind, Slice name, Buf *out)
+{
+	uint8_t byte = (uint8_t) kind;
+
+	KV_TRY(buf_set(out, prefix));
+	KV_TRY(buf_append(out, &byte, 1));
+	return buf_append_slice(out, name);
+}
+
+/* Where the escaped place ends; part.len or more if it does not. */
+static size_t
+place_end(Slice part)
+{
+	size_t at = 1;
+
+	while (at + 1 < part.len && (part.data[at] != 0 || part.data[at + 1] == ESCAPED_ZERO))
+		at += part.data[at] == 0 ? 2 : 1;
+	return at + 1 < part.len && part.data[at + 1] == PLACE_END ? at : part.len;
+}
+
+bool
+twin_parse(Slice part, TwinKey *out)
+{
+	size_t prefix = place_end(part) + 2 + GENERATION_SIZE;
+
+	if (prefix >= part.len || !is_twin_space(part.data[0]))
+		return false;
+	*out = (TwinKey){ .prefix = slice_of(part.data, prefix),
+					  .generation = part_number_of(part.data + prefix - GENERATION_SIZE),
+					  .kind = (PartKind) part.data[prefix],
+					  .name = slice_of(part.data + prefix + 1, part.len - prefix - 1) };
+	return true;
+}
+
+Status
+twin_head_key(Slice part, Buf *out)
+{
+	size_t end = place_end(part);
+
+	buf_clear(out);
+	KV_TRY(buf_reserve(out, end));
+	out->data[out->len++] = (uint8_t) (part.data[0] - KEYSPACE_TWIN);
+	for (size_t at = 1; at < end; at += part.data[at] == 0 ? 2 : 1)
+		out->data[out->len++] = part.data[at];
+	return ST_OK;
+}
+
+bool
+twin_is_used(void)
+{
+	return atomic_load(&kvs->twin_used);
+}
+
+/* Entries of any kind count: a move has to copy deletions, too. */
+void
+twin_open(void)
+{
+	const Version *v;
+	Snapshot s;
+
+	kvstore_begin_read(&s, 0);
+	v = read_superversion()->version;
+	for (uint32_t level = 0; level < LSM_LEVELS; level++)
+		for (uint32_t i = 0; i < v->ntables[level]; i++)
+			if (is_twin_space(v->tables[level][i]->largest.data[0]))
+				atomic_store(&kvs->twin_used, true);
+	kvstore_end_read();
+}
+
+Status
+twin_add_estimate(Slice start, Slice end, EntrySum *sum)
+{
+	Buf first = { 0 }, last = { 0 };
+	EntrySum parts = { 0 };
+	uint32_t cuts;
+	Status st;
+
+	if (!twin_is_used())
+		return ST_OK;
+	st = twin_bound(start, &first);
+	if (st == ST_OK)
+		st = twin_bound(end, &last);
+	if (st == ST_OK)
+		st = kvstore_estimate(slice_buf(&first), slice_buf(&last), false, &parts, &cuts);
+	sum->bytes += parts.bytes;
+	sum->disk_bytes += parts.disk_bytes;
+	buf_free(&first);
+	buf_free(&last);
+	return st;
+}
