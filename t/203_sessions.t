@@ -250,8 +250,9 @@ sub kills_while
 			$node->kill9('postmaster');
 			$node->start;
 		} else {
-			my $victim = ($node->children->{walwriter} || [])->[0];
-			kill 'KILL', $victim if $victim;
+			# Until the node has started over, it may still accept a connection that it then closes.
+			my $victim = $node->kill9('walwriter') // 0;
+			poll_until(sub { grep { $_ != $victim } @{ $node->children->{walwriter} || [] } }, 60, 'a new WAL writer');
 		}
 		$kills++;
 		close $end if $kills == 1;
