@@ -61,9 +61,14 @@ for my $own ($tag, $far) {
 	my $r = script("count {$own}:", "put {$own}:1 v", "scan {$own}:");
 	like("$r->{code} $r->{out}", qr/\A0 0\n0\n\{\Q$own\E\}:1\tv\n\d+\n\z/, "kvctl, in the shard of $own");
 }
-for my $lines ([ 'count a' ], [ "count {$tag}:", "get $far" ], [ "get $stays", "scan {$tag}:" ],
-	[ "count {$tag}:", "put $stays v" ]) {
-	like(script(@$lines)->{err}, qr/\{tag\}/, "refused: @$lines");
+for my $lines ([ "count {$tag}:", "get $far" ], [ "count {$tag}:", "put $stays v" ]) {
+	my $r = script(@$lines);
+	like("$r->{code} $r->{err}", qr/\A[1-9].*\{tag\}/s, "refused: @$lines");
+}
+for my $read ([ "count ''", qr/^2$/m ], [ "scan --keys ''", qr/^\{\Q$far\E\}:1$/m ], [ "scan {$far}:", qr/:1\tv$/m ]) {
+	my $r = script($read->[0] =~ /\{/ ? "count {$tag}:" : (), $read->[0], "put {$tag}:1 v");
+	like("$r->{code} $r->{err}", qr/\A0 .*outside the transaction/, "read outside, with a warning: $read->[0]");
+	like($r->{out}, $read->[1], '... and with its result');
 }
 
 sub http

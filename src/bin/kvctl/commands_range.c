@@ -77,16 +77,34 @@ in_transaction(Ctl *ctl, bool can)
 	return ctl->txn != NULL && can;
 }
 
+/* A transaction cannot check a range of several shards, or one that the user may read only in part. */
+static bool
+stays_in_transaction(Ctl *ctl, int code)
+{
+	if (code != KV_CROSS_SHARD && code != KV_DENIED)
+		return true;
+	ctl_warn(ctl, "this range is read outside the transaction, and commit does not check it");
+	return false;
+}
+
 /* The iterator, and its first item. */
 static int
 begin_scan(Ctl *ctl, kv_client *client, kv_at at, const kv_scan_options *o, kv_iter **it, kv_item *first)
 {
-	bool joins = in_transaction(ctl, o->read.read != KV_READ_LOCAL && at.revision == 0 && at.time_ms == 0);
-	int code = joins ? kv_txn_scan(ctl->txn, o, it) : kv_scan_at(client, at, o, it);
+	int code;
 
+	if (in_transaction(ctl, o->read.read != KV_READ_LOCAL && at.revision == 0 && at.time_ms == 0)) {
+		code = kv_txn_scan(ctl->txn, o, it);
+		if (code == KV_OK)
+			code = kv_iter_next(*it, first);
+		if (stays_in_transaction(ctl, code))
+			return code;
+		kv_iter_free(*it);
+	}
+	code = kv_scan_at(client, at, o, it);
 	if (code == KV_OK)
 		code = kv_iter_next(*it, first);
-	if (joins || !try_allowed(ctl, client, code))
+	if (!try_allowed(ctl, client, code))
 		return code;
 	kv_iter_free(*it);
 	code = kv_scan_at(client, at, o, it);
@@ -132,6 +150,17 @@ run_scan(Ctl *ctl, const Args *a)
 	return code == KV_NOT_FOUND || code == KV_OK ? EXIT_DONE : ctl_fail(ctl, code);
 }
 
+static int
+count_allowed(Ctl *ctl, kv_client *client, const kv_range *r, kv_at at, const kv_read_options *o, uint64_t *count)
+{
+	int code = kv_count_at(client, r, at, o, count);
+
+	if (try_allowed(ctl, client, code))
+		code = kv_count_at(client, r, at, o, count);
+	kv_set_allowed(client, 0);
+	return code;
+}
+
 int
 run_count(Ctl *ctl, const Args *a)
 {
@@ -150,11 +179,10 @@ run_count(Ctl *ctl, const Args *a)
 		return ctl_usage(ctl, "--estimate knows only the present: leave it out, or --at");
 	if (in_transaction(ctl, a->option[LOCAL] == NULL && a->option[ESTIMATE] == NULL && a->option[AT] == NULL)) {
 		code = kv_txn_count(ctl->txn, &r, &count);
+		if (!stays_in_transaction(ctl, code))
+			code = count_allowed(ctl, client, &r, at, &o, &count);
 	} else if (a->option[ESTIMATE] == NULL) {
-		code = kv_count_at(client, &r, at, &o, &count);
-		if (try_allowed(ctl, client, code))
-			code = kv_count_at(client, &r, at, &o, &count);
-		kv_set_allowed(client, 0);
+		code = count_allowed(ctl, client, &r, at, &o, &count);
 	} else if ((code = kv_estimate(client, &r, &o, &size)) == KV_OK)
 		count = size.keys;
 	if (code != KV_OK)
