@@ -66,6 +66,10 @@ for my $watcher ($steady, $away, $late, $one) {
 }
 like($one->cursor, qr/\A\d+\z/, 'the cursor of keys in one shard is a number');
 
+my ($version) = sort { $a <=> $b } map { done('put', $_, $round) + 0 } qw(ka kh);
+my $refused = $first->kvctl(qw(watch --prefix k --count 100 --from), $version);
+like("$refused->{code} $refused->{err}", qr/\A[1-9].*belongs to one shard/, 'one version is no cursor for two shards');
+
 my $out = test_dir() . '/now';
 my $pid = start_command({ out => $out }, kvd_bin('kvctl'), '-u', $uri, qw(watch --prefix k --format csv --count),
 	scalar @keys);

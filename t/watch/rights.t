@@ -46,11 +46,18 @@ is($expanded->text(2), 'put app/2=2; delete app/1, delete app/2', '... and expan
 
 my $strict = watch(key => 'app/1');
 like(slurp($audit), qr/watch/, 'a watch of audited keys is in the audit log');
-user('grant', 'app', $_) for 'app/=', 'other=r';
+my $part = watch(prefix => 'app/', allowed => 1);
+user('grant', 'app', 'other=r');
+$c->put('app/3', 3);
+is($part->text, 'put app/3=3', 'with the flag, a watch goes on when the permissions for other keys change');
+is($all->failure->{status}, 'DENIED', '... and ends when more of its keys can be read');
+$all = watch(key => 'other', allowed => 1);
+user('grant', 'app', 'app/=');
 $c->put($_, 3) for 'app/1', 'other';
 is($strict->failure->{status}, 'DENIED', 'a revoked permission ends a watch');
 is(scalar @{ $strict->{changes} }, 0, '... before the next write is delivered');
-is($all->text, 'put other=3', 'with the flag, the watch goes on by the new permissions');
+is($part->failure->{status}, 'DENIED', '... also with the flag');
+is($all->text, 'put other=3', 'a watch of other keys goes on');
 user('delete', 'app');
 like($all->failure->{status}, qr/DENIED|LOGIN_NEEDED/, '... until its user is deleted');
 

@@ -14,6 +14,7 @@
 #include "common/process_local.h"
 #include "common/proto.h"
 #include "ipc/procslot.h"
+#include "common/hash.h"
 #include "ops_internal.h"
 #include "port/clock.h"
 #include "storage/history.h"
@@ -28,6 +29,7 @@ struct Watch {
 	unsigned flags;
 	WatchRights rights;
 	uint64_t rights_number, rights_until_ms; /* of the permissions by which all ranges were checked */
+	uint64_t readable;                       /* WATCH_ALLOWED_ONLY: a hash of the parts that may be read */
 	bool begun;                              /* a page was read */
 	bool catches_up;                         /* watch_catch_up() */
 	bool may_be_future;                      /* the cursor is still to be checked */
@@ -218,13 +220,59 @@ watch_remove(Watch *w, const FeedRange *r)
 }
 
 static Status
+hash_readable_parts(void *arg, const FeedRange *r, Slice first, Slice end)
+{
+	Watch *w = arg;
+	bool last = false, found;
+
+	(void) first;
+	(void) end;
+	if (r->single) {
+		w->readable = hash_mix(w->readable + 1 + (may_read(r->start, r->start, false) == ST_OK));
+		return ST_OK;
+	}
+	if (may_read(r->start, r->end, r->unbounded) == ST_OK) {
+		w->readable = hash_mix(w->readable + 2);
+		return ST_OK;
+	}
+	KV_TRY(buf_set(&w->from, r->start));
+	while (!last) {
+		KV_TRY(rights_next_span(&w->from, r->end, r->unbounded, &w->to, &last, &found));
+		if (!found)
+			break;
+		w->readable =
+			hash64(w->to.data, last ? 0 : w->to.len, hash64(w->from.data, w->from.len, w->readable));
+		KV_TRY(buf_set(&w->from, slice_buf(&w->to)));
+	}
+	return ST_OK;
+}
+
+/* If other keys become readable, or these no longer are, the client's copy would be wrong without its knowing. */
+static Status
+check_readable_parts(Watch *w)
+{
+	uint64_t before = w->readable;
+
+	w->readable = 0;
+	KV_TRY(changes_each_range(w->feed, hash_readable_parts, w));
+	if (w->begun && w->readable != before)
+		return status_fail(
+			ST_DENIED,
+			"the permissions for the watched keys have changed: begin again with the initial keys");
+	return ST_OK;
+}
+
+static Status
 check_rights(Watch *w)
 {
+	bool same;
+
 	KV_TRY(rights_login_valid());
-	if (w->rights != WATCH_ALL_OR_DENIED ||
-		(rights.number == w->rights_number && rights.until_ms == w->rights_until_ms))
-		return ST_OK;
-	KV_TRY(changes_each_range(w->feed, check_range, NULL));
+	same = rights.number == w->rights_number && rights.until_ms == w->rights_until_ms;
+	if (w->rights == WATCH_ALL_OR_DENIED && !same)
+		KV_TRY(changes_each_range(w->feed, check_range, NULL));
+	if (w->rights == WATCH_ALLOWED_ONLY && (!same || !w->begun))
+		KV_TRY(check_readable_parts(w));
 	note_rights(w);
 	return ST_OK;
 }

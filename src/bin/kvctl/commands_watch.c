@@ -72,6 +72,8 @@ parse_arguments(Watching *w, const Args *a)
 	w->options.cursor = a->option[FROM] != NULL ? a->option[FROM]->data : NULL;
 	if (w->options.cursor != NULL && w->options.cursor[0] == '\0')
 		return ctl_usage(w->ctl, "--from is empty; leave it out to begin now");
+	if (w->options.cursor != NULL && strcmp(w->options.cursor, "0") == 0)
+		w->options.cursor = "1"; /* for libkv, 0 is now */
 	if (w->ctl->timeout_ms < CTL_TIMEOUT_MS)
 		w->options.progress_ms = (int) w->ctl->timeout_ms; /* a silent node is left sooner, too */
 	w->path = a->option[CURSOR_FILE] != NULL ? a->option[CURSOR_FILE]->data : NULL;
@@ -201,12 +203,10 @@ fail_watch(const Watching *w, int code)
 {
 	if (code != KV_SNAPSHOT_GONE)
 		return ctl_fail(w->ctl, code);
-	return ctl_fail_hint(
-		w->ctl, code,
-		w->saved != NULL
-			? "changes were missed: remove the cursor file and start with --initial, or raise "
-			  "history_retention"
-			: "start with --initial instead, which prints all keys first, or raise history_retention");
+	return ctl_fail_hint(w->ctl, code,
+						 w->saved != NULL
+							 ? "changes were missed: remove the cursor file and start with --initial"
+							 : "start with --initial instead, which prints all keys first");
 }
 
 static int

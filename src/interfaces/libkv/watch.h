@@ -65,7 +65,9 @@ typedef struct Piece {
 /* The first piece starts at the first place. All other starts lie inside (low, high), so each piece is watched. */
 typedef struct Cursor {
 	Buf pieces;
-	Buf low, high; /* the watched places; an empty high: no end */
+	Buf low, high;       /* the watched places; an empty high: no end */
+	uint64_t bare;       /* the version, if the text was a single one; otherwise 0 */
+	uint16_t bare_shard; /* that has served this version; 0: none yet */
 } Cursor;
 
 static inline Piece *
@@ -95,6 +97,8 @@ KV_CHECK Status cursor_encode(const Cursor *c, Buf *out, uint32_t *count, uint64
 KV_CHECK Status cursor_set_places(Cursor *c, Placement placement, const Range *keys);
 /* Assigns pieces by the map if they are lost, or their shard is not in it, unless they know of a newer move. */
 KV_CHECK Status cursor_assign(Cursor *c, const ShardMap *map);
+/* Before a page is delivered. CROSS_SHARD: a second shard takes the bare version for one of its own. */
+KV_CHECK Status cursor_check_page(Cursor *c, uint16_t shard, const Page *page);
 /* The changes of this shard's page below `bound` are delivered. */
 KV_CHECK Status cursor_advance(Cursor *c, uint16_t shard, const Page *page, uint64_t bound);
 /*
@@ -115,7 +119,7 @@ typedef struct Stream {
 
 	Buf fragments; /* the items of an unfinished change */
 	bool unfinished;
-	bool initial; /* that is the initial change, which only a page of it can end */
+	bool initial;               /* that is the initial change, which only a page of it can end */
 	uint64_t revision, time_ms; /* of that change */
 
 	uint64_t down_ns;  /* since when no node serves it, or when that was last reported; 0: one does */

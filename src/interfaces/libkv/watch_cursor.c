@@ -5,6 +5,7 @@
  * shard that is asked for a version that is not its own names the next shard to ask.
  *
  * As text, a cursor is the first piece's version, then ",START:VERSION" for each other piece, with START in hex.
+ * Pieces of different shards are always written apart, so a bare version is that of one shard.
  *
  * Invariant: no version falls.
  */
@@ -83,6 +84,7 @@ cursor_parse(Cursor *c, const char *text, bool initial)
 	*c = (Cursor){ 0 };
 	for (bool ok = parse_version(&rest, &p.version); ok; ok = parse_next_piece(&rest, &p)) {
 		KV_TRY(buf_append(&c->pieces, &p, sizeof p));
+		c->bare = p.start_len == 0 ? p.version : 0;
 		if (*rest == '\0')
 			return ST_OK;
 	}
@@ -109,7 +111,7 @@ cursor_format(const Cursor *c, Buf *out)
 	if (cursor_first_new(c) == NULL) {
 		KV_TRY(buf_printf(out, "%" PRIu64, p[0].version));
 		for (size_t i = 1; i < n; i++)
-			if (p[i].version != p[i - 1].version)
+			if (p[i].version != p[i - 1].version || p[i].shard != p[i - 1].shard)
 				KV_TRY(format_piece(out, &p[i]));
 	}
 	return buf_append(out, "", 1);
@@ -376,6 +378,33 @@ apply_page(Cursor *c, uint16_t shard, const Page *page, uint64_t bound, bool *ad
 		}
 	}
 	join_alike(c);
+	return ST_OK;
+}
+
+Status
+cursor_check_page(Cursor *c, uint16_t shard, const Page *page)
+{
+	Reader r = reader_of(page->pieces.data, page->pieces.len);
+
+	for (uint32_t i = 0; c->bare != 0 && (page->flags & PROTO_PAGE_PIECES) != 0 && i < page->piece_count;
+		 i++) {
+		PagePiece said = page_take_piece(&r);
+		Piece *p, *end;
+
+		if (said.state != PROTO_PIECE_HERE && said.version <= c->bare)
+			continue;
+		KV_TRY(cut_out(c, said.start, said.end, &p, &end));
+		for (; p < end; p++) {
+			if (p->version != c->bare)
+				continue;
+			if (c->bare_shard != 0 && c->bare_shard != shard)
+				return status_fail(ST_CROSS_SHARD,
+								   "version %" PRIu64 " belongs to one shard, but the keys were on several: "
+								   "use the cursor of an earlier watch, or begin with the initial keys",
+								   c->bare);
+			c->bare_shard = shard;
+		}
+	}
 	return ST_OK;
 }
 

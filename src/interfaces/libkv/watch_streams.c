@@ -329,7 +329,7 @@ find_page(kv_watch *w)
 			w->current = s;
 	}
 	w->delivered = 0;
-	return ST_OK;
+	return w->current != NULL ? cursor_check_page(&w->cursor, w->current->shard, &w->page) : ST_OK;
 }
 
 Status
