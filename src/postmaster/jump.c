@@ -17,11 +17,11 @@
 #include "port/child.h"
 #include "port/proc.h"
 #include "postmaster_internal.h"
+#include "storage/history.h"
 #include "storage/kvstore.h"
 
 #define FLUSH_MS 86400000
-/* Beyond the newest position that is known: so much, and more for each second since, as others wrote meanwhile. */
-#define JUMP (UINT64_C(1) << 40)
+/* A jump is longer by so much for each second since the newest known position, as others wrote meanwhile. */
 #define JUMP_SECOND (UINT64_C(1) << 22)
 #define JUMP_SECONDS_MAX (UINT64_C(1) << 24)
 
@@ -32,7 +32,7 @@ jump_target(const Control *control, Lsn known, uint64_t seconds_since, Lsn *to)
 
 	if (seconds_since > JUMP_SECONDS_MAX)
 		seconds_since = JUMP_SECONDS_MAX;
-	*to = (known + JUMP + seconds_since * JUMP_SECOND + segment) & ~(segment - 1);
+	*to = (known + HISTORY_JUMP + seconds_since * JUMP_SECOND + segment) & ~(segment - 1);
 	if (*to > WAL_LSN_MAX / 2 + WAL_LSN_MAX / 4)
 		return status_fail(ST_OUT_OF_RANGE,
 						   "this data was restored so often that its log positions are used up: load "

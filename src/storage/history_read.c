@@ -3,6 +3,7 @@
  *
  * Run by any process. A search begins at a mark (history_apply.c) or at the floor, and walks the log from there.
  */
+#include "common/moment.h"
 #include "common/process_local.h"
 #include "history_internal.h"
 #include "ipc/epoch.h"
@@ -43,8 +44,8 @@ Status
 history_too_old(void)
 {
 	return status_fail(ST_SNAPSHOT_GONE,
-					   "history reaches back only to version %llu on this node (history_retention, "
-					   "history_max_size)",
+					   "history reaches back only to version %llu on this node (see history_retention and "
+					   "history_max_size; a compaction of history or a restore ends it, too)",
 					   (unsigned long long) shard_version(history_floor()));
 }
 
@@ -321,6 +322,28 @@ walk_to_time(HistoryWalk *w, uint64_t time, LogPoint *out)
 	return st == ST_NOT_FOUND ? ST_OK : st;
 }
 
+/* Between a jump's old end and the next record, the data had changes that this node never saw. */
+static Status
+check_not_in_jump(LogPoint p)
+{
+	LogPoint mark;
+
+	KV_TRY(history_mark_below(p.at, &mark));
+	if (mark.at != 0 && p.at - mark.at >= HISTORY_JUMP)
+		return status_fail(ST_SNAPSHOT_GONE,
+						   "this node was restored or recovered later, and its history begins there");
+	return ST_OK;
+}
+
+static Status
+time_too_old(void)
+{
+	char text[MOMENT_TEXT];
+
+	moment_text_utc(held.time, text);
+	return status_prefix(history_too_old(), "nothing is known from before %s", text);
+}
+
 Status
 history_locate_time(const Snapshot *s, uint64_t time, HistoryPlace *out)
 {
@@ -329,12 +352,15 @@ history_locate_time(const Snapshot *s, uint64_t time, HistoryPlace *out)
 	Status st;
 
 	if (time < held.time)
-		return history_too_old();
+		return time_too_old();
 	KV_TRY(history_point_before(s, held, time, &p));
 	w.at = p.at;
 	w.time = p.time;
 	st = walk_to_time(&w, time, &p);
 	history_walk_end(&w);
 	*out = place_between_records(p);
-	return st == ST_OK && p.at < history_floor() ? history_too_old() : st;
+	KV_TRY(st);
+	if (p.at < history_floor())
+		return history_too_old();
+	return p.at == held.at ? check_not_in_jump(p) : ST_OK;
 }

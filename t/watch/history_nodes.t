@@ -10,6 +10,7 @@ use warnings;
 use Test::More;
 use FindBin;
 use lib "$FindBin::Bin/..";
+use Time::HiRes ();
 use Kvd::Test;
 use Kvd::Cluster;
 use Kvd::Shards;
@@ -60,12 +61,16 @@ subtest 'fetched tables' => sub {
 		'... but it keeps history from there on');
 };
 
+my $time_of_lost;
+
 sub begins_anew
 {
 	my ($node, $before, $lost) = @_;
 	my $c = $node->client;
 	is(value_at($c, 'key'), 'last', 'it has the data');
 	is(value_at($c, 'key', at => $_), 'SNAPSHOT_GONE', "version $_ is too old") for $before, $lost;
+	like($node->kvctl('get', 'key', '--at', "\@$time_of_lost")->{err}, qr/restored or recovered|nothing is known/,
+		'... and so is its time');
 	my $new = $c->put('key', 'new')->{version};
 	cmp_ok($new, '>', $lost + 2**39, 'versions have jumped');
 	is(value_at($c, 'key', at => $c->stats->{'history.floor'}), 'last', 'history begins at the jump');
@@ -80,6 +85,7 @@ my $repo = test_dir() . '/backups';
 is($cluster->kvctl('backup', $repo)->{code}, 0, 'a backup');
 $cluster->stop_node($late);
 my $lost = put('key', 'lost');
+$time_of_lost = sprintf '%.3f', Time::HiRes::time();
 $cluster->stop_node($_) for $cluster->running;
 
 subtest 'a restore' => sub {

@@ -24,6 +24,9 @@ Lsn history_floor(void);
 /* Compaction has dropped no entry whose deadline is later than this log time. */
 uint64_t history_floor_time(void);
 
+/* A restore and --recover-alone raise the versions at least so far. */
+#define HISTORY_JUMP (UINT64_C(1) << 40)
+
 /* SNAPSHOT_GONE, with a message for the client that names the floor. */
 KV_CHECK Status history_too_old(void);
 
