@@ -125,7 +125,7 @@ ranges_cost_too_much(Lsn from, Lsn to)
 
 	if (superversion_ranges_below(sv, from) == superversion_ranges_below(sv, to))
 		return false;
-	if (superversion_ranges_half_full(sv))
+	if (superversion_ranges_short(sv))
 		return true;
 	/* Estimates read index blocks, so they are repeated only after a change. */
 	if (sv->version->number == measured_version &&

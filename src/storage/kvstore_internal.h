@@ -444,8 +444,10 @@ uint32_t superversion_ranges(const Superversion *sv);
 /* How many of them are older than this version, in all and in one memtable. */
 uint32_t superversion_ranges_below(const Superversion *sv, Lsn version);
 uint32_t memtable_ranges_below(const Memtable *m, Lsn version);
-/* Have they used up half of what kvstore_admit_ranges() allows? */
-bool superversion_ranges_half_full(const Superversion *sv);
+/* A move takes its next page only if there is room for so many more range deletions. */
+uint32_t ranges_needed_by_move(void);
+/* Is half of the room for range deletions used, or so much that a move would wait? */
+bool superversion_ranges_short(const Superversion *sv);
 /* What a snapshot sees of the range deletions of a superversion, for walks over many keys. */
 typedef struct SuperversionRanges {
 	RangeView base;

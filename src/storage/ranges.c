@@ -90,10 +90,18 @@ kvstore_range_bytes_max(void)
 	return (size_t) config.metadata_size / 8;
 }
 
-bool
-superversion_ranges_half_full(const Superversion *sv)
+uint32_t
+ranges_needed_by_move(void)
 {
-	return superversion_ranges(sv) >= kvstore_ranges_max() / 2 ||
+	return kvstore_ranges_max() / 4 + KV_BATCH_RANGES_MAX;
+}
+
+bool
+superversion_ranges_short(const Superversion *sv)
+{
+	uint32_t there = superversion_ranges(sv);
+
+	return there >= kvstore_ranges_max() / 2 || there + ranges_needed_by_move() > kvstore_ranges_max() ||
 		   superversion_range_bytes(sv) >= kvstore_range_bytes_max() / 2;
 }
 

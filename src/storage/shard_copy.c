@@ -128,8 +128,7 @@ encode_copy(const MoveStep *step, const CopyProgress *progress, const CopyPage *
 bool
 kvstore_shard_admits(void)
 {
-	return kvstore_admit_ranges(kvstore_ranges_max() / 4 + KV_BATCH_RANGES_MAX,
-								kvstore_range_bytes_max() / 4) == ST_OK;
+	return kvstore_admit_ranges(ranges_needed_by_move(), kvstore_range_bytes_max() / 4) == ST_OK;
 }
 
 static Status

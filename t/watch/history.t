@@ -213,6 +213,17 @@ subtest 'history yields' => sub {
 	pass('twice as many range deletions as are kept');
 };
 
+subtest 'history yields before a move would wait for it' => sub {
+	my $small = Kvd::Test->new('small')->init(metadata_size => '1MB', snapshot_retention => '100ms')->start;
+	my $client = $small->client;
+	my $most = $client->stats('ranges')->{'ranges.kept_max'};
+	my $for_moves = $most - int($most / 4) - 64;
+	cmp_ok($for_moves + 1, '<', int($most / 2), 'a move needs more than half of the room');
+	$client->drop_range("r$_", "r$_~") for 0 .. $for_moves;
+	ok(poll_until(sub { $client->stats('ranges')->{'ranges.kept'} <= $for_moves }, 60, 'room'), '... and gets it');
+	$small->stop;
+};
+
 subtest 'a full disk' => sub {
 	my $v = $c->put('k1', 'before')->{version};
 	$c->put('k1', 'after');
