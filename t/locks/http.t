@@ -103,6 +103,11 @@ my ($app, $blind) = (login('app', 'lock:{app-=rw'), login('blind', 'lock:=w'));
 	is_deeply([ map { @$_{qw(id user)} } @{ ask(GET => 'lease')->{leases} } ], [ $own, 'app' ],
 		'... and only its leases');
 	is_deeply(ask(GET => "lease/$two")->{keys}, [], 'it sees no hidden key on another lease');
+	{
+		local @login = login('other', 'other=w');
+		is_deeply([ @{ ask(GET => "lease/$own") }{qw(id user)} ], [ $own, undef ],
+			'another user does not learn whose it is');
+	}
 
 	$waiter = Kvd::Http->new($node->port);
 	$waiter->send_request(POST => "/v1/lock/app-1?lease=$own&number=1&wait=30s", fields => \@login);

@@ -21,9 +21,10 @@ my $secret = test_dir() . '/secret';
 is(run_command(kvd_bin('kvd'), '--make-secret', $secret)->{code}, 0, 'a secret for the nodes');
 
 my %rights = (none => [], r => ['app:=r'], w => ['app:=w'], rw => ['app:=rw'], all_r => ['=r'], all_w => ['=w'],
-	all_rw => ['=rw'], monitor => ['--monitor'], most => [qw(=rw --monitor --backup)], admin => ['--admin']);
+	all_rw => ['=rw'], monitor => ['--monitor'], most => [qw(=rw --monitor --backup)], admin => ['--admin'],
+	locks => ['lock:{app-=rw']);
 my %weaker = (none => [], r => ['w'], w => ['r'], rw => [qw(r w)], all_r => ['rw'], all_w => ['rw'],
-	all_rw => ['all_r'], monitor => ['all_rw'], admin => ['most']);
+	all_rw => ['all_r'], monitor => ['all_rw'], admin => ['most'], locks => ['rw']);
 
 my $all_three = qr/\A(?=.*one)(?=.*two)(?=.*three)/s; # hashed keys come in any order
 
@@ -43,6 +44,12 @@ my @commands = (
 	[ r => 'dump --prefix app: -q', $all_three ],
 	[ all_r => 'dump -q', $all_three ],
 	[ all_r => 'size', qr/\d/ ],
+	[ r => 'history app:1', qr/\tput\t.*one/ ],
+	[ r => 'watch app:1 --initial --count 1', qr/\tput\tapp:1\tone/ ],
+	[ w => 'lease grant 1min', qr/\A\w+$/ ],
+	[ none => 'lease list', qr/\A\z/ ],
+	[ locks => 'lock app-job echo held', qr/\Aheld$/ ],
+	[ admin => 'history --compact now', qr/./ ],
 	[ rw => 'incr app:n 5', qr/\A5$/ ],
 	[ rw => 'cas app:1 one uno', qr/\A\d+$/ ],
 	[ rw => '', qr/^6$/m, "begin\nincr app:n\ncommit\n" ],

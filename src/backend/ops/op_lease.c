@@ -27,6 +27,12 @@ is_administrator(void)
 	return rights_command(ACCESS_ADMIN, "lease") == ST_OK;
 }
 
+static bool
+sees_all_users(void)
+{
+	return is_administrator() || rights_command(ACCESS_MONITOR, "lease") == ST_OK;
+}
+
 Status
 lease_check_put(const Op *op)
 {
@@ -228,6 +234,8 @@ op_lease_get(Client *c, uint64_t id, LeaseInfo *out)
 	st = lease_get(&c->snapshot, id, &lease);
 	if (st != ST_OK)
 		return st == ST_NOT_FOUND ? gone(id) : st;
+	if (strcmp(lease.user, identity()->user) != 0 && !sees_all_users())
+		memset(lease.user, 0, sizeof lease.user);
 	return describe(c, &lease, out);
 }
 
@@ -317,7 +325,7 @@ op_lease_list(Client *c, uint64_t *after, LeaseVisit visit, void *arg, ScanEnd *
 	LeaseWalk w = { 0 };
 	Status st = lease_walk_leases(&w, *after);
 
-	l.all_users = is_administrator() || rights_command(ACCESS_MONITOR, "lease") == ST_OK;
+	l.all_users = sees_all_users();
 	if (st == ST_OK)
 		st = list_some(&l, &w, list_lease, end);
 	if (st == ST_OK && *end != SCAN_DONE)
