@@ -115,7 +115,8 @@ ctl_fail_hint(Ctl *ctl, int code, const char *hint)
 	fflush(ctl->out.file);
 	print_prefix(ctl);
 	if (too_old)
-		terminal_printf(stderr, "this server is too old for that; upgrade kvd there (it answered: %s)\n", why);
+		terminal_printf(stderr,
+			"this server is too old for that, or its leader is; upgrade kvd there (it answered: %s)\n", why);
 	else
 		terminal_printf(stderr, "%s%s%s\n", why, hint[0] != '\0' ? "; " : "", hint);
 	return exit_code_of(code);
