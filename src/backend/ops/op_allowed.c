@@ -10,7 +10,7 @@
 #define PAUSE_NS UINT64_C(50000000) /* a read that has lasted so long ends between two parts */
 
 /* What is left of the range, and the part that is walked now. */
-typedef struct Parts {
+typedef struct AllowedParts {
 	const KeyRange *range;
 	bool reverse, over;
 	Buf from, to; /* reverse: `to` moves down */
@@ -18,10 +18,10 @@ typedef struct Parts {
 	Buf first, last; /* of the part */
 	KeyRange part;
 	uint64_t until_ns;
-} Parts;
+} AllowedParts;
 
 static void
-parts_free(Parts *p)
+parts_free(AllowedParts *p)
 {
 	buf_free(&p->from);
 	buf_free(&p->to);
@@ -30,9 +30,9 @@ parts_free(Parts *p)
 }
 
 static Status
-parts_open(Parts *p, const KeyRange *range, bool reverse)
+parts_open(AllowedParts *p, const KeyRange *range, bool reverse)
 {
-	*p = (Parts){ .range = range, .reverse = reverse, .unbounded = range->unbounded };
+	*p = (AllowedParts){ .range = range, .reverse = reverse, .unbounded = range->unbounded };
 	p->until_ns = clock_mono_ns() + PAUSE_NS;
 	if (shard_is_hashed())
 		return status_fail(ST_BAD_REQUEST, "keys are hashed, so the keys that you may read are spread over "
@@ -43,7 +43,7 @@ parts_open(Parts *p, const KeyRange *range, bool reverse)
 
 /* The first part from p->from on, or in reverse the last one before p->to. */
 static Status
-find_part(Parts *p, bool *found)
+find_part(AllowedParts *p, bool *found)
 {
 	Buf from = { 0 }, end = { 0 };
 	bool last = false, more = true;
@@ -72,7 +72,7 @@ find_part(Parts *p, bool *found)
 
 /* *found false: that was all of them. */
 static Status
-next_part(Parts *p, bool *found)
+next_part(AllowedParts *p, bool *found)
 {
 	*found = false;
 	if (p->over)
@@ -94,7 +94,7 @@ next_part(Parts *p, bool *found)
 
 /* A part has come to its end. Is it time to end the read, too, or enough? *end as of op_scan(). */
 static Status
-part_ended(Client *c, const Parts *p, bool enough, ScanEnd *end)
+part_ended(Client *c, const AllowedParts *p, bool enough, ScanEnd *end)
 {
 	if (*end != SCAN_DONE || p->over || (!enough && clock_mono_ns() < p->until_ns))
 		return ST_OK;
@@ -106,7 +106,7 @@ Status
 op_scan_allowed(Client *c, const KeyRange *range, bool reverse, bool keys_only, ScanVisit visit, void *arg,
 				ScanEnd *end)
 {
-	Parts p;
+	AllowedParts p;
 	bool found = true;
 	Status st = parts_open(&p, range, reverse);
 
@@ -126,7 +126,7 @@ op_scan_allowed(Client *c, const KeyRange *range, bool reverse, bool keys_only, 
 Status
 op_count_allowed(Client *c, const KeyRange *range, uint32_t limit, uint64_t *count, ScanEnd *end)
 {
-	Parts p;
+	AllowedParts p;
 	bool found = true;
 	uint64_t n;
 	Status st = parts_open(&p, range, false);

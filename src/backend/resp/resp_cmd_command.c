@@ -146,15 +146,15 @@ static Status
 put_argument(RespClient *k, const SyntaxPart *p)
 {
 	static const char *const types[] = {
-		[PART_TOKEN] = "pure-token", [PART_ONE_OF] = "oneof", [PART_BLOCK] = "block"
+		[SYNTAX_TOKEN] = "pure-token", [PART_ONE_OF] = "oneof", [SYNTAX_BLOCK] = "block"
 	};
-	bool nested = p->kind == PART_ONE_OF || p->kind == PART_BLOCK, flags = p->optional || p->repeated;
+	bool nested = p->kind == PART_ONE_OF || p->kind == SYNTAX_BLOCK, flags = p->optional || p->repeated;
 
 	KV_TRY(resp_map(k, 2 + (p->token.len > 0) + flags + nested));
 	KV_TRY(resp_text(k, "name"));
 	KV_TRY(resp_bulk(k, p->name.len > 0 ? p->name : nested ? slice_str("option") : p->token));
 	KV_TRY(resp_text(k, "type"));
-	KV_TRY(resp_text(k, p->kind == PART_VALUE ? type_of(p->name) : types[p->kind]));
+	KV_TRY(resp_text(k, p->kind == SYNTAX_VALUE ? type_of(p->name) : types[p->kind]));
 	if (p->token.len > 0) {
 		KV_TRY(resp_text(k, "token"));
 		KV_TRY(resp_bulk(k, p->token));

@@ -40,18 +40,18 @@ classify(Slice text, SyntaxPart *out)
 		out->kind = PART_ONE_OF;
 		out->text = text;
 	} else if (second.len == 0) {
-		out->kind = is_token(first) ? PART_TOKEN : PART_VALUE;
+		out->kind = is_token(first) ? SYNTAX_TOKEN : SYNTAX_VALUE;
 		if (is_token(first))
 			out->token = first;
 		else
 			out->name = first;
 	} else if (is_token(first) && !is_token(second) && up_to(second, ' ') == second.len &&
 			   second.data[0] != '[') {
-		out->kind = PART_VALUE;
+		out->kind = SYNTAX_VALUE;
 		out->token = first;
 		out->name = second;
 	} else {
-		out->kind = PART_BLOCK;
+		out->kind = SYNTAX_BLOCK;
 		out->text = text;
 	}
 }

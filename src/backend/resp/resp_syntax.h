@@ -13,15 +13,15 @@
 
 #include "common/bytes.h"
 
-typedef enum PartKind {
-	PART_VALUE, /* name */
-	PART_TOKEN, /* token alone */
+typedef enum SyntaxKind {
+	SYNTAX_VALUE, /* name */
+	SYNTAX_TOKEN, /* token alone */
 	PART_ONE_OF,
-	PART_BLOCK /* of parts that stand together */
-} PartKind;
+	SYNTAX_BLOCK /* of parts that stand together */
+} SyntaxKind;
 
 typedef struct SyntaxPart {
-	PartKind kind;
+	SyntaxKind kind;
 	bool optional, repeated;
 	Slice name;  /* of a value; "" of others */
 	Slice token; /* the word in front of a value, or a token; "" none */
