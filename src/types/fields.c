@@ -255,7 +255,7 @@ verify(Collection *c, uint64_t *parts)
 	Place p = { 0 }, found;
 
 	if (!collection_is_inline(c))
-		KV_TRY(table_verify(c, parts));
+		KV_TRY(table_check(c, parts));
 	for (uint64_t i = 0; collection_is_inline(c) && i < c->count; i++) {
 		KV_TRY(next_place(c->type, slice_buf(&c->body), &p));
 		if (find_place(c, p.element.member, &found) != ST_OK || found.from != p.from)

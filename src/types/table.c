@@ -209,7 +209,7 @@ table_remove(Collection *c, const TableRow *row)
 /* ---- checking */
 
 Status
-table_verify(Collection *c, uint64_t *parts)
+table_check(Collection *c, uint64_t *parts)
 {
 	for (uint64_t slot = 0; slot < c->count; slot++) {
 		uint8_t room[SHORT_NAME_MAX];

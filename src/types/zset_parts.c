@@ -399,7 +399,7 @@ parts_verify(Collection *c, uint64_t *parts)
 		st = order_walk(&o, 0, c->count, false, check_key, &check);
 	buf_free(&check.member);
 	KV_TRY(order_close(&o, st));
-	return table_verify(c, parts);
+	return table_check(c, parts);
 }
 
 const ZsetFormOps zset_parts_form = {

@@ -44,6 +44,6 @@ KV_CHECK Status table_update(Collection *c, const TableRow *row, Slice value);
 KV_CHECK Status table_remove(Collection *c, const TableRow *row);
 
 /* Reads all slots, fields and values, and calls parts_forget(). CORRUPT. Adds the number of its parts to *parts. */
-KV_CHECK Status table_verify(Collection *c, uint64_t *parts);
+KV_CHECK Status table_check(Collection *c, uint64_t *parts);
 
 #endif
