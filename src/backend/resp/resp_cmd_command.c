@@ -52,17 +52,47 @@ static const struct {
 };
 #define WORDS (sizeof words / sizeof *words)
 
-static Status
-put_words(RespClient *k, const RespCommand *c, bool category)
+/* The categories of Redis' ACL that stand for a type of data. */
+static const struct {
+	const char *group, *category;
+} type_categories[] = {
+	{ "bitmap", "@bitmap" },           { "geo", "@geo" },       { "hash", "@hash" },
+	{ "hyperloglog", "@hyperloglog" }, { "list", "@list" },     { "set", "@set" },
+	{ "sorted-set", "@sortedset" },    { "stream", "@stream" }, { "string", "@string" },
+};
+
+typedef struct Words {
+	size_t n;
+	const char *word[WORDS + 2];
+} Words;
+
+/* The flags of a command, or its categories. */
+static Words
+words_of(const RespCommand *c, bool categories)
 {
-	size_t n = 0;
+	Words all = { 0 };
 
 	for (size_t i = 0; i < WORDS; i++)
-		n += (c->flags & words[i].flags) != 0;
-	KV_TRY(resp_set(k, n));
-	for (size_t i = 0; i < WORDS; i++)
 		if ((c->flags & words[i].flags) != 0)
-			KV_TRY(resp_simple(k, category ? words[i].category : words[i].flag));
+			all.word[all.n++] = categories ? words[i].category : words[i].flag;
+	if (!categories && c->keys.find != NULL) /* clients of Redis Cluster then ask COMMAND GETKEYS */
+		all.word[all.n++] = "movablekeys";
+	if (categories && (c->flags & RESP_FAST) == 0)
+		all.word[all.n++] = "@slow";
+	for (size_t i = 0; categories && i < sizeof type_categories / sizeof *type_categories; i++)
+		if (strcmp(c->group, type_categories[i].group) == 0)
+			all.word[all.n++] = type_categories[i].category;
+	return all;
+}
+
+static Status
+put_words(RespClient *k, const RespCommand *c, bool categories)
+{
+	Words all = words_of(c, categories);
+
+	KV_TRY(resp_set(k, all.n));
+	for (size_t i = 0; i < all.n; i++)
+		KV_TRY(resp_simple(k, all.word[i]));
 	return ST_OK;
 }
 
@@ -78,7 +108,7 @@ put_info(RespClient *k, const RespCommand *c)
 	KV_TRY(resp_int(k, c->keys.step));
 	KV_TRY(put_words(k, c, true));
 	KV_TRY(resp_set(k, 0)); /* tips for proxies */
-	KV_TRY(resp_set(k, 0)); /* places of keys that the three numbers cannot tell: there are none */
+	KV_TRY(resp_set(k, 0)); /* key specifications: clients use the three numbers, or COMMAND GETKEYS */
 	if ((c->flags & RESP_PARENT) == 0)
 		return resp_array(k, 0);
 	KV_TRY(resp_array(k, count_children(c)));
@@ -231,12 +261,14 @@ cmd_command_docs(RespClient *k, const RespRequest *r)
 static bool
 listed(const RespCommand *c, const char *by, Slice what)
 {
+	Words categories = words_of(c, true);
+
 	if (by == NULL)
 		return !is_child(c);
 	if (strcmp(by, "pattern") == 0)
 		return resp_match(what, slice_str(c->name));
-	for (size_t i = 0; i < WORDS && strcmp(by, "aclcat") == 0; i++)
-		if ((c->flags & words[i].flags) != 0 && resp_is_word(what, words[i].category + 1))
+	for (size_t i = 0; i < categories.n && strcmp(by, "aclcat") == 0; i++)
+		if (resp_is_word(what, categories.word[i] + 1))
 			return true;
 	return strcmp(by, "aclcat") == 0 && resp_is_word(what, c->group);
 }
@@ -273,14 +305,14 @@ cmd_command_getkeys(RespClient *k, const RespRequest *r)
 		c = resp_find_sub(c, r->arg[3]);
 	if (c == NULL)
 		return resp_error(k, "ERR Invalid command specified");
-	if (c->keys.first == 0)
+	if (c->keys.first == 0 && c->keys.find == NULL)
 		return resp_error(k, "ERR The command has no key arguments");
 	if ((c->arity > 0 && n != c->arity) || n < -c->arity)
 		return resp_error(k, "ERR Invalid number of arguments specified for command");
 	keys = resp_keys(&(RespRequest){ c, n, r->arg + 2 });
-	if (keys.span == 0) /* EVAL without keys */
-		return resp_error(k, "ERR The command has no key arguments");
-	KV_TRY(resp_array(k, (keys.span + keys.step - 1) / keys.step));
+	if (keys.span == 0 && strcmp(c->group, "scripting") != 0) /* a script may have none */
+		return resp_error(k, "ERR Invalid arguments specified for command");
+	KV_TRY(resp_array(k, keys.span > 0 ? (keys.span + keys.step - 1) / keys.step : 0));
 	for (size_t i = 0; i < keys.span; i += keys.step)
 		KV_TRY(resp_bulk(k, keys.first[i]));
 	return ST_OK;
