@@ -236,7 +236,7 @@ soak: $(sim)/kvsim $(sim)/kvmoves $(kvmodel)
 	@$(sim)/kvmoves --first $(SOAK_FIRST) --seeds 5000000
 	@KVD_SOAK=1 $(MAKE) --no-print-directory tap TESTS="t/shards/links.t t/shards/move_faults.t t/backup/backup.t t/backup/archive.t t/backup/restore_some.t"
 	@KVD_SOAK=1 KVD_BIN=$(abspath $(bin)) KVD_BUILD=$(abspath $(BUILD)) $(PROVE) -It t/backup/stories.t
-	@KVD_SOAK=1 $(MAKE) --no-print-directory tap TESTS=t/crossing/crossing.t
+	@KVD_SOAK=1 $(MAKE) --no-print-directory tap TESTS="t/crossing/crossing.t t/collections/random.t"
 	@$(MAKE) --no-print-directory arm64-tap
 
 # `make unit-storage/wal`: build and run one room's unit tests. (A pattern rule would not match the slash.)

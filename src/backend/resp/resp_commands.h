@@ -77,6 +77,8 @@ typedef struct RespCommand {
 	X(connection) \
 	X(database) \
 	X(expire) \
+	X(hash) \
+	X(hll) \
 	X(info) \
 	X(key) \
 	X(multi) \
@@ -89,6 +91,9 @@ typedef struct RespCommand {
 	X(script) \
 	X(sentinel) \
 	X(server) \
+	X(set) \
+	X(set_algebra) \
+	X(sort) \
 	X(string) \
 	X(subscribe) \
 	X(swapdb) \

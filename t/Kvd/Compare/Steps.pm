@@ -81,7 +81,7 @@ sub draw_requests
 	my $requests = requests_of(one(@{ $generator->{commands} })->());
 	my $words = $requests->[0];
 	return $requests if @$requests > 1 || $IS_EXACT{ $words->[0] } || rand() > 0.03;
-	return [ [ @$words > 1 && rand() < 0.5 ? @$words[ 0 .. $#$words - 1 ] : (@$words, element()) ] ];
+	return [ [ @$words > 1 && rand() < 0.5 ? @$words[ 0 .. $#$words - 1 ] : (@$words, 'k:extra') ] ];
 }
 
 # Puts the lists of requests into pipelines and transactions: { requests, pipeline, multi, end } ...

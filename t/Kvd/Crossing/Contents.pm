@@ -2,7 +2,8 @@ package Kvd::Crossing::Contents;
 
 # Reads and replaces all keys of a server, of kvd or of Redis.
 #
-# Contents are { "DATABASE KEY" => [ value, deadline in ms or -1 ] }.
+# Contents are { "DATABASE KEY" => [ value, deadline in ms or -1 ] }. The value of a collection is a list: its type, and
+# then its elements as Redis lists them.
 
 use strict;
 use warnings;
@@ -42,22 +43,59 @@ sub places
 	return map { my $database = $_; map {"$database $_"} @{ $answers[ 2 * $_ + 1 ] } } @{ $self->{databases} };
 }
 
+sub pairs_of { my (@list) = @_; return map { [ @list[ 2 * $_, 2 * $_ + 1 ] ] } 0 .. @list / 2 - 1 }
+
+# For each type: the request that reads a collection, the elements in its answer, and the requests that add them.
+my %TYPES = (
+	hash => { read => ['HGETALL'], add => sub { [ 'HSET', @_ ] } },
+	list => { read => [ 'LRANGE', 0, -1 ], add => sub { [ 'RPUSH', @_ ] } },
+	set => { read => ['SMEMBERS'], add => sub { [ 'SADD', @_ ] } },
+	stream => { read => [qw(XRANGE - +)], elements => sub { map {@$_} @_ },
+		add => sub { map { [ 'XADD', $_->[0], @{ $_->[1] } ] } pairs_of(@_) } },
+	zset => { read => [qw(ZRANGE 0 -1 WITHSCORES)], add => sub { [ 'ZADD', reverse @_ ] } },
+);
+
 sub fetch
 {
 	my ($self) = @_;
 	my @places = $self->places or return {};
-	my @answers = $self->ask(map { (about($_, 'GET'), about($_, 'PEXPIRETIME')) } @places);
-	return { map { ($_ => [ (splice @answers, 0, 4)[ 1, 3 ] ]) } @places };
+	my @answers = $self->ask(map { (about($_, 'MGET'), (about($_, 'PEXPIRETIME'))[1]) } @places);
+	my %contents = map { my (undef, $value, $until) = splice @answers, 0, 3; ($_ => [ @$value, $until ]) } @places;
+	for my $place (grep { !defined $contents{$_}[0] } @places) {
+		my $type = ($self->ask(about($place, 'TYPE')))[1];
+		my $how = $TYPES{$type} or next;
+		my @elements = @{ ($self->ask(about($place, @{ $how->{read} })))[1] };
+		$contents{$place}[0] = [ $type, $how->{elements} ? $how->{elements}->(@elements) : @elements ];
+	}
+	return \%contents;
 }
 
-# Writes only what differs, because most steps change little.
+# A value as a text that is equal for equal values.
+sub text_of
+{
+	my ($value) = @_;
+	return $value // 'gone' if !ref $value;
+	my ($type, @elements) = map { ref ? "(@$_)" : $_ } @$value;
+	@elements = map {"@$_"} pairs_of(@elements) if $type eq 'hash';
+	return "$type: " . join ', ', $type =~ /\A(?:hash|set)\z/ ? sort @elements : @elements;
+}
+
+sub requests_to_write
+{
+	my ($place, $value, $deadline) = @_;
+	return about($place, 'DEL') if !defined $value;
+	return about($place, 'SET', $value, $deadline < 0 ? () : (PXAT => $deadline)) if !ref $value;
+	my ($type, @elements) = @$value;
+	return (about($place, 'DEL'), map { about($place, @$_) } $TYPES{$type}{add}->(@elements));
+}
+
+# Writes only what differs, because most steps change little. A stream may differ in more than its elements.
 sub replace
 {
 	my ($self, $wanted) = @_;
-	my @requests = map {
-		my ($value, $deadline) = @{ $wanted->{$_} || [] };
-		defined $value ? about($_, 'SET', $value, $deadline < 0 ? () : (PXAT => $deadline)) : about($_, 'DEL');
-	} differences($self->fetch, $wanted);
+	my %places = map { ($_ => 1) } differences($self->fetch, $wanted),
+		grep { ref $wanted->{$_}[0] && $wanted->{$_}[0][0] eq 'stream' } keys %$wanted;
+	my @requests = map { requests_to_write($_, @{ $wanted->{$_} || [] }) } sort keys %places;
 	$self->ask(@requests) if @requests;
 	return;
 }
@@ -68,15 +106,18 @@ sub differences
 	my ($x, $y, $tolerance) = @_;
 	my %all = (%$x, %$y);
 	return grep {
-		!$x->{$_} || !$y->{$_} || $x->{$_}[0] ne $y->{$_}[0] || abs($x->{$_}[1] - $y->{$_}[1]) > ($tolerance // 0)
+		!$x->{$_} || !$y->{$_} || text_of($x->{$_}[0]) ne text_of($y->{$_}[0])
+			|| abs($x->{$_}[1] - $y->{$_}[1]) > ($tolerance // 0)
 	} sort keys %all;
 }
 
 sub describe
 {
 	my ($contents, @places) = @_;
-	return join ', ', map { "$_ = " . ($contents->{$_} ? "'$contents->{$_}[0]' until $contents->{$_}[1]" : 'absent') }
-		@places;
+	return join ', ', map {
+		my $entry = $contents->{$_};
+		"$_ = " . ($entry ? "'" . text_of($entry->[0]) . "' until $entry->[1]" : 'absent')
+	} @places;
 }
 
 1;

@@ -23,15 +23,52 @@ use constant {
 	FUTURE_S => 4_000_000_000,
 };
 
+# Elements by type, in the form of Contents.pm. The argument is an element that only this key has.
+my %ELEMENTS = (
+	hash => sub { (one => 1, 20 => 'twenty', $_[0] => '1.5') },
+	list => sub { ('one', '20', $_[0], 'one') },
+	set => sub { ('one', '20', $_[0]) },
+	stream => sub { ('1-1', [ one => 1 ], '2-0', [ 20 => $_[0] ]) },
+	zset => sub { (one => 1, 20 => 2, $_[0] => 5) },
+);
+# The second collection of each type has parts, because this element is too long for a head.
+my %EXTRA = (OWN . '%s' => '-7', OWN . '%s2' => 'wide' x 300, HIDDEN . '%s' => CANARY);
+
+my %collections; # of the present step
+
+# A step has only the collections that its requests name, because reading all of them again and again takes long.
+sub prepare_step
+{
+	my ($step) = @_;
+	my %is_named = map { ($_ => 1) } map { (split(/ /, $_->{text}), @{ $_->{keys} || [] }) } @{ $step->{requests} };
+	%collections = ();
+	for my $type (keys %ELEMENTS) {
+		$collections{ '0 ' . sprintf $_, $type } = [ [ $type, $ELEMENTS{$type}->($EXTRA{$_}) ], -1 ]
+			for grep { $is_named{ sprintf $_, $type } } keys %EXTRA;
+	}
+	return;
+}
+
 # { "DATABASE KEY" => [ value, deadline in ms or -1 ] }
 sub initial
 {
 	my %values = (OWN . 1 => 'one', OWN . 2 => '20', OWN . 3 => 'expires', HIDDEN . 1 => CANARY . ' value',
 		HIDDEN . CANARY => 'its name is secret');
-	return { map { ("0 $_" => [ $values{$_}, $values{$_} eq 'expires' ? FUTURE_S * 1000 : -1 ]) } keys %values };
+	return { %collections,
+		map { ("0 $_" => [ $values{$_}, $values{$_} eq 'expires' ? FUTURE_S * 1000 : -1 ]) } keys %values };
 }
 
-sub draw_key { return chance(20) ? HIDDEN . pick(1, 1, 2) : OWN . pick(1, 1, 2, 2, 3, 4, 5) }
+sub draw_collection { my ($type) = @_; return sprintf pick(sort(keys %EXTRA), OWN . '%s', OWN . '%s2'), $type }
+
+# A key for a command on this type, or on strings. Some have another type, and some are absent.
+sub draw_key
+{
+	my ($type) = @_;
+	return draw_collection($type) if $type && chance(80);
+	return draw_collection(pick(sort keys %ELEMENTS)) if chance(6);
+	return chance(20) ? HIDDEN . pick(1, 1, 2) : OWN . pick(1, 1, 2, 2, 3, 4, 5);
+}
+
 sub draw_value { return pick('one', '20', '-7', '1.5', '', "two\r\nlines", "\0\xff", 'v' . below(1000), 'long' x 70) }
 
 # The empty prefix stands for keys of all shards.

@@ -28,6 +28,7 @@ A protocol is an object with a C<name> and a C<family>. A new one needs a module
   unordered, has_cursor the answer is a set; it begins with a cursor
   tolerance             by how much a number in the answer may differ
   closes, once          the server closes the connection after it; it must not be repeated
+  no_mistakes           it is never sent with a word missing
   before_login          a client may send it without a login
   logs_in               the client may be another user afterwards
   any_node              the node that gets it may answer it or name another one

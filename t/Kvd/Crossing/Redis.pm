@@ -17,7 +17,11 @@ my @TRAITS = (
 	[ qr/\A(?:auth|client\|.*|object\|encoding|script\|.*|function\|.*|wait)\z/, not_redis => 1 ],
 	[ qr/\A(?:ttl|expiretime)\z/, tolerance => 1000 ],
 	[ qr/\A(?:pttl|pexpiretime)\z/, tolerance => 1_000_000 ],
-	[ qr/\A(?:keys|scan)\z/, unordered => 1 ],
+	[ qr/\A(?:keys|h(?:getall|keys|vals)|[hsz]?scan|s(?:members|inter|union|diff|pop))\z/, unordered => 1 ],
+	[ qr/\A(?:hrandfield|[sz]randmember)\z/, compare => 'access' ],
+	[ qr/\Aspop\z/, no_mistakes => 1 ],
+	[ qr/\Apf(?:add|merge|count)\z/, ends_redis => 1 ], # Redis stores its estimates
+	[ qr/\Asort(?:_ro)?\z/, ends_redis => 1 ], # Redis leaves the order of equal weights open
 	[ qr/\A(?:select|move|swapdb|copy|cluster\|countkeysinslot|kvd\|versions)\z/, not_with_shards => 1 ],
 	[ qr/\A(?:cluster\|.*|asking|readonly|readwrite|kvd\|passed)\z/, asks_for_redirects => 1 ],
 	[ qr/\A(?:multi|watch|kvd\|.*)\z/, stays_in_shard => 1 ],
@@ -59,7 +63,8 @@ sub everyday { return qw(get get get set del mget mset incr exists) }
 sub keyed
 {
 	my ($self) = @_;
-	return grep { my $c = $self->{commands}{$_}; $c->{first} && ($c->{readonly} || $c->{write}) } $self->names;
+	return grep { my $c = $self->{commands}{$_}; ($c->{first} || $c->{movablekeys}) && ($c->{readonly} || $c->{write}) }
+		$self->names;
 }
 
 # --- requests ---------------------------------------------------------------------------------------
@@ -100,7 +105,7 @@ sub draw
 	my ($self, $name, %context) = @_;
 	my @words = Kvd::Crossing::RedisSyntax::draw($self->{commands}{$name}, %context);
 	my $request = $self->request(@words);
-	return $request if %context || $request->{logs_in} || $request->{parts} || @words < 3 || !chance(4);
+	return $request if %context || grep({ $request->{$_} } qw(logs_in parts no_mistakes)) || @words < 3 || !chance(4);
 	# A mistake: a word is missing, or two others stand in its place.
 	my $wrong = $self->request(@words[ 0 .. $#words - 1 ], chance(50) ? () : (OWN . 'x', OWN . 'y'));
 	return $wrong->{needs} ? $request : { %$wrong, keys => [] };
@@ -143,6 +148,7 @@ sub wide
 {
 	my ($self, $value, @keys) = @_;
 	my @names = grep { my $c = $self->{commands}{$_}; $c->{write} && $c->{first} == 1 && $c->{last} < 0 } $self->names;
+	@names = grep { $self->{commands}{$_}{group} =~ /\A(?:string|generic)\z/ } @names;
 	my $next = 0;
 	my @context = (key => sub { $keys[ $next++ % @keys ] }, value => sub {$value}, width => scalar @keys);
 	return (map({ [ $self->draw($_, @context) ] } @names),
@@ -181,7 +187,7 @@ sub answer_of
 	my ($request, $raw) = @_;
 	my ($word) = $raw =~ /\A-(\w+)/;
 	my $kind = !defined $word ? 'ok' : $raw =~ /\A-ERR outcome unknown/ ? 'unknown' : $KINDS{$word} // 'error';
-	my $text = $request->{unordered} && $raw =~ /\A\*/ ? Kvd::Redis::sorted($raw) : $raw;
+	my $text = $request->{unordered} && $raw =~ /\A[*~%]/ ? Kvd::Redis::sorted($raw) : $raw;
 	return { kind => $kind, raw => $raw, text => $text,
 		partial => $request->{has_cursor} && scalar $raw =~ /\A\*2\r\n\$\d+\r\n[1-9]/ };
 }

@@ -17,6 +17,12 @@ use Kvd::Crossing::Site;
 my $DIGEST = '68861aa8724846c4d49fb1b44ff4aa7d57e0fe5c';
 my $SCRIPT = 'if redis.call("get",KEYS[1]) == ARGV[1] then return redis.call("del",KEYS[1]) else return 0 end';
 
+my $NUMBER_OF_KEYS = 'draw() replaces this';
+
+# The types of the keys that a command takes, by its name or its group.
+my %TYPES_OF = (sort => [qw(list set zset)], sort_ro => [qw(list set zset)], geo => ['zset'], 'sorted-set' => ['zset'],
+	map { ($_ => [$_]) } qw(hash list set stream));
+
 sub small { return pick(0, 1, 2, 5, -1, -3, 100) }
 sub guest { return Kvd::Crossing::Identities::GUEST }
 
@@ -28,7 +34,7 @@ my @VALUES = (
 	[ 'bitfield value', \&small ],
 	[ 'client|setinfo value', sub {'crossing'} ],
 	[ 'config|set value', sub {0} ],
-	[ qr/\A(?:value|arg|message)\z/, sub { $_[0]{value}->() } ],
+	[ qr/\A(?:value|arg|message|field|member|element)\z/, sub { $_[0]{value}->() } ],
 	[ qr/\A(?:start|end|increment|decrement|min-match-len)\z/, \&small ],
 	[ 'offset', sub { pick(0, 1, 7, 30, 200) } ],
 	[ 'bit', sub { pick(0, 1) } ],
@@ -48,7 +54,11 @@ my @VALUES = (
 	[ 'pattern', sub { draw_prefix() . pick('*', '*', '?', '[12]') } ],
 	[ 'count', sub { pick(100, 1000) } ],
 	[ qr/\A(?:cursor|numreplicas|id)\z/, sub {0} ],
-	[ qr/\A(?:timeout|numkeys)\z/, sub {1} ],
+	[ 'timeout', sub {1} ],
+	[ 'numkeys', sub {$NUMBER_OF_KEYS} ],
+	[ 'limit', sub { pick(0, 1, 2) } ],
+	[ 'by-pattern', sub { pick(OWN . '*', HIDDEN . '*', OWN . 'hash*->one') } ],
+	[ 'get-pattern', sub { pick('#', OWN . '*', HIDDEN . '*') } ],
 	[ 'version', sub { pick(0, 1) } ],
 	[ 'slot', sub { pick(0, Kvd::Shards::slot(TAG)) } ],
 	[ 'script', sub {$SCRIPT} ],
@@ -68,7 +78,8 @@ my @VALUES = (
 );
 
 # Arguments that are sent exactly once. AUTH and EVAL would mostly fail otherwise, and each channel has its own answer.
-my $SENT_ONCE = qr/\A(?:auth username|eval(?:sha)? (?:key|arg)|[ps]?(?:un)?subscribe \w+)\z/;
+# With its count, SPOP takes all members, so that no server chooses among them.
+my $SENT_ONCE = qr/\A(?:auth username|spop count|eval(?:sha)? (?:key|arg)|[ps]?(?:un)?subscribe \w+)\z/;
 
 sub value_for
 {
@@ -130,13 +141,22 @@ sub words_of
 sub draw
 {
 	my ($command, %context) = @_;
-	%context = (key => \&draw_key, value => \&draw_value, %context);
-	return (split(/\|/, uc $command->{name}), map { words_of($_, \%context) } @{ $command->{arguments} });
+	my $types = $TYPES_OF{ $command->{name} } // $TYPES_OF{ $command->{group} };
+	%context = (key => sub { draw_key($types && pick(@$types)) }, value => \&draw_value, %context);
+	my @words = (split(/\|/, uc $command->{name}), map { words_of($_, \%context) } @{ $command->{arguments} });
+	for my $at (grep { $words[$_] eq $NUMBER_OF_KEYS } 0 .. $#words) {
+		$words[$at] = 0;
+		$words[$at]++ while is_key($words[ $at + $words[$at] + 1 ] // '');
+	}
+	return @words;
 }
+
+sub is_key { return index($_[0], TAG) == 0 }
 
 sub keys_in
 {
 	my ($command, @words) = @_;
+	return grep { is_key($_) } @words if $command->{movablekeys};
 	return if !$command->{first};
 	my $last = $command->{last} < 0 ? @words + $command->{last} : $command->{last};
 	my ($first, $step) = @$command{qw(first step)};

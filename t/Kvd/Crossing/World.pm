@@ -48,6 +48,7 @@ sub run
 	my ($self, $step) = @_;
 	my $site = $self->{sites}{ $step->{way}{site} };
 	my @findings;
+	Kvd::Crossing::Data::prepare_step($step);
 	for (1 .. ATTEMPTS) {
 		@findings = $self->attempt($step);
 		my $had_election = @findings && eval { $site->had_election };

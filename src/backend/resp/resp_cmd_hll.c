@@ -1,0 +1,153 @@
+/*
+ * resp_cmd_hll.c - the commands on HyperLogLogs, which are strings (resp_hll.h).
+ *
+ * Redis' PFCOUNT stores its estimate in the string. This one only reads: it needs no sync, and no permission 'w'.
+ */
+#include "resp_answer.h"
+#include "resp_collection.h"
+#include "resp_commands.h"
+#include "resp_hll.h"
+
+#define NOT_ONE "WRONGTYPE Key is not a valid HyperLogLog string value."
+#define DAMAGED "INVALIDOBJ Corrupted HLL object detected"
+
+/* An absent key gives an empty value. *error: what to answer if the string is no HyperLogLog. */
+static Status
+read_hll(RespClient *k, Slice key, Entry *e, const char **error)
+{
+	Status st = resp_get(k, key, e);
+
+	if (st == ST_OK && !hll_is_one(e->value))
+		*error = NOT_ONE;
+	return st == ST_NOT_FOUND ? ST_OK : st;
+}
+
+/* The union of all keys of a request. */
+typedef struct Union {
+	HllRegisters registers;
+	bool has_dense;
+	const char *error;
+} Union;
+
+static Status
+read_union(RespClient *k, const RespRequest *r, Union *u)
+{
+	for (int i = 1; i < r->n && u->error == NULL; i++) {
+		Entry e;
+
+		KV_TRY(read_hll(k, r->arg[i], &e, &u->error));
+		if (u->error != NULL || e.value.len == 0)
+			continue;
+		u->has_dense |= hll_is_dense(e.value);
+		if (!hll_merge_into(&u->registers, e.value))
+			u->error = DAMAGED;
+	}
+	return ST_OK;
+}
+
+static Status
+count_one(RespClient *k, Slice key)
+{
+	const char *error = NULL;
+	uint64_t estimate = 0;
+	Entry e;
+	Status st = read_hll(k, key, &e, &error);
+
+	if (st != ST_OK)
+		return resp_refuse(k, st);
+	if (error == NULL && e.value.len > 0 && !hll_count(e.value, &estimate))
+		error = DAMAGED;
+	return error != NULL ? resp_error(k, "%s", error) : resp_int(k, (int64_t) estimate);
+}
+
+static Status
+cmd_pfcount(RespClient *k, const RespRequest *r)
+{
+	Union u = { 0 };
+	Status st;
+
+	if (r->n == 2)
+		return count_one(k, r->arg[1]);
+	st = read_union(k, r, &u);
+	if (st != ST_OK)
+		return resp_refuse(k, st);
+	return u.error != NULL ? resp_error(k, "%s", u.error) : resp_int(k, (int64_t) hll_estimate(&u.registers));
+}
+
+/* Changes h, which is a copy of `old`, saves it and answers. */
+typedef Status (*Change)(RespClient *k, const RespRequest *r, const Entry *old, Hll *h, const Union *u);
+
+static Status
+change_first_key(RespClient *k, const RespRequest *r, Change change, const Union *u)
+{
+	const char *error = NULL;
+	Entry old;
+	Hll h;
+	Status st = read_hll(k, r->arg[1], &old, &error);
+
+	if (st != ST_OK)
+		return resp_refuse(k, st);
+	if (error != NULL)
+		return resp_error(k, "%s", error);
+	st = hll_begin(&h, old.value, (size_t) resp_encoding_limits().hll_sparse_max_bytes);
+	if (st == ST_OK)
+		st = change(k, r, &old, &h, u);
+	buf_free(&h.bytes);
+	return st;
+}
+
+static Status
+save(RespClient *k, Slice key, const Entry *old, const Hll *h)
+{
+	KV_TRY(resp_check_value(slice_buf(&h->bytes)));
+	return txn_replace(txn_with_cause(k->txn, CAUSE_PFADD), resp_internal(k, key), old, slice_buf(&h->bytes));
+}
+
+static Status
+add_elements(RespClient *k, const RespRequest *r, const Entry *old, Hll *h, const Union *u)
+{
+	(void) u;
+	for (int i = 2; i < r->n; i++)
+		if (!hll_add(h, r->arg[i]))
+			return resp_error(k, DAMAGED);
+	if (!h->changed && old->value.len > 0)
+		return resp_int(k, 0);
+	KV_TRY(save(k, r->arg[1], old, h));
+	return resp_int(k, 1);
+}
+
+static Status
+cmd_pfadd(RespClient *k, const RespRequest *r)
+{
+	return change_first_key(k, r, add_elements, NULL);
+}
+
+static Status
+add_union(RespClient *k, const RespRequest *r, const Entry *old, Hll *h, const Union *u)
+{
+	if ((u->has_dense && !hll_make_dense(h)) || !hll_add_registers(h, &u->registers))
+		return resp_error(k, DAMAGED);
+	KV_TRY(save(k, r->arg[1], old, h));
+	return resp_ok(k);
+}
+
+static Status
+cmd_pfmerge(RespClient *k, const RespRequest *r)
+{
+	Union u = { 0 };
+	Status st = read_union(k, r, &u);
+
+	if (st != ST_OK)
+		return resp_refuse(k, st);
+	return u.error != NULL ? resp_error(k, "%s", u.error) : change_first_key(k, r, add_union, &u);
+}
+
+const RespCommand resp_hll_commands[] = {
+	{ "pfadd", cmd_pfadd, -2, RESP_ATOMIC | RESP_FAST, ACCESS_KEYS, RESP_KEY(1), PROTO_PUT, "hyperloglog",
+	  "key [element ...]", "Adds elements to a HyperLogLog." },
+	{ "pfcount", cmd_pfcount, -2, RESP_READ, ACCESS_KEYS, RESP_KEYS(1, -1, 1), PROTO_GET, "hyperloglog",
+	  "key [key ...]", "Estimates how many different elements were added to HyperLogLogs." },
+	{ "pfmerge", cmd_pfmerge, -2, RESP_ATOMIC, ACCESS_KEYS, RESP_KEYS(1, -1, 1), PROTO_PUT, "hyperloglog",
+	  "destkey [key ...]", "Adds HyperLogLogs to the first one." },
+	{ 0 },
+};

@@ -1,0 +1,64 @@
+#!/usr/bin/perl
+#
+# random.t - random commands on collections: kvd and redis-server give the same answers and keyspace events.
+#
+# Why so: a written list has the cases that somebody thought of. A collection changes its form as it grows, so one node
+# has the usual limits, and the others have tiny ones: there a few elements already make parts, pages and trash.
+#
+# KVD_TYPES=Hash,Set chooses generators (t/Kvd/Compare/Types), and KVD_ROUNDS says how long each comparison runs.
+#
+use strict;
+use warnings;
+use Test::More;
+use FindBin;
+use lib "$FindBin::Bin/..";
+use Kvd::Test;
+use Kvd::Cluster;
+use Kvd::Compare;
+use Kvd::Redis;
+
+use constant { ROUNDS => $ENV{KVD_ROUNDS} || ($ENV{KVD_SOAK} ? 1000 : 4), TINY => '4,64,64,4,8' };
+
+$ENV{KVD_SEED} //= 1 if !$ENV{KVD_SOAK} && !$ENV{KVD_ROUNDS};
+$ENV{HOME} = test_dir(); # kvctl must not find a ~/.kvpass
+$ENV{LC_ALL} = 'C';      # Redis sorts by its locale
+my $redis = start_redis();
+plan skip_all => 'redis-server 7.0 is not installed' if !$redis;
+my $seed = seed();
+
+sub compare
+{
+	my ($what, $node, %options) = @_;
+	my $failure = Kvd::Compare->new(redis => $redis, kvd => $node->port, %options)->run(ROUNDS);
+	ok(!$failure, "RESP$options{version}, $what") or diag("KVD_SEED=$seed\n$failure");
+	return;
+}
+
+sub add_user
+{
+	my ($node, $name, @options) = @_;
+	my $r = $node->kvctl('user', 'add', $name, @options);
+	die "kvctl user add $name: $r->{err}" if $r->{code} != 0;
+	return [ $name, $r->{out} =~ s/\n\z//r ];
+}
+
+my $usual = Kvd::Test->new('usual')->init(%Kvd::Compare::EVENTS)->start;
+compare('usual limits', $usual, version => $_) for 2, 3;
+compare('as a user with a prefix', $usual, version => 2, login => add_user($usual, 'app', 'k:=rw'));
+is($usual->stop, 0, 'the node stops');
+
+$ENV{KVD_TEST_TYPE_LIMITS} = TINY;
+my $tiny = Kvd::Test->new('tiny')->init(%Kvd::Compare::EVENTS)->start;
+compare('tiny limits', $tiny, version => $_) for 2, 3;
+is($tiny->stop, 0, 'the node stops');
+
+my $cluster = Kvd::Cluster->new(nodes => 2, proxy => 0, steady => 1, settings => \%Kvd::Compare::EVENTS)->start;
+my ($follower) = $cluster->followers;
+wait_for_channels($cluster->nodes);
+my $login = add_user($cluster->leader, 'app', 'k:=rw');
+$cluster->wait_settled;
+compare('tiny limits, through a follower', $follower, version => 2);
+compare('tiny limits, through a follower as a user', $follower, version => 3, login => $login);
+is($cluster->kvctl('cluster', 'check')->{code}, 0, 'the replicas are equal');
+
+done_testing;
