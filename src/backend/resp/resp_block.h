@@ -27,8 +27,8 @@ bool resp_has_blocked(void);
 /* REQUIRES resp_may_block(). In place of an answer. */
 KV_CHECK Status resp_block_wait(RespClient *k, const RespWait *wait);
 /* A timeout in seconds with a fraction, and one in whole milliseconds. BAD_REQUEST: the text is Redis'. */
-KV_CHECK Status resp_timeout_seconds(const RespClient *k, Slice arg, int64_t *ms);
-KV_CHECK Status resp_timeout_ms(const RespClient *k, Slice arg, int64_t *ms);
+KV_CHECK Status resp_timeout_seconds(Slice arg, int64_t *ms);
+KV_CHECK Status resp_timeout_ms(Slice arg, int64_t *ms);
 
 /* ---- resp_cmd_try.c: for resp_block.c */
 

@@ -9,6 +9,7 @@
 #include "port/clock.h"
 #include "resp_answer.h"
 #include "resp_block.h"
+#include "resp_collection.h"
 #include "resp_float.h"
 #include "resp_word.h"
 
@@ -46,15 +47,13 @@ resp_block_wait(RespClient *k, const RespWait *wait)
 }
 
 static Status
-check_timeout(const RespClient *k, int64_t ms)
+check_timeout(int64_t ms)
 {
-	if (ms < 0)
-		return status_fail(ST_BAD_REQUEST, "timeout is negative");
-	return ms <= INT64_MAX - resp_now(k) ? ST_OK : status_fail(ST_BAD_REQUEST, "timeout is out of range");
+	return ms >= 0 ? ST_OK : status_fail(ST_BAD_REQUEST, "timeout is negative");
 }
 
 Status
-resp_timeout_seconds(const RespClient *k, Slice arg, int64_t *ms)
+resp_timeout_seconds(Slice arg, int64_t *ms)
 {
 	long double n;
 
@@ -65,15 +64,15 @@ resp_timeout_seconds(const RespClient *k, Slice arg, int64_t *ms)
 	*ms = n > (long double) INT64_MIN && n < (long double) INT64_MAX ? (int64_t) n : -1;
 	if (*ms == 0 && n > 0)
 		*ms = 1;
-	return check_timeout(k, *ms);
+	return check_timeout(*ms);
 }
 
 Status
-resp_timeout_ms(const RespClient *k, Slice arg, int64_t *ms)
+resp_timeout_ms(Slice arg, int64_t *ms)
 {
 	if (!integer_parse(arg, ms))
 		return status_fail(ST_BAD_REQUEST, "timeout is not an integer or out of range");
-	return check_timeout(k, *ms);
+	return check_timeout(*ms);
 }
 
 /* ---- one try */
@@ -121,7 +120,7 @@ run_try(RespClient *k, const RespRequest *r)
 	if ((r->command->flags & RESP_READ) != 0)
 		KV_TRY(txn_leave_tail(k->txn));
 	current.runs = true;
-	st = r->command->run(k, r);
+	st = resp_call(k, r, r->command->run);
 	current.runs = false;
 	return st;
 }

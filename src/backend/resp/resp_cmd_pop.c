@@ -1,0 +1,275 @@
+/*
+ * resp_cmd_pop.c - commands that pop from a list, and those that pop from one of several lists or sorted sets.
+ *
+ * A command that blocks is the same function as its sibling that does not (resp_block.h).
+ */
+#include "resp_argument.h"
+#include "resp_block.h"
+#include "resp_word.h"
+#include "resp_zset.h"
+#include "types/list.h"
+
+/* From which key, and at which end, a command pops. */
+typedef struct Pop {
+	CollectionType type;
+	const Slice *keys;
+	int n;
+	bool high; /* the right end of a list, the highest scores of a sorted set */
+	int64_t timeout_ms;
+} Pop;
+
+static bool
+blocks(const RespRequest *r)
+{
+	return (r->command->flags & RESP_BLOCKS) != 0;
+}
+
+/* The command's name without the B of one that blocks. */
+static const char *
+plain_name(const RespRequest *r)
+{
+	return r->command->name + blocks(r);
+}
+
+static CollectionType
+type_of_command(const RespRequest *r)
+{
+	return plain_name(r)[0] == 'z' ? TYPE_ZSET : TYPE_LIST;
+}
+
+static Status
+parse_end(Slice arg, CollectionType type, bool *high)
+{
+	*high = resp_is_word(arg, type == TYPE_LIST ? "right" : "max");
+	return *high || resp_is_word(arg, type == TYPE_LIST ? "left" : "min") ? ST_OK : resp_syntax_error();
+}
+
+static uint64_t
+at_most(const Collection *c, int64_t count)
+{
+	return (uint64_t) count < c->count ? (uint64_t) count : c->count;
+}
+
+/*
+ * Open the first of the keys that has elements. *c NULL: there is none, and the client is to wait, or `nothing` has
+ * answered. A client that waits ignores a key that has got another type.
+ */
+static Status
+open_first(RespClient *k, const Pop *pop, Status (*nothing)(RespClient *), Slice *key, Collection **c)
+{
+	RespWait wait = { .timeout_ms = pop->timeout_ms, .keys = pop->n, .in_line = true };
+
+	for (int i = 0; i < pop->n; i++) {
+		Status st = resp_open(k, pop->keys[i], pop->type, c);
+
+		*key = pop->keys[i];
+		if (st == ST_WRONG_TYPE && resp_has_blocked())
+			wait.in_line = false;
+		else if (st != ST_OK || (*c)->count > 0)
+			return st;
+	}
+	*c = NULL;
+	return resp_may_block() ? resp_block_wait(k, &wait) : nothing(k);
+}
+
+/* ---- lists */
+
+/* ListVisit */
+static Status
+answer_element(void *k, uint64_t index, Slice element)
+{
+	(void) index;
+	return resp_element(k, element);
+}
+
+/* Append n elements, and remove them. REQUIRES 0 < n <= count. */
+static Status
+pop_list(RespClient *k, Collection *c, bool right, uint64_t n)
+{
+	KV_TRY(resp_expect_elements(k, n));
+	KV_TRY(list_walk(c, right ? LIST_RIGHT : LIST_LEFT, 0, n, answer_element, k));
+	KV_TRY(list_trim(c, right ? 0 : n, right ? n : 0));
+	return resp_save(c, right ? CAUSE_RPOP : CAUSE_LPOP);
+}
+
+/* LPOP, RPOP */
+static Status
+cmd_pop(RespClient *k, const RespRequest *r)
+{
+	bool many = r->n == 3;
+	int64_t count = 1;
+	Collection *c;
+
+	if (r->n > 3)
+		return resp_error(k, "ERR wrong number of arguments for '%s' command", r->command->name);
+	if (many)
+		KV_TRY(resp_integer_from(r->arg[2], 0, "value is out of range, must be positive", &count));
+	KV_TRY(resp_open(k, r->arg[1], TYPE_LIST, &c));
+	if (c->count == 0)
+		return many ? resp_null_array(k) : resp_null(k);
+	if (many)
+		KV_TRY(resp_array(k, at_most(c, count)));
+	return count > 0 ? pop_list(k, c, r->command->name[0] == 'r', at_most(c, count)) : ST_OK;
+}
+
+typedef struct Kept {
+	Parts *parts;
+	Slice element;
+} Kept;
+
+/* ListVisit */
+static Status
+keep_element(void *kept, uint64_t index, Slice element)
+{
+	(void) index;
+	return parts_copy(((Kept *) kept)->parts, element, &((Kept *) kept)->element);
+}
+
+/* Source and destination may be one list. */
+static Status
+move_element(RespClient *k, Collection *from, bool from_right, Collection *to, bool to_right)
+{
+	Kept kept = { .parts = from->parts };
+
+	KV_TRY(list_walk(from, from_right ? LIST_RIGHT : LIST_LEFT, 0, 1, keep_element, &kept));
+	KV_TRY(resp_element(k, kept.element));
+	KV_TRY(list_trim(from, !from_right, from_right));
+	KV_TRY(list_push(to, to_right ? LIST_RIGHT : LIST_LEFT, &kept.element, 1));
+	KV_TRY(resp_save(to, to_right ? CAUSE_RPUSH : CAUSE_LPUSH));
+	return resp_save(from, from_right ? CAUSE_RPOP : CAUSE_LPOP);
+}
+
+/* LMOVE, RPOPLPUSH, BLMOVE, BRPOPLPUSH */
+static Status
+cmd_move(RespClient *k, const RespRequest *r)
+{
+	Pop pop = { .type = TYPE_LIST, .keys = r->arg + 1, .n = 1, .high = true };
+	bool to_right = false;
+	Collection *from, *to;
+	Slice key;
+
+	if (plain_name(r)[0] == 'l') {
+		KV_TRY(parse_end(r->arg[3], TYPE_LIST, &pop.high));
+		KV_TRY(parse_end(r->arg[4], TYPE_LIST, &to_right));
+	}
+	if (blocks(r))
+		KV_TRY(resp_timeout_seconds(r->arg[r->n - 1], &pop.timeout_ms));
+	KV_TRY(open_first(k, &pop, resp_null, &key, &from));
+	if (from == NULL)
+		return ST_OK;
+	KV_TRY(resp_open(k, r->arg[2], TYPE_LIST, &to));
+	return move_element(k, from, pop.high, to, to_right);
+}
+
+/* ---- one of several keys */
+
+/* BLPOP, BRPOP, BZPOPMIN, BZPOPMAX */
+static Status
+cmd_pop_first(RespClient *k, const RespRequest *r)
+{
+	Pop pop = { .type = type_of_command(r), .keys = r->arg + 1, .n = r->n - 2 };
+	Collection *c;
+	Slice key;
+
+	pop.high = resp_command_is(r->command, "brpop") || resp_command_is(r->command, "bzpopmax");
+	KV_TRY(resp_timeout_seconds(r->arg[r->n - 1], &pop.timeout_ms));
+	KV_TRY(open_first(k, &pop, resp_null_array, &key, &c));
+	if (c == NULL)
+		return ST_OK;
+	KV_TRY(resp_array(k, pop.type == TYPE_LIST ? 2 : 3));
+	KV_TRY(resp_bulk(k, key));
+	if (pop.type == TYPE_LIST)
+		return pop_list(k, c, pop.high, 1);
+	return resp_zpop((ZsetAnswer){ k, ZSET_FLAT }, c, pop.high, 1);
+}
+
+/* RespKeyPlaces.find for LMPOP and its like: the number of keys, the keys, and at least one more argument. */
+static RespKeys
+counted_keys(const RespRequest *r)
+{
+	int first = 2 + blocks(r);
+	int64_t n;
+
+	if (!integer_parse(r->arg[first - 1], &n) || n < 1 || n >= r->n - first)
+		return (RespKeys){ 0 };
+	return (RespKeys){ r->arg + first, (size_t) n, 1 };
+}
+
+static Status
+parse_mpop(const RespRequest *r, Pop *pop, int64_t *count)
+{
+	RespKeys keys = counted_keys(r);
+	int at = 2 + blocks(r) + (int) keys.span;
+	int64_t n;
+
+	KV_TRY(resp_integer_from(r->arg[1 + blocks(r)], 1, "numkeys should be greater than 0", &n));
+	if (keys.span == 0)
+		return resp_syntax_error();
+	*pop = (Pop){ .type = type_of_command(r), .keys = keys.first, .n = (int) keys.span };
+	KV_TRY(parse_end(r->arg[at++], pop->type, &pop->high));
+	*count = 1;
+	if (at + 1 < r->n && resp_is_word(r->arg[at], "count")) {
+		KV_TRY(resp_integer_from(r->arg[at + 1], 1, "count should be greater than 0", count));
+		at += 2;
+	}
+	if (at < r->n)
+		return resp_syntax_error();
+	return blocks(r) ? resp_timeout_seconds(r->arg[1], &pop->timeout_ms) : ST_OK;
+}
+
+/* LMPOP, ZMPOP, BLMPOP, BZMPOP */
+static Status
+cmd_mpop(RespClient *k, const RespRequest *r)
+{
+	Collection *c;
+	int64_t count;
+	Slice key;
+	Pop pop;
+
+	KV_TRY(parse_mpop(r, &pop, &count));
+	KV_TRY(open_first(k, &pop, resp_null_array, &key, &c));
+	if (c == NULL)
+		return ST_OK;
+	KV_TRY(resp_array(k, 2));
+	KV_TRY(resp_bulk(k, key));
+	KV_TRY(resp_array(k, at_most(c, count)));
+	if (pop.type == TYPE_LIST)
+		return pop_list(k, c, pop.high, at_most(c, count));
+	return resp_zpop((ZsetAnswer){ k, ZSET_PAIRS }, c, pop.high, at_most(c, count));
+}
+
+#define BLOCKING (RESP_ATOMIC | RESP_BLOCKS)
+
+const RespCommand resp_pop_commands[] = {
+	{ "blmove", cmd_move, 6, BLOCKING, ACCESS_KEYS, RESP_KEYS(1, 2, 1), PROTO_PUT, "list",
+	  "source destination LEFT|RIGHT LEFT|RIGHT timeout", "As LMOVE, but waits for an element." },
+	{ "blmpop", cmd_mpop, -5, BLOCKING, ACCESS_KEYS, RESP_KEYS_BY(counted_keys), PROTO_DELETE, "list",
+	  "timeout numkeys key [key ...] LEFT|RIGHT [COUNT count]", "As LMPOP, but waits for an element." },
+	{ "blpop", cmd_pop_first, -3, BLOCKING, ACCESS_KEYS, RESP_KEYS(1, -2, 1), PROTO_DELETE, "list",
+	  "key [key ...] timeout", "Pops at the left end of the first list that has elements, or waits for one." },
+	{ "brpop", cmd_pop_first, -3, BLOCKING, ACCESS_KEYS, RESP_KEYS(1, -2, 1), PROTO_DELETE, "list",
+	  "key [key ...] timeout", "Pops at the right end of the first list that has elements, or waits for one." },
+	{ "brpoplpush", cmd_move, 4, BLOCKING, ACCESS_KEYS, RESP_KEYS(1, 2, 1), PROTO_PUT, "list",
+	  "source destination timeout", "As RPOPLPUSH, but waits for an element." },
+	{ "bzmpop", cmd_mpop, -5, BLOCKING, ACCESS_KEYS, RESP_KEYS_BY(counted_keys), PROTO_DELETE, "sorted-set",
+	  "timeout numkeys key [key ...] MIN|MAX [COUNT count]", "As ZMPOP, but waits for a member." },
+	{ "bzpopmax", cmd_pop_first, -3, BLOCKING | RESP_FAST, ACCESS_KEYS, RESP_KEYS(1, -2, 1), PROTO_DELETE,
+	  "sorted-set", "key [key ...] timeout",
+	  "Pops the highest member of the first sorted set that has members, or waits for one." },
+	{ "bzpopmin", cmd_pop_first, -3, BLOCKING | RESP_FAST, ACCESS_KEYS, RESP_KEYS(1, -2, 1), PROTO_DELETE,
+	  "sorted-set", "key [key ...] timeout",
+	  "Pops the lowest member of the first sorted set that has members, or waits for one." },
+	{ "lmove", cmd_move, 5, RESP_ATOMIC, ACCESS_KEYS, RESP_KEYS(1, 2, 1), PROTO_PUT, "list",
+	  "source destination LEFT|RIGHT LEFT|RIGHT", "Pops an element from one list, and pushes it to another." },
+	{ "lmpop", cmd_mpop, -4, RESP_ATOMIC, ACCESS_KEYS, RESP_KEYS_BY(counted_keys), PROTO_DELETE, "list",
+	  "numkeys key [key ...] LEFT|RIGHT [COUNT count]", "Pops from the first list that has elements." },
+	{ "lpop", cmd_pop, -2, RESP_ATOMIC | RESP_FAST, ACCESS_KEYS, RESP_KEY(1), PROTO_DELETE, "list",
+	  "key [count]", "Removes elements at the left end, and returns them." },
+	{ "rpop", cmd_pop, -2, RESP_ATOMIC | RESP_FAST, ACCESS_KEYS, RESP_KEY(1), PROTO_DELETE, "list",
+	  "key [count]", "Removes elements at the right end, and returns them." },
+	{ "rpoplpush", cmd_move, 3, RESP_ATOMIC, ACCESS_KEYS, RESP_KEYS(1, 2, 1), PROTO_PUT, "list",
+	  "source destination", "Pops at the right end of one list, and pushes at the left end of another." },
+	{ "zmpop", cmd_mpop, -4, RESP_ATOMIC, ACCESS_KEYS, RESP_KEYS_BY(counted_keys), PROTO_DELETE, "sorted-set",
+	  "numkeys key [key ...] MIN|MAX [COUNT count]", "Pops from the first sorted set that has members." },
+	{ 0 },
+};

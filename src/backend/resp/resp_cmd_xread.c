@@ -1,0 +1,330 @@
+/*
+ * resp_cmd_xread.c - XREAD and XREADGROUP: the entries of several streams after an id, or those new to a group.
+ *
+ * Their waiters stand in no line. Each reader of a stream gets every entry, and one group must not hold up another.
+ */
+#include "resp_block.h"
+#include "resp_stream.h"
+
+/* After a wait, a command without COUNT gives at most so many entries of a stream, as in Redis. */
+#define COUNT_AFTER_WAIT 1000
+
+typedef struct Reading {
+	bool for_group, no_ack, blocks;
+	Slice group, consumer; /* data NULL: GROUP is missing */
+	int64_t count;         /* 0 or less: no limit */
+	int64_t timeout_ms;
+	int first_key, streams;
+	/* Of the stream whose turn it is */
+	Slice id;
+	/* What has come of the streams so far */
+	bool refused;  /* the command has its answer */
+	size_t served; /* so many are in the answer */
+	Buf ids; /* for later tries */
+} Reading;
+
+/* ---- arguments */
+
+/* How many arguments an option has with its name; 0: it is none. */
+static int
+option_length(Slice word)
+{
+	if (resp_is_word(word, "block") || resp_is_word(word, "count"))
+		return 2;
+	return resp_is_word(word, "group") ? 3 : resp_is_word(word, "noack");
+}
+
+/* RespKeyPlaces.find */
+static RespKeys
+stream_keys(const RespRequest *r)
+{
+	int at = 1;
+
+	while (at < r->n && option_length(r->arg[at]) > 0)
+		at += option_length(r->arg[at]);
+	if (at + 2 >= r->n || !resp_is_word(r->arg[at], "streams") || (r->n - at - 1) % 2 != 0)
+		return (RespKeys){ 0 };
+	return (RespKeys){ r->arg + at + 1, (size_t) (r->n - at - 1) / 2, 1 };
+}
+
+static Status
+take_option(const Slice *arg, Reading *q)
+{
+	bool is_group = resp_is_word(arg[0], "group");
+
+	if (resp_is_word(arg[0], "block")) {
+		q->blocks = true;
+		return resp_timeout_ms(arg[1], &q->timeout_ms);
+	}
+	if (resp_is_word(arg[0], "count"))
+		return resp_integer(arg[1], NULL, &q->count);
+	if (!q->for_group)
+		return status_fail(ST_BAD_REQUEST, "The %s option is only supported by XREADGROUP. You called XREAD instead.",
+						   is_group ? "GROUP" : "NOACK");
+	if (is_group) {
+		q->group = arg[1];
+		q->consumer = arg[2];
+	} else
+		q->no_ack = true;
+	return ST_OK;
+}
+
+static Status
+parse_reading(const RespRequest *r, Reading *q)
+{
+	int at = 1, length;
+
+	for (; at < r->n && (length = option_length(r->arg[at])) > 0; at += length)
+		KV_TRY(at + length <= r->n ? take_option(r->arg + at, q) : resp_syntax_error());
+	if (at + 1 >= r->n || !resp_is_word(r->arg[at], "streams"))
+		return resp_syntax_error();
+	q->first_key = at + 1;
+	q->streams = (r->n - q->first_key) / 2;
+	if ((r->n - q->first_key) % 2 != 0)
+		return resp_mistake("Unbalanced XREAD list of streams: for each stream key an ID or '$' must be specified.");
+	if (q->for_group && q->group.data == NULL)
+		return resp_mistake("Missing GROUP option for XREADGROUP");
+	if (q->count <= 0)
+		q->count = resp_has_blocked() ? COUNT_AFTER_WAIT : INT64_MAX;
+	return ST_OK;
+}
+
+/* The id after which the stream is read. For a group, the highest one means its new entries. */
+static Status
+parse_after(const RespStream *x, const Reading *q, StreamId *after)
+{
+	bool last = resp_is_word(q->id, "$"), undelivered = resp_is_word(q->id, ">");
+
+	if (last && q->for_group)
+		return resp_mistake("The $ ID is meaningless in the context of XREADGROUP: you want to read the history of "
+							"this consumer by specifying a proper ID, or use the > ID to get new messages. The $ ID "
+							"would just return an empty result set.");
+	if (undelivered && !q->for_group)
+		return resp_mistake("The > ID can be specified only when calling XREADGROUP using the GROUP <group> "
+							"<consumer> option.");
+	*after = last ? x->s.counters.last_id : STREAM_ID_MAX;
+	return last || undelivered ? ST_OK : resp_parse_id(q->id, after);
+}
+
+/* ---- first all streams are checked, because nothing may be written before an error */
+
+static Status
+refuse_stream_gone(RespClient *k, Reading *q)
+{
+	q->refused = true;
+	return resp_error(k, "UNBLOCKED the stream key no longer exists");
+}
+
+static Status
+check_group(RespStream *x, Reading *q)
+{
+	StreamGroup g;
+	bool found;
+	Status st;
+
+	if (!resp_has_blocked()) {
+		KV_TRY(resp_find_group(x, q->group, NO_GROUP_TO_READ, &g, &found));
+		q->refused = !found;
+		return ST_OK;
+	}
+	if (!x->c->exists)
+		return refuse_stream_gone(x->k, q);
+	st = stream_group_find(&x->s, q->group, &g);
+	q->refused = st == ST_NOT_FOUND;
+	return q->refused ? resp_error(x->k, "NOGROUP the consumer group this client was blocked on no longer exists") : st;
+}
+
+static Status
+check_stream(RespStream *x, void *reading)
+{
+	Reading *q = reading;
+	char text[STREAM_ID_TEXT];
+	StreamId after;
+
+	if (q->for_group)
+		KV_TRY(check_group(x, q));
+	if (q->refused)
+		return ST_OK;
+	KV_TRY(parse_after(x, q, &after));
+	if (!q->blocks || q->for_group || resp_has_blocked())
+		return ST_OK;
+	KV_TRY(buf_append(&q->ids, " ", 1));
+	return buf_append_slice(&q->ids, stream_id_text(after, text));
+}
+
+/* ---- then they are served */
+
+static Status
+begin_stream(RespStream *x, Reading *q)
+{
+	q->served++;
+	if (x->k->version == 2)
+		KV_TRY(resp_array(x->k, 2));
+	return resp_bulk(x->k, x->key);
+}
+
+/* The entries after an id have the ranks [*first, *first + *n). */
+static Status
+find_after(RespStream *x, const Reading *q, StreamId after, uint64_t *first, uint64_t *n)
+{
+	KV_TRY(stream_rank_after(&x->s, after, first));
+	*n = x->c->count - *first < (uint64_t) q->count ? x->c->count - *first : (uint64_t) q->count;
+	return ST_OK;
+}
+
+static Status
+serve_reader(RespStream *x, void *reading)
+{
+	Reading *q = reading;
+	StreamId after;
+	uint64_t first, n;
+
+	KV_TRY(parse_after(x, q, &after));
+	KV_TRY(find_after(x, q, after, &first, &n));
+	if (n == 0)
+		return ST_OK;
+	KV_TRY(begin_stream(x, q));
+	return resp_stream_entries(x, first, n, false);
+}
+
+static Status
+deliver_new(RespStream *x, Reading *q, StreamGroup *g)
+{
+	StreamPending p = { .delivered_ms = (uint64_t) resp_now(x->k), .deliveries = 1 };
+	StreamConsumer consumer;
+	StreamId first_id;
+	StreamEntry e;
+	uint64_t first, n;
+
+	KV_TRY(find_after(x, q, g->last_id, &first, &n));
+	if (n == 0)
+		return ST_OK;
+	KV_TRY(stream_first_id(&x->s, &first_id));
+	KV_TRY(resp_see_consumer(x, g, q->consumer, &consumer));
+	KV_TRY(begin_stream(x, q));
+	KV_TRY(resp_array(x->k, n));
+	p.consumer = consumer.number;
+	for (uint64_t i = 0; i < n; i++) {
+		KV_TRY(stream_at(&x->s, first + i, &e));
+		KV_TRY(resp_stream_entry(x->k, &e));
+		stream_group_advance(&x->s, first_id, g, e.id);
+		p.id = e.id;
+		if (!q->no_ack)
+			KV_TRY(stream_pending_put(&x->s, g, &p));
+	}
+	KV_TRY(stream_group_put(&x->s, g));
+	return resp_stream_save(x, CAUSE_SILENT);
+}
+
+/* An entry that was deleted is reported by its id alone. */
+static Status
+deliver_again(RespStream *x, const StreamGroup *g, StreamPending *p)
+{
+	StreamEntry e;
+	uint64_t rank;
+	Status st = stream_find(&x->s, p->id, &rank, &e);
+
+	if (st == ST_NOT_FOUND) {
+		KV_TRY(resp_array(x->k, 2));
+		KV_TRY(resp_stream_id(x->k, p->id));
+		return resp_null_array(x->k);
+	}
+	KV_TRY(st);
+	KV_TRY(resp_stream_entry(x->k, &e));
+	p->delivered_ms = (uint64_t) resp_now(x->k);
+	p->deliveries++;
+	return stream_pending_put(&x->s, g, p);
+}
+
+/* The consumer's pending entries from this id on. */
+static Status
+deliver_pending(RespStream *x, Reading *q, const StreamGroup *g, StreamId from)
+{
+	StreamConsumer consumer;
+	StreamPending p;
+	size_t mark, n = 0;
+
+	KV_TRY(resp_see_consumer(x, g, q->consumer, &consumer));
+	KV_TRY(begin_stream(x, q));
+	mark = x->k->client.out.len;
+	for (bool more = true; more && n < (uint64_t) q->count; n++) {
+		Status st = stream_pending_from(&x->s, g, consumer.number, from, &p);
+
+		if (st == ST_NOT_FOUND)
+			break;
+		KV_TRY(st);
+		KV_TRY(deliver_again(x, g, &p));
+		from = p.id;
+		more = stream_id_next(&from);
+	}
+	KV_TRY(resp_begin_before(x->k, mark, resp_array, n));
+	return resp_stream_save(x, CAUSE_SILENT);
+}
+
+static Status
+serve_group(RespStream *x, void *reading)
+{
+	Reading *q = reading;
+	StreamGroup g;
+	StreamId after;
+
+	KV_TRY(parse_after(x, q, &after));
+	KV_TRY(stream_group_find(&x->s, q->group, &g));
+	return stream_id_next(&after) ? deliver_pending(x, q, &g, after) : deliver_new(x, q, &g);
+}
+
+/* A client that waits in XREAD ignores a key that has got another type. */
+static Status
+each_stream(RespClient *k, const RespRequest *r, Reading *q, RespStreamRun run)
+{
+	for (int i = q->first_key; i < q->first_key + q->streams && !q->refused; i++) {
+		Status st;
+
+		q->id = r->arg[i + q->streams];
+		st = resp_stream_run(k, r, r->arg[i], run, q);
+		if (st != ST_WRONG_TYPE || !resp_has_blocked())
+			KV_TRY(st);
+		else if (q->for_group)
+			return refuse_stream_gone(k, q);
+	}
+	return ST_OK;
+}
+
+static Status
+read_streams(RespClient *k, const RespRequest *r, Reading *q)
+{
+	size_t mark = k->client.out.len;
+
+	KV_TRY(parse_reading(r, q));
+	KV_TRY(each_stream(k, r, q, check_stream));
+	KV_TRY(each_stream(k, r, q, q->for_group ? serve_group : serve_reader));
+	if (q->refused)
+		return ST_OK;
+	if (q->served > 0)
+		return resp_begin_before(k, mark, k->version == 2 ? resp_array : resp_map, q->served);
+	if (!q->blocks || !resp_may_block())
+		return resp_null_array(k);
+	return resp_block_wait(
+		k, &(RespWait){ .timeout_ms = q->timeout_ms, .keys = q->streams, .last_words = slice_buf(&q->ids) });
+}
+
+static Status
+cmd_xread(RespClient *k, const RespRequest *r)
+{
+	Reading q = { .for_group = resp_command_is(r->command, "xreadgroup") };
+	Status st = read_streams(k, r, &q);
+
+	buf_free(&q.ids);
+	return st;
+}
+
+const RespCommand resp_xread_commands[] = {
+	{ "xread", cmd_xread, -4, RESP_READ | RESP_BLOCKS, ACCESS_KEYS, RESP_KEYS_BY(stream_keys), PROTO_GET, "stream",
+	  "[COUNT count] [BLOCK milliseconds] STREAMS key [key ...] id [id ...]",
+	  "Returns the entries after an id, or waits for some. The id $ is the last one." },
+	{ "xreadgroup", cmd_xread, -7, RESP_ATOMIC | RESP_BLOCKS, ACCESS_KEYS, RESP_KEYS_BY(stream_keys), PROTO_PUT,
+	  "stream",
+	  "GROUP group consumer [COUNT count] [BLOCK milliseconds] [NOACK] STREAMS key [key ...] id [id ...]",
+	  "Delivers new entries to a consumer of a group (id >), or its pending ones again." },
+	{ 0 },
+};

@@ -1,0 +1,193 @@
+/*
+ * resp_stream.c - what the commands on streams share (resp_stream.h).
+ */
+#include "resp_stream.h"
+
+Status
+resp_stream_run(RespClient *k, const RespRequest *r, Slice key, RespStreamRun run, void *arg)
+{
+	RespStream x = { .k = k, .r = r, .key = key };
+	Status st;
+
+	KV_TRY(resp_open(k, key, TYPE_STREAM, &x.c));
+	st = stream_open(&x.s, x.c);
+	if (st == ST_OK)
+		st = run(&x, arg);
+	stream_close(&x.s);
+	return st;
+}
+
+Status
+resp_stream_save(RespStream *x, Cause cause)
+{
+	KV_TRY(stream_store(&x->s));
+	return resp_save(x->c, cause);
+}
+
+/* ---- arguments */
+
+static Status
+parse_id(Slice arg, uint64_t missing_seq, bool extremes, StreamId *id)
+{
+	if (extremes && arg.len == 1 && (arg.data[0] == '-' || arg.data[0] == '+')) {
+		*id = arg.data[0] == '-' ? STREAM_ID_MIN : STREAM_ID_MAX;
+		return ST_OK;
+	}
+	return stream_id_parse(arg, missing_seq, id) ? ST_OK : resp_mistake(RESP_INVALID_ID);
+}
+
+Status
+resp_parse_id(Slice arg, StreamId *id)
+{
+	return parse_id(arg, 0, false, id);
+}
+
+Status
+resp_parse_any_id(Slice arg, StreamId *id)
+{
+	return parse_id(arg, 0, true, id);
+}
+
+static Status
+parse_bound(Slice arg, uint64_t missing_seq, StreamId *id, bool *open)
+{
+	*open = arg.len > 1 && arg.data[0] == '(';
+	return parse_id(*open ? slice_of(arg.data + 1, arg.len - 1) : arg, missing_seq, !*open, id);
+}
+
+Status
+resp_parse_start_id(Slice arg, StreamId *id)
+{
+	bool open;
+
+	KV_TRY(parse_bound(arg, 0, id, &open));
+	return !open || stream_id_next(id) ? ST_OK : resp_mistake("invalid start ID for the interval");
+}
+
+Status
+resp_parse_end_id(Slice arg, StreamId *id)
+{
+	bool open;
+
+	KV_TRY(parse_bound(arg, UINT64_MAX, id, &open));
+	return !open || stream_id_previous(id) ? ST_OK : resp_mistake("invalid end ID for the interval");
+}
+
+Status
+resp_check_ids(const RespRequest *r, int from)
+{
+	StreamId id;
+
+	for (int i = from; i < r->n; i++)
+		KV_TRY(resp_parse_id(r->arg[i], &id));
+	return ST_OK;
+}
+
+Status
+resp_wrong_subcommand(const RespRequest *r, const char *parent)
+{
+	return status_fail(ST_BAD_REQUEST, "unknown subcommand or wrong number of arguments for '%.*s'. Try %s HELP.",
+					   RESP_SHOWN(r->arg[1]), parent);
+}
+
+/* ---- groups */
+
+Status
+resp_find_group(RespStream *x, Slice name, RespNoGroup error, StreamGroup *g, bool *found)
+{
+	Status st = stream_group_find(&x->s, name, g);
+
+	*found = st == ST_OK;
+	if (st != ST_NOT_FOUND)
+		return st;
+	if (error == NO_GROUP_FOR_KEY)
+		return resp_error(x->k, "NOGROUP No such consumer group '%.*s' for key name '%.*s'", RESP_SHOWN(name),
+						  RESP_SHOWN(x->key));
+	return resp_error(x->k, "NOGROUP No such key '%.*s' or consumer group '%.*s'%s", RESP_SHOWN(x->key),
+					  RESP_SHOWN(name), error == NO_GROUP_TO_READ ? " in XREADGROUP with GROUP option" : "");
+}
+
+Status
+resp_see_consumer(RespStream *x, const StreamGroup *g, Slice name, StreamConsumer *c)
+{
+	Status st = stream_consumer_find(&x->s, g, name, c);
+
+	if (st == ST_NOT_FOUND)
+		*c = (StreamConsumer){ .name = name };
+	else if (st != ST_OK)
+		return st;
+	c->seen_ms = (uint64_t) resp_now(x->k);
+	KV_TRY(stream_consumer_put(&x->s, g, c));
+	return st == ST_NOT_FOUND ? resp_stream_save(x, CAUSE_XGROUP_CREATECONSUMER) : ST_OK;
+}
+
+int64_t
+resp_idle_ms(const RespClient *k, uint64_t since_ms)
+{
+	uint64_t now = (uint64_t) resp_now(k);
+
+	return now > since_ms ? (int64_t) (now - since_ms) : 0;
+}
+
+/* ---- answers */
+
+Status
+resp_stream_id(RespClient *k, StreamId id)
+{
+	char room[STREAM_ID_TEXT];
+
+	return resp_element(k, stream_id_text(id, room));
+}
+
+Status
+resp_stream_entry(RespClient *k, const StreamEntry *e)
+{
+	Reader strings;
+	uint64_t n = 2 * stream_pairs_open(e->pairs, &strings);
+
+	if (n == 0)
+		return parts_damaged("an entry");
+	KV_TRY(resp_array(k, 2));
+	KV_TRY(resp_stream_id(k, e->id));
+	KV_TRY(resp_array(k, n));
+	for (uint64_t i = 0; i < n; i++)
+		KV_TRY(resp_element(k, stream_pairs_next(&strings)));
+	return ST_OK;
+}
+
+Status
+resp_stream_entries(RespStream *x, uint64_t first, uint64_t n, bool reverse)
+{
+	StreamEntry e;
+
+	KV_TRY(resp_expect_elements(x->k, 3 * n));
+	KV_TRY(resp_array(x->k, n));
+	for (uint64_t i = 0; i < n; i++) {
+		KV_TRY(stream_at(&x->s, first + (reverse ? n - 1 - i : i), &e));
+		KV_TRY(resp_stream_entry(x->k, &e));
+	}
+	return ST_OK;
+}
+
+void
+resp_move_before(RespClient *k, size_t mark, size_t from)
+{
+	Buf *out = &k->client.out;
+	size_t len = out->len - from;
+	uint8_t moved[RESP_MOVE_MAX];
+
+	KV_ASSERT(len <= sizeof moved);
+	memcpy(moved, out->data + from, len);
+	memmove(out->data + mark + len, out->data + mark, from - mark);
+	memcpy(out->data + mark, moved, len);
+}
+
+Status
+resp_begin_before(RespClient *k, size_t mark, Status (*begin)(RespClient *, size_t), size_t n)
+{
+	size_t end = k->client.out.len;
+
+	KV_TRY(begin(k, n));
+	resp_move_before(k, mark, end);
+	return ST_OK;
+}
