@@ -183,16 +183,11 @@ cmd_pop_first(RespClient *k, const RespRequest *r)
 	return resp_zpop((ZsetAnswer){ k, ZSET_FLAT }, c, pop.high, 1);
 }
 
-/* RespKeyPlaces.find for LMPOP and its like: the number of keys, the keys, and at least one more argument. */
+/* RespKeyPlaces.find for LMPOP and its like */
 static RespKeys
 counted_keys(const RespRequest *r)
 {
-	int first = 2 + blocks(r);
-	int64_t n;
-
-	if (!integer_parse(r->arg[first - 1], &n) || n < 1 || n >= r->n - first)
-		return (RespKeys){ 0 };
-	return (RespKeys){ r->arg + first, (size_t) n, 1 };
+	return resp_counted_keys(r, 1 + blocks(r));
 }
 
 static Status
@@ -203,7 +198,7 @@ parse_mpop(const RespRequest *r, Pop *pop, int64_t *count)
 	int64_t n;
 
 	KV_TRY(resp_integer_from(r->arg[1 + blocks(r)], 1, "numkeys should be greater than 0", &n));
-	if (keys.span == 0)
+	if (keys.span == 0 || at == r->n)
 		return resp_syntax_error();
 	*pop = (Pop){ .type = type_of_command(r), .keys = keys.first, .n = (int) keys.span };
 	KV_TRY(parse_end(r->arg[at++], pop->type, &pop->high));
@@ -243,16 +238,34 @@ cmd_mpop(RespClient *k, const RespRequest *r)
 const RespCommand resp_pop_commands[] = {
 	{ "blmove", cmd_move, 6, BLOCKING, ACCESS_KEYS, RESP_KEYS(1, 2, 1), PROTO_PUT, "list",
 	  "source destination LEFT|RIGHT LEFT|RIGHT timeout", "As LMOVE, but waits for an element." },
-	{ "blmpop", cmd_mpop, -5, BLOCKING, ACCESS_KEYS, RESP_KEYS_BY(counted_keys), PROTO_DELETE, "list",
-	  "timeout numkeys key [key ...] LEFT|RIGHT [COUNT count]", "As LMPOP, but waits for an element." },
+	{ "blmpop",
+	  cmd_mpop,
+	  -5,
+	  BLOCKING,
+	  ACCESS_KEYS,
+	  { 0, 0, 0, counted_keys },
+	  PROTO_DELETE,
+	  "list",
+	  "timeout numkeys key [key ...] LEFT|RIGHT [COUNT count]",
+	  "As LMPOP, but waits for an element." },
 	{ "blpop", cmd_pop_first, -3, BLOCKING, ACCESS_KEYS, RESP_KEYS(1, -2, 1), PROTO_DELETE, "list",
-	  "key [key ...] timeout", "Pops at the left end of the first list that has elements, or waits for one." },
+	  "key [key ...] timeout",
+	  "Pops at the left end of the first list that has elements, or waits for one." },
 	{ "brpop", cmd_pop_first, -3, BLOCKING, ACCESS_KEYS, RESP_KEYS(1, -2, 1), PROTO_DELETE, "list",
-	  "key [key ...] timeout", "Pops at the right end of the first list that has elements, or waits for one." },
+	  "key [key ...] timeout",
+	  "Pops at the right end of the first list that has elements, or waits for one." },
 	{ "brpoplpush", cmd_move, 4, BLOCKING, ACCESS_KEYS, RESP_KEYS(1, 2, 1), PROTO_PUT, "list",
 	  "source destination timeout", "As RPOPLPUSH, but waits for an element." },
-	{ "bzmpop", cmd_mpop, -5, BLOCKING, ACCESS_KEYS, RESP_KEYS_BY(counted_keys), PROTO_DELETE, "sorted-set",
-	  "timeout numkeys key [key ...] MIN|MAX [COUNT count]", "As ZMPOP, but waits for a member." },
+	{ "bzmpop",
+	  cmd_mpop,
+	  -5,
+	  BLOCKING,
+	  ACCESS_KEYS,
+	  { 0, 0, 0, counted_keys },
+	  PROTO_DELETE,
+	  "sorted-set",
+	  "timeout numkeys key [key ...] MIN|MAX [COUNT count]",
+	  "As ZMPOP, but waits for a member." },
 	{ "bzpopmax", cmd_pop_first, -3, BLOCKING | RESP_FAST, ACCESS_KEYS, RESP_KEYS(1, -2, 1), PROTO_DELETE,
 	  "sorted-set", "key [key ...] timeout",
 	  "Pops the highest member of the first sorted set that has members, or waits for one." },
@@ -260,16 +273,33 @@ const RespCommand resp_pop_commands[] = {
 	  "sorted-set", "key [key ...] timeout",
 	  "Pops the lowest member of the first sorted set that has members, or waits for one." },
 	{ "lmove", cmd_move, 5, RESP_ATOMIC, ACCESS_KEYS, RESP_KEYS(1, 2, 1), PROTO_PUT, "list",
-	  "source destination LEFT|RIGHT LEFT|RIGHT", "Pops an element from one list, and pushes it to another." },
-	{ "lmpop", cmd_mpop, -4, RESP_ATOMIC, ACCESS_KEYS, RESP_KEYS_BY(counted_keys), PROTO_DELETE, "list",
-	  "numkeys key [key ...] LEFT|RIGHT [COUNT count]", "Pops from the first list that has elements." },
+	  "source destination LEFT|RIGHT LEFT|RIGHT",
+	  "Pops an element from one list, and pushes it to another." },
+	{ "lmpop",
+	  cmd_mpop,
+	  -4,
+	  RESP_ATOMIC,
+	  ACCESS_KEYS,
+	  { 0, 0, 0, counted_keys },
+	  PROTO_DELETE,
+	  "list",
+	  "numkeys key [key ...] LEFT|RIGHT [COUNT count]",
+	  "Pops from the first list that has elements." },
 	{ "lpop", cmd_pop, -2, RESP_ATOMIC | RESP_FAST, ACCESS_KEYS, RESP_KEY(1), PROTO_DELETE, "list",
 	  "key [count]", "Removes elements at the left end, and returns them." },
 	{ "rpop", cmd_pop, -2, RESP_ATOMIC | RESP_FAST, ACCESS_KEYS, RESP_KEY(1), PROTO_DELETE, "list",
 	  "key [count]", "Removes elements at the right end, and returns them." },
 	{ "rpoplpush", cmd_move, 3, RESP_ATOMIC, ACCESS_KEYS, RESP_KEYS(1, 2, 1), PROTO_PUT, "list",
 	  "source destination", "Pops at the right end of one list, and pushes at the left end of another." },
-	{ "zmpop", cmd_mpop, -4, RESP_ATOMIC, ACCESS_KEYS, RESP_KEYS_BY(counted_keys), PROTO_DELETE, "sorted-set",
-	  "numkeys key [key ...] MIN|MAX [COUNT count]", "Pops from the first sorted set that has members." },
+	{ "zmpop",
+	  cmd_mpop,
+	  -4,
+	  RESP_ATOMIC,
+	  ACCESS_KEYS,
+	  { 0, 0, 0, counted_keys },
+	  PROTO_DELETE,
+	  "sorted-set",
+	  "numkeys key [key ...] MIN|MAX [COUNT count]",
+	  "Pops from the first sorted set that has members." },
 	{ 0 },
 };

@@ -226,16 +226,19 @@ cmd_kvd_await(RespClient *k, const RespRequest *r)
 	return st == ST_OK ? resp_int(k, ready) : st;
 }
 
-/* clang-format off */
-#define KEYS_OF_INNER { 0, 0, 0, inner_keys }
-/* clang-format on */
-
 const RespCommand resp_try_commands[] = {
 	{ "kvd|await", cmd_kvd_await, -5, RESP_ALONE | RESP_NO_MULTI, ACCESS_KEYS, RESP_NO_KEYS, PROTO_PING,
 	  "cluster", "milliseconds command arg [arg ...]",
 	  "Waits until a blocking command would answer, and tells whether it would." },
-	{ "kvd|try", cmd_kvd_try, -5, RESP_ATOMIC | RESP_NO_MULTI, ACCESS_KEYS, KEYS_OF_INNER, PROTO_BATCH,
-	  "cluster", "FIRST|AGAIN command arg [arg ...]",
+	{ "kvd|try",
+	  cmd_kvd_try,
+	  -5,
+	  RESP_ATOMIC | RESP_NO_MULTI,
+	  ACCESS_KEYS,
+	  { 0, 0, 0, inner_keys },
+	  PROTO_BATCH,
+	  "cluster",
+	  "FIRST|AGAIN command arg [arg ...]",
 	  "Runs a blocking command once, or tells what it waits for." },
 	{ 0 },
 };

@@ -360,12 +360,13 @@ static Status
 answer_autoclaim(RespClient *k, const Claim *c, size_t mark, StreamId next)
 {
 	const StreamId *dropped = (const StreamId *) (const void *) c->dropped.data;
-	size_t end = k->client.out.len;
+	size_t end;
 
+	KV_TRY(resp_begin_before(k, mark, resp_array, c->claimed));
+	end = k->client.out.len;
 	KV_TRY(resp_array(k, 3));
 	KV_TRY(resp_stream_id(k, next));
-	KV_TRY(resp_array(k, c->claimed));
-	resp_move_before(k, mark, end);
+	resp_put_first(k, mark, end);
 	KV_TRY(resp_array(k, count_dropped(c)));
 	for (size_t i = 0; i < count_dropped(c); i++)
 		KV_TRY(resp_stream_id(k, dropped[i]));
@@ -409,14 +410,16 @@ cmd_xautoclaim(RespClient *k, const RespRequest *r)
 const RespCommand resp_xpending_commands[] = {
 	{ "xack", cmd_xack, -4, RESP_ATOMIC | RESP_FAST, ACCESS_KEYS, RESP_KEY(1), PROTO_DELETE, "stream",
 	  "key group id [id ...]", "Acknowledges entries, so that they are no longer pending." },
-	{ "xautoclaim", cmd_xautoclaim, -6, RESP_ATOMIC | RESP_FAST, ACCESS_KEYS, RESP_KEY(1), PROTO_PUT, "stream",
-	  "key group consumer min-idle-time start [COUNT count] [JUSTID]",
+	{ "xautoclaim", cmd_xautoclaim, -6, RESP_ATOMIC | RESP_FAST, ACCESS_KEYS, RESP_KEY(1), PROTO_PUT,
+	  "stream", "key group consumer min-idle-time start [COUNT count] [JUSTID]",
 	  "Gives a consumer the next pending entries that have been idle for so long." },
 	{ "xclaim", cmd_xclaim, -6, RESP_ATOMIC | RESP_FAST, ACCESS_KEYS, RESP_KEY(1), PROTO_PUT, "stream",
-	  "key group consumer min-idle-time id [id ...] [IDLE ms] [TIME unix-time-milliseconds] [RETRYCOUNT count] "
+	  "key group consumer min-idle-time id [id ...] [IDLE ms] [TIME unix-time-milliseconds] [RETRYCOUNT "
+	  "count] "
 	  "[FORCE] [JUSTID] [LASTID last-id]",
 	  "Gives a consumer these pending entries, if they have been idle for so long." },
 	{ "xpending", cmd_xpending, -3, RESP_READ, ACCESS_KEYS, RESP_KEY(1), PROTO_GET, "stream",
-	  "key group [[IDLE min-idle-time] start end count [consumer]]", "Counts or lists the pending entries of a group." },
+	  "key group [[IDLE min-idle-time] start end count [consumer]]",
+	  "Counts or lists the pending entries of a group." },
 	{ 0 },
 };

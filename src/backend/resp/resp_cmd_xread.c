@@ -20,7 +20,7 @@ typedef struct Reading {
 	/* What has come of the streams so far */
 	bool refused;  /* the command has its answer */
 	size_t served; /* so many are in the answer */
-	Buf ids; /* for later tries */
+	Buf ids;       /* for later tries */
 } Reading;
 
 /* ---- arguments */
@@ -59,7 +59,8 @@ take_option(const Slice *arg, Reading *q)
 	if (resp_is_word(arg[0], "count"))
 		return resp_integer(arg[1], NULL, &q->count);
 	if (!q->for_group)
-		return status_fail(ST_BAD_REQUEST, "The %s option is only supported by XREADGROUP. You called XREAD instead.",
+		return status_fail(ST_BAD_REQUEST,
+						   "The %s option is only supported by XREADGROUP. You called XREAD instead.",
 						   is_group ? "GROUP" : "NOACK");
 	if (is_group) {
 		q->group = arg[1];
@@ -81,7 +82,8 @@ parse_reading(const RespRequest *r, Reading *q)
 	q->first_key = at + 1;
 	q->streams = (r->n - q->first_key) / 2;
 	if ((r->n - q->first_key) % 2 != 0)
-		return resp_mistake("Unbalanced XREAD list of streams: for each stream key an ID or '$' must be specified.");
+		return resp_mistake(
+			"Unbalanced XREAD list of streams: for each stream key an ID or '$' must be specified.");
 	if (q->for_group && q->group.data == NULL)
 		return resp_mistake("Missing GROUP option for XREADGROUP");
 	if (q->count <= 0)
@@ -96,9 +98,10 @@ parse_after(const RespStream *x, const Reading *q, StreamId *after)
 	bool last = resp_is_word(q->id, "$"), undelivered = resp_is_word(q->id, ">");
 
 	if (last && q->for_group)
-		return resp_mistake("The $ ID is meaningless in the context of XREADGROUP: you want to read the history of "
-							"this consumer by specifying a proper ID, or use the > ID to get new messages. The $ ID "
-							"would just return an empty result set.");
+		return resp_mistake(
+			"The $ ID is meaningless in the context of XREADGROUP: you want to read the history of "
+			"this consumer by specifying a proper ID, or use the > ID to get new messages. The $ ID "
+			"would just return an empty result set.");
 	if (undelivered && !q->for_group)
 		return resp_mistake("The > ID can be specified only when calling XREADGROUP using the GROUP <group> "
 							"<consumer> option.");
@@ -131,7 +134,9 @@ check_group(RespStream *x, Reading *q)
 		return refuse_stream_gone(x->k, q);
 	st = stream_group_find(&x->s, q->group, &g);
 	q->refused = st == ST_NOT_FOUND;
-	return q->refused ? resp_error(x->k, "NOGROUP the consumer group this client was blocked on no longer exists") : st;
+	return q->refused
+			   ? resp_error(x->k, "NOGROUP the consumer group this client was blocked on no longer exists")
+			   : st;
 }
 
 static Status
@@ -319,10 +324,23 @@ cmd_xread(RespClient *k, const RespRequest *r)
 }
 
 const RespCommand resp_xread_commands[] = {
-	{ "xread", cmd_xread, -4, RESP_READ | RESP_BLOCKS, ACCESS_KEYS, RESP_KEYS_BY(stream_keys), PROTO_GET, "stream",
+	{ "xread",
+	  cmd_xread,
+	  -4,
+	  RESP_READ | RESP_BLOCKS,
+	  ACCESS_KEYS,
+	  { 0, 0, 0, stream_keys },
+	  PROTO_GET,
+	  "stream",
 	  "[COUNT count] [BLOCK milliseconds] STREAMS key [key ...] id [id ...]",
 	  "Returns the entries after an id, or waits for some. The id $ is the last one." },
-	{ "xreadgroup", cmd_xread, -7, RESP_ATOMIC | RESP_BLOCKS, ACCESS_KEYS, RESP_KEYS_BY(stream_keys), PROTO_PUT,
+	{ "xreadgroup",
+	  cmd_xread,
+	  -7,
+	  RESP_ATOMIC | RESP_BLOCKS,
+	  ACCESS_KEYS,
+	  { 0, 0, 0, stream_keys },
+	  PROTO_PUT,
 	  "stream",
 	  "GROUP group consumer [COUNT count] [BLOCK milliseconds] [NOACK] STREAMS key [key ...] id [id ...]",
 	  "Delivers new entries to a consumer of a group (id >), or its pending ones again." },

@@ -81,8 +81,10 @@ typedef struct RespCommand {
 	X(hll) \
 	X(info) \
 	X(key) \
+	X(list) \
 	X(multi) \
 	X(number) \
+	X(pop) \
 	X(publish) \
 	X(pubsub) \
 	X(random) \
@@ -94,11 +96,16 @@ typedef struct RespCommand {
 	X(set) \
 	X(set_algebra) \
 	X(sort) \
+	X(stream) \
 	X(string) \
 	X(subscribe) \
 	X(swapdb) \
 	X(tracking) \
-	X(try)
+	X(try) \
+	X(xgroup) \
+	X(xinfo) \
+	X(xpending) \
+	X(xread)
 /* clang-format on */
 #define RESP_DECLARE_TABLE(name) extern const RespCommand resp_##name##_commands[];
 RESP_COMMAND_FILES(RESP_DECLARE_TABLE)

@@ -86,7 +86,8 @@ resp_check_ids(const RespRequest *r, int from)
 Status
 resp_wrong_subcommand(const RespRequest *r, const char *parent)
 {
-	return status_fail(ST_BAD_REQUEST, "unknown subcommand or wrong number of arguments for '%.*s'. Try %s HELP.",
+	return status_fail(ST_BAD_REQUEST,
+					   "unknown subcommand or wrong number of arguments for '%.*s'. Try %s HELP.",
 					   RESP_SHOWN(r->arg[1]), parent);
 }
 
@@ -169,25 +170,12 @@ resp_stream_entries(RespStream *x, uint64_t first, uint64_t n, bool reverse)
 	return ST_OK;
 }
 
-void
-resp_move_before(RespClient *k, size_t mark, size_t from)
-{
-	Buf *out = &k->client.out;
-	size_t len = out->len - from;
-	uint8_t moved[RESP_MOVE_MAX];
-
-	KV_ASSERT(len <= sizeof moved);
-	memcpy(moved, out->data + from, len);
-	memmove(out->data + mark + len, out->data + mark, from - mark);
-	memcpy(out->data + mark, moved, len);
-}
-
 Status
 resp_begin_before(RespClient *k, size_t mark, Status (*begin)(RespClient *, size_t), size_t n)
 {
 	size_t end = k->client.out.len;
 
 	KV_TRY(begin(k, n));
-	resp_move_before(k, mark, end);
+	resp_put_first(k, mark, end);
 	return ST_OK;
 }

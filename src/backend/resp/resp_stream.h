@@ -58,10 +58,8 @@ KV_CHECK Status resp_stream_id(RespClient *k, StreamId id);
 KV_CHECK Status resp_stream_entry(RespClient *k, const StreamEntry *e);
 /* An array of the n entries from this rank on; `reverse` begins with the last one. */
 KV_CHECK Status resp_stream_entries(RespStream *x, uint64_t first, uint64_t n, bool reverse);
-/* Move the end of the output, which begins at `from` and has at most RESP_MOVE_MAX bytes, back to `mark`. */
-#define RESP_MOVE_MAX 128
-void resp_move_before(RespClient *k, size_t mark, size_t from);
 /* The elements from `mark` on in the output turn out to be n. Put resp_array() or resp_map() before them. */
-KV_CHECK Status resp_begin_before(RespClient *k, size_t mark, Status (*begin)(RespClient *, size_t), size_t n);
+KV_CHECK Status resp_begin_before(RespClient *k, size_t mark, Status (*begin)(RespClient *, size_t),
+								  size_t n);
 
 #endif

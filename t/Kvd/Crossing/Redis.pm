@@ -37,6 +37,8 @@ my @TRAITS = (
 	[ qr/\As(?:un)?subscribe\z/, stays_in_shard => 1, ends_with_move => 1 ],
 	[ qr/\Ascan\z/, has_cursor => 1 ],
 	[ qr/\Adbsize\z/, compare => 'access' ], # it is an estimate where many deleted keys lie
+	[ qr/\A(?:xinfo\|(?:stream|consumers)|xpending)\z/, compare => 'access' ], # their answers have times
+	[ qr/\Ax(?:auto)?claim\z/, no_mistakes => 1 ],
 	[ qr/\Aquit\z/, closes => 1 ],
 	[ qr/\A(?:lastsave|client\|(?:list|no-evict)|config\|get|latency\|latest|module\|list|slowlog\|(?:get|len))\z/,
 		needs => 'monitor' ],

@@ -72,6 +72,17 @@ my @VALUES = (
 	[ 'ip:port', sub {'127.0.0.1:1'} ],
 	[ 'master-name', sub { pick(qw(mymaster mymaster other)) } ],
 	[ qr/\A(?:command|command-name)\z/, sub { pick(qw(get mset nothing)) } ],
+	[ qr/\Ab\w+(?:pop\w*|move) timeout\z/, sub {0.002} ],
+	[ qr/\A(?:xread|xreadgroup|kvd\|await) milliseconds\z/, sub {2} ],
+	[ qr/\A(?:lindex index|lset index|lrem count|stop|rank|num-matches|len|threshold|entries-\w+)\z/, \&small ],
+	[ 'pivot', sub { $_[0]{value}->() } ],
+	[ 'xadd id', sub { pick(qw(1-* 2-* 3)) } ],
+	[ 'xreadgroup id', sub { pick(qw(> > 0)) } ],
+	[ qr/\A(?:x\S+ (?:id|start)|last-id|max-deleted-id)\z/, sub { pick(qw(0 1-1 2)) } ],
+	[ qr/\Ax\w+ end\z/, sub { pick(qw(+ + 1)) } ],
+	[ 'operator', sub {'='} ],
+	[ qr/\A(?:group|consumer)\z/, sub { pick(qw(one one one two)) } ],
+	[ qr/\A(?:min-idle-time|ms)\z/, sub {0} ],
 	[ 'category', sub {'read'} ],
 	[ 'parameter', sub {'timeout'} ],
 	[ 'section', sub { pick(qw(server keyspace replication all)) } ],
@@ -79,7 +90,7 @@ my @VALUES = (
 
 # Arguments that are sent exactly once. AUTH and EVAL would mostly fail otherwise, and each channel has its own answer.
 # With its count, SPOP takes all members, so that no server chooses among them.
-my $SENT_ONCE = qr/\A(?:auth username|spop count|eval(?:sha)? (?:key|arg)|[ps]?(?:un)?subscribe \w+)\z/;
+my $SENT_ONCE = qr/\A(?:auth username|spop count|(?:eval(?:sha)?|xread\w*) (?:key|arg|id)|[ps]?(?:un)?subscribe \w+)\z/;
 
 sub value_for
 {
