@@ -130,6 +130,16 @@ my %redis = (
 		'CONFIG SET maxmemory 0', 'CONFIG RESETSTAT', 'CLIENT KILL ID 999999', 'LATENCY RESET', 'SLOWLOG RESET', 'SAVE',
 		'BGSAVE', 'CLIENT UNBLOCK 999999' ],
 );
+push @{ $redis{r} }, 'LINDEX q 0', 'LLEN q', 'LPOS q v', 'LRANGE q 0 1', 'XLEN x', 'XRANGE x - +', 'XREVRANGE x + -',
+	'XREAD BLOCK 1 STREAMS x 0', 'XPENDING x g', 'XINFO STREAM x', 'XINFO GROUPS x', 'XINFO CONSUMERS x g',
+	'KVD TRY FIRST XREAD STREAMS x 0';
+push @{ $redis{rw} }, (map {"$_ q v"} qw(LPUSH RPUSH LPUSHX RPUSHX)), 'LINSERT q AFTER v v', 'LSET q 0 v', 'LREM q 1 v',
+	'LTRIM q 0 1', 'LPOP q', 'RPOP q', 'LMOVE q q LEFT LEFT', 'RPOPLPUSH q q', 'LMPOP 1 q LEFT', 'ZMPOP 1 none MIN',
+	(map {"$_ none 0.001"} qw(BLPOP BRPOP BZPOPMIN BZPOPMAX)), 'BLMOVE none q LEFT LEFT 0.001',
+	'BRPOPLPUSH none q 0.001', 'BLMPOP 0.001 1 none LEFT', 'BZMPOP 0.001 1 none MIN', 'KVD TRY FIRST BLPOP q 0',
+	'XADD x * f v', 'XDEL x 1', 'XTRIM x MAXLEN 9', 'XSETID x 1', 'XGROUP CREATE x g 0', 'XGROUP SETID x g 0',
+	'XGROUP CREATECONSUMER x g c', 'XREADGROUP GROUP g c STREAMS x >', 'XACK x g 1', 'XCLAIM x g c 0 1',
+	'XAUTOCLAIM x g c 0 0', 'XGROUP DELCONSUMER x g c', 'XGROUP DESTROY x g';
 # Nodes alone send these, with internal keys, which have the keyspace in front.
 my @internal = ([ "KVD VERSIONS \x01k", 'r' ], [ "KVD WATCHED \x01k 0", '' ]);
 

@@ -30,7 +30,8 @@ open_range(RespClient *k, const RespRequest *r, Collection **c, uint64_t *first,
 
 	KV_TRY(resp_integer(r->arg[2], NULL, &start));
 	KV_TRY(resp_integer(r->arg[3], NULL, &stop));
-	KV_TRY(resp_open(k, r->arg[1], TYPE_LIST, c));
+	KV_TRY((r->command->flags & RESP_READ) != 0 ? resp_open(k, r->arg[1], TYPE_LIST, c)
+												: resp_open_to_write(k, r->arg[1], TYPE_LIST, c));
 	count = (int64_t) (*c)->count;
 	start = start >= 0 ? start : start + count > 0 ? start + count : 0;
 	stop = stop < 0 ? stop + count : stop < count ? stop : count - 1;
@@ -68,7 +69,8 @@ cmd_lindex(RespClient *k, const RespRequest *r)
 	KV_TRY(resp_open(k, r->arg[1], TYPE_LIST, &c));
 	if (c->exists)
 		KV_TRY(resp_integer(r->arg[2], NULL, &given));
-	return resolve_index(c, given, &index) ? list_walk(c, LIST_LEFT, index, 1, answer_element, k) : resp_null(k);
+	return resolve_index(c, given, &index) ? list_walk(c, LIST_LEFT, index, 1, answer_element, k)
+										   : resp_null(k);
 }
 
 static Status
@@ -92,9 +94,10 @@ take_lpos_option(Slice name, Slice value, ListSearch *search, bool *many)
 	if (resp_is_word(name, "rank")) {
 		KV_TRY(resp_integer(value, NULL, &n));
 		if (n == 0)
-			return status_fail(ST_BAD_REQUEST,
-							   "RANK can't be zero: use 1 to start from the first match, 2 from the second ... "
-							   "or use negative to start from the end of the list");
+			return status_fail(
+				ST_BAD_REQUEST,
+				"RANK can't be zero: use 1 to start from the first match, 2 from the second ... "
+				"or use negative to start from the end of the list");
 		search->from = n < 0 ? LIST_RIGHT : LIST_LEFT;
 		search->skip = magnitude(n) - 1;
 	} else if (resp_is_word(name, "count")) {
@@ -134,7 +137,8 @@ cmd_lpos(RespClient *k, const RespRequest *r)
 	Status st;
 
 	for (int i = 3; i < r->n; i += 2)
-		KV_TRY(i + 1 < r->n ? take_lpos_option(r->arg[i], r->arg[i + 1], &search, &many) : resp_syntax_error());
+		KV_TRY(i + 1 < r->n ? take_lpos_option(r->arg[i], r->arg[i + 1], &search, &many)
+							: resp_syntax_error());
 	KV_TRY(resp_open(k, r->arg[1], TYPE_LIST, &c));
 	st = list_find(c, &search, &indexes);
 	if (st == ST_OK)
@@ -154,7 +158,7 @@ cmd_push(RespClient *k, const RespRequest *r)
 	Collection *c;
 
 	KV_TRY(resp_check_elements(k, r->arg + 2, r->n - 2));
-	KV_TRY(resp_open(k, r->arg[1], TYPE_LIST, &c));
+	KV_TRY(resp_open_to_write(k, r->arg[1], TYPE_LIST, &c));
 	if (!c->exists && !creates)
 		return resp_int(k, 0);
 	KV_TRY(list_push(c, left ? LIST_LEFT : LIST_RIGHT, r->arg + 2, (size_t) r->n - 2));
@@ -188,7 +192,7 @@ cmd_linsert(RespClient *k, const RespRequest *r)
 	if (!after && !resp_is_word(r->arg[2], "before"))
 		return resp_syntax_error();
 	KV_TRY(resp_check_elements(k, r->arg + 4, 1));
-	KV_TRY(resp_open(k, r->arg[1], TYPE_LIST, &c));
+	KV_TRY(resp_open_to_write(k, r->arg[1], TYPE_LIST, &c));
 	st = find_first(c, r->arg[3], &pivot);
 	if (st != ST_OK)
 		return st == ST_NOT_FOUND ? resp_int(k, c->exists ? -1 : 0) : st;
@@ -205,7 +209,7 @@ cmd_lset(RespClient *k, const RespRequest *r)
 	uint64_t index;
 
 	KV_TRY(resp_check_elements(k, r->arg + 3, 1));
-	KV_TRY(resp_open(k, r->arg[1], TYPE_LIST, &c));
+	KV_TRY(resp_open_to_write(k, r->arg[1], TYPE_LIST, &c));
 	if (!c->exists)
 		return resp_error(k, "ERR no such key");
 	KV_TRY(resp_integer(r->arg[2], NULL, &given));
@@ -227,7 +231,7 @@ cmd_lrem(RespClient *k, const RespRequest *r)
 	KV_TRY(resp_integer(r->arg[2], NULL, &count));
 	search.from = count < 0 ? LIST_RIGHT : LIST_LEFT;
 	search.matches = magnitude(count);
-	KV_TRY(resp_open(k, r->arg[1], TYPE_LIST, &c));
+	KV_TRY(resp_open_to_write(k, r->arg[1], TYPE_LIST, &c));
 	KV_TRY(list_remove_matches(c, &search, &removed));
 	if (removed > 0)
 		KV_TRY(resp_save(c, CAUSE_LREM));

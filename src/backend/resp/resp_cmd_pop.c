@@ -60,7 +60,7 @@ open_first(RespClient *k, const Pop *pop, Status (*nothing)(RespClient *), Slice
 	RespWait wait = { .timeout_ms = pop->timeout_ms, .keys = pop->n, .in_line = true };
 
 	for (int i = 0; i < pop->n; i++) {
-		Status st = resp_open(k, pop->keys[i], pop->type, c);
+		Status st = resp_open_to_write(k, pop->keys[i], pop->type, c);
 
 		*key = pop->keys[i];
 		if (st == ST_WRONG_TYPE && resp_has_blocked())
@@ -104,7 +104,7 @@ cmd_pop(RespClient *k, const RespRequest *r)
 		return resp_error(k, "ERR wrong number of arguments for '%s' command", r->command->name);
 	if (many)
 		KV_TRY(resp_integer_from(r->arg[2], 0, "value is out of range, must be positive", &count));
-	KV_TRY(resp_open(k, r->arg[1], TYPE_LIST, &c));
+	KV_TRY(resp_open_to_write(k, r->arg[1], TYPE_LIST, &c));
 	if (c->count == 0)
 		return many ? resp_null_array(k) : resp_null(k);
 	if (many)
@@ -157,7 +157,7 @@ cmd_move(RespClient *k, const RespRequest *r)
 	KV_TRY(open_first(k, &pop, resp_null, &key, &from));
 	if (from == NULL)
 		return ST_OK;
-	KV_TRY(resp_open(k, r->arg[2], TYPE_LIST, &to));
+	KV_TRY(resp_open_to_write(k, r->arg[2], TYPE_LIST, &to));
 	return move_element(k, from, pop.high, to, to_right);
 }
 

@@ -9,7 +9,8 @@ resp_stream_run(RespClient *k, const RespRequest *r, Slice key, RespStreamRun ru
 	RespStream x = { .k = k, .r = r, .key = key };
 	Status st;
 
-	KV_TRY(resp_open(k, key, TYPE_STREAM, &x.c));
+	KV_TRY((r->command->flags & RESP_READ) != 0 ? resp_open(k, key, TYPE_STREAM, &x.c)
+												: resp_open_to_write(k, key, TYPE_STREAM, &x.c));
 	st = stream_open(&x.s, x.c);
 	if (st == ST_OK)
 		st = run(&x, arg);
