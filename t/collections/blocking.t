@@ -151,7 +151,8 @@ sub order
 {
 	my @line = waiters('BLPOP k: 0', 'BLPOP l: k: 0', 'BLMOVE k: m: LEFT LEFT 0', 'BLPOP k: 0', 'BLPOP m: 0');
 	run('MULTI', 'RPUSH k: 0', 'DEL k:', 'EXEC', 'RPUSH k: 1 2 3');
-	is_deeply([ map { text($_->answer) } @line[ 0, 1, 2, 4 ] ], [ 'k: 1', 'k: 2', 3, 'm: 3' ], "$way: first come, first served");
+	is_deeply([ map { text($_->answer) } @line[ 0, 1, 2, 4 ] ], [ 'k: 1', 'k: 2', 3, 'm: 3' ],
+		"$way: first come, first served");
 	run('RPUSH k: 4');
 	gets($line[3], 'k: 4', '... and the last one waits on');
 	return;

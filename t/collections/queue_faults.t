@@ -91,7 +91,8 @@ sub progress
 sub read_all
 {
 	my (@words) = @_;
-	return poll_until(sub { my $all = eval { Kvd::Redis->new($ports[0])->call(@words) }; ref $all && $all }, 120, "@words");
+	my $read = sub { my $all = eval { Kvd::Redis->new($ports[0])->call(@words) }; ref $all && $all };
+	return poll_until($read, 120, "@words");
 }
 
 # kind: 0 for the list, 1 for the stream. taken, waiting: the jobs that were handed out, and the others.

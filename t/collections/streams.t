@@ -19,7 +19,7 @@ my $node = Kvd::Test->new('main')->init(max_value_size => 100_000)->start;
 my $c = Kvd::Redis->new($node->port);
 
 sub call { return $c->call(split / /, $_[0]) }
-sub fill { my ($key, $n, $value) = @_; $c->ask(['MULTI'], ([ 'XADD', $key, '1-*', 'f', $value ]) x $n, ['EXEC']); return }
+sub fill { my ($key, $n, $value) = @_; return $c->ask(([ 'XADD', $key, '1-*', 'f', $value ]) x $n) }
 
 my $before = time;
 my @ids = map { value_of($_) } $c->ask(([qw(XADD clock * f v)]) x 50);
@@ -40,9 +40,10 @@ is(call('XTRIM capped MAXLEN ~ 340'), 7, '... which counts');
 fill('large', 10, 'v' x 2000);
 is(call('XTRIM large MAXLEN ~ 5'), 4, 'large entries make smaller steps');
 
-like($c->call(qw(XADD large 9 f), 'v' x 60_000, 'g', 'v' x 60_000), qr/\AERR .*(?:exceeds|max)/, 'an entry is one value');
+like($c->call(qw(XADD large 9 f), 'v' x 60_000, 'g', 'v' x 60_000), qr/\AERR .*max/, 'an entry is one value');
 call('XGROUP CREATE capped g 0');
-for my $words ([ qw(XGROUP CREATE capped), 'g' x 1025, 0 ], [ qw(XREADGROUP GROUP g), 'c' x 1025, qw(STREAMS capped >) ]) {
+my $long = 'n' x 1025;
+for my $words ([ qw(XGROUP CREATE capped), $long, 0 ], [ qw(XREADGROUP GROUP g), $long, qw(STREAMS capped >) ]) {
 	is($c->call(@$words), 'ERR the name of a group or a consumer has at most 1024 bytes', "$words->[0]: a long name");
 }
 my $name = 'c' x 1024;

@@ -91,7 +91,7 @@ limit_of(const Addition *a, const EncodingLimits *nodes)
 	return entries < LIMIT_ENTRIES_MAX / LIMIT_NODES ? (uint64_t) entries * LIMIT_NODES : LIMIT_ENTRIES_MAX;
 }
 
-/* With "~", Redis removes whole nodes only. Here that is a multiple of the entries that one of its nodes would hold. */
+/* With "~", Redis removes whole nodes only. Here a node is as many entries as one would hold. */
 static Status
 round_to_nodes(RespStream *x, const Addition *a, uint64_t *n)
 {
@@ -169,7 +169,8 @@ choose_id(const RespStream *x, const Addition *a, StreamId *id)
 	if (!stream_id_next(&next))
 		return resp_mistake("The stream has exhausted the last possible ID, unable to add more items");
 	*id = a->id_kind == ID_AUTO ? (StreamId){ (uint64_t) resp_now(x->k), 0 } : a->id;
-	if (a->id_kind == ID_AUTO ? id->ms <= last.ms : a->id_kind == ID_AUTO_SEQ && id->ms == last.ms && next.ms == last.ms)
+	if (a->id_kind == ID_AUTO ? id->ms <= last.ms
+							  : a->id_kind == ID_AUTO_SEQ && id->ms == last.ms && next.ms == last.ms)
 		*id = next;
 	if (stream_id_cmp(*id, last) <= 0)
 		return resp_mistake("The ID specified in XADD is equal or smaller than the target stream top item");
@@ -355,7 +356,8 @@ cmd_xrange(RespClient *k, const RespRequest *r)
 
 const RespCommand resp_stream_commands[] = {
 	{ "xadd", cmd_xadd, -5, RESP_ATOMIC | RESP_FAST, ACCESS_KEYS, RESP_KEY(1), PROTO_PUT, "stream",
-	  "key [NOMKSTREAM] [MAXLEN [operator] threshold|MINID [operator] threshold] [LIMIT count] id field value [field value ...]",
+	  "key [NOMKSTREAM] [MAXLEN [operator] threshold|MINID [operator] threshold] [LIMIT count] "
+	  "id field value [field value ...]",
 	  "Appends an entry. The id * is the present time; the operator is = or ~." },
 	{ "xdel", cmd_xdel, -3, RESP_ATOMIC | RESP_FAST, ACCESS_KEYS, RESP_KEY(1), PROTO_DELETE, "stream",
 	  "key id [id ...]", "Removes entries." },
@@ -366,7 +368,8 @@ const RespCommand resp_stream_commands[] = {
 	{ "xrevrange", cmd_xrange, -4, RESP_READ, ACCESS_KEYS, RESP_KEY(1), PROTO_GET, "stream",
 	  "key end start [COUNT count]", "Returns the entries between two ids, the newest first." },
 	{ "xsetid", cmd_xsetid, -3, RESP_ATOMIC | RESP_FAST, ACCESS_KEYS, RESP_KEY(1), PROTO_PUT, "stream",
-	  "key last-id [ENTRIESADDED entries-added] [MAXDELETEDID max-deleted-id]", "Sets the counters of a stream." },
+	  "key last-id [ENTRIESADDED entries-added] [MAXDELETEDID max-deleted-id]",
+	  "Sets the counters of a stream." },
 	{ "xtrim", cmd_xtrim, -4, RESP_ATOMIC, ACCESS_KEYS, RESP_KEY(1), PROTO_DELETE, "stream",
 	  "key MAXLEN|MINID [operator] threshold [LIMIT count]",
 	  "Removes the oldest entries. The operator is = or ~." },

@@ -120,7 +120,7 @@ run_try(RespClient *k, const RespRequest *r)
 	if ((r->command->flags & RESP_READ) != 0)
 		KV_TRY(txn_leave_tail(k->txn));
 	current.runs = true;
-	st = resp_call(k, r, r->command->run);
+	st = r->command->run(k, r);
 	current.runs = false;
 	return st;
 }
@@ -177,7 +177,7 @@ try_without_effect(Txn *t, void *request)
 	Status st;
 
 	k->txn = t;
-	st = run_try(k, request);
+	st = resp_call(k, request, run_try);
 	k->txn = NULL;
 	return st == ST_OK ? ST_NOT_FOUND : st;
 }

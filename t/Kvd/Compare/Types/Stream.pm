@@ -20,7 +20,8 @@ sub stream { return key('stream') }
 sub group { return mostly(one(qw(g g g2)), 'none', '') }
 sub consumer { return one(qw(ann bob bob2), '') }
 sub bad_id { return one('x', '', '-', '+', '1-', '-1', '1-2-3', '1-*', '$', '>', '(1', ' 1', '+1-01', HIGHEST . '0') }
-sub good_id { return (rand() < 0.8 && $newest > 8 ? $newest - int rand 8 : int rand($newest + 2)) . one('', '-0', '-1', '-2') }
+sub ms { return rand() < 0.8 && $newest > 8 ? $newest - int rand 8 : int rand($newest + 2) }
+sub good_id { return ms() . one('', '-0', '-1', '-2') }
 sub id { return mostly(good_id(), bad_id(), 0, HIGHEST . '-' . HIGHEST) }
 sub ids { return some(6, sub { rand() < 0.98 ? good_id() : id() }) }
 sub bound { return one($_[0], $_[0], id(), '(' . id()) }
@@ -52,7 +53,7 @@ sub streams
 	return (mostly('STREAMS', 'x'), @keys, (map { $after->() } @keys), rarely(0));
 }
 
-sub xread { return ('XREAD', maybe(count()), @_, rarely(one(qw(NOACK GROUP))), streams(sub { one(id(), id(), 0, '$') })) }
+sub xread { return ('XREAD', maybe(count()), @_, rarely(one(qw(NOACK GROUP))), streams(sub { one(id(), 0, '$') })) }
 
 sub xreadgroup
 {
@@ -97,7 +98,8 @@ our @COMMANDS = (
 	sub { ('XPENDING', stream(), group(), rarely('x')) },
 	sub { ('XPENDING', stream(), group(), maybe('IDLE', idle()), bound('-'), bound('+'), small(), maybe(consumer())) },
 	(sub { ('XCLAIM', stream(), group(), consumer(), idle(), ids(), maybe(some(3, \&claim_option))) }) x 2,
-	sub { ('XAUTOCLAIM', stream(), group(), consumer(), idle(), bound(0), maybe(count()), maybe('JUSTID'), rarely('x')) },
+	sub { ('XAUTOCLAIM', stream(), group(), consumer(), idle(), bound(0),
+		maybe(count()), maybe(mostly('JUSTID', 'x'))) },
 	(sub { (qw(XINFO GROUPS), stream()) }) x 2,
 	sub { (qw(XINFO STREAM), stream(), maybe('FULL', maybe(count()))) },
 );
