@@ -214,7 +214,7 @@ my $password = $leader->kvctl(qw(user add app {bar}=rw))->{out} =~ s/\n\z//r;
 $cluster->wait_settled;
 my $user = waiters([ "AUTH app $password", 'BLPOP p: 0' ]);
 $user->answer;
-is($leader->kvctl(qw(user remove app))->{code}, 0, 'a user is removed');
+is($leader->kvctl(qw(user del app))->{code}, 0, 'a user is removed');
 like($user->answer, qr/\A-(?:NOAUTH|NOPERM)/, '... and stops waiting');
 
 my $last = waiters('BLPOP p: 0');
