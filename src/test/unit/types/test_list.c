@@ -5,8 +5,8 @@
 #include <stdint.h>
 #include <cmocka.h>
 
-#include "test/lib/memory_parts.h"
-#include "test/lib/seed.h"
+#include "memory_parts.h"
+#include "seed.h"
 #include "types/list.h"
 
 #define OK(call) assert_int_equal((call), ST_OK)
