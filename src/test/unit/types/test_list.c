@@ -5,8 +5,8 @@
 #include <stdint.h>
 #include <cmocka.h>
 
-#include "memory_parts.h"
-#include "seed.h"
+#include "../../lib/memory_parts.h"
+#include "../../lib/seed.h"
 #include "types/list.h"
 
 #define OK(call) assert_int_equal((call), ST_OK)
