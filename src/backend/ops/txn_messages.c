@@ -57,6 +57,10 @@ txn_note_write(Txn *t, TxnKey *k, Cause usual)
 	k->cause = both != CAUSE_KIND ? both : e.cause;
 	if (e.cause == CAUSE_SILENT || ++t->causes > REPORTS_MAX)
 		return ST_OK;
+	KV_TRY(buf_append(&t->events, &e, sizeof e));
+	if (usual != CAUSE_DEL || e.cause < CAUSE_FIRST_TYPED)
+		return ST_OK;
+	e.cause = CAUSE_DEL; /* the last element has gone; a message does not show that the key went with it */
 	return buf_append(&t->events, &e, sizeof e);
 }
 

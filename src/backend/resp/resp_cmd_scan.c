@@ -228,7 +228,7 @@ scan(RespClient *k, uint64_t cursor, const RespScanOptions *o)
 		st = walk_begin(&w);
 	w.typed = o->has_type;
 	w.type = type_by_name(o->type);
-	w.range.heads = w.type != TYPE_NONE;
+	w.range.heads = w.typed;
 	if (st == ST_OK && (!w.typed || w.type != TYPE_NONE || resp_is_word(o->type, "string")))
 		st = walk(&w);
 	if (st == ST_OK)
