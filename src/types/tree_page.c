@@ -177,6 +177,8 @@ page_read(const Tree *t, TreeItem item, int height, TreePage *p)
 	Reader r;
 
 	p->number = page_number_in(item);
+	if (p->number > t->parts->next_page)
+		return parts_damaged("the number of a page");
 	KV_TRY(parts_borrow(t->parts, PART_PAGE, part_number(p->number, name), &stored));
 	r = reader_of(stored.data, stored.len);
 	KV_TRY(page_decode(&r, p, &found_height, &weight));

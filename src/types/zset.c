@@ -116,6 +116,11 @@ zset_remove(Collection *c, Slice member)
 Status
 zset_remove_ranks(Collection *c, uint64_t first, uint64_t n)
 {
+	if (n == c->count && n > type_limits.drop_parts) { /* no head names the parts then, so they are swept */
+		c->parts->generation = c->parts->next_page = c->count = 0;
+		buf_clear(&c->body);
+		return ST_OK;
+	}
 	return n > 0 ? form_of(c)->remove_ranks(c, first, n) : ST_OK;
 }
 

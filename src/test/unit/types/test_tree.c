@@ -5,8 +5,8 @@
 #include <stdint.h>
 #include <cmocka.h>
 
-#include "test/lib/memory_parts.h"
-#include "test/lib/seed.h"
+#include "../../lib/memory_parts.h"
+#include "../../lib/seed.h"
 #include "types/tree.h"
 
 #define OK(call) assert_int_equal((call), ST_OK)

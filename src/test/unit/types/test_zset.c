@@ -8,8 +8,8 @@
 #include <math.h>
 #include <stdlib.h>
 
-#include "test/lib/memory_parts.h"
-#include "test/lib/seed.h"
+#include "../../lib/memory_parts.h"
+#include "../../lib/seed.h"
 #include "types/zset.h"
 
 #define OK(call) assert_int_equal((call), ST_OK)
@@ -277,6 +277,16 @@ a_capped_set_does_not_slow_down_or_grow(void **state)
 }
 
 static void
+removing_all_of_a_large_set_reads_nothing(void **state)
+{
+	(void) state;
+	fill_with_numbers(1000);
+	OK(zset_remove_ranks(set, 0, 1000));
+	assert_int_equal(store.reads + store.deletes, 0);
+	assert_true(set->count == 0 && set->body.len == 0 && collection_is_inline(set));
+}
+
+static void
 verify_finds_a_score_that_differs_from_the_order(void **state)
 {
 	uint8_t number[PART_NUMBER_SIZE], room[SHORT_NAME_MAX], changed[32];
@@ -300,6 +310,7 @@ main(void)
 		cmocka_unit_test_setup_teardown(agrees_with_an_array, set_up, tear_down),
 		cmocka_unit_test_setup_teardown(ten_times_the_members_cost_a_rank_one_read_more, set_up, tear_down),
 		cmocka_unit_test_setup_teardown(a_capped_set_does_not_slow_down_or_grow, set_up, tear_down),
+		cmocka_unit_test_setup_teardown(removing_all_of_a_large_set_reads_nothing, set_up, tear_down),
 		cmocka_unit_test_setup_teardown(verify_finds_a_score_that_differs_from_the_order, set_up, tear_down),
 	};
 
