@@ -77,6 +77,8 @@ typedef struct RespCommand {
 	X(connection) \
 	X(database) \
 	X(expire) \
+	X(geo) \
+	X(geosearch) \
 	X(hash) \
 	X(hll) \
 	X(info) \
@@ -105,7 +107,10 @@ typedef struct RespCommand {
 	X(xgroup) \
 	X(xinfo) \
 	X(xpending) \
-	X(xread)
+	X(xread) \
+	X(zrange) \
+	X(zset) \
+	X(zunion)
 /* clang-format on */
 #define RESP_DECLARE_TABLE(name) extern const RespCommand resp_##name##_commands[];
 RESP_COMMAND_FILES(RESP_DECLARE_TABLE)

@@ -1,0 +1,415 @@
+/*
+ * resp_cmd_geosearch.c - the places in a circle or a box: GEOSEARCH, GEORADIUS and their like.
+ */
+#include <math.h>
+#include <stdlib.h>
+
+#include "common/integer.h"
+#include "resp_geo_words.h"
+#include "resp_word.h"
+
+/* How a command names its shape and its destination. */
+typedef struct Syntax {
+	enum { CENTER_POINT, CENTER_MEMBER, CENTER_OPTION } center;
+	bool stores;
+} Syntax;
+
+typedef struct Search {
+	Syntax syntax;
+	Collection *source;
+	GeoShape shape;
+	bool from_member, from_point, by_radius; /* which options were given; BYBOX sets shape.is_box */
+	bool with_distance, with_hash, with_point;
+	int order;     /* by distance: 1 ascending, -1 descending, 0 as found */
+	int64_t count; /* 0: all */
+	bool any;      /* the first `count` places that are found will do */
+	const Slice *destination;
+	bool store_distance;
+	Buf found; /* Found[] */
+} Search;
+
+typedef struct Found {
+	ZsetEntry entry;
+	double meters;
+	size_t serial; /* keeps the sort stable */
+} Found;
+
+/* ---- arguments */
+
+static Status
+mistake(const char *text)
+{
+	return status_fail(ST_BAD_REQUEST, "%s", text);
+}
+
+/* Any member will do if the key is absent. */
+static Status
+parse_member(Search *s, Slice member)
+{
+	double score = 0;
+	Status st = s->source->exists ? zset_score(s->source, member, &score) : ST_OK;
+
+	s->shape.center = geo_point(score);
+	return st == ST_NOT_FOUND ? mistake("could not decode requested zset member") : st;
+}
+
+static Status
+parse_radius(const Slice *arg, GeoShape *shape)
+{
+	KV_TRY(resp_parse_score(arg[0], "need numeric radius", &shape->radius));
+	return shape->radius < 0 ? mistake("radius cannot be negative") : resp_parse_unit(arg[1], &shape->unit);
+}
+
+static Status
+parse_box(const Slice *arg, GeoShape *shape)
+{
+	KV_TRY(resp_parse_score(arg[0], "need numeric width", &shape->width));
+	KV_TRY(resp_parse_score(arg[1], "need numeric height", &shape->height));
+	if (shape->width < 0 || shape->height < 0)
+		return mistake("height or width cannot be negative");
+	return resp_parse_unit(arg[2], &shape->unit);
+}
+
+/* The options of GEOSEARCH for center and size. n arguments follow arg[0]; *taken of them belong to it. */
+static Status
+parse_shape_option(Search *s, const Slice *arg, int n, int *taken)
+{
+	if (resp_is_word(arg[0], "frommember") && n >= 1 && !s->from_point) {
+		s->from_member = true;
+		*taken = 1;
+		return parse_member(s, arg[1]);
+	}
+	if (resp_is_word(arg[0], "fromlonlat") && n >= 2 && !s->from_member) {
+		s->from_point = true;
+		*taken = 2;
+		return resp_parse_point(arg + 1, &s->shape.center);
+	}
+	if (resp_is_word(arg[0], "byradius") && n >= 2 && !s->shape.is_box) {
+		s->by_radius = true;
+		*taken = 2;
+		return parse_radius(arg + 1, &s->shape);
+	}
+	if (resp_is_word(arg[0], "bybox") && n >= 3 && !s->by_radius) {
+		s->shape.is_box = true;
+		*taken = 3;
+		return parse_box(arg + 1, &s->shape);
+	}
+	return mistake("syntax error");
+}
+
+/* The options that are one word. */
+static bool
+take_word(Search *s, Slice word)
+{
+	if (resp_is_word(word, "withdist"))
+		s->with_distance = true;
+	else if (resp_is_word(word, "withhash"))
+		s->with_hash = true;
+	else if (resp_is_word(word, "withcoord"))
+		s->with_point = true;
+	else if (resp_is_word(word, "any"))
+		s->any = true;
+	else if (resp_is_word(word, "asc"))
+		s->order = 1;
+	else if (resp_is_word(word, "desc"))
+		s->order = -1;
+	else if (resp_is_word(word, "storedist") && s->syntax.stores && s->syntax.center == CENTER_OPTION)
+		s->store_distance = true;
+	else
+		return false;
+	return true;
+}
+
+static bool
+is_store_option(Slice word)
+{
+	return resp_is_word(word, "store") || resp_is_word(word, "storedist");
+}
+
+static Status
+parse_option(Search *s, const Slice *arg, int n, int *taken)
+{
+	*taken = 0;
+	if (take_word(s, arg[0]))
+		return ST_OK;
+	*taken = 1;
+	if (resp_is_word(arg[0], "count") && n >= 1) {
+		if (!integer_parse(arg[1], &s->count))
+			return mistake("value is not an integer or out of range");
+		return s->count > 0 ? ST_OK : mistake("COUNT must be > 0");
+	}
+	if (s->syntax.center == CENTER_OPTION)
+		return parse_shape_option(s, arg, n, taken);
+	if (!s->syntax.stores || !is_store_option(arg[0]) || n < 1)
+		return mistake("syntax error");
+	s->destination = arg + 1;
+	s->store_distance = resp_is_word(arg[0], "storedist");
+	return ST_OK;
+}
+
+static Status
+check_options(const Search *s, Slice command)
+{
+	bool by_options = s->syntax.center == CENTER_OPTION;
+
+	if (s->destination != NULL && (s->with_distance || s->with_hash || s->with_point))
+		return status_fail(ST_BAD_REQUEST,
+						   "%s is not compatible with WITHDIST, WITHHASH and WITHCOORD options",
+						   by_options ? "GEOSEARCHSTORE" : "STORE option in GEORADIUS");
+	if (by_options && !s->from_member && !s->from_point)
+		return status_fail(ST_BAD_REQUEST,
+						   "exactly one of FROMMEMBER or FROMLONLAT can be specified for %.*s",
+						   RESP_SHOWN(command));
+	if (by_options && !s->by_radius && !s->shape.is_box)
+		return status_fail(ST_BAD_REQUEST, "exactly one of BYRADIUS and BYBOX can be specified for %.*s",
+						   RESP_SHOWN(command));
+	return s->any && s->count == 0 ? mistake("the ANY argument requires COUNT argument") : ST_OK;
+}
+
+/* The index of a command's first option. */
+static int
+first_option(Syntax syntax)
+{
+	if (syntax.center == CENTER_OPTION)
+		return syntax.stores ? 3 : 2;
+	return syntax.center == CENTER_POINT ? 6 : 5;
+}
+
+static Status
+parse_search(Search *s, const RespRequest *r)
+{
+	if (s->syntax.center == CENTER_POINT) {
+		KV_TRY(resp_parse_point(r->arg + 2, &s->shape.center));
+		KV_TRY(parse_radius(r->arg + 4, &s->shape));
+	} else if (s->syntax.center == CENTER_MEMBER && s->source->exists) {
+		KV_TRY(parse_member(s, r->arg[2]));
+		KV_TRY(parse_radius(r->arg + 3, &s->shape));
+	}
+	for (int i = first_option(s->syntax), taken; i < r->n; i += 1 + taken)
+		KV_TRY(parse_option(s, r->arg + i, r->n - i - 1, &taken));
+	if (s->count > 0 && s->order == 0 && !s->any)
+		s->order = 1;
+	return check_options(s, r->arg[0]);
+}
+
+/* ---- the search */
+
+static Found *
+found_places(const Search *s, size_t *n)
+{
+	*n = s->found.len / sizeof(Found);
+	return (Found *) (void *) s->found.data;
+}
+
+/* ElementVisit. NOT_FOUND ends the walk, because enough places are found. */
+static Status
+consider(void *search, const Element *e)
+{
+	Search *s = search;
+	Found f = { .entry = { e->member, e->score }, .serial = s->found.len / sizeof f };
+
+	if (!geo_contains(&s->shape, geo_point(e->score), &f.meters))
+		return ST_OK;
+	KV_TRY(resp_result_add(&s->found, &f, sizeof f));
+	return s->any && f.serial + 1 == (uint64_t) s->count ? ST_NOT_FOUND : ST_OK;
+}
+
+static Status
+search_range(Search *s, GeoRange range)
+{
+	uint64_t first, end;
+
+	KV_TRY(zset_count_before(s->source, &(ZsetPlace){ .by = ZSET_BY_SCORE, .at.score = range.min }, &first));
+	KV_TRY(zset_count_before(s->source, &(ZsetPlace){ .by = ZSET_BY_SCORE, .at.score = range.max }, &end));
+	return zset_walk(s->source, first, end > first ? end - first : 0, false, consider, s);
+}
+
+static int
+in_order(const Found *a, const Found *b, int order)
+{
+	int by_distance = (a->meters > b->meters) - (a->meters < b->meters);
+
+	return by_distance != 0 ? by_distance * order : (a->serial > b->serial) - (a->serial < b->serial);
+}
+
+static int
+nearest_first(const void *a, const void *b)
+{
+	return in_order(a, b, 1);
+}
+
+static int
+farthest_first(const void *a, const void *b)
+{
+	return in_order(a, b, -1);
+}
+
+static Status
+find_places(Search *s)
+{
+	GeoRange ranges[GEO_RANGES_MAX];
+	int cells = s->source->exists ? geo_ranges(&s->shape, ranges) : 0;
+	Status st = ST_OK;
+	Found *found;
+	size_t n;
+
+	for (int i = 0; st == ST_OK && i < cells; i++)
+		st = search_range(s, ranges[i]);
+	if (st != ST_OK && st != ST_NOT_FOUND)
+		return st;
+	found = found_places(s, &n);
+	if (s->order != 0 && n > 1)
+		qsort(found, n, sizeof *found, s->order > 0 ? nearest_first : farthest_first);
+	if (s->count > 0 && (uint64_t) s->count < n)
+		s->found.len = (size_t) s->count * sizeof *found;
+	return ST_OK;
+}
+
+/* ---- the result */
+
+static Status
+answer_place(RespClient *k, const Search *s, const Found *f)
+{
+	size_t details = (size_t) s->with_distance + s->with_hash + s->with_point;
+
+	if (details > 0)
+		KV_TRY(resp_array(k, 1 + details));
+	KV_TRY(resp_element(k, f->entry.member));
+	if (s->with_distance)
+		KV_TRY(resp_distance(k, f->meters / s->shape.unit));
+	if (s->with_hash)
+		KV_TRY(resp_int(k, (int64_t) f->entry.score));
+	return s->with_point ? resp_point(k, geo_point(f->entry.score)) : ST_OK;
+}
+
+static Status
+answer_places(RespClient *k, const Search *s)
+{
+	size_t n;
+	const Found *found = found_places(s, &n);
+
+	KV_TRY(resp_array(k, n));
+	for (size_t i = 0; i < n; i++)
+		KV_TRY(answer_place(k, s, found + i));
+	return ST_OK;
+}
+
+static Status
+store_places(RespClient *k, const Search *s)
+{
+	size_t n;
+	const Found *found = found_places(s, &n);
+	Buf entries = { 0 };
+	Status st = ST_OK;
+
+	for (size_t i = 0; st == ST_OK && i < n; i++) {
+		ZsetEntry e = found[i].entry;
+
+		if (s->store_distance) /* rounding can leave no distance between opposite points */
+			e.score = isnan(found[i].meters) ? 0 : found[i].meters / s->shape.unit;
+		st = resp_result_add(&entries, &e, sizeof e);
+	}
+	if (st == ST_OK) {
+		ZsetEntry *all = resp_zset_entries(&entries, &n);
+
+		zset_sort(all, n);
+		st = resp_zset_store(k, *s->destination, &entries,
+							 s->syntax.center == CENTER_OPTION ? CAUSE_GEOSEARCHSTORE : CAUSE_GEORADIUSSTORE);
+	}
+	buf_free(&entries);
+	return st;
+}
+
+/* ---- commands */
+
+static Status
+run_search(RespClient *k, const RespRequest *r, Syntax syntax)
+{
+	bool destination_first = syntax.center == CENTER_OPTION && syntax.stores;
+	Search s = { .syntax = syntax, .destination = destination_first ? r->arg + 1 : NULL };
+	Status st;
+
+	KV_TRY(resp_open(k, r->arg[destination_first ? 2 : 1], TYPE_ZSET, &s.source));
+	KV_TRY(parse_search(&s, r));
+	st = find_places(&s);
+	if (st == ST_OK)
+		st = s.destination != NULL ? store_places(k, &s) : answer_places(k, &s);
+	buf_free(&s.found);
+	return st;
+}
+
+static Status
+cmd_georadius(RespClient *k, const RespRequest *r)
+{
+	return run_search(k, r, (Syntax){ CENTER_POINT, true });
+}
+
+static Status
+cmd_georadius_ro(RespClient *k, const RespRequest *r)
+{
+	return run_search(k, r, (Syntax){ CENTER_POINT, false });
+}
+
+static Status
+cmd_georadiusbymember(RespClient *k, const RespRequest *r)
+{
+	return run_search(k, r, (Syntax){ CENTER_MEMBER, true });
+}
+
+static Status
+cmd_georadiusbymember_ro(RespClient *k, const RespRequest *r)
+{
+	return run_search(k, r, (Syntax){ CENTER_MEMBER, false });
+}
+
+static Status
+cmd_geosearch(RespClient *k, const RespRequest *r)
+{
+	return run_search(k, r, (Syntax){ CENTER_OPTION, false });
+}
+
+static Status
+cmd_geosearchstore(RespClient *k, const RespRequest *r)
+{
+	return run_search(k, r, (Syntax){ CENTER_OPTION, true });
+}
+
+/* The source, and the key of the last STORE or STOREDIST. The arity is where the options begin. */
+static RespKeys
+find_keys(const RespRequest *r)
+{
+	RespKeys keys = { r->arg + 1, 1, 1 };
+
+	for (int i = -r->command->arity; i + 1 < r->n; i++)
+		if (is_store_option(r->arg[i])) {
+			keys.step = (size_t) i++;
+			keys.span = keys.step + 1;
+		}
+	return keys;
+}
+
+#define ORDER_OPTIONS "[COUNT count [ANY]] [ASC|DESC]"
+#define WITH_OPTIONS "[WITHCOORD] [WITHDIST] [WITHHASH] " ORDER_OPTIONS
+#define AROUND_POINT "key longitude latitude radius unit " WITH_OPTIONS
+#define AROUND_MEMBER "key member radius unit " WITH_OPTIONS
+#define STORE_OPTIONS " [STORE key] [STOREDIST key]"
+#define SHAPE_OPTIONS                                                                                        \
+	"[FROMMEMBER member|FROMLONLAT longitude latitude] [BYRADIUS radius unit|BYBOX width height unit] "
+
+/* clang-format off */
+const RespCommand resp_geosearch_commands[] = {
+	{ "georadius", cmd_georadius, -6, RESP_ATOMIC, ACCESS_KEYS, { 1, 1, 1, find_keys }, PROTO_GET, "geo",
+	  AROUND_POINT STORE_OPTIONS, "Returns or stores the places in a circle around a point." },
+	{ "georadius_ro", cmd_georadius_ro, -6, RESP_READ, ACCESS_KEYS, RESP_KEY(1), PROTO_GET, "geo",
+	  AROUND_POINT, "Returns the places in a circle around a point." },
+	{ "georadiusbymember", cmd_georadiusbymember, -5, RESP_ATOMIC, ACCESS_KEYS, { 1, 1, 1, find_keys }, PROTO_GET,
+	  "geo", AROUND_MEMBER STORE_OPTIONS, "Returns or stores the places in a circle around a member." },
+	{ "georadiusbymember_ro", cmd_georadiusbymember_ro, -5, RESP_READ, ACCESS_KEYS, RESP_KEY(1), PROTO_GET, "geo",
+	  AROUND_MEMBER, "Returns the places in a circle around a member." },
+	{ "geosearch", cmd_geosearch, -7, RESP_READ, ACCESS_KEYS, RESP_KEY(1), PROTO_GET, "geo",
+	  "key " SHAPE_OPTIONS WITH_OPTIONS, "Returns the places in a circle or a box." },
+	{ "geosearchstore", cmd_geosearchstore, -8, RESP_ATOMIC, ACCESS_KEYS, RESP_KEYS(1, 2, 1), PROTO_PUT, "geo",
+	  "destination source " SHAPE_OPTIONS ORDER_OPTIONS " [STOREDIST]", "Stores the places in a circle or a box." },
+	{ 0 },
+};
+/* clang-format on */

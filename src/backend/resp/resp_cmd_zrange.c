@@ -1,0 +1,336 @@
+/*
+ * resp_cmd_zrange.c - ranges of sorted sets, by rank, score or member: ZRANGE, ZCOUNT, ZREMRANGEBYRANK and their like.
+ *
+ * Each range becomes a span of ranks first. So a count or an offset costs log n, however large it is.
+ */
+#include "common/integer.h"
+#include "resp_word.h"
+#include "resp_zset.h"
+
+typedef enum RangeKind { BY_RANK, BY_SCORE, BY_MEMBER } RangeKind;
+
+/* One end of a range of scores or members. */
+typedef struct Bound {
+	ZsetPlace place;
+	int infinite; /* "-" is -1 and "+" is 1; they have no place */
+} Bound;
+
+typedef struct Range {
+	RangeKind kind;
+	bool reverse, with_scores;
+	int64_t start, stop; /* BY_RANK */
+	Bound min, max;      /* the others */
+	int64_t offset, limit;
+} Range;
+
+typedef struct Span {
+	uint64_t first, n;
+} Span;
+
+/* ---- arguments */
+
+static Status
+parse_integer(Slice arg, int64_t *n)
+{
+	return integer_parse(arg, n) ? ST_OK
+								 : status_fail(ST_BAD_REQUEST, "value is not an integer or out of range");
+}
+
+static Status
+parse_member_bound(Slice arg, Bound *b, bool *open)
+{
+	uint8_t first = arg.len > 0 ? arg.data[0] : 0;
+
+	*open = first == '(';
+	if (first == '(' || first == '[')
+		b->place.at.member = slice_of(arg.data + 1, arg.len - 1);
+	else if ((first == '-' || first == '+') && (arg.len == 1 || arg.data[1] == '\0'))
+		b->infinite = first == '-' ? -1 : 1;
+	else
+		return status_fail(ST_BAD_REQUEST, "min or max not valid string range item");
+	return ST_OK;
+}
+
+static Status
+parse_bound(RangeKind kind, Slice arg, bool is_max, Bound *b)
+{
+	bool open;
+
+	*b = (Bound){ .place.by = kind == BY_SCORE ? ZSET_BY_SCORE : ZSET_BY_MEMBER };
+	KV_TRY(kind == BY_SCORE ? resp_parse_score_bound(arg, &b->place.at.score, &open)
+							: parse_member_bound(arg, b, &open));
+	b->place.after = open != is_max;
+	return ST_OK;
+}
+
+/* ends: two arguments. A reverse range of scores or members names its maximum first. */
+static Status
+parse_ends(const Slice *ends, Range *range)
+{
+	if (range->kind == BY_RANK) {
+		KV_TRY(parse_integer(ends[0], &range->start));
+		return parse_integer(ends[1], &range->stop);
+	}
+	KV_TRY(parse_bound(range->kind, ends[range->reverse], false, &range->min));
+	return parse_bound(range->kind, ends[!range->reverse], true, &range->max);
+}
+
+/* The options besides LIMIT that a command takes. */
+#define TAKES_WITHSCORES 1
+#define TAKES_KIND 2 /* REV, BYSCORE, BYLEX */
+
+static bool
+take_word(Slice word, int takes, Range *range)
+{
+	bool takes_kind = (takes & TAKES_KIND) != 0;
+
+	if ((takes & TAKES_WITHSCORES) != 0 && resp_is_word(word, "withscores"))
+		range->with_scores = true;
+	else if (takes_kind && !range->reverse && resp_is_word(word, "rev"))
+		range->reverse = true;
+	else if (takes_kind && range->kind == BY_RANK && resp_is_word(word, "byscore"))
+		range->kind = BY_SCORE;
+	else if (takes_kind && range->kind == BY_RANK && resp_is_word(word, "bylex"))
+		range->kind = BY_MEMBER;
+	else
+		return false;
+	return true;
+}
+
+/* arg: the two ends, and then the options. */
+static Status
+parse_range(const Slice *arg, int n, int takes, Range *range)
+{
+	range->limit = -1;
+	for (int i = 2; i < n; i++) {
+		if (resp_is_word(arg[i], "limit") && i + 2 < n) {
+			KV_TRY(parse_integer(arg[++i], &range->offset));
+			KV_TRY(parse_integer(arg[++i], &range->limit));
+		} else if (!take_word(arg[i], takes, range)) {
+			return status_fail(ST_BAD_REQUEST, "syntax error");
+		}
+	}
+	if (range->limit != -1 && range->kind == BY_RANK)
+		return status_fail(
+			ST_BAD_REQUEST,
+			"syntax error, LIMIT is only supported in combination with either BYSCORE or BYLEX");
+	if (range->with_scores && range->kind == BY_MEMBER)
+		return status_fail(ST_BAD_REQUEST,
+						   "syntax error, WITHSCORES not supported in combination with BYLEX");
+	return parse_ends(arg, range);
+}
+
+/* ---- from a range to ranks */
+
+static Span
+span_of_ranks(const Range *range, int64_t count)
+{
+	int64_t start = range->start < 0 ? range->start + count : range->start;
+	int64_t stop = range->stop < 0 ? range->stop + count : range->stop;
+
+	start = start < 0 ? 0 : start;
+	stop = stop >= count ? count - 1 : stop;
+	if (start > stop)
+		return (Span){ 0 };
+	return (Span){ (uint64_t) (range->reverse ? count - 1 - stop : start), (uint64_t) (stop - start + 1) };
+}
+
+static Status
+count_before(Collection *c, const Bound *b, uint64_t *n)
+{
+	*n = b->infinite > 0 ? c->count : 0;
+	return b->infinite != 0 ? ST_OK : zset_count_before(c, &b->place, n);
+}
+
+/* A negative offset leaves nothing, and a negative limit is none. */
+static Span
+limited(Span all, const Range *range)
+{
+	uint64_t offset = (uint64_t) range->offset, n;
+
+	if (offset >= all.n)
+		return (Span){ 0 };
+	n = all.n - offset < (uint64_t) range->limit ? all.n - offset : (uint64_t) range->limit;
+	return (Span){ all.first + (range->reverse ? all.n - offset - n : offset), n };
+}
+
+static Status
+find_span(Collection *c, const Range *range, Span *span)
+{
+	uint64_t first, end;
+
+	if (range->kind == BY_RANK) {
+		*span = span_of_ranks(range, (int64_t) c->count);
+		return ST_OK;
+	}
+	KV_TRY(count_before(c, &range->min, &first));
+	KV_TRY(count_before(c, &range->max, &end));
+	*span = limited((Span){ first, end > first ? end - first : 0 }, range);
+	return ST_OK;
+}
+
+/* ---- reading */
+
+static Status
+answer_range(RespClient *k, const RespRequest *r, int takes, Range range)
+{
+	ZsetAnswer answer;
+	Collection *c;
+	Span span;
+
+	KV_TRY(parse_range(r->arg + 2, r->n - 2, takes | TAKES_WITHSCORES, &range));
+	answer = resp_zset_answer(k, range.with_scores);
+	KV_TRY(resp_open(k, r->arg[1], TYPE_ZSET, &c));
+	KV_TRY(find_span(c, &range, &span));
+	KV_TRY(resp_zset_array(answer, span.n));
+	return zset_walk(c, span.first, span.n, range.reverse, resp_zset_element, &answer);
+}
+
+static Status
+cmd_zrange(RespClient *k, const RespRequest *r)
+{
+	return answer_range(k, r, TAKES_KIND, (Range){ .kind = BY_RANK });
+}
+
+static Status
+cmd_zrevrange(RespClient *k, const RespRequest *r)
+{
+	return answer_range(k, r, 0, (Range){ .kind = BY_RANK, .reverse = true });
+}
+
+static Status
+cmd_zrangebyscore(RespClient *k, const RespRequest *r)
+{
+	return answer_range(k, r, 0, (Range){ .kind = BY_SCORE });
+}
+
+static Status
+cmd_zrevrangebyscore(RespClient *k, const RespRequest *r)
+{
+	return answer_range(k, r, 0, (Range){ .kind = BY_SCORE, .reverse = true });
+}
+
+static Status
+cmd_zrangebylex(RespClient *k, const RespRequest *r)
+{
+	return answer_range(k, r, 0, (Range){ .kind = BY_MEMBER });
+}
+
+static Status
+cmd_zrevrangebylex(RespClient *k, const RespRequest *r)
+{
+	return answer_range(k, r, 0, (Range){ .kind = BY_MEMBER, .reverse = true });
+}
+
+static Status
+count_range(RespClient *k, const RespRequest *r, RangeKind kind)
+{
+	Range range = { .kind = kind };
+	Collection *c;
+	Span span;
+
+	KV_TRY(parse_range(r->arg + 2, 2, 0, &range));
+	KV_TRY(resp_open(k, r->arg[1], TYPE_ZSET, &c));
+	KV_TRY(find_span(c, &range, &span));
+	return resp_int(k, (int64_t) span.n);
+}
+
+static Status
+cmd_zcount(RespClient *k, const RespRequest *r)
+{
+	return count_range(k, r, BY_SCORE);
+}
+
+static Status
+cmd_zlexcount(RespClient *k, const RespRequest *r)
+{
+	return count_range(k, r, BY_MEMBER);
+}
+
+/* ---- writing */
+
+static Status
+cmd_zrangestore(RespClient *k, const RespRequest *r)
+{
+	Range range = { .kind = BY_RANK };
+	Buf entries = { 0 };
+	Collection *c;
+	Span span;
+	Status st;
+
+	KV_TRY(parse_range(r->arg + 3, r->n - 3, TAKES_KIND, &range));
+	KV_TRY(resp_open(k, r->arg[2], TYPE_ZSET, &c));
+	KV_TRY(find_span(c, &range, &span));
+	st = zset_walk(c, span.first, span.n, false, resp_zset_collect, &entries);
+	if (st == ST_OK)
+		st = resp_zset_store(k, r->arg[1], &entries, CAUSE_ZRANGESTORE);
+	buf_free(&entries);
+	return st;
+}
+
+static Status
+remove_range(RespClient *k, const RespRequest *r, RangeKind kind, Cause cause)
+{
+	Range range = { .kind = kind };
+	Collection *c;
+	Span span;
+
+	KV_TRY(parse_range(r->arg + 2, 2, 0, &range));
+	KV_TRY(resp_open_to_write(k, r->arg[1], TYPE_ZSET, &c));
+	KV_TRY(find_span(c, &range, &span));
+	if (span.n > 0) {
+		KV_TRY(zset_remove_ranks(c, span.first, span.n));
+		KV_TRY(resp_save(c, cause));
+	}
+	return resp_int(k, (int64_t) span.n);
+}
+
+static Status
+cmd_zremrangebyrank(RespClient *k, const RespRequest *r)
+{
+	return remove_range(k, r, BY_RANK, CAUSE_ZREMRANGEBYRANK);
+}
+
+static Status
+cmd_zremrangebyscore(RespClient *k, const RespRequest *r)
+{
+	return remove_range(k, r, BY_SCORE, CAUSE_ZREMRANGEBYSCORE);
+}
+
+static Status
+cmd_zremrangebylex(RespClient *k, const RespRequest *r)
+{
+	return remove_range(k, r, BY_MEMBER, CAUSE_ZREMRANGEBYLEX);
+}
+
+const RespCommand resp_zrange_commands[] = {
+	{ "zcount", cmd_zcount, 4, RESP_READ | RESP_FAST, ACCESS_KEYS, RESP_KEY(1), PROTO_GET, "sorted-set",
+	  "key min max", "Counts the members in a range of scores." },
+	{ "zlexcount", cmd_zlexcount, 4, RESP_READ | RESP_FAST, ACCESS_KEYS, RESP_KEY(1), PROTO_GET, "sorted-set",
+	  "key min max", "Counts the members in a range of members." },
+	{ "zrange", cmd_zrange, -4, RESP_READ, ACCESS_KEYS, RESP_KEY(1), PROTO_GET, "sorted-set",
+	  "key start stop [BYSCORE|BYLEX] [REV] [LIMIT offset count] [WITHSCORES]",
+	  "Returns a range of a sorted set." },
+	{ "zrangebylex", cmd_zrangebylex, -4, RESP_READ, ACCESS_KEYS, RESP_KEY(1), PROTO_GET, "sorted-set",
+	  "key min max [LIMIT offset count]", "Returns a range of members." },
+	{ "zrangebyscore", cmd_zrangebyscore, -4, RESP_READ, ACCESS_KEYS, RESP_KEY(1), PROTO_GET, "sorted-set",
+	  "key min max [WITHSCORES] [LIMIT offset count]", "Returns the members in a range of scores." },
+	{ "zrangestore", cmd_zrangestore, -5, RESP_ATOMIC, ACCESS_KEYS, RESP_KEYS(1, 2, 1), PROTO_PUT,
+	  "sorted-set", "destination source min max [BYSCORE|BYLEX] [REV] [LIMIT offset count]",
+	  "Stores a range of a sorted set." },
+	{ "zremrangebylex", cmd_zremrangebylex, 4, RESP_ATOMIC, ACCESS_KEYS, RESP_KEY(1), PROTO_PUT, "sorted-set",
+	  "key min max", "Removes a range of members." },
+	{ "zremrangebyrank", cmd_zremrangebyrank, 4, RESP_ATOMIC, ACCESS_KEYS, RESP_KEY(1), PROTO_PUT,
+	  "sorted-set", "key start stop", "Removes the members in a range of ranks." },
+	{ "zremrangebyscore", cmd_zremrangebyscore, 4, RESP_ATOMIC, ACCESS_KEYS, RESP_KEY(1), PROTO_PUT,
+	  "sorted-set", "key min max", "Removes the members in a range of scores." },
+	{ "zrevrange", cmd_zrevrange, -4, RESP_READ, ACCESS_KEYS, RESP_KEY(1), PROTO_GET, "sorted-set",
+	  "key start stop [WITHSCORES]",
+	  "Returns the members in a range of ranks, from the highest score down." },
+	{ "zrevrangebylex", cmd_zrevrangebylex, -4, RESP_READ, ACCESS_KEYS, RESP_KEY(1), PROTO_GET, "sorted-set",
+	  "key max min [LIMIT offset count]", "Returns a range of members in reverse order." },
+	{ "zrevrangebyscore", cmd_zrevrangebyscore, -4, RESP_READ, ACCESS_KEYS, RESP_KEY(1), PROTO_GET,
+	  "sorted-set", "key max min [WITHSCORES] [LIMIT offset count]",
+	  "Returns the members in a range of scores, from the highest down." },
+	{ 0 },
+};

@@ -1,0 +1,327 @@
+/*
+ * resp_cmd_zset.c - single members of sorted sets: ZADD, ZREM, ZSCORE, ZRANK, ZPOPMIN and their like.
+ */
+#include <math.h>
+
+#include "common/integer.h"
+#include "resp_elements.h"
+#include "resp_word.h"
+#include "resp_zset.h"
+
+/* ---- ZADD */
+
+static bool
+take_option(Slice word, ZaddOptions *o)
+{
+	const struct {
+		const char *name;
+		bool *given;
+	} options[] = { { "nx", &o->nx }, { "xx", &o->xx }, { "gt", &o->gt },
+					{ "lt", &o->lt }, { "ch", &o->ch }, { "incr", &o->incr } };
+
+	for (size_t i = 0; word.len <= strlen("incr") && i < sizeof options / sizeof *options; i++)
+		if (resp_is_word(word, options[i].name)) {
+			*options[i].given = true;
+			return true;
+		}
+	return false;
+}
+
+static Status
+parse_zadd(const RespRequest *r, ZaddOptions *o, Buf *entries)
+{
+	int at = 2;
+
+	while (at < r->n && take_option(r->arg[at], o))
+		at++;
+	if (at == r->n || (r->n - at) % 2 != 0)
+		return status_fail(ST_BAD_REQUEST, "syntax error");
+	if (o->nx && o->xx)
+		return status_fail(ST_BAD_REQUEST, "XX and NX options at the same time are not compatible");
+	if (o->nx + o->gt + o->lt > 1)
+		return status_fail(ST_BAD_REQUEST, "GT, LT, and/or NX options at the same time are not compatible");
+	if (o->incr && r->n - at > 2)
+		return status_fail(ST_BAD_REQUEST, "INCR option supports a single increment-element pair");
+	for (; at < r->n; at += 2) {
+		ZsetEntry e = { .member = r->arg[at + 1] };
+
+		KV_TRY(resp_parse_score(r->arg[at], NULL, &e.score));
+		KV_TRY(resp_result_add(entries, &e, sizeof e));
+	}
+	return ST_OK;
+}
+
+typedef struct ZaddOutcome {
+	int64_t added, changed;
+	bool allowed; /* the options have let a member through, */
+	double score; /* which has this score now */
+} ZaddOutcome;
+
+static Status
+add_member(Collection *c, ZsetEntry e, const ZaddOptions *o, ZaddOutcome *out)
+{
+	ZsetEntry old = { .member = e.member };
+	Status st = zset_score(c, e.member, &old.score);
+	bool there = st == ST_OK;
+
+	if (!there && st != ST_NOT_FOUND)
+		return st;
+	if (there ? o->nx : o->xx)
+		return ST_OK;
+	if (there && o->incr)
+		e.score += old.score;
+	if (isnan(e.score))
+		return status_fail(ST_BAD_REQUEST, "resulting score is not a number (NaN)");
+	if (there && ((o->gt && e.score <= old.score) || (o->lt && e.score >= old.score)))
+		return ST_OK;
+	out->allowed = true;
+	out->score = e.score;
+	if (there && !islessgreater(e.score, old.score))
+		return ST_OK;
+	out->added += !there;
+	out->changed++;
+	return there ? zset_rescore(c, old, e.score) : zset_insert(c, e);
+}
+
+Status
+resp_zadd(RespClient *k, Slice key, const Buf *array, const ZaddOptions *o)
+{
+	size_t n;
+	const ZsetEntry *entries = resp_zset_entries(array, &n);
+	ZaddOutcome out = { 0 };
+	Collection *c;
+
+	KV_TRY(resp_open_to_write(k, key, TYPE_ZSET, &c));
+	for (size_t i = 0; i < n; i++)
+		KV_TRY(resp_check_elements(k, &entries[i].member, 1));
+	for (size_t i = 0; i < n; i++)
+		KV_TRY(add_member(c, entries[i], o, &out));
+	if (out.changed > 0)
+		KV_TRY(resp_save(c, o->incr ? CAUSE_ZINCR : CAUSE_ZADD));
+	if (o->incr)
+		return out.allowed ? resp_score(k, out.score) : resp_null(k);
+	return resp_int(k, o->ch ? out.changed : out.added);
+}
+
+static Status
+add_members(RespClient *k, const RespRequest *r, ZaddOptions o)
+{
+	Buf entries = { 0 };
+	Status st = parse_zadd(r, &o, &entries);
+
+	if (st == ST_OK)
+		st = resp_zadd(k, r->arg[1], &entries, &o);
+	buf_free(&entries);
+	return st;
+}
+
+static Status
+cmd_zadd(RespClient *k, const RespRequest *r)
+{
+	return add_members(k, r, (ZaddOptions){ 0 });
+}
+
+static Status
+cmd_zincrby(RespClient *k, const RespRequest *r)
+{
+	return add_members(k, r, (ZaddOptions){ .incr = true });
+}
+
+/* ---- removing */
+
+static Status
+cmd_zrem(RespClient *k, const RespRequest *r)
+{
+	uint64_t before;
+	Collection *c;
+
+	KV_TRY(resp_open_to_write(k, r->arg[1], TYPE_ZSET, &c));
+	before = c->count;
+	for (int i = 2; i < r->n; i++) {
+		Status st = zset_remove(c, r->arg[i]);
+
+		if (st != ST_OK && st != ST_NOT_FOUND)
+			return st;
+	}
+	if (c->count < before)
+		KV_TRY(resp_save(c, CAUSE_ZREM));
+	return resp_int(k, (int64_t) (before - c->count));
+}
+
+Status
+resp_zpop(ZsetAnswer a, Collection *c, bool max, uint64_t n)
+{
+	uint64_t taken = n < c->count ? n : c->count, first = max ? c->count - taken : 0;
+
+	if (taken == 0)
+		return ST_OK;
+	KV_TRY(zset_walk(c, first, taken, max, resp_zset_element, &a));
+	KV_TRY(zset_remove_ranks(c, first, taken));
+	return resp_save(c, max ? CAUSE_ZPOPMAX : CAUSE_ZPOPMIN);
+}
+
+static Status
+pop(RespClient *k, const RespRequest *r, bool max)
+{
+	ZsetAnswer answer = r->n == 2 ? (ZsetAnswer){ k, ZSET_FLAT } : resp_zset_answer(k, true);
+	int64_t n = 1;
+	Collection *c;
+
+	if (r->n > 3)
+		return resp_error(k, "ERR syntax error");
+	if (r->n == 3 && (!integer_parse(r->arg[2], &n) || n < 0))
+		return resp_error(k, "ERR value is out of range, must be positive");
+	KV_TRY(resp_open_to_write(k, r->arg[1], TYPE_ZSET, &c));
+	KV_TRY(resp_zset_array(answer, (uint64_t) n < c->count ? (uint64_t) n : c->count));
+	return resp_zpop(answer, c, max, (uint64_t) n);
+}
+
+static Status
+cmd_zpopmin(RespClient *k, const RespRequest *r)
+{
+	return pop(k, r, false);
+}
+
+static Status
+cmd_zpopmax(RespClient *k, const RespRequest *r)
+{
+	return pop(k, r, true);
+}
+
+/* ---- reading */
+
+static Status
+cmd_zcard(RespClient *k, const RespRequest *r)
+{
+	Collection *c;
+
+	KV_TRY(resp_open(k, r->arg[1], TYPE_ZSET, &c));
+	return resp_int(k, (int64_t) c->count);
+}
+
+static Status
+answer_score(RespClient *k, Collection *c, Slice member)
+{
+	double score;
+	Status st = zset_score(c, member, &score);
+
+	if (st == ST_NOT_FOUND)
+		return resp_null(k);
+	return st == ST_OK ? resp_score(k, score) : st;
+}
+
+static Status
+cmd_zscore(RespClient *k, const RespRequest *r)
+{
+	Collection *c;
+
+	KV_TRY(resp_open(k, r->arg[1], TYPE_ZSET, &c));
+	return answer_score(k, c, r->arg[2]);
+}
+
+static Status
+cmd_zmscore(RespClient *k, const RespRequest *r)
+{
+	Collection *c;
+
+	KV_TRY(resp_open(k, r->arg[1], TYPE_ZSET, &c));
+	KV_TRY(resp_array(k, (size_t) r->n - 2));
+	for (int i = 2; i < r->n; i++)
+		KV_TRY(answer_score(k, c, r->arg[i]));
+	return ST_OK;
+}
+
+static Status
+answer_rank(RespClient *k, const RespRequest *r, bool reverse)
+{
+	uint64_t rank;
+	Collection *c;
+	Status st;
+
+	KV_TRY(resp_open(k, r->arg[1], TYPE_ZSET, &c));
+	st = zset_rank(c, r->arg[2], &rank);
+	if (st == ST_NOT_FOUND)
+		return resp_null(k);
+	return st == ST_OK ? resp_int(k, (int64_t) (reverse ? c->count - 1 - rank : rank)) : st;
+}
+
+static Status
+cmd_zrank(RespClient *k, const RespRequest *r)
+{
+	return answer_rank(k, r, false);
+}
+
+static Status
+cmd_zrevrank(RespClient *k, const RespRequest *r)
+{
+	return answer_rank(k, r, true);
+}
+
+/* ElementVisit. ZSCAN gives scores as strings in both versions of the protocol. */
+static Status
+put_score_as_string(void *client, const Element *e)
+{
+	RespClient *k = client;
+	int version = k->version;
+	Status st;
+
+	k->version = 2;
+	st = resp_score(k, e->score);
+	k->version = version;
+	return st;
+}
+
+/* ElementVisit */
+static Status
+put_score(void *client, const Element *e)
+{
+	return resp_score(client, e->score);
+}
+
+static const RespElements members = { .type = TYPE_ZSET,
+									  .each = zset_each_slot,
+									  .each_member = zset_each_slot,
+									  .with = "withscores",
+									  .put_scanned = put_score_as_string,
+									  .put_drawn = put_score };
+
+static Status
+cmd_zscan(RespClient *k, const RespRequest *r)
+{
+	return resp_scan_elements(k, r, &members);
+}
+
+static Status
+cmd_zrandmember(RespClient *k, const RespRequest *r)
+{
+	return resp_random_elements(k, r, &members);
+}
+
+const RespCommand resp_zset_commands[] = {
+	{ "zadd", cmd_zadd, -4, RESP_ATOMIC | RESP_FAST, ACCESS_KEYS, RESP_KEY(1), PROTO_PUT, "sorted-set",
+	  "key [NX|XX] [GT|LT] [CH] [INCR] score member [score member ...]",
+	  "Adds members to a sorted set, or changes their scores." },
+	{ "zcard", cmd_zcard, 2, RESP_READ | RESP_FAST, ACCESS_KEYS, RESP_KEY(1), PROTO_GET, "sorted-set", "key",
+	  "Returns the number of members of a sorted set." },
+	{ "zincrby", cmd_zincrby, 4, RESP_ATOMIC | RESP_FAST, ACCESS_KEYS, RESP_KEY(1), PROTO_PUT, "sorted-set",
+	  "key increment member", "Adds to the score of a member." },
+	{ "zmscore", cmd_zmscore, -3, RESP_READ | RESP_FAST, ACCESS_KEYS, RESP_KEY(1), PROTO_GET, "sorted-set",
+	  "key member [member ...]", "Returns the scores of members." },
+	{ "zpopmax", cmd_zpopmax, -2, RESP_ATOMIC | RESP_FAST, ACCESS_KEYS, RESP_KEY(1), PROTO_PUT, "sorted-set",
+	  "key [count]", "Removes and returns the members with the highest scores." },
+	{ "zpopmin", cmd_zpopmin, -2, RESP_ATOMIC | RESP_FAST, ACCESS_KEYS, RESP_KEY(1), PROTO_PUT, "sorted-set",
+	  "key [count]", "Removes and returns the members with the lowest scores." },
+	{ "zrandmember", cmd_zrandmember, -2, RESP_READ, ACCESS_KEYS, RESP_KEY(1), PROTO_GET, "sorted-set",
+	  "key [count [WITHSCORES]]", "Returns random members of a sorted set." },
+	{ "zrank", cmd_zrank, 3, RESP_READ | RESP_FAST, ACCESS_KEYS, RESP_KEY(1), PROTO_GET, "sorted-set",
+	  "key member", "Returns the rank of a member, counted from the lowest score." },
+	{ "zrem", cmd_zrem, -3, RESP_ATOMIC | RESP_FAST, ACCESS_KEYS, RESP_KEY(1), PROTO_PUT, "sorted-set",
+	  "key member [member ...]", "Removes members from a sorted set." },
+	{ "zrevrank", cmd_zrevrank, 3, RESP_READ | RESP_FAST, ACCESS_KEYS, RESP_KEY(1), PROTO_GET, "sorted-set",
+	  "key member", "Returns the rank of a member, counted from the highest score." },
+	{ "zscan", cmd_zscan, -3, RESP_READ, ACCESS_KEYS, RESP_KEY(1), PROTO_GET, "sorted-set",
+	  "key cursor [MATCH pattern] [COUNT count]", "Returns a page of members and their scores." },
+	{ "zscore", cmd_zscore, 3, RESP_READ | RESP_FAST, ACCESS_KEYS, RESP_KEY(1), PROTO_GET, "sorted-set",
+	  "key member", "Returns the score of a member." },
+	{ 0 },
+};

@@ -1,0 +1,362 @@
+/*
+ * resp_cmd_zunion.c - unions, intersections and differences of sorted sets. A set is a source whose scores are all 1.
+ *
+ * The result is computed in memory, because it has to be sorted.
+ */
+#include <math.h>
+#include <stdlib.h>
+
+#include "common/integer.h"
+#include "common/key_table.h"
+#include "resp_elements.h"
+#include "resp_word.h"
+#include "resp_zset.h"
+#include "types/fields.h"
+
+typedef enum Operation { UNION, INTERSECTION, DIFFERENCE } Operation;
+typedef enum Output { TO_ANSWER, TO_KEY, TO_COUNT } Output;
+typedef enum Aggregate { BY_SUM, BY_MIN, BY_MAX } Aggregate;
+
+typedef struct Source {
+	Collection *c;
+	double weight;
+	size_t serial; /* keeps the sort stable */
+} Source;
+
+typedef struct Combination {
+	Operation operation;
+	Output output;
+	Source *sources;
+	size_t n;
+	Aggregate aggregate;
+	bool with_scores;
+	int64_t limit, counted; /* TO_COUNT; the limit 0 is none */
+	const Source *walked;
+	/* The result so far: a ZsetEntry for each member, which owns the member's bytes. */
+	KeyTable result;
+} Combination;
+
+/* ---- arguments */
+
+/* The index of numkeys. */
+static int
+keys_at(Output output)
+{
+	return output == TO_KEY ? 2 : 1;
+}
+
+static Status
+open_source(RespClient *k, Slice key, Collection **c)
+{
+	Status st = resp_open(k, key, TYPE_ZSET, c);
+
+	return st == ST_WRONG_TYPE ? resp_open(k, key, TYPE_SET, c) : st;
+}
+
+static Status
+parse_weights(Combination *x, const Slice *arg)
+{
+	for (size_t i = 0; i < x->n; i++)
+		KV_TRY(resp_parse_score(arg[i], "weight value is not a float", &x->sources[i].weight));
+	return ST_OK;
+}
+
+static Status
+parse_aggregate(Combination *x, Slice word)
+{
+	static const char *const names[] = { [BY_SUM] = "sum", [BY_MIN] = "min", [BY_MAX] = "max" };
+
+	for (x->aggregate = BY_SUM; x->aggregate <= BY_MAX; x->aggregate++)
+		if (resp_is_word(word, names[x->aggregate]))
+			return ST_OK;
+	return status_fail(ST_BAD_REQUEST, "syntax error");
+}
+
+static Status
+parse_options(Combination *x, const Slice *arg, size_t n)
+{
+	bool weighs = x->operation != DIFFERENCE && x->output != TO_COUNT;
+
+	for (size_t i = 0; i < n; i++) {
+		size_t left = n - i - 1;
+
+		if (weighs && left >= x->n && resp_is_word(arg[i], "weights")) {
+			KV_TRY(parse_weights(x, arg + i + 1));
+			i += x->n;
+		} else if (weighs && left >= 1 && resp_is_word(arg[i], "aggregate")) {
+			KV_TRY(parse_aggregate(x, arg[++i]));
+		} else if (x->output == TO_ANSWER && resp_is_word(arg[i], "withscores")) {
+			x->with_scores = true;
+		} else if (x->output != TO_COUNT || left < 1 || !resp_is_word(arg[i], "limit")) {
+			return status_fail(ST_BAD_REQUEST, "syntax error");
+		} else if (!integer_parse(arg[++i], &x->limit) || x->limit < 0) {
+			return status_fail(ST_BAD_REQUEST, "LIMIT can't be negative");
+		}
+	}
+	return ST_OK;
+}
+
+/* ---- the result */
+
+/* Infinity times 0, and the sum of both infinities, count as 0. */
+static double
+number_or_zero(double score)
+{
+	return isnan(score) ? 0 : score;
+}
+
+static double
+aggregate(const Combination *x, double so_far, double score)
+{
+	if (x->aggregate == BY_SUM)
+		return number_or_zero(so_far + score);
+	return (x->aggregate == BY_MIN ? score < so_far : score > so_far) ? score : so_far;
+}
+
+static double
+walked_score(const Combination *x, const Element *e)
+{
+	return number_or_zero(x->walked->weight * (x->walked->c->type == TYPE_SET ? 1 : e->score));
+}
+
+/* NOT_FOUND */
+static Status
+look_up(const Source *s, Slice member, double *score)
+{
+	bool there;
+
+	if (s->c->type == TYPE_ZSET)
+		return zset_score(s->c, member, score);
+	*score = 1;
+	KV_TRY(fields_have(s->c, member, &there));
+	return there ? ST_OK : ST_NOT_FOUND;
+}
+
+/* NOT_FOUND ends the walk, because the limit of a count is reached. */
+static Status
+add_to_result(Combination *x, Slice member, double score)
+{
+	size_t before = x->result.n;
+	ZsetEntry *e;
+
+	if (x->output == TO_COUNT)
+		return ++x->counted == x->limit ? ST_NOT_FOUND : ST_OK;
+	KV_TRY(resp_result_fits(x->result.entries.len + x->result.key_bytes + member.len));
+	e = key_table_entry(&x->result, member);
+	if (e == NULL)
+		return ST_OUT_OF_MEMORY;
+	e->score = x->result.n > before ? score : aggregate(x, e->score, score);
+	return ST_OK;
+}
+
+/* ElementVisit */
+static Status
+add_to_union(void *combination, const Element *e)
+{
+	return add_to_result(combination, e->member, walked_score(combination, e));
+}
+
+/* ElementVisit, for the first source: an intersection needs the member in all others, and a difference in none. */
+static Status
+add_if_others_agree(void *combination, const Element *e)
+{
+	Combination *x = combination;
+	double total = walked_score(x, e);
+
+	for (const Source *s = x->sources + 1; s < x->sources + x->n; s++) {
+		double score = 0;
+		Status st = look_up(s, e->member, &score);
+
+		if (s->c != x->walked->c)
+			parts_forget(s->c->parts);
+		if (st != ST_OK && st != ST_NOT_FOUND)
+			return st;
+		if ((st == ST_OK) != (x->operation == INTERSECTION))
+			return ST_OK;
+		if (st == ST_OK)
+			total = aggregate(x, total, s->weight * score);
+	}
+	return add_to_result(x, e->member, total);
+}
+
+static Status
+walk_source(Combination *x, const Source *s, ElementVisit visit)
+{
+	x->walked = s;
+	return resp_walk_elements(s->c, s->c->type == TYPE_SET ? fields_each_name : collection_each, visit, x);
+}
+
+static int
+smallest_first(const void *left, const void *right)
+{
+	const Source *a = left, *b = right;
+
+	if (a->c->count != b->c->count)
+		return a->c->count < b->c->count ? -1 : 1;
+	return (a->serial > b->serial) - (a->serial < b->serial);
+}
+
+/* Redis adds the scores from the smallest source to the largest, and the last digit of a sum depends on that. */
+static Status
+compute(Combination *x)
+{
+	Status st = ST_OK;
+
+	if (x->operation != DIFFERENCE)
+		qsort(x->sources, x->n, sizeof *x->sources, smallest_first);
+	if (x->operation != UNION)
+		st = walk_source(x, x->sources, add_if_others_agree);
+	for (size_t i = 0; x->operation == UNION && st == ST_OK && i < x->n; i++)
+		st = walk_source(x, x->sources + i, add_to_union);
+	return st == ST_NOT_FOUND ? ST_OK : st;
+}
+
+/* This sorts the entries of the table, so no member can be looked up afterwards. */
+static Status
+deliver(RespClient *k, const RespRequest *r, Combination *x)
+{
+	static const Cause causes[] = {
+		[UNION] = CAUSE_ZUNIONSTORE, [INTERSECTION] = CAUSE_ZINTERSTORE, [DIFFERENCE] = CAUSE_ZDIFFSTORE
+	};
+	ZsetAnswer answer = resp_zset_answer(k, x->with_scores);
+	size_t n;
+	ZsetEntry *entries = resp_zset_entries(&x->result.entries, &n);
+
+	if (x->output == TO_COUNT)
+		return resp_int(k, x->counted);
+	zset_sort(entries, n);
+	if (x->output == TO_KEY)
+		return resp_zset_store(k, r->arg[1], &x->result.entries, causes[x->operation]);
+	KV_TRY(resp_zset_array(answer, n));
+	for (size_t i = 0; i < n; i++)
+		KV_TRY(
+			resp_zset_element(&answer, &(Element){ .member = entries[i].member, .score = entries[i].score }));
+	return ST_OK;
+}
+
+/* ---- commands */
+
+static Status
+combine_sources(RespClient *k, const RespRequest *r, Combination *x)
+{
+	const Slice *keys = r->arg + keys_at(x->output) + 1, *options = keys + x->n;
+
+	for (size_t i = 0; i < x->n; i++) {
+		x->sources[i] = (Source){ .weight = 1, .serial = i };
+		KV_TRY(open_source(k, keys[i], &x->sources[i].c));
+	}
+	KV_TRY(parse_options(x, options, (size_t) (r->arg + r->n - options)));
+	KV_TRY(compute(x));
+	return deliver(k, r, x);
+}
+
+static Status
+combine(RespClient *k, const RespRequest *r, Operation operation, Output output)
+{
+	Combination x = { .operation = operation, .output = output, .result.entry_size = sizeof(ZsetEntry) };
+	int64_t n;
+	Status st;
+
+	if (!integer_parse(r->arg[keys_at(output)], &n))
+		return resp_refuse(k, ST_NOT_INTEGER);
+	if (n < 1)
+		return resp_error(k, "ERR at least 1 input key is needed for '%s' command", r->command->name);
+	if (n >= r->n - keys_at(output))
+		return resp_error(k, "ERR syntax error");
+	x.n = (size_t) n;
+	x.sources = calloc(x.n, sizeof *x.sources);
+	if (x.sources == NULL)
+		return resp_refuse(k, status_fail(ST_OUT_OF_MEMORY, "no memory for %zu keys", x.n));
+	st = combine_sources(k, r, &x);
+	key_table_free(&x.result);
+	free(x.sources);
+	return st;
+}
+
+static Status
+cmd_zunion(RespClient *k, const RespRequest *r)
+{
+	return combine(k, r, UNION, TO_ANSWER);
+}
+
+static Status
+cmd_zunionstore(RespClient *k, const RespRequest *r)
+{
+	return combine(k, r, UNION, TO_KEY);
+}
+
+static Status
+cmd_zinter(RespClient *k, const RespRequest *r)
+{
+	return combine(k, r, INTERSECTION, TO_ANSWER);
+}
+
+static Status
+cmd_zinterstore(RespClient *k, const RespRequest *r)
+{
+	return combine(k, r, INTERSECTION, TO_KEY);
+}
+
+static Status
+cmd_zintercard(RespClient *k, const RespRequest *r)
+{
+	return combine(k, r, INTERSECTION, TO_COUNT);
+}
+
+static Status
+cmd_zdiff(RespClient *k, const RespRequest *r)
+{
+	return combine(k, r, DIFFERENCE, TO_ANSWER);
+}
+
+static Status
+cmd_zdiffstore(RespClient *k, const RespRequest *r)
+{
+	return combine(k, r, DIFFERENCE, TO_KEY);
+}
+
+static RespKeys
+find_sources(const RespRequest *r)
+{
+	return resp_counted_keys(r, keys_at(TO_ANSWER));
+}
+
+/*
+ * numkeys lies between destination and sources, so their slices are copied to an array that lives until the next call.
+ * Without memory for it, the destination alone routes the request; each source is still checked when it is opened.
+ */
+static RespKeys
+find_all_keys(const RespRequest *r)
+{
+	static Buf all;
+	RespKeys sources = resp_counted_keys(r, keys_at(TO_KEY));
+
+	buf_clear(&all);
+	if (sources.span == 0 || buf_append(&all, r->arg + 1, sizeof(Slice)) != ST_OK ||
+		buf_append(&all, sources.first, sources.span * sizeof(Slice)) != ST_OK)
+		return (RespKeys){ r->arg + 1, 1, 1 };
+	return (RespKeys){ (const Slice *) (void *) all.data, 1 + sources.span, 1 };
+}
+
+#define SOURCES "numkeys key [key ...]"
+#define WEIGHTED SOURCES " [WEIGHTS weight [weight ...]] [AGGREGATE SUM|MIN|MAX]"
+
+/* clang-format off */
+const RespCommand resp_zunion_commands[] = {
+	{ "zdiff", cmd_zdiff, -3, RESP_READ, ACCESS_KEYS, { 0, 0, 0, find_sources }, PROTO_MGET, "sorted-set",
+	  SOURCES " [WITHSCORES]", "Returns the members of the first sorted set that no other one has." },
+	{ "zdiffstore", cmd_zdiffstore, -4, RESP_ATOMIC, ACCESS_KEYS, { 1, 1, 1, find_all_keys }, PROTO_PUT, "sorted-set",
+	  "destination " SOURCES, "Stores the members of the first sorted set that no other one has." },
+	{ "zinter", cmd_zinter, -3, RESP_READ, ACCESS_KEYS, { 0, 0, 0, find_sources }, PROTO_MGET, "sorted-set",
+	  WEIGHTED " [WITHSCORES]", "Returns the intersection of sorted sets." },
+	{ "zintercard", cmd_zintercard, -3, RESP_READ, ACCESS_KEYS, { 0, 0, 0, find_sources }, PROTO_MGET, "sorted-set",
+	  SOURCES " [LIMIT limit]", "Counts the intersection of sorted sets." },
+	{ "zinterstore", cmd_zinterstore, -4, RESP_ATOMIC, ACCESS_KEYS, { 1, 1, 1, find_all_keys }, PROTO_PUT, "sorted-set",
+	  "destination " WEIGHTED, "Stores the intersection of sorted sets." },
+	{ "zunion", cmd_zunion, -3, RESP_READ, ACCESS_KEYS, { 0, 0, 0, find_sources }, PROTO_MGET, "sorted-set",
+	  WEIGHTED " [WITHSCORES]", "Returns the union of sorted sets." },
+	{ "zunionstore", cmd_zunionstore, -4, RESP_ATOMIC, ACCESS_KEYS, { 1, 1, 1, find_all_keys }, PROTO_PUT, "sorted-set",
+	  "destination " WEIGHTED, "Stores the union of sorted sets." },
+	{ 0 },
+};
+/* clang-format on */
