@@ -37,7 +37,7 @@ is($c->call(qw(ZREMRANGEBYRANK copy 100 -101)), MEMBERS - 200, 'a removal exceed
 is_deeply(all_of('copy'), members(0 .. 99, MEMBERS - 100 .. MEMBERS - 1), '... and leaves both ends');
 is($c->call(qw(ZDIFFSTORE copy 2 jobs copy)), MEMBERS - 200, 'a destination may be a source');
 
-$node->kill9;
+$node->kill9('postmaster');
 $node->start;
 $c = Kvd::Redis->new($node->port);
 is_deeply(all_of('copy'), members(100 .. MEMBERS - 101), 'the result is whole after a crash');

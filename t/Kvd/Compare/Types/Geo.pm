@@ -7,8 +7,8 @@ use warnings;
 use Kvd::Compare::Draw;
 
 # Other generators do not know these keys, so their scores are always geohashes.
-sub places { return mostly(one(qw(places places2)), 'k:missing', one(keys_of('string'))) }
-sub result { return one(qw(found found2)) }
+sub places { return mostly(one(qw(k:places k:places2)), 'k:missing', one(keys_of('string'))) }
+sub result { return one(qw(k:found k:found2)) }
 
 # Points crowd around a town, the equator, the date line and the grid's northern edge.
 sub point
@@ -49,8 +49,8 @@ sub stored { my ($key, @command) = @_; return ([@command], [ 'ZRANGE', $key, 0, 
 
 our @COMMANDS = (
 	(sub { ('GEOADD', places(), rarely(one(qw(NX XX))), rarely('XX'), maybe('CH'), some(8, \&place)) }) x 3,
-	sub { ('GEOADD', 'edges', odd_point(), element()) },
-	sub { (one(qw(GEOPOS GEOHASH)), one(places(), 'edges'), some(4, \&element)) },
+	sub { ('GEOADD', 'k:edges', odd_point(), element()) },
+	sub { (one(qw(GEOPOS GEOHASH)), one(places(), 'k:edges'), some(4, \&element)) },
 	sub { ('GEODIST', places(), element(), element(), maybe(unit())) },
 	(sub { ('GEOSEARCH', places(), shape(), order(), details(), rarely('STOREDIST')) }) x 3,
 	sub { (around(one('', '_RO')), details(), order(), rarely('STORE', result())) },

@@ -11,7 +11,7 @@ our $TYPE = 'zset';
 our @NEEDS = qw(Set);
 
 # Ranges of members are only defined where all scores are equal, so they have a key of their own.
-use constant LEVEL => 'level';
+use constant LEVEL => 'k:level';
 
 sub zset { return key($TYPE) }
 sub odd_score { return mostly(one(qw(0.1 0.7 -2.5 1e17 1700000000.123 inf -inf)), fraction()) }
