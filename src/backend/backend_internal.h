@@ -10,6 +10,8 @@
 
 /* ---- client_io.c: bytes in. CLOSED: the client is gone or too slow. */
 KV_CHECK Status client_receive(Client *c);
+/* The same without waiting. REQUIRES that the connection is readable, or client_has_ahead(). */
+KV_CHECK Status client_receive_now(Client *c);
 /* The socket's timeout for sending. After it, client_send() also receives while it waits. */
 #define CLIENT_SEND_MS 10
 /* Wait until the WAL writer has sent the answer that was left to it. The client may send all before it reads. */

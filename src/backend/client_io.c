@@ -161,6 +161,33 @@ client_receive(Client *c)
 	}
 }
 
+Status
+client_receive_now(Client *c)
+{
+	bool encrypted = !conn_is_plain(&c->conn);
+	ssize_t n;
+
+	if (c->in_at == c->in.len && c->in.cap > AHEAD_PIECE_BYTES) {
+		buf_free(&c->in);
+		c->in_at = 0;
+	}
+	KV_TRY(make_room(c));
+	if (ahead.bytes.len > 0)
+		return take_ahead(c);
+	if (encrypted) /* what has come may be only a part of a record */
+		net_set_waiting(c->conn.fd, false);
+	n = conn_recv(&c->conn, c->in.data + c->in.len, c->in.cap - c->in.len);
+	if (encrypted)
+		net_set_waiting(c->conn.fd, true);
+	if (n > 0) {
+		c->in.len += (size_t) n;
+		count_bytes((uint64_t) n, 0);
+	}
+	if (n == CONN_BROKEN)
+		return conn_failed(&c->conn, ST_CLOSED, "cannot receive from the client");
+	return n != CONN_END || child_stop ? ST_OK : status_fail(ST_CLOSED, "client closed the connection");
+}
+
 void
 client_wipe(Client *c)
 {

@@ -4,6 +4,7 @@
  * Each slot's line is written by its owner only, with relaxed stores; a slot's next owner counts on. Readers add up
  * without a lock: a sum may miss the last moment.
  */
+#include <ctype.h>
 #include <stdio.h>
 #include <string.h>
 
@@ -25,7 +26,20 @@ typedef struct Counters {
 	_Atomic uint64_t scripts, scripts_stopped;
 	_Atomic uint64_t watch_events, watch_too_old;
 	_Atomic uint64_t cpu_ns; /* of all processes that had the slot */
+	_Atomic uint64_t etcd_connections, etcd_streams, etcd_watches; /* of the client that is served now */
 } Counters;
+
+#define CALL_METHODS 64
+#define CALL_NAME_MAX 48
+
+/* Calls of etcd's API, of all slots together. Any backend adds, and writes a method's name before its first count. */
+typedef struct CallCounters {
+	_Alignas(64) _Atomic uint64_t calls[CALL_METHODS];
+	_Atomic uint64_t failures[CALL_METHODS]; /* by code */
+	_Atomic char name[CALL_METHODS][CALL_NAME_MAX];
+} CallCounters;
+
+static CallCounters *calls;
 
 static Counters *all;
 static int count;
@@ -34,14 +48,15 @@ static CLIENT_STATE uint64_t cpu_before; /* of those that had this process's slo
 size_t
 counters_shmem_size(int slots)
 {
-	return (size_t) slots * sizeof(Counters);
+	return (size_t) slots * sizeof(Counters) + sizeof(CallCounters);
 }
 
 void
 counters_shmem_init(void *mem, int slots)
 {
 	all = mem;
-	memset(all, 0, (size_t) slots * sizeof(Counters));
+	calls = (CallCounters *) (void *) (all + slots);
+	memset(all, 0, counters_shmem_size(slots));
 	count = slots;
 }
 
@@ -90,6 +105,7 @@ void
 count_process(void)
 {
 	add(&all[my_slot_no].started, 1);
+	count_etcd_client(false); /* its predecessor may have been killed */
 	cpu_before = atomic_load_explicit(&all[my_slot_no].cpu_ns, memory_order_relaxed);
 }
 
@@ -129,6 +145,41 @@ count_watch_page(uint32_t events, bool too_old)
 {
 	add(&all[my_slot_no].watch_events, events);
 	add(&all[my_slot_no].watch_too_old, too_old);
+}
+
+void
+count_etcd_client(bool speaks)
+{
+	atomic_store_explicit(&all[my_slot_no].etcd_connections, speaks, memory_order_relaxed);
+	atomic_store_explicit(&all[my_slot_no].etcd_watches, 0, memory_order_relaxed);
+	count_etcd_streams(0);
+}
+
+void
+count_etcd_streams(uint32_t streams)
+{
+	atomic_store_explicit(&all[my_slot_no].etcd_streams, streams, memory_order_relaxed);
+}
+
+void
+count_etcd_watches(int more)
+{
+	add(&all[my_slot_no].etcd_watches, (uint64_t) (int64_t) more);
+}
+
+/* "/etcdserverpb.KV/Range" is named "kv_range". */
+void
+count_etcd_call(size_t method, const char *path, int code)
+{
+	if (atomic_load(&calls->calls[method]) == 0) {
+		const char *name = strrchr(path, '.') != NULL ? strrchr(path, '.') + 1 : path;
+
+		for (size_t i = 0; name[i] != '\0' && i < CALL_NAME_MAX - 1; i++)
+			atomic_store(&calls->name[method][i], (char) (name[i] == '/' ? '_' : tolower((unsigned char) name[i])));
+	}
+	atomic_fetch_add(&calls->calls[method], 1);
+	if (code != 0)
+		atomic_fetch_add_explicit(&calls->failures[code], 1, memory_order_relaxed);
 }
 
 void
@@ -174,6 +225,41 @@ command_count(int command)
 	return sum(offsetof(Counters, command) + (size_t) command * sizeof(uint64_t));
 }
 
+/* A backend that was killed has left its figures behind. */
+static uint64_t
+sum_of_serving(size_t offset)
+{
+	uint64_t total = 0;
+
+	for (int i = 0, high = procslot_high_water(); i < high; i++)
+		if (procslot_duty(i) == DUTY_SERVING)
+			total += atomic_load((const _Atomic uint64_t *) (const void *) ((const uint8_t *) &all[i] + offset));
+	return total;
+}
+
+static Status
+emit_etcd(StatsEmit emit, void *arg)
+{
+	char name[32 + CALL_NAME_MAX], method[CALL_NAME_MAX];
+
+	KV_TRY(emit(arg, "etcd.connections", sum_of_serving(offsetof(Counters, etcd_connections))));
+	KV_TRY(emit(arg, "etcd.streams", sum_of_serving(offsetof(Counters, etcd_streams))));
+	KV_TRY(emit(arg, "etcd.watches", sum_of_serving(offsetof(Counters, etcd_watches))));
+	for (int i = 0; i < CALL_METHODS; i++) {
+		uint64_t n = atomic_load(&calls->calls[i]), failures = atomic_load(&calls->failures[i]);
+
+		for (int at = 0; at < CALL_NAME_MAX; at++)
+			method[at] = atomic_load(&calls->name[i][at]);
+		snprintf(name, sizeof name, "etcd.call.%s", method);
+		if (n > 0)
+			KV_TRY(emit(arg, name, n));
+		snprintf(name, sizeof name, "etcd.error.%d", i);
+		if (failures > 0)
+			KV_TRY(emit(arg, name, failures));
+	}
+	return ST_OK;
+}
+
 Status
 counters_emit(StatsEmit emit, void *arg)
 {
@@ -198,6 +284,7 @@ counters_emit(StatsEmit emit, void *arg)
 	KV_TRY(emit(arg, "transaction.repeated", sum(offsetof(Counters, transactions_late))));
 	KV_TRY(emit(arg, "watch.events", sum(offsetof(Counters, watch_events))));
 	KV_TRY(emit(arg, "watch.too_old", sum(offsetof(Counters, watch_too_old))));
+	KV_TRY(emit_etcd(emit, arg));
 	for (int i = 1; i < PROTO_COMMANDS; i++) {
 		if (proto_command_name(i)[0] == '?')
 			continue; /* no command has this number */

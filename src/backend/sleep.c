@@ -9,11 +9,13 @@
 #include "common/config.h"
 #include "ipc/childsig.h"
 #include "ipc/delegate.h"
+#include "ipc/procslot.h"
 #include "port/clock.h"
 #include "replication/replstate.h"
 
 #define MS_NS UINT64_C(1000000)
 #define LEADERLESS_TIMEOUTS 3
+#define STOPPING_NAP_US 1000
 
 /* When this node will count as cut off, unless it hears from a leader. The answer may be too early, but never late. */
 static uint64_t
@@ -102,6 +104,36 @@ client_sleep(Client *c, const ClientSleep *how, unsigned *woken)
 		KV_TRY(sleep_once(c, how, woken));
 	shards_look();
 	return ST_OK;
+}
+
+Status
+client_await(Client *c, const WaitSleep *how, bool receives, unsigned *woken)
+{
+	WaitSleep sleep = *how;
+
+	request_time_drop();
+	KV_TRY(client_send(c));
+	if (!child_stop && (receives || client_may_receive_ahead())) /* a stop has ended the input */
+		sleep.client = &c->conn;
+	if (receives && client_has_ahead())
+		sleep.deadline_ns = 0;
+	if (sleep.deadline_ns != 0) {
+		sleep.deadline_ns = earliest(sleep.deadline_ns, housekeeping_ns(clock_mono_ns()));
+		kvstore_release_files();
+	}
+	*woken = wait_sleep(&sleep);
+	if (*woken == WOKEN_SIGNAL && child_stop) /* wait_sleep() does not sleep any more */
+		procslot_sleep(procslot_prepare_sleep(), STOPPING_NAP_US);
+	if ((*woken & WOKEN_SIGNAL) != 0)
+		(void) reload_if_asked();
+	KV_TRY(login_in_time());
+	if (child_stop || ((*woken & WOKEN_CLIENT) == 0 && !(receives && client_has_ahead())))
+		return ST_OK;
+	if (!receives)
+		return client_receive_ahead(c, false);
+	(void) reload_if_asked();
+	shards_look();
+	return client_receive_now(c);
 }
 
 bool

@@ -70,6 +70,9 @@ static const struct {
 	{ "/livez", ACCESS_FREE, ACCESS_FREE },
 	{ "/readyz", ACCESS_FREE, ACCESS_FREE },
 	{ "/leader", ACCESS_FREE, ACCESS_FREE },
+	{ "/version", ACCESS_FREE, ACCESS_FREE },
+	{ "/health", ACCESS_FREE, ACCESS_FREE },
+	{ "/v3", ACCESS_FREE, ACCESS_FREE }, /* each call is checked by itself */
 	{ "/metrics", ACCESS_MONITOR, ACCESS_MONITOR },
 	{ "/v1/status", ACCESS_MONITOR, ACCESS_MONITOR },
 	{ "/v1/shards", ACCESS_MONITOR, ACCESS_MONITOR },

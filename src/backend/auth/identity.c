@@ -57,6 +57,21 @@ identity_speak(const Identity *client)
 	now.credential = client->credential;
 }
 
+bool
+identity_is(const Identity *who)
+{
+	return memcmp(&now, who, sizeof now) == 0;
+}
+
+void
+identity_become(const Identity *who)
+{
+	if (identity_is(who))
+		return;
+	memcpy(&now, who, sizeof now);
+	rights_forget();
+}
+
 void
 identity_reset(void)
 {

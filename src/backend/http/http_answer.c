@@ -33,8 +33,11 @@ reason_of(int code)
 		{ 413, "Content Too Large" },
 		{ 415, "Unsupported Media Type" },
 		{ 421, "Misdirected Request" },
+		{ 429, "Too Many Requests" },
 		{ 500, "Internal Server Error" },
+		{ 501, "Not Implemented" },
 		{ 503, "Service Unavailable" },
+		{ 504, "Gateway Timeout" },
 		{ 507, "Insufficient Storage" },
 	};
 
@@ -110,9 +113,34 @@ http_answer(Buf *out, const HttpHead *h, bool closing, const HttpAnswer *a)
 	return h != NULL && h->method == HTTP_HEAD ? ST_OK : buf_append_slice(out, a->body);
 }
 
+Status
+http_begin_stream(Client *c, const HttpHead *h, const char *type)
+{
+	char fields[256];
+	const HttpAnswer a = { .code = 200, .fields = fields, .streamed = true };
+
+	/* Without X-Accel-Buffering, nginx would hold messages back until its buffer is full. */
+	snprintf(fields, sizeof fields,
+			 "Content-Type: %s\r\nCache-Control: no-store\r\nX-Content-Type-Options: nosniff\r\n"
+			 "X-Accel-Buffering: no\r\n%s",
+			 type, h->old ? "" : "Transfer-Encoding: chunked\r\n");
+	c->closing |= h->old; /* only the end of the connection ends it */
+	return http_answer(&c->out, h, c->closing, &a);
+}
+
+Status
+http_put_chunk(Buf *out, const HttpHead *h, Slice bytes)
+{
+	if (h->old)
+		return buf_append_slice(out, bytes);
+	KV_TRY(buf_printf(out, "%zx\r\n", bytes.len));
+	KV_TRY(buf_append_slice(out, bytes));
+	return buf_append(out, "\r\n", 2);
+}
+
 /* Text for people as a JSON string; bytes that are no UTF-8 as \\xHH. */
-static Status
-put_json_text(Buf *out, const char *text)
+Status
+http_put_text(Buf *out, const char *text)
 {
 	Buf readable = { 0 };
 	Status st = utf8_valid(slice_str(text)) ? buf_append_slice(&readable, slice_str(text))
@@ -129,7 +157,7 @@ http_put_failure(Buf *out, bool event_stream, Status st, const char *text)
 {
 	KV_TRY(buf_printf(out, "%s{\"error\":\"%s\",\"message\":",
 					  event_stream ? "retry: 1000\nevent: failure\ndata: " : "", status_name(st)));
-	KV_TRY(put_json_text(out, text));
+	KV_TRY(http_put_text(out, text));
 	return buf_append_slice(out, slice_str(event_stream ? "}\n\n" : "}\n"));
 }
 

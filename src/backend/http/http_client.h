@@ -75,7 +75,12 @@ typedef struct HttpAnswer {
 void http_etag_field(uint64_t version, char out[HTTP_ETAG_FIELD_MAX]);
 /* Append an answer. h NULL: to something that is no request; the connection closes. */
 KV_CHECK Status http_answer(Buf *out, const HttpHead *h, bool closing, const HttpAnswer *a);
-/* The same, an error as JSON. fields: as in HttpAnswer. */
+/* Append the head of an answer whose body comes in pieces; then a piece. An empty one ends the body. */
+KV_CHECK Status http_begin_stream(Client *c, const HttpHead *h, const char *type);
+KV_CHECK Status http_put_chunk(Buf *out, const HttpHead *h, Slice bytes);
+/* Append text for people as a JSON string. */
+KV_CHECK Status http_put_text(Buf *out, const char *text);
+/* Append an answer that is an error as JSON. fields: as in HttpAnswer. */
 KV_CHECK Status http_error(Buf *out, const HttpHead *h, bool closing, int code, const char *fields, Status st,
 						   const char *text);
 /* Append only that JSON, as a line or as a Server-Sent Event. */
@@ -165,6 +170,8 @@ typedef Status (*HttpPage)(HttpClient *k, const HttpHead *h, HttpAnswer *a);
 KV_CHECK Status http_livez(HttpClient *k, const HttpHead *h, HttpAnswer *a);
 KV_CHECK Status http_readyz(HttpClient *k, const HttpHead *h, HttpAnswer *a);
 KV_CHECK Status http_leader(HttpClient *k, const HttpHead *h, HttpAnswer *a);
+KV_CHECK Status http_etcd_health(HttpClient *k, const HttpHead *h, HttpAnswer *a);
+KV_CHECK Status http_etcd_version(HttpClient *k, const HttpHead *h, HttpAnswer *a);
 /* http_metrics.c */
 KV_CHECK Status http_metrics(HttpClient *k, const HttpHead *h, HttpAnswer *a);
 bool http_wants_openmetrics(Slice accept);
@@ -200,6 +207,13 @@ KV_CHECK Status http_txn(HttpClient *k, const HttpHead *h);
 /* Protocol.answer_write(), and the most that it appends for a plain write. */
 KV_CHECK Status http_kv_answer(Client *c, const WriteOutcome *o);
 #define HTTP_WRITE_ANSWER_MAX 256
+/* ---- http_gateway.c: etcd's JSON gateway */
+/* Is this a request for it? Other methods than POST stay with the keys that begin with v3. */
+bool http_is_gateway(const HttpClient *k, const HttpHead *h);
+/* Its token of etcd's API; data NULL: it has none, or it logs in as other requests do. */
+Slice http_gateway_token(const HttpHead *h);
+bool http_gateway_wants_body(HttpClient *k, const HttpHead *h, size_t *max);
+KV_CHECK Status http_gateway(HttpClient *k, const HttpHead *h);
 /* ---- http_watch.c: /v1/watch */
 KV_CHECK Status http_watch(HttpClient *k, const HttpHead *h);
 /* ---- http_scan.c: /v1/scan */

@@ -1,9 +1,13 @@
 /*
- * http_health.c - /livez, /readyz and /leader: for supervisors, load balancers and people.
+ * http_health.c - /livez, /readyz, /leader, and etcd's /health and /version: for supervisors and people.
  *
  * Alive and ready are two questions. Who gets no answer to the first is started anew, which helps against nothing that
  * /readyz complains of: not against a full disk, nor against a cluster that looks for a leader.
  */
+#include <stdio.h>
+
+#include "common/config.h"
+#include "common/escape.h"
 #include "http_client.h"
 
 Status
@@ -44,6 +48,44 @@ http_readyz(HttpClient *k, const HttpHead *h, HttpAnswer *a)
 			a->code = 503;
 	}
 	return ST_OK;
+}
+
+/* As etcd answers. exclude=NOSPACE is its name for the disk. */
+Status
+http_etcd_health(HttpClient *k, const HttpHead *h, HttpAnswer *a)
+{
+	HealthCheck check[HEALTH_CHECKS];
+
+	a->type = "application/json";
+	op_health(check);
+	for (int i = 0; i < HEALTH_CHECKS; i++) {
+		if (check[i].trouble == NULL || excluded(h->query, check[i].name) ||
+			(strcmp(check[i].name, "space") == 0 && excluded(h->query, "NOSPACE")))
+			continue;
+		a->code = 503;
+		KV_TRY(buf_printf(&k->body, "{\"health\":\"false\",\"reason\":"));
+		KV_TRY(escape_json(&k->body, slice_str(check[i].trouble)));
+		return buf_printf(&k->body, "}");
+	}
+	return buf_printf(&k->body, "{\"health\":\"true\"}");
+}
+
+/* A cluster's version has no third number. */
+Status
+http_etcd_version(HttpClient *k, const HttpHead *h, HttpAnswer *a)
+{
+	const char *version = config.etcd_version, *last = strrchr(version, '.');
+	char cluster[sizeof config.etcd_version + 2];
+
+	(void) h;
+	a->type = "application/json";
+	snprintf(cluster, sizeof cluster, "%.*s.0", (int) (last != NULL ? (size_t) (last - version) : strlen(version)),
+			 version);
+	KV_TRY(buf_printf(&k->body, "{\"etcdserver\":"));
+	KV_TRY(escape_json(&k->body, slice_str(version)));
+	KV_TRY(buf_printf(&k->body, ",\"etcdcluster\":"));
+	KV_TRY(escape_json(&k->body, slice_str(cluster)));
+	return buf_printf(&k->body, ",\"kvd\":\"%s\"}", KVD_VERSION);
 }
 
 Status

@@ -1,6 +1,7 @@
 /*
  * http_protocol.c - HTTP as a backend sees it: a client comes, sends requests one after the other, and leaves.
  */
+#include "backend/calls.h"
 #include "backend/identity.h"
 #include "common/config.h"
 #include "http_client.h"
@@ -236,6 +237,7 @@ end(Client *c)
 {
 	if (http_client(c)->unread)
 		conn_finish(&c->conn); /* it was told off in the middle of sending */
+	calls_end();
 	route_end(&http_client(c)->router);
 	buf_free(&http_client(c)->body);
 	buf_free(&http_client(c)->key);
@@ -245,6 +247,7 @@ const Protocol http_protocol = {
 	.name = "HTTP",
 	.alpn = TLS_ALPN_HTTP,
 	.setting = PROTOCOLS_HTTP,
+	.guest_of = PROTOCOLS_ETCD,
 	.idle_timeout = &config.http_idle_timeout,
 	.comes_back = true,
 	.checks_tls = true,

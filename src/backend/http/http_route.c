@@ -14,16 +14,26 @@ typedef enum Audience {
 	FOR_PROBES /* also without TLS. They come seldom and must not keep a process, so the connection is closed */
 } Audience;
 
+/* Where a page is served. On the other ports, /version and /health are the short form of keys. */
+enum { AT_KVD = 1, AT_ETCD_PORT = 2, EVERYWHERE = 3 };
+
 /* One line a page. All are for GET and HEAD. */
 static const struct {
 	const char *path;
 	HttpPage page;
 	Audience audience;
+	unsigned where;
 } pages[] = {
-	{ "/", http_console, FOR_ANYBODY },      { "/livez", http_livez, FOR_PROBES },
-	{ "/readyz", http_readyz, FOR_PROBES },  { "/leader", http_leader, FOR_PROBES },
-	{ "/metrics", http_metrics, FOR_USERS }, { "/v1/status", http_status, FOR_USERS },
-	{ "/v1/me", http_me, FOR_USERS },        { "/v1/watchers", http_watchers, FOR_USERS },
+	{ "/", http_console, FOR_ANYBODY, AT_KVD },
+	{ "/livez", http_livez, FOR_PROBES, EVERYWHERE },
+	{ "/readyz", http_readyz, FOR_PROBES, EVERYWHERE },
+	{ "/leader", http_leader, FOR_PROBES, AT_KVD },
+	{ "/metrics", http_metrics, FOR_USERS, EVERYWHERE },
+	{ "/v1/status", http_status, FOR_USERS, AT_KVD },
+	{ "/v1/me", http_me, FOR_USERS, AT_KVD },
+	{ "/v1/watchers", http_watchers, FOR_USERS, AT_KVD },
+	{ "/version", http_etcd_version, FOR_ANYBODY, AT_ETCD_PORT },
+	{ "/health", http_etcd_health, FOR_PROBES, AT_ETCD_PORT },
 };
 #define PAGES (sizeof pages / sizeof *pages)
 
@@ -55,15 +65,19 @@ static const Route routes[] = {
 static const Route short_form = { "/KEY",  true, HTTP_READS | HTTP_PUTS | HTTP_DELETES, http_kv_wants_body,
 								  http_kv, true };
 
+/* It forwards by itself, and its calls check their own logins. */
+static const Route gateway = { "/v3", true, HTTP_POSTS, http_gateway_wants_body, http_gateway, false };
+
 /* PAGES: none. */
 static size_t
-page_of(const HttpHead *h)
+page_of(const HttpClient *k, const HttpHead *h)
 {
+	unsigned here = k->client.guest ? AT_ETCD_PORT : AT_KVD;
 	size_t i = 0;
 
 	if (slice_has_prefix(h->path, slice_str("/v1/kv/"))) /* as most requests have */
 		return PAGES;
-	while (i < PAGES && !slice_eq(h->path, slice_str(pages[i].path)))
+	while (i < PAGES && ((pages[i].where & here) == 0 || !slice_eq(h->path, slice_str(pages[i].path))))
 		i++;
 	return i;
 }
@@ -82,9 +96,11 @@ has_doubled_slash(Slice path)
 
 /* NULL: a page, or nothing stands there. */
 static const Route *
-route_of(const HttpHead *h)
+route_of(const HttpClient *k, const HttpHead *h)
 {
-	if (page_of(h) < PAGES || has_doubled_slash(h->path))
+	if (http_is_gateway(k, h))
+		return &gateway;
+	if (k->client.guest || page_of(k, h) < PAGES || has_doubled_slash(h->path))
 		return NULL;
 	for (size_t i = 0; i < sizeof routes / sizeof *routes; i++) {
 		Slice path = slice_str(routes[i].path);
@@ -99,11 +115,12 @@ route_of(const HttpHead *h)
 Status
 http_admit(HttpClient *k, const HttpHead *h)
 {
-	size_t page = page_of(h);
-	Audience audience = page < PAGES ? pages[page].audience : FOR_USERS;
+	size_t page = page_of(k, h);
+	bool for_gateway = http_is_gateway(k, h);
+	Audience audience = page < PAGES ? pages[page].audience : for_gateway ? FOR_ANYBODY : FOR_USERS;
 
 	if (h->from_node || k->node.greeted) {
-		const Route *r = route_of(h);
+		const Route *r = route_of(k, h);
 
 		KV_TRY(http_guard(h, k->guarded));
 		return http_node_admit(k, h, r != NULL && r->for_keys);
@@ -112,6 +129,10 @@ http_admit(HttpClient *k, const HttpHead *h)
 	if (audience != FOR_PROBES)
 		KV_TRY(client_check_tls(&k->client));
 	KV_TRY(http_guard(h, k->guarded));
+	if (for_gateway && http_gateway_token(h).data != NULL) {
+		identity_reset();
+		return ST_OK;
+	}
 	KV_TRY(http_log_in(h, k->same_machine || identity()->tls));
 	return audience == FOR_USERS && users_ask_login(identity()) ? users_refuse() : ST_OK;
 }
@@ -138,7 +159,7 @@ content_refusal(const HttpHead *h)
 bool
 http_wants_body(HttpClient *k, const HttpHead *h, size_t *max)
 {
-	const Route *r = route_of(h);
+	const Route *r = route_of(k, h);
 
 	if (http_node_logs_in(h)) {
 		*max = LOGIN_REQUEST_MAX;
@@ -214,8 +235,8 @@ serve_route(HttpClient *k, const HttpHead *h, const Route *r)
 Status
 http_serve(HttpClient *k, const HttpHead *h)
 {
-	const Route *r = route_of(h);
-	size_t page = page_of(h);
+	const Route *r = route_of(k, h);
+	size_t page = page_of(k, h);
 
 	if (k->admitted == ST_BAD_REQUEST || k->admitted == ST_TLS_NEEDED)
 		return refuse(k, h, 403, "", k->admitted);
@@ -235,6 +256,8 @@ http_serve(HttpClient *k, const HttpHead *h)
 	if (has_doubled_slash(h->path))
 		(void) status_fail(ST_NOT_FOUND, "the path begins with a doubled slash: write /v1/..., and see "
 										 "whether your base URL ends in a slash");
+	else if (k->client.guest)
+		(void) status_fail(ST_NOT_FOUND, "this port has only etcd's API (etcd_port), whose calls are POSTs to /v3/");
 	else
 		(void) status_fail(ST_NOT_FOUND, "there is nothing at this path; doc/http.md lists what there is");
 	return refuse(k, h, 404, "", ST_NOT_FOUND);

@@ -6,15 +6,10 @@
  */
 #include "http_watch.h"
 
-#include <stdio.h>
-
 #include "common/proto.h"
 #include "port/clock.h"
 
 #define MS_NS UINT64_C(1000000)
-/* nginx would otherwise hold messages back until its buffer is full. */
-#define COMMON_FIELDS                                                                                        \
-	"Cache-Control: no-store\r\nX-Content-Type-Options: nosniff\r\nX-Accel-Buffering: no\r\n"
 
 typedef struct Stream {
 	HttpClient *k;
@@ -31,31 +26,17 @@ typedef struct Stream {
 static Status
 put_head(Stream *s)
 {
-	Client *c = &s->k->client;
-	char fields[sizeof COMMON_FIELDS + 128];
-	const HttpAnswer a = { .code = 200, .fields = fields, .streamed = true };
-
-	snprintf(fields, sizeof fields, "Content-Type: %s\r\n" COMMON_FIELDS "%s",
-			 s->writer.event_stream ? HTTP_EVENT_STREAM : "application/x-ndjson",
-			 s->h->old ? "" : "Transfer-Encoding: chunked\r\n");
 	s->begun = true;
-	c->closing |= s->h->old; /* only the end of the connection ends it */
-	return http_answer(&c->out, s->h, c->closing, &a);
+	return http_begin_stream(&s->k->client, s->h, s->writer.event_stream ? HTTP_EVENT_STREAM : "application/x-ndjson");
 }
 
 /* Append a piece of the body. An empty one ends it. */
 static Status
 put_chunk(Stream *s, Slice bytes)
 {
-	Buf *out = &s->k->client.out;
-
 	if (!s->begun)
 		KV_TRY(put_head(s));
-	if (s->h->old)
-		return buf_append_slice(out, bytes);
-	KV_TRY(buf_printf(out, "%zx\r\n", bytes.len));
-	KV_TRY(buf_append_slice(out, bytes));
-	return buf_append(out, "\r\n", 2);
+	return http_put_chunk(&s->k->client.out, s->h, bytes);
 }
 
 static Status

@@ -34,6 +34,8 @@ protocol_word(int64_t setting)
 {
 	if (setting == PROTOCOLS_HTTP)
 		return "http";
+	if (setting == PROTOCOLS_ETCD)
+		return "etcd";
 	return setting == PROTOCOLS_REDIS ? "redis" : "kvd";
 }
 

@@ -48,6 +48,7 @@ static const struct {
 	[PROTO_SHARD_MAP] = { CLASS_OTHER, cmd_shard_map },
 	[PROTO_USER] = { CLASS_OTHER, cmd_user },
 	[PROTO_HOLD] = { CLASS_OTHER, cmd_hold },
+	[PROTO_ETCD] = { CLASS_OTHER, cmd_etcd },
 };
 
 /* Answer a read, and once more if it came too early (op_read_again()). */

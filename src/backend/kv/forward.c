@@ -10,8 +10,6 @@
 #include "common/outcome.h"
 #include "kv_client.h"
 
-#define HELLO_FLAGS_AT 21 /* in the answer to HELLO */
-
 static uint8_t
 command_of(uint64_t tag)
 {
@@ -27,112 +25,28 @@ has_version(uint64_t tag)
 
 /* ---- frames of the leader -------------------------------------------------- */
 
-/* The whole frame at the front of `in`; *len its length, 0: not whole yet. False: not our protocol. */
-static bool
-next_answer(Slice in, ProtoHeader *h, size_t *len)
-{
-	*len = 0;
-	if (in.len < PROTO_HEADER_SIZE)
-		return true;
-	proto_get_header(in.data, h);
-	if (h->length > KV_FRAME_MAX)
-		return false;
-	if (in.len < PROTO_HEADER_SIZE + (size_t) h->length)
-		return true;
-	*len = PROTO_HEADER_SIZE + (size_t) h->length;
-	return proto_crc_ok(in.data, h);
-}
-
 /* RelayKind.answer() */
 static bool
 answer_to(const RelayItem *i, Slice in, size_t *len, bool *refused)
 {
 	ProtoHeader h;
 
-	if (!next_answer(in, &h, len))
+	if (!relay_binary_frame(in, &h, len))
 		return false;
 	*refused = *len > 0 && h.status == ST_NOT_LEADER;
 	/* Another one may be a goodbye, which has id 0. */
 	return *len == 0 || (h.id == (uint32_t) i->tag && h.type == (command_of(i->tag) | PROTO_ANSWER));
 }
 
-static Status
-put_hello(Buf *b)
-{
-	uint8_t head[6];
-	size_t at;
-
-	KV_TRY(proto_begin(b, &at));
-	KV_TRY(buf_append(b, PROTO_MAGIC, 4));
-	put_u16(head, PROTO_VERSION);
-	put_u16(head + 2, PROTO_HELLO_FORWARDED);
-	put_u16(head + 4, (uint16_t) strlen("forward"));
-	KV_TRY(buf_append(b, head, sizeof head));
-	KV_TRY(buf_append(b, "forward", strlen("forward")));
-	proto_finish(b, at, 1, PROTO_HELLO, 0);
-	return ST_OK;
-}
-
-/* Send a request whose answer is the next to come. *payload lives until more is received. */
-static bool
-converse(Relay *f, Slice request, uint64_t deadline_ns, ProtoHeader *h, Slice *payload)
-{
-	size_t len = 0;
-	bool ok = relay_say(f, request, deadline_ns);
-
-	while (ok && len == 0)
-		ok = relay_hear(f, deadline_ns) && next_answer(relay_heard(f), h, &len);
-	if (!ok)
-		return false;
-	*payload = slice_of(relay_heard(f).data + PROTO_HEADER_SIZE, h->length);
-	f->in_at += len;
-	return true;
-}
-
-/* RelayKind.ask() */
-static bool
-ask(Relay *f, Slice payload, Slice *answer, uint64_t deadline_ns)
-{
-	Buf request = { 0 };
-	ProtoHeader h;
-	size_t at;
-	bool ok = proto_begin(&request, &at) == ST_OK && buf_append_slice(&request, payload) == ST_OK;
-
-	if (ok) {
-		proto_finish(&request, at, 1, PROTO_AUTH, 0);
-		ok = converse(f, slice_buf(&request), deadline_ns, &h, answer) &&
-			 h.type == (PROTO_AUTH | PROTO_ANSWER);
-	}
-	buf_free(&request);
-	if (ok && h.status != ST_OK)
-		*answer = slice_of(NULL, 0);
-	return ok;
-}
-
 static bool say_hello(Relay *f, bool fresh, uint64_t deadline_ns);
 
-static const RelayKind kind = { .prepare = say_hello, .ask = ask, .answer = answer_to };
+static const RelayKind kind = { .prepare = say_hello, .ask = relay_binary_ask, .answer = answer_to };
 
 /* RelayKind.prepare() */
 static bool
 say_hello(Relay *f, bool fresh, uint64_t deadline_ns)
 {
-	Buf hello = { 0 };
-	ProtoHeader h;
-	Slice answer = { 0 };
-	bool ok = true;
-
-	if (fresh) {
-		ok = put_hello(&hello) == ST_OK && converse(f, slice_buf(&hello), deadline_ns, &h, &answer);
-		if (ok && h.status == ST_TOO_MANY_CONNECTIONS)
-			relay_note_full(f);
-		ok = ok && h.status == ST_OK && h.type == (PROTO_HELLO | PROTO_ANSWER);
-		buf_free(&hello);
-	}
-	return ok &&
-		   relay_speak(f, &kind, fresh,
-					   answer.len > HELLO_FLAGS_AT && (answer.data[HELLO_FLAGS_AT] & PROTO_HELLO_LOGIN) != 0,
-					   deadline_ns);
+	return relay_binary_greet(f, &kind, fresh, deadline_ns);
 }
 
 /* ---- answers ---------------------------------------------------------------- */

@@ -80,6 +80,7 @@ KV_CHECK Status cmd_shard_step(Client *c, const Request *r);
 KV_CHECK Status cmd_shard_read(Client *c, const Request *r);
 KV_CHECK Status cmd_history(Client *c, const Request *r);
 KV_CHECK Status cmd_compact(Client *c, const Request *r);
+KV_CHECK Status cmd_etcd(Client *c, const Request *r);
 KV_CHECK Status cmd_estimate(Client *c, const Request *r);
 KV_CHECK Status cmd_delete_range(Client *c, const Request *r);
 KV_CHECK Status cmd_stats(Client *c, const Request *r);

@@ -108,6 +108,38 @@ write_and_read(uint32_t generation, const Buf *body, const LeaseChange *change, 
 	return st;
 }
 
+/* The change as the client makes it. */
+static LeaseChange
+in_clients_name(LeaseChange change)
+{
+	change.user = slice_str(identity()->user);
+	change.any_user = change.action != LEASE_GRANT && is_administrator();
+	return change;
+}
+
+Status
+op_lease_add_change(Client *c, LeaseAction action, uint64_t id, uint64_t ttl_ms)
+{
+	const LeaseChange change = in_clients_name((LeaseChange){ .action = action, .id = id, .ttl_ms = ttl_ms });
+	Reader reader;
+	Op op;
+
+	buf_clear(&c->key);
+	KV_TRY(lease_encode_change(&c->key, &change, 0));
+	reader = reader_of(c->key.data, c->key.len);
+	if (op_decode(&reader, &op) != ST_OK)
+		return status_fail(ST_BAD_REQUEST, "the id or the TTL of a lease is impossible");
+	return op_write_add(c, &op);
+}
+
+Status
+op_lease_outcome(Client *c, LeaseAction action, uint64_t version, LeaseRenewal *out)
+{
+	const LeaseChange change = in_clients_name((LeaseChange){ .action = action });
+
+	return read_outcome(&c->snapshot, &change, version, out);
+}
+
 /* Make the same change to each lease, in one record. No id is 0. */
 static Status
 change_all(uint32_t generation, LeaseChange change, LeaseRenewal *leases, uint32_t n, int timeout_ms)
@@ -115,8 +147,8 @@ change_all(uint32_t generation, LeaseChange change, LeaseRenewal *leases, uint32
 	Buf body = { 0 };
 	Status st = prepare(generation, timeout_ms);
 
-	change.user = slice_str(identity()->user);
-	change.any_user = st == ST_OK && change.action != LEASE_GRANT && is_administrator();
+	if (st == ST_OK)
+		change = in_clients_name(change);
 	for (uint32_t i = 0; i < n && st == ST_OK; i++) {
 		change.id = leases[i].id;
 		st = lease_encode_change(&body, &change, 0);

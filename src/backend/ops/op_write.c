@@ -246,8 +246,8 @@ next_part(const WriteRun *run, size_t from, Part *part)
 }
 
 /* What became of the keys that are audited. */
-static void
-note_request(const WriteRun *run, const WriteRequest *w, Status st)
+void
+write_audit(const WriteRun *run, const WriteRequest *w, Status st)
 {
 	Reader reader = reader_of(run->body.data + w->body_at, run->body.len - w->body_at);
 	Op op;
@@ -288,7 +288,7 @@ answer_part(Client *c, const Part *part, Status st, uint64_t version)
 		else if (st == ST_OK && c->run.ack == ACK_QUORUM)
 			out.version = own;
 		if (audit_keys_on())
-			note_request(&c->run, &all[i], out.status);
+			write_audit(&c->run, &all[i], out.status);
 		out.tag = all[i].tag;
 		if (c->run.outcome != NULL) {
 			if (out.status == ST_OK && c->run.look != NULL &&
@@ -341,8 +341,8 @@ warm_up_op(Snapshot *snapshot, const Op *op, size_t *value)
  * Read the keys of conditional operations, and the slots of stamps, before they enter the log, so that applying
  * them rarely waits for the disk. Notes how large the values are that requests touch.
  */
-static void
-warm_up(WriteRun *run)
+void
+write_warm_up(WriteRun *run)
 {
 	WriteRequest *w = (WriteRequest *) (void *) run->requests.data;
 	Reader reader = reader_of(run->body.data, run->body.len);
@@ -529,8 +529,8 @@ write_part(Client *c, uint32_t generation, size_t *from)
  * A transaction insists on its turn (txn_turn.h): wait for it, if it is about a key of these. Only plain writes wait
  * for the turn of a key; any other may be the one that insists.
  */
-static void
-heed_turns(const WriteRun *run, bool plain)
+void
+write_heed_turns(const WriteRun *run, bool plain)
 {
 	Reader reader = reader_of(run->body.data, run->whole);
 	bool waited = false;
@@ -553,7 +553,7 @@ op_write_run(Client *c, bool last)
 
 	c->run.body.len = c->run.whole;
 	if (turns_insisted())
-		heed_turns(&c->run, c->run.outcome == NULL);
+		write_heed_turns(&c->run, c->run.outcome == NULL);
 	generation = wal_generation();
 	if (!replstate_may_lead() || (c->run.generation != 0 && c->run.generation != generation)) {
 		st = answer_run(c, ST_NOT_LEADER, 0);
@@ -573,7 +573,7 @@ op_write_run(Client *c, bool last)
 	if (last)
 		st = (c->run.conditional ? write_predicted : delegate_run)(c, generation, &done);
 	if (!done && c->run.conditional)
-		warm_up(&c->run);
+		write_warm_up(&c->run);
 	for (size_t from = 0; !done && st == ST_OK && from < c->run.requests.len / sizeof(WriteRequest);)
 		st = write_part(c, generation, &from);
 	wal_fence.word = NULL;
@@ -603,7 +603,7 @@ write_ahead(Client *c, Ahead *view, const Buf *body, uint32_t count)
 	if (c->run.singly || audit_keys_on() || !replstate_may_lead() || kvstore_applied() < wal_gate_from())
 		return result;
 	if (turns_insisted())
-		heed_turns(&c->run, false);
+		write_heed_turns(&c->run, false);
 	wal_fence = (WalFence){ JUDGED ? judged_word : NULL, c->run.looked };
 	result = ahead_insert(view, body, count);
 	wal_fence.word = NULL;

@@ -69,6 +69,10 @@ void write_run_reset(WriteRun *run);
  * place: ahead_insert(). The run stays as it is.
  */
 AheadResult write_ahead(Client *c, Ahead *view, const Buf *body, uint32_t count);
+/* Steps of op_write_run() that pending_run.c takes, too. */
+void write_heed_turns(const WriteRun *run, bool plain);
+void write_warm_up(WriteRun *run);
+void write_audit(const WriteRun *run, const WriteRequest *w, Status st);
 /* ahead_wait(), measured for the metrics. */
 KV_CHECK Status write_await(const AheadMark *needs, uint64_t deadline_ns);
 /* Should answers of so many bytes be left to the WAL writer (rule P5)? */

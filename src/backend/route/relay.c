@@ -36,8 +36,8 @@
 
 /* ---- the connection ------------------------------------------------------- */
 
-static void
-link_close(Relay *r)
+void
+relay_close(Relay *r)
 {
 	if (r->open)
 		conn_close(&r->conn);
@@ -61,8 +61,8 @@ link_wait(const Relay *r, int want, uint64_t *deadline_ns)
 }
 
 /* Take in what has come. False: the connection is of no more use. */
-static bool
-link_receive(Relay *r)
+bool
+relay_receive(Relay *r)
 {
 	ssize_t n;
 
@@ -102,7 +102,7 @@ relay_say(Relay *r, Slice s, uint64_t deadline_ns)
 bool
 relay_hear(Relay *r, uint64_t deadline_ns)
 {
-	return link_wait(r, CONN_READ, &deadline_ns) && link_receive(r);
+	return link_wait(r, CONN_READ, &deadline_ns) && relay_receive(r);
 }
 
 void
@@ -223,7 +223,7 @@ link_open(Relay *r, const RelayKind *kind, bool once, uint64_t deadline_ns)
 	else
 		address_of_leader(address, &direct);
 	if (r->open && (strcmp(address, r->address) != 0 || (once && conn_stale(&r->conn))))
-		link_close(r);
+		relay_close(r);
 	fresh = !r->open;
 	if (fresh) {
 		if (address[0] == '\0' || address_split(address, 0, host, &port) != ST_OK ||
@@ -233,7 +233,7 @@ link_open(Relay *r, const RelayKind *kind, bool once, uint64_t deadline_ns)
 		r->open = true;
 		memcpy(r->address, address, sizeof r->address);
 		if (!link_encrypt(r, host)) {
-			link_close(r);
+			relay_close(r);
 			return false;
 		}
 	}
@@ -246,8 +246,35 @@ link_open(Relay *r, const RelayKind *kind, bool once, uint64_t deadline_ns)
 	}
 	/* A node that does not encrypt yet is asked in plain text, if the setting peer_tls allows it. */
 	r->plain = fresh && !r->unsupported && !conn_is_plain(&r->conn) && tls_nodes() == TLS_NODES_PREFER;
-	link_close(r);
+	relay_close(r);
 	return false;
+}
+
+bool
+relay_connect(Relay *r, const RelayKind *kind, uint64_t deadline_ns)
+{
+	if (link_open(r, kind, false, deadline_ns))
+		return true;
+	goes_direct = !goes_direct;
+	return false;
+}
+
+bool
+relay_send(Relay *r)
+{
+	return link_send(r, slice_buf(&r->requests), &r->sent, r->requests.len);
+}
+
+RelayLeader
+relay_leader(const Relay *r)
+{
+	char address[MEMBERSHIP_ADDRESS_MAX + 1];
+	bool direct;
+
+	address_of_leader(address, &direct);
+	if (address[0] == '\0')
+		return RELAY_NO_LEADER;
+	return strcmp(address, r->address) == 0 ? RELAY_SAME_LEADER : RELAY_OTHER_LEADER;
 }
 
 /* ---- one exchange: items [next, end) are under way ------------------------- */
@@ -335,7 +362,7 @@ end_exchange(Relay *r)
 	bool ended = r->next < r->end;
 
 	if (ended)
-		link_close(r);
+		relay_close(r);
 	for (int i = r->next; i < r->end && items[i].at < r->sent; i++) {
 		items[i].doubt = items[i].write;
 		if (items[i].write)
@@ -394,18 +421,13 @@ begin_exchange(Relay *r, const RelayKind *kind)
 static bool
 asks_another(Relay *r)
 {
-	char address[MEMBERSHIP_ADDRESS_MAX + 1];
 	uint64_t now = clock_mono_ns();
 
 	if (now - r->heard_ns <
 		UINT64_C(1000000) * LOOK_MS) /* it was woken to send: what was answered is on its way */
 		return false;
-	if (r->nodes.len == 0) {
-		bool direct;
-
-		address_of_leader(address, &direct);
-		return address[0] != '\0' && strcmp(address, r->address) != 0;
-	}
+	if (r->nodes.len == 0)
+		return relay_leader(r) == RELAY_OTHER_LEADER;
 	if (now - r->heard_ns < r->patience_ns || memchr(r->nodes.data, ',', r->nodes.len) == NULL ||
 		has_once(r, r->next, r->end))
 		return false;
@@ -426,7 +448,7 @@ go_on(Relay *r, const RelayKind *kind)
 		ok = link_send(r, slice_buf(&r->requests), &r->sent, r->send_to);
 	if (ok) { /* what came before the connection ended counts */
 		size_t had = r->in.len - r->in_at;
-		bool lives = link_receive(r);
+		bool lives = relay_receive(r);
 
 		ok = r->in.len - r->in_at > had ? take_answers(r, kind) && lives : lives && !asks_another(r);
 	}
@@ -493,7 +515,7 @@ void
 relay_clear(Relay *r)
 {
 	if (r->next < r->end) /* nobody waits for these answers any more */
-		link_close(r);
+		relay_close(r);
 	r->told = r->next = r->end = 0;
 	r->deadline_ns = r->full_since_ns = 0;
 	r->full[0] = '\0';
@@ -520,7 +542,7 @@ relay_shrink(Relay *r, size_t keep)
 void
 relay_end(Relay *r)
 {
-	link_close(r);
+	relay_close(r);
 	relay_shrink(r, 0);
 	buf_free(&r->nodes);
 }

@@ -34,6 +34,12 @@ void count_staged_build(void);
 void count_script(bool stopped);
 /* A watch has read a page with so many events, or has found its cursor too old. */
 void count_watch_page(uint32_t events, bool too_old);
+/* etcd's API: the client speaks it, or has left; it has so many calls under way; its watches have changed. */
+void count_etcd_client(bool speaks);
+void count_etcd_streams(uint32_t streams);
+void count_etcd_watches(int more);
+/* A call has ended with this status code of gRPC. method: its number, below 64. path: "/package.Service/Method". */
+void count_etcd_call(size_t method, const char *path, int code);
 /* This process's CPU time until now. Costs a system call. */
 void count_cpu(void);
 KV_CHECK Status counters_emit(StatsEmit emit, void *arg);

@@ -65,6 +65,9 @@ void identity_speak(const Identity *client);
 #define IDENTITY_HEAD 18
 #define IDENTITY_CREDENTIAL (2 + SHA256_SIZE)
 #define IDENTITY_MAX (IDENTITY_HEAD + USER_NAME_MAX + IDENTITY_CREDENTIAL)
+/* For a connection that carries several users: is identity() this copy of an earlier one? Make it that. */
+bool identity_is(const Identity *who);
+void identity_become(const Identity *who);
 /* It has logged out, but is still there: then it is whom its certificate names, if anybody. */
 void identity_reset(void);
 /* It has left: forget_client() (rule P6). */

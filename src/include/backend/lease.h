@@ -59,6 +59,11 @@ typedef struct LeaseRenewal {
  */
 KV_CHECK Status op_lease_renew(LeaseRenewal *leases, uint32_t n, int timeout_ms, uint64_t *gones);
 
+/* A grant or a renewal as the only operation of a request of a run, after op_write_begin(). */
+KV_CHECK Status op_lease_add_change(Client *c, LeaseAction action, uint64_t id, uint64_t ttl_ms);
+/* REQUIRES a read, and versions from before it on. What became of it; the caller has set out->id. */
+KV_CHECK Status op_lease_outcome(Client *c, LeaseAction action, uint64_t version, LeaseRenewal *out);
+
 /*
  * End a lease now. With OK its keys are deleted, and a read of *version sees that. LEASE_GONE,
  * DENIED. After OUTCOME_UNKNOWN it is safe to repeat.

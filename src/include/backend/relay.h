@@ -11,6 +11,7 @@
 #include <stdint.h>
 
 #include "common/bytes.h"
+#include "common/proto.h"
 #include "port/conn.h"
 #include "replication/membership.h"
 
@@ -118,6 +119,27 @@ relay_items(const Relay *r, int *n)
 void relay_clear(Relay *r);
 void relay_shrink(Relay *r, size_t keep);
 void relay_end(Relay *r);
+
+/* ---- for a protocol whose answers come in any order. It has no items, and its bytes gather in Relay.requests. */
+/* REQUIRES that it is not open. Connect to the leader, once. False: try again in a moment. */
+bool relay_connect(Relay *r, const RelayKind *kind, uint64_t deadline_ns);
+void relay_close(Relay *r);
+/* These two do not wait. Sending moves Relay.sent on. False: the connection is of no more use. */
+bool relay_send(Relay *r);
+bool relay_receive(Relay *r);
+typedef enum RelayLeader { RELAY_SAME_LEADER, RELAY_OTHER_LEADER, RELAY_NO_LEADER } RelayLeader;
+/* Who leads now, compared with the node that it was last connected to. */
+RelayLeader relay_leader(const Relay *r);
+
+/* ---- relay_binary.c: for a RelayKind that speaks the binary protocol */
+/* The whole frame at the front of `in`; *len its length, 0: not whole yet. False: it is no such frame. */
+bool relay_binary_frame(Slice in, ProtoHeader *h, size_t *len);
+/* Send a request whose answer is the next to come. *answer lives until more is received. */
+bool relay_binary_converse(Relay *r, ProtoCommand command, Slice payload, uint64_t deadline_ns, ProtoHeader *h,
+						   Slice *answer);
+/* RelayKind.ask(), and the work of RelayKind.prepare(). */
+bool relay_binary_ask(Relay *r, Slice payload, Slice *answer, uint64_t deadline_ns);
+bool relay_binary_greet(Relay *r, const RelayKind *kind, bool fresh, uint64_t deadline_ns);
 
 /* ---- for RelayKind.prepare() */
 /*

@@ -32,6 +32,13 @@ typedef struct ClientSleep {
  */
 KV_CHECK Status client_sleep(Client *c, const ClientSleep *how, unsigned *woken);
 
+/*
+ * For a protocol with many calls under way: send Client.out, sleep once, and take what the client has sent. `how` names
+ * no client. A stop of the server is no failure here. With `receives` the bytes join Client.in, which may move;
+ * otherwise they are kept for later. CLOSED.
+ */
+KV_CHECK Status client_await(Client *c, const WaitSleep *how, bool receives, unsigned *woken);
+
 /* NOT_LEADER: this node has had no leader for three election timeouts, so its waiters may miss changes. */
 KV_CHECK Status client_check_leader(void);
 

@@ -38,6 +38,10 @@ typedef struct NodeState {
 	_Atomic uint32_t gate_open;      /* 1 after the gate opened in this term, 0 before it closes */
 	/* written by any backend, by compare and swap: which failed handshakes were logged when (backend/encrypt.c) */
 	_Alignas(64) _Atomic uint64_t tls_refusals[NODESTATE_TLS_REFUSALS];
+	/* raised by any backend: the leader had applied so much when it answered a forwarded call (backend/calls) */
+	_Atomic uint64_t passed_back;
+	/* written by any backend, by compare and swap: when the log last said that etcd's clients use many connections */
+	_Atomic uint64_t etcd_warned_ns;
 	/* written by the postmaster at the start, then by the mapper */
 	_Atomic uint32_t claim;          /* ClaimState (replication/claim.h) */
 	_Atomic uint32_t claim_generation; /* of the gate when the claim was checked last */

@@ -1,0 +1,415 @@
+/*
+ * forward.c - a follower passes calls to its leader, which answers them in any order.
+ *
+ * What may be sent again: a call that has not left, one that a node has refused because it does not lead, and one of a
+ * repeatable method. Any other call whose answer is lost has an unknown outcome.
+ *
+ * Only connecting sleeps: for a round trip as a rule, and for two seconds at most if the leader does not answer.
+ */
+#include <stdio.h>
+
+#include "backend/relay.h"
+#include "backend/sleep.h"
+#include "calls_internal.h"
+#include "common/process_local.h"
+#include "common/proto.h"
+#include "forward_frames.h"
+#include "ipc/nodestate.h"
+#include "port/clock.h"
+#include "storage/access.h"
+
+#define UNSENT_BYTES ((size_t) 1 << 20) /* no further call is added while so much waits for the socket */
+#define KEEP_BYTES ((size_t) 256 << 10)
+#define RECEIVES_MAX 32 /* in one turn */
+#define CONNECT_NS (1000 * MS_NS)
+#define IDLE_NS (10000 * MS_NS)
+/* A node that has led still answers what it has. It is waited for so long. */
+#define DRAIN_NS (500 * MS_NS)
+#define LOOK_NS (100 * MS_NS)
+/* A call that was at the leader for so long has waited there for something else, and gets its patience anew. */
+#define LONG_STAY_NS (1000 * MS_NS)
+
+#define POSITION_ID 0 /* the other ids are places in `places`, plus 1 */
+
+typedef struct Place {
+	Task *task; /* NULL: it is free, or its call was cancelled and the answer is still to come */
+	bool used;
+	uint32_t next_free; /* an id; 0: none */
+} Place;
+
+static CLIENT_STATE struct {
+	Relay relay; /* frames gather in its `requests` */
+	Buf places;
+	uint32_t first_free, unanswered;
+	uint64_t dropped;    /* bytes that have left, and are no longer in the buffer */
+	bool with_users;     /* when the connection was made; otherwise the leader was told no identity */
+	bool wants_position, asks_position;
+	uint64_t used_ns, retry_ns;
+	uint64_t drain_ns; /* the connection takes no more calls, and is closed by then; 0: it takes them */
+} leader;
+
+static Place *
+place_of(uint32_t id)
+{
+	return id > 0 && id <= leader.places.len / sizeof(Place) ? (Place *) (void *) leader.places.data + id - 1 : NULL;
+}
+
+/* ---- the connection */
+
+static bool prepare(Relay *r, bool fresh, uint64_t deadline_ns);
+
+static const RelayKind kind = { .prepare = prepare, .ask = relay_binary_ask };
+
+static bool
+prepare(Relay *r, bool fresh, uint64_t deadline_ns)
+{
+	ProtoHeader h;
+	Slice answer;
+
+	if (!relay_binary_greet(r, &kind, fresh, deadline_ns) ||
+		!relay_binary_converse(r, PROTO_ETCD, slice_of(NULL, 0), deadline_ns, &h, &answer))
+		return false;
+	if (h.status == ST_UNKNOWN_COMMAND)
+		relay_note_unsupported(r);
+	return h.status == ST_OK;
+}
+
+static void
+send_again(Task *t)
+{
+	if (loop.now_ns - t->forward_ns >= LONG_STAY_NS)
+		t->patience_ns = 0;
+	(void) task_hold(t, TASK_UNSENT);
+}
+
+static void
+disconnect(void)
+{
+	uint64_t left = leader.dropped + leader.relay.sent;
+
+	relay_close(&leader.relay);
+	for (Task *t; (t = first_task(TASK_FORWARDED)) != NULL;) {
+		send_again(t);
+		if (t->forward_at < left && !t->call.method->repeatable)
+			task_fail(t, status_fail(ST_OUTCOME_UNKNOWN,
+									 "the call was sent to %s and no answer came: it may have been done or not",
+									 leader.relay.address));
+	}
+	buf_clear(&leader.places);
+	buf_clear(&leader.relay.requests);
+	relay_shrink(&leader.relay, KEEP_BYTES);
+	leader.relay.sent = leader.first_free = leader.unanswered = 0;
+	leader.drain_ns = 0;
+	leader.wants_position |= leader.asks_position;
+	leader.asks_position = false;
+}
+
+static bool
+has_unsent_bytes(void)
+{
+	return leader.relay.sent < leader.relay.requests.len;
+}
+
+static void
+send_bytes(void)
+{
+	Relay *r = &leader.relay;
+
+	if (!r->open || !has_unsent_bytes())
+		return;
+	if (!relay_send(r)) {
+		disconnect();
+	} else if (r->sent >= r->requests.len - r->sent) {
+		memmove(r->requests.data, r->requests.data + r->sent, r->requests.len - r->sent);
+		r->requests.len -= r->sent;
+		leader.dropped += r->sent;
+		r->sent = 0;
+	}
+}
+
+void
+forward_end(void)
+{
+	send_bytes(); /* cancellations */
+	relay_end(&leader.relay);
+	buf_free(&leader.places);
+	memset(&leader, 0, sizeof leader);
+}
+
+static bool
+connect_to_leader(void)
+{
+	bool connected;
+
+	if (loop.now_ns < leader.retry_ns)
+		return false;
+	calls_reset_identity();
+	leader.with_users = access_number() != 0;
+	leader.relay.unsupported = false;
+	connected = relay_connect(&leader.relay, &kind, loop.now_ns + CONNECT_NS);
+	leader.used_ns = loop.now_ns = clock_mono_ns();
+	if (!connected)
+		leader.retry_ns = loop.now_ns + 2 * RETRY_NS;
+	return connected;
+}
+
+/* Does the open connection take further calls? It is closed if it is of no more use. */
+static bool
+check_connection(void)
+{
+	RelayLeader who = relay_leader(&leader.relay);
+
+	if (leader.drain_ns == 0 && (who == RELAY_OTHER_LEADER || leader.with_users != (access_number() != 0) ||
+								 (who == RELAY_NO_LEADER && client_check_leader() != ST_OK)))
+		leader.drain_ns = loop.now_ns + DRAIN_NS;
+	if (leader.drain_ns != 0 ? leader.unanswered == 0 || loop.now_ns >= leader.drain_ns
+							 : leader.unanswered == 0 && loop.now_ns >= leader.used_ns + IDLE_NS)
+		disconnect();
+	return leader.relay.open && leader.drain_ns == 0 && who == RELAY_SAME_LEADER;
+}
+
+/* ---- requests */
+
+static Status
+take_place(Task *t)
+{
+	Place *p = place_of(leader.first_free);
+
+	if (p != NULL) {
+		t->forward_id = leader.first_free;
+		leader.first_free = p->next_free;
+	} else {
+		KV_TRY(buf_append(&leader.places, &(Place){ 0 }, sizeof(Place)));
+		t->forward_id = (uint32_t) (leader.places.len / sizeof(Place));
+	}
+	*place_of(t->forward_id) = (Place){ .task = t, .used = true };
+	return ST_OK;
+}
+
+static Status
+put_call(Task *t)
+{
+	ForwardRequest q = { .kind = FORWARD_CALL,
+						 .gateway = t->call.gateway,
+						 .member = t->call.member,
+						 .path = slice_str(t->call.method->path),
+						 .token = slice_buf(&t->token),
+						 .message = slice_buf(&t->in) };
+
+	if (t->deadline_ns > loop.now_ns && (t->deadline_ns - loop.now_ns) / MS_NS < UINT32_MAX)
+		q.timeout_ms = (uint32_t) ((t->deadline_ns - loop.now_ns) / MS_NS) + 1;
+	KV_TRY(take_place(t));
+	q.id = t->forward_id;
+	t->forward_at = leader.dropped + leader.relay.requests.len;
+	t->forward_ns = loop.now_ns;
+	if (forward_put_request(&leader.relay.requests, &q) != ST_OK) {
+		place_of(q.id)->task = NULL;
+		return ST_OUT_OF_MEMORY;
+	}
+	leader.unanswered++;
+	task_move(t, TASK_FORWARDED);
+	return ST_OK;
+}
+
+static void
+put_requests(void)
+{
+	Buf *out = &leader.relay.requests;
+
+	if (leader.wants_position &&
+		forward_put_request(out, &(ForwardRequest){ .id = POSITION_ID, .kind = FORWARD_POSITION }) == ST_OK) {
+		leader.wants_position = false;
+		leader.asks_position = true;
+		leader.unanswered++;
+	}
+	for (Task *t; out->len - leader.relay.sent < UNSENT_BYTES && leader.unanswered < CALLS_MAX &&
+				  (t = first_task(TASK_UNSENT)) != NULL;) {
+		Status st = put_call(t);
+
+		if (st != ST_OK)
+			task_fail(t, st);
+	}
+	leader.used_ns = loop.now_ns;
+}
+
+void
+forward_ask_position(void)
+{
+	leader.wants_position = true;
+}
+
+void
+forward_cancel(Task *t)
+{
+	const ForwardRequest q = { .id = t->forward_id, .kind = FORWARD_CANCEL };
+
+	place_of(q.id)->task = NULL;
+	if (forward_put_request(&leader.relay.requests, &q) != ST_OK)
+		leader.drain_ns = loop.now_ns; /* the end of the connection ends the call, too */
+}
+
+static bool
+has_requests(void)
+{
+	return first_task(TASK_UNSENT) != NULL || leader.wants_position;
+}
+
+static void
+refuse_unsupported(void)
+{
+	for (Task *t; (t = first_task(TASK_UNSENT)) != NULL;)
+		(void) !call_fail(&t->call, CALL_UNAVAILABLE, "the leader runs an older release of kvd, without etcd's API");
+}
+
+/* This node leads meanwhile, or no task waits for the position any more. */
+static void
+drop_needless_requests(void)
+{
+	bool leads = wal_generation_open(wal_generation());
+
+	if (leads)
+		tasks_move(TASK_UNSENT, TASK_READY);
+	if (leader.wants_position && (leads || (first_task(TASK_HELD) == NULL && first_task(TASK_READY) == NULL))) {
+		leader.wants_position = false;
+		reads_confirmed(0, 0);
+	}
+}
+
+void
+forward_send(void)
+{
+	bool ready;
+
+	if (!leader.relay.open && !has_requests())
+		return;
+	drop_needless_requests();
+	ready = leader.relay.open && check_connection();
+	if (has_requests() && !leader.relay.open) {
+		ready = connect_to_leader();
+		if (leader.relay.unsupported)
+			refuse_unsupported();
+	}
+	if (has_requests() && ready && loop.now_ns >= leader.retry_ns)
+		put_requests();
+	send_bytes();
+}
+
+Status
+forward_failure(void)
+{
+	KV_TRY(relay_had_room(&leader.relay));
+	if (relay_leader(&leader.relay) == RELAY_NO_LEADER)
+		return status_fail(ST_NOT_LEADER, "this node has no leader");
+	return status_fail(ST_TIMEOUT, "the leader could not be reached, or could not confirm that it leads");
+}
+
+/* ---- answers */
+
+/* Local reads of all connections wait for it, so a node's clients read their own writes. */
+static void
+note_passed_back(Lsn applied)
+{
+	uint64_t before = atomic_load_explicit(&nodestate()->passed_back, memory_order_relaxed);
+
+	while (before < applied && !atomic_compare_exchange_weak(&nodestate()->passed_back, &before, applied))
+		;
+}
+
+static void
+pass_back(Task *t, const ForwardAnswer *a)
+{
+	char text[STATUS_DETAIL_MAX], detail[STATUS_DETAIL_MAX];
+	Status st = task_add_replies(t, a->message);
+
+	task_move(t, TASK_READY); /* it is not at the leader any more */
+	if (st != ST_OK) {
+		task_fail(t, status_prefix(ST_OUTCOME_UNKNOWN, "the leader's answer is lost"));
+		return;
+	}
+	note_passed_back(a->applied);
+	snprintf(text, sizeof text, "%.*s", (int) a->text.len, (const char *) a->text.data);
+	snprintf(detail, sizeof detail, "%.*s", (int) a->detail.len, (const char *) a->detail.data);
+	task_finish(t, (CallResult){ a->code < CALL_CODES ? (CallCode) a->code : CALL_UNKNOWN, text, detail, false });
+}
+
+/* False: it answers nothing that was asked. */
+static bool
+take_answer(const ForwardAnswer *a)
+{
+	Place *p = place_of(a->id);
+
+	if (a->id == POSITION_ID ? !leader.asks_position : p == NULL || !p->used)
+		return false;
+	leader.unanswered--;
+	leader.used_ns = loop.now_ns;
+	if (a->refused || (p == NULL && a->code != CALL_OK))
+		leader.retry_ns = loop.now_ns + RETRY_NS;
+	if (p == NULL) {
+		leader.asks_position = false;
+		reads_confirmed(a->refused || a->code != CALL_OK ? 0 : a->applied, a->revision);
+		return true;
+	}
+	if (p->task != NULL && a->refused)
+		send_again(p->task);
+	else if (p->task != NULL)
+		pass_back(p->task, a);
+	*p = (Place){ .next_free = leader.first_free };
+	leader.first_free = a->id;
+	return true;
+}
+
+/* False: the connection is of no more use. */
+static bool
+take_answers(void)
+{
+	for (;;) {
+		ForwardAnswer a;
+		size_t len;
+
+		if (forward_get_answer(relay_heard(&leader.relay), CALL_REPLY_MAX, &a, &len) != ST_OK)
+			return false;
+		if (len == 0)
+			return true;
+		leader.relay.in_at += len;
+		if (!take_answer(&a))
+			return false;
+	}
+}
+
+void
+forward_receive(void)
+{
+	Relay *r = &leader.relay;
+	bool more = r->open;
+
+	for (int i = 0; more && i < RECEIVES_MAX; i++) {
+		size_t had = relay_heard(r).len;
+		bool lives = relay_receive(r);
+
+		more = relay_heard(r).len > had;
+		if (!take_answers() || !lives) {
+			disconnect();
+			return;
+		}
+		more = more && relay_heard(r).len > 0; /* else another call would most likely find nothing */
+	}
+	if (r->open && leader.unanswered == 0 && !has_unsent_bytes())
+		relay_shrink(r, KEEP_BYTES);
+}
+
+bool
+forward_await(WaitSleep *how)
+{
+	uint64_t look_ns = leader.unanswered > 0 ? loop.now_ns + LOOK_NS : leader.used_ns + IDLE_NS;
+
+	if (!leader.relay.open && !has_requests())
+		return false;
+	if (leader.relay.open)
+		how->other = &leader.relay.conn;
+	if (has_unsent_bytes())
+		look_ns = loop.now_ns + MS_NS;
+	else if (has_requests())
+		look_ns = loop.now_ns + RETRY_NS;
+	how->deadline_ns = look_ns < how->deadline_ns ? look_ns : how->deadline_ns;
+	return true;
+}

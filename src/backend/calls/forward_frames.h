@@ -1,0 +1,38 @@
+/*
+ * forward_frames.h - forwarded calls and their answers as frames of the binary protocol (doc/protocol-nodes.md). Pure.
+ */
+#ifndef BACKEND_FORWARD_FRAMES_H
+#define BACKEND_FORWARD_FRAMES_H
+
+#include "common/bytes.h"
+
+/* Between nodes: never renumber. */
+typedef enum ForwardKind { FORWARD_CALL = 1, FORWARD_CANCEL = 2, FORWARD_POSITION = 3 } ForwardKind;
+
+typedef struct ForwardRequest {
+	uint32_t id;
+	ForwardKind kind;
+	/* Only for FORWARD_CALL. */
+	bool gateway;
+	uint32_t timeout_ms; /* 0: none */
+	uint64_t member;
+	Slice path, token;
+	Slice message; /* with its prefix */
+} ForwardRequest;
+
+typedef struct ForwardAnswer {
+	uint32_t id;
+	bool refused; /* nothing was done, because that node does not lead */
+	uint8_t code;
+	uint64_t applied, revision; /* the leader's */
+	Slice text, detail;
+	Slice message; /* with its prefix, or nothing */
+} ForwardAnswer;
+
+KV_CHECK Status forward_put_request(Buf *out, const ForwardRequest *q);
+KV_CHECK Status forward_put_answer(Buf *out, const ForwardAnswer *a);
+/* Of the frame at the front of `in`, with at most `max` bytes of message. *len 0: it is not whole yet. PROTOCOL. */
+KV_CHECK Status forward_get_request(Slice in, size_t max, ForwardRequest *q, size_t *len);
+KV_CHECK Status forward_get_answer(Slice in, size_t max, ForwardAnswer *a, size_t *len);
+
+#endif

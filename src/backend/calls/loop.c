@@ -1,0 +1,290 @@
+/*
+ * loop.c - the turns of a connection with many calls, and the sleep between them.
+ */
+#include "backend/counters.h"
+#include "backend/sleep.h"
+#include "calls_internal.h"
+#include "ipc/childsig.h"
+#include "ipc/procslot.h"
+#include "port/clock.h"
+
+/* After so long a turn gives no further steps, and the socket is served. */
+#define TURN_NS (4 * MS_NS)
+/* The tasks' times are looked at no more often than this, because that takes a walk over all tasks. */
+#define REVIEW_GAP_NS (2 * MS_NS)
+/* And at least so often while there are any: has the node still a leader? */
+#define REVIEW_NS (1000 * MS_NS)
+/* So long may calls take that are under way when the server stops. */
+#define RETIRE_NS (3000 * MS_NS)
+#define STOP_NS (1000 * MS_NS)
+
+void
+calls_begin(Client *c, const CallService *service)
+{
+	if (loop.client == NULL) {
+		loop = (Loop){ .client = c, .service = service, .review_ns = WAIT_FOREVER };
+		for (int state = 0; state < TASK_STATES; state++)
+			link_init(&loop.queue[state]);
+		link_init(&loop.news);
+		link_init(&loop.open);
+		count_etcd_client(true);
+	} else if (!identity_is(&loop.identity)) {
+		forward_end(); /* the leader was told another identity */
+		tokens_forget();
+	}
+	loop.identity = *identity();
+	loop.now_ns = clock_mono_ns();
+}
+
+/* ---- times */
+
+static bool
+has_passed(uint64_t ns)
+{
+	return ns != 0 && loop.now_ns >= ns;
+}
+
+static bool
+is_stalled(const Task *t)
+{
+	return t->state == TASK_HELD || t->state == TASK_UNSENT;
+}
+
+static void
+end_at_stop(Task *t)
+{
+	if (loop.for_follower && t->state != TASK_WRITING) /* the follower asks the next leader */
+		task_finish(t, (CallResult){ CALL_UNAVAILABLE, "", "", true });
+	else
+		task_fail(t, status_fail(ST_SHUTTING_DOWN, "the server is shutting down"));
+}
+
+static void
+review(Task *t, bool leaderless)
+{
+	if (has_passed(t->deadline_ns)) {
+		t->call.cancelled = true;
+		task_finish(t, (CallResult){ CALL_DEADLINE_EXCEEDED, "context deadline exceeded", "", false });
+	} else if (has_passed(loop.stop_ns) ||
+			   (loop.stop_ns != 0 && (!t->unary || is_stalled(t) || t->state == TASK_WAITING))) {
+		end_at_stop(t);
+	} else if (leaderless && !t->unary) {
+		task_needs_leader(t);
+	} else if (is_stalled(t) && (has_passed(t->patience_ns) || (leaderless && t->needs_leader))) {
+		task_fail(t, forward_failure());
+	} else if (t->state == TASK_RECEIVING && has_passed(t->patience_ns)) {
+		task_fail(t, status_fail(ST_TIMEOUT, "the rest of the request has not come within client_timeout"));
+	} else if (t->state == TASK_WAITING && loop.now_ns >= t->wake_ns) {
+		task_move(t, TASK_READY);
+		task_review_at(t->deadline_ns);
+	} else {
+		task_review_at(t->deadline_ns);
+		task_review_at(t->state == TASK_WAITING ? t->wake_ns : 0);
+		task_review_at(is_stalled(t) || t->state == TASK_RECEIVING ? t->patience_ns : 0);
+	}
+}
+
+/* Any task may leave the queue meanwhile, so each is put back before it is looked at. */
+static void
+review_queue(TaskState state, bool leaderless)
+{
+	Link *head = &loop.queue[state], unseen;
+
+	if (link_is_alone(head))
+		return;
+	link_append(head, &unseen);
+	link_remove(head);
+	while (!link_is_alone(&unseen)) {
+		Task *t = task_at(unseen.next, offsetof(Task, queue));
+
+		task_move(t, state);
+		if (!t->finished)
+			review(t, leaderless);
+	}
+}
+
+static void
+review_all(void)
+{
+	bool leaderless = client_check_leader() != ST_OK;
+
+	loop.review_ns = loop.now_ns + REVIEW_NS;
+	task_review_at(loop.stop_ns);
+	for (int state = 0; state < TASK_DONE; state++)
+		review_queue((TaskState) state, leaderless);
+	if (loop.review_ns < loop.now_ns + REVIEW_GAP_NS)
+		loop.review_ns = loop.now_ns + REVIEW_GAP_NS;
+	count_cpu();
+}
+
+/* ---- a turn */
+
+static void
+take_turn(void)
+{
+	uint64_t until_ns = loop.now_ns + TURN_NS;
+	Task *t;
+
+	forward_receive();
+	reads_look();
+	writes_settle(false);
+	if (loop.now_ns >= loop.review_ns)
+		review_all();
+	while ((t = first_task(TASK_READY)) != NULL) {
+		task_step(t);
+		if (loop.now_ns >= until_ns)
+			break;
+	}
+	writes_insert();
+	forward_send();
+	t = first_task(TASK_PAUSED);
+	if (t != NULL)
+		task_step(t);
+	release_versions();
+}
+
+/* ---- between turns */
+
+static bool
+has_work(void)
+{
+	return first_task(TASK_READY) != NULL || first_task(TASK_PAUSED) != NULL;
+}
+
+static WaitSleep
+plan_sleep(bool more)
+{
+	WaitSleep how = { .deadline_ns = loop.review_ns };
+
+	if (first_task(TASK_HELD) != NULL) {
+		how.position = loop.held_for;
+		if (loop.now_ns + RETRY_NS < how.deadline_ns)
+			how.deadline_ns = loop.now_ns + RETRY_NS;
+	}
+	if (first_task(TASK_WAITING) != NULL)
+		how.position = lower_position(how.position, loop.waiting_for);
+	(void) writes_await(&how);
+	(void) forward_await(&how);
+	if (more || has_work())
+		how.deadline_ns = 0;
+	return how;
+}
+
+static void
+after_sleep(unsigned woken)
+{
+	loop.now_ns = clock_mono_ns();
+	if ((woken & (WOKEN_CHANGE | WOKEN_ROLE)) != 0 ||
+		(loop.waiting_for != 0 && kvstore_applied() >= loop.waiting_for)) {
+		loop.waiting_for = 0;
+		tasks_move(TASK_WAITING, TASK_READY);
+	}
+	/* While steps are left over, held tasks would only take their place in each turn. */
+	if (first_task(TASK_READY) == NULL || loop.now_ns >= loop.retry_ns) {
+		loop.held_for = 0;
+		loop.retry_ns = loop.now_ns + RETRY_NS;
+		tasks_move(TASK_HELD, TASK_READY);
+	}
+}
+
+static Status
+look_for_stop(Client *c, const CallTransport *t)
+{
+	uint64_t by_ns = loop.now_ns + (child_stop ? STOP_NS : RETIRE_NS);
+	bool first = loop.stop_ns == 0;
+
+	if ((!child_stop && !child_retire) || (!first && loop.stop_ns <= by_ns))
+		return ST_OK;
+	loop.stop_ns = by_ns;
+	loop.review_ns = 0;
+	c->closing = true;
+	return first && t->stop != NULL ? t->stop(c) : ST_OK;
+}
+
+/* A transport for many calls stays while the connection to the leader is open, to close that when it is idle. */
+static bool
+may_leave(const CallTransport *t)
+{
+	WaitSleep unused = { 0 };
+
+	if (loop.stop_ns != 0 && loop.now_ns >= loop.stop_ns + REVIEW_NS)
+		return true; /* the client does not take its replies */
+	if (t->receive == NULL)
+		return loop.tasks == 0;
+	return loop.tasks == 0 && (loop.stop_ns != 0 || !forward_await(&unused));
+}
+
+Status
+calls_serve(Client *c, const CallTransport *t)
+{
+	loop.now_ns = clock_mono_ns();
+	for (;;) {
+		bool more = false;
+		unsigned woken;
+		WaitSleep how;
+
+		if (t->receive != NULL)
+			KV_TRY(t->receive(c));
+		KV_TRY(look_for_stop(c, t));
+		take_turn();
+		KV_TRY(t->send(c, &more));
+		if (may_leave(t))
+			return ST_OK;
+		task_review_at(loop.now_ns + REVIEW_NS);
+		how = plan_sleep(more);
+		KV_TRY(client_await(c, &how, t->receive != NULL, &woken));
+		after_sleep(woken);
+	}
+}
+
+/* ---- the end */
+
+static void
+close_all(void)
+{
+	while (!link_is_alone(&loop.open)) {
+		Task *t = task_at(loop.open.next, offsetof(Task, sibling));
+
+		if (loop.for_follower) /* no cancellation: the follower may send the call again */
+			task_finish(t, (CallResult){ CALL_UNAVAILABLE, "", "", false });
+		call_close(&t->call);
+	}
+}
+
+/* The audit log and the methods' ends need the outcomes of the writes that are under way. */
+static void
+await_writes(void)
+{
+	uint64_t until_ns = clock_mono_ns() + PATIENCE_NS;
+
+	for (;;) {
+		WaitSleep how = { .deadline_ns = until_ns };
+
+		loop.now_ns = clock_mono_ns();
+		writes_insert();
+		writes_settle(loop.now_ns >= until_ns || child_stop);
+		if (!writes_await(&how))
+			return;
+		if ((wait_sleep(&how) & WOKEN_SIGNAL) !=
+			0) /* it would not sleep again before the signal is handled */
+			procslot_sleep(procslot_prepare_sleep(), RETRY_NS / 1000);
+	}
+}
+
+void
+calls_end(void)
+{
+	if (loop.client == NULL)
+		return;
+	close_all();
+	await_writes();
+	KV_ASSERT(loop.tasks == 0);
+	release_versions();
+	forward_end();
+	follower_forget();
+	writes_forget();
+	reads_forget();
+	tokens_forget();
+	count_etcd_client(false);
+	loop.client = NULL;
+}

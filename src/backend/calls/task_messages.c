@@ -1,0 +1,266 @@
+/*
+ * task_messages.c - the requests and replies of a call, and the bounds on their memory.
+ */
+#include "backend/login.h"
+#include "backend/users.h"
+#include "calls_internal.h"
+#include "common/big_endian.h"
+#include "common/config.h"
+
+/* Of all calls of a connection: requests that are not whole yet; whole ones, beyond which the client has to wait. */
+#define UNFINISHED_MAX ((size_t) 64 << 20)
+#define RECEIVED_MAX ((size_t) 32 << 20)
+/* Of all unsent replies. Beyond this only small ones are made. */
+#define REPLIES_MAX (2 * CALL_REPLY_MAX)
+#define SMALL_REPLY 4096
+/* Of one stream, in each direction. */
+#define STREAM_BYTES ((size_t) 256 << 10)
+
+static void
+recount(size_t *sum, size_t *part, size_t now)
+{
+	*sum += now - *part;
+	*part = now;
+}
+
+void
+task_count_bytes(Task *t)
+{
+	size_t whole = t->state == TASK_RECEIVING ? 0 : t->in_whole;
+
+	recount(&loop.unfinished, &t->counted_unfinished, t->in.len - whole);
+	recount(&loop.received, &t->counted_received, whole - t->in_at);
+	recount(&loop.replies, &t->counted_replies, t->out.len - t->out_at);
+}
+
+/* Drop the bytes before *at once that pays. *whole moves with the rest. */
+static void
+drop_front(Buf *b, size_t *at, size_t *whole)
+{
+	if (*at == 0 || *at < b->len - *at)
+		return;
+	memmove(b->data, b->data + *at, b->len - *at);
+	b->len -= *at;
+	*whole -= *at;
+	*at = 0;
+	if (b->len == 0 && b->cap > STREAM_BYTES)
+		buf_free(b);
+}
+
+/* ---- requests */
+
+static Status
+check_prefix(Task *t, const uint8_t *prefix)
+{
+	size_t len = get_big_u32(prefix + 1);
+
+	if (prefix[0] != 0)
+		return call_fail(&t->call, CALL_UNIMPLEMENTED, "kvd takes no compressed messages");
+	if (len > CALL_REQUEST_MAX)
+		return status_fail(ST_VALUE_TOO_LARGE, "a request has at most %zu bytes, this one %zu", CALL_REQUEST_MAX,
+						   len);
+	return login_door.stranger && len > CALL_STRANGER_BYTES ? users_refuse() : ST_OK;
+}
+
+static Status
+take_bytes(Task *t, Slice bytes)
+{
+	if (loop.unfinished + bytes.len > UNFINISHED_MAX) {
+		task_finish(t, (CallResult){ CALL_RESOURCE_EXHAUSTED, "the connection has 64 MB of unfinished requests", "",
+									 t->state == TASK_RECEIVING });
+		return ST_BUSY;
+	}
+	KV_TRY(buf_append_slice(&t->in, bytes));
+	while (t->in.len - t->in_whole >= CALL_PREFIX) {
+		const uint8_t *prefix = t->in.data + t->in_whole;
+
+		if (t->state == TASK_RECEIVING && t->in_whole > 0)
+			return call_fail(&t->call, CALL_UNIMPLEMENTED, "this method takes one request, but more came");
+		KV_TRY(check_prefix(t, prefix));
+		if (t->in.len - t->in_whole - CALL_PREFIX < get_big_u32(prefix + 1))
+			break;
+		t->in_whole += CALL_PREFIX + get_big_u32(prefix + 1);
+	}
+	return ST_OK;
+}
+
+void
+call_receive(Call *call, Slice bytes)
+{
+	Task *t = task_of(call);
+	size_t before = t->in_whole;
+	Status st;
+
+	if (t->finished || bytes.len == 0)
+		return;
+	st = take_bytes(t, bytes);
+	if (st != ST_OK) {
+		if (!t->finished)
+			task_fail(t, st);
+		buf_free(&t->in);
+		t->in_at = t->in_whole = 0;
+	} else if (t->state == TASK_RECEIVING) {
+		t->patience_ns = loop.now_ns + (uint64_t) config.client_timeout * MS_NS;
+	} else if (t->in_whole > before) {
+		t->arrival = ++loop.arrivals;
+		if (t->state == TASK_WAITING)
+			task_move(t, TASK_READY);
+	}
+	task_count_bytes(t);
+}
+
+void
+call_end_requests(Call *call)
+{
+	Task *t = task_of(call);
+
+	if (t->finished)
+		return;
+	t->in_ended = true;
+	if (t->in.len > t->in_whole || (t->state == TASK_RECEIVING && t->in_whole == 0)) {
+		task_finish(t, (CallResult){ CALL_INTERNAL, "the request is missing, or is cut off", "", false });
+		return;
+	}
+	if (t->state == TASK_RECEIVING) {
+		call->request = slice_of(t->in.data + CALL_PREFIX, t->in_whole - CALL_PREFIX);
+		t->arrival = ++loop.arrivals;
+		t->patience_ns = 0;
+	}
+	if (t->state == TASK_RECEIVING || t->state == TASK_WAITING)
+		task_move(t, TASK_READY);
+	task_count_bytes(t);
+}
+
+bool
+calls_want_input(void)
+{
+	return loop.received < RECEIVED_MAX;
+}
+
+bool
+call_wants_input(const Call *call)
+{
+	const Task *t = task_of(call);
+
+	return t->state == TASK_RECEIVING || t->in_whole - t->in_at < STREAM_BYTES;
+}
+
+bool
+call_peek(Call *call, Slice *request)
+{
+	const Task *t = task_of(call);
+
+	if (t->in_at == t->in_whole)
+		return false;
+	*request = slice_of(t->in.data + t->in_at + CALL_PREFIX, get_big_u32(t->in.data + t->in_at + 1));
+	return true;
+}
+
+void
+call_take(Call *call)
+{
+	Task *t = task_of(call);
+	bool wanted = call_wants_input(call);
+
+	t->in_at += CALL_PREFIX + get_big_u32(t->in.data + t->in_at + 1);
+	drop_front(&t->in, &t->in_at, &t->in_whole);
+	if (!wanted && call_wants_input(call))
+		call_add_news(call);
+}
+
+bool
+call_requests_ended(const Call *call)
+{
+	const Task *t = task_of(call);
+
+	return t->in_ended && t->in_at == t->in_whole;
+}
+
+/* ---- replies */
+
+Status
+call_reply_begin(Call *call, Buf **out)
+{
+	static const uint8_t prefix[CALL_PREFIX];
+	Task *t = task_of(call);
+
+	t->out.len = t->out_whole;
+	drop_front(&t->out, &t->out_at, &t->out_whole); /* not later: the method may remember places in it */
+	*out = &t->out;
+	return buf_append(&t->out, prefix, sizeof prefix);
+}
+
+Buf *
+call_reply_buffer(Call *call)
+{
+	return &task_of(call)->out;
+}
+
+Status
+call_reply_end(Call *call)
+{
+	Task *t = task_of(call);
+	size_t len = t->out.len - t->out_whole - CALL_PREFIX;
+
+	if (len > CALL_REPLY_MAX)
+		return call_fail(call, CALL_RESOURCE_EXHAUSTED, "the reply has more than 1 GiB: ask for it in pages");
+	put_big_u32(t->out.data + t->out_whole + 1, (uint32_t) len);
+	t->out_whole = t->out.len;
+	if (!t->unary)
+		call_add_news(call);
+	return ST_OK;
+}
+
+Status
+task_add_replies(Task *t, Slice replies)
+{
+	t->out.len = t->out_whole;
+	drop_front(&t->out, &t->out_at, &t->out_whole);
+	KV_TRY(buf_append_slice(&t->out, replies));
+	t->out_whole = t->out.len;
+	task_count_bytes(t);
+	if (!t->unary)
+		call_add_news(&t->call);
+	return ST_OK;
+}
+
+bool
+task_has_too_many_replies(const Task *t)
+{
+	size_t own = t->out.len - t->out_at;
+
+	return t->out.len - t->out_whole > CALL_REPLY_MAX + CALL_PREFIX ||
+		   (loop.replies > REPLIES_MAX && own > SMALL_REPLY && own > t->counted_replies);
+}
+
+bool
+call_has_room(const Call *call)
+{
+	const Task *t = task_of(call);
+
+	return t->out_whole - t->out_at < STREAM_BYTES;
+}
+
+Slice
+call_output(const Call *call)
+{
+	const Task *t = task_of(call);
+
+	if (t->out_at == t->out_whole || (t->unary && !t->finished))
+		return slice_of(NULL, 0);
+	return slice_of(t->out.data + t->out_at, t->out_whole - t->out_at);
+}
+
+void
+call_sent(Call *call, size_t bytes)
+{
+	Task *t = task_of(call);
+	bool had_room = call_has_room(call);
+
+	t->out_at += bytes;
+	if (t->out_at == t->out.len) /* so no reply is open */
+		drop_front(&t->out, &t->out_at, &t->out_whole);
+	task_count_bytes(t);
+	if (!had_room && call_has_room(call) && t->state == TASK_WAITING)
+		task_move(t, TASK_READY);
+}

@@ -1,0 +1,211 @@
+/*
+ * task_read.c - when a call may read, and the versions that calls keep between their steps.
+ *
+ * A linearizable read counts only with a check that was made after its request came (rule R4). One check confirms all
+ * requests that have come by then. It is the read lease, or else a *round*: one of ReadIndex on a leader, a question to
+ * the leader on a follower. One round is under way at a time.
+ */
+#include "calls_internal.h"
+#include "common/process_local.h"
+#include "ipc/epoch.h"
+#include "ipc/nodestate.h"
+
+/* A local read waits so long for what this node has passed back. It may be cut off from the leader by now. */
+#define PASSED_BACK_NS (1000 * MS_NS)
+
+typedef struct Confirmation {
+	uint64_t arrivals; /* the requests up to this one ... */
+	uint32_t generation;
+	Lsn position;      /* ... may be read once this is applied; 0: the round has not ended */
+	uint64_t revision; /* the leader's, on a follower */
+} Confirmation;
+
+static CLIENT_STATE struct {
+	Confirmation done, round;
+	bool asks;       /* `round` is under way */
+	uint64_t ticket; /* of a leader's round; 0 on a follower */
+	uint64_t time_asked;
+	uint32_t time_generation;
+} reads;
+
+void
+reads_forget(void)
+{
+	memset(&reads, 0, sizeof reads);
+}
+
+static Status
+hold_for(Task *t, Lsn position)
+{
+	loop.held_for = lower_position(loop.held_for, position);
+	return task_hold(t, TASK_HELD);
+}
+
+/* ---- rounds */
+
+static void
+begin_round(uint32_t generation)
+{
+	reads.asks = true;
+	reads.round = (Confirmation){ .arrivals = loop.arrivals, .generation = generation };
+	reads.ticket = wal_generation_open(generation) ? replstate_read_ask() : 0;
+	if (reads.ticket == 0)
+		forward_ask_position();
+}
+
+void
+reads_confirmed(Lsn position, uint64_t revision)
+{
+	if (!reads.asks || reads.ticket != 0)
+		return;
+	reads.asks = position != 0;
+	reads.round.position = position;
+	reads.round.revision = revision;
+}
+
+void
+reads_look(void)
+{
+	Confirmation *r = &reads.round;
+
+	if (reads.asks && reads.ticket != 0 && r->position == 0)
+		reads.asks = replstate_read_poll(reads.ticket, r->generation, &r->position) == ST_OK;
+	if (!reads.asks || r->position == 0)
+		return;
+	if (kvstore_applied() < r->position && wal_generation() == r->generation) {
+		loop.held_for = lower_position(loop.held_for, r->position);
+		return;
+	}
+	reads.asks = false;
+	reads.done = *r;
+	tasks_move(TASK_HELD, TASK_READY);
+}
+
+static Status
+confirm(Task *t, CallRead how, uint32_t generation)
+{
+	bool leads = wal_generation_open(generation);
+
+	if (!leads && ((how == CALL_READ_LEADER && t->unary) || loop.for_follower))
+		return ST_NOT_LEADER;
+	if (t->arrival <= reads.done.arrivals && reads.done.generation == generation)
+		return ST_OK;
+	if (leads && replstate_reads_at_once(generation)) {
+		reads.done = (Confirmation){ .arrivals = loop.arrivals, .generation = generation };
+		return ST_OK;
+	}
+	if (leads && !replstate_may_lead())
+		return ST_NOT_LEADER;
+	KV_TRY(rights_login_valid()); /* the leader is not asked for a stranger */
+	if (!reads.asks)
+		begin_round(generation);
+	return hold_for(t, 0);
+}
+
+/* ---- reads */
+
+static Status
+await_passed_back(Task *t)
+{
+	if (t->passed_back == 0) {
+		t->passed_back = atomic_load_explicit(&nodestate()->passed_back, memory_order_relaxed);
+		t->passed_back_ns = loop.now_ns + PASSED_BACK_NS;
+	}
+	if (kvstore_applied() < t->passed_back && loop.now_ns < t->passed_back_ns)
+		return hold_for(t, t->passed_back);
+	t->passed_back = 0;
+	return ST_OK;
+}
+
+static void
+begin_read(Client *c, uint64_t now)
+{
+	kvstore_begin_read(&c->snapshot, now);
+	c->reading = true;
+	c->shared_read = false;
+}
+
+Status
+call_read(Call *call, CallRead how)
+{
+	Task *t = task_of(call);
+	Client *c = call->client;
+	uint32_t generation = wal_generation();
+	bool leads = how != CALL_READ_LOCAL && wal_generation_open(generation);
+
+	op_end_read(c);
+	KV_TRY(how == CALL_READ_LOCAL ? await_passed_back(t) : confirm(t, how, generation));
+	if (leads && kvstore_applied() < t->needs_position)
+		return hold_for(t, t->needs_position);
+	rights_look(); /* after the check: what was revoked before this read is known now */
+	begin_read(c, leads ? KVSTORE_ASK_CLOCK : 0);
+	call->confirmed = how == CALL_READ_LOCAL ? 0 : reads.done.revision;
+	if (!t->unary)
+		t->patience_ns = 0;
+	if (how == CALL_READ_LOCAL || wal_generation() == generation)
+		return ST_OK;
+	op_end_read(c); /* a node that was deposed may have applied more than its successor */
+	return hold_for(t, 0);
+}
+
+void
+task_resume_read(Task *t)
+{
+	Client *c = loop.client;
+
+	begin_read(c, 0);
+	c->snapshot = t->snapshot;
+	op_renew_read(c);
+	t->has_snapshot = false;
+}
+
+/* Rule T3. Time is moved on once for a call; afterwards the call sees the keys as of the log's time. */
+bool
+task_read_too_early(Task *t)
+{
+	const Snapshot *s = &loop.client->snapshot;
+	uint32_t generation = wal_generation();
+
+	if (!loop.client->reading || !s->time_behind || !t->unary || t->has_written)
+		return false;
+	if (s->past) /* the floor has passed it, which the next try finds out */
+		return true;
+	if (t->moved_time || s->now == KVSTORE_ASK_CLOCK)
+		return false;
+	if (reads.time_asked < s->now || reads.time_generation != generation) {
+		if (kvstore_insert_time(generation, s->now) != ST_OK)
+			return false;
+		reads.time_asked = s->now;
+		reads.time_generation = generation;
+	}
+	t->moved_time = true;
+	t->needs_position = wal_reserved();
+	return true;
+}
+
+/* ---- versions */
+
+void
+keep_versions(Lsn from)
+{
+	if (loop.kept != 0 && loop.kept <= from)
+		return;
+	loop.kept = from;
+	epoch_keep(from);
+}
+
+void
+release_versions(void)
+{
+	const Link *head = &loop.queue[TASK_PAUSED];
+	Lsn needed;
+
+	if (loop.kept == 0)
+		return;
+	needed = writes_keep();
+	for (Link *l = head->next; l != head; l = l->next)
+		needed = lower_position(needed, task_at(l, offsetof(Task, queue))->keeps);
+	if (needed != loop.kept)
+		epoch_keep(needed != 0 ? needed : UINT64_MAX);
+	loop.kept = needed;
+}

@@ -1,0 +1,143 @@
+/*
+ * task_step.c - one step of a call, and what follows from its end.
+ */
+#include "backend/relay.h"
+#include "calls_internal.h"
+#include "port/clock.h"
+
+#define STEP_NS MS_NS
+
+/* ---- for methods */
+
+bool
+call_should_pause(const Call *call)
+{
+	(void) call;
+	return clock_mono_ns() - loop.now_ns >= STEP_NS;
+}
+
+Status
+call_pause(Call *call)
+{
+	Task *t = task_of(call);
+
+	t->has_snapshot = call->client->reading;
+	if (t->has_snapshot) {
+		t->snapshot = call->client->snapshot;
+		t->keeps = lower_position(t->keeps, t->snapshot.at);
+		keep_versions(t->keeps);
+	}
+	task_move(t, TASK_PAUSED);
+	return SUSPENDED;
+}
+
+Status
+call_wait(Call *call, uint64_t deadline_ns, Lsn position)
+{
+	Task *t = task_of(call);
+
+	t->wake_ns = deadline_ns;
+	call->written = t->keeps = 0;
+	t->patience_ns = 0;
+	writes_relent(t);
+	task_review_at(loop.stop_ns != 0 ? loop.now_ns : deadline_ns);
+	loop.waiting_for = lower_position(loop.waiting_for, position);
+	task_move(t, deadline_ns <= loop.now_ns && loop.stop_ns == 0 ? TASK_PAUSED : TASK_WAITING);
+	return SUSPENDED;
+}
+
+void
+call_block(Call *call)
+{
+	op_end_read(call->client);
+	task_of(call)->has_written = true;
+	writes_seal();
+	tasks_move(TASK_WAITING, TASK_READY); /* a sleep of this step may use their wake-up up */
+}
+
+/* ---- for the loop */
+
+void
+task_needs_leader(Task *t)
+{
+	Status st;
+
+	if (!t->unary) {
+		task_fail(t, status_fail(t->needs_leader ? ST_NOT_LEADER : ST_TIMEOUT, "this node has no leader"));
+		return;
+	}
+	task_reset(t);
+	writes_relent(t);
+	t->needs_position = 0;
+	if (loop.for_follower) {
+		task_finish(t, (CallResult){ CALL_UNAVAILABLE, "", "", true });
+		return;
+	}
+	task_take_identity(t);
+	st = relay_serves();
+	if (st != ST_OK)
+		task_fail(t, st);
+	else
+		(void) task_hold(t, wal_generation_open(wal_generation()) ? TASK_HELD : TASK_UNSENT);
+}
+
+static Status
+run_method(Task *t)
+{
+	const CallMethod *m = t->call.method;
+
+	if (shard_number() != 0 && !m->any_shards)
+		return call_fail(&t->call, CALL_FAILED_PRECONDITION,
+						 "kvd serves etcd's API only with a single shard, because that API promises one order over "
+						 "all keys; this server is one of a set of shards");
+	if (m->kind == CALL_EACH && !t->unary)
+		return each_step(&t->call);
+	t->begun = true;
+	return m->step(&t->call);
+}
+
+/* The step has neither suspended nor finished its task. */
+static void
+conclude(Task *t, Status st)
+{
+	if (st == ST_NOT_LEADER)
+		task_needs_leader(t);
+	else if (st != ST_OK)
+		task_fail(t, st);
+	else
+		task_finish(t, (CallResult){ CALL_OK, "", "", false });
+}
+
+void
+task_step(Task *t)
+{
+	bool early;
+	Status st;
+
+	if (!loop.client->reading)
+		task_take_identity(t);
+	if (t->has_snapshot)
+		task_resume_read(t);
+	loop.now_ns = clock_mono_ns();
+	task_move(t, TASK_RUNNING);
+	st = run_method(t);
+	early = t->state != TASK_WRITING && task_read_too_early(t);
+	op_end_read(loop.client);
+	if (t->state != TASK_PAUSED)
+		t->call.written = t->keeps = 0;
+	if (!t->finished && early) {
+		task_reset(t);
+		task_move(t, TASK_READY);
+		return;
+	}
+	if (task_has_too_many_replies(t) && t->state != TASK_WRITING) {
+		task_move(t, TASK_RUNNING);
+		(void) !call_fail(&t->call, CALL_RESOURCE_EXHAUSTED,
+						  "a reply has at most 1 GiB, and the unsent replies of a connection 2 GiB");
+	}
+	task_count_bytes(t);
+	if (t->state == TASK_RUNNING && !t->finished)
+		conclude(t, st);
+	if (t->finished && t->state != TASK_WRITING)
+		task_retire(t);
+}

@@ -1,0 +1,378 @@
+/*
+ * task_write.c - the writes of calls: their groups gather in the client's run, become a record, and are settled.
+ *
+ * Records are inserted and settled in the order in which they were sealed. A group that has a range check is a record
+ * of its own. So is each group while the disk is full, so that deletions and leases are not refused with the puts.
+ */
+#include <stdlib.h>
+
+#include "backend/pending_run.h"
+#include "calls_internal.h"
+#include "common/process_local.h"
+#include "ipc/latency.h"
+#include "port/clock.h"
+#include "storage/history.h"
+
+#define ROUNDS_BEFORE_INSISTING 3
+#define SPARE_BYTES ((size_t) 256 << 10) /* a record's buffer of at most this size is used again */
+
+typedef struct Record {
+	PendingRun pending;
+	bool inserted;
+	Lsn keeps;         /* versions from here on; 0 before the first try to insert it */
+	uint64_t since_ns; /* when it was sealed */
+	struct Record *next;
+} Record;
+
+static CLIENT_STATE struct {
+	Record *first, *last;
+	Record *uninserted;  /* the first such record */
+	Record *spare;       /* for the run that gathers, so that sealing cannot fail */
+	uint32_t generation; /* of the gate, for that run */
+	const Task *insisting;
+	unsigned settled;
+} writes;
+
+static const WriteOptions options = { .ack = ACK_QUORUM, .timeout_ms = CALL_PATIENCE_MS };
+
+static void
+free_record(Record *r)
+{
+	if (r != NULL)
+		pending_free(&r->pending);
+	free(r);
+}
+
+void
+writes_forget(void)
+{
+	free_record(writes.spare);
+	memset(&writes, 0, sizeof writes);
+}
+
+void
+writes_relent(const Task *t)
+{
+	if (writes.insisting != t)
+		return;
+	pending_relent();
+	writes.insisting = NULL;
+	tasks_move(TASK_HELD, TASK_READY);
+}
+
+/* ---- gathering */
+
+void
+writes_seal(void)
+{
+	Record *r = writes.spare;
+
+	if (loop.client->run.ops == 0)
+		return;
+	writes.spare = NULL;
+	pending_take(loop.client, writes.generation, &r->pending);
+	r->inserted = false;
+	r->keeps = 0;
+	r->since_ns = loop.now_ns;
+	r->next = NULL;
+	*(writes.first == NULL ? &writes.first : &writes.last->next) = r;
+	writes.last = r;
+	if (writes.uninserted == NULL)
+		writes.uninserted = r;
+}
+
+static Status
+need_spare(void)
+{
+	if (writes.spare == NULL && (writes.spare = calloc(1, sizeof *writes.spare)) == NULL)
+		return status_fail(ST_OUT_OF_MEMORY, "out of memory for a write");
+	return ST_OK;
+}
+
+Status
+call_write_begin(Call *call, uint32_t count, size_t bytes)
+{
+	Task *t = task_of(call);
+	uint32_t generation = wal_generation();
+
+	if (!replstate_may_lead())
+		return ST_NOT_LEADER;
+	if (kvstore_applied() < wal_gate_from()) { /* the log of before the election may change permissions */
+		loop.held_for = lower_position(loop.held_for, wal_gate_from());
+		return task_hold(t, TASK_HELD);
+	}
+	if (writes.insisting != NULL && writes.insisting != t)
+		return task_hold(t, TASK_HELD);
+	if (count > OP_RECORD_MAX)
+		return status_fail(ST_BATCH_TOO_LARGE, "a call writes at most %d keys", KV_BATCH_OPS_MAX);
+	if (generation != writes.generation || !op_write_fits(call->client, &options, count, bytes) ||
+		kvstore_no_space())
+		writes_seal();
+	writes.generation = generation;
+	KV_TRY(need_spare());
+	return op_write_begin(call->client, &options);
+}
+
+/* The requests before the last one become a record. The last one is alone in the run then. */
+static Status
+seal_all_but_last(Client *c)
+{
+	Buf group = { 0 };
+	Status st = buf_set(&group, slice_of(c->run.body.data + c->run.whole, c->run.body.len - c->run.whole));
+	Reader reader = reader_of(group.data, group.len);
+	Op op;
+
+	writes_seal();
+	if (st == ST_OK)
+		st = need_spare();
+	if (st == ST_OK)
+		st = op_write_begin(c, &options);
+	while (st == ST_OK && reader_left(&reader) > 0 && (st = op_decode(&reader, &op)) == ST_OK)
+		st = op_write_add(c, &op);
+	buf_free(&group);
+	return st;
+}
+
+static Status
+end_group(Task *t, bool alone)
+{
+	Client *c = loop.client;
+
+	KV_ASSERT(t->unary && c->run.body.len > c->run.whole);
+	if (alone && c->run.ops > 0)
+		KV_TRY(seal_all_but_last(c));
+	KV_TRY(op_write_end(c, &options, (uintptr_t) t));
+	if (alone)
+		writes_seal();
+	task_move(t, TASK_WRITING);
+	return ST_OK;
+}
+
+Status
+call_write_end(Call *call, RangeCheck *check)
+{
+	Task *t = task_of(call);
+	bool checked = check != NULL && !range_check_is_empty(check);
+	bool early = call->client->reading && call->client->snapshot.time_behind && !t->moved_time && !t->has_written;
+	Status st = early ? ST_BUSY : end_group(t, checked); /* task_read_too_early() starts it again */
+
+	t->lease_action = 0;
+	if (st == ST_OK && checked)
+		writes.last->pending.check = *check;
+	else if (check != NULL)
+		range_check_free(check);
+	if (check != NULL)
+		*check = (RangeCheck){ 0 };
+	return st == ST_OK ? SUSPENDED : st;
+}
+
+Status
+call_change_lease(Call *call, LeaseAction action, uint64_t id, uint64_t ttl_ms)
+{
+	bool urgent = kvstore_no_space();
+
+	op_end_read(call->client);
+	KV_TRY(call_write_begin(call, 1, LEASE_KEY_SIZE + LEASE_VALUE_MAX));
+	KV_TRY(history_require());
+	KV_TRY(op_lease_add_change(call->client, action, id, ttl_ms));
+	KV_TRY(end_group(task_of(call), urgent));
+	if (urgent)
+		writes.last->pending.urgent = true;
+	task_of(call)->lease_action = action;
+	call->lease = (LeaseRenewal){ .id = id };
+	return SUSPENDED;
+}
+
+/* ---- outcomes */
+
+static void
+after_conflict(Record *r, size_t i, Task *t)
+{
+	task_reset(t);
+	if (t->patience_ns == 0)
+		t->patience_ns = loop.now_ns + PATIENCE_NS;
+	if (loop.now_ns >= t->patience_ns) {
+		task_fail(t, status_fail(ST_TIMEOUT, "other writers changed the keys again and again"));
+		return;
+	}
+	if (++t->call.rounds >= ROUNDS_BEFORE_INSISTING && writes.insisting == NULL && pending_insist(&r->pending, i)) {
+		writes.insisting = t;
+		t->needs_position = wal_reserved(); /* what is under way comes first */
+	}
+	task_move(t, TASK_READY);
+}
+
+static void
+go_on(Record *r, size_t i, Task *t, const WriteOutcome *outcome)
+{
+	Status st = outcome->status;
+
+	if (st == ST_OK && t->lease_action != 0)
+		st = op_lease_outcome(loop.client, t->lease_action, outcome->version, &t->call.lease);
+	if (st == ST_OK) {
+		t->has_written = true;
+		t->call.written = outcome->version;
+		t->keeps = r->keeps;
+		task_step(t);
+	} else if (st == ST_CONDITION_FAILED || st == ST_NOT_FOUND || st == ST_WRONG_SHARD) {
+		after_conflict(r, i, t);
+	} else if (st == ST_NOT_LEADER) {
+		task_needs_leader(t);
+	} else {
+		task_fail(t, st);
+	}
+}
+
+static void
+settle_request(Record *r, size_t i, Status st, const char *detail)
+{
+	Task *t = (Task *) (uintptr_t) pending_tag(&r->pending, i);
+	Client *c = loop.client;
+	WriteOutcome outcome = { .status = st };
+
+	task_take_identity(t);
+	kvstore_begin_read(&c->snapshot, 0);
+	c->reading = true;
+	c->shared_read = false;
+	if (st != ST_OK)
+		(void) status_fail(st, "%s", detail);
+	/* What was not inserted for one of these reasons is tried again, and audited then. */
+	if (r->inserted || (st != ST_CONDITION_FAILED && st != ST_WRONG_SHARD && st != ST_NOT_LEADER))
+		pending_outcome(&r->pending, i, st, &outcome);
+	task_move(t, TASK_READY);
+	if (t->finished)
+		task_retire(t);
+	else
+		go_on(r, i, t, &outcome);
+	op_end_read(c);
+}
+
+/* `previous`: the record before it, or NULL. Steps may seal further records meanwhile. */
+static void
+settle(Record *r, Record *previous, Status st)
+{
+	char detail[STATUS_DETAIL_MAX];
+
+	memcpy(detail, status_detail(), strlen(status_detail()) + 1);
+	*(previous == NULL ? &writes.first : &previous->next) = r->next;
+	if (writes.last == r)
+		writes.last = previous;
+	if (writes.uninserted == r)
+		writes.uninserted = r->next;
+	for (size_t i = 0; i < pending_requests(&r->pending); i++)
+		settle_request(r, i, st, detail);
+	if (writes.spare == NULL && r->pending.run.body.cap <= SPARE_BYTES)
+		writes.spare = r;
+	else
+		free_record(r);
+}
+
+static bool
+is_overdue(const Record *r)
+{
+	return loop.now_ns >= r->since_ns + PATIENCE_NS;
+}
+
+static bool
+is_settled(const Record *r, bool give_up, Status *st)
+{
+	if (r->inserted && kvstore_settled(&r->pending.record, st))
+		return true;
+	/* A single node waits for its disk, however long that takes. So does a record that is committed. */
+	if (!give_up && (!r->inserted || wal_alone() || !is_overdue(r) || wal_commit() >= r->pending.record.end))
+		return false;
+	*st = status_fail(r->inserted ? ST_OUTCOME_UNKNOWN : ST_TIMEOUT, "no majority has the write in time");
+	return true;
+}
+
+void
+writes_settle(bool give_up)
+{
+	Status st;
+
+	while (writes.first != NULL && is_settled(writes.first, give_up, &st)) {
+		if (st == ST_OK && writes.settled++ % LATENCY_COMMIT_SAMPLE == 0)
+			latency_add(LATENCY_COMMIT, clock_mono_ns() - writes.first->since_ns);
+		settle(writes.first, NULL, st);
+	}
+}
+
+/* ---- inserting */
+
+static Record *
+record_before(const Record *r)
+{
+	Record *previous = NULL;
+
+	for (Record *next = writes.first; next != r; next = next->next)
+		previous = next;
+	return previous;
+}
+
+/* False: not yet. */
+static bool
+insert(Record *r, Pending *newest)
+{
+	Status st;
+
+	if (r->keeps == 0)
+		r->keeps = kvstore_applied();
+	keep_versions(r->keeps);
+	st = pending_insert(&r->pending);
+	if (st == ST_BUSY && !is_overdue(r))
+		return false;
+	if (pending_tag(&r->pending, pending_requests(&r->pending) - 1) == (uintptr_t) writes.insisting)
+		writes_relent(writes.insisting);
+	if (st != ST_OK) {
+		settle(r, record_before(r), st == ST_BUSY ? ST_TIMEOUT : st);
+		return true;
+	}
+	r->inserted = true;
+	writes.uninserted = r->next;
+	*newest = r->pending.record;
+	return true;
+}
+
+void
+writes_insert(void)
+{
+	Pending newest = { 0 };
+
+	writes_seal();
+	while (writes.uninserted != NULL && insert(writes.uninserted, &newest))
+		;
+	if (newest.end == 0)
+		return;
+	if (loop.tasks > 1) {
+		kvstore_leave(&newest);
+		return;
+	}
+	kvstore_help(&newest);
+	writes_settle(false);
+}
+
+bool
+writes_await(WaitSleep *how)
+{
+	const Record *r = writes.first;
+	uint64_t look_ns = loop.now_ns + RETRY_NS;
+
+	if (loop.client->run.ops > 0)
+		how->deadline_ns = 0;
+	if (r == NULL)
+		return loop.client->run.ops > 0;
+	if (r->inserted)
+		how->position = lower_position(how->position, r->pending.record.end);
+	if (writes.uninserted != NULL)
+		look_ns = loop.now_ns + RETRY_NS / 5;
+	else if (wal_generation() == r->pending.record.generation)
+		look_ns = loop.now_ns + 10 * RETRY_NS; /* only for the end of its patience */
+	how->deadline_ns = look_ns < how->deadline_ns ? look_ns : how->deadline_ns;
+	return true;
+}
+
+Lsn
+writes_keep(void)
+{
+	return writes.first != NULL ? writes.first->keeps : 0;
+}

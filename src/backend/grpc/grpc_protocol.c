@@ -1,0 +1,139 @@
+/*
+ * grpc_protocol.c - gRPC as a backend sees it: a client comes, its calls are served by backend/calls.h, and it leaves.
+ */
+#include "backend/grpc.h"
+
+#include "backend/etcd.h"
+#include "common/config.h"
+#include "common/elog.h"
+#include "grpc_streams.h"
+#include "ipc/childsig.h"
+#include "ipc/nodestate.h"
+#include "ipc/procslot.h"
+#include "port/clock.h"
+#include "port/secret.h"
+#include "port/tls.h"
+
+#define FIRST_LINE "PRI * HTTP/2.0\r\n"
+#define STOPPING "the server is shutting down"
+#define RECEIVE_BYTES 65536 /* so that one turn takes many calls */
+#define WARN_NS UINT64_C(600000000000)
+
+static Client *
+begin(void)
+{
+	static GrpcClient g; /* a process has one client at a time */
+
+	memset(&g, 0, offsetof(GrpcClient, request));
+	return &g.client;
+}
+
+static Beginning
+begins(Slice came, bool all)
+{
+	if (slice_has_prefix(came, slice_str(FIRST_LINE)))
+		return BEGINS_SO;
+	return !all && slice_has_prefix(slice_str(FIRST_LINE), came) ? BEGINS_UNSURE : BEGINS_OTHERWISE;
+}
+
+/* Kubernetes opens more connections than most operators expect. */
+static void
+warn_of_connections(void)
+{
+	uint64_t now = clock_mono_ns(), before = atomic_load(&nodestate()->etcd_warned_ns);
+	int used = procslot_count_duty(DUTY_SERVING);
+
+	if (INT64_C(5) * used < 4 * config.max_connections || (before != 0 && now - before < WARN_NS) ||
+		!atomic_compare_exchange_strong(&nodestate()->etcd_warned_ns, &before, now))
+		return;
+	elog(LOG_LEVEL_WARNING,
+		 "%d of %d connections are in use (max_connections), and clients of etcd's API open more. Kubernetes needs up "
+		 "to (62 + CRDs) x API servers x nodes connections on the leader: raise max_connections (doc/etcd.md)",
+		 used, (int) config.max_connections);
+}
+
+static Status
+receive(Client *c)
+{
+	size_t used;
+
+	KV_TRY(h2_receive(&grpc_client(c)->h2, slice_of(c->in.data + c->in_at, c->in.len - c->in_at), &used));
+	c->in_at += used;
+	if (used > 0)
+		c->request_since_ns = 0;
+	if (c->in_at < c->in.len && c->request_since_ns == 0)
+		c->request_since_ns = clock_mono_ns();
+	return c->in.len == c->in.cap && c->in.cap < RECEIVE_BYTES ? buf_reserve(&c->in, c->in.cap) : ST_OK;
+}
+
+static Status
+stop(Client *c)
+{
+	return h2_go_away(&grpc_client(c)->h2, H2_NO_ERROR, STOPPING);
+}
+
+static Status
+handle(Client *c)
+{
+	static const CallTransport transport = { .receive = receive, .send = grpc_send, .stop = stop };
+	GrpcClient *g = grpc_client(c);
+
+	if (!c->known) /* the first bytes may still turn out to be TLS */
+		return ST_OK;
+	if (!g->begun) {
+		g->begun = true;
+		grpc_request_clear(&g->request);
+		calls_begin(c, &etcd_service);
+		warn_of_connections();
+		KV_TRY(h2_begin(&g->h2, &grpc_events, g, &c->out));
+	}
+	return calls_serve(c, &transport);
+}
+
+static Status
+refuse(Buf *out, Slice came, Status code, const char *text)
+{
+	(void) came;
+	(void) code;
+	return h2_refuse(out, text);
+}
+
+static void
+shrink(Client *c, size_t keep)
+{
+	(void) c;
+	(void) keep;
+}
+
+static void
+end(Client *c)
+{
+	GrpcClient *g = grpc_client(c);
+
+	if (!g->begun)
+		return;
+	if ((child_stop || child_retire) && c->out.len == 0 && stop(c) == ST_OK && client_send(c) != ST_OK)
+		elog(LOG_LEVEL_DEBUG, "client left before the goodbye");
+	calls_end();
+	if (g->h2.leaving)
+		conn_finish(&c->conn); /* what the client still sends must not destroy the GOAWAY */
+	h2_free(&g->h2);
+	buf_free(&g->block);
+	secret_wipe(g->request.token, sizeof g->request.token);
+	secret_wipe(g->h2.hpack.bytes, g->h2.hpack.end);
+	g->begun = false;
+}
+
+const Protocol grpc_protocol = {
+	.name = "etcd's API",
+	.alpn = TLS_ALPN_H2,
+	.setting = PROTOCOLS_ETCD,
+	.idle_timeout = &config.idle_timeout,
+	.comes_back = true,
+	.begin = begin,
+	.begins = begins,
+	.handle = handle,
+	.refuse = refuse,
+	.shrink = shrink,
+	.end = end,
+};

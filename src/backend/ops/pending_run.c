@@ -1,0 +1,112 @@
+/*
+ * pending_run.c - a run of writes that its backend does not wait for (backend/pending_run.h).
+ */
+#include "backend/pending_run.h"
+
+#include "ops_internal.h"
+#include "port/clock.h"
+#include "txn_turn.h"
+
+#define MS_NS UINT64_C(1000000)
+
+static const WriteRequest *
+request_of(const PendingRun *p, size_t i)
+{
+	return (const WriteRequest *) (const void *) p->run.requests.data + i;
+}
+
+void
+pending_take(Client *c, uint32_t generation, PendingRun *p)
+{
+	WriteRun spare = p->run;
+
+	range_check_free(&p->check);
+	*p = (PendingRun){ .run = c->run };
+	p->run.body.len = p->run.whole;
+	p->run.generation = generation;
+	c->run = spare;
+	write_run_reset(&c->run);
+}
+
+void
+pending_free(PendingRun *p)
+{
+	write_run_free(&p->run);
+	range_check_free(&p->check);
+}
+
+static Status
+prepare(PendingRun *p)
+{
+	p->prepared = true;
+	if (turns_insisted())
+		write_heed_turns(&p->run, true);
+	if (p->run.conditional)
+		write_warm_up(&p->run);
+	return range_check_is_empty(&p->check) ? ST_OK : range_check_applied(&p->check, p->run.generation);
+}
+
+Status
+pending_insert(PendingRun *p)
+{
+	const PendingWrite w = { .generation = p->run.generation,
+							 .body = slice_buf(&p->run.body),
+							 .count = p->run.ops,
+							 .deletes_only = p->run.sum.deletes_only,
+							 .urgent = p->urgent,
+							 .check = range_check_is_empty(&p->check) ? NULL : &p->check };
+	Status st;
+
+	if (!replstate_may_lead() || wal_generation() != w.generation)
+		return replstate_not_leader();
+	if (!p->prepared)
+		KV_TRY(prepare(p));
+	wal_fence = (WalFence){ JUDGED ? judged_word : NULL, p->run.looked };
+	st = kvstore_insert_now(&w, &p->record);
+	wal_fence.word = NULL;
+	return st;
+}
+
+void
+pending_outcome(const PendingRun *p, size_t i, Status st, WriteOutcome *out)
+{
+	const WriteRequest *w = request_of(p, i);
+
+	*out = (WriteOutcome){ .status = st };
+	if (st == ST_OK)
+		write_outcome(&p->run, w, p->record.start + w->first, out);
+	if (audit_keys_on())
+		write_audit(&p->run, w, out->status);
+}
+
+static Status
+add_keys(PendingRun *p, const WriteRequest *w)
+{
+	Reader reader = reader_of(p->run.body.data + w->body_at, p->run.body.len - w->body_at);
+	Op op;
+
+	for (uint32_t n = 0; n < w->count; n++) {
+		KV_TRY(op_decode(&reader, &op));
+		KV_TRY(range_check_add(&p->check, op.key, op.kind == OP_DELETE_RANGE ? op.value : op.key, true));
+	}
+	return ST_OK;
+}
+
+bool
+pending_insist(PendingRun *p, size_t i)
+{
+	const CheckedRange *ranges;
+	size_t n;
+
+	if (add_keys(p, request_of(p, i)) != ST_OK || turn_take_ranges(TURN_MS * MS_NS, clock_mono_ns() + MS_NS) == 0)
+		return false;
+	ranges = range_check_ranges(&p->check, &n);
+	turn_insist_on_ranges(ranges, n);
+	return true;
+}
+
+void
+pending_relent(void)
+{
+	turn_release(TURN_RANGES);
+}

@@ -1,0 +1,85 @@
+/*
+ * relay_binary.c - the beginning of a relay that speaks the binary protocol: HELLO, and for whom it speaks.
+ */
+#include "backend/relay.h"
+#include "common/coding.h"
+#include "common/limits.h"
+
+#define HELLO_FLAGS_AT 21 /* in the answer to HELLO */
+#define HELLO_NAME "forward"
+
+bool
+relay_binary_frame(Slice in, ProtoHeader *h, size_t *len)
+{
+	*len = 0;
+	if (in.len < PROTO_HEADER_SIZE)
+		return true;
+	proto_get_header(in.data, h);
+	if (h->length > KV_FRAME_MAX)
+		return false;
+	if (in.len < PROTO_HEADER_SIZE + (size_t) h->length)
+		return true;
+	*len = PROTO_HEADER_SIZE + (size_t) h->length;
+	return proto_crc_ok(in.data, h);
+}
+
+bool
+relay_binary_converse(Relay *r, ProtoCommand command, Slice payload, uint64_t deadline_ns, ProtoHeader *h,
+					  Slice *answer)
+{
+	Buf request = { 0 };
+	size_t at, len = 0;
+	bool ok = proto_begin(&request, &at) == ST_OK && buf_append_slice(&request, payload) == ST_OK;
+
+	if (ok)
+		proto_finish(&request, at, 1, (uint8_t) command, 0);
+	ok = ok && relay_say(r, slice_buf(&request), deadline_ns);
+	buf_free(&request);
+	while (ok && len == 0)
+		ok = relay_hear(r, deadline_ns) && relay_binary_frame(relay_heard(r), h, &len);
+	if (!ok)
+		return false;
+	*answer = slice_of(relay_heard(r).data + PROTO_HEADER_SIZE, h->length);
+	r->in_at += len;
+	return true;
+}
+
+bool
+relay_binary_ask(Relay *r, Slice payload, Slice *answer, uint64_t deadline_ns)
+{
+	ProtoHeader h;
+
+	if (!relay_binary_converse(r, PROTO_AUTH, payload, deadline_ns, &h, answer) ||
+		h.type != (PROTO_AUTH | PROTO_ANSWER))
+		return false;
+	if (h.status != ST_OK)
+		*answer = slice_of(NULL, 0);
+	return true;
+}
+
+/* *asked: the other node wants a login. */
+static bool
+say_hello(Relay *r, uint64_t deadline_ns, bool *asked)
+{
+	uint8_t hello[] = PROTO_MAGIC "vvffnn" HELLO_NAME; /* version, flags, and the length of the name */
+	ProtoHeader h;
+	Slice answer;
+
+	put_u16(hello + 4, PROTO_VERSION);
+	put_u16(hello + 6, PROTO_HELLO_FORWARDED);
+	put_u16(hello + 8, sizeof HELLO_NAME - 1);
+	if (!relay_binary_converse(r, PROTO_HELLO, slice_of(hello, sizeof hello - 1), deadline_ns, &h, &answer))
+		return false;
+	if (h.status == ST_TOO_MANY_CONNECTIONS)
+		relay_note_full(r);
+	*asked = answer.len > HELLO_FLAGS_AT && (answer.data[HELLO_FLAGS_AT] & PROTO_HELLO_LOGIN) != 0;
+	return h.status == ST_OK && h.type == (PROTO_HELLO | PROTO_ANSWER);
+}
+
+bool
+relay_binary_greet(Relay *r, const RelayKind *kind, bool fresh, uint64_t deadline_ns)
+{
+	bool asked = false;
+
+	return (!fresh || say_hello(r, deadline_ns, &asked)) && relay_speak(r, kind, fresh, asked, deadline_ns);
+}

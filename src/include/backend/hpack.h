@@ -1,0 +1,39 @@
+/*
+ * hpack.h - the header fields of HTTP/2 (RFC 7541). Pure.
+ *
+ * The decoder is complete. The encoder uses neither the dynamic table nor Huffman strings.
+ */
+#ifndef BACKEND_HPACK_H
+#define BACKEND_HPACK_H
+
+#include "common/bytes.h"
+
+#define HPACK_TABLE_SIZE 4096
+#define HPACK_ENTRY_OVERHEAD 32
+#define HPACK_ENTRIES_MAX (HPACK_TABLE_SIZE / HPACK_ENTRY_OVERHEAD)
+
+typedef struct HpackEntry {
+	uint16_t at, name_len, value_len;
+} HpackEntry;
+
+/* The decoder of one connection. */
+typedef struct Hpack {
+	HpackEntry entry[HPACK_ENTRIES_MAX]; /* a ring of `count` entries from `oldest` on */
+	uint32_t oldest, count;
+	uint32_t size, limit;                /* as the RFC counts them */
+	uint32_t end;                        /* of the newest entry in `bytes` */
+	uint8_t bytes[2 * HPACK_TABLE_SIZE]; /* names and values, the oldest first */
+	Buf scratch;
+} Hpack;
+
+/* The slices live only during the call. */
+typedef void (*HpackVisit)(void *arg, Slice name, Slice value);
+
+void hpack_init(Hpack *h);
+void hpack_free(Hpack *h);
+/* Visit the fields of a whole block. After a failure (PROTOCOL, OUT_OF_MEMORY) no further block can be decoded. */
+KV_CHECK Status hpack_decode(Hpack *h, Slice block, HpackVisit visit, void *arg);
+/* Append a field. The name is in lower case. */
+KV_CHECK Status hpack_put(Buf *block, const char *name, Slice value);
+
+#endif

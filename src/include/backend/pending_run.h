@@ -1,0 +1,61 @@
+/*
+ * pending_run.h - op_write_run() in two halves, for a backend that has several records under way.
+ *
+ *   op_write_begin(), op_write_add(), op_write_end() for each request, all with ACK_QUORUM
+ *   pending_take(c, &p);
+ *   pending_insert(&p);                         again after BUSY
+ *   kvstore_settled(&p.record, &st);            storage/pending.h
+ *   pending_outcome(&p, i, st, &out);           for each request
+ *
+ * The caller keeps versions from before the insertion until it has the outcomes (rule A8). There is one shard.
+ */
+#ifndef BACKEND_PENDING_RUN_H
+#define BACKEND_PENDING_RUN_H
+
+#include "backend/ops.h"
+#include "storage/pending.h"
+
+/* All zero at first. It can be used again, and keeps its buffers until pending_free(). */
+typedef struct PendingRun {
+	WriteRun run;
+	RangeCheck check; /* the caller may set it: the run is written only if these ranges are unchanged */
+	bool urgent;      /* the same: as with kvstore_write_urgent() */
+	bool prepared;
+	Pending record;
+} PendingRun;
+
+/* Take over the requests that wait in the client's run. They are written only in this generation of the gate. */
+void pending_take(Client *c, uint32_t generation, PendingRun *p);
+void pending_free(PendingRun *p);
+
+static inline size_t
+pending_requests(const PendingRun *p)
+{
+	return p->run.requests.len / sizeof(WriteRequest);
+}
+
+/* As given to op_write_end(). */
+static inline uint64_t
+pending_tag(const PendingRun *p, size_t i)
+{
+	return ((const WriteRequest *) (const void *) p->run.requests.data)[i].tag;
+}
+
+/*
+ * REQUIRES no read. It sleeps only while another backend insists on its turn. After a failure nothing was inserted.
+ * BUSY: not yet. CONDITION_FAILED: the ranges have changed. WRONG_SHARD: permissions or shards have. NOT_LEADER,
+ * NO_SPACE.
+ */
+KV_CHECK Status pending_insert(PendingRun *p);
+/* REQUIRES a read, and the identity of the request's client. st: what became of the whole record. */
+void pending_outcome(const PendingRun *p, size_t i, Status st, WriteOutcome *out);
+
+/*
+ * A request has met conflicts too often: make other backends' writes of its keys and ranges wait, for a second at most.
+ * False: somebody else does that now.
+ */
+bool pending_insist(PendingRun *p, size_t i);
+/* They may go on. */
+void pending_relent(void);
+
+#endif

@@ -1,0 +1,24 @@
+/*
+ * big_endian.h - numbers with their highest byte first, as HTTP/2 and gRPC have them.
+ */
+#ifndef COMMON_BIG_ENDIAN_H
+#define COMMON_BIG_ENDIAN_H
+
+#include <stdint.h>
+
+static inline void
+put_big_u32(uint8_t *p, uint32_t v)
+{
+	p[0] = (uint8_t) (v >> 24);
+	p[1] = (uint8_t) (v >> 16);
+	p[2] = (uint8_t) (v >> 8);
+	p[3] = (uint8_t) v;
+}
+
+static inline uint32_t
+get_big_u32(const uint8_t *p)
+{
+	return (uint32_t) p[0] << 24 | (uint32_t) p[1] << 16 | (uint32_t) p[2] << 8 | p[3];
+}
+
+#endif
