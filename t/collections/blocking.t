@@ -80,9 +80,9 @@ sub timeouts
 {
 	my $c = Kvd::Redis->new($port);
 	for ('BLPOP e: 0.02', 'BRPOPLPUSH e: f: 0.02', 'BZMPOP 0.02 1 e: MAX', 'XREAD BLOCK 20 STREAMS e: 0') {
-		my $began = now();
+		my $began = Kvd::Test::now();
 		is(send_all($c, $_)->answer, "*-1\r\n", "$way: $_");
-		cmp_ok(now() - $began, '>=', 0.019, '... has waited');
+		cmp_ok(Kvd::Test::now() - $began, '>=', 0.019, '... has waited');
 	}
 	$c = waiters([ 'RPUSH f: 1', 'BLPOP e: 0', 'LLEN f:' ]);
 	gets($c, 1, 'answers before a waiter are sent');
