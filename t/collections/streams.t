@@ -26,6 +26,7 @@ my @ids = map { value_of($_) } $c->ask(([qw(XADD clock * f v)]) x 50);
 cmp_ok(abs($ids[0] =~ s/-.*//r / 1000 - $before), '<', 120, 'the id * is the time');
 is_deeply([ map { $_->[0] } @{ call('XRANGE clock - +') } ], \@ids, '... and each entry has its own');
 call('XADD clock 99999999999999-' . HIGHEST . ' f v');
+like(call('XADD clock 99999999999999-* f v'), qr/equal or smaller/, 'a millisecond may be full');
 is(call('XADD clock * f v'), '100000000000000-0', 'ids rise also if the clock is behind');
 call('XADD clock ' . HIGHEST . '-' . HIGHEST . ' f v');
 like(call('XADD clock * f v'), qr/exhausted the last possible ID/, '... up to the last one');

@@ -33,7 +33,7 @@ sub new_id
 {
 	$newest++ if rand() < 0.4;
 	return rand() < 0.97 ? one("$newest-*", "$newest-*", "$newest-*", $newest, "$newest-2")
-		: one(0, '0-*', "$newest-" . HIGHEST, '1-1-*', '-*', bad_id());
+		: one(0, '0-*', '1-1-*', '-*', bad_id());
 }
 
 sub trim
