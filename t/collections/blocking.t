@@ -188,7 +188,9 @@ run('RPUSH n: 1 1');
 gets($_, 'n: 1', 'it gets its element from the next one') for @survivors;
 $cluster->stop_node($_, 'fast') for @followers;
 
-$cluster = Kvd::Cluster->new(nodes => 2, letter => 's', proxy => 0, steady => 1)->start;
+my %secret = (peer_secret_file => test_dir() . '/secret'); # without one, a node cannot forward in a user's name
+run_command(kvd_bin('kvd'), '--make-secret', values %secret);
+$cluster = Kvd::Cluster->new(nodes => 2, letter => 's', proxy => 0, steady => 1, settings => \%secret)->start;
 ($leader, my $follower) = ($cluster->wait_leader, $cluster->followers);
 wait_for_channels($cluster->nodes);
 all_stories('leader', $leader->port, $follower->port);
@@ -213,7 +215,7 @@ gets($second, 'p: 2', 'a backend that is killed leaves its line');
 my $password = $leader->kvctl(qw(user add app {bar}=rw))->{out} =~ s/\n\z//r;
 $cluster->wait_settled;
 my $user = waiters([ "AUTH app $password", 'BLPOP p: 0' ]);
-$user->answer;
+gets($user, 'OK', 'a user logs in');
 is($leader->kvctl(qw(user del app))->{code}, 0, 'a user is removed');
 like($user->answer, qr/\A-(?:NOAUTH|NOPERM)/, '... and stops waiting');
 

@@ -3,13 +3,11 @@
  *
  * A command that blocks is the same function as its sibling that does not (resp_block.h).
  */
-#include "resp_answer.h"
 #include "resp_argument.h"
 #include "resp_block.h"
-#include "resp_collection.h"
 #include "resp_word.h"
+#include "resp_zset.h"
 #include "types/list.h"
-#include "types/zset.h"
 
 /* From which key, and at which end, a command pops. */
 typedef struct Pop {
@@ -163,34 +161,6 @@ cmd_move(RespClient *k, const RespRequest *r)
 	return move_element(k, from, pop.high, to, to_right);
 }
 
-/* ---- sorted sets */
-
-/* ElementVisit */
-static Status
-answer_member(void *k, const Element *e)
-{
-	KV_TRY(resp_element(k, e->member));
-	return resp_double(k, e->score);
-}
-
-/* ElementVisit */
-static Status
-answer_pair(void *k, const Element *e)
-{
-	KV_TRY(resp_array(k, 2));
-	return answer_member(k, e);
-}
-
-static Status
-pop_zset(RespClient *k, Collection *c, bool max, uint64_t n, ElementVisit answer)
-{
-	uint64_t first = max ? c->count - n : 0;
-
-	KV_TRY(zset_walk(c, first, n, max, answer, k));
-	KV_TRY(zset_remove_ranks(c, first, n));
-	return resp_save(c, max ? CAUSE_ZPOPMAX : CAUSE_ZPOPMIN);
-}
-
 /* ---- one of several keys */
 
 /* BLPOP, BRPOP, BZPOPMIN, BZPOPMAX */
@@ -210,7 +180,7 @@ cmd_pop_first(RespClient *k, const RespRequest *r)
 	KV_TRY(resp_bulk(k, key));
 	if (pop.type == TYPE_LIST)
 		return pop_list(k, c, pop.high, 1);
-	return pop_zset(k, c, pop.high, 1, answer_member);
+	return resp_zpop((ZsetAnswer){ k, ZSET_FLAT }, c, pop.high, 1);
 }
 
 /* RespKeyPlaces.find for LMPOP and its like */
@@ -260,7 +230,7 @@ cmd_mpop(RespClient *k, const RespRequest *r)
 	KV_TRY(resp_array(k, at_most(c, count)));
 	if (pop.type == TYPE_LIST)
 		return pop_list(k, c, pop.high, at_most(c, count));
-	return pop_zset(k, c, pop.high, at_most(c, count), answer_pair);
+	return resp_zpop((ZsetAnswer){ k, ZSET_PAIRS }, c, pop.high, at_most(c, count));
 }
 
 #define BLOCKING (RESP_ATOMIC | RESP_BLOCKS)
