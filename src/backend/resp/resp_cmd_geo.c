@@ -31,7 +31,7 @@ resp_parse_unit(Slice arg, double *meters)
 			*meters = units[i].meters;
 			return ST_OK;
 		}
-	return status_fail(ST_BAD_REQUEST, "unsupported unit provided. please use M, KM, FT, MI");
+	return resp_mistake("unsupported unit provided. please use M, KM, FT, MI");
 }
 
 static Status
@@ -78,7 +78,7 @@ parse_places(const RespRequest *r, ZaddOptions *o, Buf *entries)
 			break;
 	}
 	if (at == r->n || (r->n - at) % 3 != 0 || (o->nx && o->xx))
-		return status_fail(ST_BAD_REQUEST, "syntax error");
+		return resp_syntax_error();
 	for (; at < r->n; at += 3) {
 		GeoPoint p;
 

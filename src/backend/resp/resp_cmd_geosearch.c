@@ -4,7 +4,6 @@
 #include <math.h>
 #include <stdlib.h>
 
-#include "common/integer.h"
 #include "resp_geo_words.h"
 #include "resp_word.h"
 
@@ -36,12 +35,6 @@ typedef struct Found {
 
 /* ---- arguments */
 
-static Status
-mistake(const char *text)
-{
-	return status_fail(ST_BAD_REQUEST, "%s", text);
-}
-
 /* Any member will do if the key is absent. */
 static Status
 parse_member(Search *s, Slice member)
@@ -50,14 +43,15 @@ parse_member(Search *s, Slice member)
 	Status st = s->source->exists ? zset_score(s->source, member, &score) : ST_OK;
 
 	s->shape.center = geo_point(score);
-	return st == ST_NOT_FOUND ? mistake("could not decode requested zset member") : st;
+	return st == ST_NOT_FOUND ? resp_mistake("could not decode requested zset member") : st;
 }
 
 static Status
 parse_radius(const Slice *arg, GeoShape *shape)
 {
 	KV_TRY(resp_parse_score(arg[0], "need numeric radius", &shape->radius));
-	return shape->radius < 0 ? mistake("radius cannot be negative") : resp_parse_unit(arg[1], &shape->unit);
+	return shape->radius < 0 ? resp_mistake("radius cannot be negative")
+							 : resp_parse_unit(arg[1], &shape->unit);
 }
 
 static Status
@@ -66,7 +60,7 @@ parse_box(const Slice *arg, GeoShape *shape)
 	KV_TRY(resp_parse_score(arg[0], "need numeric width", &shape->width));
 	KV_TRY(resp_parse_score(arg[1], "need numeric height", &shape->height));
 	if (shape->width < 0 || shape->height < 0)
-		return mistake("height or width cannot be negative");
+		return resp_mistake("height or width cannot be negative");
 	return resp_parse_unit(arg[2], &shape->unit);
 }
 
@@ -94,7 +88,7 @@ parse_shape_option(Search *s, const Slice *arg, int n, int *taken)
 		*taken = 3;
 		return parse_box(arg + 1, &s->shape);
 	}
-	return mistake("syntax error");
+	return resp_syntax_error();
 }
 
 /* The options that are one word. */
@@ -134,14 +128,13 @@ parse_option(Search *s, const Slice *arg, int n, int *taken)
 		return ST_OK;
 	*taken = 1;
 	if (resp_is_word(arg[0], "count") && n >= 1) {
-		if (!integer_parse(arg[1], &s->count))
-			return mistake("value is not an integer or out of range");
-		return s->count > 0 ? ST_OK : mistake("COUNT must be > 0");
+		KV_TRY(resp_integer(arg[1], NULL, &s->count));
+		return s->count > 0 ? ST_OK : resp_mistake("COUNT must be > 0");
 	}
 	if (s->syntax.center == CENTER_OPTION)
 		return parse_shape_option(s, arg, n, taken);
 	if (!s->syntax.stores || !is_store_option(arg[0]) || n < 1)
-		return mistake("syntax error");
+		return resp_syntax_error();
 	s->destination = arg + 1;
 	s->store_distance = resp_is_word(arg[0], "storedist");
 	return ST_OK;
@@ -163,7 +156,7 @@ check_options(const Search *s, Slice command)
 	if (by_options && !s->by_radius && !s->shape.is_box)
 		return status_fail(ST_BAD_REQUEST, "exactly one of BYRADIUS and BYBOX can be specified for %.*s",
 						   RESP_SHOWN(command));
-	return s->any && s->count == 0 ? mistake("the ANY argument requires COUNT argument") : ST_OK;
+	return s->any && s->count == 0 ? resp_mistake("the ANY argument requires COUNT argument") : ST_OK;
 }
 
 /* The index of a command's first option. */

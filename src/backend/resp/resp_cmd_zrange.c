@@ -3,7 +3,6 @@
  *
  * Each range becomes a span of ranks first. So a count or an offset costs log n, however large it is.
  */
-#include "common/integer.h"
 #include "resp_word.h"
 #include "resp_zset.h"
 
@@ -30,13 +29,6 @@ typedef struct Span {
 /* ---- arguments */
 
 static Status
-parse_integer(Slice arg, int64_t *n)
-{
-	return integer_parse(arg, n) ? ST_OK
-								 : status_fail(ST_BAD_REQUEST, "value is not an integer or out of range");
-}
-
-static Status
 parse_member_bound(Slice arg, Bound *b, bool *open)
 {
 	uint8_t first = arg.len > 0 ? arg.data[0] : 0;
@@ -47,7 +39,7 @@ parse_member_bound(Slice arg, Bound *b, bool *open)
 	else if ((first == '-' || first == '+') && (arg.len == 1 || arg.data[1] == '\0'))
 		b->infinite = first == '-' ? -1 : 1;
 	else
-		return status_fail(ST_BAD_REQUEST, "min or max not valid string range item");
+		return resp_mistake("min or max not valid string range item");
 	return ST_OK;
 }
 
@@ -68,8 +60,8 @@ static Status
 parse_ends(const Slice *ends, Range *range)
 {
 	if (range->kind == BY_RANK) {
-		KV_TRY(parse_integer(ends[0], &range->start));
-		return parse_integer(ends[1], &range->stop);
+		KV_TRY(resp_integer(ends[0], NULL, &range->start));
+		return resp_integer(ends[1], NULL, &range->stop);
 	}
 	KV_TRY(parse_bound(range->kind, ends[range->reverse], false, &range->min));
 	return parse_bound(range->kind, ends[!range->reverse], true, &range->max);
@@ -104,10 +96,10 @@ parse_range(const Slice *arg, int n, int takes, Range *range)
 	range->limit = -1;
 	for (int i = 2; i < n; i++) {
 		if (resp_is_word(arg[i], "limit") && i + 2 < n) {
-			KV_TRY(parse_integer(arg[++i], &range->offset));
-			KV_TRY(parse_integer(arg[++i], &range->limit));
+			KV_TRY(resp_integer(arg[++i], NULL, &range->offset));
+			KV_TRY(resp_integer(arg[++i], NULL, &range->limit));
 		} else if (!take_word(arg[i], takes, range)) {
-			return status_fail(ST_BAD_REQUEST, "syntax error");
+			return resp_syntax_error();
 		}
 	}
 	if (range->limit != -1 && range->kind == BY_RANK)
@@ -115,8 +107,7 @@ parse_range(const Slice *arg, int n, int takes, Range *range)
 			ST_BAD_REQUEST,
 			"syntax error, LIMIT is only supported in combination with either BYSCORE or BYLEX");
 	if (range->with_scores && range->kind == BY_MEMBER)
-		return status_fail(ST_BAD_REQUEST,
-						   "syntax error, WITHSCORES not supported in combination with BYLEX");
+		return resp_mistake("syntax error, WITHSCORES not supported in combination with BYLEX");
 	return parse_ends(arg, range);
 }
 

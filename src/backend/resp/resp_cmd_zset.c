@@ -3,7 +3,6 @@
  */
 #include <math.h>
 
-#include "common/integer.h"
 #include "resp_elements.h"
 #include "resp_word.h"
 #include "resp_zset.h"
@@ -35,13 +34,13 @@ parse_zadd(const RespRequest *r, ZaddOptions *o, Buf *entries)
 	while (at < r->n && take_option(r->arg[at], o))
 		at++;
 	if (at == r->n || (r->n - at) % 2 != 0)
-		return status_fail(ST_BAD_REQUEST, "syntax error");
+		return resp_syntax_error();
 	if (o->nx && o->xx)
-		return status_fail(ST_BAD_REQUEST, "XX and NX options at the same time are not compatible");
+		return resp_mistake("XX and NX options at the same time are not compatible");
 	if (o->nx + o->gt + o->lt > 1)
-		return status_fail(ST_BAD_REQUEST, "GT, LT, and/or NX options at the same time are not compatible");
+		return resp_mistake("GT, LT, and/or NX options at the same time are not compatible");
 	if (o->incr && r->n - at > 2)
-		return status_fail(ST_BAD_REQUEST, "INCR option supports a single increment-element pair");
+		return resp_mistake("INCR option supports a single increment-element pair");
 	for (; at < r->n; at += 2) {
 		ZsetEntry e = { .member = r->arg[at + 1] };
 
@@ -71,7 +70,7 @@ add_member(Collection *c, ZsetEntry e, const ZaddOptions *o, ZaddOutcome *out)
 	if (there && o->incr)
 		e.score += old.score;
 	if (isnan(e.score))
-		return status_fail(ST_BAD_REQUEST, "resulting score is not a number (NaN)");
+		return resp_mistake("resulting score is not a number (NaN)");
 	if (there && ((o->gt && e.score <= old.score) || (o->lt && e.score >= old.score)))
 		return ST_OK;
 	out->allowed = true;
@@ -148,32 +147,25 @@ cmd_zrem(RespClient *k, const RespRequest *r)
 	return resp_int(k, (int64_t) (before - c->count));
 }
 
-Status
-resp_zpop(ZsetAnswer a, Collection *c, bool max, uint64_t n)
-{
-	uint64_t taken = n < c->count ? n : c->count, first = max ? c->count - taken : 0;
-
-	if (taken == 0)
-		return ST_OK;
-	KV_TRY(zset_walk(c, first, taken, max, resp_zset_element, &a));
-	KV_TRY(zset_remove_ranks(c, first, taken));
-	return resp_save(c, max ? CAUSE_ZPOPMAX : CAUSE_ZPOPMIN);
-}
-
 static Status
 pop(RespClient *k, const RespRequest *r, bool max)
 {
 	ZsetAnswer answer = r->n == 2 ? (ZsetAnswer){ k, ZSET_FLAT } : resp_zset_answer(k, true);
-	int64_t n = 1;
+	int64_t wanted = 1;
+	uint64_t first, n;
 	Collection *c;
 
 	if (r->n > 3)
 		return resp_error(k, "ERR syntax error");
-	if (r->n == 3 && (!integer_parse(r->arg[2], &n) || n < 0))
-		return resp_error(k, "ERR value is out of range, must be positive");
+	if (r->n == 3)
+		KV_TRY(resp_integer_from(r->arg[2], 0, "value is out of range, must be positive", &wanted));
 	KV_TRY(resp_open_to_write(k, r->arg[1], TYPE_ZSET, &c));
-	KV_TRY(resp_zset_array(answer, (uint64_t) n < c->count ? (uint64_t) n : c->count));
-	return resp_zpop(answer, c, max, (uint64_t) n);
+	n = (uint64_t) wanted < c->count ? (uint64_t) wanted : c->count;
+	first = max ? c->count - n : 0;
+	KV_TRY(resp_zset_array(answer, n));
+	KV_TRY(zset_walk(c, first, n, max, resp_zset_element, &answer));
+	KV_TRY(zset_remove_ranks(c, first, n));
+	return n > 0 ? resp_save(c, max ? CAUSE_ZPOPMAX : CAUSE_ZPOPMIN) : ST_OK;
 }
 
 static Status

@@ -6,7 +6,6 @@
 #include <math.h>
 #include <stdlib.h>
 
-#include "common/integer.h"
 #include "common/key_table.h"
 #include "resp_elements.h"
 #include "resp_word.h"
@@ -69,7 +68,7 @@ parse_aggregate(Combination *x, Slice word)
 	for (x->aggregate = BY_SUM; x->aggregate <= BY_MAX; x->aggregate++)
 		if (resp_is_word(word, names[x->aggregate]))
 			return ST_OK;
-	return status_fail(ST_BAD_REQUEST, "syntax error");
+	return resp_syntax_error();
 }
 
 static Status
@@ -88,9 +87,9 @@ parse_options(Combination *x, const Slice *arg, size_t n)
 		} else if (x->output == TO_ANSWER && resp_is_word(arg[i], "withscores")) {
 			x->with_scores = true;
 		} else if (x->output != TO_COUNT || left < 1 || !resp_is_word(arg[i], "limit")) {
-			return status_fail(ST_BAD_REQUEST, "syntax error");
+			return resp_syntax_error();
 		} else if (!integer_parse(arg[++i], &x->limit) || x->limit < 0) {
-			return status_fail(ST_BAD_REQUEST, "LIMIT can't be negative");
+			return resp_mistake("LIMIT can't be negative");
 		}
 	}
 	return ST_OK;
@@ -257,8 +256,7 @@ combine(RespClient *k, const RespRequest *r, Operation operation, Output output)
 	int64_t n;
 	Status st;
 
-	if (!integer_parse(r->arg[keys_at(output)], &n))
-		return resp_refuse(k, ST_NOT_INTEGER);
+	KV_TRY(resp_integer(r->arg[keys_at(output)], NULL, &n));
 	if (n < 1)
 		return resp_error(k, "ERR at least 1 input key is needed for '%s' command", r->command->name);
 	if (n >= r->n - keys_at(output))

@@ -8,7 +8,6 @@
 #include <math.h>
 #include <stdlib.h>
 
-#include "common/integer.h"
 #include "resp_elements.h"
 
 /* A double holds every integer of so many digits exactly. Most scores are such, and need no strtod() or printf(). */
@@ -49,7 +48,7 @@ resp_parse_score(Slice arg, const char *mistake, double *score)
 
 	KV_TRY(read_double(arg, score, &used, &lost));
 	if (arg.len == 0 || isspace(arg.data[0]) || used != arg.len || lost || isnan(*score))
-		return status_fail(ST_BAD_REQUEST, "%s", mistake != NULL ? mistake : "value is not a valid float");
+		return resp_mistake(mistake != NULL ? mistake : "value is not a valid float");
 	return ST_OK;
 }
 
@@ -65,7 +64,7 @@ resp_parse_score_bound(Slice arg, double *score, bool *open)
 		arg = slice_of(arg.data + 1, arg.len - 1);
 	KV_TRY(read_double(arg, score, &used, &lost));
 	if ((used < arg.len && arg.data[used] != '\0') || isnan(*score))
-		return status_fail(ST_BAD_REQUEST, "min or max is not a float");
+		return resp_mistake("min or max is not a float");
 	return ST_OK;
 }
 

@@ -5,6 +5,7 @@
 #define BACKEND_RESP_ZSET_H
 
 #include "resp_answer.h"
+#include "resp_argument.h"
 #include "resp_collection.h"
 #include "resp_commands.h"
 #include "types/zset.h"
@@ -70,7 +71,5 @@ typedef struct ZaddOptions {
 
 /* ZADD of an array of ZsetEntry, with its answer. */
 KV_CHECK Status resp_zadd(RespClient *k, Slice key, const Buf *array, const ZaddOptions *o);
-/* Pop n elements at most, the highest ones if `max`. Append them in this form, without the beginning of an array. */
-KV_CHECK Status resp_zpop(ZsetAnswer a, Collection *c, bool max, uint64_t n);
 
 #endif

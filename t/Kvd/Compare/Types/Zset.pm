@@ -86,8 +86,9 @@ our @COMMANDS = (
 	\&random_members,
 );
 
-# kvd stores the score -0 as 0. Redis does so only while a sorted set is small.
-sub without_negative_zero
+# kvd stores the score -0 as 0. Redis does so only while a sorted set is small, and only then its ZSCAN gives all digits
+# of a large integer.
+sub with_equal_scores
 {
 	my ($rule) = @_;
 	return sub {
@@ -95,13 +96,14 @@ sub without_negative_zero
 		for (grep {defined} @case{qw(redis kvd before)}) {
 			s/\$2\r\n-0\r\n/\$1\r\n0\r\n/g;
 			s/,-0\r\n/,0\r\n/g;
+			s/\$\d\d\r\n(-?\d{18,19})\r\n/my $n = sprintf '%.17g', $1; '$' . length($n) . "\r\n$n\r\n"/ge if $rule;
 		}
 		return $rule ? Kvd::Compare::Rules::named($rule)->(\%case) : $case{redis} eq $case{kvd};
 	};
 }
 
-our %RULES = (ZSCAN => without_negative_zero('scan_pairs'), ZRANDMEMBER => without_negative_zero('drawn_pairs'),
-	map { ($_ => without_negative_zero()) } qw(ZADD ZINCRBY ZSCORE ZMSCORE ZPOPMIN ZPOPMAX ZMPOP BZPOPMIN BZPOPMAX
+our %RULES = (ZSCAN => with_equal_scores('scan_pairs'), ZRANDMEMBER => with_equal_scores('drawn_pairs'),
+	map { ($_ => with_equal_scores()) } qw(ZADD ZINCRBY ZSCORE ZMSCORE ZPOPMIN ZPOPMAX ZMPOP BZPOPMIN BZPOPMAX
 		BZMPOP ZRANGE ZREVRANGE ZRANGEBYSCORE ZREVRANGEBYSCORE ZUNION ZINTER ZDIFF));
 
 1;
