@@ -147,10 +147,10 @@ resp_room(RespClient *k, uint32_t ops, size_t bytes)
 
 /*
  * What a write of the run is known by: how its outcome is told, where the input goes on behind its request (32 bits),
- * and the receivers of a message.
+ * and a count: the receivers of a message, or the requests of a transaction.
  */
 #define SAYS_BITS 8
-#define RECEIVERS_AT 40
+#define COUNT_AT 40
 
 static uint64_t
 tag_of(const RespClient *k, RespSays says)
@@ -158,10 +158,34 @@ tag_of(const RespClient *k, RespSays says)
 	return (uint64_t) k->client.in_at << SAYS_BITS | says;
 }
 
+/* It need not wait for the transactions before it, which are in the log. */
+Status
+resp_before_txn(RespClient *k)
+{
+	const Client *c = &k->client;
+
+	return c->run.ops > 0 || !op_writes_wait(c) || op_held_is_full(c) ? resp_commit(k) : ST_OK;
+}
+
+Status
+resp_txn_of(RespClient *k, TxnBody body, void *arg, size_t mark, int n)
+{
+	return op_txn_held(&k->client, RESP_DEADLINE_MS, body, arg, mark,
+					   (uint64_t) n << COUNT_AT | tag_of(k, RESP_AS_HELD));
+}
+
 Status
 resp_txn(RespClient *k, TxnBody body, void *arg, size_t mark)
 {
-	return op_txn_held(&k->client, RESP_DEADLINE_MS, body, arg, mark, tag_of(k, RESP_AS_HELD));
+	return resp_txn_of(k, body, arg, mark, 1);
+}
+
+Status
+resp_refuse_each(RespClient *k, Status st, int n)
+{
+	for (int i = 0; i < n; i++)
+		KV_TRY(resp_refuse(k, st));
+	return ST_OK;
 }
 
 Status
@@ -209,7 +233,7 @@ resp_write_message(RespClient *k, Op *message, uint32_t receivers)
 	KV_TRY(op_write_begin(&k->client, &write_durably));
 	KV_TRY(op_write_add(&k->client, message));
 	return op_write_end(&k->client, &write_durably,
-						(uint64_t) receivers << RECEIVERS_AT | tag_of(k, RESP_RECEIVERS));
+						(uint64_t) receivers << COUNT_AT | tag_of(k, RESP_RECEIVERS));
 }
 
 /* In a transaction: nothing is written unless all conditions hold. */
@@ -368,11 +392,11 @@ answer_outcome(RespClient *k, const WriteOutcome *o, RespSays says)
 	if (says == RESP_ONE_OR_ZERO && (o->status == ST_OK || is_condition(o->status)))
 		return resp_int(k, o->status == ST_OK);
 	if (o->status != ST_OK)
-		return resp_refuse(k, o->status);
+		return resp_refuse_each(k, o->status, says == RESP_AS_HELD ? (int) (o->tag >> COUNT_AT) : 1);
 	if (says == RESP_AS_HELD)
 		return buf_append_slice(&k->client.out, o->answer);
 	if (says == RESP_RECEIVERS)
-		return resp_int(k, (int64_t) (o->tag >> RECEIVERS_AT));
+		return resp_int(k, (int64_t) (o->tag >> COUNT_AT));
 	return says == RESP_NUMBER ? resp_int(k, (int64_t) o->number) : resp_ok(k);
 }
 

@@ -51,13 +51,14 @@ typedef struct RespClient {
 	bool counts_for_follower;                /* it has sent KVD LISTEN: resp_announce.h */
 	Txn *txn;                                /* in which commands run now; NULL: each by itself */
 	bool uses_collections;                   /* the present command does: resp_call() */
-	size_t answered;   /* the answers to all requests before the present one end here in `out` */
-	size_t read_bytes; /* that were looked up since the read was last renewed */
-	Buf held;          /* an answer that waits for those of earlier writes */
-	size_t request_at; /* the present request begins here in the input */
-	bool needs_proof;  /* of `node`, before any other command: the port is closed to Redis clients */
-	NodeLogin node;    /* which proves itself, and says for whom they are */
-	Buf for_shards;    /* requests that the other shards get after the commit: resp_shards.h */
+	size_t answered;    /* the answers to all requests before the present one end here in `out` */
+	size_t read_bytes;  /* that were looked up since the read was last renewed */
+	Buf held;           /* an answer that waits for those of earlier writes */
+	size_t request_at;  /* the present request begins here in the input */
+	size_t alone_until; /* requests up to here in the input are not joined: resp_join.h */
+	bool needs_proof;   /* of `node`, before any other command: the port is closed to Redis clients */
+	NodeLogin node;     /* which proves itself, and says for whom they are */
+	Buf for_shards;     /* requests that the other shards get after the commit: resp_shards.h */
 	Router router;
 } RespClient;
 
@@ -186,8 +187,14 @@ KV_CHECK Status resp_write_pairs(RespClient *k, const Slice *pair, int n, OpCond
 KV_CHECK Status resp_write_message(RespClient *k, Op *message, uint32_t receivers);
 /* Delete the keys that exist, and answer how many they were. Not OK: refuse the command. */
 KV_CHECK Status resp_delete(RespClient *k, const Slice *keys, int n);
+/* Commit what a transaction has to wait for. */
+KV_CHECK Status resp_before_txn(RespClient *k);
 /* op_txn_held() for the present request, whose answer begins at `mark` in `out`. */
 KV_CHECK Status resp_txn(RespClient *k, TxnBody body, void *arg, size_t mark);
+/* The same for n requests that end at Client.in_at. If the commit fails, each of them is refused. */
+KV_CHECK Status resp_txn_of(RespClient *k, TxnBody body, void *arg, size_t mark, int n);
+/* resp_refuse() for n requests. */
+KV_CHECK Status resp_refuse_each(RespClient *k, Status st, int n);
 /* VALUE_TOO_LARGE: may a client store this value? */
 KV_CHECK Status resp_check_value(Slice value);
 /* BAD_REQUEST, KEY_TOO_LARGE: may this be a key? */

@@ -307,7 +307,7 @@ cmd_command_getkeys(RespClient *k, const RespRequest *r)
 		return resp_error(k, "ERR Invalid command specified");
 	if (c->keys.first == 0 && c->keys.find == NULL)
 		return resp_error(k, "ERR The command has no key arguments");
-	if ((c->arity > 0 && n != c->arity) || n < -c->arity)
+	if (!resp_has_arity(c, n))
 		return resp_error(k, "ERR Invalid number of arguments specified for command");
 	keys = resp_keys(&(RespRequest){ c, n, r->arg + 2 });
 	if (keys.span == 0 && strcmp(c->group, "scripting") != 0) /* a script may have none */

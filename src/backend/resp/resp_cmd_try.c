@@ -144,8 +144,7 @@ find_inner(const RespRequest *r, RespRequest *inner)
 	const RespCommand *c = resp_find(r->arg[RESP_TRY_WORDS]);
 
 	*inner = (RespRequest){ c, r->n - RESP_TRY_WORDS, r->arg + RESP_TRY_WORDS };
-	return c != NULL && (c->flags & RESP_BLOCKS) != 0 &&
-		   (c->arity > 0 ? inner->n == c->arity : inner->n >= -c->arity);
+	return c != NULL && (c->flags & RESP_BLOCKS) != 0 && resp_has_arity(c, inner->n);
 }
 
 static RespKeys

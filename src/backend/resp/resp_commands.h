@@ -121,6 +121,13 @@ resp_command_is(const RespCommand *c, const char *name)
 	return strcmp(c->name, name) == 0;
 }
 
+/* n: arguments with the name. */
+static inline bool
+resp_has_arity(const RespCommand *c, int n)
+{
+	return c->arity > 0 ? n == c->arity : n >= -c->arity;
+}
+
 /* Does it read or write keys? Then it needs the leader of the shard that has them. */
 static inline bool
 resp_touches_keys(const RespCommand *c)

@@ -16,6 +16,7 @@
 #include "resp_collection.h"
 #include "resp_commands.h"
 #include "resp_forward.h"
+#include "resp_join.h"
 #include "resp_multi.h"
 #include "resp_roster.h"
 #include "resp_slot_guess.h"
@@ -101,9 +102,7 @@ resp_atomic(RespClient *k, const RespRequest *r, RespHandler run)
 
 	if (k->txn != NULL)
 		return run(k, r);
-	/* It need not wait for the transactions before it, which are in the log. */
-	if (c->run.ops > 0 || !op_writes_wait(c) || op_held_is_full(c))
-		KV_TRY(resp_commit(k));
+	KV_TRY(resp_before_txn(k));
 	st = resp_txn(k, atomic_body, &call, c->out.len);
 	if (st == ST_OK)
 		return ST_OK;
@@ -198,7 +197,7 @@ find_command(RespClient *k, RespRequest *r)
 		if (c == NULL)
 			return refuse_subcommand(k, r);
 	}
-	if ((c->arity > 0 && r->n != c->arity) || r->n < -c->arity) {
+	if (!resp_has_arity(c, r->n)) {
 		KV_TRY(resp_commit(k));
 		return resp_error(k, "ERR wrong number of arguments for '%s' command", c->name);
 	}
@@ -365,6 +364,11 @@ dispatch(RespClient *k)
 		KV_TRY(resp_commit(k));
 	if (resp_queueing(k)) {
 		KV_TRY(resp_queue(k, &r, &taken));
+		if (taken)
+			return ST_OK;
+	}
+	if ((r.command->flags & RESP_ATOMIC) != 0) {
+		KV_TRY(resp_join(k, &r, &taken));
 		if (taken)
 			return ST_OK;
 	}
@@ -629,6 +633,7 @@ resp_handle(Client *c)
 		return status_fail(ST_CLOSED, "another client has ended this connection (CLIENT KILL)");
 	renew_card(k);
 	k->answered = c->out.len;
+	k->alone_until = 0;
 	k->router.tries = (RouteTries){ 0 };
 	/* An argument may be a key or a value. Commands check which one it is. */
 	k->parser.max_value = config.max_value_size > KV_KEY_MAX ? (size_t) config.max_value_size : KV_KEY_MAX;

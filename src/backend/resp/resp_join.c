@@ -1,0 +1,142 @@
+/*
+ * resp_join.c - finds the requests that can share a transaction, and runs them. A backend runs it.
+ *
+ * Joining must not change an answer. So if the transaction is refused as a whole, for its size or for one key's
+ * permissions, each of its requests runs alone.
+ */
+#include "resp_join.h"
+
+#include "backend/audit_keys.h"
+#include "resp_answer.h"
+#include "resp_collection.h"
+#include "resp_stats.h"
+
+#define JOIN_REQUESTS_MAX 64
+#define JOIN_BYTES_MAX ((size_t) 256 << 10) /* of the requests after the first one */
+
+typedef struct Join {
+	RespRequest request[JOIN_REQUESTS_MAX];
+	int n;
+	Buf args;   /* Slice[] of all requests but the first */
+	size_t end; /* of the last one in the input */
+} Join;
+
+/* Shards, tracking, CLIENT REPLY and the audit of keys all need to see each request by itself. */
+static bool
+may_join(const RespClient *k)
+{
+	const Client *c = &k->client;
+
+	return c->in_at < c->in.len && c->in_at > k->alone_until && route_all_here() && k->parser.room <= 1 &&
+		   k->tracking == NULL && k->reply == REPLY_ON && !audit_keys_on();
+}
+
+/* Strings do not join, because a watcher gets each value of a string. Of a collection it only gets the size. */
+static bool
+joins(const RespCommand *c)
+{
+	static const char *const groups[] = { "list", "hash", "sorted-set", "set", "stream" };
+
+	if ((c->flags & (RESP_ATOMIC | RESP_FAST | RESP_BLOCKS)) != (RESP_ATOMIC | RESP_FAST))
+		return false;
+	for (size_t i = 0; i < sizeof groups / sizeof *groups; i++)
+		if (strcmp(c->group, groups[i]) == 0)
+			return true;
+	return false;
+}
+
+/* Add the next request of the input, if all of it has come and it joins. Its arguments stay in the input. */
+static bool
+add_next(const Client *c, RespParser *parser, Join *j)
+{
+	size_t left = c->in.len - j->end, room = JOIN_BYTES_MAX - (j->end - c->in_at), used;
+	Slice in = slice_of(c->in.data + j->end, left < room ? left : room);
+	RespRequest *r = &j->request[j->n];
+
+	if (in.len == 0 || in.data[0] != '*' || resp_parse(parser, in, &used) != RESP_REQUEST)
+		return false;
+	r->arg = resp_args(parser, &r->n);
+	r->command = resp_find(r->arg[0]);
+	if (r->command == NULL || !joins(r->command) || !resp_has_arity(r->command, r->n) ||
+		buf_append_slice(&j->args, slice_buf(&parser->args)) != ST_OK)
+		return false;
+	j->end += used;
+	j->n++;
+	return true;
+}
+
+static void
+gather(const RespClient *k, Join *j)
+{
+	RespParser parser = { .max_value = k->parser.max_value, .max_request = k->parser.max_request, .room = 1 };
+	Slice *arg;
+
+	while (j->n < JOIN_REQUESTS_MAX && add_next(&k->client, &parser, j))
+		continue;
+	buf_free(&parser.args);
+	buf_free(&parser.copies);
+	arg = (Slice *) (void *) j->args.data;
+	for (int i = 1; i < j->n; arg += j->request[i++].n)
+		j->request[i].arg = arg;
+}
+
+/* TxnBody */
+static Status
+run_all(Txn *t, void *join)
+{
+	const Join *j = join;
+	RespClient *k = resp_client(txn_client(t));
+	Status st = ST_OK;
+
+	route_forget_refusal(&k->router); /* of an earlier run of this body */
+	k->txn = t;
+	for (const RespRequest *r = j->request; st == ST_OK && r < j->request + j->n; r++)
+		st = resp_call(k, r, r->command->run);
+	k->txn = NULL;
+	return st;
+}
+
+static Status
+run_joined(RespClient *k, Join *j, bool *taken)
+{
+	Client *c = &k->client;
+	size_t first_end = c->in_at;
+	char why[STATUS_DETAIL_MAX];
+	Status st;
+
+	KV_TRY(resp_before_txn(k));
+	c->in_at = j->end;
+	st = resp_txn_of(k, run_all, j, c->out.len, j->n);
+	*taken = st == ST_OK || st == ST_OUTCOME_UNKNOWN;
+	if (!*taken) {
+		c->in_at = first_end;
+		k->alone_until = j->end;
+		return ST_OK;
+	}
+	for (int i = 1; i < j->n; i++) {
+		count_command(j->request[i].command->counts);
+		resp_stats_count(j->request[i].command->name, 1);
+	}
+	if (st == ST_OK)
+		return ST_OK;
+	memcpy(why, status_detail(), strlen(status_detail()) + 1);
+	KV_TRY(resp_commit(k));
+	return resp_refuse_each(k, status_fail(st, "%s", why), j->n);
+}
+
+Status
+resp_join(RespClient *k, const RespRequest *r, bool *taken)
+{
+	Join j;
+	Status st = ST_OK;
+
+	*taken = false;
+	if (!may_join(k) || !joins(r->command))
+		return ST_OK;
+	j = (Join){ .request[0] = *r, .n = 1, .end = k->client.in_at };
+	gather(k, &j);
+	if (j.n > 1)
+		st = run_joined(k, &j, taken);
+	buf_free(&j.args);
+	return st;
+}
