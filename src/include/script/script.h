@@ -2,8 +2,8 @@
  * script.h - Lua scripts and libraries of functions as Redis 7.0 runs them. It knows no keys, clocks or clients.
  *
  * A process has one interpreter, which is made at first use and keeps what it has compiled. A script reaches the world
- * only through its ScriptHost. If the host fails, or the script takes too much memory, the script is *stopped*: it cannot
- * catch that, and the function that ran it returns the host's Status, or BATCH_TOO_LARGE.
+ * only through its ScriptHost. If the host fails, or the script takes too much memory, the script is *stopped*. It
+ * cannot catch that, and the function that ran it returns the host's Status, or BATCH_TOO_LARGE.
  */
 #ifndef SCRIPT_SCRIPT_H
 #define SCRIPT_SCRIPT_H
@@ -63,7 +63,7 @@ bool script_built(void);
 /* Forget all that was compiled, and give the memory back. */
 void script_close(void);
 
-/* Is the script or library ready for script_run()? It stays so until another one is compiled or run. */
+/* Ask before each compilation or run: is the script or library ready for script_run()? */
 bool script_is_compiled(const ScriptDigest *d, bool library, unsigned *flags);
 /* BAD_REQUEST: the text has a mistake. */
 KV_CHECK Status script_compile(const ScriptHost *host, const ScriptDigest *d, Slice text, unsigned *flags);

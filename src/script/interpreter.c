@@ -1,0 +1,271 @@
+/*
+ * interpreter.c - the interpreter of a process: its memory, its limits, and what it has compiled.
+ *
+ * A script is stopped by a jump out of Lua, past every pcall. The interpreter is never used after that, not even to
+ * close it: all its blocks are on a list, and are freed from there.
+ */
+#include "script/script.h"
+
+#ifdef WITH_LUA
+
+#include <stdlib.h>
+
+#include "interpreter.h"
+
+#define HOOK_INSTRUCTIONS 1000
+/* One instruction may copy a large string, so the host is also asked after so many new bytes. */
+#define CHECK_BYTES ((size_t) 1 << 20)
+#define BLOCK_OVERHEAD (sizeof(Block) + 16) /* with what malloc() needs */
+#define SCRATCH_KEEP 65536
+
+static Interpreter *current;
+
+bool
+script_built(void)
+{
+	return true;
+}
+
+void
+script_close(void)
+{
+	if (current == NULL)
+		return;
+	for (Block *b = current->blocks.next, *next; b != &current->blocks; b = next) {
+		next = b->next;
+		free(b);
+	}
+	buf_free(&current->scratch);
+	free(current);
+	current = NULL;
+}
+
+/* ---- limits */
+
+static _Noreturn void
+stop(Interpreter *in, Status st)
+{
+	in->stopped = st;
+	longjmp(in->stop, 1);
+}
+
+void
+interpreter_must(Interpreter *in, Status st)
+{
+	if (st != ST_OK)
+		stop(in, st);
+}
+
+void
+interpreter_check(Interpreter *in)
+{
+	in->unchecked = 0;
+	interpreter_must(in, in->host->check(in->host->arg));
+}
+
+static void
+admit(Interpreter *in, size_t more)
+{
+	if (more > in->host->memory || in->used + in->scratch.len + more > in->limit)
+		stop(in, status_fail(
+					 ST_BATCH_TOO_LARGE,
+					 "the script takes more than %zu bytes of memory (script_memory): nothing was written",
+					 in->host->memory));
+	in->unchecked += more;
+	if (in->unchecked > CHECK_BYTES)
+		interpreter_check(in);
+}
+
+/* lua_Alloc */
+static void *
+allocate(void *arg, void *old, size_t had, size_t wanted)
+{
+	Interpreter *in = arg;
+	Block *b = old != NULL ? (Block *) old - 1 : NULL;
+
+	if (wanted == 0) {
+		if (b == NULL)
+			return NULL;
+		b->previous->next = b->next;
+		b->next->previous = b->previous;
+		in->used -= had + BLOCK_OVERHEAD;
+		free(b);
+		return NULL;
+	}
+	if (wanted > had)
+		admit(in, wanted - had);
+	b = realloc(b, sizeof *b + wanted);
+	if (b == NULL)
+		stop(in, status_fail(ST_OUT_OF_MEMORY, "no memory for a script: nothing was written"));
+	if (old == NULL) {
+		*b = (Block){ &in->blocks, in->blocks.next };
+		in->used += BLOCK_OVERHEAD;
+	}
+	b->previous->next = b->next->previous = b;
+	in->used += wanted - had;
+	return b + 1;
+}
+
+/* Lua 5.1 collects when its memory has doubled, and so garbage alone could reach the limit. */
+static void
+plan_collection(Interpreter *in)
+{
+	size_t half = in->used < in->limit ? (in->limit - in->used) / 2 : 0, least = in->host->memory / 16;
+
+	in->collect_at = in->used + (half > least ? half : least);
+}
+
+/* lua_Hook */
+static void
+on_count(lua_State *L, lua_Debug *where)
+{
+	Interpreter *in = interpreter_of(L);
+
+	(void) where;
+	interpreter_check(in);
+	if (in->used < in->collect_at)
+		return;
+	lua_gc(L, LUA_GCCOLLECT, 0);
+	plan_collection(in);
+}
+
+/* An error outside of any pcall. Lua would end the process. */
+static int
+on_panic(lua_State *L)
+{
+	stop(interpreter_of(L), status_fail(ST_BATCH_TOO_LARGE, "Lua has failed, and nothing was written: %s",
+										lua_type(L, -1) == LUA_TSTRING ? lua_tostring(L, -1) : "no message"));
+}
+
+/* ---- runs */
+
+static void
+open_lua(Interpreter *in)
+{
+	in->random = in->host->seed;
+	in->L = lua_newstate(allocate, in);
+	lua_atpanic(in->L, on_panic);
+	sandbox_open(in);
+	lua_sethook(in->L, on_count, LUA_MASKCOUNT, HOOK_INSTRUCTIONS);
+}
+
+static void
+begin_run(Interpreter *in)
+{
+	in->limit = in->used + in->host->memory;
+	in->version = 2;
+	plan_collection(in);
+	lib_json_reset(in);
+	if (in->L == NULL)
+		open_lua(in);
+}
+
+/* Is too much left for the next run? It is mostly garbage, but a library can keep anything. */
+static bool
+end_run(Interpreter *in)
+{
+	lua_settop(in->L, 0);
+	buf_clear(&in->scratch);
+	if (in->scratch.cap > SCRATCH_KEEP)
+		buf_free(&in->scratch);
+	if (in->used > in->host->memory / 4)
+		lua_gc(in->L, LUA_GCCOLLECT, 0);
+	return in->used > in->host->memory;
+}
+
+Status
+interpreter_protect(const ScriptHost *host, InterpreterWork work, void *arg)
+{
+	Status st;
+
+	if (current == NULL) {
+		current = calloc(1, sizeof *current);
+		if (current == NULL)
+			return status_fail(ST_OUT_OF_MEMORY, "no memory for Lua");
+		current->blocks = (Block){ &current->blocks, &current->blocks };
+	}
+	if (setjmp(current->stop) != 0) {
+		st = current->stopped;
+		script_close();
+		return st;
+	}
+	current->host = host;
+	begin_run(current);
+	st = work(current, arg);
+	current->is_full = end_run(current);
+	return st;
+}
+
+/* ---- what is compiled */
+
+const Compiled *
+interpreter_find(const ScriptDigest *d, bool library)
+{
+	for (int i = 0; current != NULL && i < current->compiled_count; i++) {
+		const Compiled *c = &current->compiled[i];
+
+		if (memcmp(&c->digest, d, sizeof *d) == 0 && c->library == library)
+			return c;
+	}
+	return NULL;
+}
+
+bool
+script_is_compiled(const ScriptDigest *d, bool library, unsigned *flags)
+{
+	const Compiled *c;
+
+	if (current != NULL && current->is_full)
+		script_close();
+	c = interpreter_find(d, library);
+	if (c != NULL)
+		*flags = c->flags;
+	return c != NULL;
+}
+
+void
+interpreter_keep(Interpreter *in, const ScriptDigest *d, bool library, unsigned flags)
+{
+	const Compiled *same = interpreter_find(d, library);
+	int at = in->compiled_count;
+
+	if (same != NULL)
+		at = (int) (same - in->compiled);
+	else if (at == COMPILED_MAX)
+		at = in->oldest = (in->oldest + 1) % COMPILED_MAX;
+	if (at < in->compiled_count)
+		luaL_unref(in->L, LUA_REGISTRYINDEX, in->compiled[at].ref);
+	else
+		in->compiled_count++;
+	in->compiled[at] = (Compiled){ *d, library, flags, luaL_ref(in->L, LUA_REGISTRYINDEX) };
+}
+
+/* ---- scratch */
+
+uint8_t *
+scratch_extend(Interpreter *in, size_t n)
+{
+	admit(in, n);
+	interpreter_must(in, buf_reserve(&in->scratch, n + 1));
+	in->scratch.len += n;
+	return in->scratch.data + in->scratch.len - n;
+}
+
+void
+scratch_append(Interpreter *in, const void *data, size_t n)
+{
+	if (n > 0)
+		memcpy(scratch_extend(in, n), data, n);
+}
+
+void
+scratch_push(lua_State *L)
+{
+	Interpreter *in = interpreter_of(L);
+	Slice contents = slice_buf(&in->scratch);
+
+	buf_clear(&in->scratch);
+	push_slice(L, contents);
+}
+
+#endif

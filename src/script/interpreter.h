@@ -1,0 +1,168 @@
+/*
+ * interpreter.h - what the files of this folder share. REQUIRES WITH_LUA.
+ */
+#ifndef SCRIPT_INTERPRETER_H
+#define SCRIPT_INTERPRETER_H
+
+#include <lauxlib.h>
+#include <lua.h>
+#include <lualib.h>
+#include <setjmp.h>
+
+#include "script/script.h"
+
+#define COMPILED_MAX 256
+/* Of nested tables, wherever C code walks them. */
+#define DEPTH_MAX 1000
+
+typedef struct Compiled {
+	ScriptDigest digest;
+	bool library;
+	unsigned flags;
+	int ref; /* in the registry: the script, or a table of the library's functions by name */
+} Compiled;
+
+/* What a script can set in cjson. Each run begins with the defaults. */
+typedef enum JsonSetting {
+	JSON_SPARSE_CONVERT,
+	JSON_SPARSE_RATIO,
+	JSON_SPARSE_SAFE,
+	JSON_ENCODE_DEPTH,
+	JSON_DECODE_DEPTH,
+	JSON_PRECISION,
+	JSON_KEEP_BUFFER,
+	JSON_ENCODE_INVALID,
+	JSON_DECODE_INVALID,
+	JSON_SETTINGS
+} JsonSetting;
+
+/* The sets of global variables. */
+typedef enum Globals { GLOBALS_OF_SCRIPTS, GLOBALS_OF_FUNCTIONS, GLOBALS_OF_LOADING, GLOBALS } Globals;
+
+typedef struct Block {
+	struct Block *previous, *next;
+} Block;
+
+typedef struct Interpreter {
+	lua_State *L;
+	Block blocks;     /* a ring of all that Lua has allocated */
+	size_t used;      /* bytes of these */
+	size_t unchecked; /* bytes allocated since the host was last asked */
+	int globals[GLOBALS];
+	uint64_t random;
+	Compiled compiled[COMPILED_MAX];
+	int compiled_count, oldest;
+	bool is_full; /* it keeps too much: script_is_compiled() closes it */
+
+	/* The present run */
+	const ScriptHost *host;
+	jmp_buf stop;
+	Status stopped;
+	size_t limit, collect_at; /* for `used` */
+	Buf scratch;              /* for a function of a library that calls no Lua code meanwhile */
+	int version;              /* redis.setresp() */
+	int json[JSON_SETTINGS];
+	char source[LUA_IDSIZE]; /* where the last error was raised; "": not known */
+	int line;
+	struct Loading *loading; /* run.c; NULL: no library is being loaded */
+} Interpreter;
+
+/* ---- interpreter.c */
+static inline Interpreter *
+interpreter_of(lua_State *L)
+{
+	void *in;
+
+	(void) lua_getallocf(L, &in);
+	return in;
+}
+
+typedef Status (*InterpreterWork)(Interpreter *in, void *arg);
+/* Call `work` under the host's limits, with an empty stack. If it is stopped, the interpreter is closed. */
+KV_CHECK Status interpreter_protect(const ScriptHost *host, InterpreterWork work, void *arg);
+/* Unless `st` is OK, interpreter_protect() returns it at once. */
+void interpreter_must(Interpreter *in, Status st);
+/* Stop if the host says so. */
+void interpreter_check(Interpreter *in);
+/* NULL: there is none. */
+const Compiled *interpreter_find(const ScriptDigest *d, bool library);
+/* Pop a value, and keep it. */
+void interpreter_keep(Interpreter *in, const ScriptDigest *d, bool library, unsigned flags);
+/* Append n bytes to `scratch`, which counts as the script's memory. Returns them, not yet written. */
+uint8_t *scratch_extend(Interpreter *in, size_t n);
+void scratch_append(Interpreter *in, const void *data, size_t n);
+/* Push its contents as a string. */
+void scratch_push(lua_State *L);
+
+static inline Slice
+string_at(lua_State *L, int index)
+{
+	size_t len = 0;
+	const char *s = lua_tolstring(L, index, &len);
+
+	return slice_of(s, len);
+}
+
+static inline Slice
+string_argument(lua_State *L, int index)
+{
+	luaL_checkstring(L, index);
+	return string_at(L, index);
+}
+
+static inline void
+push_slice(lua_State *L, Slice s)
+{
+	lua_pushlstring(L, s.len > 0 ? (const char *) s.data : "", s.len);
+}
+
+/* Push a field of the table at an absolute index, without metamethods. Returns its type. */
+static inline int
+push_field(lua_State *L, int table, const char *name)
+{
+	lua_pushstring(L, name);
+	lua_rawget(L, table);
+	return lua_type(L, -1);
+}
+
+/* Without the fraction. What does not fit becomes INT64_MIN, as in Redis on x86. */
+static inline int64_t
+whole_number(double d)
+{
+	return d >= -0x1p63 && d < 0x1p63 ? (int64_t) d : INT64_MIN;
+}
+
+/* ---- sandbox.c */
+void sandbox_open(Interpreter *in);
+/* Have these global variables be seen from now on, and push their table. */
+void sandbox_use(Interpreter *in, Globals which);
+/* Push the function that this text is. False: an error message is pushed instead. */
+bool sandbox_compile(lua_State *L, Slice text, const char *name);
+
+/* ---- replies.c */
+/* Push the Lua value of a command's answer. */
+void reply_push(lua_State *L, Slice answer);
+/* Push { err = text }. */
+void reply_push_error(lua_State *L, Slice text);
+/* Append the answer for the value on top of the stack. */
+void reply_put(Interpreter *in, const ScriptCall *call, Buf *out);
+/* Append an error. `suffix` follows its text. */
+void reply_put_error(Interpreter *in, Slice text, Slice suffix, Buf *out);
+
+/* ---- run.c */
+/* redis.register_function() */
+int run_register_function(lua_State *L);
+
+/* ---- lib_redis.c */
+/* Raise { err = "ERR " .. text }. */
+int raise_error(lua_State *L, const char *text);
+
+/* ---- the libraries. Each function pushes a new table. */
+void lib_redis_open(lua_State *L, Globals which);
+void lib_json_open(lua_State *L);
+void lib_json_reset(Interpreter *in);
+void lib_msgpack_open(lua_State *L);
+void lib_struct_open(lua_State *L);
+void lib_bit_open(lua_State *L);
+
+#endif

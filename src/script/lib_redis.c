@@ -1,0 +1,301 @@
+/*
+ * lib_redis.c - the table `redis`: commands, and what belongs to their answers.
+ */
+#include "script/script.h"
+
+#ifdef WITH_LUA
+
+#include <stdio.h>
+
+#include "common/elog.h"
+#include "common/integer.h"
+#include "interpreter.h"
+
+#define LOGGED_MAX 1024 /* bytes of a message */
+
+static int
+push_error(lua_State *L, const char *text)
+{
+	reply_push_error(L, slice_str(lua_pushfstring(L, "ERR %s", text)));
+	return 1;
+}
+
+int
+raise_error(lua_State *L, const char *text)
+{
+	(void) push_error(L, text);
+	return lua_error(L);
+}
+
+/* ---- commands */
+
+/* Lua's own conversion would keep only 14 digits. */
+static void
+number_to_string(lua_State *L, int index)
+{
+	double d = lua_tonumber(L, index);
+	char text[40];
+
+	if (d >= 1 && d < 0x1p53 && d == (double) (uint64_t) d)
+		text[integer_format_u64((uint64_t) d, text)] = '\0';
+	else
+		snprintf(text, sizeof text, "%.17g", d);
+	lua_pushstring(L, text);
+	lua_replace(L, index);
+}
+
+/* All arguments as a command. NULL: an error is pushed. */
+static const Slice *
+take_words(lua_State *L)
+{
+	Interpreter *in = interpreter_of(L);
+	int n = lua_gettop(L);
+	Slice *word;
+
+	if (n == 0) {
+		(void) push_error(L, "Please specify at least one argument for this redis lib call");
+		return NULL;
+	}
+	buf_clear(&in->scratch);
+	word = (Slice *) (void *) scratch_extend(in, (size_t) n * sizeof *word);
+	for (int i = 1; i <= n; i++) {
+		if (!lua_isstring(L, i)) {
+			(void) push_error(L, "Lua redis lib command arguments must be strings or integers");
+			return NULL;
+		}
+		if (lua_type(L, i) == LUA_TNUMBER)
+			number_to_string(L, i);
+		word[i - 1] = string_at(L, i);
+	}
+	return word;
+}
+
+/* Push the command's answer. False: that is an error. */
+static bool
+call(lua_State *L)
+{
+	Interpreter *in = interpreter_of(L);
+	const Slice *word = take_words(L);
+	Slice answer;
+
+	if (word == NULL)
+		return false;
+	interpreter_must(in, in->host->call(in->host->arg, word, lua_gettop(L), in->version, &answer));
+	reply_push(L, answer);
+	return answer.data[0] != '-';
+}
+
+static int
+redis_call(lua_State *L)
+{
+	return call(L) ? 1 : lua_error(L);
+}
+
+static int
+redis_pcall(lua_State *L)
+{
+	(void) call(L);
+	return 1;
+}
+
+static int
+redis_acl_check_cmd(lua_State *L)
+{
+	Interpreter *in = interpreter_of(L);
+	const Slice *word = take_words(L);
+	bool allowed = false;
+	Status st;
+
+	if (word == NULL)
+		return lua_error(L);
+	st = in->host->may_call(in->host->arg, word, lua_gettop(L), &allowed);
+	if (st == ST_NOT_FOUND)
+		return raise_error(L, "Invalid command passed to redis.acl_check_cmd()");
+	interpreter_must(in, st);
+	lua_pushboolean(L, allowed);
+	return 1;
+}
+
+static int
+redis_setresp(lua_State *L)
+{
+	int64_t version = whole_number(lua_tonumber(L, 1));
+
+	if (lua_gettop(L) != 1)
+		return raise_error(L, "redis.setresp() requires one argument.");
+	if (version != 2 && version != 3)
+		return raise_error(L, "RESP version must be 2 or 3.");
+	interpreter_of(L)->version = (int) version;
+	return 0;
+}
+
+/* ---- helpers */
+
+static bool
+has_one_string(lua_State *L)
+{
+	return lua_gettop(L) == 1 && lua_type(L, 1) == LUA_TSTRING;
+}
+
+/* A text of one word gets a code. */
+static int
+redis_error_reply(lua_State *L)
+{
+	const char *text;
+
+	if (!has_one_string(L))
+		return push_error(L, "wrong number or type of arguments");
+	text = lua_tostring(L, 1);
+	text += text[0] == '-';
+	if (strchr(text, ' ') == NULL)
+		return push_error(L, text);
+	reply_push_error(L, slice_str(text));
+	return 1;
+}
+
+static int
+redis_status_reply(lua_State *L)
+{
+	if (!has_one_string(L))
+		return push_error(L, "wrong number or type of arguments");
+	lua_createtable(L, 0, 1);
+	lua_pushvalue(L, 1);
+	lua_setfield(L, -2, "ok");
+	return 1;
+}
+
+static int
+redis_sha1hex(lua_State *L)
+{
+	char digits[SCRIPT_DIGITS + 1];
+	ScriptDigest d;
+
+	if (lua_gettop(L) != 1)
+		return raise_error(L, "wrong number of arguments");
+	d = script_digest(string_at(L, 1));
+	interpreter_check(interpreter_of(L));
+	script_digest_text(&d, digits);
+	lua_pushstring(L, digits);
+	return 1;
+}
+
+static int
+redis_log(lua_State *L)
+{
+	static const LogLevel levels[] = { LOG_LEVEL_DEBUG, LOG_LEVEL_INFO, LOG_LEVEL_LOG, LOG_LEVEL_WARNING };
+	int64_t level = whole_number(lua_tonumber(L, 1));
+	char text[LOGGED_MAX + 1];
+	size_t len = 0;
+
+	if (lua_gettop(L) < 2)
+		return raise_error(L, "redis.log() requires two arguments or more.");
+	if (!lua_isnumber(L, 1))
+		return raise_error(L, "First argument must be a number");
+	if (level < 0 || level > 3)
+		return raise_error(L, "Invalid debug level.");
+	for (int i = 2; i <= lua_gettop(L) && len < LOGGED_MAX; i++) {
+		Slice s = string_at(L, i);
+
+		text[len++] = ' ';
+		for (size_t at = 0; at < s.len && len < LOGGED_MAX; at++)
+			text[len++] = (char) (s.data[at] < ' ' || s.data[at] == 0x7f ? ' ' : s.data[at]);
+	}
+	text[len] = '\0';
+	elog(levels[level], "a script says:%s", text);
+	return 0;
+}
+
+/* All writes of a script are replicated, whatever it asks for. */
+static int
+redis_set_repl(lua_State *L)
+{
+	int64_t flags = whole_number(lua_tonumber(L, 1));
+
+	if (lua_gettop(L) != 1)
+		return raise_error(L, "redis.set_repl() requires one argument.");
+	if (flags < 0 || flags > 3)
+		return raise_error(L,
+						   "Invalid replication flags. Use REPL_AOF, REPL_REPLICA, REPL_ALL or REPL_NONE.");
+	return 0;
+}
+
+static int
+redis_replicate_commands(lua_State *L)
+{
+	lua_pushboolean(L, true);
+	return 1;
+}
+
+/* There is no debugger, so these two do what they do in Redis outside of it. */
+static int
+redis_breakpoint(lua_State *L)
+{
+	lua_pushboolean(L, false);
+	return 1;
+}
+
+static int
+redis_debug(lua_State *L)
+{
+	(void) L;
+	return 0;
+}
+
+/* ---- the table */
+
+enum {
+	SCRIPTS = 1 << GLOBALS_OF_SCRIPTS,
+	FUNCTIONS = 1 << GLOBALS_OF_FUNCTIONS,
+	LOADING = 1 << GLOBALS_OF_LOADING
+};
+
+static const struct {
+	const char *name;
+	lua_CFunction function;
+	int in;
+} functions[] = {
+	{ "acl_check_cmd", redis_acl_check_cmd, SCRIPTS | FUNCTIONS },
+	{ "breakpoint", redis_breakpoint, SCRIPTS },
+	{ "call", redis_call, SCRIPTS | FUNCTIONS },
+	{ "debug", redis_debug, SCRIPTS },
+	{ "error_reply", redis_error_reply, SCRIPTS | FUNCTIONS },
+	{ "log", redis_log, SCRIPTS | FUNCTIONS | LOADING },
+	{ "pcall", redis_pcall, SCRIPTS | FUNCTIONS },
+	{ "register_function", run_register_function, LOADING },
+	{ "replicate_commands", redis_replicate_commands, SCRIPTS },
+	{ "set_repl", redis_set_repl, SCRIPTS | FUNCTIONS },
+	{ "setresp", redis_setresp, SCRIPTS | FUNCTIONS },
+	{ "sha1hex", redis_sha1hex, SCRIPTS | FUNCTIONS },
+	{ "status_reply", redis_status_reply, SCRIPTS | FUNCTIONS },
+};
+
+static const struct {
+	const char *name;
+	int value;
+} numbers[] = {
+	{ "LOG_DEBUG", 0 },  { "LOG_VERBOSE", 1 },
+	{ "LOG_NOTICE", 2 }, { "LOG_WARNING", 3 },
+	{ "REPL_NONE", 0 },  { "REPL_AOF", 1 },
+	{ "REPL_SLAVE", 2 }, { "REPL_REPLICA", 2 },
+	{ "REPL_ALL", 3 },   { "REDIS_VERSION_NUM", 0x07000f },
+};
+
+void
+lib_redis_open(lua_State *L, Globals which)
+{
+	lua_newtable(L);
+	for (size_t i = 0; i < sizeof functions / sizeof *functions; i++) {
+		if ((functions[i].in & 1 << which) == 0)
+			continue;
+		lua_pushcfunction(L, functions[i].function);
+		lua_setfield(L, -2, functions[i].name);
+	}
+	for (size_t i = 0; i < sizeof numbers / sizeof *numbers; i++) {
+		lua_pushinteger(L, numbers[i].value);
+		lua_setfield(L, -2, numbers[i].name);
+	}
+	lua_pushliteral(L, "7.0.15");
+	lua_setfield(L, -2, "REDIS_VERSION");
+}
+
+#endif

@@ -1,0 +1,426 @@
+/*
+ * replies.c - answers of commands as Lua values, and the value of a script as an answer. Both as in Redis 7.0.
+ */
+#include "script/script.h"
+
+#ifdef WITH_LUA
+
+#include <math.h>
+#include <stdio.h>
+#include <stdlib.h>
+
+#include "common/integer.h"
+#include "interpreter.h"
+
+#define FORMAT_SIZE 3 /* "txt" before a verbatim string */
+
+/* ---- from the protocol to Lua. The answers are this server's own. */
+
+/* Take n bytes and CR LF off an answer. */
+static Slice
+take(lua_State *L, Slice *answer, size_t n)
+{
+	Slice taken = slice_of(answer->data, n);
+
+	if (answer->len < 2 || n > answer->len - 2)
+		interpreter_must(interpreter_of(L), status_fail(ST_INTERNAL, "a command's answer is cut off"));
+	*answer = slice_of(answer->data + n + 2, answer->len - n - 2);
+	return taken;
+}
+
+static Slice
+take_line(lua_State *L, Slice *answer)
+{
+	const uint8_t *end = answer->len > 1 ? memchr(answer->data + 1, '\r', answer->len - 1) : NULL;
+
+	return take(L, answer, end != NULL ? (size_t) (end - answer->data) : SIZE_MAX);
+}
+
+/* Replace the value on top of the stack by { name = value }. */
+static void
+wrap(lua_State *L, const char *name)
+{
+	lua_createtable(L, 0, 1);
+	lua_insert(L, -2);
+	lua_setfield(L, -2, name);
+}
+
+static void
+push_wrapped(lua_State *L, const char *name, Slice text)
+{
+	push_slice(L, text);
+	wrap(L, name);
+}
+
+void
+reply_push_error(lua_State *L, Slice text)
+{
+	push_wrapped(L, "err", text);
+}
+
+static void
+push_verbatim(lua_State *L, Slice s)
+{
+	size_t before = s.len > FORMAT_SIZE ? FORMAT_SIZE + 1 : s.len;
+
+	push_wrapped(L, "string", slice_of(s.data + before, s.len - before));
+	push_slice(L, slice_of(s.data, before > 0 ? before - 1 : 0));
+	lua_setfield(L, -2, "format");
+	wrap(L, "verbatim_string");
+}
+
+static void push_next(lua_State *L, Slice *answer);
+
+static void
+push_elements(lua_State *L, uint8_t type, int n, Slice *answer)
+{
+	luaL_checkstack(L, 4, "the answer is nested too deeply");
+	lua_createtable(L, type == '*' ? n : 0, type == '*' ? 0 : n);
+	for (int i = 1; i <= n; i++) {
+		push_next(L, answer);
+		if (type == '*') {
+			lua_rawseti(L, -2, i);
+			continue;
+		}
+		if (type == '%')
+			push_next(L, answer);
+		else
+			lua_pushboolean(L, true);
+		lua_rawset(L, -3);
+	}
+	if (type != '*')
+		wrap(L, type == '%' ? "map" : "set");
+}
+
+/* A type whose line has a number. */
+static void
+push_counted(lua_State *L, uint8_t type, Slice digits, Slice *answer)
+{
+	int64_t n = 0;
+
+	if (!integer_parse(digits, &n))
+		interpreter_must(interpreter_of(L), status_fail(ST_INTERNAL, "a command's answer is malformed"));
+	if (type == ':')
+		lua_pushnumber(L, (lua_Number) n);
+	else if (n < 0)
+		lua_pushboolean(L, false);
+	else if (type == '$')
+		push_slice(L, take(L, answer, (size_t) n));
+	else if (type == '=')
+		push_verbatim(L, take(L, answer, (size_t) n));
+	else
+		push_elements(L, type, (int) n, answer);
+}
+
+static void
+push_next(lua_State *L, Slice *answer)
+{
+	Slice line = take_line(L, answer), rest = slice_of(line.data + 1, line.len - 1);
+
+	switch (line.data[0]) {
+	case '+':
+		push_wrapped(L, "ok", rest);
+		break;
+	case '-':
+		reply_push_error(L, rest);
+		break;
+	case '_':
+		lua_pushnil(L);
+		break;
+	case '#':
+		lua_pushboolean(L, rest.data[0] == 't');
+		break;
+	case ',':
+		lua_pushnumber(L, strtod((const char *) rest.data, NULL)); /* CR ends it */
+		wrap(L, "double");
+		break;
+	default:
+		push_counted(L, line.data[0], rest, answer);
+	}
+}
+
+void
+reply_push(lua_State *L, Slice answer)
+{
+	push_next(L, &answer);
+}
+
+/* ---- from Lua to the protocol */
+
+typedef struct Writer {
+	Interpreter *in;
+	lua_State *L;
+	Buf *out;
+	size_t max;
+	bool resp3;
+	int depth;
+} Writer;
+
+static void
+put(const Writer *w, Slice s)
+{
+	if (w->out->len + s.len > w->max)
+		interpreter_must(
+			w->in,
+			status_fail(ST_BATCH_TOO_LARGE,
+						"the answer of the script takes more than %zu bytes: nothing was written", w->max));
+	interpreter_must(w->in, buf_append_slice(w->out, s));
+}
+
+static void
+put_text(const Writer *w, const char *text)
+{
+	put(w, slice_str(text));
+}
+
+static void
+put_number(const Writer *w, char type, int64_t n)
+{
+	char text[INTEGER_TEXT_MAX + 4] = { type, '-' };
+	size_t len = n < 0 ? 2 : 1;
+
+	len += integer_format_u64(n < 0 ? 0 - (uint64_t) n : (uint64_t) n, text + len);
+	text[len++] = '\r';
+	text[len++] = '\n';
+	put(w, slice_of(text, len));
+}
+
+static void
+put_bulk(const Writer *w, Slice s)
+{
+	put_number(w, '$', (int64_t) s.len);
+	put(w, s);
+	put_text(w, "\r\n");
+}
+
+/* With spaces for CR and LF, or a script could forge answers. */
+static void
+put_in_line(const Writer *w, Slice s)
+{
+	put(w, s);
+	for (size_t i = w->out->len - s.len; i < w->out->len; i++)
+		if (w->out->data[i] == '\r' || w->out->data[i] == '\n')
+			w->out->data[i] = ' ';
+}
+
+static void
+put_line(const Writer *w, const char *type, Slice s)
+{
+	put_text(w, type);
+	put_in_line(w, s);
+	put_text(w, "\r\n");
+}
+
+/* As Redis takes the texts of errors and statuses. */
+static Slice
+up_to_zero(Slice s)
+{
+	const uint8_t *zero = memchr(s.data, 0, s.len);
+
+	return zero != NULL ? slice_of(s.data, (size_t) (zero - s.data)) : s;
+}
+
+static Slice
+without_line_ends(Slice s)
+{
+	while (s.len > 0 && (s.data[s.len - 1] == '\r' || s.data[s.len - 1] == '\n'))
+		s.len--;
+	return s;
+}
+
+static void
+put_error(const Writer *w, Slice text, Slice suffix)
+{
+	put_text(w, "-");
+	put_in_line(w, suffix.len > 0 ? up_to_zero(text) : without_line_ends(up_to_zero(text)));
+	put_line(w, "", suffix);
+}
+
+void
+reply_put_error(Interpreter *in, Slice text, Slice suffix, Buf *out)
+{
+	put_error(&(Writer){ .in = in, .out = out, .max = SIZE_MAX }, text, suffix);
+}
+
+static void put_value(Writer *w);
+
+/* The next functions find the value of their field on top of the stack. False: it is not of their form. */
+
+static bool
+put_err(Writer *w)
+{
+	put_error(w, string_at(w->L, -1), slice_of(NULL, 0));
+	return true;
+}
+
+static bool
+put_ok(Writer *w)
+{
+	put_line(w, "+", up_to_zero(string_at(w->L, -1)));
+	return true;
+}
+
+static bool
+put_double(Writer *w)
+{
+	double d = lua_tonumber(w->L, -1);
+	char text[40] = "nan";
+
+	if (!isnan(d))
+		snprintf(text, sizeof text, "%.17g", d);
+	if (w->resp3)
+		put_line(w, ",", slice_str(text));
+	else
+		put_bulk(w, slice_str(text));
+	return true;
+}
+
+static bool
+put_big_number(Writer *w)
+{
+	Slice digits = string_at(w->L, -1);
+
+	if (!w->resp3)
+		put_number(w, '$', (int64_t) digits.len);
+	put_line(w, w->resp3 ? "(" : "", digits);
+	return true;
+}
+
+static bool
+put_verbatim(Writer *w)
+{
+	int table = lua_gettop(w->L);
+	char format[FORMAT_SIZE + 2];
+	Slice text;
+
+	if (push_field(w->L, table, "format") != LUA_TSTRING || push_field(w->L, table, "string") != LUA_TSTRING)
+		return false;
+	text = string_at(w->L, -1);
+	if (!w->resp3) {
+		put_bulk(w, text);
+		return true;
+	}
+	snprintf(format, sizeof format, "%-3.3s:", lua_tostring(w->L, -2));
+	put_number(w, '=', (int64_t) (text.len + FORMAT_SIZE + 1));
+	put_text(w, format);
+	put(w, text);
+	put_text(w, "\r\n");
+	return true;
+}
+
+static void
+put_members(Writer *w, bool with_values)
+{
+	lua_State *L = w->L;
+	int64_t n = 0;
+
+	for (lua_pushnil(L); lua_next(L, -2); lua_pop(L, 1))
+		n++;
+	if (w->resp3)
+		put_number(w, with_values ? '%' : '~', n);
+	else
+		put_number(w, '*', with_values ? 2 * n : n);
+	for (lua_pushnil(L); lua_next(L, -2); lua_pop(L, 1)) {
+		lua_pushvalue(L, -2);
+		put_value(w);
+		lua_pop(L, 1);
+		if (with_values)
+			put_value(w);
+	}
+}
+
+static bool
+put_map(Writer *w)
+{
+	put_members(w, true);
+	return true;
+}
+
+static bool
+put_set(Writer *w)
+{
+	put_members(w, false);
+	return true;
+}
+
+/* It ends before the first nil. */
+static void
+put_array(Writer *w)
+{
+	int n = 0;
+
+	for (; lua_rawgeti(w->L, -1, n + 1), !lua_isnil(w->L, -1); n++)
+		lua_pop(w->L, 1);
+	lua_pop(w->L, 1);
+	put_number(w, '*', n);
+	for (int i = 1; i <= n; i++) {
+		lua_rawgeti(w->L, -1, i);
+		put_value(w);
+		lua_pop(w->L, 1);
+	}
+}
+
+/* A table with such a field stands for another type than an array. The first one counts. */
+static const struct {
+	const char *field;
+	int type;
+	bool (*put)(Writer *w);
+} forms[] = {
+	{ "err", LUA_TSTRING, put_err },
+	{ "ok", LUA_TSTRING, put_ok },
+	{ "double", LUA_TNUMBER, put_double },
+	{ "big_number", LUA_TSTRING, put_big_number },
+	{ "verbatim_string", LUA_TTABLE, put_verbatim },
+	{ "map", LUA_TTABLE, put_map },
+	{ "set", LUA_TTABLE, put_set },
+};
+
+static void
+put_table(Writer *w)
+{
+	int table = lua_gettop(w->L);
+	bool done = false;
+
+	interpreter_check(w->in);
+	if (w->depth == DEPTH_MAX || !lua_checkstack(w->L, 6)) {
+		put_text(w, "-ERR reached lua stack limit\r\n");
+		return;
+	}
+	w->depth++;
+	for (size_t i = 0; i < sizeof forms / sizeof *forms && !done; i++) {
+		done = push_field(w->L, table, forms[i].field) == forms[i].type && forms[i].put(w);
+		lua_settop(w->L, table);
+	}
+	if (!done)
+		put_array(w);
+	w->depth--;
+}
+
+/* The value on top of the stack, which stays there. */
+static void
+put_value(Writer *w)
+{
+	int type = lua_type(w->L, -1);
+	bool yes = lua_toboolean(w->L, -1);
+
+	if (type == LUA_TSTRING)
+		put_bulk(w, string_at(w->L, -1));
+	else if (type == LUA_TNUMBER)
+		put_number(w, ':', whole_number(lua_tonumber(w->L, -1)));
+	else if (type == LUA_TTABLE)
+		put_table(w);
+	else if (type == LUA_TBOOLEAN && w->in->version == 3 && w->resp3)
+		put_text(w, yes ? "#t\r\n" : "#f\r\n");
+	else if (type == LUA_TBOOLEAN && (yes || w->in->version == 3))
+		put_number(w, ':', yes);
+	else
+		put_text(w, w->resp3 ? "_\r\n" : "$-1\r\n");
+}
+
+void
+reply_put(Interpreter *in, const ScriptCall *call, Buf *out)
+{
+	put_value(&(Writer){ in, in->L, out, call->answer_max, call->version == 3, 0 });
+}
+
+#endif
