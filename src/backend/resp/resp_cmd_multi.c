@@ -25,6 +25,7 @@
 #include "resp_length.h"
 #include "resp_link.h"
 #include "resp_multi.h"
+#include "resp_shards.h"
 
 /* Requests that wait for EXEC, with their arguments: what one transaction can write, and a little. */
 #define QUEUE_BYTES_MAX (2 * (size_t) KV_RECORD_MAX)
@@ -486,6 +487,7 @@ run_queue(Txn *t, void *arg)
 	Status st = ST_OK;
 
 	k->database = x->database;
+	buf_clear(&k->for_shards);
 	if (has_others(x->m))
 		txn_be_exact(t);
 	if (!may_write(x->m))
@@ -552,19 +554,6 @@ goes_to_all_shards(const struct RespMulti *m)
 	return false;
 }
 
-static Status
-publish_elsewhere(const Exec *x)
-{
-	Slice *args = (Slice *) (void *) x->m->args.data;
-	size_t n;
-	const Queued *q = queue_of(x->m, &n);
-
-	for (size_t i = 0; i < n; args += q[i++].n)
-		if (resp_goes_to_all_shards(q[i].command))
-			KV_TRY(resp_publish_elsewhere(x->k, &(RespRequest){ q[i].command, q[i].n, args }));
-	return ST_OK;
-}
-
 /* RouteHere */
 static Status
 exec_here(void *arg)
@@ -574,7 +563,7 @@ exec_here(void *arg)
 	if (!has_others(x->m) && !goes_to_all_shards(x->m)) /* they are done once it is committed */
 		return resp_txn(x->k, run_queue, arg, x->mark);
 	KV_TRY(op_txn(&x->k->client, RESP_DEADLINE_MS, run_queue, arg, NULL));
-	return x->m->changed ? ST_OK : publish_elsewhere(x);
+	return x->m->changed ? ST_OK : resp_tell_other_shards(x->k);
 }
 
 /* All requests that the leader needs. */

@@ -1,303 +1,57 @@
 /*
- * resp_cmd_script.c - the scripts that kvd recognises, for EVAL and EVALSHA.
+ * resp_cmd_script.c - EVAL, EVALSHA and SCRIPT.
  *
- * kvd runs no Lua. But clients release a lock with a script, because "delete the key if its value is mine" is no
- * command of Redis, and some count with one. So these few scripts are known, by their digest or by their text, and are
- * done here.
- *
- * Each spelling of a text has its own digest, which the node that the client talks to remembers (resp_digests.h). That
- * node replaces it by the digest in the table below, which all nodes know, before it queues or forwards EVALSHA.
+ * A built-in script (resp_builtin.h) runs for everybody. Any other one needs Lua and the permission.
  */
-#include <stdio.h>
-
-#include "common/integer.h"
 #include "resp_answer.h"
-#include "resp_commands.h"
-#include "resp_digests.h"
-#include "resp_options.h"
+#include "resp_builtin.h"
+#include "resp_script.h"
+#include "resp_shards.h"
 #include "resp_word.h"
-
-/* Arguments: EVAL text n, then n keys, the locks, then others. */
-enum { SCRIPT = 1, KEYS, FIRST_KEY };
-
-typedef struct Locks {
-	const Slice *key;
-	int n;
-	const Slice *arg; /* who holds them, a time, more */
-} Locks;
-
-typedef struct Script {
-	const char *digest; /* SHA-1 of the text as the client sends it, or as it is here */
-	const char *text;   /* without blanks, in lower case, quotes as '; NULL: known by its digest alone */
-	int args;           /* behind the keys */
-	Status (*run)(RespClient *k, const Locks *l);
-} Script;
-
-/* ---- what they do. The answer is the number of locks that were taken, kept or released ---- */
-
-/* NOT_FOUND: it is free, or somebody else's. */
-static Status
-get_mine(RespClient *k, const Locks *l, int i, Entry *e)
-{
-	Status st = resp_get(k, l->key[i], e);
-
-	return st == ST_OK && !slice_eq(e->value, l->arg[0]) ? ST_NOT_FOUND : st;
-}
-
-static Status
-release(RespClient *k, const Locks *l)
-{
-	int released = 0;
-	Entry e;
-
-	for (int i = 0; i < l->n; i++) {
-		Status st = get_mine(k, l, i, &e);
-
-		if (st == ST_NOT_FOUND)
-			continue;
-		KV_TRY(st);
-		KV_TRY(txn_delete(k->txn, resp_internal(k, l->key[i])));
-		released++;
-	}
-	return resp_int(k, released);
-}
-
-/* The deadline that is arg[1] after `from`, ms since 1970. */
-static Status
-deadline(const Locks *l, bool seconds, int64_t from, uint64_t *expire_ms)
-{
-	RespTimeUnit unit = { .seconds = seconds };
-	RespExpireOptions o;
-
-	KV_TRY(resp_expire_options(seconds ? "expire" : "pexpire", l->arg + 1, 1, unit, from, &o));
-	*expire_ms = resp_expire_ms(o.at_ms);
-	return ST_OK;
-}
-
-/* All of them, or none. longer: beyond the deadline that there is. */
-static Status
-keep(RespClient *k, const Locks *l, bool seconds, bool longer)
-{
-	int64_t from = resp_now(k);
-	uint64_t expire_ms;
-	Status st;
-	Entry e;
-
-	for (int i = 0; i < l->n; i++) {
-		st = get_mine(k, l, i, &e);
-		if (st == ST_NOT_FOUND || (st == ST_OK && longer && e.expire_ms == 0))
-			return resp_int(k, 0);
-		KV_TRY(st);
-		from = longer ? (int64_t) e.expire_ms : from;
-	}
-	st = deadline(l, seconds, from, &expire_ms);
-	if (st != ST_OK)
-		return resp_refuse(k, st);
-	for (int i = 0; i < l->n; i++)
-		KV_TRY(txn_touch(k->txn, resp_internal(k, l->key[i]), expire_ms));
-	return resp_int(k, l->n);
-}
-
-static Status
-keep_ms(RespClient *k, const Locks *l)
-{
-	return keep(k, l, false, false);
-}
-
-static Status
-keep_s(RespClient *k, const Locks *l)
-{
-	return keep(k, l, true, false);
-}
-
-/* arg[2]: "0" adds to the deadline. */
-static Status
-extend(RespClient *k, const Locks *l)
-{
-	return keep(k, l, false, resp_is_word(l->arg[2], "0"));
-}
-
-/* All of them, or none. */
-static Status
-acquire(RespClient *k, const Locks *l)
-{
-	uint64_t expire_ms;
-	Status st;
-	Entry e;
-
-	for (int i = 0; i < l->n; i++) {
-		st = resp_get(k, l->key[i], &e);
-		if (st == ST_OK)
-			return resp_int(k, 0);
-		if (st != ST_NOT_FOUND)
-			return st;
-	}
-	st = deadline(l, false, resp_now(k), &expire_ms);
-	if (st != ST_OK)
-		return resp_refuse(k, st);
-	for (int i = 0; i < l->n; i++)
-		KV_TRY(txn_put(k->txn, resp_internal(k, l->key[i]), l->arg[0], expire_ms));
-	return resp_int(k, l->n);
-}
-
-/* ---- counters. The answer is the new number ---- */
-
-static Status
-increment(RespClient *k, const Locks *l)
-{
-	Slice words[] = { slice_str("incrby"), l->key[0], l->arg[0] };
-	const RespCommand *incrby = resp_find(words[0]);
-
-	return incrby->run(k, &(RespRequest){ incrby, 3, words });
-}
-
-/* A key that is absent stays so, and the answer is null. */
-static Status
-increment_existing(RespClient *k, const Locks *l)
-{
-	bool exists;
-
-	KV_TRY(resp_check_key(l->key[0]));
-	KV_TRY(txn_exists(k->txn, resp_internal(k, l->key[0]), &exists));
-	return exists ? increment(k, l) : resp_null(k);
-}
-
-#define INCREMENT "returnredis.call('incrby',keys[1],argv[1])"
-#define IF_MINE "ifredis.call('get',keys[1])==argv[1]thenreturnredis.call("
-#define ELSE_NOT ")elsereturn0end"
-
-static const Script scripts[] = {
-	/* redis-py: Lock.release(), reacquire(), extend() */
-	{ "c3f8721cbb97f72bc19e972846bd7aaf91901658", NULL, 1, release },
-	{ "1cac51482acf5858da00f6d685d68f886cd6b6b2", NULL, 2, keep_ms },
-	{ "a4e8783852e6b949f9ef3a97212805108459a890", NULL, 3, extend },
-	/* redlock 4 of npm */
-	{ "e5a322e2634ef59a516e8ea150cb085afafee684", NULL, 2, acquire },
-	{ "0f0f23b9048b36752b5be114f357ba083449f908", NULL, 1, release },
-	{ "ce46f80993d5dac20dd066eb301a4e37994bdbed", NULL, 2, keep_ms },
-	/* redlock 5 */
-	{ "96da70f7716f27d278a5218544df37fd8b0a5e4c", NULL, 2, acquire },
-	{ "e4612211c9f8f51c257e26e056b0a654b3187242", NULL, 1, release },
-	{ "aed6f382e410db8ba7926d4e5e9aab410bf2a78a", NULL, 2, keep_ms },
-	/* everybody else, with blanks and quotes of their own */
-	{ "68861aa8724846c4d49fb1b44ff4aa7d57e0fe5c", IF_MINE "'del',keys[1]" ELSE_NOT, 1, release },
-	{ "9a986bcc6034fd4f6b064f07ab6b02d8bd2631e2", IF_MINE "'pexpire',keys[1],argv[2]" ELSE_NOT, 2, keep_ms },
-	{ "9d14560700a7bb3af67165b582245aab2b4f080e", IF_MINE "'expire',keys[1],argv[2]" ELSE_NOT, 2, keep_s },
-	/* django-redis: incr() and decr(). If these are refused, it reads and writes, and loses increments */
-	{ "f4a7da3e5d8ea3b46642af08427151cae0190400",
-	  "localexists=redis.call('exists',keys[1])if(exists==1)then" INCREMENT "elsereturnfalseend", 1,
-	  increment_existing },
-	{ "4d15273b16b10c15e1d9202cbe93c959ab7d250b", INCREMENT, 1, increment },
-};
-
-static bool
-says(const Script *s, Slice text)
-{
-	const char *want = s->text;
-
-	for (size_t i = 0; want != NULL && i < text.len; i++) {
-		uint8_t c = text.data[i];
-
-		if (c == ' ' || c == '\t' || c == '\r' || c == '\n' || c == ';')
-			continue;
-		c = c == '"' ? '\'' : c >= 'A' && c <= 'Z' ? c | 0x20 : c;
-		if (*want == '\0' || c != (uint8_t) *want++)
-			return false;
-	}
-	return want != NULL && *want == '\0';
-}
-
-#define SCRIPTS (sizeof scripts / sizeof *scripts)
-#define DIGEST_DIGITS (2 * (size_t) SHA1_SIZE)
-_Static_assert(SCRIPTS <= RESP_DIGEST_SCRIPTS, "resp_digests.c has a byte for the number of a script");
-
-/* False: these are not 40 hexadecimal digits. */
-static bool
-parse_digest(Slice digits, uint8_t out[SHA1_SIZE])
-{
-	memset(out, 0, SHA1_SIZE);
-	for (size_t i = 0; i < digits.len && i < DIGEST_DIGITS; i++) {
-		int c = digits.data[i], letter = c | 0x20;
-
-		if ((c < '0' || c > '9') && (letter < 'a' || letter > 'f'))
-			return false;
-		out[i / 2] = (uint8_t) (out[i / 2] << 4 | (c <= '9' ? c - '0' : letter - 'a' + 10));
-	}
-	return digits.len == DIGEST_DIGITS;
-}
-
-static void
-digest_of(Slice text, char out[DIGEST_DIGITS + 1])
-{
-	uint8_t digest[SHA1_SIZE];
-
-	sha1(text, digest);
-	for (size_t i = 0; i < SHA1_SIZE; i++)
-		snprintf(out + 2 * i, 3, "%02x", digest[i]);
-}
-
-static const Script *
-find_by_digest(Slice digits)
-{
-	uint8_t digest[SHA1_SIZE];
-	size_t loaded;
-
-	for (size_t i = 0; i < SCRIPTS; i++)
-		if (resp_is_word(digits, scripts[i].digest))
-			return &scripts[i];
-	return parse_digest(digits, digest) && resp_digests_get(digest, &loaded) ? &scripts[loaded] : NULL;
-}
-
-static const Script *
-find_by_text(Slice text)
-{
-	char digits[DIGEST_DIGITS + 1];
-
-	for (size_t i = 0; i < SCRIPTS; i++)
-		if (says(&scripts[i], text))
-			return &scripts[i];
-	digest_of(text, digits);
-	return find_by_digest(slice_str(digits));
-}
-
-static void
-remember(Slice text)
-{
-	const Script *s = find_by_text(text);
-	uint8_t digest[SHA1_SIZE];
-
-	if (s == NULL)
-		return;
-	sha1(text, digest);
-	resp_digests_put(digest, (size_t) (s - scripts));
-}
-
-static bool
-is_evalsha(const RespRequest *r)
-{
-	return strcmp(r->command->name, "evalsha") == 0;
-}
 
 static Status cmd_eval(RespClient *k, const RespRequest *r);
 static Status cmd_script_load(RespClient *k, const RespRequest *r);
 
+static bool
+names_digest(const RespRequest *r)
+{
+	return strncmp(r->command->name, "evalsha", 7) == 0;
+}
+
 void
 resp_script_prepare(RespRequest *r)
 {
-	const Script *s;
+	const Builtin *b;
 
 	if (r->command->run == cmd_script_load)
-		remember(r->arg[2]);
+		(void) resp_builtin_spelled(r->arg[2]);
 	if (r->command->run != cmd_eval)
 		return;
-	if (!is_evalsha(r)) {
-		remember(r->arg[SCRIPT]);
-		return;
-	}
-	s = find_by_digest(r->arg[SCRIPT]);
-	if (s != NULL)
-		r->arg[SCRIPT] = slice_str(s->digest);
+	if (!names_digest(r))
+		(void) resp_builtin_spelled(r->arg[1]);
+	else if ((b = resp_builtin_of_digest(r->arg[1])) != NULL && (r->command->flags & RESP_READ) == 0)
+		r->arg[1] = resp_builtin_digits(b);
 }
+
+static const Builtin *
+builtin_of(const ScriptDigest *d)
+{
+	char digits[SCRIPT_DIGITS + 1];
+
+	script_digest_text(d, digits);
+	return resp_builtin_of_digest(slice_str(digits));
+}
+
+/* A script also runs when its text cannot be stored. EVALSHA then asks for the text again. */
+static Status
+store_if_possible(RespClient *k, const ScriptDigest *d, Slice text, bool for_good)
+{
+	if (resp_script_allowed() != ST_OK || script_store_is_open() != ST_OK || text.len > SCRIPT_TEXT_MAX)
+		return ST_OK;
+	return script_store_put(k, d, text, for_good);
+}
+
+/* ---- EVAL */
 
 /* Clients then send the text. */
 static Status
@@ -307,97 +61,208 @@ no_script(RespClient *k)
 }
 
 static Status
-unknown(RespClient *k)
+run_text(RespClient *k, ScriptCall *call, Slice text, bool read_only)
 {
-	return resp_error(k, "ERR kvd runs no scripts, except some that handle a lock or a counter");
+	const Builtin *b = read_only ? NULL : builtin_of(&call->digest);
+	Status st = resp_script_allowed();
+	unsigned flags = 0;
+
+	if (b != NULL && (st != ST_OK || resp_builtin_fits(b, call))) {
+		KV_TRY(store_if_possible(k, &call->digest, text, false));
+		return resp_builtin_run(k, b, call);
+	}
+	if (st == ST_OK)
+		st = resp_script_compile(k, &call->digest, text, &flags);
+	if (st != ST_OK)
+		return resp_script_refuse(k, st);
+	KV_TRY(store_if_possible(k, &call->digest, text, false));
+	return resp_script_run(k, call, flags, read_only);
 }
 
-/* ---- commands */
-
-/* RespKeyPlaces.find: the number of keys is an argument. */
-static RespKeys
-find_keys(const RespRequest *r)
+static Status
+run_stored(RespClient *k, ScriptCall *call, bool read_only)
 {
-	int64_t n;
+	unsigned flags = 0;
+	bool ready = resp_script_allowed() == ST_OK && resp_script_is_compiled(&call->digest, false, &flags);
+	Buf text = { 0 };
+	Status st = script_store_use(k, &call->digest, ready ? NULL : &text);
 
-	if (!integer_parse(r->arg[KEYS], &n) || n < 1 || n > r->n - FIRST_KEY)
-		return (RespKeys){ 0 };
-	return (RespKeys){ r->arg + FIRST_KEY, (size_t) n, 1 };
+	if (st == ST_NOT_FOUND)
+		return no_script(k);
+	if (st == ST_OK && !ready)
+		(void) resp_builtin_spelled(slice_buf(&text)); /* another node may have stored it */
+	if (st == ST_OK)
+		st = ready ? resp_script_run(k, call, flags, read_only) : run_text(k, call, slice_buf(&text), read_only);
+	buf_free(&text);
+	return st;
+}
+
+static Status
+eval(RespClient *k, const RespRequest *r)
+{
+	bool read_only = (r->command->flags & RESP_READ) != 0;
+	ScriptCall call = { 0 };
+	const Builtin *b;
+	Status st;
+
+	if (names_digest(r) && r->arg[1].len != SCRIPT_DIGITS)
+		return no_script(k);
+	st = resp_script_arguments(r, &call);
+	if (st != ST_OK)
+		return resp_refuse(k, st);
+	if (!names_digest(r)) {
+		call.digest = script_digest(r->arg[1]);
+		return run_text(k, &call, r->arg[1], read_only);
+	}
+	if (!read_only && (b = resp_builtin_of_digest(r->arg[1])) != NULL)
+		return resp_builtin_run(k, b, &call);
+	return script_digest_parse(r->arg[1], &call.digest) ? run_stored(k, &call, read_only) : no_script(k);
 }
 
 static Status
 cmd_eval(RespClient *k, const RespRequest *r)
 {
-	bool by_digest = is_evalsha(r);
-	const Script *s = by_digest ? find_by_digest(r->arg[SCRIPT]) : find_by_text(r->arg[SCRIPT]);
-	int64_t keys;
-	Locks l;
+	return resp_atomic_everywhere(k, r, eval);
+}
 
-	if (by_digest && r->arg[SCRIPT].len != DIGEST_DIGITS)
-		return no_script(k);
-	if (!integer_parse(r->arg[KEYS], &keys))
-		return resp_error(k, "ERR value is not an integer or out of range");
-	if (keys > r->n - FIRST_KEY)
-		return resp_error(k, "ERR Number of keys can't be greater than number of args");
-	if (keys < 0)
-		return resp_error(k, "ERR Number of keys can't be negative");
-	if (s == NULL)
-		return by_digest ? no_script(k) : unknown(k);
-	l = (Locks){ r->arg + FIRST_KEY, (int) keys, r->arg + FIRST_KEY + keys };
-	if (l.n < 1 || r->n - FIRST_KEY - l.n < s->args || (s->text != NULL && l.n > 1))
-		return resp_error(k, "ERR this script takes %s and %d arguments",
-						  s->text != NULL ? "one key" : "the keys of locks", s->args);
-	return s->run(k, &l);
+/* ---- SCRIPT */
+
+static Status
+script_exists(RespClient *k, const RespRequest *r)
+{
+	bool allowed = resp_script_allowed() == ST_OK;
+
+	KV_TRY(resp_array(k, (size_t) r->n - 2));
+	for (int i = 2; i < r->n; i++) {
+		bool there = resp_builtin_of_digest(r->arg[i]) != NULL;
+		ScriptDigest d;
+
+		if (!there && allowed && script_digest_parse(r->arg[i], &d))
+			KV_TRY(script_store_has(k, &d, &there));
+		KV_TRY(resp_int(k, there));
+	}
+	return ST_OK;
 }
 
 static Status
 cmd_script_exists(RespClient *k, const RespRequest *r)
 {
-	KV_TRY(resp_array(k, (size_t) r->n - 2));
-	for (int i = 2; i < r->n; i++)
-		KV_TRY(resp_int(k, find_by_digest(r->arg[i]) != NULL));
-	return ST_OK;
+	return resp_atomic(k, r, script_exists);
+}
+
+static Status
+load_lua(RespClient *k, const RespRequest *r, const ScriptDigest *d)
+{
+	unsigned flags;
+	bool there = false;
+
+	KV_TRY(resp_script_allowed());
+	KV_TRY(resp_script_compile(k, d, r->arg[2], &flags));
+	KV_TRY(script_store_has(k, d, &there));
+	if (!there) /* workers load their scripts at each start, and have to start on a full disk, too */
+		KV_TRY(script_store_is_open());
+	return resp_script_share(k, r);
+}
+
+static Status
+script_load_text(RespClient *k, const RespRequest *r)
+{
+	ScriptDigest d = script_digest(r->arg[2]);
+	char digits[SCRIPT_DIGITS + 1];
+	Status st = builtin_of(&d) != NULL ? ST_OK : load_lua(k, r, &d);
+
+	if (st != ST_OK)
+		return resp_script_refuse(k, st);
+	KV_TRY(store_if_possible(k, &d, r->arg[2], true));
+	script_digest_text(&d, digits);
+	return resp_text(k, digits);
 }
 
 static Status
 cmd_script_load(RespClient *k, const RespRequest *r)
 {
-	char digits[DIGEST_DIGITS + 1];
-
-	if (find_by_text(r->arg[2]) == NULL)
-		return unknown(k);
-	digest_of(r->arg[2], digits);
-	return resp_text(k, digits);
+	return resp_atomic_everywhere(k, r, script_load_text);
 }
 
+/* TxnBody. The built-in scripts stay, so there is nothing to do for a client that has no others. */
+static Status
+flush_step(Txn *t, void *more)
+{
+	*(bool *) more = false;
+	return rights_command(ACCESS_SCRIPT, "script|flush") == ST_OK ? script_store_flush(t, more) : ST_OK;
+}
+
+static Status
+flush_last(RespClient *k, const RespRequest *r)
+{
+	bool more;
+
+	KV_TRY(flush_step(k->txn, &more));
+	if (more)
+		return status_fail(ST_BATCH_TOO_LARGE, "there are too many scripts to delete them in a transaction");
+	if (rights_command(ACCESS_SCRIPT, "script|flush") == ST_OK && script_store_is_open() != ST_BUSY)
+		KV_TRY(resp_script_share(k, r));
+	return resp_ok(k);
+}
+
+static Status
+cmd_script_flush(RespClient *k, const RespRequest *r)
+{
+	bool more = k->txn == NULL;
+
+	if (r->n > 3 || (r->n == 3 && !resp_is_word(r->arg[2], "sync") && !resp_is_word(r->arg[2], "async")))
+		return resp_error(k, "ERR SCRIPT FLUSH only support SYNC|ASYNC option");
+	while (more) {
+		Status st;
+
+		KV_TRY(resp_commit(k));
+		st = op_txn(&k->client, RESP_DEADLINE_MS, flush_step, &more, NULL);
+		if (st != ST_OK)
+			return resp_refuse(k, st);
+	}
+	return resp_atomic_everywhere(k, r, flush_last);
+}
+
+static Status
+cmd_script_kill(RespClient *k, const RespRequest *r)
+{
+	(void) r;
+	return resp_script_kill(k, RUNS_SCRIPT);
+}
+
+static Status
+cmd_script_debug(RespClient *k, const RespRequest *r)
+{
+	return resp_is_word(r->arg[2], "no") ? resp_ok(k) : resp_error(k, "ERR kvd has no debugger for scripts");
+}
+
+#define KEYS { 3, 3, 1, resp_script_keys }
+#define SHARED (RESP_WRITE | RESP_ALL_SHARDS)
+
+/* clang-format off */
 const RespCommand resp_script_commands[] = {
-	{ "eval",
-	  cmd_eval,
-	  -3,
-	  RESP_ATOMIC,
-	  ACCESS_KEYS,
-	  { 3, 3, 1, find_keys },
-	  PROTO_PUT,
-	  "scripting",
-	  "script numkeys [key ...] [arg ...]",
-	  "Runs one of the known scripts for locks and counters." },
-	{ "evalsha",
-	  cmd_eval,
-	  -3,
-	  RESP_ATOMIC,
-	  ACCESS_KEYS,
-	  { 3, 3, 1, find_keys },
-	  PROTO_PUT,
-	  "scripting",
-	  "sha1 numkeys [key ...] [arg ...]",
-	  "Runs a known script by its digest." },
+	{ "eval", cmd_eval, -3, SHARED, ACCESS_KEYS, KEYS, PROTO_PUT, "scripting",
+	  "script numkeys [key ...] [arg ...]", "Runs a Lua script atomically." },
+	{ "eval_ro", cmd_eval, -3, RESP_READ, ACCESS_KEYS, KEYS, PROTO_GET, "scripting",
+	  "script numkeys [key ...] [arg ...]", "Runs a Lua script that does not write." },
+	{ "evalsha", cmd_eval, -3, SHARED, ACCESS_KEYS, KEYS, PROTO_PUT, "scripting",
+	  "sha1 numkeys [key ...] [arg ...]", "Runs a stored script by its digest." },
+	{ "evalsha_ro", cmd_eval, -3, RESP_READ, ACCESS_KEYS, KEYS, PROTO_GET, "scripting",
+	  "sha1 numkeys [key ...] [arg ...]", "Runs a stored script that does not write." },
+	{ "kvd|scripts", resp_script_shared, -4, RESP_WRITE | RESP_NO_MULTI, ACCESS_OWN, RESP_NO_KEYS, PROTO_PUT,
+	  "scripting", "command subcommand [arg ...]", "Runs a command of SCRIPT or FUNCTION on this shard only." },
 	{ "script", resp_cmd_nothing_to_do, -2, RESP_ALONE | RESP_PARENT, ACCESS_FREE, RESP_NO_KEYS, PROTO_PING,
 	  "scripting", "", "Commands about scripts." },
-	{ "script|exists", cmd_script_exists, -3, RESP_ALONE | RESP_PURE, ACCESS_FREE, RESP_NO_KEYS, PROTO_PING,
-	  "scripting", "sha1 [sha1 ...]", "Tells which scripts EVALSHA knows." },
-	{ "script|flush", resp_cmd_nothing_to_do, -2, RESP_ALONE | RESP_PURE, ACCESS_FREE, RESP_NO_KEYS,
-	  PROTO_PING, "scripting", "[ASYNC|SYNC]", "Does nothing: the scripts that are known stay so." },
-	{ "script|load", cmd_script_load, 3, RESP_ALONE | RESP_PURE, ACCESS_FREE, RESP_NO_KEYS, PROTO_PING,
-	  "scripting", "script", "Returns the digest by which EVALSHA knows a script." },
+	{ "script|debug", cmd_script_debug, 3, RESP_ALONE, ACCESS_FREE, RESP_NO_KEYS, PROTO_PING, "scripting",
+	  "YES|SYNC|NO", "Accepts NO: there is no debugger." },
+	{ "script|exists", cmd_script_exists, -3, RESP_READ, ACCESS_OWN, RESP_NO_KEYS, PROTO_PING, "scripting",
+	  "sha1 [sha1 ...]", "Tells which scripts EVALSHA knows." },
+	{ "script|flush", cmd_script_flush, -2, SHARED, ACCESS_OWN, RESP_NO_KEYS, PROTO_PING, "scripting",
+	  "[ASYNC|SYNC]", "Deletes all stored scripts." },
+	{ "script|kill", cmd_script_kill, 2, RESP_ALONE | RESP_LEADER, ACCESS_SCRIPT, RESP_NO_KEYS, PROTO_PING,
+	  "scripting", "", "Ends slow scripts, of which nothing is written." },
+	{ "script|load", cmd_script_load, 3, SHARED, ACCESS_OWN, RESP_NO_KEYS, PROTO_PING, "scripting", "script",
+	  "Stores a script, and returns the digest by which EVALSHA knows it." },
 	{ 0 },
 };
+/* clang-format on */

@@ -184,10 +184,6 @@ cmd_memory_usage(RespClient *k, const RespRequest *r)
 const RespCommand resp_server_commands[] = {
 	{ "wait", cmd_wait, 3, RESP_ALONE | RESP_LEADER, ACCESS_KEYS, RESP_NO_KEYS, PROTO_PING, "generic",
 	  "numreplicas timeout", "Waits until other nodes have what this connection has written." },
-	{ "function", resp_cmd_nothing_to_do, -2, RESP_ALONE | RESP_PARENT, ACCESS_FREE, RESP_NO_KEYS, PROTO_PING,
-	  "scripting", "", "Commands about functions." },
-	{ "function|flush", resp_cmd_nothing_to_do, -2, RESP_ALONE, ACCESS_FREE, RESP_NO_KEYS, PROTO_PING,
-	  "scripting", "[ASYNC|SYNC]", "Does nothing: there are no functions." },
 	{ "bgsave", cmd_bgsave, -1, RESP_ALONE | RESP_ADMIN, ACCESS_ADMIN, RESP_NO_KEYS, PROTO_CHECKPOINT,
 	  "server", "[SCHEDULE]", "Begins to write what is in memory to tables." },
 	{ "lastsave", cmd_lastsave, 1, RESP_ALONE | RESP_FAST, ACCESS_MONITOR, RESP_NO_KEYS, PROTO_PING, "server",

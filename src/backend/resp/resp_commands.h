@@ -30,6 +30,7 @@
 #define RESP_PATTERN 8192    /* it lists the keys that match a pattern: resp_pattern_prefix() */
 #define RESP_ALL_KEYS 16384  /* it is about all keys, so clients of Redis Cluster send it to each shard */
 #define RESP_PUBSUB 32768    /* it is about channels */
+#define RESP_ALL_SHARDS 262144 /* it may have something for the other shards (resp_shards.h) */
 #define RESP_BLOCKS 1048576  /* with READ or ATOMIC: it may wait for its keys to change (resp_block.h) */
 
 /* The keys of a request: every `step`-th one of `span` arguments. span 0: it has none. */
@@ -77,6 +78,7 @@ typedef struct RespCommand {
 	X(connection) \
 	X(database) \
 	X(expire) \
+	X(function) \
 	X(geo) \
 	X(geosearch) \
 	X(hash) \
@@ -155,11 +157,6 @@ bool resp_has_slots(void);
 /* ---- resp_cmd_command.c */
 /* The answer to CLIENT HELP and its like, for people. */
 KV_CHECK Status resp_help(RespClient *k, const RespCommand *parent);
-/* ---- resp_cmd_publish.c */
-/* Does this command have to reach other shards, too? */
-bool resp_goes_to_all_shards(const RespCommand *c);
-/* Such a request is committed here: send it to the others. OUTCOME_UNKNOWN: one of them has not confirmed it. */
-KV_CHECK Status resp_publish_elsewhere(RespClient *k, const RespRequest *r);
 /* ---- resp_cmd_script.c */
 /* For every request, before it is queued or forwarded: note the digest of a script, or translate the one it names. */
 void resp_script_prepare(RespRequest *r);

@@ -11,6 +11,7 @@
 #include "resp_multi.h"
 #include "resp_forward.h"
 #include "resp_roster.h"
+#include "resp_script.h"
 #include "resp_slot_guess.h"
 
 static size_t
@@ -77,6 +78,8 @@ shrink(Client *c, size_t keep)
 	RespClient *k = resp_client(c);
 
 	route_shrink(&k->router, keep);
+	if (k->for_shards.cap > keep)
+		buf_free(&k->for_shards);
 	if (k->held.cap > keep)
 		buf_free(&k->held);
 	if (k->parser.args.cap > keep && !resp_coming(&k->parser))
@@ -92,6 +95,7 @@ end(Client *c)
 
 	resp_multi_end(k);
 	resp_feed_end(k);
+	resp_script_end();
 	route_end(&k->router);
 	resp_roster_leave();
 	resp_slot_guess_end();
@@ -99,6 +103,7 @@ end(Client *c)
 	buf_free(&k->parser.copies);
 	buf_free(&k->held);
 	buf_free(&k->name);
+	buf_free(&k->for_shards);
 }
 
 const Protocol resp_protocol = {

@@ -18,6 +18,7 @@ typedef struct SharedCard {
 	_Atomic uint64_t owner;           /* the same, but it stays while the card is written */
 	_Atomic uint64_t asked;           /* the client with this id shall leave; written by anybody */
 	_Atomic uint64_t blocked;         /* blocked_word(); anybody may change it from BLOCKED */
+	_Atomic uint64_t running; /* running_word(); anybody may change it to RUN_IS_KILLED */
 	_Atomic uint64_t lookups[2];      /* misses, hits: of all clients that the slot has had */
 	RespCard card;
 } SharedCard;
@@ -146,6 +147,32 @@ resp_roster_count_blocked(void)
 		n += atomic_load(&all[i].blocked) == blocked_word(atomic_load(&all[i].owner), BLOCKED) &&
 			 procslot_duty(i) == DUTY_SERVING;
 	return n;
+}
+
+static uint64_t
+running_word(uint64_t id, RespRunning what)
+{
+	return id << 2 | what;
+}
+
+void
+resp_roster_set_running(RespRunning what)
+{
+	atomic_store(&all[my_slot_no].running, running_word(client_number(), what));
+}
+
+bool
+resp_roster_run_is_killed(void)
+{
+	return atomic_load(&all[my_slot_no].running) == running_word(client_number(), RUN_IS_KILLED);
+}
+
+bool
+resp_roster_kill_run(const RespCard *card, RespRunning what)
+{
+	uint64_t running = running_word(card->id, what);
+
+	return atomic_compare_exchange_strong(&all[card->slot].running, &running, running_word(card->id, RUN_IS_KILLED));
 }
 
 bool

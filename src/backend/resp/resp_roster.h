@@ -1,7 +1,7 @@
 /*
  * resp_roster.h - who is connected with the Redis protocol, for CLIENT LIST and KILL. Shared memory.
  *
- * Each backend has a card that it alone writes, but for `asked` and `blocked`. Readers take no lock: a card that
+ * Each backend has a card that it alone writes, but for `asked`, `blocked` and `running`. Readers take no lock: a card that
  * changes while it is read is left out.
  */
 #ifndef BACKEND_RESP_ROSTER_H
@@ -42,6 +42,12 @@ RespBlocked resp_roster_blocked(void);
 /* CLIENT UNBLOCK. False: the client of this card is not blocked. */
 bool resp_roster_unblock(const RespCard *card, RespBlocked how);
 int resp_roster_count_blocked(void);
+/* The client that is served has run a script or a function for a while, or does not any more. */
+typedef enum RespRunning { RUNS_NOTHING, RUNS_SCRIPT, RUNS_FUNCTION, RUN_IS_KILLED } RespRunning;
+void resp_roster_set_running(RespRunning what);
+bool resp_roster_run_is_killed(void);
+/* SCRIPT KILL, FUNCTION KILL. False: the client of this card does not run such a thing. */
+bool resp_roster_kill_run(const RespCard *card, RespRunning what);
 /* Is it the card of a subscriber? */
 bool resp_card_subscribes(const RespCard *card);
 /* A command has looked up a key. The sums over all clients are keyspace_hits and keyspace_misses of INFO. */

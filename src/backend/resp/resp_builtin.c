@@ -1,0 +1,257 @@
+/*
+ * resp_builtin.c - the built-in scripts.
+ *
+ * Clients release a lock with a script, because "delete the key if its value is mine" is no command of Redis, and some
+ * count with one. These few scripts are known by their digest or by their text, and are done here.
+ *
+ * Each spelling of a text has its own digest, which the node that the client talks to remembers (resp_digests.h). That
+ * node replaces it by the digest in the table below, which all nodes know, before it queues or forwards EVALSHA.
+ */
+#include "resp_builtin.h"
+
+#include "resp_answer.h"
+#include "resp_commands.h"
+#include "resp_digests.h"
+#include "resp_options.h"
+#include "resp_word.h"
+
+typedef struct Locks {
+	const Slice *key;
+	int n;
+	const Slice *arg; /* who holds them, a time, more */
+} Locks;
+
+struct Builtin {
+	const char *digest; /* SHA-1 of the text as the client sends it, or as it is here */
+	const char *text;   /* without blanks, in lower case, quotes as '; NULL: known by its digest alone */
+	int args;           /* behind the keys */
+	Status (*run)(RespClient *k, const Locks *l);
+};
+
+/* ---- what they do. The answer is the number of locks that were taken, kept or released ---- */
+
+/* NOT_FOUND: it is free, or somebody else's. */
+static Status
+get_mine(RespClient *k, const Locks *l, int i, Entry *e)
+{
+	Status st = resp_get(k, l->key[i], e);
+
+	return st == ST_OK && !slice_eq(e->value, l->arg[0]) ? ST_NOT_FOUND : st;
+}
+
+static Status
+release(RespClient *k, const Locks *l)
+{
+	int released = 0;
+	Entry e;
+
+	for (int i = 0; i < l->n; i++) {
+		Status st = get_mine(k, l, i, &e);
+
+		if (st == ST_NOT_FOUND)
+			continue;
+		KV_TRY(st);
+		KV_TRY(txn_delete(k->txn, resp_internal(k, l->key[i])));
+		released++;
+	}
+	return resp_int(k, released);
+}
+
+/* The deadline that is arg[1] after `from`, ms since 1970. */
+static Status
+deadline(const Locks *l, bool seconds, int64_t from, uint64_t *expire_ms)
+{
+	RespTimeUnit unit = { .seconds = seconds };
+	RespExpireOptions o;
+
+	KV_TRY(resp_expire_options(seconds ? "expire" : "pexpire", l->arg + 1, 1, unit, from, &o));
+	*expire_ms = resp_expire_ms(o.at_ms);
+	return ST_OK;
+}
+
+/* All of them, or none. longer: beyond the deadline that there is. */
+static Status
+keep(RespClient *k, const Locks *l, bool seconds, bool longer)
+{
+	int64_t from = resp_now(k);
+	uint64_t expire_ms;
+	Status st;
+	Entry e;
+
+	for (int i = 0; i < l->n; i++) {
+		st = get_mine(k, l, i, &e);
+		if (st == ST_NOT_FOUND || (st == ST_OK && longer && e.expire_ms == 0))
+			return resp_int(k, 0);
+		KV_TRY(st);
+		from = longer ? (int64_t) e.expire_ms : from;
+	}
+	st = deadline(l, seconds, from, &expire_ms);
+	if (st != ST_OK)
+		return resp_refuse(k, st);
+	for (int i = 0; i < l->n; i++)
+		KV_TRY(txn_touch(k->txn, resp_internal(k, l->key[i]), expire_ms));
+	return resp_int(k, l->n);
+}
+
+static Status
+keep_ms(RespClient *k, const Locks *l)
+{
+	return keep(k, l, false, false);
+}
+
+static Status
+keep_s(RespClient *k, const Locks *l)
+{
+	return keep(k, l, true, false);
+}
+
+/* arg[2]: "0" adds to the deadline. */
+static Status
+extend(RespClient *k, const Locks *l)
+{
+	return keep(k, l, false, resp_is_word(l->arg[2], "0"));
+}
+
+/* All of them, or none. */
+static Status
+acquire(RespClient *k, const Locks *l)
+{
+	uint64_t expire_ms;
+	Status st;
+	Entry e;
+
+	for (int i = 0; i < l->n; i++) {
+		st = resp_peek(k, l->key[i], &e);
+		if (st == ST_OK)
+			return resp_int(k, 0);
+		if (st != ST_NOT_FOUND)
+			return st;
+	}
+	st = deadline(l, false, resp_now(k), &expire_ms);
+	if (st != ST_OK)
+		return resp_refuse(k, st);
+	for (int i = 0; i < l->n; i++)
+		KV_TRY(txn_put(k->txn, resp_internal(k, l->key[i]), l->arg[0], expire_ms));
+	return resp_int(k, l->n);
+}
+
+/* ---- counters. The answer is the new number ---- */
+
+static Status
+increment(RespClient *k, const Locks *l)
+{
+	Slice words[] = { slice_str("incrby"), l->key[0], l->arg[0] };
+	const RespCommand *incrby = resp_find(words[0]);
+
+	return incrby->run(k, &(RespRequest){ incrby, 3, words });
+}
+
+/* A key that is absent stays so, and the answer is null. */
+static Status
+increment_existing(RespClient *k, const Locks *l)
+{
+	bool exists;
+
+	KV_TRY(resp_check_key(l->key[0]));
+	KV_TRY(txn_exists(k->txn, resp_internal(k, l->key[0]), &exists));
+	return exists ? increment(k, l) : resp_null(k);
+}
+
+#define INCREMENT "returnredis.call('incrby',keys[1],argv[1])"
+#define IF_MINE "ifredis.call('get',keys[1])==argv[1]thenreturnredis.call("
+#define ELSE_NOT ")elsereturn0end"
+
+static const Builtin scripts[] = {
+	/* redis-py: Lock.release(), reacquire(), extend() */
+	{ "c3f8721cbb97f72bc19e972846bd7aaf91901658", NULL, 1, release },
+	{ "1cac51482acf5858da00f6d685d68f886cd6b6b2", NULL, 2, keep_ms },
+	{ "a4e8783852e6b949f9ef3a97212805108459a890", NULL, 3, extend },
+	/* redlock 4 of npm */
+	{ "e5a322e2634ef59a516e8ea150cb085afafee684", NULL, 2, acquire },
+	{ "0f0f23b9048b36752b5be114f357ba083449f908", NULL, 1, release },
+	{ "ce46f80993d5dac20dd066eb301a4e37994bdbed", NULL, 2, keep_ms },
+	/* redlock 5 */
+	{ "96da70f7716f27d278a5218544df37fd8b0a5e4c", NULL, 2, acquire },
+	{ "e4612211c9f8f51c257e26e056b0a654b3187242", NULL, 1, release },
+	{ "aed6f382e410db8ba7926d4e5e9aab410bf2a78a", NULL, 2, keep_ms },
+	/* everybody else, with blanks and quotes of their own */
+	{ "68861aa8724846c4d49fb1b44ff4aa7d57e0fe5c", IF_MINE "'del',keys[1]" ELSE_NOT, 1, release },
+	{ "9a986bcc6034fd4f6b064f07ab6b02d8bd2631e2", IF_MINE "'pexpire',keys[1],argv[2]" ELSE_NOT, 2, keep_ms },
+	{ "9d14560700a7bb3af67165b582245aab2b4f080e", IF_MINE "'expire',keys[1],argv[2]" ELSE_NOT, 2, keep_s },
+	/* django-redis: incr() and decr(). If these are refused, it reads and writes, and loses increments */
+	{ "f4a7da3e5d8ea3b46642af08427151cae0190400",
+	  "localexists=redis.call('exists',keys[1])if(exists==1)then" INCREMENT "elsereturnfalseend", 1,
+	  increment_existing },
+	{ "4d15273b16b10c15e1d9202cbe93c959ab7d250b", INCREMENT, 1, increment },
+};
+
+static bool
+says(const Builtin *s, Slice text)
+{
+	const char *want = s->text;
+
+	for (size_t i = 0; want != NULL && i < text.len; i++) {
+		uint8_t c = text.data[i];
+
+		if (c == ' ' || c == '\t' || c == '\r' || c == '\n' || c == ';')
+			continue;
+		c = c == '"' ? '\'' : c >= 'A' && c <= 'Z' ? c | 0x20 : c;
+		if (*want == '\0' || c != (uint8_t) *want++)
+			return false;
+	}
+	return want != NULL && *want == '\0';
+}
+
+#define SCRIPTS (sizeof scripts / sizeof *scripts)
+_Static_assert(SCRIPTS <= RESP_DIGEST_SCRIPTS, "resp_digests.c has a byte for the number of a script");
+
+const Builtin *
+resp_builtin_of_digest(Slice digits)
+{
+	ScriptDigest d;
+	size_t loaded;
+
+	for (size_t i = 0; i < SCRIPTS; i++)
+		if (resp_is_word(digits, scripts[i].digest))
+			return &scripts[i];
+	return script_digest_parse(digits, &d) && resp_digests_get(d.bytes, &loaded) ? &scripts[loaded] : NULL;
+}
+
+const Builtin *
+resp_builtin_spelled(Slice text)
+{
+	for (size_t i = 0; i < SCRIPTS; i++) {
+		ScriptDigest d;
+
+		if (!says(&scripts[i], text))
+			continue;
+		d = script_digest(text);
+		resp_digests_put(d.bytes, i);
+		return &scripts[i];
+	}
+	return NULL;
+}
+
+Slice
+resp_builtin_digits(const Builtin *b)
+{
+	return slice_str(b->digest);
+}
+
+bool
+resp_builtin_fits(const Builtin *b, const ScriptCall *call)
+{
+	return call->keys >= 1 && call->args >= b->args && (b->text == NULL || call->keys == 1);
+}
+
+Status
+resp_builtin_run(RespClient *k, const Builtin *b, const ScriptCall *call)
+{
+	Status st;
+
+	if (!resp_builtin_fits(b, call))
+		return resp_error(k, "ERR this script takes %s and %d arguments",
+						  b->text != NULL ? "one key" : "the keys of locks", b->args);
+	st = b->run(k, &(Locks){ call->key, call->keys, call->arg });
+	return st == ST_WRONG_TYPE ? resp_refuse(k, st) : st;
+}

@@ -1,0 +1,385 @@
+/*
+ * resp_cmd_function.c - FCALL and FUNCTION.
+ *
+ * A function runs with its caller's permissions. So only administrators change libraries: any other user could replace
+ * a function that somebody with more permissions calls.
+ */
+#include <strings.h>
+
+#include "resp_answer.h"
+#include "resp_match.h"
+#include "resp_script.h"
+#include "resp_shards.h"
+#include "resp_word.h"
+
+#define PATTERN_MAX 1024
+
+/* Names of functions are of any case. */
+static bool
+find_function(Slice rows, Slice name, CatalogRow *row)
+{
+	while (catalog_next(&rows, row))
+		if (row->function.name.len == name.len &&
+			strncasecmp((const char *) row->function.name.data, (const char *) name.data, name.len) == 0)
+			return true;
+	return false;
+}
+
+static bool
+find_library(Slice rows, Slice name, CatalogRow *row)
+{
+	while (catalog_next(&rows, row))
+		if (slice_eq(row->library, name))
+			return true;
+	return false;
+}
+
+/* Take the rows of the first library off. Returns how many they are. */
+static size_t
+next_library(Slice *rows, Slice *name, Slice *own)
+{
+	CatalogRow row;
+	size_t n = 0;
+
+	*own = *rows;
+	for (Slice rest = *rows; catalog_next(&rest, &row) && (n == 0 || slice_eq(row.library, *name)); n++) {
+		*name = row.library;
+		*rows = rest;
+	}
+	own->len -= rows->len;
+	return n;
+}
+
+/* What a command keeps while it uses the transaction. */
+typedef struct Work {
+	Buf rows, text;
+	CatalogRow next; /* of the library that is being loaded */
+} Work;
+typedef Status (*WithCatalog)(RespClient *k, const RespRequest *r, Work *w);
+
+/* `run` answers, or fails before it has written or answered anything. */
+static Status
+with_catalog(RespClient *k, const RespRequest *r, WithCatalog run)
+{
+	Work w = { 0 };
+	Slice rows;
+	Status st = catalog_get(k, &rows);
+
+	if (st == ST_OK)
+		st = buf_set(&w.rows, rows);
+	if (st == ST_OK)
+		st = run(k, r, &w);
+	buf_free(&w.rows);
+	buf_free(&w.text);
+	return st == ST_BAD_REQUEST || st == ST_BUSY || st == ST_NO_SPACE ? resp_script_refuse(k, st) : st;
+}
+
+/* ---- FCALL */
+
+static Status
+call_function(RespClient *k, const RespRequest *r, Work *w)
+{
+	ScriptCall call = { 0 };
+	CatalogRow row;
+	unsigned unused;
+	Status st;
+
+	KV_TRY(resp_script_allowed());
+	if (!find_function(slice_buf(&w->rows), r->arg[1], &row))
+		return resp_error(k, "ERR Function not found");
+	st = resp_script_arguments(r, &call);
+	KV_TRY(st == ST_NOT_INTEGER ? status_fail(ST_BAD_REQUEST, "Bad number of keys provided") : st);
+	call.digest = row.digest;
+	call.function = row.function.name;
+	if (!resp_script_is_compiled(&row.digest, true, &unused)) {
+		KV_TRY(library_get(k, row.library, &w->text));
+		KV_TRY(resp_script_load(k, &row.digest, slice_buf(&w->text), NULL, NULL));
+	}
+	return resp_script_run(k, &call, row.function.flags | SCRIPT_HAS_FLAGS, (r->command->flags & RESP_READ) != 0);
+}
+
+/* ---- changes */
+
+static Status
+may_change(const RespRequest *r)
+{
+	return rights_command(ACCESS_ADMIN, r->command->name);
+}
+
+static void
+remove_library(Buf *rows, Slice name)
+{
+	Slice rest = slice_buf(rows), library, own;
+
+	while (next_library(&rest, &library, &own) > 0) {
+		if (!slice_eq(library, name))
+			continue;
+		memmove(rows->data + (own.data - rows->data), rest.data, rest.len);
+		rows->len -= own.len;
+		return;
+	}
+}
+
+/* ScriptVisit */
+static Status
+add_function(void *arg, const ScriptFunction *f)
+{
+	Work *w = arg;
+	CatalogRow other;
+
+	if (find_function(slice_buf(&w->rows), f->name, &other))
+		return status_fail(ST_BAD_REQUEST, "Function %.*s already exists", RESP_SHOWN(f->name));
+	w->next.function = *f;
+	return catalog_append(&w->rows, &w->next);
+}
+
+/*
+ * Add a library to w->rows; w->next has its name afterwards. With several shards the same text may come again, from a
+ * client of Redis Cluster or after a failure.
+ */
+static Status
+add_library(RespClient *k, Work *w, Slice text, bool replace)
+{
+	CatalogRow old;
+	Slice code;
+
+	KV_TRY(script_library_line(text, &w->next.library, &code));
+	w->next.digest = script_digest(text);
+	if (!replace && find_library(slice_buf(&w->rows), w->next.library, &old) &&
+		!(resp_has_other_shards() && memcmp(&old.digest, &w->next.digest, sizeof old.digest) == 0))
+		return status_fail(ST_BAD_REQUEST, "Library '%.*s' already exists", RESP_SHOWN(w->next.library));
+	remove_library(&w->rows, w->next.library);
+	return resp_script_load(k, &w->next.digest, text, add_function, w);
+}
+
+static Status
+save(RespClient *k, const RespRequest *r, const Work *w)
+{
+	KV_TRY(catalog_put(k, slice_buf(&w->rows)));
+	return resp_script_share(k, r);
+}
+
+static Status
+load_library(RespClient *k, const RespRequest *r, Work *w)
+{
+	Slice text = r->arg[r->n - 1];
+
+	KV_TRY(may_change(r));
+	KV_TRY(resp_script_allowed());
+	for (int i = 2; i < r->n - 1; i++)
+		if (!resp_is_word(r->arg[i], "replace"))
+			return resp_error(k, "ERR Unknown option given: %.*s", RESP_SHOWN(r->arg[i]));
+	KV_TRY(script_store_is_open());
+	KV_TRY(add_library(k, w, text, r->n > 3));
+	KV_TRY(library_put(k, w->next.library, text));
+	KV_TRY(save(k, r, w));
+	return resp_bulk(k, w->next.library);
+}
+
+/* With several shards it may be left on some of them, so there it is no error if it is absent. */
+static Status
+delete_library(RespClient *k, const RespRequest *r, Work *w)
+{
+	CatalogRow row;
+
+	KV_TRY(may_change(r));
+	if (find_library(slice_buf(&w->rows), r->arg[2], &row))
+		KV_TRY(library_delete(k, r->arg[2]));
+	else if (!resp_has_other_shards())
+		return resp_error(k, "ERR Library not found");
+	remove_library(&w->rows, r->arg[2]);
+	KV_TRY(save(k, r, w));
+	return resp_ok(k);
+}
+
+static Status
+delete_all(RespClient *k, Slice rows)
+{
+	Slice name, own;
+
+	while (next_library(&rows, &name, &own) > 0)
+		KV_TRY(library_delete(k, name));
+	return ST_OK;
+}
+
+/* Tools send it to clean up, so everybody may while there is nothing to delete. */
+static Status
+flush_libraries(RespClient *k, const RespRequest *r, Work *w)
+{
+	if (r->n > 3)
+		return resp_error(k, "ERR unknown subcommand or wrong number of arguments for '%.*s'. Try FUNCTION HELP.",
+						  RESP_SHOWN(r->arg[1]));
+	if (r->n == 3 && !resp_is_word(r->arg[2], "sync") && !resp_is_word(r->arg[2], "async"))
+		return resp_error(k, "ERR FUNCTION FLUSH only supports SYNC|ASYNC option");
+	if (w->rows.len == 0 && (may_change(r) != ST_OK || script_store_is_open() == ST_BUSY))
+		return resp_ok(k);
+	KV_TRY(may_change(r));
+	KV_TRY(delete_all(k, slice_buf(&w->rows)));
+	buf_clear(&w->rows);
+	KV_TRY(save(k, r, w));
+	return resp_ok(k);
+}
+
+/* ---- LIST, STATS */
+
+static Status
+put_function(RespClient *k, const ScriptFunction *f)
+{
+	KV_TRY(resp_map(k, 3));
+	KV_TRY(resp_text(k, "name"));
+	KV_TRY(resp_bulk(k, f->name));
+	KV_TRY(resp_text(k, "description"));
+	KV_TRY(f->description.data != NULL ? resp_bulk(k, f->description) : resp_null(k));
+	KV_TRY(resp_text(k, "flags"));
+	KV_TRY(resp_set(k, (size_t) __builtin_popcount(f->flags % SCRIPT_HAS_FLAGS)));
+	for (unsigned flag = 1; flag < SCRIPT_HAS_FLAGS; flag *= 2)
+		if ((f->flags & flag) != 0)
+			KV_TRY(resp_simple(k, script_flag_name(flag)));
+	return ST_OK;
+}
+
+/* text: NULL, or memory for its code. */
+static Status
+put_library(RespClient *k, Slice name, Slice rows, size_t functions, Buf *text)
+{
+	CatalogRow row;
+
+	KV_TRY(resp_map(k, text != NULL ? 4 : 3));
+	KV_TRY(resp_text(k, "library_name"));
+	KV_TRY(resp_bulk(k, name));
+	KV_TRY(resp_text(k, "engine"));
+	KV_TRY(resp_text(k, "LUA"));
+	KV_TRY(resp_text(k, "functions"));
+	KV_TRY(resp_array(k, functions));
+	while (catalog_next(&rows, &row))
+		KV_TRY(put_function(k, &row.function));
+	if (text == NULL)
+		return ST_OK;
+	KV_TRY(library_get(k, name, text));
+	KV_TRY(resp_text(k, "library_code"));
+	return resp_bulk(k, slice_buf(text));
+}
+
+static bool
+is_listed(const Slice *pattern, Slice name)
+{
+	return pattern == NULL || resp_match(*pattern, name);
+}
+
+static Status
+list_libraries(RespClient *k, const RespRequest *r, Work *w)
+{
+	const Slice *pattern = NULL;
+	bool with_code = false;
+	Slice rows, name, own;
+	size_t n = 0;
+
+	KV_TRY(rights_command(ACCESS_SCRIPT, r->command->name));
+	for (int i = 2; i < r->n; i++) {
+		if (!with_code && resp_is_word(r->arg[i], "withcode"))
+			with_code = true;
+		else if (pattern != NULL || !resp_is_word(r->arg[i], "libraryname"))
+			return resp_error(k, "ERR Unknown argument %.*s", RESP_SHOWN(r->arg[i]));
+		else if (++i == r->n)
+			return resp_error(k, "ERR library name argument was not given");
+		else
+			pattern = &r->arg[i];
+	}
+	if (pattern != NULL && pattern->len > PATTERN_MAX)
+		return resp_error(k, "ERR a pattern for libraries has at most %d bytes", PATTERN_MAX);
+	for (rows = slice_buf(&w->rows); next_library(&rows, &name, &own) > 0;)
+		n += is_listed(pattern, name);
+	KV_TRY(resp_array(k, n));
+	for (rows = slice_buf(&w->rows); (n = next_library(&rows, &name, &own)) > 0;)
+		if (is_listed(pattern, name))
+			KV_TRY(put_library(k, name, own, n, with_code ? &w->text : NULL));
+	return ST_OK;
+}
+
+/* Several functions may run at a time, so it names none. */
+static Status
+put_stats(RespClient *k, const RespRequest *r, Work *w)
+{
+	Slice rows = slice_buf(&w->rows), name, own;
+	size_t libraries = 0, functions = 0;
+
+	KV_TRY(rights_command(ACCESS_SCRIPT, r->command->name));
+	for (size_t n; (n = next_library(&rows, &name, &own)) > 0; libraries++)
+		functions += n;
+	KV_TRY(resp_map(k, 2));
+	KV_TRY(resp_text(k, "running_script"));
+	KV_TRY(resp_null(k));
+	KV_TRY(resp_text(k, "engines"));
+	KV_TRY(resp_map(k, 1));
+	KV_TRY(resp_text(k, "LUA"));
+	KV_TRY(resp_map(k, 2));
+	KV_TRY(resp_text(k, "libraries_count"));
+	KV_TRY(resp_int(k, (int64_t) libraries));
+	KV_TRY(resp_text(k, "functions_count"));
+	return resp_int(k, (int64_t) functions);
+}
+
+/* ---- the commands */
+
+static const struct {
+	const char *name;
+	WithCatalog run;
+} bodies[] = {
+	{ "fcall", call_function },
+	{ "fcall_ro", call_function },
+	{ "function|delete", delete_library },
+	{ "function|flush", flush_libraries },
+	{ "function|list", list_libraries },
+	{ "function|load", load_library },
+	{ "function|stats", put_stats },
+};
+
+static Status
+run_body(RespClient *k, const RespRequest *r)
+{
+	size_t i = 0;
+
+	while (i + 1 < sizeof bodies / sizeof *bodies && !resp_command_is(r->command, bodies[i].name))
+		i++;
+	return with_catalog(k, r, bodies[i].run);
+}
+
+static Status
+cmd_function(RespClient *k, const RespRequest *r)
+{
+	return resp_atomic_everywhere(k, r, run_body);
+}
+
+static Status
+cmd_function_kill(RespClient *k, const RespRequest *r)
+{
+	(void) r;
+	return resp_script_kill(k, RUNS_FUNCTION);
+}
+
+#define KEYS { 3, 3, 1, resp_script_keys }
+#define SHARED (RESP_WRITE | RESP_ALL_SHARDS)
+
+/* clang-format off */
+const RespCommand resp_function_commands[] = {
+	{ "fcall", cmd_function, -3, SHARED, ACCESS_SCRIPT, KEYS, PROTO_PUT, "scripting",
+	  "function numkeys [key ...] [arg ...]", "Runs a function of a library atomically." },
+	{ "fcall_ro", cmd_function, -3, RESP_READ, ACCESS_SCRIPT, KEYS, PROTO_GET, "scripting",
+	  "function numkeys [key ...] [arg ...]", "Runs a function that does not write." },
+	{ "function", resp_cmd_nothing_to_do, -2, RESP_ALONE | RESP_PARENT, ACCESS_FREE, RESP_NO_KEYS, PROTO_PING,
+	  "scripting", "", "Commands about libraries of functions." },
+	{ "function|delete", cmd_function, 3, SHARED, ACCESS_ADMIN, RESP_NO_KEYS, PROTO_PING, "scripting",
+	  "library-name", "Deletes a library." },
+	{ "function|flush", cmd_function, -2, SHARED, ACCESS_OWN, RESP_NO_KEYS, PROTO_PING, "scripting",
+	  "[ASYNC|SYNC]", "Deletes all libraries." },
+	{ "function|kill", cmd_function_kill, 2, RESP_ALONE | RESP_LEADER, ACCESS_SCRIPT, RESP_NO_KEYS, PROTO_PING,
+	  "scripting", "", "Ends slow functions, of which nothing is written." },
+	{ "function|list", cmd_function, -2, RESP_READ, ACCESS_SCRIPT, RESP_NO_KEYS, PROTO_PING, "scripting",
+	  "[LIBRARYNAME pattern] [WITHCODE]", "Describes the libraries and their functions." },
+	{ "function|load", cmd_function, -3, SHARED, ACCESS_ADMIN, RESP_NO_KEYS, PROTO_PING, "scripting",
+	  "[REPLACE] function-code", "Stores a library of functions." },
+	{ "function|stats", cmd_function, 2, RESP_READ, ACCESS_SCRIPT, RESP_NO_KEYS, PROTO_PING, "scripting", "",
+	  "Counts the libraries and functions." },
+	{ 0 },
+};
+/* clang-format on */

@@ -1,0 +1,417 @@
+/*
+ * resp_script.c - the host of Lua scripts: it runs their commands in the client's transaction, and watches their time.
+ *
+ * A command appends its answer to the client's output as always. It is taken back from there, and becomes a Lua value.
+ * Whatever makes the transaction fail stops the script, because none of its writes would count.
+ */
+#include "resp_script.h"
+
+#include "common/config.h"
+#include "common/integer.h"
+#include "ipc/procslot.h"
+#include "port/clock.h"
+#include "port/proc.h"
+#include "resp_answer.h"
+#include "resp_collection.h"
+#include "resp_shards.h"
+
+#define MS UINT64_C(1000000)
+/* SCRIPT KILL ends scripts that have run for this long. From then on they renew their read at this interval, too. */
+#define SLOW_NS (100 * MS)
+
+enum { KEY_COUNT = 2, FIRST_KEY }; /* places among the arguments */
+
+/* Of the client that is served. */
+static struct {
+	char user[USER_NAME_MAX + 1]; /* for whom the interpreter was made */
+	uint64_t seed;                /* 0: there has been no interpreter */
+	bool from_shard;              /* within KVD SCRIPTS */
+} state;
+
+typedef struct Host {
+	ScriptHost script;
+	RespClient *k;
+	const ScriptCall *call; /* NULL while a text is compiled or loaded */
+	bool read_only;
+	RespRunning kind;
+	bool slow; /* the client's card says so */
+	uint64_t look_ns, until_ns;
+	Buf words; /* the present command's Slice[], then their bytes */
+} Host;
+
+Status
+resp_script_allowed(void)
+{
+	if (!script_built())
+		return status_fail(ST_BAD_REQUEST, "kvd runs no scripts, except some that handle a lock or a counter, because it "
+										   "was built without Lua 5.1 (liblua5.1-0-dev)");
+	if (!config.scripts)
+		return status_fail(ST_BAD_REQUEST, "kvd runs no scripts, except some that handle a lock or a counter, because the "
+										   "setting scripts is off");
+	return rights_command(ACCESS_SCRIPT, "a Lua script");
+}
+
+/* ---- time */
+
+/* ScriptHost.check() */
+static Status
+check(void *arg)
+{
+	Host *h = arg;
+	uint64_t now = clock_mono_ns();
+
+	if (now >= h->until_ns)
+		return status_fail(ST_BATCH_TOO_LARGE,
+						   "the script takes more than %lld ms (script_timeout): nothing was written",
+						   (long long) config.script_timeout);
+	if (h->slow && resp_roster_run_is_killed())
+		return status_fail(ST_BATCH_TOO_LARGE, "Script killed by user with %s KILL: nothing was written",
+						   h->kind == RUNS_SCRIPT ? "SCRIPT" : "FUNCTION");
+	if (now < h->look_ns)
+		return ST_OK;
+	if (!h->slow)
+		resp_roster_set_running(h->kind);
+	h->slow = true;
+	h->look_ns = now + SLOW_NS;
+	op_renew_read(&h->k->client);
+	return ST_OK;
+}
+
+Status
+resp_script_kill(RespClient *k, RespRunning what)
+{
+	bool of_all = rights_command(ACCESS_ADMIN, "kill") == ST_OK, killed = false;
+	RespCard card;
+
+	if (!replstate_may_lead())
+		return resp_refuse(k, replstate_not_leader());
+	for (int i = 0; i < procslot_high_water(); i++)
+		if (resp_roster_read(i, &card) && (of_all || strcmp(card.user, resp_user()) == 0))
+			killed |= resp_roster_kill_run(&card, what);
+	return killed ? resp_ok(k) : resp_error(k, "NOTBUSY No scripts in execution right now.");
+}
+
+/* ---- commands */
+
+/* NULL: there is none. */
+static const RespCommand *
+command_of(const Slice *word, int n)
+{
+	const RespCommand *c = memchr(word[0].data, '|', word[0].len) == NULL ? resp_find(word[0]) : NULL;
+
+	return c != NULL && (c->flags & RESP_PARENT) != 0 && n > 1 ? resp_find_sub(c, word[1]) : c;
+}
+
+static bool
+arity_fits(const RespCommand *c, int n)
+{
+	return c->arity > 0 ? n == c->arity : n >= -c->arity;
+}
+
+/* It has to be able to run inside of a transaction, and again. */
+static bool
+is_for_scripts(const RespCommand *c)
+{
+	return (c->flags & (RESP_ALONE | RESP_PURE)) != RESP_ALONE && (c->flags & RESP_NO_MULTI) == 0 &&
+		   strcmp(c->group, "scripting") != 0 && strcmp(c->group, "transactions") != 0;
+}
+
+/* NULL: the script may run it. */
+static const char *
+objection(const Host *h, const RespCommand *c, int n)
+{
+	if (c == NULL)
+		return "-ERR Unknown Redis command called from script\r\n";
+	if (!arity_fits(c, n))
+		return "-ERR Wrong number of args calling Redis command from script\r\n";
+	if (!is_for_scripts(c))
+		return "-ERR This Redis command is not allowed from script\r\n";
+	if (h->read_only && (c->flags & (RESP_WRITE | RESP_ATOMIC)) != 0)
+		return "-ERR Write commands are not allowed from read-only scripts.\r\n";
+	return NULL;
+}
+
+/* Commands overwrite the bytes before their arguments. */
+static Status
+copy_words(Host *h, const Slice *word, RespRequest *r)
+{
+	size_t bytes = 0;
+	uint8_t *p;
+
+	for (int i = 0; i < r->n && bytes <= KV_RECORD_MAX; i++)
+		bytes += word[i].len;
+	if (bytes > KV_RECORD_MAX)
+		return status_fail(ST_BATCH_TOO_LARGE, "a command of the script takes more than %d bytes: nothing was written",
+						   (int) KV_RECORD_MAX);
+	KV_TRY(buf_reserve(&h->words, bytes + (size_t) r->n * (sizeof(Slice) + OP_KEY_ROOM)));
+	r->arg = (Slice *) (void *) h->words.data;
+	p = (uint8_t *) (r->arg + r->n);
+	for (int i = 0; i < r->n; p += word[i++].len) {
+		p += OP_KEY_ROOM;
+		r->arg[i] = slice_of(memcpy(p, word[i].data, word[i].len), word[i].len);
+	}
+	return ST_OK;
+}
+
+/* Where keys are hashed, the transaction has one slot. */
+static Status
+use_slot(RespClient *k, Slice key)
+{
+	return resp_check_key(key) == ST_OK ? txn_use_slot(k->txn, resp_internal(k, key)) : ST_OK;
+}
+
+/*
+ * A request follows its declared keys to another shard. It cannot follow one that only the script knows, so then the
+ * refusal must be final.
+ */
+static Status
+check_shard(const Host *h, const RespRequest *r)
+{
+	RespKeys keys = resp_keys(r);
+	Status st;
+
+	for (size_t i = 0; i < keys.span; i += keys.step)
+		KV_TRY(use_slot(h->k, keys.first[i]));
+	st = keys.span > 0 ? op_judge_keys(keys.first, keys.span, keys.step) : ST_OK;
+	if (st != ST_WRONG_SHARD)
+		return st;
+	if (h->call->keys > 0)
+		KV_TRY(op_judge_keys(h->call->key, (size_t) h->call->keys, 1));
+	return status_fail(ST_BAD_REQUEST, "the script uses a key of another shard, and nothing was written: all its keys "
+									   "must be on the shard of the keys that the request names");
+}
+
+static Status
+run_command(Host *h, const RespRequest *r, int version)
+{
+	RespClient *k = h->k;
+	int own_version = k->version;
+	Status st;
+
+	if (shard_number() != 0)
+		KV_TRY(check_shard(h, r));
+	KV_TRY(rights_command(r->command->access, r->command->name));
+	count_command(r->command->counts);
+	k->version = version;
+	st = resp_call(k, r, r->command->run);
+	k->version = own_version;
+	KV_TRY(st);
+	return txn_failure(k->txn);
+}
+
+/* ScriptHost.call() */
+static Status
+call_command(void *arg, const Slice *word, int n, int version, Slice *answer)
+{
+	Host *h = arg;
+	Buf *out = &h->k->client.out;
+	RespRequest r = { .command = command_of(word, n), .n = n };
+	const char *objected = objection(h, r.command, n);
+	size_t mark = out->len;
+
+	if (objected != NULL) {
+		*answer = slice_str(objected);
+		return ST_OK;
+	}
+	KV_TRY(copy_words(h, word, &r));
+	KV_TRY(run_command(h, &r, version));
+	if (out->len == mark) /* route_takes() */
+		return status_fail(ST_BUSY, "a key of the script is moving to another shard: nothing was written");
+	*answer = slice_of(out->data + mark, out->len - mark);
+	out->len = mark;
+	return check(h);
+}
+
+/* ScriptHost.may_call() */
+static Status
+may_call(void *arg, const Slice *word, int n, bool *allowed)
+{
+	RespRequest r = { .command = command_of(word, n), .n = n };
+	RespKeys keys;
+	unsigned wanted;
+
+	if (r.command == NULL || !arity_fits(r.command, n))
+		return ST_NOT_FOUND;
+	KV_TRY(copy_words(arg, word, &r));
+	keys = resp_keys(&r);
+	wanted = (r.command->flags & RESP_ATOMIC) != 0 ? RIGHTS_OF_KEYS
+			 : (r.command->flags & RESP_WRITE) != 0 ? RIGHT_WRITE : RIGHT_READ;
+	*allowed = rights_command(r.command->access, r.command->name) == ST_OK;
+	for (size_t i = 0; i < keys.span; i += keys.step)
+		*allowed &= rights_name(keys.first[i], wanted, "this key") == ST_OK;
+	return ST_OK;
+}
+
+/* ---- the interpreter */
+
+void
+resp_script_end(void)
+{
+	if (state.seed == 0)
+		return;
+	script_close();
+	state.seed = 0;
+}
+
+/* A library's variables may hold what its last caller has read. */
+bool
+resp_script_is_compiled(const ScriptDigest *d, bool library, unsigned *flags)
+{
+	if (strcmp(state.user, identity()->user) != 0) {
+		resp_script_end();
+		memcpy(state.user, identity()->user, sizeof state.user);
+	}
+	return script_is_compiled(d, library, flags);
+}
+
+static Status
+begin(Host *h, RespClient *k, RespRunning kind)
+{
+	uint64_t now = clock_mono_ns();
+
+	if (state.seed == 0)
+		KV_TRY(proc_random(&state.seed, sizeof state.seed));
+	state.seed = state.seed * UINT64_C(6364136223846793005) + 2; /* another one for each interpreter */
+	state.seed |= 1;
+	*h = (Host){ .k = k, .kind = kind, .look_ns = now + SLOW_NS };
+	h->until_ns = now + MS * (uint64_t) config.script_timeout;
+	h->script = (ScriptHost){ call_command, may_call, check, h, (size_t) config.script_memory, state.seed >> 16 };
+	return ST_OK;
+}
+
+static Status
+end(Host *h, Status st)
+{
+	if (h->slow)
+		resp_roster_set_running(RUNS_NOTHING);
+	buf_free(&h->words);
+	return st == ST_OK || (st == ST_BAD_REQUEST && h->call == NULL) ? st : txn_break(h->k->txn, st);
+}
+
+Status
+resp_script_compile(RespClient *k, const ScriptDigest *d, Slice text, unsigned *flags)
+{
+	Host h;
+
+	if (resp_script_is_compiled(d, false, flags))
+		return ST_OK;
+	KV_TRY(begin(&h, k, RUNS_SCRIPT));
+	return end(&h, script_compile(&h.script, d, text, flags));
+}
+
+Status
+resp_script_load(RespClient *k, const ScriptDigest *d, Slice text, ScriptVisit visit, void *arg)
+{
+	unsigned flags;
+	Host h;
+
+	if (resp_script_is_compiled(d, true, &flags) && visit == NULL)
+		return ST_OK;
+	KV_TRY(begin(&h, k, RUNS_FUNCTION));
+	return end(&h, script_load(&h.script, d, text, visit, arg));
+}
+
+Status
+resp_script_refuse(RespClient *k, Status st)
+{
+	KV_TRY(txn_failure(k->txn));
+	return resp_refuse(k, st);
+}
+
+/* After these errors a follower would send the script again, although it has run. */
+static Status
+defuse_error(Buf *out, size_t mark)
+{
+	static const char *const codes[] = { "-MASTERDOWN ", "-MOVED ", "-READONLY " };
+	static const char prefix[] = "-ERR ";
+	size_t len = out->len - mark, more = sizeof prefix - 2;
+
+	for (size_t i = 0; i < sizeof codes / sizeof *codes; i++) {
+		if (!slice_has_prefix(slice_of(out->data + mark, len), slice_str(codes[i])))
+			continue;
+		KV_TRY(buf_reserve(out, more));
+		memmove(out->data + mark + more, out->data + mark, len);
+		memcpy(out->data + mark, prefix, more + 1);
+		out->len += more;
+	}
+	return ST_OK;
+}
+
+Status
+resp_script_run(RespClient *k, ScriptCall *call, unsigned flags, bool read_only)
+{
+	size_t mark = k->client.out.len;
+	int database = k->database;
+	Status st;
+	Host h;
+
+	if ((flags & SCRIPT_NO_CLUSTER) != 0 && resp_has_slots())
+		return resp_error(k, "ERR Can not run script on cluster, 'no-cluster' flag is set.");
+	if (read_only && (flags & (SCRIPT_HAS_FLAGS | SCRIPT_NO_WRITES)) == SCRIPT_HAS_FLAGS)
+		return resp_error(k, "ERR Can not execute a script with write flag using *_ro command.");
+	if (call->keys > 0 && shard_number() != 0)
+		KV_TRY(use_slot(k, call->key[0]));
+	KV_TRY(begin(&h, k, call->function.data != NULL ? RUNS_FUNCTION : RUNS_SCRIPT));
+	h.call = call;
+	h.read_only = read_only || (flags & SCRIPT_NO_WRITES) != 0;
+	call->version = k->version;
+	call->answer_max = TXN_ANSWERS_MAX;
+	txn_be_exact(k->txn);
+	st = script_run(&h.script, call, &k->client.out);
+	k->database = database;
+	count_script(st == ST_BATCH_TOO_LARGE);
+	return end(&h, st == ST_OK ? defuse_error(&k->client.out, mark) : st);
+}
+
+/* ---- requests */
+
+RespKeys
+resp_script_keys(const RespRequest *r)
+{
+	int64_t n;
+
+	if (!integer_parse(r->arg[KEY_COUNT], &n) || n < 1 || n > r->n - FIRST_KEY)
+		return (RespKeys){ 0 };
+	return (RespKeys){ r->arg + FIRST_KEY, (size_t) n, 1 };
+}
+
+Status
+resp_script_arguments(const RespRequest *r, ScriptCall *call)
+{
+	int64_t keys;
+
+	if (!integer_parse(r->arg[KEY_COUNT], &keys))
+		return status_fail(ST_NOT_INTEGER, "the number of keys is no integer");
+	if (keys > r->n - FIRST_KEY)
+		return status_fail(ST_BAD_REQUEST, "Number of keys can't be greater than number of args");
+	if (keys < 0)
+		return status_fail(ST_BAD_REQUEST, "Number of keys can't be negative");
+	call->key = r->arg + FIRST_KEY;
+	call->keys = (int) keys;
+	call->arg = call->key + keys;
+	call->args = r->n - FIRST_KEY - call->keys;
+	return ST_OK;
+}
+
+Status
+resp_script_share(RespClient *k, const RespRequest *r)
+{
+	if (state.from_shard || !resp_has_other_shards())
+		return ST_OK;
+	return resp_for_other_shards(k, "SCRIPTS", r->arg, r->n);
+}
+
+Status
+resp_script_shared(RespClient *k, const RespRequest *r)
+{
+	RespRequest inner = { command_of(r->arg + 2, r->n - 2), r->n - 2, r->arg + 2 };
+	const RespCommand *c = inner.command;
+	Status st;
+
+	if (c == NULL || (c->flags & RESP_ALL_SHARDS) == 0 || strchr(c->name, '|') == NULL || !arity_fits(c, inner.n))
+		return resp_error(k, "ERR syntax error");
+	state.from_shard = true;
+	st = c->run(k, &inner);
+	state.from_shard = false;
+	return st;
+}

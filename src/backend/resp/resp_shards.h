@@ -1,0 +1,26 @@
+/*
+ * resp_shards.h - commands that also concern the other shards, such as PUBLISH and SCRIPT LOAD.
+ *
+ * Such a command takes effect on its own shard first. After the commit, the leader sends a request of KVD to each other
+ * shard. That is not atomic: if one of them fails, the client is told that the outcome is unknown.
+ */
+#ifndef BACKEND_RESP_SHARDS_H
+#define BACKEND_RESP_SHARDS_H
+
+#include "resp_commands.h"
+
+bool resp_has_other_shards(void);
+/* Then its transaction has to be waited for, and resp_tell_other_shards() follows. */
+static inline bool
+resp_goes_to_all_shards(const RespCommand *c)
+{
+	return (c->flags & RESP_ALL_SHARDS) != 0 && resp_has_other_shards();
+}
+/* Add KVD `name` and these arguments to k->for_shards, which is emptied whenever a transaction's body begins. */
+KV_CHECK Status resp_for_other_shards(RespClient *k, const char *name, const Slice *arg, int n);
+/* Send those requests. OUTCOME_UNKNOWN: a shard has not confirmed one. */
+KV_CHECK Status resp_tell_other_shards(RespClient *k);
+/* As resp_atomic(), for a command that is RESP_ALL_SHARDS. */
+KV_CHECK Status resp_atomic_everywhere(RespClient *k, const RespRequest *r, RespHandler run);
+
+#endif
