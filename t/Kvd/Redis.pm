@@ -44,7 +44,7 @@ use IO::Socket::INET;
 use Kvd::Test;
 
 our @EXPORT = qw(read_answers write_answers answer_is value_of elements start_redis python_with node_with shown
-	wait_for_channels);
+	wait_for_channels has_lua);
 
 use constant PATIENCE_S => 60;
 
@@ -386,6 +386,9 @@ sub wait_for_channels
 	}
 	return;
 }
+
+# Was kvd built with Lua?
+sub has_lua { return run_command(kvd_bin('kvd'), '--version')->{out} =~ /\blua=yes/ }
 
 # A Python that can import this module. undef: there is none.
 sub python_with

@@ -1,6 +1,6 @@
 #!/usr/bin/perl
 #
-# script_digests.t - EVALSHA knows a script by the SHA-1 of the text that the client sent.
+# script_digests.t - EVALSHA knows a built-in script by the SHA-1 of the text that the client sent, also without Lua.
 #
 # Why so: libraries compute the digest themselves, and after one EVAL they send only that. Inside MULTI they cannot
 # recover from NOSCRIPT: the other commands are done, and the lock stays. The node that runs the script may be another
@@ -52,7 +52,7 @@ sub try_scripts
 	return;
 }
 
-my $cluster = Kvd::Cluster->new(nodes => 3, proxy => 0, steady => 1)->start;
+my $cluster = Kvd::Cluster->new(nodes => 3, proxy => 0, steady => 1, settings => { scripts => 'off' })->start;
 my $leader = $cluster->wait_leader;
 try_scripts('the leader', $leader, 'lock', 1);
 try_scripts('a follower', ($cluster->followers)[0], 'lock', 1);

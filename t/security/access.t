@@ -21,10 +21,11 @@ use Kvd::Test;
 $ENV{HOME} = test_dir(); # no ~/.kvpass
 my $node = Kvd::Test->new('main')->init(login_timeout => '10min')->start; # also on a machine that stands still
 
-# What each user may do, of these: r w (all keys), m(onitor), b(ackup), a(dmin).
-my %may = (reader => 'r', writer => 'w', both => 'rw', monitor => 'm', backup => 'b', nobody => '', boss => 'rwmba');
+# What each user may do, of these: r w (all keys), m(onitor), b(ackup), s(cript), a(dmin).
+my %may = (reader => 'r', writer => 'w', both => 'rw', monitor => 'm', backup => 'b', nobody => '', coder => 's',
+	boss => 'rwmbsa');
 my %grant = (reader => ['=r'], writer => ['=w'], both => ['=rw'], monitor => ['--monitor'], backup => ['--backup'],
-	nobody => [], boss => ['--admin']);
+	nobody => [], coder => ['--script'], boss => ['--admin']);
 my %password;
 for my $user (sort keys %may) {
 	my $r = run_command(kvd_bin('kvctl'), '-D', $node->dir, 'user', 'add', $user, @{ $grant{$user} });
@@ -93,7 +94,9 @@ sub try_kv
 my %redis = (
 	'' => [
 		'PING', 'ECHO x', 'TIME', 'ROLE', 'ACL WHOAMI', 'COMMAND', 'COMMAND COUNT', 'COMMAND DOCS get',
-		'COMMAND GETKEYS GET k', 'COMMAND INFO get', 'COMMAND LIST', 'SCRIPT FLUSH', 'SCRIPT EXISTS x', 'SCRIPT LOAD x',
+		'COMMAND GETKEYS GET k', 'COMMAND INFO get', 'COMMAND LIST', 'SCRIPT FLUSH', 'SCRIPT EXISTS x', 'SCRIPT DEBUG NO',
+		"SCRIPT LOAD returnredis.call('incrby',KEYS[1],ARGV[1])", 'EVALSHA_RO x 0', 'EVAL_RO x -1',
+		'KVD SCRIPTS SCRIPT FLUSH',
 		'FUNCTION FLUSH', 'INFO', 'CLIENT GETNAME',
 		'CLIENT ID', 'CLIENT INFO', 'CLIENT REPLY ON', 'CLIENT SETINFO LIB-NAME x', 'CLIENT SETNAME x', 'CLUSTER INFO',
 		'CLUSTER KEYSLOT k', 'CLUSTER COUNTKEYSINSLOT 1', 'CLUSTER MYID', 'CLUSTER NODES', 'CLUSTER SHARDS',
@@ -122,13 +125,16 @@ my %redis = (
 		'SETBIT k 1 1', 'BITOP NOT d k', 'BITFIELD k SET u8 0 1', 'EXPIRE k 100', 'PEXPIRE k 100000',
 		'EXPIREAT k 99999999999', 'PEXPIREAT k 99999999999999', 'PERSIST k', 'COPY k d', 'MOVE k 1', 'RENAME l d',
 		'RENAMENX k m', 'SWAPDB 0 1', 'FLUSHDB', 'FLUSHALL' ],
+	s => [
+		'SCRIPT KILL', 'FUNCTION KILL', 'FUNCTION LIST', 'FUNCTION STATS', 'FUNCTION DUMP', 'FCALL f 0', 'FCALL_RO f 0',
+		has_lua() ? ('EVAL return 0', 'EVAL_RO return 0', 'SCRIPT LOAD return') : () ],
 	m => [
 		'INFO stats', 'INFO clients', 'CONFIG GET port', 'CLIENT LIST', 'CLIENT NO-EVICT ON', 'LASTSAVE',
 		'LATENCY LATEST', 'MODULE LIST',
 		'SLOWLOG GET', 'SLOWLOG LEN' ],
 	a => [
 		'CONFIG SET maxmemory 0', 'CONFIG RESETSTAT', 'CLIENT KILL ID 999999', 'LATENCY RESET', 'SLOWLOG RESET', 'SAVE',
-		'BGSAVE', 'CLIENT UNBLOCK 999999' ],
+		'BGSAVE', 'CLIENT UNBLOCK 999999', 'FUNCTION LOAD x', 'FUNCTION DELETE x', 'FUNCTION RESTORE x' ],
 );
 push @{ $redis{r} }, 'LINDEX q 0', 'LLEN q', 'LPOS q v', 'LRANGE q 0 1', 'XLEN x', 'XRANGE x - +', 'XREVRANGE x + -',
 	'XREAD BLOCK 1 STREAMS x 0', 'XPENDING x g', 'XINFO STREAM x', 'XINFO GROUPS x', 'XINFO CONSUMERS x g',

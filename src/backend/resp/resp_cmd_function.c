@@ -6,6 +6,7 @@
  */
 #include <strings.h>
 
+#include "rdb/rdb.h"
 #include "resp_answer.h"
 #include "resp_match.h"
 #include "resp_script.h"
@@ -52,7 +53,7 @@ next_library(Slice *rows, Slice *name, Slice *own)
 
 /* What a command keeps while it uses the transaction. */
 typedef struct Work {
-	Buf rows, text;
+	Buf rows, text, payload;
 	CatalogRow next; /* of the library that is being loaded */
 } Work;
 typedef Status (*WithCatalog)(RespClient *k, const RespRequest *r, Work *w);
@@ -71,6 +72,7 @@ with_catalog(RespClient *k, const RespRequest *r, WithCatalog run)
 		st = run(k, r, &w);
 	buf_free(&w.rows);
 	buf_free(&w.text);
+	buf_free(&w.payload);
 	return st == ST_BAD_REQUEST || st == ST_BUSY || st == ST_NO_SPACE ? resp_script_refuse(k, st) : st;
 }
 
@@ -84,6 +86,7 @@ call_function(RespClient *k, const RespRequest *r, Work *w)
 	unsigned unused;
 	Status st;
 
+	KV_TRY(rights_command(ACCESS_SCRIPT, r->command->name));
 	KV_TRY(resp_script_allowed());
 	if (!find_function(slice_buf(&w->rows), r->arg[1], &row))
 		return resp_error(k, "ERR Function not found");
@@ -95,7 +98,8 @@ call_function(RespClient *k, const RespRequest *r, Work *w)
 		KV_TRY(library_get(k, row.library, &w->text));
 		KV_TRY(resp_script_load(k, &row.digest, slice_buf(&w->text), NULL, NULL));
 	}
-	return resp_script_run(k, &call, row.function.flags | SCRIPT_HAS_FLAGS, (r->command->flags & RESP_READ) != 0);
+	return resp_script_run(k, &call, row.function.flags | SCRIPT_HAS_FLAGS,
+						   (r->command->flags & RESP_READ) != 0);
 }
 
 /* ---- changes */
@@ -202,13 +206,19 @@ delete_all(RespClient *k, Slice rows)
 	return ST_OK;
 }
 
+static Status
+too_many_arguments(RespClient *k, const RespRequest *r)
+{
+	return resp_error(k, "ERR unknown subcommand or wrong number of arguments for '%.*s'. Try FUNCTION HELP.",
+					  RESP_SHOWN(r->arg[1]));
+}
+
 /* Tools send it to clean up, so everybody may while there is nothing to delete. */
 static Status
 flush_libraries(RespClient *k, const RespRequest *r, Work *w)
 {
 	if (r->n > 3)
-		return resp_error(k, "ERR unknown subcommand or wrong number of arguments for '%.*s'. Try FUNCTION HELP.",
-						  RESP_SHOWN(r->arg[1]));
+		return too_many_arguments(k, r);
 	if (r->n == 3 && !resp_is_word(r->arg[2], "sync") && !resp_is_word(r->arg[2], "async"))
 		return resp_error(k, "ERR FUNCTION FLUSH only supports SYNC|ASYNC option");
 	if (w->rows.len == 0 && (may_change(r) != ST_OK || script_store_is_open() == ST_BUSY))
@@ -216,6 +226,87 @@ flush_libraries(RespClient *k, const RespRequest *r, Work *w)
 	KV_TRY(may_change(r));
 	KV_TRY(delete_all(k, slice_buf(&w->rows)));
 	buf_clear(&w->rows);
+	KV_TRY(save(k, r, w));
+	return resp_ok(k);
+}
+
+/* ---- DUMP, RESTORE */
+
+static Status
+dump_libraries(RespClient *k, const RespRequest *r, Work *w)
+{
+	Slice rows = slice_buf(&w->rows), name, own;
+
+	KV_TRY(rights_command(ACCESS_SCRIPT, r->command->name));
+	while (next_library(&rows, &name, &own) > 0 && w->payload.len <= TXN_ANSWERS_MAX) {
+		KV_TRY(library_get(k, name, &w->text));
+		KV_TRY(buf_append(&w->payload, &(uint8_t){ RDB_FUNCTION }, 1));
+		KV_TRY(rdb_put_string(&w->payload, slice_buf(&w->text)));
+	}
+	KV_TRY(rdb_seal_payload(&w->payload));
+	return resp_bulk(k, slice_buf(&w->payload));
+}
+
+/* Into w->text. */
+static Status
+read_library(RdbReader *reader, Work *w)
+{
+	uint8_t kind = 0;
+
+	if (rdb_read_byte(reader, &kind) != ST_OK || kind != RDB_FUNCTION)
+		return status_fail(ST_BAD_REQUEST, "given type is not a function");
+	if (rdb_read_string(reader, &w->text) != ST_OK)
+		return status_prefix(ST_BAD_REQUEST, "Failed loading library payload");
+	return ST_OK;
+}
+
+/* The first pass adds the libraries of a payload to w->rows, and so finds all mistakes. The second stores the texts. */
+typedef enum Pass { PASS_ADD, PASS_REPLACE, PASS_STORE } Pass;
+
+static Status
+pass_over(RespClient *k, Slice body, Work *w, Pass pass)
+{
+	RdbReader reader = { .bytes = body, .string_max = SCRIPT_TEXT_MAX };
+	Status st = ST_OK;
+	Slice name, code;
+
+	while (st == ST_OK && reader.bytes.len > 0 && (st = read_library(&reader, w)) == ST_OK) {
+		Slice text = slice_buf(&w->text);
+
+		if (pass != PASS_STORE)
+			st = add_library(k, w, text, pass == PASS_REPLACE);
+		else if ((st = script_library_line(text, &name, &code)) == ST_OK)
+			st = library_put(k, name, text);
+	}
+	rdb_reader_free(&reader);
+	return st;
+}
+
+static Status
+restore_libraries(RespClient *k, const RespRequest *r, Work *w)
+{
+	Slice policy = r->n > 3 ? r->arg[3] : slice_str("append"), body, old;
+	bool flush = resp_is_word(policy, "flush"), replace = resp_is_word(policy, "replace");
+
+	KV_TRY(may_change(r));
+	KV_TRY(resp_script_allowed());
+	if (r->n > 4)
+		return too_many_arguments(k, r);
+	if (!flush && !replace && !resp_is_word(policy, "append"))
+		return resp_error(k,
+						  "ERR Wrong restore policy given, value should be either FLUSH, APPEND or REPLACE.");
+	if (rdb_open_payload(r->arg[2], &body) != ST_OK)
+		return resp_error(k, "ERR DUMP payload version or checksum are wrong");
+	KV_TRY(script_store_is_open());
+	if (flush)
+		buf_clear(&w->rows);
+	KV_TRY(pass_over(k, body, w, replace ? PASS_REPLACE : PASS_ADD));
+	if (flush) {
+		KV_TRY(catalog_get(k, &old));
+		KV_TRY(buf_set(&w->payload, old));
+		KV_TRY(delete_all(k, slice_buf(&w->payload)));
+	}
+	KV_TRY(pass_over(k, body, w, PASS_STORE));
 	KV_TRY(save(k, r, w));
 	return resp_ok(k);
 }
@@ -328,9 +419,11 @@ static const struct {
 	{ "fcall", call_function },
 	{ "fcall_ro", call_function },
 	{ "function|delete", delete_library },
+	{ "function|dump", dump_libraries },
 	{ "function|flush", flush_libraries },
 	{ "function|list", list_libraries },
 	{ "function|load", load_library },
+	{ "function|restore", restore_libraries },
 	{ "function|stats", put_stats },
 };
 
@@ -357,7 +450,10 @@ cmd_function_kill(RespClient *k, const RespRequest *r)
 	return resp_script_kill(k, RUNS_FUNCTION);
 }
 
-#define KEYS { 3, 3, 1, resp_script_keys }
+#define KEYS                                                                                                 \
+	{                                                                                                        \
+		3, 3, 1, resp_script_keys                                                                            \
+	}
 #define SHARED (RESP_WRITE | RESP_ALL_SHARDS)
 
 /* clang-format off */
@@ -370,6 +466,8 @@ const RespCommand resp_function_commands[] = {
 	  "scripting", "", "Commands about libraries of functions." },
 	{ "function|delete", cmd_function, 3, SHARED, ACCESS_ADMIN, RESP_NO_KEYS, PROTO_PING, "scripting",
 	  "library-name", "Deletes a library." },
+	{ "function|dump", cmd_function, 2, RESP_READ, ACCESS_SCRIPT, RESP_NO_KEYS, PROTO_PING, "scripting", "",
+	  "Returns all libraries, as FUNCTION RESTORE takes them." },
 	{ "function|flush", cmd_function, -2, SHARED, ACCESS_OWN, RESP_NO_KEYS, PROTO_PING, "scripting",
 	  "[ASYNC|SYNC]", "Deletes all libraries." },
 	{ "function|kill", cmd_function_kill, 2, RESP_ALONE | RESP_LEADER, ACCESS_SCRIPT, RESP_NO_KEYS, PROTO_PING,
@@ -378,6 +476,8 @@ const RespCommand resp_function_commands[] = {
 	  "[LIBRARYNAME pattern] [WITHCODE]", "Describes the libraries and their functions." },
 	{ "function|load", cmd_function, -3, SHARED, ACCESS_ADMIN, RESP_NO_KEYS, PROTO_PING, "scripting",
 	  "[REPLACE] function-code", "Stores a library of functions." },
+	{ "function|restore", cmd_function, -3, SHARED, ACCESS_ADMIN, RESP_NO_KEYS, PROTO_PING, "scripting",
+	  "serialized-libraries [FLUSH|APPEND|REPLACE]", "Stores the libraries of FUNCTION DUMP." },
 	{ "function|stats", cmd_function, 2, RESP_READ, ACCESS_SCRIPT, RESP_NO_KEYS, PROTO_PING, "scripting", "",
 	  "Counts the libraries and functions." },
 	{ 0 },

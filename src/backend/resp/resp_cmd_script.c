@@ -92,7 +92,8 @@ run_stored(RespClient *k, ScriptCall *call, bool read_only)
 	if (st == ST_OK && !ready)
 		(void) resp_builtin_spelled(slice_buf(&text)); /* another node may have stored it */
 	if (st == ST_OK)
-		st = ready ? resp_script_run(k, call, flags, read_only) : run_text(k, call, slice_buf(&text), read_only);
+		st = ready ? resp_script_run(k, call, flags, read_only)
+				   : run_text(k, call, slice_buf(&text), read_only);
 	buf_free(&text);
 	return st;
 }
@@ -236,7 +237,10 @@ cmd_script_debug(RespClient *k, const RespRequest *r)
 	return resp_is_word(r->arg[2], "no") ? resp_ok(k) : resp_error(k, "ERR kvd has no debugger for scripts");
 }
 
-#define KEYS { 3, 3, 1, resp_script_keys }
+#define KEYS                                                                                                 \
+	{                                                                                                        \
+		3, 3, 1, resp_script_keys                                                                            \
+	}
 #define SHARED (RESP_WRITE | RESP_ALL_SHARDS)
 
 /* clang-format off */

@@ -18,7 +18,7 @@ typedef struct SharedCard {
 	_Atomic uint64_t owner;           /* the same, but it stays while the card is written */
 	_Atomic uint64_t asked;           /* the client with this id shall leave; written by anybody */
 	_Atomic uint64_t blocked;         /* blocked_word(); anybody may change it from BLOCKED */
-	_Atomic uint64_t running; /* running_word(); anybody may change it to RUN_IS_KILLED */
+	_Atomic uint64_t running;         /* running_word(); anybody may change it to RUN_IS_KILLED */
 	_Atomic uint64_t lookups[2];      /* misses, hits: of all clients that the slot has had */
 	RespCard card;
 } SharedCard;
@@ -172,7 +172,8 @@ resp_roster_kill_run(const RespCard *card, RespRunning what)
 {
 	uint64_t running = running_word(card->id, what);
 
-	return atomic_compare_exchange_strong(&all[card->slot].running, &running, running_word(card->id, RUN_IS_KILLED));
+	return atomic_compare_exchange_strong(&all[card->slot].running, &running,
+										  running_word(card->id, RUN_IS_KILLED));
 }
 
 bool

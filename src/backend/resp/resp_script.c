@@ -14,6 +14,7 @@
 #include "resp_answer.h"
 #include "resp_collection.h"
 #include "resp_shards.h"
+#include "resp_stats.h"
 
 #define MS UINT64_C(1000000)
 /* SCRIPT KILL ends scripts that have run for this long. From then on they renew their read at this interval, too. */
@@ -43,11 +44,13 @@ Status
 resp_script_allowed(void)
 {
 	if (!script_built())
-		return status_fail(ST_BAD_REQUEST, "kvd runs no scripts, except some that handle a lock or a counter, because it "
-										   "was built without Lua 5.1 (liblua5.1-0-dev)");
+		return status_fail(ST_BAD_REQUEST,
+						   "kvd runs no scripts, except some that handle a lock or a counter, because it "
+						   "was built without Lua 5.1 (liblua5.1-0-dev)");
 	if (!config.scripts)
-		return status_fail(ST_BAD_REQUEST, "kvd runs no scripts, except some that handle a lock or a counter, because the "
-										   "setting scripts is off");
+		return status_fail(ST_BAD_REQUEST,
+						   "kvd runs no scripts, except some that handle a lock or a counter, because the "
+						   "setting scripts is off");
 	return rights_command(ACCESS_SCRIPT, "a Lua script");
 }
 
@@ -141,7 +144,8 @@ copy_words(Host *h, const Slice *word, RespRequest *r)
 	for (int i = 0; i < r->n && bytes <= KV_RECORD_MAX; i++)
 		bytes += word[i].len;
 	if (bytes > KV_RECORD_MAX)
-		return status_fail(ST_BATCH_TOO_LARGE, "a command of the script takes more than %d bytes: nothing was written",
+		return status_fail(ST_BATCH_TOO_LARGE,
+						   "a command of the script takes more than %d bytes: nothing was written",
 						   (int) KV_RECORD_MAX);
 	KV_TRY(buf_reserve(&h->words, bytes + (size_t) r->n * (sizeof(Slice) + OP_KEY_ROOM)));
 	r->arg = (Slice *) (void *) h->words.data;
@@ -177,8 +181,9 @@ check_shard(const Host *h, const RespRequest *r)
 		return st;
 	if (h->call->keys > 0)
 		KV_TRY(op_judge_keys(h->call->key, (size_t) h->call->keys, 1));
-	return status_fail(ST_BAD_REQUEST, "the script uses a key of another shard, and nothing was written: all its keys "
-									   "must be on the shard of the keys that the request names");
+	return status_fail(ST_BAD_REQUEST,
+					   "the script uses a key of another shard, and nothing was written: all its keys "
+					   "must be on the shard of the keys that the request names");
 }
 
 static Status
@@ -192,6 +197,7 @@ run_command(Host *h, const RespRequest *r, int version)
 		KV_TRY(check_shard(h, r));
 	KV_TRY(rights_command(r->command->access, r->command->name));
 	count_command(r->command->counts);
+	resp_stats_count(r->command->name, 1);
 	k->version = version;
 	st = resp_call(k, r, r->command->run);
 	k->version = own_version;
@@ -234,8 +240,9 @@ may_call(void *arg, const Slice *word, int n, bool *allowed)
 		return ST_NOT_FOUND;
 	KV_TRY(copy_words(arg, word, &r));
 	keys = resp_keys(&r);
-	wanted = (r.command->flags & RESP_ATOMIC) != 0 ? RIGHTS_OF_KEYS
-			 : (r.command->flags & RESP_WRITE) != 0 ? RIGHT_WRITE : RIGHT_READ;
+	wanted = (r.command->flags & RESP_ATOMIC) != 0  ? RIGHTS_OF_KEYS
+			 : (r.command->flags & RESP_WRITE) != 0 ? RIGHT_WRITE
+													: RIGHT_READ;
 	*allowed = rights_command(r.command->access, r.command->name) == ST_OK;
 	for (size_t i = 0; i < keys.span; i += keys.step)
 		*allowed &= rights_name(keys.first[i], wanted, "this key") == ST_OK;
@@ -275,7 +282,8 @@ begin(Host *h, RespClient *k, RespRunning kind)
 	state.seed |= 1;
 	*h = (Host){ .k = k, .kind = kind, .look_ns = now + SLOW_NS };
 	h->until_ns = now + MS * (uint64_t) config.script_timeout;
-	h->script = (ScriptHost){ call_command, may_call, check, h, (size_t) config.script_memory, state.seed >> 16 };
+	h->script =
+		(ScriptHost){ call_command, may_call, check, h, (size_t) config.script_memory, state.seed >> 16 };
 	return ST_OK;
 }
 
@@ -408,7 +416,8 @@ resp_script_shared(RespClient *k, const RespRequest *r)
 	const RespCommand *c = inner.command;
 	Status st;
 
-	if (c == NULL || (c->flags & RESP_ALL_SHARDS) == 0 || strchr(c->name, '|') == NULL || !arity_fits(c, inner.n))
+	if (c == NULL || (c->flags & RESP_ALL_SHARDS) == 0 || strchr(c->name, '|') == NULL ||
+		!arity_fits(c, inner.n))
 		return resp_error(k, "ERR syntax error");
 	state.from_shard = true;
 	st = c->run(k, &inner);

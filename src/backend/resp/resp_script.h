@@ -18,7 +18,8 @@ KV_CHECK Status resp_script_allowed(void);
 /* script_is_compiled(), script_compile() and script_load() for the client's user. */
 bool resp_script_is_compiled(const ScriptDigest *d, bool library, unsigned *flags);
 KV_CHECK Status resp_script_compile(RespClient *k, const ScriptDigest *d, Slice text, unsigned *flags);
-KV_CHECK Status resp_script_load(RespClient *k, const ScriptDigest *d, Slice text, ScriptVisit visit, void *arg);
+KV_CHECK Status resp_script_load(RespClient *k, const ScriptDigest *d, Slice text, ScriptVisit visit,
+								 void *arg);
 /* Run what is compiled, and answer. It fills in the rest of `call`. */
 KV_CHECK Status resp_script_run(RespClient *k, ScriptCall *call, unsigned flags, bool read_only);
 /* resp_refuse() for a failure of the functions in this header. */

@@ -92,8 +92,8 @@ delete_some(Txn *t, Buf *from, int *left)
 	Scan *scan;
 	Entry e;
 
-	KV_TRY(kvstore_scan_open(&txn_client(t)->snapshot, slice_buf(from), slice_of(end, sizeof end), false, false, false,
-							 &scan));
+	KV_TRY(kvstore_scan_open(&txn_client(t)->snapshot, slice_buf(from), slice_of(end, sizeof end), false,
+							 false, false, &scan));
 	kvstore_scan_keys_only(scan);
 	while (*left > 0 && st == ST_OK && (st = kvstore_scan_next(scan, &e)) == ST_OK) {
 		st = txn_delete(silently(t), e.key);
@@ -204,7 +204,8 @@ catalog_append(Buf *rows, const CatalogRow *row)
 	uint8_t numbers[5] = { (uint8_t) row->function.flags };
 
 	if (rows->len + description.len > CATALOG_MAX)
-		return status_fail(ST_BAD_REQUEST, "the names and descriptions of all functions take more than %zu bytes",
+		return status_fail(ST_BAD_REQUEST,
+						   "the names and descriptions of all functions take more than %zu bytes",
 						   CATALOG_MAX);
 	put_u32(numbers + 1, description.data != NULL ? (uint32_t) description.len + 1 : 0);
 	KV_TRY(buf_append(rows, &row->digest, sizeof row->digest));

@@ -81,7 +81,8 @@ resp_tell_other_shards(RespClient *k)
 	buf_clear(&k->for_shards);
 	if (failed == 0)
 		return ST_OK;
-	return status_fail(ST_OUTCOME_UNKNOWN, "the command is done here, but perhaps not on shard %u: %s", failed, why);
+	return status_fail(ST_OUTCOME_UNKNOWN, "the command is done here, but perhaps not on shard %u: %s",
+					   failed, why);
 }
 
 typedef struct Call {

@@ -25,12 +25,15 @@ my @TRAITS = (
 	[ qr/\A(?:select|move|swapdb|copy|cluster\|countkeysinslot|kvd\|versions)\z/, not_with_shards => 1 ],
 	[ qr/\A(?:cluster\|.*|asking|readonly|readwrite|kvd\|passed)\z/, asks_for_redirects => 1 ],
 	[ qr/\A(?:multi|watch|kvd\|.*)\z/, stays_in_shard => 1 ],
-	[ qr/\A(?:kvd\|watched|evalsha)\z/, ends_redis => 1 ],
+	[ qr/\A(?:kvd\|watched|kvd\|scripts|evalsha)\z/, ends_redis => 1 ],
 	[ qr/\A(?:auth|hello|ping|quit|reset|role|client\|set(?:name|info))\z/, before_login => 1 ],
 	[ qr/\A(?:\@sentinel|cluster\|(?:nodes|shards|slots)|kvd\|(?:auth|passed|shard))\z/, before_login => 1 ],
 	[ qr/\Akvd\|passed\z/, acts_as_node => 1 ],
 	[ qr/\Aswapdb\z/, own_error => qr/not allowed inside a transaction/ ],
-	[ qr/\Aeval\z/, own_error => qr/this script takes/ ],
+	[ qr/\A(?:eval|fcall)(?:_ro)?\z/, own_error => qr/this script takes|kvd runs no scripts/ ],
+	[ qr/\A(?:fcall.*|script\|kill|function\|(?:dump|kill|list|stats))\z/, needs => 'script' ],
+	[ qr/\Afunction\|(?:delete|flush|load|restore)\z/, needs => 'admin' ],
+	[ qr/\Aevalsha_ro\z/, not_redis => 1 ],
 	[ qr/\Ap?(?:un)?subscribe\z/, before_login => 1 ],
 	[ qr/\A\@pubsub\z/, ends_redis => 1 ],
 	[ qr/\A(?:s?publish|pubsub\|.*|kvd\|(?:publish|written|(?:un)?listen))\z/, compare => 'access' ],
@@ -55,7 +58,21 @@ sub new
 	my $client = Kvd::Redis->new($site->leader->port);
 	$client->call('AUTH', @{ $site->login_of({ user => $site->ADMIN }) }{qw(user password)});
 	my %commands = map { ($_->{name} => $_) } Kvd::Crossing::RedisSyntax::read_commands($client);
+	delete $commands{'function|flush'} if !has_lua(); # everybody may flush while there is no library
 	return bless { name => "RESP$version", family => 'Redis', version => $version, commands => \%commands }, $class;
+}
+
+# The server at this port gets the library that FCALL is drawn for.
+sub load_library
+{
+	my ($port, @login) = @_;
+	my $client = Kvd::Redis->new($port);
+	return if !has_lua();
+	$client->call('AUTH', @login) if @login;
+	Kvd::Test::poll_until(
+		sub { $client->call(qw(FUNCTION LOAD REPLACE), Kvd::Crossing::RedisSyntax::library()) eq 'crossing' },
+		60, 'a library of functions');
+	return;
 }
 
 # Commands that change the connection affect all that follow, so they are drawn more often.
@@ -86,6 +103,7 @@ sub request
 		my ($pattern, %traits) = @$row;
 		%request = (%request, %traits) if grep { $_ =~ $pattern } $name, '@' . ($command->{group} // '');
 	}
+	$request{not_with_shards} = 1 if $request{text} =~ /call\W+[gs]et', '\{|\AFCALL\S* f[23]/; # a key that it hides
 	$request{logs_in} = $name =~ /\A(?:auth|hello)\z/ && grep { $_ eq 'AUTH' } @words;
 	$request{ends_redis} = 1 if $request{logs_in} && $name eq 'hello';
 	$request{once} = 1 if $request{logs_in}; # the answer to a failed login is delayed

@@ -23,6 +23,19 @@ my $NUMBER_OF_KEYS = 'draw() replaces this';
 my %TYPES_OF = (sort => [qw(list set zset)], sort_ro => [qw(list set zset)], geo => ['zset'], 'sorted-set' => ['zset'],
 	map { ($_ => [$_]) } qw(hash list set stream));
 
+# Each of the other scripts reads its key first. Two go on to a hidden key that the request does not name.
+my $READ = "redis.call('exists', KEYS[1])";
+my @LUA = map {"$READ $_"} "return redis.pcall('get', KEYS[1])",
+	"redis.call('set', KEYS[1], ARGV[1]) return redis.pcall('incr', KEYS[1])",
+	"return {pcall(redis.call, 'get', '" . HIDDEN . "1')}", "return redis.pcall('set', '" . HIDDEN . "2', ARGV[1])";
+
+# The same as the functions f0, f1 ... of a library, which every server has.
+sub library
+{
+	return join "\n", '#!lua name=crossing',
+		map {"redis.register_function('f$_', function(KEYS, ARGV) $LUA[$_] end)"} 0 .. $#LUA;
+}
+
 sub small { return pick(0, 1, 2, 5, -1, -3, 100) }
 sub guest { return Kvd::Crossing::Identities::GUEST }
 
@@ -61,7 +74,11 @@ my @VALUES = (
 	[ 'get-pattern', sub { pick('#', OWN . '*', HIDDEN . '*') } ],
 	[ 'version', sub { pick(0, 1) } ],
 	[ 'slot', sub { pick(0, Kvd::Shards::slot(TAG)) } ],
-	[ 'script', sub {$SCRIPT} ],
+	[ qr/\A(?:script|kvd\|scripts arg)\z/, sub { pick($SCRIPT, @LUA) } ],
+	[ 'function', sub { 'f' . below(@LUA + 1) } ],
+	[ qr/\A(?:function-code|library-name|serialized-libraries)\z/, \&library ],
+	[ 'kvd|scripts command', sub {'SCRIPT'} ],
+	[ 'kvd|scripts subcommand', sub {'LOAD'} ],
 	[ 'sha1', sub {$DIGEST} ],
 	[ 'protover', sub { pick(2, 3, 4) } ],
 	[ 'username', \&guest ],
@@ -90,7 +107,7 @@ my @VALUES = (
 
 # Arguments that are sent exactly once. AUTH and EVAL would mostly fail otherwise, and each channel has its own answer.
 # With its count, SPOP takes all members, so that no server chooses among them.
-my $SENT_ONCE = qr/\A(?:auth username|spop count|(?:eval(?:sha)?|xread\w*) (?:key|arg|id)|[ps]?(?:un)?subscribe \w+)\z/;
+my $SENT_ONCE = qr/\A(?:auth username|spop count|(?:eval|fcall|xread)\w* (?:key|arg|id)|[ps]?(?:un)?subscribe \w+)\z/;
 
 sub value_for
 {

@@ -23,10 +23,13 @@ sub start
 	for my $site ($self->sites) {
 		Kvd::Crossing::Identities::add_users($site);
 		$site->wait_applied;
+		Kvd::Crossing::Redis::load_library($site->leader->port,
+			@{ $site->login_of({ user => $site->ADMIN }) }{qw(user password)});
 	}
 	$self->{protocols} = [ Kvd::Crossing::Protocols::all($self->{sites}{single}) ];
 	if (my $port = start_redis()) {
 		$self->{redis} = { port => $port, contents => Kvd::Crossing::Contents->new($port, DATABASES) };
+		Kvd::Crossing::Redis::load_library($port);
 	}
 	return $self;
 }
