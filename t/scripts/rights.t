@@ -3,7 +3,7 @@
 # rights.t - scripts need the permission `script`, and then read and write only what their caller may.
 #
 # Why so: a script finds its keys while it runs, and on the leader, whichever node the user has logged in to. So the
-# forbidden keys here are not named in the request, the scripts try to catch the refusal, and all goes through a follower.
+# forbidden keys here are not named in the request, the scripts try to catch the refusal, and a follower forwards.
 #
 use strict;
 use warnings;
@@ -87,7 +87,7 @@ for my $killer ([ 'the same user', log_in('app') ], [ 'an administrator', $boss 
 }
 
 is($leader->kvctl(qw(user revoke app --script))->{code}, 0, 'the permission is revoked');
-like($app->call('EVALSHA', sha1_hex($text), 0, 'shown:k'), qr/\ANOPERM/, '... also for a script that has been compiled');
+like($app->call('EVALSHA', sha1_hex($text), 0, 'shown:k'), qr/\ANOPERM/, '... also for a compiled script');
 
 $cluster->stop_node($_) for $cluster->running;
 done_testing;

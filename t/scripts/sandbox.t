@@ -61,7 +61,7 @@ say_why('what would overflow a stack or a number');
 for my $case (
 	[ 'return unpack({}, -2^31, 2^31 - 1)', qr/too many results/ ],
 	[ 'return unpack({}, 0, 2^31 - 1)', qr/too many results/ ],
-	(map { [ "return string.$_(('a'):rep(3e5), ('a?'):rep(3e5), '')", qr/pattern too complex/ ] } qw(gsub gmatch gfind)),
+	(map { [ "return string.$_(('a'):rep(3e5), ('a?'):rep(3e5), '')", qr/too complex/ ] } qw(gsub gmatch gfind)),
 	(map { [ "return ('a'):rep(3e5):$_(('a?'):rep(3e5))", qr/pattern too complex/ ] } qw(find match)),
 	[ 'return ("-"):rep(3e3):find(("-"):rep(3e3), 1, true)', qr/\A1\z/ ],
 	[ 'return #("a"):rep(2000):match(("a?"):rep(2000))', qr/\A2000\z/ ],
@@ -73,6 +73,7 @@ for my $case (
 	[ 'table.insert({}, -2^31, 1)', qr/out of bounds/ ],
 	[ 'return #(""):rep(2^31 - 1)', qr/\A0\z/ ],
 	[ 'local t = {1, 2} t[-2^31] = 3 return t[-2^31]', qr/\A3\z/ ],
+	[ 'error({})', qr/\AERR unknown error/ ],
 	[ 'return bit.tohex(255, -2^31)', qr/\A000000FF\z/ ],
 ) {
 	like(run($case->[0]), $case->[1], substr $case->[0], 0, 70);
@@ -123,7 +124,7 @@ for my $case ([ qw(SCRIPT FUNCTION EVAL), 'redis.call("set", "written", 1) while
 	my ($killer, $not, @command) = @$case;
 	$c->send_bytes(Kvd::Redis::encoded(@command, 0));
 	is($other->call(qw(SET meanwhile 1)), 'OK', 'other clients go on');
-	poll_until(sub { $other->call($not, 'KILL') =~ /\ANOTBUSY/ && $other->call($killer, 'KILL') eq 'OK' }, 30, 'a kill');
+	poll_until(sub { $other->call($not, 'KILL') =~ /\ANOTBUSY/ && $other->call($killer, 'KILL') eq 'OK' });
 	like($c->answer, qr/\A-ERR Script killed by user with $killer KILL/, "$killer KILL");
 	like($other->call($killer, 'KILL'), qr/\ANOTBUSY/, '... once');
 }

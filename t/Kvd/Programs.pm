@@ -1,0 +1,147 @@
+package Kvd::Programs;
+
+=head1 NAME
+
+Kvd::Programs - runs programs that were written for Redis on three nodes
+
+=head1 SYNOPSIS
+
+  my @app = app('rq_app.py', 'rq');                  # empty: the library is not installed
+  is(output_of(@app, ports()), "done\n");
+  try_queue(app => \@app, demo => "done\n");
+
+=head1 DESCRIPTION
+
+The applications are in F<t/programs/apps>. C<ports> are those of a cluster that starts at first use: the leader's,
+then the followers'. With C<KVD_ON_REDIS=1> all three are one redis-server. That shows whether a failure is kvd's.
+
+A queue's application takes a role and a port. C<work> runs jobs until it is ended; a job appends its number to the file
+F<done>. C<demo> tries the queue's features, and prints what it saw. C<produce> adds numbered jobs until the file
+F<stop> exists, and prints the number of each that was acknowledged. These files are in C<$ENV{APP_DIR}>.
+
+=cut
+
+use strict;
+use warnings;
+use Exporter 'import';
+use File::Basename qw(dirname);
+use Test::More;
+use Kvd::Cluster;
+use Kvd::Redis;
+use Kvd::Test;
+
+our @EXPORT = qw(app ports output_of try_queue stop_servers);
+
+use constant { PATIENCE_S => 120, JOBS => 40 };
+
+my ($cluster, $redis);
+
+sub ports
+{
+	$redis //= start_redis() // die "redis-server 7.0 is not installed\n" if $ENV{KVD_ON_REDIS};
+	return ($redis) x 3 if $redis;
+	if (!$cluster) {
+		$cluster = Kvd::Cluster->new(nodes => 3, proxy => 0, election => 2000)->start;
+		wait_for_channels($cluster->nodes);
+	}
+	return map { $_->port } $cluster->wait_leader, $cluster->followers;
+}
+
+sub stop_servers
+{
+	$cluster->stop_node($_) for $cluster ? $cluster->running : ();
+	return;
+}
+
+sub ruby_with
+{
+	my (@libraries) = @_;
+	my $found = run_command('env', 'ruby', '-e', 'exit ARGV.all? { |name| Gem.find_files(name).any? }', @libraries);
+	return $found->{code} == 0 ? 'ruby' : ();
+}
+
+# The command that runs an application which needs these modules.
+sub app
+{
+	my ($file, @modules) = @_;
+	my @interpreter = $file =~ /\.py\z/ ? python_with(join ', ', @modules) // ()
+		: $file =~ /\.js\z/ ? node_with(@modules) : ruby_with(@modules);
+	@ENV{qw(APP_DIR PYTHONDONTWRITEBYTECODE)} = (test_dir(), 1);
+	return @interpreter ? (@interpreter, dirname(__FILE__) . "/../programs/apps/$file") : ();
+}
+
+# What it prints, and its errors if it fails.
+sub output_of
+{
+	my $r = run_command({ timeout => PATIENCE_S }, @_);
+	return $r->{code} == 0 ? $r->{out} : "$r->{out}exit code $r->{code}: $r->{err}";
+}
+
+sub numbers_in
+{
+	my $path = test_dir() . "/$_[0]";
+	return -e $path ? slurp($path) =~ /^(\d+)\n/mg : ();
+}
+
+sub start_role
+{
+	my ($app, $role, $port) = @_;
+	return start_command({ out => test_dir() . "/$role.out", err => test_dir() . "/$role.err" }, @$app, $role, $port);
+}
+
+sub end_role
+{
+	my ($pid, $signal) = @_;
+	kill $signal, $pid if $signal;
+	my $code = Kvd::Test::wait_for($pid, PATIENCE_S);
+	kill 'KILL', $pid if !defined $code;
+	return $code;
+}
+
+sub logs { return join '', map { "\n$_:\n" . substr slurp($_), -3000 } glob test_dir() . '/{work,produce}.err' }
+
+sub wait_for_jobs
+{
+	my $wanted = JOBS + (() = numbers_in('produce.out'));
+	poll_until(sub { (() = numbers_in('produce.out')) >= $wanted }, PATIENCE_S, sub { 'new jobs' . logs() });
+	return;
+}
+
+sub lost_jobs
+{
+	my %done = map { ($_ => 1) } numbers_in('done');
+	return grep { !$done{$_} } numbers_in('produce.out');
+}
+
+# Options: app; demo (what it prints); works_meanwhile.
+#
+# Some queues take a job off its list before they note who has it. They lose it with the answer to that command, on any
+# server. So their worker pauses while the leader is killed.
+sub try_queue
+{
+	my (%o) = @_;
+	my (undef, $first, $second) = ports();
+	my $worker = start_role($o{app}, 'work', $first);
+	is(output_of(@{ $o{app} }, 'demo', $second), $o{demo}, 'a worker runs the jobs of a client at another node')
+		or diag logs();
+	end_role($worker, 'TERM') if !$o{works_meanwhile};
+
+	my $producer = start_role($o{app}, 'produce', $second);
+	wait_for_jobs();
+	if ($cluster) {
+		$cluster->kill9($cluster->wait_leader);
+		$cluster->wait_leader;
+	}
+	wait_for_jobs();
+	spew(test_dir() . '/stop', '');
+	is(end_role($producer), 0, 'jobs are added before and after the leader is killed') or diag logs();
+
+	$worker = start_role($o{app}, 'work', $first) if !$o{works_meanwhile};
+	ok(eval { poll_until(sub { !lost_jobs() }, PATIENCE_S, 'the jobs') }, 'no acknowledged job is lost')
+		or diag "lost: @{[ lost_jobs() ]}" . logs();
+	end_role($worker, 'TERM');
+	stop_servers();
+	return;
+}
+
+1;

@@ -1,0 +1,23 @@
+#!/usr/bin/perl
+#
+# celery.t - Celery runs unchanged on three nodes, and loses no acknowledged job when the leader is killed.
+#
+# Why so: its worker blocks on four lists, keeps unacknowledged messages in a hash, and publishes results in MULTI.
+#
+use strict;
+use warnings;
+use Test::More;
+use FindBin;
+use lib "$FindBin::Bin/..";
+use Kvd::Programs;
+
+my @app = app(qw(celery_app.py celery redis)) or plan skip_all => 'Celery is not installed: src/tools/test_deps world';
+try_queue(app => \@app, demo => <<'END');
+3
+later
+20
+second try
+ValueError('for good')
+1 worker
+END
+done_testing;
