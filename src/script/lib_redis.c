@@ -190,7 +190,7 @@ redis_log(lua_State *L)
 	if (lua_gettop(L) < 2)
 		return raise_error(L, "redis.log() requires two arguments or more.");
 	if (!lua_isnumber(L, 1))
-		return raise_error(L, "First argument must be a number");
+		return raise_error(L, "First argument must be a number (log level).");
 	if (level < 0 || level > 3)
 		return raise_error(L, "Invalid debug level.");
 	for (int i = 2; i <= lua_gettop(L) && len < LOGGED_MAX; i++) {
@@ -212,7 +212,7 @@ redis_set_repl(lua_State *L)
 	int64_t flags = whole_number(lua_tonumber(L, 1));
 
 	if (lua_gettop(L) != 1)
-		return raise_error(L, "redis.set_repl() requires one argument.");
+		return raise_error(L, "redis.set_repl() requires two arguments."); /* as Redis says */
 	if (flags < 0 || flags > 3)
 		return raise_error(L,
 						   "Invalid replication flags. Use REPL_AOF, REPL_REPLICA, REPL_ALL or REPL_NONE.");

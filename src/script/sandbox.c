@@ -356,6 +356,16 @@ refuse_unknown_global(lua_State *L)
 	return luaL_error(L, "Script attempted to access nonexistent global variable '%s'", lua_tostring(L, 2));
 }
 
+/* For the table on top of the stack. */
+static void
+refuse_unknown_names(lua_State *L)
+{
+	lua_createtable(L, 0, 1);
+	lua_pushcfunction(L, refuse_unknown_global);
+	lua_setfield(L, -2, "__index");
+	lua_setmetatable(L, -2);
+}
+
 static void
 push_globals(lua_State *L, Globals which, int common)
 {
@@ -369,12 +379,11 @@ push_globals(lua_State *L, Globals which, int common)
 	if (which == GLOBALS_OF_LOADING)
 		lua_pop(L, 1);
 	lib_redis_open(L, which);
+	if (which == GLOBALS_OF_LOADING)
+		refuse_unknown_names(L);
 	make_proxy(L);
 	lua_setfield(L, -2, "redis");
-	lua_createtable(L, 0, 1);
-	lua_pushcfunction(L, refuse_unknown_global);
-	lua_setfield(L, -2, "__index");
-	lua_setmetatable(L, -2);
+	refuse_unknown_names(L);
 }
 
 void
