@@ -36,8 +36,8 @@ END
 my @clients = map { client($_) } (($leader, $follower) x 12);
 for my $i (0 .. $#clients) {
 	my @keys = (qw(a b c d a))[ $i % 4, $i % 4 + 1 ];
-	$clients[$i]->send_bytes(
-		(Kvd::Redis::encoded('EVAL', $move, 2, @keys) . Kvd::Redis::encoded(qw(SET plain 1)) x ($i % 3 == 0)) x 20);
+	my $round = Kvd::Redis::encoded('EVAL', $move, 2, @keys) . Kvd::Redis::encoded(qw(SET plain 1)) x ($i % 3 == 0);
+	$clients[$i]->send_bytes($round x 20);
 }
 my @answers = grep { $_ ne 'OK' } map { $clients[$_]->lines($_ % 3 == 0 ? 40 : 20) } 0 .. $#clients;
 is_deeply([ sort @answers ], [ sort map {"0 $_"} 1 .. 480 ], 'each run sees a sum of 0, and gets a number of its own');
