@@ -161,6 +161,20 @@ sub subscribers { return $c->call(qw(PUBSUB NUMSUB), @_)->[1] }
 	is_deeply($t->call(qw(CLIENT TRACKINGINFO))->[1], [qw(on broken_redirect)], '... also by TRACKINGINFO');
 }
 
+# --- large answers on a subscriber's connection ----------------------------------------------------
+
+{
+	my ($get, $answers) = (Kvd::Redis::encoded(qw(GET large)), 0);
+	$c->call(qw(SET large), 'x' x (1 << 20));
+	my $s = on('HELLO 3', 'SUBSCRIBE between');
+	$s->send_bytes($get x 16);
+	$s->answer;
+	$c->call(qw(PUBLISH between now));
+	$s->send_bytes($get) while $s->answer !~ /\A>/ && ++$answers < 500; # a request is always waiting
+	cmp_ok($answers, '<', 500, 'an endless pipeline of large answers does not keep a message back');
+	$c->call(qw(DEL large));
+}
+
 # --- a subscriber that does not read ---------------------------------------------------------------
 
 {
