@@ -71,7 +71,10 @@ route_open(const kv_client *c, Slice addresses, kv_client **out)
 static Status
 open_member(const kv_client *c, Slice addresses, kv_client **out)
 {
-	KV_TRY(route_open(c, addresses, out));
+	Status st = route_open(c, addresses, out);
+
+	if (*out == NULL)
+		return st;
 	(*out)->member = true;
 	(*out)->was_connected = true; /* the map knows these nodes: one that is away for a moment is waited for */
 	return ST_OK;
