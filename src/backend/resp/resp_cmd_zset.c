@@ -147,12 +147,22 @@ cmd_zrem(RespClient *k, const RespRequest *r)
 	return resp_int(k, (int64_t) (before - c->count));
 }
 
+Status
+resp_zpop(ZsetAnswer a, Collection *c, bool max, uint64_t n)
+{
+	uint64_t first = max ? c->count - n : 0;
+
+	KV_TRY(zset_walk(c, first, n, max, resp_zset_element, &a));
+	KV_TRY(zset_remove_ranks(c, first, n));
+	return n > 0 ? resp_save(c, max ? CAUSE_ZPOPMAX : CAUSE_ZPOPMIN) : ST_OK;
+}
+
 static Status
 pop(RespClient *k, const RespRequest *r, bool max)
 {
 	ZsetAnswer answer = r->n == 2 ? (ZsetAnswer){ k, ZSET_FLAT } : resp_zset_answer(k, true);
 	int64_t wanted = 1;
-	uint64_t first, n;
+	uint64_t n;
 	Collection *c;
 
 	if (r->n > 3)
@@ -161,11 +171,8 @@ pop(RespClient *k, const RespRequest *r, bool max)
 		KV_TRY(resp_integer_from(r->arg[2], 0, "value is out of range, must be positive", &wanted));
 	KV_TRY(resp_open_to_write(k, r->arg[1], TYPE_ZSET, &c));
 	n = (uint64_t) wanted < c->count ? (uint64_t) wanted : c->count;
-	first = max ? c->count - n : 0;
 	KV_TRY(resp_zset_array(answer, n));
-	KV_TRY(zset_walk(c, first, n, max, resp_zset_element, &answer));
-	KV_TRY(zset_remove_ranks(c, first, n));
-	return n > 0 ? resp_save(c, max ? CAUSE_ZPOPMAX : CAUSE_ZPOPMIN) : ST_OK;
+	return resp_zpop(answer, c, max, n);
 }
 
 static Status

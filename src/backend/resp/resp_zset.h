@@ -71,5 +71,7 @@ typedef struct ZaddOptions {
 
 /* ZADD of an array of ZsetEntry, with its answer. */
 KV_CHECK Status resp_zadd(RespClient *k, Slice key, const Buf *array, const ZaddOptions *o);
+/* Pop n elements, the highest ones if `max`. Append them in this form, without the beginning of an array. */
+KV_CHECK Status resp_zpop(ZsetAnswer a, Collection *c, bool max, uint64_t n);
 
 #endif
