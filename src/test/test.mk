@@ -153,6 +153,8 @@ run-fuzz_%: $(BUILD)/fuzz/fuzz_%
 	@$(call limit,$$((1800 + $(FUZZ_SECONDS)))) $< --runs $(FUZZ_RUNS) --seconds $(FUZZ_SECONDS)
 # What anyone can send: two million inputs; each goes in twice.
 run-fuzz_client: FUZZ_RUNS = 2000000
+# Each input has 16,384 registers.
+run-fuzz_hll: FUZZ_RUNS = 100000
 fuzz-soak: $(FUZZERS)
 	@if printf 'int LLVMFuzzerTestOneInput(const char *p, long n);\nint LLVMFuzzerTestOneInput(const char *p, long n)\n{ return p != 0 && n < 0; }' | \
 		$(CLANG) -x c -fsanitize=fuzzer,address,undefined -o $(BUILD)/fuzz/probe - 2>$(BUILD)/fuzz/probe.log; \

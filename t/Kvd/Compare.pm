@@ -17,7 +17,7 @@ commands to kvd. The node must not require a login, and needs the settings C<%Kv
 
 A round empties both servers, fills some keys, sends random steps, and reads all keys. Steps travel alone, in pipelines
 and in MULTI. L<Kvd::Compare::Steps> draws them, and L<Kvd::Compare::Rules> says which answers agree. The events of each
-key must be the same, in the same order.
+key must be the same, in the same order. Last, kvd verifies its collections.
 
 C<run> returns nothing, or a report of the first difference. It removes steps for as long as the difference remains, so
 the report is usually a few commands long.
@@ -133,6 +133,17 @@ sub compare_events
 		'  redis:' . cut($redis->{$channel} // ''), '  kvd:  ' . cut($kvd->{$channel} // '') };
 }
 
+# Answers do not show all that may be wrong in kvd's structures.
+sub verify
+{
+	my ($self) = @_;
+	my $admin = $self->{kvd}{admin};
+	my @keys = @{ $admin->call(qw(KEYS *)) } or return;
+	my @answers = $admin->ask(map { [ 'KVD', 'VERIFY', $_ ] } @keys);
+	my ($i) = grep { $answers[$_] =~ /\A-(?!WRONGTYPE)/ } 0 .. $#keys or return;
+	return { name => 'verify', text => 'KVD VERIFY ' . text_of([ $keys[$i] ]) . ': ' . shown($answers[$i]) };
+}
+
 # Plays the steps from empty servers on. Returns { name, text } for the first difference.
 sub play
 {
@@ -146,7 +157,7 @@ sub play
 		my $difference = $self->play_pipeline($requests);
 		return $difference if $difference;
 	}
-	return $self->compare_events;
+	return $self->compare_events // $self->verify;
 }
 
 # --- reports ----------------------------------------------------------------

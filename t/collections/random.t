@@ -52,13 +52,14 @@ my $tiny = Kvd::Test->new('tiny')->init(%Kvd::Compare::EVENTS)->start;
 compare('tiny limits', $tiny, version => $_) for 2, 3;
 is($tiny->stop, 0, 'the node stops');
 
+$ENV{KVD_TEST_TYPE_LIMITS} = TINY . ',20'; # a transaction that writes more parts is staged
 my $cluster = Kvd::Cluster->new(nodes => 2, proxy => 0, steady => 1, settings => \%Kvd::Compare::EVENTS)->start;
 my ($follower) = $cluster->followers;
 wait_for_channels($cluster->nodes);
 my $login = add_user($cluster->leader, 'app', 'k:=rw');
 $cluster->wait_settled;
-compare('tiny limits, through a follower', $follower, version => 2);
-compare('tiny limits, through a follower as a user', $follower, version => 3, login => $login);
+compare('tiny limits and records, through a follower', $follower, version => 2);
+compare('the same as a user', $follower, version => 3, login => $login);
 is($cluster->kvctl('cluster', 'check')->{code}, 0, 'the replicas are equal');
 
 done_testing;

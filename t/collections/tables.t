@@ -57,6 +57,15 @@ subtest 'random elements' => sub {
 	is($c->call(qw(EXISTS r)), 0, '... and the last one takes the key with it');
 };
 
+subtest 'several clients on one key' => sub {
+	$c->call('SADD', 'jobs', 1 .. 1200);
+	my @clients = map { Kvd::Redis->new($node->port) } 1 .. 4;
+	my $requests = Kvd::Redis::encoded(qw(SPOP jobs)) . Kvd::Redis::encoded(qw(HINCRBY small done 1));
+	$_->send_bytes($requests x 300) for @clients;
+	my @answers = map { $_->lines(600) } @clients;
+	is_deeply([ sort { $a <=> $b } @answers ], [ map { ($_, $_) } 1 .. 1200 ], 'each member and each sum comes once');
+};
+
 subtest 'permissions' => sub {
 	my $password = $node->kvctl(qw(user add app app:=rw read:=r write:=w))->{out} =~ s/\n\z//r;
 	my $app = Kvd::Redis->new($node->port);

@@ -14,7 +14,7 @@ my @TRAITS = (
 	[ qr/\A\@(?:cluster|sentinel|server)\z/, compare => 'access', not_redis => 1 ],
 	[ qr/\A(?:acl\|whoami|command\b.*|memory\|usage)\z/, compare => 'exact' ],
 	[ qr/\A(?:client\|(?:id|info|list)|hello|randomkey|wait)\z/, compare => 'access' ],
-	[ qr/\A(?:auth|client\|.*|object\|encoding|script\|.*|function\|.*|wait)\z/, not_redis => 1 ],
+	[ qr/\A(?:auth|client\|.*|object\|encoding|script\|.*|function\|.*|wait|kvd\|verify)\z/, not_redis => 1 ],
 	[ qr/\A(?:ttl|expiretime)\z/, tolerance => 1000 ],
 	[ qr/\A(?:pttl|pexpiretime)\z/, tolerance => 1_000_000 ],
 	[ qr/\A(?:keys|h(?:getall|keys|vals)|[hsz]?scan|s(?:members|inter|union|diff|pop))\z/, unordered => 1 ],
