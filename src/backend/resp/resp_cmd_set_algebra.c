@@ -1,7 +1,7 @@
 /*
  * resp_cmd_set_algebra.c - intersections, unions and differences of sets.
  *
- * Each walks one set at a time and asks the others by point reads, so none has to fit into memory.
+ * Each walks one set at a time and asks the others by point reads, so no source has to fit into memory.
  */
 #include <stdlib.h>
 
