@@ -1,8 +1,8 @@
 /*
  * fuzz_zset.c - a sorted set with damaged bytes in its head and in the pages of its tree.
  *
- * The input is the number of members, then edits of three bytes: the page (0 is the body), an offset, and the bits to
- * flip there; 0 cuts the page. A sorted set that still passes its check has to pass it after changes, too.
+ * The input is the number of members, then edits for memory_parts_damage(). A sorted set that still passes its check
+ * has to pass it after changes, too.
  */
 #include "fuzz.h"
 #include "memory_parts.h"
@@ -29,32 +29,6 @@ add_member(Collection *c, int i, double more)
 	ZsetEntry e = entry_of(i, room);
 
 	return collection_add(c, &(Element){ .member = e.member, .score = e.score + more });
-}
-
-static void
-damage(Buf *bytes, const uint8_t *edit)
-{
-	if (bytes->len > 0 && edit[2] == 0)
-		bytes->len = edit[1] % bytes->len;
-	else if (bytes->len > 0)
-		bytes->data[edit[1] % bytes->len] ^= edit[2];
-}
-
-static void
-apply_edit(Collection *c, const uint8_t *edit)
-{
-	uint8_t room[PART_NUMBER_SIZE];
-	Slice name = part_number(edit[0] % (c->parts->next_page + 1), room), stored;
-	Buf page = { 0 };
-
-	if (parts_get(c->parts, PART_PAGE, name, &stored) != ST_OK) {
-		damage(&c->body, edit);
-		return;
-	}
-	FUZZ_MUST(buf_set(&page, stored));
-	damage(&page, edit);
-	FUZZ_MUST(parts_put(c->parts, PART_PAGE, name, slice_buf(&page)));
-	buf_free(&page);
 }
 
 static Status
@@ -89,7 +63,7 @@ LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
 	for (int i = 0; size > 0 && i < data[0] % MEMBERS_MAX; i++)
 		FUZZ_MUST(add_member(c, i, 0));
 	for (size_t at = 1; at + 3 <= size; at += 3)
-		apply_edit(c, data + at);
+		memory_parts_damage(&m, data + at);
 	is_sound = collection_verify(c, &parts) == ST_OK;
 	st = read_and_change(c);
 	FUZZ_CHECK(st == ST_OK || (st == ST_CORRUPT && !is_sound));

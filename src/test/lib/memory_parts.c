@@ -124,6 +124,19 @@ memory_parts_sweep(MemoryParts *m)
 }
 
 void
+memory_parts_damage(MemoryParts *m, const uint8_t edit[3])
+{
+	uint8_t name[PART_NUMBER_SIZE];
+	Stored *page = stored(m, PART_PAGE, part_number(edit[0] % (m->parts.next_page + 1), name));
+	Buf *bytes = page->there ? &page->value : &m->collection.body;
+
+	if (bytes->len > 0 && edit[2] == 0)
+		bytes->len = edit[1] % bytes->len;
+	else if (bytes->len > 0)
+		bytes->data[edit[1] % bytes->len] ^= edit[2];
+}
+
+void
 memory_parts_free(MemoryParts *m)
 {
 	for (size_t i = 0; i < m->stored.n; i++)

@@ -24,6 +24,8 @@ Collection *memory_parts_init(MemoryParts *m, CollectionType type, uint64_t seed
 void memory_parts_next_command(MemoryParts *m);
 /* Does the sweeper's work: deletes trash parts and the elements that they name. */
 void memory_parts_sweep(MemoryParts *m);
+/* An edit is a page (0 or an absent one: the body), an offset, and the bits to flip there; 0 cuts the page there. */
+void memory_parts_damage(MemoryParts *m, const uint8_t edit[3]);
 void memory_parts_free(MemoryParts *m);
 
 #endif
