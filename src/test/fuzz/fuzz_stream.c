@@ -8,7 +8,7 @@
 #include "memory_parts.h"
 #include "types/stream.h"
 
-#define ENTRIES_MAX 40
+#define ENTRIES_MAX 20
 #define GROUPS_FROM 8 /* a shorter stream stays inline */
 
 static Status
