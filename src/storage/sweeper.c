@@ -18,7 +18,7 @@
 #define STEP_PARTS 4096
 #define STEP_BYTES ((size_t) 1 << 20)
 #define STEP_NS UINT64_C(5000000)
-/* After a step that has deleted nothing, the sweeper rests so many times as long. */
+/* After a step that has found fewer dead parts than generations, the sweeper rests so many times its CPU time. */
 #define REST_FACTOR 50
 #define PASS_REST_NS UINT64_C(500000000)
 #define WRITE_TIMEOUT_MS 5000
@@ -33,6 +33,7 @@ typedef struct Sweeper {
 	/* Of one step */
 	Snapshot snapshot;
 	Buf body;
+	uint32_t looks; /* at generations */
 	uint32_t ops, ranges;
 	uint64_t parts; /* that these delete */
 	Buf found, head, end, scratch;
@@ -257,6 +258,7 @@ gather(Sweeper *w)
 
 	do {
 		KV_TRY(find_next(w));
+		w->looks++;
 		KV_TRY(sweep_generation(w));
 	} while (!is_full(w) && clock_mono_ns() < until_ns);
 	return ST_OK;
@@ -265,19 +267,19 @@ gather(Sweeper *w)
 static Status
 take_step(Sweeper *w)
 {
-	uint64_t began_ns = clock_mono_ns(), now_ns, version;
+	uint64_t cpu_ns = clock_cpu_ns(0), now_ns, version;
 	Status st;
 
 	buf_clear(&w->body);
-	w->parts = w->ops = w->ranges = 0;
+	w->parts = w->looks = w->ops = w->ranges = 0;
 	kvstore_begin_read(&w->snapshot, 0);
 	st = gather(w);
 	kvstore_end_read();
 	if (st != ST_OK && st != ST_NOT_FOUND)
 		return st;
 	now_ns = clock_mono_ns();
-	if (w->ops == 0 && !kvstore_no_space())
-		w->due_ns = now_ns + (now_ns - began_ns) * REST_FACTOR;
+	if (w->parts < w->looks && !kvstore_no_space())
+		w->due_ns = now_ns + (clock_cpu_ns(0) - cpu_ns) * REST_FACTOR;
 	if (w->ops > 0)
 		KV_TRY(kvstore_write(w->generation, &w->body, w->ops, ACK_QUORUM, WRITE_TIMEOUT_MS, true, &version));
 	atomic_fetch_add(&kvs->parts_swept, w->parts);

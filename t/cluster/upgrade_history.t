@@ -13,6 +13,7 @@ use FindBin;
 use lib "$FindBin::Bin/..";
 use Kvd::Test;
 use Kvd::Cluster;
+use Kvd::Redis;
 use Kvd::Release;
 
 my ($old, $why) = release_programs('9151a58');
@@ -79,10 +80,17 @@ like("$r->{status} $r->{text}", qr/^BUSY some members .* do not keep history yet
 is($first->client->checkpoint(compact => 1)->{status}, 'OK', 'this release writes tables and a manifest');
 replace($first, \&with_old);
 is($first->client->get('key', read => 'local')->{status}, 'NOT_FOUND', '... which the older one still opens');
-replace($_, \&with_new) for $first, @rest;
+replace($_, \&with_new) for $first, $rest[0];
+$cluster->wait_for(sub {
+	$cluster->kvctl('cluster', 'transfer', $first->name) if $cluster->wait_leader != $first;
+	return Kvd::Redis->new($first->port)->call(qw(RPUSH list x)) =~ /^ERR hashes, lists.* once all members/;
+}, 60, 'a new leader to refuse collections');
+replace($rest[1], \&with_new);
 $cluster->wait_for(sub { !grep { !($cluster->stats($_) || {})->{'history.floor'} } $cluster->nodes }, 60, 'history');
 my ($version) = map { my $value = $_; $cluster->by_leader(sub { $_[0]->put('key', $value) })->{version} } qw(one two);
 is($_->client->get('key', at => $version, read => 'local')->{value}, 'one', $_->name . ' has it') for $cluster->nodes;
+is(Kvd::Redis->new($first->port)->call(qw(RPUSH list x)), 1, 'collections are possible now');
+Kvd::Redis->new($first->port)->call(qw(DEL list));
 $r = $journal->finish;
 is($r->{failed} + $r->{unknown}, 0, "no request failed or ended in doubt, of $r->{operations}");
 $journal->verify;

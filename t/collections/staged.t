@@ -10,6 +10,7 @@ use warnings;
 use Test::More;
 use FindBin;
 use lib "$FindBin::Bin/..";
+use IO::Select;
 use Kvd::Cluster;
 use Kvd::Parts;
 use Kvd::Redis;
@@ -74,13 +75,21 @@ $single->slow_disk($node, 0);
 is($r->answer, ":1\r\n", 'COPY is answered');
 is(contents($r, 'copy'), expected('list', 3001), '... and has that write, and all its parts');
 
+$single->slow_disk($node, 120);
+start_staging(qw(COPY source busy));
+my $length = 3001;
+$length = $other->call('RPUSH', 'source', 'e' . ($length + 1)) until IO::Select->new($r->socket)->can_read(0);
+is($r->answer, ":1\r\n", 'COPY gets through although its source is written all the time');
+$single->slow_disk($node, 0);
+is(contents($r, 'busy'), expected('list', $r->call(qw(LLEN busy))), '... with what it had at one moment');
+
 $single->slow_disk($node, 150);
 start_staging(qw(RENAME source lost));
 $single->kill9($node);
 $single->slow_disk($node, 0);
 $single->start_node($node);
 $r = Kvd::Redis->new($single->wait_leader->port);
-is_deeply([ map { contents($r, $_) } qw(source lost) ], [ expected('list', 3001), 'none' ],
+is_deeply([ map { contents($r, $_) } qw(source lost) ], [ expected('list', $length), 'none' ],
 	'a crash in the middle changes nothing');
 $single->stop_node($node, 'fast');
 done_testing;

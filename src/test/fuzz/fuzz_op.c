@@ -1,11 +1,29 @@
 /*
- * fuzz_op.c - operations of a log record's body (storage/op.h), and the slots of sessions.
+ * fuzz_op.c - operations of a log record's body (storage/op.h), the slots of sessions, and the keys of parts.
  */
 #include "fuzz.h"
 #include "storage/lease_format.h"
 #include "storage/op.h"
 #include "storage/range.h"
 #include "storage/session.h"
+#include "storage/twin.h"
+
+/* The key of a part can be made again from what it says. */
+static void
+look_at_part(Slice key)
+{
+	Buf head = { 0 }, prefix = { 0 };
+	TwinKey part;
+
+	if (!twin_parse(key, &part))
+		return;
+	fuzz_touch(part.name);
+	FUZZ_MUST(twin_head_key(key, &head));
+	FUZZ_MUST(twin_prefix(slice_buf(&head), part.generation, &prefix));
+	FUZZ_CHECK(slice_eq(slice_buf(&prefix), part.prefix));
+	buf_free(&head);
+	buf_free(&prefix);
+}
 
 static void
 look_at(const Op *op)
@@ -17,6 +35,7 @@ look_at(const Op *op)
 	fuzz_touch(op->key);
 	fuzz_touch(op->value);
 	fuzz_touch(op->expected);
+	look_at_part(op->key);
 	if (op->kind == OP_DELETE_RANGE)
 		FUZZ_CHECK(range_is_sound(op->key, op->value));
 	if (op->kind == OP_LEASE)
@@ -72,6 +91,8 @@ fuzz_seeds(FuzzAdd add)
 		{ .kind = OP_DELETE_RANGE, .key = slice_of("\1a", 2), .value = slice_of("\1b", 2) },
 		{ .kind = OP_DELETE_RANGE, .key = slice_of("\20a", 2), .value = range_space_end(KEYSPACE_LAST) },
 		{ .kind = OP_MESSAGE, .cause = 2, .key = slice_of("\0p", 2), .value = slice_of("\2\0\0\0\300cm", 7) },
+		{ .kind = OP_PUT, .key = key, .flags = OP_TYPED, .value = slice_of("\2\0\0", 3) },
+		{ .kind = OP_DELETE, .key = slice_of("\201k\0\377\0\001generatefname", 19) },
 		{ .kind = OP_CHECK, .key = key, .condition = COND_ABSENT },
 		{ .kind = OP_CHECK, .key = key, .condition = COND_CREATED, .expected = slice_of(number, 8) },
 		{ .kind = OP_PUT, .key = key, .flags = OP_COUNTED | OP_ATTRIBUTES, .lease = 7 },

@@ -8,6 +8,7 @@
 #include "storage/level.h"
 #include "storage/range.h"
 #include "storage/shard_copy.h"
+#include "storage/twin.h"
 
 #define MOVE 7
 #define FAR_MS 86400000 /* of a deadline that no test sees */
@@ -608,6 +609,152 @@ a_start_goes_on(void)
 		run_child(name);                                                                                     \
 	}
 
+/* ---- collections */
+
+/* The element with this one-letter name, of generation 9. */
+static Slice
+part_key(const char *key, const char *name)
+{
+	static Buf prefix, room[4];
+	static int next;
+	Buf *out = &room[next++ % 4];
+
+	MUST(twin_prefix(user_key(key), 9, &prefix));
+	MUST(twin_part_key(slice_buf(&prefix), PART_ELEMENT, slice_str(name), out));
+	return slice_buf(out);
+}
+
+static void
+put_part(const char *key, const char *name)
+{
+	write_op(&(Op){ .kind = OP_PUT, .key = part_key(key, name), .value = slice_str("v") });
+}
+
+static bool
+has_part(const char *key, const char *name)
+{
+	Snapshot s;
+	Entry e;
+	Status st;
+
+	kvstore_begin_read(&s, 0);
+	st = kvstore_get(&s, part_key(key, name), &e);
+	kvstore_end_read();
+	return st == ST_OK;
+}
+
+static void
+add_part_text(Buf *text, const Op *op)
+{
+	static Buf head;
+	const char *sign = op->kind == OP_DELETE ? "-" : op->kind == OP_DELETE_RANGE ? ".." : "";
+	TwinKey part;
+
+	if (!twin_parse(op->key, &part)) {
+		MUST(buf_printf(text, "%c%s ", op->key.data[1], (op->flags & OP_TYPED) != 0 ? "*" : ""));
+		return;
+	}
+	MUST(twin_head_key(op->key, &head));
+	MUST(buf_printf(text, "%s%c/%c ", sign, head.data[1], part.name.data[0]));
+}
+
+/* A whole pass, one entry in each page. Its progress and its requests go through their bytes. */
+static void
+expect_pass(CopyProgress *p, const char *want)
+{
+	Buf text = { 0 }, bytes = { 0 }, stored = { 0 }, asked = { 0 };
+
+	for (copy_pass(p, kvstore_applied()); copy_goes_on(p);) {
+		CopyAsk ask = ask_of(5, 0, 0);
+		CopyPage got;
+		Reader r;
+		Op op;
+
+		ask.most = 1;
+		copy_ask(p, &ask);
+		bytes.len = stored.len = asked.len = 0;
+		MUST(copy_ask_encode(&ask, &asked));
+		MUST(copy_ask_decode(&ask, slice_buf(&asked)));
+		MUST(shard_read_page(&ask, &bytes));
+		MUST(copy_page_decode(&got, slice_buf(&bytes)));
+		for (r = reader_of(got.ops.data, got.ops.len); reader_left(&r) > 0; add_part_text(&text, &op))
+			MUST(op_decode(&r, &op));
+		MUST(copy_got(p, &got));
+		MUST(copy_progress_encode(p, &stored));
+		MUST(copy_progress_decode(p, slice_buf(&stored)));
+	}
+	if (!slice_eq(slice_buf(&text), slice_str(want))) {
+		fprintf(stderr, "a pass brings \"%.*s\", wanted: \"%s\"\n", (int) text.len, (const char *) text.data,
+				want);
+		abort();
+	}
+}
+
+/* Rule K6 */
+static void
+parts_follow_their_keys(void)
+{
+	CopyProgress p = { 0 };
+
+	start_shard(1, true);
+	write_op(&(Op){ .kind = OP_PUT, .flags = OP_TYPED, .key = user_key("g"), .value = slice_str("head") });
+	put("i", "1");
+	for (const char *key = "f\0g\0o\0p\0"; *key != '\0'; key += 2) {
+		put_part(key, "1");
+		put_part(key, "2");
+	}
+	copy_begin(&p, MOVE, step(STEP_OUT, 5, 0));
+	expect_pass(&p, "g* i g/1 g/2 o/1 o/2 ");
+	write_op(&(Op){ .kind = OP_DELETE, .key = part_key("g", "1") });
+	write_op(&(Op){ .kind = OP_DELETE_RANGE, .key = part_key("o", "1"), .value = part_key("o", "9") });
+	put_part("g", "3");
+	put_part("p", "3");
+	put("h", "1");
+	compact_all();
+	compact_all();
+	shard_recent_log = 0;
+	expect_pass(&p, "..o/1 h -g/1 g/3 ");
+	put_part("g", "4");
+	shard_recent_log = 1 << 20;
+	expect_pass(&p, "g/4 ");
+}
+
+static void
+sweep_once(void)
+{
+	uint64_t before = figure("collection.sweeps"), nap_us = 0;
+
+	while (figure("collection.sweeps") == before) {
+		MUST(sweeper_step(&nap_us));
+		clock_nap_us(1000);
+	}
+}
+
+/* Rules K2 and K6. The head of a part that has come may still be on its way. */
+static void
+parts_that_come_are_not_swept(void)
+{
+	static Ownership o;
+	Cut start = cut("p"), end = { 0 };
+	uint64_t attempt;
+
+	start_engine();
+	kvstore_set_level(LEVEL_NEWEST);
+	ownership_init(&o, 2, PLACEMENT_ORDERED, false);
+	CHECK(ownership_assign(&o, &start, &end, true, 0));
+	MUST(kvstore_shard_found(wal_generation(), &o, 1000));
+	attempt = step(STEP_COMING, 0, 0);
+	put_part("h", "1");
+	put_part("q", "1");
+	sweep_once();
+	CHECK(has_part("h", "1") && !has_part("q", "1"));
+	put_part("p", "1");
+	step(STEP_WIPE, attempt, 0);
+	CHECK(!has_part("h", "1") && has_part("p", "1"));
+}
+
+IN_CHILD(parts_follow_their_keys)
+IN_CHILD(parts_that_come_are_not_swept)
 IN_CHILD(what_is_there_then_what_changes)
 IN_CHILD(pages_are_bounded)
 IN_CHILD(many_range_deletions)
@@ -642,6 +789,8 @@ main(void)
 										CASE(pages_count_for_the_newest_attempt),
 										CASE(what_is_not_of_the_range_is_refused),
 										CASE(time_comes_along),
+										CASE(parts_follow_their_keys),
+										CASE(parts_that_come_are_not_swept),
 										CASE(progress_is_there_after_a_start) };
 
 	return cmocka_run_group_tests(tests, NULL, NULL);
