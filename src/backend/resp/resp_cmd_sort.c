@@ -288,7 +288,7 @@ by_text(const void *a, const void *b)
 	const Item *x = a, *y = b;
 	int order = (x->text.data != NULL) - (y->text.data != NULL);
 
-	if (order == 0)
+	if (x->text.data != NULL && y->text.data != NULL)
 		order = slice_cmp(x->text, y->text);
 	return order != 0 ? order : (x->position > y->position) - (x->position < y->position);
 }
