@@ -135,16 +135,22 @@ look_up(Sweeper *w, Slice key, Entry *e)
 	return kvstore_complete_head(e);
 }
 
-/* The head of a range that is being copied here may still be to come. */
+/*
+ * The head of a range that is being copied here may still be to come. A range whose copy cannot keep up with its writes
+ * needs no further ones.
+ */
 static Status
-is_owned(Sweeper *w, Slice key, bool *owned)
+may_sweep(Sweeper *w, Slice key, bool *may)
 {
 	const Ownership *o;
+	const OwnedRange *r;
 
 	KV_TRY(shard_table_at(&w->snapshot, &o));
-	*owned = o == NULL || key.data[0] != KEYSPACE_USER ||
-			 o->range[ownership_find(o, slice_of(NULL, 0), slice_of(key.data + 1, key.len - 1))].state ==
-				 RANGE_OWNED;
+	*may = o == NULL || key.data[0] != KEYSPACE_USER;
+	if (*may)
+		return ST_OK;
+	r = &o->range[ownership_find(o, slice_of(NULL, 0), slice_of(key.data + 1, key.len - 1))];
+	*may = r->state == RANGE_OWNED && (r->keep == 0 || r->move != shard_paced_move());
 	return ST_OK;
 }
 
@@ -153,15 +159,15 @@ typedef enum Fate { FATE_LEFT_ALONE, FATE_LIVE, FATE_DEAD } Fate;
 static Status
 judge(Sweeper *w, const TwinKey *part, Fate *fate)
 {
-	bool owned;
+	bool may;
 	Head head;
 	Entry e;
 	Status st;
 
 	*fate = FATE_LEFT_ALONE;
 	KV_TRY(twin_head_key(slice_buf(&w->found), &w->head));
-	KV_TRY(is_owned(w, slice_buf(&w->head), &owned));
-	if (!owned)
+	KV_TRY(may_sweep(w, slice_buf(&w->head), &may));
+	if (!may)
 		return ST_OK;
 	st = look_up(w, slice_buf(&w->head), &e);
 	if (st != ST_OK && st != ST_NOT_FOUND)

@@ -20,7 +20,7 @@ use Kvd::Redis;
 use Kvd::Shards;
 use Kvd::Test;
 
-use constant { CLIENTS => 3, PROGRESS => 30, PAUSE_S => 0.01, LARGE => 'x' x 3000 };
+use constant { CLIENTS => 3, PROGRESS => 20, PAUSE_S => 0.04, LARGE => 'x' x 3000 };
 
 seed();
 $SIG{PIPE} = 'IGNORE';
@@ -30,7 +30,7 @@ $ENV{KVD_TEST_TYPE_LIMITS} = '4,64,64,4,8,200';
 sub push_token
 {
 	my ($c, $token) = @_;
-	my @churn = ([ 'RPUSH', '{bar}churn', 1 .. 30 ], [qw(LTRIM {bar}churn 20 -1)], [qw(DEL {bar}churn)],
+	my @churn = (([ 'RPUSH', '{bar}churn', 1 .. 15 ], [qw(LTRIM {bar}churn 10 -1)]) x 4, [qw(DEL {bar}churn)],
 		[qw(COPY {bar}hash {bar}copy REPLACE)]);
 	my @answers = eval {
 		$c->ask($churn[ rand @churn ], ['MULTI'], [ 'RPUSH', '{bar}tokens', $token ], [ 'SADD', '{bar}seen', $token ],
