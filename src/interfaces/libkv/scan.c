@@ -224,7 +224,7 @@ next_stored(kv_iter *it, kv_item *item)
 	item->value = (kv_bytes){ value.data, value.len };
 	if (it->limit != UINT64_MAX)
 		it->limit--;
-	return --it->left == 0 ? leave_page(it, key) : KV_OK;
+	return --it->left == 0 ? leave_page(it, key) : ST_OK;
 }
 
 int
