@@ -11,7 +11,8 @@ use FindBin;
 use lib "$FindBin::Bin/..";
 use Kvd::Programs;
 
-my @app = app(qw(celery_app.py celery redis)) or plan skip_all => 'Celery is not installed: src/tools/test_deps world';
+my @app = app(qw(celery_app.py celery redis))
+	or plan skip_all => 'Celery is not installed: src/tools/test_deps world';
 try_queue(app => \@app, demo => <<'END');
 3
 later

@@ -11,7 +11,8 @@ use FindBin;
 use lib "$FindBin::Bin/..";
 use Kvd::Programs;
 
-my @app = app(qw(rq_app.py rq)) or plan skip_all => 'RQ is not installed: src/tools/test_deps world';
+my @app = app(qw(rq_app.py rq))
+	or plan skip_all => 'RQ is not installed: src/tools/test_deps world';
 try_queue(app => \@app, demo => <<'END');
 3 3
 later

@@ -13,7 +13,8 @@ use Kvd::Programs;
 use Kvd::Redis;
 
 plan skip_all => 'kvd was built without Lua' if !has_lua();
-my @app = app(qw(sidekiq_app.rb sidekiq)) or plan skip_all => 'Sidekiq is not installed: src/tools/test_deps world';
+my @app = app(qw(sidekiq_app.rb sidekiq))
+	or plan skip_all => 'Sidekiq is not installed: src/tools/test_deps world';
 try_queue(app => \@app, demo => <<'END');
 plain, later, second try
 dead: fails for good
