@@ -42,6 +42,15 @@ for my $i (0 .. $#clients) {
 my @answers = grep { $_ ne 'OK' } map { $clients[$_]->lines($_ % 3 == 0 ? 40 : 20) } 0 .. $#clients;
 is_deeply([ sort @answers ], [ sort map {"0 $_"} 1 .. 480 ], 'each run sees a sum of 0, and gets a number of its own');
 
+say_why('a slow script reads eight lists that others keep writing');
+my $push = 'my $c = Kvd::Redis->new(shift); $c->call("LPUSH", "list" . int rand 8, 1) for 1 .. 1e6';
+my @writers = map { start_command({}, $^X, "-I$FindBin::Bin/..", '-MKvd::Redis', '-e', $push, $leader->port) } 1 .. 3;
+poll_until(sub { $c->call('EXISTS', map {"list$_"} 0 .. 7) == 8 });
+my $slow = 'for i = 0, 7 do redis.call("llen", "list" .. i) end for i = 1, 2e6 do end return redis.call("incr", "n")';
+is(join(' ', map { $c->call('EVAL', $slow, 0) } 1 .. 5), '1 2 3 4 5', 'it gets through');
+kill 'KILL', @writers;
+waitpid $_, 0 for @writers;
+
 for my $code ('MOVED 1 127.0.0.1:1', 'READONLY x', 'MASTERDOWN x') {
 	is($c->call('EVAL', 'redis.call("incr", "once") return redis.error_reply(ARGV[1])', 0, $code), "ERR $code",
 		"a script's own $code");
@@ -54,9 +63,9 @@ $c->call('EVAL', 'redis.call("publish", "news", ARGV[1])', 0, 'hello');
 is_deeply([ $listener->lines(1) ], ['message news hello'], 'a script publishes');
 
 say_why('more texts than a backend keeps, and than one transaction deletes');
-my @texts = map {"return $_"} 1 .. 17_000;
+my @texts = map {"return $_"} 1 .. 5000;
 for (my $at = 0; $at < @texts; $at += 1000) {
-	$c->ask(['MULTI'], (map { [ qw(SCRIPT LOAD), $_ ] } @texts[ $at .. $at + 999 ]), ['EXEC']);
+	client($leader)->ask(['MULTI'], (map { [ qw(SCRIPT LOAD), $_ ] } @texts[ $at .. $at + 999 ]), ['EXEC']);
 }
 is_deeply([ $c->ask(map { [ 'EVALSHA', sha1_hex($_), 0 ] } (@texts[ 0 .. 299 ]) x 2) ],
 	[ (map {":$_\r\n"} 1 .. 300) x 2 ], 'each digest runs its own text');

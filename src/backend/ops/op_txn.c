@@ -21,6 +21,8 @@
 #define CONFLICTS_FREE 2
 /* After so many it leaves its increments to the log. */
 #define CONFLICTS_EXACT 4
+/* After so many conflicts of any kind, the turn of one key has not helped. Then writers of all that it read wait. */
+#define CONFLICTS_ALL_KEYS 5
 
 /* ---- the record: ranges, then keys that are written, then messages, then keys that are only checked, then parts */
 
@@ -268,6 +270,7 @@ typedef struct Run {
 	bool blind;      /* it had better not read them */
 	bool no_tail;    /* the next run reads only what is applied */
 	int conflicts;   /* that were found before the log */
+	int late;        /* runs that were repeated because of any conflict */
 	RangeRuns ranges;
 	/* What the last run has left */
 	uint64_t version;
@@ -377,11 +380,8 @@ write_with_conditions(Txn *t, Run *r, bool *again)
 
 /* The turn for ranges replaces that of a key, and so it covers the keys that were read, too. */
 static Status
-write_with_ranges(Txn *t, Run *r, bool *again)
+want_all_turns(Txn *t, Run *r)
 {
-	KV_TRY(write_with_conditions(t, r, again));
-	if (!*again || r->wanted == TURN_NONE)
-		return ST_OK;
 	r->wanted = TURN_NONE;
 	release_turn(r);
 	for (size_t i = 0; i < t->keys.n; i++)
@@ -389,6 +389,13 @@ write_with_ranges(Txn *t, Run *r, bool *again)
 			KV_TRY(range_check_add(&t->walked, txn_key_at(t, i)->key, txn_key_at(t, i)->key, true));
 	ranges_after_conflict(&r->ranges, &t->walked);
 	return ST_OK;
+}
+
+static Status
+write_with_ranges(Txn *t, Run *r, bool *again)
+{
+	KV_TRY(write_with_conditions(t, r, again));
+	return *again && r->wanted != TURN_NONE ? want_all_turns(t, r) : ST_OK;
 }
 
 /* The body has run. *again: others have changed what it read, or are about to; nothing has happened. */
@@ -412,7 +419,9 @@ finish(Txn *t, Run *r, bool *again)
 	r->needs.end = 0; /* the own record comes later in the log */
 	if (!range_check_is_empty(&t->walked))
 		return write_with_ranges(t, r, again);
-	return write_checked(t, r, again) ? ST_OK : write_with_conditions(t, r, again);
+	if (!write_checked(t, r, again))
+		KV_TRY(write_with_conditions(t, r, again));
+	return *again && ++r->late >= CONFLICTS_ALL_KEYS ? want_all_turns(t, r) : ST_OK;
 }
 
 /* Begin the read and the view, which includes the client's own records. */

@@ -13,7 +13,7 @@ enum { TAG_SCRIPT = 'x', TAG_LIBRARY = 'y', CATALOG_FORMAT = 1 };
 
 #define DAY_MS UINT64_C(86400000)
 #define EVAL_KEEP_MS (30 * DAY_MS)
-#define FLUSH_KEYS_MAX 16384
+#define FLUSH_KEYS_MAX 4096
 #define CATALOG_MAX ((size_t) 1 << 20)
 
 typedef struct StoreKey {
