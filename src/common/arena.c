@@ -10,6 +10,8 @@
 #include <stdlib.h>
 
 #define ALIGNMENT 8
+/* Most arenas serve one short request. malloc() keeps blocks below 1 kB at hand, and has to search for larger ones. */
+#define FIRST_BLOCK_SIZE 1000
 
 struct ArenaBlock {
 	ArenaBlock *next; /* older */
@@ -21,7 +23,9 @@ struct ArenaBlock {
 static size_t
 block_size(const Arena *a)
 {
-	return a->block_size != 0 ? a->block_size : ARENA_BLOCK_SIZE;
+	if (a->block_size != 0)
+		return a->block_size;
+	return a->blocks == NULL ? FIRST_BLOCK_SIZE : ARENA_BLOCK_SIZE;
 }
 
 static ArenaBlock *
