@@ -3,7 +3,7 @@
  *
  * A transaction writes each key once, and that operation has room for one cause. If several commands have changed a
  * key, the operation is silent, and a message reports each command. Messages follow the writes in the record, in the
- * order of the commands.
+ * order of the commands. Consecutive commands with the same key and cause share a message.
  */
 #include "storage/level.h"
 #include "txn_view.h"
@@ -12,13 +12,15 @@
 #define REPORTS_MAX 4096
 #define REPORTING_BYTES_MAX ((size_t) KV_VALUE_MAX / 2)
 #define REPORTING_KEYS_MAX (KV_BATCH_OPS_MAX / 2)
+#define REPEATS_MAX 63 /* bounds what one message sends to a subscriber */
 #define OP_OVERHEAD 64 /* bytes of an operation besides its key and value, at most */
 
 /* An element of Txn.events. */
 typedef struct TxnEvent {
-	Cause cause; /* CAUSE_KIND: something was published */
-	size_t at;   /* the key's number in Txn.keys; of a publication, where its value is in Txn.published */
-	size_t len;  /* of that value */
+	Cause cause;     /* CAUSE_KIND: something was published */
+	size_t at;       /* the key's number in Txn.keys; of a publication, where its value is in Txn.published */
+	size_t len;      /* of that value */
+	uint8_t repeats; /* the cause has happened so many more times */
 } TxnEvent;
 
 static const TxnEvent *
@@ -44,6 +46,17 @@ joined(Cause first, Cause second)
 	return first == CAUSE_SET ? CAUSE_SET_EXPIRE : first == CAUSE_INCRBY ? CAUSE_INCRBY_EXPIRE : CAUSE_KIND;
 }
 
+static Status
+add_cause(Txn *t, const TxnEvent *e)
+{
+	TxnEvent *last = t->events.len > 0 ? (TxnEvent *) (void *) (t->events.data + t->events.len) - 1 : NULL;
+
+	if (last == NULL || last->cause != e->cause || last->at != e->at || last->repeats == REPEATS_MAX)
+		return buf_append(&t->events, e, sizeof *e);
+	last->repeats++;
+	return ST_OK;
+}
+
 Status
 txn_note_write(Txn *t, TxnKey *k, Cause usual)
 {
@@ -57,7 +70,7 @@ txn_note_write(Txn *t, TxnKey *k, Cause usual)
 	k->cause = both != CAUSE_KIND ? both : e.cause;
 	if (e.cause == CAUSE_SILENT || ++t->causes > REPORTS_MAX)
 		return ST_OK;
-	KV_TRY(buf_append(&t->events, &e, sizeof e));
+	KV_TRY(add_cause(t, &e));
 	if (usual != CAUSE_DEL || e.cause < CAUSE_FIRST_TYPED)
 		return ST_OK;
 	e.cause = CAUSE_DEL; /* the last element has gone; a message does not show that the key went with it */
@@ -141,8 +154,8 @@ visit_event(const Txn *t, const TxnEvent *e, Buf *value, TxnOpVisit visit, void 
 	k = txn_key_at(t, e->at);
 	if (!t->reports || !k->merged)
 		return ST_OK;
-	KV_TRY(message_make((uint8_t) (CHANNEL_CAUSES + k->key.data[0]), op_key_given(k->key), slice_of(NULL, 0),
-						value, &op));
+	KV_TRY(message_make((uint8_t) (CHANNEL_CAUSES + k->key.data[0]), op_key_given(k->key),
+						slice_of(&e->repeats, e->repeats > 0), value, &op));
 	op.cause = (uint8_t) e->cause;
 	return visit(arg, &op);
 }

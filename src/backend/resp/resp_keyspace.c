@@ -174,8 +174,8 @@ make_channel(Buf *channel, const char *kind, int database, Slice rest)
 	return buf_append_slice(channel, rest);
 }
 
-Status
-resp_keyspace_notify(const Event *e, int64_t classes, Buf *scratch, KeyspaceEmit emit, void *arg)
+static Status
+notify_once(const Event *e, int64_t classes, Buf *scratch, KeyspaceEmit emit, void *arg)
 {
 	int database = e->space - (e->kind == EVENT_MESSAGE ? CHANNEL_CAUSES : 0) - KEYSPACE_USER;
 	Notification all[3] = { { 0 } };
@@ -193,6 +193,17 @@ resp_keyspace_notify(const Event *e, int64_t classes, Buf *scratch, KeyspaceEmit
 			KV_TRY(emit(arg, slice_buf(scratch), e->key));
 		}
 	}
+	return ST_OK;
+}
+
+/* The payload of a message says how often its cause has happened again. */
+Status
+resp_keyspace_notify(const Event *e, int64_t classes, Buf *scratch, KeyspaceEmit emit, void *arg)
+{
+	int repeats = e->kind == EVENT_MESSAGE && e->entry.value.len > 0 ? e->entry.value.data[0] : 0;
+
+	for (int i = 0; i <= repeats; i++)
+		KV_TRY(notify_once(e, classes, scratch, emit, arg));
 	return ST_OK;
 }
 
