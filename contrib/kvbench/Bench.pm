@@ -19,7 +19,7 @@ use Kvd::Client;
 
 our @EXPORT = qw($root $bin $tmp $keep in_path spawn_process output_of wait_until end_process free_port slurp
 	start_kvd settle start_bare start_node start_cluster find_leader leader_now stop_kvd kvbench median thousands
-	machine_line);
+	machine_line start_etcd_cluster sum_of_processes);
 
 our $root = abs_path(dirname(__FILE__) . '/../..');
 our $bin = $ENV{KVD_BIN} || "$root/build/bin";
@@ -135,6 +135,32 @@ sub slurp
 	local $/;
 	my $t = <$in>;
 	return defined $t ? $t : '';
+}
+
+# The sum of a number in this file of /proc/PID, over a server's processes.
+sub sum_of_processes
+{
+	my ($s, $file, $pattern) = @_;
+	my @children = map { slurp($_) =~ /\A(\d+) \(.*\) \S $s->{pid} / } glob '/proc/[0-9]*/stat';
+	my $sum = 0;
+	$sum += (slurp($_) =~ $pattern)[0] // 0 for map { glob "/proc/$_/$file" } $s->{pid}, @children;
+	return $sum;
+}
+
+# n nodes of etcd, as start_kvd() gives them. They are not ready yet.
+sub start_etcd_cluster
+{
+	my ($n) = @_;
+	my @peers = map { 'http://127.0.0.1:' . free_port() } 1 .. $n;
+	my $members = join ',', map {"e$_=$peers[$_ - 1]"} 1 .. $n;
+	return map {
+		my ($peer, $s) = ($peers[ $_ - 1 ], { etcd => 1, port => free_port(), dir => "$tmp/etcd" . ++$serial });
+		$s->{pid} = spawn_process("$s->{dir}.log", 'etcd', '--name', "e$_", '--data-dir', $s->{dir},
+			'--log-level', 'error', '--initial-cluster', $members,
+			(map { ("--$_-client-urls", "http://127.0.0.1:$s->{port}") } qw(listen advertise)),
+			map { ("--$_-peer-urls", $peer) } qw(listen initial-advertise));
+		$s;
+	} 1 .. $n;
 }
 
 # --- kvd --------------------------------------------------------------------------------------------

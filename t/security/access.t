@@ -71,7 +71,7 @@ my @kv = (
 	[ LOG_READ => '', 'b' ], [ SNAPSHOT_OPEN => '', 'b' ], [ SNAPSHOT_READ => '', 'b' ], [ SHARD_STEP => '', 'a' ],
 	[ SHARD_READ => '', 'b' ], [ SHARD_MAP => pack('C x3 V v v v', 0, 0, 0, 0, 0), 'm' ],
 	[ SHARD_MAP => pack('C C x2 V v v v', 3, 1, 0, 0, 0, 0), 'a' ],
-	[ HOLD => '', 'b' ], [ AUTH => '', '' ], [ HELLO => '', '' ]);
+	[ HOLD => '', 'b' ], [ ETCD => '', '' ], [ AUTH => '', '' ], [ HELLO => '', '' ]);
 my %number = (%CMD, %NODE_CMD);
 my %tried = map { $_->[0] => 1 } @kv;
 is_deeply([ grep { !$tried{$_} } sort keys %number ], [], 'every command of the binary protocol is tried');
@@ -199,6 +199,8 @@ my @http = (
 	[ '/v1/lock', GET => '/v1/lock/l', 'r' ], [ '/v1/lock', DELETE => '/v1/lock/l?lease=1', 'w' ],
 	[ '/v1/shards', GET => '/v1/shards', 'm' ], [ '/v1/me', GET => '/v1/me', '' ],
 	[ '/v1/watchers', GET => '/v1/watchers', 'm' ],
+	[ '/v3', POST => '/v3/kv/range', 'r', '{"key":"aw=="}' ], [ '/v3', POST => '/v3/kv/put', 'w', '{"key":"eA=="}' ],
+	[ '/version', GET => '/version', 'r' ], [ '/health', GET => '/health', 'r' ], # on this port they are keys
 	[ '/v1/keys', GET => '/v1/keys', '' ], [ '/v1/settings', GET => '/v1/settings', 'm' ],
 	[ '/v1/settings', PUT => '/v1/settings', 'a', '{"log_level":"log"}' ],
 	[ '/KEY', GET => '/k', 'r' ], [ '/KEY', PUT => '/k', 'w', '{"value":"v"}' ], [ '/KEY', DELETE => '/k', 'w' ]);

@@ -2,7 +2,7 @@
  * forward.c - a follower passes calls to its leader, which answers them in any order.
  *
  * What may be sent again: a call that has not left, one that a node has refused because it does not lead, and one of a
- * repeatable method. Any other call whose answer is lost has an unknown outcome.
+ * repeatable method. Any other call whose answer is lost has an unknown outcome (rule Q5).
  *
  * Only connecting sleeps: for a round trip as a rule, and for two seconds at most if the leader does not answer.
  */

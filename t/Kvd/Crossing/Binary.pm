@@ -164,6 +164,7 @@ my %COMMANDS = (
 	SHARD_MAP => { draw => sub { look_or_change(action(0, '', '', ''), action(6, '', '', '')) } },
 	USER => { draw => sub { of_node(pick(action(0, ''), action(2, 'intruder'), action(4, 'none')), 'admin') } },
 	HOLD => { draw => sub { of_node("\0" x 48, 'backup') } },
+	ETCD => { draw => sub { of_node('') } },
 );
 
 sub new
