@@ -154,7 +154,7 @@ run-fuzz_%: $(BUILD)/fuzz/fuzz_%
 # What anyone can send: two million inputs; each goes in twice.
 run-fuzz_client: FUZZ_RUNS = 2000000
 # Each input has 16,384 registers.
-run-fuzz_hll: FUZZ_RUNS = 100000
+run-fuzz_hll run-fuzz_stream: FUZZ_RUNS = 100000
 fuzz-soak: $(FUZZERS)
 	@if printf 'int LLVMFuzzerTestOneInput(const char *p, long n);\nint LLVMFuzzerTestOneInput(const char *p, long n)\n{ return p != 0 && n < 0; }' | \
 		$(CLANG) -x c -fsanitize=fuzzer,address,undefined -o $(BUILD)/fuzz/probe - 2>$(BUILD)/fuzz/probe.log; \

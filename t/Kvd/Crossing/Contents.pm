@@ -86,7 +86,10 @@ sub requests_to_write
 	return about($place, 'DEL') if !defined $value;
 	return about($place, 'SET', $value, $deadline < 0 ? () : (PXAT => $deadline)) if !ref $value;
 	my ($type, @elements) = @$value;
-	return (about($place, 'DEL'), map { about($place, @$_) } $TYPES{$type}{add}->(@elements));
+	my $key = $place =~ s/\A\d+ //r;
+	my @group = ([ qw(XGROUP CREATE), $key, qw(one 0) ], [ qw(XREADGROUP GROUP one one COUNT 1 STREAMS), $key, '>' ]);
+	return (about($place, 'DEL'), map({ about($place, @$_) } $TYPES{$type}{add}->(@elements)),
+		$type eq 'stream' ? @group : ());
 }
 
 # Writes only what differs, because most steps change little. A stream may differ in more than its elements.
