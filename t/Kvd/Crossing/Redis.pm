@@ -42,6 +42,7 @@ my @TRAITS = (
 	[ qr/\Adbsize\z/, compare => 'access' ], # it is an estimate where many deleted keys lie
 	[ qr/\A(?:xinfo\|(?:stream|consumers)|xpending)\z/, compare => 'access' ], # their answers have times
 	[ qr/\Ax(?:auto)?claim\z/, no_mistakes => 1 ],
+	[ qr/\Akvd\|try\z/, ends_redis => 1, stays_in_shard => 0, compare => 'exact' ],
 	[ qr/\Aquit\z/, closes => 1 ],
 	[ qr/\A(?:lastsave|client\|(?:list|no-evict)|config\|get|latency\|latest|module\|list|slowlog\|(?:get|len))\z/,
 		needs => 'monitor' ],

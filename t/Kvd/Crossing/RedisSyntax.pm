@@ -92,6 +92,8 @@ my @VALUES = (
 	[ qr/\Ab\w+(?:pop\w*|move) timeout\z/, sub {0.002} ],
 	[ qr/\A(?:xread|xreadgroup|kvd\|await) milliseconds\z/, sub {2} ],
 	[ qr/\A(?:lindex index|lset index|lrem count|stop|rank|num-matches|len|threshold|entries-\w+)\z/, \&small ],
+	[ qr/\Akvd\|(?:try|await) command\z/, sub { ('BLPOP', draw_key('list')) } ],
+	[ qr/\Akvd\|(?:try|await) arg\z/, sub {0} ],
 	[ 'pivot', sub { $_[0]{value}->() } ],
 	[ 'xadd id', sub { pick(qw(1-* 2-* 3)) } ],
 	[ 'xreadgroup id', sub { pick(qw(> > 0)) } ],
@@ -115,7 +117,8 @@ my @VALUES = (
 
 # Arguments that are sent exactly once. AUTH and EVAL would mostly fail otherwise, and each channel has its own answer.
 # With its count, SPOP takes all members, so that no server chooses among them.
-my $SENT_ONCE = qr/\A(?:auth username|spop count|(?:eval|fcall|xread)\w* (?:key|arg|id)|[ps]?(?:un)?subscribe \w+)\z/;
+my $SENT_ONCE =
+	qr/\A(?:auth username|spop count|kvd\S+ arg|(?:eval|fcall|xread)\w* (?:key|arg|id)|[ps]?(?:un)?subscribe \w+)\z/;
 
 sub value_for
 {
