@@ -283,7 +283,8 @@ delete_range(const MoveStep *s, uint64_t version)
 	KV_TRY(apply_range(&r));
 	if (!twin_is_used())
 		return ST_OK;
-	return apply_range(&(RangeDelete){ twin_bound_in(r.start, twins[0]), twin_bound_in(r.end, twins[1]), version + 1 });
+	return apply_range(
+		&(RangeDelete){ twin_bound_in(r.start, twins[0]), twin_bound_in(r.end, twins[1]), version + 1 });
 }
 
 /* The table has changed. quiet: in nothing that requests are judged by. */

@@ -83,6 +83,16 @@ is($r->answer, ":1\r\n", 'COPY gets through although its source is written all t
 $single->slow_disk($node, 0);
 is(contents($r, 'busy'), expected('list', $r->call(qw(LLEN busy))), '... with what it had at one moment');
 
+$other->call(qw(SELECT 1));
+$other->call('MSET', map { ("string$_", 1) } 0 .. 1000);
+$r->call(qw(SELECT 1));
+$single->slow_disk($node, 150);
+start_staging('RPUSH', 'flushed', map {"e$_"} 1 .. 3000);
+is($other->call('FLUSHDB'), 'OK', 'FLUSHDB deletes the lease and the parts so far');
+$single->slow_disk($node, 0);
+is($r->answer . contents($r, 'flushed'), ":3000\r\n" . expected('list', 3000), '... so the build begins again');
+$r->call(qw(SELECT 0));
+
 $single->slow_disk($node, 150);
 start_staging(qw(RENAME source lost));
 $single->kill9($node);

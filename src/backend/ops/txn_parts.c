@@ -94,9 +94,10 @@ count_memory(Txn *t, size_t bytes)
 	t->parts_taken += bytes;
 	if (t->parts_taken <= PARTS_MEMORY_MAX)
 		return ST_OK;
-	return txn_break(t, status_fail(ST_BATCH_TOO_LARGE,
-									"the elements that one command or transaction writes take more than %zu MB",
-									PARTS_MEMORY_MAX >> 20));
+	return txn_break(t,
+					 status_fail(ST_BATCH_TOO_LARGE,
+								 "the elements that one command or transaction writes take more than %zu MB",
+								 PARTS_MEMORY_MAX >> 20));
 }
 
 static Status
@@ -113,7 +114,8 @@ keep_value(Txn *t, TxnPart *p, Slice value)
 		KV_TRY(count_memory(t, room));
 		memory = arena_alloc(&t->memory, room);
 		if (memory == NULL)
-			return txn_break(t, status_fail(ST_OUT_OF_MEMORY, "no memory for %zu bytes of a transaction", room));
+			return txn_break(t,
+							 status_fail(ST_OUT_OF_MEMORY, "no memory for %zu bytes of a transaction", room));
 		p->value = memory;
 		p->room = (uint32_t) room;
 	}

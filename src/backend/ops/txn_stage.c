@@ -246,10 +246,10 @@ write_batch(Stage *s)
 	buf_clear(&s->batch);
 	s->batched = 0;
 	s->has_lease = true;
-	if (out.status == ST_OUTCOME_UNKNOWN || out.status == ST_NOT_FOUND)
+	if (out.status == ST_OUTCOME_UNKNOWN)
 		return status_fail(ST_BUSY,
 						   "writing a large collection was interrupted: nothing was changed, try again");
-	return out.status;
+	return out.status == ST_NOT_FOUND ? ST_LEASE_GONE : out.status;
 }
 
 static bool
@@ -452,5 +452,6 @@ txn_stage(Txn *t, uint32_t ops, uint32_t turn, int timeout_ms, bool *again)
 	buf_free(&s.end);
 	buf_free(&s.batch);
 	buf_free(&s.left);
-	return st;
+	*again |= st == ST_LEASE_GONE;
+	return st == ST_LEASE_GONE ? ST_OK : st;
 }
