@@ -37,7 +37,8 @@ sub push_token
 			['EXEC']);
 	};
 	my $answer = $answers[-1] // 'outcome unknown';
-	return "$token " . ($answer =~ /\A\*2\r\n:(\d+)/ ? $1 : $answer =~ /outcome unknown/ ? 'unknown' : 'refused') . "\n";
+	my $told = $answer =~ /\A\*2\r\n:(\d+)/ ? $1 : $answer =~ /outcome unknown/ ? 'unknown' : 'refused';
+	return "$token $told\n";
 }
 
 sub client_loop

@@ -47,7 +47,8 @@ sub refused_everywhere
 	is_deeply([ elements(($r->ask(['MULTI'], @requests, [qw(SET after 1)], ['EXEC']))[-1]) ],
 		[ (WRONG) x @requests, "+OK\r\n" ], '... also in MULTI, which goes on');
 	is_deeply($r->call('MGET', $key, 'after'), [ undef, 1 ], 'MGET gives nil');
-	is_deeply(value_of(($r->ask(['MULTI'], [ 'MGET', $key, 'after' ], ['EXEC']))[-1]), [ [ undef, 1 ] ], '... in MULTI');
+	is_deeply(value_of(($r->ask(['MULTI'], [ 'MGET', $key, 'after' ], ['EXEC']))[-1]), [ [ undef, 1 ] ],
+		'... in MULTI');
 	like($r->call('LCS', 'after', $key), qr/^ERR The specified keys must contain string values/, 'LCS');
 
 	my $session = $c->session_open->{session};
