@@ -6,6 +6,7 @@
 #include "common/hash.h"
 
 #define PLACES_FIRST 32
+#define ENTRY_BYTES_FIRST 1000 /* most tables never have to move their entries */
 /* The memory of removed keys is given back once it is this much, and more than the other keys take. */
 #define REMOVED_BYTES_MIN 65536
 
@@ -56,7 +57,8 @@ add(KeyTable *t, Slice key, uint32_t *place)
 		(void) status_fail(ST_OUT_OF_MEMORY, "no memory for a key of %zu bytes", key.len);
 		return NULL;
 	}
-	if (buf_reserve(&t->entries, t->entry_size) != ST_OK)
+	if ((t->n == 0 && buf_reserve(&t->entries, ENTRY_BYTES_FIRST) != ST_OK) ||
+		buf_reserve(&t->entries, t->entry_size) != ST_OK)
 		return NULL;
 	if (key.len > 0)
 		memcpy(copy, key.data, key.len);

@@ -136,7 +136,7 @@ static bool
 encode_effects(const Txn *t, Buf *body, uint32_t *count)
 {
 	uint8_t version[8];
-	Status st = ST_OK;
+	Status st = buf_reserve(body, t->client->run.body.len); /* the same with conditions */
 
 	*count = 0;
 	for (size_t i = 0; i < t->ranges.len / sizeof(TxnRange) && st == ST_OK; i++) {
