@@ -490,7 +490,7 @@ static Status
 verify_consumer(Stream *s, const StreamGroup *g, uint64_t index, uint64_t *items)
 {
 	StreamConsumer c = { 0 };
-	StreamPending p;
+	StreamPending p = { 0 };
 	Slice name = { 0 };
 	uint64_t n = 0;
 

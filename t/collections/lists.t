@@ -61,7 +61,8 @@ SKIP: {
 		'XADD s MAXLEN 1 NOMKSTREAM', 'XADD s MAXLEN ~ 1 *', 'XTRIM s MAXLEN ~', 'XGROUP CREATE s g 0 x', 'XGROUP x',
 		'XINFO STREAM s x', 'CLIENT UNBLOCK x', 'CLIENT UNBLOCK 1 x', 'CLIENT UNBLOCK 1 ERROR x', 'LPOP l 1 2',
 		(map {"COMMAND GETKEYS $_"} 'XREAD COUNT 1 STREAMS a b 0 0', 'XREADGROUP GROUP streams c STREAMS a >',
-			'BLMPOP 0 2 a b LEFT', 'BLPOP a b 0', 'XINFO GROUPS a'), "LREM l $most a", "LTRIM l $least $least", 'EXISTS l';
+			'BLMPOP 0 2 a b LEFT', 'BLPOP a b 0', 'XINFO GROUPS a'),
+		"LREM l $most a", "LTRIM l $least $least", 'EXISTS l';
 	my ($wanted, $got) = map { [ $_->ask(@requests) ] } Kvd::Redis->new($port), $r;
 	is(join("\n", map { "@{ $requests[$_] }: " . shown("$got->[$_], not $wanted->[$_]") }
 		grep { $got->[$_] ne $wanted->[$_] } 0 .. $#requests), '', 'the edges are as in Redis');
