@@ -33,8 +33,9 @@ check_exists(const RespStream *x)
 {
 	if (x->c->exists)
 		return ST_OK;
-	return resp_mistake("The XGROUP subcommand requires the key to exist. Note that for CREATE you may want to use "
-						"the MKSTREAM option to create an empty stream automatically.");
+	return resp_mistake(
+		"The XGROUP subcommand requires the key to exist. Note that for CREATE you may want to use "
+		"the MKSTREAM option to create an empty stream automatically.");
 }
 
 static Status
@@ -48,7 +49,9 @@ static Status
 run_create(RespStream *x, void *options)
 {
 	const GroupOptions *o = options;
-	StreamGroup g = { .name = x->r->arg[GROUP], .last_id = x->s.counters.last_id, .entries_read = o->entries_read };
+	StreamGroup g = { .name = x->r->arg[GROUP],
+					  .last_id = x->s.counters.last_id,
+					  .entries_read = o->entries_read };
 	StreamGroup old;
 	Status st;
 
@@ -190,8 +193,8 @@ const RespCommand resp_xgroup_commands[] = {
 	  "Creates a group that gets the entries after an id. The id $ is the last one." },
 	{ "xgroup|createconsumer", cmd_createconsumer, 5, RESP_ATOMIC, ACCESS_KEYS, RESP_KEY(KEY), PROTO_PUT,
 	  "stream", "key group consumer", "Creates a consumer." },
-	{ "xgroup|delconsumer", cmd_delconsumer, 5, RESP_ATOMIC, ACCESS_KEYS, RESP_KEY(KEY), PROTO_DELETE, "stream",
-	  "key group consumer", "Removes a consumer with its pending entries." },
+	{ "xgroup|delconsumer", cmd_delconsumer, 5, RESP_ATOMIC, ACCESS_KEYS, RESP_KEY(KEY), PROTO_DELETE,
+	  "stream", "key group consumer", "Removes a consumer with its pending entries." },
 	{ "xgroup|destroy", cmd_destroy, 4, RESP_ATOMIC, ACCESS_KEYS, RESP_KEY(KEY), PROTO_DELETE, "stream",
 	  "key group", "Removes a group with its consumers." },
 	{ "xgroup|setid", cmd_setid, -5, RESP_ATOMIC, ACCESS_KEYS, RESP_KEY(KEY), PROTO_PUT, "stream",

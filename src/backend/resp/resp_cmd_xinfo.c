@@ -210,7 +210,8 @@ static Status
 put_counters(RespStream *x)
 {
 	int64_t per_node = resp_encoding_limits().stream_node_max_entries;
-	uint64_t count = x->c->count, nodes = count == 0 ? 0 : 1 + (per_node > 0 ? (count - 1) / (uint64_t) per_node : 0);
+	uint64_t count = x->c->count,
+			 nodes = count == 0 ? 0 : 1 + (per_node > 0 ? (count - 1) / (uint64_t) per_node : 0);
 	RespClient *k = x->k;
 	StreamId first_id;
 
@@ -234,7 +235,8 @@ parse_full(const RespRequest *r, uint64_t *limit)
 	*limit = 0;
 	if (n == 0)
 		return ST_OK;
-	if (!resp_is_word(r->arg[OPTIONS], "full") || (n != 1 && (n != 3 || !resp_is_word(r->arg[OPTIONS + 1], "count"))))
+	if (!resp_is_word(r->arg[OPTIONS], "full") ||
+		(n != 1 && (n != 3 || !resp_is_word(r->arg[OPTIONS + 1], "count"))))
 		return resp_wrong_subcommand(r, "XINFO");
 	if (n == 3)
 		KV_TRY(resp_integer(r->arg[OPTIONS + 2], NULL, &count));
