@@ -171,8 +171,10 @@ a_large_trim_leaves_its_elements_to_the_sweeper(void **state)
 	OK(list_trim(list, 1000, 990));
 	assert_int_equal(store.reads + store.deletes, 0);
 	assert_int_equal(store.writes, 2);
+	OK(list_push(list, LIST_LEFT, &element, 1)); /* neither may get a number of the trash */
+	OK(list_push(list, LIST_RIGHT, &element, 1));
 	memory_parts_sweep(&store);
-	assert_int_equal(store.live, 10);
+	assert_int_equal(store.live, 12);
 }
 
 /* ---- costs, on parts that all have one value and take no memory. There are no pages then. */
