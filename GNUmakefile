@@ -295,7 +295,7 @@ clean:
 install: all install-documents install-pages
 	install -d $(DESTDIR)$(PREFIX)/bin $(DESTDIR)$(LIBDIR)/pkgconfig $(DESTDIR)$(PREFIX)/include
 	install -m 755 $(PROGRAMS) $(DESTDIR)$(PREFIX)/bin/
-	install -m 644 src/interfaces/libkv/kv.h $(DESTDIR)$(PREFIX)/include/
+	install -m 644 src/interfaces/libkv/kv.h src/interfaces/libkv/kv_collections.h $(DESTDIR)$(PREFIX)/include/
 	install -m 644 $(lib)/libkv.a $(DESTDIR)$(LIBDIR)/
 	install -m 755 $(lib)/libkv.so $(DESTDIR)$(LIBDIR)/libkv.so.0
 	ln -sf libkv.so.0 $(DESTDIR)$(LIBDIR)/libkv.so
@@ -329,7 +329,8 @@ install-documents:
 
 # Folders that other programs share are left in place.
 uninstall:
-	rm -f $(addprefix $(DESTDIR)$(PREFIX)/,$(addprefix bin/,$(notdir $(PROGRAMS))) include/kv.h lib/sysusers.d/kvd.conf)
+	rm -f $(addprefix $(DESTDIR)$(PREFIX)/,$(addprefix bin/,$(notdir $(PROGRAMS))) include/kv.h include/kv_collections.h \
+		lib/sysusers.d/kvd.conf)
 	rm -f $(addprefix $(DESTDIR)$(LIBDIR)/,libkv.a libkv.so.0 libkv.so pkgconfig/libkv.pc)
 	rm -f $(foreach page,$(notdir $(MAN_PAGES)),$(SHARE)/man/man$(subst .,,$(suffix $(page)))/$(page))
 	rm -f $(SHARE)/bash-completion/completions/kvctl $(SHARE)/zsh/site-functions/_kvctl $(DESTDIR)$(UNITDIR)/kvd.service

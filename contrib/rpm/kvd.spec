@@ -102,6 +102,7 @@ getent passwd kvd >/dev/null || useradd -r -g kvd -d /var/lib/kvd -s /sbin/nolog
 
 %files -n libkv-devel
 %{_includedir}/kv.h
+%{_includedir}/kv_collections.h
 %{_libdir}/libkv.a
 %{_libdir}/libkv.so
 %{_libdir}/pkgconfig/libkv.pc

@@ -54,18 +54,22 @@ typedef struct Node {
 	ItemId id;
 } Node;
 
+/* to NULL: skip it. */
 static Status
 copy_string(Packed *from, Buf *to)
 {
 	PackedElement e;
 
 	KV_TRY(packed_next(from, &e));
-	return item_put_string(to, e.text);
+	return to != NULL ? item_put_string(to, e.text) : ST_OK;
 }
 
+/* A deleted entry is not copied: nobody would count its bytes, and many entries may share one long field. */
 static Status
-read_pairs(RdbReader *r, Node *node, bool same_fields)
+read_pairs(RdbReader *r, Node *node, int64_t flags)
 {
+	bool same_fields = (flags & RDB_ENTRY_SAME_FIELDS) != 0;
+	Buf *to = (flags & RDB_ENTRY_DELETED) == 0 ? &r->pairs : NULL;
 	Packed fields = node->fields;
 	int64_t n = node->field_count;
 
@@ -76,8 +80,8 @@ read_pairs(RdbReader *r, Node *node, bool same_fields)
 	buf_clear(&r->pairs);
 	KV_TRY(item_put_varint(&r->pairs, (uint64_t) n));
 	for (; n > 0; n--) {
-		KV_TRY(copy_string(same_fields ? &fields : &node->rest, &r->pairs));
-		KV_TRY(copy_string(&node->rest, &r->pairs));
+		KV_TRY(copy_string(same_fields ? &fields : &node->rest, to));
+		KV_TRY(copy_string(&node->rest, to));
 	}
 	return ST_OK;
 }
@@ -91,7 +95,7 @@ read_entry(StreamInput *s, Node *node)
 	KV_TRY(packed_next_integer(&node->rest, &flags));
 	KV_TRY(packed_next_integer(&node->rest, &ms));
 	KV_TRY(packed_next_integer(&node->rest, &seq));
-	KV_TRY(read_pairs(s->reader, node, (flags & RDB_ENTRY_SAME_FIELDS) != 0));
+	KV_TRY(read_pairs(s->reader, node, flags));
 	KV_TRY(packed_next_integer(&node->rest, &elements));
 	if ((flags & RDB_ENTRY_DELETED) != 0)
 		return ST_OK;

@@ -73,6 +73,7 @@ $(BUILD)/unit/kvctl/%: $(obj)/src/test/unit/kvctl/%.o $(filter-out %/main.o,$(ca
 # Programs of the TAP suites: a checker of histories, and a recorder on the shipped client library.
 TEST_PROGRAMS = $(BUILD)/test/kvlin $(BUILD)/test/kvrecord $(BUILD)/test/enginebench $(BUILD)/test/kvtunnel
 TEST_PROGRAMS += $(BUILD)/test/kvlocker
+TEST_PROGRAMS += $(BUILD)/test/kvcaller
 # TLS for clients that do not speak it.
 $(BUILD)/test/kvtunnel: $(call objs_of,src/test/tunnel) $(call archives_to,port)
 	@mkdir -p $(@D)
@@ -99,6 +100,10 @@ $(BUILD)/test/kvload: $(call objs_of,src/test/load) $(lib)/libkv.a $(call archiv
 	@mkdir -p $(@D)
 	$(CC) $(LDFLAGS_KVD) $(LDFLAGS) -o $@ $^ -Wl,--no-as-needed $(LDLIBS_KVD)
 # Leases and locks by the shipped client library, for t/locks.
+EXTRA_dir_src_test_caller = -Isrc/interfaces/libkv
+$(BUILD)/test/kvcaller: $(call objs_of,src/test/caller) $(lib)/libkv.a
+	@mkdir -p $(@D)
+	$(CC) $(LDFLAGS_KVD) $(LDFLAGS) -o $@ $^ -Wl,--no-as-needed $(LDLIBS_KVD)
 EXTRA_dir_src_test_locker = -Isrc/interfaces/libkv
 $(BUILD)/test/kvlocker: $(call objs_of,src/test/locker) $(lib)/libkv.a
 	@mkdir -p $(@D)

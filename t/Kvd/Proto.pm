@@ -32,6 +32,7 @@ our %EXPORT_TAGS = (all => \@EXPORT_OK);
 	BATCH => 10, INCR => 11, STATS => 12, CONFIG => 13, CHECKPOINT => 14, SESSION => 15,
 	HISTORY => 29, COMPACT => 32,
 	LEASE => 30, LOCK => 31,
+	CALL => 34, ELEMENTS => 35,
 	CLUSTER => 16, ESTIMATE => 20, SHARDS => 21, USER => 26);
 
 # Between nodes: clients do not send them.

@@ -57,7 +57,7 @@ SKIP: {
 
 # 3. Manual pages. Settings, commands and options in them are looked up by 091_documents.t.
 my %page = map { m{([^/]+)\z} => slurp($_) } glob "$root/usr/share/man/man?/*";
-my $header = slurp("$tree/src/interfaces/libkv/kv.h");
+my $header = join '', map { slurp("$tree/src/interfaces/libkv/$_.h") } qw(kv kv_collections);
 my @functions = map { /\b(kv_\w+)/g } $page{'libkv.3'} =~ /^\.(?:Fn|It) (.*?)(?: "|$)/mg;
 is_deeply([ grep { $header !~ /\b$_\(/ } @functions ], [], 'libkv(3) names functions that exist');
 SKIP: {

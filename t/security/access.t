@@ -15,6 +15,7 @@ use MIME::Base64;
 use Kvd::Http;
 use Kvd::Locks;
 use Kvd::Proto qw(:all);
+use Kvd::Rdb qw(payload);
 use Kvd::Redis;
 use Kvd::Test;
 
@@ -52,6 +53,7 @@ sub one_op
 }
 my @kv = (
 	[ HISTORY => history_payload('k'), 'r' ], [ GET => get_payload('k', at => 1), 'r' ],
+	[ ELEMENTS => $read . "\0" x 32 . 'k', 'r' ], [ CALL => "\0" x 8 . Kvd::Redis::encoded('PING'), '' ],
 	[ COMPACT => pack('x8 Q<', 1 << 62), 'a' ],
 	[ PING => '', '' ], [ PUT => $write . one_op(1, 0, 'v'), 'w' ], [ PUT => $write . one_op(1, 2, 'v'), 'rw' ],
 	[ GET => $read . 'k', 'r' ], [ MGET => $read . pack('V V V', 1, 0, 1) . 'k', 'r' ],
@@ -145,6 +147,8 @@ push @{ $redis{rw} }, (map {"$_ q v"} qw(LPUSH RPUSH LPUSHX RPUSHX)), 'LINSERT q
 	'XADD x * f v', 'XDEL x 1', 'XTRIM x MAXLEN 9', 'XSETID x 1', 'XGROUP CREATE x g 0', 'XGROUP SETID x g 0',
 	'XGROUP CREATECONSUMER x g c', 'XREADGROUP GROUP g c STREAMS x >', 'XACK x g 1', 'XCLAIM x g c 0 1',
 	'XAUTOCLAIM x g c 0 0', 'XGROUP DELCONSUMER x g c', 'XGROUP DESTROY x g';
+push @{ $redis{r} }, 'DUMP k';
+push @{ $redis{rw} }, 'KVD FILL filled list NEW ' . "\1\1v", 'RESTORE restored 0 ' . payload("\1\1\1v") . ' REPLACE';
 # Nodes alone send these, with internal keys, which have the keyspace in front.
 my @internal = ([ "KVD VERSIONS \x01k", 'r' ], [ "KVD WATCHED \x01k 0", '' ]);
 
@@ -198,6 +202,8 @@ my @http = (
 	[ '/v1/lease', POST => '/v1/lease?ttl=1s', 'w', '' ], [ '/v1/lease', GET => '/v1/lease', '' ],
 	[ '/v1/lock', GET => '/v1/lock/l', 'r' ], [ '/v1/lock', DELETE => '/v1/lock/l?lease=1', 'w' ],
 	[ '/v1/shards', GET => '/v1/shards', 'm' ], [ '/v1/me', GET => '/v1/me', '' ],
+	[ '/v1/elements', GET => '/v1/elements/k', 'r' ], [ '/v1/call', POST => '/v1/call', 'r', '["TYPE","k"]' ],
+	[ '/v1/call', POST => '/v1/call', 'a', '["CONFIG","RESETSTAT"]' ],
 	[ '/v1/watchers', GET => '/v1/watchers', 'm' ],
 	[ '/v3', POST => '/v3/kv/range', 'r', '{"key":"aw=="}' ], [ '/v3', POST => '/v3/kv/put', 'w', '{"key":"eA=="}' ],
 	[ '/version', GET => '/version', 'r' ], [ '/health', GET => '/health', 'r' ], # on this port they are keys

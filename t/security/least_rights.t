@@ -13,6 +13,7 @@ use FindBin;
 use lib "$FindBin::Bin/..";
 use Kvd::Test;
 use Kvd::Cluster;
+use Kvd::Rdb qw(rdb_file);
 use Kvd::Shards;
 
 delete @ENV{ grep {/^KVD_(?:USER|PASSWORD)/} keys %ENV };
@@ -57,6 +58,15 @@ my @commands = (
 	[ w => '', qr/^0$/m, "begin\nput app:t x\ncommit\n" ],
 	[ r => '', qr/uno/, "begin\nget app:1\nrollback\n" ],
 	[ w => 'load -q', qr/\A\d*\s*\z/, "app:l1\ta\napp:l2\tb\napp:l3\tc\n" ],
+	[ rw => 'redis RPUSH app:q a b', qr/\A2$/ ],
+	[ r => 'redis LLEN app:q', qr/\A2$/ ],
+	[ r => 'get app:q', qr/\Aa\nb$/ ],
+	[ r => 'verify app:q', qr/\A0$/ ],
+	[ r => 'dump --json --prefix app:q', qr/"elements":\["a","b"\]/ ],
+	[ rw => 'load --json -q', qr/\A\z/, '{"key":"app:q","type":"set","elements":["a"]}' ],
+	[ w => 'import -', qr/\A1$/, rdb_file('REDIS0010', "\0\5app:q\1v") ],
+	[ rw => 'import -', qr/\A1$/, rdb_file('REDIS0010', "\1\5app:q\1\1v") ],
+	[ rw => 'del app:q', qr/\A1$/ ],
 	[ rw => 'del app:2', qr/\A1$/ ],
 	[ rw => 'delete app:3 app:n', qr/\A2$/ ],
 	[ rw => 'del --prefix app:l --count', qr/\A3$/ ],

@@ -80,6 +80,8 @@ static const struct {
 	{ "/v1/me", ACCESS_FREE, ACCESS_FREE },
 	{ "/v1/keys", ACCESS_KEYS, ACCESS_KEYS },
 	{ "/v1/history", ACCESS_KEYS, ACCESS_KEYS },
+	{ "/v1/elements", ACCESS_KEYS, ACCESS_KEYS },
+	{ "/v1/call", ACCESS_FREE, ACCESS_FREE }, /* its command is checked by itself */
 	{ "/v1/kv", ACCESS_KEYS, ACCESS_KEYS },
 	{ "/v1/lease", ACCESS_KEYS, ACCESS_WRITER },
 	{ "/v1/lock", ACCESS_KEYS, ACCESS_KEYS },

@@ -28,7 +28,9 @@ static Status
 put_entry(const ChangeWriter *w, const Entry *e)
 {
 	KV_TRY(buf_printf(w->out, "\"version\":\"%" PRIu64 "\"", e->version));
-	if (!w->keys_only)
+	if (e->typed)
+		KV_TRY(http_put_summary(w->out, e));
+	else if (!w->keys_only)
 		KV_TRY(put_member(w->out, "value", e->value));
 	if (e->expire_ms != 0)
 		KV_TRY(buf_printf(w->out, ",\"expires_ms\":%" PRIu64, e->expire_ms));

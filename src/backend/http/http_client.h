@@ -193,6 +193,13 @@ uint16_t http_slot_at(Slice place);
 KV_CHECK Status http_keys(HttpClient *k, const HttpHead *h);
 /* ---- http_history.c: /v1/history */
 KV_CHECK Status http_history(HttpClient *k, const HttpHead *h);
+/* ---- http_elements.c: /v1/elements */
+KV_CHECK Status http_elements(HttpClient *k, const HttpHead *h);
+/* Append ,"collection":TYPE,"count":N for a typed entry whose value is its head. */
+KV_CHECK Status http_put_summary(Buf *out, const Entry *e);
+/* ---- http_call.c: /v1/call */
+bool http_call_wants_body(HttpClient *k, const HttpHead *h, size_t *max);
+KV_CHECK Status http_call(HttpClient *k, const HttpHead *h);
 /* ---- http_settings.c: /v1/settings */
 bool http_settings_wants_body(HttpClient *k, const HttpHead *h, size_t *max);
 KV_CHECK Status http_settings(HttpClient *k, const HttpHead *h);

@@ -80,21 +80,16 @@ static const HttpOption options[] = {
 static Status
 parse(const HttpHead *h, HttpHistory *q, Buf *key)
 {
-	size_t before = strlen(PATH_BEFORE_KEY);
-
 	KV_TRY(http_options(h, options, sizeof options / sizeof *options, q));
-	buf_clear(key);
-	if (h->path.len < before)
-		return http_decode_query(q->given, key);
-	if (q->given.data != NULL)
-		return status_fail(ST_BAD_REQUEST, "give the key in the path or in key=, not in both");
-	return http_decode(slice_of(h->path.data + before, h->path.len - before), false, key);
+	return http_named_key(h, PATH_BEFORE_KEY, q->given, key);
 }
 
 static Status
 put_value(Buf *out, const Entry *e, const HttpHistory *q)
 {
-	if (q->preview != 0) {
+	if (e->typed) {
+		KV_TRY(http_put_summary(out, e));
+	} else if (q->preview != 0) {
 		KV_TRY(http_put_preview(out, e->value, (size_t) q->preview));
 	} else {
 		KV_TRY(buf_append(out, ",", 1));
@@ -127,6 +122,7 @@ list(HttpClient *k, HttpHistory *q)
 						 .below = q->below,
 						 .limit = (uint32_t) q->limit,
 						 .values = q->preview == 0,
+						 .heads = true,
 						 .out = &k->body,
 						 .put = put_event,
 						 .arg = q };

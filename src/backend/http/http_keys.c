@@ -262,6 +262,7 @@ range_to(const Listing *l, Slice border)
 	KeyRange range = { .start = slice_buf(&l->start), .end = slice_buf(&l->end), .unbounded = l->unbounded };
 	bool crosses = span_crosses(l, border);
 
+	range.heads = true;
 	if (!shard_is_hashed()) {
 		range.start = slice_buf(&l->place);
 		range.end = crosses ? border : range.end;

@@ -41,6 +41,19 @@ http_decode_query(Slice from, Buf *out)
 }
 
 Status
+http_named_key(const HttpHead *h, const char *before_key, Slice given, Buf *key)
+{
+	size_t before = strlen(before_key);
+
+	buf_clear(key);
+	if (h->path.len < before)
+		return http_decode_query(given, key);
+	if (given.data != NULL)
+		return status_fail(ST_BAD_REQUEST, "give the key in the path or in key=, not in both");
+	return http_decode(slice_of(h->path.data + before, h->path.len - before), false, key);
+}
+
+Status
 http_duration(Slice value, uint64_t *ms)
 {
 	uint64_t n;

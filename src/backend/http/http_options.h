@@ -37,6 +37,8 @@ KV_CHECK Status http_query_without(const HttpHead *h, const char *name, Buf *out
 KV_CHECK Status http_decode(Slice from, bool plus_is_space, Buf *out);
 /* The same for a key in a query, where the setting http_query_plus says what a plus is. */
 KV_CHECK Status http_decode_query(Slice from, Buf *out);
+/* Replace `key` by what follows `before_key` in the path, or by the option key=, which was `given`. BAD_REQUEST. */
+KV_CHECK Status http_named_key(const HttpHead *h, const char *before_key, Slice given, Buf *key);
 /* A time with a unit. BAD_REQUEST: also more than PROTO_TTL_MAX, or 0. */
 KV_CHECK Status http_duration(Slice value, uint64_t *ms);
 /* How long to wait: a time with a unit, from 0 to 10 minutes. BAD_REQUEST. */

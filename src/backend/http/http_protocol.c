@@ -2,6 +2,7 @@
  * http_protocol.c - HTTP as a backend sees it: a client comes, sends requests one after the other, and leaves.
  */
 #include "backend/calls.h"
+#include "backend/resp.h"
 #include "backend/identity.h"
 #include "common/config.h"
 #include "http_client.h"
@@ -239,6 +240,7 @@ end(Client *c)
 		conn_finish(&c->conn); /* it was told off in the middle of sending */
 	calls_end();
 	route_end(&http_client(c)->router);
+	resp_guest_end();
 	buf_free(&http_client(c)->body);
 	buf_free(&http_client(c)->key);
 }

@@ -52,6 +52,8 @@ static const Route routes[] = {
 	{ "/v1/kv", true, HTTP_READS | HTTP_WRITES, http_kv_wants_body, http_kv, true },
 	{ "/v1/scan", false, HTTP_READS | HTTP_DELETES, NULL, http_scan, true },
 	{ "/v1/history", true, HTTP_READS, NULL, http_history, true },
+	{ "/v1/elements", true, HTTP_READS, NULL, http_elements, true },
+	{ "/v1/call", false, HTTP_POSTS, http_call_wants_body, http_call, false }, /* its command is forwarded */
 	{ "/v1/keys", false, HTTP_READS, NULL, http_keys, true },
 	{ "/v1/watch", false, HTTP_READS, NULL, http_watch, false },
 	{ "/v1/lease", true, HTTP_READS | HTTP_POSTS | HTTP_DELETES, NULL, http_lease, true },
@@ -257,7 +259,8 @@ http_serve(HttpClient *k, const HttpHead *h)
 		(void) status_fail(ST_NOT_FOUND, "the path begins with a doubled slash: write /v1/..., and see "
 										 "whether your base URL ends in a slash");
 	else if (k->client.guest)
-		(void) status_fail(ST_NOT_FOUND, "this port has only etcd's API (etcd_port), whose calls are POSTs to /v3/");
+		(void) status_fail(ST_NOT_FOUND,
+						   "this port has only etcd's API (etcd_port), whose calls are POSTs to /v3/");
 	else
 		(void) status_fail(ST_NOT_FOUND, "there is nothing at this path; doc/http.md lists what there is");
 	return refuse(k, h, 404, "", ST_NOT_FOUND);

@@ -50,7 +50,9 @@ http_scan_put_entry(Buf *out, const Entry *e, Slice key, const HttpScan *q)
 
 	KV_TRY(buf_append(out, "{", 1));
 	KV_TRY(json_put_bytes(out, "key", key));
-	if (q->preview != 0) {
+	if (e->typed && http_scan_shows_types(q)) {
+		KV_TRY(http_put_summary(out, e));
+	} else if (q->preview != 0) {
 		KV_TRY(http_put_preview(out, e->value, q->preview));
 	} else if (!q->keys_only) {
 		KV_TRY(buf_append(out, ",", 1));
@@ -89,6 +91,7 @@ read_page(Client *c, Lines *l, ScanEnd *end)
 					   .after_start = q->after_start,
 					   .unbounded = q->unbounded,
 					   .allowed = q->readable,
+					   .heads = http_scan_shows_types(q),
 					   .from = slice_buf(&q->behind),
 					   .after_from = true };
 

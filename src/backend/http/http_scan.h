@@ -11,13 +11,20 @@ typedef struct HttpScan {
 	Slice prefix, first, last, cursor; /* as they were sent; data NULL: not */
 	uint32_t limit;                    /* entries of this answer; 0: all */
 	uint32_t preview;                  /* of each value only so many bytes, and its size; 0: all of it */
-	bool reverse, keys_only;
+	bool reverse, keys_only, typed;
 	bool readable;    /* leave out what the client may not read, instead of refusing the range */
 	Buf start, end;   /* what is left to read, [start, end): clients' keys, with room for an internal one */
 	Buf behind;       /* where keys are hashed: only what comes behind this place */
 	bool after_start; /* start itself is not in it */
 	bool unbounded;   /* end is the last key */
 } HttpScan;
+
+/* Does a collection get a line with its type and size? Else it is a key without a value, or it ends the scan. */
+static inline bool
+http_scan_shows_types(const HttpScan *q)
+{
+	return q->typed || q->preview != 0;
+}
 
 /* Understand the request. BAD_REQUEST, KEY_TOO_LARGE. Whatever comes of it, free it. */
 KV_CHECK Status http_scan_parse(const HttpHead *h, HttpScan *q);

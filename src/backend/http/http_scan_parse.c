@@ -20,6 +20,7 @@
 #define CURSOR_READABLE 16
 #define CURSOR_AT 32 /* in place of the snapshot stands the option `at` */
 #define CURSOR_AT_TIME 64
+#define CURSOR_TYPED 128
 #define CURSOR_MAX (HTTP_HEAD_MAX / 4 * 3) /* of its text: clients send more than that */
 
 /* ---- options */
@@ -77,6 +78,12 @@ take_reverse(void *q, Slice value)
 	return http_flag(value, "reverse", &((HttpScan *) q)->reverse);
 }
 
+static Status
+take_typed(void *q, Slice value)
+{
+	return http_flag(value, "typed", &((HttpScan *) q)->typed);
+}
+
 Status
 http_scan_take_keys(void *q, Slice value)
 {
@@ -99,6 +106,7 @@ static const HttpOption options[] = {
 	{ "keys", HTTP_READS, http_scan_take_keys },
 	{ "readable", HTTP_READS, http_scan_take_readable },
 	{ "preview", HTTP_READS, take_preview },
+	{ "typed", HTTP_READS, take_typed },
 	{ "cursor", HTTP_READS, take_cursor },
 };
 
@@ -179,7 +187,7 @@ http_scan_cursor(const HttpScan *q, Lsn snapshot, Buf *out)
 
 	head[1] = (uint8_t) ((q->reverse ? CURSOR_REVERSE : 0) | (q->keys_only ? CURSOR_KEYS : 0) |
 						 (q->after_start ? CURSOR_AFTER : 0) | (q->unbounded ? CURSOR_UNBOUNDED : 0) |
-						 (q->readable ? CURSOR_READABLE : 0));
+						 (q->readable ? CURSOR_READABLE : 0) | (q->typed ? CURSOR_TYPED : 0));
 	if (q->terms.read.at != 0) {
 		head[1] |= q->terms.read.at_time ? CURSOR_AT | CURSOR_AT_TIME : CURSOR_AT;
 		snapshot = q->terms.read.at;
@@ -225,6 +233,7 @@ decode_cursor(HttpScan *q, Slice bytes)
 	q->reverse = (flags & CURSOR_REVERSE) != 0;
 	q->keys_only |= (flags & CURSOR_KEYS) != 0;
 	q->readable |= (flags & CURSOR_READABLE) != 0;
+	q->typed |= (flags & CURSOR_TYPED) != 0;
 	q->after_start = (flags & CURSOR_AFTER) != 0;
 	q->unbounded = (flags & CURSOR_UNBOUNDED) != 0;
 	q->limit = q->limit != 0 ? q->limit : limit;

@@ -27,7 +27,8 @@ static Status
 put_head(Stream *s)
 {
 	s->begun = true;
-	return http_begin_stream(&s->k->client, s->h, s->writer.event_stream ? HTTP_EVENT_STREAM : "application/x-ndjson");
+	return http_begin_stream(&s->k->client, s->h,
+							 s->writer.event_stream ? HTTP_EVENT_STREAM : "application/x-ndjson");
 }
 
 /* Append a piece of the body. An empty one ends it. */
@@ -102,7 +103,7 @@ feed_flags(const HttpWatch *q)
 {
 	return (q->previous ? FEED_PREVIOUS : 0U) | (q->range.keys_only ? FEED_KEYS_ONLY : 0U) |
 		   (q->expand ? FEED_EXPAND : 0U) | (q->initial ? FEED_INITIAL : 0U) |
-		   (q->no_expiry ? FEED_NO_EXPIRY : 0U);
+		   (q->no_expiry ? FEED_NO_EXPIRY : 0U) | FEED_HEADS;
 }
 
 static Status

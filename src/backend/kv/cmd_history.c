@@ -1,6 +1,7 @@
 /*
  * cmd_history.c - HISTORY and COMPACT (doc/history.md, doc/protocol.md).
  */
+#include "backend/elements.h"
 #include "backend/history.h"
 #include "kv_client.h"
 
@@ -11,13 +12,16 @@ put_event(Buf *out, const KeyEvent *event, void *arg)
 {
 	const HistoryPage *page = arg;
 	uint8_t item[PROTO_HISTORY_EVENT] = { (uint8_t) event->kind };
+	Summary summary;
 
-	put_u32(item + 4, (uint32_t) event->entry.value.len);
+	KV_TRY(entry_summary(&event->entry, &summary));
+	item[1] = (uint8_t) summary.type;
+	put_u32(item + 4, event->entry.typed ? summary_count32(&summary) : (uint32_t) event->entry.value.len);
 	put_u64(item + 8, event->entry.version);
 	put_u64(item + 16, event->time);
 	put_u64(item + 24, event->entry.expire_ms);
 	KV_TRY(buf_append(out, item, sizeof item));
-	return page->values ? buf_append_slice(out, event->entry.value) : ST_OK;
+	return page->values && !event->entry.typed ? buf_append_slice(out, event->entry.value) : ST_OK;
 }
 
 static Status
@@ -46,7 +50,7 @@ Status
 cmd_history(Client *c, const Request *r)
 {
 	uint8_t head[PROTO_HISTORY_HEAD] = { 0 };
-	HistoryPage page = { .out = &c->out, .put = put_event, .arg = &page };
+	HistoryPage page = { .out = &c->out, .heads = true, .put = put_event, .arg = &page };
 	ReadOptions o = { 0 };
 	size_t at;
 	Status st = decode_history(r, &o, &page);

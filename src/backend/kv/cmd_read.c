@@ -4,10 +4,12 @@
  * Pages are bounded in bytes here, and in the work done by the operations: what is to be kept for a client that reads
  * slowly is its page, nothing of the engine's.
  */
+#include "backend/elements.h"
 #include "kv_client.h"
 
 #define SCAN_HEAD 16 /* snapshot, count, more, zero */
 #define SCAN_ITEM 24 /* lengths, version, ttl */
+#define SCAN_TYPE 8  /* with PROTO_SCAN_TYPED, after the attributes */
 
 /* The key is looked up where it stands. The bytes before it are put back: the request may be looked at again. */
 static Status
@@ -100,6 +102,7 @@ decode_range(const Request *r, uint32_t flags_allowed, RangeRequest *q)
 	q->range.after_start = (q->flags & PROTO_RANGE_AFTER_START) != 0;
 	q->range.unbounded = (q->flags & PROTO_RANGE_UNBOUNDED) != 0;
 	q->range.allowed = (q->flags & PROTO_RANGE_ALLOWED) != 0;
+	q->range.heads = (q->flags & PROTO_SCAN_TYPED) != 0;
 	if (reader_ok(&reader))
 		KV_TRY(decode_slots(&reader, &q->range, (q->flags & PROTO_RANGE_SLOTS) != 0));
 	if (!reader_ok(&reader) || reader_left(&reader) != 0)
@@ -127,7 +130,7 @@ typedef struct Page {
 	size_t from, bytes; /* where it begins in `out`, and how many it may have */
 	size_t head;        /* bytes of an entry before its key */
 	uint32_t count, limit;
-	bool keys_only;
+	bool keys_only, attributes, typed;
 } Page;
 
 /* Append the entry, unless the page is full: then it is left out. */
@@ -137,7 +140,8 @@ page_add(Client *c, void *arg, const Entry *e, bool *stop)
 	Page *p = arg;
 	uint8_t *item;
 	Slice key = op_key_given(e->key);
-	Slice value = p->keys_only ? slice_of(NULL, 0) : e->value;
+	Slice value = p->keys_only || e->typed ? slice_of(NULL, 0) : e->value;
+	Summary summary;
 
 	*stop = p->count > 0 && (c->out.len - p->from + p->head + e->key.len + value.len > p->bytes ||
 							 (p->limit != 0 && p->count >= p->limit));
@@ -149,8 +153,12 @@ page_add(Client *c, void *arg, const Entry *e, bool *stop)
 	put_u32(item + 4, (uint32_t) value.len);
 	put_u64(item + 8, e->version);
 	put_u64(item + 16, op_ttl_left(c, e->expire_ms));
-	if (p->head > SCAN_ITEM)
+	if (p->attributes)
 		put_attributes(item + SCAN_ITEM, e);
+	if (p->typed) {
+		KV_TRY(entry_summary(e, &summary));
+		put_u64(item + p->head - SCAN_TYPE, (uint64_t) summary.type << PROTO_TYPE_SHIFT | summary.count);
+	}
 	memcpy(item + p->head, key.data, key.len);
 	if (value.len > 0)
 		memcpy(item + p->head + key.len, value.data, value.len);
@@ -166,7 +174,9 @@ scan_page(Client *c, const RangeRequest *q, size_t at)
 	static const uint8_t more[] = { [SCAN_STOPPED] = PROTO_MORE, [SCAN_PAUSED] = PROTO_MORE_BEHIND };
 	uint8_t head[SCAN_HEAD] = { 0 };
 	Page p = { .bytes = q->page_bytes == 0 ? PROTO_PAGE_DEFAULT : q->page_bytes,
-			   .head = SCAN_ITEM + q->attributes,
+			   .head = SCAN_ITEM + q->attributes + (q->range.heads ? SCAN_TYPE : 0),
+			   .attributes = q->attributes != 0,
+			   .typed = q->range.heads,
 			   .limit = q->limit,
 			   .keys_only = (q->flags & PROTO_SCAN_KEYS_ONLY) != 0 };
 	ScanEnd end;
@@ -188,7 +198,7 @@ Status
 cmd_scan(Client *c, const Request *r)
 {
 	uint32_t allowed = PROTO_SCAN_REVERSE | PROTO_SCAN_KEYS_ONLY | PROTO_RANGE_UNBOUNDED |
-					   PROTO_RANGE_AFTER_START | PROTO_RANGE_SLOTS | PROTO_RANGE_ALLOWED;
+					   PROTO_RANGE_AFTER_START | PROTO_RANGE_SLOTS | PROTO_RANGE_ALLOWED | PROTO_SCAN_TYPED;
 	RangeRequest q;
 	size_t at;
 	Status st = decode_range(r, allowed, &q);

@@ -4,6 +4,7 @@
  * The next page is read when the last one has left, so the socket is the flow control. A page is one frame, unless it
  * would exceed frame_max: a largest value and its previous one do not fit together.
  */
+#include "backend/elements.h"
 #include "backend/sleep.h"
 #include "kv_client.h"
 #include "port/clock.h"
@@ -97,7 +98,11 @@ put_item(Answer *a, const Event *e, bool previous)
 																		 : (uint8_t) e->kind };
 	size_t head_bytes = entry->has_attributes ? sizeof head : PROTO_WATCH_ITEM;
 	Buf *out = &a->client->out;
+	Summary summary;
 
+	KV_TRY(entry_summary(entry, &summary));
+	if (entry->typed)
+		value = slice_of(NULL, 0);
 	if (!fits(a, PROTO_WATCH_CHANGE + head_bytes + key.len + value.len))
 		KV_TRY(split_frame(a));
 	if (a->change == 0)
@@ -106,8 +111,10 @@ put_item(Answer *a, const Event *e, bool previous)
 	head[1] = previous ? 0 : (uint8_t) e->reason;
 	head[2] = (uint8_t) ((!previous && e->previous != NULL ? PROTO_ITEM_HAS_PREVIOUS : 0) |
 						 (entry->has_attributes ? PROTO_ITEM_HAS_ATTRIBUTES : 0));
+	head[3] = (uint8_t) summary.type;
 	put_u32(head + 4, (uint32_t) key.len);
 	put_u32(head + 8, (uint32_t) value.len);
+	put_u32(head + 12, summary_count32(&summary));
 	put_u64(head + 16, entry->version);
 	put_u64(head + 24, entry->expire_ms);
 	if (entry->has_attributes)
@@ -228,8 +235,10 @@ static Status
 open_watch(const WatchRequest *q, Watch **w)
 {
 	const FeedRange *ranges = (const FeedRange *) (const void *) q->ranges.data;
+	WatchOptions options = q->options;
 
-	KV_TRY(watch_open(&q->options, w));
+	options.flags |= FEED_HEADS;
+	KV_TRY(watch_open(&options, w));
 	for (size_t i = 0; i < q->ranges.len / sizeof *ranges; i++)
 		KV_TRY(watch_add(*w, &ranges[i]));
 	return ST_OK;

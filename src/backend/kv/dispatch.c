@@ -49,6 +49,8 @@ static const struct {
 	[PROTO_USER] = { CLASS_OTHER, cmd_user },
 	[PROTO_HOLD] = { CLASS_OTHER, cmd_hold },
 	[PROTO_ETCD] = { CLASS_OTHER, cmd_etcd },
+	[PROTO_CALL] = { CLASS_OTHER, cmd_call },
+	[PROTO_ELEMENTS] = { CLASS_OTHER, cmd_elements },
 };
 
 /* Answer a read, and once more if it came too early (op_read_again()). */

@@ -79,6 +79,8 @@ KV_CHECK Status cmd_watch(Client *c, const Request *r);
 KV_CHECK Status cmd_shard_step(Client *c, const Request *r);
 KV_CHECK Status cmd_shard_read(Client *c, const Request *r);
 KV_CHECK Status cmd_history(Client *c, const Request *r);
+KV_CHECK Status cmd_call(Client *c, const Request *r);
+KV_CHECK Status cmd_elements(Client *c, const Request *r);
 KV_CHECK Status cmd_compact(Client *c, const Request *r);
 KV_CHECK Status cmd_etcd(Client *c, const Request *r);
 KV_CHECK Status cmd_estimate(Client *c, const Request *r);

@@ -1,6 +1,7 @@
 /*
  * kv_protocol.c - the binary protocol as a backend sees it: a client comes, is served (dispatch.c), and leaves.
  */
+#include "backend/resp.h"
 #include "cmd_cluster_data.h"
 #include "common/config.h"
 #include "kv_client.h"
@@ -40,6 +41,7 @@ end(Client *c)
 {
 	route_end(&kv_client(c)->router);
 	cluster_data_end();
+	resp_guest_end();
 }
 
 const Protocol kv_protocol = {

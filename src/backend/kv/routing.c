@@ -45,8 +45,8 @@ routing_key(const Request *r, Slice *key)
 	switch (r->header.type) {
 	case PROTO_GET:
 	case PROTO_HISTORY:
-		(void) reader_take(&reader,
-						   PROTO_READ_PREFIX + (r->header.type == PROTO_GET ? 0 : PROTO_HISTORY_ASKED));
+	case PROTO_ELEMENTS:
+		(void) reader_take(&reader, proto_key_offset(r->header.type));
 		*key = slice_of(reader.p, reader_left(&reader));
 		return reader_ok(&reader) && key->len > 0;
 	case PROTO_MGET:
@@ -116,6 +116,7 @@ is_linearizable_read(const Request *r)
 	case PROTO_MGET:
 	case PROTO_SCAN:
 	case PROTO_HISTORY:
+	case PROTO_ELEMENTS:
 	case PROTO_COUNT:
 	case PROTO_ESTIMATE:
 		return r->header.length > 0 && r->payload[0] == READ_LINEARIZABLE;

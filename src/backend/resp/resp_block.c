@@ -308,7 +308,9 @@ run_waiter(RespClient *k, const RespRequest *r, size_t mark)
 	w.request = (RespRequest){ NULL, r->n + RESP_TRY_WORDS, arg };
 	w.inner = (RespRequest){ r->command, r->n, arg + RESP_TRY_WORDS };
 	st = mark == SIZE_MAX ? try_once(&w, &waits) : take_answer(&w, mark, &waits);
-	if (st == ST_OK && waits) {
+	if (st == ST_OK && waits && k->called) {
+		st = resp_null_array(k);
+	} else if (st == ST_OK && waits) {
 		st = wait_for_answer(&w);
 		remove_interests(&w);
 		resp_roster_set_blocked(false);

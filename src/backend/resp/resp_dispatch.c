@@ -600,7 +600,7 @@ finish(RespClient *k)
 {
 	k->request_at = k->client.in_at;
 	KV_TRY(route_finish(&k->router));
-	return op_write_commit(&k->client, !k->client.closing);
+	return op_write_commit(&k->client, !k->client.closing && !k->called);
 }
 
 /* Requests were refused because leadership or a range has moved: look at them again, to pass them on. */
@@ -618,7 +618,7 @@ go_back(RespClient *k, Status *st)
 static inline void
 renew_card(RespClient *k)
 {
-	if (!k->entered)
+	if (!k->entered && !k->called)
 		resp_roster_enter(k);
 	k->entered = true;
 }
@@ -629,7 +629,7 @@ resp_handle(Client *c)
 	RespClient *k = resp_client(c);
 	Status st = ST_OK;
 
-	if (resp_roster_asked())
+	if (!k->called && resp_roster_asked())
 		return status_fail(ST_CLOSED, "another client has ended this connection (CLIENT KILL)");
 	renew_card(k);
 	k->answered = c->out.len;
@@ -641,7 +641,7 @@ resp_handle(Client *c)
 	do {
 		while (st == ST_OK && !k->router.rewinds && !c->closing && c->in_at < c->in.len &&
 			   next_request(k, &st))
-			if (st == ST_OK && c->out.len >= OUT_FLUSH_BYTES)
+			if (st == ST_OK && c->out.len >= OUT_FLUSH_BYTES && !k->called)
 				st = flush(k);
 		if (st == ST_OK && !k->router.rewinds)
 			st = finish(k);

@@ -114,7 +114,7 @@ resp_slot_guess_key(RespClient *k, Slice key)
 
 	if (guess.table != shard_number())
 		note_shards();
-	if (guess.settled || k->router.from_node || !resp_has_slots())
+	if (guess.settled || k->router.from_node || k->called || !resp_has_slots())
 		return;
 	o = shard_table(&number);
 	r = &o->range[ownership_find(o, slice_of(place, shard_place_prefix(PLACEMENT_HASHED, key, place)), key)];
@@ -136,7 +136,7 @@ resp_slot_guess_is_stale(const RespClient *k, const RespRequest *r)
 {
 	bool stale;
 
-	if ((r->command->flags & RESP_ALL_KEYS) == 0 || k->router.from_node || !resp_has_slots() ||
+	if ((r->command->flags & RESP_ALL_KEYS) == 0 || k->router.from_node || k->called || !resp_has_slots() ||
 		(guess.settled && !k->router.knows_shards))
 		return false;
 	stale = (receivers() & ~guess.shards) != 0;
@@ -162,7 +162,7 @@ resp_slot_guess_settle(RespClient *k)
 {
 	guess.settled = true;
 	note_shards();
-	k->router.knows_shards = true;
+	k->router.knows_shards = !k->called;
 }
 
 void

@@ -20,6 +20,8 @@
 	"  --local            read this server's own copy, which may be older than the leader's\n"
 #define AT_HELP \
 	"  --at MOMENT        read the past: at a version, or at a time such as '5min ago' or '2026-12-18 14:59:07'\n"
+#define DATABASE_HELP \
+	"  --database N       use this database of the Redis protocol instead of 0\n"
 #define VERSION_HELP \
 	"  --with-version     also print the version and the remaining TTL\n"
 #define CONDITION_OPTIONS \
@@ -61,6 +63,7 @@ const Command command_table[] = {
 	{ "get", "KEY... [--with-version] [--local]", "read values",
 	  "With one key, get prints only the value: with C escapes on a terminal, otherwise byte for byte and without a\n"
 	  "newline. With several keys, it prints one row for each. The exit code is 1 if a key does not exist.\n"
+	  "If the one key is a collection, get prints a row for each of its elements.\n"
 	  VERSION_HELP LOCAL_HELP AT_HELP,
 	  run_get, 1, -1, { FLAG("--with-version"), FLAG("--local"), VALUE("--at") } },
 	{ "mget", "KEY... [--with-version] [--local]", "the same as get", "", run_get, 1, -1,
@@ -70,7 +73,8 @@ const Command command_table[] = {
 	  DEL_OPTIONS },
 	{ "scan", "[PREFIX] [--start S] [--end E] [--limit N] [--reverse] [--keys]", "list keys and values in order",
 	  "The whole list shows one moment: writes that come during the scan do not appear.\n"
-	  "With several shards, it uses one snapshot for each shard.\n" RANGE_HELP
+	  "With several shards, it uses one snapshot for each shard. A collection is shown as (list, 12).\n"
+	  RANGE_HELP
 	  "  --limit N          print at most N rows\n"
 	  "  --reverse          begin with the last key\n"
 	  "  --keys             print keys without values\n"
@@ -101,6 +105,15 @@ const Command command_table[] = {
 	  "The exit code is 1 if the key has another value or does not exist.\n"
 	  "  --ttl TIME         delete the key after this time\n", run_cas, 3, 3,
 	  { VALUE("--ttl") } },
+	{ "redis", "COMMAND [WORD...]", "run a Redis command, such as one on a list or a hash",
+	  "redis prints the answer: a value, a row for each element, or with --format json one line of JSON. The exit\n"
+	  "code is 1 if the answer is nil. A blocking command answers at once. Write kvctl's options before COMMAND.\n"
+	  DATABASE_HELP "Example: kvctl redis HSET user:1 name Ada\n",
+	  run_redis, 1, ARGS_THEN_COMMAND, { VALUE("--database") } },
+	{ "verify", "KEY", "check the structure of a collection",
+	  "verify reads all of a hash, list, set, sorted set or stream, checks its counts and its order, and prints how\n"
+	  "many parts it has. The exit code is 4 if it is damaged, and 1 if the key does not exist.\n" DATABASE_HELP,
+	  run_verify, 1, 1, { VALUE("--database") } },
 	{ "watch", "KEY | --prefix P | --range START END [OPTIONS] [-- COMMAND...]", "print changes as they happen",
 	  "watch prints a row for each event, until Ctrl-C: put, delete, expire, or range for a deleted range, with its\n"
 	  "start and end. It resumes by itself after a restart or a failover, without a gap. See doc/watch.md.\n"
@@ -174,12 +187,26 @@ const Command command_table[] = {
 	  "dump writes the records in the order of their keys, as of one moment, in a format that load reads. They go to\n"
 	  "FILE, or to standard output if FILE is left out or -. FILE appears under its name when it is complete.\n"
 	  "The end of the name tells the format: .csv (for spreadsheets), .json, .jsonl or .ndjson; any other is TSV.\n"
-	  "Only JSON keeps the remaining TTLs. dump leaves out keys that are on leases, and says how many.\n" RANGE_HELP
+	  "Only JSON keeps the remaining TTLs. dump leaves out keys that are on leases, and says how many.\n"
+	  "Only JSON can hold collections; the other formats stop at the first one.\n" RANGE_HELP
+	  "  --strings-only     leave out hashes, lists, sets, sorted sets and streams\n"
 	  "  --csv, --json, --tsv    choose the format, whatever the name is\n"
 	  "  --delimiter C      CSV: the character between cells (default: comma); some spreadsheets expect ;\n"
 	  LOCAL_HELP,
 	  run_dump, 0, 1, { RANGE_OPTIONS, FLAG("--json"), FLAG("--tsv"), FLAG("--local"), FLAG("--csv"),
-	    VALUE("--delimiter") } },
+	    VALUE("--delimiter"), FLAG("--strings-only") } },
+	{ "import", "FILE.rdb | redis://HOST [--follow] | --finish", "copy the data of a Redis or Valkey",
+	  "import stores the keys, deadlines and functions of an RDB file (-: standard input) or of a running server. It\n"
+	  "replaces keys of the same names. A server is redis://USER:PASSWORD@HOST:PORT, or rediss:// for TLS. The\n"
+	  "password may be in REDISCLI_AUTH instead. See doc/coming-from-redis.md.\n"
+	  "  --follow           then apply the server's writes as they come, and show the lag. Stop its writers, wait for\n"
+	  "                     lag 0, and press Ctrl-C. Until then no imported key expires in kvd\n"
+	  "  --finish           let the keys expire again after --follow has failed or was killed\n"
+	  "  --database N       import only this database\n"
+	  "  --into M           and store its keys in database M\n"
+	  "  --source-ca FILE   trust this CA for rediss:// instead of the system's\n",
+	  run_import, 0, 1, { FLAG("--follow"), VALUE("--database"), VALUE("--into"), VALUE("--source-ca"),
+	    FLAG("--finish") } },
 	{ "backup", "FOLDER [--node NAME] [--rate SIZE] | FOLDER --list | --verify | --expire AGE",
 	  "copy everything to a folder of backups while the server runs",
 	  "backup adds a backup to FOLDER, which it makes if it does not exist. Each backup is a whole one, but only what\n"
@@ -385,7 +412,7 @@ static bool
 is_write(const Command *c)
 {
 	static const CommandFn writes[] = { run_put, run_del, run_incr, run_cas, run_commit, run_config,
-		run_cluster, run_user, run_token, run_auth };
+		run_cluster, run_user, run_token, run_auth, run_import };
 
 	for (size_t i = 0; i < sizeof writes / sizeof writes[0]; i++)
 		if (writes[i] == c->run)

@@ -232,6 +232,8 @@ get_one(Ctl *ctl, kv_client *client, kv_bytes key, const kv_at *at, const kv_rea
 
 	if (code != KV_OK) {
 		kv_value_free(&v);
+		if (code == KV_WRONG_TYPE && (ctl->txn == NULL || at != NULL))
+			return show_elements(ctl, key, at != NULL ? *at : (kv_at){ 0 }, o);
 		return ctl_fail(ctl, code);
 	}
 	if (with_version) {

@@ -41,7 +41,7 @@ event_row(Ctl *ctl, const kv_history_event *e, bool values)
 	static const char *const names[] = {
 		[KV_HISTORY_PUT] = "put", [KV_HISTORY_DELETE] = "delete", [KV_HISTORY_EXPIRE] = "expire"
 	};
-	char time[MOMENT_TEXT], expires[MOMENT_TEXT];
+	char time[MOMENT_TEXT], expires[MOMENT_TEXT], summary[SUMMARY_TEXT];
 	bool known = e->kind >= KV_HISTORY_PUT && e->kind <= KV_HISTORY_EXPIRE;
 	Cell cells[5] = { CELL_OF_U64(e->version), time_cell(ctl, e->time_ms, time),
 					  CELL_OF_STR(known ? names[e->kind] : "?") };
@@ -50,7 +50,9 @@ event_row(Ctl *ctl, const kv_history_event *e, bool values)
 		cells[3] = time_cell(ctl, e->expires_ms, expires);
 		cells[4] = values ? CELL_OF_BYTES(e->value) : CELL_OF_U64(e->size);
 	}
-	output_row(&ctl->out, cells);
+	if (e->type != KV_TYPE_STRING)
+		cells[4] = summary_cell(ctl, e->type, e->count, summary);
+	summary_row(ctl, cells, e->type, e->count);
 }
 
 /* Rows of this page and of those after it. Frees the page. */

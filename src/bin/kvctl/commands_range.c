@@ -40,21 +40,23 @@ range_client(Ctl *ctl, const Args *a, kv_range *r, int *code)
 }
 
 static void
-scan_row(Ctl *ctl, const kv_item *item, bool keys, bool with_version)
+scan_row(Ctl *ctl, const kv_item *item, const kv_collection *about, bool keys, bool with_version)
 {
+	char text[SUMMARY_TEXT];
 	Cell cells[4];
 	int n = 0;
 
 	cells[n++] = CELL_OF_BYTES(item->key);
 	if (!keys)
-		cells[n++] = CELL_OF_BYTES(item->value);
+		cells[n++] = about->type == KV_TYPE_STRING ? CELL_OF_BYTES(item->value)
+			: summary_cell(ctl, about->type, about->count, text);
 	if (with_version) {
 		cells[n++] = CELL_OF_U64(item->version);
 		cells[n] = CELL_OF_U64(item->ttl_ms);
 		if (item->ttl_ms == 0)
 			cells[n].kind = CELL_NONE;
 	}
-	output_row(&ctl->out, cells);
+	summary_row(ctl, cells, about->type, about->count);
 }
 
 /* Somebody who may read only a part gets that part, and is told. */
@@ -87,6 +89,15 @@ stays_in_transaction(Ctl *ctl, int code)
 	return false;
 }
 
+static int
+open_scan(kv_client *client, kv_at at, const kv_scan_options *o, kv_iter **it, kv_item *first)
+{
+	KV_TRY(kv_scan_at(client, at, o, it));
+	if (!o->keys_only)
+		kv_iter_set_typed(*it);
+	return kv_iter_next(*it, first);
+}
+
 /* The iterator, and its first item. */
 static int
 begin_scan(Ctl *ctl, kv_client *client, kv_at at, const kv_scan_options *o, kv_iter **it, kv_item *first)
@@ -101,14 +112,11 @@ begin_scan(Ctl *ctl, kv_client *client, kv_at at, const kv_scan_options *o, kv_i
 			return code;
 		kv_iter_free(*it);
 	}
-	code = kv_scan_at(client, at, o, it);
-	if (code == KV_OK)
-		code = kv_iter_next(*it, first);
+	code = open_scan(client, at, o, it, first);
 	if (!try_allowed(ctl, client, code))
 		return code;
 	kv_iter_free(*it);
-	code = kv_scan_at(client, at, o, it);
-	return code == KV_OK ? kv_iter_next(*it, first) : code;
+	return open_scan(client, at, o, it, first);
 }
 
 int
@@ -143,7 +151,7 @@ run_scan(Ctl *ctl, const Args *a)
 	}
 	output_begin(&ctl->out, (keys ? 1 : 2) + (with_version ? 2 : 0), columns);
 	for (; code == KV_OK && !ctl_interrupted && !output_lost(&ctl->out); code = kv_iter_next(it, &item))
-		scan_row(ctl, &item, keys, with_version);
+		scan_row(ctl, &item, kv_iter_collection(it), keys, with_version);
 	output_end(&ctl->out, true);
 	kv_iter_free(it);
 	kv_set_allowed(client, 0);

@@ -214,8 +214,12 @@ txn_allows(Ctl *ctl, const Command *c)
 {
 	if (ctl->txn == NULL)
 		return true;
-	if (c->run == run_load) {
+	if (c->run == run_load || c->run == run_import) {
 		refuse(ctl, "a file can't be loaded in a transaction: commit or rollback first");
+		return false;
+	}
+	if (c->run == run_redis) {
+		refuse(ctl, "redis does not work in a transaction: commit or rollback first");
 		return false;
 	}
 	if (c->run == run_lock) {

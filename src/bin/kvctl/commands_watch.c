@@ -164,15 +164,19 @@ static void
 print_event(Watching *w, const kv_event *e)
 {
 	bool values = (w->options.flags & KV_WATCH_KEYS_ONLY) == 0;
+	char now[SUMMARY_TEXT], before[SUMMARY_TEXT];
 	Cell cells[5] = { CELL_OF_U64(e->version), CELL_OF_STR(event_name(e)), CELL_OF_BYTES(e->key) };
 
 	if (e->kind == KV_EVENT_PUT && values)
-		cells[3] = CELL_OF_BYTES(e->value);
+		cells[3] = e->type == KV_TYPE_STRING ? CELL_OF_BYTES(e->value)
+											 : summary_cell(w->ctl, e->type, e->count, now);
 	else if (e->kind == KV_EVENT_DELETE_RANGE && e->end.len > 0)
 		cells[3] = CELL_OF_BYTES(e->end);
 	if (e->previous_version != 0 && values)
-		cells[4] = CELL_OF_BYTES(e->previous_value);
-	output_row(&w->ctl->out, cells);
+		cells[4] = e->previous_type == KV_TYPE_STRING
+					   ? CELL_OF_BYTES(e->previous_value)
+					   : summary_cell(w->ctl, e->previous_type, e->previous_count, before);
+	summary_row(w->ctl, cells, e->type, e->count);
 }
 
 /* Not EXIT_DONE: the change is not handled completely, so its cursor must not be saved. */

@@ -7,6 +7,7 @@
 #include <strings.h>
 #include <unistd.h>
 
+#include "kv_raw.h"
 #include "kvctl.h"
 
 #define PAGE_BYTES (1u << 20)
@@ -16,9 +17,9 @@ typedef struct Dump {
 	Form form;
 	char delimiter;
 	FILE *file;
-	bool tty;
+	bool tty, strings_only;
 	Buf text;
-	uint64_t records, bytes, leased;
+	uint64_t records, bytes, leased, collections; /* the last two: left out */
 	Progress progress;
 } Dump;
 
@@ -50,6 +51,64 @@ write_record(Dump *d, const Record *r)
 	return d->form == FORM_JSON ? json_write(&d->text, r) : tsv_write(&d->text, r);
 }
 
+/* from NULL: it is the first record of the collection. */
+static Status
+begin_piece(Dump *d, const kv_item *item, int type, const uint64_t *from)
+{
+	KV_TRY(buf_printf(&d->text, "{\"key\":"));
+	KV_TRY(escape_json(&d->text, slice_kv(item->key)));
+	KV_TRY(buf_printf(&d->text, ",\"type\":\"%s\"", kv_type_name(type)));
+	if (from != NULL)
+		KV_TRY(buf_printf(&d->text, ",\"from\":%" PRIu64, *from));
+	return buf_printf(&d->text, ",\"elements\":[");
+}
+
+/* One record, or several if it is large. The last one has the TTL. */
+static Status
+write_elements(Dump *d, const kv_item *item, kv_elements *elements)
+{
+	int type = kv_elements_about(elements)->type;
+	size_t begin = d->text.len;
+	uint64_t written = 0;
+	Item next;
+	Status st;
+
+	KV_TRY(begin_piece(d, item, type, NULL));
+	for (bool first = true; (st = (Status) kv_raw_next_item(elements, &next)) == ST_OK; first = false) {
+		if (ctl_interrupted)
+			return status_fail(ST_CLOSED, "interrupted");
+		if (!first && d->text.len - begin >= WRITE_BYTES) {
+			KV_TRY(buf_printf(&d->text, "],\"more\":true}\n"));
+			d->records++;
+			KV_TRY(write_text(d));
+			KV_TRY(begin_piece(d, item, type, &written));
+			begin = 0;
+			first = true;
+		}
+		KV_TRY(buf_append(&d->text, ",", !first));
+		KV_TRY(item_put_json(&d->text, &next));
+		written += item_is_element(&next);
+	}
+	if (st != ST_NOT_FOUND)
+		return st;
+	return item->ttl_ms > 0 ? buf_printf(&d->text, "],\"ttl_ms\":%" PRIu64 "}\n", item->ttl_ms)
+		: buf_printf(&d->text, "]}\n");
+}
+
+static Status
+write_collection(Dump *d, kv_iter *it, const kv_item *item)
+{
+	kv_elements *elements = NULL;
+	Status st = d->form == FORM_JSON ? (Status) kv_iter_elements(it, item, &elements)
+		: status_fail(ST_WRONG_TYPE, "it is a %s, which only JSON can hold: use --json, or --strings-only",
+			kv_type_name(kv_iter_collection(it)->type));
+
+	if (st == ST_OK)
+		st = write_elements(d, item, elements);
+	kv_elements_free(elements);
+	return st == ST_OK ? ST_OK : name_key(slice_kv(item->key), st);
+}
+
 /* All items. The code of libkv, or KV_USAGE for a failure to write. */
 static int
 dump(Dump *d, kv_iter *it)
@@ -59,12 +118,17 @@ dump(Dump *d, kv_iter *it)
 
 	while (code == KV_OK && !ctl_interrupted && (code = kv_iter_next(it, &item)) == KV_OK) {
 		Record r = { .key = item.key, .value = item.value, .ttl_ms = item.ttl_ms };
+		bool string = kv_iter_collection(it)->type == KV_TYPE_STRING;
 
 		if (kv_iter_attributes(it)->lease != 0) {
 			d->leased++;
 			continue;
 		}
-		KV_TRY(write_record(d, &r));
+		if (!string && d->strings_only) {
+			d->collections++;
+			continue;
+		}
+		KV_TRY(string ? write_record(d, &r) : write_collection(d, it, &item));
 		d->records++;
 		if (d->text.len >= WRITE_BYTES)
 			KV_TRY(write_text(d));
@@ -75,7 +139,7 @@ dump(Dump *d, kv_iter *it)
 }
 
 /* Options in the order of the command's table. */
-enum { PREFIX, START, END, JSON, TSV, LOCAL, CSV, DELIMITER };
+enum { PREFIX, START, END, JSON, TSV, LOCAL, CSV, DELIMITER, STRINGS_ONLY };
 
 /* The form by option, --format or name, in this order. */
 static Status
@@ -140,7 +204,8 @@ run_dump(Ctl *ctl, const Args *a)
 	kv_scan_options o = { .range = range_from(a->option[PREFIX], a->option[START], a->option[END]),
 		.page_bytes = PAGE_BYTES,
 		.read.read = a->option[LOCAL] != NULL ? KV_READ_LOCAL : KV_READ_DEFAULT };
-	Dump d = { .file = ctl->out.file };
+	Dump d = { .file = ctl->out.file, .strings_only = a->option[STRINGS_ONLY] != NULL };
+	char text[64];
 	OutFile out = { 0 };
 	kv_iter *it;
 	int code = EXIT_DONE;
@@ -166,6 +231,7 @@ run_dump(Ctl *ctl, const Args *a)
 	progress_start(&d.progress, isatty(STDERR_FILENO) && !ctl->quiet && (path != NULL || !ctl->out.tty), 0, "dumped");
 	code = kv_scan_attributes(client, &o, &it);
 	if (code == KV_OK) {
+		kv_iter_set_typed(it);
 		code = dump(&d, it);
 		kv_iter_free(it);
 	}
@@ -178,6 +244,10 @@ run_dump(Ctl *ctl, const Args *a)
 		return ctl_fail(ctl, code);
 	}
 	warn_of_leased_keys(ctl, d.leased);
+	snprintf(text, sizeof text, "%" PRIu64 " collection%s left out", d.collections,
+		d.collections == 1 ? " is" : "s are");
+	if (d.collections > 0)
+		ctl_warn(ctl, text);
 	if (path != NULL && !out.is_stdout && !d.progress.shown && !ctl->quiet)
 		output_fact(&ctl->out, "records", CELL_OF_U64(d.records), NULL);
 	return EXIT_DONE;

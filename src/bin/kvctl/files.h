@@ -18,6 +18,7 @@
 #include "common/bytes.h"
 #include "common/csv_cell.h"
 #include "common/escape.h"
+#include "common/item.h"
 #include "kv.h"
 
 #define CTL_PATH_MAX 4096 /* as long as Linux allows a path to be */
@@ -129,10 +130,17 @@ typedef struct Record {
 	uint64_t ttl_ms;     /* 0 none */
 	uint64_t expires_ms; /* since 1970; 0 none. Only /v1/scan writes it */
 	bool of_scan;        /* its version is a string, as /v1/scan writes it */
+	/* A collection, or a piece of one, in JSON. It has no value. */
+	int type;       /* enum kv_type */
+	Slice items;    /* as item_encode() writes them */
+	bool continued; /* an earlier record has begun it, with ... */
+	uint64_t from;  /* ... so many elements in all */
+	bool more;      /* the next record continues it */
 } Record;
 
 typedef struct RecordBuf {
 	Buf key, value, name;
+	ItemMemory item;
 	size_t wrong_at; /* json_parse(): how far it came */
 } RecordBuf;
 void record_buf_free(RecordBuf *b);

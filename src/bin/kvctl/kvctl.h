@@ -8,6 +8,8 @@
  *                                            what talks to a server
  * commands_watch.c watch_command.c           watch, and the command that it runs for each event
  * commands_lock.h                            leases, and commands that run under a lock
+ * commands_collection.c                      redis, verify, and collections in other commands' results
+ * import.h redis_batch.h                     import; writes by Redis commands
  * commands_repo.c                            what folders of backups hold
  * backup_shards.h restore_sources.h          backups of several shards as one set
  * commands_restore.c drill.c scratch.h       what restores a copy for a while
@@ -309,6 +311,9 @@ int run_token(Ctl *ctl, const Args *a);
 int run_auth(Ctl *ctl, const Args *a);
 int run_load(Ctl *ctl, const Args *a);
 int run_dump(Ctl *ctl, const Args *a);
+int run_import(Ctl *ctl, const Args *a);
+int run_redis(Ctl *ctl, const Args *a);
+int run_verify(Ctl *ctl, const Args *a);
 int run_start(Ctl *ctl, const Args *a);
 int run_stop(Ctl *ctl, const Args *a);
 int run_restart(Ctl *ctl, const Args *a);
@@ -323,6 +328,25 @@ KV_CHECK Status ack_parse(const kv_bytes *text, kv_write_options *o);
 
 /* --- commands_lease.c: so many keys on leases were left out of a copy; 0 prints nothing --- */
 void warn_of_leased_keys(Ctl *ctl, uint64_t n);
+
+/* --- commands_collection.c --- */
+/* What stands in place of a collection's value, after output_begin(): "(list, 12)", and null in JSON. */
+#define SUMMARY_TEXT 40
+Cell summary_cell(const Ctl *ctl, int type, uint64_t count, char text[SUMMARY_TEXT]);
+/* output_row() for a key of any type. In JSON a collection gets the members "collection" and "count". */
+void summary_row(Ctl *ctl, const Cell *cells, int type, uint64_t count);
+/* A row for each element; the exit code. */
+int show_elements(Ctl *ctl, kv_bytes key, kv_at at, const kv_read_options *o);
+/* Put the key before the text of a failure. Returns st. */
+KV_CHECK Status name_key(Slice key, Status st);
+/* option NULL: *database stays. False after a message. */
+bool database_option(Ctl *ctl, const kv_bytes *option, int *database);
+
+/* --- load.c --- */
+/* Wait a minute for each answer, unless the user has given a time limit. */
+void be_patient(Ctl *ctl);
+/* Can two keys be in different shards or slots? */
+bool has_shards(kv_client *client);
 
 /* --- commands_txn.c --- */
 /* As kv_get() and so on; in the open transaction if there is one. */

@@ -5,6 +5,9 @@
  * each batch being done once. A load that failed all the same can be repeated, as a whole or behind the records that
  * are stored for certain (--skip): a put that is done twice leaves what one leaves.
  *
+ * Collections are written by Redis commands (redis_batch.h). From the first one on, all records go that way, so that
+ * they keep their order.
+ *
  * Invariant: `flight` lists the batches that were sent and not answered, oldest first; what was answered is counted
  * in `stored`, and in `whole` as long as nothing before it has failed. So whatever happens, "stored" is true for
  * certain, and the file's first skip + whole records are stored.
@@ -17,6 +20,7 @@
 
 #include "kvctl.h"
 #include "port/clock.h"
+#include "redis_batch.h"
 
 #define BATCH_BYTES (256u << 10)   /* enough that a request costs little, small enough to go on while others wait */
 #define BATCH_RECORDS 4096
@@ -45,6 +49,9 @@ typedef struct Load {
 	Sent flight[FLIGHT_MAX];
 	int flight_max;
 	int sent, oldest;
+	RedisBatch calls;              /* its client is NULL until the first collection */
+	Sent called;                   /* the records in it */
+	bool unfinished;               /* the last record has "more" */
 	uint64_t skip, skipped;        /* records to be left out from the start, and how many were */
 	uint64_t stored, whole, unknown;
 	uint64_t expired;              /* records that were left out, because their time was over */
@@ -62,27 +69,33 @@ note_failure(Load *l, int code, unsigned long line)
 	snprintf(l->text, sizeof l->text, "%s: the batch that begins in line %lu: %s", l->name, line, kv_error());
 }
 
-/* The answer to the oldest batch. */
+/* in_doubt: some of the records may be stored although it has failed. */
 static void
-take_reply(Load *l)
+count_outcome(Load *l, const Sent *s, int code, bool in_doubt)
 {
-	const Sent *s = &l->flight[l->oldest];
-	kv_reply r;
-	int code = kv_get_reply(l->client, &r);
-
-	if (code == KV_OK)
-		code = r.code;
 	if (code == KV_OK) {
 		l->stored += s->records;
 		l->whole += l->code == KV_OK ? s->records : 0;
 	} else {
 		note_failure(l, code, s->first_line);
-		if (!kv_not_applied(code))
+		if (in_doubt)
 			l->unknown += s->records;
 	}
+	progress_update(&l->progress, l->stored, lines_bytes(&l->records.lines));
+}
+
+/* The answer to the oldest batch. */
+static void
+take_reply(Load *l)
+{
+	kv_reply r;
+	int code = kv_get_reply(l->client, &r);
+
+	if (code == KV_OK)
+		code = r.code;
+	count_outcome(l, &l->flight[l->oldest], code, !kv_not_applied(code));
 	l->oldest = (l->oldest + 1) % FLIGHT_MAX;
 	l->sent--;
-	progress_update(&l->progress, l->stored, lines_bytes(&l->records.lines));
 }
 
 /* Send the batch that is being filled. False: it failed. */
@@ -113,6 +126,62 @@ send_batch(Load *l)
 	return l->code == KV_OK;
 }
 
+static void
+finish_batches(Load *l)
+{
+	if (l->code == KV_OK)
+		(void) send_batch(l);
+	while (l->sent > 0)
+		take_reply(l);
+}
+
+/* st: what has become of the calls so far. If it is OK, the rest is sent. */
+static Status
+finish_calls(Load *l, Status st)
+{
+	count_outcome(l, &l->called, st == ST_OK ? batch_send(&l->calls) : st, true);
+	l->called.records = 0;
+	return l->code == KV_OK ? ST_OK : ST_CLOSED;
+}
+
+static Status
+call_collection(Load *l, const Record *r, Expiry expiry)
+{
+	Filling f = { &l->calls, 0, slice_kv(r->key), r->type, r->continued, r->from, { 0 }, 0, 0 };
+	Reader items = reader_of(r->items.len > 0 ? r->items.data : (const uint8_t *) "", r->items.len);
+	Status st = ST_OK;
+	Item item;
+
+	while (st == ST_OK && reader_left(&items) > 0 && (st = item_decode(&items, &item)) == ST_OK)
+		st = filling_add(&f, &item);
+	if (st == ST_OK)
+		st = filling_end(&f, r->more ? (Expiry){ 0 } : expiry);
+	buf_free(&f.items);
+	return st;
+}
+
+/* As add_record(), by a Redis command. */
+static Status
+call_record(Load *l, const Record *r, Expiry expiry)
+{
+	Status st;
+
+	if (l->unfinished && !r->continued)
+		return status_fail(ST_USAGE, "the record before has \"more\", but this one lacks \"from\"");
+	l->unfinished = r->more;
+	finish_batches(l);
+	l->calls.client = l->client;
+	if (l->code != KV_OK)
+		return ST_CLOSED;
+	if (batch_is_full(&l->calls, r->key.len + r->value.len + r->items.len))
+		KV_TRY(finish_calls(l, ST_OK));
+	if (l->called.records++ == 0)
+		l->called.first_line = l->records.lines.number;
+	st = r->type != KV_TYPE_STRING ? call_collection(l, r, expiry)
+		: batch_put_string(&l->calls, 0, slice_kv(r->key), slice_kv(r->value), expiry);
+	return st == ST_OK ? ST_OK : finish_calls(l, st);
+}
+
 /* A record into the batch. Not OK: it is wrong, or ST_CLOSED: sending failed and note_failure() knows. */
 static Status
 add_record(Load *l, const Record *r)
@@ -129,6 +198,8 @@ add_record(Load *l, const Record *r)
 		}
 		o.ttl_ms = r->expires_ms - now;
 	}
+	if (r->type != KV_TYPE_STRING || l->calls.client != NULL)
+		return call_record(l, r, (Expiry){ .ms = o.ttl_ms });
 	st = (Status) kv_batch_put(l->batch, r->key, r->value, &o);
 	if (st == ST_BATCH_TOO_LARGE && kv_batch_count(l->batch) > 0) {
 		if (!send_batch(l))
@@ -239,14 +310,16 @@ load(Load *l)
 			st = add_record(l, &r);
 		l->skipped += skip;
 	}
+	if (st == ST_OK && l->unfinished && !ctl_interrupted)
+		st = status_fail(ST_USAGE, "the last record has \"more\": the file ends inside a collection");
 	if (st != ST_OK && l->code == KV_OK && l->records.lines.number > 0)
 		snprintf(bad, sizeof bad, "%s:%lu: %s", l->name, l->records.lines.number, status_detail());
 	else if (st != ST_OK && l->code == KV_OK) /* it is about the file */
 		snprintf(bad, sizeof bad, "%s: %s", l->name, status_detail());
+	finish_batches(l);
 	if (l->code == KV_OK)
-		(void) send_batch(l);
-	while (l->sent > 0)
-		take_reply(l);
+		(void) finish_calls(l, ST_OK);
+	batch_free(&l->calls);
 	progress_end(&l->progress, l->stored, lines_bytes(&l->records.lines));
 	if (l->code != KV_OK || bad[0] != '\0' || ctl_interrupted)
 		return load_failed(l, bad);
@@ -258,14 +331,29 @@ load(Load *l)
 	return EXIT_DONE;
 }
 
+bool
+has_shards(kv_client *client)
+{
+	kv_shard_map map;
+	bool several = kv_shards(client, 0, &map) == KV_OK && (map.shard_count > 1 || map.hashed);
+
+	kv_shards_free(&map);
+	return several;
+}
+
+void
+be_patient(Ctl *ctl)
+{
+	if (!ctl->shell && ctl->timeout_ms == 0 && (ctl->uri == NULL || strstr(ctl->uri, "timeout=") == NULL))
+		kv_set_timeout(ctl->client, PATIENCE_MS);
+}
+
 /* A batch has to be in one shard. With hashed keys it has to be in one slot, even if there is only one shard. */
 static void
 choose_batches(Load *l)
 {
-	kv_shard_map map;
-	bool several = kv_shards(l->client, 0, &map) == KV_OK && (map.shard_count > 1 || map.hashed);
+	bool several = has_shards(l->client);
 
-	kv_shards_free(&map);
 	l->batch_records = several ? 1 : BATCH_RECORDS;
 	l->flight_max = several ? FLIGHT_MAX : FLIGHT;
 }
@@ -282,8 +370,7 @@ load_fd(Ctl *ctl, Load *l)
 	l->client = ctl_client(ctl, &code);
 	if (l->client == NULL)
 		return code;
-	if (!ctl->shell && ctl->timeout_ms == 0 && (ctl->uri == NULL || strstr(ctl->uri, "timeout=") == NULL))
-		kv_set_timeout(l->client, PATIENCE_MS);
+	be_patient(ctl);
 	choose_batches(l);
 	l->batch = kv_batch_new();
 	if (l->batch == NULL) {

@@ -155,6 +155,7 @@ record_buf_free(RecordBuf *b)
 	buf_free(&b->key);
 	buf_free(&b->value);
 	buf_free(&b->name);
+	item_memory_free(&b->item);
 }
 
 void

@@ -4,6 +4,8 @@
  * stored as its text, without the blanks between. ttl_ms may be missing or null; version, which get and scan print, is
  * read over. Any other member is an error: it may be a misspelt one.
  *
+ * A collection has "type" and "elements" in place of "value". A large one has several records: see doc/data-files.md.
+ *
  * The lines of /v1/scan are records, too. They have key64, value64 and expires_ms, and a last line without a key.
  */
 #include <inttypes.h>
@@ -85,6 +87,60 @@ base64(Json *j, Buf *memory, kv_bytes *out)
 }
 
 static Status
+collection_type(Json *j, Buf *memory, int *type)
+{
+	Slice name;
+
+	KV_TRY(json_string(j, memory, &name));
+	for (*type = KV_TYPE_HASH; *type <= KV_TYPE_STREAM; ++*type)
+		if (is(name, kv_type_name(*type)))
+			return ST_OK;
+	return status_fail(ST_USAGE, "the type has to be hash, list, set, zset or stream");
+}
+
+/* They are read last, because their form depends on the type. */
+static Status
+elements(Json *j, RecordBuf *memory, Record *out)
+{
+	bool begun = false, found;
+	Item item;
+
+	buf_clear(&memory->value);
+	for (;;) {
+		KV_TRY(json_more(j, '[', &begun, &found));
+		out->items = slice_buf(&memory->value);
+		if (!found)
+			return ST_OK;
+		KV_TRY(item_take_json(j, out->type == KV_TYPE_LIST || out->type == KV_TYPE_SET, &memory->item, &item));
+		KV_TRY(item_encode(&memory->value, &item));
+	}
+}
+
+/* *listed: where the elements begin. NOT_FOUND: it is no member of a collection's record. */
+static Status
+collection_member(Json *j, RecordBuf *memory, Slice name, Record *out, const char **listed)
+{
+	if (is(name, "type"))
+		return collection_type(j, &memory->name, &out->type);
+	if (is(name, "elements")) {
+		*listed = j->p;
+		buf_clear(&memory->item.text);
+		return json_copy(j, &memory->name, &memory->item.text);
+	}
+	if (is(name, "from")) {
+		out->continued = true;
+		return json_u64(j, &out->from);
+	}
+	if (is(name, "more")) {
+		out->more = json_take_word(j, "true");
+		return out->more || json_take_word(j, "false") ? ST_OK : status_fail(ST_USAGE, "\"more\" is true or false");
+	}
+	if (is(name, "collection"))
+		return status_fail(ST_USAGE, "this line names a collection, but lacks its elements; kvctl dump writes them");
+	return ST_NOT_FOUND;
+}
+
+static Status
 member(Json *j, RecordBuf *memory, Slice name, Record *out, bool *has_value)
 {
 	uint64_t ignored;
@@ -123,27 +179,35 @@ member(Json *j, RecordBuf *memory, Slice name, Record *out, bool *has_value)
 static Status
 object(Json *j, RecordBuf *memory, Record *out)
 {
-	const char *start = j->p;
+	const char *start = j->p, *listed = NULL;
 	bool has_value = false, begun = false, found;
 	Slice name;
+	Status st;
 
 	*out = (Record){ 0 };
 	for (;;) {
 		KV_TRY(json_member(j, &begun, &memory->name, &name, &found));
 		if (!found)
 			break;
-		KV_TRY(member(j, memory, name, out, &has_value));
+		st = collection_member(j, memory, name, out, &listed);
+		KV_TRY(st == ST_NOT_FOUND ? member(j, memory, name, out, &has_value) : st);
 	}
 	if (json_peek(j) != '\0' || j->p < j->end)
 		return status_fail(ST_USAGE, "there is text after the closing }; put the records of an array in [ ]");
 	j->p = start; /* what is missing is nowhere */
 	if (out->key.len == 0)
 		return status_fail(ST_USAGE, "the key is missing or empty");
-	if (!has_value)
+	if (listed != NULL ? has_value || out->type == KV_TYPE_STRING
+		: out->type != KV_TYPE_STRING || out->continued || out->more)
+		return status_fail(ST_USAGE, "a record has \"value\", or else \"type\" and \"elements\"");
+	if (!has_value && listed == NULL)
 		return status_fail(ST_USAGE, "the value is missing");
 	if (out->ttl_ms > 0 && out->expires_ms > 0)
 		return status_fail(ST_USAGE, "a record has ttl_ms or expires_ms, not both");
-	return ST_OK;
+	if (listed == NULL)
+		return ST_OK;
+	j->p = listed;
+	return elements(j, memory, out);
 }
 
 Status

@@ -81,13 +81,14 @@ set_environment(const char *event_name, const kv_event *e)
 	KV_TRY(set_escaped("KVD_EVENT", kv_str(event_name)));
 	KV_TRY(set_escaped("KVD_KEY", e->key));
 	KV_TRY(set_escaped("KVD_END", e->end));
+	KV_TRY(set_escaped("KVD_TYPE", kv_str(e->kind == KV_EVENT_PUT ? kv_type_name(e->type) : "")));
 	return set_escaped("KVD_VERSION", kv_str(version));
 }
 
 static void
 clear_environment(void)
 {
-	static const char *const names[] = { "KVD_EVENT", "KVD_KEY", "KVD_END", "KVD_VERSION" };
+	static const char *const names[] = { "KVD_EVENT", "KVD_KEY", "KVD_END", "KVD_TYPE", "KVD_VERSION" };
 
 	for (size_t i = 0; i < sizeof names / sizeof *names; i++)
 		(void) unsetenv(names[i]);

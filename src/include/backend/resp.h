@@ -8,6 +8,15 @@
 
 extern const Protocol resp_protocol;
 
+/*
+ * resp_guest.c: run Redis commands for a client of another protocol, and append their answers in RESP3, at most `most`
+ * bytes. REQUIRES no read and no write run. Errors of single commands are among the answers. None has run after
+ * BAD_REQUEST, LOGIN_NEEDED and NOT_LEADER, and any may have after OUTCOME_UNKNOWN.
+ */
+KV_CHECK Status resp_guest_call(Client *host, int database, Slice commands, size_t most, Buf *answers);
+/* That client has left. */
+void resp_guest_end(void);
+
 /* What its backends share: postmaster, before fork. */
 size_t resp_shmem_size(void);
 KV_CHECK Status resp_shmem_init(void *mem);

@@ -256,8 +256,15 @@ typedef enum ProtoSessionAction { PROTO_SESSION_OPEN, PROTO_SESSION_CLOSE } Prot
 #define PROTO_CALL_HEAD 8
 #define PROTO_ELEMENTS_ASKED 32
 #define PROTO_ELEMENTS_HEAD 48
-#define PROTO_ELEMENTS_VERIFY 1
 #define PROTO_OP_HEADER 16
+
+/* Where the key of GET, HISTORY or ELEMENTS begins. It is the rest of the request. */
+static inline size_t
+proto_key_offset(int command)
+{
+	return PROTO_READ_PREFIX + (command == PROTO_HISTORY    ? PROTO_HISTORY_ASKED
+	                            : command == PROTO_ELEMENTS ? PROTO_ELEMENTS_ASKED : 0);
+}
 
 typedef struct ProtoHeader {
 	uint32_t length;

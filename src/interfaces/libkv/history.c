@@ -10,8 +10,8 @@
 
 /* ---- reads at a revision or a time */
 
-static Status
-options_at(const ReadOptions *o, kv_at at, ReadOptions *out)
+Status
+past_options(const ReadOptions *o, kv_at at, ReadOptions *out)
 {
 	*out = o != NULL ? *o : (ReadOptions){ 0 };
 	if (at.revision != 0 && at.time_ms != 0)
@@ -52,7 +52,7 @@ kv_get_at(kv_client *c, kv_bytes key, kv_at at, const kv_read_options *o, kv_val
 {
 	ReadOptions read;
 
-	KV_TRY(options_at(o, at, &read));
+	KV_TRY(past_options(o, at, &read));
 	return kv_get(c, key, &read, out);
 }
 
@@ -62,7 +62,7 @@ kv_mget_at(kv_client *c, const kv_bytes *keys, size_t n, kv_at at, const kv_read
 	ReadOptions read;
 
 	*out = (kv_items){ 0 };
-	KV_TRY(options_at(o, at, &read));
+	KV_TRY(past_options(o, at, &read));
 	return kv_mget(c, keys, n, &read, out);
 }
 
@@ -71,7 +71,7 @@ kv_count_at(kv_client *c, const kv_range *r, kv_at at, const kv_read_options *o,
 {
 	ReadOptions read;
 
-	KV_TRY(options_at(o, at, &read));
+	KV_TRY(past_options(o, at, &read));
 	return kv_count(c, r, &read, count);
 }
 
@@ -81,7 +81,7 @@ kv_scan_at(kv_client *c, kv_at at, const kv_scan_options *o, kv_iter **out)
 	kv_scan_options scan = o != NULL ? *o : (kv_scan_options){ 0 };
 
 	*out = NULL;
-	KV_TRY(options_at(o != NULL ? &o->read : NULL, at, &scan.read));
+	KV_TRY(past_options(o != NULL ? &o->read : NULL, at, &scan.read));
 	return kv_scan(c, &scan, out);
 }
 
@@ -106,8 +106,12 @@ decode_events(kv_client *c, Slice answer, bool values, kv_history_page *out)
 	(void) read_bytes(&r, PROTO_HISTORY_HEAD);
 	for (kv_history_event *e = out->events; e < out->events + out->n; e++) {
 		e->kind = read_u8(&r);
-		(void) read_bytes(&r, 3);
-		e->size = read_u32(&r);
+		e->type = read_u8(&r);
+		(void) read_bytes(&r, 2);
+		if (e->type == KV_TYPE_STRING)
+			e->size = read_u32(&r);
+		else
+			e->count = read_u32(&r);
 		e->version = read_u64(&r);
 		e->time_ms = read_u64(&r);
 		e->expires_ms = read_u64(&r);

@@ -378,6 +378,8 @@ typedef struct kv_history_event {
 	uint64_t expires_ms;       /* deadline of a put, since 1970; 0: none */
 	size_t size;               /* of a put's value */
 	kv_bytes value;            /* empty with no_values */
+	int type;                  /* enum kv_type; the put of a collection has no value and no size */
+	uint32_t count;            /* of its elements; 2^32 - 1 stands for more */
 } kv_history_event;
 
 typedef struct kv_history_options {
@@ -681,6 +683,8 @@ typedef struct kv_event {
 	uint64_t expires_ms;       /* put: the deadline, in ms since 1970; 0 = none */
 	uint64_t previous_version; /* KV_WATCH_PREVIOUS; 0: the key did not exist */
 	kv_bytes previous_value;
+	int type, previous_type;   /* enum kv_type; a collection has an empty value */
+	uint32_t count, previous_count; /* of its elements; 2^32 - 1 stands for more */
 } kv_event;
 
 /* What one write did to the watched keys. */
@@ -880,5 +884,8 @@ KV_API int kv_get_reply(kv_client *c, kv_reply *r);
 #ifdef __cplusplus
 }
 #endif
+
+/* Hashes, lists, sets, sorted sets and streams; Redis commands. */
+#include "kv_collections.h"
 
 #endif

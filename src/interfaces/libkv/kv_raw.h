@@ -20,5 +20,10 @@ int kv_raw_call_within(kv_client *c, int timeout_ms, int command, const void *pa
  * `like` does, and has its time limit and its name.
  */
 int kv_raw_open(kv_client **out, kv_client *like, const char *addresses);
+/* CALL with any number of commands in the Redis protocol. *out: their answers in RESP3, errors among them. */
+int kv_raw_commands(kv_client *c, kv_bytes commands, const kv_call_options *o, kv_value *out);
+/* As kv_elements_next(), but it also gives a stream's counters and groups (common/item.h). */
+struct Item;
+int kv_raw_next_item(kv_elements *e, struct Item *item);
 
 #endif

@@ -6,6 +6,7 @@
  *	lock.c lease.c                   locks and leases (lease.h)
  *	write.c read.c scan.c admin.c    the calls: encode, call, decode
  *	history.c                        the past: the same calls at a moment, the events of a key
+ *	elements.c redis.c               collections, and Redis commands
  *	pipeline.c pipeline_resume.c     append and get_reply
  *	route_pipeline.c                 one pipeline over several shards
  *	route_walk.c                     ranges that several shards have
@@ -379,6 +380,15 @@ typedef struct IterView {
 	void *arg;
 } IterView;
 void scan_set_view(kv_iter *it, const IterView *view);
+
+/* --- elements.c --- */
+/* kv_elements_open() at a snapshot, at which the key has this version; both 0: now. Takes the lock. */
+KV_CHECK Status elements_open(kv_client *c, kv_bytes key, const ReadOptions *o, uint64_t snapshot, uint64_t version,
+                              kv_elements **out);
+
+/* --- history.c --- */
+/* The options of a read at this moment. */
+KV_CHECK Status past_options(const ReadOptions *o, kv_at at, ReadOptions *out);
 
 /* Copy into a kv_value. */
 KV_CHECK Status value_set(kv_value *v, Slice s);

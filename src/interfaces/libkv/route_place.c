@@ -15,7 +15,7 @@ route_has_key(int command)
 {
 	return command == PROTO_GET || command == PROTO_PUT || command == PROTO_DELETE || command == PROTO_INCR ||
 		   command == PROTO_BATCH || command == PROTO_HISTORY || command == PROTO_LEASE ||
-		   command == PROTO_LOCK;
+		   command == PROTO_LOCK || command == PROTO_ELEMENTS;
 }
 
 bool
@@ -178,8 +178,8 @@ route_place(const ShardMap *m, int command, Slice payload, RouteTarget *out, uin
 
 	if (command == PROTO_LEASE || command == PROTO_LOCK)
 		return (command == PROTO_LEASE ? place_lease : place_lock)(m, payload, out);
-	if (command == PROTO_GET || command == PROTO_HISTORY) {
-		(void) read_bytes(&r, PROTO_READ_PREFIX + (command == PROTO_GET ? 0 : PROTO_HISTORY_ASKED));
+	if (command == PROTO_GET || command == PROTO_HISTORY || command == PROTO_ELEMENTS) {
+		(void) read_bytes(&r, proto_key_offset(command));
 		*out = route_owner(m, slice_of(r.p, reader_left(&r)));
 		return ST_OK;
 	}

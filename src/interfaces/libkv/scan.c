@@ -21,6 +21,8 @@ struct kv_iter {
 	bool behind;            /* of the page at hand, behind the key that stands after the entries */
 	bool with_attributes;   /* the page at hand has them, and the next one is asked for them */
 	kv_attributes attributes; /* of the last item */
+	bool typed;             /* as with_attributes */
+	kv_collection collection; /* of the last item */
 	uint32_t page_bytes;
 	uint64_t limit;         /* items still wanted; UINT64_MAX = all */
 	uint64_t snapshot;      /* of the newest page */
@@ -77,6 +79,29 @@ kv_iter_attributes(const kv_iter *it)
 }
 
 void
+kv_iter_set_typed(kv_iter *it)
+{
+	if (it->snapshot == 0 && it->view.next == NULL)
+		it->typed = true;
+}
+
+const kv_collection *
+kv_iter_collection(const kv_iter *it)
+{
+	return &it->collection;
+}
+
+int
+kv_iter_elements(kv_iter *it, const kv_item *item, kv_elements **out)
+{
+	ReadOptions read = it->read;
+
+	if (past_flags(&read) == 0)
+		read.at_least = 0; /* the snapshot has it, and to another shard it means nothing */
+	return elements_open(it->client, item->key, &read, it->snapshot, item->version, out);
+}
+
+void
 kv_iter_free(kv_iter *it)
 {
 	if (it == NULL)
@@ -106,6 +131,7 @@ encode_scan(kv_client *c, const kv_iter *it)
 	KV_TRY(encode_u32(&c->out, it->limit > UINT32_MAX ? 0 : (uint32_t) it->limit));
 	KV_TRY(encode_u32(&c->out, it->page_bytes));
 	return walk_encode(&c->out, &it->walk, (it->walk.reverse ? PROTO_SCAN_REVERSE : 0) |
+		(it->typed ? PROTO_SCAN_TYPED : 0) |
 		(it->keys_only ? PROTO_SCAN_KEYS_ONLY : 0) | (it->allowed && c->options.allowed ? PROTO_RANGE_ALLOWED : 0));
 }
 
@@ -151,8 +177,8 @@ fetch(kv_client *c, kv_iter *it)
 		call.shard = it->walk.shard;
 		KV_TRY(encode_scan(c, it));
 		st = call_run(c, &call);
-		if (st == ST_BAD_REQUEST && it->with_attributes) { /* an older server: its keys have none */
-			it->with_attributes = false;
+		if (st == ST_BAD_REQUEST && (it->with_attributes || it->typed)) { /* an older server: its keys have neither */
+			it->with_attributes = it->typed = false;
 			continue;
 		}
 		KV_TRY(walk_answered(c, &it->walk, st, &again));
@@ -194,6 +220,7 @@ static Status
 next_stored(kv_iter *it, kv_item *item)
 {
 	uint32_t k, v;
+	uint64_t type;
 	Slice key, value;
 
 	while (it->left == 0) {
@@ -212,6 +239,9 @@ next_stored(kv_iter *it, kv_item *item)
 		read_attributes(it);
 	else
 		it->attributes = (kv_attributes){ .revision = item->version, .created = item->version, .counter = 1 };
+	type = it->typed ? read_u64(&it->entries) : 0;
+	it->collection = (kv_collection){ (int) (type >> PROTO_TYPE_SHIFT), type & ((UINT64_C(1) << PROTO_TYPE_SHIFT) - 1),
+		item->version, item->ttl_ms };
 	key = read_bytes(&it->entries, k);
 	value = read_bytes(&it->entries, v);
 	if (!reader_ok(&it->entries)) {

@@ -4,7 +4,8 @@
 #include "watch.h"
 
 typedef struct Item {
-	uint8_t kind, reason, flags;
+	uint8_t kind, reason, flags, type;
+	uint32_t count;
 	uint64_t version, deadline_ms;
 	kv_bytes key, value;
 } Item;
@@ -26,10 +27,10 @@ take_item(Reader *r)
 	item.kind = read_u8(r);
 	item.reason = read_u8(r);
 	item.flags = read_u8(r);
-	(void) read_u8(r);
+	item.type = read_u8(r);
 	key_len = read_u32(r);
 	value_len = read_u32(r);
-	(void) read_u32(r);
+	item.count = read_u32(r);
 	item.version = read_u64(r);
 	item.deadline_ms = read_u64(r);
 	if ((item.flags & PROTO_ITEM_HAS_ATTRIBUTES) != 0)
@@ -121,6 +122,8 @@ event_of(const Item *item)
 	else
 		e.value = item->value;
 	e.lease_ended = item->kind == PROTO_ITEM_DELETE && item->reason == 1;
+	e.type = item->type;
+	e.count = item->count;
 	e.expires_ms = item->deadline_ms;
 	return e;
 }
@@ -145,6 +148,8 @@ page_decode_events(Slice items, Buf *memory, kv_change *out)
 				return malformed();
 			e.previous_version = previous.version;
 			e.previous_value = previous.value;
+			e.previous_type = previous.type;
+			e.previous_count = previous.count;
 		}
 		KV_TRY(buf_append(memory, &e, sizeof e));
 	}

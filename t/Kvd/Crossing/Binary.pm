@@ -10,6 +10,7 @@ use File::Basename qw(dirname);
 use Kvd::Client;
 use Kvd::Locks;
 use Kvd::Proto qw(:all);
+use Kvd::Redis ();
 use Kvd::Test;
 use Kvd::Watch;
 use Kvd::Crossing::Data;
@@ -110,6 +111,27 @@ sub draw_lock
 		$action eq 'list' ? (compare => 'access') : (keys => [ 'lock:{' . LOCK_NAME . '}/' ]));
 }
 
+# The words of a command for CALL and /v1/call, and its traits. The steps of the Redis protocol draw all other commands.
+sub draw_call
+{
+	my $key = draw_key('list');
+	my @words = @{ pick([ 'LRANGE', $key, 0, -1 ], [ 'TYPE', $key ], [ 'RPUSH', $key, 'called' ],
+		[ 'BLPOP', $key, 0 ]) };
+	return (\@words, keys => [$key], writes => scalar $words[0] =~ /PUSH|POP/);
+}
+
+sub call
+{
+	my ($words, @traits) = draw_call();
+	return (@traits, payload => "\0" x 8 . Kvd::Redis::encoded(@$words), text => "@$words");
+}
+
+sub elements
+{
+	my $key = draw_key(pick(qw(list zset stream)));
+	return (payload => read_prefix() . pack('x24VV', pick(0, 2), 0) . $key, keys => [$key], text => $key);
+}
+
 # What a node says to another one in AUTH: its step, and in step 3 the client for whom it speaks.
 sub node_auth_payload
 {
@@ -163,6 +185,8 @@ my %COMMANDS = (
 	SHARD_READ => { draw => sub { of_node("\0" x 50, 'backup') } },
 	SHARD_MAP => { draw => sub { look_or_change(action(0, '', '', ''), action(6, '', '', '')) } },
 	USER => { draw => sub { of_node(pick(action(0, ''), action(2, 'intruder'), action(4, 'none')), 'admin') } },
+	CALL => { draw => \&call, shows => sub { $_[0] } },
+	ELEMENTS => { draw => \&elements, shows => sub { unpack 'H*', substr $_[0], 24 } },
 	HOLD => { draw => sub { of_node("\0" x 48, 'backup') } },
 	ETCD => { draw => sub { of_node('') } },
 );
@@ -243,7 +267,9 @@ sub take
 		if $header->{id} != $number || $header->{type} != ANSWER + ($self->{numbers}{ $request->{name} // '' } // 0);
 	my $shows = $status eq 'OK' && $COMMANDS{ $request->{name} }{shows};
 	my $paused = $status eq 'OK' && $PAUSED{ $request->{name} } && $payload =~ $PAUSED{ $request->{name} };
-	return { kind => $KINDS{$status} // 'error', raw => "$status $earlier$payload", partial => !!$paused,
+	my $kind = $status eq 'OK' && $request->{name} eq 'CALL'
+		? Kvd::Crossing::Redis::answer_of($request, $payload)->{kind} : $KINDS{$status} // 'error';
+	return { kind => $kind, raw => "$status $earlier$payload", partial => !!$paused,
 		text => $shows ? "$status " . $shows->($payload) : $status };
 }
 

@@ -10,6 +10,7 @@ use File::Basename qw(dirname);
 use JSON::PP;
 use MIME::Base64;
 use Kvd::Test;
+use Kvd::Crossing::Binary;
 use Kvd::Crossing::Data;
 use Kvd::Crossing::Draw;
 
@@ -43,7 +44,7 @@ sub one_key
 sub scan
 {
 	my ($method, $prefix) = (pick(qw(GET GET GET DELETE)), draw_prefix());
-	my $option = $method eq 'GET' ? pick('', '&reverse', '&keys', '&limit=2') : '';
+	my $option = $method eq 'GET' ? pick('', '&reverse', '&keys', '&limit=2', '&typed') : '';
 	return (method => $method, target => '/v1/scan?prefix=' . escaped($prefix) . $option, writes => $method ne 'GET',
 		range => 1, not_with_shards => $prefix eq '');
 }
@@ -112,6 +113,15 @@ my %PATHS = (
 		my $key = draw_key();
 		# One byte of each value: an administrator's earlier step may have copied a hidden one here.
 		(method => 'GET', target => "$_[0]/" . escaped($key) . '?preview=1', keys => [$key], compare => 'access');
+	},
+	'/v1/elements' => sub {
+		my $key = draw_key(pick(qw(list zset stream)));
+		(method => 'GET', target => "$_[0]/" . escaped($key) . pick('', '?limit=2'), keys => [$key]);
+	},
+	'/v1/call' => sub {
+		my ($words, @traits) = Kvd::Crossing::Binary::draw_call();
+		(@traits, method => 'POST', target => $_[0], body => $JSON->encode($words),
+			fields => ['Content-Type: application/json']);
 	},
 	'/v1/lease' => \&lease,
 	'/v1/lock' => \&lock_request,

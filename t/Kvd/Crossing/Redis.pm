@@ -43,6 +43,8 @@ my @TRAITS = (
 	[ qr/\A(?:xinfo\|(?:stream|consumers)|xpending)\z/, compare => 'access' ], # their answers have times
 	[ qr/\Ax(?:auto)?claim\z/, no_mistakes => 1 ],
 	[ qr/\Akvd\|try\z/, ends_redis => 1, stays_in_shard => 0, compare => 'exact' ],
+	[ qr/\Adump\z/, compare => 'access' ], # the order of members and the encodings differ
+	[ qr/\Akvd\|fill\z/, ends_redis => 1 ],
 	[ qr/\Aquit\z/, closes => 1 ],
 	[ qr/\A(?:lastsave|client\|(?:list|no-evict)|config\|get|latency\|latest|module\|list|slowlog\|(?:get|len))\z/,
 		needs => 'monitor' ],

@@ -6,6 +6,7 @@ package Kvd::Crossing::RedisSyntax;
 
 use strict;
 use warnings;
+use Kvd::Rdb qw(payload);
 use Kvd::Shards;
 use Kvd::Crossing::Binary;
 use Kvd::Crossing::Data;
@@ -110,6 +111,11 @@ my @VALUES = (
 	[ qr/\A(?:longitude|latitude)\z/, sub { pick(13.4, 13.5, 38) } ],
 	[ qr/\A(?:radius|width|height)\z/, sub { pick(20, 5000) } ],
 	[ 'unit', sub { pick(qw(km mi)) } ],
+	[ 'restore serialized-value', sub { payload(pick("\0\3one", "\1\2\1a\1b", "\4\1\1f\1v", "\1\5")) } ],
+	[ qr/\Arestore (?:ttl|seconds|frequency)\z/, sub {0} ],
+	[ 'kvd|fill type', sub {'list'} ],
+	[ 'kvd|fill count', sub { pick(qw(NEW 4)) } ],
+	[ 'items', sub { pick("\1\1a\1\1b", "\2") } ],
 	[ 'category', sub {'read'} ],
 	[ 'parameter', sub {'timeout'} ],
 	[ 'section', sub { pick(qw(server keyspace replication all)) } ],

@@ -6,7 +6,8 @@
  */
 import { bytesOf, escapeBytes, keyOf, plainText, sameBytes, unescapeBytes } from './bytes.js';
 import { AS_TYPED, byId, fill, make } from './dom.js';
-import { formatSize, formatSpan } from './format.js';
+import { Elements } from './elements.js';
+import { count, formatSize, formatSpan } from './format.js';
 import { grantFor, reachesLeader } from './permissions.js';
 import { addressOf, readKey, readVersion, sentence, writeKey } from './server.js';
 import { Versions } from './versions.js';
@@ -41,6 +42,10 @@ class Editor {
 		this.text = make('textarea', { ...AS_TYPED, 'aria-label': 'Value', placeholder: 'Value', rows: 8 });
 		this.expiry = make('input', { ...AS_TYPED, size: 8, placeholder: 'never', list: 'spans' });
 		this.note = make('p', { class: 'note' });
+		this.expiryLabel = make('label', { class: 'expiry' }, 'Expires after ', this.expiry);
+		this.elements = make('div', { hidden: true });
+		this.leave = make('button', { type: 'button', onclick: () => dialog.close() },
+			this.mayWrite ? 'Cancel' : 'Close');
 		this.message = make('div', { class: 'message', role: 'alert' });
 		this.save = make('button', { class: 'main' }, 'Save');
 		this.remove = make('button', { type: 'button', onclick: () => this.onDelete() }, 'Delete');
@@ -91,12 +96,11 @@ class Editor {
 	show() {
 		const title = this.key ? make('h2', { id: 'dialog-title', class: 'key' }, escapeBytes(this.key)) : this.name;
 		const form = make('form', { onsubmit: (/** @type {Event} */ event) => this.onSave(event) },
-			title, this.note, this.text,
-			make('label', { class: 'expiry' }, 'Expires after ', this.expiry),
+			title, this.note, this.text, this.elements, this.expiryLabel,
 			make('datalist', { id: 'spans' }, ...SPANS.map((value) => make('option', { value }))),
 			this.message,
 			make('p', { class: 'buttons' }, this.mayWrite && this.save, this.mayWrite && this.key && this.remove,
-				make('button', { type: 'button', onclick: () => dialog.close() }, this.mayWrite ? 'Cancel' : 'Close')));
+				this.leave));
 		this.text.readOnly = this.expiry.readOnly = !this.mayWrite;
 		fill(dialog, form, this.versions?.element);
 		dialog.showModal();
@@ -130,6 +134,16 @@ class Editor {
 		this.text.hidden = tooLarge;
 		this.save.hidden = tooLarge;
 		const expires = value?.ttl ? `, expires in ${formatSpan(value.ttl)}` : '';
+		const page = value?.page;
+		this.expiryLabel.hidden = Boolean(page);
+		this.elements.hidden = !page;
+		fill(this.leave, this.mayWrite && !page ? 'Cancel' : 'Close');
+		if (page && this.key) {
+			const type = page.collection === 'zset' ? 'sorted set' : page.collection;
+			fill(this.note, `A ${type} of ${count(page.count, 'element')}${expires}. Redis commands change it.`);
+			fill(this.elements, new Elements(this.key, !reachesLeader(this.me), page).element);
+			return;
+		}
 		fill(this.note, value && `${formatSize(value.size)}${expires}. `,
 			this.escaped && 'These bytes are no plain text: \\x00 stands for a byte, \\\\ for a backslash.',
 			tooLarge && this.key && make('a', { href: addressOf(this.key), download: escapeBytes(this.key) },
@@ -164,7 +178,7 @@ class Editor {
 	/** @param {Event} event */
 	onSave(event) {
 		event.preventDefault();
-		if (!this.mayWrite)
+		if (!this.mayWrite || this.value?.page)
 			return; /* Enter in a field submits the form */
 		void this.try(async () => {
 			const key = this.key || keyOf(this.name.value);
@@ -226,6 +240,12 @@ class Editor {
 		}
 		if (!theirs) {
 			this.say('Somebody else has deleted this key meanwhile. Save stores it again.');
+			return;
+		}
+		if (theirs.page) {
+			this.takeTheirs(key);
+			this.say(existed ? 'Somebody else has changed this key since you opened it. You now see the new state.'
+				: 'This key is there already. Nothing is saved.');
 			return;
 		}
 		const shown = theirs.bytes ? escapeBytes(theirs.bytes.subarray(0, 2000), '\n\t') : formatSize(theirs.size);

@@ -51,10 +51,11 @@ function expiryText(ms) {
 function keyItem(row) {
 	const key = escapeBytes(row.key.subarray(0, KEY_SHOWN)) + (row.key.length > KEY_SHOWN ? ' …' : '');
 	const value = row.value ? escapeBytes(row.value) + (row.size > row.value.length ? ' …' : '') : '';
+	const size = row.summary ? '' : formatSize(row.size);
 	const item = keyItems.get(String(row.key))
 		|| make('li', {}, make('button', { type: 'button', onclick: () => openKey(row.key) },
 			...['key', 'value', 'size'].map((name) => make('span', { class: name }))));
-	const texts = [key, value, row.expires ? expiryText(row.expires - Date.now()) : formatSize(row.size)];
+	const texts = [key, row.summary || value, row.expires ? expiryText(row.expires - Date.now()) : size];
 	item.querySelectorAll('span').forEach((span, i) => setText(span, texts[i]));
 	return item;
 }

@@ -157,6 +157,7 @@ export const getShards = () => getJson('v1/shards');
  * @property {Uint8Array} key
  * @property {Uint8Array | null} value  its first bytes, if they are at hand
  * @property {number} size              of the value
+ * @property {string | null} summary    of a collection, which has no value: "list, 12"
  * @property {number | null} expires    ms since 1970
  */
 
@@ -168,11 +169,22 @@ export const getShards = () => getJson('v1/shards');
  */
 
 /**
+ * @typedef {object} Page  GET /v1/elements
+ * @property {string} collection  its type
+ * @property {number} count
+ * @property {any[]} elements
+ * @property {string} version
+ * @property {number} [expires_ms]
+ * @property {string} [next]
+ */
+
+/**
  * @typedef {object} Value
  * @property {Uint8Array | null} bytes  null: too many to be shown
  * @property {number} size
  * @property {string} tag               ETag
  * @property {number | null} ttl        ms
+ * @property {Page} [page]              the first one, if the key is a collection
  */
 
 /** A value that is larger is not for a text field. */
@@ -205,6 +217,9 @@ async function getLines(path) {
 	return (await answer.text()).trimEnd().split('\n').map((line) => JSON.parse(line));
 }
 
+/** @param {Record<string, any>} line */
+const summaryIn = (line) => (line.collection ? `${line.collection}, ${line.count.toLocaleString('en')}` : null);
+
 /**
  * Add the next page of /v1/keys to what is found. A shard that is out of reach is left out.
  * @param {Found} found
@@ -225,6 +240,7 @@ async function findPage(found, query, wanted) {
 		key: bytesIn(line, 'key') || new Uint8Array(),
 		value: bytesIn(line, 'value'),
 		size: line.size,
+		summary: summaryIn(line),
 		expires: line.expires_ms || null
 	})));
 }
@@ -263,6 +279,20 @@ export function canWatch(prefix) {
 
 /**
  * @param {Uint8Array} key
+ * @param {string | null} cursor
+ * @param {boolean} local
+ * @returns {Promise<Page | null>}  null: there is no such key
+ */
+export async function readElements(key, cursor, local) {
+	const answer = await ask(`v1/elements?key=${percentBytes(key)}&limit=${ROWS}&${FORWARD}`
+		+ `${cursor ? `&cursor=${cursor}` : ''}${local ? '&freshness=local' : ''}`);
+	if (!answer.ok && answer.status !== 404)
+		throw await refusalOf(answer);
+	return answer.ok ? answer.json() : null;
+}
+
+/**
+ * @param {Uint8Array} key
  * @param {boolean} local
  * @returns {Promise<Value | null>}  null: there is none
  */
@@ -270,6 +300,12 @@ export async function readKey(key, local) {
 	const answer = await ask(addressOf(key) + (local ? '&freshness=local' : ''));
 	if (answer.status === 404)
 		return null;
+	if (answer.status === 409) {
+		await answer.text(); /* the connection is free again */
+		const page = await readElements(key, null, local);
+		const ttl = page?.expires_ms ? Math.max(1, page.expires_ms - Date.now()) : null;
+		return page && { bytes: null, size: 0, tag: `"${page.version}"`, ttl, page };
+	}
 	if (!answer.ok)
 		throw await refusalOf(answer);
 	const size = Number(answer.headers.get('Content-Length'));
@@ -313,6 +349,7 @@ export async function writeKey(key, value, tag, options = '') {
  * @property {number | null} time       ms since 1970; null: before the history that is kept
  * @property {Uint8Array | null} value  its first bytes, if they are at hand
  * @property {number} size              of the value
+ * @property {string | null} summary    as in a Row
  */
 
 /** So many versions are added to the list at a time, each with so many bytes of its value. */
@@ -336,7 +373,8 @@ export async function readVersions(key, below, local) {
 		at: line.time_ms ? line.version : floor,
 		time: line.time_ms || null,
 		value: bytesIn(line, 'value'),
-		size: line.size
+		size: line.size,
+		summary: summaryIn(line)
 	}));
 	return { versions, next };
 }

@@ -18,7 +18,9 @@ function momentText(ms) {
 }
 
 /** @param {Version} version */
-function previewText({ value, size }) {
+function previewText({ value, size, summary }) {
+	if (summary)
+		return summary;
 	if (!value || size === 0)
 		return formatSize(size);
 	return escapeBytes(value) + (size > value.length ? ' …' : '');
@@ -56,7 +58,7 @@ export class Versions {
 			make('span', { class: 'what' }, version.time ? momentText(version.time) : 'earlier'),
 			make('span', { class: stored ? 'value' : 'what' }, stored ? previewText(version) : ENDINGS[version.type]),
 			stored && newest && make('span', { class: 'what' }, 'current'),
-			stored && !newest && restore
+			stored && !newest && !version.summary && restore
 				&& make('button', { type: 'button', onclick: () => restore(version) }, 'Restore this version'));
 	}
 

@@ -1,0 +1,93 @@
+/**
+ * elements.js - the elements of a collection, in place of a value in the dialog. They are shown, not edited.
+ */
+import { bytesOf, bytesOfBase64, escapeBytes } from './bytes.js';
+import { fill, make, setText } from './dom.js';
+import { readElements, sentence } from './server.js';
+
+/** @typedef {import('./server.js').Page} Page */
+
+/** A longer element is cut. */
+const ELEMENT_SHOWN = 1000;
+
+/** @type {Record<string, string[]>} */
+const HEADINGS = {
+	hash: ['Field', 'Value'],
+	list: ['Index', 'Element'],
+	set: ['Member'],
+	zset: ['Member', 'Score'],
+	stream: ['ID', 'Fields']
+};
+
+/** @param {string | { base64: string }} given */
+function elementText(given) {
+	const bytes = typeof given === 'string' ? bytesOf(given) : bytesOfBase64(given.base64);
+	return escapeBytes(bytes.subarray(0, ELEMENT_SHOWN)) + (bytes.length > ELEMENT_SHOWN ? ' …' : '');
+}
+
+/**
+ * @param {string} type
+ * @param {any} element
+ * @param {number} index
+ * @returns {string[]}
+ */
+function cellsOf(type, element, index) {
+	if (type === 'hash')
+		return [elementText(element.field), elementText(element.value)];
+	if (type === 'zset')
+		return [elementText(element.member), String(element.score)];
+	if (type !== 'stream')
+		return type === 'list' ? [String(index), elementText(element)] : [elementText(element)];
+	/** @type {string[]} */
+	const texts = element.fields.map(elementText);
+	return [element.id, texts.map((text, i) => (i === 0 ? '' : i % 2 === 1 ? ': ' : ', ') + text).join('')];
+}
+
+export class Elements {
+	/**
+	 * @param {Uint8Array} key
+	 * @param {boolean} local  read this node's own copy
+	 * @param {Page} first
+	 */
+	constructor(key, local, first) {
+		this.key = key;
+		this.local = local;
+		/** @type {string | null} */
+		this.next = null;
+		this.rows = make('tbody');
+		this.note = make('p', { class: 'note', role: 'status' });
+		this.more = make('button', { type: 'button', onclick: () => void this.loadMore() }, 'Show more');
+		const headings = HEADINGS[first.collection].map((name) => make('th', { scope: 'col' }, name));
+		this.element = make('div', { id: 'elements', tabindex: 0, role: 'region', 'aria-label': 'Elements' },
+			make('table', {}, make('thead', {}, make('tr', {}, ...headings)), this.rows), this.note, this.more);
+		this.add(first);
+	}
+
+	/**
+	 * A stream's counters and groups follow its entries, and are left out.
+	 * @param {Page} page
+	 */
+	add(page) {
+		const before = this.rows.childElementCount;
+		page.elements.slice(0, page.count - before).forEach((element, i) => {
+			const cells = cellsOf(page.collection, element, before + i);
+			this.rows.append(make('tr', {}, ...cells.map((text) => make('td', { class: 'value' }, text))));
+		});
+		this.next = this.rows.childElementCount < page.count ? page.next || null : null;
+		this.more.hidden = !this.next;
+	}
+
+	async loadMore() {
+		this.more.disabled = true;
+		try {
+			const page = await readElements(this.key, this.next, this.local);
+			if (page)
+				this.add(page);
+			fill(this.note);
+		} catch (error) {
+			const why = sentence(error instanceof Error ? error.message : String(error));
+			setText(this.note, `${why} Open the key again.`);
+		}
+		this.more.disabled = false;
+	}
+}

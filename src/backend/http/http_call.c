@@ -1,0 +1,139 @@
+/*
+ * http_call.c - POST /v1/call: one Redis command as a JSON array, and its answer as JSON.
+ */
+#include "backend/resp.h"
+#include "backend/txn.h"
+#include "common/integer.h"
+#include "common/item.h"
+#include "common/proto.h"
+#include "common/redis_wire.h"
+#include "http_options.h"
+
+typedef struct HttpCall {
+	HttpTerms terms;
+	int database;
+	Buf words, command, answer;
+} HttpCall;
+
+static Status
+take_database(void *q, Slice value)
+{
+	uint64_t n;
+
+	if (!integer_parse_u64(value, &n) || n > UINT8_MAX)
+		return status_fail(ST_BAD_REQUEST, "db must be the number of a database");
+	((HttpCall *) q)->database = (int) n;
+	return ST_OK;
+}
+
+static const HttpOption options[] = { { "db", HTTP_POSTS, take_database } };
+
+/* What refuses a request whatever its body is. */
+static Status
+check_request(const HttpHead *h)
+{
+	Slice type = h->content_type, first;
+
+	/* A page in somebody's browser can send any text without asking, but not this type (http_guard.c). */
+	if (!http_next_element(&type, ';', &first) || !http_same_word(first, "application/json"))
+		return status_fail(ST_BAD_REQUEST, "a call must be sent with Content-Type: application/json");
+	if (h->if_match.data != NULL || h->if_none_match.data != NULL)
+		return status_fail(ST_BAD_REQUEST, "a call has no ETag, and so no If-Match or If-None-Match");
+	if (h->body > KV_FRAME_MAX)
+		return status_fail(ST_BATCH_TOO_LARGE, "a call has at most %d bytes", KV_FRAME_MAX);
+	return ST_OK;
+}
+
+bool
+http_call_wants_body(HttpClient *k, const HttpHead *h, size_t *max)
+{
+	(void) k;
+	*max = KV_FRAME_MAX;
+	return check_request(h) == ST_OK;
+}
+
+/* A string, a number, or {"base64":"..."}. */
+static Status
+take_word(Json *j, ItemMemory *memory, Slice *word)
+{
+	char first = json_peek(j);
+	Item item;
+
+	if (first == '-' || (first >= '0' && first <= '9'))
+		return json_text(j, &memory->text, word);
+	KV_TRY(item_take_json(j, true, memory, &item));
+	*word = item.member;
+	return ST_OK;
+}
+
+static Status
+encode_command(Json *j, ItemMemory *memory, HttpCall *q)
+{
+	bool begun = false, found;
+	size_t n = 0;
+	Slice word;
+
+	for (;; n++) {
+		KV_TRY(json_more(j, '[', &begun, &found));
+		if (!found)
+			break;
+		KV_TRY(take_word(j, memory, &word));
+		KV_TRY(redis_put_word(&q->words, word));
+	}
+	KV_TRY(json_end(j));
+	if (n == 0)
+		return status_fail(ST_USAGE, "it is empty");
+	KV_TRY(buf_printf(&q->command, "*%zu\r\n", n));
+	return buf_append_slice(&q->command, slice_buf(&q->words));
+}
+
+static Status
+parse(HttpClient *k, const HttpHead *h, HttpCall *q)
+{
+	ItemMemory memory = { 0 };
+	Json j;
+	Status st;
+
+	KV_TRY(check_request(h));
+	KV_TRY(http_options(h, options, sizeof options / sizeof *options, q));
+	j = json_of(k->has_value && k->value.len > 0 ? k->value : slice_str(""));
+	st = encode_command(&j, &memory, q);
+	item_memory_free(&memory);
+	return st == ST_USAGE
+			   ? status_prefix(ST_BAD_REQUEST, "the body must be an array such as [\"LLEN\",\"jobs\"]")
+			   : st;
+}
+
+static Status
+put_result(Slice answer, Buf *out)
+{
+	Slice rest = answer;
+	RedisValue v;
+
+	KV_TRY(redis_take(&rest, &v));
+	if (v.kind == REDIS_ERROR)
+		return redis_failure(v.text);
+	KV_TRY(buf_set(out, slice_str("{\"result\":")));
+	if (redis_put_json(&answer, out) != ST_OK)
+		return status_prefix(ST_OUTCOME_UNKNOWN, "the command has run");
+	return buf_append(out, "}\n", 2);
+}
+
+Status
+http_call(HttpClient *k, const HttpHead *h)
+{
+	HttpAnswer a = { .code = 200, .type = "application/json", .fields = "" };
+	HttpCall q = { 0 };
+	Status st = parse(k, h, &q);
+
+	count_command(PROTO_CALL);
+	if (st == ST_OK)
+		st = resp_guest_call(&k->client, q.database, slice_buf(&q.command), TXN_ANSWERS_MAX, &q.answer);
+	if (st == ST_OK)
+		st = put_result(slice_buf(&q.answer), &k->body);
+	buf_free(&q.words);
+	buf_free(&q.command);
+	buf_free(&q.answer);
+	a.body = slice_buf(&k->body);
+	return st == ST_OK ? http_answer(&k->client.out, h, k->client.closing, &a) : http_refuse(k, h, st, 0);
+}

@@ -1,0 +1,78 @@
+/*
+ * cmd_collection.c - CALL and ELEMENTS (doc/protocol-collections.md).
+ */
+#include "backend/elements.h"
+#include "backend/resp.h"
+#include "kv_client.h"
+
+Status
+cmd_call(Client *c, const Request *r)
+{
+	size_t at;
+
+	if (r->header.length < PROTO_CALL_HEAD || get_u64(r->payload) > UINT8_MAX)
+		return answer_error(
+			c, r, status_fail(ST_BAD_REQUEST, "CALL has a database, seven bytes 0, and Redis commands"), 0);
+	KV_TRY(answer_begin(c, &at));
+	return answer_done(
+		c, r, at,
+		resp_guest_call(c, r->payload[0],
+						slice_of(r->payload + PROTO_CALL_HEAD, r->header.length - PROTO_CALL_HEAD),
+						KV_FRAME_MAX, &c->out));
+}
+
+static Status
+decode_elements(const Request *r, ReadOptions *o, ElementsPage *page)
+{
+	Reader reader = reader_of(r->payload, r->header.length);
+	uint32_t bytes;
+
+	KV_TRY(decode_read_prefix(r, o));
+	(void) reader_take(&reader, PROTO_READ_PREFIX);
+	o->snapshot = read_u64(&reader);
+	page->version = read_u64(&reader);
+	page->from = read_u64(&reader);
+	page->limit = read_u32(&reader);
+	bytes = read_u32(&reader);
+	if (!reader_ok(&reader) || attributes_size(r) != 0 || o->freshness == READ_LOCAL_TOLD)
+		return status_fail(ST_BAD_REQUEST,
+						   "ELEMENTS has a read prefix with freshness 0 or 1 and without attributes, a "
+						   "snapshot, a version, a position, a limit, a page size, and a key");
+	page->key = slice_of(reader.p, reader_left(&reader));
+	page->bytes = bytes == 0 ? PROTO_PAGE_DEFAULT : bytes < PROTO_PAGE_MAX ? bytes : PROTO_PAGE_MAX;
+	return ST_OK;
+}
+
+static Status
+put_page(Client *c, const Request *r)
+{
+	uint8_t head[PROTO_ELEMENTS_HEAD] = { 0 };
+	ElementsPage page = { .out = &c->out, .put = item_encode };
+	ReadOptions o = { 0 };
+	size_t at = c->out.len;
+
+	KV_TRY(decode_elements(r, &o, &page));
+	KV_TRY(buf_append(&c->out, head, sizeof head));
+	KV_TRY(op_elements(c, &o, &page));
+	if (c->out.len - at > KV_FRAME_MAX)
+		return status_fail(ST_VALUE_TOO_LARGE, "element %llu does not fit into a frame",
+						   (unsigned long long) page.from);
+	put_u64(head, op_snapshot(c));
+	put_u64(head + 8, page.version);
+	put_u64(head + 16, op_ttl_left(c, page.expire_ms));
+	put_u64(head + 24, page.summary.count);
+	put_u64(head + 32, page.next);
+	put_u32(head + 40, page.items);
+	head[44] = (uint8_t) page.summary.type;
+	memcpy(c->out.data + at, head, sizeof head);
+	return ST_OK;
+}
+
+Status
+cmd_elements(Client *c, const Request *r)
+{
+	size_t at;
+
+	KV_TRY(answer_begin(c, &at));
+	return answer_done(c, r, at, put_page(c, r));
+}

@@ -1,0 +1,163 @@
+/*
+ * resp_guest.c - runs Redis commands for a client of another protocol: CALL and POST /v1/call. A backend.
+ *
+ * The *guest* is a RespClient without a connection. It has the identity of the real client, and forwards to the leader
+ * and to other shards as any Redis client's backend does. Between two calls it keeps only its links to other nodes.
+ */
+#include "backend/users.h"
+#include "common/process_local.h"
+#include "common/redis_wire.h"
+#include "resp_commands.h"
+#include "resp_forward.h"
+#include "resp_multi.h"
+
+#define KEPT_BYTES 65536
+
+static CLIENT_STATE RespClient guest;
+
+/* The first row that begins the name of a command says whether a call may have it. Without a row it may. */
+static const struct {
+	const char *begins;
+	bool allowed;
+} rules[] = {
+	{ "kvd|fill", true },      { "kvd|verify", true },     { "kvd|", false },       { "client|list", true },
+	{ "client|kill", true },   { "client|unblock", true }, { "client|", false },    { "auth", false },
+	{ "hello", false },        { "quit", false },          { "reset", false },      { "watch", false },
+	{ "unwatch", false },      { "asking", false },        { "readonly", false },   { "readwrite", false },
+	{ "subscribe", false },    { "psubscribe", false },    { "ssubscribe", false }, { "unsubscribe", false },
+	{ "punsubscribe", false }, { "sunsubscribe", false },  { "monitor", false },
+};
+
+static bool
+is_allowed(const RespCommand *c)
+{
+	for (size_t i = 0; i < sizeof rules / sizeof *rules; i++)
+		if (slice_has_prefix(slice_str(c->name), slice_str(rules[i].begins)))
+			return rules[i].allowed;
+	return true;
+}
+
+/* Take one command off the front. *c NULL: there is none of this name. */
+static Status
+take_command(Slice *in, const RespCommand **c)
+{
+	Slice word[2] = { { 0 }, { 0 } };
+	RedisValue v;
+	size_t n;
+	bool sound = in->data[0] == '*' && redis_take(in, &v) == ST_OK && v.count > 0;
+
+	n = sound ? v.count : 0;
+	for (size_t i = 0; i < n && sound; i++) {
+		sound = in->len > 0 && in->data[0] == '$' && redis_take(in, &v) == ST_OK && v.kind == REDIS_STRING;
+		if (i < 2)
+			word[i] = v.text;
+	}
+	if (!sound)
+		return status_fail(ST_BAD_REQUEST, "each command of a call is an array of one or more bulk strings");
+	*c = resp_find(word[0]);
+	if (*c != NULL && ((*c)->flags & RESP_PARENT) != 0 && n > 1)
+		*c = resp_find_sub(*c, word[1]);
+	return ST_OK;
+}
+
+/* *writes: one of them may change something. */
+static Status
+check_commands(Slice in, bool *writes)
+{
+	const RespCommand *c = NULL;
+	bool queueing = false;
+
+	if (in.len == 0)
+		return status_fail(ST_BAD_REQUEST, "a call needs a command");
+	while (in.len > 0) {
+		KV_TRY(take_command(&in, &c));
+		if (c == NULL)
+			continue;
+		if (!is_allowed(c) || (in.len == 0 && resp_command_is(c, "select")))
+			return status_fail(ST_BAD_REQUEST,
+							   "%s is about a connection of the Redis protocol: use redis-cli", c->name);
+		queueing = resp_command_is(c, "multi") ||
+				   (queueing && !resp_command_is(c, "exec") && !resp_command_is(c, "discard"));
+		*writes |= (c->flags & RESP_READ) == 0;
+	}
+	return queueing ? status_fail(ST_BAD_REQUEST, "MULTI needs its EXEC in the same call") : ST_OK;
+}
+
+static Status
+check_call(int database)
+{
+	if (users_ask_login(identity()))
+		return users_refuse();
+	if (database >= RESP_DATABASES || (database != 0 && !op_has_databases()))
+		return status_fail(ST_BAD_REQUEST, "there is no database %d%s", database,
+						   op_has_databases() ? "" : ": with shards there is only database 0");
+	return replstate_may_lead() || route_forwards(&guest.router, false) ? ST_OK : ST_NOT_LEADER;
+}
+
+static Status
+run_commands(Client *host, int database, Slice commands)
+{
+	Client *c = &guest.client;
+	Status st;
+
+	guest.database = database;
+	c->own_version = host->own_version;
+	c->told_version = host->told_version;
+	c->in_at = 0;
+	buf_clear(&c->out);
+	KV_TRY(buf_set(&c->in, commands));
+	st = resp_handle(c);
+	host->told_version = c->told_version;
+	resp_multi_end(&guest);
+	if (c->in.cap > KEPT_BYTES)
+		buf_free(&c->in);
+	resp_protocol.shrink(c, KEPT_BYTES);
+	return st == ST_OK && c->closing ? status_fail(ST_CLOSED, "a command has ended the call") : st;
+}
+
+Status
+resp_guest_call(Client *host, int database, Slice commands, size_t most, Buf *answers)
+{
+	Buf *out = &guest.client.out;
+	bool writes = false;
+	Status st;
+
+	if (!guest.called)
+		guest = (RespClient){
+			.client = { .protocol = &resp_protocol, .conn = CONN_NONE },
+			.version = 3,
+			.called = true,
+			.router = { .kind = &resp_route_kind, .client = &guest.client, .holds_answers = true }
+		};
+	KV_TRY(check_call(database));
+	KV_TRY(check_commands(commands, &writes));
+	st = run_commands(host, database, commands);
+	if (st == ST_OK && out->len > most)
+		st = status_fail(ST_BATCH_TOO_LARGE, "the answer takes more than %zu MB: ask for less", most >> 20);
+	if (st == ST_OK)
+		st = buf_append_slice(answers, slice_buf(out));
+	if (out->cap > KEPT_BYTES)
+		buf_free(out);
+	if (st == ST_OK)
+		return ST_OK;
+	resp_guest_end();
+	if (writes)
+		return status_prefix(ST_OUTCOME_UNKNOWN, "the command may have taken effect");
+	return st == ST_CLOSED ? ST_BAD_REQUEST : st;
+}
+
+void
+resp_guest_end(void)
+{
+	Client *c = &guest.client;
+
+	if (!guest.called)
+		return;
+	resp_protocol.end(c);
+	write_run_free(&c->run);
+	op_held_free(c);
+	buf_free(&c->in);
+	buf_free(&c->out);
+	buf_free(&c->key);
+	guest = (RespClient){ 0 };
+}

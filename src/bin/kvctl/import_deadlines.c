@@ -1,0 +1,226 @@
+/*
+ * import_deadlines.c - the deadlines of keys while kvd follows a Redis, and the last pass.
+ *
+ * A key must not expire here while Redis may still renew it. Redis sends a DEL when it does expire. So each deadline is
+ * *deferred* by a thousand years, and the last pass takes them off. No real deadline lies so far ahead. Therefore that
+ * pass needs no list of keys, leaves other keys alone, and can be repeated.
+ */
+#include <strings.h>
+
+#include "import.h"
+#include "port/clock.h"
+
+#define DEFERRAL_MS (UINT64_C(1000) * 365 * 86400000)
+#define DATABASES 16
+#define MS_PER_S 1000
+
+bool
+word_is(Slice word, const char *name)
+{
+	return word.len == strlen(name) && strncasecmp((const char *) word.data, name, word.len) == 0;
+}
+
+uint64_t
+deadline_deferred(int64_t at_ms)
+{
+	uint64_t at = at_ms > 0 ? (uint64_t) at_ms : 0;
+
+	return at <= INT64_MAX - DEFERRAL_MS ? at + DEFERRAL_MS : INT64_MAX;
+}
+
+/* ---- commands. Redis 7 sends only PEXPIREAT, SET with PXAT, and RESTORE with ABSTTL; older ones send all of these. */
+
+typedef struct TimeForm {
+	const char *command, *option;
+	int64_t unit_ms;
+	bool absolute;
+} TimeForm;
+
+static const TimeForm forms[] = {
+	{ "pexpireat", "pxat", 1, true },
+	{ "expireat", "exat", MS_PER_S, true },
+	{ "pexpire", "px", 1, false },
+	{ "expire", "ex", MS_PER_S, false },
+};
+enum { AT_MS, AT_S, IN_MS, IN_S, FORMS };
+
+/* Replace a time by the deferred deadline. */
+static Status
+defer(Slice *time, const TimeForm *form, DeferredCommand *memory)
+{
+	int64_t n, from = form->absolute ? 0 : (int64_t) clock_wall_ms();
+
+	if (!integer_parse(*time, &n))
+		return status_fail(ST_PROTOCOL, "Redis has sent a deadline that is no number");
+	n = n < 0 ? 0 : n > (INT64_MAX - from) / form->unit_ms ? INT64_MAX : from + n * form->unit_ms;
+	*time = slice_of(memory->digits, integer_format_u64(deadline_deferred(n), memory->digits));
+	return ST_OK;
+}
+
+static Status
+defer_option(Slice *word, size_t first, size_t n, DeferredCommand *memory)
+{
+	for (size_t i = first; i + 1 < n; i++)
+		for (const TimeForm *form = forms; form < forms + FORMS; form++)
+			if (word_is(word[i], form->option)) {
+				word[i] = slice_str("PXAT");
+				return defer(&word[i + 1], form, memory);
+			}
+	return ST_OK;
+}
+
+/* `word` has room for one more. */
+static Status
+defer_restore(Slice *word, size_t *n, DeferredCommand *memory)
+{
+	if (word_is(word[2], "0"))
+		return ST_OK;
+	for (size_t i = 4; i < *n; i++)
+		if (word_is(word[i], "absttl"))
+			return defer(&word[2], &forms[AT_MS], memory);
+	word[(*n)++] = slice_str("ABSTTL");
+	return defer(&word[2], &forms[IN_MS], memory);
+}
+
+Status
+deadline_defer_command(const Slice **given, size_t *n, DeferredCommand *memory)
+{
+	Slice *word;
+
+	KV_TRY(buf_set(&memory->words, slice_of(*given, *n * sizeof *word)));
+	KV_TRY(buf_reserve(&memory->words, sizeof *word));
+	*given = word = (Slice *) (void *) memory->words.data;
+	if (word_is(word[0], "set"))
+		return defer_option(word, 3, *n, memory);
+	if (*n >= 4 && word_is(word[0], "restore"))
+		return defer_restore(word, n, memory);
+	if (*n == 4 && (word_is(word[0], "setex") || word_is(word[0], "psetex"))) {
+		const TimeForm *form = &forms[word_is(word[0], "setex") ? IN_S : IN_MS];
+
+		word[(*n)++] = word[2];
+		word[0] = slice_str("SET");
+		word[2] = word[3];
+		word[3] = slice_str("PXAT");
+		return defer(&word[4], form, memory);
+	}
+	for (const TimeForm *form = forms; form < forms + FORMS && *n >= 3; form++)
+		if (word_is(word[0], form->command)) {
+			word[0] = slice_str("PEXPIREAT");
+			*n = 3; /* its condition has held in Redis */
+			return defer(&word[2], form, memory);
+		}
+	return ST_OK;
+}
+
+/* ---- the last pass */
+
+typedef struct Pass {
+	RedisBatch *batch;
+	RedisBatch asking;
+	int database;
+	Buf keys; /* that `asking` is about, each after its length */
+	uint64_t restored;
+} Pass;
+
+/* Look at the deadlines of the keys that have gathered, and correct those that are deferred. */
+static Status
+restore_gathered(Pass *p)
+{
+	char digits[INTEGER_TEXT_MAX];
+	Reader keys;
+	Slice answers;
+	RedisValue v;
+
+	if (p->keys.len == 0)
+		return ST_OK;
+	KV_TRY(batch_send(&p->asking));
+	keys = reader_of(p->keys.data, p->keys.len);
+	answers = slice_of(p->asking.answers.data, p->asking.answers.len);
+	while (redis_take(&answers, &v) == ST_OK) {
+		Slice word[3] = { slice_str("PEXPIREAT") };
+
+		if (v.kind != REDIS_INTEGER) /* the answer to SELECT */
+			continue;
+		word[1] = item_take_string(&keys);
+		if (v.integer < (int64_t) DEFERRAL_MS)
+			continue;
+		word[2] = slice_of(digits, integer_format_u64((uint64_t) v.integer - DEFERRAL_MS, digits));
+		KV_TRY(batch_write(p->batch, p->database, word, 3, true));
+		p->restored++;
+	}
+	buf_clear(&p->keys);
+	return batch_send(p->batch);
+}
+
+static Status
+gather(Pass *p, Slice key)
+{
+	const Slice word[] = { slice_str("PEXPIRETIME"), key };
+
+	if (batch_is_full(&p->asking, key.len))
+		KV_TRY(restore_gathered(p));
+	KV_TRY(item_put_string(&p->keys, key));
+	return batch_add(&p->asking, p->database, word, 2, true);
+}
+
+/* libkv's scan reaches all shards, but only database 0. A snapshot that has ended is replaced by a new one. */
+static Status
+restore_first_database(Pass *p)
+{
+	Status st = ST_SNAPSHOT_GONE;
+
+	for (uint64_t before = UINT64_MAX; st == ST_SNAPSHOT_GONE && p->restored != before;) {
+		kv_item item;
+		kv_iter *it;
+
+		before = p->restored;
+		st = (Status) kv_scan(p->batch->client, &(kv_scan_options){ .keys_only = 1 }, &it);
+		while (st == ST_OK && (st = (Status) kv_iter_next(it, &item)) == ST_OK)
+			if (item.ttl_ms > DEFERRAL_MS / 2)
+				st = gather(p, slice_kv(item.key));
+		kv_iter_free(it);
+	}
+	return st == ST_NOT_FOUND ? restore_gathered(p) : st;
+}
+
+static Status
+restore_other_database(Pass *p)
+{
+	char cursor[INTEGER_TEXT_MAX + 1] = "0";
+	Status st;
+
+	do {
+		const kv_bytes words[] = { kv_str("SCAN"), kv_str(cursor), kv_str("COUNT"), kv_str("1000") };
+		kv_answer *page;
+
+		KV_TRY((Status) kv_call(p->batch->client, words, 4, &(kv_call_options){ .database = p->database },
+								&page));
+		st = page->count == 2 ? ST_OK : status_fail(ST_PROTOCOL, "the answer to SCAN is malformed");
+		for (size_t i = 0; st == ST_OK && i < page->elements[1].count; i++)
+			st = gather(p, slice_kv(page->elements[1].elements[i].text));
+		if (st == ST_OK)
+			(void) snprintf(cursor, sizeof cursor, "%.*s", (int) page->elements[0].text.len,
+							(const char *) page->elements[0].text.data);
+		kv_answer_free(page);
+	} while (st == ST_OK && strcmp(cursor, "0") != 0);
+	return st == ST_OK ? restore_gathered(p) : st;
+}
+
+Status
+deadlines_restore(Import *m, uint64_t *keys)
+{
+	Pass p = { .batch = &m->batch, .asking.client = m->batch.client };
+	Status st;
+
+	kv_set_allowed(m->batch.client, 1);
+	st = restore_first_database(&p);
+	kv_set_allowed(m->batch.client, 0);
+	for (p.database = 1; st == ST_OK && !m->sharded && p.database < DATABASES; p.database++) {
+		st = restore_other_database(&p);
+		st = st == ST_DENIED ? ST_OK : st; /* then this user has not imported into it */
+	}
+	*keys = p.restored;
+	batch_free(&p.asking);
+	buf_free(&p.keys);
+	return st;
+}

@@ -1,0 +1,264 @@
+/*
+ * import_source.c - the connection to the Redis that kvctl import reads.
+ */
+#include <stdarg.h>
+#include <stdlib.h>
+
+#include "import.h"
+#include "port/clock.h"
+#include "port/net.h"
+#include "port/tls.h"
+
+#define REDIS_PORT 6379
+#define CONNECT_MS 10000
+#define SILENCE_MS 60000 /* as Redis' repl-timeout */
+#define RECEIVE_BYTES ((size_t) 256 << 10)
+#define NS_PER_MS UINT64_C(1000000)
+#define SAID_WORDS 8
+
+/* ---- redis://USER:PASSWORD@HOST:PORT/DATABASE */
+
+bool
+source_is_url(const char *text)
+{
+	return strncmp(text, "redis://", strlen("redis://")) == 0 ||
+		   strncmp(text, "rediss://", strlen("rediss://")) == 0;
+}
+
+static Status
+decode(const char *p, const char *end, Buf *out)
+{
+	for (; p < end; p++) {
+		uint8_t c = (uint8_t) *p;
+
+		if (c == '%') {
+			if (end - p < 3 || hex_digit(p[1]) < 0 || hex_digit(p[2]) < 0)
+				return status_fail(ST_USAGE, "write %%25 for a %% in the user or the password");
+			c = (uint8_t) (hex_digit(p[1]) * 16 + hex_digit(p[2]));
+			p += 2;
+		}
+		KV_TRY(buf_append(out, &c, 1));
+	}
+	return ST_OK;
+}
+
+/* As for redis-cli, one word alone is a password. */
+static Status
+parse_login(const char *p, const char *at, SourceAddress *out)
+{
+	const char *colon = memchr(p, ':', (size_t) (at - p)), *password = colon != NULL ? colon + 1 : p;
+	Status st = decode(p, colon != NULL ? colon : p, &out->user);
+
+	if (st == ST_OK)
+		st = decode(password, at, &out->password);
+	memset((char *) (uintptr_t) password, 'x', (size_t) (at - password));
+	return st;
+}
+
+static Status
+parse_place(const char *p, SourceAddress *out)
+{
+	size_t bracket = *p == '[', len = strcspn(p + bracket, bracket ? "]" : ":/"), digits;
+	uint64_t port = REDIS_PORT, database = 0;
+	bool sound = len > 0 && len < sizeof out->host && (!bracket || p[len + 1] == ']');
+
+	if (sound) {
+		memcpy(out->host, p + bracket, len);
+		p += len + 2 * bracket;
+	}
+	if (sound && *p == ':') {
+		digits = strcspn(++p, "/");
+		sound = integer_parse_u64(slice_of(p, digits), &port) && port > 0 && port <= UINT16_MAX;
+		p += digits;
+	}
+	if (sound && *p != '\0' && strcmp(p, "/") != 0) {
+		sound = *p == '/' && integer_parse_u64(slice_str(p + 1), &database) && database <= INT32_MAX;
+		out->database = (int) (database & INT32_MAX);
+	}
+	out->port = (uint16_t) port;
+	return sound ? ST_OK
+				 : status_fail(ST_USAGE, "write the source as redis://USER:PASSWORD@HOST:PORT/DATABASE");
+}
+
+Status
+source_address_parse(const char *url, SourceAddress *out)
+{
+	const char *p = strchr(url, '/') + 2, *at = strrchr(p, '@'), *password = getenv("REDISCLI_AUTH");
+
+	out->tls = url[strlen("redis")] == 's';
+	out->database = -1;
+	if (at != NULL)
+		KV_TRY(parse_login(p, at, out));
+	if (out->password.len == 0 && password != NULL)
+		KV_TRY(buf_set(&out->password, slice_str(password)));
+	return parse_place(at != NULL ? at + 1 : p, out);
+}
+
+/* ---- bytes */
+
+static Status
+lost(const Source *s, ssize_t code)
+{
+	if (code == CONN_BROKEN)
+		return conn_failed(&s->conn, ST_CLOSED, "the connection to Redis at %s:%u broke", s->address->host,
+						   s->address->port);
+	return status_fail(ST_CLOSED, "Redis at %s:%u %s", s->address->host, s->address->port,
+					   code == CONN_END ? "has closed the connection" : "has been silent for a minute");
+}
+
+Status
+source_send(Source *s)
+{
+	uint64_t until_ns = clock_mono_ns() + SILENCE_MS * NS_PER_MS;
+
+	for (size_t at = 0; at < s->out.len;) {
+		ssize_t n = conn_send(&s->conn, s->out.data + at, s->out.len - at);
+
+		if (n > 0)
+			at += (size_t) n;
+		else if (n == CONN_BROKEN || clock_mono_ns() >= until_ns)
+			return lost(s, n);
+		else
+			(void) conn_wait(&s->conn, CONN_WRITE, until_ns);
+	}
+	buf_clear(&s->out);
+	return ST_OK;
+}
+
+Status
+source_receive(Source *s, int wait_ms)
+{
+	uint64_t until_ns = clock_mono_ns() + (uint64_t) wait_ms * NS_PER_MS;
+	ssize_t n;
+
+	if (s->at > 0) {
+		memmove(s->in.data, s->in.data + s->at, s->in.len - s->at);
+		s->in.len -= s->at;
+		s->at = 0;
+	}
+	KV_TRY(buf_reserve(&s->in, RECEIVE_BYTES));
+	while ((n = conn_recv(&s->conn, s->in.data + s->in.len, RECEIVE_BYTES)) <= 0) {
+		if (n == CONN_END || n == CONN_BROKEN)
+			return lost(s, n);
+		if (conn_wait(&s->conn, CONN_READ, until_ns) <= 0)
+			return ST_TIMEOUT;
+	}
+	s->in.len += (size_t) n;
+	return ST_OK;
+}
+
+Status
+source_await(Source *s)
+{
+	uint64_t until_ns = clock_mono_ns() + SILENCE_MS * NS_PER_MS;
+	Status st = ST_TIMEOUT;
+
+	while (st == ST_TIMEOUT && !ctl_interrupted && clock_mono_ns() < until_ns)
+		st = source_receive(s, SILENCE_MS);
+	if (st != ST_TIMEOUT)
+		return st;
+	return ctl_interrupted ? status_fail(ST_CLOSED, "interrupted") : lost(s, CONN_AGAIN);
+}
+
+/* ---- commands and answers */
+
+Status
+source_say(Source *s, const char *fmt, ...)
+{
+	char text[256];
+	Slice word[SAID_WORDS];
+	size_t n = 0;
+	va_list args;
+
+	va_start(args, fmt);
+	(void) vsnprintf(text, sizeof text, fmt, args);
+	va_end(args);
+	for (const char *p = text; *p != '\0' && n < SAID_WORDS; n++) {
+		word[n] = slice_of(p, strcspn(p, " "));
+		p += word[n].len + (p[word[n].len] == ' ');
+	}
+	return redis_put_command(&s->out, word, n);
+}
+
+Status
+source_answer(Source *s, RedisValue *v, Slice *elements)
+{
+	Slice unread, whole = { 0 };
+	Status st;
+
+	KV_TRY(source_send(s));
+	for (;;) {
+		while (s->at < s->in.len && s->in.data[s->at] == '\n') /* Redis shows that it is alive */
+			s->at++;
+		unread = source_unread(s);
+		st = redis_take_whole(&unread, &whole);
+		if (st != ST_NOT_FOUND)
+			break;
+		KV_TRY(source_await(s));
+	}
+	if (st != ST_OK)
+		return status_fail(st, "%s:%u does not answer in the Redis protocol", s->address->host,
+						   s->address->port);
+	s->at += whole.len;
+	KV_TRY(redis_take(&whole, v));
+	if (elements != NULL)
+		*elements = whole;
+	return ST_OK;
+}
+
+Status
+source_expect(Source *s, RedisValue *v, Slice *elements)
+{
+	KV_TRY(source_answer(s, v, elements));
+	if (v->kind != REDIS_ERROR)
+		return ST_OK;
+	return status_fail(ST_BAD_REQUEST, "Redis at %s:%u answers: %.*s", s->address->host, s->address->port,
+					   (int) (v->text.len < STATUS_DETAIL_MAX ? v->text.len : STATUS_DETAIL_MAX),
+					   (const char *) v->text.data);
+}
+
+static Status
+encrypt(Source *s)
+{
+	const TlsOptions options = {
+		.cert = "", .key = "", .ca = s->address->ca != NULL ? s->address->ca : TLS_SYSTEM_CA, .tls12 = true
+	};
+	TlsContext *context;
+	Status st;
+
+	KV_TRY(tls_client_context(&options, TLS_CHECK_NAME, &context));
+	st = tls_connect(&s->conn, context, s->address->host);
+	tls_context_free(context);
+	return st == ST_OK ? tls_handshake(&s->conn, clock_mono_ns() + CONNECT_MS * NS_PER_MS) : st;
+}
+
+Status
+source_connect(Source *s)
+{
+	const SourceAddress *a = s->address;
+	Slice login[3] = { slice_str("AUTH"), slice_buf(&a->user), slice_buf(&a->password) };
+	RedisValue v;
+	int fd;
+
+	source_close(s);
+	if (net_connect_from(a->host, a->port, 0, CONNECT_MS, &fd) != ST_OK)
+		return status_prefix(ST_CANNOT_CONNECT, "Redis");
+	conn_open(&s->conn, fd);
+	if (a->tls && encrypt(s) != ST_OK)
+		return status_prefix(ST_PROTOCOL, "Redis at %s:%u", a->host, a->port);
+	if (a->password.len == 0)
+		return ST_OK;
+	if (a->user.len == 0)
+		login[1] = login[2];
+	KV_TRY(redis_put_command(&s->out, login, a->user.len > 0 ? 3 : 2));
+	return source_expect(s, &v, NULL);
+}
+
+void
+source_close(Source *s)
+{
+	conn_close(&s->conn);
+	buf_free(&s->in);
+	buf_free(&s->out);
+	s->at = 0;
+}

@@ -1,0 +1,198 @@
+/*
+ * redis_batch.c - writes keys of any type by Redis commands, many in one CALL.
+ */
+#include "redis_batch.h"
+
+#include <time.h>
+
+#include "common/integer.h"
+#include "common/redis_wire.h"
+#include "kv_raw.h"
+#include "kvctl.h"
+
+#define BATCH_BYTES ((size_t) 256 << 10)
+#define BATCH_COMMANDS 1000
+/* A piece has to fit into one record of the log, although each element of a sorted set writes several parts. */
+#define PIECE_ITEMS 2048
+#define TRIES 20
+#define PAUSE_NS 250000000
+#define SHOWN_BYTES 100
+
+static Slice
+number_text(uint64_t n, char room[INTEGER_TEXT_MAX])
+{
+	return slice_of(room, integer_format_u64(n, room));
+}
+
+Status
+batch_add(RedisBatch *b, int database, const Slice *word, size_t n, bool repeatable)
+{
+	char digits[INTEGER_TEXT_MAX];
+
+	if (database != b->database) {
+		const Slice select[] = { slice_str("SELECT"), number_text((uint64_t) database, digits) };
+
+		KV_TRY(redis_put_command(&b->commands, select, 2));
+		b->database = database;
+	}
+	b->count++;
+	b->once |= !repeatable;
+	return redis_put_command(&b->commands, word, n);
+}
+
+bool
+batch_is_full(const RedisBatch *b, size_t more)
+{
+	return b->count >= BATCH_COMMANDS || (b->count > 0 && b->commands.len + more > BATCH_BYTES);
+}
+
+Status
+batch_write(RedisBatch *b, int database, const Slice *word, size_t n, bool repeatable)
+{
+	size_t bytes = 0;
+
+	for (size_t i = 0; i < n; i++)
+		bytes += word[i].len;
+	if (batch_is_full(b, bytes))
+		KV_TRY(batch_send(b));
+	return batch_add(b, database, word, n, repeatable);
+}
+
+/* Put the command and its key before the text of the failure. */
+static Status
+name_command(Slice command, Status st)
+{
+	RedisValue word[4] = { { .kind = REDIS_NULL } }; /* the array, and its first words */
+	int n = 0;
+
+	while (n < 4 && redis_take(&command, &word[n]) == ST_OK)
+		n++;
+	if (slice_eq(word[1].text, slice_str("KVD")))
+		return name_key(word[3].text, st);
+	if (slice_eq(word[1].text, slice_str("SET")))
+		return name_key(word[2].text, st);
+	return status_prefix(st, "%.*s %.*s", (int) word[1].text.len, (const char *) word[1].text.data,
+						 (int) (word[2].text.len < SHOWN_BYTES ? word[2].text.len : SHOWN_BYTES),
+						 n > 2 ? (const char *) word[2].text.data : "");
+}
+
+/* An error may also stand inside the answer to EXEC. */
+static Status
+check_answers(const RedisBatch *b)
+{
+	Slice commands = slice_buf(&b->commands), answers = slice_of(b->answers.data, b->answers.len);
+	Slice command, answer;
+	RedisValue v;
+
+	while (redis_take_whole(&commands, &command) == ST_OK) {
+		if (redis_take_whole(&answers, &answer) != ST_OK)
+			return status_fail(ST_PROTOCOL, "the server has not answered all commands of a call");
+		while (redis_take(&answer, &v) == ST_OK)
+			if (v.kind == REDIS_ERROR)
+				return name_command(command, redis_failure(v.text));
+	}
+	return ST_OK;
+}
+
+static bool
+passes(Status st)
+{
+	return st == ST_OUTCOME_UNKNOWN || st == ST_NOT_LEADER || st == ST_BUSY || st == ST_STARTING;
+}
+
+Status
+batch_send(RedisBatch *b)
+{
+	Status st = ST_OK;
+
+	for (int tries = 1; b->count > 0; tries++) {
+		st = (Status) kv_raw_commands(b->client, (kv_bytes){ b->commands.data, b->commands.len },
+									  &(kv_call_options){ 0 }, &b->answers);
+		if (st == ST_OK)
+			st = check_answers(b);
+		if (!passes(st) || b->once || tries == TRIES || ctl_interrupted)
+			break;
+		(void) nanosleep(&(struct timespec){ .tv_nsec = PAUSE_NS }, NULL);
+	}
+	buf_clear(&b->commands);
+	b->count = 0;
+	b->database = 0;
+	b->once = false;
+	return st;
+}
+
+void
+batch_free(RedisBatch *b)
+{
+	buf_free(&b->commands);
+	kv_value_free(&b->answers);
+}
+
+/* `word` has room for two more. */
+static Status
+write_with_expiry(RedisBatch *b, int database, Slice *word, size_t n, Expiry expiry, bool repeatable)
+{
+	char digits[INTEGER_TEXT_MAX];
+
+	word[n] = slice_str(expiry.absolute ? "PXAT" : "PX");
+	word[n + 1] = number_text(expiry.ms, digits);
+	return batch_write(b, database, word, expiry.ms != 0 ? n + 2 : n, repeatable);
+}
+
+Status
+batch_put_string(RedisBatch *b, int database, Slice key, Slice value, Expiry expiry)
+{
+	Slice word[5] = { slice_str("SET"), key, value };
+
+	return write_with_expiry(b, database, word, 3, expiry, true);
+}
+
+Status
+filling_end(Filling *f, Expiry expiry)
+{
+	char digits[INTEGER_TEXT_MAX];
+	Slice word[8] = { slice_str("KVD"),
+					  slice_str("FILL"),
+					  f->key,
+					  slice_str(kv_type_name(f->type)),
+					  f->begun ? number_text(f->sent, digits) : slice_str("NEW"),
+					  slice_buf(&f->items) };
+	Status st = write_with_expiry(f->batch, f->database, word, 6, expiry, !f->begun);
+
+	f->begun = true;
+	f->sent += f->elements;
+	f->count = f->elements = 0;
+	buf_clear(&f->items);
+	return st;
+}
+
+Status
+filling_add(void *filling, const Item *item)
+{
+	Filling *f = filling;
+
+	if (f->count >= PIECE_ITEMS ||
+		(f->count > 0 && f->items.len + item->member.len + item->value.len > BATCH_BYTES))
+		KV_TRY(filling_end(f, (Expiry){ 0 }));
+	f->count++;
+	f->elements += item_is_element(item);
+	return item_encode(&f->items, item);
+}
+
+Status
+batch_copy_collection(RedisBatch *b, kv_iter *it, const kv_item *item, Expiry expiry)
+{
+	Filling f = { .batch = b, .key = slice_kv(item->key), .type = kv_iter_collection(it)->type };
+	kv_elements *elements;
+	Item next;
+	Status st = (Status) kv_iter_elements(it, item, &elements);
+
+	KV_TRY(st);
+	while (st == ST_OK && (st = (Status) kv_raw_next_item(elements, &next)) == ST_OK)
+		st = filling_add(&f, &next);
+	if (st == ST_NOT_FOUND)
+		st = filling_end(&f, expiry);
+	kv_elements_free(elements);
+	buf_free(&f.items);
+	return st;
+}

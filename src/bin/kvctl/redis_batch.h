@@ -1,0 +1,56 @@
+/*
+ * redis_batch.h - writes keys of any type by Redis commands, many in one CALL. load, import and restore use it.
+ *
+ * The commands run in order, but are no transaction. After a failure, any of the last call's commands may have run.
+ */
+#ifndef KVCTL_REDIS_BATCH_H
+#define KVCTL_REDIS_BATCH_H
+
+#include "common/item.h"
+#include "kv.h"
+
+/* Begin with { .client = ... }. Free with batch_free(). */
+typedef struct RedisBatch {
+	kv_client *client;
+	Buf commands;
+	size_t count;
+	int database; /* of the last command */
+	bool once;    /* they must not be sent again after a failure */
+	kv_value answers;
+} RedisBatch;
+
+/* Add a command. repeatable: running it twice leaves what running it once does. */
+KV_CHECK Status batch_add(RedisBatch *b, int database, const Slice *word, size_t n, bool repeatable);
+/* Would so many more bytes make it too large? */
+bool batch_is_full(const RedisBatch *b, size_t more);
+/* batch_add(), after sending what is there if that is much. */
+KV_CHECK Status batch_write(RedisBatch *b, int database, const Slice *word, size_t n, bool repeatable);
+/* Run the commands, and keep their answers. It fails with the first error among these, and names its key. */
+KV_CHECK Status batch_send(RedisBatch *b);
+void batch_free(RedisBatch *b);
+
+/* When a key expires: after so many ms, or at so many ms since 1970. 0: never. */
+typedef struct Expiry {
+	uint64_t ms;
+	bool absolute;
+} Expiry;
+KV_CHECK Status batch_put_string(RedisBatch *b, int database, Slice key, Slice value, Expiry expiry);
+
+/* A collection on its way. Set the first six members, give it its items, end it, and free `items`. */
+typedef struct Filling {
+	RedisBatch *batch;
+	int database;
+	Slice key;
+	int type;      /* enum kv_type */
+	bool begun;    /* the key has a first piece, which has replaced its old value */
+	uint64_t sent; /* elements of the earlier pieces */
+	Buf items;
+	uint64_t count, elements; /* of these */
+} Filling;
+/* An ItemVisit. */
+KV_CHECK Status filling_add(void *filling, const Item *item);
+KV_CHECK Status filling_end(Filling *f, Expiry expiry);
+/* Copy the collection that a typed scan has just given as `item`, perhaps from another server. */
+KV_CHECK Status batch_copy_collection(RedisBatch *b, kv_iter *it, const kv_item *item, Expiry expiry);
+
+#endif

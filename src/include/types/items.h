@@ -1,0 +1,17 @@
+/*
+ * items.h - a whole collection as a series of items (common/item.h), in both directions. Pure.
+ *
+ * Both functions call parts_forget() on the way, so the collection may be larger than memory.
+ */
+#ifndef TYPES_ITEMS_H
+#define TYPES_ITEMS_H
+
+#include "common/item.h"
+#include "types/collection.h"
+
+/* Visit the items from number `first` on. Any status but OK from the visitor ends the walk, and is returned. */
+KV_CHECK Status items_each(Collection *c, uint64_t first, ItemVisit visit, void *arg);
+/* An ItemVisit that adds to a Collection. BAD_REQUEST: the item does not fit its type or its contents, or is there. */
+KV_CHECK Status items_add(void *collection, const Item *item);
+
+#endif

@@ -1,0 +1,164 @@
+/*
+ * elements.c - the elements of a collection, page by page at one snapshot.
+ *
+ * Runs in the client's threads. Each page after the first names the key's version as well. So if the key moves, the
+ * next shard cannot take the snapshot for one of its own and give other elements.
+ */
+#include <stdlib.h>
+
+#include "common/item.h"
+#include "kv_raw.h"
+#include "libkv_internal.h"
+
+struct kv_elements {
+	kv_client *client;
+	Buf key, page, fields;
+	ReadOptions read;
+	uint64_t snapshot, next;
+	kv_collection about;
+	Reader items; /* what is left of the page */
+	kv_element element;
+};
+
+const char *
+kv_type_name(int type)
+{
+	static const char *const names[] = { "string", "hash", "list", "set", "zset", "stream" };
+
+	return type >= 0 && type < (int) (sizeof names / sizeof *names) ? names[type] : "unknown";
+}
+
+static Status
+fetch(kv_client *c, kv_elements *e)
+{
+	Call call = { .command = PROTO_ELEMENTS, .deadline_at = 4, .timeout_ms = e->read.timeout_ms };
+	uint64_t from = e->next;
+	Reader r;
+
+	KV_TRY(encode_read_prefix(c, &c->out, &e->read));
+	KV_TRY(encode_u64(&c->out, e->snapshot));
+	KV_TRY(encode_u64(&c->out, e->about.version));
+	KV_TRY(encode_u64(&c->out, from));
+	KV_TRY(encode_u64(&c->out, 0)); /* no limit, and the server's page size */
+	KV_TRY(buf_append_slice(&c->out, slice_buf(&e->key)));
+	KV_TRY(call_run(c, &call));
+	if (call.answer.len < PROTO_ELEMENTS_HEAD)
+		return call_short_answer(c, PROTO_ELEMENTS);
+	KV_TRY(buf_set(&e->page, call.answer));
+	r = reader_of(e->page.data, e->page.len);
+	e->snapshot = read_u64(&r);
+	e->about.version = read_u64(&r);
+	e->about.ttl_ms = read_u64(&r);
+	e->about.count = read_u64(&r);
+	e->next = read_u64(&r);
+	(void) read_u32(&r);
+	e->about.type = (int) (read_u32(&r) & UINT8_MAX);
+	e->items = r;
+	if (e->next == 0 || (e->next > from && reader_left(&r) > 0))
+		return ST_OK;
+	e->next = 0;
+	return call_short_answer(c, PROTO_ELEMENTS);
+}
+
+static Status
+next_page(kv_elements *e)
+{
+	KV_TRY(call_begin(e->client));
+	return call_end(e->client, fetch(e->client, e));
+}
+
+Status
+elements_open(kv_client *c, kv_bytes key, const ReadOptions *o, uint64_t snapshot, uint64_t version,
+			  kv_elements **out)
+{
+	kv_elements *e;
+	Status st;
+
+	*out = NULL;
+	KV_TRY(encode_check_key(key));
+	e = calloc(1, sizeof *e);
+	if (e == NULL)
+		return status_fail(ST_OUT_OF_MEMORY, "out of memory for an iterator");
+	*e = (kv_elements){ .client = c, .read = *o, .snapshot = snapshot, .about.version = version };
+	st = buf_append(&e->key, key.data, key.len);
+	if (st == ST_OK)
+		st = next_page(e);
+	if (st == ST_OK)
+		*out = e;
+	else
+		kv_elements_free(e);
+	return st;
+}
+
+int
+kv_elements_open(kv_client *c, kv_bytes key, kv_at at, const kv_read_options *o, kv_elements **out)
+{
+	ReadOptions read;
+
+	*out = NULL;
+	KV_TRY(past_options(o, at, &read));
+	return elements_open(c, key, &read, 0, 0, out);
+}
+
+const kv_collection *
+kv_elements_about(const kv_elements *e)
+{
+	return &e->about;
+}
+
+int
+kv_raw_next_item(kv_elements *e, struct Item *item)
+{
+	if (reader_left(&e->items) == 0 && e->next != 0)
+		KV_TRY(next_page(e));
+	if (reader_left(&e->items) == 0)
+		return status_fail(ST_NOT_FOUND, "no more elements");
+	return item_decode(&e->items, item) == ST_OK ? KV_OK
+												 : (int) status_prefix(ST_PROTOCOL, "from the server");
+}
+
+static Status
+take_fields(kv_elements *e, Slice pairs)
+{
+	Reader r = reader_of(pairs.data, pairs.len);
+
+	e->element.field_count = 2 * (size_t) read_varint(&r);
+	buf_clear(&e->fields);
+	for (size_t i = 0; i < e->element.field_count; i++) {
+		Slice s = item_take_string(&r);
+
+		KV_TRY(buf_append(&e->fields, &(kv_bytes){ s.data, s.len }, sizeof(kv_bytes)));
+	}
+	e->element.fields = (const kv_bytes *) (const void *) e->fields.data;
+	return ST_OK;
+}
+
+int
+kv_elements_next(kv_elements *e, const kv_element **out)
+{
+	Item item = { 0 };
+
+	*out = &e->element;
+	KV_TRY(kv_raw_next_item(e, &item));
+	if (!item_is_element(&item)) /* the counters and groups of a stream follow */
+		return status_fail(ST_NOT_FOUND, "no more elements");
+	e->element = (kv_element){ .member = { item.member.data, item.member.len },
+							   .score = item.score,
+							   .id_ms = item.id.ms,
+							   .id_seq = item.id.seq };
+	if (item.kind == ITEM_ENTRY)
+		return take_fields(e, item.value);
+	e->element.value = (kv_bytes){ item.value.data, item.value.len };
+	return KV_OK;
+}
+
+void
+kv_elements_free(kv_elements *e)
+{
+	if (e == NULL)
+		return;
+	buf_free(&e->key);
+	buf_free(&e->page);
+	buf_free(&e->fields);
+	free(e);
+}

@@ -1,0 +1,101 @@
+/*
+ * kv_collections.h - the part of libkv for collections and Redis commands. Programs include kv.h, which includes this.
+ *
+ * A key is a string or a collection (doc/collections.md). kv_get(), kv_mget(), kv_incr() and a scan of values fail with
+ * KV_WRONG_TYPE at a collection. Redis commands change collections, and kv_call() runs them.
+ *
+ * Only the library allocates the structs of this header, except the options.
+ */
+#ifndef KV_COLLECTIONS_H
+#define KV_COLLECTIONS_H
+
+#include "kv.h"
+
+#ifdef __cplusplus
+extern "C" {
+#endif
+
+enum kv_type { KV_TYPE_STRING, KV_TYPE_HASH, KV_TYPE_LIST, KV_TYPE_SET, KV_TYPE_ZSET, KV_TYPE_STREAM };
+/* As Redis' TYPE names it. Static, never NULL. */
+KV_API const char *kv_type_name(int type);
+
+typedef struct kv_collection {
+	int type;                  /* enum kv_type */
+	uint64_t count;            /* of elements */
+	uint64_t version, ttl_ms;
+} kv_collection;
+
+/*
+ * Call it before the first kv_iter_next(): a collection is then an item with an empty value, and kv_iter_collection()
+ * tells the type of each item. It does nothing to the iterator of a transaction.
+ */
+KV_API void kv_iter_set_typed(kv_iter *it);
+KV_API const kv_collection *kv_iter_collection(const kv_iter *it);
+
+typedef struct kv_element {
+	kv_bytes member;           /* an element of a list, a member, or a hash's field */
+	kv_bytes value;            /* hash */
+	double score;              /* sorted set */
+	uint64_t id_ms, id_seq;    /* stream */
+	const kv_bytes *fields;    /* stream: field, value, field, value ... */
+	size_t field_count;        /* of both */
+} kv_element;
+
+/* Reads one collection at one snapshot, page by page. Lists, sorted sets and streams come in their order. */
+typedef struct kv_elements kv_elements;
+
+/*
+ * Read the first page. Free with kv_elements_free(), before the client is closed. On failure *out is NULL.
+ * KV_NOT_FOUND. KV_WRONG_TYPE: the key is a string.
+ */
+KV_API int kv_elements_open(kv_client *c, kv_bytes key, kv_at at, const kv_read_options *o, kv_elements **out);
+/* The same for the item that a scan has just given, at the scan's snapshot. */
+KV_API int kv_iter_elements(kv_iter *it, const kv_item *item, kv_elements **out);
+KV_API const kv_collection *kv_elements_about(const kv_elements *e);
+/* The next element, valid until the next call. KV_NOT_FOUND: there is none. KV_SNAPSHOT_GONE: paused too long. */
+KV_API int kv_elements_next(kv_elements *e, const kv_element **out);
+/* NULL is allowed. */
+KV_API void kv_elements_free(kv_elements *e);
+
+enum kv_answer_kind {
+	KV_ANSWER_NULL,
+	KV_ANSWER_STRING,          /* text */
+	KV_ANSWER_ERROR,           /* text; only inside an array */
+	KV_ANSWER_INTEGER,         /* integer, and its text */
+	KV_ANSWER_NUMBER,          /* text, such as "1.5" or "inf" */
+	KV_ANSWER_BOOLEAN,         /* integer */
+	KV_ANSWER_ARRAY,           /* elements */
+	KV_ANSWER_MAP              /* elements: key, value, key, value ... */
+};
+
+typedef struct kv_answer {
+	int kind;                  /* enum kv_answer_kind */
+	kv_bytes text;             /* no NUL follows it */
+	int64_t integer;
+	const struct kv_answer *elements;
+	size_t count;              /* of them */
+} kv_answer;
+
+typedef struct kv_call_options {
+	int database;              /* the other functions of this library use database 0 */
+	int timeout_ms;            /* of this call; 0 = the handle's */
+} kv_call_options;
+
+/*
+ * Run a Redis command, such as { "LPUSH", "jobs", "a" }. Free the answer with kv_answer_free(); on failure it is NULL.
+ * A blocking command answers at once, and one that changes its connection is refused. The server forwards the command
+ * to the leader, and to the shard of its keys.
+ *
+ * The command's own error is in kv_error(). Its code is KV_WRONG_TYPE, KV_DENIED and so on, or else KV_BAD_REQUEST;
+ * a script that fails may have written all the same. A command whose answer is lost is never sent again, whatever the
+ * option retry says: the call ends with KV_OUTCOME_UNKNOWN.
+ */
+KV_API int kv_call(kv_client *c, const kv_bytes *words, size_t n, const kv_call_options *o, kv_answer **out);
+/* NULL is allowed. */
+KV_API void kv_answer_free(kv_answer *answer);
+
+#ifdef __cplusplus
+}
+#endif
+
+#endif

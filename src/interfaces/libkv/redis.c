@@ -1,0 +1,120 @@
+/*
+ * redis.c - kv_call(): a Redis command, and its answer as a tree.
+ *
+ * Runs in the client's threads. The library cannot know what a command does, so each is a write without a stamp.
+ */
+#include <stdlib.h>
+
+#include "common/redis_wire.h"
+#include "kv_raw.h"
+#include "libkv_internal.h"
+
+_Static_assert((int) KV_ANSWER_NULL == REDIS_NULL && (int) KV_ANSWER_ERROR == REDIS_ERROR &&
+				   (int) KV_ANSWER_NUMBER == REDIS_NUMBER && (int) KV_ANSWER_MAP == REDIS_MAP,
+			   "the kinds are the same");
+
+static Status
+begin_call(kv_client *c, const kv_call_options *o, Call *call)
+{
+	*call = (Call){ .command = PROTO_CALL, .write = true, .deadline_at = -1, .timeout_ms = o->timeout_ms };
+	if (o->database < 0 || o->database > UINT8_MAX)
+		return status_fail(ST_USAGE, "there is no database %d", o->database);
+	return encode_u64(&c->out, (uint64_t) o->database);
+}
+
+static Status
+call_raw(kv_client *c, Slice commands, const kv_call_options *o, kv_value *out)
+{
+	Call call;
+
+	KV_TRY(begin_call(c, o, &call));
+	KV_TRY(buf_append_slice(&c->out, commands));
+	return call_text(c, &call, out);
+}
+
+int
+kv_raw_commands(kv_client *c, kv_bytes commands, const kv_call_options *o, kv_value *out)
+{
+	KV_TRY(call_begin(c));
+	return call_end(c, call_raw(c, slice_of(commands.data, commands.len), o, out));
+}
+
+/* Fill the nodes from bytes that are one whole answer. Until a node has all its elements, `integer` is its parent. */
+static void
+build_tree(Slice in, kv_answer *nodes)
+{
+	size_t at = 0, unused = 1;
+	int64_t parent = -1;
+	RedisValue v;
+
+	while (redis_take(&in, &v) == ST_OK) {
+		nodes[at] =
+			(kv_answer){ .kind = (int) v.kind, .text = { v.text.data, v.text.len }, .integer = v.integer };
+		if (v.count > 0) {
+			nodes[at].count = v.count;
+			nodes[at].elements = nodes + unused;
+			nodes[at].integer = parent;
+			parent = (int64_t) at;
+			at = unused;
+			unused += v.count;
+			continue;
+		}
+		while (parent >= 0 && nodes + at + 1 == nodes[parent].elements + nodes[parent].count) {
+			at = (size_t) parent;
+			parent = nodes[at].integer;
+			nodes[at].integer = 0;
+		}
+		at++;
+	}
+}
+
+/* The nodes and a copy of the bytes are one allocation. */
+static Status
+decode_answer(kv_client *c, Slice bytes, kv_answer **out)
+{
+	Slice rest = bytes, whole;
+	RedisValue first, v;
+	size_t n = 0;
+
+	if (redis_take_whole(&rest, &whole) != ST_OK || rest.len > 0)
+		return call_short_answer(c, PROTO_CALL);
+	for (rest = whole; redis_take(&rest, &v) == ST_OK; n++)
+		if (n == 0)
+			first = v;
+	if (n > 0 && first.kind == REDIS_ERROR)
+		return redis_failure(first.text);
+	*out = malloc(n * sizeof **out + whole.len + 1);
+	if (*out == NULL)
+		return status_fail(ST_OUTCOME_UNKNOWN, "the command has run, but there is no memory for its answer");
+	build_tree(slice_of(memcpy(*out + n, whole.data, whole.len), whole.len), *out);
+	return ST_OK;
+}
+
+static Status
+call_words(kv_client *c, const kv_bytes *words, size_t n, const kv_call_options *o, kv_answer **out)
+{
+	Call call;
+
+	if (n == 0)
+		return status_fail(ST_USAGE, "a command has at least one word");
+	KV_TRY(begin_call(c, o, &call));
+	KV_TRY(buf_printf(&c->out, "*%zu\r\n", n));
+	for (size_t i = 0; i < n; i++)
+		KV_TRY(redis_put_word(&c->out, slice_of(words[i].data, words[i].len)));
+	KV_TRY(call_run(c, &call));
+	return decode_answer(c, call.answer, out);
+}
+
+int
+kv_call(kv_client *c, const kv_bytes *words, size_t n, const kv_call_options *o, kv_answer **out)
+{
+	*out = NULL;
+	KV_TRY(call_begin(c));
+	return call_end(c, call_words(c, words, n, o != NULL ? o : &(kv_call_options){ 0 }, out));
+}
+
+void
+kv_answer_free(kv_answer *answer)
+{
+	free(answer);
+}

@@ -1,0 +1,241 @@
+/*
+ * fuzz_rdb.c - Redis' format, as one value and as a file. A value that is taken gives the same items when it is written
+ * and read again, and so does each item as bytes and as JSON. A file gives the same in whatever pieces it comes.
+ */
+#include "common/redis_wire.h"
+#include "fuzz.h"
+#include "rdb/rdb.h"
+
+#define STRING_MAX 100000
+#define ITEMS_BYTES_MAX 1000000
+
+typedef struct Items {
+	Buf bytes;
+	uint64_t elements;
+} Items;
+
+static void
+check_json(const Item *item, Slice encoded)
+{
+	ItemMemory memory = { 0 };
+	Buf text = { 0 }, again = { 0 };
+	Item read;
+	Json j;
+
+	FUZZ_MUST(item_put_json(&text, item));
+	j = json_of(slice_buf(&text));
+	FUZZ_MUST(item_take_json(&j, item->kind == ITEM_MEMBER, &memory, &read));
+	FUZZ_MUST(item_encode(&again, &read));
+	FUZZ_CHECK(slice_eq(slice_buf(&again), encoded));
+	item_memory_free(&memory);
+	buf_free(&text);
+	buf_free(&again);
+}
+
+static Status
+collect(void *arg, const Item *item)
+{
+	Items *items = arg;
+	size_t at = items->bytes.len;
+
+	items->elements += item_is_element(item);
+	FUZZ_MUST(item_encode(&items->bytes, item));
+	check_json(item, slice_of(items->bytes.data + at, items->bytes.len - at));
+	return items->bytes.len < ITEMS_BYTES_MAX ? ST_OK : ST_BATCH_TOO_LARGE;
+}
+
+static Status
+read_value(Slice bytes, size_t string_max, CollectionType *type, Items *items)
+{
+	RdbReader r = { .bytes = bytes, .string_max = string_max };
+	uint8_t encoding;
+	Status st = rdb_read_byte(&r, &encoding);
+
+	if (st == ST_OK)
+		st = rdb_type_of(encoding, type);
+	if (st == ST_OK)
+		st = rdb_read_value(&r, encoding, collect, items);
+	rdb_reader_free(&r);
+	return st;
+}
+
+static void
+write_value(CollectionType type, const Items *items, RdbWriter *w)
+{
+	Reader r = reader_of(items->bytes.len > 0 ? items->bytes.data : (const uint8_t *) "", items->bytes.len);
+	Item item;
+
+	FUZZ_MUST(rdb_write_begin(w, type, items->elements));
+	while (reader_left(&r) > 0) {
+		FUZZ_MUST(item_decode(&r, &item));
+		FUZZ_MUST(rdb_write_item(w, &item));
+	}
+	FUZZ_MUST(rdb_write_end(w));
+}
+
+static void
+try_value(Slice bytes)
+{
+	Items first = { 0 }, second = { 0 };
+	CollectionType type = TYPE_NONE;
+	RdbWriter w = { 0 };
+	Slice body;
+
+	if (read_value(bytes, STRING_MAX, &type, &first) == ST_OK) {
+		write_value(type, &first, &w);
+		FUZZ_MUST(rdb_open_payload(slice_buf(&w.out), &body));
+		FUZZ_MUST(read_value(body, SIZE_MAX, &type, &second));
+		FUZZ_CHECK(slice_eq(slice_buf(&first.bytes), slice_buf(&second.bytes)));
+	}
+	rdb_writer_free(&w);
+	buf_free(&first.bytes);
+	buf_free(&second.bytes);
+}
+
+static Status
+three_bytes(void *arg, Slice *bytes)
+{
+	Reader *left = arg;
+
+	*bytes = read_bytes(left, reader_left(left) < 3 ? reader_left(left) : 3);
+	return ST_OK;
+}
+
+static Status
+read_file(RdbReader *r, Items *items)
+{
+	RdbRecord record;
+	Status st;
+
+	while ((st = rdb_read_record(r, &record)) == ST_OK && record.kind != RDB_END) {
+		FUZZ_MUST(buf_append_slice(&items->bytes, record.name));
+		if (record.kind == RDB_KEY && (st = rdb_read_value(r, record.encoding, collect, items)) != ST_OK)
+			break;
+	}
+	rdb_reader_free(r);
+	return st;
+}
+
+static void
+try_file(Slice bytes)
+{
+	Reader left = reader_of(bytes.data, bytes.len);
+	Items whole = { 0 }, pieces = { 0 };
+	Status st = read_file(&(RdbReader){ .bytes = bytes, .string_max = STRING_MAX }, &whole);
+	Status again =
+		read_file(&(RdbReader){ .source = three_bytes, .arg = &left, .string_max = STRING_MAX }, &pieces);
+
+	FUZZ_CHECK((st == ST_OK) == (again == ST_OK) &&
+			   slice_eq(slice_buf(&whole.bytes), slice_buf(&pieces.bytes)));
+	buf_free(&whole.bytes);
+	buf_free(&pieces.bytes);
+}
+
+/* What else comes from a Redis, or stands for a collection: answers, and items. */
+static void
+try_others(Slice bytes)
+{
+	Reader r = reader_of(bytes.data, bytes.len);
+	Slice rest = bytes, whole;
+	Items items = { 0 };
+	Buf json = { 0 };
+	Item item;
+
+	if (redis_take_whole(&rest, &whole) == ST_OK && redis_put_json(&whole, &json) == ST_OK)
+		FUZZ_CHECK(whole.len == 0);
+	while (item_decode(&r, &item) == ST_OK && collect(&items, &item) == ST_OK)
+		fuzz_touch(item.value);
+	buf_free(&json);
+	buf_free(&items.bytes);
+}
+
+int
+LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
+{
+	Slice bytes = size > 0 ? slice_of(data, size) : slice_str(""), body;
+
+	if (rdb_open_payload(bytes, &body) == ST_OK)
+		fuzz_touch(body);
+	try_value(bytes);
+	try_file(bytes);
+	try_others(bytes);
+	return 0;
+}
+
+/* As a value, and in a file without a checksum. */
+static void
+add_value(FuzzAdd add, Slice value)
+{
+	static const char before[] =
+		"REDIS0010\xfa\1a\xc0\1\xf7\1\2\1\5\1m\0\xf5\1f\xfe\1\xfb\1\1\xfd\1\2\3\4\xf9\1";
+	Buf file = { 0 };
+
+	add(value.data, value.len);
+	FUZZ_MUST(buf_append(&file, before, sizeof before - 1));
+	FUZZ_MUST(buf_append(&file, value.data, 1));
+	FUZZ_MUST(rdb_put_string(&file, slice_str("key")));
+	FUZZ_MUST(buf_append(&file, value.data + 1, value.len - 1));
+	FUZZ_MUST(buf_append(&file, "\xff\0\0\0\0\0\0\0\0", 9));
+	add(file.data, file.len);
+	buf_free(&file);
+}
+
+static void
+add_stream(FuzzAdd add)
+{
+	const Slice name = slice_str("g"), pairs = slice_str("\1\1f\1v");
+	const Item all[] = {
+		{ .kind = ITEM_ENTRY, .id = { 1, 1 }, .value = pairs },
+		{ .kind = ITEM_ENTRY, .id = { 500, 0 }, .value = pairs },
+		{ .kind = ITEM_COUNTERS, .id = { 501, 0 }, .count = 3 },
+		{ .kind = ITEM_GROUP, .group = name, .id = { 1, 1 }, .count = ITEM_UNKNOWN },
+		{ .kind = ITEM_CONSUMER, .group = name, .member = name },
+		{ .kind = ITEM_PENDING, .group = name, .member = name, .id = { 1, 1 }, .count = 1 }
+	};
+	Items items = { 0 };
+	RdbWriter w = { 0 };
+	Slice body;
+
+	for (size_t i = 0; i < sizeof all / sizeof *all; i++)
+		FUZZ_MUST(collect(&items, &all[i]));
+	add(items.bytes.data, items.bytes.len);
+	write_value(TYPE_STREAM, &items, &w);
+	FUZZ_MUST(rdb_open_payload(slice_buf(&w.out), &body));
+	add_value(add, body);
+	rdb_writer_free(&w);
+	buf_free(&items.bytes);
+}
+
+#define BYTES(text) slice_of(text, sizeof(text) - 1)
+
+/* kvd has no encoder for most of Redis' encodings. */
+void
+fuzz_seeds(FuzzAdd add)
+{
+	const Slice values[] = {
+		BYTES("\0\xc3\5\14\0z\xe0\2\0"),
+		BYTES("\3\2\1m\0031.5\xc1\1\2\xfe"),
+		BYTES("\4\1\1k\xc2\1\2\3\4"),
+		BYTES("\5\1\1m\0\0\0\0\0\0\xf8\x3f"),
+		BYTES("\11\10\1\1k\1\1v.\xff"),
+		BYTES("\13\14\2\0\0\0\2\0\0\0\1\0\2\0"),
+		BYTES("\14\22\22\0\0\0\0\0\0\0\2\0\0\1m\3\xc0\1\2\xff"),
+		BYTES("\16\1\20\20\0\0\0\0\0\0\0\2\0\0\1m\3\xf3\xff"),
+		BYTES("\20\15\15\0\0\0\2\0\x81k\2\xdf\1\2\xff"),
+		BYTES("\22\2\1\1p\2\17\17\0\0\0\2\0\xe0\1s\3\xf1\1\2\3\xff"),
+		BYTES("\33\0\0\1\1\0\0\0\0\1\1\1g\0\0\0\0\0\0\1\1\1\1p\1\1i\1\1\0\0"),
+	};
+	const Slice answer =
+		slice_str("%2\r\n+a\r\n*2\r\n:1\r\n,inf\r\n$1\r\nb\r\n~3\r\n_\r\n#t\r\n=5\r\ntxt:x\r\n");
+
+	for (size_t i = 0; i < sizeof values / sizeof *values; i++) {
+		Items items = { 0 };
+		CollectionType type;
+
+		FUZZ_MUST(read_value(values[i], STRING_MAX, &type, &items));
+		buf_free(&items.bytes);
+		add_value(add, values[i]);
+	}
+	add_stream(add);
+	add(answer.data, answer.len);
+}
