@@ -79,7 +79,8 @@ subtest 'permissions' => sub {
 		for 'SORT app:set BY secret:w*', 'SORT_RO app:set GET secret:h*->f', 'SORT app:set GET secret:absent*',
 		'SINTER app:absent secret:set', 'SUNIONSTORE read:copy app:set', 'SDIFFSTORE app:copy app:set write:set',
 		'SMOVE app:set read:set 1', 'SMOVE read:set app:set 1', 'SADD write:set 1', 'SPOP read:set 5',
-		'PFMERGE app:hll secret:hll', 'HGET secret:w1 f';
+		'PFMERGE app:hll secret:hll', 'HGET secret:w1 f', 'PFADD read:hll a',
+		'SINTERSTORE read:absent app:absent';
 	is_deeply([ map { $c->call('SCARD', $_) } qw(app:set read:set app:copy) ], [ 2, 2, 2 ], '... and changes nothing');
 };
 is($node->stop, 0, 'the node stops');

@@ -85,6 +85,8 @@ change_first_key(RespClient *k, const RespRequest *r, Change change, const Union
 	Hll h;
 	Status st = read_hll(k, r->arg[1], &old, &error);
 
+	if (st == ST_OK) /* also if nothing changes */
+		st = rights_key(resp_internal(k, r->arg[1]), RIGHTS_OF_KEYS);
 	if (st != ST_OK)
 		return resp_refuse(k, st);
 	if (error != NULL)
