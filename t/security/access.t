@@ -149,6 +149,22 @@ push @{ $redis{rw} }, (map {"$_ q v"} qw(LPUSH RPUSH LPUSHX RPUSHX)), 'LINSERT q
 	'XAUTOCLAIM x g c 0 0', 'XGROUP DELCONSUMER x g c', 'XGROUP DESTROY x g';
 push @{ $redis{r} }, 'DUMP k';
 push @{ $redis{rw} }, 'KVD FILL filled list NEW ' . "\1\1v", 'RESTORE restored 0 ' . payload("\1\1\1v") . ' REPLACE';
+push @{ $redis{r} }, (map {"$_ h"} qw(HGETALL HKEYS HVALS HLEN HRANDFIELD)),
+	(map {"$_ h 0"} qw(HGET HMGET HEXISTS HSTRLEN HSCAN)), (map {"$_ s 0"} qw(SISMEMBER SMISMEMBER SSCAN)),
+	(map {"$_ s"} qw(SCARD SMEMBERS SRANDMEMBER SINTER SUNION SDIFF SORT SORT_RO)), 'SINTERCARD 1 s', 'PFCOUNT p',
+	'KVD VERIFY h';
+push @{ $redis{rw} }, (map {"$_ h f 1"} qw(HSET HMSET HSETNX HINCRBY HINCRBYFLOAT)), 'HDEL h none', 'SADD s 1 2 3',
+	'SREM s none', 'SPOP none', 'SMOVE none s 1', (map {"$_ stored s"} qw(SINTERSTORE SUNIONSTORE SDIFFSTORE)),
+	'SORT s STORE stored', 'PFADD p', 'PFMERGE p';
+push @{ $redis{r} }, 'ZCARD z', 'ZRANDMEMBER z', (map {"$_ z 0"} qw(ZSCORE ZMSCORE ZRANK ZREVRANK ZSCAN)),
+	(map {"$_ z 0 1"} qw(ZCOUNT ZRANGE ZREVRANGE ZRANGEBYSCORE ZREVRANGEBYSCORE)),
+	(map {"$_ z - +"} qw(ZLEXCOUNT ZRANGEBYLEX ZREVRANGEBYLEX)), (map {"$_ 1 z"} qw(ZUNION ZINTER ZDIFF ZINTERCARD)),
+	(map {"$_ g a a"} qw(GEOPOS GEOHASH GEODIST)), 'GEOSEARCH g FROMLONLAT 1 1 BYRADIUS 1 m',
+	(map { ("GEORADIUS$_ g 1 1 1 m", "GEORADIUSBYMEMBER$_ g a 1 m") } '', '_RO');
+push @{ $redis{rw} }, 'ZADD z 1 a', 'ZINCRBY z 1 a', 'ZREM z none', 'ZPOPMIN none', 'ZPOPMAX none',
+	'ZREMRANGEBYRANK z 8 9', 'ZREMRANGEBYSCORE z -2 -1', 'ZREMRANGEBYLEX z [y [z', 'ZRANGESTORE stored z 0 1',
+	(map {"$_ stored 1 z"} qw(ZUNIONSTORE ZINTERSTORE ZDIFFSTORE)), 'GEOADD g 1 1 a',
+	'GEOSEARCHSTORE stored g FROMLONLAT 1 1 BYRADIUS 1 m';
 # Nodes alone send these, with internal keys, which have the keyspace in front.
 my @internal = ([ "KVD VERSIONS \x01k", 'r' ], [ "KVD WATCHED \x01k 0", '' ]);
 
