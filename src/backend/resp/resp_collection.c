@@ -75,6 +75,7 @@ Status
 resp_replace(RespClient *k, Slice key, CollectionType type, Collection **c)
 {
 	KV_TRY(before_open(k, key));
+	KV_TRY(rights_key(resp_internal(k, key), RIGHTS_OF_KEYS)); /* also if the result is empty */
 	return op_collection_replace(&k->client, resp_internal(k, key), type, c);
 }
 
