@@ -8,23 +8,26 @@
 
 #include "types/tree.h"
 
+static inline const uint8_t *
+page_varint(const uint8_t *at, uint64_t *n)
+{
+	*n = *at & 0x7f;
+	for (int shift = 7; *at++ >= 0x80; shift += 7)
+		*n |= (uint64_t) (*at & 0x7f) << shift;
+	return at;
+}
+
 /* The item at an offset. Returns the offset of the next one. */
 static inline size_t
 page_item(const TreePage *p, size_t offset, TreeItem *item)
 {
-	const uint8_t *at = p->bytes.data + offset, *end = p->bytes.data + p->bytes.len;
-	uint64_t len = *at;
+	uint64_t len;
+	const uint8_t *at = page_varint(p->bytes.data + offset, &len);
 
-	at = len < 0x80 ? at + 1 : get_varint(at, end, &len);
 	item->key = slice_of(at, (size_t) len);
-	at += len;
-	len = *at;
-	at = len < 0x80 ? at + 1 : get_varint(at, end, &len);
+	at = page_varint(at + len, &len);
 	item->value = slice_of(at, (size_t) len);
-	at += len;
-	item->weight = *at;
-	at = item->weight < 0x80 ? at + 1 : get_varint(at, end, &item->weight);
-	return (size_t) (at - p->bytes.data);
+	return (size_t) (page_varint(at + len, &item->weight) - p->bytes.data);
 }
 
 /* Set `index` and `offset`. Returns the weight of the items before. */

@@ -145,7 +145,7 @@ pass_before(TreeCursor *c, int height, TreeBefore is_before, void *arg)
 		uint32_t step = left / 2 + 1;
 		size_t offset = p->offset;
 		uint64_t weight = 0;
-		TreeItem item;
+		TreeItem item = { 0 };
 		bool before;
 
 		for (uint32_t i = 0; i < step; i++) {

@@ -5,6 +5,7 @@
  */
 #include <math.h>
 
+#include "common/kv_assert.h"
 #include "zset_form.h"
 
 static Status
@@ -137,6 +138,7 @@ inline_walk(Collection *c, uint64_t first, uint64_t n, bool reverse, ElementVisi
 	if (!reverse)
 		return inline_each(c, first, n, visit, arg);
 	KV_TRY(zset_inline_entries(c, &all));
+	KV_ASSERT(all != NULL && first + n <= c->count);
 	for (uint64_t i = first + n; i > first; i--)
 		KV_TRY(visit(arg, &(Element){ .member = all[i - 1].member, .score = all[i - 1].score }));
 	return ST_OK;
@@ -221,6 +223,7 @@ inline_verify(Collection *c, uint64_t *parts)
 
 	*parts = 0;
 	KV_TRY(zset_inline_entries(c, &all));
+	KV_ASSERT(all != NULL);
 	for (uint64_t i = 0; i < c->count; i++) {
 		uint64_t rank;
 		double score;
