@@ -73,8 +73,8 @@ $c->checkpoint(compact => 1);
 subtest 'in a table' => sub { refused_everywhere('list:large') };
 all_intact('nothing has changed them');
 is_deeply([ map { value_of($_) } $r->ask([qw(RPUSH t a)], [qw(PERSIST t)], [qw(EXPIRE t 100 NX)], [qw(RPUSH t b)],
-	[qw(EXPIRE t 200)], [qw(RPUSH t c)], [qw(INCR t)], [qw(APPEND t x)], [qw(TTL t)], [qw(DEL t)]) ],
-	[ 1, 0, 1, 2, 1, 3, (substr WRONG, 1, -2) x 2, 200, 1 ], 'in the tail of the log');
+	[qw(EXPIREAT t 4000000000)], [qw(RPUSH t c)], [qw(INCR t)], [qw(APPEND t x)], [qw(EXPIRETIME t)], [qw(DEL t)]) ],
+	[ 1, 0, 1, 2, 1, 3, (substr WRONG, 1, -2) x 2, 4_000_000_000, 1 ], 'in the tail of the log');
 
 subtest 'no client sees a head or a part' => sub {
 	my $w = Kvd::Watch->start($node->client, prefix => '', previous => 1);
@@ -115,7 +115,7 @@ subtest 'commands on any key' => sub {
 	all_intact('COPY and RENAME', sub {"r$_[0]"});
 	fill($r, $_->[1], "r$_->[0]", 40, 31) for @KEYS;
 	all_intact('... leave the original alone');
-	is($r->call(qw(TTL rlist:large)), $r->call(qw(TTL list:large)), '... and keep the deadline');
+	is($r->call(qw(PEXPIRETIME rlist:large)), $r->call(qw(PEXPIRETIME list:large)), '... and keep the deadline');
 	$r->call('MOVE', $_->[0], 1) for @KEYS;
 	is($r->call('EXISTS', map { $_->[0] } @KEYS), 0, 'MOVE');
 	is($r->call(qw(SWAPDB 0 1)), 'OK', 'SWAPDB');

@@ -65,7 +65,7 @@ $r->call(qw(DEL more));
 say_why('other clients and the sweeper go on while a collection is staged');
 fill($r, 'list', 'source', 3000);
 wait_swept($node);
-$single->slow_disk($node, 150);
+$single->slow_disk($node, 400);
 my $sweeps = figure('collection.sweeps');
 start_staging(qw(COPY source copy));
 is($other->call(qw(EXISTS copy)), 0, 'nobody sees the copy early');
@@ -86,14 +86,14 @@ is(contents($r, 'busy'), expected('list', $r->call(qw(LLEN busy))), '... with wh
 $other->call(qw(SELECT 1));
 $other->call('MSET', map { ("string$_", 1) } 0 .. 1000);
 $r->call(qw(SELECT 1));
-$single->slow_disk($node, 150);
+$single->slow_disk($node, 400);
 start_staging('RPUSH', 'flushed', map {"e$_"} 1 .. 3000);
 is($other->call('FLUSHDB'), 'OK', 'FLUSHDB deletes the lease and the parts so far');
 $single->slow_disk($node, 0);
 is($r->answer . contents($r, 'flushed'), ":3000\r\n" . expected('list', 3000), '... so the build begins again');
 $r->call(qw(SELECT 0));
 
-$single->slow_disk($node, 150);
+$single->slow_disk($node, 400);
 start_staging(qw(RENAME source lost));
 $single->kill9($node);
 $single->slow_disk($node, 0);

@@ -8,6 +8,7 @@
 #include <inttypes.h>
 
 #include "backup/moment.h"
+#include "redis_batch.h"
 #include "restore_sources.h"
 
 /* Options in the order of the command's table. */
@@ -20,10 +21,11 @@ typedef struct Restoring {
 	kv_client *to;
 	kv_bytes prefix, as;
 	kv_batch *batch;
+	RedisBatch pieces; /* of collections */
 	Buf key;
 	bool alone;   /* keys may be on several shards: each is written by itself */
 	bool replace; /* what is there goes when the first copy has something to bring */
-	uint64_t keys, leased;
+	uint64_t keys, collections, leased;
 } Restoring;
 
 static int
@@ -36,9 +38,20 @@ flush(Restoring *r)
 	return code;
 }
 
+static int
+copy_collection(Restoring *r, kv_iter *it, const kv_item *item)
+{
+	/* The batch may begin with the deletion of what is there. */
+	int code = r->collections++ == 0 ? flush(r) : KV_OK;
+
+	if (code != KV_OK)
+		return code;
+	return batch_copy_collection(&r->pieces, it, item, slice_buf(&r->key), (Expiry){ .ms = item->ttl_ms });
+}
+
 /* The key with the other prefix. */
 static int
-copy_item(Restoring *r, const kv_item *item)
+copy_item(Restoring *r, kv_iter *it, const kv_item *item)
 {
 	kv_write_options o = { .ttl_ms = item->ttl_ms };
 	kv_bytes key;
@@ -51,6 +64,8 @@ copy_item(Restoring *r, const kv_item *item)
 	KV_TRY(buf_append(&r->key, (const char *) item->key.data + r->prefix.len, item->key.len - r->prefix.len));
 	key = (kv_bytes){ r->key.data, r->key.len };
 	r->keys++;
+	if (kv_iter_collection(it)->type != KV_TYPE_STRING)
+		return copy_collection(r, it, item);
 	if (r->alone)
 		return kv_put(r->to, key, item->value, &o, NULL);
 	code = kv_batch_put(r->batch, key, item->value, &o);
@@ -103,6 +118,8 @@ copy_all(Restoring *r, kv_client *from)
 	kv_iter *it;
 	int code = kv_scan_attributes(from, &o, &it);
 
+	if (code == KV_OK)
+		kv_iter_set_typed(it);
 	while (code == KV_OK && (code = kv_iter_next(it, &item)) == KV_OK) {
 		if (kv_iter_attributes(it)->lease != 0) {
 			r->leased++;
@@ -111,10 +128,12 @@ copy_all(Restoring *r, kv_client *from)
 		if (r->keys == 0 && !ctl_interrupted)
 			code = make_room(r);
 		if (code == KV_OK)
-			code = copy_item(r, &item);
+			code = copy_item(r, it, &item);
 	}
 	kv_iter_free(it);
-	return code == KV_NOT_FOUND ? flush(r) : code;
+	if (code == KV_NOT_FOUND && (code = flush(r)) == KV_OK)
+		code = batch_send(&r->pieces);
+	return code;
 }
 
 static int
@@ -200,6 +219,7 @@ run_restore(Ctl *ctl, const Args *a)
 	r.to = ctl_client(ctl, &code);
 	if (r.to == NULL)
 		return code;
+	r.pieces.client = r.to;
 	r.prefix = *prefix;
 	r.as = *as;
 	r.alone = kv_shards(r.to, 0, &m) == KV_OK && m.self != 0;
@@ -211,6 +231,7 @@ run_restore(Ctl *ctl, const Args *a)
 	code = r.replace ? KV_OK : make_room(&r); /* before the long part */
 	code = code == KV_OK ? restore_from(&r, &wish) : ctl_fail_hint(ctl, code, "");
 	kv_batch_free(r.batch);
+	batch_free(&r.pieces);
 	buf_free(&r.key);
 	if (code == EXIT_DONE)
 		output_fact(&ctl->out, "keys", CELL_OF_U64(r.keys), NULL);

@@ -180,9 +180,9 @@ filling_add(void *filling, const Item *item)
 }
 
 Status
-batch_copy_collection(RedisBatch *b, kv_iter *it, const kv_item *item, Expiry expiry)
+batch_copy_collection(RedisBatch *b, kv_iter *it, const kv_item *item, Slice key, Expiry expiry)
 {
-	Filling f = { .batch = b, .key = slice_kv(item->key), .type = kv_iter_collection(it)->type };
+	Filling f = { .batch = b, .key = key, .type = kv_iter_collection(it)->type };
 	kv_elements *elements;
 	Item next;
 	Status st = (Status) kv_iter_elements(it, item, &elements);

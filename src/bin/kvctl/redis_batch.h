@@ -50,7 +50,8 @@ typedef struct Filling {
 /* An ItemVisit. */
 KV_CHECK Status filling_add(void *filling, const Item *item);
 KV_CHECK Status filling_end(Filling *f, Expiry expiry);
-/* Copy the collection that a typed scan has just given as `item`, perhaps from another server. */
-KV_CHECK Status batch_copy_collection(RedisBatch *b, kv_iter *it, const kv_item *item, Expiry expiry);
+/* Copy the collection that a typed scan has just given as `item`, perhaps from another server, to `key`. */
+KV_CHECK Status batch_copy_collection(RedisBatch *b, kv_iter *it, const kv_item *item, Slice key,
+									  Expiry expiry);
 
 #endif
