@@ -325,6 +325,7 @@ install-documents:
 	install -m 644 README.md CONTRIBUTING.md LICENSE $(DOCS)/
 	install -m 644 doc/*.md doc/*.png $(DOCS)/doc/
 	install -m 644 contrib/monitoring/* $(DOCS)/contrib/monitoring/
+	install -m 755 contrib/etcd-export $(DOCS)/contrib/
 	install -m 644 contrib/container/* $(DOCS)/contrib/container/
 
 # Folders that other programs share are left in place.

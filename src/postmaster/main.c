@@ -35,6 +35,7 @@ typedef struct Arguments {
 	const char *restore; /* folder; NULL: nothing is restored */
 	Wish wish;
 	bool hash;           /* of what is restored */
+	const char *import;  /* file of --import-etcd; NULL: nothing is imported */
 } Arguments;
 
 static const char help_text[] =
@@ -43,6 +44,7 @@ static const char help_text[] =
 	"usage: kvd -D DIR [-p PORT] [-c NAME=VALUE]... [--cluster-init | --join] [--init-only]\n"
 	"       kvd -D DIR --check | --config | --recover-alone [--yes]\n"
 	"       kvd -D DIR --restore FOLDER [--time TIME | --lsn N | --backup ID]\n"
+	"       kvd -D DIR --import-etcd FILE\n"
 	"       kvd --make-secret FILE\n"
 	"\n"
 	"  -D DIR          data directory; kvd creates it if it does not exist\n"
@@ -64,6 +66,7 @@ static const char help_text[] =
 	"  --apart         with --restore: restore one shard alone, to inspect it while the others are running\n"
 	"  --anyway        like --apart, and allow a time during a handover between shards\n"
 	"  --hash          with --restore: print the hash of the contents, as kvctl cluster check does\n"
+	"  --import-etcd FILE  make the data directory DIR from the output of etcd-export, then end\n"
 	"  --make-secret FILE  make a secret for the nodes of a cluster, for the setting peer_secret_file\n"
 	"  --help          print this text\n"
 	"  --version       print the version, and which optional features this build has\n"
@@ -181,6 +184,8 @@ check_modes(const Arguments *a)
 	if (a->cluster_init + a->join + a->check + a->show_config + a->recover_alone + (a->restore != NULL) > 1)
 		usage("--cluster-init and --join are for the first start of a node: use only one of them, and no --check, "
 		      "--config, --recover-alone or --restore", "");
+	if (a->import != NULL && modes + a->cluster_init + a->join > 0)
+		usage("--import-etcd works only with -D and -c", "");
 	if ((a->hash || a->wish.anyway || a->wish.apart) && a->restore == NULL)
 		usage("--hash, --apart and --anyway work with --restore only", "");
 	if (a->yes && !a->recover_alone)
@@ -211,6 +216,10 @@ parse(int argc, char **argv, Arguments *a)
 		} else if (strcmp(s, "--restore") == 0 || strcmp(s, "--backup") == 0 || strcmp(s, "--time") == 0 ||
 		           strcmp(s, "--lsn") == 0) {
 			parse_restore(argc, argv, &i, a);
+		} else if (strcmp(s, "--import-etcd") == 0) {
+			if (++i == argc)
+				usage("a value is missing after ", s);
+			a->import = argv[i];
 		} else if (strcmp(s, "--make-secret") == 0) {
 			make_secret(i + 1 < argc ? argv[i + 1] : NULL);
 		} else if (strcmp(s, "--help") == 0) {
@@ -465,8 +474,9 @@ check_backup(const Arguments *a)
 	must(child_enter_dir(from, from, sizeof from));
 }
 
+/* Fill a new directory from a backup, or from an export of etcd. */
 static int
-restore(const char *dir, bool hash)
+restore(const Arguments *a, const char *dir)
 {
 	refuse_used(dir);
 	must(config_load(".", false, NULL));
@@ -475,7 +485,7 @@ restore(const char *dir, bool hash)
 	worker_apply_settings();
 	must(access_check(dir));
 	must(lock_take(dir));
-	must(restore_do(dir, hash));
+	must(a->import != NULL ? import_do(dir) : restore_do(dir, a->hash));
 	return proc_output_end("kvd", 0, EXIT_FATAL);
 }
 
@@ -528,10 +538,13 @@ main(int argc, char **argv)
 		must(config_apply(slice_of(NULL, 0), slice_of(NULL, 0), false, NULL));
 		return print_config();
 	}
-	if (a.restore != NULL) {
-		check_backup(&a);
+	if (a.restore != NULL || a.import != NULL) {
+		if (a.import != NULL)
+			must(import_check(a.import));
+		else
+			check_backup(&a);
 		enter(a.dir, dir, sizeof dir);
-		return restore(dir, a.hash);
+		return restore(&a, dir);
 	}
 	if (a.show_config || a.check || a.recover_alone)
 		enter_existing(a.dir, a.check ? "--check" : a.show_config ? "--config" : "--recover-alone", dir,

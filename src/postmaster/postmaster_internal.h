@@ -111,6 +111,12 @@ KV_CHECK Status restore_check(const char *repo, const Wish *wish);
  */
 KV_CHECK Status restore_do(const char *shown, bool hash);
 
+/* ---- import.c: kvd --import-etcd */
+/* Open the file, and read all of it. BAD_REQUEST says what is wrong with it. */
+KV_CHECK Status import_check(const char *path);
+/* Into this directory, which holds nothing yet; after import_check(). REQUIRES the lock. shown: its name. */
+KV_CHECK Status import_do(const char *shown);
+
 /* ---- await_network.c: wait a while for addresses to listen on that this machine does not have yet */
 void await_network(void);
 

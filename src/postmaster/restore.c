@@ -90,7 +90,7 @@ restore_pending(void)
 	KV_TRY(fs_close(fd));
 	return status_fail(
 		ST_BUSY, "a restore into this directory was interrupted or refused: run kvd --restore again, or "
-				 "remove the directory");
+				 "--import-etcd if it was an import, or remove the directory");
 }
 
 static Status

@@ -358,3 +358,18 @@ static const PbField proclaim_request[] = {
 	{ MEMBER(2, BYTES, LockRequest, value) },
 };
 const PbMessage pb_proclaim_request = TABLE(proclaim_request, sizeof(LockRequest));
+
+/* ---- what etcdctl prints. It is only read as JSON, so the numbers are this table's own. */
+
+static const PbField export_header[] = { { MEMBER(1, INT64, ExportLine, revision) } };
+const PbMessage pb_export_header = TABLE(export_header, sizeof(ExportLine));
+
+static const PbField export_line[] = {
+	{ MEMBER(1, MESSAGE, ExportLine, header), .message = &pb_export_header },
+	{ MEMBER(2, MESSAGE, ExportLine, kvs), LIST, .message = &pb_key_value },
+	{ MEMBER(3, INT64, ExportLine, count) },
+	{ RENAMED(4, INT64, "id", ExportLine, lease) },
+	{ MEMBER(5, INT64, ExportLine, ttl) },
+	{ RENAMED(6, INT64, "granted-ttl", ExportLine, granted_ttl) },
+};
+const PbMessage pb_export_line = TABLE(export_line, sizeof(ExportLine));

@@ -6,7 +6,7 @@
 #ifndef BACKEND_ETCD_MESSAGES_H
 #define BACKEND_ETCD_MESSAGES_H
 
-#include "common/protobuf.h"
+#include "backend/etcd_export.h"
 
 /* ---- in many messages */
 
@@ -14,11 +14,6 @@
 enum { RESPONSE_HEADER = 1 };
 enum { HEADER_CLUSTER_ID = 1, HEADER_MEMBER_ID, HEADER_REVISION, HEADER_RAFT_TERM };
 enum { KV_KEY = 1, KV_CREATE_REVISION, KV_MOD_REVISION, KV_VERSION, KV_VALUE, KV_LEASE };
-
-typedef struct KeyValue {
-	Slice key, value;
-	int64_t create_revision, mod_revision, version, lease;
-} KeyValue;
 
 extern const PbMessage pb_empty, pb_header_only, pb_key_value;
 
@@ -174,5 +169,9 @@ enum { LEADER_KEY_NAME = 1, LEADER_KEY_KEY, LEADER_KEY_REV, LEADER_KEY_LEASE };
 
 extern const PbMessage pb_lock_request, pb_lock_response, pb_unlock_request, pb_campaign_request,
 	pb_campaign_response, pb_leader_key, pb_leader_request, pb_leader_response, pb_proclaim_request;
+
+/* ---- what etcdctl prints; both fill an ExportLine */
+
+extern const PbMessage pb_export_line, pb_export_header;
 
 #endif

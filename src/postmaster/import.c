@@ -1,0 +1,337 @@
+/*
+ * import.c - kvd --import-etcd: an export of etcd becomes a new data directory.
+ *
+ * Offline. The file is read twice: first to check it and to learn its leases, then to write the keys and leases into
+ * the log. As in a restore, the log is then replayed into tables, and the versions jump beyond etcd's revision
+ * (jump.c). So history begins after the import, and watchers of old revisions list again. kvd.control is written last.
+ */
+#include <inttypes.h>
+#include <stdio.h>
+
+#include "backend/etcd_export.h"
+#include "backend/first_auth.h"
+#include "common/config.h"
+#include "common/key_table.h"
+#include "ipc/logclock.h"
+#include "ipc/procslot.h"
+#include "port/clock.h"
+#include "port/config_files.h"
+#include "port/fs.h"
+#include "postmaster_internal.h"
+#include "replication/votefile.h"
+#include "storage/history.h"
+#include "storage/lease.h"
+#include "storage/level.h"
+#include "storage/transfer.h"
+
+#define PIECE 1048576 /* bytes of the file that are read, and of a record that are written, at once */
+#define RECORD_OPS 4096
+#define WRITE_MS 600000
+#define REVISION_MAX (INT64_C(1) << 50)
+
+typedef struct KnownLease {
+	Slice key; /* the bytes of the id */
+	int64_t id, ttl;
+} KnownLease;
+
+static struct {
+	const char *path;
+	int fd;
+	Control control;
+	KeyTable leases; /* those that live */
+	uint64_t revision, announced;
+	Lsn jump;
+} todo = { .leases.entry_size = sizeof(KnownLease) };
+
+/* ---- reading the file */
+
+typedef struct Pass {
+	Status (*key)(struct Pass *p, const KeyValue *kv); /* NULL: the first pass */
+	uint64_t line, keys, left_out;
+	Buf text, memory;
+	Buf last; /* key */
+	Buf body; /* of the next record */
+	uint32_t ops;
+} Pass;
+
+static Status
+note_lease(const ExportLine *line)
+{
+	KnownLease *lease;
+
+	if (line->ttl < 0)
+		return ST_OK;
+	if (line->granted_ttl <= 0 || line->granted_ttl > (int64_t) (LEASE_TTL_MAX_MS / 1000))
+		return status_fail(ST_BAD_REQUEST, "lease %" PRIx64 " has an impossible TTL", (uint64_t) line->lease);
+	lease = key_table_entry(&todo.leases, slice_of(&line->lease, sizeof line->lease));
+	if (lease == NULL)
+		return ST_OUT_OF_MEMORY;
+	lease->id = line->lease;
+	lease->ttl = line->granted_ttl;
+	return ST_OK;
+}
+
+static Status
+note_page(const ExportLine *page)
+{
+	if (page->revision > REVISION_MAX)
+		return status_fail(ST_BAD_REQUEST, "the revision is too high for kvd");
+	if (todo.revision == 0)
+		todo.announced = (uint64_t) page->count;
+	if ((uint64_t) page->revision > todo.revision)
+		todo.revision = (uint64_t) page->revision;
+	return ST_OK;
+}
+
+/* A page may begin with keys that the one before has had. */
+static Status
+read_keys(Pass *p, ExportLine *page)
+{
+	KeyValue kv;
+	Status st;
+
+	while ((st = export_next_key(page, &kv)) == ST_OK) {
+		if (slice_cmp(kv.key, slice_buf(&p->last)) <= 0)
+			continue;
+		if (kv.key.len > (kv.lease != 0 ? LEASE_KEY_MAX : KV_KEY_MAX) || kv.value.len > KV_VALUE_MAX)
+			return status_fail(ST_BAD_REQUEST,
+							   "a key of %zu bytes with a value of %zu bytes is too large for kvd",
+							   kv.key.len, kv.value.len);
+		KV_TRY(buf_set(&p->last, kv.key));
+		p->keys++;
+		if (p->key != NULL)
+			KV_TRY(p->key(p, &kv));
+	}
+	return st == ST_NOT_FOUND ? ST_OK : st;
+}
+
+static Status
+read_line(Pass *p)
+{
+	ExportLine line;
+
+	p->line++;
+	if (p->text.len == 0)
+		return ST_OK;
+	KV_TRY(export_read_line(slice_buf(&p->text), &p->memory, &line));
+	buf_clear(&p->text);
+	if (p->key == NULL)
+		KV_TRY(line.header.data != NULL ? note_page(&line) : note_lease(&line));
+	return read_keys(p, &line);
+}
+
+/* The piece continues the line in Pass.text. An empty one is the end of the file. */
+static Status
+read_piece(Pass *p, Slice piece)
+{
+	if (piece.len == 0)
+		return read_line(p);
+	for (const uint8_t *end; (end = memchr(piece.data, '\n', piece.len)) != NULL;) {
+		size_t len = (size_t) (end - piece.data);
+
+		KV_TRY(buf_append(&p->text, piece.data, len));
+		KV_TRY(read_line(p));
+		piece = slice_of(end + 1, piece.len - len - 1);
+	}
+	return buf_append_slice(&p->text, piece);
+}
+
+static Status
+read_file(Pass *p)
+{
+	Buf piece = { 0 };
+	Status st = buf_reserve(&piece, PIECE);
+
+	for (uint64_t at = 0; st == ST_OK; at += piece.len) {
+		st = fs_pread(todo.fd, piece.data, PIECE, at, &piece.len);
+		if (st == ST_OK)
+			st = read_piece(p, slice_buf(&piece));
+		if (piece.len == 0)
+			break;
+	}
+	buf_free(&piece);
+	buf_free(&p->text);
+	buf_free(&p->memory);
+	buf_free(&p->last);
+	return st == ST_BAD_REQUEST ? status_prefix(st, "%s, line %" PRIu64, todo.path, p->line) : st;
+}
+
+Status
+import_check(const char *path)
+{
+	Pass p = { 0 };
+
+	todo.path = path;
+	KV_TRY(fs_open(path, FS_READ, &todo.fd));
+	KV_TRY(read_file(&p));
+	if (todo.revision == 0)
+		return status_fail(ST_BAD_REQUEST, "%s has no output of \"etcdctl get\": make it with etcd-export",
+						   path);
+	if (p.keys != todo.announced)
+		return status_fail(ST_BAD_REQUEST,
+						   "%s has %" PRIu64 " keys, but its first page counts %" PRIu64
+						   ": export again, with all pages at one revision",
+						   path, p.keys, todo.announced);
+	return ST_OK;
+}
+
+/* ---- writing the log */
+
+static Status
+write_record(Pass *p)
+{
+	Lsn version;
+
+	if (p->ops > 0)
+		KV_TRY(kvstore_write(wal_generation(), &p->body, p->ops, ACK_QUORUM, WRITE_MS, false, &version));
+	buf_clear(&p->body);
+	p->ops = 0;
+	return ST_OK;
+}
+
+static Status
+make_room(Pass *p, size_t bytes)
+{
+	return p->ops == RECORD_OPS || p->body.len + bytes > PIECE ? write_record(p) : ST_OK;
+}
+
+/* This process is the only writer, so it knows the entry's version. The distance counts modulo 2^64. */
+static Status
+write_key(Pass *p, const KeyValue *kv)
+{
+	static const uint8_t space = KEYSPACE_USER;
+	static Buf key;
+	uint8_t given[OP_GIVEN_SIZE];
+	Op op = { .kind = OP_PUT, .value = kv->value };
+
+	if (kv->lease != 0 && key_table_find(&todo.leases, slice_of(&kv->lease, sizeof kv->lease)) == NULL) {
+		p->left_out++;
+		return ST_OK;
+	}
+	KV_TRY(make_room(p, kv->key.len + kv->value.len));
+	KV_TRY(buf_set(&key, slice_of(&space, 1)));
+	KV_TRY(buf_append_slice(&key, kv->key));
+	op.key = slice_buf(&key);
+	op_give_attributes(&op,
+					   &(Attributes){ .distance = wal_inserted() + p->ops - (uint64_t) kv->mod_revision,
+									  .created = (uint64_t) kv->create_revision,
+									  .counter = (uint64_t) kv->version,
+									  .lease = (uint64_t) kv->lease },
+					   given);
+	p->ops++;
+	return op_encode(&p->body, &op);
+}
+
+static Status
+write_leases(Pass *p)
+{
+	for (size_t i = 0; i < todo.leases.n; i++) {
+		const KnownLease *lease = key_table_at(&todo.leases, i);
+		LeaseChange grant = { .action = LEASE_GRANT,
+							  .id = (uint64_t) lease->id,
+							  .ttl_ms = (uint64_t) lease->ttl * 1000 };
+
+		KV_TRY(make_room(p, 0));
+		KV_TRY(lease_encode_change(&p->body, &grant, 0));
+		p->ops++;
+	}
+	return write_record(p);
+}
+
+static Status
+open_log(void)
+{
+	Lsn start, end;
+	Vote vote;
+
+	KV_TRY(votefile_read(todo.control.node_incarnation, &vote));
+	vote.term++;
+	KV_TRY(votefile_write(&vote));
+	kvstore_set_level(LEVEL_NEWEST);
+	wal_set_alone_limit(UINT64_MAX);
+	logclock_begin_term(0, clock_wall_ms());
+	KV_TRY(wal_begin_term(vote.term, logclock_now(), &start, &end));
+	wal_open_gate();
+	return history_insert_beginning(wal_generation(), &end);
+}
+
+static Status
+write_all(void)
+{
+	Pass p = { .key = write_key };
+	Status st;
+
+	KV_TRY(open_log());
+	st = read_file(&p);
+	if (st == ST_OK) /* they come last, so the import takes nothing of their TTL */
+		st = write_leases(&p);
+	buf_free(&p.body);
+	KV_TRY(st);
+	printf("imported %" PRIu64 " keys and %zu leases, as of revision %" PRIu64 "\n", p.keys - p.left_out,
+		   todo.leases.n, todo.revision);
+	if (p.left_out > 0)
+		printf("left out %" PRIu64 " keys whose leases have ended, or are not in the file\n", p.left_out);
+	fflush(stdout);
+	return ST_OK;
+}
+
+/* ---- all of it */
+
+static Status
+begin_anew(void *arg)
+{
+	(void) arg;
+	KV_TRY(shmem_create(&todo.control));
+	procslot_attach(PROC_REPLAY, PROC_REPLAY);
+	return wal_restart_without(todo.jump);
+}
+
+static Status
+raise_versions(void)
+{
+	TransferSum tables;
+
+	KV_TRY(transfer_tables_end(&tables));
+	KV_TRY(jump_target(&todo.control, tables.flushed > todo.revision ? tables.flushed : todo.revision, 0,
+					   &todo.jump));
+	KV_TRY(jump_tables(&todo.control, todo.jump));
+	return jump_stage("beginning a new log", begin_anew, NULL);
+}
+
+static Status
+import_all(void)
+{
+	KV_TRY(first_auth_check());
+	KV_TRY(control_make(&todo.control, (uint32_t) config.wal_segment_size));
+	KV_TRY(initdir_make_marker(RESTORE_MARKER));
+	KV_TRY(initdir_sweep());
+	KV_TRY(config_write_sample_file("."));
+	KV_TRY(first_auth_keep());
+	KV_TRY(votefile_create(todo.control.node_incarnation));
+	KV_TRY(kvstore_create(&todo.control));
+	KV_TRY(jump_replay(&todo.control, write_all));
+	KV_TRY(raise_versions());
+	KV_TRY(fs_sync_dir("."));
+	KV_TRY(fs_give_to_owner("."));
+	KV_TRY(control_write(&todo.control));
+	return fs_give_to_owner(".");
+}
+
+Status
+import_do(const char *shown)
+{
+	Status st = import_all();
+
+	if (st != ST_OK)
+		return status_prefix(
+			st,
+			"%s is incomplete, and no server starts there; once the cause is gone, run the same "
+			"command again. The cause",
+			shown);
+	KV_TRY(initdir_tidy());
+	printf("made %s, as a new cluster of one node.\n"
+		   "  start it:    kvctl start -D %s\n"
+		   "  other nodes: they join with empty directories: kvctl cluster add (doc/cluster.md)\n",
+		   shown, shown);
+	return ST_OK;
+}
