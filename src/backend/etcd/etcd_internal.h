@@ -74,7 +74,7 @@ bool keys_contain(Keys k, Slice key);
 KeyRange keys_range(Keys k);
 /* DENIED, LOGIN_NEEDED. wanted: Right bits. action: for the audit log, which gets a refusal. */
 KV_CHECK Status keys_check_rights(Client *c, Keys k, unsigned wanted, const char *action);
-/* REQUIRES a read. As op_get(), or as op_peek_internal(); a collection is no error. */
+/* REQUIRES a read. As op_get_any(), or without the value as op_peek_internal(). */
 KV_CHECK Status keys_get(Client *c, Slice key, bool with_value, Entry *out);
 /* REQUIRES a read, which may be renewed. Visit all entries, or those until the visitor stops. */
 KV_CHECK Status keys_walk(Client *c, Keys k, bool with_values, ScanVisit visit, void *arg);

@@ -21,8 +21,8 @@ KeyRange
 keys_range(Keys k)
 {
 	if (keys_are_unbounded(k))
-		return (KeyRange){ .start = k.key, .unbounded = true };
-	return (KeyRange){ .start = k.key, .end = k.end };
+		return (KeyRange){ .start = k.key, .unbounded = true, .heads = true };
+	return (KeyRange){ .start = k.key, .end = k.end, .heads = true };
 }
 
 Status
@@ -46,7 +46,7 @@ Status
 keys_get(Client *c, Slice key, bool with_value, Entry *out)
 {
 	KV_TRY(op_key_copy(key, &c->key, &key));
-	KV_TRY(with_value ? op_get_internal(c, key, out) : op_peek_internal(c, key, out));
+	KV_TRY(with_value ? op_get_any(c, key, out) : op_peek_internal(c, key, out));
 	out->key = key;
 	return ST_OK;
 }

@@ -46,8 +46,6 @@ step_range(Call *call)
 		w.out = call_reply_buffer(call);
 	else
 		KV_TRY(begin_range(call, &s->listing, &w));
-	if (w.out == NULL)
-		return ST_OK; /* it is suspended */
 	s->begun = true;
 	KV_TRY(listing_continue(call, &s->listing, &w, &done));
 	if (!done)

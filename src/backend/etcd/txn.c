@@ -28,7 +28,7 @@ list_past(Call *call, TxnState *t, const Step *s)
 	}
 	listing_put_count(&t->listing, &w);
 	listing_free(&t->listing);
-	return w.status;
+	return call->client->snapshot.time_behind ? history_too_old() : w.status; /* the floor has passed it */
 }
 
 /*
@@ -198,7 +198,6 @@ Status
 step_txn(Call *call)
 {
 	TxnState *t = call->state;
-	bool writes;
 
 	if (call->written != 0)
 		t->revision = call->written;
@@ -210,8 +209,8 @@ step_txn(Call *call)
 	}
 	if (t->reads)
 		KV_TRY(begin_read(call, t));
-	KV_TRY(txn_plan(call, t, &writes));
-	return writes ? ST_OK : answer(call, t);
+	KV_TRY(txn_plan(call, t));
+	return answer(call, t);
 }
 
 void

@@ -55,10 +55,7 @@ txn_steps(const TxnState *t, uint32_t *n)
 
 /* txn_parse.c: fill in the steps, and check them and the client's permissions. */
 KV_CHECK Status txn_parse(Call *call, TxnState *t);
-/*
- * txn_plan.c: REQUIRES a read of now if TxnState.reads is set. Choose the path. If that writes, *writes is set and the
- * call is suspended.
- */
-KV_CHECK Status txn_plan(Call *call, TxnState *t, bool *writes);
+/* txn_plan.c: choose the path; suspends if that writes. REQUIRES a read of now if TxnState.reads is set. */
+KV_CHECK Status txn_plan(Call *call, TxnState *t);
 
 #endif

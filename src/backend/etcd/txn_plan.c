@@ -409,15 +409,14 @@ write_group(Plan *p, RangeCheck *check)
 }
 
 Status
-txn_plan(Call *call, TxnState *t, bool *writes)
+txn_plan(Call *call, TxnState *t)
 {
 	Plan p = { .call = call, .txn = t };
 	RangeCheck check = { 0 };
-	Status st;
+	bool writes = false;
+	Status st = plan_steps(&p, &writes);
 
-	*writes = false;
-	st = plan_steps(&p, writes);
-	if (st == ST_OK && *writes)
+	if (st == ST_OK && writes)
 		st = write_group(&p, &check);
 	range_check_free(&check);
 	buf_free(&p.writes);

@@ -10,6 +10,7 @@
 #include <stdlib.h>
 
 #include "backend/audit.h"
+#include "backend/counters.h"
 #include "common/process_local.h"
 #include "port/clock.h"
 
@@ -45,6 +46,7 @@ forget_watcher(WatchState *s, Watcher *w)
 	pass_leave(w);
 	s->notified -= w->progress_notify;
 	watchers_open--;
+	count_etcd_watches(-1);
 	free(w);
 }
 
@@ -151,6 +153,7 @@ make_watcher(WatchState *s, const WatchCreate *q, Watcher **out)
 	if (w->progress_notify && s->notified++ == 0)
 		s->notify_ns = clock_mono_ns() + NOTIFY_NS;
 	watchers_open++;
+	count_etcd_watches(1);
 	return ST_OK;
 }
 
