@@ -51,6 +51,7 @@ It is C<partial> if it covers only a part of a range. Where such an answer ends 
 use strict;
 use warnings;
 use Kvd::Crossing::Binary;
+use Kvd::Crossing::Etcd;
 use Kvd::Crossing::Http;
 use Kvd::Crossing::Redis;
 
@@ -59,7 +60,7 @@ sub all
 {
 	my ($site) = @_;
 	my @rows = ([ 4, Kvd::Crossing::Redis->new(2, $site) ], [ 3, Kvd::Crossing::Redis->new(3, $site) ],
-		[ 2, Kvd::Crossing::Binary->new ], [ 1, Kvd::Crossing::Http->new ]);
+		[ 2, Kvd::Crossing::Binary->new ], [ 1, Kvd::Crossing::Http->new ], [ 1, Kvd::Crossing::Etcd->new ]);
 	$_->[1]{weight} = $_->[0] for @rows;
 	return map { $_->[1] } @rows;
 }
