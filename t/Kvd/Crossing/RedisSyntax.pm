@@ -27,7 +27,7 @@ my %TYPES_OF = (sort => [qw(list set zset)], sort_ro => [qw(list set zset)], geo
 # Each of the other scripts reads its key first. Two go on to a hidden key that the request does not name.
 my $READ = "redis.call('exists', KEYS[1])";
 my @LUA = map {"$READ $_"} "return redis.pcall('get', KEYS[1])",
-	"redis.call('set', KEYS[1], ARGV[1]) return redis.pcall('incr', KEYS[1])",
+	"redis.call('set', KEYS[1], ARGV[1]) return {redis.pcall('incr', KEYS[1])}",
 	"return {pcall(redis.call, 'get', '" . HIDDEN . "1')}", "return redis.pcall('set', '" . HIDDEN . "2', ARGV[1])";
 
 # The same as the functions f0, f1 ... of a library, which every server has.
