@@ -113,12 +113,10 @@ flags_at(lua_State *L, int list)
 static void
 take_named(lua_State *L, ScriptFunction *f)
 {
-	const char *key = lua_type(L, -2) == LUA_TSTRING ? lua_tostring(L, -2) : NULL;
+	const char *key = lua_type(L, -2) == LUA_TSTRING ? lua_tostring(L, -2) : "";
 	bool is_text = lua_type(L, -1) == LUA_TSTRING;
 
-	if (key == NULL) {
-		raise_error(L, "unknown argument given to redis.register_function");
-	} else if (strcmp(key, "function_name") == 0) {
+	if (strcmp(key, "function_name") == 0) {
 		if (!is_text)
 			raise_error(L, "function_name argument given to redis.register_function must be a string");
 		f->name = string_at(L, -1);
