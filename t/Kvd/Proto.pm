@@ -153,7 +153,8 @@ sub parse_history
 	my ($floor, $next, $count) = unpack 'Q<Q<V', take(\$p, \$at, 24);
 	for (1 .. $count) {
 		my ($kind, $size, %e);
-		($kind, $size, @e{qw(version time expires)}) = unpack 'VVQ<3', take(\$p, \$at, 32);
+		($kind, my $type, $size, @e{qw(version time expires)}) = unpack 'CCx2VQ<3', take(\$p, \$at, 32);
+		($e{type}, $e{count}, $size) = ($type, $size, 0) if $type;
 		$e{kind} = (undef, qw(put delete expire))[$kind] // die "answer to HISTORY has the kind $kind\n";
 		push @events, { %e, value => take(\$p, \$at, $size) };
 	}

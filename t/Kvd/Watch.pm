@@ -61,11 +61,13 @@ sub take
 sub parse_item
 {
 	my ($p) = @_;
-	my (%item, $kind, $flags, $k, $v, @zeros);
-	($kind, $item{reason}, $flags, $zeros[0], $k, $v, $zeros[1], @item{qw(version deadline)}) =
+	my (%item, $kind, $flags, $k, $v);
+	($kind, $item{reason}, $flags, $item{type}, $k, $v, @item{qw(count version deadline)}) =
 		unpack 'C4V3Q<2', take($p, 32);
 	$item{kind} = $KINDS[$kind] // die "an item has the kind $kind\n";
-	die "an item has unknown flags, or bytes that are not zero\n" if $flags > 3 || grep {$_} @zeros;
+	die "an item has unknown flags\n" if $flags > 3;
+	die "an item has the type $item{type}, $item{count} elements and $v bytes\n"
+		if $item{type} > 5 || ($item{type} ? $v : $item{count});
 	@item{qw(revision created counter lease)} = unpack 'Q<4', take($p, 32) if $flags & 2;
 	return { %item, has_previous => $flags & 1, key => take($p, $k), value => take($p, $v) };
 }
