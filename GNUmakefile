@@ -45,6 +45,9 @@ LDFLAGS_KVD += -fsanitize=$(SANITIZE)
 ifneq ($(findstring thread,$(SANITIZE)),)
 CFLAGS_KVD += -Wno-tsan # fences, which it does not model, are relied on knowingly
 endif
+ifneq ($(findstring clang,$(CC)),)
+CFLAGS_KVD += -fno-sanitize=pointer-overflow # clang also reports NULL + 0, which is the end of each empty buffer
+endif
 # A finding ends the process as a crash does: the server's exit codes have meanings of their own.
 export ASAN_OPTIONS = abort_on_error=1:detect_leaks=0
 export UBSAN_OPTIONS = halt_on_error=1:abort_on_error=1:print_stacktrace=1
