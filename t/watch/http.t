@@ -170,7 +170,7 @@ ctl($node, qw(user revoke app u:));
 put($node, $_, 'new') for qw(u:1 other b:1);
 is(change($all[0])->{error}, 'DENIED', 'a revoked permission ends a stream');
 is(message($all[0]), undef, '... with its last chunk');
-is(brief(change($all[1])), 'put b:1 new', '... or narrows it');
+is(change($all[1])->{error}, 'DENIED', '... and one of all readable keys');
 ctl($node, qw(history --compact), put($node, 'other', 'z'));
 is(stream($node, "from=$first->{next}", @$_)->{head}{code}, 410, 'a cursor that is too old') for [], [$sse];
 
