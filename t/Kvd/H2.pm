@@ -6,7 +6,7 @@ Kvd::H2 - gRPC frame by frame, for tests of the connection itself
 
 =head1 SYNOPSIS
 
-  my $c = Kvd::H2->new($node->port);                    # options: window, from
+  my $c = Kvd::H2->new($node->port);                    # options: window, no_fields
   my @ids = map { $c->start(PUT, put_request("k$_", 'v')) } 1 .. 64;
   my $r = $c->finish($ids[0]);                          # { status, message, messages, reset }
   is(revision($r->{messages}[0]), $revision);
@@ -22,6 +22,7 @@ message of a stream, and gives undef at its end. C<frame> sends any frame. When 
 true, and C<goaway> is [ last stream, code, text ] if one came.
 
 The client checks that the server keeps to its windows. It decodes only the fields that kvd sends: no table is used.
+With C<no_fields> it decodes none, so it works with etcd. A call that has a reply then counts as a success.
 
 C<pb(NUMBER =E<gt> VALUE, ...)> encodes a protobuf message: a reference stands for a number, anything else for bytes.
 C<fields_of(MESSAGE)> gives { NUMBER =E<gt> [ VALUES ] }.
@@ -119,10 +120,11 @@ sub events_of { return map { pair_of(field($_, 2)) } @{ fields_of($_[0])->{11} |
 sub new
 {
 	my ($class, $port, %o) = @_;
-	my $socket = IO::Socket::INET->new(PeerAddr => '127.0.0.1', PeerPort => $port, LocalAddr => $o{from})
+	my $socket = IO::Socket::INET->new(PeerAddr => '127.0.0.1', PeerPort => $port)
 		or die "cannot connect to port $port: $!\n";
 	setsockopt $socket, IPPROTO_TCP, TCP_NODELAY, 1;
 	my $self = bless { socket => $socket, in => '', out => "PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n", next_id => 1, pongs => 0,
+		no_fields => $o{no_fields},
 		window => $o{window} // 65535, may_send => { 0 => 65535 }, granted => { 0 => 65535 } }, $class;
 	return $self->frame(SETTINGS, 0, 0, pack 'nN', 4, $self->{window});
 }
@@ -214,6 +216,7 @@ sub take_text
 sub on_headers
 {
 	my ($self, $stream, $block) = @_;
+	return $stream->{status} = @{ $stream->{messages} } ? 0 : 2 if $self->{no_fields};
 	for (my $at = 0; $at < length $block;) {
 		my $first = ord substr $block, $at++, 1;
 		$stream->{field}{':status'} = 200, next if $first == 0x88;
@@ -239,7 +242,7 @@ sub on_data
 
 sub on_settings
 {
-	my ($self, %settings) = @_;
+	my ($self, %settings) = ($_[0], 4 => 65535, @_[ 1 .. $#_ ]);
 	$self->{may_send}{$_} += $settings{4} - 65535 for grep {$_} keys %{ $self->{may_send} };
 	$self->{server_window} = $settings{4};
 	return $self->frame(SETTINGS, 1, 0, '');
