@@ -7,6 +7,7 @@
 #include "backend/shards.h"
 #include "backend_internal.h"
 #include "common/config.h"
+#include "crowd.h"
 #include "ipc/childsig.h"
 #include "ipc/delegate.h"
 #include "ipc/procslot.h"
@@ -131,6 +132,8 @@ client_await(Client *c, const WaitSleep *how, bool receives, unsigned *woken)
 		return ST_OK;
 	if (!receives)
 		return client_receive_ahead(c, false);
+	if (config.sched_batch)
+		crowd_schedule(my_slot_no);
 	(void) reload_if_asked();
 	shards_look();
 	return client_receive_now(c);

@@ -40,7 +40,6 @@
 #define STRAGGLER_US UINT64_C(100)
 /* How long the WAL writer serves delegated replies before it looks after its other duties (rule L6: 50 ms). */
 #define DELEGATED_NS UINT64_C(20000000)
-#define SLOW_SYNC_NS UINT64_C(1000000)
 #define GATE_LOOK_MS 100 /* who waits for the log of before the election looks whether it still leads */
 #define TIME_WAIT_MS 5000 /* for a TIME record: ring room, which may be of the reserve, then a majority */
 
@@ -123,16 +122,16 @@ static bool
 flush_up_to(Lsn end)
 {
 	uint64_t began;
-	uint32_t slow;
+	uint32_t ms;
 
 	if (wal_durable() >= end)
 		return false;
 	began = clock_mono_ns();
 	if (!wal_flush())
 		return false;
-	slow = clock_mono_ns() - began >= SLOW_SYNC_NS;
-	if (atomic_load_explicit(&kvs->slow_sync, memory_order_relaxed) != slow)
-		atomic_store_explicit(&kvs->slow_sync, slow, memory_order_relaxed);
+	ms = (uint32_t) ((clock_mono_ns() - began) / 1000000);
+	if (atomic_load_explicit(&kvs->sync_ms, memory_order_relaxed) != ms)
+		atomic_store_explicit(&kvs->sync_ms, ms, memory_order_relaxed);
 	if (!wal_alone())
 		procslot_wake(PROC_CONSENSUS);
 	atomic_thread_fence(memory_order_seq_cst); /* it raises the flag, then looks at durable (rule L9) */

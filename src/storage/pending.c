@@ -67,10 +67,16 @@ kvstore_leave(const Pending *p)
 	procslot_wake(PROC_WALWRITER);
 }
 
+uint32_t
+kvstore_sync_ms(void)
+{
+	return atomic_load_explicit(&kvs->sync_ms, memory_order_relaxed);
+}
+
 void
 kvstore_help(const Pending *p)
 {
-	if (atomic_load_explicit(&kvs->slow_sync, memory_order_relaxed) == 0)
+	if (kvstore_sync_ms() == 0)
 		commit_help(p->generation, p->term, p->end, clock_mono_ns() + HELP_NS);
 	if (kvstore_applied() < p->end)
 		kvstore_leave(p);

@@ -47,6 +47,21 @@ subtest 'calls share a record and a sync' => sub {
 		'each was told the revision of its own key');
 };
 
+subtest 'many connections, one put each' => sub {
+	my @clients = map { Kvd::H2->new($node->port, window => $_ == 1 ? 5 : 65_535) } 1 .. 8;
+	my $unseen = 0;
+	slow_syncs(3);
+	for my $round (1 .. 30) {
+		my @ids = map { [ $clients[$_]->start(PUT, put_request("own$_", $round)), $clients[$_]->flush ] } 0 .. $#clients;
+		for my $i (reverse 0 .. $#clients) {
+			my $revision = revision($clients[$i]->finish($ids[$i][0])->{messages}[0]);
+			$unseen++ if $kv->get("own$i")->{version} != $revision;
+		}
+	}
+	is($unseen, 0, 'each answer has the revision of its write, and comes after it');
+	slow_syncs(0);
+};
+
 subtest 'conditions in one record' => sub {
 	my $revision = $c->put('swapped', 'first');
 	my @results = map { $c->finish($_) } map { $c->start(TXN, swap_request('swapped', $revision, $_)) } 1 .. 32;
@@ -106,6 +121,19 @@ subtest 'a stream that is not read' => sub {
 	is_deeply($revisions_of->($c->resume($unread) && $unread), \@revisions, 'the watch goes on without a gap');
 	is(scalar(pairs_of($c->resume($range)->finish($range)->{messages}[0])), 100, 'the range is whole');
 	$c->cancel($_) for $unread, $read;
+};
+
+subtest 'more writes than the buffers of the log take' => sub {
+	my $watch = $c->watch(watch_request('other'));
+	slow_syncs(50);
+	my @ids = map { $c->start(PUT, put_request("bulk$_", 'x' x 1_000_000)) } 1 .. 100;
+	is($c->get('ready'), 'yes', 'a read is answered');
+	slow_syncs(0);
+	is(statuses(map { $c->finish($_) } @ids), 0, 'all succeed');
+	my $last = $kv->put('later', 'v')->{version};
+	ok(poll_until(sub { figure('snapshot.oldest_pin') > $last || !figure('snapshot.oldest_pin') }, 60, 'versions to go'),
+		'the connection keeps no old versions afterwards');
+	$c->cancel($watch);
 };
 
 subtest 'a long read keeps its snapshot' => sub {

@@ -225,6 +225,8 @@ void release_versions(void);
 void writes_seal(void);
 /* Seal, and insert what can be inserted now. */
 void writes_insert(void);
+/* After the transport has made its output, with this status: no reply leaves before its write is applied. CLOSED. */
+KV_CHECK Status writes_guard_output(Status made);
 /* Give the tasks of settled records their outcomes. give_up: also of the other records. */
 void writes_settle(bool give_up);
 /* Are records under way? Then *how is changed so that their next event ends a sleep. */

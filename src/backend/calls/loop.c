@@ -227,7 +227,7 @@ calls_serve(Client *c, const CallTransport *t)
 			KV_TRY(t->receive(c));
 		KV_TRY(look_for_stop(c, t));
 		take_turn();
-		KV_TRY(t->send(c, &more));
+		KV_TRY(writes_guard_output(t->send(c, &more)));
 		if (may_leave(t))
 			return ST_OK;
 		task_review_at(loop.now_ns + REVIEW_NS);

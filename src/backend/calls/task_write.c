@@ -30,6 +30,7 @@ static CLIENT_STATE struct {
 	Record *spare;       /* for the run that gathers, so that sealing cannot fail */
 	uint32_t generation; /* of the gate, for that run */
 	const Task *insisting;
+	Pending answered; /* a record that is not applied, but whose call has its reply; end 0: none */
 	unsigned settled;
 } writes;
 
@@ -333,6 +334,21 @@ insert(Record *r, Pending *newest)
 	return true;
 }
 
+/* Among many clients that write one at a time, the WAL writer sends the replies: that saves two switches each. */
+static bool
+answer_ahead(void)
+{
+	Record *r = writes.first;
+	const Task *t = (const Task *) (uintptr_t) pending_tag(&r->pending, 0);
+
+	if (!t->call.reply_is_known || t->finished || t->call.gateway || loop.for_follower ||
+		!pending_may_delegate(loop.client, &r->pending))
+		return false;
+	writes.answered = r->pending.record;
+	settle(r, NULL, ST_OK);
+	return true;
+}
+
 void
 writes_insert(void)
 {
@@ -345,10 +361,22 @@ writes_insert(void)
 		return;
 	if (loop.tasks > 1) {
 		kvstore_leave(&newest);
-		return;
+	} else if (!answer_ahead()) {
+		kvstore_help(&newest);
+		writes_settle(false);
 	}
-	kvstore_help(&newest);
-	writes_settle(false);
+}
+
+Status
+writes_guard_output(Status made)
+{
+	Pending record = writes.answered;
+
+	if (record.end == 0)
+		return made;
+	writes.answered.end = 0;
+	KV_TRY(pending_delegate(loop.client, &record, made == ST_OK && loop.tasks == 0));
+	return made;
 }
 
 bool

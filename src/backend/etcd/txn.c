@@ -12,6 +12,15 @@ reads_past(const Step *s)
 	return s->kind == REQUEST_RANGE && s->u.range.revision > 0;
 }
 
+static bool
+is_plain_put(TxnState *t)
+{
+	uint32_t n;
+	const Step *first = txn_steps(t, &n);
+
+	return first->kind == REQUEST_PUT && !first->u.put.prev_kv;
+}
+
 /* ---- ranges with a revision */
 
 static Status
@@ -206,6 +215,7 @@ step_txn(Call *call)
 	if (t->stage == TXN_NEW) {
 		KV_TRY(txn_parse(call, t));
 		t->stage = TXN_PARSED;
+		call->reply_is_known = is_plain_put(t);
 	}
 	if (t->reads)
 		KV_TRY(begin_read(call, t));

@@ -3,11 +3,15 @@
  */
 #include "backend/pending_run.h"
 
+#include "ipc/delegate.h"
 #include "ops_internal.h"
 #include "port/clock.h"
 #include "txn_turn.h"
 
 #define MS_NS UINT64_C(1000000)
+/* Until a delegated answer has left, the connection gets no other. So none is delegated while syncs take so long. */
+#define DELEGATE_SYNC_MS 10
+#define ANSWER_BYTES 256
 
 static const WriteRequest *
 request_of(const PendingRun *p, size_t i)
@@ -77,6 +81,26 @@ pending_outcome(const PendingRun *p, size_t i, Status st, WriteOutcome *out)
 		write_outcome(&p->run, w, p->record.start + w->first, out);
 	if (audit_keys_on())
 		write_audit(&p->run, w, out->status);
+}
+
+bool
+pending_may_delegate(Client *c, const PendingRun *p)
+{
+	return !p->run.conditional && kvstore_sync_ms() < DELEGATE_SYNC_MS &&
+		   write_may_delegate(c, c->out.len + ANSWER_BYTES);
+}
+
+Status
+pending_delegate(Client *c, const Pending *record, bool all_of_it)
+{
+	const AheadMark mark = { record->end, record->term, record->generation };
+
+	if (all_of_it && c->out.len > 0 && conn_sealed_most(&c->conn, c->out.len) <= DELEGATE_REPLY_MAX)
+		return write_delegate(c, record->end, record->generation);
+	if (ahead_wait(&mark, 0) == ST_OK)
+		return ST_OK;
+	buf_clear(&c->out);
+	return status_fail(ST_CLOSED, "the outcome of a write is unknown, and its answer was made already");
 }
 
 static Status

@@ -91,6 +91,11 @@ typedef struct Call {
 	 * may have applied more than the leader has. 0 on the leader.
 	 */
 	uint64_t confirmed;
+	/*
+	 * A method may set it before call_write_end(): the next step reads nothing, and ends the call with a short reply.
+	 * That step may then run before the write is applied. Its reply still leaves only afterwards.
+	 */
+	bool reply_is_known;
 	LeaseRenewal lease; /* the outcome of call_change_lease() */
 } Call;
 

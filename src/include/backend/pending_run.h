@@ -51,6 +51,14 @@ KV_CHECK Status pending_insert(PendingRun *p);
 void pending_outcome(const PendingRun *p, size_t i, Status st, WriteOutcome *out);
 
 /*
+ * Rule P5. Should the answer to this inserted run be made now, and be left to the WAL writer? Then call
+ * pending_delegate() once it is in Client.out. If that is not all of it, or too long, it waits for the record instead.
+ * CLOSED.
+ */
+bool pending_may_delegate(Client *c, const PendingRun *p);
+KV_CHECK Status pending_delegate(Client *c, const Pending *record, bool all_of_it);
+
+/*
  * A request has met conflicts too often: make other backends' writes of its keys and ranges wait, for a second at most.
  * False: somebody else does that now.
  */

@@ -39,6 +39,8 @@ void kvstore_leave(const Pending *p);
  * record is left to the WAL writer.
  */
 void kvstore_help(const Pending *p);
+/* How long the last sync of the log took, rounded down. */
+uint32_t kvstore_sync_ms(void);
 /* False: the record is still on its way. Else *outcome is OK (it is applied) or OUTCOME_UNKNOWN. */
 bool kvstore_settled(const Pending *p, Status *outcome);
 
