@@ -16,6 +16,7 @@ use lib $FindBin::Bin;
 use Cwd qw(abs_path);
 use File::Basename qw(dirname);
 use File::Find qw(find);
+use Kvd::Http;
 use Kvd::Test;
 
 my $tree = abs_path("$FindBin::Bin/..");
@@ -63,11 +64,14 @@ sub family
 	my ($name) = @_;
 	$name =~ s/^level\.\d/level.N/;
 	$name =~ s/^(command|error)\.\w+$/$1.NAME/;
+	$name =~ s/^etcd\.call\.\w+$/etcd.call.NAME/;
+	$name =~ s/^etcd\.error\.\d+$/etcd.error.N/;
 	$name =~ s/^latency\.(?!commit_|log_sync_)\w+?_(count|ns_\w+)$/latency.NAME_$1/;
 	return $name =~ s/^process\.\w+\.(pid|cpu_ms)$/process.NAME.$1/r;
 }
 my %figure = map { family($_) => 1 } map { /`([a-z_]+\.[\w.]+)`/g } map { /^\| (.*?) \| / } split /\n/, $page{metrics};
 is($node->kvctl('get', 'absent')->{code}, 1, 'an answer that is an error');
+is(Kvd::Http->new($node->port)->ask(POST => '/v3/kv/put', body => '{}')->{code}, 400, "... also in etcd's API");
 my %stats = map { /^(\S+)\s+(\d+)$/ } split /\n/, $node->kvctl('--format', 'tsv', 'stats')->{out};
 cmp_ok(scalar keys %stats, '>', 50, 'there are figures');
 ok($stats{'error.NOT_FOUND'}, 'the error is counted');

@@ -342,7 +342,7 @@ arm64-tap: arm64 $(TEST_PROGRAMS)
 # `make check` runs what is quick, and `make check-world` everything. check-slow is the difference.
 SLOW_TESTS = $(LONG_TESTS) $(filter-out $(LONG_TESTS),$(wildcard t/1*.t t/2*.t t/3*.t t/cluster/*.t t/install/*.t \
 	t/monitoring/*.t t/process/*.t t/programs/*.t t/shards/*.t contrib/*/t/*.t))
-SLOW_TESTS += $(patsubst %,t/etcd/%.t,check_perf clients failover kubernetes patroni)
+SLOW_TESTS += $(patsubst %,t/etcd/%.t,check_perf clients failover followers kubernetes linearizable patroni)
 QUICK_STAGES = unit sim suites-quick
 SLOW_STAGES = model fuzz tsan suites-slow
 stages = src/tools/run_stages $(BUILD)/logs $(MAKE)

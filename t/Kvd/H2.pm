@@ -178,7 +178,8 @@ sub send_bytes
 	my ($self, $id, $bytes, $ends) = @_;
 	my $may = $self->{may_send};
 	for (my $at = 0; $at < length $bytes || $ends;) {
-		$self->wait_for(sub { $self->{stream}{$id}{ended} || $at == length $bytes || ($may->{0} > 0 && $may->{$id} > 0) });
+		$self->wait_for(sub { $self->{stream}{$id}{ended} || $at == length $bytes || ($may->{0} > 0
+			&& $may->{$id} > 0) });
 		last if $self->{stream}{$id}{ended} || $self->{closed};
 		my ($n) = sort { $a <=> $b } FRAME_MAX, length($bytes) - $at, @$may{ 0, $id };
 		my $last = $at + $n == length $bytes;
@@ -231,7 +232,8 @@ sub on_headers
 sub on_data
 {
 	my ($self, $id, $stream, $bytes) = @_;
-	($_ -= length $bytes) >= 0 or die "stream $id: more data than the window allows\n" for @{ $self->{granted} }{ 0, $id };
+	($_ -= length $bytes) >= 0 or die "stream $id: more data than the window allows\n"
+		for @{ $self->{granted} }{ 0, $id };
 	$self->grant($_, length $bytes) for 0, $stream->{unread} ? () : $id;
 	$stream->{bytes} .= $bytes;
 	while (length $stream->{bytes} >= 5 && length $stream->{bytes} >= 5 + unpack 'xN', $stream->{bytes}) {

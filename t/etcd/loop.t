@@ -23,7 +23,13 @@ my $delay_file = $node->dir . '.sync_delay';
 my ($c, $kv) = (Kvd::H2->new($node->port), $node->client);
 poll_until(sub { $c->call(PUT, put_request('ready', 'yes'))->{status} == 0 }, 60, 'the first write');
 
-sub slow_syncs { spew("$delay_file.new", "$_[0]\n"); rename "$delay_file.new", $delay_file or die "rename: $!\n"; return }
+sub slow_syncs
+{
+	spew("$delay_file.new", "$_[0]\n");
+	rename "$delay_file.new", $delay_file or die "rename: $!\n";
+	return;
+}
+
 sub figure { return $kv->stats($_[0])->{ $_[0] } // die "no figure $_[0]\n" }
 sub statuses { my %seen = map { (($_->{status} // 'none') => 1) } @_; return join ' ', sort keys %seen }
 
@@ -52,7 +58,8 @@ subtest 'many connections, one put each' => sub {
 	my $unseen = 0;
 	slow_syncs(3);
 	for my $round (1 .. 30) {
-		my @ids = map { [ $clients[$_]->start(PUT, put_request("own$_", $round)), $clients[$_]->flush ] } 0 .. $#clients;
+		my @ids = map { [ $clients[$_]->start(PUT, put_request("own$_", $round)),
+			$clients[$_]->flush ] } 0 .. $#clients;
 		for my $i (reverse 0 .. $#clients) {
 			my $revision = revision($clients[$i]->finish($ids[$i][0])->{messages}[0]);
 			$unseen++ if $kv->get("own$i")->{version} != $revision;
@@ -67,7 +74,8 @@ subtest 'conditions in one record' => sub {
 	my @results = map { $c->finish($_) } map { $c->start(TXN, swap_request('swapped', $revision, $_)) } 1 .. 32;
 	my @won = grep { field($results[ $_ - 1 ]{messages}[0], 2) } 1 .. 32;
 	is(statuses(@results) . ' ' . @won, '0 1', 'one of 32 swaps from the same revision wins');
-	is(scalar(grep { (field($_->{messages}[0], 3, 1, 2, 5) // '') eq $won[0] } @results), 31, 'the others see its value');
+	is(scalar(grep { (field($_->{messages}[0], 3, 1, 2, 5) // '') eq $won[0] } @results), 31,
+		'the others see its value');
 };
 
 subtest 'a write with a condition gets through a stream of puts' => sub {
@@ -131,7 +139,8 @@ subtest 'more writes than the buffers of the log take' => sub {
 	slow_syncs(0);
 	is(statuses(map { $c->finish($_) } @ids), 0, 'all succeed');
 	my $last = $kv->put('later', 'v')->{version};
-	ok(poll_until(sub { figure('snapshot.oldest_pin') > $last || !figure('snapshot.oldest_pin') }, 60, 'versions to go'),
+	ok(poll_until(sub { figure('snapshot.oldest_pin') > $last || !figure('snapshot.oldest_pin') }, 60,
+		'versions to go'),
 		'the connection keeps no old versions afterwards');
 	$c->cancel($watch);
 };

@@ -304,6 +304,22 @@ confirm_empty(Ctl *ctl, int action, const Args *a)
 	return EXIT_DONE;
 }
 
+/* A server that cannot tell, such as an older one, has no such clients. */
+static int
+confirm_etcd_clients(Ctl *ctl, kv_client *client)
+{
+	static const char figure[] = "etcd.connections ";
+	unsigned long long n = 0;
+	kv_value text = { 0 };
+
+	if (kv_stats(client, "etcd.connections", &text) == KV_OK && text.len >= sizeof figure)
+		n = strtoull((const char *) text.data + sizeof figure - 1, NULL, 10);
+	kv_value_free(&text);
+	if (n == 0)
+		return EXIT_DONE;
+	return confirm_doubt(ctl, "clients of etcd's API are connected (%llu), and it needs a single shard", n);
+}
+
 static int
 change(Ctl *ctl, int action, const Args *a, bool dry_run)
 {
@@ -319,7 +335,7 @@ change(Ctl *ctl, int action, const Args *a, bool dry_run)
 		return ctl_usage(
 			ctl, "keys are in order here, without slots: name the first key and the one after the last "
 				 "(\"\": all that follow)");
-	code = confirm_empty(ctl, action, a);
+	code = action == KV_SHARD_ADD ? confirm_etcd_clients(ctl, client) : confirm_empty(ctl, action, a);
 	if (code != EXIT_DONE)
 		return code;
 	for (int i = 0; i < 3 && i + 1 < a->n; i++)
