@@ -5,7 +5,7 @@
  * shard that is asked for a version that is not its own names the next shard to ask.
  *
  * As text, a cursor is the first piece's version, then ",START:VERSION" for each other piece, with START in hex.
- * Pieces of different shards are always written apart, so a bare version is that of one shard.
+ * Pieces that different shards have served are written apart, so a bare version is that of one shard.
  *
  * Invariant: no version falls.
  */
@@ -111,7 +111,7 @@ cursor_format(const Cursor *c, Buf *out)
 	if (cursor_first_new(c) == NULL) {
 		KV_TRY(buf_printf(out, "%" PRIu64, p[0].version));
 		for (size_t i = 1; i < n; i++)
-			if (p[i].version != p[i - 1].version || p[i].shard != p[i - 1].shard)
+			if (p[i].version != p[i - 1].version || (p[i].shard != p[i - 1].shard && p[i].version != c->bare))
 				KV_TRY(format_piece(out, &p[i]));
 	}
 	return buf_append(out, "", 1);

@@ -174,6 +174,29 @@ two_shards_do_not_send_a_piece_back_and_forth(void **state)
 	assert_int_equal(piece_of("x")->shard, 2);
 }
 
+static Status
+check(uint16_t shard, MadePiece piece)
+{
+	Page page = page_of(0, piece);
+
+	return cursor_check_page(&cursor, shard, &page);
+}
+
+static void
+a_bare_version_is_that_of_one_shard(void **state)
+{
+	(void) state;
+	begin("100", false, (kv_range){ 0 });
+	assert_int_equal(check(1, (MadePiece){ "", "m", 150, PROTO_PIECE_HERE, 0, 0 }), ST_OK);
+	assert_int_equal(check(2, (MadePiece){ "m", "", 100, PROTO_PIECE_EARLIER, 1, 5 }), ST_OK);
+	assert_int_equal(check(2, (MadePiece){ "m", "", 150, PROTO_PIECE_HERE, 0, 0 }), ST_CROSS_SHARD);
+
+	/* Two shards may reach the same version by chance. */
+	SAYS(1, "", "m", 150, PROTO_PIECE_HERE, 0, 0);
+	SAYS(2, "m", "", 150, PROTO_PIECE_HERE, 0, 0);
+	assert_string_equal(shown(), "150,6d:150");
+}
+
 static int
 free_all(void **state)
 {
@@ -194,6 +217,7 @@ main(void)
 		cmocka_unit_test(a_piece_is_handed_on),
 		cmocka_unit_test(moves_that_are_named_backwards_must_fall),
 		cmocka_unit_test(two_shards_do_not_send_a_piece_back_and_forth),
+		cmocka_unit_test(a_bare_version_is_that_of_one_shard),
 	};
 
 	return cmocka_run_group_tests(tests, NULL, free_all);
