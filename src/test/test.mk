@@ -141,7 +141,8 @@ $(BUILD)/fuzz/fuzz_files: $(patsubst %,$(obj)/src/bin/kvctl/%.o,csv csv_look csv
 EXTRA_src_test_fuzz_fuzz_watch_page = -Isrc/interfaces/libkv
 $(BUILD)/fuzz/fuzz_watch_page: $(patsubst %,$(obj)/src/interfaces/libkv/%.o,encode watch_cursor watch_page)
 $(BUILD)/fuzz/fuzz_client $(BUILD)/fuzz/fuzz_redis: $(obj)/src/test/fuzz/here.o $(filter-out %/main.o,$(call objs_of,src/test/model))
-$(BUILD)/fuzz/fuzz_client $(BUILD)/fuzz/fuzz_redis: FUZZ_WRAP = $(MODEL_WRAP:%=-Wl,--wrap=%) -Wl,--wrap=child_signal
+$(BUILD)/fuzz/fuzz_client $(BUILD)/fuzz/fuzz_redis: FUZZ_WRAP = $(MODEL_WRAP:%=-Wl,--wrap=%) -Wl,--wrap=child_signal \
+	-Wl,--wrap=client_sleep
 $(BUILD)/fuzz/%: $(obj)/src/test/fuzz/%.o $(FUZZ_PARTS)
 	@mkdir -p $(@D)
 	$(CC) $(LDFLAGS_KVD) $(LDFLAGS) $(FUZZ_WRAP) -o $@ $(filter %.o,$^) $(filter-out $(obj)/%,$(FUZZ_MAIN)) $(TEST_LIB) $(call archives_to,backend/http) $(CODEC_LIBS) $(LIBS_LUA) $(LDLIBS_KVD)

@@ -15,7 +15,7 @@
 #include "common/prng.h"
 #include "fuzz.h"
 
-#define SEEDS_MAX 256
+#define SEEDS_MAX 1024
 #define INPUT_MAX 65536
 #define MUTATIONS_MAX 6
 

@@ -12,7 +12,9 @@
 #include "../../storage/kvstore_internal.h"
 #include "backend/backend.h"
 #include "backend/login.h"
+#include "backend/ops.h"
 #include "backend/resp.h"
+#include "backend/sleep.h"
 #include "common/elog.h"
 #include "faultfs.h"
 #include "fuzz.h"
@@ -35,6 +37,16 @@ __wrap_child_signal(pid_t pid, int signo)
 {
 	(void) pid;
 	(void) signo;
+}
+
+/* A client that would wait for a change leaves instead, because nobody else is there to make one. */
+Status __wrap_client_sleep(Client *c, const ClientSleep *how, unsigned *woken);
+Status
+__wrap_client_sleep(Client *c, const ClientSleep *how, unsigned *woken)
+{
+	op_end_read(c);
+	*woken = WOKEN_DEADLINE;
+	return how->deadline_ns == 0 ? ST_OK : status_fail(ST_CLOSED, "the client has gone");
 }
 
 static void *
