@@ -126,6 +126,15 @@ sub call
 	return (@traits, payload => "\0" x 8 . Kvd::Redis::encoded(@$words), text => "@$words");
 }
 
+use constant TYPE_STREAM => 5;
+
+# The items of a stream have the times of its consumers, so only their number is compared.
+sub elements_shown
+{
+	my ($head, $type, $items) = unpack 'x24 a20 C x3 a*', $_[0];
+	return unpack 'H*', $head . chr($type) . ($type == TYPE_STREAM ? '' : $items);
+}
+
 sub elements
 {
 	my $key = draw_key(pick(qw(list zset stream)));
@@ -186,7 +195,7 @@ my %COMMANDS = (
 	SHARD_MAP => { draw => sub { look_or_change(action(0, '', '', ''), action(6, '', '', '')) } },
 	USER => { draw => sub { of_node(pick(action(0, ''), action(2, 'intruder'), action(4, 'none')), 'admin') } },
 	CALL => { draw => \&call, shows => sub { $_[0] } },
-	ELEMENTS => { draw => \&elements, shows => sub { unpack 'H*', substr $_[0], 24 } },
+	ELEMENTS => { draw => \&elements, shows => \&elements_shown },
 	HOLD => { draw => sub { of_node("\0" x 48, 'backup') } },
 	ETCD => { draw => sub { of_node('') } },
 );

@@ -72,7 +72,8 @@ sub range_txn
 {
 	my $range = sub { +{ prefix => draw_prefix() } };
 	return (txn(if => [ map { +{ empty => $range->() } } 1 .. below(2) ], else => [ { count => $range->() } ],
-		then => [ { put => draw_key(), value => 7 }, { scan => $range->() } ]), range => 1, not_with_shards => 1);
+		then => [ { put => draw_key(), value => 7 }, { scan => $range->() } ]), range => 1, not_with_shards => 1,
+		keys => []); # only one branch names a key
 }
 
 sub draw_txn
@@ -116,7 +117,8 @@ my %PATHS = (
 	},
 	'/v1/elements' => sub {
 		my $key = draw_key(pick(qw(list zset stream)));
-		(method => 'GET', target => "$_[0]/" . escaped($key) . pick('', '?limit=2'), keys => [$key]);
+		(method => 'GET', target => "$_[0]/" . escaped($key) . pick('', '?limit=2'), keys => [$key],
+			$key =~ /stream/ ? (compare => 'access') : ()); # its consumers have times
 	},
 	'/v1/call' => sub {
 		my ($words, @traits) = Kvd::Crossing::Binary::draw_call();
