@@ -73,7 +73,7 @@ static Status
 decode_answer(kv_client *c, Slice bytes, kv_answer **out)
 {
 	Slice rest = bytes, whole;
-	RedisValue first, v;
+	RedisValue first = { 0 }, v;
 	size_t n = 0;
 
 	if (redis_take_whole(&rest, &whole) != ST_OK || rest.len > 0)
