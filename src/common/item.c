@@ -101,9 +101,11 @@ take_id(Reader *r)
 	return id;
 }
 
+/* Each number has to have its shortest form, so that equal entries have equal bytes. */
 static bool
 pairs_are_sound(Slice pairs)
 {
+	size_t size;
 	Reader r;
 	uint64_t n;
 
@@ -113,9 +115,13 @@ pairs_are_sound(Slice pairs)
 	n = read_varint(&r);
 	if (n == 0 || n > pairs.len)
 		return false;
-	for (uint64_t i = 0; i < 2 * n && reader_ok(&r); i++)
-		(void) item_take_string(&r);
-	return reader_ok(&r) && reader_left(&r) == 0;
+	size = varint_len(n);
+	for (uint64_t i = 0; i < 2 * n && reader_ok(&r); i++) {
+		size_t len = item_take_string(&r).len;
+
+		size += varint_len(len) + len;
+	}
+	return reader_ok(&r) && size == pairs.len;
 }
 
 static void

@@ -60,7 +60,7 @@ if (!$port) {
 my $redis = Kvd::Redis->new($port);
 my $url = "redis://127.0.0.1:$port";
 my @both = (databases => [ 0, 3 ]);
-my $has_lua = $kvd->call('EVAL', 'return 1', 0) eq '1';
+my $has_lua = has_lua();
 fill_samples($redis, 5000);
 must($redis, [qw(SELECT 3)], [qw(SET elsewhere 1 PXAT 4000000000000)], [qw(RPUSH list:odd other)], [qw(SELECT 0)],
 	$has_lua ? [ qw(FUNCTION LOAD), "#!lua name=lib\nredis.register_function('seven', function() return 7 end)" ] : (),

@@ -47,6 +47,7 @@ for my $case (
 	[ 'redis --database 2 LPUSH q other', 0, "1\n" ],
 	[ 'redis LLEN q', 0, "3\n" ],
 	[ 'redis BLPOP nothing 0', 1, qr/nil/ ],
+	has_lua() ? [ 'redis EVAL return{redis.call(ARGV[1],KEYS[1]),{1}} 1 q LLEN', 0, "3\n[1]\n" ] : (),
 	[ 'redis LLEN r', 4, qr/WRONGTYPE/ ],
 	[ 'redis NOTHING', 4, qr/unknown command/ ],
 	[ 'redis INFO server', 0, qr/^redis_version:7.0.15$/m ],

@@ -25,7 +25,7 @@ static const struct {
 	{ "hello", false },        { "quit", false },          { "reset", false },      { "watch", false },
 	{ "unwatch", false },      { "asking", false },        { "readonly", false },   { "readwrite", false },
 	{ "subscribe", false },    { "psubscribe", false },    { "ssubscribe", false }, { "unsubscribe", false },
-	{ "punsubscribe", false }, { "sunsubscribe", false },  { "monitor", false },
+	{ "punsubscribe", false }, { "sunsubscribe", false },  { "wait", false },
 };
 
 static bool
