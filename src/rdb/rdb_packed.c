@@ -77,6 +77,15 @@ back_bytes(size_t size)
 	return size <= 127 ? 1 : size < 16383 ? 2 : size < 2097151 ? 3 : size < 268435455 ? 4 : 5;
 }
 
+/* For 16,383 and its like, Redis 7 begins with a needless zero, and newer servers do not. */
+static void
+skip_size(Reader *r, size_t size)
+{
+	size_t padding = reader_left(r) > 0 && r->p[0] == 0;
+
+	(void) reader_take(r, padding + varint_len(size));
+}
+
 static Slice
 next_of_listpack(Reader *r, PackedElement *e)
 {
@@ -102,7 +111,7 @@ next_of_listpack(Reader *r, PackedElement *e)
 	} else {
 		r->failed = true;
 	}
-	(void) reader_take(r, back_bytes(before - reader_left(r)));
+	skip_size(r, before - reader_left(r));
 	return text;
 }
 

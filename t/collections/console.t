@@ -20,7 +20,8 @@ plan skip_all => $missing if $missing;
 my $node = Kvd::Test->new('main')->init->start;
 my $redis = Kvd::Redis->new($node->port);
 my $page = Kvd::Browser->new;
-must($redis, [ qw(HSET hash <b>name</b>), "\xff" ], [ qw(RPUSH list a) ], [ 'RPUSH', 'list', 1 .. 149 ],
+must($redis, [qw(RPUSH list a)]);
+must($redis, [ qw(HSET hash <b>name</b>), "\xff" ], [ 'RPUSH', 'list', 1 .. 149 ],
 	[qw(XADD stream 1-1 a 1 b 2)], [qw(XGROUP CREATE stream g 0)], [qw(SET text plain)], [qw(ZADD zset inf top)]);
 
 sub shows

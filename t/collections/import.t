@@ -183,6 +183,11 @@ like($node->kvctl(qw(import --finish))->{out}, qr/\A[1-9]\d*$/, '--finish mends 
 is($node->kvctl(qw(import --finish))->{out}, "0\n", '... once');
 is_deeply([ must($kvd, [qw(PEXPIRETIME expiring)], [qw(PEXPIRETIME own)]) ], [ 4000000000123, 4000000000000 ],
 	'... and only for imported keys');
+$run = start_following($node);
+must($kvd, [qw(SET list:odd changed)]);
+must($redis, [qw(INCR counter)], [qw(RPUSH list:odd more)]);
+ends_with($run, 0, 4, 'a command that fails in kvd stops the import');
+like(slurp($run->{said}), qr/RPUSH list:odd: WRONGTYPE/, '... and is named');
 $node->stop;
 
 my $shards = Kvd::Shards->new(2)->start;

@@ -222,6 +222,16 @@ add_items(RespClient *k, Slice items, Collection *c)
 	return ST_OK;
 }
 
+/* As SET, but as a transaction: so it shares a sync with the collections before and after it. */
+static Status
+fill_string(RespClient *k, Slice key, Slice value, uint64_t expire_ms)
+{
+	KV_TRY(resp_check_elements(k, &value, 1));
+	KV_TRY(resp_check_key(key));
+	KV_TRY(txn_put(k->txn, resp_internal(k, key), value, expire_ms));
+	return resp_int(k, 1);
+}
+
 static Status
 cmd_kvd_fill(RespClient *k, const RespRequest *r)
 {
@@ -232,10 +242,13 @@ cmd_kvd_fill(RespClient *k, const RespRequest *r)
 	const char *error = timed ? parse_deadline(k, r->arg[7], r->arg[6].len > 2, &expire_ms) : NULL;
 	Collection *c;
 
-	if (type == TYPE_NONE || (!fresh && !integer_parse_u64(r->arg[4], &count)) || (r->n > 6 && !timed))
+	if ((type == TYPE_NONE && !(fresh && resp_is_word(r->arg[3], "string"))) ||
+		(!fresh && !integer_parse_u64(r->arg[4], &count)) || (r->n > 6 && !timed))
 		error = "ERR syntax error";
 	if (error != NULL)
 		return resp_error(k, "%s", error);
+	if (type == TYPE_NONE)
+		return fill_string(k, r->arg[2], r->arg[5], expire_ms);
 	KV_TRY(fresh ? resp_replace(k, r->arg[2], type, &c) : resp_open(k, r->arg[2], type, &c));
 	KV_TRY(add_items(k, r->arg[5], NULL));
 	if (!fresh && (!c->exists || c->count != count))

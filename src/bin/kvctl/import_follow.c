@@ -1,10 +1,11 @@
 /*
  * import_follow.c - kvctl import --follow: applies the commands that Redis sends to its replicas.
  *
+ * Consecutive commands and MULTIs become one MULTI, so that they share a sync.
+ *
  * Invariant: Import.offset never lies inside a MULTI, and Redis is told an offset only when all before it is stored.
  * So after a lost connection PSYNC continues exactly where the last stored command ended.
  */
-#include <errno.h>
 #include <inttypes.h>
 #include <time.h>
 #include <unistd.h>
@@ -24,7 +25,8 @@ typedef struct Follower {
 	Import *import;
 	Source asked;  /* a second connection, on which Redis says how far it is */
 	int database;  /* that Redis has selected */
-	bool in_multi; /* the batch must not be sent now */
+	bool joins;    /* the present command goes into a MULTI */
+	bool in_multi; /* the batch has one without its EXEC, and must not be sent */
 	Buf words;
 	DeferredCommand deferred;
 	uint64_t commands, lag, told_lag;
@@ -46,8 +48,25 @@ on_signal(int signo)
 static Status
 write_command(Follower *f, int database, const Slice *word, size_t n)
 {
+	const Slice multi = slice_str("MULTI");
+	RedisBatch *b = &f->import->batch;
+
 	KV_TRY(deadline_defer_command(&word, &n, &f->deferred));
-	return (f->in_multi ? batch_add : batch_write)(&f->import->batch, database, word, n, false);
+	if (f->joins && !f->in_multi)
+		KV_TRY(batch_add(b, database, &multi, 1, false));
+	f->in_multi = f->joins;
+	return (f->in_multi ? batch_add : batch_write)(b, database, word, n, false);
+}
+
+static Status
+end_multi(Follower *f)
+{
+	const Slice exec = slice_str("EXEC");
+	RedisBatch *b = &f->import->batch;
+	bool open = f->in_multi;
+
+	f->in_multi = false;
+	return open ? batch_add(b, b->database, &exec, 1, false) : ST_OK;
 }
 
 /* A command of newer servers becomes one of Redis 7.0, where only its form is new. */
@@ -57,7 +76,7 @@ translate(Slice **word, size_t *n)
 	Slice *w = *word;
 	size_t fields = 2;
 
-	if (word_is(w[0], "hsetex")) { /* HSETEX key [KEEPTTL] FIELDS n field value ... */
+	if (*n > 2 && word_is(w[0], "hsetex")) { /* HSETEX key [KEEPTTL] FIELDS n field value ... */
 		while (fields < *n &&
 			   (word_is(w[fields], "keepttl") || word_is(w[fields], "fnx") || word_is(w[fields], "fxx")))
 			fields++;
@@ -158,46 +177,48 @@ take_command(Follower *f, Slice *in, Slice **word, size_t *n)
 	return ST_OK;
 }
 
-/* The bytes of the next command, or of a MULTI up to its EXEC. *atomic: it is a MULTI that can stay one. */
+static bool
+runs_alone(Slice name)
+{
+	return word_is(name, "function") || word_is(name, "script") || word_is(name, "swapdb") ||
+		   word_is(name, "flushall") || word_is(name, "flushdb");
+}
+
+/* The bytes of the next command, or of a MULTI up to its EXEC. *joins: they can be in a MULTI of kvd. */
 static Status
-take_unit(Follower *f, Slice in, Slice *unit, bool *atomic)
+take_unit(Follower *f, Slice in, Slice *unit, bool *joins)
 {
 	Slice rest = in, *word;
 	size_t n, words = 0;
-	bool multi, libraries = false;
+	bool multi = false, alone = f->import->sharded;
 
-	KV_TRY(take_command(f, &rest, &word, &n));
-	multi = word_is(word[0], "multi");
-	while (multi && !word_is(word[0], "exec")) {
+	do {
 		KV_TRY(take_command(f, &rest, &word, &n));
-		libraries |= word_is(word[0], "function") || word_is(word[0], "swapdb");
+		multi = word_is(word[0], "multi") || (multi && !word_is(word[0], "exec"));
+		alone |= runs_alone(word[0]);
 		words += n;
-	}
+	} while (multi);
 	*unit = slice_of(in.data, in.len - rest.len);
-	*atomic = multi && !libraries && !f->import->sharded && unit->len <= MULTI_BYTES_MAX &&
-			  words <= MULTI_WORDS_MAX;
+	*joins = !alone && unit->len <= MULTI_BYTES_MAX && words <= MULTI_WORDS_MAX;
 	return ST_OK;
 }
 
 static Status
-apply_unit(Follower *f, Slice unit, bool atomic)
+apply_unit(Follower *f, Slice unit)
 {
-	const Slice multi = slice_str("MULTI"), exec = slice_str("EXEC");
-	RedisBatch *b = &f->import->batch;
+	bool full = batch_is_full(&f->import->batch, unit.len);
 	Slice *word;
 	size_t n;
 
-	if (atomic && batch_is_full(b, unit.len))
-		KV_TRY(batch_send(b));
-	if (atomic)
-		KV_TRY(batch_add(b, b->database, &multi, 1, false));
-	f->in_multi = atomic;
+	if (full || !f->joins)
+		KV_TRY(end_multi(f));
+	if (full)
+		KV_TRY(batch_send(&f->import->batch));
 	while (unit.len > 0) {
 		KV_TRY(take_command(f, &unit, &word, &n));
 		KV_TRY(apply(f, word, n));
 	}
-	f->in_multi = false;
-	return atomic ? batch_add(b, b->database, &exec, 1, false) : ST_OK;
+	return ST_OK;
 }
 
 /* Store all that has come whole. */
@@ -206,15 +227,17 @@ apply_received(Follower *f)
 {
 	Import *m = f->import;
 	Slice unit = { 0 };
-	bool atomic = false;
 	Status st;
 
-	while ((st = take_unit(f, source_unread(&m->source), &unit, &atomic)) == ST_OK) {
-		KV_TRY(apply_unit(f, unit, atomic));
+	while ((st = take_unit(f, source_unread(&m->source), &unit, &f->joins)) == ST_OK) {
+		KV_TRY(apply_unit(f, unit));
 		m->source.at += unit.len;
 		m->offset += unit.len;
 	}
-	return st == ST_NOT_FOUND ? batch_send(&m->batch) : st;
+	if (st != ST_NOT_FOUND)
+		return st;
+	KV_TRY(end_multi(f));
+	return batch_send(&m->batch);
 }
 
 /* ---- the lag */

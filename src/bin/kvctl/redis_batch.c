@@ -76,19 +76,26 @@ name_command(Slice command, Status st)
 						 n > 2 ? (const char *) word[2].text.data : "");
 }
 
-/* An error may also stand inside the answer to EXEC. */
+/* The answer to EXEC has one for each command since MULTI. */
 static Status
 check_answers(const RedisBatch *b)
 {
 	Slice commands = slice_buf(&b->commands), answers = slice_of(b->answers.data, b->answers.len);
-	Slice command, answer;
+	Slice command, answer, queued = { 0 };
 	RedisValue v;
 
 	while (redis_take_whole(&commands, &command) == ST_OK) {
-		if (redis_take_whole(&answers, &answer) != ST_OK)
+		if (redis_take_whole(&answers, &answer) != ST_OK || redis_take(&answer, &v) != ST_OK)
 			return status_fail(ST_PROTOCOL, "the server has not answered all commands of a call");
-		while (redis_take(&answer, &v) == ST_OK)
-			if (v.kind == REDIS_ERROR)
+		if (v.kind == REDIS_ERROR)
+			return name_command(command, redis_failure(v.text));
+		if (slice_eq(command, slice_str("*1\r\n$5\r\nMULTI\r\n")))
+			queued = commands;
+		if (!slice_eq(command, slice_str("*1\r\n$4\r\nEXEC\r\n")))
+			continue;
+		for (Slice one;
+			 redis_take_whole(&answer, &one) == ST_OK && redis_take_whole(&queued, &command) == ST_OK;)
+			if (redis_take(&one, &v) == ST_OK && v.kind == REDIS_ERROR)
 				return name_command(command, redis_failure(v.text));
 	}
 	return ST_OK;
@@ -117,7 +124,7 @@ batch_send(RedisBatch *b)
 	buf_clear(&b->commands);
 	b->count = 0;
 	b->database = 0;
-	b->once = false;
+	b->once = b->fills = false;
 	return st;
 }
 
@@ -139,12 +146,16 @@ write_with_expiry(RedisBatch *b, int database, Slice *word, size_t n, Expiry exp
 	return batch_write(b, database, word, expiry.ms != 0 ? n + 2 : n, repeatable);
 }
 
+/* A SET between two transactions would cost a sync of its own. */
 Status
 batch_put_string(RedisBatch *b, int database, Slice key, Slice value, Expiry expiry)
 {
-	Slice word[5] = { slice_str("SET"), key, value };
+	Slice set[5] = { slice_str("SET"), key, value };
+	Slice fill[8] = {
+		slice_str("KVD"), slice_str("FILL"), key, slice_str("string"), slice_str("NEW"), value
+	};
 
-	return write_with_expiry(b, database, word, 3, expiry, true);
+	return write_with_expiry(b, database, b->fills ? fill : set, b->fills ? 6 : 3, expiry, true);
 }
 
 Status
@@ -159,7 +170,7 @@ filling_end(Filling *f, Expiry expiry)
 					  slice_buf(&f->items) };
 	Status st = write_with_expiry(f->batch, f->database, word, 6, expiry, !f->begun);
 
-	f->begun = true;
+	f->begun = f->batch->fills = true;
 	f->sent += f->elements;
 	f->count = f->elements = 0;
 	buf_clear(&f->items);

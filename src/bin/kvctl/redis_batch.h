@@ -16,6 +16,7 @@ typedef struct RedisBatch {
 	size_t count;
 	int database; /* of the last command */
 	bool once;    /* they must not be sent again after a failure */
+	bool fills;   /* one of them writes a collection */
 	kv_value answers;
 } RedisBatch;
 
