@@ -32,6 +32,8 @@ SKIP: {
 	my ($port) = start_source(qw(--sanitize-dump-payload yes)) or skip 'redis-server is not installed', 3;
 	my $redis = Kvd::Redis->new($port);
 	fill_samples($redis, 2500);
+	# Newer servers refuse Redis 7.0's listpack with an element of this size.
+	must($redis, [qw(DEL stream:odd)]) if $redis->call(qw(INFO server)) !~ /^redis_version:7\.0\./m;
 	my $original = contents($port);
 	copy_all($redis, $kvd);
 	is_deeply(contents($node->port), $original, 'kvd restores what Redis has dumped');

@@ -197,13 +197,12 @@ pass_over_file(FileSource *f, uint64_t size, const char *verb, Status (*pass)(Im
 static Status
 import_file(Import *m, const char *path)
 {
-	static FileSource f;
+	FileSource f = { .import = m };
 	bool standard = strcmp(path, "-") == 0;
 	struct stat info;
 	uint64_t size = 0;
 	Status st = ST_OK;
 
-	f.import = m;
 	f.fd = standard ? STDIN_FILENO : open(path, O_RDONLY | O_CLOEXEC);
 	if (f.fd < 0)
 		return status_fail_errno(ST_USAGE, "cannot open \"%s\"", path);

@@ -166,8 +166,10 @@ take_command(Follower *f, Slice *in, Slice **word, size_t *n)
 
 	KV_TRY(redis_take(in, &v));
 	*n = v.count;
-	if (v.kind != REDIS_ARRAY || *n == 0)
-		return status_fail(ST_PROTOCOL, "Redis has sent something that is no command");
+	if (v.kind != REDIS_ARRAY || *n == 0) {
+		(void) status_fail(ST_PROTOCOL, "Redis has sent something that is no command");
+		return ST_PROTOCOL;
+	}
 	buf_clear(&f->words);
 	for (size_t i = 0; i < *n; i++) {
 		KV_TRY(redis_take(in, &v));

@@ -186,6 +186,7 @@ source_answer(Source *s, RedisValue *v, Slice *elements)
 	Slice unread, whole = { 0 };
 	Status st;
 
+	*v = (RedisValue){ .kind = REDIS_NULL };
 	KV_TRY(source_send(s));
 	for (;;) {
 		while (s->at < s->in.len && s->in.data[s->at] == '\n') /* Redis shows that it is alive */

@@ -17,6 +17,7 @@
 #define TRIES 20
 #define PAUSE_NS 250000000
 #define SHOWN_BYTES 100
+#define FILL_WORDS 6
 
 static Slice
 number_text(uint64_t n, char room[INTEGER_TEXT_MAX])
@@ -135,12 +136,14 @@ batch_free(RedisBatch *b)
 	kv_value_free(&b->answers);
 }
 
-/* `word` has room for two more. */
+/* n is at most FILL_WORDS. */
 static Status
-write_with_expiry(RedisBatch *b, int database, Slice *word, size_t n, Expiry expiry, bool repeatable)
+write_with_expiry(RedisBatch *b, int database, const Slice *given, size_t n, Expiry expiry, bool repeatable)
 {
 	char digits[INTEGER_TEXT_MAX];
+	Slice word[FILL_WORDS + 2];
 
+	memcpy(word, given, n * sizeof *word);
 	word[n] = slice_str(expiry.absolute ? "PXAT" : "PX");
 	word[n + 1] = number_text(expiry.ms, digits);
 	return batch_write(b, database, word, expiry.ms != 0 ? n + 2 : n, repeatable);
@@ -150,25 +153,24 @@ write_with_expiry(RedisBatch *b, int database, Slice *word, size_t n, Expiry exp
 Status
 batch_put_string(RedisBatch *b, int database, Slice key, Slice value, Expiry expiry)
 {
-	Slice set[5] = { slice_str("SET"), key, value };
-	Slice fill[8] = {
-		slice_str("KVD"), slice_str("FILL"), key, slice_str("string"), slice_str("NEW"), value
-	};
+	const Slice set[] = { slice_str("SET"), key, value };
+	const Slice fill[] = { slice_str("KVD"),    slice_str("FILL"), key,
+						   slice_str("string"), slice_str("NEW"),  value };
 
-	return write_with_expiry(b, database, b->fills ? fill : set, b->fills ? 6 : 3, expiry, true);
+	return write_with_expiry(b, database, b->fills ? fill : set, b->fills ? FILL_WORDS : 3, expiry, true);
 }
 
 Status
 filling_end(Filling *f, Expiry expiry)
 {
 	char digits[INTEGER_TEXT_MAX];
-	Slice word[8] = { slice_str("KVD"),
-					  slice_str("FILL"),
-					  f->key,
-					  slice_str(kv_type_name(f->type)),
-					  f->begun ? number_text(f->sent, digits) : slice_str("NEW"),
-					  slice_buf(&f->items) };
-	Status st = write_with_expiry(f->batch, f->database, word, 6, expiry, !f->begun);
+	const Slice word[] = { slice_str("KVD"),
+						   slice_str("FILL"),
+						   f->key,
+						   slice_str(kv_type_name(f->type)),
+						   f->begun ? number_text(f->sent, digits) : slice_str("NEW"),
+						   slice_buf(&f->items) };
+	Status st = write_with_expiry(f->batch, f->database, word, FILL_WORDS, expiry, !f->begun);
 
 	f->begun = f->batch->fills = true;
 	f->sent += f->elements;
