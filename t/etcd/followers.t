@@ -43,6 +43,10 @@ subtest 'through a follower' => sub {
 	my $writer = Kvd::H2->new($other->port);
 	is(scalar(grep { $writer->put('far', $_) && $c->get('far') eq $_ && $c->get('far', 2 => 'fas') eq $_ } 1 .. 50), 50,
 		'linearizable reads of a key and of a range see the writes of other nodes');
+	my ($shown, $at_leader) = ($c->watch(watch_request('shown')), Kvd::H2->new($leader->port));
+	is(scalar(grep { $writer->start(PUT, put_request('shown', $_)); $writer->flush;
+		$c->message($shown) && $at_leader->get('shown') eq $_ } 1 .. 50), 50, '... and what a watch has shown');
+	$c->cancel($shown);
 	is(outcome($c->call(PUT, put_request('k', 'v', 3 => \77))), '5 etcdserver: requested lease not found', 'an error');
 	$c->put('large', 'x' x 3_000_000);
 	is(length $c->get('large'), 3_000_000, 'a large value');

@@ -79,8 +79,9 @@ typedef struct Task {
 	Identity *who; /* the token's user; NULL: the connection's */
 
 	uint64_t deadline_ns; /* the client's; 0: none */
-	uint64_t patience_ns; /* when it gives up waiting for its request, a leader or the end of conflicts; 0: not set */
-	uint64_t wake_ns;     /* of call_wait() */
+	uint64_t
+		patience_ns; /* when it gives up waiting for its request, a leader or the end of conflicts; 0: not set */
+	uint64_t wake_ns; /* of call_wait() */
 
 	/* task_messages.c. Messages up to in_whole and out_whole are complete; those before in_at and out_at are gone. */
 	Buf in, out;
@@ -89,12 +90,13 @@ typedef struct Task {
 	size_t counted_unfinished, counted_received, counted_replies; /* its part of the loop's sums */
 
 	/* task_read.c */
-	uint64_t arrival;     /* Loop.arrivals when its last request came */
-	Lsn needs_position;   /* on a leader it reads only once this is applied */
-	Lsn passed_back;      /* the same for a local read, ... */
+	uint64_t arrival;        /* Loop.arrivals when its last request came */
+	uint64_t commit_arrival; /* the arrival after which it has noted the commit position */
+	Lsn needs_position;      /* on a leader it reads only once this is applied */
+	Lsn passed_back;         /* the same for a local read, ... */
 	uint64_t passed_back_ns; /* ... until then */
-	bool moved_time;      /* it has had a TIME record inserted */
-	bool has_snapshot;    /* it has paused inside this read: */
+	bool moved_time;         /* it has had a TIME record inserted */
+	bool has_snapshot;       /* it has paused inside this read: */
 	Snapshot snapshot;
 	Lsn keeps; /* versions from here on; 0: none */
 
@@ -109,7 +111,8 @@ typedef struct Task {
 
 	/* forward.c */
 	uint32_t forward_id;
-	uint64_t forward_at, forward_ns; /* where its frame begins in the bytes for the leader, and when it was made */
+	uint64_t forward_at,
+		forward_ns; /* where its frame begins in the bytes for the leader, and when it was made */
 } Task;
 
 typedef struct Loop {
@@ -118,16 +121,17 @@ typedef struct Loop {
 	bool for_follower; /* the client is a node that forwards calls */
 	Identity identity; /* the connection's */
 	Link queue[TASK_STATES], news;
-	Link open; /* the calls that the transport has not closed, by Task.sibling */
-	uint32_t tasks;                        /* that are not freed */
-	size_t unfinished, received, replies; /* bytes of incomplete requests, of whole ones, and of unsent replies */
-	uint64_t arrivals;                     /* counts requests */
-	uint64_t now_ns;                       /* when the present step, or the turn, began */
-	uint64_t review_ns;                    /* when the tasks' times have to be looked at next */
-	uint64_t retry_ns; /* when held tasks get a step although others wait for one */
-	uint64_t stop_ns;                      /* the server stops, and all calls end by then; 0: it does not */
-	Lsn held_for, waiting_for;             /* the lowest positions that such tasks wait for; 0: none */
-	Lsn kept;                              /* epoch_keep(); 0: nothing is */
+	Link open;      /* the calls that the transport has not closed, by Task.sibling */
+	uint32_t tasks; /* that are not freed */
+	size_t unfinished, received,
+		replies;               /* bytes of incomplete requests, of whole ones, and of unsent replies */
+	uint64_t arrivals;         /* counts requests */
+	uint64_t now_ns;           /* when the present step, or the turn, began */
+	uint64_t review_ns;        /* when the tasks' times have to be looked at next */
+	uint64_t retry_ns;         /* when held tasks get a step although others wait for one */
+	uint64_t stop_ns;          /* the server stops, and all calls end by then; 0: it does not */
+	Lsn held_for, waiting_for; /* the lowest positions that such tasks wait for; 0: none */
+	Lsn kept;                  /* epoch_keep(); 0: nothing is */
 } Loop;
 extern Loop loop;
 
@@ -174,8 +178,10 @@ void task_review_at(uint64_t ns);
 void task_finish(Task *t, CallResult result);
 /* The same by a status, with status_detail(). */
 void task_fail(Task *t, Status st);
-/* A finished task has no step and no write under way any more. It may be freed. */
+/* A finished task has no step and no write under way any more. */
 void task_retire(Task *t);
+/* REQUIRES that it is retired and closed. */
+void task_free(Task *t);
 /* Make it as it was before its first step. The caller moves it. */
 void task_reset(Task *t);
 /* It waits in this state, HELD or UNSENT, as long as its patience lasts. Returns SUSPENDED. */
@@ -245,8 +251,10 @@ void forward_send(void);
 void forward_ask_position(void);
 /* A forwarded task needs no answer any more. */
 void forward_cancel(Task *t);
-/* Is there a connection to the leader, or is one needed? Then *how is changed so that its next event ends a sleep. */
-bool forward_await(WaitSleep *how);
+/* Is there a connection to the leader, or is one needed? */
+bool forward_is_busy(void);
+/* Change *how so that the next event of that connection ends a sleep. */
+void forward_await(WaitSleep *how);
 /* Why a task has not reached the leader in time: TOO_MANY_CONNECTIONS, NOT_LEADER or TIMEOUT. */
 KV_CHECK Status forward_failure(void);
 void forward_end(void);

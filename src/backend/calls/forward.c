@@ -41,8 +41,8 @@ static CLIENT_STATE struct {
 	Relay relay; /* frames gather in its `requests` */
 	Buf places;
 	uint32_t first_free, unanswered;
-	uint64_t dropped;    /* bytes that have left, and are no longer in the buffer */
-	bool with_users;     /* when the connection was made; otherwise the leader was told no identity */
+	uint64_t dropped; /* bytes that have left, and are no longer in the buffer */
+	bool with_users;  /* when the connection was made; otherwise the leader was told no identity */
 	bool wants_position, asks_position;
 	uint64_t used_ns, retry_ns;
 	uint64_t drain_ns; /* the connection takes no more calls, and is closed by then; 0: it takes them */
@@ -51,7 +51,8 @@ static CLIENT_STATE struct {
 static Place *
 place_of(uint32_t id)
 {
-	return id > 0 && id <= leader.places.len / sizeof(Place) ? (Place *) (void *) leader.places.data + id - 1 : NULL;
+	return id > 0 && id <= leader.places.len / sizeof(Place) ? (Place *) (void *) leader.places.data + id - 1
+															 : NULL;
 }
 
 /* ---- the connection */
@@ -91,9 +92,10 @@ disconnect(void)
 	for (Task *t; (t = first_task(TASK_FORWARDED)) != NULL;) {
 		send_again(t);
 		if (t->forward_at < left && !t->call.method->repeatable)
-			task_fail(t, status_fail(ST_OUTCOME_UNKNOWN,
-									 "the call was sent to %s and no answer came: it may have been done or not",
-									 leader.relay.address));
+			task_fail(t,
+					  status_fail(ST_OUTCOME_UNKNOWN,
+								  "the call was sent to %s and no answer came: it may have been done or not",
+								  leader.relay.address));
 	}
 	buf_clear(&leader.places);
 	buf_clear(&leader.relay.requests);
@@ -258,7 +260,8 @@ static void
 refuse_unsupported(void)
 {
 	for (Task *t; (t = first_task(TASK_UNSENT)) != NULL;)
-		(void) !call_fail(&t->call, CALL_UNAVAILABLE, "the leader runs an older release of kvd, without etcd's API");
+		(void) !call_fail(&t->call, CALL_UNAVAILABLE,
+						  "the leader runs an older release of kvd, without etcd's API");
 }
 
 /* This node leads meanwhile, or no task waits for the position any more. */
@@ -269,7 +272,8 @@ drop_needless_requests(void)
 
 	if (leads)
 		tasks_move(TASK_UNSENT, TASK_READY);
-	if (leader.wants_position && (leads || (first_task(TASK_HELD) == NULL && first_task(TASK_READY) == NULL))) {
+	if (leader.wants_position &&
+		(leads || (first_task(TASK_HELD) == NULL && first_task(TASK_READY) == NULL))) {
 		leader.wants_position = false;
 		reads_confirmed(0, 0);
 	}
@@ -280,7 +284,7 @@ forward_send(void)
 {
 	bool ready;
 
-	if (!leader.relay.open && !has_requests())
+	if (!forward_is_busy())
 		return;
 	drop_needless_requests();
 	ready = leader.relay.open && check_connection();
@@ -329,7 +333,8 @@ pass_back(Task *t, const ForwardAnswer *a)
 	note_passed_back(a->applied);
 	snprintf(text, sizeof text, "%.*s", (int) a->text.len, (const char *) a->text.data);
 	snprintf(detail, sizeof detail, "%.*s", (int) a->detail.len, (const char *) a->detail.data);
-	task_finish(t, (CallResult){ a->code < CALL_CODES ? (CallCode) a->code : CALL_UNKNOWN, text, detail, false });
+	task_finish(
+		t, (CallResult){ a->code < CALL_CODES ? (CallCode) a->code : CALL_UNKNOWN, text, detail, false });
 }
 
 /* False: it answers nothing that was asked. */
@@ -398,12 +403,18 @@ forward_receive(void)
 }
 
 bool
+forward_is_busy(void)
+{
+	return leader.relay.open || has_requests();
+}
+
+void
 forward_await(WaitSleep *how)
 {
 	uint64_t look_ns = leader.unanswered > 0 ? loop.now_ns + LOOK_NS : leader.used_ns + IDLE_NS;
 
-	if (!leader.relay.open && !has_requests())
-		return false;
+	if (!forward_is_busy())
+		return;
 	if (leader.relay.open)
 		how->other = &leader.relay.conn;
 	if (has_unsent_bytes())
@@ -411,5 +422,4 @@ forward_await(WaitSleep *how)
 	else if (has_requests())
 		look_ns = loop.now_ns + RETRY_NS;
 	how->deadline_ns = look_ns < how->deadline_ns ? look_ns : how->deadline_ns;
-	return true;
 }

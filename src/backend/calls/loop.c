@@ -164,7 +164,7 @@ plan_sleep(bool more)
 	if (first_task(TASK_WAITING) != NULL)
 		how.position = lower_position(how.position, loop.waiting_for);
 	(void) writes_await(&how);
-	(void) forward_await(&how);
+	forward_await(&how);
 	if (more || has_work())
 		how.deadline_ns = 0;
 	return how;
@@ -205,13 +205,11 @@ look_for_stop(Client *c, const CallTransport *t)
 static bool
 may_leave(const CallTransport *t)
 {
-	WaitSleep unused = { 0 };
-
 	if (loop.stop_ns != 0 && loop.now_ns >= loop.stop_ns + REVIEW_NS)
 		return true; /* the client does not take its replies */
 	if (t->receive == NULL)
 		return loop.tasks == 0;
-	return loop.tasks == 0 && (loop.stop_ns != 0 || !forward_await(&unused));
+	return loop.tasks == 0 && (loop.stop_ns != 0 || !forward_is_busy());
 }
 
 Status

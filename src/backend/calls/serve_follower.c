@@ -36,8 +36,15 @@ follower_forget(void)
 	buf_free(&by_id);
 }
 
+/* REQUIRES make_slot(). */
+static Call **
+slot_of(uint32_t id)
+{
+	return (Call **) (void *) by_id.data + id;
+}
+
 static Status
-slot_of(uint32_t id, Call ***slot)
+make_slot(uint32_t id)
 {
 	Call *none = NULL;
 
@@ -45,14 +52,14 @@ slot_of(uint32_t id, Call ***slot)
 		return status_fail(ST_PROTOCOL, "a forwarded call has too high an id");
 	while (by_id.len / sizeof(Call *) <= id)
 		KV_TRY(buf_append(&by_id, (const void *) &none, sizeof(Call *)));
-	*slot = (Call **) (void *) by_id.data + id;
 	return ST_OK;
 }
 
 static Status
 put_failure(Client *c, uint32_t id, CallCode code, const char *text)
 {
-	return forward_put_answer(&c->out, &(ForwardAnswer){ .id = id, .code = (uint8_t) code, .text = slice_str(text) });
+	return forward_put_answer(&c->out,
+							  &(ForwardAnswer){ .id = id, .code = (uint8_t) code, .text = slice_str(text) });
 }
 
 static Status
@@ -69,7 +76,8 @@ open_call(Client *c, const ForwardRequest *q, Call **slot)
 	if (*slot != NULL)
 		return status_fail(ST_PROTOCOL, "a forwarded call has an id that is in use");
 	if (start.method == NULL || start.method->kind > CALL_EACH)
-		return put_failure(c, q->id, CALL_UNIMPLEMENTED, "the leader does not serve this method for other nodes");
+		return put_failure(c, q->id, CALL_UNIMPLEMENTED,
+						   "the leader does not serve this method for other nodes");
 	if (loop.stop_ns != 0 || (*slot = call_open(&start)) == NULL)
 		return forward_put_answer(&c->out, &(ForwardAnswer){ .id = q->id, .refused = true });
 	call_receive(*slot, q->kind == FORWARD_CALL ? q->message : slice_of(empty, sizeof empty));
@@ -82,7 +90,8 @@ take_request(Client *c, const ForwardRequest *q)
 {
 	Call **slot;
 
-	KV_TRY(slot_of(q->id, &slot));
+	KV_TRY(make_slot(q->id));
+	slot = slot_of(q->id);
 	if (q->kind != FORWARD_CANCEL)
 		return open_call(c, q, slot);
 	if (*slot == NULL) /* its answer is on its way */
@@ -123,12 +132,10 @@ put_answer(Client *c, Call *call, const CallResult *result)
 							  .text = slice_str(result->text),
 							  .detail = slice_str(result->detail),
 							  .message = call_output(call) };
-	Call **slot;
 
-	KV_TRY(slot_of(a.id, &slot));
 	KV_TRY(forward_put_answer(&c->out, &a));
 	call_close(call);
-	*slot = NULL;
+	*slot_of(a.id) = NULL;
 	return ST_OK;
 }
 

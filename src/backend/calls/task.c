@@ -71,7 +71,8 @@ task_new(const CallStart *start, bool unary)
 	if (t == NULL)
 		return NULL;
 	*t = (Task){ .owner = start->owner, .unary = unary, .needs_leader = start->needs_leader };
-	t->call = (Call){ .client = loop.client, .method = start->method, .state = t + 1, .gateway = start->gateway };
+	t->call =
+		(Call){ .client = loop.client, .method = start->method, .state = t + 1, .gateway = start->gateway };
 	t->call.member = start->member != 0 ? start->member : kvstore_control()->node_incarnation;
 	memset(t->call.state, 0, start->method->state_size);
 	link_init(&t->queue);
@@ -178,7 +179,7 @@ task_reset(Task *t)
 	task_count_bytes(t);
 }
 
-static void
+void
 task_free(Task *t)
 {
 	link_remove(&t->queue);
@@ -200,8 +201,6 @@ task_retire(Task *t)
 	each_close_children(t);
 	task_move(t, TASK_DONE);
 	end_method(t);
-	if (t->closed)
-		task_free(t);
 }
 
 static void

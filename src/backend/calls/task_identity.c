@@ -68,11 +68,10 @@ task_log_in(Task *t)
 {
 	Status st = is_remembered(slice_buf(&t->token)) ? ST_OK : check_token(t);
 
-	if (st == ST_OK && (t->who = malloc(sizeof *t->who)) == NULL)
-		st = status_fail(ST_OUT_OF_MEMORY, "out of memory for a call");
-	if (st != ST_OK) {
+	t->who = st == ST_OK ? malloc(sizeof *t->who) : NULL;
+	if (t->who == NULL) {
 		if (!t->finished)
-			task_fail(t, st);
+			task_fail(t, st != ST_OK ? st : status_fail(ST_OUT_OF_MEMORY, "out of memory for a call"));
 		return;
 	}
 	*t->who = last.who;

@@ -117,6 +117,17 @@ await_passed_back(Task *t)
 	return ST_OK;
 }
 
+/* A follower may have applied more than the leader, and have shown it to a watch. A read after that has to see it. */
+static void
+need_commit(Task *t)
+{
+	Lsn commit = wal_commit();
+
+	t->commit_arrival = t->arrival;
+	if (t->needs_position < commit)
+		t->needs_position = commit;
+}
+
 static void
 begin_read(Client *c, uint64_t now)
 {
@@ -135,6 +146,8 @@ call_read(Call *call, CallRead how)
 
 	op_end_read(c);
 	KV_TRY(how == CALL_READ_LOCAL ? await_passed_back(t) : confirm(t, how, generation));
+	if (leads && !wal_alone() && t->commit_arrival != t->arrival)
+		need_commit(t);
 	if (leads && kvstore_applied() < t->needs_position)
 		return hold_for(t, t->needs_position);
 	rights_look(); /* after the check: what was revoked before this read is known now */

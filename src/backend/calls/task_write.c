@@ -154,7 +154,8 @@ call_write_end(Call *call, RangeCheck *check)
 {
 	Task *t = task_of(call);
 	bool checked = check != NULL && !range_check_is_empty(check);
-	bool early = call->client->reading && call->client->snapshot.time_behind && !t->moved_time && !t->has_written;
+	bool early =
+		call->client->reading && call->client->snapshot.time_behind && !t->moved_time && !t->has_written;
 	Status st = early ? ST_BUSY : end_group(t, checked); /* task_read_too_early() starts it again */
 
 	t->lease_action = 0;
@@ -196,7 +197,8 @@ after_conflict(Record *r, size_t i, Task *t)
 		task_fail(t, status_fail(ST_TIMEOUT, "other writers changed the keys again and again"));
 		return;
 	}
-	if (++t->call.rounds >= ROUNDS_BEFORE_INSISTING && writes.insisting == NULL && pending_insist(&r->pending, i)) {
+	if (++t->call.rounds >= ROUNDS_BEFORE_INSISTING && writes.insisting == NULL &&
+		pending_insist(&r->pending, i)) {
 		writes.insisting = t;
 		t->needs_position = wal_reserved(); /* what is under way comes first */
 	}
@@ -246,6 +248,8 @@ settle_request(Record *r, size_t i, Status st, const char *detail)
 	else
 		go_on(r, i, t, &outcome);
 	op_end_read(c);
+	if (t->closed)
+		task_free(t);
 }
 
 /* `previous`: the record before it, or NULL. Steps may seal further records meanwhile. */
@@ -312,7 +316,7 @@ record_before(const Record *r)
 
 /* False: not yet. */
 static bool
-insert(Record *r, Pending *newest)
+insert(Record *r, Record **newest)
 {
 	Status st;
 
@@ -330,15 +334,14 @@ insert(Record *r, Pending *newest)
 	}
 	r->inserted = true;
 	writes.uninserted = r->next;
-	*newest = r->pending.record;
+	*newest = r;
 	return true;
 }
 
 /* Among many clients that write one at a time, the WAL writer sends the replies: that saves two switches each. */
 static bool
-answer_ahead(void)
+answer_ahead(Record *r)
 {
-	Record *r = writes.first;
 	const Task *t = (const Task *) (uintptr_t) pending_tag(&r->pending, 0);
 
 	if (!t->call.reply_is_known || t->finished || t->call.gateway || loop.for_follower ||
@@ -352,17 +355,17 @@ answer_ahead(void)
 void
 writes_insert(void)
 {
-	Pending newest = { 0 };
+	Record *newest = NULL;
 
 	writes_seal();
 	while (writes.uninserted != NULL && insert(writes.uninserted, &newest))
 		;
-	if (newest.end == 0)
+	if (newest == NULL)
 		return;
 	if (loop.tasks > 1) {
-		kvstore_leave(&newest);
-	} else if (!answer_ahead()) {
-		kvstore_help(&newest);
+		kvstore_leave(&newest->pending.record);
+	} else if (!answer_ahead(newest)) {
+		kvstore_help(&newest->pending.record);
 		writes_settle(false);
 	}
 }
@@ -375,7 +378,7 @@ writes_guard_output(Status made)
 	if (record.end == 0)
 		return made;
 	writes.answered.end = 0;
-	KV_TRY(pending_delegate(loop.client, &record, made == ST_OK && loop.tasks == 0));
+	KV_TRY(pending_delegate(loop.client, &record, made == ST_OK && loop.tasks == 0 && !forward_is_busy()));
 	return made;
 }
 

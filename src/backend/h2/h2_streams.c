@@ -126,11 +126,14 @@ void
 h2_free(H2 *h)
 {
 	for (uint32_t i = 0; i < h->nbuckets; i++)
-		while (h->buckets[i] != NULL)
-			h2_remove_stream(h, h->buckets[i]);
+		for (H2Stream *s = h->buckets[i], *next; s != NULL; s = next) {
+			next = s->same_hash;
+			free(s);
+		}
 	free((void *) h->buckets);
 	h->buckets = NULL;
-	h->nbuckets = 0;
+	h->nbuckets = h->streams = 0;
+	h->starved = NULL;
 	buf_free(&h->block);
 	hpack_free(&h->hpack);
 }

@@ -139,7 +139,7 @@ read_string(Hpack *h, Reader *r, Slice *out)
 		return false;
 	*out = slice_of(reader_take(r, (size_t) len), (size_t) len);
 	if ((first & HUFFMAN) == 0)
-		return true;
+		return out->data != NULL;
 	if (!huffman_decode(*out, room, &out->len))
 		return false;
 	out->data = room;
