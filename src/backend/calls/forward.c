@@ -24,7 +24,7 @@
 #define CONNECT_NS (1000 * MS_NS)
 #define IDLE_NS (10000 * MS_NS)
 /* A node that has led still answers what it has. It is waited for so long. */
-#define DRAIN_NS (500 * MS_NS)
+#define DRAIN_NS (1000 * MS_NS)
 #define LOOK_NS (100 * MS_NS)
 /* A call that was at the leader for so long has waited there for something else, and gets its patience anew. */
 #define LONG_STAY_NS (1000 * MS_NS)
