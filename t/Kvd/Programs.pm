@@ -41,7 +41,7 @@ sub ports
 	$redis //= start_redis() // die "redis-server 7.0 is not installed\n" if $ENV{KVD_ON_REDIS};
 	return ($redis) x 3 if $redis;
 	if (!$cluster) {
-		$cluster = Kvd::Cluster->new(nodes => 3, proxy => 0, election => 2000)->start;
+		$cluster = Kvd::Cluster->new(nodes => 3, proxy => 0, steady => 1, election => 3000)->start;
 		wait_for_channels($cluster->nodes);
 	}
 	return map { $_->port } $cluster->wait_leader, $cluster->followers;

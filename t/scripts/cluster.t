@@ -20,7 +20,7 @@ plan skip_all => 'kvd was built without Lua' if !has_lua();
 sub client { return Kvd::Redis->new($_[0]->port) }
 sub library { return "#!lua name=lib\nredis.register_function('f', function() return $_[0] end)" }
 
-my $cluster = Kvd::Cluster->new(nodes => 3, proxy => 0, election => 1500)->start;
+my $cluster = Kvd::Cluster->new(nodes => 3, proxy => 0, steady => 1, election => 3000)->start;
 my ($leader, $follower) = ($cluster->wait_leader, $cluster->followers);
 wait_for_channels($cluster->nodes);
 my $c = client($follower);

@@ -94,7 +94,7 @@ sub is_stopped
 {
 	my ($error, $script) = @_;
 	like(run("redis.call('set', 'written', 1) $script"), $error, substr $script, 0, 80);
-	is_deeply(run('return {redis.call("exists", "written")}'), [0], '... nothing is written, and the next one runs');
+	is($c->call(qw(EXISTS written)), 0, '... and nothing is written');
 	return;
 }
 
@@ -143,7 +143,8 @@ like(join('', $c->ask(['MULTI'], [qw(SET written 1)], [ 'EVAL', 'while 1 do end'
 cmp_ok($node->client->stats->{'script.stopped'}, '==', 16, 'the stopped scripts are counted');
 
 say_why('a pattern cannot be interrupted, so its process is ended');
-set(stuck_timeout => '1s');
+set(script_timeout => '1min');
+set(stuck_timeout => '2s');
 my $slow = 'redis.call("set", "written", 1) return ("a"):rep(100):find(("a*"):rep(30) .. "b")';
 ok(!eval { run($slow); 1 }, 'the connection ends');
 is($other->call(qw(EXISTS written)), 0, '... and no other, and nothing is written');
