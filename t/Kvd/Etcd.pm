@@ -257,10 +257,12 @@ sub cancel { $_[0]->order(cancel => 1); return }
 sub next
 {
 	my ($self) = @_;
-	while (!@{ $lines{ $self->{id} } || [] }) {
-		my $line = $JSON->decode(Kvd::Http::patiently(sub { readline $from }) // die "etcd_grpc.py has ended\n");
-		push @{ $lines{ delete $line->{id} } }, $line;
-	}
+	Kvd::Http::patiently(sub {
+		while (!@{ $lines{ $self->{id} } || [] }) {
+			my $line = $JSON->decode(readline($from) // die "etcd_grpc.py has ended\n");
+			push @{ $lines{ delete $line->{id} } }, $line;
+		}
+	});
 	my $line = shift @{ $lines{ $self->{id} } };
 	return $line->{result} ? Kvd::Etcd::decoded($line->{result}) : $line;
 }

@@ -10,6 +10,7 @@ use Test::More;
 use FindBin;
 use lib "$FindBin::Bin/..";
 use Kvd::Etcd;
+use Kvd::H2;
 use Kvd::Redis;
 use Kvd::Test;
 
@@ -42,6 +43,9 @@ push @events, $w->events_until(0) while @events < 5;
 is(kinds(@events), 'PUT:mix/a PUT:mix/a PUT:mix/a PUT:mix/b DELETE:mix/b',
 	'writes of all protocols are events, and expiry is a deletion');
 is($events[-1]{prev_kv}{value}, 'short', '... with its previous value');
+
+is(kinds($e->watch(prefix('mix/'), start_revision => 1)->events_until($events[-1]{kv}{mod_revision})), kinds(@events),
+	'revision 1 is the beginning of a new server');
 
 $redis->call(qw(HSET mix/hash field secret));
 is_deeply([ map { $_->{value} } @{ $e->range(prefix('mix/'))->{kvs} } ], [ 'plain', undef ],
@@ -130,6 +134,24 @@ $w = $e->watch(prefix('parts/'), fragment => \1);
 $e->put_all(map { ("parts/$_" => 'v' x 400_000) } 1 .. 5);
 is(join(' ', map { my $m = $w->next; @{ $m->{events} } . ($m->{fragment} ? '+' : '') } 1 .. 3), '2+ 2+ 1',
 	'a revision comes in fragments on request');
+
+# The stream stands still when its key expires, while the connection goes on and skips log for another stream.
+my $h2 = Kvd::H2->new($node->port);
+my ($unread, $other) = map { $h2->watch(watch_request(@$_), unread => @$_ > 1) } [ 'still', 2 => 'stilm' ], ['busy'];
+$redis->call(qw(SET still/ttl 1 PX 700));
+$e->put('still/large', 'v' x 600_000);
+poll_until(sub { $h2->put('other', 'v' x 20_000); !$e->get('still/ttl') }, 30, 'the expiry');
+$h2->put('busy', 1);
+$h2->message($other);
+$e->put('still/last', 1);
+$h2->resume($unread);
+my @keys = ('');
+push @keys, map { $_->{key} } events_of($h2->message($unread)) while $keys[-1] ne 'still/last';
+is(scalar(grep { $_ eq 'still/ttl' } @keys), 2, 'a stream that was not read for a while has the expiry');
+
+$w = $e->watch(prefix('whole/'));
+$e->put_all(map { ("whole/$_" => 'v' x 400_000) } 1 .. 5);
+is(scalar @{ $w->next->{events} }, 5, 'a revision that takes several pages of the log comes in one message');
 
 SKIP: {
 	skip 'python3-etcd3 is not installed', 3 if !has_grpc();

@@ -381,7 +381,7 @@ fill_check(Plan *p, RangeCheck *check)
 	range_check_begin(check, &p->call->client->snapshot);
 	check->deadline_ms = p->deadline_ms;
 	for (size_t i = 0; i < p->ranges.len / sizeof *all; i++) {
-		Slice first, last;
+		Slice first = { 0 }, last = { 0 };
 
 		if (keys_are_none(all[i]))
 			continue;

@@ -120,8 +120,9 @@ cancel(Call *call, WatchState *s, Watcher *w, Status why)
 
 /* ---- requests */
 
-static Status
-make_watcher(WatchState *s, const WatchCreate *q, Watcher **out)
+/* NULL: out of memory. */
+static Watcher *
+make_watcher(WatchState *s, const WatchCreate *q)
 {
 	Watcher *w = calloc(1, sizeof *w + q->key.len + q->range_end.len + 1);
 	PbList filters = q->filters;
@@ -129,7 +130,7 @@ make_watcher(WatchState *s, const WatchCreate *q, Watcher **out)
 	uint64_t filter;
 
 	if (w == NULL)
-		return status_fail(ST_OUT_OF_MEMORY, "out of memory opening a watch");
+		return NULL;
 	*w = (Watcher){ .id = q->watch_id, .prev_kv = q->prev_kv, .fragment = q->fragment, .quiet = true };
 	memcpy(w->bytes, q->key.data, q->key.len);
 	if (q->range_end.len > 0)
@@ -146,15 +147,15 @@ make_watcher(WatchState *s, const WatchCreate *q, Watcher **out)
 	entry = key_table_entry(&s->watchers, id_key(&w->id));
 	if (entry == NULL) {
 		free(w);
-		return ST_OUT_OF_MEMORY;
+		return NULL;
 	}
-	entry->watcher = *out = w;
+	entry->watcher = w;
 	w->progress_notify = q->progress_notify;
 	if (w->progress_notify && s->notified++ == 0)
 		s->notify_ns = clock_mono_ns() + NOTIFY_NS;
 	watchers_open++;
 	count_etcd_watches(1);
-	return ST_OK;
+	return w;
 }
 
 /* NULL: the watcher may be created. */
@@ -177,7 +178,7 @@ create(Call *call, WatchState *s, Slice message)
 	HistoryNow now = history_now();
 	char reason[REASON_MAX];
 	WatchCreate q;
-	Watcher *w = NULL;
+	Watcher *w;
 	Status st;
 
 	KV_TRY(pb_decode(&pb_watch_create, message, &q));
@@ -186,7 +187,9 @@ create(Call *call, WatchState *s, Slice message)
 	s->had_watchers = true;
 	if (reason_against(s, &q) != NULL)
 		return refuse(call, reason_against(s, &q));
-	KV_TRY(make_watcher(s, &q, &w));
+	w = make_watcher(s, &q);
+	if (w == NULL)
+		return status_fail(ST_OUT_OF_MEMORY, "out of memory opening a watch");
 	w->next = (uint64_t) q.start_revision;
 	if (w->next == 0 || (w->next > now.revision && w->next < now.applied))
 		w->next = now.applied;

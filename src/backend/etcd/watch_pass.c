@@ -49,23 +49,22 @@ link_watcher(Pass *p, Watcher *w)
 	p->last = w;
 }
 
+/* `p` is all zero. The stream owns it from here on, also after a failure. */
 static Status
-open_pass(WatchState *s, const Watcher *w, Lsn applied, Pass **out)
+open_pass(WatchState *s, const Watcher *w, Lsn applied, Pass *p)
 {
 	WatchOptions o = { .flags = FEED_EXPAND | (w->prev_kv ? FEED_PREVIOUS : 0),
 					   .cursor = w->next < applied ? w->next : applied,
 					   .shards = WATCH_WHOLE,
 					   .future = true };
-	Pass **end = &s->passes, *p = calloc(1, sizeof *p);
+	Pass **end = &s->passes;
 
-	if (p == NULL)
-		return status_fail(ST_OUT_OF_MEMORY, "out of memory opening a watch");
 	p->prev_kv = w->prev_kv;
 	p->behind = true;
 	p->sent = p->cursor = p->passed = o.cursor;
 	while (*end != NULL)
 		end = &(*end)->after;
-	*end = *out = p;
+	*end = p;
 	return watch_open(&o, &p->watch);
 }
 
@@ -86,8 +85,12 @@ pass_join(WatchState *s, Watcher *w)
 
 	while (p != NULL && !may_join(p, w, applied))
 		p = p->after;
-	if (p == NULL)
-		KV_TRY(open_pass(s, w, applied, &p));
+	if (p == NULL) {
+		p = calloc(1, sizeof *p);
+		if (p == NULL)
+			return status_fail(ST_OUT_OF_MEMORY, "out of memory opening a watch");
+		KV_TRY(open_pass(s, w, applied, p));
+	}
 	KV_TRY(watch_add(p->watch, &range));
 	link_watcher(p, w);
 	return ST_OK;
