@@ -30,7 +30,9 @@ each_close_children(Task *t)
 static Status
 add_child(Task *t, Slice request)
 {
-	const CallStart start = { .method = t->call.method, .token = slice_buf(&t->token), .gateway = t->call.gateway };
+	const CallStart start = { .method = t->call.method,
+							  .token = slice_buf(&t->token),
+							  .gateway = t->call.gateway };
 	Task *child = task_new(&start, true);
 
 	if (child != NULL) {

@@ -57,8 +57,8 @@ check_prefix(Task *t, const uint8_t *prefix)
 	if (prefix[0] != 0)
 		return call_fail(&t->call, CALL_UNIMPLEMENTED, "kvd takes no compressed messages");
 	if (len > CALL_REQUEST_MAX)
-		return status_fail(ST_VALUE_TOO_LARGE, "a request has at most %zu bytes, this one %zu", CALL_REQUEST_MAX,
-						   len);
+		return status_fail(ST_VALUE_TOO_LARGE, "a request has at most %zu bytes, this one %zu",
+						   CALL_REQUEST_MAX, len);
 	return login_door.stranger && len > CALL_STRANGER_BYTES ? users_refuse() : ST_OK;
 }
 
@@ -66,8 +66,9 @@ static Status
 take_bytes(Task *t, Slice bytes)
 {
 	if (loop.unfinished + bytes.len > UNFINISHED_MAX) {
-		task_finish(t, (CallResult){ CALL_RESOURCE_EXHAUSTED, "the connection has 64 MB of unfinished requests", "",
-									 t->state == TASK_RECEIVING });
+		task_finish(t,
+					(CallResult){ CALL_RESOURCE_EXHAUSTED, "the connection has 64 MB of unfinished requests",
+								  "", t->state == TASK_RECEIVING });
 		return ST_BUSY;
 	}
 	KV_TRY(buf_append_slice(&t->in, bytes));

@@ -87,9 +87,10 @@ run_method(Task *t)
 	const CallMethod *m = t->call.method;
 
 	if (shard_number() != 0 && !m->any_shards)
-		return call_fail(&t->call, CALL_FAILED_PRECONDITION,
-						 "kvd serves etcd's API only with a single shard, because that API promises one order over "
-						 "all keys; this server is one of a set of shards");
+		return call_fail(
+			&t->call, CALL_FAILED_PRECONDITION,
+			"kvd serves etcd's API only with a single shard, because that API promises one order over "
+			"all keys; this server is one of a set of shards");
 	if (m->kind == CALL_EACH && !t->unary)
 		return each_step(&t->call);
 	t->begun = true;

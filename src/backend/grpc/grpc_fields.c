@@ -77,7 +77,8 @@ grpc_request_add(GrpcRequest *q, Slice name, Slice value)
 		q->malformed |= !parse_timeout(value, &q->timeout_ns);
 	} else if (slice_eq(name, LITERAL("hasleader"))) {
 		q->needs_leader = slice_eq(value, LITERAL("true"));
-	} else if (slice_eq(name, LITERAL("token")) || (slice_eq(name, LITERAL("authorization")) && q->token_len == 0)) {
+	} else if (slice_eq(name, LITERAL("token")) ||
+			   (slice_eq(name, LITERAL("authorization")) && q->token_len == 0)) {
 		set_token(q, value);
 	}
 }
@@ -87,7 +88,7 @@ grpc_request_add(GrpcRequest *q, Slice name, Slice value)
 Slice
 grpc_answer_block(void)
 {
-	return LITERAL("\x88"             /* :status 200 */
+	return LITERAL("\x88"         /* :status 200 */
 				   "\x0f\x10\x10" /* content-type */
 				   "application/grpc");
 }

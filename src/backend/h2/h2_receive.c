@@ -46,7 +46,8 @@ stream_of(H2 *h, const Frame *f, H2Stream **s)
 static Status
 strip(H2 *h, Frame *f, size_t skip)
 {
-	size_t padded = (f->flags & FLAG_PADDED) != 0, padding = padded && f->payload.len > 0 ? f->payload.data[0] : 0;
+	size_t padded = (f->flags & FLAG_PADDED) != 0,
+		   padding = padded && f->payload.len > 0 ? f->payload.data[0] : 0;
 
 	if (padded + skip + padding > f->payload.len)
 		return connection_error(h, H2_PROTOCOL_ERROR, "a frame is shorter than its padding");

@@ -41,7 +41,8 @@ put_number_frame(Buf *out, FrameType type, uint32_t id, uint32_t number)
 	uint8_t payload[4];
 
 	put_big_u32(payload, number);
-	return h2_put_frame(out, (Frame){ .type = (uint8_t) type, .id = id, .payload = { payload, sizeof payload } });
+	return h2_put_frame(out,
+						(Frame){ .type = (uint8_t) type, .id = id, .payload = { payload, sizeof payload } });
 }
 
 Status
@@ -173,7 +174,8 @@ h2_send_data(H2 *h, H2Stream *s, Slice bytes, size_t *sent)
 
 		n = n < H2_FRAME_MAX ? n : H2_FRAME_MAX;
 		n = n < bytes.len - *sent ? n : bytes.len - *sent;
-		KV_TRY(h2_put_frame(h->out, (Frame){ .type = FRAME_DATA, .id = s->id, .payload = { bytes.data + *sent, n } }));
+		KV_TRY(h2_put_frame(
+			h->out, (Frame){ .type = FRAME_DATA, .id = s->id, .payload = { bytes.data + *sent, n } }));
 		s->window -= (int64_t) n;
 		h->window -= (int64_t) n;
 		*sent += n;

@@ -93,7 +93,8 @@ add_entry(Hpack *h, Field f)
 		return;
 	if (h->end + len > sizeof h->bytes)
 		move_to_front(h);
-	*entry_at(h, h->count++) = (HpackEntry){ (uint16_t) h->end, (uint16_t) f.name.len, (uint16_t) f.value.len };
+	*entry_at(h, h->count++) =
+		(HpackEntry){ (uint16_t) h->end, (uint16_t) f.name.len, (uint16_t) f.value.len };
 	memcpy(h->bytes + h->end, f.name.data, f.name.len);
 	memcpy(h->bytes + h->end + f.name.len, f.value.data, f.value.len);
 	h->end += (uint32_t) len;
@@ -196,7 +197,8 @@ hpack_decode(Hpack *h, Slice block, HpackVisit visit, void *arg)
 			continue;
 		}
 		begun = true;
-		ok = (first & INDEXED) != 0 ? look_up(h, read_number(&r, first, 7), &f) : read_literal(h, &r, first, &f);
+		ok = (first & INDEXED) != 0 ? look_up(h, read_number(&r, first, 7), &f)
+									: read_literal(h, &r, first, &f);
 		ok = ok && reader_ok(&r);
 		if (ok)
 			visit(arg, f.name, f.value);

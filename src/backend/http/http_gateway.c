@@ -57,7 +57,8 @@ method_of(Slice path)
 	if (slice_has_prefix(path, slice_str("kv/lease/"))) /* as older clients have it */
 		(void) take_prefix(&path, "kv/");
 	for (size_t i = 0; i < etcd_service.count; i++)
-		if (etcd_service.methods[i].http_path != NULL && slice_eq(path, slice_str(etcd_service.methods[i].http_path)))
+		if (etcd_service.methods[i].http_path != NULL &&
+			slice_eq(path, slice_str(etcd_service.methods[i].http_path)))
 			return &etcd_service.methods[i];
 	return NULL;
 }
@@ -92,10 +93,10 @@ static int
 http_code_of(CallCode code)
 {
 	static const short codes[CALL_CODES] = {
-		[CALL_INVALID_ARGUMENT] = 400, [CALL_DEADLINE_EXCEEDED] = 504,  [CALL_NOT_FOUND] = 404,
-		[CALL_ALREADY_EXISTS] = 409,   [CALL_PERMISSION_DENIED] = 403,  [CALL_RESOURCE_EXHAUSTED] = 429,
+		[CALL_INVALID_ARGUMENT] = 400, [CALL_DEADLINE_EXCEEDED] = 504,   [CALL_NOT_FOUND] = 404,
+		[CALL_ALREADY_EXISTS] = 409,   [CALL_PERMISSION_DENIED] = 403,   [CALL_RESOURCE_EXHAUSTED] = 429,
 		[CALL_ABORTED] = 409,          [CALL_FAILED_PRECONDITION] = 412, [CALL_OUT_OF_RANGE] = 400,
-		[CALL_UNIMPLEMENTED] = 501,    [CALL_UNAVAILABLE] = 503,        [CALL_UNAUTHENTICATED] = 401,
+		[CALL_UNIMPLEMENTED] = 501,    [CALL_UNAVAILABLE] = 503,         [CALL_UNAUTHENTICATED] = 401,
 	};
 
 	return codes[code] != 0 ? codes[code] : 500;
@@ -153,7 +154,8 @@ answer_status(HttpClient *k, Status st)
 static Status
 put_reply(Buf *out, Call *call)
 {
-	Slice output = call_output(call), reply = slice_of(output.data + CALL_PREFIX, get_big_u32(output.data + 1));
+	Slice output = call_output(call),
+		  reply = slice_of(output.data + CALL_PREFIX, get_big_u32(output.data + 1));
 
 	KV_TRY(etcd_service.to_json(call->method, reply, out));
 	call_sent(call, CALL_PREFIX + reply.len);
@@ -280,7 +282,8 @@ http_gateway(HttpClient *k, const HttpHead *h)
 	served.head = h;
 	served.begun = false;
 	if (method == NULL)
-		return answer_error(k, &(CallResult){ CALL_NOT_FOUND, "Not Found", "etcd's API has no such path", false });
+		return answer_error(
+			k, &(CallResult){ CALL_NOT_FOUND, "Not Found", "etcd's API has no such path", false });
 	st = open_call(k, method);
 	if (st != ST_OK)
 		return answer_status(k, st);

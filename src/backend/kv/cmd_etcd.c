@@ -42,7 +42,8 @@ cmd_etcd(Client *c, const Request *r)
 	size_t at;
 
 	if (!kv_client(c)->router.from_node || r->header.length != 0 || c->in_at < c->in.len) {
-		(void) status_fail(ST_BAD_REQUEST, "ETCD is for nodes: it is empty, and its answer has to be awaited");
+		(void) status_fail(ST_BAD_REQUEST,
+						   "ETCD is for nodes: it is empty, and its answer has to be awaited");
 		return answer_error(c, r, ST_BAD_REQUEST, 0);
 	}
 	KV_TRY(answer_begin(c, &at));

@@ -122,7 +122,8 @@ pending_insist(PendingRun *p, size_t i)
 	const CheckedRange *ranges;
 	size_t n;
 
-	if (add_keys(p, request_of(p, i)) != ST_OK || turn_take_ranges(TURN_MS * MS_NS, clock_mono_ns() + MS_NS) == 0)
+	if (add_keys(p, request_of(p, i)) != ST_OK ||
+		turn_take_ranges(TURN_MS * MS_NS, clock_mono_ns() + MS_NS) == 0)
 		return false;
 	ranges = range_check_ranges(&p->check, &n);
 	turn_insist_on_ranges(ranges, n);

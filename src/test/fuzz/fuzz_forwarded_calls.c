@@ -54,7 +54,9 @@ fuzz_seeds(FuzzAdd add)
 							   .path = slice_str("/etcdserverpb.KV/Range"),
 							   .token = slice_str("token"),
 							   .message = message };
-	const ForwardAnswer a = { .id = 1, .text = slice_str("text"), .detail = slice_str("detail"), .message = message };
+	const ForwardAnswer a = {
+		.id = 1, .text = slice_str("text"), .detail = slice_str("detail"), .message = message
+	};
 	Buf bytes = { 0 };
 
 	FUZZ_MUST(forward_put_request(&bytes, &q));

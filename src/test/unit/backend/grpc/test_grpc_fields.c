@@ -31,7 +31,8 @@ timeouts(void **state)
 	assert_int_equal(request_with("grpc-timeout", "7u")->timeout_ns, 7000);
 	assert_int_equal(request_with("grpc-timeout", "00000002M")->timeout_ns, UINT64_C(120000000000));
 	assert_int_equal(request_with("grpc-timeout", "0S")->timeout_ns, 1); /* 0 would mean none */
-	assert_in_range(request_with("grpc-timeout", "99999999H")->timeout_ns, UINT64_C(1) << 59, UINT64_C(1) << 62);
+	assert_in_range(request_with("grpc-timeout", "99999999H")->timeout_ns, UINT64_C(1) << 59,
+					UINT64_C(1) << 62);
 	for (size_t i = 0; i < sizeof wrong / sizeof *wrong; i++)
 		assert_true(request_with("grpc-timeout", wrong[i])->malformed);
 }

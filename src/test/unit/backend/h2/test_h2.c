@@ -105,7 +105,8 @@ setting(uint8_t name, uint32_t value)
 static void
 expect(const char *expected)
 {
-	static const char *const names[] = { "DATA", "HEADERS", "", "RST", "SETTINGS", "", "PING", "GOAWAY", "WINDOW" };
+	static const char *const names[] = { "DATA", "HEADERS", "",       "RST",   "SETTINGS",
+										 "",     "PING",    "GOAWAY", "WINDOW" };
 
 	for (size_t at = 0; at < out.len; at += H2_FRAME_HEAD + (get_big_u32(out.data + at) >> 8)) {
 		const uint8_t *p = out.data + at;

@@ -72,11 +72,13 @@ static void
 requests_with_huffman_strings(void **state)
 {
 	(void) state;
-	expect("828684418cf1e3c2e5f23a6ba0ab90f4ff", ":method=GET;:scheme=http;:path=/;:authority=www.example.com;", 57);
+	expect("828684418cf1e3c2e5f23a6ba0ab90f4ff",
+		   ":method=GET;:scheme=http;:path=/;:authority=www.example.com;", 57);
 	expect("828684be5886a8eb10649cbf",
 		   ":method=GET;:scheme=http;:path=/;:authority=www.example.com;cache-control=no-cache;", 110);
 	expect("828785bf408825a849e95ba97d7f8925a849e95bb8e8b4bf",
-		   ":method=GET;:scheme=https;:path=/index.html;:authority=www.example.com;custom-key=custom-value;", 164);
+		   ":method=GET;:scheme=https;:path=/index.html;:authority=www.example.com;custom-key=custom-value;",
+		   164);
 }
 
 static void
