@@ -297,9 +297,8 @@ test_round_trips(void **state)
 	(void) state;
 	for (int i = 0; i < 6000; i++) {
 		uint8_t key[24], value[40];
-		Record in = {
-			{ key, random_bytes(key, sizeof key) }, { value, random_bytes(value, sizeof value) }, 0, 0, false
-		};
+		Record in = { .key = { key, random_bytes(key, sizeof key) },
+					  .value = { value, random_bytes(value, sizeof value) } };
 		Form form = (Form) (i % 3);
 		Records r = { .form = form };
 		Record back;
@@ -311,8 +310,8 @@ test_round_trips(void **state)
 		if (form == FORM_CSV)
 			assert_int_equal(buf_append(&text, "\xef\xbb\xbfkey,value\n", 13), ST_OK);
 		assert_int_equal(write_record(form, &text, &in), ST_OK);
-		assert_int_equal(write_record(form, &text, &(Record){ { "\xff\xff", 2 }, { "end", 3 }, 0, 0, false }),
-						 ST_OK);
+		assert_int_equal(
+			write_record(form, &text, &(Record){ .key = { "\xff\xff", 2 }, .value = { "end", 3 } }), ST_OK);
 		r.lines.fd = file_of(text.data, text.len);
 		if (records_next(&r, false, &back, &found) != ST_OK || !found ||
 			!slice_eq(slice_kv(back.key), slice_kv(in.key)) ||
