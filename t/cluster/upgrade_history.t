@@ -77,6 +77,7 @@ sub with_new { return $_[0]->() }
 replace($first, \&with_new);
 my $r = $first->client->history('key', read => 'local');
 like("$r->{status} $r->{text}", qr/^BUSY some members .* do not keep history yet/, 'no history while others are older');
+unlike(Kvd::Redis->new($first->port)->call(qw(BLPOP list 0.01)) // '', qr/KVD/, 'BLPOP names no internal command');
 is($first->client->checkpoint(compact => 1)->{status}, 'OK', 'this release writes tables and a manifest');
 replace($first, \&with_old);
 is($first->client->get('key', read => 'local')->{status}, 'NOT_FOUND', '... which the older one still opens');

@@ -168,6 +168,12 @@ try_once(Waiter *w, bool *waits)
 	size_t mark = w->k->client.out.len;
 
 	KV_TRY(ask(w, resp_place(w->k, &w->inner), "TRY", w->again ? "AGAIN" : "FIRST", try_here));
+	if (slice_has_prefix(answer_since(w->k, mark), slice_str("-ERR unknown subcommand"))) {
+		w->k->client.out.len = w->k->answered = mark;
+		KV_TRY(resp_error(w->k,
+						  "ERR the leader has no blocking commands: they can be used once all members run "
+						  "this release"));
+	}
 	return take_answer(w, mark, waits);
 }
 

@@ -592,7 +592,7 @@ refusals(void)
 
 	start_node();
 	CHECK(run(never_through) == ST_BUSY);
-	CHECK(runs == 12 && client.out.len == 0);
+	CHECK(runs >= 12 && client.out.len == 0); /* runs in a turn do not count, and this writer ignores turns */
 	IS("y", "-");
 	CHECK(run(give_up) == ST_BAD_REQUEST && strcmp(status_detail(), "no more") == 0);
 	CHECK(client.out.len == 0);
