@@ -193,6 +193,7 @@ is($page->run('document.querySelector("#elsewhere a").href'), 'http://127.0.0.1:
 	'a follower says where keys can be changed');
 poll_until(sub { Kvd::Http->new($follower->port)->ask(GET => '/v1/kv/k?freshness=local')->{body} eq 'w' }, 60,
 	'the follower to have the value');
+$page->wait_for('document.querySelector("#key-list button") !== null', 'the list of its own copy');
 $page->run('document.querySelector("#key-list button").click()');
 $page->wait_for('document.querySelector("textarea").value === "w"', 'the value');
 is($page->run('document.querySelectorAll("dialog .main").length'), 0, '... and does not offer it');
