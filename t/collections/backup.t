@@ -37,6 +37,8 @@ $node->client->checkpoint;
 fill($r, $_, "app:$_", 300, 201) for @TYPES;
 fill($r, 'list', 'app:long', 12_000);
 $r->call(@$_) for [qw(EXPIRE app:set 3600)], [qw(SET app:plain x)], [qw(XGROUP CREATE app:stream readers 7-0)];
+$r->call(@$_) for [qw(EXPIRE app:long 3600)], map { [ 'PEXPIREAT', "app:$_", '9223372036854775807' ] } qw(plain hash);
+my $deadline = $r->call(qw(PEXPIRETIME app:long));
 my $done = $node->kvctl('backup', $backups->dir, '--drill', test_dir() . '/copy', '--format', 'table');
 like($done->{out}, qr/exactly what the server has/, 'a backup and its drill') or diag $done->{err};
 $r->call(@$_) for [qw(DEL app:hash app:long)], [qw(RPUSH app:list later)], [qw(SADD app:new x)];
@@ -44,6 +46,8 @@ $r->call(@$_) for [qw(DEL app:hash app:long)], [qw(RPUSH app:list later)], [qw(S
 $done = $node->kvctl('restore', $backups->dir, qw(--prefix app: --as old:));
 is($done->{out}, "7\n", 'under another prefix') or diag $done->{err};
 has_all($r, 'old:', '... as they were');
+cmp_ok(abs($r->call(qw(PEXPIRETIME old:long)) - $deadline), '<', 5000, '... a large one with its deadline');
+like($r->call('PEXPIRETIME', "old:$_"), qr/\A922337203685\d{7}\z/, '... and the latest one') for qw(plain hash);
 is({ @{ $r->call(qw(XINFO GROUPS old:stream))->[0] } }->{'last-delivered-id'}, '7-0', '... and the consumer group');
 is($node->kvctl('restore', $backups->dir, qw(--prefix app: --replace))->{code}, 0, 'in their place');
 has_all($r, 'app:', '... as they were');

@@ -50,6 +50,9 @@ is($node->kvctl({ stdin => rdb_file('REDIS0010', "\xfe\x10", $good) }, qw(import
 	'one database goes into another');
 is($kvd->call(qw(GET good)), 'value', '... from standard input');
 
+like($node->kvctl(qw(import 127.0.0.1:6379))->{err}, qr{redis://HOST:PORT}, 'an address without redis:// gets a hint');
+like($node->kvctl({ stdin => $whole }, 'load')->{err}, qr/RDB file.*kvctl import/, 'load names import for such a file');
+
 my ($port, $dir) = start_source();
 if (!$port) {
 	note 'redis-server is not installed';
@@ -62,6 +65,8 @@ my $url = "redis://127.0.0.1:$port";
 my @both = (databases => [ 0, 3 ]);
 my $has_lua = has_lua();
 fill_samples($redis, 5000);
+my %never = map { ("never:$_" => $_) } 33_300_000_000_000, 9223372036854775000;
+must($redis, map { [ 'SET', $_, 'x', 'PXAT', $never{$_} ] } keys %never);
 must($redis, [qw(SELECT 3)], [qw(SET elsewhere 1 PXAT 4000000000000)], [qw(RPUSH list:odd other)], [qw(SELECT 0)],
 	$has_lua ? [ qw(FUNCTION LOAD), "#!lua name=lib\nredis.register_function('seven', function() return 7 end)" ] : (),
 	[qw(ACL SETUSER reader on >p@ss ~* +@all -psync -sync)], ['SAVE']);
@@ -175,14 +180,15 @@ is($target->call(qw(GET renewed)), 'yes', '... also the key whose TTL was renewe
 $cluster->stop_node($_) for $cluster->running;
 
 must($redis, [qw(CONFIG SET repl-diskless-sync no)]);
-must($kvd, [qw(SET own x PXAT 4000000000000)]);
+my %own = map { ("own:$_" => $_) } 4000000000000, 33_300_000_000_000, 1 << 52, 1 << 53, 9223372036854775000;
+must($kvd, map { [ 'SET', $_, 'x', 'PXAT', $own{$_} ] } keys %own);
 $run = start_following($node);
 ends_with($run, 'KILL', -9, 'an import is killed');
 cmp_ok($kvd->call(qw(PEXPIRETIME expiring)), '>', 4000000000123, '... so its keys do not expire');
 like($node->kvctl(qw(import --finish))->{out}, qr/\A[1-9]\d*$/, '--finish mends that');
 is($node->kvctl(qw(import --finish))->{out}, "0\n", '... once');
-is_deeply([ must($kvd, [qw(PEXPIRETIME expiring)], [qw(PEXPIRETIME own)]) ], [ 4000000000123, 4000000000000 ],
-	'... and only for imported keys');
+%own = (%own, expiring => 4000000000123, %never);
+is_deeply({ map { ($_ => $kvd->call('PEXPIRETIME', $_)) } keys %own }, \%own, '... and changes no other deadline');
 $run = start_following($node);
 must($kvd, [qw(SET list:odd changed)]);
 must($redis, [qw(INCR counter)], [qw(RPUSH list:odd more)]);

@@ -32,7 +32,7 @@ for my $case (
 	[ '--format json get zset:small', 0, qr/\A\{"member":"d","score":"-inf"}\n\{"member":"b","score":-1.5}\n/ ],
 	[ 'get stream:large', 0, qr/\A1-1\t\["n","1"\]\n3-0\t/ ],
 	[ 'get list:large', 0, join '', map {"element $_\n"} 1 .. 6000 ],
-	[ 'get q r', 4, qr/list of 3 elements/ ],
+	[ 'get q r', 4, qr/key "q": .*list of 3 elements/ ],
 	[ 'scan --start q --end s', 0, "q\t(list, 3)\nr\ttext\n" ],
 	[ '--format json scan q', 0, qq({"key":"q","value":null,"collection":"list","count":3}\n) ],
 	[ 'scan q --keys', 0, "q\n" ],
@@ -157,7 +157,8 @@ is_deeply(\@paged, [ @{ $whole->{elements} }[ 597 .. $#{ $whole->{elements} } ] 
 # --- dump and load ------------------------------------------------------------------------------------
 
 my $file = test_dir() . '/all.json';
-is($node->kvctl('dump', $file)->{code}, 0, 'a dump in JSON');
+must($redis, map { [ 'PEXPIREAT', $_, '9223372036854775807' ] } qw(expiring q r));
+like($node->kvctl('dump', $file)->{err}, qr/\A[^\n]*warning: other Redis databases.*\n\z/, 'a dump in JSON');
 like(slurp($file), qr/^\{"key":"wide".*"more":true}\n\{"key":"wide","type":"list","from":2,/m,
 	'... divides what is large');
 my $shards = Kvd::Shards->new(2)->start;

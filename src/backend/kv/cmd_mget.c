@@ -8,6 +8,7 @@
 #include "common/kv_assert.h"
 #include "kv_client.h"
 
+#define KEY_SHOWN 100
 #define MGET_HEAD 16    /* snapshot, count, zero */
 #define MGET_ITEM 24    /* found, zero, length, version, ttl */
 #define RENEW_KEYS 1024 /* within one pin: as many as a walk looks at for certain (SCAN_KEYS_SURE) */
@@ -15,9 +16,9 @@
 typedef struct Mget {
 	Reader reader; /* keys that are left */
 	uint32_t left, answered;
-	size_t at; /* where the answer begins */
+	size_t at;   /* where the answer begins */
 	size_t head; /* bytes of an item before its value */
-	bool full; /* the next item would not fit */
+	bool full;   /* the next item would not fit */
 	int n;
 	Slice key[KVSTORE_BATCH_MAX]; /* internal: bytes before each, of its length, are borrowed */
 } Mget;
@@ -70,6 +71,14 @@ answer_item(Client *c, Mget *m, const Entry *e)
 	return buf_append_slice(&c->out, value);
 }
 
+/* Put the key before the text of WRONG_TYPE. */
+static Status
+name_key(Slice key)
+{
+	return status_prefix(ST_WRONG_TYPE, "key \"%.*s\"", (int) (key.len < KEY_SHOWN ? key.len : KEY_SHOWN),
+						 (const char *) key.data);
+}
+
 /* Look up key[from..n) and answer those that were found out; *done tells how many from the batch's start. */
 static Status
 answer_some(Client *c, Mget *m, int from, int *done)
@@ -82,6 +91,8 @@ answer_some(Client *c, Mget *m, int from, int *done)
 	for (int i = 0; i < n && !m->full; i++) {
 		if (found[i] != ST_OK && found[i] != ST_NOT_FOUND)
 			found[i] = op_found(c, m->key[from + i], found[i], &entry[i]);
+		if (found[i] == ST_WRONG_TYPE)
+			return name_key(op_key_given(m->key[from + i]));
 		if (found[i] != ST_OK && found[i] != ST_NOT_FOUND)
 			return found[i];
 		KV_TRY(answer_item(c, m, found[i] == ST_OK ? &entry[i] : NULL));

@@ -188,7 +188,8 @@ const Command command_table[] = {
 	  "FILE, or to standard output if FILE is left out or -. FILE appears under its name when it is complete.\n"
 	  "The end of the name tells the format: .csv (for spreadsheets), .json, .jsonl or .ndjson; any other is TSV.\n"
 	  "Only JSON keeps the remaining TTLs. dump leaves out keys that are on leases, and says how many.\n"
-	  "Only JSON can hold collections; the other formats stop at the first one.\n" RANGE_HELP
+	  "Only JSON can hold collections; the other formats stop at the first one. dump reads only Redis' database 0.\n"
+	  RANGE_HELP
 	  "  --strings-only     leave out hashes, lists, sets, sorted sets and streams\n"
 	  "  --csv, --json, --tsv    choose the format, whatever the name is\n"
 	  "  --delimiter C      CSV: the character between cells (default: comma); some spreadsheets expect ;\n"
@@ -238,7 +239,7 @@ const Command command_table[] = {
 	  "bring keys of a backup into a running server",
 	  "restore reads the keys that begin with P from a backup, and writes them to the server that kvctl talks to. For\n"
 	  "that it makes a copy in FOLDER, which needs room for all of the data, and removes it at the end. To restore\n"
-	  "everything: kvd -D NEW --restore FOLDER.\n"
+	  "everything: kvd -D NEW --restore FOLDER. Only that restores other Redis databases than 0.\n"
 	  "  --prefix P         only keys that begin with P\n"
 	  "  --as P2            write them with P2 instead of P, and keep the existing keys\n"
 	  "  --time TIME        as they were then, such as '2026-12-18 14:59:07'; without it, the newest that FOLDER has\n"

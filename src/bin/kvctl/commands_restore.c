@@ -7,6 +7,7 @@
  */
 #include <inttypes.h>
 
+#include "common/proto.h"
 #include "backup/moment.h"
 #include "redis_batch.h"
 #include "restore_sources.h"
@@ -38,15 +39,19 @@ flush(Restoring *r)
 	return code;
 }
 
+/* A collection, or a string whose TTL is longer than the binary protocol allows. */
 static int
-copy_collection(Restoring *r, kv_iter *it, const kv_item *item)
+copy_by_commands(Restoring *r, kv_iter *it, const kv_item *item)
 {
 	/* The batch may begin with the deletion of what is there. */
 	int code = r->collections++ == 0 ? flush(r) : KV_OK;
 
 	if (code != KV_OK)
 		return code;
-	return batch_copy_collection(&r->pieces, it, item, slice_buf(&r->key), (Expiry){ .ms = item->ttl_ms });
+	if (kv_iter_collection(it)->type == KV_TYPE_STRING)
+		return batch_put_string(&r->pieces, 0, slice_buf(&r->key), slice_kv(item->value),
+								(Expiry){ .ms = item->ttl_ms });
+	return batch_copy_collection(&r->pieces, it, item, slice_buf(&r->key));
 }
 
 /* The key with the other prefix. */
@@ -64,8 +69,8 @@ copy_item(Restoring *r, kv_iter *it, const kv_item *item)
 	KV_TRY(buf_append(&r->key, (const char *) item->key.data + r->prefix.len, item->key.len - r->prefix.len));
 	key = (kv_bytes){ r->key.data, r->key.len };
 	r->keys++;
-	if (kv_iter_collection(it)->type != KV_TYPE_STRING)
-		return copy_collection(r, it, item);
+	if (kv_iter_collection(it)->type != KV_TYPE_STRING || item->ttl_ms > PROTO_TTL_MAX)
+		return copy_by_commands(r, it, item);
 	if (r->alone)
 		return kv_put(r->to, key, item->value, &o, NULL);
 	code = kv_batch_put(r->batch, key, item->value, &o);

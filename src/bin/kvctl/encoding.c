@@ -35,6 +35,8 @@ static const struct {
 	  "7zXZ",
 	  6, false, "compressed by xz: xzcat FILE | kvctl load - ..." },
 	{ "BZh", 3, true, "compressed by bzip2: bzcat FILE | kvctl load - ..." },
+	{ "REDIS00", 7, true, "an RDB file of Redis: kvctl import FILE" },
+	{ "VALKEY0", 7, true, "an RDB file of Valkey: kvctl import FILE" },
 	{ "PAR1", 4, true, "a Parquet file: export it as CSV" },
 };
 

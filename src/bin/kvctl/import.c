@@ -205,7 +205,9 @@ import_file(Import *m, const char *path)
 
 	f.fd = standard ? STDIN_FILENO : open(path, O_RDONLY | O_CLOEXEC);
 	if (f.fd < 0)
-		return status_fail_errno(ST_USAGE, "cannot open \"%s\"", path);
+		return status_fail_errno(ST_USAGE, "%scannot open \"%s\"",
+								 strchr(path, ':') != NULL ? "a server is named as redis://HOST:PORT; " : "",
+								 path);
 	if (!standard && fstat(f.fd, &info) == 0 && S_ISREG(info.st_mode)) {
 		size = (uint64_t) info.st_size;
 		st = pass_over_file(&f, size, "checked", check_records);

@@ -1,16 +1,18 @@
 /*
  * import_deadlines.c - the deadlines of keys while kvd follows a Redis, and the last pass.
  *
- * A key must not expire here while Redis may still renew it. Redis sends a DEL when it does expire. So each deadline is
- * *deferred* by a thousand years, and the last pass takes them off. No real deadline lies so far ahead. Therefore that
- * pass needs no list of keys, leaves other keys alone, and can be repeated.
+ * A key must not expire here while Redis may still renew it. Redis sends a DEL when it does expire. So each deadline of
+ * the next two centuries is *deferred* into a window that lies 160,000 years ahead, and the last pass moves it back.
+ * Programs write "never" as a round number or as the highest one, and the window has none of these. Therefore that pass
+ * needs no list of keys, leaves other keys alone, and can be repeated.
  */
 #include <strings.h>
 
 #include "import.h"
 #include "port/clock.h"
 
-#define DEFERRAL_MS (UINT64_C(1000) * 365 * 86400000)
+#define DEFERRAL_MS UINT64_C(5123456789000000)
+#define WINDOW_MS (UINT64_C(1) << 43) /* from 1970 to 2248 */
 #define DATABASES 16
 #define MS_PER_S 1000
 
@@ -25,7 +27,7 @@ deadline_deferred(int64_t at_ms)
 {
 	uint64_t at = at_ms > 0 ? (uint64_t) at_ms : 0;
 
-	return at <= INT64_MAX - DEFERRAL_MS ? at + DEFERRAL_MS : INT64_MAX;
+	return at < WINDOW_MS ? at + DEFERRAL_MS : at;
 }
 
 /* ---- commands. Redis 7 sends only PEXPIREAT, SET with PXAT, and RESTORE with ABSTTL; older ones send all of these. */
@@ -142,7 +144,7 @@ restore_gathered(Pass *p)
 		if (v.kind != REDIS_INTEGER) /* the answer to SELECT */
 			continue;
 		word[1] = item_take_string(&keys);
-		if (v.integer < (int64_t) DEFERRAL_MS)
+		if (v.integer < (int64_t) DEFERRAL_MS || v.integer >= (int64_t) (DEFERRAL_MS + WINDOW_MS))
 			continue;
 		word[2] = slice_of(digits, integer_format_u64((uint64_t) v.integer - DEFERRAL_MS, digits));
 		KV_TRY(batch_write(p->batch, p->database, word, 3, true));
@@ -213,10 +215,10 @@ deadlines_restore(Import *m, uint64_t *keys)
 	Status st;
 
 	kv_set_allowed(m->batch.client, 1);
-	st = restore_first_database(&p);
+	st = m->only < 0 || m->into == 0 ? restore_first_database(&p) : ST_OK;
 	kv_set_allowed(m->batch.client, 0);
 	for (p.database = 1; st == ST_OK && !m->sharded && p.database < DATABASES; p.database++) {
-		st = restore_other_database(&p);
+		st = m->only < 0 || m->into == p.database ? restore_other_database(&p) : ST_OK;
 		st = st == ST_DENIED ? ST_OK : st; /* then this user has not imported into it */
 	}
 	*keys = p.restored;

@@ -18,6 +18,7 @@
 #include <sys/stat.h>
 #include <unistd.h>
 
+#include "common/proto.h"
 #include "kvctl.h"
 #include "port/clock.h"
 #include "redis_batch.h"
@@ -198,7 +199,8 @@ add_record(Load *l, const Record *r)
 		}
 		o.ttl_ms = r->expires_ms - now;
 	}
-	if (r->type != KV_TYPE_STRING || l->calls.client != NULL)
+	/* Only the Redis protocol takes a TTL above PROTO_TTL_MAX. */
+	if (r->type != KV_TYPE_STRING || l->calls.client != NULL || (r->ttl_ms > PROTO_TTL_MAX && r->ttl_ms <= INT64_MAX))
 		return call_record(l, r, (Expiry){ .ms = o.ttl_ms });
 	st = (Status) kv_batch_put(l->batch, r->key, r->value, &o);
 	if (st == ST_BATCH_TOO_LARGE && kv_batch_count(l->batch) > 0) {

@@ -6,9 +6,11 @@
 #include <time.h>
 
 #include "common/integer.h"
+#include "common/proto.h"
 #include "common/redis_wire.h"
 #include "kv_raw.h"
 #include "kvctl.h"
+#include "port/clock.h"
 
 #define BATCH_BYTES ((size_t) 256 << 10)
 #define BATCH_COMMANDS 1000
@@ -136,6 +138,15 @@ batch_free(RedisBatch *b)
 	kv_value_free(&b->answers);
 }
 
+/* It ends at the latest deadline that there is. */
+static Expiry
+expiry_from_now(uint64_t ttl_ms)
+{
+	uint64_t now = clock_wall_ms();
+
+	return (Expiry){ .ms = ttl_ms < INT64_MAX - now ? now + ttl_ms : INT64_MAX, .absolute = true };
+}
+
 /* n is at most FILL_WORDS. */
 static Status
 write_with_expiry(RedisBatch *b, int database, const Slice *given, size_t n, Expiry expiry, bool repeatable)
@@ -143,6 +154,8 @@ write_with_expiry(RedisBatch *b, int database, const Slice *given, size_t n, Exp
 	char digits[INTEGER_TEXT_MAX];
 	Slice word[FILL_WORDS + 2];
 
+	if (!expiry.absolute && expiry.ms > PROTO_TTL_MAX)
+		expiry = expiry_from_now(expiry.ms);
 	memcpy(word, given, n * sizeof *word);
 	word[n] = slice_str(expiry.absolute ? "PXAT" : "PX");
 	word[n + 1] = number_text(expiry.ms, digits);
@@ -193,14 +206,17 @@ filling_add(void *filling, const Item *item)
 }
 
 Status
-batch_copy_collection(RedisBatch *b, kv_iter *it, const kv_item *item, Slice key, Expiry expiry)
+batch_copy_collection(RedisBatch *b, kv_iter *it, const kv_item *item, Slice key)
 {
 	Filling f = { .batch = b, .key = key, .type = kv_iter_collection(it)->type };
+	Expiry expiry = { 0 };
 	kv_elements *elements;
 	Item next;
 	Status st = (Status) kv_iter_elements(it, item, &elements);
 
 	KV_TRY(st);
+	if (kv_elements_about(elements)->ttl_ms != 0) /* copying takes time */
+		expiry = expiry_from_now(kv_elements_about(elements)->ttl_ms);
 	while (st == ST_OK && (st = (Status) kv_raw_next_item(elements, &next)) == ST_OK)
 		st = filling_add(&f, &next);
 	if (st == ST_NOT_FOUND)

@@ -52,7 +52,6 @@ typedef struct Filling {
 KV_CHECK Status filling_add(void *filling, const Item *item);
 KV_CHECK Status filling_end(Filling *f, Expiry expiry);
 /* Copy the collection that a typed scan has just given as `item`, perhaps from another server, to `key`. */
-KV_CHECK Status batch_copy_collection(RedisBatch *b, kv_iter *it, const kv_item *item, Slice key,
-									  Expiry expiry);
+KV_CHECK Status batch_copy_collection(RedisBatch *b, kv_iter *it, const kv_item *item, Slice key);
 
 #endif
