@@ -27,6 +27,7 @@
 #define PIECE 1048576 /* bytes of the file that are read, and of a record that are written, at once */
 #define RECORD_OPS 4096
 #define WRITE_MS 600000
+#define LAST_LINE "{\"kvd-export\":\"complete\"}" /* of contrib/etcd-export */
 #define REVISION_MAX (INT64_C(1) << 50)
 
 typedef struct KnownLease {
@@ -52,6 +53,7 @@ typedef struct Pass {
 	Buf last; /* key */
 	Buf body; /* of the next record */
 	uint32_t ops;
+	bool complete; /* LAST_LINE was read */
 } Pass;
 
 static Status
@@ -113,6 +115,13 @@ read_line(Pass *p)
 	p->line++;
 	if (p->text.len == 0)
 		return ST_OK;
+	if (p->complete)
+		return status_fail(ST_BAD_REQUEST, "more text follows the end of the export");
+	p->complete = slice_eq(slice_buf(&p->text), slice_str(LAST_LINE));
+	if (p->complete) {
+		buf_clear(&p->text);
+		return ST_OK;
+	}
 	KV_TRY(export_read_line(slice_buf(&p->text), &p->memory, &line));
 	buf_clear(&p->text);
 	if (p->key == NULL)
@@ -156,6 +165,22 @@ read_file(Pass *p)
 	return st == ST_BAD_REQUEST ? status_prefix(st, "%s, line %" PRIu64, todo.path, p->line) : st;
 }
 
+/* Most other files are snapshots of etcd. */
+static Status
+check_start(void)
+{
+	uint8_t first = 0;
+	size_t len;
+
+	KV_TRY(fs_pread(todo.fd, &first, 1, 0, &len));
+	if (first == '{')
+		return ST_OK;
+	return status_fail(ST_BAD_REQUEST,
+					   "%s is no export: make one with contrib/etcd-export. If you have only a "
+					   "snapshot of etcd, restore it into an etcd first",
+					   todo.path);
+}
+
 Status
 import_check(const char *path)
 {
@@ -163,9 +188,15 @@ import_check(const char *path)
 
 	todo.path = path;
 	KV_TRY(fs_open(path, FS_READ, &todo.fd));
+	KV_TRY(check_start());
 	KV_TRY(read_file(&p));
 	if (todo.revision == 0)
-		return status_fail(ST_BAD_REQUEST, "%s has no output of \"etcdctl get\": make it with etcd-export",
+		return status_fail(ST_BAD_REQUEST,
+						   "%s has no output of \"etcdctl get\": make it with contrib/etcd-export", path);
+	if (!p.complete)
+		return status_fail(ST_BAD_REQUEST,
+						   "%s is cut short, or contrib/etcd-export did not make it: export "
+						   "again with that script",
 						   path);
 	if (p.keys != todo.announced)
 		return status_fail(ST_BAD_REQUEST,
@@ -270,7 +301,7 @@ write_all(void)
 	printf("imported %" PRIu64 " keys and %zu leases, as of revision %" PRIu64 "\n", p.keys - p.left_out,
 		   todo.leases.n, todo.revision);
 	if (p.left_out > 0)
-		printf("left out %" PRIu64 " keys whose leases have ended, or are not in the file\n", p.left_out);
+		printf("left out %" PRIu64 " keys whose leases have ended\n", p.left_out);
 	fflush(stdout);
 	return ST_OK;
 }

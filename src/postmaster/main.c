@@ -430,7 +430,7 @@ refuse_used(const char *dir)
 
 	must(initdir_look(dir, &empty));
 	if (!empty)
-		must(status_fail(ST_USAGE, "\"%s\" is a data directory already: restore into a new one", dir));
+		must(status_fail(ST_USAGE, "\"%s\" is a data directory already: name a new or empty one", dir));
 }
 
 /* Enter the directory, which must be unused, or the one that it will be made in. */

@@ -59,9 +59,14 @@ my $page = qq({"header":{"revision":$high},"count":3,"kvs":[)
 	. qq({"key":"Yg==","create_revision":8,"mod_revision":8,"version":1,"lease":5},)
 	. qq({"key":"Yw==","create_revision":9,"mod_revision":9,"version":1,"lease":6}]}\n);
 my $leases = qq({"id":5,"ttl":-1,"granted-ttl":0,"keys":null}\n{"id":6,"ttl":1,"granted-ttl":3,"keys":null}\n);
+my $end = qq({"kvd-export":"complete"}\n);
 my $node = Kvd::Test->new('made');
 my %bad = (
-	'has 3 keys, but its first page counts 4' => $page =~ s/"count":3/"count":4/r,
+	'has 3 keys, but its first page counts 4' => $page =~ s/"count":3/"count":4/r . $end,
+	'is cut short' => $page . $leases =~ s/\n.*/\n/sr,
+	'contrib/etcd-export did not make it' => $page =~ s/,"value":"dg=="//r,
+	'line 5: more text follows' => $page . $leases . $end . $page,
+	'is no export: make one with contrib/etcd-export' => "\0" x 16 . "\xed\xda\x0c\xed",
 	'line 2: ' => $page . substr($leases, 0, 20),
 	'line 1: .*impossible revisions' => $page =~ s/"mod_revision":8/"mod_revision":6/r,
 	'has no output of "etcdctl get"' => $leases,
@@ -72,9 +77,10 @@ for my $message (sort keys %bad) {
 }
 ok(!-e $node->dir, '... and no directory is made');
 
-like(import_into($node, $page . $leases)->{out}, qr/imported 2 keys.*left out 1 keys/s,
+like(import_into($node, $page . $leases . $end)->{out}, qr/imported 2 keys.*left out 1 keys/s,
 	'a key whose lease has ended is left out');
-like(import_into($node, $page)->{err}, qr/is a data directory already/, 'a second import is refused');
+like(import_into($node, $page . $leases . $end)->{err},
+	qr/is a data directory already: name a new/, 'a second import is refused');
 is(run_command(kvd_bin('kvd'), '-D', $node->dir, '--check')->{code}, 0, 'the directory passes its check');
 my $e = started($node);
 cmp_ok($e->revision, '>', $high, "revisions go on above etcd's");
