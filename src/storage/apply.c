@@ -434,6 +434,8 @@ run_group(Reader *r, uint64_t version, uint64_t now_ms, bool wanted, uint32_t *n
 			continue;
 		effect_of(&op, &v, version + i, now_ms, text, &e);
 		attributes_of(&op, &v, version, &e);
+		if (i > 0 && !e.has_attributes && e.kind != ENTRY_DELETE && e.key.data[0] == KEYSPACE_USER)
+			batch.revision = e.version; /* that is its entry_revision() */
 		batch_add(&e);
 		if (op.lease != 0) {
 			/* No two entries share a version: the tables of level 0 are ordered by their newest. */

@@ -47,6 +47,41 @@ is($events[-1]{prev_kv}{value}, 'short', '... with its previous value');
 is(kinds($e->watch(prefix('mix/'), start_revision => 1)->events_until($events[-1]{kv}{mod_revision})), kinds(@events),
 	'revision 1 is the beginning of a new server');
 
+is($e->watch(key => 'mix/a', start_revision => 1)->{created}{header}{revision}, 1, '... and no header has less');
+
+for my $write ([ [qw(MSET many/1 a many/2 b many/3 c)] ], [ [qw(RENAME many/1 many/4)] ],
+	[ ['MULTI'], [qw(SET many/5 e)], [qw(HSET many/6 f v)], [qw(SET many/7 g)], [qw(DEL many/2)], ['EXEC'] ])
+{
+	my ($name, $live) = ($write->[0][0], $e->watch(prefix('many/')));
+	$redis->call(@$_) for @$write;
+	my ($message, $all) = ($live->next, $e->range(prefix('many/')));
+	my ($now, @changes) = ($all->{header}{revision}, @{ $message->{events} });
+	is(scalar(grep { $_->{mod_revision} > $now } @{ $all->{kvs} }), 0, "$name: no key is newer than the header");
+	is($message->{header}{revision}, $changes[-1]{kv}{mod_revision}, "... a message has its last event's revision");
+	my $marker = $e->put('many/marker', 1);
+	for my $from (map({ $_->{kv}{mod_revision} } @changes), $changes[-1]{kv}{mod_revision} + 1, $now + 1) {
+		is(kinds($e->watch(prefix('many/'), start_revision => $from)->events_until($marker)),
+			join(' ', map({ kinds($_) } grep { $_->{kv}{mod_revision} >= $from } @changes), 'PUT:many/marker'),
+			'... a watch begins exactly at its revision');
+	}
+	is_deeply($e->range(prefix('many/'), revision => $now)->{kvs}, $all->{kvs},
+		"... the header's revision can be read");
+}
+
+my $kept = $e->grant(600);
+for my $case ([ "2 $kept", qw(INCR kept) ], [ "2 $kept", qw(APPEND kept 0) ], [ '2 0', qw(EXPIRE kept 600) ]) {
+	my ($expected, @command) = @$case;
+	$e->put('kept', 1, lease => $kept);
+	$redis->call(@command);
+	is(join(' ', map { $_ // 0 } @{ $e->get('kept') }{qw(version lease)}), $expected,
+		"version and lease after $command[0]");
+	$redis->call(qw(DEL kept));
+}
+my $hopeless = { key => 'missing', ignore_value => \1, lease => 77 };
+is(failure('kv/put', $hopeless), '5 etcdserver: requested lease not found', 'a Put misses its lease before its key');
+is(failure('kv/txn', { success => [ { request_put => $hopeless } ] }), '3 etcdserver: key not found',
+	'... and a Txn its key');
+
 $redis->call(qw(HSET mix/hash field secret));
 is_deeply([ map { $_->{value} } @{ $e->range(prefix('mix/'))->{kvs} } ], [ 'plain', undef ],
 	'a collection is listed without a value');

@@ -195,6 +195,18 @@ decide(Plan *p, PbList compares, bool *holds)
 
 /* ---- puts and deletions */
 
+/* etcd looks at the lease first in a Put, but at the key first in a Txn. */
+static Status
+refuse_missing_key(Plan *p, const PutRequest *q)
+{
+	LeaseInfo lease;
+	uint32_t n;
+
+	if (q->lease != 0 && txn_steps(p->txn, &n)->kind == REQUEST_PUT)
+		KV_TRY(op_lease_get(p->call->client, (uint64_t) q->lease, &lease));
+	return etcd_fail(p->call, ETCD_KEY_NOT_FOUND);
+}
+
 /* What the put keeps is the key's as it is now. */
 static Status
 keep_from_entry(Plan *p, const PutRequest *q, Planned *put)
@@ -203,7 +215,7 @@ keep_from_entry(Plan *p, const PutRequest *q, Planned *put)
 	Status st = keys_get(p->call->client, q->key, q->ignore_value, &e);
 
 	if (st != ST_OK)
-		return st == ST_NOT_FOUND ? etcd_fail(p->call, ETCD_KEY_NOT_FOUND) : st;
+		return st == ST_NOT_FOUND ? refuse_missing_key(p, q) : st;
 	put->op.condition = COND_PRESENT;
 	if (q->ignore_lease)
 		put->op.flags |= OP_KEEP_TTL;

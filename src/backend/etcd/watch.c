@@ -64,7 +64,8 @@ send_notice(Call *call, Notice n)
 {
 	PbWriter w;
 
-	KV_TRY(reply_begin(call, n.revision, &w));
+	/* As in etcd, 1 is the revision of an empty store. No write has it. */
+	KV_TRY(reply_begin(call, n.revision > 0 ? n.revision : 1, &w));
 	pb_put_number(&w, WATCH_ID, (uint64_t) n.id);
 	pb_put_number(&w, WATCH_CREATED, n.created);
 	pb_put_number(&w, WATCH_CANCELED, n.canceled);

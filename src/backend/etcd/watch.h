@@ -36,6 +36,7 @@ struct Pass {
 	uint64_t sent;   /* all its watchers have the changes below this cursor */
 	uint64_t cursor; /* `events` has the whole changes below this one; a part of the next may follow */
 	uint64_t passed; /* it has read nothing from here on, so a watcher may join there */
+	uint64_t last_write, last_shown; /* PassEvent.revision and .shown of the last event that it has read */
 	Watcher *first, *last;
 	Watcher *sending; /* the next one to get the events below `cursor`; NULL: all have them */
 	Buf events;       /* PassEvent[] */

@@ -3,6 +3,9 @@
  *
  * The events of a page are encoded once, and each watcher gets those that concern it as one message. The events of a
  * revision wait until all of them are read, because clients resume after the last revision that they have seen.
+ *
+ * The keys of one write of another protocol differ in mod_revision, so a watcher may start inside a write. The feed
+ * knows only whole writes. So it is asked for more than the watcher wants, and concerns() decides.
  */
 #include <stdlib.h>
 
@@ -14,7 +17,8 @@
 
 /* Pass.bytes has its key, then the field `kv`, then the field `prev_kv`. */
 typedef struct PassEvent {
-	uint64_t revision;
+	uint64_t revision; /* of its write */
+	uint64_t shown;    /* the highest mod_revision of that write so far */
 	size_t at;
 	uint32_t key_len, kv_len, prev_len;
 	bool deletes;
@@ -29,6 +33,13 @@ events_of(const Pass *p, size_t *n)
 
 /* ---- watchers and their passes */
 
+/* The write that has this version does not begin earlier. */
+static uint64_t
+earliest_write(uint64_t version)
+{
+	return version > KV_BATCH_OPS_MAX ? version - KV_BATCH_OPS_MAX : 1;
+}
+
 static FeedRange
 range_of(const Watcher *w)
 {
@@ -36,7 +47,7 @@ range_of(const Watcher *w)
 						.end = keys_are_unbounded(w->keys) ? slice_of(NULL, 0) : w->keys.end,
 						.single = keys_are_one(w->keys),
 						.unbounded = keys_are_unbounded(w->keys),
-						.from = w->next };
+						.from = earliest_write(w->next) };
 }
 
 static void
@@ -49,19 +60,32 @@ link_watcher(Pass *p, Watcher *w)
 	p->last = w;
 }
 
+static uint64_t
+first_cursor(const Watcher *w, Lsn applied)
+{
+	uint64_t floor = watch_floor(), earliest = earliest_write(w->next);
+
+	if (w->next >= applied)
+		return applied;
+	if (w->next < floor)
+		return w->next;
+	return earliest > floor ? earliest : floor;
+}
+
 /* `p` is all zero. The stream owns it from here on, also after a failure. */
 static Status
 open_pass(WatchState *s, const Watcher *w, Lsn applied, Pass *p)
 {
 	WatchOptions o = { .flags = FEED_EXPAND | (w->prev_kv ? FEED_PREVIOUS : 0),
-					   .cursor = w->next < applied ? w->next : applied,
+					   .cursor = first_cursor(w, applied),
 					   .shards = WATCH_WHOLE,
 					   .future = true };
 	Pass **end = &s->passes;
 
 	p->prev_kv = w->prev_kv;
 	p->behind = true;
-	p->sent = p->cursor = p->passed = o.cursor;
+	p->sent = p->cursor = o.cursor;
+	p->passed = w->next < applied ? w->next : applied;
 	while (*end != NULL)
 		end = &(*end)->after;
 	*end = p;
@@ -133,7 +157,7 @@ move_watchers(Pass *from, Pass *to)
 		Watcher *w = from->first;
 		FeedRange range = range_of(w);
 
-		range.from = pass_delivered(w) + 1;
+		range.from = earliest_write(pass_delivered(w) + 1);
 		KV_TRY(watch_add(to->watch, &range));
 		pass_leave(w);
 		link_watcher(to, w);
@@ -175,12 +199,25 @@ passes_tidy(WatchState *s)
 
 /* ---- reading */
 
+/* It never falls within a write, so a client that resumes after an event gets no earlier one again. */
+static uint64_t
+revision_shown(Pass *p, const Event *e)
+{
+	uint64_t own = e->kind == EVENT_PUT ? entry_revision(&e->entry) : e->revision;
+
+	if (e->revision != p->last_write || own > p->last_shown)
+		p->last_shown = own;
+	p->last_write = e->revision;
+	return p->last_shown;
+}
+
 static Status
 keep_event(void *arg, const Event *e)
 {
 	Pass *p = arg;
 	PbWriter w = { &p->bytes, ST_OK };
 	PassEvent kept = { .revision = e->revision,
+					   .shown = revision_shown(p, e),
 					   .at = p->bytes.len,
 					   .key_len = (uint32_t) e->key.len,
 					   .deletes = e->kind != EVENT_PUT };
@@ -193,7 +230,7 @@ keep_event(void *arg, const Event *e)
 		size_t begun = pb_begin(&w, EVENT_KV, e->key.len);
 
 		pb_put_bytes(&w, KV_KEY, e->key);
-		pb_put_number(&w, KV_MOD_REVISION, e->revision);
+		pb_put_number(&w, KV_MOD_REVISION, kept.shown);
 		pb_end(&w, begun);
 	} else {
 		put_key_value(&w, EVENT_KV, &e->entry, true);
@@ -221,6 +258,8 @@ read_page(Call *call, const WatchState *s, Pass *p)
 	p->behind = page.more;
 	if (page.cursor > p->cursor)
 		p->cursor = page.cursor;
+	if (p->last_write < p->cursor && p->last_shown >= p->cursor)
+		p->cursor = p->last_shown + 1;
 	p->passed = page.more ? kvstore_applied() : p->cursor;
 	if (p->events.len > 0 && ((const PassEvent *) (const void *) p->events.data)->revision < p->cursor)
 		p->sending = p->first;
@@ -232,7 +271,7 @@ read_page(Call *call, const WatchState *s, Pass *p)
 static bool
 concerns(const Pass *p, const PassEvent *e, const Watcher *w)
 {
-	return e->revision >= w->next && !(e->deletes ? w->no_delete : w->no_put) &&
+	return e->shown >= w->next && !(e->deletes ? w->no_delete : w->no_put) &&
 		   keys_contain(w->keys, slice_of(p->bytes.data + e->at, e->key_len));
 }
 
@@ -268,14 +307,14 @@ send_events(Call *call, const Pass *p, Watcher *watcher)
 	if (n == 0)
 		return ST_OK;
 	watcher->quiet = false;
-	KV_TRY(begin_message(call, watcher, events[n - 1].revision, &w));
+	KV_TRY(begin_message(call, watcher, events[n - 1].shown, &w));
 	for (const PassEvent *e = events; e < events + n; e++) {
 		if (!concerns(p, e, watcher))
 			continue;
 		if (watcher->fragment && bytes > 0 && bytes + e->kv_len + e->prev_len > FRAGMENT_BYTES) {
 			pb_put_number(&w, WATCH_FRAGMENT, true);
 			KV_TRY(reply_end(call, &w));
-			KV_TRY(begin_message(call, watcher, events[n - 1].revision, &w));
+			KV_TRY(begin_message(call, watcher, events[n - 1].shown, &w));
 			bytes = 0;
 		}
 		put_event(&w, p, e);

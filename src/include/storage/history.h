@@ -34,7 +34,11 @@ KV_CHECK Status history_too_old(void);
 typedef struct HistoryNow {
 	Lsn applied;
 	uint64_t time; /* log time at `applied` */
-	Lsn revision;  /* of the last write, or the position of a last record that has none */
+	/*
+	 * Of the last write, or the position of a last record that has none. No user's key has a higher entry_revision():
+	 * if the write put such keys without attributes, this is the version of the last one.
+	 */
+	Lsn revision;
 } HistoryNow;
 HistoryNow history_now(void);
 
