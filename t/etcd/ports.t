@@ -137,6 +137,9 @@ subtest 'few connections are left' => sub {
 		60, 'five clients');
 	my $c = Kvd::H2->new($small->port);
 	like($c->closed && $c->goaway->[2], qr/max_connections/, 'one more is told why it is not served');
+	my $r = ask($small->port, POST => '/v3/kv/range', body => '{}');
+	is("$r->{code} " . decode_json($r->{body})->{code}, '503 14',
+		"a node that cannot serve gives the gateway etcd's code");
 	like($small->log, qr/of 5 connections are in use .* \(62 \+ CRDs\)/, 'the log has warned before');
 	$small->stop;
 };
@@ -167,13 +170,18 @@ subtest 'several shards' => sub {
 	my $connected = Kvd::H2->new($node->port);
 	$connected->ping;
 	like($node->kvctl(qw(shard add second), '127.0.0.1:' . keep_port(), '--dry-run')->{err},
-		qr/clients of etcd's API are connected/, 'kvctl shard add warns');
+		qr/clients of etcd's API are connected.*for good/, 'kvctl shard add warns');
 	my $shards = Kvd::Shards->new(2)->start;
 	my $c = Kvd::H2->new($shards->node('a')->port);
-	like(join(' ', @{ $c->call(@$_) }{qw(status message)}), qr/^9 .*only with a single shard/, "$_->[0] is refused")
+	like(join(' ', @{ $c->call(@$_) }{qw(status message)}),
+		qr/^9 .*only without shards.*permanent/, "$_->[0] is refused")
 		for [ PUT, put_request('k', 'v') ], [ RANGE, range_request('k') ], [ WATCH, watch_request('k') ];
 	is(ask($shards->node('b')->port, POST => '/v3/kv/range', body => '{"key":"aw=="}')->{code}, 412,
 		'... also at the gateway');
+	my ($sharded, $port) = ($shards->node('a'), keep_port());
+	$sharded->append_conf(etcd_port => $port);
+	$sharded->restart;
+	like(ask($port, GET => '/health')->{body}, qr/"health":"false".*without shards/, '/health says so');
 };
 
 done_testing;

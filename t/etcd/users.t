@@ -47,6 +47,8 @@ my %password = map { ($_->[0] => admin('user', 'add', @$_)) } [qw(boss --admin)]
 admin(qw(auth required));
 at_follower('then a login is needed', sub { failure($anybody, 'kv/range',
 	{ key => 'k' }) eq '3 etcdserver: user name is empty' });
+like(Kvd::Etcd->new($follower->port)->call('kv/range', { key => 'k' })->{kvd_detail}, qr/--user NAME.*--certificate/,
+	"... with advice for etcd's clients");
 is(failure($anybody, 'maintenance/status'), '3 etcdserver: user name is empty', '... also for the status');
 my $members = Kvd::Etcd->new($follower->port)->must('cluster/member/list')->{members};
 is_deeply([ map { join ' ', sort keys %$_ } @$members ],

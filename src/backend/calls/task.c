@@ -242,9 +242,9 @@ task_fail(Task *t, Status st)
 	const char *text = NULL;
 	CallCode code;
 
+	code = loop.service->explain(st, &text); /* it may reword the detail for its clients */
 	memcpy(detail, status_detail(), strlen(status_detail()) + 1);
 	audit_error(st);
-	code = loop.service->explain(st, &text);
 	task_finish(t, (CallResult){ code, text != NULL ? text : detail, text != NULL ? detail : "", false });
 }
 

@@ -55,6 +55,16 @@ call_block(Call *call)
 	tasks_move(TASK_WAITING, TASK_READY); /* a sleep of this step may use their wake-up up */
 }
 
+const char *
+calls_shard_refusal(void)
+{
+	if (shard_number() == 0)
+		return NULL;
+	return "kvd serves etcd's API only without shards. This server is or was one of a set of shards, which "
+		   "is "
+		   "permanent: copy the keys to a new server with \"kvctl dump\" and \"kvctl load\"";
+}
+
 /* ---- for the loop */
 
 void
@@ -86,11 +96,8 @@ run_method(Task *t)
 {
 	const CallMethod *m = t->call.method;
 
-	if (shard_number() != 0 && !m->any_shards)
-		return call_fail(
-			&t->call, CALL_FAILED_PRECONDITION,
-			"kvd serves etcd's API only with a single shard, because that API promises one order over "
-			"all keys; this server is one of a set of shards");
+	if (!m->any_shards && calls_shard_refusal() != NULL)
+		return call_fail(&t->call, CALL_FAILED_PRECONDITION, calls_shard_refusal());
 	if (m->kind == CALL_EACH && !t->unary)
 		return each_step(&t->call);
 	t->begun = true;

@@ -165,7 +165,7 @@ step_health(Call *call)
 {
 	HealthCheck checks[HEALTH_CHECKS];
 	PbWriter w = { 0 };
-	bool serving = true;
+	bool serving = calls_shard_refusal() == NULL;
 
 	op_health(checks);
 	for (int i = 0; i < HEALTH_CHECKS; i++)

@@ -72,6 +72,10 @@ etcd_explain(Status st, const char **text)
 {
 	bool known = (size_t) st < sizeof statuses / sizeof *statuses && statuses[st].code != CALL_OK;
 
+	if (st == ST_LOGIN_NEEDED && identity()->login == LOGIN_NONE)
+		(void) status_fail(st,
+						   "log in first, as with \"etcdctl --user NAME\". A certificate logs in only if its "
+						   "common name is a user that was added with \"kvctl user add NAME --certificate\"");
 	*text = known ? statuses[st].text : NULL;
 	return known ? statuses[st].code : CALL_INTERNAL;
 }

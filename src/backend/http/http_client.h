@@ -220,6 +220,10 @@ bool http_is_gateway(const HttpClient *k, const HttpHead *h);
 /* Its token of etcd's API; data NULL: it has none, or it logs in as other requests do. */
 Slice http_gateway_token(const HttpHead *h);
 bool http_gateway_wants_body(HttpClient *k, const HttpHead *h, size_t *max);
+/* Do these first bytes of a connection begin such a request? */
+bool http_begins_gateway(Slice came);
+/* Append a 503 with etcd's code 14, at which its clients try another node. h may be NULL. */
+KV_CHECK Status http_gateway_unavailable(Buf *out, const HttpHead *h, bool closing, const char *text);
 KV_CHECK Status http_gateway(HttpClient *k, const HttpHead *h);
 /* ---- http_watch.c: /v1/watch */
 KV_CHECK Status http_watch(HttpClient *k, const HttpHead *h);

@@ -49,6 +49,12 @@ http_is_gateway(const HttpClient *k, const HttpHead *h)
 		   (k->client.guest || (config.protocols & PROTOCOLS_ETCD) != 0);
 }
 
+bool
+http_begins_gateway(Slice came)
+{
+	return take_prefix(&came, "POST ") && take_version(&came);
+}
+
 /* NULL: there is none. */
 static const CallMethod *
 method_of(Slice path)
@@ -121,6 +127,20 @@ put_error(Buf *out, const CallResult *result, bool in_stream)
 		KV_TRY(http_put_text(out, result->detail));
 	}
 	return buf_printf(out, in_stream ? "}}\n" : "}");
+}
+
+Status
+http_gateway_unavailable(Buf *out, const HttpHead *h, bool closing, const char *text)
+{
+	HttpAnswer a = { .code = 503, .type = JSON, .fields = "Retry-After: 1\r\n" };
+	Buf body = { 0 };
+	Status st = put_error(&body, &(CallResult){ CALL_UNAVAILABLE, text, "", false }, false);
+
+	a.body = slice_buf(&body);
+	if (st == ST_OK)
+		st = http_answer(out, h, closing, &a);
+	buf_free(&body);
+	return st;
 }
 
 static Status

@@ -6,6 +6,7 @@
  */
 #include <stdio.h>
 
+#include "backend/call.h"
 #include "common/config.h"
 #include "common/escape.h"
 #include "http_client.h"
@@ -54,20 +55,21 @@ http_readyz(HttpClient *k, const HttpHead *h, HttpAnswer *a)
 Status
 http_etcd_health(HttpClient *k, const HttpHead *h, HttpAnswer *a)
 {
+	const char *reason = calls_shard_refusal();
 	HealthCheck check[HEALTH_CHECKS];
 
 	a->type = "application/json";
 	op_health(check);
-	for (int i = 0; i < HEALTH_CHECKS; i++) {
-		if (check[i].trouble == NULL || excluded(h->query, check[i].name) ||
-			(strcmp(check[i].name, "space") == 0 && excluded(h->query, "NOSPACE")))
-			continue;
-		a->code = 503;
-		KV_TRY(buf_printf(&k->body, "{\"health\":\"false\",\"reason\":"));
-		KV_TRY(escape_json(&k->body, slice_str(check[i].trouble)));
-		return buf_printf(&k->body, "}");
-	}
-	return buf_printf(&k->body, "{\"health\":\"true\"}");
+	for (int i = 0; i < HEALTH_CHECKS && reason == NULL; i++)
+		if (!excluded(h->query, check[i].name) &&
+			!(strcmp(check[i].name, "space") == 0 && excluded(h->query, "NOSPACE")))
+			reason = check[i].trouble;
+	if (reason == NULL)
+		return buf_printf(&k->body, "{\"health\":\"true\"}");
+	a->code = 503;
+	KV_TRY(buf_printf(&k->body, "{\"health\":\"false\",\"reason\":"));
+	KV_TRY(escape_json(&k->body, slice_str(reason)));
+	return buf_printf(&k->body, "}");
 }
 
 /* A cluster's version has no third number. */
@@ -79,8 +81,8 @@ http_etcd_version(HttpClient *k, const HttpHead *h, HttpAnswer *a)
 
 	(void) h;
 	a->type = "application/json";
-	snprintf(cluster, sizeof cluster, "%.*s.0", (int) (last != NULL ? (size_t) (last - version) : strlen(version)),
-			 version);
+	snprintf(cluster, sizeof cluster, "%.*s.0",
+			 (int) (last != NULL ? (size_t) (last - version) : strlen(version)), version);
 	KV_TRY(buf_printf(&k->body, "{\"etcdserver\":"));
 	KV_TRY(escape_json(&k->body, slice_str(version)));
 	KV_TRY(buf_printf(&k->body, ",\"etcdcluster\":"));

@@ -220,6 +220,8 @@ refuse(Buf *out, Slice came, Status code, const char *text)
 		return http_answer(out, NULL, true, &a);
 	if (code == ST_BAD_REQUEST)
 		return http_error(out, NULL, true, 403, "", code, text);
+	if (http_begins_gateway(came))
+		return http_gateway_unavailable(out, NULL, true, text);
 	return http_error(out, is_event_source(came, &h) ? &h : NULL, true, 503, later, code, text);
 }
 

@@ -242,6 +242,8 @@ http_serve(HttpClient *k, const HttpHead *h)
 
 	if (k->admitted == ST_BAD_REQUEST || k->admitted == ST_TLS_NEEDED)
 		return refuse(k, h, 403, "", k->admitted);
+	if (k->admitted == ST_STARTING && http_is_gateway(k, h))
+		return http_gateway_unavailable(&k->client.out, h, k->client.closing, status_detail());
 	if (k->admitted != ST_OK)
 		return http_refuse(k, h, k->admitted, 0);
 	if (page < PAGES)
@@ -249,6 +251,8 @@ http_serve(HttpClient *k, const HttpHead *h)
 	if (k->client.reserved_slot) {
 		(void) status_fail(ST_TOO_MANY_CONNECTIONS, "all %d connections are in use (max_connections)",
 						   (int) config.max_connections);
+		if (http_is_gateway(k, h))
+			return http_gateway_unavailable(&k->client.out, h, k->client.closing, status_detail());
 		return refuse(k, h, 503, "Retry-After: 1\r\n", ST_TOO_MANY_CONNECTIONS);
 	}
 	if (http_node_logs_in(h))

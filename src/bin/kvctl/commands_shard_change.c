@@ -317,7 +317,10 @@ confirm_etcd_clients(Ctl *ctl, kv_client *client)
 	kv_value_free(&text);
 	if (n == 0)
 		return EXIT_DONE;
-	return confirm_doubt(ctl, "clients of etcd's API are connected (%llu), and it needs a single shard", n);
+	return confirm_doubt(ctl,
+						 "clients of etcd's API are connected (%llu). Shards end that API on these servers "
+						 "for good, even if they are removed again",
+						 n);
 }
 
 static int

@@ -127,6 +127,9 @@ typedef struct CallService {
 } CallService;
 #define CALL_METHODS_MAX 64
 
+/* Why this server refuses the methods without CallMethod.any_shards. NULL: it serves them. */
+const char *calls_shard_refusal(void);
+
 /* ---- messages */
 
 /* CALL_STREAM: the next request. It lives until call_take() or the end of the step. False: there is none now. */
