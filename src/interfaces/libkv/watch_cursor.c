@@ -101,6 +101,15 @@ format_piece(Buf *out, const Piece *p)
 	return buf_printf(out, ":%" PRIu64, p->version);
 }
 
+/* Pieces without a shard are as the text gave them. */
+static bool
+is_written_apart(const Cursor *c, const Piece *before, const Piece *p)
+{
+	if (p->version != before->version)
+		return true;
+	return p->version != c->bare && (p->shard != before->shard || p->shard == 0);
+}
+
 Status
 cursor_format(const Cursor *c, Buf *out)
 {
@@ -111,7 +120,7 @@ cursor_format(const Cursor *c, Buf *out)
 	if (cursor_first_new(c) == NULL) {
 		KV_TRY(buf_printf(out, "%" PRIu64, p[0].version));
 		for (size_t i = 1; i < n; i++)
-			if (p[i].version != p[i - 1].version || (p[i].shard != p[i - 1].shard && p[i].version != c->bare))
+			if (is_written_apart(c, &p[i - 1], &p[i]))
 				KV_TRY(format_piece(out, &p[i]));
 	}
 	return buf_append(out, "", 1);
