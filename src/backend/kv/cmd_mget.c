@@ -15,9 +15,9 @@
 typedef struct Mget {
 	Reader reader; /* keys that are left */
 	uint32_t left, answered;
-	size_t at; /* where the answer begins */
+	size_t at;   /* where the answer begins */
 	size_t head; /* bytes of an item before its value */
-	bool full; /* the next item would not fit */
+	bool full;   /* the next item would not fit */
 	int n;
 	Slice key[KVSTORE_BATCH_MAX]; /* internal: bytes before each, of its length, are borrowed */
 } Mget;

@@ -19,7 +19,7 @@ struct Op;
 /* On disk and between nodes: never renumber. One for each release that brings something new to the log. */
 typedef enum Level {
 	LEVEL_FIRST = 1,
-	LEVEL_CHECKS = 2, /* OP_CHECK, OP_TOUCH, OP_SHARD, OP_AT, keyspaces behind KEYSPACE_USER */
+	LEVEL_CHECKS = 2,  /* OP_CHECK, OP_TOUCH, OP_SHARD, OP_AT, keyspaces behind KEYSPACE_USER */
 	LEVEL_HISTORY = 3, /* history, leases, attributes, messages; formats 3 of tables and of the manifest */
 	LEVEL_NEWEST = LEVEL_HISTORY
 } Level;
