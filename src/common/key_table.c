@@ -5,6 +5,8 @@
 
 #include "common/hash.h"
 
+/* So many entries are searched one by one, and have no places yet. */
+#define UNPLACED_MAX 8
 #define PLACES_FIRST 32
 #define ENTRY_BYTES_FIRST 1000 /* most tables never have to move their entries */
 /* The memory of removed keys is given back once it is this much, and more than the other keys take. */
@@ -19,7 +21,7 @@ key_of(const KeyTable *t, uint32_t number)
 	return *key;
 }
 
-/* Where the number of this key stands, or belongs. */
+/* Where the number of this key is, or belongs. */
 static uint32_t *
 place_of(const KeyTable *t, Slice key)
 {
@@ -29,6 +31,15 @@ place_of(const KeyTable *t, Slice key)
 	while (places[i] != 0 && !slice_eq(key_of(t, places[i] - 1), key))
 		i = (i + 1) & mask;
 	return &places[i];
+}
+
+static void *
+find_unplaced(const KeyTable *t, Slice key)
+{
+	for (uint32_t i = 0; i < t->n; i++)
+		if (slice_eq(key_of(t, i), key))
+			return key_table_at(t, i);
+	return NULL;
 }
 
 /* At most half of the places are taken. */
@@ -76,6 +87,12 @@ key_table_entry(KeyTable *t, Slice key)
 {
 	uint32_t *place;
 
+	if (t->places.len == 0 && t->n < UNPLACED_MAX) {
+		void *entry = find_unplaced(t, key);
+		uint32_t no_place;
+
+		return entry != NULL ? entry : add(t, key, &no_place);
+	}
 	if (make_places(t) != ST_OK)
 		return NULL;
 	place = place_of(t, key);
@@ -85,8 +102,11 @@ key_table_entry(KeyTable *t, Slice key)
 void *
 key_table_find(const KeyTable *t, Slice key)
 {
-	uint32_t number = t->n > 0 ? *place_of(t, key) : 0;
+	uint32_t number;
 
+	if (t->places.len == 0)
+		return find_unplaced(t, key);
+	number = *place_of(t, key);
 	return number != 0 ? key_table_at(t, number - 1) : NULL;
 }
 
@@ -130,13 +150,17 @@ void
 key_table_remove(KeyTable *t, void *entry)
 {
 	Slice key = *(Slice *) entry;
-	uint32_t *place = place_of(t, key), number = *place, last = (uint32_t) t->n;
+	void *last = key_table_at(t, t->n - 1);
 
-	free_place(t, place);
-	if (number != last) {
-		*place_of(t, key_of(t, last - 1)) = number;
-		memcpy(entry, key_table_at(t, last - 1), t->entry_size);
+	if (t->places.len > 0) {
+		uint32_t *place = place_of(t, key), number = *place;
+
+		free_place(t, place);
+		if (entry != last)
+			*place_of(t, *(Slice *) last) = number;
 	}
+	if (entry != last)
+		memcpy(entry, last, t->entry_size);
 	t->n--;
 	t->entries.len -= t->entry_size;
 	t->key_bytes -= key.len + 1;
