@@ -18,6 +18,7 @@
 #include "backend/login.h"
 #include "backend/shards.h"
 #include "backend/txn.h"
+#include "common/block_reuse.h"
 #include "common/config.h"
 #include "common/elog.h"
 #include "common/process_local.h"
@@ -389,6 +390,9 @@ void
 backend_main(const Protocol *const *protocols, int client_fd, bool reserved)
 {
 	proc_signal(SIGTERM, on_terminate);
+#ifndef KV_DEBUG /* the sanitizers have to see each block freed */
+	block_reuse_start();
+#endif
 	count_process();
 	watchers_leave();
 	if (client_fd >= 0) {

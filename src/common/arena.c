@@ -7,7 +7,8 @@
 #include "common/arena.h"
 
 #include <stdint.h>
-#include <stdlib.h>
+
+#include "common/block_reuse.h"
 
 #define ALIGNMENT 8
 /* Most arenas serve one short request. malloc() keeps blocks below 1 kB at hand, and has to search for larger ones. */
@@ -25,18 +26,18 @@ block_size(const Arena *a)
 {
 	if (a->block_size != 0)
 		return a->block_size;
-	return a->blocks == NULL ? FIRST_BLOCK_SIZE : ARENA_BLOCK_SIZE;
+	return a->blocks == NULL ? FIRST_BLOCK_SIZE : ARENA_BLOCK_SIZE - sizeof(ArenaBlock);
 }
 
 static ArenaBlock *
 block_add(Arena *a, size_t bytes)
 {
-	size_t size = bytes > block_size(a) ? bytes : block_size(a);
-	ArenaBlock *b = malloc(sizeof *b + size);
+	size_t size = sizeof(ArenaBlock) + (bytes > block_size(a) ? bytes : block_size(a));
+	ArenaBlock *b = block_reuse_take(&size);
 
 	if (b == NULL)
 		return NULL;
-	*b = (ArenaBlock){ .next = a->blocks, .size = size };
+	*b = (ArenaBlock){ .next = a->blocks, .size = size - sizeof *b };
 	a->blocks = b;
 	return b;
 }
@@ -66,7 +67,7 @@ arena_free(Arena *a)
 
 	for (ArenaBlock *b = a->blocks; b != NULL; b = next) {
 		next = b->next;
-		free(b);
+		block_reuse_free(b, sizeof *b + b->size);
 	}
 	a->blocks = NULL;
 }

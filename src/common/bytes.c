@@ -10,7 +10,22 @@
 #include <stdio.h>
 #include <stdlib.h>
 
+#include "common/block_reuse.h"
+
 #define BUF_CAP_MIN 64 /* the first allocation: below this malloc's own overhead dominates */
+
+/* As realloc(). *cap may become larger. */
+static uint8_t *
+move_to_block(const Buf *b, size_t *cap)
+{
+	uint8_t *data = block_reuse_take(cap);
+
+	if (data != NULL && b->data != NULL) {
+		memcpy(data, b->data, b->cap);
+		block_reuse_free(b->data, b->cap);
+	}
+	return data;
+}
 
 Status
 buf_reserve(Buf *b, size_t more)
@@ -28,7 +43,7 @@ buf_reserve(Buf *b, size_t more)
 		cap = need;
 	if (cap < BUF_CAP_MIN)
 		cap = BUF_CAP_MIN;
-	data = realloc(b->data, cap);
+	data = cap <= BLOCK_REUSE_MAX ? move_to_block(b, &cap) : realloc(b->data, cap);
 	if (data == NULL)
 		return status_fail(ST_OUT_OF_MEMORY, "out of memory growing a buffer to %zu bytes", cap);
 	b->data = data;
@@ -87,7 +102,8 @@ buf_printf(Buf *b, const char *fmt, ...)
 void
 buf_free(Buf *b)
 {
-	free(b->data);
+	if (b->data != NULL)
+		block_reuse_free(b->data, b->cap);
 	*b = (Buf){ 0 };
 }
 

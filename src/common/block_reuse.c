@@ -1,0 +1,57 @@
+/*
+ * block_reuse.c - a stack of free blocks for each power of two. Pure.
+ */
+#include "common/block_reuse.h"
+
+#include <stdbool.h>
+#include <stdint.h>
+#include <stdlib.h>
+
+#include "common/process_local.h"
+
+#define SIZES 8 /* from BLOCK_REUSE_MIN to BLOCK_REUSE_MAX */
+#define BLOCKS_OF_SIZE 24
+#define BYTES_OF_SIZE 24576
+
+static CLIENT_STATE struct {
+	bool started;
+	uint8_t count[SIZES];
+	void *block[SIZES][BLOCKS_OF_SIZE];
+} kept;
+
+void
+block_reuse_start(void)
+{
+	kept.started = true;
+}
+
+/* The first stack whose blocks have this many bytes. */
+static int
+stack_for(size_t size)
+{
+	return size <= BLOCK_REUSE_MIN ? 0 : 64 - __builtin_clzll((size - 1) / BLOCK_REUSE_MIN);
+}
+
+void *
+block_reuse_take(size_t *size)
+{
+	int s;
+
+	if (!kept.started || *size > BLOCK_REUSE_MAX)
+		return malloc(*size);
+	s = stack_for(*size);
+	*size = BLOCK_REUSE_MIN << s;
+	return kept.count[s] > 0 ? kept.block[s][--kept.count[s]] : malloc(*size);
+}
+
+void
+block_reuse_free(void *block, size_t size)
+{
+	int s = stack_for(size);
+
+	if (kept.started && s < SIZES && size == BLOCK_REUSE_MIN << s && kept.count[s] < BLOCKS_OF_SIZE &&
+		(kept.count[s] + 1U) * size <= BYTES_OF_SIZE)
+		kept.block[s][kept.count[s]++] = block;
+	else
+		free(block);
+}
