@@ -35,6 +35,7 @@ script_close(void)
 		next = b->next;
 		free(b);
 	}
+	small_free_all(&current->small);
 	buf_free(&current->scratch);
 	free(current);
 	current = NULL;
@@ -76,34 +77,66 @@ admit(Interpreter *in, size_t more)
 		interpreter_check(in);
 }
 
+/* As realloc(), for an object that has a block of its own. */
+static void *
+resize_block(Interpreter *in, void *old, size_t wanted)
+{
+	Block *b = realloc(old != NULL ? (Block *) old - 1 : NULL, sizeof *b + wanted);
+
+	if (b == NULL)
+		stop(in, status_fail(ST_OUT_OF_MEMORY, "no memory for a script: nothing was written"));
+	if (old == NULL)
+		*b = (Block){ &in->blocks, in->blocks.next };
+	b->previous->next = b->next->previous = b;
+	return b + 1;
+}
+
+static void *
+new_object(Interpreter *in, size_t size)
+{
+	void *object = small_take(&in->small, size);
+
+	return object != NULL ? object : resize_block(in, NULL, size);
+}
+
+static void
+free_object(Interpreter *in, void *object, size_t size)
+{
+	Block *b;
+
+	if (small_owns(&in->small, object)) {
+		small_give_back(&in->small, object, size);
+		return;
+	}
+	b = (Block *) object - 1;
+	b->previous->next = b->next;
+	b->next->previous = b->previous;
+	free(b);
+}
+
 /* lua_Alloc */
 static void *
 allocate(void *arg, void *old, size_t had, size_t wanted)
 {
 	Interpreter *in = arg;
-	Block *b = old != NULL ? (Block *) old - 1 : NULL;
+	void *object = NULL;
 
-	if (wanted == 0) {
-		if (b == NULL)
-			return NULL;
-		b->previous->next = b->next;
-		b->next->previous = b->previous;
-		in->used -= had + BLOCK_OVERHEAD;
-		free(b);
-		return NULL;
-	}
 	if (wanted > had)
 		admit(in, wanted - had);
-	b = realloc(b, sizeof *b + wanted);
-	if (b == NULL)
-		stop(in, status_fail(ST_OUT_OF_MEMORY, "no memory for a script: nothing was written"));
-	if (old == NULL) {
-		*b = (Block){ &in->blocks, in->blocks.next };
+	in->used += wanted - had;
+	if (old != NULL && wanted > 0 && !small_owns(&in->small, old))
+		return resize_block(in, old, wanted);
+	if (wanted > 0) {
+		object = new_object(in, wanted);
 		in->used += BLOCK_OVERHEAD;
 	}
-	b->previous->next = b->next->previous = b;
-	in->used += wanted - had;
-	return b + 1;
+	if (old == NULL)
+		return object;
+	if (object != NULL)
+		memcpy(object, old, had < wanted ? had : wanted);
+	free_object(in, old, had);
+	in->used -= BLOCK_OVERHEAD;
+	return object;
 }
 
 /* Lua 5.1 collects when its memory has doubled, and so garbage alone could reach the limit. */

@@ -10,6 +10,7 @@
 #include <setjmp.h>
 
 #include "script/script.h"
+#include "small_objects.h"
 
 #define COMPILED_MAX 256
 /* Of nested tables, wherever C code walks them. */
@@ -45,8 +46,9 @@ typedef struct Block {
 
 typedef struct Interpreter {
 	lua_State *L;
-	Block blocks;     /* a ring of all that Lua has allocated */
-	size_t used;      /* bytes of these */
+	SmallObjects small;
+	Block blocks;     /* a ring of all else that Lua has allocated */
+	size_t used;      /* bytes of both */
 	size_t unchecked; /* bytes allocated since the host was last asked */
 	int globals[GLOBALS];
 	uint64_t random;

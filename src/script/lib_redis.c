@@ -5,6 +5,7 @@
 
 #ifdef WITH_LUA
 
+#include <math.h>
 #include <stdio.h>
 
 #include "common/elog.h"
@@ -34,10 +35,11 @@ static void
 number_to_string(lua_State *L, int index)
 {
 	double d = lua_tonumber(L, index);
-	char text[40];
+	size_t sign = signbit(d) ? 1 : 0;
+	char text[40] = "-";
 
-	if (d >= 1 && d < 0x1p53 && d == (double) (uint64_t) d)
-		text[integer_format_u64((uint64_t) d, text)] = '\0';
+	if (fabs(d) < 0x1p53 && fabs(d) == (double) (uint64_t) fabs(d))
+		text[sign + integer_format_u64((uint64_t) fabs(d), text + sign)] = '\0';
 	else
 		snprintf(text, sizeof text, "%.17g", d);
 	lua_pushstring(L, text);

@@ -1,0 +1,36 @@
+/*
+ * small_objects.h - memory for the first small objects of an interpreter. They lie close together and have no headers,
+ * so a short script touches few pages. Begin with zeros.
+ */
+#ifndef SCRIPT_SMALL_OBJECTS_H
+#define SCRIPT_SMALL_OBJECTS_H
+
+#include <stdbool.h>
+#include <stddef.h>
+#include <stdint.h>
+
+#define SMALL_STEP ((size_t) 16)
+#define SMALL_MAX (16 * SMALL_STEP)
+#define SMALL_REGION ((size_t) 120 << 10)
+
+typedef struct SmallCell SmallCell;
+
+typedef struct SmallObjects {
+	uint8_t *region;
+	size_t used;
+	SmallCell *free[SMALL_MAX / SMALL_STEP]; /* by size */
+} SmallObjects;
+
+/* REQUIRES size > 0. NULL: the object is too large, or the region is full. */
+void *small_take(SmallObjects *s, size_t size);
+/* `size` is the one with which it was taken. */
+void small_give_back(SmallObjects *s, void *object, size_t size);
+void small_free_all(SmallObjects *s);
+
+static inline bool
+small_owns(const SmallObjects *s, const void *object)
+{
+	return (uintptr_t) object - (uintptr_t) s->region < s->used;
+}
+
+#endif
