@@ -126,8 +126,9 @@ const Command command_table[] = {
 	  "  --expand           print a delete for each key of a deleted range\n"
 	  "  --count N          end after N events; all events of the last write are printed\n"
 	  "  --cursor-file F    save the cursor in F. If F exists, resume there and ignore --from and --initial\n"
-	  "COMMAND runs for each event, without a shell. It gets the value on standard input, and KVD_EVENT, KVD_KEY and\n"
-	  "KVD_VERSION in its environment. If it fails, watch ends with exit code 2. With -q, watch prints no rows then.\n",
+	  "COMMAND runs for each event, without a shell. It gets the value on standard input, and KVD_EVENT, KVD_KEY,\n"
+	  "KVD_END, KVD_TYPE and KVD_VERSION in its environment. If it fails, watch ends with exit code 2. With COMMAND,\n"
+	  "-q leaves out the rows.\n",
 	  run_watch, 0, -1, { VALUE("--prefix"), FLAG("--range"), VALUE("--from"), FLAG("--initial"), FLAG("--prev"),
 	    FLAG("--keys"), FLAG("--expand"), VALUE("--count"), VALUE("--cursor-file") } },
 	{ "begin", "", "begin a transaction: its writes are stored together, at commit",
@@ -135,6 +136,7 @@ const Command command_table[] = {
 	  "commit stores all of these, or none if another client has changed a key or a range that was read. Other\n"
 	  "clients do not wait meanwhile. commit also refuses if a condition of cas, put or del did not hold, or, in a\n"
 	  "script, if a command failed. size, dump, --local, --estimate and --at do not belong to the transaction.\n"
+	  "redis, load, import and lock are refused in a transaction.\n"
 	  "A transaction can read for as long as the setting snapshot_retention says (1 minute).\n",
 	  run_begin, 0, 0, NO_OPTIONS },
 	{ "commit", "", "store what was written since begin",
@@ -169,6 +171,7 @@ const Command command_table[] = {
 	  "  .json .jsonl .ndjson, --json    objects {\"key\":..., \"value\":..., \"ttl_ms\":...}, one after the other\n"
 	  "                     or in an array; bytes that are not UTF-8 are written as {\"base64\":\"...\"}\n"
 	  "  any other, --tsv   lines KEY TAB VALUE with C escapes (\\t \\n \\\\ \\xHH)\n"
+	  "Only JSON can hold collections; see doc/data-files.md. For an RDB file of Redis, use import.\n"
 	  "load stops at the first bad record. It prints the line and how many records are stored.\n"
 	  "  --delimiter C      CSV: the character between cells; by default load detects comma, semicolon or tab\n"
 	  "  --key C, --value C    CSV: the columns of key and value, by name, or by number with --no-header\n"
@@ -299,7 +302,7 @@ const Command command_table[] = {
 	  "  --valid TIME            only for this time from now on, such as 90d; 0 means always\n"
 	  "  --connections N         at most N connections to each node at a time; 0 means any number\n"
 	  "  --password-file FILE    take the password from the first line of FILE (-: type it, or standard input)\n"
-	  "  --no-password           nobody can log in as this user: it is a group\n"
+	  "  --no-password           give it no password: for a group, or a user with a certificate or tokens\n"
 	  "  --add                   passwd: the older password stays valid, too\n"
 	  "  --drop-old              passwd: only the newest password stays valid\n"
 	  "  --disable, --enable     disable a user, or enable it again\n"
@@ -310,7 +313,7 @@ const Command command_table[] = {
 	    FLAG("--drop-old"), FLAG("--disable"), FLAG("--enable"), FLAG("--tls-only"),
 	    FLAG("--certificate"), VALUE("--connections"), FLAG("--script") } },
 	{ "token", "[ACTION [NAME] [ID]] [--valid TIME]", "show or change tokens, with which programs log in",
-	  "A token stands for a user. HTTP clients send it as: Authorization: Bearer TOKEN\n"
+	  "A program logs in with a token as that token's user. HTTP clients send it as: Authorization: Bearer TOKEN\n"
 	  "  list               the IDs of all tokens; the server does not know the tokens themselves\n"
 	  "  add NAME           make a token for this user; it is printed once, and its ID on standard error\n"
 	  "  del NAME [ID]      delete one token of this user, or all. The token itself serves as ID, too\n"
