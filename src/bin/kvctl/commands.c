@@ -408,7 +408,8 @@ unknown_command(Ctl *ctl, const char *typed)
 		nearest_consider(&n, typed, command_table[i].name);
 	if (n.name != NULL)
 		return ctl_usage(ctl, "unknown command \"%s\"; did you mean %s?", typed, n.name);
-	return ctl_usage(ctl, "unknown command \"%s\"; %shelp lists the commands", typed, ctl->shell ? "" : "kvctl ");
+	return ctl_usage(ctl, "unknown command \"%s\"; %shelp lists the commands. Write redis before a command of Redis",
+					 typed, ctl->shell ? "" : "kvctl ");
 }
 
 /* What became of a write is told even when nobody reads on. */

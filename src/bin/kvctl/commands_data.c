@@ -232,9 +232,11 @@ get_one(Ctl *ctl, kv_client *client, kv_bytes key, const kv_at *at, const kv_rea
 
 	if (code != KV_OK) {
 		kv_value_free(&v);
-		if (code == KV_WRONG_TYPE && (ctl->txn == NULL || at != NULL))
-			return show_elements(ctl, key, at != NULL ? *at : (kv_at){ 0 }, o);
-		return ctl_fail(ctl, code);
+		if (code != KV_WRONG_TYPE || (ctl->txn != NULL && at == NULL))
+			return ctl_fail(ctl, code);
+		if (with_version)
+			ctl_warn(ctl, "this key is a collection: scan --with-version prints its version and TTL");
+		return show_elements(ctl, key, at != NULL ? *at : (kv_at){ 0 }, o);
 	}
 	if (with_version) {
 		kv_item item = { 1, key, { v.data, v.len }, v.version, v.ttl_ms };
