@@ -60,7 +60,12 @@ identity_speak(const Identity *client)
 bool
 identity_is(const Identity *who)
 {
-	return memcmp(&now, who, sizeof now) == 0;
+	return strcmp(now.user, who->user) == 0 && now.login == who->login &&
+		   now.credential.kind == who->credential.kind &&
+		   memcmp(now.credential.id, who->credential.id, sizeof now.credential.id) == 0 &&
+		   now.loopback == who->loopback && now.tls == who->tls && now.family == who->family &&
+		   memcmp(now.address, who->address, sizeof now.address) == 0 &&
+		   strcmp(now.certified, who->certified) == 0;
 }
 
 void
