@@ -42,7 +42,7 @@ item_put_string(Buf *out, Slice s)
 }
 
 static Status
-put_id(Buf *out, ItemId id)
+put_id(Buf *out, StreamId id)
 {
 	KV_TRY(item_put_varint(out, id.ms));
 	return item_put_varint(out, id.seq);
@@ -91,10 +91,10 @@ item_encode(Buf *out, const Item *item)
 	return ST_OK;
 }
 
-static ItemId
+static StreamId
 take_id(Reader *r)
 {
-	ItemId id;
+	StreamId id;
 
 	id.ms = read_varint(r);
 	id.seq = read_varint(r);

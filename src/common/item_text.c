@@ -11,13 +11,19 @@
 #include "common/item.h"
 
 #define SCORE_DIGITS_MAX 17
+#define SCORE_TEXT_MAX 252 /* as in an RDB file */
 
 /* ---- writing */
 
 Slice
-item_id_text(ItemId id, char room[ITEM_TEXT_MAX])
+stream_id_text(StreamId id, char room[ITEM_TEXT_MAX])
 {
-	return slice_of(room, (size_t) snprintf(room, ITEM_TEXT_MAX, "%" PRIu64 "-%" PRIu64, id.ms, id.seq));
+	size_t len = integer_format_u64(id.ms, room);
+
+	room[len++] = '-';
+	len += integer_format_u64(id.seq, room + len);
+	room[len] = '\0';
+	return slice_of(room, len);
 }
 
 Slice
@@ -63,9 +69,9 @@ put_part(Buf *out, const Item *item, ItemPart part)
 		return isinf(item->score) ? escape_json(out, item_score_text(item->score, room))
 								  : buf_append_slice(out, item_score_text(item->score, room));
 	case PART_OF_ID:
-		return escape_json(out, item_id_text(item->id, room));
+		return escape_json(out, stream_id_text(item->id, room));
 	case PART_OF_DELETED_ID:
-		return escape_json(out, item_id_text(item->deleted_id, room));
+		return escape_json(out, stream_id_text(item->deleted_id, room));
 	case PART_OF_TIME:
 		return buf_printf(out, "%" PRIu64, item->time_ms);
 	default:
@@ -105,7 +111,7 @@ take_bytes(Json *j, Buf *memory, Slice *out)
 }
 
 static Status
-take_id(Json *j, Buf *memory, ItemId *id)
+take_id(Json *j, Buf *memory, StreamId *id)
 {
 	const uint8_t *dash;
 	Slice s;
@@ -118,21 +124,28 @@ take_id(Json *j, Buf *memory, ItemId *id)
 	return status_fail(ST_USAGE, "an id is written as \"1700000000000-0\"");
 }
 
+bool
+item_score_parse(Slice text, double *score)
+{
+	char digits[SCORE_TEXT_MAX + 1], *end;
+
+	if (text.len == 0 || text.len > SCORE_TEXT_MAX)
+		return false;
+	memcpy(digits, text.data, text.len);
+	digits[text.len] = '\0';
+	*score = strtod(digits, &end);
+	return end == digits + text.len && !isnan(*score);
+}
+
 static Status
 take_score(Json *j, Buf *memory, double *score)
 {
-	char text[2 * ITEM_TEXT_MAX], *end;
 	Slice s;
 
 	KV_TRY(json_text(j, memory, &s));
-	if (s.len > 0 && s.len < sizeof text) {
-		memcpy(text, s.data, s.len);
-		text[s.len] = '\0';
-		*score = strtod(text, &end);
-		if (end == text + s.len && !isnan(*score))
-			return ST_OK;
-	}
-	return status_fail(ST_USAGE, "a score is a number, \"inf\" or \"-inf\"");
+	if (!item_score_parse(s, score))
+		return status_fail(ST_USAGE, "a score is a number, \"inf\" or \"-inf\"");
+	return ST_OK;
 }
 
 /* The number of pairs is known last, so the strings gather after room for it. */

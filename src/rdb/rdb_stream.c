@@ -14,23 +14,23 @@ typedef struct StreamInput {
 	ItemVisit visit;
 	void *arg;
 	uint64_t entries;
-	ItemId last_entry;
+	StreamId last_entry;
 } StreamInput;
 
 typedef struct Pending {
-	ItemId id; /* comes first: compare_pending() */
+	StreamId id; /* comes first: compare_pending() */
 	uint64_t delivered_ms, deliveries;
 	bool owned;
 } Pending;
 
-static ItemId
+static StreamId
 id_of(const uint8_t bytes[RDB_ID_SIZE])
 {
-	return (ItemId){ rdb_big_endian(bytes, 8), rdb_big_endian(bytes + 8, 8) };
+	return (StreamId){ rdb_big_endian(bytes, 8), rdb_big_endian(bytes + 8, 8) };
 }
 
 static Status
-read_raw_id(RdbReader *r, ItemId *id)
+read_raw_id(RdbReader *r, StreamId *id)
 {
 	uint8_t bytes[RDB_ID_SIZE] = { 0 };
 
@@ -40,7 +40,7 @@ read_raw_id(RdbReader *r, ItemId *id)
 }
 
 static Status
-read_id(RdbReader *r, ItemId *id)
+read_id(RdbReader *r, StreamId *id)
 {
 	KV_TRY(rdb_read_length(r, &id->ms));
 	return rdb_read_length(r, &id->seq);
@@ -51,7 +51,7 @@ read_id(RdbReader *r, ItemId *id)
 typedef struct Node {
 	Packed rest, fields;
 	int64_t field_count;
-	ItemId id;
+	StreamId id;
 } Node;
 
 /* to NULL: skip it. */
@@ -99,9 +99,9 @@ read_entry(StreamInput *s, Node *node)
 	KV_TRY(packed_next_integer(&node->rest, &elements));
 	if ((flags & RDB_ENTRY_DELETED) != 0)
 		return ST_OK;
-	item.id = (ItemId){ node->id.ms + (uint64_t) ms, node->id.seq + (uint64_t) seq };
+	item.id = (StreamId){ node->id.ms + (uint64_t) ms, node->id.seq + (uint64_t) seq };
 	item.value = slice_buf(&s->reader->pairs);
-	if (item_id_cmp(item.id, s->last_entry) <= 0)
+	if (stream_id_cmp(item.id, s->last_entry) <= 0)
 		return rdb_damaged("the order of a stream");
 	s->last_entry = item.id;
 	s->entries++;
@@ -139,7 +139,7 @@ read_counters(StreamInput *s)
 
 	KV_TRY(rdb_read_length(s->reader, &item.count));
 	KV_TRY(read_id(s->reader, &item.id));
-	if (item.count != s->entries || item_id_cmp(item.id, s->last_entry) < 0)
+	if (item.count != s->entries || stream_id_cmp(item.id, s->last_entry) < 0)
 		return rdb_damaged("the length or the last id of a stream");
 	if (s->encoding >= RDB_STREAM_2) {
 		KV_TRY(rdb_skip_lengths(s->reader, 2)); /* the first id */
@@ -154,7 +154,7 @@ read_counters(StreamInput *s)
 static int
 compare_pending(const void *a, const void *b)
 {
-	return item_id_cmp(*(const ItemId *) a, *(const ItemId *) b);
+	return stream_id_cmp(*(const StreamId *) a, *(const StreamId *) b);
 }
 
 static Status

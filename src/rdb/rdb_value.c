@@ -2,7 +2,6 @@
  * rdb_value.c - reads one value in any of Redis' encodings. Pure.
  */
 #include <math.h>
-#include <stdlib.h>
 
 #include "rdb_internal.h"
 
@@ -40,14 +39,7 @@ kind_of(const Value *v)
 static Status
 parse_score(Slice text, double *score)
 {
-	char digits[SCORE_NAN], *end;
-
-	if (text.len == 0 || text.len >= sizeof digits)
-		return rdb_damaged("a score");
-	memcpy(digits, text.data, text.len);
-	digits[text.len] = '\0';
-	*score = strtod(digits, &end);
-	return end == digits + text.len && !isnan(*score) ? ST_OK : rdb_damaged("a score");
+	return item_score_parse(text, score) ? ST_OK : rdb_damaged("a score");
 }
 
 static Status

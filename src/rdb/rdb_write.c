@@ -68,7 +68,7 @@ rdb_seal_payload(Buf *out)
 /* ---- the entries of a stream */
 
 static Status
-put_raw_id(Buf *out, ItemId id)
+put_raw_id(Buf *out, StreamId id)
 {
 	uint8_t bytes[RDB_ID_SIZE];
 
@@ -78,7 +78,7 @@ put_raw_id(Buf *out, ItemId id)
 }
 
 static Status
-put_id(Buf *out, ItemId id)
+put_id(Buf *out, StreamId id)
 {
 	KV_TRY(put_length(out, id.ms));
 	return put_length(out, id.seq);

@@ -13,18 +13,6 @@ static const ItemKind element_kinds[] = { [TYPE_HASH] = ITEM_FIELD,
 										  [TYPE_ZSET] = ITEM_SCORED,
 										  [TYPE_STREAM] = ITEM_ENTRY };
 
-static ItemId
-item_id(StreamId id)
-{
-	return (ItemId){ id.ms, id.seq };
-}
-
-static StreamId
-stream_id(ItemId id)
-{
-	return (StreamId){ id.ms, id.seq };
-}
-
 /* ---- reading */
 
 typedef struct Walk {
@@ -41,7 +29,7 @@ visit_element(void *arg, const Element *e)
 	Item item = { .kind = w->kind, .member = e->member, .value = e->value, .score = e->score };
 
 	if (w->kind == ITEM_ENTRY) {
-		item.id = item_id(stream_id_of(e->member.data));
+		item.id = stream_id_of(e->member.data);
 		item.member = slice_of(NULL, 0);
 	}
 	return w->visit(w->arg, &item);
@@ -75,7 +63,7 @@ visit_consumer(Stream *s, const StreamGroup *g, uint64_t index, Walk *w)
 		StreamPending p;
 
 		KV_TRY(stream_pending_at(s, g, consumer.number, i, &p));
-		item.id = item_id(p.id);
+		item.id = p.id;
 		item.time_ms = p.delivered_ms;
 		item.count = p.deliveries;
 		KV_TRY(w->visit(w->arg, &item));
@@ -87,8 +75,8 @@ static Status
 visit_groups(Stream *s, Walk *w)
 {
 	Item item = { .kind = ITEM_COUNTERS,
-				  .id = item_id(s->counters.last_id),
-				  .deleted_id = item_id(s->counters.max_deleted_id),
+				  .id = s->counters.last_id,
+				  .deleted_id = s->counters.max_deleted_id,
 				  .count = s->counters.entries_added };
 	uint64_t groups, consumers;
 
@@ -99,7 +87,7 @@ visit_groups(Stream *s, Walk *w)
 
 		KV_TRY(stream_group_at(s, i, &g));
 		item = (Item){
-			.kind = ITEM_GROUP, .group = g.name, .id = item_id(g.last_id), .count = (uint64_t) g.entries_read
+			.kind = ITEM_GROUP, .group = g.name, .id = g.last_id, .count = (uint64_t) g.entries_read
 		};
 		KV_TRY(visit_unless_skipped(w, &item));
 		KV_TRY(stream_consumer_count(s, &g, &consumers));
@@ -139,7 +127,7 @@ add_element(Collection *c, const Item *item)
 	uint64_t before = c->count;
 
 	if (item->kind == ITEM_ENTRY)
-		e.member = stream_id_bytes(stream_id(item->id), id);
+		e.member = stream_id_bytes(item->id, id);
 	KV_TRY(collection_add(c, &e));
 	return c->count > before ? ST_OK : status_fail(ST_BAD_REQUEST, "a member or a field comes twice");
 }
@@ -147,7 +135,7 @@ add_element(Collection *c, const Item *item)
 static Status
 set_counters(Stream *s, const Item *item)
 {
-	StreamCounters given = { stream_id(item->id), stream_id(item->deleted_id), item->count };
+	StreamCounters given = { item->id, item->deleted_id, item->count };
 
 	if (stream_id_cmp(given.last_id, s->counters.last_id) < 0 || given.entries_added < s->collection->count ||
 		given.entries_added > INT64_MAX)
@@ -166,10 +154,10 @@ add_to_group(Stream *s, const StreamGroup *g, const Item *item)
 	if (item->kind == ITEM_CONSUMER)
 		return stream_consumer_put(s, g, &consumer);
 	KV_TRY(stream_consumer_find(s, g, item->member, &consumer));
-	st = stream_pending_find(s, g, stream_id(item->id), &p);
+	st = stream_pending_find(s, g, item->id, &p);
 	if (st != ST_NOT_FOUND)
 		return st == ST_OK ? status_fail(ST_BAD_REQUEST, "a pending entry comes twice") : st;
-	p = (StreamPending){ stream_id(item->id), consumer.number, item->time_ms, item->count };
+	p = (StreamPending){ item->id, consumer.number, item->time_ms, item->count };
 	return stream_pending_put(s, g, &p);
 }
 
@@ -177,7 +165,7 @@ static Status
 add_to_stream(Stream *s, const Item *item)
 {
 	StreamGroup g = { .name = item->group,
-					  .last_id = stream_id(item->id),
+					  .last_id = item->id,
 					  .entries_read =
 						  item->count <= INT64_MAX ? (int64_t) item->count : STREAM_READ_UNKNOWN };
 	Status st;

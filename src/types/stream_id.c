@@ -41,17 +41,6 @@ stream_id_of(const uint8_t bytes[STREAM_ID_SIZE])
 	return (StreamId){ part_number_of(bytes), part_number_of(bytes + PART_NUMBER_SIZE) };
 }
 
-Slice
-stream_id_text(StreamId id, char room[STREAM_ID_TEXT])
-{
-	size_t len = integer_format_u64(id.ms, room);
-
-	room[len++] = '-';
-	len += integer_format_u64(id.seq, room + len);
-	room[len] = '\0';
-	return slice_of(room, len);
-}
-
 static bool
 parse_half(Slice text, uint64_t *n)
 {
@@ -77,22 +66,12 @@ stream_id_parse(Slice text, uint64_t missing_seq, StreamId *id)
 
 /* ---- fields and values */
 
-static Status
-append_varint(Buf *out, uint64_t n)
-{
-	uint8_t room[10];
-
-	return buf_append(out, room, (size_t) (put_varint(room, n) - room));
-}
-
 Status
 stream_pairs_encode(const Slice *strings, size_t pairs, Buf *out)
 {
-	KV_TRY(append_varint(out, pairs));
-	for (size_t i = 0; i < 2 * pairs; i++) {
-		KV_TRY(append_varint(out, strings[i].len));
-		KV_TRY(buf_append_slice(out, strings[i]));
-	}
+	KV_TRY(item_put_varint(out, pairs));
+	for (size_t i = 0; i < 2 * pairs; i++)
+		KV_TRY(item_put_string(out, strings[i]));
 	return ST_OK;
 }
 
@@ -106,12 +85,6 @@ stream_pairs_open(Slice pairs, Reader *strings)
 	if (n > pairs.len)
 		return 0;
 	for (uint64_t i = 0; i < 2 * n; i++)
-		(void) stream_pairs_next(&r);
+		(void) item_take_string(&r);
 	return reader_ok(&r) && reader_left(&r) == 0 ? n : 0;
-}
-
-Slice
-stream_pairs_next(Reader *strings)
-{
-	return read_bytes(strings, read_varint(strings));
 }

@@ -143,7 +143,7 @@ static Status
 check_stream(RespStream *x, void *reading)
 {
 	Reading *q = reading;
-	char text[STREAM_ID_TEXT];
+	char text[ITEM_TEXT_MAX];
 	StreamId after;
 
 	if (q->for_group)

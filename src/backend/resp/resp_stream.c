@@ -136,7 +136,7 @@ resp_idle_ms(const RespClient *k, uint64_t since_ms)
 Status
 resp_stream_id(RespClient *k, StreamId id)
 {
-	char room[STREAM_ID_TEXT];
+	char room[ITEM_TEXT_MAX];
 
 	return resp_element(k, stream_id_text(id, room));
 }
@@ -153,7 +153,7 @@ resp_stream_entry(RespClient *k, const StreamEntry *e)
 	KV_TRY(resp_stream_id(k, e->id));
 	KV_TRY(resp_array(k, n));
 	for (uint64_t i = 0; i < n; i++)
-		KV_TRY(resp_element(k, stream_pairs_next(&strings)));
+		KV_TRY(resp_element(k, item_take_string(&strings)));
 	return ST_OK;
 }
 

@@ -73,7 +73,7 @@ static Status
 element_row(Ctl *ctl, const Item *item, Buf *text)
 {
 	char room[ITEM_TEXT_MAX];
-	Slice first = item->kind == ITEM_ENTRY ? item_id_text(item->id, room) : item->member;
+	Slice first = item->kind == ITEM_ENTRY ? stream_id_text(item->id, room) : item->member;
 	Slice second = item->kind == ITEM_SCORED ? item_score_text(item->score, room) : item->value;
 
 	buf_clear(text);

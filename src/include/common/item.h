@@ -26,15 +26,16 @@ typedef enum ItemKind {
 
 #define ITEM_UNKNOWN UINT64_MAX
 
-typedef struct ItemId {
+/* The id of a stream's entry. */
+typedef struct StreamId {
 	uint64_t ms, seq;
-} ItemId;
+} StreamId;
 
 typedef struct Item {
 	ItemKind kind;
 	Slice member, value, group;
 	double score;
-	ItemId id, deleted_id;
+	StreamId id, deleted_id;
 	uint64_t time_ms, count;
 } Item;
 
@@ -49,7 +50,7 @@ item_is_element(const Item *item)
 }
 
 static inline int
-item_id_cmp(ItemId a, ItemId b)
+stream_id_cmp(StreamId a, StreamId b)
 {
 	if (a.ms != b.ms)
 		return a.ms < b.ms ? -1 : 1;
@@ -97,9 +98,11 @@ item_take_string(Reader *r)
 
 #define ITEM_TEXT_MAX 42
 /* "ms-seq". */
-Slice item_id_text(ItemId id, char room[ITEM_TEXT_MAX]);
+Slice stream_id_text(StreamId id, char room[ITEM_TEXT_MAX]);
 /* The shortest text that gives this number again; "inf" and "-inf". */
 Slice item_score_text(double score, char room[ITEM_TEXT_MAX]);
+/* Any form that strtod() takes. False: it is none, or it is NaN. */
+bool item_score_parse(Slice text, double *score);
 /* Append the fields and values of an entry as one JSON array. */
 KV_CHECK Status item_put_pairs(Buf *out, Slice pairs);
 /* An ITEM_MEMBER is a JSON string or {"base64":...}, and any other item is an object. */

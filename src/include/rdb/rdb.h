@@ -71,7 +71,7 @@ typedef struct RdbWriter {
 	Buf out;
 	/* Of a stream: */
 	uint64_t count, written;
-	ItemId first_id, node_id;
+	StreamId first_id, node_id;
 	Buf node, pending, consumers, owned;
 	uint64_t node_elements, groups, group_pending, group_consumers, consumer_pending;
 	size_t groups_at;

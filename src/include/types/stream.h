@@ -18,26 +18,14 @@
 #ifndef TYPES_STREAM_H
 #define TYPES_STREAM_H
 
+#include "common/item.h"
 #include "types/sequence.h"
 
-/* ---- stream_id.c: ids and entries */
-
-typedef struct StreamId {
-	uint64_t ms, seq;
-} StreamId;
+/* ---- stream_id.c: ids and entries. common/item.h has StreamId itself. */
 
 #define STREAM_ID_MIN ((StreamId){ 0, 0 })
 #define STREAM_ID_MAX ((StreamId){ UINT64_MAX, UINT64_MAX })
 #define STREAM_ID_SIZE 16 /* as two big-endian numbers */
-#define STREAM_ID_TEXT 42 /* "ms-seq" and a zero byte */
-
-static inline int
-stream_id_cmp(StreamId a, StreamId b)
-{
-	if (a.ms != b.ms)
-		return a.ms < b.ms ? -1 : 1;
-	return (a.seq > b.seq) - (a.seq < b.seq);
-}
 
 static inline bool
 stream_id_is_zero(StreamId id)
@@ -50,7 +38,6 @@ bool stream_id_next(StreamId *id);
 bool stream_id_previous(StreamId *id);
 Slice stream_id_bytes(StreamId id, uint8_t room[STREAM_ID_SIZE]);
 StreamId stream_id_of(const uint8_t bytes[STREAM_ID_SIZE]);
-Slice stream_id_text(StreamId id, char room[STREAM_ID_TEXT]);
 /* "ms-seq", or "ms" with `missing_seq`. False: it is no id. */
 bool stream_id_parse(Slice text, uint64_t missing_seq, StreamId *id);
 
@@ -61,9 +48,8 @@ typedef struct StreamEntry {
 
 /* Append the pairs of an entry to `out`. strings: field, value, field, value ... */
 KV_CHECK Status stream_pairs_encode(const Slice *strings, size_t pairs, Buf *out);
-/* How many pairs; 0: they are damaged. After that, stream_pairs_next() gives twice as many strings. */
+/* How many pairs; 0: they are damaged. After that, item_take_string() gives twice as many strings. */
 uint64_t stream_pairs_open(Slice pairs, Reader *strings);
-Slice stream_pairs_next(Reader *strings);
 
 /* ---- stream.c: the entries */
 

@@ -154,8 +154,8 @@ compare_entries(void)
 		if (!present[i])
 			continue;
 		assert_int_equal(stream_pairs_open(e.pairs, &strings), 1);
-		assert_true(slice_eq(stream_pairs_next(&strings), slice_str("field")));
-		assert_true(slice_eq(stream_pairs_next(&strings), slice_of(&i, sizeof i)));
+		assert_true(slice_eq(item_take_string(&strings), slice_str("field")));
+		assert_true(slice_eq(item_take_string(&strings), slice_of(&i, sizeof i)));
 	}
 	assert_int_equal(store.collection.count, before);
 	assert_int_equal(stream.counters.entries_added, added);
@@ -250,7 +250,7 @@ ids_are_read_as_redis_does(void **state)
 	static const char *const wrong[] = {
 		"", "-", "+", "1-", "-1", "1-2-3", "1 ", "x", "18446744073709551616"
 	};
-	char text[STREAM_ID_TEXT];
+	char text[ITEM_TEXT_MAX];
 	StreamId id;
 
 	(void) state;
