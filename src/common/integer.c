@@ -47,3 +47,12 @@ integer_format_u64(uint64_t n, char *out)
 		out[i] = digits[len - 1 - i];
 	return len;
 }
+
+size_t
+integer_format(int64_t n, char *out)
+{
+	if (n >= 0)
+		return integer_format_u64((uint64_t) n, out);
+	out[0] = '-';
+	return 1 + integer_format_u64(0 - (uint64_t) n, out + 1);
+}

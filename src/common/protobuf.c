@@ -6,7 +6,6 @@
 enum { WIRE_VARINT = 0, WIRE_FIXED64 = 1, WIRE_BYTES = 2, WIRE_FIXED32 = 5 };
 
 #define FIELD_NUMBER_MAX 0x1fffffff
-#define VARINT_MAX 10
 
 /* One field as it is on the wire. */
 typedef struct Item {
@@ -212,7 +211,7 @@ make_room(PbWriter *w, size_t bytes)
 static inline void
 put_item(PbWriter *w, uint32_t field, unsigned wire, uint64_t number, Slice bytes)
 {
-	uint8_t *p = make_room(w, 2 * VARINT_MAX + bytes.len);
+	uint8_t *p = make_room(w, 2 * CODING_VARINT64_MAX + bytes.len);
 
 	if (p == NULL)
 		return;
@@ -269,7 +268,7 @@ pb_end(PbWriter *w, size_t begun)
 	size_t had = 1, length, needs;
 	uint8_t *at;
 
-	if (make_room(w, VARINT_MAX) == NULL)
+	if (make_room(w, CODING_VARINT64_MAX) == NULL)
 		return;
 	at = w->out->data + begun;
 	while (at[had - 1] >= 0x80)

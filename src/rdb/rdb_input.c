@@ -96,7 +96,7 @@ read_length_after(RdbReader *r, uint8_t first, uint64_t *n)
 	if (first > RDB_LENGTH_64)
 		return rdb_damaged("a length");
 	KV_TRY(rdb_read_raw(r, bytes, more));
-	*n = rdb_big_endian(bytes, more);
+	*n = get_big(bytes, more);
 	if (first < RDB_LENGTH_32)
 		*n |= (uint64_t) (first & 0x3f) << (8 * more);
 	return ST_OK;

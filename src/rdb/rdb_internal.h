@@ -4,6 +4,7 @@
 #ifndef RDB_RDB_INTERNAL_H
 #define RDB_RDB_INTERNAL_H
 
+#include "common/big_endian.h"
 #include "common/integer.h"
 #include "rdb/rdb.h"
 
@@ -51,16 +52,6 @@ enum {
 
 #define LISTPACK_HEADER 6
 #define PACKED_END 0xff
-
-static inline uint64_t
-rdb_big_endian(const uint8_t *p, size_t bytes)
-{
-	uint64_t n = 0;
-
-	for (size_t i = 0; i < bytes; i++)
-		n = n << 8 | p[i];
-	return n;
-}
 
 /* A signed little-endian integer of 1 to 8 bytes. */
 static inline int64_t

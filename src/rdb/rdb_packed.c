@@ -30,11 +30,7 @@ damaged(const Packed *p)
 Slice
 rdb_integer_text(int64_t n, char digits[INTEGER_TEXT_MAX])
 {
-	size_t sign = n < 0;
-
-	digits[0] = '-';
-	return slice_of(digits,
-					sign + integer_format_u64(n < 0 ? 0 - (uint64_t) n : (uint64_t) n, digits + sign));
+	return slice_of(digits, integer_format(n, digits));
 }
 
 static Status
@@ -141,7 +137,7 @@ next_of_ziplist(Reader *r, PackedElement *e)
 	if (first < RDB_SPECIAL) {
 		Slice len = read_bytes(r, 4);
 
-		return read_bytes(r, (size_t) rdb_big_endian(len.data, len.len));
+		return read_bytes(r, (size_t) get_big(len.data, len.len));
 	}
 	for (size_t i = 0; i < sizeof integers / sizeof *integers; i++)
 		if (first == integers[i].first)

@@ -26,7 +26,7 @@ typedef struct Pending {
 static StreamId
 id_of(const uint8_t bytes[RDB_ID_SIZE])
 {
-	return (StreamId){ rdb_big_endian(bytes, 8), rdb_big_endian(bytes + 8, 8) };
+	return (StreamId){ get_big(bytes, 8), get_big(bytes + 8, 8) };
 }
 
 static Status

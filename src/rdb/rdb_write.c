@@ -8,13 +8,6 @@
 #define NODE_ENTRIES 100
 #define LISTPACK_COUNT_MAX 65535 /* it stands for any higher number */
 
-static void
-put_big_endian(uint8_t *p, uint64_t n, size_t bytes)
-{
-	for (size_t i = 0; i < bytes; i++)
-		p[i] = (uint8_t) (n >> (8 * (bytes - 1 - i)));
-}
-
 static Status
 put_length(Buf *out, uint64_t n)
 {
@@ -25,7 +18,7 @@ put_length(Buf *out, uint64_t n)
 						  : more == 1 ? RDB_LENGTH_14 | n >> 8
 						  : more == 4 ? RDB_LENGTH_32
 									  : RDB_LENGTH_64);
-	put_big_endian(bytes + 1, n, more);
+	put_big(bytes + 1, n, more);
 	return buf_append(out, bytes, 1 + more);
 }
 
@@ -72,8 +65,8 @@ put_raw_id(Buf *out, StreamId id)
 {
 	uint8_t bytes[RDB_ID_SIZE];
 
-	put_big_endian(bytes, id.ms, 8);
-	put_big_endian(bytes + 8, id.seq, 8);
+	put_big(bytes, id.ms, 8);
+	put_big(bytes + 8, id.seq, 8);
 	return buf_append(out, bytes, sizeof bytes);
 }
 
@@ -187,7 +180,7 @@ end_group(RdbWriter *w)
 {
 	if (w->groups == 0)
 		return ST_OK;
-	put_big_endian(w->out.data + w->groups_at, w->groups, 8);
+	put_big(w->out.data + w->groups_at, w->groups, 8);
 	KV_TRY(end_consumer(w));
 	KV_TRY(put_list(&w->out, &w->group_pending, &w->pending));
 	return put_list(&w->out, &w->group_consumers, &w->consumers);

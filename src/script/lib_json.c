@@ -301,10 +301,8 @@ code_unit(const char *p)
 static bool
 take_unicode(Decoder *d)
 {
-	static const uint8_t first_bits[] = { 0, 0xc0, 0xe0, 0xf0 };
 	long code = code_unit(d->next), low;
-	size_t more;
-	uint8_t *p;
+	char bytes[4];
 
 	if (code < 0 || (code >= 0xdc00 && code < 0xe000))
 		return false;
@@ -316,11 +314,7 @@ take_unicode(Decoder *d)
 		d->next += 6;
 	}
 	d->next += 6;
-	more = (size_t) (code >= 0x80) + (code >= 0x800) + (code >= 0x10000);
-	p = scratch_extend(interpreter_of(d->L), more + 1);
-	for (size_t i = more; i > 0; i--, code >>= 6)
-		p[i] = (uint8_t) (0x80 | (code & 0x3f));
-	p[0] = (uint8_t) (first_bits[more] | code);
+	scratch_append(interpreter_of(d->L), bytes, utf8_encode((uint32_t) code, bytes));
 	return true;
 }
 

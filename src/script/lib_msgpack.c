@@ -1,6 +1,7 @@
 /*
  * lib_msgpack.c - the table `cmsgpack`: MessagePack, without the types bin and ext, as Redis has it.
  */
+#include "common/big_endian.h"
 #include "script/script.h"
 
 #ifdef WITH_LUA
@@ -40,8 +41,7 @@ put_head(lua_State *L, int first, uint64_t n, size_t size)
 	uint8_t *p = scratch_extend(interpreter_of(L), 1 + size);
 
 	p[0] = (uint8_t) first;
-	for (size_t i = size; i > 0; i--, n >>= 8)
-		p[i] = (uint8_t) n;
+	put_big(p + 1, n, size);
 }
 
 /* The smallest i so that n fits into 2^i bytes. */
@@ -183,11 +183,8 @@ static uint64_t
 take_number(lua_State *L, Reader *r, int width)
 {
 	Slice s = take(L, r, 1U << width);
-	uint64_t n = 0;
 
-	for (size_t i = 0; i < s.len; i++)
-		n = n << 8 | s.data[i];
-	return n;
+	return get_big(s.data, s.len);
 }
 
 static double

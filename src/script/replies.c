@@ -176,10 +176,9 @@ put_text(const Writer *w, const char *text)
 static void
 put_number(const Writer *w, char type, int64_t n)
 {
-	char text[INTEGER_TEXT_MAX + 4] = { type, '-' };
-	size_t len = n < 0 ? 2 : 1;
+	char text[INTEGER_TEXT_MAX + 3] = { type };
+	size_t len = 1 + integer_format(n, text + 1);
 
-	len += integer_format_u64(n < 0 ? 0 - (uint64_t) n : (uint64_t) n, text + len);
 	text[len++] = '\r';
 	text[len++] = '\n';
 	put(w, slice_of(text, len));

@@ -119,7 +119,7 @@ parts_delete(Parts *p, PartKind kind, Slice name)
 Status
 parts_drop_elements(Parts *p, uint64_t first, uint64_t count, bool *reusable)
 {
-	uint8_t name[PART_NUMBER_SIZE], value[10];
+	uint8_t name[PART_NUMBER_SIZE], value[CODING_VARINT64_MAX];
 
 	*reusable = count <= type_limits.drop_parts;
 	if (!*reusable)

@@ -40,7 +40,7 @@ Status
 stream_store(Stream *s)
 {
 	Buf *body = &s->collection->body;
-	uint8_t counters[2 * STREAM_ID_SIZE + 10], *end = counters + (size_t) 2 * STREAM_ID_SIZE;
+	uint8_t counters[2 * STREAM_ID_SIZE + CODING_VARINT64_MAX], *end = counters + (size_t) 2 * STREAM_ID_SIZE;
 
 	(void) stream_id_bytes(s->counters.last_id, counters);
 	(void) stream_id_bytes(s->counters.max_deleted_id, counters + STREAM_ID_SIZE);

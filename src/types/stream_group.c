@@ -18,7 +18,7 @@ enum { KEY_GROUP = 0, KEY_IN_GROUP = 1 };
 enum { OF_CONSUMER = 'c', OF_NAME = 'n', OF_OWNER = 'o', OF_PENDING = 'p' };
 
 #define GROUP_PREFIX (1 + PART_NUMBER_SIZE)
-#define VALUE_MAX (STREAM_ID_SIZE + 3 * 10)
+#define VALUE_MAX (STREAM_ID_SIZE + 3 * CODING_VARINT64_MAX)
 
 typedef struct Key {
 	size_t len;

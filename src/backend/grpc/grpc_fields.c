@@ -28,15 +28,11 @@ parse_timeout(Slice value, uint64_t *ns)
 	static const char units[] = "numSMH";
 	static const uint64_t unit_ns[] = { 1, 1000, 1000000, 1000000000, 60000000000, 3600000000000 };
 	const char *unit = value.len > 1 ? memchr(units, value.data[value.len - 1], sizeof units - 1) : NULL;
-	uint64_t n = 0, scale;
+	uint64_t n, scale;
 
-	if (unit == NULL || value.len > TIMEOUT_DIGITS_MAX + 1)
+	if (unit == NULL || value.len > TIMEOUT_DIGITS_MAX + 1 ||
+		!integer_parse_u64(slice_of(value.data, value.len - 1), &n))
 		return false;
-	for (size_t i = 0; i + 1 < value.len; i++) {
-		if (value.data[i] < '0' || value.data[i] > '9')
-			return false;
-		n = 10 * n + (uint64_t) (value.data[i] - '0');
-	}
 	scale = unit_ns[unit - units];
 	*ns = n < TIMEOUT_MAX_NS / scale ? n * scale + (n == 0) : TIMEOUT_MAX_NS;
 	return true;

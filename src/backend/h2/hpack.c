@@ -212,7 +212,7 @@ static Status
 put_string(Buf *block, Slice s)
 {
 	enum { SHORT_MAX = 127 };
-	uint8_t head[1 + 10] = { (uint8_t) (s.len < SHORT_MAX ? s.len : SHORT_MAX) };
+	uint8_t head[1 + CODING_VARINT64_MAX] = { (uint8_t) (s.len < SHORT_MAX ? s.len : SHORT_MAX) };
 	const uint8_t *end = s.len < SHORT_MAX ? head + 1 : put_varint(head + 1, s.len - SHORT_MAX);
 
 	KV_TRY(buf_append(block, head, (size_t) (end - head)));

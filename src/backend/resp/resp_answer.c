@@ -22,9 +22,7 @@ put_number(uint8_t *p, char type, int64_t n)
 	size_t at = 0;
 
 	p[at++] = (uint8_t) type;
-	if (n < 0)
-		p[at++] = '-';
-	at += integer_format_u64(n < 0 ? 0 - (uint64_t) n : (uint64_t) n, (char *) p + at);
+	at += integer_format(n, (char *) p + at);
 	p[at++] = '\r';
 	p[at++] = '\n';
 	return at;

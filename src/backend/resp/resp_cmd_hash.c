@@ -2,7 +2,6 @@
  * resp_cmd_hash.c - the commands on hashes.
  */
 #include <math.h>
-#include <stdio.h>
 
 #include "common/integer.h"
 #include "resp_answer.h"
@@ -88,7 +87,7 @@ save_sum(RespClient *k, Collection *c, Slice field, Slice sum, Cause cause)
 static Status
 cmd_hincrby(RespClient *k, const RespRequest *r)
 {
-	char text[INTEGER_TEXT_MAX + 1];
+	char text[INTEGER_TEXT_MAX];
 	int64_t n, step;
 	Collection *c;
 	Slice value;
@@ -102,8 +101,7 @@ cmd_hincrby(RespClient *k, const RespRequest *r)
 	if (step < 0 ? n < INT64_MIN - step : n > INT64_MAX - step)
 		return resp_refuse(k, ST_OUT_OF_RANGE);
 	n += step;
-	snprintf(text, sizeof text, "%lld", (long long) n);
-	KV_TRY(save_sum(k, c, r->arg[2], slice_str(text), CAUSE_HINCRBY));
+	KV_TRY(save_sum(k, c, r->arg[2], slice_of(text, integer_format(n, text)), CAUSE_HINCRBY));
 	return resp_int(k, n);
 }
 

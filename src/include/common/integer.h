@@ -18,5 +18,7 @@ bool integer_parse(Slice s, int64_t *out);
 bool integer_parse_u64(Slice s, uint64_t *out);
 /* Its digits, at most INTEGER_TEXT_MAX and no zero byte behind them. Returns how many. Cheaper than printf. */
 size_t integer_format_u64(uint64_t n, char *out);
+/* The same with a sign. */
+size_t integer_format(int64_t n, char *out);
 
 #endif
