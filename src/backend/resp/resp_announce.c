@@ -3,6 +3,7 @@
  */
 #include "resp_announce.h"
 
+#include "common/redis_wire.h"
 #include "port/clock.h"
 #include "resp_forward.h"
 #include "resp_length.h"
@@ -86,7 +87,7 @@ announce_kind(RespClient *k, SubscriptionKind kind, Lsn *position, bool *failed)
 		const Subscription *s = key_table_at(t, i);
 
 		n += s->from != 0;
-		st = s->from != 0 ? resp_put_argument(&names, s->name) : ST_OK;
+		st = s->from != 0 ? redis_put_word(&names, s->name) : ST_OK;
 	}
 	if (st == ST_OK && n > 0)
 		st = ask(k, true, kind, slice_buf(&names), n, position);
@@ -121,7 +122,7 @@ resp_announce(RespClient *k, bool listen, SubscriptionKind kind, const Slice *na
 	if (n == 0 || !has_leader_to_tell(k, a))
 		return ST_OK;
 	for (size_t i = 0; i < n && st == ST_OK && a->link != NULL; i++)
-		st = resp_put_argument(&encoded, names[i]);
+		st = redis_put_word(&encoded, names[i]);
 	if (st == ST_OK && a->link != NULL)
 		st = ask(k, listen, kind, slice_buf(&encoded), n, position);
 	buf_free(&encoded);

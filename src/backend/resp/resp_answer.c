@@ -144,6 +144,16 @@ resp_put_first(RespClient *k, size_t at, size_t head)
 }
 
 Status
+resp_begin_before(RespClient *k, size_t mark, Status (*begin)(RespClient *, size_t), size_t n)
+{
+	size_t end = k->client.out.len;
+
+	KV_TRY(begin(k, n));
+	resp_put_first(k, mark, end);
+	return ST_OK;
+}
+
+Status
 resp_verbatim(RespClient *k, Slice text)
 {
 	return k->version == 2 ? resp_bulk(k, text) : string(k, '=', slice_str("txt:"), text);

@@ -23,6 +23,9 @@ KV_CHECK Status resp_set(RespClient *k, size_t n);
 KV_CHECK Status resp_push(RespClient *k, size_t n);
 /* For an answer whose length is known last: move the bytes from `head` on, at most 64, before those from `at` on. */
 void resp_put_first(RespClient *k, size_t at, size_t head);
+/* The elements from `mark` on in the output turn out to be n. Put resp_array() or resp_map() before them. */
+KV_CHECK Status resp_begin_before(RespClient *k, size_t mark, Status (*begin)(RespClient *, size_t),
+								  size_t n);
 /* A text for people. */
 KV_CHECK Status resp_verbatim(RespClient *k, Slice text);
 KV_CHECK Status resp_double(RespClient *k, double d);

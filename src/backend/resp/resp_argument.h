@@ -1,12 +1,13 @@
 /*
  * resp_argument.h - integers in arguments, and mistakes in Redis' words. Pure.
  *
- * Each function returns BAD_REQUEST for a mistake, which resp_call() answers as "ERR" and the text.
+ * A mistake is BAD_REQUEST, which resp_call() answers as "ERR" and the text.
  */
 #ifndef BACKEND_RESP_ARGUMENT_H
 #define BACKEND_RESP_ARGUMENT_H
 
 #include "common/integer.h"
+#include "resp_commands.h"
 
 static inline KV_CHECK Status
 resp_mistake(const char *text)
@@ -19,6 +20,15 @@ static inline KV_CHECK Status
 resp_syntax_error(void)
 {
 	return resp_mistake("syntax error");
+}
+
+/* parent: in capitals, such as "XGROUP". */
+static inline KV_CHECK Status
+resp_wrong_subcommand(const RespRequest *r, const char *parent)
+{
+	return status_fail(ST_BAD_REQUEST,
+					   "unknown subcommand or wrong number of arguments for '%.*s'. Try %s HELP.",
+					   RESP_SHOWN(r->arg[1]), parent);
 }
 
 /* mistake: the text if it is no integer; NULL: the usual one. */
@@ -35,6 +45,16 @@ static inline KV_CHECK Status
 resp_integer_from(Slice arg, int64_t least, const char *mistake, int64_t *n)
 {
 	return integer_parse(arg, n) && *n >= least ? ST_OK : resp_mistake(mistake);
+}
+
+/* Of `count` elements, those from index `start` to `stop`. A negative index counts from the end. Returns how many. */
+static inline uint64_t
+resp_index_range(int64_t start, int64_t stop, int64_t count, uint64_t *first)
+{
+	start = start >= 0 ? start : start + count > 0 ? start + count : 0;
+	stop = stop < 0 ? stop + count : stop < count ? stop : count - 1;
+	*first = start <= stop ? (uint64_t) start : 0;
+	return start <= stop ? (uint64_t) (stop - start + 1) : 0;
 }
 
 #endif

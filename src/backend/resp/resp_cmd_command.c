@@ -176,9 +176,9 @@ static Status
 put_argument(RespClient *k, const SyntaxPart *p)
 {
 	static const char *const types[] = {
-		[SYNTAX_TOKEN] = "pure-token", [PART_ONE_OF] = "oneof", [SYNTAX_BLOCK] = "block"
+		[SYNTAX_TOKEN] = "pure-token", [SYNTAX_ONE_OF] = "oneof", [SYNTAX_BLOCK] = "block"
 	};
-	bool nested = p->kind == PART_ONE_OF || p->kind == SYNTAX_BLOCK, flags = p->optional || p->repeated;
+	bool nested = p->kind == SYNTAX_ONE_OF || p->kind == SYNTAX_BLOCK, flags = p->optional || p->repeated;
 
 	KV_TRY(resp_map(k, 2 + (p->token.len > 0) + flags + nested));
 	KV_TRY(resp_text(k, "name"));
@@ -197,7 +197,7 @@ put_argument(RespClient *k, const SyntaxPart *p)
 		if (p->repeated)
 			KV_TRY(resp_simple(k, "multiple"));
 	}
-	return nested ? put_arguments(k, p->text, p->kind == PART_ONE_OF) : ST_OK;
+	return nested ? put_arguments(k, p->text, p->kind == SYNTAX_ONE_OF) : ST_OK;
 }
 
 static Status
@@ -297,12 +297,10 @@ cmd_command_list(RespClient *k, const RespRequest *r)
 static Status
 cmd_command_getkeys(RespClient *k, const RespRequest *r)
 {
-	const RespCommand *c = resp_find(r->arg[2]);
 	int n = r->n - 2;
+	const RespCommand *c = resp_find_in_words(r->arg + 2, (size_t) n);
 	RespKeys keys;
 
-	if (c != NULL && (c->flags & RESP_PARENT) != 0 && n > 1)
-		c = resp_find_sub(c, r->arg[3]);
 	if (c == NULL)
 		return resp_error(k, "ERR Invalid command specified");
 	if (c->keys.first == 0 && c->keys.find == NULL)

@@ -8,6 +8,7 @@
 
 #include "rdb/rdb.h"
 #include "resp_answer.h"
+#include "resp_argument.h"
 #include "resp_match.h"
 #include "resp_script.h"
 #include "resp_shards.h"
@@ -206,19 +207,12 @@ delete_all(RespClient *k, Slice rows)
 	return ST_OK;
 }
 
-static Status
-too_many_arguments(RespClient *k, const RespRequest *r)
-{
-	return resp_error(k, "ERR unknown subcommand or wrong number of arguments for '%.*s'. Try FUNCTION HELP.",
-					  RESP_SHOWN(r->arg[1]));
-}
-
 /* Tools send it to clean up, so everybody may while there is nothing to delete. */
 static Status
 flush_libraries(RespClient *k, const RespRequest *r, Work *w)
 {
 	if (r->n > 3)
-		return too_many_arguments(k, r);
+		return resp_wrong_subcommand(r, "FUNCTION");
 	if (r->n == 3 && !resp_is_word(r->arg[2], "sync") && !resp_is_word(r->arg[2], "async"))
 		return resp_error(k, "ERR FUNCTION FLUSH only supports SYNC|ASYNC option");
 	if (w->rows.len == 0 && (may_change(r) != ST_OK || script_store_is_open() == ST_BUSY))
@@ -291,7 +285,7 @@ restore_libraries(RespClient *k, const RespRequest *r, Work *w)
 	KV_TRY(may_change(r));
 	KV_TRY(resp_script_allowed());
 	if (r->n > 4)
-		return too_many_arguments(k, r);
+		return resp_wrong_subcommand(r, "FUNCTION");
 	if (!flush && !replace && !resp_is_word(policy, "append"))
 		return resp_error(k,
 						  "ERR Wrong restore policy given, value should be either FLUSH, APPEND or REPLACE.");
@@ -450,17 +444,13 @@ cmd_function_kill(RespClient *k, const RespRequest *r)
 	return resp_script_kill(k, RUNS_FUNCTION);
 }
 
-#define KEYS                                                                                                 \
-	{                                                                                                        \
-		3, 3, 1, resp_script_keys                                                                            \
-	}
 #define SHARED (RESP_WRITE | RESP_ALL_SHARDS)
 
 /* clang-format off */
 const RespCommand resp_function_commands[] = {
-	{ "fcall", cmd_function, -3, SHARED, ACCESS_SCRIPT, KEYS, PROTO_PUT, "scripting",
+	{ "fcall", cmd_function, -3, SHARED, ACCESS_SCRIPT, RESP_SCRIPT_KEYS, PROTO_PUT, "scripting",
 	  "function numkeys [key ...] [arg ...]", "Runs a function of a library atomically." },
-	{ "fcall_ro", cmd_function, -3, RESP_READ, ACCESS_SCRIPT, KEYS, PROTO_GET, "scripting",
+	{ "fcall_ro", cmd_function, -3, RESP_READ, ACCESS_SCRIPT, RESP_SCRIPT_KEYS, PROTO_GET, "scripting",
 	  "function numkeys [key ...] [arg ...]", "Runs a function that does not write." },
 	{ "function", resp_cmd_nothing_to_do, -2, RESP_ALONE | RESP_PARENT, ACCESS_FREE, RESP_NO_KEYS, PROTO_PING,
 	  "scripting", "", "Commands about libraries of functions." },

@@ -5,6 +5,7 @@
 #include "resp_collection.h"
 #include "resp_commands.h"
 #include "resp_argument.h"
+#include "resp_elements.h"
 #include "resp_word.h"
 #include "types/list.h"
 
@@ -26,26 +27,14 @@ resolve_index(const Collection *c, int64_t given, uint64_t *index)
 static Status
 open_range(RespClient *k, const RespRequest *r, Collection **c, uint64_t *first, uint64_t *n)
 {
-	int64_t start, stop, count;
+	int64_t start, stop;
 
 	KV_TRY(resp_integer(r->arg[2], NULL, &start));
 	KV_TRY(resp_integer(r->arg[3], NULL, &stop));
 	KV_TRY((r->command->flags & RESP_READ) != 0 ? resp_open(k, r->arg[1], TYPE_LIST, c)
 												: resp_open_to_write(k, r->arg[1], TYPE_LIST, c));
-	count = (int64_t) (*c)->count;
-	start = start >= 0 ? start : start + count > 0 ? start + count : 0;
-	stop = stop < 0 ? stop + count : stop < count ? stop : count - 1;
-	*first = start <= stop ? (uint64_t) start : 0;
-	*n = start <= stop ? (uint64_t) (stop - start + 1) : 0;
+	*n = resp_index_range(start, stop, (int64_t) (*c)->count, first);
 	return ST_OK;
-}
-
-/* ListVisit */
-static Status
-answer_element(void *k, uint64_t index, Slice element)
-{
-	(void) index;
-	return resp_element(k, element);
 }
 
 /* ---- reading */
@@ -69,7 +58,7 @@ cmd_lindex(RespClient *k, const RespRequest *r)
 	KV_TRY(resp_open(k, r->arg[1], TYPE_LIST, &c));
 	if (c->exists)
 		KV_TRY(resp_integer(r->arg[2], NULL, &given));
-	return resolve_index(c, given, &index) ? list_walk(c, LIST_LEFT, index, 1, answer_element, k)
+	return resolve_index(c, given, &index) ? list_walk(c, LIST_LEFT, index, 1, resp_put_list_element, k)
 										   : resp_null(k);
 }
 
@@ -82,7 +71,7 @@ cmd_lrange(RespClient *k, const RespRequest *r)
 	KV_TRY(open_range(k, r, &c, &first, &n));
 	KV_TRY(resp_expect_elements(k, n));
 	KV_TRY(resp_array(k, n));
-	return list_walk(c, LIST_LEFT, first, n, answer_element, k);
+	return list_walk(c, LIST_LEFT, first, n, resp_put_list_element, k);
 }
 
 /* *many: COUNT was given. */

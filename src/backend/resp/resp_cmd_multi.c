@@ -17,6 +17,7 @@
 
 #include "common/integer.h"
 #include "common/key_table.h"
+#include "common/redis_wire.h"
 #include "port/clock.h"
 #include "resp_answer.h"
 #include "resp_collection.h"
@@ -225,7 +226,7 @@ put_versions_request(const struct RespMulti *m, Buf *out)
 {
 	KV_TRY(buf_printf(out, "*%zu\r\n$3\r\nKVD\r\n$8\r\nVERSIONS\r\n", 2 + m->watches.n - m->settled));
 	for (size_t i = m->settled; i < m->watches.n; i++)
-		KV_TRY(resp_put_argument(out, ((const Watch *) key_table_at(&m->watches, i))->key));
+		KV_TRY(redis_put_word(out, ((const Watch *) key_table_at(&m->watches, i))->key));
 	return ST_OK;
 }
 
@@ -585,17 +586,17 @@ put_block(const struct RespMulti *m, Buf *out, int *requests)
 		char text[24];
 		int len = snprintf(text, sizeof text, "%llu", (unsigned long long) w->version);
 
-		KV_TRY(resp_put_argument(out, w->key));
-		KV_TRY(resp_put_argument(out, slice_of(text, (size_t) len)));
+		KV_TRY(redis_put_word(out, w->key));
+		KV_TRY(redis_put_word(out, slice_of(text, (size_t) len)));
 	}
-	KV_TRY(resp_put_request(out, &multi, 1));
+	KV_TRY(redis_put_command(out, &multi, 1));
 	for (size_t i = 0; i < n; args += q[i++].n) {
 		if (!needs_leader(&q[i]))
 			continue;
 		++*requests;
-		KV_TRY(resp_put_request(out, args, q[i].n));
+		KV_TRY(redis_put_command(out, args, (size_t) q[i].n));
 	}
-	return resp_put_request(out, &exec, 1);
+	return redis_put_command(out, &exec, 1);
 }
 
 /* The leader has run the transaction: `answers` are the elements of its array. What it has selected counts here too. */

@@ -5,6 +5,7 @@
  */
 #include "resp_argument.h"
 #include "resp_block.h"
+#include "resp_elements.h"
 #include "resp_word.h"
 #include "resp_zset.h"
 #include "types/list.h"
@@ -74,20 +75,12 @@ open_first(RespClient *k, const Pop *pop, Status (*nothing)(RespClient *), Slice
 
 /* ---- lists */
 
-/* ListVisit */
-static Status
-answer_element(void *k, uint64_t index, Slice element)
-{
-	(void) index;
-	return resp_element(k, element);
-}
-
 /* Append n elements, and remove them. REQUIRES 0 < n <= count. */
 static Status
 pop_list(RespClient *k, Collection *c, bool right, uint64_t n)
 {
 	KV_TRY(resp_expect_elements(k, n));
-	KV_TRY(list_walk(c, right ? LIST_RIGHT : LIST_LEFT, 0, n, answer_element, k));
+	KV_TRY(list_walk(c, right ? LIST_RIGHT : LIST_LEFT, 0, n, resp_put_list_element, k));
 	KV_TRY(list_trim(c, right ? 0 : n, right ? n : 0));
 	return resp_save(c, right ? CAUSE_RPOP : CAUSE_LPOP);
 }

@@ -237,21 +237,17 @@ cmd_script_debug(RespClient *k, const RespRequest *r)
 	return resp_is_word(r->arg[2], "no") ? resp_ok(k) : resp_error(k, "ERR kvd has no debugger for scripts");
 }
 
-#define KEYS                                                                                                 \
-	{                                                                                                        \
-		3, 3, 1, resp_script_keys                                                                            \
-	}
 #define SHARED (RESP_WRITE | RESP_ALL_SHARDS)
 
 /* clang-format off */
 const RespCommand resp_script_commands[] = {
-	{ "eval", cmd_eval, -3, SHARED, ACCESS_KEYS, KEYS, PROTO_PUT, "scripting",
+	{ "eval", cmd_eval, -3, SHARED, ACCESS_KEYS, RESP_SCRIPT_KEYS, PROTO_PUT, "scripting",
 	  "script numkeys [key ...] [arg ...]", "Runs a Lua script atomically." },
-	{ "eval_ro", cmd_eval, -3, RESP_READ, ACCESS_KEYS, KEYS, PROTO_GET, "scripting",
+	{ "eval_ro", cmd_eval, -3, RESP_READ, ACCESS_KEYS, RESP_SCRIPT_KEYS, PROTO_GET, "scripting",
 	  "script numkeys [key ...] [arg ...]", "Runs a Lua script that does not write." },
-	{ "evalsha", cmd_eval, -3, SHARED, ACCESS_KEYS, KEYS, PROTO_PUT, "scripting",
+	{ "evalsha", cmd_eval, -3, SHARED, ACCESS_KEYS, RESP_SCRIPT_KEYS, PROTO_PUT, "scripting",
 	  "sha1 numkeys [key ...] [arg ...]", "Runs a stored script by its digest." },
-	{ "evalsha_ro", cmd_eval, -3, RESP_READ, ACCESS_KEYS, KEYS, PROTO_GET, "scripting",
+	{ "evalsha_ro", cmd_eval, -3, RESP_READ, ACCESS_KEYS, RESP_SCRIPT_KEYS, PROTO_GET, "scripting",
 	  "sha1 numkeys [key ...] [arg ...]", "Runs a stored script that does not write." },
 	{ "kvd|scripts", resp_script_shared, -4, RESP_WRITE | RESP_NO_MULTI, ACCESS_OWN, RESP_NO_KEYS, PROTO_PUT,
 	  "scripting", "command subcommand [arg ...]", "Runs a command of SCRIPT or FUNCTION on this shard only." },

@@ -115,13 +115,10 @@ static Status
 answer_result(RespClient *k, const RespRequest *r, Operation operation)
 {
 	Algebra a = { .k = k, .operation = operation, .key = r->arg + 1, .keys = (size_t) r->n - 1 };
-	size_t at = k->client.out.len, head;
+	size_t mark = k->client.out.len;
 
 	KV_TRY(run(&a));
-	head = k->client.out.len;
-	KV_TRY(resp_set(k, a.found));
-	resp_put_first(k, at, head);
-	return ST_OK;
+	return resp_begin_before(k, mark, resp_set, a.found);
 }
 
 static Status

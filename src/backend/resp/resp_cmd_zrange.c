@@ -114,16 +114,14 @@ parse_range(const Slice *arg, int n, int takes, Range *range)
 /* ---- from a range to ranks */
 
 static Span
-span_of_ranks(const Range *range, int64_t count)
+span_of_ranks(const Range *range, uint64_t count)
 {
-	int64_t start = range->start < 0 ? range->start + count : range->start;
-	int64_t stop = range->stop < 0 ? range->stop + count : range->stop;
+	Span span;
 
-	start = start < 0 ? 0 : start;
-	stop = stop >= count ? count - 1 : stop;
-	if (start > stop)
-		return (Span){ 0 };
-	return (Span){ (uint64_t) (range->reverse ? count - 1 - stop : start), (uint64_t) (stop - start + 1) };
+	span.n = resp_index_range(range->start, range->stop, (int64_t) count, &span.first);
+	if (range->reverse)
+		span.first = count - span.first - span.n;
+	return span;
 }
 
 static Status
@@ -151,7 +149,7 @@ find_span(Collection *c, const Range *range, Span *span)
 	uint64_t first, end;
 
 	if (range->kind == BY_RANK) {
-		*span = span_of_ranks(range, (int64_t) c->count);
+		*span = span_of_ranks(range, c->count);
 		return ST_OK;
 	}
 	KV_TRY(count_before(c, &range->min, &first));

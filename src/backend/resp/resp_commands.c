@@ -129,3 +129,11 @@ resp_find_sub(const RespCommand *parent, Slice name)
 	memcpy(before + len, "|", 2);
 	return find(before, name);
 }
+
+const RespCommand *
+resp_find_in_words(const Slice *word, size_t n)
+{
+	const RespCommand *c = resp_find(word[0]);
+
+	return c != NULL && (c->flags & RESP_PARENT) != 0 && n > 1 ? resp_find_sub(c, word[1]) : c;
+}

@@ -26,12 +26,12 @@
 	1024 /* with RESP_ALONE: only the leader can do it. READ, WRITE and ATOMIC ones always need it */
 #define RESP_BEFORE_LOGIN                                                                                    \
 	2048 /* a client that has to log in may send it before it has; all others are refused */
-#define RESP_SUBSCRIBED 4096   /* a client of RESP2 may send it while it has subscriptions */
-#define RESP_PATTERN 8192      /* it lists the keys that match a pattern: resp_pattern_prefix() */
-#define RESP_ALL_KEYS 16384    /* it is about all keys, so clients of Redis Cluster send it to each shard */
-#define RESP_PUBSUB 32768      /* it is about channels */
-#define RESP_ALL_SHARDS 262144 /* it may have something for the other shards (resp_shards.h) */
-#define RESP_BLOCKS 1048576    /* with READ or ATOMIC: it may wait for its keys to change (resp_block.h) */
+#define RESP_SUBSCRIBED 4096  /* a client of RESP2 may send it while it has subscriptions */
+#define RESP_PATTERN 8192     /* it lists the keys that match a pattern: resp_pattern_prefix() */
+#define RESP_ALL_KEYS 16384   /* it is about all keys, so clients of Redis Cluster send it to each shard */
+#define RESP_PUBSUB 32768     /* it is about channels */
+#define RESP_ALL_SHARDS 65536 /* it may have something for the other shards (resp_shards.h) */
+#define RESP_BLOCKS 131072    /* with READ or ATOMIC: it may wait for its keys to change (resp_block.h) */
 
 /* The keys of a request: every `step`-th one of `span` arguments. span 0: it has none. */
 typedef struct RespKeys {
@@ -148,6 +148,8 @@ const RespCommand *resp_next(const RespCommand *c);
 const RespCommand *resp_find(Slice name);
 /* "get" for "client" and "get": of a parent. */
 const RespCommand *resp_find_sub(const RespCommand *parent, Slice name);
+/* The command or subcommand that a request of n words names, n > 0. NULL: there is none. */
+const RespCommand *resp_find_in_words(const Slice *word, size_t n);
 
 /* ---- resp_cmd_connection.c */
 /* Answer that this port is closed to Redis clients, and close the connection. */

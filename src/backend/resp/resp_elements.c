@@ -6,6 +6,7 @@
 #include "common/integer.h"
 #include "common/key_table.h"
 #include "resp_answer.h"
+#include "resp_argument.h"
 #include "resp_match.h"
 #include "resp_options.h"
 #include "resp_word.h"
@@ -18,6 +19,13 @@ Status
 resp_put_member(void *client, const Element *e)
 {
 	return resp_element(client, e->member);
+}
+
+Status
+resp_put_list_element(void *client, uint64_t index, Slice element)
+{
+	(void) index;
+	return resp_element(client, element);
 }
 
 Status
@@ -202,14 +210,13 @@ static Status
 random_options(const RespRequest *r, const char *with, int64_t *count)
 {
 	if (r->n > 3 && with == NULL)
-		return status_fail(ST_BAD_REQUEST, "syntax error");
-	if (!integer_parse(r->arg[2], count))
-		return status_fail(ST_BAD_REQUEST, "value is not an integer or out of range");
+		return resp_syntax_error();
+	KV_TRY(resp_integer(r->arg[2], NULL, count));
 	if (*count == INT64_MIN)
 		return status_fail(ST_BAD_REQUEST, "value is out of range, value must between %lld and %lld",
 						   -(long long) INT64_MAX, (long long) INT64_MAX);
 	if (r->n > 4 || (r->n == 4 && !resp_is_word(r->arg[3], with)))
-		return status_fail(ST_BAD_REQUEST, "syntax error");
+		return resp_syntax_error();
 	if (r->n == 4 && (*count < -INT64_MAX / 2 || *count > INT64_MAX / 2))
 		return status_fail(ST_BAD_REQUEST, "value is out of range");
 	return ST_OK;

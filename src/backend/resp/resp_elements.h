@@ -1,5 +1,5 @@
 /*
- * resp_elements.h - what the commands on hashes, sets and sorted sets share: whole answers, scans and random elements.
+ * resp_elements.h - what the commands on several types share: whole answers, scans and random elements.
  */
 #ifndef BACKEND_RESP_ELEMENTS_H
 #define BACKEND_RESP_ELEMENTS_H
@@ -27,6 +27,8 @@ KV_CHECK Status resp_random_elements(RespClient *k, const RespRequest *r, const 
 KV_CHECK Status resp_walk_elements(Collection *c, RespEachSlot each, ElementVisit visit, void *arg);
 /* An ElementVisit that appends the member to the answer of a RespClient. */
 KV_CHECK Status resp_put_member(void *client, const Element *e);
+/* The same as a ListVisit. */
+KV_CHECK Status resp_put_list_element(void *client, uint64_t index, Slice element);
 /* Ends a STORE command: saves what resp_replace() gave, and answers its size. An empty result deletes the key. */
 KV_CHECK Status resp_answer_stored(RespClient *k, Collection *result, Cause cause);
 /* All of HDEL or SREM. */

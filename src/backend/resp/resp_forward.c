@@ -6,6 +6,7 @@
  */
 #include "resp_forward.h"
 
+#include "common/redis_wire.h"
 #include "resp_answer.h"
 #include "resp_commands.h"
 #include "resp_link.h"
@@ -58,7 +59,7 @@ put_parsed(const void *parsed, Buf *out)
 {
 	const RespRequest *r = parsed;
 
-	return resp_put_request(out, r->arg, r->n);
+	return redis_put_command(out, r->arg, (size_t) r->n);
 }
 
 static RouteRequest

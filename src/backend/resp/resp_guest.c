@@ -54,9 +54,7 @@ take_command(Slice *in, const RespCommand **c)
 	}
 	if (!sound)
 		return status_fail(ST_BAD_REQUEST, "each command of a call is an array of one or more bulk strings");
-	*c = resp_find(word[0]);
-	if (*c != NULL && ((*c)->flags & RESP_PARENT) != 0 && n > 1)
-		*c = resp_find_sub(*c, word[1]);
+	*c = resp_find_in_words(word, n);
 	return ST_OK;
 }
 

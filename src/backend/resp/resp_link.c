@@ -5,6 +5,7 @@
 
 #include <stdio.h>
 
+#include "common/redis_wire.h"
 #include "resp_length.h"
 
 static RespLink *
@@ -26,7 +27,7 @@ put_words(Buf *out, const char *first, const char *second, int number)
 		snprintf(text, sizeof text, "%d", number);
 		arg[n++] = slice_str(text);
 	}
-	return resp_put_request(out, arg, n);
+	return redis_put_command(out, arg, (size_t) n);
 }
 
 /* What the other node has to know before the next requests; *n: requests that say so. */
@@ -63,7 +64,7 @@ ask(Relay *r, Slice payload, Slice *answer, uint64_t deadline_ns)
 	const uint8_t *body = NULL;
 	Buf out = { 0 };
 	size_t len = 0;
-	bool ok = resp_put_request(&out, words, 3) == ST_OK && relay_say(r, slice_buf(&out), deadline_ns);
+	bool ok = redis_put_command(&out, words, 3) == ST_OK && relay_say(r, slice_buf(&out), deadline_ns);
 
 	buf_free(&out);
 	while (ok && len == 0)
@@ -174,20 +175,3 @@ answer_to(const RelayItem *i, Slice in, size_t *len, bool *refused)
 const RelayKind resp_relay_kind = { .prepare = greet, .ask = ask, .answer = answer_to };
 
 /* ---- requests ------------------------------------------------------------- */
-
-Status
-resp_put_argument(Buf *out, Slice arg)
-{
-	KV_TRY(buf_printf(out, "$%zu\r\n", arg.len));
-	KV_TRY(buf_append_slice(out, arg));
-	return buf_append(out, "\r\n", 2);
-}
-
-Status
-resp_put_request(Buf *out, const Slice *arg, int n)
-{
-	KV_TRY(buf_printf(out, "*%d\r\n", n));
-	for (int i = 0; i < n; i++)
-		KV_TRY(resp_put_argument(out, arg[i]));
-	return ST_OK;
-}

@@ -22,8 +22,5 @@ extern const RelayKind resp_relay_kind;
 
 /* Of several answers the last one's place in `in`. False as resp_answer_length(); *len 0: not all have come. */
 bool resp_last_answer(Slice in, uint64_t answers, size_t *at, size_t *len);
-KV_CHECK Status resp_put_request(Buf *out, const Slice *arg, int n);
-/* One argument of a request that is begun by hand. */
-KV_CHECK Status resp_put_argument(Buf *out, Slice arg);
 
 #endif

@@ -96,19 +96,11 @@ resp_script_kill(RespClient *k, RespRunning what)
 
 /* ---- commands */
 
-/* NULL: there is none. */
+/* NULL: there is none. A name such as "config|get" is no first word. */
 static const RespCommand *
 command_of(const Slice *word, int n)
 {
-	const RespCommand *c = memchr(word[0].data, '|', word[0].len) == NULL ? resp_find(word[0]) : NULL;
-
-	return c != NULL && (c->flags & RESP_PARENT) != 0 && n > 1 ? resp_find_sub(c, word[1]) : c;
-}
-
-static bool
-arity_fits(const RespCommand *c, int n)
-{
-	return c->arity > 0 ? n == c->arity : n >= -c->arity;
+	return memchr(word[0].data, '|', word[0].len) == NULL ? resp_find_in_words(word, (size_t) n) : NULL;
 }
 
 /* It has to be able to run inside of a transaction, and again. */
@@ -125,7 +117,7 @@ objection(const Host *h, const RespCommand *c, int n)
 {
 	if (c == NULL)
 		return "-ERR Unknown Redis command called from script\r\n";
-	if (!arity_fits(c, n))
+	if (!resp_has_arity(c, n))
 		return "-ERR Wrong number of args calling Redis command from script\r\n";
 	if (!is_for_scripts(c))
 		return "-ERR This Redis command is not allowed from script\r\n";
@@ -236,7 +228,7 @@ may_call(void *arg, const Slice *word, int n, bool *allowed)
 	RespKeys keys;
 	unsigned wanted;
 
-	if (r.command == NULL || !arity_fits(r.command, n))
+	if (r.command == NULL || !resp_has_arity(r.command, n))
 		return ST_NOT_FOUND;
 	KV_TRY(copy_words(arg, word, &r));
 	keys = resp_keys(&r);
@@ -376,11 +368,7 @@ resp_script_run(RespClient *k, ScriptCall *call, unsigned flags, bool read_only)
 RespKeys
 resp_script_keys(const RespRequest *r)
 {
-	int64_t n;
-
-	if (!integer_parse(r->arg[KEY_COUNT], &n) || n < 1 || n > r->n - FIRST_KEY)
-		return (RespKeys){ 0 };
-	return (RespKeys){ r->arg + FIRST_KEY, (size_t) n, 1 };
+	return resp_counted_keys(r, KEY_COUNT);
 }
 
 Status
@@ -417,7 +405,7 @@ resp_script_shared(RespClient *k, const RespRequest *r)
 	Status st;
 
 	if (c == NULL || (c->flags & RESP_ALL_SHARDS) == 0 || strchr(c->name, '|') == NULL ||
-		!arity_fits(c, inner.n))
+		!resp_has_arity(c, inner.n))
 		return resp_error(k, "ERR syntax error");
 	state.from_shard = true;
 	st = c->run(k, &inner);

@@ -29,6 +29,9 @@ void resp_script_end(void);
 
 /* EVAL, FCALL and their like: the number of keys is their second argument. */
 RespKeys resp_script_keys(const RespRequest *r);
+/* clang-format off */
+#define RESP_SCRIPT_KEYS { 3, 3, 1, resp_script_keys }
+/* clang-format on */
 /* Fill in keys and arguments. BAD_REQUEST; NOT_INTEGER. */
 KV_CHECK Status resp_script_arguments(const RespRequest *r, ScriptCall *call);
 /* SCRIPT KILL and FUNCTION KILL, without a transaction. */

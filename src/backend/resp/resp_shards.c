@@ -4,6 +4,7 @@
 #include "resp_shards.h"
 
 #include "backend/shards.h"
+#include "common/redis_wire.h"
 #include "resp_answer.h"
 #include "resp_length.h"
 #include "resp_link.h"
@@ -30,7 +31,7 @@ resp_for_other_shards(RespClient *k, const char *name, const Slice *arg, int n)
 	Status st = buf_printf(out, "*%d\r\n$3\r\nKVD\r\n$%zu\r\n%s\r\n", n + 2, strlen(name), name);
 
 	for (int i = 0; i < n && st == ST_OK; i++)
-		st = resp_put_argument(out, arg[i]);
+		st = redis_put_word(out, arg[i]);
 	if (st != ST_OK)
 		out->len = before;
 	return st;

@@ -84,14 +84,6 @@ resp_check_ids(const RespRequest *r, int from)
 	return ST_OK;
 }
 
-Status
-resp_wrong_subcommand(const RespRequest *r, const char *parent)
-{
-	return status_fail(ST_BAD_REQUEST,
-					   "unknown subcommand or wrong number of arguments for '%.*s'. Try %s HELP.",
-					   RESP_SHOWN(r->arg[1]), parent);
-}
-
 /* ---- groups */
 
 Status
@@ -168,15 +160,5 @@ resp_stream_entries(RespStream *x, uint64_t first, uint64_t n, bool reverse)
 		KV_TRY(stream_at(&x->s, first + (reverse ? n - 1 - i : i), &e));
 		KV_TRY(resp_stream_entry(x->k, &e));
 	}
-	return ST_OK;
-}
-
-Status
-resp_begin_before(RespClient *k, size_t mark, Status (*begin)(RespClient *, size_t), size_t n)
-{
-	size_t end = k->client.out.len;
-
-	KV_TRY(begin(k, n));
-	resp_put_first(k, mark, end);
 	return ST_OK;
 }

@@ -39,8 +39,6 @@ KV_CHECK Status resp_parse_start_id(Slice arg, StreamId *id);
 KV_CHECK Status resp_parse_end_id(Slice arg, StreamId *id);
 /* Are all arguments from this one on ids? */
 KV_CHECK Status resp_check_ids(const RespRequest *r, int from);
-/* Of XGROUP and XINFO. */
-KV_CHECK Status resp_wrong_subcommand(const RespRequest *r, const char *parent);
 
 /* ---- groups. If *found is false, the command has its answer. */
 
@@ -58,8 +56,5 @@ KV_CHECK Status resp_stream_id(RespClient *k, StreamId id);
 KV_CHECK Status resp_stream_entry(RespClient *k, const StreamEntry *e);
 /* An array of the n entries from this rank on; `reverse` begins with the last one. */
 KV_CHECK Status resp_stream_entries(RespStream *x, uint64_t first, uint64_t n, bool reverse);
-/* The elements from `mark` on in the output turn out to be n. Put resp_array() or resp_map() before them. */
-KV_CHECK Status resp_begin_before(RespClient *k, size_t mark, Status (*begin)(RespClient *, size_t),
-								  size_t n);
 
 #endif

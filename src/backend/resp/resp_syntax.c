@@ -37,7 +37,7 @@ classify(Slice text, SyntaxPart *out)
 	Slice first = slice_of(text.data, word), second = behind(text, word < text.len ? word + 1 : word);
 
 	if (up_to(text, '|') < text.len) {
-		out->kind = PART_ONE_OF;
+		out->kind = SYNTAX_ONE_OF;
 		out->text = text;
 	} else if (second.len == 0) {
 		out->kind = is_token(first) ? SYNTAX_TOKEN : SYNTAX_VALUE;

@@ -16,7 +16,7 @@
 typedef enum SyntaxKind {
 	SYNTAX_VALUE, /* name */
 	SYNTAX_TOKEN, /* token alone */
-	PART_ONE_OF,
+	SYNTAX_ONE_OF,
 	SYNTAX_BLOCK /* of parts that stand together */
 } SyntaxKind;
 

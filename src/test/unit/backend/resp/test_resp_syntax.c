@@ -22,7 +22,7 @@ show(Slice text, bool alternatives, char *said, size_t size)
 	bool first = true;
 
 	while (syntax_next(&text, alternatives, &p)) {
-		assert_true(p.kind == PART_ONE_OF || p.kind == SYNTAX_BLOCK || p.name.len + p.token.len > 0);
+		assert_true(p.kind == SYNTAX_ONE_OF || p.kind == SYNTAX_BLOCK || p.name.len + p.token.len > 0);
 		n += (size_t) snprintf(said + n, size - n, "%s%.*s%s%.*s",
 							   first          ? ""
 							   : alternatives ? "|"
@@ -30,9 +30,9 @@ show(Slice text, bool alternatives, char *said, size_t size)
 							   (int) p.token.len, (const char *) p.token.data,
 							   p.token.len > 0 && p.name.len > 0 ? "=" : "", (int) p.name.len,
 							   (const char *) p.name.data);
-		if (p.kind == PART_ONE_OF || p.kind == SYNTAX_BLOCK) {
+		if (p.kind == SYNTAX_ONE_OF || p.kind == SYNTAX_BLOCK) {
 			(void) snprintf(said + n, size - n, "(");
-			show(p.text, p.kind == PART_ONE_OF, said, size);
+			show(p.text, p.kind == SYNTAX_ONE_OF, said, size);
 			n = strlen(said);
 			n += (size_t) snprintf(said + n, size - n, ")");
 		}
