@@ -231,13 +231,14 @@ memory_explain(uint64_t bytes)
 {
 	char sum[256];
 	const char *what;
+	ConfigItem memory;
 
 	(void) memory_limit(&what);
 	sum_text(bytes, sum, sizeof sum);
+	config_item(config_find("memory"), &memory);
 	if (config.memory > 0 && bytes > (uint64_t) config.memory)
-		elog(LOG_LEVEL_WARNING, "the server takes %s, which is more than memory = %" PRId64 "%s: parts that are set by "
-		     "name keep their size, and the others are as small as they can be", sum,
-		     config.memory < MB ? config.memory : config.memory / MB, config.memory < MB ? " bytes" : "MB");
+		elog(LOG_LEVEL_WARNING, "the server takes %s, which is more than memory = %s: parts that are set by name keep "
+		     "their size, and the others are as small as they can be", sum, memory.value);
 	if (config.memory == 0 &&
 	    (is_fitted("block_cache_size") || is_fitted("memtable_size") || is_fitted("memtable_count")))
 		elog(LOG_LEVEL_LOG, "the default sizes are too large for %s, so the server takes %s", what, sum);

@@ -4,16 +4,8 @@
 #include "types/collection.h"
 
 static const TypeOps *const tables[TYPE_LAST + 1] = {
-	/* types/fields.c */
-	[TYPE_HASH] = &hash_type_ops,
-	/* types/list.c */
-	[TYPE_LIST] = &list_type_ops,
-	/* types/fields.c */
-	[TYPE_SET] = &set_type_ops,
-	/* types/zset.c */
-	[TYPE_ZSET] = &zset_type_ops,
-	/* types/stream.c */
-	[TYPE_STREAM] = &stream_type_ops,
+	[TYPE_HASH] = &hash_type_ops, [TYPE_LIST] = &list_type_ops,     [TYPE_SET] = &set_type_ops,
+	[TYPE_ZSET] = &zset_type_ops, [TYPE_STREAM] = &stream_type_ops,
 };
 
 static Status

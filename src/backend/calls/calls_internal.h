@@ -218,6 +218,8 @@ void reads_look(void);
 /* The leader has answered forward_ask_position(). position 0: it has not. */
 void reads_confirmed(Lsn position, uint64_t revision);
 void reads_forget(void);
+/* Open a read without any check. now: as for kvstore_begin_read(). */
+void begin_own_read(Client *c, uint64_t now);
 /* Open the read in which the task has paused. */
 void task_resume_read(Task *t);
 /* Has the open read met an entry that only the clock holds for expired? Then the log's time is moved on. */

@@ -128,8 +128,8 @@ need_commit(Task *t)
 		t->needs_position = commit;
 }
 
-static void
-begin_read(Client *c, uint64_t now)
+void
+begin_own_read(Client *c, uint64_t now)
 {
 	kvstore_begin_read(&c->snapshot, now);
 	c->reading = true;
@@ -151,7 +151,7 @@ call_read(Call *call, CallRead how)
 	if (leads && kvstore_applied() < t->needs_position)
 		return hold_for(t, t->needs_position);
 	rights_look(); /* after the check: what was revoked before this read is known now */
-	begin_read(c, leads ? KVSTORE_ASK_CLOCK : 0);
+	begin_own_read(c, leads ? KVSTORE_ASK_CLOCK : 0);
 	call->confirmed = how == CALL_READ_LOCAL ? 0 : reads.done.revision;
 	if (!t->unary)
 		t->patience_ns = 0;
@@ -166,7 +166,7 @@ task_resume_read(Task *t)
 {
 	Client *c = loop.client;
 
-	begin_read(c, 0);
+	begin_own_read(c, 0);
 	c->snapshot = t->snapshot;
 	op_renew_read(c);
 	t->has_snapshot = false;

@@ -234,9 +234,7 @@ settle_request(Record *r, size_t i, Status st, const char *detail)
 	WriteOutcome outcome = { .status = st };
 
 	task_take_identity(t);
-	kvstore_begin_read(&c->snapshot, 0);
-	c->reading = true;
-	c->shared_read = false;
+	begin_own_read(c, 0);
 	if (st != ST_OK)
 		(void) status_fail(st, "%s", detail);
 	/* What was not inserted for one of these reasons is tried again, and audited then. */

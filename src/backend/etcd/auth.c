@@ -88,11 +88,7 @@ step_auth_status(Call *call)
 Status
 etcd_login(Call *call, Slice token)
 {
-	Slice scheme = slice_str("Bearer ");
-	Status st;
+	Status st = login_is_ticket(token) ? login_ticket(token) : login_token(token);
 
-	if (slice_has_prefix(token, scheme))
-		token = slice_of(token.data + scheme.len, token.len - scheme.len);
-	st = login_is_ticket(token) ? login_ticket(token) : login_token(token);
 	return st == ST_LOGIN_FAILED ? etcd_fail(call, ETCD_INVALID_TOKEN) : st;
 }

@@ -250,11 +250,38 @@ watch_remove(Watch *w, const FeedRange *r)
 	(void) !changes_remove(w->feed, r, remove_interest, NULL);
 }
 
+/* An empty `end` is no bound. */
+typedef Status (*SpanVisit)(Watch *w, Slice start, Slice end, const void *arg);
+
+/* Visit the spans of a range that the client may read. */
+static Status
+each_readable_span(Watch *w, Slice start, Slice end, bool unbounded, SpanVisit visit, const void *arg)
+{
+	bool last = false, found;
+
+	KV_TRY(buf_set(&w->from, start));
+	while (!last) {
+		KV_TRY(rights_next_span(&w->from, end, unbounded, &w->to, &last, &found));
+		if (!found)
+			break;
+		KV_TRY(visit(w, slice_buf(&w->from), last ? slice_of(NULL, 0) : slice_buf(&w->to), arg));
+		KV_TRY(buf_set(&w->from, slice_buf(&w->to)));
+	}
+	return ST_OK;
+}
+
+static Status
+hash_span(Watch *w, Slice start, Slice end, const void *unused)
+{
+	(void) unused;
+	w->readable = hash64(end.data, end.len, hash64(start.data, start.len, w->readable));
+	return ST_OK;
+}
+
 static Status
 hash_readable_parts(void *arg, const FeedRange *r, Slice first, Slice end)
 {
 	Watch *w = arg;
-	bool last = false, found;
 
 	(void) first;
 	(void) end;
@@ -266,16 +293,7 @@ hash_readable_parts(void *arg, const FeedRange *r, Slice first, Slice end)
 		w->readable = hash_mix(w->readable + 2);
 		return ST_OK;
 	}
-	KV_TRY(buf_set(&w->from, r->start));
-	while (!last) {
-		KV_TRY(rights_next_span(&w->from, r->end, r->unbounded, &w->to, &last, &found));
-		if (!found)
-			break;
-		w->readable =
-			hash64(w->to.data, last ? 0 : w->to.len, hash64(w->from.data, w->from.len, w->readable));
-		KV_TRY(buf_set(&w->from, slice_buf(&w->to)));
-	}
-	return ST_OK;
+	return each_readable_span(w, r->start, r->end, r->unbounded, hash_span, NULL);
 }
 
 /* If other keys become readable, or these no longer are, the client's copy would be wrong without its knowing. */
@@ -318,23 +336,13 @@ pass_on(Watch *w, Event e)
 }
 
 static Status
-pass_on_parts(Watch *w, const Event *e)
+pass_on_span(Watch *w, Slice start, Slice end, const void *event)
 {
-	bool last = false, found;
+	Event part = *(const Event *) event;
 
-	KV_TRY(buf_set(&w->from, e->key));
-	while (!last) {
-		Event part = *e;
-
-		KV_TRY(rights_next_span(&w->from, e->end, e->end.len == 0, &w->to, &last, &found));
-		if (!found)
-			break;
-		part.key = slice_buf(&w->from);
-		part.end = last ? slice_of(NULL, 0) : slice_buf(&w->to);
-		KV_TRY(pass_on(w, part));
-		KV_TRY(buf_set(&w->from, part.end));
-	}
-	return ST_OK;
+	part.key = start;
+	part.end = end;
+	return pass_on(w, part);
 }
 
 static Status
@@ -345,7 +353,7 @@ pass_on_allowed(void *arg, const Event *e)
 	if (rights_on_all(RIGHT_READ))
 		return pass_on(w, *e);
 	if (e->kind == EVENT_RANGE)
-		return pass_on_parts(w, e);
+		return each_readable_span(w, e->key, e->end, e->end.len == 0, pass_on_span, e);
 	return may_read(e->key, e->key, false) == ST_OK ? pass_on(w, *e) : ST_OK;
 }
 
