@@ -225,7 +225,7 @@ command_count(int command)
 	return sum(offsetof(Counters, command) + (size_t) command * sizeof(uint64_t));
 }
 
-/* A backend that was killed has left its figures behind. */
+/* A backend that was killed has not cleared its counters. */
 static uint64_t
 sum_of_serving(size_t offset)
 {

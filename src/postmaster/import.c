@@ -42,7 +42,7 @@ static struct {
 	KeyTable leases; /* those that live */
 	uint64_t revision, announced;
 	Lsn jump;
-} todo = { .leases.entry_size = sizeof(KnownLease) };
+} job = { .leases.entry_size = sizeof(KnownLease) };
 
 /* ---- reading the file */
 
@@ -65,7 +65,7 @@ note_lease(const ExportLine *line)
 		return ST_OK;
 	if (line->granted_ttl <= 0 || line->granted_ttl > (int64_t) (LEASE_TTL_MAX_MS / 1000))
 		return status_fail(ST_BAD_REQUEST, "lease %" PRIx64 " has an impossible TTL", (uint64_t) line->lease);
-	lease = key_table_entry(&todo.leases, slice_of(&line->lease, sizeof line->lease));
+	lease = key_table_entry(&job.leases, slice_of(&line->lease, sizeof line->lease));
 	if (lease == NULL)
 		return ST_OUT_OF_MEMORY;
 	lease->id = line->lease;
@@ -78,10 +78,10 @@ note_page(const ExportLine *page)
 {
 	if (page->revision > REVISION_MAX)
 		return status_fail(ST_BAD_REQUEST, "the revision is too high for kvd");
-	if (todo.revision == 0)
-		todo.announced = (uint64_t) page->count;
-	if ((uint64_t) page->revision > todo.revision)
-		todo.revision = (uint64_t) page->revision;
+	if (job.revision == 0)
+		job.announced = (uint64_t) page->count;
+	if ((uint64_t) page->revision > job.revision)
+		job.revision = (uint64_t) page->revision;
 	return ST_OK;
 }
 
@@ -152,7 +152,7 @@ read_file(Pass *p)
 	Status st = buf_reserve(&piece, PIECE);
 
 	for (uint64_t at = 0; st == ST_OK; at += piece.len) {
-		st = fs_pread(todo.fd, piece.data, PIECE, at, &piece.len);
+		st = fs_pread(job.fd, piece.data, PIECE, at, &piece.len);
 		if (st == ST_OK)
 			st = read_piece(p, slice_buf(&piece));
 		if (piece.len == 0)
@@ -162,7 +162,7 @@ read_file(Pass *p)
 	buf_free(&p->text);
 	buf_free(&p->memory);
 	buf_free(&p->last);
-	return st == ST_BAD_REQUEST ? status_prefix(st, "%s, line %" PRIu64, todo.path, p->line) : st;
+	return st == ST_BAD_REQUEST ? status_prefix(st, "%s, line %" PRIu64, job.path, p->line) : st;
 }
 
 /* Most other files are snapshots of etcd. */
@@ -172,13 +172,13 @@ check_start(void)
 	uint8_t first = 0;
 	size_t len;
 
-	KV_TRY(fs_pread(todo.fd, &first, 1, 0, &len));
+	KV_TRY(fs_pread(job.fd, &first, 1, 0, &len));
 	if (first == '{')
 		return ST_OK;
 	return status_fail(ST_BAD_REQUEST,
 					   "%s is no export: make one with contrib/etcd-export. If you have only a "
 					   "snapshot of etcd, restore it into an etcd first",
-					   todo.path);
+					   job.path);
 }
 
 Status
@@ -186,11 +186,11 @@ import_check(const char *path)
 {
 	Pass p = { 0 };
 
-	todo.path = path;
-	KV_TRY(fs_open(path, FS_READ, &todo.fd));
+	job.path = path;
+	KV_TRY(fs_open(path, FS_READ, &job.fd));
 	KV_TRY(check_start());
 	KV_TRY(read_file(&p));
-	if (todo.revision == 0)
+	if (job.revision == 0)
 		return status_fail(ST_BAD_REQUEST,
 						   "%s has no output of \"etcdctl get\": make it with contrib/etcd-export", path);
 	if (!p.complete)
@@ -198,11 +198,11 @@ import_check(const char *path)
 						   "%s is cut short, or contrib/etcd-export did not make it: export "
 						   "again with that script",
 						   path);
-	if (p.keys != todo.announced)
+	if (p.keys != job.announced)
 		return status_fail(ST_BAD_REQUEST,
 						   "%s has %" PRIu64 " keys, but its first page counts %" PRIu64
 						   ": export again, with all pages at one revision",
-						   path, p.keys, todo.announced);
+						   path, p.keys, job.announced);
 	return ST_OK;
 }
 
@@ -235,7 +235,7 @@ write_key(Pass *p, const KeyValue *kv)
 	uint8_t given[OP_GIVEN_SIZE];
 	Op op = { .kind = OP_PUT, .value = kv->value };
 
-	if (kv->lease != 0 && key_table_find(&todo.leases, slice_of(&kv->lease, sizeof kv->lease)) == NULL) {
+	if (kv->lease != 0 && key_table_find(&job.leases, slice_of(&kv->lease, sizeof kv->lease)) == NULL) {
 		p->left_out++;
 		return ST_OK;
 	}
@@ -256,8 +256,8 @@ write_key(Pass *p, const KeyValue *kv)
 static Status
 write_leases(Pass *p)
 {
-	for (size_t i = 0; i < todo.leases.n; i++) {
-		const KnownLease *lease = key_table_at(&todo.leases, i);
+	for (size_t i = 0; i < job.leases.n; i++) {
+		const KnownLease *lease = key_table_at(&job.leases, i);
 		LeaseChange grant = { .action = LEASE_GRANT,
 							  .id = (uint64_t) lease->id,
 							  .ttl_ms = (uint64_t) lease->ttl * 1000 };
@@ -275,7 +275,7 @@ open_log(void)
 	Lsn start, end;
 	Vote vote;
 
-	KV_TRY(votefile_read(todo.control.node_incarnation, &vote));
+	KV_TRY(votefile_read(job.control.node_incarnation, &vote));
 	vote.term++;
 	KV_TRY(votefile_write(&vote));
 	kvstore_set_level(LEVEL_NEWEST);
@@ -299,7 +299,7 @@ write_all(void)
 	buf_free(&p.body);
 	KV_TRY(st);
 	printf("imported %" PRIu64 " keys and %zu leases, as of revision %" PRIu64 "\n", p.keys - p.left_out,
-		   todo.leases.n, todo.revision);
+		   job.leases.n, job.revision);
 	if (p.left_out > 0)
 		printf("left out %" PRIu64 " keys whose leases have ended\n", p.left_out);
 	fflush(stdout);
@@ -312,9 +312,9 @@ static Status
 begin_anew(void *arg)
 {
 	(void) arg;
-	KV_TRY(shmem_create(&todo.control));
+	KV_TRY(shmem_create(&job.control));
 	procslot_attach(PROC_REPLAY, PROC_REPLAY);
-	return wal_restart_without(todo.jump);
+	return wal_restart_without(job.jump);
 }
 
 static Status
@@ -323,9 +323,9 @@ raise_versions(void)
 	TransferSum tables;
 
 	KV_TRY(transfer_tables_end(&tables));
-	KV_TRY(jump_target(&todo.control, tables.flushed > todo.revision ? tables.flushed : todo.revision, 0,
-					   &todo.jump));
-	KV_TRY(jump_tables(&todo.control, todo.jump));
+	KV_TRY(jump_target(&job.control, tables.flushed > job.revision ? tables.flushed : job.revision, 0,
+					   &job.jump));
+	KV_TRY(jump_tables(&job.control, job.jump));
 	return jump_stage("beginning a new log", begin_anew, NULL);
 }
 
@@ -333,18 +333,18 @@ static Status
 import_all(void)
 {
 	KV_TRY(first_auth_check());
-	KV_TRY(control_make(&todo.control, (uint32_t) config.wal_segment_size));
+	KV_TRY(control_make(&job.control, (uint32_t) config.wal_segment_size));
 	KV_TRY(initdir_make_marker(RESTORE_MARKER));
 	KV_TRY(initdir_sweep());
 	KV_TRY(config_write_sample_file("."));
 	KV_TRY(first_auth_keep());
-	KV_TRY(votefile_create(todo.control.node_incarnation));
-	KV_TRY(kvstore_create(&todo.control));
-	KV_TRY(jump_replay(&todo.control, write_all));
+	KV_TRY(votefile_create(job.control.node_incarnation));
+	KV_TRY(kvstore_create(&job.control));
+	KV_TRY(jump_replay(&job.control, write_all));
 	KV_TRY(raise_versions());
 	KV_TRY(fs_sync_dir("."));
 	KV_TRY(fs_give_to_owner("."));
-	KV_TRY(control_write(&todo.control));
+	KV_TRY(control_write(&job.control));
 	return fs_give_to_owner(".");
 }
 

@@ -1,5 +1,5 @@
 /*
- * rdb_internal.h - what the files of this room share.
+ * rdb_internal.h - what the files of this folder share.
  */
 #ifndef RDB_RDB_INTERNAL_H
 #define RDB_RDB_INTERNAL_H

@@ -64,7 +64,7 @@ copy_string(Packed *from, Buf *to)
 	return to != NULL ? item_put_string(to, e.text) : ST_OK;
 }
 
-/* A deleted entry is not copied: nobody would count its bytes, and many entries may share one long field. */
+/* A deleted entry is not copied: no limit would count its bytes, and many entries may share one long field. */
 static Status
 read_pairs(RdbReader *r, Node *node, int64_t flags)
 {

@@ -149,7 +149,7 @@ typedef struct KvShared {
 	/* -- line 2: seldom written */
 	_Alignas(64) _Atomic Lsn snapshot_floor; /* WAL writer; snapshots below are gone (rule A10) */
 	_Atomic uint32_t answering_many;         /* WAL writer: 1 while it answers many clients, or gathers them */
-	_Atomic uint32_t sync_ms;                /* who flushed last: how long that took, rounded down */
+	_Atomic uint32_t sync_ms;                /* the last process to flush: its time, rounded down */
 	_Atomic Lsn left_end;                    /* backends: the end of a record that was left to the WAL writer */
 	_Atomic uint32_t walwriter_idle;         /* WAL writer sets 1 before a long sleep; who clears it wakes it */
 	_Atomic uint32_t stalled;                /* applier: no free memtable; compactor clears it and wakes the waiters */

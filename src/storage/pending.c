@@ -22,7 +22,7 @@ is_slowed(const PendingWrite *w)
 
 /* The pause comes after the record that has caused it. */
 static void
-pay_for(const PendingWrite *w)
+charge_for(const PendingWrite *w)
 {
 	uint64_t pause_ns = throttle_write_later(w->body.len + WAL_HEADER_SIZE);
 
@@ -51,7 +51,7 @@ kvstore_insert_now(const PendingWrite *w, Pending *out)
 	if (!wal_alone())
 		procslot_wake(PROC_CONSENSUS);
 	if (is_slowed(w))
-		pay_for(w);
+		charge_for(w);
 	return ST_OK;
 }
 

@@ -48,7 +48,7 @@ is_full(const Sweeper *w)
 }
 
 static Status
-go_on_behind(Sweeper *w, Slice key)
+continue_after(Sweeper *w, Slice key)
 {
 	KV_TRY(buf_set(&w->next, key));
 	return buf_append(&w->next, "", 1);
@@ -123,7 +123,7 @@ delete_parts(Sweeper *w, Buf *from, bool *done)
 	return *done ? ST_OK : st;
 }
 
-/* ---- judging */
+/* ---- whether a generation is dead */
 
 /* NOT_FOUND. Notes when it will expire. */
 static Status
@@ -157,7 +157,7 @@ may_sweep(Sweeper *w, Slice key, bool *may)
 typedef enum Fate { FATE_LEFT_ALONE, FATE_LIVE, FATE_DEAD } Fate;
 
 static Status
-judge(Sweeper *w, const TwinKey *part, Fate *fate)
+find_fate(Sweeper *w, const TwinKey *part, Fate *fate)
 {
 	bool may;
 	Head head;
@@ -201,7 +201,7 @@ empty_trash(Sweeper *w, const TwinKey *trash)
 		return st;
 	if (st == ST_NOT_FOUND || trash->name.len != PART_NUMBER_SIZE || e.value.len == 0 ||
 		get_varint(e.value.data, e.value.data + e.value.len, &count) == NULL)
-		return go_on_behind(w, slice_buf(&w->found));
+		return continue_after(w, slice_buf(&w->found));
 	first = part_number_of(trash->name.data);
 	KV_TRY(twin_part_key(trash->prefix, PART_ELEMENT, part_number(first + count, number), &w->end));
 	if (w->in_trash.len == 0 || !slice_eq(slice_buf(&w->next), slice_buf(&w->found)))
@@ -211,7 +211,7 @@ empty_trash(Sweeper *w, const TwinKey *trash)
 		return buf_set(&w->next, slice_buf(&w->found));
 	buf_clear(&w->in_trash);
 	KV_TRY(add_deletion(w, slice_buf(&w->found)));
-	return go_on_behind(w, slice_buf(&w->found));
+	return continue_after(w, slice_buf(&w->found));
 }
 
 /* w->found is the first key from w->next on, which may be a deleted one. Moves w->next on. */
@@ -223,10 +223,10 @@ sweep_generation(Sweeper *w)
 	Fate fate;
 
 	if (!twin_parse(slice_buf(&w->found), &part))
-		return go_on_behind(w, slice_buf(&w->found));
-	KV_TRY(judge(w, &part, &fate));
+		return continue_after(w, slice_buf(&w->found));
+	KV_TRY(find_fate(w, &part, &fate));
 	if (fate == FATE_LIVE && part.kind <= PART_TRASH)
-		return part.kind == PART_TRASH ? empty_trash(w, &part) : go_on_behind(w, slice_buf(&w->found));
+		return part.kind == PART_TRASH ? empty_trash(w, &part) : continue_after(w, slice_buf(&w->found));
 	KV_TRY(slice_prefix_end(part.prefix, &w->end, &unbounded));
 	if (fate == FATE_DEAD) {
 		KV_TRY(buf_set(&w->next, slice_buf(&w->found)));

@@ -4,7 +4,7 @@
 #
 # Why so: a head and its parts are entries of two keyspaces. A move copies them at different moments, and the sweeper
 # deletes parts on its own. If the two ever disagree, a list has a hole. So each acknowledged push must be exactly where
-# its answer said, beside collections that are built, trimmed and deleted all the time.
+# its answer said, while collections are built, trimmed and deleted all the time.
 #
 use strict;
 use warnings;

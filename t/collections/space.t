@@ -3,7 +3,7 @@
 # space.t - however a large collection goes, that takes one operation, and its space comes back.
 #
 # Why so: only the head is deleted, and the sweeper finds the parts later. It must find all that are dead and none that
-# lives. So the parts that it deletes are counted, and collections beside the deleted ones are read afterwards. Their
+# lives. So the parts that it deletes are counted, and collections next to the deleted ones are read afterwards. Their
 # keys differ only in zero bytes, which the keys of parts escape.
 #
 use strict;

@@ -243,7 +243,7 @@ cmp_ok($status->{dbSize}, '>', 2_000_000, 'the size on disk is told');
 is($e->must('maintenance/alarm')->{alarms}, undef, 'there is no alarm');
 is(failure('maintenance/defragment'), '0 ', 'defragmenting succeeds');
 is(failure('maintenance/transfer-leadership', { targetID => 5 }), '9 etcdserver: bad leader transferee',
-	'a stranger cannot lead');
+	'a node that is no member cannot lead');
 my %advice = ('maintenance/snapshot' => 'backup', 'cluster/member/add' => 'cluster add', 'auth/user/add' => 'user add');
 like(failure($_), qr/\A12 .*"kvctl $advice{$_}"/, "$_ is refused with advice") for sort keys %advice;
 is($node->stop, 0, 'the node stops');

@@ -3,7 +3,7 @@
 # linearizable.t - many calls on each connection, to all nodes, while nodes are killed, stopped and cut off.
 #
 # Why so: the loop confirms many reads with one check, has several records under way, and forwards in any order. A
-# mistake there is a stale read or a wrong outcome that shows only when the leader changes. So kvlin judges all answers
+# mistake there is a stale read or a wrong outcome that shows only when the leader changes. So kvlin checks all answers
 # together, once with read leases and once without. KVD_STEPS sets the number of faults.
 #
 use strict;

@@ -2,7 +2,7 @@
 #
 # loop.t - many calls on one connection: they share syncs, and none delays another.
 #
-# Why so: Kubernetes puts all calls for one kind of object on a single connection, beside a watch, and gives that
+# Why so: Kubernetes puts all calls for one kind of object on a single connection, with a watch, and gives that
 # connection up if a PING waits. So the backend must never sleep for one call. The disk is stalled by a hook, and the
 # order of the answers shows that nothing waited for it.
 #
@@ -151,7 +151,7 @@ subtest 'a long read keeps its snapshot' => sub {
 	}
 	my $long = $c->start(RANGE, range_request('long', 2 => 'lonh'));
 	my $put = $c->start(PUT, put_request('long55000', 'new'));
-	is($c->get('ready'), 'yes', 'a short read behind it is answered');
+	is($c->get('ready'), 'yes', 'a short read after it is answered');
 	ok(!@{ $c->{stream}{$long}{messages} }, '... first');
 	my ($reply, $written) = map { $c->finish($_)->{messages}[0] } $long, $put;
 	my @pairs = pairs_of($reply);

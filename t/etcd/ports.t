@@ -3,7 +3,7 @@
 # ports.t - where etcd's API is spoken: the common port, etcd_port, TLS; and where it is refused.
 #
 # Why so: etcd's pages have paths that released programs use as keys. Those keys must answer as the last release did,
-# so the pages are only on etcd_port. And a client that offers HTTP/2 beside HTTP/1.1 means plain HTTP, not gRPC.
+# so the pages are only on etcd_port. And a client that offers both HTTP/2 and HTTP/1.1 means plain HTTP, not gRPC.
 #
 use strict;
 use warnings;

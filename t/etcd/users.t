@@ -60,7 +60,7 @@ is(failure($anybody, login($_, 'wrong')), '3 etcdserver: authentication failed, 
 my %token = map { ($_ => client($leader)->must(login($_, $password{$_}))->{token}) } keys %password;
 my ($app, $boss) = map { client($follower, $token{$_}) } qw(app boss);
 is($app->get('app/1')->{value}, 'v', "the leader's token works at a follower");
-is($boss->get('hidden/1')->{value}, 'v', '... beside that of another user');
+is($boss->get('hidden/1')->{value}, 'v', '... together with that of another user');
 is(failure($anybody, 'kv/range', { key => 'app/1' }), '3 etcdserver: user name is empty',
 	'... and a call without one is nobody\'s');
 is(Kvd::Etcd->new($leader->port, token => $token{app})->get('app/1')->{value}, 'v', 'the gateway takes it');

@@ -25,7 +25,7 @@ my ($leader, $follower) = ($cluster->wait_leader, $cluster->followers);
 wait_for_channels($cluster->nodes);
 my $c = client($follower);
 
-say_why('24 clients move amounts between four keys, beside plain writes of one that the script reads');
+say_why('24 clients move amounts between four keys, during plain writes of one that the script reads');
 my $move = <<'END';
 redis.call('get', 'plain')
 for i = 1, 2 do redis.call('set', KEYS[i], (redis.call('get', KEYS[i]) or 0) + (i == 1 and -1 or 1)) end

@@ -390,7 +390,7 @@ rights_judge_op(const Op *op)
 
 	if (op->kind == OP_MESSAGE)
 		return judge_message(op);
-	if (is_twin_space(op->key.data[0])) /* no request names a part, and its head is judged */
+	if (is_twin_space(op->key.data[0])) /* no request names a part, and its head is checked */
 		return ST_OK;
 	if (op->key.data[0] == KEYSPACE_SYSTEM)
 		return op->kind == OP_CHECK || !access_is_about(op->key) || is_own_user(op->key)

@@ -99,7 +99,7 @@ call_open(const CallStart *start)
 	Task *t;
 
 	/* Each message of a CALL_EACH is forwarded as a call, and a follower also asks for positions. */
-	if (loop.tasks >= (login_door.stranger ? CALLS_STRANGER_MAX : CALLS_MAX * (1U + loop.for_follower)))
+	if (loop.tasks >= (login_door.stranger ? CALLS_BEFORE_LOGIN_MAX : CALLS_MAX * (1U + loop.for_follower)))
 		return NULL;
 	t = task_new(start, kind == CALL_UNARY || loop.for_follower);
 	if (t == NULL)

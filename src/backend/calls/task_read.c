@@ -96,7 +96,7 @@ confirm(Task *t, CallRead how, uint32_t generation)
 	}
 	if (leads && !replstate_may_lead())
 		return ST_NOT_LEADER;
-	KV_TRY(rights_login_valid()); /* the leader is not asked for a stranger */
+	KV_TRY(rights_login_valid()); /* the leader is not asked for an unauthenticated client */
 	if (!reads.asks)
 		begin_round(generation);
 	return hold_for(t, 0);

@@ -61,8 +61,7 @@ calls_shard_refusal(void)
 	if (shard_number() == 0)
 		return NULL;
 	return "kvd serves etcd's API only without shards. This server is or was one of a set of shards, which "
-		   "is "
-		   "permanent: copy the keys to a new server with \"kvctl dump\" and \"kvctl load\"";
+		   "is permanent: copy the keys to a new server with \"kvctl dump\" and \"kvctl load\"";
 }
 
 /* ---- for the loop */

@@ -1,5 +1,5 @@
 /*
- * etcd_internal.h - what the files of this room share, and the steps that the table of methods names.
+ * etcd_internal.h - what the files of this folder share, and the steps that the table of methods names.
  */
 #ifndef BACKEND_ETCD_INTERNAL_H
 #define BACKEND_ETCD_INTERNAL_H

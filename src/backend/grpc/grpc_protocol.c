@@ -46,12 +46,11 @@ warn_of_connections(void)
 	if (INT64_C(5) * used < 4 * config.max_connections || (before != 0 && now - before < WARN_NS) ||
 		!atomic_compare_exchange_strong(&nodestate()->etcd_warned_ns, &before, now))
 		return;
-	elog(
-		LOG_LEVEL_WARNING,
-		"%d of %d connections are in use (max_connections), and clients of etcd's API open more. Kubernetes "
-		"needs up "
-		"to (62 + CRDs) x API servers x nodes connections on the leader: raise max_connections (doc/etcd.md)",
-		used, (int) config.max_connections);
+	elog(LOG_LEVEL_WARNING,
+		 "%d of %d connections are in use (max_connections), and clients of etcd's API open more. Kubernetes "
+		 "needs up to (62 + CRDs) x API servers x nodes connections on the leader: raise max_connections "
+		 "(doc/etcd.md)",
+		 used, (int) config.max_connections);
 }
 
 static Status

@@ -89,7 +89,7 @@ http_gateway_wants_body(HttpClient *k, const HttpHead *h, size_t *max)
 		calls_begin(&k->client, &etcd_service);
 		(void) calls_admit(token);
 	}
-	*max = login_door.stranger ? CALL_STRANGER_BYTES : HTTP_BODY_MAX;
+	*max = login_door.stranger ? CALL_BEFORE_LOGIN_BYTES : HTTP_BODY_MAX;
 	return h->body <= *max;
 }
 

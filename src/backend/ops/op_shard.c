@@ -365,7 +365,7 @@ judge_key_op(WriteRun *run, WriteRequest *w, const Op *op)
 	return ST_OK;
 }
 
-/* A part is written together with its head, or with the lease of a staged build, which is judged in its place. */
+/* A part is written together with its head, or with the lease of a staged build, which is checked in its place. */
 Status
 shard_judge_op(WriteRun *run, WriteRequest *w, const Op *op)
 {

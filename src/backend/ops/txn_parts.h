@@ -1,7 +1,7 @@
 /*
  * txn_parts.h - the parts of collections that a transaction reads and writes, and how they reach the log.
  *
- * Parts are neither checked nor watched. Each write of a part stands in a group with its head, and the transaction has
+ * Parts are neither checked nor watched. Each write of a part is in a group with its head, and the transaction has
  * read that head (rule K1).
  */
 #ifndef BACKEND_TXN_PARTS_H
@@ -53,7 +53,7 @@ void txn_parts_free(Txn *t);
 
 /* ---- txn_stage.c: after the body, outside of a read */
 /*
- * Decides which parts go into the transaction's record, beside `ops` other operations. It writes the others now, in
+ * Decides which parts go into the transaction's record, besides `ops` other operations. It writes the others now, in
  * records of their own, and renews `turn` meanwhile. Nothing has taken effect if it fails. *again: run the body again.
  */
 KV_CHECK Status txn_stage(Txn *t, uint32_t ops, uint32_t turn, int timeout_ms, bool *again);

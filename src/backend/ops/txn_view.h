@@ -87,7 +87,7 @@ txn_key_at(const Txn *t, size_t i)
 	return key_table_at(&t->keys, i);
 }
 
-/* Read a key that is neither judged nor watched. NOT_FOUND; any other failure breaks the transaction. */
+/* Read a key that is neither checked nor watched. NOT_FOUND; any other failure breaks the transaction. */
 KV_CHECK Status txn_read_unchecked(Txn *t, Slice key, Entry *e);
 /* Is the key in a range that the transaction has deleted? What it wrote there since is not. */
 bool txn_range_deleted(const Txn *t, Slice key);

@@ -18,13 +18,13 @@
 typedef struct Locks {
 	const Slice *key;
 	int n;
-	const Slice *arg; /* who holds them, a time, more */
+	const Slice *arg; /* the owner, a time, and perhaps more */
 } Locks;
 
 struct Builtin {
 	const char *digest; /* SHA-1 of the text as the client sends it, or as it is here */
-	const char *text;   /* without blanks, in lower case, quotes as '; NULL: known by its digest alone */
-	int args;           /* behind the keys */
+	const char *text;   /* without spaces, in lower case, quotes as '; NULL: known by its digest alone */
+	int args;           /* after the keys */
 	Status (*run)(RespClient *k, const Locks *l);
 };
 
@@ -174,7 +174,7 @@ static const Builtin scripts[] = {
 	{ "96da70f7716f27d278a5218544df37fd8b0a5e4c", NULL, 2, acquire },
 	{ "e4612211c9f8f51c257e26e056b0a654b3187242", NULL, 1, release },
 	{ "aed6f382e410db8ba7926d4e5e9aab410bf2a78a", NULL, 2, keep_ms },
-	/* everybody else, with blanks and quotes of their own */
+	/* other clients, which differ in spaces and quotes */
 	{ "68861aa8724846c4d49fb1b44ff4aa7d57e0fe5c", IF_MINE "'del',keys[1]" ELSE_NOT, 1, release },
 	{ "9a986bcc6034fd4f6b064f07ab6b02d8bd2631e2", IF_MINE "'pexpire',keys[1],argv[2]" ELSE_NOT, 2, keep_ms },
 	{ "9d14560700a7bb3af67165b582245aab2b4f080e", IF_MINE "'expire',keys[1],argv[2]" ELSE_NOT, 2, keep_s },

@@ -32,8 +32,8 @@ flush_range(RespClient *k, int database)
 }
 
 /*
- * Beside the range deletion of a whole database, one more spares the sweeper its parts. Not in MULTI: a record deletes
- * its ranges first, also what has been staged for it.
+ * A second range deletion removes the parts of the database, which saves the sweeper that work. MULTI must not do so:
+ * a record deletes its ranges first, and that would include what has been staged for it.
  */
 static Status
 flush_with_parts(RespClient *k, int database)

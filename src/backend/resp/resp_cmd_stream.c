@@ -24,7 +24,7 @@ typedef struct Addition {
 	Buf pairs;
 } Addition;
 
-/* MAXLEN or MINID stands at *at, which moves to its last argument. */
+/* MAXLEN or MINID is at *at, which moves to its last argument. */
 static Status
 parse_threshold(const RespRequest *r, int *at, Addition *a)
 {

@@ -414,9 +414,8 @@ const RespCommand resp_xpending_commands[] = {
 	  "stream", "key group consumer min-idle-time start [COUNT count] [JUSTID]",
 	  "Gives a consumer the next pending entries that have been idle for so long." },
 	{ "xclaim", cmd_xclaim, -6, RESP_ATOMIC | RESP_FAST, ACCESS_KEYS, RESP_KEY(1), PROTO_PUT, "stream",
-	  "key group consumer min-idle-time id [id ...] [IDLE ms] [TIME unix-time-milliseconds] [RETRYCOUNT "
-	  "count] "
-	  "[FORCE] [JUSTID] [LASTID last-id]",
+	  "key group consumer min-idle-time id [id ...] [IDLE ms] [TIME unix-time-milliseconds] "
+	  "[RETRYCOUNT count] [FORCE] [JUSTID] [LASTID last-id]",
 	  "Gives a consumer these pending entries, if they have been idle for so long." },
 	{ "xpending", cmd_xpending, -3, RESP_READ, ACCESS_KEYS, RESP_KEY(1), PROTO_GET, "stream",
 	  "key group [[IDLE min-idle-time] start end count [consumer]]",

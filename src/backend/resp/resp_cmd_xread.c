@@ -1,7 +1,7 @@
 /*
  * resp_cmd_xread.c - XREAD and XREADGROUP: the entries of several streams after an id, or those new to a group.
  *
- * Their waiters stand in no line. Each reader of a stream gets every entry, and one group must not hold up another.
+ * A change wakes all their waiters. Each reader of a stream gets every entry, and one group must not hold up another.
  */
 #include "resp_block.h"
 #include "resp_stream.h"

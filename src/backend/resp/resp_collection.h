@@ -22,7 +22,7 @@
 #include "backend/collection.h"
 #include "resp_client.h"
 
-/* Runs a command's function. Whoever runs a command, also inside of EXEC or a script, does it through this. */
+/* Runs a command's function. Every command runs through this, also inside of EXEC or a script. */
 KV_CHECK Status resp_call(RespClient *k, const RespRequest *r, RespHandler run);
 
 /* op_collection_open() and op_collection_replace() for a client's key, in the client's database. */

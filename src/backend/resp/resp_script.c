@@ -22,7 +22,7 @@
 
 enum { KEY_COUNT = 2, FIRST_KEY }; /* places among the arguments */
 
-/* Of the client that is served. */
+/* This belongs to the client that is served. */
 static struct {
 	char user[USER_NAME_MAX + 1]; /* for whom the interpreter was made */
 	uint64_t seed;                /* 0: there has been no interpreter */
@@ -35,7 +35,7 @@ typedef struct Host {
 	const ScriptCall *call; /* NULL while a text is compiled or loaded */
 	bool read_only;
 	RespRunning kind;
-	bool slow; /* the client's card says so */
+	bool slow; /* SCRIPT KILL may end it now */
 	uint64_t look_ns, until_ns;
 	Buf words; /* the present command's Slice[], then their bytes */
 } Host;

@@ -330,7 +330,7 @@ KV_CHECK Status ack_parse(const kv_bytes *text, kv_write_options *o);
 void warn_of_leased_keys(Ctl *ctl, uint64_t n);
 
 /* --- commands_collection.c --- */
-/* What stands in place of a collection's value, after output_begin(): "(list, 12)", and null in JSON. */
+/* What is shown in place of a collection's value, after output_begin(): "(list, 12)", and null in JSON. */
 #define SUMMARY_TEXT 40
 Cell summary_cell(const Ctl *ctl, int type, uint64_t count, char text[SUMMARY_TEXT]);
 /* output_row() for a key of any type. In JSON a collection gets the members "collection" and "count". */

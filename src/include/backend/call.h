@@ -101,7 +101,7 @@ typedef struct Call {
 
 typedef struct CallMethod {
 	const char *path;      /* "/etcdserverpb.KV/Range" */
-	const char *http_path; /* behind "/v3/": "kv/range". NULL: the gateway does not have it */
+	const char *http_path; /* after "/v3/": "kv/range". NULL: the gateway does not have it */
 	CallKind kind;
 	bool
 		repeatable; /* it does no harm when it is done twice, so it is sent again if a leader gave no answer */
@@ -120,7 +120,7 @@ typedef struct CallService {
 	Status (*login)(Call *call, Slice token);
 	/* Code and text for a failure that did not come from call_fail(). NULL as text: use status_detail(). */
 	CallCode (*explain)(Status st, const char **text);
-	/* Append the request that the first JSON value of *text means, and move *text behind it. BAD_REQUEST. */
+	/* Append the request that the first JSON value of *text means, and move *text past it. BAD_REQUEST. */
 	Status (*from_json)(const CallMethod *method, Slice *text, Buf *out);
 	/* Append a reply as one JSON object, without a line break. */
 	Status (*to_json)(const CallMethod *method, Slice reply, Buf *out);

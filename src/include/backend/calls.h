@@ -2,7 +2,7 @@
  * calls.h - many calls on one connection: what a transport sees of them. backend/call.h is the other side.
  *
  * A transport opens a call, gives it the bytes of its requests, and takes those of its replies. In both directions a
- * message stands behind five bytes, as in gRPC: a zero, and its length with the highest byte first. A call lives until
+ * message follows five bytes, as in gRPC: a zero, and its length with the highest byte first. A call lives until
  * the transport closes it. A backend has one connection, so the loop's state is the process's.
  */
 #ifndef BACKEND_CALLS_H
@@ -14,8 +14,8 @@
 #define CALLS_MAX 65536
 #define CALL_TOKEN_MAX 4096
 /* For a client that has to log in, and has not. */
-#define CALLS_STRANGER_MAX 100
-#define CALL_STRANGER_BYTES 65536
+#define CALLS_BEFORE_LOGIN_MAX 100
+#define CALL_BEFORE_LOGIN_BYTES 65536
 
 typedef struct CallStart {
 	const CallMethod *method;
@@ -58,7 +58,7 @@ KV_CHECK Status calls_serve_follower(Client *c);
 
 /* NULL: there is none. */
 const CallMethod *calls_method(Slice path);
-/* Log in by this token before a call is opened, so that the client is no stranger. False: it is not valid. */
+/* Log in by this token before a call is opened, so that the client is authenticated. False: it is not valid. */
 bool calls_admit(Slice token);
 /* False while so many requests wait to be served that the client should send no more. */
 bool calls_want_input(void);

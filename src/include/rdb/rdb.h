@@ -44,7 +44,7 @@ KV_CHECK Status rdb_read_string(RdbReader *r, Buf *out);
 
 /* What the first byte of a value stands for; TYPE_NONE is a string. BAD_VERSION names what kvd does not have. */
 KV_CHECK Status rdb_type_of(uint8_t encoding, CollectionType *type);
-/* The value after that byte. A string is one ITEM_MEMBER. Nobody has looked for members that come twice. */
+/* The value after that byte. A string is one ITEM_MEMBER. Duplicate members are not detected. */
 KV_CHECK Status rdb_read_value(RdbReader *r, uint8_t encoding, ItemVisit visit, void *arg);
 
 /* Check the version and the checksum at the end of a DUMP payload. *body is what comes before them. */

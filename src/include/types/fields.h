@@ -1,7 +1,7 @@
 /*
  * fields.h - hashes and sets. A set is a hash whose values are all empty. Pure.
  *
- * Inline, the body has each field behind its varint length, and in a hash the value after it in the same way. A hash
+ * Inline, the body has each field after its varint length, and in a hash the value after it in the same way. A hash
  * keeps the order of arrival. A set has its integers first, in their order. With parts, the body is empty and the
  * fields are a table (types/table.h).
  *

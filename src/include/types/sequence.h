@@ -1,7 +1,7 @@
 /*
  * sequence.h - byte strings in a given order, found by their index: the elements of a list or a stream. Pure.
  *
- * Inline, the body has each element behind its varint length. With parts, each element is a PART_ELEMENT with a number,
+ * Inline, the body has each element after its varint length. With parts, each element is a PART_ELEMENT with a number,
  * and the body has:
  *
  *   u64 low | u64 high | the root of a tree of runs

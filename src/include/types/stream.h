@@ -43,7 +43,7 @@ bool stream_id_parse(Slice text, uint64_t missing_seq, StreamId *id);
 
 typedef struct StreamEntry {
 	StreamId id;
-	Slice pairs; /* as Element.value: varint pairs, then each field and value behind its varint length */
+	Slice pairs; /* as Element.value: varint pairs, then each field and value after its varint length */
 } StreamEntry;
 
 /* Append the pairs of an entry to `out`. strings: field, value, field, value ... */

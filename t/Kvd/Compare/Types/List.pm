@@ -1,6 +1,6 @@
 package Kvd::Compare::Types::List;
 
-# Random commands on lists, for Kvd::Compare. A command that blocks follows a push, or stands in MULTI.
+# Random commands on lists, for Kvd::Compare. A command that blocks follows a push, or is in MULTI.
 
 use strict;
 use warnings;

@@ -1,6 +1,6 @@
 package Kvd::Compare::Types::Zpop;
 
-# Random pops from one of several sorted sets, for Kvd::Compare. One that blocks follows a ZADD, or stands in MULTI.
+# Random pops from one of several sorted sets, for Kvd::Compare. One that blocks follows a ZADD, or is in MULTI.
 
 use strict;
 use warnings;
