@@ -163,7 +163,7 @@ must($redis, map { [ 'PEXPIREAT', $_, '9223372036854775807' ] } qw(expiring q r)
 like($node->kvctl('dump', $file)->{err}, qr/\A[^\n]*warning: other Redis databases.*\n\z/, 'a dump in JSON');
 like(slurp($file), qr/^\{"key":"wide".*"more":true}\n\{"key":"wide","type":"list","from":2,/m,
 	'... divides what is large');
-my $shards = Kvd::Shards->new(2)->start;
+my $shards = Kvd::Shards->new(2, max_value_size => 200_000)->start;    # just enough for an element of "wide"
 my @nodes = $shards->nodes;
 is($nodes[0]->kvctl('load', $file)->{err}, '', '... and is loaded into shards') for 1, 2;
 same_contents([ map { $_->port } @nodes ], $node->port, '... which have the same then', deadlines => 0);
@@ -173,6 +173,11 @@ is($node->kvctl('load', $file)->{err}, '', '... is loaded');
 same_contents($node->port, [ map { $_->port } @nodes ], '... and is the same, too', deadlines => 0);
 is(http($_, '/v1/call', '["LLEN","wide"]')->{result}, 4, 'each shard forwards a call') for @nodes;
 is(scalar @{ http($_, '/v1/elements/q?forward')->{elements} }, 3, '... and a request for elements') for @nodes;
+for my $case ([ list => '"%s"' ], [ stream => '{"id":"1-1","fields":["f","%s"]}' ]) {
+	my $record = sprintf qq({"key":"k","type":"$case->[0]","elements":[$case->[1]]}\n), 'x' x 200_001;
+	like($nodes[0]->kvctl({ stdin => $record }, qw(load --json))->{err}, qr/exceeds maximum/,
+		"max_value_size limits the elements of a $case->[0] that is loaded");
+}
 $_->stop for @nodes;
 
 my $begun = qq({"key":"k","type":"list","elements":["a"],"more":true}\n);

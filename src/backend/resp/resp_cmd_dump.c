@@ -118,7 +118,7 @@ check_sizes(RespClient *k, const Item *item)
 {
 	const Slice strings[] = { item->member, item->value };
 
-	return resp_check_elements(k, strings, item->kind == ITEM_ENTRY ? 1 : 2);
+	return resp_check_elements(k, strings, 2);
 }
 
 static Status

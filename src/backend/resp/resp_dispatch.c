@@ -623,6 +623,18 @@ renew_card(RespClient *k)
 	k->entered = true;
 }
 
+/*
+ * An argument may be a key or a value. Commands check which one it is. In a call it may also be many elements for
+ * KVD FILL, and another node may forward such a call.
+ */
+static size_t
+longest_argument(const RespClient *k)
+{
+	if (k->called || k->router.from_node)
+		return KV_RECORD_MAX;
+	return config.max_value_size > KV_KEY_MAX ? (size_t) config.max_value_size : KV_KEY_MAX;
+}
+
 Status
 resp_handle(Client *c)
 {
@@ -635,8 +647,7 @@ resp_handle(Client *c)
 	k->answered = c->out.len;
 	k->alone_until = 0;
 	k->router.tries = (RouteTries){ 0 };
-	/* An argument may be a key or a value. Commands check which one it is. */
-	k->parser.max_value = config.max_value_size > KV_KEY_MAX ? (size_t) config.max_value_size : KV_KEY_MAX;
+	k->parser.max_value = longest_argument(k);
 	k->parser.room = op_key_before();
 	do {
 		while (st == ST_OK && !k->router.rewinds && !c->closing && c->in_at < c->in.len &&
