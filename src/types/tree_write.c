@@ -174,33 +174,3 @@ tree_remove_between(Tree *t, uint64_t from, uint64_t to)
 	tree_cursor_free(&c);
 	return st;
 }
-
-/* Leaves are deleted without being read. The height bounds the recursion. */
-static Status
-delete_below(Tree *t, const TreePage *p, int height) /* NOLINT(misc-no-recursion) */
-{
-	TreePage child = { 0 };
-	Status st = ST_OK;
-
-	for (size_t offset = 0; st == ST_OK && height > 0 && offset < p->bytes.len;) {
-		TreeItem item;
-
-		offset = page_item(p, offset, &item);
-		if (height > 1)
-			st = page_read(t, item, height - 1, &child);
-		if (st == ST_OK)
-			st = delete_below(t, &child, height - 1);
-		if (st == ST_OK)
-			st = page_delete(t, page_number_in(item));
-	}
-	buf_free(&child.bytes);
-	return st;
-}
-
-Status
-tree_clear(Tree *t)
-{
-	KV_TRY(delete_below(t, &t->root, t->height));
-	tree_free(t);
-	return ST_OK;
-}

@@ -269,12 +269,6 @@ op_collections_close(size_t mark)
 
 /* ---- saving */
 
-uint64_t
-op_collection_deadline(const Collection *c)
-{
-	return open_of(c)->stored.expire_ms;
-}
-
 void
 op_collection_set_deadline(Collection *c, uint64_t expire_ms)
 {

@@ -93,8 +93,6 @@ resp_encoding_limits(void)
 							 .set_max_intset_entries = current[SET_ENTRIES],
 							 .zset_max_listpack_entries = current[ZSET_ENTRIES],
 							 .zset_max_listpack_value = current[ZSET_VALUE],
-							 .list_max_listpack_size = current[LIST_SIZE],
-							 .list_compress_depth = current[LIST_DEPTH],
 							 .stream_node_max_entries = current[STREAM_ENTRIES],
 							 .stream_node_max_bytes = current[STREAM_BYTES],
 							 .hll_sparse_max_bytes = current[HLL_BYTES] };

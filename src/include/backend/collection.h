@@ -34,8 +34,7 @@ KV_CHECK Status op_collection_replace(Client *c, Slice key, CollectionType type,
  * KEY_TOO_LARGE; BAD_REQUEST: a member of the cluster is of an older release.
  */
 KV_CHECK Status op_collection_save(Collection *c, Cause cause);
-/* Log time in ms; 0: none. A new one takes effect with the next save. */
-uint64_t op_collection_deadline(const Collection *c);
+/* Log time in ms; 0: none. It takes effect with the next save. */
 void op_collection_set_deadline(Collection *c, uint64_t expire_ms);
 
 /*

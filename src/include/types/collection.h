@@ -97,7 +97,6 @@ typedef struct EncodingLimits {
 	int64_t hash_max_listpack_entries, hash_max_listpack_value;
 	int64_t set_max_intset_entries;
 	int64_t zset_max_listpack_entries, zset_max_listpack_value;
-	int64_t list_max_listpack_size, list_compress_depth;
 	int64_t stream_node_max_entries, stream_node_max_bytes;
 	int64_t hll_sparse_max_bytes;
 } EncodingLimits;

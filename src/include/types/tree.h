@@ -76,12 +76,6 @@ tree_weight(const Tree *t)
 	return t->weight;
 }
 
-static inline bool
-tree_is_empty(const Tree *t)
-{
-	return t->root.items == 0;
-}
-
 /* ---- reading */
 static inline TreeCursor
 tree_cursor(Tree *t)
@@ -116,8 +110,6 @@ KV_CHECK Status tree_replace(TreeCursor *c, const TreeItem *items, int n);
 KV_CHECK Status tree_remove(TreeCursor *c);
 /* Remove the items from position `from` up to position `to`, a page at a time. REQUIRES that neither cuts an item. */
 KV_CHECK Status tree_remove_between(Tree *t, uint64_t from, uint64_t to);
-/* Delete all pages. The tree is empty afterwards. */
-KV_CHECK Status tree_clear(Tree *t);
 
 /* ---- tree_build.c: a new tree from items in their order. It reads no part, and writes each page once. */
 typedef struct TreeBuilder {

@@ -58,6 +58,15 @@ item_of(Expected e, uint8_t key[PART_NUMBER_SIZE])
 	return (TreeItem){ part_number(e.number, key), slice_of(zeros, e.length), e.weight };
 }
 
+static void
+remove_all(void)
+{
+	for (; count > 0; count--) {
+		OK(tree_seek_first(&cursor));
+		OK(tree_remove(&cursor));
+	}
+}
+
 static uint64_t
 position_of(size_t index)
 {
@@ -192,8 +201,7 @@ agrees_with_an_array(void **state)
 		type_limits.page_items = sizes[i][1];
 		change_at_random(5000);
 	}
-	OK(tree_clear(&tree));
-	count = 0;
+	remove_all();
 	expect_all();
 }
 
@@ -221,8 +229,7 @@ builds_write_each_page_once(void **state)
 	type_limits.page_bytes = 64;
 	type_limits.page_items = 4;
 	for (uint64_t n = 0; n < 300; n += 1 + n / 40) {
-		OK(tree_clear(&tree));
-		count = 0;
+		remove_all();
 		store.reads = store.writes = 0;
 		build(n, true);
 		assert_int_equal(store.reads, 0);
