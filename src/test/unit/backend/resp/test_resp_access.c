@@ -33,9 +33,9 @@ redis_commands_have_a_row(void **state)
 
 		if (a == ACCESS_UNKNOWN)
 			fail_msg("%s names no permission", c->name);
-		/* What touches keys by its nature is not refused before it says which. */
-		if ((c->flags & (RESP_READ | RESP_WRITE | RESP_ATOMIC)) != 0 && a != ACCESS_KEYS &&
-			a != ACCESS_SCRIPT)
+		/* Keys are checked one by one. Stored scripts are no keys of a client, and have their own permissions. */
+		if (resp_touches_keys(c) &&
+			(strcmp(c->group, "scripting") == 0 ? a == ACCESS_FREE : a != ACCESS_KEYS))
 			fail_msg("%s is about keys", c->name);
 		if ((c->flags & RESP_ADMIN) != 0 && a == ACCESS_FREE)
 			fail_msg("%s is not for everybody", c->name);
