@@ -81,6 +81,8 @@ numbers_are_written(void **state)
 	assert_true(slice_eq(slice_of(text, integer_format_u64(120, text)), slice_str("120")));
 	assert_true(
 		slice_eq(slice_of(text, integer_format_u64(UINT64_MAX, text)), slice_str("18446744073709551615")));
+	assert_true(slice_eq(slice_of(text, integer_format(0, text)), slice_str("0")));
+	assert_true(slice_eq(slice_of(text, integer_format(INT64_MIN, text)), slice_str("-9223372036854775808")));
 }
 
 int
