@@ -188,7 +188,7 @@ run('RPUSH n: 1 1');
 gets($_, 'n: 1', 'it gets its element from the next one') for @survivors;
 $cluster->stop_node($_, 'fast') for @followers;
 
-my %secret = (peer_secret_file => test_dir() . '/secret'); # without one, a node cannot forward in a user's name
+my %secret = (peer_secret_file => test_dir() . '/secret');
 run_command(kvd_bin('kvd'), '--make-secret', values %secret);
 $cluster = Kvd::Cluster->new(nodes => 2, letter => 's', proxy => 0, steady => 1, settings => \%secret)->start;
 ($leader, my $follower) = ($cluster->wait_leader, $cluster->followers);

@@ -86,14 +86,20 @@ check_credential(Snapshot *s, const Identity *who, const User *u, uint64_t *unti
 }
 
 static Status
-check_limits(const Identity *who, const User *u)
+check_validity(const Identity *who, const User *u)
 {
-	bool in_network = u->networks == 0;
-
 	if ((u->flags & USER_DISABLED) != 0)
 		return status_fail(ST_DENIED, "user %s is disabled", who->user);
 	if (login_time_is_over(u->until_ms))
 		return status_fail(ST_DENIED, "user %s is no longer valid", who->user);
+	return ST_OK;
+}
+
+static Status
+check_connection(const Identity *who, const User *u)
+{
+	bool in_network = u->networks == 0;
+
 	for (int i = 0; i < u->networks && !in_network; i++)
 		in_network = user_network_has(&u->network[i], who->family, who->address);
 	if (!in_network)
@@ -104,7 +110,7 @@ check_limits(const Identity *who, const User *u)
 }
 
 Status
-login_check(Snapshot *s, const Identity *who, CheckedLogin *out)
+login_check(Snapshot *s, const Identity *who, bool knows_connection, CheckedLogin *out)
 {
 	uint8_t key[USER_KEY_MAX];
 	uint64_t until_ms = 0;
@@ -116,7 +122,9 @@ login_check(Snapshot *s, const Identity *who, CheckedLogin *out)
 	KV_TRY(st);
 	KV_TRY(buf_set(&out->stored, e.value));
 	KV_TRY(user_decode(slice_buf(&out->stored), &out->user));
-	KV_TRY(check_limits(who, &out->user));
+	KV_TRY(check_validity(who, &out->user));
+	if (knows_connection)
+		KV_TRY(check_connection(who, &out->user));
 	KV_TRY(check_credential(s, who, &out->user, &until_ms));
 	out->until_ms = login_earlier_end(out->user.until_ms, until_ms);
 	return ST_OK;

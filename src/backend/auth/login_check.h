@@ -16,9 +16,9 @@ typedef struct CheckedLogin {
 
 /*
  * REQUIRES a read. Checks the user, its limits of time, network and TLS, and the credential. DENIED says what is
- * wrong.
+ * wrong. knows_connection false: the address and TLS of `who` are not the client's, and are not checked.
  */
-KV_CHECK Status login_check(Snapshot *s, const Identity *who, CheckedLogin *out);
+KV_CHECK Status login_check(Snapshot *s, const Identity *who, bool knows_connection, CheckedLogin *out);
 /* REQUIRES a read; *user lives until its next look-up. NOT_FOUND: no valid token has this hash. */
 KV_CHECK Status login_read_token(Snapshot *s, const uint8_t hash[SHA256_SIZE], Slice *user,
 								 uint64_t *until_ms);

@@ -76,6 +76,20 @@ take_credential(Slice *name)
 	return c;
 }
 
+/*
+ * A node without the secret is an anonymous client. It may name a user all the same, because that only takes permissions
+ * away: it gets those of the user, as long as it needs no login. Its word about the client's address does not count.
+ */
+static void
+restrict_to(const Identity *client)
+{
+	Identity who = *identity();
+
+	memcpy(who.user, client->user, sizeof who.user);
+	who.credential = client->credential;
+	identity_become(&who);
+}
+
 /* Step 3: whose requests follow. They are judged as if that client were here. */
 static Status
 speak(const NodeLogin *n, Slice rest)
@@ -84,7 +98,7 @@ speak(const NodeLogin *n, Slice rest)
 	Slice name = rest.len > IDENTITY_HEAD ? slice_of(rest.data + IDENTITY_HEAD, rest.len - IDENTITY_HEAD)
 										  : slice_str("");
 
-	if (!n->proved)
+	if (!n->proved && (secret_required() || identity()->login != LOGIN_NONE))
 		return status_fail(ST_FOREIGN, "only an authenticated node may forward requests for clients");
 	client.credential = take_credential(&name);
 	if (rest.len < IDENTITY_HEAD || name.len > USER_NAME_MAX || memchr(name.data, 0, name.len) != NULL)
@@ -95,7 +109,10 @@ speak(const NodeLogin *n, Slice rest)
 	client.family = rest.data[1] == 4 || rest.data[1] == 6 ? rest.data[1] : 0;
 	memcpy(client.address, rest.data + 2, sizeof client.address);
 	memcpy(client.user, name.data, name.len);
-	identity_speak(&client);
+	if (n->proved)
+		identity_speak(&client);
+	else
+		restrict_to(&client);
 	return ST_OK;
 }
 

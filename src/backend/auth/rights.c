@@ -106,7 +106,7 @@ add_groups(Snapshot *s, const User *u)
 static Status
 read_user(Snapshot *s, const Identity *who, CheckedLogin *login)
 {
-	KV_TRY(login_check(s, who, login));
+	KV_TRY(login_check(s, who, who->login != LOGIN_NONE, login));
 	rights.until_ms = login->until_ms;
 	KV_TRY(add_grants(&login->user, false));
 	return add_groups(s, &login->user);
@@ -142,13 +142,11 @@ read_rights(const Identity *who)
 	Snapshot s;
 	Status st;
 
-	if (who->login == LOGIN_HOUSE || strcmp(who->user, USER_HOUSE) == 0 ||
-		(who->login == LOGIN_NODE && who->user[0] == '\0'))
-		return allow_all();
-	if (who->login == LOGIN_NONE) {
+	if (who->login == LOGIN_NONE) /* it has a name if a node without the secret forwards a user's requests */
 		KV_TRY(users_ask_login(who) ? users_refuse() : users_known());
+	if (who->login == LOGIN_HOUSE || strcmp(who->user, USER_HOUSE) == 0 ||
+		((who->login == LOGIN_NONE || who->login == LOGIN_NODE) && who->user[0] == '\0'))
 		return allow_all();
-	}
 	kvstore_begin_read(&s, 0);
 	st = read_user(&s, who, &login);
 	kvstore_end_read();

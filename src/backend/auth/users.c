@@ -193,7 +193,7 @@ users_admit(const char *name, Credential credential, const Identity *who)
 	snprintf(then.user, sizeof then.user, "%s", name);
 	then.credential = credential;
 	kvstore_begin_read(&s, 0);
-	st = login_check(&s, &then, &login);
+	st = login_check(&s, &then, true, &login);
 	kvstore_end_read();
 	if (st == ST_OK)
 		st = login_take_place(name, login.user.connections);

@@ -1,8 +1,8 @@
 /*
  * relay_login.c - a node that passes requests on tells the other one for whom: the other one judges them.
  *
- * It does so where the cluster has users, or the other node asks for a login. Without a secret nothing can be proved;
- * then the other node takes this one for a stranger, and says so itself.
+ * It does so where the cluster has users, or the other node asks for a login. Without a secret nothing can be proved.
+ * Then the other node takes this one for an anonymous client, and only narrows its permissions to the named user's.
  */
 #include "backend/login.h"
 #include "backend/relay.h"
@@ -84,19 +84,22 @@ relay_speak(Relay *r, const RelayKind *kind, bool fresh, bool asked, uint64_t de
 {
 	uint8_t client[RELAY_SPOKEN_MAX];
 	size_t n = put_client(identity(), client);
+	Slice answer;
 
 	if (fresh) {
 		r->proved = false;
 		r->spoken_len = 0;
 	}
-	if ((!asked && access_number() == 0 && r->spoken_len == 0) || !secret_known() ||
+	if ((!asked && access_number() == 0 && r->spoken_len == 0) ||
+		(!secret_known() && identity()->user[0] == '\0' && r->spoken_len == 0) ||
 		(n == r->spoken_len && memcmp(client, r->spoken, n) == 0))
 		return true;
-	if (!r->proved && !prove(r, kind, deadline_ns))
+	if (!r->proved && secret_known() && !prove(r, kind, deadline_ns))
 		return false;
 	memcpy(r->spoken, client, n); /* when it was refused, too: asking again changes nothing */
 	r->spoken_len = n;
-	if (!r->proved)
-		return true;
-	return tell_client(r, kind, slice_of(client, n), deadline_ns);
+	if (r->proved)
+		return tell_client(r, kind, slice_of(client, n), deadline_ns);
+	/* After a refusal a new connection stays anonymous, but an older one might keep the previous user's name. */
+	return kind->ask(r, slice_of(client, n), &answer, deadline_ns) && (answer.data != NULL || fresh);
 }
