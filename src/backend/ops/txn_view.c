@@ -394,6 +394,15 @@ txn_delete(Txn *t, Slice key)
 	return note_write(t, k, CAUSE_DEL);
 }
 
+Status
+txn_delete_own(Txn *t, Slice prefix, Cause cause)
+{
+	for (size_t i = 0; i < t->keys.n; i++)
+		if (txn_key_at(t, i)->write == WRITE_PUT && slice_has_prefix(txn_key_at(t, i)->key, prefix))
+			KV_TRY(txn_delete(txn_with_cause(t, cause), txn_key_at(t, i)->key));
+	return ST_OK;
+}
+
 /* Only apply knows the result of OP_TOUCH, so a small value is better written again. That would lose attributes. */
 static Status
 touch_value(Txn *t, TxnKey *k, const Entry *e)

@@ -115,6 +115,7 @@ script_store_flush(Txn *t, bool *more)
 	Status st;
 
 	KV_TRY(txn_leave_tail(t));
+	KV_TRY(txn_delete_own(t, slice_of(first, sizeof first), CAUSE_SILENT));
 	KV_TRY(buf_append(&from, first, sizeof first));
 	while ((st = delete_some(t, &from, &left)) == ST_BUSY)
 		op_renew_read(txn_client(t));

@@ -91,6 +91,8 @@ KV_CHECK Status txn_put_head(Txn *t, Slice key, const Entry *old, Slice head);
  */
 KV_CHECK Status txn_patch(Txn *t, Slice key, const Entry *old, size_t at, Slice part);
 KV_CHECK Status txn_delete(Txn *t, Slice key);
+/* Delete the keys with this prefix that the transaction has put itself. */
+KV_CHECK Status txn_delete_own(Txn *t, Slice prefix, Cause cause);
 /* Another deadline, or none, for the value that is there. NOT_FOUND: there is none. */
 KV_CHECK Status txn_touch(Txn *t, Slice key, uint64_t expire_ms);
 /*
