@@ -22,6 +22,7 @@ typedef struct Open {
 	Slice key;
 	Entry stored;        /* deadline and attributes of the head */
 	uint64_t generation; /* that the head has in the transaction; 0: none */
+	uint64_t count;      /* ... and its elements there */
 	uint64_t prefixed;   /* the generation that `prefix` is of */
 	Buf prefix, scratch;
 	bool unsaved;  /* parts that the head names have changed */
@@ -168,6 +169,7 @@ load(Open *o, const Entry *e)
 	o->stored = *e;
 	o->stored.key = o->stored.value = slice_of(NULL, 0);
 	o->generation = o->parts.generation;
+	o->count = o->collection.count;
 	return ST_OK;
 }
 
@@ -300,10 +302,19 @@ static void
 begin_anew(Open *o)
 {
 	buf_clear(&o->collection.body);
-	o->collection.count = 0;
+	o->collection.count = o->count = 0;
 	o->collection.exists = false;
 	o->parts.generation = o->parts.next_page = o->generation = 0;
 	o->stored = (Entry){ 0 };
+}
+
+/* Has the transaction only removed elements from this key, also with the write that comes now? */
+static bool
+only_shrinks(const Open *o)
+{
+	const TxnKey *k = o->collection.count < o->count ? key_table_find(&o->client->txn->keys, o->key) : NULL;
+
+	return k != NULL && (k->write == WRITE_NOTHING || k->shrinks);
 }
 
 static Status
@@ -311,6 +322,7 @@ write_head(Open *o, Cause cause)
 {
 	Collection *c = &o->collection;
 	Txn *t = o->client->txn;
+	bool shrinks = kvstore_no_space() && only_shrinks(o);
 
 	if (c->count == 0 && c->type != TYPE_STREAM) {
 		if (c->exists)
@@ -322,7 +334,10 @@ write_head(Open *o, Cause cause)
 	KV_TRY(check_key(o->key));
 	KV_TRY(head_encode(c, &o->scratch));
 	KV_TRY(txn_put_head(txn_with_cause(t, cause), o->key, &o->stored, slice_buf(&o->scratch)));
+	if (shrinks)
+		((TxnKey *) key_table_find(&t->keys, o->key))->shrinks = true;
 	c->exists = true;
+	o->count = c->count;
 	o->generation = o->parts.generation;
 	return ST_OK;
 }

@@ -238,6 +238,24 @@ tell_sums(const Txn *t)
 	return st;
 }
 
+/* Does it only remove keys and elements? Keys of the system may go with that, such as the receipt of a pop. */
+static bool
+only_removes(const Txn *t)
+{
+	bool removes = false;
+
+	for (size_t i = 0; i < t->keys.n; i++) {
+		const TxnKey *k = txn_key_at(t, i);
+
+		if (!txn_is_written(k) || k->key.data[0] == KEYSPACE_SYSTEM)
+			continue;
+		if (k->write != WRITE_DELETE && !k->shrinks)
+			return false;
+		removes = true;
+	}
+	return removes && t->published.len == 0;
+}
+
 /* The record with its conditions becomes the client's run. That checks permissions, shards and sizes. */
 static Status
 add_all(Txn *t, uint32_t n, int timeout_ms)
@@ -254,6 +272,8 @@ add_all(Txn *t, uint32_t n, int timeout_ms)
 	KV_TRY(txn_each_message(t, add_visited, c));
 	KV_TRY(add_keys(t, false));
 	KV_TRY(txn_each_part(t, add_visited, c));
+	if (kvstore_no_space() && only_removes(t)) /* a queue that has filled the disk can be emptied */
+		c->run.next.deletes_only = true;
 	return op_write_end(c, &o, 0);
 }
 

@@ -31,6 +31,7 @@ typedef struct TxnKey {
 	uint8_t step[8]; /* WRITE_ADD, as OP_INCR has it */
 	uint32_t place;  /* of its operation in the record, once they are numbered */
 	Cause cause;     /* of its last write; CAUSE_KIND: it has none */
+	bool shrinks;    /* the disk is full, and each of its writes has removed elements of a collection */
 	bool merged;     /* `cause` does not stand for all its writes */
 } TxnKey;
 
