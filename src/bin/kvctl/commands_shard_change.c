@@ -8,6 +8,9 @@
 #include "answer_table.h"
 #include "kvctl.h"
 
+#define EMPTY_DUMP 10 /* bytes of FUNCTION DUMP without libraries: a version and a checksum */
+#define LIBRARIES_MS 30000
+
 static const struct {
 	const char *name;
 	int action, least, most; /* arguments behind it */
@@ -323,6 +326,37 @@ confirm_etcd_clients(Ctl *ctl, kv_client *client)
 						 n);
 }
 
+/* NodeAsk. The new shard certainly has the new map, and sends the libraries on to all others. */
+static bool
+restore_libraries(kv_client *node, kv_bytes address, void *dump)
+{
+	const kv_bytes words[] = { kv_str("FUNCTION"), kv_str("RESTORE"), ((kv_answer *) dump)->text,
+							   kv_str("REPLACE") };
+	kv_answer *answer = NULL;
+	bool done = node != NULL &&
+				kv_call(node, words, 4, &(kv_call_options){ .timeout_ms = LIBRARIES_MS }, &answer) == KV_OK;
+
+	(void) address;
+	kv_answer_free(answer);
+	return done;
+}
+
+/* Libraries of functions are no keys, so no move brings them to a new shard. An older release has none. */
+static void
+copy_libraries(Ctl *ctl, kv_client *client, const char *addresses)
+{
+	const kv_bytes words[] = { kv_str("FUNCTION"), kv_str("DUMP") };
+	kv_answer *dump = NULL;
+	int code = kv_call(client, words, 2, NULL, &dump);
+
+	if (code == KV_OK
+			? dump->text.len > EMPTY_DUMP && !shard_ask_nodes(client, addresses, restore_libraries, dump)
+			: code != KV_UNKNOWN_COMMAND)
+		ctl_warn(ctl,
+				 "the new shard may lack the libraries of Redis' FUNCTION: if you use any, load them again");
+	kv_answer_free(dump);
+}
+
 static int
 change(Ctl *ctl, int action, const Args *a, bool dry_run)
 {
@@ -352,6 +386,8 @@ change(Ctl *ctl, int action, const Args *a, bool dry_run)
 	else if (code == KV_OK)
 		output_fact(&ctl->out, dry_run ? "would" : "done",
 					CELL_OF_STR(text.data != NULL ? (char *) text.data : ""), NULL);
+	if (code == KV_OK && action == KV_SHARD_ADD && !dry_run)
+		copy_libraries(ctl, client, argument[1]);
 	kv_value_free(&text);
 	return code == KV_OK ? EXIT_DONE : ctl_fail(ctl, code);
 }

@@ -1,0 +1,49 @@
+#!/usr/bin/perl
+#
+# new_shard.t - a shard that is added gets the libraries of functions, and gets no collections if its release is older.
+#
+# Why so: libraries are no keys, so no move copies them. An older release knows neither heads nor parts. If such a move
+# ended, the source would delete collections that nobody has.
+#
+use strict;
+use warnings;
+use Test::More;
+use FindBin;
+use lib "$FindBin::Bin/..";
+use Kvd::Parts;
+use Kvd::Redis;
+use Kvd::Release;
+use Kvd::Shards;
+use Kvd::Test;
+
+sub server { return Kvd::Test->new($_[0])->init(port => keep_port())->start }
+sub add { my ($home, $new) = @_; return $home->kvctl(qw(shard add), $new->name, '127.0.0.1:' . $new->port) }
+
+my ($home, $second) = map { server($_) } qw(home second);
+my $r = Kvd::Redis->new($home->port);
+$r->call(qw(FUNCTION LOAD), "#!lua name=lib\nredis.register_function('f', function() return 7 end)") if has_lua();
+my $added = add($home, $second);
+is("$added->{code} $added->{err}", '0 ', 'a shard is added');
+is(Kvd::Redis->new($second->port)->call(qw(FCALL f 0)), 7, '... and has the libraries') if has_lua();
+
+SKIP: {
+	my ($programs, $why) = release_programs('9151a58');
+	skip $why, 1 if !defined $programs;
+	my $old = do { local $ENV{KVD_BIN} = $programs; server('old') };
+	is(add($home, $old)->{code}, 0, 'a shard of an older release is added');
+	fill($r, $_, "{bar}$_", 200) for @TYPES;
+	fill($r, 'list', '{foo}inline', 3);
+	for my $tag (qw(foo bar)) {
+		my $slot = Kvd::Shards::slot($tag);
+		$home->kvctl(qw(shard move old), "$slot-$slot");
+		poll_until(sub { $home->kvctl(qw(shard moves))->{out} =~ /cannot write/ }, 60, 'the move to be refused');
+		is($r->call('SET', "{$tag}string", 1), 'OK', 'its keys take writes');
+		$home->kvctl(qw(shard cancel));
+		Kvd::Shards::wait_moves($home);
+	}
+	is(contents($r, "{bar}$_"), expected($_, 200), "the $_ is intact") for @TYPES;
+	is(contents($r, '{foo}inline'), expected('list', 3), '... and so is a small list');
+	$old->stop;
+}
+$_->stop for $home, $second;
+done_testing;
