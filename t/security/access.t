@@ -144,6 +144,7 @@ push @{ $redis{rw} }, (map {"$_ q v"} qw(LPUSH RPUSH LPUSHX RPUSHX)), 'LINSERT q
 	'LTRIM q 0 1', 'LPOP q', 'RPOP q', 'LMOVE q q LEFT LEFT', 'RPOPLPUSH q q', 'LMPOP 1 q LEFT', 'ZMPOP 1 none MIN',
 	(map {"$_ none 0.001"} qw(BLPOP BRPOP BZPOPMIN BZPOPMAX)), 'BLMOVE none q LEFT LEFT 0.001',
 	'BRPOPLPUSH none q 0.001', 'BLMPOP 0.001 1 none LEFT', 'BZMPOP 0.001 1 none MIN', 'KVD TRY FIRST BLPOP q 0',
+	'KVD RECALL ' . '0' x 48 . ' BLPOP q 0',
 	'XADD x * f v', 'XDEL x 1', 'XTRIM x MAXLEN 9', 'XSETID x 1', 'XGROUP CREATE x g 0', 'XGROUP SETID x g 0',
 	'XGROUP CREATECONSUMER x g c', 'XREADGROUP GROUP g c STREAMS x >', 'XACK x g 1', 'XCLAIM x g c 0 1',
 	'XAUTOCLAIM x g c 0 0', 'XGROUP DELCONSUMER x g c', 'XGROUP DESTROY x g';

@@ -15,14 +15,19 @@
 #include "resp_answer.h"
 #include "resp_feed.h"
 #include "resp_forward.h"
+#include "resp_receipt.h"
 #include "resp_roster.h"
 
 #define MS_NS UINT64_C(1000000)
 /* So often a waiter tries if it cannot rely on being woken. */
 #define POLL_NS (100 * MS_NS)
+/* A try that was lost without effect is sent at most so many times. */
+#define SENDS_MAX 5
+/* Each request for a receipt waits 10 seconds for a leader. */
+#define RECALLS_MAX 3
 
 typedef struct Waiter {
-	RespRequest request; /* comes first: try_here(). KVD TRY or KVD AWAIT, with the arguments of `inner` */
+	RespRequest request; /* comes first: try_here(). KVD TRY and its like, with the arguments of `inner` */
 	RespRequest inner;   /* the client's command */
 	RespClient *k;
 	bool again; /* the first try is over */
@@ -162,17 +167,81 @@ take_answer(Waiter *w, size_t mark, bool *waits)
 	return fix_arguments(w);
 }
 
+/* Is the answer from `mark` on one that begins so? */
+static bool
+has_answered(const RespClient *k, size_t mark, const char *begin)
+{
+	return slice_has_prefix(answer_since(k, mark), slice_str(begin));
+}
+
+/*
+ * The answer from `mark` on says that a try's outcome is unknown. Replace it with the answer of the receipt, if that can
+ * be had. *not_done: the try has done nothing, and the answer stays.
+ */
+static Status
+recall(Waiter *w, RoutePlace place, const char *ticket, size_t mark, bool *not_done)
+{
+	Buf *out = &w->k->client.out;
+	size_t at = out->len;
+
+	for (int i = 0; i < RECALLS_MAX && (i == 0 || has_answered(w->k, at, "-")); i++) {
+		out->len = w->k->answered = at;
+		KV_TRY(ask(w, place, "RECALL", ticket, NULL));
+	}
+	*not_done = has_answered(w->k, at, RECEIPT_NOT_DONE);
+	if (*not_done || has_answered(w->k, at, "-")) {
+		out->len = at;
+	} else {
+		memmove(out->data + mark, out->data + at, out->len - at);
+		out->len -= at - mark;
+	}
+	w->k->answered = out->len;
+	return ST_OK;
+}
+
+/* Send one try, and append its answer. *lost: it has certainly done nothing, although the answer leaves that open. */
+static Status
+send_try(Waiter *w, bool *lost)
+{
+	RoutePlace place = resp_place(w->k, &w->inner);
+	bool has_ticket = place != ROUTE_HERE && (w->inner.command->flags & RESP_READ) == 0;
+	char ticket[TICKET_SIZE + 1] = "", word[sizeof "AGAIN" + TICKET_SIZE];
+	size_t mark = w->k->client.out.len;
+	uint64_t sent_ns = clock_mono_ns();
+
+	*lost = false;
+	if (has_ticket)
+		KV_TRY(ticket_next(ticket));
+	(void) snprintf(word, sizeof word, "%s%s", w->again ? "AGAIN" : "FIRST", ticket);
+	KV_TRY(ask(w, place, "TRY", word, try_here));
+	if (has_ticket && has_answered(w->k, mark, "-ERR outcome unknown"))
+		KV_TRY(recall(w, place, ticket, mark, lost));
+	*lost &= clock_mono_ns() - sent_ns < RECEIPT_TRUSTED_MS * MS_NS;
+	return ST_OK;
+}
+
+static Status sleep_here(Waiter *w, uint64_t until_ns, unsigned *woken);
+
 static Status
 try_once(Waiter *w, bool *waits)
 {
-	size_t mark = w->k->client.out.len;
+	RespClient *k = w->k;
+	size_t mark = k->client.out.len;
+	unsigned woken;
+	bool lost;
 
-	KV_TRY(ask(w, resp_place(w->k, &w->inner), "TRY", w->again ? "AGAIN" : "FIRST", try_here));
-	if (slice_has_prefix(answer_since(w->k, mark), slice_str("-ERR unknown subcommand"))) {
-		w->k->client.out.len = w->k->answered = mark;
-		KV_TRY(resp_error(w->k,
-						  "ERR the leader has no blocking commands: they can be used once all members run "
-						  "this release"));
+	KV_TRY(send_try(w, &lost));
+	for (int sends = 1; lost && sends < SENDS_MAX; sends++) {
+		k->client.out.len = k->answered = mark;
+		if (!k->called && sleep_here(w, 0, &woken) == ST_CLOSED) /* a client that has gone takes no element */
+			return ST_CLOSED;
+		mark = k->client.out.len;
+		KV_TRY(send_try(w, &lost));
+	}
+	if (has_answered(k, mark, "-ERR unknown subcommand")) {
+		k->client.out.len = k->answered = mark;
+		KV_TRY(resp_error(k, "ERR the leader has no blocking commands: they can be used once all members run "
+							 "this release"));
 	}
 	return take_answer(w, mark, waits);
 }

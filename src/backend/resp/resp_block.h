@@ -32,7 +32,7 @@ KV_CHECK Status resp_timeout_ms(Slice arg, int64_t *ms);
 
 /* ---- resp_cmd_try.c: for resp_block.c */
 
-/* KVD TRY and KVD AWAIT have so many arguments before the command. */
+/* KVD TRY, RECALL and AWAIT have so many arguments before the command. */
 #define RESP_TRY_WORDS 3
 /* KVD AWAIT waits at most so long. */
 #define RESP_AWAIT_MS 1000

@@ -1,5 +1,5 @@
 /*
- * resp_cmd_try.c - the leader's side of blocking commands (resp_block.h): KVD TRY and KVD AWAIT. A backend.
+ * resp_cmd_try.c - the leader's side of blocking commands (resp_block.h): KVD TRY, RECALL and AWAIT. A backend.
  *
  * A try that finds nothing answers "+WAIT timeout keys in_line last_words", which the client never sees.
  */
@@ -11,6 +11,7 @@
 #include "resp_block.h"
 #include "resp_collection.h"
 #include "resp_float.h"
+#include "resp_receipt.h"
 #include "resp_word.h"
 
 #define WAIT_ANSWER "+WAIT"
@@ -18,6 +19,7 @@
 /* Of the try that runs now. */
 static CLIENT_STATE struct {
 	bool runs, again, waits;
+	Slice ticket; /* empty: it has none */
 } current;
 
 /* ---- for the commands */
@@ -114,6 +116,8 @@ resp_try_waits(Slice answer, RespWait *wait)
 static Status
 run_try(RespClient *k, const RespRequest *r)
 {
+	const Buf *out = &k->client.out;
+	size_t mark = out->len;
 	Status st;
 
 	current.waits = false;
@@ -122,7 +126,9 @@ run_try(RespClient *k, const RespRequest *r)
 	current.runs = true;
 	st = r->command->run(k, r);
 	current.runs = false;
-	return st;
+	if (st != ST_OK || current.ticket.len == 0 || txn_writes(k->txn) == 0)
+		return st;
+	return receipt_store(k, current.ticket, slice_of(out->data + mark, out->len - mark));
 }
 
 Status
@@ -137,7 +143,7 @@ resp_try(RespClient *k, const RespRequest *r, bool again, bool *waits)
 	return st;
 }
 
-/* The blocking command in KVD TRY or KVD AWAIT. False: there is none. */
+/* The blocking command in KVD TRY, RECALL or AWAIT. False: there is none. */
 static bool
 find_inner(const RespRequest *r, RespRequest *inner)
 {
@@ -158,12 +164,30 @@ inner_keys(const RespRequest *r)
 static Status
 cmd_kvd_try(RespClient *k, const RespRequest *r)
 {
-	bool again = resp_is_word(r->arg[2], "again"), waits;
+	size_t ticket = r->arg[2].len > TICKET_SIZE ? TICKET_SIZE : 0;
+	Slice word = slice_of(r->arg[2].data, r->arg[2].len - ticket);
+	bool again = resp_is_word(word, "again"), waits;
 	RespRequest inner;
+	Status st;
 
-	if (!find_inner(r, &inner) || (!again && !resp_is_word(r->arg[2], "first")))
+	if (!find_inner(r, &inner) || (!again && !resp_is_word(word, "first")))
 		return resp_error(k, "ERR syntax error");
-	return resp_try(k, &inner, again, &waits);
+	current.ticket = slice_of(word.data + word.len, ticket);
+	st = resp_try(k, &inner, again, &waits);
+	current.ticket = slice_of(NULL, 0);
+	return st;
+}
+
+/* It has no keys for routing, because a receipt stays in the shard that has run the try. */
+static Status
+cmd_kvd_recall(RespClient *k, const RespRequest *r)
+{
+	RespKeys keys = inner_keys(r);
+
+	if (keys.span == 0 || r->arg[2].len != TICKET_SIZE || resp_check_key(*keys.first) != ST_OK)
+		return resp_error(k, "ERR syntax error");
+	KV_TRY(rights_key(resp_internal(k, *keys.first), RIGHTS_OF_KEYS));
+	return receipt_recall(k, r->arg[2], keys);
 }
 
 /* ---- waiting for a node of another shard */
@@ -229,6 +253,8 @@ const RespCommand resp_try_commands[] = {
 	{ "kvd|await", cmd_kvd_await, -5, RESP_ALONE | RESP_NO_MULTI, ACCESS_KEYS, RESP_NO_KEYS, PROTO_PING,
 	  "cluster", "milliseconds command arg [arg ...]",
 	  "Waits until a blocking command would answer, and tells whether it would." },
+	{ "kvd|recall", cmd_kvd_recall, -5, RESP_ATOMIC | RESP_NO_MULTI, ACCESS_KEYS, RESP_NO_KEYS, PROTO_BATCH,
+	  "cluster", "ticket command arg [arg ...]", "Repeats the answer of KVD TRY, or cancels that try." },
 	{ "kvd|try",
 	  cmd_kvd_try,
 	  -5,

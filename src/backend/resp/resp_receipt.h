@@ -1,0 +1,29 @@
+/*
+ * resp_receipt.h - a forwarded pop does not lose its element when the leader's answer is lost.
+ *
+ * The forwarding backend gives each try a *ticket*: its own random id and a serial number. If the try writes, the same
+ * record stores a *receipt* with the answer. After a lost answer the backend asks whoever leads now for that receipt.
+ * If there is none, the question stores one itself, so that a late copy of the try is refused.
+ */
+#ifndef BACKEND_RESP_RECEIPT_H
+#define BACKEND_RESP_RECEIPT_H
+
+#include "resp_commands.h"
+
+/* A ticket is text of this length. */
+#define TICKET_SIZE 48
+/* A receipt is certainly still there so long after its try was sent. */
+#define RECEIPT_TRUSTED_MS 60000
+/* The answer of a receipt whose try has done nothing, and never will. */
+#define RECEIPT_NOT_DONE "+NOTDONE\r\n"
+
+/* Write the next ticket of this process, and a zero byte. */
+KV_CHECK Status ticket_next(char out[TICKET_SIZE + 1]);
+
+/* Both REQUIRE a transaction, and a ticket of TICKET_SIZE bytes. */
+/* Store the answer of a try that has written. If the try is too late, the transaction fails. */
+KV_CHECK Status receipt_store(RespClient *k, Slice ticket, Slice answer);
+/* Append the stored answer, or RECEIPT_NOT_DONE. keys: those of the try. BAD_REQUEST: the answer is not known here. */
+KV_CHECK Status receipt_recall(RespClient *k, Slice ticket, RespKeys keys);
+
+#endif
