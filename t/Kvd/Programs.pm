@@ -17,7 +17,8 @@ then the followers'. With C<KVD_ON_REDIS=1> all three are one redis-server. That
 
 A queue's application takes a role and a port. C<work> runs jobs until it is ended; a job appends its number to the file
 F<done>. C<demo> tries the queue's features, and prints what it saw. C<produce> adds numbered jobs until the file
-F<stop> exists, and prints the number of each that was acknowledged. These files are in C<$ENV{APP_DIR}>.
+F<stop> exists, and prints the number of each that was acknowledged. While the file F<hold> exists, a job of Celery
+or RQ makes the file F<held> and waits. These files are in C<$ENV{APP_DIR}>.
 
 =cut
 
@@ -113,10 +114,10 @@ sub lost_jobs
 	return grep { !$done{$_} } numbers_in('produce.out');
 }
 
-# Options: app; demo (what it prints); works_meanwhile.
+# Options: app; demo (what it prints); unsafe_after_pop.
 #
-# Some queues take a job off its list before they note who has it. They lose it with the answer to that command, on any
-# server. So their worker pauses while the leader is killed.
+# The producer and the worker are connected to followers, and run all the time. Some workers note a job in a second
+# request after its pop, and drop the job if that request fails. So theirs is in the middle of a job at the kill.
 sub try_queue
 {
 	my (%o) = @_;
@@ -124,19 +125,21 @@ sub try_queue
 	my $worker = start_role($o{app}, 'work', $first);
 	is(output_of(@{ $o{app} }, 'demo', $second), $o{demo}, 'a worker runs the jobs of a client at another node')
 		or diag logs();
-	end_role($worker, 'TERM') if !$o{works_meanwhile};
 
 	my $producer = start_role($o{app}, 'produce', $second);
-	wait_for_jobs();
-	if ($cluster) {
-		$cluster->kill9($cluster->wait_leader);
-		$cluster->wait_leader;
+	poll_until(sub { (() = numbers_in('done')) > 0 }, PATIENCE_S, sub { 'the first job' . logs() });
+	if ($o{unsafe_after_pop}) {
+		spew(test_dir() . '/hold', '');
+		poll_until(sub { -e test_dir() . '/held' }, PATIENCE_S, sub { 'a job to be held' . logs() });
 	}
+	wait_for_jobs();
+	$cluster->kill9($cluster->wait_leader) if $cluster;
+	unlink test_dir() . '/hold';
+	$cluster->wait_leader if $cluster;
 	wait_for_jobs();
 	spew(test_dir() . '/stop', '');
 	is(end_role($producer), 0, 'jobs are added before and after the leader is killed') or diag logs();
 
-	$worker = start_role($o{app}, 'work', $first) if !$o{works_meanwhile};
 	ok(eval { poll_until(sub { !lost_jobs() }, PATIENCE_S, 'the jobs') }, 'no acknowledged job is lost')
 		or diag "lost: @{[ lost_jobs() ]}" . logs();
 	end_role($worker, 'TERM');

@@ -15,7 +15,7 @@ use Kvd::Redis;
 plan skip_all => 'kvd was built without Lua' if !has_lua();
 my @app = app(qw(bullmq_app.js bullmq ioredis))
 	or plan skip_all => 'BullMQ is not installed: src/tools/test_deps world';
-try_queue(app => \@app, works_meanwhile => 1, demo => <<'END');
+try_queue(app => \@app, demo => <<'END');
 3
 later
 second try

@@ -13,7 +13,7 @@ use Kvd::Programs;
 
 my @app = app(qw(celery_app.py celery redis))
 	or plan skip_all => 'Celery is not installed: src/tools/test_deps world';
-try_queue(app => \@app, demo => <<'END');
+try_queue(app => \@app, unsafe_after_pop => 1, demo => <<'END');
 3
 later
 20

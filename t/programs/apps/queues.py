@@ -28,6 +28,13 @@ def wait_for(condition):
     raise TimeoutError()
 
 
+def work(number):
+    if os.path.exists(path('hold')):
+        note('held', '')
+        wait_for(lambda: not os.path.exists(path('hold')))
+    note('done', number)
+
+
 def produce(add):
     for number in range(1, 20000):
         if os.path.exists(path('stop')):

@@ -36,7 +36,7 @@ def main(role, port):
     elif role == 'demo':
         demo(queue)
     else:
-        queues.produce(lambda number: queue.enqueue(queues.note, 'done', number))
+        queues.produce(lambda number: queue.enqueue(queues.work, number))
 
 
 if __name__ == '__main__':
