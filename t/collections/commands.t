@@ -44,6 +44,9 @@ my @names = grep { ($wanted->{$_}{group} =~ $GROUPS || /\Asort/) && !/\|help\z/ 
 	sort keys %$wanted;
 cmp_ok(scalar @names, '>', 120, 'Redis names its commands');
 is(join(' ', grep { !$got->{$_} } @names), '', 'none is missing');
+my @others = grep { $wanted->{$_}{group} =~ /\A(?:scripting|generic)\z/ && !/\|help\z/ } sort keys %$wanted;
+is(join(' ', grep { !$got->{$_} } @others), 'migrate object|freq object|idletime object|refcount',
+	'of those for scripts and keys, only the documented ones are');
 
 # Redis puts SORT into the categories of three types. It calls the keys of SORT_RO movable, but names only the first.
 $wanted->{$_}{categories} =~ s/\@(?:list|set|sortedset) ?//g for qw(sort sort_ro);
