@@ -18,7 +18,7 @@ then the followers'. With C<KVD_ON_REDIS=1> all three are one redis-server. That
 A queue's application takes a role and a port. C<work> runs jobs until it is ended; a job appends its number to the file
 F<done>. C<demo> tries the queue's features, and prints what it saw. C<produce> adds numbered jobs until the file
 F<stop> exists, and prints the number of each that was acknowledged. While the file F<hold> exists, a job of Celery
-or RQ makes the file F<held> and waits. These files are in C<$ENV{APP_DIR}>.
+or RQ writes its number to F<held>, and waits. These files are in C<$ENV{APP_DIR}>.
 
 =cut
 
@@ -114,10 +114,11 @@ sub lost_jobs
 	return grep { !$done{$_} } numbers_in('produce.out');
 }
 
-# Options: app; demo (what it prints); unsafe_after_pop.
+# Options: app; demo (what it prints); rests.
 #
 # The producer and the worker are connected to followers, and run all the time. Some workers note a job in a second
-# request after its pop, and drop the job if that request fails. So theirs is in the middle of a job at the kill.
+# request after its pop, and drop the job if that request fails. So a job is held during the kill. `rests` gets a
+# connection and that job's number, and says whether the worker has stopped taking further jobs.
 sub try_queue
 {
 	my (%o) = @_;
@@ -128,9 +129,10 @@ sub try_queue
 
 	my $producer = start_role($o{app}, 'produce', $second);
 	poll_until(sub { (() = numbers_in('done')) > 0 }, PATIENCE_S, sub { 'the first job' . logs() });
-	if ($o{unsafe_after_pop}) {
+	if ($o{rests}) {
+		my $c = Kvd::Redis->new($first);
 		spew(test_dir() . '/hold', '');
-		poll_until(sub { -e test_dir() . '/held' }, PATIENCE_S, sub { 'a job to be held' . logs() });
+		poll_until(sub { grep { $o{rests}->($c, $_) } numbers_in('held') }, PATIENCE_S, sub { 'a held job' . logs() });
 	}
 	wait_for_jobs();
 	$cluster->kill9($cluster->wait_leader) if $cluster;

@@ -13,7 +13,15 @@ use Kvd::Programs;
 
 my @app = app(qw(celery_app.py celery redis))
 	or plan skip_all => 'Celery is not installed: src/tools/test_deps world';
-try_queue(app => \@app, unsafe_after_pop => 1, demo => <<'END');
+
+# The worker fetches four jobs ahead.
+sub rests
+{
+	my ($c, $held) = @_;
+	return 4 == grep { /"argsrepr": "\((\d+),/ && $1 > $held } @{ $c->call(qw(HVALS unacked)) };
+}
+
+try_queue(app => \@app, rests => \&rests, demo => <<'END');
 3
 later
 20

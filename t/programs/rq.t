@@ -13,7 +13,7 @@ use Kvd::Programs;
 
 my @app = app(qw(rq_app.py rq))
 	or plan skip_all => 'RQ is not installed: src/tools/test_deps world';
-try_queue(app => \@app, unsafe_after_pop => 1, demo => <<'END');
+try_queue(app => \@app, rests => sub {1}, demo => <<'END');
 3 3
 later
 second try

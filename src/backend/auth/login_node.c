@@ -77,8 +77,8 @@ take_credential(Slice *name)
 }
 
 /*
- * A node without the secret is an anonymous client. It may name a user all the same, because that only takes permissions
- * away: it gets those of the user, as long as it needs no login. Its word about the client's address does not count.
+ * A node without the secret is an anonymous client. It may still name a user, because that only takes permissions
+ * away: it gets those of the user, as long as it needs no login. The address that it names is ignored.
  */
 static void
 restrict_to(const Identity *client)

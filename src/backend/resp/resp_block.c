@@ -175,8 +175,8 @@ has_answered(const RespClient *k, size_t mark, const char *begin)
 }
 
 /*
- * The answer from `mark` on says that a try's outcome is unknown. Replace it with the answer of the receipt, if that can
- * be had. *not_done: the try has done nothing, and the answer stays.
+ * The answer from `mark` on says that a try's outcome is unknown. Replace it with the answer of the receipt, if there
+ * is one. *not_done: the try has done nothing, and the answer stays.
  */
 static Status
 recall(Waiter *w, RoutePlace place, const char *ticket, size_t mark, bool *not_done)

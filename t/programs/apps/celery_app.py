@@ -5,7 +5,6 @@ import queues
 
 role, port = sys.argv[1:]
 app = Celery('app', broker=f'redis://127.0.0.1:{port}', backend=f'redis://127.0.0.1:{port}')
-app.conf.update(task_acks_late=True, worker_prefetch_multiplier=1)  # no pop while a job is held
 work = app.task(queues.work, name='work', ignore_result=True)
 fail_once = app.task(name='fail_once', autoretry_for=[ValueError], default_retry_delay=0.1)(queues.fail_once)
 

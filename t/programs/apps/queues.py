@@ -30,7 +30,7 @@ def wait_for(condition):
 
 def work(number):
     if os.path.exists(path('hold')):
-        note('held', '')
+        note('held', number)
         wait_for(lambda: not os.path.exists(path('hold')))
     note('done', number)
 
