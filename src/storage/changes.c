@@ -7,6 +7,7 @@
 #include <stdlib.h>
 
 #include "changes_internal.h"
+#include "history_internal.h"
 #include "port/clock.h"
 
 #define PAGE_NS UINT64_C(50000000)
@@ -19,6 +20,8 @@ Status
 changes_open(const FeedOptions *o, Feed **out)
 {
 	Feed *f = calloc(1, sizeof *f);
+	Lsn kept = history_kept().at;
+	FeedOptions own = *o;
 	Status st;
 
 	if (f == NULL)
@@ -26,10 +29,13 @@ changes_open(const FeedOptions *o, Feed **out)
 	f->flags = o->flags;
 	f->shards = o->shards;
 	f->page_bytes = o->page_bytes;
-	f->cursor = o->cursor != 0 ? o->cursor : shard_version(kvstore_applied());
+	if (o->cursor < kept && o->cursor < o->needed)
+		own.cursor = kept < o->needed ? kept : o->needed;
+	f->cursor = own.cursor != 0 ? own.cursor : shard_version(kvstore_applied());
+	f->needed = o->needed;
 	f->initial = (o->flags & FEED_INITIAL) != 0;
 	f->expiry.bytes_max = o->deadline_bytes;
-	st = pieces_open(&f->pieces, o);
+	st = pieces_open(&f->pieces, &own);
 	if (st != ST_OK) {
 		changes_close(f);
 		return st;
@@ -428,7 +434,7 @@ advance(Feed *f, Lsn until, bool (*skip)(Lsn *position))
 		return ST_OK;
 	if (!jumps)
 		from = p->record;
-	KV_TRY(history_begin_read(&s, &from));
+	KV_TRY(history_begin_read_before(&s, &from, f->needed));
 	st = read_page(f, &s, from, jumps, until, &left);
 	history_end_read();
 	if (st == ST_BUSY && f->page_over)

@@ -189,6 +189,7 @@ struct Feed {
 	FeedShards shards;
 	size_t page_bytes;
 	uint64_t cursor; /* as it was opened. It counts for keys and channels that belong to no piece */
+	Lsn needed;      /* FeedOptions.needed */
 	WatchedSet watched;
 	Pieces pieces;
 	Expiry expiry;

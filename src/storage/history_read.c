@@ -67,7 +67,7 @@ hold_from_floor(void)
 
 /* Pin, take the superversion, hold the log, and only then check the floor (rule H3). */
 Status
-history_begin_read(Snapshot *s, Lsn *cursor)
+history_begin_read_before(Snapshot *s, Lsn *cursor, Lsn needed)
 {
 	Lsn first = wal_first_lsn(&kvs->control), floor;
 	bool from_floor = *cursor == HISTORY_FROM_FLOOR, has_log;
@@ -87,10 +87,16 @@ history_begin_read(Snapshot *s, Lsn *cursor)
 	}
 	if (from_floor)
 		*cursor = floor < s->at ? floor : s->at;
-	if (has_log && *cursor >= floor)
+	if (has_log && (*cursor >= floor || (needed >= floor && *cursor >= history_kept().at)))
 		return ST_OK;
 	history_end_read();
 	return history_too_old();
+}
+
+Status
+history_begin_read(Snapshot *s, Lsn *cursor)
+{
+	return history_begin_read_before(s, cursor, 0);
 }
 
 Status

@@ -60,26 +60,15 @@ link_watcher(Pass *p, Watcher *w)
 	p->last = w;
 }
 
-static uint64_t
-first_cursor(const Watcher *w, Lsn applied)
-{
-	uint64_t floor = watch_floor(), earliest = earliest_write(w->next);
-
-	if (w->next >= applied)
-		return applied;
-	if (w->next < floor)
-		return w->next;
-	return earliest > floor ? earliest : floor;
-}
-
 /* `p` is all zero. The stream owns it from here on, also after a failure. */
 static Status
 open_pass(WatchState *s, const Watcher *w, Lsn applied, Pass *p)
 {
 	WatchOptions o = { .flags = FEED_EXPAND | (w->prev_kv ? FEED_PREVIOUS : 0),
-					   .cursor = first_cursor(w, applied),
+					   .cursor = w->next < applied ? earliest_write(w->next) : applied,
 					   .shards = WATCH_WHOLE,
-					   .future = true };
+					   .future = true,
+					   .needed = w->next < applied ? w->next : 0 };
 	Pass **end = &s->passes;
 
 	p->prev_kv = w->prev_kv;

@@ -157,7 +157,8 @@ watch_open(const WatchOptions *o, Watch **out)
 						 .npieces = o->npieces,
 						 .page_bytes = o->page_bytes != 0 ? o->page_bytes : PROTO_PAGE_DEFAULT,
 						 .deadline_bytes = (size_t) config.watch_memory,
-						 .shards = (FeedShards) o->shards };
+						 .shards = (FeedShards) o->shards,
+						 .needed = o->needed };
 	Watch *w;
 	Status st;
 

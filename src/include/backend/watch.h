@@ -55,6 +55,7 @@ typedef struct WatchOptions {
 	WatchRights rights;
 	bool
 		future; /* a leader waits for a cursor that it has not reached, as a follower does. Else BAD_REQUEST */
+	uint64_t needed; /* as in FeedOptions */
 } WatchOptions;
 
 /* REQUIRES no read. BUSY: the cluster does not keep history yet. BAD_REQUEST, OUT_OF_MEMORY. */

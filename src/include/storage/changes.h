@@ -128,6 +128,11 @@ typedef struct FeedOptions {
 	size_t page_bytes;
 	size_t deadline_bytes; /* memory for the next deadlines */
 	FeedShards shards;
+	/*
+	 * Not 0, without shards: the reader needs only the changes from this version on. The feed begins before it, at
+	 * `cursor`, as far as the node has that log, even if COMPACT has passed it. So the write with this version is whole.
+	 */
+	uint64_t needed;
 } FeedOptions;
 
 /* BAD_REQUEST: the pieces are not in order. OUT_OF_MEMORY. */
