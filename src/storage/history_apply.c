@@ -251,34 +251,42 @@ history_insert_beginning(uint32_t generation, Lsn *end)
 	return st;
 }
 
-static Status
-compact_outcome(Lsn version)
+Status
+history_encode_compact(Buf *body, Lsn below)
 {
-	Snapshot s;
-	Status st;
+	uint8_t value[COMPACTED_SIZE];
+	Op op = { .kind = OP_HISTORY, .key = compacted_key(), .value = slice_of(value, sizeof value) };
 
-	kvstore_begin_own_read(&s);
-	st = kvstore_took_effect(compacted_key(), version);
-	kvstore_end_read();
+	put_u64(value, below);
+	return op_encode(body, &op);
+}
+
+Status
+history_compact_outcome(Lsn version)
+{
+	Status st = kvstore_took_effect(compacted_key(), version);
+
 	return st == ST_NOT_FOUND ? ST_SNAPSHOT_GONE : st;
 }
 
 Status
 history_compact(uint32_t generation, Lsn below, int timeout_ms)
 {
-	uint8_t value[COMPACTED_SIZE];
-	Op op = { .kind = OP_HISTORY, .key = compacted_key(), .value = slice_of(value, sizeof value) };
 	Buf body = { 0 };
 	Lsn version;
+	Snapshot s;
 	Status st;
 
-	put_u64(value, below);
-	KV_TRY(op_encode(&body, &op));
+	KV_TRY(history_encode_compact(&body, below));
 	kvstore_hold();
 	st = kvstore_write_urgent(generation, &body, 1, timeout_ms, &version);
 	buf_free(&body);
-	if (st == ST_OK)
-		return compact_outcome(version);
-	kvstore_release();
+	if (st != ST_OK) {
+		kvstore_release();
+		return st;
+	}
+	kvstore_begin_own_read(&s);
+	st = history_compact_outcome(version);
+	kvstore_end_read();
 	return st;
 }

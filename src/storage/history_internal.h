@@ -43,7 +43,7 @@ LogPoint history_kept(void);
 /* Compaction worker; before it runs, the process that opens or applies. */
 void history_set_kept(LogPoint from);
 
-/* As history_begin_read(), but only `needed` has to be at or above the floor. *cursor has to be in the log that is kept. */
+/* As history_begin_read(), but only `needed` has to reach the floor. *cursor has to be in the log that is kept. */
 KV_CHECK Status history_begin_read_before(Snapshot *s, Lsn *cursor, Lsn needed);
 
 /* ---- history_read.c. REQUIRES history_begin_read(), or a read of the compaction worker. */

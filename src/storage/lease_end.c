@@ -246,6 +246,18 @@ lease_end(uint32_t generation, const uint64_t *ids, size_t n, int timeout_ms, Le
 	return ST_OK;
 }
 
+Status
+lease_end_record(uint64_t id, Buf *body, uint32_t *count)
+{
+	Record r = { 0 };
+	size_t done;
+	Status st = add_leases(&r, &id, 1, &done);
+
+	*body = r.body;
+	*count = r.has.ops;
+	return st;
+}
+
 /* ---- the sweep */
 
 /* Each deletion is a group by itself: a put that brings the key back to the lease writes the index key again. */

@@ -258,7 +258,7 @@ sub on_frame
 	$self->on_headers($stream, $payload) if $type == HEADERS;
 	$self->on_settings(unpack '(nN)*', $payload) if $type == SETTINGS && !$flags;
 	$stream->{reset} = unpack 'N', $payload if $type == RST_STREAM && !$stream->{ended};
-	$stream->{ended} = 1 if $type == RST_STREAM || ($type == HEADERS && $flags & END_STREAM);
+	$stream->{ended} ||= ++$self->{ends} if $type == RST_STREAM || ($type == HEADERS && $flags & END_STREAM);
 	$self->{may_send}{$id} += unpack 'N', $payload if $type == WINDOW_UPDATE;
 	$self->{pongs}++ if $type == PING;
 	$self->{goaway} = [ unpack 'NNa*', $payload ] if $type == GOAWAY;
@@ -290,6 +290,14 @@ sub wait_for
 }
 
 sub has_ended { my ($self, $id) = @_; return $self->{stream}{$id}{ended} }
+# Wait for these streams; returns their places in the arguments, in the order in which they have ended.
+sub order_of
+{
+	my ($self, @ids) = @_;
+	$self->wait_for(sub { !grep { !$self->has_ended($_) } @ids });
+	return join ' ', sort { $self->has_ended($ids[$a]) <=> $self->has_ended($ids[$b]) } 0 .. $#ids;
+}
+
 sub closed { return $_[0]->wait_for(sub {0})->{closed} }
 sub goaway { return $_[0]{goaway} }
 

@@ -98,6 +98,15 @@ $w = $e->watch(key => 'leased');
 is($e->call('lease/timetolive', { ID => $lease })->{grantedTTL}, 2, 'a lease lasts two seconds at least');
 my $revision = $e->put('leased', 1, lease => $lease);
 
+$e->grant(600, ID => 0xf);
+$e->put('reused', 1, lease => 0xf);
+my $reuse = Kvd::H2->new($node->port);
+my $revocation = $reuse->start('/etcdserverpb.Lease/LeaseRevoke', pb(1 => \0xf));
+poll_until(sub { $reuse->call(GRANT, pb(1 => \900, 2 => \0xf))->{status} == 0 }, 30, 'the id to be free');
+is_deeply([ $reuse->finish($revocation)->{status}, $e->get('reused'),
+	$e->must('lease/timetolive', { ID => 0xf })->{grantedTTL} ],
+	[ 0, undef, 900 ], 'the id of a lease that is being revoked is granted again, without its keys');
+
 # --- large requests ---------------------------------------------------------------------------------
 $e->put_all(map { (sprintf('big/%04d', $_) => 'v' x 100) } 1 .. 6000);
 my $all = $e->watch(prefix('big/'), prev_kv => \1);
@@ -118,6 +127,8 @@ $txn = { success => [ { request_txn => $txn } ] } for 1 .. 31;
 is(failure('kv/txn', $txn), '0 ', 'transactions are nested 32 deep');
 is(failure('kv/txn', { success => [ { request_txn => $txn } ] }), '3 etcdserver: too many operations in txn request',
 	'... but no deeper');
+is(Kvd::H2->new($node->port)->call(TXN, pb(2 => pb(1 => range_request('k'))) x 65_537)->{message},
+	'etcdserver: too many operations in txn request', 'a transaction has at most 65,536 operations');
 is(failure('kv/put', { key => 'k' x 65_537 }), '3 etcdserver: request is too large', 'a key is at most 64 KiB long');
 is(failure('kv/range', { key => 'k', sort_order => 7 }), '3 etcdserver: invalid sort option',
 	'an unknown order is refused');
@@ -164,6 +175,19 @@ is_deeply([ @{ $messages[2] }{qw(watch_id compact_revision)} ], [ undef, $puts[1
 	'a watch below a compaction is cancelled');
 is(join(' ', map { $_->{prev_kv}{value} } @{ $messages[3]{events} }), '1 2',
 	'... and another of the stream goes on, from the compaction on');
+
+# The second write takes several pages of the log.
+for my $size (1, 400_000) {
+	$redis->call('MSET', map { ("inside/$_" => 'v' x $size) } 1 .. 6);
+	my $marker = $e->put('inside/marker', 1);
+	my @inside = map { $_->{mod_revision} } @{ $e->range(prefix('inside/'), keys_only => \1)->{kvs} };
+	$e->must('kv/compaction', { revision => $inside[1] });
+	is(kinds($e->watch(prefix('inside/'), start_revision => $inside[ $_ - 1 ])->events_until($marker)),
+		join(' ', map {"PUT:inside/$_"} $_ .. 6, 'marker'), 'a compaction inside an MSET loses no event of a later key')
+		for 2, 5;
+	is($e->watch(prefix('inside/'), start_revision => $inside[0])->next->{compact_revision}, $inside[1],
+		'... and a watch from an earlier key is cancelled');
+}
 
 $w = $e->watch(prefix('parts/'), fragment => \1);
 $e->put_all(map { ("parts/$_" => 'v' x 400_000) } 1 .. 5);
@@ -246,5 +270,8 @@ is(failure('maintenance/transfer-leadership', { targetID => 5 }), '9 etcdserver:
 	'a node that is no member cannot lead');
 my %advice = ('maintenance/snapshot' => 'backup', 'cluster/member/add' => 'cluster add', 'auth/user/add' => 'user add');
 like(failure($_), qr/\A12 .*"kvctl $advice{$_}"/, "$_ is refused with advice") for sort keys %advice;
+my @refused = slurp("$FindBin::Bin/../../src/backend/etcd/service.c") =~ /\{ REFUSED\(\w+, "\w+", "([^"]+)"/g;
+is(join(' ', grep { failure($_) !~ /\A12 .*"kvctl \w/ } @refused), '',
+	'so are all ' . @refused . ' calls of that kind');
 is($node->stop, 0, 'the node stops');
 done_testing;

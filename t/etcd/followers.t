@@ -14,6 +14,7 @@ use Kvd::Test;
 use Kvd::Cluster;
 use Kvd::Etcd;
 use Kvd::H2;
+use Time::HiRes ();
 
 my $secret = test_dir() . '/secret';
 run_command(kvd_bin('kvd'), '--make-secret', $secret)->{code} == 0 or die "cannot make $secret\n";
@@ -99,6 +100,22 @@ subtest 'the lead is handed over' => sub {
 	($leader, $other) = ($other, $leader);
 };
 
+subtest 'MoveLeader delays no other call' => sub {
+	$cluster->wait_settled;
+	my ($id, $at_leader) = (field(Kvd::H2->new($other->port)->must(STATUS, ''), 1, 2), Kvd::H2->new($leader->port));
+	$at_leader->ping;
+	$cluster->stop($other);
+	my $move = $at_leader->start('/etcdserverpb.Maintenance/MoveLeader', pb(1 => \$id));
+	ok($at_leader->get('k', 7 => \1) && !$at_leader->has_ended($move),
+		'a read is answered while the target stands still');
+	$cluster->cont($other);
+	is(outcome($at_leader->finish($move)), 0, 'the call succeeds afterwards');
+	is($cluster->wait_leader->name, $other->name, 'the target leads');
+	($leader, $other) = ($other, $leader);
+	$cluster->wait_settled;
+	$c->put('moved', 1);
+};
+
 subtest 'the leader is killed' => sub {
 	my $watch = $c->watch(watch_request('held'));
 	$cluster->slow_disk($_, 1500) for $cluster->nodes;
@@ -138,6 +155,25 @@ subtest 'no leader is left' => sub {
 	is($c->get('k'), 'json', 'the connection serves again');
 };
 
+# An attempt to connect lasts a second. A busy machine may need that long for a read, so there are several tries.
+subtest 'connecting to the leader delays no other call' => sub {
+	my ($during, %outcomes);
+	for (1 .. 5) {
+		my ($silent, $node) = ($cluster->wait_leader, $cluster->followers);
+		my $fresh = Kvd::H2->new($node->port);
+		$fresh->ping;
+		$cluster->stop($silent);
+		my ($began, $read) = (Time::HiRes::time(), $fresh->start(RANGE, range_request('k')));
+		$during = $fresh->ping && $fresh->get('k', 7 => \1) && !$fresh->has_ended($read)
+			&& Time::HiRes::time() - $began < 1;
+		$cluster->cont($silent);
+		$outcomes{ outcome($fresh->finish($read)) }++;
+		last if $during;
+	}
+	ok($during, 'a PING and a local read are answered during the attempt');
+	is(join(', ', keys %outcomes), 0, 'the call that needs the leader is answered afterwards');
+};
+
 subtest 'users' => sub {
 	($leader, my $node) = ($cluster->wait_leader, $cluster->followers);
 	my $admin = sub { run_command(kvd_bin('kvctl'), '-D', $leader->dir, @_)->{out} =~ s/\n\z//r };
@@ -155,6 +191,20 @@ subtest 'users' => sub {
 			'each call on one connection has its own user');
 		is(field($c->must(RANGE, range_request('ann/', 2 => 'ann0'), fields => $as{ann}), 4), 1, '... also a range');
 	}
+	for my $wrong ([ 16, RANGE, range_request('ann/k'), fields => [ token => $as{bob}[1] =~ s/bob/ann/r ] ],
+		[ 3, AUTHENTICATE, pb(1 => 'bob', 2 => 'wrong') ])
+	{
+		my ($code, @call) = @$wrong;
+		$c->must(RANGE, range_request('ann/k'), fields => $as{ann});
+		my @ids = ($c->start(@call), $c->start(AUTHENTICATE, pb(1 => 'bob', 2 => $password{bob})),
+			$c->start(RANGE, range_request('ann/k', 7 => \1), fields => $as{ann}));
+		is($c->order_of(@ids), '2 0 1', 'a failed login delays its own answer and the next login, but no other call');
+		is(join(' ', map { $c->finish($_)->{status} } @ids), "$code 0 0", '... and each has its own outcome');
+	}
+	$c->cancel($c->start(RANGE, range_request('bob/k'), fields => [ token => 'wrong' ]));
+	my @after = map { $c->start(RANGE, range_request("$_/k", 7 => \1), fields => $as{$_}) } qw(bob ann);
+	is($c->order_of(@after), '1 0', 'the delay lasts although that call is cancelled, also for the check of a token');
+	is(join(' ', map { $c->finish($_)->{status} } @after), '0 0', '... which succeeds afterwards');
 	$c = Kvd::H2->new($node->port);
 	my @ids = map { $c->start(RANGE, undef, open => 1) } 1 .. 101;
 	is($c->finish($ids[-1])->{reset}, 7, 'without a login a client has 100 streams');

@@ -83,6 +83,15 @@ subtest 'many streams' => sub {
 	is($c->get('k'), 'v', 'another one is served once there is room');
 };
 
+subtest 'many watches' => sub {
+	my $c = connection();
+	my $id = $c->start(WATCH, undef, open => 1);
+	$c->send_bytes($id, pack('C N/a*', 0, watch_request('k')) x 65_537);
+	$c->message($id) for 1 .. 65_536;
+	like(field($c->message($id), 6), qr/at most 65536 watches/, 'watch 65,537 is refused');
+	is($c->get('k'), 'v', 'the connection goes on');
+};
+
 my $block = Kvd::H2::block(RANGE);
 for my $case (
 	[ 'a frame of more than 16 KB', 6, [ 0, 0, 1, 'x' x 16_385 ] ],

@@ -113,6 +113,37 @@ subtest 'the disk stalls' => sub {
 	ok(wait_streams(0), 'no call is left');
 };
 
+subtest 'the rare writes wait for the disk alone, too' => sub {
+	my ($holder, $waiter, $revoked, $forsaken) = map { field($c->must(GRANT, pb(1 => \600)), 2) } 1 .. 4;
+	my $held = field($c->must(LOCK, pb(1 => 'gate', 2 => \$holder)), 2);
+	my $given_up = $c->start(LOCK, pb(1 => 'gate', 2 => \$waiter));
+	my $count = sub { field($c->must(RANGE, range_request("$_[0]/", 2 => "$_[0]0")), 4) // 0 };
+	poll_until(sub { $count->('gate') == 2 }, 60, 'the second key of the lock');
+	$c->put('revoked/k', 'v', 3 => \$revoked);
+	my $revision = $c->put('forsaken/k', 'v', 3 => \$forsaken);
+	slow_syncs(2000);
+	my %call = (
+		'a revocation' => $c->start('/etcdserverpb.Lease/LeaseRevoke', pb(1 => \$revoked)),
+		'a compaction' => $c->start('/etcdserverpb.KV/Compact', pb(1 => \$revision)),
+		'a lock without a lease' => $c->start(LOCK, pb(1 => 'hatch')),
+	);
+	my $cancelled = $c->start('/etcdserverpb.Lease/LeaseRevoke', pb(1 => \$forsaken));
+	$c->get('ready');
+	$c->cancel($_) for $given_up, $cancelled;
+	my $again = $c->start(LOCK, pb(1 => 'gate', 2 => \$waiter));
+	ok($c->ping, 'a PING is answered');
+	is($c->get('revoked/k'), 'v', 'so are reads');
+	ok(!$c->has_ended($call{$_}), "... before $_") for sort keys %call;
+	slow_syncs(0);
+	is($c->finish($call{$_})->{status}, 0, "$_ succeeds afterwards") for sort keys %call;
+	is($count->('revoked'), 0, 'the key of the lease is gone by then');
+	ok(poll_until(sub { $count->('forsaken') == 0 }, 60, 'the reaper'),
+		'... and later also if the client has given up');
+	$c->must('/v3lockpb.Lock/Unlock', pb(1 => $held));
+	is($c->finish($again)->{status} . ' ' . $count->('gate'), '0 1',
+		'a waiter that gives up and comes back at once gets the lock, and keeps its key');
+};
+
 subtest 'a stream that is not read' => sub {
 	my $value = 'x' x 30_000;
 	my ($unread, $read) = map { $c->watch(watch_request('big', 2 => 'bih'), unread => $_) } 1, 0;
@@ -157,6 +188,33 @@ subtest 'a long read keeps its snapshot' => sub {
 	my @pairs = pairs_of($reply);
 	is(scalar @pairs, 30_000, 'it has all keys');
 	is($pairs[-1]{value}, revision($reply) < revision($written) ? 'old' : 'new', '... as of its revision');
+};
+
+subtest 'a long transaction' => sub {
+	my ($revision, @long) = (revision($c->must(RANGE, range_request('ready'))), 'long', 2 => 'lonh');
+	my $all_are = sub { pb(1 => pb(2 => \3, 3 => 'long', 7 => 'old', 64 => $_[0])) }; # value = 'old'
+	my $mark = sub { pb(2 => pb(2 => put_request('marked', $_[0]))) };
+	my %request = (
+		'a compare that holds' => [ 1, $all_are->('long55') x 4 . $mark->('held') ],
+		'a compare that fails at its last key' => [ 0, $all_are->('long55') x 3 . $all_are->('lonh')
+			. $mark->('failed') ],
+		'a read of the past' => [ 1, pb(2 => pb(1 => range_request(@long, 4 => \$revision, 9 => \1))) x 4 ],
+	);
+	for my $name (sort keys %request) {
+		my ($succeeds, $request) = @{ $request{$name} };
+		my @ids = ($c->start(TXN, $request), $c->start(RANGE, range_request('ready')));
+		is($c->order_of(@ids), '1 0', "a short read overtakes $name");
+		my ($reply) = map { $c->finish($_)->{messages}[0] } @ids;
+		is(field($reply, 2) // 0, $succeeds, '... which has its outcome');
+		is(join(' ', map { field($_, 1, 4) } @{ fields_of($reply)->{3} }),
+			join(' ', (30_000) x 4), '... and all keys')
+			if $name =~ /past/;
+	}
+	is($c->get('marked'), 'held', 'only the first one has written');
+	my $txn = $c->start(TXN, $all_are->('long55') x 4 . $mark->('raced'));
+	my $changed = $c->put('long00001', 'new');
+	my $reply = $c->finish($txn)->{messages}[0];
+	ok(!field($reply, 2) || revision($reply) < $changed, 'a change of a key that was compared already is noticed');
 };
 
 subtest 'renewals on one stream' => sub {

@@ -174,7 +174,7 @@ subtest 'several shards' => sub {
 	my $shards = Kvd::Shards->new(2)->start;
 	my $c = Kvd::H2->new($shards->node('a')->port);
 	like(join(' ', @{ $c->call(@$_) }{qw(status message)}),
-		qr/^9 .*only without shards.*permanent/, "$_->[0] is refused")
+		qr/^9 .*only without shards.*permanent.*leases/, "$_->[0] is refused")
 		for [ PUT, put_request('k', 'v') ], [ RANGE, range_request('k') ], [ WATCH, watch_request('k') ];
 	is(ask($shards->node('b')->port, POST => '/v3/kv/range', body => '{"key":"aw=="}')->{code}, 412,
 		'... also at the gateway');

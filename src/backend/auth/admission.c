@@ -390,6 +390,21 @@ login_take_turn(void)
 	return st == ST_TOO_MANY_CONNECTIONS ? logged(st) : st;
 }
 
+bool
+login_try_turn(void)
+{
+	uint64_t from = login_address_hash(), now = clock_mono_ns();
+
+	atomic_store(&my()->attempt_ns, now);
+	atomic_store(&my()->attempt, from);
+	if (naps_before_turn(from, now) > 0) {
+		login_end_turn();
+		return false;
+	}
+	atomic_store(&my()->checking, true);
+	return true;
+}
+
 void
 login_end_turn(void)
 {

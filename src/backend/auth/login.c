@@ -33,6 +33,52 @@ credential_of(const char *user, const ScramKeys *keys)
 	return strcmp(user, USER_HOUSE) == 0 ? (Credential){ .kind = LOGIN_HOUSE } : credential_of_password(keys);
 }
 
+/* ---- turns, and the delay after a failure */
+
+static CLIENT_STATE bool is_sleepless;
+static CLIENT_STATE uint64_t delayed_until_ns; /* a failed login keeps its turn until then; 0: none does */
+
+void
+login_set_sleepless(bool sleepless)
+{
+	is_sleepless = sleepless;
+}
+
+uint64_t
+login_delayed_until(void)
+{
+	if (delayed_until_ns != 0 &&
+		(child_stop || access_number() == 0 || clock_mono_ns() >= delayed_until_ns)) {
+		delayed_until_ns = 0;
+		login_end_turn();
+	}
+	return delayed_until_ns;
+}
+
+void
+login_sleep_out_delay(void)
+{
+	while (login_delayed_until() != 0)
+		procslot_sleep_until(procslot_prepare_sleep(), delayed_until_ns);
+}
+
+static Status
+take_turn(void)
+{
+	if (!is_sleepless)
+		return login_take_turn();
+	if (login_delayed_until() == 0 && login_try_turn())
+		return ST_OK;
+	return status_fail(ST_BUSY, "other logins are being checked");
+}
+
+static void
+end_turn(void)
+{
+	if (delayed_until_ns == 0)
+		login_end_turn();
+}
+
 /*
  * The answer comes later with each failure, unless there is nobody whose password could be found out. since_ns: when
  * the request came, so that what it cost does not show.
@@ -40,10 +86,9 @@ credential_of(const char *user, const ScramKeys *keys)
 static Status
 fail(const char *user, uint64_t since_ns)
 {
-	uint64_t until = since_ns + NS_PER_MS * (uint64_t) login_penalty_ms(user);
-
-	while (!child_stop && access_number() != 0 && clock_mono_ns() < until)
-		procslot_sleep_until(procslot_prepare_sleep(), until);
+	delayed_until_ns = since_ns + NS_PER_MS * (uint64_t) login_penalty_ms(user);
+	if (!is_sleepless)
+		login_sleep_out_delay();
 	audit_login(user, ST_LOGIN_FAILED);
 	return status_fail(ST_LOGIN_FAILED, "wrong user or password, or this user may not log in from here");
 }
@@ -100,7 +145,7 @@ login_finish(Slice text, Buf *out)
 	memcpy(user, scram.user, sizeof user);
 	if (user[0] == '\0')
 		return status_fail(ST_BAD_REQUEST, "a login begins with its first step");
-	KV_TRY(login_take_turn());
+	KV_TRY(take_turn());
 	now = clock_mono_ns();
 	st = scram_server_finish(&scram, text, scram_user.keys, scram_user.n, out);
 	credential = credential_of(user, &scram_user.keys[scram.matched]);
@@ -109,7 +154,7 @@ login_finish(Slice text, Buf *out)
 		st = fail(user, now);
 	else if (st == ST_OK)
 		st = admit(user, credential, now);
-	login_end_turn();
+	end_turn();
 	if (st != ST_OK)
 		out->len = at; /* our proof is only for who comes in */
 	return st;
@@ -197,9 +242,9 @@ login_password(Slice user, Slice password)
 	Status st;
 
 	identity_reset();
-	KV_TRY(login_take_turn());
+	KV_TRY(take_turn());
 	st = check_password(user, password);
-	login_end_turn();
+	end_turn();
 	return st;
 }
 
@@ -247,9 +292,9 @@ login_token(Slice token)
 	Status st;
 
 	identity_reset();
-	KV_TRY(login_take_turn());
+	KV_TRY(take_turn());
 	st = check_token(token);
-	login_end_turn();
+	end_turn();
 	return st;
 }
 
@@ -351,9 +396,9 @@ login_ticket(Slice ticket)
 	if (login_stands(ticket))
 		return ST_OK;
 	identity_reset();
-	KV_TRY(login_take_turn());
+	KV_TRY(take_turn());
 	st = check_ticket(name, ticket);
-	login_end_turn();
+	end_turn();
 	if (st == ST_OK)
 		login_keep(ticket);
 	return st;

@@ -28,6 +28,8 @@ void admission_shmem_init(void *mem, int slots);
  * keeps its turn while its answer is delayed: that bounds how fast anybody can guess. TOO_MANY_CONNECTIONS.
  */
 KV_CHECK Status login_take_turn(void);
+/* The same without waiting. False: not now. */
+bool login_try_turn(void);
 void login_end_turn(void);
 
 #endif

@@ -117,7 +117,8 @@ login_was_readable(const Conn *c)
 		return;
 	net_peer_name(c->fd, peer, sizeof peer);
 	elog(LOG_LEVEL_WARNING,
-		 "the Redis client %s has sent the password of user %s without encryption: whoever can read the "
+		 "the Redis or etcd client %s has sent the password of user %s without encryption: whoever can read "
+		 "the "
 		 "packets knows it now. Let such clients use TLS (setting tls), give them new passwords, then set "
 		 "tls = require, which refuses others (doc/security.md). Logged once a day",
 		 peer, identity()->user);

@@ -7,6 +7,7 @@
 #include <stddef.h>
 
 #include "backend/calls.h"
+#include "backend/relay.h"
 
 #define MS_NS UINT64_C(1000000)
 #define PATIENCE_NS (CALL_PATIENCE_MS * MS_NS)
@@ -76,7 +77,9 @@ typedef struct Task {
 	char *texts; /* of the result */
 
 	Buf token;
-	Identity *who; /* the token's user; NULL: the connection's */
+	Identity *who;        /* the token's user; NULL: the connection's */
+	bool token_unchecked; /* the check has had to wait, and comes before its first step */
+	bool awaits_login;    /* it is held for its turn to log in */
 
 	uint64_t deadline_ns; /* the client's; 0: none */
 	uint64_t
@@ -103,6 +106,8 @@ typedef struct Task {
 	/* task_write.c */
 	bool has_written;         /* since it last started */
 	LeaseAction lease_action; /* of the write that is under way; 0: it is no change of a lease */
+	bool own_record;          /* that write is of call_write_record() */
+	const char *complaint;    /* the task is only a write of call_write_last() */
 
 	/* task_each.c */
 	struct Task *parent;
@@ -132,6 +137,9 @@ typedef struct Loop {
 	uint64_t stop_ns;          /* the server stops, and all calls end by then; 0: it does not */
 	Lsn held_for, waiting_for; /* the lowest positions that such tasks wait for; 0: none */
 	Lsn kept;                  /* epoch_keep(); 0: nothing is */
+	bool more_output;          /* the transport has more to send at once */
+	uint64_t login_ns;         /* a failed login is delayed until then; 0: none is */
+	Task *delayed;             /* it has failed so, and its transport does not see the result yet */
 } Loop;
 extern Loop loop;
 
@@ -188,8 +196,12 @@ void task_reset(Task *t);
 Status task_hold(Task *t, TaskState state);
 
 /* ---- task_identity.c */
-/* Find out whose token the task has. On failure it is finished. */
+/* Find out whose token the task has, or set Task.token_unchecked. On failure it is finished. */
 void task_log_in(Task *t);
+/* It is held until it may log in. Returns SUSPENDED. */
+Status task_await_login(Task *t);
+/* Once a turn while Loop.login_ns is set: is that delay over? */
+void logins_look(void);
 /* REQUIRES no read. */
 void task_take_identity(const Task *t);
 void tokens_forget(void);
@@ -249,6 +261,9 @@ void writes_forget(void);
 /* Once a turn each: take the leader's answers; send it what is unsent. */
 void forward_receive(void);
 void forward_send(void);
+/* Is a connection to the leader needed now? Make it, and call `meanwhile` for each wait, as Relay.meanwhile says. */
+bool forward_wants_connection(void);
+void forward_connect(RelayMeanwhile meanwhile, void *arg);
 /* Have reads_confirmed() called. */
 void forward_ask_position(void);
 /* A forwarded task needs no answer any more. */

@@ -4,7 +4,8 @@
  * What may be sent again: a call that has not left, one that a node has refused because it does not lead, and one of a
  * repeatable method. Any other call whose answer is lost has an unknown outcome (rule Q5).
  *
- * Only connecting sleeps: for a round trip as a rule, and for two seconds at most if the leader does not answer.
+ * Connecting takes several round trips. The loop takes its turns inside each wait for them, and the other functions of
+ * this file leave the connection alone meanwhile.
  */
 #include <stdio.h>
 
@@ -43,6 +44,7 @@ static CLIENT_STATE struct {
 	uint32_t first_free, unanswered;
 	uint64_t dropped; /* bytes that have left, and are no longer in the buffer */
 	bool with_users;  /* when the connection was made; otherwise the leader was told no identity */
+	bool connecting;
 	bool wants_position, asks_position;
 	uint64_t used_ns, retry_ns;
 	uint64_t drain_ns; /* the connection takes no more calls, and is closed by then; 0: it takes them */
@@ -136,23 +138,6 @@ forward_end(void)
 	relay_end(&leader.relay);
 	buf_free(&leader.places);
 	memset(&leader, 0, sizeof leader);
-}
-
-static bool
-connect_to_leader(void)
-{
-	bool connected;
-
-	if (loop.now_ns < leader.retry_ns)
-		return false;
-	calls_reset_identity();
-	leader.with_users = access_number() != 0;
-	leader.relay.unsupported = false;
-	connected = relay_connect(&leader.relay, &kind, loop.now_ns + CONNECT_NS);
-	leader.used_ns = loop.now_ns = clock_mono_ns();
-	if (!connected)
-		leader.retry_ns = loop.now_ns + 2 * RETRY_NS;
-	return connected;
 }
 
 /* Does the open connection take further calls? It is closed if it is of no more use. */
@@ -279,21 +264,40 @@ drop_needless_requests(void)
 	}
 }
 
+bool
+forward_wants_connection(void)
+{
+	return !leader.relay.open && has_requests() && loop.now_ns >= leader.retry_ns &&
+		   !wal_generation_open(wal_generation());
+}
+
+void
+forward_connect(RelayMeanwhile meanwhile, void *arg)
+{
+	bool connected;
+
+	calls_reset_identity();
+	leader.with_users = access_number() != 0;
+	leader.relay.unsupported = false;
+	leader.connecting = true;
+	connected = relay_connect(&leader.relay, &kind, loop.now_ns + CONNECT_NS, meanwhile, arg);
+	leader.connecting = false;
+	leader.used_ns = loop.now_ns = clock_mono_ns();
+	if (!connected)
+		leader.retry_ns = loop.now_ns + 2 * RETRY_NS;
+	if (leader.relay.unsupported)
+		refuse_unsupported();
+}
+
 void
 forward_send(void)
 {
-	bool ready;
-
 	if (!forward_is_busy())
 		return;
 	drop_needless_requests();
-	ready = leader.relay.open && check_connection();
-	if (has_requests() && !leader.relay.open) {
-		ready = connect_to_leader();
-		if (leader.relay.unsupported)
-			refuse_unsupported();
-	}
-	if (has_requests() && ready && loop.now_ns >= leader.retry_ns)
+	if (leader.connecting || !leader.relay.open)
+		return;
+	if (check_connection() && has_requests() && loop.now_ns >= leader.retry_ns)
 		put_requests();
 	send_bytes();
 }
@@ -387,6 +391,8 @@ forward_receive(void)
 	Relay *r = &leader.relay;
 	bool more = r->open;
 
+	if (leader.connecting)
+		return;
 	for (int i = 0; more && i < RECEIVES_MAX; i++) {
 		size_t had = relay_heard(r).len;
 		bool lives = relay_receive(r);
@@ -413,7 +419,7 @@ forward_await(WaitSleep *how)
 {
 	uint64_t look_ns = leader.unanswered > 0 ? loop.now_ns + LOOK_NS : leader.used_ns + IDLE_NS;
 
-	if (!forward_is_busy())
+	if (!forward_is_busy() || leader.connecting)
 		return;
 	if (leader.relay.open)
 		how->other = &leader.relay.conn;

@@ -2,6 +2,7 @@
  * loop.c - the turns of a connection with many calls, and the sleep between them.
  */
 #include "backend/counters.h"
+#include "backend/login.h"
 #include "backend/sleep.h"
 #include "calls_internal.h"
 #include "ipc/childsig.h"
@@ -70,6 +71,8 @@ review(Task *t, bool leaderless)
 		end_at_stop(t);
 	} else if (leaderless && !t->unary) {
 		task_needs_leader(t);
+	} else if (is_stalled(t) && t->awaits_login && has_passed(t->patience_ns)) {
+		task_fail(t, status_fail(ST_TOO_MANY_CONNECTIONS, "too many logins are being checked: try again"));
 	} else if (is_stalled(t) && (has_passed(t->patience_ns) || (leaderless && t->needs_leader))) {
 		task_fail(t, forward_failure());
 	} else if (t->state == TASK_RECEIVING && has_passed(t->patience_ns)) {
@@ -130,6 +133,8 @@ take_turn(void)
 	writes_settle(false);
 	if (loop.now_ns >= loop.review_ns)
 		review_all();
+	if (loop.login_ns != 0)
+		logins_look();
 	while ((t = first_task(TASK_READY)) != NULL) {
 		task_step(t);
 		if (loop.now_ns >= until_ns)
@@ -152,7 +157,7 @@ has_work(void)
 }
 
 static WaitSleep
-plan_sleep(bool more)
+plan_sleep(void)
 {
 	WaitSleep how = { .deadline_ns = loop.review_ns };
 
@@ -165,7 +170,7 @@ plan_sleep(bool more)
 		how.position = lower_position(how.position, loop.waiting_for);
 	(void) writes_await(&how);
 	forward_await(&how);
-	if (more || has_work())
+	if (loop.more_output || has_work())
 		how.deadline_ns = 0;
 	return how;
 }
@@ -209,7 +214,63 @@ may_leave(const CallTransport *t)
 		return true; /* the client does not take its replies */
 	if (t->receive == NULL)
 		return loop.tasks == 0;
-	return loop.tasks == 0 && (loop.stop_ns != 0 || !forward_is_busy());
+	return loop.tasks == 0 && (loop.stop_ns != 0 || (!forward_is_busy() && loop.login_ns == 0));
+}
+
+static Status
+serve_once(Client *c, const CallTransport *t)
+{
+	if (t->receive != NULL)
+		KV_TRY(t->receive(c));
+	KV_TRY(look_for_stop(c, t));
+	take_turn();
+	loop.more_output = false;
+	return writes_guard_output(t->send(c, &loop.more_output));
+}
+
+/* Until the loop has something to do, `other` (may be NULL) has bytes, or until_ns passes. */
+static Status
+sleep_once(Client *c, const CallTransport *t, const Conn *other, uint64_t until_ns)
+{
+	unsigned woken;
+	WaitSleep how;
+
+	task_review_at(loop.now_ns + REVIEW_NS);
+	how = plan_sleep();
+	if (other != NULL)
+		how.other = other;
+	if (until_ns < how.deadline_ns)
+		how.deadline_ns = until_ns;
+	KV_TRY(client_await(c, &how, t->receive != NULL, &woken));
+	after_sleep(woken);
+	return ST_OK;
+}
+
+typedef struct Connecting {
+	const CallTransport *transport;
+	Status status; /* of the turns that were taken meanwhile */
+} Connecting;
+
+static bool
+serve_while_connecting(void *arg, const Conn *other, uint64_t until_ns)
+{
+	Connecting *k = arg;
+
+	if (k->status == ST_OK)
+		k->status = sleep_once(loop.client, k->transport, other, until_ns);
+	if (k->status == ST_OK)
+		k->status = serve_once(loop.client, k->transport);
+	calls_reset_identity();
+	return k->status == ST_OK;
+}
+
+static Status
+connect_to_leader(const CallTransport *t)
+{
+	Connecting k = { t, ST_OK };
+
+	forward_connect(serve_while_connecting, &k);
+	return k.status;
 }
 
 Status
@@ -217,21 +278,10 @@ calls_serve(Client *c, const CallTransport *t)
 {
 	loop.now_ns = clock_mono_ns();
 	for (;;) {
-		bool more = false;
-		unsigned woken;
-		WaitSleep how;
-
-		if (t->receive != NULL)
-			KV_TRY(t->receive(c));
-		KV_TRY(look_for_stop(c, t));
-		take_turn();
-		KV_TRY(writes_guard_output(t->send(c, &more)));
+		KV_TRY(serve_once(c, t));
 		if (may_leave(t))
 			return ST_OK;
-		task_review_at(loop.now_ns + REVIEW_NS);
-		how = plan_sleep(more);
-		KV_TRY(client_await(c, &how, t->receive != NULL, &woken));
-		after_sleep(woken);
+		KV_TRY(forward_wants_connection() ? connect_to_leader(t) : sleep_once(c, t, NULL, WAIT_FOREVER));
 	}
 }
 
@@ -277,6 +327,7 @@ calls_end(void)
 	close_all();
 	await_writes();
 	KV_ASSERT(loop.tasks == 0);
+	login_sleep_out_delay(); /* leaving does not shorten it */
 	release_versions();
 	forward_end();
 	follower_forget();

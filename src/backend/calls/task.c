@@ -182,6 +182,8 @@ task_reset(Task *t)
 void
 task_free(Task *t)
 {
+	if (loop.delayed == t)
+		loop.delayed = NULL;
 	link_remove(&t->queue);
 	buf_free(&t->in);
 	buf_free(&t->out);
@@ -258,7 +260,7 @@ call_fail(Call *call, CallCode code, const char *text)
 const CallResult *
 call_result(const Call *call)
 {
-	return task_of(call)->finished ? &task_of(call)->result : NULL;
+	return task_of(call)->finished && task_of(call) != loop.delayed ? &task_of(call)->result : NULL;
 }
 
 void

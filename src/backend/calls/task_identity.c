@@ -3,6 +3,9 @@
  *
  * A token is checked when its call is opened. Whether that user may still log in is checked with the permissions,
  * before each step.
+ *
+ * A connection checks one login at a time, and a failed one keeps its turn while its result is delayed. That bounds how
+ * fast anybody can guess. Other calls go on meanwhile, also those with the token that was last found valid.
  */
 #include <stdlib.h>
 
@@ -29,6 +32,68 @@ tokens_forget(void)
 }
 
 void
+logins_look(void)
+{
+	uint64_t until_ns = login_delayed_until();
+
+	if (until_ns != loop.login_ns && loop.delayed != NULL) {
+		call_add_news(&loop.delayed->call);
+		loop.delayed = NULL;
+	}
+	loop.login_ns = until_ns;
+	task_review_at(until_ns);
+}
+
+/* The gateway has one call at a time, so its logins may sleep. */
+static void
+begin_login(const Task *t)
+{
+	login_set_sleepless(loop.for_follower || !t->call.gateway);
+}
+
+static void
+end_login(Task *t)
+{
+	uint64_t before_ns = loop.login_ns;
+
+	login_set_sleepless(false);
+	logins_look();
+	if (loop.login_ns != 0 && loop.login_ns != before_ns)
+		loop.delayed = t;
+}
+
+Status
+task_await_login(Task *t)
+{
+	t->awaits_login = true;
+	return task_hold(t, TASK_HELD);
+}
+
+static void
+stop_awaiting(Task *t)
+{
+	if (t->awaits_login)
+		t->patience_ns = 0;
+	t->awaits_login = false;
+}
+
+Status
+call_log_in(Call *call, Slice user, Slice password)
+{
+	Task *t = task_of(call);
+	Status st;
+
+	op_end_read(call->client);
+	begin_login(t);
+	st = login_password(user, password);
+	end_login(t);
+	if (st == ST_BUSY)
+		return task_await_login(t);
+	stop_awaiting(t);
+	return st;
+}
+
+void
 calls_reset_identity(void)
 {
 	identity_become(&loop.identity);
@@ -42,20 +107,28 @@ task_take_identity(const Task *t)
 }
 
 static bool
-is_remembered(Slice token)
+was_valid(Slice token)
 {
-	return loop.now_ns < last.until_ns && last.access_number == access_number() &&
-		   token.len == last.token.len && secret_equal(token.data, last.token.data, token.len);
+	return last.access_number == access_number() && token.len == last.token.len &&
+		   secret_equal(token.data, last.token.data, token.len);
 }
 
 static Status
 check_token(Task *t)
 {
 	uint64_t number = access_number();
+	Status st;
 
 	last.until_ns = 0;
 	calls_reset_identity();
-	KV_TRY(loop.service->login(&t->call, slice_buf(&t->token)));
+	begin_login(t);
+	st = loop.service->login(&t->call, slice_buf(&t->token));
+	end_login(t);
+	if (st == ST_BUSY) { /* a ticket that is over fails without a turn */
+		t->token_unchecked = !was_valid(slice_buf(&t->token));
+		return ST_OK;
+	}
+	KV_TRY(st);
 	KV_TRY(buf_set(&last.token, slice_buf(&t->token)));
 	last.who = *identity();
 	last.access_number = number;
@@ -66,8 +139,13 @@ check_token(Task *t)
 void
 task_log_in(Task *t)
 {
-	Status st = is_remembered(slice_buf(&t->token)) ? ST_OK : check_token(t);
+	Status st;
 
+	t->token_unchecked = false;
+	st = loop.now_ns < last.until_ns && was_valid(slice_buf(&t->token)) ? ST_OK : check_token(t);
+	if (t->token_unchecked)
+		return;
+	stop_awaiting(t);
 	t->who = st == ST_OK ? malloc(sizeof *t->who) : NULL;
 	if (t->who == NULL) {
 		if (!t->finished)
@@ -82,7 +160,8 @@ task_log_in(Task *t)
 bool
 calls_admit(Slice token)
 {
-	Task *t = task_new(&(CallStart){ .method = loop.service->methods, .token = token }, true);
+	Task *t =
+		task_new(&(CallStart){ .method = loop.service->methods, .token = token, .gateway = true }, true);
 	bool valid;
 
 	if (t == NULL)

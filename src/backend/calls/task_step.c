@@ -46,22 +46,14 @@ call_wait(Call *call, uint64_t deadline_ns, Lsn position)
 	return SUSPENDED;
 }
 
-void
-call_block(Call *call)
-{
-	op_end_read(call->client);
-	task_of(call)->has_written = true;
-	writes_seal();
-	tasks_move(TASK_WAITING, TASK_READY); /* a sleep of this step may use their wake-up up */
-}
-
 const char *
 calls_shard_refusal(void)
 {
 	if (shard_number() == 0)
 		return NULL;
-	return "kvd serves etcd's API only without shards. This server is or was one of a set of shards, which "
-		   "is permanent: copy the keys to a new server with \"kvctl dump\" and \"kvctl load\"";
+	return "kvd serves etcd's API only without shards. This server is or was one of a set of shards, "
+		   "which is permanent: copy the keys to a new server with \"kvctl dump\" and \"kvctl load\", which "
+		   "leave out the keys on leases";
 }
 
 /* ---- for the loop */
@@ -95,6 +87,12 @@ run_method(Task *t)
 {
 	const CallMethod *m = t->call.method;
 
+	if (t->token_unchecked) {
+		task_log_in(t);
+		if (t->finished || t->token_unchecked)
+			return t->finished ? ST_LOGIN_FAILED : task_await_login(t);
+		task_take_identity(t);
+	}
 	if (!m->any_shards && calls_shard_refusal() != NULL)
 		return call_fail(&t->call, CALL_FAILED_PRECONDITION, calls_shard_refusal());
 	if (m->kind == CALL_EACH && !t->unary)

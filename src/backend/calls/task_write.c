@@ -8,6 +8,7 @@
 
 #include "backend/pending_run.h"
 #include "calls_internal.h"
+#include "common/elog.h"
 #include "common/process_local.h"
 #include "ipc/latency.h"
 #include "port/clock.h"
@@ -32,6 +33,7 @@ static CLIENT_STATE struct {
 	const Task *insisting;
 	Pending answered; /* a record that is not applied, but whose call has its reply; end 0: none */
 	unsigned settled;
+	uint32_t last_writes; /* of call_write_last(), under way */
 } writes;
 
 static const WriteOptions options = { .ack = ACK_QUORUM, .timeout_ms = CALL_PATIENCE_MS };
@@ -90,11 +92,25 @@ need_spare(void)
 	return ST_OK;
 }
 
+static Status
+begin_group(Call *call, uint32_t count, size_t bytes)
+{
+	uint32_t generation = wal_generation();
+
+	if (count > OP_RECORD_MAX)
+		return status_fail(ST_BATCH_TOO_LARGE, "a call writes at most %d keys", KV_BATCH_OPS_MAX);
+	if (generation != writes.generation || !op_write_fits(call->client, &options, count, bytes) ||
+		kvstore_no_space())
+		writes_seal();
+	writes.generation = generation;
+	KV_TRY(need_spare());
+	return op_write_begin(call->client, &options);
+}
+
 Status
 call_write_begin(Call *call, uint32_t count, size_t bytes)
 {
 	Task *t = task_of(call);
-	uint32_t generation = wal_generation();
 
 	if (!replstate_may_lead())
 		return ST_NOT_LEADER;
@@ -104,14 +120,8 @@ call_write_begin(Call *call, uint32_t count, size_t bytes)
 	}
 	if (writes.insisting != NULL && writes.insisting != t)
 		return task_hold(t, TASK_HELD);
-	if (count > OP_RECORD_MAX)
-		return status_fail(ST_BATCH_TOO_LARGE, "a call writes at most %d keys", KV_BATCH_OPS_MAX);
-	if (generation != writes.generation || !op_write_fits(call->client, &options, count, bytes) ||
-		kvstore_no_space())
-		writes_seal();
-	writes.generation = generation;
-	KV_TRY(need_spare());
-	return op_write_begin(call->client, &options);
+	t->own_record = false;
+	return begin_group(call, count, bytes);
 }
 
 /* The requests before the last one become a record. The last one is alone in the run then. */
@@ -185,6 +195,77 @@ call_change_lease(Call *call, LeaseAction action, uint64_t id, uint64_t ttl_ms)
 	return SUSPENDED;
 }
 
+static Status
+fail_in_part(void)
+{
+	return status_fail(ST_OUTCOME_UNKNOWN,
+					   "the call is done only in part, or its last write has no outcome yet");
+}
+
+Status
+call_write_record(Call *call, Slice body, uint32_t count)
+{
+	Task *t = task_of(call);
+	Status st;
+
+	op_end_read(call->client);
+	writes_seal();
+	st = call_write_begin(call, count, body.len);
+	if (st != ST_OK)
+		return st == ST_NOT_LEADER && t->has_written ? fail_in_part() : st;
+	KV_TRY(pending_add_record(call->client, body, count, (uintptr_t) t));
+	writes_seal();
+	writes.last->pending.urgent = true;
+	t->lease_action = 0;
+	t->own_record = true;
+	task_move(t, TASK_WRITING);
+	return SUSPENDED;
+}
+
+static void
+complain(const char *complaint)
+{
+	elog(LOG_LEVEL_LOG, "%s: %s", complaint, status_detail());
+}
+
+static Status
+add_last_write(Task *t, const Identity *who, Op *op)
+{
+	if (who != NULL && (t->who = malloc(sizeof *who)) == NULL)
+		return status_fail(ST_OUT_OF_MEMORY, "out of memory for a write");
+	if (who != NULL)
+		*t->who = *who;
+	KV_TRY(begin_group(&t->call, 1, op->key.len + op->value.len));
+	KV_TRY(op_write_add(loop.client, op));
+	return end_group(t, false);
+}
+
+/* The write gets a task of its own, which is finished and closed from the start. */
+void
+call_write_last(Call *call, Op *op, const char *complaint)
+{
+	Task *t = task_new(&(CallStart){ .method = call->method }, true);
+
+	if (t == NULL) {
+		elog(LOG_LEVEL_LOG, "%s: out of memory", complaint);
+		return;
+	}
+	t->finished = t->closed = true;
+	t->complaint = complaint;
+	if (add_last_write(t, task_of(call)->who, op) == ST_OK) {
+		writes.last_writes++;
+		return;
+	}
+	complain(complaint);
+	task_free(t);
+}
+
+Status
+call_await_last_writes(Call *call)
+{
+	return writes.last_writes > 0 ? task_hold(task_of(call), TASK_HELD) : ST_OK;
+}
+
 /* ---- outcomes */
 
 static void
@@ -217,6 +298,10 @@ go_on(Record *r, size_t i, Task *t, const WriteOutcome *outcome)
 		t->call.written = outcome->version;
 		t->keeps = r->keeps;
 		task_step(t);
+	} else if (t->own_record && st == ST_WRONG_SHARD) {
+		(void) task_hold(t, TASK_HELD);
+	} else if (t->own_record && t->has_written) {
+		task_fail(t, fail_in_part());
 	} else if (st == ST_CONDITION_FAILED || st == ST_NOT_FOUND || st == ST_WRONG_SHARD) {
 		after_conflict(r, i, t);
 	} else if (st == ST_NOT_LEADER) {
@@ -240,6 +325,9 @@ settle_request(Record *r, size_t i, Status st, const char *detail)
 	/* What was not inserted for one of these reasons is tried again, and audited then. */
 	if (r->inserted || (st != ST_CONDITION_FAILED && st != ST_WRONG_SHARD && st != ST_NOT_LEADER))
 		pending_outcome(&r->pending, i, st, &outcome);
+	writes.last_writes -= t->complaint != NULL;
+	if (t->complaint != NULL && outcome.status != ST_OK)
+		complain(t->complaint);
 	task_move(t, TASK_READY);
 	if (t->finished)
 		task_retire(t);

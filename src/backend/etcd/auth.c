@@ -31,10 +31,9 @@ is_a_user(Slice name)
 static Status
 log_in(Call *call, const AuthenticateRequest *q, Buf *ticket)
 {
-	call_block(call);
 	if (!login_is_needed() && !is_a_user(q->name))
 		return etcd_fail(call, ETCD_AUTH_NOT_ENABLED);
-	KV_TRY(login_password(q->name, q->password));
+	KV_TRY(call_log_in(call, q->name, q->password));
 	login_was_readable(&call->client->conn);
 	return login_make_ticket(ticket);
 }
@@ -61,7 +60,8 @@ step_authenticate(Call *call)
 
 	KV_TRY(pb_decode(&pb_authenticate_request, call->request, &q));
 	st = log_in(call, &q, &ticket);
-	wipe(q.password);
+	if (st != ST_BUSY) /* it is tried again */
+		wipe(q.password);
 	if (st == ST_OK)
 		st = reply_begin(call, history_now().revision, &w);
 	if (st == ST_OK) {

@@ -4,10 +4,15 @@
 #include <stdio.h>
 
 #include "backend/admin.h"
+#include "backend/audit.h"
 #include "backend/own_port.h"
 #include "common/config.h"
 #include "etcd_internal.h"
+#include "port/clock.h"
 #include "storage/range.h"
+
+#define MS_NS UINT64_C(1000000)
+#define TRANSFER_LOOK_NS (2 * MS_NS)
 
 static void
 put_url(PbWriter *w, uint32_t field, const char *scheme, const char *address)
@@ -134,15 +139,29 @@ step_defragment(Call *call)
 	return reply_header(call, history_now().revision);
 }
 
-Status
-step_move_leader(Call *call)
+/* Take the consensus worker's answer, or leave the transfer to it. */
+static Status
+collect_transfer(MoveState *s)
 {
-	ReplRequest transfer = { .action = REPL_TRANSFER };
-	const ReplPeer *target;
 	Buf text = { 0 };
+	Status st = replstate_collect(s->ticket, &text);
+
+	buf_free(&text);
+	s->ticket = 0;
+	if (st == ST_TIMEOUT)
+		st = ST_OUTCOME_UNKNOWN;
+	if (st != ST_NOT_LEADER)
+		audit("cluster transfer", slice_str(s->transfer.name), st);
+	return st;
+}
+
+/* Nothing is under way afterwards if the target leads already. */
+static Status
+begin_transfer(Call *call, MoveState *s)
+{
+	const ReplPeer *target;
 	IdRequest q;
 	ReplView v;
-	Status st = ST_OK;
 
 	KV_TRY(etcd_request(call, &q));
 	KV_TRY(rights_command(ACCESS_ADMIN, "MoveLeader"));
@@ -151,13 +170,33 @@ step_move_leader(Call *call)
 	target = replview_peer(&v, (uint64_t) q.id);
 	if (target == NULL || !target->voter)
 		return etcd_fail(call, ETCD_BAD_TRANSFEREE);
-	memcpy(transfer.name, target->name, sizeof transfer.name);
-	call_block(call);
-	if (target->id != v.self)
-		st = op_cluster_change(&transfer, CALL_PATIENCE_MS, &text);
-	buf_free(&text);
-	KV_TRY(st);
+	s->transfer.action = REPL_TRANSFER;
+	memcpy(s->transfer.name, target->name, sizeof s->transfer.name);
+	s->until_ns = clock_mono_ns() + CALL_PATIENCE_MS * MS_NS;
+	return target->id != v.self ? replstate_post(&s->transfer, &s->ticket) : ST_OK;
+}
+
+Status
+step_move_leader(Call *call)
+{
+	MoveState *s = call->state;
+
+	if (s->ticket == 0)
+		KV_TRY(begin_transfer(call, s));
+	if (s->ticket != 0 && !replstate_is_answered(s->ticket) && clock_mono_ns() < s->until_ns)
+		return call_wait(call, clock_mono_ns() + TRANSFER_LOOK_NS, 0);
+	if (s->ticket != 0)
+		KV_TRY(collect_transfer(s));
 	return reply_header(call, history_now().revision);
+}
+
+void
+end_move_leader(Call *call)
+{
+	MoveState *s = call->state;
+
+	if (s->ticket != 0)
+		(void) !collect_transfer(s); /* only the audit log is told */
 }
 
 Status

@@ -3,8 +3,6 @@
  */
 #include "election.h"
 
-#include "common/elog.h"
-
 /* As etcd does, a contender without a lease gets one of its own, which nobody renews. */
 #define OWN_LEASE_MS 60000
 
@@ -109,22 +107,34 @@ stop_waiting(ContestState *s)
 }
 
 static Status
-name_key(Call *call, ContestState *s, const LockRequest *q)
+name_key(ContestState *s, uint64_t lease)
 {
 	static const uint8_t space = KEYSPACE_USER;
-	LeaseInfo lease = { .id = (uint64_t) q->lease };
 
-	KV_TRY(line_open(&s->line, q->name));
-	KV_TRY(keys_check_rights(call->client, line_keys(&s->line), RIGHTS_OF_KEYS, "lock"));
-	if (lease.id == 0) {
-		call_block(call);
-		KV_TRY(op_lease_grant(0, OWN_LEASE_MS, CALL_PATIENCE_MS, &lease));
-	}
-	s->lease = lease.id;
+	s->lease = lease;
 	KV_TRY(buf_append(&s->key, &space, 1));
 	KV_TRY(buf_append_slice(&s->key, slice_buf(&s->line.start)));
-	return buf_printf(&s->key, "%s%llx", (int64_t) lease.id < 0 ? "-" : "",
-					  (unsigned long long) ((int64_t) lease.id < 0 ? -lease.id : lease.id));
+	return buf_printf(&s->key, "%s%llx", (int64_t) lease < 0 ? "-" : "",
+					  (unsigned long long) ((int64_t) lease < 0 ? -lease : lease));
+}
+
+/* It suspends if the contender needs a lease of its own. */
+static Status
+begin_contest(Call *call, ContestState *s, const LockRequest *q)
+{
+	uint64_t id;
+
+	if (call->written != 0) {
+		KV_TRY(op_lease_refusal(&call->lease));
+		KV_TRY(name_key(s, call->lease.id));
+		return call_wait(call, 0, 0); /* the next write is that of the key */
+	}
+	KV_TRY(line_open(&s->line, q->name));
+	KV_TRY(keys_check_rights(call->client, line_keys(&s->line), RIGHTS_OF_KEYS, "lock"));
+	if (q->lease != 0)
+		return name_key(s, (uint64_t) q->lease);
+	KV_TRY(op_lease_draw_id(&id));
+	return call_change_lease(call, LEASE_GRANT, id, OWN_LEASE_MS);
 }
 
 /* The key of a lease that is over stays for a moment, and holds nothing. */
@@ -185,12 +195,12 @@ step_contest(Call *call)
 	Status st;
 
 	KV_TRY(etcd_request(call, &q));
+	if (call->written == 0 && s->created == 0) /* the key may be that of a contender that has just given up */
+		KV_TRY(call_await_last_writes(call));
 	if (call->written == 0)
 		KV_TRY(call_read(call, CALL_READ_LEADER));
-	if (s->key.len == 0) {
-		KV_TRY(name_key(call, s, &q));
-		KV_TRY(call_read(call, CALL_READ_LEADER));
-	}
+	if (s->key.len == 0)
+		KV_TRY(begin_contest(call, s, &q));
 	st = keys_get(call->client, own_key(s), true, &e);
 	if (st != ST_OK && st != ST_NOT_FOUND)
 		return st;
@@ -208,30 +218,15 @@ step_contest(Call *call)
 	return wait_for_turn(call, s, &q);
 }
 
-static Status
-withdraw(Call *call, const ContestState *s)
-{
-	WriteOptions o = { .timeout_ms = CALL_PATIENCE_MS };
-	Op op = { .kind = OP_DELETE, .key = slice_buf(&s->key) };
-	WriteOutcome out;
-
-	call_block(call);
-	KV_TRY(op_write_begin(call->client, &o));
-	KV_TRY(op_write_add(call->client, &op));
-	KV_TRY(op_write_end(call->client, &o, 0));
-	KV_TRY(op_write_one(call->client, &out, NULL, NULL));
-	return out.status;
-}
-
 void
 end_contest(Call *call)
 {
 	ContestState *s = call->state;
 
 	stop_waiting(s);
-	if (call->cancelled && s->entered && withdraw(call, s) != ST_OK)
-		elog(LOG_LEVEL_LOG, "a client gave up waiting for a lock, but its key stays until its lease ends: %s",
-			 status_detail());
+	if (call->cancelled && s->entered)
+		call_write_last(call, &(Op){ .kind = OP_DELETE, .key = slice_buf(&s->key) },
+						"a client gave up waiting for a lock, but its key stays until its lease ends");
 	line_free(&s->line);
 	buf_free(&s->key);
 	buf_free(&s->ahead);

@@ -7,6 +7,7 @@
 #include "backend/etcd.h"
 #include "backend/history.h"
 #include "messages.h"
+#include "replication/replstate.h"
 
 /* ---- errors.c */
 
@@ -78,6 +79,8 @@ KV_CHECK Status keys_check_rights(Client *c, Keys k, unsigned wanted, const char
 KV_CHECK Status keys_get(Client *c, Slice key, bool with_value, Entry *out);
 /* REQUIRES a read, which may be renewed. Visit all entries, or those until the visitor stops. */
 KV_CHECK Status keys_walk(Client *c, Keys k, bool with_values, ScanVisit visit, void *arg);
+/* The same for a range, from behind a place (op_key_place()); empty: from its start. *after is also its scratch. */
+KV_CHECK Status keys_walk_after(Client *c, Keys k, bool with_values, ScanVisit visit, void *arg, Buf *after);
 /*
  * REQUIRES a read of now. Replace it with one as of this revision. OUT_OF_RANGE: the revision is in the future.
  * SNAPSHOT_GONE.
@@ -89,7 +92,12 @@ KV_CHECK Status keys_begin_past(Client *c, uint64_t revision);
 /* range.c */
 KV_CHECK Status step_range(Call *call);
 void end_range(Call *call);
+typedef struct CompactState {
+	bool written; /* or may be */
+	Status outcome;
+} CompactState;
 KV_CHECK Status step_compact(Call *call);
+void end_compact(Call *call);
 
 /* txn.c: Put, DeleteRange and Txn */
 KV_CHECK Status step_txn(Call *call);
@@ -100,6 +108,9 @@ KV_CHECK Status step_watch(Call *call);
 void end_watch(Call *call);
 
 /* lease.c */
+typedef struct LeaseState {
+	bool changed; /* the grant is under way, or the revocation is done */
+} LeaseState;
 KV_CHECK Status step_grant(Call *call);
 KV_CHECK Status step_revoke(Call *call);
 KV_CHECK Status step_keep_alive(Call *call);
@@ -111,7 +122,13 @@ KV_CHECK Status step_members(Call *call);
 KV_CHECK Status step_status(Call *call);
 KV_CHECK Status step_alarm(Call *call);
 KV_CHECK Status step_defragment(Call *call);
+typedef struct MoveState {
+	ReplRequest transfer;
+	uint64_t ticket; /* of replstate_post(); 0: none is under way */
+	uint64_t until_ns;
+} MoveState;
 KV_CHECK Status step_move_leader(Call *call);
+void end_move_leader(Call *call);
 KV_CHECK Status step_health(Call *call);
 
 /* auth.c */

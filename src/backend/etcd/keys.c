@@ -51,20 +51,23 @@ keys_get(Client *c, Slice key, bool with_value, Entry *out)
 	return ST_OK;
 }
 
-static Status
-walk_range(Client *c, KeyRange range, bool with_values, ScanVisit visit, void *arg, Buf *from)
+Status
+keys_walk_after(Client *c, Keys k, bool with_values, ScanVisit visit, void *arg, Buf *after)
 {
-	for (;;) {
+	KeyRange range = keys_range(k);
+
+	while (!keys_are_none(k)) {
 		ScanEnd end;
 
+		range.from = slice_buf(after);
+		range.after_from = range.noted = after->len > 0;
 		KV_TRY(op_scan(c, &range, false, !with_values, visit, arg, &end));
 		if (end != SCAN_PAUSED)
-			return ST_OK;
-		KV_TRY(buf_set(from, slice_buf(&c->key)));
-		range.from = slice_buf(from);
-		range.after_from = range.noted = true;
+			break;
+		KV_TRY(buf_set(after, slice_buf(&c->key)));
 		op_renew_read(c);
 	}
+	return ST_OK;
 }
 
 Status
@@ -81,7 +84,7 @@ keys_walk(Client *c, Keys k, bool with_values, ScanVisit visit, void *arg)
 			return visit(c, arg, &e, &stop);
 		return st == ST_NOT_FOUND ? ST_OK : st;
 	}
-	st = keys_are_none(k) ? ST_OK : walk_range(c, keys_range(k), with_values, visit, arg, &from);
+	st = keys_walk_after(c, k, with_values, visit, arg, &from);
 	buf_free(&from);
 	return st;
 }

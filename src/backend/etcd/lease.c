@@ -2,7 +2,6 @@
  * lease.c - the calls of the service Lease. etcd's leases are kvd's (backend/lease.h), with TTLs in seconds.
  */
 #include "etcd_internal.h"
-#include "port/proc.h"
 
 #define TTL_MIN 2
 #define MS_PER_SECOND 1000
@@ -50,27 +49,36 @@ check_first(Call *call, uint64_t id)
 	return st == ST_NOT_FOUND ? ST_OK : st;
 }
 
+/* Suspends for each record that deletes keys of a lease that is over. OK: nothing is left of such a lease. */
+static Status
+end_lease(Call *call, uint64_t id)
+{
+	Buf body = { 0 };
+	uint32_t count;
+	Status st;
+
+	op_end_read(call->client);
+	st = lease_end_record(id, &body, &count);
+	if (st == ST_OK && count > 0)
+		st = call_write_record(call, slice_buf(&body), count);
+	buf_free(&body);
+	return st;
+}
+
 static Status
 finish_grant(Call *call, const IdRequest *q)
 {
-	LeaseInfo lease = { .id = call->lease.id };
-	Status st;
-
-	if (call->lease.status == ST_OK) {
-		st = q->id != 0 ? check_first(call, lease.id) : ST_OK;
-	} else { /* a lease that is over may still have the id */
-		call_block(call);
-		st = op_lease_grant((uint64_t) q->id, (uint64_t) q->ttl * MS_PER_SECOND, CALL_PATIENCE_MS, &lease);
-	}
-	if (st == ST_CONDITION_FAILED)
+	if (call->lease.status != ST_OK)
 		return etcd_fail(call, ETCD_LEASE_EXISTS);
-	KV_TRY(st);
-	return answer(call, lease.id, q->ttl);
+	if (q->id != 0)
+		KV_TRY(check_first(call, call->lease.id));
+	return answer(call, call->lease.id, q->ttl);
 }
 
 Status
 step_grant(Call *call)
 {
+	LeaseState *s = call->state;
 	IdRequest q;
 	uint64_t id;
 
@@ -80,31 +88,38 @@ step_grant(Call *call)
 		return etcd_fail(call, ETCD_TTL_TOO_LARGE);
 	if (q.ttl < TTL_MIN)
 		q.ttl = TTL_MIN;
-	if (call->written != 0)
+	if (s->changed && call->written != 0)
 		return finish_grant(call, &q);
+	s->changed = false;
 	id = (uint64_t) q.id;
 	if (id != 0) {
 		KV_TRY(call_read(call, CALL_READ_LEADER));
 		KV_TRY(check_unused(call, id));
+		KV_TRY(end_lease(call, id)); /* a lease that is over may still have the id */
+	} else {
+		KV_TRY(op_lease_draw_id(&id));
 	}
-	while (id == 0) {
-		KV_TRY(proc_random(&id, sizeof id));
-		id >>= 1;
-	}
+	s->changed = true;
 	return call_change_lease(call, LEASE_GRANT, id, (uint64_t) q.ttl * MS_PER_SECOND);
 }
 
+/* If the client gives up between the revocation and the end of the keys, the reaper deletes them. */
 Status
 step_revoke(Call *call)
 {
+	LeaseState *s = call->state;
 	IdRequest q;
-	uint64_t version;
 
 	KV_TRY(etcd_request(call, &q));
-	KV_TRY(rights_command(ACCESS_WRITER, "LeaseRevoke"));
-	KV_TRY(call_read(call, CALL_READ_LEADER));
-	call_block(call);
-	KV_TRY(op_lease_revoke((uint64_t) q.id, CALL_PATIENCE_MS, &version));
+	if (!s->changed && call->written == 0) {
+		KV_TRY(rights_command(ACCESS_WRITER, "LeaseRevoke"));
+		if (q.id == 0)
+			return status_fail(ST_LEASE_GONE, "no lease has the id 0");
+		return call_change_lease(call, LEASE_REVOKE, (uint64_t) q.id, 0);
+	}
+	KV_TRY(op_lease_refusal(&call->lease));
+	s->changed = true;
+	KV_TRY(end_lease(call, (uint64_t) q.id));
 	return reply_header(call, history_now().revision);
 }
 
@@ -121,7 +136,7 @@ step_keep_alive(Call *call)
 	if (call->written == 0)
 		return call_change_lease(call, LEASE_RENEW, (uint64_t) q.id, 0);
 	if (call->lease.status == ST_DENIED)
-		return status_fail(ST_DENIED, "lease %016llx belongs to another user", (unsigned long long) q.id);
+		return op_lease_refusal(&call->lease);
 	return answer(call, (uint64_t) q.id,
 				  call->lease.status == ST_OK ? (int64_t) (call->lease.ttl_ms / MS_PER_SECOND) : 0);
 }

@@ -60,12 +60,35 @@ end_range(Call *call)
 	listing_free(&((ListState *) call->state)->listing);
 }
 
+static Status
+write_compact(Call *call, CompactState *s, Lsn below)
+{
+	Buf body = { 0 };
+	Status st;
+
+	op_end_read(call->client);
+	KV_TRY(history_require());
+	KV_TRY(history_encode_compact(&body, below));
+	st = call_write_record(call, slice_buf(&body), 1);
+	buf_free(&body);
+	if (st == ST_BUSY)
+		*s = (CompactState){ .written = true, .outcome = ST_OUTCOME_UNKNOWN };
+	return st;
+}
+
 Status
 step_compact(Call *call)
 {
+	CompactState *s = call->state;
 	CompactRequest q;
-	uint64_t floor;
 
+	if (call->written != 0) {
+		s->outcome = history_compact_outcome(call->written);
+		if (s->outcome == ST_SNAPSHOT_GONE)
+			return status_fail(s->outcome, "an earlier call has compacted the history as far");
+		KV_TRY(s->outcome);
+		return reply_header(call, history_now().revision);
+	}
 	KV_TRY(etcd_request(call, &q));
 	KV_TRY(rights_command(ACCESS_ADMIN, "Compact"));
 	KV_TRY(call_read(call, CALL_READ_LEADER));
@@ -73,7 +96,14 @@ step_compact(Call *call)
 		return status_fail(ST_SNAPSHOT_GONE, "revisions begin with 1");
 	if ((uint64_t) q.revision >= kvstore_applied())
 		return etcd_fail(call, ETCD_FUTURE_REVISION);
-	call_block(call);
-	KV_TRY(op_compact((uint64_t) q.revision, CALL_PATIENCE_MS, &floor));
-	return reply_header(call, history_now().revision);
+	return write_compact(call, s, (Lsn) q.revision);
+}
+
+void
+end_compact(Call *call)
+{
+	const CompactState *s = call->state;
+
+	if (s->written)
+		op_audit_compact(s->outcome);
 }

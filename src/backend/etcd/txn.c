@@ -23,20 +23,24 @@ is_plain_put(TxnState *t)
 
 /* ---- ranges with a revision */
 
+/* It suspends if the range is large. */
 static Status
-list_past(Call *call, TxnState *t, const Step *s)
+list_past(Call *call, TxnState *t, Step *s)
 {
 	PbWriter w = { &t->past, ST_OK };
-	bool done = false;
+	bool done;
 
-	KV_TRY(keys_begin_past(call->client, (uint64_t) s->u.range.revision));
-	t->listing = (Listing){ .asked = s->u.range, .field = RANGE_KVS };
-	while (!done) {
-		KV_TRY(listing_continue(call, &t->listing, &w, &done));
-		op_renew_read(call->client);
+	if (!t->listing_begun) {
+		s->past_at = t->past.len;
+		KV_TRY(keys_begin_past(call->client, (uint64_t) s->u.range.revision));
+		t->listing = (Listing){ .asked = s->u.range, .field = RANGE_KVS };
+		t->listing_begun = true;
 	}
+	KV_TRY(listing_continue(call, &t->listing, &w, &done));
+	op_renew_read(call->client);
+	if (!done)
+		return call_pause(call);
 	listing_put_count(&t->listing, &w);
-	listing_free(&t->listing);
 	return call->client->snapshot.time_behind ? history_too_old() : w.status; /* the floor has passed it */
 }
 
@@ -51,16 +55,20 @@ answer_past(Call *call, TxnState *t, bool *any)
 	Step *steps = txn_steps(t, &n);
 
 	*any = false;
-	for (Step *s = steps; s < steps + n; s++) {
+	for (; t->at < n; t->at++) {
+		Step *s = &steps[t->at];
+
 		if (!reads_past(s))
 			continue;
 		*any = true;
-		s->past_at = t->past.len;
 		s->past_status = list_past(call, t, s);
 		s->past_len = t->past.len - s->past_at;
 		if (s->past_status != ST_SNAPSHOT_GONE && s->past_status != ST_OUT_OF_RANGE)
 			KV_TRY(s->past_status);
+		listing_free(&t->listing);
+		t->listing_begun = false;
 	}
+	t->at = 0;
 	if (*any)
 		op_end_read(call->client);
 	return ST_OK;
@@ -193,13 +201,15 @@ begin_read(Call *call, TxnState *t)
 {
 	bool ended = false;
 
-	KV_TRY(call_read(call, CALL_READ_LEADER));
+	if (!t->listing_begun) /* else it has paused inside a read of the past */
+		KV_TRY(call_read(call, CALL_READ_LEADER));
 	if (t->stage == TXN_PARSED)
 		KV_TRY(answer_past(call, t, &ended));
 	t->stage = TXN_PAST_READ;
 	if (ended)
 		KV_TRY(call_read(call, CALL_READ_LEADER));
 	t->revision = op_read_revision(call->client);
+	buf_clear(&t->verdicts);
 	return ST_OK;
 }
 
@@ -217,7 +227,7 @@ step_txn(Call *call)
 		t->stage = TXN_PARSED;
 		call->reply_is_known = is_plain_put(t);
 	}
-	if (t->reads)
+	if (t->reads && !t->comparing)
 		KV_TRY(begin_read(call, t));
 	KV_TRY(txn_plan(call, t));
 	return answer(call, t);
@@ -230,5 +240,7 @@ end_txn(Call *call)
 
 	buf_free(&t->steps);
 	buf_free(&t->past);
+	buf_free(&t->verdicts);
+	buf_free(&t->compared);
 	listing_free(&t->listing);
 }

@@ -39,8 +39,12 @@ typedef struct TxnState {
 	Buf steps;  /* Step[] */
 	bool reads; /* the path, or what it writes, depends on the store */
 	Buf past;
+	/* The compare of a large range pauses, and the path is then chosen again from its beginning, in the same read. */
+	bool comparing;
+	Buf verdicts;      /* of the ranges that were compared so far, in order */
+	Buf compared;      /* the place in the next range up to which the compare holds */
 	uint64_t revision; /* of the answer */
-	uint32_t at;       /* the step that is being answered */
+	uint32_t at;       /* the step that is being answered, or read in the past */
 	uint32_t open;     /* the innermost Txn whose response is open */
 	bool listing_begun;
 	Listing listing;
@@ -55,7 +59,7 @@ txn_steps(const TxnState *t, uint32_t *n)
 
 /* txn_parse.c: fill in the steps, and check them and the client's permissions. */
 KV_CHECK Status txn_parse(Call *call, TxnState *t);
-/* txn_plan.c: choose the path; suspends if that writes. REQUIRES a read of now if TxnState.reads is set. */
+/* txn_plan.c: choose the path; suspends to write or to pause. REQUIRES a read of now if TxnState.reads is set. */
 KV_CHECK Status txn_plan(Call *call, TxnState *t);
 
 #endif

@@ -14,6 +14,7 @@
 #define CONFLICTS_MAX 2
 /* A longer value is no condition; the version is. */
 #define EXPECTED_VALUE_MAX 256
+#define ENTRIES_PER_LOOK 64 /* at the clock */
 
 /* An operation of the group. Its keys are the client's, and have their internal form only when it is added. */
 typedef struct Planned {
@@ -27,6 +28,7 @@ typedef struct Plan {
 	Buf writes, guards;   /* Planned[] */
 	Buf ranges;           /* Keys[]: they must not change until the group is written */
 	uint64_t deadline_ms; /* the earliest in them */
+	size_t verdicts_used; /* of TxnState.verdicts */
 	size_t bytes;
 	Arena memory;
 } Plan;
@@ -58,18 +60,25 @@ copy_bytes(Plan *p, Slice bytes, Slice *out)
 }
 
 static void
-note_deadline(Plan *p, const Entry *e)
+note_deadline(uint64_t *earliest_ms, uint64_t deadline_ms)
 {
-	if (e->expire_ms != 0 && (p->deadline_ms == 0 || e->expire_ms < p->deadline_ms))
-		p->deadline_ms = e->expire_ms;
+	if (deadline_ms != 0 && (*earliest_ms == 0 || deadline_ms < *earliest_ms))
+		*earliest_ms = deadline_ms;
 }
 
 /* ---- compares */
 
+typedef struct Verdict {
+	bool found, holds;
+	bool partial;         /* it is that of the keys up to TxnState.compared */
+	uint64_t deadline_ms; /* the earliest of the keys that were compared */
+} Verdict;
+
 typedef struct Comparison {
 	Plan *plan;
 	Compare asked;
-	bool found, holds;
+	Verdict verdict;
+	uint32_t entries;
 	Planned guard; /* for a single key */
 } Comparison;
 
@@ -94,6 +103,12 @@ static int
 order_of_numbers(const Compare *q, uint64_t actual)
 {
 	return ((int64_t) actual > q->number) - ((int64_t) actual < q->number);
+}
+
+static bool
+holds_without_key(const Compare *q)
+{
+	return q->target != TARGET_VALUE && has_result(q->result, order_of_numbers(q, 0));
 }
 
 static int
@@ -136,19 +151,43 @@ static Status
 compare_entry(Client *c, void *arg, const Entry *e, bool *stop)
 {
 	Comparison *k = arg;
+	Verdict *v = &k->verdict;
 	int order;
 
 	(void) c;
 	if (e->typed && k->asked.target == TARGET_VALUE)
 		return etcd_fail(k->plan->call, ETCD_COLLECTION);
 	order = order_of_entry(&k->asked, e);
-	k->found = true;
-	k->holds = has_result(k->asked.result, order);
+	v->found = true;
+	v->holds = has_result(k->asked.result, order);
+	note_deadline(&v->deadline_ms, e->expire_ms);
 	choose_guard(&k->asked, e, order, &k->guard);
-	if (k->asked.range_end.len > 0)
-		note_deadline(k->plan, e);
-	*stop = !k->holds;
-	return ST_OK;
+	v->partial = v->holds && ++k->entries % ENTRIES_PER_LOOK == 0 && call_should_pause(k->plan->call);
+	*stop = !v->holds || v->partial;
+	return v->partial ? buf_set(&k->plan->txn->compared, op_key_place(e->key)) : ST_OK;
+}
+
+/* It suspends if the range is large. */
+static Status
+compare_range(Plan *p, Keys keys, Comparison *k)
+{
+	TxnState *t = p->txn;
+	Verdict *kept;
+
+	if (p->verdicts_used == t->verdicts.len / sizeof *kept) {
+		KV_TRY(buf_append(&t->verdicts, &(Verdict){ .partial = true }, sizeof *kept));
+		buf_clear(&t->compared);
+	}
+	kept = (Verdict *) (void *) t->verdicts.data + p->verdicts_used++;
+	k->verdict = *kept;
+	k->verdict.partial = false;
+	if (kept->partial)
+		KV_TRY(keys_walk_after(p->call->client, keys, k->asked.target == TARGET_VALUE, compare_entry, k,
+							   &t->compared));
+	*kept = k->verdict;
+	note_deadline(&p->deadline_ms, kept->deadline_ms);
+	t->comparing = kept->partial;
+	return t->comparing ? call_pause(p->call) : ST_OK;
 }
 
 /* An operand that was given for another target counts as zero or empty. */
@@ -177,12 +216,12 @@ decide(Plan *p, PbList compares, bool *holds)
 
 		KV_TRY(decode_compare(message, &k.asked));
 		keys = (Keys){ k.asked.key, k.asked.range_end };
-		KV_TRY(keys_walk(p->call->client, keys, k.asked.target == TARGET_VALUE, compare_entry, &k));
-		if (!k.found)
-			k.holds =
-				k.asked.target != TARGET_VALUE && has_result(k.asked.result, order_of_numbers(&k.asked, 0));
-		*holds = k.holds;
-		if (!k.holds) {
+		if (keys_are_one(keys))
+			KV_TRY(keys_walk(p->call->client, keys, k.asked.target == TARGET_VALUE, compare_entry, &k));
+		else
+			KV_TRY(compare_range(p, keys, &k));
+		*holds = k.verdict.found ? k.verdict.holds : holds_without_key(&k.asked);
+		if (!*holds) {
 			p->guards.len = guards;
 			p->ranges.len = ranges;
 		}
@@ -258,7 +297,7 @@ delete_entry(Client *c, void *arg, const Entry *e, bool *stop)
 	if (*stop)
 		return ST_OK;
 	d->room--;
-	note_deadline(d->plan, e);
+	note_deadline(&d->plan->deadline_ms, e->expire_ms);
 	KV_TRY(copy_bytes(d->plan, op_key_given(e->key), &del.op.key));
 	return plan_op(d->plan, &d->plan->writes, &del);
 }

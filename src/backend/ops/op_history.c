@@ -268,6 +268,12 @@ compact(uint64_t revision, int timeout_ms)
 					   (unsigned long long) revision);
 }
 
+void
+op_audit_compact(Status outcome)
+{
+	audit("compact history", slice_of(NULL, 0), outcome);
+}
+
 Status
 op_compact(uint64_t revision, int timeout_ms, uint64_t *floor)
 {
@@ -275,6 +281,6 @@ op_compact(uint64_t revision, int timeout_ms, uint64_t *floor)
 
 	*floor = shard_version(history_floor());
 	if (st != ST_NOT_LEADER)
-		audit("compact history", slice_of(NULL, 0), st);
+		op_audit_compact(st);
 	return st;
 }

@@ -159,8 +159,8 @@ change_all(uint32_t generation, LeaseChange change, LeaseRenewal *leases, uint32
 	return st;
 }
 
-static Status
-draw_id(uint64_t *id)
+Status
+op_lease_draw_id(uint64_t *id)
 {
 	KV_TRY(proc_random(id, sizeof *id));
 	*id = *id >> 1 != 0 ? *id >> 1 : 1;
@@ -180,7 +180,7 @@ op_lease_grant(uint64_t id, uint64_t ttl_ms, int timeout_ms, LeaseInfo *out)
 						   (unsigned long long) LEASE_TTL_MAX_MS);
 	for (int i = 0; i < GRANT_TRIES && lease.status != ST_OK; i++) {
 		if (id == 0)
-			KV_TRY(draw_id(&lease.id));
+			KV_TRY(op_lease_draw_id(&lease.id));
 		else if (i > 0) /* the lease that has the id may be over */
 			KV_TRY(lease_end(generation, &id, 1, timeout_ms, &ended));
 		KV_TRY(change_all(generation, change, &lease, 1, timeout_ms));
@@ -227,6 +227,15 @@ end_revoked(uint32_t generation, uint64_t id, int timeout_ms, uint64_t *version)
 }
 
 Status
+op_lease_refusal(const LeaseRenewal *lease)
+{
+	if (lease->status == ST_DENIED)
+		return status_fail(ST_DENIED, "lease %016llx belongs to another user",
+						   (unsigned long long) lease->id);
+	return lease->status == ST_OK ? ST_OK : gone(lease->id);
+}
+
+Status
 op_lease_revoke(uint64_t id, int timeout_ms, uint64_t *version)
 {
 	uint32_t generation = wal_generation();
@@ -234,10 +243,7 @@ op_lease_revoke(uint64_t id, int timeout_ms, uint64_t *version)
 
 	if (id != 0)
 		KV_TRY(change_all(generation, (LeaseChange){ .action = LEASE_REVOKE }, &lease, 1, timeout_ms));
-	if (lease.status == ST_DENIED)
-		return status_fail(ST_DENIED, "lease %016llx belongs to another user", (unsigned long long) id);
-	if (lease.status != ST_OK)
-		return gone(id);
+	KV_TRY(op_lease_refusal(&lease));
 	if (end_revoked(generation, id, timeout_ms, version) != ST_OK)
 		return status_prefix(ST_OUTCOME_UNKNOWN, "the lease is revoked, but its keys may not be deleted yet");
 	return ST_OK;

@@ -19,6 +19,15 @@ request_of(const PendingRun *p, size_t i)
 	return (const WriteRequest *) (const void *) p->run.requests.data + i;
 }
 
+Status
+pending_add_record(Client *c, Slice body, uint32_t count, uint64_t tag)
+{
+	KV_TRY(buf_append_slice(&c->run.body, body));
+	KV_TRY(op_write_end(c, &(WriteOptions){ .ack = ACK_QUORUM }, tag));
+	c->run.ops = count;
+	return ST_OK;
+}
+
 void
 pending_take(Client *c, uint32_t generation, PendingRun *p)
 {
@@ -39,12 +48,28 @@ pending_free(PendingRun *p)
 	range_check_free(&p->check);
 }
 
+/* As write_heed_turns(), without a sleep. The run waits as long as one turn may last. */
+static bool
+yields_to_turn(PendingRun *p)
+{
+	Reader reader = reader_of(p->run.body.data, p->run.whole);
+	uint64_t now_ns = clock_mono_ns();
+	Op op;
+
+	if (p->yields_until_ns == 0)
+		p->yields_until_ns = now_ns + TURN_MS * MS_NS;
+	while (now_ns < p->yields_until_ns && reader_left(&reader) > 0 && op_decode(&reader, &op) == ST_OK)
+		if (op.kind != OP_CHECK && turn_is_against(op.key, op.kind == OP_DELETE_RANGE ? op.value : op.key))
+			return true;
+	return false;
+}
+
 static Status
 prepare(PendingRun *p)
 {
+	if (turns_insisted() && yields_to_turn(p))
+		return status_fail(ST_BUSY, "another client has its turn to write these keys");
 	p->prepared = true;
-	if (turns_insisted())
-		write_heed_turns(&p->run, true);
 	if (p->run.conditional)
 		write_warm_up(&p->run);
 	return range_check_is_empty(&p->check) ? ST_OK : range_check_applied(&p->check, p->run.generation);

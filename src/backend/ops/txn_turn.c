@@ -257,3 +257,20 @@ turn_heed_ranges(Slice first, Slice last)
 	}
 	return true;
 }
+
+static bool
+another_insists(Turn *t)
+{
+	uint32_t word = atomic_load(&t->word);
+
+	return (word & INSISTS) != 0 && (word & OWNER) != my_owner() &&
+		   clock_mono_ns() < atomic_load(&t->void_ns);
+}
+
+bool
+turn_is_against(Slice first, Slice last)
+{
+	forget_insisting();
+	return another_insists(&sh->turn[turn_of(first)]) ||
+		   (another_insists(&sh->turn[TURN_RANGES]) && spans_have(first, last));
+}

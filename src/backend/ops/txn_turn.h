@@ -54,5 +54,7 @@ void turn_heed(Slice key);
  * one owner only, so a line of owners cannot starve it.
  */
 bool turn_heed_ranges(Slice first, Slice last);
+/* Without a sleep: would turn_heed() of `first`, or turn_heed_ranges(), wait now? */
+bool turn_is_against(Slice first, Slice last);
 
 #endif

@@ -30,6 +30,8 @@
 #define STOP_MS 1000   /* what is under way may end when the server stops */
 #define FULL_MS 1000   /* a free connection is waited for so long */
 #define RECEIVE_BYTES 65536
+#define ADDRESSES_MAX 8 /* of one name */
+#define WRITABLE_LOOK_NS UINT64_C(1000000)
 #define LOOK_MS 500 /* who waits looks so often whether the other node still leads */
 #define PATIENCE_MS                                                                                          \
 	2000 /* with a node of another shard that says nothing while others of it could; then twice that */
@@ -46,6 +48,20 @@ relay_close(Relay *r)
 	r->in_at = 0;
 }
 
+/* As conn_wait(). Relay.meanwhile does not end when a socket becomes writable, so that is looked at often. */
+static int
+wait_or_work(const Relay *r, int want, uint64_t until_ns)
+{
+	int ready = conn_wait(&r->conn, want, r->meanwhile != NULL ? 0 : until_ns);
+	bool reads = conn_needs(&r->conn, want) == CONN_READ;
+
+	if (ready != 0 || r->meanwhile == NULL)
+		return ready;
+	if (!reads)
+		until_ns = clock_mono_ns() + WRITABLE_LOOK_NS;
+	return r->meanwhile(r->meanwhile_arg, reads ? &r->conn : NULL, until_ns) ? 0 : -1;
+}
+
 /* Wait for any of `want`, for LOOK_MS at most. False when the time is over. A stop of the server shortens it. */
 static bool
 link_wait(const Relay *r, int want, uint64_t *deadline_ns)
@@ -57,7 +73,7 @@ link_wait(const Relay *r, int want, uint64_t *deadline_ns)
 	if (now >= *deadline_ns)
 		return false;
 	now += UINT64_C(1000000) * LOOK_MS;
-	return conn_wait(&r->conn, want, now < *deadline_ns ? now : *deadline_ns) >= 0;
+	return wait_or_work(r, want, now < *deadline_ns ? now : *deadline_ns) >= 0;
 }
 
 /* Take in what has come. False: the connection is of no more use. */
@@ -205,6 +221,45 @@ link_encrypt(Relay *r, const char *host)
 	return t != NULL && tls_connect(&r->conn, t, host) == ST_OK;
 }
 
+static bool
+dial_address(Relay *r, const NetAddress *to, uint64_t until_ns)
+{
+	int fd, ready = 0;
+
+	if (net_connect_begin(to, &fd) != ST_OK)
+		return false;
+	net_tune(fd, 0, 0);
+	conn_open(&r->conn, fd);
+	while (ready == 0 && clock_mono_ns() < until_ns)
+		ready = wait_or_work(r, CONN_WRITE, until_ns);
+	if (ready > 0 && net_connect_end(fd) == ST_OK)
+		return true;
+	conn_close(&r->conn);
+	return false;
+}
+
+/* Open Relay.conn. Each address of the host gets a fair part of the time. */
+static bool
+dial(Relay *r, const char *host, uint16_t port)
+{
+	NetAddress all[ADDRESSES_MAX];
+	bool named;
+	int fd, n;
+
+	if (r->meanwhile == NULL) {
+		if (net_connect_from(host, port, 0, CONNECT_MS, &fd) != ST_OK)
+			return false;
+		conn_open(&r->conn, fd);
+		return true;
+	}
+	if (net_resolve(host, port, all, ADDRESSES_MAX, &n, &named) != ST_OK)
+		return false;
+	for (int i = 0; i < n; i++)
+		if (dial_address(r, &all[i], clock_mono_ns() + UINT64_C(1000000) * CONNECT_MS / (uint64_t) n))
+			return true;
+	return false;
+}
+
 /*
  * Be connected to who leads now, or to the node of another shard whose turn it is. once: something is sent that must
  * not be sent again, so look whether a connection that was kept still lives.
@@ -216,7 +271,6 @@ link_open(Relay *r, const RelayKind *kind, bool once, uint64_t deadline_ns)
 	uint64_t until = clock_mono_ns() + UINT64_C(1000000) * CONNECT_MS;
 	bool fresh, direct = false;
 	uint16_t port;
-	int fd;
 
 	if (r->nodes.len > 0)
 		address_in_turn(r, address);
@@ -226,10 +280,8 @@ link_open(Relay *r, const RelayKind *kind, bool once, uint64_t deadline_ns)
 		relay_close(r);
 	fresh = !r->open;
 	if (fresh) {
-		if (address[0] == '\0' || address_split(address, 0, host, &port) != ST_OK ||
-			net_connect_from(host, port, 0, CONNECT_MS, &fd) != ST_OK)
+		if (address[0] == '\0' || address_split(address, 0, host, &port) != ST_OK || !dial(r, host, port))
 			return false;
-		conn_open(&r->conn, fd);
 		r->open = true;
 		memcpy(r->address, address, sizeof r->address);
 		if (!link_encrypt(r, host)) {
@@ -251,12 +303,16 @@ link_open(Relay *r, const RelayKind *kind, bool once, uint64_t deadline_ns)
 }
 
 bool
-relay_connect(Relay *r, const RelayKind *kind, uint64_t deadline_ns)
+relay_connect(Relay *r, const RelayKind *kind, uint64_t deadline_ns, RelayMeanwhile meanwhile, void *arg)
 {
-	if (link_open(r, kind, false, deadline_ns))
-		return true;
-	goes_direct = !goes_direct;
-	return false;
+	bool connected;
+
+	r->meanwhile = meanwhile;
+	r->meanwhile_arg = arg;
+	connected = link_open(r, kind, false, deadline_ns);
+	r->meanwhile = NULL;
+	goes_direct ^= !connected;
+	return connected;
 }
 
 bool

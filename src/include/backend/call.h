@@ -38,7 +38,7 @@
 
 #define CALL_REQUEST_MAX ((size_t) 16 << 20)
 #define CALL_REPLY_MAX ((size_t) 1 << 30)
-/* How long a call waits for a leader, and for a majority. Also the timeout for operations that block. */
+/* How long a call waits for a leader, and for a majority. */
 #define CALL_PATIENCE_MS 7000
 
 /* The status codes of gRPC. */
@@ -81,7 +81,7 @@ typedef struct Call {
 	bool cancelled;  /* for CallMethod.end(): the client has given the call up, or has left */
 	uint32_t rounds; /* how often it has started again because its write met a conflict */
 	/*
-	 * Not 0 in the step after call_write_end() or call_change_lease(), and in the steps that call_pause() adds to that
+	 * Not 0 in the step after a write, and in the steps that call_pause() adds to that
 	 * one: the version of the write's first operation. A read of now is open then. All versions from before the write
 	 * on are there, so a copy of Client.snapshot with a lower `at` shows the state below any of its operations.
 	 */
@@ -185,15 +185,31 @@ KV_CHECK Status call_write_begin(Call *call, uint32_t count, size_t bytes);
  */
 KV_CHECK Status call_write_end(Call *call, RangeCheck *check);
 /*
- * Suspends until the lease is granted (LEASE_GRANT) or renewed (LEASE_RENEW, ttl_ms 0), or that has failed: see
- * Call.lease. id is not 0. As with op_lease_grant(), the grant of a live lease with the same user and TTL renews it.
+ * Suspends until the lease is granted, renewed or revoked, or that has failed: see Call.lease. id is not 0; ttl_ms is 0
+ * except in a grant. As with op_lease_grant(), the grant of a live lease with the same user and TTL renews it.
  */
 KV_CHECK Status call_change_lease(Call *call, LeaseAction action, uint64_t id, uint64_t ttl_ms);
 /*
- * For rare calls, such as a revocation or a login, and for CallMethod.end(). It ends the read. Afterwards this step may
- * use any operation of backend/ops.h, also one that sleeps. The other calls of the connection wait meanwhile.
+ * Suspends until these operations, which the server has made, are applied as a record of their own. A full disk does
+ * not refuse it. The next step may also come with Call.written 0: then it has to make the record again. If the call
+ * has written before, it does not start again, but fails with OUTCOME_UNKNOWN. It ends the read.
  */
-void call_block(Call *call);
+KV_CHECK Status call_write_record(Call *call, Slice body, uint32_t count);
+/*
+ * For CallMethod.end(): write this operation, which has an internal key, and do not wait for it. If that fails, the log
+ * gets `complaint`, a constant, and the reason.
+ */
+void call_write_last(Call *call, Op *op, const char *complaint);
+/* Suspends as call_read() does, while such a write of this connection is under way. */
+KV_CHECK Status call_await_last_writes(Call *call);
+
+/* ---- logins */
+
+/*
+ * As login_password(). It suspends as call_read() does, while the login has to wait for its turn. After a failure the
+ * call's result is delayed, and so are further logins of the connection, but no other calls.
+ */
+KV_CHECK Status call_log_in(Call *call, Slice user, Slice password);
 
 /* ---- waiting */
 

@@ -43,5 +43,7 @@ KV_CHECK Status op_history(Client *c, const ReadOptions *o, HistoryPage *page);
  * BAD_REQUEST: the revision is in the future. SNAPSHOT_GONE: an earlier call went as far. Else as op_write_system().
  */
 KV_CHECK Status op_compact(uint64_t revision, int timeout_ms, uint64_t *floor);
+/* The audit log gets this outcome of a COMPACT. op_compact() does that itself. */
+void op_audit_compact(Status outcome);
 
 #endif

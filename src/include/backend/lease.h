@@ -59,10 +59,14 @@ typedef struct LeaseRenewal {
  */
 KV_CHECK Status op_lease_renew(LeaseRenewal *leases, uint32_t n, int timeout_ms, uint64_t *gones);
 
-/* A grant or a renewal as the only operation of a request of a run, after op_write_begin(). */
+/* A random id: not 0, and below 2^63. */
+KV_CHECK Status op_lease_draw_id(uint64_t *id);
+/* A grant, a renewal or a revocation as the only operation of a request of a run, after op_write_begin(). */
 KV_CHECK Status op_lease_add_change(Client *c, LeaseAction action, uint64_t id, uint64_t ttl_ms);
 /* REQUIRES a read, and versions from before it on. What became of it; the caller has set out->id. */
 KV_CHECK Status op_lease_outcome(Client *c, LeaseAction action, uint64_t version, LeaseRenewal *out);
+/* LeaseRenewal.status, with a message for the client. */
+KV_CHECK Status op_lease_refusal(const LeaseRenewal *lease);
 
 /*
  * End a lease now. With OK its keys are deleted, and a read of *version sees that. LEASE_GONE,

@@ -36,6 +36,14 @@ KV_CHECK Status login_token(Slice token);
 KV_CHECK Status login_make_ticket(Buf *out);
 bool login_is_ticket(Slice text);
 KV_CHECK Status login_ticket(Slice ticket);
+/*
+ * While this is set, the logins by password, token and ticket do not sleep. BUSY: it is not this login's turn; try
+ * again in a moment. A failure returns at once, and the caller delays its answer while login_delayed_until() is not 0.
+ * Until then the connection keeps its turn, and its further logins are BUSY.
+ */
+void login_set_sleepless(bool sleepless);
+uint64_t login_delayed_until(void);
+void login_sleep_out_delay(void);
 /* By the certificate that the connection has shown, if there is a user of that name who may; else nothing happens. */
 void login_certificate(const Conn *c);
 /* ---- login_node.c */

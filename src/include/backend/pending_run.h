@@ -21,9 +21,15 @@ typedef struct PendingRun {
 	RangeCheck check; /* the caller may set it: the run is written only if these ranges are unchanged */
 	bool urgent;      /* the same: as with kvstore_write_urgent() */
 	bool prepared;
+	uint64_t yields_until_ns; /* to the turns of other backends; 0: it has met none */
 	Pending record;
 } PendingRun;
 
+/*
+ * After op_write_begin() of an empty run: make operations that the server has encoded its only request. They are not
+ * judged and not audited, and their outcome is the version of the first one.
+ */
+KV_CHECK Status pending_add_record(Client *c, Slice body, uint32_t count, uint64_t tag);
 /* Take over the requests that wait in the client's run. They are written only in this generation of the gate. */
 void pending_take(Client *c, uint32_t generation, PendingRun *p);
 void pending_free(PendingRun *p);
@@ -42,7 +48,7 @@ pending_tag(const PendingRun *p, size_t i)
 }
 
 /*
- * REQUIRES no read. It sleeps only while another backend insists on its turn. After a failure nothing was inserted.
+ * REQUIRES no read. It does not sleep. After a failure nothing was inserted.
  * BUSY: not yet. CONDITION_FAILED: the ranges have changed. WRONG_SHARD: permissions or shards have. NOT_LEADER,
  * NO_SPACE.
  */

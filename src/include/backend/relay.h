@@ -35,6 +35,12 @@ typedef struct RelayItem {
 
 #define RELAY_SPOKEN_MAX 128 /* bytes of the request that says for whom a node speaks */
 
+/*
+ * Called in place of a sleep, for a backend that has other work. It returns when `conn` (may be NULL) has bytes, when
+ * until_ns passes, or earlier. False: give up.
+ */
+typedef bool (*RelayMeanwhile)(void *arg, const Conn *conn, uint64_t until_ns);
+
 typedef struct Relay {
 	bool open;
 	bool plain; /* the next connection does without encryption: the last one failed with it */
@@ -65,6 +71,8 @@ typedef struct Relay {
 	bool proved;
 	uint8_t spoken[RELAY_SPOKEN_MAX];
 	size_t spoken_len;
+	RelayMeanwhile meanwhile; /* only during relay_connect() */
+	void *meanwhile_arg;
 } Relay;
 
 /* What a protocol has to know. */
@@ -121,8 +129,12 @@ void relay_shrink(Relay *r, size_t keep);
 void relay_end(Relay *r);
 
 /* ---- for a protocol whose answers come in any order. It has no items, and its bytes gather in Relay.requests. */
-/* REQUIRES that it is not open. Connect to the leader, once. False: try again in a moment. */
-bool relay_connect(Relay *r, const RelayKind *kind, uint64_t deadline_ns);
+/*
+ * REQUIRES that it is not open. Connect to the leader, once. It sleeps only while a host name is looked up.
+ * False: try again in a moment.
+ */
+bool relay_connect(Relay *r, const RelayKind *kind, uint64_t deadline_ns, RelayMeanwhile meanwhile,
+				   void *arg);
 void relay_close(Relay *r);
 /* These two do not wait. Sending moves Relay.sent on. False: the connection is of no more use. */
 bool relay_send(Relay *r);
@@ -135,8 +147,8 @@ RelayLeader relay_leader(const Relay *r);
 /* The whole frame at the front of `in`; *len its length, 0: not whole yet. False: it is no such frame. */
 bool relay_binary_frame(Slice in, ProtoHeader *h, size_t *len);
 /* Send a request whose answer is the next to come. *answer lives until more is received. */
-bool relay_binary_converse(Relay *r, ProtoCommand command, Slice payload, uint64_t deadline_ns, ProtoHeader *h,
-						   Slice *answer);
+bool relay_binary_converse(Relay *r, ProtoCommand command, Slice payload, uint64_t deadline_ns,
+						   ProtoHeader *h, Slice *answer);
 /* RelayKind.ask(), and the work of RelayKind.prepare(). */
 bool relay_binary_ask(Relay *r, Slice payload, Slice *answer, uint64_t deadline_ns);
 bool relay_binary_greet(Relay *r, const RelayKind *kind, bool fresh, uint64_t deadline_ns);

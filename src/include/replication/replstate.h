@@ -149,6 +149,10 @@ typedef struct ReplRequest {
  * BUSY (another is under way).
  */
 KV_CHECK Status replstate_request(const ReplRequest *r, int timeout_ms, Buf *text);
+/* The same without a sleep. Collect each ticket once: before its answer, that gives it up with TIMEOUT. */
+KV_CHECK Status replstate_post(const ReplRequest *r, uint64_t *ticket);
+bool replstate_is_answered(uint64_t ticket);
+KV_CHECK Status replstate_collect(uint64_t ticket, Buf *text);
 /* Consensus worker: the request that waits for an answer; false none. The same until it is answered. */
 bool replstate_pending(ReplRequest *out);
 void replstate_answer(Status st, const char *text);

@@ -130,7 +130,7 @@ typedef struct FeedOptions {
 	FeedShards shards;
 	/*
 	 * Not 0, without shards: the reader needs only the changes from this version on. The feed begins before it, at
-	 * `cursor`, as far as the node has that log, even if COMPACT has passed it. So the write with this version is whole.
+	 * `cursor`, as far as the node has that log, even if COMPACT has passed it. So that version's write is whole.
 	 */
 	uint64_t needed;
 } FeedOptions;

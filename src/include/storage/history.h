@@ -51,6 +51,9 @@ KV_CHECK Status history_insert_beginning(uint32_t generation, Lsn *end);
  */
 KV_CHECK Status history_compact(uint32_t generation, Lsn below, int timeout_ms);
 #define HISTORY_COMPACT_ALL 0
+/* The same in two halves: append its operation; and within a read that has its version, get the outcome. */
+KV_CHECK Status history_encode_compact(Buf *body, Lsn below);
+KV_CHECK Status history_compact_outcome(Lsn version);
 
 /* ---- the steady clock: log time without its steps at TERM and OWN records. Leases age by it. */
 /*

@@ -69,6 +69,11 @@ typedef struct LeaseEnded {
  */
 KV_CHECK Status lease_end(uint32_t generation, const uint64_t *ids, size_t n, int timeout_ms,
 						  LeaseEnded *out);
+/*
+ * For a caller that does not sleep, without shards: make the next record that lease_end() would write for this lease.
+ * *count 0: it has ended, or is not over. The caller frees *body, also after a failure.
+ */
+KV_CHECK Status lease_end_record(uint64_t id, Buf *body, uint32_t *count);
 /* One step of lease_walk_index(): delete the index keys whose keys have left their leases. */
 KV_CHECK Status lease_sweep(uint32_t generation, LeaseWalk *w, int timeout_ms);
 

@@ -61,49 +61,61 @@ take(uint64_t *mine)
 	return status_fail(ST_BUSY, "another change of the cluster is under way, try again");
 }
 
-/* Wait until the answer is there. TIMEOUT: the request is left to the worker. */
-static Status
-wait_answer(uint64_t posted, uint64_t deadline_ns)
+static uint64_t
+in_state(uint64_t w, MailState state)
 {
-	uint64_t answered = (posted & ~UINT64_C(0xff)) | MAIL_ANSWERED;
-
-	for (;;) {
-		uint32_t token = procslot_prepare_sleep();
-
-		if (atomic_load(&repl_sh->mail) == answered) {
-			procslot_cancel_sleep();
-			return ST_OK;
-		}
-		if (clock_mono_ns() < deadline_ns) {
-			procslot_sleep_until(token, deadline_ns);
-			continue;
-		}
-		procslot_cancel_sleep();
-		if (atomic_compare_exchange_strong(&repl_sh->mail, &posted, (posted & ~UINT64_C(0xff)) | MAIL_LEFT))
-			return status_fail(ST_TIMEOUT,
-							   "no answer in time. The change may still be made: see kvctl cluster");
-	}
+	return (w & ~UINT64_C(0xff)) | state;
 }
 
 Status
-replstate_request(const ReplRequest *r, int timeout_ms, Buf *text)
+replstate_post(const ReplRequest *r, uint64_t *ticket)
 {
-	uint64_t deadline = clock_mono_ns() + (uint64_t) timeout_ms * 1000000;
-	char said[REPL_TEXT_MAX];
-	uint64_t mine, posted;
-	Status st;
+	uint64_t mine;
 
 	KV_TRY(take(&mine));
 	repl_sh->request = *r;
-	posted = (mine & ~UINT64_C(0xff)) | MAIL_POSTED;
-	atomic_store(&repl_sh->mail, posted);
+	*ticket = in_state(mine, MAIL_POSTED);
+	atomic_store(&repl_sh->mail, *ticket);
 	procslot_wake(PROC_CONSENSUS);
-	KV_TRY(wait_answer(posted, deadline));
+	return ST_OK;
+}
+
+bool
+replstate_is_answered(uint64_t ticket)
+{
+	return atomic_load(&repl_sh->mail) == in_state(ticket, MAIL_ANSWERED);
+}
+
+Status
+replstate_collect(uint64_t ticket, Buf *text)
+{
+	char said[REPL_TEXT_MAX];
+	Status st;
+
+	if (atomic_compare_exchange_strong(&repl_sh->mail, &ticket, in_state(ticket, MAIL_LEFT)))
+		return status_fail(ST_TIMEOUT, "no answer in time. The change may still be made: see kvctl cluster");
 	st = (Status) repl_sh->answer;
 	memcpy(said, repl_sh->text, sizeof said);
 	atomic_store(&repl_sh->mail, mail_word(MAIL_FREE, 0, 0));
 	KV_TRY(buf_append(text, said, strlen(said)));
 	return st == ST_OK ? ST_OK : status_fail(st, "%s", said);
+}
+
+Status
+replstate_request(const ReplRequest *r, int timeout_ms, Buf *text)
+{
+	uint64_t deadline_ns = clock_mono_ns() + (uint64_t) timeout_ms * 1000000, ticket;
+
+	KV_TRY(replstate_post(r, &ticket));
+	for (;;) {
+		uint32_t token = procslot_prepare_sleep();
+
+		if (replstate_is_answered(ticket) || clock_mono_ns() >= deadline_ns)
+			break;
+		procslot_sleep_until(token, deadline_ns);
+	}
+	procslot_cancel_sleep();
+	return replstate_collect(ticket, text);
 }
 
 bool
