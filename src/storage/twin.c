@@ -23,7 +23,7 @@ twin_bound_in(Slice bound, uint8_t *room)
 	return slice_of(room, (size_t) (p - room));
 }
 
-Status
+static Status
 twin_bound(Slice bound, Buf *out)
 {
 	buf_clear(out);

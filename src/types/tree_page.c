@@ -32,7 +32,7 @@ page_as_item(const TreePage *p, uint8_t number[CODING_VARINT64_MAX])
 	return item;
 }
 
-uint64_t
+static uint64_t
 page_number_in(TreeItem item)
 {
 	Reader r = reader_of(item.value.data, item.value.len);

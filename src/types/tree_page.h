@@ -34,8 +34,6 @@ page_item(const TreePage *p, size_t offset, TreeItem *item)
 uint64_t page_go_to(TreePage *p, uint32_t index);
 /* The item of an inner page that stands for this page. It points into the page and into `number`. */
 TreeItem page_as_item(const TreePage *p, uint8_t number[CODING_VARINT64_MAX]);
-/* The number in such an item. */
-uint64_t page_number_in(TreeItem item);
 
 /* Put n items in place of `old` items at p->offset. The items may point into the page. */
 KV_CHECK Status page_splice(TreePage *p, uint32_t old, const TreeItem *items, int n);
@@ -59,9 +57,5 @@ KV_CHECK Status page_read(const Tree *t, TreeItem item, int height, TreePage *p)
 void page_allocate(Tree *t, TreePage *p);
 KV_CHECK Status page_write(Tree *t, const TreePage *p, int height);
 KV_CHECK Status page_delete(Tree *t, uint64_t number);
-
-/* ---- tree_read.c */
-/* Have room in the path for all levels of the tree. */
-KV_CHECK Status cursor_reserve(TreeCursor *c);
 
 #endif

@@ -44,7 +44,8 @@ tree_cursor_free(TreeCursor *c)
 	*c = tree_cursor(c->tree);
 }
 
-Status
+/* Have room in the path for all levels of the tree. */
+static Status
 cursor_reserve(TreeCursor *c)
 {
 	int levels = c->tree->height + 1;

@@ -6,7 +6,7 @@
  *   keyspace + 128 | escaped place | 00 01 | generation (8, big-endian) | kind (1) | name
  *
  * Escaping turns each 00 into 00 FF, which keeps the order. So the parts of the keys in [a, b) are the range
- * [twin_bound(a), twin_bound(b)). All up to the generation is the prefix of a part.
+ * [twin_bound_in(a), twin_bound_in(b)). All up to the generation is the prefix of a part.
  */
 #ifndef STORAGE_TWIN_H
 #define STORAGE_TWIN_H
@@ -18,9 +18,8 @@
 
 /* Room for the twin of a bound of `len` bytes. */
 #define TWIN_BOUND_ROOM(len) (2 * (len))
-Slice twin_bound_in(Slice bound, uint8_t *room);
 /* A bound may also be the end of a keyspace (range_space_end()). */
-KV_CHECK Status twin_bound(Slice bound, Buf *out);
+Slice twin_bound_in(Slice bound, uint8_t *room);
 KV_CHECK Status twin_prefix(Slice key, uint64_t generation, Buf *out);
 KV_CHECK Status twin_part_key(Slice prefix, PartKind kind, Slice name, Buf *out);
 
