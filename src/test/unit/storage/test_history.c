@@ -92,7 +92,7 @@ write_and_locate(void)
 	times[0] = kvstore_applied_time() + 1;
 	for (int i = 0; i < RECORDS; i++) {
 		starts[i] = write_record(i % 3 == 2 ? 1 : time_of(times[0], i));
-		CHECK(history_now().revision == starts[i] + 1);
+		CHECK(history_now().revision == starts[i] + 3); /* of the last key, which has no attributes */
 	}
 	check_records(starts, times[0]);
 	ask_for_flush();
