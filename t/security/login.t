@@ -285,7 +285,12 @@ sub nowhere
 	my $any = join '|', map {quotemeta} @secrets;
 	SKIP: {
 		my @pids = ($server->pid, map {@$_} values %{ $server->children });
-		my @found = grep {defined} map { scalar in_core($_, @secrets) } @pids;
+		my @found;
+		for (1 .. 10) { # a backend may still be busy with its last request
+			@found = grep {defined} map { scalar in_core($_, @secrets) } @pids;
+			last if !grep {$_} @found;
+			select undef, undef, undef, 0.2;
+		}
 		skip 'the memory of processes cannot be read here', 2 if !@found; # one may have ended
 		is(scalar(grep {$_} @found), 0, 'no core of ' . @found . ' processes would hold it');
 		is(in_core($server->pid, $known), 1, '... though this would find what is there');
