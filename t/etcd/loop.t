@@ -228,6 +228,14 @@ subtest 'renewals on one stream' => sub {
 	is($c->send_bytes($id, '', 1)->finish($id)->{status}, 0, 'the stream ends with its requests');
 };
 
+subtest 'a lease that takes several records to end' => sub {
+	my $lease = field($c->must(GRANT, pb(1 => \600)), 2);
+	$c->must(TXN, pb(map { (2 => pb(2 => put_request("many/$_", '', 3 => \$lease))) } 1 .. 17_000));
+	$c->must('/etcdserverpb.Lease/LeaseRevoke', pb(1 => \$lease));
+	is(field($c->must(RANGE, range_request('many/', 2 => 'many0', 9 => \1)), 4), undef,
+		'has no key after its revocation');
+};
+
 subtest 'a key whose TTL has passed' => sub {
 	$kv->put('brief', 'v', ttl => 30);
 	ok(poll_until(sub { !defined $c->get('brief') }, 60, 'the key to expire'), 'is gone, although nobody writes');

@@ -98,10 +98,12 @@ $boss->put($_, 'after') for qw(read/1 app/1);
 my ($end, $event) = ($w->next, $w->next);
 ok($end->{canceled} && $end->{watch_id} == 1 && !$end->{events}, 'a watch ends with its permission');
 is($event->{events}[0]{kv}{key}, 'app/1', '... and another one of its stream goes on');
+$boss->must('kv/compaction', { revision => $boss->revision });
 my $audit = join '', map { slurp($_->dir . '/audit.log') } $cluster->nodes;
 like($audit, qr/^(?=.*"app")(?=.*\Q$_\E)(?=.*hidden)(?=.*DENIED)/m, "the audit log has the refused $_")
 	for qw(watch read put);
 like($audit, qr/^(?=.*"boss")(?=.*hidden)(?=.*"OK")/m, '... and what was allowed');
+like($audit, qr/^(?=.*"boss")(?=.*compact history)(?=.*"OK")/m, '... and a compaction');
 
 SKIP: {
 	skip 'TLS or etcdctl is not available', 3 if !$ca || !program_path('etcdctl');
