@@ -8,7 +8,7 @@
  *                                            what talks to a server
  * commands_watch.c watch_command.c           watch, and the command that it runs for each event
  * commands_lock.h                            leases, and commands that run under a lock
- * commands_collection.c                      redis, verify, and collections in other commands' results
+ * commands_collection.c collection_output.c  redis and verify; collections in other commands' results
  * import.h redis_batch.h                     import; writes by Redis commands
  * commands_repo.c                            what folders of backups hold
  * backup_shards.h restore_sources.h          backups of several shards as one set
@@ -329,14 +329,18 @@ KV_CHECK Status ack_parse(const kv_bytes *text, kv_write_options *o);
 /* --- commands_lease.c: so many keys on leases were left out of a copy; 0 prints nothing --- */
 void warn_of_leased_keys(Ctl *ctl, uint64_t n);
 
-/* --- commands_collection.c --- */
+/* --- collection_output.c --- */
 /* What is shown in place of a collection's value, after output_begin(): "(list, 12)", and null in JSON. */
 #define SUMMARY_TEXT 40
 Cell summary_cell(const Ctl *ctl, int type, uint64_t count, char text[SUMMARY_TEXT]);
 /* output_row() for a key of any type. In JSON a collection gets the members "collection" and "count". */
 void summary_row(Ctl *ctl, const Cell *cells, int type, uint64_t count);
+/* One line of JSON, with the escapes that a terminal needs. */
+KV_CHECK Status print_json_line(Ctl *ctl, Buf *text);
 /* A row for each element; the exit code. */
 int show_elements(Ctl *ctl, kv_bytes key, kv_at at, const kv_read_options *o);
+
+/* --- commands_collection.c --- */
 /* Put the key before the text of a failure. Returns st. */
 KV_CHECK Status name_key(Slice key, Status st);
 /* option NULL: *database stays. False after a message. */
