@@ -10,6 +10,8 @@ ROOMS = common port ipc shard types rdb \
 	backend/h2 backend/calls backend/etcd backend/grpc backend/kv backend/http postmaster
 # Rooms that share their archive with src/backend, which has files below and above them.
 PARTS_backend = backend/auth backend/ops backend/admin backend/route
+PARTS_backend/resp = backend/resp/collections
+EXTRA_dir_src_backend_resp_collections = -Isrc/backend/resp
 
 CC ?= gcc
 PREFIX ?= /usr/local

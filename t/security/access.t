@@ -182,7 +182,7 @@ sub redis_client
 		map { @$_ } values %redis,
 		[ map { $_->[0] } @internal ];
 	my $source = join '', map { slurp($_) =~ /^const RespCommand (.*)/ms }
-		glob "$FindBin::Bin/../../src/backend/resp/resp_cmd_*.c";
+		glob "$FindBin::Bin/../../src/backend/resp/{,collections/}resp_cmd_*.c";
 	my @all = $source =~ /^\t\{ "([a-z_|-]+)"/mg;
 	cmp_ok(@all, '>', 100, 'the names of Redis commands are found');
 	is_deeply([ grep { !$known{$_} } @all ], [], 'every command of the Redis protocol is tried');

@@ -2,7 +2,7 @@
  * fuzz_hll.c - any string as a HyperLogLog. One whose runs add up keeps all its registers when elements are added, and
  * when it becomes dense.
  */
-#include "../../backend/resp/resp_hll.h"
+#include "../../backend/resp/collections/resp_hll.h"
 #include "fuzz.h"
 
 #define SPARSE_MAX 200
