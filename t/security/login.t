@@ -286,7 +286,7 @@ sub nowhere
 	SKIP: {
 		my @pids = ($server->pid, map {@$_} values %{ $server->children });
 		my @found;
-		for (1 .. 10) { # a backend may still be busy with its last request
+		for (1 .. 100) { # a backend may not have seen yet that its client has left
 			@found = grep {defined} map { scalar in_core($_, @secrets) } @pids;
 			last if !grep {$_} @found;
 			select undef, undef, undef, 0.2;
