@@ -77,7 +77,15 @@ sub with_new { return $_[0]->() }
 replace($first, \&with_new);
 my $r = $first->client->history('key', read => 'local');
 like("$r->{status} $r->{text}", qr/^BUSY some members .* do not keep history yet/, 'no history while others are older');
-unlike(Kvd::Redis->new($first->port)->call(qw(BLPOP list 0.01)) // '', qr/KVD/, 'BLPOP names no internal command');
+$cluster->wait_for(sub {
+	$cluster->kvctl('cluster', 'transfer', $rest[0]->name) if $cluster->wait_leader == $first;
+	return (Kvd::Redis->new($first->port)->call(qw(BLPOP list 0.01)) // '') =~ /^ERR the leader has no blocking/;
+}, 60, 'BLPOP to say that the leader is older');
+my $password = $cluster->kvctl(qw(user add app app:=rw))->{out} =~ s/\n\z//r;
+$cluster->wait_for(sub {
+	my @answers = Kvd::Redis->new($first->port)->ask([ 'AUTH', 'app', $password ], [qw(EXISTS app:k)]);
+	return "@answers" eq "+OK\r\n :0\r\n";
+}, 60, "an older leader to take a user's request, although the nodes have no secret");
 is($first->client->checkpoint(compact => 1)->{status}, 'OK', 'this release writes tables and a manifest');
 replace($first, \&with_old);
 is($first->client->get('key', read => 'local')->{status}, 'NOT_FOUND', '... which the older one still opens');

@@ -6,6 +6,7 @@
 #include <stddef.h>
 #include <stdint.h>
 #include <stdio.h>
+#include <stdlib.h>
 
 #include <cmocka.h>
 
@@ -185,14 +186,15 @@ an_inline_set_has_its_integers_first_and_in_order(void **state)
 	buf_free(&text);
 }
 
+/* With KVD_SOAK=1 the set grows to ten million members. That takes 3 GB. */
 static void
 a_pop_costs_the_same_in_a_set_of_any_size(void **state)
 {
-	const uint64_t pops = 200;
+	const uint64_t pops = 200, most = getenv("KVD_SOAK") != NULL ? 10000000 : 100000;
 	Slice member;
 
 	(void) state;
-	for (uint64_t count = 1000; count <= 100000; count *= 10) {
+	for (uint64_t count = 1000; count <= most; count *= 10) {
 		fill_up_to(count);
 		memory.reads = memory.writes = memory.deletes = 0;
 		for (uint64_t i = 0; i < pops; i++)

@@ -235,13 +235,15 @@ reads_of_100_ranks(size_t n)
 	return store.reads;
 }
 
+/* With KVD_SOAK=1 the sets have one and ten million members. That takes 4 GB. */
 static void
 ten_times_the_members_cost_a_rank_one_read_more(void **state)
 {
-	uint64_t small = reads_of_100_ranks(10000), large = reads_of_100_ranks(100000);
+	size_t n = getenv("KVD_SOAK") != NULL ? 1000000 : 10000;
+	uint64_t small = reads_of_100_ranks(n), large = reads_of_100_ranks(10 * n);
 
 	(void) state;
-	assert_in_range(small, 200, 450);
+	assert_in_range(small, 200, n == 10000 ? 450 : 650);
 	assert_in_range(large, small, small + 130);
 }
 
