@@ -36,17 +36,20 @@ fill($r, $_, "app:$_", 200) for @TYPES;
 $node->client->checkpoint;
 fill($r, $_, "app:$_", 300, 201) for @TYPES;
 fill($r, 'list', 'app:long', 12_000);
+$r->call(qw(SET app:timed y EX 3600));
 $r->call(@$_) for [qw(EXPIRE app:set 3600)], [qw(SET app:plain x)], [qw(XGROUP CREATE app:stream readers 7-0)];
 $r->call(@$_) for [qw(EXPIRE app:long 3600)], map { [ 'PEXPIREAT', "app:$_", '9223372036854775807' ] } qw(plain hash);
-my $deadline = $r->call(qw(PEXPIRETIME app:long));
+my %deadline = map { $_ => $r->call('PEXPIRETIME', "app:$_") } qw(long timed);
 my $done = $node->kvctl('backup', $backups->dir, '--drill', test_dir() . '/copy', '--format', 'table');
 like($done->{out}, qr/exactly what the server has/, 'a backup and its drill') or diag $done->{err};
 $r->call(@$_) for [qw(DEL app:hash app:long)], [qw(RPUSH app:list later)], [qw(SADD app:new x)];
 
 $done = $node->kvctl('restore', $backups->dir, qw(--prefix app: --as old:));
-is($done->{out}, "7\n", 'under another prefix') or diag $done->{err};
+is($done->{out}, "8\n", 'under another prefix') or diag $done->{err};
 has_all($r, 'old:', '... as they were');
-cmp_ok(abs($r->call(qw(PEXPIRETIME old:long)) - $deadline), '<', 5000, '... a large one with its deadline');
+cmp_ok(abs($r->call('PEXPIRETIME', "old:$_") - $deadline{$_}), '<', 5000, "... $_ with its deadline")
+	for qw(long timed);
+is($r->call(qw(GET old:timed)), 'y', '... and its value');
 like($r->call('PEXPIRETIME', "old:$_"), qr/\A922337203685\d{7}\z/, '... and the latest one') for qw(plain hash);
 is({ @{ $r->call(qw(XINFO GROUPS old:stream))->[0] } }->{'last-delivered-id'}, '7-0', '... and the consumer group');
 is($node->kvctl('restore', $backups->dir, qw(--prefix app: --replace))->{code}, 0, 'in their place');

@@ -19,7 +19,7 @@ enum { PREFIX, AS, TIME, LSN, REPLACE, BACKUP, WORK_DIR };
 
 typedef struct Restoring {
 	Ctl *ctl;
-	kv_client *to;
+	kv_client *from, *to;
 	kv_bytes prefix, as;
 	kv_batch *batch;
 	RedisBatch pieces; /* of collections */
@@ -39,7 +39,25 @@ flush(Restoring *r)
 	return code;
 }
 
-/* A collection, or a string whose TTL is longer than the binary protocol allows. */
+/* The TTL that the scan gave is old by as long as the collections before the key took. So the key is read again. */
+static int
+copy_expiring_string(Restoring *r, kv_bytes key)
+{
+	kv_value v = { 0 };
+	int code = kv_get(r->from, key, NULL, &v);
+
+	if (code == KV_OK)
+		code = batch_put_string(&r->pieces, 0, slice_buf(&r->key), slice_of(v.data, v.len),
+								expiry_from_now(v.ttl_ms));
+	else if (code == KV_NOT_FOUND) {
+		r->keys--;
+		code = KV_OK;
+	}
+	kv_value_free(&v);
+	return code;
+}
+
+/* A collection, or a string whose TTL the binary protocol cannot give. */
 static int
 copy_by_commands(Restoring *r, kv_iter *it, const kv_item *item)
 {
@@ -49,8 +67,7 @@ copy_by_commands(Restoring *r, kv_iter *it, const kv_item *item)
 	if (code != KV_OK)
 		return code;
 	if (kv_iter_collection(it)->type == KV_TYPE_STRING)
-		return batch_put_string(&r->pieces, 0, slice_buf(&r->key), slice_kv(item->value),
-								(Expiry){ .ms = item->ttl_ms });
+		return copy_expiring_string(r, item->key);
 	return batch_copy_collection(&r->pieces, it, item, slice_buf(&r->key));
 }
 
@@ -69,7 +86,8 @@ copy_item(Restoring *r, kv_iter *it, const kv_item *item)
 	KV_TRY(buf_append(&r->key, (const char *) item->key.data + r->prefix.len, item->key.len - r->prefix.len));
 	key = (kv_bytes){ r->key.data, r->key.len };
 	r->keys++;
-	if (kv_iter_collection(it)->type != KV_TYPE_STRING || item->ttl_ms > PROTO_TTL_MAX)
+	if (kv_iter_collection(it)->type != KV_TYPE_STRING ||
+		item->ttl_ms > (r->collections > 0 ? 0 : PROTO_TTL_MAX))
 		return copy_by_commands(r, it, item);
 	if (r->alone)
 		return kv_put(r->to, key, item->value, &o, NULL);
@@ -123,6 +141,7 @@ copy_all(Restoring *r, kv_client *from)
 	kv_iter *it;
 	int code = kv_scan_attributes(from, &o, &it);
 
+	r->from = from;
 	if (code == KV_OK)
 		kv_iter_set_typed(it);
 	while (code == KV_OK && (code = kv_iter_next(it, &item)) == KV_OK) {

@@ -138,8 +138,7 @@ batch_free(RedisBatch *b)
 	kv_value_free(&b->answers);
 }
 
-/* It ends at the latest deadline that there is. */
-static Expiry
+Expiry
 expiry_from_now(uint64_t ttl_ms)
 {
 	uint64_t now = clock_wall_ms();

@@ -35,6 +35,8 @@ typedef struct Expiry {
 	uint64_t ms;
 	bool absolute;
 } Expiry;
+/* As a point in time. It ends at the latest deadline that there is. */
+Expiry expiry_from_now(uint64_t ttl_ms);
 KV_CHECK Status batch_put_string(RedisBatch *b, int database, Slice key, Slice value, Expiry expiry);
 
 /* A collection on its way. Set the first six members, give it its items, end it, and free `items`. */
