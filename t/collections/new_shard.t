@@ -16,15 +16,36 @@ use Kvd::Release;
 use Kvd::Shards;
 use Kvd::Test;
 
-sub server { return Kvd::Test->new($_[0])->init(port => keep_port())->start }
+sub server { my ($name, %more) = @_; return Kvd::Test->new($name)->init(port => keep_port(), %more)->start }
 sub add { my ($home, $new) = @_; return $home->kvctl(qw(shard add), $new->name, '127.0.0.1:' . $new->port) }
 
 my ($home, $second) = map { server($_) } qw(home second);
 my $r = Kvd::Redis->new($home->port);
-$r->call(qw(FUNCTION LOAD), "#!lua name=lib\nredis.register_function('f', function() return 7 end)") if has_lua();
+my $library = "#!lua name=lib\nredis.register_function('f', function() return 7 end)";
+$r->call(qw(FUNCTION LOAD), $library) if has_lua();
 my $added = add($home, $second);
 is("$added->{code} $added->{err}", '0 ', 'a shard is added');
 is(Kvd::Redis->new($second->port)->call(qw(FCALL f 0)), 7, '... and has the libraries') if has_lua();
+
+SKIP: {
+	skip 'kvd was built without Lua', 4 if !has_lua();
+	my $secret = test_dir() . '/secret';
+	run_command(kvd_bin('kvd'), '--make-secret', $secret);
+	my ($first, @new) = map { server($_, peer_secret_file => $secret) } qw(first by_password by_directory);
+	Kvd::Redis->new($first->port)->call(qw(FUNCTION LOAD), $library);
+	chomp(my $word = run_command(kvd_bin('kvctl'), '-D', $first->dir, qw(user add boss --admin))->{out});
+	run_command(kvd_bin('kvctl'), '-D', $first->dir, qw(auth required));
+	for my $login ([ '-u', "kv://boss:$word\@127.0.0.1:" . $first->port ], [ '-D', $first->dir ]) {
+		my $new = shift @new;
+		$added = run_command(kvd_bin('kvctl'), @$login, qw(shard add), $new->name, '127.0.0.1:' . $new->port);
+		is("$added->{code} $added->{err}", '0 ', 'a shard is added ' . $new->name =~ tr/_/ /r);
+		my $there = Kvd::Redis->new($new->port);
+		poll_until(sub { $there->call('AUTH', 'boss', $word) eq 'OK' }, 60, 'the users to arrive');
+		is($there->call(qw(FCALL f 0)), 7, '... and has the libraries');
+		push @new, $new;
+	}
+	$_->stop for $first, @new;
+}
 
 SKIP: {
 	my ($programs, $why) = release_programs('9151a58');

@@ -32,6 +32,13 @@ for my $node ($first, $second) {
 like($early->call(qw(SET late value)), qr/only in database 0/, 'a connection that had selected it stores nothing');
 is($early->call(qw(GET late)), undef, '... indeed');
 
+say_why('a move says why it waits, also if its target is down and cannot tell');
+$second->stop;
+is($first->kvctl(qw(shard move s2 x y))->{code}, 0, 'the second shard is to get a range');
+poll_until(sub { $first->kvctl(qw(shard moves))->{out} =~ /cannot reach shard s2$/m }, 60, 'the reason');
+$second->start;
+Kvd::Shards::wait_moves($first);
+
 say_why('the moves of a shard that is removed are listed from the first moment on');
 is($first->kvctl(qw(shard move s2 k l))->{code}, 0, 'the second shard gets a range');
 Kvd::Shards::wait_moves($first);

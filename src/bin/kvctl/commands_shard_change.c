@@ -4,12 +4,15 @@
  * Changes go to the home, whichever node is asked. What moves is told by the target's leader, who does the work.
  */
 #include <stdlib.h>
+#include <time.h>
 
 #include "answer_table.h"
 #include "kvctl.h"
 
 #define EMPTY_DUMP 10 /* bytes of FUNCTION DUMP without libraries: a version and a checksum */
 #define LIBRARIES_MS 30000
+#define LIBRARIES_TRIES 20
+#define LIBRARIES_PAUSE_NS 250000000
 
 static const struct {
 	const char *name;
@@ -66,7 +69,8 @@ find_move(char *text, const char *move, MoveDone *out)
 		return false;
 	table_open(&m, behind);
 	while (table_next(&m)) {
-		if (strcmp(cell(&m, "move"), move) != 0 || cell(&m, "phase")[0] == '\0')
+		if (strcmp(cell(&m, "move"), move) != 0 ||
+			(cell(&m, "phase")[0] == '\0' && cell(&m, "trouble")[0] == '\0'))
 			continue;
 		snprintf(out->phase, sizeof out->phase, "%s", cell(&m, "phase"));
 		snprintf(out->done, sizeof out->done, "%s", cell(&m, "done"));
@@ -99,13 +103,35 @@ ask_for_move(kv_client *node, kv_bytes address, void *arg)
 	return found;
 }
 
-/* Ask the nodes of the shard that gets the range: its leader does the work. */
-static void
-ask_target(kv_client *like, const kv_shard_map *map, const char *shard, const char *move, MoveDone *out)
+/* NodeAsk */
+static bool
+is_reached(kv_client *node, kv_bytes address, void *arg)
+{
+	(void) address;
+	(void) arg;
+	return node != NULL;
+}
+
+static bool
+ask_shard(kv_client *like, const kv_shard_map *map, const char *shard, NodeAsk ask, void *arg)
 {
 	for (size_t i = 0; i < map->shard_count; i++)
 		if (strcmp(map->shards[i].name, shard) == 0)
-			(void) shard_ask_nodes(like, map->shards[i].addresses, ask_for_move, &(MoveSearch){ move, out });
+			return shard_ask_nodes(like, map->shards[i].addresses, ask, arg);
+	return false;
+}
+
+/* The leader of the target does the work. If it tells nothing, a shard may be down. */
+static void
+ask_about_move(kv_client *like, const kv_shard_map *map, const Table *m, MoveDone *out)
+{
+	const char *const shard[] = { cell(m, "from"), cell(m, "to") };
+
+	if (ask_shard(like, map, shard[1], ask_for_move, &(MoveSearch){ cell(m, "move"), out }))
+		return;
+	for (int i = 0; i < 2 && out->trouble[0] == '\0'; i++)
+		if (!ask_shard(like, map, shard[i], is_reached, NULL))
+			snprintf(out->trouble, sizeof out->trouble, "kvctl cannot reach shard %s", shard[i]);
 }
 
 /* "1:05" until the rest is copied, "" if that cannot be known. */
@@ -168,7 +194,7 @@ show_moves(Ctl *ctl, kv_client *client, const kv_shard_map *map, Table *m)
 		MoveDone d = { 0 };
 
 		if (map != NULL && cell(m, "move")[0] != '\0')
-			ask_target(client, map, cell(m, "to"), cell(m, "move"), &d);
+			ask_about_move(client, map, m, &d);
 		show_move(ctl, m, &d);
 	}
 	output_end(&ctl->out, false);
@@ -341,6 +367,19 @@ restore_libraries(kv_client *node, kv_bytes address, void *dump)
 	return done;
 }
 
+/* The new shard refuses a login until it has the users. Then `client`'s node passes the libraries on. */
+static bool
+spread_libraries(kv_client *client, const char *addresses, kv_answer *dump)
+{
+	for (int tries = 0; tries < LIBRARIES_TRIES && !ctl_interrupted; tries++) {
+		if (shard_ask_nodes(client, addresses, restore_libraries, dump) ||
+			restore_libraries(client, kv_str(""), dump))
+			return true;
+		(void) nanosleep(&(struct timespec){ .tv_nsec = LIBRARIES_PAUSE_NS }, NULL);
+	}
+	return false;
+}
+
 /* Libraries of functions are no keys, so no move brings them to a new shard. An older release has none. */
 static void
 copy_libraries(Ctl *ctl, kv_client *client, const char *addresses)
@@ -349,9 +388,8 @@ copy_libraries(Ctl *ctl, kv_client *client, const char *addresses)
 	kv_answer *dump = NULL;
 	int code = kv_call(client, words, 2, NULL, &dump);
 
-	if (code == KV_OK
-			? dump->text.len > EMPTY_DUMP && !shard_ask_nodes(client, addresses, restore_libraries, dump)
-			: code != KV_UNKNOWN_COMMAND)
+	if (code == KV_OK ? dump->text.len > EMPTY_DUMP && !spread_libraries(client, addresses, dump)
+					  : code != KV_UNKNOWN_COMMAND)
 		ctl_warn(ctl,
 				 "the new shard may lack the libraries of Redis' FUNCTION: if you use any, load them again");
 	kv_answer_free(dump);
