@@ -79,7 +79,9 @@ sub fill
 			next;
 		}
 		is($a->{status}, 'NO_SPACE', "refused after $n batches");
-		return $n if full_for_good();
+		next if !full_for_good();
+		# After a restart a few writes may fit before the space of deleted keys has come back.
+		return $n if $n > 20 || !eval { writes_again() };
 	}
 	die "it never fills\n";
 }
