@@ -20,7 +20,8 @@ struct Op;
 typedef enum Level {
 	LEVEL_FIRST = 1,
 	LEVEL_CHECKS = 2, /* OP_CHECK, OP_TOUCH, OP_SHARD, OP_AT, keyspaces behind KEYSPACE_USER */
-	LEVEL_HISTORY = 3, /* history, leases, attributes, messages, collections; formats 3 of tables and manifest */
+	/* History, leases, attributes, messages, collections; formats 3 of tables and manifest. */
+	LEVEL_HISTORY = 3,
 	LEVEL_NEWEST = LEVEL_HISTORY
 } Level;
 

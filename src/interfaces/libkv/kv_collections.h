@@ -20,8 +20,8 @@ enum kv_type { KV_TYPE_STRING, KV_TYPE_HASH, KV_TYPE_LIST, KV_TYPE_SET, KV_TYPE_
 KV_API const char *kv_type_name(int type);
 
 typedef struct kv_collection {
-	int type;                  /* enum kv_type */
-	uint64_t count;            /* of elements */
+	int type;       /* enum kv_type */
+	uint64_t count; /* of elements */
 	uint64_t version, ttl_ms;
 } kv_collection;
 
@@ -33,12 +33,12 @@ KV_API void kv_iter_set_typed(kv_iter *it);
 KV_API const kv_collection *kv_iter_collection(const kv_iter *it);
 
 typedef struct kv_element {
-	kv_bytes member;           /* an element of a list, a member, or a hash's field */
-	kv_bytes value;            /* hash */
-	double score;              /* sorted set */
-	uint64_t id_ms, id_seq;    /* stream */
-	const kv_bytes *fields;    /* stream: field, value, field, value ... */
-	size_t field_count;        /* of both */
+	kv_bytes member;        /* an element of a list, a member, or a hash's field */
+	kv_bytes value;         /* hash */
+	double score;           /* sorted set */
+	uint64_t id_ms, id_seq; /* stream */
+	const kv_bytes *fields; /* stream: field, value, field, value ... */
+	size_t field_count;     /* of both */
 } kv_element;
 
 /* Reads one collection at one snapshot, page by page. Lists, sorted sets and streams come in their order. */
@@ -48,7 +48,8 @@ typedef struct kv_elements kv_elements;
  * Read the first page. Free with kv_elements_free(), before the client is closed. On failure *out is NULL.
  * KV_NOT_FOUND. KV_WRONG_TYPE: the key is a string.
  */
-KV_API int kv_elements_open(kv_client *c, kv_bytes key, kv_at at, const kv_read_options *o, kv_elements **out);
+KV_API int kv_elements_open(kv_client *c, kv_bytes key, kv_at at, const kv_read_options *o,
+							kv_elements **out);
 /* The same for the item that a scan has just given, at the scan's snapshot. */
 KV_API int kv_iter_elements(kv_iter *it, const kv_item *item, kv_elements **out);
 KV_API const kv_collection *kv_elements_about(const kv_elements *e);
@@ -59,26 +60,26 @@ KV_API void kv_elements_free(kv_elements *e);
 
 enum kv_answer_kind {
 	KV_ANSWER_NULL,
-	KV_ANSWER_STRING,          /* text */
-	KV_ANSWER_ERROR,           /* text; only inside an array */
-	KV_ANSWER_INTEGER,         /* integer, and its text */
-	KV_ANSWER_NUMBER,          /* text, such as "1.5" or "inf" */
-	KV_ANSWER_BOOLEAN,         /* integer */
-	KV_ANSWER_ARRAY,           /* elements */
-	KV_ANSWER_MAP              /* elements: key, value, key, value ... */
+	KV_ANSWER_STRING,  /* text */
+	KV_ANSWER_ERROR,   /* text; only inside an array */
+	KV_ANSWER_INTEGER, /* integer, and its text */
+	KV_ANSWER_NUMBER,  /* text, such as "1.5" or "inf" */
+	KV_ANSWER_BOOLEAN, /* integer */
+	KV_ANSWER_ARRAY,   /* elements */
+	KV_ANSWER_MAP      /* elements: key, value, key, value ... */
 };
 
 typedef struct kv_answer {
-	int kind;                  /* enum kv_answer_kind */
-	kv_bytes text;             /* no NUL follows it */
+	int kind;      /* enum kv_answer_kind */
+	kv_bytes text; /* no NUL follows it */
 	int64_t integer;
 	const struct kv_answer *elements;
-	size_t count;              /* of them */
+	size_t count; /* of them */
 } kv_answer;
 
 typedef struct kv_call_options {
-	int database;              /* the other functions of this library use database 0 */
-	int timeout_ms;            /* of this call; 0 = the handle's */
+	int database;   /* the other functions of this library use database 0 */
+	int timeout_ms; /* of this call; 0 = the handle's */
 } kv_call_options;
 
 /*
