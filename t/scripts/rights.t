@@ -51,6 +51,7 @@ is_deeply($app->call(qw(SCRIPT EXISTS), sha1_hex($text)), [1], '... and deletes 
 my $release = 'if redis.call("get",KEYS[1]) == ARGV[1]  then return redis.call("del",KEYS[1]) else return 0 end';
 is_deeply([ map { value_of($_) } $plain->ask([qw(SET app:lock me)], [ qw(SCRIPT LOAD), $release ],
 	[ 'EVALSHA', sha1_hex($release), qw(1 app:lock me) ]) ], [ 'OK', sha1_hex($release), 1 ], 'a lock script works');
+is($plain->call(qw(KVD SCRIPTS SCRIPT LOAD), "$release  "), sha1_hex("$release  "), '... also for one shard');
 
 say_why('with it');
 is($app->call('EVALSHA', sha1_hex($text), 0, 'shown:k'), 'seen', 'a script reads what its caller may');

@@ -407,6 +407,7 @@ resp_script_shared(RespClient *k, const RespRequest *r)
 	if (c == NULL || (c->flags & RESP_ALL_SHARDS) == 0 || strchr(c->name, '|') == NULL ||
 		!resp_has_arity(c, inner.n))
 		return resp_error(k, "ERR syntax error");
+	resp_script_prepare(&inner);
 	state.from_shard = true;
 	st = c->run(k, &inner);
 	state.from_shard = false;
