@@ -46,6 +46,17 @@ for my $node ($leader, $follower) {
 		for [ 'COPY', $near, $near, 'DB', 1 ], [ 'MOVE', $near, 1 ], [qw(SWAPDB 0 1)];
 }
 
+say_why('the key moves between MULTI and EXEC');
+my @queued = map { Kvd::Redis->new($_->port) } $leader, $follower;
+is_deeply([ map { value_of($_) } $_->ask(['MULTI'], [ 'INCR', $near ]) ], [qw(OK QUEUED)], 'a write is queued') for @queued;
+my $slot = Kvd::Shards::slot($near);
+my $move = $leader->kvctl(qw(shard move b), $slot, $slot);
+is($move->{code}, 0, 'shard move') or diag $move->{err};
+my $asker = Kvd::Redis->new($leader->port);
+$moved =~ s/\d+/$slot/;
+poll_until(sub { $asker->call('WATCH', $near) eq $moved }, 120, 'the slot to move');
+is($_->call('EXEC'), $moved, 'EXEC names the new shard') for @queued;
+
 say_why('ordered keys: k5 and what follows is on the second shard');
 my $first = Kvd::Test->new('first')->init(port => keep_port())->start;
 my $second = Kvd::Test->new('second')->init(port => keep_port())->start;

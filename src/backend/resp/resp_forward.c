@@ -9,6 +9,7 @@
 #include "common/redis_wire.h"
 #include "resp_answer.h"
 #include "resp_commands.h"
+#include "resp_length.h"
 #include "resp_link.h"
 #include "resp_multi.h"
 
@@ -97,6 +98,17 @@ resp_forward_alone(RespClient *k, const RespRequest *r, RoutePlace place, bool w
 	return route_finish(&k->router);
 }
 
+/* REQUIRES that one of the answers is an error. */
+static Slice
+first_error(Slice answers)
+{
+	size_t len = 0;
+
+	while (resp_answer_length(answers, &len) && answers.data[0] != '-')
+		answers = slice_of(answers.data + len, answers.len - len);
+	return slice_of(answers.data, len);
+}
+
 Status
 resp_ask_leader(RespClient *k, Slice requests, int n, Slice *answer, bool *elected)
 {
@@ -117,6 +129,8 @@ resp_ask_leader(RespClient *k, Slice requests, int n, Slice *answer, bool *elect
 		((RespLink *) (void *) a.link)->database = -1;
 	if (resp_last_answer(a.bytes, (uint64_t) n, &from, &len))
 		*answer = slice_of(a.bytes.data + from, len);
+	if (slice_has_prefix(*answer, slice_str("-EXECABORT "))) /* the client has not seen the cause */
+		*answer = first_error(a.bytes);
 	return ST_OK;
 }
 
