@@ -92,12 +92,13 @@ sub requests_to_write
 		$type eq 'stream' ? @group : ());
 }
 
-# Writes only what differs, because most steps change little. A stream may differ in more than its elements.
+# Writes only the collections that differ, because most steps change little. A stream may differ in more than its
+# elements, and a string in its lease and its count of writes.
 sub replace
 {
 	my ($self, $wanted) = @_;
 	my %places = map { ($_ => 1) } differences($self->fetch, $wanted),
-		grep { ref $wanted->{$_}[0] && $wanted->{$_}[0][0] eq 'stream' } keys %$wanted;
+		grep { !ref $wanted->{$_}[0] || $wanted->{$_}[0][0] eq 'stream' } keys %$wanted;
 	my @requests = map { requests_to_write($_, @{ $wanted->{$_} || [] }) } sort keys %places;
 	$self->ask(@requests) if @requests;
 	return;

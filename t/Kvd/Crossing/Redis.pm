@@ -12,7 +12,7 @@ use Kvd::Crossing::RedisSyntax;
 # What COMMAND does not tell: patterns for "NAME" or "@GROUP", and what holds for their requests. Later rows win.
 my @TRAITS = (
 	[ qr/\A\@(?:cluster|sentinel|server)\z/, compare => 'access', not_redis => 1 ],
-	[ qr/\A(?:acl\|whoami|command\b.*|memory\|usage)\z/, compare => 'exact' ],
+	[ qr/\A(?:acl\|whoami|command\b.*)\z/, compare => 'exact' ],
 	[ qr/\A(?:client\|(?:id|info|list)|hello|randomkey|wait)\z/, compare => 'access' ],
 	[ qr/\A(?:auth|client\|.*|object\|encoding|script\|.*|function\|.*|wait|kvd\|verify)\z/, not_redis => 1 ],
 	[ qr/\A(?:ttl|expiretime)\z/, tolerance => 1000 ],
