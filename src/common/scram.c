@@ -190,6 +190,8 @@ scram_server_begin(ScramServer *s, Slice text, Slice binding)
 		return bad("the text is too long");
 	KV_TRY(take_head(s, text, binding, &head));
 	rest = slice_of(text.data + head, text.len - head);
+	/* The name may be a mistyped password. A buffer that grows would leave a copy of it behind. */
+	KV_TRY(buf_reserve(&s->said, (size_t) 3 * SCRAM_TEXT_MAX));
 	KV_TRY(buf_append_slice(&s->said, rest));
 	if (!next_field(&rest, 'n', &user) || !next_field(&rest, 'r', &nonce) || !is_nonce(nonce))
 		return bad("the first message has to be n,,n=USER,r=NONCE");
@@ -278,10 +280,11 @@ scram_server_finish(ScramServer *s, Slice text, const ScramKeys *keys, int n, Bu
 void
 scram_server_end(ScramServer *s)
 {
+	secret_wipe(s->said.data, s->said.len);
 	buf_free(&s->said);
 	buf_free(&s->nonce);
 	buf_free(&s->binding);
-	*s = (ScramServer){ 0 };
+	secret_wipe(s, sizeof *s);
 }
 
 /* ---- the client's side */

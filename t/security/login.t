@@ -196,10 +196,17 @@ like($list, qr/^\w{16}\tboss\talways$/m, '... or that it always is');
 is(local_ctl(qw(token del app))->{code}, 0, 'a token is deleted');
 is(http_says('/v1/kv/app:1', "Authorization: Bearer $token")->{code}, 401, '... and ends at once');
 
-like(redis_says($redis, 'AUTH', $canary, 'app'), qr/\A-WRONGPASS /, 'name and password the wrong way round');
-is(http_says('/v1/kv/b', 'Authorization: Basic ' . encode_base64("$canary:app", ''))->{code}, 401, '... by HTTP');
-eval { $node->client(user => $canary, password => 'app') };
-like($@, qr/\ALOGIN_FAILED: /, '... and by the protocol of kvd');
+sub swap_name_and_password
+{
+	my ($by_redis, $by_http) = (Kvd::Redis->new($port), Kvd::Http->new($port));
+	like(redis_says($by_redis, 'AUTH', $canary, 'app'), qr/\A-WRONGPASS /, 'name and password the wrong way round');
+	my $field = 'Authorization: Basic ' . encode_base64("$canary:app", '');
+	is($by_http->ask(GET => '/v1/kv/b', fields => [$field])->{code}, 401, '... by HTTP');
+	eval { $node->client(user => $canary, password => 'app') };
+	like($@, qr/\ALOGIN_FAILED: /, '... and by the protocol of kvd');
+	return;
+}
+swap_name_and_password();
 like(slurp($node->dir . '/audit.log'), qr/"object":"\(no user\)","result":"LOGIN_FAILED"/,
 	'... are in the audit log, but not what stood for the name');
 
@@ -315,6 +322,7 @@ chomp($token = local_ctl(qw(token add app))->{out});
 is(http_says('/v1/kv/app:1', "Authorization: Bearer $token")->{body}, 'v', 'a token and ...');
 is(redis_says($redis, 'AUTH', 'app', $canary), '+OK', '... a password have just been sent');
 undef $_ for $user, $redis, $http;
+swap_name_and_password(); # no later client writes over what these leave
 nowhere($node, 'login_timeout', boss => $boss, $canary, encode_base64("app:$canary", ''), $token);
 
 # The first user's password is in a file that the server reads itself.

@@ -142,10 +142,10 @@ login_finish(Slice text, Buf *out)
 	Credential credential;
 	Status st;
 
-	memcpy(user, scram.user, sizeof user);
-	if (user[0] == '\0')
+	if (scram.user[0] == '\0')
 		return status_fail(ST_BAD_REQUEST, "a login begins with its first step");
 	KV_TRY(take_turn());
+	memcpy(user, scram.user, sizeof user);
 	now = clock_mono_ns();
 	st = scram_server_finish(&scram, text, scram_user.keys, scram_user.n, out);
 	credential = credential_of(user, &scram_user.keys[scram.matched]);
@@ -155,6 +155,7 @@ login_finish(Slice text, Buf *out)
 	else if (st == ST_OK)
 		st = admit(user, credential, now);
 	end_turn();
+	secret_wipe(user, sizeof user);
 	if (st != ST_OK)
 		out->len = at; /* our proof is only for who comes in */
 	return st;
@@ -215,17 +216,14 @@ key_of(Slice password, const UserLogin *u)
 }
 
 static Status
-check_password(Slice user, Slice password)
+check_password(const char *name, Slice password)
 {
 	uint64_t now = clock_mono_ns();
-	char name[USER_NAME_MAX + 1];
 	Credential credential;
 	UserLogin u;
 	int key;
 
-	snprintf(name, sizeof name, "%.*s", (int) (user.len < sizeof name ? user.len : 0),
-			 (const char *) user.data);
-	if (strlen(name) != user.len || user.len == 0)
+	if (name[0] == '\0')
 		return fail("", now);
 	KV_TRY(users_login(name, &u));
 	key = key_of(password, &u);
@@ -239,12 +237,16 @@ check_password(Slice user, Slice password)
 Status
 login_password(Slice user, Slice password)
 {
+	char name[USER_NAME_MAX + 1] = "";
 	Status st;
 
 	identity_reset();
 	KV_TRY(take_turn());
-	st = check_password(user, password);
+	if (user.len > 0 && user.len < sizeof name && memchr(user.data, '\0', user.len) == NULL)
+		memcpy(name, user.data, user.len);
+	st = check_password(name, password);
 	end_turn();
+	secret_wipe(name, sizeof name); /* it may be a mistyped password */
 	return st;
 }
 
