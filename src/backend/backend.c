@@ -281,6 +281,7 @@ serve(Client *c, const Protocol *const *protocols)
 {
 	int waits_ms;
 
+	(void) reload_if_asked(); /* the deadline for the login is set only once */
 	login_enter(c->reserved_slot);
 	waits_ms = take_timeouts(c->conn.fd);
 	for (;;) {

@@ -242,9 +242,14 @@ my $c = $node->client(name => 'x');
 my $a = $c->call($CMD{PUT}, 'x' x 2000);
 is($a->{status}, 'LOGIN_NEEDED', 'a stranger may not send much');
 ok(!defined eval { $c->call($CMD{PING}, '') }, '... and is left');
-is(local_ctl(qw(config set login_timeout 1s))->{code}, 0, 'a short login_timeout');
-$c = $node->client;
-ok(!defined $c->receive, 'who does not log in is left after login_timeout');
+my $setter = $node->client(user => 'boss', password => $boss);
+kill 'STOP', $node->pid; # so no signal tells the waiting backends of the new setting
+is($setter->config(set => 'login_timeout=1s')->{status}, 'OK', 'a short login_timeout');
+$c = IO::Socket::INET->new(PeerAddr => '127.0.0.1', PeerPort => $port) or die "connect: $!\n";
+select undef, undef, undef, 0.2; # if no backend takes it meanwhile, a new one will
+kill 'CONT', $node->pid;
+ok(IO::Select->new($c)->can_read(60), 'who does not log in is left after login_timeout');
+undef $setter;
 my $slow = IO::Socket::INET->new(PeerAddr => '127.0.0.1', PeerPort => $port) or die "connect: $!\n";
 my @rest = split //, frame(id => 1, type => $CMD{HELLO}, payload => 'x' x 900);
 {
