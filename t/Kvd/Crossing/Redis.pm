@@ -107,6 +107,8 @@ sub request
 		%request = (%request, %traits) if grep { $_ =~ $pattern } $name, '@' . ($command->{group} // '');
 	}
 	$request{not_with_shards} = 1 if $request{text} =~ /call\W+[gs]et', '\{|\AFCALL\S* f[23]/; # a key that it hides
+	# The errors of a built-in script name no line.
+	$request{own_error} = qr/$request{own_error}|\A-WRONGTYPE/ if $name eq 'eval' && $words[1] =~ /\Aif redis\.call/;
 	$request{logs_in} = $name =~ /\A(?:auth|hello)\z/ && grep { $_ eq 'AUTH' } @words;
 	$request{ends_redis} = 1 if $request{logs_in} && $name eq 'hello';
 	$request{once} = 1 if $request{logs_in}; # the answer to a failed login is delayed
