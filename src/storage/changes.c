@@ -20,7 +20,7 @@ Status
 changes_open(const FeedOptions *o, Feed **out)
 {
 	Feed *f = calloc(1, sizeof *f);
-	Lsn kept = history_kept().at;
+	Lsn kept = o->cursor < o->needed ? history_kept().at : 0;
 	FeedOptions own = *o;
 	Status st;
 
@@ -29,7 +29,7 @@ changes_open(const FeedOptions *o, Feed **out)
 	f->flags = o->flags;
 	f->shards = o->shards;
 	f->page_bytes = o->page_bytes;
-	if (o->cursor < kept && o->cursor < o->needed)
+	if (o->cursor < kept)
 		own.cursor = kept < o->needed ? kept : o->needed;
 	f->cursor = own.cursor != 0 ? own.cursor : shard_version(kvstore_applied());
 	f->needed = o->needed;

@@ -137,7 +137,7 @@ FUZZ_PARTS = $(obj)/src/test/fuzz/common.o $(if $(LIBFUZZER),,$(FUZZ_MAIN)) $(TE
 $(BUILD)/fuzz/fuzz_history: $(obj)/src/test/lin/history.o
 EXTRA_src_test_fuzz_fuzz_files = -Isrc/interfaces/libkv -Isrc/bin/kvctl
 $(BUILD)/fuzz/fuzz_files: $(patsubst %,$(obj)/src/bin/kvctl/%.o,csv csv_look csv_repeats encoding lines records records_csv \
-	records_json records_tsv words)
+	records_json records_tsv words) $(obj)/src/interfaces/libkv/type_name.o
 EXTRA_src_test_fuzz_fuzz_watch_page = -Isrc/interfaces/libkv
 $(BUILD)/fuzz/fuzz_watch_page: $(patsubst %,$(obj)/src/interfaces/libkv/%.o,encode watch_cursor watch_page)
 $(BUILD)/fuzz/fuzz_client $(BUILD)/fuzz/fuzz_redis: $(obj)/src/test/fuzz/here.o $(filter-out %/main.o,$(call objs_of,src/test/model))

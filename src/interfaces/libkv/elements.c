@@ -20,14 +20,6 @@ struct kv_elements {
 	kv_element element;
 };
 
-const char *
-kv_type_name(int type)
-{
-	static const char *const names[] = { "string", "hash", "list", "set", "zset", "stream" };
-
-	return type >= 0 && type < (int) (sizeof names / sizeof *names) ? names[type] : "unknown";
-}
-
 static Status
 fetch(kv_client *c, kv_elements *e)
 {
