@@ -170,10 +170,10 @@ my @puts = map { $e->put('old', $_) } 1 .. 3;
 $e->must('kv/compaction', { revision => $puts[1] });
 $w = $e->stream('watch', map { +{ create_request => { key => 'old', start_revision => $_, prev_kv => \1 } } } @puts[ 0,
 	1 ]);
-my @messages = map { $w->next } 1 .. 4;
-is_deeply([ @{ $messages[2] }{qw(watch_id compact_revision)} ], [ undef, $puts[1] ],
+my @messages = grep { !$_->{created} } map { $w->next } 1 .. 4; # the first may end before the second is created
+is_deeply([ @{ $messages[0] }{qw(watch_id compact_revision)} ], [ undef, $puts[1] ],
 	'a watch below a compaction is cancelled');
-is(join(' ', map { $_->{prev_kv}{value} } @{ $messages[3]{events} }), '1 2',
+is(join(' ', map { $_->{prev_kv}{value} } @{ $messages[1]{events} }), '1 2',
 	'... and another of the stream goes on, from the compaction on');
 
 # The second write takes several pages of the log.
