@@ -59,8 +59,8 @@ fuzz_seeds(FuzzAdd add)
 		"{\"key\":\"a\",\"value64\":\"/w==\",\"ttl\":3600}",
 		" [ 1 , -2.5e+10 , { \"\\u00e4\\ud83d\\ude00\\/\" : [ ] } , null , true ] ",
 		"\"YWJj\"",
-		"{\"if\":[{\"key\":\"a\",\"version\":\"4711\"}],\"then\":[{\"put\":\"a\",\"value\":\"2\"},{\"del\":"
-		"\"c\"}]}",
+		("{\"if\":[{\"key\":\"a\",\"version\":\"4711\"}],\"then\":[{\"put\":\"a\",\"value\":\"2\"},{\"del\":"
+		 "\"c\"}]}"),
 	};
 
 	for (size_t i = 0; i < sizeof seeds / sizeof *seeds; i++)
