@@ -48,7 +48,8 @@ for my $node ($leader, $follower) {
 
 say_why('the key moves between MULTI and EXEC');
 my @queued = map { Kvd::Redis->new($_->port) } $leader, $follower;
-is_deeply([ map { value_of($_) } $_->ask(['MULTI'], [ 'INCR', $near ]) ], [qw(OK QUEUED)], 'a write is queued') for @queued;
+is_deeply([ map { value_of($_) } $_->ask(['MULTI'], [ 'INCR', $near ]) ], [qw(OK QUEUED)], 'a write is queued')
+	for @queued;
 my $slot = Kvd::Shards::slot($near);
 my $move = $leader->kvctl(qw(shard move b), $slot, $slot);
 is($move->{code}, 0, 'shard move') or diag $move->{err};

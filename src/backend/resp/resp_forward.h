@@ -15,9 +15,9 @@ KV_CHECK Status resp_forward(RespClient *k, const RespRequest *r, RoutePlace pla
 /* Run a request here or at `place`, have it follow its keys, and append its answer. REQUIRES resp_commit(). */
 KV_CHECK Status resp_forward_alone(RespClient *k, const RespRequest *r, RoutePlace place, bool write);
 /*
- * Send the leader n requests that take effect together. *answer: that to the last one, or the error for which the leader
- * discarded them; it lives until the next request is forwarded. *elected: this node leads meanwhile, and nothing was
- * done. Not OK: what became of them.
+ * Send the leader n requests that take effect together. *answer: that to the last one, or the error for which the
+ * leader discarded them; it lives until the next request is forwarded. *elected: this node leads meanwhile, and nothing
+ * was done. Not OK: what became of them.
  */
 KV_CHECK Status resp_ask_leader(RespClient *k, Slice requests, int n, Slice *answer, bool *elected);
 
