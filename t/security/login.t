@@ -248,8 +248,10 @@ is($setter->config(set => 'login_timeout=1s')->{status}, 'OK', 'a short login_ti
 $c = IO::Socket::INET->new(PeerAddr => '127.0.0.1', PeerPort => $port) or die "connect: $!\n";
 select undef, undef, undef, 0.2; # if no backend takes it meanwhile, a new one will
 kill 'CONT', $node->pid;
-ok(IO::Select->new($c)->can_read(60), 'who does not log in is left after login_timeout');
+ok(IO::Select->new($c)->can_read(60) && !sysread($c, my $byte, 1), '... holds for the next client');
 undef $setter;
+$c = $node->client;
+ok(!defined $c->receive, 'who does not log in is left after login_timeout');
 my $slow = IO::Socket::INET->new(PeerAddr => '127.0.0.1', PeerPort => $port) or die "connect: $!\n";
 my @rest = split //, frame(id => 1, type => $CMD{HELLO}, payload => 'x' x 900);
 {
