@@ -51,7 +51,7 @@ my @queued = map { Kvd::Redis->new($_->port) } $leader, $follower;
 is_deeply([ map { value_of($_) } $_->ask(['MULTI'], [ 'INCR', $near ]) ], [qw(OK QUEUED)], 'a write is queued')
 	for @queued;
 my $slot = Kvd::Shards::slot($near);
-my $move = $leader->kvctl(qw(shard move b), $slot, $slot);
+my $move = $leader->kvctl(qw(shard move b), $slot);
 is($move->{code}, 0, 'shard move') or diag $move->{err};
 my $asker = Kvd::Redis->new($leader->port);
 $moved =~ s/\d+/$slot/;
