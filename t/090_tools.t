@@ -221,4 +221,20 @@ is($?, 0, 'and does not stop the tests');
 unlink "$dir/bin/apt-get";
 is(qx(PATH=$dir/bin $sh $deps 2>&1), '', 'without a package manager they are left out');
 
+# --- run_stages -------------------------------------------------------------
+write_file('make', <<"SH");
+#!$sh
+[ "\$2" = early ] || { echo 'ok 1 # skip zsh is not installed'; exit 0; }
+printf '%s\\n' "#   Failed test 'the sum'" '#          got: 3' 't/a.t (Wstat: 256 (exited 1) Tests: 2 Failed: 1)'
+exit 1
+SH
+chmod 0755, "$dir/make" or die;
+$out = qx($tree/src/tools/run_stages $dir/logs $dir/make early late);
+is($? >> 8, 1, 'run_stages fails if a stage did');
+my ($summary) = $out =~ /^(early +FAILED.*)/ms;
+like($summary, qr/^late +ok .*\n +skipped: zsh is not installed$/m, 'the later stages still run');
+like($summary, qr/skipped: .*Failed test 'the sum'\n +# +got: 3\n/s, 'the complaint follows the lines of all stages');
+like($summary, qr{\nFAILED early t/a\.t\n\z}, 'the last line names the suite');
+unlike(qx($tree/src/tools/run_stages $dir/logs $dir/make late), qr/FAILED|From/, 'success has neither');
+
 done_testing();
