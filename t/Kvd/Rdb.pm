@@ -78,7 +78,16 @@ sub fill_samples
 
 sub pairs { my (%pairs) = @{ $_[0] }; return \%pairs }
 
-# Only what Redis 7.0 has. times: also when consumers were seen, which replicas do not learn.
+# A replica takes its own time for a delivery that lies in its future, and two clocks differ by a millisecond or more.
+# So only the times from before this suite are kept. Each pending entry ends with its time and its count.
+sub blur_recent_deliveries
+{
+	my (@pending) = @_;
+	$_->[-2] = 'recent' for grep { $_->[-2] >= $^T * 1000 } @pending;
+	return;
+}
+
+# Only what Redis 7.0 has. times: also the times that replicas do not learn, or not exactly.
 sub stream_of
 {
 	my ($info, $times) = @_;
@@ -87,6 +96,7 @@ sub stream_of
 		my %group = @$_;
 		my @consumers =
 			map { my %c = @$_; [ @c{ 'name', 'pending', $times ? 'seen-time' : () } ] } @{ $group{consumers} };
+		blur_recent_deliveries(@{ $group{pending} }, map { @{ $_->[1] } } @consumers) if !$times;
 		[ @group{ qw(name last-delivered-id pending), $times ? 'entries-read' : () }, \@consumers ];
 	} @{ $stream{groups} };
 	return [ @stream{qw(length last-generated-id max-deleted-entry-id entries-added entries)}, \@groups ];

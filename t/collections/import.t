@@ -154,7 +154,8 @@ Kvd::Redis::wait_for_channels($leader);
 my $target = Kvd::Redis->new($leader->port);
 my $run = start_following($follower);
 write_some(100, 0, 3);
-must($redis, [qw(CLIENT KILL TYPE replica)]);
+must($redis, [qw(CLIENT KILL TYPE replica)], [qw(XADD claimed 1-1 a b)], [qw(XGROUP CREATE claimed late 0)],
+	[qw(XCLAIM claimed late ada 0 1-1 TIME 1234567890123 RETRYCOUNT 7 FORCE)]);
 write_some(100, 0, 3);
 
 # The key gets a short TTL again until kvctl has copied it in time.
