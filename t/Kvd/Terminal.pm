@@ -31,6 +31,7 @@ sub on_terminal
 	my ($o, @command) = @_;
 	my ($tty, $name) = open_terminal() or die "no pseudo terminal\n";
 	sysopen my $side, $name, POSIX::O_RDWR() | POSIX::O_NOCTTY() or die "cannot open $name: $!\n";
+	local $ENV{HOME} = test_dir(); # The shell writes its history there.
 	syswrite $tty, $o->{answer} if defined $o->{answer};
 	my $pid = start_command({ out => $name, err => $name }, 'sh', '-c', 'exec "$@" <"$0"', $name, @command);
 	my ($ready, $screen, $code) = (IO::Select->new($tty), '');
