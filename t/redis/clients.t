@@ -5,7 +5,7 @@
 # Why so: libraries ask for versions, roles and settings before the first command, and give up when an answer is not
 # what they know. No recorded bytes show that: only the library itself does. Each one that is installed stores, reads,
 # counts, pipelines, runs a transaction and walks all keys, and must say the same as all others. For those of npm,
-# NODE_PATH says where they are.
+# NODE_PATH says where they are, unless src/tools/test_deps has installed them.
 #
 use strict;
 use warnings;
@@ -14,6 +14,7 @@ use FindBin;
 use lib "$FindBin::Bin/..";
 use Time::HiRes qw(time);
 use Kvd::Test;
+use Kvd::Redis ();
 
 my $node = Kvd::Test->new('main')->init->start;
 my $port = $node->port;
@@ -214,8 +215,8 @@ sub run_client
 my $database = 0;
 sub works
 {
-	my ($name, @command) = @_;
-	my $r = run_client(@command[ 0 .. 1 ], $port, ++$database, @command[ 2 .. $#command ]);
+	my ($name, $program, @more) = @_;
+	my $r = run_client(@$program, $port, ++$database, @more);
 	my ($found) = $r->{out} =~ s/^sentinel (.*)\n//m ? $1 : 'OK'; # clients that look for the leader find it
 	is($r->{out} . $found, "${wanted}OK", $name) or diag("exit code $r->{code}: $r->{err}");
 	return;
@@ -239,16 +240,15 @@ my ($with) = grep { -x $_ && run_command($_, '-c', 'import redis')->{code} == 0 
 	map {"$_/python3"} split(/:/, $ENV{PATH}), '/usr/bin';
 SKIP: {
 	skip 'redis-py is not installed', 1 if !$with;
-	works('redis-py', $with, "$dir/client.py");
+	works('redis-py', [ $with, "$dir/client.py" ]);
 }
 
-my ($js) = grep {-x} map {"$_/node"} split /:/, $ENV{PATH};
 spew("$dir/ioredis.js", $ioredis);
 spew("$dir/redis.js", $node_redis);
 for my $module (qw(ioredis ioredis5 redis redis4)) {
 	SKIP: {
-		skip "$module is not installed", 1 if !$js || run_command($js, '-e', "require('$module')")->{code} != 0;
-		works("$module of npm", $js, "$dir/" . ($module =~ /\A(ioredis|redis)/)[0] . '.js', $module);
+		my @node = Kvd::Redis::node_with($module) or skip "$module is not installed", 1;
+		works("$module of npm", [ @node, "$dir/" . ($module =~ /\A(ioredis|redis)/)[0] . '.js' ], $module);
 	}
 }
 
