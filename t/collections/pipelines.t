@@ -38,6 +38,18 @@ is($c->answer . $c->answer, ":1\r\n:2\r\n", 'an incomplete request holds nothing
 $c->send_bytes(substr($partial, -3) . "RPUSH p d\r\n");
 is($c->answer . $c->answer, ":3\r\n:4\r\n", '... and runs when its end has come');
 
+# With many clients at once, a backend finds the outcome of EXPIRE before the log does, and writes the key again.
+my @busy = map { Kvd::Redis->new($node->port) } 1 .. 8;
+my %answers;
+for my $round (1 .. 100) {
+	for my $request ('HSET @ f 1', 'EXPIRE @ 9000', 'HINCRBY @ f 1') {
+		$busy[$_]->send_bytes($request =~ s/@/limit:$round:$_/r . "\r\n") for 0 .. $#busy;
+		$answers{ "$request " . $_->answer }++ for @busy;
+	}
+}
+is_deeply(\%answers, { map { ("$_\r\n" => 800) } 'HSET @ f 1 :1', 'EXPIRE @ 9000 :1', 'HINCRBY @ f 1 :2' },
+	'on a busy node, a hash that gets a deadline is still a hash') or diag explain \%answers;
+
 my $app = Kvd::Redis->new($node->port);
 $app->call('AUTH', 'app', $node->kvctl(qw(user add app own=rw))->{out} =~ s/\n\z//r);
 is(said($app, 'RPUSH own a', 'RPUSH own b', 'RPUSH q c', 'RPUSH own d'), '1 2 NOPERM 3',

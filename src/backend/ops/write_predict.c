@@ -52,6 +52,7 @@ own_entry(Prediction *p, Slice key, Entry *e)
 		KV_ASSERT(st == ST_OK);
 		*e = (Entry){ .key = key, .value = op.value, .version = r->version, .expire_ms = op.ttl_ms };
 		e->kind = op.kind == OP_PUT ? ENTRY_PUT : ENTRY_DELETE;
+		e->typed = (op.flags & OP_TYPED) != 0;
 		ahead_rely_on(&p->view, e);
 		return true;
 	}
@@ -84,6 +85,8 @@ add_effect(Prediction *p, const Op *asked, const Entry *e)
 		op.flags = OP_TTL | OP_AT;
 		op.ttl_ms = e->expire_ms;
 	}
+	if (e->typed)
+		op.flags |= OP_TYPED;
 	if (kvstore_level_allows(LEVEL_HISTORY))
 		op.cause = (uint8_t) cause_of(asked->kind, asked->flags, asked->cause);
 	p->effects++;

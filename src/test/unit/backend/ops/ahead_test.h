@@ -149,7 +149,8 @@ found_of(Status st, const Entry *e)
 	CHECK(st == ST_OK || st == ST_NOT_FOUND);
 	if (st == ST_OK) {
 		f = (Found){ .version = e->version, .expire_ms = e->expire_ms };
-		snprintf(f.text, sizeof f.text, "%.*s", (int) e->value.len, (const char *) e->value.data);
+		snprintf(f.text, sizeof f.text, "%s%.*s", e->typed ? "head " : "", (int) e->value.len,
+				 (const char *) e->value.data);
 	}
 	return f;
 }

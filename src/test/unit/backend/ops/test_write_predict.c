@@ -124,6 +124,10 @@ draw_twins(uint64_t *seed, Op *op, Op *twin, uint8_t version[2][8])
 	put_u64(version[1], stored(letter + TWIN).version);
 	*op = draw_op(seed, letter, version[0]);
 	*twin = draw_op(&same, letter + TWIN, version[1]);
+	if (op->kind == OP_PUT && draw(seed, 3) == 0) { /* the head of a collection */
+		op->flags |= OP_TYPED;
+		twin->flags |= OP_TYPED;
+	}
 }
 
 static void
