@@ -11,13 +11,16 @@ use strict;
 use warnings;
 use Test::More;
 use FindBin;
+use POSIX ();
 use lib "$FindBin::Bin/..";
 use Kvd::Test;
 use Kvd::Cluster;
 use Kvd::Compare;
+use Kvd::Proto qw(%CMD op write_prefix);
 use Kvd::Redis;
 
 use constant { ROUNDS => $ENV{KVD_ROUNDS} || ($ENV{KVD_SOAK} ? 1000 : 4), TINY => '4,64,64,4,8' };
+use constant BUSY_MAX_S => 300 + 10 * ROUNDS;
 
 $ENV{KVD_SEED} //= 1 if !$ENV{KVD_SOAK} && !$ENV{KVD_ROUNDS};
 $ENV{HOME} = test_dir(); # kvctl must not find a ~/.kvpass
@@ -29,7 +32,8 @@ my $seed = seed();
 sub compare
 {
 	my ($what, $node, %options) = @_;
-	my $failure = Kvd::Compare->new(redis => $redis, kvd => $node->port, %options)->run(ROUNDS);
+	my $rounds = delete $options{rounds} // ROUNDS;
+	my $failure = Kvd::Compare->new(redis => $redis, kvd => $node->port, %options)->run($rounds);
 	ok(!$failure, "RESP$options{version}, $what") or diag("KVD_SEED=$seed\n$failure");
 	return;
 }
@@ -42,8 +46,34 @@ sub add_user
 	return [ $name, $r->{out} =~ s/\n\z//r ];
 }
 
+# On a busy node, backends find the outcomes of writes before the log does. These writers leave no keys and no events.
+sub compare_while_busy
+{
+	my ($node) = @_;
+	my $parent = $$;
+	my $pid = fork // die "cannot fork: $!\n";
+	if ($pid == 0) {
+		Kvd::Test::die_with_parent($parent);
+		eval {
+			my @writers = map { $node->client } 1 .. 6;
+			my $delete = write_prefix() . op(kind => 'delete', key => 'absent');
+			for (my $until = time + BUSY_MAX_S; time < $until;) {
+				my @ids = map { $_->request($CMD{DELETE}, $delete) } @writers;
+				$_->answer(shift @ids, $CMD{DELETE})->{code} == 0 or die "DELETE has failed\n" for @writers;
+			}
+		};
+		print STDERR $@;
+		POSIX::_exit(1);
+	}
+	compare('while other clients write', $node, version => 2, rounds => 8 * ROUNDS); # few steps take that path
+	kill 'KILL', $pid;
+	is(Kvd::Test::wait_for($pid, 60), -9, '... all the time');
+	return;
+}
+
 my $usual = Kvd::Test->new('usual')->init(%Kvd::Compare::EVENTS)->start;
 compare('usual limits', $usual, version => $_) for 2, 3;
+compare_while_busy($usual);
 compare('as a user with a prefix', $usual, version => 2, login => add_user($usual, 'app', 'k:=rw'));
 is($usual->stop, 0, 'the node stops');
 
