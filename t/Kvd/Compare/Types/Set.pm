@@ -38,7 +38,7 @@ sub pop_members
 sub intersection_size
 {
 	my @keys = some(3, \&set);
-	return ('SINTERCARD', mostly(scalar @keys, 0, -1, 1, 5, 'x'), @keys, maybe(mostly('LIMIT', 'x'), small()),
+	return ('SINTERCARD', mostly(scalar @keys, 0, -1, 1, 99, 'x'), @keys, maybe(mostly('LIMIT', 'x'), small()),
 		rarely('LIMIT', 1));
 }
 

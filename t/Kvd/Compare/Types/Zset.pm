@@ -50,7 +50,7 @@ sub sources
 {
 	my ($weighted) = @_;
 	my @keys = some(3, sub { key(one($TYPE, $TYPE, 'set')) });
-	return (mostly(scalar @keys, 0, -1, 9, 'x'), @keys,
+	return (mostly(scalar @keys, 0, -1, 99, 'x'), @keys,
 		rand() < $weighted ? ('WEIGHTS', map { mostly(one(1, 2, 0.1, 3, 0, -1), fraction()) } @keys) : (),
 		rand() < $weighted ? ('AGGREGATE', mostly(one(qw(SUM MIN max)), 'x')) : ());
 }
