@@ -12,6 +12,22 @@
 
 enum { AT_KIND = 0, AT_CONDITION = 1, AT_FLAGS = 2, AT_CAUSE = 3, AT_KEY = 4, AT_VALUE = 8, AT_EXPECTED = 12 };
 
+Op
+op_of_entry(const Entry *e)
+{
+	Op op = { .kind = OP_PUT, .key = e->key, .value = e->value };
+
+	if (e->kind == ENTRY_DELETE)
+		return (Op){ .kind = OP_DELETE, .key = e->key };
+	if (e->expire_ms != 0) {
+		op.flags = OP_TTL | OP_AT;
+		op.ttl_ms = e->expire_ms;
+	}
+	if (e->typed)
+		op.flags |= OP_TYPED;
+	return op;
+}
+
 size_t
 op_encoded_size(const Op *op)
 {

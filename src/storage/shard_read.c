@@ -162,18 +162,9 @@ add_ranges(Page *p, bool *full)
 static Op
 op_of(const Page *p, const Entry *e)
 {
-	Op op = { .kind = OP_PUT, .key = e->key, .value = e->value };
-
-	if (e->kind == ENTRY_DELETE || (e->expire_ms != 0 && e->expire_ms <= p->snapshot.log_time)) {
-		op.kind = OP_DELETE;
-		op.value = slice_of(NULL, 0);
-	} else if (e->expire_ms != 0) {
-		op.flags = OP_TTL | OP_AT;
-		op.ttl_ms = e->expire_ms;
-	}
-	if (op.kind == OP_PUT && e->typed)
-		op.flags |= OP_TYPED;
-	return op;
+	if (e->expire_ms != 0 && e->expire_ms <= p->snapshot.log_time)
+		return (Op){ .kind = OP_DELETE, .key = e->key };
+	return op_of_entry(e);
 }
 
 /* The lease of a key travels with it (rule E4). */

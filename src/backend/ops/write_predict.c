@@ -79,14 +79,8 @@ entry_before(Prediction *p, const Op *op, Entry *e)
 static Status
 add_effect(Prediction *p, const Op *asked, const Entry *e)
 {
-	Op op = { .kind = e->kind == ENTRY_DELETE ? OP_DELETE : OP_PUT, .key = e->key, .value = e->value };
+	Op op = op_of_entry(e);
 
-	if (e->expire_ms != 0) {
-		op.flags = OP_TTL | OP_AT;
-		op.ttl_ms = e->expire_ms;
-	}
-	if (e->typed)
-		op.flags |= OP_TYPED;
 	if (kvstore_level_allows(LEVEL_HISTORY))
 		op.cause = (uint8_t) cause_of(asked->kind, asked->flags, asked->cause);
 	p->effects++;

@@ -147,6 +147,8 @@ op_extra_size(uint8_t flags)
  * op_decode() would refuse is not looked for.
  */
 KV_CHECK Status op_encode(Buf *body, const Op *op);
+/* The plain put or delete that leaves this entry, with its deadline and type, but without attributes. */
+Op op_of_entry(const Entry *e);
 /* Would op_decode() take it? A node that meets another one in its log stops. */
 bool op_is_sound(const Op *op);
 /* Does its outcome depend on the bytes of the value that is there? */
