@@ -236,8 +236,7 @@ SKIP: {
 }
 
 spew("$dir/client.py", $python);
-my ($with) = grep { -x $_ && run_command($_, '-c', 'import redis')->{code} == 0 }
-	map {"$_/python3"} split(/:/, $ENV{PATH}), '/usr/bin';
+my $with = Kvd::Redis::python_with('redis');
 SKIP: {
 	skip 'redis-py is not installed', 1 if !$with;
 	works('redis-py', [ $with, "$dir/client.py" ]);
