@@ -27,6 +27,7 @@ begin_file(Archive *a, const uint8_t cluster_id[16], const LogPoint *from)
 	a->synced = 0;
 	repo_path(a->repo, REPO_LOG, "", path);
 	KV_TRY(log_writer_sync(&a->log));
+	a->synced = a->log.bytes; /* the round may end here, with the file closed */
 	return fs_sync_dir(path);
 }
 

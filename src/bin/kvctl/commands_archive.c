@@ -15,6 +15,7 @@ enum { NODE, ONCE, EVERY, BACKUP_EVERY, SECRET_FILE };
 #define GROWN (-1) /* no exit code: begin anew, with all shards */
 #define EVERY_MS 10000
 #define BACKUP_EVERY_MS 86400000
+#define BACKUP_RETRY_NS UINT64_C(3600000000000)
 #define HOLD_EVERY_NS UINT64_C(60000000000)
 
 typedef struct Archiving {
@@ -25,6 +26,7 @@ typedef struct Archiving {
 	Archive archive;
 	FetchClient client;
 	uint64_t backup_every_ms;
+	uint64_t no_backup_before_ns; /* after one has failed */
 	SourceLink link;
 	bool linked;         /* it logs in as the client does */
 	bool open, troubled; /* troubled: said once, until it is well again */
@@ -176,8 +178,9 @@ renew_backup(Archiving *g)
 	backup_free(&b);
 	if (st != ST_OK)
 		return ctl_fail_hint(g->ctl, KV_USAGE, "");
-	if (old && backup_into(g->ctl, g->repo.root, g->task) != EXIT_DONE)
-		g->backup_every_ms += 3600000; /* it was said; in an hour again */
+	if (old && clock_mono_ns() >= g->no_backup_before_ns &&
+		backup_into(g->ctl, g->repo.root, g->task) != EXIT_DONE)
+		g->no_backup_before_ns = clock_mono_ns() + BACKUP_RETRY_NS; /* the failure was reported */
 	return EXIT_DONE;
 }
 

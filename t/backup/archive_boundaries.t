@@ -1,0 +1,60 @@
+#!/usr/bin/perl
+#
+# archive_boundaries.t - an archive that keeps up with its server goes on at the next file and at the next backup.
+#
+# Why so: under a burst each round has more to fetch after a boundary. Here each write is archived before the next one
+# is made, so the boundary is the end of a round, as it is at an ordinary rate.
+#
+use strict;
+use warnings;
+use Test::More;
+use FindBin;
+use lib "$FindBin::Bin/..";
+use POSIX qw(WNOHANG);
+use Kvd::Test;
+use Kvd::Backup;
+
+$Kvd::Test::KVCTL_OPTIONS = '?timeout=50s';
+my $backups = Kvd::Backup->new('repo');
+my $node = Kvd::Test->new('main')->init->start;
+my $client = $node->client;
+my $errors = test_dir() . '/archive.err';
+my $pid = start_command({ err => $errors, out => test_dir() . '/archive.out' },
+	kvd_bin('kvctl'), '-p', $node->port, qw(--timeout 50s archive), $backups->dir, qw(--every 20ms --backup-every 2s));
+
+sub log_files { my @files = glob $backups->dir . '/log/*.kvl'; return @files }
+sub archived { my $bytes = 0; $bytes += -s for log_files(); return $bytes }
+sub backup_count { return scalar(() = $node->kvctl('backup', $backups->dir, '--list')->{out} =~ /\n/g) }
+
+sub await
+{
+	my ($condition, $what) = @_;
+	my $alive = sub { waitpid($pid, WNOHANG) == 0 or die 'the archive has ended: ' . slurp($errors) };
+	return poll_until(sub { $alive->() && $condition->() }, 60, $what);
+}
+
+sub write_archived
+{
+	my ($key, $value) = @_;
+	my $before = archived();
+	$client->put($key, $value)->{status} eq 'OK' or die "cannot write $key\n";
+	await(sub { archived() >= $before + length $value }, "the archive of $key");
+	return;
+}
+
+await(sub { log_files() > 0 }, 'the first file');
+write_archived("key$_", chr(64 + $_) x 600_000) for 1 .. 30;
+is(scalar(log_files()), 2, 'the archive has begun its second file');
+my $count = backup_count();
+await(sub { backup_count() > $count }, 'the next backup');
+write_archived(last => 'x' x 1000);
+kill 'TERM', $pid;
+waitpid $pid, 0;
+is(slurp($errors), '', 'it had nothing to report');
+
+is($node->kvctl('archive', $backups->dir, '--once')->{code}, 0, 'another run goes on in that file');
+is($node->kvctl('backup', $backups->dir, '--verify')->{code}, 0, 'the folder is whole');
+my $restored = $backups->restore->{node}->start;
+is($restored->kvctl('count')->{out}, "31\n", 'a restore has all keys');
+$_->stop for $restored, $node;
+done_testing();
