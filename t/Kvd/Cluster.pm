@@ -20,7 +20,8 @@ C<new> takes C<nodes> (3), C<election> (ms, 500), C<settings> (a hash for all no
 call each other's machines) and C<proxy =E<gt> 0> to have no proxies between the nodes. Nodes are called n1, n2 ...,
 or by another letter if C<letter> says so.
 Their ports are kept (C<keep_port> of L<Kvd::Test>), also while a node is down. C<$node-E<gt>{settings}> are settings
-of this node alone. The first start forms the cluster by C<cluster_members>.
+of this node alone. The first start forms the cluster by C<cluster_members>. With C<clocks>, a L<Kvd::Clocks>, each node
+runs by the clocks of the machine that has its name.
 
 A suite that relies on one node staying the leader says C<steady =E<gt> 1>. The default of C<election> is 4000 then, so
 a busy machine causes no election. The first election takes no longer for that. C<start> of such a cluster also calls
@@ -78,7 +79,7 @@ sub new
 	my $self = bless { size => $o{nodes} || 3, settings => $o{settings} || {},
 		steady => $o{steady}, election => $o{election} || ($o{steady} ? STEADY_ELECTION_MS : 500),
 		with_proxy => defined $o{proxy} ? $o{proxy} : 1, node => {}, members => [],
-		spare => $o{spare} || 0, host => $o{host} || '127.0.0.1' },
+		clocks => $o{clocks}, spare => $o{spare} || 0, host => $o{host} || '127.0.0.1' },
 		$class;
 	my @names = map { ($o{letter} || 'n') . $_ } 1 .. $self->{size} + $self->{spare};
 	for my $name (@names) { $self->make_node($name) }
@@ -166,6 +167,7 @@ sub start_node
 	$node = $self->node($node);
 	local $ENV{KVD_TEST_PEERS} = $self->detours($node);
 	local $ENV{KVD_TEST_SYNC_DELAY} = delay_file($node);
+	$o{under} = [ $self->{clocks}->under($node), @{ $o{under} || [] } ] if $self->{clocks};
 	my $r = $node->start(args => $self->arguments($node), %o);
 	$node->{was_started} = 1;
 	return $r;
