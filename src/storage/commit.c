@@ -639,6 +639,9 @@ kvstore_wait_applied(Lsn at_least, int timeout_ms)
 	while (kvstore_applied() <= at_least) {
 		uint32_t token;
 
+		/* On a leader the writers apply, and they may all be waiting for its disk. */
+		if (my_slot_no >= PROC_BACKEND && wal_generation_open(wal_generation()) && apply_free() && commit_work(0))
+			continue;
 		if (clock_mono_ns() >= deadline)
 			return status_fail(ST_TIMEOUT, "this node does not have version %llu yet, only those below %llu",
 							   (unsigned long long) at_least, (unsigned long long) kvstore_applied());

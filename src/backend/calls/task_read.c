@@ -85,13 +85,14 @@ static Status
 confirm(Task *t, CallRead how, uint32_t generation)
 {
 	bool leads = wal_generation_open(generation);
+	Lsn index;
 
 	if (!leads && ((how == CALL_READ_LEADER && t->unary) || loop.for_follower))
 		return ST_NOT_LEADER;
 	if (t->arrival <= reads.done.arrivals && reads.done.generation == generation)
 		return ST_OK;
-	if (leads && replstate_reads_at_once(generation)) {
-		reads.done = (Confirmation){ .arrivals = loop.arrivals, .generation = generation };
+	if (leads && replstate_reads_by_lease(generation, &index)) {
+		reads.done = (Confirmation){ .arrivals = loop.arrivals, .generation = generation, .position = index };
 		return ST_OK;
 	}
 	if (leads && !replstate_may_lead())
@@ -117,15 +118,13 @@ await_passed_back(Task *t)
 	return ST_OK;
 }
 
-/* A follower may have applied more than the leader, and have shown it to a watch. A read after that has to see it. */
+/* A call keeps the position of its first confirmation: later ones would make it wait again and again. */
 static void
-need_commit(Task *t)
+need_confirmed(Task *t)
 {
-	Lsn commit = wal_commit();
-
 	t->commit_arrival = t->arrival;
-	if (t->needs_position < commit)
-		t->needs_position = commit;
+	if (t->needs_position < reads.done.position)
+		t->needs_position = reads.done.position;
 }
 
 void
@@ -146,8 +145,8 @@ call_read(Call *call, CallRead how)
 
 	op_end_read(c);
 	KV_TRY(how == CALL_READ_LOCAL ? await_passed_back(t) : confirm(t, how, generation));
-	if (leads && !wal_alone() && t->commit_arrival != t->arrival)
-		need_commit(t);
+	if (leads && t->commit_arrival != t->arrival)
+		need_confirmed(t);
 	if (leads && kvstore_applied() < t->needs_position)
 		return hold_for(t, t->needs_position);
 	rights_look(); /* after the check: what was revoked before this read is known now */

@@ -168,6 +168,7 @@ delete_step(Client *c, const KeyRange *range, uint32_t limit, const WriteOptions
 	if (!replstate_may_lead())
 		return replstate_not_leader();
 	KV_TRY(kvstore_wait_gate(generation, o->timeout_ms));
+	KV_TRY(replstate_read_barrier(o->timeout_ms)); /* the step deletes the keys that it reads (rule R5) */
 	looked = rights_look();
 	KV_TRY(rights_range(range, RIGHT_WRITE));
 	if (shard_number() != 0) {

@@ -259,6 +259,8 @@ compact(uint64_t revision, int timeout_ms)
 		return replstate_not_leader();
 	KV_TRY(kvstore_wait_gate(generation, timeout_ms));
 	KV_TRY(history_require());
+	if (below >= kvstore_applied()) /* a follower may have told the client this revision (rule R5) */
+		KV_TRY(replstate_read_barrier(timeout_ms));
 	if (below >= kvstore_applied())
 		return in_the_future(revision);
 	st = history_compact(generation, below, timeout_ms);

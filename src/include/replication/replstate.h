@@ -79,22 +79,25 @@ const ReplPeer *replview_peer(const ReplView *v, uint64_t id);
 /* Is there no connection to this member, or does this node lead and get no answers from it? */
 bool replview_is_down(const ReplView *v, const ReplPeer *p);
 
-/* ---- freshness (rules R2, R4, G5) */
+/* ---- freshness (rules R2, R4, R5, G5) */
 /*
  * Consensus worker. until_ns: monotonic; 0 none, UINT64_MAX without end. What is applied must reach serve_from
- * (UINT64_MAX: nothing is served). When there is none any more, replstate_lag_ms() counts from the end of the last one.
+ * (UINT64_MAX: nothing is served), which is raised before another member hears of a commit. When there is no lease any
+ * more, replstate_lag_ms() counts from the end of the last one.
  */
 void replstate_set_lease(uint64_t until_ns, Lsn serve_from);
 /*
  * Backend, with the gate's generation as read after the request came: may a linearizable read be answered
- * from what is applied now? Returns at once under a valid lease; else (no lease, lease_reads off) joins the
- * next ReadIndex round and waits for it to be applied. NOT_LEADER with the leader's client address as text,
- * TIMEOUT.
+ * from what is applied now? Without a valid lease, or with lease_reads off, it joins the next ReadIndex round.
+ * Then it waits until all that any node may have told a client is applied. NOT_LEADER with the leader's client
+ * address as text, TIMEOUT.
  */
 KV_CHECK Status replstate_read_barrier(int timeout_ms);
 /* The same for the usual case: yes, at once. False: nothing has happened, replstate_read_barrier() knows more. */
 bool replstate_reads_at_once(uint32_t generation);
-/* For a backend that must not sleep: join the next round. Its end wakes wait_sleep(). Returns the ticket. */
+/* For a backend that must not sleep. True: the lease is valid, and reads may begin once *index is applied. */
+bool replstate_reads_by_lease(uint32_t generation, Lsn *index);
+/* Without a lease: join the next round. Its end wakes wait_sleep(). Returns the ticket. */
 uint64_t replstate_read_ask(void);
 /* *index 0: the round has not ended. Else reads may begin once that position is applied. NOT_LEADER. */
 KV_CHECK Status replstate_read_poll(uint64_t ticket, uint32_t generation, Lsn *index);

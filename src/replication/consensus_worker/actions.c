@@ -239,7 +239,7 @@ actions_carry_out(const RaftEvent *e, const RaftOut *o, Slice bytes)
 		gate_open();
 	if (o->commit_moved)
 		publish_commit();
-	if (o->lease_moved || o->open_gate)
+	if (o->lease_moved || o->open_gate || (o->commit_moved && cons.gate_open))
 		gate_publish_lease();
 	if (o->note != NULL)
 		elog(LOG_LEVEL_DEBUG, "%s", o->note);

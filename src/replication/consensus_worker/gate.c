@@ -60,8 +60,12 @@ void
 gate_publish_lease(void)
 {
 	uint64_t us = raft_lease_us(&cons.raft);
+	Lsn from = raft_serve_from(&cons.raft);
 
-	replstate_set_lease(us == UINT64_MAX ? UINT64_MAX : us * 1000, raft_serve_from(&cons.raft));
+	/* Rule R5: other members may apply what is committed before this node does, and tell their clients of it. */
+	if (cons.raft.config.n > 1 && from < cons.raft.commit)
+		from = cons.raft.commit;
+	replstate_set_lease(us == UINT64_MAX ? UINT64_MAX : us * 1000, from);
 }
 
 void

@@ -188,14 +188,33 @@ has_lease(uint64_t until_ns)
 	return until_ns == UINT64_MAX || (config.lease_reads && until_ns != 0 && clock_mono_ns() < until_ns);
 }
 
-bool
-replstate_reads_at_once(uint32_t generation)
+/* What a read under the read lease has to see. UINT64_MAX: there is no lease, or it has just been taken away. */
+static inline Lsn
+lease_index(uint32_t generation)
 {
 	uint64_t until = atomic_load_explicit(&repl_sh->lease_until_ns, memory_order_acquire);
 
-	/* serve_from is UINT64_MAX when the lease has just been taken away. */
-	if (!wal_generation_open(generation) || !has_lease(until) ||
-		kvstore_applied() < atomic_load_explicit(&repl_sh->serve_from, memory_order_relaxed))
+	if (!wal_generation_open(generation) || !has_lease(until))
+		return UINT64_MAX;
+	return atomic_load_explicit(&repl_sh->serve_from, memory_order_relaxed);
+}
+
+bool
+replstate_reads_at_once(uint32_t generation)
+{
+	Lsn index = lease_index(generation);
+
+	if (kvstore_applied() < index)
+		return false;
+	count(&repl_sh->reader[my_slot_no].by_lease);
+	return true;
+}
+
+bool
+replstate_reads_by_lease(uint32_t generation, Lsn *index)
+{
+	*index = lease_index(generation);
+	if (*index == UINT64_MAX)
 		return false;
 	count(&repl_sh->reader[my_slot_no].by_lease);
 	return true;
