@@ -68,7 +68,13 @@ press_button($_) for 'Delete', 'Delete it for good';
 shows('dialog .message', qr/Somebody else has changed/, 'a changed collection is not deleted');
 press_button('Delete it for good');
 shows('#key-list .key', qr/\Ahash\|stream/, '... until the user has seen that');
-is_deeply([ grep { !/\b(?:409|412)\b/ } $page->complaints ], [], 'the browser has no complaints');
+$page->run('location.hash = "#/keys/list"');
+shows('#past', qr/history of the key list\z/, 'its history is offered');
+$page->click('#past');
+shows('dialog .message', qr/is gone.*\(list, 151\)/, '... and the dialog says what it was');
+is($page->run("[...document.querySelectorAll('dialog button, dialog textarea')].filter((e) => e.offsetParent)"
+	. '.map((e) => e.textContent).join()'), 'Delete,Close', '... and offers no Save');
+is_deeply([ grep { !/\b(?:404|409|412)\b/ } $page->complaints ], [], 'the browser has no complaints');
 
 $page->quit;
 $node->stop;

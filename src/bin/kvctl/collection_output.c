@@ -10,9 +10,36 @@
 
 /* ---- a collection in place of a value */
 
-Cell
-summary_cell(const Ctl *ctl, int type, uint64_t count, char text[SUMMARY_TEXT])
+bool
+output_is_unmarked(const Output *o)
 {
+	return !o->tty && o->now != FORMAT_TABLE && o->now != FORMAT_JSON;
+}
+
+static void
+warn_of_key(Ctl *ctl, kv_bytes key, Status text)
+{
+	(void) !name_key(slice_kv(key), text);
+	ctl_warn(ctl, status_detail());
+}
+
+void
+warn_of_elements(Ctl *ctl, kv_bytes key, int type)
+{
+	if (!ctl->told_of_elements)
+		warn_of_key(ctl, key,
+					status_fail(ST_WRONG_TYPE,
+								"it is a %s, and this output leaves out the elements of all collections; "
+								"kvctl dump --json writes them",
+								kv_type_name(type)));
+	ctl->told_of_elements = true;
+}
+
+Cell
+summary_cell(Ctl *ctl, kv_bytes key, int type, uint64_t count, char text[SUMMARY_TEXT])
+{
+	if (output_is_unmarked(&ctl->out))
+		warn_of_elements(ctl, key, type);
 	if (ctl->out.now == FORMAT_JSON)
 		return (Cell){ .kind = CELL_NONE };
 	(void) snprintf(text, SUMMARY_TEXT, "(%s, %" PRIu64 ")", kv_type_name(type), count);
@@ -93,6 +120,12 @@ show_elements(Ctl *ctl, kv_bytes key, kv_at at, const kv_read_options *o)
 		return ctl_fail(ctl, status_fail(ST_WRONG_TYPE, "this kvctl is too old for the type of this key"));
 	}
 	output_begin(&ctl->out, columns[type][1] != NULL ? 2 : 1, columns[type]);
+	if (output_is_unmarked(&ctl->out) && (ctl->out.format == FORMAT_AUTO || ctl->out.format == FORMAT_RAW))
+		warn_of_key(ctl, key,
+					status_fail(ST_WRONG_TYPE,
+								"it is a %s, so get prints its elements as rows, which put would store as "
+								"text; --format tsv turns this warning off",
+								kv_type_name(type)));
 	while (code == KV_OK && !ctl_interrupted && !output_lost(&ctl->out) &&
 		   (code = kv_raw_next_item(elements, &item)) == KV_OK)
 		code = (int) (item_is_element(&item) ? element_row(ctl, &item, &text) : ST_NOT_FOUND);

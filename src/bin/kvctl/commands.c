@@ -74,6 +74,7 @@ const Command command_table[] = {
 	{ "scan", "[PREFIX] [--start S] [--end E] [--limit N] [--reverse] [--keys]", "list keys and values in order",
 	  "The whole list shows one moment: writes that come during the scan do not appear.\n"
 	  "With several shards, it uses one snapshot for each shard. A collection is shown as (list, 12).\n"
+	  "To copy keys with their elements and TTLs, use dump --json instead.\n"
 	  RANGE_HELP
 	  "  --limit N          print at most N rows\n"
 	  "  --reverse          begin with the last key\n"
@@ -450,6 +451,7 @@ command_run(Ctl *ctl, kv_bytes *words, int n)
 	if (c == NULL)
 		return unknown_command(ctl, words[0].data);
 	ctl->command = c->name;
+	ctl->told_of_elements = false;
 	ctl->administers = group_of(c)->administers;
 	if (n == 2 && strcmp(words[1].data, "--help") == 0) {
 		command_help(ctl->out.file, c);

@@ -36,7 +36,7 @@ time_cell(const Ctl *ctl, uint64_t ms, char text[MOMENT_TEXT])
 }
 
 static void
-event_row(Ctl *ctl, const kv_history_event *e, bool values)
+event_row(Ctl *ctl, kv_bytes key, const kv_history_event *e, bool values)
 {
 	static const char *const names[] = {
 		[KV_HISTORY_PUT] = "put", [KV_HISTORY_DELETE] = "delete", [KV_HISTORY_EXPIRE] = "expire"
@@ -51,7 +51,7 @@ event_row(Ctl *ctl, const kv_history_event *e, bool values)
 		cells[4] = values ? CELL_OF_BYTES(e->value) : CELL_OF_U64(e->size);
 	}
 	if (e->type != KV_TYPE_STRING)
-		cells[4] = summary_cell(ctl, e->type, e->count, summary);
+		cells[4] = summary_cell(ctl, key, e->type, e->count, summary);
 	summary_row(ctl, cells, e->type, e->count);
 }
 
@@ -63,7 +63,7 @@ show_pages(Ctl *ctl, kv_bytes key, kv_history_options *o, kv_history_page *page,
 
 	while (code == KV_OK) {
 		for (size_t i = 0; i < page->n && ctl->out.rows < limit; i++)
-			event_row(ctl, &page->events[i], !o->no_values);
+			event_row(ctl, key, &page->events[i], !o->no_values);
 		o->below = page->next;
 		kv_history_free(page);
 		if (o->below == 0 || ctl->out.rows >= limit || ctl_interrupted || output_lost(&ctl->out))

@@ -49,7 +49,7 @@ scan_row(Ctl *ctl, const kv_item *item, const kv_collection *about, bool keys, b
 	cells[n++] = CELL_OF_BYTES(item->key);
 	if (!keys)
 		cells[n++] = about->type == KV_TYPE_STRING ? CELL_OF_BYTES(item->value)
-			: summary_cell(ctl, about->type, about->count, text);
+			: summary_cell(ctl, item->key, about->type, about->count, text);
 	if (with_version) {
 		cells[n++] = CELL_OF_U64(item->version);
 		cells[n] = CELL_OF_U64(item->ttl_ms);
@@ -126,6 +126,7 @@ run_scan(Ctl *ctl, const Args *a)
 	bool keys = a->option[KEYS] != NULL;
 	bool with_version = a->option[WITH_VERSION] != NULL;
 	const char *columns[4] = { "key", keys ? "version" : "value", keys ? "ttl_ms" : "version", "ttl_ms" };
+	bool has_ttl = false;
 	kv_scan_options o = { .keys_only = keys, .reverse = a->option[REVERSE] != NULL };
 	kv_item item;
 	kv_iter *it;
@@ -150,9 +151,14 @@ run_scan(Ctl *ctl, const Args *a)
 		return ctl_fail(ctl, code);
 	}
 	output_begin(&ctl->out, (keys ? 1 : 2) + (with_version ? 2 : 0), columns);
-	for (; code == KV_OK && !ctl_interrupted && !output_lost(&ctl->out); code = kv_iter_next(it, &item))
+	for (; code == KV_OK && !ctl_interrupted && !output_lost(&ctl->out); code = kv_iter_next(it, &item)) {
 		scan_row(ctl, &item, kv_iter_collection(it), keys, with_version);
+		has_ttl |= item.ttl_ms != 0;
+	}
 	output_end(&ctl->out, true);
+	/* A program reads the values of the past in order to store them again. */
+	if (has_ttl && a->option[AT] != NULL && !keys && !with_version && !ctl->out.tty)
+		ctl_warn(ctl, "keys have TTLs, which this output leaves out; --with-version prints them");
 	kv_iter_free(it);
 	kv_set_allowed(client, 0);
 	return code == KV_NOT_FOUND || code == KV_OK ? EXIT_DONE : ctl_fail(ctl, code);

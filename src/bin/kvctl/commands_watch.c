@@ -169,13 +169,16 @@ print_event(Watching *w, const kv_event *e)
 
 	if (e->kind == KV_EVENT_PUT && values)
 		cells[3] = e->type == KV_TYPE_STRING ? CELL_OF_BYTES(e->value)
-											 : summary_cell(w->ctl, e->type, e->count, now);
+											 : summary_cell(w->ctl, e->key, e->type, e->count, now);
 	else if (e->kind == KV_EVENT_DELETE_RANGE && e->end.len > 0)
 		cells[3] = CELL_OF_BYTES(e->end);
 	if (e->previous_version != 0 && values)
 		cells[4] = e->previous_type == KV_TYPE_STRING
 					   ? CELL_OF_BYTES(e->previous_value)
-					   : summary_cell(w->ctl, e->previous_type, e->previous_count, before);
+					   : summary_cell(w->ctl, e->key, e->previous_type, e->previous_count, before);
+	if (e->previous_version != 0 && values && e->previous_type != KV_TYPE_STRING &&
+		w->ctl->out.now == FORMAT_JSON)
+		warn_of_elements(w->ctl, e->key, e->previous_type); /* its null looks like a key that was absent */
 	summary_row(w->ctl, cells, e->type, e->count);
 }
 
@@ -191,6 +194,9 @@ handle_change(Watching *w, const kv_change *change)
 		w->events_left -= w->events_left > 0;
 		if (w->prints)
 			print_event(w, e);
+		if (w->command != NULL && e->kind == KV_EVENT_PUT && e->type != KV_TYPE_STRING &&
+			(w->options.flags & KV_WATCH_KEYS_ONLY) == 0)
+			warn_of_elements(w->ctl, e->key, e->type);
 		if (ctl_interrupted || (w->command != NULL && fflush(w->ctl->out.file) != 0))
 			return EXIT_USAGE;
 		if (w->command != NULL && watch_command_run(w->command, event_name(e), e) != ST_OK)

@@ -20,6 +20,7 @@ typedef struct Dump {
 	bool tty, strings_only;
 	Buf text;
 	uint64_t records, bytes, leased, collections; /* the last two: left out */
+	uint64_t without_ttl;                         /* records whose TTL the format cannot hold */
 	Progress progress;
 } Dump;
 
@@ -130,6 +131,7 @@ dump(Dump *d, kv_iter *it)
 		}
 		KV_TRY(string ? write_record(d, &r) : write_collection(d, it, &item));
 		d->records++;
+		d->without_ttl += d->form != FORM_JSON && item.ttl_ms != 0;
 		if (d->text.len >= WRITE_BYTES)
 			KV_TRY(write_text(d));
 	}
@@ -225,7 +227,7 @@ run_dump(Ctl *ctl, const Args *a)
 		.page_bytes = PAGE_BYTES,
 		.read.read = a->option[LOCAL] != NULL ? KV_READ_LOCAL : KV_READ_DEFAULT };
 	Dump d = { .file = ctl->out.file, .strings_only = a->option[STRINGS_ONLY] != NULL };
-	char text[64];
+	char text[128];
 	OutFile out = { 0 };
 	kv_iter *it;
 	int code = EXIT_DONE;
@@ -269,6 +271,10 @@ run_dump(Ctl *ctl, const Args *a)
 	snprintf(text, sizeof text, "%" PRIu64 " collection%s left out", d.collections,
 		d.collections == 1 ? " is" : "s are");
 	if (d.collections > 0)
+		ctl_warn(ctl, text);
+	snprintf(text, sizeof text, "the TTL of %" PRIu64 " key%s is left out, because only JSON can hold it: use --json",
+		d.without_ttl, d.without_ttl == 1 ? "" : "s");
+	if (d.without_ttl > 0)
 		ctl_warn(ctl, text);
 	if (path != NULL && !out.is_stdout && !d.progress.shown && !ctl->quiet)
 		output_fact(&ctl->out, "records", CELL_OF_U64(d.records), NULL);

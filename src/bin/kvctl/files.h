@@ -147,6 +147,9 @@ void record_buf_free(RecordBuf *b);
 
 /* USAGE says what is wrong. Views are valid until the next call. */
 KV_CHECK Status tsv_parse(const char *line, size_t len, RecordBuf *memory, Record *out);
+/* Is it a text such as "(list, 12)", which scan prints in place of a collection? */
+bool is_summary(Slice value);
+#define SUMMARY_DOUBT "the value looks like what scan prints in place of a collection's elements"
 /* Could the line mean something else than it says? of_sheet: the file has marks of spreadsheets. */
 KV_CHECK Status tsv_doubt(const char *line, size_t len, bool of_sheet);
 KV_CHECK Status tsv_write(Buf *out, const Record *r);

@@ -108,6 +108,7 @@ typedef struct Ctl {
 	const char *exe;               /* argv[0] */
 	const char *attached;          /* "-hello" behind a command, which was taken as -h ello; NULL: none */
 	bool output_lost;              /* and told */
+	bool told_of_elements;         /* this command has warned that it leaves out the elements of a collection */
 	kv_txn *txn;                   /* open; NULL: none */
 	TxnState txn_state;
 	/* the shell's */
@@ -330,13 +331,20 @@ KV_CHECK Status ack_parse(const kv_bytes *text, kv_write_options *o);
 void warn_of_leased_keys(Ctl *ctl, uint64_t n);
 
 /* --- collection_output.c --- */
-/* What is shown in place of a collection's value, after output_begin(): "(list, 12)", and null in JSON. */
+/* Warns, once in a command, that a program gets no value for this collection. */
+void warn_of_elements(Ctl *ctl, kv_bytes key, int type);
+/*
+ * What is shown in place of a collection's value, after output_begin(): "(list, 12)", and null in JSON. It warns where
+ * a program could take that text for the value.
+ */
 #define SUMMARY_TEXT 40
-Cell summary_cell(const Ctl *ctl, int type, uint64_t count, char text[SUMMARY_TEXT]);
+Cell summary_cell(Ctl *ctl, kv_bytes key, int type, uint64_t count, char text[SUMMARY_TEXT]);
 /* output_row() for a key of any type. In JSON a collection gets the members "collection" and "count". */
 void summary_row(Ctl *ctl, const Cell *cells, int type, uint64_t count);
 /* One line of JSON, with the escapes that a terminal needs. */
 KV_CHECK Status print_json_line(Ctl *ctl, Buf *text);
+/* Does a program read the result under way, in a format that cannot mark what is left out? */
+bool output_is_unmarked(const Output *o);
 /* A row for each element; the exit code. */
 int show_elements(Ctl *ctl, kv_bytes key, kv_at at, const kv_read_options *o);
 

@@ -56,6 +56,7 @@ typedef struct Load {
 	uint64_t skip, skipped;        /* records to be left out from the start, and how many were */
 	uint64_t stored, whole, unknown;
 	uint64_t expired;              /* records that were left out, because their time was over */
+	unsigned long summary_line;    /* of the first value that was taken although is_summary(); 0: none */
 	int code;                      /* the first failure of a batch */
 	char text[STATUS_DETAIL_MAX + 128];
 	Progress progress;
@@ -183,6 +184,22 @@ call_record(Load *l, const Record *r, Expiry expiry)
 	return st == ST_OK ? ST_OK : finish_calls(l, st);
 }
 
+/* tsv_doubt() has checked a line. A table with a byte-order mark may come from dump, which writes no summaries. */
+static Status
+check_summary(Load *l, const Record *r)
+{
+	const Records *file = &l->records;
+
+	if (file->form == FORM_JSON || (file->form == FORM_TSV && !file->form_is_sure) || !is_summary(slice_kv(r->value)))
+		return ST_OK;
+	if (file->form == FORM_CSV && !file->lines.marked && file->csv.value == NULL)
+		return status_fail(ST_USAGE, SUMMARY_DOUBT ": copy collections with dump --json, or name the column with "
+			"--value to store this text");
+	if (l->summary_line == 0)
+		l->summary_line = file->lines.number;
+	return ST_OK;
+}
+
 /* A record into the batch. Not OK: it is wrong, or ST_CLOSED: sending failed and note_failure() knows. */
 static Status
 add_record(Load *l, const Record *r)
@@ -190,6 +207,7 @@ add_record(Load *l, const Record *r)
 	kv_write_options o = { .ttl_ms = r->ttl_ms > 0 ? r->ttl_ms : l->options.ttl_ms };
 	Status st;
 
+	KV_TRY(check_summary(l, r));
 	if (r->expires_ms > 0) {
 		uint64_t now = clock_wall_ms();
 
@@ -276,8 +294,12 @@ ask_heading(void *arg, Slice first_cell)
 static void
 warn_of_missing(const Load *l)
 {
-	char text[80];
+	char text[160];
 
+	if (l->summary_line > 0) {
+		snprintf(text, sizeof text, "line %lu: " SUMMARY_DOUBT ", and is stored as text", l->summary_line);
+		ctl_warn(l->ctl, text);
+	}
 	if (l->records.json.scan == SCAN_NEXT)
 		ctl_warn(l->ctl, "this answer of /v1/scan is one page, and more keys follow; scan without limit=");
 	if (l->records.json.scan == SCAN_RECORD)

@@ -7,6 +7,7 @@
  */
 #include <ctype.h>
 
+#include "common/integer.h"
 #include "kvctl.h"
 
 /* A field without escapes is used where it stands. */
@@ -91,6 +92,23 @@ is_figure(Slice s)
 	return true;
 }
 
+bool
+is_summary(Slice value)
+{
+	char start[16];
+
+	if (value.len == 0 || value.data[0] != '(' || value.data[value.len - 1] != ')')
+		return false;
+	for (int type = KV_TYPE_HASH; type <= KV_TYPE_STREAM; type++) {
+		size_t n = (size_t) snprintf(start, sizeof start, "(%s, ", kv_type_name(type));
+		uint64_t count;
+
+		if (slice_has_prefix(value, slice_str(start)))
+			return integer_parse_u64(slice_of(value.data + n, value.len - n - 1), &count);
+	}
+	return false;
+}
+
 static Status
 doubt_path(Slice s, const char *what)
 {
@@ -119,6 +137,9 @@ tsv_doubt(const char *line, size_t len, bool of_sheet)
 	if (of_sheet && !utf8_valid(slice_of(line, len)))
 		return status_fail(ST_USAGE, "the text is not UTF-8: use --encoding windows-1252 if it is in that encoding, "
 			"--tsv to store its bytes unchanged");
+	if (is_summary(value))
+		return status_fail(ST_USAGE, SUMMARY_DOUBT ": copy collections with dump --json, or use --tsv to store "
+			"this text");
 	KV_TRY(doubt_path(key, "key"));
 	return doubt_path(value, "value");
 }

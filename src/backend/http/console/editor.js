@@ -9,7 +9,7 @@ import { AS_TYPED, byId, fill, make } from './dom.js';
 import { Elements } from './elements.js';
 import { count, formatSize, formatSpan } from './format.js';
 import { grantFor, reachesLeader } from './permissions.js';
-import { addressOf, readKey, readVersion, sentence, writeKey } from './server.js';
+import { addressOf, readKey, readVersion, readVersions, sentence, writeKey } from './server.js';
 import { Versions } from './versions.js';
 
 /** @typedef {import('./server.js').Me} Me */
@@ -115,11 +115,25 @@ class Editor {
 		if (!this.key)
 			return;
 		const value = await readKey(this.key, !reachesLeader(this.me));
+		const summary = value ? '' : await lastSummary(this.key, !reachesLeader(this.me));
 		if (!this.isOpen)
 			return;
 		this.take(value);
-		if (!value)
-			this.say(`This key is gone.${this.mayWrite ? ' Save stores it again.' : ''}`);
+		if (summary)
+			this.showGoneCollection(summary);
+		else if (!value)
+			this.say(`This key is gone.${this.mayWrite ? ' Save stores what you type as its new value.' : ''}`);
+	}
+
+	/**
+	 * Save would make a string of it.
+	 * @param {string} summary
+	 */
+	showGoneCollection(summary) {
+		this.text.hidden = this.save.hidden = this.expiryLabel.hidden = true;
+		fill(this.leave, 'Close');
+		this.say(`This key is gone. It was a collection (${summary}), which the console cannot restore. `
+			+ 'kvctl get KEY --at VERSION prints its elements.');
 	}
 
 	/** @param {Value | null} value */
@@ -178,7 +192,7 @@ class Editor {
 	/** @param {Event} event */
 	onSave(event) {
 		event.preventDefault();
-		if (!this.mayWrite || this.value?.page)
+		if (!this.mayWrite || this.save.hidden || this.value?.page)
 			return; /* Enter in a field submits the form */
 		void this.try(async () => {
 			const key = this.key || keyOf(this.name.value);
@@ -238,6 +252,10 @@ class Editor {
 			this.done(); /* what was to be saved; perhaps the browser has sent it twice */
 			return;
 		}
+		if (!theirs && this.save.hidden) {
+			await this.load();
+			return;
+		}
 		if (!theirs) {
 			this.say('Somebody else has deleted this key meanwhile. Save stores it again.');
 			return;
@@ -268,6 +286,16 @@ class Editor {
 		dialog.close();
 		this.changed();
 	}
+}
+
+/**
+ * The type and size that a key had last, if history knows it as a collection.
+ * @param {Uint8Array} key
+ * @param {boolean} local
+ */
+async function lastSummary(key, local) {
+	const { versions } = await readVersions(key, null, local);
+	return versions.find((version) => version.type === 'put')?.summary;
 }
 
 /**
