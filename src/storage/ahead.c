@@ -154,9 +154,6 @@ get_from_tail(Ahead *a, Snapshot *s, Slice key, const TailOp *found, int n, bool
 	Lsn needed = (found[0].at + 8) & ~(Lsn) 7;
 	Status st;
 
-	/* Rule X5: a read that was renewed has a later time than the one at which these operations are applied. */
-	if (found[0].kind == TAIL_DERIVED && s->log_time != a->log_time)
-		return not_known();
 	st = found[n - 1].kind == TAIL_DERIVED ? kvstore_get(s, key, out) : ST_NOT_FOUND;
 	if (st != ST_OK && st != ST_NOT_FOUND)
 		return st;

@@ -16,6 +16,7 @@
 #include "kvstore_internal.h"
 #include "port/clock.h"
 #include "port/fs.h"
+#include "storage/read_time.h"
 
 #define RETRY_US 1000          /* a publication waits for readers to let go: pins last a request */
 #define PUBLISH_TRIES 60000    /* a minute of them, then something holds a pin for ever: stop */
@@ -191,12 +192,13 @@ between_blocks(void *arg)
  * Expired is what had expired when the tables end, not what has by now: the log behind them may be replayed, from that
  * time on, and must meet the values that it met before (rule A4). Nor what had not when the replicas are to be compared
  * as of an earlier moment: the flushed time is taken before looking for that, so a later one has a later time.
- * Nor what had not at history's floor.
+ * Nor what had not at history's floor, or for a read that is still open.
  */
 static uint64_t
 expired_by(void)
 {
-	uint64_t flushed = superversion_version()->flushed_time, hash;
+	const Version *v = superversion_version();
+	uint64_t flushed = read_time_reached(v->flushed, v->flushed_time), hash;
 	Lsn lsn;
 
 	return history_expired_by(kvstore_hash_wanted(&lsn, &hash) && hash < flushed ? hash : flushed);

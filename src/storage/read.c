@@ -129,31 +129,36 @@ kvstore_begin_read_at(Snapshot *s, uint64_t now, Lsn at)
 	return ST_OK;
 }
 
-/* The pin of the version stays, so compaction goes on to keep what this position needs. */
-void
-kvstore_renew_read(Snapshot *s)
+static void
+enter_again(Snapshot *s, Lsn at)
 {
-	Snapshot before = *s;
-
 	KV_ASSERT(reading != NULL);
 	reading = NULL;
 	lsm_batch_end();
 	epoch_leave();
 	epoch_enter();
-	enter_read(s, s->at, s->now);
-	s->time_behind = before.time_behind;
-	if (!before.past)
-		return;
-	/* The pin keeps no expired entries. If the floor has passed, the read begins again, and is refused then. */
-	*s = before;
-	s->time_behind |= history_floor_time() > s->log_time;
+	enter_read(s, at, s->now);
+}
+
+/* The pin of the version stays, so compaction goes on to keep what this position and its log time need (rule T4). */
+void
+kvstore_renew_read(Snapshot *s)
+{
+	Snapshot unused = *s;
+
+	enter_again(&unused, s->at);
+	/* A read of the past was pinned later than its time. If the floor has passed, it begins again, and is refused. */
+	if (s->past)
+		s->time_behind |= history_floor_time() > s->log_time;
 }
 
 void
 kvstore_catch_up(Snapshot *s)
 {
-	s->at = 0;
-	kvstore_renew_read(s);
+	bool time_behind = s->time_behind;
+
+	enter_again(s, 0);
+	s->time_behind = time_behind;
 }
 
 void

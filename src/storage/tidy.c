@@ -12,6 +12,7 @@
 #include "ipc/procslot.h"
 #include "kvstore_internal.h"
 #include "port/clock.h"
+#include "storage/read_time.h"
 
 #define LOOK_MS 1000
 #define FLUSH_EVERY_MS 10000 /* flushes that are asked for here make small tables: at most one in this time */
@@ -233,6 +234,8 @@ plan_expired(const Version *v, Lsn oldest)
 	const Table *t =
 		lsm_find_expired(v, history_expired_by(v->flushed_time), oldest, tidy.without_room, &below);
 
+	if (read_time_reached(v->flushed, v->flushed_time) < v->flushed_time)
+		return ST_OK; /* compaction would keep the entries for a long read */
 	if (t != NULL)
 		return plan(TIDY_FOR_EXPIRY, t->smallest, t->largest, below, v->flushed_time);
 	if (lsm_find_expired(v, time, oldest, tidy.without_room, &below) != NULL)

@@ -127,8 +127,11 @@ continue_listing(Call *call, TxnState *t, const Step *s, PbWriter *w, bool *done
 	Snapshot *snapshot = &call->client->snapshot, now = *snapshot;
 	Status st;
 
+	if (call->written != 0 && t->time == 0 &&
+		read_time_of_write(snapshot, t->before, call->written, &t->time) != ST_OK)
+		return status_prefix(ST_OUTCOME_UNKNOWN, "the call is done, but its answer cannot be read");
 	if (call->written != 0)
-		*snapshot = (Snapshot){ .at = call->written + s->place, .log_time = now.log_time };
+		*snapshot = (Snapshot){ .at = call->written + s->place, .log_time = t->time };
 	st = listing_continue(call, &t->listing, w, done);
 	if (call->written != 0)
 		*snapshot = now;
@@ -229,6 +232,8 @@ step_txn(Call *call)
 	}
 	if (t->reads && !t->comparing)
 		KV_TRY(begin_read(call, t));
+	if (!call->reply_is_known)
+		t->before = history_now();
 	KV_TRY(txn_plan(call, t));
 	return answer(call, t);
 }

@@ -8,6 +8,7 @@
 #define BACKEND_ETCD_TXN_H
 
 #include "listing.h"
+#include "storage/read_time.h"
 
 #define TXN_DEPTH_MAX 32
 
@@ -46,6 +47,8 @@ typedef struct TxnState {
 	uint64_t revision; /* of the answer */
 	uint32_t at;       /* the step that is being answered, or read in the past */
 	uint32_t open;     /* the innermost Txn whose response is open */
+	HistoryNow before; /* a moment before the group is written */
+	uint64_t time;     /* the log time at which it was applied; 0: not looked up yet */
 	bool listing_begun;
 	Listing listing;
 } TxnState;

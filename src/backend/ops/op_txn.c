@@ -462,6 +462,7 @@ begin_view(Txn *t, Run *r)
 	KV_TRY(op_begin_read(c, &read));
 	ranges_begin(c, &r->ranges, &t->walked);
 	ahead_begin(&t->view, &c->snapshot, generation);
+	(void) txn_now(t); /* rule X9: the clock is asked here, not when a slow body meets its first deadline */
 	return no_tail || t->view.at < own->end ? txn_leave_tail(t) : ST_OK;
 }
 

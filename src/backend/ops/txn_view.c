@@ -87,7 +87,7 @@ any_entry_of(Txn *t, Slice key)
 	return k;
 }
 
-/* A sum that only the log knows is wanted now: the body runs again without such. */
+/* The body cannot go on, mostly because it wants a sum that only the log knows. It runs again without such sums. */
 static Status
 spoil(Txn *t)
 {
@@ -219,6 +219,8 @@ look_up(Txn *t, TxnKey *k, TxnNeed need, bool with_value, Entry *e)
 		return txn_break(t, st);
 	if (k->need == NEED_NOTHING && ahead_watch(&t->view, k->key, (size_t) (k - txn_key_at(t, 0))) != ST_OK)
 		return txn_break(t, ST_OUT_OF_MEMORY);
+	if (k->need != NEED_NOTHING && k->seen != (st == ST_OK ? e->version : 0))
+		return spoil(t); /* rule X9: the first look stays the condition */
 	k->seen = st == ST_OK ? e->version : 0;
 	if (k->need < need)
 		k->need = need;

@@ -193,7 +193,7 @@ void kvstore_begin_own_read(Snapshot *s);
 KV_CHECK Status kvstore_begin_read_at(Snapshot *s, uint64_t now, Lsn at);
 /*
  * Within a read: let go of the memtables, tables and files that it holds, and take those of now, at the same position,
- * whose versions stay meanwhile. Slices and walks of before are gone; what has expired is judged anew.
+ * whose versions stay meanwhile. Slices and walks of before are gone. The log time stays, too (rule T4).
  */
 void kvstore_renew_read(Snapshot *s);
 void kvstore_end_read(void);

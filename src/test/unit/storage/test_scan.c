@@ -1,6 +1,6 @@
 /*
  * test_scan.c - walks over much that is gone: each ends after a bounded piece of work, and goes on where it was; a read
- * that is renewed keeps its position and nothing else.
+ * that is renewed keeps its position and its log time, and nothing else.
  *
  * The engine in a forked child. What is walked lies in the memtable or, after a flush, in a table; both directions.
  */
@@ -44,6 +44,14 @@ static void
 flush_all(void)
 {
 	ask_for_flush();
+	run_compactor();
+}
+
+static void
+compact_all(void)
+{
+	ask_for_flush();
+	atomic_fetch_add(&kvs->compact_wanted, 1);
 	run_compactor();
 }
 
@@ -239,9 +247,7 @@ renewed_read(void)
 	CHECK(tables_there(&old) == 1);
 	kvstore_begin_read(&s, 0);
 	(void) write_keys(OP_PUT, 0, 10, false);
-	ask_for_flush();
-	atomic_fetch_add(&kvs->compact_wanted, 1);
-	run_compactor();
+	compact_all();
 	(void) tables_there(&left);
 	CHECK(left == old); /* held */
 	kvstore_renew_read(&s);
@@ -255,6 +261,45 @@ renewed_read(void)
 	MUST(kvstore_get(&s, number_key(9, key), &e));
 	CHECK(e.version > version);
 	kvstore_end_read();
+}
+
+static void
+renewed_after_a_deadline(void)
+{
+	uint8_t key[5];
+	Op op = { .kind = OP_PUT, .flags = OP_TTL, .ttl_ms = FOREVER, .key = number_key(100, key) };
+	Buf body = { 0 };
+	uint64_t version;
+	Snapshot s;
+	Entry e;
+
+	start_engine();
+	MUST(op_encode(&body, &op));
+	MUST(kvstore_write(wal_generation(), &body, 1, ACK_QUORUM, 1000, false, &version));
+	buf_free(&body);
+	(void) write_keys(OP_PUT, 0, 10, false);
+	flush_all();
+	atomic_store(&kvs->snapshot_floor, kvstore_applied());
+	kvstore_begin_read(&s, 0);
+	MUST(kvstore_advance_time(s.log_time + 2 * FOREVER));
+	(void) write_keys(OP_PUT, 0, 10, false);
+	for (int i = 0; i < 3; i++) {
+		compact_all();
+		kvstore_renew_read(&s);
+		MUST(kvstore_get(&s, op.key, &e));
+	}
+	kvstore_catch_up(&s);
+	CHECK(kvstore_get(&s, op.key, &e) == ST_NOT_FOUND);
+	kvstore_end_read();
+}
+
+static void
+a_renewed_read_keeps_what_expires_meanwhile(void **state)
+{
+	(void) state;
+	enter_new_dir();
+	run_child(renewed_after_a_deadline);
+	leave_dir();
 }
 
 static void
@@ -301,6 +346,7 @@ main(void)
 		cmocka_unit_test(each_walk_is_bounded_by_time),
 		cmocka_unit_test(many_versions_make_no_long_walk),
 		cmocka_unit_test(a_renewed_read_lets_go_of_files),
+		cmocka_unit_test(a_renewed_read_keeps_what_expires_meanwhile),
 	};
 
 	return cmocka_run_group_tests(tests, NULL, NULL);
