@@ -245,7 +245,9 @@ client_receive_ahead(Client *c, bool serves_rest)
 {
 	bool ended;
 
-	KV_TRY(receive_ahead(c, &ended));
+	do /* the end of the connection may be right after a last request, such as QUIT (rule B2) */
+		KV_TRY(receive_ahead(c, &ended));
+	while (!ended && !ahead_is_full() && conn_wait(&c->conn, CONN_READ, 0) == CONN_READ);
 	if (ended && !(serves_rest && client_has_ahead()))
 		return status_fail(ST_CLOSED, "client closed the connection");
 	return ST_OK;
