@@ -4,10 +4,14 @@
  * A Name is a channel or a pattern with its count, and a Member says which slot has added to that count. Both are
  * numbered from 1. The bytes of the names are appended to one area, which is packed when it is full.
  *
+ * Each member counts for its user's Account. The bytes of a name count for the user that has added it, until it goes.
+ *
  * Patterns are never matched under the lock, because that can take long. Each publisher has a copy of them.
  */
 #include "resp_channels.h"
 
+#include "backend/identity.h"
+#include "common/elog.h"
 #include "common/hash.h"
 #include "common/key_table.h"
 #include "ipc/lwlock.h"
@@ -15,6 +19,8 @@
 #include "resp_match.h"
 
 #define BUCKETS 16384
+#define ACCOUNTS 4096 /* users whose names hash alike share one */
+#define LOG_NS UINT64_C(60000000000)
 #define SWEEP_NS UINT64_C(100000000)
 #define TEXT_HEAD 8 /* before the bytes of a name: its number, and their length */
 
@@ -22,14 +28,19 @@ typedef struct Name {
 	uint32_t next;  /* in its bucket, or among the free ones */
 	uint32_t count; /* 0: it is free */
 	uint32_t at;    /* of its head in Channels.text */
-	uint16_t bucket;
+	uint16_t bucket, account;
 	uint8_t kind;
 } Name;
 
 typedef struct Member {
 	uint32_t name; /* of a free one: the next free one */
 	int32_t slot;  /* -1: it is free */
+	uint16_t account;
 } Member;
+
+typedef struct Account {
+	uint32_t members, bytes;
+} Account;
 
 typedef struct Owner {
 	uint32_t generation; /* of the slot, when its members joined */
@@ -41,10 +52,12 @@ typedef struct Channels {
 	_Atomic uint32_t members;
 	_Atomic uint64_t pattern_changes;
 	uint64_t swept_ns;
+	_Atomic uint64_t next_log_ns; /* any backend that is refused writes it */
 	uint32_t names[SUBSCRIPTION_KINDS];
 	uint32_t names_used, free_name, members_used, free_member;
 	uint32_t text_used, text_live;
 	uint32_t bucket[BUCKETS];
+	Account account[ACCOUNTS];
 	/* What follows is not cleared at a start. */
 	Name name[RESP_SUBSCRIPTIONS_MAX + 1];
 	Member member[RESP_SUBSCRIPTIONS_MAX + 1];
@@ -124,14 +137,21 @@ pack_text(void)
 	sh->text_used = to;
 }
 
+/* May a user that has `own` of the `used` take `more`? */
+static bool
+is_within_share(size_t own, size_t more, size_t used, size_t size)
+{
+	return own + more <= (size - (used - own)) / 2;
+}
+
 /* 0: there is no room for its bytes. */
 static uint32_t
-add_name(SubscriptionKind kind, Slice text)
+add_name(SubscriptionKind kind, Slice text, uint16_t account)
 {
 	uint32_t size = TEXT_HEAD + (uint32_t) text.len, i = sh->free_name;
 	uint16_t bucket = bucket_of(text);
 
-	if (sh->text_live + size > RESP_CHANNEL_BYTES)
+	if (!is_within_share(sh->account[account].bytes, size, sh->text_live, RESP_CHANNEL_BYTES))
 		return 0;
 	if (sh->text_used + size > RESP_CHANNEL_BYTES)
 		pack_text();
@@ -139,8 +159,11 @@ add_name(SubscriptionKind kind, Slice text)
 		sh->free_name = sh->name[i].next;
 	else
 		i = ++sh->names_used;
-	sh->name[i] =
-		(Name){ .next = sh->bucket[bucket], .at = sh->text_used, .bucket = bucket, .kind = (uint8_t) kind };
+	sh->name[i] = (Name){ .next = sh->bucket[bucket],
+						  .at = sh->text_used,
+						  .bucket = bucket,
+						  .account = account,
+						  .kind = (uint8_t) kind };
 	sh->bucket[bucket] = i;
 	put_u32(sh->text + sh->text_used, i);
 	put_u32(sh->text + sh->text_used + 4, (uint32_t) text.len);
@@ -148,6 +171,7 @@ add_name(SubscriptionKind kind, Slice text)
 		memcpy(sh->text + sh->text_used + TEXT_HEAD, text.data, text.len);
 	sh->text_used += size;
 	sh->text_live += size;
+	sh->account[account].bytes += size;
 	sh->names[kind]++;
 	return i;
 }
@@ -156,14 +180,15 @@ static void
 drop_name(uint32_t i)
 {
 	Name *n = &sh->name[i];
-	uint32_t *link = &sh->bucket[n->bucket];
+	uint32_t *link = &sh->bucket[n->bucket], size = TEXT_HEAD + (uint32_t) text_at(n->at).len;
 
 	while (*link != i)
 		link = &sh->name[*link].next;
 	*link = n->next;
 	n->next = sh->free_name;
 	sh->free_name = i;
-	sh->text_live -= TEXT_HEAD + (uint32_t) text_at(n->at).len;
+	sh->text_live -= size;
+	sh->account[n->account].bytes -= size;
 	sh->names[n->kind]--;
 }
 
@@ -171,18 +196,20 @@ drop_name(uint32_t i)
 static uint32_t
 add_member(SubscriptionKind kind, Slice text)
 {
+	uint16_t account = (uint16_t) (hash64(identity()->user, strlen(identity()->user), 0) % ACCOUNTS);
 	uint32_t name, i = sh->free_member;
 
-	if (sh->members == RESP_SUBSCRIPTIONS_MAX)
+	if (!is_within_share(sh->account[account].members, 1, sh->members, RESP_SUBSCRIPTIONS_MAX))
 		return 0;
 	name = find_name(kind, text);
-	if (name == 0 && (name = add_name(kind, text)) == 0)
+	if (name == 0 && (name = add_name(kind, text, account)) == 0)
 		return 0;
 	if (i != 0)
 		sh->free_member = sh->member[i].name;
 	else
 		i = ++sh->members_used;
-	sh->member[i] = (Member){ .name = name, .slot = my_slot_no };
+	sh->member[i] = (Member){ .name = name, .slot = my_slot_no, .account = account };
+	sh->account[account].members++;
 	sh->name[name].count++;
 	sh->owner[my_slot_no].generation = atomic_load(&my_slot->generation);
 	sh->owner[my_slot_no].members++;
@@ -200,6 +227,7 @@ drop_member(uint32_t i)
 	if (--sh->name[m->name].count == 0)
 		drop_name(m->name);
 	sh->owner[m->slot].members--;
+	sh->account[m->account].members--;
 	sh->members--;
 	*m = (Member){ .name = sh->free_member, .slot = -1 };
 	sh->free_member = i;
@@ -241,6 +269,24 @@ unlock(void)
 
 /* ---- joining and leaving */
 
+static Status
+refuse_member(void)
+{
+	uint64_t now = clock_mono_ns(), due = sh->next_log_ns;
+
+	if (now >= due && atomic_compare_exchange_strong(&sh->next_log_ns, &due, now + LOG_NS))
+		elog(LOG_LEVEL_WARNING,
+			 "a subscription of the user \"%s\" was refused, because that user has too many: CLIENT LIST "
+			 "shows "
+			 "which connections have them",
+			 identity()->user[0] != '\0' ? identity()->user : "default");
+	return status_fail(
+		ST_BATCH_TOO_LARGE,
+		"all clients together may have %d subscriptions, whose names take %zu MB, and a user half "
+		"of what the others leave: unsubscribe, or use patterns",
+		RESP_SUBSCRIPTIONS_MAX, RESP_CHANNEL_BYTES >> 20);
+}
+
 Status
 resp_channels_join(SubscriptionKind kind, Slice name)
 {
@@ -259,10 +305,7 @@ resp_channels_join(SubscriptionKind kind, Slice name)
 	if (j->member != 0)
 		return ST_OK;
 	key_table_remove(&joined[kind], j);
-	return status_fail(
-		ST_BATCH_TOO_LARGE,
-		"all clients together may have %d subscriptions, whose names take %zu MB: use patterns",
-		RESP_SUBSCRIPTIONS_MAX, RESP_CHANNEL_BYTES >> 20);
+	return refuse_member();
 }
 
 void

@@ -10,8 +10,9 @@
 
 #include "common/coding.h"
 
-#define RESP_SUBSCRIPTIONS_MAX 65536
-#define RESP_CHANNEL_BYTES ((size_t) 2 << 20) /* for all different names, each with 8 bytes more */
+/* A user may have half of what the other users leave of these (rule P7). */
+#define RESP_SUBSCRIPTIONS_MAX 131072
+#define RESP_CHANNEL_BYTES ((size_t) 4 << 20) /* for all different names, each with 8 bytes more */
 
 /* Nodes send these numbers: never renumber. */
 typedef enum SubscriptionKind {
@@ -24,7 +25,7 @@ typedef enum SubscriptionKind {
 size_t resp_channels_shmem_size(int slots);
 void resp_channels_shmem_init(void *mem, int slots);
 
-/* Count this backend, once however often it asks. BATCH_TOO_LARGE: the table is full. OUT_OF_MEMORY. */
+/* Count this backend, once however often it asks. BATCH_TOO_LARGE: the user's share is used up. OUT_OF_MEMORY. */
 KV_CHECK Status resp_channels_join(SubscriptionKind kind, Slice name);
 void resp_channels_leave(SubscriptionKind kind, Slice name);
 /* Leave all, and give this process's memory back. */

@@ -1,6 +1,9 @@
 /*
  * resp_cursor.c - positions of SCANs in shared memory.
  *
+ * The number of a position chooses a set of slots, and the numbers go through the sets in turn. A new position takes
+ * the slot of its set that is needed least: slot_to_take().
+ *
  * Any backend writes any slot, without a lock. Each has a checksum over the number, the owner and the position. The
  * checksum is wrong, and the cursor unknown, for another owner and for a slot that is just being written.
  */
@@ -14,9 +17,14 @@
 #include "port/proc.h"
 
 #define WORDS (RESP_CURSOR_KEY_MAX / 8)
+#define WAYS 16 /* slots in a set */
+#define SETS (RESP_CURSORS / WAYS)
+#define NUMBER_MASK ((UINT64_C(1) << RESP_CURSOR_BITS) - 1)
 
-/* Of the position whose number is the slot's place, modulo RESP_CURSORS. Written by the backend that ends a page. */
+/* The backend that ends a page writes all fields. One that reads the position clears `awaited`. */
 typedef struct CursorSlot {
+	_Atomic uint64_t number;  /* 0: the slot is free */
+	_Atomic uint64_t awaited; /* the hash of the owner, until the scan has gone on from here; then 0 */
 	_Atomic uint64_t checksum;
 	_Atomic uint64_t len;
 	_Atomic uint64_t key[WORDS];
@@ -25,7 +33,7 @@ typedef struct CursorSlot {
 typedef struct SharedCursors {
 	_Alignas(
 		64) _Atomic uint64_t next; /* number of the next position; each backend that ends a page adds 1 */
-	_Alignas(64) CursorSlot slot[RESP_CURSORS];
+	_Alignas(64) CursorSlot set[SETS][WAYS];
 } SharedCursors;
 
 static SharedCursors *shared;
@@ -48,6 +56,18 @@ resp_shmem_init(void *mem)
 	return ST_OK;
 }
 
+static uint64_t
+load(const _Atomic uint64_t *word)
+{
+	return atomic_load_explicit(word, memory_order_relaxed);
+}
+
+static void
+store(_Atomic uint64_t *word, uint64_t value)
+{
+	atomic_store_explicit(word, value, memory_order_relaxed);
+}
+
 /* words: the length, then the key with zeros behind it. */
 static uint64_t
 checksum(uint64_t number, const char *owner, const uint64_t words[1 + WORDS])
@@ -55,36 +75,68 @@ checksum(uint64_t number, const char *owner, const uint64_t words[1 + WORDS])
 	return hash64(words, (1 + WORDS) * sizeof *words, hash64(owner, strlen(owner), hash_mix(number)));
 }
 
+/*
+ * A free slot goes first. Then comes the oldest position from which a scan has gone on, because only a repeated request
+ * needs it. Otherwise the owner with the most positions loses its oldest one; the new position counts, too.
+ */
+static CursorSlot *
+slot_to_take(uint64_t number, uint64_t owner_hash)
+{
+	CursorSlot *set = shared->set[number % SETS], *best = set;
+	uint64_t best_rank = 0;
+
+	for (CursorSlot *s = set; s < set + WAYS; s++) {
+		uint64_t awaited = load(&s->awaited), weight = awaited == 0 ? WAYS + 2 : awaited == owner_hash, rank;
+
+		if (load(&s->number) == 0)
+			return s;
+		for (int i = 0; i < WAYS && awaited != 0; i++)
+			weight += load(&set[i].awaited) == awaited;
+		rank = weight << RESP_CURSOR_BITS | ((number - load(&s->number)) & NUMBER_MASK);
+		if (rank > best_rank) {
+			best_rank = rank;
+			best = s;
+		}
+	}
+	return best;
+}
+
 uint64_t
 resp_cursor_put(const char *owner, Slice key)
 {
-	uint64_t words[1 + WORDS] = { key.len }, number;
+	uint64_t words[1 + WORDS] = { key.len }, owner_hash = hash64(owner, strlen(owner), 0) | 1, number;
 	CursorSlot *slot;
 
 	KV_ASSERT(key.len <= RESP_CURSOR_KEY_MAX);
 	if (key.len > 0)
 		memcpy(words + 1, key.data, key.len);
 	do
-		number = atomic_fetch_add(&shared->next, 1) & ((UINT64_C(1) << RESP_CURSOR_BITS) - 1);
+		number = atomic_fetch_add(&shared->next, 1) & NUMBER_MASK;
 	while (number == 0);
-	slot = &shared->slot[number % RESP_CURSORS];
-	atomic_store_explicit(&slot->len, words[0], memory_order_relaxed);
+	slot = slot_to_take(number, owner_hash);
+	store(&slot->awaited, owner_hash);
+	store(&slot->number, number);
+	store(&slot->len, words[0]);
 	for (size_t i = 0; i < WORDS; i++)
-		atomic_store_explicit(&slot->key[i], words[1 + i], memory_order_relaxed);
-	atomic_store_explicit(&slot->checksum, checksum(number, owner, words), memory_order_relaxed);
+		store(&slot->key[i], words[1 + i]);
+	store(&slot->checksum, checksum(number, owner, words));
 	return number;
 }
 
 Status
 resp_cursor_get(const char *owner, uint64_t number, Buf *key, bool *known)
 {
-	CursorSlot *slot = &shared->slot[number % RESP_CURSORS];
+	CursorSlot *slot = shared->set[number % SETS];
 	uint64_t words[1 + WORDS];
 
-	words[0] = atomic_load_explicit(&slot->len, memory_order_relaxed);
+	for (int i = 1; i < WAYS && load(&slot->number) != number; i++)
+		slot++;
+	words[0] = load(&slot->len);
 	for (size_t i = 0; i < WORDS; i++)
-		words[1 + i] = atomic_load_explicit(&slot->key[i], memory_order_relaxed);
-	*known = words[0] <= RESP_CURSOR_KEY_MAX &&
-			 atomic_load_explicit(&slot->checksum, memory_order_relaxed) == checksum(number, owner, words);
-	return *known ? buf_set(key, slice_of(words + 1, words[0])) : ST_OK;
+		words[1 + i] = load(&slot->key[i]);
+	*known = words[0] <= RESP_CURSOR_KEY_MAX && load(&slot->checksum) == checksum(number, owner, words);
+	if (!*known)
+		return ST_OK;
+	store(&slot->awaited, 0);
+	return buf_set(key, slice_of(words + 1, words[0]));
 }

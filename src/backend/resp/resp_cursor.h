@@ -1,7 +1,8 @@
 /*
  * resp_cursor.h - where SCANs go on: positions in shared memory under running numbers, for one user.
  *
- * The last RESP_CURSORS positions are known. A number that is too old, or from before a restart, is unknown.
+ * The table has RESP_CURSORS positions. A scan that goes on frees its earlier ones for others, and a user that abandons
+ * many scans displaces its own (rule P7). A number that was displaced, or is from before a restart, is unknown.
  */
 #ifndef BACKEND_RESP_CURSOR_H
 #define BACKEND_RESP_CURSOR_H

@@ -61,6 +61,24 @@ the_last_ones_are_known(void **state)
 	}
 }
 
+/* A scan that goes on, and another user that abandons its scans, each take three times the table. */
+static void
+an_awaited_position_stays(void **state)
+{
+	uint64_t slow;
+
+	(void) state;
+	start();
+	slow = resp_cursor_put("app", slice_str("slow"));
+	for (int i = 0; i < 3 * RESP_CURSORS; i++)
+		assert_true(is_known(resp_cursor_put("app", slice_str("fast")), slice_str("fast")));
+	for (int i = 0; i < 3 * RESP_CURSORS; i++)
+		(void) resp_cursor_put("other", slice_str("abandoned"));
+	for (int i = 0; i < 3 * RESP_CURSORS; i++)
+		assert_true(is_known(resp_cursor_put("app", slice_str("fast")), slice_str("fast")));
+	assert_true(is_known(slow, slice_str("slow")));
+}
+
 /* Also the empty position, bytes that are no text, and the longest. */
 static void
 any_bytes(void **state)
@@ -101,6 +119,7 @@ main(void)
 {
 	const struct CMUnitTest tests[] = {
 		cmocka_unit_test(the_last_ones_are_known),
+		cmocka_unit_test(an_awaited_position_stays),
 		cmocka_unit_test(any_bytes),
 		cmocka_unit_test(after_a_restart_none_is_known),
 	};
