@@ -47,6 +47,15 @@ clock_wall_ms(void)
 }
 
 uint64_t
+clock_wall_us(void)
+{
+	struct timespec t;
+
+	clock_gettime(CLOCK_REALTIME, &t);
+	return (uint64_t) ((int64_t) t.tv_sec * 1000000 + t.tv_nsec / 1000 + wall_offset_ms * 1000);
+}
+
+uint64_t
 clock_cpu_ns(int64_t pid)
 {
 	clockid_t clock = CLOCK_PROCESS_CPUTIME_ID;

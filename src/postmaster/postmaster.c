@@ -14,6 +14,7 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "backend/resp.h"
 #include "backend/shards.h"
 #include "common/config.h"
 #include "common/elog.h"
@@ -555,6 +556,15 @@ handle_signals(void)
 			}
 }
 
+/* CLIENT KILL. Only a signal reaches a backend that waits for its client, and only we know its pid (rule P2). */
+static void
+signal_ended_clients(void)
+{
+	for (int i = PROC_AUX_COUNT; i < nslots; i++)
+		if (children[i].pid != 0 && resp_roster_take_signal(i))
+			child_signal(children[i].pid, CHILDSIG_END_CLIENT);
+}
+
 static void
 handle_reports(void)
 {
@@ -568,6 +578,8 @@ handle_reports(void)
 			step((PmEvent){ .event = PM_EV_REPLAYED });
 		else if (got[i] == REPORT_READY)
 			step((PmEvent){ .event = PM_EV_READY });
+		else if (got[i] == REPORT_END_CLIENT)
+			signal_ended_clients();
 }
 
 /* Is a process for other shards missing, and could it be started? Its slot has to be clean. */

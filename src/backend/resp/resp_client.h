@@ -42,8 +42,9 @@ typedef struct RespClient {
 	int database; /* 0 .. RESP_DATABASES - 1 */
 	Buf name;     /* CLIENT SETNAME */
 	RespReply reply;
-	bool entered; /* its card says what is true now: resp_roster.h */
-	bool called;  /* it has no connection, and runs the commands of a CALL: resp_guest.c */
+	bool wants_debugger; /* it has sent SCRIPT DEBUG YES or SYNC */
+	bool entered;        /* its card says what is true now: resp_roster.h */
+	bool called;         /* it has no connection, and runs the commands of a CALL: resp_guest.c */
 	struct RespMulti *multi;
 	struct RespSubscriptions *subscriptions; /* resp_subscribe.h; NULL: none */
 	struct RespTracking *tracking;           /* resp_tracking.h; NULL: it is off */

@@ -111,20 +111,25 @@ listed(const RespCard *c, const RespRequest *r)
 	return false;
 }
 
+/* Without the permission monitor, a user sees the connections of its own name. */
 static Status
 cmd_client_list(RespClient *k, const RespRequest *r)
 {
 	bool by_id = r->n > 3 && resp_is_word(r->arg[2], "id"),
 		 by_type = r->n == 4 && resp_is_word(r->arg[2], "type");
+	bool of_all = rights_command(ACCESS_MONITOR, r->command->name) == ST_OK;
 	Status st = ST_OK;
 	Buf b = { 0 };
 	RespCard c;
 
+	if (!of_all && identity()->user[0] == '\0')
+		return resp_refuse(k, rights_command(ACCESS_MONITOR, r->command->name));
 	if (r->n > 2 && !by_id && !by_type)
 		return resp_error(k, "ERR syntax error");
 	resp_roster_enter(k);
 	for (int i = 0; i < procslot_high_water() && st == ST_OK; i++)
-		if (resp_roster_read(i, &c) && (!by_id || listed(&c, r)) && (!by_type || is_of_type(&c, r->arg[3])))
+		if (resp_roster_read(i, &c) && (of_all || strcmp(c.user, resp_user()) == 0) &&
+			(!by_id || listed(&c, r)) && (!by_type || is_of_type(&c, r->arg[3])))
 			st = put_card(&c, &b);
 	return answer_lines(k, st, &b);
 }
@@ -161,7 +166,6 @@ take_option(Slice name, Slice value, Victims *v)
 	return resp_is_word(name, "type") && (resp_is_word(value, "normal") || resp_is_word(value, "pubsub"));
 }
 
-/* They leave with their next request, which is not carried out. Those that wait leave at once. */
 static int
 ask_to_leave(RespClient *k, const Victims *v)
 {
@@ -230,9 +234,8 @@ const RespCommand resp_client_commands[] = {
 	{ "client|info", cmd_client_info, 2, RESP_ALONE, ACCESS_FREE, RESP_NO_KEYS, PROTO_PING, "connection", "",
 	  "Describes the connection." },
 	{ "client|kill", cmd_client_kill, -3, RESP_ALONE | RESP_ADMIN, ACCESS_ADMIN, RESP_NO_KEYS, PROTO_PING,
-	  "connection", "[ip:port] [ID client-id] [ADDR ip:port] [SKIPME [YES|NO]]",
-	  "Ends connections: with their next request, which is not carried out." },
-	{ "client|list", cmd_client_list, -2, RESP_ALONE | RESP_ADMIN, ACCESS_MONITOR, RESP_NO_KEYS, PROTO_PING,
+	  "connection", "[ip:port] [ID client-id] [ADDR ip:port] [SKIPME [YES|NO]]", "Closes connections." },
+	{ "client|list", cmd_client_list, -2, RESP_ALONE | RESP_ADMIN, ACCESS_OWN, RESP_NO_KEYS, PROTO_PING,
 	  "connection", "[TYPE type] [ID client-id ...]", "Describes connections." },
 	{ "client|no-evict", cmd_client_no_evict, 3, RESP_ALONE | RESP_ADMIN, ACCESS_MONITOR, RESP_NO_KEYS,
 	  PROTO_PING, "connection", "ON|OFF", "Does nothing: nobody is evicted." },

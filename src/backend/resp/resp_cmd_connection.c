@@ -18,7 +18,7 @@ cmd_ping(RespClient *k, const RespRequest *r)
 {
 	if (r->n > 2)
 		return resp_error(k, "ERR wrong number of arguments for 'ping' command");
-	if (k->txn == NULL)
+	if (k->txn == NULL && k->reply == REPLY_ON) /* messages would be dropped with the answer */
 		KV_TRY(resp_feed_catch_up(k, 0));
 	if (resp_only_listens(k)) {
 		KV_TRY(resp_array(k, 2));
@@ -102,6 +102,14 @@ hello_options(RespClient *k, const RespRequest *r, bool *good)
 	return ST_OK;
 }
 
+bool
+resp_says_master(const RespClient *k, bool leads)
+{
+	enum { ROLE_REPLICA, ROLE_MASTER }; /* of the setting */
+
+	return leads || (config.redis_follower_role == ROLE_MASTER && route_forwards(&k->router, false));
+}
+
 #define LOGIN_FIRST                                                                                          \
 	"NOAUTH HELLO must be called with the client already authenticated, otherwise the HELLO <proto> AUTH "   \
 	"<user> "                                                                                                \
@@ -137,7 +145,7 @@ say_hello(RespClient *k, const RespRequest *r)
 	KV_TRY(resp_text(k, "mode"));
 	KV_TRY(resp_text(k, resp_has_slots() ? "cluster" : "standalone"));
 	KV_TRY(resp_text(k, "role"));
-	KV_TRY(resp_text(k, replstate_may_lead() ? "master" : "replica"));
+	KV_TRY(resp_text(k, resp_says_master(k, replstate_may_lead()) ? "master" : "replica"));
 	KV_TRY(resp_text(k, "modules"));
 	return resp_array(k, 0);
 }
@@ -163,6 +171,7 @@ cmd_reset(RespClient *k, const RespRequest *r)
 	k->version = 2;
 	k->database = 0;
 	k->reply = REPLY_ON;
+	k->wants_debugger = false;
 	k->entered = false;
 	return resp_simple(k, "RESET");
 }

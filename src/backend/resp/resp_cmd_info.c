@@ -16,11 +16,12 @@
 #include "resp_places.h"
 #include "resp_roster.h"
 #include "resp_stats.h"
+#include "resp_time.h"
 #include "resp_word.h"
 
 /* Of STATS, what INFO tells. */
 typedef struct Figures {
-	const Client *asks;
+	const RespClient *asks;
 	bool monitors; /* it has the right to; else the numbers below are not read */
 	uint64_t commands, errors, clients, mapped, bytes_in, bytes_out;
 } Figures;
@@ -88,7 +89,7 @@ put_server(Buf *b, const Figures *f)
 	KV_TRY(put_run_id(b, "run_id"));
 	return buf_printf(
 		b, "tcp_port:%u\r\nserver_time_usec:%llu\r\nuptime_in_seconds:%llu\r\nuptime_in_days:%llu\r\n",
-		nodestate()->port, (unsigned long long) now * 1000, (unsigned long long) up,
+		nodestate()->port, (unsigned long long) resp_time_us(), (unsigned long long) up,
 		(unsigned long long) up / 86400);
 }
 
@@ -142,13 +143,15 @@ put_replication(Buf *b, const Figures *f)
 {
 	RespPlaces places;
 
-	resp_places(f->asks, &places);
+	resp_places(&f->asks->client, &places);
 	if (places.leads) {
 		KV_TRY(buf_printf(b, "role:master\r\nconnected_slaves:%d\r\n", places.others));
 		for (int i = 0; i < places.others; i++)
 			KV_TRY(buf_printf(b, "slave%d:ip=%s,port=%u,state=%s,offset=%llu\r\n", i, places.other[i].host,
 							  places.other[i].port, places.other[i].up ? "online" : "wait_bgsave",
 							  (unsigned long long) places.other[i].acked));
+	} else if (resp_says_master(f->asks, false)) {
+		KV_TRY(buf_printf(b, "role:master\r\nconnected_slaves:0\r\n"));
 	} else {
 		KV_TRY(buf_printf(b,
 						  "role:slave\r\nmaster_host:%s\r\nmaster_port:%u\r\nmaster_link_status:%s\r\n"
@@ -231,7 +234,7 @@ named(const RespRequest *r, const char *section)
 static Status
 put_sections(RespClient *k, const RespRequest *r, Buf *b)
 {
-	Figures f = { .asks = &k->client, .monitors = rights_command(ACCESS_MONITOR, "info") == ST_OK };
+	Figures f = { .asks = k, .monitors = rights_command(ACCESS_MONITOR, "info") == ST_OK };
 	bool all = named(r, "all") || named(r, "everything"), usual = r->n == 1 || named(r, "default");
 
 	if (f.monitors)

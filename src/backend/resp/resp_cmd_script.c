@@ -10,6 +10,7 @@
 #include "resp_word.h"
 
 static Status cmd_eval(RespClient *k, const RespRequest *r);
+static Status cmd_script_debug(RespClient *k, const RespRequest *r);
 static Status cmd_script_load(RespClient *k, const RespRequest *r);
 
 static bool
@@ -31,6 +32,18 @@ resp_script_prepare(RespRequest *r)
 		(void) resp_builtin_spelled(r->arg[1]);
 	else if ((b = resp_builtin_of_digest(r->arg[1])) != NULL && (r->command->flags & RESP_READ) == 0)
 		r->arg[1] = resp_builtin_digits(b);
+}
+
+/* redis-cli --ldb ignores the refusal of SCRIPT DEBUG. In MULTI that command would run only after the script. */
+bool
+resp_script_admit(RespClient *k, RespRequest *r)
+{
+	if (r->command->run == cmd_script_debug)
+		k->wants_debugger = !resp_is_word(r->arg[2], "no");
+	if (r->command->run == cmd_eval && k->wants_debugger)
+		return false;
+	resp_script_prepare(r);
+	return true;
 }
 
 static const Builtin *

@@ -10,6 +10,7 @@
 #include "resp_answer.h"
 #include "resp_commands.h"
 #include "resp_places.h"
+#include "resp_time.h"
 #include "resp_word.h"
 
 #define LOOK_US 2000      /* WAIT: how often followers are looked at */
@@ -20,14 +21,14 @@
 static Status
 cmd_time(RespClient *k, const RespRequest *r)
 {
-	uint64_t ms = clock_wall_ms();
+	uint64_t us = resp_time_us();
 	char text[24];
 
 	(void) r;
 	KV_TRY(resp_array(k, 2));
-	snprintf(text, sizeof text, "%llu", (unsigned long long) ms / 1000);
+	snprintf(text, sizeof text, "%llu", (unsigned long long) us / 1000000);
 	KV_TRY(resp_text(k, text));
-	snprintf(text, sizeof text, "%llu", (unsigned long long) ms % 1000 * 1000);
+	snprintf(text, sizeof text, "%llu", (unsigned long long) us % 1000000);
 	return resp_text(k, text);
 }
 
@@ -84,7 +85,7 @@ cmd_role(RespClient *k, const RespRequest *r)
 
 	(void) r;
 	resp_places(&k->client, &p);
-	if (!p.leads) {
+	if (!resp_says_master(k, p.leads)) {
 		KV_TRY(resp_array(k, 5));
 		KV_TRY(resp_text(k, "slave"));
 		KV_TRY(resp_text(k, p.leader.host));
@@ -95,6 +96,8 @@ cmd_role(RespClient *k, const RespRequest *r)
 	KV_TRY(resp_array(k, 3));
 	KV_TRY(resp_text(k, "master"));
 	KV_TRY(resp_int(k, (int64_t) wal_commit()));
+	if (!p.leads) /* only the leader knows how far the others are */
+		return resp_array(k, 0);
 	KV_TRY(resp_array(k, (size_t) p.others));
 	for (int i = 0; i < p.others; i++)
 		KV_TRY(put_replica(k, &p.other[i]));

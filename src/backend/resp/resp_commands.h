@@ -154,6 +154,8 @@ const RespCommand *resp_find_in_words(const Slice *word, size_t n);
 /* ---- resp_cmd_connection.c */
 /* Answer that this port is closed to Redis clients, and close the connection. */
 KV_CHECK Status resp_refuse_closed(RespClient *k);
+/* Does this node call itself master? leads: it is the leader. */
+bool resp_says_master(const RespClient *k, bool leads);
 /* ---- resp_cmd_cluster.c */
 /* Are keys divided among shards by slots, as in Redis Cluster? */
 bool resp_has_slots(void);
@@ -163,6 +165,8 @@ KV_CHECK Status resp_help(RespClient *k, const RespCommand *parent);
 /* ---- resp_cmd_script.c */
 /* For every request, before it is queued or forwarded: note the digest of a script, or translate the one it names. */
 void resp_script_prepare(RespRequest *r);
+/* The same for a request of the client itself. False: it must not run, because the client expects a debugger. */
+bool resp_script_admit(RespClient *k, RespRequest *r);
 
 /* ---- resp_cmd_server.c */
 /* A command that only answers OK. */

@@ -332,6 +332,15 @@ refuse_without_login(RespClient *k, const RespRequest *r)
 }
 
 static Status
+refuse_debugging(RespClient *k)
+{
+	KV_TRY(resp_commit(k));
+	resp_queue_spoil(k);
+	return resp_error(k, "ERR kvd has no debugger, so the script was not run: send SCRIPT DEBUG NO to run "
+						 "scripts, whose writes then take effect");
+}
+
+static Status
 dispatch(RespClient *k)
 {
 	RespRequest r;
@@ -352,7 +361,8 @@ dispatch(RespClient *k)
 		return refuse_without_login(k, &r);
 	if (resp_only_listens(k) && !resp_listener_may(&r))
 		return resp_refuse_listener(k, &r);
-	resp_script_prepare(&r);
+	if (!resp_script_admit(k, &r))
+		return refuse_debugging(k);
 	if (k->tracking != NULL)
 		KV_TRY(resp_tracking_request(k, &r));
 	if (!route_all_here()) {
@@ -375,10 +385,22 @@ dispatch(RespClient *k)
 	return (r.command->flags & RESP_BLOCKS) != 0 ? resp_block(k, &r) : run(k, &r);
 }
 
+/* Is the request SUBSCRIBE or one of its like? Their confirmations are pushes, and no answers. */
+static bool
+is_confirmed_by_pushes(RespClient *k)
+{
+	const int flags = RESP_PUBSUB | RESP_SUBSCRIBED;
+	int n;
+	const RespCommand *c = resp_find(resp_args(&k->parser, &n)[0]);
+
+	return c != NULL && (c->flags & flags) == flags;
+}
+
 /* CLIENT REPLY: what is not wanted is taken back. */
 static Status
 dispatch_silently(RespClient *k)
 {
+	bool pushes = is_confirmed_by_pushes(k);
 	Status st;
 
 	k->reply = k->reply == REPLY_SKIP_NEXT ? REPLY_SKIP : k->reply;
@@ -394,7 +416,7 @@ dispatch_silently(RespClient *k)
 		st = resp_commit(k);
 	k->router.holds_answers = false;
 	KV_TRY(st);
-	if (k->reply != REPLY_ON)
+	if (k->reply != REPLY_ON && !(pushes && k->client.out.len > 0 && k->client.out.data[0] != '-'))
 		k->client.out.len = k->answered = 0;
 	if (k->reply == REPLY_SKIP)
 		k->reply = REPLY_ON;

@@ -211,7 +211,7 @@ resp_feed_catch_up(RespClient *k, Lsn position)
 	bool more = true;
 	Status st = ST_OK;
 
-	if (k->feed == NULL || k->reply != REPLY_ON)
+	if (k->feed == NULL)
 		return ST_OK;
 	if (position > kvstore_applied() && kvstore_wait_applied(position - 1, CATCH_UP_MS) != ST_OK)
 		return ST_OK;

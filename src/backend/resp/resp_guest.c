@@ -99,6 +99,7 @@ run_commands(Client *host, int database, Slice commands)
 	Status st;
 
 	guest.database = database;
+	guest.wants_debugger = false;
 	c->own_version = host->own_version;
 	c->told_version = host->told_version;
 	c->in_at = 0;

@@ -3,20 +3,25 @@
  */
 #include "resp_roster.h"
 
+#include <errno.h>
 #include <stdatomic.h>
 
+#include "ipc/childsig.h"
 #include "ipc/procslot.h"
 #include "port/clock.h"
 #include "port/net.h"
+#include "port/proc.h"
 #include "resp_encodings.h"
 #include "resp_stats.h"
 #include "resp_subscribe.h"
+#include "resp_time.h"
 #include "storage/wait.h"
 
 typedef struct SharedCard {
 	_Alignas(64) _Atomic uint64_t id; /* 0: there is none, or it is being written */
 	_Atomic uint64_t owner;           /* the same, but it stays while the card is written */
 	_Atomic uint64_t asked;           /* the client with this id shall leave; written by anybody */
+	_Atomic bool wants_signal;        /* set with `asked`, cleared by the postmaster */
 	_Atomic uint64_t blocked;         /* blocked_word(); anybody may change it from BLOCKED */
 	_Atomic uint64_t running;         /* running_word(); anybody may change it to RUN_IS_KILLED */
 	_Atomic uint64_t lookups[2];      /* misses, hits: of all clients that the slot has had */
@@ -24,6 +29,7 @@ typedef struct SharedCard {
 } SharedCard;
 
 static SharedCard *all;
+static CLIENT_STATE _Atomic int client_fd = -1; /* of the client that has a card */
 
 static uint64_t
 blocked_word(uint64_t id, RespBlocked state)
@@ -34,22 +40,50 @@ blocked_word(uint64_t id, RespBlocked state)
 size_t
 resp_roster_shmem_size(int slots)
 {
-	return (size_t) slots * sizeof(SharedCard) + resp_stats_shmem_size() + resp_encodings_shmem_size();
+	return (size_t) slots * sizeof(SharedCard) + resp_time_shmem_size() + resp_stats_shmem_size() +
+		   resp_encodings_shmem_size();
 }
 
 void
 resp_roster_shmem_init(void *mem, int slots)
 {
+	uint8_t *next = (uint8_t *) mem + (size_t) slots * sizeof(SharedCard);
+
 	all = mem;
 	memset(mem, 0, (size_t) slots * sizeof(SharedCard));
-	resp_stats_shmem_init(all + slots);
-	resp_encodings_shmem_init((uint8_t *) (all + slots) + resp_stats_shmem_size());
+	resp_time_shmem_init(next);
+	next += resp_time_shmem_size();
+	resp_stats_shmem_init(next);
+	resp_encodings_shmem_init(next + resp_stats_shmem_size());
 }
 
 const char *
 resp_user(void)
 {
 	return identity()->user[0] != '\0' ? identity()->user : "default";
+}
+
+/* The shutdown ends every wait for the client, also one that has not begun yet. */
+static void
+on_end_client(int signo)
+{
+	int saved = errno, fd = client_fd;
+
+	(void) signo;
+	if (fd >= 0 && resp_roster_asked())
+		net_shutdown(fd);
+	errno = saved;
+}
+
+static void
+await_end_client(int fd)
+{
+	static CLIENT_STATE bool installed;
+
+	if (!installed)
+		proc_signal(CHILDSIG_END_CLIENT, on_end_client);
+	installed = true;
+	client_fd = fd;
 }
 
 void
@@ -63,6 +97,7 @@ resp_roster_enter(const RespClient *k)
 		c->since_ms = clock_wall_ms();
 		net_peer_name(k->client.conn.fd, c->address, sizeof c->address);
 	}
+	await_end_client(k->client.conn.fd);
 	c->slot = my_slot_no;
 	c->id = client_number();
 	c->database = k->database;
@@ -83,6 +118,7 @@ resp_roster_enter(const RespClient *k)
 void
 resp_roster_leave(void)
 {
+	client_fd = -1;
 	atomic_store(&all[my_slot_no].id, 0);
 	atomic_store(&all[my_slot_no].owner, 0);
 }
@@ -111,8 +147,16 @@ void
 resp_roster_ask(const RespCard *card)
 {
 	atomic_store(&all[card->slot].asked, card->id);
+	atomic_store(&all[card->slot].wants_signal, true);
+	child_report(REPORT_END_CLIENT);
 	if (card->listens || atomic_load(&all[card->slot].blocked) == blocked_word(card->id, BLOCKED))
 		wait_poke(card->slot);
+}
+
+bool
+resp_roster_take_signal(int slot)
+{
+	return atomic_load(&all[slot].wants_signal) && atomic_exchange(&all[slot].wants_signal, false);
 }
 
 void
@@ -190,7 +234,7 @@ resp_roster_asked(void)
 	const SharedCard *s = &all[my_slot_no];
 	uint64_t asked = atomic_load_explicit(&s->asked, memory_order_relaxed);
 
-	return asked != 0 && asked == atomic_load_explicit(&s->id, memory_order_relaxed);
+	return asked != 0 && asked == atomic_load_explicit(&s->owner, memory_order_relaxed);
 }
 
 void

@@ -1,8 +1,8 @@
 /*
  * resp_roster.h - who is connected with the Redis protocol, for CLIENT LIST and KILL. Shared memory.
  *
- * Each backend has a card that it alone writes, but for `asked`, `blocked` and `running`. Readers take no lock: a
- * card that changes while it is read is left out.
+ * Each backend has a card that it alone writes, but for `asked`, `wants_signal`, `blocked` and `running`. Readers take
+ * no lock: a card that changes while it is read is left out.
  */
 #ifndef BACKEND_RESP_ROSTER_H
 #define BACKEND_RESP_ROSTER_H

@@ -93,6 +93,7 @@ typedef enum ConfigSource {
 	X(BOOL, scripts, 1, 0, 1, "", RELOAD, "Run the Lua scripts of Redis clients; off: only the built-in ones for locks and counters.") \
 	X(TIME_MS, script_timeout, 5000, 10, 600000, "", RELOAD, "End a Lua script that runs for longer than this; it has written nothing then.") \
 	X(SIZE, script_memory, 64 * MB, 1 * MB, 4096 * MB, "", RELOAD, "End a Lua script that takes more memory than this; it has written nothing then.") \
+	X(SIZE, script_store_size, 64 * MB, 1 * MB, 1024 * MB, "", RELOAD, "Room for the stored texts of Lua scripts; when it is used up, each user may add only an eighth of it.") \
 	X(TIME_MS, idle_timeout, 0, 0, 86400000, "", RELOAD, "Close a connection whose client has sent nothing for this long; 0: never.") \
 	X(TIME_MS, http_idle_timeout, 60000, 0, 86400000, "", RELOAD, "The idle timeout for HTTP clients, which often keep connections that they no longer need.") \
 	X(TIME_MS, client_timeout, 30000, 100, 3600000, "", RELOAD, "Close a connection when its client stops in the middle of a request or does not read its answers.") \
@@ -124,6 +125,7 @@ typedef enum ConfigSource {
 	X(TIME_MS, election_timeout, 1000, 50, 60000, "", RESTART, "How long followers wait for a leader before they elect another one; the value of the node that founds the cluster counts.") \
 	X(BOOL, lease_reads, 1, 0, 1, "", RELOAD, "Let the leader answer reads without asking the other nodes, while its lease lasts.") \
 	X(ENUM, follower_requests, "auto", 0, 0, "redirect,forward,auto", RELOAD, "What a follower does with requests that need the leader: redirect tells the client its address, forward sends them to the leader, auto forwards only for Redis clients, which cannot follow a redirect.") \
+	X(ENUM, redis_follower_role, "replica", 0, 0, "replica,master", RELOAD, "What a follower that forwards requests calls itself in INFO, ROLE and HELLO: master suits Redis clients that refuse to write to a replica.") \
 	X(STRING, sentinel_master_name, "mymaster", 1, 127, "", RELOAD, "Name of the cluster for clients of Redis Sentinel, in SENTINEL MASTERS and in messages; the same on all nodes.") \
 	X(SIZE, replication_window, 32 * MB, 18 * MB, 1024 * MB, "", RELOAD, "Largest amount of log sent to a follower that it has not acknowledged yet; must hold the largest record.") \
 	X(SIZE, wal_keep_max, 1024 * MB, 0, 1024 * 1024 * MB, "", RELOAD, "Largest amount of log to keep for a follower that is behind; one that is further behind gets tables instead.") \

@@ -9,6 +9,7 @@
  *   SIGHUP   re-read settings: child_reload
  *   SIGQUIT  _exit(2) at once
  *   SIGUSR1  open the log file again; else nothing but an interruption of a sleep
+ *   SIGURG   backends: another client may have ended this one's connection (CLIENT KILL). Ignored elsewhere
  *   SIGINT, SIGPIPE ignored (a ^C at a terminal is the postmaster's to handle)
  * The handlers wake the process's own slot, so procslot_prepare_sleep(), look at the flags, procslot_sleep() loses
  * nothing. Someone who blocks elsewhere (recv) gets EINTR, or, if the signal came a moment before, the
@@ -23,6 +24,7 @@
 #define CHILDSIG_STOP_BACKEND SIGTERM
 #define CHILDSIG_STOP_WORKER SIGUSR2
 #define CHILDSIG_RETIRE_BACKEND SIGUSR2
+#define CHILDSIG_END_CLIENT SIGURG
 
 extern volatile sig_atomic_t child_stop;
 extern volatile sig_atomic_t child_retire;
@@ -41,6 +43,7 @@ void child_ask_reload(void);
 #define REPORT_REPLAYED 'r'      /* replay process: WAL writer and consensus worker may start */
 #define REPORT_READY 'g'         /* consensus worker: the gate is open */
 #define REPORT_FEW_WAIT 'b'      /* backend, mover: few backends wait for the next clients */
+#define REPORT_END_CLIENT 'k'    /* backend: others are to get CHILDSIG_END_CLIENT */
 void child_report(char what);
 
 #endif

@@ -10,6 +10,7 @@
 uint64_t clock_mono_ns(void);
 /* Wall clock, milliseconds since 1970-01-01 UTC. Tests may shift it: KVD_TEST_CLOCK_OFFSET_MS. */
 uint64_t clock_wall_ms(void);
+uint64_t clock_wall_us(void);
 /* CPU time that a process has used, ns; pid 0: this one. 0 where that cannot be told, or when the process is gone. */
 uint64_t clock_cpu_ns(int64_t pid);
 /* Sleep for so long, or until a signal comes. The system adds some 50 us. */

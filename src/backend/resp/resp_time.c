@@ -1,0 +1,40 @@
+/*
+ * resp_time.c - the last time that was told, in shared memory. Any backend writes it.
+ */
+#include "resp_time.h"
+
+#include <stdatomic.h>
+
+#include "port/clock.h"
+
+#define CACHE_LINE 64
+/* A clock that is further behind the last answer has been corrected, and counts again. */
+#define AHEAD_US_MAX UINT64_C(1000000)
+
+static _Atomic uint64_t *last_us;
+
+size_t
+resp_time_shmem_size(void)
+{
+	return CACHE_LINE;
+}
+
+void
+resp_time_shmem_init(void *mem)
+{
+	last_us = mem;
+	atomic_init(last_us, 0);
+}
+
+uint64_t
+resp_time_us(void)
+{
+	uint64_t last = atomic_load(last_us), now;
+
+	do {
+		now = clock_wall_us();
+		if (now <= last && last - now < AHEAD_US_MAX)
+			now = last + 1;
+	} while (!atomic_compare_exchange_weak(last_us, &last, now));
+	return now;
+}

@@ -1,0 +1,19 @@
+/*
+ * resp_time.h - the time that TIME and INFO tell. Programs use it as a name and as an order, so it never repeats.
+ */
+#ifndef BACKEND_RESP_TIME_H
+#define BACKEND_RESP_TIME_H
+
+#include <stddef.h>
+#include <stdint.h>
+
+size_t resp_time_shmem_size(void);
+void resp_time_shmem_init(void *mem);
+
+/*
+ * Microseconds since 1970. Each call on this node gives more than the one before, unless the clock is set back by more
+ * than a second.
+ */
+uint64_t resp_time_us(void);
+
+#endif
