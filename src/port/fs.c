@@ -37,7 +37,7 @@ fail_path(const char *what, const char *path)
 }
 
 static Status
-posix_open(const char *path, FsOpen how, int *fd)
+system_open(const char *path, FsOpen how, int *fd)
 {
 	static const int flags[] = { O_RDONLY, O_RDWR, O_RDWR | O_CREAT, O_RDWR | O_CREAT | O_EXCL, O_RDWR | DIRECT };
 
@@ -52,7 +52,7 @@ posix_open(const char *path, FsOpen how, int *fd)
 }
 
 static Status
-posix_close(int fd)
+system_close(int fd)
 {
 	if (close(fd) != 0 && errno != EINTR)
 		return status_fail_errno(ST_IO_ERROR, "cannot close a file");
@@ -60,7 +60,7 @@ posix_close(int fd)
 }
 
 static Status
-posix_pread(int fd, void *buf, size_t len, uint64_t off, size_t *got)
+system_pread(int fd, void *buf, size_t len, uint64_t off, size_t *got)
 {
 	*got = 0;
 	while (*got < len) {
@@ -77,7 +77,7 @@ posix_pread(int fd, void *buf, size_t len, uint64_t off, size_t *got)
 }
 
 static Status
-posix_pwrite(int fd, const void *buf, size_t len, uint64_t off)
+system_pwrite(int fd, const void *buf, size_t len, uint64_t off)
 {
 	size_t done = 0;
 
@@ -96,7 +96,7 @@ posix_pwrite(int fd, const void *buf, size_t len, uint64_t off)
 }
 
 static Status
-posix_pwritev(int fd, const struct iovec *iov, int n, uint64_t off)
+system_pwritev(int fd, const struct iovec *iov, int n, uint64_t off)
 {
 	struct iovec left[IOV_MAX_PARTS];
 	struct iovec *v = left;
@@ -181,7 +181,7 @@ release_signals(const sigset_t *before)
 }
 
 static Status
-posix_sync(int fd)
+system_sync(int fd)
 {
 	sigset_t before;
 	int rc;
@@ -198,7 +198,7 @@ posix_sync(int fd)
 }
 
 static Status
-posix_datasync(int fd)
+system_datasync(int fd)
 {
 #ifdef __linux__
 	sigset_t before;
@@ -210,7 +210,7 @@ posix_datasync(int fd)
 	release_signals(&before);
 	return rc != 0 ? status_fail_errno(ST_IO_ERROR, "cannot sync the data of a file") : ST_OK;
 #else
-	return posix_sync(fd);
+	return system_sync(fd);
 #endif
 }
 
@@ -223,14 +223,14 @@ fs_allow_unsynced_dirs(void)
 }
 
 static Status
-posix_sync_dir(const char *path)
+system_sync_dir(const char *path)
 {
 	int fd = open(path, O_RDONLY | O_DIRECTORY | O_CLOEXEC);
 	Status s;
 
 	if (fd < 0)
 		return fail_path("open directory", path);
-	s = posix_sync(fd);
+	s = system_sync(fd);
 	if (s != ST_OK && errno == EINVAL && unsynced_dirs)
 		s = ST_OK;
 	close(fd); /* nothing was written through it */
@@ -238,7 +238,7 @@ posix_sync_dir(const char *path)
 }
 
 static Status
-posix_rename(const char *from, const char *to)
+system_rename(const char *from, const char *to)
 {
 	if (rename(from, to) != 0)
 		return status_fail_errno(errno == ENOENT ? ST_NOT_FOUND : ST_IO_ERROR, "cannot rename \"%s\" to \"%s\"", from,
@@ -247,7 +247,7 @@ posix_rename(const char *from, const char *to)
 }
 
 static Status
-posix_link(const char *from, const char *to)
+system_link(const char *from, const char *to)
 {
 	if (link(from, to) != 0)
 		return status_fail_errno(errno == ENOENT ? ST_NOT_FOUND : ST_IO_ERROR, "cannot link \"%s\" as \"%s\"", from,
@@ -256,19 +256,19 @@ posix_link(const char *from, const char *to)
 }
 
 static Status
-posix_rmdir(const char *path)
+system_rmdir(const char *path)
 {
 	return rmdir(path) != 0 ? fail_path("remove directory", path) : ST_OK;
 }
 
 static Status
-posix_unlink(const char *path)
+system_unlink(const char *path)
 {
 	return unlink(path) != 0 ? fail_path("remove", path) : ST_OK;
 }
 
 static Status
-posix_mkdir(const char *path)
+system_mkdir(const char *path)
 {
 	struct stat st;
 
@@ -283,7 +283,7 @@ posix_mkdir(const char *path)
 }
 
 static Status
-posix_list(const char *path, FsListFn fn, void *arg)
+system_list(const char *path, FsListFn fn, void *arg)
 {
 	DIR *dir = opendir(path);
 	Status s = ST_OK;
@@ -308,7 +308,7 @@ posix_list(const char *path, FsListFn fn, void *arg)
 }
 
 static Status
-posix_size(int fd, uint64_t *bytes)
+system_size(int fd, uint64_t *bytes)
 {
 	struct stat st;
 
@@ -319,7 +319,7 @@ posix_size(int fd, uint64_t *bytes)
 }
 
 static Status
-posix_truncate(int fd, uint64_t bytes)
+system_truncate(int fd, uint64_t bytes)
 {
 	int rc;
 
@@ -332,7 +332,7 @@ posix_truncate(int fd, uint64_t bytes)
 }
 
 static Status
-posix_free_space(const char *path, uint64_t *bytes)
+system_free_space(const char *path, uint64_t *bytes)
 {
 	struct statvfs v;
 
@@ -360,7 +360,7 @@ write_ahead(int fd, off64_t off, off64_t len, off64_t before)
 #endif
 
 static Status
-posix_writeback(int fd, uint64_t off, uint64_t len)
+system_writeback(int fd, uint64_t off, uint64_t len)
 {
 #ifdef __linux__
 	uint64_t before = off < len ? off : len;
@@ -381,7 +381,7 @@ posix_writeback(int fd, uint64_t off, uint64_t len)
 
 /* A hint: where it fails or does not exist clean pages only stay in the way. */
 static void
-posix_drop_cache(int fd, uint64_t off, uint64_t len)
+system_drop_cache(int fd, uint64_t off, uint64_t len)
 {
 #ifdef __linux__
 	(void) posix_fadvise(fd, (off_t) off, (off_t) len, POSIX_FADV_DONTNEED);
@@ -391,25 +391,25 @@ posix_drop_cache(int fd, uint64_t off, uint64_t len)
 }
 
 const FsOps fs_posix = {
-	.open = posix_open,
-	.close = posix_close,
-	.pread = posix_pread,
-	.pwrite = posix_pwrite,
-	.pwritev = posix_pwritev,
-	.datasync = posix_datasync,
-	.sync = posix_sync,
-	.sync_dir = posix_sync_dir,
-	.rename = posix_rename,
-	.link = posix_link,
-	.unlink = posix_unlink,
-	.rmdir = posix_rmdir,
-	.mkdir = posix_mkdir,
-	.list = posix_list,
-	.size = posix_size,
-	.truncate = posix_truncate,
-	.free_space = posix_free_space,
-	.writeback = posix_writeback,
-	.drop_cache = posix_drop_cache,
+	.open = system_open,
+	.close = system_close,
+	.pread = system_pread,
+	.pwrite = system_pwrite,
+	.pwritev = system_pwritev,
+	.datasync = system_datasync,
+	.sync = system_sync,
+	.sync_dir = system_sync_dir,
+	.rename = system_rename,
+	.link = system_link,
+	.unlink = system_unlink,
+	.rmdir = system_rmdir,
+	.mkdir = system_mkdir,
+	.list = system_list,
+	.size = system_size,
+	.truncate = system_truncate,
+	.free_space = system_free_space,
+	.writeback = system_writeback,
+	.drop_cache = system_drop_cache,
 };
 
 const FsOps *fs = &fs_posix;

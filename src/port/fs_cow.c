@@ -9,9 +9,13 @@
 
 #ifdef __linux__
 #include <fcntl.h>
-#include <linux/fs.h>
 #include <sys/ioctl.h>
 #include <unistd.h>
+
+/* These are part of the kernel's ABI (ioctl_iflags(2)). Not every C library comes with the kernel's headers. */
+#define FS_IOC_GETFLAGS _IOR('f', 1, long)
+#define FS_IOC_SETFLAGS _IOW('f', 2, long)
+#define FS_NOCOW_FL 0x00800000
 #endif
 
 void

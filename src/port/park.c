@@ -1,5 +1,5 @@
 /*
- * park.c - futex on Linux; elsewhere naps of at most NAP_US.
+ * park.c - futex on Linux; elsewhere naps, which grow while nothing happens.
  *
  * Runs anywhere, also in signal handlers (unpark). The kernel compares the word and goes to sleep as one
  * step, so a change followed by unpark() is never missed. The futex is a shared one (no PRIVATE
@@ -12,9 +12,12 @@
 #include <time.h>
 
 #ifdef __linux__
-#include <linux/futex.h>
 #include <sys/syscall.h>
 #include <unistd.h>
+
+/* These are part of the kernel's ABI (futex(2)). Not every C library comes with the kernel's headers. */
+#define FUTEX_WAIT 0
+#define FUTEX_WAKE 1
 
 void
 park(_Atomic uint32_t *word, uint32_t expected, uint64_t timeout_us)
@@ -38,16 +41,29 @@ unpark(_Atomic uint32_t *word, int n)
 
 #else
 
-#define NAP_US 500 /* what a sleeper may be late by where there is no futex */
+/* Without a futex a sleeper is late by at most one nap. Each nap in vain makes the next one a quarter longer. */
+#define NAP_US_MIN 100
+#define NAP_US_MAX 10000
+
+static uint64_t nap_us = NAP_US_MIN;
 
 void
 park(_Atomic uint32_t *word, uint32_t expected, uint64_t timeout_us)
 {
-	uint64_t us = timeout_us < NAP_US ? timeout_us : NAP_US;
-	struct timespec t = { 0, (long) us * 1000 };
+	int saved_errno = errno;
 
-	if (atomic_load(word) == expected)
-		nanosleep(&t, NULL);
+	while (timeout_us > 0 && atomic_load(word) == expected) {
+		uint64_t us = timeout_us < nap_us ? timeout_us : nap_us;
+		struct timespec t = { 0, (long) us * 1000 };
+
+		if (nanosleep(&t, NULL) != 0)
+			break;
+		timeout_us -= us;
+		nap_us = nap_us + nap_us / 4 < NAP_US_MAX ? nap_us + nap_us / 4 : NAP_US_MAX;
+	}
+	if (atomic_load(word) != expected)
+		nap_us = NAP_US_MIN;
+	errno = saved_errno;
 }
 
 void
