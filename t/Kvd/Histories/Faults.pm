@@ -1,0 +1,264 @@
+package Kvd::Histories::Faults;
+
+=head1 NAME
+
+Kvd::Histories::Faults - a cluster of three nodes, perhaps with a second shard, and what can go wrong with it
+
+=head1 SYNOPSIS
+
+  my $site = Kvd::Histories::Faults->start(sharded => 1);
+  $site->inflict($_, $clients) for $site->faults;
+  $site->stop;
+
+=head1 DESCRIPTION
+
+Each fault ends before C<inflict> returns. A majority of the nodes always has a right clock, a sound disk and room on it.
+To add a fault, add a row to C<@FAULTS>.
+
+=cut
+
+use strict;
+use warnings;
+use List::Util qw(shuffle);
+use Time::HiRes qw(sleep);
+use Kvd::Cluster;
+use Kvd::Preload;
+use Kvd::Redis;
+use Kvd::Shards;
+use Kvd::Test;
+
+use constant {
+	ELECTION_MS => 600,
+	HOUR_MS => 3_600_000,
+	WRONG_CLOCK_LEADS_S => 6, # a log time that follows it is off by 0.6 s then
+	SLOT => Kvd::Shards::slot('h'),
+};
+
+my $sites = 0;
+
+sub start
+{
+	my ($class, %o) = @_;
+	my $letter = chr(ord('a') + $sites % 26) x (1 + $sites++ / 26);
+	# Values stay in the tables, uncompressed, so that a block can be found by its contents.
+	my $cluster = Kvd::Cluster->new(nodes => 3, letter => $letter, election => ELECTION_MS,
+		settings => { blob_threshold => 0, compression => 'none', stuck_timeout => '600s' });
+	my $self = bless { cluster => $cluster, preload => [ preload('full_disk') ] }, $class;
+	if ($o{sharded}) {
+		my $port = keep_port();
+		my $list = 'three=' . join(',', map {"127.0.0.1:$_->{client_port}"} $cluster->nodes) . " one=127.0.0.1:$port";
+		$_->{settings} = { shards => $list, shard => 'three' } for $cluster->nodes;
+		$self->{single} = Kvd::Test->new("${letter}0")->init(port => $port, shards => $list, shard => 'one')->start;
+		$self->{owner} = SLOT < Kvd::Shards::SLOTS / 2 ? 'three' : 'one';
+	}
+	$self->start_node($_, no_wait => 1) for $cluster->nodes;
+	$_->wait_ready for $cluster->nodes;
+	$cluster->wait_settled;
+	Kvd::Shards::wait_founded($cluster->wait_leader, $self->nodes) if $o{sharded};
+	wait_for_channels($self->nodes);
+	return $self;
+}
+
+sub nodes { my ($self) = @_; return ($self->{cluster}->nodes, $self->{single} // ()) }
+sub ports { my ($self) = @_; return map { $_->port } $self->nodes }
+sub leader { my ($self) = @_; return $self->{cluster}->wait_leader }
+sub follower { my ($self) = @_; return (shuffle $self->{cluster}->followers)[0] }
+sub any_node { my ($self) = @_; return rand() < 0.5 ? $self->leader : $self->follower }
+sub full_flag { my ($node) = @_; return $node->dir . '.full' }
+
+sub start_node
+{
+	my ($self, $node, %o) = @_;
+	return $self->{cluster}->start_node($node, %o, under => [ @{ $self->{preload} },
+		'KVD_TEST_FULL_DISK=' . full_flag($node), 'KVD_TEST_CLOCK_OFFSET_MS=' . ($o{clock_offset} // 0) ]);
+}
+
+sub restart_node
+{
+	my ($self, $node, %o) = @_;
+	$self->{cluster}->stop_node($node);
+	return $self->start_node($node, %o);
+}
+
+sub make_leader
+{
+	my ($self, $node) = @_;
+	my $cluster = $self->{cluster};
+	$cluster->wait_for(sub { $self->leader == $node or $self->leader->kvctl(qw(cluster transfer), $node->name) && 0 },
+		$cluster->patience, $node->name . ' to lead');
+	return;
+}
+
+# Long enough for an election, or not quite.
+sub last_a_while { sleep ELECTION_MS / 1000 * (0.5 + rand 3); return }
+
+# --- faults -----------------------------------------------------------------------------------------
+
+sub cut_links
+{
+	my ($self) = @_;
+	$self->{cluster}->isolate($self->leader);
+	last_a_while();
+	return $self->{cluster}->heal;
+}
+
+sub one_way_links
+{
+	my ($self) = @_;
+	my ($cluster, $node) = ($self->{cluster}, $self->any_node);
+	$cluster->one_way(shuffle [$node], [ $cluster->others($node) ]);
+	last_a_while();
+	return $cluster->heal;
+}
+
+sub kill_node
+{
+	my ($self) = @_;
+	my $node = $self->leader;
+	$self->{cluster}->kill9($node);
+	last_a_while();
+	return $self->start_node($node);
+}
+
+sub kill_process
+{
+	my ($self) = @_;
+	return $self->any_node->kill9((shuffle qw(backend walwriter consensus replay notifier reaper))[0]);
+}
+
+sub pause_node
+{
+	my ($self) = @_;
+	my $node = $self->any_node;
+	$self->{cluster}->stop($node);
+	last_a_while();
+	return $self->{cluster}->cont($node);
+}
+
+# With a single writer, the followers commit and apply a write while the leader is still in its sync.
+sub slow_disk
+{
+	my ($self, $clients) = @_;
+	my $node = $self->leader;
+	$self->{cluster}->slow_disk($node, 100);
+	sleep 1;
+	$clients->alone($_, 1.5) for 'counter', $self->{single} ? () : 'publisher';
+	return $self->{cluster}->slow_disk($node, 0);
+}
+
+sub wrong_clock
+{
+	my ($self, $offset) = @_;
+	my $node = $self->follower;
+	$self->restart_node($node, clock_offset => $offset);
+	$self->make_leader($node);
+	sleep WRONG_CLOCK_LEADS_S;
+	$self->make_leader($self->follower);
+	return $self->restart_node($node);
+}
+
+# The follower's memory fills up. Then it applies nothing, but still hears the leader.
+sub full_disk
+{
+	my ($self, $clients) = @_;
+	my $node = $self->follower;
+	spew(full_flag($node), '');
+	$clients->insist('SET', '{h}filler', 'x' x 4_000_000) for 1 .. 20;
+	$clients->wait_for_waiter($node->port);
+	unlink full_flag($node) or die 'cannot remove ' . full_flag($node) . ": $!\n";
+	return;
+}
+
+# Changes a byte of each copy of an old value. Returns whether the tables had one.
+sub damage_tables
+{
+	my ($node) = @_;
+	my $value = Kvd::Histories::Clients::old_value(int rand Kvd::Histories::Clients::OLD_KEYS());
+	my $found = 0;
+	for my $path (glob $node->dir . '/tables/*.kvt') {
+		my $bytes = slurp($path);
+		$found += $bytes =~ s/\Q$value\E/substr($value, 0, -1) . '!'/ge or next;
+		spew($path, $bytes);
+	}
+	return $found;
+}
+
+sub damaged_block
+{
+	my ($self) = @_;
+	my ($cluster, $node) = ($self->{cluster}, $self->follower);
+	$cluster->wait_for(sub { $node->kvctl('checkpoint')->{code} == 0 }, $cluster->patience, 'a checkpoint');
+	$cluster->stop_node($node);
+	damage_tables($node) or die 'no table of ' . $node->name . " has the value\n";
+	my $from = $node->log_size;
+	$self->start_node($node);
+	last_a_while();
+	$cluster->wait_for(sub {
+		my $leader = $self->leader;
+		$leader->kvctl(qw(cluster transfer)) if $leader == $node;
+		$leader->kvctl(qw(--timeout 30s cluster check));
+		$leader->kvctl(qw(cluster repair), $node->name)->{code} == 0 || $node->log($from) =~ /installed the tables/;
+	}, $cluster->patience, 'the repair to begin');
+	$cluster->wait_for(sub { $node->log($from) =~ /installed the tables/ }, $cluster->patience, 'new tables');
+	$node->wait_ready;
+	return $cluster->wait_for(sub { (($cluster->stats($node) || {})->{'replication.recovering'} // 1) == 0 },
+		$cluster->patience, 'the node to recover');
+}
+
+# The keys of all clients go to the other shard, while another fault happens.
+sub move_during
+{
+	my ($self, $clients, $fault) = @_;
+	my $single = $self->{single};
+	my $to = $self->{owner} = $self->{owner} eq 'one' ? 'three' : 'one';
+	my $r;
+	poll_until(sub { ($r = $single->kvctl(qw(shard move), $to, SLOT))->{code} == 0 }, 120, sub {"a move: $r->{err}"});
+	$fault->($self, $clients);
+	return Kvd::Shards::wait_moves($single);
+}
+
+my @FAULTS = (
+	{ name => 'the leader is cut off', run => \&cut_links },
+	{ name => 'links work in one direction', run => \&one_way_links },
+	{ name => 'the leader is killed', run => \&kill_node },
+	{ name => 'a process is killed', run => \&kill_process },
+	{ name => 'a node is paused', run => \&pause_node },
+	{ name => "the leader's disk is slow", run => \&slow_disk },
+	{ name => 'a clock is an hour behind', run => sub { wrong_clock($_[0], -(HOUR_MS)) } },
+	{ name => 'a clock is an hour ahead', run => sub { wrong_clock($_[0], HOUR_MS) } },
+	{ name => "a follower's disk is full", run => \&full_disk },
+	{ name => 'a block is damaged', run => \&damaged_block },
+	{ name => 'keys move', run => sub { move_during(@_, sub { }) }, sharded => 1 },
+	{ name => 'keys move, and a leader is killed', run => sub { move_during(@_, \&kill_node) }, sharded => 1 },
+	{ name => 'keys move, and a leader is cut off', run => sub { move_during(@_, \&cut_links) }, sharded => 1 },
+	{ name => 'keys move, and a disk is slow', run => sub { move_during(@_, \&slow_disk) }, sharded => 1 },
+);
+
+# Each fault of this kind of site once, in a random order.
+sub faults { my ($self) = @_; return shuffle map { $_->{name} } grep { !$_->{sharded} == !$self->{single} } @FAULTS }
+
+sub inflict
+{
+	my ($self, $name, $clients) = @_;
+	$_->{run}->($self, $clients) for grep { $_->{name} eq $name } @FAULTS;
+	return;
+}
+
+# Tests that the replicas agree and that no process has crashed.
+sub stop
+{
+	my ($self) = @_;
+	my $cluster = $self->{cluster};
+	my $r;
+	$cluster->wait_settled;
+	$cluster->wait_for(sub {
+		$r = $self->leader->kvctl(qw(--timeout 30s cluster check));
+		return $r->{out} =~ / 3 of 3 / || $r->{err} =~ /differ/;
+	}, $cluster->patience, 'a comparison of all nodes');
+	Test::More::is($r->{code}, 0, 'all replicas hold the same') or Test::More::diag($r->{err});
+	$cluster->no_crashes;
+	$_->stop for $self->nodes;
+	return $cluster->proxy->stop;
+}
+
+1;

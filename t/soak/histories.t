@@ -1,0 +1,62 @@
+#!/usr/bin/perl
+#
+# histories.t - what clients of transactions, watches, TTLs, queues and locks are told stays true while machines fail.
+#
+# Why so: these features keep their promises in quiet tests. Their faults need a second event at the right moment, such as
+# a slow sync between an event and a read. So the clients run all the time, each fault happens once, and a checker reads
+# the whole history afterwards. All clients must get on after each fault. A second round does the same while the keys move
+# between two shards. KVD_SOAK=1 repeats both rounds for two hours, or for KVD_SOAK_SECONDS.
+#
+use strict;
+use warnings;
+use Test::More;
+use FindBin;
+use lib "$FindBin::Bin/..";
+use Kvd::Test;
+use Kvd::Histories::Check;
+use Kvd::Histories::Clients;
+use Kvd::Histories::Faults;
+
+use constant FINDINGS_SHOWN => 3;
+
+plan skip_all => 'the full disk needs Linux' if $^O ne 'linux';
+seed();
+$SIG{PIPE} = 'IGNORE';
+
+sub check
+{
+	my ($history) = @_;
+	note join ', ', map { @{ $history->{$_} } . " $_" } sort keys %$history;
+	for my $rule (rules()) {
+		my @findings = findings($history, $rule);
+		is(scalar @findings, 0, $rule) or diag join "\n", splice @findings, 0, FINDINGS_SHOWN;
+		ok(scalar findings(spoiled($history, $rule), $rule), '... and the checker refuses a spoiled history');
+	}
+	return;
+}
+
+sub round
+{
+	my ($name, $sharded) = @_;
+	my $site = Kvd::Histories::Faults->start(sharded => $sharded);
+	my $clients = Kvd::Histories::Clients->start($name, ports => [ $site->ports ], sharded => $sharded);
+	$clients->wait_progress;
+	for my $fault ($site->faults) {
+		note sprintf '%.3f %s', Kvd::Test::now(), $fault;
+		$site->inflict($fault, $clients);
+		$clients->wait_progress;
+	}
+	check($clients->finish);
+	$site->stop;
+	return if !Test::More->builder->is_passing;
+	File::Path::remove_tree(map { $_->dir } $site->nodes);
+	unlink glob test_dir() . "/$name.*";
+	return;
+}
+
+my $until = time + ($ENV{KVD_SOAK} ? $ENV{KVD_SOAK_SECONDS} // 7200 : 0);
+do {
+	round('plain', 0);
+	round('sharded', 1) if Test::More->builder->is_passing;
+} while (time < $until && Test::More->builder->is_passing);
+done_testing;
