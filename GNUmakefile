@@ -58,7 +58,8 @@ endif
 
 # --- optional libraries -----------------------------------------------------
 # Each is used if pkg-config finds it; WITH_NAME=no builds without it.
-PKG_CONFIG ?= pkg-config
+# The system's libraries are made for its own C library, so musl-gcc cannot use them.
+PKG_CONFIG ?= $(if $(findstring musl-gcc,$(CC)),false,pkg-config)
 OPTIONAL = OPENSSL LZ4 ZSTD LUA LIBEDIT
 # For each: its name for pkg-config, its feature in --version, and its package on Debian.
 # OpenSSL 1.1.1 is the first version with TLS 1.3.
@@ -89,6 +90,10 @@ LIBS_$(1) := $$(shell $(PKG_CONFIG) --libs $(MODULE_$(1)))
 endif
 endef
 $(foreach l,$(OPTIONAL),$(eval $(call find_library,$(l))))
+
+# POSIX_ONLY=yes uses the fallbacks of src/port instead of Linux' own calls.
+POSIX_CPPFLAGS = $(if $(filter yes,$(POSIX_ONLY)),-U__linux__)
+CPPFLAGS_KVD += $(POSIX_CPPFLAGS)
 
 # TLS is in all programs that connect, and in the client library.
 CPPFLAGS_KVD += $(CPPFLAGS_OPENSSL)
@@ -145,7 +150,7 @@ endif
 
 # Objects depend on a file with the libraries that were found, so they are compiled again when one comes or goes.
 libraries = $(BUILD)/libraries
-LIBRARIES = $(strip $(foreach l,$(OPTIONAL),$(call features_of,$(l)) $(CPPFLAGS_$(l)) $(LIBS_$(l))))
+LIBRARIES = $(strip $(foreach l,$(OPTIONAL),$(call features_of,$(l)) $(CPPFLAGS_$(l)) $(LIBS_$(l))) $(POSIX_CPPFLAGS))
 ifneq ($(LIBRARIES),$(shell cat $(libraries) 2>/dev/null))
 .PHONY: $(libraries)
 endif
@@ -265,6 +270,7 @@ include src/test/test.mk
 ## make fuzz          each decoder with bytes that are wrong
 ## make tsan          the processes of a node as threads, under the thread sanitizer
 ## make arm64         build for 64-bit ARM, if a compiler for it is installed;  make arm64-tap: some suites under qemu
+## make posix         build with musl and the POSIX fallbacks, and run some suites of three nodes on that
 ## make soak          hours of sim, model, fuzz and tsan, then arm64-tap
 ## make tap           TAP suites only;  make tap TESTS=t/001_start.t for some
 ## make bench         compare one node with redis-server; doc/benchmarks.md has the other benchmarks
@@ -273,6 +279,7 @@ include src/test/test.mk
 ## make uninstall     remove what make install has put there, given the same variables; data stays
 ## make V=1           print whole commands
 ## make WITH_OPENSSL=no     build without a library that is installed; also WITH_LZ4, WITH_ZSTD, WITH_LUA, WITH_LIBEDIT
+## make POSIX_ONLY=yes      build with the POSIX fallbacks instead of Linux' own calls
 ## make SANITIZE=address,undefined check     the same under sanitizers
 start:
 	@$(MAKE) --no-print-directory -j$(JOBS) all

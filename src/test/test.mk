@@ -245,6 +245,7 @@ soak: $(sim)/kvsim $(sim)/kvmoves $(kvmodel)
 	@KVD_SOAK=1 $(MAKE) --no-print-directory tap TESTS="t/shards/links.t t/shards/move_faults.t t/backup/backup.t t/backup/archive.t t/backup/restore_some.t"
 	@KVD_SOAK=1 KVD_BIN=$(abspath $(bin)) KVD_BUILD=$(abspath $(BUILD)) $(PROVE) -It t/backup/stories.t
 	@KVD_SOAK=1 $(MAKE) --no-print-directory tap TESTS="t/crossing/crossing.t t/collections/random.t"
+	@KVD_SOAK=1 $(MAKE) --no-print-directory tap TESTS=t/soak
 	@$(MAKE) --no-print-directory arm64-tap
 
 # `make unit-storage/wal`: build and run one room's unit tests. (A pattern rule would not match the slash.)
@@ -340,12 +341,28 @@ arm64-tap: arm64 $(TEST_PROGRAMS)
 	done; \
 	KVD_BIN=$(abspath $(ARM64_BUILD))/emulated/bin KVD_BUILD=$(abspath $(ARM64_BUILD)) $(PROVE) -It $(ARM64_TESTS)
 
+# Another C library, and the POSIX fallbacks instead of Linux' own calls. Without musl-gcc it is the fallbacks alone.
+# Of the build with musl and Linux' calls only src/port differs. Checkers and recorders are the usual build's.
+POSIX_BUILD = $(BUILD)-posix
+POSIX_TESTS = t/210_failover.t t/collections/queue_faults.t t/locks/fenced_counter.t t/watch/followers.t
+posix_make = $(MAKE) --no-print-directory -j$(JOBS) CC="$$(command -v musl-gcc || echo '$(CC)')" HOSTCC='$(CC)' \
+	PKG_CONFIG=false SANITIZE= OPT=-O1
+.PHONY: posix
+posix:
+	@command -v musl-gcc >/dev/null || echo "posix: skipped, musl-gcc is not installed, so only the fallbacks are tried"
+	@$(MAKE) --no-print-directory -s -j$(JOBS) $(TEST_PROGRAMS)
+	@$(posix_make) -s BUILD=$(POSIX_BUILD)/linux $(POSIX_BUILD)/linux/lib/libkvd_port.a
+	@$(posix_make) -s BUILD=$(POSIX_BUILD) POSIX_ONLY=yes $(PROGRAMS:$(BUILD)/%=$(POSIX_BUILD)/%)
+	@ln -sfn $(abspath $(BUILD))/test $(POSIX_BUILD)/test
+	@KVD_BIN=$(abspath $(POSIX_BUILD))/bin KVD_BUILD=$(abspath $(POSIX_BUILD)) $(PROVE) $(PROVE_FLAGS) $(suite_limit) \
+		--timer -It $(POSIX_TESTS)
+
 # `make check` runs what is quick, and `make check-world` everything. check-slow is the difference.
 SLOW_TESTS = $(LONG_TESTS) $(filter-out $(LONG_TESTS),$(wildcard t/1*.t t/2*.t t/3*.t t/cluster/*.t t/install/*.t \
-	t/monitoring/*.t t/process/*.t t/programs/*.t t/shards/*.t contrib/*/t/*.t))
+	t/monitoring/*.t t/process/*.t t/programs/*.t t/shards/*.t t/soak/*.t contrib/*/t/*.t))
 SLOW_TESTS += $(patsubst %,t/etcd/%.t,check_perf clients failover followers kubernetes linearizable patroni)
 QUICK_STAGES = unit sim suites-quick
-SLOW_STAGES = model fuzz tsan suites-slow
+SLOW_STAGES = model fuzz tsan posix suites-slow
 stages = src/tools/run_stages $(BUILD)/logs $(MAKE)
 .PHONY: check-world check-slow test-programs suites-quick suites-slow
 test-programs:
