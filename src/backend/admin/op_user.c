@@ -9,6 +9,7 @@
 #include "port/clock.h"
 #include "replication/mapper.h"
 #include "storage/level.h"
+#include "storage/lease.h"
 #include "user_change.h"
 #include "user_store.h"
 
@@ -18,7 +19,9 @@
 static bool
 is_admin(const User *u)
 {
-	return (user_cluster_rights(u) & RIGHT_ADMIN) != 0 && u->passwords > 0 &&
+	bool by_certificate = (u->flags & USER_CERTIFICATE) != 0 && config.tls_ca_file[0] != '\0';
+
+	return (user_cluster_rights(u) & RIGHT_ADMIN) != 0 && (u->passwords > 0 || by_certificate) &&
 		   (u->flags & USER_DISABLED) == 0 && (u->until_ms == 0 || u->until_ms > clock_wall_ms());
 }
 
@@ -124,6 +127,8 @@ try_user(Client *c, const UserRequest *q, Look *l)
 	if (q->action == PROTO_USER_ADD && shard_number() != 0)
 		KV_TRY(map_may_have_users());
 	KV_TRY(prepare(q, l, &gone));
+	if (q->action == PROTO_USER_ADD) /* an older release, or a deletion that failed, may have left some */
+		KV_TRY(lease_disown(wal_generation(), q->name, q->timeout_ms));
 	gone &= mode_of(&l->mode) != USER_MODE_OPEN;
 	if (gone)
 		KV_TRY(user_other_admin(slice_buf(&l->user.key), &l->admin));
@@ -193,6 +198,8 @@ do_user(Client *c, const UserRequest *q, Buf *out)
 	KV_TRY(change_settle(c, q->timeout_ms));
 	if (q->action == PROTO_USER_DELETE)
 		KV_TRY(sessions_drop(q->name, q->timeout_ms));
+	if (q->action == PROTO_USER_DELETE && lease_disown(wal_generation(), q->name, q->timeout_ms) != ST_OK)
+		return status_prefix(ST_OUTCOME_UNKNOWN, "the user is deleted, but its leases may still have its name");
 	return buf_printf(out, "%.*s\n", (int) q->name.len, (const char *) q->name.data);
 }
 

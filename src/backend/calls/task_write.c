@@ -291,8 +291,6 @@ go_on(Record *r, size_t i, Task *t, const WriteOutcome *outcome)
 {
 	Status st = outcome->status;
 
-	if (st == ST_OK && t->lease_action != 0)
-		st = op_lease_outcome(loop.client, t->lease_action, outcome->version, &t->call.lease);
 	if (st == ST_OK) {
 		t->has_written = true;
 		t->call.written = outcome->version;
@@ -325,6 +323,8 @@ settle_request(Record *r, size_t i, Status st, const char *detail)
 	/* What was not inserted for one of these reasons is tried again, and audited then. */
 	if (r->inserted || (st != ST_CONDITION_FAILED && st != ST_WRONG_SHARD && st != ST_NOT_LEADER))
 		pending_outcome(&r->pending, i, st, &outcome);
+	if (outcome.status == ST_OK && t->lease_action != 0) /* the audit log needs it also for a finished call */
+		outcome.status = op_lease_outcome(c, t->lease_action, outcome.version, &t->call.lease);
 	writes.last_writes -= t->complaint != NULL;
 	if (t->complaint != NULL && outcome.status != ST_OK)
 		complain(t->complaint);

@@ -6,6 +6,7 @@
  */
 #include "backend/lease.h"
 
+#include "lease_access.h"
 #include "ops_internal.h"
 #include "port/clock.h"
 #include "port/proc.h"
@@ -22,15 +23,9 @@ gone(uint64_t id)
 }
 
 static bool
-is_administrator(void)
-{
-	return rights_command(ACCESS_ADMIN, "lease") == ST_OK;
-}
-
-static bool
 sees_all_users(void)
 {
-	return is_administrator() || rights_command(ACCESS_MONITOR, "lease") == ST_OK;
+	return lease_client_is_admin() || rights_command(ACCESS_MONITOR, "lease") == ST_OK;
 }
 
 Status
@@ -70,7 +65,7 @@ prepare(uint32_t generation, int timeout_ms)
 
 /* REQUIRES a read. What became of the change at this version? */
 static Status
-read_outcome(const Snapshot *now, const LeaseChange *change, Lsn version, LeaseRenewal *out)
+read_outcome(const Snapshot *now, LeaseAction action, Lsn version, LeaseRenewal *out)
 {
 	Snapshot then = { .at = version + 1, .log_time = now->log_time };
 	Lease lease;
@@ -80,16 +75,23 @@ read_outcome(const Snapshot *now, const LeaseChange *change, Lsn version, LeaseR
 	if (st != ST_OK)
 		return st == ST_NOT_FOUND ? ST_OK : status_prefix(ST_OUTCOME_UNKNOWN, "cannot read the outcome");
 	out->ttl_ms = lease.ttl_ms;
-	if (lease.version == version)
+	if (lease.version == version) {
 		out->status = ST_OK;
-	else if (!change->any_user && !slice_eq(change->user, slice_str(lease.user)))
-		out->status = ST_DENIED;
-	return ST_OK;
+		st = action == LEASE_REVOKE ? lease_audit_revocation(&then, out->id) : ST_OK;
+	} else if (action == LEASE_GRANT || !lease_client_is_admin()) {
+		uint64_t left_ms = 1;
+
+		if (lease.user[0] == '\0') /* the client may have been allowed to use it */
+			st = lease_left(&then, &lease, &left_ms);
+		if (left_ms > 0 && strcmp(identity()->user, lease.user) != 0)
+			out->status = ST_DENIED;
+	}
+	return st == ST_OK ? ST_OK : status_prefix(ST_OUTCOME_UNKNOWN, "cannot read the outcome");
 }
 
 static Status
-write_and_read(uint32_t generation, const Buf *body, const LeaseChange *change, LeaseRenewal *leases,
-			   uint32_t n, int timeout_ms)
+write_and_read(uint32_t generation, const Buf *body, LeaseAction action, LeaseRenewal *leases, uint32_t n,
+			   int timeout_ms)
 {
 	uint64_t version;
 	Snapshot s;
@@ -103,27 +105,19 @@ write_and_read(uint32_t generation, const Buf *body, const LeaseChange *change, 
 	}
 	kvstore_begin_own_read(&s);
 	for (uint32_t i = 0; i < n && st == ST_OK; i++)
-		st = read_outcome(&s, change, version + i, &leases[i]);
+		st = read_outcome(&s, action, version + i, &leases[i]);
 	kvstore_end_read();
 	return st;
-}
-
-/* The change as the client makes it. */
-static LeaseChange
-in_clients_name(LeaseChange change)
-{
-	change.user = slice_str(identity()->user);
-	change.any_user = change.action != LEASE_GRANT && is_administrator();
-	return change;
 }
 
 Status
 op_lease_add_change(Client *c, LeaseAction action, uint64_t id, uint64_t ttl_ms)
 {
-	const LeaseChange change = in_clients_name((LeaseChange){ .action = action, .id = id, .ttl_ms = ttl_ms });
+	LeaseChange change = { .action = action, .id = id, .ttl_ms = ttl_ms };
 	Reader reader;
 	Op op;
 
+	KV_TRY(lease_name_client(&change));
 	buf_clear(&c->key);
 	KV_TRY(lease_encode_change(&c->key, &change, 0));
 	reader = reader_of(c->key.data, c->key.len);
@@ -135,9 +129,7 @@ op_lease_add_change(Client *c, LeaseAction action, uint64_t id, uint64_t ttl_ms)
 Status
 op_lease_outcome(Client *c, LeaseAction action, uint64_t version, LeaseRenewal *out)
 {
-	const LeaseChange change = in_clients_name((LeaseChange){ .action = action });
-
-	return read_outcome(&c->snapshot, &change, version, out);
+	return read_outcome(&c->snapshot, action, version, out);
 }
 
 /* Make the same change to each lease, in one record. No id is 0. */
@@ -147,14 +139,14 @@ change_all(uint32_t generation, LeaseChange change, LeaseRenewal *leases, uint32
 	Buf body = { 0 };
 	Status st = prepare(generation, timeout_ms);
 
-	if (st == ST_OK)
-		change = in_clients_name(change);
 	for (uint32_t i = 0; i < n && st == ST_OK; i++) {
 		change.id = leases[i].id;
-		st = lease_encode_change(&body, &change, 0);
+		st = lease_name_client(&change);
+		if (st == ST_OK)
+			st = lease_encode_change(&body, &change, 0);
 	}
 	if (st == ST_OK)
-		st = write_and_read(generation, &body, &change, leases, n, timeout_ms);
+		st = write_and_read(generation, &body, change.action, leases, n, timeout_ms);
 	buf_free(&body);
 	return st;
 }

@@ -18,7 +18,7 @@
  * OUTCOME_UNKNOWN, and BUSY (the cluster does not have level 3 yet). A full disk does not refuse them.
  *
  * The command's own permission is the caller's to check: ACCESS_WRITER for those that write, ACCESS_KEYS for the
- * others. These functions check whose lease it is.
+ * others. These functions check whose lease it is, and the permissions for its keys (ops/lease_access.c).
  */
 #ifndef BACKEND_LEASE_H
 #define BACKEND_LEASE_H

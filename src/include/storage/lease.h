@@ -77,6 +77,10 @@ KV_CHECK Status lease_end_record(uint64_t id, Buf *body, uint32_t *count);
 /* One step of lease_walk_index(): delete the index keys whose keys have left their leases. */
 KV_CHECK Status lease_sweep(uint32_t generation, LeaseWalk *w, int timeout_ms);
 
+/* ---- lease_disown.c: on the leader, without a read under way */
+/* Take this user's name off its leases. They live on, and only administrators can renew or revoke them. */
+KV_CHECK Status lease_disown(uint32_t generation, Slice user, int timeout_ms);
+
 /* ---- reaper.c */
 /* Any process, also the postmaster: has this node had a lease or a part since its start? Then it runs a reaper. */
 bool reaper_is_needed(void);

@@ -10,6 +10,7 @@
 #include "common/sha256.h"
 #include "mapper_internal.h"
 #include "port/secret.h"
+#include "storage/lease.h"
 #include "storage/op.h"
 
 #define HEAD 16
@@ -164,6 +165,8 @@ change_user(Changes *c, const User *u, bool gone)
 {
 	Op op = { .kind = gone ? OP_DELETE : OP_PUT, .key = u->key };
 
+	if (gone && u->key.data[1] == 'u')
+		KV_TRY(lease_disown(c->generation, slice_of(u->key.data + 2, u->key.len - 2), c->timeout_ms));
 	if (!gone) {
 		op.value = u->value;
 		op.ttl_ms = u->expire_ms;

@@ -1,0 +1,111 @@
+/*
+ * lease_access.c - who may renew or revoke a lease (lease_access.h). A backend of the leader.
+ *
+ * Apply compares only names. What needs permissions is checked here, before the log:
+ *   - A revocation deletes keys, so it needs the permission to write each of them.
+ *   - A lease that was granted without a login has no user. Each client that may write all its keys may use it.
+ */
+#include "lease_access.h"
+
+#include "ops_internal.h"
+
+bool
+lease_client_is_admin(void)
+{
+	return rights_command(ACCESS_ADMIN, "lease") == ST_OK;
+}
+
+typedef struct KeyWalk {
+	Snapshot *snapshot;
+	Status (*visit)(Slice key);
+} KeyWalk;
+
+static Status
+visit_if_on_lease(void *arg, const Entry *index, bool *stop)
+{
+	const KeyWalk *k = arg;
+	Entry e;
+	Status st = lease_indexed_entry(k->snapshot, index->key, &e);
+
+	*stop = false;
+	if (st != ST_OK)
+		return st == ST_NOT_FOUND ? ST_OK : st;
+	return k->visit(slice_of(index->key.data + LEASE_KEY_SIZE, index->key.len - LEASE_KEY_SIZE));
+}
+
+/* renews: the snapshot is that of the open read. */
+static Status
+walk_keys(KeyWalk *k, uint64_t id, bool renews)
+{
+	LeaseWalk w = { 0 };
+	Status st = lease_walk_keys(&w, id, slice_of(NULL, 0));
+
+	while (st == ST_OK && !w.done) {
+		st = lease_walk_on(&w, k->snapshot, visit_if_on_lease, k);
+		if (renews && !w.done)
+			kvstore_renew_read(k->snapshot);
+	}
+	lease_walk_free(&w);
+	return st;
+}
+
+static Status
+check_writable(Slice key)
+{
+	return rights_key(key, RIGHT_WRITE);
+}
+
+/* Apply refuses a change that stays in the name of a client who is not the lease's user. */
+static Status
+check_change(Snapshot *s, LeaseChange *change)
+{
+	Lease lease;
+	Status st = lease_get(s, change->id, &lease);
+
+	if (st != ST_OK)
+		return st == ST_NOT_FOUND ? ST_OK : st;
+	if (lease.user[0] != '\0' &&
+		(change->action != LEASE_REVOKE || !slice_eq(change->user, slice_str(lease.user))))
+		return ST_OK;
+	if (!rights_on_all(RIGHT_WRITE))
+		st = walk_keys(&(KeyWalk){ s, check_writable }, change->id, true);
+	if (st == ST_OK && lease.user[0] == '\0')
+		change->user = slice_str("");
+	if (st != ST_DENIED)
+		return st;
+	if (change->action != LEASE_REVOKE)
+		return ST_OK;
+	return status_fail(ST_DENIED,
+					   "lease %016llx has a key that user %s may not write: let the lease expire, or ask an "
+					   "administrator to revoke it",
+					   (unsigned long long) change->id, identity()->user);
+}
+
+Status
+lease_name_client(LeaseChange *change)
+{
+	Snapshot s;
+	Status st;
+
+	change->user = slice_str(identity()->user);
+	change->any_user = change->action != LEASE_GRANT && lease_client_is_admin();
+	if (change->action == LEASE_GRANT || change->any_user)
+		return ST_OK;
+	kvstore_begin_read(&s, 0);
+	st = check_change(&s, change);
+	kvstore_end_read();
+	return st;
+}
+
+static Status
+audit_deletion(Slice key)
+{
+	audit_op(&(Op){ .kind = OP_DELETE, .key = key }, ST_OK);
+	return ST_OK;
+}
+
+Status
+lease_audit_revocation(Snapshot *s, uint64_t id)
+{
+	return audit_keys_on() ? walk_keys(&(KeyWalk){ s, audit_deletion }, id, false) : ST_OK;
+}
