@@ -199,7 +199,8 @@ do_user(Client *c, const UserRequest *q, Buf *out)
 	if (q->action == PROTO_USER_DELETE)
 		KV_TRY(sessions_drop(q->name, q->timeout_ms));
 	if (q->action == PROTO_USER_DELETE && lease_disown(wal_generation(), q->name, q->timeout_ms) != ST_OK)
-		return status_prefix(ST_OUTCOME_UNKNOWN, "the user is deleted, but its leases may still have its name");
+		return status_prefix(ST_OUTCOME_UNKNOWN,
+							 "the user is deleted, but its leases may still have its name");
 	return buf_printf(out, "%.*s\n", (int) q->name.len, (const char *) q->name.data);
 }
 

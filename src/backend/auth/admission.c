@@ -259,7 +259,7 @@ login_review(bool keeps_reserved)
 {
 	bool must_log_in = !login_door.node && users_ask_login(identity());
 
-	if (identity()->login == LOGIN_NONE)
+	if (identity()->login == LOGIN_NONE && !login_door.per_call)
 		login_leave_place();
 	if (must_log_in && !login_door.stranger)
 		become_stranger();

@@ -300,10 +300,15 @@ login_token(Slice token)
 	return st;
 }
 
-/* ---- tickets: "ticket.", the end in ms since 1970, ".", the name, ".", and the HMAC of all that in hex */
+/*
+ * ---- tickets: "ticket.", the end in ms since 1970, ".", the name, ".", and the HMAC of all that in hex
+ *
+ * Only older releases give a ticket an end that can be reached. Some clients log in once, and no node can know when
+ * another one has last seen their ticket.
+ */
 
 #define TICKET_PREFIX "ticket."
-#define TICKET_MS UINT64_C(3600000)
+#define TICKET_END_MS UINT64_MAX
 #define TICKET_SEAL (2 * SHA256_SIZE)
 
 static void
@@ -324,8 +329,7 @@ login_make_ticket(Buf *out)
 	char seal[TICKET_SEAL + 1] = "";
 	UserLogin u;
 
-	KV_TRY(buf_printf(out, TICKET_PREFIX "%llu.%s.", (unsigned long long) (clock_wall_ms() + TICKET_MS),
-					  who->user));
+	KV_TRY(buf_printf(out, TICKET_PREFIX "%llu.%s.", (unsigned long long) TICKET_END_MS, who->user));
 	KV_TRY(users_login(who->user, &u));
 	for (int i = 0; i < u.n; i++)
 		if (memcmp(credential_of(who->user, &u.keys[i]).id, who->credential.id, SHA256_SIZE) == 0)

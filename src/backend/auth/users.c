@@ -74,6 +74,12 @@ users_mode(void)
 }
 
 bool
+users_in_use(void)
+{
+	return access_number() != 0;
+}
+
+bool
 users_ask_login(const Identity *who)
 {
 	UserMode m;

@@ -17,7 +17,6 @@
 #include "forward_frames.h"
 #include "ipc/nodestate.h"
 #include "port/clock.h"
-#include "storage/access.h"
 
 #define UNSENT_BYTES ((size_t) 1 << 20) /* no further call is added while so much waits for the socket */
 #define KEEP_BYTES ((size_t) 256 << 10)
@@ -44,6 +43,7 @@ static CLIENT_STATE struct {
 	uint32_t first_free, unanswered;
 	uint64_t dropped; /* bytes that have left, and are no longer in the buffer */
 	bool with_users;  /* when the connection was made; otherwise the leader was told no identity */
+	bool local;       /* the client counted as one of this machine then */
 	bool connecting;
 	bool wants_position, asks_position;
 	uint64_t used_ns, retry_ns;
@@ -146,7 +146,8 @@ check_connection(void)
 {
 	RelayLeader who = relay_leader(&leader.relay);
 
-	if (leader.drain_ns == 0 && (who == RELAY_OTHER_LEADER || leader.with_users != (access_number() != 0) ||
+	if (leader.drain_ns == 0 && (who == RELAY_OTHER_LEADER || leader.with_users != users_in_use() ||
+								 leader.local != loop.identity.loopback ||
 								 (who == RELAY_NO_LEADER && client_check_leader() != ST_OK)))
 		leader.drain_ns = loop.now_ns + DRAIN_NS;
 	if (leader.drain_ns != 0 ? leader.unanswered == 0 || loop.now_ns >= leader.drain_ns
@@ -277,7 +278,8 @@ forward_connect(RelayMeanwhile meanwhile, void *arg)
 	bool connected;
 
 	calls_reset_identity();
-	leader.with_users = access_number() != 0;
+	leader.with_users = users_in_use();
+	leader.local = loop.identity.loopback;
 	leader.relay.unsupported = false;
 	leader.connecting = true;
 	connected = relay_connect(&leader.relay, &kind, loop.now_ns + CONNECT_NS, meanwhile, arg);

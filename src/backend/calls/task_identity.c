@@ -100,6 +100,15 @@ calls_reset_identity(void)
 }
 
 void
+calls_come_by_proxy(void)
+{
+	if (loop.identity.loopback)
+		tokens_forget();
+	loop.identity.loopback = false;
+	calls_reset_identity();
+}
+
+void
 task_take_identity(const Task *t)
 {
 	identity_become(t->who != NULL ? t->who : &loop.identity);
@@ -153,8 +162,10 @@ task_log_in(Task *t)
 		return;
 	}
 	*t->who = last.who;
-	if (t->who->login != LOGIN_NONE)
-		login_pass();
+	if (t->who->login == LOGIN_NONE)
+		return;
+	login_door.per_call = true;
+	login_pass();
 }
 
 bool

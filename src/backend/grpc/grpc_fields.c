@@ -6,6 +6,7 @@
 #include <stddef.h>
 
 #include "backend/hpack.h"
+#include "backend/proxy_fields.h"
 #include "common/integer.h"
 
 #define LITERAL(s) slice_of(s, sizeof(s) - 1)
@@ -76,6 +77,8 @@ grpc_request_add(GrpcRequest *q, Slice name, Slice value)
 	} else if (slice_eq(name, LITERAL("token")) ||
 			   (slice_eq(name, LITERAL("authorization")) && q->token_len == 0)) {
 		set_token(q, value);
+	} else {
+		q->proxied |= is_proxy_field(name);
 	}
 }
 

@@ -12,6 +12,7 @@
 typedef struct GrpcRequest {
 	bool post, grpc;     /* its method is POST; its content type is gRPC's */
 	bool needs_leader;   /* hasleader: true */
+	bool proxied;        /* a field says that a proxy has forwarded it */
 	bool malformed;      /* its timeout or its token is */
 	uint64_t timeout_ns; /* 0: none */
 	size_t path_len, token_len;

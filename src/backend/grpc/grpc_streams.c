@@ -101,6 +101,10 @@ open_call(GrpcClient *g, H2Stream *s, bool too_large)
 							  .owner = s };
 	char text[GRPC_PATH_MAX + 32];
 
+	if (q->proxied || too_large) /* then not all fields were read */
+		calls_come_by_proxy();
+	if (client_check_tls(&g->client) != ST_OK)
+		return refuse(g, s, CALL_PERMISSION_DENIED, status_detail());
 	if (too_large)
 		return refuse(g, s, CALL_RESOURCE_EXHAUSTED, "the header fields of a call have at most 16 KB");
 	if (!q->post || !q->grpc)

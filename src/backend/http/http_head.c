@@ -3,6 +3,7 @@
  */
 #include <string.h>
 
+#include "backend/proxy_fields.h"
 #include "http_head.h"
 #include "http_reply.h"
 
@@ -389,16 +390,6 @@ take_encoding(HttpHead *out, Seen *seen, Slice value)
 	return ST_OK;
 }
 
-/* Its value is not trusted: a client can write anything there. */
-static Status
-take_proxy(HttpHead *out, Seen *seen, Slice value)
-{
-	(void) seen;
-	(void) value;
-	out->proxied = true;
-	return ST_OK;
-}
-
 static Status
 parse_field(Slice line, HttpHead *out, Seen *seen)
 {
@@ -420,10 +411,6 @@ parse_field(Slice line, HttpHead *out, Seen *seen)
 		{ "If-Match", take_match },
 		{ "If-None-Match", take_none_match },
 		{ "Last-Event-ID", take_event_id },
-		{ "Forwarded", take_proxy },
-		{ "X-Forwarded-For", take_proxy },
-		{ "X-Real-IP", take_proxy },
-		{ "Via", take_proxy },
 	};
 	const uint8_t *colon = memchr(line.data, ':', line.len);
 	Slice name;
@@ -438,6 +425,7 @@ parse_field(Slice line, HttpHead *out, Seen *seen)
 	for (size_t i = 0; i < sizeof known / sizeof *known; i++)
 		if (http_same_word(name, known[i].name))
 			return known[i].take(out, seen, trim(slice_of(colon + 1, line.len - name.len - 1)));
+	out->proxied |= is_proxy_field(name);
 	return ST_OK;
 }
 

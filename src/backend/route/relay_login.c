@@ -8,7 +8,6 @@
 #include "backend/relay.h"
 #include "backend/users.h"
 #include "port/node_proof.h"
-#include "storage/access.h"
 #include "storage/kvstore.h"
 
 #define WHO_SIZE 24 /* cluster id and incarnation */
@@ -16,7 +15,7 @@
 Status
 relay_serves(void)
 {
-	return access_number() != 0 && users_ask_login(identity()) ? users_refuse() : ST_OK;
+	return users_in_use() && users_ask_login(identity()) ? users_refuse() : ST_OK;
 }
 
 /* True also when the other node refuses: it says to each request why. */
@@ -90,7 +89,7 @@ relay_speak(Relay *r, const RelayKind *kind, bool fresh, bool asked, uint64_t de
 		r->proved = false;
 		r->spoken_len = 0;
 	}
-	if ((!asked && access_number() == 0 && r->spoken_len == 0) ||
+	if ((!asked && !users_in_use() && r->spoken_len == 0) ||
 		(!secret_known() && identity()->user[0] == '\0' && r->spoken_len == 0) ||
 		(n == r->spoken_len && memcmp(client, r->spoken, n) == 0))
 		return true;

@@ -51,6 +51,8 @@ void calls_begin(Client *c, const CallService *service);
 KV_CHECK Status calls_serve(Client *c, const CallTransport *t);
 /* Make identity() the connection's own again. */
 void calls_reset_identity(void);
+/* The client is a proxy. From now on, none of its calls counts as one from this machine. */
+void calls_come_by_proxy(void);
 /* The client has left: close all calls. Nothing happens without calls_begin(). */
 void calls_end(void);
 /* Protocol.handle() for a follower that forwards calls (doc/protocol-nodes.md), after calls_begin(). */

@@ -74,6 +74,8 @@ void identity_reset(void);
 void identity_forget(void);
 
 /* ---- stored users. Not within a read, since these read themselves. Where nothing is stored, all is open. */
+/* Can clients have names, so that a node which forwards their requests has to say for whom? */
+bool users_in_use(void);
 /* Must who is there log in before anything else? By the cluster's mode, and from where it came. At once. */
 bool users_ask_login(const Identity *who);
 

@@ -30,8 +30,8 @@ KV_CHECK Status login_password(Slice user, Slice password);
 /* A token, which tells the user, too. */
 KV_CHECK Status login_token(Slice token);
 /*
- * A ticket stands for a password for an hour, on every node, and nothing is stored: it is the user's name, its end, and
- * an HMAC of both by the keys of the password. login_make_ticket() appends one after login_password() has succeeded.
+ * A ticket stands for a password until that changes, on every node. Nothing is stored: it is the user's name with an
+ * HMAC by the keys of the password. login_make_ticket() appends one after login_password() has succeeded.
  */
 KV_CHECK Status login_make_ticket(Buf *out);
 bool login_is_ticket(Slice text);
@@ -94,6 +94,7 @@ typedef struct LoginDoor {
 	bool reserved;    /* it has one of reserved_connections */
 	bool heard;       /* it has sent something */
 	bool node;        /* it has proved to be a node, so it is no stranger whomever it speaks for */
+	bool per_call;    /* its calls bring tokens, so it counts for the last one's user between them */
 	unsigned looks;
 	uint64_t since_ns, until_ns; /* monotonic: when the watch began, and when the client is left */
 } LoginDoor;
