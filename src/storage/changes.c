@@ -7,7 +7,6 @@
 #include <stdlib.h>
 
 #include "changes_internal.h"
-#include "history_internal.h"
 #include "port/clock.h"
 
 #define PAGE_NS UINT64_C(50000000)
@@ -40,6 +39,11 @@ changes_open(const FeedOptions *o, Feed **out)
 		changes_close(f);
 		return st;
 	}
+	if (o->npieces == 0) {
+		history_reader_move(&f->reader, cursor_position(f->cursor));
+		if (f->reader.at >= history_floor() || f->needed >= history_floor())
+			f->needed = HISTORY_ADMITTED;
+	}
 	*out = f;
 	return ST_OK;
 }
@@ -47,6 +51,7 @@ changes_open(const FeedOptions *o, Feed **out)
 void
 changes_close(Feed *f)
 {
+	history_reader_end(&f->reader);
 	watched_free(&f->watched);
 	pieces_free(&f->pieces);
 	expiry_free(&f->expiry);
@@ -413,11 +418,19 @@ skip_log(Feed *f, bool (*skip)(Lsn *position))
 	if (skip == NULL || p->entered || f->initial || expiry_needs_walk(f) || f->pieces.stop != NO_POSITION)
 		return true;
 	must_read = skip(&to);
-	if (to > p->record && (!must_read || !p->located || to - p->record >= SKIP_BYTES_MIN)) {
+	if (to > p->record &&
+		(!must_read || !p->located || to - p->record >= SKIP_BYTES_MIN || p->record < history_floor())) {
 		p->record = to;
 		p->located = false;
 	}
 	return must_read;
+}
+
+/* Does the pass leave out the log below `needed`? */
+static bool
+jumps_to(const Feed *f, Lsn needed)
+{
+	return f->pass.record == 0 || (needed > f->pass.record && !f->pass.entered && !f->initial);
 }
 
 static Status
@@ -425,7 +438,7 @@ advance(Feed *f, Lsn until, bool (*skip)(Lsn *position))
 {
 	Pass *p = &f->pass;
 	Lsn from = needed_position(f);
-	bool jumps = p->record == 0 || (from > p->record && !p->entered && !f->initial), left = false;
+	bool jumps = jumps_to(f, from), left = false;
 	Snapshot s;
 	Status st;
 
@@ -435,6 +448,7 @@ advance(Feed *f, Lsn until, bool (*skip)(Lsn *position))
 	if (!jumps)
 		from = p->record;
 	KV_TRY(history_begin_read_before(&s, &from, f->needed));
+	f->needed = HISTORY_ADMITTED;
 	st = read_page(f, &s, from, jumps, until, &left);
 	history_end_read();
 	if (st == ST_BUSY && f->page_over)
@@ -447,8 +461,9 @@ finish_page(Feed *f)
 {
 	const Pass *p = &f->pass;
 	FeedPage *page = f->page;
-	Lsn delivered = p->entered ? p->write : p->record;
+	Lsn delivered = p->entered ? p->write : p->record, needed = needed_position(f);
 
+	history_reader_move(&f->reader, jumps_to(f, needed) ? needed : p->record);
 	page->initial |= f->initial && f->initial_revision != 0; /* also if it had no time for a key */
 	if (page->initial) {
 		page->fragment = f->initial;

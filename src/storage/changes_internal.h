@@ -6,9 +6,8 @@
 #ifndef STORAGE_CHANGES_INTERNAL_H
 #define STORAGE_CHANGES_INTERNAL_H
 
-#include "kvstore_internal.h"
+#include "history_internal.h"
 #include "storage/changes.h"
-#include "storage/history.h"
 
 #define NO_POSITION UINT64_MAX
 
@@ -189,7 +188,8 @@ struct Feed {
 	FeedShards shards;
 	size_t page_bytes;
 	uint64_t cursor; /* as it was opened. It counts for keys and channels that belong to no piece */
-	Lsn needed;      /* FeedOptions.needed */
+	Lsn needed;      /* FeedOptions.needed; HISTORY_ADMITTED once the cursor has been found above the floor */
+	HistoryReader reader;
 	WatchedSet watched;
 	Pieces pieces;
 	Expiry expiry;

@@ -376,7 +376,7 @@ pieces_update(Feed *f)
 		f->pieces.known = applied;
 		return ST_OK;
 	}
-	KV_TRY(history_begin_read(&s, &floor));
+	KV_TRY(history_begin_read_before(&s, &floor, f->needed));
 	st = update_in_read(f, &s, floor);
 	history_end_read();
 	return st;

@@ -3,8 +3,8 @@
  *
  * Run by the compaction worker, between its steps and between the blocks of a long compaction. The floor is the start
  * of the newest record that is older than history_retention, at most history_max_size of log back, and not below the
- * record that COMPACT has named. Where history would cost too much it yields, as far as paged scans allow. Each node
- * decides by itself, and nothing that is applied depends on it.
+ * record that COMPACT has named. Where history would cost too much it yields, as far as paged scans allow. It then
+ * waits a moment for readers (history_readers.c). Each node decides by itself, and nothing that is applied depends on it.
  */
 #include "common/elog.h"
 #include "history_internal.h"
@@ -16,6 +16,8 @@
 #define IDLE_PART 10
 #define IDLE_MIN_MS 500
 #define TELL_EVERY_MS 600000
+/* On a full disk, history keeps so long a time, as far as one log file has it. */
+#define FULL_DISK_MS 10000
 
 typedef struct Trim {
 	Snapshot s;
@@ -65,9 +67,14 @@ log_time_now(const Snapshot *s)
 	return time + (mono_ms() - since_ms);
 }
 
-/* *due: the time of the first record that is too young, 0 if there is none. */
+typedef struct OldRecords {
+	Lsn last, end; /* the newest one begins and ends there */
+	uint64_t due;  /* the time of the first record that is too young, 0 if there is none */
+} OldRecords;
+
+/* REQUIRES t->from.time <= old. */
 static Status
-pass_old_records(Trim *t, uint64_t old, uint64_t *due)
+find_old_records(const Trim *t, uint64_t old, OldRecords *out)
 {
 	HistoryWalk w = { .until = t->s.at };
 	LogPoint start;
@@ -80,28 +87,81 @@ pass_old_records(Trim *t, uint64_t old, uint64_t *due)
 		KV_TRY(history_point_below(t->from, start.at - 1, &start));
 	w.at = start.at;
 	w.time = start.time;
+	*out = (OldRecords){ .last = start.at, .end = start.at };
 	while ((st = history_walk_next(&w, &rec)) == ST_OK && w.time <= old)
-		start.at = rec.header.lsn;
+		*out = (OldRecords){ .last = rec.header.lsn, .end = rec.end };
 	history_walk_end(&w);
-	*due = st == ST_OK ? w.time : 0;
-	return st == ST_OK || st == ST_NOT_FOUND ? raise_to_record(t, start.at) : st;
+	out->due = st == ST_OK ? w.time : 0;
+	return st == ST_NOT_FOUND ? ST_OK : st;
+}
+
+static bool
+writes_keys(const WalRecord *rec)
+{
+	Reader r = reader_of(rec->body.data, rec->header.kind == WAL_WRITE ? rec->body.len : 0);
+	Op op;
+
+	while (reader_left(&r) > 0)
+		if (op_decode(&r, &op) != ST_OK || (op.key.data[0] != KEYSPACE_SYSTEM && op.kind != OP_CHECK))
+			return true;
+	return false;
+}
+
+/* The last record that ends in (known, until] and writes keys of users, or an earlier one. *found 0: there is none. */
+static Status
+find_last_write(const Trim *t, Lsn known, Lsn until, Lsn *found)
+{
+	for (*found = 0; *found == 0 && until > known && until > t->from.at;) {
+		HistoryWalk w = { .until = until };
+		LogPoint start;
+		WalRecord rec;
+		Status st;
+
+		KV_TRY(history_point_below(t->from, until - 1, &start));
+		w.at = until = start.at;
+		while ((st = history_walk_next(&w, &rec)) == ST_OK)
+			*found = writes_keys(&rec) ? rec.header.lsn : *found;
+		history_walk_end(&w);
+		if (st != ST_NOT_FOUND)
+			return st;
+	}
+	return ST_OK;
+}
+
+/* Rule H7. */
+bool
+history_ages(void)
+{
+	ConfigItem item;
+
+	if (config.history_retention == CONFIG_WORD)
+		return false;
+	if (!history_serves_etcd())
+		return true;
+	config_item(config_find("history_retention"), &item);
+	return item.source != SOURCE_DEFAULT;
 }
 
 static Status
 trim_by_age(Trim *t)
 {
-	static uint64_t due; /* of the last search, which ended at `searched` */
+	static OldRecords found; /* by the last search, which ended at `searched` */
 	static Lsn searched;
+	Lsn known = found.end, to;
 	uint64_t now = log_time_now(&t->s), old;
 
-	if (config.history_retention == CONFIG_WORD || now < t->from.time + (uint64_t) config.history_retention)
+	if (now < t->from.time + (uint64_t) config.history_retention || !history_ages())
 		return ST_OK;
 	old = now - (uint64_t) config.history_retention;
-	if (due != 0 ? old < due : searched == t->s.at)
+	if (found.due != 0 ? old < found.due : searched == t->s.at)
 		return ST_OK;
-	KV_TRY(pass_old_records(t, old, &due));
+	KV_TRY(find_old_records(t, old, &found));
 	searched = t->s.at;
-	return ST_OK;
+	to = found.last;
+	/* As in etcd, a revision stays valid until a key changes. Renewals of leases do not end it. */
+	if (history_serves_etcd())
+		KV_TRY(find_last_write(t, known, found.end, &to));
+	return raise_to_record(t, to);
 }
 
 /* ---- yielding */
@@ -153,6 +213,25 @@ reason_to_yield(Lsn from, Lsn to)
 	return ranges_cost_too_much(from, to) ? "range deletions wait to be removed" : NULL;
 }
 
+/* A full disk gives up all snapshots at once. Watchers that reconnect still need a little history. */
+static Status
+spare_recent(const Trim *t, Lsn *to)
+{
+	uint64_t keep =
+		config.snapshot_retention < FULL_DISK_MS ? (uint64_t) config.snapshot_retention : FULL_DISK_MS;
+	uint64_t now = log_time_now(&t->s), most = kvs->control.wal_segment_size;
+	OldRecords old = { .end = t->from.at };
+	LogPoint far = t->from;
+
+	if (now >= t->from.time + keep)
+		KV_TRY(find_old_records(t, now - keep, &old));
+	if (t->s.at - old.end > most)
+		KV_TRY(history_point_below(t->from, t->s.at - most, &far));
+	if (old.end < *to && far.at < *to)
+		*to = old.end > far.at ? old.end : far.at;
+	return ST_OK;
+}
+
 static Status
 yield(Trim *t, Lsn snapshot_floor)
 {
@@ -162,6 +241,8 @@ yield(Trim *t, Lsn snapshot_floor)
 
 	if (why == NULL)
 		return ST_OK;
+	if (atomic_load(&kvs->no_space))
+		KV_TRY(spare_recent(t, &snapshot_floor));
 	KV_TRY(raise_to_record(t, snapshot_floor));
 	if (t->from.at == before)
 		return ST_OK;
@@ -184,7 +265,7 @@ log_empty_record(const Trim *t)
 {
 	static Lsn applied, own_end;
 	static uint64_t since_ms;
-	bool by_age = config.history_retention != CONFIG_WORD;
+	bool by_age = config.history_retention != CONFIG_WORD && !history_serves_etcd();
 	uint64_t wait_ms = by_age && t->from.at < t->s.at ? (uint64_t) config.history_retention / IDLE_PART : 0;
 	Lsn start;
 
@@ -209,26 +290,27 @@ log_empty_record(const Trim *t)
 static Status
 find_floor(Trim *t, Lsn snapshot_floor)
 {
+	KV_TRY(history_look_for_etcd(&t->s));
 	KV_TRY(trim_by_size(t));
 	KV_TRY(raise_to_record(t, atomic_load(&kvs->history.compacted)));
 	KV_TRY(trim_by_age(t));
 	return yield(t, snapshot_floor);
 }
 
-void
+Lsn
 history_trim(void)
 {
 	static uint64_t next_ms;
 	Lsn snapshot_floor = atomic_load(&kvs->snapshot_floor), segment = kvs->control.wal_segment_size;
 	LogPoint kept = history_kept();
 	bool urgent = compaction_requested() || atomic_load(&kvs->no_space);
-	Trim t = { .from = kept };
+	Trim t = { .from = kvs->history.wanted.at > kept.at ? kvs->history.wanted : kept };
 	Status st;
 
 	/* There is no snapshot floor before the start has replayed the log. */
 	if (kept.at == 0 || snapshot_floor == 0 || kept.at > kvstore_applied() ||
 		(mono_ms() < next_ms && !urgent))
-		return;
+		return t.from.at;
 	next_ms = mono_ms() + TRIM_EVERY_MS;
 	kvstore_begin_read(&t.s, 0);
 	st = find_floor(&t, snapshot_floor);
@@ -239,11 +321,12 @@ history_trim(void)
 			 status_detail());
 		t.from = (LogPoint){ t.s.at, t.s.log_time };
 	}
-	if (t.from.at > kept.at)
-		history_set_kept(t.from);
-	if (t.from.at / segment > kept.at / segment)
+	kvs->history.wanted = t.from;
+	history_raise_kept(t.from);
+	if (history_kept().at / segment > kept.at / segment)
 		commit_poke_walwriter();
 	log_empty_record(&t);
+	return t.from.at;
 }
 
 uint64_t

@@ -13,12 +13,6 @@
 /* What a mark takes of a memtable. */
 #define HISTORY_MARK_COST (sizeof HISTORY_CLOCK_KEY + HISTORY_MARK_SIZE + MEMTABLE_ENTRY_OVERHEAD)
 
-/* A position between two records, and the log time there. */
-typedef struct LogPoint {
-	Lsn at;
-	uint64_t time;
-} LogPoint;
-
 /* ---- history_apply.c */
 /* At the start, once the tables are open: take over what they know of history. */
 KV_CHECK Status history_open(void);
@@ -44,6 +38,8 @@ LogPoint history_kept(void);
 void history_set_kept(LogPoint from);
 
 /* As history_begin_read(), but only `needed` has to reach the floor. *cursor has to be in the log that is kept. */
+#define HISTORY_ADMITTED                                                                                     \
+	UINT64_MAX /* as `needed`: the reader was there before any COMPACT that has passed it */
 KV_CHECK Status history_begin_read_before(Snapshot *s, Lsn *cursor, Lsn needed);
 
 /* ---- history_read.c. REQUIRES history_begin_read(), or a read of the compaction worker. */
@@ -55,9 +51,27 @@ KV_CHECK Status history_point_before(const Snapshot *s, LogPoint kept, uint64_t 
 KV_CHECK Status history_locate_from(const Snapshot *s, LogPoint kept, Lsn cursor, HistoryPlace *out,
 									LogPoint *record);
 
+/* ---- history_readers.c */
+/* One feed of this backend. All zero: the floor does not wait for it. */
+typedef struct HistoryReader {
+	Lsn at;
+	struct HistoryReader *previous, *next;
+} HistoryReader;
+/* The reader needs the log from here on, which is not 0. */
+void history_reader_move(HistoryReader *r, Lsn to);
+void history_reader_end(HistoryReader *r);
+/* Compaction worker: raise history_kept() as soon as the readers allow it. Call it again until it has risen. */
+void history_raise_kept(LogPoint to);
+
+/* ---- history_etcd.c */
+/* Within a read: learn what the store says. */
+KV_CHECK Status history_look_for_etcd(const Snapshot *s);
+/* Has this cluster served etcd's API, and can it still? */
+bool history_serves_etcd(void);
+
 /* ---- history_floor.c: compaction worker */
-/* Move the floor up, now and then. Not within a read. */
-void history_trim(void);
+/* Move the floor up, now and then. Not within a read. Returns where history_kept() will be once readers have moved. */
+Lsn history_trim(void);
 /* Log time up to which compaction may treat entries as expired: `time`, or less while history needs them. */
 uint64_t history_expired_by(uint64_t time);
 

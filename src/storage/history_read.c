@@ -65,6 +65,14 @@ hold_from_floor(void)
 	}
 }
 
+static Lsn
+floor_for(Lsn needed)
+{
+	Lsn floor = history_floor();
+
+	return needed >= floor ? history_kept().at : floor;
+}
+
 /* Pin, take the superversion, hold the log, and only then check the floor (rule H3). */
 Status
 history_begin_read_before(Snapshot *s, Lsn *cursor, Lsn needed)
@@ -76,18 +84,18 @@ history_begin_read_before(Snapshot *s, Lsn *cursor, Lsn needed)
 		return not_begun();
 	if (*cursor < first)
 		*cursor = first;
-	epoch_hold(from_floor ? history_floor() : *cursor < kvstore_applied() ? *cursor : kvstore_applied());
+	epoch_hold(from_floor ? floor_for(needed) : *cursor < kvstore_applied() ? *cursor : kvstore_applied());
 	kvstore_begin_own_read(s);
 	hold_before = atomic_load(&kvs->hold[my_slot_no]);
 	has_log = hold_from_floor();
 	/* The floor may have passed the snapshot, which was taken a moment before. */
-	for (int i = 0; (floor = history_floor()) > s->at && i < CATCH_UP_TRIES; i++) {
+	for (int i = 0; (floor = floor_for(needed)) > s->at && i < CATCH_UP_TRIES; i++) {
 		kvstore_catch_up(s);
 		has_log = hold_from_floor();
 	}
 	if (from_floor)
 		*cursor = floor < s->at ? floor : s->at;
-	if (has_log && (*cursor >= floor || (needed >= floor && *cursor >= history_kept().at)))
+	if (has_log && *cursor >= floor)
 		return ST_OK;
 	history_end_read();
 	return history_too_old();

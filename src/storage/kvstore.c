@@ -34,7 +34,7 @@ static size_t
 kvs_size(int slots)
 {
 	return round_line(sizeof(KvShared) + (size_t) slots * (sizeof kvs->want[0] + sizeof kvs->hold[0] +
-                                                             sizeof kvs->hashing[0]));
+                                                             sizeof kvs->hashing[0] + sizeof kvs->reading[0]));
 }
 
 size_t
@@ -84,6 +84,7 @@ kvstore_shmem_init(void *mem, const Control *control)
 	kvs->nslots = procslot_count();
 	kvs->hold = (_Atomic Lsn *) &kvs->want[kvs->nslots];
 	kvs->hashing = (_Atomic uint64_t *) &kvs->hold[kvs->nslots];
+	kvs->reading = (_Atomic Lsn *) &kvs->hashing[kvs->nslots];
 	atomic_store(&kvs->keep_log, UINT64_MAX);
 	for (int i = 0; i < kvs->nmem; i++) {
 		kvs->mem[i].memory = p;

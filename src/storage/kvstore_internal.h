@@ -120,6 +120,12 @@ moment_load(_Atomic uint64_t *count, Moment m[2], Lsn *at, uint64_t *time)
 	return n;
 }
 
+/* A position between two records, and the log time there. */
+typedef struct LogPoint {
+	Lsn at;
+	uint64_t time;
+} LogPoint;
+
 /* storage/history.h */
 typedef struct HistoryShared {
 	/* Holder of APPLY. revision[i] belongs to KvShared.moment[i]. */
@@ -130,6 +136,11 @@ typedef struct HistoryShared {
 	_Alignas(64) _Atomic uint64_t kept_count;
 	Moment kept[2];
 	_Atomic uint64_t yields; /* compaction worker */
+	/* The compaction worker alone uses these: the floor that the limits ask for, and the one that waits for readers. */
+	LogPoint wanted, announced;
+	uint64_t announced_ms, wake_ms;
+	/* Anybody sets them: this node has had a call of etcd's API; the store says that the cluster has. */
+	_Atomic bool etcd_called, etcd_stored;
 } HistoryShared;
 
 typedef enum TidyReason { TIDY_FOR_READS, TIDY_FOR_EXPIRY, TIDY_REASONS } TidyReason;
@@ -227,6 +238,8 @@ typedef struct KvShared {
 	 * WAL writer when the slot is cleared. Behind hold[].
 	 */
 	_Atomic uint64_t *hashing;
+	/* By slot: the process's feeds read the log from here on; 0: it has none. Writer: the slot's owner. Behind hashing[]. */
+	_Atomic Lsn *reading;
 	/*
 	 * want[slot]: position the process waits for (WANT_LOCAL: durable is enough), 0 = none. Writer: the slot's owner.
 	 */

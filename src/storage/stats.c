@@ -129,6 +129,7 @@ emit_history(const Out *o)
 	HistoryNow now = history_now();
 	uint64_t clock = kvstore_clock();
 
+	EMIT(o, "history.ages", history_ages());
 	EMIT(o, "history.bytes", kept.at != 0 && now.applied > kept.at ? now.applied - kept.at : 0);
 	EMIT(o, "history.floor", shard_version(history_floor()));
 	EMIT(o, "history.ms", kept.at != 0 && clock > kept.time ? clock - kept.time : 0);

@@ -185,6 +185,7 @@ sub subscribers { return $c->call(qw(PUBSUB NUMSUB), @_)->[1] }
 	$c->call(qw(PUBLISH flood), ++$sent . " $filler") while $sent < 100;
 	$c->call(qw(PUBLISH quiet still));
 	is_deeply([ $quick->lines(1) ], ['message quiet still'], 'a subscriber that does not read holds up nobody');
+	poll_until(sub { $node->client->stats('history.')->{'history.bytes'} < 2 << 20 }, 60, 'history to pass it');
 	my ($got, $line) = (0);
 	$got++ while ($line = ($slow->lines(1))[0]) =~ /\Amessage flood @{[ $got + 1 ]} / && $got < $sent - 1;
 	like(substr($line, 0, 80), qr/\AERR this subscriber has fallen behind/, "it gets $got messages, and no later one");

@@ -381,6 +381,8 @@ step_observe(Call *call)
 
 		memcpy(&revision, s->revisions.data + s->at, sizeof revision);
 		s->at += sizeof revision;
+		if (revision < watch_floor()) /* a compaction has come between the change and this look */
+			revision = watch_floor();
 		KV_TRY(keys_begin_past(call->client, revision));
 		KV_TRY(tell_leader(call, s, revision));
 		s->more = true;

@@ -81,11 +81,11 @@ open_pass(WatchState *s, const Watcher *w, Lsn applied, Pass *p)
 	return watch_open(&o, &p->watch);
 }
 
-/* A watcher that is up to date does not wait for a pass that reads the past. */
+/* A watcher that is up to date does not wait for a pass that reads the past. A pass may be below the floor; no new watcher may. */
 static bool
 may_join(const Pass *p, const Watcher *w, Lsn applied)
 {
-	return p->first != NULL && p->prev_kv == w->prev_kv && w->next >= p->passed &&
+	return p->first != NULL && p->prev_kv == w->prev_kv && w->next >= p->passed && w->next >= watch_floor() &&
 		   (!p->behind || w->next < applied || p->passed >= applied);
 }
 

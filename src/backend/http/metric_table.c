@@ -112,6 +112,7 @@ const Metric metric_table[] = {
 	GAUGE("history.revision", 0, "kvd_history_revision", NULL, "Version of the newest applied write."),
 	GAUGE("history.bytes", 0, "kvd_history_bytes", NULL, "Log that is kept for history."),
 	GAUGE("history.ms", 3, "kvd_history_seconds", NULL, "How far back history reaches."),
+	GAUGE("history.ages", 0, "kvd_history_ages", NULL, "1 if age ends history on this node."),
 	COUNTER("history.yields", 0, "kvd_history_yields", NULL, "Times that history was cut short to free space."),
 	GAUGE("derived.unflushed", 0, "kvd_log_unflushed_bytes", NULL, "Log that a start would replay."),
 	GAUGE("log.applied_ms", 3, "kvd_log_applied_time_seconds", NULL,

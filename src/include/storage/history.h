@@ -55,6 +55,16 @@ KV_CHECK Status history_compact(uint32_t generation, Lsn below, int timeout_ms);
 KV_CHECK Status history_encode_compact(Buf *body, Lsn below);
 KV_CHECK Status history_compact_outcome(Lsn version);
 
+/* ---- etcd's API changes how history ages (rule H7) */
+/* Does age end history on this node? */
+bool history_ages(void);
+/* Is it known that the store has the mark of that API? */
+bool history_knows_etcd(void);
+/* This node serves a call of it. Afterwards history_knows_etcd() is up to date. REQUIRES no read. */
+KV_CHECK Status history_note_etcd_call(void);
+/* On the leader: insert the mark. Fails as wal_insert() does. */
+KV_CHECK Status history_insert_etcd(uint32_t generation, Lsn *end);
+
 /* ---- the steady clock: log time without its steps at TERM and OWN records. Leases age by it. */
 /*
  * The sum of the steps since history began, in ms. It is equal on all replicas at one position. While a record is

@@ -1,0 +1,76 @@
+/*
+ * history_etcd.c - whether this cluster has served etcd's API (rule H7). Any process.
+ *
+ * The clients of that API resume a watch at its last event, however old that is. So history ages differently for them
+ * (history_floor.c). A plain PUT of a system key tells all nodes, and survives restarts.
+ */
+#include "history_internal.h"
+#include "ipc/logclock.h"
+#include "ipc/procslot.h"
+
+#define ETCD_KEY "\0etcd"
+
+static Slice
+etcd_key(void)
+{
+	return slice_of(ETCD_KEY, sizeof ETCD_KEY - 1);
+}
+
+Status
+history_look_for_etcd(const Snapshot *s)
+{
+	Entry e;
+	Status st;
+
+	if (atomic_load(&kvs->history.etcd_stored))
+		return ST_OK;
+	st = superversion_peek(read_superversion(), etcd_key(), s->at, &e);
+	if (st == ST_OK)
+		atomic_store(&kvs->history.etcd_stored, true);
+	return st == ST_NOT_FOUND ? ST_OK : st;
+}
+
+bool
+history_serves_etcd(void)
+{
+	return shard_number() == 0 &&
+		   (atomic_load(&kvs->history.etcd_stored) || atomic_load(&kvs->history.etcd_called));
+}
+
+bool
+history_knows_etcd(void)
+{
+	return atomic_load_explicit(&kvs->history.etcd_stored, memory_order_relaxed);
+}
+
+Status
+history_note_etcd_call(void)
+{
+	Snapshot s;
+	Status st;
+
+	atomic_store(&kvs->history.etcd_called, true);
+	kvstore_begin_read(&s, 0);
+	st = history_look_for_etcd(&s);
+	kvstore_end_read();
+	return st;
+}
+
+Status
+history_insert_etcd(uint32_t generation, Lsn *end)
+{
+	Op op = { .kind = OP_PUT, .key = etcd_key() };
+	Buf body = { 0 };
+	Status st = op_encode(&body, &op);
+	Slice part = slice_buf(&body);
+	Lsn start;
+
+	if (st == ST_OK)
+		st = wal_insert(generation, WAL_WRITE, 1, logclock_now(), &part, 1, &start, end);
+	buf_free(&body);
+	KV_TRY(st);
+	procslot_wake(PROC_WALWRITER);
+	if (!wal_alone())
+		procslot_wake(PROC_CONSENSUS);
+	return ST_OK;
+}
