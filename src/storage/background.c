@@ -307,16 +307,22 @@ compact_on_request(bool *did)
 	static bool under_way, due_next;
 	static uint32_t request;
 	static LsmDown down;
+	static Lsn floor;
 	uint32_t wanted = atomic_load(&kvs->compact_wanted);
 
 	*did = false;
 	if (!under_way && wanted == atomic_load(&kvs->compact_done))
 		return ST_OK;
 	if (!under_way) {
+		if (floor == 0) {
+			request = wanted;
+			floor = history_trim(); /* it yields to the request */
+		}
+		if (history_kept().at < floor)
+			return ST_OK; /* readers are on their way */
+		floor = 0;
 		under_way = true;
-		request = wanted;
 		down = lsm_down_begin();
-		history_trim(); /* it yields to the request */
 	}
 	due_next = !due_next;
 	if (!due_next) {
