@@ -19,6 +19,8 @@
 
 #define REFUSAL_LOG_S 60 /* the same reason is logged this often */
 
+static bool from_node; /* the last handshake of this process was made with the cluster's secret */
+
 /* Is this reason due in the log? Each entry of the shared list holds a reason's checksum and when it was logged. */
 static bool
 refusal_is_due(const char *why)
@@ -109,6 +111,7 @@ client_encrypt(Client *c)
 	if (t == NULL)
 		return status_fail(ST_BAD_SETTING,
 						   "this server accepts no encrypted connections (its setting tls is off)");
+	from_node = node;
 	KV_TRY(tls_accept(&c->conn, t, slice_buf(&c->in)));
 	buf_clear(&c->in);
 	identity_begin(&c->conn); /* it is another connection now */
@@ -123,10 +126,21 @@ client_encrypt(Client *c)
 Status
 client_check_tls(const Client *c)
 {
+	if (config.tls == TLS_CERTIFICATE &&
+		(conn_is_plain(&c->conn) || (!from_node && identity()->certified[0] == '\0')))
+		return status_fail(ST_TLS_NEEDED, "this server serves only clients that use TLS and show a "
+										  "certificate of its CA (tls = certificate)");
 	if (config.tls != TLS_REQUIRE || !conn_is_plain(&c->conn) || identity()->loopback)
 		return ST_OK;
 	return status_fail(ST_TLS_NEEDED, "this server accepts only encrypted connections from other "
 									  "machines (its setting tls): use kvs://, https:// or rediss://");
+}
+
+/* Then it needs no certificate. Without that key it gets no further: users_ask_login(). */
+static bool
+may_bring_admin_key(const Protocol *p)
+{
+	return identity()->loopback && p->alpn != NULL && strcmp(p->alpn, TLS_ALPN_KVD) == 0;
 }
 
 Status
@@ -134,8 +148,10 @@ client_encrypted_enough(const Client *c, const Protocol *p)
 {
 	const char *agreed;
 
+	if (!p->checks_tls && !may_bring_admin_key(p))
+		KV_TRY(client_check_tls(c));
 	if (conn_is_plain(&c->conn))
-		return p->checks_tls ? ST_OK : client_check_tls(c);
+		return ST_OK;
 	agreed = tls_protocol(&c->conn);
 	if (agreed[0] == '\0' || (p->alpn != NULL && strcmp(agreed, p->alpn) == 0))
 		return ST_OK;

@@ -279,6 +279,13 @@ tls_binding(const Conn *c, uint8_t out[TLS_BINDING])
 }
 
 bool
+tls_has_certificate(const Conn *c)
+{
+	(void) c;
+	return false;
+}
+
+bool
 tls_user(const Conn *c, char *out, size_t size)
 {
 	(void) c;

@@ -8,11 +8,12 @@
 
 #include "common/config.h"
 #include "file_sign.h"
+#include "port/secret.h"
 #include "port/tls.h"
 
 /* What tells whether the next context would be another one. */
 typedef struct Signs {
-	int64_t tls, tls_min_version, nodes, peer_ca;
+	int64_t tls, tls_min_version, nodes, peer_ca, peer_auth;
 	FileSigns files;
 } Signs;
 
@@ -31,6 +32,7 @@ signs(void)
 	s.tls_min_version = config.tls_min_version;
 	s.nodes = tls_nodes();
 	s.peer_ca = config.peer_ca_file[0] != '\0';
+	s.peer_auth = secret_required();
 	file_signs(names, &s.files);
 	return s;
 }
@@ -61,6 +63,15 @@ make(TlsContext **out)
 		return status_fail(ST_BAD_SETTING,
 						   "tls = require in a cluster needs peer_secret_file: without it the nodes "
 						   "cannot encrypt what they forward to each other");
+	if (config.tls == TLS_CERTIFICATE && f.ca[0] == '\0')
+		return status_fail(ST_BAD_SETTING,
+						   "tls = certificate needs the CA of the clients' certificates: set tls_ca_file");
+	if (config.tls == TLS_CERTIFICATE && config.peer_port != 0 &&
+		(!secret_required() || tls_nodes() != TLS_NODES_REQUIRE))
+		return status_fail(
+			ST_BAD_SETTING,
+			"tls = certificate in a cluster needs peer_secret_file, and peer_auth and peer_tls "
+			"must require it: otherwise anybody could copy the data as a node");
 	return tls_server_context(&f, out);
 }
 

@@ -151,6 +151,17 @@ tls_check_name(const Conn *c, const char *node)
 }
 
 bool
+tls_has_certificate(const Conn *c)
+{
+	const SSL *ssl = tls_ssl(c);
+	X509 *cert = ssl != NULL ? SSL_get_peer_certificate(ssl) : NULL;
+	bool shown = cert != NULL;
+
+	X509_free(cert);
+	return shown;
+}
+
+bool
 tls_user(const Conn *c, char *out, size_t size)
 {
 	const SSL *ssl = tls_ssl(c);

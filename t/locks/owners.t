@@ -79,6 +79,8 @@ is($boss->get('hr:k')->{value}, 'v', '... so the key stays');
 is(code($sam, revoke => leased($sam, 'shop:k')), 0, 'other leases of the user can be revoked');
 
 say_why('a new user of the same name');
+my $old = redis($sam);
+my $old_id = $old->call(qw(CLIENT ID));
 admin(qw(user del sam));
 $sam = add_user(qw(sam hr:=rw));
 is_deeply($sam->must('lease/leases')->{leases} // [], [], 'it does not see the leases of the deleted one');
@@ -87,4 +89,8 @@ is(join(' ', map({ code($sam, $_, $lease) } qw(keepalive revoke)), by_http($sam,
 	'... and cannot use them');
 is($boss->get('hr:k')->{value}, 'v', 'the lease lives on');
 is(code($boss, revoke => $lease), 0, '... until an administrator revokes it');
+like((redis($sam)->ask([ qw(CLIENT TRACKING ON REDIRECT), $old_id ]))[0], qr/only to a client of the same user/,
+	"invalidations cannot be redirected to the deleted user's connection");
+my $own = redis($sam);
+is(redis($sam)->call(qw(CLIENT TRACKING ON REDIRECT), $own->call(qw(CLIENT ID))), 'OK', '... but to one of the new user');
 done_testing;

@@ -8,6 +8,7 @@
 
 #include "backend/audit.h"
 #include "backend/rights.h"
+#include "common/config.h"
 #include "common/elog.h"
 #include "common/escape.h"
 #include "common/integer.h"
@@ -250,20 +251,42 @@ login_password(Slice user, Slice password)
 	return st;
 }
 
+/* The name is only for logs and lists, so it may be cut, and it has only visible characters. */
+static bool
+name_holder(const Conn *c, char user[USER_NAME_MAX + 1])
+{
+	char name[256];
+
+	if (!tls_user(c, name, sizeof name))
+		name[0] = '\0';
+	snprintf(user, USER_NAME_MAX + 1, USER_HOLDER_PREFIX "%.*s",
+			 (int) (USER_NAME_MAX - strlen(USER_HOLDER_PREFIX)), name);
+	for (char *p = user; *p != '\0'; p++)
+		if (*p <= ' ' || *p > '~')
+			*p = '_';
+	return tls_has_certificate(c);
+}
+
+static bool
+admit_named_user(const Conn *c, Credential credential, char user[USER_NAME_MAX + 1])
+{
+	if (!tls_user(c, user, USER_NAME_MAX + 1) || !user_name_ok(slice_str(user)))
+		return false;
+	if (users_admit(user, credential, identity()) == ST_OK)
+		return true;
+	/* It may have another way, or need none. */
+	elog(LOG_LEVEL_LOG, "user %s may not log in: %s", user, status_detail());
+	return false;
+}
+
 void
 login_certificate(const Conn *c)
 {
 	Credential credential = { .kind = LOGIN_CERTIFICATE };
 	char user[USER_NAME_MAX + 1];
-	Status st;
 
-	if (!tls_user(c, user, sizeof user) || !user_name_ok(slice_str(user)))
+	if (config.tls == TLS_CERTIFICATE ? !name_holder(c, user) : !admit_named_user(c, credential, user))
 		return;
-	st = users_admit(user, credential, identity());
-	if (st != ST_OK) { /* it may have another way, or need none */
-		elog(LOG_LEVEL_LOG, "user %s may not log in: %s", user, status_detail());
-		return;
-	}
 	identity_set(user, credential);
 	audit_login(user, ST_OK);
 	login_pass();

@@ -13,6 +13,7 @@
 #include "backend/key.h"
 #include "storage/message.h"
 #include "backend/users.h"
+#include "common/config.h"
 #include "common/escape.h"
 #include "common/process_local.h"
 #include "grants.h"
@@ -32,7 +33,8 @@ CLIENT_STATE Rights rights = { .number = RIGHTS_UNKNOWN,
 static CLIENT_STATE Grants grants;
 static CLIENT_STATE Status refused; /* not OK: nothing is allowed, for this reason: */
 static CLIENT_STATE char why[STATUS_DETAIL_MAX];
-static CLIENT_STATE bool own_user; /* rights_change_own() */
+static CLIENT_STATE bool own_user;       /* rights_change_own() */
+static CLIENT_STATE bool by_certificate; /* they were read with tls = certificate */
 
 static void
 refuse(Status st, const char *text)
@@ -134,6 +136,15 @@ allow_all(void)
 	return settle();
 }
 
+/* The node that has met the client decides by its setting. */
+static bool
+is_holder(const Identity *who)
+{
+	return who->credential.kind == LOGIN_CERTIFICATE &&
+		   slice_has_prefix(slice_str(who->user), slice_str(USER_HOLDER_PREFIX)) &&
+		   (config.tls == TLS_CERTIFICATE || who->login == LOGIN_NODE);
+}
+
 /* Not within a read. */
 static Status
 read_rights(const Identity *who)
@@ -142,9 +153,11 @@ read_rights(const Identity *who)
 	Snapshot s;
 	Status st;
 
+	if (users_ask_login(who))
+		return users_refuse();
 	if (who->login == LOGIN_NONE) /* it has a name if a node without the secret forwards a user's requests */
-		KV_TRY(users_ask_login(who) ? users_refuse() : users_known());
-	if (who->login == LOGIN_HOUSE || strcmp(who->user, USER_HOUSE) == 0 ||
+		KV_TRY(users_known());
+	if (who->login == LOGIN_HOUSE || strcmp(who->user, USER_HOUSE) == 0 || is_holder(who) ||
 		((who->login == LOGIN_NONE || who->login == LOGIN_NODE) && who->user[0] == '\0'))
 		return allow_all();
 	kvstore_begin_read(&s, 0);
@@ -180,6 +193,7 @@ rights_renew(void)
 		return;
 	}
 	rights = (Rights){ .number = number, .looked = looked, .fresh = RIGHTS_UNKNOWN, .glance = NO_GLANCE };
+	by_certificate = config.tls == TLS_CERTIFICATE;
 	grants_clear(&grants);
 	if (number != 0 && kvstore_applied() <= number)
 		st = kvstore_wait_applied(number, WAIT_MS);
@@ -205,6 +219,8 @@ rights_forget(void)
 void
 rights_reload(void)
 {
+	if (by_certificate != (config.tls == TLS_CERTIFICATE))
+		rights.number = RIGHTS_UNKNOWN;
 	rights.fresh = RIGHTS_UNKNOWN;
 	rights.glance = NO_GLANCE;
 }

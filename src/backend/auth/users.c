@@ -8,6 +8,7 @@
 
 #include "backend/first_auth.h"
 #include "backend/login.h"
+#include "common/config.h"
 #include "login_check.h"
 #include "port/secret.h"
 #include "replication/replstate.h"
@@ -48,7 +49,7 @@ renew_mode(void)
 	Buf value = { 0 };
 	Status st = ST_OK;
 
-	if (number == mode.number)
+	if (number == mode.number || number == 0)
 		return ST_OK;
 	if (kvstore_applied() <= number)
 		st = kvstore_wait_applied(number, WAIT_MS);
@@ -68,15 +69,23 @@ renew_mode(void)
 UserMode
 users_mode(void)
 {
-	if (access_number() == 0)
-		return first_auth_mode();
-	return renew_mode() == ST_OK ? (UserMode) mode.value[1] : USER_MODE_REQUIRED;
+	if (renew_mode() != ST_OK || config.tls == TLS_CERTIFICATE)
+		return USER_MODE_REQUIRED;
+	return access_number() == 0 ? first_auth_mode() : (UserMode) mode.value[1];
 }
 
 bool
 users_in_use(void)
 {
-	return access_number() != 0;
+	return access_number() != 0 || config.tls == TLS_CERTIFICATE;
+}
+
+/* With tls = certificate, a password or a token is not enough. A node has checked the clients that it speaks for. */
+static bool
+lacks_certificate(const Identity *who)
+{
+	return who->certified[0] == '\0' && who->login != LOGIN_HOUSE &&
+		   (!login_door.node || who->login == LOGIN_NONE);
 }
 
 bool
@@ -84,6 +93,8 @@ users_ask_login(const Identity *who)
 {
 	UserMode m;
 
+	if (config.tls == TLS_CERTIFICATE)
+		return lacks_certificate(who);
 	if (who->login != LOGIN_NONE)
 		return false;
 	m = users_mode();
@@ -93,6 +104,11 @@ users_ask_login(const Identity *who)
 Status
 users_refuse(void)
 {
+	if (config.tls == TLS_CERTIFICATE)
+		return status_fail(
+			ST_LOGIN_NEEDED,
+			"this server serves only clients with a certificate of its CA (tls = certificate). "
+			"On the machine of a node, \"kvctl -D DIR\" needs none");
 	return status_fail(
 		ST_LOGIN_NEEDED,
 		"log in first: set KVD_USER and KVD_PASSWORD_FILE, or write ~/.kvpass. Redis clients send AUTH NAME "
@@ -186,6 +202,30 @@ users_of_token(const uint8_t hash[SHA256_SIZE], char user[USER_NAME_MAX + 1])
 	return st == ST_NOT_FOUND ? status_fail(st, "there is no such token, or it is no longer valid") : st;
 }
 
+bool
+users_is_mine(const char *name, Credential credential)
+{
+	static CheckedLogin login;
+	Identity other = *identity();
+	Snapshot s;
+	Status st;
+
+	if (other.user[0] == '\0')
+		return credential.kind == LOGIN_NONE && strcmp(name, "default") == 0;
+	if (strcmp(other.user, name) != 0 ||
+		(credential.kind == LOGIN_NONE && other.credential.kind != LOGIN_NONE))
+		return false;
+	if (credential.kind == other.credential.kind &&
+		memcmp(credential.id, other.credential.id, sizeof credential.id) == 0)
+		return true;
+	other.credential = credential;
+	kvstore_begin_read(&s, 0);
+	st = login_check(&s, &other, false, &login);
+	kvstore_end_read();
+	buf_free(&login.stored);
+	return st == ST_OK;
+}
+
 Status
 users_admit(const char *name, Credential credential, const Identity *who)
 {
@@ -198,6 +238,9 @@ users_admit(const char *name, Credential credential, const Identity *who)
 		return ST_OK;
 	snprintf(then.user, sizeof then.user, "%s", name);
 	then.credential = credential;
+	then.login = credential.kind;
+	if (credential.kind != LOGIN_CERTIFICATE && users_ask_login(&then))
+		return status_fail(ST_LOGIN_FAILED, "user %s has shown no certificate (tls = certificate)", name);
 	kvstore_begin_read(&s, 0);
 	st = login_check(&s, &then, true, &login);
 	kvstore_end_read();

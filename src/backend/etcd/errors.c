@@ -1,6 +1,7 @@
 /*
  * errors.c - etcd's codes and texts. Its clients recognize an error by the whole text.
  */
+#include "common/config.h"
 #include "etcd_internal.h"
 
 typedef struct Explanation {
@@ -72,7 +73,7 @@ etcd_explain(Status st, const char **text)
 {
 	bool known = (size_t) st < sizeof statuses / sizeof *statuses && statuses[st].code != CALL_OK;
 
-	if (st == ST_LOGIN_NEEDED && identity()->login == LOGIN_NONE)
+	if (st == ST_LOGIN_NEEDED && identity()->login == LOGIN_NONE && config.tls != TLS_CERTIFICATE)
 		(void) status_fail(st,
 						   "log in first, as with \"etcdctl --user NAME\". A certificate logs in only if its "
 						   "common name is a user that was added with \"kvctl user add NAME --certificate\"");

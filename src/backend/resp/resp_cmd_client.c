@@ -1,6 +1,7 @@
 /*
  * resp_cmd_client.c - CLIENT: the connection as others see it.
  */
+#include "backend/audit.h"
 #include "common/integer.h"
 #include "ipc/procslot.h"
 #include "port/clock.h"
@@ -127,8 +128,9 @@ cmd_client_list(RespClient *k, const RespRequest *r)
 	if (r->n > 2 && !by_id && !by_type)
 		return resp_error(k, "ERR syntax error");
 	resp_roster_enter(k);
+	op_end_read(&k->client);
 	for (int i = 0; i < procslot_high_water() && st == ST_OK; i++)
-		if (resp_roster_read(i, &c) && (of_all || strcmp(c.user, resp_user()) == 0) &&
+		if (resp_roster_read(i, &c) && (of_all || users_is_mine(c.user, c.credential)) &&
 			(!by_id || listed(&c, r)) && (!by_type || is_of_type(&c, r->arg[3])))
 			st = put_card(&c, &b);
 	return answer_lines(k, st, &b);
@@ -179,6 +181,7 @@ ask_to_leave(RespClient *k, const Victims *v)
 			(v->type.data != NULL && !is_of_type(&c, v->type)) || (v->skip_me && i == my_slot_no))
 			continue;
 		n++;
+		audit("client kill", slice_str(c.address), ST_OK);
 		if (i == my_slot_no)
 			k->client.closing = true;
 		else
@@ -203,6 +206,16 @@ cmd_client_kill(RespClient *k, const RespRequest *r)
 	return resp_int(k, ask_to_leave(k, &v));
 }
 
+static bool
+unblock(const RespCard *c, RespBlocked how)
+{
+	bool done = resp_roster_unblock(c, how);
+
+	if (done)
+		audit("client unblock", slice_str(c->address), ST_OK);
+	return done;
+}
+
 static Status
 cmd_client_unblock(RespClient *k, const RespRequest *r)
 {
@@ -220,7 +233,7 @@ cmd_client_unblock(RespClient *k, const RespRequest *r)
 		return resp_refuse(k, ST_NOT_INTEGER);
 	for (int i = 0; i < procslot_high_water(); i++)
 		if (resp_roster_read(i, &c) && c.id == (uint64_t) id)
-			return resp_int(k, resp_roster_unblock(&c, error ? UNBLOCKED_ERROR : UNBLOCKED_TIMEOUT));
+			return resp_int(k, unblock(&c, error ? UNBLOCKED_ERROR : UNBLOCKED_TIMEOUT));
 	return resp_int(k, 0);
 }
 

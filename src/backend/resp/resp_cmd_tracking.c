@@ -28,7 +28,7 @@ mistake(const char *text)
 }
 
 static Status
-take_redirect(const RespClient *k, Slice arg, TrackingOptions *o)
+take_redirect(RespClient *k, Slice arg, TrackingOptions *o)
 {
 	RespCard card;
 	int64_t id;
@@ -38,10 +38,11 @@ take_redirect(const RespClient *k, Slice arg, TrackingOptions *o)
 	if (!integer_parse(arg, &id))
 		return mistake("value is not an integer or out of range");
 	resp_roster_enter(k);
+	op_end_read(&k->client);
 	for (int slot = 0; slot < procslot_high_water(); slot++) {
 		if (!resp_roster_read(slot, &card) || card.id != (uint64_t) id)
 			continue;
-		if (strcmp(card.user, resp_user()) != 0)
+		if (!users_is_mine(card.user, card.credential))
 			return status_fail(ST_DENIED,
 							   "invalidations can be redirected only to a client of the same user");
 		/* A client of RESP2 gets nothing before it subscribes, as in Redis. */
@@ -65,7 +66,7 @@ take_prefix(Slice arg, Wish *w)
 }
 
 static Status
-take_options(const RespClient *k, const RespRequest *r, Wish *w)
+take_options(RespClient *k, const RespRequest *r, Wish *w)
 {
 	for (int i = 3; i < r->n; i++) {
 		Slice word = r->arg[i];

@@ -108,6 +108,7 @@ resp_roster_enter(const RespClient *k)
 	c->listens = k->client.subscribed;
 	memset(c->user, 0, sizeof c->user);
 	memcpy(c->user, resp_user(), strlen(resp_user()));
+	c->credential = identity()->credential;
 	memset(c->name, 0, sizeof c->name);
 	if (n > 0)
 		memcpy(c->name, k->name.data, n);

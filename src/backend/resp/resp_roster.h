@@ -21,6 +21,7 @@ typedef struct RespCard {
 	bool blocked;                 /* it waits in a blocking command */
 	char address[64], name[64];   /* a longer name is cut */
 	char user[USER_NAME_MAX + 1]; /* "default": nobody has logged in */
+	Credential credential;        /* for users_is_mine() */
 } RespCard;
 
 /* The user of the client that is served, as Redis calls it: "default" if nobody has logged in. */

@@ -88,8 +88,9 @@ resp_script_kill(RespClient *k, RespRunning what)
 
 	if (!replstate_may_lead())
 		return resp_refuse(k, replstate_not_leader());
+	op_end_read(&k->client);
 	for (int i = 0; i < procslot_high_water(); i++)
-		if (resp_roster_read(i, &card) && (of_all || strcmp(card.user, resp_user()) == 0))
+		if (resp_roster_read(i, &card) && (of_all || users_is_mine(card.user, card.credential)))
 			killed |= resp_roster_kill_run(&card, what);
 	return killed ? resp_ok(k) : resp_error(k, "NOTBUSY No scripts in execution right now.");
 }

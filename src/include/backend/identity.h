@@ -18,6 +18,8 @@
 #define USER_NAME_MAX SCRAM_USER_MAX
 /* Who knows the data directory's key: an administrator. No user of that name can be made. */
 #define USER_HOUSE "#local"
+/* With tls = certificate, each holder of one is an administrator. Its name is this and the common name. */
+#define USER_HOLDER_PREFIX "cn="
 
 /* How a client has proved who it is. Nodes send these numbers: never renumber. */
 typedef enum LoginKind {
@@ -78,6 +80,12 @@ void identity_forget(void);
 bool users_in_use(void);
 /* Must who is there log in before anything else? By the cluster's mode, and from where it came. At once. */
 bool users_ask_login(const Identity *who);
+
+/*
+ * Does a connection that has logged in so belong to the user of identity()? A name is not enough: its user may have been
+ * deleted and added anew. So the credential has to be valid now. Without a login the name is "default".
+ */
+bool users_is_mine(const char *name, Credential credential);
 
 /* What checks a user's password. */
 typedef struct UserLogin {

@@ -44,7 +44,10 @@ KV_CHECK Status login_ticket(Slice ticket);
 void login_set_sleepless(bool sleepless);
 uint64_t login_delayed_until(void);
 void login_sleep_out_delay(void);
-/* By the certificate that the connection has shown, if there is a user of that name who may; else nothing happens. */
+/*
+ * By the certificate that the connection has shown, if there is a user of that name who may, or with tls = certificate.
+ * Otherwise nothing happens.
+ */
 void login_certificate(const Conn *c);
 /* ---- login_node.c */
 /* What a connection has to know of a node that proves itself; all zero at first. */

@@ -60,7 +60,7 @@ typedef enum ConfigSource {
 	X(INT, redis_port, 0, 0, 65535, "", RESTART, "Another TCP port on which clients speak the Redis protocol and nothing else; 0: none.") \
 	X(INT, etcd_port, 0, 0, 65535, "", RESTART, "Another TCP port on which clients speak etcd's API and nothing else; 0: none.") \
 	X(STRING, etcd_version, "3.6.5", 0, 31, "", RELOAD, "Version of etcd that this node reports to etcd's clients: three numbers with dots between them.") \
-	X(ENUM, tls, "off", 0, 0, "off,on,require", RELOAD, "Encrypted connections of clients: on accepts them on the same ports as plain ones, require accepts plain ones from this machine only.") \
+	X(ENUM, tls, "off", 0, 0, "off,on,require,certificate", RELOAD, "Encrypted connections of clients: on accepts them on the same ports as plain ones, require accepts plain ones from this machine only; with certificate, all holders of a certificate of tls_ca_file are administrators, and nobody else gets in.") \
 	X(STRING, tls_cert_file, "", 0, 255, "", RELOAD, "Certificate that clients see, followed by its chain, as PEM; relative to the data directory. A new file is loaded automatically.") \
 	X(STRING, tls_key_file, "", 0, 255, "", RELOAD, "Key of that certificate, which only kvd's user may read.") \
 	X(STRING, tls_ca_file, "", 0, 255, "", RELOAD, "Certificates of the CAs that sign those of users who log in by certificate, as PEM; empty: nobody does.") \
@@ -139,7 +139,7 @@ typedef enum ConfigSource {
 #define CONFIG_TEXT_MAX 2048 /* a value as text, with its NUL */
 
 /* Choices of the setting tls, in their order. */
-enum { TLS_OFF, TLS_ON, TLS_REQUIRE };
+enum { TLS_OFF, TLS_ON, TLS_REQUIRE, TLS_CERTIFICATE };
 
 /* Bits of the setting protocols, in the order of its choices. */
 #define PROTOCOLS_HTTP INT64_C(1)

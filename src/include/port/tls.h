@@ -100,6 +100,8 @@ const char *tls_protocol(const Conn *c);
  * name of less than `size` bytes.
  */
 bool tls_user(const Conn *c, char *out, size_t size);
+/* Has the other side shown a certificate? The handshake has verified it. */
+bool tls_has_certificate(const Conn *c);
 /*
  * 32 bytes that only the two ends of this connection know (tls-exporter, RFC 9266). False: it is not encrypted, or by
  * an older version of TLS.
