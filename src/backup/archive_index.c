@@ -7,6 +7,7 @@
 
 #include "backup/archive.h"
 #include "backup_internal.h"
+#include "ipc/logclock.h"
 #include "common/coding.h"
 #include "common/crc32c.h"
 
@@ -158,13 +159,13 @@ archive_reaches(const ArchiveIndex *x, Lsn at)
 }
 
 uint64_t
-archive_complete_until(const ArchiveIndex *x, const Backup *b, const LogPoint *end)
+archive_complete_until(const ArchiveIndex *x, const Backup *b, Lsn end, uint64_t end_ms)
 {
-	uint64_t until = end->time;
+	uint64_t until = end_ms;
 
-	if (end->at >= b->end && b->began_ms > until)
+	if (end >= b->end && b->began_ms > until)
 		until = b->began_ms;
-	if (x->synced != 0 && end->at >= x->synced && x->until_ms > until)
+	if (x->synced != 0 && end >= x->synced && x->until_ms > until)
 		until = x->until_ms;
 	return until;
 }
@@ -181,7 +182,7 @@ backup_first_moment(const Repo *r, const Backup *b, uint64_t *ms)
 	LogFile f;
 	Status st;
 
-	*ms = b->log_time;
+	*ms = logclock_shift(b->log_time, -b->clock_offset);
 	if (*ms != 0)
 		return ST_OK;
 	*ms = b->began_ms;
@@ -190,7 +191,7 @@ backup_first_moment(const Repo *r, const Backup *b, uint64_t *ms)
 	KV_TRY(log_file_read(path, &f));
 	st = log_file_next(&f, &record, &raw, NULL);
 	if (st == ST_OK)
-		*ms = record.header.log_time;
+		*ms = logclock_shift(record.header.log_time, -b->clock_offset);
 	log_file_end(&f);
 	return st == ST_NOT_FOUND ? ST_OK : st;
 }

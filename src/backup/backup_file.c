@@ -74,6 +74,8 @@ put_all(Buf *t, const Backup *b)
 					  b->version, id, b->control.format, b->control.wal_segment_size));
 	if (b->shard != 0)
 		KV_TRY(buf_printf(t, "shard\t%u\n", b->shard));
+	if (b->clock_offset != 0)
+		KV_TRY(buf_printf(t, "clock_offset\t%lld\n", (long long) b->clock_offset));
 #define PUT(name, field) KV_TRY(buf_printf(t, name "\t%llu\n", (unsigned long long) b->field));
 	NUMBERS(PUT)
 #undef PUT
@@ -189,6 +191,8 @@ take_line(Backup *b, size_t *room, const char *const field[FIELDS_MAX], int n)
 		return take_u32(value, &b->control.format);
 	if (strcmp(name, "shard") == 0)
 		return take_u32(value, &b->shard);
+	if (strcmp(name, "clock_offset") == 0)
+		return integer_parse(slice_str(value), &b->clock_offset);
 	if (strcmp(name, "segment") == 0)
 		return take_u32(value, &b->control.wal_segment_size);
 	if (strcmp(name, "kvd") == 0)

@@ -39,8 +39,8 @@ void log_head_encode(const uint8_t cluster_id[16], const LogPoint *from, uint8_t
 KV_CHECK Status archive_write_state(const Repo *r, const uint8_t cluster_id[16], Lsn end, uint64_t until_ms);
 /* How far the archive goes on without a gap from here. */
 Lsn archive_reaches(const ArchiveIndex *x, Lsn at);
-/* A log that is read from this backup up to `end` has everything that was written before the result. */
-uint64_t archive_complete_until(const ArchiveIndex *x, const Backup *b, const LogPoint *end);
+/* A log that is read from this backup up to `end`, at end_ms, has all that was written before the result. */
+uint64_t archive_complete_until(const ArchiveIndex *x, const Backup *b, Lsn end, uint64_t end_ms);
 
 /* The oldest moment that can be restored from this backup. */
 KV_CHECK Status backup_first_moment(const Repo *r, const Backup *b, uint64_t *ms);

@@ -296,15 +296,20 @@ get_file(Copy *c, uint64_t i)
 static Status
 open_snapshot(Copy *c)
 {
-	uint8_t ask[24] = { 0 };
+	uint8_t ask[25] = { [24] = 1 }; /* the last byte asks for the clock offset */
 	Backup *b = c->b;
 	Slice a;
+	Status st;
 
 	memcpy(ask, c->self.cluster_id, 16);
 	put_u64(ask + 16, FETCH_NO_NODE);
-	KV_TRY(fetch_client_call(&c->client, PROTO_SNAPSHOT_OPEN, slice_of(ask, sizeof ask), &a));
-	if (a.len != OPEN_ANSWER)
+	st = fetch_client_call(&c->client, PROTO_SNAPSHOT_OPEN, slice_of(ask, sizeof ask), &a);
+	if (st == ST_BAD_REQUEST) /* an older release has no offset */
+		st = fetch_client_call(&c->client, PROTO_SNAPSHOT_OPEN, slice_of(ask, sizeof ask - 1), &a);
+	KV_TRY(st);
+	if (a.len != OPEN_ANSWER && a.len != OPEN_ANSWER + sizeof b->clock_offset)
 		return status_fail(ST_CLOSED, "the node's answer has the wrong length");
+	b->clock_offset = a.len > OPEN_ANSWER ? (int64_t) get_u64(a.data + OPEN_ANSWER) : 0;
 	c->sum = (TransferSum){ get_u64(a.data),      get_u64(a.data + 8),  get_u64(a.data + 16),
 							get_u64(a.data + 24), get_u64(a.data + 32), get_u64(a.data + 40) };
 	memcpy(b->control.cluster_id, c->self.cluster_id, 16);

@@ -9,6 +9,7 @@
 
 #include "backup/archive.h"
 #include "backup_internal.h"
+#include "ipc/logclock.h"
 
 /* ---- all backups of a repository */
 
@@ -84,9 +85,8 @@ window_of(const Repo *r, const Backup *b, const ArchiveIndex *x, Lsn end, LogPoi
 		KV_TRY(last_point(r, b, x, end, known));
 	if (end != b->end && known->at > b->end)
 		last = *known;
-	*w = (RepoWindow){
-		.until_ms = archive_complete_until(x, b, &last), .from = b->flushed, .until = last.at, .backups = 1
-	};
+	*w = (RepoWindow){ .from = b->flushed, .until = last.at, .backups = 1 };
+	w->until_ms = archive_complete_until(x, b, last.at, logclock_shift(last.time, -b->clock_offset));
 	return backup_first_moment(r, b, &w->from_ms);
 }
 

@@ -8,6 +8,8 @@
 
 #include "backup/moment.h"
 #include "backup_internal.h"
+#include "ipc/logclock.h"
+#include "storage/clock_offset.h"
 
 #define WINDOWS_TOLD 3 /* the newest ones; a message has no room for more */
 
@@ -133,9 +135,8 @@ choose(Search *s, Backup *out)
 
 /* A batch is done as a whole, or not at all. */
 static bool
-is_wanted(const Wish *w, const LogPoint *before, const WalRecord *record)
+is_wanted(const Wish *w, uint64_t time, const WalRecord *record)
 {
-	uint64_t time = record->header.log_time > before->time ? record->header.log_time : before->time;
 	uint64_t last = record->header.lsn + (record->header.count > 0 ? record->header.count : 1);
 
 	return (w->time_ms == 0 || time <= w->time_ms) && (w->lsn == 0 || last <= w->lsn);
@@ -144,9 +145,12 @@ is_wanted(const Wish *w, const LogPoint *before, const WalRecord *record)
 typedef struct Walk {
 	const Search *search;
 	LogChain chain;
-	bool stopped; /* a record is there that is not wanted */
-	Buf passed;   /* uint64_t[]: when keys passed between shards, if no set shows that it does no harm */
-	bool moved;   /* false: the times are only those at which a shard was added */
+	int64_t clock_offset;
+	Lsn offset_from; /* the backup has the offset that was in force here */
+	uint64_t time;   /* the wall time that the chain has reached */
+	bool stopped;    /* a record is there that is not wanted */
+	Buf passed;      /* uint64_t[]: when keys passed between shards, if no set shows that it does no harm */
+	bool moved;      /* false: the times are only those at which a shard was added */
 } Walk;
 
 /*
@@ -168,7 +172,7 @@ is_harmless(const Walk *w, const WalRecord *record)
 		const SetMember *m = set_member(&set[i], cluster);
 
 		if (m != NULL && wanted >= set[i].since_ms / 1000 * 1000 && wanted <= set[i].until_ms &&
-			(record->end <= m->from) == (w->chain.now.time <= wanted))
+			(record->end <= m->from) == (w->time <= wanted))
 			return true;
 	}
 	return false;
@@ -181,12 +185,15 @@ step(Walk *w, WalRecord *record)
 	bool adds;
 
 	KV_TRY(log_chain_next(&w->chain, record, &raw));
+	if (record->end > w->offset_from)
+		clock_offset_of_record(record, &w->clock_offset);
+	w->time = logclock_shift(w->chain.now.time, -w->clock_offset);
 	/* A map that names a shard without backups would leave the restored shards waiting for it. */
 	adds = w->search->set != NULL && !w->search->wish.apart && passing_adds_shard(record, w->search->set);
 	if ((!adds && !passing_is(record)) || is_harmless(w, record))
 		return ST_OK;
 	w->moved = w->moved || !adds;
-	return buf_append(&w->passed, &w->chain.now.time, sizeof w->chain.now.time);
+	return buf_append(&w->passed, &w->time, sizeof w->time);
 }
 
 static Status
@@ -195,12 +202,17 @@ walk_to_end(Walk *walk, const Wish *w, Target *t)
 	bool only_this = w->backup != NULL && w->time_ms == 0 && w->lsn == 0;
 	WalRecord record;
 
+	walk->clock_offset = t->backup.clock_offset;
+	walk->offset_from = t->backup.end;
+	walk->time = t->end_ms = logclock_shift(walk->chain.now.time, -walk->clock_offset);
 	t->end = walk->chain.now;
 	while (!walk->stopped && (!only_this || t->end.at < t->backup.end)) {
 		KV_TRY(step(walk, &record));
-		walk->stopped = !is_wanted(w, &t->end, &record);
-		if (!walk->stopped)
+		walk->stopped = !is_wanted(w, walk->time, &record);
+		if (!walk->stopped) {
 			t->end = walk->chain.now;
+			t->end_ms = walk->time;
+		}
 	}
 	return ST_OK;
 }
@@ -209,12 +221,12 @@ walk_to_end(Walk *walk, const Wish *w, Target *t)
 static void
 look_behind(Walk *walk, const Wish *w, const Target *t)
 {
-	uint64_t end = w->time_ms > t->end.time ? w->time_ms : t->end.time;
+	uint64_t end = w->time_ms > t->end_ms ? w->time_ms : t->end_ms;
 	WalRecord record;
 
-	while (walk->chain.now.time <= end + PASSING_MS && step(walk, &record) == ST_OK)
+	while (walk->time <= end + PASSING_MS && step(walk, &record) == ST_OK)
 		if (passing_is(&record))
-			end = walk->chain.now.time + PASSING_MS + 1000; /* a good moment has to be found behind it */
+			end = walk->time + PASSING_MS + 1000; /* a good moment has to be found behind it */
 }
 
 static Status
@@ -270,7 +282,7 @@ search(Search *s, Target *t)
 		return ST_OK;
 	KV_TRY(archive_index(s->repo, &t->index));
 	st = walk(s->repo, &s->wish, t, &seen);
-	t->until_ms = archive_complete_until(&t->index, &t->backup, &t->end);
+	t->until_ms = archive_complete_until(&t->index, &t->backup, t->end.at, t->end_ms);
 	if (st == ST_OK && (seen.stopped || was_covered(&s->wish, t))) {
 		if (s->wish.time_ms != 0)
 			t->until_ms = s->wish.time_ms;

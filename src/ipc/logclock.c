@@ -9,6 +9,7 @@
  */
 #include "ipc/logclock.h"
 
+#include <inttypes.h>
 #include <stdatomic.h>
 #include <stdbool.h>
 #include <string.h>
@@ -23,9 +24,14 @@ typedef struct LogClock {
 		_Atomic uint64_t base_ns, mono_ns;
 		_Atomic int32_t rate;
 	} line[2];
+	_Atomic int64_t stored_offset; /* written by the holder of APPLY; all other fields by the consensus worker */
+	_Atomic int64_t own_offset;    /* in force while `leads` is set */
+	_Atomic bool leads;
+	_Atomic int64_t error_ms, cluster_less_mono_ms;
 } LogClock;
 
-static LogClock *shared;
+static LogClock unshared; /* of a program that runs no node */
+static LogClock *shared = &unshared;
 
 uint64_t
 logline_at(const LogLine *l, uint64_t mono_ns)
@@ -62,6 +68,17 @@ logline_tick(const LogLine *l, uint64_t wall_ms, uint64_t mono_ns)
 	if (n.mono_ns < l->mono_ns)
 		n.mono_ns = l->mono_ns; /* another core's clock: keep the line from falling */
 	return n;
+}
+
+int64_t
+logline_term_offset(uint64_t last_ms, uint64_t earliest_ms, uint64_t latest_ms, int64_t offset)
+{
+	int64_t step = (int64_t) (earliest_ms - last_ms), ahead = (int64_t) (last_ms - latest_ms);
+
+	/* The log fits the clocks better without the offset: they were wrong when it was set, and are right again. */
+	if (ahead <= LOGCLOCK_SLEW_MAX_MS && imaxabs(step) < imaxabs(step + offset))
+		return 0;
+	return ahead - offset > LOGCLOCK_SLEW_MAX_MS ? ahead : offset;
 }
 
 size_t
@@ -119,20 +136,99 @@ logclock_now(void)
 }
 
 void
-logclock_begin_term(uint64_t last_ms, uint64_t wall_ms)
+logclock_begin_term(uint64_t last_ms, uint64_t aim_ms)
 {
-	LogLine l = logline_term(last_ms, wall_ms, clock_mono_ns());
+	LogLine l = logline_term(last_ms, aim_ms, clock_mono_ns());
 
 	publish(&l);
 }
 
 void
-logclock_tick(void)
+logclock_tick(uint64_t aim_ms)
 {
 	LogLine l;
 
 	if (!current(&l))
 		return;
-	l = logline_tick(&l, clock_wall_ms(), clock_mono_ns());
+	l = logline_tick(&l, aim_ms, clock_mono_ns());
 	publish(&l);
+}
+
+/* ---- wall time */
+
+int64_t
+logclock_offset(void)
+{
+	return atomic_load(atomic_load(&shared->leads) ? &shared->own_offset : &shared->stored_offset);
+}
+
+uint64_t
+logclock_shift(uint64_t ms, int64_t by_ms)
+{
+	int64_t sum;
+
+	if (ms == 0 || by_ms == 0)
+		return ms;
+	if (ms > INT64_MAX || __builtin_add_overflow((int64_t) ms, by_ms, &sum))
+		return INT64_MAX;
+	return sum > 0 ? (uint64_t) sum : 1;
+}
+
+uint64_t
+logclock_to_wall(uint64_t log_ms)
+{
+	return logclock_shift(log_ms, -logclock_offset());
+}
+
+uint64_t
+logclock_from_wall(uint64_t wall_ms)
+{
+	return logclock_shift(wall_ms, logclock_offset());
+}
+
+uint64_t
+logclock_cluster_ms(void)
+{
+	if (logclock_error() == 0)
+		return clock_wall_ms();
+	return clock_mono_ns() / NS_PER_MS + (uint64_t) atomic_load(&shared->cluster_less_mono_ms);
+}
+
+int64_t
+logclock_error(void)
+{
+	return atomic_load(&shared->error_ms);
+}
+
+void
+logclock_store_offset(int64_t offset)
+{
+	atomic_store(&shared->stored_offset, offset);
+}
+
+int64_t
+logclock_stored_offset(void)
+{
+	return atomic_load(&shared->stored_offset);
+}
+
+void
+logclock_lead(int64_t offset)
+{
+	atomic_store(&shared->own_offset, offset);
+	atomic_store(&shared->leads, true);
+}
+
+void
+logclock_follow(void)
+{
+	if (atomic_load(&shared->leads))
+		atomic_store(&shared->leads, false);
+}
+
+void
+logclock_set_error(int64_t error_ms, uint64_t cluster_ms)
+{
+	atomic_store(&shared->cluster_less_mono_ms, (int64_t) (cluster_ms - clock_mono_ns() / NS_PER_MS));
+	atomic_store(&shared->error_ms, error_ms);
 }

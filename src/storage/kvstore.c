@@ -13,6 +13,7 @@
 #include "ipc/procslot.h"
 #include "ipc/shheap.h"
 #include "kvstore_internal.h"
+#include "storage/clock_offset.h"
 #include "tail_index.h"
 #include "wait_shared.h"
 
@@ -118,6 +119,7 @@ kvstore_open(void)
 	atomic_store(&kvs->flushed_term, v->flushed_term);
 	KV_TRY(superversion_first(v));
 	KV_TRY(access_open());
+	KV_TRY(clock_offset_open());
 	KV_TRY(history_open());
 	KV_TRY(lease_open());
 	twin_open();

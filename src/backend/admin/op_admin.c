@@ -1,6 +1,7 @@
 /*
  * op_admin.c - figures of this node, and its tables written out on command.
  */
+#include <inttypes.h>
 #include <stdio.h>
 
 #include "backend/users.h"
@@ -8,6 +9,7 @@
 #include "backend/watchers.h"
 #include "common/config.h"
 #include "ipc/latency.h"
+#include "ipc/logclock.h"
 #include "ipc/nodestate.h"
 #include "ipc/procslot.h"
 #include "port/clock.h"
@@ -27,6 +29,8 @@ emit_node(StatsEmit emit, void *arg)
 	const NodeState *n = nodestate();
 
 	KV_TRY(emit(arg, "auth.mode", users_mode()));
+	KV_TRY(emit(arg, "clock.error_ms", (uint64_t) imaxabs(logclock_error())));
+	KV_TRY(emit(arg, "clock.offset_ms", (uint64_t) imaxabs(logclock_offset())));
 	KV_TRY(emit(arg, "node.gate_open", atomic_load(&n->gate_open)));
 	KV_TRY(emit(arg, "node.port", n->port));
 	KV_TRY(emit(arg, "node.restarts", n->restarts));

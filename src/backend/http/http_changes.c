@@ -7,6 +7,7 @@
 
 #include "common/json.h"
 #include "http_watch.h"
+#include "ipc/logclock.h"
 
 static Status
 put_text(Buf *out, const char *text)
@@ -33,7 +34,7 @@ put_entry(const ChangeWriter *w, const Entry *e)
 	else if (!w->keys_only)
 		KV_TRY(put_member(w->out, "value", e->value));
 	if (e->expire_ms != 0)
-		KV_TRY(buf_printf(w->out, ",\"expires_ms\":%" PRIu64, e->expire_ms));
+		KV_TRY(buf_printf(w->out, ",\"expires_ms\":%" PRIu64, logclock_to_wall(e->expire_ms)));
 	return entry_lease(e) != 0 ? buf_printf(w->out, ",\"lease\":\"%016" PRIx64 "\"", entry_lease(e)) : ST_OK;
 }
 
@@ -43,7 +44,7 @@ put_removal(Buf *out, const Event *e)
 {
 	KV_TRY(buf_printf(out, "\"version\":\"%" PRIu64 "\"", e->entry.version));
 	if (e->kind == EVENT_EXPIRE)
-		return buf_printf(out, ",\"expires_ms\":%" PRIu64, e->entry.expire_ms);
+		return buf_printf(out, ",\"expires_ms\":%" PRIu64, logclock_to_wall(e->entry.expire_ms));
 	return e->kind == EVENT_DELETE && e->reason == REASON_LEASE_ENDED ? put_text(out, ",\"reason\":\"lease\"")
 																	  : ST_OK;
 }
@@ -108,7 +109,7 @@ http_put_event(void *writer, const Event *e)
 		KV_TRY(close_message(w, w->revision + 1, false));
 	w->unfinished = true;
 	w->revision = e->revision;
-	w->time = e->time;
+	w->time = logclock_to_wall(e->time);
 	if (!w->open)
 		KV_TRY(open_message(w));
 	KV_TRY(put_event(w, e));

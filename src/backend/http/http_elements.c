@@ -7,6 +7,7 @@
 #include "common/integer.h"
 #include "common/proto.h"
 #include "http_options.h"
+#include "ipc/logclock.h"
 
 #define PATH_BEFORE_KEY "/v1/elements/"
 #define PAGE_ITEMS 1000 /* unless `limit` says otherwise */
@@ -91,7 +92,7 @@ list(HttpClient *k, const HttpElements *q)
 	KV_TRY(buf_printf(&k->body, "],\"collection\":\"%s\",\"count\":%" PRIu64 ",\"version\":\"%" PRIu64 "\"",
 					  type_name(page.summary.type), page.summary.count, page.version));
 	if (page.expire_ms != 0)
-		KV_TRY(buf_printf(&k->body, ",\"expires_ms\":%" PRIu64, page.expire_ms));
+		KV_TRY(buf_printf(&k->body, ",\"expires_ms\":%" PRIu64, logclock_to_wall(page.expire_ms)));
 	if (page.next != 0)
 		KV_TRY(buf_printf(&k->body, ",\"next\":\"%" PRIu64 ".%" PRIu64 ".%" PRIu64 "\"", page.next,
 						  op_snapshot(&k->client), page.version));

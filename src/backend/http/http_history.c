@@ -9,7 +9,7 @@
 #include "common/moment.h"
 #include "common/proto.h"
 #include "http_scan.h"
-#include "port/clock.h"
+#include "ipc/logclock.h"
 
 #define PATH_BEFORE_KEY "/v1/history/"
 #define PAGE_EVENTS 100 /* unless `limit` says otherwise */
@@ -26,7 +26,7 @@ http_take_at(void *q, Slice value)
 	if (st == ST_OK && strlen((const char *) text.data) + 1 != text.len)
 		st = status_fail(ST_USAGE, "it has a byte 0");
 	if (st == ST_OK)
-		st = moment_or_version((const char *) text.data, clock_wall_ms(), &o->at, &o->at_time);
+		st = moment_or_version((const char *) text.data, logclock_cluster_ms(), &o->at, &o->at_time);
 	buf_free(&text);
 	return st == ST_USAGE ? status_prefix(ST_BAD_REQUEST, "at") : st;
 }
@@ -95,7 +95,8 @@ put_value(Buf *out, const Entry *e, const HttpHistory *q)
 		KV_TRY(buf_append(out, ",", 1));
 		KV_TRY(json_put_bytes(out, "value", e->value));
 	}
-	return e->expire_ms != 0 ? buf_printf(out, ",\"expires_ms\":%" PRIu64, e->expire_ms) : ST_OK;
+	return e->expire_ms != 0 ? buf_printf(out, ",\"expires_ms\":%" PRIu64, logclock_to_wall(e->expire_ms))
+							 : ST_OK;
 }
 
 static Status
@@ -108,7 +109,7 @@ put_event(Buf *out, const KeyEvent *event, void *arg)
 	KV_TRY(buf_printf(out, "{\"event\":\"%s\",\"version\":\"%" PRIu64 "\"", names[event->kind],
 					  event->entry.version));
 	if (event->time != 0)
-		KV_TRY(buf_printf(out, ",\"time_ms\":%" PRIu64, event->time));
+		KV_TRY(buf_printf(out, ",\"time_ms\":%" PRIu64, logclock_to_wall(event->time)));
 	if (event->kind == KEY_PUT)
 		KV_TRY(put_value(out, &event->entry, arg));
 	return buf_append(out, "}\n", 2);

@@ -13,6 +13,7 @@
 #include "common/proto.h"
 #include "http_scan.h"
 #include "ipc/childsig.h"
+#include "ipc/logclock.h"
 
 #define FIELDS                                                                                               \
 	"Content-Type: application/x-ndjson\r\nCache-Control: no-store\r\nX-Content-Type-Options: nosniff\r\n"
@@ -59,7 +60,8 @@ http_scan_put_entry(Buf *out, const Entry *e, Slice key, const HttpScan *q)
 		KV_TRY(json_put_bytes(out, "value", e->value));
 	}
 	if (e->expire_ms != 0)
-		n += snprintf(tail + n, sizeof tail - (size_t) n, ",\"expires_ms\":%" PRIu64, e->expire_ms);
+		n += snprintf(tail + n, sizeof tail - (size_t) n, ",\"expires_ms\":%" PRIu64,
+					  logclock_to_wall(e->expire_ms));
 	KV_TRY(buf_append(out, tail, (size_t) n));
 	return buf_append(out, "}\n", 2);
 }

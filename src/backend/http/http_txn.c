@@ -10,6 +10,7 @@
 #include "common/proto.h"
 #include "http_scan.h"
 #include "http_txn.h"
+#include "ipc/logclock.h"
 #include "port/clock.h"
 
 /* A result: its JSON goes on to `end` in the client's body, without the closing bracket. */
@@ -43,7 +44,7 @@ put_value(Txn *t, Run *r, const HttpStep *step, Result *result)
 	KV_TRY(buf_append(out, ",", 1));
 	KV_TRY(json_put_bytes(out, "value", e.value));
 	if (e.expire_ms != 0)
-		KV_TRY(buf_printf(out, ",\"expires_ms\":%llu", (unsigned long long) e.expire_ms));
+		KV_TRY(buf_printf(out, ",\"expires_ms\":%llu", (unsigned long long) logclock_to_wall(e.expire_ms)));
 	result->written = e.version == 0;
 	return result->written ? ST_OK : buf_printf(out, ",\"version\":\"%llu\"", (unsigned long long) e.version);
 }

@@ -6,6 +6,7 @@
 #include "backend/txn.h"
 #include "common/json.h"
 #include "http_txn.h"
+#include "ipc/logclock.h"
 #include "port/clock.h"
 
 typedef struct Listing {
@@ -26,7 +27,7 @@ put_entry(Buf *out, const Entry *e, bool keys_only)
 		KV_TRY(json_put_bytes(out, "value", e->value));
 	}
 	if (e->expire_ms != 0)
-		KV_TRY(buf_printf(out, ",\"expires_ms\":%llu", (unsigned long long) e->expire_ms));
+		KV_TRY(buf_printf(out, ",\"expires_ms\":%llu", (unsigned long long) logclock_to_wall(e->expire_ms)));
 	if (e->version != 0) /* what the transaction has written has none yet */
 		KV_TRY(buf_printf(out, ",\"version\":\"%llu\"", (unsigned long long) e->version));
 	KV_TRY(http_txn_check_size(out));

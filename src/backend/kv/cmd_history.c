@@ -3,6 +3,7 @@
  */
 #include "backend/elements.h"
 #include "backend/history.h"
+#include "ipc/logclock.h"
 #include "kv_client.h"
 
 #define COMPACT_SIZE 16 /* zero, deadline, revision */
@@ -18,8 +19,8 @@ put_event(Buf *out, const KeyEvent *event, void *arg)
 	item[1] = (uint8_t) summary.type;
 	put_u32(item + 4, event->entry.typed ? summary_count32(&summary) : (uint32_t) event->entry.value.len);
 	put_u64(item + 8, event->entry.version);
-	put_u64(item + 16, event->time);
-	put_u64(item + 24, event->entry.expire_ms);
+	put_u64(item + 16, logclock_to_wall(event->time));
+	put_u64(item + 24, logclock_to_wall(event->entry.expire_ms));
 	KV_TRY(buf_append(out, item, sizeof item));
 	return page->values && !event->entry.typed ? buf_append_slice(out, event->entry.value) : ST_OK;
 }

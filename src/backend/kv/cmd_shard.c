@@ -7,6 +7,7 @@
  */
 #include "backend/shards.h"
 #include "cmd_cluster_data.h"
+#include "ipc/logclock.h"
 #include "ipc/procslot.h"
 #include "kv_client.h"
 #include "replication/mapper.h"
@@ -92,9 +93,12 @@ change(const Client *c, const Request *r, uint32_t generation, MoveStep *s, uint
 	return kvstore_shard_step(generation, s, timeout_ms, position);
 }
 
+/* The clock offset follows what every release answers. */
+#define STEP_ANSWER (PROTO_SHARD_STEP_ANSWER + sizeof(int64_t))
+
 /* How the range at the step's start is, at one moment after the step. */
 static Status
-look(const MoveStep *s, uint8_t answer[PROTO_SHARD_STEP_ANSWER])
+look(const MoveStep *s, uint8_t answer[STEP_ANSWER])
 {
 	const OwnedRange *range;
 	const Ownership *o;
@@ -119,13 +123,14 @@ look(const MoveStep *s, uint8_t answer[PROTO_SHARD_STEP_ANSWER])
 	put_u64(answer + 40, range->attempt);
 	put_u64(answer + 48, range->freeze);
 	put_u64(answer + 56, range->keep);
+	put_u64(answer + PROTO_SHARD_STEP_ANSWER, (uint64_t) logclock_offset());
 	return ST_OK;
 }
 
 Status
 cmd_shard_step(Client *c, const Request *r)
 {
-	uint8_t answer[PROTO_SHARD_STEP_ANSWER] = { 0 };
+	uint8_t answer[STEP_ANSWER] = { 0 };
 	uint32_t generation = wal_generation();
 	uint64_t position = 0, fence = 0;
 	MoveStep s = { 0 };

@@ -6,6 +6,7 @@
  */
 #include "backend/audit.h"
 #include "cmd_cluster_data.h"
+#include "ipc/logclock.h"
 #include "ipc/procslot.h"
 #include "replication/snapshot.h"
 #include "storage/level.h"
@@ -76,7 +77,8 @@ Status
 cmd_snapshot_open(Client *c, const Request *r)
 {
 	Reader reader = reader_of(r->payload, r->header.length);
-	uint8_t p[ANSWER_SIZE + ANSWER_MORE];
+	uint8_t p[ANSWER_SIZE + ANSWER_MORE + sizeof(int64_t)];
+	bool with_offset = r->header.length == MEMBER_ID_SIZE + 1 && r->payload[MEMBER_ID_SIZE] == 1;
 	const Control *control = kvstore_control();
 	uint32_t level = kvstore_level();
 	TransferSum sum;
@@ -84,7 +86,7 @@ cmd_snapshot_open(Client *c, const Request *r)
 	bool node;
 	Status st = check_member(c, &reader, &node);
 
-	if (st == ST_OK && reader_left(&reader) != 0)
+	if (st == ST_OK && reader_left(&reader) != 0 && !with_offset)
 		st = status_fail(ST_BAD_REQUEST, "SNAPSHOT_OPEN has %d bytes", MEMBER_ID_SIZE);
 	if (st == ST_OK)
 		st = snapshot_open(node, &sum);
@@ -101,8 +103,9 @@ cmd_snapshot_open(Client *c, const Request *r)
 	put_u64(p + 48, control->crc_seed);
 	put_u32(p + 56, control->wal_segment_size);
 	put_u32(p + 60, level > control->format ? level : control->format);
+	put_u64(p + 64, (uint64_t) logclock_offset());
 	KV_TRY(answer_begin(c, &at));
-	KV_TRY(buf_append(&c->out, p, node ? ANSWER_SIZE : sizeof p));
+	KV_TRY(buf_append(&c->out, p, node ? ANSWER_SIZE : with_offset ? sizeof p : ANSWER_SIZE + ANSWER_MORE));
 	answer_end(c, r, at);
 	return ST_OK;
 }

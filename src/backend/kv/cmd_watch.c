@@ -6,6 +6,7 @@
  */
 #include "backend/elements.h"
 #include "backend/sleep.h"
+#include "ipc/logclock.h"
 #include "kv_client.h"
 #include "port/clock.h"
 #include "watch_request.h"
@@ -46,7 +47,7 @@ end_frame(Answer *a, const FeedPage *page, bool last)
 	uint8_t *head = out->data + a->frame + PROTO_HEADER_SIZE;
 
 	put_u64(head, page->cursor);
-	put_u64(head + 8, page->time);
+	put_u64(head + 8, logclock_to_wall(page->time));
 	put_u32(head + 16, replstate_lag_ms());
 	head[20] =
 		(uint8_t) ((page->fragment ? PROTO_PAGE_FRAGMENT : 0) | (page->initial ? PROTO_PAGE_INITIAL : 0) |
@@ -82,7 +83,7 @@ begin_change(Answer *a, const Event *e)
 	uint8_t head[PROTO_WATCH_CHANGE] = { 0 };
 
 	put_u64(head, e->revision);
-	put_u64(head + 8, e->time);
+	put_u64(head + 8, logclock_to_wall(e->time));
 	a->change = a->client->out.len;
 	a->changes++;
 	return buf_append(&a->client->out, head, sizeof head);
@@ -116,7 +117,7 @@ put_item(Answer *a, const Event *e, bool previous)
 	put_u32(head + 8, (uint32_t) value.len);
 	put_u32(head + 12, summary_count32(&summary));
 	put_u64(head + 16, entry->version);
-	put_u64(head + 24, entry->expire_ms);
+	put_u64(head + 24, logclock_to_wall(entry->expire_ms));
 	if (entry->has_attributes)
 		put_attributes(head + PROTO_WATCH_ITEM, entry);
 	KV_TRY(buf_append(out, head, head_bytes));

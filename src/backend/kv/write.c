@@ -2,6 +2,7 @@
  * write.c - PUT, DELETE, INCR, BATCH: into the run of writes, and the answers when it is committed.
  */
 #include "common/config.h"
+#include "ipc/logclock.h"
 #include "kv_client.h"
 
 /* What a request of a run is known by: its id, and above it the command. */
@@ -101,6 +102,8 @@ decode_op(Reader *r, OpKind want, Op *op)
 	op->ttl_ms = (op->flags & OP_TTL) ? read_u64(r) : 0;
 	if (op->ttl_ms > PROTO_TTL_MAX || ((op->flags & (OP_TTL | OP_AT)) == OP_TTL && op->ttl_ms == 0))
 		return status_fail(ST_BAD_REQUEST, "a TTL must be 1 to 2^53 ms");
+	if ((op->flags & OP_AT) != 0)
+		op->ttl_ms = logclock_from_wall(op->ttl_ms);
 	if ((op->flags & OP_ATTRIBUTES) != 0) {
 		op_set_lease(op, read_u64(r));
 		if (op->lease == 0)

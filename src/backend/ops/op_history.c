@@ -74,20 +74,21 @@ static Status
 begin_at(Snapshot *s, const ReadOptions *o)
 {
 	Lsn cursor = o->at_time ? HISTORY_FROM_FLOOR : shard_position(o->at);
+	uint64_t time = logclock_from_wall(o->at);
 	HistoryPlace place;
 	Status st;
 
 	if (!o->at_time && cursor >= kvstore_applied())
 		return in_the_future(o->at);
 	KV_TRY(history_begin_read(s, &cursor));
-	st = o->at_time ? history_locate_time(s, o->at, &place) : history_locate(s, cursor + 1, &place);
+	st = o->at_time ? history_locate_time(s, time, &place) : history_locate(s, cursor + 1, &place);
 	if (st != ST_OK) {
 		history_end_read();
 		return st;
 	}
 	history_release_log();
 	s->at = place.cursor;
-	s->log_time = o->at_time ? o->at : place.time;
+	s->log_time = o->at_time ? time : place.time;
 	return ST_OK;
 }
 
@@ -98,7 +99,7 @@ past_begin_read(Client *c, const ReadOptions *o)
 
 	KV_TRY(history_require());
 	if (o->at_time)
-		KV_TRY(pass_time(o->at));
+		KV_TRY(pass_time(logclock_from_wall(o->at)));
 	st = begin_at(&c->snapshot, o);
 	refusal.status = st;
 	if (st != ST_OK) {

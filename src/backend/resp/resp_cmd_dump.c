@@ -2,6 +2,7 @@
  * resp_cmd_dump.c - whole values of any type: DUMP, RESTORE, and KVD FILL, by which kvctl sends one in pieces.
  */
 #include "common/integer.h"
+#include "ipc/logclock.h"
 #include "rdb/rdb.h"
 #include "resp_answer.h"
 #include "resp_collection.h"
@@ -109,7 +110,7 @@ parse_deadline(const RespClient *k, Slice arg, bool absolute, uint64_t *expire_m
 		return NOT_INTEGER;
 	if (ms < 0 || ms > INT64_MAX - from)
 		return "ERR Invalid TTL value, must be >= 0";
-	*expire_ms = ms == 0 ? 0 : (uint64_t) (ms + from);
+	*expire_ms = logclock_shift((uint64_t) ms, absolute ? logclock_offset() : from);
 	return NULL;
 }
 

@@ -1,6 +1,7 @@
 /*
  * resp_cmd_expire.c - deadlines of keys.
  */
+#include "ipc/logclock.h"
 #include "resp_answer.h"
 #include "resp_commands.h"
 #include "resp_options.h"
@@ -94,6 +95,8 @@ answer_deadline(RespClient *k, const RespRequest *r, bool from_now, bool seconds
 	if (st == ST_NOT_FOUND || e.expire_ms == 0)
 		return resp_int(k, st == ST_NOT_FOUND ? -2 : -1);
 	now = from_now ? resp_now(k) : 0;
+	if (!from_now)
+		e.expire_ms = logclock_to_wall(e.expire_ms);
 	ms = e.expire_ms > INT64_MAX ? INT64_MAX : (int64_t) e.expire_ms;
 	ms = ms > now ? ms - now : 0;
 	return resp_int(k, seconds ? ms / 1000 + (ms % 1000 >= 500) : ms);

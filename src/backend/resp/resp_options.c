@@ -6,6 +6,7 @@
 #include <stdlib.h>
 
 #include "common/integer.h"
+#include "ipc/logclock.h"
 #include "resp_options.h"
 #include "resp_word.h"
 
@@ -29,7 +30,7 @@ parse_time(Slice arg, int64_t *n)
 	return ST_OK;
 }
 
-/* Milliseconds since 1970. */
+/* *n becomes a log time. */
 static Status
 to_deadline(const char *command, RespTimeUnit unit, int64_t now_ms, int64_t *n)
 {
@@ -37,6 +38,8 @@ to_deadline(const char *command, RespTimeUnit unit, int64_t now_ms, int64_t *n)
 		return bad_time(command);
 	if (!unit.absolute && __builtin_add_overflow(*n, now_ms, n))
 		return bad_time(command);
+	if (unit.absolute && *n > 0)
+		*n = (int64_t) logclock_from_wall((uint64_t) *n);
 	return ST_OK;
 }
 

@@ -54,9 +54,9 @@ typedef struct RaftTiming {
 
 typedef enum RaftKind {
 	RAFT_PREVOTE = 1,      /* pos: end of my log, pos_term: its last term; term: the one I would take */
-	RAFT_PREVOTE_REPLY,    /* flags: GRANTED; term: the asked one if granted, else mine; clock_ms */
+	RAFT_PREVOTE_REPLY,    /* flags: GRANTED; term: the asked one if granted, else mine */
 	RAFT_VOTE,             /* as PREVOTE, term is mine now; flags: TRANSFER */
-	RAFT_VOTE_REPLY,       /* flags: GRANTED; clock_ms */
+	RAFT_VOTE_REPLY,       /* flags: GRANTED */
 	RAFT_APPEND,           /* pos, pos_term: a record of pos_term ends at pos (pos 0: nothing is claimed, only
 	                          contact and commit); then the bytes up to `end`; commit; stamp_us */
 	RAFT_APPEND_REPLY,     /* stamp_us as received; pos: acknowledged, durable and matched (flags RECOVERING: it
@@ -86,7 +86,7 @@ typedef struct RaftMsg {
 	uint64_t end;
 	uint64_t commit;
 	uint64_t stamp_us;     /* leader's clock when it sent; opaque to others, echoed */
-	uint64_t clock_ms;     /* wall clock of who votes; the host fills it in before sending (rule T2) */
+	uint64_t clock_ms;     /* the sender's wall clock; only the host writes and reads it (rule T2) */
 	uint32_t nterms;
 	RaftTerm terms[RAFT_TAIL_MAX];
 } RaftMsg;
@@ -213,8 +213,6 @@ typedef struct RaftPeer {
 	uint64_t round_end, round_us; /* learner: thesis 4.2.1 */
 	bool caught_up;
 	bool granted, answered; /* candidate: its vote */
-	uint64_t clock_ms;      /* its wall clock with the vote */
-	bool clock_known;
 } RaftPeer;
 
 typedef struct RaftVote {
@@ -297,11 +295,6 @@ void raft_sent(Raft *r, uint64_t id, uint64_t now_us, uint64_t to);
 uint64_t raft_lease_us(const Raft *r);
 /* What is applied from here on answers reads of this leadership (its TERM record's end); UINT64_MAX: no leader. */
 uint64_t raft_serve_from(const Raft *r);
-/*
- * Elected: the most that log time may step to: median of the voters' wall clocks, with the own one (rule T2).
- * own_ms if it is the only one.
- */
-uint64_t raft_clock_ms(const Raft *r, uint64_t own_ms);
 /* Smallest position a follower may still need, also one that is away (0: not heard of yet); `end` if none. */
 uint64_t raft_needed(const Raft *r);
 /* Term of the record that ends at pos / starts at pos; 0: none or not known. */

@@ -69,7 +69,7 @@ actions_begin_term(void)
 	Lsn start, end;
 	Status st;
 
-	logclock_begin_term(applied > last ? applied : last, raft_clock_ms(&cons.raft, clock_wall_ms()));
+	clocks_begin_term(applied > last ? applied : last);
 	gate_set_alone(membership_alone(&cons.current.members, cons.raft.self));
 	st = wal_begin_term(cons.raft.vote.term, logclock_now(), &start, &end);
 	cons.term_wanted = st != ST_OK;
@@ -194,7 +194,7 @@ publish_role(void)
 static void
 send_messages(const RaftOut *o)
 {
-	uint64_t wall = clock_wall_ms();
+	uint64_t wall = o->nmessages > 0 ? clocks_to_send() : 0;
 
 	for (int i = 0; i < o->nmessages; i++) {
 		RaftMsg m = o->message[i];

@@ -174,6 +174,7 @@ consensus_start(const Control *control)
 		KV_TRY(lead_alone());
 		raise_level_alone();
 		history_begin_turn();
+	clocks_log_offset();
 	}
 	atomic_store(&node->phase, NODE_RUNNING);
 	report_turn(now_us());
@@ -294,6 +295,8 @@ on_message(const PeerEvent *p)
 	RaftEvent e = { .kind = RAFT_EV_MESSAGE, .msg = &m };
 
 	report_heard(p->id);
+	if (m.kind < RAFT_HOST_KINDS)
+		clocks_hear(&m);
 	if (m.kind == WANTED_TIME_MSG)
 		wanted_time_message(&m);
 	else if (m.kind >= RAFT_HOST_KINDS)
@@ -339,6 +342,7 @@ send_ranges(void)
 
 		while (id != cons.raft.self && peers_ready(id) &&
 			   raft_next_send(&cons.raft, id, now_us(), &head, &to)) {
+			head.clock_ms = clocks_to_send();
 			sent = peers_send_range(&head, to);
 			if (sent == head.pos)
 				break;
@@ -393,7 +397,7 @@ every_while(uint64_t us)
 
 	if (us - clock_us >= LOGCLOCK_TICK_MS * 1000) {
 		clock_us = us;
-		logclock_tick();
+		clocks_tick();
 		watch_progress(us);
 		watch_space(us);
 		moves_turn(us);
@@ -415,6 +419,7 @@ consensus_turn(void)
 	peers_wait(deadline_ns < most ? deadline_ns : most);
 	cons.sent_after_ns = sent_after_ns(clock_mono_ns());
 	history_begin_turn();
+	clocks_log_offset();
 	look_at_log();
 	look_at_fetcher();
 	look_at_peers();

@@ -87,6 +87,19 @@ void gate_change_alone(bool alone);
 /* Alone again, once everything is committed that was inserted while others counted. */
 void gate_turn(void);
 
+/* ---- clocks.c: log time and the nodes' wall clocks */
+/* Note the clock in a message of Raft, and give the one for the own messages. */
+void clocks_hear(const RaftMsg *m);
+uint64_t clocks_to_send(void);
+/* Start the log clock of a new term. last_ms is the newest time in the log. */
+void clocks_begin_term(uint64_t last_ms);
+/* Every LOGCLOCK_TICK_MS: steer the log clock, and check the own wall clock. */
+void clocks_tick(void);
+/* Writes a text for people if that member's clock is known to be wrong. */
+void clocks_describe(uint64_t id, char *out, size_t size);
+/* Every iteration: the leader logs its clock offset if the log has another one. */
+void clocks_log_offset(void);
+
 /* ---- history_begin.c */
 /* Log the beginning of history, if that is due. Costs a few loads otherwise. */
 void history_begin_turn(void);

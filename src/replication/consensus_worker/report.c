@@ -82,6 +82,7 @@ show_peer(const Member *m, uint64_t us, ReplPeer *out)
 		out->sent = cons.end_told;
 		out->acked = cons.durable_told;
 		out->heard_ms = us / 1000;
+		clocks_describe(m->incarnation, out->trouble, sizeof out->trouble);
 		return;
 	}
 	if (peers_reached(m->incarnation, &at)) {
@@ -92,6 +93,8 @@ show_peer(const Member *m, uint64_t us, ReplPeer *out)
 	/* It became a member while the connection stood already; raft is told of that in the next turn. */
 	if (out->state == REPL_DOWN && out->trouble[0] == '\0')
 		out->state = REPL_PROBE;
+	if (out->trouble[0] == '\0')
+		clocks_describe(m->incarnation, out->trouble, sizeof out->trouble);
 	if (p == NULL)
 		return;
 	out->heard_ms = report_heard_us(m->incarnation) / 1000;

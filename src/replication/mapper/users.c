@@ -8,6 +8,7 @@
  * key, value.
  */
 #include "common/sha256.h"
+#include "ipc/logclock.h"
 #include "mapper_internal.h"
 #include "port/secret.h"
 #include "storage/lease.h"
@@ -25,7 +26,7 @@ put_entry(const Entry *e, Buf *out)
 
 	put_u32(head, (uint32_t) e->key.len);
 	put_u32(head + 4, (uint32_t) e->value.len);
-	put_u64(head + 8, e->expire_ms);
+	put_u64(head + 8, logclock_to_wall(e->expire_ms));
 	KV_TRY(buf_append(out, head, sizeof head));
 	KV_TRY(buf_append_slice(out, e->key));
 	return buf_append_slice(out, e->value);
@@ -169,7 +170,7 @@ change_user(Changes *c, const User *u, bool gone)
 		KV_TRY(lease_disown(c->generation, slice_of(u->key.data + 2, u->key.len - 2), c->timeout_ms));
 	if (!gone) {
 		op.value = u->value;
-		op.ttl_ms = u->expire_ms;
+		op.ttl_ms = logclock_from_wall(u->expire_ms);
 		op.flags = u->expire_ms != 0 ? OP_TTL | OP_AT : 0;
 	}
 	KV_TRY(op_encode(&c->body, &op));

@@ -40,7 +40,6 @@
 /* Freezes that came to nothing: the next one waits, so that clients do not wait all the time. */
 #define FREEZE_PAUSE_US 50000
 #define FREEZE_PAUSE_MAX_US 5000000
-#define TIME_DIFFERS_MS 1000
 
 static struct {
 	bool busy;
@@ -215,18 +214,18 @@ log_step(void)
 	return ST_OK;
 }
 
-/* The source is not frozen for a move that would make keys live on, or die too early. */
+/* A move must not make keys live on, or die too early. now: an agreement earlier in this move is not enough. */
 static bool
-times_agree(void)
+times_agree(bool now)
 {
 	MoveStep none = job.mover.step;
 	MoverView view;
 
-	if (source_time_differs() <= TIME_DIFFERS_MS)
+	if (source_time_agrees(now))
 		return true;
 	none.kind = STEP_KEEP; /* with position 0 it does nothing, but tells the time */
 	none.position = 0;
-	if (source_step(&none, &view) == ST_OK && source_time_differs() <= TIME_DIFFERS_MS)
+	if (source_step(&none, &view) == ST_OK && source_time_agrees(now))
 		return true;
 	complain(MOVE_CLOCKS, "");
 	return false;
@@ -240,7 +239,7 @@ ask_source(uint64_t *nap_us)
 	MoverTold told = { 0 };
 	Status st;
 
-	if (kind == STEP_FREEZE && !times_agree()) {
+	if (kind == STEP_FREEZE && !times_agree(true)) {
 		*nap_us = RETRY_MAX_US;
 		return ST_OK;
 	}
@@ -401,6 +400,10 @@ copy_page(uint64_t *nap_us)
 	bool more;
 	Status st;
 
+	if (!times_agree(false)) {
+		*nap_us = RETRY_MAX_US;
+		return ST_OK;
+	}
 	st = source_page(&ask, &page);
 	if (st != ST_OK)
 		return not_answered(st, nap_us);

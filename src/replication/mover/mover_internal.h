@@ -20,10 +20,10 @@ void source_ask_ahead(const CopyAsk *ask);
 uint64_t source_rest_us(void);
 void source_leave(void);
 /*
- * By how many ms its log time differs from this shard's, at least; as of the last step. The time that the answer was on
- * its way is in its favour.
+ * Was its wall time within a second of this shard's? now: at the last step; else at any step of this move. The time that
+ * the answer was on its way is in its favour.
  */
-uint64_t source_time_differs(void);
+bool source_time_agrees(bool now);
 /* How many clients its leader serves; as of the last step. */
 uint32_t source_clients(void);
 

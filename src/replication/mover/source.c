@@ -9,10 +9,12 @@
 #include "mover_internal.h"
 #include "replication/mapper.h"
 #include "replication/shard_link.h"
+#include "storage/op.h"
 
 #define STEP_HEAD 8 /* action, three times 0, u32 deadline */
 #define STEP_MS 5000
 #define ANSWER_MS 6000 /* more than the source waits itself; a node that does not say anything is left */
+#define TIME_DIFFERS_MS 1000
 
 static struct {
 	uint16_t shard;
@@ -22,6 +24,9 @@ static struct {
 	bool ahead; /* a page was asked for by `page`, and its answer is not read yet */
 	Buf page;
 	uint64_t differs_ms;
+	bool agreed;      /* the two shards' wall times have been equal during this move */
+	int64_t shift_ms; /* what turns a log time of the source into one of this shard */
+	Buf shifted;      /* the operations of a page after that */
 	uint32_t clients;
 } source = { .link = SHARD_LINK_CLOSED };
 
@@ -32,6 +37,7 @@ source_choose(uint16_t shard)
 		source_leave();
 	source.shard = shard;
 	source.differs_ms = 0;
+	source.agreed = false;
 	source.clients = 0;
 }
 
@@ -43,6 +49,7 @@ source_leave(void)
 	buf_free(&source.addresses);
 	buf_free(&source.request);
 	buf_free(&source.page);
+	buf_free(&source.shifted);
 }
 
 uint64_t
@@ -51,10 +58,10 @@ source_rest_us(void)
 	return fetch_client_rest_us(&source.link.client);
 }
 
-uint64_t
-source_time_differs(void)
+bool
+source_time_agrees(bool now)
 {
-	return source.differs_ms;
+	return now ? source.differs_ms <= TIME_DIFFERS_MS : source.agreed;
 }
 
 uint32_t
@@ -98,11 +105,20 @@ request(int command, Slice *answer)
 	return st;
 }
 
-/* The time there was asked for at `before` and known here at `after`, log times of this shard. */
+/*
+ * The time there was asked for at `before` and known here at `after`, log times of this shard. The difference of the
+ * two offsets counts only when it explains the difference of the log times: one shard may see a clock's step first.
+ */
 static void
-compare_times(uint64_t there, uint64_t before, uint64_t after)
+compare_times(uint64_t there, int64_t offset_there, uint64_t before, uint64_t after)
 {
+	int64_t shift = logclock_offset() - offset_there;
+
+	there = logclock_shift(there, shift);
 	source.differs_ms = there < before ? before - there : there > after ? there - after : 0;
+	if (source_time_agrees(true) || !source.agreed)
+		source.shift_ms = shift;
+	source.agreed |= source_time_agrees(true);
 }
 
 Status
@@ -110,6 +126,7 @@ source_step(const MoveStep *s, MoverView *view)
 {
 	uint8_t head[STEP_HEAD] = { PROTO_SHARD_MOVE };
 	uint64_t before = logclock_now();
+	int64_t offset = 0;
 	const uint8_t *p;
 	Slice answer;
 
@@ -129,7 +146,10 @@ source_step(const MoveStep *s, MoverView *view)
 						 .version = get_u64(p + 8),
 						 .time = get_u64(p + 16) };
 	source.clients = get_u32(p + 28);
-	compare_times(view->time, before, logclock_now());
+	if (answer.len >= PROTO_SHARD_STEP_ANSWER + sizeof offset)
+		offset = (int64_t) get_u64(p + PROTO_SHARD_STEP_ANSWER);
+	compare_times(view->time, offset, before, logclock_now());
+	view->time = logclock_shift(view->time, source.shift_ms);
 	return ST_OK;
 }
 
@@ -139,6 +159,27 @@ source_ask_ahead(const CopyAsk *ask)
 	buf_clear(&source.page);
 	source.ahead = fetch_client_is_open(&source.link.client) && copy_ask_encode(ask, &source.page) == ST_OK &&
 				   fetch_client_ask(&source.link.client, PROTO_SHARD_READ, slice_buf(&source.page)) == ST_OK;
+}
+
+/* The page gets the deadlines in this shard's log time (rule T4). */
+static Status
+decode_page(CopyPage *page, Slice answer)
+{
+	Reader r;
+	Op op;
+
+	KV_TRY(copy_page_decode(page, answer));
+	if (source.shift_ms == 0)
+		return ST_OK;
+	buf_clear(&source.shifted);
+	for (r = reader_of(page->ops.data, page->ops.len); reader_left(&r) > 0;) {
+		KV_TRY(op_decode(&r, &op));
+		if ((op.flags & OP_AT) != 0)
+			op.ttl_ms = logclock_shift(op.ttl_ms, source.shift_ms);
+		KV_TRY(op_encode(&source.shifted, &op));
+	}
+	page->ops = slice_buf(&source.shifted);
+	return ST_OK;
 }
 
 Status
@@ -151,8 +192,8 @@ source_page(const CopyAsk *ask, CopyPage *page)
 	if (source.ahead && slice_eq(slice_buf(&source.request), slice_buf(&source.page))) {
 		source.ahead = false;
 		if (fetch_client_answer(&source.link.client, &answer) == ST_OK)
-			return copy_page_decode(page, answer);
+			return decode_page(page, answer);
 	}
 	KV_TRY(request(PROTO_SHARD_READ, &answer));
-	return copy_page_decode(page, answer);
+	return decode_page(page, answer);
 }

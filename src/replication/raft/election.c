@@ -91,7 +91,6 @@ clear_votes(Raft *r)
 		if (!BUG(VOTES_KEPT) || r->role == RAFT_FOLLOWER)
 			r->peer[i].granted = false;
 		r->peer[i].answered = false;
-		r->peer[i].clock_known = false;
 	}
 }
 
@@ -176,8 +175,6 @@ note_voice(Raft *r, const RaftMsg *m)
 	}
 	p->answered = true;
 	p->granted = p->granted || (m->flags & RAFT_GRANTED);
-	p->clock_known = true;
-	p->clock_ms = m->clock_ms;
 	return true;
 }
 

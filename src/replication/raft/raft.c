@@ -309,27 +309,6 @@ raft_deadline_us(const Raft *r)
 	return due;
 }
 
-uint64_t
-raft_clock_ms(const Raft *r, uint64_t own_ms)
-{
-	uint64_t clock[RAFT_NODES_MAX];
-	int n = 0;
-
-	clock[n++] = own_ms;
-	for (int i = 0; i < r->npeers && n < RAFT_NODES_MAX; i++) {
-		uint64_t v = r->peer[i].clock_ms;
-		int k = n;
-
-		if (!r->peer[i].clock_known)
-			continue;
-		for (; k > 0 && clock[k - 1] > v; k--)
-			clock[k] = clock[k - 1];
-		clock[k] = v;
-		n++;
-	}
-	return clock[(n - 1) / 2]; /* of two in the middle the earlier: log time can still be slewed forward */
-}
-
 const char *
 raft_role_name(RaftRole role)
 {

@@ -168,7 +168,7 @@ choose_id(const RespStream *x, const Addition *a, StreamId *id)
 
 	if (!stream_id_next(&next))
 		return resp_mistake("The stream has exhausted the last possible ID, unable to add more items");
-	*id = a->id_kind == ID_AUTO ? (StreamId){ (uint64_t) resp_now(x->k), 0 } : a->id;
+	*id = a->id_kind == ID_AUTO ? (StreamId){ (uint64_t) resp_stream_now(x->k), 0 } : a->id;
 	if (a->id_kind == ID_AUTO ? id->ms <= last.ms
 							  : a->id_kind == ID_AUTO_SEQ && id->ms == last.ms && next.ms == last.ms)
 		*id = next;

@@ -235,7 +235,7 @@ run_claim(RespClient *k, const RespRequest *r, RespStreamRun run, Claim *c)
 {
 	Status st;
 
-	c->delivered_ms = resp_now(k);
+	c->delivered_ms = resp_stream_now(k);
 	c->deliveries = -1;
 	st = resp_stream_run(k, r, r->arg[1], run, c);
 	buf_free(&c->dropped);
@@ -257,7 +257,7 @@ take_claim_option(const RespClient *k, Slice name, Slice value, Claim *c, Stream
 	if (!resp_is_word(name, "idle"))
 		return ST_NOT_FOUND;
 	KV_TRY(resp_integer(value, "Invalid IDLE option argument for XCLAIM", &idle_ms));
-	c->delivered_ms = resp_now(k) - (idle_ms > 0 ? idle_ms : 0);
+	c->delivered_ms = resp_stream_now(k) - (idle_ms > 0 ? idle_ms : 0);
 	return ST_OK;
 }
 
@@ -280,8 +280,8 @@ parse_claim_options(const RespStream *x, int at, Claim *c, StreamId *last_id)
 			return status_fail(ST_BAD_REQUEST, "Unrecognized XCLAIM option '%.*s'", RESP_SHOWN(name));
 		KV_TRY(st);
 	}
-	if (c->delivered_ms < 0 || c->delivered_ms > resp_now(x->k))
-		c->delivered_ms = resp_now(x->k);
+	if (c->delivered_ms < 0 || c->delivered_ms > resp_stream_now(x->k))
+		c->delivered_ms = resp_stream_now(x->k);
 	return ST_OK;
 }
 

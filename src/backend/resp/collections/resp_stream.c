@@ -1,6 +1,7 @@
 /*
  * resp_stream.c - what the commands on streams share (resp_stream.h).
  */
+#include "ipc/logclock.h"
 #include "resp_stream.h"
 
 Status
@@ -110,15 +111,21 @@ resp_see_consumer(RespStream *x, const StreamGroup *g, Slice name, StreamConsume
 		*c = (StreamConsumer){ .name = name };
 	else if (st != ST_OK)
 		return st;
-	c->seen_ms = (uint64_t) resp_now(x->k);
+	c->seen_ms = (uint64_t) resp_stream_now(x->k);
 	KV_TRY(stream_consumer_put(&x->s, g, c));
 	return st == ST_NOT_FOUND ? resp_stream_save(x, CAUSE_XGROUP_CREATECONSUMER) : ST_OK;
 }
 
 int64_t
+resp_stream_now(const RespClient *k)
+{
+	return (int64_t) logclock_to_wall((uint64_t) resp_now(k));
+}
+
+int64_t
 resp_idle_ms(const RespClient *k, uint64_t since_ms)
 {
-	uint64_t now = (uint64_t) resp_now(k);
+	uint64_t now = (uint64_t) resp_stream_now(k);
 
 	return now > since_ms ? (int64_t) (now - since_ms) : 0;
 }

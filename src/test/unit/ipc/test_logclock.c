@@ -192,7 +192,7 @@ tick(Ticks *t)
 {
 	uint64_t begun = clock_mono_ns();
 
-	logclock_tick();
+	logclock_tick(clock_wall_ms());
 	if (clock_mono_ns() - begun >= STOPPED_NS)
 		atomic_fetch_add(&t->late, 1);
 	atomic_fetch_add(&t->done, 1);
@@ -244,7 +244,7 @@ all_processes_see_it(void **state)
 	logclock_shmem_init(shared_new(logclock_shmem_size()));
 	ticks = shared_new(sizeof *ticks);
 	assert_int_equal(logclock_now(), 0);
-	logclock_tick(); /* before a term: nothing to go on from */
+	logclock_tick(clock_wall_ms()); /* before a term: nothing to go on from */
 	assert_int_equal(logclock_now(), 0);
 	logclock_begin_term(wall_ms + 1000, clock_wall_ms());
 	a = logclock_now();

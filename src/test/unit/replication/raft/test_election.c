@@ -407,28 +407,6 @@ two_leaders_in_a_term_are_not_believed(void)
 	CHECK(leads(1));
 }
 
-static void
-the_median_of_the_clocks(void)
-{
-	RaftMsg m;
-
-	nodes(3, 0);
-	CHECK(raft_clock_ms(node(1), 5000) == 5000);
-	crash(2);
-	crash(3);
-	wait_blind(3 * ELECTION);
-	tick(1);
-	m = message(RAFT_PREVOTE_REPLY, 2, 1, 1);
-	m.flags = RAFT_GRANTED;
-	give(&m);
-	m = vote(2, 1, 1);
-	m.clock_ms = 9000;
-	give(&m);
-	CHECK(leads(1));
-	CHECK(raft_clock_ms(node(1), 5000) == 5000); /* of two the earlier */
-	CHECK(raft_clock_ms(node(1), 86400000) == 9000);
-}
-
 static const Story stories[] = {
 	{ "three elect a leader, who stays", three_elect_a_leader, { BUG_NONE } },
 	{ "only the first election comes early", only_the_first_election_comes_early, { BUG_NONE } },
@@ -461,7 +439,6 @@ static const Story stories[] = {
 	{ "a leader nobody answers steps down", a_leader_nobody_answers_steps_down, { BUG_NONE } },
 	{ "one that comes back disturbs nobody", one_that_comes_back_disturbs_nobody, { BUG_NONE } },
 	{ "two leaders in a term are not believed", two_leaders_in_a_term_are_not_believed, { BUG_NONE } },
-	{ "the median of the clocks", the_median_of_the_clocks, { BUG_NONE } },
 };
 
 int

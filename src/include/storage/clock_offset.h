@@ -1,0 +1,21 @@
+/*
+ * clock_offset.h - the system key that says how far log time is ahead of wall time (rule T4).
+ *
+ * An ordinary PUT writes it, so nodes of every release store it. Nothing that is applied depends on it.
+ */
+#ifndef STORAGE_CLOCK_OFFSET_H
+#define STORAGE_CLOCK_OFFSET_H
+
+#include "storage/entry.h"
+#include "storage/wal.h"
+
+/* The consensus worker of the leader logs a new offset. It fails as wal_insert() does. */
+KV_CHECK Status clock_offset_insert(uint32_t generation, int64_t offset_ms, Lsn *end);
+/* The holder of APPLY passes each entry of the system keyspace. */
+void clock_offset_apply(const Entry *e);
+/* The start takes the offset from the tables, once they are open. */
+KV_CHECK Status clock_offset_open(void);
+/* Sets *offset_ms if this record sets the offset. */
+void clock_offset_of_record(const WalRecord *record, int64_t *offset_ms);
+
+#endif
