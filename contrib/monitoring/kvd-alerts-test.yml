@@ -132,6 +132,21 @@ tests:
               summary: The certificate of db1 expires in 13d 22h 55m 0s
               description: Put a new one in its place (tls_cert_file, tls_key_file). Afterwards clients refuse to connect.
 
+  - name: a clock is wrong
+    interval: 1m
+    input_series:
+      - { series: 'kvd_clock_error_seconds{job="kvd", cluster="main", instance="db1"}', values: '3600x20' }
+      - { series: 'kvd_clock_error_seconds{job="kvd", cluster="main", instance="db2"}', values: '0x20' }
+    alert_rule_test:
+      - { alertname: KvdClockWrong, eval_time: 5m }
+      - alertname: KvdClockWrong
+        eval_time: 15m
+        exp_alerts:
+          - exp_labels: { severity: warning, job: kvd, cluster: main, instance: db1 }
+            exp_annotations:
+              summary: The clock of db1 is wrong by 1h 0m 0s
+              description: The cluster follows the other nodes' clocks. If most clocks are wrong, keys may expire early.
+
   - name: data is in danger
     interval: 1m
     input_series:

@@ -80,6 +80,14 @@ groups:
           summary: 'The certificate of {{ $labels.instance }} expires in {{ $value | humanizeDuration }}'
           description: Put a new one in its place (tls_cert_file, tls_key_file). Afterwards clients refuse to connect.
 
+      - alert: KvdClockWrong
+        expr: kvd_clock_error_seconds > 0
+        for: 10m
+        labels: { severity: warning }
+        annotations:
+          summary: 'The clock of {{ $labels.instance }} is wrong by {{ $value | humanizeDuration }}'
+          description: The cluster follows the other nodes' clocks. If most clocks are wrong, keys may expire early.
+
   - name: kvd-data
     rules:
       - alert: KvdReplicasDiffer

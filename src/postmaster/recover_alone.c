@@ -96,7 +96,7 @@ write_log(const WalRecovery *log, Vote *vote, const Membership *alone)
 	vote->flags = 0;
 	KV_TRY(votefile_write(vote));
 	wal_set_alone_limit(UINT64_MAX);
-	logclock_begin_term(log->last_time, 0); /* the next start steps: it knows the clock offset (rule T4) */
+	logclock_begin_term(log->last_time, 0); /* the next start steps: it knows the clock offset (rule T5) */
 	KV_TRY(wal_begin_term(vote->term, logclock_now(), &start, &end));
 	wal_open_gate();
 	st = membership_insert(alone, &start, &end);

@@ -1,7 +1,7 @@
 #!/usr/bin/perl
 #
 # wrong_clocks.t - log time follows the majority's clocks. A wrong clock is reported, and its damage ends when it is
-# corrected (rules T2 and T4).
+# corrected (rules T2 and T5).
 #
 # Times of day are compared with the test's clock before and after the request, so a busy machine changes nothing.
 #

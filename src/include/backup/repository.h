@@ -81,7 +81,7 @@ typedef struct Backup {
 	uint64_t term, log_time; /* of the record before it, and reached there */
 	Lsn end;                 /* LOG: from there up to here */
 	uint64_t end_term, end_time;
-	int64_t clock_offset; /* how far log time was ahead of wall time (rule T4) */
+	int64_t clock_offset; /* how far log time was ahead of wall time (rule T5) */
 	BackupFile *files;    /* all */
 	size_t nfiles;
 	uint64_t bytes; /* of them */

@@ -1,5 +1,5 @@
 /*
- * logclock.h - log time, the only clock the data knows (rules T2 and T4).
+ * logclock.h - log time, the only clock the data knows (rules T2 and T5).
  *
  * Log time is the cluster's wall time plus the *clock offset*, in milliseconds. Within a term it follows the monotonic
  * clock, and works off a small difference at up to a tenth of its speed. A larger difference changes the offset
@@ -56,7 +56,7 @@ uint64_t logclock_now(void);
 void logclock_begin_term(uint64_t last_ms, uint64_t aim_ms);
 void logclock_tick(uint64_t aim_ms);
 
-/* ---- wall time, for any process. Every time of day that a client gives or gets is converted (rule T4). */
+/* ---- wall time, for any process. Every time of day that a client gives or gets is converted (rule T5). */
 int64_t logclock_offset(void);
 /* Both keep 0, which means "no time". Any other result is from 1 to INT64_MAX. */
 uint64_t logclock_to_wall(uint64_t log_ms);

@@ -1,5 +1,5 @@
 /*
- * clock_offset.h - the system key that says how far log time is ahead of wall time (rule T4).
+ * clock_offset.h - the system key that says how far log time is ahead of wall time (rule T5).
  *
  * An ordinary PUT writes it, so nodes of every release store it. Nothing that is applied depends on it.
  */

@@ -1,5 +1,5 @@
 /*
- * clocks.c - log time follows the wall clocks of the majority, and a clock that differs is reported (rules T2 and T4).
+ * clocks.c - log time follows the wall clocks of the majority, and a clock that differs is reported (rules T2 and T5).
  *
  * Consensus worker only. Each message of Raft carries its sender's wall clock, and a leader's carries the cluster's
  * time instead. A reading is kept as its distance from the own monotonic clock, so it stays useful while its node is

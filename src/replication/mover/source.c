@@ -161,7 +161,7 @@ source_ask_ahead(const CopyAsk *ask)
 				   fetch_client_ask(&source.link.client, PROTO_SHARD_READ, slice_buf(&source.page)) == ST_OK;
 }
 
-/* The page gets the deadlines in this shard's log time (rule T4). */
+/* The page gets the deadlines in this shard's log time (rule T5). */
 static Status
 decode_page(CopyPage *page, Slice answer)
 {

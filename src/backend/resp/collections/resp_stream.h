@@ -46,7 +46,7 @@ typedef enum RespNoGroup { NO_KEY_OR_GROUP, NO_GROUP_FOR_KEY, NO_GROUP_TO_READ }
 KV_CHECK Status resp_find_group(RespStream *x, Slice name, RespNoGroup error, StreamGroup *g, bool *found);
 /* The consumer acts now. It is created if it is new, with that event. */
 KV_CHECK Status resp_see_consumer(RespStream *x, const StreamGroup *g, Slice name, StreamConsumer *c);
-/* Streams keep wall times, because ids show them and a move does not convert them (rule T4). */
+/* Streams keep wall times, because ids show them and a move does not convert them (rule T5). */
 int64_t resp_stream_now(const RespClient *k);
 /* For so many ms nothing has happened since this time. */
 int64_t resp_idle_ms(const RespClient *k, uint64_t since_ms);
