@@ -11,6 +11,7 @@
 
 #include <limits.h>
 #include <math.h>
+#include <time.h>
 
 #include "interpreter.h"
 
@@ -249,6 +250,22 @@ own_randomseed(lua_State *L)
 	return 0;
 }
 
+static int
+own_clock(lua_State *L)
+{
+	lua_pushnumber(L, (double) clock() / CLOCKS_PER_SEC);
+	return 1;
+}
+
+/* As in Valkey, `os` has nothing but the processor time. */
+static void
+open_os(lua_State *L)
+{
+	lua_createtable(L, 0, 1);
+	lua_pushcfunction(L, own_clock);
+	lua_setfield(L, -2, "clock");
+}
+
 /* ---- the tables */
 
 /* Of Lua's base library, scripts get only these. */
@@ -288,6 +305,7 @@ static const struct {
 } own_libraries[] = { { "bit", lib_bit_open },
 					  { "cjson", lib_json_open },
 					  { "cmsgpack", lib_msgpack_open },
+					  { "os", open_os },
 					  { "struct", lib_struct_open } };
 
 #define COUNT(array) (sizeof(array) / sizeof *(array))
@@ -382,6 +400,8 @@ push_globals(lua_State *L, Globals which, int common)
 	if (which == GLOBALS_OF_LOADING)
 		refuse_unknown_names(L);
 	make_proxy(L);
+	lua_pushvalue(L, -1);
+	lua_setfield(L, -3, "server"); /* Valkey's name */
 	lua_setfield(L, -2, "redis");
 	refuse_unknown_names(L);
 }
