@@ -23,6 +23,7 @@
 #include "common/elog.h"
 #include "common/process_local.h"
 #include "ipc/childsig.h"
+#include "ipc/cutoff.h"
 #include "ipc/delegate.h"
 #include "ipc/procslot.h"
 #include "port/child.h"
@@ -75,6 +76,20 @@ on_terminate(int signo)
 		conn_stop_reading(conn);
 	if (my_slot_no >= 0)
 		procslot_wake(my_slot_no);
+	errno = saved;
+}
+
+/* This process was stopped. Its socket may still hold requests of a client that has given them up (rule G8). */
+static void
+on_continue(int signo)
+{
+	int saved = errno;
+	Conn *conn = conn_for_signal;
+
+	if (conn != NULL && net_was_reset(conn->fd)) {
+		cutoff_now();
+		on_terminate(signo);
+	}
 	errno = saved;
 }
 
@@ -339,6 +354,7 @@ forget_client(Client *c)
 	write_run_free(&c->run);
 	op_held_free(c);
 	client_io_forget();
+	cutoff_forget();
 	wait_clear();
 	buf_free(&c->in);
 	buf_free(&c->out);
@@ -391,6 +407,7 @@ void
 backend_main(const Protocol *const *protocols, int client_fd, bool reserved)
 {
 	proc_signal(SIGTERM, on_terminate);
+	proc_signal(SIGCONT, on_continue);
 #ifndef KV_DEBUG /* the sanitizers have to see each block freed */
 	block_reuse_start();
 #endif

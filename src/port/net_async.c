@@ -131,6 +131,45 @@ net_connect_end(int fd)
 	return status_fail_errno(ST_CANNOT_CONNECT, "cannot connect");
 }
 
+static void
+set_probes(int fd, int idle_s, int interval_s)
+{
+	set_int(fd, SOL_SOCKET, SO_KEEPALIVE, 1);
+#if defined(TCP_KEEPIDLE) && defined(TCP_KEEPINTVL) && defined(TCP_KEEPCNT)
+	set_int(fd, IPPROTO_TCP, TCP_KEEPIDLE, idle_s);
+	set_int(fd, IPPROTO_TCP, TCP_KEEPINTVL, interval_s);
+	set_int(fd, IPPROTO_TCP, TCP_KEEPCNT, KEEPALIVE_PROBES);
+#else
+	(void) idle_s;
+	(void) interval_s;
+#endif
+}
+
+void
+net_set_keepalive(int fd, int idle_s)
+{
+	if (idle_s == 0)
+		set_int(fd, SOL_SOCKET, SO_KEEPALIVE, 0);
+	else
+		set_probes(fd, idle_s, (idle_s + KEEPALIVE_PROBES - 1) / KEEPALIVE_PROBES);
+}
+
+void
+net_reset_on_close(int fd)
+{
+	const struct linger at_once = { .l_onoff = 1, .l_linger = 0 };
+
+	(void) setsockopt(fd, SOL_SOCKET, SO_LINGER, &at_once, sizeof at_once); /* fails only if it is gone */
+}
+
+bool
+net_was_reset(int fd)
+{
+	struct pollfd p = { .fd = fd };
+
+	return poll(&p, 1, 0) > 0 && (p.revents & POLLERR) != 0;
+}
+
 void
 net_tune(int fd, int send_buffer, int stall_ms)
 {
@@ -138,11 +177,8 @@ net_tune(int fd, int send_buffer, int stall_ms)
 	set_int(fd, IPPROTO_TCP, TCP_NODELAY, 1);
 	if (send_buffer > 0)
 		set_int(fd, SOL_SOCKET, SO_SNDBUF, send_buffer);
-	set_int(fd, SOL_SOCKET, SO_KEEPALIVE, 1);
+	set_probes(fd, KEEPALIVE_IDLE_S, KEEPALIVE_INTERVAL_S);
 #ifdef __linux__
-	set_int(fd, IPPROTO_TCP, TCP_KEEPIDLE, KEEPALIVE_IDLE_S);
-	set_int(fd, IPPROTO_TCP, TCP_KEEPINTVL, KEEPALIVE_INTERVAL_S);
-	set_int(fd, IPPROTO_TCP, TCP_KEEPCNT, KEEPALIVE_PROBES);
 	if (stall_ms > 0)
 		set_int(fd, IPPROTO_TCP, TCP_USER_TIMEOUT, stall_ms);
 #else

@@ -5,6 +5,7 @@
  * A backend. The other end: port/node_proof.h, backend/route/relay_login.c.
  */
 #include "backend/login.h"
+#include "ipc/cutoff.h"
 #include "port/node_proof.h"
 #include "port/proc.h"
 #include "storage/kvstore.h"
@@ -116,6 +117,17 @@ speak(const NodeLogin *n, Slice rest)
 	return ST_OK;
 }
 
+/* Step 4: when it gives up the requests that follow. It needs no proof, since it only limits this connection. */
+static Status
+set_cutoff(Slice rest, Buf *out)
+{
+	uint8_t clock[sizeof(uint64_t)];
+
+	put_u64(clock, cutoff_clock_ms());
+	cutoff_set(rest.len > 0 ? get_u64(rest.data) : 0);
+	return buf_append(out, clock, sizeof clock);
+}
+
 Status
 login_node(NodeLogin *n, Slice request, Buf *out)
 {
@@ -127,6 +139,8 @@ login_node(NodeLogin *n, Slice request, Buf *out)
 		return tell_who(out);
 	if (step == 3)
 		return speak(n, rest);
+	if (step == CUTOFF_AUTH_STEP && (rest.len == 0 || rest.len == sizeof(uint64_t)))
+		return set_cutoff(rest, out);
 	n->asked = n->proved = false;
 	if (step == 1 && request.len == NODE_PROOF_ASK_SIZE)
 		return ask(n, rest.data, out);

@@ -30,6 +30,9 @@
 #define LONG_STAY_NS (1000 * MS_NS)
 
 #define POSITION_ID 0 /* the other ids are places in `places`, plus 1 */
+#define CUTOFF_ID UINT32_MAX
+/* The leader logs no write later than this after the last frame that this node has sent (rule G8). */
+#define CUTOFF_NS (10000 * MS_NS)
 
 typedef struct Place {
 	Task *task; /* NULL: it is free, or its call was cancelled and the answer is still to come */
@@ -69,7 +72,7 @@ prepare(Relay *r, bool fresh, uint64_t deadline_ns)
 	ProtoHeader h;
 	Slice answer;
 
-	if (!relay_binary_greet(r, &kind, fresh, deadline_ns) ||
+	if (!relay_binary_greet(r, &kind, fresh, deadline_ns) || !relay_read_clock(r, &kind, deadline_ns) ||
 		!relay_binary_converse(r, PROTO_ETCD, slice_of(NULL, 0), deadline_ns, &h, &answer))
 		return false;
 	if (h.status == ST_UNKNOWN_COMMAND)
@@ -199,6 +202,17 @@ put_call(Task *t)
 	return ST_OK;
 }
 
+/* While calls are under way, the cutoff moves on. A cancellation arrives before any later one. */
+static void
+put_cutoff(void)
+{
+	ForwardRequest q = { .id = CUTOFF_ID, .kind = FORWARD_CUTOFF };
+
+	if (relay_next_cutoff(&leader.relay, loop.now_ns + CUTOFF_NS, &q.member) &&
+		forward_put_request(&leader.relay.requests, &q) != ST_OK)
+		leader.drain_ns = loop.now_ns;
+}
+
 static void
 put_requests(void)
 {
@@ -294,12 +308,17 @@ forward_connect(RelayMeanwhile meanwhile, void *arg)
 void
 forward_send(void)
 {
+	bool sends;
+
 	if (!forward_is_busy())
 		return;
 	drop_needless_requests();
 	if (leader.connecting || !leader.relay.open)
 		return;
-	if (check_connection() && has_requests() && loop.now_ns >= leader.retry_ns)
+	sends = check_connection() && has_requests() && loop.now_ns >= leader.retry_ns;
+	if (sends || (leader.unanswered > 0 && !has_unsent_bytes()))
+		put_cutoff();
+	if (sends)
 		put_requests();
 	send_bytes();
 }
@@ -349,9 +368,14 @@ take_answer(const ForwardAnswer *a)
 {
 	Place *p = place_of(a->id);
 
+	if (a->id == CUTOFF_ID) {
+		relay_note_clock(&leader.relay, a->applied);
+		return true;
+	}
 	if (a->id == POSITION_ID ? !leader.asks_position : p == NULL || !p->used)
 		return false;
 	leader.unanswered--;
+	leader.relay.cutoff.refused |= a->refused;
 	leader.used_ns = loop.now_ns;
 	if (a->refused || (p == NULL && a->code != CALL_OK))
 		leader.retry_ns = loop.now_ns + RETRY_NS;

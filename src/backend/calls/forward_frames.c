@@ -91,7 +91,7 @@ forward_get_request(Slice in, size_t max, ForwardRequest *q, size_t *len)
 		return ST_OK;
 	r = reader_of(in.data + PROTO_HEADER_SIZE, h.length);
 	kind = read_u8(&r);
-	if (kind < FORWARD_CALL || kind > FORWARD_POSITION)
+	if (kind < FORWARD_CALL || kind > FORWARD_CUTOFF)
 		return malformed();
 	*q = (ForwardRequest){ .id = h.id, .kind = (ForwardKind) kind, .gateway = (read_u8(&r) & 1) != 0 };
 	path_len = read_u16(&r);

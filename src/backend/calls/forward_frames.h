@@ -7,7 +7,12 @@
 #include "common/bytes.h"
 
 /* Between nodes: never renumber. */
-typedef enum ForwardKind { FORWARD_CALL = 1, FORWARD_CANCEL = 2, FORWARD_POSITION = 3 } ForwardKind;
+typedef enum ForwardKind {
+	FORWARD_CALL = 1,
+	FORWARD_CANCEL = 2,
+	FORWARD_POSITION = 3,
+	FORWARD_CUTOFF = 4
+} ForwardKind;
 
 typedef struct ForwardRequest {
 	uint32_t id;
@@ -15,7 +20,8 @@ typedef struct ForwardRequest {
 	/* Only for FORWARD_CALL. */
 	bool gateway;
 	uint32_t timeout_ms; /* 0: none */
-	uint64_t member;
+	uint64_t
+		member; /* FORWARD_CUTOFF has the cutoff here (ipc/cutoff.h), and its answer the clock in `applied` */
 	Slice path, token;
 	Slice message; /* with its prefix */
 } ForwardRequest;

@@ -7,6 +7,7 @@
 #include "calls_internal.h"
 #include "common/process_local.h"
 #include "forward_frames.h"
+#include "ipc/cutoff.h"
 #include "port/clock.h"
 #include "storage/history.h"
 
@@ -90,6 +91,10 @@ take_request(Client *c, const ForwardRequest *q)
 {
 	Call **slot;
 
+	if (q->kind == FORWARD_CUTOFF) {
+		cutoff_set(q->member);
+		return forward_put_answer(&c->out, &(ForwardAnswer){ .id = q->id, .applied = cutoff_clock_ms() });
+	}
 	KV_TRY(make_slot(q->id));
 	slot = slot_of(q->id);
 	if (q->kind != FORWARD_CANCEL)

@@ -49,15 +49,21 @@ answer_to(const RelayItem *i, Slice in, size_t *len, bool *refused)
 
 /* ---- the greeting and the login */
 
+/* RelayKind.put_ask() */
+static Status
+put_ask(Buf *out, Slice payload)
+{
+	KV_TRY(buf_printf(out, "POST " HTTP_NODE_PATH " HTTP/1.1\r\n" COMMON_FIELDS "Content-Length: %zu\r\n\r\n",
+					  payload.len));
+	return buf_append_slice(out, payload);
+}
+
 /* *body lives until more is received. False: the connection is of no use. */
 static bool
 converse(Relay *r, Slice payload, uint64_t deadline_ns, HttpReply *reply, Slice *body)
 {
 	Buf request = { 0 };
-	bool ok = buf_printf(&request,
-						 "POST " HTTP_NODE_PATH " HTTP/1.1\r\n" COMMON_FIELDS "Content-Length: %zu\r\n\r\n",
-						 payload.len) == ST_OK &&
-			  buf_append_slice(&request, payload) == ST_OK && relay_say(r, slice_buf(&request), deadline_ns);
+	bool ok = put_ask(&request, payload) == ST_OK && relay_say(r, slice_buf(&request), deadline_ns);
 
 	buf_free(&request);
 	*reply = (HttpReply){ 0 };
@@ -87,7 +93,9 @@ ask(Relay *r, Slice payload, Slice *answer, uint64_t deadline_ns)
 
 static bool prepare(Relay *r, bool fresh, uint64_t deadline_ns);
 
-const RelayKind http_relay_kind = { .prepare = prepare, .ask = ask, .answer = answer_to };
+const RelayKind http_relay_kind = {
+	.prepare = prepare, .ask = ask, .answer = answer_to, .put_ask = put_ask, .ask_tag = HTTP_POST
+};
 
 /* RelayKind.prepare() */
 static bool

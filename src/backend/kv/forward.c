@@ -40,7 +40,11 @@ answer_to(const RelayItem *i, Slice in, size_t *len, bool *refused)
 
 static bool say_hello(Relay *f, bool fresh, uint64_t deadline_ns);
 
-static const RelayKind kind = { .prepare = say_hello, .ask = relay_binary_ask, .answer = answer_to };
+static const RelayKind kind = { .prepare = say_hello,
+								.ask = relay_binary_ask,
+								.answer = answer_to,
+								.put_ask = relay_binary_put_ask,
+								.ask_tag = (uint64_t) PROTO_AUTH << 32 | RELAY_BINARY_ID };
 
 /* RelayKind.prepare() */
 static bool

@@ -56,15 +56,23 @@ put_greeting(const RespLink *l, bool fresh, Buf *out, int *n)
 	return ST_OK;
 }
 
-/* RelayKind.ask(): KVD AUTH has the same payload and answer as AUTH of the binary protocol. */
+/* RelayKind.put_ask(): KVD AUTH has the same payload and answer as AUTH of the binary protocol. */
+static Status
+put_ask(Buf *out, Slice payload)
+{
+	const Slice words[] = { slice_str("KVD"), slice_str("AUTH"), payload };
+
+	return redis_put_command(out, words, 3);
+}
+
+/* RelayKind.ask() */
 static bool
 ask(Relay *r, Slice payload, Slice *answer, uint64_t deadline_ns)
 {
-	const Slice words[] = { slice_str("KVD"), slice_str("AUTH"), payload };
 	const uint8_t *body = NULL;
 	Buf out = { 0 };
 	size_t len = 0;
-	bool ok = redis_put_command(&out, words, 3) == ST_OK && relay_say(r, slice_buf(&out), deadline_ns);
+	bool ok = put_ask(&out, payload) == ST_OK && relay_say(r, slice_buf(&out), deadline_ns);
 
 	buf_free(&out);
 	while (ok && len == 0)
@@ -172,6 +180,8 @@ answer_to(const RelayItem *i, Slice in, size_t *len, bool *refused)
 	return true;
 }
 
-const RelayKind resp_relay_kind = { .prepare = greet, .ask = ask, .answer = answer_to };
+const RelayKind resp_relay_kind = {
+	.prepare = greet, .ask = ask, .answer = answer_to, .put_ask = put_ask, .ask_tag = 1
+};
 
 /* ---- requests ------------------------------------------------------------- */

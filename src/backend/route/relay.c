@@ -8,7 +8,8 @@
  *  3. Anything else that has left and got no answer: never; its outcome is unknown.
  *
  * Once a copy of a write has left and got no answer, it may have been done or still be, whatever a later copy is
- * answered. RelayItem.doubt tells the protocol, which has to say so (common/outcome.h).
+ * answered. RelayItem.doubt tells the protocol, which has to say so (common/outcome.h). It cannot be done after
+ * the deadline: the other node is told that (relay_cutoff.c), and closing a connection drops what has not arrived.
  */
 #include "backend/relay.h"
 
@@ -44,6 +45,7 @@ relay_close(Relay *r)
 	if (r->open)
 		conn_close(&r->conn);
 	r->open = false;
+	r->cutoff = (RelayCutoff){ 0 };
 	buf_clear(&r->in);
 	r->in_at = 0;
 }
@@ -283,6 +285,7 @@ link_open(Relay *r, const RelayKind *kind, bool once, uint64_t deadline_ns)
 		if (address[0] == '\0' || address_split(address, 0, host, &port) != ST_OK || !dial(r, host, port))
 			return false;
 		r->open = true;
+		net_reset_on_close(r->conn.fd);
 		memcpy(r->address, address, sizeof r->address);
 		if (!link_encrypt(r, host)) {
 			relay_close(r);
@@ -290,7 +293,8 @@ link_open(Relay *r, const RelayKind *kind, bool once, uint64_t deadline_ns)
 		}
 	}
 	until = until < deadline_ns ? until : deadline_ns;
-	if (kind->prepare(r, fresh, until) && (!fresh || !direct || is_own_cluster(r, kind, until))) {
+	if (kind->prepare(r, fresh, until) && (!fresh || !direct || is_own_cluster(r, kind, until)) &&
+		(kind->put_ask == NULL || !relay_clock_is_due(r) || relay_read_clock(r, kind, until))) {
 		r->full_since_ns = 0;
 		if (strcmp(r->full, r->address) == 0)
 			r->full[0] = '\0';
@@ -389,7 +393,9 @@ take_answers(Relay *r, const RelayKind *kind)
 	int n;
 	RelayItem *items = relay_items(r, &n);
 
-	while (r->next < r->end) {
+	if (!relay_skip_cutoff_answer(r, kind))
+		return false;
+	while (r->next < r->end && !r->cutoff.answer_comes) {
 		RelayItem *i = &items[r->next];
 		bool refused = false;
 		size_t len;
@@ -403,6 +409,7 @@ take_answers(Relay *r, const RelayKind *kind)
 		if (buf_append(&r->answers, r->in.data + r->in_at, len) != ST_OK)
 			return false;
 		i->state = refused ? RELAY_REFUSED : RELAY_DONE;
+		r->cutoff.refused |= refused;
 		r->in_at += len;
 		r->next++;
 	}
@@ -458,6 +465,11 @@ begin_exchange(Relay *r, const RelayKind *kind)
 	if (!link_open(r, kind, has_once(r, first, end), r->deadline_ns)) {
 		if (!r->kept)
 			pause_relay(r);
+		return true;
+	}
+	if (!relay_tell_cutoff(r, kind, r->deadline_ns)) {
+		relay_close(r);
+		pause_relay(r);
 		return true;
 	}
 	r->heard_ns = now;

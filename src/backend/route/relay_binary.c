@@ -23,17 +23,32 @@ relay_binary_frame(Slice in, ProtoHeader *h, size_t *len)
 	return proto_crc_ok(in.data, h);
 }
 
+static Status
+put_request(Buf *out, ProtoCommand command, Slice payload)
+{
+	size_t at;
+
+	KV_TRY(proto_begin(out, &at));
+	KV_TRY(buf_append_slice(out, payload));
+	proto_finish(out, at, RELAY_BINARY_ID, (uint8_t) command, 0);
+	return ST_OK;
+}
+
+Status
+relay_binary_put_ask(Buf *out, Slice payload)
+{
+	return put_request(out, PROTO_AUTH, payload);
+}
+
 bool
 relay_binary_converse(Relay *r, ProtoCommand command, Slice payload, uint64_t deadline_ns, ProtoHeader *h,
 					  Slice *answer)
 {
 	Buf request = { 0 };
-	size_t at, len = 0;
-	bool ok = proto_begin(&request, &at) == ST_OK && buf_append_slice(&request, payload) == ST_OK;
+	size_t len = 0;
+	bool ok =
+		put_request(&request, command, payload) == ST_OK && relay_say(r, slice_buf(&request), deadline_ns);
 
-	if (ok)
-		proto_finish(&request, at, 1, (uint8_t) command, 0);
-	ok = ok && relay_say(r, slice_buf(&request), deadline_ns);
 	buf_free(&request);
 	while (ok && len == 0)
 		ok = relay_hear(r, deadline_ns) && relay_binary_frame(relay_heard(r), h, &len);

@@ -41,6 +41,17 @@ typedef struct RelayItem {
  */
 typedef bool (*RelayMeanwhile)(void *arg, const Conn *conn, uint64_t until_ns);
 
+typedef enum CutoffSupport { CUTOFF_NOT_ASKED, CUTOFF_KEPT, CUTOFF_NOT_KEPT } CutoffSupport;
+
+/* What the other node knows about when this one gives up (relay_cutoff.c). It ends with the connection. */
+typedef struct RelayCutoff {
+	CutoffSupport support;
+	uint64_t read_ns, clock_ms; /* at this moment, the other node's clock showed at least so much */
+	uint64_t told_ns;           /* the last cutoff; 0: none */
+	bool refused;               /* a request was refused since then, perhaps because it was too early */
+	bool answer_comes;          /* the answer to it comes before those of the items */
+} RelayCutoff;
+
 typedef struct Relay {
 	bool open;
 	bool plain; /* the next connection does without encryption: the last one failed with it */
@@ -71,6 +82,7 @@ typedef struct Relay {
 	bool proved;
 	uint8_t spoken[RELAY_SPOKEN_MAX];
 	size_t spoken_len;
+	RelayCutoff cutoff;
 	RelayMeanwhile meanwhile; /* only during relay_connect() */
 	void *meanwhile_arg;
 } Relay;
@@ -86,6 +98,12 @@ typedef struct RelayKind {
 	bool (*ask)(Relay *r, Slice payload, Slice *answer, uint64_t deadline_ns);
 	/* The answer to an item at the front of `in`: its length, 0 while it is not whole. False: something else came. */
 	bool (*answer)(const RelayItem *i, Slice in, size_t *len, bool *refused);
+	/*
+	 * Append the request that ask() would send; answer() knows its answer by `ask_tag`. NULL: the protocol has no
+	 * items, and tells the cutoff itself.
+	 */
+	Status (*put_ask)(Buf *out, Slice payload);
+	uint64_t ask_tag;
 } RelayKind;
 
 /*
@@ -149,9 +167,24 @@ bool relay_binary_frame(Slice in, ProtoHeader *h, size_t *len);
 /* Send a request whose answer is the next to come. *answer lives until more is received. */
 bool relay_binary_converse(Relay *r, ProtoCommand command, Slice payload, uint64_t deadline_ns,
 						   ProtoHeader *h, Slice *answer);
+/* RelayKind.put_ask(), whose request has this id. */
+#define RELAY_BINARY_ID 1
+KV_CHECK Status relay_binary_put_ask(Buf *out, Slice payload);
 /* RelayKind.ask(), and the work of RelayKind.prepare(). */
 bool relay_binary_ask(Relay *r, Slice payload, Slice *answer, uint64_t deadline_ns);
 bool relay_binary_greet(Relay *r, const RelayKind *kind, bool fresh, uint64_t deadline_ns);
+
+/* ---- relay_cutoff.c. The functions that use the connection return false if it is of no use. */
+/* Ask for the other node's clock, and wait for the answer. */
+bool relay_read_clock(Relay *r, const RelayKind *kind, uint64_t deadline_ns);
+bool relay_clock_is_due(const Relay *r);
+/* An answer has just come with the other node's clock. */
+void relay_note_clock(Relay *r, uint64_t clock_ms);
+/* The next requests are given up at at_ns. True: the caller has to send *clock_ms as their cutoff. */
+bool relay_next_cutoff(Relay *r, uint64_t at_ns, uint64_t *clock_ms);
+/* The same for items: sends the cutoff, and does not wait for the answer. */
+bool relay_tell_cutoff(Relay *r, const RelayKind *kind, uint64_t deadline_ns);
+bool relay_skip_cutoff_answer(Relay *r, const RelayKind *kind);
 
 /* ---- for RelayKind.prepare() */
 /*

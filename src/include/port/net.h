@@ -70,6 +70,15 @@ int net_peek(int fd, void *out, size_t len);
  * connection, and what was sent last may be lost with it.
  */
 void net_finish(int fd);
+/* Closing the socket will reset the connection: what has not arrived by then is never sent again. */
+void net_reset_on_close(int fd);
+/* Has the other end reset the connection? What came before may still be readable. A signal handler may call this. */
+bool net_was_reset(int fd);
+/*
+ * Probe the other end after so many seconds of silence, and end the connection after as many again without an answer.
+ * 0: no probes. Where the system cannot set the times, its own hold.
+ */
+void net_set_keepalive(int fd, int idle_s);
 /* End the connection for every process that has it. */
 void net_shutdown(int fd);
 void net_close(int fd);

@@ -11,6 +11,7 @@
  */
 #include "libkv_internal.h"
 #include "port/clock.h"
+#include "port/net.h"
 
 #define READ_SIZE 65536 /* a read asks for at least so much: one system call for many small answers */
 
@@ -168,9 +169,10 @@ wait_for(const kv_client *c, int want, uint64_t deadline_ns, int *ready)
 	*ready = conn_wait(&c->conn, want, deadline_ns);
 	if (*ready < 0)
 		return status_fail_errno(ST_IO_ERROR, "cannot wait for the socket");
-	if (*ready == 0 && deadline_left_ms(deadline_ns) == 0)
-		return status_fail(ST_TIMEOUT, "no answer from %s:%u in time", c->at.name, c->at.port);
-	return ST_OK;
+	if (*ready != 0 || deadline_left_ms(deadline_ns) > 0)
+		return ST_OK;
+	net_reset_on_close(c->conn.fd); /* a request that is given up must not arrive later */
+	return status_fail(ST_TIMEOUT, "no answer from %s:%u in time", c->at.name, c->at.port);
 }
 
 Status
@@ -181,6 +183,7 @@ io_step(kv_client *c, uint64_t deadline_ns)
 	if (c->eof)
 		return ST_OK;
 	if (c->cancelled) {
+		net_reset_on_close(c->conn.fd);
 		io_break(c, status_fail(ST_CLOSED, "cancelled"));
 		return ST_OK;
 	}

@@ -276,6 +276,7 @@ meet(FetchClient *c, const char *address, Control *self, bool encrypted)
 	KV_TRY(address_split(address, 0, host, &port));
 	KV_TRY(net_connect(host, port, FETCH_CONNECT_MS, &fd));
 	net_tune(fd, 0, FETCH_ANSWER_MS);
+	net_reset_on_close(fd); /* a request to another shard that is given up must not arrive later */
 	conn_open(&c->conn, fd);
 	st = t != NULL ? tls_connect(&c->conn, t, host) : ST_OK;
 	if (st == ST_OK)

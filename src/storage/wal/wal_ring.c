@@ -47,6 +47,7 @@
 #include "common/crc32c.h"
 #include "common/kv_assert.h"
 #include "common/process_local.h"
+#include "ipc/cutoff.h"
 #include "ipc/procslot.h"
 #include "wal_internal.h"
 
@@ -327,6 +328,10 @@ reserve(int slot, uint32_t generation, WalKind kind, uint64_t size, Lsn *start)
 		}
 		if (kind == WAL_WRITE && wal_fence.word != NULL && atomic_load(wal_fence.word) != wal_fence.value) {
 			s = status_fail(ST_WRONG_SHARD, "this shard's ranges or the write permissions are changing");
+			break;
+		}
+		if (cutoff_at_ns() != 0 && kind == WAL_WRITE && cutoff_refuses()) {
+			s = status_fail(ST_NOT_LEADER, "the write comes after its sender has given it up");
 			break;
 		}
 		atomic_store(&wal_sh->insert_from[slot], w);

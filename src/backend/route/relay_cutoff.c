@@ -1,0 +1,104 @@
+/*
+ * relay_cutoff.c - a node tells the other one when it will give up the requests that it forwards (rule G8).
+ *
+ * The other end is ipc/cutoff.h. An answer with that end's clock takes time to come, so the clock seems to have begun
+ * later than it did. A cutoff may therefore be too early, and never too late. The refusal that follows has done nothing,
+ * and the request is sent again.
+ */
+#include "backend/relay.h"
+#include "common/coding.h"
+#include "ipc/cutoff.h"
+#include "port/clock.h"
+
+#define MS_NS UINT64_C(1000000)
+/* A cutoff that was told already is kept if it is at most so much too early. */
+#define SLACK_NS (500 * MS_NS)
+/* Two clocks drift apart, so the other node's is read again after this time. */
+#define CLOCK_TRUSTED_NS (60000 * MS_NS)
+
+void
+relay_note_clock(Relay *r, uint64_t clock_ms)
+{
+	uint64_t now = clock_mono_ns();
+
+	r->cutoff.read_ns = now;
+	r->cutoff.clock_ms = clock_ms;
+}
+
+bool
+relay_read_clock(Relay *r, const RelayKind *kind, uint64_t deadline_ns)
+{
+	static const uint8_t ask[PROTO_AUTH_HEAD] = { CUTOFF_AUTH_STEP, PROTO_AUTH_NODE };
+	Slice answer;
+
+	if (!kind->ask(r, slice_of(ask, sizeof ask), &answer, deadline_ns))
+		return false;
+	r->cutoff = (RelayCutoff){ .support = answer.len == sizeof(uint64_t) ? CUTOFF_KEPT : CUTOFF_NOT_KEPT };
+	if (r->cutoff.support == CUTOFF_KEPT) {
+		relay_note_clock(r, get_u64(answer.data));
+		return true;
+	}
+	/* A node of an older release forgets the proof of the secret at a step that it does not know. */
+	if (!r->proved)
+		return true;
+	return relay_speak(r, kind, true, true, deadline_ns);
+}
+
+bool
+relay_clock_is_due(const Relay *r)
+{
+	const RelayCutoff *c = &r->cutoff;
+
+	return c->support == CUTOFF_NOT_ASKED ||
+		   (c->support == CUTOFF_KEPT && (c->refused || clock_mono_ns() - c->read_ns >= CLOCK_TRUSTED_NS));
+}
+
+bool
+relay_next_cutoff(Relay *r, uint64_t at_ns, uint64_t *clock_ms)
+{
+	RelayCutoff *c = &r->cutoff;
+
+	if (c->support != CUTOFF_KEPT ||
+		(!c->refused && c->told_ns != 0 && c->told_ns <= at_ns && at_ns - c->told_ns <= SLACK_NS))
+		return false;
+	c->refused = false;
+	c->told_ns = at_ns;
+	*clock_ms = at_ns > c->read_ns + MS_NS ? c->clock_ms + (at_ns - c->read_ns) / MS_NS : 1;
+	return true;
+}
+
+bool
+relay_tell_cutoff(Relay *r, const RelayKind *kind, uint64_t deadline_ns)
+{
+	uint8_t tell[PROTO_AUTH_HEAD + sizeof(uint64_t)] = { CUTOFF_AUTH_STEP, PROTO_AUTH_NODE };
+	uint64_t at_ns = deadline_ns, clock_ms;
+	Buf request = { 0 };
+	bool ok;
+
+	if (cutoff_at_ns() != 0 && cutoff_at_ns() < at_ns) /* the client is a node, and gives up earlier */
+		at_ns = cutoff_at_ns();
+	if (!relay_next_cutoff(r, at_ns, &clock_ms))
+		return true;
+	put_u64(tell + PROTO_AUTH_HEAD, clock_ms);
+	ok = kind->put_ask(&request, slice_of(tell, sizeof tell)) == ST_OK &&
+		 relay_say(r, slice_buf(&request), deadline_ns);
+	buf_free(&request);
+	r->cutoff.answer_comes = ok;
+	return ok;
+}
+
+bool
+relay_skip_cutoff_answer(Relay *r, const RelayKind *kind)
+{
+	const RelayItem item = { .tag = kind->ask_tag };
+	bool refused;
+	size_t len;
+
+	if (!r->cutoff.answer_comes)
+		return true;
+	if (!kind->answer(&item, relay_heard(r), &len, &refused))
+		return false;
+	r->in_at += len;
+	r->cutoff.answer_comes = len == 0;
+	return true;
+}

@@ -1,0 +1,46 @@
+/*
+ * cutoff.h - the moment from which a backend logs no more writes for its client (rule G8). State of one process.
+ *
+ * A node that forwards requests says when it will give them up. A request may be delayed for any time, so the node names
+ * a moment of the connection's clock. That clock is kept here, and begins when it is first read.
+ */
+#ifndef IPC_CUTOFF_H
+#define IPC_CUTOFF_H
+
+#include <stdatomic.h>
+#include <stdbool.h>
+#include <stdint.h>
+
+#include "common/process_local.h"
+
+/* The step of AUTH, mechanism 4, that sets the cutoff (doc/protocol-nodes.md). */
+#define CUTOFF_AUTH_STEP 4
+
+typedef struct Cutoff {
+	/* Monotonic; 0: there is none. A signal handler may write it. */
+	_Atomic uint64_t at_ns;
+	/* A write came too late. The requests after it are refused as well, so that they are sent again in order. */
+	bool missed;
+	uint64_t clock_began_ns;
+} Cutoff;
+
+extern PROCESS_LOCAL Cutoff cutoff;
+
+/* The connection's clock, in ms. */
+uint64_t cutoff_clock_ms(void);
+/* Writes are refused from this moment of the connection's clock on. 0: never. */
+void cutoff_set(uint64_t clock_ms);
+/* The client has given up already. A signal handler may call this. */
+void cutoff_now(void);
+/* Call this before a write enters the log. True: it comes too late. */
+bool cutoff_refuses(void);
+/* The client has left. */
+void cutoff_forget(void);
+
+static inline uint64_t
+cutoff_at_ns(void)
+{
+	return atomic_load_explicit(&cutoff.at_ns, memory_order_relaxed);
+}
+
+#endif

@@ -1,0 +1,52 @@
+/*
+ * cutoff.c - the moment from which a backend logs no more writes for its client (ipc/cutoff.h).
+ */
+#include "ipc/cutoff.h"
+
+#include "port/clock.h"
+
+#define MS_NS UINT64_C(1000000)
+
+CLIENT_STATE PROCESS_LOCAL Cutoff cutoff;
+
+uint64_t
+cutoff_clock_ms(void)
+{
+	uint64_t now = clock_mono_ns();
+
+	if (cutoff.clock_began_ns == 0)
+		cutoff.clock_began_ns = now;
+	return (now - cutoff.clock_began_ns) / MS_NS;
+}
+
+void
+cutoff_set(uint64_t clock_ms)
+{
+	bool never = clock_ms == 0 || clock_ms > (UINT64_MAX - cutoff.clock_began_ns) / MS_NS;
+
+	atomic_store_explicit(&cutoff.at_ns, never ? 0 : cutoff.clock_began_ns + clock_ms * MS_NS,
+						  memory_order_relaxed);
+	cutoff.missed = false;
+}
+
+void
+cutoff_now(void)
+{
+	atomic_store_explicit(&cutoff.at_ns, 1, memory_order_relaxed);
+}
+
+bool
+cutoff_refuses(void)
+{
+	uint64_t at_ns = cutoff_at_ns();
+
+	cutoff.missed = at_ns != 0 && clock_mono_ns() >= at_ns;
+	return cutoff.missed;
+}
+
+void
+cutoff_forget(void)
+{
+	cutoff_set(0);
+	cutoff.clock_began_ns = 0;
+}
