@@ -25,6 +25,7 @@
 #include "storage/transfer.h"
 
 #define PIECE 1048576 /* bytes of the file that are read, and of a record that are written, at once */
+#define HEAD_BYTES 64 /* that tell what kind of file it is */
 #define RECORD_OPS 4096
 #define WRITE_MS 600000
 #define LAST_LINE "{\"kvd-export\":\"complete\"}" /* of contrib/etcd-export */
@@ -38,6 +39,7 @@ typedef struct KnownLease {
 static struct {
 	const char *path;
 	int fd;
+	uint64_t start; /* of the text, after a byte-order mark */
 	Control control;
 	KeyTable leases; /* those that live */
 	uint64_t revision, announced;
@@ -113,6 +115,8 @@ read_line(Pass *p)
 	ExportLine line;
 
 	p->line++;
+	while (p->text.len > 0 && strchr(" \t\r", p->text.data[p->text.len - 1]) != NULL)
+		p->text.len--;
 	if (p->text.len == 0)
 		return ST_OK;
 	if (p->complete)
@@ -151,7 +155,7 @@ read_file(Pass *p)
 	Buf piece = { 0 };
 	Status st = buf_reserve(&piece, PIECE);
 
-	for (uint64_t at = 0; st == ST_OK; at += piece.len) {
+	for (uint64_t at = job.start; st == ST_OK; at += piece.len) {
 		st = fs_pread(job.fd, piece.data, PIECE, at, &piece.len);
 		if (st == ST_OK)
 			st = read_piece(p, slice_buf(&piece));
@@ -169,11 +173,19 @@ read_file(Pass *p)
 static Status
 check_start(void)
 {
-	uint8_t first = 0;
+	char head[HEAD_BYTES + 1] = "";
 	size_t len;
+	Status st = fs_pread(job.fd, head, HEAD_BYTES, 0, &len);
 
-	KV_TRY(fs_pread(job.fd, &first, 1, 0, &len));
-	if (first == '{')
+	if (st != ST_OK)
+		return status_prefix(st, "%s is read twice, so it has to be a file, and not a pipe or a folder",
+							 job.path);
+	if (memcmp(head, "\xff\xfe", 2) == 0 || memcmp(head, "\xfe\xff", 2) == 0)
+		return status_fail(ST_BAD_REQUEST,
+						   "%s is in UTF-16: convert it, for example with iconv -f utf-16 -t utf-8",
+						   job.path);
+	job.start = memcmp(head, "\xef\xbb\xbf", 3) == 0 ? 3 : 0;
+	if (head[job.start + strspn(head + job.start, " \t\r\n")] == '{')
 		return ST_OK;
 	return status_fail(ST_BAD_REQUEST,
 					   "%s is no export: make one with contrib/etcd-export. If you have only a "

@@ -67,6 +67,7 @@ my %bad = (
 	'contrib/etcd-export did not make it' => $page =~ s/,"value":"dg=="//r,
 	'line 5: more text follows' => $page . $leases . $end . $page,
 	'is no export: make one with contrib/etcd-export' => "\0" x 16 . "\xed\xda\x0c\xed",
+	'is in UTF-16: convert it' => "\xff\xfe" . ($page . $leases . $end) =~ s/(.)/$1\0/gsr,
 	'line 2: ' => $page . substr($leases, 0, 20),
 	'line 1: .*impossible revisions' => $page =~ s/"mod_revision":8/"mod_revision":6/r,
 	'has no output of "etcdctl get"' => $leases,
@@ -75,7 +76,11 @@ for my $message (sort keys %bad) {
 	my $r = import_into($node, $bad{$message});
 	like("$r->{code} $r->{err}", qr/\A1 kvd: .*$message/, "refused: $message");
 }
+my @piped = ('sh', '-c', 'echo {} | "$@"', 'sh', kvd_bin('kvd'), '-D', $node->dir, qw(--import-etcd /dev/stdin));
+like(run_command(@piped)->{err}, qr/has to be a file, and not a pipe/, 'refused: a pipe');
 ok(!-e $node->dir, '... and no directory is made');
+like(import_into(Kvd::Test->new('saved'), "\xef\xbb\xbf" . "\n$page$leases$end \n" =~ s/\n/\r\n/gr)->{out},
+	qr/imported 2 keys/, 'a byte-order mark, CRLF and empty lines do no harm');
 
 like(import_into($node, $page . $leases . $end)->{out}, qr/imported 2 keys.*left out 1 keys/s,
 	'a key whose lease has ended is left out');
