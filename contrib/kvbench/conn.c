@@ -208,7 +208,7 @@ give(Link *c, const void *p, size_t len)
 
 /* The handshake now; or, where nobody waits, with the first requests. */
 static Status
-encrypt(const Run *r, Link *c, bool now)
+start_tls(const Run *r, Link *c, bool now)
 {
 	c->secure = (Conn) CONN_NONE;
 	if (r->tls == NULL)
@@ -360,7 +360,7 @@ link_open(Run *r, Link *c, uint32_t no)
 	KV_TRY(net_connect(r->o->host, r->o->port, CONNECT_TIMEOUT_MS, &c->fd));
 	net_set_timeouts(c->fd, SILENCE_MS, SILENCE_MS);
 	keep_address(r, c->fd);
-	KV_TRY(encrypt(r, c, true));
+	KV_TRY(start_tls(r, c, true));
 	return r->o->memcached ? ST_OK : hello(r, c);
 }
 
@@ -422,7 +422,7 @@ link_again(Run *r, Link *c)
 	hang_up(c);
 	c->in_len = 0;
 	KV_TRY(net_connect_begin(&r->server, &c->fd));
-	KV_TRY(encrypt(r, c, false));
+	KV_TRY(start_tls(r, c, false));
 	KV_TRY(poller_add(r->poller, c->fd, c->no));
 	at = begin(c, HELLO_SIZE);
 	if (at == NULL)
