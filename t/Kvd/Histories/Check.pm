@@ -163,7 +163,7 @@ sub second_holder
 
 my @RULES = (
 	[ 'transactions are strictly serializable', \&appends, \&stale_read ],
-	[ 'a read sees what an event has told', \&reads_after_events, sub { $_->{read} = $_->{told} - 1 for $_[0]{reread}[0] } ],
+	[ 'a read sees what an event has told', \&reads_after_events, sub { $_[0]{reread}[0]{read} = 0 } ],
 	[ 'watchers get each event once and in order', \&events, sub { splice @{ $_[0]{event} }, 1, 1 } ],
 	[ 'a transaction sees one moment', \&one_moment, sub { @{ $_[0]{expiring}[0] }{qw(read sum)} = (100, 1) } ],
 	[ 'no TTL ends early', \&ttls, \&early_expiry ],

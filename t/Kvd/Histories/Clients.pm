@@ -2,7 +2,7 @@ package Kvd::Histories::Clients;
 
 =head1 NAME
 
-Kvd::Histories::Clients - processes that use transactions, watches, TTLs, queues and locks, and record what they are told
+Kvd::Histories::Clients - users of transactions, watches, TTLs, queues and locks, which record what they are told
 
 =head1 SYNOPSIS
 
@@ -12,8 +12,9 @@ Kvd::Histories::Clients - processes that use transactions, watches, TTLs, queues
 
 =head1 DESCRIPTION
 
-A client repeats one I<step>. A step dies when a request fails; the client then connects again, to a random node or to its
-own. Clients check nothing: L<Kvd::Histories::Check> does that afterwards. All keys have the tag C<{h}>, so they move together.
+A client repeats one I<step>. A step dies when a request fails; the client then connects again, to a random node or to
+its own. Clients check nothing: L<Kvd::Histories::Check> does that afterwards. All keys have the tag C<{h}>, so they
+move together.
 
 =cut
 
@@ -71,7 +72,11 @@ sub call { my ($redis, @words) = @_; return checked($redis->ask(\@words)) }
 sub multi { my ($redis, @commands) = @_; return checked($redis->ask(['MULTI'], @commands, ['EXEC'])) }
 
 # What an error says about a write. Only an error of the server can tell that it was not done.
-sub outcome_of { my ($error) = @_; return $error eq '' ? 'ok' : $error =~ /\A-(?!.*outcome unknown)/ ? 'refused' : 'unknown' }
+sub outcome_of
+{
+	my ($error) = @_;
+	return $error eq '' ? 'ok' : $error =~ /\A-(?!.*outcome unknown)/ ? 'refused' : 'unknown';
+}
 
 # Follows redirections. Returns the code and the decoded body.
 sub http
@@ -120,7 +125,8 @@ sub append_and_read
 	};
 	my $error = $@;
 	record($c, 'txn', start => $start, end => now(), outcome => outcome_of($error), ops => join ';', map {
-		$ops[$_][1] ? "append:$ops[$_][0]:$ops[$_][1]" : $answers ? "read:$ops[$_][0]:" . join ',', @{ $answers->[$_] } : ()
+		my ($list, $element) = @{ $ops[$_] };
+		$element ? "append:$list:$element" : $answers ? "read:$list:" . join ',', @{ $answers->[$_] } : ();
 	} 0 .. $#ops);
 	die $error if $error;
 	return;
@@ -260,10 +266,9 @@ sub hold_lock
 	my ($code, $body) = http($port, POST => "/v1/lock/h?lease=$lease&wait=1s", body => $c->{name});
 	if ($code == 200) {
 		my ($lock, $got) = (decode_json($body), now());
-		my $fenced = eval {
-			http_ok($port, POST => '/v1/txn', json(
-				{ if => [ { key => $lock->{key}, created => "$lock->{token}" } ], then => [ { incr => TAG . 'fenced' } ] }));
-		};
+		my %txn = (if => [ { key => $lock->{key}, created => "$lock->{token}" } ],
+			then => [ { incr => TAG . 'fenced' } ]);
+		my $fenced = eval { http_ok($port, POST => '/v1/txn', json(\%txn)) };
 		record($c, 'tenure', got => $got, sure => min(now(), $asked + Kvd::Histories::Check::SURE_SHARE * LEASE_S),
 			token => $lock->{token}, number => $fenced ? $fenced->{results}[0]{value} : 0);
 	}
@@ -412,7 +417,7 @@ sub end_clients
 	my (@clients) = @_;
 	spew("$_->{path}.end", '') for @clients;
 	for my $c (@clients) {
-		my $code = Kvd::Test::wait_for($c->{pid}, PATIENCE_S) // die 'this client does not end: ' . last_error($c) . "\n";
+		my $code = Kvd::Test::wait_for($c->{pid}, PATIENCE_S) // die last_error($c) . " does not end\n";
 		die "$c->{name} has ended with $code\n" if $code != 0;
 	}
 	return;

@@ -12,7 +12,7 @@ Kvd::Histories::Faults - a cluster of three nodes, perhaps with a second shard, 
 
 =head1 DESCRIPTION
 
-Each fault ends before C<inflict> returns. A majority of the nodes always has a right clock, a sound disk and room on it.
+Each fault ends before C<inflict> returns. A majority of the nodes always has a right clock, and a sound disk with room.
 To add a fault, add a row to C<@FAULTS>.
 
 =cut
