@@ -74,13 +74,23 @@ escape_byte(Buf *out, uint8_t byte)
 	return buf_printf(out, "\\x%02x", byte);
 }
 
-/* Is it shown as it is? C1 controls (c2 80 to c2 9f) move cursors as others do. */
+uint32_t
+utf8_control(const uint8_t *p, size_t n)
+{
+	uint32_t code = n == 3 && p[0] == 0xe2 ? 0x2000u | (p[1] & 0x3fu) << 6 | (p[2] & 0x3fu) : 0;
+
+	if (n == 2 && p[0] == 0xc2 && p[1] < 0xa0)
+		return p[1];
+	return (code >= 0x2028 && code <= 0x202e) || (code >= 0x2066 && code <= 0x2069) ? code : 0;
+}
+
+/* Is it shown as it is? */
 static bool
 is_printable(const uint8_t *p, size_t n)
 {
 	if (n == 1)
 		return p[0] >= 0x20 && p[0] != 0x7f && p[0] != '\\';
-	return n > 1 && !(n == 2 && p[0] == 0xc2 && p[1] < 0xa0);
+	return n > 1 && utf8_control(p, n) == 0;
 }
 
 Status

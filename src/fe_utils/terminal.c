@@ -51,15 +51,18 @@ terminal_lines(FILE *f, const char *text)
 	print_escaped(f, slice_str(text), "\t\n");
 }
 
-/* JSON is UTF-8, and escape_json() has left only the controls U+0080 to U+009F, which are within strings. */
+/* JSON is UTF-8, and escape_json() has left only the controls beyond ASCII, which are within strings. */
 static Status
 escape_json_controls(Buf *out, Slice text)
 {
-	for (size_t i = 0; i < text.len; i++) {
-		if (text.data[i] == 0xc2 && i + 1 < text.len && text.data[i + 1] < 0xa0)
-			KV_TRY(buf_printf(out, "\\u%04x", text.data[++i]));
-		else
-			KV_TRY(buf_append(out, text.data + i, 1));
+	for (size_t i = 0, n; i < text.len; i += n) {
+		uint32_t control;
+
+		n = utf8_length(text.data + i, text.len - i);
+		control = utf8_control(text.data + i, n);
+		n += n == 0;
+		KV_TRY(control != 0 ? buf_printf(out, "\\u%04x", (unsigned) control)
+							: buf_append(out, text.data + i, n));
 	}
 	return ST_OK;
 }

@@ -13,6 +13,11 @@
  */
 size_t utf8_length(const uint8_t *p, size_t left);
 bool utf8_valid(Slice b);
+/*
+ * The code of the valid sequence of n bytes at p, if it is a control beyond ASCII; else 0. These are the C1 controls,
+ * which move cursors, and the characters that break a line or turn the direction of the text after them.
+ */
+uint32_t utf8_control(const uint8_t *p, size_t n);
 /* Bytes of one character; how many. */
 size_t utf8_encode(uint32_t c, char out[4]);
 /* 0 to 15, or -1. */
