@@ -96,10 +96,17 @@ item_put_json(Buf *out, const Item *item)
 
 /* ---- reading */
 
-/* A string, or {"base64":"..."}. */
+/* A string, a number as its text, or {"base64":"..."}. */
 static Status
 take_bytes(Json *j, Buf *memory, Slice *out)
 {
+	char first = json_peek(j);
+
+	if (first == '-' || (first >= '0' && first <= '9'))
+		return json_text(j, memory, out);
+	if (first != '"' && first != '{' && first != '\0')
+		return status_fail(
+			ST_USAGE, "expected a string, a number or {\"base64\":\"...\"}; put other JSON into a string");
 	if (!json_take(j, '{'))
 		return json_string(j, memory, out);
 	KV_TRY(json_string(j, memory, out));
@@ -108,6 +115,15 @@ take_bytes(Json *j, Buf *memory, Slice *out)
 	KV_TRY(json_want(j, ':'));
 	KV_TRY(json_base64(j, memory, out));
 	return json_want(j, '}');
+}
+
+static Status
+take_count(Json *j, uint64_t *out)
+{
+	bool negative;
+
+	KV_TRY(json_whole(j, &negative, out));
+	return negative ? status_fail(ST_USAGE, "a count or a time cannot be negative") : ST_OK;
 }
 
 static Status
@@ -194,10 +210,10 @@ take_part(Json *j, ItemMemory *m, Item *item, ItemPart part)
 	case PART_OF_DELETED_ID:
 		return take_id(j, &m->text, &item->deleted_id);
 	case PART_OF_TIME:
-		return json_u64(j, &item->time_ms);
+		return take_count(j, &item->time_ms);
 	default:
 		item->count = ITEM_UNKNOWN;
-		return json_take_word(j, "null") ? ST_OK : json_u64(j, &item->count);
+		return json_take_word(j, "null") ? ST_OK : take_count(j, &item->count);
 	}
 }
 
@@ -244,6 +260,14 @@ item_take_json(Json *j, bool bare, ItemMemory *memory, Item *item)
 			return ST_OK;
 		}
 	return status_fail(ST_USAGE, "an element lacks a member, or has members that do not belong together");
+}
+
+Status
+item_take_field_json(Json *j, bool *begun, ItemMemory *memory, Item *item, bool *found)
+{
+	*item = (Item){ .kind = ITEM_FIELD };
+	KV_TRY(json_member(j, begun, &memory->member, &item->member, found));
+	return *found ? take_bytes(j, &memory->value, &item->value) : ST_OK;
 }
 
 void

@@ -56,11 +56,8 @@ http_call_wants_body(HttpClient *k, const HttpHead *h, size_t *max)
 static Status
 take_word(Json *j, ItemMemory *memory, Slice *word)
 {
-	char first = json_peek(j);
 	Item item;
 
-	if (first == '-' || (first >= '0' && first <= '9'))
-		return json_text(j, &memory->text, word);
 	KV_TRY(item_take_json(j, true, memory, &item));
 	*word = item.member;
 	return ST_OK;

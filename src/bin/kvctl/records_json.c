@@ -102,16 +102,20 @@ collection_type(Json *j, Buf *memory, int *type)
 static Status
 elements(Json *j, RecordBuf *memory, Record *out)
 {
-	bool begun = false, found;
+	bool as_object = json_peek(j) == '{', begun = false, found;
 	Item item;
 
+	if (as_object ? out->type != KV_TYPE_HASH : json_peek(j) != '[')
+		return status_fail(ST_USAGE, "\"elements\" has to be an array; for a hash it may be an object");
 	buf_clear(&memory->value);
 	for (;;) {
-		KV_TRY(json_more(j, '[', &begun, &found));
+		KV_TRY(as_object ? item_take_field_json(j, &begun, &memory->item, &item, &found)
+			: json_more(j, '[', &begun, &found));
 		out->items = slice_buf(&memory->value);
 		if (!found)
 			return ST_OK;
-		KV_TRY(item_take_json(j, out->type == KV_TYPE_LIST || out->type == KV_TYPE_SET, &memory->item, &item));
+		if (!as_object)
+			KV_TRY(item_take_json(j, out->type == KV_TYPE_LIST || out->type == KV_TYPE_SET, &memory->item, &item));
 		KV_TRY(item_encode(&memory->value, &item));
 	}
 }

@@ -113,6 +113,8 @@ typedef struct ItemMemory {
 } ItemMemory;
 /* bare: it is of a list or a set. The item points into the text or into `memory`. USAGE. */
 KV_CHECK Status item_take_json(Json *j, bool bare, ItemMemory *memory, Item *item);
+/* The next field of a hash that is written as one object, {"name":"Ada"}. *begun and *found as for json_member(). */
+KV_CHECK Status item_take_field_json(Json *j, bool *begun, ItemMemory *memory, Item *item, bool *found);
 void item_memory_free(ItemMemory *memory);
 
 #endif
