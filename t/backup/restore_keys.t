@@ -13,6 +13,7 @@ use FindBin;
 use lib "$FindBin::Bin/..";
 use Kvd::Test;
 use Kvd::Preload;
+use Kvd::Redis;
 
 $ENV{ 'KVD_' . uc } = $Kvd::Test::SMALL{$_}
 	for qw(block_cache_size memtable_size memtable_count wal_buffers metadata_size);
@@ -52,6 +53,29 @@ is((stat $folder)[9], $changed, 'the folder was not written to');
 is_deeply([ glob "$dir/work/*" ], [], 'nothing is left in the other place');
 like(kvctl('restore', $folder, qw(--prefix app: --as x: --work-dir), "$dir/none")->{err}, qr/--work-dir DIR/,
 	'a place that cannot be written names the option');
+
+say_why('after FLUSHALL, while clients have written some keys anew');
+{
+	my ($other, $backups) = (Kvd::Test->new('flushed')->init->start, "$dir/backups-of-flushed");
+	my $c = Kvd::Redis->new($other->port);
+	$c->ask(map {
+		([ 'SET', "string$_", 'old' ], [ 'SET', "timed$_", qw(old EX 3600) ], [ 'HSET', "hash$_", qw(f old) ],
+			[ 'RPUSH', "large$_", 1 .. 5000 ])
+	} 1, 2);
+	is($other->kvctl('backup', $backups, '-D', $other->dir)->{code}, 0, 'a backup');
+	$c->ask(['FLUSHALL'], [qw(MSET string1 new timed1 new hash1 new)], [ 'RPUSH', 'large1', ('new') x 2048 ]);
+	my @restore = ('restore', $backups, '--prefix', '');
+	like($other->kvctl(@restore)->{err}, qr/keep them \(--missing\)/, 'a plain restore is refused, and names --missing');
+	is($other->kvctl(@restore, '--replace')->{code}, 2, '--replace does not delete every key');
+	my $r = $other->kvctl(@restore, '--missing');
+	like("$r->{code} $r->{out}$r->{err}", qr/\A0 4\n.*4 keys were not restored/, '--missing counts both kinds of keys');
+	is_deeply([ @{ $c->call(qw(MGET string1 timed1 hash1)) }, $c->call(qw(LLEN large1)), $c->call(qw(TTL timed1)) ],
+		[ ('new') x 3, 2048, -1 ], 'new keys stay as they are');
+	is_deeply([ @{ $c->call(qw(MGET string2 timed2)) }, $c->call(qw(HGET hash2 f)), $c->call(qw(LLEN large2)) ],
+		[ ('old') x 3, 5000 ], 'the others are back');
+	cmp_ok($c->call(qw(TTL timed2)), '>', 0, '... with their TTLs');
+	$other->stop;
+}
 
 say_why('interrupted');
 

@@ -207,7 +207,7 @@ cmd_restore(RespClient *k, const RespRequest *r)
 	return resp_ok(k);
 }
 
-/* ---- KVD FILL key type NEW|count items [PX ms | PXAT ms] */
+/* ---- KVD FILL key type NEW|ABSENT|count items [PX ms | PXAT ms] */
 
 /* c NULL: only check them. */
 static Status
@@ -237,7 +237,8 @@ static Status
 cmd_kvd_fill(RespClient *k, const RespRequest *r)
 {
 	CollectionType type = type_by_name(r->arg[3]);
-	bool fresh = resp_is_word(r->arg[4], "new");
+	bool if_absent = resp_is_word(r->arg[4], "absent"), there = false;
+	bool fresh = if_absent || resp_is_word(r->arg[4], "new");
 	bool timed = r->n == 8 && (resp_is_word(r->arg[6], "px") || resp_is_word(r->arg[6], "pxat"));
 	uint64_t count = 0, expire_ms = 0;
 	const char *error = timed ? parse_deadline(k, r->arg[7], r->arg[6].len > 2, &expire_ms) : NULL;
@@ -248,6 +249,12 @@ cmd_kvd_fill(RespClient *k, const RespRequest *r)
 		error = "ERR syntax error";
 	if (error != NULL)
 		return resp_error(k, "%s", error);
+	if (if_absent) {
+		KV_TRY(resp_check_key(r->arg[2]));
+		KV_TRY(txn_exists(k->txn, resp_internal(k, r->arg[2]), &there));
+	}
+	if (there)
+		return resp_null(k);
 	if (type == TYPE_NONE)
 		return fill_string(k, r->arg[2], r->arg[5], expire_ms);
 	KV_TRY(fresh ? resp_replace(k, r->arg[2], type, &c) : resp_open(k, r->arg[2], type, &c));

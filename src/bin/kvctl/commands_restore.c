@@ -13,7 +13,7 @@
 #include "restore_sources.h"
 
 /* Options in the order of the command's table. */
-enum { PREFIX, AS, TIME, LSN, REPLACE, BACKUP, WORK_DIR };
+enum { PREFIX, AS, TIME, LSN, REPLACE, BACKUP, WORK_DIR, MISSING };
 
 #define BATCH_BYTES (256u << 10)
 
@@ -57,7 +57,7 @@ copy_expiring_string(Restoring *r, kv_bytes key)
 	return code;
 }
 
-/* A collection, or a string whose TTL the binary protocol cannot give. */
+/* A collection, a string whose TTL the binary protocol cannot give, or any key that is only written if it is absent. */
 static int
 copy_by_commands(Restoring *r, kv_iter *it, const kv_item *item)
 {
@@ -66,6 +66,8 @@ copy_by_commands(Restoring *r, kv_iter *it, const kv_item *item)
 
 	if (code != KV_OK)
 		return code;
+	if (kv_iter_collection(it)->type == KV_TYPE_STRING && item->ttl_ms == 0)
+		return batch_put_string(&r->pieces, 0, slice_buf(&r->key), slice_kv(item->value), (Expiry){ 0 });
 	if (kv_iter_collection(it)->type == KV_TYPE_STRING)
 		return copy_expiring_string(r, item->key);
 	return batch_copy_collection(&r->pieces, it, item, slice_buf(&r->key));
@@ -86,7 +88,7 @@ copy_item(Restoring *r, kv_iter *it, const kv_item *item)
 	KV_TRY(buf_append(&r->key, (const char *) item->key.data + r->prefix.len, item->key.len - r->prefix.len));
 	key = (kv_bytes){ r->key.data, r->key.len };
 	r->keys++;
-	if (kv_iter_collection(it)->type != KV_TYPE_STRING ||
+	if (r->pieces.if_absent || kv_iter_collection(it)->type != KV_TYPE_STRING ||
 		item->ttl_ms > (r->collections > 0 ? 0 : PROTO_TTL_MAX))
 		return copy_by_commands(r, it, item);
 	if (r->alone)
@@ -120,14 +122,16 @@ make_room(Restoring *r)
 	kv_range range = range_from(&r->as, NULL, NULL);
 	int code;
 
+	if (r->pieces.if_absent)
+		return KV_OK;
 	if (r->replace)
 		return r->alone ? kv_drop_range(r->to, &range, NULL, NULL) : kv_batch_drop_range(r->batch, &range);
 	code = look_for(r->to, &r->as);
 	if (code == KV_OK)
 		return status_fail(
 			ST_USAGE,
-			"the server has keys that begin with \"%.*s\". Restore under another prefix (--as PREFIX), or "
-			"delete them first (--replace)",
+			"the server has keys that begin with \"%.*s\". Restore under another prefix (--as PREFIX), "
+			"keep them (--missing), or delete them first (--replace)",
 			(int) r->as.len, (const char *) r->as.data);
 	return code == KV_NOT_FOUND ? KV_OK : code;
 }
@@ -224,6 +228,19 @@ take_wish(Ctl *ctl, const Args *a, RestoreWish *w)
 	return EXIT_DONE;
 }
 
+static void
+report(const Restoring *r)
+{
+	uint64_t kept = r->pieces.present;
+	char text[128];
+
+	snprintf(text, sizeof text, "%" PRIu64 " %s not restored, because the server has %s", kept,
+			 kept == 1 ? "key was" : "keys were", kept == 1 ? "it" : "them");
+	if (kept > 0)
+		ctl_warn(r->ctl, text);
+	output_fact(&r->ctl->out, "keys", CELL_OF_U64(r->keys - kept), NULL);
+}
+
 int
 run_restore(Ctl *ctl, const Args *a)
 {
@@ -233,17 +250,22 @@ run_restore(Ctl *ctl, const Args *a)
 	kv_shard_map m;
 	int code;
 
-	if (prefix == NULL || prefix->len == 0)
-		return ctl_usage(ctl, "name the keys: --prefix P. For everything: kvd -D NEW --restore FOLDER");
+	if (prefix == NULL)
+		return ctl_usage(ctl,
+						 "name the keys: --prefix P, or --prefix '' for all. For a new server: kvd -D NEW "
+						 "--restore FOLDER");
+	if (a->option[REPLACE] != NULL && a->option[MISSING] != NULL)
+		return ctl_usage(ctl, "use only one of --replace and --missing");
 	if (as->len == 0 && a->option[REPLACE] != NULL)
-		return ctl_usage(ctl, "--as is empty, so --replace would delete every key: name a prefix");
+		return ctl_usage(ctl, "%s is empty, so --replace would delete every key: name a prefix",
+						 as == prefix ? "--prefix" : "--as");
 	code = take_wish(ctl, a, &wish);
 	if (code != EXIT_DONE)
 		return code;
 	r.to = ctl_client(ctl, &code);
 	if (r.to == NULL)
 		return code;
-	r.pieces.client = r.to;
+	r.pieces = (RedisBatch){ .client = r.to, .if_absent = a->option[MISSING] != NULL };
 	r.prefix = *prefix;
 	r.as = *as;
 	r.alone = kv_shards(r.to, 0, &m) == KV_OK && m.self != 0;
@@ -258,6 +280,6 @@ run_restore(Ctl *ctl, const Args *a)
 	batch_free(&r.pieces);
 	buf_free(&r.key);
 	if (code == EXIT_DONE)
-		output_fact(&ctl->out, "keys", CELL_OF_U64(r.keys), NULL);
+		report(&r);
 	return code;
 }

@@ -149,7 +149,8 @@ finish_calls(Load *l, Status st)
 static Status
 call_collection(Load *l, const Record *r, Expiry expiry)
 {
-	Filling f = { &l->calls, 0, slice_kv(r->key), r->type, r->continued, r->from, { 0 }, 0, 0 };
+	Filling f = { .batch = &l->calls, .key = slice_kv(r->key), .type = r->type, .begun = r->continued,
+		.sent = r->from };
 	Reader items = reader_of(r->items.len > 0 ? r->items.data : (const uint8_t *) "", r->items.len);
 	Status st = ST_OK;
 	Item item;

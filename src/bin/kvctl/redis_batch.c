@@ -81,7 +81,7 @@ name_command(Slice command, Status st)
 
 /* The answer to EXEC has one for each command since MULTI. */
 static Status
-check_answers(const RedisBatch *b)
+check_answers(RedisBatch *b)
 {
 	Slice commands = slice_buf(&b->commands), answers = slice_of(b->answers.data, b->answers.len);
 	Slice command, answer, queued = { 0 };
@@ -92,6 +92,7 @@ check_answers(const RedisBatch *b)
 			return status_fail(ST_PROTOCOL, "the server has not answered all commands of a call");
 		if (v.kind == REDIS_ERROR)
 			return name_command(command, redis_failure(v.text));
+		b->present += b->if_absent && v.kind == REDIS_NULL;
 		if (slice_eq(command, slice_str("*1\r\n$5\r\nMULTI\r\n")))
 			queued = commands;
 		if (!slice_eq(command, slice_str("*1\r\n$4\r\nEXEC\r\n")))
@@ -161,15 +162,24 @@ write_with_expiry(RedisBatch *b, int database, const Slice *given, size_t n, Exp
 	return batch_write(b, database, word, expiry.ms != 0 ? n + 2 : n, repeatable);
 }
 
+/* What KVD FILL is told of a key's first piece. */
+static Slice
+first_word(const RedisBatch *b)
+{
+	return slice_str(b->if_absent ? "ABSENT" : "NEW");
+}
+
 /* A SET between two transactions would cost a sync of its own. */
 Status
 batch_put_string(RedisBatch *b, int database, Slice key, Slice value, Expiry expiry)
 {
 	const Slice set[] = { slice_str("SET"), key, value };
-	const Slice fill[] = { slice_str("KVD"),    slice_str("FILL"), key,
-						   slice_str("string"), slice_str("NEW"),  value };
+	const Slice fill[] = {
+		slice_str("KVD"), slice_str("FILL"), key, slice_str("string"), first_word(b), value
+	};
+	bool fills = b->fills || b->if_absent;
 
-	return write_with_expiry(b, database, b->fills ? fill : set, b->fills ? FILL_WORDS : 3, expiry, true);
+	return write_with_expiry(b, database, fills ? fill : set, fills ? FILL_WORDS : 3, expiry, !b->if_absent);
 }
 
 Status
@@ -180,15 +190,32 @@ filling_end(Filling *f, Expiry expiry)
 						   slice_str("FILL"),
 						   f->key,
 						   slice_str(kv_type_name(f->type)),
-						   f->begun ? number_text(f->sent, digits) : slice_str("NEW"),
+						   f->begun ? number_text(f->sent, digits) : first_word(f->batch),
 						   slice_buf(&f->items) };
-	Status st = write_with_expiry(f->batch, f->database, word, FILL_WORDS, expiry, !f->begun);
+	Status st =
+		write_with_expiry(f->batch, f->database, word, FILL_WORDS, expiry, !f->begun && !f->batch->if_absent);
 
 	f->begun = f->batch->fills = true;
 	f->sent += f->elements;
 	f->count = f->elements = 0;
 	buf_clear(&f->items);
 	return st;
+}
+
+/* Only the answer to the first piece tells whether the others may follow. */
+static Status
+end_piece(Filling *f)
+{
+	uint64_t present;
+
+	if (f->begun || !f->batch->if_absent)
+		return filling_end(f, (Expiry){ 0 });
+	KV_TRY(batch_send(f->batch));
+	present = f->batch->present;
+	KV_TRY(filling_end(f, (Expiry){ 0 }));
+	KV_TRY(batch_send(f->batch));
+	f->left = f->batch->present != present;
+	return ST_OK;
 }
 
 Status
@@ -198,7 +225,7 @@ filling_add(void *filling, const Item *item)
 
 	if (f->count >= PIECE_ITEMS ||
 		(f->count > 0 && f->items.len + item->member.len + item->value.len > BATCH_BYTES))
-		KV_TRY(filling_end(f, (Expiry){ 0 }));
+		KV_TRY(end_piece(f));
 	f->count++;
 	f->elements += item_is_element(item);
 	return item_encode(&f->items, item);
@@ -216,7 +243,7 @@ batch_copy_collection(RedisBatch *b, kv_iter *it, const kv_item *item, Slice key
 	KV_TRY(st);
 	if (kv_elements_about(elements)->ttl_ms != 0) /* copying takes time */
 		expiry = expiry_from_now(kv_elements_about(elements)->ttl_ms);
-	while (st == ST_OK && (st = (Status) kv_raw_next_item(elements, &next)) == ST_OK)
+	while (st == ST_OK && !f.left && (st = (Status) kv_raw_next_item(elements, &next)) == ST_OK)
 		st = filling_add(&f, &next);
 	if (st == ST_NOT_FOUND)
 		st = filling_end(&f, expiry);

@@ -14,9 +14,11 @@ typedef struct RedisBatch {
 	kv_client *client;
 	Buf commands;
 	size_t count;
-	int database; /* of the last command */
-	bool once;    /* they must not be sent again after a failure */
-	bool fills;   /* one of them writes a collection */
+	int database;     /* of the last command */
+	bool once;        /* they must not be sent again after a failure */
+	bool fills;       /* one of them writes a collection */
+	bool if_absent;   /* keys that exist are left as they are */
+	uint64_t present; /* how many of those there were */
 	kv_value answers;
 } RedisBatch;
 
@@ -49,6 +51,7 @@ typedef struct Filling {
 	uint64_t sent; /* elements of the earlier pieces */
 	Buf items;
 	uint64_t count, elements; /* of these */
+	bool left;                /* the key exists, and the batch leaves it as it is */
 } Filling;
 /* An ItemVisit. */
 KV_CHECK Status filling_add(void *filling, const Item *item);
