@@ -244,15 +244,16 @@ const Command command_table[] = {
 	  "restore reads the keys that begin with P from a backup, and writes them to the server that kvctl talks to. For\n"
 	  "that it makes a copy in FOLDER, which needs room for all of the data, and removes it at the end. To restore\n"
 	  "everything: kvd -D NEW --restore FOLDER. Only that restores other Redis databases than 0.\n"
-	  "  --prefix P         only keys that begin with P\n"
+	  "  --prefix P         only keys that begin with P; '' means all keys\n"
 	  "  --as P2            write them with P2 instead of P, and keep the existing keys\n"
 	  "  --time TIME        as they were then, such as '2026-12-18 14:59:07'; without it, the newest that FOLDER has\n"
 	  "  --lsn N            as the writes with versions below N had left them\n"
 	  "  --backup ID        as of the end of this backup; the first digits are enough\n"
 	  "  --replace          delete the keys that the server has there, first\n"
+	  "  --missing          write only the keys that the server lacks, and leave the others as they are\n"
 	  "  --work-dir DIR     make the copy in DIR, for a FOLDER that is read-only or no local disk\n",
 	  run_restore, 1, 1, { VALUE("--prefix"), VALUE("--as"), VALUE("--time"), VALUE("--lsn"), FLAG("--replace"),
-	    VALUE("--backup"), VALUE("--work-dir") } },
+	    VALUE("--backup"), VALUE("--work-dir"), FLAG("--missing") } },
 	{ "ping", "[--count N]", "test whether the server answers, and how fast",
 	  "  --count N          send N pings, one a second\n",
 	  run_ping, 0, 0, { VALUE("--count") } },
@@ -400,11 +401,28 @@ command_find(const char *name)
 	return NULL;
 }
 
+/* Commands that users of Redis often type, and that have no synonym here. */
+static bool
+is_of_redis(const char *typed)
+{
+	static const char *const names[] = { "hset", "hget", "hdel", "hlen", "hmset", "hmget", "hkeys", "hgetall", "hscan",
+		"lpush", "rpush", "lpop", "rpop", "blpop", "llen", "lset", "lrem", "lrange", "sadd", "srem", "spop", "scard",
+		"sscan", "smembers", "zadd", "zrem", "zcard", "zcount", "zscan", "zrange", "xadd", "xdel", "xlen", "xread",
+		"xrange", "xinfo", "mset", "setex", "setnx", "getex", "decr", "incrby", "type", "eval", "publish" };
+
+	for (size_t i = 0; i < sizeof names / sizeof names[0]; i++)
+		if (strcasecmp(typed, names[i]) == 0)
+			return true;
+	return false;
+}
+
 static int
 unknown_command(Ctl *ctl, const char *typed)
 {
 	Nearest n = { .name = command_synonym(typed) };
 
+	if (n.name == NULL && is_of_redis(typed))
+		return ctl_usage(ctl, "unknown command \"%s\"; it is a command of Redis, so write: redis %s", typed, typed);
 	for (int i = 0; i < command_count; i++)
 		nearest_consider(&n, typed, command_table[i].name);
 	if (n.name != NULL)

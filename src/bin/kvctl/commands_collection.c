@@ -1,8 +1,10 @@
 /*
  * commands_collection.c - the commands redis and verify.
  */
+#include <ctype.h>
 #include <inttypes.h>
 #include <stdlib.h>
+#include <strings.h>
 
 #include "common/item.h"
 #include "common/redis_wire.h"
@@ -11,6 +13,7 @@
 
 #define VERIFY_MS 600000 /* it reads every part of the collection */
 #define KEY_SHOWN 100
+#define COLUMN_NAME_MAX 40
 
 Status
 name_key(Slice key, Status st)
@@ -65,6 +68,98 @@ print_rows(Ctl *ctl, Slice elements, const RedisValue *top, Buf text[2])
 	return st;
 }
 
+/*
+ * How many columns a table needs if each element is a row: all are maps or all are arrays, of one size. Else 0. `shape`
+ * gets the first one's kind.
+ */
+static int
+common_width(Slice elements, RedisValue *shape)
+{
+	Slice one;
+	RedisValue v;
+
+	*shape = (RedisValue){ .kind = REDIS_NULL };
+	while (redis_take_whole(&elements, &one) == ST_OK) {
+		if (redis_take(&one, &v) != ST_OK || v.kind < REDIS_ARRAY)
+			return 0;
+		if (shape->kind == REDIS_NULL)
+			*shape = v;
+		if (v.kind != shape->kind || v.count != shape->count)
+			return 0;
+	}
+	v.count = shape->kind == REDIS_MAP ? shape->count / 2 : shape->count;
+	return v.count <= OUTPUT_COLUMNS_MAX ? (int) v.count : 0;
+}
+
+/* The keys of the first map, or numbers from 1. */
+static Status
+name_columns(Slice elements, bool of_map, int width, char names[][COLUMN_NAME_MAX])
+{
+	RedisValue v;
+	Slice skipped;
+
+	KV_TRY(redis_take(&elements, &v));
+	for (int i = 0; i < width; i++) {
+		snprintf(names[i], COLUMN_NAME_MAX, "%d", i + 1);
+		if (!of_map)
+			continue;
+		KV_TRY(redis_take(&elements, &v));
+		KV_TRY(redis_take_whole(&elements, &skipped));
+		snprintf(names[i], COLUMN_NAME_MAX, "%.*s", (int) v.text.len, (const char *) v.text.data);
+		for (char *c = names[i]; *c != '\0'; c++)
+			*c = isgraph((unsigned char) *c) ? *c : '?';
+	}
+	return ST_OK;
+}
+
+static Status
+print_record(Ctl *ctl, Slice *elements, int width, Buf *texts)
+{
+	Cell cells[OUTPUT_COLUMNS_MAX];
+	RedisValue v;
+	Slice name;
+
+	KV_TRY(redis_take(elements, &v));
+	for (int i = 0; i < width; i++) {
+		if (v.kind == REDIS_MAP)
+			KV_TRY(redis_take_whole(elements, &name));
+		KV_TRY(take_cell(elements, &texts[i], &cells[i]));
+	}
+	output_row(&ctl->out, cells);
+	return ST_OK;
+}
+
+/* For people only: programs get one column of JSON. */
+static Status
+print_records(Ctl *ctl, Slice elements, bool of_map, int width)
+{
+	char names[OUTPUT_COLUMNS_MAX][COLUMN_NAME_MAX];
+	const char *columns[OUTPUT_COLUMNS_MAX];
+	Buf texts[OUTPUT_COLUMNS_MAX] = { { 0 } };
+	Status st = ST_OK;
+
+	KV_TRY(name_columns(elements, of_map, width, names));
+	for (int i = 0; i < width; i++)
+		columns[i] = names[i];
+	output_begin(&ctl->out, width, columns);
+	while (st == ST_OK && elements.len > 0)
+		st = print_record(ctl, &elements, width, texts);
+	output_end(&ctl->out, true);
+	for (int i = 0; i < width; i++)
+		buf_free(&texts[i]);
+	return st;
+}
+
+static Status
+print_elements(Ctl *ctl, Slice elements, const RedisValue *top, Buf text[2])
+{
+	RedisValue shape;
+	int width = top->kind == REDIS_ARRAY && output_is_table(&ctl->out) ? common_width(elements, &shape) : 0;
+
+	return width > 0 ? print_records(ctl, elements, shape.kind == REDIS_MAP, width)
+					 : print_rows(ctl, elements, top, text);
+}
+
 /* NOT_FOUND: the answer is null. */
 static Status
 print_answer(Ctl *ctl, Slice answer, Buf text[2])
@@ -81,7 +176,7 @@ print_answer(Ctl *ctl, Slice answer, Buf text[2])
 		KV_TRY(redis_put_json(&answer, text));
 		KV_TRY(print_json_line(ctl, text));
 	} else if (top.kind >= REDIS_ARRAY) {
-		return print_rows(ctl, rest, &top, text);
+		return print_elements(ctl, rest, &top, text);
 	} else if (answer.data[0] == '=') { /* a text for people, such as that of INFO */
 		for (size_t i = 0; i < top.text.len; i++)
 			KV_TRY(buf_append(text, top.text.data + i, top.text.data[i] != '\r'));
@@ -92,6 +187,23 @@ print_answer(Ctl *ctl, Slice answer, Buf text[2])
 		output_fact(&ctl->out, "value", cell, NULL);
 	}
 	return top.kind == REDIS_NULL ? status_fail(ST_NOT_FOUND, "the answer is nil") : ST_OK;
+}
+
+/* Would the command wait in a client of Redis? */
+static bool
+would_block(const Args *a)
+{
+	static const char *const names[] = { "blpop",  "brpop",    "blmove",   "brpoplpush",
+										 "blmpop", "bzpopmin", "bzpopmax", "bzmpop" };
+	const char *name = a->positional[0].data;
+
+	for (size_t i = 0; i < sizeof names / sizeof *names; i++)
+		if (strcasecmp(name, names[i]) == 0)
+			return true;
+	for (int i = 1; i < a->n && strncasecmp(name, "xread", 5) == 0; i++)
+		if (strcasecmp(a->positional[i].data, "block") == 0)
+			return true;
+	return false;
 }
 
 static Status
@@ -108,6 +220,9 @@ call_and_print(Ctl *ctl, const Args *a, int database)
 									  &(kv_call_options){ .database = database }, &answer);
 	if (st == ST_OK)
 		st = print_answer(ctl, slice_of(answer.data, answer.len), text);
+	if (st == ST_NOT_FOUND && would_block(a))
+		st = status_fail(
+			st, "the answer is nil. Commands do not block here: to wait, use kvctl watch or redis-cli");
 	buf_free(&command);
 	buf_free(&text[0]);
 	buf_free(&text[1]);

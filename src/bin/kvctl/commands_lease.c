@@ -1,9 +1,12 @@
 /*
  * commands_lease.c - lease grant, keep, revoke and list.
  */
+#include <stdlib.h>
+
 #include "commands_lock.h"
 
 #define TTL_MIN_MS 1000
+#define USER_SHOWN 128
 
 /* Options in the order of the command's table. */
 enum { TTL, ONCE };
@@ -87,16 +90,85 @@ print_lease(const kv_lease_info *lease, void *out)
 	return KV_OK;
 }
 
+/* One shard's copy of a lease. */
+typedef struct LeaseCopy {
+	kv_lease_info info; /* without its user */
+	char user[USER_SHOWN];
+} LeaseCopy;
+
+/* kv_lease_visit */
+static int
+keep_copy(const kv_lease_info *lease, void *copies)
+{
+	LeaseCopy copy = { .info = *lease };
+
+	snprintf(copy.user, sizeof copy.user, "%.*s", (int) lease->user.len,
+			 lease->user.len > 0 ? (const char *) lease->user.data : "");
+	return buf_append(copies, &copy, sizeof copy);
+}
+
+static int
+by_id_and_shard(const void *x, const void *y)
+{
+	const kv_lease_info *a = x, *b = y;
+
+	return a->id != b->id ? (a->id > b->id) - (a->id < b->id) : a->shard - b->shard;
+}
+
+static Status
+add_shard_name(Buf *names, const kv_shard_map *map, int shard)
+{
+	KV_TRY(buf_append(names, ", ", names->len > 0 ? 2 : 0));
+	for (size_t i = 0; i < map->shard_count; i++)
+		if (map->shards[i].id == shard)
+			return buf_printf(names, "%s", map->shards[i].name);
+	return buf_printf(names, "%d", shard);
+}
+
+/* People get one row for each lease, with the names of its shards and the time of the copy that ends first. */
+static int
+print_joined(Ctl *ctl, const kv_shard_map *map)
+{
+	Buf all = { 0 }, names = { 0 };
+	int code = kv_lease_list(ctl->client, keep_copy, &all);
+	LeaseCopy *copy = (LeaseCopy *) (void *) all.data;
+	size_t n = all.len / sizeof *copy;
+	uint64_t left_ms = UINT64_MAX;
+	char id[LEASE_ID_TEXT];
+
+	if (n > 0)
+		qsort(copy, n, sizeof *copy, by_id_and_shard);
+	for (size_t i = 0; i < n && code == KV_OK; i++) {
+		const kv_lease_info *lease = &copy[i].info;
+
+		code = add_shard_name(&names, map, lease->shard);
+		left_ms = lease->left_ms < left_ms ? lease->left_ms : left_ms;
+		if (i + 1 < n && copy[i + 1].info.id == lease->id)
+			continue;
+		snprintf(id, sizeof id, LEASE_ID_FORMAT, lease->id);
+		output_row(&ctl->out, (Cell[]){ CELL_OF_STR(id), CELL_OF_U64(lease->ttl_ms), CELL_OF_U64(left_ms),
+										CELL_OF_STR(copy[i].user), CELL_OF_BYTES(names) });
+		buf_clear(&names);
+		left_ms = UINT64_MAX;
+	}
+	buf_free(&all);
+	buf_free(&names);
+	return code;
+}
+
 static int
 list(Ctl *ctl, const Args *a, uint64_t unused)
 {
 	static const char *const columns[] = { "lease", "ttl_ms", "left_ms", "user", "shard" };
+	kv_shard_map map = { 0 };
+	bool joined = output_is_table(&ctl->out) && kv_shards(ctl->client, 0, &map) == KV_OK && map.self != 0;
 	int code;
 
 	(void) a;
 	(void) unused;
 	output_begin(&ctl->out, sizeof columns / sizeof *columns, columns);
-	code = kv_lease_list(ctl->client, print_lease, &ctl->out);
+	code = joined ? print_joined(ctl, &map) : kv_lease_list(ctl->client, print_lease, &ctl->out);
+	kv_shards_free(&map);
 	if (code == KV_OK || ctl->out.rows > 0)
 		output_end(&ctl->out, code == KV_OK && !ctl->quiet);
 	return code;

@@ -5,6 +5,8 @@
  * Keys and members come from the server that the words name. It is asked for a second at most, and nothing is said if
  * it does not answer.
  */
+#include <ctype.h>
+
 #include "common/config.h"
 #include "kvctl.h"
 
@@ -16,6 +18,7 @@ typedef enum Kind {
 	FILES,
 	LIST,
 	COMMANDS,
+	REDIS_COMMANDS,
 	KEYS,
 	SETTINGS,
 	ASSIGNMENTS,
@@ -67,6 +70,7 @@ static const Expected arguments[] = {
 	{ "dump", FILES, NULL },
 	{ "import", FILES, NULL },
 	{ "verify", KEYS, NULL },
+	{ "redis", REDIS_COMMANDS, NULL },
 	{ "redis *", KEYS, NULL },
 	{ "help", COMMANDS, NULL },
 	{ "config", LIST, "list get set reset reload" },
@@ -208,6 +212,30 @@ offer_keys(Ctl *ctl, const Offers *to)
 	buf_free(&part);
 }
 
+/* The server's commands, in capitals if the first letter was typed so. Subcommands have a | in their names. */
+static void
+offer_redis_commands(Ctl *ctl, const Offers *to)
+{
+	const kv_bytes words[] = { kv_str("COMMAND"), kv_str("LIST") };
+	bool capitals = isupper((unsigned char) to->typed[0]) != 0;
+	kv_answer *names;
+	int code;
+
+	if (ctl_client(ctl, &code) == NULL || kv_call(ctl->client, words, 2, NULL, &names) != KV_OK)
+		return;
+	for (size_t i = 0; i < names->count; i++) {
+		kv_bytes text = names->elements[i].text;
+		char name[64];
+
+		snprintf(name, sizeof name, "%.*s", (int) text.len, (const char *) text.data);
+		for (char *c = name; capitals && *c != '\0'; c++)
+			*c = (char) toupper((unsigned char) *c);
+		if (strchr(name, '|') == NULL)
+			offer_name(to, name);
+	}
+	kv_answer_free(names);
+}
+
 static void
 offer_member(void *to, const char *name)
 {
@@ -231,6 +259,9 @@ offer_kind(Ctl *ctl, const Expected *e, const Offers *to)
 	case COMMANDS:
 		for (int i = 0; i < command_count; i++)
 			offer_name(to, command_table[i].name);
+		break;
+	case REDIS_COMMANDS:
+		offer_redis_commands(ctl, to);
 		break;
 	case KEYS:
 		offer_keys(ctl, to);

@@ -260,11 +260,13 @@ run_dump(Ctl *ctl, const Args *a)
 	if (path != NULL && outfile_close(&out, code == KV_OK) != ST_OK)
 		code = KV_USAGE;
 	buf_free(&d.text);
-	progress_end(&d.progress, d.records, d.bytes);
 	if (code != KV_OK) {
+		if (d.progress.shown)
+			fputs("\r\033[K", stderr);
 		(void) status_prefix((Status) code, "after %" PRIu64 " record%s", d.records, d.records == 1 ? "" : "s");
 		return ctl_fail(ctl, code);
 	}
+	progress_end(&d.progress, d.records, d.bytes);
 	warn_of_leased_keys(ctl, d.leased);
 	if (a->option[PREFIX] == NULL && a->option[START] == NULL && a->option[END] == NULL && a->option[LOCAL] == NULL)
 		warn_of_databases(ctl);

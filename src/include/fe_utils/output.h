@@ -64,6 +64,13 @@ typedef struct Output {
 	Buf line;
 } Output;
 
+/* Are rows printed as a table, for a person? */
+static inline bool
+output_is_table(const Output *o)
+{
+	return o->format == FORMAT_TABLE || (o->format == FORMAT_AUTO && o->tty);
+}
+
 /* Rows with these names. Default format: table on a terminal, otherwise tsv. */
 void output_begin(Output *o, int n, const char *const *columns);
 /*
