@@ -23,7 +23,7 @@ static Status
 add_if_owned(void *arg, const Entry *e, bool *stop)
 {
 	Disowning *d = arg;
-	uint8_t version[8], value[LEASE_VALUE_MAX];
+	uint8_t version[8] = { 0 }, value[LEASE_VALUE_MAX];
 	Op op = { .kind = OP_PUT, .condition = COND_VERSION, .key = e->key, .expected = slice_of(version, 8) };
 	Lease lease;
 
