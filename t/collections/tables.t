@@ -39,7 +39,9 @@ subtest 'a scan misses no element that stays' => sub {
 	is("$page->[0] " . @{ $page->[1] }, '0 200', 'a hash of few fields comes in one page, also with parts');
 	$c->call('HSET', 'heavy', $_, 'v' x 1_000_000) for 1 .. 7;
 	$page = $c->call(qw(HSCAN heavy 0 COUNT 1000));
-	is("$page->[0] " . @{ $page->[1] }, '2 10', 'a page ends after 4 MB');
+	is(scalar @{ $page->[1] }, 10, 'a page ends after 4 MB');
+	$page = $c->call(qw(HSCAN heavy), $page->[0], qw(COUNT 1000));
+	is("$page->[0] " . @{ $page->[1] }, '0 4', '... and the next one has the rest');
 };
 
 subtest 'random elements' => sub {

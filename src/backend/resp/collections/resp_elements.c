@@ -65,7 +65,60 @@ resp_remove_fields(RespClient *k, const RespRequest *r, CollectionType type, Cau
 	return resp_int(k, (int64_t) (before - c->count));
 }
 
-/* ---- scans. The cursor is the number of slots that are left; 0 stands for all of them. */
+/* ---- scans */
+
+/*
+ * A scan goes from the last slot to the first. Slots are those of one generation, so a scan that meets another one
+ * begins anew (rule K7). Its pages then grow, so that it ends even if the collection is replaced all the time.
+ */
+typedef struct Cursor {
+	uint64_t left; /* slots */
+	uint64_t restarts;
+} Cursor;
+
+/*
+ * Its number has 53 bits, since some clients read it as floating point. From the top: a 1, the restarts, the width of
+ * `left`, as much of the generation as has room, and `left`. An older release takes that for a scan from the start.
+ */
+#define CURSOR_MARK (UINT64_C(1) << 52)
+#define RESTARTS_SHIFT 49
+#define RESTARTS_MAX 7
+#define WIDTH_SHIFT 47
+#define WIDTH_MAX 3
+#define LOOKS_GROWTH_BITS 3 /* for each restart */
+#define BYTES_GROWTH_BITS_MAX 3
+
+static uint64_t
+left_mask(uint64_t width)
+{
+	return (UINT64_C(1) << (16 + 8 * width)) - 1;
+}
+
+static uint64_t
+cursor_number(const Collection *c, Cursor at)
+{
+	uint64_t width = 0, tag = c->parts->generation & ((UINT64_C(1) << WIDTH_SHIFT) - 1);
+
+	if (at.left == 0)
+		return 0;
+	while (width < WIDTH_MAX && at.left > left_mask(width))
+		width++;
+	return CURSOR_MARK | at.restarts << RESTARTS_SHIFT | width << WIDTH_SHIFT | (tag & ~left_mask(width)) |
+		   at.left;
+}
+
+static Cursor
+cursor_of(const Collection *c, uint64_t number)
+{
+	Cursor at = { number & left_mask(number >> WIDTH_SHIFT & WIDTH_MAX),
+				  number >> RESTARTS_SHIFT & RESTARTS_MAX };
+
+	if (cursor_number(c, at) != number)
+		return (Cursor){ c->count, at.restarts < RESTARTS_MAX ? at.restarts + 1 : RESTARTS_MAX };
+	if (at.left == 0 || at.left > c->count)
+		at.left = c->count;
+	return at;
+}
 
 typedef struct Page {
 	RespClient *k;
@@ -91,20 +144,21 @@ put_if_it_matches(void *arg, const Element *e)
 
 /* Redis answers with all of a small collection, and some programs never ask for a second page of one. */
 static Status
-fill_page(Page *page, Collection *c, uint64_t looks, uint64_t *left)
+fill_page(Page *page, Collection *c, uint64_t looks, Cursor *at)
 {
-	size_t full = page->k->client.out.len + PAGE_BYTES;
+	size_t full =
+		page->k->client.out.len +
+		(PAGE_BYTES << (at->restarts < BYTES_GROWTH_BITS_MAX ? at->restarts : BYTES_GROWTH_BITS_MAX));
 
 	if (collection_is_inline(c)) {
-		*left = 0;
+		at->left = 0;
 		return resp_walk_elements(c, page->of->each, put_if_it_matches, page);
 	}
-	if (*left == 0 || *left > c->count)
-		*left = c->count;
-	if (c->count <= type_limits.inline_elements)
+	if (c->count <= type_limits.inline_elements || looks > c->count)
 		looks = c->count;
-	for (; looks > 0 && *left > 0 && page->k->client.out.len < full; looks--) {
-		KV_TRY(page->of->each(c, --*left, 1, put_if_it_matches, page));
+	looks <<= LOOKS_GROWTH_BITS * at->restarts;
+	for (; looks > 0 && at->left > 0 && page->k->client.out.len < full; looks--) {
+		KV_TRY(page->of->each(c, --at->left, 1, put_if_it_matches, page));
 		parts_forget(c->parts);
 	}
 	return ST_OK;
@@ -117,19 +171,21 @@ resp_scan_elements(RespClient *k, const RespRequest *r, const RespElements *of)
 	RespScanOptions o = { 0 };
 	char text[INTEGER_TEXT_MAX];
 	size_t at, head;
-	uint64_t left;
+	uint64_t number;
+	Cursor cursor;
 	Collection *c;
 
-	KV_TRY(resp_scan_cursor(r->arg[2], &left));
+	KV_TRY(resp_scan_cursor(r->arg[2], &number));
 	KV_TRY(resp_open(k, r->arg[1], of->type, &c));
 	if (c->exists) /* Redis does not look at the options for an absent key */
 		KV_TRY(resp_scan_options(r->arg + 3, r->n - 3, false, &o));
 	page.pattern = o.pattern;
 	at = k->client.out.len;
-	KV_TRY(fill_page(&page, c, (uint64_t) o.count, &left));
+	cursor = cursor_of(c, number);
+	KV_TRY(fill_page(&page, c, (uint64_t) o.count, &cursor));
 	head = k->client.out.len;
 	KV_TRY(resp_array(k, 2));
-	KV_TRY(resp_bulk(k, slice_of(text, integer_format_u64(left, text))));
+	KV_TRY(resp_bulk(k, slice_of(text, integer_format_u64(cursor_number(c, cursor), text))));
 	KV_TRY(resp_array(k, page.strings));
 	resp_put_first(k, at, head);
 	return ST_OK;
