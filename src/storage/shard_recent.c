@@ -6,46 +6,26 @@
  */
 #include <stdlib.h>
 
-#include "common/coding.h"
 #include "kvstore_internal.h"
+#include "recent_log.h"
 
 /* More log is dearer than a walk, as a rule. */
 uint64_t shard_recent_log = 4u * 1048576;
 
-/* A copy of [from, to) from the ring: it may be overwritten at any moment (rule C3). */
+typedef struct Taking {
+	Slice start, end;
+	RecentKeys *out;
+} Taking;
+
+/* RecentVisit. Range deletions travel by themselves. */
 static bool
-copy_log(Lsn from, Lsn to, Buf *log)
+take_key(void *arg, const Op *op)
 {
-	struct iovec piece[2];
-	int n;
+	const Taking *t = arg;
 
-	buf_clear(log);
-	if (buf_reserve(log, (size_t) (to - from)) != ST_OK)
-		return false;
-	n = wal_ring_pieces(from, to, piece);
-	for (int i = 0; i < n; i++)
-		if (buf_append(log, piece[i].iov_base, piece[i].iov_len) != ST_OK)
-			return false;
-	atomic_thread_fence(memory_order_acquire);
-	return n > 0 && wal_ring_floor() <= from;
-}
-
-/* Range deletions travel by themselves. */
-static bool
-take_keys(const WalRecord *r, Slice start, Slice end, RecentKeys *out)
-{
-	Reader in = reader_of(r->body.data, r->body.len);
-	Op op;
-
-	while (r->header.kind == WAL_WRITE && reader_left(&in) > 0) {
-		if (op_decode(&in, &op) != ST_OK)
-			return false;
-		out->ranges |= op.kind == OP_DELETE_RANGE || op.kind == OP_SHARD;
-		if (op.kind != OP_DELETE_RANGE && slice_cmp(start, op.key) <= 0 && slice_cmp(op.key, end) < 0 &&
-			buf_append(&out->keys, &op.key, sizeof op.key) != ST_OK)
-			return false;
-	}
-	return true;
+	t->out->ranges |= op->kind == OP_DELETE_RANGE || op->kind == OP_SHARD;
+	return op->kind == OP_DELETE_RANGE || slice_cmp(t->start, op->key) > 0 ||
+		   slice_cmp(op->key, t->end) >= 0 || buf_append(&t->out->keys, &op->key, sizeof op->key) == ST_OK;
 }
 
 static int
@@ -57,28 +37,14 @@ key_order(const void *a, const void *b)
 bool
 recent_keys(Lsn from, Lsn to, uint64_t most, Slice start, Slice end, RecentKeys *out)
 {
-	uint64_t term = wal_term_at(from - 8);
 	Slice *key;
 	size_t n;
 
 	buf_clear(&out->keys);
 	out->n = 0;
 	out->ranges = false;
-	if (from >= to)
-		return true;
-	/* A client may name any position as its snapshot. */
-	if (term == 0 || to - from > most || (from | to) % 8 != 0 || !copy_log(from, to, &out->log))
+	if (!recent_log_each(from, to, most, &out->log, take_key, &(Taking){ start, end, out }))
 		return false;
-	for (Lsn at = from; at < to;) {
-		size_t off = (size_t) (at - from);
-		WalRecord r;
-
-		if (wal_record_at(slice_of(out->log.data + off, out->log.len - off), at, term, &r) != ST_OK ||
-			!take_keys(&r, start, end, out))
-			return false;
-		term = r.header.term;
-		at = r.end;
-	}
 	key = (Slice *) (void *) out->keys.data;
 	n = out->keys.len / sizeof *key;
 	if (n > 0)

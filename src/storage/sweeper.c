@@ -1,8 +1,9 @@
 /*
  * sweeper.c - deletes the parts that no head names any more, through the log. The reaper runs it, on a leader.
  *
- * A pass goes through the twin keyspaces from generation to generation, and reads the head of each. It keeps nothing
- * that the store does not have, so it may be killed at any time. It only deletes, so it works on a full disk.
+ * A pass goes through the stretches of the twin keyspaces that may have garbage (sweep_plan.h), from generation to
+ * generation, and reads the head of each. The first pass goes through all, so the sweeper may be killed at any time. It
+ * only deletes, so it works on a full disk.
  *
  * Its writes need no conditions. A generation that is dead in an applied snapshot of a range that the shard owns stays
  * dead, and so do the elements that a trash part names (rules K2 to K4).
@@ -10,26 +11,30 @@
 #include "common/process_local.h"
 #include "kvstore_internal.h"
 #include "port/clock.h"
+#include "port/proc.h"
 #include "storage/range.h"
 #include "storage/twin.h"
+#include "sweep_plan.h"
 #include "types/collection.h"
 
 /* One step deletes at most so many parts one by one, in so many bytes, and looks for at most so long. */
 #define STEP_PARTS 4096
 #define STEP_BYTES ((size_t) 1 << 20)
 #define STEP_NS UINT64_C(5000000)
-/* After a step that has found fewer dead parts than generations, the sweeper rests so many times its CPU time. */
+/* After a step that has found fewer dead parts than generations, the sweeper rests so many times as long. */
 #define REST_FACTOR 50
+#define REST_MAX_NS UINT64_C(2000000000)
 #define PASS_REST_NS UINT64_C(500000000)
 #define WRITE_TIMEOUT_MS 5000
 
 typedef struct Sweeper {
 	uint32_t generation; /* of the gate */
-	Buf next;            /* the pass goes on at this key; empty: none is under way */
-	Buf in_trash;        /* if `next` is a trash part: its elements are deleted up to here; else empty */
-	uint64_t due_ns;     /* no step before */
-	Lsn pass_at;         /* what was applied when the last pass began */
-	uint64_t deadline;   /* the earliest that keeps a generation alive which that pass saw; 0: none */
+	SweepPlan plan;
+	bool passing;    /* a pass is under way */
+	Buf next, limit; /* its stretch goes on at `next`; empty: it needs another. An empty limit is none */
+	Buf in_trash;    /* if `next` is a trash part: its elements are deleted up to here; else empty */
+	uint64_t due_ns; /* no step before */
+	Lsn pass_at;     /* the plan had read the log up to here when the last pass began */
 	/* Of one step */
 	Snapshot snapshot;
 	Buf body;
@@ -125,13 +130,13 @@ delete_parts(Sweeper *w, Buf *from, bool *done)
 
 /* ---- whether a generation is dead */
 
-/* NOT_FOUND. Notes when it will expire. */
+/* NOT_FOUND. Notes when it will expire, for the key of the head. */
 static Status
 look_up(Sweeper *w, Slice key, Entry *e)
 {
 	KV_TRY(kvstore_peek(&w->snapshot, key, e));
-	if (e->expire_ms != 0 && (w->deadline == 0 || e->expire_ms < w->deadline))
-		w->deadline = e->expire_ms;
+	if (e->expire_ms != 0)
+		sweep_plan_add(&w->plan, slice_buf(&w->head), e->expire_ms);
 	return kvstore_complete_head(e);
 }
 
@@ -166,6 +171,7 @@ find_fate(Sweeper *w, const TwinKey *part, Fate *fate)
 
 	*fate = FATE_LEFT_ALONE;
 	KV_TRY(twin_head_key(slice_buf(&w->found), &w->head));
+	sweep_plan_has_parts(&w->plan, slice_buf(&w->head));
 	KV_TRY(may_sweep(w, slice_buf(&w->head), &may));
 	if (!may)
 		return ST_OK;
@@ -243,8 +249,8 @@ find_next(Sweeper *w)
 	Entry e;
 	Status st;
 
-	KV_TRY(
-		kvstore_scan_open(&w->snapshot, slice_buf(&w->next), slice_of(NULL, 0), true, false, false, &scan));
+	KV_TRY(kvstore_scan_open(&w->snapshot, slice_buf(&w->next), slice_buf(&w->limit), w->limit.len == 0,
+							 false, false, &scan));
 	kvstore_scan_keys_only(scan);
 	scan_bound(scan, 0, 0);
 	st = kvstore_scan_next(scan, &e);
@@ -263,17 +269,43 @@ gather(Sweeper *w)
 	uint64_t until_ns = clock_mono_ns() + STEP_NS;
 
 	do {
-		KV_TRY(find_next(w));
+		Status st;
+
+		if (w->next.len == 0)
+			KV_TRY(sweep_plan_next(&w->plan, &w->next, &w->limit));
+		st = find_next(w);
 		w->looks++;
-		KV_TRY(sweep_generation(w));
+		if (st == ST_NOT_FOUND)
+			buf_clear(&w->next);
+		else
+			KV_TRY(st == ST_OK ? sweep_generation(w) : st);
+		/* This snapshot would show the same parts to the next stretch again. */
+		if (w->next.len == 0 && w->plan.overlaps && w->ops > 0)
+			break;
 	} while (!is_full(w) && clock_mono_ns() < until_ns);
 	return ST_OK;
+}
+
+/* A clock that counts the time in which the process computes or waits for the disk, but not for a processor. */
+static uint64_t
+working_ns(void)
+{
+	return clock_mono_ns() - proc_queued_ns();
+}
+
+static uint64_t
+rest_ns(uint64_t began_ns)
+{
+	int64_t worked = (int64_t) (working_ns() - began_ns);
+	uint64_t rest = worked > 0 ? (uint64_t) worked * REST_FACTOR : 0;
+
+	return rest < REST_MAX_NS ? rest : REST_MAX_NS;
 }
 
 static Status
 take_step(Sweeper *w)
 {
-	uint64_t cpu_ns = clock_cpu_ns(0), now_ns, version;
+	uint64_t began_ns = working_ns(), now_ns, version;
 	Status st;
 
 	buf_clear(&w->body);
@@ -285,13 +317,13 @@ take_step(Sweeper *w)
 		return st;
 	now_ns = clock_mono_ns();
 	if (w->parts < w->looks && !kvstore_no_space())
-		w->due_ns = now_ns + (clock_cpu_ns(0) - cpu_ns) * REST_FACTOR;
+		w->due_ns = now_ns + rest_ns(began_ns);
 	if (w->ops > 0)
 		KV_TRY(kvstore_write(w->generation, &w->body, w->ops, ACK_QUORUM, WRITE_TIMEOUT_MS, true, &version));
 	atomic_fetch_add(&kvs->parts_swept, w->parts);
 	if (st == ST_OK)
 		return ST_OK;
-	buf_clear(&w->next);
+	w->passing = false;
 	if (w->due_ns < now_ns + PASS_REST_NS)
 		w->due_ns = now_ns + PASS_REST_NS;
 	atomic_fetch_add(&kvs->sweeper_passes, 1);
@@ -302,28 +334,27 @@ take_step(Sweeper *w)
 static Status
 begin_pass_if_due(Sweeper *w)
 {
-	static const uint8_t first = KEYSPACE_USER + KEYSPACE_TWIN;
-	uint64_t now = kvstore_clock();
+	uint64_t now = kvstore_clock(), deadline = w->plan.earliest;
 
-	if (w->deadline != 0 && w->deadline <= now && w->deadline > kvstore_applied_time())
+	if (deadline <= now && deadline > kvstore_applied_time())
 		KV_TRY(kvstore_advance_time(now));
-	if (kvstore_applied() == w->pass_at) {
-		atomic_store(&kvs->sweeper_behind_ns, 0);
-		return ST_OK;
-	}
-	w->pass_at = kvstore_applied();
-	w->deadline = 0;
-	atomic_store(&kvs->sweeper_behind_ns, clock_mono_ns());
-	return buf_set(&w->next, slice_of(&first, 1));
+	sweep_plan_follow(&w->plan);
+	w->passing = w->plan.read != w->pass_at || w->plan.earliest <= kvstore_applied_time();
+	atomic_store(&kvs->sweeper_behind_ns, w->passing ? clock_mono_ns() : 0);
+	w->pass_at = w->plan.read;
+	if (w->passing)
+		sweep_plan_begin(&w->plan, kvstore_applied_time());
+	return ST_OK;
 }
 
-/* What a failed step has passed over is left to a new pass. */
+/* What a failed step has passed over is left to a new pass through everything. */
 static void
 start_anew(Sweeper *w)
 {
 	buf_clear(&w->next);
 	buf_clear(&w->in_trash);
-	w->pass_at = 0;
+	w->passing = false;
+	sweep_plan_reset(&w->plan);
 	atomic_store(&kvs->sweeper_behind_ns, 0);
 }
 
@@ -340,16 +371,18 @@ sweeper_step(uint64_t *nap_us)
 	w->generation = generation;
 	if (!twin_is_used() || !wal_generation_open(generation) || kvstore_applied() < wal_gate_from())
 		return ST_OK;
-	if (now_ns >= w->due_ns && w->next.len == 0)
+	if (now_ns >= w->due_ns && !w->passing)
 		st = begin_pass_if_due(w);
-	if (st == ST_OK && now_ns >= w->due_ns && w->next.len > 0)
+	else
+		sweep_plan_follow(&w->plan);
+	if (st == ST_OK && now_ns >= w->due_ns && w->passing)
 		st = take_step(w);
 	if (st != ST_OK) {
 		start_anew(w);
 		return st == ST_NOT_LEADER || st == ST_TIMEOUT || st == ST_OUTCOME_UNKNOWN ? ST_OK : st;
 	}
 	now_ns = clock_mono_ns();
-	if (w->next.len > 0 && w->due_ns < now_ns + *nap_us * 1000)
+	if (w->passing && w->due_ns < now_ns + *nap_us * 1000)
 		*nap_us = w->due_ns > now_ns ? (w->due_ns - now_ns) / 1000 : 0;
 	return ST_OK;
 }

@@ -23,7 +23,7 @@ twin_bound_in(Slice bound, uint8_t *room)
 	return slice_of(room, (size_t) (p - room));
 }
 
-static Status
+Status
 twin_bound(Slice bound, Buf *out)
 {
 	buf_clear(out);
@@ -40,6 +40,16 @@ twin_prefix(Slice key, uint64_t generation, Buf *out)
 	(void) part_number(generation, end + 2);
 	KV_TRY(twin_bound(key, out));
 	return buf_append(out, end, sizeof end);
+}
+
+Status
+twin_generations(Slice key, Buf *start, Buf *end)
+{
+	KV_TRY(twin_prefix(key, 0, start));
+	start->len -= GENERATION_SIZE;
+	KV_TRY(buf_set(end, slice_buf(start)));
+	end->data[end->len - 1]++;
+	return ST_OK;
 }
 
 Status

@@ -20,7 +20,10 @@
 #define TWIN_BOUND_ROOM(len) (2 * (len))
 /* A bound may also be the end of a keyspace (range_space_end()). */
 Slice twin_bound_in(Slice bound, uint8_t *room);
+KV_CHECK Status twin_bound(Slice bound, Buf *out);
 KV_CHECK Status twin_prefix(Slice key, uint64_t generation, Buf *out);
+/* The range of all parts under one key. */
+KV_CHECK Status twin_generations(Slice key, Buf *start, Buf *end);
 KV_CHECK Status twin_part_key(Slice prefix, PartKind kind, Slice name, Buf *out);
 
 /* Its slices point into the key of the part. */

@@ -1,0 +1,187 @@
+/*
+ * sweep_plan.c - follows the log, and lists the keys whose parts may have died (sweep_plan.h). The reaper runs it.
+ */
+#include "sweep_plan.h"
+
+#include "common/hash.h"
+#include "recent_log.h"
+#include "storage/twin.h"
+
+/* The table of keys takes at most so much memory. */
+#define KEYS_MAX 262144
+#define KEY_BYTES_MAX ((size_t) 16 << 20)
+/* One call reads at most so much log. */
+#define LOG_BYTES_MAX (UINT64_C(32) << 20)
+
+typedef struct DueKey {
+	Slice key; /* comes first: common/key_table.h */
+	uint64_t due;
+} DueKey;
+
+static void
+lower(uint64_t *time, uint64_t to)
+{
+	if (to < *time)
+		*time = to;
+}
+
+void
+sweep_plan_reset(SweepPlan *p)
+{
+	p->read = p->earliest = p->all_due = 0;
+}
+
+/* ---- the filter. Each half of a key's hash names one bit. */
+
+void
+sweep_plan_has_parts(SweepPlan *p, Slice key)
+{
+	uint64_t hash = hash64(key.data, key.len, 0);
+
+	for (int i = 0; i < 2; i++, hash >>= 32)
+		p->filter[hash % SWEEP_FILTER_BITS / 8] |= (uint8_t) (1U << hash % 8);
+}
+
+static bool
+may_have_parts(const SweepPlan *p, Slice key)
+{
+	uint64_t hash = hash64(key.data, key.len, 0);
+
+	for (int i = 0; i < 2; i++, hash >>= 32)
+		if ((p->filter[hash % SWEEP_FILTER_BITS / 8] & 1U << hash % 8) == 0)
+			return false;
+	return true;
+}
+
+/* ---- what becomes due */
+
+void
+sweep_plan_add(SweepPlan *p, Slice key, uint64_t due)
+{
+	DueKey *k;
+
+	p->keys.entry_size = sizeof *k;
+	lower(&p->earliest, due);
+	if (due >= p->all_due)
+		return;
+	k = key_table_find(&p->keys, key);
+	if (k == NULL && p->keys.n < KEYS_MAX && p->keys.key_bytes < KEY_BYTES_MAX &&
+		(k = key_table_entry(&p->keys, key)) != NULL)
+		k->due = due;
+	lower(k != NULL ? &k->due : &p->all_due, due);
+}
+
+static bool
+add_range(SweepPlan *p, Slice first, Slice end)
+{
+	p->earliest = 0;
+	if ((p->first.len == 0 || slice_cmp(first, slice_buf(&p->first)) < 0) &&
+		buf_set(&p->first, first) != ST_OK)
+		return false;
+	return slice_cmp(end, slice_buf(&p->end)) <= 0 || buf_set(&p->end, end) == ST_OK;
+}
+
+/* RecentVisit. False: everything has to be looked at. */
+static bool
+take_op(void *arg, const Op *op)
+{
+	SweepPlan *p = arg;
+	TwinKey part;
+
+	if (op->key.data[0] == KEYSPACE_SYSTEM)
+		return op->kind != OP_SHARD;
+	if (!is_twin_space(op->key.data[0])) {
+		if (op->kind == OP_DELETE_RANGE)
+			return add_range(p, op->key, op->value);
+		if (op->kind != OP_CHECK && may_have_parts(p, op->key))
+			sweep_plan_add(p, op->key, 0);
+		return true;
+	}
+	if (op->kind != OP_PUT || !twin_parse(op->key, &part))
+		return true;
+	if (twin_head_key(op->key, &p->scratch) != ST_OK)
+		return false;
+	sweep_plan_has_parts(p, slice_buf(&p->scratch));
+	sweep_plan_add(p, slice_buf(&p->scratch), 0);
+	return true;
+}
+
+void
+sweep_plan_follow(SweepPlan *p)
+{
+	Lsn applied = kvstore_applied();
+	Buf log = { 0 };
+
+	if (p->all_due == 0 || !recent_log_each(p->read, applied, LOG_BYTES_MAX, &log, take_op, p))
+		p->all_due = p->earliest = 0;
+	p->read = applied;
+	buf_free(&log);
+}
+
+/* ---- a pass */
+
+/* A pass through everything finds again all that the plan knows. */
+static void
+begin_all(SweepPlan *p)
+{
+	key_table_free(&p->keys);
+	buf_free(&p->first);
+	buf_free(&p->end);
+	memset(p->filter, 0, sizeof p->filter);
+	p->all_due = SWEEP_NEVER;
+}
+
+void
+sweep_plan_begin(SweepPlan *p, uint64_t now)
+{
+	bool any = p->earliest <= now;
+
+	p->now = now;
+	p->all = p->all_due <= now;
+	if (p->all)
+		begin_all(p);
+	p->range = p->first.len > 0;
+	p->left = any ? p->keys.n : 0;
+	if (any)
+		p->earliest = p->all_due; /* the pass lowers it for each key that it leaves */
+}
+
+static Status
+take_range(SweepPlan *p, Buf *start, Buf *end)
+{
+	p->range = false;
+	KV_TRY(twin_bound(slice_buf(&p->first), start));
+	KV_TRY(twin_bound(slice_buf(&p->end), end));
+	buf_clear(&p->first);
+	buf_clear(&p->end);
+	return ST_OK;
+}
+
+Status
+sweep_plan_next(SweepPlan *p, Buf *start, Buf *end)
+{
+	static const uint8_t first_twin = KEYSPACE_USER + KEYSPACE_TWIN;
+
+	p->overlaps = p->all || p->range;
+	if (p->all) {
+		p->all = false;
+		buf_clear(end);
+		return buf_set(start, slice_of(&first_twin, 1));
+	}
+	if (p->range)
+		return take_range(p, start, end);
+	while (p->left > 0) {
+		DueKey *k = key_table_at(&p->keys, --p->left);
+
+		if (k->due > p->now) {
+			lower(&p->earliest, k->due);
+			continue;
+		}
+		KV_TRY(twin_generations(k->key, start, end));
+		key_table_remove(&p->keys, k);
+		return ST_OK;
+	}
+	if (p->keys.n == 0)
+		key_table_free(&p->keys);
+	return ST_NOT_FOUND;
+}

@@ -1,0 +1,48 @@
+/*
+ * sweep_plan.h - where the sweeper has to look. It lives in the reaper's private memory.
+ *
+ * Parts die only when their key is written, deleted with a range, or expires, and when a staged build ends. So the plan
+ * follows the log, and lists those keys. Whatever it cannot list costs a pass through everything (rule K8): the first
+ * pass of a leader, a step of a move, log that has left the ring, and more keys than its table takes.
+ */
+#ifndef STORAGE_SWEEP_PLAN_H
+#define STORAGE_SWEEP_PLAN_H
+
+#include "common/key_table.h"
+#include "storage/wal.h"
+
+#define SWEEP_NEVER UINT64_MAX
+#define SWEEP_FILTER_BITS ((size_t) 1 << 22)
+
+/* Times are log times; 0 means at once. All zeros is a plan for a pass through everything. */
+typedef struct SweepPlan {
+	Lsn read;          /* the log below is in the plan; 0: none is */
+	uint64_t earliest; /* nothing is due before */
+	uint64_t all_due;  /* when a pass has to go through everything */
+	KeyTable keys;     /* each with the time when it is due */
+	Buf first, end;    /* they cover all range deletions since the last pass; empty: there was none */
+	/* A Bloom filter of the keys that may have parts. Writes of other keys cost no look. */
+	uint8_t filter[SWEEP_FILTER_BITS / 8];
+	/* Of the pass that is under way */
+	uint64_t now;
+	bool all, range; /* these stretches are still to come */
+	size_t left;     /* ... and the due ones of so many first keys */
+	bool overlaps;   /* later stretches may overlap the present one */
+	Buf scratch;
+} SweepPlan;
+
+/* Forgets everything. The next pass goes through all parts. */
+void sweep_plan_reset(SweepPlan *p);
+/* Takes in the log that was applied since the last call. */
+void sweep_plan_follow(SweepPlan *p);
+/* The key has to be looked at from this log time on. */
+void sweep_plan_add(SweepPlan *p, Slice key, uint64_t due);
+/* A pass calls it for each key whose parts it meets. */
+void sweep_plan_has_parts(SweepPlan *p, Slice key);
+
+/* Begins a pass over what is due at this applied log time. */
+void sweep_plan_begin(SweepPlan *p, uint64_t now);
+/* Its next stretch of parts. An empty end is none. NOT_FOUND: the pass is over. OUT_OF_MEMORY. */
+KV_CHECK Status sweep_plan_next(SweepPlan *p, Buf *start, Buf *end);
+
+#endif
