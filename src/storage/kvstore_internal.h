@@ -143,7 +143,7 @@ typedef struct HistoryShared {
 	_Atomic bool etcd_called, etcd_stored;
 } HistoryShared;
 
-typedef enum TidyReason { TIDY_FOR_READS, TIDY_FOR_EXPIRY, TIDY_REASONS } TidyReason;
+typedef enum TidyReason { TIDY_FOR_READS, TIDY_FOR_EXPIRY, TIDY_FOR_DELETIONS, TIDY_REASONS } TidyReason;
 
 typedef struct KvShared {
 	/* -- line 1: positions. Writer: holder of APPLY. Readers: anyone; late only means an older snapshot. */

@@ -1,10 +1,11 @@
 /*
  * tidy.c - plans the compactions that no write asks for.
  *
- * Run by the compaction worker when nothing else is due. There are three reasons:
+ * Run by the compaction worker when nothing else is due. There are four reasons:
  *   1. Reads have spent more in level 0 than its compaction costs, and few writes come.
  *   2. Scans have spent more on a run of dead keys (dead_runs.c) than its removal costs.
  *   3. A large part of a range has expired (lsm/expiry.c).
+ *   4. A large part of a range was deleted (tidy_deleted.c).
  * Each node decides by itself. The compactions follow the usual rules, so no snapshot sees a difference.
  */
 #include "history_internal.h"
@@ -12,6 +13,7 @@
 #include "ipc/procslot.h"
 #include "kvstore_internal.h"
 #include "port/clock.h"
+#include "tidy_deleted.h"
 #include "storage/read_time.h"
 
 #define LOOK_MS 1000
@@ -245,6 +247,18 @@ plan_expired(const Version *v, Lsn oldest)
 	return ST_OK;
 }
 
+/* ---- 4. deleted keys */
+
+static Status
+plan_deleted(Lsn oldest)
+{
+	const Table *t;
+	Lsn at;
+
+	KV_TRY(tidy_find_deleted(oldest, &t, &at));
+	return t != NULL ? plan(TIDY_FOR_DELETIONS, t->smallest, t->largest, at, 0) : ST_OK;
+}
+
 /* ---- the next step */
 
 static Status
@@ -274,7 +288,9 @@ plan_next(Lsn oldest)
 	KV_TRY(plan_level0(v));
 	if (!tidy.job.planned)
 		KV_TRY(plan_expired(v, oldest));
-	return tidy.job.planned ? ST_OK : plan_run(oldest);
+	if (!tidy.job.planned)
+		KV_TRY(plan_run(oldest));
+	return tidy.job.planned ? ST_OK : plan_deleted(oldest);
 }
 
 static bool

@@ -190,6 +190,7 @@ const Metric metric_table[] = {
 	COUNTER("compaction.files_deleted", 0, "kvd_files_deleted", NULL, "Files removed after compactions."),
 	COUNTER("compaction.for_reads", 0, "kvd_compaction_jobs", "reason=\"reads\"",
 		"Compactions of level 0 or of a key range that no write has caused."),
+	COUNTER("compaction.for_deletions", 0, "kvd_compaction_jobs", "reason=\"deletions\"", NULL),
 	COUNTER("compaction.for_expiry", 0, "kvd_compaction_jobs", "reason=\"expiry\"", NULL),
 	COUNTER("scan.dead_keys", 0, "kvd_scan_dead_keys", NULL, "Deleted or expired keys that scans stepped over."),
 	COUNTER("scan.skips", 0, "kvd_scan_skips", NULL, "Known runs of such keys that scans skipped with one seek."),
