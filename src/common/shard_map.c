@@ -30,16 +30,32 @@ crc16(Slice s)
 	return crc;
 }
 
-uint16_t
-shard_slot(Slice key)
+/* What is between the first { and the next }. Empty: the key has no tag. */
+static Slice
+shard_tag(Slice key)
 {
 	const uint8_t *open = key.len > 0 ? memchr(key.data, '{', key.len) : NULL;
 	size_t left = open == NULL ? 0 : (size_t) (key.data + key.len - open) - 1;
 	const uint8_t *close = left > 0 ? memchr(open + 1, '}', left) : NULL;
 
-	if (close != NULL && close > open + 1)
-		key = slice_of(open + 1, (size_t) (close - open) - 1);
-	return crc16(key) % SHARD_SLOTS;
+	return close != NULL ? slice_of(open + 1, (size_t) (close - open) - 1) : slice_of(NULL, 0);
+}
+
+uint16_t
+shard_slot(Slice key)
+{
+	Slice tag = shard_tag(key);
+
+	return crc16(tag.len > 0 ? tag : key) % SHARD_SLOTS;
+}
+
+size_t
+shard_cut_inside_tag(Slice bound)
+{
+	Slice tag = shard_tag(bound);
+	size_t prefix = tag.len > 0 ? (size_t) (tag.data - bound.data) + tag.len + 1 : 0;
+
+	return bound.len > prefix ? prefix : 0;
 }
 
 /* What all keys of [start, end) begin with. */

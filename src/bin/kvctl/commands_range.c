@@ -1,6 +1,7 @@
 /*
  * commands_range.c - scan, count, size.
  */
+#include "kv_raw.h"
 #include "kvctl.h"
 
 kv_range
@@ -219,6 +220,8 @@ run_size(Ctl *ctl, const Args *a)
 	if (client == NULL)
 		return code;
 	code = kv_estimate(client, &r, &o, &size);
+	if (code == KV_OK)
+		code = kv_raw_count_few(client, &r, &o, 0, &size.keys);
 	if (code != KV_OK)
 		return ctl_fail(ctl, code);
 	output_begin(&ctl->out, 5, columns);

@@ -171,7 +171,8 @@ show(Ctl *ctl, kv_client *client, const kv_shard_map *m)
 
 		s = (Shard){ 0 };
 		(void) shard_ask_nodes(client, m->shards[i].addresses, look_at_node, &s);
-		s.sized = s.leader[0] != '\0' && kv_shard_size(client, m->shards[i].id, 0, &s.size) == KV_OK;
+		s.sized = s.leader[0] != '\0' && kv_shard_size(client, m->shards[i].id, 0, &s.size) == KV_OK &&
+				  kv_raw_count_few(client, &(kv_range){ 0 }, NULL, m->shards[i].id, &s.size.keys) == KV_OK;
 		if (m->hashed)
 			slots_text(m, m->shards[i].id, &slots, ranges, sizeof ranges);
 		else
@@ -183,6 +184,9 @@ show(Ctl *ctl, kv_client *client, const kv_shard_map *m)
 							 CELL_OF_STR(ranges), sized(&s, s.size.keys), sized(&s, s.size.bytes) });
 	}
 	output_end(&ctl->out, false);
+	if (ctl->out.format == FORMAT_TABLE || (ctl->out.format == FORMAT_AUTO && ctl->out.tty))
+		fprintf(ctl->out.file, "bytes, and keys above %d, are estimates that include old versions\n",
+				KV_RAW_FEW);
 }
 
 int

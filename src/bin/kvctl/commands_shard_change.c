@@ -285,9 +285,8 @@ status(Ctl *ctl, bool moves_only)
 
 /* ---- changes */
 
-/* Without an end, "0-99" would be a key, and all keys behind it would move. */
 static bool
-lacks_end(kv_client *client)
+is_ordered(kv_client *client)
 {
 	kv_shard_map map = { 0 };
 	bool ordered = kv_shards(client, 0, &map) == KV_OK && map.self != 0 && !map.hashed;
@@ -406,7 +405,8 @@ change(Ctl *ctl, int action, const Args *a, bool dry_run)
 
 	if (client == NULL)
 		return code;
-	if (action == KV_SHARD_MOVE && a->n == 3 && lacks_end(client))
+	/* Without an end, "0-99" would be a key, and all keys behind it would move. */
+	if (action == KV_SHARD_MOVE && a->n == 3 && is_ordered(client))
 		return ctl_usage(
 			ctl, "keys are in order here, without slots: name the first key and the one after the last "
 				 "(\"\": all that follow)");
@@ -426,6 +426,11 @@ change(Ctl *ctl, int action, const Args *a, bool dry_run)
 					CELL_OF_STR(text.data != NULL ? (char *) text.data : ""), NULL);
 	if (code == KV_OK && action == KV_SHARD_ADD && !dry_run)
 		copy_libraries(ctl, client, argument[1]);
+	if (code == KV_OK && action == KV_SHARD_ADD && is_ordered(client))
+		ctl_warn(
+			ctl,
+			"keys are ordered here, and a transaction or script needs all its keys in one shard. A move may "
+			"separate any keys, unless they begin with the same {tag}");
 	kv_value_free(&text);
 	return code == KV_OK ? EXIT_DONE : ctl_fail(ctl, code);
 }

@@ -67,6 +67,8 @@ shard_map_ranges(const ShardMap *m, size_t *n)
 
 /* 0 to SHARD_SLOTS - 1. */
 uint16_t shard_slot(Slice key);
+/* If the bound lies among keys that are equal up to the end of their {tag}: the length of that beginning. Else 0. */
+size_t shard_cut_inside_tag(Slice bound);
 
 /*
  * Do all keys of [start, end) have the same slot? So it is if what they all begin with has a tag, or if there is only

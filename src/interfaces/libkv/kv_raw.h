@@ -22,6 +22,12 @@ int kv_raw_call_within(kv_client *c, int timeout_ms, int command, const void *pa
 int kv_raw_open(kv_client **out, kv_client *like, const char *addresses);
 /* CALL with any number of commands in the Redis protocol. *out: their answers in RESP3, errors among them. */
 int kv_raw_commands(kv_client *c, kv_bytes commands, const kv_call_options *o, kv_value *out);
+/*
+ * Corrects *count, an estimate of the keys of a range, by counting: it is exact if they are at most KV_RAW_FEW.
+ * shard 0: in all shards.
+ */
+#define KV_RAW_FEW 20000
+int kv_raw_count_few(kv_client *c, const kv_range *r, const kv_read_options *o, int shard, uint64_t *count);
 /* As kv_elements_next(), but it also gives a stream's counters and groups (common/item.h). */
 struct Item;
 int kv_raw_next_item(kv_elements *e, struct Item *item);

@@ -5,6 +5,7 @@
  */
 #include <stdlib.h>
 
+#include "kv_raw.h"
 #include "libkv_internal.h"
 #include "route.h"
 
@@ -265,42 +266,42 @@ kv_items_free(kv_items *items)
 	*items = (kv_items){ 0 };
 }
 
-/* What COUNT and ESTIMATE carry: no limit of their own, no page size. */
+/* What COUNT and ESTIMATE carry: no page size. most 0: no limit of their own. */
 static Status
-encode_count(kv_client *c, const RouteWalk *w, const ReadOptions *o, uint32_t flags)
+encode_count(kv_client *c, const RouteWalk *w, const ReadOptions *o, uint32_t most, uint32_t flags)
 {
 	ReadOptions read = walk_read(c, o);
 
 	KV_TRY(encode_read_prefix(c, &c->out, &read));
 	KV_TRY(encode_u64(&c->out, w->snapshot));
-	KV_TRY(encode_u64(&c->out, 0));
+	KV_TRY(encode_u64(&c->out, most)); /* the low half; the page size follows */
 	return walk_encode(&c->out, w, flags);
 }
 
 /* Ask the shard that has the next part. *again: it has moved, nothing came of it. */
 static Status
-ask_range(kv_client *c, RouteWalk *w, const ReadOptions *o, Call *call, bool *again)
+ask_range(kv_client *c, RouteWalk *w, const ReadOptions *o, uint32_t most, Call *call, bool *again)
 {
 	KV_TRY(call_again(c));
 	KV_TRY(route_ready(c, deadline_in(c->options.timeout_ms)));
 	KV_TRY(walk_part(c, w));
 	KV_TRY(past_check_part(w, o));
 	call->shard = w->shard;
-	KV_TRY(encode_count(c, w, o,
+	KV_TRY(encode_count(c, w, o, most,
 		c->options.allowed && call->command == PROTO_COUNT && !w->whole ? PROTO_RANGE_ALLOWED : 0));
 	return walk_answered(c, w, call_run(c, call), again);
 }
 
 /* One step of COUNT; the walk moves on to behind the last key counted. *at (may be NULL): what it has read. */
 static Status
-count_step(kv_client *c, RouteWalk *w, const ReadOptions *o, Moment *at, uint64_t *count)
+count_step(kv_client *c, RouteWalk *w, const ReadOptions *o, uint32_t most, Moment *at, uint64_t *count)
 {
 	Call call = { .command = PROTO_COUNT, .deadline_at = 4, .timeout_ms = timeout_of(o) };
 	bool again, more;
 	Reader r;
 	uint64_t n;
 
-	KV_TRY(ask_range(c, w, o, &call, &again));
+	KV_TRY(ask_range(c, w, o, most, &call, &again));
 	if (again)
 		return ST_OK;
 	r = reader_of(call.answer.data, call.answer.len);
@@ -331,7 +332,7 @@ count_range(kv_client *c, const kv_range *r, const ReadOptions *o, Moment *at, u
 	if (at != NULL)
 		walk_at(&w, at);
 	while (st == ST_OK && !w.over)
-		st = c->cancelled ? status_fail(ST_CLOSED, "cancelled") : count_step(c, &w, o, at, &n);
+		st = c->cancelled ? status_fail(ST_CLOSED, "cancelled") : count_step(c, &w, o, 0, at, &n);
 	walk_free(&w);
 	if (st == ST_OK)
 		*count = n;
@@ -350,6 +351,30 @@ count_at(kv_client *c, const kv_range *r, Moment *at, uint64_t *count)
 	return count_range(c, r, &(ReadOptions){ .read = KV_READ_LINEARIZABLE }, at, count);
 }
 
+int
+kv_raw_count_few(kv_client *c, const kv_range *r, const kv_read_options *o, int shard, uint64_t *count)
+{
+	uint64_t n = 0;
+	RouteWalk w;
+	Status st;
+
+	KV_TRY(call_begin(c));
+	st = route_ready(c, deadline_in(c->options.timeout_ms));
+	if (st == ST_OK)
+		st = walk_open(&w, r, false);
+	if (st != ST_OK)
+		return call_end(c, st);
+	while (st == ST_OK && !w.over && n <= KV_RAW_FEW) {
+		st = c->cancelled ? status_fail(ST_CLOSED, "cancelled") : walk_part(c, &w);
+		if (st == ST_OK)
+			st = shard == 0 || w.shard == shard ? count_step(c, &w, o, KV_RAW_FEW + 1, NULL, &n) : walk_next(&w);
+	}
+	walk_free(&w);
+	if (st == ST_OK && (n <= KV_RAW_FEW || n > *count))
+		*count = n;
+	return call_end(c, st);
+}
+
 /* Add what one shard has. */
 static Status
 estimate_step(kv_client *c, RouteWalk *w, const ReadOptions *o, kv_size *sum)
@@ -359,7 +384,7 @@ estimate_step(kv_client *c, RouteWalk *w, const ReadOptions *o, kv_size *sum)
 	bool again;
 	Reader r;
 
-	KV_TRY(ask_range(c, w, o, &call, &again));
+	KV_TRY(ask_range(c, w, o, 0, &call, &again));
 	if (again)
 		return ST_OK;
 	r = reader_of(call.answer.data, call.answer.len);

@@ -206,6 +206,12 @@ take_places(const Home *h, const MapRequest *q, Cut *start, Cut *end)
 	return take_key(q->more, end);
 }
 
+static bool
+divides_tag(Slice bound)
+{
+	return shard_cut_inside_tag(bound) > 0 && bound.data[0] == '{';
+}
+
 static Status
 move_range(Home *h, const MapRequest *q)
 {
@@ -221,6 +227,11 @@ move_range(Home *h, const MapRequest *q)
 		return status_fail(ST_BAD_REQUEST,
 						   "the keys of a lock stay in one shard: let the range begin or end with "
 						   "lock:{NAME}/, or with lock:{NAME}0, which is after them");
+	if (h->map.placement == PLACEMENT_ORDERED && (divides_tag(q->what) || divides_tag(q->more)))
+		return status_fail(
+			ST_BAD_REQUEST,
+			"keys that begin with the same {tag} stay in one shard: let the range begin or end "
+			"with {TAG}, or with {TAG~, which is after them");
 	return home_move(h, &start, &end, to->id, 0);
 }
 

@@ -4,36 +4,67 @@
  * With hashed keys a piece is a slot. Ordered keys are cut where sizes are: a cut is found by halving, byte after byte,
  * what lies in front of it, so it is short and no key is read. Each estimate takes microseconds.
  *
+ * Estimates count old versions and deleted keys, and a busy queue has little else. So the size of a piece comes from a
+ * walk over its last keys, and only the rest is estimated. A key that outweighs a piece is the last one in it.
+ *
  * Little-endian: each piece u64 bytes, u8 length of the start, u8 of the end, start, end.
  */
 #include "mapper_internal.h"
 
-#include "common/lock_key.h"
+#include "common/shard_map.h"
+#include "storage/live_bytes.h"
 #include "storage/range.h"
 #include "storage/shard.h"
 #include "storage/twin.h"
 
 #define PIECES_WANTED 256 /* of ordered keys in a shard: so evenly can it give away */
 #define PIECE_BYTES_MIN 65536
+#define WALKED_SLOTS 1024 /* at most */
 #define HEAD 10
 #define RENEW 64 /* estimates in one read: a pin does not last long */
 
+/* ---- sizes */
+
+/* Internal keys. */
+typedef Status (*Measure)(Snapshot *s, Slice start, Slice end, uint64_t *bytes);
+
+/* Measure: with all that is dead, so that a longer range never has less. */
 static Status
-size_between(const Cut *start, const Cut *end, uint64_t *bytes)
+stored_bytes(Snapshot *s, Slice start, Slice end, uint64_t *bytes)
 {
-	uint8_t first[1 + CUT_MAX] = { KEYSPACE_USER }, last[1 + CUT_MAX] = { KEYSPACE_USER };
-	Slice to = end->len > 0 ? slice_of(last, (size_t) end->len + 1) : range_user_end();
 	EntrySum sum;
 	uint32_t cuts;
+
+	(void) s;
+	KV_TRY(kvstore_estimate(start, end, false, &sum, &cuts));
+	*bytes += sum.bytes;
+	return ST_OK;
+}
+
+/* The keys and their parts. */
+static Status
+measure(Measure how, Snapshot *s, const Cut *start, const Cut *end, uint64_t *bytes)
+{
+	uint8_t first[1 + CUT_MAX] = { KEYSPACE_USER }, last[1 + CUT_MAX] = { KEYSPACE_USER };
+	uint8_t twin_room[2][TWIN_BOUND_ROOM(1 + CUT_MAX)];
+	Slice from = slice_of(first, (size_t) start->len + 1);
+	Slice to = end->len > 0 ? slice_of(last, (size_t) end->len + 1) : range_user_end();
 
 	memcpy(first + 1, start->bytes, start->len);
 	memcpy(last + 1, end->bytes, end->len);
 	*bytes = 0;
-	KV_TRY(kvstore_estimate(slice_of(first, (size_t) start->len + 1), to, false, &sum, &cuts));
-	KV_TRY(twin_add_estimate(slice_of(first, (size_t) start->len + 1), to, &sum));
-	*bytes = sum.bytes;
-	return ST_OK;
+	KV_TRY(how(s, from, to, bytes));
+	return twin_is_used() ? how(s, twin_bound_in(from, twin_room[0]), twin_bound_in(to, twin_room[1]), bytes)
+						  : ST_OK;
 }
+
+static Status
+size_between(const Cut *start, const Cut *end, uint64_t *bytes)
+{
+	return measure(stored_bytes, NULL, start, end, bytes);
+}
+
+/* ---- pieces */
 
 static Status
 put_piece(const Cut *start, const Cut *end, uint64_t bytes, Buf *out)
@@ -48,8 +79,9 @@ put_piece(const Cut *start, const Cut *end, uint64_t bytes, Buf *out)
 	return buf_append(out, end->bytes, end->len);
 }
 
+/* Slots are too many to walk through each. Only those above `usual` bytes are. */
 static Status
-cut_slots(const Cut *start, const Cut *end, Snapshot *s, Buf *out)
+cut_slots(const Cut *start, const Cut *end, uint64_t usual, Snapshot *s, Buf *out)
 {
 	uint32_t slot = start->len > 0 ? (uint32_t) start->bytes[0] << 8 | start->bytes[1] : 0;
 	uint32_t last = end->len > 0 ? (uint32_t) end->bytes[0] << 8 | end->bytes[1] : SHARD_SLOTS;
@@ -61,6 +93,10 @@ cut_slots(const Cut *start, const Cut *end, Snapshot *s, Buf *out)
 		if (slot % RENEW == 0)
 			kvstore_renew_read(s);
 		KV_TRY(size_between(&from, &to, &bytes));
+		if (bytes > usual) {
+			kvstore_renew_read(s);
+			KV_TRY(measure(kvstore_live_bytes, s, &from, &to, &bytes));
+		}
 		KV_TRY(put_piece(&from, &to, bytes, out));
 	}
 	return ST_OK;
@@ -113,11 +149,14 @@ next_cut(const Cut *start, const Cut *end, uint64_t wanted, Cut *out, bool *foun
 	return ST_OK;
 }
 
-/* The waiters of a lock stay together: a cut among them moves after them. False: no cut is left before `end`. */
+/*
+ * Keys that are equal up to the end of their {tag} stay together, and so do those of a lock (rule M14). A cut among them
+ * moves after them. False: no cut is left before `end`.
+ */
 static bool
-pass_lock(Cut *cut, const Cut *end)
+pass_tag(Cut *cut, const Cut *end)
 {
-	size_t prefix = lock_key_cut_inside(slice_of(cut->bytes, cut->len));
+	size_t prefix = shard_cut_inside_tag(slice_of(cut->bytes, cut->len));
 
 	if (prefix == 0)
 		return true;
@@ -136,10 +175,10 @@ cut_keys(const Cut *start, const Cut *end, uint64_t wanted, Snapshot *s, Buf *ou
 	while (found) {
 		kvstore_renew_read(s);
 		KV_TRY(next_cut(&from, end, wanted, &to, &found));
-		found = found && pass_lock(&to, end);
+		found = found && pass_tag(&to, end);
 		if (!found)
 			to = *end;
-		KV_TRY(size_between(&from, &to, &bytes));
+		KV_TRY(measure(kvstore_live_bytes, s, &from, &to, &bytes));
 		KV_TRY(put_piece(&from, &to, bytes, out));
 		from = to;
 	}
@@ -179,8 +218,9 @@ map_pieces(Buf *out)
 
 		if (o->range[i].state != RANGE_OWNED)
 			continue;
-		st = o->placement == PLACEMENT_HASHED ? cut_slots(&o->range[i].start, &end, &s, out)
-											  : cut_keys(&o->range[i].start, &end, wanted, &s, out);
+		st = o->placement == PLACEMENT_HASHED
+				 ? cut_slots(&o->range[i].start, &end, bytes / WALKED_SLOTS, &s, out)
+				 : cut_keys(&o->range[i].start, &end, wanted, &s, out);
 	}
 	kvstore_end_read();
 	return st;

@@ -1,0 +1,15 @@
+/*
+ * live_bytes.h - about how many bytes of a range are neither old versions nor deleted. Any process, within a read.
+ */
+#ifndef STORAGE_LIVE_BYTES_H
+#define STORAGE_LIVE_BYTES_H
+
+#include "storage/kvstore.h"
+
+/*
+ * Adds them to *bytes. It walks over the last keys of [start, end), at most about a thousand. Only the rest is
+ * estimated, and old versions count there.
+ */
+KV_CHECK Status kvstore_live_bytes(Snapshot *s, Slice start, Slice end, uint64_t *bytes);
+
+#endif

@@ -1,0 +1,31 @@
+/*
+ * live_bytes.c - a short walk and an estimate of the rest (storage/live_bytes.h).
+ */
+#include "storage/live_bytes.h"
+
+#include "kvstore_internal.h"
+
+#define LIVE_KEYS 256 /* the walk ends after so many */
+
+Status
+kvstore_live_bytes(Snapshot *s, Slice start, Slice end, uint64_t *bytes)
+{
+	EntrySum rest = { 0 };
+	Status st = ST_OK;
+	uint32_t cuts;
+	Scan *scan;
+	Entry e;
+
+	KV_TRY(kvstore_scan_open(s, start, end, false, true, false, &scan));
+	kvstore_scan_keys_only(scan);
+	scan_bound(scan, 0, 0);
+	for (int i = 0; i < LIVE_KEYS && (st = kvstore_scan_next(scan, &e)) == ST_OK; i++)
+		*bytes += e.key.len - 1 + e.value.len;
+	if (st == ST_OK || st == ST_BUSY)
+		st = kvstore_estimate(start, kvstore_scan_last(scan), false, &rest, &cuts);
+	kvstore_scan_close(scan);
+	if (rest.entries > rest.tombstones)
+		*bytes += (uint64_t) ((double) rest.bytes * (double) entry_sum_keys(&rest) /
+							  (double) (rest.entries - rest.tombstones));
+	return st == ST_NOT_FOUND ? ST_OK : st;
+}
