@@ -55,7 +55,7 @@ span_of_interest(Interest interest, uint8_t room[SPAN_BYTES])
 	if (interest.kind == INTEREST_PREFIX || interest.kind == INTEREST_EVERYTHING)
 		return span_of_prefix(interest.key, room);
 	span = span_of_key(interest.key);
-	span.line = interest.kind == INTEREST_FIRST;
+	span.line = interest.kind == INTEREST_FIRST ? hash64(interest.end.data, interest.end.len, 0) | 1 : 0;
 	return span;
 }
 
@@ -68,7 +68,7 @@ span_cmp(const Span *a, const Span *b)
 		order = slice_cmp(a->high, b->high);
 	if (order == 0 && a->hash != b->hash)
 		order = a->hash < b->hash ? -1 : 1;
-	return order != 0 ? order : (int) a->line - (int) b->line;
+	return order != 0 ? order : (a->line > b->line) - (a->line < b->line);
 }
 
 /* ---- the tree */
@@ -239,7 +239,7 @@ join_topic(Topic *t, TopicMember *m)
 {
 	TopicMember *before = t->last;
 
-	while (t->span.line && before != NULL && before->ticket > m->ticket)
+	while (t->span.line != 0 && before != NULL && before->ticket > m->ticket)
 		before = before->previous;
 	m->topic = t;
 	m->previous = before;
@@ -280,7 +280,7 @@ index_remove(InterestIndex *index, TopicMember *member)
 {
 	Topic *t = member->topic;
 	/* A member that an older one has overtaken may have been woken before that. */
-	bool passes_turn = t->span.line && member->was_first;
+	bool passes_turn = t->span.line != 0 && member->was_first;
 
 	*(member->previous != NULL ? &member->previous->next : &t->first) = member->next;
 	*(member->next != NULL ? &member->next->previous : &t->last) = member->previous;

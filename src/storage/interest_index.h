@@ -15,7 +15,7 @@
 typedef struct Span {
 	Slice low, high;
 	uint64_t hash; /* of a single key that is longer than SPAN_BYTES; else 0 */
-	bool line;     /* INTEREST_FIRST */
+	uint64_t line; /* of INTEREST_FIRST: a hash of its name; else 0 */
 } Span;
 
 typedef struct Topic Topic;

@@ -210,7 +210,7 @@ wait_add(Interest interest)
 		m = index_add(&my.index, &my.holder, &span, span.line ? clock_mono_ns() : 0);
 	if (m != NULL) {
 		m->count = 1;
-		my.lines += span.line;
+		my.lines += span.line != 0;
 		keep_note(NOTE_ADD, &span, m->ticket);
 	} else {
 		my.everything = true;
@@ -229,13 +229,13 @@ wait_remove(Interest interest)
 	if (m == NULL || --m->count > 0)
 		return;
 	(void) index_remove(&my.index, m);
-	my.lines -= span.line;
+	my.lines -= span.line != 0;
 	if (!has_interests()) {
 		withdraw_all();
 		return;
 	}
 	keep_note(NOTE_REMOVE, &span, 0);
-	send_notes(span.line);
+	send_notes(span.line != 0);
 }
 
 void

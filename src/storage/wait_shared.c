@@ -65,7 +65,7 @@ note_span(const Note *note)
 	return (Span){ .low = slice_of(note->bytes, note->low_len),
 				   .high = slice_of(note->bytes + note->low_len, note->high_len),
 				   .hash = note->hash,
-				   .line = note->line != 0 };
+				   .line = note->line };
 }
 
 /* How many of `len` bytes lie before the end of the queue's memory. */

@@ -44,8 +44,10 @@ static Interest
 interest_in(const Waiter *w, int i, bool in_line)
 {
 	RespKeys keys = resp_keys(&w->inner);
-	Slice key = resp_internal(w->k, keys.first[(size_t) i * keys.step]);
+	Slice key = resp_internal(w->k, keys.first[(size_t) i * keys.step]), group;
 
+	if (resp_reads_for_group(&w->inner, &group)) /* what one consumer does not find, no other would */
+		return interest_first_in(key, group);
 	return in_line ? interest_first(key) : interest_key(key);
 }
 

@@ -42,6 +42,11 @@ KV_CHECK Status resp_try(RespClient *k, const RespRequest *r, bool again, bool *
 /* Does the answer of a try say that the command has to wait? wait->last_words points into it. */
 bool resp_try_waits(Slice answer, RespWait *wait);
 
+/* ---- resp_cmd_xread.c */
+
+/* Is it XREADGROUP, and of which group? REQUIRES that a try has accepted the arguments. */
+bool resp_reads_for_group(const RespRequest *r, Slice *group);
+
 /* ---- resp_block.c */
 
 /* Run a command that is RESP_BLOCKS, until it has an answer. REQUIRES that it is not in MULTI or in a script. */

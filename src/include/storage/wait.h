@@ -48,7 +48,7 @@ typedef enum InterestKind {
 
 typedef struct Interest {
 	InterestKind kind;
-	Slice key, end;
+	Slice key, end; /* `end` of INTEREST_FIRST names one of the key's lines */
 } Interest;
 
 static inline Interest
@@ -61,6 +61,13 @@ static inline Interest
 interest_first(Slice key)
 {
 	return (Interest){ .kind = INTEREST_FIRST, .key = key };
+}
+
+/* A key may have several lines. A change wakes the first backend of each. */
+static inline Interest
+interest_first_in(Slice key, Slice line)
+{
+	return (Interest){ .kind = INTEREST_FIRST, .key = key, .end = line };
 }
 
 static inline Interest

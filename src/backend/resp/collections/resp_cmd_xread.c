@@ -1,7 +1,7 @@
 /*
  * resp_cmd_xread.c - XREAD and XREADGROUP: the entries of several streams after an id, or those new to a group.
  *
- * A change wakes all their waiters. Each reader of a stream gets every entry, and one group must not hold up another.
+ * A change wakes all waiters of XREAD, since each gets every entry. Each group has a line, and only its first waiter wakes.
  */
 #include "resp_block.h"
 #include "resp_stream.h"
@@ -45,6 +45,21 @@ stream_keys(const RespRequest *r)
 	if (at + 2 >= r->n || !resp_is_word(r->arg[at], "streams") || (r->n - at - 1) % 2 != 0)
 		return (RespKeys){ 0 };
 	return (RespKeys){ r->arg + at + 1, (size_t) (r->n - at - 1) / 2, 1 };
+}
+
+bool
+resp_reads_for_group(const RespRequest *r, Slice *group)
+{
+	bool found = false;
+
+	if (!resp_command_is(r->command, "xreadgroup"))
+		return false;
+	for (int at = 1; at + 1 < r->n && option_length(r->arg[at]) > 0; at += option_length(r->arg[at]))
+		if (resp_is_word(r->arg[at], "group")) {
+			*group = r->arg[at + 1];
+			found = true;
+		}
+	return found;
 }
 
 static Status
