@@ -174,6 +174,7 @@ remove_all(Stream *s, Slice prefix)
 	uint64_t first = 0, n = 0;
 
 	KV_TRY(span_of(s, prefix, &first, &n));
+	s->cursor.valid = false;
 	return n > 0 ? tree_remove_between(&s->groups, first, first + n) : ST_OK;
 }
 
@@ -417,13 +418,24 @@ stream_pending_at(Stream *s, const StreamGroup *g, uint64_t consumer, uint64_t i
 	return follow_pending(s, g, consumer, id, p);
 }
 
+/* Is the cursor at the id just before this one? Then a walk needs no seek. */
+static bool
+is_just_before(const Stream *s, Slice prefix, StreamId id)
+{
+	Slice at;
+
+	return stream_id_previous(&id) && rest_of_key(s, prefix, &at) == ST_OK && at.len == STREAM_ID_SIZE &&
+		   stream_id_cmp(stream_id_of(at.data), id) == 0;
+}
+
 Status
 stream_pending_from(Stream *s, const StreamGroup *g, uint64_t consumer, StreamId from, StreamPending *p)
 {
 	Key key;
 	Slice prefix = key_of_pending(&key, g, consumer), id = { 0 };
 
-	KV_TRY(tree_seek_key(&s->cursor, key_add_id(&key, from)));
+	KV_TRY(is_just_before(s, prefix, from) ? tree_next(&s->cursor)
+										   : tree_seek_key(&s->cursor, key_add_id(&key, from)));
 	KV_TRY(rest_of_key(s, prefix, &id));
 	KV_TRY(follow_pending(s, g, consumer, id, p));
 	return stream_id_cmp(p->id, from) >= 0 ? ST_OK : parts_damaged("a consumer group");

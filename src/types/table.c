@@ -4,8 +4,10 @@
 #include "types/table.h"
 
 #include "common/coding.h"
+#include "common/limits.h"
 
-#define NEVER_APART 8 /* bytes: a score */
+#define NEVER_APART 8          /* bytes: a score */
+#define ROW_BESIDES_FIELD 1024 /* bytes at most: two numbers and a short value */
 
 static bool
 is_short_name(Slice name)
@@ -135,6 +137,9 @@ write_row(Collection *c, Slice name, const TableRow *row)
 	Buf part = { 0 };
 	Status st = encode_row(name, row, &part);
 
+	if (st == ST_OK && part.len > KV_VALUE_MAX)
+		st = status_fail(ST_VALUE_TOO_LARGE, "a field or member of %zu bytes is too long: use at most %d",
+						 row->field.len, KV_VALUE_MAX - ROW_BESIDES_FIELD);
 	if (st == ST_OK)
 		st = parts_put(c->parts, PART_FIELD, name, slice_buf(&part));
 	buf_free(&part);

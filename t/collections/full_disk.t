@@ -20,12 +20,12 @@ my $r = Kvd::Redis->new($node->port);
 sub said { return Kvd::Redis::as_line(($r->ask(map { [ split / / ] } @_))[-1]) }
 
 fill($r, $_, $_, 600) for @TYPES;
-said('RPUSH small a b c d');
+said('RPUSH small a b c d', 'RPUSH jobs a b', 'XGROUP CREATE stream group 0');
 $node->kvctl(qw(config set disk_reserve 1000TB));
 poll_until(sub { $node->client->stats->{'space.full'} }, 60, 'the disk to be full');
 
 like(said($_), qr/\AOOM /, "$_ is refused") for 'RPUSH list x', 'LSET list 0 x', 'HSET hash e1 x', 'SADD set x',
-	'ZADD zset 0 x', 'XADD stream * f v', 'RPUSH new x', 'RPOPLPUSH list small', 'RPOPLPUSH list list', 'COPY list new';
+	'ZADD zset 0 x', 'XADD stream * f v', 'RPUSH new x', 'XGROUP CREATE stream other 0', 'RPOPLPUSH list list', 'COPY list new';
 like(said('MULTI', @$_, 'EXEC'), qr/\AOOM /, "so is @$_") for [ 'RPUSH list x', 'LPOP list 2' ],
 	[ 'LPOP list', 'SET list x' ], [ 'LPOP list', 'SET string x' ], [ 'LPOP list', 'PUBLISH channel x' ];
 is(contents($r, $_), expected($_, 600), "the $_ is unchanged") for @TYPES;
@@ -39,6 +39,18 @@ for (
 }
 is(said('MULTI', ('LPOP small') x 2, 'EXEC'), 'b c', '... and so do two pops in MULTI');
 is(contents($r, $_), expected($_, 600, $_ eq 'list' ? 401 : 3), "the $_ has the rest") for @TYPES;
+
+for (
+	[ 'LMOVE jobs taken LEFT RIGHT', 'a' ], [ 'BRPOPLPUSH jobs taken 0', 'b' ], [ 'LREM taken 1 a', 1 ],
+	[ 'XREADGROUP GROUP group one COUNT 2 STREAMS stream >', 'stream 3-0 f e3 4-0 f e4' ], [ 'XACK stream group 3', 1 ],
+	[ 'XCLAIM stream group two 0 4 JUSTID', '4-0' ], [ 'XGROUP DELCONSUMER stream group two', 1 ],
+	[ 'XGROUP DESTROY stream group', 1 ])
+{
+	is(said($_->[0]), $_->[1], "a worker's $_->[0] works");
+}
+like(said('MULTI', @$_, 'EXEC'), qr/\AOOM /, "@$_ is refused")
+	for [ 'RPOPLPUSH taken jobs', 'RPUSH jobs x' ], [ 'RPUSH jobs x', 'RPOPLPUSH taken jobs' ];
+is(scalar(() = $node->kvctl(qw(put k v))->{err} =~ /free (?:disk )?space/g), 1, 'kvctl gives its advice once');
 
 my $parts = 0;
 $parts += $r->call(qw(KVD VERIFY), $_) for @TYPES;

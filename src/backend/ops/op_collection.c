@@ -13,6 +13,8 @@
 
 /* Outside a transaction, the read lets go of its memtables and files after so many parts. */
 #define RENEW_READS 256
+/* op_parts_bytes() reads so many elements. */
+#define SAMPLES 16
 
 typedef struct Open {
 	Parts parts; /* comes first */
@@ -27,6 +29,7 @@ typedef struct Open {
 	Buf prefix, scratch;
 	bool unsaved;  /* parts that the head names have changed */
 	bool replaces; /* it is not what the key has */
+	bool drains;   /* op_collection_drains() */
 	uint32_t reads;
 } Open;
 
@@ -281,6 +284,12 @@ op_collection_set_deadline(Collection *c, uint64_t expire_ms)
 		stored->attributes.lease = 0;
 }
 
+void
+op_collection_drains(Collection *c)
+{
+	open_of(c)->drains = true;
+}
+
 /* May a collection be stored under this key now? */
 static Status
 check_key(Slice key)
@@ -308,11 +317,12 @@ begin_anew(Open *o)
 	o->stored = (Entry){ 0 };
 }
 
-/* Has the transaction only removed elements from this key, also with the write that comes now? */
+/* Has the transaction only removed elements from this key, or worked it off, also with the write that comes now? */
 static bool
 only_shrinks(const Open *o)
 {
-	const TxnKey *k = o->collection.count < o->count ? key_table_find(&o->client->txn->keys, o->key) : NULL;
+	const TxnKey *k =
+		o->drains || o->collection.count < o->count ? key_table_find(&o->client->txn->keys, o->key) : NULL;
 
 	return k != NULL && (k->write == WRITE_NOTHING || k->shrinks);
 }
@@ -392,28 +402,44 @@ op_put_copy(Txn *t, const Entry *e, Slice to, Cause cause)
 	return st;
 }
 
-Status
-op_parts_bytes(const Entry *e, uint64_t *bytes)
-{
-	Buf first = { 0 }, end = { 0 };
-	EntrySum sum = { 0 };
-	uint32_t cuts;
-	bool unbounded;
-	Head head;
-	Status st = head_decode(e->value, &head);
+/* ---- sizes */
 
-	if (st == ST_OK && head.generation != 0) {
-		st = twin_prefix(e->key, head.generation, &first);
-		if (st == ST_OK)
-			st = slice_prefix_end(slice_buf(&first), &end, &unbounded);
-		if (st == ST_OK)
-			st = kvstore_estimate(slice_buf(&first), slice_buf(&end), false, &sum, &cuts);
+typedef struct Sample {
+	const Open *open;
+	uint64_t bytes;
+} Sample;
+
+/* ElementVisit. A field has a slot besides its own part, and a member of a sorted set also an item in the tree. */
+static Status
+add_sample(void *arg, const Element *e)
+{
+	Sample *s = arg;
+	CollectionType type = s->open->collection.type;
+	size_t key = s->open->prefix.len + 1 + PART_NUMBER_SIZE;
+	size_t name = e->member.len < SHORT_NAME_MAX ? e->member.len : SHORT_NAME_MAX;
+
+	s->bytes += key + e->member.len + e->value.len;
+	if (type != TYPE_LIST && type != TYPE_STREAM)
+		s->bytes += key + name;
+	if (type == TYPE_ZSET)
+		s->bytes += name + 2 * sizeof e->score;
+	return ST_OK;
+}
+
+/* The store's estimates would count what was removed, as long as history keeps it. */
+Status
+op_parts_bytes(Collection *c, uint64_t *bytes)
+{
+	uint64_t n = c->count < SAMPLES ? c->count : SAMPLES;
+	Sample s = { open_of(c), 0 };
+
+	*bytes = 0;
+	if (collection_is_inline(c) || n == 0)
+		return ST_OK;
+	for (uint64_t i = 0; i < n; i++) {
+		KV_TRY(collection_each(c, i * c->count / n, 1, add_sample, &s));
+		parts_forget(c->parts);
 	}
-	/* Old versions and deleted parts do not count. */
-	*bytes = sum.entries > 0
-				 ? (uint64_t) ((double) sum.bytes * (double) entry_sum_keys(&sum) / (double) sum.entries)
-				 : 0;
-	buf_free(&first);
-	buf_free(&end);
-	return st;
+	*bytes = s.bytes / n * c->count;
+	return ST_OK;
 }

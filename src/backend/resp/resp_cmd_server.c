@@ -8,6 +8,7 @@
 #include "ipc/procslot.h"
 #include "port/clock.h"
 #include "resp_answer.h"
+#include "resp_collection.h"
 #include "resp_commands.h"
 #include "resp_places.h"
 #include "resp_time.h"
@@ -170,14 +171,15 @@ static Status
 cmd_memory_usage(RespClient *k, const RespRequest *r)
 {
 	uint64_t parts = 0;
+	Collection *c;
 	Entry e;
 	Status st;
 
 	if (r->n != 3 && !(r->n == 5 && resp_is_word(r->arg[3], "samples")))
 		return resp_error(k, "ERR syntax error");
 	st = resp_peek(k, r->arg[2], &e);
-	if (st == ST_OK && e.typed && (st = resp_get_any(k, r->arg[2], &e)) == ST_OK)
-		st = op_parts_bytes(&e, &parts);
+	if (st == ST_OK && e.typed && (st = resp_open(k, r->arg[2], TYPE_NONE, &c)) == ST_OK)
+		st = op_parts_bytes(c, &parts);
 	if (st == ST_NOT_FOUND)
 		return resp_null(k);
 	return st == ST_OK ? resp_int(k, (int64_t) (r->arg[2].len + e.value.len + parts + ENTRY_OVERHEAD))

@@ -50,6 +50,8 @@ hint_of(int code)
 	case KV_NOT_LEADER:
 		return "try again when the nodes have elected a leader, or name all hosts: -u kv://host,host,host/";
 	case KV_NO_SPACE:
+		if (strstr(kv_error(), "free s") != NULL) /* the server has said so */
+			return "reads and deletes still work";
 		return "free disk space; reads and deletes still work";
 	case KV_SNAPSHOT_GONE:
 		if (strstr(kv_error(), "history") != NULL)

@@ -34,6 +34,8 @@ KV_CHECK Status op_collection_replace(Client *c, Slice key, CollectionType type,
  * KEY_TOO_LARGE; BAD_REQUEST: a member of the cluster is of an older release.
  */
 KV_CHECK Status op_collection_save(Collection *c, Cause cause);
+/* The command works a queue off, so a full disk lets it save this collection although that loses no element. */
+void op_collection_drains(Collection *c);
 /* Log time in ms; 0: none. It takes effect with the next save. */
 void op_collection_set_deadline(Collection *c, uint64_t expire_ms);
 
@@ -51,7 +53,7 @@ bool op_collections_changed(size_t mark);
  * The parts of a collection are copied when the transaction ends. It fails as a put on a lease or a save does.
  */
 KV_CHECK Status op_put_copy(Txn *t, const Entry *e, Slice to, Cause cause);
-/* Within a read: about how many bytes the parts of a typed entry have. */
-KV_CHECK Status op_parts_bytes(const Entry *e, uint64_t *bytes);
+/* About how many bytes its parts have, judged by a few elements. A stream's groups do not count. */
+KV_CHECK Status op_parts_bytes(Collection *c, uint64_t *bytes);
 
 #endif

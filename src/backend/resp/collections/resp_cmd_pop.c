@@ -151,6 +151,8 @@ cmd_move(RespClient *k, const RespRequest *r)
 	if (from == NULL)
 		return ST_OK;
 	KV_TRY(resp_open_to_write(k, r->arg[2], TYPE_LIST, &to));
+	if (to != from)
+		op_collection_drains(to);
 	return move_element(k, from, pop.high, to, to_right);
 }
 

@@ -338,20 +338,31 @@ count_dropped(const Claim *c)
 	return c->dropped.len / sizeof(StreamId);
 }
 
+/* Would claim_entry() do nothing? That is known without a search if no entry from this one on was ever removed. */
+static bool
+is_left_alone(const RespStream *x, const Claim *c, const StreamPending *p, StreamId first)
+{
+	return resp_idle_ms(x->k, p->delivered_ms) < c->min_idle_ms && x->c->count > 0 &&
+		   stream_id_cmp(p->id, first) >= 0 && stream_id_cmp(p->id, x->s.counters.max_deleted_id) > 0;
+}
+
 /* *next: the id at which another call goes on; zero at the end. */
 static Status
 claim_from_start(RespStream *x, Claim *c, StreamId *next)
 {
 	PendingWalk walk = { STREAM_ANY_CONSUMER, c->start, false };
 	StreamPending p;
+	StreamId first;
 	bool found;
 
+	KV_TRY(stream_first_id(&x->s, &first));
 	for (int64_t looks = c->count * AUTOCLAIM_LOOKS;; looks--) {
 		KV_TRY(next_pending(x, &c->group, &walk, &p, &found));
 		*next = found ? p.id : STREAM_ID_MIN;
 		if (!found || looks == 0 || c->claimed + count_dropped(c) == (uint64_t) c->count)
 			return ST_OK;
-		KV_TRY(claim_entry(x, c, &p));
+		if (!is_left_alone(x, c, &p, first))
+			KV_TRY(claim_entry(x, c, &p));
 	}
 }
 

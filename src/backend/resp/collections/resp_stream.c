@@ -22,6 +22,10 @@ resp_stream_run(RespClient *k, const RespRequest *r, Slice key, RespStreamRun ru
 Status
 resp_stream_save(RespStream *x, Cause cause)
 {
+	/* What consumers do: the silent changes are those of pending entries. */
+	if (cause == CAUSE_SILENT || cause == CAUSE_XGROUP_CREATECONSUMER || cause == CAUSE_XGROUP_DELCONSUMER ||
+		cause == CAUSE_XGROUP_DESTROY)
+		op_collection_drains(x->c);
 	KV_TRY(stream_store(&x->s));
 	return resp_save(x->c, cause);
 }
