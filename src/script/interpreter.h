@@ -86,6 +86,8 @@ KV_CHECK Status interpreter_protect(const ScriptHost *host, InterpreterWork work
 void interpreter_must(Interpreter *in, Status st);
 /* Stop if the host says so. */
 void interpreter_check(Interpreter *in);
+/* A function that is given a longer string calls that first, because the hook counts it as one instruction. */
+#define SHORT_STRING 256
 /* NULL: there is none. */
 const Compiled *interpreter_find(const ScriptDigest *d, bool library);
 /* Pop a value, and keep it. */
@@ -109,6 +111,8 @@ static inline Slice
 string_argument(lua_State *L, int index)
 {
 	luaL_checkstring(L, index);
+	if (lua_objlen(L, index) > SHORT_STRING)
+		interpreter_check(interpreter_of(L));
 	return string_at(L, index);
 }
 

@@ -73,6 +73,15 @@ call_original(lua_State *L)
 	return lua_tocfunction(L, lua_upvalueindex(1))(L);
 }
 
+/* The hook counts a call as one instruction, however long it takes. So the time is checked before a slow one. */
+static int
+guard_slow(lua_State *L)
+{
+	if (lua_istable(L, 1) || (lua_type(L, 1) == LUA_TSTRING && lua_objlen(L, 1) > SHORT_STRING))
+		interpreter_check(interpreter_of(L));
+	return call_original(L);
+}
+
 static int
 guard_write(lua_State *L)
 {
@@ -95,6 +104,7 @@ guard_pattern(lua_State *L)
 	Slice pattern = lua_type(L, 2) == LUA_TSTRING ? string_at(L, 2) : slice_of(NULL, 0);
 	size_t depth = 0;
 
+	interpreter_check(interpreter_of(L));
 	for (size_t i = 0; pattern.len > PATTERN_DEPTH_MAX && i < pattern.len; i++)
 		depth += memchr(PATTERN_NESTS, pattern.data[i], sizeof PATTERN_NESTS - 1) != NULL;
 	return depth > PATTERN_DEPTH_MAX ? luaL_error(L, "pattern too complex") : call_original(L);
@@ -103,7 +113,7 @@ guard_pattern(lua_State *L)
 static int
 guard_find(lua_State *L)
 {
-	return lua_toboolean(L, 4) ? call_original(L) : guard_pattern(L);
+	return lua_toboolean(L, 4) ? guard_slow(L) : guard_pattern(L);
 }
 
 /* Lua would append nothing, up to two billion times. */
@@ -122,6 +132,8 @@ static int
 guard_insert(lua_State *L)
 {
 	luaL_argcheck(L, lua_gettop(L) != 3 || luaL_checkint(L, 2) >= 0, 2, "position out of bounds");
+	if (lua_gettop(L) == 3)
+		interpreter_check(interpreter_of(L));
 	return guard_write(L);
 }
 
@@ -287,6 +299,7 @@ static const struct {
 	{ "_G", "rawget", guard_read },
 	{ "_G", "rawset", guard_write },
 	{ "_G", "setmetatable", guard_write },
+	{ "_G", "tonumber", guard_slow },
 	{ "_G", "unpack", own_unpack },
 	{ "math", "random", own_random },
 	{ "math", "randomseed", own_randomseed },
@@ -294,9 +307,17 @@ static const struct {
 	{ "string", "gfind", guard_pattern },
 	{ "string", "gmatch", guard_pattern },
 	{ "string", "gsub", guard_pattern },
+	{ "string", "lower", guard_slow },
 	{ "string", "match", guard_pattern },
 	{ "string", "rep", guard_rep },
+	{ "string", "reverse", guard_slow },
+	{ "string", "sub", guard_slow },
+	{ "string", "upper", guard_slow },
+	{ "table", "concat", guard_slow },
 	{ "table", "insert", guard_insert },
+	{ "table", "maxn", guard_slow },
+	{ "table", "remove", guard_slow },
+	{ "table", "sort", guard_slow },
 };
 
 static const struct {

@@ -30,9 +30,7 @@ typedef struct Watched {
 void
 ahead_begin(Ahead *a, const Snapshot *s, uint32_t generation)
 {
-	*a = (Ahead){ .at = s->at,
-				  .log_time = s->log_time,
-				  .needs = { .term = wal_term(), .generation = generation } };
+	*a = (Ahead){ .at = s->at, .needs = { .term = wal_term(), .generation = generation } };
 	a->sees_tail = true;
 	if (wal_reserved() > s->at) {
 		Lsn end = tail_index_extend(generation, s->at);

@@ -34,6 +34,19 @@ sub start_staging
 	return;
 }
 
+# Writers wait for a staged build, unless one of its syncs takes so long that its turn ends. Returns the writer's answer.
+sub write_in_between
+{
+	my ($build, @write) = @_;
+	$single->slow_disk($node, 400);
+	start_staging(@$build);
+	$single->slow_disk($node, 4000);
+	$other->send_bytes(Kvd::Redis::encoded(@write));
+	select undef, undef, undef, 1;
+	$single->slow_disk($node, 400);
+	return value_of($other->answer);
+}
+
 for my $type (@TYPES) {
 	fill($r, $type, $type, 600);
 	is(staged_by(sub { $r->call('COPY', $type, "copy$type"); $r->call('RENAME', "copy$type", "new$type") }), 2,
@@ -65,11 +78,9 @@ $r->call(qw(DEL more));
 say_why('other clients and the sweeper go on while a collection is staged');
 fill($r, 'list', 'source', 3000);
 wait_swept($node);
-$single->slow_disk($node, 400);
 my $sweeps = figure('collection.sweeps');
-start_staging(qw(COPY source copy));
+is(write_in_between([qw(COPY source copy)], qw(RPUSH source e3001)), 3001, 'a write of the source comes in between');
 is($other->call(qw(EXISTS copy)), 0, 'nobody sees the copy early');
-is($other->call(qw(RPUSH source e3001)), 3001, 'a write of the source comes in between');
 poll_until(sub { figure('collection.sweeps') > $sweeps + 1 }, 60, 'a whole pass of the sweeper');
 $single->slow_disk($node, 0);
 is($r->answer, ":1\r\n", 'COPY is answered');
@@ -86,9 +97,8 @@ is(contents($r, 'busy'), expected('list', $r->call(qw(LLEN busy))), '... with wh
 $other->call(qw(SELECT 1));
 $other->call('MSET', map { ("string$_", 1) } 0 .. 1000);
 $r->call(qw(SELECT 1));
-$single->slow_disk($node, 400);
-start_staging('RPUSH', 'flushed', map {"e$_"} 1 .. 3000);
-is($other->call('FLUSHDB'), 'OK', 'FLUSHDB deletes the lease and the parts so far');
+is(write_in_between([ 'RPUSH', 'flushed', map {"e$_"} 1 .. 3000 ], 'FLUSHDB'), 'OK',
+	'FLUSHDB deletes the lease and the parts so far');
 $single->slow_disk($node, 0);
 is($r->answer . contents($r, 'flushed'), ":3000\r\n" . expected('list', 3000), '... so the build begins again');
 $r->call(qw(SELECT 0));

@@ -7,6 +7,7 @@
  */
 #include "ops_internal.h"
 #include "backend/collection.h"
+#include "backend/work.h"
 #include "common/kv_assert.h"
 #include "port/clock.h"
 #include "storage/level.h"
@@ -23,6 +24,9 @@
 #define CONFLICTS_EXACT 4
 /* After so many conflicts of any kind, the turn of one key has not helped. Then writers of all that it read wait. */
 #define CONFLICTS_ALL_KEYS 5
+/* Keys that are only read leave the record if it has more operations, or if they take more bytes. */
+#define CHECKS_OPS_MAX (KV_BATCH_OPS_MAX / 2)
+#define CHECKS_BYTES_MAX ((size_t) 1 << 20)
 
 /* ---- the record: ranges, then keys that are written, then messages, then keys that are only checked, then parts */
 
@@ -85,6 +89,12 @@ add_ranges(const Txn *t)
 	return ST_OK;
 }
 
+static bool
+has_check(const Txn *t, const TxnKey *k)
+{
+	return k->need != NEED_NOTHING && !txn_is_written(k) && !t->checks_apart;
+}
+
 /* Those that are written, or the others that matter. */
 static Status
 add_keys(const Txn *t, bool written)
@@ -95,7 +105,7 @@ add_keys(const Txn *t, bool written)
 		const TxnKey *k = txn_key_at(t, i);
 		Op op = op_of(t, k, version);
 
-		if (txn_is_written(k) != written || (!written && k->need == NEED_NOTHING))
+		if (written ? !txn_is_written(k) : !has_check(t, k))
 			continue;
 		KV_TRY(op_write_add(t->client, &op));
 	}
@@ -176,7 +186,7 @@ number_ops(Txn *t, bool *writes)
 	for (size_t i = 0; i < t->keys.n; i++) {
 		TxnKey *k = txn_key_at(t, i);
 
-		if (!txn_is_written(k) && k->need != NEED_NOTHING)
+		if (has_check(t, k))
 			k->place = n++;
 	}
 	return n;
@@ -264,7 +274,7 @@ add_all(Txn *t, uint32_t n, int timeout_ms)
 	Client *c = t->client;
 
 	if (n > KV_BATCH_OPS_MAX)
-		return status_fail(ST_BATCH_TOO_LARGE, "a transaction that writes has at most %d keys, this one %u",
+		return status_fail(ST_BATCH_TOO_LARGE, "a transaction writes at most %d keys, this one %u",
 						   KV_BATCH_OPS_MAX, n);
 	KV_TRY(op_write_begin(c, &o));
 	KV_TRY(add_ranges(t));
@@ -275,6 +285,64 @@ add_all(Txn *t, uint32_t n, int timeout_ms)
 	if (kvstore_no_space() && only_removes(t)) /* a queue that has filled the disk can be emptied */
 		c->run.next.deletes_only = true;
 	return op_write_end(c, &o, 0);
+}
+
+/* ---- what it has read */
+
+/* Add the keys that it has read to `check`: those that it writes, or the others. */
+static Status
+add_read_keys(const Txn *t, RangeCheck *check, bool written)
+{
+	for (size_t i = 0; i < t->keys.n; i++) {
+		const TxnKey *k = txn_key_at(t, i);
+
+		if (written ? txn_is_written(k) && k->need != NEED_NOTHING : has_check(t, k))
+			KV_TRY(range_check_add(check, k->key, k->key, true));
+	}
+	return ST_OK;
+}
+
+/*
+ * The limits of a record are for writes. So very many keys that are only read are checked as ranges are, before the
+ * log. `n` is the number of operations with them.
+ */
+static Status
+move_checks_apart(Txn *t, uint32_t n)
+{
+	size_t bytes = 0;
+
+	for (size_t i = 0; i < t->keys.n; i++)
+		bytes += has_check(t, txn_key_at(t, i)) ? txn_key_at(t, i)->key.len : 0;
+	if (bytes == 0 || (n <= CHECKS_OPS_MAX && bytes <= CHECKS_BYTES_MAX))
+		return ST_OK;
+	KV_TRY(add_read_keys(t, &t->walked, false));
+	range_check_deadline(&t->walked, &(Entry){ .expire_ms = t->view.deadline_ms });
+	t->checks_apart = true;
+	return ST_OK;
+}
+
+/* If all its writes are set aside, it is one that only reads, and other clients may change what it has read. */
+static Status
+forget_reads(Txn *t)
+{
+	for (size_t i = 0; i < t->keys.n; i++)
+		if (txn_is_written(txn_key_at(t, i)) && !txn_key_at(t, i)->aside)
+			return ST_OK;
+	if (t->ranges.len > 0 || t->published.len > 0)
+		return ST_OK;
+	buf_clear(&t->walked.ranges);
+	buf_clear(&t->view.watched);
+	for (size_t i = 0; i < t->keys.n; i++) {
+		TxnKey *k = txn_key_at(t, i);
+
+		if (txn_is_written(k)) {
+			KV_TRY(ahead_watch(&t->view, k->key, i));
+		} else {
+			k->need = NEED_NOTHING;
+			k->write = WRITE_NOTHING;
+		}
+	}
+	return ST_OK;
 }
 
 /* ---- running ----------------------------------------------------------------- */
@@ -404,9 +472,8 @@ want_all_turns(Txn *t, Run *r)
 {
 	r->wanted = TURN_NONE;
 	release_turn(r);
-	for (size_t i = 0; i < t->keys.n; i++)
-		if (txn_key_at(t, i)->need != NEED_NOTHING)
-			KV_TRY(range_check_add(&t->walked, txn_key_at(t, i)->key, txn_key_at(t, i)->key, true));
+	KV_TRY(add_read_keys(t, &t->walked, true));
+	KV_TRY(add_read_keys(t, &t->walked, false));
 	ranges_after_conflict(&r->ranges, &t->walked);
 	return ST_OK;
 }
@@ -418,21 +485,64 @@ write_with_ranges(Txn *t, Run *r, bool *again)
 	return *again && r->wanted != TURN_NONE ? want_all_turns(t, r) : ST_OK;
 }
 
+/* Make writers of all that it has read wait. CONDITION_FAILED: one of them has come before that. */
+static Status
+hold_writers(Txn *t, Run *r, RangeCheck *read)
+{
+	size_t n;
+	const CheckedRange *walked = range_check_ranges(&t->walked, &n);
+
+	for (size_t i = 0; i < n; i++)
+		KV_TRY(range_check_add(read, walked[i].first, walked[i].last, false));
+	KV_TRY(add_read_keys(t, read, true));
+	KV_TRY(add_read_keys(t, read, false));
+	release_turn(r);
+	ranges_before_long_work(&r->ranges, read);
+	return range_check_applied(read, t->view.needs.generation);
+}
+
+/* Rule K7: staging costs as much as the whole collection, so it begins only when no conflict can spoil it. */
+static Status
+write_parts(Txn *t, Run *r, uint32_t n, bool *again)
+{
+	RangeCheck read = { .checked = t->view.at };
+	Status st;
+
+	KV_TRY(txn_place_parts(t, n, &r->ranges, r->timeout_ms, again));
+	if (*again || !t->staged)
+		return ST_OK;
+	st = hold_writers(t, r, &read);
+	range_check_free(&read);
+	*again = st == ST_CONDITION_FAILED;
+	if (st != ST_OK)
+		return *again ? ST_OK : st;
+	return txn_stage(t, &r->ranges, r->timeout_ms, again);
+}
+
 /* The body has run. *again: others have changed what it read, or are about to; nothing has happened. */
 static Status
 finish(Txn *t, Run *r, bool *again)
 {
 	bool writes;
-	uint32_t n = number_ops(t, &writes);
+	uint32_t n;
 
+	if (t->has_aside)
+		KV_TRY(forget_reads(t));
+	n = number_ops(t, &writes);
 	if (!writes)
 		return ST_OK;
-	if (r->turn == TURN_NONE && r->ranges.conflicts == 0 && (r->wanted = turn_of_others(t)) != TURN_NONE) {
+	if (r->turn == TURN_NONE && r->ranges.conflicts + r->ranges.turns == 0 &&
+		(r->wanted = turn_of_others(t)) != TURN_NONE) {
 		*again = true;
-		return ST_OK;
+		return ranges_are_costly(&r->ranges) ? want_all_turns(t, r) : ST_OK;
+	}
+	KV_TRY(move_checks_apart(t, n));
+	if (t->checks_apart) {
+		n = number_ops(t, &writes);
+		r->no_tail = true;
 	}
 	if (t->generations.n > 0 && n <= KV_BATCH_OPS_MAX)
-		KV_TRY(txn_stage(t, n, r->turn, r->timeout_ms, again));
+		KV_TRY(write_parts(t, r, n, again));
 	if (*again)
 		return ST_OK;
 	KV_TRY(add_all(t, n, r->timeout_ms));
@@ -441,7 +551,9 @@ finish(Txn *t, Run *r, bool *again)
 		return write_with_ranges(t, r, again);
 	if (!write_checked(t, r, again))
 		KV_TRY(write_with_conditions(t, r, again));
-	return *again && ++r->late >= CONFLICTS_ALL_KEYS ? want_all_turns(t, r) : ST_OK;
+	if (*again && (++r->late >= CONFLICTS_ALL_KEYS || ranges_are_costly(&r->ranges) || r->ranges.turns > 0))
+		return want_all_turns(t, r);
+	return ST_OK;
 }
 
 /* Begin the read and the view, which includes the client's own records. */
@@ -482,7 +594,7 @@ run_once(Client *c, Run *r, bool *again)
 		st = r->body(&t, r->arg);
 	(void) !op_collections_close(collections); /* a failure breaks the transaction */
 	c->txn = NULL;
-	ranges_end_walks(c);
+	ranges_end_walks(c, &r->ranges);
 	if (st == ST_OK && t.broken != ST_OK)
 		st = status_fail(t.broken, "%s", t.why);
 	r->exact |= t.spoilt;
@@ -552,12 +664,14 @@ static Status
 run_all(Client *c, Run *r)
 {
 	size_t mark = c->out.len;
+	uint64_t now = clock_mono_ns();
 	bool again = true;
 	Status st = ST_OK;
 
 	KV_ASSERT(c->run.ops == 0);
+	work_begin(now, r->timeout_ms);
 	r->turn = TURN_NONE;
-	r->deadline_ns = clock_mono_ns() + (uint64_t) r->timeout_ms * 1000000;
+	r->deadline_ns = now + (uint64_t) r->timeout_ms * 1000000;
 	r->ranges.deadline_ns = r->deadline_ns;
 	for (int runs = 0; again && st == ST_OK && runs < TXN_RUNS_MAX; runs += !ranges_have_turn(&r->ranges)) {
 		c->out.len = mark;
@@ -567,7 +681,10 @@ run_all(Client *c, Run *r)
 		st = run_once(c, r, &again);
 		if (!again && r->inserted == 0 && r->needs.end != 0)
 			st = confirm_reads(r, st, &again);
+		if (again && st == ST_OK && (st = ranges_may_repeat(&r->ranges)) == ST_OK)
+			st = work_check(c);
 	}
+	work_end();
 	release_turn(r);
 	ranges_end(&r->ranges);
 	if (st != ST_OK || again)

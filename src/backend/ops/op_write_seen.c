@@ -78,7 +78,7 @@ recount_all(SeenWrite *w, RangeCheck *check, bool *again)
 	w->changed = false;
 	for (size_t i = 0; i < w->n && st == ST_OK && !w->changed; i++)
 		st = recount(w, &w->ranges[i]);
-	ranges_end_walks(c);
+	ranges_end_walks(c, &w->runs);
 	if (st == ST_WRONG_SHARD) { /* it has moved */
 		w->changed = true;
 		st = ST_OK;

@@ -147,16 +147,14 @@ pending_insist(PendingRun *p, size_t i)
 	const CheckedRange *ranges;
 	size_t n;
 
-	if (add_keys(p, request_of(p, i)) != ST_OK ||
-		turn_take_ranges(TURN_MS * MS_NS, clock_mono_ns() + MS_NS) == 0)
+	if (add_keys(p, request_of(p, i)) != ST_OK)
 		return false;
 	ranges = range_check_ranges(&p->check, &n);
-	turn_insist_on_ranges(ranges, n);
-	return true;
+	return n > 0 && turn_take_ranges(ranges, n, TURN_MS * MS_NS, clock_mono_ns() + MS_NS) != 0;
 }
 
 void
 pending_relent(void)
 {
-	turn_release(TURN_RANGES);
+	turn_release_ranges();
 }

@@ -65,7 +65,7 @@ txn_note_write(Txn *t, TxnKey *k, Cause usual)
 	Cause both = joined(k->cause, e.cause);
 
 	t->writes++;
-	k->shrinks = false;
+	k->shrinks = k->aside = false;
 	t->next_cause = CAUSE_KIND;
 	k->merged |= k->cause != CAUSE_KIND && both == CAUSE_KIND;
 	k->cause = both != CAUSE_KIND ? both : e.cause;

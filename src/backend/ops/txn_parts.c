@@ -6,6 +6,7 @@
  */
 #include "txn_parts.h"
 
+#include "backend/work.h"
 #include "common/process_local.h"
 #include "ipc/procslot.h"
 #include "port/clock.h"
@@ -91,13 +92,10 @@ txn_part_get(Txn *t, Slice prefix, bool is_new, Slice kind_and_name, Slice *valu
 static Status
 count_memory(Txn *t, size_t bytes)
 {
-	t->parts_taken += bytes;
-	if (t->parts_taken <= PARTS_MEMORY_MAX)
-		return ST_OK;
-	return txn_break(t,
-					 status_fail(ST_BATCH_TOO_LARGE,
-								 "the elements that one command or transaction writes take more than %zu MB",
-								 PARTS_MEMORY_MAX >> 20));
+	Status st = work_hold(WORK_PARTS_WRITTEN, t->parts_taken += bytes);
+
+	work_add(bytes);
+	return st == ST_OK ? ST_OK : txn_break(t, st);
 }
 
 static Status
@@ -158,6 +156,7 @@ copy_generation(Txn *t, size_t original)
 	KV_TRY(generation_of(t, slice_buf(&t->part_key), true, &to));
 	from = txn_generation_at(t, original);
 	to->base = from->base;
+	to->until_ns = work_limit_ns();
 	for (size_t i = 0; i < from->parts.n; i++) {
 		const TxnPart *p = key_table_at(&from->parts, i);
 		Slice value = slice_of(p->value, p->len);

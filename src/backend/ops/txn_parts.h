@@ -8,6 +8,7 @@
 #define BACKEND_TXN_PARTS_H
 
 #include "storage/twin.h"
+#include "txn_ranges.h"
 #include "txn_view.h"
 
 typedef struct TxnPart {
@@ -22,7 +23,8 @@ typedef struct TxnGeneration {
 	Slice prefix; /* of its parts; comes first: common/key_table.h */
 	Slice base;   /* the prefix under which the store has what is not in `parts`; empty: it has nothing */
 	uint64_t number;
-	KeyTable parts; /* TxnPart[] */
+	KeyTable parts;    /* TxnPart[] */
+	uint64_t until_ns; /* a script has made this copy, and its time ends then; else 0 */
 	/* Set when the transaction ends */
 	size_t head; /* the number of its key in Txn.keys */
 	enum { GENERATION_DROPPED, GENERATION_DELETES, GENERATION_IN_RECORD, GENERATION_STAGED } goes;
@@ -53,11 +55,13 @@ void txn_parts_free(Txn *t);
 
 /* ---- txn_stage.c: after the body, outside of a read */
 /*
- * Decides which parts go into the transaction's record, besides `ops` other operations. It writes the others now, in
- * records of their own, and renews `turn` meanwhile. Nothing has taken effect if it fails. *again: run the body again.
+ * Decides which parts go into the transaction's record, besides `ops` other operations. Txn.staged says whether others
+ * are left. *again: run the body again.
  */
-KV_CHECK Status txn_stage(Txn *t, uint32_t ops, uint32_t turn, int timeout_ms, bool *again);
-/* REQUIRES txn_stage(). The operations on parts that the record has. Txn.staged: some have conditions. */
+KV_CHECK Status txn_place_parts(Txn *t, uint32_t ops, RangeRuns *runs, int timeout_ms, bool *again);
+/* Writes those others in records of their own, and keeps the turn meanwhile. Nothing has taken effect if it fails. */
+KV_CHECK Status txn_stage(Txn *t, RangeRuns *runs, int timeout_ms, bool *again);
+/* REQUIRES both. The operations on parts that the record has. Txn.staged: some have conditions. */
 KV_CHECK Status txn_each_part(const Txn *t, TxnOpVisit visit, void *arg);
 
 #endif

@@ -15,6 +15,13 @@
 #define TURNS_MAX 2
 /* A turn lasts TURN_MS and twice as long as the last run took, but at most so long. */
 #define TURN_MS_MAX 10000
+/* Long work keeps its turn for so long after each step. */
+#define KEEP_MS 3000
+/* Writes of all keys wait for a run for at most so long (rule P8). */
+#define STOPS_ALL_MS 50
+/* A run that reads for so long takes the turn after its first conflict, and gives up after IN_VAIN_MAX others. */
+#define COSTLY_MS 200
+#define IN_VAIN_MAX 3
 #define NS_PER_MS UINT64_C(1000000)
 
 void
@@ -25,6 +32,20 @@ ranges_begin(Client *c, RangeRuns *runs, RangeCheck *check)
 		c->snapshot.now = c->snapshot.log_time;
 	range_check_begin(check, &c->snapshot);
 	c->walked = check;
+	runs->began_ns = clock_mono_ns();
+}
+
+void
+ranges_end_walks(Client *c, RangeRuns *runs)
+{
+	c->walked = NULL;
+	runs->read_ns = clock_mono_ns() - runs->began_ns;
+}
+
+bool
+ranges_are_costly(const RangeRuns *runs)
+{
+	return runs->read_ns >= COSTLY_MS * NS_PER_MS;
 }
 
 Status
@@ -51,43 +72,89 @@ ranges_have_turn(const RangeRuns *runs)
 static void
 take_turn(RangeRuns *runs, RangeCheck *check)
 {
-	uint64_t lasts_ns = TURN_MS * NS_PER_MS + 2 * (clock_mono_ns() - runs->began_ns);
+	uint64_t now = clock_mono_ns(), lasts_ns = TURN_MS * NS_PER_MS + 2 * (now - runs->began_ns);
 	size_t n;
 	const CheckedRange *ranges = range_check_ranges(check, &n);
 
-	/* Any write advances the log time and takes the end of the log, so all of them have to wait. */
-	runs->stops_all |= check->conflict == CONFLICT_OTHER;
-	if (!ranges_have_turn(runs)) {
-		ranges_end(runs);
-		if (runs->turns++ >= TURNS_MAX)
-			return;
-		runs->turn_ns = turn_take_ranges(
-			lasts_ns < TURN_MS_MAX * NS_PER_MS ? lasts_ns : TURN_MS_MAX * NS_PER_MS, runs->deadline_ns);
+	if (n == 0)
+		return;
+	if (runs->turn_ns > now + runs->read_ns) {
+		turn_change_ranges(ranges, n);
+		return;
 	}
-	if (runs->turn_ns != 0)
-		turn_insist_on_ranges(ranges, runs->stops_all ? 0 : n);
+	ranges_end(runs);
+	if (lasts_ns > TURN_MS_MAX * NS_PER_MS)
+		lasts_ns = TURN_MS_MAX * NS_PER_MS;
+	if (runs->turns++ < TURNS_MAX)
+		runs->turn_ns = turn_take_ranges(ranges, n, lasts_ns, runs->deadline_ns);
 }
 
-void
-ranges_after_conflict(RangeRuns *runs, RangeCheck *check)
+static void
+await_tail(const RangeRuns *runs)
 {
 	AheadMark tail;
 
-	if (++runs->conflicts >= CONFLICTS_FREE)
-		take_turn(runs, check);
 	tail.generation = wal_generation();
 	tail.term = wal_term();
 	tail.end = wal_inserted();
 	if (wal_generation_open(tail.generation))
 		(void) !ahead_wait(&tail,
 						   runs->deadline_ns); /* the next run meets the same failure, and reports it */
-	runs->began_ns = clock_mono_ns();
+}
+
+void
+ranges_after_conflict(RangeRuns *runs, RangeCheck *check)
+{
+	bool stops_all;
+
+	if (++runs->conflicts >= CONFLICTS_FREE || ranges_are_costly(runs))
+		take_turn(runs, check);
+	runs->in_vain += check->conflict == CONFLICT_OTHER && ranges_are_costly(runs);
+	/* Any write advances the log time and takes the end of the log, so all of them have to wait. */
+	runs->stops_all |= check->conflict == CONFLICT_OTHER && runs->turn_ns != 0;
+	stops_all = runs->stops_all && ranges_have_turn(runs) && runs->read_ns < STOPS_ALL_MS * NS_PER_MS;
+	if (stops_all) /* they would wait for this sync anyway */
+		turn_stop_all(clock_mono_ns() + TURN_MS * NS_PER_MS);
+	await_tail(runs);
+	if (stops_all)
+		turn_stop_all(clock_mono_ns() + STOPS_ALL_MS * NS_PER_MS);
+}
+
+void
+ranges_before_long_work(RangeRuns *runs, RangeCheck *check)
+{
+	ranges_keep_turn(runs);
+	take_turn(runs, check);
+	ranges_keep_turn(runs);
+	await_tail(runs);
+}
+
+void
+ranges_keep_turn(RangeRuns *runs)
+{
+	uint64_t now = clock_mono_ns();
+
+	if (runs->turn_ns != 0 && now < runs->deadline_ns)
+		runs->turn_ns = turn_extend_ranges(now + KEEP_MS * NS_PER_MS + runs->read_ns);
+}
+
+Status
+ranges_may_repeat(const RangeRuns *runs)
+{
+	if (runs->in_vain >= IN_VAIN_MAX)
+		return status_fail(ST_BUSY,
+						   "keys expire or move in the ranges that this slow transaction reads: nothing "
+						   "was done, read fewer keys or do less in one transaction");
+	if (clock_mono_ns() >= runs->deadline_ns)
+		return status_fail(ST_TIMEOUT, "other clients changed what this transaction read until its time was "
+									   "over: nothing was done, try again");
+	return ST_OK;
 }
 
 void
 ranges_end(RangeRuns *runs)
 {
 	if (runs->turn_ns != 0)
-		turn_release(TURN_RANGES);
+		turn_release_ranges();
 	runs->turn_ns = 0;
 }

@@ -6,19 +6,21 @@
  * then writes the head, on condition that the lease is still there and that nothing has changed which the body read.
  *
  * Parts that a head names already must not change before that record. So a collection with very many changes is staged
- * as a whole, under a new generation.
+ * as a whole, under a new generation. Other writers wait meanwhile, so that this happens once (op_txn.c).
  */
 #include "ops_internal.h"
+#include "backend/work.h"
+#include "common/config.h"
 #include "port/clock.h"
 #include "txn_parts.h"
-#include "txn_turn.h"
 #include "types/collection.h"
 
 #define LEASE_MS 60000
 /* Larger staged records would hold up other writers. */
 #define STAGED_PARTS 8192
 #define STAGED_BYTES ((size_t) 1 << 20)
-#define OP_OVERHEAD 48 /* bytes of an operation besides its key and value, at most */
+#define COPIED_BYTES_MAX ((size_t) 1 << 30) /* of one transaction */
+#define OP_OVERHEAD 48                      /* bytes of an operation besides its key and value, at most */
 #define RECORD_BYTES ((size_t) KV_RECORD_MAX - 4096)
 
 /* A number of operations and their bytes in the log. */
@@ -29,8 +31,9 @@ typedef struct Size {
 typedef struct Stage {
 	Txn *txn;
 	TxnGeneration *generation;
-	Size room; /* that is left in the transaction's record */
-	uint32_t turn;
+	Size room;      /* that is left in the transaction's record */
+	size_t counted; /* bytes of the generation's base */
+	RangeRuns *runs;
 	WriteOptions options;
 	Buf key, from, end;
 	Buf batch; /* the operations of the next staged record */
@@ -112,6 +115,21 @@ txn_each_part(const Txn *t, TxnOpVisit visit, void *arg)
 	return st;
 }
 
+/* Between two steps. The copying that a script has put off counts towards its time. */
+static Status
+go_on(Stage *s)
+{
+	uint64_t until_ns = s->generation->goes == GENERATION_STAGED ? s->generation->until_ns : 0;
+
+	ranges_keep_turn(s->runs);
+	if (until_ns != 0 && clock_mono_ns() >= until_ns)
+		return status_fail(
+			ST_BATCH_TOO_LARGE,
+			"the script and its copies take more than %lld ms (script_timeout): nothing was written",
+			(long long) config.script_timeout);
+	return work_check(s->txn->client);
+}
+
 /* ---- the parts that the store has */
 
 /* Given each part of the base that the transaction has not written. Not within a write. */
@@ -145,8 +163,7 @@ walk_base(Stage *s, BaseVisit visit, bool *stop)
 	if (scan != NULL)
 		kvstore_scan_close(scan);
 	op_end_read(c);
-	turn_renew(s->turn);
-	return st;
+	return st == ST_OK ? go_on(s) : st;
 }
 
 static Status
@@ -242,14 +259,15 @@ write_batch(Stage *s)
 	}
 	KV_TRY(op_write_end(c, &s->options, 0));
 	KV_TRY(op_write_one(c, &out, NULL, NULL));
-	turn_renew(s->turn);
 	buf_clear(&s->batch);
 	s->batched = 0;
 	s->has_lease = true;
 	if (out.status == ST_OUTCOME_UNKNOWN)
 		return status_fail(ST_BUSY,
 						   "writing a large collection was interrupted: nothing was changed, try again");
-	return out.status == ST_NOT_FOUND ? ST_LEASE_GONE : out.status;
+	if (out.status != ST_OK)
+		return out.status == ST_NOT_FOUND ? ST_LEASE_GONE : out.status;
+	return go_on(s);
 }
 
 static bool
@@ -327,7 +345,6 @@ stage_generation(Stage *s)
 	if (is_in_place(g))
 		KV_TRY(leave_place(s, head));
 	s->has_lease = false;
-	s->txn->staged = true;
 	count_staged_build();
 	KV_TRY(each_own_part(g, &s->txn->part_key, stage_own, s));
 	if (g->base.len > 0)
@@ -412,9 +429,54 @@ place_generation(Stage *s, bool *again)
 	if (fits)
 		return ST_OK;
 	g->goes = g->goes == GENERATION_DELETES ? GENERATION_DROPPED : GENERATION_STAGED;
+	s->txn->staged |= g->goes == GENERATION_STAGED;
+	if (s->txn->staged && s->txn->never_staged)
+		return status_fail(ST_BATCH_TOO_LARGE, "the changes of a collection do not fit into one record");
 	if (g->goes == GENERATION_STAGED && is_in_place(g))
 		return await_view(s, again);
 	return ST_OK;
+}
+
+/* BaseVisit */
+static Status
+count_base_part(Stage *s, Slice kind_and_name, Slice value, bool *stop)
+{
+	s->counted += kind_and_name.len + value.len;
+	*stop = s->counted > COPIED_BYTES_MAX;
+	return ST_OK;
+}
+
+/* Refuse before anything is written. Consecutive copies of one collection are counted by one walk. */
+static Status
+check_copies(Stage *s)
+{
+	Slice base = { 0 };
+	size_t sum = 0;
+
+	for (size_t i = 0; i < s->txn->generations.n && sum <= COPIED_BYTES_MAX; i++) {
+		TxnGeneration *g = s->generation = txn_generation_at(s->txn, i);
+		bool stop = false;
+		Status st = ST_NOT_FOUND;
+
+		if (g->goes != GENERATION_STAGED || !is_copy(g))
+			continue;
+		if (!slice_eq(g->base, base)) {
+			base = g->base;
+			s->counted = size_of(g).bytes;
+			st = begin_base(s);
+		}
+		while (st == ST_OK && !stop)
+			st = walk_base(s, count_base_part, &stop);
+		if (st != ST_OK && st != ST_NOT_FOUND)
+			return st;
+		sum += s->counted;
+	}
+	if (sum <= COPIED_BYTES_MAX)
+		return ST_OK;
+	return status_fail(
+		ST_BATCH_TOO_LARGE,
+		"one command or transaction copies or renames at most %zu MB of elements: nothing was done",
+		COPIED_BYTES_MAX >> 20);
 }
 
 static Status
@@ -430,28 +492,49 @@ place_all(Stage *s, bool *again)
 			if (s->generation->goes != GENERATION_DROPPED && rank_of(s->generation) == rank)
 				KV_TRY(place_generation(s, again));
 		}
-	for (size_t i = 0; i < t->generations.n && !*again; i++) {
-		s->generation = txn_generation_at(t, i);
-		if (s->generation->goes == GENERATION_STAGED)
-			KV_TRY(stage_generation(s));
-	}
-	return ST_OK;
+	return t->staged && !*again ? check_copies(s) : ST_OK;
+}
+
+static Stage
+stage_of(Txn *t, RangeRuns *runs, int timeout_ms)
+{
+	return (Stage){ .txn = t, .runs = runs, .options = { .ack = ACK_QUORUM, .timeout_ms = timeout_ms } };
+}
+
+static void
+free_stage(Stage *s)
+{
+	buf_free(&s->key);
+	buf_free(&s->from);
+	buf_free(&s->end);
+	buf_free(&s->batch);
+	buf_free(&s->left);
 }
 
 Status
-txn_stage(Txn *t, uint32_t ops, uint32_t turn, int timeout_ms, bool *again)
+txn_place_parts(Txn *t, uint32_t ops, RangeRuns *runs, int timeout_ms, bool *again)
 {
-	Stage s = { .txn = t,
-				.room = room_for_parts(t, ops),
-				.turn = turn,
-				.options = { .ack = ACK_QUORUM, .timeout_ms = timeout_ms } };
-	Status st = place_all(&s, again);
+	Stage s = stage_of(t, runs, timeout_ms);
+	Status st;
 
-	buf_free(&s.key);
-	buf_free(&s.from);
-	buf_free(&s.end);
-	buf_free(&s.batch);
-	buf_free(&s.left);
-	*again |= st == ST_LEASE_GONE;
-	return st == ST_LEASE_GONE ? ST_OK : st;
+	s.room = room_for_parts(t, ops);
+	st = place_all(&s, again);
+	free_stage(&s);
+	return st;
+}
+
+Status
+txn_stage(Txn *t, RangeRuns *runs, int timeout_ms, bool *again)
+{
+	Stage s = stage_of(t, runs, timeout_ms);
+	Status st = ST_OK;
+
+	for (size_t i = 0; i < t->generations.n && st == ST_OK; i++) {
+		s.generation = txn_generation_at(t, i);
+		if (s.generation->goes == GENERATION_STAGED)
+			st = stage_generation(&s);
+	}
+	free_stage(&s);
+	*again = st == ST_LEASE_GONE;
+	return *again ? ST_OK : st;
 }

@@ -8,14 +8,20 @@
 
 #include <string.h>
 
+#include "backend/identity.h"
 #include "common/hash.h"
 #include "ipc/childsig.h"
 #include "ipc/procslot.h"
 #include "port/clock.h"
 #include "port/park.h"
 
-/* The turn for ranges names so many of them, and so many bytes of each bound. More are joined, longer ones widened. */
-#define SPANS 16
+#define TURNS 256 /* of keys; a power of two */
+#define RANGE_TURNS 16
+#define RANGE_TURNS_OF_USER (RANGE_TURNS / 2)
+/* A write that waits although its keys are in no range looks so often whether it may go on. */
+#define STOPPED_LOOK_NS UINT64_C(5000000)
+/* A turn for ranges names so many of them, and so many bytes of each bound. More are joined, longer ones widened. */
+#define SPANS 32
 #define BOUND_BYTES 63
 
 enum { OWNER = 0x3fffffff, INSISTS = 0x40000000 };
@@ -24,19 +30,28 @@ enum { OWNER = 0x3fffffff, INSISTS = 0x40000000 };
 typedef struct Turn {
 	_Alignas(64) _Atomic uint32_t word;
 	_Atomic uint64_t void_ns; /* from then on anybody may take it; stored by whoever is about to */
+	_Atomic uint32_t name;    /* by the owner: turn_of() its key, or for ranges a hash of its user */
 } Turn;
 
-/* The owner of TURN_RANGES writes it. A reader may see a mixture of two, and then waits or goes on by mistake. */
+/* The owner of a turn for ranges writes it. A reader may see a mixture of two, and then waits or goes on by mistake. */
 typedef struct Bound {
 	_Atomic uint8_t len, bytes[BOUND_BYTES];
 } Bound;
 
+/* Its owner writes all but `turn`. */
+typedef struct RangeTurn {
+	Turn turn;
+	_Atomic uint32_t owners; /* how many it has had */
+	_Atomic uint32_t spans;
+	_Atomic uint64_t all_ns; /* until then it is for all keys */
+	Bound first[SPANS], last[SPANS];
+} RangeTurn;
+
 /* Writers: backends. */
 typedef struct Turns {
 	_Alignas(64) _Atomic uint64_t insisted_ns; /* somebody may insist until then; 0 nobody */
-	Turn turn[TURNS + 1];
-	_Atomic uint32_t spans; /* of TURN_RANGES, by its owner; 0: all keys */
-	Bound first[SPANS], last[SPANS];
+	Turn turn[TURNS];
+	RangeTurn ranges[RANGE_TURNS];
 } Turns;
 
 static Turns *sh;
@@ -57,13 +72,21 @@ turns_shmem_init(void *mem)
 uint32_t
 turn_of(Slice key)
 {
-	return (uint32_t) hash64(key.data, key.len, 0) & (TURNS - 1);
+	return (uint32_t) hash64(key.data, key.len, 0) >> 1;
+}
+
+static Turn *
+key_turn(uint32_t turn)
+{
+	return &sh->turn[turn & (TURNS - 1)];
 }
 
 bool
 turn_is_taken(uint32_t turn)
 {
-	return atomic_load_explicit(&sh->turn[turn].word, memory_order_relaxed) != 0;
+	const Turn *t = key_turn(turn);
+
+	return atomic_load_explicit(&t->word, memory_order_relaxed) != 0 && atomic_load(&t->name) == turn;
 }
 
 static uint32_t
@@ -107,19 +130,15 @@ take(Turn *t, uint64_t lasts_ns, uint64_t deadline_ns)
 bool
 turn_take(uint32_t turn, uint64_t deadline_ns)
 {
-	return take(&sh->turn[turn], TURN_MS * UINT64_C(1000000), deadline_ns) != 0;
+	if (take(key_turn(turn), TURN_MS * UINT64_C(1000000), deadline_ns) == 0)
+		return false;
+	atomic_store(&key_turn(turn)->name, turn);
+	return true;
 }
 
-uint64_t
-turn_take_ranges(uint64_t lasts_ns, uint64_t deadline_ns)
+static void
+insist(Turn *t)
 {
-	return take(&sh->turn[TURN_RANGES], lasts_ns, deadline_ns);
-}
-
-void
-turn_insist(uint32_t turn)
-{
-	Turn *t = &sh->turn[turn];
 	uint32_t word = atomic_load(&t->word);
 	uint64_t until = atomic_load(&t->void_ns), insisted = atomic_load(&sh->insisted_ns);
 
@@ -131,16 +150,40 @@ turn_insist(uint32_t turn)
 }
 
 void
-turn_renew(uint32_t turn)
+turn_insist(uint32_t turn)
 {
-	uint32_t word = turn < TURNS ? atomic_load(&sh->turn[turn].word) : 0;
-
-	if ((word & OWNER) != my_owner())
-		return;
-	atomic_store(&sh->turn[turn].void_ns, clock_mono_ns() + TURN_MS * UINT64_C(1000000));
-	if ((word & INSISTS) != 0)
-		turn_insist(turn);
+	insist(key_turn(turn));
 }
+
+static void
+release(Turn *t)
+{
+	uint32_t word = atomic_load(&t->word);
+
+	while ((word & OWNER) == my_owner())
+		if (atomic_compare_exchange_weak(&t->word, &word, 0)) {
+			/* All of them: plain writes sleep here, too, and take nothing that would wake the next. */
+			if ((word & AWAITED) != 0)
+				unpark(&t->word, (word & INSISTS) != 0 ? INT32_MAX : 1);
+			return;
+		}
+}
+
+void
+turn_release(uint32_t turn)
+{
+	release(key_turn(turn));
+}
+
+static bool
+another_insists(Turn *t, uint64_t now)
+{
+	uint32_t word = atomic_load(&t->word);
+
+	return (word & INSISTS) != 0 && (word & OWNER) != my_owner() && now < atomic_load(&t->void_ns);
+}
+
+/* ---- spans */
 
 static Slice
 cut(Slice key)
@@ -168,35 +211,186 @@ compare_bound(Bound *b, Slice key)
 	return slice_cmp(slice_of(bytes, len), cut(key));
 }
 
-void
-turn_insist_on_ranges(const CheckedRange *ranges, size_t n)
+static bool
+spans_have(RangeTurn *t, Slice first, Slice last)
 {
-	size_t spans = n < SPANS ? n : SPANS;
+	uint32_t spans = atomic_load(&t->spans);
 
-	if ((atomic_load(&sh->turn[TURN_RANGES].word) & OWNER) != my_owner())
-		return;
-	for (size_t i = 0; i < spans; i++) {
-		store_bound(&sh->first[i], ranges[i * n / spans].first);
-		store_bound(&sh->last[i], ranges[(i + 1) * n / spans - 1].last);
-	}
-	atomic_store(&sh->spans, (uint32_t) spans);
-	turn_insist(TURN_RANGES);
+	for (uint32_t i = 0; i < spans; i++)
+		if (compare_bound(&t->first[i], last) <= 0 && compare_bound(&t->last[i], first) >= 0)
+			return true;
+	return false;
 }
 
-void
-turn_release(uint32_t turn)
+/* How many bytes the end of a range and the start of the next one have in common. The fewer, the wider the gap. */
+static size_t
+gap_prefix(const CheckedRange *before)
 {
-	Turn *t = &sh->turn[turn];
-	uint32_t word = atomic_load(&t->word);
+	Slice a = cut(before[0].last), b = cut(before[1].first);
+	size_t n = 0;
 
-	while ((word & OWNER) == my_owner())
-		if (atomic_compare_exchange_weak(&t->word, &word, 0)) {
-			/* All of them: plain writes sleep here, too, and take nothing that would wake the next. */
-			if ((word & AWAITED) != 0)
-				unpark(&t->word, (word & INSISTS) != 0 ? INT32_MAX : 1);
-			return;
+	while (n < a.len && n < b.len && a.data[n] == b.data[n])
+		n++;
+	return n;
+}
+
+/* Join n > 0 ranges. The widest gaps stay: those between keyspaces first, then those between the prefixes of users. */
+static size_t
+join_ranges(const CheckedRange *ranges, size_t n, CheckedRange spans[SPANS])
+{
+	size_t gaps[BOUND_BYTES + 1] = { 0 }, room = SPANS - 1, narrowest = 0, last = 0;
+
+	for (size_t i = 0; i + 1 < n; i++)
+		gaps[gap_prefix(&ranges[i])]++;
+	for (; narrowest < BOUND_BYTES && gaps[narrowest] < room; narrowest++)
+		room -= gaps[narrowest];
+	spans[0] = ranges[0];
+	for (size_t i = 1; i < n; i++) {
+		size_t prefix = gap_prefix(&ranges[i - 1]);
+
+		if (prefix < narrowest || (prefix == narrowest && room > 0)) {
+			room -= prefix == narrowest;
+			spans[++last].first = ranges[i].first;
 		}
+		spans[last].last = ranges[i].last;
+	}
+	return last + 1;
 }
+
+static void
+store_spans(RangeTurn *t, const CheckedRange *spans, size_t n)
+{
+	for (size_t i = 0; i < n; i++) {
+		store_bound(&t->first[i], spans[i].first);
+		store_bound(&t->last[i], spans[i].last);
+	}
+	atomic_store(&t->spans, (uint32_t) n);
+}
+
+/* ---- owners of turns for ranges */
+
+/* The turn of this process, or the end of the array. */
+static RangeTurn *
+own_or_end(void)
+{
+	RangeTurn *t = sh->ranges;
+
+	while (t < sh->ranges + RANGE_TURNS && (atomic_load(&t->turn.word) & OWNER) != my_owner())
+		t++;
+	return t;
+}
+
+static RangeTurn *
+own_ranges(void)
+{
+	RangeTurn *t = own_or_end();
+
+	return t < sh->ranges + RANGE_TURNS ? t : NULL;
+}
+
+/* The first turn before `end` that another process has for any of these keys. */
+static RangeTurn *
+overlapping(const CheckedRange *spans, size_t n, const RangeTurn *end)
+{
+	uint64_t now = clock_mono_ns();
+
+	for (RangeTurn *t = sh->ranges; t < end; t++)
+		for (size_t i = 0; i < n && another_insists(&t->turn, now); i++)
+			if (spans_have(t, spans[i].first, spans[i].last))
+				return t;
+	return NULL;
+}
+
+/* A free turn. A user that has its share waits for one of its own instead. */
+static RangeTurn *
+turn_for_user(uint32_t user)
+{
+	RangeTurn *unused = NULL, *of_user = NULL;
+	uint64_t now = clock_mono_ns();
+	int taken = 0;
+
+	for (RangeTurn *t = sh->ranges + RANGE_TURNS; t-- > sh->ranges;) {
+		if (atomic_load(&t->turn.word) == 0 || now >= atomic_load(&t->turn.void_ns)) {
+			unused = t;
+		} else if (atomic_load(&t->turn.name) == user) {
+			of_user = t;
+			taken++;
+		}
+	}
+	if (unused != NULL && taken < RANGE_TURNS_OF_USER)
+		return unused;
+	return of_user != NULL ? of_user : &sh->ranges[user % RANGE_TURNS];
+}
+
+/* Two processes may take different turns for the same keys at once. Then the one with the later turn yields. */
+uint64_t
+turn_take_ranges(const CheckedRange *ranges, size_t n, uint64_t lasts_ns, uint64_t deadline_ns)
+{
+	uint32_t user = turn_of(slice_str(identity()->user));
+	CheckedRange spans[SPANS];
+
+	n = join_ranges(ranges, n, spans);
+	for (;;) {
+		RangeTurn *t = overlapping(spans, n, sh->ranges + RANGE_TURNS);
+		uint64_t until;
+
+		turn_release_ranges();
+		t = t != NULL ? t : turn_for_user(user);
+		until = take(&t->turn, lasts_ns, deadline_ns);
+		if (until == 0)
+			return 0;
+		atomic_fetch_add(&t->owners, 1);
+		atomic_store(&t->turn.name, user);
+		atomic_store(&t->all_ns, 0);
+		store_spans(t, spans, n);
+		insist(&t->turn);
+		if (overlapping(spans, n, t) == NULL)
+			return until;
+	}
+}
+
+void
+turn_change_ranges(const CheckedRange *ranges, size_t n)
+{
+	RangeTurn *t = own_ranges();
+	CheckedRange spans[SPANS];
+
+	if (t != NULL)
+		store_spans(t, spans, join_ranges(ranges, n, spans));
+}
+
+void
+turn_stop_all(uint64_t until_ns)
+{
+	RangeTurn *t = own_ranges();
+
+	if (t != NULL)
+		atomic_store(&t->all_ns, until_ns);
+}
+
+uint64_t
+turn_extend_ranges(uint64_t until_ns)
+{
+	RangeTurn *t = own_ranges();
+
+	if (t == NULL)
+		return 0;
+	if (atomic_load(&t->turn.void_ns) < until_ns)
+		atomic_store(&t->turn.void_ns, until_ns);
+	insist(&t->turn);
+	return atomic_load(&t->turn.void_ns);
+}
+
+void
+turn_release_ranges(void)
+{
+	RangeTurn *t = own_ranges();
+
+	if (t != NULL)
+		release(&t->turn);
+}
+
+/* ---- other writers */
 
 bool
 turns_insisted(void)
@@ -204,73 +398,79 @@ turns_insisted(void)
 	return atomic_load_explicit(&sh->insisted_ns, memory_order_relaxed) != 0;
 }
 
-/* Spare the writes after the last insisting turn their look at the turns. */
-static void
+/* Spare the writes after the last insisting turn their look at the turns. Returns the time. */
+static uint64_t
 forget_insisting(void)
 {
-	uint64_t insisted = atomic_load(&sh->insisted_ns);
+	uint64_t insisted = atomic_load(&sh->insisted_ns), now = clock_mono_ns();
 
-	if (insisted != 0 && clock_mono_ns() >= insisted) /* unless somebody has begun to insist meanwhile */
+	if (insisted != 0 && now >= insisted) /* unless somebody has begun to insist meanwhile */
 		atomic_compare_exchange_strong(&sh->insisted_ns, &insisted, 0);
+	return now;
 }
 
 void
 turn_heed(Slice key)
 {
-	Turn *t = &sh->turn[turn_of(key)];
-	uint32_t word;
+	uint32_t turn = turn_of(key), word;
+	Turn *t = key_turn(turn);
 
-	while (((word = atomic_load(&t->word)) & INSISTS) != 0 && !child_stop) {
+	while (((word = atomic_load(&t->word)) & INSISTS) != 0 && atomic_load(&t->name) == turn && !child_stop) {
 		uint64_t now = clock_mono_ns(), until = atomic_load(&t->void_ns);
 
 		if (now >= until)
 			break;
 		await(t, word, now, until);
 	}
-	forget_insisting();
+	(void) forget_insisting();
 }
 
-static bool
-spans_have(Slice first, Slice last)
+/* Wait for the present owner. in_spans false: only while it stops all writes, which it may shorten but not prolong. */
+static void
+await_owner(RangeTurn *t, bool in_spans)
 {
-	uint32_t spans = atomic_load(&sh->spans);
+	uint32_t owners = atomic_load(&t->owners), word;
+	uint64_t most = in_spans ? UINT64_MAX : atomic_load(&t->all_ns);
 
-	for (uint32_t i = 0; i < spans; i++)
-		if (compare_bound(&sh->first[i], last) <= 0 && compare_bound(&sh->last[i], first) >= 0)
-			return true;
-	return spans == 0;
+	while (((word = atomic_load(&t->turn.word)) & INSISTS) != 0 && atomic_load(&t->owners) == owners &&
+		   !child_stop) {
+		uint64_t now = clock_mono_ns(), until = atomic_load(in_spans ? &t->turn.void_ns : &t->all_ns);
+
+		if (now >= until || now >= most)
+			return;
+		await(&t->turn, word, now, in_spans ? until : now + STOPPED_LOOK_NS);
+	}
 }
 
+/* An owner heeds only the turns before its own, so no two owners wait for each other. */
 bool
 turn_heed_ranges(Slice first, Slice last)
 {
-	Turn *t = &sh->turn[TURN_RANGES];
-	uint32_t word = atomic_load(&t->word), owner = word & ~AWAITED;
-	uint64_t until = atomic_load(&t->void_ns), now;
+	uint64_t now = forget_insisting();
+	bool waited = false;
 
-	forget_insisting();
-	if ((word & INSISTS) == 0 || (word & OWNER) == my_owner() || !spans_have(first, last))
-		return false;
-	while ((word & ~AWAITED) == owner && !child_stop && (now = clock_mono_ns()) < until) {
-		await(t, word, now, until);
-		word = atomic_load(&t->word);
+	for (RangeTurn *t = sh->ranges, *end = own_or_end(); t < end; t++) {
+		bool in_spans;
+
+		if ((atomic_load(&t->turn.word) & INSISTS) == 0)
+			continue;
+		in_spans = spans_have(t, first, last);
+		if (in_spans || now < atomic_load(&t->all_ns)) {
+			await_owner(t, in_spans);
+			waited = true;
+		}
 	}
-	return true;
-}
-
-static bool
-another_insists(Turn *t)
-{
-	uint32_t word = atomic_load(&t->word);
-
-	return (word & INSISTS) != 0 && (word & OWNER) != my_owner() &&
-		   clock_mono_ns() < atomic_load(&t->void_ns);
+	return waited;
 }
 
 bool
 turn_is_against(Slice first, Slice last)
 {
-	forget_insisting();
-	return another_insists(&sh->turn[turn_of(first)]) ||
-		   (another_insists(&sh->turn[TURN_RANGES]) && spans_have(first, last));
+	uint64_t now = forget_insisting();
+	uint32_t turn = turn_of(first);
+
+	for (RangeTurn *t = sh->ranges, *end = own_or_end(); t < end; t++)
+		if (another_insists(&t->turn, now) && (now < atomic_load(&t->all_ns) || spans_have(t, first, last)))
+			return true;
+	return turn_is_taken(turn) && another_insists(key_turn(turn), now);
 }

@@ -6,11 +6,12 @@
  * theirs.
  * Plain writes go on, unless they have made the owner late once more: then it insists, and they wait for it, too.
  *
- * One more turn is for ranges. Its owner always insists, and all writes into its ranges wait, also those of
- * transactions.
+ * Further turns are for ranges. Their owners always insist, and all writes into the ranges wait, also those of
+ * transactions. Transactions with ranges that do not overlap have such turns at the same time. One user has at most
+ * half of them.
  *
- * Turns only spare vain runs. Nothing is wrong if one is not heeded: it lasts for TURN_MS at most, in case its owner is
- * gone, and who waits for too long goes on without.
+ * Turns only spare vain runs. Nothing is wrong if one is not heeded: it ends by itself, in case its owner is gone, and
+ * who waits for too long goes on without.
  */
 #ifndef BACKEND_TXN_TURN_H
 #define BACKEND_TXN_TURN_H
@@ -25,33 +26,37 @@
 #include "storage/range_check.h"
 
 #define TURN_MS 1000
-#define TURNS 256 /* of keys; a power of two */
-#define TURN_RANGES TURNS
 #define TURN_NONE UINT32_MAX
 
-/* The number of a key's turn. Keys share them. */
+/* The number of a key's turn. Several keys may queue for one, but only writes of the owner's key wait for it. */
 uint32_t turn_of(Slice key);
-/* Has anybody this turn? One load. */
+/* Has anybody this turn? */
 bool turn_is_taken(uint32_t turn);
 /* Wait for it until deadline_ns (clock_mono_ns()). One at a time; false: go on without. */
 bool turn_take(uint32_t turn, uint64_t deadline_ns);
 /* The owner: from now on plain writes wait, too. */
 void turn_insist(uint32_t turn);
-/* The owner, who needs longer: it lasts for TURN_MS from now. TURN_NONE is ignored. */
-void turn_renew(uint32_t turn);
 void turn_release(uint32_t turn);
 
-/* As turn_take() of TURN_RANGES, for `lasts_ns`. Returns when it ends; 0: go on without. */
-uint64_t turn_take_ranges(uint64_t lasts_ns, uint64_t deadline_ns);
-/* Its owner: from now on writes into these ranges wait, or all writes if n is 0. The ranges are in order. */
-void turn_insist_on_ranges(const CheckedRange *ranges, size_t n);
+/*
+ * Wait for a turn for these n > 0 ranges, which are in order. Writes into them wait from now on, for `lasts_ns`. Returns
+ * when it ends; 0: go on without. The next four functions do nothing for a process that has no such turn.
+ */
+uint64_t turn_take_ranges(const CheckedRange *ranges, size_t n, uint64_t lasts_ns, uint64_t deadline_ns);
+/* The turn is for these ranges from now on. */
+void turn_change_ranges(const CheckedRange *ranges, size_t n);
+/* Writes of all keys wait until then. */
+void turn_stop_all(uint64_t until_ns);
+/* The turn lasts at least until then. Returns when it ends; 0: this process has none. */
+uint64_t turn_extend_ranges(uint64_t until_ns);
+void turn_release_ranges(void);
 
 /* Before a plain write. Does anybody insist? One load. If so, turn_heed() each of its keys; no pin over that. */
 bool turns_insisted(void);
 void turn_heed(Slice key);
 /*
- * The same for TURN_RANGES, before any write of the keys from `first` to `last`. True: it has waited. A write waits for
- * one owner only, so a line of owners cannot starve it.
+ * The same for the turns for ranges, before any write of the keys from `first` to `last`. True: it has waited. A write
+ * waits for one owner of each turn only, so a line of owners cannot starve it.
  */
 bool turn_heed_ranges(Slice first, Slice last);
 /* Without a sleep: would turn_heed() of `first`, or turn_heed_ranges(), wait now? */

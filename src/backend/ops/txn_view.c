@@ -9,14 +9,13 @@
 
 #include "ops_internal.h"
 #include "backend/lease.h"
+#include "backend/work.h"
 #include "common/integer.h"
 #include "storage/shard.h"
 #include "types/collection.h"
 
 /* Memory for values, some of which grew several times. */
 #define TXN_BYTES_MAX (4 * (size_t) KV_RECORD_MAX)
-/* After so many look-ups memtables and files that the read holds are let go. */
-#define TXN_RENEW 256
 
 /* Values are copied for WRITE_TOUCH only while the transaction has taken less memory than this. */
 #define TOUCHED_BYTES_MAX ((size_t) 1 << 20)
@@ -183,8 +182,7 @@ txn_read_unchecked(Txn *t, Slice key, Entry *e)
 {
 	Status st;
 
-	if (++t->reads % TXN_RENEW == 0)
-		op_renew_read(t->client);
+	KV_TRY(work_go_on(t->client, WORK_LOOK_UP));
 	st = read_ahead(t, key, true, e);
 	return st == ST_OK || st == ST_NOT_FOUND ? st : txn_break(t, st);
 }
@@ -209,11 +207,9 @@ read_view(Txn *t, Slice key, bool with_value, Entry *e)
 static Status
 look_up(Txn *t, TxnKey *k, TxnNeed need, bool with_value, Entry *e)
 {
-	Client *c = t->client;
 	Status st;
 
-	if (++t->reads % TXN_RENEW == 0)
-		op_renew_read(c);
+	KV_TRY(work_go_on(t->client, WORK_LOOK_UP));
 	st = read_view(t, k->key, with_value, e);
 	if (st != ST_OK && st != ST_NOT_FOUND)
 		return txn_break(t, st);
@@ -384,6 +380,22 @@ void
 txn_allow_any_slot(Txn *t)
 {
 	t->any_slot = true;
+}
+
+void
+txn_forbid_staging(Txn *t)
+{
+	t->never_staged = true;
+}
+
+Status
+txn_set_aside(Txn *t, Slice key)
+{
+	TxnKey *k;
+
+	KV_TRY(entry_of(t, key, &k));
+	k->aside = t->has_aside = true;
+	return ST_OK;
 }
 
 Status

@@ -32,6 +32,7 @@ typedef struct TxnKey {
 	uint32_t place;  /* of its operation in the record, once they are numbered */
 	Cause cause;     /* of its last write; CAUSE_KIND: it has none */
 	bool shrinks;    /* the disk is full, and each of its writes has removed elements of a collection */
+	bool aside;      /* txn_set_aside() */
 	bool merged;     /* `cause` does not stand for all its writes */
 } TxnKey;
 
@@ -59,19 +60,21 @@ struct Txn {
 	bool blind;        /* WRITE_ADD wherever it can be: reading the numbers has led to conflicts */
 	bool spoilt;       /* somebody wanted to know a sum: run again, exactly */
 	bool too_early;    /* it has read the tail, and cannot go on there: run again, at the snapshot alone */
-	uint32_t reads;
-	uint16_t slot; /* of its keys, if they have slots */
-	bool slotted;  /* `slot` is known */
-	bool any_slot; /* txn_allow_any_slot() */
-	bool numbered; /* each key has its place, and nothing was asked or done since */
-	Status broken; /* a read or a copy failed: whatever the body makes of it, nothing is written */
+	bool checks_apart; /* keys that are only read are in `walked`, and have no operation in the record */
+	bool has_aside;    /* txn_set_aside() was called */
+	uint16_t slot;     /* of its keys, if they have slots */
+	bool slotted;      /* `slot` is known */
+	bool any_slot;     /* txn_allow_any_slot() */
+	bool numbered;     /* each key has its place, and nothing was asked or done since */
+	Status broken;     /* a read or a copy failed: whatever the body makes of it, nothing is written */
 	char why[STATUS_DETAIL_MAX];
 
 	/* txn_parts.h */
 	KeyTable generations; /* TxnGeneration[] */
 	size_t parts_taken;   /* bytes of memory for their parts */
 	Buf part_key;
-	bool staged; /* parts of it are in the log already */
+	bool staged;       /* parts of it go into the log before its record */
+	bool never_staged; /* txn_forbid_staging() */
 
 	/* txn_messages.c */
 	size_t writes;    /* of keys, so far */

@@ -3,6 +3,7 @@
  * with its other writes.
  */
 #include "common/config.h"
+#include "backend/work.h"
 #include "ipc/logclock.h"
 #include "resp_answer.h"
 #include "resp_roster.h"
@@ -25,13 +26,13 @@ resp_begin_read(RespClient *k)
 }
 
 /* Entries of earlier look-ups may be gone after this. */
-static void
+static Status
 renew_if_due(RespClient *k)
 {
 	if (k->read_bytes < RENEW_BYTES)
-		return;
+		return ST_OK;
 	k->read_bytes = 0;
-	op_renew_read(&k->client);
+	return work_go_on(&k->client, WORK_STEP);
 }
 
 Status
@@ -39,7 +40,7 @@ resp_before_look_up(RespClient *k, Slice key)
 {
 	KV_TRY(resp_check_key(key));
 	KV_TRY(resp_begin_read(k));
-	renew_if_due(k);
+	KV_TRY(renew_if_due(k));
 	k->read_bytes += LOOK_UP_BYTES;
 	return ST_OK;
 }
@@ -85,10 +86,11 @@ resp_values(RespClient *k, const Slice *keys, int n, size_t enough, bool any_typ
 	Status found[KVSTORE_BATCH_MAX];
 	int looked_up;
 
-	renew_if_due(k);
+	*done = 0;
+	KV_TRY(renew_if_due(k));
 	k->read_bytes += (size_t) n * LOOK_UP_BYTES;
 	looked_up = op_get_many(&k->client, keys, n, entry, found);
-	for (*done = 0; *done < looked_up && (*done == 0 || k->client.out.len < enough); ++*done) {
+	for (; *done < looked_up && (*done == 0 || k->client.out.len < enough); ++*done) {
 		Status st = found[*done] == ST_WRONG_TYPE && any_type ? ST_NOT_FOUND : found[*done];
 
 		if (st != ST_OK && st != ST_NOT_FOUND)

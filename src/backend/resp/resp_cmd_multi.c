@@ -15,6 +15,7 @@
 #include <stdio.h>
 #include <stdlib.h>
 
+#include "backend/work.h"
 #include "common/integer.h"
 #include "common/key_table.h"
 #include "common/redis_wire.h"
@@ -467,10 +468,8 @@ compare_watched(Txn *t, struct RespMulti *m)
 static Status
 between_commands(RespClient *k, const Queued *done, uint64_t until_ns)
 {
-	if ((done->command->flags & RESP_FAST) == 0)
-		op_renew_read(&k->client);
 	if (clock_mono_ns() < until_ns)
-		return ST_OK;
+		return work_go_on(&k->client, (done->command->flags & RESP_FAST) == 0 ? WORK_STEP : 0);
 	return status_fail(ST_BATCH_TOO_LARGE,
 					   "the commands of a transaction take more than %d seconds: nothing was done",
 					   EXEC_MS_MAX / 1000);

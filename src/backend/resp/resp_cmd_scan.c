@@ -5,6 +5,7 @@
 #include <stdlib.h>
 
 #include "backend/shards.h"
+#include "backend/work.h"
 #include "common/prng.h"
 #include "port/proc.h"
 #include "resp_answer.h"
@@ -163,7 +164,7 @@ walk(Walk *w)
 			KV_TRY(buf_set(&w->next, w->range.from));
 			return buf_append(&w->next, "", 1);
 		}
-		op_renew_read(c);
+		KV_TRY(work_go_on(c, WORK_STEP));
 	}
 }
 

@@ -3,11 +3,13 @@
  */
 #include "resp_collection.h"
 
+#include "backend/work.h"
 #include "resp_answer.h"
 #include "resp_roster.h"
 
 /* An answer takes at least so many bytes for each element. */
 #define ELEMENT_BYTES_MIN 6
+#define ELEMENT_COST 64 /* besides its bytes (backend/work.h) */
 
 /* In a transaction, an error is the command's answer only if the command has changed nothing. */
 static Status
@@ -37,12 +39,16 @@ resp_call(RespClient *k, const RespRequest *r, RespHandler run)
 	Status st;
 
 	k->uses_collections = false;
+	if (k->txn == NULL)
+		work_begin(0, RESP_DEADLINE_MS);
 	st = run(k, r);
+	if (k->txn == NULL)
+		work_end();
 	uses = k->uses_collections;
 	k->uses_collections = outer;
 	if (st == ST_OK)
 		return uses ? op_collections_close(opened) : ST_OK;
-	if (uses || st == ST_WRONG_TYPE || st == ST_BAD_REQUEST)
+	if (uses || st == ST_WRONG_TYPE || st == ST_BAD_REQUEST || work_is_stopped())
 		return answer_failure(k, st, mark, opened, writes);
 	return st;
 }
@@ -104,6 +110,7 @@ Status
 resp_element(RespClient *k, Slice s)
 {
 	KV_TRY(check_answer(k, s.len));
+	work_add(ELEMENT_COST + s.len);
 	return resp_bulk(k, s);
 }
 

@@ -6,6 +6,7 @@
  */
 #include "resp_forward.h"
 
+#include "common/config.h"
 #include "common/redis_wire.h"
 #include "resp_answer.h"
 #include "resp_commands.h"
@@ -20,6 +21,27 @@ static bool
 is_write(const RespCommand *c)
 {
 	return (c->flags & (RESP_WRITE | RESP_ATOMIC)) != 0;
+}
+
+/*
+ * A node that works on a request has the whole deadline for it, and the script that has begun by then may still end.
+ * Nobody waits that long for an election, or for a command that is always quick.
+ */
+static int
+patience_ms(bool slow)
+{
+	char leader[MEMBERSHIP_ADDRESS_MAX + 1] = "";
+
+	if (slow)
+		replstate_leader_address(leader);
+	return leader[0] != '\0' ? RESP_DEADLINE_MS + (int) config.script_timeout : PATIENCE_MS;
+}
+
+static bool
+may_be_slow(const RespCommand *c)
+{
+	return (c->flags & RESP_FAST) == 0 &&
+		   ((c->flags & (RESP_ATOMIC | RESP_READ)) != 0 || strcmp(c->group, "scripting") == 0);
 }
 
 /* Where keys are ordered, KEYS and SCAN go to the shard that has the first key that may match. */
@@ -66,10 +88,13 @@ put_parsed(const void *parsed, Buf *out)
 static RouteRequest
 request_of(const RespRequest *r, bool write, bool takes_moved)
 {
+	bool slow = may_be_slow(r->command);
+
 	return (RouteRequest){ .write = write,
+						   .slow = slow,
 						   .once = write,
 						   .tag = 1 | (takes_moved ? RESP_TAG_TAKES_MOVED : 0),
-						   .timeout_ms = PATIENCE_MS,
+						   .timeout_ms = patience_ms(slow),
 						   .parsed = r,
 						   .put = put_parsed };
 }
@@ -115,7 +140,8 @@ resp_ask_leader(RespClient *k, Slice requests, int n, Slice *answer, bool *elect
 	const RouteRequest q = { .write = true,
 							 .once = true,
 							 .tag = (uint64_t) n | RESP_TAG_TAKES_MOVED,
-							 .timeout_ms = PATIENCE_MS,
+							 .slow = n > 1,
+							 .timeout_ms = patience_ms(n > 1),
 							 .bytes = requests };
 	RouteAnswer a;
 	size_t from, len;

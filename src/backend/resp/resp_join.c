@@ -89,6 +89,7 @@ run_all(Txn *t, void *join)
 	Status st = ST_OK;
 
 	route_forget_refusal(&k->router); /* of an earlier run of this body */
+	txn_forbid_staging(t);            /* alone, each of them costs only what it changes */
 	k->txn = t;
 	for (const RespRequest *r = j->request; st == ST_OK && r < j->request + j->n; r++)
 		st = resp_call(k, r, r->command->run);

@@ -6,6 +6,7 @@
  */
 #include "resp_script.h"
 
+#include "backend/work.h"
 #include "common/config.h"
 #include "common/integer.h"
 #include "ipc/procslot.h"
@@ -56,12 +57,11 @@ resp_script_allowed(void)
 
 /* ---- time */
 
-/* ScriptHost.check() */
+/* WorkLimit.check(). It is also asked within a command of the script. */
 static Status
-check(void *arg)
+check_limits(void *arg, uint64_t now)
 {
 	Host *h = arg;
-	uint64_t now = clock_mono_ns();
 
 	if (now >= h->until_ns)
 		return status_fail(ST_BATCH_TOO_LARGE,
@@ -76,8 +76,18 @@ check(void *arg)
 		resp_roster_set_running(h->kind);
 	h->slow = true;
 	h->look_ns = now + SLOW_NS;
-	op_renew_read(&h->k->client);
+	work_add(WORK_STEP);
 	return ST_OK;
+}
+
+/* ScriptHost.check() */
+static Status
+check(void *arg)
+{
+	Client *c = &((Host *) arg)->k->client;
+
+	KV_TRY(work_check(c));
+	return work_go_on(c, 0);
 }
 
 Status
@@ -275,6 +285,7 @@ begin(Host *h, RespClient *k, RespRunning kind)
 	state.seed |= 1;
 	*h = (Host){ .k = k, .kind = kind, .look_ns = now + SLOW_NS };
 	h->until_ns = now + MS * (uint64_t) config.script_timeout;
+	work_set_limit((WorkLimit){ h->until_ns, check_limits, h });
 	h->script =
 		(ScriptHost){ call_command, may_call, check, h, (size_t) config.script_memory, state.seed >> 16 };
 	return ST_OK;
@@ -283,6 +294,7 @@ begin(Host *h, RespClient *k, RespRunning kind)
 static Status
 end(Host *h, Status st)
 {
+	work_set_limit((WorkLimit){ 0 });
 	if (h->slow)
 		resp_roster_set_running(RUNS_NOTHING);
 	buf_free(&h->words);

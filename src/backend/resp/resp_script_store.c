@@ -59,7 +59,8 @@ script_store_use(RespClient *k, const ScriptDigest *d, Buf *text)
 		KV_TRY(buf_set(text, e.value));
 	if (e.expire_ms == 0 || e.expire_ms + DAY_MS > until_ms || script_store_is_open() != ST_OK)
 		return ST_OK;
-	return txn_touch(silently(k->txn), key, until_ms);
+	KV_TRY(txn_touch(silently(k->txn), key, until_ms));
+	return txn_set_aside(k->txn, key);
 }
 
 Status
@@ -80,7 +81,8 @@ script_store_put(RespClient *k, const ScriptDigest *d, Slice text, bool for_good
 
 	if (st != ST_NOT_FOUND && (st != ST_OK || e.expire_ms == 0))
 		return st;
-	return txn_put(silently(k->txn), key, text, for_good ? 0 : txn_now(k->txn) + EVAL_KEEP_MS);
+	KV_TRY(txn_put(silently(k->txn), key, text, for_good ? 0 : txn_now(k->txn) + EVAL_KEEP_MS));
+	return for_good ? ST_OK : txn_set_aside(k->txn, key);
 }
 
 /* Delete from *from on, which moves. OK: *left is 0. NOT_FOUND: all are deleted. BUSY: go on in a new read. */

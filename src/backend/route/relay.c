@@ -13,6 +13,7 @@
  */
 #include "backend/relay.h"
 
+#include "backend/work.h"
 #include "common/proto.h"
 #include "ipc/childsig.h"
 #include "ipc/procslot.h"
@@ -504,6 +505,18 @@ asks_another(Relay *r)
 	return true;
 }
 
+/* The other node stops its work when the connection is reset. */
+static bool
+is_abandoned(Relay *r)
+{
+	int n;
+
+	if (!relay_items(r, &n)[r->next].slow || !work_client_has_gone(r->heard_ns, clock_mono_ns()))
+		return false;
+	r->deadline_ns = 1;
+	return true;
+}
+
 /* Wait, and send and receive what goes: neither side waits for the other to read. */
 static void
 go_on(Relay *r, const RelayKind *kind)
@@ -518,7 +531,8 @@ go_on(Relay *r, const RelayKind *kind)
 		size_t had = r->in.len - r->in_at;
 		bool lives = relay_receive(r);
 
-		ok = r->in.len - r->in_at > had ? take_answers(r, kind) && lives : lives && !asks_another(r);
+		ok = r->in.len - r->in_at > had ? take_answers(r, kind) && lives
+										: lives && !is_abandoned(r) && !asks_another(r);
 	}
 	if (!ok || r->next == r->end) {
 		end_exchange(r);

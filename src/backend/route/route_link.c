@@ -47,9 +47,12 @@ link_add(RouteLink *l, const RouteRequest *q)
 	size_t at = requests->len;
 
 	KV_TRY(q->parsed != NULL ? q->put(q->parsed, requests) : buf_append_slice(requests, q->bytes));
-	return relay_add(
-		&l->relay, at,
-		(RelayItem){ .tag = q->tag, .write = q->write, .once = q->once, .timeout_ms = q->timeout_ms });
+	return relay_add(&l->relay, at,
+					 (RelayItem){ .tag = q->tag,
+								  .write = q->write,
+								  .once = q->once,
+								  .timeout_ms = q->timeout_ms,
+								  .slow = q->slow });
 }
 
 bool

@@ -159,7 +159,8 @@ retry_answer(RouteLink *l, const RelayItem *i)
 							 .tag = i->tag,
 							 .write = i->write,
 							 .once = i->once,
-							 .timeout_ms = i->timeout_ms };
+							 .timeout_ms = i->timeout_ms,
+							 .slow = i->slow };
 
 	r->following = true;
 	return follow(r, &q, mark, take_item(l, &q, i));

@@ -44,6 +44,7 @@ typedef struct RouteRequest {
 	bool many_keys; /* it may have more keys than `key` */
 	uint64_t tag;   /* the protocol's: RelayItem.tag */
 	int timeout_ms;
+	bool slow; /* as in RelayItem */
 	/* Either its bytes, or the protocol's own form and a function that appends the bytes. */
 	Slice bytes;
 	const void *parsed;

@@ -121,6 +121,10 @@ Txn *txn_with_cause(Txn *t, Cause cause);
 KV_CHECK Status txn_publish(Txn *t, const Op *message);
 /* The keys of this run may be in different slots, because the command is about all that this shard has. */
 void txn_allow_any_slot(Txn *t);
+/* BATCH_TOO_LARGE instead of writing a large collection anew, for a caller that has a cheaper way. */
+void txn_forbid_staging(Txn *t);
+/* The key's last write depends on no other key. If the body makes only such writes, its other reads are not checked. */
+KV_CHECK Status txn_set_aside(Txn *t, Slice key);
 /* Delete all in [start, end), as OP_DELETE_RANGE does. */
 KV_CHECK Status txn_delete_range(Txn *t, Slice start, Slice end);
 /*

@@ -94,6 +94,8 @@ typedef enum ConfigSource {
 	X(TIME_MS, script_timeout, 5000, 10, 600000, "", RELOAD, "End a Lua script that runs for longer than this; it has written nothing then.") \
 	X(SIZE, script_memory, 64 * MB, 1 * MB, 4096 * MB, "", RELOAD, "End a Lua script that takes more memory than this; it has written nothing then.") \
 	X(SIZE, script_store_size, 64 * MB, 1 * MB, 1024 * MB, "", RELOAD, "Room for the stored texts of Lua scripts; when it is used up, each user may add only an eighth of it.") \
+	X(SIZE, command_memory, 1024 * MB, 4 * MB, 65536 * MB, "", RELOAD, "Refuse a command or transaction that needs more memory than this for elements and results.") \
+	X(SIZE, user_memory, 4096 * MB, 4 * MB, 1024 * 1024 * MB, "", RELOAD, "The same for all running commands of one user together.") \
 	X(TIME_MS, idle_timeout, 0, 0, 86400000, "", RELOAD, "Close a connection whose client has sent nothing for this long; 0: never.") \
 	X(TIME_MS, http_idle_timeout, 60000, 0, 86400000, "", RELOAD, "The idle timeout for HTTP clients, which often keep connections that they no longer need.") \
 	X(TIME_MS, client_timeout, 30000, 100, 3600000, "", RELOAD, "Close a connection when its client stops in the middle of a request or does not read its answers.") \

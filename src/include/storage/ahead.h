@@ -27,7 +27,6 @@ typedef struct AheadMark {
 /* One view of the data, and what was read through it. Free it with ahead_free(). */
 typedef struct Ahead {
 	Lsn at;               /* it shows the log below this position */
-	uint64_t log_time;    /* of the snapshot, when the view began */
 	bool sees_tail;       /* false: it shows the snapshot alone, whatever the tail has */
 	AheadMark needs;      /* what was read, and what was inserted, depends on the log up to here */
 	uint64_t deadline_ms; /* the earliest deadline of the values that were read; 0: none */

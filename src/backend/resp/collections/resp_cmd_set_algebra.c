@@ -5,6 +5,7 @@
  */
 #include <stdlib.h>
 
+#include "backend/work.h"
 #include "common/integer.h"
 #include "common/key_table.h"
 #include "resp_answer.h"
@@ -91,8 +92,10 @@ compute(Algebra *a)
 		KV_TRY(resp_replace(a->k, *a->destination, TYPE_SET, &a->target));
 	if (a->operation == INTERSECTION)
 		qsort(a->source, a->keys, sizeof *a->source, smaller_first);
-	for (size_t i = 0; i < (a->operation == UNION ? a->keys : 1); i++)
+	for (size_t i = 0; i < (a->operation == UNION ? a->keys : 1); i++) {
 		KV_TRY(resp_walk_elements(a->source[i].set, fields_each_name, consider, a));
+		KV_TRY(work_go_on(&a->k->client, WORK_LOOK_UP));
+	}
 	return ST_OK;
 }
 

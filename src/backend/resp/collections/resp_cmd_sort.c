@@ -8,6 +8,7 @@
 #include <math.h>
 #include <stdlib.h>
 
+#include "backend/work.h"
 #include "common/integer.h"
 #include "resp_answer.h"
 #include "resp_commands.h"
@@ -230,9 +231,7 @@ keep(Sort *s, Slice text, Slice *copy)
 	uint8_t *room;
 
 	s->bytes += text.len + sizeof(Item);
-	if (s->bytes > PARTS_MEMORY_MAX)
-		return status_fail(ST_BATCH_TOO_LARGE, "SORT would need more than %zu MB of memory: use a sorted set",
-						   PARTS_MEMORY_MAX >> 20);
+	KV_TRY(work_hold(WORK_RESULT, s->bytes));
 	room = arena_alloc(&s->memory, text.len + 1);
 	if (room == NULL)
 		return status_fail(ST_OUT_OF_MEMORY, "no memory for the elements to sort");

@@ -8,6 +8,7 @@
 #include <math.h>
 #include <stdlib.h>
 
+#include "backend/work.h"
 #include "resp_elements.h"
 
 /* A double holds every integer of so many digits exactly. Most scores are such, and need no strtod() or printf(). */
@@ -105,11 +106,7 @@ resp_zset_element(void *answer, const Element *e)
 Status
 resp_result_fits(size_t bytes)
 {
-	if (bytes <= PARTS_MEMORY_MAX)
-		return ST_OK;
-	return status_fail(ST_BATCH_TOO_LARGE,
-					   "the result needs more than %zu MB of memory: ask for less at a time",
-					   PARTS_MEMORY_MAX >> 20);
+	return work_hold(WORK_RESULT, bytes);
 }
 
 Status

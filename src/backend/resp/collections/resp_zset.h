@@ -47,7 +47,7 @@ KV_CHECK Status resp_zset_element(void *answer, const Element *e);
 
 /* ---- results that a command computes in memory */
 
-/* BATCH_TOO_LARGE: a result of this size exceeds PARTS_MEMORY_MAX. */
+/* BATCH_TOO_LARGE: a result of this size exceeds command_memory or user_memory. */
 KV_CHECK Status resp_result_fits(size_t bytes);
 /* Append a struct to an array, if that fits. */
 KV_CHECK Status resp_result_add(Buf *array, const void *item, size_t size);

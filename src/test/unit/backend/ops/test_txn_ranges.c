@@ -175,10 +175,16 @@ x7_the_store_tells_what_has_left_the_ring(void)
 
 static int turns_seen;
 
+static bool
+has_turn(void)
+{
+	return turn_extend_ranges(0) != 0;
+}
+
 static void
 write_until_the_turn_is_taken(void)
 {
-	if (!turn_is_taken(TURN_RANGES) || ++turns_seen < 30)
+	if (!has_turn() || ++turns_seen < 30)
 		insert_op(put_op('f', "1"));
 }
 
@@ -194,7 +200,7 @@ after_two_conflicts_it_takes_the_turn(void)
 		CHECK(runs == 32 && is_stored('z', "3"));
 	else /* this machine is so slow that both turns have ended */
 		CHECK(turns_seen > 0 && runs > 12);
-	CHECK(!turn_is_taken(TURN_RANGES));
+	CHECK(!has_turn());
 }
 
 /* ---- X8 */

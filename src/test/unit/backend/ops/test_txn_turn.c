@@ -19,11 +19,14 @@
 #include "../../../../backend/ops/txn_turn.h"
 #include "../../../lib/child.h"
 #include "../../../lib/shared.h"
+#include "backend/identity.h"
 #include "ipc/procslot.h"
 #include "port/clock.h"
 
 #define PROCESSES 4
+#define CHILDREN 11 /* of one test, at most */
 #define ROUNDS 300
+#define AN_HOUR UINT64_C(3600000000000)
 #define FOR_EVER UINT64_MAX
 
 typedef struct Seen {
@@ -44,8 +47,8 @@ static int
 setup(void **state)
 {
 	(void) state;
-	procslot_shmem_init(shared_new(procslot_shmem_size(PROC_AUX_COUNT + PROCESSES + 1)),
-						PROC_AUX_COUNT + PROCESSES + 1);
+	procslot_shmem_init(shared_new(procslot_shmem_size(PROC_AUX_COUNT + CHILDREN + 1)),
+						PROC_AUX_COUNT + CHILDREN + 1);
 	turns_shmem_init(shared_new(turns_shmem_size()));
 	seen = shared_new(sizeof *seen);
 	procslot_attach(PROC_AUX_COUNT, PROC_BACKEND);
@@ -183,10 +186,9 @@ static const CheckedRange ranges[] = { { { (const uint8_t *) "c", 1 }, { (const 
 
 /* The turn ends at once, so nobody sleeps, and the result says who would have. */
 static void
-insist_for_a_moment(size_t n)
+insist_for_a_moment(const CheckedRange *on, size_t n)
 {
-	assert_true(turn_take_ranges(1, FOR_EVER) != 0);
-	turn_insist_on_ranges(ranges, n);
+	assert_true(turn_take_ranges(on, n, 1, FOR_EVER) != 0);
 }
 
 static bool
@@ -205,23 +207,87 @@ write_beside_and_into_ranges(void)
 static void
 write_anywhere(void)
 {
-	seen->heeded = waits("b", "b") && waits("", "");
+	seen->heeded = turn_is_against(slice_str("b"), slice_str("b"));
+}
+
+static bool
+child_says(int i, void (*body)(void))
+{
+	assert_int_equal(end_of(fork_process(i, body)), 0);
+	return seen->heeded;
 }
 
 static void
 writes_into_ranges_wait(void **state)
 {
 	(void) state;
-	insist_for_a_moment(2);
+	insist_for_a_moment(ranges, 2);
 	assert_false(waits("c", "c")); /* the owner does not */
-	assert_int_equal(end_of(fork_process(0, write_beside_and_into_ranges)), 0);
-	assert_true(seen->heeded);
-	insist_for_a_moment(0);
-	assert_int_equal(end_of(fork_process(1, write_anywhere)), 0);
-	assert_true(seen->heeded);
-	turn_release(TURN_RANGES);
-	assert_int_equal(end_of(fork_process(2, write_anywhere)), 0);
-	assert_false(seen->heeded);
+	assert_true(child_says(0, write_beside_and_into_ranges));
+}
+
+static void
+all_writes_wait_only_as_long_as_is_said(void **state)
+{
+	(void) state;
+	assert_true(turn_take_ranges(ranges, 2, AN_HOUR, FOR_EVER) != 0);
+	turn_stop_all(FOR_EVER);
+	assert_true(child_says(0, write_anywhere));
+	turn_stop_all(clock_mono_ns());
+	assert_false(child_says(1, write_anywhere));
+	turn_stop_all(FOR_EVER);
+	turn_release_ranges();
+	assert_false(child_says(2, write_anywhere));
+}
+
+static void
+write_between_the_prefixes(void)
+{
+	seen->heeded = !waits("a:k", "a:k") && !waits("n:k", "n:k") && waits("0", "0") &&
+				   waits("m:050", "m:050") && waits("m:099", "m:099") && waits("z:1", "z:1");
+}
+
+static void
+many_keys_are_joined_at_the_smallest_gaps(void **state)
+{
+	char names[102][8] = { "0", [101] = "z:1" };
+	CheckedRange keys[102];
+
+	(void) state;
+	for (unsigned i = 0; i < 100; i++)
+		snprintf(names[i + 1], sizeof names[i], "m:%03u", i);
+	for (int i = 0; i < 102; i++)
+		keys[i] = (CheckedRange){ slice_str(names[i]), slice_of(names[i], strlen(names[i]) + 1) };
+	insist_for_a_moment(keys, 102);
+	assert_true(child_says(0, write_between_the_prefixes));
+}
+
+/* Each call is for another range, and is in a hurry. The process ends with its turn. */
+static void
+take_the_next_range(void)
+{
+	uint8_t bounds[2] = { (uint8_t) (2 * seen->taken), (uint8_t) (2 * seen->taken + 1) };
+	CheckedRange range = { slice_of(bounds, 1), slice_of(bounds + 1, 1) };
+
+	seen->heeded = turn_take_ranges(&range, 1, AN_HOUR, clock_mono_ns() + TURN_MS * UINT64_C(500000)) != 0;
+}
+
+static void
+take_it_as_another_user(void)
+{
+	identity_set("other", (Credential){ .kind = LOGIN_PASSWORD });
+	take_the_next_range();
+}
+
+static void
+a_user_has_half_of_the_turns_for_ranges(void **state)
+{
+	(void) state;
+	for (; seen->taken < 8; seen->taken++)
+		assert_true(child_says(seen->taken, take_the_next_range));
+	assert_false(child_says(8, take_the_next_range));
+	assert_true(child_says(9, take_it_as_another_user));
+	assert_false(child_says(10, take_it_as_another_user)); /* the range is taken now */
 }
 
 #define TEST(f) cmocka_unit_test_setup_teardown(f, setup, teardown)
@@ -234,6 +300,9 @@ main(void)
 		TEST(a_dead_owner_is_passed),
 		TEST(plain_writes_heed_who_insists),
 		TEST(writes_into_ranges_wait),
+		TEST(all_writes_wait_only_as_long_as_is_said),
+		TEST(many_keys_are_joined_at_the_smallest_gaps),
+		TEST(a_user_has_half_of_the_turns_for_ranges),
 	};
 
 	return cmocka_run_group_tests(tests, NULL, NULL);

@@ -1,0 +1,226 @@
+/*
+ * op_work.c - ends a command whose client has gone or whose time is over, and bounds the memory of commands.
+ *
+ * Run by backends. CLIENT KILL shuts the victim's socket down, so the socket tells of both ways in which a client goes.
+ */
+#include "backend/work.h"
+
+#include "backend/identity.h"
+#include "backend/txn.h"
+#include "common/config.h"
+#include "common/hash.h"
+#include "common/process_local.h"
+#include "ipc/childsig.h"
+#include "ipc/procslot.h"
+#include "port/clock.h"
+#include "port/net_state.h"
+
+#define MS_NS UINT64_C(1000000)
+#define SOCKET_LOOK_NS (50 * MS_NS)
+/*
+ * A client that has only stopped sending looks like one that has gone, and may still wait for its answers. So the end
+ * of its input stops only a command that has run for this long.
+ */
+#define INPUT_ENDED_NS (1000 * MS_NS)
+/* Memory counts for a user in steps of this size, so that small commands touch nothing shared. */
+#define MEMORY_STEP ((size_t) 1 << 20)
+
+/* One for each slot. Its backend writes it. */
+typedef struct Held {
+	_Atomic uint64_t user; /* a hash of the name */
+	_Atomic uint64_t bytes;
+} Held;
+
+static Held *held;
+
+static CLIENT_STATE struct {
+	bool serves, runs, stopped;
+	int fd, timeout_ms;
+	size_t cost; /* since the last renewal */
+	uint64_t began_ns, looked_ns;
+	uint64_t spared_ns; /* the deadline does not come before this */
+	WorkLimit limit;
+	size_t memory[WORK_MEMORY_KINDS];
+	size_t told; /* Held.bytes */
+} work;
+
+size_t
+work_shmem_size(int slots)
+{
+	return ((size_t) slots * sizeof(Held) + 63) & ~(size_t) 63;
+}
+
+void
+work_shmem_init(void *mem, int slots)
+{
+	held = mem;
+	memset(mem, 0, work_shmem_size(slots));
+}
+
+static void
+tell_memory(size_t bytes)
+{
+	work.told = bytes;
+	atomic_store(&held[my_slot_no].bytes, bytes);
+}
+
+void
+work_serve(int fd)
+{
+	work.serves = true;
+	work.fd = fd;
+	tell_memory(0); /* a process that was killed may have left its own */
+}
+
+void
+work_begin(uint64_t began_ns, int timeout_ms)
+{
+	work.runs = true;
+	work.stopped = false;
+	work.timeout_ms = timeout_ms;
+	work.began_ns = began_ns;
+	work.cost = work.spared_ns = 0;
+}
+
+void
+work_end(void)
+{
+	work.runs = false;
+	memset(work.memory, 0, sizeof work.memory);
+	if (work.told != 0)
+		tell_memory(0);
+}
+
+/* ---- time */
+
+void
+work_set_limit(WorkLimit limit)
+{
+	work.limit = limit;
+	if (limit.until_ns > work.spared_ns)
+		work.spared_ns = limit.until_ns;
+}
+
+uint64_t
+work_limit_ns(void)
+{
+	return work.limit.until_ns;
+}
+
+bool
+work_client_has_gone(uint64_t since_ns, uint64_t now_ns)
+{
+	NetState state;
+
+	if (!work.serves || now_ns < since_ns + SOCKET_LOOK_NS || now_ns < work.looked_ns + SOCKET_LOOK_NS)
+		return false;
+	work.looked_ns = now_ns;
+	state = net_state(work.fd);
+	return state == NET_ENDED || (state == NET_INPUT_ENDED && now_ns >= since_ns + INPUT_ENDED_NS);
+}
+
+static Status
+check_client(Client *c, uint64_t now)
+{
+	if (!work_client_has_gone(work.began_ns, now))
+		return ST_OK;
+	c->closing = true;
+	if (child_stop)
+		return status_fail(ST_SHUTTING_DOWN, "the server is shutting down: nothing was done");
+	return status_fail(ST_CLOSED, "the connection has ended during a long command: nothing was done");
+}
+
+static Status
+check_all(Client *c)
+{
+	uint64_t now = clock_mono_ns();
+
+	if (work.began_ns == 0)
+		work.began_ns = now;
+	if (work.limit.check != NULL)
+		KV_TRY(work.limit.check(work.limit.arg, now));
+	if (now >= work.began_ns + MS_NS * (uint64_t) work.timeout_ms && now >= work.spared_ns)
+		return status_fail(ST_TIMEOUT,
+						   "the command takes more than %d ms: nothing was done, ask for less at a time",
+						   work.timeout_ms);
+	return check_client(c, now);
+}
+
+Status
+work_check(Client *c)
+{
+	Status st = work.runs ? check_all(c) : ST_OK;
+
+	if (st == ST_OK)
+		return ST_OK;
+	work.stopped = true;
+	return c->txn != NULL ? txn_break(c->txn, st) : st;
+}
+
+bool
+work_is_stopped(void)
+{
+	return work.stopped;
+}
+
+void
+work_add(size_t cost)
+{
+	work.cost += cost;
+}
+
+Status
+work_go_on(Client *c, size_t cost)
+{
+	work.cost += cost;
+	if (work.cost < WORK_STEP)
+		return ST_OK;
+	work.cost = 0;
+	if (c->reading)
+		op_renew_read(c);
+	return work_check(c);
+}
+
+/* ---- memory */
+
+/* It tells its own bytes before it adds up, so of two commands that grow at once, at least one sees the other. */
+static Status
+check_user(size_t bytes)
+{
+	const char *name = identity()->user;
+	uint64_t user = hash64(name, strlen(name), 0), sum = 0;
+	size_t before = work.told;
+
+	atomic_store(&held[my_slot_no].user, user);
+	tell_memory(bytes);
+	for (int i = 0, slots = procslot_high_water(); i < slots; i++)
+		if (procslot_duty(i) == DUTY_SERVING && atomic_load(&held[i].user) == user)
+			sum += atomic_load(&held[i].bytes);
+	if (sum <= (uint64_t) config.user_memory)
+		return ST_OK;
+	tell_memory(before);
+	return status_fail(ST_BATCH_TOO_LARGE,
+					   "the running commands of this user need more than %lld MB of memory together "
+					   "(user_memory): run fewer large ones at a time",
+					   (long long) config.user_memory >> 20);
+}
+
+Status
+work_hold(WorkMemory kind, size_t bytes)
+{
+	size_t sum = 0;
+
+	work.memory[kind] = bytes;
+	for (int i = 0; i < WORK_MEMORY_KINDS; i++)
+		sum += work.memory[i];
+	if (sum < MEMORY_STEP)
+		return ST_OK;
+	if (sum > (size_t) config.command_memory) {
+		work.memory[kind] = 0;
+		return status_fail(
+			ST_BATCH_TOO_LARGE,
+			"the command needs more than %lld MB of memory (command_memory): ask for less at a time",
+			(long long) config.command_memory >> 20);
+	}
+	return work.serves && work.runs && sum >= work.told + MEMORY_STEP ? check_user(sum) : ST_OK;
+}

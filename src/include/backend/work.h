@@ -1,0 +1,58 @@
+/*
+ * work.h - the command that a backend is running: when it has to end, and how much memory it holds (rules P7, P8).
+ *
+ * A command that can run for long stands between work_begin() and work_end(), and its loops call work_go_on(). Outside
+ * of these two, work_go_on() only renews the read.
+ */
+#ifndef BACKEND_WORK_H
+#define BACKEND_WORK_H
+
+#include "backend/client.h"
+
+/* Costs are counted in bytes that were read or made. A read is renewed after WORK_STEP of them. */
+#define WORK_STEP ((size_t) 2 << 20)
+#define WORK_LOOK_UP ((size_t) 8192)
+
+size_t work_shmem_size(int slots);
+void work_shmem_init(void *mem, int slots);
+/* This process serves the client of this socket from now on. */
+void work_serve(int fd);
+
+/* The time counts from began_ns (clock_mono_ns()); if that is 0, from the first check. */
+void work_begin(uint64_t began_ns, int timeout_ms);
+void work_end(void);
+
+/* Count a cost at a place where the read cannot be renewed. */
+void work_add(size_t cost);
+/* Count a cost. After each WORK_STEP it calls op_renew_read(), so that entries are gone, and work_check(). */
+KV_CHECK Status work_go_on(Client *c, size_t cost);
+/*
+ * May the command go on? TIMEOUT: its deadline has passed. CLOSED: its client has gone or was killed, and
+ * Client.closing is set. SHUTTING_DOWN. A failure also breaks the transaction whose body runs.
+ */
+KV_CHECK Status work_check(Client *c);
+/* Has the client of this process gone, which has waited for an answer since `since_ns`? Mostly no system call. */
+bool work_client_has_gone(uint64_t since_ns, uint64_t now_ns);
+/* Has a check failed since work_begin()? */
+bool work_is_stopped(void);
+
+/* A part of a command with a time of its own, such as a script. It may outlast the command's deadline. */
+typedef struct WorkLimit {
+	uint64_t until_ns;
+	/* work_check() asks it first. */
+	Status (*check)(void *arg, uint64_t now_ns);
+	void *arg;
+} WorkLimit;
+/* A limit of all zeros ends that part. */
+void work_set_limit(WorkLimit limit);
+/* WorkLimit.until_ns; 0: there is no such part. */
+uint64_t work_limit_ns(void);
+
+typedef enum WorkMemory { WORK_PARTS_READ, WORK_PARTS_WRITTEN, WORK_RESULT, WORK_MEMORY_KINDS } WorkMemory;
+/*
+ * The command is about to hold so many bytes of this kind. BATCH_TOO_LARGE: all kinds together exceed command_memory,
+ * or the commands of its user exceed user_memory.
+ */
+KV_CHECK Status work_hold(WorkMemory kind, size_t bytes);
+
+#endif

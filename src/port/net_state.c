@@ -1,0 +1,25 @@
+/*
+ * net_state.c - looks whether the other end of a socket is still there.
+ */
+#define _GNU_SOURCE
+#include "port/net_state.h"
+
+#include <poll.h>
+
+#include "port/net.h"
+
+NetState
+net_state(int fd)
+{
+	struct pollfd p = { .fd = fd, .events = POLLIN };
+	char next;
+
+#ifdef POLLRDHUP
+	p.events |= POLLRDHUP;
+#endif
+	if (poll(&p, 1, 0) <= 0)
+		return NET_OPEN;
+	if ((p.revents & (POLLHUP | POLLERR)) != 0)
+		return NET_ENDED;
+	return (p.revents & ~POLLIN) != 0 || net_peek(fd, &next, 1) == 0 ? NET_INPUT_ENDED : NET_OPEN;
+}
