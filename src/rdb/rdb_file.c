@@ -78,9 +78,8 @@ read_checksum(RdbReader *r)
 	return stored == 0 || stored == computed ? ST_OK : status_fail(ST_CORRUPT, "the checksum is wrong");
 }
 
-/* A module's own state, which belongs to no key. */
-static Status
-skip_module_data(RdbReader *r)
+Status
+rdb_skip_module_data(RdbReader *r)
 {
 	uint8_t number[8];
 	uint64_t kind;
@@ -124,12 +123,32 @@ read_database(RdbReader *r)
 	return ST_OK;
 }
 
+static Status
+read_property(RdbReader *r)
+{
+	Slice name;
+	uint64_t n = 0;
+
+	KV_TRY(rdb_read_string(r, &r->first));
+	KV_TRY(rdb_read_string(r, &r->second));
+	name = slice_buf(&r->first);
+	r->has_slots |= slice_eq(name, slice_str("slot-info"));
+	if (!integer_parse_u64(slice_buf(&r->second), &n))
+		return ST_OK;
+	if (slice_eq(name, slice_str("ctime")))
+		r->made_s = n;
+	r->is_base |= n != 0 && slice_eq(name, slice_str("aof-base"));
+	r->begins_commands |= r->is_base || (n != 0 && slice_eq(name, slice_str("aof-preamble")));
+	return ST_OK;
+}
+
 /* An opcode that is no record of its own. */
 static Status
 read_opcode(RdbReader *r, uint8_t opcode, RdbRecord *record)
 {
 	switch (opcode) {
 	case OPCODE_SLOT_INFO:
+		r->has_slots = true;
 		return rdb_skip_lengths(r, 3);
 	case OPCODE_SIZES:
 		return rdb_skip_lengths(r, 2);
@@ -138,10 +157,9 @@ read_opcode(RdbReader *r, uint8_t opcode, RdbRecord *record)
 	case OPCODE_FREQUENCY:
 		return rdb_read_byte(r, &opcode);
 	case OPCODE_MODULE_DATA:
-		return skip_module_data(r);
+		return rdb_skip_module_data(r);
 	case OPCODE_PROPERTY:
-		KV_TRY(rdb_read_string(r, &r->block));
-		return rdb_read_string(r, &r->block);
+		return read_property(r);
 	case OPCODE_EXPIRE_MS:
 		return read_deadline(r, 8, 1, record);
 	case OPCODE_EXPIRE:

@@ -31,10 +31,12 @@ enum {
 	RDB_STREAM_2 = 19, /* with counters */
 	RDB_SET_LISTPACK = 20,
 	RDB_STREAM_3 = 21, /* with the time at which each consumer was active */
-	RDB_HASH_DEADLINES_FIRST = 22,
-	RDB_HASH_DEADLINES_LAST = 25,
-	RDB_STREAM_4 = 26, /* with the ids of idempotent producers */
-	RDB_STREAM_5 = 27, /* with pending entries that have no consumer */
+	RDB_HASH_DEADLINES_VALKEY = 22,
+	RDB_HASH_DEADLINES = 24,
+	RDB_HASH_LISTPACK_DEADLINES = 25, /* a hash keeps this form after its last deadline is removed */
+	RDB_STREAM_4 = 26,                /* with the ids of idempotent producers */
+	RDB_STREAM_5 = 27,                /* with pending entries that have no consumer */
+	RDB_ARRAY = 28,
 	RDB_ENCODINGS
 };
 
@@ -72,6 +74,10 @@ KV_CHECK Status rdb_read_raw(RdbReader *r, void *out, size_t n);
 KV_CHECK Status rdb_read_u64(RdbReader *r, uint64_t *n);
 KV_CHECK Status rdb_read_length(RdbReader *r, uint64_t *n);
 KV_CHECK Status rdb_skip_lengths(RdbReader *r, int n);
+
+/* ---- rdb_file.c */
+/* The value of a module's key, or a module's own state. */
+KV_CHECK Status rdb_skip_module_data(RdbReader *r);
 
 /* ---- rdb_packed.c: the encodings that keep many elements in one string */
 

@@ -229,10 +229,13 @@ read_group(StreamInput *s)
 		KV_TRY(read_consumer(s, &unowned));
 	if (s->encoding >= RDB_STREAM_5)
 		KV_TRY(rdb_read_length(r, &n));
-	if (n > 0)
-		return status_fail(ST_BAD_VERSION, "it is a stream with entries that XNACK has released, which kvd "
-										   "lacks (XCLAIM or XACK ends that state)");
-	return unowned == 0 ? ST_OK : rdb_damaged("a group of a stream");
+	for (; n > 0 && unowned > 0; n--, unowned--) {
+		r->lacks =
+			"it is a stream with entries that XNACK has released, which kvd lacks (XCLAIM or XACK ends "
+			"that state)";
+		KV_TRY(read_raw_id(r, &item.id));
+	}
+	return unowned == 0 && n == 0 ? ST_OK : rdb_damaged("a group of a stream");
 }
 
 /* What Redis 8.6 remembers so that a producer may repeat an XADD. kvd has no use for it. */

@@ -12,12 +12,18 @@
 /* A node of a list is one element, or a listpack. */
 #define NODE_PLAIN 1
 #define NODE_PACKED 2
+/* The other elements of an array are strings. */
+#define ARRAY_INTEGER 1
+#define ARRAY_DOUBLE 2
+
+#define FIELD_TTLS "it is a hash whose fields have TTLs, which kvd lacks (HPERSIST removes them)"
 
 typedef struct Value Value;
 typedef struct Encoding {
 	Status (*read)(const Value *v);
 	CollectionType type;
 	PackedKind packed;
+	const char *lacks; /* why kvd stores no such value: `read` only passes over it */
 } Encoding;
 
 struct Value {
@@ -96,6 +102,7 @@ read_packed(const Value *v)
 	while (packed_has_more(&p)) {
 		Item item = { .kind = kind_of(v) };
 		PackedElement first, second;
+		int64_t deadline = 0;
 
 		KV_TRY(packed_next(&p, &first));
 		item.member = first.text;
@@ -105,6 +112,10 @@ read_packed(const Value *v)
 			item.value = second.text;
 		if (item.kind == ITEM_SCORED)
 			KV_TRY(parse_score(second.text, &item.score));
+		if (v->byte == RDB_HASH_LISTPACK_DEADLINES)
+			KV_TRY(packed_next_integer(&p, &deadline));
+		if (deadline != 0)
+			v->reader->lacks = FIELD_TTLS;
 		KV_TRY(v->visit(v->arg, &item));
 	}
 	return ST_OK;
@@ -141,6 +152,66 @@ read_stream(const Value *v)
 	return rdb_read_stream(v->reader, v->byte, v->visit, v->arg);
 }
 
+/* The earliest deadline comes first. */
+static Status
+read_packed_with_deadlines(const Value *v)
+{
+	uint64_t earliest;
+
+	KV_TRY(rdb_read_u64(v->reader, &earliest));
+	return read_packed(v);
+}
+
+/* ---- values that kvd cannot store */
+
+/* Redis writes the earliest deadline, and a length before each field. Valkey writes a deadline after each value. */
+static Status
+skip_hash(const Value *v)
+{
+	RdbReader *r = v->reader;
+	bool valkey = v->byte == RDB_HASH_DEADLINES_VALKEY;
+	uint64_t n, deadline;
+
+	if (!valkey)
+		KV_TRY(rdb_read_u64(r, &deadline));
+	KV_TRY(rdb_read_length(r, &n));
+	for (; n > 0; n--) {
+		KV_TRY(rdb_skip_lengths(r, !valkey));
+		KV_TRY(rdb_read_string(r, &r->first));
+		KV_TRY(rdb_read_string(r, &r->first));
+		if (valkey)
+			KV_TRY(rdb_read_u64(r, &deadline));
+	}
+	return ST_OK;
+}
+
+static Status
+skip_module(const Value *v)
+{
+	return rdb_skip_module_data(v->reader);
+}
+
+/* The number of elements, and perhaps the place of the last insertion. Each element has an index and a kind. */
+static Status
+skip_array(const Value *v)
+{
+	RdbReader *r = v->reader;
+	uint64_t n, has_place, kind, number;
+
+	KV_TRY(rdb_read_length(r, &n));
+	KV_TRY(rdb_read_length(r, &has_place));
+	KV_TRY(rdb_skip_lengths(r, has_place != 0));
+	for (; n > 0; n--) {
+		KV_TRY(rdb_skip_lengths(r, 1));
+		KV_TRY(rdb_read_length(r, &kind));
+		KV_TRY(kind == ARRAY_INTEGER || kind == ARRAY_DOUBLE ? rdb_read_u64(r, &number)
+															 : rdb_read_string(r, &r->first));
+	}
+	return ST_OK;
+}
+
+/* ---- all encodings */
+
 static const Encoding encodings[RDB_ENCODINGS] = {
 	[RDB_STRING] = { .read = read_element, .type = TYPE_NONE },
 	[RDB_LIST] = { .read = read_series, .type = TYPE_LIST },
@@ -148,21 +219,26 @@ static const Encoding encodings[RDB_ENCODINGS] = {
 	[RDB_ZSET_TEXT] = { .read = read_series, .type = TYPE_ZSET },
 	[RDB_HASH] = { .read = read_series, .type = TYPE_HASH },
 	[RDB_ZSET] = { .read = read_series, .type = TYPE_ZSET },
-	[RDB_HASH_ZIPMAP] = { read_packed, TYPE_HASH, PACKED_ZIPMAP },
-	[RDB_LIST_ZIPLIST] = { read_packed, TYPE_LIST, PACKED_ZIPLIST },
-	[RDB_SET_INTSET] = { read_packed, TYPE_SET, PACKED_INTSET },
-	[RDB_ZSET_ZIPLIST] = { read_packed, TYPE_ZSET, PACKED_ZIPLIST },
-	[RDB_HASH_ZIPLIST] = { read_packed, TYPE_HASH, PACKED_ZIPLIST },
-	[RDB_LIST_ZIPLISTS] = { read_series, TYPE_LIST, PACKED_ZIPLIST },
-	[RDB_HASH_LISTPACK] = { read_packed, TYPE_HASH, PACKED_LISTPACK },
-	[RDB_ZSET_LISTPACK] = { read_packed, TYPE_ZSET, PACKED_LISTPACK },
-	[RDB_LIST_LISTPACKS] = { read_series, TYPE_LIST, PACKED_LISTPACK },
-	[RDB_SET_LISTPACK] = { read_packed, TYPE_SET, PACKED_LISTPACK },
+	[RDB_HASH_ZIPMAP] = { read_packed, TYPE_HASH, PACKED_ZIPMAP, NULL },
+	[RDB_LIST_ZIPLIST] = { read_packed, TYPE_LIST, PACKED_ZIPLIST, NULL },
+	[RDB_SET_INTSET] = { read_packed, TYPE_SET, PACKED_INTSET, NULL },
+	[RDB_ZSET_ZIPLIST] = { read_packed, TYPE_ZSET, PACKED_ZIPLIST, NULL },
+	[RDB_HASH_ZIPLIST] = { read_packed, TYPE_HASH, PACKED_ZIPLIST, NULL },
+	[RDB_LIST_ZIPLISTS] = { read_series, TYPE_LIST, PACKED_ZIPLIST, NULL },
+	[RDB_HASH_LISTPACK] = { read_packed, TYPE_HASH, PACKED_LISTPACK, NULL },
+	[RDB_ZSET_LISTPACK] = { read_packed, TYPE_ZSET, PACKED_LISTPACK, NULL },
+	[RDB_LIST_LISTPACKS] = { read_series, TYPE_LIST, PACKED_LISTPACK, NULL },
+	[RDB_SET_LISTPACK] = { read_packed, TYPE_SET, PACKED_LISTPACK, NULL },
 	[RDB_STREAM_1] = { .read = read_stream, .type = TYPE_STREAM },
 	[RDB_STREAM_2] = { .read = read_stream, .type = TYPE_STREAM },
 	[RDB_STREAM_3] = { .read = read_stream, .type = TYPE_STREAM },
 	[RDB_STREAM_4] = { .read = read_stream, .type = TYPE_STREAM },
 	[RDB_STREAM_5] = { .read = read_stream, .type = TYPE_STREAM },
+	[RDB_HASH_LISTPACK_DEADLINES] = { read_packed_with_deadlines, TYPE_HASH, PACKED_LISTPACK, NULL },
+	[RDB_HASH_DEADLINES] = { .read = skip_hash, .lacks = FIELD_TTLS },
+	[RDB_HASH_DEADLINES_VALKEY] = { .read = skip_hash, .lacks = FIELD_TTLS },
+	[RDB_MODULE] = { .read = skip_module, .lacks = "its value belongs to a module, and kvd has no modules" },
+	[RDB_ARRAY] = { .read = skip_array, .lacks = "it is an array of Redis 8, which kvd lacks" },
 };
 
 Status
@@ -171,11 +247,6 @@ rdb_type_of(uint8_t encoding, CollectionType *type)
 	*type = encoding < RDB_ENCODINGS ? encodings[encoding].type : TYPE_NONE;
 	if (encoding < RDB_ENCODINGS && encodings[encoding].read != NULL)
 		return ST_OK;
-	if (encoding == RDB_MODULE || encoding == RDB_MODULE_OLD)
-		return status_fail(ST_BAD_VERSION, "its value belongs to a module, and kvd has no modules");
-	if (encoding >= RDB_HASH_DEADLINES_FIRST && encoding <= RDB_HASH_DEADLINES_LAST)
-		return status_fail(ST_BAD_VERSION,
-						   "it is a hash whose fields have TTLs, which kvd lacks (HPERSIST removes them)");
 	return status_fail(ST_BAD_VERSION, "its value has the type %u, which kvd does not know", encoding);
 }
 
@@ -183,7 +254,14 @@ Status
 rdb_read_value(RdbReader *r, uint8_t encoding, ItemVisit visit, void *arg)
 {
 	CollectionType type;
+	Status st;
 
+	r->passed_over = false;
 	KV_TRY(rdb_type_of(encoding, &type));
-	return encodings[encoding].read(&(Value){ r, encoding, &encodings[encoding], visit, arg });
+	r->lacks = encodings[encoding].lacks;
+	st = encodings[encoding].read(&(Value){ r, encoding, &encodings[encoding], visit, arg });
+	if (r->lacks == NULL)
+		return st;
+	r->passed_over = st == ST_OK;
+	return st == ST_OK ? status_fail(ST_BAD_VERSION, "%s", r->lacks) : status_prefix(st, "%s", r->lacks);
 }

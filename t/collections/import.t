@@ -71,7 +71,7 @@ must($redis, [qw(SELECT 3)], [qw(SET elsewhere 1 PXAT 4000000000000)], [qw(RPUSH
 	$has_lua ? [ qw(FUNCTION LOAD), "#!lua name=lib\nredis.register_function('seven', function() return 7 end)" ] : (),
 	[qw(ACL SETUSER reader on >p@ss ~* +@all -psync -sync)], ['SAVE']);
 
-for my $case ([ 'a file', "$dir/dump.rdb", qr/\A\z/ ], [ 'PSYNC', $url, qr/\A\z/ ],
+for my $case ([ 'a file', "$dir/dump.rdb", qr/\A(?:.*was saved at.*\n)?\z/ ], [ 'PSYNC', $url, qr/\A\z/ ],
 	[ 'SCAN and DUMP', $url =~ s{//}{//reader:p%40ss@}r, qr/refuses PSYNC.*no snapshot/ ])
 {
 	my ($name, $source, $warning) = @$case;
@@ -85,6 +85,10 @@ like($node->kvctl('import', $url =~ s{//}{//reader:p%40ss@}r, '--follow')->{err}
 	'--follow needs PSYNC');
 like($node->kvctl('import', $url =~ s{//}{//reader:wrong@}r)->{err}, qr/Redis at \S+ answers: WRONGPASS/,
 	'a wrong password');
+like($node->kvctl('import', "$url/0")->{err}, qr{warning: the URL ends with /0}, 'a URL that leaves databases out');
+my ($master) = start_source(qw(--cluster-enabled yes --cluster-port), keep_port());
+like($node->kvctl('import', "redis://127.0.0.1:$master/0")->{err}, qr/\A.*warning: .*one node of a Redis Cluster.*\n\z/,
+	'one master of a cluster');
 
 # --- while Redis is being written ---------------------------------------------------------------------
 
@@ -107,6 +111,7 @@ HDEL @hash f#
 ZINCRBY @zset 0.3 #
 ZPOPMIN @zset
 XADD stream:large MAXLEN ~ 400 * n #
+XADD stream:large MAXLEN ~ 400 LIMIT 100 * n #
 XREADGROUP GROUP workers c# COUNT 2 STREAMS stream:large >
 MSET @text # @session #
 DEL @n @text
@@ -156,6 +161,8 @@ my $run = start_following($follower);
 write_some(100, 0, 3);
 must($redis, [qw(CLIENT KILL TYPE replica)], [qw(XADD claimed 1-1 a b)], [qw(XGROUP CREATE claimed late 0)],
 	[qw(XCLAIM claimed late ada 0 1-1 TIME 1234567890123 RETRYCOUNT 7 FORCE)]);
+must($redis, (map { [ qw(XADD jobs), "1-$_", qw(a b) ] } 1 .. 5), [qw(XGROUP CREATE jobs g 0)],
+	[qw(XREADGROUP GROUP g c COUNT 2 STREAMS jobs >)]);
 write_some(100, 0, 3);
 
 # The key gets a short TTL again until kvctl has copied it in time.
@@ -178,6 +185,8 @@ write_some(50, 0, 3);
 ends_with($run, 'INT', 0, 'Ctrl-C ends --follow, after a lost connection, too');
 same_contents($leader->port, $port, '... and kvd has all that Redis has', @both, times => 0);
 is($target->call(qw(GET renewed)), 'yes', '... also the key whose TTL was renewed meanwhile');
+my %group = @{ $target->call(qw(XINFO GROUPS jobs))->[0] };
+is_deeply([ @group{qw(entries-read lag)} ], [ 2, 3 ], '... and the lag of a group that was read meanwhile');
 $cluster->stop_node($_) for $cluster->running;
 
 must($redis, [qw(CONFIG SET repl-diskless-sync no)]);

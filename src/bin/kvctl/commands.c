@@ -200,10 +200,12 @@ const Command command_table[] = {
 	  LOCAL_HELP,
 	  run_dump, 0, 1, { RANGE_OPTIONS, FLAG("--json"), FLAG("--tsv"), FLAG("--local"), FLAG("--csv"),
 	    VALUE("--delimiter"), FLAG("--strings-only") } },
-	{ "import", "FILE.rdb | redis://HOST [--follow] | --finish", "copy the data of a Redis or Valkey",
-	  "import stores the keys, deadlines and functions of an RDB file (-: standard input) or of a running server. It\n"
-	  "replaces keys of the same names. A server is redis://USER:PASSWORD@HOST:PORT, or rediss:// for TLS. The\n"
+	{ "import", "FILE | FOLDER | redis://HOST [--follow] | --finish", "copy the data of a Redis or Valkey",
+	  "import stores the keys, deadlines and functions of a running server, an RDB file, an append-only file (-:\n"
+	  "standard input) or the folder appendonlydir. It replaces keys of the same names. A server is\n"
+	  "redis://USER:PASSWORD@HOST:PORT, or rediss:// for TLS; with /N at its end, only database N is imported. The\n"
 	  "password may be in REDISCLI_AUTH instead. See doc/coming-from-redis.md.\n"
+	  "  --skip-unsupported    leave out the keys that kvd cannot take, instead of failing; both list them\n"
 	  "  --follow           then apply the server's writes as they come, and show the lag. Stop its writers, wait for\n"
 	  "                     lag 0, and press Ctrl-C. Until then no imported key expires in kvd\n"
 	  "  --finish           let the keys expire again after --follow has failed or was killed\n"
@@ -211,7 +213,7 @@ const Command command_table[] = {
 	  "  --into M           and store its keys in database M\n"
 	  "  --source-ca FILE   trust this CA for rediss:// instead of the system's\n",
 	  run_import, 0, 1, { FLAG("--follow"), VALUE("--database"), VALUE("--into"), VALUE("--source-ca"),
-	    FLAG("--finish") } },
+	    FLAG("--finish"), FLAG("--skip-unsupported") } },
 	{ "backup", "FOLDER [--node NAME] [--rate SIZE] | FOLDER --list | --verify | --expire AGE",
 	  "copy everything to a folder of backups while the server runs",
 	  "backup adds a backup to FOLDER, which it makes if it does not exist. Each backup is a whole one, but only what\n"

@@ -1,18 +1,24 @@
 /*
- * import.h - kvctl import: the keys of an RDB file or of a running Redis.
+ * import.h - kvctl import: the keys of a running Redis or of its files.
  *
- * import.c           the command; the keys of an RDB, or of SCAN and DUMP
+ * import.c           the command
+ * import_keys.c      the keys of an RDB or of a DUMP, and those that kvd cannot take
+ * import_file.c      an RDB file, an append-only file, or the folder of one
+ * import_server.c    a running Redis: PSYNC, or SCAN and DUMP
  * import_source.c    the connection to Redis
- * import_follow.c    the commands that Redis sends to its replicas
- * import_deadlines.c deadlines while kvd follows, and the last pass
+ * import_follow.c    the stream that Redis sends to its replicas, and its lag
+ * import_replay.h    the commands of that stream, or of an append-only file
+ * import_deadlines.c deadlines while commands are replayed, and the last pass
  */
 #ifndef KVCTL_IMPORT_H
 #define KVCTL_IMPORT_H
 
 #include "common/integer.h"
+#include "common/key_table.h"
 #include "common/redis_wire.h"
 #include "kvctl.h"
 #include "port/conn.h"
+#include "rdb/rdb.h"
 #include "redis_batch.h"
 
 /* ---- import_source.c */
@@ -60,16 +66,30 @@ KV_CHECK Status source_expect(Source *s, RedisValue *v, Slice *elements);
 /* ---- the import */
 
 #define REPLICATION_ID_MAX 64
+#define DATABASES 16
+#define IMPORT_STRING_MAX ((size_t) 1 << 30) /* Redis has no larger block of elements */
+#define EOF_MARK_BYTES 40                    /* Redis may send so many after a snapshot */
 
 typedef struct Import {
 	Ctl *ctl;
 	RedisBatch batch;
 	Filling filling;
 	bool follows;
+	bool skips; /* keys that kvd cannot take are left out */
+	bool
+		checks; /* nothing is stored: this is a first pass, or the import goes on only to list its refusals */
+	bool checked; /* a first pass has reported all that there is to say */
+	bool defers;  /* commands follow the snapshot, so no key may expire yet */
+	bool owns;    /* they come from a file, and may change only the keys in `owned` */
 	bool sharded; /* a command must not name keys of several slots or shards */
 	int only,
 		into; /* the one database that is imported, and where it goes; -1: all, each to its own number */
-	uint64_t keys, bytes;
+	size_t value_max;
+	uint64_t keys, commands, bytes;
+	uint64_t refusals; /* keys that kvd cannot take */
+	Status refusal;    /* of the first one */
+	/* Tables of bare keys, by kvd's database. Those that kvd lacks share the last one. */
+	KeyTable owned[DATABASES], left_out[DATABASES + 1];
 	Progress progress;
 	SourceAddress address;
 	Source source;
@@ -77,15 +97,41 @@ typedef struct Import {
 	uint64_t offset; /* in Redis' stream of commands: all before it has been added to the batch */
 } Import;
 
-/* Where a database of Redis goes; -1: it is left out. USAGE: kvd cannot have it. */
+/* ---- import_keys.c */
+/* Where a database of Redis goes; -1: it is not imported. USAGE: kvd cannot have it. */
 KV_CHECK Status import_database(const Import *m, int database, int *here);
+/* ctl_warn(), unless a first pass has warned already. */
+void import_warn(const Import *m, const char *fmt, ...) KV_PRINTF(2, 3);
+/* Can kvd hold such a key, or a value or an element of this size? */
+KV_CHECK Status import_check_name(Slice key);
+KV_CHECK Status import_check_size(const Import *m, uint64_t bytes);
+KV_CHECK Status import_check_payload(Import *m, Slice payload);
+KeyTable *import_left_out(Import *m, int here);
+/* Reports that kvd cannot take a key, for the cause in status_detail(). Without Import.skips nothing more is stored. */
+KV_CHECK Status import_leave_out(Import *m, int here, Slice key, Status cause);
+/* Fails if keys were refused, and the user has not allowed that. */
+KV_CHECK Status import_verdict(const Import *m);
+/* Empties the tables of keys. */
+void import_forget_keys(Import *m);
+/* All records up to the end of an RDB. With Import.checks it only checks them. */
+KV_CHECK Status import_records(Import *m, RdbReader *r);
+/* One key, from the answer to DUMP. */
+KV_CHECK Status import_payload(Import *m, Slice payload, RdbRecord *record);
+KV_CHECK Status import_library(Import *m, Slice text);
+/* Set Import.keys to the number of owned keys that exist. */
+KV_CHECK Status import_count_owned(Import *m);
+
+/* ---- import_file.c, import_server.c */
+KV_CHECK Status import_file(Import *m, const char *path);
+/* names_database: the URL has chosen one, and no option. */
+KV_CHECK Status import_server(Import *m, bool names_database);
 
 /* ---- import_follow.c */
 /* Apply Redis' commands until a signal comes and all before it are stored. */
 KV_CHECK Status import_follow(Import *m);
 
 /* ---- import_deadlines.c */
-/* The deadline that a key has while kvd follows, in ms since 1970. */
+/* The deadline that a key has while commands are replayed, in ms since 1970. */
 uint64_t deadline_deferred(int64_t at_ms);
 /* A command whose deadline is deferred. Its words point into the original and into this struct. */
 typedef struct DeferredCommand {

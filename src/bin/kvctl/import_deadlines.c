@@ -1,5 +1,5 @@
 /*
- * import_deadlines.c - the deadlines of keys while kvd follows a Redis, and the last pass.
+ * import_deadlines.c - the deadlines of keys while the commands of a Redis are replayed, and the last pass.
  *
  * A key must not expire here while Redis may still renew it. Redis sends a DEL when it does expire. So each deadline of
  * the next two centuries is *deferred* into a window that lies 160,000 years ahead, and the last pass moves it back.
@@ -13,7 +13,6 @@
 
 #define DEFERRAL_MS UINT64_C(5123456789000000)
 #define WINDOW_MS (UINT64_C(1) << 43) /* from 1970 to 2248 */
-#define DATABASES 16
 #define MS_PER_S 1000
 
 bool

@@ -20,6 +20,7 @@
 #define PAUSE_NS 250000000
 #define SHOWN_BYTES 100
 #define FILL_WORDS 6
+#define EXEC "*1\r\n$4\r\nEXEC\r\n"
 
 static Slice
 number_text(uint64_t n, char room[INTEGER_TEXT_MAX])
@@ -90,12 +91,16 @@ check_answers(RedisBatch *b)
 	while (redis_take_whole(&commands, &command) == ST_OK) {
 		if (redis_take_whole(&answers, &answer) != ST_OK || redis_take(&answer, &v) != ST_OK)
 			return status_fail(ST_PROTOCOL, "the server has not answered all commands of a call");
-		if (v.kind == REDIS_ERROR)
-			return name_command(command, redis_failure(v.text));
+		if (v.kind == REDIS_ERROR) {
+			Status st = redis_failure(v.text);
+
+			b->undone = st == ST_BAD_REQUEST && slice_eq(command, slice_str(EXEC));
+			return name_command(command, st);
+		}
 		b->present += b->if_absent && v.kind == REDIS_NULL;
 		if (slice_eq(command, slice_str("*1\r\n$5\r\nMULTI\r\n")))
 			queued = commands;
-		if (!slice_eq(command, slice_str("*1\r\n$4\r\nEXEC\r\n")))
+		if (!slice_eq(command, slice_str(EXEC)))
 			continue;
 		for (Slice one;
 			 redis_take_whole(&answer, &one) == ST_OK && redis_take_whole(&queued, &command) == ST_OK;)
@@ -116,6 +121,7 @@ batch_send(RedisBatch *b)
 {
 	Status st = ST_OK;
 
+	b->undone = false;
 	for (int tries = 1; b->count > 0; tries++) {
 		st = (Status) kv_raw_commands(b->client, (kv_bytes){ b->commands.data, b->commands.len },
 									  &(kv_call_options){ 0 }, &b->answers);

@@ -19,6 +19,7 @@ typedef struct RedisBatch {
 	bool fills;       /* one of them writes a collection */
 	bool if_absent;   /* keys that exist are left as they are */
 	uint64_t present; /* how many of those there were */
+	bool undone;      /* batch_send() has failed at an EXEC, none of whose commands has run */
 	kv_value answers;
 } RedisBatch;
 

@@ -34,6 +34,14 @@ typedef struct RdbReader {
 	uint64_t offset, crc; /* of the bytes that were read */
 	int version;
 	int database;
+	/* What the records of a file have told of it so far: */
+	uint64_t made_s;      /* since 1970; 0: not known */
+	bool begins_commands; /* it is the beginning of an append-only file */
+	bool is_base;         /* since Redis 7.0, that is a file of its own */
+	bool has_slots;       /* it is of one node of a Redis Cluster */
+	/* Of the last value: */
+	const char *lacks; /* why kvd cannot store it; NULL: no reason is known */
+	bool passed_over;  /* it was refused for that reason and read to its end, so the next record follows */
 	Buf key, block, packed, first, second, pairs, pending;
 } RdbReader;
 void rdb_reader_free(RdbReader *r);
@@ -42,9 +50,12 @@ void rdb_reader_free(RdbReader *r);
 KV_CHECK Status rdb_read_byte(RdbReader *r, uint8_t *byte);
 KV_CHECK Status rdb_read_string(RdbReader *r, Buf *out);
 
-/* What the first byte of a value stands for; TYPE_NONE is a string. BAD_VERSION names what kvd does not have. */
+/* What the first byte of a value stands for; TYPE_NONE is a string. BAD_VERSION: its format is unknown. */
 KV_CHECK Status rdb_type_of(uint8_t encoding, CollectionType *type);
-/* The value after that byte. A string is one ITEM_MEMBER. Duplicate members are not detected. */
+/*
+ * The value after that byte. A string is one ITEM_MEMBER. Duplicate members are not detected. BAD_VERSION names what kvd
+ * does not have, perhaps after some items.
+ */
 KV_CHECK Status rdb_read_value(RdbReader *r, uint8_t encoding, ItemVisit visit, void *arg);
 
 /* Check the version and the checksum at the end of a DUMP payload. *body is what comes before them. */

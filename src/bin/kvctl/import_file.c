@@ -1,0 +1,455 @@
+/*
+ * import_file.c - kvctl import: an RDB file, an append-only file, or the folder that holds the parts of one.
+ *
+ * Each file is a snapshot, or commands, or a snapshot and the commands after it. Files are read twice. The first pass
+ * stores nothing, so a source that kvd cannot take leaves it unchanged. A pipe has no first pass.
+ */
+#include <errno.h>
+#include <fcntl.h>
+#include <inttypes.h>
+#include <stdlib.h>
+#include <sys/stat.h>
+#include <unistd.h>
+
+#include "common/moment.h"
+#include "import_replay.h"
+#include "port/clock.h"
+#include "port/fs.h"
+
+#define READ_BYTES ((size_t) 256 << 10)
+#define MAGIC_BYTES 6
+#define MANIFEST_BYTES_MAX ((size_t) 1 << 20)
+#define FRESH_S 10 /* a script is not warned of a snapshot that it has just made */
+#define NS_PER_S UINT64_C(1000000000)
+
+typedef struct Part {
+	int fd;
+	char name[FS_PATH_MAX]; /* in its folder; "": the user has named this file */
+} Part;
+
+typedef struct Files {
+	Import *import;
+	const char *path;
+	Buf parts;       /* Part[], in the order of their writes. All are open, because Redis may remove them */
+	uint64_t size;   /* of all */
+	bool rereadable; /* there is a first pass */
+	bool has_commands;
+	Replay replay;
+	/* Of the part that is being read: */
+	int fd;
+	Buf in;
+	size_t at;      /* what comes before has been taken */
+	uint64_t bytes; /* that were read */
+	bool ended;
+} Files;
+
+static bool
+ends_with(const char *text, const char *end)
+{
+	return strlen(text) >= strlen(end) && strcmp(text + strlen(text) - strlen(end), end) == 0;
+}
+
+/* ---- which files */
+
+static Status
+add_part(Files *f, int fd, const char *name, bool first)
+{
+	Part part = { .fd = fd }, *all;
+	struct stat info;
+	Status st = buf_reserve(&f->parts, sizeof part);
+
+	if (st != ST_OK) {
+		(void) close(fd);
+		return st;
+	}
+	(void) snprintf(part.name, sizeof part.name, "%s", name);
+	all = (Part *) (void *) f->parts.data;
+	if (first)
+		memmove(all + 1, all, f->parts.len);
+	all[first ? 0 : f->parts.len / sizeof part] = part;
+	f->parts.len += sizeof part;
+	if (fstat(fd, &info) == 0 && S_ISREG(info.st_mode))
+		f->size += (uint64_t) info.st_size;
+	else
+		f->rereadable = false;
+	return ST_OK;
+}
+
+/* "file NAME seq 1 type b". The type is b for the base, i for commands, and h for a file that is no longer needed. */
+static Status
+add_listed_part(Files *f, const char *folder, const Words *w)
+{
+	const char *name = NULL, *type = "";
+	char path[CTL_PATH_MAX];
+	int fd;
+
+	for (size_t i = 0; i + 1 < w->n; i += 2) {
+		if (strcmp(w->word[i].data, "file") == 0)
+			name = w->word[i + 1].data;
+		if (strcmp(w->word[i].data, "type") == 0)
+			type = w->word[i + 1].data;
+	}
+	if (w->n == 0 || strcmp(type, "h") == 0)
+		return ST_OK;
+	if (name == NULL || strchr(name, '/') != NULL || (strcmp(type, "b") != 0 && strcmp(type, "i") != 0))
+		return status_fail(ST_CORRUPT, "a line of the manifest is damaged");
+	(void) snprintf(path, sizeof path, "%.3000s/%.1000s", folder, name);
+	fd = open(path, O_RDONLY | O_CLOEXEC);
+	if (fd < 0)
+		return status_fail_errno(ST_USAGE, "cannot open \"%s\", which the manifest lists", name);
+	return add_part(f, fd, name, type[0] == 'b');
+}
+
+static Status
+read_manifest(Files *f, const char *folder, const char *path)
+{
+	char *text, *rest = NULL;
+	size_t len;
+	Status st = ST_OK;
+
+	if (fs_read_file(path, MANIFEST_BYTES_MAX, &text, &len) != ST_OK)
+		return ST_USAGE;
+	for (char *line = strtok_r(text, "\r\n", &rest); st == ST_OK && line != NULL;
+		 line = strtok_r(NULL, "\r\n", &rest)) {
+		Words w = { 0 };
+
+		st = words_split(&w, line, strlen(line));
+		if (st == ST_OK)
+			st = add_listed_part(f, folder, &w);
+		words_free(&w);
+	}
+	free(text);
+	return st != ST_OK || f->parts.len > 0 ? st : status_fail(ST_CORRUPT, "the manifest lists no file");
+}
+
+/* An FsListFn. */
+static Status
+note_manifest(void *found, const char *name)
+{
+	if (!ends_with(name, ".manifest") || strncmp(name, "temp-", strlen("temp-")) == 0)
+		return ST_OK;
+	if (*(char *) found != '\0')
+		return status_fail(ST_USAGE, "this folder has several manifests: name one of them");
+	(void) snprintf(found, FS_PATH_MAX, "%s", name);
+	return ST_OK;
+}
+
+static Status
+open_folder(Files *f)
+{
+	char name[FS_PATH_MAX] = "", path[CTL_PATH_MAX];
+
+	if (fs_list(f->path, note_manifest, name) != ST_OK)
+		return ST_USAGE;
+	if (name[0] == '\0')
+		return status_fail(ST_USAGE,
+						   "this folder has no manifest of append-only files: name Redis' appendonlydir, "
+						   "or a file such as dump.rdb");
+	(void) snprintf(path, sizeof path, "%.3000s/%s", f->path, name);
+	return read_manifest(f, f->path, path);
+}
+
+static Status
+open_parts(Files *f)
+{
+	const char *slash = strrchr(f->path, '/');
+	char folder[CTL_PATH_MAX];
+	struct stat info;
+	int fd;
+
+	f->rereadable = strcmp(f->path, "-") != 0;
+	if (stat(f->path, &info) == 0 && S_ISDIR(info.st_mode) && f->rereadable)
+		return open_folder(f);
+	if (ends_with(f->path, ".manifest")) {
+		(void) snprintf(folder, sizeof folder, "%.*s.", slash != NULL ? (int) (slash + 1 - f->path) : 0,
+						f->path);
+		return read_manifest(f, folder, f->path);
+	}
+	if (ends_with(f->path, ".incr.aof"))
+		return status_fail(ST_USAGE,
+						   "it has only the writes after its base file: name the folder that has both");
+	fd = f->rereadable ? open(f->path, O_RDONLY | O_CLOEXEC) : fcntl(STDIN_FILENO, F_DUPFD_CLOEXEC, 0);
+	if (fd < 0)
+		return status_fail_errno(ST_USAGE, "%scannot open it",
+								 strchr(f->path, ':') != NULL ? "a server is named as redis://HOST:PORT; "
+															  : "");
+	return add_part(f, fd, "", false);
+}
+
+/* ---- bytes */
+
+static Slice
+unread(const Files *f)
+{
+	return f->in.len > f->at ? slice_of(f->in.data + f->at, f->in.len - f->at) : slice_of(NULL, 0);
+}
+
+/* Until so many bytes are unread, or the file ends. */
+static Status
+read_ahead(Files *f, size_t wanted)
+{
+	if (f->at > 0)
+		memmove(f->in.data, f->in.data + f->at, f->in.len - f->at);
+	f->in.len -= f->at;
+	f->at = 0;
+	while (f->in.len < wanted && !f->ended) {
+		ssize_t n;
+
+		if (ctl_interrupted)
+			return status_fail(ST_CLOSED, "interrupted");
+		KV_TRY(buf_reserve(&f->in, READ_BYTES));
+		n = read(f->fd, f->in.data + f->in.len, READ_BYTES);
+		if (n < 0 && errno == EINTR)
+			continue;
+		if (n < 0)
+			return status_fail_errno(ST_USAGE, "cannot read it");
+		f->ended = n == 0;
+		f->in.len += (size_t) n;
+		f->bytes += (size_t) n;
+		f->import->bytes += (size_t) n;
+	}
+	return ST_OK;
+}
+
+/* An RdbSource. */
+static Status
+give_bytes(void *files, Slice *bytes)
+{
+	Files *f = files;
+
+	KV_TRY(read_ahead(f, 1));
+	*bytes = unread(f);
+	f->at += bytes->len;
+	return ST_OK;
+}
+
+static bool
+begins_command(Slice s)
+{
+	return s.len > 0 && (s.data[0] == '*' || s.data[0] == '#');
+}
+
+/* ---- the snapshot */
+
+static Status
+refuse_compressed(Slice start)
+{
+	static const char *const programs[][2] = { { "\x1f\x8b", "zcat" },
+											   { "\x28\xb5\x2f\xfd", "zstdcat" },
+											   { "\xfd\x37zXZ", "xzcat" },
+											   { "BZh", "bzcat" } };
+
+	for (size_t i = 0; i < sizeof programs / sizeof *programs; i++)
+		if (slice_has_prefix(start, slice_str(programs[i][0])))
+			return status_fail(ST_USAGE,
+							   "it is compressed: unpack it first, or write %s FILE | kvctl import -",
+							   programs[i][1]);
+	return ST_OK;
+}
+
+static void
+tell_age(const Import *m, uint64_t made_s)
+{
+	uint64_t now_s = clock_wall_ms() / 1000, age_s = now_s > made_s ? now_s - made_s : 0;
+	char moment[MOMENT_TEXT], age[64];
+	static const struct {
+		uint64_t seconds;
+		const char *name;
+	} units[] = { { 86400, "days" }, { 3600, "hours" }, { 60, "minutes" }, { 1, "seconds" } };
+	size_t i = 0;
+
+	if (made_s == 0 || made_s > UINT32_MAX || (age_s < FRESH_S && !m->progress.shown))
+		return;
+	while (units[i].seconds > 1 && age_s < 2 * units[i].seconds)
+		i++;
+	moment_text(made_s * 1000, moment);
+	(void) snprintf(age, sizeof age, "%" PRIu64 " %s", age_s / units[i].seconds, units[i].name);
+	import_warn(m, "this snapshot was saved at %s, %s ago, and lacks all later writes", moment, age);
+}
+
+static void
+warn_of_base(const Files *f)
+{
+	import_warn(
+		f->import,
+		"%s is only the base of an append-only file, and the later writes are in the files beside it: "
+		"name their folder to import all",
+		f->path);
+}
+
+/* redis-cli --rdb leaves the mark in a pipe. */
+static bool
+is_eof_mark(Slice s)
+{
+	for (size_t i = 0; i < s.len; i++)
+		if (hex_digit((char) s.data[i]) < 0)
+			return false;
+	return s.len == EOF_MARK_BYTES;
+}
+
+static Status
+read_snapshot(Files *f, bool alone)
+{
+	Import *m = f->import;
+	RdbReader r = { .source = give_bytes, .arg = f, .string_max = IMPORT_STRING_MAX };
+	Status st = refuse_compressed(unread(f));
+
+	if (st == ST_OK)
+		st = import_records(m, &r);
+	f->at -= r.bytes.len;
+	rdb_reader_free(&r);
+	KV_TRY(st);
+	KV_TRY(read_ahead(f, EOF_MARK_BYTES + 1));
+	if (is_eof_mark(unread(f)))
+		f->at += EOF_MARK_BYTES;
+	if (r.has_slots)
+		import_warn(m, "this file is of one node of a Redis Cluster and has only its slots: import the file "
+					   "of each master");
+	if (unread(f).len > 0 && !begins_command(unread(f)))
+		return status_fail(
+			ST_CORRUPT, "at byte %" PRIu64 ": the snapshot ends, and what follows is no command", r.offset);
+	if (unread(f).len > 0 && !f->rereadable && !m->owns)
+		return status_fail(
+			ST_USAGE, "commands follow the snapshot, which does not announce them: import it from a file");
+	if (alone && unread(f).len == 0 && r.is_base)
+		warn_of_base(f);
+	if (alone && unread(f).len == 0 && (r.is_base || !r.begins_commands))
+		tell_age(m, r.made_s);
+	return ST_OK;
+}
+
+/* ---- the commands */
+
+/* A damaged length makes all later commands look like one argument. */
+static bool
+hides_commands(Slice cut)
+{
+	for (size_t i = 0; i < cut.len; i++) {
+		Slice rest = slice_of(cut.data + i, cut.len - i);
+		RedisValue v;
+
+		if (!slice_has_prefix(rest, slice_str("\r\n*")))
+			continue;
+		rest = slice_of(rest.data + 2, rest.len - 2);
+		if (redis_take(&rest, &v) == ST_OK && slice_has_prefix(rest, slice_str("$")))
+			return true;
+	}
+	return false;
+}
+
+/* A crash of Redis may cut its last write, which it has not confirmed. Redis drops that, too. */
+static Status
+check_end(Files *f, bool last)
+{
+	Slice cut = unread(f), whole;
+	uint64_t at = f->bytes - cut.len;
+	bool in_multi = false;
+
+	for (replay_skip_notes(&cut); redis_take_whole(&cut, &whole) == ST_OK; replay_skip_notes(&cut))
+		in_multi = true;
+	if (!in_multi && cut.len == 0)
+		return ST_OK;
+	if (!last || hides_commands(cut))
+		return status_fail(
+			ST_CORRUPT,
+			"at byte %" PRIu64
+			": a command is incomplete, and others follow it; redis-check-aof examines the file",
+			at);
+	import_warn(f->import, "%s ends inside %s, so its last %zu bytes are left out, as in Redis after a crash",
+				f->path, in_multi ? "a MULTI" : "a command", unread(f).len);
+	return ST_OK;
+}
+
+static Status
+read_commands(Files *f, bool last)
+{
+	Import *m = f->import;
+
+	f->has_commands = m->defers = m->owns = true;
+	f->replay.database = 0;
+	for (;;) {
+		Slice rest = unread(f);
+		Status st = replay_commands(&f->replay, &rest);
+
+		if (st == ST_PROTOCOL && f->replay.malformed)
+			return status_fail(ST_CORRUPT,
+							   "at byte %" PRIu64 ": a command is damaged; redis-check-aof examines the file",
+							   f->bytes - rest.len);
+		KV_TRY(st);
+		f->at = f->in.len - rest.len;
+		progress_update(&m->progress, m->keys, m->bytes);
+		if (f->ended)
+			return check_end(f, last);
+		KV_TRY(read_ahead(f, 2 * rest.len + 1)); /* a long MULTI is not parsed anew after each read */
+	}
+}
+
+/* ---- the passes */
+
+static Status
+read_part(Files *f, const Part *part, bool first, bool last)
+{
+	bool alone = part->name[0] == '\0';
+
+	if (f->rereadable && lseek(part->fd, 0, SEEK_SET) != 0)
+		return status_fail_errno(ST_USAGE, "cannot read it again");
+	f->fd = part->fd;
+	f->in.len = f->at = f->bytes = 0;
+	f->ended = false;
+	KV_TRY(read_ahead(f, MAGIC_BYTES));
+	if (first && !begins_command(unread(f)) && (alone || unread(f).len > 0))
+		KV_TRY(read_snapshot(f, alone));
+	else if (alone && ends_with(f->path, ".base.aof"))
+		warn_of_base(f);
+	return unread(f).len > 0 ? read_commands(f, last) : ST_OK;
+}
+
+static Status
+pass_over_parts(Files *f, const char *verb)
+{
+	Import *m = f->import;
+	const Part *part = (const Part *) (const void *) f->parts.data;
+	size_t n = f->parts.len / sizeof *part;
+
+	progress_start(&m->progress, m->progress.shown, f->size, verb);
+	m->progress.unit = "key";
+	for (size_t i = 0; i < n; i++) {
+		Status st = read_part(f, &part[i], i == 0, i + 1 == n);
+
+		if (st != ST_OK)
+			return part[i].name[0] != '\0' ? status_prefix(st, "%s", part[i].name) : st;
+	}
+	return import_verdict(m);
+}
+
+static Status
+import_parts(Files *f)
+{
+	Import *m = f->import;
+
+	KV_TRY(open_parts(f));
+	if (f->rereadable) {
+		m->checks = true;
+		KV_TRY(pass_over_parts(f, "checked"));
+		m->checks = false;
+		m->checked = true;
+		m->defers = m->owns = f->has_commands;
+		m->bytes = m->refusals = 0;
+		import_forget_keys(m);
+	}
+	return pass_over_parts(f, "imported");
+}
+
+Status
+import_file(Import *m, const char *path)
+{
+	Files f = { .import = m, .path = path, .replay.import = m };
+	Status st = import_parts(&f);
+
+	for (size_t at = 0; at < f.parts.len; at += sizeof(Part))
+		(void) close(((const Part *) (const void *) (f.parts.data + at))->fd);
+	buf_free(&f.parts);
+	buf_free(&f.in);
+	replay_free(&f.replay);
+	return st == ST_OK ? ST_OK : status_prefix(st, "%s", strcmp(path, "-") == 0 ? "stdin" : path);
+}

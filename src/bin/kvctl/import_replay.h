@@ -1,0 +1,65 @@
+/*
+ * import_replay.h - kvctl import: applies the commands that Redis writes for its replicas and its append-only file.
+ *
+ * import_replay.c    takes commands apart, and sends them in transactions
+ * import_effects.c   which keys a command touches: those that are left out, and those that a file owns
+ * import_translate.c commands of newer servers, as commands of Redis 7.0
+ * import_streams.c   the same for streams; the counters of consumer groups
+ */
+#ifndef KVCTL_IMPORT_REPLAY_H
+#define KVCTL_IMPORT_REPLAY_H
+
+#include "import.h"
+
+/* Begin with { .import = ... }. Free with replay_free(). */
+typedef struct Replay {
+	Import *import;
+	int database;   /* that Redis has selected */
+	int here;       /* where the present command goes */
+	bool joins;     /* it may share a transaction with others */
+	bool malformed; /* the last failure is that bytes are no command */
+	Buf words;      /* Slice[]: of that command */
+	Buf made;       /* Slice[]: of a translation */
+	DeferredCommand deferred;
+	Buf waiting, waiting_bytes, waiting_words; /* the commands of the next transaction */
+	RedisBatch asking;
+	KeyTable names; /* of commands: does kvd have it? */
+	/* The streams for which Redis has sent XCLAIM. Each key follows a byte with its database here. */
+	KeyTable claims;
+} Replay;
+
+/* ---- import_replay.c */
+/* Store the commands that have come whole, and take them off the front. A MULTI is whole with its EXEC. */
+KV_CHECK Status replay_commands(Replay *r, Slice *in);
+/* Take off the lines that an append-only file has between its commands, such as "#TS:1798379627". */
+void replay_skip_notes(Slice *in);
+/* One command that kvd has, for the database Replay.here. Does nothing with Import.checks. */
+KV_CHECK Status replay_write(Replay *r, const Slice *word, size_t n);
+KV_CHECK Status replay_send(Replay *r);
+/* Ask kvd. The answer and its elements live until the next question. */
+KV_CHECK Status replay_ask_aside(Replay *r, const Slice *word, size_t n, RedisValue *v, Slice *elements);
+/* The same for a question about keys. It first stores all that waits, and so splits a MULTI. */
+KV_CHECK Status replay_ask(Replay *r, const Slice *word, size_t n, RedisValue *v, Slice *elements);
+void replay_free(Replay *r);
+
+/* ---- import_effects.c */
+/* Apply a command of Redis to the database Replay.here. It may change the words. */
+KV_CHECK Status replay_apply(Replay *r, Slice *word, size_t n);
+
+/* ---- import_translate.c */
+/*
+ * Write a command, or others that have the same effect. BAD_VERSION and VALUE_TOO_LARGE: kvd cannot hold the result,
+ * and nothing is written.
+ */
+KV_CHECK Status translate_command(Replay *r, Slice *word, size_t n);
+/* Returns PROTOCOL. */
+KV_CHECK Status translate_malformed(Replay *r, Slice name);
+
+/* ---- import_streams.c */
+KV_CHECK Status translate_xadd(Replay *r, Slice *word, size_t n);
+KV_CHECK Status translate_xdelex(Replay *r, Slice *word, size_t n);
+KV_CHECK Status translate_xclaim(Replay *r, Slice *word, size_t n);
+/* Redis 7.0 does not tell its replicas how many entries a group has read. So ask it, after the last command. */
+KV_CHECK Status groups_copy_counters(Replay *r, Source *redis);
+
+#endif

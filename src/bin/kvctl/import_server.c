@@ -1,0 +1,257 @@
+/*
+ * import_server.c - kvctl import: the keys of a running Redis, by PSYNC or by SCAN and DUMP.
+ */
+#include <inttypes.h>
+
+#include "import.h"
+#include "port/clock.h"
+
+#define SCAN_KEYS 100
+/* Valkey sends its own format only to a replica that names such a version. Redis' format lacks some of its values. */
+#define VALKEY_VERSION "9.0.0"
+
+/* ---- PSYNC */
+
+static Status
+read_connection(void *arg, Slice *bytes)
+{
+	Import *m = arg;
+
+	if (source_unread(&m->source).len == 0)
+		KV_TRY(source_await(&m->source));
+	*bytes = source_unread(&m->source);
+	m->source.at += bytes->len;
+	m->bytes += bytes->len;
+	return ST_OK;
+}
+
+/* The line before the RDB: "$" and its size, or "$EOF:" and a mark that follows it, too. */
+static Status
+take_rdb_line(Source *s, uint64_t *size, bool *marked)
+{
+	const uint8_t *end = NULL;
+	Slice line;
+
+	for (;;) {
+		while (s->at < s->in.len && s->in.data[s->at] == '\n') /* Redis is still writing it */
+			s->at++;
+		line = source_unread(s);
+		end = line.len > 0 ? memchr(line.data, '\n', line.len) : NULL;
+		if (end != NULL)
+			break;
+		KV_TRY(source_await(s));
+	}
+	line.len = (size_t) (end - line.data);
+	s->at += line.len + 1;
+	*size = 0;
+	*marked = slice_has_prefix(line, slice_str("$EOF:"));
+	if (*marked || (line.len > 2 && line.data[0] == '$' &&
+					integer_parse_u64(slice_of(line.data + 1, line.len - 2), size)))
+		return ST_OK;
+	return status_fail(ST_PROTOCOL, "Redis sends no snapshot: %.*s", (int) (line.len < 200 ? line.len : 200),
+					   (const char *) line.data);
+}
+
+/* `answer` is "FULLRESYNC ID OFFSET". */
+static Status
+import_snapshot(Import *m, Slice answer)
+{
+	RdbReader r = { .source = read_connection, .arg = m, .string_max = IMPORT_STRING_MAX };
+	const uint8_t *id = answer.data + strlen("FULLRESYNC "), *end = answer.data + answer.len;
+	const uint8_t *space = memchr(id, ' ', (size_t) (end - id));
+	bool marked;
+	Status st;
+
+	if (space == NULL || space - id > REPLICATION_ID_MAX ||
+		!integer_parse_u64(slice_of(space + 1, (size_t) (end - space) - 1), &m->offset))
+		return status_fail(ST_PROTOCOL, "Redis' answer to PSYNC is malformed");
+	memcpy(m->replication_id, id, (size_t) (space - id));
+	KV_TRY(take_rdb_line(&m->source, &m->progress.total, &marked));
+	st = import_records(m, &r);
+	m->source.at -= r.bytes.len; /* the commands may have begun */
+	rdb_reader_free(&r);
+	while (st == ST_OK && marked && source_unread(&m->source).len < EOF_MARK_BYTES)
+		st = source_await(&m->source);
+	if (st == ST_OK && marked)
+		m->source.at += EOF_MARK_BYTES;
+	return st;
+}
+
+/* ---- SCAN and DUMP */
+
+/* keys: the elements of an answer to SCAN, which are no longer in the connection's buffer. */
+static Status
+dump_keys(Import *m, int database, Slice keys, const char *ask_deadline)
+{
+	Source *s = &m->source;
+	RedisValue key, v;
+
+	for (Slice rest = keys; redis_take(&rest, &key) == ST_OK;) {
+		KV_TRY(redis_put_command(&s->out, (Slice[]){ slice_str(ask_deadline), key.text }, 2));
+		KV_TRY(redis_put_command(&s->out, (Slice[]){ slice_str("DUMP"), key.text }, 2));
+	}
+	while (redis_take(&keys, &key) == ST_OK) {
+		RdbRecord record = { .kind = RDB_KEY, .name = key.text, .database = database, .expire_ms = -1 };
+
+		KV_TRY(source_expect(s, &v, NULL));
+		if (v.integer >= 0)
+			record.expire_ms =
+				v.integer + (strcmp(ask_deadline, "PTTL") == 0 ? (int64_t) clock_wall_ms() : 0);
+		KV_TRY(source_expect(s, &v, NULL));
+		if (v.kind == REDIS_STRING) /* else it is gone by now */
+			KV_TRY(import_payload(m, v.text, &record));
+	}
+	return ST_OK;
+}
+
+static Status
+scan_database(Import *m, int database, const char *ask_deadline, Buf *page)
+{
+	uint64_t cursor = 0;
+
+	do {
+		Slice rest;
+		RedisValue v;
+
+		KV_TRY(source_say(&m->source, "SCAN %" PRIu64 " COUNT %d", cursor, SCAN_KEYS));
+		KV_TRY(source_expect(&m->source, &v, &rest));
+		if (redis_take(&rest, &v) != ST_OK || !integer_parse_u64(v.text, &cursor) ||
+			redis_take(&rest, &v) != ST_OK)
+			return status_fail(ST_PROTOCOL, "Redis' answer to SCAN is malformed");
+		KV_TRY(buf_set(page, rest));
+		KV_TRY(dump_keys(m, database, slice_buf(page), ask_deadline));
+	} while (cursor != 0);
+	return ST_OK;
+}
+
+static Status
+dump_libraries(Import *m)
+{
+	RdbReader r = { .string_max = IMPORT_STRING_MAX };
+	RedisValue v;
+	uint8_t opcode;
+	Status st;
+
+	KV_TRY(source_say(&m->source, "FUNCTION DUMP"));
+	KV_TRY(source_answer(&m->source, &v, NULL));
+	if (v.kind == REDIS_ERROR && !slice_has_prefix(v.text, slice_str("ERR unknown command")))
+		ctl_warn(m->ctl, "Redis refuses FUNCTION DUMP, so its libraries of functions are left out");
+	if (v.kind == REDIS_ERROR)
+		return ST_OK;
+	for (st = rdb_open_payload(v.text, &r.bytes); st == ST_OK && r.bytes.len > 0;) {
+		st = rdb_read_byte(&r, &opcode);
+		if (st == ST_OK)
+			st = rdb_read_string(&r, &r.key);
+		if (st == ST_OK)
+			st = import_library(m, slice_buf(&r.key));
+	}
+	rdb_reader_free(&r);
+	return st;
+}
+
+/* Redis before 7.0 tells only what is left of a TTL. The first database that SELECT refuses ends the list. */
+static Status
+import_by_scan(Import *m)
+{
+	const char *ask_deadline;
+	Buf page = { 0 };
+	RedisValue v;
+	Status st = ST_OK;
+
+	KV_TRY(source_say(&m->source, "PEXPIRETIME kvctl"));
+	KV_TRY(source_answer(&m->source, &v, NULL));
+	ask_deadline = v.kind == REDIS_INTEGER ? "PEXPIRETIME" : "PTTL";
+	for (int database = m->only < 0 ? 0 : m->only; st == ST_OK && (m->only < 0 || database == m->only);
+		 database++) {
+		v.kind = REDIS_NULL;
+		if (database > 0 && (st = source_say(&m->source, "SELECT %d", database)) == ST_OK)
+			st = (m->only < 0 ? source_answer : source_expect)(&m->source, &v, NULL);
+		if (st == ST_OK && v.kind == REDIS_ERROR && slice_has_prefix(v.text, slice_str("NOPERM")))
+			import_warn(m, "Redis refuses SELECT %d, so the databases from %d on are left out", database,
+						database);
+		if (st != ST_OK || v.kind == REDIS_ERROR)
+			break;
+		st = scan_database(m, database, ask_deadline, &page);
+	}
+	buf_free(&page);
+	KV_TRY(st);
+	KV_TRY(dump_libraries(m));
+	return m->checks ? ST_OK : batch_send(&m->batch);
+}
+
+/* ---- either way */
+
+/* The lines of an answer to INFO that begin so. */
+static size_t
+count_lines(Slice text, const char *start)
+{
+	size_t n = 0;
+
+	for (size_t i = 0; i < text.len; i++)
+		n += text.data[i] == '\n' &&
+			 slice_has_prefix(slice_of(text.data + i + 1, text.len - i - 1), slice_str(start));
+	return n;
+}
+
+/* The user may take this server, or the URL's database, for all data. */
+static Status
+warn_of_other_data(Import *m, bool names_database)
+{
+	char own[INTEGER_TEXT_MAX + 4];
+	RedisValue v;
+
+	KV_TRY(source_say(&m->source, "INFO"));
+	KV_TRY(source_answer(&m->source, &v, NULL));
+	if (count_lines(v.text, "cluster_enabled:1") > 0)
+		import_warn(
+			m, "this server is one node of a Redis Cluster and has only its own slots: import each master");
+	(void) snprintf(own, sizeof own, "db%d:", m->only);
+	if (names_database && (v.kind == REDIS_ERROR || count_lines(v.text, "db") > count_lines(v.text, own)))
+		import_warn(
+			m,
+			"the URL ends with /%d, so the keys of other databases are left out; remove that to import all",
+			m->only);
+	return ST_OK;
+}
+
+static Status
+copy_server(Import *m, bool names_database)
+{
+	char text[STATUS_DETAIL_MAX];
+	RedisValue v;
+
+	progress_start(&m->progress, m->progress.shown, 0, "imported");
+	m->progress.unit = "key";
+	KV_TRY(source_connect(&m->source));
+	KV_TRY(source_say(&m->source, "PING"));
+	KV_TRY(source_answer(&m->source, &v, NULL));
+	if (v.kind == REDIS_ERROR && slice_has_prefix(v.text, slice_str("NOAUTH")))
+		return status_fail(ST_LOGIN_NEEDED,
+						   "Redis wants a password: put it into the URL, or into REDISCLI_AUTH");
+	KV_TRY(warn_of_other_data(m, names_database));
+	KV_TRY(source_say(&m->source, "REPLCONF version " VALKEY_VERSION));
+	KV_TRY(source_answer(&m->source, &v, NULL));
+	KV_TRY(source_say(&m->source, "REPLCONF capa eof"));
+	KV_TRY(source_answer(&m->source, &v, NULL));
+	KV_TRY(source_say(&m->source, "PSYNC ? -1"));
+	KV_TRY(source_answer(&m->source, &v, NULL));
+	if (v.kind == REDIS_STRING && slice_has_prefix(v.text, slice_str("FULLRESYNC ")))
+		return import_snapshot(m, v.text);
+	(void) snprintf(
+		text, sizeof text, "Redis refuses PSYNC (%.*s), so %s", (int) (v.text.len < 200 ? v.text.len : 200),
+		(const char *) v.text.data,
+		m->follows
+			? "kvd cannot follow it: stop its writers, and import without --follow"
+			: "import uses SCAN and DUMP. That is no snapshot: writes during the import may be missing");
+	if (m->follows)
+		return status_fail(ST_DENIED, "%s", text);
+	ctl_warn(m->ctl, text);
+	return import_by_scan(m);
+}
+
+Status
+import_server(Import *m, bool names_database)
+{
+	KV_TRY(copy_server(m, names_database));
+	return import_verdict(m);
+}

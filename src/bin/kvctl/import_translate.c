@@ -1,0 +1,318 @@
+/*
+ * import_translate.c - kvctl import: commands of newer servers become commands of Redis 7.0 with the same effect.
+ *
+ * Redis forwards only commands that have changed something, so their conditions have held. Where the effect depends on
+ * the data, a translation reads kvd, which has all earlier writes.
+ */
+#include <math.h>
+
+#include "import_replay.h"
+
+#define NAME_SHOWN 40
+
+Status
+translate_malformed(Replay *r, Slice name)
+{
+	r->malformed = true;
+	return status_fail(ST_PROTOCOL, "the arguments of %.*s are malformed",
+					   (int) (name.len < NAME_SHOWN ? name.len : NAME_SHOWN), (const char *) name.data);
+}
+
+/* ---- strings */
+
+/* `option`: all that follow the value. Only a deadline or KEEPTTL stays. */
+static Status
+write_set(Replay *r, Slice key, Slice value, const Slice *option, size_t options)
+{
+	Slice word[5] = { slice_str("SET"), key, value };
+	size_t n = 3;
+
+	for (size_t i = 0; i < options; i++) {
+		bool has_value = !word_is(option[i], "nx") && !word_is(option[i], "xx") &&
+						 !word_is(option[i], "get") && !word_is(option[i], "keepttl");
+		bool condition = word_is(option[i], "ifeq") || word_is(option[i], "ifne") ||
+						 word_is(option[i], "ifdeq") || word_is(option[i], "ifdne");
+
+		if (has_value && i + 1 == options)
+			return translate_malformed(r, word[0]);
+		if (has_value ? !condition : word_is(option[i], "keepttl")) {
+			n = 4 + has_value;
+			memcpy(word + 3, option + i, (n - 3) * sizeof *word);
+		}
+		i += has_value;
+	}
+	return replay_write(r, word, n);
+}
+
+static Status
+translate_set(Replay *r, Slice *word, size_t n)
+{
+	return write_set(r, word[1], word[2], word + 3, n - 3);
+}
+
+/* MSETEX n key value ... [option ...] */
+static Status
+translate_msetex(Replay *r, Slice *word, size_t n)
+{
+	uint64_t pairs;
+	size_t end;
+
+	if (!integer_parse_u64(word[1], &pairs) || pairs > (n - 2) / 2)
+		return translate_malformed(r, word[0]);
+	end = 2 + 2 * (size_t) pairs;
+	for (size_t i = 2; i < end; i += 2)
+		KV_TRY(write_set(r, word[i], word[i + 1], word + end, n - end));
+	return ST_OK;
+}
+
+/* SETBIT and SETRANGE make a string as long as their offset asks. */
+static Status
+check_offset(Replay *r, Slice *word, size_t n)
+{
+	uint64_t offset = 0;
+
+	if (integer_parse_u64(word[2], &offset))
+		KV_TRY(
+			import_check_size(r->import, word_is(word[0], "setbit") ? offset / 8 + 1 : offset + word[3].len));
+	return replay_write(r, word, n);
+}
+
+/* RESTORE key ttl payload. A node of a cluster gets a key that moves to it as RESTORE-ASKING. */
+static Status
+translate_restore(Replay *r, Slice *word, size_t n)
+{
+	KV_TRY(import_check_payload(r->import, word[3]));
+	word[0] = slice_str("RESTORE");
+	return replay_write(r, word, n);
+}
+
+/* For each byte: the bits of the first source, those that any other has, and those that several have. */
+enum { FIRST, OTHERS, SEVERAL, PLANES };
+
+static Status
+add_bits(Buf *planes, Slice source, bool first)
+{
+	static const uint8_t zeros[PLANES];
+
+	while (planes->len < source.len * PLANES)
+		KV_TRY(buf_append(planes, zeros, PLANES));
+	for (size_t i = 0; i < source.len && planes->data != NULL; i++) {
+		uint8_t *p = planes->data + i * PLANES;
+
+		p[SEVERAL] |= (p[FIRST] | p[OTHERS]) & source.data[i];
+		p[first ? FIRST : OTHERS] |= source.data[i];
+	}
+	return ST_OK;
+}
+
+static Status
+compute_bits(Replay *r, const Slice *word, size_t n, Buf *planes)
+{
+	bool diff = word_is(word[1], "diff"), diff1 = word_is(word[1], "diff1"), one = word_is(word[1], "one");
+	size_t len;
+
+	for (size_t i = 3; i < n; i++) {
+		RedisValue v;
+
+		KV_TRY(replay_ask(r, (Slice[]){ slice_str("GET"), word[i] }, 2, &v, NULL));
+		KV_TRY(add_bits(planes, v.kind == REDIS_STRING ? v.text : slice_of(NULL, 0), i == 3));
+	}
+	len = planes->len / PLANES;
+	for (size_t i = 0; i < len; i++) {
+		const uint8_t *p = planes->data + i * PLANES;
+
+		planes->data[i] = (uint8_t) (diff    ? p[FIRST] & ~p[OTHERS]
+									 : diff1 ? ~p[FIRST] & p[OTHERS]
+									 : one   ? (p[FIRST] | p[OTHERS]) & ~p[SEVERAL]
+											 : p[FIRST] & p[OTHERS]);
+	}
+	return replay_write(r,
+						(Slice[]){ slice_str(len > 0 ? "SET" : "DEL"), word[2], slice_of(planes->data, len) },
+						len > 0 ? 3 : 2);
+}
+
+static Status
+translate_bitop(Replay *r, Slice *word, size_t n)
+{
+	Buf planes = { 0 };
+	Status st;
+
+	if (r->import->checks || !(word_is(word[1], "diff") || word_is(word[1], "diff1") ||
+							   word_is(word[1], "andor") || word_is(word[1], "one")))
+		return replay_write(r, word, n);
+	st = compute_bits(r, word, n, &planes);
+	buf_free(&planes);
+	return st;
+}
+
+/* ---- hashes: COMMAND key [option ...] FIELDS n field ... */
+
+static Status
+refuse_field_ttl(Replay *r, Slice *word, size_t n)
+{
+	(void) r, (void) word, (void) n;
+	return status_fail(ST_BAD_VERSION, "a field gets a TTL, which kvd lacks");
+}
+
+static Status
+translate_fields(Replay *r, Slice *word, size_t n)
+{
+	size_t at = 2;
+
+	while (at < n && (word_is(word[at], "keepttl") || word_is(word[at], "fnx") || word_is(word[at], "fxx") ||
+					  word_is(word[at], "nx") || word_is(word[at], "xx")))
+		at++;
+	if (at + 2 > n || !word_is(word[at], "fields"))
+		return refuse_field_ttl(r, word, n);
+	word[at + 1] = word[1];
+	word[at] = slice_str(word_is(word[0], "hsetex") ? "HSET" : "HDEL");
+	return replay_write(r, word + at, n - at);
+}
+
+/* ---- sorted sets: ZUNIONSTORE or ZINTERSTORE target n key ... [WEIGHTS ...] AGGREGATE COUNT */
+
+typedef struct Counted {
+	Slice member;
+	double score;
+	size_t sets;
+} Counted;
+
+static Status
+count_members(Replay *r, Slice key, double weight, KeyTable *members)
+{
+	Slice elements;
+	RedisValue v;
+
+	KV_TRY(replay_ask(r, (Slice[]){ slice_str("ZUNION"), slice_str("1"), key }, 3, &v, &elements));
+	while (redis_take(&elements, &v) == ST_OK) {
+		Counted *c = key_table_entry(members, v.text);
+
+		if (c == NULL)
+			return ST_OUT_OF_MEMORY;
+		c->score = isnan(c->score + weight) ? 0 : c->score + weight;
+		c->sets++;
+	}
+	return ST_OK;
+}
+
+/* A member's score is the sum of the weights of the sets that have it. weights NULL: each is 1. */
+static Status
+store_counts(Replay *r, const Slice *word, size_t sets, const Slice *weights, KeyTable *members)
+{
+	for (size_t i = 0; i < sets; i++) {
+		double weight = 1;
+
+		if (weights != NULL && !item_score_parse(weights[i], &weight))
+			return translate_malformed(r, word[0]);
+		KV_TRY(count_members(r, word[3 + i], weight, members));
+	}
+	KV_TRY(replay_write(r, (Slice[]){ slice_str("DEL"), word[1] }, 2));
+	for (size_t i = 0; i < members->n; i++) {
+		const Counted *c = key_table_at(members, i);
+		char room[ITEM_TEXT_MAX];
+
+		if (c->sets == sets || word_is(word[0], "zunionstore"))
+			KV_TRY(replay_write(
+				r, (Slice[]){ slice_str("ZADD"), word[1], item_score_text(c->score, room), c->member }, 4));
+	}
+	return ST_OK;
+}
+
+static Status
+translate_aggregate(Replay *r, Slice *word, size_t n)
+{
+	KeyTable members = { .entry_size = sizeof(Counted) };
+	const Slice *weights = NULL;
+	bool counts = false;
+	uint64_t sets;
+	Status st;
+
+	if (!integer_parse_u64(word[2], &sets) || sets > n - 3)
+		return translate_malformed(r, word[0]);
+	for (size_t i = 3 + (size_t) sets; i + 1 < n; i++) {
+		if (word_is(word[i], "weights") && sets < n - i)
+			weights = &word[i + 1];
+		if (word_is(word[i], "aggregate"))
+			counts = word_is(word[i + 1], "count");
+	}
+	if (!counts || r->import->checks)
+		return replay_write(r, word, n);
+	st = store_counts(r, word, (size_t) sets, weights, &members);
+	key_table_free(&members);
+	return st;
+}
+
+/* ---- any command */
+
+static const struct {
+	const char *name;
+	size_t least;                                          /* of its words */
+	Status (*translate)(Replay *r, Slice *word, size_t n); /* NULL: it changes nothing that kvd keeps */
+} translations[] = {
+	{ "set", 3, translate_set },
+	{ "msetex", 4, translate_msetex },
+	{ "setbit", 4, check_offset },
+	{ "setrange", 4, check_offset },
+	{ "bitop", 4, translate_bitop },
+	{ "restore", 4, translate_restore },
+	{ "restore-asking", 4, translate_restore },
+	{ "hsetex", 4, translate_fields },
+	{ "hgetdel", 4, translate_fields },
+	{ "hpexpireat", 2, refuse_field_ttl },
+	{ "hpersist", 2, NULL },
+	{ "zunionstore", 4, translate_aggregate },
+	{ "zinterstore", 4, translate_aggregate },
+	{ "xadd", 5, translate_xadd },
+	{ "xtrim", 4, translate_xadd },
+	{ "xdelex", 5, translate_xdelex },
+	{ "xackdel", 6, translate_xdelex },
+	{ "xclaim", 6, translate_xclaim },
+	{ "xcfgset", 2, NULL },
+	{ "xidmprecord", 2, NULL },
+};
+
+typedef struct KnownName {
+	Slice name;
+	bool asked, known;
+} KnownName;
+
+/* COMMAND INFO answers null for a command that kvd lacks. */
+static Status
+check_known(Replay *r, Slice name)
+{
+	KnownName *k;
+	Slice elements;
+	RedisValue v;
+
+	r->names.entry_size = sizeof *k;
+	k = key_table_entry(&r->names, name);
+	if (k == NULL)
+		return ST_OUT_OF_MEMORY;
+	if (!k->asked) {
+		KV_TRY(replay_ask_aside(r, (Slice[]){ slice_str("COMMAND"), slice_str("INFO"), name }, 3, &v,
+								&elements));
+		k->known = redis_take(&elements, &v) == ST_OK && v.kind != REDIS_NULL;
+		k->asked = true;
+	}
+	if (k->known)
+		return ST_OK;
+	return status_fail(ST_BAD_VERSION, "Redis has changed it with %.*s, which kvd lacks",
+					   (int) (name.len < NAME_SHOWN ? name.len : NAME_SHOWN), (const char *) name.data);
+}
+
+Status
+translate_command(Replay *r, Slice *word, size_t n)
+{
+	for (size_t i = 2; i < n; i++)
+		if (i != 3 || !(word_is(word[0], "restore") || word_is(word[0], "restore-asking")))
+			KV_TRY(import_check_size(r->import, word[i].len));
+	for (size_t i = 0; i < sizeof translations / sizeof *translations; i++) {
+		if (!word_is(word[0], translations[i].name))
+			continue;
+		if (n < translations[i].least)
+			return translate_malformed(r, word[0]);
+		return translations[i].translate != NULL ? translations[i].translate(r, word, n) : ST_OK;
+	}
+	KV_TRY(check_known(r, word[0]));
+	return replay_write(r, word, n);
+}

@@ -1,0 +1,192 @@
+#!/usr/bin/perl
+#
+# import_files.t - kvctl import takes all of an append-only file, and says what a source lacks or kvd cannot take.
+#
+# Why so: an import that takes a part of its source for the whole loses data without a sign. The files are made by hand,
+# so that they can have old deadlines, cut ends and the commands of servers that are not installed.
+#
+use strict;
+use warnings;
+use Test::More;
+use FindBin;
+use lib "$FindBin::Bin/..";
+use Kvd::Test;
+use Kvd::Rdb;
+use Kvd::Redis;
+
+$Kvd::Test::KVCTL_OPTIONS = '?timeout=50s';
+my $node = Kvd::Test->new('main')->init(max_value_size => '5MB')->start;
+my $kvd = Kvd::Redis->new($node->port);
+my $dir = test_dir();
+use constant LATER => 4000000000000;
+
+sub commands
+{
+	return join '', map { '*' . @$_ . "\r\n" . join '', map { '$' . length($_) . "\r\n$_\r\n" } @$_ }
+		map { ref $_ ? $_ : [split] } @_;
+}
+
+sub string { return "\0" . rdb_string($_[0]) . rdb_string($_[1]) }
+sub property { return "\xfa" . rdb_string($_[0]) . rdb_string($_[1]) }
+sub deadline { return pack 'CQ<', 0xfc, $_[0] }
+
+# Imports these bytes into an empty server. Options of the test come in a leading hash: name, keep, pipe.
+sub import_bytes
+{
+	my %o = ref $_[0] ? %{ shift() } : ();
+	my ($bytes, @options) = @_;
+	my $path = "$dir/" . ($o{name} // 'appendonly.aof');
+	must($kvd, ['FLUSHALL']) if !$o{keep};
+	spew($path, $bytes);
+	my $r = $node->kvctl($o{pipe} ? ({ stdin => $bytes }, qw(import -)) : ('import', $path), @options);
+	return "$r->{code} $r->{out}$r->{err}";
+}
+
+sub keys_here { return join ' ', sort @{ $kvd->call(qw(KEYS *)) } }
+
+sub answers
+{
+	my ($wanted, $name) = @_;
+	local $Test::Builder::Level = $Test::Builder::Level + 1;
+	my %got = map { my $v = $kvd->call(split); ($_ => ref $v ? "@$v" : $v) } keys %$wanted;
+	return is_deeply(\%got, $wanted, $name);
+}
+
+say_why('Redis lets no key expire while it reads its file, because a later command may renew it.');
+my $stock = rdb_file('REDIS0009', string(stock => 10));
+my @old = (deadline(1000), string(renewed => 1), deadline(1000), string(expired => 1), string(stock => 10));
+my $writes = commands('SELECT 0', 'SET stock 7', 'INCR renewed', 'PEXPIREAT renewed ' . LATER, 'INCR expired',
+	'SET n 1 PXAT 1000', 'INCR n', 'PERSIST n', 'MULTI', 'RPUSH list a', 'EXEC');
+my %after = ('GET stock' => 7, 'GET renewed' => 2, 'PEXPIRETIME renewed' => LATER, 'EXISTS expired' => 0, 'GET n' => 2,
+	'LRANGE list 0 -1' => 'a');
+my $preamble = rdb_file('REDIS0009', property('aof-preamble', 1), @old) . $writes;
+for my $case ([ 'a file', {}, rdb_file('REDIS0009', @old) . $writes ], [ 'a pipe', { pipe => 1 }, $preamble ],
+	[ 'the same again', { keep => 1 }, $preamble ])
+{
+	like(import_bytes(@$case[ 1, 2 ]), qr/\A0 4\n\z/, "$case->[0]: the commands after a snapshot");
+	answers(\%after, '... are applied');
+}
+like(import_bytes({ pipe => 1 }, $stock . $writes), qr/\A2 .*commands follow/, 'a pipe has to announce them');
+
+must($kvd, ['FLUSHALL'], [qw(SET own 1)]);
+like(import_bytes({ keep => 1 }, $stock . commands('SET a 1', 'FLUSHALL', 'SET b 1')), qr/\A0 1\n\z/, 'FLUSHALL in a file');
+is(keys_here(), 'b own', "... spares kvd's other keys");
+my $swap = commands('SET a 1', 'SELECT 1', 'SET b 1', 'SWAPDB 0 1');
+like(import_bytes({ keep => 1 }, $swap), qr/\A2 .*SWAPDB.*other data/, 'SWAPDB would move them');
+is(import_bytes($swap) . keys_here(), "0 2\nb", '... and works in an empty server');
+
+say_why('A crash cuts the last write. Damage looks similar, and must not pass for that.');
+my $first = $stock . "#TS:1700000000\r\n" . commands('SET stock 7');
+my $second = commands('SET stock 3');
+for my $end (substr($second, 0, -3), '*3', commands('MULTI') . $second, commands('MULTI') . "$second*1\r\n\$4\r\nEX") {
+	like(import_bytes($first . $end), qr/\A0 1\n.*warning: .*ends inside a (?:command|MULTI)[^\n]*\n\z/, 'a cut end');
+	is($kvd->call(qw(GET stock)), 7, '... is left out');
+}
+for my $bytes ($stock . 'garbage', "$first\0\0\0\0", $first . $second =~ s/\$5/\$500/r . $second,
+	$first . $second =~ s/\$5/\$4/r . $second, rdb_file('REDIS0010', "\0\1k\x80\xff\xff\xff\xffvalue"))
+{
+	like(import_bytes($bytes) . keys_here(), qr/\A2 kvctl[^\n]*\n\z/, 'damage is bad input, and nothing is stored');
+}
+is(import_bytes({ pipe => 1 }, $stock . 'a1' x 20), "0 1\n", 'the mark that redis-cli --rdb leaves is no damage');
+
+say_why('Redis 7 keeps the parts in a folder.');
+my $base = rdb_file('REDIS0010', property('aof-base', 1), string(stock => 10));
+mkdir "$dir/aof" or die "mkdir: $!\n";
+like($node->kvctl('import', "$dir/aof")->{err}, qr/no manifest.*appendonlydir/, 'a folder without a manifest');
+spew("$dir/aof/a b.2.base.rdb", $base);
+spew("$dir/aof/a.2.incr.aof", commands('DECR stock', 'SELECT 2', 'SET other 1'));
+spew("$dir/aof/a.3.incr.aof", commands('DECR stock'));
+spew("$dir/aof/a.manifest", qq(file a.2.incr.aof seq 2 type i\nfile "a b.2.base.rdb" seq 2 type b\n)
+		. "file gone.1.incr.aof seq 1 type h\nfile a.3.incr.aof seq 3 type i startoffset 9\n");
+for my $path ("$dir/aof", "$dir/aof/a.manifest") {
+	is($node->kvctl('import', $path)->{out} . $kvd->call(qw(GET stock)), "2\n8", 'its parts are applied in order');
+}
+like($node->kvctl('import', "$dir/aof/a.3.incr.aof")->{err}, qr/only the writes after/, 'a later part alone is refused');
+spew("$dir/aof/a.2.incr.aof", '*2');
+like($node->kvctl('import', "$dir/aof")->{err}, qr/a\.2\.incr\.aof: .*incomplete/, 'only the last part may be cut');
+
+for my $case (
+	[ $base, qr/\A0 .*warning: .*only the base/s ],
+	[ rdb_file('REDIS0010', property(ctime => time - 3000), string(a => 1)), qr/\A0 .*saved at .*, 5\d minutes ago/s ],
+	[ rdb_file('REDIS0012', "\xf4\1\1\0", string(a => 1)), qr/\A0 .*one node of a Redis Cluster/s ],
+	[ "\x1f\x8b\x08\0\0\0\0\0", qr/\A2 .*zcat FILE \| kvctl import -/ ],
+	)
+{
+	like(import_bytes({ name => 'dump.rdb' }, $case->[0]), $case->[1], "import says: $case->[1]");
+}
+
+say_why('All keys that kvd cannot take are listed at once. These values are as Redis 8.8 and Valkey 9.1 write them.');
+sub small_hash { return "\x19" . rdb_string($_[0]) . "\0" x 8 . rdb_string("\x0f\0\0\0\3\0\x81f\2\x81v\2$_[1]\1\xff") }
+my $large = 'x' x (5 * 2**20 + 1);
+my $mixed = join '', string(first => 1), small_hash(persisted => "\0"), small_hash(small => "\x7f"),
+	"\x18", rdb_string('hash'), "\0" x 8, "\1\1\1f\1v",
+	"\x16", rdb_string('valkey'), "\1\1f\1v", pack('Q<', LATER),
+	"\x07", rdb_string('module'), "\1\2\1\5\1x\0",
+	"\x1c", rdb_string('array'), "\2\1\0\0\3\1x\1\1", "\0" x 8,
+	"\x01", rdb_string('long'), "\x4b\xb9", "\1e" x 3000, rdb_string($large),
+	string('', 1), string(last => 1);
+$mixed = "VALKEY080$mixed\xff" . "\0" x 8;
+my $later = commands('HSET small g w', 'RENAME hash renamed', 'HSET h f v', 'HPEXPIREAT h ' . LATER . ' FIELDS 1 f',
+	'HSET h g w', 'JSON.SET json $ 1', 'SETBIT bits 100000000 1', 'SET module again');
+sub listed { return join ' ', $_[0] =~ /key "(\w*)"/g }
+my $in_snapshot = 'small hash valkey module array long ';
+for my $case ([ {}, $mixed . $later, "$in_snapshot renamed h json bits", 'first last module persisted' ],
+	[ { pipe => 1 }, $mixed, $in_snapshot, 'first last persisted' ])
+{
+	my ($how, $bytes, $refused, $taken) = @$case;
+	my $said = import_bytes($how, $bytes);
+	like($said, qr/\A2 .*cannot take \d+ keys; --skip-unsupported/s, 'the import fails');
+	is(listed($said), $refused, '... and lists all of them');
+	is(keys_here(), '', '... before it stores a key') if !$how->{pipe};
+	$said = import_bytes($how, $bytes, '--skip-unsupported');
+	is(substr($said, 0, 2) . listed($said), "0 $refused", '--skip-unsupported lists them, too');
+	is(keys_here(), $taken, '... and stores the others');
+}
+answers({ 'HGETALL persisted' => 'f v' }, 'a hash whose TTLs were removed is an ordinary one');
+
+say_why('Commands as Redis 8.8 and Valkey 9.1 forward them. The answers are those of Redis 8.8.');
+my @entries = map {"XADD s 1-$_ a b"} 1 .. 8;
+like(import_bytes(commands(
+	'SET a 1', 'SET a 2 IFEQ 1', 'SET b 3 IFNE 1 PXAT ' . LATER, 'SET b 4 IFDNE 0000000000000000 KEEPTTL',
+	'MSETEX 2 m1 1 m2 2 PXAT ' . LATER, 'MSETEX 1 m1 5 XX KEEPTTL',
+	'HSETEX h FXX KEEPTTL FIELDS 2 f v g w', 'HGETDEL h FIELDS 1 g', 'HPERSIST h FIELDS 1 f',
+	'SET x 1z7', 'SET y 3q', 'SET z a', 'BITOP DIFF diff x y z', 'BITOP DIFF1 diff1 x y z', 'BITOP ONE one x y z',
+	'BITOP ANDOR x x y z',
+	'ZADD z1 7 a 7 b', 'SADD z2 b', 'ZUNIONSTORE zu 2 z1 z2 AGGREGATE COUNT',
+	'ZINTERSTORE z1 2 z1 z2 WEIGHTS 2 0.5 AGGREGATE COUNT',
+	@entries, 'XADD s IDMP p i MAXLEN = 8 LIMIT 100 1-9 a b', 'XTRIM s MINID = 1-3 LIMIT 100 KEEPREF',
+	'XGROUP CREATE s g 1-7', 'XGROUP CREATE s other 1-8', 'XCLAIM s g c 0 1-3 1-4 1-5 1-6 FORCE',
+	'XCLAIM s other c 0 1-3 1-4 1-5 FORCE',
+	'XACKDEL s g IDS 2 1-3 1-9', 'XACKDEL s g ACKED IDS 2 1-4 1-6', 'XDELEX s DELREF IDS 1 1-5',
+	'XDELEX s ACKED IDS 2 1-7 1-8')), qr/\A0 \d+\n\z/, 'they are imported');
+answers({ 'MGET a b m1 m2' => '2 4 5 2', 'PEXPIRETIME b' => LATER, 'PEXPIRETIME m1' => LATER, 'HGETALL h' => 'f v',
+	'MGET diff diff1 one x' => "\0\x0a7 B\1\0 B\x0b7 1p\0", 'ZRANGE zu 0 -1 WITHSCORES' => 'a 1 b 2',
+	'ZRANGE z1 0 -1 WITHSCORES' => 'b 2.5' }, '... with the same effect');
+is(join(' ', map { $_->[0] } @{ $kvd->call(qw(XRANGE s - +)) }), '1-4 1-8 1-9', '... on the entries of a stream');
+is(join(' ', map { $_->[0] } map { @{ $kvd->call('XPENDING', 's', $_, qw(- + 9)) } } qw(g other)), '1-3 1-4',
+	'... and on its groups');
+
+say_why('Small commands may write more than one transaction holds.');
+my @bitmaps = map {"SETBIT bitmap$_ 32000000 1"} 1 .. 5;
+is(import_bytes(commands('INCR n', @bitmaps, 'MULTI', 'INCR n', (map { s/1\z/0/r } @bitmaps), 'EXEC', 'INCR n')), "0 6\n",
+	'they are sent in smaller ones');
+answers({ 'GET n' => 3, 'STRLEN bitmap5' => 4000001, 'BITCOUNT bitmap5' => 0 }, '... and each runs once');
+
+SKIP: {
+	my ($port, $folder) = start_source(qw(--appendonly yes --appendfsync always --aof-timestamp-enabled yes));
+	skip 'redis-server is not installed', 1 if !$port;
+	my $redis = Kvd::Redis->new($port);
+	fill_samples($redis, 500);
+	must($redis, [qw(XACK stream:large workers 2-2)]); # Redis' commands cannot make a deleted entry pending
+	for my $snapshot ('', 'yes', 'no') {
+		must($redis, [ qw(CONFIG SET aof-use-rdb-preamble), $snapshot ], ['BGREWRITEAOF']) if $snapshot;
+		poll_until(sub { $redis->call(qw(INFO persistence)) !~ /aof_rewrite_(?:in_progress|scheduled):1/ }, 60, 'the rewrite');
+		must($redis, [qw(RPUSH list:odd more)], [qw(SELECT 3)], [qw(INCR elsewhere)], [qw(SELECT 0)]);
+		must($kvd, ['FLUSHALL']);
+		my $r = $node->kvctl('import', "$folder/appendonlydir");
+		is("$r->{code} $r->{err}", '0 ', "the folder of a real Redis; its base is a snapshot: $snapshot");
+		same_contents($node->port, $port, '... is imported whole', databases => [ 0, 3 ], times => 0);
+	}
+}
+$node->stop;
+done_testing;
