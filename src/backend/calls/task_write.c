@@ -11,10 +11,12 @@
 #include "common/elog.h"
 #include "common/process_local.h"
 #include "ipc/latency.h"
+#include "ipc/logclock.h"
 #include "port/clock.h"
 #include "storage/history.h"
 
 #define ROUNDS_BEFORE_INSISTING 3
+#define SLOW_RENEWAL_MS 500
 #define SPARE_BYTES ((size_t) 256 << 10) /* a record's buffer of at most this size is used again */
 
 typedef struct Record {
@@ -22,6 +24,8 @@ typedef struct Record {
 	bool inserted;
 	Lsn keeps;         /* versions from here on; 0 before the first try to insert it */
 	uint64_t since_ns; /* when it was sealed */
+	bool renews;
+	uint64_t from_ms, until_ms; /* if it renews leases: log times before and after its insertion */
 	struct Record *next;
 } Record;
 
@@ -30,6 +34,7 @@ static CLIENT_STATE struct {
 	Record *uninserted;  /* the first such record */
 	Record *spare;       /* for the run that gathers, so that sealing cannot fail */
 	uint32_t generation; /* of the gate, for that run */
+	bool renews;         /* that run renews a lease */
 	const Task *insisting;
 	Pending answered; /* a record that is not applied, but whose call has its reply; end 0: none */
 	unsigned settled;
@@ -75,6 +80,8 @@ writes_seal(void)
 	writes.spare = NULL;
 	pending_take(loop.client, writes.generation, &r->pending);
 	r->inserted = false;
+	r->renews = writes.renews;
+	writes.renews = false;
 	r->keeps = 0;
 	r->since_ns = loop.now_ns;
 	r->next = NULL;
@@ -190,6 +197,8 @@ call_change_lease(Call *call, LeaseAction action, uint64_t id, uint64_t ttl_ms)
 	KV_TRY(end_group(task_of(call), urgent));
 	if (urgent)
 		writes.last->pending.urgent = true;
+	if (action == LEASE_RENEW)
+		*(urgent ? &writes.last->renews : &writes.renews) = true;
 	task_of(call)->lease_action = action;
 	call->lease = (LeaseRenewal){ .id = id };
 	return SUSPENDED;
@@ -376,6 +385,79 @@ is_settled(const Record *r, bool give_up, Status *st)
 	return true;
 }
 
+/* ---- renewals that wait for the disk (rule E6) */
+
+static Task *
+renewal_at(const Record *r, size_t i)
+{
+	Task *t = (Task *) (uintptr_t) pending_tag(&r->pending, i);
+
+	return t->lease_action == LEASE_RENEW ? t : NULL;
+}
+
+/* What an earlier renewal that was answered ahead leaves of the lease at `r`, wherever the log may be cut. */
+static uint64_t
+left_by_earlier(const Record *r, uint64_t id, uint64_t ttl_ms)
+{
+	uint64_t left = 0;
+
+	for (const Record *e = writes.first; e != r; e = e->next)
+		for (size_t i = 0; e->renews && i < pending_requests(&e->pending); i++) {
+			const Task *t = renewal_at(e, i);
+			uint64_t gap = r->until_ms - e->from_ms;
+
+			if (t != NULL && t->call.lease.id == id && t->call.lease.ttl_ms > 0 && gap < ttl_ms)
+				left = t->call.lease.ttl_ms < ttl_ms - gap ? t->call.lease.ttl_ms : ttl_ms - gap;
+		}
+	return left;
+}
+
+/*
+ * A client gives its lease up if it has no answer within the TTL. So it is told how long the lease lasts even if the
+ * record is lost: a lease does not age between the last record that survives and the next term.
+ */
+static void
+answer_renewal(const Record *r, Task *t, uint64_t waited_ms)
+{
+	Client *c = loop.client;
+	uint64_t earlier, left;
+	LeaseInfo lease;
+	Status st;
+
+	task_take_identity(t);
+	begin_own_read(c, 0);
+	st = op_lease_own_at(c, t->call.lease.id, r->until_ms, &lease);
+	op_end_read(c);
+	if (st != ST_OK || waited_ms >= lease.ttl_ms) /* the outcome of the record will tell */
+		return;
+	earlier = left_by_earlier(r, lease.id, lease.ttl_ms);
+	left = earlier > lease.left_ms ? earlier : lease.left_ms;
+	left = left < lease.ttl_ms - waited_ms ? left : lease.ttl_ms - waited_ms;
+	if (left < LEASE_TTL_MIN_MS || (earlier == 0 && (waited_ms < SLOW_RENEWAL_MS || waited_ms < left / 3)))
+		return;
+	t->call.lease = (LeaseRenewal){ lease.id, ST_OK, left };
+	t->call.written = r->pending.record.start;
+	st = t->call.method->step(&t->call);
+	task_count_bytes(t);
+	if (st == ST_OK)
+		task_finish(t, (CallResult){ CALL_OK, "", "", false });
+	else
+		task_fail(t, st);
+}
+
+/* The read lease shows that no other term has begun, and that no client knows of a revocation. */
+static void
+answer_slow_renewals(void)
+{
+	for (const Record *r = writes.first; r != writes.uninserted; r = r->next)
+		for (size_t i = 0; r->renews && i < pending_requests(&r->pending); i++) {
+			Task *t = renewal_at(r, i);
+
+			if (t != NULL && !t->finished && replstate_reads_at_once(r->pending.record.generation))
+				answer_renewal(r, t, logclock_now() - r->from_ms);
+		}
+}
+
 void
 writes_settle(bool give_up)
 {
@@ -386,6 +468,8 @@ writes_settle(bool give_up)
 			latency_add(LATENCY_COMMIT, clock_mono_ns() - writes.first->since_ns);
 		settle(writes.first, NULL, st);
 	}
+	if (writes.first != NULL && loop.now_ns >= writes.first->since_ns + SLOW_RENEWAL_MS * MS_NS)
+		answer_slow_renewals();
 }
 
 /* ---- inserting */
@@ -409,7 +493,9 @@ insert(Record *r, Record **newest)
 	if (r->keeps == 0)
 		r->keeps = kvstore_applied();
 	keep_versions(r->keeps);
+	r->from_ms = r->renews ? logclock_now() : 0;
 	st = pending_insert(&r->pending);
+	r->until_ms = r->renews ? logclock_now() : 0;
 	if (st == ST_BUSY && !is_overdue(r))
 		return false;
 	if (pending_tag(&r->pending, pending_requests(&r->pending) - 1) == (uintptr_t) writes.insisting)
@@ -448,7 +534,7 @@ writes_insert(void)
 		;
 	if (newest == NULL)
 		return;
-	if (loop.tasks > 1) {
+	if (loop.tasks > 1 || newest->renews) { /* a renewal must not be held up in a sync */
 		kvstore_leave(&newest->pending.record);
 	} else if (!answer_ahead(newest)) {
 		kvstore_help(&newest->pending.record);

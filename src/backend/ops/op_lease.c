@@ -269,6 +269,23 @@ op_lease_get(Client *c, uint64_t id, LeaseInfo *out)
 	return describe(c, &lease, out);
 }
 
+Status
+op_lease_own_at(Client *c, uint64_t id, uint64_t time_ms, LeaseInfo *out)
+{
+	Snapshot then = c->snapshot;
+	Lease lease;
+	Status st = lease_get(&then, id, &lease);
+
+	if (st != ST_OK)
+		return st == ST_NOT_FOUND ? gone(id) : st;
+	if (strcmp(lease.user, identity()->user) != 0 && !lease_client_is_admin())
+		return op_lease_refusal(&(LeaseRenewal){ .id = id, .status = ST_DENIED });
+	*out = (LeaseInfo){ .id = id, .ttl_ms = lease.ttl_ms };
+	then.now = time_ms;
+	KV_TRY(lease_left(&then, &lease, &out->left_ms));
+	return out->left_ms > 0 ? ST_OK : gone(id);
+}
+
 typedef struct Listing {
 	Client *client;
 	ScanVisit visit_key;

@@ -12,6 +12,7 @@
 #include "ipc/procslot.h"
 #include "port/child.h"
 #include "storage/kvstore.h"
+#include "storage/lease_repeat.h"
 
 #define CLOSE_GATE_MS 1000 /* rule G2: an insertion is a copy in memory */
 
@@ -100,6 +101,8 @@ gate_turn(void)
 {
 	bool alone = membership_alone(&cons.current.members, cons.raft.self);
 
+	if (cons.gate_open && !wal_out_of_space() && lease_repeat_waiting(wal_generation()) != ST_OK)
+		elog(LOG_LEVEL_DEBUG, "cannot repeat the renewals that wait: %s", status_detail());
 	if (alone && !cons.alone_without_end && cons.gate_open && cons.raft.commit >= cons.current.end)
 		gate_change_alone(true);
 }
