@@ -11,7 +11,7 @@ use Kvd::Etcd;
 use Kvd::Http;
 use Kvd::Test;
 
-use constant { TTL_S => 8, SYNC_MS => 12_000 };
+use constant { TTL_S => 8, SYNC_MS => 12_000, RENEW => '/v1/lease/0000000000000001' };
 
 my $delay = $ENV{KVD_TEST_SYNC_DELAY} = test_dir() . '/sync_delay';
 my $node = Kvd::Test->new->init->start;
@@ -34,7 +34,7 @@ poll_until(sub { -s $out }, 60, 'the first renewal') if $keeper;
 
 say_why('One sync is slow. Other writes move log time on meanwhile.');
 spew($delay, SYNC_MS . "\n");
-my $http = Kvd::Http->new($node->port)->send_request(POST => '/v1/lease/0000000000000001', body => '');
+my $http = Kvd::Http->new($node->port)->send_request(POST => RENEW, body => '');
 my ($writer, $answered) = ($node->client, '');
 for (1 .. 60 * 5) {
 	$writer->put('other', 'v', ack => 'none');
@@ -45,7 +45,7 @@ for (1 .. 60 * 5) {
 is($http->head->{code}, 200, 'the renewal by HTTP is answered after the sync');
 poll_until(sub { !exists_key('abandoned') }, 60, 'the end of the lease that nobody renews');
 ok(exists_key('http'), 'its lease lives on, unlike the one that nobody renews');
-is(Kvd::Http->new($node->port)->ask(POST => '/v1/lease/0000000000000001', body => '')->{code}, 200, 'and can be renewed');
+is(Kvd::Http->new($node->port)->ask(POST => RENEW, body => '')->{code}, 200, 'and can be renewed');
 
 SKIP: {
 	skip 'etcdctl is not installed', 3 if !$keeper;
