@@ -134,7 +134,8 @@ subtest 'one start with a clock that is a year ahead' => sub {
 	my $moment = sprintf '@%.3f', $clocks->now;
 	let_pass(SLACK_MS);
 	redis($node, qw(SET k after));
-	is(run_command($clocks->under, kvd_bin('kvctl'), '-p', $node->port, 'backup', $backups->dir)->{code}, 0, 'a backup');
+	my @kvctl = ($clocks->under, kvd_bin('kvctl'), '-p', $node->port);
+	is(run_command(@kvctl, 'backup', $backups->dir)->{code}, 0, 'a backup');
 	my ($restored, @command) = $backups->command('--time', $moment);
 	is(run_command($clocks->under, @command)->{code}, 0, 'is restored to a time');
 	is(redis(start($restored), 'GET', 'k'), 'before', 'and has the data of that time');

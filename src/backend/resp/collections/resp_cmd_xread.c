@@ -210,7 +210,7 @@ serve_reader(RespStream *x, void *reading)
 static Status
 deliver_new(RespStream *x, Reading *q, StreamGroup *g)
 {
-	StreamPending p = { .delivered_ms = (uint64_t) resp_now(x->k), .deliveries = 1 };
+	StreamPending p = { .delivered_ms = (uint64_t) resp_stream_now(x->k), .deliveries = 1 };
 	StreamConsumer consumer;
 	StreamId first_id;
 	StreamEntry e;
@@ -251,7 +251,7 @@ deliver_again(RespStream *x, const StreamGroup *g, StreamPending *p)
 	}
 	KV_TRY(st);
 	KV_TRY(resp_stream_entry(x->k, &e));
-	p->delivered_ms = (uint64_t) resp_now(x->k);
+	p->delivered_ms = (uint64_t) resp_stream_now(x->k);
 	p->deliveries++;
 	return stream_pending_put(&x->s, g, p);
 }

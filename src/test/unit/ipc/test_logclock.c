@@ -164,6 +164,26 @@ a_term_steps_forward_only(void **state)
 }
 
 static void
+a_term_finds_its_offset(void **state)
+{
+	const int64_t day = (int64_t) DAY_MS;
+	const uint64_t now = START_MS, stopped = now - 60000;
+
+	(void) state;
+	assert_int_equal(logline_term_offset(stopped, now, now, 0), 0);
+	assert_int_equal(logline_term_offset(now + 500, now, now, 0), 0); /* that is worked off */
+	/* A clock that was ahead is corrected, and the offset then stays across a stop. */
+	assert_int_equal(logline_term_offset(now + DAY_MS, now, now, 0), day);
+	assert_int_equal(logline_term_offset(stopped + DAY_MS, now, now, day), day);
+	assert_int_equal(logline_term_offset(stopped - DAY_MS, now, now, -day), -day);
+	/* The offset came from a clock that is right again. */
+	assert_int_equal(logline_term_offset(stopped, now, now, day), 0);
+	assert_int_equal(logline_term_offset(stopped, now, now, -day), 0);
+	/* One slow clock of two is no majority. */
+	assert_int_equal(logline_term_offset(stopped, now - DAY_MS, now, 0), 0);
+}
+
+static void
 any_walk_of_the_wall_clock(void **state)
 {
 	World w = new_world();
@@ -268,6 +288,7 @@ main(void)
 		cmocka_unit_test(a_small_error_is_worked_off_and_then_it_stays),
 		cmocka_unit_test(a_late_worker_does_not_let_it_run_away),
 		cmocka_unit_test(a_term_steps_forward_only),
+		cmocka_unit_test(a_term_finds_its_offset),
 		cmocka_unit_test(any_walk_of_the_wall_clock),
 		cmocka_unit_test(all_processes_see_it),
 	};
