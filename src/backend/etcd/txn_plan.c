@@ -7,11 +7,10 @@
 #include "storage/range.h"
 #include "txn.h"
 
-/* A range is deleted key by key if it has at most so many, and the group stays below the second number. */
+/* A range is deleted key by key if it has at most so many. The ranges of one call have the second number together. */
 #define DELETED_SINGLY_MAX 1000
-#define GROUP_SINGLY_MAX 16384
-/* After so many conflicts a range is deleted as a whole, which needs no check. */
-#define CONFLICTS_MAX 2
+#define CALL_SINGLY_MAX 16384
+#define CALL_SINGLY_BYTES (CALL_REQUEST_MAX / 4)
 /* A longer value is no condition; the version is. */
 #define EXPECTED_VALUE_MAX 256
 #define ENTRIES_PER_LOOK 64 /* at the clock */
@@ -30,6 +29,8 @@ typedef struct Plan {
 	uint64_t deadline_ms; /* the earliest in them */
 	size_t verdicts_used; /* of TxnState.verdicts */
 	size_t bytes;
+	uint32_t singly; /* keys of ranges that are deleted one by one, and their bytes */
+	size_t singly_bytes;
 	Arena memory;
 } Plan;
 
@@ -281,9 +282,24 @@ plan_put(Plan *p, const PutRequest *q)
 
 typedef struct Deletion {
 	Plan *plan;
-	uint32_t room; /* for single keys */
+	uint32_t keys;
+	size_t bytes;
 	bool found, whole;
 } Deletion;
+
+/* The rest of the request needs its room in the record, too. */
+static bool
+fits_singly(const Deletion *d)
+{
+	const Plan *p = d->plan;
+	size_t bytes = p->singly_bytes + d->bytes;
+	uint32_t keys = p->singly + d->keys, steps;
+
+	(void) txn_steps(p->txn, &steps);
+	return d->keys <= DELETED_SINGLY_MAX && keys <= CALL_SINGLY_MAX && bytes <= CALL_SINGLY_BYTES &&
+		   keys + steps + count_of(&p->guards) <= KV_BATCH_OPS_MAX &&
+		   bytes + p->call->request.len <= CALL_REQUEST_MAX;
+}
 
 static Status
 delete_entry(Client *c, void *arg, const Entry *e, bool *stop)
@@ -293,10 +309,11 @@ delete_entry(Client *c, void *arg, const Entry *e, bool *stop)
 
 	(void) c;
 	d->found = true;
-	d->whole = *stop = d->room == 0 || d->plan->bytes > CALL_REQUEST_MAX / 4;
+	d->keys++;
+	d->bytes += OP_HEADER_SIZE + e->key.len;
+	d->whole = *stop = !fits_singly(d);
 	if (*stop)
 		return ST_OK;
-	d->room--;
 	note_deadline(&d->plan->deadline_ms, e->expire_ms);
 	KV_TRY(copy_bytes(d->plan, op_key_given(e->key), &del.op.key));
 	return plan_op(d->plan, &d->plan->writes, &del);
@@ -311,20 +328,25 @@ note_found(Client *c, void *arg, const Entry *e, bool *stop)
 	return ST_OK;
 }
 
-/* Range deletions are few, and history yields to them. So a small range is deleted key by key. */
+/*
+ * Range deletions are few, and history yields to them. So a small range is deleted key by key, also after conflicts:
+ * other writers then wait for the call (call_write_end()).
+ */
 static Status
 plan_delete(Plan *p, Keys keys, bool *changes)
 {
-	bool singly = p->call->rounds < CONFLICTS_MAX && count_of(&p->writes) < GROUP_SINGLY_MAX;
-	Deletion d = { .plan = p, .room = singly ? DELETED_SINGLY_MAX : 0 };
+	Deletion d = { .plan = p };
 	size_t writes = p->writes.len, bytes = p->bytes;
 
 	KV_TRY(keys_walk(p->call->client, keys, false, keys_are_one(keys) ? note_found : delete_entry, &d));
 	*changes |= d.found;
 	if (keys_are_one(keys))
 		return plan_op(p, &p->writes, &(Planned){ .op = { .kind = OP_DELETE, .key = keys.key } });
-	if (!d.whole)
+	if (!d.whole) {
+		p->singly += d.keys;
+		p->singly_bytes += d.bytes;
 		return buf_append(&p->ranges, &keys, sizeof keys);
+	}
 	p->writes.len = writes;
 	p->bytes = bytes;
 	return plan_op(p, &p->writes,

@@ -12,6 +12,7 @@
  * many are kept: tests of clients flush some keys many times a minute.
  */
 #define FEW 1000
+#define FEW_BYTES (KV_VALUE_MAX / 2 / RESP_DATABASES)
 
 static Status
 flush_range(RespClient *k, int database)
@@ -47,28 +48,61 @@ flush_with_parts(RespClient *k, int database)
 							twin_bound_in(range_space_end(space), last));
 }
 
+typedef struct Few {
+	Buf keys; /* each after its length */
+	uint32_t n;
+} Few;
+
 /* ScanVisit */
 static Status
-delete_one(Client *c, void *arg, const Entry *e, bool *stop)
+note_key(Client *c, void *arg, const Entry *e, bool *stop)
 {
+	Few *few = arg;
+	uint8_t len[4];
+
 	(void) c;
-	(void) stop;
-	return txn_delete(txn_with_cause(arg, CAUSE_SILENT), e->key);
+	*stop = ++few->n > FEW || few->keys.len > FEW_BYTES;
+	put_u32(len, (uint32_t) e->key.len);
+	KV_TRY(buf_append(&few->keys, len, sizeof len));
+	return buf_append_slice(&few->keys, e->key);
 }
 
-/* REQUIRES a transaction that has written nothing. */
+/* The walk shows the transaction's own writes, so it ends before the first deletion. many: deletes a larger database. */
+static Status
+flush_one(RespClient *k, int database, Status (*many)(RespClient *k, int database))
+{
+	KeyRange range = resp_all_of(database);
+	Few few = { 0 };
+	ScanEnd end;
+	Status st = op_scan(&k->client, &range, false, true, note_key, &few, &end);
+	Reader r = reader_of(few.keys.data, few.keys.len);
+
+	if (st == ST_OK && (end != SCAN_DONE || few.n > FEW))
+		st = many(k, database);
+	else
+		while (st == ST_OK && reader_left(&r) > 0)
+			st = txn_delete(txn_with_cause(k->txn, CAUSE_SILENT), read_bytes(&r, read_u32(&r)));
+	buf_free(&few.keys);
+	return st;
+}
+
 static Status
 flush_few(RespClient *k, int database)
 {
-	KeyRange range = resp_all_of(database);
-	uint64_t n;
-	ScanEnd end;
+	return flush_one(k, database, flush_with_parts);
+}
 
-	KV_TRY(op_count(&k->client, &range, FEW, &n, &end));
-	if (end != SCAN_DONE)
-		return flush_with_parts(k, database);
-	KV_TRY(op_scan(&k->client, &range, false, true, delete_one, k->txn, &end));
-	return end == SCAN_DONE ? ST_OK : flush_with_parts(k, database);
+/*
+ * A range deletion needs no walk and no check, so MULTI and scripts prefer it until history would soon yield. Where keys are
+ * hashed they have no choice, because their walks stay in one slot.
+ */
+static Status
+flush_in_transaction(RespClient *k, int database)
+{
+	if (shard_is_hashed() ||
+		kvstore_admit_ranges(kvstore_ranges_max() / 8 * 5, kvstore_range_bytes_max() / 8 * 5) == ST_OK)
+		return flush_range(k, database);
+	return flush_one(k, database, flush_range);
 }
 
 /* REQUIRES a transaction. one: how one database is emptied. */
@@ -106,7 +140,7 @@ cmd_flush(RespClient *k, const RespRequest *r)
 {
 	if (!flush_options(r))
 		return resp_error(k, "ERR syntax error");
-	return k->txn == NULL ? resp_atomic(k, r, flush_alone) : flush(k, r, flush_range);
+	return k->txn == NULL ? resp_atomic(k, r, flush_alone) : flush(k, r, flush_in_transaction);
 }
 
 const RespCommand resp_database_commands[] = {
