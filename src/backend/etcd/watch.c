@@ -23,6 +23,7 @@ typedef struct WatcherEntry {
 } WatcherEntry;
 
 static CLIENT_STATE uint32_t watchers_open; /* in all streams of the connection */
+static CLIENT_STATE size_t watchers_bytes;  /* of their keys */
 
 static Slice
 id_key(const int64_t *id)
@@ -46,6 +47,7 @@ forget_watcher(WatchState *s, Watcher *w)
 	pass_leave(w);
 	s->notified -= w->progress_notify;
 	watchers_open--;
+	watchers_bytes -= w->keys.key.len + w->keys.end.len;
 	count_etcd_watches(-1);
 	free(w);
 }
@@ -155,6 +157,7 @@ make_watcher(WatchState *s, const WatchCreate *q)
 	if (w->progress_notify && s->notified++ == 0)
 		s->notify_ns = clock_mono_ns() + NOTIFY_NS;
 	watchers_open++;
+	watchers_bytes += w->keys.key.len + w->keys.end.len;
 	count_etcd_watches(1);
 	return w;
 }
@@ -169,6 +172,9 @@ reason_against(const WatchState *s, const WatchCreate *q)
 		return "mvcc: watcher range is empty";
 	if (q->watch_id != 0 && key_table_find(&s->watchers, id_key(&q->watch_id)) != NULL)
 		return "mvcc: duplicate watch ID provided on the WatchStream";
+	if (watchers_bytes + q->key.len + q->range_end.len > WATCHERS_BYTES_MAX)
+		return "kvd: the keys of a connection's watches take at most 16 MiB: watch prefixes, or use more "
+			   "connections";
 	return watchers_open == WATCHERS_MAX ? "kvd: a connection has at most 65536 watches" : NULL;
 }
 
@@ -191,6 +197,7 @@ create(Call *call, WatchState *s, Slice message)
 	w = make_watcher(s, &q);
 	if (w == NULL)
 		return status_fail(ST_OUT_OF_MEMORY, "out of memory opening a watch");
+	w->live = now.applied;
 	w->next = (uint64_t) q.start_revision;
 	if (w->next == 0 || (w->next > now.revision && w->next < now.applied))
 		w->next = now.applied;

@@ -12,7 +12,8 @@
 #include "common/key_table.h"
 #include "etcd_internal.h"
 
-#define WATCHERS_MAX 65536 /* of one connection */
+#define WATCHERS_MAX 65536                     /* of one connection */
+#define WATCHERS_BYTES_MAX ((size_t) 16 << 20) /* of their keys */
 #define NO_WATCH_ID (-1)
 
 typedef struct Pass Pass;
@@ -21,6 +22,7 @@ typedef struct Watcher {
 	int64_t id;
 	Keys keys;
 	uint64_t next; /* it wants the changes from here on, as far as its pass has not sent them */
+	uint64_t live; /* changes from here on came after its creation */
 	bool prev_kv, no_put, no_delete, fragment, progress_notify;
 	bool quiet; /* it has had no events since the last periodic progress */
 	Pass *pass;

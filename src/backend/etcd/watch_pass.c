@@ -1,7 +1,7 @@
 /*
  * watch_pass.c - a pass over the log for some watchers of one stream (watch.h).
  *
- * The events of a page are encoded once, and each watcher gets those that concern it as one message. The events of a
+ * The events of a page are encoded once, and each watcher gets those that concern it. The events of a
  * revision wait until all of them are read, because clients resume after the last revision that they have seen.
  *
  * The keys of one write of another protocol differ in mod_revision, so a watcher may start inside a write. The feed
@@ -285,31 +285,61 @@ begin_message(Call *call, const Watcher *watcher, uint64_t revision, PbWriter *w
 
 /* The fragments of a message follow each other at once: the Go client joins only neighbours. */
 static Status
-send_events(Call *call, const Pass *p, Watcher *watcher)
+send_message(Call *call, const Pass *p, const Watcher *watcher, const PassEvent *first, const PassEvent *last,
+			 uint64_t revision)
 {
-	size_t n, bytes = 0;
-	const PassEvent *events = events_of(p, &n);
+	size_t bytes = 0;
 	PbWriter w;
 
-	while (n > 0 && (events[n - 1].revision >= p->cursor || !concerns(p, &events[n - 1], watcher)))
-		n--;
-	if (n == 0)
-		return ST_OK;
-	watcher->quiet = false;
-	KV_TRY(begin_message(call, watcher, events[n - 1].shown, &w));
-	for (const PassEvent *e = events; e < events + n; e++) {
+	KV_TRY(begin_message(call, watcher, revision, &w));
+	for (const PassEvent *e = first; e <= last; e++) {
 		if (!concerns(p, e, watcher))
 			continue;
 		if (watcher->fragment && bytes > 0 && bytes + e->kv_len + e->prev_len > FRAGMENT_BYTES) {
 			pb_put_number(&w, WATCH_FRAGMENT, true);
 			KV_TRY(reply_end(call, &w));
-			KV_TRY(begin_message(call, watcher, events[n - 1].shown, &w));
+			KV_TRY(begin_message(call, watcher, revision, &w));
 			bytes = 0;
 		}
 		put_event(&w, p, e);
 		bytes += (size_t) e->kv_len + e->prev_len;
 	}
 	return reply_end(call, &w);
+}
+
+/* A header is never beyond what the watcher has got. So only the last message about the past has the current revision. */
+static uint64_t
+last_header(const Pass *p, const Watcher *watcher, const PassEvent *last)
+{
+	HistoryNow now;
+
+	if (last->revision >= watcher->live)
+		return last->shown;
+	now = history_now();
+	return now.applied <= p->cursor && now.revision > last->shown ? now.revision : last->shown;
+}
+
+/* As in etcd, the revisions from before a watcher's creation share messages, and each later one has its own. */
+static Status
+send_events(Call *call, const Pass *p, Watcher *watcher)
+{
+	size_t n;
+	const PassEvent *events = events_of(p, &n), *first = NULL, *last = NULL;
+
+	for (const PassEvent *e = events; e < events + n && e->revision < p->cursor; e++) {
+		if (!concerns(p, e, watcher))
+			continue;
+		if (last != NULL && e->revision != last->revision && e->revision >= watcher->live) {
+			KV_TRY(send_message(call, p, watcher, first, last, last->shown));
+			first = NULL;
+		}
+		first = first != NULL ? first : e;
+		last = e;
+	}
+	if (last == NULL)
+		return ST_OK;
+	watcher->quiet = false;
+	return send_message(call, p, watcher, first, last, last_header(p, watcher, last));
 }
 
 /* The events of a revision that is not whole yet stay. */
