@@ -208,6 +208,7 @@ read_operations(Feed *f, const WalRecord *rec)
 		KV_TRY(op_decode(&r, &op));
 		KV_TRY(changes_of_op(f, &op, p->record + p->op));
 		p->op++;
+		p->put_sent = false;
 		p->offset = rec->body.len - reader_left(&r);
 		if (reader_left(&r) > 0 && !write_goes_on(&r)) {
 			begin_write(p, r);

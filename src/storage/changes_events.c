@@ -139,6 +139,35 @@ deliver_write(Feed *f, const Op *op, Lsn version, Entry *left)
 	return changes_deliver(f, &e, st == ST_OK ? &previous : NULL);
 }
 
+/* The deadline had passed when the put was applied, so the store has only a tombstone. The key expires in its change. */
+static Status
+deliver_expired_put(Feed *f, const Op *op, Lsn version)
+{
+	const Entry put = {
+		.key = op->key, .value = op->value, .version = version, .expire_ms = op->ttl_ms, .kind = ENTRY_PUT
+	};
+	Event e = { .kind = EVENT_PUT,
+				.cause = (uint8_t) cause_of(op->kind, op->flags, op->cause),
+				.entry = put };
+	Status st = ST_NOT_FOUND;
+	Entry previous;
+
+	if (!f->pass.put_sent) {
+		if ((f->flags & FEED_PREVIOUS) != 0)
+			st = changes_previous(f, op->key, version, f->pass.time, &previous);
+		if (st != ST_OK && st != ST_NOT_FOUND)
+			return st;
+		KV_TRY(changes_deliver(f, &e, st == ST_OK ? &previous : NULL));
+		f->pass.put_sent = true;
+	}
+	if ((f->flags & FEED_NO_EXPIRY) != 0)
+		return ST_OK;
+	e = (Event){ .kind = EVENT_EXPIRE,
+				 .entry = { .key = op->key, .version = f->pass.revision, .expire_ms = op->ttl_ms } };
+	previous = put;
+	return changes_deliver(f, &e, &previous);
+}
+
 /* A write below a range's cursor is no event, but its deadline counts. */
 static Status
 events_of_write(Feed *f, const Op *op, Lsn version)
@@ -157,7 +186,9 @@ events_of_write(Feed *f, const Op *op, Lsn version)
 		wanted = cursor_reached(f, op->key);
 	else
 		KV_TRY(changes_wanted(f, op->key, &wanted));
-	if (wanted)
+	if (wanted && op->kind == OP_PUT && left.kind == ENTRY_DELETE && (op->flags & OP_TYPED) == 0)
+		KV_TRY(deliver_expired_put(f, op, version));
+	else if (wanted)
 		KV_TRY(deliver_write(f, op, version, &left));
 	if ((f->flags & FEED_NO_EXPIRY) != 0 || left.expire_ms == 0 || !is_live(f, &left))
 		return ST_OK;

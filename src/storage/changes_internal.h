@@ -178,6 +178,7 @@ typedef struct Pass {
 	size_t offset;
 	Lsn write, revision; /* where the current write begins, and its revision */
 	bool took_effect;    /* it is known that the write did */
+	bool put_sent;       /* of a put whose deadline is over */
 	bool spans_sent;     /* of a range deletion */
 	uint8_t range_cause; /* its cause */
 	Buf next;            /* where a range deletion, or a piece's initial keys, go on */

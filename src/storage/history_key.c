@@ -18,17 +18,18 @@ typedef struct KeyWalk {
 	Lsn deleted; /* the oldest tombstone that was passed since the last put; 0: none */
 } KeyWalk;
 
-/* Log time when the operation of this version was applied. */
+/* Log time when the operation of this version was applied, and its place in its write. */
 static Status
-time_of(const Snapshot *s, Lsn version, uint64_t *time)
+place_of(const Snapshot *s, Lsn version, KeyEvent *event)
 {
 	HistoryPlace place;
 
-	*time = s->log_time;
+	event->time = s->log_time;
 	if (version >= s->at)
 		return ST_OK;
 	KV_TRY(history_locate(s, version + 1, &place));
-	*time = place.time;
+	event->time = place.time;
+	event->distance = place.revision != 0 ? (uint16_t) (version - place.revision) : 0;
 	return ST_OK;
 }
 
@@ -52,7 +53,7 @@ visit_end(const KeyWalk *w, const Entry *put)
 
 	if (w->deleted == 0 && put->expire_ms == 0)
 		return ST_OK;
-	KV_TRY(time_of(w->s, w->deleted != 0 ? w->deleted : w->below, &event.time));
+	KV_TRY(place_of(w->s, w->deleted != 0 ? w->deleted : w->below, &event));
 	if (put->expire_ms != 0 && put->expire_ms <= event.time)
 		KV_TRY(expiry_of(w, put, &event));
 	else if (w->deleted == 0)
@@ -68,7 +69,7 @@ visit_put(const KeyWalk *w, Lsn version, uint64_t expire_ms)
 	HistoryPlace floor;
 
 	if (version >= w->floor) {
-		KV_TRY(time_of(w->s, version, &event.time));
+		KV_TRY(place_of(w->s, version, &event));
 	} else if (expire_ms != 0) {
 		KV_TRY(history_locate(w->s, w->floor, &floor));
 		if (expire_ms <= floor.time)

@@ -209,9 +209,9 @@ history_point_below(LogPoint kept, Lsn at, LogPoint *out)
 	return ST_OK;
 }
 
-/* The first cursor from `cursor` on that is not inside a write of this record. */
+/* The first cursor from `cursor` on that is not inside a write of this record, and that write's revision. */
 static Status
-end_of_write(const WalRecord *rec, Lsn cursor, Lsn *out)
+end_of_write(const WalRecord *rec, Lsn cursor, Lsn *out, Lsn *revision)
 {
 	Reader r = reader_of(rec->body.data, rec->body.len);
 	bool after_stamp = false;
@@ -222,6 +222,8 @@ end_of_write(const WalRecord *rec, Lsn cursor, Lsn *out)
 		KV_TRY(op_decode(&r, &op));
 		if (*out >= cursor && ((op.flags & OP_GROUPED) == 0 || (after_stamp && *out == cursor)))
 			return ST_OK;
+		if ((op.flags & OP_GROUPED) == 0 || after_stamp)
+			*revision = *out;
 		after_stamp = op.kind == OP_STAMP;
 	}
 	*out = rec->end;
@@ -238,10 +240,11 @@ place_between_records(LogPoint p)
 static Status
 place_in_record(const WalRecord *rec, LogPoint start, uint64_t time, Lsn cursor, HistoryPlace *out)
 {
+	Lsn revision = 0;
 	LogPoint mark;
 
 	*out = place_between_records(start);
-	KV_TRY(end_of_write(rec, cursor, &out->cursor));
+	KV_TRY(end_of_write(rec, cursor, &out->cursor, &revision));
 	if (out->cursor == rec->end) {
 		KV_TRY(
 			history_mark_below(rec->end, &mark)); /* only the mark knows how far an OWN has moved log time */
@@ -249,6 +252,7 @@ place_in_record(const WalRecord *rec, LogPoint start, uint64_t time, Lsn cursor,
 	} else if (out->cursor > start.at + 1 || op_header_kind(rec->body.data) != OP_STAMP) {
 		out->time = time; /* else the record's first write, with which its keys expire, is still to come */
 	}
+	out->revision = revision;
 	return ST_OK;
 }
 

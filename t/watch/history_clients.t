@@ -71,6 +71,14 @@ subtest 'kvctl' => sub {
 		qr/\A$deleted\t\d+\tdelete\t\t\n$green\t\d+\tput\t\d+\tgreen\n$red\t\d+\tput\t\tred\n\z/, 'history');
 	like(ctl('history', 'big1', '--sizes')->{out}, qr/\A\d+\t\d+\tdelete\t\t\n\d+\t\d+\tput\t\t200000\n\z/, '--sizes');
 	is(ctl('history', 'a/color', '--limit', 1)->{out} =~ tr/\n//, 1, '--limit');
+	ctl(qw(redis MSET first 1 second 2 third 3));
+	ctl(qw(redis DEL first second));
+	my @revisions = ctl(qw(history second --revisions))->{out} =~ /\t(\d+)$/mg;
+	is(join(' ', map { ctl(qw(watch second --count 1 --from), $_)->{out} =~ /\t(\w+)\tsecond/ } @revisions),
+		'delete put', 'a watch from the revision of an event delivers it, also for a later key of a write');
+	is_deeply([ ctl(qw(--format json history second))->{out} =~ /"revision":"?(\d+)/g ], \@revisions, '... JSON has it');
+	like(ctl(qw(--format table history second))->{out}, qr/\| revision\n.*\n.*\| +$revisions[0]\n/, '... a table');
+	is_deeply([ map { $_->{revision} // () } lines('/v1/history/second') ], \@revisions, '... and HTTP');
 	is(ctl('history', 'never')->{code}, 1, 'a key that never was');
 	is(ctl('history', @$_)->{code}, 2, "history @$_") for [], [qw(a --compact now)], [qw(--compact 0)];
 	$c->put('often', $_ x 100_000) for 1 .. 7;

@@ -108,6 +108,7 @@ put_event(Buf *out, const KeyEvent *event, void *arg)
 
 	KV_TRY(buf_printf(out, "{\"event\":\"%s\",\"version\":\"%" PRIu64 "\"", names[event->kind],
 					  event->entry.version));
+	KV_TRY(buf_printf(out, ",\"revision\":\"%" PRIu64 "\"", event->entry.version - event->distance));
 	if (event->time != 0)
 		KV_TRY(buf_printf(out, ",\"time_ms\":%" PRIu64, logclock_to_wall(event->time)));
 	if (event->kind == KEY_PUT)

@@ -17,6 +17,7 @@ put_event(Buf *out, const KeyEvent *event, void *arg)
 
 	KV_TRY(entry_summary(&event->entry, &summary));
 	item[1] = (uint8_t) summary.type;
+	put_u16(item + 2, event->distance);
 	put_u32(item + 4, event->entry.typed ? summary_count32(&summary) : (uint32_t) event->entry.value.len);
 	put_u64(item + 8, event->entry.version);
 	put_u64(item + 16, logclock_to_wall(event->time));

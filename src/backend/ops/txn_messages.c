@@ -107,6 +107,21 @@ can_report(const Txn *t)
 	return bytes <= REPORTING_BYTES_MAX;
 }
 
+/*
+ * Writes are logged in the order in which their keys were first used. LMOVE reads its source first, but reports it
+ * last. So such a change of a collection is reported by a message, which follows all writes.
+ */
+static void
+keep_order(Txn *t)
+{
+	size_t n;
+	const TxnEvent *e = events_of(t, &n);
+
+	for (size_t i = 1; i < n; i++)
+		if (e[i].cause >= CAUSE_FIRST_TYPED && e[i - 1].cause >= CAUSE_FIRST_TYPED && e[i].at < e[i - 1].at)
+			txn_key_at(t, e[i].at)->merged = true;
+}
+
 uint32_t
 txn_settle_messages(Txn *t)
 {
@@ -114,6 +129,7 @@ txn_settle_messages(Txn *t)
 	const TxnEvent *e = events_of(t, &n);
 	uint32_t published = 0, reports = 0;
 
+	keep_order(t);
 	for (size_t i = 0; i < n; i++) {
 		published += e[i].cause == CAUSE_KIND;
 		reports += e[i].cause != CAUSE_KIND && txn_key_at(t, e[i].at)->merged;

@@ -114,13 +114,14 @@ resp_op_deadline(const RespClient *k, Op *op, int64_t at_ms)
 {
 	int64_t now = resp_now(k);
 
-	if (at_ms <= now) {
+	/* Watchers hear of a put whose deadline is over, so it stays a put. */
+	if (at_ms <= now && (op->kind != OP_PUT || !kvstore_level_allows(LEVEL_CHECKS))) {
 		op->kind = OP_DELETE;
 		op->value = slice_of(NULL, 0);
 		return;
 	}
 	op->flags |= OP_TTL;
-	op->ttl_ms = (uint64_t) at_ms;
+	op->ttl_ms = at_ms > 0 ? (uint64_t) at_ms : 1;
 	if (kvstore_level_allows(LEVEL_CHECKS))
 		op->flags |= OP_AT;
 	else

@@ -7,7 +7,7 @@
 #include "kvctl.h"
 #include "port/clock.h"
 
-enum { LIMIT, SIZES, LOCAL, COMPACT };
+enum { LIMIT, SIZES, LOCAL, COMPACT, REVISIONS };
 
 bool
 at_option(Ctl *ctl, const kv_bytes *option, kv_at *at)
@@ -36,14 +36,15 @@ time_cell(const Ctl *ctl, uint64_t ms, char text[MOMENT_TEXT])
 }
 
 static void
-event_row(Ctl *ctl, kv_bytes key, const kv_history_event *e, bool values)
+event_row(Ctl *ctl, kv_bytes key, const kv_history_page *page, size_t i, bool values)
 {
+	const kv_history_event *e = &page->events[i];
 	static const char *const names[] = {
 		[KV_HISTORY_PUT] = "put", [KV_HISTORY_DELETE] = "delete", [KV_HISTORY_EXPIRE] = "expire"
 	};
 	char time[MOMENT_TEXT], expires[MOMENT_TEXT], summary[SUMMARY_TEXT];
 	bool known = e->kind >= KV_HISTORY_PUT && e->kind <= KV_HISTORY_EXPIRE;
-	Cell cells[5] = { CELL_OF_U64(e->version), time_cell(ctl, e->time_ms, time),
+	Cell cells[6] = { CELL_OF_U64(e->version), time_cell(ctl, e->time_ms, time),
 					  CELL_OF_STR(known ? names[e->kind] : "?") };
 
 	if (e->kind == KV_HISTORY_PUT) {
@@ -52,6 +53,7 @@ event_row(Ctl *ctl, kv_bytes key, const kv_history_event *e, bool values)
 	}
 	if (e->type != KV_TYPE_STRING)
 		cells[4] = summary_cell(ctl, key, e->type, e->count, summary);
+	cells[5] = CELL_OF_U64(kv_history_revision(page, i));
 	summary_row(ctl, cells, e->type, e->count);
 }
 
@@ -63,7 +65,7 @@ show_pages(Ctl *ctl, kv_bytes key, kv_history_options *o, kv_history_page *page,
 
 	while (code == KV_OK) {
 		for (size_t i = 0; i < page->n && ctl->out.rows < limit; i++)
-			event_row(ctl, key, &page->events[i], !o->no_values);
+			event_row(ctl, key, page, i, !o->no_values);
 		o->below = page->next;
 		kv_history_free(page);
 		if (o->below == 0 || ctl->out.rows >= limit || ctl_interrupted || output_lost(&ctl->out))
@@ -73,11 +75,20 @@ show_pages(Ctl *ctl, kv_bytes key, kv_history_options *o, kv_history_page *page,
 	return code;
 }
 
+/* Programs that read TSV or CSV rely on five columns. */
+static bool
+shows_revisions(const Output *o, const Args *a)
+{
+	return a->option[REVISIONS] != NULL || o->format == FORMAT_TABLE || o->format == FORMAT_JSON ||
+		   (o->format == FORMAT_AUTO && o->tty);
+}
+
 static int
 list_history(Ctl *ctl, const Args *a)
 {
 	kv_history_options o = { .no_values = a->option[SIZES] != NULL };
-	const char *const columns[] = { "version", "time", "event", "expires", o.no_values ? "size" : "value" };
+	const char *const columns[] = { "version", "time", "event", "expires", o.no_values ? "size" : "value",
+									"revision" };
 	uint64_t limit = UINT64_MAX;
 	kv_history_page page;
 	int code = EXIT_DONE;
@@ -91,7 +102,7 @@ list_history(Ctl *ctl, const Args *a)
 	code = kv_history(ctl->client, a->positional[0], &o, &page);
 	if (code != KV_OK)
 		return ctl_fail(ctl, code);
-	output_begin(&ctl->out, 5, columns);
+	output_begin(&ctl->out, shows_revisions(&ctl->out, a) ? 6 : 5, columns);
 	code = show_pages(ctl, a->positional[0], &o, &page, limit);
 	output_end(&ctl->out, true);
 	if (code == KV_OK && ctl->out.rows == 0 && limit > 0)

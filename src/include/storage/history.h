@@ -98,6 +98,7 @@ typedef struct HistoryPlace {
 	uint64_t time; /* log time at `cursor`: what had expired by then is gone there */
 	Lsn record;    /* start of the record that `cursor` lies in; equal to `cursor` between two records */
 	uint64_t record_time; /* log time at `record`, before that record's own stamp counts */
+	Lsn revision;         /* of the last write before the given cursor, if that lay inside a record; else 0 */
 } HistoryPlace;
 /*
  * Within history_begin_read(): where a cursor lies. One inside a write moves to the write's end; the revision of a
@@ -115,8 +116,9 @@ KV_CHECK Status history_locate_time(const Snapshot *s, uint64_t time, HistoryPla
 typedef enum KeyEventKind { KEY_PUT = 1, KEY_DELETED = 2, KEY_EXPIRED = 3 } KeyEventKind;
 typedef struct KeyEvent {
 	KeyEventKind kind;
-	uint64_t time; /* log time; 0 for a put that is older than the floor */
-	Entry entry;   /* all kinds have a version, a put has everything, an expiry the deadline */
+	uint64_t time;     /* log time; 0 for a put that is older than the floor */
+	uint16_t distance; /* entry.version minus this is the revision: a watch from there has the event */
+	Entry entry;       /* all kinds have a version, a put has everything, an expiry the deadline */
 } KeyEvent;
 typedef struct KeyPast {
 	Slice key;   /* internal */

@@ -88,6 +88,19 @@ kv_scan_at(kv_client *c, kv_at at, const kv_scan_options *o, kv_iter **out)
 /* ---- the events of a key */
 
 /* The values stay in a copy of the answer. */
+/* They follow the events, whose size programs have compiled in. */
+static uint16_t *
+distances_of(const kv_history_page *page)
+{
+	return (uint16_t *) (void *) (page->events + page->n + 1);
+}
+
+uint64_t
+kv_history_revision(const kv_history_page *page, size_t i)
+{
+	return page->events[i].version - distances_of(page)[i];
+}
+
 static Status
 decode_events(kv_client *c, Slice answer, bool values, kv_history_page *out)
 {
@@ -98,7 +111,7 @@ decode_events(kv_client *c, Slice answer, bool values, kv_history_page *out)
 	out->n = read_u32(&r);
 	if (!reader_ok(&r) || out->n > answer.len / PROTO_HISTORY_EVENT)
 		return call_short_answer(c, PROTO_HISTORY);
-	out->events = calloc(out->n + 1, sizeof *out->events);
+	out->events = calloc(out->n + 1, sizeof *out->events + sizeof(uint16_t));
 	out->memory = malloc(answer.len);
 	if (out->events == NULL || out->memory == NULL)
 		return status_fail(ST_OUT_OF_MEMORY, "out of memory for %zu events", out->n);
@@ -107,7 +120,7 @@ decode_events(kv_client *c, Slice answer, bool values, kv_history_page *out)
 	for (kv_history_event *e = out->events; e < out->events + out->n; e++) {
 		e->kind = read_u8(&r);
 		e->type = read_u8(&r);
-		(void) read_bytes(&r, 2);
+		distances_of(out)[e - out->events] = read_u16(&r);
 		if (e->type == KV_TYPE_STRING)
 			e->size = read_u32(&r);
 		else
