@@ -105,9 +105,11 @@ await_here(RespClient *k, const RespRequest *r)
 static Status
 ask(Waiter *w, RoutePlace place, const char *name, const char *word, RespHandler here)
 {
-	const RespCommand command = {
-		.name = w->inner.command->name, .run = here, .flags = RESP_ALONE, .access = w->inner.command->access
-	};
+	const RespCommand command = { .name = w->inner.command->name,
+								  .run = here,
+								  .flags = RESP_ALONE,
+								  .access = w->inner.command->access,
+								  .group = w->inner.command->group };
 	Router *router = &w->k->router;
 	bool held = router->holds_answers;
 	Status st;
