@@ -171,7 +171,7 @@ take_pairs(Json *j, ItemMemory *m, Slice *pairs)
 	bool begun = false, found;
 	uint64_t n = 0;
 	size_t at;
-	Slice s;
+	Slice s = { 0 };
 
 	buf_clear(&m->value);
 	KV_TRY(buf_reserve(&m->value, CODING_VARINT64_MAX));
