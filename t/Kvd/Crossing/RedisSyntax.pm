@@ -115,7 +115,7 @@ my @VALUES = (
 	[ qr/\Arestore (?:ttl|seconds|frequency)\z/, sub {0} ],
 	[ 'ticket', sub { sprintf '%024x%024x', below(2**30), below(2**30) } ],
 	[ 'kvd|fill type', sub {'list'} ],
-	[ 'kvd|fill count', sub { pick(qw(NEW 4)) } ],
+	[ 'kvd|fill count', sub { pick(qw(NEW ABSENT 4)) } ],
 	[ 'items', sub { pick("\1\1a\1\1b", "\2") } ],
 	[ 'category', sub {'read'} ],
 	[ 'parameter', sub {'timeout'} ],
