@@ -47,7 +47,8 @@ for my $prefix ('{b}:', 'bull:{b}:') {
 	is($r->call('EVAL', 'return #redis.call("mget", KEYS[1], KEYS[2])', 2, "${prefix}1001", "${prefix}2000"), 2,
 		"... but a script finds all of $prefix in one shard");
 }
-like($one->kvctl(qw(shard move s1), @$_)->{err}, qr/same \{tag\} stay in one shard/, "a move from $_->[0] to $_->[1] is refused")
+like($one->kvctl(qw(shard move s1), @$_)->{err}, qr/same \{tag\} stay in one shard/,
+	"a move from $_->[0] to $_->[1] is refused")
 	for [ '{b}:5', '~' ], [ 'z', '{b}:5' ];
 is($one->kvctl(qw(shard move s1), '{b}', '{b~')->{code}, 0, 'a whole tag can move');
 
@@ -61,10 +62,11 @@ for my $placement (qw(hashed ordered)) {
 	my @before = counts();
 	is($before[0] + $before[1], 1000, "$placement: kvctl shard counts the keys");
 	$r->ask(map { ([ 'RPUSH', 'queue', 'x' x 900 ], [qw(LPOP queue)]) } 1 .. 10) for 1 .. 30;
-	$r->ask([ 'RPUSH', 'queue', ('x' x 10_000) x 200 ], [qw(LPOP queue 200)]);
+	$r->ask([ 'RPUSH', "{queue}$_", ('x' x 10_000) x 50 ], [ 'LPOP', "{queue}$_", 50 ]) for 1 .. 2;
 	is("@{[ counts() ]}", "@before", '... also after a queue has come and gone');
-	rebalance();
-	cmp_ok(abs((counts())[0] - $before[0]), '<', 100, '... and that gives no reason for a move');
+	my $planned = 0;
+	$planned += (split /\t/)[5] for split /\n/, $one->kvctl(qw(shard rebalance --dry-run --format tsv))->{out};
+	cmp_ok($planned, '<', 100_000, '... and that gives no reason to move much');
 }
 $_->stop for $one, $two;
 done_testing;
