@@ -8,6 +8,7 @@
 #include "port/clock.h"
 #include "port/proc.h"
 #include "shard/pace.h"
+#include "storage/lease_place.h"
 #include "storage/range.h"
 #include "storage/shard_copy.h"
 #include "storage/twin.h"
@@ -187,6 +188,28 @@ add_lease(Page *p, uint64_t id)
 	return lease_encode_change(p->out, &bring, OP_GROUPED);
 }
 
+/* LeasePlaceVisit. BUSY: the page is full. */
+static Status
+add_noted_lease(void *arg, uint64_t id)
+{
+	Page *p = arg;
+
+	if (p->head.count >= PAGE_OPS || p->out->len - p->ops_at + p->index_bytes > 2 * (size_t) PAGE_BYTES)
+		return ST_BUSY;
+	return add_lease(p, id);
+}
+
+/* Leases that were granted for the range come at the end of a pass. If entries have taken their room, a page follows. */
+static Status
+add_noted_leases(Page *p, const Buf *last)
+{
+	Status st =
+		lease_place_each(&p->snapshot, &p->ask->start, &p->ask->end, p->ask->since, add_noted_lease, p);
+
+	p->head.more = st == ST_BUSY && last->len > 0;
+	return st == ST_BUSY ? ST_OK : st;
+}
+
 /* The entry gets a new version at the target, which is its revision there. It keeps its other attributes. */
 static Status
 add_entry(Page *p, const Entry *e, bool *full)
@@ -340,6 +363,8 @@ fill(Page *p, Buf *last)
 		st = add_all(p, &p->stretch[KEYS], last);
 	if (st == ST_OK && !p->head.more && twin_is_used())
 		st = add_all(p, &p->stretch[PARTS], last);
+	if (st == ST_OK && !p->head.more)
+		st = add_noted_leases(p, last);
 	p->head.in_parts = p->head.more && last->len > 0 && is_twin_space(last->data[0]);
 	buf_free(&from);
 	return st;

@@ -10,6 +10,7 @@ use warnings;
 use Test::More;
 use FindBin;
 use lib "$FindBin::Bin/..";
+use Kvd::Http;
 use Kvd::Leases;
 use Kvd::Shards;
 use Kvd::Test;
@@ -42,6 +43,19 @@ ok(!$here->has('a1') && $there->has('m1'), '... which deletes its own keys only'
 is($there->revoke($long), 'OK', 'so does the target');
 ok(!$there->has('m1') && !$there->has('m2'), '... and the keys that moved are gone');
 ok(poll_until(sub { open_at($source) + open_at($target) == 0 }, 60, 'the leases to end'), 'no lease is left');
+
+sub http { return Kvd::Http->new($_[0]->port)->ask($_[1], "/v1/$_[2]", $_[1] eq 'POST' ? (body => '') : ()) }
+sub grant_for { return (http($source, POST => "lease?ttl=1h&$_[0]")->{body} =~ /"id":"(\w+)"/)[0] }
+
+my %id = map { ($_ => grant_for($_)) } qw(lock=b lock=b2 lock=c key=lock:%7Bb%7Dx);
+http($source, DELETE => "lease/$id{'lock=b2'}?lock=b2");
+shard('move', 's2', 'lock:{b', 'lock:{c');
+Kvd::Shards::wait_moves($source);
+poll_until(sub { http($target, GET => 'lock/b')->{code} == 404 }, 60, 'the lock to arrive');
+is(http($target, POST => "lease/$id{$_}?$_")->{code}, 200, "a lease without keys has moved with $_")
+	for qw(lock=b key=lock:%7Bb%7Dx);
+is(http($target, POST => "lock/b?lease=$id{'lock=b'}")->{code}, 200, '... and takes the lock there');
+is(http($target, GET => "lease/$id{$_}")->{code}, 410, "the lease for $_ has not moved") for qw(lock=b2 lock=c);
 
 # The even cut would lie among these keys.
 my $waiters = join '', map { sprintf "lock:{big}/%04d\t%s\n", $_, 'x' x 400 } 1 .. 1500;

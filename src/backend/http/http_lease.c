@@ -3,6 +3,7 @@
  */
 #include "http_lease.h"
 
+#include "backend/lease_follow.h"
 #include "backend/lease_page.h"
 #include "backend/shards.h"
 #include "common/escape.h"
@@ -16,6 +17,7 @@ typedef struct LeaseRequest {
 	uint64_t id; /* 0: the path has none */
 	uint64_t ttl_ms;
 	Slice key, lock; /* as they were sent: the request is for the shard of this key or lock */
+	Slice named;     /* that key, or the prefix of that lock; empty: there is none */
 	bool own;
 	Buf *body;
 } LeaseRequest;
@@ -73,23 +75,22 @@ parse(const HttpHead *h, LeaseRequest *q)
 	return ST_OK;
 }
 
-/* WRONG_SHARD: the request names a key or a lock of another shard. */
+/* Sets q->named, in `decoded`. WRONG_SHARD: the request names a key or a lock of another shard. */
 static Status
-check_shard(const LeaseRequest *q, Buf *decoded)
+check_shard(LeaseRequest *q, Buf *decoded)
 {
 	LockKey lock;
-	Slice key;
 
 	if (q->key.len == 0 && q->lock.len == 0)
 		return ST_OK;
 	buf_clear(decoded);
 	KV_TRY(http_decode_query(q->key.len > 0 ? q->key : q->lock, decoded));
-	key = slice_buf(decoded);
 	if (q->lock.len > 0) {
-		KV_TRY(lock_key_make(&lock, key, 0, 0));
-		key = lock_key_prefix(&lock);
+		KV_TRY(lock_key_make(&lock, slice_buf(decoded), 0, 0));
+		KV_TRY(buf_set(decoded, lock_key_prefix(&lock)));
 	}
-	return op_judge_keys(&key, 1, 1);
+	q->named = slice_buf(decoded);
+	return op_judge_keys(&q->named, 1, 1);
 }
 
 Status
@@ -131,6 +132,8 @@ grant_or_renew(const LeaseRequest *q)
 		return status_fail(renewal.status, "lease " LEASE_ID_FORMAT " %s", q->id,
 						   renewal.status == ST_DENIED ? "belongs to another user"
 													   : "has ended, or never existed");
+	if (q->named.len > 0)
+		KV_TRY(op_lease_follow(&renewal, q->named, q->terms.write.timeout_ms));
 	KV_TRY(http_json_element(q->body, '{'));
 	KV_TRY(http_json_lease(q->body, "id", renewal.id));
 	KV_TRY(http_json_number(q->body, "ttl_ms", true, renewal.ttl_ms));

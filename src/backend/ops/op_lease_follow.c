@@ -1,0 +1,45 @@
+/*
+ * op_lease_follow.c - notes the place of a lease (backend/lease_follow.h). A backend of the leader.
+ */
+#include "backend/lease_follow.h"
+
+#include "ops_internal.h"
+#include "port/clock.h"
+#include "storage/lease_place.h"
+#include "storage/shard.h"
+
+/* The last page of a move has the notes from before its FREEZE. A later note has to wait for the outcome. */
+static Status
+await_owned(uint32_t generation, Slice key, Slice place, int timeout_ms)
+{
+	uint64_t deadline_ns = clock_mono_ns() + (uint64_t) timeout_ms * 1000000;
+
+	for (;;) {
+		uint64_t number;
+		const Ownership *o = shard_table(&number);
+
+		if (o->range[ownership_find(o, slice_of(NULL, 0), place)].state != RANGE_LEAVING)
+			return op_judge_keys(&key, 1, 1);
+		KV_TRY(shard_wait(generation, number, deadline_ns));
+	}
+}
+
+Status
+op_lease_follow(const LeaseRenewal *lease, Slice key, int timeout_ms)
+{
+	uint32_t generation = wal_generation();
+	Buf memory = { 0 };
+	uint64_t number;
+	Slice internal;
+	Status st;
+
+	if (shard_table(&number) == NULL)
+		return ST_OK;
+	st = op_key_copy(key, &memory, &internal);
+	if (st == ST_OK)
+		st = lease_place_note(generation, op_key_place(internal), lease->id, lease->ttl_ms, timeout_ms);
+	if (st == ST_OK)
+		st = await_owned(generation, key, op_key_place(internal), timeout_ms);
+	buf_free(&memory);
+	return st == ST_NOT_LEADER ? replstate_not_leader() : st;
+}

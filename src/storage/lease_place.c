@@ -1,0 +1,89 @@
+/*
+ * lease_place.c - writes and finds the notes of where leases belong (storage/lease_place.h).
+ */
+#include "storage/lease_place.h"
+
+#include "kvstore_internal.h"
+#include "storage/lease.h"
+
+#define PLACE_TAG 'w'
+#define ID_AT (2 + CUT_MAX + 1)
+/* A note outlasts its lease by at least so much, since a lease does not age during an election. */
+#define SLACK_MS 60000
+#define WALK_MS_MAX 1000
+
+/* No cut is longer than CUT_MAX, so the rest of a place does not matter. Padding and length keep the order. */
+static Slice
+note_key(Slice place, uint64_t id, uint8_t key[LEASE_PLACE_KEY_SIZE])
+{
+	size_t len = place.len < CUT_MAX ? place.len : CUT_MAX;
+
+	memset(key, 0, LEASE_PLACE_KEY_SIZE);
+	key[0] = KEYSPACE_SYSTEM;
+	key[1] = PLACE_TAG;
+	if (len > 0)
+		memcpy(key + 2, place.data, len);
+	key[ID_AT - 1] = (uint8_t) len;
+	put_u64(key + ID_AT, id);
+	return slice_of(key, LEASE_PLACE_KEY_SIZE);
+}
+
+Status
+lease_place_note(uint32_t generation, Slice place, uint64_t id, uint64_t ttl_ms, int timeout_ms)
+{
+	uint8_t key[LEASE_PLACE_KEY_SIZE];
+	Op op = {
+		.kind = OP_PUT, .flags = OP_TTL, .key = note_key(place, id, key), .ttl_ms = 2 * (ttl_ms + SLACK_MS)
+	};
+	uint64_t version;
+	Buf body = { 0 };
+	Snapshot s;
+	Entry e;
+	Status st;
+
+	kvstore_begin_read(&s, 0);
+	st = kvstore_peek(&s, op.key, &e);
+	kvstore_end_read();
+	if (st != ST_NOT_FOUND && (st != ST_OK || e.expire_ms >= s.log_time + ttl_ms + SLACK_MS))
+		return st;
+	st = op_encode(&body, &op);
+	if (st == ST_OK)
+		st = kvstore_write_urgent(generation, &body, 1, timeout_ms, &version);
+	buf_free(&body);
+	return st;
+}
+
+static Status
+visit_note(Snapshot *s, const Entry *note, LeasePlaceVisit visit, void *arg)
+{
+	uint64_t left_ms = 0;
+	Lease lease;
+	Status st;
+
+	if (note->kind != ENTRY_PUT || note->key.len != LEASE_PLACE_KEY_SIZE)
+		return ST_OK;
+	st = lease_get(s, get_u64(note->key.data + ID_AT), &lease);
+	if (st != ST_OK)
+		return st == ST_NOT_FOUND ? ST_OK : st;
+	KV_TRY(lease_left(s, &lease, &left_ms));
+	return left_ms > 0 ? visit(arg, lease.id) : ST_OK;
+}
+
+Status
+lease_place_each(Snapshot *s, const Cut *start, const Cut *end, Lsn since, LeasePlaceVisit visit, void *arg)
+{
+	static const uint8_t after_all[] = { KEYSPACE_SYSTEM, PLACE_TAG + 1 };
+	uint8_t first[LEASE_PLACE_KEY_SIZE], last[LEASE_PLACE_KEY_SIZE];
+	Slice to = end->len > 0 ? note_key(slice_of(end->bytes, end->len), 0, last)
+							: slice_of(after_all, sizeof after_all);
+	Scan *scan;
+	Entry e;
+	Status st;
+
+	KV_TRY(scan_open_changes(s, note_key(slice_of(start->bytes, start->len), 0, first), to, since, &scan));
+	scan_bound(scan, SCAN_KEYS_MAX, WALK_MS_MAX);
+	while ((st = kvstore_scan_next(scan, &e)) == ST_OK && (st = visit_note(s, &e, visit, arg)) == ST_OK)
+		continue;
+	kvstore_scan_close(scan);
+	return st == ST_NOT_FOUND ? ST_OK : st;
+}
