@@ -2,7 +2,8 @@
  * tree_write.c - changes of a tree. Pure.
  *
  * A change edits the cursor's copy of the leaf. Then each page of the path is joined or split as needed, written, and
- * entered in its parent. So an inner page always has the first key and the weight of each child.
+ * entered in its parent. So an inner page always has the first key and the weight of each child. A parent whose item
+ * stays the same is not written, nor are the pages above it.
  */
 #include "common/kv_assert.h"
 #include "tree_page.h"
@@ -93,13 +94,40 @@ write_root(Tree *t, TreePage *top, TreePage *spare)
 	return page_delete(t, t->root.number);
 }
 
+/* Does the parent's item still describe this changed page? */
+static bool
+suits_parent(const TreePage *page, const TreePage *parent)
+{
+	uint8_t number[CODING_VARINT64_MAX];
+	TreeItem was, now;
+
+	if (page->items == 0 || page_is_too_large(page))
+		return false;
+	page_item(parent, parent->offset, &was);
+	now = page_as_item(page, number);
+	return now.weight == was.weight && slice_eq(now.key, was.key);
+}
+
+/* Write the pages of the path, from the changed leaf up. */
+static Status
+write_path(TreeCursor *c, TreePage *spare, bool shrunk)
+{
+	Tree *t = c->tree;
+
+	for (int h = 0; h < t->height; h++) {
+		if (!shrunk && suits_parent(&c->path[h], &c->path[h + 1]))
+			return page_write(t, &c->path[h], h);
+		KV_TRY(write_level(c, h, spare, &shrunk));
+	}
+	return write_root(t, &c->path[t->height], spare);
+}
+
 /* Put n items in place of `old` ones from the cursor on, which are all in its leaf. */
 static Status
 change(TreeCursor *c, uint32_t old, const TreeItem *items, int n)
 {
 	Tree *t = c->tree;
 	TreePage *leaf = &c->path[0], spare = { 0 };
-	bool shrunk = (uint32_t) n < old;
 	size_t offset = leaf->offset;
 	Status st;
 
@@ -113,10 +141,8 @@ change(TreeCursor *c, uint32_t old, const TreeItem *items, int n)
 		t->weight += items[i].weight;
 	c->valid = false;
 	st = page_splice(leaf, old, items, n);
-	for (int h = 0; st == ST_OK && h < t->height; h++)
-		st = write_level(c, h, &spare, &shrunk);
 	if (st == ST_OK)
-		st = write_root(t, &c->path[t->height], &spare);
+		st = write_path(c, &spare, (uint32_t) n < old);
 	buf_free(&spare.bytes);
 	return st;
 }

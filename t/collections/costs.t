@@ -76,6 +76,8 @@ subtest 'walks over pending entries' => sub {
 		my @command = @$_;
 		cmp_ok(rise(sub { $r->call(@command) }, 'collection.parts_read'), '<', 500, "$command[0] reads each page once");
 	}
+	is(rise(sub { $r->call(qw(XCLAIM p g c 0 1000 JUSTID)) }, 'collection.parts_written'), 2,
+		'a claim by the owner writes the leaves of the entry and the consumer, and no page above them');
 	$r->ask([qw(XDEL p 7)], [qw(XTRIM p MINID 3)]);
 	is("@{ $r->call(qw(XAUTOCLAIM p g c 9999999 0))->[2] }", '1-0 2-0 7-0', 'removed entries are still found');
 };
