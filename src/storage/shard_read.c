@@ -199,7 +199,7 @@ add_noted_lease(void *arg, uint64_t id)
 	return add_lease(p, id);
 }
 
-/* Leases that were granted for the range come at the end of a pass. If entries have taken their room, a page follows. */
+/* Leases that are noted for the range come at the end of a pass. If entries have taken their room, a page follows. */
 static Status
 add_noted_leases(Page *p, const Buf *last)
 {

@@ -25,7 +25,10 @@ $node->kvctl(qw(config set disk_reserve 1000TB));
 poll_until(sub { $node->client->stats->{'space.full'} }, 60, 'the disk to be full');
 
 like(said($_), qr/\AOOM /, "$_ is refused") for 'RPUSH list x', 'LSET list 0 x', 'HSET hash e1 x', 'SADD set x',
-	'ZADD zset 0 x', 'XADD stream * f v', 'RPUSH new x', 'XGROUP CREATE stream other 0', 'RPOPLPUSH list list', 'COPY list new';
+	'ZADD zset 0 x', 'XADD stream * f v', 'RPUSH new x', 'XGROUP CREATE stream other 0', 'RPOPLPUSH list list',
+	'COPY list new';
+my $refusal = $node->kvctl(qw(put string x))->{err};
+is(scalar(() = $refusal =~ /\bfree (?:some |disk )?space\b/gi), 1, 'kvctl advises once to free space') or diag $refusal;
 like(said('MULTI', @$_, 'EXEC'), qr/\AOOM /, "so is @$_") for [ 'RPUSH list x', 'LPOP list 2' ],
 	[ 'LPOP list', 'SET list x' ], [ 'LPOP list', 'SET string x' ], [ 'LPOP list', 'PUBLISH channel x' ];
 is(contents($r, $_), expected($_, 600), "the $_ is unchanged") for @TYPES;

@@ -3,7 +3,6 @@
  */
 #include "http_lease.h"
 
-#include "backend/lease_follow.h"
 #include "backend/lease_page.h"
 #include "backend/shards.h"
 #include "common/escape.h"

@@ -1,7 +1,7 @@
 /*
- * op_lease_follow.c - notes the place of a lease (backend/lease_follow.h). A backend of the leader.
+ * op_lease_follow.c - notes the place of a lease (backend/lease.h). A backend of the leader.
  */
-#include "backend/lease_follow.h"
+#include "backend/lease.h"
 
 #include "ops_internal.h"
 #include "port/clock.h"

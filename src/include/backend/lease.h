@@ -58,6 +58,12 @@ typedef struct LeaseRenewal {
  * *gones: op_lease_gones() after the renewal. BAD_REQUEST: an id is 0.
  */
 KV_CHECK Status op_lease_renew(LeaseRenewal *leases, uint32_t n, int timeout_ms, uint64_t *gones);
+/*
+ * Has a lease move with a key or a lock, even while no key is on it. Call it after a grant or a renewal, with the
+ * client's key or the prefix of the lock. It fails as they do. WRONG_SHARD: the key has just left, perhaps without the
+ * lease. So the request has to be repeated there.
+ */
+KV_CHECK Status op_lease_follow(const LeaseRenewal *lease, Slice key, int timeout_ms);
 
 /* A random id: not 0, and below 2^63. */
 KV_CHECK Status op_lease_draw_id(uint64_t *id);

@@ -11,7 +11,7 @@
 
 #define LEASE_PLACE_KEY_SIZE (2 + CUT_MAX + 1 + 8)
 
-/* The leader, outside a read. Writes the note, unless one is there that outlasts the lease. It fails as a write does. */
+/* The leader, outside a read. Writes the note, unless an older one outlasts the lease. It fails as a write does. */
 KV_CHECK Status lease_place_note(uint32_t generation, Slice place, uint64_t id, uint64_t ttl_ms,
 								 int timeout_ms);
 

@@ -150,8 +150,8 @@ next_cut(const Cut *start, const Cut *end, uint64_t wanted, Cut *out, bool *foun
 }
 
 /*
- * Keys that are equal up to the end of their {tag} stay together, and so do those of a lock (rule M14). A cut among them
- * moves after them. False: no cut is left before `end`.
+ * Keys that are equal up to the end of their {tag} stay together, and so do those of a lock (rule M14). A cut among
+ * them moves after them. False: no cut is left before `end`.
  */
 static bool
 pass_tag(Cut *cut, const Cut *end)

@@ -1,7 +1,7 @@
 /*
  * resp_cmd_xread.c - XREAD and XREADGROUP: the entries of several streams after an id, or those new to a group.
  *
- * A change wakes all waiters of XREAD, since each gets every entry. Each group has a line, and only its first waiter wakes.
+ * A change wakes all waiters of XREAD, since each gets every entry. Of a group, it wakes the first in its line.
  */
 #include "resp_block.h"
 #include "resp_stream.h"
