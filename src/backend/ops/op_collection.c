@@ -5,14 +5,13 @@
 
 #include <stdlib.h>
 
+#include "backend/work.h"
 #include "common/process_local.h"
 #include "ops_internal.h"
 #include "storage/history.h"
 #include "storage/level.h"
 #include "txn_parts.h"
 
-/* Outside a transaction, the read lets go of its memtables and files after so many parts. */
-#define RENEW_READS 256
 /* op_parts_bytes() reads so many elements. */
 #define SAMPLES 16
 
@@ -30,7 +29,6 @@ typedef struct Open {
 	bool unsaved;  /* parts that the head names have changed */
 	bool replaces; /* it is not what the key has */
 	bool drains;   /* op_collection_drains() */
-	uint32_t reads;
 } Open;
 
 typedef struct Indexed {
@@ -82,13 +80,14 @@ get_part(Parts *p, PartKind kind, Slice name, Slice *value)
 
 	KV_TRY(name_part(o, kind, name, room, &both));
 	count_part(false);
+	KV_TRY(work_hold(WORK_PARTS_READ, p->taken));
+	KV_TRY(work_go_on(o->client, WORK_LOOK_UP));
 	if (o->client->txn != NULL)
 		return txn_part_get(o->client->txn, slice_buf(&o->prefix), is_new(o), both, value);
-	if (++o->reads % RENEW_READS == 0)
-		op_renew_read(o->client);
 	KV_TRY(twin_part_key(slice_buf(&o->prefix), kind, name, &o->scratch));
 	KV_TRY(kvstore_get(&o->client->snapshot, slice_buf(&o->scratch), &e));
 	*value = e.value;
+	work_add(e.value.len);
 	return ST_OK;
 }
 

@@ -501,7 +501,7 @@ hold_writers(Txn *t, Run *r, RangeCheck *read)
 	return range_check_applied(read, t->view.needs.generation);
 }
 
-/* Rule K7: staging costs as much as the whole collection, so it begins only when no conflict can spoil it. */
+/* Rule K9: staging costs as much as the whole collection, so it begins only when no conflict can spoil it. */
 static Status
 write_parts(Txn *t, Run *r, uint32_t n, bool *again)
 {

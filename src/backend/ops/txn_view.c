@@ -180,10 +180,10 @@ read_ahead(Txn *t, Slice key, bool with_value, Entry *e)
 Status
 txn_read_unchecked(Txn *t, Slice key, Entry *e)
 {
-	Status st;
+	Status st = read_ahead(t, key, true, e);
 
-	KV_TRY(work_go_on(t->client, WORK_LOOK_UP));
-	st = read_ahead(t, key, true, e);
+	if (st == ST_OK)
+		work_add(e->value.len);
 	return st == ST_OK || st == ST_NOT_FOUND ? st : txn_break(t, st);
 }
 

@@ -55,9 +55,9 @@ typedef struct Walk {
 	Buf start, end, from; /* of the range */
 	int64_t limit;        /* so many keys are wanted */
 	int64_t found, looks;
-	int64_t steps; /* that are left for the pattern */
-	Buf last;      /* the beginning of the key before, as far as a cursor can hold it; with a limit */
-	Buf next;      /* where the next page begins; empty: there is none */
+	RespMatchBudget budget;
+	Buf last; /* the beginning of the key before, as far as a cursor can hold it; with a limit */
+	Buf next; /* where the next page begins; empty: there is none */
 } Walk;
 
 static void
@@ -78,7 +78,7 @@ walk_begin(Walk *w)
 
 	KV_TRY(resp_match_prefix(w->pattern, &w->start, &whole));
 	w->all = w->pattern.len == w->start.len + 1 && !whole && w->pattern.data[w->start.len] == '*';
-	w->steps = RESP_MATCH_STEPS;
+	w->budget.steps = RESP_MATCH_STEPS;
 	w->range = (KeyRange){ .space = resp_space(w->k->database), .own = shard_is_hashed() };
 	if (whole) { /* this key only */
 		KV_TRY(buf_append_slice(&w->end, slice_buf(&w->start)));
@@ -138,7 +138,7 @@ visit(Client *c, void *arg, const Entry *e, bool *stop)
 	if (w->limit > 0)
 		KV_TRY(buf_set(&w->last, cut(place)));
 	if (!w->all)
-		KV_TRY(resp_match_next(w->pattern, key, &w->steps, &matches));
+		KV_TRY(resp_match_next(w->pattern, key, &w->budget, &matches));
 	if (!matches || (w->typed && w->type != (e->typed ? head_type(e->value) : TYPE_NONE)))
 		return ST_OK;
 	w->found++;

@@ -7,6 +7,7 @@
 #include "resp_match.h"
 
 #define STEPS_PER_BYTE 32 /* ordinary patterns need 2 to 6 */
+#define ROUND_STEPS (INT64_C(1) << 20)
 
 /*
  * Is c in the class? *at: behind its [, then behind its end. A class that is not closed ends with the pattern; "a-]" is
@@ -59,20 +60,25 @@ resp_match(Slice pattern, Slice text)
 	return resp_match_within(pattern, text, &steps);
 }
 
-bool
-resp_match_within(Slice pattern, Slice text, int64_t *steps)
-{
-	const uint8_t *p = pattern.data, *end = p + pattern.len;
-	const uint8_t *after_star = NULL; /* the pattern behind the last *, tried from text.data[from] on */
-	size_t at = 0, from = 0;
+/* How far a match has come. */
+typedef struct Progress {
+	const uint8_t *p;
+	const uint8_t *after_star; /* the pattern behind the last *, tried from text.data[from] on */
+	size_t at, from;
+} Progress;
 
-	while (at < text.len) {
+/* False: *steps has fallen below 0 first, and it can go on from *so_far. */
+static bool
+finish_match(Slice pattern, Slice text, Progress *so_far, int64_t *steps, bool *matches)
+{
+	const uint8_t *p = so_far->p, *after_star = so_far->after_star, *end = pattern.data + pattern.len;
+	size_t at = so_far->at, from = so_far->from;
+
+	while (at < text.len && *steps >= 0) {
 		const uint8_t *element = p;
 		bool star = p < end && *p == '*', taken = p < end && !star && takes(&p, end, text.data[at]);
 
 		*steps -= 1 + (p - element);
-		if (*steps < 0)
-			return false;
 		if (star) {
 			after_star = ++p;
 			from = at;
@@ -82,12 +88,26 @@ resp_match_within(Slice pattern, Slice text, int64_t *steps)
 			p = after_star;
 			at = ++from;
 		} else {
-			return after_star != NULL; /* a * at the end takes the rest */
+			*matches = after_star != NULL; /* a * at the end takes the rest */
+			return true;
 		}
+	}
+	if (at < text.len) {
+		*so_far = (Progress){ p, after_star, at, from };
+		return false;
 	}
 	for (; p < end && *p == '*'; p++)
 		--*steps;
-	return p == end;
+	*matches = p == end;
+	return true;
+}
+
+bool
+resp_match_within(Slice pattern, Slice text, int64_t *steps)
+{
+	bool matches = false;
+
+	return finish_match(pattern, text, &(Progress){ .p = pattern.data }, steps, &matches) && matches;
 }
 
 Status
@@ -105,11 +125,21 @@ resp_match_prefix(Slice pattern, Buf *prefix, bool *whole)
 }
 
 Status
-resp_match_next(Slice pattern, Slice text, int64_t *steps, bool *matches)
+resp_match_next(Slice pattern, Slice text, RespMatchBudget *budget, bool *matches)
 {
-	*steps += STEPS_PER_BYTE * (int64_t) text.len;
-	*matches = resp_match_within(pattern, text, steps);
-	if (*steps >= 0)
+	Progress so_far = { .p = pattern.data };
+	bool finished = false;
+
+	budget->steps += STEPS_PER_BYTE * (int64_t) text.len;
+	while (!finished && budget->steps >= 0) {
+		int64_t given = budget->steps < ROUND_STEPS ? budget->steps : ROUND_STEPS, left = given;
+
+		finished = finish_match(pattern, text, &so_far, &left, matches);
+		budget->steps -= given - left;
+		if (budget->spent != NULL)
+			KV_TRY(budget->spent(budget->arg, (size_t) (given - left)));
+	}
+	if (budget->steps >= 0)
 		return ST_OK;
 	return status_fail(ST_BAD_REQUEST,
 					   "the pattern takes more than %d steps for each byte of the keys: use a simpler one",

@@ -14,10 +14,16 @@ bool resp_match(Slice pattern, Slice text);
 bool resp_match_within(Slice pattern, Slice text, int64_t *steps);
 /*
  * A pattern can cost its length times that of a text. So a command that matches many texts begins with RESP_MATCH_STEPS
- * in *steps, and gets some more for each byte. BAD_REQUEST: it has used them up.
+ * steps, and gets some more for each byte. BAD_REQUEST: it has used them up.
  */
 #define RESP_MATCH_STEPS (INT64_C(1) << 28)
-KV_CHECK Status resp_match_next(Slice pattern, Slice text, int64_t *steps, bool *matches);
+typedef struct RespMatchBudget {
+	int64_t steps;
+	/* If not NULL, it is told of the steps, also in the middle of a long match. A failure ends the match. */
+	Status (*spent)(void *arg, size_t steps);
+	void *arg;
+} RespMatchBudget;
+KV_CHECK Status resp_match_next(Slice pattern, Slice text, RespMatchBudget *budget, bool *matches);
 /*
  * Replace *prefix by the bytes with which everything that matches begins. *whole: only these bytes match, and nothing
  * longer. OUT_OF_MEMORY.

@@ -3,6 +3,7 @@
  */
 #include "resp_elements.h"
 
+#include "backend/work.h"
 #include "common/integer.h"
 #include "common/key_table.h"
 #include "resp_answer.h"
@@ -124,9 +125,16 @@ typedef struct Page {
 	RespClient *k;
 	const RespElements *of;
 	Slice pattern;
-	int64_t steps; /* that are left for the pattern */
+	RespMatchBudget budget;
 	size_t strings;
 } Page;
+
+/* RespMatchBudget.spent(). The read may be renewed, because the element is a copy. */
+static Status
+count_steps(void *client, size_t steps)
+{
+	return work_go_on(client, steps);
+}
 
 static Status
 put_if_it_matches(void *arg, const Element *e)
@@ -134,7 +142,7 @@ put_if_it_matches(void *arg, const Element *e)
 	Page *page = arg;
 	bool matches;
 
-	KV_TRY(resp_match_next(page->pattern, e->member, &page->steps, &matches));
+	KV_TRY(resp_match_next(page->pattern, e->member, &page->budget, &matches));
 	if (!matches)
 		return ST_OK;
 	KV_TRY(resp_element(page->k, e->member));
@@ -167,7 +175,7 @@ fill_page(Page *page, Collection *c, uint64_t looks, Cursor *at)
 Status
 resp_scan_elements(RespClient *k, const RespRequest *r, const RespElements *of)
 {
-	Page page = { .k = k, .of = of, .steps = RESP_MATCH_STEPS };
+	Page page = { .k = k, .of = of, .budget = { RESP_MATCH_STEPS, count_steps, &k->client } };
 	RespScanOptions o = { 0 };
 	char text[INTEGER_TEXT_MAX];
 	size_t at, head;
@@ -220,6 +228,7 @@ each_of(const Draw *d)
 static Status
 put_slot(Draw *d, uint64_t slot)
 {
+	KV_TRY(work_go_on(&d->k->client, 0));
 	parts_forget(d->c->parts);
 	return each_of(d)(d->c, slot, 1, put_drawn, d);
 }
