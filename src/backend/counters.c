@@ -12,6 +12,7 @@
 #include "common/process_local.h"
 #include "common/proto.h"
 #include "ipc/procslot.h"
+#include "ipc/shortcut.h"
 #include "port/clock.h"
 
 #define STATUS_SLOTS 128 /* codes that travel are below 100 */
@@ -284,6 +285,7 @@ counters_emit(StatsEmit emit, void *arg)
 	KV_TRY(emit(arg, "transaction.repeated", sum(offsetof(Counters, transactions_late))));
 	KV_TRY(emit(arg, "watch.events", sum(offsetof(Counters, watch_events))));
 	KV_TRY(emit(arg, "watch.too_old", sum(offsetof(Counters, watch_too_old))));
+	KV_TRY(shortcut_emit(emit, arg));
 	KV_TRY(emit_etcd(emit, arg));
 	for (int i = 1; i < PROTO_COMMANDS; i++) {
 		if (proto_command_name(i)[0] == '?')

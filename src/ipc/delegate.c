@@ -18,6 +18,7 @@
 
 #include "common/kv_assert.h"
 #include "ipc/procslot.h"
+#include "ipc/shortcut.h"
 #include "port/clock.h"
 #include "port/net.h"
 #include "port/proc.h"
@@ -98,7 +99,7 @@ delegate_ready(const Conn *client)
 
 	if (atomic_load_explicit(&boxes[my_slot_no].registered, memory_order_acquire) == mine)
 		return true;
-	if (!offered) {
+	if (!offered && shortcut_is_on(SHORTCUT_DELEGATE)) {
 		offered = true; /* once: without room in the pair this connection does without */
 		if (net_pass_fd(shared->pair[0], client->fd, (uint64_t) mine << 32 | (uint32_t) my_slot_no))
 			atomic_fetch_add(&shared->offers, 1);
@@ -129,6 +130,7 @@ delegate_offer(size_t len, uint64_t want, uint32_t generation)
 	b->generation = generation;
 	b->sent = 0;
 	b->stuck_since_ns = 0;
+	shortcut_count(SHORTCUT_DELEGATE);
 	atomic_store(&shared->want[my_slot_no], want);
 	procslot_wake(PROC_WALWRITER);
 }

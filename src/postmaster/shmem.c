@@ -17,6 +17,7 @@
 #include "ipc/lwlock.h"
 #include "ipc/move_progress.h"
 #include "ipc/nodestate.h"
+#include "ipc/shortcut.h"
 #include "postmaster_internal.h"
 #include "replication/check.h"
 #include "replication/fetch.h"
@@ -106,6 +107,18 @@ static Status
 delegate_make(void *mem)
 {
 	return delegate_shmem_init(mem, shmem_slots());
+}
+
+static size_t
+shortcut_size(void)
+{
+	return shortcut_shmem_size(shmem_slots());
+}
+
+static Status
+shortcut_make(void *mem)
+{
+	return shortcut_shmem_init(mem, shmem_slots());
 }
 
 static Status
@@ -211,6 +224,7 @@ static const struct {
 	{ logclock_shmem_size, logclock_make },
 	{ latency_shmem_size, latency_make },
 	{ delegate_size, delegate_make },
+	{ shortcut_size, shortcut_make },
 	{ backend_size, backend_make },
 	{ login_size, login_make },
 	{ resp_shmem_size, resp_shmem_init },

@@ -9,6 +9,7 @@
 #include "common/integer.h"
 #include "ipc/logclock.h"
 #include "ipc/procslot.h"
+#include "ipc/shortcut.h"
 #include "kvstore_internal.h"
 #include "tail_index.h"
 
@@ -31,8 +32,8 @@ void
 ahead_begin(Ahead *a, const Snapshot *s, uint32_t generation)
 {
 	*a = (Ahead){ .at = s->at, .needs = { .term = wal_term(), .generation = generation } };
-	a->sees_tail = true;
-	if (wal_reserved() > s->at) {
+	a->sees_tail = shortcut_is_on(SHORTCUT_AHEAD);
+	if (a->sees_tail && wal_reserved() > s->at) {
 		Lsn end = tail_index_extend(generation, s->at);
 
 		a->sees_tail = tail_index_covers(generation, s->at);
@@ -233,7 +234,8 @@ ahead_insert(Ahead *a, const Buf *body, uint32_t count)
 	Lsn checked = a->at, end = 0;
 	Status st = ST_CONDITION_FAILED;
 
-	if (kvstore_no_space() || wal_prepare(slice_buf(body), count, &record) != ST_OK)
+	if (!shortcut_is_on(SHORTCUT_AHEAD) || kvstore_no_space() ||
+		wal_prepare(slice_buf(body), count, &record) != ST_OK)
 		return result;
 	for (int tries = 0; st == ST_CONDITION_FAILED && tries < TRIES_MAX; tries++) {
 		uint64_t stamp;
@@ -259,6 +261,7 @@ ahead_insert(Ahead *a, const Buf *body, uint32_t count)
 		procslot_wake(PROC_CONSENSUS);
 	a->needs.end = end;
 	result.verdict = AHEAD_INSERTED;
+	shortcut_count(SHORTCUT_AHEAD);
 	/* Afterwards, because a pause between reading and inserting would let other writers come between. */
 	throttle_write(body->len + WAL_HEADER_SIZE);
 	return result;

@@ -24,6 +24,7 @@
 #include "ipc/logclock.h"
 #include "ipc/lwlock.h"
 #include "ipc/procslot.h"
+#include "ipc/shortcut.h"
 #include "kvstore_internal.h"
 #include "port/clock.h"
 #include "wait_shared.h"
@@ -420,7 +421,8 @@ kvstore_flush_busy(void)
 bool
 kvstore_flush_comes(void)
 {
-	return atomic_load_explicit(&kvs->answering_many, memory_order_relaxed) != 0 || kvstore_flush_busy();
+	return atomic_load_explicit(&kvs->answering_many, memory_order_relaxed) != 0 || kvstore_flush_busy() ||
+		   shortcut_hook.busy;
 }
 
 static Status

@@ -5,6 +5,7 @@
  * ordinary, a request that is not whole, not well-formed, or asks for a version, is left to cmd_get().
  */
 #include "common/kv_assert.h"
+#include "ipc/shortcut.h"
 #include "kv_client.h"
 #include "storage/shard.h"
 
@@ -149,11 +150,12 @@ get_run(Client *c, const Request *r, bool *taken)
 	if (c->in_at == c->in.len) /* nothing is behind it: the usual case */
 		return ST_OK;
 	gather(c, r, &run);
-	if (run.n < 2) {
+	if (run.n < 2 || !shortcut_is_on(SHORTCUT_GET_RUN)) {
 		put_back(&run, 0);
 		return ST_OK;
 	}
 	*taken = true;
+	shortcut_count(SHORTCUT_GET_RUN);
 	o = (ReadOptions){ .freshness = (ReadFreshness) r->payload[0],
 					   .timeout_ms = deadline_of(get_u32(r->payload + 4)) };
 	KV_TRY(answer_at_once(c, &run, &o));

@@ -7,6 +7,7 @@
  */
 #include "backend/own_writes.h"
 #include "common/integer.h"
+#include "ipc/shortcut.h"
 #include "ops_internal.h"
 #include "port/clock.h"
 #include "storage/level.h"
@@ -187,6 +188,7 @@ answer_all(const Prediction *p, uint64_t first)
 	size_t mark = c->out.len;
 	Status st = ST_OK;
 
+	shortcut_count(SHORTCUT_PREDICT);
 	ahead_count_failures(p->n - p->effects);
 	for (size_t i = 0; i < p->n && st == ST_OK; i++) {
 		WriteOutcome out = outcome_of(&w[i], &p->request[i], first);
@@ -222,7 +224,7 @@ write_predicted(Client *c, uint32_t generation, bool *done)
 	Status st = ST_OK;
 
 	*done = false;
-	if (!is_worth_predicting(c))
+	if (!shortcut_is_on(SHORTCUT_PREDICT) || !is_worth_predicting(c))
 		return ST_OK;
 	memset(&p, 0, offsetof(Prediction, request));
 	p.client = c;

@@ -10,6 +10,7 @@
 #include "backend/shards.h"
 #include "backend/users.h"
 #include "common/config.h"
+#include "ipc/shortcut.h"
 #include "port/clock.h"
 #include "resp_answer.h"
 #include "resp_block.h"
@@ -523,9 +524,10 @@ get_run(RespClient *k, bool *taken)
 		run.n++;
 		end += used;
 	}
-	*taken = run.n > 1;
+	*taken = run.n > 1 && shortcut_is_on(SHORTCUT_GET_RUN);
 	if (!*taken)
 		return ST_OK;
+	shortcut_count(SHORTCUT_GET_RUN);
 	KV_TRY(resp_commit(k)); /* before any byte is overwritten: it may have the requests read again */
 	for (int i = 0; i < run.n; i++)
 		run.key[i] = resp_internal(k, run.key[i]);

@@ -7,6 +7,7 @@
 #include "resp_join.h"
 
 #include "backend/audit_keys.h"
+#include "ipc/shortcut.h"
 #include "resp_answer.h"
 #include "resp_collection.h"
 #include "resp_stats.h"
@@ -28,7 +29,7 @@ may_join(const RespClient *k)
 	const Client *c = &k->client;
 
 	return c->in_at < c->in.len && c->in_at > k->alone_until && route_all_here() && k->parser.room <= 1 &&
-		   k->tracking == NULL && k->reply == REPLY_ON && !audit_keys_on();
+		   k->tracking == NULL && k->reply == REPLY_ON && !audit_keys_on() && shortcut_is_on(SHORTCUT_JOIN);
 }
 
 /* Strings do not join, because a watcher gets each value of a string. Of a collection it only gets the size. */
@@ -114,6 +115,7 @@ run_joined(RespClient *k, Join *j, bool *taken)
 		k->alone_until = j->end;
 		return ST_OK;
 	}
+	shortcut_count(SHORTCUT_JOIN);
 	for (int i = 1; i < j->n; i++) {
 		count_command(j->request[i].command->counts);
 		resp_stats_count(j->request[i].command->name, 1);

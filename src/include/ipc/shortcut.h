@@ -1,0 +1,49 @@
+/*
+ * shortcut.h - the quicker ways of a write or a read, each with a switch for tests and a counter.
+ *
+ * Load decides which way a request takes, so a quiet test would never take some. KVD_TEST_PATHS lets the test decide
+ * (doc/testing.md). No shortcut may change an answer: a node without any is the reference.
+ */
+#ifndef IPC_SHORTCUT_H
+#define IPC_SHORTCUT_H
+
+#include "common/status.h"
+
+#include <stdbool.h>
+#include <stddef.h>
+#include <stdint.h>
+
+/* Each has a row in shortcut.c. */
+typedef enum Shortcut {
+	SHORTCUT_AHEAD,    /* a record is checked against the log's tail, and has no conditions */
+	SHORTCUT_DELEGATE, /* the WAL writer sends the answers */
+	SHORTCUT_PREDICT,  /* a busy node finds the outcome of a conditional write before the log */
+	SHORTCUT_JOIN,     /* pipelined commands on collections share a transaction */
+	SHORTCUT_GET_RUN,  /* pipelined GETs are looked up together */
+	SHORTCUTS
+} Shortcut;
+
+/* What KVD_TEST_PATHS says. The postmaster sets it before it forks. */
+typedef struct ShortcutHook {
+	bool off[SHORTCUTS];
+	bool busy; /* the node acts as if other clients were writing all the time */
+} ShortcutHook;
+
+extern ShortcutHook shortcut_hook;
+
+static inline bool
+shortcut_is_on(Shortcut s)
+{
+	return !shortcut_hook.off[s];
+}
+
+size_t shortcut_shmem_size(int slots);
+/* Postmaster, before fork. BAD_REQUEST: the hook has an unknown word. */
+KV_CHECK Status shortcut_shmem_init(void *mem, int slots);
+
+/* This process has taken the shortcut. */
+void shortcut_count(Shortcut s);
+/* Tell the figures of STATS. */
+KV_CHECK Status shortcut_emit(Status (*emit)(void *arg, const char *name, uint64_t value), void *arg);
+
+#endif

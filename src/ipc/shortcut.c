@@ -1,0 +1,81 @@
+/*
+ * shortcut.c - reads KVD_TEST_PATHS in the postmaster, and counts the shortcuts that backends take.
+ */
+#include "ipc/shortcut.h"
+
+#include <stdatomic.h>
+#include <stdio.h>
+#include <stdlib.h>
+#include <string.h>
+
+#include "ipc/procslot.h"
+
+typedef struct Taken {
+	_Alignas(64) _Atomic uint64_t times[SHORTCUTS]; /* the slot's owner; its next owner counts on */
+} Taken;
+
+static const struct {
+	const char *word, *figure;
+} names[SHORTCUTS] = {
+	[SHORTCUT_AHEAD] = { "no-ahead", "path.ahead" },
+	[SHORTCUT_DELEGATE] = { "no-delegate", "path.delegate" },
+	[SHORTCUT_PREDICT] = { "no-predict", "path.predict" },
+	[SHORTCUT_JOIN] = { "no-join", "path.join" },
+	[SHORTCUT_GET_RUN] = { "no-get-run", "path.get_run" },
+};
+
+ShortcutHook shortcut_hook;
+static Taken *taken; /* by slot; NULL in a program that has only the engine */
+
+static Status
+obey(const char *word)
+{
+	bool all = strcmp(word, "none") == 0, known = all;
+
+	if (strcmp(word, "busy") == 0)
+		known = shortcut_hook.busy = true;
+	for (int s = 0; s < SHORTCUTS; s++)
+		if (all || strcmp(word, names[s].word) == 0)
+			known = shortcut_hook.off[s] = true;
+	return known ? ST_OK : status_fail(ST_BAD_REQUEST, "KVD_TEST_PATHS has the unknown word \"%s\"", word);
+}
+
+size_t
+shortcut_shmem_size(int slots)
+{
+	return (size_t) slots * sizeof(Taken);
+}
+
+Status
+shortcut_shmem_init(void *mem, int slots)
+{
+	const char *text = getenv("KVD_TEST_PATHS");
+	char word[32];
+
+	taken = memset(mem, 0, shortcut_shmem_size(slots));
+	for (int used; text != NULL && sscanf(text, "%31s%n", word, &used) == 1; text += used)
+		KV_TRY(obey(word));
+	return ST_OK;
+}
+
+void
+shortcut_count(Shortcut s)
+{
+	_Atomic uint64_t *n = taken != NULL ? &taken[my_slot_no].times[s] : NULL;
+
+	if (n != NULL)
+		atomic_store_explicit(n, atomic_load_explicit(n, memory_order_relaxed) + 1, memory_order_relaxed);
+}
+
+Status
+shortcut_emit(Status (*emit)(void *arg, const char *name, uint64_t value), void *arg)
+{
+	for (int s = 0; s < SHORTCUTS && taken != NULL && getenv("KVD_TEST_PATHS") != NULL; s++) {
+		uint64_t sum = 0;
+
+		for (int i = 0, high = procslot_high_water(); i < high; i++)
+			sum += atomic_load_explicit(&taken[i].times[s], memory_order_relaxed);
+		KV_TRY(emit(arg, names[s].figure, sum));
+	}
+	return ST_OK;
+}
