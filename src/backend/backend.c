@@ -18,6 +18,7 @@
 #include "backend/login.h"
 #include "backend/shards.h"
 #include "backend/txn.h"
+#include "backend/work.h"
 #include "common/block_reuse.h"
 #include "common/config.h"
 #include "common/elog.h"
@@ -47,7 +48,8 @@ static CLIENT_STATE _Atomic(Conn *) conn_for_signal; /* NULL: none */
 size_t
 backend_shmem_size(int slots)
 {
-	return turns_shmem_size() + crowd_shmem_size() + watchers_shmem_size(slots) + counters_shmem_size(slots);
+	return turns_shmem_size() + crowd_shmem_size() + watchers_shmem_size(slots) + counters_shmem_size(slots) +
+		   work_shmem_size(slots);
 }
 
 void
@@ -56,6 +58,8 @@ backend_shmem_init(void *mem, int slots)
 	uint8_t *next = mem;
 
 	type_limits_from_environment();
+	work_shmem_init(next, slots);
+	next += work_shmem_size(slots);
 	turns_shmem_init(next);
 	next += turns_shmem_size();
 	crowd_shmem_init(next);
@@ -384,6 +388,7 @@ serve_client(const Protocol *const *protocols, int client_fd, bool reserved)
 		count_reuse();
 	conn_open(&c->conn, client_fd);
 	identity_begin(&c->conn);
+	work_serve(client_fd);
 	conn_for_signal = &c->conn;
 	if (child_stop) /* it came before there was a connection to shut down */
 		conn_stop_reading(&c->conn);
