@@ -102,7 +102,7 @@ for my $job ([ 'backup', $share ], [ 'archive', $share, '--once' ]) {
 $r->{node}->stop;
 
 SKIP: {
-	skip 'LD_PRELOAD is used as on Linux', 3 if $^O ne 'linux';
+	skip 'LD_PRELOAD is used as on Linux', 5 if $^O ne 'linux';
 	say_why('a mount without sizes, which syncs no directory and renames nothing that is open');
 	my $mount = Kvd::Backup->new('mount');
 	my @mounted = (preload('poor_mount'), @kvctl);
@@ -110,6 +110,9 @@ SKIP: {
 	$c->put('d', 4);
 	is(run_command(@mounted, 'archive', $mount->dir, '--once')->{err}, '', 'archive');
 	is(restored_count($mount), 4, 'both are restored');
+	like(run_command(@mounted, 'restore', $mount->dir, qw(--prefix a --as z))->{err}, qr/\A.*FIFO.*--work-dir DIR\n\z/,
+		'restore cannot start its server there, and names the option');
+	is_deeply([ glob $mount->dir . '/restored-*' ], [], '... and leaves nothing behind');
 }
 $c->close;
 is($node->stop, 0, 'the server ends well');

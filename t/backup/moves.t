@@ -14,6 +14,7 @@ use lib "$FindBin::Bin/..";
 use POSIX qw(strftime);
 use Time::HiRes qw(time);
 use Kvd::Test;
+use Kvd::Backup;
 use Kvd::Shards;
 
 use constant KEYS => 400;
@@ -126,7 +127,17 @@ is($here->kvctl(qw(shard move b 4001-5000))->{code}, 0, 'a move meanwhile');
 poll_until(sub { $here->kvctl('shard', '--format', 'tsv')->{out} =~ /^b\t.*\b0-5000\b/m }, 60, 'the move');
 kill 'CONT', $pid;
 waitpid $pid, 0;
-is($? >> 8, 4, 'it says so') or diag slurp(test_dir() . '/backup.err');
+is($? >> 8, 0, 'the backup succeeds');
+like(slurp(test_dir() . '/backup.err'), qr/have moved.*once more/, '... at its second try');
+for my $name ($shards->names) {
+	my ($third) = reverse sort glob "$single/$name/backups/2*";
+	my ($id) = $third =~ m{([^/]+)\z};
+	like(Kvd::Backup->new("single/$name")->restore->{out}, qr/from backup $id,/, "$name: that one is restored");
+}
+say_why('as if it had been killed before that try');
+for my $name ($shards->names) {
+	run_command('rm', '-r', (sort glob "$single/$name/backups/2*")[-1], (sort glob "$single/$name/sets/*")[-1]);
+}
 for my $name ($shards->names) {
 	my ($first, $second) = map { m{([^/]+)\z} } sort glob "$single/$name/backups/2*";
 	my @command = (kvd_bin('kvd'), '-D', test_dir() . "/$name-new", '--restore', "$single/$name");

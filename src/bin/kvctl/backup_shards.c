@@ -11,6 +11,8 @@
 
 #define SETTLE_NS UINT64_C(5000000000) /* a range passes from one shard to another within milliseconds */
 #define SETTLE_NAP_US 50000
+#define SET_TRIES 5
+#define AGAIN (-1)         /* no exit code: the shards have changed during the backups */
 #define MAP_LAG_US 2500000 /* by then the maps of older servers show a move */
 
 static bool
@@ -332,8 +334,8 @@ close_set(Ctl *ctl, const char *root, Survey *before)
 	return code == KV_OK ? (int) set_write(root, &before->set) : code;
 }
 
-int
-shards_back_up(Ctl *ctl, const char *root, BackupTask task, ShardRun run, void *arg)
+static int
+back_up_once(Ctl *ctl, const char *root, BackupTask task, ShardRun run, void *arg, bool last)
 {
 	static const char no_set[] =
 		"these backups do not belong together, so a restore takes the set before. Run it again";
@@ -356,10 +358,27 @@ shards_back_up(Ctl *ctl, const char *root, BackupTask task, ShardRun run, void *
 		asked = status_fail(ST_CLOSED, "interrupted");
 	else if (code == EXIT_DONE)
 		asked = asked == KV_OK ? close_set(ctl, root, &s) : (int) status_fail((Status) asked, "%s", why);
-	if (code == EXIT_DONE && asked != KV_OK)
+	if (code == EXIT_DONE && asked == KV_BUSY && !last)
+		code = AGAIN;
+	else if (code == EXIT_DONE && asked != KV_OK)
 		code = ctl_fail_hint(ctl, asked, no_set);
 	else if (code != EXIT_DONE && prepared)
 		ctl_warn(ctl, "not every shard has a new backup, so a restore takes the set before");
 	survey_free(&s);
+	return code;
+}
+
+/* Each further try copies only what is new, so it is short and seldom meets another move. */
+int
+shards_back_up(Ctl *ctl, const char *root, BackupTask task, ShardRun run, void *arg)
+{
+	char text[STATUS_DETAIL_MAX + 64];
+	int code;
+
+	for (int tries = 1; (code = back_up_once(ctl, root, task, run, arg, tries == SET_TRIES)) == AGAIN;
+		 tries++) {
+		snprintf(text, sizeof text, "%s, so all shards are backed up once more", status_detail());
+		ctl_warn(ctl, text);
+	}
 	return code;
 }

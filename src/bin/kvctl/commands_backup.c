@@ -9,7 +9,10 @@
 #include "backup/moment.h"
 #include "backup_shards.h"
 #include "port/proc.h"
+#include "port/secret.h"
 #include "scratch.h"
+
+#define LOW_RATE (1u << 20) /* a bare number below this was meant as MB or kB */
 
 /* Options in the order of the command's table. */
 enum { NODE, RATE, SECRET_FILE, LIST, VERIFY, EXPIRE, DRILL, TAR };
@@ -31,6 +34,16 @@ size_parse(const char *text, uint64_t *out)
 			return ST_OK;
 		}
 	return status_fail(ST_USAGE, "\"%s\" is no size: write a number and kB, MB or GB", text);
+}
+
+static int
+rate_option(Ctl *ctl, const char *text, uint64_t *rate)
+{
+	if (size_parse(text, rate) != ST_OK)
+		return ctl_usage(ctl, "--rate: %s", status_detail());
+	if (*rate >= LOW_RATE || text[strspn(text, "0123456789")] != '\0')
+		return EXIT_DONE;
+	return confirm_doubt(ctl, "--rate %s means bytes a second; add a unit, such as %sMB", text, text);
 }
 
 /* ---- backup */
@@ -133,6 +146,9 @@ copy_from(Ctl *ctl, const Repo *repo, CopyJob *job, Backup *out, bool *linked)
 int
 backup_fail(Ctl *ctl, const char *root, int code)
 {
+	if (code == KV_CLOSED && secret_known() && strstr(status_detail(), "does not answer with TLS") != NULL)
+		return ctl_fail_hint(
+			ctl, code, "if the nodes have peer_tls = off, set KVD_PEER_TLS=off to copy without encryption");
 	if (code != KV_NO_SPACE)
 		return ctl_fail(ctl, code);
 	(void) status_prefix(ST_NO_SPACE, "\"%s\"", root);
@@ -266,8 +282,9 @@ run_backup(Ctl *ctl, const Args *a)
 	if (modes == 1)
 		return repo_command(ctl, root, a->option[VERIFY] != NULL,
 							a->option[EXPIRE] != NULL ? a->option[EXPIRE]->data : NULL);
-	if (a->option[RATE] != NULL && size_parse(a->option[RATE]->data, &task.rate) != ST_OK)
-		return ctl_usage(ctl, "--rate: %s", status_detail());
+	code = a->option[RATE] != NULL ? rate_option(ctl, a->option[RATE]->data, &task.rate) : EXIT_DONE;
+	if (code != EXIT_DONE)
+		return code;
 	if (source_secret(ctl, a->option[SECRET_FILE]) != ST_OK)
 		return ctl_fail_hint(ctl, KV_USAGE, "");
 	proc_let_others_first();

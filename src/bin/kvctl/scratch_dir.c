@@ -16,6 +16,7 @@
 
 #define PREFIX "restored-"
 #define LOCK ".lock"
+#define FIFO "/trial.fifo"
 #define REMOVE_TRIES 20
 #define REMOVE_NAP_US 50000
 
@@ -62,6 +63,19 @@ scratch_drop(Ctl *ctl, ScratchDir *d)
 	d->path[0] = '\0';
 }
 
+/* A server needs a FIFO in its directory, and many network mounts have none. */
+static Status
+try_fifo(const char *dir)
+{
+	char path[CTL_PATH_MAX + sizeof FIFO];
+	int fd;
+
+	snprintf(path, sizeof path, "%s" FIFO, dir);
+	KV_TRY(child_fifo_open_reader(path, &fd));
+	(void) close(fd);
+	return fs_unlink(path);
+}
+
 int
 scratch_make(Ctl *ctl, const char *place, size_t number, ScratchDir *out)
 {
@@ -75,13 +89,20 @@ scratch_make(Ctl *ctl, const char *place, size_t number, ScratchDir *out)
 		return ctl_usage(ctl, "the name of the folder is too long");
 	lock_path(dir, lock);
 	if (child_lock_file(lock, &out->lock, &holder) == ST_OK) {
+		char why[STATUS_DETAIL_MAX];
+
 		if (mkdir(dir, 0700) == 0) {
 			memcpy(out->path, dir, sizeof out->path);
-			return EXIT_DONE;
+			if (try_fifo(dir) == ST_OK)
+				return EXIT_DONE;
+			snprintf(why, sizeof why, "%s", status_detail());
+			scratch_drop(ctl, out);
+			(void) status_fail(ST_IO_ERROR, "%s", why);
+		} else {
+			(void) status_fail_errno(ST_IO_ERROR, "cannot make \"%s\"", dir);
+			(void) close(out->lock);
+			(void) unlink(lock);
 		}
-		(void) status_fail_errno(ST_IO_ERROR, "cannot make \"%s\"", dir);
-		(void) close(out->lock);
-		(void) unlink(lock);
 	}
 	(void) status_prefix(ST_IO_ERROR, "no place for the temporary copy");
 	return ctl_fail_hint(ctl, KV_USAGE, "name another one with --work-dir DIR");

@@ -1,7 +1,8 @@
 /*
  * poor_mount.c - a library for LD_PRELOAD that gives every file system the limits of network mounts.
  *
- * It tells no sizes, and cannot sync a directory. Like SMB, it does not rename a directory with an open file below it.
+ * It tells no sizes, has no FIFOs, and cannot sync a directory.
+ * Like SMB, it does not rename a directory with an open file below it.
  * A mount of an object store uploads a file only when it is closed, so STATE may not be replaced while a .kvl is open.
  */
 #define _GNU_SOURCE
@@ -45,6 +46,15 @@ fsync(int fd)
 		return -1;
 	}
 	return fdatasync(fd);
+}
+
+int
+mkfifo(const char *path, mode_t mode)
+{
+	(void) path;
+	(void) mode;
+	errno = EPERM;
+	return -1;
 }
 
 static bool
