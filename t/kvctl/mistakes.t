@@ -55,6 +55,12 @@ like($node->kvctl('cluster', 'transfer', '', '--dry-run')->{err}, qr/warning: th
 like(run_command(@kvctl, '-h', '', 'ping')->{err}, qr/warning: --host is empty/, 'an empty host');
 like(run_command(kvd_bin('kvctl'), '-p', '', 'ping')->{err}, qr/the port after -p is empty/, 'an empty port');
 like(run_command(@kvctl, '--timeout', 5, 'help')->{err}, qr/--timeout 5 means milliseconds/, 'a wait without a unit');
+for my $words ([qw(put soon x --ttl 600)], [ 'archive', '-', qw(--backup-every 24) ],
+	[ 'archive', '-', qw(--every 10) ], [ 'backup', '-', qw(--rate 50) ])
+{
+	my $option = join ' ', @$words[ -2, -1 ];
+	like($node->kvctl(@$words)->{err}, qr/warning: $option means (?:milliseconds|bytes)/, "... @$words");
+}
 is($node->kvctl({ stdin => "PUT k v --ttl 1d12h\nGET k\n" })->{out} =~ s/\A\d+\n//r, "v\n", 'commands in capitals');
 is(int($client->get('k')->{ttl} / 3_600_000 + 0.5), 36, 'a TTL of two units');
 

@@ -227,10 +227,14 @@ archive_loop(Archiving *g, uint64_t every_ms, bool once)
 static bool
 time_option(Ctl *ctl, const kv_bytes *option, const char *name, uint64_t *ms)
 {
-	if (option == NULL || (time_parse(option->data, ms) == ST_OK && *ms > 0))
+	if (option == NULL)
 		return true;
-	ctl_usage(ctl, "%s: expected a time such as 10s", name);
-	return false;
+	if (time_parse(option->data, ms) != ST_OK || *ms == 0) {
+		ctl_usage(ctl, "%s: expected a time such as 10s", name);
+		return false;
+	}
+	warn_of_bare_time(ctl, name, option->data);
+	return true;
 }
 
 /* What the options say; the same for all shards. */

@@ -61,7 +61,7 @@ ttl_parse(Ctl *ctl, const kv_bytes *text, kv_write_options *o)
 	if (text == NULL)
 		return ST_OK;
 	KV_TRY(time_parse(text->data, &o->ttl_ms));
-	if (ctl->out.tty)
+	if (ctl->out.tty || (o->ttl_ms > 0 && o->ttl_ms < CTL_SHORT_TTL_MS))
 		warn_of_bare_time(ctl, "--ttl", text->data);
 	return o->ttl_ms > 0 ? ST_OK : status_fail(ST_USAGE, "--ttl must be longer than 0");
 }

@@ -12,11 +12,13 @@
 enum { TTL, ONCE };
 
 Status
-lease_ttl_parse(const kv_bytes *text, uint64_t *ttl_ms)
+lease_ttl_parse(Ctl *ctl, const kv_bytes *text, uint64_t *ttl_ms)
 {
 	*ttl_ms = CTL_LEASE_TTL_MS;
 	if (text != NULL)
 		KV_TRY(time_parse(text->data, ttl_ms));
+	if (text != NULL && *ttl_ms >= TTL_MIN_MS && ctl->out.tty)
+		warn_of_bare_time(ctl, "the TTL", text->data);
 	return *ttl_ms >= TTL_MIN_MS
 			   ? ST_OK
 			   : status_fail(ST_USAGE, "the TTL must be at least 1s; a bare number is milliseconds");
@@ -190,7 +192,7 @@ static const LeaseAction actions[] = {
 };
 
 static Status
-parse_argument(const Args *a, const LeaseAction *action, uint64_t *out)
+parse_argument(Ctl *ctl, const Args *a, const LeaseAction *action, uint64_t *out)
 {
 	const kv_bytes *word = a->n > 1 ? &a->positional[1] : NULL;
 
@@ -199,7 +201,7 @@ parse_argument(const Args *a, const LeaseAction *action, uint64_t *out)
 	if (a->option[ONCE] != NULL && action->run != keep)
 		return status_fail(ST_USAGE, "--once belongs to keep");
 	if (action->takes == TAKES_TTL)
-		return lease_ttl_parse(word != NULL ? word : a->option[TTL], out);
+		return lease_ttl_parse(ctl, word != NULL ? word : a->option[TTL], out);
 	if (action->takes == TAKES_NOTHING)
 		return word == NULL ? ST_OK : status_fail(ST_USAGE, "too many arguments");
 	return word != NULL ? lease_id_parse(slice_kv(*word), out)
@@ -218,7 +220,7 @@ run_lease(Ctl *ctl, const Args *a)
 	if (action == end)
 		return ctl_usage(ctl, "unknown action \"%s\"; there are grant, keep, revoke and list",
 						 (const char *) a->positional[0].data);
-	if (parse_argument(a, action, &argument) != ST_OK)
+	if (parse_argument(ctl, a, action, &argument) != ST_OK)
 		return ctl_usage(ctl, "%s", status_detail());
 	if (ctl_client(ctl, &code) == NULL)
 		return code;

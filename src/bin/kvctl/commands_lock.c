@@ -86,7 +86,7 @@ parse(Ctl *ctl, const Args *a, Locking *l)
 	KV_TRY(lock_key_make(&key, slice_buf(&l->name), 0, 0));
 	KV_TRY(a->option[VALUE] != NULL ? take_word(ctl, *a->option[VALUE], &l->value)
 									: default_value(&l->value));
-	KV_TRY(lease_ttl_parse(a->option[TTL], &l->ttl_ms));
+	KV_TRY(lease_ttl_parse(ctl, a->option[TTL], &l->ttl_ms));
 	if (a->option[WAIT] != NULL)
 		KV_TRY(time_parse(a->option[WAIT]->data, &wait_ms));
 	if (wait_ms > INT_MAX)

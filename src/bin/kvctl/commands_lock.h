@@ -11,7 +11,7 @@
 
 /* ---- commands_lease.c */
 /* text NULL: the default. USAGE. */
-KV_CHECK Status lease_ttl_parse(const kv_bytes *text, uint64_t *ttl_ms);
+KV_CHECK Status lease_ttl_parse(Ctl *ctl, const kv_bytes *text, uint64_t *ttl_ms);
 
 /* ---- lock_command.c */
 /* From now on signals are noted. SIGINT, SIGTERM and SIGHUP also cancel the client's call, until a command runs. */

@@ -50,6 +50,7 @@ enum {
 
 #define CTL_TIMEOUT_MS 5000
 #define CTL_SHORT_WAIT_MS 100 /* a bare number below this, as a time to wait, was meant as seconds */
+#define CTL_SHORT_TTL_MS 1000 /* the same for a TTL */
 #define CTL_DRILL_MS 3600000 /* all nodes read all of their data */
 
 static inline Slice
