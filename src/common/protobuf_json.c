@@ -74,6 +74,34 @@ parse_bool(Parser *p, uint64_t *out)
 	return ST_OK;
 }
 
+/* Protobuf's JSON allows both alphabets of base64, with or without padding. */
+static Status
+decode_base64(Buf *text, Buf *out)
+{
+	for (size_t i = 0; i < text->len; i++)
+		if (text->data[i] == '-' || text->data[i] == '_')
+			text->data[i] = text->data[i] == '-' ? '+' : '/';
+	if (text->len % 4 >= 2 && text->data[text->len - 1] != '=')
+		KV_TRY(buf_append(text, "==", 4 - text->len % 4));
+	buf_clear(out);
+	return base64_decode(out, (const char *) text->data, text->len);
+}
+
+static Status
+parse_bytes(Parser *p, Slice *out)
+{
+	Buf text = { 0 };
+	Status st = json_string(&p->json, &p->bytes, out);
+
+	if (st == ST_OK)
+		st = buf_set(&text, *out);
+	if (st == ST_OK)
+		st = decode_base64(&text, &p->bytes);
+	buf_free(&text);
+	*out = slice_buf(&p->bytes);
+	return st;
+}
+
 static Status
 parse_scalar(Parser *p, const PbField *f)
 {
@@ -81,7 +109,7 @@ parse_scalar(Parser *p, const PbField *f)
 	Slice bytes;
 
 	if (f->type == PB_BYTES || f->type == PB_STRING) {
-		KV_TRY((f->type == PB_BYTES ? json_base64 : json_string)(&p->json, &p->bytes, &bytes));
+		KV_TRY(f->type == PB_BYTES ? parse_bytes(p, &bytes) : json_string(&p->json, &p->bytes, &bytes));
 		pb_put_any_bytes(&p->writer, f->number, bytes);
 		return ST_OK;
 	}
