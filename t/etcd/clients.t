@@ -58,7 +58,7 @@ subtest etcdctl => sub {
 	like(ctl(qw(endpoint status)), qr/, 3\.6\.\d+, .*, true, false, /, 'endpoint status');
 	like(ctl(qw(endpoint health)), qr/is healthy/, 'endpoint health');
 	like(ctl(qw(member list)), qr{started, .*http://\S+:$port}, 'member list');
-	like(ctl(qw(user list)), qr/\Afailed: .*kvctl user list/s, 'what kvd does not have names the command of kvctl');
+	like(ctl(qw(user get a)), qr/\Afailed: .*kvctl user show/s, 'what kvd does not have names the command of kvctl');
 
 	my $holder = in_background('holder', etcdctl_command($port, qw(lock door)));
 	prints('holder', qr{\Adoor/}, 'lock');

@@ -251,6 +251,27 @@ login_password(Slice user, Slice password)
 	return st;
 }
 
+Status
+login_basic(Slice value)
+{
+	Buf text = { 0 };
+	const uint8_t *colon;
+	Status st;
+
+	st = base64_decode(&text, (const char *) value.data, value.len);
+	colon = st == ST_OK && text.len > 0 ? memchr(text.data, ':', text.len) : NULL;
+	if (colon != NULL) {
+		size_t user = (size_t) (colon - text.data);
+
+		st = login_password(slice_of(text.data, user), slice_of(colon + 1, text.len - user - 1));
+	} else if (st != ST_OUT_OF_MEMORY) {
+		st = status_fail(ST_LOGIN_FAILED, "Authorization: Basic needs USER:PASSWORD in base64");
+	}
+	secret_wipe(text.data, text.cap);
+	buf_free(&text);
+	return st;
+}
+
 /* The name is only for logs and lists, so it may be cut, and it has only visible characters. */
 static bool
 name_holder(const Conn *c, char user[USER_NAME_MAX + 1])

@@ -70,6 +70,7 @@ typedef struct Task {
 	void *owner;
 	bool unary;        /* also one message of a CALL_EACH */
 	bool needs_leader; /* CallStart's */
+	bool among_others; /* CallStart's */
 	bool begun;        /* it has had a step since it last started, so CallMethod.end() is due */
 	bool finished;     /* it has its result. Its write may still be under way */
 	bool closed;       /* by its transport */
@@ -138,8 +139,9 @@ typedef struct Loop {
 	Lsn held_for, waiting_for; /* the lowest positions that such tasks wait for; 0: none */
 	Lsn kept;                  /* epoch_keep(); 0: nothing is */
 	bool more_output;          /* the transport has more to send at once */
-	uint64_t login_ns;         /* a failed login is delayed until then; 0: none is */
-	Task *delayed;             /* it has failed so, and its transport does not see the result yet */
+	uint64_t unread_ns; /* since when finished calls have replies, and the client takes none; 0: it does */
+	uint64_t login_ns;  /* a failed login is delayed until then; 0: none is */
+	Task *delayed;      /* it has failed so, and its transport does not see the result yet */
 } Loop;
 extern Loop loop;
 
@@ -213,6 +215,10 @@ void task_count_bytes(Task *t);
 KV_CHECK Status task_add_replies(Task *t, Slice replies);
 /* Do unsent replies take so much memory that this task's may not grow further? */
 bool task_has_too_many_replies(const Task *t);
+/* The same for a reply that is yet to be added. */
+bool calls_have_no_room_for(size_t reply_bytes);
+/* End it with the error for these two. */
+void task_refuse_reply(Task *t);
 
 /* ---- task_step.c */
 /* Give the task a step. A read may be open only if the task has written. */

@@ -348,10 +348,13 @@ static void
 pass_back(Task *t, const ForwardAnswer *a)
 {
 	char text[STATUS_DETAIL_MAX], detail[STATUS_DETAIL_MAX];
-	Status st = task_add_replies(t, a->message);
 
 	task_move(t, TASK_READY); /* it is not at the leader any more */
-	if (st != ST_OK) {
+	if (calls_have_no_room_for(a->message.len)) {
+		task_refuse_reply(t);
+		return;
+	}
+	if (task_add_replies(t, a->message) != ST_OK) {
 		task_fail(t, status_prefix(ST_OUTCOME_UNKNOWN, "the leader's answer is lost"));
 		return;
 	}

@@ -5,6 +5,7 @@
 #include "backend/login.h"
 #include "backend/sleep.h"
 #include "calls_internal.h"
+#include "common/config.h"
 #include "ipc/childsig.h"
 #include "ipc/procslot.h"
 #include "port/clock.h"
@@ -106,6 +107,27 @@ review_queue(TaskState state, bool leaderless)
 	}
 }
 
+/*
+ * A follower's connection has no windows, so there the socket shows whether replies are taken. With plain HTTP, an
+ * error is a body too, and may wait for the client.
+ */
+static void
+review_unread(void)
+{
+	const Link *head = &loop.queue[TASK_DONE];
+	bool unread = false;
+
+	for (Link *l = head->next; l != head && !unread && !loop.for_follower; l = l->next) {
+		const Task *t = task_at(l, offsetof(Task, queue));
+
+		unread = t->parent == NULL && t != loop.delayed && (t->among_others || call_output(&t->call).len > 0);
+	}
+	if (!unread)
+		loop.unread_ns = 0;
+	else if (loop.unread_ns == 0)
+		loop.unread_ns = loop.now_ns;
+}
+
 static void
 review_all(void)
 {
@@ -117,6 +139,7 @@ review_all(void)
 		review_queue((TaskState) state, leaderless);
 	if (loop.review_ns < loop.now_ns + REVIEW_GAP_NS)
 		loop.review_ns = loop.now_ns + REVIEW_GAP_NS;
+	review_unread();
 	count_cpu();
 }
 
@@ -225,7 +248,10 @@ serve_once(Client *c, const CallTransport *t)
 	KV_TRY(look_for_stop(c, t));
 	take_turn();
 	loop.more_output = false;
-	return writes_guard_output(t->send(c, &loop.more_output));
+	KV_TRY(writes_guard_output(t->send(c, &loop.more_output)));
+	if (loop.unread_ns != 0 && loop.now_ns >= loop.unread_ns + (uint64_t) config.client_timeout * MS_NS)
+		return status_fail(ST_CLOSED, "the client has taken no reply within client_timeout");
+	return ST_OK;
 }
 
 /* Until the loop has something to do, `other` (may be NULL) has bytes, or until_ns passes. */

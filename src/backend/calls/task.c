@@ -70,7 +70,10 @@ task_new(const CallStart *start, bool unary)
 
 	if (t == NULL)
 		return NULL;
-	*t = (Task){ .owner = start->owner, .unary = unary, .needs_leader = start->needs_leader };
+	*t = (Task){ .owner = start->owner,
+				 .unary = unary,
+				 .needs_leader = start->needs_leader,
+				 .among_others = start->among_others };
 	t->call =
 		(Call){ .client = loop.client, .method = start->method, .state = t + 1, .gateway = start->gateway };
 	t->call.member = start->member != 0 ? start->member : kvstore_control()->node_incarnation;
@@ -228,7 +231,7 @@ task_finish(Task *t, CallResult result)
 	set_result(t, result);
 	if (t->unary && result.code != CALL_OK)
 		t->out_whole = 0;
-	if (!loop.for_follower && t->parent == NULL)
+	if (!loop.for_follower && t->parent == NULL && m->path[0] != '\0') /* else it is not the service's */
 		count_etcd_call((size_t) (m - loop.service->methods), m->path, (int) result.code);
 	call_add_news(&t->call);
 	if (t->state == TASK_FORWARDED)
@@ -248,6 +251,12 @@ task_fail(Task *t, Status st)
 	memcpy(detail, status_detail(), strlen(status_detail()) + 1);
 	audit_error(st);
 	task_finish(t, (CallResult){ code, text != NULL ? text : detail, text != NULL ? detail : "", false });
+}
+
+void
+call_refuse(Call *call, Status st)
+{
+	task_fail(task_of(call), st);
 }
 
 Status

@@ -27,8 +27,22 @@ each_close_children(Task *t)
 		close_child(t, child);
 }
 
+/*
+ * Its message came before the calls that are ready now, so it has its step before them: a revocation must not overtake
+ * a renewal. *after: the link of the ready queue that it follows.
+ */
+static void
+put_in_front(Task *child, Link **after)
+{
+	if (child->state != TASK_READY)
+		return;
+	link_remove(&child->queue);
+	link_append((*after)->next, &child->queue);
+	*after = &child->queue;
+}
+
 static Status
-add_child(Task *t, Slice request)
+add_child(Task *t, Slice request, Link **after)
 {
 	const CallStart start = { .method = t->call.method,
 							  .token = slice_buf(&t->token),
@@ -47,6 +61,7 @@ add_child(Task *t, Slice request)
 		*child->who = *t->who;
 	call_receive(&child->call, slice_of(request.data - CALL_PREFIX, CALL_PREFIX + request.len));
 	call_end_requests(&child->call);
+	put_in_front(child, after);
 	return ST_OK;
 }
 
@@ -78,11 +93,12 @@ Status
 each_step(Call *call)
 {
 	Task *t = task_of(call);
+	Link *after = &loop.queue[TASK_READY];
 	Slice request;
 
 	KV_TRY(take_replies(t));
 	while (takes_more(t) && call_peek(call, &request)) {
-		KV_TRY(add_child(t, request));
+		KV_TRY(add_child(t, request, &after));
 		call_take(call);
 	}
 	if (t->nchildren == 0)

@@ -44,11 +44,11 @@ logins_look(void)
 	task_review_at(until_ns);
 }
 
-/* The gateway has one call at a time, so its logins may sleep. */
+/* With HTTP/1.1 the gateway has one call at a time, so its logins may sleep. */
 static void
 begin_login(const Task *t)
 {
-	login_set_sleepless(loop.for_follower || !t->call.gateway);
+	login_set_sleepless(loop.for_follower || !t->call.gateway || t->among_others);
 }
 
 static void

@@ -1,11 +1,14 @@
 /*
  * task_messages.c - the requests and replies of a call, and the bounds on their memory.
  */
+#include <stdlib.h>
+
 #include "backend/login.h"
 #include "backend/users.h"
 #include "calls_internal.h"
 #include "common/big_endian.h"
 #include "common/config.h"
+#include "common/integer.h"
 
 /* Of all calls of a connection: requests that are not whole yet; whole ones, beyond which the client has to wait. */
 #define UNFINISHED_MAX ((size_t) 64 << 20)
@@ -132,6 +135,18 @@ call_end_requests(Call *call)
 	task_count_bytes(t);
 }
 
+Status
+call_extend_request(Call *call, Slice fields)
+{
+	Task *t = task_of(call);
+
+	KV_TRY(buf_append_slice(&t->in, fields));
+	t->in_whole = t->in.len;
+	call->request = slice_of(t->in.data + CALL_PREFIX, t->in_whole - CALL_PREFIX);
+	put_big_u32(t->in.data + 1, (uint32_t) call->request.len);
+	return ST_OK;
+}
+
 bool
 calls_want_input(void)
 {
@@ -225,13 +240,41 @@ task_add_replies(Task *t, Slice replies)
 	return ST_OK;
 }
 
+/* Suites lower it. */
+static size_t
+replies_max(void)
+{
+	static size_t most;
+
+	if (most == 0) {
+		const char *text = getenv("KVD_TEST_REPLY_BYTES");
+		uint64_t n = 0;
+
+		most = text != NULL && integer_parse_u64(slice_str(text), &n) && n > 0 ? (size_t) n : REPLIES_MAX;
+	}
+	return most;
+}
+
+bool
+calls_have_no_room_for(size_t reply_bytes)
+{
+	return reply_bytes > SMALL_REPLY && loop.replies > replies_max();
+}
+
 bool
 task_has_too_many_replies(const Task *t)
 {
 	size_t own = t->out.len - t->out_at;
 
 	return t->out.len - t->out_whole > CALL_REPLY_MAX + CALL_PREFIX ||
-		   (loop.replies > REPLIES_MAX && own > SMALL_REPLY && own > t->counted_replies);
+		   (calls_have_no_room_for(own) && own > t->counted_replies);
+}
+
+void
+task_refuse_reply(Task *t)
+{
+	(void) !call_fail(&t->call, CALL_RESOURCE_EXHAUSTED,
+					  "a reply has at most 1 GiB, and the unsent replies of a connection 2 GiB");
 }
 
 bool
@@ -253,11 +296,19 @@ call_output(const Call *call)
 }
 
 void
+calls_client_reads(void)
+{
+	loop.unread_ns = 0;
+}
+
+void
 call_sent(Call *call, size_t bytes)
 {
 	Task *t = task_of(call);
 	bool had_room = call_has_room(call);
 
+	if (bytes > 0)
+		calls_client_reads();
 	t->out_at += bytes;
 	if (t->out_at == t->out.len) /* so no reply is open */
 		drop_front(&t->out, &t->out_at, &t->out_whole);

@@ -181,8 +181,7 @@ task_step(Task *t)
 	}
 	if (task_has_too_many_replies(t) && t->state != TASK_WRITING) {
 		task_move(t, TASK_RUNNING);
-		(void) !call_fail(&t->call, CALL_RESOURCE_EXHAUSTED,
-						  "a reply has at most 1 GiB, and the unsent replies of a connection 2 GiB");
+		task_refuse_reply(t);
 	}
 	task_count_bytes(t);
 	if (t->state == TASK_RUNNING && !t->finished)

@@ -88,7 +88,12 @@ step_auth_status(Call *call)
 Status
 etcd_login(Call *call, Slice token)
 {
-	Status st = login_is_ticket(token) ? login_ticket(token) : login_token(token);
+	const Slice basic = slice_str("Basic "); /* the gateway over HTTP/2 gives its header as the token */
+	Status st;
 
+	if (slice_has_prefix(token, basic))
+		st = login_basic(slice_of(token.data + basic.len, token.len - basic.len));
+	else
+		st = login_is_ticket(token) ? login_ticket(token) : login_token(token);
 	return st == ST_LOGIN_FAILED ? etcd_fail(call, ETCD_INVALID_TOKEN) : st;
 }

@@ -9,6 +9,7 @@
 #include "common/config.h"
 #include "etcd_internal.h"
 #include "port/clock.h"
+#include "port/fs.h"
 #include "storage/range.h"
 
 #define MS_NS UINT64_C(1000000)
@@ -75,14 +76,26 @@ put_errors(PbWriter *w, const ReplView *v)
 		pb_put_any_bytes(w, STATUS_ERRORS, slice_str("alarm:CORRUPT"));
 }
 
+const char *
+etcd_cluster_version(void)
+{
+	static char text[sizeof config.etcd_version + 2];
+	const char *version = config.etcd_version, *last = strrchr(version, '.');
+
+	snprintf(text, sizeof text, "%.*s.0", (int) (last != NULL ? (size_t) (last - version) : strlen(version)),
+			 version);
+	return text;
+}
+
 Status
 step_status(Call *call)
 {
-	uint64_t bytes;
+	uint64_t bytes, free_bytes = 0;
 	ReplView v;
 	PbWriter w;
 
 	KV_TRY(rights_login_valid());
+	KV_TRY(fs_free_space(".", &free_bytes));
 	KV_TRY(call_read(call, CALL_READ_LOCAL));
 	KV_TRY(bytes_on_disk(&bytes));
 	replstate_view(&v);
@@ -96,6 +109,8 @@ step_status(Call *call)
 	put_errors(&w, &v);
 	pb_put_number(&w, STATUS_DB_SIZE_IN_USE, bytes);
 	pb_put_number(&w, STATUS_IS_LEARNER, !v.voter);
+	pb_put_bytes(&w, STATUS_STORAGE_VERSION, slice_str(etcd_cluster_version()));
+	pb_put_number(&w, STATUS_DB_SIZE_QUOTA, bytes + free_bytes); /* the disk is the only limit */
 	return reply_end(call, &w);
 }
 

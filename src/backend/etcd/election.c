@@ -118,12 +118,35 @@ name_key(ContestState *s, uint64_t lease)
 					  (unsigned long long) ((int64_t) lease < 0 ? -lease : lease));
 }
 
+/*
+ * The id of a contender's own lease is drawn once, and added to the request. A call that starts again, perhaps at
+ * another leader, then renews that lease and finds its key, instead of waiting behind it.
+ */
+static Status
+decode_contest(Call *call, LockRequest *q, uint64_t *own_lease)
+{
+	Buf field = { 0 };
+	PbWriter w = { &field, ST_OK };
+	IdRequest own;
+	Status st;
+
+	KV_TRY(etcd_request(call, q));
+	KV_TRY(pb_decode(&pb_own_lease, call->request, &own));
+	*own_lease = (uint64_t) own.id;
+	if (q->lease != 0 || own.id != 0)
+		return ST_OK;
+	KV_TRY(op_lease_draw_id(own_lease));
+	pb_put_number(&w, CONTEST_OWN_LEASE, *own_lease);
+	st = w.status == ST_OK ? call_extend_request(call, slice_buf(&field)) : w.status;
+	buf_free(&field);
+	KV_TRY(st);
+	return etcd_request(call, q);
+}
+
 /* It suspends if the contender needs a lease of its own. */
 static Status
-begin_contest(Call *call, ContestState *s, const LockRequest *q)
+begin_contest(Call *call, ContestState *s, const LockRequest *q, uint64_t own_lease)
 {
-	uint64_t id;
-
 	if (call->written != 0) {
 		KV_TRY(op_lease_refusal(&call->lease));
 		KV_TRY(name_key(s, call->lease.id));
@@ -133,8 +156,7 @@ begin_contest(Call *call, ContestState *s, const LockRequest *q)
 	KV_TRY(keys_check_rights(call->client, line_keys(&s->line), RIGHTS_OF_KEYS, "lock"));
 	if (q->lease != 0)
 		return name_key(s, (uint64_t) q->lease);
-	KV_TRY(op_lease_draw_id(&id));
-	return call_change_lease(call, LEASE_GRANT, id, OWN_LEASE_MS);
+	return call_change_lease(call, LEASE_GRANT, own_lease, OWN_LEASE_MS);
 }
 
 /* The key of a lease that is over stays for a moment, and holds nothing. */
@@ -190,17 +212,18 @@ Status
 step_contest(Call *call)
 {
 	ContestState *s = call->state;
+	uint64_t own_lease;
 	LockRequest q;
 	Entry e;
 	Status st;
 
-	KV_TRY(etcd_request(call, &q));
+	KV_TRY(decode_contest(call, &q, &own_lease));
 	if (call->written == 0 && s->created == 0) /* the key may be that of a contender that has just given up */
 		KV_TRY(call_await_last_writes(call));
 	if (call->written == 0)
 		KV_TRY(call_read(call, CALL_READ_LEADER));
 	if (s->key.len == 0)
-		KV_TRY(begin_contest(call, s, &q));
+		KV_TRY(begin_contest(call, s, &q, own_lease));
 	st = keys_get(call->client, own_key(s), true, &e);
 	if (st != ST_OK && st != ST_NOT_FOUND)
 		return st;

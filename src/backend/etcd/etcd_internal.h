@@ -131,6 +131,9 @@ KV_CHECK Status step_move_leader(Call *call);
 void end_move_leader(Call *call);
 KV_CHECK Status step_health(Call *call);
 
+/* user_list.c: UserList and RoleList */
+KV_CHECK Status step_list_users(Call *call);
+
 /* auth.c */
 KV_CHECK Status step_authenticate(Call *call);
 KV_CHECK Status step_auth_status(Call *call);

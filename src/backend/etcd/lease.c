@@ -1,6 +1,8 @@
 /*
  * lease.c - the calls of the service Lease. etcd's leases are kvd's (backend/lease.h), with TTLs in seconds.
  */
+#include <stdlib.h>
+
 #include "etcd_internal.h"
 
 #define TTL_MIN 2
@@ -191,34 +193,63 @@ step_time_to_live(Call *call)
 	return reply_end(call, &w);
 }
 
-static Status
-put_lease(Client *c, void *arg, const LeaseInfo *lease, bool *stop)
-{
-	PbWriter *w = arg;
-	size_t begun = pb_begin(w, LEASES_LEASES, 0);
+typedef struct Listed {
+	uint64_t left_ms, id;
+} Listed;
 
+static Status
+note_lease(Client *c, void *arg, const LeaseInfo *lease, bool *stop)
+{
 	(void) c;
 	*stop = false;
-	pb_put_number(w, LEASE_STATUS_ID, lease->id);
-	pb_end(w, begun);
-	return w->status;
+	return buf_append(arg, &(Listed){ lease->left_ms, lease->id }, sizeof(Listed));
+}
+
+static int
+by_expiry(const void *left, const void *right)
+{
+	const Listed *a = left, *b = right;
+
+	if (a->left_ms != b->left_ms)
+		return a->left_ms < b->left_ms ? -1 : 1;
+	return (a->id > b->id) - (a->id < b->id);
+}
+
+/* In the order of their expiry, as etcd lists them. */
+static Status
+put_leases(Client *c, Buf *found, PbWriter *w)
+{
+	uint64_t after = 0;
+	Listed *all;
+	size_t n;
+
+	for (ScanEnd end = SCAN_PAUSED; end != SCAN_DONE; op_renew_read(c))
+		KV_TRY(op_lease_list(c, &after, note_lease, found, &end));
+	all = (Listed *) (void *) found->data;
+	n = found->len / sizeof *all;
+	if (n > 1)
+		qsort(all, n, sizeof *all, by_expiry);
+	for (size_t i = 0; i < n; i++) {
+		size_t begun = pb_begin(w, LEASES_LEASES, 0);
+
+		pb_put_number(w, LEASE_STATUS_ID, all[i].id);
+		pb_end(w, begun);
+	}
+	return ST_OK;
 }
 
 Status
 step_leases(Call *call)
 {
-	uint64_t after = 0;
+	Buf found = { 0 };
 	PbWriter w;
+	Status st;
 
 	KV_TRY(rights_login_valid());
 	KV_TRY(call_read(call, CALL_READ_LEADER));
 	KV_TRY(reply_begin(call, op_read_revision(call->client), &w));
-	for (;;) {
-		ScanEnd end;
-
-		KV_TRY(op_lease_list(call->client, &after, put_lease, &w, &end));
-		if (end == SCAN_DONE)
-			return reply_end(call, &w);
-		op_renew_read(call->client);
-	}
+	st = put_leases(call->client, &found, &w);
+	buf_free(&found);
+	KV_TRY(st);
+	return reply_end(call, &w);
 }

@@ -257,6 +257,8 @@ static const PbField status_response[] = {
 	{ FIELD(STATUS_ERRORS, STRING, "errors"), LIST },
 	{ FIELD(STATUS_DB_SIZE_IN_USE, INT64, "dbSizeInUse") },
 	{ FIELD(STATUS_IS_LEARNER, BOOL, "isLearner") },
+	{ FIELD(STATUS_STORAGE_VERSION, STRING, "storageVersion") },
+	{ FIELD(STATUS_DB_SIZE_QUOTA, INT64, "dbSizeQuota") },
 };
 const PbMessage pb_status_response = TABLE(status_response, 0);
 
@@ -303,6 +305,12 @@ static const PbField auth_status_response[] = {
 };
 const PbMessage pb_auth_status_response = TABLE(auth_status_response, 0);
 
+static const PbField users_response[] = { { HEADER }, { FIELD(NAMES_NAMES, STRING, "users"), LIST } };
+const PbMessage pb_users_response = TABLE(users_response, 0);
+
+static const PbField roles_response[] = { { HEADER }, { FIELD(NAMES_NAMES, STRING, "roles"), LIST } };
+const PbMessage pb_roles_response = TABLE(roles_response, 0);
+
 static const char *const serving_states[] = { "UNKNOWN", "SERVING", "NOT_SERVING", NULL };
 static const PbField health_response[] = { { FIELD(HEALTH_STATUS, ENUM, "status"),
 											 .names = serving_states } };
@@ -315,6 +323,9 @@ static const PbField lock_request[] = {
 	{ MEMBER(2, INT64, LockRequest, lease) },
 };
 const PbMessage pb_lock_request = TABLE(lock_request, sizeof(LockRequest));
+
+static const PbField own_lease[] = { { MEMBER(CONTEST_OWN_LEASE, INT64, IdRequest, id) } };
+const PbMessage pb_own_lease = TABLE(own_lease, sizeof(IdRequest));
 
 static const PbField lock_response[] = { { HEADER }, { FIELD(LOCK_KEY, BYTES, "key") } };
 const PbMessage pb_lock_response = TABLE(lock_response, 0);

@@ -132,7 +132,9 @@ enum {
 	STATUS_RAFT_APPLIED_INDEX,
 	STATUS_ERRORS,
 	STATUS_DB_SIZE_IN_USE,
-	STATUS_IS_LEARNER
+	STATUS_IS_LEARNER,
+	STATUS_STORAGE_VERSION,
+	STATUS_DB_SIZE_QUOTA
 };
 
 enum { ALARM_GET, ALARM_ACTIVATE, ALARM_DEACTIVATE };
@@ -149,12 +151,13 @@ typedef struct AuthenticateRequest {
 } AuthenticateRequest;
 enum { AUTHENTICATE_TOKEN = 2 };
 enum { AUTH_STATUS_ENABLED = 2 };
+enum { NAMES_NAMES = 2 }; /* of users, and of roles */
 
 enum { HEALTH_STATUS = 1, HEALTH_SERVING = 1, HEALTH_NOT_SERVING = 2 };
 
 extern const PbMessage pb_members_response, pb_status_response, pb_alarm_request, pb_alarm_response,
 	pb_move_leader_request, pb_authenticate_request, pb_authenticate_response, pb_auth_status_response,
-	pb_health_response;
+	pb_users_response, pb_roles_response, pb_health_response;
 
 /* ---- Lock and Election */
 
@@ -164,11 +167,14 @@ typedef struct LockRequest {
 	int64_t lease, rev;
 	Slice leader; /* a LeaderKey */
 } LockRequest;
+/* A field of kvd's own in Lock and Campaign: the id that a node has drawn for a contender without a lease. */
+enum { CONTEST_OWN_LEASE = 1000 };
 enum { LOCK_KEY = 2, CAMPAIGN_LEADER = 2, LEADER_KV = 2 };
 enum { LEADER_KEY_NAME = 1, LEADER_KEY_KEY, LEADER_KEY_REV, LEADER_KEY_LEASE };
 
-extern const PbMessage pb_lock_request, pb_lock_response, pb_unlock_request, pb_campaign_request,
-	pb_campaign_response, pb_leader_key, pb_leader_request, pb_leader_response, pb_proclaim_request;
+extern const PbMessage pb_lock_request, pb_own_lease, pb_lock_response, pb_unlock_request,
+	pb_campaign_request, pb_campaign_response, pb_leader_key, pb_leader_request, pb_leader_response,
+	pb_proclaim_request;
 
 /* ---- what etcdctl prints; both fill an ExportLine */
 

@@ -198,6 +198,19 @@ answer(Call *call, TxnState *t)
 
 /* ---- the stages */
 
+/* As in etcd, a Txn whose operations are all serializable Ranges is served by this node alone. */
+static CallRead
+freshness_of(const TxnState *t)
+{
+	uint32_t n;
+	const Step *steps = txn_steps(t, &n);
+
+	for (uint32_t i = 1; i < n; i++)
+		if (steps[i].kind != REQUEST_RANGE || !steps[i].u.range.serializable)
+			return CALL_READ_LEADER;
+	return n > 1 ? CALL_READ_LOCAL : CALL_READ_LEADER;
+}
+
 /* Open the read in which the path is chosen. */
 static Status
 begin_read(Call *call, TxnState *t)
@@ -205,12 +218,12 @@ begin_read(Call *call, TxnState *t)
 	bool ended = false;
 
 	if (!t->listing_begun) /* else it has paused inside a read of the past */
-		KV_TRY(call_read(call, CALL_READ_LEADER));
+		KV_TRY(call_read(call, freshness_of(t)));
 	if (t->stage == TXN_PARSED)
 		KV_TRY(answer_past(call, t, &ended));
 	t->stage = TXN_PAST_READ;
 	if (ended)
-		KV_TRY(call_read(call, CALL_READ_LEADER));
+		KV_TRY(call_read(call, freshness_of(t)));
 	t->revision = op_read_revision(call->client);
 	buf_clear(&t->verdicts);
 	return ST_OK;

@@ -5,7 +5,6 @@
  */
 #include "backend/audit.h"
 #include "backend/login.h"
-#include "common/escape.h"
 #include "http_client.h"
 
 /* The word in front of the credentials, if it is this one. */
@@ -18,28 +17,6 @@ take_scheme(Slice *value, const char *scheme)
 		return false;
 	*value = slice_of(value->data + len + 1, value->len - len - 1);
 	return true;
-}
-
-/* USER:PASSWORD in base64. */
-static Status
-log_in_by_password(Slice value)
-{
-	Buf text = { 0 };
-	const uint8_t *colon;
-	Status st;
-
-	st = base64_decode(&text, (const char *) value.data, value.len);
-	colon = st == ST_OK && text.len > 0 ? memchr(text.data, ':', text.len) : NULL;
-	if (colon != NULL) {
-		size_t user = (size_t) (colon - text.data);
-
-		st = login_password(slice_of(text.data, user), slice_of(colon + 1, text.len - user - 1));
-	} else if (st != ST_OUT_OF_MEMORY) {
-		st = status_fail(ST_LOGIN_FAILED, "Authorization: Basic needs USER:PASSWORD in base64");
-	}
-	secret_wipe(text.data, text.cap);
-	buf_free(&text);
-	return st;
 }
 
 /* Can the user who has logged in see metrics and settings, and do nothing else? */
@@ -102,7 +79,7 @@ http_log_in(const HttpHead *h, bool private_link)
 	if (!private_link)
 		st = log_in_readably(value);
 	else if (take_scheme(&value, "Basic"))
-		st = log_in_by_password(value);
+		st = login_basic(value);
 	else if (take_scheme(&value, "Bearer"))
 		st = login_token(value);
 	else

@@ -132,6 +132,11 @@ const char *calls_shard_refusal(void);
 
 /* ---- messages */
 
+/*
+ * Unary calls: append fields to the request, which moves. They stay when the call starts again, also at another node.
+ */
+KV_CHECK Status call_extend_request(Call *call, Slice fields);
+
 /* CALL_STREAM: the next request. It lives until call_take() or the end of the step. False: there is none now. */
 bool call_peek(Call *call, Slice *request);
 void call_take(Call *call);

@@ -23,8 +23,9 @@ typedef struct CallStart {
 	uint64_t timeout_ns; /* 0: none */
 	bool needs_leader;   /* it fails at once on a node that has no leader */
 	bool gateway;
-	uint64_t member; /* 0: this node */
-	void *owner;     /* the transport's */
+	bool among_others; /* with `gateway`: the connection has other calls, so a login must not sleep */
+	uint64_t member;   /* 0: this node */
+	void *owner;       /* the transport's */
 } CallStart;
 
 typedef struct CallResult {
@@ -69,6 +70,8 @@ bool calls_want_input(void);
 
 /* NULL: there are too many, or memory is short. The call may have its result at once. */
 Call *call_open(const CallStart *start);
+/* End it with this failure, as if a step had returned it. */
+void call_refuse(Call *call, Status st);
 /* Any piece of its requests. A call that has its result ignores them. */
 void call_receive(Call *call, Slice bytes);
 void call_end_requests(Call *call);
@@ -84,6 +87,8 @@ void *call_owner(const Call *call);
 /* Whole replies that have not been sent. They live until the next function of this header is called. */
 Slice call_output(const Call *call);
 void call_sent(Call *call, size_t bytes);
+/* The client has taken bytes of a reply, for which call_sent() comes later. */
+void calls_client_reads(void);
 /* NULL while it runs. The result follows the output. */
 const CallResult *call_result(const Call *call);
 /* The transport is done with it. If it has no result yet, it is cancelled. */

@@ -8,4 +8,7 @@
 
 extern const CallService etcd_service;
 
+/* The setting etcd_version with 0 as its third number, as etcd names the version of a cluster and of its storage. */
+const char *etcd_cluster_version(void);
+
 #endif

@@ -27,6 +27,8 @@ KV_CHECK Status login_finish(Slice text, Buf *out);
  * processes know that it is right, until it is changed.
  */
 KV_CHECK Status login_password(Slice user, Slice password);
+/* The same as HTTP has it: USER:PASSWORD in base64. */
+KV_CHECK Status login_basic(Slice value);
 /* A token, which tells the user, too. */
 KV_CHECK Status login_token(Slice token);
 /*

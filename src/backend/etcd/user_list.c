@@ -1,0 +1,60 @@
+/*
+ * user_list.c - the calls UserList and RoleList. Some programs make them only to see that the server is there.
+ *
+ * A role is what kvd calls a group: a user with neither a password nor a certificate. The names are taken from the text
+ * of the command USER, which has lines NAME, WORD, VALUE. The first line of each user has the word "passwords".
+ */
+#include "backend/admin.h"
+#include "etcd_internal.h"
+
+/* Take the text up to this byte off the front. */
+static Slice
+take_until(Slice *text, char end)
+{
+	const uint8_t *at = memchr(text->data, end, text->len);
+	Slice piece = slice_of(text->data, at != NULL ? (size_t) (at - text->data) : text->len);
+	size_t used = piece.len + (at != NULL);
+
+	*text = slice_of(text->data + used, text->len - used);
+	return piece;
+}
+
+static void
+put_names(PbWriter *w, Slice text, bool only_groups)
+{
+	Slice pending = { NULL, 0 }; /* it is listed unless a later line rules it out */
+
+	while (text.len > 0) {
+		Slice line = take_until(&text, '\n');
+		Slice name = take_until(&line, '\t');
+		Slice word = take_until(&line, '\t');
+
+		if (slice_eq(word, slice_str("passwords"))) {
+			pb_put_bytes(w, NAMES_NAMES, pending);
+			pending = !only_groups || slice_eq(line, slice_str("0")) ? name : slice_of(NULL, 0);
+		} else if (only_groups && slice_eq(word, slice_str("certificate"))) {
+			pending = slice_of(NULL, 0);
+		}
+	}
+	pb_put_bytes(w, NAMES_NAMES, pending);
+}
+
+Status
+step_list_users(Call *call)
+{
+	const UserRequest q = { .action = PROTO_USER_LIST, .timeout_ms = CALL_PATIENCE_MS };
+	Buf text = { 0 };
+	PbWriter w;
+	Status st;
+
+	KV_TRY(rights_command(ACCESS_ADMIN, "the list of users"));
+	KV_TRY(call_read(call, CALL_READ_LEADER));
+	op_end_read(call->client);
+	KV_TRY(reply_begin(call, history_now().revision, &w));
+	st = op_user(call->client, &q, &text);
+	if (st == ST_OK)
+		put_names(&w, slice_buf(&text), call->method->reply_type == &pb_roles_response);
+	buf_free(&text);
+	KV_TRY(st);
+	return reply_end(call, &w);
+}
