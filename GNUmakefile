@@ -7,7 +7,7 @@ ROOMS = common port ipc shard types rdb \
 	storage/cache storage/wal storage/memtable storage/sstable storage/lsm storage \
 	replication/raft replication/members replication/peer replication/catchup replication/compare replication/state \
 	replication/consensus_worker backup replication/mapper replication/mover backend script backend/resp \
-	backend/h2 backend/calls backend/etcd backend/grpc backend/kv backend/http postmaster
+	backend/h2 backend/calls backend/etcd backend/kv backend/http backend/grpc postmaster
 # Rooms that share their archive with src/backend, which has files below and above them.
 PARTS_backend = backend/auth backend/ops backend/admin backend/route
 PARTS_backend/resp = backend/resp/collections

@@ -113,6 +113,8 @@ client_encrypt(Client *c)
 						   "this server accepts no encrypted connections (its setting tls is off)");
 	from_node = node;
 	KV_TRY(tls_accept(&c->conn, t, slice_buf(&c->in)));
+	if (c->own_port && c->protocol->setting == PROTOCOLS_ETCD && !c->reserved_slot) /* that is for HTTP/1.1 */
+		tls_prefer_h2(&c->conn);
 	buf_clear(&c->in);
 	identity_begin(&c->conn); /* it is another connection now */
 	st = shake_hands(&c->conn, until_ns);
@@ -148,7 +150,9 @@ client_encrypted_enough(const Client *c, const Protocol *p)
 {
 	const char *agreed;
 
-	if (!p->checks_tls && !may_bring_admin_key(p))
+	/* Over TLS, HTTP/2 may carry a probe, which needs no certificate. Each of its requests is checked. */
+	if (!p->checks_tls && !may_bring_admin_key(p) &&
+		(p->setting != PROTOCOLS_ETCD || conn_is_plain(&c->conn)))
 		KV_TRY(client_check_tls(c));
 	if (conn_is_plain(&c->conn))
 		return ST_OK;

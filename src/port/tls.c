@@ -110,13 +110,15 @@ static int
 choose_protocol(SSL *ssl, const unsigned char **out, unsigned char *out_len, const unsigned char *in,
 				unsigned in_len, void *arg)
 {
-	/* HTTP/2 comes last: it is only for gRPC, whose clients offer nothing else. Browsers and curl offer both. */
-	static const unsigned char known[] = "\x05" TLS_ALPN_KVD "\x08" TLS_ALPN_HTTP "\x02" TLS_ALPN_H2;
+	/* HTTP/2 has only etcd's API. Browsers and curl offer both versions, and so do proxies. */
+	static const unsigned char usual[] = "\x05" TLS_ALPN_KVD "\x08" TLS_ALPN_HTTP "\x02" TLS_ALPN_H2;
+	static const unsigned char h2_first[] = "\x05" TLS_ALPN_KVD "\x02" TLS_ALPN_H2 "\x08" TLS_ALPN_HTTP;
+	const Tls *t = SSL_get_app_data(ssl);
 	unsigned char *chosen;
 
 	(void) arg;
-	if (SSL_select_next_proto(&chosen, out_len, known, sizeof known - 1, in, in_len) !=
-		OPENSSL_NPN_NEGOTIATED) {
+	if (SSL_select_next_proto(&chosen, out_len, t->prefers_h2 ? h2_first : usual, sizeof usual - 1, in,
+							  in_len) != OPENSSL_NPN_NEGOTIATED) {
 		tls_note(ssl, "the client wants a protocol (ALPN) that kvd does not speak");
 		return SSL_TLSEXT_ERR_ALERT_FATAL;
 	}

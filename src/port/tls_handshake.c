@@ -136,6 +136,12 @@ tls_accept(Conn *c, const TlsContext *context, Slice came)
 	return become(c, t);
 }
 
+void
+tls_prefer_h2(Conn *c)
+{
+	((Tls *) c->own)->prefers_h2 = true;
+}
+
 /*
  * The certificate has to name this host in its subjectAltName. Its common name does not count (RFC 9525): that may be
  * a user's. The server is told a name without the dot at its end, and no number (RFC 6066).
@@ -276,6 +282,12 @@ tls_binding(const Conn *c, uint8_t out[TLS_BINDING])
 	(void) c;
 	(void) out;
 	return false;
+}
+
+void
+tls_prefer_h2(Conn *c)
+{
+	(void) c;
 }
 
 bool

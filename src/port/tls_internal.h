@@ -41,6 +41,7 @@ typedef struct Tls {
 	bool sealed; /* another process sends what tls_seal() gave it: until the next send nothing leaves here */
 	bool ended;  /* reading has met the other side's goodbye, or a failure: the next read reports it */
 	bool client;
+	bool prefers_h2;      /* tls_prefer_h2() */
 	const char *stranger; /* TlsContext's */
 	TlsProof prove;
 	bool proved;              /* ours has been sent */

@@ -3,7 +3,7 @@
 # ports.t - where etcd's API is spoken: the common port, etcd_port, TLS; and where it is refused.
 #
 # Why so: etcd's pages have paths that released programs use as keys. Those keys must answer as the last release did,
-# so the pages are only on etcd_port. And a client that offers both HTTP/2 and HTTP/1.1 means plain HTTP, not gRPC.
+# so the pages are only on etcd_port. On the common port, a client that offers HTTP/2 and HTTP/1.1 means plain HTTP.
 #
 use strict;
 use warnings;
@@ -113,9 +113,10 @@ SKIP: {
 			(run_command({ stdin => '' }, qw(openssl s_client -alpn), $_[1], '-connect', "127.0.0.1:$_[0]")->{out}
 				=~ /^ALPN protocol: (\S+)/m)[0];
 		};
-		is(join(' ', $agreed->($_, 'h2'), $agreed->($_, 'h2,http/1.1')), 'h2 http/1.1',
-			'h2 only if nothing else is offered')
-			for $node->port, $etcd_port;
+		is(join(' ', map { $agreed->($node->port, $_) } 'h2', 'h2,http/1.1'), 'h2 http/1.1',
+			'the common port takes h2 only if nothing else is offered');
+		is(join(' ', map { $agreed->($etcd_port, $_) } 'http/1.1', 'http/1.1,h2'), 'http/1.1 h2',
+			'etcd_port prefers h2');
 		is(Kvd::H2->new(tunnel($node->port, 'ca'))->get('k'), 'v', 'gRPC without ALPN');
 		return if !program_path('etcdctl');
 		$node->kvctl(qw(user add shop shop/=rw --certificate --no-password));

@@ -102,7 +102,6 @@ my $password = admin($first, qw(user add boss --admin))->{out} =~ s/\n//r;
 my $token = admin($first, qw(token add boss))->{out} =~ s/\n//r;
 ok($password && $token, 'an administrator with a password and a token is added');
 
-my $preface = "PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n";
 my $REFUSED = qr/tls = certificate/;
 for my $node ($cluster->nodes) {
 	my @got;
@@ -125,7 +124,11 @@ for my $node ($cluster->nodes) {
 		like(through_tls($port, undef, "GET secret\r\nQUIT\r\n"), qr/\A-.*$REFUSED.*\r\n\z/,
 			'... and TLS without a certificate');
 	}
-	like(through_tls($node->{settings}{etcd_port}, undef, $preface), $REFUSED, 'so does gRPC');
+	for my $port ($node->port, $node->{settings}{etcd_port}) {
+		my $r = Kvd::H2->new(tunnel($port, 'ca'))->call(RANGE, range_request('secret'));
+		like("$r->{status} $r->{message}", qr/\A7 .*$REFUSED/, 'so does gRPC');
+	}
+	like(curl($node->{settings}{etcd_port}, '/health', undef), qr/"health":"true"/, '/health needs no certificate');
 	for my $user (undef, 'boss') {
 		local @ENV{qw(KVD_USER KVD_PASSWORD)} = ($user, $password) if $user;
 		is_deeply([ map { [ $_->{out}, $_->{code} != 0 ] } $node->kvctl(qw(get secret)),

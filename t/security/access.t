@@ -225,6 +225,7 @@ my @http = (
 	[ '/v1/watchers', GET => '/v1/watchers', 'm' ],
 	[ '/v3', POST => '/v3/kv/range', 'r', '{"key":"aw=="}' ], [ '/v3', POST => '/v3/kv/put', 'w', '{"key":"eA=="}' ],
 	[ '/version', GET => '/version', 'r' ], [ '/health', GET => '/health', 'r' ], # on this port they are keys
+	(map { [ $_, GET => $_, 'r' ] } qw(/readyz/linearizable_read /readyz/serializable_read /livez/serializable_read)),
 	[ '/v1/keys', GET => '/v1/keys', '' ], [ '/v1/settings', GET => '/v1/settings', 'm' ],
 	[ '/v1/settings', PUT => '/v1/settings', 'a', '{"log_level":"log"}' ],
 	[ '/KEY', GET => '/k', 'r' ], [ '/KEY', PUT => '/k', 'w', '{"value":"v"}' ], [ '/KEY', DELETE => '/k', 'w' ]);

@@ -72,6 +72,9 @@ static const struct {
 	{ "/leader", ACCESS_FREE, ACCESS_FREE },
 	{ "/version", ACCESS_FREE, ACCESS_FREE },
 	{ "/health", ACCESS_FREE, ACCESS_FREE },
+	{ "/readyz/linearizable_read", ACCESS_FREE, ACCESS_FREE },
+	{ "/readyz/serializable_read", ACCESS_FREE, ACCESS_FREE },
+	{ "/livez/serializable_read", ACCESS_FREE, ACCESS_FREE },
 	{ "/v3", ACCESS_FREE, ACCESS_FREE }, /* each call is checked by itself */
 	{ "/metrics", ACCESS_MONITOR, ACCESS_MONITOR },
 	{ "/v1/status", ACCESS_MONITOR, ACCESS_MONITOR },

@@ -20,6 +20,17 @@ void
 grpc_request_clear(GrpcRequest *q)
 {
 	memset(q, 0, offsetof(GrpcRequest, path));
+	q->host.given = q->origin.given = q->accept.given = false;
+	q->host.len = q->origin.len = q->accept.len = 0;
+}
+
+static void
+set_text(GrpcText *t, Slice value)
+{
+	t->given = true;
+	t->len = value.len < sizeof t->bytes ? value.len : sizeof t->bytes;
+	if (t->len > 0)
+		memcpy(t->bytes, value.data, t->len);
 }
 
 /* Digits and a unit. */
@@ -68,6 +79,14 @@ grpc_request_add(GrpcRequest *q, Slice name, Slice value)
 		memcpy(q->path, value.data, q->path_len);
 	} else if (slice_eq(name, LITERAL(":method"))) {
 		q->post = slice_eq(value, LITERAL("POST"));
+		q->get = slice_eq(value, LITERAL("GET"));
+		q->head = slice_eq(value, LITERAL("HEAD"));
+	} else if (slice_eq(name, LITERAL(":authority")) || (slice_eq(name, LITERAL("host")) && !q->host.given)) {
+		set_text(&q->host, value);
+	} else if (slice_eq(name, LITERAL("origin"))) {
+		set_text(&q->origin, value);
+	} else if (slice_eq(name, LITERAL("accept"))) {
+		set_text(&q->accept, value);
 	} else if (slice_eq(name, LITERAL("content-type"))) {
 		q->grpc = is_grpc_type(value);
 	} else if (slice_eq(name, LITERAL("grpc-timeout"))) {

@@ -9,7 +9,15 @@
 #define GRPC_PATH_MAX 128
 #define GRPC_TOKEN_MAX 4096
 
+/* The value of a field; a longer one is cut off. */
+typedef struct GrpcText {
+	bool given;
+	size_t len;
+	uint8_t bytes[320];
+} GrpcText;
+
 typedef struct GrpcRequest {
+	bool get, head;      /* its method */
 	bool post, grpc;     /* its method is POST; its content type is gRPC's */
 	bool needs_leader;   /* hasleader: true */
 	bool proxied;        /* a field says that a proxy has forwarded it */
@@ -18,6 +26,7 @@ typedef struct GrpcRequest {
 	size_t path_len, token_len;
 	uint8_t path[GRPC_PATH_MAX]; /* a longer one is cut off */
 	uint8_t token[GRPC_TOKEN_MAX];
+	GrpcText host, origin, accept; /* for plain HTTP */
 } GrpcRequest;
 
 /* Before the first field of each request. */

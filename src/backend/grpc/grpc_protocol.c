@@ -116,6 +116,8 @@ end(Client *c)
 	if ((child_stop || child_retire) && c->out.len == 0 && stop(c) == ST_OK && client_send(c) != ST_OK)
 		elog(LOG_LEVEL_DEBUG, "client left before the goodbye");
 	calls_end();
+	while (g->http_streams != NULL)
+		grpc_free_http(g->http_streams);
 	if (g->h2.leaving)
 		conn_finish(&c->conn); /* what the client still sends must not destroy the GOAWAY */
 	h2_free(&g->h2);

@@ -5,9 +5,6 @@
 
 #include <stdio.h>
 
-/* A stream sends so much, and then the others have their turn. */
-#define SHARE_BYTES ((size_t) 65536)
-
 _Static_assert(GRPC_TOKEN_MAX <= CALL_TOKEN_MAX && H2_STREAMS_MAX <= CALLS_MAX, "the calls take what comes");
 
 /* ---- answers */
@@ -29,7 +26,7 @@ static Status
 send_output(GrpcClient *g, H2Stream *s, Call *call)
 {
 	Slice output = call_output(call);
-	Slice share = slice_of(output.data, output.len < SHARE_BYTES ? output.len : SHARE_BYTES);
+	Slice share = slice_of(output.data, output.len < GRPC_SHARE_BYTES ? output.len : GRPC_SHARE_BYTES);
 	size_t sent;
 
 	if (output.len == 0)
@@ -49,6 +46,8 @@ send_news(GrpcClient *g, Call *call)
 	H2Stream *s = call_owner(call);
 	Status st;
 
+	if (s->translator != NULL)
+		return grpc_send_http(g, s);
 	KV_TRY(send_output(g, s, call));
 	if (call_result(call) == NULL)
 		return call_wants_input(call) ? h2_grant_stream(&g->h2, s) : ST_OK;
@@ -103,6 +102,8 @@ open_call(GrpcClient *g, H2Stream *s, bool too_large)
 
 	if (q->proxied || too_large) /* then not all fields were read */
 		calls_come_by_proxy();
+	if (!too_large && grpc_is_http(g))
+		return grpc_open_http(g, s);
 	if (client_check_tls(&g->client) != ST_OK)
 		return refuse(g, s, CALL_PERMISSION_DENIED, status_detail());
 	if (too_large)
@@ -135,6 +136,8 @@ on_begin(void *arg, H2Stream *s, bool too_large)
 static Status
 on_data(void *arg, H2Stream *s, Slice bytes)
 {
+	if (s->translator != NULL)
+		return grpc_receive_http(arg, s, bytes);
 	call_receive(s->owner, bytes);
 	if (s->ended)
 		call_end_requests(s->owner);
@@ -147,6 +150,8 @@ static void
 on_reset(void *arg, H2Stream *s)
 {
 	(void) arg;
+	if (s->translator != NULL)
+		grpc_free_http(s->translator);
 	call_close(s->owner);
 }
 

@@ -187,15 +187,27 @@ h2_send_data(H2 *h, H2Stream *s, Slice bytes, size_t *sent)
 	return ST_OK;
 }
 
-Status
-h2_end_stream(H2 *h, H2Stream *s, Slice block)
+/* st: of the last frame. */
+static Status
+after_end(H2 *h, H2Stream *s, Status st)
 {
-	Status st = put_block(h, s, block, FLAG_END_STREAM);
-
 	if (st == ST_OK && !s->ended) /* the rest of the request is not needed */
 		return h2_reset_stream(h, s, H2_NO_ERROR);
 	h2_remove_stream(h, s);
 	return st;
+}
+
+Status
+h2_end_stream(H2 *h, H2Stream *s, Slice block)
+{
+	return after_end(h, s, put_block(h, s, block, FLAG_END_STREAM));
+}
+
+Status
+h2_end_data(H2 *h, H2Stream *s)
+{
+	return after_end(
+		h, s, h2_put_frame(h->out, (Frame){ .type = FRAME_DATA, .flags = FLAG_END_STREAM, .id = s->id }));
 }
 
 Status

@@ -6,6 +6,7 @@
 
 #include "backend/admin.h"
 #include "backend/audit.h"
+#include "backend/calls.h"
 #include "backend/counters.h"
 #include "backend/http.h"
 #include "backend/login.h"
@@ -115,6 +116,8 @@ bool http_wants_event_stream(const HttpHead *h);
  * client is on this machine, where a browser reaches what nobody else does.
  */
 KV_CHECK Status http_guard(const HttpHead *h, bool local);
+/* Has the client come from the loopback range? */
+bool http_peer_is_loopback(const Client *c);
 
 /* ---- http_login.c */
 /*
@@ -133,6 +136,10 @@ KV_CHECK Status http_admit(HttpClient *k, const HttpHead *h);
 bool http_wants_body(HttpClient *k, const HttpHead *h, size_t *max);
 /* Append the answer to a request. Not OK closes the connection. */
 KV_CHECK Status http_serve(HttpClient *k, const HttpHead *h);
+/* For http_exchange.c. Is this a page of etcd_port that needs no TLS? */
+bool http_is_etcd_probe(Slice path);
+/* Make a page of that port, as an HttpPage does, if identity() may see it. NOT_FOUND, LOGIN_NEEDED, DENIED. */
+KV_CHECK Status http_etcd_page(HttpClient *k, const HttpHead *h, HttpAnswer *a);
 
 /* ---- http_forward.c */
 typedef Status (*HttpServe)(HttpClient *k, const HttpHead *h);
@@ -169,6 +176,7 @@ typedef Status (*HttpPage)(HttpClient *k, const HttpHead *h, HttpAnswer *a);
 /* http_health.c */
 KV_CHECK Status http_livez(HttpClient *k, const HttpHead *h, HttpAnswer *a);
 KV_CHECK Status http_readyz(HttpClient *k, const HttpHead *h, HttpAnswer *a);
+KV_CHECK Status http_readyz_for_reads(HttpClient *k, const HttpHead *h, HttpAnswer *a);
 KV_CHECK Status http_leader(HttpClient *k, const HttpHead *h, HttpAnswer *a);
 KV_CHECK Status http_etcd_health(HttpClient *k, const HttpHead *h, HttpAnswer *a);
 KV_CHECK Status http_etcd_version(HttpClient *k, const HttpHead *h, HttpAnswer *a);
@@ -224,6 +232,12 @@ bool http_gateway_wants_body(HttpClient *k, const HttpHead *h, size_t *max);
 bool http_begins_gateway(Slice came);
 /* Append a 503 with etcd's code 14, at which its clients try another node. h may be NULL. */
 KV_CHECK Status http_gateway_unavailable(Buf *out, const HttpHead *h, bool closing, const char *text);
+/* Has the path the gateway's prefix? And its method; NULL: there is none. */
+bool http_gateway_has_path(Slice path);
+const CallMethod *http_gateway_method(Slice path);
+int http_gateway_code(CallCode code);
+KV_CHECK Status http_gateway_put_requests(Buf *out, const CallMethod *method, Slice body);
+KV_CHECK Status http_gateway_put_error(Buf *out, const CallResult *result, bool in_stream);
 KV_CHECK Status http_gateway(HttpClient *k, const HttpHead *h);
 /* ---- http_watch.c: /v1/watch */
 KV_CHECK Status http_watch(HttpClient *k, const HttpHead *h);

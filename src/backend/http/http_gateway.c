@@ -55,9 +55,14 @@ http_begins_gateway(Slice came)
 	return take_prefix(&came, "POST ") && take_version(&came);
 }
 
-/* NULL: there is none. */
-static const CallMethod *
-method_of(Slice path)
+bool
+http_gateway_has_path(Slice path)
+{
+	return take_version(&path);
+}
+
+const CallMethod *
+http_gateway_method(Slice path)
 {
 	(void) take_version(&path);
 	if (slice_has_prefix(path, slice_str("kv/lease/"))) /* as older clients have it */
@@ -95,8 +100,8 @@ http_gateway_wants_body(HttpClient *k, const HttpHead *h, size_t *max)
 
 /* ---- answers */
 
-static int
-http_code_of(CallCode code)
+int
+http_gateway_code(CallCode code)
 {
 	static const short codes[CALL_CODES] = {
 		[CALL_INVALID_ARGUMENT] = 400, [CALL_DEADLINE_EXCEEDED] = 504,   [CALL_NOT_FOUND] = 404,
@@ -109,12 +114,12 @@ http_code_of(CallCode code)
 }
 
 /* A stream's error is an object, as etcd's clients expect it there. */
-static Status
-put_error(Buf *out, const CallResult *result, bool in_stream)
+Status
+http_gateway_put_error(Buf *out, const CallResult *result, bool in_stream)
 {
 	if (in_stream) {
 		KV_TRY(buf_printf(out, "{\"error\":{\"grpc_code\":%d,\"http_code\":%d", (int) result->code,
-						  http_code_of(result->code)));
+						  http_gateway_code(result->code)));
 	} else {
 		KV_TRY(buf_printf(out, "{\"error\":"));
 		KV_TRY(http_put_text(out, result->text));
@@ -134,7 +139,7 @@ http_gateway_unavailable(Buf *out, const HttpHead *h, bool closing, const char *
 {
 	HttpAnswer a = { .code = 503, .type = JSON, .fields = "Retry-After: 1\r\n" };
 	Buf body = { 0 };
-	Status st = put_error(&body, &(CallResult){ CALL_UNAVAILABLE, text, "", false }, false);
+	Status st = http_gateway_put_error(&body, &(CallResult){ CALL_UNAVAILABLE, text, "", false }, false);
 
 	a.body = slice_buf(&body);
 	if (st == ST_OK)
@@ -155,8 +160,8 @@ static Status
 answer_error(HttpClient *k, const CallResult *result)
 {
 	buf_clear(&k->body);
-	KV_TRY(put_error(&k->body, result, false));
-	return answer_body(k, http_code_of(result->code));
+	KV_TRY(http_gateway_put_error(&k->body, result, false));
+	return answer_body(k, http_gateway_code(result->code));
 }
 
 static Status
@@ -215,7 +220,7 @@ send_result(HttpClient *k, Call *call, const CallResult *result)
 		return answer_body(k, 200);
 	}
 	if (result->code != CALL_OK) {
-		KV_TRY(put_error(&k->body, result, true));
+		KV_TRY(http_gateway_put_error(&k->body, result, true));
 		KV_TRY(send_body(k));
 		buf_clear(&k->body);
 	}
@@ -252,8 +257,8 @@ is_blank(Slice text)
 }
 
 /* Append the body's JSON values as messages with their prefixes. Only a stream of requests takes more than one. */
-static Status
-put_requests(Buf *out, const CallMethod *method, Slice body)
+Status
+http_gateway_put_requests(Buf *out, const CallMethod *method, Slice body)
 {
 	static const uint8_t prefix[CALL_PREFIX];
 	bool many = method->kind == CALL_EACH || method->kind == CALL_STREAM;
@@ -282,7 +287,7 @@ open_call(HttpClient *k, const CallMethod *method)
 	if (start.token.len > CALL_TOKEN_MAX)
 		return status_fail(ST_LOGIN_FAILED, "the token is too long");
 	buf_clear(&k->body);
-	KV_TRY(put_requests(&k->body, method, k->value));
+	KV_TRY(http_gateway_put_requests(&k->body, method, k->value));
 	calls_begin(&k->client, &etcd_service);
 	served.call = call_open(&start);
 	if (served.call == NULL)
@@ -296,7 +301,7 @@ Status
 http_gateway(HttpClient *k, const HttpHead *h)
 {
 	static const CallTransport transport = { .send = send_news };
-	const CallMethod *method = method_of(h->path);
+	const CallMethod *method = http_gateway_method(h->path);
 	Status st;
 
 	served.head = h;

@@ -11,6 +11,7 @@
 
 #include "common/config.h"
 #include "http_client.h"
+#include "port/net.h"
 
 /* Without the port. */
 static Slice
@@ -78,6 +79,17 @@ is_own_origin(const HttpHead *h)
 		return false;
 	return http_same_word(slice_of(o.data, scheme), "http") ||
 		   http_same_word(slice_of(o.data, scheme), "https");
+}
+
+bool
+http_peer_is_loopback(const Client *c)
+{
+	char peer[64];
+
+	net_peer_name(c->conn.fd, peer, sizeof peer);
+	return slice_has_prefix(slice_str(peer), slice_str("127.")) ||
+		   slice_has_prefix(slice_str(peer), slice_str("[::1]")) ||
+		   slice_has_prefix(slice_str(peer), slice_str("[::ffff:127."));
 }
 
 Status

@@ -6,7 +6,7 @@
  */
 #include <stdio.h>
 
-#include "backend/call.h"
+#include "backend/etcd.h"
 #include "common/config.h"
 #include "common/escape.h"
 #include "http_client.h"
@@ -19,11 +19,11 @@ http_livez(HttpClient *k, const HttpHead *h, HttpAnswer *a)
 	return buf_printf(&k->body, "ok\n");
 }
 
-/* exclude=NAME in the query. */
+/* Does the query have this option, which ends with its equals sign, with this value? */
 static bool
-excluded(Slice query, const char *name)
+has_option(Slice query, const char *option, const char *name)
 {
-	const Slice key = slice_str("exclude=");
+	const Slice key = slice_str(option);
 	Slice one;
 
 	while (http_next_element(&query, '&', &one))
@@ -31,6 +31,12 @@ excluded(Slice query, const char *name)
 			slice_eq(slice_of(one.data + key.len, one.len - key.len), slice_str(name)))
 			return true;
 	return false;
+}
+
+static bool
+excluded(Slice query, const char *name)
+{
+	return has_option(query, "exclude=", name);
 }
 
 Status
@@ -51,7 +57,31 @@ http_readyz(HttpClient *k, const HttpHead *h, HttpAnswer *a)
 	return ST_OK;
 }
 
-/* As etcd answers. exclude=NOSPACE is its name for the disk. */
+/* A full disk does not keep a node from reading. */
+Status
+http_readyz_for_reads(HttpClient *k, const HttpHead *h, HttpAnswer *a)
+{
+	HttpHead asked = *h;
+
+	asked.query = slice_str("exclude=space");
+	return http_readyz(k, &asked, a);
+}
+
+/*
+ * exclude=NOSPACE is etcd's name for the disk. With serializable=true a supervisor asks whether to restart the node,
+ * which would not help one that has no leader, or that copies data.
+ */
+static bool
+counts_for_etcd(Slice query, const char *check)
+{
+	if (excluded(query, check))
+		return false;
+	if (strcmp(check, "space") == 0)
+		return !excluded(query, "NOSPACE");
+	return strcmp(check, "running") == 0 || !has_option(query, "serializable=", "true");
+}
+
+/* As etcd answers. */
 Status
 http_etcd_health(HttpClient *k, const HttpHead *h, HttpAnswer *a)
 {
@@ -61,8 +91,7 @@ http_etcd_health(HttpClient *k, const HttpHead *h, HttpAnswer *a)
 	a->type = "application/json";
 	op_health(check);
 	for (int i = 0; i < HEALTH_CHECKS && reason == NULL; i++)
-		if (!excluded(h->query, check[i].name) &&
-			!(strcmp(check[i].name, "space") == 0 && excluded(h->query, "NOSPACE")))
+		if (counts_for_etcd(h->query, check[i].name))
 			reason = check[i].trouble;
 	if (reason == NULL)
 		return buf_printf(&k->body, "{\"health\":\"true\"}");
@@ -72,21 +101,15 @@ http_etcd_health(HttpClient *k, const HttpHead *h, HttpAnswer *a)
 	return buf_printf(&k->body, "}");
 }
 
-/* A cluster's version has no third number. */
 Status
 http_etcd_version(HttpClient *k, const HttpHead *h, HttpAnswer *a)
 {
-	const char *version = config.etcd_version, *last = strrchr(version, '.');
-	char cluster[sizeof config.etcd_version + 2];
-
 	(void) h;
 	a->type = "application/json";
-	snprintf(cluster, sizeof cluster, "%.*s.0",
-			 (int) (last != NULL ? (size_t) (last - version) : strlen(version)), version);
 	KV_TRY(buf_printf(&k->body, "{\"etcdserver\":"));
-	KV_TRY(escape_json(&k->body, slice_str(version)));
+	KV_TRY(escape_json(&k->body, slice_str(config.etcd_version)));
 	KV_TRY(buf_printf(&k->body, ",\"etcdcluster\":"));
-	KV_TRY(escape_json(&k->body, slice_str(cluster)));
+	KV_TRY(escape_json(&k->body, slice_str(etcd_cluster_version())));
 	return buf_printf(&k->body, ",\"kvd\":\"%s\"}", KVD_VERSION);
 }
 

@@ -10,7 +10,6 @@
 #include "ipc/childsig.h"
 #include "ipc/procslot.h"
 #include "port/clock.h"
-#include "port/net.h"
 #include "port/tls.h"
 
 #define PLACES_NOT_KEPT 10 /* one in so many */
@@ -53,12 +52,7 @@ begins(Slice came, bool all)
 static void
 look_at_peer(HttpClient *k)
 {
-	char peer[64];
-
-	net_peer_name(k->client.conn.fd, peer, sizeof peer);
-	k->guarded = slice_has_prefix(slice_str(peer), slice_str("127.")) ||
-				 slice_has_prefix(slice_str(peer), slice_str("[::1]")) ||
-				 slice_has_prefix(slice_str(peer), slice_str("[::ffff:127."));
+	k->guarded = http_peer_is_loopback(&k->client);
 	k->same_machine = identity()->loopback;
 	/* Clients keep connections that they may need again, each a process. Not the last tenth of them. */
 	k->brief =

@@ -34,6 +34,9 @@ static const struct {
 	{ "/v1/watchers", http_watchers, FOR_USERS, AT_KVD },
 	{ "/version", http_etcd_version, FOR_ANYBODY, AT_ETCD_PORT },
 	{ "/health", http_etcd_health, FOR_PROBES, AT_ETCD_PORT },
+	{ "/readyz/linearizable_read", http_readyz_for_reads, FOR_PROBES, AT_ETCD_PORT },
+	{ "/readyz/serializable_read", http_livez, FOR_PROBES, AT_ETCD_PORT },
+	{ "/livez/serializable_read", http_livez, FOR_PROBES, AT_ETCD_PORT },
 };
 #define PAGES (sizeof pages / sizeof *pages)
 
@@ -72,16 +75,49 @@ static const Route gateway = { "/v3", true, HTTP_POSTS, http_gateway_wants_body,
 
 /* PAGES: none. */
 static size_t
-page_of(const HttpClient *k, const HttpHead *h)
+page_at(unsigned here, Slice path)
 {
-	unsigned here = k->client.guest ? AT_ETCD_PORT : AT_KVD;
 	size_t i = 0;
 
-	if (slice_has_prefix(h->path, slice_str("/v1/kv/"))) /* as most requests have */
-		return PAGES;
-	while (i < PAGES && ((pages[i].where & here) == 0 || !slice_eq(h->path, slice_str(pages[i].path))))
+	while (i < PAGES && ((pages[i].where & here) == 0 || !slice_eq(path, slice_str(pages[i].path))))
 		i++;
 	return i;
+}
+
+static size_t
+page_of(const HttpClient *k, const HttpHead *h)
+{
+	if (slice_has_prefix(h->path, slice_str("/v1/kv/"))) /* as most requests have */
+		return PAGES;
+	return page_at(k->client.guest ? AT_ETCD_PORT : AT_KVD, h->path);
+}
+
+static Status
+no_page_of_etcd(void)
+{
+	return status_fail(ST_NOT_FOUND,
+					   "this port has only etcd's API (etcd_port), whose calls are POSTs to /v3/");
+}
+
+bool
+http_is_etcd_probe(Slice path)
+{
+	size_t i = page_at(AT_ETCD_PORT, path);
+
+	return i < PAGES && pages[i].audience == FOR_PROBES;
+}
+
+Status
+http_etcd_page(HttpClient *k, const HttpHead *h, HttpAnswer *a)
+{
+	size_t i = page_at(AT_ETCD_PORT, h->path);
+
+	if (i == PAGES)
+		return no_page_of_etcd();
+	if (pages[i].audience == FOR_USERS && users_ask_login(identity()))
+		return users_refuse();
+	KV_TRY(rights_command(access_of_http(pages[i].path, true), pages[i].path));
+	return pages[i].page(k, h, a);
 }
 
 /* //v1/kv/a comes from a base URL that ends in a slash. Nobody means the key "/v1/kv/a" by it. */
@@ -263,8 +299,7 @@ http_serve(HttpClient *k, const HttpHead *h)
 		(void) status_fail(ST_NOT_FOUND, "the path begins with a doubled slash: write /v1/..., and see "
 										 "whether your base URL ends in a slash");
 	else if (k->client.guest)
-		(void) status_fail(ST_NOT_FOUND,
-						   "this port has only etcd's API (etcd_port), whose calls are POSTs to /v3/");
+		(void) no_page_of_etcd();
 	else
 		(void) status_fail(ST_NOT_FOUND, "there is nothing at this path; doc/http.md lists what there is");
 	return refuse(k, h, 404, "", ST_NOT_FOUND);

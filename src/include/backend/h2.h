@@ -35,9 +35,9 @@ typedef enum H2Error {
 
 typedef struct H2Stream {
 	uint32_t id;
-	bool ended;    /* the client has sent all of its request */
-	bool answered; /* a header block has been sent */
-	void *owner;   /* the user's */
+	bool ended;               /* the client has sent all of its request */
+	bool answered;            /* a header block has been sent */
+	void *owner, *translator; /* the user's */
 
 	/* Private. */
 	int64_t window; /* what may be sent; a lower setting can make it negative */
@@ -101,8 +101,9 @@ KV_CHECK Status h2_grant_connection(H2 *h);
 KV_CHECK Status h2_send_headers(H2 *h, H2Stream *s, Slice block);
 /* Send what the windows allow. If *sent is less than all, H2Events.writable() follows when they open. */
 KV_CHECK Status h2_send_data(H2 *h, H2Stream *s, Slice bytes, size_t *sent);
-/* Send the last header block. These two free the stream, also if they fail. */
+/* Send the last header block. Or end the body without one. These three free the stream, also if they fail. */
 KV_CHECK Status h2_end_stream(H2 *h, H2Stream *s, Slice block);
+KV_CHECK Status h2_end_data(H2 *h, H2Stream *s);
 KV_CHECK Status h2_reset_stream(H2 *h, H2Stream *s, H2Error error);
 
 /* Say that no new stream is served. Only the first call sends something. */

@@ -88,6 +88,8 @@ tls_first_record_ends(Slice came)
  */
 KV_CHECK Status tls_accept(Conn *c, const TlsContext *t, Slice came);
 KV_CHECK Status tls_connect(Conn *c, const TlsContext *t, const char *host);
+/* After tls_accept(): a client that offers both versions of HTTP gets HTTP/2. Otherwise it gets HTTP/1.1. */
+void tls_prefer_h2(Conn *c);
 /*
  * Do the handshake now, whether the socket blocks or not. CLOSED: it failed, or the other side left. TIMEOUT: until_ns
  * (monotonic) has passed.
