@@ -29,6 +29,10 @@ KV_CHECK Status client_receive_ahead(Client *c, bool serves_rest);
 /* The client has left: drop what was received and not handled. */
 void client_io_forget(void);
 
+/* ---- idle_memory.c */
+/* Call it before a wait. Returns when to call it again, of clock_mono_ns(); UINT64_MAX: before the next wait. */
+uint64_t idle_memory_tend(void);
+
 /* ---- sleep.c */
 /* Sleep until it is time for Protocol.put_due(). True: the connection is readable. */
 bool subscriber_sleep(Client *c);

@@ -121,6 +121,17 @@ client_receive_ms(void)
 	return login_door.stranger ? STRANGER_LOOK_MS : (int) config.client_timeout;
 }
 
+/* A receive may wait for long, so the wait until memory is given back comes first. */
+static inline void
+tend_memory(Client *c)
+{
+	uint64_t due_ns = idle_memory_tend();
+
+	if (due_ns != UINT64_MAX && !c->subscribed && !login_door.watched && !child_retire &&
+		conn_wait(&c->conn, CONN_READ, due_ns) == 0)
+		(void) idle_memory_tend();
+}
+
 Status
 client_receive(Client *c)
 {
@@ -132,6 +143,7 @@ client_receive(Client *c)
 	/* Who waits for an answer that the WAL writer has sends nothing before it. */
 	if (!conn_pending(&c->conn) && !delegate_pending() && !c->subscribed)
 		awake_wait(&c->awake, c->conn.fd);
+	tend_memory(c);
 	for (;;) {
 		ssize_t n;
 

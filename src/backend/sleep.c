@@ -48,11 +48,11 @@ earliest(uint64_t a, uint64_t b)
 	return a < b ? a : b;
 }
 
-/* Wake up in time to close deleted files, and to look at a client that has yet to log in. */
+/* Wake up in time to close deleted files, to give memory back, and to look at a client that has yet to log in. */
 static uint64_t
 housekeeping_ns(uint64_t now)
 {
-	return now + MS_NS * (uint64_t) client_receive_ms();
+	return earliest(now + MS_NS * (uint64_t) client_receive_ms(), idle_memory_tend());
 }
 
 static Status

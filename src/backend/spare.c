@@ -104,6 +104,7 @@ wait_once(int *fd)
 	(void) reload_if_asked();
 	if (!wanted())
 		return false;
+	(void) idle_memory_tend();
 	if (net_acceptor_next(&acceptor, LOOK_MS, fd, &silent) != ST_OK) {
 		elog(LOG_LEVEL_WARNING, "%s", status_detail());
 		procslot_sleep(procslot_prepare_sleep(), TROUBLE_US);

@@ -15,6 +15,7 @@
 
 static CLIENT_STATE struct {
 	bool started;
+	size_t taken;
 	uint8_t count[SIZES];
 	void *block[SIZES][BLOCKS_OF_SIZE];
 } kept;
@@ -32,13 +33,31 @@ stack_for(size_t size)
 	return size <= BLOCK_REUSE_MIN ? 0 : 64 - __builtin_clzll((size - 1) / BLOCK_REUSE_MIN);
 }
 
+void
+block_reuse_count(size_t size)
+{
+	if (kept.started)
+		kept.taken += size;
+}
+
+size_t
+block_reuse_taken(void)
+{
+	size_t taken = kept.taken;
+
+	kept.taken = 0;
+	return taken;
+}
+
 void *
 block_reuse_take(size_t *size)
 {
 	int s;
 
-	if (!kept.started || *size > BLOCK_REUSE_MAX)
+	if (!kept.started || *size > BLOCK_REUSE_MAX) {
+		block_reuse_count(*size);
 		return malloc(*size);
+	}
 	s = stack_for(*size);
 	*size = BLOCK_REUSE_MIN << s;
 	return kept.count[s] > 0 ? kept.block[s][--kept.count[s]] : malloc(*size);

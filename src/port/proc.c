@@ -14,6 +14,9 @@
 #include <string.h>
 #include <sys/resource.h>
 #include <unistd.h>
+#ifdef __GLIBC__
+#include <malloc.h>
+#endif
 #ifdef __linux__
 #include <sys/prctl.h>
 #include <sys/random.h>
@@ -166,6 +169,14 @@ proc_private_bytes(void)
 	return resident > shared ? (resident - shared) * (uint64_t) page : 0;
 #else
 	return resident - shared;
+#endif
+}
+
+void
+proc_trim_memory(void)
+{
+#ifdef __GLIBC__
+	(void) malloc_trim(0);
 #endif
 }
 

@@ -20,4 +20,9 @@ void *block_reuse_take(size_t *size);
 /* Free a block of malloc() that has at least `size` bytes. It may be NULL if size is 0. */
 void block_reuse_free(void *block, size_t size);
 
+/* The process has had so many bytes from malloc() in another way. */
+void block_reuse_count(size_t size);
+/* The bytes of those, and of blocks above BLOCK_REUSE_MAX, since the last call. 0 before block_reuse_start(). */
+size_t block_reuse_taken(void);
+
 #endif

@@ -69,6 +69,8 @@ bool proc_read_text(const char *path, char *out, size_t size);
 uint64_t proc_memory_bytes(void);
 /* Memory that this process alone has, in bytes; 0 when unknown. */
 uint64_t proc_private_bytes(void);
+/* Give freed memory back to the system, where the C library does not do that by itself. */
+void proc_trim_memory(void);
 /* Most address space this process may have (RLIMIT_AS); 0: no bound. */
 uint64_t proc_address_limit(void);
 /* Is somebody looking at what is written to this descriptor? */
