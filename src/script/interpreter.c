@@ -10,6 +10,7 @@
 
 #include <stdlib.h>
 
+#include "common/block_reuse.h"
 #include "interpreter.h"
 
 #define HOOK_INSTRUCTIONS 1000
@@ -17,6 +18,7 @@
 #define CHECK_BYTES ((size_t) 1 << 20)
 #define BLOCK_OVERHEAD (sizeof(Block) + 16) /* with what malloc() needs */
 #define SCRATCH_KEEP 65536
+#define GARBAGE_KEEP ((size_t) 1 << 20) /* a run that leaves more is collected at its end */
 
 static Interpreter *current;
 
@@ -35,7 +37,9 @@ script_close(void)
 		next = b->next;
 		free(b);
 	}
+	block_reuse_count(current->used);
 	small_free_all(&current->small);
+	key_table_free(&current->compiled);
 	buf_free(&current->scratch);
 	free(current);
 	current = NULL;
@@ -185,6 +189,7 @@ open_lua(Interpreter *in)
 static void
 begin_run(Interpreter *in)
 {
+	in->began_with = in->used;
 	in->limit = in->used + in->host->memory;
 	in->version = 2;
 	plan_collection(in);
@@ -201,8 +206,10 @@ end_run(Interpreter *in)
 	buf_clear(&in->scratch);
 	if (in->scratch.cap > SCRATCH_KEEP)
 		buf_free(&in->scratch);
-	if (in->used > in->host->memory / 4)
+	if (in->used > in->host->memory / 4 || in->used > 2 * in->began_with + GARBAGE_KEEP) {
+		block_reuse_count(in->used);
 		lua_gc(in->L, LUA_GCCOLLECT, 0);
+	}
 	return in->used > in->host->memory;
 }
 
@@ -216,6 +223,7 @@ interpreter_protect(const ScriptHost *host, InterpreterWork work, void *arg)
 		if (current == NULL)
 			return status_fail(ST_OUT_OF_MEMORY, "no memory for Lua");
 		current->blocks = (Block){ &current->blocks, &current->blocks };
+		current->compiled.entry_size = sizeof(Compiled);
 	}
 	if (setjmp(current->stop) != 0) {
 		st = current->stopped;
@@ -231,16 +239,17 @@ interpreter_protect(const ScriptHost *host, InterpreterWork work, void *arg)
 
 /* ---- what is compiled */
 
+typedef struct CompiledKey {
+	ScriptDigest digest;
+	uint8_t library;
+} CompiledKey;
+
 const Compiled *
 interpreter_find(const ScriptDigest *d, bool library)
 {
-	for (int i = 0; current != NULL && i < current->compiled_count; i++) {
-		const Compiled *c = &current->compiled[i];
+	const CompiledKey key = { *d, library };
 
-		if (memcmp(&c->digest, d, sizeof *d) == 0 && c->library == library)
-			return c;
-	}
-	return NULL;
+	return current != NULL ? key_table_find(&current->compiled, slice_of(&key, sizeof key)) : NULL;
 }
 
 bool
@@ -256,21 +265,29 @@ script_is_compiled(const ScriptDigest *d, bool library, unsigned *flags)
 	return c != NULL;
 }
 
+static void
+forget(Interpreter *in, Compiled *c)
+{
+	luaL_unref(in->L, LUA_REGISTRYINDEX, c->ref);
+	key_table_remove(&in->compiled, c);
+}
+
 void
 interpreter_keep(Interpreter *in, const ScriptDigest *d, bool library, unsigned flags)
 {
-	const Compiled *same = interpreter_find(d, library);
-	int at = in->compiled_count;
+	const CompiledKey key = { *d, library };
+	Compiled *c = key_table_find(&in->compiled, slice_of(&key, sizeof key));
+	size_t n = in->compiled.n;
+	int ref = luaL_ref(in->L, LUA_REGISTRYINDEX);
 
-	if (same != NULL)
-		at = (int) (same - in->compiled);
-	else if (at == COMPILED_MAX)
-		at = in->oldest = (in->oldest + 1) % COMPILED_MAX;
-	if (at < in->compiled_count)
-		luaL_unref(in->L, LUA_REGISTRYINDEX, in->compiled[at].ref);
-	else
-		in->compiled_count++;
-	in->compiled[at] = (Compiled){ *d, library, flags, luaL_ref(in->L, LUA_REGISTRYINDEX) };
+	if (c == NULL && n >= (in->used > in->host->memory / 8 ? COMPILED_MIN : COMPILED_MAX))
+		c = key_table_at(&in->compiled, ++in->displaced % n);
+	if (c != NULL)
+		forget(in, c);
+	c = key_table_entry(&in->compiled, slice_of(&key, sizeof key));
+	if (c == NULL)
+		stop(in, ST_OUT_OF_MEMORY);
+	*c = (Compiled){ c->key, library, flags, ref };
 }
 
 /* ---- scratch */

@@ -9,15 +9,18 @@
 #include <lualib.h>
 #include <setjmp.h>
 
+#include "common/key_table.h"
 #include "script/script.h"
 #include "small_objects.h"
 
-#define COMPILED_MAX 256
+/* So many compiled scripts are always kept. More are kept while they take little of the memory. */
+#define COMPILED_MIN 256
+#define COMPILED_MAX 8192
 /* Of nested tables, wherever C code walks them. */
 #define DEPTH_MAX 1000
 
 typedef struct Compiled {
-	ScriptDigest digest;
+	Slice key; /* comes first: common/key_table.h. The digest, and whether it is a library */
 	bool library;
 	unsigned flags;
 	int ref; /* in the registry: the script, or a table of the library's functions by name */
@@ -52,14 +55,15 @@ typedef struct Interpreter {
 	size_t unchecked; /* bytes allocated since the host was last asked */
 	int globals[GLOBALS];
 	uint64_t random;
-	Compiled compiled[COMPILED_MAX];
-	int compiled_count, oldest;
-	bool is_full; /* it keeps too much: script_is_compiled() closes it */
+	KeyTable compiled; /* Compiled */
+	size_t displaced;  /* the entry that made room last */
+	bool is_full;      /* it keeps too much: script_is_compiled() closes it */
 
 	/* The present run */
 	const ScriptHost *host;
 	jmp_buf stop;
 	Status stopped;
+	size_t began_with;        /* this was `used` */
 	size_t limit, collect_at; /* for `used` */
 	Buf scratch;              /* for a function of a library that calls no Lua code meanwhile */
 	int version;              /* redis.setresp() */

@@ -7,12 +7,16 @@
 
 #include <math.h>
 #include <stdio.h>
+#include <time.h>
 
 #include "common/elog.h"
+#include "common/escape.h"
 #include "common/integer.h"
 #include "interpreter.h"
 
 #define LOGGED_MAX 1024 /* bytes of a message */
+#define LOG_LEVELS 4
+#define LOG_LINES_MAX 100 /* in a second, of each level */
 
 static int
 push_error(lua_State *L, const char *text)
@@ -181,29 +185,55 @@ redis_sha1hex(lua_State *L)
 	return 1;
 }
 
+/* How many messages of this level has the process had in this second, with the present one? */
+static uint64_t
+count_message(int64_t level)
+{
+	static struct {
+		time_t second;
+		uint64_t messages;
+	} of[LOG_LEVELS];
+	time_t now = time(NULL);
+
+	if (of[level].second != now)
+		of[level].messages = 0;
+	of[level].second = now;
+	return ++of[level].messages;
+}
+
 static int
 redis_log(lua_State *L)
 {
 	static const LogLevel levels[] = { LOG_LEVEL_DEBUG, LOG_LEVEL_INFO, LOG_LEVEL_LOG, LOG_LEVEL_WARNING };
+	Interpreter *in = interpreter_of(L);
 	int64_t level = whole_number(lua_tonumber(L, 1));
-	char text[LOGGED_MAX + 1];
+	uint8_t text[LOGGED_MAX];
 	size_t len = 0;
+	uint64_t messages;
 
 	if (lua_gettop(L) < 2)
 		return raise_error(L, "redis.log() requires two arguments or more.");
 	if (!lua_isnumber(L, 1))
 		return raise_error(L, "First argument must be a number (log level).");
-	if (level < 0 || level > 3)
+	if (level < 0 || level >= LOG_LEVELS)
 		return raise_error(L, "Invalid debug level.");
+	messages = count_message(level);
+	if (messages == LOG_LINES_MAX + 1)
+		elog(levels[level],
+			 "the scripts of a connection log more than %d lines a second: the rest is left out",
+			 LOG_LINES_MAX);
+	if (messages > LOG_LINES_MAX)
+		return 0;
 	for (int i = 2; i <= lua_gettop(L) && len < LOGGED_MAX; i++) {
 		Slice s = string_at(L, i);
 
 		text[len++] = ' ';
 		for (size_t at = 0; at < s.len && len < LOGGED_MAX; at++)
-			text[len++] = (char) (s.data[at] < ' ' || s.data[at] == 0x7f ? ' ' : s.data[at]);
+			text[len++] = s.data[at] < ' ' || s.data[at] == 0x7f ? ' ' : s.data[at];
 	}
-	text[len] = '\0';
-	elog(levels[level], "a script says:%s", text);
+	buf_clear(&in->scratch);
+	interpreter_must(in, escape_controls(&in->scratch, slice_of(text, len), ""));
+	elog(levels[level], "a script says:%.*s", (int) in->scratch.len, (const char *) in->scratch.data);
 	return 0;
 }
 

@@ -4,6 +4,7 @@
 #include <inttypes.h>
 #include <stdio.h>
 
+#include "backend/script_texts.h"
 #include "backend/users.h"
 #include "admin_internal.h"
 #include "backend/watchers.h"
@@ -115,6 +116,7 @@ op_stats(StatsEmit emit, void *arg)
 {
 	KV_TRY(counters_emit(emit, arg));
 	KV_TRY(emit(arg, "watch.watchers", watchers_count()));
+	KV_TRY(script_texts_emit(emit, arg));
 	KV_TRY(kvstore_stats(emit, arg));
 	KV_TRY(emit_node(emit, arg));
 	KV_TRY(emit_processes(emit, arg));

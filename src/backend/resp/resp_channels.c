@@ -10,7 +10,7 @@
  */
 #include "resp_channels.h"
 
-#include "backend/identity.h"
+#include "backend/share.h"
 #include "common/elog.h"
 #include "common/hash.h"
 #include "common/key_table.h"
@@ -19,7 +19,6 @@
 #include "resp_match.h"
 
 #define BUCKETS 16384
-#define ACCOUNTS 4096 /* users whose names hash alike share one */
 #define LOG_NS UINT64_C(60000000000)
 #define SWEEP_NS UINT64_C(100000000)
 #define TEXT_HEAD 8 /* before the bytes of a name: its number, and their length */
@@ -57,7 +56,7 @@ typedef struct Channels {
 	uint32_t names_used, free_name, members_used, free_member;
 	uint32_t text_used, text_live;
 	uint32_t bucket[BUCKETS];
-	Account account[ACCOUNTS];
+	Account account[SHARE_ACCOUNTS];
 	/* What follows is not cleared at a start. */
 	Name name[RESP_SUBSCRIPTIONS_MAX + 1];
 	Member member[RESP_SUBSCRIPTIONS_MAX + 1];
@@ -196,7 +195,7 @@ drop_name(uint32_t i)
 static uint32_t
 add_member(SubscriptionKind kind, Slice text)
 {
-	uint16_t account = (uint16_t) (hash64(identity()->user, strlen(identity()->user), 0) % ACCOUNTS);
+	uint16_t account = share_account();
 	uint32_t name, i = sh->free_member;
 
 	if (!is_within_share(sh->account[account].members, 1, sh->members, RESP_SUBSCRIPTIONS_MAX))

@@ -6,6 +6,7 @@
  */
 #include <strings.h>
 
+#include "common/key_table.h"
 #include "rdb/rdb.h"
 #include "resp_answer.h"
 #include "resp_argument.h"
@@ -58,14 +59,15 @@ typedef struct Work {
 	CatalogRow next; /* of the library that is being loaded */
 } Work;
 typedef Status (*WithCatalog)(RespClient *k, const RespRequest *r, Work *w);
+static Status call_function(RespClient *k, const RespRequest *r, Work *w);
 
 /* `run` answers, or fails before it has written or answered anything. */
 static Status
 with_catalog(RespClient *k, const RespRequest *r, WithCatalog run)
 {
 	Work w = { 0 };
-	Slice rows;
-	Status st = catalog_get(k, &rows);
+	Slice rows = { 0 };
+	Status st = run != call_function ? catalog_get(k, &rows) : ST_OK; /* FCALL keeps its own copy */
 
 	if (st == ST_OK)
 		st = buf_set(&w.rows, rows);
@@ -79,6 +81,50 @@ with_catalog(RespClient *k, const RespRequest *r, WithCatalog run)
 
 /* ---- FCALL */
 
+typedef struct Called {
+	Slice name; /* comes first: common/key_table.h. As the catalog spells it */
+	CatalogRow row;
+} Called;
+
+/* The catalog as the client has last seen it, and the rows in it that the client has called. */
+static struct {
+	Buf rows;
+	KeyTable called;
+} known = { .called.entry_size = sizeof(Called) };
+
+void
+resp_function_end(void)
+{
+	buf_free(&known.rows);
+	key_table_free(&known.called);
+}
+
+/* The row lives until the next call. NOT_FOUND. */
+static Status
+find_called(RespClient *k, Slice name, CatalogRow *row)
+{
+	Called *called;
+	Slice rows;
+
+	KV_TRY(catalog_get(k, &rows));
+	if (!slice_eq(rows, slice_buf(&known.rows))) {
+		resp_function_end();
+		KV_TRY(buf_set(&known.rows, rows));
+	}
+	called = key_table_find(&known.called, name);
+	if (called != NULL) {
+		*row = called->row;
+		return ST_OK;
+	}
+	if (!find_function(slice_buf(&known.rows), name, row))
+		return ST_NOT_FOUND;
+	called = key_table_entry(&known.called, row->function.name);
+	if (called == NULL)
+		return ST_OUT_OF_MEMORY;
+	called->row = *row;
+	return ST_OK;
+}
+
 static Status
 call_function(RespClient *k, const RespRequest *r, Work *w)
 {
@@ -89,8 +135,9 @@ call_function(RespClient *k, const RespRequest *r, Work *w)
 
 	KV_TRY(rights_command(ACCESS_SCRIPT, r->command->name));
 	KV_TRY(resp_script_allowed());
-	if (!find_function(slice_buf(&w->rows), r->arg[1], &row))
-		return resp_error(k, "ERR Function not found");
+	st = find_called(k, r->arg[1], &row);
+	if (st != ST_OK)
+		return st == ST_NOT_FOUND ? resp_error(k, "ERR Function not found") : st;
 	st = resp_script_arguments(r, &call);
 	KV_TRY(st == ST_NOT_INTEGER ? status_fail(ST_BAD_REQUEST, "Bad number of keys provided") : st);
 	call.digest = row.digest;

@@ -6,6 +6,7 @@
 #include "resp_answer.h"
 #include "resp_builtin.h"
 #include "resp_script.h"
+#include "resp_script_room.h"
 #include "resp_shards.h"
 #include "resp_word.h"
 
@@ -59,9 +60,12 @@ builtin_of(const ScriptDigest *d)
 static Status
 store_if_possible(RespClient *k, const ScriptDigest *d, Slice text, bool for_good)
 {
+	Status st;
+
 	if (resp_script_allowed() != ST_OK || script_store_is_open() != ST_OK || text.len > SCRIPT_TEXT_MAX)
 		return ST_OK;
-	return script_store_put(k, d, text, for_good);
+	st = script_store_put(k, d, text, for_good);
+	return st == ST_BAD_REQUEST ? txn_failure(k->txn) : st;
 }
 
 /* ---- EVAL */
@@ -175,6 +179,8 @@ load_lua(RespClient *k, const RespRequest *r, const ScriptDigest *d)
 	KV_TRY(script_store_has(k, d, &there));
 	if (!there) /* workers load their scripts at each start, and have to start on a full disk, too */
 		KV_TRY(script_store_is_open());
+	if (script_store_is_open() == ST_OK)
+		KV_TRY(script_store_put(k, d, r->arg[2], true));
 	return resp_script_share(k, r);
 }
 
@@ -183,11 +189,10 @@ script_load_text(RespClient *k, const RespRequest *r)
 {
 	ScriptDigest d = script_digest(r->arg[2]);
 	char digits[SCRIPT_DIGITS + 1];
-	Status st = builtin_of(&d) != NULL ? ST_OK : load_lua(k, r, &d);
+	Status st = builtin_of(&d) != NULL ? store_if_possible(k, &d, r->arg[2], true) : load_lua(k, r, &d);
 
 	if (st != ST_OK)
 		return resp_script_refuse(k, st);
-	KV_TRY(store_if_possible(k, &d, r->arg[2], true));
 	script_digest_text(&d, digits);
 	return resp_text(k, digits);
 }
@@ -234,6 +239,7 @@ cmd_script_flush(RespClient *k, const RespRequest *r)
 		if (st != ST_OK)
 			return resp_refuse(k, st);
 	}
+	script_room_measure_again();
 	return resp_atomic_everywhere(k, r, flush_last);
 }
 

@@ -12,6 +12,7 @@
 #include "resp_forward.h"
 #include "resp_roster.h"
 #include "resp_script.h"
+#include "resp_script_room.h"
 #include "resp_slot_guess.h"
 
 static size_t
@@ -23,14 +24,17 @@ channels_room(int slots)
 size_t
 resp_pubsub_shmem_size(int slots)
 {
-	return channels_room(slots) + resp_mailbox_shmem_size(slots);
+	return script_room_shmem_size() + channels_room(slots) + resp_mailbox_shmem_size(slots);
 }
 
 void
 resp_pubsub_shmem_init(void *mem, int slots)
 {
-	resp_channels_shmem_init(mem, slots);
-	resp_mailbox_shmem_init((uint8_t *) mem + channels_room(slots), slots);
+	uint8_t *next = (uint8_t *) mem + script_room_shmem_size();
+
+	script_room_shmem_init(mem);
+	resp_channels_shmem_init(next, slots);
+	resp_mailbox_shmem_init(next + channels_room(slots), slots);
 }
 
 static Client *
@@ -96,6 +100,7 @@ end(Client *c)
 	resp_multi_end(k);
 	resp_feed_end(k);
 	resp_script_end();
+	resp_function_end();
 	route_end(&k->router);
 	resp_roster_leave();
 	resp_slot_guess_end();

@@ -30,7 +30,7 @@ void resp_script_end(void);
 /* EVAL, FCALL and their like: the number of keys is their second argument. */
 RespKeys resp_script_keys(const RespRequest *r);
 /* clang-format off */
-#define RESP_SCRIPT_KEYS { 3, 3, 1, resp_script_keys }
+#define RESP_SCRIPT_KEYS { 0, 0, 0, resp_script_keys }
 /* clang-format on */
 /* Fill in keys and arguments. BAD_REQUEST; NOT_INTEGER. */
 KV_CHECK Status resp_script_arguments(const RespRequest *r, ScriptCall *call);
@@ -41,6 +41,11 @@ KV_CHECK Status resp_script_share(RespClient *k, const RespRequest *r);
 /* KVD SCRIPTS, by which they do that. It needs no transaction. */
 KV_CHECK Status resp_script_shared(RespClient *k, const RespRequest *r);
 
+/* ---- resp_cmd_function.c */
+
+/* The client has left. */
+void resp_function_end(void);
+
 /* ---- resp_script_store.c */
 
 /* Can texts be stored now? BUSY, NO_SPACE. */
@@ -48,7 +53,10 @@ KV_CHECK Status script_store_is_open(void);
 /* Look for a script's text, and extend its time if that is due. text: NULL, or it gets a copy. NOT_FOUND. */
 KV_CHECK Status script_store_use(RespClient *k, const ScriptDigest *d, Buf *text);
 KV_CHECK Status script_store_has(RespClient *k, const ScriptDigest *d, bool *there);
-/* Store it, unless it is there. for_good: else for some weeks. REQUIRES script_store_is_open(). */
+/*
+ * Store it, unless it is there. for_good: else for some weeks. REQUIRES script_store_is_open().
+ * BAD_REQUEST: there is no room (resp_script_room.h), and the transaction may go on.
+ */
 KV_CHECK Status script_store_put(RespClient *k, const ScriptDigest *d, Slice text, bool for_good);
 /* Delete as many texts of scripts as fit into a transaction. *more: others are left. */
 KV_CHECK Status script_store_flush(Txn *t, bool *more);

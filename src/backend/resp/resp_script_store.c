@@ -6,10 +6,12 @@
  */
 #include "resp_script.h"
 
+#include "backend/script_texts.h"
 #include "common/coding.h"
+#include "resp_script_room.h"
 #include "storage/level.h"
 
-enum { TAG_SCRIPT = 'x', TAG_LIBRARY = 'y', CATALOG_FORMAT = 1 };
+enum { TAG_SCRIPT = SCRIPT_TEXTS_TAG, TAG_LIBRARY = 'y', CATALOG_FORMAT = 1 };
 
 #define DAY_MS UINT64_C(86400000)
 #define EVAL_KEEP_MS (30 * DAY_MS)
@@ -81,6 +83,8 @@ script_store_put(RespClient *k, const ScriptDigest *d, Slice text, bool for_good
 
 	if (st != ST_NOT_FOUND && (st != ST_OK || e.expire_ms == 0))
 		return st;
+	if (st == ST_NOT_FOUND)
+		KV_TRY(script_room_take(&k->client.snapshot, text.len, for_good));
 	KV_TRY(txn_put(silently(k->txn), key, text, for_good ? 0 : txn_now(k->txn) + EVAL_KEEP_MS));
 	return for_good ? ST_OK : txn_set_aside(k->txn, key);
 }

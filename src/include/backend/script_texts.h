@@ -1,0 +1,22 @@
+/*
+ * script_texts.h - how much the stored texts of Lua scripts take. They are keys of the system (doc/formats-ops.md).
+ */
+#ifndef BACKEND_SCRIPT_TEXTS_H
+#define BACKEND_SCRIPT_TEXTS_H
+
+#include "backend/counters.h"
+#include "storage/kvstore.h"
+
+#define SCRIPT_TEXTS_TAG 'x'
+#define SCRIPT_TEXTS_COUNTED_MAX 1048576
+
+typedef struct ScriptTexts {
+	uint64_t count, bytes;
+} ScriptTexts;
+
+/* Add up the first SCRIPT_TEXTS_COUNTED_MAX texts within this read, which may be renewed. */
+KV_CHECK Status script_texts_measure(Snapshot *s, ScriptTexts *out);
+/* The same for STATS. REQUIRES that no read is open. */
+KV_CHECK Status script_texts_emit(StatsEmit emit, void *arg);
+
+#endif
