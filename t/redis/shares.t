@@ -7,6 +7,7 @@
 #
 use strict;
 use warnings;
+use Digest::SHA qw(sha1_hex);
 use Test::More;
 use FindBin;
 use lib "$FindBin::Bin/..";
@@ -57,6 +58,45 @@ like($node->log, qr/a subscription of the user "greedy" was refused/, 'the log n
 	$greedy->call(qw(CLIENT SETNAME theirs));
 	$same->call(qw(CLIENT SETNAME ours));
 	is_deeply([ $modest->call(qw(CLIENT LIST)) =~ / name=(\w+)/g ], ['ours'], 'CLIENT LIST shows a user its own');
+}
+
+sub stored { return join ' ', $node->kvctl('stats')->{out} =~ /^script\.stored(?:_bytes)?\s+(\d+)/mg }
+sub script { return sprintf "return %d --%s", $_[0], 'x' x (20_000 - 10 - length $_[0]) }
+
+SKIP: {
+	skip 'kvd was built without Lua', 1 if !has_lua();
+	my ($greedy, $modest) = map { client($_) } qw(greedy modest);
+	is_deeply([ map { $greedy->call('EVAL', script($_), 0) } 1 .. 100 ], [ 1 .. 100 ], 'scripts of 2 MB all run');
+	my ($count, $bytes) = split ' ', stored();
+	ok($count >= 50 && $count <= 56 && $bytes == $count * length script(1), '... but little more than 1 MB is stored')
+		or diag stored();
+	my @loaded = map { $greedy->call(qw(SCRIPT LOAD), script($_)) } 101 .. 110;
+	like($loaded[0], qr/\A[0-9a-f]{40}\z/, 'SCRIPT LOAD has a reserve');
+	like($loaded[-1], qr/\AERR .* script_store_size/, '... and is then refused');
+	is($greedy->call(qw(SCRIPT LOAD), script(1)), sha1_hex(script(1)), '... except for a text that is there');
+	is($modest->call('EVALSHA', $modest->call(qw(SCRIPT LOAD), script(111)), 0), 111, 'another user loads a script');
+	$greedy->call(qw(SCRIPT FLUSH));
+	is(stored(), '0 0', 'SCRIPT FLUSH');
+	is($greedy->call(qw(SCRIPT LOAD), script(110)), sha1_hex(script(110)), '... makes room');
+
+	my ($from, $began) = ($node->log_size, time);
+	$greedy->call('EVAL', 'for i = 1, 20000 do redis.log(redis.LOG_WARNING, "\194\1552J") end', 0);
+	my @lines = $node->log($from) =~ /a script says: (.*)/g;
+	cmp_ok(scalar @lines, '<=', 100 * (2 + time - $began), 'redis.log() writes 100 lines a second');
+	is($lines[0], '\xc2\x9b2J', '... and no control character');
+	like($node->log($from), qr/the rest is left out/, '... and the log tells of the rest');
+
+	my @digests = map { value_of($_) } $modest->ask(map { [ qw(SCRIPT LOAD), "return $_" ] } 1 .. 500);
+	is_deeply([ map { value_of($_) } $modest->ask(map { [ 'EVALSHA', $_, 0 ] } @digests) ], [ 1 .. 500 ],
+		'a connection goes through many scripts');
+}
+
+{
+	my ($tracker, $receiver) = map { client('modest') } 1 .. 2;
+	$tracker->call(qw(CLIENT TRACKING ON BCAST PREFIX t: REDIRECT), $receiver->call(qw(CLIENT ID)));
+	$receiver->call(qw(SUBSCRIBE __redis__:invalidate));
+	client('greedy')->call(qw(MSET t:a 1 t:b 2 t:c 3));
+	is(($receiver->lines(1))[0], 'message __redis__:invalidate t:a t:b t:c', 'a redirected invalidation is one message');
 }
 
 is($node->stop, 0, 'stop');

@@ -1,7 +1,8 @@
 /*
  * resp_mailbox.c - the ring of redirected invalidations. Backends.
  *
- * An item is the receiver's id (8 bytes), the key's length (4), and the key. Positions only rise.
+ * An item is the receiver's id (8 bytes), the number of its keys (4), and each key with its length (4) before it.
+ * Positions only rise.
  */
 #include "resp_mailbox.h"
 
@@ -11,6 +12,9 @@
 
 #define RING_BYTES ((size_t) 256 << 10)
 #define ITEM_HEAD 12
+#define KEY_HEAD 4
+/* A larger message would overwrite the mail of others, so it invalidates all keys instead. */
+#define ITEM_MAX (RING_BYTES / 2)
 
 /* The holder of the lock MAILBOX writes all fields. A backend reads its own `unread` without it. */
 typedef struct Mailbox {
@@ -55,17 +59,26 @@ append(Slice s)
 }
 
 void
-resp_mailbox_post(int slot, uint64_t id, Slice key)
+resp_mailbox_post(int slot, uint64_t id, const Slice *keys, size_t n)
 {
-	uint8_t head[ITEM_HEAD];
+	uint8_t head[ITEM_HEAD], len[KEY_HEAD];
+	size_t bytes = sizeof head;
 
+	for (size_t i = 0; i < n; i++)
+		bytes += sizeof len + keys[i].len;
+	if (bytes > ITEM_MAX)
+		n = 0;
 	put_u64(head, id);
-	put_u32(head + 8, (uint32_t) key.len);
+	put_u32(head + 8, (uint32_t) n);
 	lwlock_acquire(LWLOCK_MAILBOX, 0);
 	if (sh->unread[slot] == 0)
 		sh->unread[slot] = sh->end;
 	append(slice_of(head, sizeof head));
-	append(key);
+	for (size_t i = 0; i < n; i++) {
+		put_u32(len, (uint32_t) keys[i].len);
+		append(slice_of(len, sizeof len));
+		append(keys[i]);
+	}
 	lwlock_release(LWLOCK_MAILBOX, 0);
 }
 
@@ -90,7 +103,7 @@ copy_unread(Buf *items, bool *lost)
 Status
 resp_mailbox_take(uint64_t id, MailVisit visit, void *arg)
 {
-	Buf items = { 0 };
+	Buf items = { 0 }, keys = { 0 };
 	bool lost;
 	Reader r;
 	Status st;
@@ -99,15 +112,22 @@ resp_mailbox_take(uint64_t id, MailVisit visit, void *arg)
 		return ST_OK;
 	st = copy_unread(&items, &lost);
 	if (st == ST_OK && lost)
-		return visit(arg, slice_of(NULL, 0));
+		return visit(arg, NULL, 0);
 	r = reader_of(items.data, items.len);
 	while (st == ST_OK && reader_left(&r) > 0) {
 		uint64_t to = read_u64(&r);
-		Slice key = read_bytes(&r, read_u32(&r));
+		uint32_t n = read_u32(&r);
 
-		if (to == id)
-			st = visit(arg, key);
+		buf_clear(&keys);
+		for (uint32_t i = 0; i < n && st == ST_OK; i++) {
+			Slice key = read_bytes(&r, read_u32(&r));
+
+			st = buf_append(&keys, &key, sizeof key);
+		}
+		if (st == ST_OK && to == id)
+			st = visit(arg, (const Slice *) (const void *) keys.data, n);
 	}
+	buf_free(&keys);
 	buf_free(&items);
 	return st;
 }

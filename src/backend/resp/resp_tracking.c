@@ -306,10 +306,7 @@ redirect_invalidation(RespClient *k, const Slice *keys, size_t n)
 	const TrackingOptions *o = &k->tracking->o;
 
 	if (resp_roster_has(o->redirect_slot, o->redirect)) {
-		if (n == 0)
-			resp_mailbox_post(o->redirect_slot, o->redirect, slice_of(NULL, 0));
-		for (size_t i = 0; i < n; i++)
-			resp_mailbox_post(o->redirect_slot, o->redirect, keys[i]);
+		resp_mailbox_post(o->redirect_slot, o->redirect, keys, n);
 		wait_poke(o->redirect_slot);
 		return ST_OK;
 	}
@@ -388,9 +385,12 @@ resp_tracking_flush(RespClient *k)
 
 /* MailVisit. This client may have logged in as another user since the redirection began. */
 static Status
-take_mail(void *arg, Slice key)
+take_mail(void *arg, const Slice *keys, size_t n)
 {
-	return put_invalidation(arg, &key, key.len > 0 && may_read(key) ? 1 : 0);
+	for (size_t i = 0; i < n; i++)
+		if (!may_read(keys[i]))
+			return put_invalidation(arg, NULL, 0);
+	return put_invalidation(arg, keys, n);
 }
 
 Status
