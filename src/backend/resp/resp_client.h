@@ -51,6 +51,7 @@ typedef struct RespClient {
 	struct RespFeed *feed;                   /* resp_feed.c; NULL: neither needs it */
 	bool counts_for_follower;                /* it has sent KVD LISTEN: resp_announce.h */
 	Txn *txn;                                /* in which commands run now; NULL: each by itself */
+	bool in_script;                          /* a script has called the present command */
 	bool uses_collections;                   /* the present command does: resp_call() */
 	size_t answered;    /* the answers to all requests before the present one end here in `out` */
 	size_t read_bytes;  /* that were looked up since the read was last renewed */

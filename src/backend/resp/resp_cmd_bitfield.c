@@ -137,6 +137,10 @@ run_steps(RespClient *k, const RespRequest *r, const Buf *steps, int64_t last)
 	Buf value = { 0 };
 	Status st = resp_take_bits(k, r->arg[1], last, &value, &before);
 
+	if (st != ST_OK && k->txn == NULL) { /* BITFIELD_RO: a read answers its own failures */
+		buf_free(&value);
+		return resp_refuse(k, st);
+	}
 	if (st == ST_OK)
 		st = resp_array(k, n);
 	for (size_t i = 0; i < n && st == ST_OK; i++)
@@ -184,7 +188,7 @@ const RespCommand resp_bitfield_commands[] = {
 	  "key [GET type offset] [SET type offset value] [INCRBY type offset increment] [OVERFLOW "
 	  "[WRAP|SAT|FAIL]]",
 	  "Reads and changes numbers of any width in a value." },
-	{ "bitfield_ro", cmd_bitfield_ro, -2, RESP_ATOMIC | RESP_FAST, ACCESS_KEYS, RESP_KEY(1), PROTO_GET,
+	{ "bitfield_ro", cmd_bitfield_ro, -2, RESP_READ | RESP_FAST, ACCESS_KEYS, RESP_KEY(1), PROTO_GET,
 	  "bitmap", "key [GET type offset ...]", "Reads numbers of any width in a value." },
 	{ 0 },
 };

@@ -182,7 +182,8 @@ has_slots(RespClient *k)
 		shards_look();
 	if (!resp_has_slots())
 		return false;
-	resp_slot_guess_settle(k);
+	if (!k->in_script) /* what a script asks says nothing of its client */
+		resp_slot_guess_settle(k);
 	return true;
 }
 
@@ -458,18 +459,18 @@ const RespCommand resp_cluster_commands[] = {
 	  "cluster", "", "Commands about slots, where there are several shards." },
 	{ "cluster|countkeysinslot", cmd_cluster_countkeysinslot, 3, RESP_READ, ACCESS_KEYS, RESP_NO_KEYS,
 	  PROTO_COUNT, "cluster", "slot", "Returns how many keys of this shard have a slot." },
-	{ "cluster|info", cmd_cluster_info, 2, RESP_ALONE, ACCESS_FREE, RESP_NO_KEYS, PROTO_CLUSTER, "cluster",
-	  "", "Returns how many nodes and shards there are." },
-	{ "cluster|keyslot", cmd_cluster_keyslot, 3, RESP_ALONE, ACCESS_FREE, RESP_NO_KEYS, PROTO_CLUSTER,
-	  "cluster", "key", "Returns the slot of a key." },
-	{ "cluster|myid", cmd_cluster_myid, 2, RESP_ALONE, ACCESS_FREE, RESP_NO_KEYS, PROTO_CLUSTER, "cluster",
-	  "", "Returns the id of this node." },
-	{ "cluster|nodes", cmd_cluster_nodes, 2, RESP_ALONE | RESP_BEFORE_LOGIN, ACCESS_FREE, RESP_NO_KEYS,
-	  PROTO_CLUSTER, "cluster", "", "Returns the nodes and their slots as lines of text." },
-	{ "cluster|shards", cmd_cluster_shards, 2, RESP_ALONE | RESP_BEFORE_LOGIN, ACCESS_FREE, RESP_NO_KEYS,
-	  PROTO_CLUSTER, "cluster", "", "Returns the shards, their slots and nodes." },
-	{ "cluster|slots", cmd_cluster_slots, 2, RESP_ALONE | RESP_BEFORE_LOGIN, ACCESS_FREE, RESP_NO_KEYS,
-	  PROTO_CLUSTER, "cluster", "", "Returns which nodes have which slots." },
+	{ "cluster|info", cmd_cluster_info, 2, RESP_ALONE | RESP_IN_SCRIPT, ACCESS_FREE, RESP_NO_KEYS,
+	  PROTO_CLUSTER, "cluster", "", "Returns how many nodes and shards there are." },
+	{ "cluster|keyslot", cmd_cluster_keyslot, 3, RESP_ALONE | RESP_IN_SCRIPT, ACCESS_FREE, RESP_NO_KEYS,
+	  PROTO_CLUSTER, "cluster", "key", "Returns the slot of a key." },
+	{ "cluster|myid", cmd_cluster_myid, 2, RESP_ALONE | RESP_IN_SCRIPT, ACCESS_FREE, RESP_NO_KEYS,
+	  PROTO_CLUSTER, "cluster", "", "Returns the id of this node." },
+	{ "cluster|nodes", cmd_cluster_nodes, 2, RESP_ALONE | RESP_IN_SCRIPT | RESP_BEFORE_LOGIN, ACCESS_FREE,
+	  RESP_NO_KEYS, PROTO_CLUSTER, "cluster", "", "Returns the nodes and their slots as lines of text." },
+	{ "cluster|shards", cmd_cluster_shards, 2, RESP_ALONE | RESP_IN_SCRIPT | RESP_BEFORE_LOGIN, ACCESS_FREE,
+	  RESP_NO_KEYS, PROTO_CLUSTER, "cluster", "", "Returns the shards, their slots and nodes." },
+	{ "cluster|slots", cmd_cluster_slots, 2, RESP_ALONE | RESP_IN_SCRIPT | RESP_BEFORE_LOGIN, ACCESS_FREE,
+	  RESP_NO_KEYS, PROTO_CLUSTER, "cluster", "", "Returns which nodes have which slots." },
 	{ "readonly", cmd_cluster_mode, 1, RESP_ALONE | RESP_PURE | RESP_FAST, ACCESS_FREE, RESP_NO_KEYS,
 	  PROTO_CLUSTER, "cluster", "", "Does nothing: followers answer reads as the leader would." },
 	{ "readwrite", cmd_cluster_mode, 1, RESP_ALONE | RESP_PURE | RESP_FAST, ACCESS_FREE, RESP_NO_KEYS,

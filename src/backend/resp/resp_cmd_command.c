@@ -46,9 +46,10 @@ static const struct {
 	int flags; /* any of these */
 	const char *flag, *category;
 } words[] = {
-	{ RESP_READ, "readonly", "@read" }, { RESP_WRITE | RESP_ATOMIC, "write", "@write" },
-	{ RESP_ADMIN, "admin", "@admin" },  { RESP_PUBSUB, "pubsub", "@pubsub" },
-	{ RESP_FAST, "fast", "@fast" },     { RESP_BLOCKS, "blocking", "@blocking" },
+	{ RESP_READ, "readonly", "@read" },  { RESP_WRITE | RESP_ATOMIC, "write", "@write" },
+	{ RESP_ADMIN, "admin", "@admin" },   { RESP_PUBSUB, "pubsub", "@pubsub" },
+	{ RESP_FAST, "fast", "@fast" },      { RESP_BLOCKS, "blocking", "@blocking" },
+	{ RESP_NO_MULTI, "no_multi", NULL }, { RESP_BEFORE_LOGIN, "no_auth", NULL },
 };
 #define WORDS (sizeof words / sizeof *words)
 
@@ -63,18 +64,40 @@ static const struct {
 
 typedef struct Words {
 	size_t n;
-	const char *word[WORDS + 2];
+	const char *word[WORDS + 3];
 } Words;
+
+/* These read or write in the log, but Redis gives "readonly" and "write" only to commands on keys and libraries. */
+static const char *const without_keys[] = {
+	"cluster|countkeysinslot", "eval",    "evalsha",       "fcall",        "function|dump", "function|list",
+	"function|stats",          "publish", "script|exists", "script|flush", "script|load",   "spublish"
+};
+
+static int
+shown_flags(const RespCommand *c)
+{
+	if ((c->flags & RESP_PARENT) != 0)
+		return 0;
+	for (size_t i = 0; i < sizeof without_keys / sizeof *without_keys; i++)
+		if (resp_command_is(c, without_keys[i]))
+			return c->flags & ~(RESP_READ | RESP_WRITE | RESP_ATOMIC);
+	return c->flags;
+}
 
 /* The flags of a command, or its categories. */
 static Words
 words_of(const RespCommand *c, bool categories)
 {
+	int flags = shown_flags(c);
 	Words all = { 0 };
 
 	for (size_t i = 0; i < WORDS; i++)
-		if ((c->flags & words[i].flags) != 0)
+		if ((flags & words[i].flags) != 0 && (!categories || words[i].category != NULL))
 			all.word[all.n++] = categories ? words[i].category : words[i].flag;
+	if (!categories && (c->flags & RESP_PARENT) == 0 && !resp_is_for_scripts(c))
+		all.word[all.n++] = "noscript";
+	if (!categories && c->keys.find != NULL && strcmp(c->group, "scripting") == 0)
+		all.word[all.n++] = "no_mandatory_keys";
 	if (!categories && c->keys.find != NULL) /* clients of Redis Cluster then ask COMMAND GETKEYS */
 		all.word[all.n++] = "movablekeys";
 	if (categories && (c->flags & RESP_FAST) == 0)
@@ -264,7 +287,7 @@ listed(const RespCommand *c, const char *by, Slice what)
 	Words categories = words_of(c, true);
 
 	if (by == NULL)
-		return !is_child(c);
+		return true;
 	if (strcmp(by, "pattern") == 0)
 		return resp_match(what, slice_str(c->name));
 	for (size_t i = 0; i < categories.n && strcmp(by, "aclcat") == 0; i++)
@@ -346,17 +369,18 @@ resp_help(RespClient *k, const RespCommand *parent)
 }
 
 const RespCommand resp_command_commands[] = {
-	{ "command", cmd_command, -1, RESP_ALONE | RESP_PARENT, ACCESS_FREE, RESP_NO_KEYS, PROTO_PING, "server",
-	  "", "Describes all commands." },
-	{ "command|count", cmd_command_count, 2, RESP_ALONE, ACCESS_FREE, RESP_NO_KEYS, PROTO_PING, "server", "",
-	  "Returns the number of commands." },
-	{ "command|docs", cmd_command_docs, -2, RESP_ALONE, ACCESS_FREE, RESP_NO_KEYS, PROTO_PING, "server",
-	  "[command-name ...]", "Documents commands." },
-	{ "command|getkeys", cmd_command_getkeys, -4, RESP_ALONE, ACCESS_FREE, RESP_NO_KEYS, PROTO_PING, "server",
-	  "command [arg ...]", "Returns the keys in a request." },
-	{ "command|info", cmd_command_info, -2, RESP_ALONE, ACCESS_FREE, RESP_NO_KEYS, PROTO_PING, "server",
-	  "[command-name ...]", "Describes commands for programs." },
-	{ "command|list", cmd_command_list, -2, RESP_ALONE, ACCESS_FREE, RESP_NO_KEYS, PROTO_PING, "server",
-	  "[FILTERBY [MODULE module-name|ACLCAT category|PATTERN pattern]]", "Lists the names of commands." },
+	{ "command", cmd_command, -1, RESP_ALONE | RESP_IN_SCRIPT | RESP_PARENT, ACCESS_FREE, RESP_NO_KEYS,
+	  PROTO_PING, "server", "", "Describes all commands." },
+	{ "command|count", cmd_command_count, 2, RESP_ALONE | RESP_IN_SCRIPT, ACCESS_FREE, RESP_NO_KEYS,
+	  PROTO_PING, "server", "", "Returns the number of commands." },
+	{ "command|docs", cmd_command_docs, -2, RESP_ALONE | RESP_IN_SCRIPT, ACCESS_FREE, RESP_NO_KEYS,
+	  PROTO_PING, "server", "[command-name ...]", "Documents commands." },
+	{ "command|getkeys", cmd_command_getkeys, -4, RESP_ALONE | RESP_IN_SCRIPT, ACCESS_FREE, RESP_NO_KEYS,
+	  PROTO_PING, "server", "command [arg ...]", "Returns the keys in a request." },
+	{ "command|info", cmd_command_info, -2, RESP_ALONE | RESP_IN_SCRIPT, ACCESS_FREE, RESP_NO_KEYS,
+	  PROTO_PING, "server", "[command-name ...]", "Describes commands for programs." },
+	{ "command|list", cmd_command_list, -2, RESP_ALONE | RESP_IN_SCRIPT, ACCESS_FREE, RESP_NO_KEYS,
+	  PROTO_PING, "server", "[FILTERBY [MODULE module-name|ACLCAT category|PATTERN pattern]]",
+	  "Lists the names of commands." },
 	{ 0 },
 };

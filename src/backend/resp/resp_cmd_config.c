@@ -8,6 +8,7 @@
 #include "common/config.h"
 #include "common/integer.h"
 #include "ipc/nodestate.h"
+#include "port/child.h"
 #include "resp_answer.h"
 #include "resp_commands.h"
 #include "resp_encodings.h"
@@ -16,26 +17,70 @@
 #include "resp_stats.h"
 #include "resp_word.h"
 
-/* A parameter of Redis. Its value is `text`, or the number of a setting of kvd in units of `unit`. */
+#define VALUE_MAX 4096
+
+/* A parameter of Redis. Its value is `text`, or what `tell` gives, or a setting of kvd in units of `unit`. */
 typedef struct Parameter {
 	const char *name;
 	const char *text;
+	const char *(*tell)(char room[VALUE_MAX]);
 	const int64_t *number;
 	int64_t unit;
 	const char *setting; /* NULL: it can't be changed here */
 } Parameter;
 
+static const char *
+tell_bind(char room[VALUE_MAX])
+{
+	snprintf(room, VALUE_MAX, "%s", config.listen_addresses);
+	for (char *comma = room; (comma = strchr(comma, ',')) != NULL;)
+		*comma = ' ';
+	return room;
+}
+
+static const char *
+tell_cluster(char room[VALUE_MAX])
+{
+	snprintf(room, VALUE_MAX, "%s", resp_has_slots() ? "yes" : "no");
+	return room;
+}
+
+/* All processes of a node work in the data directory. */
+static const char *
+tell_dir(char room[VALUE_MAX])
+{
+	return child_enter_dir(".", room, VALUE_MAX) == ST_OK ? room : ".";
+}
+
+static const char *
+tell_port(char room[VALUE_MAX])
+{
+	snprintf(room, VALUE_MAX, "%u", nodestate()->port);
+	return room;
+}
+
 static const Parameter parameters[] = {
+	{ .name = "aclfile", .text = "" },
+	{ .name = "activedefrag", .text = "no" },
 	{ .name = "appendfsync", .text = "always" },
 	{ .name = "appendonly", .text = "yes" },
+	{ .name = "bind", .tell = tell_bind },
+	{ .name = "cluster-enabled", .tell = tell_cluster },
+	{ .name = "cluster-require-full-coverage", .text = "no" },
 	{ .name = "databases", .text = "16" },
+	{ .name = "dir", .tell = tell_dir },
+	{ .name = "enable-debug-command", .text = "no" },
+	{ .name = "enable-module-command", .text = "no" },
+	{ .name = "latency-monitor-threshold", .text = "0" },
+	{ .name = "logfile", .text = config.log_file },
 	{ .name = "maxclients", .number = &config.max_connections, .unit = 1 },
 	{ .name = "maxmemory", .text = "0" },
+	{ .name = "maxmemory-clients", .text = "0" },
 	{ .name = "maxmemory-policy", .text = "noeviction" },
 	{ .name = "notify-keyspace-events",
 	  .number = &config.notify_keyspace_events,
 	  .setting = "notify_keyspace_events" },
-	{ .name = "port", .text = NULL },
+	{ .name = "port", .tell = tell_port },
 	{ .name = "proto-max-bulk-len",
 	  .number = &config.max_value_size,
 	  .unit = 1,
@@ -44,10 +89,12 @@ static const Parameter parameters[] = {
 	{ .name = "requirepass", .text = "" },
 	{ .name = "save", .text = "" },
 	{ .name = "slave-read-only", .text = "no" },
+	{ .name = "slowlog-log-slower-than", .text = "-1" },
+	{ .name = "slowlog-max-len", .text = "0" },
 	{ .name = "timeout", .number = &config.idle_timeout, .unit = 1000, .setting = "idle_timeout" },
+	{ .name = "unixsocket", .text = "" },
 };
 #define PARAMETERS (sizeof parameters / sizeof *parameters)
-#define VALUE_MAX NOTIFY_TEXT_MAX
 
 /* Its value is letters, and that of its setting words. */
 static bool
@@ -61,11 +108,12 @@ value_of(const Parameter *p, char room[VALUE_MAX])
 {
 	if (p->text != NULL)
 		return p->text;
+	if (p->tell != NULL)
+		return p->tell(room);
 	if (is_about_notifications(p))
 		resp_keyspace_letters(*p->number, room);
 	else
-		snprintf(room, VALUE_MAX, "%lld",
-				 (long long) (p->number != NULL ? *p->number / p->unit : nodestate()->port));
+		snprintf(room, VALUE_MAX, "%lld", (long long) (*p->number / p->unit));
 	return room;
 }
 

@@ -278,5 +278,8 @@ const RespCommand resp_dump_commands[] = {
 	{ "restore", cmd_restore, -4, RESP_ATOMIC, ACCESS_KEYS, RESP_KEY(1), PROTO_PUT, "generic",
 	  "key ttl serialized-value [REPLACE] [ABSTTL] [IDLETIME seconds] [FREQ frequency]",
 	  "Stores a value that DUMP has returned." },
+	{ "restore-asking", cmd_restore, -4, RESP_ATOMIC, ACCESS_KEYS, RESP_KEY(1), PROTO_PUT, "server",
+	  "key ttl serialized-value [REPLACE] [ABSTTL] [IDLETIME seconds] [FREQ frequency]",
+	  "Does what RESTORE does. MIGRATE of a Redis Cluster sends it." },
 	{ 0 },
 };

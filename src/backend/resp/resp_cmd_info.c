@@ -34,10 +34,9 @@ take_figure(void *arg, const char *name, uint64_t value)
 		const char *name;
 		uint64_t *sum;
 	} wanted[] = {
-		{ "command.", &f->commands },          { "error.", &f->errors },
-		{ "process.reused", &f->clients },     { "process.started", &f->clients },
-		{ "memory.mapped", &f->mapped },       { "client.bytes_in", &f->bytes_in },
-		{ "client.bytes_out", &f->bytes_out },
+		{ "command.", &f->commands },        { "error.", &f->errors },
+		{ "process.reused", &f->clients },   { "process.started", &f->clients },
+		{ "client.bytes_in", &f->bytes_in }, { "client.bytes_out", &f->bytes_out },
 	};
 
 	for (size_t i = 0; i < sizeof wanted / sizeof *wanted; i++)
@@ -189,7 +188,8 @@ put_keyspace(RespClient *k, Buf *b)
 {
 	const ReadOptions here = { .freshness = READ_LOCAL };
 
-	KV_TRY(op_begin_read(&k->client, &here));
+	if (k->txn == NULL)
+		KV_TRY(op_begin_read(&k->client, &here));
 	for (int i = 0; i < RESP_DATABASES; i++) {
 		KeyRange all = resp_all_of(i);
 		uint64_t n;
@@ -200,7 +200,8 @@ put_keyspace(RespClient *k, Buf *b)
 		if (n > 0)
 			KV_TRY(buf_printf(b, "db%d:keys=%llu,expires=0,avg_ttl=0\r\n", i, (unsigned long long) n));
 	}
-	op_end_read(&k->client);
+	if (k->txn == NULL)
+		op_end_read(&k->client);
 	return ST_OK;
 }
 
@@ -237,12 +238,15 @@ put_sections(RespClient *k, const RespRequest *r, Buf *b)
 	Figures f = { .asks = k, .monitors = rights_command(ACCESS_MONITOR, "info") == ST_OK };
 	bool all = named(r, "all") || named(r, "everything"), usual = r->n == 1 || named(r, "default");
 
+	f.mapped = nodestate()->memory_mapped;
 	if (f.monitors)
-		KV_TRY(op_stats(take_figure, &f));
+		KV_TRY(counters_emit(take_figure, &f));
 	for (size_t i = 0; i < sizeof sections / sizeof *sections; i++) {
 		bool hidden = sections[i].for_monitors && !f.monitors;
 		bool included = all || (usual && sections[i].put != put_commandstats);
 
+		/* A script that counts all keys conflicts with every write, so it has to ask for that. */
+		included &= k->txn == NULL || sections[i].put != NULL;
 		if (!named(r, sections[i].name) && (!included || hidden))
 			continue;
 		if (hidden)
@@ -265,7 +269,7 @@ cmd_info(RespClient *k, const RespRequest *r)
 }
 
 const RespCommand resp_info_commands[] = {
-	{ "info", cmd_info, -1, RESP_ALONE, ACCESS_OWN, RESP_NO_KEYS, PROTO_STATS, "server", "[section ...]",
-	  "Returns statistics of the server." },
+	{ "info", cmd_info, -1, RESP_ALONE | RESP_IN_SCRIPT, ACCESS_OWN, RESP_NO_KEYS, PROTO_STATS, "server",
+	  "[section ...]", "Returns statistics of the server." },
 	{ 0 },
 };

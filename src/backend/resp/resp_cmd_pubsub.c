@@ -125,7 +125,7 @@ cmd_listen(RespClient *k, const RespRequest *r)
 	return st == ST_OK ? resp_int(k, (int64_t) applied) : resp_refuse(k, st);
 }
 
-#define COUNTS (RESP_ALONE | RESP_LEADER | RESP_PUBSUB)
+#define COUNTS (RESP_ALONE | RESP_IN_SCRIPT | RESP_LEADER | RESP_PUBSUB)
 
 const RespCommand resp_pubsub_commands[] = {
 	{ "kvd|listen", cmd_listen, -4, RESP_ALONE | RESP_NO_MULTI, ACCESS_KEYS, RESP_NO_KEYS, PROTO_WATCH,

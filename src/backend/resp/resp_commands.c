@@ -22,6 +22,14 @@ resp_next(const RespCommand *c)
 	return tables[t + 1];
 }
 
+bool
+resp_is_for_scripts(const RespCommand *c)
+{
+	return (c->flags & (RESP_ALONE | RESP_PURE | RESP_IN_SCRIPT)) != RESP_ALONE &&
+		   (c->flags & RESP_NO_MULTI) == 0 && strcmp(c->group, "scripting") != 0 &&
+		   strcmp(c->group, "transactions") != 0;
+}
+
 RespKeys
 resp_keys(const RespRequest *r)
 {

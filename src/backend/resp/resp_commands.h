@@ -32,6 +32,7 @@
 #define RESP_PUBSUB 32768     /* it is about channels */
 #define RESP_ALL_SHARDS 65536 /* it may have something for the other shards (resp_shards.h) */
 #define RESP_BLOCKS 131072    /* with READ or ATOMIC: it may wait for its keys to change (resp_block.h) */
+#define RESP_IN_SCRIPT 262144 /* with RESP_ALONE: scripts may call it, because it only tells of the server */
 
 /* The keys of a request: every `step`-th one of `span` arguments. span 0: it has none. */
 typedef struct RespKeys {
@@ -138,6 +139,8 @@ resp_touches_keys(const RespCommand *c)
 	return (c->flags & (RESP_READ | RESP_WRITE | RESP_ATOMIC)) != 0;
 }
 
+/* May scripts call it? It has to be able to run inside of a transaction, and again. */
+bool resp_is_for_scripts(const RespCommand *c);
 /* REQUIRES that the arity has been checked. */
 RespKeys resp_keys(const RespRequest *r);
 /* For RespKeyPlaces.find(): the keys that follow their number, which is arg[at]. None if that number is wrong. */

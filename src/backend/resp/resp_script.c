@@ -114,14 +114,6 @@ command_of(const Slice *word, int n)
 	return memchr(word[0].data, '|', word[0].len) == NULL ? resp_find_in_words(word, (size_t) n) : NULL;
 }
 
-/* It has to be able to run inside of a transaction, and again. */
-static bool
-is_for_scripts(const RespCommand *c)
-{
-	return (c->flags & (RESP_ALONE | RESP_PURE)) != RESP_ALONE && (c->flags & RESP_NO_MULTI) == 0 &&
-		   strcmp(c->group, "scripting") != 0 && strcmp(c->group, "transactions") != 0;
-}
-
 /* NULL: the script may run it. */
 static const char *
 objection(const Host *h, const RespCommand *c, int n)
@@ -130,7 +122,7 @@ objection(const Host *h, const RespCommand *c, int n)
 		return "-ERR Unknown Redis command called from script\r\n";
 	if (!resp_has_arity(c, n))
 		return "-ERR Wrong number of args calling Redis command from script\r\n";
-	if (!is_for_scripts(c))
+	if (!resp_is_for_scripts(c))
 		return "-ERR This Redis command is not allowed from script\r\n";
 	if (h->read_only && (c->flags & (RESP_WRITE | RESP_ATOMIC)) != 0)
 		return "-ERR Write commands are not allowed from read-only scripts.\r\n";
@@ -202,7 +194,9 @@ run_command(Host *h, const RespRequest *r, int version)
 	count_command(r->command->counts);
 	resp_stats_count(r->command->name, 1);
 	k->version = version;
+	k->in_script = true;
 	st = resp_call(k, r, r->command->run);
+	k->in_script = false;
 	k->version = own_version;
 	KV_TRY(st);
 	return txn_failure(k->txn);

@@ -45,8 +45,10 @@ my @TRAITS = (
 	[ qr/\Akvd\|try\z/, ends_redis => 1, stays_in_shard => 0, compare => 'exact' ],
 	[ qr/\Adump\z/, compare => 'access' ], # the order of members and the encodings differ
 	[ qr/\Akvd\|fill\z/, ends_redis => 1 ],
+	[ qr/\Arestore-asking\z/, compare => 'exact', not_redis => 0 ],
 	[ qr/\Aquit\z/, closes => 1 ],
-	[ qr/\A(?:lastsave|client\|(?:list|no-evict)|config\|get|latency\|latest|module\|list|slowlog\|(?:get|len))\z/,
+	[ qr/\Aclient\|list\z/, needs => undef ],
+	[ qr/\A(?:lastsave|client\|no-evict|config\|get|latency\|latest|module\|list|slowlog\|(?:get|len))\z/,
 		needs => 'monitor' ],
 );
 

@@ -111,8 +111,9 @@ my @VALUES = (
 	[ qr/\A(?:longitude|latitude)\z/, sub { pick(13.4, 13.5, 38) } ],
 	[ qr/\A(?:radius|width|height)\z/, sub { pick(20, 5000) } ],
 	[ 'unit', sub { pick(qw(km mi)) } ],
-	[ 'restore serialized-value', sub { payload(pick("\0\3one", "\1\2\1a\1b", "\4\1\1f\1v", "\1\5")) } ],
-	[ qr/\Arestore (?:ttl|seconds|frequency)\z/, sub {0} ],
+	[ qr/\Arestore\S* serialized-value\z/,
+		sub { payload(pick("\0\3one", "\1\2\1a\1b", "\4\1\1f\1v", "\1\5")) } ],
+	[ qr/\Arestore\S* (?:ttl|seconds|frequency)\z/, sub {0} ],
 	[ 'ticket', sub { sprintf '%024x%024x', below(2**30), below(2**30) } ],
 	[ 'kvd|fill type', sub {'list'} ],
 	[ 'kvd|fill count', sub { pick(qw(NEW ABSENT 4)) } ],
@@ -157,11 +158,14 @@ sub commands_of
 	my %docs = @{ $all_docs->{$name} };
 	my $command = { name => $name, first => $first, last => $last, step => $step, group => $docs{group},
 		(map { ($_ => 1) } @$flags), arguments => [ map { argument_of($name, $_) } @{ $docs{arguments} || [] } ] };
+	$command->{write} = 1 if $name =~ /\A(?:eval|evalsha|fcall|s?publish|script\|(?:flush|load))\z/;
+	$command->{readonly} = 1 if $name =~ /\A(?:cluster\|countkeysinslot|function\|(?:dump|list|stats)|script\|exists)\z/;
 	my @children = map { commands_of($_, { @{ $docs{subcommands} } }) } @{ $rest[3] };
 	return (@children && $arity < -1 ? () : $command), @children;
 }
 
 # All commands and subcommands: { name, group, first, last, step, arguments, and each flag such as write }.
+# Here the commands on scripts and messages have write or readonly too, because they need the leader.
 sub read_commands
 {
 	my ($client) = @_;
