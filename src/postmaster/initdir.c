@@ -142,7 +142,7 @@ make_identity(bool blank, Control *control)
 }
 
 Status
-initdir_make(bool blank, bool keep_settings)
+initdir_make(bool blank, KeptSettings keep)
 {
 	Control control;
 
@@ -151,8 +151,8 @@ initdir_make(bool blank, bool keep_settings)
 	KV_TRY(config_write_sample_file("."));
 	KV_TRY(shards_keep_plan());
 	KV_TRY(first_auth_keep());
-	if (keep_settings)
-		KV_TRY(bootstrap_keep_settings());
+	if (keep != KEEP_NONE)
+		KV_TRY(bootstrap_keep_settings(keep == KEEP_ALL));
 	KV_TRY(make_identity(blank, &control));
 	KV_TRY(fs_sync_dir("."));
 	KV_TRY(control_write(&control));

@@ -52,7 +52,7 @@ static const char help_text[] =
 	"  -c NAME=VALUE   use this setting for this run, whatever DIR/kvd.conf says\n"
 	"  --cluster-init  start the first node of a new cluster; kvd prints how to add the others\n"
 	"  --join          start another node for the first time; it waits until kvctl cluster add adds it\n"
-	"  --init-only     create the data directory, then end\n"
+	"  --init-only     create the data directory, then end. It saves -c and -p only for a node of a cluster\n"
 	"  --check         read all files of a stopped server and report damage. Exit codes: 0 no damage,\n"
 	"                  1 something cannot be read, 3 damage, 4 a server runs in DIR\n"
 	"  --config        print all settings: name, value, unit, source, default, help\n"
@@ -349,7 +349,10 @@ make_directory(const Arguments *a)
 	must(first_auth_check());
 	if (blank || a->cluster_init)
 		must(bootstrap_settings(a->join));
-	must(initdir_make(blank, blank || a->cluster_init));
+	if (a->join || a->cluster_init || (blank && a->init_only))
+		must(initdir_make(blank, KEEP_ALL));
+	else
+		must(initdir_make(blank, blank ? KEEP_OF_CLUSTER : KEEP_NONE));
 }
 
 static void

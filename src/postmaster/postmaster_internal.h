@@ -20,11 +20,10 @@
 /* ---- initdir.c: in the data directory */
 /* FOREIGN: there are files here, but not ours. *empty: nothing is here yet, or what a cut-off start left. */
 KV_CHECK Status initdir_look(const char *shown, bool *empty);
-/*
- * Make everything; blank: but for what only a cluster can tell; keep_settings: those of a node with others are put
- * into kvd.auto.conf. REQUIRES the lock.
- */
-KV_CHECK Status initdir_make(bool blank, bool keep_settings);
+/* Which settings of the command line are saved: none, those that a node needs among others, or all. */
+typedef enum KeptSettings { KEEP_NONE, KEEP_OF_CLUSTER, KEEP_ALL } KeptSettings;
+/* Make everything; blank: but for what only a cluster can tell. REQUIRES the lock. */
+KV_CHECK Status initdir_make(bool blank, KeptSettings keep);
 /* A blank directory becomes that of a member; can be cut off anywhere and done again. REQUIRES the lock. */
 KV_CHECK Status initdir_form(const Bootstrap *b);
 /* In a complete directory: the mark of an unfinished one must not stay. REQUIRES the lock. */

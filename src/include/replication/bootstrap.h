@@ -26,8 +26,11 @@
  * told.
  */
 KV_CHECK Status bootstrap_settings(bool named);
-/* Write them, and what of them came from the command line, to kvd.auto.conf: the next start needs them, too. */
-KV_CHECK Status bootstrap_keep_settings(void);
+/*
+ * Write them, and what of them came from the command line, to kvd.auto.conf: the next start needs them, too. all: and
+ * the other settings of the command line.
+ */
+KV_CHECK Status bootstrap_keep_settings(bool all);
 
 typedef struct Bootstrap {
 	Control control;    /* the cluster's identity, with this node's incarnation */

@@ -145,35 +145,34 @@ bootstrap_settings(bool named)
 	return set("peer_port", number);
 }
 
-Status
-bootstrap_keep_settings(void)
+static bool
+is_among(const char *name, const char *const *names)
 {
-	static const char *const names[] = { "node_name",
-										 "port",
-										 "listen_addresses",
-										 "advertise_address",
-										 "peer_port",
-										 "peer_listen_addresses",
-										 "peer_advertise_address",
-										 "cluster_members",
-										 "election_timeout",
-										 "peer_secret_file",
-										 "peer_auth",
-										 "peer_tls",
-										 "peer_ca_file",
-										 "tls_cert_file",
-										 "tls_key_file" };
+	while (*names != NULL && strcmp(*names, name) != 0)
+		names++;
+	return *names != NULL;
+}
 
-	for (size_t i = 0; i < sizeof names / sizeof *names; i++) {
+Status
+bootstrap_keep_settings(bool all)
+{
+	static const char *const of_cluster[] = { "node_name", "port", "listen_addresses", "advertise_address",
+		"peer_port", "peer_listen_addresses", "peer_advertise_address", "cluster_members", "election_timeout",
+		"peer_secret_file", "peer_auth", "peer_tls", "peer_ca_file", "tls_cert_file", "tls_key_file", NULL };
+	/* These count only at the first start, which stores what follows from them. */
+	static const char *const first_only[] = { "shards", "shard", "shard_addresses", "placement", "first_auth",
+		"first_user", "first_password_file", "wal_segment_size", NULL };
+
+	for (int i = 0; i < config_count(); i++) {
 		ConfigItem item;
 
-		config_item(config_find(names[i]), &item);
-		if (item.source != SOURCE_COMMAND_LINE)
+		config_item(i, &item);
+		if (item.source != SOURCE_COMMAND_LINE || is_among(item.name, first_only) ||
+			!(all || is_among(item.name, of_cluster)))
 			continue;
 		/* What kvd.auto.conf holds wins, and is changed by clients; these are not theirs to change. */
-		KV_TRY(config_is_guard(names[i])
-				   ? config_write_conf(".", names[i], item.value)
-				   : config_write_auto(".", names[i], item.value));
+		KV_TRY(config_is_guard(item.name) ? config_write_conf(".", item.name, item.value)
+										  : config_write_auto(".", item.name, item.value));
 	}
 	return ST_OK;
 }

@@ -91,7 +91,7 @@ an_empty_directory_is_made(void **state)
 	(void) state;
 	assert_int_equal(initdir_look(dir, &empty), ST_OK);
 	assert_true(empty);
-	assert_int_equal(initdir_make(false, false), ST_OK);
+	assert_int_equal(initdir_make(false, KEEP_NONE), ST_OK);
 	assert_complete();
 	assert_int_equal(stat("kvd.conf", &st), 0);
 	assert_int_equal(st.st_mode & 0777, 0600);
@@ -147,11 +147,11 @@ cut_off_at_any_point_it_is_begun_again(void **state)
 		bool empty = false;
 
 		cut_off();
-		done = initdir_make(false, false) == ST_OK;
+		done = initdir_make(false, KEEP_NONE) == ST_OK;
 		fs = &fs_posix;
 		assert_int_equal(initdir_look(dir, &empty), ST_OK);
 		if (empty)
-			assert_int_equal(initdir_make(false, false), ST_OK);
+			assert_int_equal(initdir_make(false, KEEP_NONE), ST_OK);
 		else
 			assert_int_equal(initdir_tidy(), ST_OK);
 		assert_complete();
@@ -173,7 +173,7 @@ a_blank_directory_gets_its_cluster_at_any_point_it_is_cut_off(void **state)
 		Control now;
 		Lsn at;
 
-		assert_int_equal(initdir_make(true, false), ST_OK);
+		assert_int_equal(initdir_make(true, KEEP_NONE), ST_OK);
 		assert_int_equal(control_read(&now), ST_OK);
 		assert_true(control_blank(&now));
 		assert_int_equal(control_make(&b.control, 1 << 20), ST_OK);

@@ -155,7 +155,7 @@ what_came_from_the_command_line_is_kept(void **state)
 	set("port=4711");
 	set("memtable_size=64MB"); /* not of the cluster: for this run only */
 	assert_int_equal(bootstrap_settings(true), ST_OK);
-	assert_int_equal(bootstrap_keep_settings(), ST_OK);
+	assert_int_equal(bootstrap_keep_settings(false), ST_OK);
 	config_init();
 	assert_int_equal(config_load(".", false, NULL), ST_OK);
 	assert_string_equal(config.node_name, "b");
