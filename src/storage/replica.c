@@ -8,6 +8,7 @@
 #include "common/coding.h"
 #include "common/hash.h"
 #include "ipc/logclock.h"
+#include "ipc/nodestate.h"
 #include "ipc/procslot.h"
 #include "kvstore_internal.h"
 
@@ -242,5 +243,7 @@ kvstore_content_hash(Lsn lsn, uint64_t log_time, Status (*between)(void *arg), v
 	*hash = w.hash;
 	*entries = w.entries;
 	buf_free(&w.next);
+	if (st == ST_NOT_FOUND && nodestate() != NULL) /* all contents could be read */
+		atomic_store(&nodestate()->damaged, 0);
 	return st == ST_NOT_FOUND ? ST_OK : st;
 }

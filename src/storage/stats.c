@@ -206,9 +206,9 @@ emit_leases(const Out *o, Snapshot *s)
 	uint64_t n = 0;
 	bool all;
 
-	if (reaper_is_needed())
-		KV_TRY(lease_count(s, &n, &all));
-	EMIT(o, "leases.open", n);
+	/* A count that cannot be read is left out. The other metrics have to tell of the damage. */
+	if (!reaper_is_needed() || lease_count(s, &n, &all) == ST_OK)
+		EMIT(o, "leases.open", n);
 	EMIT(o, "leases.expired", atomic_load(&kvs->leases_expired));
 	return ST_OK;
 }
@@ -229,8 +229,8 @@ emit_sessions(const Out *o, Snapshot *s)
 {
 	uint64_t open, last;
 
-	KV_TRY(session_count(s, &open, &last));
-	EMIT(o, "session.open", open);
+	if (session_count(s, &open, &last) == ST_OK) /* as in emit_leases() */
+		EMIT(o, "session.open", open);
 	EMIT(o, "session.refusals", atomic_load(&kvs->session_refusals));
 	EMIT(o, "session.repeats", atomic_load(&kvs->session_repeats));
 	return ST_OK;

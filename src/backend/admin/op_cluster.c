@@ -37,11 +37,14 @@ state_word(const ReplView *v, const ReplPeer *p)
 		[REPL_SELF] = "up",          [REPL_DOWN] = "down",           [REPL_PROBE] = "probing",
 		[REPL_STREAM] = "streaming", [REPL_CATCHUP] = "catching_up", [REPL_INSTALL] = "installing"
 	};
+	const char *up = (p->ailments & AILS_BEHIND) != 0 ? "behind" : "up";
 
 	if (p->id == v->self)
-		return v->recovering ? "recovering" : v->fetching ? "fetching" : "up";
+		return v->recovering ? "recovering" : v->fetching ? "fetching" : up;
 	if (v->role != NODE_LEADER)
-		return p->state == REPL_DOWN ? "down" : "up";
+		return p->state == REPL_DOWN ? "down" : up;
+	if (p->state == REPL_STREAM && (p->ailments & AILS_BEHIND) != 0)
+		return up;
 	return (size_t) p->state < sizeof words / sizeof *words ? words[p->state] : "?";
 }
 
@@ -147,6 +150,8 @@ put_member(Buf *b, const ReplView *v, int i)
 	KV_TRY(put_number(b, m.lag_known, m.lag_ms));
 	KV_TRY(put_number(b, m.heard, m.heard_ms));
 	KV_TRY(put_text(b, p->trouble));
+	if (p->trouble[0] == '\0' && p->ailments != 0)
+		KV_TRY(buf_printf(b, "it %s", ailment_text(p->ailments)));
 	return p->level != 0 ? buf_printf(b, "\t%u\n", (unsigned) p->level) : buf_printf(b, "\t\n");
 }
 
@@ -349,16 +354,21 @@ largest_lag(const ReplView *v, uint64_t *bytes, uint64_t *ms)
 Status
 replication_emit(StatsEmit emit, void *arg)
 {
-	uint64_t lag_bytes, lag_ms, voters = 0;
+	uint64_t lag_bytes, lag_ms, voters = 0, ailing = 0;
 	ReplReads reads;
 	ReplView v;
 
 	replstate_view(&v);
 	replstate_reads(&reads);
 	largest_lag(&v, &lag_bytes, &lag_ms);
-	for (int i = 0; i < v.n; i++)
+	for (int i = 0; i < v.n; i++) {
 		voters += v.peer[i].voter;
+		ailing += v.peer[i].ailments != 0;
+	}
+	KV_TRY(emit(arg, "replication.ailing", ailing));
 	KV_TRY(emit(arg, "replication.alarm", v.alarm != REPL_NO_ALARM));
+	KV_TRY(emit(arg, "replication.behind", replview_is_behind(&v)));
+	KV_TRY(emit(arg, "replication.damaged", atomic_load(&nodestate()->damaged)));
 	KV_TRY(emit(arg, "replication.elections", v.elections));
 	KV_TRY(emit(arg, "replication.fetching", v.fetching));
 	KV_TRY(emit(arg, "replication.hash_lsn", v.hash_lsn));

@@ -31,7 +31,12 @@ data(const ReplView *v)
 		return "this node is a copy of a shard whose original may be running";
 	if (v->recovering)
 		return "this node lost log to damage and is getting it back from another one";
-	return v->fetching ? "this node is copying data from another one" : NULL;
+	if (v->fetching)
+		return "this node is copying data from another one";
+	if (atomic_load(&nodestate()->damaged) != 0)
+		return v->n > 1 ? "this node has a damaged table: run kvctl cluster repair with its name"
+						: "this node has a damaged table: stop it, run kvd --check, and restore a backup";
+	return replview_is_behind(v) ? "this node is behind in applying the log" : NULL;
 }
 
 static const char *

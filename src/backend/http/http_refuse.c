@@ -97,7 +97,12 @@ http_refuse(HttpClient *k, const HttpHead *h, Status st, uint64_t version)
 		op_leader_address(c, leader);
 		if (leader[0] != '\0')
 			return redirect(k, h, slice_str(leader), st, "ask the leader");
-		(void) status_fail(st, "no leader is known that speaks HTTP");
+		replstate_leader_address(leader);
+		if (leader[0] != '\0')
+			(void) status_fail(st, "the leader has no port that speaks HTTP");
+		else
+			(void) status_fail(st, "there is no leader: an election is under way, or a majority of the nodes "
+								   "is down. kvctl cluster shows which nodes are up");
 	}
 	if (st == ST_WRONG_SHARD) {
 		Slice node = op_shard_addresses(op_wrong_shard()->shard), first;

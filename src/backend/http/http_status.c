@@ -63,6 +63,7 @@ put_members(Buf *b, const ReplView *v)
 		KV_TRY(http_json_number(b, "lag_ms", m.lag_known, m.lag_ms));
 		KV_TRY(http_json_number(b, "heard_ms", m.heard, m.heard_ms));
 		KV_TRY(http_json_text(b, "problem", m.peer->trouble));
+		KV_TRY(http_json_text(b, "ailment", ailment_text(m.peer->ailments)));
 		KV_TRY(http_json_close(b, '}'));
 	}
 	return http_json_close(b, ']');

@@ -252,6 +252,15 @@ close_with(RespClient *k, Status st)
 	return ST_CLOSED;
 }
 
+static bool
+is_behind(void)
+{
+	ReplView v;
+
+	replstate_view(&v);
+	return replview_is_behind(&v);
+}
+
 /* The watch has failed with `st`. Not OK closes the connection. */
 static Status
 recover(RespClient *k, Status st)
@@ -262,6 +271,12 @@ recover(RespClient *k, Status st)
 	bool stays = resp_subscribed_to_log(k) ? waits && !f->fragment && resp_subscribed_to_sentinel(k)
 										   : waits || st == ST_SNAPSHOT_GONE;
 
+	/* A node that is behind still forwards reads, and could not invalidate what the client would cache of them. */
+	if (stays && k->tracking != NULL && is_behind()) {
+		resp_tracking_lose(k);
+		KV_TRY(resp_tracking_flush(k));
+		stays = false;
+	}
 	if (!stays)
 		return close_with(k, st);
 	close_watch(f);

@@ -48,6 +48,8 @@ hint_of(int code)
 	case KV_STARTING:
 		return "try again in a moment";
 	case KV_NOT_LEADER:
+		if (strstr(kv_error(), "no leader") != NULL)
+			return "see which nodes are up: kvctl cluster";
 		return "try again when the nodes have elected a leader, or name all hosts: -u kv://host,host,host/";
 	case KV_NO_SPACE:
 		if (strstr(kv_error(), "free s") != NULL) /* the server has said so */
@@ -60,6 +62,8 @@ hint_of(int code)
 	case KV_BAD_SETTING:
 		return "see: kvctl config list";
 	case KV_CORRUPT:
+		if (strstr(kv_error(), "cluster repair") != NULL)
+			return "kvctl cluster names the damaged node. A single server has to stop for: kvd -D DIR --check";
 		return "stop the server, then check its files: kvd -D DIR --check";
 	default:
 		return "";

@@ -39,7 +39,10 @@ KV_CHECK Status client_sleep(Client *c, const ClientSleep *how, unsigned *woken)
  */
 KV_CHECK Status client_await(Client *c, const WaitSleep *how, bool receives, unsigned *woken);
 
-/* NOT_LEADER: this node has had no leader for three election timeouts, so its waiters may miss changes. */
+/*
+ * NOT_LEADER: this node has had no leader for three election timeouts, or it is behind (rule C8). So its waiters may
+ * miss changes.
+ */
 KV_CHECK Status client_check_leader(void);
 
 #endif

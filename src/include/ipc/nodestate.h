@@ -42,6 +42,8 @@ typedef struct NodeState {
 	_Atomic uint64_t passed_back;
 	/* written by any backend, by compare and swap: when the log last said that etcd's clients use many connections */
 	_Atomic uint64_t etcd_warned_ns;
+	/* set by any process that reads a damaged block; cleared by the one that has read all contents without damage */
+	_Atomic uint32_t damaged;
 	/* written by the postmaster at the start, then by the mapper */
 	_Atomic uint32_t claim;          /* ClaimState (replication/claim.h) */
 	_Atomic uint32_t claim_generation; /* of the gate when the claim was checked last */

@@ -25,6 +25,12 @@ void replstate_shmem_init(void *mem, int slots);
  */
 typedef enum ReplPeerState { REPL_SELF, REPL_DOWN, REPL_PROBE, REPL_STREAM, REPL_CATCHUP, REPL_INSTALL } ReplPeerState;
 
+/* What is wrong with a node (rule C8). A higher number makes a worse leader. Between nodes: never renumber. */
+enum { AILS_DAMAGED = 1, AILS_FULL = 2, AILS_BEHIND = 4 };
+typedef uint8_t Ailments;
+/* The worst of them, in words that follow the node's name. "": there is none. */
+const char *ailment_text(Ailments a);
+
 typedef struct ReplPeer {
 	uint64_t id;
 	char name[MEMBERSHIP_NAME_MAX + 1];
@@ -34,6 +40,7 @@ typedef struct ReplPeer {
 	uint16_t own_port[MEMBER_OWN_PORTS]; /* there: for clients of one protocol alone; 0 none, or not known */
 	uint8_t closed;          /* what clients can't speak at client_address: bits of the setting protocols */
 	bool voter;
+	Ailments ailments;
 	uint32_t level;          /* the newest feature level that it knows; 0: not connected */
 	ReplPeerState state;     /* as this node sees it; positions only where this node leads */
 	Lsn sent, acked;
@@ -52,7 +59,7 @@ typedef struct ReplView {
 	uint64_t elections, terms_led;    /* begun and won by this node since its start */
 	uint64_t leader_changes;          /* leaders that it has had since then, each term's counted */
 	uint64_t leaderless_ms;           /* how long it has missed one, in all */
-	uint64_t leader_heard_ms;         /* monotonic: when it last had one, or else when it started */
+	uint64_t leader_heard_ms;         /* monotonic: when it last had one and kept up with it, or else when it started */
 	uint64_t config_lsn;
 	uint32_t election_ms;
 	uint32_t level;                   /* the cluster's (storage/level.h); 0 not known yet */
@@ -76,6 +83,8 @@ void replstate_view(ReplView *out);
 void replstate_leader_address(char out[MEMBERSHIP_ADDRESS_MAX + 1]);
 /* Of a view: the member with this id, NULL if there is none. */
 const ReplPeer *replview_peer(const ReplView *v, uint64_t id);
+/* Does this node lack what was committed several election timeouts ago, although it has a leader? */
+bool replview_is_behind(const ReplView *v);
 /* Is there no connection to this member, or does this node lead and get no answers from it? */
 bool replview_is_down(const ReplView *v, const ReplPeer *p);
 

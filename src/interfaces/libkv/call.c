@@ -19,6 +19,7 @@
 #define BROKEN_MAX 3           /* connections that one request may lose: it may be what kills them */
 #define RETRY_FIRST_MS 5
 #define RETRY_MAX_MS 200
+#define LEADERLESS_NS UINT64_C(1000000000) /* longer than any pause between two tries */
 #define TRY_PARTS 3            /* of several hosts one may be silent for this part of the time that is left */
 #define TRY_MIN_MS 100
 #define ANSWER_MARGIN_MS 100   /* the server's deadline ends before ours, so that its definite answer still arrives */
@@ -324,6 +325,14 @@ call_run(kv_client *c, Call *call)
 	return st == ST_WRONG_SHARD && route_has_key(call->command) ? route_call(c, call, deadline) : st;
 }
 
+/* The last try before the deadline is too short to tell anything. Did the one before it find no leader? */
+static bool
+ended_without_leader(const kv_client *c, Status st)
+{
+	return (st == ST_NOT_LEADER || st == ST_TIMEOUT || st == ST_CANNOT_CONNECT) && c->leaderless_ns != 0 &&
+		   clock_mono_ns() - c->leaderless_ns < LEADERLESS_NS;
+}
+
 Status
 call_here(kv_client *c, Call *call, uint64_t deadline)
 {
@@ -333,7 +342,11 @@ call_here(kv_client *c, Call *call, uint64_t deadline)
 		io_close(c);
 	call->stamped = call->write && (c->out.data[PROTO_HEADER_SIZE + 1] & PROTO_WRITE_STAMPED) != 0;
 	c->full.name[0] = '\0';
+	c->leaderless_ns = 0;
 	st = run_until(c, call, deadline);
+	if (ended_without_leader(c, st))
+		st = status_fail(ST_NOT_LEADER, "there is no leader: an election is under way, or a majority of the nodes "
+			"is down");
 	if (st == ST_NOT_LEADER && c->full.name[0] != '\0')
 		st = status_fail(ST_TOO_MANY_CONNECTIONS, "the leader %s:%u has reached max_connections", c->full.name,
 			c->full.port);

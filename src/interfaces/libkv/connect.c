@@ -266,6 +266,7 @@ connect_follow(kv_client *c, Slice text)
 {
 	Host leader;
 
+	c->leaderless_ns = text.len == 0 ? clock_mono_ns() : 0;
 	if (text.len > 0 && host_parse((const char *) text.data, text.len, KV_DEFAULT_PORT, &leader) == ST_OK)
 		c->leader = leader;
 	else

@@ -109,6 +109,7 @@ struct kv_client {
 	unsigned address;           /* which of a name's addresses is tried first: there may be a node behind each */
 	Host full;                  /* that leader, if all its connections were in use; name "" = they were not */
 	Host leader;                /* where a NOT_LEADER answer pointed to; name "" = nowhere */
+	uint64_t leaderless_ns;     /* when a node answered that it knows no leader; 0: a later one named a leader */
 	Host at;                    /* the host of the connection */
 	bool was_connected;
 	uint64_t used_ns;           /* when the connection last carried something */

@@ -30,6 +30,7 @@ static struct {
 	uint64_t since_us;
 	Lsn config_start; /* COMMITTING: of the configuration before the change */
 	uint64_t term;
+	uint64_t successor; /* TRANSFERRING: the node that is to lead */
 	Member newcomer;
 	char done[TEXT_MAX]; /* what to say when it is committed */
 	bool removed;        /* REPLACING: the lost node is out, the new one not yet in */
@@ -267,12 +268,28 @@ start_promote(void)
 }
 
 static void
+hand_over(uint64_t to, const char *would)
+{
+	RaftProposal p = consensus_would(RAFT_EV_TRANSFER, NULL, to);
+
+	if (p != RAFT_ACCEPTED) {
+		refuse_proposal("handing over", p);
+	} else if (now.request.dry_run) {
+		finish(ST_OK, would);
+	} else {
+		now.stage = STAGE_TRANSFERRING;
+		now.successor = to;
+		if (consensus_transfer(to) != ST_OK)
+			refuse(status_detail());
+	}
+}
+
+static void
 start_transfer(void)
 {
 	const Member *to = now.request.name[0] != '\0' ? named(now.request.name) : NULL;
 	uint64_t id = to != NULL ? to->incarnation : 0;
 	char text[TEXT_MAX];
-	RaftProposal p;
 
 	if (now.request.name[0] != '\0' && to == NULL) {
 		snprintf(text, sizeof text, "no member has the name \"%s\"", now.request.name);
@@ -283,16 +300,15 @@ start_transfer(void)
 		finish(ST_OK, "it leads already");
 		return;
 	}
-	p = consensus_would(RAFT_EV_TRANSFER, NULL, id);
-	if (p != RAFT_ACCEPTED) {
-		refuse_proposal("handing over", p);
-	} else if (now.request.dry_run) {
-		finish(ST_OK, "would hand leadership over");
-	} else {
-		now.stage = STAGE_TRANSFERRING;
-		if (consensus_transfer(id) != ST_OK)
-			refuse(status_detail());
+	if (id == 0)
+		id = ailments_successor();
+	if (ailments_of(id) <= ailments_of(cons.raft.self)) {
+		hand_over(id, "would hand leadership over");
+		return;
 	}
+	snprintf(text, sizeof text, "handing over refused: %s %s, so it would hand leadership back",
+			 membership_find(&cons.current.members, id)->name, ailment_text(ailments_of(id)));
+	refuse(text);
 }
 
 /* Comparing may take minutes, in which the cluster may be changed: the client waits for the view to tell the result. */
@@ -330,6 +346,18 @@ repair(void)
 		refuse(status_detail());
 }
 
+/* A node installs its leader's tables, so another one has to lead first. */
+static void
+repair_self(void)
+{
+	uint64_t successor;
+
+	if (compare_may_repair_self(&successor) == ST_OK)
+		hand_over(successor, "would hand leadership over, and then install the new leader's tables");
+	else
+		refuse(status_detail());
+}
+
 static void
 start(void)
 {
@@ -355,7 +383,10 @@ start(void)
 		start_compare();
 		break;
 	case REPL_REPAIR:
-		repair();
+		if (named(now.request.name) == membership_find(&cons.current.members, cons.raft.self))
+			repair_self();
+		else
+			repair();
 		break;
 	}
 }
@@ -369,6 +400,21 @@ changed_and_committed(void)
 }
 
 static void
+repair_under(const Member *leader)
+{
+	char text[TEXT_MAX];
+
+	if (leader->incarnation != now.successor) {
+		finish(ST_NOT_LEADER, ""); /* that one decides whether its tables are good */
+		return;
+	}
+	compare_begin_repair();
+	snprintf(text, sizeof text, "%s leads now. %s installs its tables, and restarts when it has them",
+			 leader->name, now.request.name);
+	finish(ST_OK, text);
+}
+
+static void
 go_on(void)
 {
 	char text[TEXT_MAX];
@@ -378,7 +424,9 @@ go_on(void)
 	} else if (now.stage == STAGE_TRANSFERRING) {
 		const Member *leader = membership_find(&cons.current.members, cons.raft.leader);
 
-		if (cons.raft.role != RAFT_LEADER && leader != NULL) {
+		if (cons.raft.role != RAFT_LEADER && leader != NULL && now.request.action == REPL_REPAIR) {
+			repair_under(leader);
+		} else if (cons.raft.role != RAFT_LEADER && leader != NULL) {
 			snprintf(text, sizeof text, "%s leads in term %llu", leader->name,
 					 (unsigned long long) cons.raft.vote.term);
 			/* The one that was asked for may have lost the election that it was told to begin. */

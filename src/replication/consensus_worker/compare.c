@@ -38,15 +38,56 @@ compare_begin(Lsn *lsn)
 	return ST_OK;
 }
 
+static bool
+differs(const CheckVerdict *v, uint64_t id)
+{
+	for (int i = 0; i < v->ndiffer; i++)
+		if (v->differ[i] == id)
+			return true;
+	return false;
+}
+
+/* The last verdict. A member that has met a damaged block differs as well, without a comparison. */
+static CheckVerdict
+verdict_with_damage(void)
+{
+	CheckVerdict v = verdict;
+
+	for (int i = 0; i < cons.current.members.n && v.outcome != CHECK_NO_MAJORITY; i++) {
+		uint64_t id = cons.current.members.node[i].incarnation;
+
+		if ((ailments_of(id) & AILS_DAMAGED) == 0 || differs(&v, id) || v.ndiffer == MEMBERSHIP_NODES_MAX)
+			continue;
+		v.differ[v.ndiffer++] = id;
+		v.outcome = CHECK_DIFFERS;
+	}
+	return v;
+}
+
+Status
+compare_may_repair_self(uint64_t *successor)
+{
+	const Membership *m = &cons.current.members;
+	const CheckVerdict v = verdict_with_damage();
+	uint64_t id;
+
+	*successor = ailments_successor();
+	for (int i = 0; i < m->n && differs(&v, *successor); i++)
+		if (m->node[i].voter && m->node[i].incarnation != cons.raft.self)
+			*successor = m->node[i].incarnation;
+	return check_may_repair(&v, m, *successor, membership_find(m, cons.raft.self)->name, &id);
+}
+
 Status
 compare_repair(const char *name, bool dry_run)
 {
 	RaftMsg m = { .from = cons.raft.self, .term = cons.raft.vote.term };
+	const CheckVerdict v = verdict_with_damage();
 	uint64_t id;
 
 	if (cons.raft.role != RAFT_LEADER)
 		return status_fail(ST_NOT_LEADER, "%s", "");
-	KV_TRY(check_may_repair(&verdict, &cons.current.members, cons.raft.self, name, &id));
+	KV_TRY(check_may_repair(&v, &cons.current.members, cons.raft.self, name, &id));
 	if (dry_run)
 		return ST_OK;
 	check_repair_put(verdict.lsn, &m);
@@ -144,8 +185,8 @@ order_repair(uint64_t us)
 	fetch_order(&o);
 }
 
-static void
-begin_repair(void)
+void
+compare_begin_repair(void)
 {
 	if (cons.repairing)
 		return;
@@ -168,7 +209,7 @@ compare_message(const RaftMsg *m)
 			check_report(&current, m->from, &report);
 	} else if (m->kind == CHECK_MSG_REPAIR && check_repair_get(m, &lsn)) {
 		if (m->from == cons.raft.leader && m->term == cons.raft.vote.term && cons.raft.role == RAFT_FOLLOWER)
-			begin_repair();
+			compare_begin_repair();
 	}
 }
 

@@ -40,7 +40,6 @@
 #define COMMIT_DELAY_US 2000 /* what no commit waits for is sent at most this late: RaftTiming */
 /* A leader whose disk gets nowhere for this many election timeouts hands leadership over (rule G6). */
 #define STALLED_TIMEOUTS 3
-#define NO_SPACE_RETRY_US UINT64_C(60000000)
 #define EVENTS_PER_TURN 256 /* from other nodes, before own duties are looked after again */
 
 Consensus cons;
@@ -299,6 +298,8 @@ on_message(const PeerEvent *p)
 		clocks_hear(&m);
 	if (m.kind == WANTED_TIME_MSG)
 		wanted_time_message(&m);
+	else if (m.kind == AILMENTS_MSG)
+		ailments_message(&m);
 	else if (m.kind >= RAFT_HOST_KINDS)
 		compare_message(&m);
 	else if (m.kind != RAFT_APPEND)
@@ -372,24 +373,6 @@ watch_progress(uint64_t us)
 		elog(LOG_LEVEL_WARNING, "no other node can lead: %s", status_detail());
 }
 
-/*
- * Rule C8: a leader that has to refuse writes lets another have a try, at most so often: it may have no
- * space either.
- */
-static void
-watch_space(uint64_t us)
-{
-	static uint64_t tried_us;
-
-	if (cons.raft.role != RAFT_LEADER || raft_voters(&cons.raft.config) == 1 || !kvstore_no_space() ||
-		(tried_us != 0 && us - tried_us < NO_SPACE_RETRY_US))
-		return;
-	tried_us = us;
-	elog(LOG_LEVEL_WARNING, "no disk space for writes: letting another node lead");
-	if (consensus_transfer(0) != ST_OK)
-		elog(LOG_LEVEL_WARNING, "no other node can lead: %s", status_detail());
-}
-
 static void
 every_while(uint64_t us)
 {
@@ -399,7 +382,7 @@ every_while(uint64_t us)
 		clock_us = us;
 		clocks_tick();
 		watch_progress(us);
-		watch_space(us);
+		ailments_turn(us);
 		moves_turn(us);
 		gate_turn();
 		kvstore_keep_log(cons.raft.role == RAFT_LEADER && cons.raft.config.n > 1 ? raft_needed(&cons.raft)

@@ -50,6 +50,7 @@ void consensus_tell(RaftEventKind kind, uint64_t id, uint64_t pos, uint64_t end)
 bool consensus_retry_term(void);
 /* Ask raft for a change; a refusal's text is the status detail. */
 KV_CHECK Status consensus_propose(const Membership *m);
+/* to 0: ailments_successor(). */
 KV_CHECK Status consensus_transfer(uint64_t to);
 /* What raft would say, without doing it. */
 RaftProposal consensus_would(RaftEventKind kind, const RaftConfig *config, uint64_t id);
@@ -139,6 +140,10 @@ void compare_message(const RaftMsg *m);
 KV_CHECK Status compare_begin(Lsn *lsn);
 /* Leader: tell the node of this name to install our tables. BAD_REQUEST with the reason. */
 KV_CHECK Status compare_repair(const char *name, bool dry_run);
+/* Leader: may it be repaired itself, once the node `successor` leads? BAD_REQUEST with the reason. */
+KV_CHECK Status compare_may_repair_self(uint64_t *successor);
+/* Follower: install the leader's tables. */
+void compare_begin_repair(void);
 void compare_show(ReplView *v);
 
 /* ---- wanted_time.c: processes wait for a log time */
@@ -146,6 +151,16 @@ void compare_show(ReplView *v);
 void wanted_time_message(const RaftMsg *m);
 /* Returns when it needs the next turn; UINT64_MAX: at no particular time. */
 uint64_t wanted_time_turn(uint64_t us);
+
+/* ---- ailments.c: nodes that are behind, full or damaged (rule C8) */
+#define AILMENTS_MSG (RAFT_HOST_KINDS + 16) /* to all members: the sender's Ailments in `flags` */
+void ailments_turn(uint64_t us);
+void ailments_message(const RaftMsg *m);
+Ailments ailments_of(uint64_t id);
+/* This node had a leader at `led_us`. When did it last keep up with it? Waiters end three election timeouts later. */
+uint64_t ailments_in_step_us(uint64_t led_us);
+/* Leader: the healthiest node that can take over now, and of those the furthest. 0: there is none. */
+uint64_t ailments_successor(void);
 
 /* ---- report.c */
 /* A message came from this node. */

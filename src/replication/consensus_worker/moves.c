@@ -19,6 +19,7 @@
 
 typedef struct Trouble {
 	uint64_t since_us, said_us;
+	bool at_once; /* it need not last */
 } Trouble;
 
 Status
@@ -174,10 +175,34 @@ lasts(Trouble *t, bool fine, uint64_t us)
 {
 	if (fine || t->since_us == 0)
 		t->since_us = us;
-	if (us - t->since_us < NO_CONTACT_US || (t->said_us != 0 && us - t->said_us < NO_CONTACT_AGAIN_US))
+	if (fine || (!t->at_once && us - t->since_us < NO_CONTACT_US) ||
+		(t->said_us != 0 && us - t->said_us < NO_CONTACT_AGAIN_US))
 		return false;
 	t->said_us = us;
 	return true;
+}
+
+/* A node that has just started waits longer: the others may be starting, too. */
+static void
+watch_majority(uint64_t us)
+{
+	static Trouble lost;
+	const Membership *m = &cons.current.members;
+	int up = 0;
+
+	for (int i = 0; i < m->n; i++) {
+		const RaftPeer *p = raft_peer(&cons.raft, m->node[i].incarnation);
+
+		up += m->node[i].voter && (m->node[i].incarnation == cons.raft.self || (p != NULL && p->up));
+	}
+	if (cons.raft.leader != 0) /* the next loss is logged at once */
+		lost = (Trouble){ .at_once = true };
+	if (lasts(&lost, cons.raft.leader != 0 || up > membership_voters(m) / 2, us))
+		elog(
+			LOG_LEVEL_WARNING,
+			"there is no leader, and this node reaches only %d of %d voters. Start the others, or repair the "
+			"network. If they are gone for good, see doc/cluster.md, \"A lost majority\"",
+			up, membership_voters(m));
 }
 
 /* What only this node can see, and only a person can mend: no member is found, or none finds this node. */
@@ -218,5 +243,6 @@ moves_turn(uint64_t us)
 {
 	moves_record(us);
 	remember_addresses();
+	watch_majority(us);
 	watch_contact(us);
 }

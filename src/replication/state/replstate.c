@@ -90,6 +90,14 @@ replview_peer(const ReplView *v, uint64_t id)
 	return NULL;
 }
 
+bool
+replview_is_behind(const ReplView *v)
+{
+	const ReplPeer *self = replview_peer(v, v->self);
+
+	return self != NULL && (self->ailments & AILS_BEHIND) != 0;
+}
+
 void
 replstate_leader_address(char out[MEMBERSHIP_ADDRESS_MAX + 1])
 {
@@ -101,4 +109,14 @@ replstate_leader_address(char out[MEMBERSHIP_ADDRESS_MAX + 1])
 	memset(out, 0, MEMBERSHIP_ADDRESS_MAX + 1);
 	if (p != NULL)
 		memcpy(out, p->client_address, sizeof p->client_address);
+}
+
+const char *
+ailment_text(Ailments a)
+{
+	if ((a & AILS_BEHIND) != 0)
+		return "is behind in applying the log";
+	if ((a & AILS_FULL) != 0)
+		return "has no disk space for writes";
+	return a != 0 ? "has a damaged table" : "";
 }

@@ -10,17 +10,24 @@
 #include <stdio.h>
 
 #include "common/process_local.h"
+#include "ipc/nodestate.h"
+#include "ipc/procslot.h"
 #include "port/fs.h"
 #include "sstable_internal.h"
 
 Status
 block_damaged(const BlockFile *f, uint64_t offset, const char *what)
 {
+	/* Tools have no node, and the fetcher reads the files of another one. */
+	bool of_node = nodestate() != NULL && my_slot_no != PROC_FETCHER;
 	char path[FS_PATH_MAX];
 
+	if (of_node)
+		atomic_store(&nodestate()->damaged, 1);
 	f->kind->path(f->number, path, sizeof(path));
-	return status_fail(ST_CORRUPT, "%s: damaged block at byte %llu (%s): restore the file or this node's data",
-	                   path, (unsigned long long) offset, what);
+	return status_fail(ST_CORRUPT, "%s: damaged block at byte %llu (%s): %s", path, (unsigned long long) offset, what,
+	                   of_node ? "repair this node from the others (kvctl cluster repair), or restore a backup"
+	                           : "restore the file or this node's data");
 }
 
 Status

@@ -67,11 +67,14 @@ function healthOf(status, shards) {
 	const away = status.members.filter((member) => member.state === 'down').map((member) => member.name);
 	const silent = shards.filter((shard) => !shard.state).map((shard) => shard.name);
 	const weak = shards.find(({ state }) => state && state.up < state.nodes);
+	const ailing = status.members.find((member) => member.ailment);
 	const trouble = Object.values(status.trouble)[0] || status.alarm;
 	if (trouble)
 		return ['bad', sentence(trouble), ''];
 	if (silent.length > 0)
 		return ['bad', `No status from ${silent.length > 1 ? 'shards' : 'shard'} ${silent.join(' and ')}.`, ''];
+	if (ailing)
+		return ['fair', `${ailing.name} ${ailing.ailment}.`, ''];
 	if (away.length > 0)
 		return ['fair', `${away.join(' and ')} cannot be reached.`, 'The others go on. '];
 	if (weak)
@@ -144,6 +147,8 @@ export function showNoPermission() {
 function stateOf(member) {
 	if (member.state === 'down')
 		return ['bad', member.heard_ms === null ? 'cannot be reached' : `away for ${formatSpan(member.heard_ms)}`];
+	if (member.ailment)
+		return ['bad', member.ailment];
 	if (member.lag_ms !== null && member.lag_ms > 1000)
 		return ['fair', `${formatTime(member.lag_ms)} behind (${formatSize(member.lag_bytes || 0)})`];
 	const words = member.state.replace('_', ' ');

@@ -15,6 +15,7 @@ import { bytesOf, bytesOfBase64, percentBytes } from './bytes.js';
  * @property {number | null} lag_ms
  * @property {number | null} heard_ms
  * @property {string | null} problem
+ * @property {string | null} ailment  words that follow its name, if it is behind, full or damaged
  */
 
 /** @typedef {[number, number][]} Histogram  [upper bound in ns, how many] */

@@ -1,0 +1,210 @@
+/*
+ * ailments.c - a node that is behind, full or damaged says so, and lets another one lead (rule C8).
+ *
+ * Consensus worker only. An ailing node tells all members with each heartbeat interval, since messages may be lost. A
+ * healthy node says nothing, and neither does one of an older release.
+ */
+#include "common/elog.h"
+#include "consensus_internal.h"
+#include "ipc/nodestate.h"
+#include "storage/kvstore.h"
+
+/* A node is behind when it lacks what was committed so long ago. Shorter lags come and go on a busy machine. */
+#define BEHIND_TIMEOUTS 3
+#define BEHIND_LEAST_US UINT64_C(3000000)
+#define REPORT_LASTS_TIMEOUTS 2
+#define HAND_OVER_AGAIN_TIMEOUTS 3 /* a hand-over that fails stops writes for one election timeout */
+#define WARN_AGAIN_US UINT64_C(60000000)
+
+/* What other members have said, by their places in the configuration. */
+static struct {
+	uint64_t id, us;
+	Ailments ailments;
+} reports[MEMBERSHIP_NODES_MAX];
+
+static Ailments own;
+static uint64_t behind_at_us = UINT64_MAX; /* from then on this node is behind, unless it gets further */
+
+static uint64_t
+timeouts_us(int n)
+{
+	return (uint64_t) n * cons.raft.timing.election_us;
+}
+
+/* ---- this node */
+
+/* For how long has something been committed that this leader has not applied? */
+static uint64_t
+leader_lag_us(uint64_t us)
+{
+	static uint64_t since_us;
+	static Lsn commit;
+
+	if (kvstore_applied() >= commit) {
+		commit = cons.raft.commit;
+		since_us = us;
+	}
+	return us - since_us;
+}
+
+/* Time without a leader does not make a node behind, and neither does a pause of this process. */
+static uint64_t
+with_leader_us(uint64_t us)
+{
+	static uint64_t term, since_us, last_us;
+
+	if (cons.raft.leader == 0 || cons.raft.vote.term != term || us - last_us > timeouts_us(1))
+		since_us = us;
+	term = cons.raft.vote.term;
+	last_us = us;
+	return us - since_us;
+}
+
+static bool
+is_behind(uint64_t us)
+{
+	uint64_t limit = timeouts_us(BEHIND_TIMEOUTS), with_leader = with_leader_us(us);
+	uint64_t lag = cons.raft.role == RAFT_LEADER ? leader_lag_us(us) : (uint64_t) replstate_lag_ms() * 1000;
+
+	if (limit < BEHIND_LEAST_US)
+		limit = BEHIND_LEAST_US;
+	if (cons.current.members.n == 1)
+		lag = 0;
+	if ((own & AILS_BEHIND) != 0 && lag > limit / 2)
+		return true;
+	if (lag > with_leader)
+		lag = with_leader;
+	behind_at_us = lag < limit ? us + limit - lag : us;
+	return lag >= limit;
+}
+
+static Ailments
+examine(uint64_t us)
+{
+	return (Ailments) ((is_behind(us) ? AILS_BEHIND : 0) | (kvstore_no_space() ? AILS_FULL : 0) |
+					   (atomic_load(&nodestate()->damaged) != 0 ? AILS_DAMAGED : 0));
+}
+
+/* A full disk is logged where it is found. */
+static void
+log_change(Ailments now)
+{
+	if ((now & ~own & AILS_DAMAGED) != 0)
+		elog(LOG_LEVEL_ERROR, "this node %s", ailment_text(AILS_DAMAGED));
+	if ((now & ~own & AILS_BEHIND) != 0)
+		elog(LOG_LEVEL_WARNING,
+			 "this node %s, so it ends its watches and subscriptions. Check its disk and its network",
+			 ailment_text(AILS_BEHIND));
+	if ((own & ~now & AILS_BEHIND) != 0)
+		elog(LOG_LEVEL_LOG, "this node has caught up");
+}
+
+/* ---- the other members */
+
+static void
+tell_members(uint64_t us, bool changed)
+{
+	static uint64_t again_us;
+	RaftMsg m = { .kind = AILMENTS_MSG, .from = cons.raft.self, .term = cons.raft.vote.term, .flags = own };
+
+	if (!changed && (own == 0 || us < again_us))
+		return;
+	again_us = us + cons.raft.timing.heartbeat_us;
+	for (int i = 0; i < cons.current.members.n; i++) {
+		m.to = cons.current.members.node[i].incarnation;
+		if (m.to != cons.raft.self)
+			peers_send(&m);
+	}
+}
+
+void
+ailments_message(const RaftMsg *m)
+{
+	for (int i = 0; i < cons.current.members.n; i++)
+		if (cons.current.members.node[i].incarnation == m->from) {
+			reports[i].id = m->from;
+			reports[i].us = now_us();
+			reports[i].ailments = (Ailments) (m->flags & (AILS_DAMAGED | AILS_FULL | AILS_BEHIND));
+		}
+}
+
+Ailments
+ailments_of(uint64_t id)
+{
+	if (id == cons.raft.self)
+		return own;
+	for (int i = 0; i < cons.current.members.n; i++)
+		if (reports[i].id == id && cons.current.members.node[i].incarnation == id &&
+			now_us() - reports[i].us < timeouts_us(REPORT_LASTS_TIMEOUTS))
+			return reports[i].ailments;
+	return 0;
+}
+
+uint64_t
+ailments_in_step_us(uint64_t led_us)
+{
+	uint64_t span = timeouts_us(BEHIND_TIMEOUTS);
+
+	if (behind_at_us >= led_us + span)
+		return led_us;
+	return behind_at_us > span ? behind_at_us - span : 0;
+}
+
+/* ---- who leads */
+
+uint64_t
+ailments_successor(void)
+{
+	const RaftPeer *best = NULL;
+
+	for (int i = 0; i < cons.raft.npeers; i++) {
+		const RaftPeer *p = &cons.raft.peer[i];
+
+		if (!p->up || consensus_would(RAFT_EV_TRANSFER, NULL, p->id) != RAFT_ACCEPTED)
+			continue;
+		if (best == NULL || ailments_of(p->id) < ailments_of(best->id) ||
+			(ailments_of(p->id) == ailments_of(best->id) && p->acked > best->acked))
+			best = p;
+	}
+	return best != NULL ? best->id : 0;
+}
+
+/* The lead only goes to a node that ails less, so it never goes round in a circle. */
+static void
+give_up_lead(uint64_t us)
+{
+	static uint64_t term, again_us, warn_us;
+	uint64_t to;
+
+	if (term != cons.raft.vote.term) {
+		term = cons.raft.vote.term;
+		again_us = 0;
+		warn_us = us + timeouts_us(1); /* the others have to answer a new leader first */
+	}
+	if (us < again_us || cons.raft.transferring)
+		return;
+	to = ailments_successor();
+	if (to != 0 && ailments_of(to) < own) {
+		again_us = us + timeouts_us(HAND_OVER_AGAIN_TIMEOUTS);
+		elog(LOG_LEVEL_WARNING, "this node %s: letting another node lead", ailment_text(own));
+		if (consensus_transfer(to) != ST_OK)
+			elog(LOG_LEVEL_WARNING, "no other node can lead: %s", status_detail());
+	} else if (us >= warn_us) {
+		warn_us = us + WARN_AGAIN_US;
+		elog(LOG_LEVEL_WARNING, "this node %s, and no other node can lead in its place: see kvctl cluster",
+			 ailment_text(own));
+	}
+}
+
+void
+ailments_turn(uint64_t us)
+{
+	Ailments now = examine(us);
+	bool changed = now != own;
+
+	log_change(now);
+	own = now;
+	tell_members(us, changed);
+	if (own != 0 && cons.raft.role == RAFT_LEADER && raft_voters(&cons.raft.config) > 1)
+		give_up_lead(us);
+}

@@ -1,0 +1,142 @@
+#!/usr/bin/perl
+#
+# ailing.t - a node that is behind, full or damaged says so, gives up the lead, and ends its waiters (rule C8).
+#
+# Why so: such a node still has a leader and answers, so its clients have no reason to leave. A follower is made to fall
+# behind by stopping its replay process, and a disk is made full by the setting disk_reserve.
+#
+use strict;
+use warnings;
+use Test::More;
+use FindBin;
+use lib "$FindBin::Bin/..";
+use JSON::PP;
+use Kvd::Cluster;
+use Kvd::Etcd;
+use Kvd::Http;
+use Kvd::Redis;
+use Kvd::Shards;
+use Kvd::Test;
+use Kvd::Watch;
+
+my $cluster = Kvd::Cluster->new(nodes => 3, proxy => 0, steady => 1, election => 2000)->start;
+wait_for_etcd_api($cluster->nodes);
+
+sub page { my ($node, $path) = @_; return Kvd::Http->new($node->port)->ask(GET => $path) }
+sub row_of { my ($node) = @_; return ($cluster->members // {})->{ $node->name } // { trouble => '?' } }
+
+# Waits until the leader knows of it, and checks all places that tell of it.
+sub says_so
+{
+	my ($node, $words, $metric) = @_;
+	my $name = $node->name;
+	$cluster->wait_for(sub { (row_of($node)->{trouble} // '') =~ $words }, 60, "kvctl cluster to say: $name $words");
+	my $leader = $cluster->wait_leader;
+	is(page($node, '/readyz')->{code}, 503, "$name is not ready");
+	ok(%{ decode_json(page($node, '/v1/status')->{body})->{trouble} }, '... which its status says');
+	my ($member) = grep { $_->{name} eq $name } @{ decode_json(page($leader, '/v1/status')->{body})->{members} };
+	like($member->{ailment}, $words, "... and so does the leader's");
+	like(page($node, '/metrics')->{body}, qr/^$metric 1$/m, "... and $metric") if $metric;
+	like(page($leader, '/metrics')->{body}, qr/^kvd_ailing_members 1$/m, '... and kvd_ailing_members');
+	my $r = $cluster->kvctl('cluster', 'transfer', $name);
+	like($r->{err}, qr/handing over refused: $name $words/, '... and it is not given the lead');
+	return;
+}
+
+sub recovers
+{
+	my ($node) = @_;
+	$cluster->wait_for(sub { !row_of($node)->{trouble} && (eval { page($node, '/readyz')->{code} } // 0) == 200 }, 60,
+		$node->name . ' to be well again');
+	$cluster->wait_settled;
+	pass($node->name . ' is well again');
+	return;
+}
+
+subtest 'a follower that applies nothing' => sub {
+	my $leader = $cluster->wait_leader;
+	my ($node) = $cluster->followers;
+	my ($worker, $cache, $subscriber, $other) = map { Kvd::Redis->new($node->port) } 1 .. 4;
+	my ($stream, $poll) = map { Kvd::Http->new($node->port) } 1, 2;
+	my $watch = Kvd::Watch->start($node->client, key => 'k');
+	my $etcd = Kvd::Etcd->new($node->port)->watch(key => 'k');
+
+	$cache->ask([qw(HELLO 3)], [qw(CLIENT TRACKING ON)], [qw(GET k)]);
+	$subscriber->ask([qw(SUBSCRIBE news)]);
+	$stream->send_request(GET => '/v1/watch?key=k');
+	my $head = $stream->head;
+	$poll->send_request(GET => '/v1/kv/k?wait=50s&forward');
+	$worker->send_bytes(Kvd::Redis::encoded(qw(BLPOP jobs 50)));
+	poll_until(sub { $other->call(qw(INFO clients)) =~ /^blocked_clients:1\b/m }, 30, 'BLPOP to wait');
+	my $replay = Kvd::Shards::hold($node, 'replay');
+	Kvd::Redis->new($leader->port)->ask([qw(SET k new)], [qw(RPUSH jobs job)]);
+
+	is_deeply(value_of($worker->answer), [qw(jobs job)], 'BLPOP gets its job from the leader');
+	is($watch->failure->{status}, 'NOT_LEADER', 'a watch ends');
+	is($etcd->next->{code}, 14, "a watch of etcd's API ends");
+	like($stream->body($head)->{body}, qr/NOT_LEADER/, 'a watch of HTTP ends');
+	like($poll->answer->{body}, qr/NOT_LEADER/, 'a long poll ends');
+	like($subscriber->answer, qr/\A-/, 'a subscriber gets an error');
+	like($cache->answer, qr/invalidate\r\n_/, 'a cache is emptied');
+	like(join('', eval { $cache->answer }), qr/\A[->]/, '... and cannot go on');
+	says_so($node, qr/is behind/, 'kvd_behind');
+	is(row_of($node)->{state}, 'behind', 'kvctl cluster does not call it in step');
+	like(($other->ask([qw(CLIENT TRACKING ON)]))[0], qr/\A-/, 'it takes no new cache');
+	kill 'CONT', $replay;
+	recovers($node);
+};
+
+subtest 'a full disk' => sub {
+	my $full = $cluster->wait_leader;
+	$full->kvctl(qw(config set disk_reserve 1000TB));
+	$cluster->wait_leader(not => [$full]);
+	says_so($full, qr/has no disk space/);
+	for my $round (1 .. 3) {
+		$cluster->wait_settled;
+		unlike($cluster->kvctl('cluster', 'transfer')->{out}, qr/\b${\ $full->name} leads/,
+			'a transfer passes it over');
+	}
+	$full->kvctl(qw(config reset disk_reserve));
+	recovers($full);
+};
+
+subtest 'a damaged block' => sub {
+	my $bad = $cluster->wait_leader;
+	Kvd::Redis->new($bad->port)->ask(map { [ SET => "a$_", 'v' ] } 1 .. 3000);
+	$bad->kvctl(qw(put a0 v)); # in a session, so the first block of the table has what /metrics counts
+	$cluster->wait_settled;
+	is($bad->kvctl('checkpoint')->{code}, 0, 'the leader has a table');
+	my $compactor = Kvd::Shards::hold($bad, 'compactor'); # a compaction that meets the damage stops the node
+	my ($table) = reverse sort glob $bad->dir . '/tables/*.kvt';
+	open my $file, '+<:raw', $table or die "$table: $!\n";
+	sysseek $file, 10, 0;
+	sysread $file, my $byte, 1;
+	sysseek $file, 10, 0;
+	syswrite $file, chr(ord($byte) ^ 1);
+	close $file;
+
+	like($bad->client->get('a0')->{text}, qr/damaged block.*kvctl cluster repair/, 'a read meets the damage');
+	my $leader = $cluster->wait_leader(not => [$bad]);
+	is(Kvd::Redis->new($bad->port)->call(qw(GET a0)), 'v', 'another node leads, and has the key');
+	is(page($bad, '/metrics')->{code}, 200, '/metrics answers');
+	says_so($bad, qr/has a damaged table/, 'kvd_damaged');
+	is($cluster->kvctl('cluster', 'repair', $bad->name)->{code}, 0, 'the advice works');
+	$cluster->wait_for(sub { $bad->log =~ /fetching the leader's tables.*restart/s }, 60, 'tables to be fetched');
+	kill 'CONT', $compactor;
+	$cluster->wait_for(sub { $bad->log =~ /installed the tables/ }, 60, 'tables to be installed');
+	recovers($bad);
+};
+
+subtest 'without a majority' => sub {
+	my $leader = $cluster->wait_leader;
+	my ($left, $gone) = $cluster->followers;
+	$cluster->kill9($_) for $gone, $leader;
+	$cluster->wait_for(sub { !$cluster->stats($left)->{'replication.leader_known'} }, 60, 'the leader to be missed');
+	like($left->kvctl(qw(--timeout 2s), @$_)->{err}, qr/no leader.*kvctl cluster/s, "kvctl $_->[0] names the reason")
+		for [qw(put k v)], [qw(get k)];
+	like(page($left, '/v1/kv/k')->{body}, qr/there is no leader.*kvctl cluster/, 'so does HTTP');
+	$cluster->wait_for(sub { $left->log =~ /A lost majority/ }, 60, 'the log to name the reason');
+};
+
+$cluster->no_crashes;
+done_testing();
