@@ -150,7 +150,8 @@ push @{ $redis{rw} }, (map {"$_ q v"} qw(LPUSH RPUSH LPUSHX RPUSHX)), 'LINSERT q
 	'XGROUP CREATECONSUMER x g c', 'XREADGROUP GROUP g c STREAMS x >', 'XACK x g 1', 'XCLAIM x g c 0 1',
 	'XAUTOCLAIM x g c 0 0', 'XGROUP DELCONSUMER x g c', 'XGROUP DESTROY x g';
 push @{ $redis{r} }, 'DUMP k';
-push @{ $redis{rw} }, 'KVD FILL filled list NEW ' . "\1\1v", 'RESTORE restored 0 ' . payload("\1\1\1v") . ' REPLACE';
+push @{ $redis{rw} }, 'KVD FILL filled list NEW ' . "\1\1v",
+	map { "$_ restored 0 " . payload("\1\1\1v") . ' REPLACE' } qw(RESTORE RESTORE-ASKING);
 push @{ $redis{r} }, (map {"$_ h"} qw(HGETALL HKEYS HVALS HLEN HRANDFIELD)),
 	(map {"$_ h 0"} qw(HGET HMGET HEXISTS HSTRLEN HSCAN)), (map {"$_ s 0"} qw(SISMEMBER SMISMEMBER SSCAN)),
 	(map {"$_ s"} qw(SCARD SMEMBERS SRANDMEMBER SINTER SUNION SDIFF SORT SORT_RO)), 'SINTERCARD 1 s', 'PFCOUNT p',
