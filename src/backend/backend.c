@@ -354,6 +354,7 @@ forget_client(Client *c)
 {
 	op_end_read(c);
 	audit_keys_send();
+	audit_libraries = false;
 	c->protocol->end(c);
 	write_run_free(&c->run);
 	op_held_free(c);

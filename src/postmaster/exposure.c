@@ -7,6 +7,7 @@
 #include <stdio.h>
 #include <string.h>
 
+#include "backend/audit_keys.h"
 #include "backend/users.h"
 #include "common/config.h"
 #include "common/elog.h"
@@ -62,6 +63,7 @@ void
 exposure_warn(void)
 {
 	warn_plain_text();
+	audit_keys_warn();
 	if (secret_known() && !secret_required())
 		elog(LOG_LEVEL_WARNING,
 			 "peer_auth = prefer: nodes that do not know the secret are let in, too. Once all know it: "

@@ -14,6 +14,7 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "backend/audit_keys.h"
 #include "backend/resp.h"
 #include "backend/shards.h"
 #include "common/config.h"
@@ -508,6 +509,7 @@ reload(void)
 	worker_apply_settings();
 	if (config_warning()[0] != '\0')
 		elog(LOG_LEVEL_WARNING, "%s", config_warning());
+	audit_keys_warn();
 	if (secret_load() != ST_OK)
 		elog(LOG_LEVEL_ERROR, "the secret of the cluster stays as it was: %s", status_detail());
 	certificate_reload();

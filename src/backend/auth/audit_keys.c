@@ -33,7 +33,7 @@ static struct {
 } last;
 
 static Buf lines;
-bool audit_keys_gathered;
+bool audit_keys_gathered, audit_libraries;
 
 /* ---- the setting ------------------------------------------------------------ */
 
@@ -74,6 +74,27 @@ prefix_at(int i)
 	size_t from = i > 0 ? prefixes.end[i - 1] : 0;
 
 	return slice_of(prefixes.bytes.data + from, prefixes.end[i] - from);
+}
+
+void
+audit_keys_warn(void)
+{
+	if (!audit_keys_on())
+		return;
+	if (config.audit_log[0] == '\0')
+		elog(LOG_LEVEL_WARNING,
+			 "audit_keys is set, but audit_log is not, so nothing is recorded: set audit_log");
+	read_setting();
+	for (const char *p = config.audit_keys; *p != '\0';) {
+		size_t len = strcspn(p, " \t");
+
+		if (len > 1 && memchr(p, '*', len) != NULL)
+			elog(LOG_LEVEL_WARNING,
+				 "audit_keys: %.*s matches only keys that have this star in their name. The setting takes "
+				 "prefixes and no patterns: leave the star out, or write \\x2a if you mean it",
+				 (int) len, p);
+		p += len + (p[len] != '\0');
+	}
 }
 
 /* ---- lines ------------------------------------------------------------------ */
@@ -194,6 +215,34 @@ audit_range(const char *action, const KeyRange *range, Status st)
 	note_range(action, all && range->places ? slice_of(NULL, 0) : range->start, range->end, all, st);
 }
 
+/* A library (doc/formats-ops.md) runs with each caller's permissions, so its changes are always audited. */
+static bool
+is_library(Slice internal)
+{
+	return internal.len >= 2 && internal.data[0] == KEYSPACE_SYSTEM && internal.data[1] == 'y';
+}
+
+void
+audit_expect_system_write(Slice internal)
+{
+	if (is_library(internal) && config.audit_log[0] != '\0')
+		audit_libraries = true;
+}
+
+/* Each change of libraries also writes their catalog, which has no name. After a conflict it is tried again. */
+static void
+note_library(const Op *op, Status st)
+{
+	Slice name = slice_of(op->key.data + 2, op->key.len - 2);
+
+	if (op->kind == OP_CHECK)
+		return;
+	if (name.len == 0)
+		audit_libraries = false;
+	else if (!is_elsewhere(st) && st != ST_CONDITION_FAILED && st != ST_NOT_FOUND)
+		audit(op->kind == OP_DELETE ? "function delete" : "function load", name, st);
+}
+
 void
 audit_op(const Op *op, Status st)
 {
@@ -205,7 +254,9 @@ audit_op(const Op *op, Status st)
 
 	if (is_twin_space(op->key.data[0])) /* its head has the line */
 		return;
-	if (op->kind == OP_DELETE_RANGE && op->key.data[0] != KEYSPACE_SYSTEM)
+	if (is_library(op->key))
+		note_library(op, st);
+	else if (op->kind == OP_DELETE_RANGE && op->key.data[0] != KEYSPACE_SYSTEM)
 		note_range("delete range", op->key.len > before ? op_key_given(op->key) : slice_of(NULL, 0),
 				   unbounded ? slice_of(NULL, 0) : op_key_given(op->value), unbounded, st);
 	else if ((size_t) op->kind < sizeof actions / sizeof *actions && actions[op->kind] != NULL)

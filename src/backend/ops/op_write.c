@@ -287,7 +287,7 @@ answer_part(Client *c, const Part *part, Status st, uint64_t version)
 			write_outcome(&c->run, &all[i], own, &out);
 		else if (st == ST_OK && c->run.ack == ACK_QUORUM)
 			out.version = own;
-		if (audit_keys_on())
+		if (audit_writes_on())
 			write_audit(&c->run, &all[i], out.status);
 		out.tag = all[i].tag;
 		if (c->run.outcome != NULL) {
@@ -379,7 +379,7 @@ write_may_delegate(Client *c, size_t bytes)
 	if (!wal_alone() || shard_rising())
 		return false;
 	return kvstore_flush_comes() && conn_sealed_most(&c->conn, bytes) <= DELEGATE_REPLY_MAX &&
-		   delegate_ready(&c->conn) && !audit_keys_on(); /* whose lines come first */
+		   delegate_ready(&c->conn) && !audit_writes_on(); /* whose lines come first */
 }
 
 Status
@@ -600,7 +600,7 @@ write_ahead(Client *c, Ahead *view, const Buf *body, uint32_t count)
 {
 	AheadResult result = { .verdict = AHEAD_UNSURE };
 
-	if (c->run.singly || audit_keys_on() || !replstate_may_lead() || kvstore_applied() < wal_gate_from())
+	if (c->run.singly || audit_writes_on() || !replstate_may_lead() || kvstore_applied() < wal_gate_from())
 		return result;
 	if (turns_insisted())
 		write_heed_turns(&c->run, false);

@@ -291,6 +291,8 @@ is_over(const Txn *t, uint64_t expire_ms)
 static Status
 note_write(Txn *t, TxnKey *k, Cause usual)
 {
+	if (k->key.data[0] == KEYSPACE_SYSTEM)
+		audit_expect_system_write(k->key);
 	return txn_note_write(t, k, usual) == ST_OK ? ST_OK : txn_break(t, ST_OUT_OF_MEMORY);
 }
 

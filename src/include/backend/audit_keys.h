@@ -20,7 +20,22 @@ audit_keys_on(void)
 	return config.audit_keys[0] != '\0';
 }
 
-/* All of these REQUIRE audit_keys_on(), and leave status_detail() as it is. */
+/* A library of functions is being changed, and there is an audit_log. audit_op() writes the lines, and clears it. */
+extern bool audit_libraries;
+/* A transaction is going to write this key of the system. */
+void audit_expect_system_write(Slice internal);
+
+/* Does audit_op() have to see the writes of this process? */
+static inline bool
+audit_writes_on(void)
+{
+	return audit_keys_on() || audit_libraries;
+}
+
+/* Postmaster: log what is probably a mistake in the setting. */
+void audit_keys_warn(void);
+
+/* All of these REQUIRE audit_keys_on() or audit_writes_on(), and leave status_detail() as it is. */
 /* An internal key was read, or should have been. */
 void audit_key_read(Slice internal, Status st);
 /* What a range has was read, or counted. action: a few words. */

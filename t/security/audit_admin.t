@@ -1,0 +1,57 @@
+#!/usr/bin/perl
+#
+# audit_admin.t - the audit log has what administrators do through Redis, and a useless setting is reported.
+#
+# Why so: a library runs with the permissions of each caller, so whoever changes it can act as any of them.
+#
+use strict;
+use warnings;
+use Test::More;
+use FindBin;
+use lib "$FindBin::Bin/..";
+use JSON::PP;
+use Kvd::Redis;
+use Kvd::Test;
+
+$ENV{HOME} = test_dir();
+my $node = Kvd::Test->new('main')->init(audit_log => 'audit.log')->start;
+my $password = run_command(kvd_bin('kvctl'), '-D', $node->dir, qw(user add boss --admin))->{out} =~ s/\n//r;
+my $c = Kvd::Redis->new($node->port);
+$c->call('AUTH', 'boss', $password);
+my $seen = 0;
+
+# The lines since the last look.
+sub lines
+{
+	my $text = substr slurp($node->dir . '/audit.log'), $seen;
+	$seen += length $text;
+	return join ', ', map { join ' ', @{ decode_json($_) }{qw(user action object result)} } split /\n/, $text;
+}
+
+sub load { return [ qw(FUNCTION LOAD REPLACE), "#!lua name=$_[0]\nredis.register_function('$_[0]', function() end)" ] }
+
+lines();
+SKIP: {
+	skip 'kvd was built without Lua', 4 if ($c->ask([ EVAL => 'return 1', 0 ]))[0] ne ":1\r\n";
+	$c->ask(load('one'));
+	is(lines(), 'boss function load one OK', 'FUNCTION LOAD');
+	$c->ask(['MULTI'], load('two'), [qw(FUNCTION DELETE one)], ['EXEC']);
+	is(lines(), 'boss function load two OK, boss function delete one OK', 'changes in a transaction');
+	$c->ask([ qw(FUNCTION LOAD), 'nonsense' ], [qw(FCALL two 0)], [qw(SET k v)]);
+	is(lines(), '', 'what changes no library has no line');
+	$c->ask([qw(FUNCTION FLUSH)]);
+	is(lines(), 'boss function delete two OK', 'FUNCTION FLUSH');
+}
+my $other = Kvd::Redis->new($node->port);
+$c->ask([ qw(CLIENT KILL ID), $other->call(qw(CLIENT ID)) ]);
+like(lines(), qr/\Aboss client kill 127\.0\.0\.1:\d+ OK\z/, 'CLIENT KILL');
+
+$node->append_conf(audit_keys => '* plain: salary:*');
+run_command(kvd_bin('kvctl'), '-D', $node->dir, 'reload');
+ok(poll_until(sub { $node->log =~ /audit_keys: salary:\* matches only/ }, 30, 'a warning'), 'a reload warns of a star');
+$node->append_conf(audit_log => '');
+my $before = $node->log_size;
+$node->restart;
+is_deeply([ $node->log($before) =~ /audit_keys(: \S+| is set, but audit_log is not)/g ],
+	[ ' is set, but audit_log is not', ': salary:*' ], 'so does a start, and of a missing audit_log');
+done_testing;
