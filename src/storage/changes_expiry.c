@@ -177,6 +177,12 @@ expiry_restart(Expiry *x, uint64_t time)
 }
 
 void
+changes_find_deadlines(Feed *f)
+{
+	empty_heap(&f->expiry);
+}
+
+void
 expiry_free(Expiry *x)
 {
 	keep_first(x, 0);

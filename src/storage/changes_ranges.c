@@ -54,7 +54,7 @@ normal_form(const FeedRange *r)
 static uint64_t
 hash_of(const FeedRange *r)
 {
-	uint64_t seed = r->single ? r->space : hash64(r->end.data, r->end.len, r->space);
+	uint64_t seed = r->single ? r->space : hash64(r->end.data, r->end.len, r->space + r->filter);
 
 	return hash64(r->start.data, r->start.len, seed);
 }
@@ -70,7 +70,8 @@ find(const WatchedSet *set, const FeedRange *r)
 		const FeedRange *o = &(*at)->range;
 
 		if ((*at)->hash == hash && o->space == r->space && o->single == r->single &&
-			o->unbounded == r->unbounded && slice_eq(o->start, r->start) && slice_eq(o->end, r->end))
+			o->unbounded == r->unbounded && o->filter == r->filter && o->readable_only == r->readable_only &&
+			slice_eq(o->start, r->start) && slice_eq(o->end, r->end))
 			break;
 	}
 	return at;

@@ -51,10 +51,12 @@ span_of_interest(Interest interest, uint8_t room[SPAN_BYTES])
 	Span span;
 
 	if (interest.kind == INTEREST_RANGE)
-		return span_of_range(interest.key, interest.end);
-	if (interest.kind == INTEREST_PREFIX || interest.kind == INTEREST_EVERYTHING)
-		return span_of_prefix(interest.key, room);
-	span = span_of_key(interest.key);
+		span = span_of_range(interest.key, interest.end);
+	else if (interest.kind == INTEREST_PREFIX || interest.kind == INTEREST_EVERYTHING)
+		span = span_of_prefix(interest.key, room);
+	else
+		span = span_of_key(interest.key);
+	span.filter = interest.filter;
 	span.line = interest.kind == INTEREST_FIRST ? hash64(interest.end.data, interest.end.len, 0) | 1 : 0;
 	return span;
 }
@@ -68,7 +70,34 @@ span_cmp(const Span *a, const Span *b)
 		order = slice_cmp(a->high, b->high);
 	if (order == 0 && a->hash != b->hash)
 		order = a->hash < b->hash ? -1 : 1;
+	if (order == 0 && a->filter != b->filter)
+		order = a->filter < b->filter ? -1 : 1;
 	return order != 0 ? order : (a->line > b->line) - (a->line < b->line);
+}
+
+/* ---- filters */
+
+static Slice
+last_bytes(Slice key, size_t len)
+{
+	return key.len > len ? slice_of(key.data + key.len - len, len) : key;
+}
+
+/* The top byte is the length, and the others are a hash. */
+uint64_t
+filter_of_suffix(Slice suffix)
+{
+	Slice s = last_bytes(suffix, SPAN_BYTES);
+
+	return s.len == 0 ? 0 : (uint64_t) s.len << 56 | hash64(s.data, s.len, 0) >> 8;
+}
+
+bool
+filter_passes(uint64_t filter, Slice key, bool expires)
+{
+	if (filter == FILTER_EXPIRY)
+		return expires;
+	return filter == 0 || filter_of_suffix(last_bytes(key, (size_t) (filter >> 56))) == filter;
 }
 
 /* ---- the tree */

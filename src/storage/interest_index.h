@@ -16,6 +16,7 @@ typedef struct Span {
 	Slice low, high;
 	uint64_t hash; /* of a single key that is longer than SPAN_BYTES; else 0 */
 	uint64_t line; /* of INTEREST_FIRST: a hash of its name; else 0 */
+	uint64_t filter;
 } Span;
 
 typedef struct Topic Topic;
@@ -60,6 +61,8 @@ typedef struct InterestIndex {
 Span span_of_key(Slice key);
 Span span_of_range(Slice start, Slice end);
 Span span_of_interest(Interest interest, uint8_t room[SPAN_BYTES]);
+/* May an operation on this key concern an interest with the filter? `expires`: it passes FILTER_EXPIRY. */
+bool filter_passes(uint64_t filter, Slice key, bool expires);
 
 /* NULL: the holder has no such interest. */
 TopicMember *index_find(const InterestIndex *index, const Holder *holder, const Span *span);

@@ -241,13 +241,20 @@ drain_queues(void)
 
 /* ---- the log */
 
+static bool
+passes(const Op *op, uint64_t filter)
+{
+	return filter == 0 || op->kind == OP_DELETE_RANGE ||
+		   filter_passes(filter, op_watched_key(op), (op->flags & OP_TTL) != 0 || op->kind == OP_RELEASE);
+}
+
 /* Once in a round is enough for a topic: its members read the log from their hit up to `applied` themselves. */
 static void
-match_span(Span span, Lsn at)
+match_span(Span span, const Op *op, Lsn at)
 {
 	for (Topic *t = index_next_match(&my.index, &span, NULL); t != NULL;
 		 t = index_next_match(&my.index, &span, t)) {
-		if (t->round == my.round)
+		if (t->round == my.round || !passes(op, t->span.filter))
 			continue;
 		t->round = my.round;
 		for (const TopicMember *m = t->first; m != NULL; m = t->span.line ? NULL : m->next)
@@ -266,9 +273,9 @@ match_operations(Slice body, Lsn at)
 		if (op_decode(&r, &op) != ST_OK || op.kind == OP_SHARD || access_is_about(op.key))
 			return false;
 		if (op.kind == OP_DELETE_RANGE)
-			match_span(span_of_range(op.key, op.value), at);
+			match_span(span_of_range(op.key, op.value), &op, at);
 		else if (op.kind != OP_CHECK && (op.kind < OP_STAMP || op.kind > OP_SESSION_CLOSE))
-			match_span(span_of_key(op_watched_key(&op)), at);
+			match_span(span_of_key(op_watched_key(&op)), &op, at);
 	}
 	return true;
 }

@@ -50,6 +50,7 @@ note_make(NoteKind kind, const Span *span, uint64_t number)
 		return note;
 	note.hash = span->hash;
 	note.line = span->line;
+	note.filter = span->filter;
 	note.low_len = (uint8_t) span->low.len;
 	note.high_len = (uint8_t) span->high.len;
 	if (note.low_len > 0)
@@ -65,7 +66,8 @@ note_span(const Note *note)
 	return (Span){ .low = slice_of(note->bytes, note->low_len),
 				   .high = slice_of(note->bytes + note->low_len, note->high_len),
 				   .hash = note->hash,
-				   .line = note->line };
+				   .line = note->line,
+				   .filter = note->filter };
 }
 
 /* How many of `len` bytes lie before the end of the queue's memory. */

@@ -24,7 +24,7 @@ typedef enum NoteKind {
 /* What a backend tells the notifier. In a queue, the bytes end after low_len + high_len. */
 typedef struct Note {
 	uint64_t number; /* the ticket of NOTE_ADD, the time of NOTE_TIME */
-	uint64_t hash, line;
+	uint64_t hash, line, filter;
 	uint8_t kind, low_len, high_len;
 	uint8_t bytes[2 * SPAN_BYTES];
 } Note;

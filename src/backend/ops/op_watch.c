@@ -23,6 +23,13 @@
 /* A client that follows its keys here waits so long for them, or it would be sent to and fro. */
 #define ARRIVAL_MS 500
 #define ARRIVAL_NAP_US 1000
+#define BOUND_BYTES 64
+
+/* Keys that the client may read. Each bound has a byte for the space, and then the first bytes of a key. */
+typedef struct ReadableSpan {
+	uint8_t bound[2][1 + BOUND_BYTES];
+	uint8_t len[2]; /* of the keys. 0 at the end: there is no bound */
+} ReadableSpan;
 
 struct Watch {
 	Feed *feed;
@@ -38,6 +45,9 @@ struct Watch {
 	Watch *next_timed;   /* if it has one */
 	bool may_be_future;  /* the cursor is still to be checked */
 	bool more, fragment; /* of the last page */
+	bool narrows;        /* it has had a range with FeedRange.readable_only */
+	Buf spans;           /* then ReadableSpan[]: the interests of such a range */
+	bool hashed;         /* shard_is_hashed() when they were made */
 
 	/* The caller's visitor, and what has reached it, where events are filtered. */
 	EventVisit visit;
@@ -119,25 +129,38 @@ unlist(const Watch *w)
 
 /* ---- ranges */
 
-static Interest
-interest_of(const FeedRange *r, Slice first, Slice last)
+static void
+each_interest(const Buf *spans, const FeedRange *r, Slice first, Slice last, void (*visit)(Interest))
 {
-	return r->single ? interest_key(first) : interest_range(first, last);
+	Interest interest = r->single ? interest_key(first) : interest_range(first, last);
+
+	interest.filter = r->filter;
+	if (!r->readable_only) {
+		visit(interest);
+		return;
+	}
+	for (size_t at = 0; at < spans->len; at += sizeof(ReadableSpan)) {
+		ReadableSpan s;
+
+		memcpy(&s, spans->data + at, sizeof s);
+		s.bound[0][0] = s.bound[1][0] = r->space;
+		interest.key = slice_of(s.bound[0], 1U + s.len[0]);
+		interest.end = s.len[1] > 0 ? slice_of(s.bound[1], 1U + s.len[1]) : last;
+		visit(interest);
+	}
 }
 
 static Status
-add_interest(void *arg, const FeedRange *r, Slice first, Slice last)
+add_interest(void *spans, const FeedRange *r, Slice first, Slice last)
 {
-	(void) arg;
-	wait_add(interest_of(r, first, last));
+	each_interest(spans, r, first, last, wait_add);
 	return ST_OK;
 }
 
 static Status
-remove_interest(void *arg, const FeedRange *r, Slice first, Slice last)
+remove_interest(void *spans, const FeedRange *r, Slice first, Slice last)
 {
-	(void) arg;
-	wait_remove(interest_of(r, first, last));
+	each_interest(spans, r, first, last, wait_remove);
 	return ST_OK;
 }
 
@@ -187,7 +210,8 @@ watch_close(Watch *w)
 	if (w == NULL)
 		return;
 	unlist(w);
-	(void) !changes_each_range(w->feed, remove_interest, NULL);
+	(void) !changes_each_range(w->feed, remove_interest, &w->spans);
+	buf_free(&w->spans);
 	set_due(w, 0);
 	changes_close(w->feed);
 	buf_free(&w->from);
@@ -230,27 +254,6 @@ audit_watch(Watch *w, const FeedRange *r, Status st)
 	return st;
 }
 
-Status
-watch_add(Watch *w, const FeedRange *r)
-{
-	FeedRange range = *r;
-	Slice none = slice_of(NULL, 0);
-	Status st = w->rights == WATCH_ALL_OR_DENIED ? check_range(NULL, r, none, none) : ST_OK;
-
-	KV_TRY(audit_keys_on() ? audit_watch(w, r, st) : st);
-	if (w->begun && range.from == 0)
-		range.from = shard_version(kvstore_applied());
-	unlist(w);
-	return changes_add(w->feed, &range, add_interest, NULL);
-}
-
-void
-watch_remove(Watch *w, const FeedRange *r)
-{
-	unlist(w);
-	(void) !changes_remove(w->feed, r, remove_interest, NULL);
-}
-
 /* An empty `end` is no bound. */
 typedef Status (*SpanVisit)(Watch *w, Slice start, Slice end, const void *arg);
 
@@ -269,6 +272,73 @@ each_readable_span(Watch *w, Slice start, Slice end, bool unbounded, SpanVisit v
 		KV_TRY(buf_set(&w->from, slice_buf(&w->to)));
 	}
 	return ST_OK;
+}
+
+/* An end that is cut short is left out, so the span can only grow. */
+static Status
+keep_span(Watch *w, Slice start, Slice end, const void *unused)
+{
+	ReadableSpan s = { .len = { (uint8_t) (start.len < BOUND_BYTES ? start.len : BOUND_BYTES),
+								(uint8_t) (end.len <= BOUND_BYTES ? end.len : 0) } };
+
+	(void) unused;
+	if (s.len[0] > 0)
+		memcpy(s.bound[0] + 1, start.data, s.len[0]);
+	if (s.len[1] > 0)
+		memcpy(s.bound[1] + 1, end.data, s.len[1]);
+	return buf_append(&w->spans, &s, sizeof s);
+}
+
+/* Rule W7. Hashed keys are not in the order of their names, so they all count as readable. */
+static Status
+narrow_interests(Watch *w)
+{
+	Slice none = slice_of(NULL, 0);
+	Buf old = w->spans;
+	Status st;
+
+	w->spans = (Buf){ 0 };
+	if (rights_on_all(RIGHT_READ) || shard_is_hashed())
+		st = keep_span(w, none, none, NULL);
+	else
+		st = each_readable_span(w, none, none, true, keep_span, NULL);
+	if (st != ST_OK) {
+		buf_free(&w->spans);
+		w->spans = old;
+		return st;
+	}
+	if (w->narrows && !slice_eq(slice_buf(&old), slice_buf(&w->spans))) {
+		(void) !changes_each_range(w->feed, add_interest, &w->spans);
+		(void) !changes_each_range(w->feed, remove_interest, &old);
+		changes_find_deadlines(w->feed);
+	}
+	w->narrows = true;
+	w->hashed = shard_is_hashed();
+	buf_free(&old);
+	return ST_OK;
+}
+
+Status
+watch_add(Watch *w, const FeedRange *r)
+{
+	FeedRange range = *r;
+	Slice none = slice_of(NULL, 0);
+	Status st = w->rights == WATCH_ALL_OR_DENIED ? check_range(NULL, r, none, none) : ST_OK;
+
+	KV_TRY(audit_keys_on() ? audit_watch(w, r, st) : st);
+	if (w->begun && range.from == 0)
+		range.from = shard_version(kvstore_applied());
+	if (r->readable_only && !w->narrows)
+		KV_TRY(narrow_interests(w));
+	unlist(w);
+	return changes_add(w->feed, &range, add_interest, &w->spans);
+}
+
+void
+watch_remove(Watch *w, const FeedRange *r)
+{
+	unlist(w);
+	(void) !changes_remove(w->feed, r, remove_interest, &w->spans);
 }
 
 static Status
@@ -323,6 +393,8 @@ check_rights(Watch *w)
 		KV_TRY(changes_each_range(w->feed, check_range, NULL));
 	if (w->rights == WATCH_ALLOWED_ONLY && (!same || !w->begun))
 		KV_TRY(check_readable_parts(w));
+	if (w->narrows && (!same || w->hashed != shard_is_hashed()))
+		KV_TRY(narrow_interests(w));
 	note_rights(w);
 	return ST_OK;
 }

@@ -6,6 +6,7 @@
 #include <stdio.h>
 
 #include "storage/message.h"
+#include "storage/wait.h"
 
 #define DATABASES (KEYSPACE_LAST - KEYSPACE_USER + 1)
 #define HEAD_MAX 24 /* "__keyspace@15__:" */
@@ -253,4 +254,36 @@ resp_keyspace_ranges(Slice prefix, bool whole, FeedRangeVisit visit, void *arg)
 			KV_TRY(visit_keys(database, slice_str(""), false, visit, arg));
 	}
 	return ST_OK;
+}
+
+/* Some bytes with which everything ends that matches the pattern. */
+static Slice
+suffix_of(Slice pattern)
+{
+	size_t at = 0;
+
+	for (size_t i = 0; i < pattern.len; i++) {
+		if (pattern.data[i] == '[')
+			return slice_str("");
+		if (pattern.data[i] == '*' || pattern.data[i] == '?' || pattern.data[i] == '\\')
+			at = i + 1;
+	}
+	return slice_of(pattern.data + at, pattern.len - at);
+}
+
+/* If the prefix ends within the head, the suffix may have the head's colon. Only what follows belongs to the key. */
+uint64_t
+resp_keyspace_filter(Slice name, Slice prefix, bool whole)
+{
+	Slice suffix = whole ? prefix : suffix_of(name), expired = slice_str("expired");
+	const uint8_t *colon = suffix.len > 0 ? memchr(suffix.data, ':', suffix.len) : NULL;
+
+	if (slice_has_prefix(prefix, slice_str(NOTIFY_PREFIX "event@")) && suffix.len >= expired.len &&
+		slice_eq(slice_of(suffix.data + suffix.len - expired.len, expired.len), expired))
+		return FILTER_EXPIRY;
+	if (whole || !slice_has_prefix(prefix, slice_str(NOTIFY_PREFIX "space@")))
+		return 0;
+	if (colon != NULL && memchr(prefix.data, ':', prefix.len) == NULL)
+		suffix = slice_of(colon + 1, suffix.len - (size_t) (colon + 1 - suffix.data));
+	return filter_of_suffix(suffix);
 }

@@ -40,5 +40,7 @@ typedef Status (*FeedRangeVisit)(void *arg, const FeedRange *range);
 KV_CHECK Status resp_visit_prefix(uint8_t space, Slice prefix, bool whole, FeedRangeVisit visit, void *arg);
 /* Visit what has to be watched for the notifications whose channels begin with `prefix`, or with `whole` equal it. */
 KV_CHECK Status resp_keyspace_ranges(Slice prefix, bool whole, FeedRangeVisit visit, void *arg);
+/* The FeedRange.filter of these ranges, for a channel or pattern `name` that has this prefix. */
+uint64_t resp_keyspace_filter(Slice name, Slice prefix, bool whole);
 
 #endif

@@ -77,7 +77,7 @@ resp_may_subscribe(SubscriptionKind kind, Slice name)
 
 typedef struct RangeWalk {
 	RespClient *client;
-	uint64_t from;
+	uint64_t from, filter;
 	FeedRangeVisit visit;
 	size_t done, limit; /* ranges that were visited; those from `limit` on are left out */
 } RangeWalk;
@@ -92,6 +92,10 @@ walk_range(void *arg, const FeedRange *range)
 	if (w->done == w->limit)
 		return ST_OK;
 	r.from = w->from;
+	if (r.space != CHANNEL_PLAIN && r.space != CHANNEL_SHARD && !r.single) {
+		r.filter = w->filter;
+		r.readable_only = r.start.len == 0;
+	}
 	KV_TRY(w->visit(w->client, &r));
 	w->done++;
 	return ST_OK;
@@ -109,6 +113,7 @@ walk_ranges(RangeWalk *w, SubscriptionKind kind, Slice name)
 	Status st = prefix_of(kind, name, &prefix, &whole);
 	Slice p = slice_buf(&prefix);
 
+	w->filter = st == ST_OK ? resp_keyspace_filter(name, p, whole) : 0;
 	if (st == ST_OK)
 		st = resp_visit_prefix(kind == TO_SHARD_CHANNEL ? CHANNEL_SHARD : CHANNEL_PLAIN, p, whole, walk_range,
 							   w);

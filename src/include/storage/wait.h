@@ -15,6 +15,7 @@
  * What matches:
  * - An operation matches by op_watched_key(), in any keyspace, whether or not its condition holds. CHECK and the
  *   operations of sessions match nothing. A range deletion matches each interest that it overlaps.
+ * - An interest with a filter matches only the operations that pass it, and range deletions.
  * - Steps of moves and changes of users match every waiter.
  *
  * All keys are internal keys. No function here fails or blocks, except that wait_sleep() sleeps.
@@ -48,8 +49,14 @@ typedef enum InterestKind {
 
 typedef struct Interest {
 	InterestKind kind;
-	Slice key, end; /* `end` of INTEREST_FIRST names one of the key's lines */
+	Slice key, end;  /* `end` of INTEREST_FIRST names one of the key's lines */
+	uint64_t filter; /* 0: none */
 } Interest;
+
+/* A filter for the operations that give a key a deadline, or delete it with its lease. */
+#define FILTER_EXPIRY UINT64_C(1)
+/* A filter for the keys that end with `suffix`, and perhaps a few others. */
+uint64_t filter_of_suffix(Slice suffix);
 
 static inline Interest
 interest_key(Slice key)
