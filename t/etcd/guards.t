@@ -89,7 +89,8 @@ SKIP: {
 	my $node = Kvd::Test->new('alone')->init->start(under => [ $clocks->under ]);
 	my @ctl = (kvd_bin('kvctl'), '-D', $node->dir, 'user');
 	my $password = run_command(@ctl, qw(add app app/=rw))->{out} =~ s/\n//r;
-	my $token = Kvd::Etcd->new($node->port)->must('auth/authenticate', { name => 'app', password => $password })->{token};
+	my $token = Kvd::Etcd->new($node->port)
+		->must('auth/authenticate', { name => 'app', password => $password })->{token};
 	$node->stop;
 	$clocks->jump(40 * 86400);
 	$node->start(under => [ $clocks->under ]);

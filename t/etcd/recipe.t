@@ -112,7 +112,8 @@ for my $node ($cluster->nodes) {
 		for my $certificate (undef, 'foreign') {
 			next if $port == $node->{settings}{redis_port};
 			push @got, range($port, $certificate, -H => "Authorization: $token"),
-				curl($port, '/v1/kv/secret', $certificate, -u => "boss:$password"), curl($port, '/metrics', $certificate);
+				curl($port, '/v1/kv/secret', $certificate, -u => "boss:$password"),
+				curl($port, '/metrics', $certificate);
 		}
 		next if $port == $node->{settings}{redis_port};
 		push @got, map { Kvd::Http->new($port)->ask(@$_)->{body} } [ GET => '/v1/kv/secret' ],
@@ -140,7 +141,8 @@ for my $node ($cluster->nodes) {
 
 my $single = Kvd::Test->new('single')->init(tls_settings('node'), tls_ca_file => "$dir/ca.pem")->start;
 admin($single, qw(user add keeper --admin --certificate --no-password));
-is(admin($single, qw(auth required))->{code}, 0, 'an administrator with only a certificate is enough for auth required');
+is(admin($single, qw(auth required))->{code}, 0,
+	'an administrator with only a certificate is enough for auth required');
 admin($single, qw(auth open));
 my $open = Kvd::Redis->new($single->port);
 is($open->call(qw(SET k v)), 'OK', 'a connection is open');

@@ -31,11 +31,19 @@ sub add_user
 {
 	my ($name, @grants) = @_;
 	my $password = admin('user', 'add', $name, @grants);
-	my $token = Kvd::Etcd->new($node->port)->must('auth/authenticate', { name => $name, password => $password })->{token};
+	my $token = Kvd::Etcd->new($node->port)
+		->must('auth/authenticate', { name => $name, password => $password })->{token};
 	return Kvd::Etcd->new($node->port, token => $token, name => $name, password => $password);
 }
 
-sub leased { my ($user, @keys) = @_; my $id = $user->grant(600); $user->put($_, 'v', lease => $id) for @keys; return $id }
+sub leased
+{
+	my ($user, @keys) = @_;
+	my $id = $user->grant(600);
+	$user->put($_, 'v', lease => $id) for @keys;
+	return $id;
+}
+
 sub code { my ($user, $call, $id) = @_; return $user->call("lease/$call", { ID => $id })->{code} // 0 }
 
 sub http
@@ -62,7 +70,8 @@ my ($boss, $sam, $shop) = (add_user(qw(boss --admin)), add_user(qw(sam hr:=rw)),
 admin(qw(auth required));
 is($sam->call('lease/keepalive', { ID => $early[0] })->{TTL}, 600, 'a user who may write their keys renews them');
 is(by_http($sam, POST => $early[0]), 200, '... also by HTTP');
-is(join(' ', map({ code($shop, $_, $early[0]) } qw(keepalive revoke)), map { by_http($shop, $_, $early[0]) } qw(POST DELETE)),
+is(join(' ', map({ code($shop, $_, $early[0]) } qw(keepalive revoke)),
+	map { by_http($shop, $_, $early[0]) } qw(POST DELETE)),
 	'7 7 403 403', 'another user neither renews nor revokes them');
 is(code($sam, revoke => $early[0]) . ' ' . by_http($sam, DELETE => $early[1]), '0 204', 'the first one revokes them');
 is($boss->range(prefix('hr:early'))->{count} // 0, 0, '... and the keys are gone');
@@ -92,5 +101,6 @@ is(code($boss, revoke => $lease), 0, '... until an administrator revokes it');
 like((redis($sam)->ask([ qw(CLIENT TRACKING ON REDIRECT), $old_id ]))[0], qr/only to a client of the same user/,
 	"invalidations cannot be redirected to the deleted user's connection");
 my $own = redis($sam);
-is(redis($sam)->call(qw(CLIENT TRACKING ON REDIRECT), $own->call(qw(CLIENT ID))), 'OK', '... but to one of the new user');
+is(redis($sam)->call(qw(CLIENT TRACKING ON REDIRECT), $own->call(qw(CLIENT ID))), 'OK',
+	'... but to one of the new user');
 done_testing;

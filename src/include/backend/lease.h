@@ -86,7 +86,7 @@ KV_CHECK Status op_lease_revoke(uint64_t id, int timeout_ms, uint64_t *version);
  */
 /* LEASE_GONE: it is over, or never was. Every client may ask for every lease. */
 KV_CHECK Status op_lease_get(Client *c, uint64_t id, LeaseInfo *out);
-/* The same for a lease that the client may renew, and as of a later log time. It has 1 ms left if it is over by then. */
+/* The same for a lease that the client may renew, as of a later log time. It has 1 ms left if it is over by then. */
 KV_CHECK Status op_lease_own_at(Client *c, uint64_t id, uint64_t time_ms, LeaseInfo *out);
 
 /*
