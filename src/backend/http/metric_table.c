@@ -51,6 +51,8 @@ const Metric metric_table[] = {
 	COUNTER("watch.too_old", 0, "kvd_watch_too_old", NULL, "Watches that ended because their cursor was too old."),
 	COUNTER("script.run", 0, "kvd_scripts", NULL, "Runs of Lua scripts."),
 	COUNTER("script.stopped", 0, "kvd_scripts_stopped", NULL, "Scripts that a limit or SCRIPT KILL has ended."),
+	GAUGE("script.stored", 0, "kvd_scripts_stored", NULL, "Stored texts of Lua scripts."),
+	GAUGE("script.stored_bytes", 0, "kvd_scripts_stored_bytes", NULL, "Bytes of the stored texts of Lua scripts."),
 	COUNTER("transaction.run", 0, "kvd_transactions", NULL, "Transactions, and commands that read before they write."),
 	COUNTER("transaction.repeated", 0, "kvd_transactions_repeated", NULL,
 		"Transactions that ran again because of a conflict."),
