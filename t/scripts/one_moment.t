@@ -57,7 +57,8 @@ is_deeply([ $c->call(qw(HLEN saved)), $c->call(qw(HGET saved field7)) ], $copied
 say_why('a key that is renewed all the time does not expire for a reader');
 for my $before (0, 1) {
 	my $twice = script(($before ? 'work(1200) ' : '')
-		. "local a = redis.call('get', 'alive') work(" . ($before ? 0 : 1200) . ") return { a, redis.call('get', 'alive') }");
+		. "local a = redis.call('get', 'alive') work(" . ($before ? 0 : 1200)
+		. ") return { a, redis.call('get', 'alive') }");
 	my @renew = qw(SET alive yes PX 1000);
 	my ($seen) = poll_until(sub {
 		$c->call(@renew);
