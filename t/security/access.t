@@ -150,7 +150,8 @@ push @{ $redis{rw} }, (map {"$_ q v"} qw(LPUSH RPUSH LPUSHX RPUSHX)), 'LINSERT q
 	'XGROUP CREATECONSUMER x g c', 'XREADGROUP GROUP g c STREAMS x >', 'XACK x g 1', 'XCLAIM x g c 0 1',
 	'XAUTOCLAIM x g c 0 0', 'XGROUP DELCONSUMER x g c', 'XGROUP DESTROY x g';
 push @{ $redis{r} }, 'DUMP k';
-push @{ $redis{rw} }, 'KVD FILL filled list NEW ' . "\1\1v", 'RESTORE restored 0 ' . payload("\1\1\1v") . ' REPLACE';
+push @{ $redis{rw} }, 'KVD FILL filled list NEW ' . "\1\1v",
+	map { "$_ restored 0 " . payload("\1\1\1v") . ' REPLACE' } qw(RESTORE RESTORE-ASKING);
 push @{ $redis{r} }, (map {"$_ h"} qw(HGETALL HKEYS HVALS HLEN HRANDFIELD)),
 	(map {"$_ h 0"} qw(HGET HMGET HEXISTS HSTRLEN HSCAN)), (map {"$_ s 0"} qw(SISMEMBER SMISMEMBER SSCAN)),
 	(map {"$_ s"} qw(SCARD SMEMBERS SRANDMEMBER SINTER SUNION SDIFF SORT SORT_RO)), 'SINTERCARD 1 s', 'PFCOUNT p',
@@ -225,6 +226,7 @@ my @http = (
 	[ '/v1/watchers', GET => '/v1/watchers', 'm' ],
 	[ '/v3', POST => '/v3/kv/range', 'r', '{"key":"aw=="}' ], [ '/v3', POST => '/v3/kv/put', 'w', '{"key":"eA=="}' ],
 	[ '/version', GET => '/version', 'r' ], [ '/health', GET => '/health', 'r' ], # on this port they are keys
+	(map { [ $_, GET => $_, 'r' ] } qw(/readyz/linearizable_read /readyz/serializable_read /livez/serializable_read)),
 	[ '/v1/keys', GET => '/v1/keys', '' ], [ '/v1/settings', GET => '/v1/settings', 'm' ],
 	[ '/v1/settings', PUT => '/v1/settings', 'a', '{"log_level":"log"}' ],
 	[ '/KEY', GET => '/k', 'r' ], [ '/KEY', PUT => '/k', 'w', '{"value":"v"}' ], [ '/KEY', DELETE => '/k', 'w' ]);
