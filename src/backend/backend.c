@@ -387,6 +387,7 @@ serve_client(const Protocol *const *protocols, int client_fd, bool reserved)
 	c->reserved_slot = reserved;
 	if (served++ > 0)
 		count_reuse();
+	net_set_keepalive(client_fd, (int) ((config.tcp_keepalive + 999) / 1000));
 	conn_open(&c->conn, client_fd);
 	identity_begin(&c->conn);
 	work_serve(client_fd);

@@ -91,6 +91,7 @@ static const Parameter parameters[] = {
 	{ .name = "slave-read-only", .text = "no" },
 	{ .name = "slowlog-log-slower-than", .text = "-1" },
 	{ .name = "slowlog-max-len", .text = "0" },
+	{ .name = "tcp-keepalive", .number = &config.tcp_keepalive, .unit = 1000, .setting = "tcp_keepalive" },
 	{ .name = "timeout", .number = &config.idle_timeout, .unit = 1000, .setting = "idle_timeout" },
 	{ .name = "unixsocket", .text = "" },
 };

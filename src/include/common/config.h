@@ -97,6 +97,7 @@ typedef enum ConfigSource {
 	X(SIZE, command_memory, 1024 * MB, 4 * MB, 65536 * MB, "", RELOAD, "Refuse a command or transaction that needs more memory than this for elements and results.") \
 	X(SIZE, user_memory, 4096 * MB, 4 * MB, 1024 * 1024 * MB, "", RELOAD, "The same for all running commands of one user together.") \
 	X(TIME_MS, idle_timeout, 0, 0, 86400000, "", RELOAD, "Close a connection whose client has sent nothing for this long; 0: never.") \
+	X(TIME_MS, tcp_keepalive, 300000, 0, 32400000, "", RELOAD, "Send TCP keepalives to a client that is silent for this long; 0: never. Applies to new connections.") \
 	X(TIME_MS, http_idle_timeout, 60000, 0, 86400000, "", RELOAD, "The idle timeout for HTTP clients, which often keep connections that they no longer need.") \
 	X(TIME_MS, client_timeout, 30000, 100, 3600000, "", RELOAD, "Close a connection when its client stops in the middle of a request or does not read its answers.") \
 	X(TIME_MS, login_timeout, 10000, 1000, 600000, "", RELOAD, "Close a connection that has to log in and has not done so after this time.") \
