@@ -210,15 +210,21 @@ static void
 watch_contact(uint64_t us)
 {
 	static Trouble nobody_found, not_found;
+	static uint64_t looked_us, resumed_us;
 	const Membership *m = &cons.current.members;
-	bool reaches = m->n == 1, hears = reaches;
+	uint64_t silence_us = NO_CONTACT_US + UINT64_C(3000) * m->election_ms; /* an election may be silent */
+	bool reaches = m->n == 1, hears;
 	Member self;
 
+	if (looked_us != 0 && us - looked_us >= silence_us) /* the machine was paused, so it could hear nobody */
+		resumed_us = us;
+	looked_us = us;
+	hears = reaches || (resumed_us != 0 && us - resumed_us < silence_us);
 	for (int i = 0; i < m->n; i++) {
 		uint64_t id = m->node[i].incarnation;
 
 		reaches = reaches || (id != cons.raft.self && peers_trouble(id)[0] == '\0');
-		hears = hears || (id != cons.raft.self && us - report_heard_us(id) < NO_CONTACT_US);
+		hears = hears || (id != cons.raft.self && us - report_heard_us(id) < silence_us);
 	}
 	if (lasts(&nobody_found, reaches, us))
 		elog(LOG_LEVEL_WARNING,
