@@ -7,7 +7,6 @@
 
 #include <math.h>
 #include <stdio.h>
-#include <time.h>
 
 #include "common/elog.h"
 #include "common/escape.h"
@@ -185,15 +184,14 @@ redis_sha1hex(lua_State *L)
 	return 1;
 }
 
-/* How many messages of this level has the process had in this second, with the present one? */
+/* How many messages of this level has the process had in the second `now`, with the present one? */
 static uint64_t
-count_message(int64_t level)
+count_message(int64_t level, uint64_t now)
 {
 	static struct {
-		time_t second;
+		uint64_t second;
 		uint64_t messages;
 	} of[LOG_LEVELS];
-	time_t now = time(NULL);
 
 	if (of[level].second != now)
 		of[level].messages = 0;
@@ -217,7 +215,7 @@ redis_log(lua_State *L)
 		return raise_error(L, "First argument must be a number (log level).");
 	if (level < 0 || level >= LOG_LEVELS)
 		return raise_error(L, "Invalid debug level.");
-	messages = count_message(level);
+	messages = count_message(level, in->host->second);
 	if (messages == LOG_LINES_MAX + 1)
 		elog(levels[level],
 			 "the scripts of a connection log more than %d lines a second: the rest is left out",

@@ -2,7 +2,7 @@
 #
 # connections.t - what a client has said of its connection holds, and a connection that has ended does nothing more.
 #
-# Why so: redis-cli --ldb ignores a refusal, and relies on a debugger that undoes its writes. A worker says QUIT while it
+# Why so: redis-cli --ldb ignores a refusal, and relies on a debugger that undoes its writes. A worker quits while it
 # still waits for a job. Operators kill connections that send nothing. Clients choose a node by the role that it tells.
 #
 use strict;
@@ -39,7 +39,8 @@ for my $node ($leader, $follower) {
 	for my $mode (qw(YES SYNC)) {
 		my @answers = $c->ask([ qw(SCRIPT DEBUG), $mode ], [ 'EVAL', @script ],
 			[ 'EVALSHA', sha1_hex($release), @script[ 1 .. 3 ] ], [qw(SCRIPT DEBUG NO)]);
-		is(scalar(grep {/\A-ERR kvd has no debugger/} @answers), 3, "$at: scripts are refused after SCRIPT DEBUG $mode");
+		is(scalar(grep {/\A-ERR kvd has no debugger/} @answers), 3,
+			"$at: scripts are refused after SCRIPT DEBUG $mode");
 	}
 	like(($c->ask(['MULTI'], [qw(SCRIPT DEBUG YES)], [ 'EVAL', @script ], ['EXEC']))[-1], qr/\A-EXECABORT/,
 		'... also in MULTI');
@@ -87,7 +88,8 @@ END
 		and poll_until(sub { $roles->() eq 'master master master' }, 30, 'the role master');
 	is($c->call(qw(SENTINEL GET-MASTER-ADDR-BY-NAME mymaster))->[1], $leader->port, '... Sentinel names the leader');
 	$follower->kvctl(qw(config set follower_requests redirect));
-	ok(poll_until(sub { $roles->() eq 'slave slave replica' }), '... and a follower that does not forward is a replica');
+	ok(poll_until(sub { $roles->() eq 'slave slave replica' }),
+		'... and a follower that does not forward is a replica');
 }
 
 {

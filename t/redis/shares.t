@@ -96,7 +96,8 @@ SKIP: {
 	$tracker->call(qw(CLIENT TRACKING ON BCAST PREFIX t: REDIRECT), $receiver->call(qw(CLIENT ID)));
 	$receiver->call(qw(SUBSCRIBE __redis__:invalidate));
 	client('greedy')->call(qw(MSET t:a 1 t:b 2 t:c 3));
-	is(($receiver->lines(1))[0], 'message __redis__:invalidate t:a t:b t:c', 'a redirected invalidation is one message');
+	is(($receiver->lines(1))[0], 'message __redis__:invalidate t:a t:b t:c',
+		'a redirected invalidation is one message');
 }
 
 is($node->stop, 0, 'stop');

@@ -36,7 +36,8 @@ is(run('local r = {} for k in pairs(_G) do r[#r + 1] = k end table.sort(r) retur
 		. 'struct table tonumber tostring type unpack xpcall', 'these are all global variables');
 like(run($_), qr/nonexistent global variable 'io'/, "the same in: $_")
 	for 'return loadstring("return io")()', 'return coroutine.wrap(function() return io end)()';
-is(run('local r = {} for k in pairs(os) do r[#r + 1] = k end return table.concat(r, " ")'), 'clock', 'os has only clock');
+is(run('local r = {} for k in pairs(os) do r[#r + 1] = k end return table.concat(r, " ")'), 'clock',
+	'os has only clock');
 is(run('return select(2, loadstring(string.dump(function() end)))'), 'binary chunks are not allowed', 'no bytecode');
 like(run("\033LuaQ"), qr/binary chunks are not allowed/, '... also as the script');
 like(run('return 1 --' . 'x' x 2**20), qr/longer than 1048576 bytes/, 'no long text');

@@ -63,6 +63,7 @@ check_limits(void *arg, uint64_t now)
 {
 	Host *h = arg;
 
+	h->script.second = now / (1000 * MS);
 	if (now >= h->until_ns)
 		return status_fail(ST_BATCH_TOO_LARGE,
 						   "the script takes more than %lld ms (script_timeout): nothing was written",
@@ -280,8 +281,8 @@ begin(Host *h, RespClient *k, RespRunning kind)
 	*h = (Host){ .k = k, .kind = kind, .look_ns = now + SLOW_NS };
 	h->until_ns = now + MS * (uint64_t) config.script_timeout;
 	work_set_limit((WorkLimit){ h->until_ns, check_limits, h });
-	h->script =
-		(ScriptHost){ call_command, may_call, check, h, (size_t) config.script_memory, state.seed >> 16 };
+	h->script = (ScriptHost){ call_command,     may_call,         check, h, (size_t) config.script_memory,
+							  state.seed >> 16, now / (1000 * MS) };
 	return ST_OK;
 }
 

@@ -54,8 +54,9 @@ typedef struct ScriptHost {
 	/* May the script go on? It is called every few microseconds. */
 	Status (*check)(void *arg);
 	void *arg;
-	size_t memory; /* bytes that one run may take */
-	uint64_t seed; /* for math.random, when the interpreter is made */
+	size_t memory;   /* bytes that one run may take */
+	uint64_t seed;   /* for math.random, when the interpreter is made */
+	uint64_t second; /* of a monotonic clock, for the limit of redis.log(). check() may advance it */
 } ScriptHost;
 
 /* Was this program built with Lua? The functions below, except script_close(), REQUIRE that. */

@@ -159,7 +159,8 @@ sub commands_of
 	my $command = { name => $name, first => $first, last => $last, step => $step, group => $docs{group},
 		(map { ($_ => 1) } @$flags), arguments => [ map { argument_of($name, $_) } @{ $docs{arguments} || [] } ] };
 	$command->{write} = 1 if $name =~ /\A(?:eval|evalsha|fcall|s?publish|script\|(?:flush|load))\z/;
-	$command->{readonly} = 1 if $name =~ /\A(?:cluster\|countkeysinslot|function\|(?:dump|list|stats)|script\|exists)\z/;
+	$command->{readonly} = 1
+		if $name =~ /\A(?:cluster\|countkeysinslot|function\|(?:dump|list|stats)|script\|exists)\z/;
 	my @children = map { commands_of($_, { @{ $docs{subcommands} } }) } @{ $rest[3] };
 	return (@children && $arity < -1 ? () : $command), @children;
 }
