@@ -76,7 +76,8 @@ subtest 'kvctl' => sub {
 	my @revisions = ctl(qw(history second --revisions))->{out} =~ /\t(\d+)$/mg;
 	is(join(' ', map { ctl(qw(watch second --count 1 --from), $_)->{out} =~ /\t(\w+)\tsecond/ } @revisions),
 		'delete put', 'a watch from the revision of an event delivers it, also for a later key of a write');
-	is_deeply([ ctl(qw(--format json history second))->{out} =~ /"revision":"?(\d+)/g ], \@revisions, '... JSON has it');
+	is_deeply([ ctl(qw(--format json history second))->{out} =~ /"revision":"?(\d+)/g ], \@revisions,
+		'... JSON has it');
 	like(ctl(qw(--format table history second))->{out}, qr/\| revision\n.*\n.*\| +$revisions[0]\n/, '... a table');
 	is_deeply([ map { $_->{revision} // () } lines('/v1/history/second') ], \@revisions, '... and HTTP');
 	is(ctl('history', 'never')->{code}, 1, 'a key that never was');

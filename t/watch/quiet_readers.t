@@ -18,12 +18,20 @@ use Kvd::Redis;
 use Kvd::Watch;
 
 $ENV{KVD_TEST_NO_PERIODIC_LOOK} = 1;
-my $cluster = Kvd::Cluster->new(nodes => 3, proxy => 0, steady => 1, settings => { notify_keyspace_events => 'keyspace,string' })->start;
+my $cluster = Kvd::Cluster->new(nodes => 3, proxy => 0, steady => 1,
+	settings => { notify_keyspace_events => 'keyspace,string' })->start;
 my $leader = $cluster->wait_leader;
 my ($follower, $other) = $cluster->followers;
 wait_for_channels($leader, $follower);
 
-sub ctl { my ($node, @words) = @_; my $r = $node->kvctl(@words); die "kvctl @words: $r->{err}" if $r->{code}; return $r->{out} }
+sub ctl
+{
+	my ($node, @words) = @_;
+	my $r = $node->kvctl(@words);
+	die "kvctl @words: $r->{err}" if $r->{code};
+	return $r->{out};
+}
+
 sub floor_of { return $_[0]->client->stats('history.')->{'history.floor'} }
 sub etcd_at { return Kvd::Etcd->new($_[0]->port) }
 
