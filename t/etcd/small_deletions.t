@@ -57,6 +57,7 @@ is(scalar(grep { ($redis->ask(['MULTI'], ['FLUSHALL'], ['EXEC']))[-1] ne "*1\r\n
 cmp_ok(range_deletions(), '<', 512, '... and leaves most range deletions to others');
 $redis->call(qw(HSET hash f v));
 my @answers = $redis->ask(['MULTI'], [qw(SET early 1)], ['FLUSHALL'], [qw(SET late 1)], ['EXEC']);
-is_deeply([ $answers[-1], $redis->call(qw(KEYS *)) ], [ "*3\r\n" . "+OK\r\n" x 3, ['late'] ], 'key by key it has the same effect');
+is_deeply([ $answers[-1], $redis->call(qw(KEYS *)) ], [ "*3\r\n" . "+OK\r\n" x 3, ['late'] ],
+	'key by key it has the same effect');
 
 done_testing();

@@ -323,7 +323,8 @@ sub no_program
 }
 
 our @CLIENTS = (
-	{ name => 'etcdctl watch', key => 'etcd_watch', cluster => 1, missing => no_program('etcdctl'), try => \&try_watcher,
+	{ name => 'etcdctl watch', key => 'etcd_watch', cluster => 1, missing => no_program('etcdctl'),
+		try => \&try_watcher,
 		start => \&start_etcdctl_watch, wake => \&start_etcdctl_watch },
 	{ name => 'kvctl watch', key => 'kvctl_watch', try => \&try_watcher,
 		start => sub { start_watcher($_[0], kvctl($_[0], 'watch', $_[0]{key})) } },
