@@ -139,7 +139,9 @@ deliver_write(Feed *f, const Op *op, Lsn version, Entry *left)
 	return changes_deliver(f, &e, st == ST_OK ? &previous : NULL);
 }
 
-/* The deadline had passed when the put was applied, so the store has only a tombstone. The key expires in its change. */
+/*
+ * The deadline had passed when the put was applied, so the store has only a tombstone. The key expires in its change.
+ */
 static Status
 deliver_expired_put(Feed *f, const Op *op, Lsn version)
 {

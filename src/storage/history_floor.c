@@ -4,7 +4,8 @@
  * Run by the compaction worker, between its steps and between the blocks of a long compaction. The floor is the start
  * of the newest record that is older than history_retention, at most history_max_size of log back, and not below the
  * record that COMPACT has named. Where history would cost too much it yields, as far as paged scans allow. It then
- * waits a moment for readers (history_readers.c). Each node decides by itself, and nothing that is applied depends on it.
+ * waits a moment for readers (history_readers.c). Each node decides by itself, and nothing that is applied depends on
+ * it.
  */
 #include "common/elog.h"
 #include "history_internal.h"

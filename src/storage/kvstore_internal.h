@@ -238,7 +238,10 @@ typedef struct KvShared {
 	 * WAL writer when the slot is cleared. Behind hold[].
 	 */
 	_Atomic uint64_t *hashing;
-	/* By slot: the process's feeds read the log from here on; 0: it has none. Writer: the slot's owner. Behind hashing[]. */
+	/*
+	 * By slot: the process's feeds read the log from here on; 0: it has none. Writer: the slot's owner. Behind
+	 * hashing[].
+	 */
 	_Atomic Lsn *reading;
 	/*
 	 * want[slot]: position the process waits for (WANT_LOCAL: durable is enough), 0 = none. Writer: the slot's owner.

@@ -1,8 +1,9 @@
 /*
  * lease_repeat.c - a renewal that waits for the disk is logged again and again, until it is applied (rule E6).
  *
- * Run by the consensus worker of the leader, which never waits for the disk. The client cannot renew again before it has
- * its answer, and other writes move log time on meanwhile. Only the ring is read. While the log is quick, nothing is.
+ * Run by the consensus worker of the leader, which never waits for the disk. The client cannot renew again before it
+ * has its answer, and other writes move log time on meanwhile. Only the ring is read. While the log is quick, nothing
+ * is.
  */
 #include "storage/lease_repeat.h"
 

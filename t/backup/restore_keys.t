@@ -65,7 +65,8 @@ say_why('after FLUSHALL, while clients have written some keys anew');
 	is($other->kvctl('backup', $backups, '-D', $other->dir)->{code}, 0, 'a backup');
 	$c->ask(['FLUSHALL'], [qw(MSET string1 new timed1 new hash1 new)], [ 'RPUSH', 'large1', ('new') x 2048 ]);
 	my @restore = ('restore', $backups, '--prefix', '');
-	like($other->kvctl(@restore)->{err}, qr/keep them \(--missing\)/, 'a plain restore is refused, and names --missing');
+	like($other->kvctl(@restore)->{err}, qr/keep them \(--missing\)/,
+		'a plain restore is refused, and names --missing');
 	is($other->kvctl(@restore, '--replace')->{code}, 2, '--replace does not delete every key');
 	my $r = $other->kvctl(@restore, '--missing');
 	like("$r->{code} $r->{out}$r->{err}", qr/\A0 4\n.*4 keys were not restored/, '--missing counts both kinds of keys');

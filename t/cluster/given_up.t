@@ -2,8 +2,8 @@
 #
 # given_up.t - a write that was given up does not take effect when it arrives at last (rule G8).
 #
-# Why so: it would overwrite what its client has written since. A proxy keeps the forwarded writes of each protocol until
-# they are given up. Another write waits in the socket of a stopped backend.
+# Why so: it would overwrite what its client has written since. A proxy keeps the forwarded writes of each protocol
+# until they are given up. Another write waits in the socket of a stopped backend.
 #
 use strict;
 use warnings;

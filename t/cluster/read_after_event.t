@@ -49,7 +49,8 @@ sub after_event
 after_event('get', sub { is($binary->get('get')->{value}, 'new', 'GET after an event') });
 after_event('http', sub { is(Kvd::Http->new($leader->port)->ask(GET => '/v1/kv/http')->{body}, 'new', 'HTTP') });
 after_event('multi', sub {
-	is_deeply(value_of(($there->ask(['MULTI'], [qw(GET multi)], ['EXEC']))[2]), ['new'], 'a transaction that only reads');
+	is_deeply(value_of(($there->ask(['MULTI'], [qw(GET multi)], ['EXEC']))[2]), ['new'],
+		'a transaction that only reads');
 });
 after_event('nx', sub { is($there->call(qw(MSETNX nx other nx2 other)), 0, 'a condition that fails') });
 after_event('append', sub { is($there->call(qw(APPEND append er)), 5, 'a transaction that writes') });
@@ -60,7 +61,8 @@ after_event('resume', sub {
 });
 after_event('range', sub { $binary->delete_range(start => 'range', end => 'rangf') });
 is($binary->get('range')->{status}, 'NOT_FOUND', 'deleting a range in steps finds the key');
-after_event('compact', sub { is($binary->compact($_[0]{revision})->{status}, 'OK', "COMPACT at the event's revision") });
+after_event('compact', sub { is($binary->compact($_[0]{revision})->{status}, 'OK',
+	"COMPACT at the event's revision") });
 
 my $cache = Kvd::Redis->new($follower->port);
 $cache->ask([qw(HELLO 3)], [qw(CLIENT TRACKING ON)], [qw(GET cached)]);

@@ -69,7 +69,8 @@ for my $case ([ 'a file', {}, rdb_file('REDIS0009', @old) . $writes ], [ 'a pipe
 like(import_bytes({ pipe => 1 }, $stock . $writes), qr/\A2 .*commands follow/, 'a pipe has to announce them');
 
 must($kvd, ['FLUSHALL'], [qw(SET own 1)]);
-like(import_bytes({ keep => 1 }, $stock . commands('SET a 1', 'FLUSHALL', 'SET b 1')), qr/\A0 1\n\z/, 'FLUSHALL in a file');
+like(import_bytes({ keep => 1 }, $stock . commands('SET a 1', 'FLUSHALL', 'SET b 1')), qr/\A0 1\n\z/,
+	'FLUSHALL in a file');
 is(keys_here(), 'b own', "... spares kvd's other keys");
 my $swap = commands('SET a 1', 'SELECT 1', 'SET b 1', 'SWAPDB 0 1');
 like(import_bytes({ keep => 1 }, $swap), qr/\A2 .*SWAPDB.*other data/, 'SWAPDB would move them');
@@ -101,7 +102,8 @@ spew("$dir/aof/a.manifest", qq(file a.2.incr.aof seq 2 type i\nfile "a b.2.base.
 for my $path ("$dir/aof", "$dir/aof/a.manifest") {
 	is($node->kvctl('import', $path)->{out} . $kvd->call(qw(GET stock)), "2\n8", 'its parts are applied in order');
 }
-like($node->kvctl('import', "$dir/aof/a.3.incr.aof")->{err}, qr/only the writes after/, 'a later part alone is refused');
+like($node->kvctl('import', "$dir/aof/a.3.incr.aof")->{err}, qr/only the writes after/,
+	'a later part alone is refused');
 spew("$dir/aof/a.2.incr.aof", '*2');
 like($node->kvctl('import', "$dir/aof")->{err}, qr/a\.2\.incr\.aof: .*incomplete/, 'only the last part may be cut');
 
@@ -168,7 +170,8 @@ is(join(' ', map { $_->[0] } map { @{ $kvd->call('XPENDING', 's', $_, qw(- + 9))
 
 say_why('Small commands may write more than one transaction holds.');
 my @bitmaps = map {"SETBIT bitmap$_ 32000000 1"} 1 .. 5;
-is(import_bytes(commands('INCR n', @bitmaps, 'MULTI', 'INCR n', (map { s/1\z/0/r } @bitmaps), 'EXEC', 'INCR n')), "0 6\n",
+is(import_bytes(commands('INCR n', @bitmaps, 'MULTI', 'INCR n', (map { s/1\z/0/r } @bitmaps), 'EXEC', 'INCR n')),
+	"0 6\n",
 	'they are sent in smaller ones');
 answers({ 'GET n' => 3, 'STRLEN bitmap5' => 4000001, 'BITCOUNT bitmap5' => 0 }, '... and each runs once');
 
@@ -180,7 +183,8 @@ SKIP: {
 	must($redis, [qw(XACK stream:large workers 2-2)]); # Redis' commands cannot make a deleted entry pending
 	for my $snapshot ('', 'yes', 'no') {
 		must($redis, [ qw(CONFIG SET aof-use-rdb-preamble), $snapshot ], ['BGREWRITEAOF']) if $snapshot;
-		poll_until(sub { $redis->call(qw(INFO persistence)) !~ /aof_rewrite_(?:in_progress|scheduled):1/ }, 60, 'the rewrite');
+		poll_until(sub { $redis->call(qw(INFO persistence)) !~ /aof_rewrite_(?:in_progress|scheduled):1/ }, 60,
+			'the rewrite');
 		must($redis, [qw(RPUSH list:odd more)], [qw(SELECT 3)], [qw(INCR elsewhere)], [qw(SELECT 0)]);
 		must($kvd, ['FLUSHALL']);
 		my $r = $node->kvctl('import', "$folder/appendonlydir");

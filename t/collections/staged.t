@@ -34,7 +34,8 @@ sub start_staging
 	return;
 }
 
-# Writers wait for a staged build, unless one of its syncs takes so long that its turn ends. Returns the writer's answer.
+# Writers wait for a staged build, unless one of its syncs takes so long that its turn ends. Returns the writer's
+# answer.
 sub write_in_between
 {
 	my ($build, @write) = @_;

@@ -49,7 +49,7 @@ for my $case (
 	[ 'redis BLPOP nothing 0', 1, qr/nil/ ],
 	has_lua() ? [ 'redis EVAL return{redis.call(ARGV[1],KEYS[1]),{1}} 1 q LLEN', 0, "3\n[1]\n" ] : (),
 	[ 'redis LLEN r', 4, qr/WRONGTYPE/ ],
-	[ 'hgetall hash:small', 2, qr/Write redis before a command of Redis/ ],
+	[ 'hgetall hash:small', 2, qr/so write: redis hgetall/ ],
 	[ 'redis NOTHING', 4, qr/unknown command/ ],
 	[ 'redis INFO server', 0, qr/^redis_version:7.0.15$/m ],
 	(map { [ "redis $_", 4, qr/about a connection/ ] } 'SUBSCRIBE a', 'AUTH a b', 'SELECT 1', 'HELLO 2', 'KVD PASSED'),

@@ -44,7 +44,8 @@ say_why('collections as people write them');
 is(load('{"key":"l","type":"list","elements":[1,-2.50,"x"]}
 	{"key":"h","type":"hash","elements":{"name":"Ada","born":1815}}
 	{"key":"s","type":"stream","elements":[{"id":"5-0","fields":["n",7]},
-		{"last_id":"5-0","max_deleted_id":"0-0","entries_added":1.0}]}')->{err}, '', 'numbers, and a hash as an object');
+		{"last_id":"5-0","max_deleted_id":"0-0","entries_added":1.0}]}')->{err}, '',
+		'numbers, and a hash as an object');
 is_deeply([ map { $c->call(@$_) } [qw(LRANGE l 0 -1)], [qw(HMGET h name born)], [qw(XRANGE s - +)] ],
 	[ [qw(1 -2.50 x)], [qw(Ada 1815)], [ [ '5-0', [qw(n 7)] ] ] ], '... are stored as their text');
 like(load('{"key":"l","type":"list","elements":[null]}')->{err}, qr/expected a string, a number or/, 'null is refused');

@@ -87,8 +87,8 @@ task_needs_leader(Task *t)
 }
 
 /*
- * Rule H7. The mark precedes the cluster's first call, so that it does not raise the revision between two calls. A follower
- * serves a watch alone, so it asks its leader for a position.
+ * Rule H7. The mark precedes the cluster's first call, so that it does not raise the revision between two calls. A
+ * follower serves a watch alone, so it asks its leader for a position.
  */
 static Status
 mark_first_call(Task *t)

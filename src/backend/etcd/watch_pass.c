@@ -81,7 +81,10 @@ open_pass(WatchState *s, const Watcher *w, Lsn applied, Pass *p)
 	return watch_open(&o, &p->watch);
 }
 
-/* A watcher that is up to date does not wait for a pass that reads the past. A pass may be below the floor; no new watcher may. */
+/*
+ * A watcher that is up to date does not wait for a pass that reads the past. A pass may be below the floor; no new
+ * watcher may.
+ */
 static bool
 may_join(const Pass *p, const Watcher *w, Lsn applied)
 {
@@ -307,7 +310,9 @@ send_message(Call *call, const Pass *p, const Watcher *watcher, const PassEvent 
 	return reply_end(call, &w);
 }
 
-/* A header is never beyond what the watcher has got. So only the last message about the past has the current revision. */
+/*
+ * A header is never beyond what the watcher has got. So only the last message about the past has the current revision.
+ */
 static uint64_t
 last_header(const Pass *p, const Watcher *watcher, const PassEvent *last)
 {

@@ -39,8 +39,8 @@ void turn_insist(uint32_t turn);
 void turn_release(uint32_t turn);
 
 /*
- * Wait for a turn for these n > 0 ranges, which are in order. Writes into them wait from now on, for `lasts_ns`. Returns
- * when it ends; 0: go on without. The next four functions do nothing for a process that has no such turn.
+ * Wait for a turn for these n > 0 ranges, which are in order. Writes into them wait from now on, for `lasts_ns`.
+ * Returns when it ends; 0: go on without. The next four functions do nothing for a process that has no such turn.
  */
 uint64_t turn_take_ranges(const CheckedRange *ranges, size_t n, uint64_t lasts_ns, uint64_t deadline_ns);
 /* The turn is for these ranges from now on. */

@@ -67,7 +67,9 @@ note_key(Client *c, void *arg, const Entry *e, bool *stop)
 	return buf_append_slice(&few->keys, e->key);
 }
 
-/* The walk shows the transaction's own writes, so it ends before the first deletion. many: deletes a larger database. */
+/*
+ * The walk shows the transaction's own writes, so it ends before the first deletion. many: deletes a larger database.
+ */
 static Status
 flush_one(RespClient *k, int database, Status (*many)(RespClient *k, int database))
 {
@@ -93,8 +95,8 @@ flush_few(RespClient *k, int database)
 }
 
 /*
- * A range deletion needs no walk and no check, so MULTI and scripts prefer it until history would soon yield. Where keys are
- * hashed they have no choice, because their walks stay in one slot.
+ * A range deletion needs no walk and no check, so MULTI and scripts prefer it until history would soon yield. Where
+ * keys are hashed they have no choice, because their walks stay in one slot.
  */
 static Status
 flush_in_transaction(RespClient *k, int database)

@@ -2,8 +2,8 @@
  * relay_cutoff.c - a node tells the other one when it will give up the requests that it forwards (rule G8).
  *
  * The other end is ipc/cutoff.h. An answer with that end's clock takes time to come, so the clock seems to have begun
- * later than it did. A cutoff may therefore be too early, and never too late. The refusal that follows has done nothing,
- * and the request is sent again.
+ * later than it did. A cutoff may therefore be too early, and never too late. The refusal that follows has done
+ * nothing, and the request is sent again.
  */
 #include "backend/relay.h"
 #include "common/coding.h"

@@ -98,7 +98,8 @@ const Command command_table[] = {
 	  "  --revisions        add the column revision to TSV and CSV, too: watch --from REVISION delivers that event\n"
 	  "  --sizes            print the sizes of the values instead of the values\n" LOCAL_HELP
 	  "  --compact VERSION  end the history of ALL keys below this version, on all nodes; now: end all of it\n",
-	  run_history, 0, 1, { VALUE("--limit"), FLAG("--sizes"), FLAG("--local"), VALUE("--compact"), FLAG("--revisions") } },
+	  run_history, 0, 1,
+	  { VALUE("--limit"), FLAG("--sizes"), FLAG("--local"), VALUE("--compact"), FLAG("--revisions") } },
 	{ "incr", "KEY [STEP]", "add to a number and print the new value",
 	  "STEP may be negative; it is 1 if left out. A key that does not exist counts as 0.\n"
 	  "  --ttl TIME         delete the key after this time; without this option, its TTL does not change\n",

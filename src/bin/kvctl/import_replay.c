@@ -4,7 +4,8 @@
  * A *unit* is one command, or a MULTI up to its EXEC. Consecutive units become one MULTI, so that they share a sync. If
  * kvd refuses that as too large, each unit is sent alone. If it refuses a unit, each of its commands is.
  *
- * Invariant: while commands wait for their transaction, the batch is empty. So no later command overtakes a refused one.
+ * Invariant: while commands wait for their transaction, the batch is empty. So no later command overtakes a refused
+ * one.
  */
 #include "import_replay.h"
 

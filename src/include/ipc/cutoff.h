@@ -1,8 +1,8 @@
 /*
  * cutoff.h - the moment from which a backend logs no more writes for its client (rule G8). State of one process.
  *
- * A node that forwards requests says when it will give them up. A request may be delayed for any time, so the node names
- * a moment of the connection's clock. That clock is kept here, and begins when it is first read.
+ * A node that forwards requests says when it will give them up. A request may be delayed for any time, so the node
+ * names a moment of the connection's clock. That clock is kept here, and begins when it is first read.
  */
 #ifndef IPC_CUTOFF_H
 #define IPC_CUTOFF_H

@@ -53,8 +53,8 @@ KV_CHECK Status rdb_read_string(RdbReader *r, Buf *out);
 /* What the first byte of a value stands for; TYPE_NONE is a string. BAD_VERSION: its format is unknown. */
 KV_CHECK Status rdb_type_of(uint8_t encoding, CollectionType *type);
 /*
- * The value after that byte. A string is one ITEM_MEMBER. Duplicate members are not detected. BAD_VERSION names what kvd
- * does not have, perhaps after some items.
+ * The value after that byte. A string is one ITEM_MEMBER. Duplicate members are not detected. BAD_VERSION names what
+ * kvd does not have, perhaps after some items.
  */
 KV_CHECK Status rdb_read_value(RdbReader *r, uint8_t encoding, ItemVisit visit, void *arg);
 

@@ -400,8 +400,8 @@ typedef struct kv_history_page {
 /* One page of what happened to a key. KV_OK also if nothing did. Free with kv_history_free(). */
 KV_API int kv_history(kv_client *c, kv_bytes key, const kv_history_options *o, kv_history_page *out);
 /*
- * The revision of the page's i-th event: a watch from there delivers it. That is below the event's version if its key was
- * not the first of its write.
+ * The revision of the page's i-th event: a watch from there delivers it. That is below the event's version if its key
+ * was not the first of its write.
  */
 KV_API uint64_t kv_history_revision(const kv_history_page *page, size_t i);
 KV_API void kv_history_free(kv_history_page *page);

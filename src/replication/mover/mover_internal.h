@@ -20,8 +20,8 @@ void source_ask_ahead(const CopyAsk *ask);
 uint64_t source_rest_us(void);
 void source_leave(void);
 /*
- * Was its wall time within a second of this shard's? now: at the last step; else at any step of this move. The time that
- * the answer was on its way is in its favour.
+ * Was its wall time within a second of this shard's? now: at the last step; else at any step of this move. The time
+ * that the answer was on its way is in its favour.
  */
 bool source_time_agrees(bool now);
 /* How many clients its leader serves; as of the last step. */

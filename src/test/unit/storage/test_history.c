@@ -69,10 +69,10 @@ check_records(const Lsn *start, uint64_t base)
 		uint64_t before = time_of(base, i - 1), time = time_of(base, i);
 		Lsn at = start[i], end = start[i + 1];
 
-		check_place(&s, at, (HistoryPlace){ at, before, at, before });
-		check_place(&s, at + 1, (HistoryPlace){ at + 1, time, at, before });
-		check_place(&s, at + 2, (HistoryPlace){ end, time, end, time });
-		check_place(&s, end - 1, (HistoryPlace){ end, time, end, time });
+		check_place(&s, at, (HistoryPlace){ at, before, at, before, 0 });
+		check_place(&s, at + 1, (HistoryPlace){ at + 1, time, at, before, 0 });
+		check_place(&s, at + 2, (HistoryPlace){ end, time, end, time, 0 });
+		check_place(&s, end - 1, (HistoryPlace){ end, time, end, time, 0 });
 		MUST(history_locate_time(&s, time, &p));
 		CHECK(p.cursor == start[i % 3 == 1 ? i + 2 : i + 1] && p.time == time);
 	}
