@@ -6,11 +6,11 @@
  */
 #include "storage/ahead.h"
 
-#include "common/integer.h"
 #include "ipc/logclock.h"
 #include "ipc/procslot.h"
 #include "ipc/shortcut.h"
 #include "kvstore_internal.h"
+#include "storage/op_effect.h"
 #include "tail_index.h"
 
 /* A read follows at most so many operations of which each depends on the one before. */
@@ -113,8 +113,11 @@ latest_time(Snapshot *s)
 static Status
 follow_op(Ahead *a, Snapshot *s, const TailOp *found, bool with_value, Entry *e)
 {
-	char *text = NULL;
-	int64_t number;
+	const OpContext at = { .version = found->version,
+						   .revision = shard_version(found->version),
+						   .now_ms = s->log_time };
+	OpEffect effect;
+	Entry before;
 	Op op = { 0 };
 
 	if (e->kind != ENTRY_DELETE && e->expire_ms != 0 && e->expire_ms <= latest_time(s)) {
@@ -125,10 +128,18 @@ follow_op(Ahead *a, Snapshot *s, const TailOp *found, bool with_value, Entry *e)
 	KV_TRY(fetch_op(a, found, with_value, &op));
 	if (!slice_eq(op.key, e->key)) /* another key with the same hash */
 		return not_known();
-	if (op.kind == OP_INCR && (text = (char *) take_memory(a, INTEGER_TEXT_MAX + 2)) == NULL)
-		return not_known();
-	(void) apply_predict(&op, found->version, s->log_time, e, &number,
-						 text); /* a failure leaves *e as it is */
+	before = *e;
+	before.version = shard_version(e->version);
+	if (op_effect(&op, e->kind != ENTRY_DELETE ? &before : NULL, &at, &effect) != ST_OK || !effect.writes)
+		return ST_OK;
+	*e = effect.after;
+	if (op.kind == OP_INCR) {
+		uint8_t *digits = take_memory(a, e->value.len);
+
+		if (digits == NULL)
+			return not_known();
+		e->value.data = memcpy(digits, effect.digits, e->value.len);
+	}
 	return ST_OK;
 }
 

@@ -8,10 +8,7 @@
  * Invariants: `applied` moves from record to record and is published after the whole record (A1); the effective
  * log time is the running maximum of the stamps (T1).
  */
-#include <stdio.h>
-
 #include "common/elog.h"
-#include "common/integer.h"
 #include "common/kv_assert.h"
 #include "common/process_local.h"
 #include "history_internal.h"
@@ -19,7 +16,7 @@
 #include "ipc/lwlock.h"
 #include "ipc/procslot.h"
 #include "kvstore_internal.h"
-#include "storage/ahead.h"
+#include "storage/op_effect.h"
 #include "storage/session.h"
 #include "storage/clock_offset.h"
 
@@ -56,36 +53,6 @@ state_get(const Op *op, Lsn below, Entry *out)
 	return ST_OK;
 }
 
-/* entry_created() of an entry whose version is still a position. */
-static uint64_t
-created_of(const Entry *e)
-{
-	return e->has_attributes ? e->attributes.created : shard_version(e->version);
-}
-
-static Status
-condition_verdict(const Op *op, bool present, const Entry *now)
-{
-	switch (op->condition) {
-	case COND_NONE:
-		return ST_OK;
-	case COND_ABSENT:
-		return present ? ST_CONDITION_FAILED : ST_OK;
-	case COND_PRESENT:
-		return present ? ST_OK : ST_NOT_FOUND;
-	case COND_VERSION:
-		return present && shard_version(now->version) == get_u64(op->expected.data) ? ST_OK
-																					: ST_CONDITION_FAILED;
-	case COND_VALUE:
-		if (present && now->typed)
-			return ST_WRONG_TYPE;
-		return present && slice_eq(now->value, op->expected) ? ST_OK : ST_CONDITION_FAILED;
-	case COND_CREATED:
-		return present && created_of(now) == get_u64(op->expected.data) ? ST_OK : ST_CONDITION_FAILED;
-	}
-	return ST_INTERNAL;
-}
-
 /* Does the outcome of the operation depend on what was there? */
 static bool
 op_reads(const Op *op)
@@ -94,56 +61,41 @@ op_reads(const Op *op)
 		   (op->flags & (OP_KEEP_TTL | OP_COUNTED)) != 0 || op->kind == OP_LEASE || op->kind == OP_RELEASE;
 }
 
-/* The operation against the key's entry, which counts only if it is `present`. */
-static inline void
-judge_entry(const Op *op, bool present, const Entry *e, OpVerdict *out)
-{
-	int64_t old = 0;
-
-	out->version = present ? e->version : 0;
-	out->expire_ms = present ? e->expire_ms : 0;
-	out->typed = present && e->typed;
-	out->has_attributes = present && e->has_attributes;
-	if (out->has_attributes || (present && (op->flags & OP_COUNTED) != 0)) {
-		out->created = created_of(e);
-		out->counter = entry_counter(e);
-		out->lease = entry_lease(e);
-	}
-	out->status = condition_verdict(op, present, e);
-	if (out->status == ST_OK && op->kind == OP_TOUCH) {
-		out->status = present ? ST_OK : ST_NOT_FOUND;
-		out->value = present ? e->value : slice_of(NULL, 0);
-	}
-	if (out->status != ST_OK || op->kind != OP_INCR)
-		return;
-	if (out->typed)
-		out->status = ST_WRONG_TYPE;
-	else if (present && !integer_parse(e->value, &old))
-		out->status = ST_NOT_INTEGER;
-	else if (__builtin_add_overflow(old, (int64_t) get_u64(op->value.data), &out->number))
-		out->status = ST_OUT_OF_RANGE;
-}
-
-void
-apply_judge(const Op *op, Lsn below, uint64_t now_ms, OpVerdict *out)
+/* The operation against the state below `below`. `effect` is set if the verdict is OK. */
+static void
+evaluate(const Op *op, Lsn below, const OpContext *at, OpVerdict *out, OpEffect *effect)
 {
 	Entry e;
 	bool present;
 
 	*out = (OpVerdict){ .status = ST_OK };
-	if (!op_reads(op))
-		return; /* plain PUT and DELETE never read */
 	if (op->kind == OP_LEASE)
-		out->status = lease_judge_op(op, below, now_ms);
+		out->status = lease_judge_op(op, below, at->now_ms);
 	else if (op->lease != 0)
-		out->status = lease_judge(op->lease, below, now_ms);
+		out->status = lease_judge(op->lease, below, at->now_ms);
 	if (op->kind == OP_LEASE || out->status != ST_OK)
 		return;
 	out->status = state_get(op, below, &e);
 	if (out->status != ST_OK && out->status != ST_NOT_FOUND)
 		return;
-	present = out->status == ST_OK && e.kind == ENTRY_PUT && (e.expire_ms == 0 || e.expire_ms > now_ms);
-	judge_entry(op, present, &e, out);
+	present = out->status == ST_OK && e.kind == ENTRY_PUT && (e.expire_ms == 0 || e.expire_ms > at->now_ms);
+	if (present) {
+		out->version = e.version;
+		e.version = shard_version(e.version);
+	}
+	out->status = op_effect(op, present ? &e : NULL, at, effect);
+	out->number = effect->number;
+	out->touched = out->status == ST_OK && op->kind == OP_TOUCH ? e.value.len : 0;
+}
+
+void
+apply_judge(const Op *op, Lsn below, uint64_t now_ms, OpVerdict *out)
+{
+	OpEffect unused;
+
+	*out = (OpVerdict){ .status = ST_OK };
+	if (op_reads(op)) /* plain PUT and DELETE never read */
+		evaluate(op, below, &(OpContext){ .now_ms = now_ms }, out, &unused);
 }
 
 /*
@@ -267,83 +219,24 @@ stays_where_it_is(Slice value)
 		   same_value_wanted(atomic_load_explicit(&kvs->current, memory_order_acquire), value.len);
 }
 
-_Static_assert(SAME_VALUE_SIZE <= INTEGER_TEXT_MAX, "effect_of() has room for it");
+_Static_assert(SAME_VALUE_SIZE <= INTEGER_TEXT_MAX, "OpEffect.digits has room for it");
 
-/*
- * The effect of one operation that holds, but for attributes. text: room for the number of an INCR, or for what a TOUCH
- * has in place of its value; INTEGER_TEXT_MAX + 2.
- */
-static inline void
-effect_of(const Op *op, const OpVerdict *v, uint64_t version, uint64_t now_ms, char *text, Entry *e)
+/* What an operation of a group that holds leaves in the memtable. The group begins at `first`. */
+static inline Status
+effect_of(const Op *op, Lsn first, const OpContext *at, OpVerdict *v, OpEffect *effect)
 {
-	e->key = op->key;
-	e->value = slice_of(NULL, 0);
-	e->version = version;
-	e->expire_ms = 0;
-	e->kind = ENTRY_PUT;
-	e->typed = e->has_attributes = false;
-	/* Of an increment the number is wanted, even if it is over at once. */
-	if (op->kind == OP_DELETE || op->kind == OP_RELEASE ||
-		((op->flags & OP_AT) && op->ttl_ms <= now_ms && op->kind != OP_INCR && !batch.keeps_expired)) {
-		e->kind = ENTRY_DELETE;
-		return;
-	}
-	if (op->kind == OP_MESSAGE)
-		return;
-	e->value = op->kind == OP_TOUCH ? v->value : op->value;
-	e->typed = op->kind == OP_TOUCH ? v->typed : (op->flags & OP_TYPED) != 0;
-	if (op->kind == OP_TOUCH && stays_where_it_is(v->value)) {
+	Entry *e = &effect->after;
+
+	v->touched = 0;
+	if (!op_reads(op))
+		return op_effect(op, NULL, at, effect);
+	evaluate(op, first, at, v, effect);
+	KV_TRY(v->status); /* it held a moment ago: a read has failed */
+	if (op->kind == OP_TOUCH && e->kind == ENTRY_PUT && stays_where_it_is(e->value)) {
 		e->kind = ENTRY_SAME_VALUE;
-		e->value = same_value_encode(v->version, (uint32_t) v->value.len, (uint8_t *) text);
+		e->value = same_value_encode(v->version, (uint32_t) e->value.len, (uint8_t *) effect->digits);
 	}
-	if (op->kind == OP_INCR)
-		e->value =
-			slice_of(text, (size_t) snprintf(text, INTEGER_TEXT_MAX + 2, "%lld", (long long) v->number));
-	if (op->flags & OP_AT)
-		e->expire_ms = op->ttl_ms > 0 ? op->ttl_ms : 1; /* 0 would be never */
-	else if (op->flags & OP_TTL)
-		e->expire_ms = now_ms + op->ttl_ms;
-	else if (op->kind == OP_INCR || (op->flags & OP_KEEP_TTL))
-		e->expire_ms = v->expire_ms;
-}
-
-/* The attributes of that effect. revision: the position of its group. */
-static inline void
-attributes_of(const Op *op, const OpVerdict *v, Lsn revision, Entry *e)
-{
-	bool keeps = op->kind != OP_PUT || (op->flags & OP_KEEP_TTL) != 0;
-
-	if (((op->flags & (OP_COUNTED | OP_ATTRIBUTES)) == 0 && !(keeps && v->has_attributes)) || e->kind == ENTRY_DELETE)
-		return;
-	e->has_attributes = true;
-	if ((op->flags & (OP_COUNTED | OP_ATTRIBUTES)) == OP_ATTRIBUTES) {
-		e->attributes = op_given_attributes(op);
-		return;
-	}
-	e->attributes = (Attributes){ .distance = e->version - revision,
-								  .created = v->counter != 0 ? v->created : shard_version(revision),
-								  .counter = v->counter + 1,
-								  .lease = keeps && e->expire_ms == 0 ? v->lease : op->lease };
-}
-
-Status
-apply_predict(const Op *op, uint64_t version, uint64_t now_ms, Entry *e, int64_t *number, char *text)
-{
-	OpVerdict v = { .status = ST_OK };
-	Op done = *op;
-
-	judge_entry(op, e->kind != ENTRY_DELETE, e, &v);
-	*number = v.number;
-	if (op->kind == OP_TOUCH) { /* the caller needs the value itself, wherever it lies */
-		done.kind = OP_PUT;
-		done.value = v.value;
-		done.flags |= v.typed ? OP_TYPED : 0;
-	}
-	if (v.status == ST_OK && op->kind != OP_CHECK) {
-		effect_of(&done, &v, version, now_ms, text, e);
-		attributes_of(op, &v, version, e);
-	}
-	return v.status;
+	return ST_OK;
 }
 
 /* A verdict that is an answer, as against a failure to find one. */
@@ -367,7 +260,7 @@ typedef struct GroupVerdict {
 static void
 judge_touched(const Op *op, OpVerdict *v, size_t *touched)
 {
-	*touched += v->value.len + lease_index_cost(op);
+	*touched += v->touched + lease_index_cost(op);
 	if (v->status == ST_OK && *touched > batch.touched_max)
 		v->status = ST_BATCH_TOO_LARGE;
 }
@@ -411,10 +304,11 @@ judge_group(Reader r, uint64_t version, uint64_t now_ms, uint32_t *n, GroupVerdi
 static inline Status
 run_group(Reader *r, uint64_t version, uint64_t now_ms, bool wanted, uint32_t *n, GroupVerdict *verdict)
 {
-	char text[INTEGER_TEXT_MAX + 2];
+	OpContext at = { .revision = shard_version(version), .now_ms = now_ms, .keeps_expired = batch.keeps_expired };
+	OpEffect effect;
+	const Entry *e = &effect.after;
 	Op op;
 	OpVerdict v;
-	Entry e;
 
 	KV_TRY(judge_group(*r, version, now_ms, n, verdict));
 	for (uint32_t i = 0; i < *n; i++) {
@@ -429,29 +323,28 @@ run_group(Reader *r, uint64_t version, uint64_t now_ms, bool wanted, uint32_t *n
 			KV_TRY(lease_apply(&op, version, version + i, now_ms));
 			continue;
 		}
-		apply_judge(&op, version, now_ms, &v);
-		KV_TRY(v.status); /* it held a moment ago: a read has failed */
-		if (op.kind == OP_RELEASE && v.lease != get_u64(op.value.data))
+		at.version = version + i;
+		at.distance = i;
+		KV_TRY(effect_of(&op, version, &at, &v, &effect));
+		if (!effect.writes)
 			continue;
-		effect_of(&op, &v, version + i, now_ms, text, &e);
-		attributes_of(&op, &v, version, &e);
-		if (i > 0 && !e.has_attributes && e.kind != ENTRY_DELETE && e.key.data[0] == KEYSPACE_USER)
-			batch.revision = e.version; /* that is its entry_revision() */
-		batch_add(&e);
+		if (i > 0 && !e->has_attributes && e->kind != ENTRY_DELETE && e->key.data[0] == KEYSPACE_USER)
+			batch.revision = e->version; /* that is its entry_revision() */
+		batch_add(e);
 		if (op.lease != 0) {
 			/* No two entries share a version: the tables of level 0 are ordered by their newest. */
 			lease_add_index(&op, version + i + batch.count);
 			batch.touched += lease_index_cost(&op);
 		}
-		if (e.key.data[0] == KEYSPACE_SYSTEM) {
-			access_apply(e.key, e.version);
-			shard_map_apply(e.key, e.version);
-			clock_offset_apply(&e);
-		} else if (e.key.data[0] > KEYSPACE_LAST && !atomic_load_explicit(&kvs->twin_used, memory_order_relaxed))
+		if (e->key.data[0] == KEYSPACE_SYSTEM) {
+			access_apply(e->key, e->version);
+			shard_map_apply(e->key, e->version);
+			clock_offset_apply(e);
+		} else if (e->key.data[0] > KEYSPACE_LAST && !atomic_load_explicit(&kvs->twin_used, memory_order_relaxed))
 			atomic_store(&kvs->twin_used, true);
 		if (op.kind == OP_INCR || op.kind == OP_TOUCH)
-			batch_flush(); /* its value is in `text`, or what was looked up */
-		batch.touched += v.value.len;
+			batch_flush(); /* its value is in `effect`, or what was looked up */
+		batch.touched += v.touched;
 	}
 	if (wanted && verdict->op.status != ST_OK)
 		atomic_fetch_add_explicit(&kvs->condition_failures, 1, memory_order_relaxed);

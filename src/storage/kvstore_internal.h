@@ -314,14 +314,9 @@ bool apply_below_ring(void);
  */
 typedef struct OpVerdict {
 	Status status;       /* OK, NOT_FOUND, CONDITION_FAILED, NOT_INTEGER and its like; others: cannot tell */
-	bool has_attributes; /* the value that was there */
-	bool typed;          /* the same */
-	Slice value;         /* TOUCH: the value that stays, until the next look-up; data NULL: it was not read */
 	uint64_t version;    /* of the key when judged; 0 absent */
 	int64_t number;      /* INCR: the new value */
-	uint64_t expire_ms;  /* deadline of the value that was there; 0 none or absent */
-	/* Of the value that was there, as entry_created() and so on; counter 0: absent. */
-	uint64_t created, counter, lease;
+	size_t touched;      /* TOUCH: bytes of the value that stays */
 } OpVerdict;
 void apply_judge(const Op *op, Lsn below, uint64_t now_ms, OpVerdict *out);
 

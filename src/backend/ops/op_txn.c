@@ -112,16 +112,6 @@ add_keys(const Txn *t, bool written)
 	return ST_OK;
 }
 
-static Status
-encode_effect(Op *op, Buf *body, uint32_t *count)
-{
-	op->condition = COND_NONE;
-	op->expected = slice_of(NULL, 0);
-	if ((*count)++ > 0)
-		op->flags |= OP_GROUPED;
-	return op_encode(body, op);
-}
-
 typedef struct Effects {
 	Buf *body;
 	uint32_t *count;
@@ -129,9 +119,15 @@ typedef struct Effects {
 
 /* TxnOpVisit */
 static Status
-encode_visited(void *effects, Op *op)
+encode_effect(void *arg, Op *op)
 {
-	return encode_effect(op, ((Effects *) effects)->body, ((Effects *) effects)->count);
+	const Effects *effects = arg;
+
+	op->condition = COND_NONE;
+	op->expected = slice_of(NULL, 0);
+	if ((*effects->count)++ > 0)
+		op->flags |= OP_GROUPED;
+	return op_encode(effects->body, op);
 }
 
 /* TxnOpVisit */
@@ -141,35 +137,44 @@ add_visited(void *client, Op *op)
 	return op_write_add(client, op);
 }
 
+bool
+txn_effect(const Txn *t, const TxnKey *k, Op *op)
+{
+	uint8_t unused[8];
+
+	*op = op_of(t, k, unused);
+	op->condition = COND_NONE;
+	op->expected = slice_of(NULL, 0);
+	if (op->kind == OP_TOUCH && k->has_value) {
+		op->kind = OP_PUT;
+		op->flags |= k->typed ? OP_TYPED : 0;
+		op->value = slice_of(k->value, k->len);
+	}
+	return op->kind != OP_TOUCH && op->kind != OP_INCR && op->lease == 0;
+}
+
 /* The same writes at the same places, without conditions. False: only apply knows the result of one, or no memory. */
 static bool
 encode_effects(const Txn *t, Buf *body, uint32_t *count)
 {
-	uint8_t version[8];
 	Status st = buf_reserve(body, t->client->run.body.len); /* the same with conditions */
+	Effects effects = { body, count };
+	Op op;
 
 	*count = 0;
 	for (size_t i = 0; i < t->ranges.len / sizeof(TxnRange) && st == ST_OK; i++) {
-		Op op = op_of_range(t, i);
-
-		st = encode_effect(&op, body, count);
+		op = op_of_range(t, i);
+		st = encode_effect(&effects, &op);
 	}
 	for (size_t i = 0; i < t->keys.n && st == ST_OK; i++) {
-		const TxnKey *k = txn_key_at(t, i);
-		Op op = op_of(t, k, version);
-
-		if (k->write == WRITE_ADD || (k->write == WRITE_TOUCH && !k->has_value) || op.lease != 0)
+		if (!txn_is_written(txn_key_at(t, i)))
+			continue;
+		if (!txn_effect(t, txn_key_at(t, i), &op))
 			return false;
-		if (k->write == WRITE_TOUCH) {
-			op.kind = OP_PUT;
-			op.flags |= k->typed ? OP_TYPED : 0;
-			op.value = slice_of(k->value, k->len);
-		}
-		if (txn_is_written(k))
-			st = encode_effect(&op, body, count);
+		st = encode_effect(&effects, &op);
 	}
-	return st == ST_OK && txn_each_message(t, encode_visited, &(Effects){ body, count }) == ST_OK &&
-		   txn_each_part(t, encode_visited, &(Effects){ body, count }) == ST_OK;
+	return st == ST_OK && txn_each_message(t, encode_effect, &effects) == ST_OK &&
+		   txn_each_part(t, encode_effect, &effects) == ST_OK;
 }
 
 /* Give each operation its place. *writes: does it change anything? Returns how many they are. */
@@ -578,6 +583,20 @@ begin_view(Txn *t, Run *r)
 	return no_tail || t->view.at < own->end ? txn_leave_tail(t) : ST_OK;
 }
 
+void
+txn_free(Txn *t)
+{
+	txn_parts_free(t);
+	ahead_free(&t->view);
+	range_check_free(&t->walked);
+	arena_free(&t->memory);
+	key_table_free(&t->keys);
+	buf_free(&t->ranges);
+	buf_free(&t->sums);
+	buf_free(&t->events);
+	buf_free(&t->published);
+}
+
 /* One run, from a new snapshot to the log. */
 static Status
 run_once(Client *c, Run *r, bool *again)
@@ -611,15 +630,7 @@ run_once(Client *c, Run *r, bool *again)
 	op_end_read(c);
 	if (st == ST_OK && !*again)
 		st = finish(&t, r, again);
-	txn_parts_free(&t);
-	ahead_free(&t.view);
-	range_check_free(&t.walked);
-	arena_free(&t.memory);
-	key_table_free(&t.keys);
-	buf_free(&t.ranges);
-	buf_free(&t.sums);
-	buf_free(&t.events);
-	buf_free(&t.published);
+	txn_free(&t);
 	return st;
 }
 

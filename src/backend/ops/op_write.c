@@ -571,7 +571,7 @@ op_write_run(Client *c, bool last)
 	/* Also what was judged by less than this node had not applied when it was elected is refused by the fence. */
 	wal_fence = (WalFence){ JUDGED ? judged_word : NULL, c->run.looked };
 	if (last)
-		st = (c->run.conditional ? write_predicted : delegate_run)(c, generation, &done);
+		st = (c->run.conditional ? txn_of_run : delegate_run)(c, generation, &done);
 	if (!done && c->run.conditional)
 		write_warm_up(&c->run);
 	for (size_t from = 0; !done && st == ST_OK && from < c->run.requests.len / sizeof(WriteRequest);)

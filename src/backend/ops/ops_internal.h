@@ -84,12 +84,12 @@ KV_CHECK Status write_delegate(Client *c, Lsn end, uint32_t generation);
 /* May a client's operation with OP_ATTRIBUTES be written? BAD_REQUEST, KEY_TOO_LARGE. */
 KV_CHECK Status lease_check_put(const Op *op);
 
-/* ---- write_predict.c */
+/* ---- txn_of_run.c */
 /*
- * REQUIRES the run's fence. Write and answer a run with conditions or increments without waiting for apply.
- * *done false: that is not possible now, and nothing has happened. Not OK closes the connection.
+ * Write and answer a run with conditions or increments without waiting for apply. *done false: that is not possible
+ * now, and nothing has happened. Not OK closes the connection.
  */
-KV_CHECK Status write_predicted(Client *c, uint32_t generation, bool *done);
+KV_CHECK Status txn_of_run(Client *c, uint32_t generation, bool *done);
 
 /* ---- op_held.c */
 /* Take the answer from `mark` on out of Client.out, until the log up to `needs` is applied. OUT_OF_MEMORY. */

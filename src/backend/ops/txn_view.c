@@ -5,12 +5,10 @@
  */
 #include "txn_view.h"
 
-#include <stdio.h>
-
 #include "ops_internal.h"
 #include "backend/lease.h"
 #include "backend/work.h"
-#include "common/integer.h"
+#include "storage/op_effect.h"
 #include "storage/shard.h"
 #include "types/collection.h"
 
@@ -434,48 +432,34 @@ touch_value(Txn *t, TxnKey *k, const Entry *e)
 	return ST_OK;
 }
 
-Status
-txn_touch(Txn *t, Slice key, uint64_t expire_ms)
+/* `e` is the entry that the key has with its new deadline. */
+static Status
+store_touch(Txn *t, TxnKey *k, const Entry *e)
 {
-	TxnKey *k = any_entry_of(t, key);
-	Entry e = { 0 };
+	bool ends = e->kind == ENTRY_DELETE || is_over(t, e->expire_ms);
 
-	if (k == NULL)
-		return t->broken;
-	if (k->write == WRITE_ADD && (expire_ms == 0 || is_over(t, expire_ms)))
+	if (k->write == WRITE_ADD && (e->expire_ms == 0 || ends))
 		return spoil(t);
-	if (k->write != WRITE_ADD)
-		KV_TRY(find(t, k, NEED_PRESENCE, false, &e));
-	if (is_over(t, expire_ms))
+	if (ends)
 		k->write = WRITE_DELETE;
 	else if (k->write != WRITE_PUT && k->write != WRITE_ADD)
-		KV_TRY(touch_value(t, k, &e));
-	k->expire_ms = expire_ms;
-	if (expire_ms != 0) { /* a key has a lease or a deadline */
-		k->lease = 0;
-		k->names_lease = false;
-	}
-	if (k->write == WRITE_DELETE)
-		return note_write(t, k, CAUSE_DEL);
-	return note_write(t, k, expire_ms != 0 ? CAUSE_EXPIRE : CAUSE_PERSIST);
+		KV_TRY(touch_value(t, k, e));
+	k->expire_ms = e->expire_ms;
+	k->lease = entry_lease(e);
+	k->names_lease &= k->lease != 0;
+	return note_write(t, k, ends ? CAUSE_DEL : e->expire_ms != 0 ? CAUSE_EXPIRE : CAUSE_PERSIST);
 }
 
 Status
-txn_incr(Txn *t, Slice key, int64_t step, int64_t *number)
+txn_touch(Txn *t, Slice key, uint64_t expire_ms)
 {
-	Entry e = { 0 };
-	Status st = txn_get(t, key, &e);
-	int64_t old = 0;
-	char text[INTEGER_TEXT_MAX + 2];
+	Op op = {
+		.kind = OP_TOUCH, .flags = expire_ms != 0 ? OP_TTL | OP_AT : 0, .ttl_ms = expire_ms, .key = key
+	};
+	WriteOutcome out;
 
-	if (st != ST_OK && st != ST_NOT_FOUND)
-		return st;
-	if (st == ST_OK && !integer_parse(e.value, &old))
-		return status_fail(ST_NOT_INTEGER, "the value is not a decimal 64-bit integer");
-	if (__builtin_add_overflow(old, step, number))
-		return status_fail(ST_OUT_OF_RANGE, "the result would leave the range of 64-bit integers");
-	snprintf(text, sizeof text, "%lld", (long long) *number);
-	return txn_replace(txn_with_cause(t, CAUSE_INCRBY), key, &e, slice_str(text));
+	KV_TRY(txn_do(t, &op, &out));
+	return out.status;
 }
 
 void
@@ -549,126 +533,70 @@ txn_delete_range(Txn *t, Slice start, Slice end)
 
 /* ---- operations ------------------------------------------------------------ */
 
-static bool
-is_as_expected(const Op *op, const Entry *e)
+/* The weakest dependence on the key that the operation allows. */
+static TxnNeed
+need_of(const Op *op)
 {
-	if (op->condition == COND_VALUE)
-		return slice_eq(e->value, op->expected);
-	return (op->condition == COND_VERSION ? e->version : entry_created(e)) == get_u64(op->expected.data);
+	if (op->condition > COND_PRESENT || op->kind == OP_INCR || (op->flags & OP_KEEP_TTL) != 0)
+		return NEED_VERSION;
+	return op->condition != COND_NONE || op->kind == OP_TOUCH ? NEED_PRESENCE : NEED_NOTHING;
 }
 
-/* Does the condition hold? OK, NOT_FOUND, CONDITION_FAILED, WRONG_TYPE; *judged false: why it can't be said. */
+/* The entry that the operation meets. NOT_FOUND: there is none, or the operation is blind. */
 static Status
-judge(Txn *t, const Op *op, bool *judged)
+entry_before(Txn *t, TxnKey *k, const Op *op, Entry *e)
 {
-	bool there = false, as_said = op->condition == COND_NONE;
-	Entry e = { 0 };
-	Status st = ST_OK;
-
-	if (op->condition == COND_ABSENT || op->condition == COND_PRESENT) {
-		st = txn_exists(t, op->key, &there);
-		as_said = there == (op->condition == COND_PRESENT);
-	} else if (op->condition != COND_NONE) {
-		st = (op->condition == COND_VALUE ? txn_get : txn_get_any)(t, op->key, &e);
-		there = st == ST_OK;
-		as_said = there && is_as_expected(op, &e);
-	}
-	*judged = st == ST_OK || st == ST_NOT_FOUND || st == ST_WRONG_TYPE;
-	if (st != ST_OK && st != ST_NOT_FOUND)
-		return st;
-	if (as_said)
-		return ST_OK;
-	return op->condition == COND_PRESENT ? ST_NOT_FOUND : ST_CONDITION_FAILED;
-}
-
-/* The deadline that the operation names; 0: none. */
-static uint64_t
-deadline_of(Txn *t, const Op *op)
-{
-	if ((op->flags & OP_TTL) == 0)
-		return 0;
-	return op->ttl_ms + ((op->flags & OP_AT) != 0 ? 0 : txn_now(t));
+	if (k->write != WRITE_ADD)
+		return need_of(op) == NEED_NOTHING ? ST_NOT_FOUND : find(t, k, need_of(op), op_needs_value(op), e);
+	*e = (Entry){ 0 }; /* a deadline needs no sum */
+	return op->kind == OP_TOUCH && op->condition == COND_NONE ? ST_OK : spoil(t);
 }
 
 static Status
-do_put(Txn *t, const Op *op, uint64_t expire_ms)
+store_effect(Txn *t, TxnKey *k, const Op *op, const Entry *e)
 {
-	Entry old = { .expire_ms = expire_ms };
-	Status st = (op->flags & OP_KEEP_TTL) != 0 ? txn_peek(t, op->key, &old) : ST_OK;
-	TxnKey *k;
-
-	if (st != ST_OK && st != ST_NOT_FOUND)
-		return st;
-	KV_TRY(put_value(txn_with_cause(t, cause_of(op->kind, op->flags, op->cause)), op->key, &old, op->value,
-					 (op->flags & OP_TYPED) != 0));
-	if ((op->flags & OP_COUNTED) == 0)
-		return ST_OK;
-	KV_TRY(entry_of(t, op->key, &k));
-	k->counted = true;
-	if (op->lease != 0) {
-		k->lease = op->lease;
-		k->names_lease = true;
-	}
+	if (op->kind == OP_TOUCH)
+		return store_touch(t, k, e);
+	if (op->kind != OP_DELETE)
+		t->next_cause = cause_of(op->kind, op->flags, op->cause);
+	if (e->kind == ENTRY_DELETE)
+		return txn_delete(t, op->key);
+	KV_TRY(put_value(t, op->key, e, e->value, e->typed));
+	k->names_lease |= op->lease != 0;
+	if (need_of(op) != NEED_VERSION)
+		k->created = 0; /* the key may be made anew before the record is applied */
 	return ST_OK;
-}
-
-/* May the operation put its key on a lease? OK; LEASE_GONE is an answer. The log checks the lease again. */
-static Status
-judge_lease(Txn *t, const Op *op)
-{
-	LeaseInfo unused;
-
-	KV_TRY(lease_check_put(op));
-	return op_lease_get(t->client, op->lease, &unused);
-}
-
-static Status
-do_incr(Txn *t, const Op *op, uint64_t expire_ms, uint64_t *number)
-{
-	int64_t n = 0;
-	Status st = txn_incr(t, op->key, (int64_t) get_u64(op->value.data), &n);
-
-	*number = (uint64_t) n;
-	return st == ST_OK && (op->flags & OP_TTL) != 0 ? txn_touch(t, op->key, expire_ms) : st;
-}
-
-/* An answer to who asked, as against a failure to find one. */
-static bool
-is_answer(Status st)
-{
-	return st == ST_NOT_FOUND || st == ST_NOT_INTEGER || st == ST_OUT_OF_RANGE || st == ST_WRONG_TYPE;
 }
 
 Status
 txn_do(Txn *t, const Op *op, WriteOutcome *out)
 {
-	uint64_t expire_ms;
-	bool judged;
+	OpEffect effect;
+	LeaseInfo unused;
+	TxnKey *k;
+	Entry before;
+	Status st;
 
-	out->status = (op->flags & OP_ATTRIBUTES) != 0 ? judge_lease(t, op) : ST_OK;
+	out->status = ST_OK;
+	if (op->kind == OP_DELETE_RANGE)
+		return txn_delete_range(t, op->key, op->value);
+	if (op->kind > OP_INCR && op->kind != OP_CHECK && op->kind != OP_TOUCH)
+		return status_fail(ST_INTERNAL, "operation %d in a transaction", (int) op->kind);
+	/* The log checks the lease again. */
+	if ((op->flags & OP_ATTRIBUTES) != 0 && (out->status = lease_check_put(op)) == ST_OK)
+		out->status = op_lease_get(t->client, op->lease, &unused);
 	if (out->status != ST_OK)
 		return out->status == ST_LEASE_GONE ? ST_OK : out->status;
-	out->status = judge(t, op, &judged);
-	if (!judged || out->status != ST_OK)
-		return judged ? ST_OK : out->status;
-	expire_ms = deadline_of(t, op);
-	switch (op->kind) {
-	case OP_CHECK:
-		break;
-	case OP_PUT:
-		return do_put(t, op, expire_ms);
-	case OP_DELETE:
-		return txn_delete(t, op->key);
-	case OP_INCR:
-		out->status = do_incr(t, op, expire_ms, &out->number);
-		break;
-	case OP_TOUCH:
-		out->status = txn_touch(t, op->key, expire_ms);
-		break;
-	case OP_DELETE_RANGE:
-		return txn_delete_range(t, op->key, op->value);
-	default:
-		return status_fail(ST_INTERNAL, "operation %d in a transaction", (int) op->kind);
-	}
-	return is_answer(out->status) ? ST_OK : out->status;
+	k = any_entry_of(t, op->key);
+	st = k != NULL ? entry_before(t, k, op, &before) : t->broken;
+	if (k == NULL || (st != ST_OK && st != ST_NOT_FOUND))
+		return out->status = st;
+	out->status = op_effect(op, st == ST_OK ? &before : NULL, &(OpContext){ .now_ms = txn_now(t) }, &effect);
+	if (out->status == ST_WRONG_TYPE && st == ST_OK)
+		out->status = head_refuse(before.value);
+	else if (out->status != ST_OK)
+		(void) status_fail(out->status, "%s", write_reason(out->status));
+	else if (op->kind == OP_INCR)
+		out->number = (uint64_t) effect.number;
+	return effect.writes ? store_effect(t, k, op, &effect.after) : ST_OK;
 }

@@ -116,6 +116,11 @@ txn_is_written(const TxnKey *k)
 		   !(k->write == WRITE_DELETE && k->need != NEED_NOTHING && k->seen == 0);
 }
 
+/* ---- op_txn.c */
+/* The write of a key as an operation without a condition. False: only apply knows its result. */
+bool txn_effect(const Txn *t, const TxnKey *k, Op *op);
+void txn_free(Txn *t);
+
 /* ---- txn_messages.c */
 /* The key is being written. usual: the cause, unless txn_with_cause() has given another. OUT_OF_MEMORY. */
 KV_CHECK Status txn_note_write(Txn *t, TxnKey *k, Cause usual);

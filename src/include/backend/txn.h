@@ -96,13 +96,8 @@ KV_CHECK Status txn_delete_own(Txn *t, Slice prefix, Cause cause);
 /* Another deadline, or none, for the value that is there. NOT_FOUND: there is none. */
 KV_CHECK Status txn_touch(Txn *t, Slice key, uint64_t expire_ms);
 /*
- * Add to a decimal number; an absent key counts as 0, a deadline stays. NOT_INTEGER, OUT_OF_RANGE, WRONG_TYPE:
- * nothing was changed, the transaction may go on.
- */
-KV_CHECK Status txn_incr(Txn *t, Slice key, int64_t step, int64_t *number);
-/*
  * Add to a number that this transaction does not need to know: others may do the same meanwhile, and nobody is late.
- * Its new value will stand, in decimal, where Client.out ends now. False, as a rule: use txn_incr().
+ * Its new value will stand, in decimal, where Client.out ends now. False, as a rule: use txn_do().
  */
 bool txn_add(Txn *t, Slice key, int64_t step);
 /* For a body whose answers have to be whole when it ends: txn_add() says no. */

@@ -87,12 +87,4 @@ void ahead_count_failures(uint64_t n);
  */
 KV_CHECK Status ahead_wait(const AheadMark *m, uint64_t deadline_ns);
 
-/*
- * What apply would make of an operation that is a group by itself. *e is the key's live entry, or of kind ENTRY_DELETE;
- * if the operation takes effect, *e becomes its result. Returns what a client would be told. *number: the result of an
- * increment, whose digits go to `text`, which has room for INTEGER_TEXT_MAX + 2 bytes.
- */
-Status apply_predict(const struct Op *op, uint64_t version, uint64_t now_ms, Entry *e, int64_t *number,
-					 char *text);
-
 #endif

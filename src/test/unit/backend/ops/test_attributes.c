@@ -3,6 +3,7 @@
  */
 #include "lease_test.h"
 
+#include "../../../lib/seed.h"
 #include "port/fs.h"
 #include "storage/sstable.h"
 
@@ -136,7 +137,7 @@ write_by_txn(Op op)
 }
 
 static void
-write_by_prediction(Op op)
+write_by_busy_node(Op op)
 {
 	WriteOptions o = { .ack = ACK_QUORUM, .timeout_ms = WAIT_MS };
 
@@ -164,11 +165,55 @@ transactions_keep_attributes(void)
 }
 
 static void
-predicted_writes_keep_attributes(void)
+busy_nodes_keep_attributes(void)
 {
 	start_lease_node();
 	make_node_busy();
-	keeps_attributes(write_by_prediction);
+	keeps_attributes(write_by_busy_node);
+}
+
+/* Any operation, also with a type, attributes or a lease. */
+static Op
+draw_any_op(uint64_t seed, int letter, uint64_t lease, uint8_t version[8])
+{
+	uint32_t kind = draw(&seed, 5);
+	Op op;
+
+	put_u64(version, stored(letter).version);
+	op = draw_op(&seed, letter, version);
+	if (op.kind == OP_PUT && kind == 0 && op.flags == 0)
+		op_set_lease(&op, lease);
+	else if (op.kind == OP_PUT && kind < 3)
+		op.flags |= kind == 1 ? OP_TYPED : OP_COUNTED;
+	return op;
+}
+
+/* The key 'A' gets through apply what 'a' gets through txn_do(). */
+static void
+apply_and_transactions_leave_the_same_entry(void)
+{
+	uint64_t seed = seed_or(1) << 32, lease;
+
+	CHECK(fflush(stdout) == 0);
+	start_lease_node();
+	lease = grant(0);
+	for (uint64_t round = 0; round < 1500; round++) {
+		uint8_t version[2][8];
+		Op op = draw_any_op(seed + 100 * round, 'a', lease, version[0]);
+		Op same = draw_any_op(seed + 100 * round, 'A', lease, version[1]);
+		Found applied;
+		Entry e;
+
+		CHECK(op_txn(&client, WAIT_MS, check_in_txn, &op, NULL) == write_group(&same, 1).status);
+		applied = stored('A');
+		CHECK(is_stored('a', applied.text) && stored('a').expire_ms == applied.expire_ms);
+		if (applied.version == 0)
+			continue;
+		e = entry_at(key('A'));
+		CHECK(entry_at(key('a')).has_attributes == e.has_attributes);
+		CHECK(!e.has_attributes ||
+			  has_attributes('a', entry_at(key('a')).attributes.created, entry_counter(&e), entry_lease(&e)));
+	}
 }
 
 static Status
@@ -270,7 +315,8 @@ attributes_reach_the_tables(void)
 	X(the_condition_created)                                                                                 \
 	X(apply_keeps_attributes)                                                                                \
 	X(transactions_keep_attributes)                                                                          \
-	X(predicted_writes_keep_attributes)                                                                      \
+	X(busy_nodes_keep_attributes)                                                                            \
+	X(apply_and_transactions_leave_the_same_entry)                                                           \
 	X(attributes_come_from_the_tail)                                                                         \
 	X(attributes_reach_the_tables)
 RUN_CASES(CASES)

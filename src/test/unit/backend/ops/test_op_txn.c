@@ -10,6 +10,7 @@
 #include "backend/backend.h"
 #include "backend/txn.h"
 #include "storage/level.h"
+#include "txn_incr.h"
 
 static Client client;
 static int runs; /* of the body */

@@ -6,6 +6,7 @@
 #include "../../../../storage/tail_index.h"
 #include "shard/ownership.h"
 #include "storage/session.h"
+#include "txn_incr.h"
 
 static int runs;                /* of the body */
 static void (*meanwhile)(void); /* happens once, after the body has read */

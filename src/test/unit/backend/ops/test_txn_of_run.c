@@ -1,5 +1,5 @@
 /*
- * test_write_predict.c - conditional writes whose outcomes are found before the log have the outcomes of apply.
+ * test_txn_of_run.c - conditional writes that run as a transaction have the outcomes and the entries of apply.
  *
  * This process also plays the WAL writer, which sends the answers.
  */

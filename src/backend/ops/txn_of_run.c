@@ -1,0 +1,147 @@
+/*
+ * txn_of_run.c - a run of conditional writes and increments as a transaction, so that the WAL writer can answer it.
+ *
+ * The WAL writer can send only answers that are known at the insertion (rule P5). So on a busy single node the backend
+ * gives each request to txn_do(), and logs its effect as a group of its own. If that is not possible, the run goes into
+ * the log as it is, and apply decides.
+ */
+#include "ipc/shortcut.h"
+#include "ops_internal.h"
+#include "storage/level.h"
+#include "txn_turn.h"
+#include "txn_view.h"
+
+#define REQUESTS_MAX 128
+/* How often the run is evaluated if other writes come between. */
+#define ATTEMPTS_MAX 3
+
+typedef struct Known {
+	Status status;
+	bool own;         /* `version` is a place in the record */
+	uint64_t version; /* OK: of its effect; else the one that the key had, 0 absent */
+	uint64_t number;
+} Known;
+
+typedef struct Attempt {
+	Buf body; /* the effects */
+	uint32_t effects;
+	Lsn position; /* of their record */
+	AheadMark needs;
+	Known request[REQUESTS_MAX];
+} Attempt;
+
+/* False: only apply can evaluate the operation. */
+static bool
+evaluate(Txn *t, const Op *op, Attempt *a, Known *out)
+{
+	TxnKey *k = key_table_entry(&t->keys, op->key);
+	WriteOutcome done = { 0 };
+	bool own = k != NULL && k->write != WRITE_NOTHING;
+	Op effect;
+
+	if (k == NULL || (op->kind > OP_INCR && op->kind != OP_TOUCH) || (op->flags & OP_COUNTED) != 0 ||
+		(own && (op->condition == COND_VERSION || op->condition == COND_CREATED)))
+		return false;
+	if (own && k->write != WRITE_DELETE)
+		ahead_rely_on(&t->view, &(Entry){ .expire_ms = k->expire_ms });
+	if (txn_do(t, op, &done) != ST_OK)
+		return false;
+	if (done.status != ST_OK) {
+		bool has_value = own && k->write != WRITE_DELETE;
+
+		*out = (Known){ done.status, has_value, has_value ? k->place : own ? 0 : k->seen, 0 };
+		return true;
+	}
+	if (!txn_is_written(k) || !txn_effect(t, k, &effect))
+		return false;
+	effect.cause = txn_logged_cause(t, cause_of(op->kind, op->flags, op->cause), false);
+	k->place = a->effects++;
+	*out = (Known){ ST_OK, true, k->place, done.number };
+	return op_encode(&a->body, &effect) == ST_OK;
+}
+
+/* Evaluate all requests in a new view, and insert their effects. */
+static AheadVerdict
+attempt(Client *c, uint32_t generation, Attempt *a)
+{
+	Txn t = { .client = c, .keys.entry_size = sizeof(TxnKey), .any_slot = true };
+	Reader reader = reader_of(c->run.body.data, c->run.body.len);
+	AheadResult result = { .verdict = AHEAD_INSERTED };
+	bool known = true;
+	Op op;
+
+	buf_clear(&a->body);
+	a->effects = 0;
+	op_end_read(c);
+	if (op_begin_read(c, &(ReadOptions){ .timeout_ms = c->run.timeout_ms }) != ST_OK)
+		return AHEAD_UNSURE;
+	ahead_begin(&t.view, &c->snapshot, generation);
+	c->txn = &t;
+	for (Known *k = a->request; known && reader_left(&reader) > 0; k++)
+		known = t.view.sees_tail && op_decode(&reader, &op) == ST_OK && evaluate(&t, &op, a, k);
+	c->txn = NULL;
+	/* A run without effects does not meet the log's fence. */
+	known = known && !c->snapshot.time_behind && judged_number() == c->run.looked;
+	op_end_read(c);
+	if (known && a->effects > 0)
+		result = write_ahead(c, &t.view, &a->body, a->effects);
+	a->position = result.version;
+	a->needs = t.view.needs;
+	txn_free(&t);
+	return known ? result.verdict : AHEAD_UNSURE;
+}
+
+/* Not OK closes the connection without these answers, so the client learns that the outcome is unknown. */
+static Status
+answer_all(Client *c, const Attempt *a, size_t n)
+{
+	const WriteRequest *w = (const WriteRequest *) (const void *) c->run.requests.data;
+	size_t mark = c->out.len;
+	Status st = ST_OK;
+
+	shortcut_count(SHORTCUT_PREDICT);
+	ahead_count_failures(n - a->effects);
+	for (const Known *k = a->request; k < a->request + n && st == ST_OK; k++, w++) {
+		uint64_t version = k->own ? shard_version(a->position + k->version) : k->version;
+		WriteOutcome out = { .tag = w->tag };
+
+		if (k->status == ST_OK) {
+			out.version = version;
+			out.number = w->separate ? 1 : k->number;
+		} else if (!w->separate) {
+			out.status = status_fail(k->status, "%s", write_reason(k->status));
+			out.found_version = version;
+		}
+		st = c->protocol->answer_write(c, &out);
+	}
+	if (st == ST_OK && a->needs.end > kvstore_applied() && write_may_delegate(c, c->out.len))
+		return write_delegate(c, a->needs.end, a->needs.generation);
+	if (st == ST_OK)
+		st = write_await(&a->needs, 0);
+	if (st != ST_OK)
+		c->out.len = mark;
+	return st;
+}
+
+Status
+txn_of_run(Client *c, uint32_t generation, bool *done)
+{
+	size_t n = c->run.requests.len / sizeof(WriteRequest);
+	AheadVerdict verdict = AHEAD_CHANGED;
+	Attempt a;
+	Status st;
+
+	/* Each request must be one operation, and a stamp counts as one. */
+	*done = false;
+	if (c->run.ops != n || n > REQUESTS_MAX || c->run.singly || c->out.len > 0 ||
+		!kvstore_level_allows(LEVEL_CHECKS) || turns_insisted() || !shortcut_is_on(SHORTCUT_PREDICT) ||
+		!write_may_delegate(c, n * c->protocol->write_answer_max))
+		return ST_OK;
+	a.body = (Buf){ 0 };
+	for (int i = 0; i < ATTEMPTS_MAX && verdict != AHEAD_INSERTED && verdict != AHEAD_UNSURE; i++)
+		verdict = attempt(c, generation, &a);
+	*done = verdict == AHEAD_INSERTED;
+	st = *done ? answer_all(c, &a, n) : ST_OK;
+	buf_free(&a.body);
+	return st;
+}
