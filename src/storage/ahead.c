@@ -7,7 +7,6 @@
 #include "storage/ahead.h"
 
 #include "ipc/logclock.h"
-#include "ipc/procslot.h"
 #include "ipc/shortcut.h"
 #include "kvstore_internal.h"
 #include "storage/op_effect.h"
@@ -17,11 +16,6 @@
 #define DERIVED_MAX 256
 /* A view copies at most so many bytes from the tail. */
 #define COPIED_MAX (2 * (size_t) KV_RECORD_MAX)
-/* How often an insertion checks again because other records came first. */
-#define TRIES_MAX 64
-/* A writer that is still copying its record after so many tries has probably lost the CPU: sleep for it. */
-#define TRIES_AWAKE 8
-#define STRAGGLER_US 50
 
 typedef struct Watched {
 	uint64_t hash;
@@ -211,9 +205,9 @@ ahead_watch(Ahead *a, Slice key, size_t tag)
 	return buf_append(&a->watched, &w, sizeof w);
 }
 
-/* Are the watched keys untouched in [from, to)? If not, *result says why. */
+/* Are the watched keys untouched in [from, to)? If not, Ahead.conflict may say why. */
 static bool
-is_untouched(const Ahead *a, Lsn from, Lsn to, AheadResult *result)
+is_untouched(Ahead *a, Lsn from, Lsn to)
 {
 	const Watched *w = (const Watched *) (const void *) a->watched.data;
 
@@ -221,8 +215,8 @@ is_untouched(const Ahead *a, Lsn from, Lsn to, AheadResult *result)
 		TailOp op = { 0 };
 
 		if (tail_index_next(w[i].hash, from, to, &op)) {
-			result->verdict = op.kind == TAIL_PLAIN ? AHEAD_CHANGED : AHEAD_MAYBE_CHANGED;
-			result->tag = w[i].tag;
+			a->conflict = op.kind == TAIL_PLAIN ? AHEAD_CHANGED : AHEAD_MAYBE_CHANGED;
+			a->conflict_tag = w[i].tag;
 			return false;
 		}
 	}
@@ -237,45 +231,19 @@ expires_by(const Ahead *a, uint64_t stamp)
 								   a->deadline_ms <= kvstore_applied_time());
 }
 
-AheadResult
-ahead_insert(Ahead *a, const Buf *body, uint32_t count)
+Status
+ahead_validate(Ahead *a, Lsn *at, uint64_t *stamp)
 {
-	AheadResult result = { .verdict = AHEAD_UNSURE };
-	WalPrepared record;
-	Lsn checked = a->at, end = 0;
-	Status st = ST_CONDITION_FAILED;
+	Lsn from = *at;
 
-	if (!shortcut_is_on(SHORTCUT_AHEAD) || kvstore_no_space() ||
-		wal_prepare(slice_buf(body), count, &record) != ST_OK)
-		return result;
-	for (int tries = 0; st == ST_CONDITION_FAILED && tries < TRIES_MAX; tries++) {
-		uint64_t stamp;
-
-		if (a->watched.len > 0 && wal_reserved() != checked) {
-			Lsn from = checked;
-
-			checked = tail_index_extend(a->needs.generation, from);
-			if (checked > from && !is_untouched(a, from, checked, &result))
-				return result;
-			if (checked == from && tries >= TRIES_AWAKE)
-				procslot_sleep(procslot_prepare_sleep(), STRAGGLER_US);
-		}
-		stamp = logclock_now();
-		if (expires_by(a, stamp))
-			return result;
-		st = wal_insert_at(a->needs.generation, a->watched.len > 0 ? checked : 0, &record, stamp,
-						   &result.version, &end);
-	}
-	if (st != ST_OK)
-		return result;
-	if (!wal_alone())
-		procslot_wake(PROC_CONSENSUS);
-	a->needs.end = end;
-	result.verdict = AHEAD_INSERTED;
-	shortcut_count(SHORTCUT_AHEAD);
-	/* Afterwards, because a pause between reading and inserting would let other writers come between. */
-	throttle_write(body->len + WAL_HEADER_SIZE);
-	return result;
+	if (a->watched.len == 0)
+		*at = 0;
+	else if (wal_reserved() != from)
+		*at = tail_index_extend(a->needs.generation, from);
+	if (*at > from && !is_untouched(a, from, *at))
+		return ST_CONDITION_FAILED;
+	*stamp = logclock_now();
+	return expires_by(a, *stamp) ? ST_CONDITION_FAILED : ST_OK;
 }
 
 void
@@ -283,14 +251,4 @@ ahead_count_failures(uint64_t n)
 {
 	if (n > 0)
 		atomic_fetch_add_explicit(&kvs->condition_failures, n, memory_order_relaxed);
-}
-
-Status
-ahead_wait(const AheadMark *m, uint64_t deadline_ns)
-{
-	if (m->end == 0)
-		return ST_OK;
-	KV_TRY(commit_wait_in(m->generation, m->term, m->end, deadline_ns));
-	commit_poke_walwriter();
-	return ST_OK;
 }

@@ -1,5 +1,5 @@
 /*
- * commit.c - a write's way through the log: insert, flush, apply, wake.
+ * commit.c - a write's way through the log once it is inserted (submit.c): flush, apply, wake.
  *
  * Run by backends (and the WAL writer for work nobody waits for). The waiting process does the work itself,
  * for all who wait: whoever finds the flush free writes and syncs everything inserted, whoever finds
@@ -17,18 +17,15 @@
  * nothing to do and sleeps. What nobody waits for is applied by the replay process there.
  */
 #include "common/elog.h"
-#include "common/kv_assert.h"
 #include "gather.h"
 #include "ipc/delegate.h"
 #include "ipc/epoch.h"
-#include "ipc/logclock.h"
 #include "ipc/lwlock.h"
 #include "ipc/procslot.h"
 #include "ipc/shortcut.h"
 #include "kvstore_internal.h"
 #include "port/clock.h"
 #include "wait_shared.h"
-#include "storage/range_check.h"
 
 #define SLEEP_US UINT64_C(1000000) /* rule P2: every sleep re-checks within a second */
 #define STALL_SLEEP_US                                                                                       \
@@ -280,67 +277,10 @@ wait_for(Wait *w)
  * For the ring, which is full: apply, if that is what it waits for, and only else sync, which may take as long as the
  * disk likes. False: nothing moved on.
  */
-static bool
-make_room(void)
+bool
+commit_make_room(void)
 {
 	return commit_work(kvstore_applied() < wal_commit() ? 0 : wal_inserted());
-}
-
-/* Insert, helping to make room in the ring while it is full (rule L11). `check` may be NULL. */
-static Status
-insert_record(uint32_t generation, WalKind kind, const Buf *body, uint32_t count, uint64_t log_time,
-			  RangeCheck *check, int timeout_ms, Lsn *start, Lsn *end)
-{
-	uint64_t deadline = 0;
-	Slice part = slice_buf(body);
-
-	for (;;) {
-		Status st = check != NULL ? range_check_insert(check, generation, part, count, start, end)
-								  : wal_insert(generation, kind, count, log_time, &part, 1, start, end);
-
-		if (st == ST_OK && !wal_alone())
-			procslot_wake(PROC_CONSENSUS); /* it sends while we sync */
-		if (st != ST_BUSY)
-			return st;
-		if (deadline == 0)
-			deadline = clock_mono_ns() + (uint64_t) timeout_ms * 1000000;
-		else if (clock_mono_ns() > deadline)
-			return status_fail(ST_TIMEOUT, "the log's buffer (wal_buffers) was full for %d ms", timeout_ms);
-		if (wal_out_of_space())
-			return status_fail(ST_NO_SPACE, "no disk space for the log: free some; writes then go on by themselves");
-		if (!make_room())
-			procslot_sleep(procslot_prepare_sleep(), STALL_SLEEP_US);
-	}
-}
-
-Status
-commit_check_space(bool deletes_only)
-{
-	if (!(deletes_only ? wal_out_of_space() : kvstore_no_space()))
-		return ST_OK;
-	atomic_fetch_add_explicit(&kvs->refused, 1, memory_order_relaxed);
-	kvstore_release_files(); /* a client that only writes would keep the space it waits for */
-	return status_fail(ST_NO_SPACE, "the data directory's file system is nearly full (disk_reserve): free space "
-					   "there, or delete keys; writes then go on by themselves");
-}
-
-static Status
-insert_write(uint32_t generation, const Buf *body, uint32_t count, int timeout_ms, bool deletes_only,
-			 RangeCheck *check, Lsn *start, Lsn *end)
-{
-	KV_ASSERT(count > 0 && count <= OP_RECORD_MAX);
-	KV_TRY(commit_check_space(deletes_only));
-	/* Deletes on a full disk bring the space back that writers wait for. */
-	if (!deletes_only || !kvstore_no_space())
-		throttle_write(body->len + WAL_HEADER_SIZE);
-	return insert_record(generation, WAL_WRITE, body, count, logclock_now(), check, timeout_ms, start, end);
-}
-
-Status
-kvstore_insert(uint32_t generation, const Buf *body, uint32_t count, int timeout_ms, bool deletes_only,
-			   Lsn *start, Lsn *end)
-{
-	return insert_write(generation, body, count, timeout_ms, deletes_only, NULL, start, end);
 }
 
 /* The WAL writer and the replay process do what nobody waits for; they may be napping. */
@@ -380,8 +320,8 @@ commit_unwaited_ns(uint64_t ahead, int timeout_ms)
  * Up to UNWAITED_MAX a writer is only slowed until others have caught up: a sync by itself may take as long as the disk
  * likes, and in applying, a process that rarely does maps one page of a memtable after the other.
  */
-static void
-bound_unwaited(uint32_t generation, int timeout_ms, bool deletes_only)
+void
+commit_bound_unwaited(uint32_t generation, int timeout_ms, bool deletes_only)
 {
 	uint64_t began = 0, now, ahead;
 	Lsn applied = kvstore_applied();
@@ -397,7 +337,7 @@ bound_unwaited(uint32_t generation, int timeout_ms, bool deletes_only)
 			began = now;
 		if (now - began >= commit_unwaited_ns(ahead, timeout_ms))
 			break; /* if nothing moves at all it is for the ring to say stop */
-		if (ahead > UNWAITED_MAX && make_room())
+		if (ahead > UNWAITED_MAX && commit_make_room())
 			continue;
 		wake_helpers();
 		procslot_sleep(procslot_prepare_sleep(), UNWAITED_SLEEP_US);
@@ -425,79 +365,20 @@ kvstore_flush_comes(void)
 		   shortcut_hook.busy;
 }
 
-static Status
-write_record(uint32_t generation, const Buf *body, uint32_t count, Ack ack, int timeout_ms, bool deletes_only,
-			 RangeCheck *check, uint64_t *version)
+Status
+kvstore_await(const RecordId *r, Ack ack, uint64_t deadline_ns)
 {
-	Wait w = { .term = wal_term(), .generation = generation, .after_ms = (uint64_t) config.election_timeout };
-	Lsn end;
+	Wait w = { .want = r->end, .start = r->end - 8, .term = r->term, .generation = r->generation };
 
-	if (ack == ACK_NONE)
-		bound_unwaited(generation, timeout_ms, deletes_only);
-	if (ack == ACK_QUORUM && !wal_alone())
-		w.until_ns = clock_mono_ns() + (uint64_t) timeout_ms * 1000000;
-	KV_TRY(insert_write(generation, body, count, timeout_ms, deletes_only, check, version, &end));
-	w.want = ack == ACK_LOCAL ? end | WANT_LOCAL : end;
-	w.start = *version;
+	if (r->end == 0)
+		return ST_OK;
+	w.want |= ack == ACK_LOCAL ? WANT_LOCAL : 0;
+	w.after_ms = (uint64_t) config.election_timeout;
+	w.until_ns = ack != ACK_QUORUM || wal_alone() ? 0 : deadline_ns;
 	if (ack != ACK_NONE)
 		KV_TRY(wait_for(&w));
 	commit_poke_walwriter();
 	return ST_OK;
-}
-
-Status
-kvstore_write(uint32_t generation, const Buf *body, uint32_t count, Ack ack, int timeout_ms,
-			  bool deletes_only, uint64_t *version)
-{
-	return write_record(generation, body, count, ack, timeout_ms, deletes_only, NULL, version);
-}
-
-Status
-kvstore_write_checked(uint32_t generation, const Buf *body, uint32_t count, int timeout_ms, bool deletes_only,
-					  RangeCheck *c, uint64_t *version)
-{
-	return write_record(generation, body, count, ACK_QUORUM, timeout_ms, deletes_only, c, version);
-}
-
-Status
-kvstore_write_urgent(uint32_t generation, const Buf *body, uint32_t count, int timeout_ms, uint64_t *version)
-{
-	Wait w = { .term = wal_term(), .generation = generation, .after_ms = (uint64_t) config.election_timeout };
-
-	if (wal_out_of_space()) /* it is refused there, with the usual message */
-		return kvstore_write(generation, body, count, ACK_QUORUM, timeout_ms, true, version);
-	if (!wal_alone())
-		w.until_ns = clock_mono_ns() + (uint64_t) timeout_ms * 1000000;
-	KV_TRY(insert_record(generation, WAL_WRITE, body, count, logclock_now(), NULL, timeout_ms, &w.start,
-						 &w.want));
-	*version = w.start;
-	KV_TRY(wait_for(&w));
-	commit_poke_walwriter();
-	return ST_OK;
-}
-
-Status
-commit_wait(uint32_t generation, Lsn start, Lsn end, int timeout_ms)
-{
-	Wait w = { .term = wal_term(), .generation = generation, .after_ms = (uint64_t) config.election_timeout };
-
-	if (wal_generation() != generation) /* read after the term: so that was the one of this generation */
-		return status_fail(ST_NOT_LEADER, "the log is closed to new writes, or is in another term");
-	if (!wal_alone())
-		w.until_ns = clock_mono_ns() + (uint64_t) timeout_ms * 1000000;
-	w.start = start;
-	w.want = end;
-	return wait_for(&w);
-}
-
-Status
-commit_wait_in(uint32_t generation, uint64_t term, Lsn end, uint64_t until_ns)
-{
-	Wait w = { .want = end, .start = end - 8, .term = term, .generation = generation };
-
-	w.after_ms = (uint64_t) config.election_timeout;
-	w.until_ns = wal_alone() ? 0 : until_ns;
-	return wait_for(&w);
 }
 
 void
@@ -606,10 +487,10 @@ pending_end(uint64_t word)
 Status
 kvstore_advance_time(uint64_t now_ms)
 {
-	static const Buf empty;
 	uint32_t generation = wal_generation();
 	uint64_t pending;
 	Wait w = { .term = wal_term(), .generation = generation };
+	RecordId own;
 	Lsn end;
 
 	if (kvstore_applied_time() >= now_ms)
@@ -626,10 +507,11 @@ kvstore_advance_time(uint64_t now_ms)
 		if (kvstore_applied_time() >= now_ms)
 			return ST_OK;
 	}
-	KV_TRY(insert_record(generation, WAL_TIME, &empty, 0, now_ms, NULL, TIME_WAIT_MS, &w.start, &end));
-	atomic_store(&kvs->pending_time_end, pending_word(end, generation));
+	KV_TRY(submit_insert(&(Submission){ .generation = generation, .timeout_ms = TIME_WAIT_MS }, now_ms, &own));
+	atomic_store(&kvs->pending_time_end, pending_word(own.end, generation));
 	atomic_store(&kvs->pending_time, now_ms);
-	w.want = end;
+	w.start = own.start;
+	w.want = own.end;
 	return wait_for(&w);
 }
 

@@ -16,6 +16,7 @@
 #include "storage/op.h"
 #include "storage/access.h"
 #include "storage/shard.h"
+#include "storage/submit.h"
 
 #define MEMTABLES_MAX 16 /* bound of the setting memtable_count */
 /*
@@ -452,12 +453,6 @@ void kvstore_catch_up(Snapshot *s);
 /* Superversion of the read this process is in. */
 const Superversion *read_superversion(void);
 
-/* ---- range_check.c */
-struct RangeCheck;
-/* As wal_insert() of a WRITE record, where the check of the log ends. CONDITION_FAILED: there is a conflict. */
-KV_CHECK Status range_check_insert(struct RangeCheck *c, uint32_t generation, Slice body, uint32_t count, Lsn *start,
-								   Lsn *end);
-
 /* ---- ranges.c */
 /* Range deletions in its memtables and beside its tables. */
 uint32_t superversion_ranges(const Superversion *sv);
@@ -554,6 +549,10 @@ extern uint64_t tidy_reads_min;
 /* A HASH record of a process that has gone, on a node where those who ask hash by themselves. */
 void replica_drop_unclaimed_hash(void);
 
+/* ---- submit.c */
+/* Insert, and help to make room in the ring (rule L11). Without operations it is a TIME record of time_ms. */
+KV_CHECK Status submit_insert(const Submission *s, uint64_t time_ms, RecordId *out);
+
 /* ---- commit.c */
 /* Pure: how long an ack=none write of this timeout waits with so many bytes ahead of what is applied. 0: not at all. */
 uint64_t commit_unwaited_ns(uint64_t ahead, int timeout_ms);
@@ -564,13 +563,6 @@ uint64_t commit_unwaited_ns(uint64_t ahead, int timeout_ms);
 bool commit_work(Lsn end);
 /* The same without applying: in a cluster the WAL writer leaves that to the replay process. */
 bool commit_flush(Lsn end);
-/*
- * Wait until the record [start, end) is applied, which kvstore_insert() put into the log under this generation. As
- * kvstore_write().
- */
-KV_CHECK Status commit_wait(uint32_t generation, Lsn start, Lsn end, int timeout_ms);
-/* The same for the record of this term that has the byte before `end`, also if the generation is over already. */
-KV_CHECK Status commit_wait_in(uint32_t generation, uint64_t term, Lsn end, uint64_t until_ns);
 /* Wake everybody whose position is reached, and one that must flush next. */
 void commit_wake(void);
 /* Wake everybody who waits for anything. */
@@ -579,8 +571,10 @@ void commit_wake_all(void);
 bool commit_serve_delegated(void);
 /* WAL writer, last in its step: how long it may nap, at most most_ms, for the sake of kvstore_leave(). */
 uint32_t commit_nap_for_left(uint32_t most_ms);
-/* NO_SPACE: such a write is refused now. */
-KV_CHECK Status commit_check_space(bool deletes_only);
+/* For a ring that is full: apply, or else sync. False: nothing moved on. */
+bool commit_make_room(void);
+/* Before a record that nobody will wait for: pause while much of the log is not applied. */
+void commit_bound_unwaited(uint32_t generation, int timeout_ms, bool deletes_only);
 /* Wait as a writer does, and flush or apply if that is free, until `end` is applied or until_ns has passed. */
 void commit_help(uint32_t generation, uint64_t term, Lsn end, uint64_t until_ns);
 /* Wake the WAL writer if it sleeps long. */

@@ -199,12 +199,11 @@ add_leases(Record *r, const uint64_t *ids, size_t n, size_t *done)
 static Status
 write_record(uint32_t generation, const Record *r, uint64_t judged, int timeout_ms, LeaseEnded *out)
 {
+	const Submission s = { slice_buf(&r->body),     r->has.ops,    generation,
+						   { judged_word, judged }, SUBMIT_URGENT, .timeout_ms = timeout_ms };
 	uint64_t version;
-	Status st;
+	Status st = kvstore_commit(&s, &version);
 
-	wal_fence = (WalFence){ judged_word, judged };
-	st = kvstore_write_urgent(generation, &r->body, r->has.ops, timeout_ms, &version);
-	wal_fence.word = NULL;
 	if (st != ST_OK)
 		return st == ST_WRONG_SHARD ? ST_OK : st;
 	out->version = version;

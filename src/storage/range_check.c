@@ -16,11 +16,6 @@
 
 /* The keys of all ranges take at most so much memory. */
 #define BYTES_MAX (4 * (size_t) KV_RECORD_MAX)
-/* How often an insertion checks again because other records came first. */
-#define TRIES_MAX 64
-/* A writer that is still copying its record after so many tries has probably lost the CPU: sleep for it. */
-#define TRIES_AWAKE 8
-#define STRAGGLER_US 50
 
 /* ---- the ranges */
 
@@ -102,8 +97,8 @@ is_checked(RangeCheck *c, Slice key, Slice end)
 	return low < n && (slice_cmp(r[low].first, key) <= 0 || slice_cmp(r[low].first, end) < 0);
 }
 
-static Status
-conflict(RangeCheck *c, RangeConflict kind)
+Status
+range_check_conflict(RangeCheck *c, RangeConflict kind)
 {
 	c->conflict = kind;
 	return status_fail(ST_CONDITION_FAILED, "a range that the transaction read has changed");
@@ -123,8 +118,9 @@ check_op(RangeCheck *c, uint32_t generation, const uint8_t *op, Lsn at)
 		return ST_OK;
 	if (!wal_ring_fetch(generation, at + op_header_key_offset(op), keys, len + end_len))
 		return ST_NOT_FOUND;
-	return is_checked(c, slice_of(keys, len), slice_of(keys + len, end_len)) ? conflict(c, CONFLICT_WRITE)
-																			 : ST_OK;
+	return is_checked(c, slice_of(keys, len), slice_of(keys + len, end_len))
+			   ? range_check_conflict(c, CONFLICT_WRITE)
+			   : ST_OK;
 }
 
 /* A step of a move is alone in its record, with the keys that it copies. Nobody is served these yet. */
@@ -135,7 +131,7 @@ check_step(RangeCheck *c, uint32_t generation, const uint8_t *op, Lsn at)
 
 	if (!wal_ring_fetch(generation, at + op_header_key_offset(op) + op_header_key_length(op), &step, 1))
 		return ST_NOT_FOUND;
-	return tail_step_is_harmless(step) ? ST_OK : conflict(c, CONFLICT_OTHER);
+	return tail_step_is_harmless(step) ? ST_OK : range_check_conflict(c, CONFLICT_OTHER);
 }
 
 static Status
@@ -183,7 +179,7 @@ check_range_deletions(RangeCheck *c, const Snapshot *s, const CheckedRange *r)
 	superversion_ranges_view(&deletions, read_superversion(), s->at);
 	while (cover.to.len > 0 && slice_cmp(cover.to, r->last) < 0)
 		if (range_view_at(&deletions.base, cover.to, &cover) >= c->checked)
-			return conflict(c, CONFLICT_WRITE);
+			return range_check_conflict(c, CONFLICT_WRITE);
 	return ST_OK;
 }
 
@@ -202,7 +198,7 @@ check_some_entries(RangeCheck *c, Snapshot *s, Buf *from, Slice last)
 		st = ST_OUT_OF_MEMORY;
 	kvstore_scan_close(scan);
 	if (st == ST_OK)
-		return conflict(c, CONFLICT_WRITE);
+		return range_check_conflict(c, CONFLICT_WRITE);
 	return st == ST_NOT_FOUND ? ST_OK : st;
 }
 
@@ -233,7 +229,7 @@ check_store(RangeCheck *c, Snapshot *s)
 		KV_TRY(check_stored_range(c, s, &r[i]));
 	/* This comes last, because it also says whether compaction has kept the traces of all changes. */
 	KV_TRY(kvstore_untouched(s, slice_of(SHARD_KEY, sizeof SHARD_KEY - 1), c->checked, &untouched));
-	return untouched ? ST_OK : conflict(c, CONFLICT_OTHER);
+	return untouched ? ST_OK : range_check_conflict(c, CONFLICT_OTHER);
 }
 
 Status
@@ -273,27 +269,14 @@ choose_stamp(const RangeCheck *c, uint64_t *stamp)
 }
 
 Status
-range_check_insert(RangeCheck *c, uint32_t generation, Slice body, uint32_t count, Lsn *start, Lsn *end)
+range_check_validate(RangeCheck *c, uint32_t generation, Lsn *at, uint64_t *stamp)
 {
-	WalPrepared record;
+	Status st = check_ring(c, generation, wal_inserted());
 
-	KV_TRY(wal_prepare(body, count, &record));
-	for (int tries = 0; tries < TRIES_MAX; tries++) {
-		Lsn from = c->checked;
-		uint64_t stamp;
-		Status st = check_ring(c, generation, wal_inserted());
-
-		if (wal_generation() != generation)
-			return status_fail(ST_NOT_LEADER, "the log is closed to new writes");
-		if (st != ST_OK && st != ST_NOT_FOUND)
-			return st;
-		if (st == ST_NOT_FOUND || !choose_stamp(c, &stamp))
-			break;
-		st = wal_insert_at(generation, c->checked, &record, stamp, start, end);
-		if (st != ST_CONDITION_FAILED)
-			return st;
-		if (c->checked == from && tries >= TRIES_AWAKE)
-			procslot_sleep(procslot_prepare_sleep(), STRAGGLER_US);
-	}
-	return conflict(c, CONFLICT_OTHER);
+	if (wal_generation() != generation)
+		return status_fail(ST_NOT_LEADER, "the log is closed to new writes");
+	if (st == ST_NOT_FOUND || (st == ST_OK && !choose_stamp(c, stamp)))
+		return range_check_conflict(c, CONFLICT_OTHER);
+	*at = c->checked;
+	return st;
 }

@@ -170,6 +170,12 @@ kvstore_end_read(void)
 	epoch_unpin();
 }
 
+bool
+kvstore_is_reading(void)
+{
+	return reading != NULL;
+}
+
 void
 kvstore_hold(void)
 {

@@ -138,12 +138,13 @@ kvstore_shard_admits(void)
 static Status
 wait_for_oldest(uint32_t generation, int timeout_ms, CopyBehind *b)
 {
-	Lsn start = b->start[0], end = b->end[0];
+	RecordId oldest = b->page[0];
 
 	b->n--;
-	memmove(b->start, b->start + 1, (size_t) b->n * sizeof *b->start);
-	memmove(b->end, b->end + 1, (size_t) b->n * sizeof *b->end);
-	return commit_wait(generation, start, end, timeout_ms);
+	memmove(b->page, b->page + 1, (size_t) b->n * sizeof *b->page);
+	if (wal_generation() != generation || oldest.generation != generation)
+		return status_fail(ST_NOT_LEADER, "the log is closed to new writes, or is in another term");
+	return kvstore_await(&oldest, ACK_QUORUM, kvstore_deadline(timeout_ms));
 }
 
 /*
@@ -154,17 +155,17 @@ static Status
 write_ahead(uint32_t generation, const Buf *body, uint32_t count, int timeout_ms, CopyBehind *behind,
 			uint64_t *position)
 {
-	Lsn start, end;
+	const Submission s = { slice_buf(body), count, generation, .timeout_ms = timeout_ms };
+	RecordId page;
 	bool alone;
 
-	KV_TRY(kvstore_insert(generation, body, count, timeout_ms, false, &start, &end));
-	*position = start;
+	KV_TRY(kvstore_submit(&s, &page));
+	*position = page.start;
 	commit_poke_walwriter();
-	alone = behind->n == 0 || start == behind->end[behind->n - 1];
+	alone = behind->n == 0 || page.start == behind->page[behind->n - 1].end;
 	while (behind->n > (alone ? COPY_BEHIND_MAX - 1 : 0))
 		KV_TRY(wait_for_oldest(generation, timeout_ms, behind));
-	behind->start[behind->n] = start;
-	behind->end[behind->n++] = end;
+	behind->page[behind->n++] = page;
 	return ST_OK;
 }
 

@@ -36,7 +36,7 @@ static CLIENT_STATE struct {
 	uint32_t generation; /* of the gate, for that run */
 	bool renews;         /* that run renews a lease */
 	const Task *insisting;
-	Pending answered; /* a record that is not applied, but whose call has its reply; end 0: none */
+	RecordId answered; /* a record that is not applied, but whose call has its reply; end 0: none */
 	unsigned settled;
 	uint32_t last_writes; /* of call_write_last(), under way */
 } writes;
@@ -545,7 +545,7 @@ writes_insert(void)
 Status
 writes_guard_output(Status made)
 {
-	Pending record = writes.answered;
+	RecordId record = writes.answered;
 
 	if (record.end == 0)
 		return made;

@@ -25,6 +25,8 @@ typedef struct Step {
 	uint32_t count; /* keys that it deletes */
 	Status refused; /* OK; else keys of the range are another shard's, and the step is noted, not done */
 	Buf ops, answer;
+	uint32_t generation;
+	uint64_t looked; /* rights_look() before the range was checked */
 } Step;
 
 /* May the key be written now? Not while its range is on its way to another shard, though it is read. */
@@ -95,13 +97,30 @@ tell(Client *c, uint64_t version, Slice answer, DeletedRange *out)
 }
 
 static Status
-write_step(Client *c, Step *step, uint32_t generation, DeletedRange *out)
+commit_step(const Step *step, const Buf *body, uint64_t *version)
+{
+	const WriteOptions *o = step->options;
+	ClientWrite w = { .record = { slice_buf(body), step->count + o->stamped, step->generation,
+								  .class = SUBMIT_DELETES, .ack = o->stamped ? ACK_QUORUM : o->ack,
+								  .timeout_ms = o->timeout_ms },
+					  .looked = step->looked,
+					  .plain = true,
+					  .holds = o->stamped };
+	RecordId record;
+
+	KV_TRY(write_submit(&w, &record));
+	*version = record.start;
+	return write_await(&record, w.record.ack, kvstore_deadline(o->timeout_ms));
+}
+
+static Status
+write_step(Client *c, Step *step, DeletedRange *out)
 {
 	const WriteOptions *o = step->options;
 	uint64_t version = 0;
 
 	if (step->count > 0)
-		KV_TRY(kvstore_write(generation, &step->ops, step->count, o->ack, o->timeout_ms, true, &version));
+		KV_TRY(commit_step(step, &step->ops, &version));
 	if (o->ack != ACK_QUORUM)
 		c->own_version = version;
 	return tell(c, o->ack == ACK_QUORUM ? version : 0, slice_buf(&step->answer), out);
@@ -134,7 +153,7 @@ tell_from_slot(Client *c, const Step *step, uint64_t version, DeletedRange *out)
 
 /* A stamped step is written also when it deletes nothing: the one it may repeat did. */
 static Status
-write_stamped_step(Client *c, Step *step, uint32_t generation, DeletedRange *out)
+write_stamped_step(Client *c, Step *step, DeletedRange *out)
 {
 	const WriteOptions *o = step->options;
 	Buf body = { 0 };
@@ -145,8 +164,7 @@ write_stamped_step(Client *c, Step *step, uint32_t generation, DeletedRange *out
 		st = buf_append_slice(&body, slice_buf(&step->ops));
 	if (st == ST_OK) {
 		op_header_refuse(body.data, step->refused != ST_OK);
-		kvstore_hold();
-		st = kvstore_write(generation, &body, step->count + 1, ACK_QUORUM, o->timeout_ms, true, &version);
+		st = commit_step(step, &body, &version);
 		if (st == ST_OK)
 			st = tell_from_slot(c, step, version, out);
 		kvstore_release();
@@ -158,25 +176,20 @@ write_stamped_step(Client *c, Step *step, uint32_t generation, DeletedRange *out
 static Status
 delete_step(Client *c, const KeyRange *range, uint32_t limit, const WriteOptions *o, DeletedRange *out)
 {
-	Step step = { .range = range, .options = o, .limit = limit };
-	uint32_t generation = wal_generation();
-	uint64_t looked;
+	Step step = { .range = range, .options = o, .limit = limit, .generation = wal_generation() };
 	Status st;
 
 	if (limit == 0 || limit > PROTO_DELETE_STEP)
 		step.limit = PROTO_DELETE_STEP;
-	if (!replstate_may_lead())
-		return replstate_not_leader();
-	KV_TRY(kvstore_wait_gate(generation, o->timeout_ms));
+	KV_TRY(write_admit(step.generation, o->timeout_ms));
 	KV_TRY(replstate_read_barrier(o->timeout_ms)); /* the step deletes the keys that it reads (rule R5) */
-	looked = rights_look();
+	step.looked = rights_look();
 	KV_TRY(rights_range(range, RIGHT_WRITE));
 	if (shard_number() != 0) {
-		shard_unfreeze(generation); /* the last try may have met a range that leaves */
-		looked = rights_look();
+		shard_unfreeze(step.generation); /* the last try may have met a range that leaves */
+		step.looked = rights_look();
 		KV_TRY(rights_range(range, RIGHT_WRITE));
 	}
-	wal_fence = (WalFence){ judged_word, looked };
 	st = make_step(c, &step);
 	if ((st == ST_WRONG_SHARD || st == ST_CROSS_SHARD) && o->stamped && kvstore_session_is_own(o->session)) {
 		step.refused = st; /* it may have been done before (storage/session.h) */
@@ -186,11 +199,9 @@ delete_step(Client *c, const KeyRange *range, uint32_t limit, const WriteOptions
 		st = ST_OK;
 	}
 	if (st == ST_OK)
-		st = o->stamped ? write_stamped_step(c, &step, generation, out)
-						: write_step(c, &step, generation, out);
-	if (st == ST_WRONG_SHARD && judged_number() != wal_fence.value)
+		st = o->stamped ? write_stamped_step(c, &step, out) : write_step(c, &step, out);
+	if (st == ST_WRONG_SHARD && judged_number() != step.looked)
 		st = status_fail(ST_BUSY, "this shard's ranges or the write permissions are changing, try again");
-	wal_fence.word = NULL;
 	buf_free(&step.ops);
 	buf_free(&step.answer);
 	return st;

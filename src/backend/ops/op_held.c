@@ -12,7 +12,7 @@
 typedef struct Held {
 	uint64_t tag;
 	size_t len; /* of its bytes */
-	AheadMark needs;
+	RecordId needs;
 	uint64_t deadline_ns;
 } Held;
 
@@ -23,7 +23,7 @@ op_held_is_full(const Client *c)
 }
 
 Status
-held_add(Client *c, size_t mark, uint64_t tag, const AheadMark *needs, uint64_t deadline_ns)
+held_add(Client *c, size_t mark, uint64_t tag, const RecordId *needs, uint64_t deadline_ns)
 {
 	Held h = { tag, c->out.len - mark, *needs, deadline_ns };
 
@@ -37,7 +37,7 @@ held_add(Client *c, size_t mark, uint64_t tag, const AheadMark *needs, uint64_t 
 
 /* May the WAL writer send all of them? *newest: what it has to wait for. */
 static bool
-may_delegate(Client *c, const Held *h, size_t n, AheadMark *newest)
+may_delegate(Client *c, const Held *h, size_t n, RecordId *newest)
 {
 	if (!write_may_delegate(c, c->out.len + c->held.bytes.len))
 		return false;
@@ -56,7 +56,7 @@ op_held_answer(Client *c, bool last)
 {
 	const Held *h = (const Held *) (const void *) c->held.items.data;
 	size_t n = c->held.items.len / sizeof *h, at = 0, mark = c->out.len;
-	AheadMark newest = { 0 };
+	RecordId newest = { 0 };
 	bool delegates = last && may_delegate(c, h, n, &newest);
 	Status st = ST_OK;
 
@@ -65,7 +65,7 @@ op_held_answer(Client *c, bool last)
 		WriteOutcome out = { .tag = h[i].tag, .answer = slice_of(c->held.bytes.data + at, h[i].len) };
 
 		if (!delegates)
-			out.status = write_await(&h[i].needs, h[i].deadline_ns);
+			out.status = write_await(&h[i].needs, ACK_QUORUM, h[i].deadline_ns);
 		st = c->protocol->answer_write(c, &out);
 	}
 	buf_clear(&c->held.items);
@@ -74,7 +74,7 @@ op_held_answer(Client *c, bool last)
 	if (c->held.bytes.cap > OUT_FLUSH_BYTES)
 		buf_free(&c->held.bytes);
 	if (delegates && st == ST_OK)
-		return write_delegate(c, newest.end, newest.generation);
+		return write_delegate(c, &newest);
 	if (delegates)
 		c->out.len = mark;
 	return st;

@@ -56,9 +56,7 @@ op_lease_gones(void)
 static Status
 prepare(uint32_t generation, int timeout_ms)
 {
-	if (!replstate_may_lead())
-		return replstate_not_leader();
-	KV_TRY(kvstore_wait_gate(generation, timeout_ms));
+	KV_TRY(write_admit(generation, timeout_ms));
 	KV_TRY(shard_founded());
 	return history_require();
 }

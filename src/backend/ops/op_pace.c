@@ -9,9 +9,9 @@
 #include "storage/twin.h"
 
 void
-shard_slow_down(const WriteRun *run)
+shard_slow_down(Slice body)
 {
-	Reader reader = reader_of(run->body.data, run->body.len);
+	Reader reader = reader_of(body.data, body.len);
 	uint64_t move = shard_paced_move(), number, bytes = 0;
 	const Ownership *o = shard_table(&number);
 	Buf head = { 0 };

@@ -7,7 +7,7 @@
 #include <string.h>
 
 #include "backend/identity.h"
-#include "backend/ops.h"
+#include "ops_internal.h"
 #include "common/process_local.h"
 #include "common/proto.h"
 #include "storage/access.h"
@@ -52,13 +52,6 @@ open_owned(Buf *body, uint32_t generation, uint64_t ttl_ms, int timeout_ms, uint
 	return kvstore_write(generation, body, SESSION_OWNED_OPS, ACK_QUORUM, timeout_ms, true, &version);
 }
 
-/* Waits until this leader has applied all that earlier leaders wrote: it then knows all sessions and users. */
-static Status
-catch_up(uint32_t generation, int timeout_ms)
-{
-	return replstate_may_lead() ? kvstore_wait_gate(generation, timeout_ms) : replstate_not_leader();
-}
-
 Status
 op_session_open(uint64_t *ttl_ms, int timeout_ms, uint64_t *id)
 {
@@ -71,7 +64,7 @@ op_session_open(uint64_t *ttl_ms, int timeout_ms, uint64_t *id)
 	if (*ttl_ms < PROTO_SESSION_TTL_MIN || *ttl_ms > PROTO_SESSION_TTL_MAX)
 		return status_fail(ST_BAD_REQUEST, "the life of a session must be %d to %d ms", PROTO_SESSION_TTL_MIN,
 						   PROTO_SESSION_TTL_MAX);
-	KV_TRY(catch_up(generation, timeout_ms));
+	KV_TRY(write_admit(generation, timeout_ms));
 	st = access_number() == 0 ? open_unowned(&body, *ttl_ms, timeout_ms, id)
 							  : open_owned(&body, generation, *ttl_ms, timeout_ms, id);
 	buf_free(&body);
@@ -90,7 +83,7 @@ check_owner(uint64_t id, int timeout_ms)
 
 	if (access_number() == 0 || (id != 0 && id == checked.id && strcmp(user, checked.user) == 0))
 		return ST_OK;
-	KV_TRY(catch_up(wal_generation(), timeout_ms));
+	KV_TRY(write_admit(wal_generation(), timeout_ms));
 	kvstore_begin_read(&s, 0);
 	st = kvstore_get(&s, session_key(id, key), &e);
 	if (st == ST_OK && !session_is_open_to(e.value, slice_str(user)))

@@ -447,11 +447,7 @@ op_has_databases(void)
 void
 shard_unfreeze(uint32_t generation)
 {
-	WalFence fence = wal_fence; /* the request's, not this one's */
-
-	wal_fence.word = NULL;
 	(void) !kvstore_shard_unfreeze(generation, SHARD_FREEZE_MS);
-	wal_fence = fence;
 }
 
 Status

@@ -367,8 +367,8 @@ typedef struct Run {
 	RangeRuns ranges;
 	/* What the last run has left */
 	uint64_t version;
-	Lsn inserted;    /* the position of its record, if that is not known to be applied; else 0 */
-	AheadMark needs; /* its answer holds only if the log up to here is applied */
+	Lsn inserted;   /* the position of its record, if that is not known to be applied; else 0 */
+	RecordId needs; /* its answer holds only if the log up to here is applied */
 } Run;
 
 static void
@@ -404,15 +404,15 @@ turn_of_place(const Txn *t, uint32_t place)
 
 /* Is another run better than a record with conditions, which would probably fail? */
 static bool
-runs_again(const Txn *t, Run *r, const AheadResult *found)
+runs_again(const Txn *t, Run *r)
 {
 	const TxnKey *k;
 
-	if (found->verdict == AHEAD_UNSURE || !t->view.sees_tail)
+	if (t->view.conflict == AHEAD_UNSURE || !t->view.sees_tail)
 		return false;
-	k = txn_key_at(t, found->tag);
+	k = txn_key_at(t, t->view.conflict_tag);
 	if (r->conflicts >= CONFLICTS_FREE) {
-		if (found->verdict != AHEAD_CHANGED || k->need != NEED_VERSION)
+		if (t->view.conflict != AHEAD_CHANGED || k->need != NEED_VERSION)
 			return false;
 		r->wanted = turn_of(k->key);
 	}
@@ -424,17 +424,16 @@ runs_again(const Txn *t, Run *r, const AheadResult *found)
 static bool
 write_checked(Txn *t, Run *r, bool *again)
 {
-	AheadResult result = { .verdict = AHEAD_UNSURE };
 	Buf body = { 0 };
 	uint32_t count;
+	bool inserted =
+		!t->staged && encode_effects(t, &body, &count) && write_ahead(t->client, &t->view, &body, count);
 
-	if (!t->staged && encode_effects(t, &body, &count))
-		result = write_ahead(t->client, &t->view, &body, count);
 	buf_free(&body);
-	if (result.verdict == AHEAD_INSERTED) {
-		r->inserted = result.version;
+	if (inserted) {
+		r->inserted = t->view.needs.start;
 		r->needs = t->view.needs;
-	} else if (runs_again(t, r, &result))
+	} else if (runs_again(t, r))
 		*again = true;
 	else
 		return false;
@@ -567,13 +566,14 @@ begin_view(Txn *t, Run *r)
 {
 	ReadOptions read = { .timeout_ms = r->timeout_ms };
 	Client *c = t->client;
-	AheadMark *own = &c->held.newest;
+	RecordId *own = &c->held.newest;
 	uint32_t generation = wal_generation();
 	bool no_tail = r->no_tail || audit_keys_on();
 
 	op_end_read(c);
 	if (own->end != 0 && (no_tail || own->generation != generation)) {
-		(void) !ahead_wait(own, r->deadline_ns); /* a failure is reported with the answer that is held */
+		(void) !kvstore_await(own, ACK_QUORUM,
+							  r->deadline_ns); /* a failure is reported with the answer that is held */
 		own->end = 0;
 	}
 	KV_TRY(op_begin_read(c, &read));
@@ -660,7 +660,7 @@ confirm_reads(Run *r, Status st, bool *again)
 
 	memcpy(why, status_detail(), strlen(status_detail()) + 1);
 	release_turn(r);
-	waited = ahead_wait(&r->needs, r->deadline_ns);
+	waited = kvstore_await(&r->needs, ACK_QUORUM, r->deadline_ns);
 	r->needs.end = 0;
 	if (waited == ST_OK)
 		return st == ST_OK ? ST_OK : status_fail(st, "%s", why);
@@ -712,7 +712,7 @@ run_all(Client *c, Run *r)
 static Status
 await_record(Client *c, Run *r, size_t mark)
 {
-	Status st = write_await(&r->needs, r->deadline_ns);
+	Status st = write_await(&r->needs, ACK_QUORUM, r->deadline_ns);
 
 	r->needs.end = 0;
 	if (st != ST_OK)

@@ -5,12 +5,9 @@
  * (write_outcome.c); versions from before the insertion on are held meanwhile.
  */
 #include "backend/audit_keys.h"
-#include "backend/own_writes.h"
 #include "common/config.h"
 #include "common/kv_assert.h"
-#include "common/process_local.h"
-#include "ipc/delegate.h"
-#include "ipc/latency.h"
+#include "ipc/shortcut.h"
 #include "port/clock.h"
 #include "replication/replstate.h"
 #include "ops_internal.h"
@@ -18,7 +15,6 @@
 #include "storage/level.h"
 #include "storage/range.h"
 #include "storage/session.h"
-#include "txn_turn.h"
 
 /* A run of writes is committed at this size although more writes follow: bounds the log record of small ones. */
 #define WRITE_RUN_BYTES (1024 * 1024)
@@ -307,15 +303,6 @@ answer_part(Client *c, const Part *part, Status st, uint64_t version)
 	return result;
 }
 
-/* The same for all requests of the run. */
-static Status
-answer_run(Client *c, Status st, uint64_t version)
-{
-	Part all = { .to = c->run.requests.len / sizeof(WriteRequest) };
-
-	return answer_part(c, &all, st, version);
-}
-
 /* Read before insertion what applying this operation will read. IO_ERROR: it can't be read. */
 static Status
 warm_up_op(Snapshot *snapshot, const Op *op, size_t *value)
@@ -367,59 +354,6 @@ write_warm_up(WriteRun *run)
 		kvstore_begin_read(&snapshot, 0);
 	}
 	kvstore_end_read();
-}
-
-bool
-write_may_delegate(Client *c, size_t bytes)
-{
-	/*
-	 * Among others what was inserted may be cut off, and another leader's record applied at its position (rule P5). And
-	 * a version is told here before its record is applied: not while a new base may come first (rule M8).
-	 */
-	if (!wal_alone() || shard_rising())
-		return false;
-	return kvstore_flush_comes() && conn_sealed_most(&c->conn, bytes) <= DELEGATE_REPLY_MAX &&
-		   delegate_ready(&c->conn) && !audit_writes_on(); /* whose lines come first */
-}
-
-Status
-write_delegate(Client *c, Lsn end, uint32_t generation)
-{
-	size_t len = c->out.len, sealed = conn_seal(&c->conn, c->out.data, len, delegate_buffer());
-
-	buf_clear(&c->out);
-	if (sealed == 0)
-		return status_fail(ST_CLOSED, "the answer to a write could not be encrypted");
-	delegate_offer(sealed, end, generation);
-	count_bytes(0, len);
-	return ST_OK;
-}
-
-/*
- * Many clients: somebody is flushing already, or is going to. Insert, leave the answers to the WAL writer, go back to
- * the socket. *done false: not possible here, nothing has happened.
- */
-static Status
-delegate_run(Client *c, uint32_t generation, bool *done)
-{
-	size_t n = c->run.requests.len / sizeof(WriteRequest);
-	Lsn start, end;
-	Status st;
-
-	*done = false;
-	if (c->run.ack != ACK_QUORUM || c->out.len > 0 || c->run.singly ||
-		!write_may_delegate(c, n * c->protocol->write_answer_max))
-		return ST_OK;
-	st = kvstore_insert(generation, &c->run.body, c->run.ops, c->run.timeout_ms, c->run.sum.deletes_only,
-						&start, &end);
-	if (st == ST_WRONG_SHARD)
-		return ST_OK; /* they are judged again */
-	*done = true;
-	if (st != ST_OK)
-		return answer_run(c, st, 0);
-	own_writes_note(generation, start, c->run.ops);
-	KV_TRY(answer_run(c, ST_OK, start));
-	return write_delegate(c, end, generation);
 }
 
 /* What it was judged by has changed: by the newest rights. */
@@ -480,103 +414,70 @@ take_singly(WriteRun *run, uint32_t generation, size_t from, Part *part, Status 
 	return *st == ST_OK;
 }
 
-/* Write the part that begins with request *from, wait, and have it answered; moves *from on. */
-static Status
-write_part(Client *c, uint32_t generation, size_t *from)
+/* With many clients somebody is flushing already. Then the WAL writer answers, and this backend reads on. */
+static bool
+leaves_answers(Client *c, const Part *part)
 {
-	static CLIENT_STATE unsigned measured;
-	uint64_t version = 0, began = 0;
-	Part part;
-	Buf body;
-	Status st, judged = ST_OK;
-
-	if (next_part(&c->run, *from, &part) &&
-		(!c->run.singly || take_singly(&c->run, generation, *from, &part, &judged))) {
-		body = (Buf){ .data = c->run.body.data + part.at, .len = part.end - part.at };
-		if (c->run.conditional)
-			kvstore_hold();
-		if (c->run.ack == ACK_QUORUM && measured++ % LATENCY_COMMIT_SAMPLE == 0)
-			began = clock_mono_ns();
-		wal_fence.value = c->run.looked;
-		if (c->run.check != NULL)
-			st = kvstore_write_checked(generation, &body, part.ops, c->run.timeout_ms,
-									   c->run.sum.deletes_only, c->run.check, &version);
-		else
-			st = kvstore_write(generation, &body, part.ops, c->run.ack, c->run.timeout_ms,
-							   c->run.sum.deletes_only, &version);
-		if (st == ST_WRONG_SHARD) { /* what they were judged by has changed, nothing was written */
-			kvstore_release();
-			c->run.singly = true;
-			return ST_OK;
-		}
-		if (began != 0 && st == ST_OK)
-			latency_add(LATENCY_COMMIT, clock_mono_ns() - began);
-		if (st == ST_OK)
-			own_writes_note(generation, version, part.ops);
-		if (st == ST_OK && c->run.ack != ACK_QUORUM)
-			c->own_version = version;
-	} else if (judged != ST_OK)
-		st = judged;
-	else
-		st = status_fail(ST_BATCH_TOO_LARGE, "%s", write_reason(ST_BATCH_TOO_LARGE));
-	st = answer_part(c, &part, st, version);
-	kvstore_release();
-	*from = part.to;
-	return st;
+	return !c->run.conditional && c->run.ack == ACK_QUORUM && !c->run.singly && c->out.len == 0 &&
+		   write_may_delegate(c, part->to * c->protocol->write_answer_max);
 }
 
-/*
- * A transaction insists on its turn (txn_turn.h): wait for it, if it is about a key of these. Only plain writes wait
- * for the turn of a key; any other may be the one that insists.
- */
-void
-write_heed_turns(const WriteRun *run, bool plain)
+/* Write the part that begins with request *from, wait, and have it answered; moves *from on. */
+static Status
+write_part(Client *c, uint32_t generation, bool last, size_t *from)
 {
-	Reader reader = reader_of(run->body.data, run->whole);
-	bool waited = false;
-	Op op;
+	WriteRun *run = &c->run;
+	RecordId record = { 0 };
+	bool delegates;
+	Part part;
+	Status st = ST_OK;
 
-	while (reader_left(&reader) > 0 && op_decode(&reader, &op) == ST_OK) {
-		if (plain && op.kind != OP_STAMP)
-			turn_heed(op.key);
-		if (!waited && op.kind != OP_CHECK)
-			waited = turn_heed_ranges(op.key, op.kind == OP_DELETE_RANGE ? op.value : op.key);
+	if (!next_part(run, *from, &part))
+		st = status_fail(ST_BATCH_TOO_LARGE, "%s", write_reason(ST_BATCH_TOO_LARGE));
+	else if (!run->singly || take_singly(run, generation, *from, &part, &st)) {
+		ClientWrite w = write_of_run(run, generation);
+
+		w.record.body = slice_of(run->body.data + part.at, part.end - part.at);
+		w.record.count = part.ops;
+		w.plain = run->outcome == NULL;
+		w.holds = run->conditional;
+		st = write_submit(&w, &record);
+		if (st == ST_WRONG_SHARD) { /* what they were judged by has changed, nothing was written */
+			kvstore_release();
+			run->singly = true;
+			return ST_OK;
+		}
 	}
+	delegates = st == ST_OK && last && leaves_answers(c, &part);
+	if (st == ST_OK && !delegates)
+		st = write_await(&record, run->ack, kvstore_deadline(run->timeout_ms));
+	if (st == ST_OK && run->ack != ACK_QUORUM)
+		c->own_version = record.start;
+	st = answer_part(c, &part, st, record.start);
+	kvstore_release();
+	*from = part.to;
+	return st == ST_OK && delegates ? write_delegate(c, &record) : st;
 }
 
 Status
 op_write_run(Client *c, bool last)
 {
-	uint32_t generation;
+	uint32_t generation = c->run.generation != 0 ? c->run.generation : wal_generation();
+	size_t n = c->run.requests.len / sizeof(WriteRequest);
 	bool done = false;
-	Status st = ST_OK;
+	/* Such runs do some work before write_submit() asks this. */
+	Status st = c->run.conditional || c->run.singly ? write_admit(generation, c->run.timeout_ms) : ST_OK;
 
 	c->run.body.len = c->run.whole;
-	if (turns_insisted())
-		write_heed_turns(&c->run, c->run.outcome == NULL);
-	generation = wal_generation();
-	if (!replstate_may_lead() || (c->run.generation != 0 && c->run.generation != generation)) {
-		st = answer_run(c, ST_NOT_LEADER, 0);
-		write_run_reset(&c->run);
-		return st;
-	}
-	st = kvstore_wait_gate(generation, c->run.timeout_ms);
 	if (st != ST_OK) {
-		st = answer_run(c, st, 0);
-		write_run_reset(&c->run);
-		return st;
-	}
-	if (c->run.judged != 0 && shard_is_paced())
-		shard_slow_down(&c->run);
-	/* Also what was judged by less than this node had not applied when it was elected is refused by the fence. */
-	wal_fence = (WalFence){ JUDGED ? judged_word : NULL, c->run.looked };
-	if (last)
-		st = (c->run.conditional ? txn_of_run : delegate_run)(c, generation, &done);
+		st = answer_part(c, &(Part){ .to = n }, st, 0);
+		done = true;
+	} else if (last && c->run.conditional)
+		st = txn_of_run(c, generation, &done);
 	if (!done && c->run.conditional)
 		write_warm_up(&c->run);
-	for (size_t from = 0; !done && st == ST_OK && from < c->run.requests.len / sizeof(WriteRequest);)
-		st = write_part(c, generation, &from);
-	wal_fence.word = NULL;
+	for (size_t from = 0; !done && st == ST_OK && from < n;)
+		st = write_part(c, generation, last, &from);
 	write_run_reset(&c->run);
 	return st;
 }
@@ -595,36 +496,19 @@ op_write_one(Client *c, WriteOutcome *out, Status (*look)(void *arg, uint64_t ve
 	return st;
 }
 
-AheadResult
+bool
 write_ahead(Client *c, Ahead *view, const Buf *body, uint32_t count)
 {
-	AheadResult result = { .verdict = AHEAD_UNSURE };
+	ClientWrite w = { { slice_buf(body), count, view->needs.generation, .keys = view },
+					  .looked = c->run.looked };
+	RecordId record;
 
-	if (c->run.singly || audit_writes_on() || !replstate_may_lead() || kvstore_applied() < wal_gate_from())
-		return result;
-	if (turns_insisted())
-		write_heed_turns(&c->run, false);
-	wal_fence = (WalFence){ JUDGED ? judged_word : NULL, c->run.looked };
-	result = ahead_insert(view, body, count);
-	wal_fence.word = NULL;
-	if (result.verdict == AHEAD_INSERTED)
-		own_writes_note(view->needs.generation, result.version, count);
-	if (result.verdict == AHEAD_INSERTED && c->run.judged != 0 && shard_is_paced())
-		shard_slow_down(&c->run);
-	return result;
-}
-
-Status
-write_await(const AheadMark *needs, uint64_t deadline_ns)
-{
-	static CLIENT_STATE unsigned measured;
-	bool measures = needs->end > kvstore_applied() && measured++ % LATENCY_COMMIT_SAMPLE == 0;
-	uint64_t began = measures ? clock_mono_ns() : 0;
-
-	KV_TRY(ahead_wait(needs, deadline_ns));
-	if (measures)
-		latency_add(LATENCY_COMMIT, clock_mono_ns() - began);
-	return ST_OK;
+	if (c->run.singly || audit_keys_on() || !shortcut_is_on(SHORTCUT_AHEAD) || kvstore_no_space() ||
+		write_submit(&w, &record) != ST_OK)
+		return false;
+	shortcut_count(SHORTCUT_AHEAD);
+	view->needs = record;
+	return true;
 }
 
 void

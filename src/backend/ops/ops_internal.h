@@ -45,7 +45,7 @@ bool shard_arrives(uint64_t move);
 KV_CHECK Status shard_wait(uint32_t generation, uint64_t number, uint64_t deadline_ns);
 
 /* Leader: a range is on its way to another shard, and clients write faster to it than it is copied: op_pace.c */
-void shard_slow_down(const WriteRun *run);
+void shard_slow_down(Slice body);
 
 /* ---- op_history.c */
 /* Take the snapshot of a read with ReadOptions.at. */
@@ -66,19 +66,46 @@ KV_CHECK Status op_count_allowed(Client *c, const KeyRange *range, uint32_t limi
 void write_run_reset(WriteRun *run);
 /*
  * The run has been checked for permissions and shards. Insert `body`, which has its effects without conditions, in its
- * place: ahead_insert(). The run stays as it is.
+ * place, if the watched keys are unchanged. Ahead.needs is the record then. False: see Ahead.conflict. The run stays.
  */
-AheadResult write_ahead(Client *c, Ahead *view, const Buf *body, uint32_t count);
+bool write_ahead(Client *c, Ahead *view, const Buf *body, uint32_t count);
 /* Steps of op_write_run() that pending_run.c takes, too. */
-void write_heed_turns(const WriteRun *run, bool plain);
 void write_warm_up(WriteRun *run);
 void write_audit(const WriteRun *run, const WriteRequest *w, Status st);
-/* ahead_wait(), measured for the metrics. */
-KV_CHECK Status write_await(const AheadMark *needs, uint64_t deadline_ns);
+
+/* ---- write_submit.c */
+typedef struct ClientWrite {
+	Submission record; /* write_submit() sets its fence */
+	uint64_t looked;   /* rights_look() from before its permissions and shards were checked */
+	bool plain;        /* it is no transaction's, so it also waits for the turn of a key */
+	bool holds;        /* kvstore_hold() before the insertion; the caller releases */
+	/* With Submission.no_sleep: until when it yields to turns, 0 at first. */
+	uint64_t *yields_until_ns;
+} ClientWrite;
+
+static inline ClientWrite
+write_of_run(const WriteRun *run, uint32_t generation)
+{
+	return (ClientWrite){ .record = { .body = slice_buf(&run->body),
+									  .count = run->ops,
+									  .generation = generation,
+									  .class = run->sum.deletes_only ? SUBMIT_DELETES : SUBMIT_NORMAL,
+									  .ack = run->ack,
+									  .timeout_ms = run->timeout_ms,
+									  .ranges = run->check },
+						  .looked = run->looked };
+}
+
+/* Does this node lead in this generation? It waits until what earlier leaders wrote is applied. NOT_LEADER, TIMEOUT. */
+KV_CHECK Status write_admit(uint32_t generation, int timeout_ms);
+/* REQUIRES no read. Admit the record, heed turns and the pace of a move, and submit it. Fails as kvstore_submit(). */
+KV_CHECK Status write_submit(ClientWrite *w, RecordId *out);
+/* kvstore_await(), measured for the metrics. */
+KV_CHECK Status write_await(const RecordId *r, Ack ack, uint64_t deadline_ns);
 /* Should answers of so many bytes be left to the WAL writer (rule P5)? */
 bool write_may_delegate(Client *c, size_t bytes);
-/* Have it send Client.out once the log below `end` is applied. Client.out is empty afterwards. CLOSED. */
-KV_CHECK Status write_delegate(Client *c, Lsn end, uint32_t generation);
+/* Have it send Client.out once the record is applied. Client.out is empty afterwards. CLOSED. */
+KV_CHECK Status write_delegate(Client *c, const RecordId *r);
 
 /* ---- op_lease.c */
 /* May a client's operation with OP_ATTRIBUTES be written? BAD_REQUEST, KEY_TOO_LARGE. */
@@ -93,7 +120,7 @@ KV_CHECK Status txn_of_run(Client *c, uint32_t generation, bool *done);
 
 /* ---- op_held.c */
 /* Take the answer from `mark` on out of Client.out, until the log up to `needs` is applied. OUT_OF_MEMORY. */
-KV_CHECK Status held_add(Client *c, size_t mark, uint64_t tag, const AheadMark *needs, uint64_t deadline_ns);
+KV_CHECK Status held_add(Client *c, size_t mark, uint64_t tag, const RecordId *needs, uint64_t deadline_ns);
 
 /* ---- write_outcome.c */
 /*

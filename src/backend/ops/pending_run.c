@@ -48,52 +48,21 @@ pending_free(PendingRun *p)
 	range_check_free(&p->check);
 }
 
-/* As write_heed_turns(), without a sleep. The run waits as long as one turn may last. */
-static bool
-yields_to_turn(PendingRun *p)
-{
-	Reader reader = reader_of(p->run.body.data, p->run.whole);
-	uint64_t now_ns = clock_mono_ns();
-	Op op;
-
-	if (p->yields_until_ns == 0)
-		p->yields_until_ns = now_ns + TURN_MS * MS_NS;
-	while (now_ns < p->yields_until_ns && reader_left(&reader) > 0 && op_decode(&reader, &op) == ST_OK)
-		if (op.kind != OP_CHECK && turn_is_against(op.key, op.kind == OP_DELETE_RANGE ? op.value : op.key))
-			return true;
-	return false;
-}
-
-static Status
-prepare(PendingRun *p)
-{
-	if (turns_insisted() && yields_to_turn(p))
-		return status_fail(ST_BUSY, "another client has its turn to write these keys");
-	p->prepared = true;
-	if (p->run.conditional)
-		write_warm_up(&p->run);
-	return range_check_is_empty(&p->check) ? ST_OK : range_check_applied(&p->check, p->run.generation);
-}
-
 Status
 pending_insert(PendingRun *p)
 {
-	const PendingWrite w = { .generation = p->run.generation,
-							 .body = slice_buf(&p->run.body),
-							 .count = p->run.ops,
-							 .deletes_only = p->run.sum.deletes_only,
-							 .urgent = p->urgent,
-							 .check = range_check_is_empty(&p->check) ? NULL : &p->check };
-	Status st;
+	ClientWrite w = write_of_run(&p->run, p->run.generation);
 
-	if (!replstate_may_lead() || wal_generation() != w.generation)
-		return replstate_not_leader();
-	if (!p->prepared)
-		KV_TRY(prepare(p));
-	wal_fence = (WalFence){ JUDGED ? judged_word : NULL, p->run.looked };
-	st = kvstore_insert_now(&w, &p->record);
-	wal_fence.word = NULL;
-	return st;
+	w.record.no_sleep = true;
+	w.record.class = p->urgent ? SUBMIT_URGENT : w.record.class;
+	w.record.ranges = range_check_is_empty(&p->check) ? NULL : &p->check;
+	w.yields_until_ns = &p->yields_until_ns;
+	if (!p->warm && p->run.conditional)
+		write_warm_up(&p->run);
+	p->warm = true;
+	if (w.record.ranges != NULL && wal_generation() == p->run.generation)
+		KV_TRY(range_check_applied(&p->check, p->run.generation));
+	return write_submit(&w, &p->record);
 }
 
 void
@@ -116,13 +85,11 @@ pending_may_delegate(Client *c, const PendingRun *p)
 }
 
 Status
-pending_delegate(Client *c, const Pending *record, bool all_of_it)
+pending_delegate(Client *c, const RecordId *record, bool all_of_it)
 {
-	const AheadMark mark = { record->end, record->term, record->generation };
-
 	if (all_of_it && c->out.len > 0 && conn_sealed_most(&c->conn, c->out.len) <= DELEGATE_REPLY_MAX)
-		return write_delegate(c, record->end, record->generation);
-	if (ahead_wait(&mark, 0) == ST_OK)
+		return write_delegate(c, record);
+	if (kvstore_await(record, ACK_QUORUM, 0) == ST_OK)
 		return ST_OK;
 	buf_clear(&c->out);
 	return status_fail(ST_CLOSED, "the outcome of a write is unknown, and its answer was made already");

@@ -25,8 +25,7 @@ typedef struct Known {
 typedef struct Attempt {
 	Buf body; /* the effects */
 	uint32_t effects;
-	Lsn position; /* of their record */
-	AheadMark needs;
+	RecordId needs; /* their record, or the newest one that was read */
 	Known request[REQUESTS_MAX];
 } Attempt;
 
@@ -60,13 +59,12 @@ evaluate(Txn *t, const Op *op, Attempt *a, Known *out)
 	return op_encode(&a->body, &effect) == ST_OK;
 }
 
-/* Evaluate all requests in a new view, and insert their effects. */
-static AheadVerdict
-attempt(Client *c, uint32_t generation, Attempt *a)
+/* Evaluate all requests in a new view, and insert their effects. *again: another write came between. */
+static bool
+attempt(Client *c, uint32_t generation, Attempt *a, bool *again)
 {
 	Txn t = { .client = c, .keys.entry_size = sizeof(TxnKey), .any_slot = true };
 	Reader reader = reader_of(c->run.body.data, c->run.body.len);
-	AheadResult result = { .verdict = AHEAD_INSERTED };
 	bool known = true;
 	Op op;
 
@@ -74,7 +72,7 @@ attempt(Client *c, uint32_t generation, Attempt *a)
 	a->effects = 0;
 	op_end_read(c);
 	if (op_begin_read(c, &(ReadOptions){ .timeout_ms = c->run.timeout_ms }) != ST_OK)
-		return AHEAD_UNSURE;
+		return *again = false;
 	ahead_begin(&t.view, &c->snapshot, generation);
 	c->txn = &t;
 	for (Known *k = a->request; known && reader_left(&reader) > 0; k++)
@@ -83,12 +81,11 @@ attempt(Client *c, uint32_t generation, Attempt *a)
 	/* A run without effects does not meet the log's fence. */
 	known = known && !c->snapshot.time_behind && judged_number() == c->run.looked;
 	op_end_read(c);
-	if (known && a->effects > 0)
-		result = write_ahead(c, &t.view, &a->body, a->effects);
-	a->position = result.version;
+	known = known && (a->effects == 0 || write_ahead(c, &t.view, &a->body, a->effects));
+	*again = t.view.conflict != AHEAD_UNSURE;
 	a->needs = t.view.needs;
 	txn_free(&t);
-	return known ? result.verdict : AHEAD_UNSURE;
+	return known;
 }
 
 /* Not OK closes the connection without these answers, so the client learns that the outcome is unknown. */
@@ -102,7 +99,7 @@ answer_all(Client *c, const Attempt *a, size_t n)
 	shortcut_count(SHORTCUT_PREDICT);
 	ahead_count_failures(n - a->effects);
 	for (const Known *k = a->request; k < a->request + n && st == ST_OK; k++, w++) {
-		uint64_t version = k->own ? shard_version(a->position + k->version) : k->version;
+		uint64_t version = k->own ? shard_version(a->needs.start + k->version) : k->version;
 		WriteOutcome out = { .tag = w->tag };
 
 		if (k->status == ST_OK) {
@@ -115,9 +112,9 @@ answer_all(Client *c, const Attempt *a, size_t n)
 		st = c->protocol->answer_write(c, &out);
 	}
 	if (st == ST_OK && a->needs.end > kvstore_applied() && write_may_delegate(c, c->out.len))
-		return write_delegate(c, a->needs.end, a->needs.generation);
+		return write_delegate(c, &a->needs);
 	if (st == ST_OK)
-		st = write_await(&a->needs, 0);
+		st = write_await(&a->needs, ACK_QUORUM, 0);
 	if (st != ST_OK)
 		c->out.len = mark;
 	return st;
@@ -127,7 +124,7 @@ Status
 txn_of_run(Client *c, uint32_t generation, bool *done)
 {
 	size_t n = c->run.requests.len / sizeof(WriteRequest);
-	AheadVerdict verdict = AHEAD_CHANGED;
+	bool again = true;
 	Attempt a;
 	Status st;
 
@@ -138,9 +135,8 @@ txn_of_run(Client *c, uint32_t generation, bool *done)
 		!write_may_delegate(c, n * c->protocol->write_answer_max))
 		return ST_OK;
 	a.body = (Buf){ 0 };
-	for (int i = 0; i < ATTEMPTS_MAX && verdict != AHEAD_INSERTED && verdict != AHEAD_UNSURE; i++)
-		verdict = attempt(c, generation, &a);
-	*done = verdict == AHEAD_INSERTED;
+	for (int i = 0; i < ATTEMPTS_MAX && again && !*done; i++)
+		*done = attempt(c, generation, &a, &again);
 	st = *done ? answer_all(c, &a, n) : ST_OK;
 	buf_free(&a.body);
 	return st;

@@ -92,14 +92,14 @@ take_turn(RangeRuns *runs, RangeCheck *check)
 static void
 await_tail(const RangeRuns *runs)
 {
-	AheadMark tail;
+	RecordId tail;
 
 	tail.generation = wal_generation();
 	tail.term = wal_term();
 	tail.end = wal_inserted();
 	if (wal_generation_open(tail.generation))
-		(void) !ahead_wait(&tail,
-						   runs->deadline_ns); /* the next run meets the same failure, and reports it */
+		(void) !kvstore_await(&tail, ACK_QUORUM,
+							  runs->deadline_ns); /* the next run meets the same failure, and reports it */
 }
 
 void

@@ -132,7 +132,7 @@ typedef struct WriteRun {
 /* Answers that wait until the records of their transactions are applied: op_held.c. */
 typedef struct HeldAnswers {
 	Buf items, bytes;
-	AheadMark newest; /* of these records; the client's next transaction has to see it */
+	RecordId newest; /* of these records; the client's next transaction has to see it */
 } HeldAnswers;
 
 struct Client {

@@ -4,7 +4,7 @@
  *   op_write_begin(), op_write_add(), op_write_end() for each request, all with ACK_QUORUM
  *   pending_take(c, &p);
  *   pending_insert(&p);                         again after BUSY
- *   kvstore_settled(&p.record, &st);            storage/pending.h
+ *   kvstore_settled(&p.record, &st);            storage/submit.h
  *   pending_outcome(&p, i, st, &out);           for each request
  *
  * The caller keeps versions from before the insertion until it has the outcomes (rule A8). There is one shard.
@@ -13,16 +13,16 @@
 #define BACKEND_PENDING_RUN_H
 
 #include "backend/ops.h"
-#include "storage/pending.h"
+#include "storage/range_check.h"
 
 /* All zero at first. It can be used again, and keeps its buffers until pending_free(). */
 typedef struct PendingRun {
 	WriteRun run;
 	RangeCheck check; /* the caller may set it: the run is written only if these ranges are unchanged */
 	bool urgent;      /* the same: as with kvstore_write_urgent() */
-	bool prepared;
+	bool warm;        /* the keys of its conditions were read */
 	uint64_t yields_until_ns; /* to the turns of other backends; 0: it has met none */
-	Pending record;
+	RecordId record;
 } PendingRun;
 
 /*
@@ -62,7 +62,7 @@ void pending_outcome(const PendingRun *p, size_t i, Status st, WriteOutcome *out
  * CLOSED.
  */
 bool pending_may_delegate(Client *c, const PendingRun *p);
-KV_CHECK Status pending_delegate(Client *c, const Pending *record, bool all_of_it);
+KV_CHECK Status pending_delegate(Client *c, const RecordId *record, bool all_of_it);
 
 /*
  * A request has met conflicts too often: make other backends' writes of its keys and ranges wait, for a second at most.

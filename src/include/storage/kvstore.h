@@ -105,6 +105,7 @@ KV_CHECK Status kvstore_insert_time(uint32_t generation, uint64_t now_ms);
 typedef enum Ack { ACK_QUORUM = 0, ACK_LOCAL = 1, ACK_NONE = 2 } Ack; /* on the wire: never renumber */
 
 /*
+ * For the server's own records: kvstore_commit() (storage/submit.h) without a fence.
  * Put `count` operations (body made by op_encode, storage/op.h) into the log as one record and wait until the
  * acknowledgement asked for: QUORUM = applied, LOCAL = durable here, NONE = inserted.
  * generation: wal_generation() as read before anything the request depends on.
@@ -127,11 +128,6 @@ KV_CHECK Status kvstore_write_urgent(uint32_t generation, const Buf *body, uint3
  * after an election it waits until that is applied. generation: of the gate. NOT_LEADER, TIMEOUT.
  */
 KV_CHECK Status kvstore_wait_gate(uint32_t generation, int timeout_ms);
-/*
- * As kvstore_write() up to the insertion; for a reply that is left to the WAL writer (ipc/delegate.h), wanted at *end.
- */
-KV_CHECK Status kvstore_insert(uint32_t generation, const Buf *body, uint32_t count, int timeout_ms,
-                               bool deletes_only, Lsn *start, Lsn *end);
 /*
  * Before inserting n more range deletions with so many bytes of keys. BUSY: as many as are kept have not been worked
  * off yet: that happens as snapshots older than them go (snapshot_retention), and tables are written anew. What is in
@@ -197,6 +193,7 @@ KV_CHECK Status kvstore_begin_read_at(Snapshot *s, uint64_t now, Lsn at);
  */
 void kvstore_renew_read(Snapshot *s);
 void kvstore_end_read(void);
+bool kvstore_is_reading(void);
 /* Newest live version. NOT_FOUND, with *out all zero, also for tombstones and expired entries. Slices live until
  * kvstore_end_read() (or, for values over a cache block, the next kvstore_get()). */
 KV_CHECK Status kvstore_get(Snapshot *s, Slice key, Entry *out);

@@ -7,7 +7,7 @@
  *     range_check_begin(&check, &snapshot);
  *     ... walk; range_check_add() for each range, range_check_deadline() for each entry; end the read ...
  *     range_check_applied(&check, generation);
- *     kvstore_write_checked(..., &check, ...);
+ *     kvstore_submit() with Submission.ranges
  *     range_check_free(&check);
  */
 #ifndef STORAGE_RANGE_CHECK_H
@@ -68,12 +68,10 @@ const CheckedRange *range_check_ranges(RangeCheck *c, size_t *n);
  * ring. `generation` is the gate's. CONDITION_FAILED: `conflict` says why. Failures of reading.
  */
 KV_CHECK Status range_check_applied(RangeCheck *c, uint32_t generation);
-/*
- * As kvstore_write() with ACK_QUORUM, but the record goes exactly where the check of the log ends (rule X7).
- * CONDITION_FAILED: nothing was inserted, and `conflict` says why.
- */
-KV_CHECK Status kvstore_write_checked(uint32_t generation, const Buf *body, uint32_t count, int timeout_ms,
-									  bool deletes_only, RangeCheck *c, uint64_t *version);
+/* For kvstore_submit(): check the rest of the log. The record may go to *at, with the time *stamp. Fails as above. */
+KV_CHECK Status range_check_validate(RangeCheck *c, uint32_t generation, Lsn *at, uint64_t *stamp);
+/* Note the conflict. Returns CONDITION_FAILED. */
+Status range_check_conflict(RangeCheck *c, RangeConflict kind);
 void range_check_free(RangeCheck *c);
 
 #endif

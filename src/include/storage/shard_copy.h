@@ -10,6 +10,7 @@
 
 #include "shard/copy.h"
 #include "storage/kvstore.h"
+#include "storage/submit.h"
 
 /*
  * Source, any node, any process without a read under way: append a page, as copy_page_decode() reads it. Bounded in
@@ -22,7 +23,7 @@ KV_CHECK Status shard_read_page(const CopyAsk *ask, Buf *out);
 /* Pages that are in the log, and nobody has waited for, oldest first. Zero: there is none. */
 #define COPY_BEHIND_MAX 4
 typedef struct CopyBehind {
-	Lsn start[COPY_BEHIND_MAX], end[COPY_BEHIND_MAX];
+	RecordId page[COPY_BEHIND_MAX];
 	int n;
 } CopyBehind;
 

@@ -203,26 +203,26 @@ bool wal_alone(void);
  */
 KV_CHECK Status wal_insert(uint32_t generation, WalKind kind, uint32_t count, uint64_t log_time,
                            const Slice *parts, int nparts, Lsn *start, Lsn *end);
-/* A WRITE record whose checksum is computed once, however often its insertion is tried. */
-typedef struct WalPrepared {
-	Slice body;
-	uint32_t count, crc;
-} WalPrepared;
-/* BATCH_TOO_LARGE. */
-KV_CHECK Status wal_prepare(Slice body, uint32_t count, WalPrepared *out);
-/* As wal_insert(), but only at the position `at` (0: anywhere). CONDITION_FAILED: the log does not end there. */
-KV_CHECK Status wal_insert_at(uint32_t generation, Lsn at, const WalPrepared *record, uint64_t log_time,
-                              Lsn *start, Lsn *end);
 /*
- * This process's WRITE records depend on what a word in shared memory says: they are inserted only while it has this
- * value, else WRONG_SHARD. Whoever changes the word, and inserts a record of his own after that, knows: what was
- * inserted by its old value lies below his record. word NULL: they do not depend on anything.
+ * A record may depend on what a word in shared memory says: it is inserted only while the word has this value, else
+ * WRONG_SHARD. A process that changes the word, and then inserts a record, knows that all records which depend on the
+ * old value lie below its own. word NULL: the record depends on nothing.
  */
 typedef struct WalFence {
 	const _Atomic uint64_t *word;
 	uint64_t value;
 } WalFence;
-extern PROCESS_LOCAL WalFence wal_fence;
+/* A WRITE record whose checksum is computed once, however often its insertion is tried. */
+typedef struct WalPrepared {
+	Slice body;
+	uint32_t count, crc;
+	WalFence fence;
+} WalPrepared;
+/* BATCH_TOO_LARGE. */
+KV_CHECK Status wal_prepare(Slice body, uint32_t count, WalFence fence, WalPrepared *out);
+/* As wal_insert(), but only at the position `at` (0: anywhere). CONDITION_FAILED: the log does not end there. */
+KV_CHECK Status wal_insert_at(uint32_t generation, Lsn at, const WalPrepared *record, uint64_t log_time,
+                              Lsn *start, Lsn *end);
 
 /* ---- appending what another node wrote (a follower) */
 /*

@@ -45,7 +45,7 @@ wal_begin_term(uint64_t term, uint64_t log_time, Lsn *start, Lsn *end)
 		return status_fail(ST_NO_SPACE, "no space for the log: a new term cannot begin");
 	put_u64(body, previous);
 	critical_enter();
-	s = wal_put(my_slot_no, generation, &h, crc32c(wal_sh->crc_seed, body, sizeof body), &part, 1, start,
+	s = wal_put(my_slot_no, generation, &h, crc32c(wal_sh->crc_seed, body, sizeof body), &part, 1, NULL, start,
 				end);
 	critical_leave();
 	return s;

@@ -190,7 +190,7 @@ const char *wal_record_check(const uint8_t *raw, const WalHeader *h, uint64_t pr
  * that it may get (else CONDITION_FAILED), or 0.
  */
 KV_CHECK Status wal_put(int slot, uint32_t generation, WalHeader *h, uint32_t body_crc, const Slice *parts,
-						int nparts, Lsn *start, Lsn *end);
+						int nparts, const WalFence *fence, Lsn *start, Lsn *end);
 void wal_ring_copy_in(Lsn at, const void *from, size_t len);
 void wal_ring_copy_out(Lsn from, void *to, size_t len);
 /* May the ring take bytes up to `end`, and this much be left free for others? */

@@ -24,7 +24,7 @@
  * reads the high water after the word.
  *
  * The fence. Between loading the word in step 1 and the swap in step 3, a writer looks whether what it judged its
- * requests by is still so (wal_fence). If the swap succeeds, nothing was inserted in between: so a record whose owner
+ * requests by is still so (WalFence). If the swap succeeds, nothing was inserted in between: so a record whose owner
  * had changed that before he inserted it comes behind this one.
  *
  * Generations in marks. A process may sleep between 1 and 2 while the gate closes, the log is truncated and
@@ -52,7 +52,6 @@
 #include "wal_internal.h"
 
 WalShared *wal_sh;
-CLIENT_STATE PROCESS_LOCAL WalFence wal_fence;
 
 static uint64_t
 align64(uint64_t n)
@@ -298,7 +297,7 @@ kept_from(WalKind kind)
 
 /* Steps 1 to 3. On failure the mark is cleared again. *start: the position that is asked for, or 0. */
 static Status
-reserve(int slot, uint32_t generation, WalKind kind, uint64_t size, Lsn *start)
+reserve(int slot, uint32_t generation, WalKind kind, uint64_t size, const WalFence *fence, Lsn *start)
 {
 	uint64_t w = atomic_load_explicit(&wal_sh->reserve, memory_order_acquire);
 	Status s;
@@ -326,7 +325,7 @@ reserve(int slot, uint32_t generation, WalKind kind, uint64_t size, Lsn *start)
 							(unsigned long long) size);
 			break;
 		}
-		if (kind == WAL_WRITE && wal_fence.word != NULL && atomic_load(wal_fence.word) != wal_fence.value) {
+		if (fence != NULL && fence->word != NULL && atomic_load(fence->word) != fence->value) {
 			s = status_fail(ST_WRONG_SHARD, "this shard's ranges or the write permissions are changing");
 			break;
 		}
@@ -390,13 +389,13 @@ copy_round(Lsn at, const uint8_t header[WAL_HEADER_SIZE], const Slice *parts, in
 
 Status
 wal_put(int slot, uint32_t generation, WalHeader *h, uint32_t body_crc, const Slice *parts, int nparts,
-		Lsn *start, Lsn *end)
+		const WalFence *fence, Lsn *start, Lsn *end)
 {
 	uint64_t size = wal_record_size(h->length - WAL_HEADER_SIZE), off;
 	uint8_t header[WAL_HEADER_SIZE];
 
 	KV_ASSERT(slot >= 0 && slot < wal_sh->slots);
-	KV_TRY(reserve(slot, generation, h->kind, size, &h->lsn));
+	KV_TRY(reserve(slot, generation, h->kind, size, fence, &h->lsn));
 	if (h->kind != WAL_TERM)
 		h->term = wal_term(); /* can't change: closing the gate waits for the mark */
 	wal_header_encode(h, header);
@@ -446,16 +445,16 @@ wal_insert(uint32_t generation, WalKind kind, uint32_t count, uint64_t log_time,
 			crc = crc32c(crc, parts[i].data, parts[i].len);
 	h.length = (uint32_t) (WAL_HEADER_SIZE + body);
 	critical_enter();
-	s = wal_put(my_slot_no, generation, &h, crc, parts, nparts, start, end);
+	s = wal_put(my_slot_no, generation, &h, crc, parts, nparts, NULL, start, end);
 	critical_leave();
 	return s;
 }
 
 Status
-wal_prepare(Slice body, uint32_t count, WalPrepared *out)
+wal_prepare(Slice body, uint32_t count, WalFence fence, WalPrepared *out)
 {
 	KV_TRY(check_size(body.len));
-	*out = (WalPrepared){ body, count, crc32c(wal_sh->crc_seed, body.data, body.len) };
+	*out = (WalPrepared){ body, count, crc32c(wal_sh->crc_seed, body.data, body.len), fence };
 	return ST_OK;
 }
 
@@ -469,7 +468,7 @@ wal_insert_at(uint32_t generation, Lsn at, const WalPrepared *record, uint64_t l
 		return status_fail(ST_NOT_LEADER, "the log is closed to new writes");
 	h.length = (uint32_t) (WAL_HEADER_SIZE + record->body.len);
 	critical_enter();
-	s = wal_put(my_slot_no, generation, &h, record->crc, &record->body, 1, start, end);
+	s = wal_put(my_slot_no, generation, &h, record->crc, &record->body, 1, &record->fence, start, end);
 	critical_leave();
 	return s;
 }

@@ -16,14 +16,14 @@ insert(int k, size_t value_len)
 	char key[32];
 	Buf body = { 0 };
 	Op op = { .kind = OP_PUT, .value = slice_of(value, value_len) };
-	Lsn start, end;
+	RecordId r;
 
 	key[0] = KEYSPACE_USER;
 	op.key = slice_of(key, 1 + (size_t) snprintf(key + 1, sizeof key - 1, "%06d", k));
 	MUST(op_encode(&body, &op));
-	MUST(kvstore_insert(wal_generation(), &body, 1, 10000, false, &start, &end));
+	MUST(kvstore_submit(&(Submission){ slice_buf(&body), 1, wal_generation(), .timeout_ms = 10000 }, &r));
 	buf_free(&body);
-	return end;
+	return r.end;
 }
 
 /* So much log, from key k on; the next key. */

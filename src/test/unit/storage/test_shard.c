@@ -152,19 +152,19 @@ what_was_judged_by_an_older_table_stays_out(void)
 	static const char key[] = { 1, 0, 15, 'k' };
 	Op op = { .kind = OP_PUT, .key = slice_of(key, sizeof key), .value = slice_of("v", 1) };
 	Buf body = { 0 };
+	Submission s;
 	uint64_t at, version;
 
 	start_engine();
 	slots_here(0, 100);
 	MUST(found());
 	MUST(op_encode(&body, &op));
-	wal_fence = (WalFence){ judged_word, judged_number() };
-	MUST(kvstore_write(wal_generation(), &body, 1, ACK_QUORUM, 1000, false, &version));
-	wal_fence.word = NULL;
+	s = (Submission){
+		slice_buf(&body), 1, wal_generation(), { judged_word, judged_number() }, .timeout_ms = 1000
+	};
+	MUST(kvstore_commit(&s, &version));
 	step(STEP_OUT, 0, &at);
-	wal_fence.word = judged_word;
-	CHECK(kvstore_write(wal_generation(), &body, 1, ACK_QUORUM, 1000, false, &version) == ST_WRONG_SHARD);
-	wal_fence.word = NULL;
+	CHECK(kvstore_commit(&s, &version) == ST_WRONG_SHARD);
 	buf_free(&body);
 }
 

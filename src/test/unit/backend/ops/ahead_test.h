@@ -91,11 +91,11 @@ incr_op(int letter)
 static inline Lsn
 insert_body(Buf *body, uint32_t count)
 {
-	Lsn start, end;
+	RecordId r;
 
-	MUST(kvstore_insert(wal_generation(), body, count, 10000, false, &start, &end));
+	MUST(kvstore_submit(&(Submission){ slice_buf(body), count, wal_generation(), .timeout_ms = 10000 }, &r));
 	buf_free(body);
-	return start;
+	return r.start;
 }
 
 static inline Lsn

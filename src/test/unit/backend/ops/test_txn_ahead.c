@@ -166,9 +166,10 @@ Status
 __wrap_wal_insert_at(uint32_t generation, Lsn at, const WalPrepared *record, uint64_t log_time, Lsn *start,
 					 Lsn *end)
 {
-	if (overtaken)
+	if (overtaken) {
+		overtaken = false;
 		put_a();
-	overtaken = false;
+	}
 	return __real_wal_insert_at(generation, at, record, log_time, start, end);
 }
 

@@ -22,10 +22,8 @@ static Client *client;
 static int writes,
 	refused; /* so many have been asked for; from this one on they are refused, as long as the run lasts */
 
-Status __real_kvstore_write(uint32_t generation, const Buf *body, uint32_t count, Ack ack, int timeout_ms,
-							bool deletes_only, uint64_t *version);
-Status __wrap_kvstore_write(uint32_t generation, const Buf *body, uint32_t count, Ack ack, int timeout_ms,
-							bool deletes_only, uint64_t *version);
+Status __real_kvstore_submit(const Submission *s, RecordId *out);
+Status __wrap_kvstore_submit(const Submission *s, RecordId *out);
 
 /* ---- a range leaves: keys that begin with m go to shard 2 */
 
@@ -45,21 +43,6 @@ leave(void)
 	s.kind = STEP_GONE;
 	s.position = frozen;
 	MUST(kvstore_shard_step(wal_generation(), &s, 1000, &at));
-}
-
-/* What was judged before is refused by the fence. */
-static Status
-write_late(uint32_t generation, const Buf *body, uint32_t count, Ack ack, int timeout_ms, bool deletes_only,
-		   uint64_t *version)
-{
-	WalFence fence = wal_fence;
-
-	if (leaves == BEFORE_A_WRITE) {
-		wal_fence = (WalFence){ 0 };
-		leave();
-		wal_fence = fence;
-	}
-	return __real_kvstore_write(generation, body, count, ack, timeout_ms, deletes_only, version);
 }
 
 RoutePlace __wrap_route_place_of_key(const Router *r, Slice key);
@@ -93,16 +76,17 @@ __wrap_route_add(Router *r, RoutePlace place, const RouteRequest *q)
 /* ---- */
 
 Status
-__wrap_kvstore_write(uint32_t generation, const Buf *body, uint32_t count, Ack ack, int timeout_ms,
-					 bool deletes_only, uint64_t *version)
+__wrap_kvstore_submit(const Submission *s, RecordId *out)
 {
-	if (leaves != NOT)
-		return write_late(generation, body, count, ack, timeout_ms, deletes_only, version);
+	if (leaves == BEFORE_A_WRITE)
+		leave(); /* what was judged before is refused by the fence */
+	if (leaves != NOT || s->fence.word == NULL)
+		return __real_kvstore_submit(s, out);
 	if (writes++ == 0)
 		return status_fail(ST_WRONG_SHARD, "ranges have changed"); /* now each request makes a record */
 	if (writes > refused && writes <= REQUESTS + 1)
 		return status_fail(ST_NOT_LEADER, "another node leads now");
-	return __real_kvstore_write(generation, body, count, ack, timeout_ms, deletes_only, version);
+	return __real_kvstore_submit(s, out);
 }
 
 static void

@@ -363,7 +363,7 @@ inserter(void *arg)
 		Status s;
 
 		wal_test_body(tag, len, body);
-		s = wal_put(slot, g, &h, crc32c(wal_sh->crc_seed, body, len), &part, 1, &start, &end);
+		s = wal_put(slot, g, &h, crc32c(wal_sh->crc_seed, body, len), &part, 1, NULL, &start, &end);
 		if (s == ST_OK)
 			i++;
 		else

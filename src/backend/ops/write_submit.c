@@ -1,0 +1,116 @@
+/*
+ * write_submit.c - what a backend does for each record with a client's keys, before and after kvstore_submit().
+ *
+ * Runs, transactions, calls that do not sleep and steps of DELETE_RANGE all pass here, so a rule for writes has one
+ * place.
+ */
+#include "backend/audit_keys.h"
+#include "backend/own_writes.h"
+#include "common/kv_assert.h"
+#include "common/process_local.h"
+#include "ipc/delegate.h"
+#include "ipc/latency.h"
+#include "ops_internal.h"
+#include "port/clock.h"
+#include "txn_turn.h"
+
+Status
+write_admit(uint32_t generation, int timeout_ms)
+{
+	if (!replstate_may_lead() || wal_generation() != generation)
+		return replstate_not_leader();
+	return kvstore_wait_gate(generation, timeout_ms);
+}
+
+/*
+ * Wait for the transactions that insist on a turn for keys of the record (txn_turn.h). A caller that does not sleep is
+ * refused instead, for as long as one turn may last.
+ */
+static Status
+heed_turns(const ClientWrite *w)
+{
+	Reader reader = reader_of(w->record.body.data, w->record.body.len);
+	bool waited = false;
+	Op op;
+
+	if (w->record.no_sleep && *w->yields_until_ns == 0)
+		*w->yields_until_ns = clock_mono_ns() + TURN_MS * UINT64_C(1000000);
+	else if (w->record.no_sleep && clock_mono_ns() >= *w->yields_until_ns)
+		return ST_OK;
+	while (reader_left(&reader) > 0 && op_decode(&reader, &op) == ST_OK) {
+		Slice last = op.kind == OP_DELETE_RANGE ? op.value : op.key;
+
+		if (w->record.no_sleep && op.kind != OP_CHECK && turn_is_against(op.key, last))
+			return status_fail(ST_BUSY, "another client has its turn to write these keys");
+		if (w->plain && op.kind != OP_STAMP)
+			turn_heed(op.key);
+		if (!w->record.no_sleep && !waited && op.kind != OP_CHECK)
+			waited = turn_heed_ranges(op.key, last);
+	}
+	return ST_OK;
+}
+
+Status
+write_submit(ClientWrite *w, RecordId *out)
+{
+	Submission *s = &w->record;
+	bool paced = !s->no_sleep && shard_number() != 0 && shard_is_paced();
+
+	KV_ASSERT(!kvstore_is_reading() && !(s->no_sleep && w->plain));
+	if (s->no_sleep && kvstore_applied() < wal_gate_from() && wal_generation() == s->generation)
+		return status_fail(ST_BUSY, "this node has just been elected, and still applies the log");
+	KV_TRY(write_admit(s->generation, s->timeout_ms));
+	if (turns_insisted())
+		KV_TRY(heed_turns(w));
+	if (paced && s->keys == NULL)
+		shard_slow_down(s->body);
+	if (w->holds)
+		kvstore_hold();
+	/* The fence also refuses what was checked against less than this node had in its log when it was elected. */
+	s->fence = (WalFence){ JUDGED ? judged_word : NULL, w->looked };
+	KV_TRY(kvstore_submit(s, out));
+	own_writes_note(s->generation, out->start, s->count);
+	if (paced && s->keys != NULL) /* a pause before the insertion would let other writers come between */
+		shard_slow_down(s->body);
+	return ST_OK;
+}
+
+Status
+write_await(const RecordId *r, Ack ack, uint64_t deadline_ns)
+{
+	static CLIENT_STATE unsigned measured;
+	bool measures =
+		ack == ACK_QUORUM && r->end > kvstore_applied() && measured++ % LATENCY_COMMIT_SAMPLE == 0;
+	uint64_t began = measures ? clock_mono_ns() : 0;
+
+	KV_TRY(kvstore_await(r, ack, deadline_ns));
+	if (measures)
+		latency_add(LATENCY_COMMIT, clock_mono_ns() - began);
+	return ST_OK;
+}
+
+bool
+write_may_delegate(Client *c, size_t bytes)
+{
+	/*
+	 * Among others what was inserted may be cut off, and another leader's record applied at its position (rule P5). And
+	 * a version is told here before its record is applied: not while a new base may come first (rule M8).
+	 */
+	if (!wal_alone() || shard_rising())
+		return false;
+	return kvstore_flush_comes() && conn_sealed_most(&c->conn, bytes) <= DELEGATE_REPLY_MAX &&
+		   delegate_ready(&c->conn) && !audit_writes_on(); /* whose lines come first */
+}
+
+Status
+write_delegate(Client *c, const RecordId *r)
+{
+	size_t len = c->out.len, sealed = conn_seal(&c->conn, c->out.data, len, delegate_buffer());
+
+	buf_clear(&c->out);
+	if (sealed == 0)
+		return status_fail(ST_CLOSED, "the answer to a write could not be encrypted");
+	delegate_offer(sealed, r->end, r->generation);
+	count_bytes(0, len);
+	return ST_OK;
+}

@@ -1,0 +1,65 @@
+/*
+ * submit.h - the one way of a WRITE record into the log, and the ways to learn its outcome.
+ *
+ *   kvstore_submit(&s, &r);
+ *   kvstore_await(&r, ...);                    or, for a backend that goes on serving:
+ *   kvstore_leave(&r), or kvstore_help(&r);    then wait_sleep() for r.end, and kvstore_settled()
+ */
+#ifndef STORAGE_SUBMIT_H
+#define STORAGE_SUBMIT_H
+
+#include "storage/kvstore.h"
+
+/* Deletions are taken on a disk that is nearly full. Urgent records are, too, and they are never slowed. */
+typedef enum SubmitClass { SUBMIT_NORMAL, SUBMIT_DELETES, SUBMIT_URGENT } SubmitClass;
+
+typedef struct Submission {
+	Slice body; /* made by op_encode() */
+	uint32_t count;
+	uint32_t generation; /* wal_generation(), as read before anything that the record depends on */
+	WalFence fence;
+	SubmitClass class;
+	Ack ack;
+	int timeout_ms; /* for room in the ring */
+	bool no_sleep;  /* BUSY instead of a wait: try again in a few milliseconds */
+	/* With one of these, the record goes exactly where their check of the log ends (rules X1 and X7). */
+	struct Ahead *keys;
+	struct RangeCheck *ranges;
+} Submission;
+
+/* A record in the log. Its positions mean nothing without generation and term (rule G3). */
+typedef struct RecordId {
+	Lsn start; /* the version of its first operation; 0 if only the end matters */
+	Lsn end;   /* 0: there is no record */
+	uint64_t term;
+	uint32_t generation;
+} RecordId;
+
+/*
+ * Insert the record. After a failure nothing was inserted: NOT_LEADER, NO_SPACE, BATCH_TOO_LARGE, TIMEOUT, BUSY.
+ * WRONG_SHARD: the fence has refused it. CONDITION_FAILED: the keys or ranges have changed, and say how.
+ */
+KV_CHECK Status kvstore_submit(const Submission *s, RecordId *out);
+/*
+ * Wait until the record is applied (ACK_QUORUM) or durable here (ACK_LOCAL). In a cluster, the wait for a majority ends
+ * at deadline_ns (clock_mono_ns()) unless that is 0. OUTCOME_UNKNOWN: it was cut off, or may still be.
+ */
+KV_CHECK Status kvstore_await(const RecordId *r, Ack ack, uint64_t deadline_ns);
+/* The deadline for that. A single node has none, and does not ask the clock. */
+uint64_t kvstore_deadline(int timeout_ms);
+/* Submit and await. */
+KV_CHECK Status kvstore_commit(const Submission *s, uint64_t *version);
+
+/* Have the WAL writer sync the log up to this record. */
+void kvstore_leave(const RecordId *r);
+/*
+ * Sync it in this process if that is likely to be quick, and wait a moment for the outcome. If it has not come, the
+ * record is left to the WAL writer.
+ */
+void kvstore_help(const RecordId *r);
+/* How long the last sync of the log took, rounded down. */
+uint32_t kvstore_sync_ms(void);
+/* False: the record is still on its way. Else *outcome is OK (it is applied) or OUTCOME_UNKNOWN. */
+bool kvstore_settled(const RecordId *r, Status *outcome);
+
+#endif

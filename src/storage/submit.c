@@ -1,0 +1,208 @@
+/*
+ * submit.c - inserts WRITE records: space, throttle, validation, room in the ring (storage/submit.h). Any writer runs it.
+ */
+#include "storage/submit.h"
+
+#include "common/kv_assert.h"
+#include "common/process_local.h"
+#include "ipc/logclock.h"
+#include "ipc/procslot.h"
+#include "kvstore_internal.h"
+#include "port/clock.h"
+#include "storage/ahead.h"
+#include "storage/range_check.h"
+
+/* How often a record is validated again because other records came first. */
+#define TRIES_MAX 64
+/* A writer that is still copying its record after so many tries has probably lost the CPU: sleep for it. */
+#define TRIES_AWAKE 8
+#define STRAGGLER_US 50
+/* Nobody signals that the ring has room again. */
+#define RING_SLEEP_US 2000
+/* kvstore_help() waits so long: for a sync that is under way, and for its own. */
+#define HELP_NS UINT64_C(2000000)
+
+/* A process that does not sleep has its records refused until then. */
+static PROCESS_LOCAL uint64_t paused_until_ns;
+
+static Status
+insert_validated(const Submission *s, const WalPrepared *record, RecordId *out)
+{
+	Lsn at = s->keys != NULL ? s->keys->at : s->ranges->checked;
+
+	for (int tries = 0; tries < TRIES_MAX; tries++) {
+		Lsn from = at;
+		uint64_t stamp = 0;
+		Status st;
+
+		KV_TRY(s->keys != NULL ? ahead_validate(s->keys, &at, &stamp)
+							   : range_check_validate(s->ranges, s->generation, &at, &stamp));
+		st = wal_insert_at(s->generation, at, record, stamp, &out->start, &out->end);
+		if (st != ST_CONDITION_FAILED)
+			return st;
+		if (at == from && tries >= TRIES_AWAKE)
+			procslot_sleep(procslot_prepare_sleep(), STRAGGLER_US);
+	}
+	return s->keys != NULL ? ST_CONDITION_FAILED : range_check_conflict(s->ranges, CONFLICT_OTHER);
+}
+
+/* BUSY: the ring is full. */
+static inline Status
+insert_once(const Submission *s, uint64_t time_ms, RecordId *out)
+{
+	WalPrepared record;
+
+	if (s->count == 0)
+		return wal_insert(s->generation, WAL_TIME, 0, time_ms, NULL, 0, &out->start, &out->end);
+	KV_TRY(wal_prepare(s->body, s->count, s->fence, &record));
+	if (s->keys != NULL || s->ranges != NULL)
+		return insert_validated(s, &record, out);
+	return wal_insert_at(s->generation, 0, &record, logclock_now(), &out->start, &out->end);
+}
+
+Status
+submit_insert(const Submission *s, uint64_t time_ms, RecordId *out)
+{
+	uint64_t deadline_ns = 0;
+	Status st;
+
+	out->term = wal_term(); /* it is the generation's if the insertion succeeds */
+	out->generation = s->generation;
+	while ((st = insert_once(s, time_ms, out)) == ST_BUSY && !s->no_sleep && s->keys == NULL) {
+		if (deadline_ns == 0)
+			deadline_ns = clock_mono_ns() + (uint64_t) s->timeout_ms * 1000000;
+		else if (clock_mono_ns() > deadline_ns)
+			return status_fail(ST_TIMEOUT, "the log's buffer (wal_buffers) was full for %d ms",
+							   s->timeout_ms);
+		if (wal_out_of_space())
+			return status_fail(ST_NO_SPACE,
+							   "no disk space for the log: free some; writes then go on by themselves");
+		if (!commit_make_room())
+			procslot_sleep(procslot_prepare_sleep(), RING_SLEEP_US);
+	}
+	if (st == ST_BUSY && s->no_sleep)
+		procslot_wake(PROC_WALWRITER); /* it makes the room (rule L11) */
+	if (st == ST_OK && !wal_alone())
+		procslot_wake(PROC_CONSENSUS); /* it sends while this node syncs */
+	return st;
+}
+
+static Status
+refuse_for_space(void)
+{
+	atomic_fetch_add_explicit(&kvs->refused, 1, memory_order_relaxed);
+	kvstore_release_files(); /* a client that only writes would keep the space it waits for */
+	return status_fail(ST_NO_SPACE,
+					   "the data directory's file system is nearly full (disk_reserve): free space "
+					   "there, or delete keys; writes then go on by themselves");
+}
+
+Status
+kvstore_submit(const Submission *s, RecordId *out)
+{
+	uint64_t bytes = s->body.len + WAL_HEADER_SIZE, pause_ns;
+	bool slowed = s->class != SUBMIT_URGENT;
+
+	KV_ASSERT(s->count > 0 && s->count <= OP_RECORD_MAX && (s->keys == NULL || s->ranges == NULL));
+	if (s->ack == ACK_NONE)
+		commit_bound_unwaited(s->generation, s->timeout_ms, s->class != SUBMIT_NORMAL);
+	if (kvstore_no_space()) {
+		if (s->class == SUBMIT_NORMAL || wal_out_of_space())
+			return refuse_for_space();
+		slowed = false; /* deletions bring back the space that writers wait for */
+	}
+	if (slowed && s->no_sleep && paused_until_ns != 0 && clock_mono_ns() < paused_until_ns)
+		return status_fail(ST_BUSY, "writes are slowed, because compaction or flushing is behind");
+	if (slowed && !s->no_sleep && s->keys == NULL)
+		throttle_write(bytes);
+	KV_TRY(submit_insert(s, 0, out));
+	/* A pause between reading keys and inserting would let other writers come between, so it comes afterwards. */
+	if (slowed && s->keys != NULL)
+		throttle_write(bytes);
+	if (slowed && s->no_sleep) {
+		pause_ns = throttle_write_later(bytes);
+		paused_until_ns = pause_ns != 0 ? clock_mono_ns() + pause_ns : 0;
+		if (pause_ns != 0)
+			throttle_count(pause_ns / 1000);
+	}
+	return ST_OK;
+}
+
+uint64_t
+kvstore_deadline(int timeout_ms)
+{
+	return wal_alone() ? 0 : clock_mono_ns() + (uint64_t) timeout_ms * 1000000;
+}
+
+Status
+kvstore_commit(const Submission *s, uint64_t *version)
+{
+	uint64_t deadline_ns = kvstore_deadline(s->timeout_ms);
+	RecordId r;
+
+	KV_TRY(kvstore_submit(s, &r));
+	*version = r.start;
+	return kvstore_await(&r, s->ack, deadline_ns);
+}
+
+Status
+kvstore_write(uint32_t generation, const Buf *body, uint32_t count, Ack ack, int timeout_ms,
+			  bool deletes_only, uint64_t *version)
+{
+	const Submission s = { slice_buf(body), count,
+						   generation,      .class = deletes_only ? SUBMIT_DELETES : SUBMIT_NORMAL,
+						   .ack = ack,      .timeout_ms = timeout_ms };
+
+	return kvstore_commit(&s, version);
+}
+
+Status
+kvstore_write_urgent(uint32_t generation, const Buf *body, uint32_t count, int timeout_ms, uint64_t *version)
+{
+	const Submission s = { slice_buf(body), count, generation, .class = SUBMIT_URGENT,
+						   .timeout_ms = timeout_ms };
+
+	return kvstore_commit(&s, version);
+}
+
+void
+kvstore_leave(const RecordId *r)
+{
+	Lsn before = atomic_load(&kvs->left_end);
+
+	/* A position beyond the log's end is of a tail that was cut off. */
+	while ((before < r->end || before > wal_reserved()) &&
+		   !atomic_compare_exchange_weak(&kvs->left_end, &before, r->end))
+		;
+	procslot_wake(PROC_WALWRITER);
+}
+
+uint32_t
+kvstore_sync_ms(void)
+{
+	return atomic_load_explicit(&kvs->sync_ms, memory_order_relaxed);
+}
+
+void
+kvstore_help(const RecordId *r)
+{
+	if (kvstore_sync_ms() == 0)
+		commit_help(r->generation, r->term, r->end, clock_mono_ns() + HELP_NS);
+	if (kvstore_applied() < r->end)
+		kvstore_leave(r);
+	else
+		commit_poke_walwriter();
+}
+
+/* Rule G3: once the gate has closed, the record counts only while it is in the log under its term. */
+bool
+kvstore_settled(const RecordId *r, Status *outcome)
+{
+	bool applied = kvstore_applied() >= r->end; /* before the generation */
+
+	*outcome = ST_OK;
+	if (wal_generation() == r->generation || (wal_inserted() >= r->end && wal_term_at(r->start) == r->term))
+		return applied;
+	*outcome = status_fail(ST_OUTCOME_UNKNOWN, "leadership changed while the write was under way");
+	return true;
+}
