@@ -165,7 +165,7 @@ deliver_expired_put(Feed *f, const Op *op, Lsn version)
 	if ((f->flags & FEED_NO_EXPIRY) != 0)
 		return ST_OK;
 	e = (Event){ .kind = EVENT_EXPIRE,
-				 .entry = { .key = op->key, .version = f->pass.revision, .expire_ms = op->ttl_ms } };
+				 .entry = { .key = op->key, .version = version, .expire_ms = op->ttl_ms } };
 	previous = put;
 	return changes_deliver(f, &e, &previous);
 }

@@ -225,7 +225,9 @@ take_key(Follower *f, const Event *e)
 	CHECK(e->kind != EVENT_EXPIRE || (e->entry.expire_ms == now->deadline && now->deadline <= e->time));
 	CHECK((e->previous != NULL) == ((f->options.flags & FEED_PREVIOUS) != 0 && now->version != 0));
 	CHECK(e->previous == NULL || is_same(f, state_of(f, e->previous), *now));
-	CHECK(e->entry.version > now->version);
+	/* A put whose deadline has passed already expires in its own change. */
+	CHECK(e->entry.version > now->version ||
+		  (e->kind == EVENT_EXPIRE && e->revision == f->revision && e->entry.version == now->version));
 	CHECK(e->reason == REASON_DELETED || e->previous == NULL || entry_lease(e->previous) == LEASE);
 	*now = e->kind == EVENT_PUT ? state_of(f, &e->entry) : (KeyState){ 0 };
 }
