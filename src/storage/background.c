@@ -9,11 +9,12 @@
 
 #include "common/elog.h"
 #include "common/kv_assert.h"
-#include "history_internal.h"
+#include "history/history_internal.h"
 #include "ipc/delegate.h"
 #include "ipc/epoch.h"
 #include "ipc/procslot.h"
 #include "kvstore_internal.h"
+#include "move/shard_internal.h"
 #include "port/clock.h"
 #include "port/fs.h"
 #include "storage/read_time.h"

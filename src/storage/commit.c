@@ -25,7 +25,7 @@
 #include "ipc/shortcut.h"
 #include "kvstore_internal.h"
 #include "port/clock.h"
-#include "wait_shared.h"
+#include "notify/wait_shared.h"
 
 #define SLEEP_US UINT64_C(1000000) /* rule P2: every sleep re-checks within a second */
 #define STALL_SLEEP_US                                                                                       \

@@ -12,6 +12,7 @@
 
 #include "ipc/lwlock.h"
 #include "kvstore_internal.h"
+#include "move/shard_internal.h"
 
 /* Reading so many bytes of log costs about as much as stepping over one key. */
 #define LOG_BYTES_PER_KEY 64

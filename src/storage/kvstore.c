@@ -7,15 +7,18 @@
 #include <string.h>
 
 #include "common/kv_assert.h"
-#include "history_internal.h"
+#include "history/history_internal.h"
 #include "ipc/epoch.h"
 #include "ipc/lwlock.h"
 #include "ipc/procslot.h"
 #include "ipc/shheap.h"
 #include "kvstore_internal.h"
+#include "move/shard_internal.h"
+#include "lease/lease_internal.h"
+#include "parts/parts_internal.h"
 #include "storage/clock_offset.h"
-#include "tail_index.h"
-#include "wait_shared.h"
+#include "tail/tail_index.h"
+#include "notify/wait_shared.h"
 
 /* Applied between two looks at whether somebody else wants the lock: records, and bytes of log (to a record's end). */
 #define REPLAY_BATCH 4096

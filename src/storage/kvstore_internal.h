@@ -321,70 +321,10 @@ typedef struct OpVerdict {
 } OpVerdict;
 void apply_judge(const Op *op, Lsn below, uint64_t now_ms, OpVerdict *out);
 
-/* ---- twin.c: at the start, before the log is replayed */
-void twin_open(void);
-
 /* REQUIRES APPLY, while a record is applied whose memtable has room for it. */
 KV_CHECK Status apply_range(const RangeDelete *r);
 /* The same; what it points to may go afterwards. */
 void apply_entry(const Entry *e);
-
-/* ---- shard.c */
-/* Most bytes of the table as it is stored. */
-#define SHARD_VALUE_MAX (20 + OWNERSHIP_RANGES_MAX * (61 + CUT_MAX) + OWNERSHIP_BASES_MAX * 16)
-/* mem: for sizeof(Ownership), of any contents. */
-void shard_shmem_init(void *mem);
-/* Start: publish the table that memtables and tables have. */
-KV_CHECK Status shard_open(void);
-/* What applying an OP_SHARD comes to, besides what it has changed already. */
-typedef struct ShardEffect {
-	bool copies;   /* the operations of its group are to be done */
-	uint64_t time; /* log time behind the record is at least this */
-} ShardEffect;
-/* Most that it puts into the memtable besides the bytes of its record: the table, and a deletion. */
-#define SHARD_APPLY_MAX (SHARD_VALUE_MAX + 2 * (16 + MEMTABLE_ENTRY_OVERHEAD))
-/*
- * REQUIRES APPLY, after apply_begin(), nothing in the batch. Judge an OP_SHARD, carry it out, and publish the new table
- * if there is one. CORRUPT: not known to this release.
- */
-KV_CHECK Status shard_apply(const Op *op, uint64_t version, uint64_t now_ms, ShardEffect *out);
-/* REQUIRES APPLY. A key of the system keyspace is written: backends must see whether it is the map of shards. */
-void shard_map_apply(Slice key, uint64_t version);
-
-/*
- * Compaction worker: deletions that have to stay, since a range is being copied; valid until the next call. Taken after
- * the oldest snapshot: what changes later concerns only versions that are kept in any case.
- */
-LsmKept shard_kept(void);
-/* Holder of APPLY: for some seconds, writes to the range that this move takes away have so many bytes a second. */
-void shard_pace_set(uint64_t move, uint64_t rate);
-/* A cut as an internal key, which lies in buf; end: an empty one is behind all of users' keys. */
-Slice shard_cut_key(const Cut *c, bool end, uint8_t buf[1 + CUT_MAX]);
-/* Is this applied record a step of a move? It need not have held. */
-bool shard_step_of(const WalRecord *rec, MoveStep *out);
-/* Append the operation OP_SHARD with this value. BUSY: some members do not know it; OUT_OF_MEMORY. */
-KV_CHECK Status shard_op_encode(const Buf *value, Buf *body);
-
-/* ---- shard_recent.c. Zero-initialise; shard_recent_free(). */
-typedef struct RecentKeys {
-	Buf keys; /* Slice[n], sorted, each once; they point into `log` */
-	size_t n;
-	Buf log;
-	bool ranges; /* that log has range deletions or steps of moves, which may have changed any keys */
-} RecentKeys;
-/*
- * Keys of [start, end) that the applied records of [from, to) may have changed. False: the log's ring does not have all
- * of them, or they are too many.
- */
-bool shard_recent_keys(Lsn from, Lsn to, Slice start, Slice end, RecentKeys *out);
-/* The same, if that is at most `most` bytes of log. */
-bool recent_keys(Lsn from, Lsn to, uint64_t most, Slice start, Slice end, RecentKeys *out);
-void shard_recent_free(RecentKeys *r);
-extern uint64_t shard_recent_log; /* bytes; tests make it smaller */
-
-/* ---- shard_copy.c. REQUIRES the same as shard_apply(). */
-void shard_put_progress(uint64_t move, Slice progress, uint64_t version);
-void shard_drop_progress(uint64_t move, uint64_t version);
 
 /* ---- access.c */
 void access_shmem_init(void);
@@ -394,26 +334,6 @@ void access_judge_anew(void);
 KV_CHECK Status access_open(void);
 /* REQUIRES APPLY. This key of the system keyspace gets a new value, or none. */
 void access_apply(Slice key, uint64_t version);
-
-/* ---- lease_apply.c */
-/* Is the move that brings keys of the lease still under way, by this table (NULL: there is none)? */
-bool lease_is_coming(const Lease *lease, const Ownership *o);
-/* Has that move ended? Then the lease lives, whatever its deadline, until it is settled. */
-bool lease_has_arrived(const Lease *lease, const Ownership *o);
-/* Does the lease live, in the state below `below` and at this log time? OK, LEASE_GONE; others: cannot tell. */
-KV_CHECK Status lease_judge(uint64_t id, Lsn below, uint64_t now_ms);
-/* REQUIRES APPLY, and an empty batch. Does an OP_LEASE hold? OK, CONDITION_FAILED; others: cannot tell. */
-KV_CHECK Status lease_judge_op(const Op *op, Lsn below, uint64_t now_ms);
-/* REQUIRES the same as apply_entry(). Carry out an OP_LEASE that holds. */
-KV_CHECK Status lease_apply(const Op *op, Lsn below, uint64_t version, uint64_t now_ms);
-/* REQUIRES the same. The operation has put its key on a lease. */
-void lease_add_index(const Op *op, uint64_t version);
-
-/* ---- lease_read.c */
-/* Start: note whether memtables and tables have leases. */
-KV_CHECK Status lease_open(void);
-/* Within a read: count the leases that have not ended. *all is false if that has met a limit. */
-KV_CHECK Status lease_count(Snapshot *s, uint64_t *n, bool *all);
 
 /* ---- session.c */
 typedef enum StampVerdict {

@@ -5,6 +5,7 @@
  */
 #include "ipc/epoch.h"
 #include "kvstore_internal.h"
+#include "move/shard_internal.h"
 #include "port/clock.h"
 
 /*

@@ -9,6 +9,7 @@
 #include "ipc/epoch.h"
 #include "ipc/logclock.h"
 #include "kvstore_internal.h"
+#include "lease/lease_internal.h"
 #include "port/clock.h"
 #include "storage/history.h"
 

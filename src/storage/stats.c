@@ -5,10 +5,11 @@
  */
 #include <stdio.h>
 
-#include "history_internal.h"
+#include "history/history_internal.h"
 #include "ipc/epoch.h"
 #include "ipc/shheap.h"
 #include "kvstore_internal.h"
+#include "lease/lease_internal.h"
 #include "port/clock.h"
 #include "storage/notifier.h"
 

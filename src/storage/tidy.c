@@ -8,7 +8,7 @@
  *   4. A large part of a range was deleted (tidy_deleted.c).
  * Each node decides by itself. The compactions follow the usual rules, so no snapshot sees a difference.
  */
-#include "history_internal.h"
+#include "history/history_internal.h"
 #include "ipc/epoch.h"
 #include "ipc/procslot.h"
 #include "kvstore_internal.h"

@@ -8,7 +8,7 @@
 
 #include <cmocka.h>
 
-#include "../../../storage/interest_index.h"
+#include "../../../storage/notify/interest_index.h"
 #include "common/prng.h"
 
 #define HOLDERS 300

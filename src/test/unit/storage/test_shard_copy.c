@@ -9,6 +9,7 @@
 #include "storage/range.h"
 #include "storage/shard_copy.h"
 #include "storage/twin.h"
+#include "../../../storage/move/shard_internal.h"
 
 #define MOVE 7
 #define FAR_MS 86400000 /* of a deadline that no test sees */

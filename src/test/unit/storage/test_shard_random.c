@@ -10,6 +10,7 @@
 #include "storage/level.h"
 #include "storage/range.h"
 #include "storage/shard_copy.h"
+#include "../../../storage/move/shard_internal.h"
 
 #define MOVE 7
 #define ATTEMPT 5 /* the source believes anything */

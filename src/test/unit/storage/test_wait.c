@@ -6,7 +6,7 @@
  */
 #include <sys/socket.h>
 
-#include "../../../storage/wait_shared.h"
+#include "../../../storage/notify/wait_shared.h"
 #include "../../lib/seed.h"
 #include "engine_test.h"
 #include "port/net.h"

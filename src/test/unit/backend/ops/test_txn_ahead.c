@@ -3,10 +3,11 @@
  */
 #include "ahead_test.h"
 
-#include "../../../../storage/tail_index.h"
+#include "../../../../storage/tail/tail_index.h"
 #include "shard/ownership.h"
 #include "storage/session.h"
 #include "txn_incr.h"
+#include "../../../../storage/move/shard_internal.h"
 
 static int runs;                /* of the body */
 static void (*meanwhile)(void); /* happens once, after the body has read */

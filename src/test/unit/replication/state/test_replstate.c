@@ -16,7 +16,7 @@
 #include <cmocka.h>
 
 #include "../../../../storage/kvstore_internal.h"
-#include "../../../../storage/wait_shared.h"
+#include "../../../../storage/notify/wait_shared.h"
 #include "../../../../storage/wal/wal_internal.h"
 #include "../../../lib/child.h"
 #include "../../../lib/shared.h"
@@ -31,7 +31,6 @@
 #define FIRST PROC_AUX_COUNT /* slot of the first backend */
 #define READERS 4
 #define ELECTION_MS 200
-
 
 static _Atomic uint32_t
 	*word; /* shared by the test and its children: [0] and [1] for messages, [2] ... counters */
@@ -254,7 +253,7 @@ who_led_knows_how_old_it_is(void **state)
 	attach_self();
 	replstate_set_lease(0, UINT64_MAX);
 	assert_true(replstate_lag_ms() == UINT32_MAX); /* it never led, nor heard of a leader */
-	replstate_set_lease(UINT64_MAX, 0); /* a node alone */
+	replstate_set_lease(UINT64_MAX, 0);            /* a node alone */
 	assert_true(replstate_lag_ms() == 0);
 	replstate_set_lease(clock_mono_ns() - 5 * second, 0);
 	replstate_set_lease(0, UINT64_MAX);
@@ -308,7 +307,7 @@ a_round_serves_those_who_came_before_it(void **state)
 	replstate_reads_confirmed(first, 1000);
 	assert_int_equal(end_of(a), ST_OK);
 	assert_int_equal(waitpid(b, NULL, WNOHANG), 0); /* R4: not by that round */
-	procslot_wake(FIRST + 1); /* it looks again */
+	procslot_wake(FIRST + 1);                       /* it looks again */
 	child_poll(NULL, NULL, 0, 50);
 	assert_int_equal(waitpid(b, NULL, WNOHANG), 0);
 	replstate_reads_confirmed(first, 1000); /* again: nothing new */

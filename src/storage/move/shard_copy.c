@@ -7,6 +7,7 @@
 #include "storage/shard_copy.h"
 
 #include "kvstore_internal.h"
+#include "shard_internal.h"
 #include "storage/history.h"
 #include "storage/level.h"
 #include "storage/range.h"

@@ -5,6 +5,7 @@
  */
 #include "common/process_local.h"
 #include "kvstore_internal.h"
+#include "lease_internal.h"
 #include "storage/history.h"
 #include "storage/shard.h"
 

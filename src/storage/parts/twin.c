@@ -4,6 +4,7 @@
 #include "storage/twin.h"
 
 #include "kvstore_internal.h"
+#include "parts_internal.h"
 
 #define ESCAPED_ZERO 0xff
 #define PLACE_END 0x01

@@ -6,6 +6,7 @@
  * lies in exactly one. The versions of the table of ranges lead to these records.
  */
 #include "changes_internal.h"
+#include "move/shard_internal.h"
 
 /* An OWN or a GONE that held. */
 typedef struct Handover {

@@ -12,6 +12,7 @@
 #include "ipc/lwlock.h"
 #include "ipc/procslot.h"
 #include "kvstore_internal.h"
+#include "shard_internal.h"
 #include "port/clock.h"
 #include "storage/history.h"
 #include "storage/level.h"

@@ -7,6 +7,7 @@
  * (rule E2). A lease that does not fit into a record takes several groups, which end with a CHECK instead.
  */
 #include "kvstore_internal.h"
+#include "lease_internal.h"
 #include "port/clock.h"
 #include "storage/access.h"
 #include "storage/shard.h"

@@ -7,6 +7,7 @@
 #include <stdlib.h>
 
 #include "kvstore_internal.h"
+#include "shard_internal.h"
 #include "recent_log.h"
 
 /* More log is dearer than a walk, as a rule. */

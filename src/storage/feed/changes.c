@@ -7,6 +7,7 @@
 #include <stdlib.h>
 
 #include "changes_internal.h"
+#include "move/shard_internal.h"
 #include "port/clock.h"
 
 #define PAGE_NS UINT64_C(50000000)

@@ -6,7 +6,7 @@
 #ifndef STORAGE_CHANGES_INTERNAL_H
 #define STORAGE_CHANGES_INTERNAL_H
 
-#include "history_internal.h"
+#include "history/history_internal.h"
 #include "storage/changes.h"
 
 #define NO_POSITION UINT64_MAX

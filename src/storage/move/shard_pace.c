@@ -6,6 +6,7 @@
  */
 #include "common/process_local.h"
 #include "kvstore_internal.h"
+#include "shard_internal.h"
 #include "port/clock.h"
 #include "storage/shard.h"
 

@@ -5,6 +5,7 @@
  * to the target, which nobody reads yet.
  */
 #include "kvstore_internal.h"
+#include "shard_internal.h"
 #include "port/clock.h"
 #include "port/proc.h"
 #include "shard/pace.h"

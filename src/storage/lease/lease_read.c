@@ -4,6 +4,7 @@
  * Any process, within a read of its own.
  */
 #include "kvstore_internal.h"
+#include "lease_internal.h"
 #include "storage/history.h"
 #include "storage/shard.h"
 
