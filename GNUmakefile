@@ -11,7 +11,7 @@ ROOMS = common port ipc shard types rdb \
 # Rooms that share their archive with src/backend, which has files below and above them.
 PARTS_backend = backend/auth backend/ops backend/admin backend/route
 PARTS_storage = $(addprefix storage/,feed notify history lease move parts tail)
-PARTS_backend/resp = backend/resp/collections
+PARTS_backend/resp = $(addprefix backend/resp/,commands collections pubsub scripts blocking cluster)
 # A folder of these two rooms includes the private headers of its room by their paths in it.
 $(foreach r,storage backend/resp,$(foreach p,$(PARTS_$(r)),$(eval EXTRA_dir_src_$(subst /,_,$(p)) = -Isrc/$(r))))
 

@@ -8,7 +8,7 @@
 #include "common/process_local.h"
 #include "common/redis_wire.h"
 #include "resp_commands.h"
-#include "resp_forward.h"
+#include "cluster/resp_forward.h"
 #include "resp_multi.h"
 
 #define KEPT_BYTES 65536

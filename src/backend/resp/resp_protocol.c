@@ -5,15 +5,15 @@
 #include "common/process_local.h"
 #include "common/config.h"
 #include "resp_answer.h"
-#include "resp_channels.h"
-#include "resp_feed.h"
-#include "resp_mailbox.h"
+#include "pubsub/resp_channels.h"
+#include "pubsub/resp_feed.h"
+#include "pubsub/resp_mailbox.h"
 #include "resp_multi.h"
-#include "resp_forward.h"
+#include "cluster/resp_forward.h"
 #include "resp_roster.h"
-#include "resp_script.h"
-#include "resp_script_room.h"
-#include "resp_slot_guess.h"
+#include "scripts/resp_script.h"
+#include "scripts/resp_script_room.h"
+#include "cluster/resp_slot_guess.h"
 
 static size_t
 channels_room(int slots)

@@ -11,10 +11,10 @@
 #include "port/clock.h"
 #include "port/net.h"
 #include "port/proc.h"
-#include "resp_encodings.h"
+#include "commands/resp_encodings.h"
 #include "resp_stats.h"
-#include "resp_subscribe.h"
-#include "resp_time.h"
+#include "pubsub/resp_subscribe.h"
+#include "commands/resp_time.h"
 #include "storage/wait.h"
 
 typedef struct SharedCard {

@@ -8,7 +8,7 @@
 #define BACKEND_RESP_ROSTER_H
 
 #include "backend/identity.h"
-#include "resp_channels.h"
+#include "pubsub/resp_channels.h"
 #include "resp_client.h"
 
 typedef struct RespCard {

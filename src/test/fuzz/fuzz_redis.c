@@ -7,7 +7,7 @@
 #include <stdio.h>
 
 #include "../../backend/resp/resp_commands.h"
-#include "../../backend/resp/resp_length.h"
+#include "../../backend/resp/cluster/resp_length.h"
 #include "fuzz.h"
 #include "here.h"
 

@@ -4,7 +4,7 @@
  * A command that blocks is the same function as its sibling that does not (resp_block.h).
  */
 #include "resp_argument.h"
-#include "resp_block.h"
+#include "blocking/resp_block.h"
 #include "resp_elements.h"
 #include "resp_word.h"
 #include "resp_zset.h"

@@ -3,7 +3,7 @@
  *
  * A change wakes all waiters of XREAD, since each gets every entry. Of a group, it wakes the first in its line.
  */
-#include "resp_block.h"
+#include "blocking/resp_block.h"
 #include "resp_stream.h"
 
 /* After a wait, a command without COUNT gives at most so many entries of a stream, as in Redis. */

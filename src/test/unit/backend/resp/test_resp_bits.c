@@ -10,7 +10,7 @@
 
 #include <cmocka.h>
 
-#include "../../../../backend/resp/resp_bits.h"
+#include "../../../../backend/resp/commands/resp_bits.h"
 #include "common/prng.h"
 
 static void

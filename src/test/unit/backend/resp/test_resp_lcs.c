@@ -10,7 +10,7 @@
 
 #include <cmocka.h>
 
-#include "../../../../backend/resp/resp_lcs.h"
+#include "../../../../backend/resp/commands/resp_lcs.h"
 #include "common/prng.h"
 
 /* The parts from the first to the last are the subsequence. */

@@ -10,7 +10,7 @@
 
 #include <cmocka.h>
 
-#include "../../../../backend/resp/resp_length.h"
+#include "../../../../backend/resp/cluster/resp_length.h"
 
 /* It ends where `text` does, also when something follows; any part of it is not whole. */
 static void

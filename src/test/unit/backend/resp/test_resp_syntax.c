@@ -11,7 +11,7 @@
 #include <cmocka.h>
 
 #include "../../../../backend/resp/resp_commands.h"
-#include "../../../../backend/resp/resp_syntax.h"
+#include "../../../../backend/resp/commands/resp_syntax.h"
 
 /* All parts: "name" or "TOKEN=name", in () with | or blanks between several, then ? and * as flags. */
 static void

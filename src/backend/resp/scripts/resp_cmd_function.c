@@ -12,7 +12,7 @@
 #include "resp_argument.h"
 #include "resp_match.h"
 #include "resp_script.h"
-#include "resp_shards.h"
+#include "cluster/resp_shards.h"
 #include "resp_word.h"
 
 #define PATTERN_MAX 1024

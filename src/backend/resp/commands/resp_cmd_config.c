@@ -12,7 +12,7 @@
 #include "resp_answer.h"
 #include "resp_commands.h"
 #include "resp_encodings.h"
-#include "resp_keyspace.h"
+#include "pubsub/resp_keyspace.h"
 #include "resp_match.h"
 #include "resp_stats.h"
 #include "resp_word.h"

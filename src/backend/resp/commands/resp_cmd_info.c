@@ -13,7 +13,7 @@
 #include "port/clock.h"
 #include "resp_answer.h"
 #include "resp_commands.h"
-#include "resp_places.h"
+#include "cluster/resp_places.h"
 #include "resp_roster.h"
 #include "resp_stats.h"
 #include "resp_time.h"

@@ -5,9 +5,9 @@
 
 #include "common/redis_wire.h"
 #include "port/clock.h"
-#include "resp_forward.h"
-#include "resp_length.h"
-#include "resp_link.h"
+#include "cluster/resp_forward.h"
+#include "cluster/resp_length.h"
+#include "cluster/resp_link.h"
 #include "resp_subscribe.h"
 
 /* No message is delivered while the backend waits for the leader. So it waits briefly, and rarely tries again. */

@@ -4,7 +4,7 @@
 #ifndef BACKEND_RESP_EVENTS_H
 #define BACKEND_RESP_EVENTS_H
 
-#include "resp_places.h"
+#include "cluster/resp_places.h"
 
 typedef Status (*RespEventEmit)(void *arg, const char *channel, const char *message);
 

@@ -8,7 +8,7 @@
 #include "resp_channels.h"
 #include "resp_commands.h"
 #include "resp_events.h"
-#include "resp_shards.h"
+#include "cluster/resp_shards.h"
 
 /* The last two arguments are the channel and the message. */
 static Status

@@ -7,7 +7,7 @@
 #include "resp_builtin.h"
 #include "resp_script.h"
 #include "resp_script_room.h"
-#include "resp_shards.h"
+#include "cluster/resp_shards.h"
 #include "resp_word.h"
 
 static Status cmd_eval(RespClient *k, const RespRequest *r);

@@ -10,7 +10,7 @@
 #include "resp_answer.h"
 #include "resp_collection.h"
 #include "resp_commands.h"
-#include "resp_places.h"
+#include "cluster/resp_places.h"
 #include "resp_time.h"
 #include "resp_word.h"
 

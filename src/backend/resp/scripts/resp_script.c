@@ -14,7 +14,7 @@
 #include "port/proc.h"
 #include "resp_answer.h"
 #include "resp_collection.h"
-#include "resp_shards.h"
+#include "cluster/resp_shards.h"
 #include "resp_stats.h"
 
 #define MS UINT64_C(1000000)

@@ -10,7 +10,7 @@
 #include "common/key_table.h"
 #include "resp_announce.h"
 #include "resp_keyspace.h"
-#include "resp_places.h"
+#include "cluster/resp_places.h"
 
 /* The channel on which RESP2 gets the invalidations of CLIENT TRACKING. */
 #define RESP_INVALIDATE_CHANNEL "__redis__:invalidate"

@@ -23,11 +23,11 @@
 #include "resp_answer.h"
 #include "resp_collection.h"
 #include "resp_commands.h"
-#include "resp_forward.h"
-#include "resp_length.h"
-#include "resp_link.h"
+#include "cluster/resp_forward.h"
+#include "cluster/resp_length.h"
+#include "cluster/resp_link.h"
 #include "resp_multi.h"
-#include "resp_shards.h"
+#include "cluster/resp_shards.h"
 
 /* Requests that wait for EXEC, with their arguments: what one transaction can write, and a little. */
 #define QUEUE_BYTES_MAX (2 * (size_t) KV_RECORD_MAX)

@@ -13,8 +13,8 @@
 #include "backend/sleep.h"
 #include "port/clock.h"
 #include "resp_answer.h"
-#include "resp_feed.h"
-#include "resp_forward.h"
+#include "pubsub/resp_feed.h"
+#include "cluster/resp_forward.h"
 #include "resp_receipt.h"
 #include "resp_roster.h"
 

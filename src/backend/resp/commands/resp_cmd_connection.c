@@ -7,9 +7,9 @@
 #include "replication/replstate.h"
 #include "resp_answer.h"
 #include "resp_commands.h"
-#include "resp_feed.h"
+#include "pubsub/resp_feed.h"
 #include "resp_multi.h"
-#include "resp_subscribe.h"
+#include "pubsub/resp_subscribe.h"
 #include "resp_word.h"
 #include "storage/shard.h"
 
