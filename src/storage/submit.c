@@ -1,5 +1,6 @@
 /*
- * submit.c - inserts WRITE records: space, throttle, validation, room in the ring (storage/submit.h). Any writer runs it.
+ * submit.c - inserts WRITE records: space, throttle, validation, room in the ring (storage/submit.h). Any writer runs
+ * it.
  */
 #include "storage/submit.h"
 
