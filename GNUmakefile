@@ -12,8 +12,8 @@ ROOMS = common port ipc shard types rdb \
 PARTS_backend = backend/auth backend/ops backend/admin backend/route
 PARTS_storage = $(addprefix storage/,feed notify history lease move parts tail)
 PARTS_backend/resp = $(addprefix backend/resp/,commands collections pubsub scripts blocking cluster)
-# A folder of these two rooms includes the private headers of its room by their paths in it.
-$(foreach r,storage backend/resp,$(foreach p,$(PARTS_$(r)),$(eval EXTRA_dir_src_$(subst /,_,$(p)) = -Isrc/$(r))))
+# These two rooms and their folders include the private headers of the room by their paths in it.
+$(foreach r,storage backend/resp,$(foreach p,$(r) $(PARTS_$(r)),$(eval EXTRA_dir_src_$(subst /,_,$(p)) = -Isrc/$(r))))
 
 CC ?= gcc
 PREFIX ?= /usr/local

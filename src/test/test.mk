@@ -133,7 +133,7 @@ FUZZ_MAIN = $(obj)/src/test/fuzz/driver.o
 endif
 FUZZERS = $(patsubst src/test/fuzz/%.c,$(BUILD)/fuzz/%,$(wildcard src/test/fuzz/fuzz_*.c))
 EXTRA_dir_src_test_fuzz = -Isrc/test/lib -Isrc/test/lin -Isrc/test/model
-FUZZ_PARTS = $(obj)/src/test/fuzz/common.o $(if $(LIBFUZZER),,$(FUZZ_MAIN)) $(TEST_LIB) $(call archives_to,backend/http)
+FUZZ_PARTS = $(obj)/src/test/fuzz/common.o $(if $(LIBFUZZER),,$(FUZZ_MAIN)) $(TEST_LIB) $(call archives_to,backend/grpc)
 $(BUILD)/fuzz/fuzz_history: $(obj)/src/test/lin/history.o
 EXTRA_src_test_fuzz_fuzz_files = -Isrc/interfaces/libkv -Isrc/bin/kvctl
 $(BUILD)/fuzz/fuzz_files: $(patsubst %,$(obj)/src/bin/kvctl/%.o,csv csv_look csv_repeats encoding lines records records_csv \
@@ -145,7 +145,7 @@ $(BUILD)/fuzz/fuzz_client $(BUILD)/fuzz/fuzz_redis: FUZZ_WRAP = $(MODEL_WRAP:%=-
 	-Wl,--wrap=client_sleep
 $(BUILD)/fuzz/%: $(obj)/src/test/fuzz/%.o $(FUZZ_PARTS)
 	@mkdir -p $(@D)
-	$(CC) $(LDFLAGS_KVD) $(LDFLAGS) $(FUZZ_WRAP) -o $@ $(filter %.o,$^) $(filter-out $(obj)/%,$(FUZZ_MAIN)) $(TEST_LIB) $(call archives_to,backend/http) $(CODEC_LIBS) $(LIBS_LUA) $(LDLIBS_KVD)
+	$(CC) $(LDFLAGS_KVD) $(LDFLAGS) $(FUZZ_WRAP) -o $@ $(filter %.o,$^) $(filter-out $(obj)/%,$(FUZZ_MAIN)) $(TEST_LIB) $(call archives_to,backend/grpc) $(CODEC_LIBS) $(LIBS_LUA) $(LDLIBS_KVD)
 
 # Short: so many inputs each, always the same (FUZZ_SECONDS, if not 0, ends it earlier). Long: by libFuzzer under sanitizers, if $(CLANG) has it, else by ours.
 FUZZ_RUNS ?= 1000000
