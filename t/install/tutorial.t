@@ -49,6 +49,7 @@ sub comparable
 	for my $line (@lines) {
 		$line =~ s/[\d.,]*\d( [um]?s\b)?/N/g if grep { $line =~ $_ } @VARIES;
 		$line =~ s/^\d+( +\| )(?:[\d-]+ [\d:.]+ \S+)?/VERSION$1/; # rows of watch and history
+		$line =~ s/^(VERSION(?:[^|]*\|){5} )\d+$/${1}REVISION/;    # the last column of history
 		$line =~ s/data in \S+/data in DIR/;
 		$line =~ s/^\.+(?=server is ready)//; # a point for each second that a busy machine takes
 		$line =~ s/ {2,}/ /g;
