@@ -380,5 +380,6 @@ history_locate_time(const Snapshot *s, uint64_t time, HistoryPlace *out)
 	KV_TRY(st);
 	if (p.at < history_floor())
 		return history_too_old();
-	return p.at == held.at ? check_not_in_jump(p) : ST_OK;
+	return p.time == held.time ? check_not_in_jump(held)
+							   : ST_OK; /* the first records after a jump have no time */
 }
