@@ -4,7 +4,7 @@
 #include "common/kv_assert.h"
 
 /* Shared memory besides the parts, with room for rounding up to a large page. t/process/memory_setting.t checks it. */
-#define REST_BYTES (8 * MB)
+#define REST_BYTES (14 * MB)
 #define REST_CONNECTION_BYTES INT64_C(7296)
 
 /* What a limit must leave for the processes and the system's page cache: 3/8, but of a large limit only this or 1/8. */

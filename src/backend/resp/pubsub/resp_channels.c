@@ -27,15 +27,17 @@ typedef struct Name {
 	uint32_t next;  /* in its bucket, or among the free ones */
 	uint32_t count; /* 0: it is free */
 	uint32_t at;    /* of its head in Channels.text */
-	uint16_t bucket, account;
-	uint8_t kind;
+	unsigned bucket : 15, account : 15, kind : 2;
 } Name;
 
 typedef struct Member {
-	uint32_t name; /* of a free one: the next free one */
-	int32_t slot;  /* -1: it is free */
-	uint16_t account;
+	uint32_t name;    /* of a free one: the next free one */
+	signed slot : 19; /* -1: it is free */
+	unsigned account : 13;
 } Member;
+
+_Static_assert(BUCKETS <= 1 << 15 && SHARE_ACCOUNTS <= 1 << 13 && SUBSCRIPTION_KINDS <= 1 << 2,
+			   "widths of the fields");
 
 typedef struct Account {
 	uint32_t members, bytes;
