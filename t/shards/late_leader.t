@@ -12,7 +12,6 @@ use FindBin;
 use lib "$FindBin::Bin/..";
 use Kvd::Test;
 use Kvd::Cluster;
-use Kvd::Proto qw(:all);
 use Kvd::Shards;
 
 my $cluster = Kvd::Cluster->new(nodes => 3, proxy => 0, steady => 1);
@@ -48,14 +47,9 @@ while ($state ne 'GONE') { # a freeze may end by itself
 $cluster->kvctl('cluster', 'transfer', $next->name);
 $cluster->wait_for(sub { $next->client->stats->{'replication.role'} == 2 }, 60, 'the other node to lead');
 cmp_ok($next->client->stats->{'log.applied'}, '<', $next->client->stats->{'log.commit'}, 'it leads, and applies late');
-my $c = $next->client(forwarded => 1);
-my $id = $c->request($CMD{PUT}, put_payload($key, 'lost'));
-{
-	local $c->{timeout} = 1;
-	ok(!eval { $c->answer($id, $CMD{PUT}) }, 'a write waits');
-}
+is($next->client(forwarded => 1)->put($key, 'lost')->{status},
+	'WRONG_SHARD', 'a write applies the log first, and is refused, since the range has gone');
 kill 'CONT', $replay;
-is($c->answer($id, $CMD{PUT})->{status}, 'WRONG_SHARD', '... and is refused, since the range has gone');
 
 $cluster->no_crashes;
 is($cluster->stop_node($_, 'fast'), 0, $_->name . ' stops') for $cluster->nodes;

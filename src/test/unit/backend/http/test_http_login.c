@@ -12,21 +12,22 @@
 #include "../../../../backend/http/http_client.h"
 #include "backend/login.h"
 
-#define BASIC "Basic YXBwOnBhc3N3b3Jk" /* app:password */
+#define CREDENTIALS "YXBwOnBhc3N3b3Jk" /* app:password */
+#define BASIC "Basic " CREDENTIALS
 #define BEARER "Bearer kvd_x"
 
 static bool asked;    /* does the cluster ask for logins? */
 static int looked_at; /* passwords and tokens */
 
-Status __wrap_login_password(Slice user, Slice password);
+Status __wrap_login_basic(Slice value);
 Status __wrap_login_token(Slice token);
 void __wrap_login_keep(Slice credentials);
 bool __wrap_users_ask_login(const Identity *who);
 
 Status
-__wrap_login_password(Slice user, Slice password)
+__wrap_login_basic(Slice value)
 {
-	assert_true(slice_eq(user, slice_str("app")) && slice_eq(password, slice_str("password")));
+	assert_true(slice_eq(value, slice_str(CREDENTIALS)));
 	looked_at++;
 	return ST_OK;
 }

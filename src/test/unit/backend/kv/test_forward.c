@@ -72,8 +72,9 @@ setup(void **state)
 		snprintf(address[i], sizeof address[i], "127.0.0.1:%u", port);
 	}
 	publish(0);
-	s = (KvClient){ .client = { .protocol = &kv_protocol }, .hello_done = true,
-.router = { .kind = &kv_route_kind, .client = &s.client } };
+	s = (KvClient){ .client = { .protocol = &kv_protocol },
+					.hello_done = true,
+					.router = { .kind = &kv_route_kind, .client = &s.client } };
 	return 0;
 }
 
@@ -186,6 +187,10 @@ leader(int which, const char *script)
 			if ((payload[6] & PROTO_HELLO_FORWARDED) == 0)
 				_exit(5);
 			number = number < 0 ? 0 : number;
+			answer(fd, &h, 'o', 0);
+			continue;
+		}
+		if (h.type == PROTO_AUTH) { /* the follower reads the leader's clock, or tells it a cutoff */
 			answer(fd, &h, 'o', 0);
 			continue;
 		}
