@@ -14,6 +14,7 @@ use Test::More;
 use FindBin;
 use lib $FindBin::Bin;
 use Time::HiRes qw(time);
+use Kvd::Idle;
 use Kvd::Test;
 use Kvd::Proto qw(:all);
 
@@ -180,9 +181,8 @@ is_deeply($after, $before, 'the processes of the server are the same');
 is($witness->stats('node.restarts')->{'node.restarts'}, 0, 'no restart');
 my @bad = grep { /signal|PANIC|panic|assert|exit code/i } split /\n/, $node->log;
 is_deeply(\@bad, [], 'nobody crashed');
-my $gone = poll_until(sub { @{ $node->children->{backend} || [] } <= 1 }, 60,
-	'the backends of closed connections to go');
-ok($gone, 'backends of closed connections are gone');
+wait_idle($node, clients => 1, only => 'backends');
+cmp_ok(scalar @{ $node->children->{backend} || [] }, '<=', 1, 'backends of closed connections are gone');
 
 # What each kind of harm is answered with.
 sub answer_to

@@ -11,6 +11,7 @@ use warnings;
 use Test::More;
 use FindBin;
 use lib $FindBin::Bin;
+use Kvd::Idle;
 use Kvd::Test;
 use Kvd::Proto qw(:all);
 
@@ -173,10 +174,7 @@ for (1 .. 2) { # twice, so that level 0 has tables that overlap
 	is($node->kvctl('checkpoint')->{code}, 0, '... in tables');
 }
 $c = $node->client;
-poll_until(sub {
-	my $s = $c->stats;
-	return $s->{'compaction.pending_bytes'} == 0 && $s->{'compaction.running_total'} == 0;
-}, 60, 'nothing to merge');
+wait_idle($node, only => 'compaction');
 
 # Log that is let go meanwhile gives space back: again, until there is 50 MB less than the reserve.
 poll_until(sub {

@@ -13,6 +13,7 @@ use Test::More;
 use FindBin;
 use lib $FindBin::Bin;
 use Time::HiRes qw(time sleep);
+use Kvd::Idle;
 use Kvd::Test;
 use Kvd::Cluster;
 
@@ -86,8 +87,7 @@ for my $restart (0, 1) {
 		kill CONT => @stopped;
 		$cluster->wait_leader;
 		# What the killed writers had asked for is written as there is room.
-		poll_until(sub { (($cluster->stats($leader) || {})->{'process.backends'} // 80) <= 3 }, 60,
-			'their backends to end');
+		wait_idle($leader, clients => 3, only => 'backends');
 		$cluster->wait_same;
 	};
 }

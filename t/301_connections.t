@@ -13,6 +13,7 @@ use Test::More;
 use FindBin;
 use lib $FindBin::Bin;
 use POSIX ();
+use Kvd::Idle;
 use Kvd::Test;
 use Kvd::Proto qw(:all);
 
@@ -79,7 +80,7 @@ sub refusal { my (%o) = @_; return eval { push @{ $o{keep} }, $node->client(%o);
 my @admins;
 like(refusal(), qr/\ATOO_MANY_CONNECTIONS: .*max_connections/, 'one more is refused, with the reason');
 # The one that was refused has a slot until its process has gone.
-poll_until(sub { @{ $node->children->{backend} || [] } == CONNECTIONS }, 60, 'the refused one to go');
+wait_idle($node, clients => CONNECTIONS, only => 'backends');
 is(refusal(admin => 1, keep => \@admins), 'served', 'an administrator gets a reserved connection') for 1 .. RESERVED;
 like(refusal(admin => 1), qr/\ATOO_MANY_CONNECTIONS: /, '... as long as there are some');
 is($admins[0]->stats('process.backends')->{'process.backends'}, CONNECTIONS + RESERVED, 'he sees what is going on');
@@ -96,7 +97,7 @@ is($alive, CONNECTIONS, 'all connections still answer');
 # 5. When all leave at once, all slots come back.
 kill 'KILL', map { $_->{pid} } @holders;
 waitpid $_->{pid}, 0 for @holders;
-poll_until(sub { @{ $node->children->{backend} || [] } == RESERVED }, 60, 'the backends of those who left to go');
+wait_idle($node, clients => RESERVED, only => 'backends');
 @holders = map { hold(CONNECTIONS / HOLDERS) } 1 .. HOLDERS;
 is(scalar(readline $_->{from}), "ok\n", 'again a quarter of ' . CONNECTIONS . ' connections') for @holders;
 is($admins[0]->stats('node.restarts')->{'node.restarts'}, 0, 'no restart in all this');

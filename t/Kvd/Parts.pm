@@ -22,6 +22,7 @@ use strict;
 use warnings;
 use Digest::MD5 qw(md5_hex);
 use Exporter 'import';
+use Kvd::Idle;
 use Kvd::Test;
 
 our @EXPORT = qw(@TYPES fill contents expected wait_swept);
@@ -74,19 +75,6 @@ sub expected
 	return digest($type, $type =~ /\A(?:hash|set)\z/ ? sort @elements : @elements);
 }
 
-# The write makes another pass begin, and the sweeper is idle only after a pass that has seen all of the log.
-sub wait_swept
-{
-	my ($node) = @_;
-	my $c = $node->client;
-	my $before = $c->stats('collection.')->{'collection.sweeps'};
-	my $stats;
-	$c->session_close($c->session_open->{session});
-	poll_until(sub {
-		$stats = $c->stats('collection.');
-		return $stats->{'collection.sweeps'} > $before && $stats->{'collection.sweep_age_ms'} == 0;
-	}, 120, 'the sweeper to have nothing left to do');
-	return $stats->{'collection.parts_swept'};
-}
+sub wait_swept { my ($node) = @_; return wait_idle($node, only => 'sweeper')->{'collection.parts_swept'} }
 
 1;

@@ -17,11 +17,12 @@ use Kvd::Etcd;
 use Kvd::Http;
 use Kvd::Proxy;
 use Kvd::Redis;
+use Kvd::Idle;
 use Kvd::Test;
 
 # Nodes forward to the advertised addresses. They cannot go around the proxy, since 127.0.0.2 takes no clients.
 plan skip_all => 'there is no address 127.0.0.2' if !IO::Socket::INET->new(LocalAddr => '127.0.0.2', Listen => 1);
-my $cluster = Kvd::Cluster->new(nodes => 3, proxy => 0, steady => 1, settings => { follower_requests => 'forward' });
+my $cluster = Kvd::Cluster->new(nodes => 3, proxy => 0, settings => { follower_requests => 'forward' });
 my $links = Kvd::Proxy->start(map { ($_->name => "127.0.0.1:$_->{client_port}") } $cluster->nodes);
 $_->{settings} = { advertise_address => '127.0.0.1:' . $links->port($_->name) } for $cluster->nodes;
 $_->{host} = '127.0.0.2' for $cluster->nodes;
@@ -29,8 +30,6 @@ my ($leader, $follower) = ($cluster->start->wait_leader, $cluster->followers);
 wait_for_etcd_api($leader, $follower);
 my $direct = Kvd::Redis->new($leader->port);
 $direct->call('PING');
-
-sub backends { return $cluster->stats($leader)->{'process.backends'} }
 
 subtest 'a proxy keeps forwarded writes' => sub {
 	my ($redis, $binary) = (Kvd::Redis->new($follower->port), $follower->client);
@@ -53,7 +52,7 @@ subtest 'a proxy keeps forwarded writes' => sub {
 	my @keys = qw(redis binary http etcd);
 	$direct->call(SET => $_, 'newer') for @keys;
 	$links->heal;
-	poll_until(sub { backends() == 2 }, 60, 'the leader to finish with the connections of the follower');
+	wait_idle($leader, clients => 2, only => 'backends');
 	is($direct->call(GET => $_), 'newer', "$_: the newer write stays") for @keys;
 	is($redis->call(qw(SET redis newest)), 'OK', 'forwarding goes on');
 };
@@ -87,7 +86,7 @@ subtest 'libkv gives up on a stopped backend' => sub {
 	ok(Kvd::Test::wait_for($pid, 60), 'kvctl fails');
 	Kvd::Redis->new($leader->port)->call(qw(SET stopped newer));
 	kill 'CONT', @backends;
-	poll_until(sub { backends() == 2 }, 60, 'its backend to finish');
+	wait_idle($leader, clients => 2, only => 'backends');
 	is($direct->call(qw(GET stopped)), 'newer', 'the newer write stays');
 };
 

@@ -12,6 +12,7 @@ use FindBin;
 use lib "$FindBin::Bin/..";
 use IO::Select;
 use IO::Socket::INET;
+use Kvd::Idle;
 use Kvd::Test;
 use Kvd::Http;
 use Kvd::Redis;
@@ -24,8 +25,6 @@ sub kvctl_of { my $node = shift; return run_command(kvd_bin('kvctl'), '-D', $nod
 sub silent { return map { IO::Socket::INET->new('127.0.0.1:' . $_[0]->port) or die "cannot connect: $@\n" } 1 .. $_[1] }
 sub says { my ($c, @words) = @_; return (eval { ($c->ask(\@words))[0] } // 'closed') =~ s/\r\n\z//r }
 sub still_open { return scalar grep { !IO::Select->new($_)->can_read(0) } @_ }
-sub backends { return scalar @{ $_[0]->children->{backend} || [] } }
-sub wait_idle { my ($node) = @_; return poll_until(sub { backends($node) == 0 }, 60, 'all clients to have left') }
 
 # --- connections that have not logged in: 16 of 64, and 8 from one address ----------------------------------------
 my $node = Kvd::Test->new('main')->init(max_connections => 64, login_timeout => '10min', audit_log => 'audit.log');
@@ -42,7 +41,7 @@ poll_until(sub { still_open(@held) <= 8 }, 60, 'the silent connections to be clo
 is(still_open(@held), 8, 'eight of them stay');
 like($node->log, qr/a client was refused .*at most 16 may wait, 8 from one address/, 'the log says why');
 @held = ();
-wait_idle($node);
+wait_idle($node, only => 'backends');
 
 my $began = time;
 my @answers = map { push @held, Kvd::Redis->new($node->port); says($held[-1], qw(GET app:1)) } 1 .. 64;
@@ -52,7 +51,7 @@ my ($gone) = IO::Select->new(map { $_->socket } @held)->can_read(60);
 like(scalar readline $gone, qr/\A-ERR max number of clients reached: .*at most 16 may wait, 8 from one address/,
 	'... and the one that made room is told the limit');
 @held = ();
-wait_idle($node);
+wait_idle($node, only => 'backends');
 
 my @lines = slurp($node->dir . '/audit.log') =~ /^.*"action":"refused".*"result":"LOGIN_NEEDED".*$/mg;
 ok(@lines > 0, 'the audit log has the requests without a login');
@@ -63,7 +62,7 @@ $_->send_bytes("@login\r\nSET app:1 x\r\n") for @pool;
 is(scalar(grep { eval { $_->answer . $_->answer eq "+OK\r\n" x 2 } } @pool), 50,
 	'a pool of 50 that starts at once is served');
 @pool = ();
-wait_idle($node);
+wait_idle($node, only => 'backends');
 
 # Each of these answers is delayed, and only eight passwords are checked at a time.
 @pool = map { Kvd::Redis->new($node->port) } 1 .. 9;

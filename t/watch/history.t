@@ -11,6 +11,7 @@ use warnings;
 use Test::More;
 use FindBin;
 use lib "$FindBin::Bin/..";
+use Kvd::Idle;
 use Kvd::Test;
 use Kvd::Proto qw(:all);
 
@@ -186,7 +187,7 @@ subtest 'history_max_size' => sub {
 	my $last = $c->put('k1', 'last')->{version};
 	$c->checkpoint;
 	wait_gone($v, 'old writes go');
-	poll_until(sub { figure('history.bytes') < 1.2 * 2**20 }, 60, 'history to shrink');
+	wait_idle($node, only => 'history');
 	poll_until(sub { !-e sprintf '%s/wal/%016x.kvw', $node->dir, $v >> 20 }, 60, 'their log to go');
 	$c = $node->restart->client;
 	is(value_at('k1', at => $v), 'SNAPSHOT_GONE', 'they do not come back with a restart');

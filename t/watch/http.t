@@ -12,6 +12,7 @@ use FindBin;
 use lib "$FindBin::Bin/..";
 use JSON::PP;
 use MIME::Base64;
+use Kvd::Idle;
 use Kvd::Test;
 use Kvd::Browser;
 use Kvd::Cluster;
@@ -135,7 +136,7 @@ like($all[-1]{http}->body($all[-1]{head})->{body}, qr/\Aretry: \d+\nevent: failu
 is($all[-1]{head}{code}, 200, '... with code 200');
 @all = ();
 undef $s;
-poll_until(sub { eval { $node->client->stats->{'process.backends'} == 1 } }, 60, 'free connections');
+wait_idle($node, only => 'backends');
 
 SKIP: {
 	skip Kvd::Browser::missing(), 2 if Kvd::Browser::missing();
