@@ -27,6 +27,7 @@
 #include "ipc/cutoff.h"
 #include "ipc/delegate.h"
 #include "ipc/procslot.h"
+#include "ipc/stop_point.h"
 #include "port/child.h"
 #include "port/clock.h"
 #include "port/net.h"
@@ -398,6 +399,7 @@ serve_client(const Protocol *const *protocols, int client_fd, bool reserved)
 		net_peer_name(client_fd, peer, sizeof peer);
 	elog(LOG_LEVEL_DEBUG, "connection from %s", peer);
 	c = serve(c, protocols);
+	stop_point("backend-exit");
 	delegate_wait();
 	request_time_end();
 	say_goodbye(c);

@@ -5,6 +5,8 @@
  * piece; after a crash all of it is made anew (nobody is attached then), so no room ever cleans up. Until then a piece
  * may hold anything: each room clears what has to be zero, and only that. So gigabytes of cache make no restart longer.
  */
+#include <stdlib.h>
+
 #include "common/config.h"
 #include "common/kv_assert.h"
 #include "backend/backend.h"
@@ -18,6 +20,7 @@
 #include "ipc/move_progress.h"
 #include "ipc/nodestate.h"
 #include "ipc/shortcut.h"
+#include "ipc/stop_point.h"
 #include "postmaster_internal.h"
 #include "replication/check.h"
 #include "replication/fetch.h"
@@ -118,6 +121,7 @@ shortcut_size(void)
 static Status
 shortcut_make(void *mem)
 {
+	stop_point_dir = getenv("KVD_TEST_STOP_POINTS");
 	return shortcut_shmem_init(mem, shmem_slots());
 }
 

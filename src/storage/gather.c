@@ -3,6 +3,7 @@
 
 #include "ipc/delegate.h"
 #include "ipc/procslot.h"
+#include "ipc/stop_point.h"
 #include "kvstore_internal.h"
 #include "port/clock.h"
 
@@ -89,6 +90,8 @@ gather_answer(void)
 	waits = due && delegate_count() > 1 && gather_due(&g);
 	if (waits)
 		say_flush_comes(true); /* the first may be back before the last has its answer */
+	if (due)
+		stop_point("delegated-answer");
 	sent = delegate_send(kvstore_applied(), wal_commit(), wal_generation(), (uint64_t) config.client_timeout);
 	if (sent == 0)
 		return;

@@ -8,6 +8,7 @@
 #include "common/process_local.h"
 #include "ipc/logclock.h"
 #include "ipc/procslot.h"
+#include "ipc/stop_point.h"
 #include "kvstore_internal.h"
 #include "port/clock.h"
 #include "storage/ahead.h"
@@ -116,6 +117,7 @@ kvstore_submit(const Submission *s, RecordId *out)
 		return status_fail(ST_BUSY, "writes are slowed, because compaction or flushing is behind");
 	if (slowed && !s->no_sleep && s->keys == NULL)
 		throttle_write(bytes);
+	stop_point("insert");
 	KV_TRY(submit_insert(s, 0, out));
 	/* A pause between reading keys and inserting would let other writers come between, so it comes afterwards. */
 	if (slowed && s->keys != NULL)

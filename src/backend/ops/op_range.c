@@ -6,6 +6,7 @@
 #include "backend/audit_keys.h"
 #include "backend/shards.h"
 #include "common/escape.h"
+#include "ipc/stop_point.h"
 #include "ops_internal.h"
 #include "storage/range.h"
 #include "storage/twin.h"
@@ -429,6 +430,7 @@ count_keys(Client *c, Walk *w, uint32_t limit, uint64_t *count, Rest *rest, Scan
 	Entry e;
 	Status st;
 
+	stop_point("count");
 	*end = SCAN_PAUSED;
 	for (; (st = next_entry(c, w, &e)) == ST_OK; (*count)++) {
 		if (*count >= limit)

@@ -11,6 +11,7 @@
 
 #include "common/elog.h"
 #include "ipc/move_progress.h"
+#include "ipc/stop_point.h"
 #include "mover_internal.h"
 #include "port/clock.h"
 #include "port/proc.h"
@@ -247,6 +248,8 @@ ask_source(uint64_t *nap_us)
 		move_progress_phase(MOVE_SWITCHES);
 		job.frozen_ns = clock_mono_ns();
 	}
+	if (kind == STEP_GONE)
+		stop_point("handover");
 	st = source_step(&job.mover.step, &told.view);
 	if (st != ST_OK && kind != STEP_DROP) /* that the source does by itself, too, once the map tells it to */
 		return not_answered(st, nap_us);

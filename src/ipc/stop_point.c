@@ -1,0 +1,27 @@
+/*
+ * stop_point.c - holds a process at a named place until a test releases it.
+ */
+#include "ipc/stop_point.h"
+
+#include <stdio.h>
+
+#include "port/child.h"
+#include "port/fs.h"
+
+#define PATH_BYTES 1024
+#define LOOK_MS 2
+
+const char *stop_point_dir;
+
+void
+stop_point_wait(const char *name)
+{
+	char armed[PATH_BYTES], held[PATH_BYTES + sizeof ".held"];
+
+	snprintf(armed, sizeof armed, "%s/%s.%ld", stop_point_dir, name, (long) child_self());
+	snprintf(held, sizeof held, "%s.held", armed);
+	if (!fs_is_file(armed) || fs_rename(armed, held) != ST_OK)
+		return; /* not armed, or no longer */
+	while (fs_is_file(held))
+		child_poll(NULL, NULL, 0, LOOK_MS);
+}
