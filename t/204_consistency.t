@@ -18,7 +18,7 @@ use Kvd::Test;
 use Kvd::Proto qw(:all);
 
 # Sections 1 to 3 speak of one leader again and again: it stays, also when somebody is held up for a second.
-my $cluster = Kvd::Cluster->new(nodes => 3, steady => 1, proxy => 0)->start;
+my $cluster = Kvd::Cluster->new(nodes => 3, proxy => 0)->start;
 my $election_s = $cluster->election / 1000;
 my $leader = $cluster->wait_leader;
 my ($follower, $third) = $cluster->followers;

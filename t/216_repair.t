@@ -21,7 +21,7 @@ seed();
 
 # Values in the tables: what is spoiled is looked for there.
 # What was found is known to the leader that judged, so it must not change because somebody is held up for a second.
-my $cluster = Kvd::Cluster->new(nodes => 3, proxy => 0, steady => 1,
+my $cluster = Kvd::Cluster->new(nodes => 3, proxy => 0,
 	settings => { blob_threshold => 0, stuck_timeout => '600s' })->start;
 my $leader = $cluster->wait_leader;
 my ($bad, $good) = $cluster->followers;

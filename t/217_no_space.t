@@ -14,7 +14,7 @@ use lib $FindBin::Bin;
 use Kvd::Test;
 use Kvd::Cluster;
 
-my $cluster = Kvd::Cluster->new(nodes => 3, proxy => 0, steady => 1)->start;
+my $cluster = Kvd::Cluster->new(nodes => 3, proxy => 0)->start;
 is($cluster->by_leader(sub { $_[0]->put('before', 1) })->{status}, 'OK', 'the leader takes writes');
 my $full = $cluster->wait_leader;
 is($full->kvctl('config', 'set', 'disk_reserve', '1000TB')->{code}, 0, 'then has no space');

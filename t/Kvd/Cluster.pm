@@ -16,16 +16,17 @@ Kvd::Cluster - nodes of kvd that form a cluster, for tests of the shipped progra
 
 =head1 DESCRIPTION
 
-C<new> takes C<nodes> (3), C<election> (ms, 500), C<settings> (a hash for all nodes), C<host> (127.0.0.1: how nodes
+C<new> takes C<nodes> (3), C<election> (ms, 4000), C<settings> (a hash for all nodes), C<host> (127.0.0.1: how nodes
 call each other's machines) and C<proxy =E<gt> 0> to have no proxies between the nodes. Nodes are called n1, n2 ...,
 or by another letter if C<letter> says so.
 Their ports are kept (C<keep_port> of L<Kvd::Test>), also while a node is down. C<$node-E<gt>{settings}> are settings
 of this node alone. The first start forms the cluster by C<cluster_members>. With C<clocks>, a L<Kvd::Clocks>, each node
 runs by the clocks of the machine that has its name.
 
-A suite that relies on one node staying the leader says C<steady =E<gt> 1>. The default of C<election> is 4000 then, so
-a busy machine causes no election. The first election takes no longer for that. C<start> of such a cluster also calls
-C<wait_settled>, so the suite may ask any node once about the others.
+A cluster is steady by default: a busy machine causes no election, and the first one takes no longer for that. Its
+C<start> also calls C<wait_settled>, so the suite may ask any node once about the others. A suite that waits for
+failovers asks for quick elections, such as C<election =E<gt> 500>. Then C<start> waits only until each node is ready,
+unless the suite adds C<steady =E<gt> 1>.
 
 Whatever waits dies after its time with the state of all nodes and the ends of their logs.
 
@@ -77,7 +78,7 @@ sub new
 {
 	my ($class, %o) = @_;
 	my $self = bless { size => $o{nodes} || 3, settings => $o{settings} || {},
-		steady => $o{steady}, election => $o{election} || ($o{steady} ? STEADY_ELECTION_MS : 500),
+		steady => $o{steady} // !$o{election}, election => $o{election} || STEADY_ELECTION_MS,
 		with_proxy => defined $o{proxy} ? $o{proxy} : 1, node => {}, members => [],
 		clocks => $o{clocks}, spare => $o{spare} || 0, host => $o{host} || '127.0.0.1' },
 		$class;

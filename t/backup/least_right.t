@@ -43,7 +43,7 @@ sub restored_value
 }
 
 say_why('three nodes with a secret');
-my $cluster = Kvd::Cluster->new(nodes => 3, steady => 1, settings => { peer_secret_file => $secret })->start;
+my $cluster = Kvd::Cluster->new(nodes => 3, settings => { peer_secret_file => $secret })->start;
 $cluster->wait_voters(qw(n1 n2 n3));
 my $leader = $cluster->wait_leader;
 my ($follower) = $cluster->followers;

@@ -109,7 +109,7 @@ sub with_clients
 }
 
 say_why('a leader is cut off with a tail that others never get, and another one is killed');
-my $three = Kvd::Cluster->new(nodes => 3, letter => 'c')->start;
+my $three = Kvd::Cluster->new(nodes => 3, election => 500, letter => 'c')->start;
 $three->wait_leader;
 my $lines = with_clients('failover', [ $three->nodes ], sub {
 	my ($progress) = @_;

@@ -117,7 +117,7 @@ sub syncs_of
 }
 
 say_why('writers of one key share syncs');
-my $single = Kvd::Cluster->new(nodes => 1, proxy => 0, steady => 1)->start;
+my $single = Kvd::Cluster->new(nodes => 1, proxy => 0)->start;
 my ($node) = $single->nodes;
 $single->wait_leader;
 $single->slow_disk($node, 200);
@@ -159,7 +159,8 @@ with_clients('single', [$node], sub {
 $single->stop_node($node, 'fast');
 
 say_why('a leader is cut off with a tail that others never get, and another one is killed');
-my $three = Kvd::Cluster->new(nodes => 3, letter => 'c', settings => { follower_requests => 'forward' })->start;
+my $three = Kvd::Cluster->new(nodes => 3, election => 500, letter => 'c',
+	settings => { follower_requests => 'forward' })->start;
 $three->wait_leader;
 with_clients('failover', [ $three->nodes ], sub {
 	my ($progress) = @_;

@@ -18,7 +18,7 @@ use Kvd::Watch;
 
 use constant SYNC_MS => 300;
 
-my $cluster = Kvd::Cluster->new(nodes => 3, steady => 1, proxy => 0)->start;
+my $cluster = Kvd::Cluster->new(nodes => 3, proxy => 0)->start;
 my $leader = $cluster->wait_leader;
 my ($follower) = $cluster->followers;
 poll_until(sub { !Kvd::Watch->once($_->client, key => 'k', deadline => 1)->{error} }, 30, 'history to begin')

@@ -76,7 +76,7 @@ sub times_of_day_are_right
 }
 
 subtest 'one slow clock of three' => sub {
-	my $cluster = Kvd::Cluster->new(clocks => $clocks, steady => 1, proxy => 0)->start;
+	my $cluster = Kvd::Cluster->new(clocks => $clocks, proxy => 0)->start;
 	my $slow = $cluster->leader;
 	my ($next) = $cluster->followers;
 	$clocks->wrong($slow, -1 * HOUR);

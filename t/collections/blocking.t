@@ -170,7 +170,7 @@ sub all_stories
 my $redis = start_redis();
 all_stories('redis-server', $redis, $redis) if $redis;
 
-my $cluster = Kvd::Cluster->new(nodes => 3, proxy => 0)->start;
+my $cluster = Kvd::Cluster->new(nodes => 3, election => 500, proxy => 0)->start;
 my $leader = $cluster->wait_leader;
 my @followers = $cluster->followers;
 wait_for_channels($cluster->nodes);
@@ -190,7 +190,7 @@ $cluster->stop_node($_, 'fast') for @followers;
 
 my %secret = (peer_secret_file => test_dir() . '/secret');
 run_command(kvd_bin('kvd'), '--make-secret', values %secret);
-$cluster = Kvd::Cluster->new(nodes => 2, letter => 's', proxy => 0, steady => 1, settings => \%secret)->start;
+$cluster = Kvd::Cluster->new(nodes => 2, letter => 's', proxy => 0, settings => \%secret)->start;
 ($leader, my $follower) = ($cluster->wait_leader, $cluster->followers);
 wait_for_channels($cluster->nodes);
 all_stories('leader', $leader->port, $follower->port);

@@ -152,7 +152,7 @@ sub ends_with
 }
 
 must($kvd, ['FLUSHALL']);
-my $cluster = Kvd::Cluster->new(nodes => 2, proxy => 0, steady => 1)->start;
+my $cluster = Kvd::Cluster->new(nodes => 2, proxy => 0)->start;
 my $leader = $cluster->wait_leader;
 my ($follower) = $cluster->followers;
 Kvd::Redis::wait_for_channels($leader);

@@ -56,7 +56,7 @@ is(said($app, 'RPUSH own a', 'RPUSH own b', 'RPUSH q c', 'RPUSH own d'), '1 2 NO
 	'a missing permission refuses only its command');
 is($node->stop, 0, 'the node stops');
 
-my $cluster = Kvd::Cluster->new(nodes => 2, proxy => 0)->start;
+my $cluster = Kvd::Cluster->new(nodes => 2, election => 500, proxy => 0)->start;
 $c = Kvd::Redis->new($cluster->wait_leader->port);
 poll_until(sub { said($c, 'RPUSH q first') eq '1' }, 60, 'the first push');
 $cluster->kill9($cluster->followers);

@@ -24,7 +24,7 @@ use constant { PRODUCERS => 4, WORKERS => 8, PROGRESS => 60, PAUSE_S => 0.01, RO
 seed();
 $SIG{PIPE} = 'IGNORE';
 $ENV{KVD_TEST_TYPE_LIMITS} = '2,64,64,4,8';
-my $cluster = Kvd::Cluster->new(nodes => 3, proxy => 0)->start;
+my $cluster = Kvd::Cluster->new(nodes => 3, election => 500, proxy => 0)->start;
 $cluster->wait_leader;
 wait_for_channels($cluster->nodes);
 my @ports = map { $_->port } $cluster->nodes;

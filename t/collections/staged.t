@@ -19,7 +19,7 @@ use Kvd::Test;
 use constant RECORD_PARTS => 250;
 
 $ENV{KVD_TEST_TYPE_LIMITS} = '4,64,512,8,1000,' . RECORD_PARTS;
-my $single = Kvd::Cluster->new(nodes => 1, proxy => 0, steady => 1)->start;
+my $single = Kvd::Cluster->new(nodes => 1, proxy => 0)->start;
 my $node = $single->wait_leader;
 my ($r, $other) = map { Kvd::Redis->new($node->port) } 1, 2;
 

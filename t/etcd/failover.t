@@ -21,7 +21,7 @@ use constant { WRITERS => 3, WRITES_PER_FAULT => 25 };
 my $seed = seed();
 my $faults = $ENV{KVD_STEPS} // ($ENV{KVD_SOAK} ? 200 : 6);
 my $dir = test_dir();
-my $cluster = Kvd::Cluster->new(nodes => 3)->start;
+my $cluster = Kvd::Cluster->new(nodes => 3, election => 500)->start;
 $cluster->wait_leader;
 wait_for_etcd_api($cluster->nodes);
 my @ports = map { $_->port } $cluster->nodes;

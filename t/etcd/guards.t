@@ -21,7 +21,7 @@ my $dir = $ENV{HOME} = test_dir();
 my $has_tls = !defined tls_missing();
 Kvd::Tls->new('ca')->issue('node') if $has_tls;
 run_command(kvd_bin('kvd'), '--make-secret', "$dir/secret");
-my $cluster = Kvd::Cluster->new(nodes => 2, steady => 1, proxy => 0,
+my $cluster = Kvd::Cluster->new(nodes => 2, proxy => 0,
 	settings => { peer_secret_file => "$dir/secret", $has_tls ? tls_settings('node') : () })->start;
 wait_for_etcd_api($cluster->nodes);
 my ($leader, $follower) = ($cluster->leader, $cluster->followers);

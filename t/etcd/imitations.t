@@ -122,7 +122,7 @@ ok($e->range(key => 'other', revision => $end->{compact_revision})->{kvs},
 is($_->stop, 0, $_->name . ' stops') for $node, $restored;
 
 say_why('KubeBrain 8, 12: only the leader ran watches, and only Txn, Watch and Range existed');
-my $cluster = Kvd::Cluster->new(nodes => 3, steady => 1, proxy => 0)->start;
+my $cluster = Kvd::Cluster->new(nodes => 3, proxy => 0)->start;
 wait_for_etcd_api($cluster->nodes);
 my ($one, $other) = map { Kvd::Etcd->new($_->port, grpc => 1) } $cluster->followers;
 $w = $one->watch(key => 'k');

@@ -86,7 +86,8 @@ sub start_client
 
 for my $leases (qw(on off)) {
 	subtest "lease_reads $leases" => sub {
-		my $cluster = Kvd::Cluster->new(nodes => 3, letter => $leases, settings => { lease_reads => $leases })->start;
+		my $cluster = Kvd::Cluster->new(nodes => 3, election => 500, letter => $leases,
+			settings => { lease_reads => $leases })->start;
 		$cluster->wait_leader;
 		wait_for_etcd_api($cluster->nodes);
 		my @paths = map { test_dir() . "/$leases.history.$_" } 0 .. 2;

@@ -150,7 +150,7 @@ subtest 'a cluster with the last release' => sub {
 	plan skip_all => $why if !defined $old;
 	my $secret = test_dir() . '/secret';
 	run_command(kvd_bin('kvd'), '--make-secret', $secret);
-	my $cluster = Kvd::Cluster->new(nodes => 3, steady => 1, proxy => 0, settings => { peer_secret_file => $secret });
+	my $cluster = Kvd::Cluster->new(nodes => 3, proxy => 0, settings => { peer_secret_file => $secret });
 	{
 		local $ENV{KVD_BIN} = $old;
 		$cluster->start;

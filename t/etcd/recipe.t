@@ -34,7 +34,7 @@ my %option = $recipe =~ /--etcd-(cafile|certfile|keyfile)=(\S+)/g;
 unlike($recipe, qr/^    kvctl /m, 'the recipe has no step but its settings');
 ok(delete $settings{etcd_port}, '... which name a port');
 
-my $cluster = Kvd::Cluster->new(nodes => 2, steady => 1, proxy => 0,
+my $cluster = Kvd::Cluster->new(nodes => 2, proxy => 0,
 	settings => { %settings, audit_log => 'audit.log' });
 $_->{settings} = { map { ($_ => keep_port()) } qw(etcd_port http_port redis_port) } for $cluster->nodes;
 $cluster->start_node($_, no_wait => 1) for $cluster->nodes;

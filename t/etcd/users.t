@@ -19,7 +19,7 @@ my $dir = $ENV{HOME} = test_dir(); # no ~/.kvpass
 my $has_tls = !defined tls_missing();
 my $ca = $has_tls && Kvd::Tls->new('ca')->issue('node')->issue('app')->issue('nobody');
 run_command(kvd_bin('kvd'), '--make-secret', "$dir/secret");
-my $cluster = Kvd::Cluster->new(nodes => 2, steady => 1, proxy => 0, settings => { peer_secret_file => "$dir/secret",
+my $cluster = Kvd::Cluster->new(nodes => 2, proxy => 0, settings => { peer_secret_file => "$dir/secret",
 	audit_log => 'audit.log', audit_keys => 'hidden/',
 	$ca ? (tls_settings('node'), tls_ca_file => $ca->pem) : () })->start;
 wait_for_etcd_api($cluster->nodes);

@@ -17,7 +17,7 @@ use Kvd::Cluster;
 sub has { my ($program) = @_; return grep { -x "$_/$program" } split /:/, $ENV{PATH} }
 plan skip_all => 'neither curl nor python3 here' if !has('curl') && !has('python3');
 
-my $cluster = Kvd::Cluster->new(nodes => 2, proxy => 0, steady => 1)->start;
+my $cluster = Kvd::Cluster->new(nodes => 2, proxy => 0)->start;
 my $leader = $cluster->wait_leader;
 my ($follower) = grep { $_ != $leader } $cluster->nodes;
 my $client = $leader->client;

@@ -176,7 +176,7 @@ pass('a browser asks again until there is room');
 $small->stop;
 
 # 7. A follower's page changes keys through the leader. If it may not forward, it shows the way there.
-my $cluster = Kvd::Cluster->new(nodes => 3, proxy => 0, steady => 1)->start;
+my $cluster = Kvd::Cluster->new(nodes => 3, proxy => 0)->start;
 my $leader = $cluster->wait_leader;
 my ($follower) = $cluster->followers;
 $leader->client->put('k', 'v');

@@ -75,7 +75,7 @@ like($r->{out}, qr/http_port: cannot listen on 127\.0\.0\.1 port $same/, 'a port
 is($node->stop, 0, 'stop');
 
 # 5. A cluster: a follower sends clients to the port of the leader that is like the one they came by.
-my $cluster = Kvd::Cluster->new(nodes => 2, proxy => 0, steady => 1);
+my $cluster = Kvd::Cluster->new(nodes => 2, proxy => 0);
 $_->{settings} = { http_port => keep_port(), redis_port => keep_port() } for $cluster->nodes;
 $cluster->start;
 my $leader = $cluster->wait_leader;

@@ -160,7 +160,7 @@ is($http->ask(POST => '/v1/scan')->{code}, 405, 'POST');
 is($node->stop, 0, 'stop');
 
 # 6. A cluster: what is committed below a moment is the same on all nodes, so any of them goes on.
-my $cluster = Kvd::Cluster->new(nodes => 2, proxy => 0, steady => 1)->start;
+my $cluster = Kvd::Cluster->new(nodes => 2, proxy => 0)->start;
 my $leader = $cluster->wait_leader;
 my ($follower) = grep { $_ != $leader } $cluster->nodes;
 $client = $leader->client;

@@ -17,7 +17,8 @@ use Kvd::Test;
 
 use constant { TTL => 2000, ROUNDS => $ENV{KVD_SOAK} ? 20 : 1 };
 
-my $cluster = Kvd::Cluster->new(nodes => 3, proxy => 0, settings => { follower_requests => 'forward' })->start;
+my $cluster = Kvd::Cluster->new(nodes => 3, election => 500, proxy => 0,
+	settings => { follower_requests => 'forward' })->start;
 $cluster->wait_leader;
 
 sub program { return Kvd::Locks->start($cluster->uri("timeout=$_[0]")) }

@@ -17,7 +17,7 @@ use Kvd::Test;
 
 use constant TTL => 3;
 
-my $cluster = Kvd::Cluster->new(nodes => 3)->start;
+my $cluster = Kvd::Cluster->new(nodes => 3, election => 500)->start;
 
 # The first answer that a leader gives; the code dies, or returns undef, to be called again.
 sub at_leader

@@ -22,7 +22,7 @@ my $dashboard = JSON::PP->new->utf8->decode(slurp("$files/kvd-dashboard.json"));
 my @panels = @{ $dashboard->{panels} };
 
 # 1. What two nodes show when they have served a client: { name => { label => { value => 1 } } }.
-my $cluster = Kvd::Cluster->new(nodes => 2, proxy => 0, steady => 1)->start;
+my $cluster = Kvd::Cluster->new(nodes => 2, proxy => 0)->start;
 my $leader = $cluster->wait_leader;
 my $c = $leader->client;
 is($_->{status}, 'OK', 'a request') for $c->put('k', 'v'), $c->get('k'), $c->mget(['k']), $c->incr('n', 1),

@@ -24,7 +24,7 @@ my $dir = test_dir();
 my $json = JSON::PP->new->utf8;
 
 # 1. Three nodes, and the files as a user has them, but for addresses and time.
-my $cluster = Kvd::Cluster->new(nodes => 3, proxy => 0)->start;
+my $cluster = Kvd::Cluster->new(nodes => 3, election => 500, proxy => 0)->start;
 my $leader = $cluster->wait_leader;
 my $targets = join ', ', map {"'127.0.0.1:$_->{client_port}'"} $cluster->nodes;
 my %minutes = (s => 1 / 60, m => 1, h => 60);

@@ -14,7 +14,7 @@ use Kvd::Test;
 use Kvd::Cluster;
 use Kvd::Redis;
 
-my $cluster = Kvd::Cluster->new(nodes => 3, proxy => 0, steady => 1);
+my $cluster = Kvd::Cluster->new(nodes => 3, proxy => 0);
 my %outside = map { ($_->name => '127.0.0.1:' . keep_port()) } $cluster->nodes;
 $_->{settings} = { advertise_address => $outside{ $_->name } } for $cluster->nodes;
 $cluster->start;

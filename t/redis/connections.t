@@ -20,7 +20,7 @@ use Kvd::Shards;
 sub client { return Kvd::Redis->new($_[0]->port) }
 sub is_listed { return $_[0]->call(qw(CLIENT LIST ID), $_[1]) =~ /id=/ }
 
-my $cluster = Kvd::Cluster->new(nodes => 2, proxy => 0, steady => 1)->start;
+my $cluster = Kvd::Cluster->new(nodes => 2, proxy => 0)->start;
 my ($leader, $follower) = ($cluster->wait_leader, $cluster->followers);
 wait_for_channels($cluster->nodes);
 

@@ -22,7 +22,7 @@ if (exists == 1) then
 else return false end
 END
 
-my $cluster = Kvd::Cluster->new(nodes => 3, proxy => 0, steady => 1)->start;
+my $cluster = Kvd::Cluster->new(nodes => 3, proxy => 0)->start;
 my @nodes = ($cluster->wait_leader, ($cluster->followers)[0]);
 my @clients = map { Kvd::Redis->new($nodes[ $_ % 2 ]->port) } 1 .. 20;
 

@@ -31,7 +31,7 @@ sub fill
 my $secret = test_dir() . '/secret';
 is(run_command(kvd_bin('kvd'), '--make-secret', $secret)->{code}, 0, 'a secret');
 my %settings = (max_connections => 8, follower_requests => 'forward');
-my $cluster = Kvd::Cluster->new(nodes => 3, proxy => 0, steady => 1,
+my $cluster = Kvd::Cluster->new(nodes => 3, proxy => 0,
 	settings => { %settings, peer_secret_file => $secret })->start;
 my $leader = $cluster->wait_leader;
 my ($follower) = $cluster->followers;

@@ -14,7 +14,7 @@ use Kvd::Test;
 use Kvd::Cluster;
 use Kvd::Redis;
 
-my $cluster = Kvd::Cluster->new(nodes => 3, proxy => 0, steady => 1,
+my $cluster = Kvd::Cluster->new(nodes => 3, proxy => 0,
 	settings => { follower_requests => 'redirect' })->start;
 $cluster->wait_leader;
 my ($follower) = $cluster->followers;

@@ -52,7 +52,7 @@ sub try_scripts
 	return;
 }
 
-my $cluster = Kvd::Cluster->new(nodes => 3, proxy => 0, steady => 1, settings => { scripts => 'off' })->start;
+my $cluster = Kvd::Cluster->new(nodes => 3, proxy => 0, settings => { scripts => 'off' })->start;
 my $leader = $cluster->wait_leader;
 try_scripts('the leader', $leader, 'lock', 1);
 try_scripts('a follower', ($cluster->followers)[0], 'lock', 1);

@@ -71,7 +71,7 @@ is_deeply([ grep { $_ > 40 } @steps[ 3 .. $#steps ] ], [], 'later ones do not');
 $node->stop;
 
 say_why('a cluster gives the space back without a read or a write');
-my $cluster = Kvd::Cluster->new(nodes => 3, proxy => 0, steady => 1,
+my $cluster = Kvd::Cluster->new(nodes => 3, proxy => 0,
 	settings => { snapshot_retention => 0, history_retention => 0 })->start;
 $c = $cluster->wait_leader->client(timeout => 120);
 write_keys($c, 'cache:', $STEP, kind => 'put', value => 'v' x 100, ttl => 2000);

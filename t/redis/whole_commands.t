@@ -18,7 +18,7 @@ use Kvd::Redis;
 $ENV{HOME} = test_dir(); # no ~/.kvpass
 my $secret = test_dir() . '/secret';
 run_command(kvd_bin('kvd'), '--make-secret', $secret);
-my $cluster = Kvd::Cluster->new(nodes => 3, proxy => 0, steady => 1, settings => { peer_secret_file => $secret })
+my $cluster = Kvd::Cluster->new(nodes => 3, proxy => 0, settings => { peer_secret_file => $secret })
 	->start;
 my $leader = $cluster->wait_leader;
 my ($follower) = $cluster->followers;

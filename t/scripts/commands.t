@@ -15,7 +15,7 @@ use Kvd::Cluster;
 use Kvd::Redis;
 
 plan skip_all => 'kvd was built without Lua' if !has_lua();
-my $cluster = Kvd::Cluster->new(nodes => 2, proxy => 0, steady => 1)->start;
+my $cluster = Kvd::Cluster->new(nodes => 2, proxy => 0)->start;
 my ($leader, $follower) = ($cluster->wait_leader, $cluster->followers);
 wait_for_channels($cluster->nodes);
 my $kvd = Kvd::Redis->new($follower->port);

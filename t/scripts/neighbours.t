@@ -17,7 +17,7 @@ use Kvd::Test;
 
 plan skip_all => 'kvd is built without Lua' if !has_lua();
 $ENV{KVD_TEST_TYPE_LIMITS} = '4,64,512,8,1000,1000';    # a record holds 1,000 parts
-my $cluster = Kvd::Cluster->new(nodes => 1, proxy => 0, steady => 1)->start;
+my $cluster = Kvd::Cluster->new(nodes => 1, proxy => 0)->start;
 my $node = $cluster->wait_leader;
 my ($c, $rival, $neighbour) = map { Kvd::Redis->new($node->port) } 1 .. 3;
 

@@ -19,7 +19,7 @@ plan skip_all => 'kvd was built without Lua' if !has_lua();
 $ENV{HOME} = test_dir(); # no ~/.kvpass
 my $secret = test_dir() . '/secret';
 run_command(kvd_bin('kvd'), '--make-secret', $secret);
-my $cluster = Kvd::Cluster->new(nodes => 3, proxy => 0, steady => 1,
+my $cluster = Kvd::Cluster->new(nodes => 3, proxy => 0,
 	settings => { peer_secret_file => $secret, script_timeout => '1min' })->start;
 my ($leader, $follower) = ($cluster->wait_leader, $cluster->followers);
 wait_for_channels($cluster->nodes);

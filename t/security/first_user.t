@@ -38,7 +38,7 @@ sub log_in
 	return ($c, join ' ', sort keys %codes);
 }
 
-my $cluster = Kvd::Cluster->new(nodes => 2, proxy => 0, settings => \%first);
+my $cluster = Kvd::Cluster->new(nodes => 2, steady => 0, proxy => 0, settings => \%first);
 $cluster->start;
 my $follower = poll_until(sub { (grep { $_->log =~ /following / } $cluster->nodes)[0] }, 60, 'a follower');
 is((log_in($follower))[1], 'OK', 'the user logs in at a follower, although no client has reached the leader');

@@ -166,7 +166,7 @@ for my $case (@bench) {
 }
 $node->stop;
 
-my $cluster = Kvd::Cluster->new(nodes => 2, proxy => 0, steady => 1,
+my $cluster = Kvd::Cluster->new(nodes => 2, proxy => 0,
 	settings => { peer_secret_file => $secret })->start;
 my $leader = $cluster->wait_leader;
 my ($follower) = $cluster->followers;

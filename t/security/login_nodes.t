@@ -20,7 +20,7 @@ seed();
 $ENV{HOME} = test_dir(); # no ~/.kvpass
 my $secret = test_dir() . '/secret';
 is(run_command(kvd_bin('kvd'), '--make-secret', $secret)->{code}, 0, 'a secret for the nodes');
-my $cluster = Kvd::Cluster->new(nodes => 3, spare => 1, steady => 1, proxy => 0,
+my $cluster = Kvd::Cluster->new(nodes => 3, spare => 1, proxy => 0,
 	settings => { peer_secret_file => $secret, follower_requests => 'forward', audit_log => 'audit.log',
 		audit_keys => 'other:' })->start;
 my $leader = $cluster->wait_leader;

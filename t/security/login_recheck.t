@@ -120,7 +120,7 @@ sub check_changes
 }
 
 # --- a leader and a follower ------------------------------------------------------------------------------------------
-my $cluster = Kvd::Cluster->new(nodes => 2, proxy => 0, steady => 1, settings => \%settings)->start;
+my $cluster = Kvd::Cluster->new(nodes => 2, proxy => 0, settings => \%settings)->start;
 $home = $cluster->wait_leader;
 %node = (direct => $home, forwarded => ($cluster->followers)[0]);
 $key = 'k';

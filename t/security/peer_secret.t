@@ -77,7 +77,7 @@ for my $case ([ [], 0, 'on loopback nothing is open' ],
 
 # --- the client port ------------------------------------------------------------------------------------
 # Without encryption: proofs have to do where there is no TLS, too.
-my $cluster = Kvd::Cluster->new(nodes => 2, spare => 1, steady => 1, proxy => 0,
+my $cluster = Kvd::Cluster->new(nodes => 2, spare => 1, proxy => 0,
 	settings => { peer_secret_file => $file, peer_tls => 'off' })->start;
 my $node = $cluster->wait_leader;
 is($node->client->put("key-$_", 'v' x 100)->{status}, 'OK', "put $_") for 1 .. 3;

@@ -18,7 +18,7 @@ use Kvd::Proto qw(:all);
 
 seed();
 
-my $cluster = Kvd::Cluster->new(nodes => 3, proxy => 0, steady => 1)->start;
+my $cluster = Kvd::Cluster->new(nodes => 3, proxy => 0)->start;
 my $leader = $cluster->wait_leader;
 my $journal = $cluster->journal('change', '-c', 2, '-r', 300, { uri => 'timeout=60s' });
 $journal->wait_progress;

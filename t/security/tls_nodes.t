@@ -39,7 +39,7 @@ for my $case ([ { peer_tls => 'require' }, qr/set peer_secret_file, too/, 'encry
 # --- what travels ---------------------------------------------------------------------------------------------
 my $record = test_dir() . '/travels';
 $ENV{KVD_PROXY_RECORD} = $record;
-my $cluster = Kvd::Cluster->new(nodes => 2, spare => 1, steady => 1,
+my $cluster = Kvd::Cluster->new(nodes => 2, spare => 1,
 	settings => { peer_secret_file => $file });
 my $doors = Kvd::Proxy->start(map { $_ => '127.0.0.1:' . $cluster->node($_)->{client_port} } qw(n1 n2 n3));
 delete $ENV{KVD_PROXY_RECORD};

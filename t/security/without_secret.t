@@ -22,7 +22,7 @@ $ENV{HOME} = test_dir(); # kvctl must not find a ~/.kvpass
 sub add_user { my ($node, @words) = @_; return ($words[0], $node->kvctl(qw(user add), @words)->{out} =~ s/\n\z//r) }
 
 my %settings = (follower_requests => 'forward');
-my $cluster = Kvd::Cluster->new(nodes => 2, proxy => 0, steady => 1, settings => \%settings)->start;
+my $cluster = Kvd::Cluster->new(nodes => 2, proxy => 0, settings => \%settings)->start;
 my ($leader, $follower) = ($cluster->wait_leader, $cluster->followers);
 wait_for_channels($cluster->nodes);
 my @app = add_user($leader, qw(app app:=rw --from 127.0.0.0/8));

@@ -14,7 +14,7 @@ use Kvd::Test;
 use Kvd::Cluster;
 use Kvd::Shards;
 
-my $cluster = Kvd::Cluster->new(nodes => 3, proxy => 0, steady => 1);
+my $cluster = Kvd::Cluster->new(nodes => 3, proxy => 0);
 my $list = 'a=' . join(',', map {"127.0.0.1:$_->{client_port}"} $cluster->nodes) . ' b=127.0.0.1:' . keep_port();
 $_->{settings} = { shards => $list, shard => 'a' } for $cluster->nodes;
 $cluster->start;

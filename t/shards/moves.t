@@ -20,7 +20,7 @@ use constant { KEYS => 3000, VALUE => 'v' x 200 };
 $Kvd::Test::KVCTL_OPTIONS = '?timeout=50s';
 my $secret = test_dir() . '/secret'; # by which the shards know each other
 is(run_command(kvd_bin('kvd'), '--make-secret', $secret)->{code}, 0, 'a secret');
-my $cluster = Kvd::Cluster->new(nodes => 3, proxy => 0, steady => 1);
+my $cluster = Kvd::Cluster->new(nodes => 3, proxy => 0);
 my $port = keep_port();
 my $list = 'a=' . join(',', map {"127.0.0.1:$_->{client_port}"} $cluster->nodes) . " b=127.0.0.1:$port";
 $_->{settings} = { shards => $list, shard => 'a', peer_secret_file => $secret } for $cluster->nodes;

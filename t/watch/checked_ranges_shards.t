@@ -31,7 +31,7 @@ sub commit
 }
 
 say_why('another leader checks what the first one has shown');
-my $cluster = Kvd::Cluster->new(nodes => 3, steady => 1, proxy => 0,
+my $cluster = Kvd::Cluster->new(nodes => 3, proxy => 0,
 	settings => { follower_requests => 'forward' })->start;
 my $leader = $cluster->wait_leader;
 my ($follower) = $cluster->followers;

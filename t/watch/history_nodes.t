@@ -18,7 +18,7 @@ use Kvd::Shards;
 sub value_at { my ($c, $key, @at) = @_; my $a = $c->get($key, @at); return $a->{value} // $a->{status} }
 sub events { return join ' ', map {"$_->{version}:$_->{time}:$_->{kind}:$_->{value}"} @{ $_[0]{events} } }
 
-my $cluster = Kvd::Cluster->new(nodes => 3, proxy => 0,
+my $cluster = Kvd::Cluster->new(nodes => 3, election => 500, proxy => 0,
 	settings => { wal_keep_max => '1MB', history_max_size => '1MB', follower_requests => 'forward' })->start;
 sub put { my @args = @_; return $cluster->by_leader(sub { $_[0]->put(@args) })->{version} }
 

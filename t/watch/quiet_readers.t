@@ -18,7 +18,7 @@ use Kvd::Redis;
 use Kvd::Watch;
 
 $ENV{KVD_TEST_NO_PERIODIC_LOOK} = 1;
-my $cluster = Kvd::Cluster->new(nodes => 3, proxy => 0, steady => 1,
+my $cluster = Kvd::Cluster->new(nodes => 3, proxy => 0,
 	settings => { notify_keyspace_events => 'keyspace,string' })->start;
 my $leader = $cluster->wait_leader;
 my ($follower, $other) = $cluster->followers;

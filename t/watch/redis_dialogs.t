@@ -119,7 +119,7 @@ for my $path (@lists) {
 }
 is($node->stop, 0, 'stop');
 
-my $cluster = Kvd::Cluster->new(nodes => 2, proxy => 0, steady => 1)->start;
+my $cluster = Kvd::Cluster->new(nodes => 2, proxy => 0)->start;
 my ($follower) = $cluster->followers;
 my $leader = $cluster->leader;
 wait_for_channels($follower);
