@@ -141,7 +141,7 @@ Status
 kvstore_commit(const Submission *s, uint64_t *version)
 {
 	uint64_t deadline_ns = kvstore_deadline(s->timeout_ms);
-	RecordId r;
+	RecordId r = { 0 };
 
 	KV_TRY(kvstore_submit(s, &r));
 	*version = r.start;
