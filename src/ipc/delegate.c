@@ -30,6 +30,8 @@
 #define FDS_FOR_FILES 64
 
 #define TIME_WANTED 1
+#define OFFER_NAPS 2000
+#define OFFER_NAP_US 200
 
 typedef struct Box {
 	_Alignas(64) uint32_t len;   /* reply bytes; backend */
@@ -103,6 +105,13 @@ delegate_ready(const Conn *client)
 		offered = true; /* once: without room in the pair this connection does without */
 		if (net_pass_fd(shared->pair[0], client->fd, (uint64_t) mine << 32 | (uint32_t) my_slot_no))
 			atomic_fetch_add(&shared->offers, 1);
+		/* A test that asks for a busy node gets it from a connection's first write on. */
+		for (int naps = 0; shortcut_hook.busy && naps < OFFER_NAPS; naps++) {
+			procslot_wake(PROC_WALWRITER);
+			procslot_sleep(procslot_prepare_sleep(), OFFER_NAP_US);
+			if (atomic_load(&boxes[my_slot_no].registered) == mine)
+				return true;
+		}
 	}
 	return false;
 }

@@ -17,6 +17,7 @@ typedef struct Taken {
 static const struct {
 	const char *word, *figure;
 } names[SHORTCUTS] = {
+	[SHORTCUT_WRITE_RUN] = { "no-write-run", "path.write_run" },
 	[SHORTCUT_AHEAD] = { "no-ahead", "path.ahead" },
 	[SHORTCUT_DELEGATE] = { "no-delegate", "path.delegate" },
 	[SHORTCUT_PREDICT] = { "no-predict", "path.predict" },

@@ -15,6 +15,9 @@ Kvd::Compare - sends the same random commands to kvd and redis-server, and compa
 C<new> takes the two ports and the C<version> of the protocol. C<login> is the user and the password that send the
 commands to kvd. The node must not require a login, and needs the settings C<%Kvd::Compare::EVENTS>.
 
+C<reference> is the port of a node without shortcuts (L<Kvd::Paths>). It gets the same steps, and must agree with
+redis-server, too. The steps are then drawn so that many of them take shortcuts.
+
 A round empties both servers, fills some keys, sends random steps, and reads all keys. Steps travel alone, in pipelines
 and in MULTI. L<Kvd::Compare::Steps> draws them, and L<Kvd::Compare::Rules> says which answers agree. The events of each
 key must be the same, in the same order. Last, kvd verifies its collections.
@@ -34,13 +37,15 @@ use constant { SHRINK_TRIES => 300, TRACE_LINES => 40, SHOWN_BYTES => 300 };
 
 our %EVENTS = (notify_keyspace_events => 'keyspace,generic,string,list,set,hash,zset,stream');
 
-my @SERVERS = qw(redis kvd);
+# The reference comes first, so a difference of "kvd" is the fault of a shortcut.
+sub nodes { my ($self) = @_; return grep { $self->{$_} } qw(reference kvd) }
+sub servers { return ('redis', $_[0]->nodes) }
 
 sub new
 {
 	my ($class, %options) = @_;
 	my $self = bless { version => 2, %options }, $class;
-	$self->{$_} = { port => $self->{$_} } for @SERVERS;
+	$self->{$_} = { port => $self->{$_} } for $self->servers;
 	$self->connect_all;
 	$self->{redis}{admin}->call(qw(CONFIG SET notify-keyspace-events Kg$lshzt));
 	return $self;
@@ -49,7 +54,7 @@ sub new
 sub connect_all
 {
 	my ($self) = @_;
-	for my $name (@SERVERS) {
+	for my $name ($self->servers) {
 		my $server = $self->{$name};
 		for my $role (qw(client admin listener)) {
 			my $login = $name eq 'kvd' && $role eq 'client' && $self->{login};
@@ -107,17 +112,16 @@ sub outcomes
 	return @outcomes;
 }
 
-# Sends one pipeline to both servers. Returns { name, text } if an answer differs.
+# Sends one pipeline to a node. Returns { name, text } if an answer differs from that of Redis.
 sub play_pipeline
 {
-	my ($self, $requests) = @_;
-	my @redis = $self->{redis}{client}->ask(@$requests);
-	my @kvd = eval { $self->{kvd}{client}->ask(@$requests) } or return { name => 'connection', text => "kvd: $@" };
+	my ($self, $node, $requests, $wanted) = @_;
+	my @kvd = eval { $self->{$node}{client}->ask(@$requests) } or return { name => 'connection', text => "$node: $@" };
 	my $before;
-	for (outcomes($requests, \@redis, \@kvd)) {
+	for (outcomes($requests, $wanted, \@kvd)) {
 		my ($words, $redis, $kvd) = @$_;
 		return { name => $words->[0], text => join "\n", cut(text_of($words)), '  redis: ' . cut(shown($redis)),
-			'  kvd:   ' . cut(shown($kvd)) }
+			sprintf('  %-6s ', "$node:") . cut(shown($kvd)) }
 			if !Kvd::Compare::Rules::agree({ words => $words, redis => $redis, kvd => $kvd, before => $before });
 		$before = $redis;
 	}
@@ -126,38 +130,41 @@ sub play_pipeline
 
 sub compare_events
 {
-	my ($self) = @_;
-	my ($redis, $kvd) = map { events_of($self->{$_}) } @SERVERS;
+	my ($self, $node, $redis) = @_;
+	my $kvd = events_of($self->{$node});
 	my ($channel) = grep { ($redis->{$_} // '') ne ($kvd->{$_} // '') } sort keys %$redis, keys %$kvd or return;
 	return { name => 'events', text => join "\n", 'the events of ' . shown($channel),
-		'  redis:' . cut($redis->{$channel} // ''), '  kvd:  ' . cut($kvd->{$channel} // '') };
+		'  redis:' . cut($redis->{$channel} // ''), sprintf('  %-6s', "$node:") . cut($kvd->{$channel} // '') };
 }
 
 # Answers do not show all that may be wrong in kvd's structures.
 sub verify
 {
-	my ($self) = @_;
-	my $admin = $self->{kvd}{admin};
+	my ($self, $node) = @_;
+	my $admin = $self->{$node}{admin};
 	my @keys = @{ $admin->call(qw(KEYS *)) } or return;
 	my @answers = $admin->ask(map { [ 'KVD', 'VERIFY', $_ ] } @keys);
 	my ($i) = grep { $answers[$_] =~ /\A-(?!WRONGTYPE)/ } 0 .. $#keys or return;
-	return { name => 'verify', text => 'KVD VERIFY ' . text_of([ $keys[$i] ]) . ': ' . shown($answers[$i]) };
+	return { name => 'verify', text => "$node: KVD VERIFY " . text_of([ $keys[$i] ]) . ': ' . shown($answers[$i]) };
 }
 
 # Plays the steps from empty servers on. Returns { name, text } for the first difference.
 sub play
 {
 	my ($self, @steps) = @_;
-	for my $server (@$self{@SERVERS}) {
+	for my $server (@$self{ $self->servers }) {
 		$server->{admin}->call('FLUSHALL');
 		$server->{client}->call('SELECT', 0);
 		events_of($server);
 	}
 	for my $requests (Kvd::Compare::Steps::pipelines(@steps)) {
-		my $difference = $self->play_pipeline($requests);
+		my @wanted = $self->{redis}{client}->ask(@$requests);
+		my ($difference) = map { $self->play_pipeline($_, $requests, \@wanted) } $self->nodes;
 		return $difference if $difference;
 	}
-	return $self->compare_events // $self->verify;
+	my $events = events_of($self->{redis});
+	my ($difference) = map { ($self->compare_events($_, $events), $self->verify($_)) } $self->nodes;
+	return $difference;
 }
 
 # --- reports ----------------------------------------------------------------
@@ -190,7 +197,7 @@ sub run
 {
 	my ($self, $rounds) = @_;
 	for (1 .. $rounds) {
-		my @steps = Kvd::Compare::Steps::draw_round();
+		my @steps = Kvd::Compare::Steps::draw_round(!!$self->{reference});
 		my $difference = $self->play(@steps) or next;
 		return report($difference, @steps) if $difference->{name} eq 'connection'; # kvd may be restarting
 		return report($self->shrink($difference, @steps));

@@ -16,6 +16,7 @@ use lib "$FindBin::Bin/..";
 use Kvd::Test;
 use Kvd::Cluster;
 use Kvd::Compare;
+use Kvd::Paths;
 use Kvd::Proto qw(%CMD op write_prefix);
 use Kvd::Redis;
 
@@ -46,7 +47,7 @@ sub add_user
 	return [ $name, $r->{out} =~ s/\n\z//r ];
 }
 
-# On a busy node, backends find the outcomes of writes before the log does. These writers leave no keys and no events.
+# Other clients keep records in the log's tail. These writers leave no keys and no events.
 sub compare_while_busy
 {
 	my ($node) = @_;
@@ -65,7 +66,7 @@ sub compare_while_busy
 		print STDERR $@;
 		POSIX::_exit(1);
 	}
-	compare('while other clients write', $node, version => 2, rounds => 8 * ROUNDS); # few steps take that path
+	compare('while other clients write', $node, version => 2);
 	kill 'KILL', $pid;
 	is(Kvd::Test::wait_for($pid, 60), -9, '... all the time');
 	return;
@@ -76,6 +77,17 @@ compare('usual limits', $usual, version => $_) for 2, 3;
 compare_while_busy($usual);
 compare('as a user with a prefix', $usual, version => 2, login => add_user($usual, 'app', 'k:=rw'));
 is($usual->stop, 0, 'the node stops');
+
+sub start_with { return Kvd::Paths::start($_[0], Kvd::Test->new($_[0]{id})->init(%Kvd::Compare::EVENTS)) }
+my $reference = start_with($Kvd::Paths::REFERENCE);
+for my $path (@Kvd::Paths::SHORT) {
+	my $node = start_with($path);
+	compare("a $path->{name}", $node, version => 2, reference => $reference->port, rounds => $path->{weight} * ROUNDS);
+	Kvd::Paths::was_taken($path, Kvd::Paths::counters($node->client), $ENV{KVD_TYPES} ? 'join' : ());
+	is($node->stop, 0, 'the node stops');
+}
+Kvd::Paths::was_taken($Kvd::Paths::REFERENCE, Kvd::Paths::counters($reference->client));
+is($reference->stop, 0, 'the node stops');
 
 $ENV{KVD_TEST_TYPE_LIMITS} = TINY;
 my $tiny = Kvd::Test->new('tiny')->init(%Kvd::Compare::EVENTS)->start;

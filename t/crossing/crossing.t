@@ -10,16 +10,19 @@ use warnings;
 use Test::More;
 use FindBin;
 use lib "$FindBin::Bin/..";
+use Kvd::Paths;
 use Kvd::Test;
 use Kvd::Crossing::Findings;
 use Kvd::Crossing::Plan;
 use Kvd::Crossing::World;
 
+use constant STEPS => 650;
+
 $ENV{KVD_SEED} //= 1 if !$ENV{KVD_SOAK};
 $ENV{HOME} = test_dir(); # kvctl must not find a ~/.kvpass
 $SIG{PIPE} = 'IGNORE';
 my $seed = seed();
-my $steps = $ENV{KVD_STEP} // $ENV{KVD_STEPS} // ($ENV{KVD_SOAK} ? 150_000 : 650);
+my $steps = $ENV{KVD_STEP} // $ENV{KVD_STEPS} // ($ENV{KVD_SOAK} ? 150_000 : STEPS);
 
 my $world = Kvd::Crossing::World->start;
 note 'redis-server 7.0 is not installed: no answers are compared with it' if !$world->{redis};
@@ -34,5 +37,7 @@ for (1 .. $steps) {
 }
 my @kinds = $findings->summary;
 is(scalar @kinds, 0, "$steps steps break no rule") or diag join "\n", @kinds;
+Kvd::Paths::was_taken($_->{path}, $_->{taken} // $_->shortcuts)
+	for grep { $_->{path} && !$ENV{KVD_STEP} && $steps >= STEPS } $world->sites;
 is($_->stop, 0, $_->name . ' stops') for map { $_->nodes } $world->sites;
 done_testing;

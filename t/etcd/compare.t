@@ -14,6 +14,7 @@ use lib "$FindBin::Bin/..";
 use JSON::PP;
 use Kvd::Cluster;
 use Kvd::Etcd;
+use Kvd::Paths;
 use Kvd::Test;
 
 use constant { FUTURE => 1 << 50, LEASES => 4, WATCHES => 3 };
@@ -21,7 +22,8 @@ use constant { FUTURE => 1 << 50, LEASES => 4, WATCHES => 3 };
 plan skip_all => 'etcd is not installed' if !program_path('etcd');
 $ENV{KVD_SEED} //= 1 if !$ENV{KVD_SOAK};
 seed();
-my $steps = $ENV{KVD_STEPS} // ($ENV{KVD_SOAK} ? 20_000 : 500);
+my $steps = $ENV{KVD_STEPS} // ($ENV{KVD_SOAK} ? 20_000 : 400);
+my %watcher; # the clients that open the watches
 my $JSON = JSON::PP->new->canonical->ascii;
 
 # etcd keeps equal keys in their order only while it sorts at most twelve.
@@ -196,7 +198,7 @@ sub open_watch
 		maybe(50, start_revision => recent()));
 	delete $q{start_revision} if ($q{start_revision} // 0) == $compacted;
 	my $what = 'watch ' . $JSON->encode(\%q);
-	my @pair = ($etcd->watch(%q), $kvd->watch(%{ mapped(\%q, \%to_kvd, '') }));
+	my @pair = ($watcher{etcd}->watch(%q), $watcher{kvd}->watch(%{ mapped(\%q, \%to_kvd, '') }));
 	agree($what, map { $_->{created} } @pair);
 	my $is_too_old = $q{start_revision} && $q{start_revision} < $compacted;
 	return push @watches, { what => $what, asked => \%q, pair => \@pair }
@@ -240,11 +242,13 @@ sub step
 sub compare
 {
 	my ($name, $node, %how) = @_;
+	my ($calls, $watch_by_gateway) = delete @how{qw(seed watch_by_gateway)};
 	($etcd, $kvd) = map { Kvd::Etcd->new($_, %how) } start_etcd(), $node->port;
 	($current, $compacted, %to_kvd, %to_etcd, @watches) = (0, 0);
 	learn($etcd->revision, $kvd->revision);
-	%log = map { ($_->[0] => $_->[1]->watch(key => "\0", range_end => "\0", prev_kv => \1)) } [ etcd => $etcd ],
-		[ kvd => $kvd ];
+	@watcher{qw(etcd kvd)} = map { $watch_by_gateway ? Kvd::Etcd->new($_->{port}) : $_ } $etcd, $kvd;
+	%log = map { ($_ => $watcher{$_}->watch(key => "\0", range_end => "\0", prev_kv => \1)) } qw(etcd kvd);
+	srand $calls if defined $calls;
 	ok(eval { step() for 1 .. $steps; close_watch($_) for @watches; 1 }, "$steps calls agree $name") or diag $@;
 	$_->cancel for values %log;
 	return;
@@ -254,10 +258,16 @@ my $node = Kvd::Test->new('gateway')->init->start;
 compare('through the gateway', $node);
 is($node->stop, 0, 'the node stops');
 SKIP: {
-	skip 'python3-etcd3 is not installed', 2 if !has_grpc();
-	$node = Kvd::Test->new('grpc')->init->start;
-	compare('by gRPC', $node, grpc => 1);
-	is($node->stop, 0, 'the node stops');
+	skip 'python3-etcd3 is not installed', 6 if !has_grpc();
+	# Both get the same calls. The WAL writer answers a put by gRPC if its connection has no other call, nor a watch.
+	my $calls = int rand 1e9;
+	for my $path ($Kvd::Paths::REFERENCE, $Kvd::Paths::BUSY) {
+		$node = Kvd::Paths::start($path, Kvd::Test->new($path->{id})->init);
+		compare("by gRPC at a $path->{name}", $node, grpc => 1, seed => $calls,
+			watch_by_gateway => $path == $Kvd::Paths::BUSY);
+		Kvd::Paths::was_taken($path, Kvd::Paths::counters($node->client), qw(write_run ahead predict join get_run));
+		is($node->stop, 0, 'the node stops');
+	}
 }
 my $cluster = Kvd::Cluster->new(nodes => 3, steady => 1, proxy => 0)->start;
 wait_for_etcd_api($cluster->nodes);

@@ -11,13 +11,13 @@ use Test::More;
 use FindBin;
 use lib "$FindBin::Bin/..";
 use Kvd::Test;
+use Kvd::Paths;
 use Kvd::Redis;
 
-use constant { BATCH => 100, BATCHES => $ENV{KVD_REDIS_BATCHES} || 50, NEAR_MS => 60_000 };
+use constant { BATCH => 100, BATCHES => $ENV{KVD_REDIS_BATCHES} || 8, NEAR_MS => 60_000 };
 
 my $redis_port = start_redis();
 plan skip_all => 'redis-server 7.0 is not installed' if !$redis_port;
-my $node = Kvd::Test->new('main')->init->start;
 seed();
 
 sub one { return $_[ rand @_ ] }
@@ -99,6 +99,17 @@ sub together
 	return (['MULTI'], @queue, [ rand() < 0.9 ? 'EXEC' : 'DISCARD' ]);
 }
 
+# Commands that a shortcut takes together: GETs, plain writes, or writes with conditions.
+sub run_of_one_kind
+{
+	my $make = one(sub { [ 'GET', key() ] }, sub { [ 'SET', key(), value() ] },
+		sub { one([ 'INCR', key() ], [ 'SETNX', key(), value() ], [ 'PEXPIREAT', key(), at_ms() ]) });
+	return ($make->(), some(3, $make));
+}
+
+# A list of the commands that travel together.
+sub draw_group { return [ rand() < 0.02 ? together() : rand() < 0.1 ? run_of_one_kind() : [ one(@commands)->() ] ] }
+
 sub sorted { my ($list) = @_; return join "\0", sort @$list }
 
 # The same answer, but for what no two servers say alike: moments, and the order of keys.
@@ -122,27 +133,52 @@ sub same
 
 sub text { return join ' ', map { /\A[!-~]+\z/ ? $_ : '"' . shown($_) . '"' } @_ }
 
-for my $version (2, 3) {
-	my ($redis, $kvd) = map { Kvd::Redis->new($_) } $redis_port, $node->port;
-	$_->ask([ 'HELLO', $version ], ['FLUSHALL']) for $redis, $kvd;
-	my (@past, $wrong);
-	for (1 .. BATCHES) {
-		my @batch = map { rand() < 0.02 ? together() : [ one(@commands)->() ] } 1 .. BATCH;
+# Some shortcuts are only for the end of a pipeline, and others for long ones.
+sub in_bursts
+{
+	my ($client, @groups) = @_;
+	my @answers;
+	push @answers, $client->ask(map {@$_} splice @groups, 0, rand() < 0.05 ? 20 : one(1, 1, 1, 2, 3)) while @groups;
+	return @answers;
+}
+
+# Returns the last commands before the first answer that differs, or nothing.
+sub compare
+{
+	my ($version, $batches, @nodes) = @_;
+	my ($redis, $reference, $kvd) = map { Kvd::Redis->new($_) } $redis_port, map { $_->port } @nodes;
+	$_->ask([ 'HELLO', $version ], ['FLUSHALL']) for $redis, $reference, $kvd;
+	my @past;
+	for (1 .. $batches) {
+		my @groups = map { draw_group() } 1 .. BATCH;
+		my @batch = map {@$_} @groups;
 		my @wanted = $redis->ask(@batch);
-		my @got = $kvd->ask(@batch);
+		my @got = ([ $reference->ask(@batch) ], [ in_bursts($kvd, @groups) ]);
 		my @queue;
 		for my $i (0 .. $#batch) {
 			@queue = () if $batch[$i][0] eq 'MULTI';
 			push @queue, $batch[$i][0] if $wanted[$i] eq "+QUEUED\r\n";
 			push @past, text(@{ $batch[$i] }) . '   ' . shown($wanted[$i]);
-			next if same($batch[$i][0], $wanted[$i], $got[$i], @queue);
-			$wrong = join "\n", (@past > 25 ? @past[ -25 .. -1 ] : @past), 'kvd: ' . shown($got[$i]);
-			last;
+			next if !grep { !same($batch[$i][0], $wanted[$i], $_->[$i], @queue) } @got;
+			return join "\n", (@past > 25 ? @past[ -25 .. -1 ] : @past),
+				map { $nodes[$_]->name . ': ' . shown($got[$_][$i]) } 0, 1;
 		}
-		last if $wrong;
 	}
-	ok(!$wrong, "RESP$version: the same answers to " . BATCH * BATCHES . ' commands') or diag($wrong);
+	return;
 }
 
-$node->stop;
+my @paths = ($Kvd::Paths::REFERENCE, @Kvd::Paths::SHORT);
+my @nodes = map { Kvd::Paths::start($_, Kvd::Test->new($_->{id})->init) } @paths;
+for my $i (1 .. $#paths) {
+	my $batches = $paths[$i]{weight} * BATCHES;
+	for my $version (2, 3) {
+		my $wrong = compare($version, $batches, @nodes[ 0, $i ]);
+		ok(!$wrong, "RESP$version, a $paths[$i]{name}: the same answers to " . BATCH * $batches . ' commands')
+			or diag($wrong);
+	}
+}
+# Only commands on collections join.
+Kvd::Paths::was_taken($paths[$_], Kvd::Paths::counters($nodes[$_]->client), 'join') for 0 .. $#paths;
+
+$_->stop for @nodes;
 done_testing;

@@ -59,7 +59,8 @@ op_write_fits(const Client *c, const WriteOptions *o, uint32_t count, size_t byt
 
 	return run->ops == 0 || (run->ack == o->ack && run->ops + ops <= OP_RECORD_MAX &&
 							 run->sum.ranges <= OP_RANGES_MAX - KV_BATCH_RANGES_MAX &&
-							 run->whole + bytes + (size_t) ops * OP_GROWTH <= WRITE_RUN_BYTES);
+							 run->whole + bytes + (size_t) ops * OP_GROWTH <= WRITE_RUN_BYTES &&
+							 shortcut_is_on(SHORTCUT_WRITE_RUN));
 }
 
 Status
@@ -194,6 +195,8 @@ op_write_end(Client *c, const WriteOptions *o, uint64_t tag)
 	if (w->elsewhere)
 		KV_TRY(refuse_request(run, w));
 	w->tag = tag;
+	if (run->requests.len == sizeof *w)
+		shortcut_count(SHORTCUT_WRITE_RUN);
 	if (run->ops == 0 || o->timeout_ms > run->timeout_ms)
 		run->timeout_ms = o->timeout_ms;
 	run->whole = run->body.len;

@@ -15,11 +15,12 @@
 
 /* Each has a row in shortcut.c. */
 typedef enum Shortcut {
-	SHORTCUT_AHEAD,    /* a record is checked against the log's tail, and has no conditions */
-	SHORTCUT_DELEGATE, /* the WAL writer sends the answers */
-	SHORTCUT_PREDICT,  /* a busy node finds the outcome of a conditional write before the log */
-	SHORTCUT_JOIN,     /* pipelined commands on collections share a transaction */
-	SHORTCUT_GET_RUN,  /* pipelined GETs are looked up together */
+	SHORTCUT_WRITE_RUN, /* pipelined writes share a record */
+	SHORTCUT_AHEAD,     /* a record is checked against the log's tail, and has no conditions */
+	SHORTCUT_DELEGATE,  /* the WAL writer sends the answers */
+	SHORTCUT_PREDICT,   /* a busy node finds the outcome of a conditional write before the log */
+	SHORTCUT_JOIN,      /* pipelined commands on collections share a transaction */
+	SHORTCUT_GET_RUN,   /* pipelined GETs are looked up together */
 	SHORTCUTS
 } Shortcut;
 
@@ -43,7 +44,7 @@ KV_CHECK Status shortcut_shmem_init(void *mem, int slots);
 
 /* This process has taken the shortcut. */
 void shortcut_count(Shortcut s);
-/* Tell the figures of STATS. */
+/* Tell the figures of STATS, if KVD_TEST_PATHS is set. */
 KV_CHECK Status shortcut_emit(Status (*emit)(void *arg, const char *name, uint64_t value), void *arg);
 
 #endif

@@ -87,9 +87,9 @@ sub draw_requests
 # Puts the lists of requests into pipelines and transactions: { requests, pipeline, multi, end } ...
 sub grouped
 {
-	my (@all) = @_;
+	my ($chances, @all) = @_;
 	my ($pipeline, $multi, $end, @steps) = (0, 0);
-	my $pipeline_ends = one(0.02, 0.1, 0.5);
+	my $pipeline_ends = one(@$chances);
 	for my $requests (@all) {
 		$end = undef if rand() < 0.2 || $requests->[0][0] eq 'MULTI';
 		$pipeline++ if !$end && rand() < $pipeline_ends;
@@ -110,14 +110,27 @@ sub for_all_keys
 	} @WITH_KEYS;
 }
 
-# Half of the steps come from one generator, so that its keys go through many changes.
+# Requests that the shortcuts for strings and deadlines take, and that the generators seldom put together.
+sub draw_for_shortcuts
+{
+	my ($key, $string) = (any_key(), key('string'));
+	my $expire = sub { [ 'PEXPIREAT', $key, 4_000_000_000_000 + int rand 3 ] };
+	return one([ $expire->() ], [ $expire->(), one($expire->(), [ 'INCR', $key ]) ],
+		[ [ 'SETNX', $string, 1 ], [ 'INCR', $string ] ], [ map { [ 'GET', $_ ] } $string, $key, $string ]);
+}
+
+# Half of the steps come from one generator, so that its keys go through many changes. A round for shortcuts has
+# shorter pipelines, because some shortcuts are only for the end of one.
 sub draw_round
 {
+	my ($for_shortcuts) = @_;
+	my @chances = $for_shortcuts ? (0.3, 0.6, 0.9) : (0.02, 0.1, 0.5); # that a pipeline ends after a step
 	my $favourite = one(@GENERATORS);
 	$Kvd::Compare::Draw::POOL = one(4, 12, 12, 40, 300);
 	my @fill = grep { rand() < 0.7 } for_all_keys('fill', sub { one(1, 3, 10, $Kvd::Compare::Draw::POOL) });
 	my @middle = map { draw_requests(rand() < 0.5 ? $favourite : one(@GENERATORS)) } 1 .. STEPS;
-	return (grouped([ [ 'SET', 'k:string', 'text' ] ], @fill, @middle),
+	@middle = map { rand() < 0.1 ? draw_for_shortcuts() : $_ } @middle if $for_shortcuts;
+	return (grouped(\@chances, [ [ 'SET', 'k:string', 'text' ] ], @fill, @middle),
 		map { { requests => $_, pipeline => -1, multi => 0 } } for_all_keys('contents'));
 }
 

@@ -17,6 +17,7 @@ use constant {
 	LONG_RUN => 300,  # more than the server looks up together, and more than it reads before it renews a snapshot
 	WIDE_KEYS => 3000,
 	LARGE_TIMES => 80,
+	BURSTS => 20,
 };
 
 # run: the possible lengths of a run of one command.
@@ -29,7 +30,8 @@ my @WRAPPINGS = (
 );
 
 # Every so many steps, one is of another kind.
-my @SPECIAL = ({ every => 60, draw => \&atomic_step }, { every => 130, draw => \&memory_step });
+my @SPECIAL = ({ every => 60, draw => \&atomic_step }, { every => 130, draw => \&memory_step },
+	{ every => 7, draw => \&shortcut_step });
 
 sub new
 {
@@ -105,6 +107,27 @@ sub memory_step
 		$self->deal_list(large => OWN . 'large', LARGE_TIMES));
 }
 
+# A few requests: a command about keys, alone or repeated, or with others behind it.
+sub draw_burst
+{
+	my ($protocol, $site) = @_;
+	my $deck = "$protocol->{family} $site";
+	my $subject = chance(40) ? companion($protocol) : $protocol->draw(deal($deck, $protocol->keyed));
+	return [ chance(50) ? $subject : chance(50) ? run_of($subject, 2) : ($subject, companion($protocol)) ];
+}
+
+# Shortcuts are for short pipelines of a client that may write, and few ordinary steps are like that.
+sub shortcut_step
+{
+	my (undef, $step) = @_;
+	my $protocol = $step->{protocol};
+	my $way = deal('short ways', map { ($_) x $_->{weight} } @Kvd::Crossing::Ways::SHORT);
+	my @bursts = grep {@$_} [ $protocol->greeting ], map { draw_burst($protocol, $way->{site}) } 1 .. BURSTS;
+	return (check => 'Answers', wrapping => { name => 'bursts' }, way => $way, bursts => [ map { scalar @$_ } @bursts ],
+		identity => Kvd::Crossing::Identities::named(pick('prefix and scripts', 'administrator')),
+		requests => [ map {@$_} @bursts ]);
+}
+
 sub next_step
 {
 	my ($self) = @_;
@@ -113,7 +136,7 @@ sub next_step
 		way => weighted(@Kvd::Crossing::Ways::ALL), identity => weighted(@Kvd::Crossing::Identities::ALL),
 		tls => chance(20), choice => below(1000));
 	my ($special) = grep { $step{number} % $_->{every} == 0 } @SPECIAL;
-	return { %step, $special ? $special->{draw}->($self) : ordinary_step(\%step) };
+	return { %step, $special ? $special->{draw}->($self, \%step) : ordinary_step(\%step) };
 }
 
 1;

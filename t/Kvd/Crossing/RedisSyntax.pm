@@ -20,9 +20,9 @@ my $SCRIPT = 'if redis.call("get",KEYS[1]) == ARGV[1] then return redis.call("de
 
 my $NUMBER_OF_KEYS = 'draw() replaces this';
 
-# The types of the keys that a command takes, by its name or its group.
+# The types of the keys that a command takes, by its name or its group. '' stands for a string.
 my %TYPES_OF = (sort => [qw(list set zset)], sort_ro => [qw(list set zset)], geo => ['zset'], 'sorted-set' => ['zset'],
-	map { ($_ => [$_]) } qw(hash list set stream));
+	generic => [ qw(hash list set stream zset), ('') x 3 ], map { ($_ => [$_]) } qw(hash list set stream));
 
 # Each of the other scripts reads its key first. Two go on to a hidden key that the request does not name.
 my $READ = "redis.call('exists', KEYS[1])";

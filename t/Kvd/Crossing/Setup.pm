@@ -6,6 +6,7 @@ use strict;
 use warnings;
 use Kvd::Cluster;
 use Kvd::Locks;
+use Kvd::Paths;
 use Kvd::Test;
 use Kvd::Tls;
 use Kvd::Crossing::Data;
@@ -48,17 +49,20 @@ sub clusters
 
 sub single
 {
-	my ($settings, $name) = @_;
+	my ($settings, $name, $path) = @_;
 	my %all = (%Kvd::Test::SMALL, %$settings, port => keep_port(), follower_requests => 'forward');
-	my $node = Kvd::Test->new($name)->start(args => [ map { ('-c', "$_=$all{$_}") } sort keys %all ]);
-	return Kvd::Crossing::Site->new(nodes => { $name => [$node] }, has_tls => $settings->{tls});
+	my @options = (args => [ map { ('-c', "$_=$all{$_}") } sort keys %all ]);
+	my $node = Kvd::Test->new($name);
+	$path ? Kvd::Paths::start($path, $node, @options) : $node->start(@options);
+	return Kvd::Crossing::Site->new(nodes => { $name => [$node] }, has_tls => $settings->{tls}, path => $path);
 }
 
-# Two shards with ordered keys. A server keeps the order if it has keys when the first shard is added.
+# Two shards with ordered keys, of which one is busy. A server keeps the order if it has keys when the first shard is
+# added.
 sub ordered
 {
 	my ($settings) = @_;
-	my ($first, $second) = map { single($settings, $_)->settle } qw(s1 s2);
+	my ($first, $second) = map { single($settings, @$_)->settle } ['s1'], [ 's2', $Kvd::Paths::BUSY ];
 	$first->contents->replace(Kvd::Crossing::Data::initial());
 	$first->kvctl('shard', 'add', 's2', '127.0.0.1:' . $second->leader->port);
 	my $site = Kvd::Crossing::Site->new(nodes => { s1 => [ $first->nodes ], s2 => [ $second->nodes ] },
@@ -83,7 +87,8 @@ sub start_sites
 	my %sites = (
 		cluster => clusters($settings, n => [qw(forward forward redirect)]),
 		hashed => clusters($settings, a => [qw(forward forward)], b => [qw(forward forward)]),
-		single => single($settings, 'single'),
+		single => single($settings, 'single', $Kvd::Paths::REFERENCE),
+		(map { ($_->{id} => single($settings, $_->{id}, $_)) } @Kvd::Paths::SHORT),
 		ordered => ordered($settings),
 	);
 	$_->wait_ready for map { $_->nodes } values %sites;

@@ -5,6 +5,7 @@ package Kvd::Crossing::Site;
 
 use strict;
 use warnings;
+use Kvd::Paths;
 use Kvd::Proto qw(:all);
 use Kvd::Shards;
 use Kvd::Test;
@@ -27,7 +28,7 @@ sub password_file
 	return $path;
 }
 
-# Takes nodes (a list for each shard), has_tls and is_ordered.
+# Takes nodes (a list for each shard), has_tls, is_ordered and path (Kvd::Paths).
 sub new
 {
 	my ($class, %site) = @_;
@@ -56,6 +57,7 @@ sub admin
 }
 
 sub figure { my ($self, $node, $name) = @_; return $self->admin($node)->stats($name)->{$name} }
+sub shortcuts { my ($self) = @_; return Kvd::Paths::counters($self->admin($self->leader)) }
 sub terms { my ($self) = @_; return join ' ', map { $self->figure($_, 'node.term') } $self->nodes }
 
 # The leader of a shard, if all its nodes follow it and it is one that forwards.

@@ -42,6 +42,19 @@ sub one_by_one
 	return;
 }
 
+# Sends so many requests at a time. Only what ends a pipeline can leave its answer to the WAL writer. The site adds up
+# the shortcuts that they have taken.
+sub in_bursts
+{
+	my ($site, $wire, $step) = @_;
+	my @rest = @{ $step->{requests} };
+	my $before = $site->shortcuts;
+	$wire->is_over or $wire->post(splice @rest, 0, $_)->wait_answers for @{ $step->{bursts} };
+	my $after = $site->shortcuts;
+	$site->{taken}{$_} += $after->{$_} - $before->{$_} for keys %$after;
+	return;
+}
+
 # Repeats the requests while a change is under way, so that some of them meet its decisive moment.
 sub during_change
 {
@@ -85,7 +98,10 @@ sub crossed
 	my $wire = connect_to($site, $way, $step, tls => $step->{tls}, split => $step->{split});
 	my $is_under_way = $way->{start} && $way->{start}->($site);
 	during_change($wire, $step, $is_under_way) if $is_under_way;
-	if ($step->{wrapping}{alone}) {
+	if ($step->{bursts}) {
+		in_bursts($site, $wire, $step);
+		$wire->finish;
+	} elsif ($step->{wrapping}{alone}) {
 		one_by_one($wire, $requests, $is_under_way ? undef : watch_changes($site->contents, $wire, \@changed));
 		$wire->finish;
 	} else {

@@ -10,6 +10,7 @@ package Kvd::Crossing::Ways;
 
 use strict;
 use warnings;
+use Kvd::Paths;
 use Kvd::Crossing::Site;
 
 sub redirects { return Kvd::Crossing::Site::redirects($_[0]) }
@@ -26,7 +27,10 @@ sub shard_ways
 			node => sub { one_of($_[1], $_[0]->nodes) } };
 }
 
-our $PLAINEST = { name => 'single node', site => 'single', node => sub { $_[0]->leader } };
+our $PLAINEST = { name => $Kvd::Paths::REFERENCE->{name}, site => 'single', node => sub { $_[0]->leader } };
+
+# Single nodes with certain shortcuts.
+our @SHORT = map { +{ %$PLAINEST, name => $_->{name}, site => $_->{id}, weight => $_->{weight} } } @Kvd::Paths::SHORT;
 
 our @ALL = (
 	{ name => 'leader', weight => 6, site => 'cluster', node => sub { $_[0]->leader } },
@@ -36,6 +40,7 @@ our @ALL = (
 		node => sub { (grep { redirects($_) } $_[0]->followers)[0] } },
 	shard_ways('hashed', 2),
 	shard_ways('ordered', 1),
+	@SHORT,
 	{ name => 'during a change of leader', weight => 2, site => 'cluster', start => sub { $_[0]->start_transfer },
 		turns => { elsewhere => 1, later => 1, unknown => 1 }, node => sub { one_of($_[1], $_[0]->nodes) } },
 );

@@ -1,0 +1,66 @@
+package Kvd::Paths;
+
+=head1 NAME
+
+Kvd::Paths - starts nodes that take certain shortcuts, and asserts that they have taken them
+
+=head1 SYNOPSIS
+
+  for my $path (@Kvd::Paths::SHORT) {
+      my $node = Kvd::Paths::start($path, Kvd::Test->new($path->{id})->init);
+      ...
+      Kvd::Paths::was_taken($path, Kvd::Paths::counters($node->client));
+  }
+
+=head1 DESCRIPTION
+
+A path has the C<words> for KVD_TEST_PATHS, the shortcuts that it C<lacks>, and a C<weight>: its share of a suite's
+effort. C<$REFERENCE> has no shortcut. doc/testing.md explains the shortcuts.
+
+C<was_taken> is one test. The counters of the shortcuts that the path lacks must be 0. All other counters of the server
+must have risen, so a new shortcut fails until the suites reach it. Further arguments name the shortcuts that the
+requests of a suite cannot take.
+
+=cut
+
+use strict;
+use warnings;
+use Test::More ();
+
+our $REFERENCE = { id => 'reference', name => 'node without shortcuts', words => 'none', lacks => qr/./ };
+our $BUSY = { id => 'busy', name => 'busy node', words => 'busy', lacks => qr/\A\z/, weight => 4 };
+
+our @SHORT = (
+	$BUSY,
+	{ id => 'behind', name => 'busy node that does not run ahead', words => 'busy no-ahead',
+		lacks => qr/\A(?:ahead|predict)\z/, weight => 1 },
+	{ id => 'quiet', name => 'quiet node', words => 'no-delegate', lacks => qr/\A(?:delegate|predict)\z/, weight => 1 },
+);
+
+sub start
+{
+	my ($path, $node, @options) = @_;
+	local $ENV{KVD_TEST_PATHS} = $path->{words};
+	return $node->start(@options);
+}
+
+# { shortcut => how often it was taken }, from a client of the binary protocol.
+sub counters
+{
+	my $stats = $_[0]->stats('path.');
+	return { map { (s/\Apath\.//r => $stats->{$_}) } keys %$stats };
+}
+
+sub was_taken
+{
+	my ($path, $counters, @out_of_reach) = @_;
+	local $Test::Builder::Level = $Test::Builder::Level + 1;
+	my %is_exempt = map { ($_ => 1) } @out_of_reach;
+	my @names = sort keys %$counters or die "STATS has no counters of shortcuts\n";
+	my @wrong = grep { $_ =~ $path->{lacks} ? $counters->{$_} != 0 : $counters->{$_} == 0 && !$is_exempt{$_} } @names;
+	Test::More::note("$path->{name}: " . join ', ', map {"$_ $counters->{$_}"} @names);
+	return Test::More::is(join(', ', map {"$_ $counters->{$_}"} @wrong), '',
+		"the $path->{name} has taken its shortcuts, and no others");
+}
+
+1;
