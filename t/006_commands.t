@@ -288,6 +288,13 @@ is($deleted, 2000, 'DELETE RANGE deleted all');
 cmp_ok($steps, '>=', 5, '... in steps');
 is($c->count(start => 'scan', end => prefix_end('scan'))->{count}, 0, 'nothing is left');
 is($c->get('cond')->{value}, 'again', 'what is outside stays');
+for my $ack (qw(quorum none)) {
+	$c->put('unsynced', 1, ack => 'none');
+	is($c->delete_range(start => 'unsynced', end => 'unsyncee', ack => $ack)->{deleted}, 1,
+		"a step with ack=$ack finds what the connection has just written with ack=none");
+	is($c->delete_range(start => 'unsynced', end => 'unsyncee', ack => 'none')->{deleted}, 0, '... only once');
+	is($c->get('unsynced')->{status}, 'NOT_FOUND', '... and a read sees the deletion');
+}
 
 # 15. at_least: a read waits for a state that includes a version; one that can't come runs into its deadline.
 $a = $c->put('own', 'write');

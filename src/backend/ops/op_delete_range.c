@@ -9,6 +9,7 @@
  */
 #include "backend/audit_keys.h"
 #include "ops_internal.h"
+#include "common/kv_assert.h"
 #include "common/proto.h"
 #include "storage/session.h"
 
@@ -183,6 +184,8 @@ delete_step(Client *c, const KeyRange *range, uint32_t limit, const WriteOptions
 		step.limit = PROTO_DELETE_STEP;
 	KV_TRY(write_admit(step.generation, o->timeout_ms));
 	KV_TRY(replstate_read_barrier(o->timeout_ms)); /* the step deletes the keys that it reads (rule R5) */
+	if (c->own_version != 0) /* among them those that its client has written with a weak ack (rule A7) */
+		KV_TRY(kvstore_wait_applied(c->own_version, o->timeout_ms));
 	step.looked = rights_look();
 	KV_TRY(rights_range(range, RIGHT_WRITE));
 	if (shard_number() != 0) {
@@ -211,8 +214,10 @@ Status
 op_delete_range(Client *c, const KeyRange *range, uint32_t limit, const WriteOptions *o, DeletedRange *out)
 {
 	WriteOptions checked = *o;
-	Status st = o->stamped ? op_session_check(&checked.session, o->timeout_ms) : ST_OK;
+	Status st;
 
+	KV_ASSERT(!op_writes_wait(c) && !kvstore_is_reading());
+	st = o->stamped ? op_session_check(&checked.session, o->timeout_ms) : ST_OK;
 	if (st == ST_OK)
 		st = delete_step(c, range, limit, &checked, out);
 	if (audit_keys_on())

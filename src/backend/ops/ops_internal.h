@@ -98,7 +98,10 @@ write_of_run(const WriteRun *run, uint32_t generation)
 
 /* Does this node lead in this generation? It waits until what earlier leaders wrote is applied. NOT_LEADER, TIMEOUT. */
 KV_CHECK Status write_admit(uint32_t generation, int timeout_ms);
-/* REQUIRES no read. Admit the record, heed turns and the pace of a move, and submit it. Fails as kvstore_submit(). */
+/*
+ * Admit the record, heed turns and the pace of a move, and submit it. Fails as kvstore_submit(). REQUIRES no read. With
+ * no_sleep it REQUIRES ACK_QUORUM, and neither `plain` nor `keys`: the others may have to sleep.
+ */
 KV_CHECK Status write_submit(ClientWrite *w, RecordId *out);
 /* kvstore_await(), measured for the metrics. */
 KV_CHECK Status write_await(const RecordId *r, Ack ack, uint64_t deadline_ns);

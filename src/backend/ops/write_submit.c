@@ -56,7 +56,9 @@ write_submit(ClientWrite *w, RecordId *out)
 	Submission *s = &w->record;
 	bool paced = !s->no_sleep && shard_number() != 0 && shard_is_paced();
 
-	KV_ASSERT(!kvstore_is_reading() && !(s->no_sleep && w->plain));
+	KV_ASSERT(!kvstore_is_reading());
+	KV_ASSERT(!s->no_sleep ||
+			  (w->yields_until_ns != NULL && !w->plain && s->keys == NULL && s->ack == ACK_QUORUM));
 	if (s->no_sleep && kvstore_applied() < wal_gate_from() && wal_generation() == s->generation)
 		return status_fail(ST_BUSY, "this node has just been elected, and still applies the log");
 	KV_TRY(write_admit(s->generation, s->timeout_ms));
