@@ -4,19 +4,16 @@
 #include "shard/names.h"
 
 #include "common/shard_map.h"
+#include "common/slice_take.h"
 
 #define PORT_MAX 65535
 
 bool
 shard_next_address(Slice *rest, Slice *one)
 {
-	const uint8_t *comma = rest->len > 0 ? memchr(rest->data, ',', rest->len) : NULL;
-	size_t len = comma != NULL ? (size_t) (comma - rest->data) : rest->len, used = len + (comma != NULL);
-
 	if (rest->len == 0)
 		return false;
-	*one = slice_of(rest->data, len);
-	*rest = slice_of(rest->data + used, rest->len - used);
+	*one = slice_take_until(rest, ',');
 	return true;
 }
 

@@ -5,19 +5,8 @@
  * of the command USER, which has lines NAME, WORD, VALUE. The first line of each user has the word "passwords".
  */
 #include "backend/admin.h"
+#include "common/slice_take.h"
 #include "etcd_internal.h"
-
-/* Take the text up to this byte off the front. */
-static Slice
-take_until(Slice *text, char end)
-{
-	const uint8_t *at = memchr(text->data, end, text->len);
-	Slice piece = slice_of(text->data, at != NULL ? (size_t) (at - text->data) : text->len);
-	size_t used = piece.len + (at != NULL);
-
-	*text = slice_of(text->data + used, text->len - used);
-	return piece;
-}
 
 static void
 put_names(PbWriter *w, Slice text, bool only_groups)
@@ -25,9 +14,9 @@ put_names(PbWriter *w, Slice text, bool only_groups)
 	Slice pending = { NULL, 0 }; /* it is listed unless a later line rules it out */
 
 	while (text.len > 0) {
-		Slice line = take_until(&text, '\n');
-		Slice name = take_until(&line, '\t');
-		Slice word = take_until(&line, '\t');
+		Slice line = slice_take_until(&text, '\n');
+		Slice name = slice_take_until(&line, '\t');
+		Slice word = slice_take_until(&line, '\t');
 
 		if (slice_eq(word, slice_str("passwords"))) {
 			pb_put_bytes(w, NAMES_NAMES, pending);

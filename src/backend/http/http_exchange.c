@@ -10,6 +10,7 @@
 #include "backend/users.h"
 #include "common/big_endian.h"
 #include "common/process_local.h"
+#include "common/slice_take.h"
 #include "http_client.h"
 
 #define JSON "application/json"
@@ -18,18 +19,6 @@
 static CLIENT_STATE size_t bodies_bytes;
 
 /* ---- pages. A request has the target, a zero and Accept. A reply has the code (2), the type, a zero, the body. */
-
-/* Take the bytes up to this one off the front. */
-static Slice
-take_until(Slice *text, uint8_t end)
-{
-	const uint8_t *at = text->len > 0 ? memchr(text->data, end, text->len) : NULL;
-	Slice piece = slice_of(text->data, at != NULL ? (size_t) (at - text->data) : text->len);
-	size_t used = piece.len + (at != NULL);
-
-	*text = slice_of(text->data + used, text->len - used);
-	return piece;
-}
 
 static Status
 reply_page(Call *call, const HttpAnswer *a, Slice body)
@@ -53,8 +42,8 @@ step_page(Call *call)
 	HttpClient k = { 0 }; /* these pages use only its body */
 	Status st;
 
-	h.query = take_until(&h.accept, '\0');
-	h.path = take_until(&h.query, '?');
+	h.query = slice_take_until(&h.accept, '\0');
+	h.path = slice_take_until(&h.query, '?');
 	st = http_etcd_page(&k, &h, &a);
 	if (st == ST_OK)
 		st = reply_page(call, &a, slice_buf(&k.body));
@@ -73,7 +62,7 @@ head_of(const HttpFields *q)
 {
 	HttpHead h = { .query = q->target, .host = q->host, .origin = q->origin };
 
-	h.path = take_until(&h.query, '?');
+	h.path = slice_take_until(&h.query, '?');
 	return h;
 }
 
@@ -184,7 +173,7 @@ static Status
 take_page(HttpExchange *x, Slice reply)
 {
 	Slice rest = slice_of(reply.data + 2, reply.len - 2);
-	Slice type = take_until(&rest, '\0');
+	Slice type = slice_take_until(&rest, '\0');
 
 	x->code = get_u16(reply.data);
 	snprintf(x->type, sizeof x->type, "%.*s", (int) type.len, (const char *) type.data);

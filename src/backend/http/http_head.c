@@ -4,6 +4,7 @@
 #include <string.h>
 
 #include "backend/proxy_fields.h"
+#include "common/slice_take.h"
 #include "http_head.h"
 #include "http_reply.h"
 
@@ -59,16 +60,9 @@ trim(Slice s)
 bool
 http_next_element(Slice *list, char separator, Slice *element)
 {
-	const uint8_t *end;
-	size_t n;
-
 	if (list->len == 0)
 		return false;
-	end = memchr(list->data, separator, list->len);
-	n = end != NULL ? (size_t) (end - list->data) : list->len;
-	*element = trim(slice_of(list->data, n));
-	n += end != NULL;
-	*list = slice_of(list->data + n, list->len - n);
+	*element = trim(slice_take_until(list, (uint8_t) separator));
 	return true;
 }
 

@@ -13,6 +13,7 @@
 #include "backend/shards.h"
 #include "common/crc32c.h"
 #include "common/integer.h"
+#include "common/slice_take.h"
 #include "replication/address.h"
 #include "resp_answer.h"
 #include "resp_commands.h"
@@ -125,15 +126,9 @@ nodes_of(const RespClient *k, const ShardInfo *s, ClusterNodes *out)
 	Slice rest = s->addresses;
 
 	out->n = 0;
-	for (unsigned place = 0; rest.len > 0 && out->n < NODES_MAX; place++) {
-		const uint8_t *comma = memchr(rest.data, ',', rest.len);
-		size_t len = comma != NULL ? (size_t) (comma - rest.data) : rest.len;
-
-		if (take_node(slice_of(rest.data, len), &out->node[out->n]))
+	for (unsigned place = 0; rest.len > 0 && out->n < NODES_MAX; place++)
+		if (take_node(slice_take_until(&rest, ','), &out->node[out->n]))
 			out->node[out->n++].down = shards_node_is_down(s, place);
-		len += comma != NULL;
-		rest = slice_of(rest.data + len, rest.len - len);
-	}
 	if (s->id == shards_self())
 		own_nodes(k, out);
 }

@@ -1,0 +1,22 @@
+/*
+ * slice_take.h - splits a text at a separator.
+ */
+#ifndef COMMON_SLICE_TAKE_H
+#define COMMON_SLICE_TAKE_H
+
+#include "common/bytes.h"
+
+/* Take the bytes before the first `end` off the front, or all if there is none. `end` itself is dropped. */
+static inline Slice
+slice_take_until(Slice *text, uint8_t end)
+{
+	const uint8_t *at = text->len > 0 ? memchr(text->data, end, text->len) : NULL;
+	Slice piece = slice_of(text->data, at != NULL ? (size_t) (at - text->data) : text->len);
+	size_t used = piece.len + (at != NULL);
+
+	if (used > 0)
+		*text = slice_of(text->data + used, text->len - used);
+	return piece;
+}
+
+#endif
