@@ -26,7 +26,6 @@
 #define IN_MIN 65536  /* receive buffer: one recv takes a usual burst of answers */
 #define IN_MAX (1u << 20) /* to begin with; a larger frame makes it grow */
 #define SCAN_FIXED 44 /* payload of SCAN without its keys */
-#define SCAN_ANSWER 16
 #define SCAN_ENTRY 24
 
 /* --- requests --------------------------------------------------------------------------- */

@@ -171,14 +171,6 @@ resp_double(RespClient *k, double d)
 	return k->version == 2 ? resp_text(k, text) : buf_printf(&k->client.out, ",%s\r\n", text);
 }
 
-Status
-resp_bool(RespClient *k, bool b)
-{
-	if (k->version == 2)
-		return resp_int(k, b);
-	return buf_printf(&k->client.out, "#%c\r\n", b ? 't' : 'f');
-}
-
 /* ---- errors --------------------------------------------------------------- */
 
 static void

@@ -29,7 +29,6 @@ KV_CHECK Status resp_begin_before(RespClient *k, size_t mark, Status (*begin)(Re
 /* A text for people. */
 KV_CHECK Status resp_verbatim(RespClient *k, Slice text);
 KV_CHECK Status resp_double(RespClient *k, double d);
-KV_CHECK Status resp_bool(RespClient *k, bool b);
 
 /* An error; its first word is the code, as in "ERR syntax error". CR and LF become blanks. */
 KV_CHECK Status resp_error(RespClient *k, const char *fmt, ...) KV_PRINTF(2, 3);

@@ -87,8 +87,6 @@ KV_CHECK Status history_steps_at(const Snapshot *s, uint64_t *steps);
  */
 KV_CHECK Status history_begin_read(Snapshot *s, Lsn *cursor);
 #define HISTORY_FROM_FLOOR UINT64_MAX
-/* As kvstore_renew_read(); then checks the floor again. SNAPSHOT_GONE: the caller must end the read. */
-KV_CHECK Status history_renew_read(Snapshot *s, Lsn cursor);
 void history_end_read(void);
 /* The read goes on without the log, and then ends with kvstore_end_read(). */
 void history_release_log(void);

@@ -42,9 +42,7 @@ typedef enum InterestKind {
 	 * line, or dies, the next one is woken. So a waiter that does not use a change has to leave.
 	 */
 	INTEREST_FIRST,
-	INTEREST_RANGE,  /* [key, end) */
-	INTEREST_PREFIX, /* all keys that begin with `key`; one byte is a whole keyspace */
-	INTEREST_EVERYTHING
+	INTEREST_RANGE /* [key, end) */
 } InterestKind;
 
 typedef struct Interest {
@@ -81,18 +79,6 @@ static inline Interest
 interest_range(Slice start, Slice end)
 {
 	return (Interest){ .kind = INTEREST_RANGE, .key = start, .end = end };
-}
-
-static inline Interest
-interest_prefix(Slice prefix)
-{
-	return (Interest){ .kind = INTEREST_PREFIX, .key = prefix };
-}
-
-static inline Interest
-interest_everything(void)
-{
-	return (Interest){ .kind = INTEREST_EVERYTHING };
 }
 
 /* The bytes are copied. Interests are counted: one that was added twice stays until it is removed twice. */

@@ -14,21 +14,9 @@ static const char *const names[] = { "NONE",
 #undef X
 };
 
-static const char *const texts[] = { "",
-#define X(name, text) text,
-									 RAFT_BUG_LIST(X)
-#undef X
-};
-
 const char *
 raft_bug_name(int bug)
 {
 	return bug >= 0 && bug < BUG_COUNT ? names[bug] : NULL;
-}
-
-const char *
-raft_bug_text(int bug)
-{
-	return bug >= 0 && bug < BUG_COUNT ? texts[bug] : NULL;
 }
 #endif

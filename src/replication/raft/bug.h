@@ -64,7 +64,6 @@ extern int kvd_bug; /* the one that is on */
 #define BUG(name) (kvd_bug == BUG_##name)
 /* "COUNT_OLD_TERM"; NULL above the last. */
 const char *raft_bug_name(int bug);
-const char *raft_bug_text(int bug);
 #else
 #define BUG(name) false
 #endif

@@ -107,13 +107,6 @@ history_begin_read(Snapshot *s, Lsn *cursor)
 	return history_begin_read_before(s, cursor, 0);
 }
 
-Status
-history_renew_read(Snapshot *s, Lsn cursor)
-{
-	kvstore_renew_read(s);
-	return cursor >= history_floor() ? ST_OK : history_too_old();
-}
-
 void
 history_release_log(void)
 {

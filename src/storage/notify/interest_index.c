@@ -34,28 +34,12 @@ span_of_range(Slice start, Slice end)
 	return (Span){ .low = first_bytes(start), .high = first_bytes(end) };
 }
 
-static Span
-span_of_prefix(Slice prefix, uint8_t room[SPAN_BYTES])
-{
-	Slice low = first_bytes(prefix);
-
-	memset(room, UINT8_MAX, SPAN_BYTES);
-	if (low.len > 0)
-		memcpy(room, low.data, low.len);
-	return (Span){ .low = slice_of(room, low.len), .high = slice_of(room, SPAN_BYTES) };
-}
-
 Span
-span_of_interest(Interest interest, uint8_t room[SPAN_BYTES])
+span_of_interest(Interest interest)
 {
-	Span span;
+	Span span = interest.kind == INTEREST_RANGE ? span_of_range(interest.key, interest.end)
+												: span_of_key(interest.key);
 
-	if (interest.kind == INTEREST_RANGE)
-		span = span_of_range(interest.key, interest.end);
-	else if (interest.kind == INTEREST_PREFIX || interest.kind == INTEREST_EVERYTHING)
-		span = span_of_prefix(interest.key, room);
-	else
-		span = span_of_key(interest.key);
 	span.filter = interest.filter;
 	span.line = interest.kind == INTEREST_FIRST ? hash64(interest.end.data, interest.end.len, 0) | 1 : 0;
 	return span;

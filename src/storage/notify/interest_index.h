@@ -57,10 +57,10 @@ typedef struct InterestIndex {
 	uint64_t topics_made;
 } InterestIndex;
 
-/* The spans point into their arguments, or into `room`. */
+/* The spans point into their arguments. */
 Span span_of_key(Slice key);
 Span span_of_range(Slice start, Slice end);
-Span span_of_interest(Interest interest, uint8_t room[SPAN_BYTES]);
+Span span_of_interest(Interest interest);
 /* May an operation on this key concern an interest with the filter? `expires`: it passes FILTER_EXPIRY. */
 bool filter_passes(uint64_t filter, Slice key, bool expires);
 

@@ -196,8 +196,7 @@ withdraw_all(void)
 void
 wait_add(Interest interest)
 {
-	uint8_t room[SPAN_BYTES];
-	const Span span = span_of_interest(interest, room);
+	const Span span = span_of_interest(interest);
 	TopicMember *m = index_find(&my.index, &my.holder, &span);
 
 	if (m != NULL) {
@@ -222,8 +221,7 @@ wait_add(Interest interest)
 void
 wait_remove(Interest interest)
 {
-	uint8_t room[SPAN_BYTES];
-	const Span span = span_of_interest(interest, room);
+	const Span span = span_of_interest(interest);
 	TopicMember *m = index_find(&my.index, &my.holder, &span);
 
 	if (m == NULL || --m->count > 0)

@@ -40,24 +40,23 @@ covers(Interest i, Slice key)
 {
 	if (i.kind == INTEREST_RANGE)
 		return slice_cmp(i.key, key) <= 0 && slice_cmp(key, i.end) < 0;
-	return i.kind == INTEREST_PREFIX ? slice_has_prefix(key, i.key) : slice_eq(key, i.key);
+	return slice_eq(key, i.key);
 }
 
 static void
 add_or_remove(InterestIndex *index, Wish *w)
 {
-	static const InterestKind kinds[] = { INTEREST_KEY, INTEREST_KEY, INTEREST_RANGE, INTEREST_PREFIX };
-	uint8_t room[SPAN_BYTES];
+	static const InterestKind kinds[] = { INTEREST_KEY, INTEREST_KEY, INTEREST_RANGE, INTEREST_RANGE };
 	Span span;
 
 	if (w->holder.members != NULL) {
-		span = span_of_interest(w->interest, room);
+		span = span_of_interest(w->interest);
 		assert_ptr_equal(index_find(index, &w->holder, &span), w->holder.members);
 		assert_null(index_remove(index, w->holder.members));
 		return;
 	}
 	w->interest = (Interest){ kinds[prng_below(&prng, 4)], draw_key(w->key), draw_key(w->end), 0 };
-	span = span_of_interest(w->interest, room);
+	span = span_of_interest(w->interest);
 	assert_non_null(index_add(index, &w->holder, &span, 0));
 }
 
@@ -108,8 +107,7 @@ test_matches_as_a_list_does(void **state)
 static void
 test_a_line_goes_by_tickets(void **state)
 {
-	uint8_t room[SPAN_BYTES];
-	const Span span = span_of_interest(interest_first(slice_str("queue")), room);
+	const Span span = span_of_interest(interest_first(slice_str("queue")));
 	InterestIndex index = { 0 };
 	Holder h[4] = { 0 };
 

@@ -369,8 +369,7 @@ __wrap_proc_cpu_count(void)
 static uint64_t
 pause_after(int hits)
 {
-	uint8_t room[SPAN_BYTES];
-	const Span span = span_of_interest(interest_first(key(1)), room);
+	const Span span = span_of_interest(interest_first(key(1)));
 	const Note join = note_make(NOTE_ADD, &span, 1), leave = note_make(NOTE_REMOVE, &span, 0);
 
 	for (int i = 0; i < hits; i++) {
