@@ -6,7 +6,7 @@
 # with defaults, bounds and restart, the figures of STATS, the commands and options are asked of the shipped programs
 # and looked up in the pages for users, both ways: what is missing there, and what is there but exists no more. The log
 # lines that troubleshooting.md explains must be ones that the sources can print. Paths and links must lead somewhere,
-# also where they are installed.
+# also where they are installed. The limits are compared with the constants of the sources.
 #
 use strict;
 use warnings;
@@ -112,7 +112,7 @@ sub has_heading
 	return grep { (lc) =~ s/[^\w\- ]//gr =~ tr/ /-/r eq $anchor } $text =~ /^#+ (.*)$/mg;
 }
 
-# 4. Every path and link leads somewhere; every document is in README's list.
+# 4. Every path and link leads somewhere; every page is in the index.
 my @documents = ('README.md', 'CONTRIBUTING.md', map { s{^\Q$tree\E/}{}r } glob "$tree/doc/*.md");
 find({ no_chdir => 1, wanted => sub { push @documents, s{^\Q$tree\E/}{}r if m{/README(?:\.md)?$} } }, "$tree/src",
 	"$tree/contrib");
@@ -130,7 +130,10 @@ for my $document (@documents) {
 	unlike($text, qr/config set \w+=/, "$document: config set takes NAME VALUE");
 }
 unlike(slurp("$tree/src/backend/http/console/settings.js"), qr/config set \S+=/, 'so says the console');
-ok(index($readme, $_) >= 0, "README lists $_") for map { s{^\Q$tree\E/}{}r } glob "$tree/doc/*.md";
+my $index = slurp("$tree/doc/README.md");
+ok(index($index, "($_)") >= 0, "doc/README.md lists $_")
+	for grep { $_ ne 'README.md' } map { s{.*/}{}r } glob "$tree/doc/*.md";
+ok(index($readme, '(doc/README.md)') >= 0, 'README leads to that index');
 is(readlink "$tree/README", 'README.md', 'README is README.md');
 my @rooms = map { s{^\Q$tree\E/}{}r } grep { matches("$_/*.c") } glob "$tree/src/{*,*/*}";
 ok(matches("$tree/$_/README*"), "$_ has a README, as CONTRIBUTING.md says") for @rooms;
@@ -140,7 +143,9 @@ my ($log) = $page{troubleshooting} =~ /^## What the log says\n(.*?)^## /ms;
 my $sources = '';
 find({ no_chdir => 1, wanted => sub { $sources .= slurp($_) if /\.[ch]$/ && !m{/src/test/} } }, "$tree/src");
 # Rules that the sources cite by number are explained in doc/rules.md.
-my %rule = map { $_ => 1 } slurp("$tree/doc/rules.md") =~ /^\| ([A-Z]\d+) \|/mg;
+my %rule;
+$rule{$_}++ for slurp("$tree/doc/rules.md") =~ /^\| ([A-Z]\d+) \|/mg;
+is_deeply([ grep { $rule{$_} > 1 } sort keys %rule ], [], 'no two rules have the same number');
 my %cited = map { $_ => 1 } map { /\b([LGAXTHRCP]\d+)\b/g } $sources =~ /\brules? ((?:[LGAXTHRCP]\d+(?:, | and )?)+)/g;
 cmp_ok(scalar keys %cited, '>', 20, 'the sources cite rules');
 is_deeply([ grep { !$rule{$_} } sort keys %cited ], [], 'doc/rules.md explains each');
@@ -167,6 +172,82 @@ for my $page (@pages) {
 		slurp("$installed/$page") =~ /\]\(([^):]+)\)/g;
 	is_deeply(\@dead, [], "installed $page: its links lead somewhere");
 }
+
+# 7. Limits: rows "| what | number; number | remark |". Each number is a constant, as "FILE CONSTANT" below src.
+my %constants = (
+	'key' => ['include/common/limits.h KV_KEY_MAX'],
+	'key of a collection; key on a lease' =>
+		[ 'include/backend/collection.h COLLECTION_KEY_MAX', 'include/storage/lease_format.h LEASE_KEY_MAX' ],
+	'string, element or message' => ['include/common/limits.h KV_VALUE_MAX'],
+	'time to live' => ['include/common/proto.h PROTO_TTL_MAX'],
+	"name of a lock; of a stream's group or consumer" =>
+		[ 'include/common/lock_key.h LOCK_NAME_MAX', 'include/types/stream.h STREAM_NAME_MAX' ],
+	'one atomic write: keys; size' => [ map {"include/common/limits.h $_"} qw(KV_BATCH_OPS_MAX KV_RECORD_MAX) ],
+	'range deletions in one batch; not yet compacted' =>
+		[ 'include/common/limits.h KV_BATCH_RANGES_MAX', 'include/storage/kvstore.h KVSTORE_RANGES_MAX' ],
+	'elements that one command or transaction copies' => ['backend/ops/txn_stage.c COPIED_BYTES_MAX'],
+	'commands and watched keys of a MULTI' => ['backend/resp/commands/resp_cmd_multi.c QUEUE_BYTES_MAX'],
+	'answer of a Redis command, a script or a transaction' => ['include/backend/txn.h TXN_ANSWERS_MAX'],
+	'requests that a client sends while it reads no answer' => ['backend/client_io.c AHEAD_BYTES_MAX'],
+	'head of an HTTP request; its headers' => [ map {"backend/http/http_head.h $_"} qw(HTTP_HEAD_MAX HTTP_FIELDS_MAX) ],
+	'conditions and steps of an HTTP transaction' => ['backend/http/http_txn_parse.c ITEMS_MAX'],
+	'nesting of JSON' => ['common/json.c DEPTH_MAX'],
+	'text of a script or library' => ['include/script/script.h SCRIPT_TEXT_MAX'],
+	'nested tables of a script' => ['script/interpreter.h DEPTH_MAX'],
+	'characters `( ) ? * + -` in a Lua pattern' => ['script/sandbox.c PATTERN_DEPTH_MAX'],
+	'request; response' => [ map {"include/backend/call.h $_"} qw(CALL_REQUEST_MAX CALL_REPLY_MAX) ],
+	'operations of a Txn; their nesting' =>
+		[ 'include/common/limits.h KV_BATCH_OPS_MAX', 'backend/etcd/txn.h TXN_DEPTH_MAX' ],
+	'header fields of a call' => ['include/backend/h2.h H2_FIELDS_MAX'],
+	'calls under way on a connection; its watches; their keys' =>
+		[ 'include/backend/calls.h CALLS_MAX', map {"backend/etcd/watch.h $_"} qw(WATCHERS_MAX WATCHERS_BYTES_MAX) ],
+	'unfinished requests of a connection; its unsent responses' =>
+		[ map {"backend/calls/task_messages.c $_"} qw(UNFINISHED_MAX REPLIES_MAX) ],
+	'calls before a required login; the size of each' =>
+		[ map {"include/backend/calls.h $_"} qw(CALLS_BEFORE_LOGIN_MAX CALL_BEFORE_LOGIN_BYTES) ],
+	'nodes of a cluster' => ['include/replication/membership.h MEMBERSHIP_NODES_MAX'],
+	'ranges of a shard' => ['include/shard/ownership.h OWNERSHIP_RANGES_MAX'],
+	'grants of a user; a prefix' => [ map {"include/common/user.h $_"} qw(USER_GRANTS_MAX USER_PREFIX_MAX) ],
+	'networks of a user' => ['include/common/user.h USER_NETWORKS_MAX'],
+	'log, over the lifetime of a directory' => ['include/storage/wal.h WAL_LSN_MAX + 8'],
+);
+
+# The value of an expression of C. Its constants are those of this file, or else of any source.
+sub value_in
+{
+	my ($file, $expression) = @_;
+	my $text = slurp("$tree/src/$file") . $sources;
+	$expression =~ s/\(size_t\)|UINT64_C//g;
+	$expression =~ s{\b([A-Z]\w+)}{
+		my $name = $1;
+		my ($definition) = $text =~ m{^#define $name (.*?)\s*(?:/\*.*)?$}m or die "no constant $name for $file\n";
+		value_in($file, $definition);
+	}ge;
+	return eval($expression) // die "cannot compute $expression: $@";
+}
+
+sub number_in
+{
+	my ($text) = @_;
+	my %unit = ('' => 1, bytes => 1, ms => 1, KiB => 1 << 10, MiB => 1 << 20, GiB => 1 << 30);
+	my ($power, $number, $unit) = $text =~ /^(2\^)?([\d,.]+) ?(\w*)$/ or return $text;
+	return ($power ? 1 << $number : $number =~ tr/,//dr) * $unit{$unit};
+}
+
+my %limit = slurp("$tree/doc/limits.md") =~ /^\| ([^|]+) \| (?!at most )([^|]+) \|[^|]+\|$/mg;
+is_deeply([ sort keys %limit ], [ sort keys %constants ], 'each row of doc/limits.md has its constants here');
+for my $what (sort keys %constants) {
+	is_deeply([ map { number_in($_) } split /; /, $limit{$what} // '' ],
+		[ map { value_in(split ' ', $_, 2) } @{ $constants{$what} } ], "limit: $what");
+}
+
+# 8. README's rates are those of doc/benchmarks.md. They include the row in which kvd is furthest behind Redis' family.
+my $benchmarks = slurp("$tree/doc/benchmarks.md");
+is_deeply([ grep { index($benchmarks, "| $_ |") < 0 } $readme =~ m{([\d,]+)/s\b}g ], [],
+	"README's rates were measured");
+my %rate_of_ratio = reverse $benchmarks =~ /^\|(?:[^|\n]+\|){4} ([\d,]+) \| (\d\.\d\d) \|[^|\n]+\|$/mg;
+my ($worst) = sort { $a <=> $b } keys %rate_of_ratio;
+like($readme, qr{worst row.* \Q$rate_of_ratio{$worst}\E/s}, "README shows the worst row, with the ratio $worst");
 
 $node->stop;
 done_testing();
