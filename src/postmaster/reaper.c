@@ -2,8 +2,8 @@
  * reaper.c - the reaper process: ends leases that are over, and sweeps the parts of collections that are gone. It runs
  * once the node has had a lease or a part.
  *
- * The work is in storage/reaper.c and storage/sweeper.c. All of it can be done again, so the stop signal ends the
- * process at once, unless it is inside a critical section.
+ * The work is in storage/lease/reaper.c and storage/parts/sweeper.c. All of it can be done again, so the stop signal
+ * ends the process at once, unless it is inside a critical section.
  */
 #include "port/child.h"
 #include "postmaster_internal.h"
