@@ -298,7 +298,10 @@ tls_node_suffices(const Conn *c)
 {
 	SSL *ssl = config.peer_tls == PEER_TLS_CERTIFICATE ? tls_ssl(c) : NULL;
 
-	return ssl == NULL || !SSL_session_reused(ssl);
+	if (conn_is_plain(c))
+		return tls_nodes() != TLS_NODES_REQUIRE;
+	/* The handshake of an ordinary client has no proof, and a pre-shared key needs no certificate. */
+	return ssl == NULL || (((const Tls *) c->own)->prove != NULL && !SSL_session_reused(ssl));
 }
 
 #else

@@ -13,6 +13,8 @@ use FindBin;
 use lib "$FindBin::Bin/..";
 use Kvd::Test;
 use Kvd::Cluster;
+use Kvd::Http;
+use Kvd::Redis;
 use Kvd::Tls;
 
 my $missing = tls_missing();
@@ -98,6 +100,33 @@ isnt(run_command(kvd_bin('kvctl'), @by_secret)->{code}, 0, '... not by the secre
 	$r = run_command(kvd_bin('kvctl'), @by_secret);
 	is($r->{code}, 0, '... but with a certificate beside it') or diag $r->{err};
 }
+for my $setting (qw(off prefer)) {
+	local $ENV{KVD_PEER_TLS} = $setting;
+	$r = run_command(kvd_bin('kvctl'), @by_secret);
+	like("$r->{code} $r->{err}", qr/\A[1-9].*takes the secret only over TLS/, "... nor with KVD_PEER_TLS=$setting");
+}
+
+# The first step of a node's login in each protocol. Its proof is wrong, but the connection is refused before that.
+sub refuses_login
+{
+	my ($port, $how) = @_;
+	my $step = pack 'CCx2x72', 1, 4;
+	my $http = Kvd::Http->new($port);
+	my @post = (POST => '/v1/node', fields => ['Connection: kvd-node']);
+	$http->ask(@post, body => '');
+	like($http->ask(@post, body => $step)->{body}, qr/takes the secret only over TLS/, "$how: no node's login by HTTP");
+	like(Kvd::Redis->new($port)->call(qw(KVD AUTH), $step), qr/takes the secret only over TLS/, '... nor by Redis');
+	return;
+}
+refuses_login($follower->{client_port}, 'plain text');
+$ca->issue('server', names => 'DNS:localhost,IP:127.0.0.1');
+$alone->start(args => [ map { ('-c', $_) } 'tls=on', 'peer_tls=certificate', "peer_secret_file=$secret",
+	map { my %files = files('server'); "$_=$files{$_}" } keys %n1 ]);
+refuses_login(Kvd::Tls::tunnel($alone->port, 'ca'), "a client's TLS");
+$alone->stop;
+$alone->start(args => [ '-c', "peer_secret_file=$secret" ]);
+refuses_login($alone->port, 'plain text, with the default of peer_tls');
+$alone->stop;
 
 # --- a new member gets tables, if its certificate is its own -----------------------------------------------------
 is($cluster->wait_leader->kvctl('checkpoint')->{code}, 0, 'tables');

@@ -4,10 +4,12 @@
  *
  * A backend. The other end: port/node_proof.h, backend/route/relay_login.c.
  */
+#include "backend/client.h"
 #include "backend/login.h"
 #include "ipc/cutoff.h"
 #include "port/node_proof.h"
 #include "port/proc.h"
+#include "port/tls.h"
 #include "storage/kvstore.h"
 
 _Static_assert(PROTO_AUTH_SAID == 16 + 8 + 8 + 2 * SECRET_NONCE, "what a proof is made of");
@@ -129,7 +131,7 @@ set_cutoff(Slice rest, Buf *out)
 }
 
 Status
-login_node(NodeLogin *n, Slice request, Buf *out)
+login_node(Client *c, NodeLogin *n, Slice request, Buf *out)
 {
 	bool asked = n->asked;
 	int step = request.data[0];
@@ -142,6 +144,11 @@ login_node(NodeLogin *n, Slice request, Buf *out)
 	if (step == CUTOFF_AUTH_STEP && (rest.len == 0 || rest.len == sizeof(uint64_t)))
 		return set_cutoff(rest, out);
 	n->asked = n->proved = false;
+	if (!tls_node_suffices(&c->conn)) {
+		c->closing = true; /* a node whose connection is older than the setting makes a new one */
+		return status_fail(ST_FOREIGN, "this node takes the secret only over TLS, and with a certificate if "
+									   "its peer_tls says so: compare peer_tls or KVD_PEER_TLS with that");
+	}
 	if (step == 1 && request.len == NODE_PROOF_ASK_SIZE)
 		return ask(n, rest.data, out);
 	if (step != 2 || request.len != NODE_PROOF_READ_SIZE || !asked)

@@ -52,7 +52,7 @@ log_in(HttpClient *k)
 		return greet(k);
 	if (!k->node.greeted || k->value.len < PROTO_AUTH_HEAD || k->value.data[1] != PROTO_AUTH_NODE)
 		return status_fail(ST_BAD_REQUEST, "a node greets once, and then sends the steps of AUTH");
-	return login_node(&k->node.login, k->value, &k->body);
+	return login_node(&k->client, &k->node.login, k->value, &k->body);
 }
 
 Status

@@ -65,7 +65,7 @@ authenticate(Client *c, const Request *r)
 	if (r->header.length < PROTO_AUTH_HEAD || get_u16(r->payload + 2) != 0)
 		return status_fail(ST_BAD_REQUEST, "AUTH begins with its step and its mechanism");
 	if (r->payload[1] == PROTO_AUTH_NODE)
-		return login_node(&kv_client(c)->node, slice_of(r->payload, r->header.length), &c->out);
+		return login_node(c, &kv_client(c)->node, slice_of(r->payload, r->header.length), &c->out);
 	text = slice_of(r->payload + PROTO_AUTH_HEAD, r->header.length - PROTO_AUTH_HEAD);
 	if (r->payload[1] != PROTO_AUTH_SCRAM && r->payload[1] != PROTO_AUTH_SCRAM_PLUS)
 		return status_fail(ST_BAD_REQUEST, "users log in by mechanism %d or %d of AUTH", PROTO_AUTH_SCRAM,

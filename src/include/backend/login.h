@@ -59,8 +59,12 @@ typedef struct NodeLogin {
 	bool proved;
 	uint8_t proof[SECRET_PROOF];
 } NodeLogin;
-/* A request of AUTH, mechanism 4, at least PROTO_AUTH_HEAD bytes. Appends the answer. FOREIGN, BAD_REQUEST. */
-KV_CHECK Status login_node(NodeLogin *n, Slice request, Buf *out);
+/*
+ * A request of AUTH, mechanism 4, at least PROTO_AUTH_HEAD bytes. Appends the answer. FOREIGN, BAD_REQUEST. It sets
+ * Client.closing if the connection is not what peer_tls asks for.
+ */
+struct Client;
+KV_CHECK Status login_node(struct Client *c, NodeLogin *n, Slice request, Buf *out);
 
 /* ---- login.c */
 /* What is under way ends: forget_client() (rule P6). */

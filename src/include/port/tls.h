@@ -137,7 +137,7 @@ const TlsContext *tls_node_server(void);
  * for; OK also when the secret alone has proved it.
  */
 KV_CHECK Status tls_check_name(const Conn *c, const char *node);
-/* Has it shown a certificate, if the setting asks for one? */
+/* Is the connection encrypted, and has it shown a node's certificate, as far as peer_tls asks for that (rule C12)? */
 bool tls_node_suffices(const Conn *c);
 /* Does a node offer its secret in this first record of TLS? Anybody can say so; the handshake tells. */
 bool tls_from_node(Slice came);

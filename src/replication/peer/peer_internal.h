@@ -68,8 +68,7 @@ void peers_complain(const char *who, const char *text);
 static inline bool
 peers_doubt(const Conn *c, bool proved)
 {
-	return (!proved && secret_required()) || (conn_is_plain(c) && tls_nodes() == TLS_NODES_REQUIRE) ||
-		   !tls_node_suffices(c);
+	return (!proved && secret_required()) || !tls_node_suffices(c);
 }
 
 /* ---- peer_out.c: connections that we made */

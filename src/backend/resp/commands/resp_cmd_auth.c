@@ -76,7 +76,7 @@ cmd_kvd_auth(RespClient *k, const RespRequest *r)
 	Slice request = r->arg[2];
 	Buf answer = { 0 };
 	Status st = request.len >= PROTO_AUTH_HEAD && request.data[1] == PROTO_AUTH_NODE
-					? login_node(&k->node, request, &answer)
+					? login_node(&k->client, &k->node, request, &answer)
 					: status_fail(ST_BAD_REQUEST, "KVD AUTH is for nodes");
 
 	resp_roster_enter(k); /* it may speak for somebody else now */
