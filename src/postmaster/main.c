@@ -349,10 +349,10 @@ make_directory(const Arguments *a)
 	must(first_auth_check());
 	if (blank || a->cluster_init)
 		must(bootstrap_settings(a->join));
-	if (a->join || a->cluster_init || (blank && a->init_only))
+	if (a->init_only && (blank || a->cluster_init))
 		must(initdir_make(blank, KEEP_ALL));
 	else
-		must(initdir_make(blank, blank ? KEEP_OF_CLUSTER : KEEP_NONE));
+		must(initdir_make(blank, blank || a->cluster_init ? KEEP_OF_CLUSTER : KEEP_NONE));
 }
 
 static void

@@ -1,17 +1,30 @@
 #!/usr/bin/perl
 #
-# saved_settings.t - kvd --join --init-only saves every setting of its command line.
+# saved_settings.t - kvd --join --init-only saves every setting of its command line. A start saves only those
+# that the node needs in its cluster: the others are for this run.
 #
 use strict;
 use warnings;
 use Test::More;
-use File::Temp qw(tempdir);
+use FindBin;
+use lib "$FindBin::Bin/..";
+use Kvd::Test;
 
-my $kvd = ($ENV{KVD_BIN} // 'build/bin') . '/kvd';
-my $dir = tempdir(CLEANUP => 1) . '/n2';
-my $said = qx{"$kvd" -D "$dir" --join --init-only -c node_name=n2 -c follower_requests=forward 2>&1};
-is($?, 0, 'the directory is made') or diag $said;
-my $settings = qx{"$kvd" -D "$dir" --config};
-like($settings, qr/^$_\s.*kvd\.auto\.conf/m, "$_ is saved") for qw(node_name follower_requests);
+sub saved
+{
+	my ($node) = @_;
+	my $settings = run_command(kvd_bin('kvd'), '-D', $node->dir, '--config')->{out};
+	return join ' ', grep { $settings =~ /^$_\s.*kvd\.auto\.conf/m } qw(node_name follower_requests);
+}
+
+my @settings = qw(-c node_name=n2 -c follower_requests=forward);
+my $joining = Kvd::Test->new('joining');
+my $r = run_command(kvd_bin('kvd'), '-D', $joining->dir, '--join', '--init-only', @settings);
+is($r->{code}, 0, 'the directory is made') or diag $r->{err};
+is(saved($joining), 'node_name follower_requests', '--init-only saves all settings');
+
+my $first = Kvd::Test->new('first');
+$first->start(args => [ '--cluster-init', @settings, '-p', keep_port(), '-c', 'peer_port=' . keep_port() ])->stop;
+is(saved($first), 'node_name', 'a start saves those of the cluster');
 
 done_testing();
