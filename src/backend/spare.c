@@ -70,7 +70,7 @@ worn_out(void)
 {
 	bool look = clients % LOOK_CLIENTS == LOOK_CLIENTS - 1 || counted_bytes() - bytes_at_client > LARGE_BYTES;
 
-	return clients >= CLIENTS_MAX || (look && proc_private_bytes() > PRIVATE_MAX);
+	return clients >= CLIENTS_MAX || (look && proc_private_bytes(0) > PRIVATE_MAX);
 }
 
 static bool

@@ -153,14 +153,17 @@ proc_memory_bytes(void)
 }
 
 uint64_t
-proc_private_bytes(void)
+proc_private_bytes(long pid)
 {
 	unsigned long long resident = 0, shared = 0;
 #ifdef __linux__
 	long page = sysconf(_SC_PAGESIZE);
-	char text[128] = "";
-	int fd = open("/proc/self/statm", O_RDONLY | O_CLOEXEC); /* proc(5): size resident shared ..., in pages */
+	char path[48] = "/proc/self/statm", text[128] = ""; /* proc(5): size resident shared ..., in pages */
+	int fd;
 
+	if (pid != 0)
+		snprintf(path, sizeof path, "/proc/%ld/statm", pid);
+	fd = open(path, O_RDONLY | O_CLOEXEC);
 	if (fd < 0)
 		return 0;
 	if (read(fd, text, sizeof text - 1) <= 0 || sscanf(text, "%*u %llu %llu", &resident, &shared) != 2)
@@ -168,6 +171,7 @@ proc_private_bytes(void)
 	close(fd);
 	return resident > shared ? (resident - shared) * (uint64_t) page : 0;
 #else
+	(void) pid;
 	return resident - shared;
 #endif
 }

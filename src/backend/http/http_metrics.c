@@ -10,7 +10,9 @@
 #include "http_client.h"
 #include "ipc/latency.h"
 #include "ipc/nodestate.h"
+#include "ipc/procslot.h"
 #include "metric_table.h"
+#include "port/proc.h"
 
 #define TEXT_TYPE "text/plain; version=0.0.4; charset=utf-8"
 #define OPENMETRICS_TYPE "application/openmetrics-text; version=1.0.0; charset=utf-8"
@@ -77,6 +79,17 @@ add_absent_errors(Page *p)
 	return ST_OK;
 }
 
+static uint64_t
+resident_bytes(void)
+{
+	uint64_t sum = nodestate()->memory_mapped + proc_private_bytes(nodestate()->postmaster_pid);
+
+	for (int i = 0, slots = procslot_high_water(); i < slots; i++)
+		if (atomic_load(&procslot_get(i)->state) == PROC_LIVE)
+			sum += proc_private_bytes(atomic_load(&procslot_get(i)->pid));
+	return sum;
+}
+
 /* What follows from other figures. */
 static Status
 derive(Page *p)
@@ -85,6 +98,7 @@ derive(Page *p)
 
 	KV_TRY(add_figure(p, "derived.unflushed", applied > flushed ? applied - flushed : 0));
 	KV_TRY(add_absent_errors(p));
+	KV_TRY(add_figure(p, "derived.resident", resident_bytes()));
 	KV_TRY(add_figure(p, "derived.is_leader", figure(p, "replication.role") == NODE_LEADER));
 	return add_figure(p, "derived.started_ms", nodestate()->started_ms);
 }

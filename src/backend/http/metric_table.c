@@ -142,6 +142,8 @@ const Metric metric_table[] = {
 	COUNTER("log.segments_inline", 0, "kvd_log_segments", "how=\"inline\"",
 		"Log files made, reused, and those that a commit had to wait for."),
 	/* memory */
+	GAUGE("derived.resident", 0, "process_resident_memory_bytes", NULL,
+		"Shared memory, and on Linux the private memory of all processes."),
 	GAUGE("memory.mapped", 0, "kvd_memory_shared_bytes", NULL, "Shared memory."),
 	GAUGE("memory.limit", 0, "kvd_memory_limit_bytes", NULL, "Most memory that was available at start."),
 	GAUGE("memory.large", 0, "kvd_memory_large_page_bytes", NULL, "Shared memory in large pages."),

@@ -67,8 +67,8 @@ KV_CHECK Status proc_random(void *out, size_t len);
 bool proc_read_text(const char *path, char *out, size_t size);
 /* Physical memory in bytes; 0 when unknown. */
 uint64_t proc_memory_bytes(void);
-/* Memory that this process alone has, in bytes; 0 when unknown. */
-uint64_t proc_private_bytes(void);
+/* Memory that a process alone has (pid 0: this one), in bytes; 0 when unknown. */
+uint64_t proc_private_bytes(long pid);
 /* Give freed memory back to the system, where the C library does not do that by itself. */
 void proc_trim_memory(void);
 /* Most address space this process may have (RLIMIT_AS); 0: no bound. */
