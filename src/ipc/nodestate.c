@@ -40,3 +40,11 @@ nodestate_take_reload(void)
 	reloads_seen = reloads;
 	return true;
 }
+
+Status
+nodestate_check_refilled(void)
+{
+	if (atomic_load_explicit(&state->refilling, memory_order_acquire) == 0)
+		return ST_OK;
+	return status_fail(ST_STARTING, "this node is being repaired, and lacks data: ask another node");
+}

@@ -13,6 +13,7 @@
 #include "postmaster_internal.h"
 #include "replication/consensus.h"
 #include "replication/fetch.h"
+#include "replication/votefile.h"
 #include "storage/kvstore.h"
 
 #define NAP_US 1000000 /* whoever moves commit wakes us */
@@ -57,12 +58,16 @@ replay_main(void)
 	uint64_t begun = clock_mono_ns();
 	bool installed, alone;
 	Control control;
+	Vote vote = { 0 };
 
 	must(fetch_install(&installed), "installing tables of another node");
 	must(kvstore_open(), "opening the tables");
 	atomic_store(&node->manifest_open, 1);
 	child_report(REPORT_MANIFEST_OPEN);
 	must(control_read(&control), "reading " CONTROL_FILE);
+	if (installed)
+		must(votefile_read(control.node_incarnation, &vote), "reading the vote");
+	atomic_store(&node->refilling, (vote.flags & VOTE_RECOVERING) != 0);
 	must(read_log(&control), "reading the log");
 	must(consensus_is_alone(&control, &alone), "reading the configuration");
 	must(kvstore_replay(alone), "replaying the log");

@@ -19,8 +19,8 @@ static const Explanation errors[] = {
 	[ETCD_INVALID_SORT] = { CALL_INVALID_ARGUMENT, "etcdserver: invalid sort option" },
 	[ETCD_FUTURE_REVISION] = { CALL_OUT_OF_RANGE,
 							   "etcdserver: mvcc: required revision is a future revision" },
-	[ETCD_ANSWER_TOO_LARGE] = { CALL_RESOURCE_EXHAUSTED, "kvd: the answer would be larger than 1 GiB: ask "
-														 "for fewer keys, with limit" },
+	[ETCD_ANSWER_TOO_LARGE] = { CALL_RESOURCE_EXHAUSTED, "kvd: the answer would be larger than 1 GiB or "
+														 "command_memory: ask for fewer keys, with limit" },
 	[ETCD_COLLECTION] = { CALL_FAILED_PRECONDITION,
 						  "kvd: the key holds a collection, which has no value in etcd's API" },
 	[ETCD_LEASE_EXISTS] = { CALL_FAILED_PRECONDITION, "etcdserver: lease already exists" },

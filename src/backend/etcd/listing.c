@@ -8,7 +8,9 @@
 
 #include <stdlib.h>
 
+#include "common/config.h"
 #include "common/sha256.h"
+#include "ipc/nodestate.h"
 
 #define ENTRIES_PER_LOOK 64 /* at the clock */
 #define PAGES_REMEMBERED 8
@@ -32,7 +34,7 @@ listing_check(Call *call, const RangeRequest *q)
 		return etcd_fail(call, ETCD_EMPTY_KEY);
 	if ((uint64_t) q->sort_order > SORT_DESCEND || (uint64_t) q->sort_target > SORT_BY_VALUE)
 		return etcd_fail(call, ETCD_INVALID_SORT);
-	return ST_OK;
+	return q->serializable ? nodestate_check_refilled() : ST_OK;
 }
 
 static bool
@@ -72,6 +74,15 @@ needs_values(const Listing *l)
 	if (is_ranked(&l->asked))
 		return !l->asked.keys_only || l->asked.sort_target == SORT_BY_VALUE;
 	return !l->asked.count_only && !l->asked.keys_only && !is_full(l);
+}
+
+/* A call that has written cannot be refused as if it had done nothing, so command_memory does not bind it. */
+static size_t
+bytes_max(const Call *call)
+{
+	size_t allowed = (size_t) config.command_memory;
+
+	return call->written == 0 && allowed < CALL_REPLY_MAX ? allowed : CALL_REPLY_MAX;
 }
 
 /* ---- sorting by version, revision or value */
@@ -162,7 +173,7 @@ rank(Walk *walk, const Entry *e)
 				 .serial = l->count,
 				 .direction = q->sort_order == SORT_DESCEND ? -1 : 1 };
 	PbWriter w = { &r.bytes, ST_OK };
-	size_t n;
+	size_t n, max = bytes_max(walk->call);
 
 	put_key_value(&w, l->field, e, !q->keys_only);
 	r.encoded = r.bytes.len;
@@ -176,9 +187,9 @@ rank(Walk *walk, const Entry *e)
 	}
 	l->taken += r.bytes.len;
 	n = l->ranked.len / sizeof r;
-	if (q->limit > 0 && (l->taken > CALL_REPLY_MAX || (n >= RANKED_SPARE && n / 2 >= (uint64_t) q->limit)))
+	if (q->limit > 0 && (l->taken > max || (n >= RANKED_SPARE && n / 2 >= (uint64_t) q->limit)))
 		sort_and_cut(l);
-	return l->taken > CALL_REPLY_MAX ? etcd_fail(walk->call, ETCD_ANSWER_TOO_LARGE) : ST_OK;
+	return l->taken > max ? etcd_fail(walk->call, ETCD_ANSWER_TOO_LARGE) : ST_OK;
 }
 
 static void
@@ -264,7 +275,7 @@ take(Walk *walk, const Entry *e)
 	}
 	put_key_value(walk->writer, l->field, e, !l->asked.keys_only);
 	l->taken++;
-	if (walk->writer->out->len > CALL_REPLY_MAX)
+	if (walk->writer->out->len > bytes_max(walk->call))
 		return etcd_fail(walk->call, ETCD_ANSWER_TOO_LARGE);
 	if (is_full(l) && l->asked.range_end.len > 0)
 		KV_TRY(buf_set(&l->page_end, op_key_given(e->key)));

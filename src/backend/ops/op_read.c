@@ -1,6 +1,7 @@
 /*
  * op_read.c - the read that consecutive requests share: how new it is, when it begins and ends. And reads of keys.
  */
+#include "ipc/nodestate.h"
 #include "ops_internal.h"
 #include "txn_turn.h"
 
@@ -67,8 +68,8 @@ reach(const Client *c, const ReadOptions *o)
 static inline Status
 check_freshness(const Client *c, const ReadOptions *o)
 {
-	if (o->freshness == READ_LINEARIZABLE)
-		KV_TRY(replstate_read_barrier(o->timeout_ms));
+	KV_TRY(o->freshness == READ_LINEARIZABLE ? replstate_read_barrier(o->timeout_ms)
+											 : nodestate_check_refilled());
 	return (o->snapshot | o->at | o->at_least | c->told_version | c->own_version) == 0 ? ST_OK : reach(c, o);
 }
 

@@ -12,6 +12,8 @@
 #include <stddef.h>
 #include <stdint.h>
 
+#include "common/status.h"
+
 typedef enum NodePhase { NODE_STARTING, NODE_RUNNING, NODE_STOPPING } NodePhase;
 typedef enum NodeRole { NODE_FOLLOWER, NODE_CANDIDATE, NODE_LEADER } NodeRole;
 
@@ -44,6 +46,8 @@ typedef struct NodeState {
 	_Atomic uint64_t etcd_warned_ns;
 	/* set by any process that reads a damaged block; cleared by the one that has read all contents without damage */
 	_Atomic uint32_t damaged;
+	/* set by the replay process when a repair has replaced the tables; cleared by the consensus worker */
+	_Atomic uint32_t refilling;
 	/* written by the postmaster at the start, then by the mapper */
 	_Atomic uint32_t claim;          /* ClaimState (replication/claim.h) */
 	_Atomic uint32_t claim_generation; /* of the gate when the claim was checked last */
@@ -54,5 +58,7 @@ void nodestate_shmem_init(void *mem);
 NodeState *nodestate(void);
 /* Has `reloads` risen since this process asked last? A child inherits what the postmaster has seen. */
 bool nodestate_take_reload(void);
+/* Before a local read. STARTING: a repair has taken data away that this node had, and it has not caught up since. */
+KV_CHECK Status nodestate_check_refilled(void);
 
 #endif

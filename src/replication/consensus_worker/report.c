@@ -187,6 +187,8 @@ report_turn(uint64_t us)
 	bool new_role = leader != r->leader || gate_open != cons.gate_open;
 
 	lag_note(cons.end_told, us);
+	if (atomic_load(&nodestate()->refilling) != 0 && replstate_lag_ms() != UINT32_MAX)
+		atomic_store(&nodestate()->refilling, 0);
 	if (us < next_us && term == r->vote.term && !new_role && config == cons.current.start &&
 		states == states_now)
 		return;

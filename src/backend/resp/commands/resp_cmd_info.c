@@ -188,6 +188,8 @@ put_keyspace(RespClient *k, Buf *b)
 {
 	const ReadOptions here = { .freshness = READ_LOCAL };
 
+	if (nodestate_check_refilled() != ST_OK) /* the rest of INFO is still of use */
+		return ST_OK;
 	if (k->txn == NULL)
 		KV_TRY(op_begin_read(&k->client, &here));
 	for (int i = 0; i < RESP_DATABASES; i++) {
