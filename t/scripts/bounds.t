@@ -88,6 +88,9 @@ $c->call('SADD', 'long', 'a' x 12_000_000);
 set(script_timeout => '50ms');
 like($c->call('EVAL', "return redis.call('sscan', 'long', 0, 'match', ARGV[1])", 0, '*' . 'a' x 1000 . 'b'),
 	qr/\(script_timeout\)/, 'one long match of SSCAN, before it has used up its steps');
+$c->call('SET', 'a' x 60_000 . $_, 1) for 1 .. 9;
+like($c->call('EVAL', "return redis.call($_, ARGV[1])", 0, 'a*' . 'a' x 1000 . 'b'), qr/\(script_timeout\)/,
+	"... and of $_") for "'keys'", "'scan', 0, 'match'";
 set(script_timeout => '300ms');
 
 say_why('copies count, although they are made after the body');

@@ -1,6 +1,7 @@
 /*
  * keys.c - the keys that a request names by `key` and `range_end`: permissions for them, and reads of them.
  */
+#include "backend/work.h"
 #include "etcd_internal.h"
 
 bool
@@ -55,6 +56,7 @@ Status
 keys_walk_after(Client *c, Keys k, bool with_values, ScanVisit visit, void *arg, Buf *after)
 {
 	KeyRange range = keys_range(k);
+	uint64_t since_ns = 0;
 
 	while (!keys_are_none(k)) {
 		ScanEnd end;
@@ -65,7 +67,7 @@ keys_walk_after(Client *c, Keys k, bool with_values, ScanVisit visit, void *arg,
 		if (end != SCAN_PAUSED)
 			break;
 		KV_TRY(buf_set(after, slice_buf(&c->key)));
-		op_renew_read(c);
+		KV_TRY(work_next_walk(c, &since_ns));
 	}
 	return ST_OK;
 }

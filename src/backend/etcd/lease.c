@@ -3,6 +3,8 @@
  */
 #include <stdlib.h>
 
+#include "backend/lease_page.h"
+#include "backend/work.h"
 #include "etcd_internal.h"
 
 #define TTL_MIN 2
@@ -158,14 +160,14 @@ put_key(Client *c, void *arg, const Entry *e, bool *stop)
 static Status
 put_keys(Client *c, uint64_t id, PbWriter *w, Buf *after)
 {
-	for (;;) {
+	for (uint64_t since_ns = 0;;) {
 		ScanEnd end;
 
 		KV_TRY(op_lease_keys(c, id, slice_buf(after), put_key, w, &end));
 		if (end != SCAN_PAUSED)
 			return ST_OK;
 		KV_TRY(buf_set(after, slice_buf(&c->key)));
-		op_renew_read(c);
+		KV_TRY(work_next_walk(c, &since_ns));
 	}
 }
 
@@ -219,12 +221,11 @@ by_expiry(const void *left, const void *right)
 static Status
 put_leases(Client *c, Buf *found, PbWriter *w)
 {
-	uint64_t after = 0;
 	Listed *all;
+	bool more;
 	size_t n;
 
-	for (ScanEnd end = SCAN_PAUSED; end != SCAN_DONE; op_renew_read(c))
-		KV_TRY(op_lease_list(c, &after, note_lease, found, &end));
+	KV_TRY(op_lease_page(c, 0, note_lease, found, &more));
 	all = (Listed *) (void *) found->data;
 	n = found->len / sizeof *all;
 	if (n > 1)

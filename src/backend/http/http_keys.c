@@ -7,6 +7,7 @@
  * place by then. Pages are no common snapshot, but no key is listed twice, and none is left out because it has moved.
  */
 #include "backend/shards.h"
+#include "backend/work.h"
 #include "common/coding.h"
 #include "common/escape.h"
 #include "common/integer.h"
@@ -293,6 +294,7 @@ add_key(Client *c, void *arg, const Entry *e, bool *stop)
 static Status
 read_to(Client *c, Listing *l, Slice border)
 {
+	uint64_t since_ns = 0;
 	ScanEnd end;
 
 	do {
@@ -304,7 +306,7 @@ read_to(Client *c, Listing *l, Slice border)
 		KV_TRY(buf_set(&l->place, slice_buf(&c->key)));
 		if (end == SCAN_PAUSED)
 			KV_TRY(buf_append(&l->place, "", 1)); /* the next possible place */
-		op_renew_read(c);
+		KV_TRY(work_next_walk(c, &since_ns));
 	} while (end == SCAN_PAUSED && l->place.len > CURSOR_PLACE_MAX);
 	return ST_OK;
 }

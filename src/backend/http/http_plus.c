@@ -7,6 +7,7 @@
  */
 #include <string.h>
 
+#include "backend/work.h"
 #include "common/config.h"
 #include "http_options.h"
 
@@ -44,6 +45,7 @@ http_find_key(Client *c, const ReadOptions *read, const KeyRange *range, bool *f
 {
 	KeyRange rest = *range;
 	ScanEnd end = SCAN_PAUSED;
+	uint64_t since_ns = 0;
 	Buf place = { 0 };
 	Status st = ST_OK;
 
@@ -53,6 +55,8 @@ http_find_key(Client *c, const ReadOptions *read, const KeyRange *range, bool *f
 		if (st == ST_OK)
 			st = op_scan(c, &rest, false, true, stop_at_first, NULL, &end);
 		op_end_read(c);
+		if (st == ST_OK && end == SCAN_PAUSED)
+			st = work_next_walk(c, &since_ns);
 		if (st == ST_OK && end == SCAN_PAUSED)
 			st = buf_set(&place, slice_buf(&c->key));
 		*(shard_is_hashed() ? &rest.from : &rest.start) = slice_buf(&place);

@@ -9,6 +9,7 @@
 #include <stdio.h>
 
 #include "backend/shards.h"
+#include "backend/work.h"
 #include "common/json.h"
 #include "common/proto.h"
 #include "http_scan.h"
@@ -270,6 +271,7 @@ answer_lines(HttpClient *k, const HttpHead *h, Lines *l)
 					 .fields = l->chunked ? FIELDS "Transfer-Encoding: chunked\r\n" : FIELDS,
 					 .streamed = true };
 	size_t begin = c->out.len, head;
+	uint64_t since_ns = 0;
 	bool more;
 	Status st;
 
@@ -286,7 +288,10 @@ answer_lines(HttpClient *k, const HttpHead *h, Lines *l)
 		return ST_OK;
 	}
 	while (more) {
+		if (c->out.len > 0) /* sending shows whether the client is there, but a page may have no lines */
+			since_ns = 0;
 		KV_TRY(client_send(c));
+		KV_TRY(work_next_walk(c, &since_ns));
 		st = child_stop ? status_fail(ST_SHUTTING_DOWN, "the server is shutting down")
 						: put_chunk(c, l, &more);
 		if (st != ST_OK) {

@@ -4,6 +4,7 @@
  * Run by backends, inside the body of a transaction. It checks what is walked here when it is written (backend/txn.h).
  */
 #include "backend/txn.h"
+#include "backend/work.h"
 #include "common/json.h"
 #include "http_txn.h"
 #include "ipc/logclock.h"
@@ -77,10 +78,11 @@ walk(Txn *t, Listing *l, uint64_t until_ns)
 	Status st = check_slot(t, r);
 
 	while (st == ST_OK && end == SCAN_PAUSED) {
-		op_renew_read(c);
 		st = clock_mono_ns() < until_ns
-				 ? op_scan(c, &range, r->reverse, r->keys_only || l->out == NULL, add_entry, l, &end)
+				 ? work_go_on(c, WORK_STEP)
 				 : status_fail(ST_BATCH_TOO_LARGE, "reading the ranges takes too long: nothing was done");
+		if (st == ST_OK)
+			st = op_scan(c, &range, r->reverse, r->keys_only || l->out == NULL, add_entry, l, &end);
 		if (st == ST_OK && end == SCAN_PAUSED)
 			st = buf_set(&from, slice_buf(&c->key));
 		range.from = slice_buf(&from);

@@ -3,9 +3,12 @@
  */
 #include "backend/lease_page.h"
 
+#include "backend/work.h"
+
 Status
 op_lease_page(Client *c, uint64_t after, LeaseVisit visit, void *arg, bool *more)
 {
+	uint64_t since_ns = 0;
 	ScanEnd end;
 
 	for (;;) {
@@ -13,7 +16,7 @@ op_lease_page(Client *c, uint64_t after, LeaseVisit visit, void *arg, bool *more
 		*more = end == SCAN_STOPPED;
 		if (end != SCAN_PAUSED)
 			return ST_OK;
-		op_renew_read(c);
+		KV_TRY(work_next_walk(c, &since_ns));
 	}
 }
 
@@ -21,6 +24,7 @@ Status
 op_lease_page_of_keys(Client *c, uint64_t id, Slice after, ScanVisit visit, void *arg, bool *more)
 {
 	ScanEnd end = SCAN_DONE;
+	uint64_t since_ns = 0;
 	Buf memory = { 0 };
 	Status st = after.len > 0 ? op_key_copy(after, &memory, &after) : ST_OK;
 
@@ -28,7 +32,8 @@ op_lease_page_of_keys(Client *c, uint64_t id, Slice after, ScanVisit visit, void
 		   end == SCAN_PAUSED) {
 		st = buf_set(&memory, slice_buf(&c->key));
 		after = slice_buf(&memory);
-		op_renew_read(c);
+		if (st == ST_OK)
+			st = work_next_walk(c, &since_ns);
 	}
 	*more = end == SCAN_STOPPED;
 	buf_free(&memory);

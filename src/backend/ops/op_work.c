@@ -120,9 +120,9 @@ work_client_has_gone(uint64_t since_ns, uint64_t now_ns)
 }
 
 static Status
-check_client(Client *c, uint64_t now)
+check_client(Client *c, uint64_t since_ns, uint64_t now)
 {
-	if (!work_client_has_gone(work.began_ns, now))
+	if (!work_client_has_gone(since_ns, now))
 		return ST_OK;
 	c->closing = true;
 	if (child_stop)
@@ -143,7 +143,7 @@ check_all(Client *c)
 		return status_fail(ST_TIMEOUT,
 						   "the command takes more than %d ms: nothing was done, ask for less at a time",
 						   work.timeout_ms);
-	return check_client(c, now);
+	return check_client(c, work.began_ns, now);
 }
 
 Status
@@ -179,6 +179,18 @@ work_go_on(Client *c, size_t cost)
 	if (c->reading)
 		op_renew_read(c);
 	return work_check(c);
+}
+
+Status
+work_next_walk(Client *c, uint64_t *since_ns)
+{
+	uint64_t now = clock_mono_ns();
+
+	if (*since_ns == 0)
+		*since_ns = now;
+	if (c->reading)
+		op_renew_read(c);
+	return work.runs ? work_check(c) : check_client(c, *since_ns, now);
 }
 
 /* ---- memory */

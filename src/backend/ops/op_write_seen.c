@@ -6,6 +6,7 @@
  * tombstones and no log time of the past, and it holds across failovers and moves. txn_ranges.h covers the time from
  * this walk to the insertion.
  */
+#include "backend/work.h"
 #include "ops_internal.h"
 #include "port/clock.h"
 #include "txn_ranges.h"
@@ -20,7 +21,8 @@ typedef struct SeenWrite {
 	const SeenRange *ranges;
 	size_t n;
 	RangeRuns runs;
-	bool changed; /* a range is not as the client saw it */
+	bool changed;      /* a range is not as the client saw it */
+	uint64_t since_ns; /* for work_next_walk() */
 } SeenWrite;
 
 typedef struct Recount {
@@ -50,11 +52,12 @@ recount(SeenWrite *w, const SeenRange *seen)
 	Status st = ST_OK;
 
 	while (st == ST_OK && end == SCAN_PAUSED) {
-		op_renew_read(c);
 		st = clock_mono_ns() < w->runs.deadline_ns
-				 ? op_scan(c, &range, false, true, count_key, &r, &end)
+				 ? work_next_walk(c, &w->since_ns)
 				 : status_fail(ST_TIMEOUT,
 							   "checking the ranges takes longer than the request may: nothing was done");
+		if (st == ST_OK)
+			st = op_scan(c, &range, false, true, count_key, &r, &end);
 		if (st == ST_OK && end == SCAN_PAUSED)
 			st = buf_set(&from, slice_buf(&c->key));
 		range.from = slice_buf(&from);

@@ -31,6 +31,11 @@ KV_CHECK Status work_go_on(Client *c, size_t cost);
  * Client.closing is set. SHUTTING_DOWN. A failure also breaks the transaction whose body runs.
  */
 KV_CHECK Status work_check(Client *c);
+/*
+ * Between two walks of a loop: op_renew_read() and work_check(). Outside of a command it still fails if the client has
+ * gone. *since_ns belongs to the loop, and is 0 at first.
+ */
+KV_CHECK Status work_next_walk(Client *c, uint64_t *since_ns);
 /* Has the client of this process gone, which has waited for an answer since `since_ns`? Mostly no system call. */
 bool work_client_has_gone(uint64_t since_ns, uint64_t now_ns);
 /* Has a check failed since work_begin()? */

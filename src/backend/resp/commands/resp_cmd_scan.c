@@ -56,8 +56,9 @@ typedef struct Walk {
 	int64_t limit;        /* so many keys are wanted */
 	int64_t found, looks;
 	RespMatchBudget budget;
-	Buf last; /* the beginning of the key before, as far as a cursor can hold it; with a limit */
-	Buf next; /* where the next page begins; empty: there is none */
+	size_t steps; /* of matches, since the last check */
+	Buf last;     /* the beginning of the key before, as far as a cursor can hold it; with a limit */
+	Buf next;     /* where the next page begins; empty: there is none */
 } Walk;
 
 static void
@@ -70,6 +71,19 @@ walk_free(Walk *w)
 	buf_free(&w->next);
 }
 
+/* RespMatchBudget.spent(). The read cannot be renewed in the middle of a walk. */
+static Status
+count_steps(void *arg, size_t steps)
+{
+	Walk *w = arg;
+
+	w->steps += steps;
+	if (w->steps < WORK_STEP)
+		return ST_OK;
+	w->steps = 0;
+	return work_check(&w->k->client);
+}
+
 /* The range is all that may match, wherever the walk begins: permissions are checked for it. Free it in any case. */
 static Status
 walk_begin(Walk *w)
@@ -78,7 +92,7 @@ walk_begin(Walk *w)
 
 	KV_TRY(resp_match_prefix(w->pattern, &w->start, &whole));
 	w->all = w->pattern.len == w->start.len + 1 && !whole && w->pattern.data[w->start.len] == '*';
-	w->budget.steps = RESP_MATCH_STEPS;
+	w->budget = (RespMatchBudget){ RESP_MATCH_STEPS, count_steps, w };
 	w->range = (KeyRange){ .space = resp_space(w->k->database), .own = shard_is_hashed() };
 	if (whole) { /* this key only */
 		KV_TRY(buf_append_slice(&w->end, slice_buf(&w->start)));

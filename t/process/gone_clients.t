@@ -1,0 +1,59 @@
+#!/usr/bin/perl
+#
+# gone_clients.t - requests of HTTP, etcd's API and the binary protocol end with their client, and keep to their memory.
+#
+# Why so: each request here would walk ranges until its deadline (rule P7). The client only ends its input, so it can
+# still read why the request has ended.
+#
+use strict;
+use warnings;
+use Test::More;
+use FindBin;
+use lib "$FindBin::Bin/..";
+use Kvd::Etcd;
+use Kvd::H2;
+use Kvd::Http;
+use Kvd::Proto qw(:all);
+use Kvd::Redis;
+use Kvd::Test;
+
+use constant { KEYS => 20_000, RANGES => 50_000 };
+
+my $node = Kvd::Test->new('main')->init(command_memory => '4MB')->start;
+my $redis = Kvd::Redis->new($node->port);
+$redis->call('MSET', map { ("k$_", 'v') } 1 .. KEYS);
+
+sub last_words
+{
+	my ($socket) = @_;
+	shutdown $socket, 1;
+	local $/;
+	return <$socket> // '';
+}
+
+my $ended = qr/the connection has ended during a long command/;
+my $steps = join ',', ('{"count":{"prefix":"k"}}') x RANGES, '{"put":"done","value":"v"}';
+my $http = Kvd::Http->new($node->port)
+	->send_request(POST => '/v1/txn', body => qq({"then":[$steps]}), fields => ['Content-Type: application/json']);
+like(last_words($http->socket), $ended, 'a transaction of HTTP');
+
+my $c = $node->client;
+my %range = (start => 'k', end => 'l');
+my $check = check_range(%range, snapshot => $c->count(%range)->{snapshot}, keys => KEYS);
+my @ops = (op(kind => 'put', key => 'done', value => 'v'), ($check) x RANGES);
+$c->send_bytes(frame(type => $CMD{BATCH}, id => 99, payload => batch_payload(\@ops, checks => RANGES)));
+like(last_words($c->socket), $ended, 'a batch that checks ranges');
+is($redis->call(qw(EXISTS done)), 0, 'neither has written');
+
+wait_for_etcd_api($node);
+$redis->call('SET', "large$_", 'x' x 1_000_000) for 1 .. 5;
+my $etcd = Kvd::H2->new($node->port);
+for my $case ([ 'in the order of its keys', 6 => \0 ], [ 'sorted by revision', 5 => \1, 6 => \3 ]) {
+	my ($name, @order) = @$case;
+	my @request = ('large', 2 => 'largf', @order);
+	is($etcd->call(RANGE, range_request(@request))->{status}, 8, "command_memory refuses a Range $name");
+	is(scalar pairs_of($etcd->must(RANGE, range_request(@request, 3 => \2))), 2, '... but not with a limit');
+}
+
+$node->stop;
+done_testing();
