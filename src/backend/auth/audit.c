@@ -41,7 +41,8 @@ put_who(Buf *out, const Identity *who)
 }
 
 Status
-audit_put(Buf *out, const char *action, Slice object, uint64_t n, Status result, const char *why)
+audit_put(Buf *out, const Identity *who, const char *action, Slice object, uint64_t n, Status result,
+		  const char *why)
 {
 	uint64_t now = clock_wall_ms();
 	time_t seconds = (time_t) (now / 1000);
@@ -51,7 +52,7 @@ audit_put(Buf *out, const char *action, Slice object, uint64_t n, Status result,
 	(void) gmtime_r(&seconds, &tm);
 	(void) strftime(day, sizeof day, "%Y-%m-%dT%H:%M:%S", &tm);
 	KV_TRY(buf_printf(out, "{\"time\":\"%s.%03uZ\",", day, (unsigned) (now % 1000)));
-	KV_TRY(put_who(out, identity()));
+	KV_TRY(put_who(out, who));
 	KV_TRY(buf_printf(out, ",\"action\":\"%s\"", action));
 	if (object.len > 0) {
 		KV_TRY(buf_append(out, ",", 1));
@@ -90,7 +91,7 @@ audit_times(const char *action, Slice object, uint64_t n, Status result)
 	if (config.audit_log[0] == '\0')
 		return;
 	snprintf(why, sizeof why, "%s", status_detail());
-	st = audit_put(&line, action, object, n, result, why);
+	st = audit_put(&line, identity(), action, object, n, result, why);
 	if (st == ST_OK)
 		audit_write(slice_buf(&line));
 	else

@@ -25,6 +25,7 @@ static struct {
 
 /* What came last, until something else does. */
 static struct {
+	Identity who; /* a connection of etcd's API may serve another user before the line is made */
 	const char *action;
 	int prefix;
 	Status result;
@@ -106,7 +107,7 @@ end_line(void)
 
 	if (last.times == 0)
 		return;
-	st = audit_put(&lines, last.action, prefix_at(last.prefix), last.times, last.result, last.why);
+	st = audit_put(&lines, &last.who, last.action, prefix_at(last.prefix), last.times, last.result, last.why);
 	if (st != ST_OK)
 		elog(LOG_LEVEL_WARNING, "a line is missing in audit_log: %s", status_detail());
 	last.times = 0;
@@ -131,10 +132,12 @@ is_elsewhere(Status st)
 static void
 note(const char *action, int prefix, Status st)
 {
-	if (last.times > 0 && (last.action != action || last.prefix != prefix || last.result != st))
+	if (last.times > 0 &&
+		(last.action != action || last.prefix != prefix || last.result != st || !identity_is(&last.who)))
 		end_line();
 	if (last.times++ > 0)
 		return;
+	last.who = *identity();
 	last.action = action;
 	last.prefix = prefix;
 	last.result = st;

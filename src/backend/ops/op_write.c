@@ -506,7 +506,7 @@ write_ahead(Client *c, Ahead *view, const Buf *body, uint32_t count)
 					  .looked = c->run.looked };
 	RecordId record;
 
-	if (c->run.singly || audit_keys_on() || !shortcut_is_on(SHORTCUT_AHEAD) || kvstore_no_space() ||
+	if (c->run.singly || audit_writes_on() || !shortcut_is_on(SHORTCUT_AHEAD) || kvstore_no_space() ||
 		write_submit(&w, &record) != ST_OK)
 		return false;
 	shortcut_count(SHORTCUT_AHEAD);

@@ -5,6 +5,7 @@
 #ifndef BACKEND_AUDIT_H
 #define BACKEND_AUDIT_H
 
+#include "backend/identity.h"
 #include "common/bytes.h"
 
 /*
@@ -16,8 +17,8 @@ void audit(const char *action, Slice object, Status result);
 void audit_times(const char *action, Slice object, uint64_t n, Status result);
 
 /* Append such a line to `out`. n: so many times; why: the detail of a refusal. */
-KV_CHECK Status audit_put(Buf *out, const char *action, Slice object, uint64_t n, Status result,
-						  const char *why);
+KV_CHECK Status audit_put(Buf *out, const Identity *who, const char *action, Slice object, uint64_t n,
+						  Status result, const char *why);
 /* Lines that audit_put() has made, into the file. A failure is logged. */
 void audit_write(Slice lines);
 
