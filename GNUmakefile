@@ -275,6 +275,7 @@ include src/test/test.mk
 ## make posix         build with musl and the POSIX fallbacks, and run some suites of three nodes on that
 ## make soak          hours of sim, model, fuzz and tsan, then arm64-tap
 ## make tap           TAP suites only;  make tap TESTS=t/001_start.t for some
+## make stress        repeat suites beside busy loops:  make stress TESTS=t/001_start.t N=30
 ## make bench         compare one node with redis-server; doc/benchmarks.md has the other benchmarks
 ## make enginebench   the storage engine alone; ARGS="--num=10000000 ..." (build/test/enginebench --help)
 ## make install       PREFIX=/usr/local LIBDIR=PREFIX/lib DESTDIR=

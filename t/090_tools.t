@@ -226,15 +226,24 @@ write_file('make', <<"SH");
 #!$sh
 [ "\$2" = early ] || { echo 'ok 1 # skip zsh is not installed'; exit 0; }
 printf '%s\\n' "#   Failed test 'the sum'" '#          got: 3' 't/a.t (Wstat: 256 (exited 1) Tests: 2 Failed: 1)'
+printf '%s\\n' '[10:00:00] t/b.t ... ok     2100 ms' '[10:00:09] t/c.t ... ' 'ok 1 # skip no' 'ok     9000 ms'
 exit 1
 SH
 chmod 0755, "$dir/make" or die;
 $out = qx($tree/src/tools/run_stages $dir/logs $dir/make early late);
 is($? >> 8, 1, 'run_stages fails if a stage did');
+like($out, qr{^The slowest suites:\n +9 s  t/c\.t\n +2 s  t/b\.t\n}m, 'it names the slowest suites');
 my ($summary) = $out =~ /^(early +FAILED.*)/ms;
 like($summary, qr/^late +ok .*\n +skipped: zsh is not installed$/m, 'the later stages still run');
 like($summary, qr/skipped: .*Failed test 'the sum'\n +# +got: 3\n/s, 'the complaint follows the lines of all stages');
 like($summary, qr{\nFAILED early t/a\.t\n\z}, 'the last line names the suite');
 unlike(qx($tree/src/tools/run_stages $dir/logs $dir/make late), qr/FAILED|From/, 'success has neither');
+
+# --- stress -----------------------------------------------------------------
+is(qx($tree/src/tools/stress 2 echo x),
+	"stress: round 1 of 2\nx\nstress: round 2 of 2\nx\nstress: all 2 rounds have passed\n", 'stress repeats a command');
+like(qx($tree/src/tools/stress 5 mkdir $dir/once 2>&1), qr/round 2 of 5 has failed\n\z/,
+	'it stops at the first failure');
+is($? >> 8, 1, '... and fails');
 
 done_testing();

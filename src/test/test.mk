@@ -295,7 +295,7 @@ UNIT_RUNS = $(UNIT_BIN:$(BUILD)/unit/%=run-unit-%)
 $(UNIT_RUNS): run-unit-%: $(BUILD)/unit/%
 	@echo "== $<"; $(call limit,600) $< 2>&1
 unit: deps-for-tests
-	@$(MAKE) --no-print-directory -j$(JOBS) --output-sync $(UNIT_RUNS)
+	@$(MAKE) --no-print-directory -j$(JOBS) --output-sync --keep-going $(UNIT_RUNS)
 
 # Unit tests that make random choices (src/test/lib/seed.h), with other seeds. A test may go through many from its own on.
 SOAK_UNIT_SEEDS ?= 100
@@ -308,15 +308,25 @@ unit-soak: deps-for-tests
 			{ cat $(BUILD)/unit-soak.log; exit 1; }; \
 	done
 
-# Those that take minutes come first, or the last one would run alone.
-LONG_TESTS = t/212_catch_up.t t/002_crash.t t/100_log_damage.t t/218_full_ring.t
+# Suites that take more than 20 seconds, the longest first: else the last one would run alone. Of these, `make check`
+# runs only the crossing test.
+LONG_TESTS = $(patsubst %,t/%.t,100_log_damage 002_crash crossing/crossing 212_catch_up collections/new_shard \
+	backup/sets soak/month backup/changing_shards backup/archive backup/moves shards/grow 102_full_disk 218_full_ring \
+	401_kvctl_load soak/histories etcd/failover shards/links etcd/check_perf 215_linearizable backup/long_archive \
+	003_limits 218_sessions_failover backup/cluster backup/restore_keys backup/backup backup/stories collections/random \
+	http/console_page cluster/given_up security/login etcd/patroni backup/archive_boundaries backup/full_disk \
+	collections/import collections/full_disk backup/least_right backup/restore_some http/console_shards etcd/loop \
+	locks/kvctl collections/ways_in security/login_recheck http/console)
 TESTS ?= $(LONG_TESTS) $(filter-out $(LONG_TESTS),$(sort $(wildcard t/*.t t/*/*.t contrib/*/t/*.t)))
 # A suite that hangs fails, so that the others are still reported. It ends its own servers, so only it gets the signal.
 suite_limit = $(if $(TIMEOUT),$(if $(KVD_SOAK),,--exec '$(TIMEOUT) --foreground -k 30 1800 perl -It'))
 # A make of its own builds, so that it finds the libraries that were installed just now.
-tap: deps-for-tests
+tap stress: deps-for-tests
 	@$(MAKE) --no-print-directory all $(TEST_PROGRAMS)
-	@KVD_BIN=$(abspath $(bin)) KVD_BUILD=$(abspath $(BUILD)) $(PROVE) $(PROVE_FLAGS) $(suite_limit) -It -r $(TESTS)
+	@KVD_BIN=$(abspath $(bin)) KVD_BUILD=$(abspath $(BUILD)) $(if $(filter stress,$@),src/tools/stress $(N)) \
+		$(PROVE) $(PROVE_FLAGS) $(suite_limit) -It -r $(TESTS)
+.PHONY: stress
+stress: N ?= 30
 
 # The same for machines with 64-bit ARM processors, where a compiler for them is installed. Suites run it under qemu:
 # that finds wrong sizes, alignment and byte order, but no wrong order of memory accesses, since this machine has a
@@ -358,9 +368,9 @@ posix:
 		--timer -It $(POSIX_TESTS)
 
 # `make check` runs what is quick, and `make check-world` everything. check-slow is the difference.
-SLOW_TESTS = $(LONG_TESTS) $(filter-out $(LONG_TESTS),$(wildcard t/1*.t t/2*.t t/3*.t t/cluster/*.t t/install/*.t \
-	t/monitoring/*.t t/process/*.t t/programs/*.t t/shards/*.t t/soak/*.t contrib/*/t/*.t))
-SLOW_TESTS += $(patsubst %,t/etcd/%.t,check_perf clients failover followers kubernetes linearizable patroni)
+SLOW_TESTS = $(filter-out t/crossing/%,$(LONG_TESTS)) $(wildcard t/1*.t t/2*.t t/3*.t t/cluster/*.t t/install/*.t \
+	t/monitoring/*.t t/process/*.t t/programs/*.t t/shards/*.t t/soak/*.t contrib/*/t/*.t)
+SLOW_TESTS += $(patsubst %,t/etcd/%.t,clients followers kubernetes linearizable)
 QUICK_STAGES = unit sim suites-quick
 SLOW_STAGES = model fuzz tsan posix suites-slow
 stages = src/tools/run_stages $(BUILD)/logs $(MAKE)
