@@ -137,6 +137,8 @@ read_property(RdbReader *r)
 		return ST_OK;
 	if (slice_eq(name, slice_str("ctime")))
 		r->made_s = n;
+	if (slice_eq(name, slice_str("repl-stream-db")))
+		r->selected = (int) (n & INT32_MAX);
 	r->is_base |= n != 0 && slice_eq(name, slice_str("aof-base"));
 	r->begins_commands |= r->is_base || (n != 0 && slice_eq(name, slice_str("aof-preamble")));
 	return ST_OK;

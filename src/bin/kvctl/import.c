@@ -60,7 +60,7 @@ import(Import *m, const char *from, bool names_database)
 {
 	Status st = source_is_url(from) ? import_server(m, names_database) : import_file(m, from);
 
-	if (st == ST_OK && m->owns)
+	if (st == ST_OK && m->spares)
 		st = end_replay(m);
 	if (st == ST_OK || m->keys > 0)
 		progress_end(&m->progress, m->keys, m->bytes);

@@ -79,8 +79,8 @@ typedef struct Import {
 	bool
 		checks; /* nothing is stored: this is a first pass, or the import goes on only to list its refusals */
 	bool checked; /* a first pass has reported all that there is to say */
-	bool defers;  /* commands follow the snapshot, so no key may expire yet */
-	bool owns;    /* they come from a file, and may change only the keys in `owned` */
+	bool defers;  /* commands follow the snapshot, so no key may expire yet, and `owned` is kept */
+	bool spares;  /* they come from a file, and may change only the keys in `owned` */
 	bool sharded; /* a command must not name keys of several slots or shards */
 	int only,
 		into; /* the one database that is imported, and where it goes; -1: all, each to its own number */
@@ -94,6 +94,7 @@ typedef struct Import {
 	SourceAddress address;
 	Source source;
 	char replication_id[REPLICATION_ID_MAX + 1];
+	int selected;    /* the database of the first commands: a replica sends no SELECT of its own */
 	uint64_t offset; /* in Redis' stream of commands: all before it has been added to the batch */
 } Import;
 

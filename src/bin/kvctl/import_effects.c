@@ -3,8 +3,8 @@
  *
  * A command that involves a key that is left out is dropped, and the keys that it writes are left out, too.
  *
- * The commands of a file expect a server that has only the file's keys. So the import *owns* each key from its first
- * mention on, and deletes what kvd had under that name. FLUSHALL deletes only keys that it owns.
+ * The commands expect a server that has only Redis' keys. So the import *owns* each key from its first mention until its
+ * deletion, and deletes what kvd had under that name. The FLUSHALL of a file deletes only keys that the import owns.
  */
 #include "import_replay.h"
 
@@ -136,15 +136,20 @@ own_key(Replay *r, const Touched *t, void *replaces)
 	return *(const bool *) replaces ? ST_OK : delete_key(r, t->database, t->key);
 }
 
+static void
+forget(KeyTable *table, Slice key)
+{
+	void *entry = key_table_find(table, key);
+
+	if (entry != NULL)
+		key_table_remove(table, entry);
+}
+
 static Status
 take_back(Replay *r, const Touched *t, void *unused)
 {
-	KeyTable *left_out = import_left_out(r->import, t->database);
-	void *entry = key_table_find(left_out, t->key);
-
 	(void) unused;
-	if (entry != NULL)
-		key_table_remove(left_out, entry);
+	forget(import_left_out(r->import, t->database), t->key);
 	return ST_OK;
 }
 
@@ -204,7 +209,7 @@ apply_to_keys(Replay *r, Slice *word, size_t n)
 	if (replaces && !m->checks)
 		KV_TRY(each_key(r, word, n, take_back, NULL));
 	st = each_key(r, word, n, check_key, &word[0]);
-	if (st == ST_OK && m->owns && !m->checks)
+	if (st == ST_OK && !m->checks)
 		KV_TRY(each_key(r, word, n, own_key, &replaces));
 	if (st == ST_OK)
 		st = translate_command(r, word, n);
@@ -225,6 +230,8 @@ apply_to_each_key(Replay *r, Slice *word, size_t n)
 
 		if (p->step == 2 || import_check_name(word[i]) == ST_OK)
 			KV_TRY(apply_to_keys(r, one, p->step == 2 ? 3 : 2));
+		if (p->step == 1)
+			forget(&r->import->owned[r->here], word[i]);
 	}
 	return ST_OK;
 }
@@ -236,7 +243,7 @@ flush_owned(Replay *r, int database)
 {
 	KeyTable *owned = &r->import->owned[database];
 
-	for (size_t i = 0; i < owned->n; i++)
+	for (size_t i = 0; r->import->spares && i < owned->n; i++)
 		KV_TRY(delete_key(r, database, *(const Slice *) key_table_at(owned, i)));
 	key_table_free(owned);
 	return ST_OK;
@@ -253,7 +260,7 @@ apply_flush(Replay *r, bool all)
 			key_table_free(&m->left_out[i]);
 			KV_TRY(flush_owned(r, i));
 		}
-	if (m->owns || m->checks)
+	if (m->spares || m->checks)
 		return ST_OK;
 	if (!m->sharded)
 		return replay_write(r, &name, 1);
@@ -267,7 +274,7 @@ require_nothing(Replay *r, const Slice *question, size_t n, const char *command)
 {
 	RedisValue v;
 
-	if (!r->import->owns || r->import->checked)
+	if (!r->import->spares || r->import->checked)
 		return ST_OK;
 	KV_TRY(replay_ask(r, question, n, &v, NULL));
 	if (v.kind == REDIS_INTEGER ? v.integer == 0 : v.count == 0)
@@ -352,7 +359,7 @@ replay_apply(Replay *r, Slice *word, size_t n)
 	if (word_is(word[0], "function"))
 		return apply_function(r, word, n);
 	if (word_is(word[0], "script"))
-		return m->owns && n > 1 && word_is(word[1], "flush") ? ST_OK : replay_write(r, word, n);
+		return m->spares && n > 1 && word_is(word[1], "flush") ? ST_OK : replay_write(r, word, n);
 	if (word_is(word[0], "swapdb"))
 		return apply_swap(r, word, n);
 	st = import_database(m, r->database, &r->here);

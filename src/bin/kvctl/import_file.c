@@ -308,7 +308,7 @@ read_snapshot(Files *f, bool alone)
 	if (unread(f).len > 0 && !begins_command(unread(f)))
 		return status_fail(
 			ST_CORRUPT, "at byte %" PRIu64 ": the snapshot ends, and what follows is no command", r.offset);
-	if (unread(f).len > 0 && !f->rereadable && !m->owns)
+	if (unread(f).len > 0 && !f->rereadable && !m->spares)
 		return status_fail(
 			ST_USAGE, "commands follow the snapshot, which does not announce them: import it from a file");
 	if (alone && unread(f).len == 0 && r.is_base)
@@ -365,7 +365,7 @@ read_commands(Files *f, bool last)
 {
 	Import *m = f->import;
 
-	f->has_commands = m->defers = m->owns = true;
+	f->has_commands = m->defers = m->spares = true;
 	f->replay.database = 0;
 	for (;;) {
 		Slice rest = unread(f);
@@ -433,7 +433,7 @@ import_parts(Files *f)
 		KV_TRY(pass_over_parts(f, "checked"));
 		m->checks = false;
 		m->checked = true;
-		m->defers = m->owns = f->has_commands;
+		m->defers = m->spares = f->has_commands;
 		m->bytes = m->refusals = 0;
 		import_forget_keys(m);
 	}

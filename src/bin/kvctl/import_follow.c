@@ -116,13 +116,20 @@ report(Follower *f)
 static Status
 try_to_continue(Follower *f)
 {
+	const Slice named = slice_str("CONTINUE ");
 	Import *m = f->import;
 	RedisValue v;
 
 	source_close(&f->asked);
 	KV_TRY(source_connect(&m->source));
+	KV_TRY(source_say(&m->source, "REPLCONF capa psync2"));
+	KV_TRY(source_answer(&m->source, &v, NULL));
 	KV_TRY(source_say(&m->source, "PSYNC %s %" PRIu64, m->replication_id, m->offset + 1));
 	KV_TRY(source_expect(&m->source, &v, NULL));
+	/* After a restart or a failover Redis has a new id, and takes the old one only for the offsets before that. */
+	if (slice_has_prefix(v.text, named))
+		(void) snprintf(m->replication_id, sizeof m->replication_id, "%.*s", (int) (v.text.len - named.len),
+						(const char *) v.text.data + named.len);
 	if (slice_has_prefix(v.text, slice_str("CONTINUE")))
 		return ST_OK;
 	return status_fail(ST_SNAPSHOT_GONE,
@@ -178,7 +185,7 @@ import_follow(Import *m)
 	struct sigaction action = { .sa_handler = on_signal, .sa_flags = SA_RESTART | (int) SA_RESETHAND },
 					 before[2];
 	Follower f = { .import = m,
-				   .replay = { .import = m },
+				   .replay = { .import = m, .database = m->selected },
 				   .asked = { .address = &m->address, .conn = CONN_NONE },
 				   .told_lag = UINT64_MAX,
 				   .heard_ns = clock_mono_ns() };

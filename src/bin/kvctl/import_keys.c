@@ -205,7 +205,7 @@ take_key(Import *m, RdbReader *r, const RdbRecord *record)
 	if (!k.stores)
 		return ST_OK;
 	m->keys++;
-	if (m->owns && key_table_entry(&m->owned[f->database], f->key) == NULL)
+	if (m->defers && key_table_entry(&m->owned[f->database], f->key) == NULL)
 		return ST_OUT_OF_MEMORY;
 	return type != TYPE_NONE ? filling_end(f, k.expiry) : ST_OK;
 }
@@ -264,7 +264,7 @@ import_records(Import *m, RdbReader *r)
 		if (st != ST_OK)
 			return r->version == 0 ? st : status_prefix(st, "at byte %" PRIu64, r->offset);
 		if (r->begins_commands && !m->follows && !m->checked)
-			m->defers = m->owns = true;
+			m->defers = m->spares = true;
 		if (record.kind == RDB_END)
 			return m->checks ? ST_OK : batch_send(&m->batch);
 		KV_TRY(record.kind == RDB_KEY ? take_key(m, r, &record) : import_library(m, record.name));

@@ -69,6 +69,7 @@ import_snapshot(Import *m, Slice answer)
 	KV_TRY(take_rdb_line(&m->source, &m->progress.total, &marked));
 	st = import_records(m, &r);
 	m->source.at -= r.bytes.len; /* the commands may have begun */
+	m->selected = r.selected;
 	rdb_reader_free(&r);
 	while (st == ST_OK && marked && source_unread(&m->source).len < EOF_MARK_BYTES)
 		st = source_await(&m->source);

@@ -39,6 +39,7 @@ typedef struct RdbReader {
 	bool begins_commands; /* it is the beginning of an append-only file */
 	bool is_base;         /* since Redis 7.0, that is a file of its own */
 	bool has_slots;       /* it is of one node of a Redis Cluster */
+	int selected;         /* the database of the commands that follow it on a replication link */
 	/* Of the last value: */
 	const char *lacks; /* why kvd cannot store it; NULL: no reason is known */
 	bool passed_over;  /* it was refused for that reason and read to its end, so the next record follows */

@@ -1,0 +1,59 @@
+#!/usr/bin/perl
+#
+# import_follow.t - kvctl import --follow assumes nothing that Redis has not said, and nothing about kvd's own keys.
+#
+# Why so: the commands of a replication link depend on state that came before them. That is the selected database, the
+# replication id, and the absence of all keys that the snapshot lacks.
+#
+use strict;
+use warnings;
+use Test::More;
+use FindBin;
+use lib "$FindBin::Bin/..";
+use Kvd::Test;
+use Kvd::Rdb;
+use Kvd::Redis;
+
+delete $ENV{REDISCLI_AUTH};
+my ($master_port) = start_source();
+plan skip_all => 'redis-server is not installed' if !$master_port;
+my ($port) = start_source(qw(--replicaof 127.0.0.1), $master_port);
+my $node = Kvd::Test->new('main')->init->start;
+my ($master, $replica, $kvd) = map { Kvd::Redis->new($_) } $master_port, $port, $node->port;
+
+# Writes to Redis, and waits until kvd has that in some database.
+my $marks = 0;
+
+sub copied
+{
+	my ($redis, @commands) = @_;
+	my $mark = 'mark:' . ++$marks;
+	must($redis, @commands, [ 'SET', $mark, 1 ]);
+	return poll_until(sub { grep { (must($kvd, [ 'SELECT', $_ ], [ 'EXISTS', $mark ]))[1] } 0, 3 }, 30, $mark);
+}
+
+poll_until(sub { $replica->call(qw(INFO replication)) =~ /master_link_status:up/ }, 60, 'the replica');
+must($master, [qw(SET a zero)], [qw(SELECT 3)], [qw(SET a three)], [qw(WAIT 1 0)]);
+must($kvd, [qw(SELECT 3)], [qw(SET n 100)], [qw(RPUSH list stale)], [qw(HSET hash old 1)], [qw(EXPIRE hash 5000)]);
+my $said = test_dir() . '/follow';
+my $pid = start_command({ out => $said, err => $said }, kvd_bin('kvctl'), '-p', $node->port, 'import',
+	"redis://127.0.0.1:$port", '--follow');
+poll_until(sub { -e $said && slurp($said) =~ /lag 0$/m }, 60, sub { 'lag 0: ' . slurp($said) });
+
+copied($master, [qw(SET a new)]);
+is_deeply([ (must($kvd, map { ([ 'SELECT', $_ ], [qw(GET a)]) } 0, 3))[ 1, 3 ] ], [qw(zero new)],
+	"a replica's commands go to the database that its master has selected");
+copied($master, [qw(SELECT 0)], [qw(INCR a:n)], [qw(SELECT 3)], [qw(INCR n)], [qw(RPUSH list x)], [qw(HSET hash f 1)],
+	[qw(DEL n)], [qw(INCR n)], [qw(INCR n)]);
+same_contents($node->port, $master_port, "Redis' new keys replace those of kvd", databases => [ 0, 3 ]);
+
+must($replica, [qw(REPLICAOF NO ONE)]);
+copied($replica, [qw(INCR failovers)]) for 1, 2;
+must($replica, [qw(CLIENT KILL TYPE replica)]);
+copied($replica, [qw(INCR failovers)]);
+kill 'TERM', $pid;
+is(Kvd::Test::wait_for($pid, 60), 0, 'the import survives a failover, and a lost connection after it')
+	or diag slurp($said);
+same_contents($node->port, $port, '... and has all keys', databases => [ 0, 3 ]);
+$node->stop;
+done_testing;
