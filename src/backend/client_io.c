@@ -19,6 +19,7 @@
 #include "port/net.h"
 #include "backend/audit_keys.h"
 #include "backend/login.h"
+#include "backend/work.h"
 #include "backend_internal.h"
 
 #define IN_START_BYTES 16384
@@ -29,6 +30,8 @@
 #define AHEAD_PIECE_BYTES ((size_t) 262144)
 /* poll() tells of room for sending only when there is much of it. A slow client makes little: try so often. */
 #define SEND_AGAIN_NS UINT64_C(250000000)
+/* A client whose user exceeds user_memory may take nothing for so long. */
+#define STALL_NS UINT64_C(1000000000)
 /* How often a client that has to log in is looked at. */
 #define STRANGER_LOOK_MS 1000
 
@@ -307,9 +310,12 @@ send_slowly(Client *c, size_t *done)
 	while (*done < c->out.len) {
 		size_t before = *done + ahead.bytes.len;
 		int want = CONN_WRITE | (ended || ahead_is_full() ? 0 : CONN_READ);
-		int ready = conn_wait(&c->conn, want, clock_mono_ns() + SEND_AGAIN_NS);
 		uint64_t now;
+		int ready;
 
+		if (c->out.len + ahead.bytes.len >= WORK_MEMORY_STEP)
+			work_keep(identity()->user, c->out.len + ahead.bytes.len);
+		ready = conn_wait(&c->conn, want, clock_mono_ns() + SEND_AGAIN_NS);
 		if (ready < 0)
 			return status_fail(ST_CLOSED, "cannot wait for the client");
 		if ((ready & CONN_READ) != 0)
@@ -325,6 +331,11 @@ send_slowly(Client *c, size_t *done)
 		if (now - moved_ns > patience_ns ||
 			now - began_ns > patience_ns + bytes * 1000 / SLOWEST_BYTES_PER_SECOND * 1000000)
 			return does_not_read(c);
+		if (now - moved_ns > STALL_NS && work_check_user() != ST_OK) {
+			elog(LOG_LEVEL_WARNING, "closing a connection of user \"%s\" that reads no answer: %s",
+				 identity()->user, status_detail());
+			return ST_CLOSED;
+		}
 	}
 	return ST_OK;
 }
@@ -335,6 +346,8 @@ send_rest(Client *c, size_t done, Status st)
 {
 	if (st == ST_OK)
 		st = send_slowly(c, &done);
+	if (c->out.len + ahead.bytes.len >= WORK_MEMORY_STEP)
+		work_keep(identity()->user, 0);
 	count_bytes(0, done);
 	/* What the client has not got stays: a goodbye may follow, and no byte may come twice. */
 	c->out.len -= done;

@@ -17,6 +17,12 @@ script_built(void)
 	return false;
 }
 
+size_t
+script_bytes(void)
+{
+	return 0;
+}
+
 void
 script_close(void)
 {

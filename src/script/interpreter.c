@@ -28,6 +28,12 @@ script_built(void)
 	return true;
 }
 
+size_t
+script_bytes(void)
+{
+	return current != NULL && current->used > current->began_with ? current->used - current->began_with : 0;
+}
+
 void
 script_close(void)
 {

@@ -124,7 +124,7 @@ my $refusal = poll_until(sub {
 	my $answer = $c->call(@sort);
 	return ref $answer ? undef : $answer;
 }, 60, 'the script to hold its memory');
-like($refusal, qr/\AERR the running commands of this user need more than 40 MB/, '... but not next to a large script');
+like($refusal, qr/\AERR the running commands .* need more than 40 MB/, '... but not next to a large script');
 poll_until(sub { $c->call(qw(SCRIPT KILL)) eq 'OK' }, 60, 'the script to be killed');
 $other->answer;
 is(scalar @{ $c->call(@sort) }, 1, '... until that has ended');

@@ -91,6 +91,7 @@ typedef struct Task {
 	Buf in, out;
 	size_t in_at, in_whole, out_at, out_whole;
 	bool in_ended;
+	size_t building;                                              /* of call_hold() */
 	size_t counted_unfinished, counted_received, counted_replies; /* its part of the loop's sums */
 
 	/* task_read.c */
@@ -213,12 +214,8 @@ void tokens_forget(void);
 void task_count_bytes(Task *t);
 /* Append whole replies, with their prefixes. */
 KV_CHECK Status task_add_replies(Task *t, Slice replies);
-/* Do unsent replies take so much memory that this task's may not grow further? */
-bool task_has_too_many_replies(const Task *t);
-/* The same for a reply that is yet to be added. */
-bool calls_have_no_room_for(size_t reply_bytes);
-/* End it with the error for these two. */
-void task_refuse_reply(Task *t);
+/* Do the unsent replies of connection and user leave room for the task's, and for `more` bytes? If not, it is ended. */
+bool task_admit_replies(Task *t, size_t more);
 
 /* ---- task_step.c */
 /* Give the task a step. A read may be open only if the task has written. */

@@ -350,10 +350,8 @@ pass_back(Task *t, const ForwardAnswer *a)
 	char text[STATUS_DETAIL_MAX], detail[STATUS_DETAIL_MAX];
 
 	task_move(t, TASK_READY); /* it is not at the leader any more */
-	if (calls_have_no_room_for(a->message.len)) {
-		task_refuse_reply(t);
+	if (!task_admit_replies(t, a->message.len))
 		return;
-	}
 	if (task_add_replies(t, a->message) != ST_OK) {
 		task_fail(t, status_prefix(ST_OUTCOME_UNKNOWN, "the leader's answer is lost"));
 		return;

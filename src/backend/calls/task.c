@@ -171,6 +171,7 @@ end_method(Task *t)
 	}
 	t->begun = t->has_snapshot = t->has_written = false;
 	t->call.written = t->call.confirmed = t->keeps = 0;
+	t->building = 0;
 }
 
 void

@@ -1,10 +1,12 @@
 /*
  * task_messages.c - the requests and replies of a call, and the bounds on their memory.
  */
+#include <stdio.h>
 #include <stdlib.h>
 
 #include "backend/login.h"
 #include "backend/users.h"
+#include "backend/work.h"
 #include "calls_internal.h"
 #include "common/big_endian.h"
 #include "common/config.h"
@@ -26,6 +28,19 @@ recount(size_t *sum, size_t *part, size_t now)
 	*part = now;
 }
 
+static size_t
+reply_bytes(const Task *t)
+{
+	return t->out.len - t->out_at > t->building ? t->out.len - t->out_at : t->building;
+}
+
+/* The replies of a connection count for the user whose call has last changed them. */
+static void
+keep_replies(const Task *t, size_t bytes)
+{
+	work_keep(t->who != NULL ? t->who->user : loop.identity.user, bytes);
+}
+
 void
 task_count_bytes(Task *t)
 {
@@ -33,7 +48,8 @@ task_count_bytes(Task *t)
 
 	recount(&loop.unfinished, &t->counted_unfinished, t->in.len - whole);
 	recount(&loop.received, &t->counted_received, whole - t->in_at);
-	recount(&loop.replies, &t->counted_replies, t->out.len - t->out_at);
+	recount(&loop.replies, &t->counted_replies, reply_bytes(t));
+	keep_replies(t, loop.replies);
 }
 
 /* Drop the bytes before *at once that pays. *whole moves with the rest. */
@@ -255,26 +271,38 @@ replies_max(void)
 	return most;
 }
 
-bool
-calls_have_no_room_for(size_t reply_bytes)
+static Status
+check_replies(const Task *t, size_t own)
 {
-	return reply_bytes > SMALL_REPLY && loop.replies > replies_max();
+	if (t->out.len - t->out_whole > CALL_REPLY_MAX + CALL_PREFIX || loop.replies > replies_max())
+		return status_fail(ST_BATCH_TOO_LARGE,
+						   "a reply has at most 1 GiB, and the unsent replies of a connection 2 GiB");
+	keep_replies(t, loop.replies - t->counted_replies + own);
+	return work_check_user();
 }
 
 bool
-task_has_too_many_replies(const Task *t)
+task_admit_replies(Task *t, size_t more)
 {
-	size_t own = t->out.len - t->out_at;
+	size_t own = reply_bytes(t) + more;
+	char text[STATUS_DETAIL_MAX + 64];
 
-	return t->out.len - t->out_whole > CALL_REPLY_MAX + CALL_PREFIX ||
-		   (calls_have_no_room_for(own) && own > t->counted_replies);
+	if (own <= SMALL_REPLY || own <= t->counted_replies || check_replies(t, own) == ST_OK)
+		return true;
+	snprintf(text, sizeof text, "%s%s", status_detail(),
+			 t->has_written || more > 0 ? "; a write of this call may have taken effect" : "");
+	(void) !call_fail(&t->call, CALL_RESOURCE_EXHAUSTED, text);
+	return false;
 }
 
-void
-task_refuse_reply(Task *t)
+Status
+call_hold(Call *call, size_t bytes)
 {
-	(void) !call_fail(&t->call, CALL_RESOURCE_EXHAUSTED,
-					  "a reply has at most 1 GiB, and the unsent replies of a connection 2 GiB");
+	Task *t = task_of(call);
+	bool grows = bytes / WORK_MEMORY_STEP > t->building / WORK_MEMORY_STEP;
+
+	t->building = bytes;
+	return !grows || task_admit_replies(t, 0) ? ST_OK : ST_BAD_REQUEST;
 }
 
 bool

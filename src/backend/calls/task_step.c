@@ -179,10 +179,8 @@ task_step(Task *t)
 		task_move(t, TASK_READY);
 		return;
 	}
-	if (task_has_too_many_replies(t) && t->state != TASK_WRITING) {
-		task_move(t, TASK_RUNNING);
-		task_refuse_reply(t);
-	}
+	if (t->state != TASK_WRITING)
+		(void) task_admit_replies(t, 0);
 	task_count_bytes(t);
 	if (t->state == TASK_RUNNING && !t->finished)
 		conclude(t, st);

@@ -76,13 +76,24 @@ needs_values(const Listing *l)
 	return !l->asked.count_only && !l->asked.keys_only && !is_full(l);
 }
 
-/* A call that has written cannot be refused as if it had done nothing, so command_memory does not bind it. */
 static size_t
-bytes_max(const Call *call)
+bytes_max(void)
 {
-	size_t allowed = (size_t) config.command_memory;
+	return (size_t) config.command_memory < CALL_REPLY_MAX ? (size_t) config.command_memory : CALL_REPLY_MAX;
+}
 
-	return call->written == 0 && allowed < CALL_REPLY_MAX ? allowed : CALL_REPLY_MAX;
+/* ranked: the bytes of entries that are not in the response yet. */
+static Status
+check_size(const Walk *walk, size_t ranked)
+{
+	size_t bytes = walk->writer->out->len + ranked;
+
+	if (bytes <= bytes_max())
+		return call_hold(walk->call, bytes);
+	if (walk->call->written == 0)
+		return etcd_fail(walk->call, ETCD_ANSWER_TOO_LARGE);
+	return call_fail(walk->call, CALL_RESOURCE_EXHAUSTED,
+					 "kvd: the call is done, but its answer would be larger than 1 GiB or command_memory");
 }
 
 /* ---- sorting by version, revision or value */
@@ -173,7 +184,7 @@ rank(Walk *walk, const Entry *e)
 				 .serial = l->count,
 				 .direction = q->sort_order == SORT_DESCEND ? -1 : 1 };
 	PbWriter w = { &r.bytes, ST_OK };
-	size_t n, max = bytes_max(walk->call);
+	size_t n;
 
 	put_key_value(&w, l->field, e, !q->keys_only);
 	r.encoded = r.bytes.len;
@@ -187,9 +198,10 @@ rank(Walk *walk, const Entry *e)
 	}
 	l->taken += r.bytes.len;
 	n = l->ranked.len / sizeof r;
-	if (q->limit > 0 && (l->taken > max || (n >= RANKED_SPARE && n / 2 >= (uint64_t) q->limit)))
+	if (q->limit > 0 && (walk->writer->out->len + l->taken > bytes_max() ||
+						 (n >= RANKED_SPARE && n / 2 >= (uint64_t) q->limit)))
 		sort_and_cut(l);
-	return l->taken > max ? etcd_fail(walk->call, ETCD_ANSWER_TOO_LARGE) : ST_OK;
+	return check_size(walk, l->taken);
 }
 
 static void
@@ -275,8 +287,7 @@ take(Walk *walk, const Entry *e)
 	}
 	put_key_value(walk->writer, l->field, e, !l->asked.keys_only);
 	l->taken++;
-	if (walk->writer->out->len > bytes_max(walk->call))
-		return etcd_fail(walk->call, ETCD_ANSWER_TOO_LARGE);
+	KV_TRY(check_size(walk, 0));
 	if (is_full(l) && l->asked.range_end.len > 0)
 		KV_TRY(buf_set(&l->page_end, op_key_given(e->key)));
 	return walk->writer->status;

@@ -5,6 +5,7 @@
 #define BACKEND_HTTP_TXN_H
 
 #include "backend/txn.h"
+#include "backend/work.h"
 #include "common/arena.h"
 #include "http_client.h"
 
@@ -42,7 +43,7 @@ static inline Status
 http_txn_check_size(const Buf *results)
 {
 	if (results->len <= TXN_ANSWERS_MAX)
-		return ST_OK;
+		return work_hold(WORK_ANSWER, results->len);
 	return status_fail(ST_BATCH_TOO_LARGE, "the results of a transaction take more than %zu bytes",
 					   TXN_ANSWERS_MAX);
 }

@@ -6,7 +6,6 @@
 #include "backend/work.h"
 
 #include "backend/identity.h"
-#include "backend/txn.h"
 #include "common/config.h"
 #include "common/hash.h"
 #include "common/process_local.h"
@@ -14,6 +13,7 @@
 #include "ipc/procslot.h"
 #include "port/clock.h"
 #include "port/net_state.h"
+#include "txn_view.h"
 
 #define MS_NS UINT64_C(1000000)
 #define SOCKET_LOOK_NS (50 * MS_NS)
@@ -22,8 +22,6 @@
  * of its input stops only a command that has run for this long.
  */
 #define INPUT_ENDED_NS (1000 * MS_NS)
-/* Memory counts for a user in steps of this size, so that small commands touch nothing shared. */
-#define MEMORY_STEP ((size_t) 1 << 20)
 
 /* One for each slot. Its backend writes it. */
 typedef struct Held {
@@ -137,6 +135,8 @@ check_all(Client *c)
 
 	if (work.began_ns == 0)
 		work.began_ns = now;
+	if (c->txn != NULL)
+		KV_TRY(txn_hold_memory(c->txn));
 	if (work.limit.check != NULL)
 		KV_TRY(work.limit.check(work.limit.arg, now));
 	if (now >= work.began_ns + MS_NS * (uint64_t) work.timeout_ms && now >= work.spared_ns)
@@ -195,44 +195,59 @@ work_next_walk(Client *c, uint64_t *since_ns)
 
 /* ---- memory */
 
-/* It tells its own bytes before it adds up, so of two commands that grow at once, at least one sees the other. */
-static Status
-check_user(size_t bytes)
+void
+work_keep(const char *user, size_t bytes)
 {
-	const char *name = identity()->user;
-	uint64_t user = hash64(name, strlen(name), 0), sum = 0;
-	size_t before = work.told;
+	if (bytes / WORK_MEMORY_STEP == work.told / WORK_MEMORY_STEP || !work.serves)
+		return;
+	atomic_store(&held[my_slot_no].user, hash64(user, strlen(user), 0));
+	tell_memory(bytes < WORK_MEMORY_STEP ? 0 : bytes);
+}
 
-	atomic_store(&held[my_slot_no].user, user);
-	tell_memory(bytes);
+/* A process tells its own bytes before it adds up, so of two that grow at once, at least one sees the other. */
+Status
+work_check_user(void)
+{
+	uint64_t user, sum = 0;
+
+	if (work.told == 0)
+		return ST_OK;
+	user = atomic_load(&held[my_slot_no].user);
 	for (int i = 0, slots = procslot_high_water(); i < slots; i++)
 		if (procslot_duty(i) == DUTY_SERVING && atomic_load(&held[i].user) == user)
 			sum += atomic_load(&held[i].bytes);
 	if (sum <= (uint64_t) config.user_memory)
 		return ST_OK;
-	tell_memory(before);
 	return status_fail(ST_BATCH_TOO_LARGE,
-					   "the running commands of this user need more than %lld MB of memory together "
-					   "(user_memory): run fewer large ones at a time",
+					   "the running commands and unsent answers of this user need more than %lld MB of "
+					   "memory together (user_memory): run fewer large ones at a time",
 					   (long long) config.user_memory >> 20);
 }
 
 Status
 work_hold(WorkMemory kind, size_t bytes)
 {
-	size_t sum = 0;
+	size_t sum = 0, before = work.told;
+	Status st = ST_OK;
 
+	if (!work.runs)
+		return ST_OK;
 	work.memory[kind] = bytes;
 	for (int i = 0; i < WORK_MEMORY_KINDS; i++)
 		sum += work.memory[i];
-	if (sum < MEMORY_STEP)
-		return ST_OK;
-	if (sum > (size_t) config.command_memory) {
-		work.memory[kind] = 0;
-		return status_fail(
+	if (sum - work.memory[WORK_SCRIPT] > (size_t) config.command_memory) {
+		st = status_fail(
 			ST_BATCH_TOO_LARGE,
 			"the command needs more than %lld MB of memory (command_memory): ask for less at a time",
 			(long long) config.command_memory >> 20);
+	} else if (sum >= before + WORK_MEMORY_STEP) {
+		work_keep(identity()->user, sum);
+		st = work_check_user();
 	}
-	return work.serves && work.runs && sum >= work.told + MEMORY_STEP ? check_user(sum) : ST_OK;
+	if (st == ST_OK)
+		return ST_OK;
+	work.memory[kind] = 0;
+	work.stopped = true;
+	work_keep(identity()->user, before);
+	return st;
 }

@@ -69,13 +69,22 @@ txn_use_slot(Txn *t, Slice key)
 	return is_beside(t, key) ? ST_OK : txn_break(t, shard_refusal(ST_CROSS_SHARD));
 }
 
+Status
+txn_hold_memory(Txn *t)
+{
+	size_t bytes = key_table_bytes(&t->keys) + t->taken + t->walked.bytes + t->published.len + t->events.len;
+	Status st = bytes >= WORK_MEMORY_STEP ? work_hold(WORK_TXN, bytes) : ST_OK;
+
+	return st == ST_OK ? ST_OK : txn_break(t, st);
+}
+
 /* What the transaction knows of a key. It lives until it is asked for another. NULL: the transaction is broken. */
 static TxnKey *
 any_entry_of(Txn *t, Slice key)
 {
 	TxnKey *k;
 
-	if (txn_use_slot(t, key) != ST_OK)
+	if (txn_use_slot(t, key) != ST_OK || txn_hold_memory(t) != ST_OK)
 		return NULL;
 	k = key_table_entry(&t->keys, key);
 	t->numbered = false;

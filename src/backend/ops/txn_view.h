@@ -93,6 +93,8 @@ txn_key_at(const Txn *t, size_t i)
 
 /* Read a key that is neither checked nor watched. NOT_FOUND; any other failure breaks the transaction. */
 KV_CHECK Status txn_read_unchecked(Txn *t, Slice key, Entry *e);
+/* work_hold() for its keys, values, ranges and messages. A failure breaks the transaction. */
+KV_CHECK Status txn_hold_memory(Txn *t);
 /* Is the key in a range that the transaction has deleted? What it wrote there since is not. */
 bool txn_range_deleted(const Txn *t, Slice key);
 

@@ -8,6 +8,7 @@
 #include <stdio.h>
 
 #include "backend/login.h"
+#include "backend/work.h"
 #include "common/elog.h"
 #include "common/integer.h"
 #include "replication/address.h"
@@ -56,16 +57,25 @@ resp_int(RespClient *k, int64_t n)
 	return number(k, ':', n);
 }
 
+/* The next string does not count as memory yet, so a single value is never refused for it. */
+static Status
+check_large(const RespClient *k, size_t more)
+{
+	if (k->client.out.len + more <= TXN_ANSWERS_MAX)
+		return work_hold(WORK_ANSWER, k->client.out.len);
+	return status_fail(ST_BATCH_TOO_LARGE, "%s more than %zu bytes: ask for less at a time",
+					   k->txn != NULL ? "the answers of a transaction take" : "the answer takes",
+					   TXN_ANSWERS_MAX);
+}
+
 static Status
 string(RespClient *k, char type, Slice prefix, Slice s)
 {
 	Buf *out = &k->client.out;
 	uint8_t *p;
 
-	if (out->len + s.len > TXN_ANSWERS_MAX)
-		return status_fail(ST_BATCH_TOO_LARGE, "%s more than %zu bytes: ask for less at a time",
-						   k->txn != NULL ? "the answers of a transaction take" : "the answer takes",
-						   TXN_ANSWERS_MAX);
+	if (out->len + s.len >= WORK_MEMORY_STEP)
+		KV_TRY(check_large(k, s.len));
 	KV_TRY(buf_reserve(out, NUMBER_MAX + prefix.len + s.len + 2));
 	p = out->data + out->len;
 	p += put_number(p, type, (int64_t) (prefix.len + s.len));

@@ -606,10 +606,17 @@ next_request(RespClient *k, Status *st)
 	return true;
 }
 
-/* Send what has gathered although requests are left. Nothing may be pinned while a client takes its time. */
+/*
+ * Send what has gathered although requests are left. Nothing may be pinned while a client takes its time. A CALL holds
+ * its answers, so it ends when they no longer fit.
+ */
 static Status
 flush(RespClient *k)
 {
+	if (k->called && k->client.out.len > KV_FRAME_MAX && k->client.in_at < k->client.in.len)
+		return status_fail(ST_BATCH_TOO_LARGE, "the answers do not fit into a frame");
+	if (k->called)
+		return ST_OK;
 	k->request_at = k->client.in_at;
 	KV_TRY(resp_commit(k));
 	op_end_read(&k->client);
@@ -676,7 +683,7 @@ resp_handle(Client *c)
 	do {
 		while (st == ST_OK && !k->router.rewinds && !c->closing && c->in_at < c->in.len &&
 			   next_request(k, &st))
-			if (st == ST_OK && c->out.len >= OUT_FLUSH_BYTES && !k->called)
+			if (st == ST_OK && c->out.len >= OUT_FLUSH_BYTES)
 				st = flush(k);
 		if (st == ST_OK && !k->router.rewinds)
 			st = finish(k);

@@ -131,7 +131,7 @@ resp_guest_call(Client *host, int database, Slice commands, size_t most, Buf *an
 	KV_TRY(check_call(database));
 	KV_TRY(check_commands(commands, &writes));
 	st = run_commands(host, database, commands);
-	if (st == ST_OK && out->len > most)
+	if (out->len > most)
 		st = status_fail(ST_BATCH_TOO_LARGE, "the answer takes more than %zu MB: ask for less", most >> 20);
 	if (st == ST_OK)
 		st = buf_append_slice(answers, slice_buf(out));

@@ -124,6 +124,8 @@ answer_all(Router *r, const Queued *queue, size_t n, Slice own)
 	for (size_t i = 0; i < n; i++) {
 		size_t before = queue[i].at - queue[0].at;
 
+		if (i > 0 && r->holds_answers && c->out.len > KV_FRAME_MAX) /* only a CALL holds several */
+			return status_fail(ST_BATCH_TOO_LARGE, "the answers do not fit into a frame");
 		if (before > done)
 			KV_TRY(buf_append(&c->out, own.data + done, before - done));
 		done = before;

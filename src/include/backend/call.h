@@ -150,6 +150,8 @@ bool call_requests_ended(const Call *call);
  */
 KV_CHECK Status call_reply_begin(Call *call, Buf **out);
 Buf *call_reply_buffer(Call *call);
+/* The reply, with what is kept to make it, takes so many bytes now. Fails with code 8 if there is no room for them. */
+KV_CHECK Status call_hold(Call *call, size_t bytes);
 /* Fails with code 8 beyond CALL_REPLY_MAX. */
 KV_CHECK Status call_reply_end(Call *call);
 /* Streams: false while the client has not taken earlier replies. Make no more then, and call_wait(). */

@@ -53,11 +53,26 @@ void work_set_limit(WorkLimit limit);
 /* WorkLimit.until_ns; 0: there is no such part. */
 uint64_t work_limit_ns(void);
 
-typedef enum WorkMemory { WORK_PARTS_READ, WORK_PARTS_WRITTEN, WORK_RESULT, WORK_MEMORY_KINDS } WorkMemory;
+typedef enum WorkMemory {
+	WORK_PARTS_READ,
+	WORK_PARTS_WRITTEN,
+	WORK_RESULT,
+	WORK_ANSWER,
+	WORK_TXN,
+	WORK_SCRIPT, /* has a limit of its own, and counts only for the user */
+	WORK_MEMORY_KINDS
+} WorkMemory;
 /*
  * The command is about to hold so many bytes of this kind. BATCH_TOO_LARGE: all kinds together exceed command_memory,
- * or the commands of its user exceed user_memory.
+ * or its user exceeds user_memory. Outside of a command nothing is counted.
  */
 KV_CHECK Status work_hold(WorkMemory kind, size_t bytes);
+
+/* Memory counts for a user in steps of this size, so that small requests touch nothing shared. */
+#define WORK_MEMORY_STEP ((size_t) 1 << 20)
+/* Outside of a command: this process now holds so many bytes for the user, such as unsent answers. */
+void work_keep(const char *user, size_t bytes);
+/* BATCH_TOO_LARGE: this process holds at least a step for a user who exceeds user_memory. */
+KV_CHECK Status work_check_user(void);
 
 #endif

@@ -34,6 +34,12 @@ key_table_at(const KeyTable *t, size_t i)
 {
 	return t->entries.data + i * t->entry_size;
 }
+/* About so much memory it takes. */
+static inline size_t
+key_table_bytes(const KeyTable *t)
+{
+	return t->entries.len + t->places.len + t->key_bytes;
+}
 /* It is empty then, and may be used again. */
 void key_table_free(KeyTable *t);
 

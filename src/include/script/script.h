@@ -63,6 +63,8 @@ typedef struct ScriptHost {
 bool script_built(void);
 /* Forget all that was compiled, and give the memory back. */
 void script_close(void);
+/* The memory that the present run has added to the interpreter. */
+size_t script_bytes(void);
 
 /* Ask before each compilation or run: is the script or library ready for script_run()? */
 bool script_is_compiled(const ScriptDigest *d, bool library, unsigned *flags);

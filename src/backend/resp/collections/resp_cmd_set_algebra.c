@@ -46,6 +46,7 @@ add_to_result(Algebra *a, Slice member)
 		parts_forget(a->target->parts);
 		return fields_put(a->target, member, slice_of(NULL, 0));
 	}
+	KV_TRY(work_hold(WORK_RESULT, key_table_bytes(&a->answered)));
 	if (a->operation == UNION && key_table_entry(&a->answered, member) == NULL)
 		return ST_OUT_OF_MEMORY;
 	if (a->operation == UNION && a->answered.n == a->found)

@@ -240,6 +240,7 @@ put_distinct(Draw *d, uint64_t n, KeyTable *taken)
 	for (uint64_t last = d->c->count - n; last < d->c->count; last++) {
 		uint64_t slot = parts_random(d->c->parts, last + 1);
 
+		KV_TRY(work_hold(WORK_RESULT, key_table_bytes(taken)));
 		if (key_table_find(taken, slice_of(&slot, sizeof slot)) != NULL)
 			slot = last;
 		if (key_table_entry(taken, slice_of(&slot, sizeof slot)) == NULL)

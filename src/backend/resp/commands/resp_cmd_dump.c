@@ -1,6 +1,7 @@
 /*
  * resp_cmd_dump.c - whole values of any type: DUMP, RESTORE, and KVD FILL, by which kvctl sends one in pieces.
  */
+#include "backend/work.h"
 #include "common/integer.h"
 #include "ipc/logclock.h"
 #include "rdb/rdb.h"
@@ -22,8 +23,10 @@ static Status
 write_item(void *writer, const Item *item)
 {
 	const RdbWriter *w = writer;
+	size_t bytes = w->out.len + w->node.len + w->pending.len + w->consumers.len;
 
-	if (w->out.len + w->node.len + w->pending.len + w->consumers.len > TXN_ANSWERS_MAX)
+	KV_TRY(work_hold(WORK_RESULT, bytes));
+	if (bytes > TXN_ANSWERS_MAX)
 		return status_fail(ST_BATCH_TOO_LARGE, "the value takes more than %zu MB: use kvctl dump",
 						   TXN_ANSWERS_MAX >> 20);
 	return rdb_write_item(writer, item);

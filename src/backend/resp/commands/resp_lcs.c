@@ -6,6 +6,7 @@
  */
 #include <stdlib.h>
 
+#include "backend/work.h"
 #include "resp_lcs.h"
 
 typedef struct Table {
@@ -87,6 +88,7 @@ resp_lcs(Slice a, Slice b, uint32_t *len, Buf *parts)
 
 	if (a.len >= RESP_LCS_PAIRS_MAX || b.len >= RESP_LCS_PAIRS_MAX || pairs > RESP_LCS_PAIRS_MAX)
 		return status_fail(ST_OUT_OF_RANGE, "too many pairs of bytes: %zu times %zu", a.len, b.len);
+	KV_TRY(work_hold(WORK_RESULT, 2 * sizeof *t.row * b.len + (parts != NULL ? pairs / 8 : 0)));
 	t.above = calloc(b.len + 1, sizeof *t.above);
 	t.row = calloc(b.len + 1, sizeof *t.row);
 	t.up = parts != NULL ? calloc(pairs / 8 + 1, 1) : NULL;

@@ -87,6 +87,7 @@ check(void *arg)
 {
 	Client *c = &((Host *) arg)->k->client;
 
+	KV_TRY(work_hold(WORK_SCRIPT, script_bytes()));
 	KV_TRY(work_check(c));
 	return work_go_on(c, 0);
 }
@@ -348,7 +349,7 @@ defuse_error(Buf *out, size_t mark)
 Status
 resp_script_run(RespClient *k, ScriptCall *call, unsigned flags, bool read_only)
 {
-	size_t mark = k->client.out.len;
+	size_t mark = k->client.out.len, most = (size_t) config.command_memory;
 	int database = k->database;
 	Status st;
 	Host h;
@@ -363,9 +364,11 @@ resp_script_run(RespClient *k, ScriptCall *call, unsigned flags, bool read_only)
 	h.call = call;
 	h.read_only = read_only || (flags & SCRIPT_NO_WRITES) != 0;
 	call->version = k->version;
-	call->answer_max = TXN_ANSWERS_MAX;
+	call->answer_max = most < TXN_ANSWERS_MAX ? most : TXN_ANSWERS_MAX;
 	txn_be_exact(k->txn);
 	st = script_run(&h.script, call, &k->client.out);
+	if (st == ST_OK)
+		st = work_hold(WORK_ANSWER, k->client.out.len);
 	k->database = database;
 	count_script(st == ST_BATCH_TOO_LARGE);
 	return end(&h, st == ST_OK ? defuse_error(&k->client.out, mark) : st);

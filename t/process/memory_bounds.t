@@ -1,0 +1,96 @@
+#!/usr/bin/perl
+#
+# memory_bounds.t - command_memory and user_memory count answers, the keys of transactions, scripts and unsent replies.
+#
+# Why so: a few bytes of request can ask for hundreds of megabytes, in every protocol (rule P7).
+#
+use strict;
+use warnings;
+use Test::More;
+use FindBin;
+use lib "$FindBin::Bin/..";
+use Kvd::Cluster;
+use Kvd::Etcd;
+use Kvd::H2;
+use Kvd::Http;
+use Kvd::Proto qw(:all);
+use Kvd::Redis;
+use Kvd::Test;
+
+use constant { COMMAND => qr/needs more than 8 MB of memory \(command_memory\)/, USER => qr/\(user_memory\)/ };
+
+my $cluster = Kvd::Cluster->new(nodes => 2, steady => 1, election => 2000, proxy => 0);
+@{ $_->{settings} }{qw(command_memory user_memory client_timeout)} = qw(8MB 12MB 10min) for $cluster->nodes;
+$cluster->start;
+wait_for_etcd_api($cluster->nodes);
+my ($leader, $follower) = ($cluster->leader, $cluster->followers);
+my $c = Kvd::Redis->new($leader->port);
+my $large = 'x' x 1_000_000;
+$c->call('SET', 'v', $large);
+$c->call('SADD', 'set', "$_$large") for 1 .. 10;
+$c->call('SADD', 'one', $large);
+$c->call('RPUSH', 'list', (1) x 20);
+$c->call('MSET', v1 => $large, a => 'a' x 11_000, huge => $large x 13);
+
+say_why('what one command holds');
+like($c->call(@$_), COMMAND, "$_->[0] is refused")
+	for [ 'MGET', ('v') x 20 ], [qw(SUNION set one)], [qw(DUMP set)], [qw(SMEMBERS set)], [qw(SRANDMEMBER one -20)],
+	[qw(SORT list GET v*)], [qw(LCS a a)];
+like(value_of(($c->ask(['MULTI'], [qw(SET done 1)], ([qw(GET v)]) x 20, ['EXEC']))[-1]), COMMAND, 'MULTI is refused');
+my $steps = '{"then":[{"put":"done","value":"1"}' . ',{"get":"v"}' x 20 . ']}';
+my $http = Kvd::Http->new($leader->port);
+$http->send_bytes("POST /v1/txn HTTP/1.1\r\nHost: localhost\r\nContent-Type: application/json\r\nContent-Length: "
+		. length($steps) . "\r\n\r\n$steps");
+like(substr($http->answer->{body}, 0, 200), COMMAND, 'a transaction of HTTP is refused');
+SKIP: {
+	skip 'kvd is built without Lua', 7 if !has_lua();
+	my $begin = "redis.call('set', 'done', 1) local p, t = string.rep('k', 60000), {} for i = 1, 300 do";
+	like($c->call('EVAL', "$begin redis.call($_) end", 0), COMMAND, "a script with many of ($_) is refused")
+		for "'exists', p .. i", "'del', p .. i", "'set', 'k' .. i, p", "'keys', p .. i .. '*'", "'publish', 'c', p";
+	like($c->call('EVAL', "$begin t[i] = p end return t", 0), qr/takes more than 8388608 bytes/, '... or large answer');
+	like($c->call('EVAL', "$begin t[i] = p .. i end", 0), USER, "Lua's memory counts for the user");
+}
+is($c->call(qw(EXISTS done)), 0, 'none of them has written');
+is(scalar @{ $c->call('MGET', ('v') x 7) }, 7, 'a smaller answer is served');
+is(length $c->call(qw(GETRANGE huge 0 9999999)), 10_000_000, '... and so is a single larger value');
+
+say_why("etcd's calls");
+my $etcd = Kvd::H2->new($leader->port);
+my @ranges = (2 => pb(1 => range_request('v'))) x 20;
+like($etcd->call(TXN, pb((2 => pb(1 => range_request('v', 2 => 'v0', 5 => \1, 6 => \3))) x 20))->{message},
+	qr/command_memory/, 'sorted Ranges count together');
+like($etcd->call(TXN, pb(2 => pb(2 => put_request('put', 1)), @ranges))->{message},
+	qr/the call is done, but .*command_memory/, 'a Txn that has written says so');
+for my $node ($leader, $follower) {
+	my @idle = map { Kvd::H2->new($node->port, window => 0) } 1 .. 2;
+	my $seven = pb(@ranges[ 0 .. 13 ]);
+	$etcd->ping;
+	my $first = $idle[0]->start(TXN, $seven, unread => 1);
+	$idle[0]->wait_for(sub { $idle[0]{stream}{$first}{field} });
+	like($idle[1]->call(TXN, $seven, unread => 1)->{message}, USER, $node->name . ' counts unsent replies');
+	$idle[0]->cancel($first)->ping;
+	$etcd = Kvd::H2->new($node->port);
+	ok(poll_until(sub { $etcd->call(TXN, $seven)->{status} == 0 }, 60, 'room'), '... until their call has ended');
+}
+
+say_why('answers that nobody reads');
+for my $node ($leader, $follower) {
+	my $idle = Kvd::Http->new($node->port, receive_buffer => 4096)->send_bytes(Kvd::Redis::encoded(qw(GET huge)));
+	ok(poll_until(sub { $node->log =~ /closing a connection .* reads no answer.*user_memory/ }, 60, 'the log line'),
+		$node->name . ' closes the connection of a user who is beyond user_memory');
+}
+
+say_why('a CALL ends when its answers no longer fit into a frame');
+for my $node ($leader, $follower) {
+	my $calls = Kvd::Redis::encoded(qw(GET v)) x 400 . Kvd::Redis::encoded(qw(SET late 1));
+	my $client = $node->client;
+	my $answer = $client->call($CMD{CALL}, "\0" x 8 . $calls);
+	is($answer->{status}, 'OUTCOME_UNKNOWN', $node->name . ' refuses it');
+	SKIP: {
+		skip 'the memory of processes is not known', 1 if !-r '/proc/self/status' || kvd_bin('kvd') =~ /address|thread/;
+		my %kb = slurp('/proc/' . $node->backend_of($client) . '/status') =~ /^(VmHWM|RssShmem|RssFile):\s*(\d+)/mg;
+		cmp_ok(($kb{VmHWM} - $kb{RssShmem} - $kb{RssFile}) >> 10, '<', 100, '... without memory for 400 MB');
+	}
+}
+
+done_testing();
