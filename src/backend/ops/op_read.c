@@ -3,6 +3,7 @@
  */
 #include "ipc/nodestate.h"
 #include "ops_internal.h"
+#include "port/clock.h"
 #include "txn_turn.h"
 
 /* A follower that has not got a version by then, in a set of shards, has its leader say whose it is. */
@@ -147,7 +148,8 @@ op_advance_time(Client *c)
 	if (c->snapshot.now == KVSTORE_ASK_CLOCK) /* it was only the range that was waited for */
 		return ST_OK;
 	if (turns_insisted()) /* only a turn for all keys: it needs the log time to stand still (rule X8) */
-		(void) turn_heed_ranges(slice_of(NULL, 0), slice_of(NULL, 0));
+		(void) turn_heed_ranges(slice_of(NULL, 0), slice_of(NULL, 0),
+								&(TurnWait){ .since_ns = clock_mono_ns(), .deadline_ns = UINT64_MAX });
 	st = kvstore_advance_time(c->snapshot.now);
 	return st == ST_OK || st == ST_NOT_LEADER ? st : ST_BUSY;
 }

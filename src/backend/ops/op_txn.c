@@ -687,9 +687,12 @@ run_all(Client *c, Run *r)
 	for (int runs = 0; again && st == ST_OK && runs < TXN_RUNS_MAX; runs += !ranges_have_turn(&r->ranges)) {
 		c->out.len = mark;
 		count_transaction(runs > 0);
-		if (runs > 0)
+		if (runs > 0) {
 			take_turn(r);
-		st = run_once(c, r, &again);
+			st = work_check(c);
+		}
+		if (st == ST_OK)
+			st = run_once(c, r, &again);
 		if (!again && r->inserted == 0 && r->needs.end != 0)
 			st = confirm_reads(r, st, &again);
 		if (again && st == ST_OK && (st = ranges_may_repeat(&r->ranges)) == ST_OK)

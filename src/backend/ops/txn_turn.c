@@ -9,6 +9,7 @@
 #include <string.h>
 
 #include "backend/identity.h"
+#include "backend/work.h"
 #include "common/hash.h"
 #include "ipc/childsig.h"
 #include "ipc/procslot.h"
@@ -20,6 +21,8 @@
 #define RANGE_TURNS_OF_USER (RANGE_TURNS / 2)
 /* A write that waits although its keys are in no range looks so often whether it may go on. */
 #define STOPPED_LOOK_NS UINT64_C(5000000)
+/* Any other waiter looks so often whether its client has gone. */
+#define CLIENT_LOOK_NS UINT64_C(60000000)
 /* A turn for ranges names so many of them, and so many bytes of each bound. More are joined, longer ones widened. */
 #define SPANS 32
 #define BOUND_BYTES 63
@@ -41,7 +44,7 @@ typedef struct Bound {
 /* Its owner writes all but `turn`. */
 typedef struct RangeTurn {
 	Turn turn;
-	_Atomic uint32_t owners; /* how many it has had */
+	_Atomic uint64_t taken_ns; /* it also tells one owner from the next */
 	_Atomic uint32_t spans;
 	_Atomic uint64_t all_ns; /* until then it is for all keys */
 	Bound first[SPANS], last[SPANS];
@@ -95,18 +98,27 @@ my_owner(void)
 	return (uint32_t) my_slot_no + 1;
 }
 
-/* Sleep until the word may have changed, at most until `until`. */
-static void
-await(Turn *t, uint32_t word, uint64_t now, uint64_t until)
+/* Sleep until the word may have changed, at most until `until`. False: the waiter has given up (rule P7). */
+static bool
+await(Turn *t, uint32_t word, uint64_t now, uint64_t until, TurnWait *w)
 {
+	w->gave_up = now >= w->deadline_ns || work_client_has_gone(w->since_ns, now);
+	if (w->gave_up)
+		return false;
+	if (until > w->deadline_ns)
+		until = w->deadline_ns;
+	if (until > now + CLIENT_LOOK_NS)
+		until = now + CLIENT_LOOK_NS;
 	if ((word & AWAITED) != 0 || atomic_compare_exchange_strong(&t->word, &word, word | AWAITED))
 		park(&t->word, word | AWAITED, (until - now) / 1000 + 1);
+	return true;
 }
 
 /* Returns when the turn ends; 0: it was not taken. */
 static uint64_t
 take(Turn *t, uint64_t lasts_ns, uint64_t deadline_ns)
 {
+	TurnWait w = { clock_mono_ns(), deadline_ns, false };
 	uint32_t mine = my_owner();
 
 	while (!child_stop) {
@@ -122,7 +134,8 @@ take(Turn *t, uint64_t lasts_ns, uint64_t deadline_ns)
 			continue;
 		}
 		mine |= AWAITED;
-		await(t, word, now, until < deadline_ns ? until : deadline_ns);
+		if (!await(t, word, now, until, &w))
+			break;
 	}
 	return 0;
 }
@@ -339,7 +352,7 @@ turn_take_ranges(const CheckedRange *ranges, size_t n, uint64_t lasts_ns, uint64
 		until = take(&t->turn, lasts_ns, deadline_ns);
 		if (until == 0)
 			return 0;
-		atomic_fetch_add(&t->owners, 1);
+		atomic_store(&t->taken_ns, until - lasts_ns);
 		atomic_store(&t->turn.name, user);
 		atomic_store(&t->all_ns, 0);
 		store_spans(t, spans, n);
@@ -410,7 +423,7 @@ forget_insisting(void)
 }
 
 void
-turn_heed(Slice key)
+turn_heed(Slice key, TurnWait *w)
 {
 	uint32_t turn = turn_of(key), word;
 	Turn *t = key_turn(turn);
@@ -418,45 +431,44 @@ turn_heed(Slice key)
 	while (((word = atomic_load(&t->word)) & INSISTS) != 0 && atomic_load(&t->name) == turn && !child_stop) {
 		uint64_t now = clock_mono_ns(), until = atomic_load(&t->void_ns);
 
-		if (now >= until)
+		if (now >= until || !await(t, word, now, until, w))
 			break;
-		await(t, word, now, until);
 	}
 	(void) forget_insisting();
 }
 
 /* Wait for the present owner. in_spans false: only while it stops all writes, which it may shorten but not prolong. */
 static void
-await_owner(RangeTurn *t, bool in_spans)
+await_owner(RangeTurn *t, bool in_spans, TurnWait *w)
 {
-	uint32_t owners = atomic_load(&t->owners), word;
-	uint64_t most = in_spans ? UINT64_MAX : atomic_load(&t->all_ns);
+	uint64_t taken = atomic_load(&t->taken_ns), most = in_spans ? UINT64_MAX : atomic_load(&t->all_ns);
+	uint32_t word;
 
-	while (((word = atomic_load(&t->turn.word)) & INSISTS) != 0 && atomic_load(&t->owners) == owners &&
+	while (((word = atomic_load(&t->turn.word)) & INSISTS) != 0 && atomic_load(&t->taken_ns) == taken &&
 		   !child_stop) {
 		uint64_t now = clock_mono_ns(), until = atomic_load(in_spans ? &t->turn.void_ns : &t->all_ns);
 
-		if (now >= until || now >= most)
+		if (now >= until || now >= most ||
+			!await(&t->turn, word, now, in_spans ? until : now + STOPPED_LOOK_NS, w))
 			return;
-		await(&t->turn, word, now, in_spans ? until : now + STOPPED_LOOK_NS);
 	}
 }
 
 /* An owner heeds only the turns before its own, so no two owners wait for each other. */
 bool
-turn_heed_ranges(Slice first, Slice last)
+turn_heed_ranges(Slice first, Slice last, TurnWait *w)
 {
 	uint64_t now = forget_insisting();
 	bool waited = false;
 
-	for (RangeTurn *t = sh->ranges, *end = own_or_end(); t < end; t++) {
+	for (RangeTurn *t = sh->ranges, *end = own_or_end(); t < end && !w->gave_up; t++) {
 		bool in_spans;
 
 		if ((atomic_load(&t->turn.word) & INSISTS) == 0)
 			continue;
 		in_spans = spans_have(t, first, last);
 		if (in_spans || now < atomic_load(&t->all_ns)) {
-			await_owner(t, in_spans);
+			await_owner(t, in_spans, w);
 			waited = true;
 		}
 	}
@@ -464,13 +476,14 @@ turn_heed_ranges(Slice first, Slice last)
 }
 
 bool
-turn_is_against(Slice first, Slice last)
+turn_is_against(Slice first, Slice last, uint64_t before_ns)
 {
 	uint64_t now = forget_insisting();
 	uint32_t turn = turn_of(first);
 
 	for (RangeTurn *t = sh->ranges, *end = own_or_end(); t < end; t++)
-		if (another_insists(&t->turn, now) && (now < atomic_load(&t->all_ns) || spans_have(t, first, last)))
+		if (another_insists(&t->turn, now) && atomic_load(&t->taken_ns) < before_ns &&
+			(now < atomic_load(&t->all_ns) || spans_have(t, first, last)))
 			return true;
-	return turn_is_taken(turn) && another_insists(key_turn(turn), now);
+	return now < before_ns && turn_is_taken(turn) && another_insists(key_turn(turn), now);
 }

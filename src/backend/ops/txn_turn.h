@@ -32,7 +32,7 @@
 uint32_t turn_of(Slice key);
 /* Has anybody this turn? */
 bool turn_is_taken(uint32_t turn);
-/* Wait for it until deadline_ns (clock_mono_ns()). One at a time; false: go on without. */
+/* Wait for it until deadline_ns (clock_mono_ns()), or until the client goes. One at a time; false: go on without. */
 bool turn_take(uint32_t turn, uint64_t deadline_ns);
 /* The owner: from now on plain writes wait, too. */
 void turn_insist(uint32_t turn);
@@ -51,15 +51,23 @@ void turn_stop_all(uint64_t until_ns);
 uint64_t turn_extend_ranges(uint64_t until_ns);
 void turn_release_ranges(void);
 
+typedef struct TurnWait {
+	uint64_t since_ns, deadline_ns;
+	bool gave_up; /* the deadline has passed, or the client has gone: the write must be refused */
+} TurnWait;
+
 /* Before a plain write. Does anybody insist? One load. If so, turn_heed() each of its keys; no pin over that. */
 bool turns_insisted(void);
-void turn_heed(Slice key);
+void turn_heed(Slice key, TurnWait *w);
 /*
  * The same for the turns for ranges, before any write of the keys from `first` to `last`. True: it has waited. A write
  * waits for one owner of each turn only, so a line of owners cannot starve it.
  */
-bool turn_heed_ranges(Slice first, Slice last);
-/* Without a sleep: would turn_heed() of `first`, or turn_heed_ranges(), wait now? */
-bool turn_is_against(Slice first, Slice last);
+bool turn_heed_ranges(Slice first, Slice last, TurnWait *w);
+/*
+ * Without a sleep: would turn_heed() of `first`, or turn_heed_ranges(), wait now? From before_ns on, only turns for
+ * ranges count that were taken earlier.
+ */
+bool turn_is_against(Slice first, Slice last, uint64_t before_ns);
 
 #endif

@@ -24,28 +24,32 @@ write_admit(uint32_t generation, int timeout_ms)
 
 /*
  * Wait for the transactions that insist on a turn for keys of the record (txn_turn.h). A caller that does not sleep is
- * refused instead, for as long as one turn may last.
+ * refused instead, by the turns that it meets within TURN_MS. So a line of owners cannot starve it. A
+ * record of write_ahead() has no time to wait: its caller then writes with conditions.
  */
 static Status
 heed_turns(const ClientWrite *w)
 {
 	Reader reader = reader_of(w->record.body.data, w->record.body.len);
+	uint64_t now = clock_mono_ns();
+	TurnWait wait = { now, now + (uint64_t) w->record.timeout_ms * 1000000, false };
 	bool waited = false;
 	Op op;
 
 	if (w->record.no_sleep && *w->yields_until_ns == 0)
-		*w->yields_until_ns = clock_mono_ns() + TURN_MS * UINT64_C(1000000);
-	else if (w->record.no_sleep && clock_mono_ns() >= *w->yields_until_ns)
-		return ST_OK;
+		*w->yields_until_ns = now + TURN_MS * UINT64_C(1000000);
 	while (reader_left(&reader) > 0 && op_decode(&reader, &op) == ST_OK) {
 		Slice last = op.kind == OP_DELETE_RANGE ? op.value : op.key;
 
-		if (w->record.no_sleep && op.kind != OP_CHECK && turn_is_against(op.key, last))
+		if (w->record.no_sleep && op.kind != OP_CHECK && turn_is_against(op.key, last, *w->yields_until_ns))
 			return status_fail(ST_BUSY, "another client has its turn to write these keys");
 		if (w->plain && op.kind != OP_STAMP)
-			turn_heed(op.key);
+			turn_heed(op.key, &wait);
 		if (!w->record.no_sleep && !waited && op.kind != OP_CHECK)
-			waited = turn_heed_ranges(op.key, last);
+			waited = turn_heed_ranges(op.key, last, &wait);
+		if (wait.gave_up)
+			return status_fail(ST_TIMEOUT, "the write has waited for another client's transaction until its "
+										   "time or its connection ended: nothing was done");
 	}
 	return ST_OK;
 }

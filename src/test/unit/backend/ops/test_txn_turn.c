@@ -28,6 +28,7 @@
 #define ROUNDS 300
 #define AN_HOUR UINT64_C(3600000000000)
 #define FOR_EVER UINT64_MAX
+#define PATIENT (&(TurnWait){ .deadline_ns = FOR_EVER })
 
 typedef struct Seen {
 	_Atomic int inside, most, taken, heeded;
@@ -143,19 +144,19 @@ a_dead_owner_is_passed(void **state)
 	assert_true(turn_is_taken(turn) && turns_insisted());
 	began = clock_mono_ns();
 	assert_false(turn_take(turn, began + 1000000)); /* who is in a hurry goes on without */
-	turn_heed(key());
+	turn_heed(key(), PATIENT);
 	assert_true(clock_mono_ns() - began >= TURN_MS / 2 * UINT64_C(1000000));
 	assert_true(turn_take(turn, FOR_EVER));
 	turn_release(turn);
 	assert_false(turn_is_taken(turn));
-	turn_heed(key());
+	turn_heed(key(), PATIENT);
 	assert_false(turns_insisted());
 }
 
 static void
 heed_once(void)
 {
-	turn_heed(key());
+	turn_heed(key(), PATIENT);
 	seen->heeded = 1 + seen->inside;
 }
 
@@ -169,7 +170,7 @@ plain_writes_heed_who_insists(void **state)
 	(void) state;
 	assert_true(turn_take(turn, FOR_EVER));
 	assert_false(turns_insisted());
-	turn_heed(key());
+	turn_heed(key(), PATIENT);
 	turn_insist(turn);
 	assert_true(turns_insisted());
 	seen->inside = 1;
@@ -194,7 +195,7 @@ insist_for_a_moment(const CheckedRange *on, size_t n)
 static bool
 waits(const char *first, const char *last)
 {
-	return turn_heed_ranges(slice_str(first), slice_str(last));
+	return turn_heed_ranges(slice_str(first), slice_str(last), PATIENT);
 }
 
 static void
@@ -207,7 +208,7 @@ write_beside_and_into_ranges(void)
 static void
 write_anywhere(void)
 {
-	seen->heeded = turn_is_against(slice_str("b"), slice_str("b"));
+	seen->heeded = turn_is_against(slice_str("b"), slice_str("b"), FOR_EVER);
 }
 
 static bool
