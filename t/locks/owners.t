@@ -78,7 +78,19 @@ is($boss->range(prefix('hr:early'))->{count} // 0, 0, '... and the keys are gone
 is(scalar(() = slurp($node->dir . '/audit.log') =~ /"user":"sam".*"delete key","object":"hr:","result":"OK"/g), 2,
 	'the audit log says who has deleted them');
 
+say_why('a key of another user on a lease');
+my @shared = map { leased($sam, "hr:shared$_") } 0 .. 1;
+$shop->put("shop:shared$_", 'v', lease => $shared[$_]) for 0 .. 1;
+admin(qw(token add shop));
+is(code($sam, revoke => $shared[0]) . ' ' . by_http($sam, DELETE => $shared[1]), '0 204', 'the owner revokes it');
+is($boss->range(prefix('shop:shared'))->{count} // 0, 0, '... and that key goes with it');
+
 say_why('a user who has lost a permission');
+admin(qw(user add staff staff:=rw --no-password));
+admin(qw(user grant sam --group staff));
+my $of_group = leased($sam, 'staff:k');
+admin(qw(user revoke staff staff:));
+is(code($sam, revoke => $of_group), 7, "a revocation needs a permission that the user's group has lost");
 my $lease = leased($sam, 'hr:k');
 admin(qw(user grant sam shop:=rw));
 admin(qw(user revoke sam hr:));

@@ -120,6 +120,7 @@ login_check(Snapshot *s, const Identity *who, bool knows_connection, CheckedLogi
 	if (st == ST_NOT_FOUND)
 		return status_fail(ST_DENIED, "there is no user %s any more", who->user);
 	KV_TRY(st);
+	out->version = e.version;
 	KV_TRY(buf_set(&out->stored, e.value));
 	KV_TRY(user_decode(slice_buf(&out->stored), &out->user));
 	KV_TRY(check_validity(who, &out->user));

@@ -12,6 +12,7 @@ typedef struct CheckedLogin {
 	User user;
 	Buf stored;        /* `user` points into it; the caller frees it, also after a failure */
 	uint64_t until_ms; /* the earlier end of the user and the credential */
+	uint64_t version;  /* of the stored user */
 } CheckedLogin;
 
 /*

@@ -42,6 +42,7 @@ refuse(Status st, const char *text)
 	refused = st;
 	snprintf(why, sizeof why, "%s", text);
 	rights.all = rights.cluster = rights.until_ms = 0;
+	rights.since = UINT64_MAX;
 	rights.reads = rights.writes = (KeySpan){ 0 };
 	rights.glance = NO_GLANCE;
 	grants_clear(&grants);
@@ -88,10 +89,12 @@ add_groups(Snapshot *s, const User *u)
 	Entry e;
 
 	for (int i = 0; i < u->grants; i++) {
+		uint64_t since = rights.since;
 		Status st;
 
 		if (u->grant[i].kind != GRANT_GROUP)
 			continue;
+		rights.since = UINT64_MAX;
 		st = kvstore_get(s, user_key(u->grant[i].text, key), &e);
 		if (st == ST_NOT_FOUND)
 			continue;
@@ -99,6 +102,7 @@ add_groups(Snapshot *s, const User *u)
 		KV_TRY(user_decode(e.value, &group));
 		if ((group.flags & USER_DISABLED) != 0 || login_time_is_over(group.until_ms))
 			continue;
+		rights.since = e.version > since ? e.version : since;
 		rights.until_ms = login_earlier_end(rights.until_ms, group.until_ms);
 		KV_TRY(add_grants(&group, true));
 	}
@@ -110,6 +114,7 @@ read_user(Snapshot *s, const Identity *who, CheckedLogin *login)
 {
 	KV_TRY(login_check(s, who, who->login != LOGIN_NONE, login));
 	rights.until_ms = login->until_ms;
+	rights.since = login->version;
 	KV_TRY(add_grants(&login->user, false));
 	return add_groups(s, &login->user);
 }

@@ -2,7 +2,8 @@
  * lease_access.c - who may renew or revoke a lease (lease_access.h). A backend of the leader.
  *
  * Apply compares only names. What needs permissions is checked here, before the log:
- *   - A revocation deletes keys, so it needs the permission to write each of them.
+ *   - A revocation deletes keys, so it needs the permission to write each of them. But a key that came after the
+ *     last change of the owner's permissions is not the owner's. Its writer has accepted that it ends with the lease.
  *   - A lease that was granted without a login has no user. Each client that may write all its keys may use it.
  */
 #include "lease_access.h"
@@ -18,6 +19,7 @@ lease_client_is_admin(void)
 typedef struct KeyWalk {
 	Snapshot *snapshot;
 	Status (*visit)(Slice key);
+	uint64_t until; /* keys with a higher version are left out */
 } KeyWalk;
 
 static Status
@@ -28,7 +30,7 @@ visit_if_on_lease(void *arg, const Entry *index, bool *stop)
 	Status st = lease_indexed_entry(k->snapshot, index->key, &e);
 
 	*stop = false;
-	if (st != ST_OK)
+	if (st != ST_OK || e.version > k->until)
 		return st == ST_NOT_FOUND ? ST_OK : st;
 	return k->visit(slice_of(index->key.data + LEASE_KEY_SIZE, index->key.len - LEASE_KEY_SIZE));
 }
@@ -68,7 +70,8 @@ check_change(Snapshot *s, LeaseChange *change)
 		(change->action != LEASE_REVOKE || !slice_eq(change->user, slice_str(lease.user))))
 		return ST_OK;
 	if (!rights_on_all(RIGHT_WRITE))
-		st = walk_keys(&(KeyWalk){ s, check_writable }, change->id, true);
+		st = walk_keys(&(KeyWalk){ s, check_writable, lease.user[0] != '\0' ? rights.since : UINT64_MAX },
+					   change->id, true);
 	if (st == ST_OK && lease.user[0] == '\0')
 		change->user = slice_str("");
 	if (st != ST_DENIED)
@@ -107,5 +110,5 @@ audit_deletion(Slice key)
 Status
 lease_audit_revocation(Snapshot *s, uint64_t id)
 {
-	return audit_keys_on() ? walk_keys(&(KeyWalk){ s, audit_deletion }, id, false) : ST_OK;
+	return audit_keys_on() ? walk_keys(&(KeyWalk){ s, audit_deletion, UINT64_MAX }, id, false) : ST_OK;
 }

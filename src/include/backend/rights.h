@@ -39,6 +39,7 @@ typedef struct Rights {
 		looked; /* judged_number() before that: what is judged by them may be written as long as it is the same */
 	uint64_t fresh;    /* the same as long as nothing else has to be looked at, such as the time */
 	uint64_t until_ms; /* the user, its token or a group ends then, ms since 1970; 0: never */
+	uint64_t since;    /* they have been the same since this version; UINT64_MAX: not known */
 	unsigned all;      /* rights on every key, whatever the grants say */
 	unsigned cluster;  /* the others: RIGHT_ADMIN ... */
 	KeySpan reads;     /* these keys may be read, ... */
