@@ -193,6 +193,8 @@ typedef struct KvShared {
 	_Alignas(64) _Atomic uint64_t applied_records, applied_ops, freezes, stalls, condition_failures;
 	_Atomic uint64_t session_repeats, session_refusals; /* stamped groups met again; without a session */
 	_Atomic uint64_t range_deletes;
+	/* Backends: a ring of the range deletions that were admitted last. Each is an account << 32 | bytes of keys. */
+	_Atomic uint64_t range_users[KVSTORE_RANGES_MAX], ranges_admitted;
 	Control control; /* postmaster, before fork; constant. Its format is the start's */
 	_Atomic uint32_t control_format; /* as the file has it now: under WAL_APPEND */
 	_Atomic uint32_t level;          /* the cluster's; consensus worker */

@@ -105,23 +105,54 @@ superversion_ranges_short(const Superversion *sv)
 		   superversion_range_bytes(sv) >= kvstore_range_bytes_max() / 2;
 }
 
-Status
-kvstore_admit_ranges(uint32_t n, size_t key_bytes)
+static uint32_t
+ranges_kept(size_t *bytes)
 {
 	bool pin = !epoch_pinned();
 	const Superversion *sv;
 	uint32_t there;
-	size_t bytes;
 
 	if (pin)
 		epoch_enter();
 	sv = atomic_load_explicit(&kvs->current, memory_order_acquire);
 	there = superversion_ranges(sv);
-	bytes = superversion_range_bytes(sv);
+	*bytes = superversion_range_bytes(sv);
 	if (pin)
 		epoch_leave();
+	return there;
+}
+
+Status
+kvstore_admit_ranges(uint32_t n, size_t key_bytes)
+{
+	size_t bytes;
+	uint32_t there = ranges_kept(&bytes);
+
 	if (there + n <= kvstore_ranges_max() && bytes + key_bytes <= kvstore_range_bytes_max())
 		return ST_OK;
 	return status_fail(ST_BUSY, "the server is still working on %u range deletions with %zu bytes of keys: try again",
 					   there, bytes);
+}
+
+/* Range deletions go about in the order in which they came. So those that are kept are the last ones of the ring. */
+Status
+kvstore_share_ranges(uint16_t account, bool limited, uint32_t n, size_t key_bytes)
+{
+	size_t bytes, own_bytes = key_bytes;
+	uint32_t there = ranges_kept(&bytes), own = n, max = kvstore_ranges_max();
+	uint64_t last = kvs->ranges_admitted;
+
+	limited &= there >= max / 2 || bytes >= kvstore_range_bytes_max() / 2; /* then history yields, too */
+	for (uint32_t i = 1; limited && i <= there && i <= last; i++) {
+		uint64_t entry = kvs->range_users[(last - i) % KVSTORE_RANGES_MAX];
+
+		own += entry >> 32 == account;
+		own_bytes += entry >> 32 == account ? (uint32_t) entry : 0;
+	}
+	if (limited && (there + own > max || bytes + own_bytes > kvstore_range_bytes_max()))
+		return status_fail(ST_BUSY, "the server is still working on %u range deletions of this user: try again",
+						   own - n);
+	for (uint32_t i = 0; i < n; i++)
+		kvs->range_users[kvs->ranges_admitted++ % KVSTORE_RANGES_MAX] = (uint64_t) account << 32 | key_bytes / n;
+	return ST_OK;
 }

@@ -8,9 +8,11 @@
 use strict;
 use warnings;
 use Digest::SHA qw(sha1_hex);
+use MIME::Base64;
 use Test::More;
 use FindBin;
 use lib "$FindBin::Bin/..";
+use Kvd::Http;
 use Kvd::Test;
 use Kvd::Redis;
 
@@ -98,6 +100,32 @@ SKIP: {
 	client('greedy')->call(qw(MSET t:a 1 t:b 2 t:c 3));
 	is(($receiver->lines(1))[0], 'message __redis__:invalidate t:a t:b t:c',
 		'a redirected invalidation is one message');
+}
+
+{
+	my ($greedy, $modest) = map { client($_) } qw(greedy modest);
+	my $unlock = 'if redis.call("get",KEYS[1]) ==  ARGV[1] then return redis.call("del",KEYS[1]) else return 0 end';
+	$node->kvctl(qw(user revoke), $_, '--script')->{code} == 0 or die "cannot change $_\n" for keys %password;
+	my @digests = map { $modest->call(qw(SCRIPT LOAD), $unlock . ' ' x $_) } 1 .. 20;
+	for my $indent (1 .. 64) {
+		$greedy->ask(map { [ qw(SCRIPT LOAD), ' ' x $indent . $unlock . ' ' x $_ ] } 1 .. 160);
+	}
+	is_deeply([ map { $modest->call('EVALSHA', $_, qw(1 lock token)) } @digests ], [ (0) x 20 ],
+		'digests of built-in scripts stay while another user loads 10,000');
+}
+
+{
+	my %http = map { $_ => Kvd::Http->new($node->port) } keys %password;
+	my $delete = sub {
+		my $login = encode_base64("$_[0]:$password{ $_[0] }", '');
+		return $http{ $_[0] }->ask(DELETE => "/v1/scan?prefix=$_[1]", fields => ["Authorization: Basic $login"]);
+	};
+	my $done = 0;
+	$done++ while $done < 1100 && $delete->(greedy => "job$done:")->{code} < 300;
+	my ($most) = $node->kvctl('stats')->{out} =~ /^ranges\.kept_max\s+(\d+)/m;
+	is($done, int($most / 2), 'a user has half of the range deletions');
+	like($delete->(greedy => 'job:')->{body}, qr/$done range deletions of this user/, '... and is told so');
+	cmp_ok($delete->(modest => 'tmp:')->{code}, '<', 300, '... and another user deletes a range');
 }
 
 is($node->stop, 0, 'stop');

@@ -5,6 +5,7 @@
  * (write_outcome.c); versions from before the insertion on are held meanwhile.
  */
 #include "backend/audit_keys.h"
+#include "backend/share.h"
 #include "common/config.h"
 #include "common/kv_assert.h"
 #include "ipc/shortcut.h"
@@ -167,7 +168,10 @@ check_next(const WriteRun *run, bool conditional, Ack ack)
 	if (run->body.len > RUN_BODY_MAX)
 		return status_fail(ST_BATCH_TOO_LARGE, "the operations take %zu bytes of log, more than %d",
 						   run->body.len, (int) RUN_BODY_MAX);
-	return ST_OK;
+	if (next->ranges == 0)
+		return ST_OK;
+	return kvstore_share_ranges(share_account(), (rights.cluster & RIGHT_ADMIN) == 0, next->ranges,
+								next->range_bytes);
 }
 
 /*

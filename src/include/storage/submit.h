@@ -62,4 +62,10 @@ uint32_t kvstore_sync_ms(void);
 /* False: the record is still on its way. Else *outcome is OK (it is applied) or OUTCOME_UNKNOWN. */
 bool kvstore_settled(const RecordId *r, Status *outcome);
 
+/*
+ * After kvstore_admit_ranges(): count a client's range deletions for its user (backend/share.h). BUSY, only if
+ * `limited`: half of the room is used, and the user would have more than stays free (rule P7).
+ */
+KV_CHECK Status kvstore_share_ranges(uint16_t account, bool limited, uint32_t n, size_t key_bytes);
+
 #endif
