@@ -99,4 +99,34 @@ subtest 'keys of other users' => sub {
 	ok(poll_until(sub { message($s) eq 'expired b:late' }, 60, 'the message'), 'a TTL from after it');
 };
 
+subtest 'listeners of all kinds sleep through what they may not read' => sub {
+	ctl(qw(user add m m:=rw --password-file -));
+	my @listeners = map { subscriber(@$_, 'm') } [qw(PSUBSCRIBE __keyspace@0__:z:*)],
+		[qw(SUBSCRIBE __keyspace@0__:z:k)], [qw(PSUBSCRIBE *)];
+	my $cache = subscriber(qw(HELLO 3 m));
+	$cache->call(qw(CLIENT TRACKING ON BCAST));
+	sleeps_through(@$_) for [qw(SET z:k 1)], [qw(PUBLISH z:channel 1)];
+	$c->call(qw(PUBLISH m:channel own));
+	is(message($listeners[2]), 'm:channel own', 'its own channel');
+	$cache->send_bytes(Kvd::Redis::encoded('AUTH', 'a', PASSWORD));
+	$cache->answer;
+	like($cache->answer, qr/invalidate\r\n_/, 'a login as another user empties the cache');
+	$c->call(qw(SET a:cached 1));
+	like($cache->answer, qr/a:cached/, "... and that user's keys wake it");
+	ctl(qw(user grant m z:=r));
+	$c->call(qw(DEL z:k));
+	is(message($_), 'z:k del', 'after a grant it gets only what follows') for @listeners[ 0, 1 ];
+};
+
+subtest 'many patterns for the same keys' => sub {
+	my @patterns = map {"__keyspace\@0__:many:*:user$_"} 1 .. 1000;
+	my $s = subscriber('SUBSCRIBE', 'stays');
+	my $interests = sub { $c->call(qw(SET many:1:user1000 1)); $node->client->stats('wait.')->{'wait.interests'} };
+	$s->send_bytes(Kvd::Redis::encoded('PSUBSCRIBE', @patterns));
+	$s->answer for @patterns;
+	$interests->();
+	is(message($s), 'many:1:user1000 set', 'the last one gets its key');
+	cmp_ok($interests->(), '<', 200, 'the notifier has few interests for them');
+};
+
 done_testing();

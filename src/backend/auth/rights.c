@@ -12,6 +12,8 @@
 
 #include "backend/key.h"
 #include "storage/message.h"
+#include "storage/wait.h"
+#include "backend/share.h"
 #include "backend/users.h"
 #include "common/config.h"
 #include "common/escape.h"
@@ -199,6 +201,7 @@ rights_renew(void)
 	}
 	rights = (Rights){ .number = number, .looked = looked, .fresh = RIGHTS_UNKNOWN, .glance = NO_GLANCE };
 	by_certificate = config.tls == TLS_CERTIFICATE;
+	wait_charge_to(share_account());
 	grants_clear(&grants);
 	if (number != 0 && kvstore_applied() <= number)
 		st = kvstore_wait_applied(number, WAIT_MS);

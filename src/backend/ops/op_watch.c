@@ -29,6 +29,7 @@
 typedef struct ReadableSpan {
 	uint8_t bound[2][1 + BOUND_BYTES];
 	uint8_t len[2]; /* of the keys. 0 at the end: there is no bound */
+	bool hashed;    /* shard_is_hashed() */
 } ReadableSpan;
 
 struct Watch {
@@ -36,6 +37,7 @@ struct Watch {
 	unsigned flags;
 	WatchRights rights;
 	uint64_t rights_number, rights_until_ms; /* of the permissions by which all ranges were checked */
+	char user[USER_NAME_MAX + 1];            /* whose they were */
 	uint64_t readable;                       /* WATCH_ALLOWED_ONLY: a hash of the parts that may be read */
 	bool begun;                              /* a page was read */
 	bool catches_up;                         /* watch_catch_up() */
@@ -45,8 +47,7 @@ struct Watch {
 	Watch *next_timed;   /* if it has one */
 	bool may_be_future;  /* the cursor is still to be checked */
 	bool more, fragment; /* of the last page */
-	bool narrows;        /* it has had a range with FeedRange.readable_only */
-	Buf spans;           /* then ReadableSpan[]: the interests of such a range */
+	Buf spans;           /* ReadableSpan[]: its interests are cut to these */
 	bool hashed;         /* shard_is_hashed() when they were made */
 
 	/* The caller's visitor, and what has reached it, where events are filtered. */
@@ -129,25 +130,42 @@ unlist(const Watch *w)
 
 /* ---- ranges */
 
+static bool
+span_overlaps(const ReadableSpan *s, const FeedRange *r)
+{
+	Slice start = slice_of(s->bound[0] + 1, s->len[0]), end = slice_of(s->bound[1] + 1, s->len[1]);
+
+	if (end.len > 0 && slice_cmp(r->start, end) >= 0)
+		return false;
+	return r->single ? slice_cmp(start, r->start) <= 0 : r->unbounded || slice_cmp(start, r->end) < 0;
+}
+
+/* Hashed keys are not in the order of their names, so a range of them cannot be cut. */
 static void
 each_interest(const Buf *spans, const FeedRange *r, Slice first, Slice last, void (*visit)(Interest))
 {
-	Interest interest = r->single ? interest_key(first) : interest_range(first, last);
+	bool any = false;
 
-	interest.filter = r->filter;
-	if (!r->readable_only) {
-		visit(interest);
-		return;
-	}
 	for (size_t at = 0; at < spans->len; at += sizeof(ReadableSpan)) {
+		Interest interest = r->single ? interest_key(first) : interest_range(first, last);
 		ReadableSpan s;
+		bool cuts;
 
 		memcpy(&s, spans->data + at, sizeof s);
+		if (!span_overlaps(&s, r))
+			continue;
+		cuts = !r->single && (!s.hashed || r->space > KEYSPACE_LAST);
 		s.bound[0][0] = s.bound[1][0] = r->space;
-		interest.key = slice_of(s.bound[0], 1U + s.len[0]);
-		interest.end = s.len[1] > 0 ? slice_of(s.bound[1], 1U + s.len[1]) : last;
+		if (cuts && slice_cmp(slice_of(s.bound[0], 1U + s.len[0]), first) > 0)
+			interest.key = slice_of(s.bound[0], 1U + s.len[0]);
+		if (cuts && s.len[1] > 0 && slice_cmp(slice_of(s.bound[1], 1U + s.len[1]), last) < 0)
+			interest.end = slice_of(s.bound[1], 1U + s.len[1]);
+		interest.filter = r->filter;
 		visit(interest);
+		any = true;
 	}
+	if (!any) /* nobody writes this key, but a grant wakes only backends that have an interest */
+		visit(interest_key(slice_of("", 1)));
 }
 
 static Status
@@ -169,6 +187,7 @@ note_rights(Watch *w)
 {
 	w->rights_number = rights.number;
 	w->rights_until_ms = rights.until_ms;
+	memcpy(w->user, identity()->user, sizeof w->user);
 }
 
 Status
@@ -279,7 +298,8 @@ static Status
 keep_span(Watch *w, Slice start, Slice end, const void *unused)
 {
 	ReadableSpan s = { .len = { (uint8_t) (start.len < BOUND_BYTES ? start.len : BOUND_BYTES),
-								(uint8_t) (end.len <= BOUND_BYTES ? end.len : 0) } };
+								(uint8_t) (end.len <= BOUND_BYTES ? end.len : 0) },
+					   .hashed = shard_is_hashed() };
 
 	(void) unused;
 	if (s.len[0] > 0)
@@ -289,7 +309,7 @@ keep_span(Watch *w, Slice start, Slice end, const void *unused)
 	return buf_append(&w->spans, &s, sizeof s);
 }
 
-/* Rule W7. Hashed keys are not in the order of their names, so they all count as readable. */
+/* Rule W7. */
 static Status
 narrow_interests(Watch *w)
 {
@@ -298,7 +318,7 @@ narrow_interests(Watch *w)
 	Status st;
 
 	w->spans = (Buf){ 0 };
-	if (rights_on_all(RIGHT_READ) || shard_is_hashed())
+	if (rights_on_all(RIGHT_READ) || w->rights == WATCH_ALL_OR_DENIED)
 		st = keep_span(w, none, none, NULL);
 	else
 		st = each_readable_span(w, none, none, true, keep_span, NULL);
@@ -307,12 +327,11 @@ narrow_interests(Watch *w)
 		w->spans = old;
 		return st;
 	}
-	if (w->narrows && !slice_eq(slice_buf(&old), slice_buf(&w->spans))) {
+	if (changes_ranges(w->feed) > 0 && !slice_eq(slice_buf(&old), slice_buf(&w->spans))) {
 		(void) !changes_each_range(w->feed, add_interest, &w->spans);
 		(void) !changes_each_range(w->feed, remove_interest, &old);
 		changes_find_deadlines(w->feed);
 	}
-	w->narrows = true;
 	w->hashed = shard_is_hashed();
 	buf_free(&old);
 	return ST_OK;
@@ -328,7 +347,7 @@ watch_add(Watch *w, const FeedRange *r)
 	KV_TRY(audit_keys_on() ? audit_watch(w, r, st) : st);
 	if (w->begun && range.from == 0)
 		range.from = shard_version(kvstore_applied());
-	if (r->readable_only && !w->narrows)
+	if (changes_ranges(w->feed) == 0)
 		KV_TRY(narrow_interests(w));
 	unlist(w);
 	return changes_add(w->feed, &range, add_interest, &w->spans);
@@ -382,19 +401,30 @@ check_readable_parts(Watch *w)
 	return ST_OK;
 }
 
+/* A grant must not deliver what the client has slept through. The grant itself wakes it, so the skip ends there. */
+static bool
+skip_all(Lsn *position)
+{
+	(void) wait_skip(position);
+	return false;
+}
+
 static Status
 check_rights(Watch *w)
 {
-	bool same;
+	bool same, same_user = strcmp(w->user, identity()->user) == 0;
 
 	KV_TRY(rights_login_valid());
-	same = rights.number == w->rights_number && rights.until_ms == w->rights_until_ms;
+	same = same_user && rights.number == w->rights_number && rights.until_ms == w->rights_until_ms;
 	if (w->rights == WATCH_ALL_OR_DENIED && !same)
 		KV_TRY(changes_each_range(w->feed, check_range, NULL));
 	if (w->rights == WATCH_ALLOWED_ONLY && (!same || !w->begun))
 		KV_TRY(check_readable_parts(w));
-	if (w->narrows && (!same || w->hashed != shard_is_hashed()))
-		KV_TRY(narrow_interests(w));
+	if (same && w->hashed == shard_is_hashed())
+		return ST_OK;
+	if (same_user && rights.number != w->rights_number && w->rights == WATCH_UNCHECKED && !w->suspended)
+		changes_skip(w->feed, skip_all);
+	KV_TRY(narrow_interests(w));
 	note_rights(w);
 	return ST_OK;
 }

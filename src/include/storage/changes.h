@@ -72,10 +72,7 @@ typedef struct FeedRange {
 	bool single;      /* only the key `start` */
 	bool unbounded;   /* to the last key */
 	uint64_t from;    /* changes below this cursor are left out; 0: none are */
-	/* These two spare wake-ups. Events that they exclude may come or not. */
-	uint64_t filter; /* as in an Interest (storage/wait.h); not with `single` */
-	bool
-		readable_only; /* of a range that is a whole space: the keys that the client may not read are excluded */
+	uint64_t filter;  /* as in an Interest (storage/wait.h); not with `single`. What it excludes may come */
 } FeedRange;
 
 /* With several shards a cursor has pieces. Each reaches to the next one's start; the first start is empty. */
@@ -161,6 +158,8 @@ KV_CHECK Status changes_read(Feed *f, uint64_t until, bool (*skip)(uint64_t *pos
 							 void *arg, FeedPage *page);
 /* After a page: the log time at which a watched key may expire; 0: none does. */
 uint64_t changes_due(const Feed *f);
+/* Between pages: move over log as changes_read() does, but read nothing. */
+void changes_skip(Feed *f, bool (*skip)(uint64_t *position));
 /* Between pages: skipped log may have given deadlines to keys that matter from now on. The feed looks for them. */
 void changes_find_deadlines(Feed *f);
 /* After a page: the position that has to be applied before the feed goes on; 0: there is none. */

@@ -81,6 +81,8 @@ interest_range(Slice start, Slice end)
 	return (Interest){ .kind = INTEREST_RANGE, .key = start, .end = end };
 }
 
+/* The interests that follow count for this user (backend/share.h). Beyond its share, a backend waits for everything. */
+void wait_charge_to(uint16_t account);
 /* The bytes are copied. Interests are counted: one that was added twice stays until it is removed twice. */
 void wait_add(Interest interest);
 /* Nothing happens if there is no such interest. */

@@ -428,6 +428,12 @@ skip_log(Feed *f, bool (*skip)(Lsn *position))
 	return must_read;
 }
 
+void
+changes_skip(Feed *f, bool (*skip)(Lsn *position))
+{
+	(void) skip_log(f, skip);
+}
+
 /* Does the pass leave out the log below `needed`? */
 static bool
 jumps_to(const Feed *f, Lsn needed)

@@ -70,8 +70,8 @@ find(const WatchedSet *set, const FeedRange *r)
 		const FeedRange *o = &(*at)->range;
 
 		if ((*at)->hash == hash && o->space == r->space && o->single == r->single &&
-			o->unbounded == r->unbounded && o->filter == r->filter && o->readable_only == r->readable_only &&
-			slice_eq(o->start, r->start) && slice_eq(o->end, r->end))
+			o->unbounded == r->unbounded && o->filter == r->filter && slice_eq(o->start, r->start) &&
+			slice_eq(o->end, r->end))
 			break;
 	}
 	return at;

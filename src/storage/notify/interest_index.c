@@ -218,7 +218,7 @@ next_candidate(Topic *t, Slice low)
 }
 
 Topic *
-index_next_match(const InterestIndex *index, const Span *span, Topic *after)
+index_next_match(InterestIndex *index, const Span *span, Topic *after)
 {
 	Topic *t = NULL;
 
@@ -226,10 +226,13 @@ index_next_match(const InterestIndex *index, const Span *span, Topic *after)
 		t = next_candidate(after, span->low);
 	else if (reaches(index->root, span->low))
 		t = first_candidate(index->root, span->low);
-	for (; t != NULL && slice_cmp(t->span.low, span->high) <= 0; t = next_candidate(t, span->low))
-		if (slice_cmp(t->span.high, span->low) >= 0 &&
-			(t->span.hash == 0 || span->hash == 0 || t->span.hash == span->hash))
+	for (; t != NULL && slice_cmp(t->span.low, span->high) <= 0; t = next_candidate(t, span->low)) {
+		if (slice_cmp(t->span.high, span->low) < 0)
+			continue;
+		index->steps++;
+		if (t->span.hash == 0 || span->hash == 0 || t->span.hash == span->hash)
 			return t;
+	}
 	return NULL;
 }
 

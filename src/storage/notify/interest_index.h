@@ -35,7 +35,8 @@ struct TopicMember {
 	TopicMember *previous, *next;           /* of the topic; in a line by their tickets */
 	TopicMember *previous_held, *next_held; /* of the holder */
 	uint64_t ticket;                        /* when it joined the line */
-	uint32_t count;                         /* how often it was added; the caller's, 0 at first */
+	uint32_t count;                         /* a backend's: how often it was added; 0 at first */
+	uint16_t account;                       /* the notifier's: whose share it counts for */
 	bool was_first;
 };
 
@@ -55,6 +56,7 @@ typedef struct InterestIndex {
 	Topic *root;
 	size_t members;
 	uint64_t topics_made;
+	uint64_t steps; /* overlapping topics that searches have looked at; the caller may reset it */
 } InterestIndex;
 
 /* The spans point into their arguments. */
@@ -71,6 +73,6 @@ TopicMember *index_add(InterestIndex *index, Holder *holder, const Span *span, u
 /* Frees the member. Returns the holder whose turn has come in its line, or NULL. */
 Holder *index_remove(InterestIndex *index, TopicMember *member);
 /* The next topic after `after` (NULL: the first one) that overlaps the span. NULL: there is no more. */
-Topic *index_next_match(const InterestIndex *index, const Span *span, Topic *after);
+Topic *index_next_match(InterestIndex *index, const Span *span, Topic *after);
 
 #endif

@@ -8,6 +8,7 @@
 
 #include <stdlib.h>
 
+#include "common/elog.h"
 #include "ipc/childsig.h"
 #include "ipc/procslot.h"
 #include "port/proc.h"
@@ -22,8 +23,11 @@
 /* After so many rounds without a match, writers stop waking the notifier, and it naps between rounds. */
 #define ROUNDS_BEFORE_NAPS 64
 #define NAP_NS 500000
-/* Beyond so many interests in all, a backend that adds one is woken by every record. */
+/* Interests in all. A user has at most as many as are free. Beyond that, every record wakes its backend (rule P7). */
 #define INTERESTS_MAX 1048576
+#define ACCOUNTS 4096
+/* A round that has looked at so many topics leaves out the rest of the log, because waking all waiters costs less. */
+#define ROUND_STEPS 500000
 /* Above this rate of hits, watchers pause between their pages. */
 #define HITS_PER_SECOND_AND_CPU 10000
 #define PAUSE_WINDOW_NS (SECOND_NS / 10)
@@ -40,6 +44,8 @@ typedef struct Waiter {
 
 typedef struct Notifier {
 	InterestIndex index;
+	uint32_t taken[ACCOUNTS]; /* interests of each user */
+	bool warned;
 	Waiter *waiters;
 	int *to_wake, n_to_wake;
 	int n_everything, n_timed;
@@ -163,8 +169,10 @@ set_everything(Waiter *w, bool everything)
 static void
 remove_member(TopicMember *m)
 {
-	const Holder *next = index_remove(&my.index, m);
+	const Holder *next;
 
+	my.taken[m->account]--;
+	next = index_remove(&my.index, m);
 	if (next != NULL)
 		give_hit(next->slot, my.seen);
 }
@@ -178,6 +186,27 @@ clear_waiter(Waiter *w)
 	set_everything(w, false);
 }
 
+static void
+add_member(Waiter *w, const Span *span, const Note *note)
+{
+	uint16_t account = note->account % ACCOUNTS;
+	bool has_room = my.taken[account] + my.index.members < INTERESTS_MAX;
+	TopicMember *m = has_room ? index_add(&my.index, &w->holder, span, note->number) : NULL;
+
+	if (m != NULL) {
+		m->account = account;
+		my.taken[account]++;
+		return;
+	}
+	if (!my.warned)
+		elog(LOG_LEVEL_WARNING,
+			 "the clients of one user wait for %u keys and ranges, so each write wakes those that wait for "
+			 "more: watch prefixes instead of keys",
+			 my.taken[account]);
+	my.warned = true;
+	set_everything(w, true);
+}
+
 /* A note may be meant for the previous notifier. So it may add what is there, or remove what is not. */
 static void
 take_note(Waiter *w, const Note *note)
@@ -189,9 +218,8 @@ take_note(Waiter *w, const Note *note)
 		m = index_find(&my.index, &w->holder, &span);
 	switch ((NoteKind) note->kind) {
 	case NOTE_ADD:
-		if (m == NULL && (my.index.members >= INTERESTS_MAX ||
-						  index_add(&my.index, &w->holder, &span, note->number) == NULL))
-			set_everything(w, true);
+		if (m == NULL)
+			add_member(w, &span, note);
 		break;
 	case NOTE_REMOVE:
 		if (m != NULL)
@@ -269,7 +297,7 @@ match_operations(Slice body, Lsn at)
 	Reader r = reader_of(body.data, body.len);
 	Op op;
 
-	while (reader_left(&r) > 0) {
+	while (reader_left(&r) > 0 && my.index.steps < ROUND_STEPS) {
 		if (op_decode(&r, &op) != ST_OK || op.kind == OP_SHARD || access_is_about(op.key))
 			return false;
 		if (op.kind == OP_DELETE_RANGE)
@@ -299,7 +327,7 @@ match_time(uint64_t stamp, Lsn at)
 	}
 }
 
-/* Match the record at my.seen, and move behind it. False: the ring no longer has it, or memory is short. */
+/* Match the record at my.seen, and move behind it. False: the ring no longer has it, or memory or time is short. */
 static bool
 match_record(void)
 {
@@ -317,6 +345,8 @@ match_record(void)
 			return false;
 		if (!match_operations(slice_of(my.body.data, len), my.seen))
 			hit_all(my.seen);
+		if (my.index.steps >= ROUND_STEPS)
+			return false;
 	}
 	my.seen += wal_record_size(len);
 	return true;
@@ -401,6 +431,7 @@ notifier_round(void)
 	atomic_thread_fence(memory_order_seq_cst);
 	moved = applied > my.seen;
 	my.round++;
+	my.index.steps = 0;
 	my.matched = false;
 	update_pause();
 	drain_queues();

@@ -20,6 +20,8 @@
 /* Where sockets cannot raise a signal, they are polled between naps that grow from the first length to the second. */
 #define POLL_FIRST_NS UINT64_C(250000)
 #define POLL_LAST_NS UINT64_C(16000000)
+/* An interest that overlaps so many others of its backend loses its filter, which the notifier tries for each write. */
+#define OVERLAPS_MAX 64
 
 /* Log in which no record matches an interest. */
 typedef struct Unmatched {
@@ -47,6 +49,7 @@ typedef struct Waiting {
 } Waiting;
 
 static CLIENT_STATE PROCESS_LOCAL Waiting my;
+static CLIENT_STATE PROCESS_LOCAL uint16_t my_account;
 static CLIENT_STATE PROCESS_LOCAL bool told_retire;
 static CLIENT_STATE PROCESS_LOCAL volatile sig_atomic_t socket_signalled;
 
@@ -88,8 +91,9 @@ drop_unsent(void)
 static void
 keep_note(NoteKind kind, const Span *span, uint64_t number)
 {
-	const Note note = note_make(kind, span, number);
+	Note note = note_make(kind, span, number);
 
+	note.account = my_account;
 	if (my.tell_anew)
 		return;
 	my.tell_anew =
@@ -194,11 +198,37 @@ withdraw_all(void)
 /* ---- interests */
 
 void
+wait_charge_to(uint16_t account)
+{
+	my_account = account;
+}
+
+static bool
+is_crowded(const Span *span)
+{
+	Topic *t = NULL;
+
+	for (int i = 0; i < OVERLAPS_MAX; i++)
+		if ((t = index_next_match(&my.index, span, t)) == NULL)
+			return false;
+	return true;
+}
+
+static TopicMember *
+find_without_filter(Span *span)
+{
+	span->filter = 0;
+	return index_find(&my.index, &my.holder, span);
+}
+
+void
 wait_add(Interest interest)
 {
-	const Span span = span_of_interest(interest);
+	Span span = span_of_interest(interest);
 	TopicMember *m = index_find(&my.index, &my.holder, &span);
 
+	if (m == NULL && span.filter != 0 && is_crowded(&span))
+		m = find_without_filter(&span);
 	if (m != NULL) {
 		m->count++;
 		return;
@@ -221,9 +251,11 @@ wait_add(Interest interest)
 void
 wait_remove(Interest interest)
 {
-	const Span span = span_of_interest(interest);
+	Span span = span_of_interest(interest);
 	TopicMember *m = index_find(&my.index, &my.holder, &span);
 
+	if (m == NULL && span.filter != 0)
+		m = find_without_filter(&span);
 	if (m == NULL || --m->count > 0)
 		return;
 	(void) index_remove(&my.index, m);

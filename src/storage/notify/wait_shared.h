@@ -25,6 +25,7 @@ typedef enum NoteKind {
 typedef struct Note {
 	uint64_t number; /* the ticket of NOTE_ADD, the time of NOTE_TIME */
 	uint64_t hash, line, filter;
+	uint16_t account; /* wait_charge_to() */
 	uint8_t kind, low_len, high_len;
 	uint8_t bytes[2 * SPAN_BYTES];
 } Note;

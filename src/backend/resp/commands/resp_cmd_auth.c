@@ -4,6 +4,7 @@
  * These clients send the password itself. It stays nowhere: what came is overwritten once it has been looked at.
  */
 #include "backend/login.h"
+#include "pubsub/resp_feed.h"
 #include "resp_answer.h"
 #include "resp_commands.h"
 #include "resp_roster.h"
@@ -37,6 +38,8 @@ resp_log_in(RespClient *k, Slice user, Slice password, bool *good)
 	}
 	*good = st == ST_OK;
 	resp_roster_enter(k); /* as somebody else now */
+	if (k->feed != NULL)
+		resp_feed_hurry(k); /* other keys may wake it now (rule W7) */
 	if (st == ST_OK)
 		return ST_OK;
 	return st == ST_LOGIN_FAILED ? resp_error(k, WRONG_PASSWORD) : resp_refuse(k, st);

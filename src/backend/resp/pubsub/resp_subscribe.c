@@ -92,10 +92,8 @@ walk_range(void *arg, const FeedRange *range)
 	if (w->done == w->limit)
 		return ST_OK;
 	r.from = w->from;
-	if (r.space != CHANNEL_PLAIN && r.space != CHANNEL_SHARD && !r.single) {
+	if (r.space != CHANNEL_PLAIN && r.space != CHANNEL_SHARD && !r.single)
 		r.filter = w->filter;
-		r.readable_only = r.start.len == 0;
-	}
 	KV_TRY(w->visit(w->client, &r));
 	w->done++;
 	return ST_OK;

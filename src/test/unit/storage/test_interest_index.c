@@ -61,7 +61,7 @@ add_or_remove(InterestIndex *index, Wish *w)
 }
 
 static void
-check_key(const InterestIndex *index, Wish *wishes, Slice key)
+check_key(InterestIndex *index, Wish *wishes, Slice key)
 {
 	const Span span = span_of_key(key);
 

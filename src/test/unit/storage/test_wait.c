@@ -278,6 +278,51 @@ more_than_the_queue_holds(void)
 	CHECK(figure("wait.interests") == 0);
 }
 
+/* Another backend, of the user with the account 1, adds interests in key 5 or in the keys from there on. */
+static void
+another_adds(uint32_t n, bool with_filters)
+{
+	for (uint32_t i = 0; i < n; i++) {
+		Span span = span_of_key(key(with_filters ? 5 : 5 + i));
+		Note note;
+
+		span.filter = with_filters ? UINT64_C(1) << 56 | i : 0;
+		note = note_make(NOTE_ADD, &span, 0);
+		note.account = 1;
+		while (!queue_push(OTHER, &note))
+			run_notifier();
+		queue_announce(OTHER);
+	}
+	run_notifier();
+}
+
+static void
+a_user_has_half_of_the_interests(void)
+{
+	begin();
+	another_adds(530000, false);
+	CHECK(figure("wait.interests") == 524288);
+	wait_add(interest_key(key(1)));
+	settle();
+	put(2);
+	CHECK(!notified() && figure("wait.interests") == 524289);
+}
+
+static void
+a_costly_round_wakes_all(void)
+{
+	Lsn cursor, first;
+
+	begin();
+	another_adds(50000, true);
+	wait_add(interest_key(key(1)));
+	settle();
+	cursor = first = put(5);
+	for (int i = 0; i < 20; i++)
+		put(5);
+	CHECK(notified() && wait_skip(&cursor) && cursor > first && cursor < kvstore_applied());
+}
+
 static void
 a_log_time(void)
 {
@@ -577,6 +622,8 @@ main(void)
 		STORY(records_left_out),
 		STORY(a_new_notifier),
 		STORY(more_than_the_queue_holds),
+		STORY(a_user_has_half_of_the_interests),
+		STORY(a_costly_round_wakes_all),
 		STORY(a_log_time),
 		STORY(the_first_of_a_line_dies),
 		STORY(a_pause),
