@@ -109,6 +109,53 @@ subtest 'one slow clock of three' => sub {
 	$_->stop for $cluster->nodes;
 };
 
+subtest 'clocks are set while there is no leader' => sub {
+	my $cluster = Kvd::Cluster->new(clocks => $clocks, election => 500, steady => 1, letter => 'a')->start;
+	my $from = now_ms();
+	$cluster->by_leader(sub { $_[0]->put('lock', 'first', ttl => 600_000) });
+	my $to = now_ms();
+	for my $error (HOUR, -1 * HOUR) {
+		$cluster->isolate($_) for $cluster->nodes;
+		$cluster->wait_for(sub { !$cluster->leader }, 60, 'the leader to step down');
+		$clocks->wrong($_, $error) for $cluster->nodes;
+		$clocks->jump(20);
+		$cluster->heal;
+		comes_true(sub { abs(metric($cluster->wait_leader, 'clock.offset_ms') - 1000 * HOUR) < SLACK_MS &&
+			abs(redis($cluster->wait_leader, 'TIME')->[0] - $clocks->now - $error) < 3 }, 'times of day follow');
+		has_its_ttl($cluster->wait_leader, 'lock', 600_000, $from, $to, "a step to $error s changes no TTL");
+	}
+	$_->stop for $cluster->nodes;
+};
+
+subtest 'two nodes start, and one has a slow clock' => sub {
+	my $cluster = Kvd::Cluster->new(clocks => $clocks, election => 500, steady => 1, proxy => 0, letter => 'b')->start;
+	my ($right, $slow) = $cluster->nodes;
+	my $set = sub {
+		my $from = now_ms();
+		$cluster->by_leader(sub { $_[0]->put('lock', 'first', ttl => 600_000) });
+		return ('lock', 600_000, $from, now_ms());
+	};
+	my $stop_for = sub {
+		$cluster->kill9($_) for $cluster->running;
+		$clocks->jump($_[0]);
+		$cluster->start_node($_) for $right, $slow;
+	};
+	$clocks->wrong($slow, -1 * HOUR);
+	my @lock = $set->();
+	$stop_for->(100);
+	has_its_ttl($cluster->wait_leader, @lock, 'a clock that is behind the log does not count');
+
+	$stop_for->(2 * HOUR); # now the log cannot tell which clock is right, and its time stays an hour behind
+	@lock = $set->();
+	for my $node ($slow, $right) {
+		$cluster->kill9($node);
+		$clocks->wrong($slow, 0);
+		$cluster->start_node($node);
+		has_its_ttl($cluster->wait_leader, @lock, 'an election does not make up for that');
+	}
+	$_->stop for $cluster->running;
+};
+
 subtest 'one start with a clock that is a year ahead' => sub {
 	my $node = Kvd::Test->new('alone')->init;
 	$clocks->wrong($node, YEAR);

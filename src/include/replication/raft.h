@@ -76,6 +76,7 @@ typedef enum RaftKind {
 #define RAFT_RECOVERING 8u
 #define RAFT_SNAPSHOT 16u
 #define RAFT_OWN_TERM 32u  /* APPEND: the leader has committed in its own term: commit is the newest there can be */
+#define RAFT_QUEUED 64u    /* set and read by the host only: the receiver's answers come late, so its link has a queue */
 
 typedef struct RaftMsg {
 	uint8_t kind;          /* RaftKind */
@@ -88,7 +89,7 @@ typedef struct RaftMsg {
 	uint64_t stamp_us;     /* leader's clock when it sent; opaque to others, echoed */
 	uint64_t clock_ms;     /* the sender's wall clock; only the host writes and reads it (rule T2) */
 	uint32_t nterms;
-	RaftTerm terms[RAFT_TAIL_MAX];
+	RaftTerm terms[RAFT_TAIL_MAX]; /* of APPEND_REPLY; in other kinds the host may send a term and its log time */
 } RaftMsg;
 
 /* ---- events -------------------------------------------------------------- */

@@ -194,12 +194,10 @@ publish_role(void)
 static void
 send_messages(const RaftOut *o)
 {
-	uint64_t wall = o->nmessages > 0 ? clocks_to_send() : 0;
-
 	for (int i = 0; i < o->nmessages; i++) {
 		RaftMsg m = o->message[i];
 
-		m.clock_ms = wall;
+		clocks_tell(&m);
 		peers_send(&m);
 	}
 }

@@ -2,7 +2,7 @@
  * ailments.c - a node that is behind, full or damaged says so, and lets another one lead (rule C8).
  *
  * Consensus worker only. An ailing node tells all members with each heartbeat interval, since messages may be lost. A
- * healthy node says nothing, and neither does one of an older release.
+ * healthy node does so once in an election timeout. One of an older release says nothing, and counts as healthy.
  */
 #include "common/elog.h"
 #include "consensus_internal.h"
@@ -47,13 +47,18 @@ leader_lag_us(uint64_t us)
 	return us - since_us;
 }
 
-/* Time without a leader does not make a node behind, and neither does a pause of this process. */
+/*
+ * Time without a leader does not make a node behind, and neither does a pause of this process. A short gap does not
+ * start the count anew, because a node on a thin link misses its leader between two large messages.
+ */
 static uint64_t
 with_leader_us(uint64_t us)
 {
 	static uint64_t term, since_us, last_us;
 
-	if (cons.raft.leader == 0 || cons.raft.vote.term != term || us - last_us > timeouts_us(1))
+	if (cons.raft.leader == 0)
+		return 0;
+	if (cons.raft.vote.term != term || us - last_us > timeouts_us(2))
 		since_us = us;
 	term = cons.raft.vote.term;
 	last_us = us;
@@ -107,9 +112,9 @@ tell_members(uint64_t us, bool changed)
 	static uint64_t again_us;
 	RaftMsg m = { .kind = AILMENTS_MSG, .from = cons.raft.self, .term = cons.raft.vote.term, .flags = own };
 
-	if (!changed && (own == 0 || us < again_us))
+	if (!changed && us < again_us)
 		return;
-	again_us = us + cons.raft.timing.heartbeat_us;
+	again_us = us + (own != 0 ? cons.raft.timing.heartbeat_us : timeouts_us(1));
 	for (int i = 0; i < cons.current.members.n; i++) {
 		m.to = cons.current.members.node[i].incarnation;
 		if (m.to != cons.raft.self)
@@ -128,16 +133,21 @@ ailments_message(const RaftMsg *m)
 		}
 }
 
-Ailments
-ailments_of(uint64_t id)
+/* The lower, the better a leader: twice what the node has reported, or 1 if it is silent. */
+static int
+rank_of(uint64_t id)
 {
-	if (id == cons.raft.self)
-		return own;
 	for (int i = 0; i < cons.current.members.n; i++)
 		if (reports[i].id == id && cons.current.members.node[i].incarnation == id &&
 			now_us() - reports[i].us < timeouts_us(REPORT_LASTS_TIMEOUTS))
-			return reports[i].ailments;
-	return 0;
+			return 2 * reports[i].ailments;
+	return 1;
+}
+
+Ailments
+ailments_of(uint64_t id)
+{
+	return id == cons.raft.self ? own : (Ailments) (rank_of(id) / 2);
 }
 
 uint64_t
@@ -162,8 +172,8 @@ ailments_successor(void)
 
 		if (!p->up || consensus_would(RAFT_EV_TRANSFER, NULL, p->id) != RAFT_ACCEPTED)
 			continue;
-		if (best == NULL || ailments_of(p->id) < ailments_of(best->id) ||
-			(ailments_of(p->id) == ailments_of(best->id) && p->acked > best->acked))
+		if (best == NULL || rank_of(p->id) < rank_of(best->id) ||
+			(rank_of(p->id) == rank_of(best->id) && p->acked > best->acked))
 			best = p;
 	}
 	return best != NULL ? best->id : 0;

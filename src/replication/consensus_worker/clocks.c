@@ -3,7 +3,8 @@
  *
  * Consensus worker only. Each message of Raft carries its sender's wall clock, and a leader's carries the cluster's
  * time instead. A reading is kept as its distance from the own monotonic clock, so it stays useful while its node is
- * away. All times are milliseconds.
+ * away. Messages also carry log time, so that a new leader goes on from it whatever the wall clocks show. Times are
+ * milliseconds unless their names say otherwise.
  */
 #include <inttypes.h>
 #include <stdio.h>
@@ -26,6 +27,7 @@
 #define STEP_TICKS 4
 #define WRONG_TICKS 10
 #define WRONG_MS (2 * LOGCLOCK_SLEW_MAX_MS)
+#define QUEUED_US 1000000 /* a longer round trip means that messages wait on the link */
 
 typedef struct Reading {
 	uint64_t id, heard_ms;
@@ -35,9 +37,19 @@ typedef struct Reading {
 /* A majority of the voters' clocks shows `earliest` or later, and a majority shows `latest` or earlier. */
 typedef struct Span {
 	int64_t earliest, latest;
+	int64_t nearest; /* the clock between these two that is closest to a given time */
 } Span;
 
 static Reading readings[RAFT_NODES_MAX];
+/* The log time of the newest term that this process has led or heard of. Term 0: there is none. */
+static struct {
+	uint64_t term;
+	int64_t less_mono_ms;
+} known;
+/* The last message of the newest leader: its stamp, and when it was sent by the own clock. */
+static struct {
+	uint64_t id, term, stamp_us, sent_us;
+} stream;
 static uint64_t last_leader;
 static uint64_t led_term; /* the log clock runs for this term */
 
@@ -86,24 +98,87 @@ read_clock(uint64_t id, int64_t *out)
 	return id != 0 && r->id == id && (uint64_t) mono - r->heard_ms < READING_LASTS_MS;
 }
 
-void
-clocks_hear(const RaftMsg *m)
+/*
+ * A leader's message was sent as much later than the last one as their stamps say. A tenth is added, because the two
+ * clocks may run at different rates. That would in time hide a lasting queue, so it is left out while there is one.
+ */
+static uint64_t
+sent_us(const RaftMsg *m)
 {
-	uint64_t mono = (uint64_t) mono_ms();
-	Reading *r = place_of(m->from), heard = { m->from, mono, (int64_t) (m->clock_ms - mono) };
-	uint64_t age = r->id == m->from ? mono - r->heard_ms : UINT64_MAX;
-	bool delayed = mono - cons.sent_after_ns / 1000000 > BEST_OF_MS;
+	uint64_t sent = now_us(), passed = m->stamp_us > stream.stamp_us ? m->stamp_us - stream.stamp_us : 0;
 
-	if (m->clock_ms == 0) /* older releases send none with records */
-		return;
-	if (heard.less_mono_ms >= r->less_mono_ms || age >= (delayed ? READING_LASTS_MS : BEST_OF_MS))
-		*r = heard;
+	if (m->kind == RAFT_APPEND_REPLY)
+		return m->stamp_us; /* of the own message that it answers */
+	if (m->stamp_us == 0 || m->term < stream.term)
+		return sent;
+	passed += (m->flags & RAFT_QUEUED) != 0 ? 0 : passed / 10;
+	if (m->from == stream.id && m->term == stream.term && passed < sent - stream.sent_us)
+		sent = stream.sent_us + passed;
+	stream.id = m->from;
+	stream.term = m->term;
+	stream.stamp_us = m->stamp_us;
+	stream.sent_us = sent;
+	return sent;
+}
+
+void
+clocks_new_link(uint64_t id)
+{
+	if (id == stream.id)
+		stream.id = 0;
+}
+
+/* A delay makes log time seem earlier. So only a prompt message of the term's leader may set it back. */
+static void
+hear_log_time(const RaftMsg *m, bool delayed)
+{
+	uint64_t term = m->terms[0].term;
+	int64_t heard = (int64_t) (m->terms[0].start - (uint64_t) mono_ms());
+
+	if (term > known.term || (term == known.term && (heard > known.less_mono_ms + NEAR_MS ||
+													 (m->kind == RAFT_APPEND && !delayed)))) {
+		known.term = term;
+		known.less_mono_ms = heard;
+	}
 }
 
 uint64_t
-clocks_to_send(void)
+clocks_hear(const RaftMsg *m)
 {
-	return leads() ? logclock_to_wall(logclock_now()) : clock_wall_ms();
+	uint64_t sent = sent_us(m), mono = (uint64_t) mono_ms();
+	Reading *r = place_of(m->from), heard = { m->from, mono, (int64_t) (m->clock_ms - mono) };
+	bool delayed;
+
+	if (sent > cons.sent_after_ns / 1000)
+		sent = cons.sent_after_ns / 1000;
+	delayed = mono - sent / 1000 > BEST_OF_MS;
+	if (m->kind != RAFT_APPEND_REPLY && m->nterms > 0)
+		hear_log_time(m, delayed);
+	/* Older releases send no clock with records. */
+	if (m->clock_ms != 0 && (r->id != m->from || heard.less_mono_ms >= r->less_mono_ms ||
+							 (!delayed && mono - r->heard_ms >= BEST_OF_MS)))
+		*r = heard;
+	return sent * 1000;
+}
+
+static int64_t
+cluster_ms(void)
+{
+	return (int64_t) logclock_to_wall(logclock_now());
+}
+
+void
+clocks_tell(RaftMsg *m)
+{
+	const RaftPeer *p = leads() ? raft_peer(&cons.raft, m->to) : NULL;
+
+	m->clock_ms = leads() ? (uint64_t) cluster_ms() : clock_wall_ms();
+	if (p != NULL && m->stamp_us > p->echo_us + cons.raft.timing.heartbeat_us + QUEUED_US)
+		m->flags |= RAFT_QUEUED;
+	if (m->kind != RAFT_APPEND_REPLY && known.term != 0) {
+		m->nterms = 1;
+		m->terms[0] = (RaftTerm){ known.term, (uint64_t) (mono_ms() + known.less_mono_ms) };
+	}
 }
 
 static int
@@ -116,7 +191,7 @@ by_time(const void *a, const void *b)
 
 /* Returns false if too few clocks are known. The span is the own clock then. */
 static bool
-majority(Span *out)
+majority(int64_t near, Span *out)
 {
 	const RaftConfig *c = &cons.raft.config;
 	int64_t own = (int64_t) clock_wall_ms(), times[RAFT_NODES_MAX];
@@ -128,12 +203,16 @@ majority(Span *out)
 			(c->member[i].id == cons.raft.self || read_clock(c->member[i].id, &times[n])))
 			n++;
 	}
-	*out = (Span){ own, own };
+	*out = (Span){ own, own, own };
 	if (n < needed)
 		return false;
 	qsort(times, (size_t) n, sizeof *times, by_time);
-	if (own + NEAR_MS < times[needed - 1] || own - NEAR_MS > times[n - needed])
-		*out = (Span){ times[n - needed], times[needed - 1] };
+	if (own + NEAR_MS >= times[needed - 1] && own - NEAR_MS <= times[n - needed])
+		return true;
+	*out = (Span){ times[n - needed], times[needed - 1], times[n - needed] };
+	for (int i = n - needed; i < needed; i++)
+		if (imaxabs(times[i] - near) < imaxabs(out->nearest - near))
+			out->nearest = times[i];
 	return true;
 }
 
@@ -151,17 +230,24 @@ set_offset(int64_t offset, int64_t before)
 	logclock_lead(offset);
 }
 
+/* Wall clocks say how long the last record is ago only if no monotonic clock has run since its term. */
 void
 clocks_begin_term(uint64_t last_ms)
 {
-	int64_t before = logclock_offset(), offset;
+	int64_t before = logclock_offset();
 	Span span;
 
-	(void) majority(&span);
-	offset = logline_term_offset(last_ms, (uint64_t) span.earliest, (uint64_t) span.latest, before);
-	set_offset(offset, before);
-	logclock_begin_term(last_ms, logclock_from_wall((uint64_t) span.earliest));
-	led_term = cons.raft.vote.term;
+	if (known.term != 0 && known.term >= raft_term_before(&cons.raft, cons.raft.end)) {
+		logclock_lead(before);
+		logclock_begin_term(last_ms, (uint64_t) (mono_ms() + known.less_mono_ms));
+	} else {
+		(void) majority((int64_t) logclock_to_wall(last_ms), &span);
+		set_offset(logline_term_offset(last_ms, (uint64_t) span.nearest, (uint64_t) span.latest, before),
+				   before);
+		logclock_begin_term(last_ms, logclock_from_wall((uint64_t) span.nearest));
+	}
+	known.term = led_term = cons.raft.vote.term;
+	known.less_mono_ms = (int64_t) logclock_now() - mono_ms();
 }
 
 void
@@ -195,7 +281,7 @@ steer(int64_t now)
 	int64_t aim, offset;
 	Span span;
 
-	aim = !majority(&span)      ? now
+	aim = !majority(now, &span) ? now
 		  : now < span.earliest ? span.earliest
 		  : now > span.latest   ? span.latest
 								: now;
@@ -211,10 +297,10 @@ steer(int64_t now)
 /* ---- every node */
 
 static void
-check_own_clock(int64_t cluster_ms)
+check_own_clock(int64_t now)
 {
 	static int ticks_wrong;
-	int64_t error = (int64_t) clock_wall_ms() - cluster_ms;
+	int64_t error = (int64_t) clock_wall_ms() - now;
 	bool reported = ticks_wrong >= WRONG_TICKS;
 
 	if (imaxabs(error) <= (reported ? WRONG_MS / 2 : WRONG_MS)) {
@@ -227,7 +313,7 @@ check_own_clock(int64_t cluster_ms)
 			 " s %s the cluster's time: check this machine's time service",
 			 seconds(error), error > 0 ? "ahead of" : "behind");
 	}
-	logclock_set_error(ticks_wrong >= WRONG_TICKS ? error : 0, (uint64_t) cluster_ms);
+	logclock_set_error(ticks_wrong >= WRONG_TICKS ? error : 0, (uint64_t) now);
 }
 
 void
@@ -236,7 +322,7 @@ clocks_describe(uint64_t id, char *out, size_t size)
 	int64_t error = id == cons.raft.self ? logclock_error() : 0, time;
 
 	if (id != cons.raft.self && leads() && read_clock(id, &time))
-		error = time - (int64_t) clocks_to_send();
+		error = time - cluster_ms();
 	if (imaxabs(error) > WRONG_MS)
 		snprintf(out, size, "its clock is %" PRId64 " s %s", seconds(error), error > 0 ? "ahead" : "behind");
 }
@@ -249,8 +335,9 @@ clocks_tick(void)
 	if (cons.raft.leader != 0)
 		last_leader = cons.raft.leader;
 	if (leads()) {
-		logclock_tick(logclock_from_wall((uint64_t) steer((int64_t) logclock_to_wall(logclock_now()))));
-		now = (int64_t) logclock_to_wall(logclock_now());
+		logclock_tick(logclock_from_wall((uint64_t) steer(cluster_ms())));
+		known.less_mono_ms = (int64_t) logclock_now() - mono_ms();
+		now = cluster_ms();
 	} else if (!read_clock(last_leader, &now)) {
 		now = (int64_t) logclock_cluster_ms();
 	}

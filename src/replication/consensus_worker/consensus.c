@@ -173,7 +173,7 @@ consensus_start(const Control *control)
 		KV_TRY(lead_alone());
 		raise_level_alone();
 		history_begin_turn();
-	clocks_log_offset();
+		clocks_log_offset();
 	}
 	atomic_store(&node->phase, NODE_RUNNING);
 	report_turn(now_us());
@@ -275,12 +275,12 @@ sent_after_ns(uint64_t turn_ns)
 }
 
 static void
-on_append(const PeerEvent *p)
+on_append(const PeerEvent *p, uint64_t sent_ns)
 {
 	const RaftMsg *m = &p->msg;
 
 	if ((m->flags & RAFT_OWN_TERM) && m->from == cons.raft.leader && m->term == cons.raft.vote.term)
-		replstate_leader_said(m->commit, cons.sent_after_ns);
+		replstate_leader_said(m->commit, sent_ns);
 	if (p->bytes.len > 0)
 		assemble_piece(p);
 	else
@@ -292,10 +292,10 @@ on_message(const PeerEvent *p)
 {
 	RaftMsg m = p->msg;
 	RaftEvent e = { .kind = RAFT_EV_MESSAGE, .msg = &m };
+	uint64_t sent_ns = m.kind < RAFT_HOST_KINDS ? clocks_hear(&m) : 0;
 
-	report_heard(p->id);
-	if (m.kind < RAFT_HOST_KINDS)
-		clocks_hear(&m);
+	if (m.kind != AILMENTS_MSG || m.flags != 0) /* "I am healthy" comes even from a node that hears nobody */
+		report_heard(p->id);
 	if (m.kind == WANTED_TIME_MSG)
 		wanted_time_message(&m);
 	else if (m.kind == AILMENTS_MSG)
@@ -305,7 +305,7 @@ on_message(const PeerEvent *p)
 	else if (m.kind != RAFT_APPEND)
 		consensus_event(&e, slice_of(NULL, 0), NULL);
 	else
-		on_append(p);
+		on_append(p, sent_ns);
 }
 
 static void
@@ -313,7 +313,9 @@ look_at_peers(void)
 {
 	PeerEvent p;
 
-	for (int i = 0; i < EVENTS_PER_TURN && peers_next(&p); i++)
+	for (int i = 0; i < EVENTS_PER_TURN && peers_next(&p); i++) {
+		if (p.kind != PEER_EV_MESSAGE)
+			clocks_new_link(p.id);
 		switch (p.kind) {
 		case PEER_EV_UP:
 			consensus_tell(RAFT_EV_PEER_UP, p.id, 0, 0);
@@ -328,6 +330,7 @@ look_at_peers(void)
 			on_message(&p);
 			break;
 		}
+	}
 }
 
 static void
@@ -343,7 +346,7 @@ send_ranges(void)
 
 		while (id != cons.raft.self && peers_ready(id) &&
 			   raft_next_send(&cons.raft, id, now_us(), &head, &to)) {
-			head.clock_ms = clocks_to_send();
+			clocks_tell(&head);
 			sent = peers_send_range(&head, to);
 			if (sent == head.pos)
 				break;

@@ -89,9 +89,12 @@ void gate_change_alone(bool alone);
 void gate_turn(void);
 
 /* ---- clocks.c: log time and the nodes' wall clocks */
-/* Note the clock in a message of Raft, and give the one for the own messages. */
-void clocks_hear(const RaftMsg *m);
-uint64_t clocks_to_send(void);
+/* Note the clocks in a message of Raft. Returns when it was sent, by the own monotonic clock in ns. */
+uint64_t clocks_hear(const RaftMsg *m);
+/* Put the clocks into a message that is about to be sent. */
+void clocks_tell(RaftMsg *m);
+/* A connection to or from this node has begun or ended, so nothing waits in it. */
+void clocks_new_link(uint64_t id);
 /* Start the log clock of a new term. last_ms is the newest time in the log. */
 void clocks_begin_term(uint64_t last_ms);
 /* Every LOGCLOCK_TICK_MS: steer the log clock, and check the own wall clock. */
