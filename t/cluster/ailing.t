@@ -18,6 +18,7 @@ use Kvd::Redis;
 use Kvd::Shards;
 use Kvd::Test;
 use Kvd::Watch;
+use Kvd::Watcher;
 
 my $cluster = Kvd::Cluster->new(nodes => 3, proxy => 0, steady => 1, election => 2000)->start;
 wait_for_etcd_api($cluster->nodes);
@@ -74,14 +75,25 @@ subtest 'a follower that applies nothing' => sub {
 	is_deeply(value_of($worker->answer), [qw(jobs job)], 'BLPOP gets its job from the leader');
 	is($watch->failure->{status}, 'NOT_LEADER', 'a watch ends');
 	is($etcd->next->{code}, 14, "a watch of etcd's API ends");
-	like($stream->body($head)->{body}, qr/NOT_LEADER/, 'a watch of HTTP ends');
+	like($stream->body($head)->{body}, qr/NOT_LEADER.*behind/, 'a watch of HTTP ends');
 	like($poll->answer->{body}, qr/NOT_LEADER/, 'a long poll ends');
 	like($subscriber->answer, qr/\A-/, 'a subscriber gets an error');
 	like($cache->answer, qr/invalidate\r\n_/, 'a cache is emptied');
 	like(join('', eval { $cache->answer }), qr/\A[->]/, '... and cannot go on');
 	says_so($node, qr/is behind/, 'kvd_behind');
 	is(row_of($node)->{state}, 'behind', 'kvctl cluster does not call it in step');
-	like(($other->ask([qw(CLIENT TRACKING ON)]))[0], qr/\A-/, 'it takes no new cache');
+	like(($other->ask([qw(CLIENT TRACKING ON)]))[0], qr/\A-MASTERDOWN .*behind/, 'it takes no new cache');
+	like(($other->ask([qw(SUBSCRIBE news)]))[0], qr/\A-MASTERDOWN .*behind/, '... and no subscriber');
+	like($other->call(qw(INFO replication)), qr/^master_link_status:down/m, 'INFO says so');
+	is($other->call('ROLE')->[3], 'connect', '... and ROLE');
+	my %flags = map { my %of = @$_; ($of{port} => "$of{flags} $of{'master-link-status'}") }
+		@{ Kvd::Redis->new($leader->port)->call(qw(SENTINEL REPLICAS mymaster)) };
+	is(delete $flags{ $node->port }, 'slave,s_down err', '... and Sentinel');
+	is_deeply([ values %flags ], ['slave ok'], '... which still offers the other follower');
+	like(Kvd::Etcd->new($node->port)->must('maintenance/status')->{errors}[0], qr/is behind/, "... and etcd's Status");
+	my $watcher = Kvd::Watcher->start('moved', 'kv://127.0.0.1:' . $node->port . '/', 'k');
+	ok(eval { poll_until(sub { grep { $_->[3] eq 'new' } $watcher->events }, 30) }, 'kvctl watch goes to the leader');
+	$watcher->stop;
 	kill 'CONT', $replay;
 	recovers($node);
 };
@@ -98,6 +110,18 @@ subtest 'a full disk' => sub {
 	}
 	$full->kvctl(qw(config reset disk_reserve));
 	recovers($full);
+};
+
+# A node of an older release never says how it is. A frozen one stands for it here.
+subtest 'a silent follower' => sub {
+	my $leader = $cluster->wait_leader;
+	my ($silent, $sound) = $cluster->followers;
+	$cluster->stop($silent);
+	my $silence = 'replication.peer.' . $silent->name . '.heard_ms';
+	$cluster->wait_for(sub { $cluster->stats($leader)->{$silence} > 2 * $cluster->election }, 60, 'two timeouts');
+	like($leader->kvctl('cluster', 'transfer')->{out}, qr/\b${\ $sound->name} leads/, 'the lead goes to the other one');
+	$cluster->cont($silent);
+	recovers($silent);
 };
 
 subtest 'a damaged block' => sub {

@@ -68,11 +68,15 @@ bytes_on_disk(uint64_t *bytes)
 static void
 put_errors(PbWriter *w, const ReplView *v)
 {
+	const ReplPeer *self = replview_peer(v, v->self);
+
 	if (v->leader == 0)
 		pb_put_any_bytes(w, STATUS_ERRORS, slice_str("etcdserver: no leader"));
+	if (replview_is_behind(v))
+		pb_put_any_bytes(w, STATUS_ERRORS, slice_str("this node is behind in applying the log"));
 	if (kvstore_no_space())
 		pb_put_any_bytes(w, STATUS_ERRORS, slice_str("alarm:NOSPACE"));
-	if (v->alarm != REPL_NO_ALARM)
+	if (v->alarm != REPL_NO_ALARM || (self != NULL && (self->ailments & AILS_DAMAGED) != 0))
 		pb_put_any_bytes(w, STATUS_ERRORS, slice_str("alarm:CORRUPT"));
 }
 

@@ -49,7 +49,7 @@ put_failure(Stream *s, Status st)
 	if (!s->begun)
 		return http_refuse(s->k, s->h, st, 0);
 	if (st == ST_NOT_LEADER)
-		(void) status_fail(st, "this node has no leader: resume at another one");
+		(void) status_fail(st, "this node has no leader, or is behind it: resume at another one");
 	http_note_failure(st);
 	buf_clear(text);
 	KV_TRY(http_put_failure(text, s->writer.event_stream, st, status_detail()));

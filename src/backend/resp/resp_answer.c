@@ -224,7 +224,7 @@ static const struct {
 	const char *code;
 	const char *text; /* NULL: the status detail */
 } errors[] = {
-	{ ST_NOT_LEADER, "MASTERDOWN", "No leader is known, or it cannot be reached." },
+	{ ST_NOT_LEADER, "MASTERDOWN", "No leader is known, it cannot be reached, or this node is behind it." },
 	{ ST_STARTING, "LOADING", NULL },
 	{ ST_SHUTTING_DOWN, "LOADING", NULL },
 	{ ST_BUSY, "TRYAGAIN", NULL },

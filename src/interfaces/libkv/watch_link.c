@@ -190,6 +190,13 @@ stream_failed(Stream *s, Status st)
 		return status_fail(s->refusal, "%s", s->refusal_text);
 	if (had_host)
 		connect_skip(s->client);
+	if (had_host && st == ST_NOT_LEADER) {
+		/* A node that is behind names its leader. That is the only way on if there is no other host. */
+		if (s->client->options.host_count == 1 && strcmp(s->failure_text, status_text(st)) != 0)
+			connect_follow(s->client, slice_str(s->failure_text));
+		(void) snprintf(s->failure_text, sizeof s->failure_text, "%.200s:%u has no leader, or is behind it",
+						s->client->at.name, s->client->at.port);
+	}
 	if (s->down_ns == 0)
 		s->down_ns = now;
 	s->pause_ms = s->pause_ms == 0 ? PAUSE_FIRST_MS : s->pause_ms * 2;

@@ -103,7 +103,7 @@ put_replica(RespClient *k, const RespPlaces *all, const RespPlace *p)
 		{ "role-reported", "slave", 0 },
 		{ "role-reported-time", NULL, 0 },
 		{ "master-link-down-time", NULL, 0 },
-		{ "master-link-status", p->up && all->leader.port != 0 ? "ok" : "err", 0 },
+		{ "master-link-status", p->in_step && all->leader.port != 0 ? "ok" : "err", 0 },
 		{ "master-host", all->leader.port != 0 ? all->leader.host : "?", 0 },
 		{ "master-port", NULL, all->leader.port },
 		{ "slave-priority", NULL, 100 },
@@ -112,7 +112,7 @@ put_replica(RespClient *k, const RespPlaces *all, const RespPlace *p)
 	};
 
 	snprintf(name, sizeof name, "%s:%u", p->host, p->port);
-	KV_TRY(put_node(k, all, p, slice_str(name), p->up ? "slave" : "slave,s_down", COUNT(fields)));
+	KV_TRY(put_node(k, all, p, slice_str(name), p->in_step ? "slave" : "slave,s_down", COUNT(fields)));
 	return put_fields(k, fields, COUNT(fields));
 }
 

@@ -27,6 +27,7 @@ take(const Client *c, const ReplView *v, const ReplPeer *p, RespPlace *out)
 	uint64_t now_ms = clock_mono_ns() / 1000000;
 
 	*out = (RespPlace){ .id = p->id, .up = !replview_is_down(v, p), .acked = p->acked };
+	out->in_step = out->up && (p->ailments & AILS_BEHIND) == 0;
 	out->silent_ms = p->heard_ms != 0 && p->heard_ms < now_ms ? now_ms - p->heard_ms : 0;
 	memcpy(out->name, p->name, sizeof out->name);
 	take_address(c, p, out);
@@ -64,4 +65,5 @@ resp_places(const Client *c, RespPlaces *out)
 	}
 	if (out->leads)
 		take_self(c, &out->leader);
+	out->linked = out->leader.port != 0 && !replview_is_behind(&v);
 }

@@ -14,11 +14,13 @@ typedef struct RespPlace {
 	uint64_t id;        /* in its cluster */
 	uint64_t silent_ms; /* since its last message to this node; 0: not known */
 	bool up;            /* as this node sees it */
+	bool in_step;       /* it is up, and not behind (rule C8) */
 	Lsn acked;          /* known on the leader */
 } RespPlace;
 
 typedef struct RespPlaces {
 	bool leads;          /* this node does */
+	bool linked;         /* this node knows a leader, and keeps up with it */
 	RespPlace leader;    /* port 0: none is known */
 	uint64_t term, self; /* self: the id of this node */
 	uint32_t election_ms;

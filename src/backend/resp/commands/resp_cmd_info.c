@@ -147,7 +147,7 @@ put_replication(Buf *b, const Figures *f)
 		KV_TRY(buf_printf(b, "role:master\r\nconnected_slaves:%d\r\n", places.others));
 		for (int i = 0; i < places.others; i++)
 			KV_TRY(buf_printf(b, "slave%d:ip=%s,port=%u,state=%s,offset=%llu\r\n", i, places.other[i].host,
-							  places.other[i].port, places.other[i].up ? "online" : "wait_bgsave",
+							  places.other[i].port, places.other[i].in_step ? "online" : "wait_bgsave",
 							  (unsigned long long) places.other[i].acked));
 	} else if (resp_says_master(f->asks, false)) {
 		KV_TRY(buf_printf(b, "role:master\r\nconnected_slaves:0\r\n"));
@@ -155,7 +155,7 @@ put_replication(Buf *b, const Figures *f)
 		KV_TRY(buf_printf(b,
 						  "role:slave\r\nmaster_host:%s\r\nmaster_port:%u\r\nmaster_link_status:%s\r\n"
 						  "slave_repl_offset:%llu\r\nslave_read_only:0\r\nconnected_slaves:0\r\n",
-						  places.leader.host, places.leader.port, places.leader.port != 0 ? "up" : "down",
+						  places.leader.host, places.leader.port, places.linked ? "up" : "down",
 						  (unsigned long long) kvstore_applied()));
 	}
 	return buf_printf(b, "master_repl_offset:%llu\r\n", (unsigned long long) wal_commit());

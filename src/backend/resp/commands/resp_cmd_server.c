@@ -91,7 +91,7 @@ cmd_role(RespClient *k, const RespRequest *r)
 		KV_TRY(resp_text(k, "slave"));
 		KV_TRY(resp_text(k, p.leader.host));
 		KV_TRY(resp_int(k, p.leader.port));
-		KV_TRY(resp_text(k, p.leader.port != 0 ? "connected" : "connect"));
+		KV_TRY(resp_text(k, p.linked ? "connected" : "connect"));
 		return resp_int(k, (int64_t) kvstore_applied());
 	}
 	KV_TRY(resp_array(k, 3));

@@ -105,8 +105,7 @@ refuse_new(RespClient *k, SubscriptionKind kind, size_t first, Status st)
 	for (size_t i = resp_subscriptions(k, kind); i-- > first;)
 		KV_TRY(resp_unsubscribe(k, kind, subscription_at(k, kind, i)->name));
 	resp_subscriptions_settle(k);
-	k->router.final = true; /* no other node can subscribe for this client */
-	return resp_refuse(k, status_fail(st, "%s", why));
+	return resp_feed_refuse(k, status_fail(st, "%s", why));
 }
 
 static Status

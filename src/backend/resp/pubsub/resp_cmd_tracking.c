@@ -173,8 +173,7 @@ cmd_tracking(RespClient *k, const RespRequest *r)
 		k->client.closing |= was_on; /* it must not go on trusting its cache */
 	}
 	resp_feed_settle(k);
-	k->router.final = true; /* no other node can track for this client */
-	return st == ST_OK ? resp_ok(k) : resp_refuse(k, st);
+	return st == ST_OK ? resp_ok(k) : resp_feed_refuse(k, st);
 }
 
 static Status

@@ -93,8 +93,8 @@ resp_events_between(const RespPlaces *before, const RespPlaces *now, const char 
 				 master, leader->host, leader->port);
 		if (switched || was == NULL)
 			KV_TRY(emit(arg, "+slave", message));
-		if (f->up != (was == NULL || was->up))
-			KV_TRY(emit(arg, f->up ? "-sdown" : "+sdown", message));
+		if (f->in_step != (was == NULL || was->in_step))
+			KV_TRY(emit(arg, f->in_step ? "-sdown" : "+sdown", message));
 	}
 	return ST_OK;
 }

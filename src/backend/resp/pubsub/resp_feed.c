@@ -104,6 +104,14 @@ resp_feed_open(RespClient *k, bool even_cut_off)
 }
 
 Status
+resp_feed_refuse(RespClient *k, Status st)
+{
+	k->router.final = true;
+	return st == ST_NOT_LEADER ? resp_put_error(&k->client.out, st, "")
+							   : resp_refuse(k, st); /* not READONLY */
+}
+
+Status
 resp_feed_add(void *client, const FeedRange *range)
 {
 	const struct RespFeed *f = ((RespClient *) client)->feed;

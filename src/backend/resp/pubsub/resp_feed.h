@@ -16,6 +16,8 @@
  * cluster keeps no history yet. NOT_LEADER: this node is cut off, and `even_cut_off` is not set.
  */
 KV_CHECK Status resp_feed_open(RespClient *k, bool even_cut_off);
+/* resp_refuse() for a command that needs the feed. No other node can serve it for this client. */
+KV_CHECK Status resp_feed_refuse(RespClient *k, Status st);
 /* FeedRangeVisit for a RespClient. They do nothing while the watch is closed: it gets all ranges when it is opened. */
 KV_CHECK Status resp_feed_add(void *client, const FeedRange *range);
 KV_CHECK Status resp_feed_remove(void *client, const FeedRange *range);
