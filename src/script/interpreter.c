@@ -14,6 +14,8 @@
 #include "interpreter.h"
 
 #define HOOK_INSTRUCTIONS 1000
+/* One instruction may read a whole string, so the hook comes often enough for the longest one. */
+#define HOOK_BYTES ((size_t) 256 << 20)
 /* One instruction may copy a large string, so the host is also asked after so many new bytes. */
 #define CHECK_BYTES ((size_t) 1 << 20)
 #define BLOCK_OVERHEAD (sizeof(Block) + 16) /* with what malloc() needs */
@@ -124,6 +126,15 @@ free_object(Interpreter *in, void *object, size_t size)
 	free(b);
 }
 
+static void on_count(lua_State *L, lua_Debug *where);
+
+static void
+set_hook(Interpreter *in, lua_State *L, size_t count)
+{
+	in->hook_count = (int) count;
+	lua_sethook(L, on_count, LUA_MASKCOUNT, in->hook_count);
+}
+
 /* lua_Alloc */
 static void *
 allocate(void *arg, void *old, size_t had, size_t wanted)
@@ -133,6 +144,9 @@ allocate(void *arg, void *old, size_t had, size_t wanted)
 
 	if (wanted > had)
 		admit(in, wanted - had);
+	if (old == NULL && wanted > HOOK_BYTES / HOOK_INSTRUCTIONS &&
+		HOOK_BYTES / wanted + 1 < (size_t) in->hook_count)
+		set_hook(in, in->L, HOOK_BYTES / wanted + 1);
 	in->used += wanted - had;
 	if (old != NULL && wanted > 0 && !small_owns(&in->small, old))
 		return resize_block(in, old, wanted);
@@ -166,6 +180,8 @@ on_count(lua_State *L, lua_Debug *where)
 
 	(void) where;
 	interpreter_check(in);
+	if (L != in->L) /* each coroutine has its own hook */
+		set_hook(in, L, (size_t) in->hook_count);
 	if (in->used < in->collect_at)
 		return;
 	lua_gc(L, LUA_GCCOLLECT, 0);
@@ -189,7 +205,7 @@ open_lua(Interpreter *in)
 	in->L = lua_newstate(allocate, in);
 	lua_atpanic(in->L, on_panic);
 	sandbox_open(in);
-	lua_sethook(in->L, on_count, LUA_MASKCOUNT, HOOK_INSTRUCTIONS);
+	set_hook(in, in->L, HOOK_INSTRUCTIONS);
 }
 
 static void
@@ -202,6 +218,8 @@ begin_run(Interpreter *in)
 	lib_json_reset(in);
 	if (in->L == NULL)
 		open_lua(in);
+	else if (in->hook_count < HOOK_INSTRUCTIONS && in->used < HOOK_BYTES / (size_t) in->hook_count)
+		set_hook(in, in->L, HOOK_INSTRUCTIONS); /* the long string is gone */
 }
 
 /* Is too much left for the next run? It is mostly garbage, but a library can keep anything. */

@@ -54,6 +54,7 @@ typedef struct Interpreter {
 	size_t used;      /* bytes of both */
 	size_t unchecked; /* bytes allocated since the host was last asked */
 	int globals[GLOBALS];
+	int hook_count; /* instructions between two calls of the hook */
 	uint64_t random;
 	KeyTable compiled; /* Compiled */
 	size_t displaced;  /* the entry that made room last */

@@ -116,6 +116,31 @@ guard_find(lua_State *L)
 	return lua_toboolean(L, 4) ? guard_slow(L) : guard_pattern(L);
 }
 
+static int
+less_with_check(lua_State *L)
+{
+	interpreter_check(interpreter_of(L));
+	lua_pushboolean(L, lua_lessthan(L, 1, 2));
+	return 1;
+}
+
+/* Lua's own comparisons call no hook, and those of long strings are slow. */
+static int
+guard_sort(lua_State *L)
+{
+	luaL_checktype(L, 1, LUA_TTABLE);
+	lua_settop(L, 2);
+	for (int i = (int) lua_objlen(L, 1); i > 0 && lua_isnil(L, 2); i--) {
+		lua_rawgeti(L, 1, i);
+		if (lua_type(L, 3) == LUA_TSTRING && lua_objlen(L, 3) > SHORT_STRING) {
+			lua_pushcfunction(L, less_with_check);
+			lua_replace(L, 2);
+		}
+		lua_pop(L, 1);
+	}
+	return guard_slow(L);
+}
+
 /* Lua would append nothing, up to two billion times. */
 static int
 guard_rep(lua_State *L)
@@ -317,7 +342,7 @@ static const struct {
 	{ "table", "insert", guard_insert },
 	{ "table", "maxn", guard_slow },
 	{ "table", "remove", guard_slow },
-	{ "table", "sort", guard_slow },
+	{ "table", "sort", guard_sort },
 };
 
 static const struct {

@@ -82,6 +82,13 @@ my $filled = 'local t = {} for i = 1, 200000 do t[i] = (i * 7919) % 1000003 end 
 like($c->call('EVAL', "local t = {} for i = 1, 7000 do t[i] = 'big' end return redis.pcall('sunion', unpack(t))", 0),
 	$timeout, 'SUNION');
 like($c->call('EVAL', $filled . 'while true do table.sort(t) end', 0), $timeout, 'table.sort');
+my $long = "local s = '0.' .. string.rep('1', 8000000) local t = {} ";
+like($c->call('EVAL', $long . "local a, b = s .. 1, s .. 2 for i = 1, 99999 do t[i] = i % 2 == 0 and a or b end "
+	. 'table.sort(t)', 0), $timeout, '... of long strings');
+is_deeply($c->call('EVAL', "local t = {'c', string.rep('b', 300), 'a'} table.sort(t) return t", 0),
+	[ 'a', 'b' x 300, 'c' ], '... which it still puts in order');
+like($c->call('EVAL', $long . 'local x = ' . join('+', ('s') x 150) . ' return 1', 0), $timeout,
+	'few instructions that each read a long numeral');
 $c->call('SADD', 'small', 1 .. 5);
 like($c->call('EVAL', "return redis.call('srandmember', 'small', -18000000)", 0), $timeout, 'SRANDMEMBER');
 $c->call('SADD', 'long', 'a' x 12_000_000);
