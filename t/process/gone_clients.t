@@ -45,6 +45,29 @@ $c->send_bytes(frame(type => $CMD{BATCH}, id => 99, payload => batch_payload(\@o
 like(last_words($c->socket), $ended, 'a batch that checks ranges');
 is($redis->call(qw(EXISTS done)), 0, 'neither has written');
 
+sub call_of { return frame(type => $CMD{CALL}, id => 1, payload => "\0" x 8 . $_[0]) }
+my $walk = Kvd::Redis::encoded(qw(KEYS k*x));
+my $last = Kvd::Redis::encoded(qw(SET done 1));
+$c = $node->client;
+$c->send_bytes(call_of($walk x RANGES . $last));
+like(last_words($c->socket), qr/the connection has ended during a long call/, 'a CALL of many short commands');
+
+say_why('a pipeline of slow commands ends with its client, but not with its input');
+$redis->call('MSET', map { ($_, $_ x 8000) } qw(a b));
+my $slow = Kvd::Redis::encoded(qw(LCS a b LEN));
+for my $end ('CLIENT KILL', 'a disconnection') {
+	my $victim = Kvd::Redis->new($node->port);
+	my $id = $victim->call(qw(CLIENT ID));
+	$victim->send_bytes(Kvd::Redis::encoded('INCR', $end) . $slow x 300 . $last);
+	poll_until(sub { $redis->call('EXISTS', $end) }, 60, 'the pipeline to begin');
+	$end eq 'CLIENT KILL' ? $redis->call(qw(CLIENT KILL ID), $id) : close $victim->socket;
+	poll_until(sub { $redis->call(qw(CLIENT LIST)) !~ /\bid=$id / }, 120, 'its end');
+	is($redis->call(qw(DEL done)), 0, "its last write does not come after $end");
+}
+my $reader = Kvd::Redis->new($node->port);
+$reader->send_bytes($slow x 20 . $last);
+is(last_words($reader->socket), ":0\r\n" x 20 . "+OK\r\n", 'a client that has only stopped sending gets all answers');
+
 wait_for_etcd_api($node);
 $redis->call('SET', "large$_", 'x' x 1_000_000) for 1 .. 5;
 my $etcd = Kvd::H2->new($node->port);

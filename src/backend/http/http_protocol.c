@@ -4,6 +4,7 @@
 #include "backend/calls.h"
 #include "backend/resp.h"
 #include "backend/identity.h"
+#include "backend/work.h"
 #include "common/config.h"
 #include "http_client.h"
 #include "common/process_local.h"
@@ -176,11 +177,12 @@ next_request(HttpClient *k, Status *st)
 static Status
 handle(Client *c)
 {
+	uint64_t since_ns = 0;
 	Status st = ST_OK;
 
 	while (st == ST_OK && !c->closing && client_discard(c) && c->in_at < c->in.len &&
 		   next_request(http_client(c), &st))
-		if (st == ST_OK && c->out.len >= OUT_FLUSH_BYTES)
+		if (st == ST_OK && (c->out.len >= OUT_FLUSH_BYTES || work_pipeline_is_left(c, &since_ns)))
 			st = client_send(c);
 	return st;
 }

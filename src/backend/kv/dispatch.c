@@ -5,6 +5,7 @@
  * command is looked at; a read ends (unpins) before a write is committed or anything is sent (rule A7).
  */
 #include "backend/users.h"
+#include "backend/work.h"
 #include "cmd_cluster_data.h"
 #include "kv_client.h"
 #include "storage/shard.h"
@@ -183,6 +184,7 @@ kv_handle(Client *c)
 {
 	Request r;
 	Status why, st = ST_OK;
+	uint64_t since_ns = 0;
 	bool first = true;
 
 	for (; st == ST_OK && !c->closing && c->in_at < c->in.len; first = false) {
@@ -194,7 +196,9 @@ kv_handle(Client *c)
 		if (usual && first && r.header.type == PROTO_GET && c->in_at == c->in.len && get_at_once(c, &r, &st))
 			return st;
 		st = frame == FRAME_WHOLE ? dispatch(c, &r) : refuse_frame(c, &r, why, frame == FRAME_BROKEN);
-		if (st == ST_OK && c->out.len >= OUT_FLUSH_BYTES)
+		if (st == ST_OK &&
+			(c->out.len >= OUT_FLUSH_BYTES || (r.header.type != PROTO_GET && r.header.type != PROTO_PUT &&
+											   work_pipeline_is_left(c, &since_ns))))
 			st = flush_answers(c);
 	}
 	if (st == ST_OK)

@@ -34,7 +34,8 @@ static Held *held;
 static CLIENT_STATE struct {
 	bool serves, runs, stopped;
 	int fd, timeout_ms;
-	size_t cost; /* since the last renewal */
+	NetState socket; /* as it was at looked_ns */
+	size_t cost;     /* since the last renewal */
 	uint64_t began_ns, looked_ns;
 	uint64_t spared_ns; /* the deadline does not come before this */
 	WorkLimit limit;
@@ -67,6 +68,7 @@ work_serve(int fd)
 {
 	work.serves = true;
 	work.fd = fd;
+	work.socket = NET_OPEN;
 	tell_memory(0); /* a process that was killed may have left its own */
 }
 
@@ -108,13 +110,27 @@ work_limit_ns(void)
 bool
 work_client_has_gone(uint64_t since_ns, uint64_t now_ns)
 {
-	NetState state;
-
-	if (!work.serves || now_ns < since_ns + SOCKET_LOOK_NS || now_ns < work.looked_ns + SOCKET_LOOK_NS)
+	if (!work.serves || now_ns < since_ns + SOCKET_LOOK_NS)
 		return false;
-	work.looked_ns = now_ns;
-	state = net_state(work.fd);
-	return state == NET_ENDED || (state == NET_INPUT_ENDED && now_ns >= since_ns + INPUT_ENDED_NS);
+	if (now_ns >= work.looked_ns + SOCKET_LOOK_NS) {
+		work.looked_ns = now_ns;
+		work.socket = net_state(work.fd);
+	}
+	return work.socket == NET_ENDED ||
+		   (work.socket == NET_INPUT_ENDED && now_ns >= since_ns + INPUT_ENDED_NS);
+}
+
+bool
+work_pipeline_is_left(const Client *c, uint64_t *since_ns)
+{
+	uint64_t now;
+
+	if (c->in_at == c->in.len)
+		return false;
+	now = clock_mono_ns();
+	if (*since_ns == 0)
+		*since_ns = now;
+	return work_client_has_gone(*since_ns, now);
 }
 
 static Status

@@ -45,6 +45,7 @@ typedef struct RespClient {
 	bool wants_debugger; /* it has sent SCRIPT DEBUG YES or SYNC */
 	bool entered;        /* its card says what is true now: resp_roster.h */
 	bool called;         /* it has no connection, and runs the commands of a CALL: resp_guest.c */
+	bool may_be_slow;    /* the last command */
 	struct RespMulti *multi;
 	struct RespSubscriptions *subscriptions; /* resp_subscribe.h; NULL: none */
 	struct RespTracking *tracking;           /* resp_tracking.h; NULL: it is off */

@@ -9,6 +9,7 @@
 #include "backend/login.h"
 #include "backend/shards.h"
 #include "backend/users.h"
+#include "backend/work.h"
 #include "common/config.h"
 #include "ipc/shortcut.h"
 #include "port/clock.h"
@@ -353,6 +354,7 @@ dispatch(RespClient *k)
 		resp_queue_spoil(k);
 		return ST_OK;
 	}
+	k->may_be_slow = (r.command->flags & (RESP_FAST | RESP_WRITE)) == 0;
 	count_command(r.command->counts);
 	resp_stats_count(r.command->name, 1);
 	if (k->needs_proof && !k->node.proved && !resp_command_is(r.command, "kvd|auth") &&
@@ -625,6 +627,26 @@ flush(RespClient *k)
 	return ST_OK;
 }
 
+static Status
+check_kill(const RespClient *k)
+{
+	if (!k->called && resp_roster_asked())
+		return status_fail(ST_CLOSED, "another client has ended this connection (CLIENT KILL)");
+	return ST_OK;
+}
+
+/* Rule P7: a pipeline ends with its client. */
+static inline Status
+after_request(RespClient *k, uint64_t *since_ns)
+{
+	bool left = (k->may_be_slow || k->called) && work_pipeline_is_left(&k->client, since_ns);
+
+	KV_TRY(check_kill(k));
+	if (left && k->called)
+		return status_fail(ST_CLOSED, "the connection has ended during a long call");
+	return left || k->client.out.len >= OUT_FLUSH_BYTES ? flush(k) : ST_OK;
+}
+
 /* All requests of the batch have been looked at. */
 static Status
 finish(RespClient *k)
@@ -670,10 +692,10 @@ Status
 resp_handle(Client *c)
 {
 	RespClient *k = resp_client(c);
+	uint64_t since_ns = 0;
 	Status st = ST_OK;
 
-	if (!k->called && resp_roster_asked())
-		return status_fail(ST_CLOSED, "another client has ended this connection (CLIENT KILL)");
+	KV_TRY(check_kill(k));
 	renew_card(k);
 	k->answered = c->out.len;
 	k->alone_until = 0;
@@ -683,8 +705,8 @@ resp_handle(Client *c)
 	do {
 		while (st == ST_OK && !k->router.rewinds && !c->closing && c->in_at < c->in.len &&
 			   next_request(k, &st))
-			if (st == ST_OK && c->out.len >= OUT_FLUSH_BYTES)
-				st = flush(k);
+			if (st == ST_OK)
+				st = after_request(k, &since_ns);
 		if (st == ST_OK && !k->router.rewinds)
 			st = finish(k);
 	} while (go_back(k, &st));
