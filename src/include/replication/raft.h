@@ -76,7 +76,7 @@ typedef enum RaftKind {
 #define RAFT_RECOVERING 8u
 #define RAFT_SNAPSHOT 16u
 #define RAFT_OWN_TERM 32u  /* APPEND: the leader has committed in its own term: commit is the newest there can be */
-#define RAFT_QUEUED 64u    /* set and read by the host only: the receiver's answers come late, so its link has a queue */
+#define RAFT_QUEUED 64u    /* the host's own: the receiver's answers come late, so its link has a queue */
 
 typedef struct RaftMsg {
 	uint8_t kind;          /* RaftKind */
