@@ -27,7 +27,7 @@ my ($leader, $follower) = ($cluster->leader, $cluster->followers);
 my $c = Kvd::Redis->new($leader->port);
 my $large = 'x' x 1_000_000;
 $c->call('SET', 'v', $large);
-$c->call('SADD', 'set', "$_$large") for 1 .. 10;
+for my $batch (1 .. 10) { $c->call('SADD', 'set', map { "$batch $_" . 'x' x 10_000 } 1 .. 100) }
 $c->call('SADD', 'one', $large);
 $c->call('RPUSH', 'list', (1) x 20);
 $c->call('MSET', v1 => $large, a => 'a' x 11_000, huge => $large x 13);
@@ -62,13 +62,13 @@ like($etcd->call(TXN, pb((2 => pb(1 => range_request('v', 2 => 'v0', 5 => \1, 6 
 like($etcd->call(TXN, pb(2 => pb(2 => put_request('put', 1)), @ranges))->{message},
 	qr/the call is done, but .*command_memory/, 'a Txn that has written says so');
 for my $node ($leader, $follower) {
-	my @idle = map { Kvd::H2->new($node->port, window => 0) } 1 .. 2;
+	my $idle = Kvd::H2->new($node->port, window => 0);
 	my $seven = pb(@ranges[ 0 .. 13 ]);
 	$etcd->ping;
-	my $first = $idle[0]->start(TXN, $seven, unread => 1);
-	$idle[0]->wait_for(sub { $idle[0]{stream}{$first}{field} });
-	like($idle[1]->call(TXN, $seven, unread => 1)->{message}, USER, $node->name . ' counts unsent replies');
-	$idle[0]->cancel($first)->ping;
+	my $first = $idle->start(TXN, $seven, unread => 1);
+	$idle->wait_for(sub { $idle->{stream}{$first}{field} });
+	like(Kvd::H2->new($node->port)->call(TXN, $seven)->{message}, USER, $node->name . ' counts unsent replies');
+	$idle->cancel($first)->ping;
 	$etcd = Kvd::H2->new($node->port);
 	ok(poll_until(sub { $etcd->call(TXN, $seven)->{status} == 0 }, 60, 'room'), '... until their call has ended');
 }
