@@ -10,31 +10,12 @@
 #include <stdlib.h>
 
 #include "common/integer.h"
+#include "common/redis_wire.h"
 #include "interpreter.h"
 
 #define FORMAT_SIZE 3 /* "txt" before a verbatim string */
 
 /* ---- from the protocol to Lua. The answers are this server's own. */
-
-/* Take n bytes and CR LF off an answer. */
-static Slice
-take(lua_State *L, Slice *answer, size_t n)
-{
-	Slice taken = slice_of(answer->data, n);
-
-	if (answer->len < 2 || n > answer->len - 2)
-		interpreter_must(interpreter_of(L), status_fail(ST_INTERNAL, "a command's answer is cut off"));
-	*answer = slice_of(answer->data + n + 2, answer->len - n - 2);
-	return taken;
-}
-
-static Slice
-take_line(lua_State *L, Slice *answer)
-{
-	const uint8_t *end = answer->len > 1 ? memchr(answer->data + 1, '\r', answer->len - 1) : NULL;
-
-	return take(L, answer, end != NULL ? (size_t) (end - answer->data) : SIZE_MAX);
-}
 
 /* Replace the value on top of the stack by { name = value }. */
 static void
@@ -58,13 +39,12 @@ reply_push_error(lua_State *L, Slice text)
 	push_wrapped(L, "err", text);
 }
 
+/* The format and a colon stand before the text. */
 static void
-push_verbatim(lua_State *L, Slice s)
+push_verbatim(lua_State *L, Slice text)
 {
-	size_t before = s.len > FORMAT_SIZE ? FORMAT_SIZE + 1 : s.len;
-
-	push_wrapped(L, "string", slice_of(s.data + before, s.len - before));
-	push_slice(L, slice_of(s.data, before > 0 ? before - 1 : 0));
+	push_wrapped(L, "string", text);
+	push_slice(L, slice_of(text.data - FORMAT_SIZE - 1, FORMAT_SIZE));
 	lua_setfield(L, -2, "format");
 	wrap(L, "verbatim_string");
 }
@@ -92,50 +72,31 @@ push_elements(lua_State *L, uint8_t type, int n, Slice *answer)
 		wrap(L, type == '%' ? "map" : "set");
 }
 
-/* A type whose line has a number. */
-static void
-push_counted(lua_State *L, uint8_t type, Slice digits, Slice *answer)
-{
-	int64_t n = 0;
-
-	if (!integer_parse(digits, &n))
-		interpreter_must(interpreter_of(L), status_fail(ST_INTERNAL, "a command's answer is malformed"));
-	if (type == ':')
-		lua_pushnumber(L, (lua_Number) n);
-	else if (n < 0)
-		lua_pushboolean(L, false);
-	else if (type == '$')
-		push_slice(L, take(L, answer, (size_t) n));
-	else if (type == '=')
-		push_verbatim(L, take(L, answer, (size_t) n));
-	else
-		push_elements(L, type, (int) n, answer);
-}
-
 static void
 push_next(lua_State *L, Slice *answer)
 {
-	Slice line = take_line(L, answer), rest = slice_of(line.data + 1, line.len - 1);
+	uint8_t type = answer->len > 0 ? answer->data[0] : 0;
+	RedisValue v;
 
-	switch (line.data[0]) {
-	case '+':
-		push_wrapped(L, "ok", rest);
-		break;
-	case '-':
-		reply_push_error(L, rest);
-		break;
-	case '_':
+	if (redis_take(answer, &v) != ST_OK)
+		interpreter_must(interpreter_of(L), status_fail(ST_INTERNAL, "a command's answer is malformed"));
+	if (type == '_') {
 		lua_pushnil(L);
-		break;
-	case '#':
-		lua_pushboolean(L, rest.data[0] == 't');
-		break;
-	case ',':
-		lua_pushnumber(L, strtod((const char *) rest.data, NULL)); /* CR ends it */
+	} else if (v.kind == REDIS_NULL || v.kind == REDIS_BOOLEAN) {
+		lua_pushboolean(L, v.integer != 0);
+	} else if (v.kind == REDIS_INTEGER) {
+		lua_pushnumber(L, (lua_Number) v.integer);
+	} else if (v.kind == REDIS_NUMBER) {
+		lua_pushnumber(L, strtod((const char *) v.text.data, NULL)); /* CR ends it */
 		wrap(L, "double");
-		break;
-	default:
-		push_counted(L, line.data[0], rest, answer);
+	} else if (v.kind >= REDIS_ARRAY) {
+		push_elements(L, type, (int) (v.kind == REDIS_MAP ? v.count / 2 : v.count), answer);
+	} else if (type == '=') {
+		push_verbatim(L, v.text);
+	} else if (type == '$') {
+		push_slice(L, v.text);
+	} else {
+		push_wrapped(L, type == '-' ? "err" : "ok", v.text);
 	}
 }
 

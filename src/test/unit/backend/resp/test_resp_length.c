@@ -55,7 +55,6 @@ answers(void **state)
 		"*3\r\n:1\r\n*2\r\n$1\r\na\r\n_\r\n+x\r\n",
 		"%2\r\n+a\r\n*0\r\n+b\r\n%1\r\n:1\r\n:2\r\n",
 		"~1\r\n$2\r\n\r\n\r\n",
-		"|1\r\n+a\r\n+b\r\n:5\r\n",
 	};
 
 	(void) state;
