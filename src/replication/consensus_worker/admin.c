@@ -318,9 +318,7 @@ start_compare(void)
 	char text[TEXT_MAX];
 	Lsn lsn;
 
-	if (cons.current.members.n == 1)
-		refuse("the cluster has one node: there is nothing to compare it with");
-	else if (now.request.dry_run)
+	if (now.request.dry_run)
 		finish(ST_OK, "would compare the contents of all members");
 	else if (compare_begin(&lsn) != ST_OK)
 		refuse(status_detail());
