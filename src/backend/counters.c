@@ -9,6 +9,7 @@
 #include <string.h>
 
 #include "backend/counters.h"
+#include "common/figure.h"
 #include "common/process_local.h"
 #include "common/proto.h"
 #include "ipc/procslot.h"
@@ -61,29 +62,23 @@ counters_shmem_init(void *mem, int slots)
 	count = slots;
 }
 
-static void
-add(_Atomic uint64_t *c, uint64_t n)
-{
-	atomic_store_explicit(c, atomic_load_explicit(c, memory_order_relaxed) + n, memory_order_relaxed);
-}
-
 void
 count_command(int command)
 {
-	add(&all[my_slot_no].command[command], 1);
+	figure_add(&all[my_slot_no].command[command], 1);
 }
 
 void
 count_error(Status code)
 {
-	add(&all[my_slot_no].error[(unsigned) code < STATUS_SLOTS ? code : 0], 1);
+	figure_add(&all[my_slot_no].error[(unsigned) code < STATUS_SLOTS ? code : 0], 1);
 }
 
 void
 count_bytes(uint64_t in, uint64_t out)
 {
-	add(&all[my_slot_no].bytes_in, in);
-	add(&all[my_slot_no].bytes_out, out);
+	figure_add(&all[my_slot_no].bytes_in, in);
+	figure_add(&all[my_slot_no].bytes_out, out);
 }
 
 void
@@ -105,7 +100,7 @@ counted_bytes(void)
 void
 count_process(void)
 {
-	add(&all[my_slot_no].started, 1);
+	figure_add(&all[my_slot_no].started, 1);
 	count_etcd_client(false); /* its predecessor may have been killed */
 	cpu_before = atomic_load_explicit(&all[my_slot_no].cpu_ns, memory_order_relaxed);
 }
@@ -119,33 +114,33 @@ count_cpu(void)
 void
 count_transaction(bool late)
 {
-	add(late ? &all[my_slot_no].transactions_late : &all[my_slot_no].transactions, 1);
+	figure_add(late ? &all[my_slot_no].transactions_late : &all[my_slot_no].transactions, 1);
 }
 
 void
 count_part(bool written)
 {
-	add(written ? &all[my_slot_no].parts_written : &all[my_slot_no].parts_read, 1);
+	figure_add(written ? &all[my_slot_no].parts_written : &all[my_slot_no].parts_read, 1);
 }
 
 void
 count_staged_build(void)
 {
-	add(&all[my_slot_no].staged_builds, 1);
+	figure_add(&all[my_slot_no].staged_builds, 1);
 }
 
 void
 count_script(bool stopped)
 {
-	add(&all[my_slot_no].scripts, 1);
-	add(&all[my_slot_no].scripts_stopped, stopped);
+	figure_add(&all[my_slot_no].scripts, 1);
+	figure_add(&all[my_slot_no].scripts_stopped, stopped);
 }
 
 void
 count_watch_page(uint32_t events, bool too_old)
 {
-	add(&all[my_slot_no].watch_events, events);
-	add(&all[my_slot_no].watch_too_old, too_old);
+	figure_add(&all[my_slot_no].watch_events, events);
+	figure_add(&all[my_slot_no].watch_too_old, too_old);
 }
 
 void
@@ -165,7 +160,7 @@ count_etcd_streams(uint32_t streams)
 void
 count_etcd_watches(int more)
 {
-	add(&all[my_slot_no].etcd_watches, (uint64_t) (int64_t) more);
+	figure_add(&all[my_slot_no].etcd_watches, (uint64_t) (int64_t) more);
 }
 
 /* "/etcdserverpb.KV/Range" is named "kv_range". */
@@ -186,7 +181,7 @@ count_etcd_call(size_t method, const char *path, int code)
 void
 count_reuse(void)
 {
-	add(&all[my_slot_no].reused, 1);
+	figure_add(&all[my_slot_no].reused, 1);
 }
 
 uint64_t

@@ -5,8 +5,6 @@
 #include "port/clock.h"
 #include "port/proc.h"
 
-#define SECOND_NS UINT64_C(1000000000)
-
 static CrowdShared *node;
 static CLIENT_STATE Crowd mine;
 static CLIENT_STATE bool is_batch; /* this file has changed the scheduling of the process */

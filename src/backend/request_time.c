@@ -17,7 +17,6 @@
 
 #define SHARE_MAX 256
 #define TIMED_PER_SECOND 20 /* so many at least, if so many come */
-#define SECOND_NS UINT64_C(1000000000)
 
 uint32_t request_time_left = 1;
 

@@ -7,6 +7,7 @@
 #include "backend/shards.h"
 #include "backend_internal.h"
 #include "common/config.h"
+#include "common/integer.h"
 #include "crowd.h"
 #include "ipc/childsig.h"
 #include "ipc/delegate.h"
@@ -14,7 +15,6 @@
 #include "port/clock.h"
 #include "replication/replstate.h"
 
-#define MS_NS UINT64_C(1000000)
 #define LEADERLESS_TIMEOUTS 3
 #define STOPPING_NAP_US 1000
 
@@ -42,17 +42,11 @@ client_check_leader(void)
 	return now < cut_off_at_ns(now) ? ST_OK : replstate_not_leader();
 }
 
-static uint64_t
-earliest(uint64_t a, uint64_t b)
-{
-	return a < b ? a : b;
-}
-
 /* Wake up in time to close deleted files, to give memory back, and to look at a client that has yet to log in. */
 static uint64_t
 housekeeping_ns(uint64_t now)
 {
-	return earliest(now + MS_NS * (uint64_t) client_receive_ms(), idle_memory_tend());
+	return min_u64(now + MS_NS * (uint64_t) client_receive_ms(), idle_memory_tend());
 }
 
 static Status
@@ -69,13 +63,13 @@ static Status
 sleep_once(Client *c, const ClientSleep *how, unsigned *woken)
 {
 	uint64_t now = clock_mono_ns();
-	WaitSleep sleep = { .deadline_ns = earliest(how->deadline_ns, housekeeping_ns(now)),
+	WaitSleep sleep = { .deadline_ns = min_u64(how->deadline_ns, housekeeping_ns(now)),
 						.position = how->position,
 						.client = client_may_receive_ahead() ? &c->conn : NULL,
 						.other = how->other };
 
 	if (how->needs_leader)
-		sleep.deadline_ns = earliest(sleep.deadline_ns, cut_off_at_ns(now));
+		sleep.deadline_ns = min_u64(sleep.deadline_ns, cut_off_at_ns(now));
 	if (how->until_input && client_has_ahead())
 		sleep.deadline_ns = 0;
 	kvstore_release_files();
@@ -119,7 +113,7 @@ client_await(Client *c, const WaitSleep *how, bool receives, unsigned *woken)
 	if (receives && client_has_ahead())
 		sleep.deadline_ns = 0;
 	if (sleep.deadline_ns != 0) {
-		sleep.deadline_ns = earliest(sleep.deadline_ns, housekeeping_ns(clock_mono_ns()));
+		sleep.deadline_ns = min_u64(sleep.deadline_ns, housekeeping_ns(clock_mono_ns()));
 		kvstore_release_files();
 	}
 	*woken = wait_sleep(&sleep);
@@ -143,7 +137,7 @@ bool
 subscriber_sleep(Client *c)
 {
 	uint64_t now = clock_mono_ns(), due_ns = c->due_ns != 0 ? c->due_ns : now + CLIENT_DUE_MS * MS_NS;
-	const WaitSleep sleep = { .deadline_ns = earliest(due_ns, housekeeping_ns(now)), .client = &c->conn };
+	const WaitSleep sleep = { .deadline_ns = min_u64(due_ns, housekeeping_ns(now)), .client = &c->conn };
 
 	return (wait_sleep(&sleep) & WOKEN_CLIENT) != 0;
 }

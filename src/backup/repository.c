@@ -291,7 +291,8 @@ backup_make_id(uint64_t ms, const char *after, char out[BACKUP_ID_MAX])
 	} while (strcmp(out, after) <= 0 && s < (time_t) (ms / 1000) + 86400);
 }
 
-bool
+/* Has it the form of an id, 20261218T145900Z? */
+static bool
 backup_is_id(const char *name)
 {
 	static const char digits[] = "0123456789";

@@ -82,6 +82,13 @@ buf_set(Buf *b, Slice s)
 }
 
 Status
+buf_set_next(Buf *b, Slice s)
+{
+	KV_TRY(buf_set(b, s));
+	return buf_append(b, "", 1);
+}
+
+Status
 buf_printf(Buf *b, const char *fmt, ...)
 {
 	va_list args;

@@ -52,12 +52,6 @@ before(Slice s, char c)
 	return p != NULL ? slice_of(s.data, (size_t) (p - s.data)) : s;
 }
 
-static Slice
-skip(Slice s, size_t n)
-{
-	return slice_of(s.data + n, s.len - n);
-}
-
 /* The value begins with its quote, ' or ". */
 static Status
 quoted_value(Slice s, ConfigLine *line)
@@ -79,7 +73,7 @@ quoted_value(Slice s, ConfigLine *line)
 	if (i == s.len)
 		return status_fail(ST_BAD_SETTING, "the value of \"%s\" has no closing quote", line->name);
 	line->value[n] = '\0';
-	s = trim(before(skip(s, i + 1), '#'));
+	s = trim(before(slice_after(s, i + 1), '#'));
 	if (s.len > 0)
 		return status_fail(ST_BAD_SETTING, "unexpected text after the value of \"%s\"", line->name);
 	return ST_OK;
@@ -115,7 +109,7 @@ assignment(Slice s, ConfigLine *line)
 			(const char *) name.data);
 	memcpy(line->name, name.data, name.len);
 	line->name[name.len] = '\0';
-	s = trim(skip(s, left.len + 1));
+	s = trim(slice_after(s, left.len + 1));
 	line->glued = false;
 	return s.len > 0 && (s.data[0] == '\'' || s.data[0] == '"') ? quoted_value(s, line) : plain_value(s, line);
 }
@@ -127,7 +121,7 @@ begin_file(Slice *rest)
 	const uint8_t *cr = rest->len > 0 ? memchr(rest->data, '\r', rest->len) : NULL;
 
 	if (slice_has_prefix(*rest, slice_str("\xef\xbb\xbf")))
-		*rest = skip(*rest, 3);
+		*rest = slice_after(*rest, 3);
 	if (slice_has_prefix(*rest, slice_str("\xff\xfe")) || slice_has_prefix(*rest, slice_str("\xfe\xff")))
 		return status_fail(ST_BAD_SETTING, "the file is UTF-16 text; save it as UTF-8");
 	if (cr != NULL && cr + 1 < rest->data + rest->len && memchr(rest->data, '\n', rest->len) == NULL)
@@ -146,7 +140,7 @@ config_line_next(Slice *rest, ConfigLine *line, bool *found)
 	while (rest->len > 0) {
 		Slice s = before(*rest, '\n');
 
-		*rest = skip(*rest, s.len < rest->len ? s.len + 1 : s.len);
+		*rest = slice_after(*rest, s.len < rest->len ? s.len + 1 : s.len);
 		line->number++;
 		if (memchr(s.data, '\0', s.len) != NULL)
 			return status_fail(ST_BAD_SETTING, "the line has a NUL byte in it");

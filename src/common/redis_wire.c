@@ -14,12 +14,6 @@ malformed(void)
 	return status_fail(ST_PROTOCOL, "the answer is not in the Redis protocol");
 }
 
-static Slice
-after(Slice s, size_t n)
-{
-	return slice_of(s.data + n, s.len - n);
-}
-
 /* The line has a length or a count. *rest: what follows the line. */
 static Status
 take_counted(uint8_t type, Slice *rest, RedisValue *v)
@@ -41,8 +35,8 @@ take_counted(uint8_t type, Slice *rest, RedisValue *v)
 	v->kind = type == '!' ? REDIS_ERROR : REDIS_STRING;
 	v->text = slice_of(rest->data, (size_t) n);
 	if (type == '=' && n >= VERBATIM_FORMAT)
-		v->text = after(v->text, VERBATIM_FORMAT);
-	*rest = after(*rest, (size_t) n + 2);
+		v->text = slice_after(v->text, VERBATIM_FORMAT);
+	*rest = slice_after(*rest, (size_t) n + 2);
 	return ST_OK;
 }
 
@@ -60,7 +54,7 @@ redis_take(Slice *in, RedisValue *v)
 	if (end == NULL)
 		return ST_NOT_FOUND;
 	v->text = slice_of(in->data + 1, line - 2);
-	rest = after(*in, line + 1);
+	rest = slice_after(*in, line + 1);
 	if (type == '+' || type == '(' || type == '-') {
 		v->kind = type == '-' ? REDIS_ERROR : REDIS_STRING;
 	} else if (type == ':') {

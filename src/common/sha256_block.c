@@ -9,6 +9,7 @@
 
 #include <stdatomic.h>
 
+#include "common/big_endian.h"
 #include "common/sha256.h"
 
 #define ROUNDS 64
@@ -21,18 +22,12 @@ rotate(uint32_t x, unsigned by)
 	return x >> by | x << (32 - by);
 }
 
-static uint32_t
-read_big(const uint8_t *p)
-{
-	return (uint32_t) p[0] << 24 | (uint32_t) p[1] << 16 | (uint32_t) p[2] << 8 | p[3];
-}
-
 /* The message schedule: the block, then words made of earlier ones. */
 static void
 spread(const uint8_t *block, uint32_t w[ROUNDS])
 {
 	for (int i = 0; i < 16; i++)
-		w[i] = read_big(block + 4 * i);
+		w[i] = get_big_u32(block + 4 * i);
 	for (int i = 16; i < ROUNDS; i++) {
 		uint32_t a = w[i - 15], b = w[i - 2];
 

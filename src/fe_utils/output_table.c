@@ -16,7 +16,8 @@
 #define COLUMN_LEAST 4 /* a narrower one says nothing */
 #define RULE_MAX 200 /* a line under a column of long values need not be as long as they are */
 
-size_t
+/* Code points of UTF-8 text: how wide it is taken to be where no terminal shows it. */
+static size_t
 text_width(const char *s, size_t len)
 {
 	size_t n = 0;
@@ -45,7 +46,8 @@ char_width(const uint8_t *p, size_t left, size_t *n)
 	return width < 0 ? 1 : (size_t) width;
 }
 
-size_t
+/* Columns that it takes on a terminal: some characters take two, some none. In a locale of UTF-8. */
+static size_t
 terminal_width(const char *s, size_t len)
 {
 	size_t width = 0;

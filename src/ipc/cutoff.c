@@ -5,8 +5,6 @@
 
 #include "port/clock.h"
 
-#define MS_NS UINT64_C(1000000)
-
 CLIENT_STATE PROCESS_LOCAL Cutoff cutoff;
 
 uint64_t

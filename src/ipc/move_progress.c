@@ -7,7 +7,6 @@
 
 #include "port/clock.h"
 
-#define SECOND_NS UINT64_C(1000000000)
 #define RATE_PART 4 /* a new second counts for a quarter */
 
 /* Writer: the mover. */

@@ -178,7 +178,6 @@ conn_wait(const Conn *c, int want, uint64_t until_ns)
 void
 conn_stop_reading(Conn *c)
 {
-	c->read_stopped = 1;
 	(void) shutdown(c->fd, SHUT_RD); /* fails only when the connection is gone, which ends receiving, too */
 }
 

@@ -147,3 +147,15 @@ fs_remove_dir(const char *path)
 		s = fs_rmdir(path);
 	return s == ST_NOT_FOUND ? ST_OK : s;
 }
+
+Status
+fs_exists(const char *path, bool *exists)
+{
+	int fd;
+	Status st = fs_open(path, FS_READ, &fd);
+
+	*exists = st == ST_OK;
+	if (st == ST_NOT_FOUND)
+		return ST_OK;
+	return st == ST_OK ? fs_close(fd) : st;
+}

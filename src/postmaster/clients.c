@@ -46,12 +46,6 @@ static CLIENT_STATE int nrefused;
 static CLIENT_STATE uint64_t paused_until_ms;
 static uint64_t complained_ms;
 
-static uint64_t
-now_ms(void)
-{
-	return clock_mono_ns() / 1000000;
-}
-
 static void
 close_quietly(int fd)
 {
@@ -157,7 +151,7 @@ clients_poll_fds(int *fds, int max, bool accepting)
 {
 	int n = 0;
 
-	if (accepting && now_ms() >= paused_until_ms)
+	if (accepting && clock_mono_ms() >= paused_until_ms)
 		for (int i = 0; i < nlisteners && n < max; i++)
 			fds[n++] = listeners[i];
 	for (int i = 0; i < nrefused && n < max; i++)
@@ -168,7 +162,7 @@ clients_poll_fds(int *fds, int max, bool accepting)
 int
 clients_timeout(int most)
 {
-	uint64_t now = now_ms(), at = now + (uint64_t) most;
+	uint64_t now = clock_mono_ms(), at = now + (uint64_t) most;
 
 	if (paused_until_ms > now && paused_until_ms < at)
 		at = paused_until_ms;
@@ -195,7 +189,7 @@ tell_why(Refused *r)
 void
 clients_tick(void)
 {
-	while (nrefused > 0 && refused[0].until_ms <= now_ms())
+	while (nrefused > 0 && refused[0].until_ms <= clock_mono_ms())
 		forget_refused(0);
 }
 
@@ -207,7 +201,7 @@ refuse(int fd, Status code, const char *text)
 	if (nrefused == LINGER_MAX)
 		forget_refused(0);
 	r = &refused[nrefused++];
-	*r = (Refused){ .fd = fd, .until_ms = now_ms() + LINGER_MS, .code = code };
+	*r = (Refused){ .fd = fd, .until_ms = clock_mono_ms() + LINGER_MS, .code = code };
 	snprintf(r->text, sizeof r->text, "%s", text);
 	if (code == ST_TOO_MANY_CONNECTIONS)
 		login_log_refusal(text);
@@ -217,7 +211,7 @@ refuse(int fd, Status code, const char *text)
 static void
 pause_accepting(int ms)
 {
-	paused_until_ms = now_ms() + (uint64_t) ms;
+	paused_until_ms = clock_mono_ms() + (uint64_t) ms;
 }
 
 /* All ordinary slots are in use. Is the next client better off waiting for one than being refused? */
@@ -250,8 +244,8 @@ accept_one(int listener)
 	}
 	st = net_accept(listener, &fd);
 	if (st != ST_OK) {
-		if (complained_ms == 0 || now_ms() - complained_ms >= COMPLAIN_MS) {
-			complained_ms = now_ms();
+		if (complained_ms == 0 || clock_mono_ms() - complained_ms >= COMPLAIN_MS) {
+			complained_ms = clock_mono_ms();
 			elog(LOG_LEVEL_WARNING, "cannot accept clients for now: %s", status_detail());
 		}
 		pause_accepting(PAUSE_DESCRIPTORS_MS);

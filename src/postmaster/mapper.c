@@ -6,16 +6,10 @@
  */
 #include "replication/mapper.h"
 
-#include "port/child.h"
-#include "port/proc.h"
 #include "postmaster_internal.h"
 
 void
 mapper_main(void)
 {
-	worker_stops_anywhere();
-	proc_sched_batch();
-	worker_loop("keeping the map of shards", mapper_step);
-	procslot_detach();
-	child_exit(0);
+	worker_run("keeping the map of shards", mapper_step);
 }

@@ -6,16 +6,10 @@
  */
 #include "replication/mover.h"
 
-#include "port/child.h"
-#include "port/proc.h"
 #include "postmaster_internal.h"
 
 void
 mover_main(void)
 {
-	worker_stops_anywhere();
-	proc_sched_batch();
-	worker_loop("moving ranges from other shards", mover_step);
-	procslot_detach();
-	child_exit(0);
+	worker_run("moving ranges from other shards", mover_step);
 }

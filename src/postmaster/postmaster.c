@@ -63,12 +63,6 @@ static uint64_t run_began_ms;
 static CLIENT_STATE int ignored;      /* looks in a row that found clients in the queue and nobody who takes them */
 static CLIENT_STATE int next_regular; /* where the search for a free slot begins: spreads reuse */
 
-static uint64_t
-now_ms(void)
-{
-	return clock_mono_ns() / 1000000;
-}
-
 static void
 on_signal(int signo)
 {
@@ -127,7 +121,7 @@ announce_ready(void)
 	static bool announced;
 
 	if (announced) {
-		elog(LOG_LEVEL_LOG, "the node is ready again after %" PRIu64 " ms", now_ms() - run_began_ms);
+		elog(LOG_LEVEL_LOG, "the node is ready again after %" PRIu64 " ms", clock_mono_ms() - run_began_ms);
 		return;
 	}
 	announced = true;
@@ -152,9 +146,9 @@ warn_not_started(ProcKind kind)
 {
 	static uint64_t warned_ms[PM_KINDS];
 
-	if (warned_ms[kind] != 0 && now_ms() - warned_ms[kind] < FORK_WARNING_MS)
+	if (warned_ms[kind] != 0 && clock_mono_ms() - warned_ms[kind] < FORK_WARNING_MS)
 		return;
-	warned_ms[kind] = now_ms();
+	warned_ms[kind] = clock_mono_ms();
 	elog(LOG_LEVEL_WARNING, "cannot start a %s process for now: %s. Check free memory and the limit on processes",
 	     launch_name(kind), status_detail());
 }
@@ -202,7 +196,7 @@ step(PmEvent e)
 	const char *before = pm_state_name(&state);
 	PmActions a;
 
-	e.now_ms = now_ms();
+	e.now_ms = clock_mono_ms();
 	a = pm_step(&state, &e);
 	if (a.why != NULL)
 		elog(LOG_LEVEL_LOG, "%s", a.why);
@@ -437,9 +431,9 @@ just_full(void)
 	uint32_t taken = procslot_clients_taken();
 
 	if (taken != seen)
-		since_ms = now_ms();
+		since_ms = clock_mono_ms();
 	seen = taken;
-	return now_ms() - since_ms < FULL_MS;
+	return clock_mono_ms() - since_ms < FULL_MS;
 }
 
 void
@@ -631,8 +625,8 @@ turn(void)
 	if (state.alive[PROC_REAPER] == 0 && procslot_is_free(PROC_REAPER) && reaper_is_needed())
 		step((PmEvent){ .event = PM_EV_REAPER });
 	step((PmEvent){ .event = PM_EV_TICK });
-	if (now_ms() - looked_ms >= (uint64_t) look_ms) {
-		looked_ms = now_ms();
+	if (clock_mono_ms() - looked_ms >= (uint64_t) look_ms) {
+		looked_ms = clock_mono_ms();
 		kill_stuck();
 		look_at_queue();
 	}
@@ -663,7 +657,7 @@ postmaster_run(const Control *c, const char *dir)
 	control = c;
 	data_dir = dir;
 	started_ms = clock_wall_ms();
-	run_began_ms = now_ms();
+	run_began_ms = clock_mono_ms();
 	pm_init(&state);
 	state.peers = config.peer_port != 0;
 	if (prepare() != ST_OK) {

@@ -184,6 +184,8 @@ KV_CHECK Status launch_child(ProcKind kind, int slot, int client_fd, void (*in_c
  * messages.
  */
 void worker_loop(const char *what, Status (*step)(uint64_t *nap_us));
+/* The whole life of a child whose work nobody waits for, and may be stopped anywhere. */
+_Noreturn void worker_run(const char *what, Status (*step)(uint64_t *nap_us));
 /* For a command that somebody waits for: from now on NO_SPACE and OUT_OF_MEMORY end this process, with a message. */
 void worker_ends_without_room(void);
 /*

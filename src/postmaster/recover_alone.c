@@ -35,24 +35,12 @@
 #define MARKER "kvd.recover-alone"
 #define CLOSE_GATE_MS 1000
 
-static Status
-has_marker(bool *has)
-{
-	int fd;
-	Status st = fs_open(MARKER, FS_READ, &fd);
-
-	*has = st == ST_OK;
-	if (st == ST_NOT_FOUND)
-		return ST_OK;
-	return st == ST_OK ? fs_close(fd) : st;
-}
-
 Status
 recover_alone_pending(void)
 {
 	bool has;
 
-	KV_TRY(has_marker(&has));
+	KV_TRY(fs_exists(MARKER, &has));
 	return has ? status_fail(ST_BUSY, "kvd --recover-alone was interrupted here: run it again until it is done")
 			   : ST_OK;
 }
@@ -176,7 +164,7 @@ decide(void *arg)
 	bool again;
 	Status st;
 
-	KV_TRY(has_marker(&again));
+	KV_TRY(fs_exists(MARKER, &again));
 	KV_TRY(votefile_read(self, &vote));
 	KV_TRY(open_log(asked->control, again, &log));
 	st = membership_at_start(&now, &before);
@@ -231,7 +219,7 @@ recover_alone(const Control *control, bool yes)
 	bool left;
 
 	KV_TRY(jump_stage(NULL, decide, &asked));
-	KV_TRY(has_marker(&left));
+	KV_TRY(fs_exists(MARKER, &left));
 	if (!left)
 		return ST_OK;
 	KV_TRY(control_read(&next));

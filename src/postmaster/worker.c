@@ -125,3 +125,13 @@ worker_loop(const char *what, Status (*step)(uint64_t *nap_us))
 		}
 	}
 }
+
+void
+worker_run(const char *what, Status (*step)(uint64_t *nap_us))
+{
+	worker_stops_anywhere();
+	proc_sched_batch();
+	worker_loop(what, step);
+	procslot_detach();
+	child_exit(0);
+}

@@ -30,12 +30,6 @@ script_flag_of(Slice name)
 	return 0;
 }
 
-static Slice
-after(Slice s, size_t n)
-{
-	return slice_of(s.data + n, s.len - n);
-}
-
 static bool
 is_any(uint8_t c, const char *set)
 {
@@ -49,11 +43,11 @@ next_word(Slice *rest, const char *separators, Slice *word)
 	size_t n = 0;
 
 	while (rest->len > 0 && is_any(rest->data[0], separators))
-		*rest = after(*rest, 1);
+		*rest = slice_after(*rest, 1);
 	while (n < rest->len && !is_any(rest->data[n], separators))
 		n++;
 	*word = slice_of(rest->data, n);
-	*rest = after(*rest, n);
+	*rest = slice_after(*rest, n);
 	return n > 0;
 }
 
@@ -80,7 +74,7 @@ cut_line(Slice text, Slice *line, Slice *code)
 	if (end == NULL)
 		return false;
 	*line = slice_of(text.data, (size_t) (end - text.data));
-	*code = after(text, line->len);
+	*code = slice_after(text, line->len);
 	return true;
 }
 
@@ -103,7 +97,7 @@ script_first_line(Slice text, unsigned *flags, Slice *code)
 	while (next_word(&line, SPACES, &word)) {
 		if (!slice_has_prefix(word, slice_str("flags=")))
 			return status_fail(ST_BAD_REQUEST, "Unknown lua shebang option: %.*s", SHOWN(word));
-		for (word = unquoted(after(word, strlen("flags="))); next_word(&word, ",", &name);) {
+		for (word = unquoted(slice_after(word, strlen("flags="))); next_word(&word, ",", &name);) {
 			if (script_flag_of(name) == 0)
 				return status_fail(ST_BAD_REQUEST, "Unexpected flag in script shebang: %.*s", SHOWN(name));
 			*flags |= script_flag_of(name);
@@ -140,7 +134,7 @@ script_library_line(Slice text, Slice *name, Slice *code)
 		if (name->data != NULL)
 			return status_fail(ST_BAD_REQUEST,
 							   "Invalid metadata value, name argument was given multiple times");
-		*name = unquoted(after(word, strlen("name=")));
+		*name = unquoted(slice_after(word, strlen("name=")));
 	}
 	if (name->data == NULL)
 		return status_fail(ST_BAD_REQUEST, "Library name was not given");
@@ -148,7 +142,7 @@ script_library_line(Slice text, Slice *name, Slice *code)
 		return status_fail(ST_BAD_REQUEST,
 						   "Library names can only contain letters, numbers, or underscores(_) "
 						   "and must be at least one character long");
-	engine = after(engine, 2);
+	engine = slice_after(engine, 2);
 	if (engine.len != 3 || !begins_in_any_case(engine, "lua"))
 		return status_fail(ST_BAD_REQUEST, "Engine '%.*s' not found", SHOWN(engine));
 	return ST_OK;

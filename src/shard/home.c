@@ -12,12 +12,6 @@ infos(const Home *h, size_t *n)
 	return (ShardInfo *) (void *) h->map.shards.data;
 }
 
-static Slice
-cut_slice(const Cut *c)
-{
-	return slice_of(c->bytes, c->len);
-}
-
 /* Is `end`, as the end of a range, behind the place `at`? */
 static bool
 ends_behind(Slice end, Slice at)

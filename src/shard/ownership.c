@@ -5,12 +5,6 @@
 
 #include "bug.h"
 
-static Slice
-cut_slice(const Cut *c)
-{
-	return slice_of(c->bytes, c->len);
-}
-
 static bool
 cut_eq(const Cut *a, const Cut *b)
 {

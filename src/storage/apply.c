@@ -55,14 +55,6 @@ state_get(const Op *op, Lsn below, Entry *out)
 	return ST_OK;
 }
 
-/* Does the outcome of the operation depend on what was there? */
-static bool
-op_reads(const Op *op)
-{
-	return op->condition != COND_NONE || op->kind == OP_INCR || op->kind == OP_TOUCH ||
-		   (op->flags & (OP_KEEP_TTL | OP_COUNTED)) != 0 || op->kind == OP_LEASE || op->kind == OP_RELEASE;
-}
-
 /* The operation against the state below `below`. `effect` is set if the verdict is OK. */
 static void
 evaluate(const Op *op, Lsn below, const OpContext *at, OpVerdict *out, OpEffect *effect)
@@ -353,13 +345,6 @@ run_group(Reader *r, uint64_t version, uint64_t now_ms, bool wanted, uint32_t *n
 	return ST_OK;
 }
 
-/* Does a group go on with the next operation at r? */
-static bool
-group_goes_on(const Reader *r)
-{
-	return reader_left(r) >= OP_HEADER_SIZE && (op_header_flags(r->p) & OP_GROUPED) != 0;
-}
-
 /* The outcome of a stamped group into its slot. */
 static void
 fill_slot(const Op *stamp, const GroupVerdict *v, uint64_t version, uint64_t expire_ms)
@@ -388,7 +373,7 @@ apply_stamped(Reader *r, const Op *stamp, uint64_t version, uint64_t now_ms, uin
 	/* Sessions and slots are never left in the batch: what is read here is in the memtable. */
 	KV_TRY(session_judge(stamp, version, now_ms, &known, &expire_ms));
 	*n = 0;
-	if (group_goes_on(r)) {
+	if (op_group_goes_on(r)) {
 		batch.revision = version + 1;
 		KV_TRY(run_group(r, version + 1, now_ms, known == STAMP_NEW && !(stamp->flags & OP_REFUSED), n, &verdict));
 	}
@@ -416,7 +401,7 @@ apply_shard(Reader *r, const Op *op, uint64_t version, uint64_t now_ms, uint32_t
 		batch.time = effect.time;
 	*n = 0;
 	batch.keeps_expired = history_begun();
-	if (group_goes_on(r))
+	if (op_group_goes_on(r))
 		KV_TRY(run_group(r, version + 1, now_ms, effect.copies, n, &verdict));
 	batch.keeps_expired = false;
 	++*n;

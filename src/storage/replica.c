@@ -194,17 +194,12 @@ hash_scan(HashWalk *w, Snapshot *s)
 			break;
 		hash_entry(w, &e);
 		bytes += e.key.len + e.value.len;
-		st = buf_set(&w->next, e.key);
-		if (st == ST_OK)
-			st = buf_append(&w->next, "", 1); /* a zero byte: the next key there can be */
+		st = buf_set_next(&w->next, e.key);
 		if (st != ST_OK)
 			break;
 	}
-	if (st == ST_BUSY) {
-		st = buf_set(&w->next, kvstore_scan_last(sc));
-		if (st == ST_OK)
-			st = buf_append(&w->next, "", 1);
-	}
+	if (st == ST_BUSY)
+		st = buf_set_next(&w->next, kvstore_scan_last(sc));
 	kvstore_scan_close(sc);
 	return st;
 }

@@ -15,7 +15,6 @@
 #include "kvstore_internal.h"
 #include "port/clock.h"
 
-#define SECOND_NS UINT64_C(1000000000)
 /* Before anything was measured: what a slow disk does. */
 #define RATE_DEFAULT 16e6
 /* However far behind the worker is, some progress is made. */

@@ -51,18 +51,12 @@ static struct {
 	uint32_t without_room;      /* expired ranges to pass over, because their compaction found no space */
 } tidy;
 
-static uint64_t
-mono_ms(void)
-{
-	return clock_mono_ns() / 1000000;
-}
-
 static void
 flush_soon(void)
 {
-	if (mono_ms() < tidy.flush_ms)
+	if (clock_mono_ms() < tidy.flush_ms)
 		return;
-	tidy.flush_ms = mono_ms() + FLUSH_EVERY_MS;
+	tidy.flush_ms = clock_mono_ms() + FLUSH_EVERY_MS;
 	atomic_store(&kvs->freeze_wanted, 1);
 	commit_poke_walwriter();
 }
@@ -315,20 +309,20 @@ Status
 tidy_next(Lsn oldest, const LsmDown **out)
 {
 	static bool again; /* the last call had work, so there may be more at once */
-	bool look = mono_ms() >= tidy.look_ms;
+	bool look = clock_mono_ms() >= tidy.look_ms;
 	Job *job = &tidy.job;
 	uint64_t hash_time;
 	Lsn hash;
 
 	*out = NULL;
 	if (look) {
-		tidy.look_ms = mono_ms() + LOOK_MS;
+		tidy.look_ms = clock_mono_ms() + LOOK_MS;
 		KV_TRY(look_at_memory());
 	}
 	/* While replicas are compared, compaction keeps what has expired since. */
 	if (kvstore_hash_wanted(&hash, &hash_time))
 		return ST_OK;
-	if (!job->planned && (look || again) && mono_ms() >= tidy.resume_ms)
+	if (!job->planned && (look || again) && clock_mono_ms() >= tidy.resume_ms)
 		KV_TRY(plan_next(oldest));
 	again = job->planned && (job->begun || begin(job));
 	if (again)
@@ -345,5 +339,5 @@ tidy_ended(bool had_room)
 		return;
 	}
 	tidy.without_room += tidy.job.reason == TIDY_FOR_EXPIRY;
-	tidy.resume_ms = mono_ms() + NO_ROOM_MS;
+	tidy.resume_ms = clock_mono_ms() + NO_ROOM_MS;
 }

@@ -48,8 +48,7 @@ is_worth_it(const Table *t, bool *worth)
 	uint64_t others;
 	EntrySum sum;
 
-	KV_TRY(buf_set(&deleted.end, t->largest));
-	KV_TRY(buf_append(&deleted.end, "", 1));
+	KV_TRY(buf_set_next(&deleted.end, t->largest));
 	KV_TRY(estimate(t->smallest, slice_buf(&deleted.end), &sum));
 	others = sum.entries > 2 * sum.tombstones ? sum.entries - sum.tombstones : sum.tombstones;
 	*worth = sum.tombstones > 0 && sum.tombstones >= others / DELETED_PART &&

@@ -56,11 +56,8 @@ stored_each_from(uint8_t tag, Slice start, EachStored each, void *arg)
 			while ((st = kvstore_scan_next(scan, &e)) == ST_OK && st == ST_OK)
 				if ((st = each(arg, e.key, e.value, e.version)) != ST_OK)
 					break;
-			if (st == ST_BUSY) {
-				st = buf_set(&from, kvstore_scan_last(scan));
-				if (st == ST_OK)
-					st = buf_append(&from, "", 1);
-			}
+			if (st == ST_BUSY)
+				st = buf_set_next(&from, kvstore_scan_last(scan));
 			kvstore_scan_close(scan);
 		}
 		kvstore_end_read();

@@ -22,22 +22,21 @@
 #include "login_internal.h"
 #include "port/clock.h"
 
-#define NS_PER_MS UINT64_C(1000000)
 #define SHARE_PART 8     /* one connection in so many may be without a login, ... */
 #define SHARE_MIN 16     /* ... but at least so many; half of them from one address */
 #define LISTENERS_PART 4 /* one connection in so many may be subscribed without a login */
 #define LISTENER 2       /* stands for such a connection in place of its address, whose hash is odd */
 /* A provisional connection is closed after these times. */
-#define SILENT_NS (1000 * NS_PER_MS)       /* it has sent nothing */
-#define SILENT_WANTED_NS (100 * NS_PER_MS) /* it has sent nothing, and another client waits for a slot */
-#define HEARD_WANTED_NS (2000 * NS_PER_MS) /* it has sent something, and another client waits */
-#define LOOKS_MIN 3                        /* a process that was held up first reads what has come */
-#define WANTED_NS (250 * NS_PER_MS)        /* the postmaster repeats more often that a client waits */
-#define STUCK_NS (3000 * NS_PER_MS)        /* nobody waits for a process that has not looked for so long */
+#define SILENT_NS (1000 * MS_NS)       /* it has sent nothing */
+#define SILENT_WANTED_NS (100 * MS_NS) /* it has sent nothing, and another client waits for a slot */
+#define HEARD_WANTED_NS (2000 * MS_NS) /* it has sent something, and another client waits */
+#define LOOKS_MIN 3                    /* a process that was held up first reads what has come */
+#define WANTED_NS (250 * MS_NS)        /* the postmaster repeats more often that a client waits */
+#define STUCK_NS (3000 * MS_NS)        /* nobody waits for a process that has not looked for so long */
 #define TURN_NAP_US 5000
 #define TURN_NAPS_MAX 20
-#define LOG_NS (10000 * NS_PER_MS) /* between two lines about refused connections */
-#define AUDIT_NS (1000 * NS_PER_MS)
+#define LOG_NS (10000 * MS_NS) /* between two lines about refused connections */
+#define AUDIT_NS (1000 * MS_NS)
 
 /* Each backend writes its own. Times are monotonic; an address is a hash that is never 0. */
 typedef struct Slot {
@@ -178,7 +177,7 @@ static void
 start_clock(void)
 {
 	login_door.since_ns = clock_mono_ns();
-	login_door.until_ns = login_door.since_ns + NS_PER_MS * (uint64_t) config.login_timeout;
+	login_door.until_ns = login_door.since_ns + MS_NS * (uint64_t) config.login_timeout;
 	login_door.looks = 0;
 }
 
@@ -354,7 +353,7 @@ static Status
 wait_for_turn(uint64_t from, uint64_t since_ns)
 {
 	uint64_t until_ns =
-		login_door.stranger ? login_door.until_ns : since_ns + NS_PER_MS * (uint64_t) config.login_timeout;
+		login_door.stranger ? login_door.until_ns : since_ns + MS_NS * (uint64_t) config.login_timeout;
 	int naps;
 
 	while ((naps = naps_before_turn(from, since_ns)) > 0) {

@@ -23,14 +23,6 @@ grants_clear(Grants *g)
 	buf_clear(&g->ranges);
 }
 
-void
-grants_free(Grants *g)
-{
-	buf_free(&g->texts);
-	buf_free(&g->prefixes);
-	buf_free(&g->ranges);
-}
-
 Status
 grants_add(Grants *g, Slice prefix, unsigned rights, bool own)
 {

@@ -10,7 +10,7 @@
 
 #include "common/key_head.h"
 
-/* Zero-initialise it, free with grants_free(). */
+/* Zero-initialise it. It owns its buffers. */
 typedef struct Grants {
 	Buf texts;
 	Buf prefixes; /* Prefix[] */
@@ -26,7 +26,6 @@ typedef struct GrantRange {
 } GrantRange;
 
 void grants_clear(Grants *g);
-void grants_free(Grants *g);
 /* own: the user's own one counts instead of those of its groups for the same prefix; these add up. OUT_OF_MEMORY */
 KV_CHECK Status grants_add(Grants *g, Slice prefix, unsigned rights, bool own);
 /* After the last one. OUT_OF_MEMORY: nothing is granted. */

@@ -23,8 +23,6 @@
 #include "port/tls.h"
 #include "storage/access.h"
 
-#define NS_PER_MS UINT64_C(1000000)
-
 static ScramServer scram; /* between the two steps; one client at a time */
 static UserLogin scram_user;
 
@@ -87,7 +85,7 @@ end_turn(void)
 static Status
 fail(const char *user, uint64_t since_ns)
 {
-	delayed_until_ns = since_ns + NS_PER_MS * (uint64_t) login_penalty_ms(user);
+	delayed_until_ns = since_ns + MS_NS * (uint64_t) login_penalty_ms(user);
 	if (!is_sleepless)
 		login_sleep_out_delay();
 	audit_login(user, ST_LOGIN_FAILED);

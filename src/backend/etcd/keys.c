@@ -33,8 +33,7 @@ keys_check_rights(Client *c, Keys k, unsigned wanted, const char *action)
 	Status st;
 
 	if (keys_are_one(k)) {
-		KV_TRY(buf_set(&c->key, k.key));
-		KV_TRY(buf_append(&c->key, "", 1));
+		KV_TRY(buf_set_next(&c->key, k.key));
 		range.end = slice_buf(&c->key);
 	}
 	st = rights_range(&range, wanted);

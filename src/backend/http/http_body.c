@@ -6,6 +6,7 @@
  */
 #include <string.h>
 
+#include "common/escape.h"
 #include "http_body.h"
 #include "http_head.h"
 
@@ -13,24 +14,14 @@
 #define CHUNK_DIGITS 8
 #define TRAILER_MAX 16384 /* bytes of the fields after the last chunk */
 
-/* -1: none */
-static int
-digit_of(uint8_t c)
-{
-	static const char digits[] = "0123456789abcdef";
-	const char *at = c != '\0' ? strchr(digits, c >= 'A' && c <= 'F' ? c | 0x20 : c) : NULL;
-
-	return at != NULL ? (int) (at - digits) : -1;
-}
-
 Status
 http_chunk_line(Slice in, size_t *size, size_t *end)
 {
 	size_t digits = 0;
 
 	*size = *end = 0;
-	while (digits < in.len && digits <= CHUNK_DIGITS && digit_of(in.data[digits]) >= 0)
-		*size = *size * 16 + (size_t) digit_of(in.data[digits++]);
+	while (digits < in.len && digits <= CHUNK_DIGITS && hex_digit((char) in.data[digits]) >= 0)
+		*size = *size * 16 + (size_t) hex_digit((char) in.data[digits++]);
 	if (digits > CHUNK_DIGITS || (digits == 0 && in.len > 0) ||
 		(digits < in.len && in.data[digits] != '\r' && in.data[digits] != ';'))
 		return status_fail(ST_BAD_REQUEST, "a chunk does not begin with its size");

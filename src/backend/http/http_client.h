@@ -182,7 +182,6 @@ KV_CHECK Status http_etcd_health(HttpClient *k, const HttpHead *h, HttpAnswer *a
 KV_CHECK Status http_etcd_version(HttpClient *k, const HttpHead *h, HttpAnswer *a);
 /* http_metrics.c */
 KV_CHECK Status http_metrics(HttpClient *k, const HttpHead *h, HttpAnswer *a);
-bool http_wants_openmetrics(Slice accept);
 /* http_console.c */
 KV_CHECK Status http_console(HttpClient *k, const HttpHead *h, HttpAnswer *a);
 /* http_status.c */

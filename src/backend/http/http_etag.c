@@ -8,16 +8,10 @@
 #include "common/integer.h"
 
 static Slice
-after(Slice s, size_t n)
-{
-	return slice_of(s.data + n, s.len - n);
-}
-
-static Slice
 skip_separators(Slice s)
 {
 	while (s.len > 0 && (s.data[0] == ',' || s.data[0] == ' ' || s.data[0] == '\t'))
-		s = after(s, 1);
+		s = slice_after(s, 1);
 	return s;
 }
 
@@ -30,14 +24,14 @@ take_tag(Slice *list, bool *weak, uint64_t *version)
 	size_t len;
 
 	*weak = slice_has_prefix(s, slice_str("W/"));
-	s = after(s, *weak ? 2 : 0);
+	s = slice_after(s, *weak ? 2 : 0);
 	end = s.len >= 2 && s.data[0] == '"' ? memchr(s.data + 1, '"', s.len - 1) : NULL;
 	if (end == NULL)
 		return false;
 	len = (size_t) (end - s.data) - 1;
 	if (!integer_parse_u64(slice_of(s.data + 1, len), version))
 		*version = 0;
-	*list = skip_separators(after(s, len + 2));
+	*list = skip_separators(slice_after(s, len + 2));
 	return true;
 }
 

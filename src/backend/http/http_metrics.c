@@ -324,7 +324,7 @@ put_all(Page *p)
 	return p->openmetrics ? buf_printf(p->out, "# EOF\n") : ST_OK;
 }
 
-bool
+static bool
 http_wants_openmetrics(Slice accept)
 {
 	static const char *const plain[] = { "text/plain", "text/*", "*/*" };

@@ -10,7 +10,6 @@
 #include "http_reply.h"
 #include "port/clock.h"
 
-#define MS_NS UINT64_C(1000000)
 #define REMOTE_WAIT_MS 1000
 
 typedef struct Poll {

@@ -16,7 +16,6 @@ _Static_assert((int) EVENT_PUT == PROTO_ITEM_PUT && (int) EVENT_DELETE == PROTO_
 				   (int) PIECE_HANDED_ON == PROTO_PIECE_HANDED_ON && (int) PIECE_COMING == PROTO_PIECE_COMING,
 			   "these numbers travel as they are");
 
-#define NS_PER_MS UINT64_C(1000000)
 /* What an idle watcher keeps of its output buffer. */
 #define OUT_KEPT 65536
 
@@ -204,7 +203,7 @@ static Status
 serve(Answer *a, Watch *w, const WatchRequest *q)
 {
 	Client *c = a->client;
-	uint64_t interval_ns = NS_PER_MS * (q->stream ? q->progress_ms : (uint32_t) deadline_of(q->deadline_ms));
+	uint64_t interval_ns = MS_NS * (q->stream ? q->progress_ms : (uint32_t) deadline_of(q->deadline_ms));
 	uint64_t due_ns = q->stream ? 0 : clock_mono_ns() + interval_ns;
 
 	for (;;) {

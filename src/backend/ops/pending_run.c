@@ -8,7 +8,6 @@
 #include "port/clock.h"
 #include "txn_turn.h"
 
-#define MS_NS UINT64_C(1000000)
 /* Until a delegated answer has left, the connection gets no other. So none is delegated while syncs take so long. */
 #define DELEGATE_SYNC_MS 10
 #define ANSWER_BYTES 256

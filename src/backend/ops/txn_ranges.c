@@ -22,7 +22,6 @@
 /* A run that reads for so long takes the turn after its first conflict, and gives up after IN_VAIN_MAX others. */
 #define COSTLY_MS 200
 #define IN_VAIN_MAX 3
-#define NS_PER_MS UINT64_C(1000000)
 
 void
 ranges_begin(Client *c, RangeRuns *runs, RangeCheck *check)
@@ -45,7 +44,7 @@ ranges_end_walks(Client *c, RangeRuns *runs)
 bool
 ranges_are_costly(const RangeRuns *runs)
 {
-	return runs->read_ns >= COSTLY_MS * NS_PER_MS;
+	return runs->read_ns >= COSTLY_MS * MS_NS;
 }
 
 Status
@@ -72,7 +71,7 @@ ranges_have_turn(const RangeRuns *runs)
 static void
 take_turn(RangeRuns *runs, RangeCheck *check)
 {
-	uint64_t now = clock_mono_ns(), lasts_ns = TURN_MS * NS_PER_MS + 2 * (now - runs->began_ns);
+	uint64_t now = clock_mono_ns(), lasts_ns = TURN_MS * MS_NS + 2 * (now - runs->began_ns);
 	size_t n;
 	const CheckedRange *ranges = range_check_ranges(check, &n);
 
@@ -83,8 +82,8 @@ take_turn(RangeRuns *runs, RangeCheck *check)
 		return;
 	}
 	ranges_end(runs);
-	if (lasts_ns > TURN_MS_MAX * NS_PER_MS)
-		lasts_ns = TURN_MS_MAX * NS_PER_MS;
+	if (lasts_ns > TURN_MS_MAX * MS_NS)
+		lasts_ns = TURN_MS_MAX * MS_NS;
 	if (runs->turns++ < TURNS_MAX)
 		runs->turn_ns = turn_take_ranges(ranges, n, lasts_ns, runs->deadline_ns);
 }
@@ -112,12 +111,12 @@ ranges_after_conflict(RangeRuns *runs, RangeCheck *check)
 	runs->in_vain += check->conflict == CONFLICT_OTHER && ranges_are_costly(runs);
 	/* Any write advances the log time and takes the end of the log, so all of them have to wait. */
 	runs->stops_all |= check->conflict == CONFLICT_OTHER && runs->turn_ns != 0;
-	stops_all = runs->stops_all && ranges_have_turn(runs) && runs->read_ns < STOPS_ALL_MS * NS_PER_MS;
+	stops_all = runs->stops_all && ranges_have_turn(runs) && runs->read_ns < STOPS_ALL_MS * MS_NS;
 	if (stops_all) /* they would wait for this sync anyway */
-		turn_stop_all(clock_mono_ns() + TURN_MS * NS_PER_MS);
+		turn_stop_all(clock_mono_ns() + TURN_MS * MS_NS);
 	await_tail(runs);
 	if (stops_all)
-		turn_stop_all(clock_mono_ns() + STOPS_ALL_MS * NS_PER_MS);
+		turn_stop_all(clock_mono_ns() + STOPS_ALL_MS * MS_NS);
 }
 
 void
@@ -135,7 +134,7 @@ ranges_keep_turn(RangeRuns *runs)
 	uint64_t now = clock_mono_ns();
 
 	if (runs->turn_ns != 0 && now < runs->deadline_ns)
-		runs->turn_ns = turn_extend_ranges(now + KEEP_MS * NS_PER_MS + runs->read_ns);
+		runs->turn_ns = turn_extend_ranges(now + KEEP_MS * MS_NS + runs->read_ns);
 }
 
 Status

@@ -155,11 +155,8 @@ walk_base(Stage *s, BaseVisit visit, bool *stop)
 		if (key_table_find(&s->generation->parts, name) == NULL)
 			st = visit(s, name, e.value, stop);
 	}
-	if (scan != NULL && (st == ST_OK || st == ST_BUSY)) {
-		st = buf_set(&s->from, kvstore_scan_last(scan));
-		if (st == ST_OK)
-			st = buf_append(&s->from, "", 1);
-	}
+	if (scan != NULL && (st == ST_OK || st == ST_BUSY))
+		st = buf_set_next(&s->from, kvstore_scan_last(scan));
 	if (scan != NULL)
 		kvstore_scan_close(scan);
 	op_end_read(c);

@@ -10,7 +10,6 @@
 #include "ipc/cutoff.h"
 #include "port/clock.h"
 
-#define MS_NS UINT64_C(1000000)
 /* A cutoff that was told already is kept if it is at most so much too early. */
 #define SLACK_NS (500 * MS_NS)
 /* Two clocks drift apart, so the other node's is read again after this time. */

@@ -10,7 +10,8 @@
 
 /* ---- a collection in place of a value */
 
-bool
+/* Does a program read the result under way, in a format that cannot mark what is left out? */
+static bool
 output_is_unmarked(const Output *o)
 {
 	return !o->tty && o->now != FORMAT_TABLE && o->now != FORMAT_JSON;

@@ -110,7 +110,7 @@ static void
 show_set(Ctl *ctl, kv_value *text, const char *value)
 {
 	char *line = text->data, *field[5], *p = line;
-	bool person = ctl->out.format == FORMAT_TABLE || (ctl->out.format == FORMAT_AUTO && ctl->out.tty);
+	bool person = output_is_table(&ctl->out);
 
 	for (int i = 0; i < 5; i++) {
 		field[i] = p;

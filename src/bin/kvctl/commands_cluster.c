@@ -195,7 +195,7 @@ show_programs(Ctl *ctl, const Table *c, Table *m)
 static void
 show_status(Ctl *ctl, char *text)
 {
-	bool person = ctl->out.format == FORMAT_TABLE || (ctl->out.format == FORMAT_AUTO && ctl->out.tty);
+	bool person = output_is_table(&ctl->out);
 	char *members = strstr(text, "\n\n");
 	Table c, m;
 

@@ -10,12 +10,6 @@
 #include "port/clock.h"
 #include "scratch.h"
 
-static bool
-for_people(const Ctl *ctl)
-{
-	return ctl->out.format == FORMAT_TABLE || (ctl->out.format == FORMAT_AUTO && ctl->out.tty);
-}
-
 /* Failures of local files and folders. */
 static int
 fail_here(Ctl *ctl)
@@ -87,7 +81,7 @@ list_rows(Ctl *ctl, const Repo *repo)
 		repo_backup_dir(repo, id, dir);
 		st = backup_read(dir, &b);
 		if (st == ST_OK) {
-			(for_people(ctl) ? moment_text_exact : moment_text_utc)(b.began_ms, moment);
+			(output_is_table(&ctl->out) ? moment_text_exact : moment_text_utc)(b.began_ms, moment);
 			output_row(&ctl->out, (Cell[]){ CELL_OF_STR(b.id), CELL_OF_STR(moment), CELL_OF_U64(b.end),
 											CELL_OF_U64(b.nfiles), CELL_OF_U64(b.bytes),
 											CELL_OF_STR(b.version), CELL_OF_STR(repo->root) });
@@ -109,7 +103,7 @@ list(Ctl *ctl, const Repo *repo)
 	output_begin(&ctl->out, 7, columns);
 	st = list_rows(ctl, repo);
 	output_end(&ctl->out, false);
-	if (st == ST_OK && for_people(ctl))
+	if (st == ST_OK && output_is_table(&ctl->out))
 		st = show_windows(ctl->out.file, repo, "", &nothing);
 	return st == ST_OK ? EXIT_DONE : fail_here(ctl);
 }
@@ -308,7 +302,7 @@ repo_command(Ctl *ctl, const char *root, bool verifying, const char *age)
 	}
 	while (repo_next_part(root, name, path)) {
 		found++;
-		if (for_people(ctl))
+		if (output_is_table(&ctl->out))
 			fprintf(ctl->out.file, "%s%s:\n", found > 1 ? "\n" : "", path);
 		one = one_repository(ctl, root, path, verifying, age);
 		code = one > code ? one : code;

@@ -184,7 +184,7 @@ show(Ctl *ctl, kv_client *client, const kv_shard_map *m)
 							 CELL_OF_STR(ranges), sized(&s, s.size.keys), sized(&s, s.size.bytes) });
 	}
 	output_end(&ctl->out, false);
-	if (ctl->out.format == FORMAT_TABLE || (ctl->out.format == FORMAT_AUTO && ctl->out.tty))
+	if (output_is_table(&ctl->out))
 		fprintf(ctl->out.file, "bytes, and keys above %d, are estimates that include old versions\n",
 				KV_RAW_FEW);
 }

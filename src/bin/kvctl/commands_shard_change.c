@@ -39,12 +39,6 @@ static const struct {
 };
 #define ACTIONS ((int) (sizeof actions / sizeof *actions))
 
-static bool
-for_person(const Ctl *ctl)
-{
-	return ctl->out.format == FORMAT_TABLE || (ctl->out.format == FORMAT_AUTO && ctl->out.tty);
-}
-
 static Cell
 number_or_none(const char *text)
 {
@@ -152,7 +146,7 @@ show_move(Ctl *ctl, const Table *m, const MoveDone *d)
 	uint64_t bytes = strtoull(cell(m, "bytes"), NULL, 10);
 	char size[32], done[32] = "", rate[40] = "", left[32], state[160];
 
-	if (!for_person(ctl)) {
+	if (!output_is_table(&ctl->out)) {
 		output_row(&ctl->out,
 				   (Cell[]){ number_or_none(cell(m, "move")), CELL_OF_STR(cell(m, "state")),
 							 CELL_OF_STR(cell(m, "from")), CELL_OF_STR(cell(m, "to")),
@@ -185,11 +179,11 @@ show_moves(Ctl *ctl, kv_client *client, const kv_shard_map *map, Table *m)
 	static const char *const programs[] = { "move",  "state", "from", "to",     "range",
 											"bytes", "done",  "rate", "trouble" };
 
-	if (*m->next == '\0' && for_person(ctl)) {
+	if (*m->next == '\0' && output_is_table(&ctl->out)) {
 		output_fact(&ctl->out, "moves", CELL_OF_STR("nothing moves"), NULL);
 		return;
 	}
-	output_begin(&ctl->out, 9, for_person(ctl) ? people : programs);
+	output_begin(&ctl->out, 9, output_is_table(&ctl->out) ? people : programs);
 	while (table_next(m)) {
 		MoveDone d = { 0 };
 
@@ -261,7 +255,7 @@ status(Ctl *ctl, bool moves_only)
 		return code;
 	if (!moves_only)
 		code = show_shards(ctl);
-	if (code != EXIT_DONE || (!moves_only && !for_person(ctl)))
+	if (code != EXIT_DONE || (!moves_only && !output_is_table(&ctl->out)))
 		return code;
 	code = kv_shards(client, 0, &map);
 	if (code == KV_OK)
@@ -308,7 +302,7 @@ show_plan(Ctl *ctl, char *text)
 	Table moves;
 
 	table_open(&moves, text);
-	if (*moves.next == '\0' && for_person(ctl))
+	if (*moves.next == '\0' && output_is_table(&ctl->out))
 		output_fact(&ctl->out, "would", CELL_OF_STR("each shard has its share: nothing would move"), NULL);
 	else
 		show_moves(ctl, NULL, NULL, &moves);

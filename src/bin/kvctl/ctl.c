@@ -33,7 +33,8 @@ exit_code_of(int code)
 	}
 }
 
-const char *
+/* What to do next about a code; "" when there is nothing to say. */
+static const char *
 hint_of(int code)
 {
 	switch (code) {

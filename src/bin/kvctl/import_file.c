@@ -20,7 +20,6 @@
 #define MAGIC_BYTES 6
 #define MANIFEST_BYTES_MAX ((size_t) 1 << 20)
 #define FRESH_S 10 /* a script is not warned of a snapshot that it has just made */
-#define NS_PER_S UINT64_C(1000000000)
 
 typedef struct Part {
 	int fd;

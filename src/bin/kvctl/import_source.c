@@ -13,7 +13,6 @@
 #define CONNECT_MS 10000
 #define SILENCE_MS 60000 /* as Redis' repl-timeout */
 #define RECEIVE_BYTES ((size_t) 256 << 10)
-#define NS_PER_MS UINT64_C(1000000)
 #define SAID_WORDS 8
 
 /* ---- redis://USER:PASSWORD@HOST:PORT/DATABASE */
@@ -109,7 +108,7 @@ lost(const Source *s, ssize_t code)
 Status
 source_send(Source *s)
 {
-	uint64_t until_ns = clock_mono_ns() + SILENCE_MS * NS_PER_MS;
+	uint64_t until_ns = clock_mono_ns() + SILENCE_MS * MS_NS;
 
 	for (size_t at = 0; at < s->out.len;) {
 		ssize_t n = conn_send(&s->conn, s->out.data + at, s->out.len - at);
@@ -128,7 +127,7 @@ source_send(Source *s)
 Status
 source_receive(Source *s, int wait_ms)
 {
-	uint64_t until_ns = clock_mono_ns() + (uint64_t) wait_ms * NS_PER_MS;
+	uint64_t until_ns = clock_mono_ns() + (uint64_t) wait_ms * MS_NS;
 	ssize_t n;
 
 	if (s->at > 0) {
@@ -150,7 +149,7 @@ source_receive(Source *s, int wait_ms)
 Status
 source_await(Source *s)
 {
-	uint64_t until_ns = clock_mono_ns() + SILENCE_MS * NS_PER_MS;
+	uint64_t until_ns = clock_mono_ns() + SILENCE_MS * MS_NS;
 	Status st = ST_TIMEOUT;
 
 	while (st == ST_TIMEOUT && !ctl_interrupted && clock_mono_ns() < until_ns)
@@ -230,7 +229,7 @@ encrypt(Source *s)
 	KV_TRY(tls_client_context(&options, TLS_CHECK_NAME, &context));
 	st = tls_connect(&s->conn, context, s->address->host);
 	tls_context_free(context);
-	return st == ST_OK ? tls_handshake(&s->conn, clock_mono_ns() + CONNECT_MS * NS_PER_MS) : st;
+	return st == ST_OK ? tls_handshake(&s->conn, clock_mono_ns() + CONNECT_MS * MS_NS) : st;
 }
 
 Status

@@ -78,8 +78,6 @@ typedef struct Words {
  */
 KV_CHECK Status words_split(Words *w, const char *line, size_t len);
 void words_free(Words *w);
-/* Is \ followed by a letter or a digit? \\ and \" can't be meant otherwise. */
-bool escape_is_doubtful(const char *text, size_t len);
 /* duration_parse() for an option; a bare number is in ms, as in settings. */
 KV_CHECK Status time_parse(const char *text, uint64_t *ms);
 KV_CHECK Status u64_parse(const char *text, uint64_t *out);
@@ -140,8 +138,6 @@ int ctl_usage(Ctl *ctl, const char *fmt, ...) KV_PRINTF(2, 3);
 /* One line on standard error about what is done all the same. */
 void ctl_warn(Ctl *ctl, const char *text);
 int exit_code_of(int code);
-/* What to do next about a code; "" when there is nothing to say. */
-const char *hint_of(int code);
 
 /* --- nearest.c: what a mistyped name was meant to be ------------------------------------------- */
 
@@ -344,8 +340,6 @@ Cell summary_cell(Ctl *ctl, kv_bytes key, int type, uint64_t count, char text[SU
 void summary_row(Ctl *ctl, const Cell *cells, int type, uint64_t count);
 /* One line of JSON, with the escapes that a terminal needs. */
 KV_CHECK Status print_json_line(Ctl *ctl, Buf *text);
-/* Does a program read the result under way, in a format that cannot mark what is left out? */
-bool output_is_unmarked(const Output *o);
 /* A row for each element; the exit code. */
 int show_elements(Ctl *ctl, kv_bytes key, kv_at at, const kv_read_options *o);
 

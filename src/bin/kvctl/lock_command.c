@@ -17,7 +17,6 @@
 #include "port/clock.h"
 #include "port/proc.h"
 
-#define NS_PER_MS UINT64_C(1000000)
 #define GRACE_PERCENT 15 /* of the TTL, from SIGTERM to SIGKILL. libkv counts the lease as lost at 85 % */
 #define LOOK_MS 100
 #define GROUP_LOOK_MS 5 /* for the end of the command's children */
@@ -227,14 +226,14 @@ lease_lasts(Job *job)
 
 	if (kv_lease_left(job->ctl->client, job->lease, &left_ms) != KV_OK)
 		return false;
-	job->lost_ns = now + left_ms * NS_PER_MS;
-	return job->ended || left_ms * NS_PER_MS > job->grace_ns;
+	job->lost_ns = now + left_ms * MS_NS;
+	return job->ended || left_ms * MS_NS > job->grace_ns;
 }
 
 static int
 ms_until(uint64_t ns, int most)
 {
-	uint64_t now = clock_mono_ns(), ms = ns > now ? (ns - now) / NS_PER_MS + 1 : 0;
+	uint64_t now = clock_mono_ns(), ms = ns > now ? (ns - now) / MS_NS + 1 : 0;
 
 	return ms < (uint64_t) most ? (int) ms : most;
 }
@@ -287,7 +286,7 @@ end_group(Job *job)
 int
 lock_command_run(Ctl *ctl, char *const *command, uint64_t lease, uint64_t ttl_ms, bool *lost)
 {
-	Job job = { .ctl = ctl, .lease = lease, .grace_ns = ttl_ms * (NS_PER_MS / 100 * GRACE_PERCENT) };
+	Job job = { .ctl = ctl, .lease = lease, .grace_ns = ttl_ms * (MS_NS / 100 * GRACE_PERCENT) };
 	pid_t parent = child_self();
 
 	waiting = NULL;

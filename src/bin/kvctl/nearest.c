@@ -3,16 +3,11 @@
  *
  * Pure functions.
  */
+#include "common/integer.h"
 #include "kvctl.h"
 
 #define NAME_MAX_LEN 32
 #define FEW_CHANGES 2
-
-static size_t
-least(size_t a, size_t b)
-{
-	return a < b ? a : b;
-}
 
 /* Letters to insert, remove, replace or exchange with their neighbour: optimal string alignment. */
 static size_t
@@ -29,9 +24,10 @@ distance(const char *a, const char *b)
 		d[0][k] = k;
 	for (size_t i = 1; i <= n; i++) {
 		for (size_t k = 1; k <= m; k++) {
-			d[i][k] = least(least(d[i - 1][k], d[i][k - 1]) + 1, d[i - 1][k - 1] + (a[i - 1] != b[k - 1]));
+			d[i][k] =
+				min_u64(min_u64(d[i - 1][k], d[i][k - 1]) + 1, d[i - 1][k - 1] + (a[i - 1] != b[k - 1]));
 			if (i > 1 && k > 1 && a[i - 1] == b[k - 2] && a[i - 2] == b[k - 1])
-				d[i][k] = least(d[i][k], d[i - 2][k - 2] + 1);
+				d[i][k] = min_u64(d[i][k], d[i - 2][k - 2] + 1);
 		}
 	}
 	return d[n][m];

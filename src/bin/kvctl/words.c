@@ -26,7 +26,8 @@ blanks_at(const char *p, const char *end)
 	return (size_t) (p - start);
 }
 
-bool
+/* Is \ followed by a letter or a digit? \\ and \" can't be meant otherwise. */
+static bool
 escape_is_doubtful(const char *text, size_t len)
 {
 	for (size_t i = 0; i + 1 < len; i++) {

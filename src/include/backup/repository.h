@@ -99,8 +99,6 @@ void backup_file_path(const Repo *r, const Backup *b, const char *name, char *ou
 
 /* The id of a backup made at this time, later than `after` ("": there is none). */
 void backup_make_id(uint64_t ms, const char *after, char out[BACKUP_ID_MAX]);
-/* Has it the form of an id, 20261218T145900Z? */
-bool backup_is_id(const char *name);
 /* Ids, oldest first, NUL-terminated one after another, into an empty buffer; *n: how many. */
 KV_CHECK Status repo_backups(const Repo *r, Buf *ids, size_t *n);
 /* The backup with this id, or the only one whose id begins so; NULL: the newest. NOT_FOUND, USAGE: several. */

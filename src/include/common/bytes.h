@@ -42,6 +42,13 @@ slice_buf(const Buf *b)
 	return slice_of(b->data, b->len);
 }
 
+/* Without its first n bytes. REQUIRES that it has so many. */
+static inline Slice
+slice_after(Slice s, size_t n)
+{
+	return slice_of(s.data + n, s.len - n);
+}
+
 /* Order of unsigned bytes; a proper prefix comes first. */
 static inline int
 slice_cmp(Slice a, Slice b)
@@ -52,6 +59,13 @@ slice_cmp(Slice a, Slice b)
 	if (c != 0)
 		return c;
 	return (a.len > b.len) - (a.len < b.len);
+}
+
+/* The same for qsort() and bsearch(). */
+static inline int
+slice_order(const void *a, const void *b)
+{
+	return slice_cmp(*(const Slice *) a, *(const Slice *) b);
 }
 
 static inline bool
@@ -79,6 +93,8 @@ KV_CHECK Status buf_append(Buf *b, const void *data, size_t len);
 KV_CHECK Status buf_append_slice(Buf *b, Slice s);
 /* Replace the content by `s` (which may lie inside `b`). */
 KV_CHECK Status buf_set(Buf *b, Slice s);
+/* Replace the content by `s` and a zero byte: the smallest key after `s`. */
+KV_CHECK Status buf_set_next(Buf *b, Slice s);
 KV_CHECK Status buf_printf(Buf *b, const char *fmt, ...) KV_PRINTF(2, 3);
 static inline void
 buf_clear(Buf *b)

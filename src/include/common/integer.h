@@ -1,5 +1,5 @@
 /*
- * integer.h - decimal text of 64-bit integers, as increments take and make it.
+ * integer.h - the order of 64-bit integers, and their decimal text as increments take and make it.
  */
 #ifndef COMMON_INTEGER_H
 #define COMMON_INTEGER_H
@@ -20,5 +20,20 @@ bool integer_parse_u64(Slice s, uint64_t *out);
 size_t integer_format_u64(uint64_t n, char *out);
 /* The same with a sign. */
 size_t integer_format(int64_t n, char *out);
+
+static inline uint64_t
+min_u64(uint64_t a, uint64_t b)
+{
+	return a < b ? a : b;
+}
+
+/* For qsort() and bsearch(). */
+static inline int
+u64_order(const void *a, const void *b)
+{
+	uint64_t x = *(const uint64_t *) a, y = *(const uint64_t *) b;
+
+	return (x > y) - (x < y);
+}
 
 #endif

@@ -101,9 +101,5 @@ void table_begin(Output *o);
 /* From here on to the pager, if there is one; false: there is none. Leave it in any case. */
 bool page_enter(Output *o, bool wrap);
 void page_leave(Output *o);
-/* Code points of UTF-8 text: how wide it is taken to be where no terminal shows it. */
-size_t text_width(const char *s, size_t len);
-/* Columns that it takes on a terminal: some characters take two, some none. In a locale of UTF-8. */
-size_t terminal_width(const char *s, size_t len);
 
 #endif

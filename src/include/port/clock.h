@@ -6,8 +6,12 @@
 
 #include <stdint.h>
 
+#define MS_NS UINT64_C(1000000)
+#define SECOND_NS UINT64_C(1000000000)
+
 /* Monotonic nanoseconds; counts suspend where the system can (CLOCK_BOOTTIME). */
 uint64_t clock_mono_ns(void);
+static inline uint64_t clock_mono_ms(void) { return clock_mono_ns() / MS_NS; }
 /* Wall clock, milliseconds since 1970-01-01 UTC. Tests may shift it: KVD_TEST_CLOCK_OFFSET_MS. */
 uint64_t clock_wall_ms(void);
 uint64_t clock_wall_us(void);

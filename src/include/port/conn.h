@@ -42,10 +42,9 @@ typedef struct Conn {
 	int fd; /* -1: not connected */
 	/* What the socket must be ready for, CONN_READ or CONN_WRITE, before a call that returned CONN_AGAIN can go on. */
 	uint8_t recv_needs, send_needs;
-	volatile sig_atomic_t read_stopped; /* the end that comes next is our own: conn_stop_reading() */
-	int error;                          /* errno of CONN_BROKEN */
-	const char *why;                    /* the same in words, if errno does not say it; NULL */
-	void *own;                          /* the kind's */
+	int error;       /* errno of CONN_BROKEN */
+	const char *why; /* the same in words, if errno does not say it; NULL */
+	void *own;       /* the kind's */
 } Conn;
 
 /*

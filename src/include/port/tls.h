@@ -132,6 +132,19 @@ KV_CHECK Status tls_check_nodes(void);
  */
 const TlsContext *tls_node_client(void);
 const TlsContext *tls_node_server(void);
+
+/* Begin TLS to another node, as peer_tls says. plain: it has refused TLS. The handshake is done by the first calls. */
+static inline bool
+tls_connect_node(Conn *c, const char *host, bool plain)
+{
+	const TlsContext *t;
+
+	if (tls_nodes() == TLS_NODES_PLAIN || (plain && tls_nodes() == TLS_NODES_PREFER))
+		return true;
+	t = tls_node_client();
+	return t != NULL && tls_connect(c, t, host) == ST_OK;
+}
+
 /*
  * Is the node at the other end the one of this name, as far as certificates can tell? BUSY says what its certificate is
  * for; OK also when the secret alone has proved it.

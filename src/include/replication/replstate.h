@@ -60,7 +60,6 @@ typedef struct ReplView {
 	uint64_t leader_changes;          /* leaders that it has had since then, each term's counted */
 	uint64_t leaderless_ms;           /* how long it has missed one, in all */
 	uint64_t leader_heard_ms;         /* monotonic: when it last had one and kept up with it, or else when it started */
-	uint64_t config_lsn;
 	uint32_t election_ms;
 	uint32_t level;                   /* the cluster's (storage/level.h); 0 not known yet */
 	int n;
@@ -68,7 +67,7 @@ typedef struct ReplView {
 	/* contents, the newest comparison */
 	Lsn hash_lsn;
 	uint64_t hash_ms;                 /* wall clock when it ended; 0 never */
-	uint64_t hash, hash_entries;      /* of this node */
+	uint64_t hash;                    /* of this node */
 	int hash_agree, hash_asked;       /* on the leader: replicas that said the same, and that were asked */
 	Lsn verdict_lsn;                  /* on the leader, of the newest comparison that has ended; 0: none */
 	bool verdict_equal;

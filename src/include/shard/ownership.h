@@ -43,6 +43,12 @@ typedef struct Cut {
 	uint8_t bytes[CUT_MAX];
 } Cut;
 
+static inline Slice
+cut_slice(const Cut *c)
+{
+	return slice_of(c->bytes, c->len);
+}
+
 typedef struct OwnedRange {
 	Cut start; /* up to the next range's start */
 	RangeState state;

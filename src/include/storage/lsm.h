@@ -141,10 +141,7 @@ void lsm_batch_end(void);
 /*
  * Merged over all tables, every version of every key, also of those that a range deletion hides. Values elsewhere are
  * references: value_read() them.
- */
-KV_CHECK Iter *lsm_iter(const Version *v, TableIterOptions opt);
-/*
- * The same, but what `view` hides may be left out: it does not walk through tables, or parts of them, that are older
+ * What `view` (or NULL) hides may be left out: it does not walk through tables, or parts of them, that are older
  * than a range deletion. The caller still has to look at each entry. The view lives as long as the iterator.
  */
 KV_CHECK Iter *lsm_iter_through(const Version *v, TableIterOptions opt, const RangeView *view);

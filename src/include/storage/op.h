@@ -172,13 +172,20 @@ op_header_key_offset(const uint8_t *p)
 {
 	return OP_HEADER_SIZE + op_extra_size(op_header_flags(p));
 }
-/* Does its outcome depend on what was there? */
+/* Does the outcome of an operation depend on what was there? */
 static inline bool
-op_header_reads(const uint8_t *p)
+op_form_reads(unsigned kind, unsigned condition, unsigned flags)
 {
-	return op_header_condition(p) != COND_NONE || op_header_kind(p) == OP_INCR || op_header_kind(p) == OP_TOUCH ||
-		   (op_header_flags(p) & (OP_KEEP_TTL | OP_COUNTED)) != 0 || op_header_kind(p) == OP_LEASE ||
-		   op_header_kind(p) == OP_RELEASE;
+	return condition != COND_NONE || kind == OP_INCR || kind == OP_TOUCH || kind == OP_LEASE || kind == OP_RELEASE ||
+		   (flags & (OP_KEEP_TTL | OP_COUNTED)) != 0;
+}
+static inline bool op_reads(const Op *op) { return op_form_reads(op->kind, op->condition, op->flags); }
+static inline bool op_header_reads(const uint8_t *p) { return op_form_reads(p[0], p[1], p[2]); }
+/* Does a group go on with the next operation at r? */
+static inline bool
+op_group_goes_on(const Reader *r)
+{
+	return reader_left(r) >= OP_HEADER_SIZE && (op_header_flags(r->p) & OP_GROUPED) != 0;
 }
 /* For a copy of a put without a condition that ends after its key. */
 static inline void op_header_drop_value(uint8_t *p) { put_u32(p + 8, 0); }

@@ -80,9 +80,7 @@ add_check(const TxnRange *r, uint64_t snapshot, kv_batch *b)
 		return ST_OK;
 	if (r->whole || r->reverse)
 		return batch_check_range(b, r->whole ? start : slice_buf(&r->reached), end, snapshot, r->keys);
-	st = buf_set(&after, slice_buf(&r->reached));
-	if (st == ST_OK)
-		st = buf_append(&after, "", 1); /* the next possible key */
+	st = buf_set_next(&after, slice_buf(&r->reached));
 	if (st == ST_OK)
 		st = batch_check_range(b, start, slice_buf(&after), snapshot, r->keys);
 	buf_free(&after);
@@ -98,12 +96,6 @@ txn_add_ranges(const kv_txn *t, kv_batch *b)
 }
 
 /* ---- scans */
-
-static int
-ascending(const void *a, const void *b)
-{
-	return slice_cmp(*(const Slice *) a, *(const Slice *) b);
-}
 
 static int
 descending(const void *a, const void *b)
@@ -128,7 +120,7 @@ find_own_keys(const kv_txn *t, const TxnRange *r, Buf *own)
 			KV_TRY(buf_append(own, &k->key, sizeof k->key));
 	}
 	if (own->len > 0)
-		qsort(own->data, own->len / sizeof(Slice), sizeof(Slice), r->reverse ? descending : ascending);
+		qsort(own->data, own->len / sizeof(Slice), sizeof(Slice), r->reverse ? descending : slice_order);
 	return ST_OK;
 }
 
@@ -175,7 +167,7 @@ pass_key(TxnScan *s, TxnRange *r, const Slice *own, kv_item *item)
 	Status st = ST_OK;
 
 	if (own != NULL && s->ahead == STORED_ITEM)
-		order = (r->reverse ? descending : ascending)(own, &stored);
+		order = (r->reverse ? descending : slice_order)(own, &stored);
 	if (order <= 0)
 		st = own_item(s, *own, item);
 	else

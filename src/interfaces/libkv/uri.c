@@ -8,6 +8,7 @@
 
 #include "common/duration.h"
 #include "common/environment.h"
+#include "common/escape.h"
 #include "libkv_internal.h"
 
 #define SCHEME "kv://"
@@ -158,15 +159,6 @@ after_scheme(const char *uri, Options *o)
 	if (o->encryption.secure)
 		return uri + strlen(SECURE_SCHEME);
 	return strncmp(uri, SCHEME, strlen(SCHEME)) == 0 ? uri + strlen(SCHEME) : NULL;
-}
-
-static int
-hex_digit(char c)
-{
-	if (c >= '0' && c <= '9')
-		return c - '0';
-	c = (char) (c | 0x20);
-	return c >= 'a' && c <= 'f' ? c - 'a' + 10 : -1;
 }
 
 /* Decode %xx of len bytes into out (at least len + 1). */

@@ -198,8 +198,7 @@ set_keys(kv_watch *w, const kv_watch_options *o)
 	}
 	KV_TRY(encode_check_key(o->key));
 	KV_TRY(buf_set(&w->keys.start, key));
-	KV_TRY(buf_set(&w->keys.end, key));
-	return buf_append(&w->keys.end, "", 1);
+	return buf_set_next(&w->keys.end, key);
 }
 
 static Status

@@ -11,7 +11,6 @@
 #include "route.h"
 #include "watch.h"
 
-#define NS_PER_MS UINT64_C(1000000)
 #define SILENT_INTERVALS 3
 #define WAIT_MAX_MS 30000
 #define MAP_WAIT_MS 1000    /* the other streams wait while the map is read */
@@ -218,7 +217,7 @@ start_streams(kv_watch *w)
 static uint64_t
 silent_at(const kv_watch *w, const Stream *s)
 {
-	return s->heard_ns + SILENT_INTERVALS * NS_PER_MS * w->progress_ms;
+	return s->heard_ns + SILENT_INTERVALS * MS_NS * w->progress_ms;
 }
 
 /* When there is work even if nothing arrives; at the latest `until_ns`. */
@@ -357,7 +356,7 @@ streams_unserved(const kv_watch *w, uint64_t *due_ns)
 
 	*due_ns = deadline_in(w->seed->options.timeout_ms);
 	for (size_t i = 0; i < n; i++) {
-		uint64_t due = s[i].down_ns + NS_PER_MS * (uint64_t) w->seed->options.timeout_ms;
+		uint64_t due = s[i].down_ns + MS_NS * (uint64_t) w->seed->options.timeout_ms;
 
 		if (s[i].down_ns == 0)
 			continue;

@@ -233,7 +233,6 @@ compare_show(ReplView *v)
 	if (check_own(&own)) {
 		v->hash_lsn = own.lsn;
 		v->hash = own.hash;
-		v->hash_entries = own.entries;
 	}
 	v->hash_ms = verdict_ms;
 	v->hash_agree = verdict.agree;

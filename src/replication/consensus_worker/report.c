@@ -153,7 +153,6 @@ publish(uint64_t us)
 	v.elections = cons.elections;
 	v.terms_led = cons.terms_led;
 	follow_leaders(&v, us);
-	v.config_lsn = cons.current.start;
 	v.election_ms = cons.current.members.election_ms;
 	v.level = kvstore_level();
 	v.n = cons.current.members.n;

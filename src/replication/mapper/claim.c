@@ -23,18 +23,6 @@
 
 static Buf checked_addresses; /* what the map said of this shard at the last check */
 
-static Status
-file_exists(const char *name, bool *exists)
-{
-	int fd;
-	Status st = fs_open(name, FS_READ, &fd);
-
-	*exists = st == ST_OK;
-	if (st == ST_NOT_FOUND)
-		return ST_OK;
-	return st == ST_OK ? fs_close(fd) : st;
-}
-
 static void
 set_state(ClaimState state)
 {
@@ -50,8 +38,8 @@ claim_load(bool apart)
 		set_state(CLAIM_HOLDS);
 		return ST_OK;
 	}
-	KV_TRY(file_exists(CLAIM_COPY_FILE, &copy));
-	KV_TRY(file_exists(CLAIM_RESTORED_FILE, &restored));
+	KV_TRY(fs_exists(CLAIM_COPY_FILE, &copy));
+	KV_TRY(fs_exists(CLAIM_RESTORED_FILE, &restored));
 	KV_TRY(readdress_is_due(&readdress));
 	if (copy)
 		elog(LOG_LEVEL_WARNING, "this node serves nothing: it is a copy of a shard that was found running "
@@ -164,7 +152,7 @@ take_place(uint32_t generation, Home *h, uint64_t version, Home *newest)
 	Home *map = newest->map.version > h->map.version ? newest : h;
 	bool restored;
 
-	KV_TRY(file_exists(CLAIM_RESTORED_FILE, &restored));
+	KV_TRY(fs_exists(CLAIM_RESTORED_FILE, &restored));
 	if (map == newest)
 		KV_TRY(readdress_map(map));
 	if (map_is_home(map))
@@ -210,7 +198,7 @@ look_at_copy_file(void)
 {
 	bool exists;
 
-	KV_TRY(file_exists(CLAIM_COPY_FILE, &exists));
+	KV_TRY(fs_exists(CLAIM_COPY_FILE, &exists));
 	if (!exists)
 		set_state(CLAIM_WAITS);
 	return ST_OK;

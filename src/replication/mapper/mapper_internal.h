@@ -66,11 +66,6 @@ KV_CHECK Status announce_map(const Home *h);
 #define REPORT_HEAD 20
 /* What the home has to know of this shard and h, this node's map, does not tell. */
 KV_CHECK Status report_make(const Home *h, Buf *out);
-/* The home's side, for map_change(): arg is the report, a Slice. */
-Status report_take(Home *h, void *arg, bool *changed);
-
-/* Can this move not bring its range here any more? `o`: the table here. */
-bool report_is_in_vain(const Ownership *o, const HomeMove *m);
 
 /* ---- sessions.c: what map_sessions() says at another shard */
 KV_CHECK Status sessions_left(Slice addresses, uint64_t *open, uint64_t *left_ms);

@@ -23,12 +23,6 @@ rejoin_as_home(Home *h, bool restored)
 	announce_begin();
 }
 
-static Slice
-cut_slice(const Cut *c)
-{
-	return slice_of(c->bytes, c->len);
-}
-
 static Cut
 cut_of(Slice bound)
 {

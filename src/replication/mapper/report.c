@@ -17,12 +17,6 @@
 #define RANGE_HEAD 10
 #define NODES_DOWN (UINT64_C(1) << 63) /* no move has such a number */
 
-static Slice
-cut_slice(const Cut *c)
-{
-	return slice_of(c->bytes, c->len);
-}
-
 /* Does the map know of all these places who has them since this move, or a newer one? */
 static bool
 is_known(const ShardMap *m, const OwnedRange *r, const Cut *end)
@@ -61,7 +55,8 @@ put_ranges(const ShardMap *m, const Ownership *o, Buf *out, uint32_t *n)
 	return ST_OK;
 }
 
-bool
+/* Can this move not bring its range here any more? `o`: the table here. */
+static bool
 report_is_in_vain(const Ownership *o, const HomeMove *m)
 {
 	const OwnedRange *r = &o->range[ownership_find(o, slice_of(NULL, 0), cut_slice(&m->start))];
@@ -198,7 +193,8 @@ take_moves(Home *h, uint16_t id, Reader *r, uint32_t n)
 	return home_set_down(h, id, down) || changed;
 }
 
-Status
+/* The home's side, for map_change(): arg is the report, a Slice. */
+static Status
 report_take(Home *h, void *arg, bool *changed)
 {
 	const Slice *report = arg;

@@ -49,8 +49,7 @@ walk(Buf *from, Slice end, Buf *out)
 			if (st == ST_OK)
 				st = put_entry(&e, out);
 		} while (st == ST_OK);
-		if (st == ST_BUSY &&
-			(buf_set(from, kvstore_scan_last(sc)) != ST_OK || buf_append(from, "", 1) != ST_OK))
+		if (st == ST_BUSY && buf_set_next(from, kvstore_scan_last(sc)) != ST_OK)
 			st = ST_OUT_OF_MEMORY;
 		kvstore_scan_close(sc);
 	}

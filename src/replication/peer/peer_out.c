@@ -366,18 +366,6 @@ resolved(PeerOut *o)
 	}
 }
 
-/* As peer_tls says. The handshake is done by the first calls. */
-static bool
-encrypt(PeerOut *o)
-{
-	const TlsContext *t;
-
-	if (tls_nodes() == TLS_NODES_PLAIN || (o->plain && tls_nodes() == TLS_NODES_PREFER))
-		return true;
-	t = tls_node_client();
-	return t != NULL && tls_connect(&o->conn, t, o->name) == ST_OK;
-}
-
 static void
 greet(PeerOut *o)
 {
@@ -394,7 +382,7 @@ greet(PeerOut *o)
 		return;
 	}
 	net_tune(o->conn.fd, PEERS_SEND_BUFFER, (int) peer_self.stall_ms);
-	if (!encrypt(o)) {
+	if (!tls_connect_node(&o->conn, o->name, o->plain)) {
 		give_up(o, status_detail());
 		return;
 	}

@@ -9,6 +9,7 @@
 #include <stddef.h>
 #include <string.h>
 
+#include "common/integer.h"
 #include "common/kv_assert.h"
 #include "raft_internal.h"
 
@@ -284,12 +285,6 @@ raft_step(Raft *r, const RaftEvent *e, RaftOut *out)
 	dispatch(&s, e);
 	finish(&s);
 	out->lease_moved = raft_lease_us(r) != lease;
-}
-
-static uint64_t
-min_u64(uint64_t a, uint64_t b)
-{
-	return a < b ? a : b;
 }
 
 uint64_t

@@ -18,12 +18,6 @@ typedef struct Handover {
 	uint64_t version, time; /* at which the range left the shard that gave it away; the time only of an OWN */
 } Handover;
 
-static Slice
-cut_slice(const Cut *c)
-{
-	return slice_of(c->bytes, c->len);
-}
-
 /* ---- the list */
 
 Status

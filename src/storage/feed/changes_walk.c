@@ -77,8 +77,7 @@ visit_entries(Feed *f, const KeyWalk *w, Scan *sc, Buf *next)
 		KV_TRY(visit_entry(f, w, sc, &e, next));
 	if (st != ST_BUSY)
 		return st == ST_NOT_FOUND ? ST_OK : st;
-	KV_TRY(buf_set(next, kvstore_scan_last(sc)));
-	KV_TRY(buf_append(next, "", 1));
+	KV_TRY(buf_set_next(next, kvstore_scan_last(sc)));
 	return changes_end_page(f);
 }
 

@@ -25,12 +25,6 @@ typedef struct Trim {
 	LogPoint from; /* the floor so far */
 } Trim;
 
-static uint64_t
-mono_ms(void)
-{
-	return clock_mono_ns() / 1000000;
-}
-
 /* Raise the floor to the start of the record that has this position. */
 static Status
 raise_to_record(Trim *t, Lsn at)
@@ -63,9 +57,9 @@ log_time_now(const Snapshot *s)
 
 	if (s->log_time != time) {
 		time = s->log_time;
-		since_ms = mono_ms();
+		since_ms = clock_mono_ms();
 	}
-	return time + (mono_ms() - since_ms);
+	return time + (clock_mono_ms() - since_ms);
 }
 
 typedef struct OldRecords {
@@ -248,9 +242,9 @@ yield(Trim *t, Lsn snapshot_floor)
 	if (t->from.at == before)
 		return ST_OK;
 	atomic_fetch_add(&kvs->history.yields, 1);
-	if (told_ms == 0 || mono_ms() - told_ms >= TELL_EVERY_MS) {
+	if (told_ms == 0 || clock_mono_ms() - told_ms >= TELL_EVERY_MS) {
 		elog(LOG_LEVEL_LOG, "history is shorter than history_retention, because %s", why);
-		told_ms = mono_ms();
+		told_ms = clock_mono_ms();
 	}
 	return ST_OK;
 }
@@ -272,11 +266,11 @@ log_empty_record(const Trim *t)
 
 	if (t->s.at != applied) {
 		applied = t->s.at;
-		since_ms = mono_ms();
+		since_ms = clock_mono_ms();
 	}
 	if (t->from.at < t->s.at ? !by_age || applied == own_end : kvstore_no_space())
 		return;
-	if (mono_ms() - since_ms < (wait_ms > IDLE_MIN_MS ? wait_ms : IDLE_MIN_MS) ||
+	if (clock_mono_ms() - since_ms < (wait_ms > IDLE_MIN_MS ? wait_ms : IDLE_MIN_MS) ||
 		!wal_generation_open(wal_generation()) || wal_inserted() != applied || wal_out_of_space())
 		return;
 	if (wal_insert(wal_generation(), WAL_TIME, 0, t->s.log_time, NULL, 0, &start, &own_end) != ST_OK)
@@ -310,9 +304,9 @@ history_trim(void)
 
 	/* There is no snapshot floor before the start has replayed the log. */
 	if (kept.at == 0 || snapshot_floor == 0 || kept.at > kvstore_applied() ||
-		(mono_ms() < next_ms && !urgent))
+		(clock_mono_ms() < next_ms && !urgent))
 		return t.from.at;
-	next_ms = mono_ms() + TRIM_EVERY_MS;
+	next_ms = clock_mono_ms() + TRIM_EVERY_MS;
 	kvstore_begin_read(&t.s, 0);
 	st = find_floor(&t, snapshot_floor);
 	kvstore_end_read();

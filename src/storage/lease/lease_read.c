@@ -48,14 +48,6 @@ lease_indexed_entry(Snapshot *s, Slice index_key, Entry *out)
 
 /* ---- walks */
 
-/* Go on with the first key that there can be after this one. */
-static Status
-move_behind(LeaseWalk *w, Slice key)
-{
-	KV_TRY(buf_set(&w->next, key));
-	return buf_append(&w->next, "", 1);
-}
-
 /* End after the last key that has this tag. */
 static Status
 end_with_tag(LeaseWalk *w, uint8_t tag)
@@ -71,7 +63,7 @@ lease_walk_leases(LeaseWalk *w, uint64_t after)
 {
 	uint8_t key[LEASE_KEY_SIZE];
 
-	KV_TRY(move_behind(w, lease_key(after, key)));
+	KV_TRY(buf_set_next(&w->next, lease_key(after, key)));
 	return end_with_tag(w, LEASE_TAG);
 }
 
@@ -80,7 +72,7 @@ lease_walk_index(LeaseWalk *w)
 {
 	uint8_t key[LEASE_KEY_SIZE];
 
-	KV_TRY(move_behind(w, lease_index_key(0, slice_of(NULL, 0), key)));
+	KV_TRY(buf_set_next(&w->next, lease_index_key(0, slice_of(NULL, 0), key)));
 	return end_with_tag(w, LEASE_INDEX_TAG);
 }
 
@@ -107,7 +99,7 @@ visit_entries(LeaseWalk *w, Scan *sc, LeaseWalkVisit visit, void *arg)
 
 		w->done = st == ST_NOT_FOUND;
 		if (st == ST_BUSY)
-			return move_behind(w, kvstore_scan_last(sc));
+			return buf_set_next(&w->next, kvstore_scan_last(sc));
 		if (st != ST_OK)
 			return w->done ? ST_OK : st;
 		KV_TRY(visit(arg, &e, &stop));

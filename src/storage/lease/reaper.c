@@ -52,12 +52,6 @@ reaper_is_needed(void)
 	return atomic_load(&kvs->lease_changes) != 0 || atomic_load(&kvs->twin_used);
 }
 
-static uint64_t
-mono_ms(void)
-{
-	return clock_mono_ns() / 1000000;
-}
-
 /* By the leader's clock. It only says when to look: the log decides what is over. */
 static uint64_t
 steady_now(void)
@@ -96,7 +90,7 @@ by_deadline(const void *a, const void *b)
 static Status
 walk(Reaper *r)
 {
-	uint64_t began_ms = mono_ms(), rest_ms;
+	uint64_t began_ms = clock_mono_ms(), rest_ms;
 	LeaseWalk w = { 0 };
 	Status st = lease_walk_leases(&w, 0);
 
@@ -118,7 +112,7 @@ walk(Reaper *r)
 	lease_walk_free(&w);
 	if (r->due.len > 0)
 		qsort(r->due.data, r->due.len / sizeof(Due), sizeof(Due), by_deadline);
-	rest_ms = (mono_ms() - began_ms) * WALK_SHARE;
+	rest_ms = (clock_mono_ms() - began_ms) * WALK_SHARE;
 	r->walk_ms = began_ms + (rest_ms > WALK_MS ? rest_ms : WALK_MS);
 	return st;
 }
@@ -126,8 +120,9 @@ walk(Reaper *r)
 static bool
 needs_walk(const Reaper *r)
 {
-	return mono_ms() >= r->walk_ms && (r->due.len > 0 || r->changes != atomic_load(&kvs->lease_changes) ||
-									   r->earliest <= steady_now() + LEASE_TTL_MIN_MS);
+	return clock_mono_ms() >= r->walk_ms &&
+		   (r->due.len > 0 || r->changes != atomic_load(&kvs->lease_changes) ||
+			r->earliest <= steady_now() + LEASE_TTL_MIN_MS);
 }
 
 /* ---- writing */
@@ -173,8 +168,8 @@ log_time_if_idle(const Reaper *r)
 static Status
 sweep(Reaper *r)
 {
-	if (r->sweep.done && mono_ms() >= r->sweep_ms) {
-		r->sweep_ms = mono_ms() + SWEEP_MS;
+	if (r->sweep.done && clock_mono_ms() >= r->sweep_ms) {
+		r->sweep_ms = clock_mono_ms() + SWEEP_MS;
 		KV_TRY(lease_walk_index(&r->sweep));
 	}
 	return r->sweep.done ? ST_OK : lease_sweep(r->generation, &r->sweep, WRITE_TIMEOUT_MS);
@@ -188,13 +183,13 @@ begin_leading(Reaper *r, uint32_t generation)
 	r->generation = generation;
 	r->changes = r->walk_ms = 0;
 	r->sweep.done = true;
-	r->sweep_ms = mono_ms() + SWEEP_FIRST_MS;
+	r->sweep_ms = clock_mono_ms() + SWEEP_FIRST_MS;
 }
 
 static uint64_t
 nap_ms(const Reaper *r)
 {
-	uint64_t now_ms = mono_ms(), now = steady_now();
+	uint64_t now_ms = clock_mono_ms(), now = steady_now();
 	uint64_t nap = r->walk_ms > now_ms && r->walk_ms - now_ms < WALK_MS ? r->walk_ms - now_ms : WALK_MS;
 	const Due *due = next_due(r);
 

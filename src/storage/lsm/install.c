@@ -13,6 +13,7 @@
 #include <stdio.h>
 #include <stdlib.h>
 
+#include "common/integer.h"
 #include "lsm_internal.h"
 #include "port/fs.h"
 
@@ -37,14 +38,6 @@ lsm_fetched_path(const char *dir, const LsmFile *f, char *out, size_t size)
 
 /* ---- the list */
 
-static int
-id_order(const void *a, const void *b)
-{
-	uint64_t x = *(const uint64_t *) a, y = *(const uint64_t *) b;
-
-	return (x > y) - (x < y);
-}
-
 /* Ids name the files here: no two may be the same. */
 static Status
 check_ids(const LsmList *l)
@@ -60,7 +53,7 @@ check_ids(const LsmList *l)
 		return status_fail(ST_OUT_OF_MEMORY, "no memory for the list of %zu tables", n);
 	for (size_t i = 0; i < n; i++)
 		ids[i] = l->img.tables[i].info.file_id;
-	qsort(ids, n, sizeof *ids, id_order);
+	qsort(ids, n, sizeof *ids, u64_order);
 	for (size_t i = 1; i < n; i++)
 		twice = twice || ids[i] == ids[i - 1];
 	free(ids);

@@ -157,12 +157,6 @@ table_iter_through(const Table *t, TableIterOptions opt, const RangeView *view)
 }
 
 Iter *
-lsm_iter(const Version *v, TableIterOptions opt)
-{
-	return lsm_iter_through(v, opt, NULL);
-}
-
-Iter *
 lsm_iter_through(const Version *v, TableIterOptions opt, const RangeView *view)
 {
 	Iter **sources = malloc((v->ntables[0] + LSM_LEVELS) * sizeof *sources);

@@ -310,8 +310,6 @@ typedef struct LevelPlan {
 	double entry_bytes;          /* of an entry that is no tombstone, on average */
 } LevelPlan;
 void pick_levels(const PickConfig *c, const Version *v, LevelPlan *out);
-/* From 1 on a level is due. */
-double pick_score(const PickConfig *c, const Version *v, uint32_t level);
 /* oldest: as in LsmCompactOptions; only what is put off until snapshots have gone depends on it. */
 Pick pick_compaction(const PickConfig *c, const Version *v, uint64_t oldest);
 /* What is done when nothing is due: tables that are written anew where they are, but for the first `skip` of them. */

@@ -104,7 +104,8 @@ score(const PickConfig *c, const LevelPlan *plan, const Version *v, uint32_t lev
 	return bytes / plan->target[level];
 }
 
-double
+/* From 1 on a level is due. */
+static double
 pick_score(const PickConfig *c, const Version *v, uint32_t level)
 {
 	LevelPlan plan;

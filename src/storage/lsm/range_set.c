@@ -24,12 +24,6 @@ typedef struct Draft {
 	size_t key_bytes, nversions;
 } Draft;
 
-static int
-bound_order(const void *a, const void *b)
-{
-	return slice_cmp(*(const Slice *) a, *(const Slice *) b);
-}
-
 /* Last bound <= key: its fragment; -1 before the first one. */
 static int64_t
 find_fragment(const Slice *bounds, uint32_t n, Slice key)
@@ -61,7 +55,7 @@ draft_bounds(Draft *d)
 		d->bounds[2 * i] = d->list[i].start;
 		d->bounds[2 * i + 1] = d->list[i].end;
 	}
-	qsort(d->bounds, 2 * (size_t) d->n, sizeof *d->bounds, bound_order);
+	qsort(d->bounds, 2 * (size_t) d->n, sizeof *d->bounds, slice_order);
 	for (uint32_t i = 0; i < 2 * d->n; i++)
 		if (m == 0 || !slice_eq(d->bounds[m - 1], d->bounds[i]))
 			d->bounds[m++] = d->bounds[i];

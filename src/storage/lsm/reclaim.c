@@ -74,12 +74,6 @@ note_seen(uint64_t number, uint64_t room)
 	return ST_OK;
 }
 
-static bool
-overlap(const Table *a, const Table *b)
-{
-	return slice_cmp(a->smallest, b->largest) <= 0 && slice_cmp(b->smallest, a->largest) <= 0;
-}
-
 /* How many entries of the tables above t, which is number i of its level, may hide some of t's? */
 static uint64_t
 entries_above(const Version *v, uint32_t level, uint32_t i, uint64_t oldest)
@@ -91,7 +85,7 @@ entries_above(const Version *v, uint32_t level, uint32_t i, uint64_t oldest)
 		uint32_t n = l < level ? v->ntables[l] : level == 0 ? i : 0;
 
 		for (uint32_t k = 0; k < n; k++)
-			if (v->tables[l][k]->info.version_min < oldest && overlap(v->tables[l][k], t))
+			if (v->tables[l][k]->info.version_min < oldest && tables_share_keys(v->tables[l][k], t))
 				entries += v->tables[l][k]->info.entries;
 	}
 	return entries;

@@ -29,12 +29,6 @@ take_key(void *arg, const Op *op)
 		   slice_cmp(op->key, t->end) >= 0 || buf_append(&t->out->keys, &op->key, sizeof op->key) == ST_OK;
 }
 
-static int
-key_order(const void *a, const void *b)
-{
-	return slice_cmp(*(const Slice *) a, *(const Slice *) b);
-}
-
 bool
 recent_keys(Lsn from, Lsn to, uint64_t most, Slice start, Slice end, RecentKeys *out)
 {
@@ -49,7 +43,7 @@ recent_keys(Lsn from, Lsn to, uint64_t most, Slice start, Slice end, RecentKeys 
 	key = (Slice *) (void *) out->keys.data;
 	n = out->keys.len / sizeof *key;
 	if (n > 0)
-		qsort(key, n, sizeof *key, key_order);
+		qsort(key, n, sizeof *key, slice_order);
 	for (size_t i = 0; i < n; i++)
 		if (out->n == 0 || !slice_eq(key[out->n - 1], key[i]))
 			key[out->n++] = key[i];

@@ -52,13 +52,6 @@ is_full(const Sweeper *w)
 	return w->ops >= STEP_PARTS || w->body.len >= STEP_BYTES || w->ranges > 0;
 }
 
-static Status
-continue_after(Sweeper *w, Slice key)
-{
-	KV_TRY(buf_set(&w->next, key));
-	return buf_append(&w->next, "", 1);
-}
-
 /* ---- deleting */
 
 static Status
@@ -121,9 +114,7 @@ delete_parts(Sweeper *w, Buf *from, bool *done)
 	st = delete_found(w, scan);
 	*done = st == ST_NOT_FOUND;
 	if (st == ST_OK || st == ST_BUSY)
-		st = buf_set(from, kvstore_scan_last(scan));
-	if (st == ST_OK)
-		st = buf_append(from, "", 1);
+		st = buf_set_next(from, kvstore_scan_last(scan));
 	kvstore_scan_close(scan);
 	return *done ? ST_OK : st;
 }
@@ -207,7 +198,7 @@ empty_trash(Sweeper *w, const TwinKey *trash)
 		return st;
 	if (st == ST_NOT_FOUND || trash->name.len != PART_NUMBER_SIZE || e.value.len == 0 ||
 		get_varint(e.value.data, e.value.data + e.value.len, &count) == NULL)
-		return continue_after(w, slice_buf(&w->found));
+		return buf_set_next(&w->next, slice_buf(&w->found));
 	first = part_number_of(trash->name.data);
 	KV_TRY(twin_part_key(trash->prefix, PART_ELEMENT, part_number(first + count, number), &w->end));
 	if (w->in_trash.len == 0 || !slice_eq(slice_buf(&w->next), slice_buf(&w->found)))
@@ -217,7 +208,7 @@ empty_trash(Sweeper *w, const TwinKey *trash)
 		return buf_set(&w->next, slice_buf(&w->found));
 	buf_clear(&w->in_trash);
 	KV_TRY(add_deletion(w, slice_buf(&w->found)));
-	return continue_after(w, slice_buf(&w->found));
+	return buf_set_next(&w->next, slice_buf(&w->found));
 }
 
 /* w->found is the first key from w->next on, which may be a deleted one. Moves w->next on. */
@@ -229,10 +220,10 @@ sweep_generation(Sweeper *w)
 	Fate fate;
 
 	if (!twin_parse(slice_buf(&w->found), &part))
-		return continue_after(w, slice_buf(&w->found));
+		return buf_set_next(&w->next, slice_buf(&w->found));
 	KV_TRY(find_fate(w, &part, &fate));
 	if (fate == FATE_LIVE && part.kind <= PART_TRASH)
-		return part.kind == PART_TRASH ? empty_trash(w, &part) : continue_after(w, slice_buf(&w->found));
+		return part.kind == PART_TRASH ? empty_trash(w, &part) : buf_set_next(&w->next, slice_buf(&w->found));
 	KV_TRY(slice_prefix_end(part.prefix, &w->end, &unbounded));
 	if (fate == FATE_DEAD) {
 		KV_TRY(buf_set(&w->next, slice_buf(&w->found)));

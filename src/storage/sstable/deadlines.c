@@ -8,6 +8,7 @@
 #include <stdlib.h>
 
 #include "common/hash.h"
+#include "common/integer.h"
 #include "storage/value_file.h"
 
 void
@@ -29,20 +30,12 @@ deadlines_add(DeadlineSample *s, const Entry *e)
 		s->sample[place] = e->expire_ms;
 }
 
-static int
-time_order(const void *a, const void *b)
-{
-	uint64_t x = *(const uint64_t *) a, y = *(const uint64_t *) b;
-
-	return (x > y) - (x < y);
-}
-
 void
 deadlines_summarize(DeadlineSample *s, Deadlines *out)
 {
 	size_t n = s->seen < DEADLINE_SAMPLES ? (size_t) s->seen : DEADLINE_SAMPLES;
 
-	qsort(s->sample, n, sizeof s->sample[0], time_order);
+	qsort(s->sample, n, sizeof s->sample[0], u64_order);
 	out->bytes = s->bytes;
 	out->at[0] = s->first;
 	for (size_t i = 1; i < DEADLINE_STEPS; i++)

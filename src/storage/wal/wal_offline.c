@@ -9,6 +9,7 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "common/integer.h"
 #include "port/fs.h"
 #include "wal_internal.h"
 
@@ -78,14 +79,6 @@ note_number(void *arg, const char *name)
 	return ST_OK;
 }
 
-static int
-by_number(const void *a, const void *b)
-{
-	uint64_t x = *(const uint64_t *) a, y = *(const uint64_t *) b;
-
-	return (x > y) - (x < y);
-}
-
 Status
 wal_offline_extent(Lsn *from, Lsn *to)
 {
@@ -96,7 +89,7 @@ wal_offline_extent(Lsn *from, Lsn *to)
 	if (st == ST_OK && l.count == 0)
 		st = status_fail(ST_NOT_FOUND, "there are no log files in \"" WAL_DIR "\"");
 	if (st == ST_OK) {
-		qsort(l.n, l.count, sizeof *l.n, by_number);
+		qsort(l.n, l.count, sizeof *l.n, u64_order);
 		while (i < l.count && l.n[i] == l.n[i - 1] + 1)
 			i++;
 		*from = l.n[0] * wal_sh->segment_size;

@@ -35,15 +35,9 @@ static Status
 is_here(Lsn at, bool *found)
 {
 	char name[WAL_NAME_SIZE];
-	Status s;
-	int fd;
 
 	wal_segment_name(wal_segment_of(at), name);
-	s = fs_open(name, FS_READ, &fd);
-	*found = s == ST_OK;
-	if (s == ST_OK)
-		return fs_close(fd);
-	return s == ST_NOT_FOUND ? ST_OK : s;
+	return fs_exists(name, found);
 }
 
 /* Nothing below or above is here any more. */

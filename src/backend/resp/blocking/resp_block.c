@@ -11,6 +11,7 @@
 
 #include "backend/shards.h"
 #include "backend/sleep.h"
+#include "common/integer.h"
 #include "port/clock.h"
 #include "resp_answer.h"
 #include "pubsub/resp_feed.h"
@@ -18,7 +19,6 @@
 #include "resp_receipt.h"
 #include "resp_roster.h"
 
-#define MS_NS UINT64_C(1000000)
 /* So often a waiter tries if it cannot rely on being woken. */
 #define POLL_NS (100 * MS_NS)
 /* A try that was lost without effect is sent at most so many times. */
@@ -274,12 +274,6 @@ is_known_empty(const Waiter *w)
 
 /* ---- sleeping */
 
-static uint64_t
-earliest(uint64_t a, uint64_t b)
-{
-	return a < b ? a : b;
-}
-
 /* Sleep until `until_ns` at the latest. A subscriber gets its messages meanwhile. CLOSED: the client has gone. */
 static Status
 sleep_here(Waiter *w, uint64_t until_ns, unsigned *woken)
@@ -290,10 +284,10 @@ sleep_here(Waiter *w, uint64_t until_ns, unsigned *woken)
 
 	if (c->subscribed) {
 		KV_TRY(resp_feed_put_due(c));
-		how.deadline_ns = earliest(until_ns, c->due_ns != 0 ? c->due_ns : clock_mono_ns() + POLL_NS);
+		how.deadline_ns = min_u64(until_ns, c->due_ns != 0 ? c->due_ns : clock_mono_ns() + POLL_NS);
 	}
 	if (!how.needs_leader)
-		how.deadline_ns = earliest(how.deadline_ns, clock_mono_ns() + POLL_NS);
+		how.deadline_ns = min_u64(how.deadline_ns, clock_mono_ns() + POLL_NS);
 	st = client_sleep(c, &how, woken);
 	w->k->answered = w->k->router.safe_out = 0;
 	/* A node that is cut off sees no changes. A try waits for the next leader, or fails. */
@@ -313,7 +307,7 @@ sleep_there(Waiter *w, RoutePlace shard, bool *ready)
 	size_t mark = k->client.out.len;
 	char ms[16];
 
-	snprintf(ms, sizeof ms, "%d", (int) earliest(left_ns / MS_NS + 1, RESP_AWAIT_MS));
+	snprintf(ms, sizeof ms, "%d", (int) min_u64(left_ns / MS_NS + 1, RESP_AWAIT_MS));
 	KV_TRY(ask(w, shard, "AWAIT", ms, await_here));
 	*ready = !slice_eq(answer_since(k, mark), slice_str(":0\r\n"));
 	k->client.out.len = k->answered = mark;

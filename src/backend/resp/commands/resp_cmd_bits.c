@@ -19,7 +19,7 @@ resp_bit_offset(Slice arg, int64_t factor, uint64_t *at)
 	return true;
 }
 
-Status
+static Status
 resp_bad_offset(RespClient *k)
 {
 	return resp_error(k, "ERR bit offset is not an integer or out of range");

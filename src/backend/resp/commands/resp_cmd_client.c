@@ -24,14 +24,6 @@ cmd_client_getname(RespClient *k, const RespRequest *r)
 	return k->name.len == 0 ? resp_null(k) : resp_bulk(k, slice_buf(&k->name));
 }
 
-/* Redis 7.0 does not know it, later ones do; clients send it unasked, and monitoring complains of each error. */
-static Status
-cmd_client_setinfo(RespClient *k, const RespRequest *r)
-{
-	(void) r;
-	return resp_ok(k);
-}
-
 static Status
 cmd_client_reply(RespClient *k, const RespRequest *r)
 {
@@ -254,7 +246,8 @@ const RespCommand resp_client_commands[] = {
 	  PROTO_PING, "connection", "ON|OFF", "Does nothing: nobody is evicted." },
 	{ "client|reply", cmd_client_reply, 3, RESP_ALONE | RESP_NO_MULTI, ACCESS_FREE, RESP_NO_KEYS, PROTO_PING,
 	  "connection", "ON|OFF|SKIP", "Sets whether the connection gets answers." },
-	{ "client|setinfo", cmd_client_setinfo, 4, RESP_ALONE | RESP_BEFORE_LOGIN, ACCESS_FREE, RESP_NO_KEYS,
+	/* Clients of Redis 7.2 send it unasked, and monitoring complains of each error. */
+	{ "client|setinfo", resp_cmd_nothing_to_do, 4, RESP_ALONE | RESP_BEFORE_LOGIN, ACCESS_FREE, RESP_NO_KEYS,
 	  PROTO_PING, "connection", "LIB-NAME|LIB-VER value",
 	  "Accepts the name and version of a client library." },
 	{ "client|unblock", cmd_client_unblock, -3, RESP_ALONE | RESP_ADMIN, ACCESS_ADMIN, RESP_NO_KEYS,

@@ -175,8 +175,7 @@ walk(Walk *w)
 		w->range.from = slice_buf(&w->from);
 		w->range.after_from = true;
 		if (w->limit > 0 && w->from.len < RESP_CURSOR_KEY_MAX) {
-			KV_TRY(buf_set(&w->next, w->range.from));
-			return buf_append(&w->next, "", 1);
+			return buf_set_next(&w->next, w->range.from);
 		}
 		KV_TRY(work_go_on(c, WORK_STEP));
 	}

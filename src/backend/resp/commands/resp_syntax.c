@@ -3,12 +3,6 @@
  */
 #include "resp_syntax.h"
 
-static Slice
-behind(Slice s, size_t n)
-{
-	return slice_of(s.data + n, s.len - n);
-}
-
 /* Up to the first `c` outside of brackets, or all. */
 static size_t
 up_to(Slice s, uint8_t c)
@@ -34,7 +28,7 @@ static void
 classify(Slice text, SyntaxPart *out)
 {
 	size_t word = up_to(text, ' ');
-	Slice first = slice_of(text.data, word), second = behind(text, word < text.len ? word + 1 : word);
+	Slice first = slice_of(text.data, word), second = slice_after(text, word < text.len ? word + 1 : word);
 
 	if (up_to(text, '|') < text.len) {
 		out->kind = SYNTAX_ONE_OF;
@@ -60,8 +54,8 @@ classify(Slice text, SyntaxPart *out)
 static size_t
 repeated_front(Slice s)
 {
-	for (size_t n = up_to(s, ' '); n < s.len; n += 1 + up_to(behind(s, n + 1), ' ')) {
-		Slice rest = behind(s, n);
+	for (size_t n = up_to(s, ' '); n < s.len; n += 1 + up_to(slice_after(s, n + 1), ' ')) {
+		Slice rest = slice_after(s, n);
 
 		if (rest.len >= n + 7 && memcmp(rest.data, " [", 2) == 0 && memcmp(rest.data + 2, s.data, n) == 0 &&
 			memcmp(rest.data + 2 + n, " ...]", 5) == 0)
@@ -98,7 +92,7 @@ syntax_next(Slice *rest, bool alternatives, SyntaxPart *out)
 			text.len -= 4;
 		classify(text, out);
 	}
-	*rest = behind(*rest, n < rest->len ? n + 1 : n);
+	*rest = slice_after(*rest, n < rest->len ? n + 1 : n);
 	return true;
 }
 

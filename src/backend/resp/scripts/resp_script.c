@@ -17,9 +17,8 @@
 #include "cluster/resp_shards.h"
 #include "resp_stats.h"
 
-#define MS UINT64_C(1000000)
 /* SCRIPT KILL ends scripts that have run for this long. From then on they renew their read at this interval, too. */
-#define SLOW_NS (100 * MS)
+#define SLOW_NS (100 * MS_NS)
 
 enum { KEY_COUNT = 2, FIRST_KEY }; /* places among the arguments */
 
@@ -63,7 +62,7 @@ check_limits(void *arg, uint64_t now)
 {
 	Host *h = arg;
 
-	h->script.second = now / (1000 * MS);
+	h->script.second = now / (1000 * MS_NS);
 	if (now >= h->until_ns)
 		return status_fail(ST_BATCH_TOO_LARGE,
 						   "the script takes more than %lld ms (script_timeout): nothing was written",
@@ -280,10 +279,12 @@ begin(Host *h, RespClient *k, RespRunning kind)
 	state.seed = state.seed * UINT64_C(6364136223846793005) + 2; /* another one for each interpreter */
 	state.seed |= 1;
 	*h = (Host){ .k = k, .kind = kind, .look_ns = now + SLOW_NS };
-	h->until_ns = now + MS * (uint64_t) config.script_timeout;
+	h->until_ns = now + MS_NS * (uint64_t) config.script_timeout;
 	work_set_limit((WorkLimit){ h->until_ns, check_limits, h });
-	h->script = (ScriptHost){ call_command,     may_call,         check, h, (size_t) config.script_memory,
-							  state.seed >> 16, now / (1000 * MS) };
+	h->script = (ScriptHost){
+		call_command,        may_call, check, h, (size_t) config.script_memory, state.seed >> 16,
+		now / (1000 * MS_NS)
+	};
 	return ST_OK;
 }
 

@@ -106,7 +106,7 @@ delete_some(Txn *t, Buf *from, int *left)
 		--*left;
 	}
 	if (st == ST_BUSY && kvstore_scan_last(scan).len > 0 &&
-		(buf_set(from, kvstore_scan_last(scan)) != ST_OK || buf_append(from, "", 1) != ST_OK))
+		buf_set_next(from, kvstore_scan_last(scan)) != ST_OK)
 		st = ST_OUT_OF_MEMORY;
 	kvstore_scan_close(scan);
 	return st;

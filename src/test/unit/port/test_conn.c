@@ -282,7 +282,6 @@ test_stop_reading(void **state)
 	conn_stop_reading(&a);
 	assert_int_equal(conn_recv(&a, &c, 1), 1);
 	assert_int_equal(conn_recv(&a, &c, 1), CONN_END);
-	assert_true(a.read_stopped);
 	assert_true(conn_send_now(&a, "y", 1));
 	assert_int_equal(conn_recv(&b, &c, 1), 1);
 	assert_int_equal(c, 'y');

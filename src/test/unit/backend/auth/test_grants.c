@@ -12,6 +12,14 @@
 #include "common/prng.h"
 #include "storage/entry.h"
 
+static void
+grants_free(Grants *g)
+{
+	buf_free(&g->texts);
+	buf_free(&g->prefixes);
+	buf_free(&g->ranges);
+}
+
 #define GRANTS 12
 #define KEYS 400
 

@@ -303,7 +303,7 @@ test_damage_is_told(void **state)
 	assert_int_equal(unlink(path), 0);
 	epoch_pin(0);
 	assert_int_equal(lsm_get(published, slice_str("b"), UINT64_MAX, &e), ST_CORRUPT);
-	it = lsm_iter(published, (TableIterOptions){ 0 });
+	it = lsm_iter_through(published, (TableIterOptions){ 0 }, NULL);
 	iter_seek_first(it);
 	assert_false(it->valid);
 	assert_int_equal(it->status, ST_CORRUPT);
@@ -342,7 +342,7 @@ test_damage_is_not_skipped(void **state)
 	table_path(published->tables[1][1]->info.number, path, sizeof path);
 	assert_int_equal(unlink(path), 0);
 	epoch_pin(0);
-	it = lsm_iter(published, (TableIterOptions){ 0 });
+	it = lsm_iter_through(published, (TableIterOptions){ 0 }, NULL);
 	for (iter_seek_first(it); it->valid; iter_next(it))
 		assert_true(it->entry.key.data[0] == 'a');
 	assert_int_equal(it->status, ST_CORRUPT);

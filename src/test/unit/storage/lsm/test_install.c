@@ -97,7 +97,7 @@ content(char *out, size_t size)
 	ok(lsm_open(&published));
 	n = (size_t) snprintf(out, size, "%d:", (int) published->flushed);
 	epoch_enter();
-	it = lsm_iter(published, (TableIterOptions){ 0 });
+	it = lsm_iter_through(published, (TableIterOptions){ 0 }, NULL);
 	assert_non_null(it);
 	for (iter_seek_first(it); it->valid; iter_next(it)) {
 		check_value(&it->entry);

@@ -101,7 +101,7 @@ check_get(const Version *v, int k, uint64_t snapshot)
 static void
 check_scan(const Version *v, uint64_t snapshot)
 {
-	Iter *it = lsm_iter(v, (TableIterOptions){ .fill_cache = prng_below(&rng, 2) });
+	Iter *it = lsm_iter_through(v, (TableIterOptions){ .fill_cache = prng_below(&rng, 2) }, NULL);
 	Entry last = { .version = 0 };
 	uint8_t last_key[32], kb[32];
 	int seen = 0, want = 0, forward = 0, back = 0;

@@ -606,7 +606,7 @@ test_failures(void **state)
 			ok(lsm_open(&published));
 			ok(lsm_writer_open(published));
 			{
-				Iter *it = lsm_iter(published, (TableIterOptions){ 0 });
+				Iter *it = lsm_iter_through(published, (TableIterOptions){ 0 }, NULL);
 				bool first = false;
 
 				epoch_pin(0);

@@ -153,7 +153,7 @@ work_compact(void)
 static void
 walk(const char *what, TableIterOptions opt)
 {
-	Iter *it = lsm_iter(published, opt);
+	Iter *it = lsm_iter_through(published, opt, NULL);
 	uint64_t n = 0;
 
 	assert_non_null(it);
