@@ -6,7 +6,7 @@
 #include "storage/clock_offset.h"
 
 #include "ipc/logclock.h"
-#include "storage/kvstore.h"
+#include "kvstore_internal.h"
 #include "storage/op.h"
 
 #define KEY "\0clock_offset"
@@ -29,18 +29,9 @@ clock_offset_insert(uint32_t generation, int64_t offset_ms, Lsn *end)
 {
 	uint8_t value[VALUE_SIZE];
 	Op op = { .kind = OP_PUT, .key = offset_key(), .value = slice_of(value, sizeof value) };
-	Buf body = { 0 };
-	Slice part;
-	Lsn start;
-	Status st;
 
 	put_u64(value, (uint64_t) offset_ms);
-	st = op_encode(&body, &op);
-	part = slice_buf(&body);
-	if (st == ST_OK)
-		st = wal_insert(generation, WAL_WRITE, 1, logclock_now(), &part, 1, &start, end);
-	buf_free(&body);
-	return st;
+	return kvstore_insert_op(generation, &op, end);
 }
 
 void

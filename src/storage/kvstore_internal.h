@@ -501,5 +501,7 @@ void commit_bound_unwaited(uint32_t generation, int timeout_ms, bool deletes_onl
 void commit_help(uint32_t generation, uint64_t term, Lsn end, uint64_t until_ns);
 /* Wake the WAL writer if it sleeps long. */
 void commit_poke_walwriter(void);
+/* submit.c: insert one operation of the system, without checks of space or a wait. Fails as wal_insert(). */
+KV_CHECK Status kvstore_insert_op(uint32_t generation, const Op *op, Lsn *end);
 
 #endif

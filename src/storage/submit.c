@@ -168,6 +168,20 @@ kvstore_write_urgent(uint32_t generation, const Buf *body, uint32_t count, int t
 	return kvstore_commit(&s, version);
 }
 
+Status
+kvstore_insert_op(uint32_t generation, const Op *op, Lsn *end)
+{
+	Buf body = { 0 };
+	Status st = op_encode(&body, op);
+	Slice part = slice_buf(&body);
+	Lsn start;
+
+	if (st == ST_OK)
+		st = wal_insert(generation, WAL_WRITE, 1, logclock_now(), &part, 1, &start, end);
+	buf_free(&body);
+	return st;
+}
+
 void
 kvstore_leave(const RecordId *r)
 {

@@ -12,7 +12,6 @@
 #include "port/fs.h"
 #include "storage/range.h"
 
-#define MS_NS UINT64_C(1000000)
 #define TRANSFER_LOOK_NS (2 * MS_NS)
 
 static void

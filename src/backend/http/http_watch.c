@@ -9,8 +9,6 @@
 #include "common/proto.h"
 #include "port/clock.h"
 
-#define MS_NS UINT64_C(1000000)
-
 typedef struct Stream {
 	HttpClient *k;
 	const HttpHead *h;

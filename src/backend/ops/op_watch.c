@@ -264,8 +264,7 @@ audit_watch(Watch *w, const FeedRange *r, Status st)
 	if (r->space > KEYSPACE_LAST)
 		return st;
 	if (r->single) {
-		KV_TRY(buf_set(&w->to, r->start));
-		KV_TRY(buf_append(&w->to, "", 1));
+		KV_TRY(buf_set_next(&w->to, r->start));
 		range.end = slice_buf(&w->to);
 	}
 	range.space = r->space;

@@ -15,7 +15,6 @@
 #include "port/net_state.h"
 #include "txn_view.h"
 
-#define MS_NS UINT64_C(1000000)
 #define SOCKET_LOOK_NS (50 * MS_NS)
 /*
  * A client that has only stopped sending looks like one that has gone, and may still wait for its answers. So the end

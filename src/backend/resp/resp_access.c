@@ -171,24 +171,28 @@ resp_before_txn(RespClient *k)
 }
 
 Status
-resp_txn_of(RespClient *k, TxnBody body, void *arg, size_t mark, int n)
+resp_txn(RespClient *k, TxnBody body, void *arg, size_t mark, int n)
 {
 	return op_txn_held(&k->client, RESP_DEADLINE_MS, body, arg, mark,
 					   (uint64_t) n << COUNT_AT | tag_of(k, RESP_AS_HELD));
 }
 
-Status
-resp_txn(RespClient *k, TxnBody body, void *arg, size_t mark)
-{
-	return resp_txn_of(k, body, arg, mark, 1);
-}
-
-Status
-resp_refuse_each(RespClient *k, Status st, int n)
+static Status
+refuse_each(RespClient *k, Status st, int n)
 {
 	for (int i = 0; i < n; i++)
 		KV_TRY(resp_refuse(k, st));
 	return ST_OK;
+}
+
+Status
+resp_refuse_txn(RespClient *k, Status st, int n)
+{
+	char why[STATUS_DETAIL_MAX];
+
+	memcpy(why, status_detail(), strlen(status_detail()) + 1);
+	KV_TRY(resp_commit(k));
+	return refuse_each(k, status_fail(st, "%s", why), n);
 }
 
 Status
@@ -395,7 +399,7 @@ answer_outcome(RespClient *k, const WriteOutcome *o, RespSays says)
 	if (says == RESP_ONE_OR_ZERO && (o->status == ST_OK || is_condition(o->status)))
 		return resp_int(k, o->status == ST_OK);
 	if (o->status != ST_OK)
-		return resp_refuse_each(k, o->status, says == RESP_AS_HELD ? (int) (o->tag >> COUNT_AT) : 1);
+		return refuse_each(k, o->status, says == RESP_AS_HELD ? (int) (o->tag >> COUNT_AT) : 1);
 	if (says == RESP_AS_HELD)
 		return buf_append_slice(&k->client.out, o->answer);
 	if (says == RESP_RECEIVERS)

@@ -192,12 +192,10 @@ KV_CHECK Status resp_write_message(RespClient *k, Op *message, uint32_t receiver
 KV_CHECK Status resp_delete(RespClient *k, const Slice *keys, int n);
 /* Commit what a transaction has to wait for. */
 KV_CHECK Status resp_before_txn(RespClient *k);
-/* op_txn_held() for the present request, whose answer begins at `mark` in `out`. */
-KV_CHECK Status resp_txn(RespClient *k, TxnBody body, void *arg, size_t mark);
-/* The same for n requests that end at Client.in_at. If the commit fails, each of them is refused. */
-KV_CHECK Status resp_txn_of(RespClient *k, TxnBody body, void *arg, size_t mark, int n);
-/* resp_refuse() for n requests. */
-KV_CHECK Status resp_refuse_each(RespClient *k, Status st, int n);
+/* op_txn_held() for n requests that end at Client.in_at, whose answers begin at `mark` in `out`. */
+KV_CHECK Status resp_txn(RespClient *k, TxnBody body, void *arg, size_t mark, int n);
+/* That has failed: answer what came before the n requests, and refuse each of them. */
+KV_CHECK Status resp_refuse_txn(RespClient *k, Status st, int n);
 /* VALUE_TOO_LARGE: may a client store this value? */
 KV_CHECK Status resp_check_value(Slice value);
 /* BAD_REQUEST, KEY_TOO_LARGE: may this be a key? */

@@ -53,6 +53,18 @@ resp_call(RespClient *k, const RespRequest *r, RespHandler run)
 	return st;
 }
 
+Status
+resp_call_in(Txn *t, const RespRequest *r, RespHandler run)
+{
+	RespClient *k = resp_client(txn_client(t));
+	Status st;
+
+	k->txn = t;
+	st = resp_call(k, r, run);
+	k->txn = NULL;
+	return st;
+}
+
 static Status
 before_open(RespClient *k, Slice key)
 {

@@ -24,6 +24,8 @@
 
 /* Runs a command's function. Every command runs through this, also inside of EXEC or a script. */
 KV_CHECK Status resp_call(RespClient *k, const RespRequest *r, RespHandler run);
+/* The same in the body of a transaction. */
+KV_CHECK Status resp_call_in(Txn *t, const RespRequest *r, RespHandler run);
 
 /* op_collection_open() and op_collection_replace() for a client's key, in the client's database. */
 KV_CHECK Status resp_open(RespClient *k, Slice key, CollectionType type, Collection **c);

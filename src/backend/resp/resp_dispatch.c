@@ -84,33 +84,22 @@ static Status
 atomic_body(Txn *t, void *arg)
 {
 	const AtomicCall *call = arg;
-	RespClient *k = resp_client(txn_client(t));
-	Status st;
 
-	route_forget_refusal(&k->router); /* of an earlier run of this body */
-	k->txn = t;
-	st = resp_call(k, call->request, call->run);
-	k->txn = NULL;
-	return st;
+	route_forget_refusal(&resp_client(txn_client(t))->router); /* of an earlier run of this body */
+	return resp_call_in(t, call->request, call->run);
 }
 
 Status
 resp_atomic(RespClient *k, const RespRequest *r, RespHandler run)
 {
 	AtomicCall call = { r, run };
-	Client *c = &k->client;
-	char why[STATUS_DETAIL_MAX];
 	Status st;
 
 	if (k->txn != NULL)
 		return run(k, r);
 	KV_TRY(resp_before_txn(k));
-	st = resp_txn(k, atomic_body, &call, c->out.len);
-	if (st == ST_OK)
-		return ST_OK;
-	memcpy(why, status_detail(), strlen(status_detail()) + 1);
-	KV_TRY(resp_commit(k));
-	return resp_refuse(k, status_fail(st, "%s", why));
+	st = resp_txn(k, atomic_body, &call, k->client.out.len, 1);
+	return st == ST_OK ? ST_OK : resp_refuse_txn(k, st, 1);
 }
 
 Status

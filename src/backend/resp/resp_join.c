@@ -91,10 +91,8 @@ run_all(Txn *t, void *join)
 
 	route_forget_refusal(&k->router); /* of an earlier run of this body */
 	txn_forbid_staging(t);            /* alone, each of them costs only what it changes */
-	k->txn = t;
 	for (const RespRequest *r = j->request; st == ST_OK && r < j->request + j->n; r++)
-		st = resp_call(k, r, r->command->run);
-	k->txn = NULL;
+		st = resp_call_in(t, r, r->command->run);
 	return st;
 }
 
@@ -103,12 +101,11 @@ run_joined(RespClient *k, Join *j, bool *taken)
 {
 	Client *c = &k->client;
 	size_t first_end = c->in_at;
-	char why[STATUS_DETAIL_MAX];
 	Status st;
 
 	KV_TRY(resp_before_txn(k));
 	c->in_at = j->end;
-	st = resp_txn_of(k, run_all, j, c->out.len, j->n);
+	st = resp_txn(k, run_all, j, c->out.len, j->n);
 	*taken = st == ST_OK || st == ST_OUTCOME_UNKNOWN;
 	if (!*taken) {
 		c->in_at = first_end;
@@ -120,11 +117,7 @@ run_joined(RespClient *k, Join *j, bool *taken)
 		count_command(j->request[i].command->counts);
 		resp_stats_count(j->request[i].command->name, 1);
 	}
-	if (st == ST_OK)
-		return ST_OK;
-	memcpy(why, status_detail(), strlen(status_detail()) + 1);
-	KV_TRY(resp_commit(k));
-	return resp_refuse_each(k, status_fail(st, "%s", why), j->n);
+	return st == ST_OK ? ST_OK : resp_refuse_txn(k, st, j->n);
 }
 
 Status

@@ -115,12 +115,6 @@ changes_highest(const Feed *f)
 
 /* ---- records */
 
-static bool
-write_goes_on(const Reader *r)
-{
-	return reader_left(r) >= OP_HEADER_SIZE && (op_header_flags(r->p) & OP_GROUPED) != 0;
-}
-
 /* A write begins with the pass's next operation, which r points to. Only one plain operation cannot fail. */
 static void
 begin_write(Pass *p, Reader r)
@@ -133,7 +127,7 @@ begin_write(Pass *p, Reader r)
 	if (op == NULL)
 		return;
 	(void) reader_take(&r, op_header_rest(op));
-	group = write_goes_on(&r);
+	group = op_group_goes_on(&r);
 	p->revision += group && op_header_kind(op) == OP_STAMP;
 	p->took_effect = !group && !op_header_reads(op);
 }
@@ -211,7 +205,7 @@ read_operations(Feed *f, const WalRecord *rec)
 		p->op++;
 		p->put_sent = false;
 		p->offset = rec->body.len - reader_left(&r);
-		if (reader_left(&r) > 0 && !write_goes_on(&r)) {
+		if (reader_left(&r) > 0 && !op_group_goes_on(&r)) {
 			begin_write(p, r);
 			KV_TRY(between_writes(f));
 		}

@@ -239,16 +239,7 @@ history_apply(const Op *op, LogPoint before, bool first_write)
 Status
 history_insert_beginning(uint32_t generation, Lsn *end)
 {
-	Op op = { .kind = OP_HISTORY, .key = clock_key() };
-	Buf body = { 0 };
-	Status st = op_encode(&body, &op);
-	Slice part = slice_buf(&body);
-	Lsn start;
-
-	if (st == ST_OK)
-		st = wal_insert(generation, WAL_WRITE, 1, logclock_now(), &part, 1, &start, end);
-	buf_free(&body);
-	return st;
+	return kvstore_insert_op(generation, &(Op){ .kind = OP_HISTORY, .key = clock_key() }, end);
 }
 
 Status

@@ -59,16 +59,7 @@ history_note_etcd_call(void)
 Status
 history_insert_etcd(uint32_t generation, Lsn *end)
 {
-	Op op = { .kind = OP_PUT, .key = etcd_key() };
-	Buf body = { 0 };
-	Status st = op_encode(&body, &op);
-	Slice part = slice_buf(&body);
-	Lsn start;
-
-	if (st == ST_OK)
-		st = wal_insert(generation, WAL_WRITE, 1, logclock_now(), &part, 1, &start, end);
-	buf_free(&body);
-	KV_TRY(st);
+	KV_TRY(kvstore_insert_op(generation, &(Op){ .kind = OP_PUT, .key = etcd_key() }, end));
 	procslot_wake(PROC_WALWRITER);
 	if (!wal_alone())
 		procslot_wake(PROC_CONSENSUS);

@@ -8,6 +8,7 @@
 
 #include <errno.h>
 
+#include "common/integer.h"
 #include "ipc/childsig.h"
 #include "ipc/procslot.h"
 #include "kvstore_internal.h"
@@ -417,12 +418,6 @@ signal_on_input(const WaitSleep *how, bool on)
 	return (how->other == NULL || net_signal_ready(how->other->fd, on ? on_socket_signal : NULL)) && all;
 }
 
-static uint64_t
-earlier(uint64_t a, uint64_t b)
-{
-	return a < b ? a : b;
-}
-
 /* When to look again without a wake-up. poll_ns: the time between two polls of the sockets; 0 if they signal. */
 static uint64_t
 nap_end(const WaitSleep *how, uint64_t now, uint64_t poll_ns)
@@ -430,10 +425,10 @@ nap_end(const WaitSleep *how, uint64_t now, uint64_t poll_ns)
 	uint64_t until = how->deadline_ns;
 
 	if (is_paused(now))
-		until = earlier(until, my.pause_until_ns);
+		until = min_u64(until, my.pause_until_ns);
 	if (my.tell_anew) /* memory is short */
-		until = earlier(until, now + POLL_LAST_NS);
-	return poll_ns != 0 ? earlier(until, now + poll_ns) : until;
+		until = min_u64(until, now + POLL_LAST_NS);
+	return poll_ns != 0 ? min_u64(until, now + poll_ns) : until;
 }
 
 unsigned
@@ -447,7 +442,7 @@ wait_sleep(const WaitSleep *how)
 	atomic_store(&my_slot->awaits_change, 1);
 	if (how->position != 0)
 		atomic_store(&kvs->want[my_slot_no],
-					 ((earlier(how->position, WAL_LSN_MAX) + 7) & ~UINT64_C(7)) | WANT_WATCH);
+					 ((min_u64(how->position, WAL_LSN_MAX) + 7) & ~UINT64_C(7)) | WANT_WATCH);
 	for (bool first = true;; first = false) {
 		uint32_t token = procslot_prepare_sleep();
 		uint64_t now = clock_mono_ns();
@@ -464,7 +459,7 @@ wait_sleep(const WaitSleep *how)
 		if (woken != 0)
 			break;
 		wait_nap(token, nap_end(how, now, poll_ns));
-		poll_ns = earlier(2 * poll_ns, POLL_LAST_NS);
+		poll_ns = min_u64(2 * poll_ns, POLL_LAST_NS);
 	}
 	procslot_cancel_sleep();
 	atomic_store(&my_slot->awaits_change, 0);

@@ -196,12 +196,8 @@ cmd_kvd_recall(RespClient *k, const RespRequest *r)
 static Status
 try_without_effect(Txn *t, void *request)
 {
-	RespClient *k = resp_client(txn_client(t));
-	Status st;
+	Status st = resp_call_in(t, request, run_try);
 
-	k->txn = t;
-	st = resp_call(k, request, run_try);
-	k->txn = NULL;
 	return st == ST_OK ? ST_NOT_FOUND : st;
 }
 

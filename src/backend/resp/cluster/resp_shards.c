@@ -6,6 +6,7 @@
 #include "backend/shards.h"
 #include "common/redis_wire.h"
 #include "resp_answer.h"
+#include "resp_collection.h"
 #include "resp_length.h"
 #include "resp_link.h"
 
@@ -97,14 +98,10 @@ run_body(Txn *t, void *arg)
 {
 	const Call *call = arg;
 	RespClient *k = resp_client(txn_client(t));
-	Status st;
 
 	route_forget_refusal(&k->router); /* of an earlier run of this body */
 	buf_clear(&k->for_shards);
-	k->txn = t;
-	st = resp_atomic(k, call->request, call->run);
-	k->txn = NULL;
-	return st;
+	return resp_call_in(t, call->request, call->run);
 }
 
 Status

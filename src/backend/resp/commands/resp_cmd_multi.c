@@ -496,11 +496,10 @@ run_queue(Txn *t, void *arg)
 	KV_TRY(compare_watched(t, x->m));
 	if (x->m->changed)
 		return ST_OK;
-	k->txn = t;
 	for (size_t i = 0; i < n && st == ST_OK; args += q[i++].n) {
 		q[i].answered = runs_in_turn(&q[i]);
 		if (q[i].answered)
-			st = resp_call(k, &(RespRequest){ q[i].command, q[i].n, args }, q[i].command->run);
+			st = resp_call_in(t, &(RespRequest){ q[i].command, q[i].n, args }, q[i].command->run);
 		q[i].answer = k->client.out.len - x->begin;
 		if (q[i].answer > TXN_ANSWERS_MAX)
 			st = status_fail(ST_BATCH_TOO_LARGE, "the answers of a transaction take more than %zu bytes",
@@ -508,7 +507,6 @@ run_queue(Txn *t, void *arg)
 		if (st == ST_OK && i + 1 < n)
 			st = between_commands(k, &q[i], until_ns);
 	}
-	k->txn = NULL;
 	return st;
 }
 
@@ -561,7 +559,7 @@ exec_here(void *arg)
 	const Exec *x = arg;
 
 	if (!has_others(x->m) && !goes_to_all_shards(x->m)) /* they are done once it is committed */
-		return resp_txn(x->k, run_queue, arg, x->mark);
+		return resp_txn(x->k, run_queue, arg, x->mark, 1);
 	KV_TRY(op_txn(&x->k->client, RESP_DEADLINE_MS, run_queue, arg, NULL));
 	return x->m->changed ? ST_OK : resp_tell_other_shards(x->k);
 }

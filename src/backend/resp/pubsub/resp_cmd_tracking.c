@@ -230,12 +230,6 @@ put_flags(RespClient *k, const struct RespTracking *t)
 	return ST_OK;
 }
 
-static int
-compare_slices(const void *a, const void *b)
-{
-	return slice_cmp(*(const Slice *) a, *(const Slice *) b);
-}
-
 static Status
 put_prefixes(RespClient *k, const KeyTable *prefixes)
 {
@@ -243,7 +237,7 @@ put_prefixes(RespClient *k, const KeyTable *prefixes)
 
 	for (size_t i = 0; i < prefixes->n; i++)
 		sorted[i] = *(const Slice *) key_table_at(prefixes, i);
-	qsort(sorted, prefixes->n, sizeof *sorted, compare_slices);
+	qsort(sorted, prefixes->n, sizeof *sorted, slice_order);
 	KV_TRY(resp_array(k, prefixes->n));
 	for (size_t i = 0; i < prefixes->n; i++)
 		KV_TRY(resp_bulk(k, sorted[i]));
