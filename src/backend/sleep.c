@@ -10,7 +10,6 @@
 #include "common/integer.h"
 #include "crowd.h"
 #include "ipc/childsig.h"
-#include "ipc/delegate.h"
 #include "ipc/procslot.h"
 #include "port/clock.h"
 #include "replication/replstate.h"

@@ -19,7 +19,6 @@
 #include "backend/shards.h"
 #include "common/config.h"
 #include "common/elog.h"
-#include "common/kv_assert.h"
 #include "common/process_local.h"
 #include "ipc/childsig.h"
 #include "ipc/nodestate.h"

@@ -17,7 +17,6 @@
 #include <string.h>
 
 #include "common/config.h"
-#include "common/elog.h"
 #include "ipc/logclock.h"
 #include "ipc/procslot.h"
 #include "port/clock.h"

@@ -5,7 +5,6 @@
  * inserted is durable then.
  */
 #include "common/elog.h"
-#include "ipc/childsig.h"
 #include "port/child.h"
 #include "port/clock.h"
 #include "postmaster_internal.h"

@@ -3,7 +3,6 @@
  */
 #include "shard/shard_list.h"
 
-#include "common/coding.h"
 #include "shard/names.h"
 
 typedef struct List {

@@ -16,10 +16,8 @@
  * count, or to acknowledge), and calls kvstore_commit_moved(). Until then a waiter whose bytes are durable has
  * nothing to do and sleeps. What nobody waits for is applied by the replay process there.
  */
-#include "common/elog.h"
 #include "gather.h"
 #include "ipc/delegate.h"
-#include "ipc/epoch.h"
 #include "ipc/lwlock.h"
 #include "ipc/procslot.h"
 #include "ipc/shortcut.h"

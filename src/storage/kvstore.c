@@ -6,7 +6,6 @@
  */
 #include <string.h>
 
-#include "common/kv_assert.h"
 #include "history/history_internal.h"
 #include "ipc/epoch.h"
 #include "ipc/lwlock.h"

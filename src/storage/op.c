@@ -3,7 +3,6 @@
  */
 #include "storage/op.h"
 
-#include "common/kv_assert.h"
 #include "storage/lease_format.h"
 #include "storage/level.h"
 #include "storage/message.h"

@@ -10,7 +10,6 @@
  */
 #include <stdlib.h>
 
-#include "common/kv_assert.h"
 #include "kvstore_internal.h"
 #include "port/clock.h"
 

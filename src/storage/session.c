@@ -8,7 +8,6 @@
  */
 #include "storage/session.h"
 
-#include "common/kv_assert.h"
 #include "kvstore_internal.h"
 
 /* Newest entry of key below `below` that lives at now_ms. *found false: there is none. */

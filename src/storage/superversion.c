@@ -11,7 +11,6 @@
  *   3. everything applied below version->flushed is in tables; [flushed, frozen end) in frozen ones;
  * the rest in active.
  */
-#include "common/elog.h"
 #include "common/kv_assert.h"
 #include "ipc/epoch.h"
 #include "ipc/lwlock.h"

@@ -11,7 +11,6 @@
 #include "common/config.h"
 #include "common/elog.h"
 #include "common/hash.h"
-#include "common/process_local.h"
 #include "ipc/procslot.h"
 #include "login_internal.h"
 #include "port/clock.h"

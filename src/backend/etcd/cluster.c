@@ -10,7 +10,6 @@
 #include "etcd_internal.h"
 #include "port/clock.h"
 #include "port/fs.h"
-#include "storage/range.h"
 
 #define TRANSFER_LOOK_NS (2 * MS_NS)
 

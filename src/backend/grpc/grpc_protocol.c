@@ -11,7 +11,6 @@
 #include "ipc/nodestate.h"
 #include "ipc/procslot.h"
 #include "port/clock.h"
-#include "port/secret.h"
 #include "port/tls.h"
 
 #define FIRST_LINE "PRI * HTTP/2.0\r\n"

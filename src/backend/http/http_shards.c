@@ -8,7 +8,6 @@
 #include "common/escape.h"
 #include "common/json.h"
 #include "http_json.h"
-#include "http_options.h"
 #include "port/clock.h"
 
 #define COUNTED_MAX 20000 /* so many keys are counted, which takes a few ms; more are estimated */

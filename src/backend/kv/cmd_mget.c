@@ -5,7 +5,6 @@
  * find each other's blocks in the cache. Inside one read, which is begun anew at the
  * same position every now and then, so that memory, tables and files are not held for tens of thousands of keys.
  */
-#include "common/kv_assert.h"
 #include "kv_client.h"
 
 #define KEY_SHOWN 100

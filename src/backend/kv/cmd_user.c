@@ -2,7 +2,6 @@
  * cmd_user.c - USER: who may do what.
  */
 #include "backend/shards.h"
-#include "backend/users.h"
 #include "kv_client.h"
 
 #define USER_HEAD 8 /* action, three zeros, deadline */

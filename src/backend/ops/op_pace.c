@@ -4,7 +4,6 @@
  * Others do not, unless they share a batch with such a one.
  */
 #include "ops_internal.h"
-#include "storage/range.h"
 #include "storage/shard.h"
 #include "storage/twin.h"
 

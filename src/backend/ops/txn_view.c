@@ -9,7 +9,6 @@
 #include "backend/lease.h"
 #include "backend/work.h"
 #include "storage/op_effect.h"
-#include "storage/shard.h"
 #include "types/collection.h"
 
 /* Memory for values, some of which grew several times. */

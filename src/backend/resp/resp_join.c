@@ -8,7 +8,6 @@
 
 #include "backend/audit_keys.h"
 #include "ipc/shortcut.h"
-#include "resp_answer.h"
 #include "resp_collection.h"
 #include "resp_stats.h"
 

@@ -4,7 +4,6 @@
  * It does so where the cluster has users, or the other node asks for a login. Without a secret nothing can be proved.
  * Then the other node takes this one for an anonymous client, and only narrows its permissions to the named user's.
  */
-#include "backend/login.h"
 #include "backend/relay.h"
 #include "backend/users.h"
 #include "port/node_proof.h"

@@ -4,7 +4,6 @@
  * The map comes from the server that kvctl is connected to. Each shard's nodes are then asked for themselves, one after
  * the other: one that does not answer costs a second.
  */
-#include "common/coding.h"
 #include "common/shard_map.h"
 #include "kv_raw.h"
 #include "kvctl.h"

@@ -7,7 +7,6 @@
  * Invariant: what is left to do is `range` from its start on, in reverse up to its end; with hashed keys the slots from
  * `low` to `high`, of the first one (in reverse the last) only what is behind `from`.
  */
-#include "port/clock.h"
 #include "route.h"
 
 #define PAUSE_FIRST_MS 2

@@ -18,7 +18,6 @@
 #include "ipc/childsig.h"
 #include "ipc/lwlock.h"
 #include "ipc/procslot.h"
-#include "port/child.h"
 #include "port/clock.h"
 #include "replication/snapshot.h"
 #include "storage/kvstore.h"

@@ -18,7 +18,6 @@
 #include "ipc/lwlock.h"
 #include "ipc/nodestate.h"
 #include "ipc/procslot.h"
-#include "port/clock.h"
 #include "replication/votefile.h"
 #include "storage/kvstore.h"
 #include "storage/level.h"

@@ -9,9 +9,7 @@
 #include <stdio.h>
 #include <string.h>
 
-#include "common/elog.h"
 #include "consensus_internal.h"
-#include "port/clock.h"
 
 #define TEXT_MAX 400
 #define GIVE_UP_US UINT64_C(60000000) /* the client has left long ago */

@@ -8,9 +8,7 @@
  * the leader's window bounds it.
  */
 #include "common/elog.h"
-#include "common/kv_assert.h"
 #include "consensus_internal.h"
-#include "ipc/logclock.h"
 #include "storage/level.h"
 #include "storage/wal.h"
 

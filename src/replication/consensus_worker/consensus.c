@@ -22,7 +22,6 @@
 
 #include "common/config.h"
 #include "common/elog.h"
-#include "common/kv_assert.h"
 #include "consensus_internal.h"
 #include "ipc/logclock.h"
 #include "ipc/nodestate.h"

@@ -11,7 +11,6 @@
 #include "lag.h"
 #include "storage/level.h"
 #include "storage/notifier.h"
-#include "storage/wal.h"
 
 #define REPORT_US 100000
 

@@ -13,7 +13,6 @@
 #include "ipc/nodestate.h"
 #include "ipc/procslot.h"
 #include "port/fs.h"
-#include "storage/shard.h"
 
 #define ANSWER_MS 2000
 #define COPY_ADVICE                                                                                          \

@@ -18,7 +18,6 @@
 #include <stdlib.h>
 
 #include "common/config.h"
-#include "common/elog.h"
 #include "peer_internal.h"
 #include "port/clock.h"
 #include "port/config_files.h"

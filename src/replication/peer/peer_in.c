@@ -14,7 +14,6 @@
 
 #include "common/config.h"
 #include "common/elog.h"
-#include "common/kv_assert.h"
 #include "peer_internal.h"
 #include "replication/address.h"
 #include "port/clock.h"

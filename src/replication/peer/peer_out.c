@@ -12,7 +12,6 @@
 
 #include "common/config.h"
 #include "common/elog.h"
-#include "common/kv_assert.h"
 #include "peer_internal.h"
 #include "port/clock.h"
 #include "replication/address.h"

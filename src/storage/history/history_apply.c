@@ -6,7 +6,6 @@
  * nearest record boundary below it, and the log is never searched by content (rule L10).
  */
 #include "history_internal.h"
-#include "ipc/logclock.h"
 
 enum { MARK_END = 0, MARK_TERM = 8, MARK_TIME = 16, MARK_STEPS = 24 };
 

@@ -5,7 +5,6 @@
  * (history_floor.c). A plain PUT of a system key tells all nodes, and survives restarts.
  */
 #include "history_internal.h"
-#include "ipc/logclock.h"
 #include "ipc/procslot.h"
 
 #define ETCD_KEY "\0etcd"

@@ -8,7 +8,6 @@
 
 #include "kvstore_internal.h"
 #include "port/clock.h"
-#include "storage/shard.h"
 
 #define RECORD_LEASES 1024
 #define DELETED_USER "#deleted" /* no user can have this name */

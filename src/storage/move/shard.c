@@ -6,7 +6,6 @@
  */
 #include "storage/shard.h"
 
-#include "common/elog.h"
 #include "common/process_local.h"
 #include "common/shard_map.h"
 #include "ipc/lwlock.h"

@@ -10,7 +10,6 @@
 #include "shard_internal.h"
 #include "storage/history.h"
 #include "storage/level.h"
-#include "storage/range.h"
 #include "storage/twin.h"
 
 #define PROGRESS_KEY (sizeof SHARD_KEY - 1 + 8)

@@ -13,7 +13,6 @@
 #include "ipc/procslot.h"
 #include "kvstore_internal.h"
 #include "port/net.h"
-#include "port/proc.h"
 #include "wait_shared.h"
 
 /* With more notes than this unsent, they are dropped, and all interests are told anew. */

@@ -12,7 +12,6 @@
 #include "kvstore_internal.h"
 #include "port/clock.h"
 #include "port/proc.h"
-#include "storage/range.h"
 #include "storage/twin.h"
 #include "sweep_plan.h"
 #include "types/collection.h"

@@ -6,7 +6,6 @@
  */
 #include <stdlib.h>
 
-#include "common/kv_assert.h"
 #include "data_block_internal.h"
 #include "port/fs.h"
 

@@ -7,7 +7,6 @@
  */
 #include "common/kv_assert.h"
 #include "common/process_local.h"
-#include "ipc/procslot.h"
 #include "port/clock.h"
 #include "port/park.h"
 #include "wal_internal.h"

@@ -13,7 +13,6 @@
  *    before they count.
  */
 #include "common/bytes.h"
-#include "common/elog.h"
 #include "common/kv_assert.h"
 #include "wal_internal.h"
 

@@ -46,7 +46,6 @@
 #include "common/coding.h"
 #include "common/crc32c.h"
 #include "common/kv_assert.h"
-#include "common/process_local.h"
 #include "ipc/cutoff.h"
 #include "ipc/procslot.h"
 #include "wal_internal.h"

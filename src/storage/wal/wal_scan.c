@@ -15,7 +15,6 @@
 #include <stdlib.h>
 
 #include "common/coding.h"
-#include "common/kv_assert.h"
 #include "port/fs.h"
 #include "wal_internal.h"
 

@@ -9,7 +9,6 @@
 #include <stdio.h>
 #include <stdlib.h>
 
-#include "backend/shards.h"
 #include "backend/sleep.h"
 #include "common/integer.h"
 #include "port/clock.h"

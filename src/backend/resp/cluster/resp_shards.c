@@ -8,7 +8,6 @@
 #include "resp_answer.h"
 #include "resp_collection.h"
 #include "resp_length.h"
-#include "resp_link.h"
 
 /* For each other shard. A follower that has forwarded the command waits for 10 seconds. */
 #define PATIENCE_MS 3000

@@ -25,7 +25,6 @@
 #include "resp_commands.h"
 #include "cluster/resp_forward.h"
 #include "cluster/resp_length.h"
-#include "cluster/resp_link.h"
 #include "resp_multi.h"
 #include "cluster/resp_shards.h"
 

@@ -6,8 +6,6 @@
 
 #include "backend/shards.h"
 #include "backend/work.h"
-#include "common/prng.h"
-#include "port/proc.h"
 #include "resp_answer.h"
 #include "resp_commands.h"
 #include "resp_cursor.h"
