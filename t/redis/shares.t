@@ -46,6 +46,14 @@ for my $case ([ 'bytes', 1, 'c' x 65_000, 32 ], [ 'number', 4096, 'c', 65_536 ])
 	is_deeply($modest->call('SUBSCRIBE', "$name!"), [ 'subscribe', "$name!", 1 ], '... and another user subscribes');
 	$_->call('RESET') for $greedy, $modest;
 }
+{
+	($password{poor}) = $node->kvctl(qw(user add poor))->{out} =~ /(\S+)/;
+	my $poor = client('poor');
+	like($poor->call('PSUBSCRIBE', '[+' . 'A' x 99 . ']s*'), qr/\ANOPERM/, 'a long pattern needs a permission');
+	is($poor->call('PSUBSCRIBE', '[+1]s*')->[2], 1, '... but not a short one of Sentinel');
+	$poor->call('PSUBSCRIBE', "[+$_]s*") for 2 .. 64;
+	like($poor->call('PSUBSCRIBE', '[+65]s*'), qr/\ANOPERM/, '... unless the connection has 64 of them');
+}
 like($node->log, qr/a subscription of the user "greedy" was refused/, 'the log names the user');
 
 {

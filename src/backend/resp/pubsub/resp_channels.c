@@ -16,7 +16,6 @@
 #include "common/key_table.h"
 #include "ipc/lwlock.h"
 #include "ipc/procslot.h"
-#include "resp_match.h"
 
 #define BUCKETS 16384
 #define LOG_NS UINT64_C(60000000000)
@@ -398,7 +397,7 @@ resp_channels_next(Reader *list, Slice *name, uint32_t *subscribers)
 }
 
 Status
-resp_channels_receivers(Slice channel, uint32_t *n)
+resp_channels_receivers(Slice channel, RespMatchBudget *budget, uint32_t *n)
 {
 	uint64_t changes;
 	uint32_t subscribers;
@@ -413,7 +412,11 @@ resp_channels_receivers(Slice channel, uint32_t *n)
 	if (patterns.list.len == 0)
 		return ST_OK;
 	list = reader_of(patterns.list.data, patterns.list.len);
-	while (resp_channels_next(&list, &pattern, &subscribers))
-		*n += resp_match(pattern, channel) ? subscribers : 0;
+	while (resp_channels_next(&list, &pattern, &subscribers)) {
+		bool matches = false;
+
+		KV_TRY(resp_match_next(pattern, channel, budget, &matches));
+		*n += matches ? subscribers : 0;
+	}
 	return ST_OK;
 }

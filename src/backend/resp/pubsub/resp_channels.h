@@ -9,6 +9,7 @@
 #define BACKEND_RESP_CHANNELS_H
 
 #include "common/coding.h"
+#include "resp_match.h"
 
 /* A user may have half of what the other users leave of these (rule P7). */
 #define RESP_SUBSCRIPTIONS_MAX 131072
@@ -32,8 +33,8 @@ void resp_channels_leave(SubscriptionKind kind, Slice name);
 void resp_channels_end(void);
 
 uint32_t resp_channels_subscribers(SubscriptionKind kind, Slice name);
-/* The subscribers of a channel, and of all patterns that match it. OUT_OF_MEMORY. */
-KV_CHECK Status resp_channels_receivers(Slice channel, uint32_t *n);
+/* The subscribers of a channel, and of all patterns that match it. OUT_OF_MEMORY, or as resp_match_next(). */
+KV_CHECK Status resp_channels_receivers(Slice channel, RespMatchBudget *budget, uint32_t *n);
 /* How many different names have subscribers. */
 uint32_t resp_channels_names(SubscriptionKind kind);
 /* Replace *list by these names, for resp_channels_next(). OUT_OF_MEMORY. */

@@ -4,6 +4,7 @@
  * A message is a write (storage/message.h), so it is routed, pipelined and queued like one. With several shards, the
  * leader that has committed a PUBLISH sends it to each other shard as KVD PUBLISH.
  */
+#include "backend/work.h"
 #include "resp_answer.h"
 #include "resp_channels.h"
 #include "resp_commands.h"
@@ -42,6 +43,28 @@ write_everywhere(RespClient *k, const RespRequest *r, Op *message, uint32_t rece
 	return resp_int(k, receivers);
 }
 
+/* RespMatchBudget.spent() */
+static Status
+count_steps(void *client, size_t steps)
+{
+	return work_go_on(client, steps);
+}
+
+/* The patterns are those of other clients, so only its time limits the publisher. */
+static Status
+count_receivers(RespClient *k, Slice channel, uint32_t *n)
+{
+	RespMatchBudget budget = { INT64_MAX / 2, count_steps, &k->client };
+	Status st;
+
+	if (k->txn == NULL)
+		work_begin(0, RESP_DEADLINE_MS);
+	st = resp_channels_receivers(channel, &budget, n);
+	if (k->txn == NULL)
+		work_end();
+	return st;
+}
+
 /* ---- the commands */
 
 static Status
@@ -56,7 +79,7 @@ write_message(RespClient *k, const RespRequest *r, ChannelSpace space, Buf *valu
 	if (space == CHANNEL_SHARD)
 		receivers = resp_channels_subscribers(TO_SHARD_CHANNEL, channel);
 	else
-		KV_TRY(resp_channels_receivers(channel, &receivers));
+		KV_TRY(count_receivers(k, channel, &receivers));
 	if (resp_goes_to_all_shards(r->command))
 		return write_everywhere(k, r, &message, receivers);
 	return resp_write_message(k, &message, receivers);

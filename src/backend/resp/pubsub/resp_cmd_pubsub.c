@@ -118,7 +118,7 @@ cmd_listen(RespClient *k, const RespRequest *r)
 	for (int i = 3; i < r->n && st == ST_OK; i++)
 		if (!listen)
 			resp_channels_leave((SubscriptionKind) kind, r->arg[i]);
-		else if (resp_may_subscribe((SubscriptionKind) kind, r->arg[i]) == ST_OK)
+		else if (resp_may_subscribe((SubscriptionKind) kind, r->arg[i], true) == ST_OK)
 			st = resp_channels_join((SubscriptionKind) kind, r->arg[i]);
 	k->counts_for_follower = true;
 	resp_feed_settle(k);

@@ -11,7 +11,7 @@
 #include "resp_subscribe.h"
 #include "storage/history.h"
 
-/* Limits for subscriptions that get nothing from the log. */
+/* Limits for subscriptions that need no permission. Every publisher pays for such patterns. */
 enum { SENTINEL_SUBSCRIPTIONS_MAX = 64, SENTINEL_NAME_MAX = 64 };
 
 static SubscriptionKind
@@ -54,18 +54,19 @@ static Status
 subscribe_to(RespClient *k, SubscriptionKind kind, Slice name)
 {
 	const struct RespSubscriptions *all = k->subscriptions;
+	bool has_room = all == NULL || all->to_sentinel < SENTINEL_SUBSCRIPTIONS_MAX;
 
 	if (all != NULL && key_table_find(&all->of[kind], name) != NULL)
 		return ST_OK;
 	if (!needs_log(kind, name)) {
-		if (all != NULL && all->to_sentinel >= SENTINEL_SUBSCRIPTIONS_MAX)
+		if (!has_room)
 			return status_fail(ST_BAD_REQUEST,
 							   "a connection may have at most %d subscriptions to Sentinel's channels",
 							   SENTINEL_SUBSCRIPTIONS_MAX);
 		return resp_subscribe(k, kind, name, 0);
 	}
 	KV_TRY(rights_login_valid());
-	KV_TRY(resp_may_subscribe(kind, name));
+	KV_TRY(resp_may_subscribe(kind, name, has_room && name.len <= SENTINEL_NAME_MAX));
 	KV_TRY(resp_feed_open(k, kind != TO_SHARD_CHANNEL && resp_events_have(name, kind == TO_PATTERN)));
 	return resp_subscribe(k, kind, name, shard_version(kvstore_applied()));
 }

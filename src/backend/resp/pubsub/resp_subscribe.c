@@ -8,7 +8,9 @@
 
 #include <stdlib.h>
 
+#include "backend/work.h"
 #include "common/config.h"
+#include "port/clock.h"
 #include "resp_answer.h"
 #include "resp_events.h"
 #include "resp_feed.h"
@@ -54,7 +56,7 @@ is_sentinel(SubscriptionKind kind, Slice name)
 }
 
 Status
-resp_may_subscribe(SubscriptionKind kind, Slice name)
+resp_may_subscribe(SubscriptionKind kind, Slice name, bool as_sentinel)
 {
 	Buf prefix = { 0 };
 	bool whole;
@@ -64,7 +66,7 @@ resp_may_subscribe(SubscriptionKind kind, Slice name)
 		return status_fail(ST_KEY_TOO_LARGE, "a pattern has at most %d bytes", PATTERN_MAX);
 	if (name.len > op_key_max())
 		return status_fail(ST_KEY_TOO_LARGE, "a channel has at most %zu bytes", op_key_max());
-	if (is_sentinel(kind, name))
+	if (as_sentinel && is_sentinel(kind, name))
 		return ST_OK;
 	st = prefix_of(kind, name, &prefix, &whole);
 	if (st == ST_OK && !is_about_keys(kind, slice_buf(&prefix)))
@@ -293,6 +295,8 @@ deliver(void *arg, Slice channel, Slice message)
 	for (size_t i = 0; i < of[TO_PATTERN].n; i++) {
 		const Subscription *s = key_table_at(&of[TO_PATTERN], i);
 
+		if (s->name.len * channel.len > WORK_LOOK_UP && work_client_has_gone(0, clock_mono_ns()))
+			return status_fail(ST_CLOSED, "the connection has ended while its patterns were matched");
 		if (is_for(s, d) && resp_match(s->name, channel))
 			KV_TRY(put_message(d->client, "pmessage", &s->name, channel, message));
 	}

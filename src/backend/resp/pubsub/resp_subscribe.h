@@ -61,8 +61,11 @@ bool resp_listener_may(const RespRequest *r);
 KV_CHECK Status resp_refuse_listener(RespClient *k, const RespRequest *r);
 
 /* ---- resp_subscribe.c */
-/* May the client get what is published there? REQUIRES a valid login. DENIED, KEY_TOO_LARGE, OUT_OF_MEMORY. */
-KV_CHECK Status resp_may_subscribe(SubscriptionKind kind, Slice name);
+/*
+ * May the client get what is published there? as_sentinel: it is enough that a channel of Sentinel is among that.
+ * REQUIRES a valid login. DENIED, KEY_TOO_LARGE, OUT_OF_MEMORY.
+ */
+KV_CHECK Status resp_may_subscribe(SubscriptionKind kind, Slice name, bool as_sentinel);
 /*
  * Add a subscription at the end of its table, unless it is there. from: as in Subscription; if it is not 0, REQUIRES
  * resp_feed_open(). Call resp_subscriptions_settle() afterwards, also after a failure.
