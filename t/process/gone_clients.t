@@ -10,6 +10,7 @@ use warnings;
 use Test::More;
 use FindBin;
 use lib "$FindBin::Bin/..";
+use Kvd::Cluster;
 use Kvd::Etcd;
 use Kvd::H2;
 use Kvd::Http;
@@ -31,24 +32,32 @@ sub last_words
 	return <$socket> // '';
 }
 
-my $ended = qr/the connection has ended during a long command/;
-my $steps = join ',', ('{"count":{"prefix":"k"}}') x RANGES, '{"put":"done","value":"v"}';
-my $http = Kvd::Http->new($node->port)
-	->send_request(POST => '/v1/txn', body => qq({"then":[$steps]}), fields => ['Content-Type: application/json']);
-like(last_words($http->socket), $ended, 'a transaction of HTTP');
+sub long_transaction
+{
+	my $steps = join ',', ('{"count":{"prefix":"k"}}') x RANGES, '{"put":"done","value":"v"}';
+	my @json = (body => qq({"then":[$steps]}), fields => ['Content-Type: application/json']);
+	return Kvd::Http->new($_[0]->port)->send_request(POST => '/v1/txn', @json)->socket;
+}
 
-my $c = $node->client;
-my %range = (start => 'k', end => 'l');
-my $check = check_range(%range, snapshot => $c->count(%range)->{snapshot}, keys => KEYS);
-my @ops = (op(kind => 'put', key => 'done', value => 'v'), ($check) x RANGES);
-$c->send_bytes(frame(type => $CMD{BATCH}, id => 99, payload => batch_payload(\@ops, checks => RANGES)));
-like(last_words($c->socket), $ended, 'a batch that checks ranges');
+sub long_batch
+{
+	my $c = $_[0]->client;
+	my %range = (start => 'k', end => 'l');
+	my $check = check_range(%range, snapshot => $c->count(%range)->{snapshot}, keys => KEYS);
+	my @ops = (op(kind => 'put', key => 'done', value => 'v'), ($check) x RANGES);
+	$c->send_bytes(frame(type => $CMD{BATCH}, id => 99, payload => batch_payload(\@ops, checks => RANGES)));
+	return $c->socket;
+}
+
+my $ended = qr/the connection has ended during a long command/;
+like(last_words(long_transaction($node)), $ended, 'a transaction of HTTP');
+like(last_words(long_batch($node)), $ended, 'a batch that checks ranges');
 is($redis->call(qw(EXISTS done)), 0, 'neither has written');
 
 sub call_of { return frame(type => $CMD{CALL}, id => 1, payload => "\0" x 8 . $_[0]) }
 my $walk = Kvd::Redis::encoded(qw(KEYS k*x));
 my $last = Kvd::Redis::encoded(qw(SET done 1));
-$c = $node->client;
+my $c = $node->client;
 $c->send_bytes(call_of($walk x RANGES . $last));
 like(last_words($c->socket), qr/the connection has ended during a long call/, 'a CALL of many short commands');
 
@@ -68,6 +77,14 @@ my $reader = Kvd::Redis->new($node->port);
 $reader->send_bytes($slow x 20 . $last);
 is(last_words($reader->socket), ":0\r\n" x 20 . "+OK\r\n", 'a client that has only stopped sending gets all answers');
 
+say_why('patterns of subscribers');
+my $listener = Kvd::Redis->new($node->port);
+$listener->call('PSUBSCRIBE', '*' . 'c' x 1000 . $_) for 1 .. 2000;
+my $publisher = Kvd::Redis->new($node->port);
+$publisher->send_bytes(Kvd::Redis::encoded('PUBLISH', 'c' x 60_000, 'x'));
+like(last_words($publisher->socket), $ended, 'PUBLISH ends with its client');
+close $listener->socket;
+
 wait_for_etcd_api($node);
 $redis->call('SET', "large$_", 'x' x 1_000_000) for 1 .. 5;
 my $etcd = Kvd::H2->new($node->port);
@@ -79,4 +96,11 @@ for my $case ([ 'in the order of its keys', 6 => \0 ], [ 'sorted by revision', 5
 }
 
 $node->stop;
+
+say_why('a follower gives up what it has forwarded');
+my $cluster = Kvd::Cluster->new(nodes => 2, steady => 1, settings => { follower_requests => 'forward' })->start;
+my ($leader, $follower) = ($cluster->leader, $cluster->followers);
+Kvd::Redis->new($leader->port)->call('MSET', map { ("k$_", 'v') } 1 .. KEYS);
+like(last_words(long_transaction($follower)), qr/no answer came/, 'a transaction of HTTP');
+like(last_words(long_batch($follower)), qr/no answer came/, 'a batch');
 done_testing();

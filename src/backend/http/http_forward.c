@@ -45,6 +45,7 @@ describe(const HttpRequest *r, int timeout_ms)
 						   .once = write,
 						   .tag = r->head->method,
 						   .timeout_ms = timeout_ms,
+						   .slow = true,
 						   .parsed = r,
 						   .put = put_parsed };
 }

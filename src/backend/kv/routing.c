@@ -185,6 +185,7 @@ routing_request(const Request *r)
 		.once = !is_repeatable(r),
 		.many_keys = type == PROTO_MGET || type == PROTO_BATCH || type == PROTO_LEASE || type == PROTO_LOCK,
 		.timeout_ms = PROTO_DEADLINE_MS,
+		.slow = true,
 		.bytes = slice_of(r->payload - PROTO_HEADER_SIZE, PROTO_HEADER_SIZE + (size_t) r->header.length)
 	};
 	bool has_version = q.write && r->header.length > 0 && r->payload[0] == ACK_QUORUM &&

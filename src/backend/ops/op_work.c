@@ -120,6 +120,12 @@ work_client_has_gone(uint64_t since_ns, uint64_t now_ns)
 }
 
 bool
+work_connection_has_ended(void)
+{
+	return work.socket == NET_ENDED;
+}
+
+bool
 work_pipeline_is_left(const Client *c, uint64_t *since_ns)
 {
 	uint64_t now;

@@ -511,7 +511,8 @@ is_abandoned(Relay *r)
 {
 	int n;
 
-	if (!relay_items(r, &n)[r->next].slow || !work_client_has_gone(r->heard_ns, clock_mono_ns()))
+	if (!work_client_has_gone(r->heard_ns, clock_mono_ns()) ||
+		!(relay_items(r, &n)[r->next].slow || work_connection_has_ended()))
 		return false;
 	r->deadline_ns = 1;
 	return true;

@@ -28,7 +28,8 @@ typedef struct RelayItem {
 	bool once;  /* must not be sent again after it has left */
 	bool doubt; /* a write of which a copy has left and got no answer */
 	int timeout_ms;
-	bool slow; /* it may run for long, so it is given up when its client has gone (rule P7) */
+	bool
+		slow; /* it may run for long, so it is given up even if its client has only stopped sending (rule P7) */
 	RelayState state;
 	size_t at, len;               /* its bytes in Relay.requests */
 	size_t answer_at, answer_len; /* and the answer's in Relay.answers, if it is DONE or REFUSED */

@@ -38,6 +38,8 @@ KV_CHECK Status work_check(Client *c);
 KV_CHECK Status work_next_walk(Client *c, uint64_t *since_ns);
 /* Has the client of this process gone, which has waited for an answer since `since_ns`? Mostly no system call. */
 bool work_client_has_gone(uint64_t since_ns, uint64_t now_ns);
+/* After that has said yes: is it certain? Otherwise the client may only have stopped sending. */
+bool work_connection_has_ended(void);
 /*
  * After a request that may have been slow: do more follow, from a client that seems to have gone? Then send the answers
  * so far. That fails soon unless the client has only stopped sending. *since_ns is 0 for each new batch.
