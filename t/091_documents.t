@@ -177,7 +177,7 @@ for my $page (@pages) {
 my %constants = (
 	'key' => ['include/common/limits.h KV_KEY_MAX'],
 	'key of a collection; key on a lease' =>
-		[ 'include/backend/collection.h COLLECTION_KEY_MAX', 'include/storage/lease_format.h LEASE_KEY_MAX' ],
+		[ 'include/types/collection.h COLLECTION_KEY_MAX', 'include/storage/lease_format.h LEASE_KEY_MAX' ],
 	'string, element or message' => ['include/common/limits.h KV_VALUE_MAX'],
 	'time to live' => ['include/common/proto.h PROTO_TTL_MAX'],
 	"name of a lock; of a stream's group or consumer" =>

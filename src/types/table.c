@@ -6,9 +6,7 @@
 #include "common/coding.h"
 #include "common/limits.h"
 
-#define NEVER_APART 8          /* bytes: a score */
-#define ROW_BESIDES_FIELD 1024 /* bytes at most: two numbers and a short value */
-
+#define NEVER_APART 8 /* bytes: a score */
 static bool
 is_short_name(Slice name)
 {

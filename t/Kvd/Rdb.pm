@@ -10,7 +10,7 @@ use Test::More ();
 use Kvd::Test;
 use Kvd::Redis;
 
-our @EXPORT = qw(payload rdb_string rdb_file fill_samples contents same_contents start_source must);
+our @EXPORT = qw(payload commands rdb_string rdb_file fill_samples contents same_contents start_source must);
 
 my @CRC = map {
 	my $crc = $_;
@@ -29,6 +29,13 @@ sub with_checksum
 sub payload { my ($value, $version) = @_; return with_checksum($value . pack 'v', $version // 10) }
 sub rdb_file { my ($header, @records) = @_; return with_checksum(join '', $header, @records, "\xff") }
 sub rdb_string { return (length $_[0] < 64 ? pack('C', length $_[0]) : pack 'CN', 0x80, length $_[0]) . $_[0] }
+
+# The bytes of an append-only file. Each command is a list of words, or a text.
+sub commands
+{
+	return join '', map { '*' . @$_ . "\r\n" . join '', map { '$' . length($_) . "\r\n$_\r\n" } @$_ }
+		map { ref $_ ? $_ : [split] } @_;
+}
 
 # The answers to requests of which none may fail.
 sub must

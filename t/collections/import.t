@@ -217,6 +217,6 @@ same_contents([ map { $_->port } @nodes ], $port, '... copies that one', times =
 $run = start_following($nodes[1], qw(--database 0));
 must($redis, [qw(RENAME list:odd other-slot)]);
 ends_with($run, 0, 4, 'a command for keys of two slots stops it');
-like(slurp($run->{said}), qr/RENAME list:odd: CROSSSLOT.*--finish/i, '... and is named');
+like(slurp($run->{said}), qr/"list:odd": RENAME .* another slot.*--finish/is, '... and is named');
 $_->stop for @nodes;
 done_testing;

@@ -20,12 +20,6 @@ my $kvd = Kvd::Redis->new($node->port);
 my $dir = test_dir();
 use constant LATER => 4000000000000;
 
-sub commands
-{
-	return join '', map { '*' . @$_ . "\r\n" . join '', map { '$' . length($_) . "\r\n$_\r\n" } @$_ }
-		map { ref $_ ? $_ : [split] } @_;
-}
-
 sub string { return "\0" . rdb_string($_[0]) . rdb_string($_[1]) }
 sub property { return "\xfa" . rdb_string($_[0]) . rdb_string($_[1]) }
 sub deadline { return pack 'CQ<', 0xfc, $_[0] }
@@ -130,7 +124,7 @@ my $mixed = join '', string(first => 1), small_hash(persisted => "\0"), small_ha
 $mixed = "VALKEY080$mixed\xff" . "\0" x 8;
 my $later = commands('HSET small g w', 'RENAME hash renamed', 'HSET h f v', 'HPEXPIREAT h ' . LATER . ' FIELDS 1 f',
 	'HSET h g w', 'JSON.SET json $ 1', 'SETBIT bits 100000000 1', 'SET module again');
-sub listed { return join ' ', $_[0] =~ /key "(\w*)"/g }
+sub listed { return join ' ', $_[0] =~ /key "([\w:]*)"/g }
 my $in_snapshot = 'small hash valkey module array long ';
 for my $case ([ {}, $mixed . $later, "$in_snapshot renamed h json bits", 'first last module persisted' ],
 	[ { pipe => 1 }, $mixed, $in_snapshot, 'first last persisted' ])
@@ -141,12 +135,15 @@ for my $case ([ {}, $mixed . $later, "$in_snapshot renamed h json bits", 'first 
 	is(listed($said), $refused, '... and lists all of them');
 	is(keys_here(), '', '... before it stores a key') if !$how->{pipe};
 	$said = import_bytes($how, $bytes, '--skip-unsupported');
-	is(substr($said, 0, 2) . listed($said), "0 $refused", '--skip-unsupported lists them, too');
+	is_deeply([ substr($said, 0, 2), sort split / /, listed($said), -1 ],
+		[ '0 ', sort grep { $taken !~ /\b$_\b/ || $_ eq '' } split / /, $refused, -1 ],
+		'--skip-unsupported lists those that no later command replaces');
 	is(keys_here(), $taken, '... and stores the others');
 }
 answers({ 'HGETALL persisted' => 'f v' }, 'a hash whose TTLs were removed is an ordinary one');
 
 say_why('Commands as Redis 8.8 and Valkey 9.1 forward them. The answers are those of Redis 8.8.');
+is(import_bytes(commands('SET a 1', 'SET b 1', 'DELEX a', 'DELEX b IFEQ 1')) . keys_here(), "0 0\n", 'DELEX is DEL');
 my @entries = map {"XADD s 1-$_ a b"} 1 .. 8;
 like(import_bytes(commands(
 	'SET a 1', 'SET a 2 IFEQ 1', 'SET b 3 IFNE 1 PXAT ' . LATER, 'SET b 4 IFDNE 0000000000000000 KEEPTTL',
@@ -167,6 +164,18 @@ answers({ 'MGET a b m1 m2' => '2 4 5 2', 'PEXPIRETIME b' => LATER, 'PEXPIRETIME 
 is(join(' ', map { $_->[0] } @{ $kvd->call(qw(XRANGE s - +)) }), '1-4 1-8 1-9', '... on the entries of a stream');
 is(join(' ', map { $_->[0] } map { @{ $kvd->call('XPENDING', 's', $_, qw(- + 9)) } } qw(g other)), '1-3 1-4',
 	'... and on its groups');
+
+like(import_bytes($stock, qw(--database 7)), qr/\A0 0\n.*warning: .*no keys in database 7/, 'an absent database');
+
+say_why('SORT reads keys that it does not name.');
+my @users = ('RPUSH ids 1 2 3', 'HSET u:1 n ann', 'HSET u:2 n bob');
+my $sorts = commands('SORT ids GET u:*->n STORE names', 'SORT ids BY w:* GET store STORE other');
+is(listed(import_bytes(commands(@users, 'HPEXPIREAT u:1 ' . LATER . ' FIELDS 1 n') . $sorts, '--skip-unsupported'))
+		. ', ' . keys_here(), 'u:1 names, ids other u:2', 'its result is left out with one of them');
+must($kvd, ['FLUSHALL'], [qw(HSET u:3 n stale)], [qw(SET json own)]);
+import_bytes({ keep => 1 }, commands(@users, 'JSON.SET json $ 1') . $sorts, '--skip-unsupported');
+answers({ 'LRANGE names 0 -1' => 'ann bob ' }, "... and is not made from kvd's keys");
+is($kvd->call(qw(GET json)), 'own', "a command that is left out spares kvd's key");
 
 say_why('Small commands may write more than one transaction holds.');
 my @bitmaps = map {"SETBIT bitmap$_ 32000000 1"} 1 .. 5;

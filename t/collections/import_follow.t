@@ -37,7 +37,7 @@ must($master, [qw(SET a zero)], [qw(SELECT 3)], [qw(SET a three)], [qw(WAIT 1 0)
 must($kvd, [qw(SELECT 3)], [qw(SET n 100)], [qw(RPUSH list stale)], [qw(HSET hash old 1)], [qw(EXPIRE hash 5000)]);
 my $said = test_dir() . '/follow';
 my $pid = start_command({ out => $said, err => $said }, kvd_bin('kvctl'), '-p', $node->port, 'import',
-	"redis://127.0.0.1:$port", '--follow');
+	"redis://127.0.0.1:$port", qw(--follow --skip-unsupported));
 poll_until(sub { -e $said && slurp($said) =~ /lag 0$/m }, 60, sub { 'lag 0: ' . slurp($said) });
 
 copied($master, [qw(SET a new)]);
@@ -46,6 +46,11 @@ is_deeply([ (must($kvd, map { ([ 'SELECT', $_ ], [qw(GET a)]) } 0, 3))[ 1, 3 ] ]
 copied($master, [qw(SELECT 0)], [qw(INCR a:n)], [qw(SELECT 3)], [qw(INCR n)], [qw(RPUSH list x)], [qw(HSET hash f 1)],
 	[qw(DEL n)], [qw(INCR n)], [qw(INCR n)]);
 same_contents($node->port, $master_port, "Redis' new keys replace those of kvd", databases => [ 0, 3 ]);
+
+copied($master, [qw(SETBIT bits 200000000 1)]);
+poll_until(sub { slurp($said) =~ /key "bits": .*is left out/ }, 30, 'the warning');
+copied($master, [qw(SET bits small)]);
+like(slurp($said), qr/key "bits": .*no longer left out/, 'a warning is withdrawn when Redis replaces the key');
 
 must($replica, [qw(REPLICAOF NO ONE)]);
 copied($replica, [qw(INCR failovers)]) for 1, 2;

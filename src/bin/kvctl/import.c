@@ -13,8 +13,9 @@
 enum { FOLLOW, DATABASE, INTO, SOURCE_CA, FINISH, SKIP_UNSUPPORTED };
 
 static int
-fail(const Import *m, Status st, const char *hint)
+fail(Import *m, Status st, const char *hint)
 {
+	import_list_left_out(m);
 	/* What is wrong with the source is bad input, not a failure of kvd. */
 	return ctl_fail_hint(m->ctl, st == ST_CORRUPT || st == ST_BAD_VERSION ? KV_USAGE : (int) st, hint);
 }
@@ -58,8 +59,10 @@ end_replay(Import *m)
 static int
 import(Import *m, const char *from, bool names_database)
 {
-	Status st = source_is_url(from) ? import_server(m, names_database) : import_file(m, from);
+	Status st = m->sharded ? (Status) kv_shards(m->batch.client, 0, &m->map) : ST_OK;
 
+	if (st == ST_OK)
+		st = source_is_url(from) ? import_server(m, names_database) : import_file(m, from);
 	if (st == ST_OK && m->spares)
 		st = end_replay(m);
 	if (st == ST_OK || m->keys > 0)
@@ -68,6 +71,8 @@ import(Import *m, const char *from, bool names_database)
 		(void) fputs("\r\033[K", stderr);
 	if (st != ST_OK)
 		return fail(m, st, hint_after_failure(m));
+	if (m->only >= 0 && !names_database && m->keys + m->refusals == 0)
+		import_tell(m, "the source has no keys in database %d", m->only);
 	if (!m->ctl->quiet && !m->progress.shown)
 		output_fact(&m->ctl->out, "keys", CELL_OF_U64(m->keys), NULL);
 	if (!m->follows)
@@ -128,6 +133,7 @@ run_import(Ctl *ctl, const Args *a)
 						: finish(&m, true);
 	}
 	import_forget_keys(&m);
+	kv_shards_free(&m.map);
 	source_close(&m.source);
 	batch_free(&m.batch);
 	buf_free(&m.filling.items);

@@ -2,7 +2,8 @@
  * import.h - kvctl import: the keys of a running Redis or of its files.
  *
  * import.c           the command
- * import_keys.c      the keys of an RDB or of a DUMP, and those that kvd cannot take
+ * import_limits.c    what kvd can take
+ * import_keys.c      the keys of an RDB or of a DUMP, and those that are left out
  * import_file.c      an RDB file, an append-only file, or the folder of one
  * import_server.c    a running Redis: PSYNC, or SCAN and DUMP
  * import_source.c    the connection to Redis
@@ -70,6 +71,11 @@ KV_CHECK Status source_expect(Source *s, RedisValue *v, Slice *elements);
 #define IMPORT_STRING_MAX ((size_t) 1 << 30) /* Redis has no larger block of elements */
 #define EOF_MARK_BYTES 40                    /* Redis may send so many after a snapshot */
 
+typedef struct LeftOut {
+	Slice key;
+	const char *why; /* NULL: the user has been told */
+} LeftOut;
+
 typedef struct Import {
 	Ctl *ctl;
 	RedisBatch batch;
@@ -85,10 +91,12 @@ typedef struct Import {
 	int only,
 		into; /* the one database that is imported, and where it goes; -1: all, each to its own number */
 	size_t value_max;
+	kv_shard_map map; /* empty unless `sharded` */
 	uint64_t keys, commands, bytes;
 	uint64_t refusals; /* keys that kvd cannot take */
 	Status refusal;    /* of the first one */
-	/* Tables of bare keys, by kvd's database. Those that kvd lacks share the last one. */
+	Arena causes;      /* of LeftOut.why */
+	/* Tables of bare keys and of LeftOut, by kvd's database. Those that kvd lacks share the last one. */
 	KeyTable owned[DATABASES], left_out[DATABASES + 1];
 	Progress progress;
 	SourceAddress address;
@@ -98,26 +106,41 @@ typedef struct Import {
 	uint64_t offset; /* in Redis' stream of commands: all before it has been added to the batch */
 } Import;
 
-/* ---- import_keys.c */
+/* ---- import_limits.c */
 /* Where a database of Redis goes; -1: it is not imported. USAGE: kvd cannot have it. */
 KV_CHECK Status import_database(const Import *m, int database, int *here);
-/* ctl_warn(), unless a first pass has warned already. */
-void import_warn(const Import *m, const char *fmt, ...) KV_PRINTF(2, 3);
-/* Can kvd hold such a key, or a value or an element of this size? */
-KV_CHECK Status import_check_name(Slice key);
-KV_CHECK Status import_check_size(const Import *m, uint64_t bytes);
-KV_CHECK Status import_check_payload(Import *m, Slice payload);
+/* These fail with KEY_TOO_LARGE or VALUE_TOO_LARGE. */
+KV_CHECK Status import_check_name(Slice key, bool collection);
+KV_CHECK Status import_check_size(const Import *m, uint64_t bytes); /* of a value or an element */
+KV_CHECK Status import_check_member(uint64_t bytes);                /* of any collection but a list */
+KV_CHECK Status import_check_group(Slice name);                     /* also of a consumer */
+KV_CHECK Status import_check_request(const Slice *word, size_t n);
+KV_CHECK Status import_check_item(const Import *m, Slice key, CollectionType type, const Item *item);
+/* The slot or the shard of a key. All keys of a command must have the same. */
+int import_place(const Import *m, Slice key);
+
+/* ---- import_keys.c */
+/* A warning. The second form is for what a first pass has said already. */
+void import_tell(const Import *m, const char *fmt, ...) KV_PRINTF(2, 3);
+#define import_warn(m, ...) ((m)->checked ? (void) 0 : import_tell(m, __VA_ARGS__))
+KV_CHECK Status import_check_payload(Import *m, Slice key, Slice payload);
 KeyTable *import_left_out(Import *m, int here);
-/* Reports that kvd cannot take a key, for the cause in status_detail(). Without Import.skips nothing more is stored. */
+/*
+ * kvd cannot take a key, for the cause in status_detail(). Without Import.skips this reports it, and nothing more is
+ * stored. With it the report waits for import_list_left_out(), because a later command may replace the key.
+ */
 KV_CHECK Status import_leave_out(Import *m, int here, Slice key, Status cause);
+void import_list_left_out(Import *m);
 /* Fails if keys were refused, and the user has not allowed that. */
-KV_CHECK Status import_verdict(const Import *m);
+KV_CHECK Status import_verdict(Import *m);
 /* Empties the tables of keys. */
 void import_forget_keys(Import *m);
 /* All records up to the end of an RDB. With Import.checks it only checks them. */
 KV_CHECK Status import_records(Import *m, RdbReader *r);
 /* One key, from the answer to DUMP. */
 KV_CHECK Status import_payload(Import *m, Slice payload, RdbRecord *record);
+/* A FUNCTION command. If kvd refuses it, that counts as a key that kvd cannot take. */
+KV_CHECK Status import_function(Import *m, const Slice *word, size_t n);
 KV_CHECK Status import_library(Import *m, Slice text);
 /* Set Import.keys to the number of owned keys that exist. */
 KV_CHECK Status import_count_owned(Import *m);

@@ -3,8 +3,8 @@
  *
  * A command that involves a key that is left out is dropped, and the keys that it writes are left out, too.
  *
- * The commands expect a server that has only Redis' keys. So the import *owns* each key from its first mention until its
- * deletion, and deletes what kvd had under that name. The FLUSHALL of a file deletes only keys that the import owns.
+ * The commands expect a server that has only Redis' keys. So the import *owns* each key from its first mention until
+ * its deletion, and deletes what kvd had under that name. The FLUSHALL of a file deletes only keys that it owns.
  */
 #include "import_replay.h"
 
@@ -21,10 +21,13 @@ typedef struct KeyPlaces {
 static const KeyPlaces places[] = {
 	{ "set", 1, 1, 1, .independent = true },
 	{ "del", 1, 0, 1, .independent = true },
+	{ "delex", 1, 1, 1, .independent = true },
+	{ "delifeq", 1, 1, 1, .independent = true },
 	{ "unlink", 1, 0, 1, .independent = true },
 	{ "mset", 1, 0, 2, .independent = true },
 	{ "msetnx", 1, 0, 2, .independent = true },
 	{ "msetex", 2, 1, 2, .count_at = 1, .independent = true },
+	{ "json.mset", 1, 0, 3, .written = 0 },
 	{ "rename", 1, 2, 1, .written = 0 },
 	{ "renamenx", 1, 2, 1, .written = 0 },
 	{ "rpoplpush", 1, 2, 1, .written = 0 },
@@ -54,6 +57,8 @@ typedef struct Touched {
 	Slice key;
 	int database;
 	bool written;
+	const Slice
+		*sorted; /* not NULL: `key` is a pattern, whose star SORT replaces by each element of this key */
 } Touched;
 
 typedef Status (*TouchedVisit)(Replay *r, const Touched *t, void *arg);
@@ -79,8 +84,30 @@ target_database(const Replay *r, const Slice *word, size_t n)
 	for (size_t i = 3; i < n && word_is(word[0], "copy"); i++)
 		if (word_is(word[i], "db"))
 			at = i + 1;
-	return at < n && integer_parse_u64(word[at], &database) && database < DATABASES ? (int) database
-																					: r->here;
+	return at < n && integer_parse_u64(word[at], &database) && database <= INT32_MAX ? (int) database
+																					 : r->here;
+}
+
+static bool
+takes_pattern(const Slice *word, size_t at)
+{
+	return word_is(word[0], "sort") && (word_is(word[at], "by") || word_is(word[at], "get"));
+}
+
+/* "user:*->name" gives "user:" and "". False: it has no star, and names no keys. */
+static bool
+split_pattern(Slice pattern, Slice *before, Slice *after)
+{
+	const uint8_t *star = pattern.len > 0 ? memchr(pattern.data, '*', pattern.len) : NULL;
+
+	if (star == NULL)
+		return false;
+	*before = slice_of(pattern.data, (size_t) (star - pattern.data));
+	*after = slice_of(star + 1, pattern.len - before->len - 1);
+	for (size_t i = 0; i + 2 < after->len; i++)
+		if (memcmp(after->data + i, "->", 2) == 0)
+			after->len = i;
+	return true;
 }
 
 static Status
@@ -90,22 +117,28 @@ each_key(Replay *r, const Slice *word, size_t n, TouchedVisit visit, void *arg)
 	int target = target_database(r, word, n);
 	size_t stored = 0;
 	uint64_t count = 0;
+	Slice unused;
 
 	for (size_t i = 2; p->option != NULL && i + 1 < n; i++)
 		if (word_is(word[i], p->option) || word_is(word[i], "storedist"))
 			stored = ++i;
+		else
+			i += takes_pattern(word, i);
 	for (size_t i = p->first; i < n && (p->last == 0 || i <= p->last); i += p->step)
 		KV_TRY(visit(r,
 					 &(Touched){ word[i], i == p->written ? target : r->here,
-								 stored == 0 && (p->written == 0 || i == p->written) },
+								 stored == 0 && (p->written == 0 || i == p->written), NULL },
 					 arg));
 	if (p->count_at != 0 && (p->count_at >= n || !integer_parse_u64(word[p->count_at], &count)))
 		return translate_malformed(r, word[0]);
 	for (size_t i = p->count_at + 1; i < n && count > 0; i += p->step, count--)
-		KV_TRY(visit(r, &(Touched){ word[i], r->here, p->written == 0 }, arg));
+		KV_TRY(visit(r, &(Touched){ word[i], r->here, p->written == 0, NULL }, arg));
+	for (size_t i = 2; stored != 0 && i + 1 < n; i++)
+		if (takes_pattern(word, i) && split_pattern(word[++i], &unused, &unused))
+			KV_TRY(visit(r, &(Touched){ word[i], r->here, false, &word[1] }, arg));
 	if (word_is(word[0], "move") && n > 1)
-		return visit(r, &(Touched){ word[1], target, true }, arg);
-	return stored != 0 ? visit(r, &(Touched){ word[stored], r->here, true }, arg) : ST_OK;
+		return visit(r, &(Touched){ word[1], target, true, NULL }, arg);
+	return stored != 0 ? visit(r, &(Touched){ word[stored], r->here, true, NULL }, arg) : ST_OK;
 }
 
 /* ---- single keys */
@@ -123,17 +156,48 @@ delete_key(Replay *r, int database, Slice key)
 	return st;
 }
 
+static Status
+own(Replay *r, int database, Slice key, bool replaces)
+{
+	KeyTable *owned = &r->import->owned[database];
+
+	if (key_table_find(owned, key) != NULL)
+		return ST_OK;
+	if (key_table_entry(owned, key) == NULL)
+		return ST_OUT_OF_MEMORY;
+	return replaces ? ST_OK : delete_key(r, database, key);
+}
+
+static Status
+own_pattern(Replay *r, const Touched *t)
+{
+	char digits[INTEGER_TEXT_MAX];
+	Slice word[] = { slice_str("SORT_RO"), *t->sorted, slice_str("BY"), slice_str("nosort"),
+					 slice_str("LIMIT"),   { 0 },      slice_str("256") };
+	Slice before = { 0 }, after = { 0 }, elements;
+	RedisValue page, v;
+
+	(void) split_pattern(t->key, &before, &after);
+	for (uint64_t at = 0;; at += page.count) {
+		word[5] = slice_of(digits, integer_format_u64(at, digits));
+		KV_TRY(replay_ask(r, word, sizeof word / sizeof *word, &page, &elements));
+		if (page.count == 0)
+			return ST_OK;
+		while (redis_take(&elements, &v) == ST_OK) {
+			KV_TRY(buf_set(&r->made, before));
+			KV_TRY(buf_append_slice(&r->made, v.text));
+			KV_TRY(buf_append_slice(&r->made, after));
+			if (import_check_name(slice_buf(&r->made), false) == ST_OK)
+				KV_TRY(own(r, t->database, slice_buf(&r->made), false));
+		}
+	}
+}
+
 /* arg: points to a bool, true if the command replaces the key anyway. */
 static Status
 own_key(Replay *r, const Touched *t, void *replaces)
 {
-	KeyTable *owned = &r->import->owned[t->database];
-
-	if (key_table_find(owned, t->key) != NULL)
-		return ST_OK;
-	if (key_table_entry(owned, t->key) == NULL)
-		return ST_OUT_OF_MEMORY;
-	return *(const bool *) replaces ? ST_OK : delete_key(r, t->database, t->key);
+	return t->sorted != NULL ? own_pattern(r, t) : own(r, t->database, t->key, *(const bool *) replaces);
 }
 
 static void
@@ -148,21 +212,90 @@ forget(KeyTable *table, Slice key)
 static Status
 take_back(Replay *r, const Touched *t, void *unused)
 {
+	KeyTable *left_out = import_left_out(r->import, t->database);
+	const LeftOut *entry = key_table_find(left_out, t->key);
+
 	(void) unused;
-	forget(import_left_out(r->import, t->database), t->key);
+	if (entry != NULL && entry->why == NULL) {
+		(void) !name_key(t->key, status_fail(ST_BAD_VERSION, "Redis has replaced or deleted it"));
+		import_tell(r->import, "%s, so it is no longer left out", status_detail());
+	}
+	forget(left_out, t->key);
 	return ST_OK;
+}
+
+/* A first pass does not know the elements that SORT has, so a pattern stands for every key that it could name. */
+static bool
+is_left_out(Replay *r, const Touched *t)
+{
+	const KeyTable *left_out = import_left_out(r->import, t->database);
+	Slice before, after;
+
+	if (t->sorted == NULL || !split_pattern(t->key, &before, &after))
+		return key_table_find(left_out, t->key) != NULL;
+	for (size_t i = 0; i < left_out->n; i++) {
+		const LeftOut *entry = key_table_at(left_out, i);
+
+		if (slice_has_prefix(entry->key, before) && slice_has_suffix(entry->key, after))
+			return true;
+	}
+	return false;
 }
 
 static Status
 check_key(Replay *r, const Touched *t, void *command)
 {
 	const Slice *name = command;
+	int here;
 
-	KV_TRY(import_check_name(t->key));
-	if (key_table_find(import_left_out(r->import, t->database), t->key) == NULL)
+	if (r->import->only < 0)
+		KV_TRY(import_database(r->import, t->database, &here));
+	KV_TRY(import_check_name(t->key, false));
+	if (!is_left_out(r, t))
 		return ST_OK;
 	return status_fail(ST_BAD_VERSION, "%.*s writes it together with a key that kvd cannot take",
 					   (int) (name->len & 63), (const char *) name->data);
+}
+
+/* Redis names its commands by their types. A key whose name is too long for a collection is a string. */
+static bool
+may_make_collection(const Slice *word)
+{
+	static const char *const starts[] = { "h",      "l",     "rp",   "sadd", "smove", "sunion",
+										  "sinter", "sdiff", "sort", "z",    "geo",   "x" };
+
+	for (size_t i = 0; i < sizeof starts / sizeof *starts; i++)
+		if (word[0].len >= strlen(starts[i]) && word_is(slice_of(word[0].data, strlen(starts[i])), starts[i]))
+			return true;
+	return (word_is(word[0], "rename") || word_is(word[0], "renamenx") || word_is(word[0], "copy")) &&
+		   import_check_name(word[1], true) == ST_OK;
+}
+
+typedef struct Checked {
+	const Slice *word;
+	int place; /* of its first key; -1: none has come */
+} Checked;
+
+static Status
+check_place(Replay *r, const Touched *t, void *checked)
+{
+	Checked *c = checked;
+	int place = import_place(r->import, t->key);
+
+	if (t->written && t->key.len > COLLECTION_KEY_MAX)
+		KV_TRY(import_check_name(t->key, may_make_collection(c->word)));
+	if (c->place >= 0 && place != c->place)
+		return status_fail(ST_CROSS_SHARD, "%.*s writes it together with a key of another slot or shard",
+						   (int) (c->word[0].len & 63), (const char *) c->word[0].data);
+	c->place = place;
+	return ST_OK;
+}
+
+Status
+replay_check(Replay *r, const Slice *word, size_t n)
+{
+	KV_TRY(each_key(r, word, n, check_place, &(Checked){ word, -1 }));
+	return import_check_request(word, n);
 }
 
 typedef struct Cause {
@@ -179,8 +312,9 @@ leave_out(Replay *r, const Touched *t, void *cause)
 	if (!t->written || key_table_find(import_left_out(m, t->database), t->key) != NULL)
 		return ST_OK;
 	KV_TRY(import_leave_out(m, t->database, t->key, status_fail(c->st, "%s", c->text)));
-	return c->st != ST_USAGE && import_check_name(t->key) == ST_OK ? delete_key(r, t->database, t->key)
-																   : ST_OK;
+	if (t->database >= DATABASES || key_table_find(&m->owned[t->database], t->key) == NULL)
+		return ST_OK;
+	return delete_key(r, t->database, t->key);
 }
 
 static Status
@@ -199,22 +333,28 @@ keeps_ttl(const Slice *word, size_t n)
 		   (n > 5 && word_is(word[0], "set") && word_is(word[3], "keepttl"));
 }
 
+/* Each command is first translated as in a first pass, so one that is refused changes nothing. */
 static Status
 apply_to_keys(Replay *r, Slice *word, size_t n)
 {
 	Import *m = r->import;
-	bool replaces = places_of(word[0])->independent && !keeps_ttl(word, n);
+	bool replaces = places_of(word[0])->independent && !keeps_ttl(word, n), stores = !m->checks;
 	Status st;
 
-	if (replaces && !m->checks)
+	if (replaces && stores)
 		KV_TRY(each_key(r, word, n, take_back, NULL));
+	m->checks = true;
 	st = each_key(r, word, n, check_key, &word[0]);
-	if (st == ST_OK && !m->checks)
-		KV_TRY(each_key(r, word, n, own_key, &replaces));
 	if (st == ST_OK)
 		st = translate_command(r, word, n);
-	return st == ST_BAD_VERSION || st == ST_VALUE_TOO_LARGE || st == ST_KEY_TOO_LARGE ? refuse(r, word, n, st)
-																					  : st;
+	m->checks = !stores;
+	if (st == ST_BAD_VERSION || st == ST_VALUE_TOO_LARGE || st == ST_KEY_TOO_LARGE || st == ST_CROSS_SHARD ||
+		st == ST_USAGE)
+		return refuse(r, word, n, st);
+	if (st != ST_OK || !stores)
+		return st;
+	KV_TRY(each_key(r, word, n, own_key, &replaces));
+	return translate_command(r, word, n);
 }
 
 /* MSET and DEL become one command for each key: keys may be in different shards, or one may be left out. */
@@ -228,7 +368,7 @@ apply_to_each_key(Replay *r, Slice *word, size_t n)
 	for (size_t i = 1; i + p->step <= n; i += p->step) {
 		Slice one[] = { slice_str(p->step == 2 ? "SET" : "DEL"), word[i], word[i + p->step - 1] };
 
-		if (p->step == 2 || import_check_name(word[i]) == ST_OK)
+		if (p->step == 2 || import_check_name(word[i], false) == ST_OK)
 			KV_TRY(apply_to_keys(r, one, p->step == 2 ? 3 : 2));
 		if (p->step == 1)
 			forget(&r->import->owned[r->here], word[i]);
@@ -316,13 +456,15 @@ static Status
 apply_function(Replay *r, const Slice *word, size_t n)
 {
 	const Slice list[] = { word[0], slice_str("LIST") };
-	const Slice load[] = { word[0], slice_str("LOAD"), slice_str("REPLACE"), word[n - 1] };
 
+	if (n < 2)
+		return translate_malformed(r, word[0]);
+	KV_TRY(replay_send(r));
 	if (n > 2 && word_is(word[1], "load"))
-		return replay_write(r, load, 4);
-	if (n > 1 && (word_is(word[1], "flush") || word_is(word[n - 1], "flush")))
+		return import_library(r->import, word[n - 1]);
+	if (word_is(word[1], "flush") || word_is(word[n - 1], "flush"))
 		KV_TRY(require_nothing(r, list, 2, "FUNCTION FLUSH"));
-	return replay_write(r, word, n);
+	return import_function(r->import, word, n);
 }
 
 /* ---- any command */

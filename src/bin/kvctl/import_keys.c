@@ -4,41 +4,7 @@
 #include <inttypes.h>
 #include <stdarg.h>
 
-#include "common/limits.h"
 #include "import.h"
-
-/* ---- what kvd can take */
-
-Status
-import_database(const Import *m, int database, int *here)
-{
-	*here = m->only < 0 ? database : database == m->only ? m->into : -1;
-	if (*here < (m->sharded ? 1 : DATABASES))
-		return ST_OK;
-	return status_fail(
-		ST_USAGE, "it is in database %d, and kvd has %s; import one database with --database N --into M",
-		*here, m->sharded ? "only database 0 where there are shards" : "the databases 0 to 15");
-}
-
-Status
-import_check_name(Slice key)
-{
-	if (key.len > 0 && key.len <= KV_KEY_MAX)
-		return ST_OK;
-	return status_fail(ST_KEY_TOO_LARGE, "its name has %zu bytes, and kvd takes 1 to %d", key.len,
-					   KV_KEY_MAX);
-}
-
-Status
-import_check_size(const Import *m, uint64_t bytes)
-{
-	if (bytes <= m->value_max)
-		return ST_OK;
-	return status_fail(ST_VALUE_TOO_LARGE,
-					   "its value or an element has %" PRIu64
-					   " bytes, and kvd takes at most %zu (max_value_size)",
-					   bytes, m->value_max);
-}
 
 /* ---- keys that are left out */
 
@@ -50,13 +16,11 @@ clear_progress(const Import *m)
 }
 
 void
-import_warn(const Import *m, const char *fmt, ...)
+import_tell(const Import *m, const char *fmt, ...)
 {
 	char text[CTL_PATH_MAX];
 	va_list args;
 
-	if (m->checked)
-		return;
 	va_start(args, fmt);
 	(void) vsnprintf(text, sizeof text, fmt, args);
 	va_end(args);
@@ -70,55 +34,90 @@ import_left_out(Import *m, int here)
 	return &m->left_out[here < DATABASES ? here : DATABASES];
 }
 
-Status
-import_leave_out(Import *m, int here, Slice key, Status cause)
+static void
+report_refusal(Import *m, Status cause)
 {
-	(void) !name_key(key, cause);
-	if (here > 0 && cause != ST_USAGE)
-		(void) status_prefix(cause, "database %d", here);
 	clear_progress(m);
-	if (m->skips)
-		import_warn(m, "%s; the key is left out", status_detail());
-	else
-		(void) ctl_fail_hint(m->ctl, KV_USAGE, "");
-	if (m->refusals++ == 0)
-		m->refusal = cause;
-	m->checks |= !m->skips;
-	return key_table_entry(import_left_out(m, here), key) != NULL ? ST_OK : ST_OUT_OF_MEMORY;
+	(void) ctl_fail_hint(m->ctl, KV_USAGE, "");
+	m->refusal = m->refusal == ST_OK ? cause : m->refusal;
+	m->checks = true;
 }
 
 Status
-import_verdict(const Import *m)
+import_leave_out(Import *m, int here, Slice key, Status cause)
 {
-	if (m->refusals == 0 || m->skips)
+	LeftOut *entry = key_table_entry(import_left_out(m, here), key);
+	char *why;
+
+	if (entry == NULL)
+		return ST_OUT_OF_MEMORY;
+	(void) !name_key(key, cause);
+	if (here > 0 && cause != ST_USAGE)
+		(void) status_prefix(cause, "database %d", here);
+	m->refusals++;
+	if (!m->skips)
+		report_refusal(m, cause);
+	if (m->checks)
 		return ST_OK;
+	why = arena_alloc(&m->causes, strlen(status_detail()) + 1);
+	if (why == NULL)
+		return status_fail(ST_OUT_OF_MEMORY, "no memory for the list of keys that are left out");
+	entry->why = memcpy(why, status_detail(), strlen(status_detail()) + 1);
+	return ST_OK;
+}
+
+void
+import_list_left_out(Import *m)
+{
+	for (int here = 0; here <= DATABASES && m->causes.blocks != NULL; here++)
+		for (size_t i = 0; i < m->left_out[here].n; i++) {
+			LeftOut *entry = key_table_at(&m->left_out[here], i);
+
+			if (entry->why != NULL)
+				import_tell(m, "%s; the key is left out", entry->why);
+			entry->why = NULL;
+		}
+	arena_free(&m->causes);
+}
+
+Status
+import_verdict(Import *m)
+{
+	import_list_left_out(m);
+	if (m->refusal == ST_OK)
+		return ST_OK;
+	if (m->refusals == 0)
+		return status_fail(m->refusal, "kvd cannot take the functions; --skip-unsupported leaves them out");
 	return status_fail(m->refusal, "kvd cannot take %" PRIu64 " key%s; --skip-unsupported leaves %s out",
 					   m->refusals, m->refusals == 1 ? "" : "s", m->refusals == 1 ? "it" : "them");
 }
 
 static void
-empty_tables(KeyTable *tables, size_t n)
+empty_tables(KeyTable *tables, size_t n, size_t entry_size)
 {
 	for (size_t i = 0; i < n; i++) {
 		key_table_free(&tables[i]);
-		tables[i].entry_size = sizeof(Slice);
+		tables[i].entry_size = entry_size;
 	}
 }
 
 void
 import_forget_keys(Import *m)
 {
-	empty_tables(m->owned, DATABASES);
-	empty_tables(m->left_out, DATABASES + 1);
+	empty_tables(m->owned, DATABASES, sizeof(Slice));
+	empty_tables(m->left_out, DATABASES + 1, sizeof(LeftOut));
+	arena_free(&m->causes);
 }
 
 /* ---- one key */
 
 typedef struct ImportedKey {
 	Import *import;
+	Slice key;
+	CollectionType type;
 	Expiry expiry;
 	bool stores;
-	size_t largest; /* of its items */
+	Status refusal; /* the first thing about it that kvd cannot take; status_detail() has the text */
 	bool failed;    /* the failure is kvd's, and names its key */
 } ImportedKey;
 
@@ -128,16 +127,13 @@ take_item(void *arg, const Item *item)
 	ImportedKey *k = arg;
 	Import *m = k->import;
 	Filling *f = &m->filling;
-	size_t bytes = item->member.len > item->value.len ? item->member.len : item->value.len;
 	Status st;
 
 	if (ctl_interrupted)
 		return status_fail(ST_CLOSED, "interrupted");
-	if (item->member.len + item->value.len >
-		KV_VALUE_MAX) /* a field and its value share a record of the log */
-		bytes = item->member.len + item->value.len;
-	k->largest = bytes > k->largest ? bytes : k->largest;
-	if (!k->stores || k->largest > m->value_max)
+	if (k->refusal == ST_OK)
+		k->refusal = import_check_item(m, k->key, k->type, item);
+	if (!k->stores || k->refusal != ST_OK)
 		return ST_OK;
 	st = f->type == KV_TYPE_STRING ? batch_put_string(f->batch, f->database, f->key, item->member, k->expiry)
 								   : filling_add(f, item);
@@ -168,26 +164,21 @@ abandon_key(Import *m, Status cause)
 	return batch_send(&m->batch);
 }
 
-static Status
-check_place(const Import *m, const RdbRecord *record, int *here)
-{
-	KV_TRY(import_database(m, record->database, here));
-	return import_check_name(record->name);
-}
-
 /* Read the value of a key, and store it. */
 static Status
 take_key(Import *m, RdbReader *r, const RdbRecord *record)
 {
-	ImportedKey k = { .import = m, .expiry.absolute = true };
+	ImportedKey k = { .import = m, .key = record->name, .expiry.absolute = true };
 	Filling *f = &m->filling;
-	CollectionType type = TYPE_NONE;
 	Status st;
 
 	*f = (Filling){ .batch = &m->batch, .key = record->name, .items = f->items };
-	k.stores = check_place(m, record, &f->database) == ST_OK && f->database >= 0 && !m->checks;
-	st = rdb_type_of(record->encoding, &type);
-	f->type = (int) type;
+	k.refusal = import_database(m, record->database, &f->database);
+	st = rdb_type_of(record->encoding, &k.type);
+	if (st == ST_OK && k.refusal == ST_OK)
+		k.refusal = import_check_name(k.key, k.type != TYPE_NONE);
+	k.stores = f->database >= 0 && !m->checks;
+	f->type = (int) k.type;
 	if (record->expire_ms >= 0)
 		k.expiry.ms = m->defers ? deadline_deferred(record->expire_ms)
 								: (uint64_t) record->expire_ms + (record->expire_ms == 0);
@@ -198,16 +189,14 @@ take_key(Import *m, RdbReader *r, const RdbRecord *record)
 		return k.failed ? st : name_key(record->name, damage_if_too_large(st));
 	if (f->database < 0)
 		return ST_OK;
-	if (st == ST_OK && (st = check_place(m, record, &f->database)) == ST_OK)
-		st = import_check_size(m, k.largest);
-	if (st != ST_OK)
-		return abandon_key(m, st);
+	if (st != ST_OK || k.refusal != ST_OK)
+		return abandon_key(m, st != ST_OK ? st : k.refusal);
 	if (!k.stores)
 		return ST_OK;
 	m->keys++;
 	if (m->defers && key_table_entry(&m->owned[f->database], f->key) == NULL)
 		return ST_OUT_OF_MEMORY;
-	return type != TYPE_NONE ? filling_end(f, k.expiry) : ST_OK;
+	return k.type != TYPE_NONE ? filling_end(f, k.expiry) : ST_OK;
 }
 
 static Status
@@ -231,27 +220,53 @@ import_payload(Import *m, Slice payload, RdbRecord *record)
 }
 
 Status
-import_check_payload(Import *m, Slice payload)
+import_check_payload(Import *m, Slice key, Slice payload)
 {
-	ImportedKey k = { .import = m };
+	ImportedKey k = { .import = m, .key = key };
 	uint8_t encoding = 0;
 	RdbReader r;
 	Status st = open_payload(&r, payload, &encoding);
 
+	if (st == ST_OK && (st = rdb_type_of(encoding, &k.type)) == ST_OK)
+		k.refusal = import_check_name(key, k.type != TYPE_NONE);
 	if (st == ST_OK)
 		st = rdb_read_value(&r, encoding, take_item, &k);
 	rdb_reader_free(&r);
-	return st == ST_OK ? import_check_size(m, k.largest) : st;
+	return st == ST_OK ? k.refusal : st;
 }
 
 /* ---- all records */
+
+/* A first pass loads an empty text. kvd refuses that in any case, but first says whether it takes any library. */
+Status
+import_function(Import *m, const Slice *word, size_t n)
+{
+	const Slice probe[] = { word[0], slice_str("LOAD"), slice_str("") };
+	bool loads = n > 2 && (word_is(word[1], "load") || word_is(word[1], "restore"));
+	Status st;
+
+	if (m->checks && (!loads || m->skips || m->refusal != ST_OK))
+		return ST_OK;
+	KV_TRY(batch_send(&m->batch));
+	KV_TRY(batch_add(&m->batch, 0, m->checks ? probe : word, m->checks ? 3 : n, word_is(word[1], "load")));
+	st = batch_send(&m->batch);
+	if (st != ST_BAD_REQUEST && st != ST_DENIED)
+		return st;
+	if (m->checks && st == ST_BAD_REQUEST && strstr(status_detail(), "runs no scripts") == NULL)
+		return ST_OK;
+	if (m->skips)
+		import_tell(m, "%s; these functions are left out", status_detail());
+	else
+		report_refusal(m, st == ST_DENIED ? st : ST_BAD_VERSION);
+	return ST_OK;
+}
 
 Status
 import_library(Import *m, Slice text)
 {
 	const Slice word[] = { slice_str("FUNCTION"), slice_str("LOAD"), slice_str("REPLACE"), text };
 
-	return m->checks ? ST_OK : batch_write(&m->batch, 0, word, 4, true);
+	return import_function(m, word, 4);
 }
 
 Status

@@ -137,7 +137,7 @@ replay_write(Replay *r, const Slice *word, size_t n)
 	if (deadline_defer_command(&word, &n, &r->deferred) != ST_OK)
 		return translate_malformed(r, word[0]);
 	if (r->import->checks)
-		return ST_OK;
+		return replay_check(r, word, n);
 	if (!r->joins) {
 		KV_TRY(send_waiting(r));
 		return batch_write(b, r->here, word, n, false);

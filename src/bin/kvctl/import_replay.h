@@ -33,7 +33,7 @@ typedef struct Replay {
 KV_CHECK Status replay_commands(Replay *r, Slice *in);
 /* Take off the lines that an append-only file has between its commands, such as "#TS:1798379627". */
 void replay_skip_notes(Slice *in);
-/* One command that kvd has, for the database Replay.here. Does nothing with Import.checks. */
+/* One command that kvd has, for the database Replay.here. With Import.checks it is replay_check(). */
 KV_CHECK Status replay_write(Replay *r, const Slice *word, size_t n);
 KV_CHECK Status replay_send(Replay *r);
 /* Ask kvd. The answer and its elements live until the next question. */
@@ -43,14 +43,13 @@ KV_CHECK Status replay_ask(Replay *r, const Slice *word, size_t n, RedisValue *v
 void replay_free(Replay *r);
 
 /* ---- import_effects.c */
-/* Apply a command of Redis to the database Replay.here. It may change the words. */
+/* Apply a command of Redis to the database Replay.here. */
 KV_CHECK Status replay_apply(Replay *r, Slice *word, size_t n);
+/* Would kvd take this command, which it has, with these keys and of this size? */
+KV_CHECK Status replay_check(Replay *r, const Slice *word, size_t n);
 
 /* ---- import_translate.c */
-/*
- * Write a command, or others that have the same effect. BAD_VERSION and VALUE_TOO_LARGE: kvd cannot hold the result,
- * and nothing is written.
- */
+/* Write a command, or others that have the same effect. With Import.checks it fails if kvd cannot hold the result. */
 KV_CHECK Status translate_command(Replay *r, Slice *word, size_t n);
 /* Returns PROTOCOL. */
 KV_CHECK Status translate_malformed(Replay *r, Slice name);
@@ -58,6 +57,7 @@ KV_CHECK Status translate_malformed(Replay *r, Slice name);
 /* ---- import_streams.c */
 KV_CHECK Status translate_xadd(Replay *r, Slice *word, size_t n);
 KV_CHECK Status translate_xdelex(Replay *r, Slice *word, size_t n);
+KV_CHECK Status translate_xgroup(Replay *r, Slice *word, size_t n);
 KV_CHECK Status translate_xclaim(Replay *r, Slice *word, size_t n);
 /* Redis 7.0 does not tell its replicas how many entries a group has read. So ask it, after the last command. */
 KV_CHECK Status groups_copy_counters(Replay *r, Source *redis);

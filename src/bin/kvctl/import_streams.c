@@ -37,6 +37,7 @@ translate_xadd(Replay *r, Slice *word, size_t n)
 {
 	bool trims = false, other_policy = false, kept;
 	size_t at = 2, len;
+	uint64_t entry;
 
 	KV_TRY(buf_set(&r->made, slice_of(word, at * sizeof *word)));
 	for (; at < n && (len = option_words(word + at, n - at, &kept)) > 0; at += len) {
@@ -49,11 +50,25 @@ translate_xadd(Replay *r, Slice *word, size_t n)
 	}
 	if (trims && other_policy)
 		return status_fail(ST_BAD_VERSION, "Redis has trimmed it with DELREF or ACKED, which kvd lacks");
+	entry = varint_len((n - at) / 2);
+	for (size_t i = at + 1; i < n; i++)
+		entry += varint_len(word[i].len) + word[i].len;
+	KV_TRY(import_check_size(r->import, entry));
+	KV_TRY(import_check_member(entry));
 	KV_TRY(buf_append(&r->made, word + at, (n - at) * sizeof *word));
 	return replay_write(r, (const Slice *) (const void *) r->made.data, r->made.len / sizeof *word);
 }
 
 /* ---- groups */
+
+/* XGROUP subcommand key group [consumer or id] */
+Status
+translate_xgroup(Replay *r, Slice *word, size_t n)
+{
+	for (size_t i = 3; i < n; i++)
+		KV_TRY(import_check_group(word[i]));
+	return replay_write(r, word, n);
+}
 
 typedef struct Group {
 	Slice name, last_id;
@@ -189,7 +204,8 @@ translate_xclaim(Replay *r, Slice *word, size_t n)
 {
 	uint8_t database = (uint8_t) r->here;
 
-	if (r->import->follows) {
+	KV_TRY(import_check_group(word[3]));
+	if (r->import->follows && !r->import->checks) {
 		r->claims.entry_size = sizeof(Slice);
 		KV_TRY(buf_set(&r->made, slice_of(&database, 1)));
 		KV_TRY(buf_append_slice(&r->made, word[1]));

@@ -9,6 +9,8 @@
 #include "import_replay.h"
 
 #define NAME_SHOWN 40
+#define PIECE_BYTES ((size_t) 256 << 10)
+#define PIECE_WORDS 10000
 
 Status
 translate_malformed(Replay *r, Slice name)
@@ -18,7 +20,78 @@ translate_malformed(Replay *r, Slice name)
 					   (int) (name.len < NAME_SHOWN ? name.len : NAME_SHOWN), (const char *) name.data);
 }
 
+/* ---- commands with any number of elements */
+
+typedef struct Repeating {
+	const char *name;
+	size_t head, step; /* the words before the options and the elements; those of one element */
+	size_t member;     /* which of those is a field or member, from 1 on; 0: none */
+} Repeating;
+
+static const Repeating repeating[] = {
+	{ "hset", 2, 2, 1 },  { "hmset", 2, 2, 1 }, { "hdel", 2, 1, 0 },   { "sadd", 2, 1, 1 },
+	{ "srem", 2, 1, 0 },  { "zadd", 2, 2, 2 },  { "zrem", 2, 1, 0 },   { "geoadd", 2, 3, 3 },
+	{ "rpush", 2, 1, 0 }, { "lpush", 2, 1, 0 }, { "rpushx", 2, 1, 0 }, { "lpushx", 2, 1, 0 },
+	{ "pfadd", 2, 1, 0 }, { "xdel", 2, 1, 0 },  { "xack", 3, 1, 0 },
+};
+
+/* Of ZADD or GEOADD. */
+static bool
+is_option(Slice word)
+{
+	return word_is(word, "nx") || word_is(word, "xx") || word_is(word, "gt") || word_is(word, "lt") ||
+		   word_is(word, "ch") || word_is(word, "incr");
+}
+
+static Status
+write_pieces(Replay *r, const Slice *word, size_t n, size_t head, size_t step)
+{
+	for (size_t at = head, end; at < n; at = end) {
+		size_t bytes = 0;
+
+		for (end = at; end < n && end - at < PIECE_WORDS; end += step) {
+			for (size_t i = 0; i < step; i++)
+				bytes += word[end + i].len;
+			if (bytes > PIECE_BYTES && end > at)
+				break;
+		}
+		KV_TRY(buf_set(&r->made, slice_of(word, head * sizeof *word)));
+		KV_TRY(buf_append(&r->made, word + at, (end - at) * sizeof *word));
+		KV_TRY(replay_write(r, (const Slice *) (const void *) r->made.data, head + end - at));
+	}
+	return ST_OK;
+}
+
+/* A command that exceeds a request becomes several, if it can. */
+static Status
+write_elements(Replay *r, const Slice *word, size_t n)
+{
+	const Repeating *c = repeating, *end = repeating + sizeof repeating / sizeof *repeating;
+	size_t head;
+
+	while (c < end && !word_is(word[0], c->name))
+		c++;
+	if (c == end || n < c->head)
+		return replay_write(r, word, n);
+	for (head = c->head; c->member > 1 && head < n && is_option(word[head]);)
+		head++;
+	if ((n - head) % c->step != 0)
+		return translate_malformed(r, word[0]);
+	for (size_t at = head; c->member > 0 && at < n; at += c->step)
+		KV_TRY(import_check_member(word[at + c->member - 1].len));
+	return head == n || import_check_request(word, n) == ST_OK ? replay_write(r, word, n)
+															   : write_pieces(r, word, n, head, c->step);
+}
+
 /* ---- strings */
+
+/* DELEX key [condition]; DELIFEQ key value */
+static Status
+translate_delete(Replay *r, Slice *word, size_t n)
+{
+	(void) n;
+	return replay_write(r, (Slice[]){ slice_str("DEL"), word[1] }, 2);
+}
 
 /* `option`: all that follow the value. Only a deadline or KEEPTTL stays. */
 static Status
@@ -77,11 +150,29 @@ check_offset(Replay *r, Slice *word, size_t n)
 	return replay_write(r, word, n);
 }
 
+/* So does BITFIELD key ... SET|INCRBY type offset value. The offset "#2" counts fields of that type. */
+static Status
+check_bitfield(Replay *r, Slice *word, size_t n)
+{
+	for (size_t i = 2; i + 3 < n; i++) {
+		Slice type = word[i + 1], at = word[i + 2];
+		bool counts = slice_has_prefix(at, slice_str("#"));
+		uint64_t bits, offset;
+
+		if ((word_is(word[i], "set") || word_is(word[i], "incrby")) && type.len > 1 &&
+			integer_parse_u64(slice_of(type.data + 1, type.len - 1), &bits) &&
+			integer_parse_u64(slice_of(at.data + counts, at.len - counts), &offset))
+			KV_TRY(import_check_size(r->import, (offset * (counts ? bits : 1) + bits + 7) / 8));
+	}
+	return replay_write(r, word, n);
+}
+
 /* RESTORE key ttl payload. A node of a cluster gets a key that moves to it as RESTORE-ASKING. */
 static Status
 translate_restore(Replay *r, Slice *word, size_t n)
 {
-	KV_TRY(import_check_payload(r->import, word[3]));
+	if (r->import->checks)
+		KV_TRY(import_check_payload(r->import, word[1], word[3]));
 	word[0] = slice_str("RESTORE");
 	return replay_write(r, word, n);
 }
@@ -137,9 +228,11 @@ translate_bitop(Replay *r, Slice *word, size_t n)
 	Buf planes = { 0 };
 	Status st;
 
-	if (r->import->checks || !(word_is(word[1], "diff") || word_is(word[1], "diff1") ||
-							   word_is(word[1], "andor") || word_is(word[1], "one")))
+	if (!(word_is(word[1], "diff") || word_is(word[1], "diff1") || word_is(word[1], "andor") ||
+		  word_is(word[1], "one")))
 		return replay_write(r, word, n);
+	if (r->import->checks)
+		return ST_OK;
 	st = compute_bits(r, word, n, &planes);
 	buf_free(&planes);
 	return st;
@@ -157,16 +250,21 @@ refuse_field_ttl(Replay *r, Slice *word, size_t n)
 static Status
 translate_fields(Replay *r, Slice *word, size_t n)
 {
+	Slice original[2];
 	size_t at = 2;
+	Status st;
 
 	while (at < n && (word_is(word[at], "keepttl") || word_is(word[at], "fnx") || word_is(word[at], "fxx") ||
 					  word_is(word[at], "nx") || word_is(word[at], "xx")))
 		at++;
 	if (at + 2 > n || !word_is(word[at], "fields"))
 		return refuse_field_ttl(r, word, n);
+	memcpy(original, word + at, sizeof original);
 	word[at + 1] = word[1];
 	word[at] = slice_str(word_is(word[0], "hsetex") ? "HSET" : "HDEL");
-	return replay_write(r, word + at, n - at);
+	st = write_elements(r, word + at, n - at);
+	memcpy(word + at, original, sizeof original);
+	return st;
 }
 
 /* ---- sorted sets: ZUNIONSTORE or ZINTERSTORE target n key ... [WEIGHTS ...] AGGREGATE COUNT */
@@ -235,8 +333,10 @@ translate_aggregate(Replay *r, Slice *word, size_t n)
 		if (word_is(word[i], "aggregate"))
 			counts = word_is(word[i + 1], "count");
 	}
-	if (!counts || r->import->checks)
+	if (!counts)
 		return replay_write(r, word, n);
+	if (r->import->checks)
+		return import_check_name(word[1], true);
 	st = store_counts(r, word, (size_t) sets, weights, &members);
 	key_table_free(&members);
 	return st;
@@ -251,6 +351,9 @@ static const struct {
 } translations[] = {
 	{ "set", 3, translate_set },
 	{ "msetex", 4, translate_msetex },
+	{ "delex", 2, translate_delete },
+	{ "delifeq", 2, translate_delete },
+	{ "bitfield", 2, check_bitfield },
 	{ "setbit", 4, check_offset },
 	{ "setrange", 4, check_offset },
 	{ "bitop", 4, translate_bitop },
@@ -266,6 +369,7 @@ static const struct {
 	{ "xtrim", 4, translate_xadd },
 	{ "xdelex", 5, translate_xdelex },
 	{ "xackdel", 6, translate_xdelex },
+	{ "xgroup", 4, translate_xgroup },
 	{ "xclaim", 6, translate_xclaim },
 	{ "xcfgset", 2, NULL },
 	{ "xidmprecord", 2, NULL },
@@ -314,5 +418,5 @@ translate_command(Replay *r, Slice *word, size_t n)
 		return translations[i].translate != NULL ? translations[i].translate(r, word, n) : ST_OK;
 	}
 	KV_TRY(check_known(r, word[0]));
-	return replay_write(r, word, n);
+	return write_elements(r, word, n);
 }

@@ -13,9 +13,6 @@
 #include "backend/txn.h"
 #include "types/collection.h"
 
-/* The longest key of a collection, as clients name it. */
-#define COLLECTION_KEY_MAX 16384
-
 /*
  * An absent key gives a new, empty collection of `type`, whose `exists` is false. TYPE_NONE accepts any collection.
  * A key that is open already gives the same pointer. WRONG_TYPE: the key is a string or has another type, and the

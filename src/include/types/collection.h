@@ -13,6 +13,9 @@
 
 #include "types/parts.h"
 
+#define COLLECTION_KEY_MAX 16384 /* the longest key of a collection, as clients name it */
+#define ROW_BESIDES_FIELD 1024   /* bytes that a field or member shares its part with, at most */
+
 /* On disk and in the protocol: never renumber. */
 typedef enum CollectionType {
 	TYPE_NONE = 0, /* no collection; as a wish, any type */

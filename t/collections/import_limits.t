@@ -1,0 +1,88 @@
+#!/usr/bin/perl
+#
+# import_limits.t - the first pass of kvctl import knows each limit of kvd, and --skip-unsupported gets past each.
+#
+# Why so: an import that meets a limit while it stores leaves some keys behind, which do not even expire. Each limit has
+# a key just beyond it, which must be listed, and most have one just within it, which the server must take.
+#
+use strict;
+use warnings;
+use Test::More;
+use FindBin;
+use lib "$FindBin::Bin/..";
+use Kvd::Test;
+use Kvd::Rdb;
+use Kvd::Redis;
+use Kvd::Shards;
+
+$Kvd::Test::KVCTL_OPTIONS = '?timeout=50s';
+my $node = Kvd::Test->new('main')->init(scripts => 'off')->start;
+my $kvd = Kvd::Redis->new($node->port);
+my $path = test_dir() . '/appendonly.aof';
+use constant MIB => 2**20;
+
+# The names are shown without their padding of dots.
+sub names { return join ' ', sort map {s/\.+//r} @_ }
+
+sub refuses
+{
+	my ($name, $nodes, $bytes, $refused, $taken) = @_;
+	local $Test::Builder::Level = $Test::Builder::Level + 1;
+	my @clients = map { Kvd::Redis->new($_->port) } @$nodes;
+	my $said;
+	must($_, ['FLUSHALL']) for @clients;
+	spew($path, $bytes);
+	for my $skips (0, 1) {
+		my $r = $nodes->[0]->kvctl('import', $path, $skips ? '--skip-unsupported' : ());
+		my @stored = map { @{ $_->call(qw(KEYS *)) } } @clients;
+		is_deeply([ !$r->{code}, names($r->{err} =~ /key "([^"]*)"/g), names(@stored) ],
+			[ !!$skips, $refused, $skips ? $taken : '' ],
+			$skips ? '... or leaves them out' : "$name: import lists the keys and stores nothing") or diag $r->{err};
+		$said .= $r->{err};
+	}
+	return $said;
+}
+
+sub padded { return $_[0] . '.' x ($_[1] - length $_[0]) }
+my ($long, $fits) = (sub { padded($_[0], 16385) }, sub { padded($_[0], 16384) });
+my $list = "\1" . rdb_string('e');
+
+# A stream without entries, whose group has one consumer.
+sub stream { return "\0\0\0\0\1" . rdb_string($_[0]) . "\0\0\0\1" . rdb_string($_[1]) . "\0" x 9 }
+
+refuses('a snapshot', [$node], rdb_file('REDIS0009', "\0", rdb_string($long->('string')), "\1v",
+	(map { ("\1", rdb_string($_), $list) } $fits->('fits'), $long->('list')),
+	"\x0f\5group", stream('g' x 1025, 'c'), "\x0f\10consumer", stream('g', 'c' x 1025),
+	"\x0f\6stream", stream('g' x 1024, 'c' x 1024)), 'consumer group list', 'fits stream string');
+
+refuses('names and offsets', [$node], commands([ 'INCR', $long->('string') ], [ 'SADD', $fits->('fits'), 1 ],
+	[ 'RENAME', $long->('string'), $long->('renamed') ], [ 'HSET', $long->('hash'), 1, 1 ],
+	[ 'COPY', $fits->('fits'), $long->('copy') ], [ 'RESTORE', $long->('list'), 0, payload("\1$list") ],
+	[ qw(XGROUP CREATE group), 'g' x 1025, qw(0 MKSTREAM) ], 'XGROUP CREATE consumer g 0 MKSTREAM',
+	[ qw(XCLAIM consumer g), 'c' x 1025, qw(0 1-1) ], [ qw(XGROUP CREATE stream), 'g' x 1024, qw(0 MKSTREAM) ],
+	'BITFIELD bits SET u8 134217721 1', 'BITFIELD fields OVERFLOW SAT INCRBY i64 #2097152 1',
+	'BITFIELD reads SET u8 0 1 GET u8 200000000', 'SET moved 1', 'MOVE moved 16'),
+	'bits consumer copy fields group hash list moved moved', 'fits reads renamed stream');
+
+my $half = 'x' x (8.25 * MIB);
+refuses('sizes', [$node], commands([ qw(XADD entry 1-1 a), 'x' x (16 * MIB - 7) ], [ qw(HSET pair), $half, $half ],
+	[ qw(SADD member), 'x' x (16 * MIB) ], [ qw(RPUSH list first), $half, $half, 'last' ],
+	[ qw(ZADD zset NX CH), map { ($_, padded($_, 10000)) } 1 .. 1800 ]), 'entry member pair', 'list zset');
+is_deeply([ must($kvd, [qw(LLEN list)], [qw(LINDEX list 0)], [qw(LINDEX list 3)], [qw(ZCOUNT zset 1 1800)]) ],
+	[ 4, 'first', 'last', 1800 ], 'a command that exceeds a request is sent in pieces');
+
+my $library = "#!lua name=lib\nredis.register_function('f', function() end)";
+for my $bytes (rdb_file('REDIS0010', "\xf5", rdb_string($library), "\0\1a\1v"),
+	commands('SET a v', [ qw(FUNCTION LOAD), $library ]))
+{
+	like(refuses('scripts = off', [$node], $bytes, '', 'a'),
+		qr/runs no scripts.*--skip-unsupported.*warning: .*functions are left out/s, '... and says why');
+}
+$node->stop;
+
+my @nodes = Kvd::Shards->new(2)->start->nodes;
+refuses('hashed shards', \@nodes, commands('SET a 1', 'RENAME a b', 'RPUSH {t}l 1', 'RENAME {t}l {t}m', 'MSET c 1 d 1',
+	'BITOP DIFF e c d', 'SORT {t}m GET {t}u:* STORE {t}in', 'SORT {t}m GET u:* STORE {t}out'),
+	'a b {t}out', 'c d e {t}in {t}m');
+$_->stop for @nodes;
+done_testing;
