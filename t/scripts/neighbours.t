@@ -13,6 +13,7 @@ use IO::Select;
 use lib "$FindBin::Bin/..";
 use Kvd::Cluster;
 use Kvd::Redis;
+use Kvd::Shards;
 use Kvd::Test;
 
 plan skip_all => 'kvd is built without Lua' if !has_lua();
@@ -76,6 +77,32 @@ say_why('storing its text does not make a script a writer');
 ($answer, $runs) = contend("redis.call('get', 'm:hot') work(400) return 'read'", [qw(INCR m:hot)]);
 is("$answer $runs", 'read 1', 'the first EVAL of a script that only reads runs once');
 
+say_why('two slow scripts that only read the same text and the same key');
+{
+	my ($other, $from) = (Kvd::Redis->new($node->port), $node->log_size);
+	my $digest = $c->call(qw(SCRIPT LOAD), $WORK . <<'LUA');
+redis.call('get', 'config')
+if redis.call('get', KEYS[1]) then work(ARGV[2]) else work(ARGV[1]) end
+return redis.call('set', KEYS[1] .. ':done', 1)
+LUA
+	my $spoil = sub {    # Its first run is late, so the second one has a turn.
+		my ($on, $key, $run, @ms) = @_;
+		start($on, 'EVALSHA', $digest, 1, $key, @ms);
+		poll_until(sub { runs($from, 'begins') >= $run }, 60, 'the first run');
+		$rival->call('SET', $key, 1);
+		poll_until(sub { runs($from, 'begins') > $run || has_answer($on) }, 60, 'the second run');
+	};
+	$spoil->($c, 'm:own', 1, 2000, 4800);
+	$spoil->($other, 'z:own', 3, 500, 0);
+	is(value_of($other->answer), 'OK', 'the quicker one succeeds');
+	SKIP: {
+		skip 'the machine was too slow to cause both conflicts', 1 if runs($from, 'begins') < 4;
+		ok(runs($from, 'ends') < 4, '... while the other one has its turn');
+	}
+	$rival->call(qw(SCRIPT KILL));
+	$c->answer;
+}
+
 say_why('work costs what it changes');
 $c->call('SADD', 'set', 1 .. 5000);
 my $staged = figure('collection.staged');
@@ -91,6 +118,29 @@ is(value_of($c->answer), 5000, 'a large removal next to a writer');
 is(figure('collection.staged') - $staged, 1, '... rewrites the sorted set once');
 is($c->call(qw(ZCARD index)), 15_000 + $added, '... and no addition is lost');
 $cluster->stop_node($node, 'fast');
+
+say_why('a slow script that lists a prefix of hashed keys');
+{
+	my $shards = Kvd::Shards->new(1)->start;
+	wait_for_channels($shards->nodes);
+	($node) = $shards->nodes;
+	($c, $rival, $neighbour) = map { Kvd::Redis->new($node->port) } 1 .. 3;
+	my $text = "local n = #redis.call('keys', 'm:*') work(600) redis.call('set', 'done', n) return n";
+	($answer, $runs) = contend($text, [qw(INCR z:k)]);
+	is("$answer $runs", '0 1', 'writes of other keys are no conflict');
+	($answer, $runs, $free) = contend($text, [qw(INCR m:hot)]);
+	ok($answer == 1 && $runs >= 2 && $runs <= 3, 'writes of the prefix are, and then they wait');
+	is($free, $runs, '... while other keys are written');
+
+	my $from = $node->log_size;
+	start($c, 'EVAL', $WORK . $text =~ s/600/1500/r, 0);
+	poll_until(sub { runs($from, 'begins') }, 60, 'the script to begin');
+	$rival->call(qw(SET m:new 1));
+	my $in_time = !runs($from, 'ends');
+	$rival->call('SET', 'z:large', 'x' x 8_000_000) for 1 .. 10;
+	cmp_ok(value_of($c->answer), '>=', 1 + $in_time, 'a new key counts, however much log follows it');
+	$node->stop;
+}
 
 say_why('a follower waits for a leader that works within its limits');
 $cluster = Kvd::Cluster->new(nodes => 3, letter => 'f', proxy => 0, steady => 1, election => 3000,

@@ -274,6 +274,19 @@ next_entry(Client *c, Walk *w, Entry *e)
 	return st;
 }
 
+/* Keys with other names lie between the parts that the slots have of the range. They are no conflict (rule P8). */
+static Status
+note_names(Client *c, const Walk *w)
+{
+	Bounds b = { 0 };
+	Status st = put_bounds(w->sieve.range, w->bounds.first.data[0], slice_str(RANGE_NAMES_SLOT), &b);
+
+	if (st == ST_OK)
+		st = range_check_add(c->walked, slice_buf(&b.first), slice_buf(&b.last), false);
+	bounds_free(&b);
+	return st;
+}
+
 /* The write that follows depends on the range up to the last key that the walk has looked at (rule X7). */
 static Status
 note_walked(Client *c, const Walk *w)
@@ -281,6 +294,8 @@ note_walked(Client *c, const Walk *w)
 	Slice first = slice_buf(&w->bounds.first), last = slice_buf(&w->bounds.last);
 	Slice reached = kvstore_scan_last(w->scan);
 
+	if (w->sieve.slots)
+		return note_names(c, w);
 	if (w->at_end || w->own.ahead == AHEAD_END || reached.len == 0)
 		return range_check_add(c->walked, first, last, false);
 	return w->sieve.reverse ? range_check_add(c->walked, reached, last, false)

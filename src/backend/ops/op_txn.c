@@ -470,16 +470,35 @@ write_with_conditions(Txn *t, Run *r, bool *again)
 	return *again ? ST_OK : out.status;
 }
 
+/* Call a function that may take the turn for `read`. It needs to know what the transaction writes. */
+static Status
+with_writes(const Txn *t, Run *r, RangeCheck *read, void (*take)(RangeRuns *runs, RangeCheck *check))
+{
+	RangeCheck writes = { 0 };
+	Status st = ST_OK;
+
+	release_turn(r);
+	KV_TRY(add_read_keys(t, read, true));
+	KV_TRY(add_read_keys(t, read, false));
+	for (size_t i = 0; i < t->keys.n && st == ST_OK; i++) {
+		const TxnKey *k = txn_key_at(t, i);
+		Slice name = range_names(k->key, k->key).first;
+
+		st = txn_is_written(k) ? range_check_add(&writes, name, name, true) : ST_OK;
+	}
+	r->ranges.writes = st == ST_OK && t->ranges.len == 0 ? &writes : NULL;
+	take(&r->ranges, read);
+	r->ranges.writes = NULL;
+	range_check_free(&writes);
+	return ST_OK;
+}
+
 /* The turn for ranges replaces that of a key, and so it covers the keys that were read, too. */
 static Status
 want_all_turns(Txn *t, Run *r)
 {
 	r->wanted = TURN_NONE;
-	release_turn(r);
-	KV_TRY(add_read_keys(t, &t->walked, true));
-	KV_TRY(add_read_keys(t, &t->walked, false));
-	ranges_after_conflict(&r->ranges, &t->walked);
-	return ST_OK;
+	return with_writes(t, r, &t->walked, ranges_after_conflict);
 }
 
 static Status
@@ -498,10 +517,7 @@ hold_writers(Txn *t, Run *r, RangeCheck *read)
 
 	for (size_t i = 0; i < n; i++)
 		KV_TRY(range_check_add(read, walked[i].first, walked[i].last, false));
-	KV_TRY(add_read_keys(t, read, true));
-	KV_TRY(add_read_keys(t, read, false));
-	release_turn(r);
-	ranges_before_long_work(&r->ranges, read);
+	KV_TRY(with_writes(t, r, read, ranges_before_long_work));
 	return range_check_applied(read, t->view.needs.generation);
 }
 

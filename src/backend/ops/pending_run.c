@@ -116,7 +116,7 @@ pending_insist(PendingRun *p, size_t i)
 	if (add_keys(p, request_of(p, i)) != ST_OK)
 		return false;
 	ranges = range_check_ranges(&p->check, &n);
-	return n > 0 && turn_take_ranges(ranges, n, TURN_MS * MS_NS, clock_mono_ns() + MS_NS) != 0;
+	return n > 0 && turn_take_ranges(ranges, n, NULL, TURN_MS * MS_NS, clock_mono_ns() + MS_NS) != 0;
 }
 
 void

@@ -78,14 +78,14 @@ take_turn(RangeRuns *runs, RangeCheck *check)
 	if (n == 0)
 		return;
 	if (runs->turn_ns > now + runs->read_ns) {
-		turn_change_ranges(ranges, n);
+		turn_change_ranges(ranges, n, runs->writes);
 		return;
 	}
 	ranges_end(runs);
 	if (lasts_ns > TURN_MS_MAX * MS_NS)
 		lasts_ns = TURN_MS_MAX * MS_NS;
 	if (runs->turns++ < TURNS_MAX)
-		runs->turn_ns = turn_take_ranges(ranges, n, lasts_ns, runs->deadline_ns);
+		runs->turn_ns = turn_take_ranges(ranges, n, runs->writes, lasts_ns, runs->deadline_ns);
 }
 
 static void

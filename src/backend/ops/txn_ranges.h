@@ -19,6 +19,7 @@ typedef struct RangeRuns {
 	uint64_t began_ns;    /* of the last run */
 	uint64_t read_ns;     /* so long it took until its walks had ended */
 	uint64_t turn_ns;     /* it has the turn for ranges until then; 0: it has not taken it */
+	RangeCheck *writes; /* for turn_take_ranges(); the caller sets it around the calls that may take a turn */
 	int conflicts, turns;
 	int in_vain;        /* costly runs with a conflict that no turn for their ranges prevents */
 	bool time_advanced; /* the log time has passed the request's arrival */

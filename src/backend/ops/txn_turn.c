@@ -25,6 +25,7 @@
 #define CLIENT_LOOK_NS UINT64_C(60000000)
 /* A turn for ranges names so many of them, and so many bytes of each bound. More are joined, longer ones widened. */
 #define SPANS 32
+#define ALL_SPANS UINT32_MAX
 #define BOUND_BYTES 63
 
 enum { OWNER = 0x3fffffff, INSISTS = 0x40000000 };
@@ -46,7 +47,8 @@ typedef struct RangeTurn {
 	Turn turn;
 	_Atomic uint64_t taken_ns; /* it also tells one owner from the next */
 	_Atomic uint32_t spans;
-	_Atomic uint64_t all_ns; /* until then it is for all keys */
+	_Atomic uint32_t written; /* a bit for each span in which it writes */
+	_Atomic uint64_t all_ns;  /* until then it is for all keys */
 	Bound first[SPANS], last[SPANS];
 } RangeTurn;
 
@@ -224,13 +226,16 @@ compare_bound(Bound *b, Slice key)
 	return slice_cmp(slice_of(bytes, len), cut(key));
 }
 
+/* among: a bit for each span that counts. */
 static bool
-spans_have(RangeTurn *t, Slice first, Slice last)
+spans_have(RangeTurn *t, Slice first, Slice last, uint32_t among)
 {
 	uint32_t spans = atomic_load(&t->spans);
+	CheckedRange r = range_names(cut(first), cut(last));
 
 	for (uint32_t i = 0; i < spans; i++)
-		if (compare_bound(&t->first[i], last) <= 0 && compare_bound(&t->last[i], first) >= 0)
+		if ((among >> i & 1) != 0 && compare_bound(&t->first[i], r.last) <= 0 &&
+			compare_bound(&t->last[i], r.first) >= 0)
 			return true;
 	return false;
 }
@@ -270,14 +275,50 @@ join_ranges(const CheckedRange *ranges, size_t n, CheckedRange spans[SPANS])
 	return last + 1;
 }
 
+/* What a turn is to be for. */
+typedef struct Spans {
+	CheckedRange span[SPANS];
+	size_t n;
+	uint32_t written;
+	RangeCheck names; /* they point into it */
+} Spans;
+
+/*
+ * Hashed keys count by their names, because only then a user's keys lie together. Keys of the system, such as the text
+ * of a script, belong to all users, so they count only if there are no others. Without memory the ranges stay.
+ */
 static void
-store_spans(RangeTurn *t, const CheckedRange *spans, size_t n)
+make_spans(const CheckedRange *ranges, size_t n, RangeCheck *writes, Spans *s)
 {
-	for (size_t i = 0; i < n; i++) {
-		store_bound(&t->first[i], spans[i].first);
-		store_bound(&t->last[i], spans[i].last);
+	Status st = ST_OK;
+
+	for (;
+		 n > 1 && ranges->first.data[0] == KEYSPACE_SYSTEM && ranges[n - 1].first.data[0] != KEYSPACE_SYSTEM;
+		 n--)
+		ranges++;
+	*s = (Spans){ 0 };
+	for (size_t i = 0; i < n && st == ST_OK; i++) {
+		CheckedRange r = range_names(ranges[i].first, ranges[i].last);
+
+		st = range_check_add(&s->names, r.first, r.last, false);
 	}
-	atomic_store(&t->spans, (uint32_t) n);
+	if (st == ST_OK)
+		ranges = range_check_ranges(&s->names, &n);
+	s->n = join_ranges(ranges, n, s->span);
+	for (size_t i = 0; i < s->n; i++)
+		if (writes == NULL || range_check_has(writes, s->span[i].first, s->span[i].last))
+			s->written |= UINT32_C(1) << i;
+}
+
+static void
+store_spans(RangeTurn *t, const Spans *s)
+{
+	for (size_t i = 0; i < s->n; i++) {
+		store_bound(&t->first[i], s->span[i].first);
+		store_bound(&t->last[i], s->span[i].last);
+	}
+	atomic_store(&t->written, s->written);
+	atomic_store(&t->spans, (uint32_t) s->n);
 }
 
 /* ---- owners of turns for ranges */
@@ -301,15 +342,16 @@ own_ranges(void)
 	return t < sh->ranges + RANGE_TURNS ? t : NULL;
 }
 
-/* The first turn before `end` that another process has for any of these keys. */
+/* The first turn before `end` that another process has for any of these keys, if one of the two writes there. */
 static RangeTurn *
-overlapping(const CheckedRange *spans, size_t n, const RangeTurn *end)
+overlapping(const Spans *s, const RangeTurn *end)
 {
 	uint64_t now = clock_mono_ns();
 
 	for (RangeTurn *t = sh->ranges; t < end; t++)
-		for (size_t i = 0; i < n && another_insists(&t->turn, now); i++)
-			if (spans_have(t, spans[i].first, spans[i].last))
+		for (size_t i = 0; i < s->n && another_insists(&t->turn, now); i++)
+			if (spans_have(t, s->span[i].first, s->span[i].last,
+						   (s->written >> i & 1) != 0 ? ALL_SPANS : atomic_load(&t->written)))
 				return t;
 	return NULL;
 }
@@ -337,39 +379,45 @@ turn_for_user(uint32_t user)
 
 /* Two processes may take different turns for the same keys at once. Then the one with the later turn yields. */
 uint64_t
-turn_take_ranges(const CheckedRange *ranges, size_t n, uint64_t lasts_ns, uint64_t deadline_ns)
+turn_take_ranges(const CheckedRange *ranges, size_t n, RangeCheck *writes, uint64_t lasts_ns,
+				 uint64_t deadline_ns)
 {
 	uint32_t user = turn_of(slice_str(identity()->user));
-	CheckedRange spans[SPANS];
+	uint64_t until;
+	Spans spans;
 
-	n = join_ranges(ranges, n, spans);
+	make_spans(ranges, n, writes, &spans);
 	for (;;) {
-		RangeTurn *t = overlapping(spans, n, sh->ranges + RANGE_TURNS);
-		uint64_t until;
+		RangeTurn *t = overlapping(&spans, sh->ranges + RANGE_TURNS);
 
 		turn_release_ranges();
 		t = t != NULL ? t : turn_for_user(user);
 		until = take(&t->turn, lasts_ns, deadline_ns);
 		if (until == 0)
-			return 0;
+			break;
 		atomic_store(&t->taken_ns, until - lasts_ns);
 		atomic_store(&t->turn.name, user);
 		atomic_store(&t->all_ns, 0);
-		store_spans(t, spans, n);
+		store_spans(t, &spans);
 		insist(&t->turn);
-		if (overlapping(spans, n, t) == NULL)
-			return until;
+		if (overlapping(&spans, t) == NULL)
+			break;
 	}
+	range_check_free(&spans.names);
+	return until;
 }
 
 void
-turn_change_ranges(const CheckedRange *ranges, size_t n)
+turn_change_ranges(const CheckedRange *ranges, size_t n, RangeCheck *writes)
 {
 	RangeTurn *t = own_ranges();
-	CheckedRange spans[SPANS];
+	Spans spans;
 
-	if (t != NULL)
-		store_spans(t, spans, join_ranges(ranges, n, spans));
+	if (t == NULL)
+		return;
+	make_spans(ranges, n, writes, &spans);
+	store_spans(t, &spans);
+	range_check_free(&spans.names);
 }
 
 void
@@ -466,7 +514,7 @@ turn_heed_ranges(Slice first, Slice last, TurnWait *w)
 
 		if ((atomic_load(&t->turn.word) & INSISTS) == 0)
 			continue;
-		in_spans = spans_have(t, first, last);
+		in_spans = spans_have(t, first, last, ALL_SPANS);
 		if (in_spans || now < atomic_load(&t->all_ns)) {
 			await_owner(t, in_spans, w);
 			waited = true;
@@ -483,7 +531,7 @@ turn_is_against(Slice first, Slice last, uint64_t before_ns)
 
 	for (RangeTurn *t = sh->ranges, *end = own_or_end(); t < end; t++)
 		if (another_insists(&t->turn, now) && atomic_load(&t->taken_ns) < before_ns &&
-			(now < atomic_load(&t->all_ns) || spans_have(t, first, last)))
+			(now < atomic_load(&t->all_ns) || spans_have(t, first, last, ALL_SPANS)))
 			return true;
 	return now < before_ns && turn_is_taken(turn) && another_insists(key_turn(turn), now);
 }

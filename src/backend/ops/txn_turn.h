@@ -7,8 +7,8 @@
  * Plain writes go on, unless they have made the owner late once more: then it insists, and they wait for it, too.
  *
  * Further turns are for ranges. Their owners always insist, and all writes into the ranges wait, also those of
- * transactions. Transactions with ranges that do not overlap have such turns at the same time. One user has at most
- * half of them.
+ * transactions. Transactions have such turns at the same time, unless one writes where their ranges overlap. One user
+ * has at most half of them.
  *
  * Turns only spare vain runs. Nothing is wrong if one is not heeded: it ends by itself, in case its owner is gone, and
  * who waits for too long goes on without.
@@ -40,11 +40,13 @@ void turn_release(uint32_t turn);
 
 /*
  * Wait for a turn for these n > 0 ranges, which are in order. Writes into them wait from now on, for `lasts_ns`.
+ * `writes` has the range_names() of what the owner writes; NULL: not known.
  * Returns when it ends; 0: go on without. The next four functions do nothing for a process that has no such turn.
  */
-uint64_t turn_take_ranges(const CheckedRange *ranges, size_t n, uint64_t lasts_ns, uint64_t deadline_ns);
+uint64_t turn_take_ranges(const CheckedRange *ranges, size_t n, RangeCheck *writes, uint64_t lasts_ns,
+						  uint64_t deadline_ns);
 /* The turn is for these ranges from now on. */
-void turn_change_ranges(const CheckedRange *ranges, size_t n);
+void turn_change_ranges(const CheckedRange *ranges, size_t n, RangeCheck *writes);
 /* Writes of all keys wait until then. */
 void turn_stop_all(uint64_t until_ns);
 /* The turn lasts at least until then. Returns when it ends; 0: this process has none. */

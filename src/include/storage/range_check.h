@@ -61,6 +61,15 @@ range_check_deadline(RangeCheck *c, const Entry *e)
 
 /* Check [first, last), or with `with_last` also `last` itself. The keys are copied. BATCH_TOO_LARGE, OUT_OF_MEMORY. */
 KV_CHECK Status range_check_add(RangeCheck *c, Slice first, Slice last, bool with_last);
+/*
+ * Where keys are hashed, a range of names has a part in each slot. It is written as a range of a slot that does not
+ * exist, so that it has no keys with other names. This gives the names of a range of one slot, or else all names.
+ * Other keys than hashed ones stay as they are. The result lives until the next call.
+ */
+#define RANGE_NAMES_SLOT "\xff\xff"
+CheckedRange range_names(Slice first, Slice last);
+/* Does a range have `key`, or, if `end` is not empty, a key of [key, end)? */
+bool range_check_has(RangeCheck *c, Slice key, Slice end);
 /* The ranges in order, joined where they touch. They live until the next range_check_add(). */
 const CheckedRange *range_check_ranges(RangeCheck *c, size_t *n);
 /*

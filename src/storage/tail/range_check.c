@@ -16,6 +16,7 @@
 
 /* The keys of all ranges take at most so much memory. */
 #define BYTES_MAX (4 * (size_t) KV_RECORD_MAX)
+#define BEFORE_NAME (1 + SHARD_PLACE_PREFIX)
 
 /* ---- the ranges */
 
@@ -79,9 +80,38 @@ range_check_free(RangeCheck *c)
 	arena_free(&c->memory);
 }
 
-/* Does a range have `key`, or, if `end` is not empty, a key of [key, end)? */
 static bool
-is_checked(RangeCheck *c, Slice key, Slice end)
+is_of_names(Slice key)
+{
+	return key.len >= BEFORE_NAME && key.data[0] != KEYSPACE_SYSTEM && key.data[0] <= KEYSPACE_LAST &&
+		   memcmp(key.data + 1, RANGE_NAMES_SLOT, SHARD_PLACE_PREFIX) == 0 && shard_is_hashed();
+}
+
+static Slice
+name_in(uint8_t *room, Slice key)
+{
+	memcpy(room, key.data, key.len);
+	memcpy(room + 1, RANGE_NAMES_SLOT, SHARD_PLACE_PREFIX);
+	return slice_of(room, key.len > BEFORE_NAME ? key.len : BEFORE_NAME);
+}
+
+CheckedRange
+range_names(Slice first, Slice last)
+{
+	static PROCESS_LOCAL uint8_t room[2][INTERNAL_KEY_MAX + 2];
+
+	if (first.len == 0 || first.data[0] == KEYSPACE_SYSTEM || first.data[0] > KEYSPACE_LAST ||
+		!shard_is_hashed() || is_of_names(first))
+		return (CheckedRange){ first, last };
+	if (first.len >= BEFORE_NAME && last.len >= BEFORE_NAME &&
+		memcmp(first.data, last.data, BEFORE_NAME) == 0)
+		return (CheckedRange){ name_in(room[0], first), name_in(room[1], last) };
+	return (CheckedRange){ name_in(room[0], slice_of(first.data, 1)),
+						   last.data[0] > first.data[0] ? last : range_space_end(first.data[0]) };
+}
+
+bool
+range_check_has(RangeCheck *c, Slice key, Slice end)
 {
 	size_t n, low = 0;
 	const CheckedRange *r = range_check_ranges(c, &n);
@@ -95,6 +125,16 @@ is_checked(RangeCheck *c, Slice key, Slice end)
 			high = middle;
 	}
 	return low < n && (slice_cmp(r[low].first, key) <= 0 || slice_cmp(r[low].first, end) < 0);
+}
+
+/* The same by slot or by name. */
+static bool
+is_checked(RangeCheck *c, Slice key, Slice end)
+{
+	CheckedRange names = range_names(key, end.len > 0 ? end : key);
+
+	return range_check_has(c, key, end) ||
+		   (names.first.data != key.data && range_check_has(c, names.first, end.len > 0 ? names.last : end));
 }
 
 Status
@@ -193,7 +233,9 @@ check_some_entries(RangeCheck *c, Snapshot *s, Buf *from, Slice last)
 
 	KV_TRY(scan_open_changes(s, slice_buf(from), last, c->checked, &scan));
 	kvstore_scan_keys_only(scan);
-	st = kvstore_scan_next(scan, &e);
+	do
+		st = kvstore_scan_next(scan, &e);
+	while (st == ST_OK && !is_checked(c, e.key, slice_of(NULL, 0)));
 	if (st == ST_BUSY && buf_set(from, kvstore_scan_last(scan)) != ST_OK)
 		st = ST_OUT_OF_MEMORY;
 	kvstore_scan_close(scan);
@@ -225,8 +267,16 @@ check_store(RangeCheck *c, Snapshot *s)
 	const CheckedRange *r = range_check_ranges(c, &n);
 	bool untouched;
 
-	for (size_t i = 0; i < n; i++)
-		KV_TRY(check_stored_range(c, s, &r[i]));
+	for (size_t i = 0; i < n; i++) {
+		CheckedRange walked = r[i];
+
+		/* Names may be in any slot. A range up to the end of a keyspace has been joined with those of names. */
+		if (is_of_names(walked.first) && walked.last.data[0] == walked.first.data[0])
+			walked.last = range_space_end(walked.first.data[0]);
+		if (shard_is_hashed() && walked.last.data[0] != walked.first.data[0])
+			walked.first.len = 1;
+		KV_TRY(check_stored_range(c, s, &walked));
+	}
 	/* This comes last, because it also says whether compaction has kept the traces of all changes. */
 	KV_TRY(kvstore_untouched(s, slice_of(SHARD_KEY, sizeof SHARD_KEY - 1), c->checked, &untouched));
 	return untouched ? ST_OK : range_check_conflict(c, CONFLICT_OTHER);

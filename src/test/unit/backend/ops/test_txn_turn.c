@@ -189,7 +189,7 @@ static const CheckedRange ranges[] = { { { (const uint8_t *) "c", 1 }, { (const 
 static void
 insist_for_a_moment(const CheckedRange *on, size_t n)
 {
-	assert_true(turn_take_ranges(on, n, 1, FOR_EVER) != 0);
+	assert_true(turn_take_ranges(on, n, NULL, 1, FOR_EVER) != 0);
 }
 
 static bool
@@ -231,7 +231,7 @@ static void
 all_writes_wait_only_as_long_as_is_said(void **state)
 {
 	(void) state;
-	assert_true(turn_take_ranges(ranges, 2, AN_HOUR, FOR_EVER) != 0);
+	assert_true(turn_take_ranges(ranges, 2, NULL, AN_HOUR, FOR_EVER) != 0);
 	turn_stop_all(FOR_EVER);
 	assert_true(child_says(0, write_anywhere));
 	turn_stop_all(clock_mono_ns());
@@ -270,7 +270,8 @@ take_the_next_range(void)
 	uint8_t bounds[2] = { (uint8_t) (2 * seen->taken), (uint8_t) (2 * seen->taken + 1) };
 	CheckedRange range = { slice_of(bounds, 1), slice_of(bounds + 1, 1) };
 
-	seen->heeded = turn_take_ranges(&range, 1, AN_HOUR, clock_mono_ns() + TURN_MS * UINT64_C(500000)) != 0;
+	seen->heeded =
+		turn_take_ranges(&range, 1, NULL, AN_HOUR, clock_mono_ns() + TURN_MS * UINT64_C(500000)) != 0;
 }
 
 static void

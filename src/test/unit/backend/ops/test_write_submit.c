@@ -34,7 +34,7 @@ have_the_turn(void)
 	const CheckedRange range = { .first = key('c'), .last = key('m') };
 	uint64_t until_ns;
 
-	CHECK(turn_take_ranges(&range, 1, AN_HOUR_NS, UINT64_MAX) != 0);
+	CHECK(turn_take_ranges(&range, 1, NULL, AN_HOUR_NS, UINT64_MAX) != 0);
 	atomic_store(stage, TURN_TAKEN);
 	await_stage(WRITING);
 	until_ns = clock_mono_ns() + OWNER_STAYS_NS;
