@@ -242,10 +242,10 @@ settle(Copy *c)
 		KV_TRY(fs_unlink(c->last.part));
 		return status_fail(
 			st,
-			"a file is damaged on the node, or was damaged on its way: %s. Look for damage there "
-			"(kvctl cluster check, kvd --check), or name another node. If the folder is a mount of "
+			"a file is damaged on the node %s, or was damaged on its way: %s. Use kvctl cluster repair, "
+			"or name another node. If the folder is a mount of "
 			"remote storage, check that it can read a file that is open for writing",
-			why);
+			c->job->address, why);
 	}
 	KV_TRY(st);
 	KV_TRY(fs_rename(c->last.part, c->last.path));
@@ -296,7 +296,7 @@ get_file(Copy *c, uint64_t i)
 static Status
 open_snapshot(Copy *c)
 {
-	uint8_t ask[25] = { [24] = 1 }; /* the last byte asks for the clock offset */
+	uint8_t ask[25] = { [24] = 1 }; /* the last byte asks for the clock offset; older releases refuse it */
 	Backup *b = c->b;
 	Slice a;
 	Status st;
@@ -304,7 +304,7 @@ open_snapshot(Copy *c)
 	memcpy(ask, c->self.cluster_id, 16);
 	put_u64(ask + 16, FETCH_NO_NODE);
 	st = fetch_client_call(&c->client, PROTO_SNAPSHOT_OPEN, slice_of(ask, sizeof ask), &a);
-	if (st == ST_BAD_REQUEST) /* an older release has no offset */
+	if (st == ST_BAD_REQUEST || (st == ST_CLOSED && fetch_client_refusal(ST_BAD_REQUEST) != NULL))
 		st = fetch_client_call(&c->client, PROTO_SNAPSHOT_OPEN, slice_of(ask, sizeof ask - 1), &a);
 	KV_TRY(st);
 	if (a.len != OPEN_ANSWER && a.len != OPEN_ANSWER + sizeof b->clock_offset)

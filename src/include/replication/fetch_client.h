@@ -45,8 +45,10 @@ void fetch_client_close(FetchClient *c);
  * closes it.
  */
 KV_CHECK Status fetch_client_call(FetchClient *c, int command, Slice payload, Slice *answer);
+/* The other node's words, if the last failure was this refusal of it. NULL: it was another failure. */
+const char *fetch_client_refusal(Status refusal);
 /*
- * The same in two parts: the other node works on it meanwhile. What the last answer brought is valid until
+ * A call in two parts: the other node works on it meanwhile. What the last answer brought is valid until
  * fetch_client_answer(), which has to come before the next request.
  */
 KV_CHECK Status fetch_client_ask(FetchClient *c, int command, Slice payload);

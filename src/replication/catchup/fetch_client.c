@@ -118,6 +118,14 @@ told(const ProtoHeader *h, const uint8_t *payload)
 	return status_fail(ST_CLOSED, "the other node answered %s: %.*s", status_name(h->status), len, text);
 }
 
+const char *
+fetch_client_refusal(Status refusal)
+{
+	const char *name = status_name(refusal), *found = strstr(status_detail(), name);
+
+	return found != NULL && strncmp(found + strlen(name), ": ", 2) == 0 ? found + strlen(name) + 2 : NULL;
+}
+
 Status
 fetch_client_ask(FetchClient *c, int command, Slice payload)
 {
