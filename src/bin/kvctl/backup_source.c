@@ -142,15 +142,6 @@ ask_as_user(kv_client *client, Slice question, SourceState *s)
 	return code;
 }
 
-/* What follows the name of this refusal in the last failure of a FetchClient. NULL: it was another one. */
-static const char *
-text_of_refusal(Status refusal)
-{
-	const char *name = status_name(refusal), *found = strstr(status_detail(), name);
-
-	return found != NULL && strncmp(found + strlen(name), ": ", 2) == 0 ? found + strlen(name) + 2 : NULL;
-}
-
 /* For somebody who has the secret and no login. */
 static int
 ask_as_node(Slice question, SourceState *s)
@@ -169,10 +160,10 @@ ask_as_node(Slice question, SourceState *s)
 			st = fetch_client_call(&c, PROTO_LOG_READ, question, &answer);
 		if (st == ST_OK) {
 			st = take_position(answer, s);
-		} else if ((leader = text_of_refusal(ST_NOT_LEADER)) != NULL) {
+		} else if ((leader = fetch_client_refusal(ST_NOT_LEADER)) != NULL) {
 			snprintf(s->leader, sizeof s->leader, "%s", leader);
 			st = status_fail(ST_NOT_LEADER, "the cluster has no leader");
-		} else if (text_of_refusal(ST_BAD_REQUEST) != NULL) {
+		} else if (fetch_client_refusal(ST_BAD_REQUEST) != NULL) {
 			st = ST_BAD_REQUEST;
 		}
 		fetch_client_close(&c);
@@ -249,7 +240,7 @@ source_state_free(SourceState *s)
 
 /* ---- which node */
 
-/* The node with this name, or a follower that is in step. It cuts up the text. */
+/* The node with this name, or a sound follower that is in step. It cuts up the text. */
 static bool
 find_node(char *nodes, const char *name, char *address)
 {
@@ -259,8 +250,8 @@ find_node(char *nodes, const char *name, char *address)
 	if (members == NULL)
 		return false;
 	for (table_open(&t, members + 2); table_next(&t);) {
-		bool in_step =
-			strcmp(cell(&t, "role"), "follower") == 0 && strcmp(cell(&t, "state"), "streaming") == 0;
+		bool in_step = strcmp(cell(&t, "role"), "follower") == 0 &&
+					   strcmp(cell(&t, "state"), "streaming") == 0 && cell(&t, "trouble")[0] == '\0';
 
 		if (cell(&t, "client_address")[0] != '\0' &&
 			(name != NULL ? strcmp(cell(&t, "name"), name) == 0 : in_step)) {

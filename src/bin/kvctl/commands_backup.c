@@ -202,8 +202,10 @@ back_up(Ctl *ctl, const Repo *repo, const BackupTask *task, SourceState *state)
 	job.at_least = state->position;
 	memcpy(job.cluster_id, state->cluster_id, sizeof job.cluster_id);
 	code = copy_from(ctl, repo, &job, &b, &linked);
-	if (is_fault_of_node(code) && job.files == 0 && task->node == NULL &&
+	if (is_fault_of_node(code) && (job.files == 0 || code == KV_CORRUPT) && task->node == NULL &&
 		strcmp(address, led ? state->leader : state->asked) != 0) {
+		if (job.files > 0)
+			ctl_warn(ctl, status_detail());
 		job.address = led ? state->leader : state->asked;
 		code = copy_from(ctl, repo, &job, &b, &linked);
 	}
