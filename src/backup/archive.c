@@ -62,6 +62,8 @@ find_end(Archive *a, const Backup *newest, bool anew)
 	Status st = archive_index(a->repo, &x);
 
 	a->until_ms = anew || x.n == 0 ? newest->began_ms : x.until_ms;
+	if (st == ST_OK && !anew && x.n > 0)
+		st = archive_check_whole(a->repo, &x, newest->end);
 	if (st == ST_OK)
 		st = anew || x.n == 0 ? begin_file(a, newest->control.cluster_id,
 										   &(LogPoint){ newest->end, newest->end_term, newest->end_time })
@@ -185,7 +187,7 @@ archive_fetch(Archive *a, FetchClient *c, Lsn at_least, uint64_t until_ms)
 		KV_TRY(open_file(a));
 		KV_TRY(fetch_some(a, c, give_up, &more));
 	}
-	a->until_ms = until_ms > a->until_ms ? until_ms : a->until_ms;
+	a->until_ms = until_ms; /* also if it is earlier: the clock was set back */
 	return sync_all(a);
 }
 

@@ -158,6 +158,22 @@ archive_reaches(const ArchiveIndex *x, Lsn at)
 	return at;
 }
 
+Status
+archive_check_whole(const Repo *r, const ArchiveIndex *x, Lsn from)
+{
+	Lsn reached = archive_reaches(x, from), end = x->n > 0 ? x->files[x->n - 1].end : 0;
+
+	end = x->synced > end ? x->synced : end;
+	if (reached >= end)
+		return ST_OK;
+	return status_fail(
+		ST_CORRUPT,
+		"the archived log in \"%s/" REPO_LOG "\" ends at position %" PRIu64 ", but %s says %" PRIu64
+		": a file is missing or cut off, so the newest writes cannot be restored. If this folder is a "
+		"copy, copy it again",
+		r->root, reached, end == x->synced ? "its STATE" : "a later file", end);
+}
+
 uint64_t
 archive_complete_until(const ArchiveIndex *x, const Backup *b, Lsn end, uint64_t end_ms)
 {

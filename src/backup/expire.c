@@ -10,6 +10,7 @@
 #include "backup/archive.h"
 #include "backup_internal.h"
 #include "ipc/logclock.h"
+#include "storage/clock_offset.h"
 
 /* ---- all backups of a repository */
 
@@ -53,65 +54,81 @@ read_all(const Repo *r, Backups *all)
 
 /* ---- windows */
 
-/* The place after the last whole record of the archive's file that ends there. */
+/*
+ * Moves the window's end over the archive's file that ends at `end`, and follows the changes of the clock as a restore
+ * does. If the clock was set back, a restore can still stop before the record with the latest time.
+ */
 static Status
-last_point(const Repo *r, const Backup *b, const ArchiveIndex *x, Lsn end, LogPoint *point)
+pass_last_file(const Repo *r, const Backup *b, const ArchiveIndex *x, Lsn end, RepoWindow *w)
 {
+	const ArchiveFile *last = x->files;
+	int64_t offset = b->clock_offset;
+	uint64_t latest = 1;
 	char path[FS_PATH_MAX];
+	WalRecord record;
+	Slice raw;
+	bool torn;
 	LogFile f;
 	Status st;
 
-	for (size_t i = 0; i < x->n; i++) {
-		if (x->files[i].end != end)
-			continue;
-		archive_file_path(r, x->files[i].from, path);
-		KV_TRY(wal_offline(&b->control));
-		KV_TRY(log_file_read(path, &f));
-		st = log_file_pass(&f, WAL_LSN_MAX, 0);
-		*point = f.now;
-		log_file_end(&f);
-		return st;
-	}
-	return ST_OK;
+	while (last->end != end)
+		last++;
+	archive_file_path(r, last->from, path);
+	KV_TRY(wal_offline(&b->control));
+	KV_TRY(log_file_read(path, &f));
+	while ((st = log_file_next(&f, &record, &raw, &torn)) == ST_OK)
+		if (record.end > b->end) {
+			clock_offset_of_record(&record, &offset);
+			latest = w->until_ms > latest ? w->until_ms : latest;
+			w->until_ms = logclock_shift(f.now.time, -offset);
+			w->until = record.end;
+		}
+	log_file_end(&f);
+	w->until_ms = latest > w->until_ms ? latest - 1 : w->until_ms;
+	return st == ST_NOT_FOUND ? ST_OK : st;
 }
 
-/* *known: the end of the archive that was looked up last; most backups reach the same one. */
+/*
+ * Ends the window with its newest backup, and appends it. A restore takes the newest backup that begins before its
+ * time. So after a clock was set back, the later times of earlier windows are out of reach.
+ */
 static Status
-window_of(const Repo *r, const Backup *b, const ArchiveIndex *x, Lsn end, LogPoint *known, RepoWindow *w)
+add_window(const Repo *r, const Backup *b, const ArchiveIndex *x, RepoWindow *w, Buf *windows)
 {
-	LogPoint last = { b->end, b->end_term, b->end_time };
+	RepoWindow *earlier = (RepoWindow *) (void *) windows->data;
+	size_t n = windows->len / sizeof *w;
+	Lsn end = archive_reaches(x, b->end);
 
-	if (end != b->end && end != known->at)
-		KV_TRY(last_point(r, b, x, end, known));
-	if (end != b->end && known->at > b->end)
-		last = *known;
-	*w = (RepoWindow){ .from = b->flushed, .until = last.at, .backups = 1 };
-	w->until_ms = archive_complete_until(x, b, last.at, logclock_shift(last.time, -b->clock_offset));
-	return backup_first_moment(r, b, &w->from_ms);
+	w->until = b->end;
+	w->until_ms = logclock_shift(b->end_time, -b->clock_offset);
+	if (end != b->end)
+		KV_TRY(pass_last_file(r, b, x, end, w));
+	w->until_ms = archive_complete_until(x, b, w->until, w->until_ms);
+	while (n > 0 && earlier[n - 1].from_ms > w->until_ms)
+		n--;
+	if (n > 0 && earlier[n - 1].until_ms > w->until_ms)
+		earlier[n - 1].until_ms = w->until_ms;
+	windows->len = n * sizeof *w;
+	return buf_append(windows, w, sizeof *w);
 }
 
 static Status
 collect(const Repo *r, const Backups *all, const ArchiveIndex *x, Buf *windows)
 {
-	LogPoint known = { .at = 0 };
-	Lsn reached = 0;
+	RepoWindow w = { .backups = 0 };
 
 	for (size_t i = 0; i < all->n; i++) {
 		const Backup *b = &all->b[i];
-		Lsn end = archive_reaches(x, b->end);
-		RepoWindow w;
+		uint64_t first;
 
-		KV_TRY(window_of(r, b, x, end, &known, &w));
-		if (windows->len > 0 && b->flushed <= reached) {
-			RepoWindow *last = (RepoWindow *) (void *) (windows->data + windows->len) - 1;
-
-			last->until_ms = w.until_ms > last->until_ms ? w.until_ms : last->until_ms;
-			last->until = w.until > last->until ? w.until : last->until;
-			last->backups++;
-		} else {
-			KV_TRY(buf_append(windows, &w, sizeof w));
-		}
-		reached = end > reached ? end : reached;
+		KV_TRY(backup_first_moment(r, b, &first));
+		if (w.backups++ == 0)
+			w = (RepoWindow){ .from = b->flushed, .from_ms = first, .backups = 1 };
+		w.from_ms = first < w.from_ms ? first : w.from_ms;
+		if (i + 1 < all->n && b[1].flushed <= archive_reaches(x, b->end))
+			continue;
+		KV_TRY(add_window(r, b, x, &w, windows));
+		w.backups = 0;
 	}
 	return ST_OK;
 }
@@ -373,5 +390,27 @@ repo_expire(Repo *r, uint64_t before_ms, size_t *backups, uint64_t *bytes, bool 
 	*gone = all.n > 0 && *backups == all.n;
 	sets_free(&sets);
 	free_all(&all);
+	return st;
+}
+
+Status
+repo_withdraw(const char *root, const char *id)
+{
+	Sets sets;
+	size_t n;
+	Status st = sets_of_root(root, &sets);
+	const ShardFolder *f = sets_folders(&sets, &n);
+
+	for (size_t i = 0; st == ST_OK && i < n && sets_named(&sets, id) == NULL; i++) {
+		Repo r;
+
+		st = repo_open_to_write(&r, f[i].repo.root);
+		if (st == ST_OK) {
+			st = remove_backup(&r, id);
+			repo_close(&r);
+		}
+		st = st == ST_NOT_FOUND ? ST_OK : st; /* the shard was added later */
+	}
+	sets_free(&sets);
 	return st;
 }

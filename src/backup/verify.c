@@ -261,21 +261,6 @@ verify_archive(Verify *v, const ArchiveIndex *x)
 	return ST_OK;
 }
 
-/* A program that copies the folder file by file may take STATE later than the log. */
-static Status
-check_archive_end(const Repo *r, const ArchiveIndex *x)
-{
-	Lsn end = x->n > 0 ? x->files[x->n - 1].end : 0;
-
-	if (end >= x->synced)
-		return ST_OK;
-	return status_fail(ST_CORRUPT,
-					   "the archived log in \"%s/" REPO_LOG
-					   "\" ends at position %llu, but its STATE says %llu: "
-					   "the newest writes are missing. If this folder is a copy, copy it again",
-					   r->root, (unsigned long long) end, (unsigned long long) x->synced);
-}
-
 static Status
 verify_set(void *arg, const char *name)
 {
@@ -321,10 +306,15 @@ repo_verify(const Repo *r, const BackupProgress *p, void (*finding)(void *arg, c
 		st = verify_sets(&v);
 	if (st == ST_OK)
 		st = note(&v, archive_index(r, &x));
-	if (st == ST_OK)
-		st = note(&v, check_archive_end(r, &x));
+	if (st == ST_OK && x.n == 0)
+		st = note(&v, archive_check_whole(r, &x, 0));
 	if (st == ST_OK && x.n > 0 && n > 0) { /* all backups have the seed of its checksums */
+		Lsn last = x.files[x.n - 1].from;
+
 		st = repo_find(r, NULL, &newest);
+		if (st ==
+			ST_OK) /* a backup bridges a gap before it, but the archive cannot go on without its last file */
+			st = note(&v, archive_check_whole(r, &x, newest.end < last ? newest.end : last));
 		if (st == ST_OK)
 			st = wal_offline(&newest.control);
 		if (st == ST_OK)

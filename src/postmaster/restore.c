@@ -142,11 +142,12 @@ restore_check(const char *repo, const Wish *wish)
 {
 	const Backup *b = &todo.from.backup;
 	char moment[MOMENT_TEXT], why[STATUS_DETAIL_MAX];
+	bool newest = wish->backup == NULL && wish->time_ms == 0 && wish->lsn == 0;
 	Status st;
 
 	todo.apart = wish->apart || wish->anyway;
 	KV_TRY(repo_open(&todo.repo, repo));
-	if (wish->backup == NULL && wish->time_ms == 0 && wish->lsn == 0)
+	if (newest)
 		KV_TRY(check_undivided(repo));
 	KV_TRY(target_find(&todo.repo, wish, &todo.from));
 	KV_TRY(check_space(0)); /* disk_reserve is not known before the settings are read */
@@ -157,6 +158,8 @@ restore_check(const char *repo, const Wish *wish)
 		   b->nfiles, (todo.from.end.at - b->flushed) >> 20);
 	fputs(todo.from.note, stdout);
 	fflush(stdout);
+	if (newest && archive_check_whole(&todo.repo, &todo.from.index, b->end) != ST_OK)
+		fprintf(stderr, "kvd: warning: %s\n", status_detail());
 	st = backup_check_frame(&todo.repo, b);
 	if (st != ST_CORRUPT)
 		return st == ST_OK ? ST_OK : status_prefix(st, "nothing was restored");

@@ -56,5 +56,18 @@ is($node->kvctl('archive', $backups->dir, '--once')->{code}, 0, 'another run goe
 is($node->kvctl('backup', $backups->dir, '--verify')->{code}, 0, 'the folder is whole');
 my $restored = $backups->restore->{node}->start;
 is($restored->kvctl('count')->{out}, "31\n", 'a restore has all keys');
+
+say_why('a file is missing behind the newest backup, and a later one is there');
+my (undef, @later) = sort glob $backups->dir . '/backups/2*';
+run_command('rm', '-r', @later, (log_files())[0]);
+my $missing = qr/ends at position \d+, .* a file is missing/;
+my $r = $node->kvctl('backup', $backups->dir, '--verify');
+like("$r->{code} $r->{out}", qr/\A2 .*$missing/, '--verify fails');
+like($backups->restore->{err}, qr/warning: .*$missing/, 'kvd --restore warns');
+$ENV{ 'KVD_' . uc } = $Kvd::Test::SMALL{$_} for qw(block_cache_size memtable_size wal_buffers metadata_size);
+like($node->kvctl('restore', $backups->dir, qw(--prefix key --as old))->{err}, qr/warning: .*$missing/,
+	'so does kvctl restore');
+like($node->kvctl('archive', $backups->dir, '--once')->{err}, qr/warning: .*$missing/, 'the archive notices it');
+is($node->kvctl('backup', $backups->dir, '--verify')->{code}, 0, '... and bridges the gap with a new backup');
 $_->stop for $restored, $node;
 done_testing();

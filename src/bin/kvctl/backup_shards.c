@@ -6,6 +6,8 @@
  */
 #include "backup_shards.h"
 
+#include <stdlib.h>
+
 #include "kv_raw.h"
 #include "port/clock.h"
 
@@ -335,11 +337,11 @@ close_set(Ctl *ctl, const char *root, Survey *before)
 }
 
 static int
-back_up_once(Ctl *ctl, const char *root, BackupTask task, ShardRun run, void *arg, bool last)
+back_up_once(Ctl *ctl, const char *root, BackupTask task, ShardRun run, void *arg, char *id, bool last)
 {
 	static const char no_set[] =
 		"these backups do not belong together, so a restore takes the set before. Run it again";
-	char id[BACKUP_ID_MAX], why[STATUS_DETAIL_MAX];
+	char why[STATUS_DETAIL_MAX];
 	Survey s = { .finished = 0 };
 	int asked = survey_take(ctl, &s), code;
 	bool prepared;
@@ -368,17 +370,36 @@ back_up_once(Ctl *ctl, const char *root, BackupTask task, ShardRun run, void *ar
 	return code;
 }
 
-/* Each further try copies only what is new, so it is short and seldom meets another move. */
+/*
+ * Each further try copies only what is new, so it is short and seldom meets another move. The backups of the earlier
+ * tries belong to no set, so their IDs are not printed, and they are removed once there is a set.
+ */
 int
 shards_back_up(Ctl *ctl, const char *root, BackupTask task, ShardRun run, void *arg)
 {
-	char text[STATUS_DETAIL_MAX + 64];
-	int code;
+	char text[STATUS_DETAIL_MAX + 64], id[SET_TRIES][BACKUP_ID_MAX];
+	FILE *out = ctl->out.file;
+	int code = AGAIN, tries;
 
-	for (int tries = 1; (code = back_up_once(ctl, root, task, run, arg, tries == SET_TRIES)) == AGAIN;
-		 tries++) {
+	for (tries = 0; code == AGAIN; tries++) {
+		char *report = NULL;
+		size_t len = 0;
+		FILE *held = open_memstream(&report, &len);
+
+		ctl->out.file = held != NULL ? held : out;
+		code = back_up_once(ctl, root, task, run, arg, id[tries], tries + 1 == SET_TRIES);
+		ctl->out.file = out;
+		if (held != NULL && fclose(held) == 0 && code != AGAIN)
+			fwrite(report, 1, len, out);
+		free(report);
 		snprintf(text, sizeof text, "%s, so all shards are backed up once more", status_detail());
-		ctl_warn(ctl, text);
+		if (code == AGAIN)
+			ctl_warn(ctl, text);
 	}
+	for (int i = 0; code == EXIT_DONE && i + 1 < tries; i++)
+		if (repo_withdraw(root, id[i]) != ST_OK) {
+			(void) status_prefix(ST_IO_ERROR, "cannot remove the incomplete backup %s", id[i]);
+			ctl_warn(ctl, status_detail());
+		}
 	return code;
 }

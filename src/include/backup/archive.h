@@ -46,6 +46,8 @@ typedef struct ArchiveIndex {
 KV_CHECK Status archive_index(const Repo *r, ArchiveIndex *out);
 void archive_index_free(ArchiveIndex *x);
 void archive_file_path(const Repo *r, Lsn from, char *out);
+/* CORRUPT: the log from there on breaks off before the last file ends, or before the position that STATE has. */
+KV_CHECK Status archive_check_whole(const Repo *r, const ArchiveIndex *x, Lsn from);
 
 /*
  * The log of a backup, and what the archive has behind it, record by record. `index` and `b` outlive it. NOT_FOUND:
@@ -78,6 +80,8 @@ KV_CHECK Status repo_windows(const Repo *r, Buf *windows, size_t *n);
  * folder: *gone, and r is closed.
  */
 KV_CHECK Status repo_expire(Repo *r, uint64_t before_ms, size_t *backups, uint64_t *bytes, bool *gone);
+/* Remove the backup with this id from the folders of all shards in `root`, unless a set has it. */
+KV_CHECK Status repo_withdraw(const char *root, const char *id);
 
 /*
  * Every byte of all backups and of the archived log, each file once. Goes on behind damage, which `finding` is told;
