@@ -119,8 +119,8 @@ $_->start for $shards->nodes;
 Kvd::Shards::wait_founded($shards->nodes);
 my $single = test_dir() . '/single';
 is($here->kvctl('backup', $single)->{code}, 0, 'a backup');
-my $pid = start_command({ err => test_dir() . '/backup.err' }, kvd_bin('kvctl'), '-p', $here->port, 'backup', $single,
-	qw(--rate 8kB --timeout 60s));
+my $pid = start_command({ err => test_dir() . '/backup.err', out => test_dir() . '/backup.out' },
+	kvd_bin('kvctl'), '-p', $here->port, 'backup', $single, qw(--rate 8kB --timeout 60s));
 poll_until(sub { -e "$single/a/backups/unfinished" }, 60, 'the next one to begin');
 kill 'STOP', $pid;
 is($here->kvctl(qw(shard move b 4001-5000))->{code}, 0, 'a move meanwhile');
@@ -129,15 +129,19 @@ kill 'CONT', $pid;
 waitpid $pid, 0;
 is($? >> 8, 0, 'the backup succeeds');
 like(slurp(test_dir() . '/backup.err'), qr/have moved.*once more/, '... at its second try');
+my @printed = slurp(test_dir() . '/backup.out') =~ /^(2\w+)/mg;
+is_deeply(\@printed, [ ($printed[-1]) x 2 ], '... and prints one ID for both shards');
 for my $name ($shards->names) {
-	my ($third) = reverse sort glob "$single/$name/backups/2*";
-	my ($id) = $third =~ m{([^/]+)\z};
-	like(Kvd::Backup->new("single/$name")->restore->{out}, qr/from backup $id,/, "$name: that one is restored");
+	my (undef, @new) = map { m{([^/]+)\z} } sort glob "$single/$name/backups/2*";
+	is("@new", $printed[-1], "$name: the first try has left no backup");
+	like(Kvd::Backup->new("single/$name")->restore->{out}, qr/from backup $printed[-1],/, '... the second is restored');
 }
-say_why('as if it had been killed before that try');
-for my $name ($shards->names) {
-	run_command('rm', '-r', (sort glob "$single/$name/backups/2*")[-1], (sort glob "$single/$name/sets/*")[-1]);
-}
+like($here->kvctl('restore', "$single/a", qw(--prefix none))->{err}, qr/warning: .*one shard only/,
+	'a restore from the folder of one shard says so');
+like($here->kvctl('redis', @$_)->{err}, qr/warning: .*one shard only/, "so does $_->[0]") for ['DBSIZE'], [qw(keys *)];
+is($here->kvctl(qw(redis PING))->{err}, '', '... but no other command');
+say_why('as if it had been killed before it wrote the set');
+unlink((sort glob "$single/$_/sets/*")[-1]) or die "unlink: $!\n" for $shards->names;
 for my $name ($shards->names) {
 	my ($first, $second) = map { m{([^/]+)\z} } sort glob "$single/$name/backups/2*";
 	my @command = (kvd_bin('kvd'), '-D', test_dir() . "/$name-new", '--restore', "$single/$name");

@@ -75,6 +75,11 @@ say_why('after FLUSHALL, while clients have written some keys anew');
 	is_deeply([ @{ $c->call(qw(MGET string2 timed2)) }, $c->call(qw(HGET hash2 f)), $c->call(qw(LLEN large2)) ],
 		[ ('old') x 3, 5000 ], 'the others are back');
 	cmp_ok($c->call(qw(TTL timed2)), '>', 0, '... with their TTLs');
+	unlike($r->{err}, qr/databases/, '... and no other database has keys');
+	$c->ask([qw(SELECT 3)], [qw(SET elsewhere 1)]);
+	$other->kvctl('backup', $backups, '-D', $other->dir);
+	like($other->kvctl(@$_)->{err}, qr/warning: .*other Redis databases/, "$_->[0] $_->[-1] says what it leaves out")
+		for [ @restore, '--missing' ], [qw(dump --json --local)], [ qw(dump --json --prefix), '' ];
 	$other->stop;
 }
 

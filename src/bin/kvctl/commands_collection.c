@@ -189,21 +189,38 @@ print_answer(Ctl *ctl, Slice answer, Buf text[2])
 	return top.kind == REDIS_NULL ? status_fail(ST_NOT_FOUND, "the answer is nil") : ST_OK;
 }
 
+static bool
+is_one_of(const char *name, const char *const *names)
+{
+	while (*names != NULL && strcasecmp(name, *names) != 0)
+		names++;
+	return *names != NULL;
+}
+
+/* Rule D1. With ordered keys the server refuses what spans several shards. */
+static void
+warn_of_other_shards(Ctl *ctl, const char *name)
+{
+	static const char *const names[] = { "scan", "keys", "dbsize", "randomkey", "flushall", "flushdb", NULL };
+	kv_shard_map m = { 0 };
+
+	if (is_one_of(name, names) && kv_shards(ctl->client, 0, &m) == KV_OK && m.hashed && m.shard_count > 1)
+		ctl_warn(ctl, "this command covers one shard only; kvctl scan, count and del cover all shards");
+	kv_shards_free(&m);
+}
+
 /* Would the command wait in a client of Redis? */
 static bool
 would_block(const Args *a)
 {
-	static const char *const names[] = { "blpop",  "brpop",    "blmove",   "brpoplpush",
-										 "blmpop", "bzpopmin", "bzpopmax", "bzmpop" };
+	static const char *const names[] = { "blpop",    "brpop",    "blmove", "brpoplpush", "blmpop",
+										 "bzpopmin", "bzpopmax", "bzmpop", NULL };
 	const char *name = a->positional[0].data;
 
-	for (size_t i = 0; i < sizeof names / sizeof *names; i++)
-		if (strcasecmp(name, names[i]) == 0)
-			return true;
 	for (int i = 1; i < a->n && strncasecmp(name, "xread", 5) == 0; i++)
 		if (strcasecmp(a->positional[i].data, "block") == 0)
 			return true;
-	return false;
+	return is_one_of(name, names);
 }
 
 static Status
@@ -252,6 +269,7 @@ run_redis(Ctl *ctl, const Args *a)
 
 	if (!database_option(ctl, a->option[0], &database) || ctl_client(ctl, &code) == NULL)
 		return code;
+	warn_of_other_shards(ctl, a->positional[0].data);
 	code = (int) call_and_print(ctl, a, database);
 	return code == KV_OK ? EXIT_DONE : ctl_fail(ctl, code);
 }

@@ -26,6 +26,7 @@ typedef struct Restoring {
 	Buf key;
 	bool alone;   /* keys may be on several shards: each is written by itself */
 	bool replace; /* what is there goes when the first copy has something to bring */
+	bool others;  /* the backup has keys in other databases */
 	uint64_t keys, collections, leased;
 } Restoring;
 
@@ -172,9 +173,14 @@ copy_from(Restoring *r, const char *dir)
 	kv_client *from = scratch_start(r->ctl, dir, &pid);
 
 	if (from != NULL) {
+		r->others = r->others || has_other_databases(from);
 		code = copy_all(r, from);
-		if (code != KV_OK && r->keys > 0)
-			(void) status_prefix((Status) code, "after %" PRIu64 " keys", r->keys);
+		if (code == KV_BAD_REQUEST && r->pieces.if_absent &&
+			strstr(status_detail(), "ERR syntax error") != NULL)
+			code = status_fail(ST_USAGE,
+							   "the server is of an older release, which lacks --missing: upgrade it first");
+		else if (code != KV_OK && r->keys > 0) /* the last ones may not have been stored */
+			(void) status_prefix((Status) code, "after at most %" PRIu64 " keys", r->keys);
 		code = code == KV_OK || code == KV_NOT_FOUND ? EXIT_DONE : ctl_fail(r->ctl, code);
 		kv_close(from);
 	}
@@ -200,6 +206,9 @@ restore_from(Restoring *r, const RestoreWish *w)
 	buf_free(&list);
 	scratch_resume_signals();
 	warn_of_leased_keys(r->ctl, r->leased);
+	if (r->others)
+		ctl_warn(r->ctl,
+				 "the backup has keys in other Redis databases than 0, which only kvd --restore brings back");
 	if (code != EXIT_DONE || r->keys > 0)
 		return code;
 	(void) status_fail(ST_NOT_FOUND, "the backup has no %skey with this prefix: nothing was changed",

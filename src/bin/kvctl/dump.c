@@ -9,6 +9,7 @@
 
 #include "kv_raw.h"
 #include "kvctl.h"
+#include "redis_batch.h"
 
 #define PAGE_BYTES (1u << 20)
 #define WRITE_BYTES (256u << 10)
@@ -199,26 +200,6 @@ confirm_name(Ctl *ctl, const char *path)
 	return EXIT_DONE;
 }
 
-/* Nothing is said if the server is too old to tell, or the user may not know. */
-static void
-warn_of_databases(Ctl *ctl)
-{
-	const kv_bytes words[] = { kv_str("INFO"), kv_str("keyspace") };
-	bool others = false;
-	kv_answer *info;
-
-	if (kv_call(ctl->client, words, 2, NULL, &info) != KV_OK)
-		return;
-	for (size_t i = 0; i + 4 <= info->text.len; i++) {
-		const char *at = (const char *) info->text.data + i;
-
-		others |= memcmp(at, "\ndb", 3) == 0 && at[3] != '0';
-	}
-	kv_answer_free(info);
-	if (others)
-		ctl_warn(ctl, "other Redis databases than 0 have keys, which a dump leaves out; a backup has them");
-}
-
 int
 run_dump(Ctl *ctl, const Args *a)
 {
@@ -268,8 +249,8 @@ run_dump(Ctl *ctl, const Args *a)
 	}
 	progress_end(&d.progress, d.records, d.bytes);
 	warn_of_leased_keys(ctl, d.leased);
-	if (a->option[PREFIX] == NULL && a->option[START] == NULL && a->option[END] == NULL && a->option[LOCAL] == NULL)
-		warn_of_databases(ctl);
+	if (o.range.prefix.len == 0 && o.range.start.len == 0 && o.range.end.data == NULL && has_other_databases(client))
+		ctl_warn(ctl, "other Redis databases than 0 have keys, which a dump leaves out; a backup has them");
 	snprintf(text, sizeof text, "%" PRIu64 " collection%s left out", d.collections,
 		d.collections == 1 ? " is" : "s are");
 	if (d.collections > 0)

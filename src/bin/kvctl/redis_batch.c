@@ -257,3 +257,21 @@ batch_copy_collection(RedisBatch *b, kv_iter *it, const kv_item *item, Slice key
 	buf_free(&f.items);
 	return st;
 }
+
+bool
+has_other_databases(kv_client *client)
+{
+	const kv_bytes words[] = { kv_str("INFO"), kv_str("keyspace") };
+	bool others = false;
+	kv_answer *info;
+
+	if (kv_call(client, words, 2, NULL, &info) != KV_OK)
+		return false;
+	for (size_t i = 0; i + 4 <= info->text.len; i++) {
+		const char *at = (const char *) info->text.data + i;
+
+		others |= memcmp(at, "\ndb", 3) == 0 && at[3] != '0';
+	}
+	kv_answer_free(info);
+	return others;
+}

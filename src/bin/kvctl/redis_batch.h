@@ -60,4 +60,7 @@ KV_CHECK Status filling_end(Filling *f, Expiry expiry);
 /* Copy the collection that a typed scan has just given as `item`, perhaps from another server, to `key`. */
 KV_CHECK Status batch_copy_collection(RedisBatch *b, kv_iter *it, const kv_item *item, Slice key);
 
+/* Has a Redis database other than 0 keys? False also if the server is too old to tell, or the user may not know. */
+bool has_other_databases(kv_client *client);
+
 #endif

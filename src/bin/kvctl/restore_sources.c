@@ -303,6 +303,10 @@ restore_make_copies(Ctl *ctl, const RestoreWish *w, Buf *copies)
 		code = make_copy(&c, w->root, "--anyway", &dir);
 	else
 		code = copy_shards(&c);
+	if (code == EXIT_DONE && repo_check_for_shards(w->root) != ST_OK)
+		ctl_warn(
+			ctl,
+			"this folder has the keys of one shard only: for all shards, name the folder that contains it");
 	if (code != EXIT_DONE && c.sets.folders.len > 0)
 		advise_before_shards(&c);
 	buf_free(&c.sources);
