@@ -36,6 +36,8 @@ for my $connections (1024, 10_000) {
 	like(setting('block_cache_size'), qr/^\d+MB memory/, '... and the others show their source');
 	is($node->stop, 0, 'stop');
 }
+my ($least) = slurp("$FindBin::Bin/../../doc/configuration.md") =~ /(\d+MB), the least/;
+is($node->start(with("memory=$least"))->stop, 0, "$least, the least that the manual names");
 unlike($node->log, qr/more than memory/, 'there was no warning');
 $node->start(with('memory=100MB'));
 like($node->log, qr/WARNING.*takes \d+ MB .* more than memory = 100MB/, 'a value that is too small gets one');
