@@ -64,10 +64,11 @@ like(last_words($c->socket), qr/the connection has ended during a long call/, 'a
 say_why('a pipeline of slow commands ends with its client, but not with its input');
 $redis->call('MSET', map { ($_, $_ x 8000) } qw(a b));
 my $slow = Kvd::Redis::encoded(qw(LCS a b LEN));
+my $unread = Kvd::Redis::encoded('PING', 'x' x 100_000); # the end of the input waits behind it
 for my $end ('CLIENT KILL', 'a disconnection') {
 	my $victim = Kvd::Redis->new($node->port);
 	my $id = $victim->call(qw(CLIENT ID));
-	$victim->send_bytes(Kvd::Redis::encoded('INCR', $end) . $slow x 300 . $last);
+	$victim->send_bytes(Kvd::Redis::encoded('INCR', $end) . $slow x 300 . $last . $unread);
 	poll_until(sub { $redis->call('EXISTS', $end) }, 60, 'the pipeline to begin');
 	$end eq 'CLIENT KILL' ? $redis->call(qw(CLIENT KILL ID), $id) : close $victim->socket;
 	poll_until(sub { $redis->call(qw(CLIENT LIST)) !~ /\bid=$id / }, 120, 'its end');

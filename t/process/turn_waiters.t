@@ -43,7 +43,7 @@ poll_until(sub { runs() == $before + 2 }, 60, 'the second run');
 
 $writer{$_}->send_bytes(Kvd::Redis::encoded(@{ $writes{$_} })) for keys %writes;
 shutdown $writer{late}->socket, 1;
-like($node->kvctl(qw(--timeout 300ms put z:deadline 1))->{err}, qr/nothing was done/, 'a write ends at its deadline');
+like($stats->put('z:deadline', 1, deadline => 300)->{text}, qr/nothing was done/, 'a write ends at its deadline');
 $c->call(qw(CLIENT KILL ID), $id{$_}) for qw(set push);
 like(value_of($writer{late}->answer), qr/nothing was done/, '... and after the end of its input');
 poll_until(sub { $c->call(qw(CLIENT LIST)) !~ /\bid=(?:$id{set}|$id{push}) / }, 60, 'the killed clients to end');

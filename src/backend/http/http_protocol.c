@@ -182,7 +182,8 @@ handle(Client *c)
 
 	while (st == ST_OK && !c->closing && client_discard(c) && c->in_at < c->in.len &&
 		   next_request(http_client(c), &st))
-		if (st == ST_OK && (c->out.len >= OUT_FLUSH_BYTES || work_pipeline_is_left(c, &since_ns)))
+		if (st == ST_OK &&
+			(c->out.len >= OUT_FLUSH_BYTES || (c->in_at < c->in.len && work_answers_are_due(&since_ns))))
 			st = client_send(c);
 	return st;
 }

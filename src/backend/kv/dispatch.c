@@ -198,7 +198,7 @@ kv_handle(Client *c)
 		st = frame == FRAME_WHOLE ? dispatch(c, &r) : refuse_frame(c, &r, why, frame == FRAME_BROKEN);
 		if (st == ST_OK &&
 			(c->out.len >= OUT_FLUSH_BYTES || (r.header.type != PROTO_GET && r.header.type != PROTO_PUT &&
-											   work_pipeline_is_left(c, &since_ns))))
+											   c->in_at < c->in.len && work_answers_are_due(&since_ns))))
 			st = flush_answers(c);
 	}
 	if (st == ST_OK)

@@ -126,16 +126,24 @@ work_connection_has_ended(void)
 }
 
 bool
-work_pipeline_is_left(const Client *c, uint64_t *since_ns)
+work_answers_are_due(uint64_t *since_ns)
 {
-	uint64_t now;
+	uint64_t now = clock_mono_ns();
 
-	if (c->in_at == c->in.len)
-		return false;
-	now = clock_mono_ns();
 	if (*since_ns == 0)
 		*since_ns = now;
-	return work_client_has_gone(*since_ns, now);
+	if (now < *since_ns + INPUT_ENDED_NS)
+		return work_client_has_gone(*since_ns, now);
+	*since_ns = now;
+	return true;
+}
+
+Status
+work_check_call(void)
+{
+	if (!work_client_has_gone(0, clock_mono_ns()))
+		return ST_OK;
+	return status_fail(ST_CLOSED, "the connection has ended during a long call");
 }
 
 static Status

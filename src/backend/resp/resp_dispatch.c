@@ -628,12 +628,13 @@ check_kill(const RespClient *k)
 static inline Status
 after_request(RespClient *k, uint64_t *since_ns)
 {
-	bool left = (k->may_be_slow || k->called) && work_pipeline_is_left(&k->client, since_ns);
+	const Client *c = &k->client;
+	bool due = (k->may_be_slow || k->called) && c->in_at < c->in.len && work_answers_are_due(since_ns);
 
 	KV_TRY(check_kill(k));
-	if (left && k->called)
-		return status_fail(ST_CLOSED, "the connection has ended during a long call");
-	return left || k->client.out.len >= OUT_FLUSH_BYTES ? flush(k) : ST_OK;
+	if (due && k->called)
+		KV_TRY(work_check_call());
+	return due || c->out.len >= OUT_FLUSH_BYTES ? flush(k) : ST_OK;
 }
 
 /* All requests of the batch have been looked at. */

@@ -9,7 +9,9 @@
  *  - A request about several keys goes by itself.
  */
 #include "backend/ops.h"
+#include "backend/work.h"
 #include "common/hash.h"
+#include "port/clock.h"
 #include "route_internal.h"
 
 #define KEY_BITS 4096 /* of Router.keys */
@@ -119,10 +121,12 @@ static Status
 answer_all(Router *r, const Queued *queue, size_t n, Slice own)
 {
 	Client *c = r->client;
+	uint64_t since_ns = n > 1 ? clock_mono_ns() : 0;
 	size_t done = 0;
 
 	for (size_t i = 0; i < n; i++) {
 		size_t before = queue[i].at - queue[0].at;
+		bool due;
 
 		if (i > 0 && r->holds_answers && c->out.len > KV_FRAME_MAX) /* only a CALL holds several */
 			return status_fail(ST_BATCH_TOO_LARGE, "the answers do not fit into a frame");
@@ -130,7 +134,10 @@ answer_all(Router *r, const Queued *queue, size_t n, Slice own)
 			KV_TRY(buf_append(&c->out, own.data + done, before - done));
 		done = before;
 		KV_TRY(retry_answer(queue[i].link, relay_next(&queue[i].link->relay, r->kind->relay)));
-		if (c->out.len >= OUT_FLUSH_BYTES && !r->holds_answers)
+		due = i + 1 < n && work_answers_are_due(&since_ns);
+		if (due && r->holds_answers)
+			KV_TRY(work_check_call());
+		if ((due || c->out.len >= OUT_FLUSH_BYTES) && !r->holds_answers)
 			KV_TRY(client_send(c));
 	}
 	return done < own.len ? buf_append(&c->out, own.data + done, own.len - done) : ST_OK;

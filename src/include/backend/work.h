@@ -41,10 +41,12 @@ bool work_client_has_gone(uint64_t since_ns, uint64_t now_ns);
 /* After that has said yes: is it certain? Otherwise the client may only have stopped sending. */
 bool work_connection_has_ended(void);
 /*
- * After a request that may have been slow: do more follow, from a client that seems to have gone? Then send the answers
- * so far. That fails soon unless the client has only stopped sending. *since_ns is 0 for each new batch.
+ * Between two requests of a pipeline: are its answers to be sent now? That is so once a second, because only sending
+ * shows whether a client with unread requests has gone. *since_ns is 0 for each new batch.
  */
-bool work_pipeline_is_left(const Client *c, uint64_t *since_ns);
+bool work_answers_are_due(uint64_t *since_ns);
+/* A CALL cannot send them, and asks this instead. CLOSED. */
+KV_CHECK Status work_check_call(void);
 /* Has a check failed since work_begin()? */
 bool work_is_stopped(void);
 
