@@ -3,6 +3,7 @@
  */
 #include "storage/session.h"
 
+#include "common/big_endian.h"
 #include "common/kv_assert.h"
 
 enum { TAG_SESSION = SESSION_TAG, TAG_SLOT = 'o' };
@@ -13,30 +14,12 @@ enum { AT_TAG = 1, AT_ID = 2, AT_SLOT = 10 };
 
 _Static_assert(PROTO_SESSION_WINDOW <= 65536, "a slot's number has two bytes");
 
-/* Big-endian, so that the order of keys is the order of ids. */
-static void
-put_id(uint8_t *p, uint64_t id)
-{
-	for (int i = 0; i < 8; i++)
-		p[i] = (uint8_t) (id >> (56 - 8 * i));
-}
-
-static uint64_t
-get_id(const uint8_t *p)
-{
-	uint64_t id = 0;
-
-	for (int i = 0; i < 8; i++)
-		id = id << 8 | p[i];
-	return id;
-}
-
 Slice
 session_key(uint64_t id, uint8_t *out)
 {
 	out[0] = KEYSPACE_SYSTEM;
 	out[AT_TAG] = TAG_SESSION;
-	put_id(out + AT_ID, id);
+	put_big(out + AT_ID, id, 8);
 	return slice_of(out, SESSION_KEY_SIZE);
 }
 
@@ -47,7 +30,7 @@ session_slot_key(uint64_t id, uint64_t serial, uint8_t *out)
 
 	out[0] = KEYSPACE_SYSTEM;
 	out[AT_TAG] = TAG_SLOT;
-	put_id(out + AT_ID, id);
+	put_big(out + AT_ID, id, 8);
 	out[AT_SLOT] = (uint8_t) (slot >> 8);
 	out[AT_SLOT + 1] = (uint8_t) slot;
 	return slice_of(out, SLOT_KEY_SIZE);
@@ -57,14 +40,14 @@ uint64_t
 session_of_key(Slice key)
 {
 	KV_ASSERT(key.len == SESSION_KEY_SIZE);
-	return get_id(key.data + AT_ID);
+	return get_big(key.data + AT_ID, 8);
 }
 
 uint64_t
 session_of_slot(Slice slot_key)
 {
 	KV_ASSERT(slot_key.len == SLOT_KEY_SIZE);
-	return get_id(slot_key.data + AT_ID);
+	return get_big(slot_key.data + AT_ID, 8);
 }
 
 Status

@@ -76,6 +76,17 @@ answer_done(Client *c, const Request *r, size_t at, Status st)
 }
 
 Status
+answer_bytes(Client *c, const Request *r, const void *payload, size_t len)
+{
+	size_t at;
+
+	KV_TRY(answer_begin(c, &at));
+	KV_TRY(buf_append(&c->out, payload, len));
+	answer_end(c, r, at);
+	return ST_OK;
+}
+
+Status
 answer_begin_read(Client *c, size_t *at)
 {
 	uint8_t head[FRESHNESS_HEAD] = { 0 };

@@ -85,16 +85,11 @@ cmd_hello(Client *c, const Request *r)
 Status
 cmd_ping(Client *c, const Request *r)
 {
-	size_t at;
-
 	if (r->header.length > PROTO_PING_MAX) {
 		(void) status_fail(ST_BAD_REQUEST, "PING has at most %d bytes", PROTO_PING_MAX);
 		return answer_error(c, r, ST_BAD_REQUEST, 0);
 	}
-	KV_TRY(answer_begin(c, &at));
-	KV_TRY(buf_append(&c->out, r->payload, r->header.length));
-	answer_end(c, r, at);
-	return ST_OK;
+	return answer_bytes(c, r, r->payload, r->header.length);
 }
 
 /* ---- STATS ---------------------------------------------------------------- */
@@ -205,7 +200,6 @@ cmd_checkpoint(Client *c, const Request *r)
 {
 	uint8_t payload[8];
 	Lsn target = 0;
-	size_t at;
 	Status st;
 
 	if (r->header.length != 8 || (get_u32(r->payload + 4) & ~(uint32_t) PROTO_CHECKPOINT_COMPACT) != 0)
@@ -215,8 +209,5 @@ cmd_checkpoint(Client *c, const Request *r)
 	if (st != ST_OK)
 		return answer_error(c, r, st, 0);
 	put_u64(payload, target);
-	KV_TRY(answer_begin(c, &at));
-	KV_TRY(buf_append(&c->out, payload, sizeof payload));
-	answer_end(c, r, at);
-	return ST_OK;
+	return answer_bytes(c, r, payload, sizeof payload);
 }

@@ -74,7 +74,6 @@ cmd_compact(Client *c, const Request *r)
 {
 	uint8_t answer[8];
 	uint64_t floor = 0;
-	size_t at;
 	Status st;
 
 	if (r->header.length != COMPACT_SIZE || get_u32(r->payload) != 0)
@@ -84,8 +83,5 @@ cmd_compact(Client *c, const Request *r)
 	if (st != ST_OK)
 		return answer_error(c, r, st, 0);
 	put_u64(answer, floor);
-	KV_TRY(answer_begin(c, &at));
-	KV_TRY(buf_append(&c->out, answer, sizeof answer));
-	answer_end(c, r, at);
-	return ST_OK;
+	return answer_bytes(c, r, answer, sizeof answer);
 }

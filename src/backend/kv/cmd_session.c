@@ -29,15 +29,11 @@ cmd_session(Client *c, const Request *r)
 {
 	uint64_t version = 0, ttl_ms = 0;
 	uint8_t payload[16];
-	size_t at;
 	Status st = do_session(r, &version, &ttl_ms);
 
 	if (st != ST_OK)
 		return answer_error(c, r, st, 0);
 	put_u64(payload, version);
 	put_u64(payload + 8, ttl_ms);
-	KV_TRY(answer_begin(c, &at));
-	KV_TRY(buf_append(&c->out, payload, ttl_ms > 0 ? sizeof payload : 0));
-	answer_end(c, r, at);
-	return ST_OK;
+	return answer_bytes(c, r, payload, ttl_ms > 0 ? sizeof payload : 0);
 }

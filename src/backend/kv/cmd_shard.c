@@ -134,7 +134,6 @@ cmd_shard_step(Client *c, const Request *r)
 	uint32_t generation = wal_generation();
 	uint64_t position = 0, fence = 0;
 	MoveStep s = { 0 };
-	size_t at;
 	Status st = change(c, r, generation, &s, &position);
 
 	if (st == ST_CORRUPT) /* of the request, not of what is stored */
@@ -147,10 +146,7 @@ cmd_shard_step(Client *c, const Request *r)
 		return answer_error(c, r, st, 0);
 	put_u64(answer, position);
 	put_u64(answer + 64, fence);
-	KV_TRY(answer_begin(c, &at));
-	KV_TRY(buf_append(&c->out, answer, sizeof answer));
-	answer_end(c, r, at);
-	return ST_OK;
+	return answer_bytes(c, r, answer, sizeof answer);
 }
 
 static Status

@@ -82,7 +82,6 @@ cmd_snapshot_open(Client *c, const Request *r)
 	const Control *control = kvstore_control();
 	uint32_t level = kvstore_level();
 	TransferSum sum;
-	size_t at;
 	bool node;
 	Status st = check_member(c, &reader, &node);
 
@@ -104,10 +103,7 @@ cmd_snapshot_open(Client *c, const Request *r)
 	put_u32(p + 56, control->wal_segment_size);
 	put_u32(p + 60, level > control->format ? level : control->format);
 	put_u64(p + 64, (uint64_t) logclock_offset());
-	KV_TRY(answer_begin(c, &at));
-	KV_TRY(buf_append(&c->out, p, node ? ANSWER_SIZE : with_offset ? sizeof p : ANSWER_SIZE + ANSWER_MORE));
-	answer_end(c, r, at);
-	return ST_OK;
+	return answer_bytes(c, r, p, node ? ANSWER_SIZE : with_offset ? sizeof p : ANSWER_SIZE + ANSWER_MORE);
 }
 
 Status

@@ -112,6 +112,8 @@ KV_CHECK Status answer_begin(Client *c, size_t *at);
 void answer_end(Client *c, const Request *r, size_t at);
 /* End the answer if all went well, else take back what there is of it and answer with the error. */
 KV_CHECK Status answer_done(Client *c, const Request *r, size_t at, Status st);
+/* A whole answer with status OK. */
+KV_CHECK Status answer_bytes(Client *c, const Request *r, const void *payload, size_t len);
 /* As answer_begin(), of a read that is open: with what its freshness puts in front. */
 KV_CHECK Status answer_begin_read(Client *c, size_t *at);
 /* Where the command's own part of an answer that was begun so at `at` stands. */

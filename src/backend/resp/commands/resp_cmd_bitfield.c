@@ -4,6 +4,7 @@
 #include "common/config.h"
 #include "common/integer.h"
 #include "resp_answer.h"
+#include "resp_argument.h"
 #include "resp_bits.h"
 #include "resp_commands.h"
 #include "resp_word.h"
@@ -17,12 +18,6 @@ typedef struct Step {
 	int64_t n;
 } Step;
 
-static Status
-bad(const char *text)
-{
-	return status_fail(ST_BAD_REQUEST, "%s", text);
-}
-
 /* "u8", "i64" */
 static Status
 take_type(Slice arg, BitField *f)
@@ -32,8 +27,9 @@ take_type(Slice arg, BitField *f)
 	f->is_signed = arg.len > 0 && arg.data[0] == 'i';
 	if (arg.len < 2 || (!f->is_signed && arg.data[0] != 'u') ||
 		!integer_parse(slice_of(arg.data + 1, arg.len - 1), &bits) || bits < 1 || bits > 63 + f->is_signed)
-		return bad("Invalid bitfield type. Use something like i16 u8. Note that u64 is not supported but i64 "
-				   "is.");
+		return resp_mistake(
+			"Invalid bitfield type. Use something like i16 u8. Note that u64 is not supported but i64 "
+			"is.");
 	f->bits = (int) bits;
 	return ST_OK;
 }
@@ -45,7 +41,7 @@ take_offset(Slice arg, BitField *f)
 	bool fields = arg.len > 0 && arg.data[0] == '#';
 
 	if (!resp_bit_offset(slice_of(arg.data + fields, arg.len - fields), fields ? f->bits : 1, &f->at))
-		return bad("bit offset is not an integer or out of range");
+		return resp_mistake("bit offset is not an integer or out of range");
 	return ST_OK;
 }
 
@@ -61,7 +57,7 @@ take_overflow(Slice arg, FieldOverflow *o)
 			*o = (FieldOverflow) i;
 			return ST_OK;
 		}
-	return bad("Invalid OVERFLOW type specified");
+	return resp_mistake("Invalid OVERFLOW type specified");
 }
 
 /* One subcommand at arg[*i], moves behind it. *is_step false: it only says what happens on overflow. */
@@ -83,11 +79,11 @@ take_step(const RespRequest *r, int *i, Step *s, bool *is_step)
 	else if (left >= 3 && resp_is_word(word, "incrby"))
 		s->kind = STEP_INCRBY;
 	else
-		return bad("syntax error");
+		return resp_mistake("syntax error");
 	KV_TRY(take_type(r->arg[*i + 1], &s->field));
 	KV_TRY(take_offset(r->arg[*i + 2], &s->field));
 	if (s->kind != STEP_GET && !integer_parse(r->arg[*i + 3], &s->n))
-		return bad("value is not an integer or out of range");
+		return resp_mistake("value is not an integer or out of range");
 	*i += s->kind == STEP_GET ? 3 : 4;
 	return ST_OK;
 }

@@ -6,6 +6,7 @@
 #include "common/integer.h"
 #include "ipc/procslot.h"
 #include "resp_answer.h"
+#include "resp_argument.h"
 #include "resp_commands.h"
 #include "resp_feed.h"
 #include "resp_roster.h"
@@ -22,21 +23,15 @@ typedef struct Wish {
 } Wish;
 
 static Status
-mistake(const char *text)
-{
-	return status_fail(ST_BAD_REQUEST, "%s", text);
-}
-
-static Status
 take_redirect(RespClient *k, Slice arg, TrackingOptions *o)
 {
 	RespCard card;
 	int64_t id;
 
 	if (o->redirect != 0)
-		return mistake("A client can only redirect to a single other client");
+		return resp_mistake("A client can only redirect to a single other client");
 	if (!integer_parse(arg, &id))
-		return mistake("value is not an integer or out of range");
+		return resp_mistake("value is not an integer or out of range");
 	resp_roster_enter(k);
 	op_end_read(&k->client);
 	for (int slot = 0; slot < procslot_high_water(); slot++) {
@@ -47,12 +42,13 @@ take_redirect(RespClient *k, Slice arg, TrackingOptions *o)
 							   "invalidations can be redirected only to a client of the same user");
 		/* A client of RESP2 gets nothing before it subscribes, as in Redis. */
 		if (card.version == 3 && !card.listens && slot != my_slot_no)
-			return mistake("the client that you redirect to has to subscribe to __redis__:invalidate first");
+			return resp_mistake(
+				"the client that you redirect to has to subscribe to __redis__:invalidate first");
 		o->redirect = card.id;
 		o->redirect_slot = slot;
 		return ST_OK;
 	}
-	return mistake("The client ID you want redirect to does not exist");
+	return resp_mistake("The client ID you want redirect to does not exist");
 }
 
 static Status
@@ -84,7 +80,7 @@ take_options(RespClient *k, const RespRequest *r, Wish *w)
 		else if (resp_is_word(word, "noloop"))
 			w->o.noloop = true;
 		else
-			return mistake("syntax error");
+			return resp_mistake("syntax error");
 	}
 	return ST_OK;
 }
@@ -99,15 +95,15 @@ check_modes(const TrackingOptions *before, const Wish *w)
 	const TrackingOptions *o = &w->o;
 
 	if (!o->bcast && w->prefixes > 0)
-		return mistake("PREFIX option requires BCAST mode to be enabled");
+		return resp_mistake("PREFIX option requires BCAST mode to be enabled");
 	if (before != NULL && before->bcast != o->bcast)
-		return mistake("You can't switch BCAST mode on/off " SWITCH_BACK);
+		return resp_mistake("You can't switch BCAST mode on/off " SWITCH_BACK);
 	if (o->bcast && (o->optin || o->optout))
-		return mistake("OPTIN and OPTOUT are not compatible with BCAST");
+		return resp_mistake("OPTIN and OPTOUT are not compatible with BCAST");
 	if (o->optin && o->optout)
-		return mistake("You can't specify both OPTIN mode and OPTOUT mode");
+		return resp_mistake("You can't specify both OPTIN mode and OPTOUT mode");
 	if (before != NULL && ((o->optin && before->optout) || (o->optout && before->optin)))
-		return mistake("You can't switch OPTIN/OPTOUT mode " SWITCH_BACK);
+		return resp_mistake("You can't switch OPTIN/OPTOUT mode " SWITCH_BACK);
 	return ST_OK;
 }
 
@@ -167,7 +163,7 @@ cmd_tracking(RespClient *k, const RespRequest *r)
 	else if (st == ST_OK && resp_is_word(r->arg[2], "off"))
 		resp_tracking_end(k);
 	else if (st == ST_OK)
-		st = mistake("syntax error");
+		st = resp_mistake("syntax error");
 	if (broken) {
 		resp_tracking_end(k);
 		k->client.closing |= was_on; /* it must not go on trusting its cache */
