@@ -212,18 +212,6 @@ is_own_cluster(Relay *r, const RelayKind *kind, uint64_t deadline_ns)
 		   slice_has_prefix(answer, slice_of(control->cluster_id, sizeof control->cluster_id));
 }
 
-/* As between all nodes. The handshake is done by the first calls. */
-static bool
-link_encrypt(Relay *r, const char *host)
-{
-	const TlsContext *t;
-
-	if (tls_nodes() == TLS_NODES_PLAIN || (r->plain && tls_nodes() == TLS_NODES_PREFER))
-		return true;
-	t = tls_node_client();
-	return t != NULL && tls_connect(&r->conn, t, host) == ST_OK;
-}
-
 static bool
 dial_address(Relay *r, const NetAddress *to, uint64_t until_ns)
 {
@@ -288,7 +276,7 @@ link_open(Relay *r, const RelayKind *kind, bool once, uint64_t deadline_ns)
 		r->open = true;
 		net_reset_on_close(r->conn.fd);
 		memcpy(r->address, address, sizeof r->address);
-		if (!link_encrypt(r, host)) {
+		if (!tls_connect_node(&r->conn, host, r->plain)) {
 			relay_close(r);
 			return false;
 		}
