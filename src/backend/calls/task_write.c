@@ -10,7 +10,6 @@
 #include "calls_internal.h"
 #include "common/elog.h"
 #include "common/process_local.h"
-#include "ipc/latency.h"
 #include "ipc/logclock.h"
 #include "port/clock.h"
 #include "storage/history.h"
@@ -36,8 +35,7 @@ static CLIENT_STATE struct {
 	uint32_t generation; /* of the gate, for that run */
 	bool renews;         /* that run renews a lease */
 	const Task *insisting;
-	RecordId answered; /* a record that is not applied, but whose call has its reply; end 0: none */
-	unsigned settled;
+	RecordId answered;    /* a record that is not applied, but whose call has its reply; end 0: none */
 	uint32_t last_writes; /* of call_write_last(), under way */
 } writes;
 
@@ -376,7 +374,7 @@ is_overdue(const Record *r)
 static bool
 is_settled(const Record *r, bool give_up, Status *st)
 {
-	if (r->inserted && kvstore_settled(&r->pending.record, st))
+	if (r->inserted && pending_settled(&r->pending, r->since_ns, st))
 		return true;
 	/* A single node waits for its disk, however long that takes. So does a record that is committed. */
 	if (!give_up && (!r->inserted || wal_alone() || !is_overdue(r) || wal_commit() >= r->pending.record.end))
@@ -463,11 +461,8 @@ writes_settle(bool give_up)
 {
 	Status st;
 
-	while (writes.first != NULL && is_settled(writes.first, give_up, &st)) {
-		if (st == ST_OK && writes.settled++ % LATENCY_COMMIT_SAMPLE == 0)
-			latency_add(LATENCY_COMMIT, clock_mono_ns() - writes.first->since_ns);
+	while (writes.first != NULL && is_settled(writes.first, give_up, &st))
 		settle(writes.first, NULL, st);
-	}
 	if (writes.first != NULL && loop.now_ns >= writes.first->since_ns + SLOW_RENEWAL_MS * MS_NS)
 		answer_slow_renewals();
 }

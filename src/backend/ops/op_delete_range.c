@@ -98,7 +98,7 @@ tell(Client *c, uint64_t version, Slice answer, DeletedRange *out)
 }
 
 static Status
-commit_step(const Step *step, const Buf *body, uint64_t *version)
+commit_step(Client *c, const Step *step, const Buf *body, uint64_t *version)
 {
 	const WriteOptions *o = step->options;
 	ClientWrite w = { .record = { slice_buf(body), step->count + o->stamped, step->generation,
@@ -111,7 +111,7 @@ commit_step(const Step *step, const Buf *body, uint64_t *version)
 
 	KV_TRY(write_submit(&w, &record));
 	*version = record.start;
-	return write_await(&record, w.record.ack, kvstore_deadline(o->timeout_ms));
+	return write_await(c, &record, w.record.ack, kvstore_deadline(o->timeout_ms));
 }
 
 static Status
@@ -121,9 +121,7 @@ write_step(Client *c, Step *step, DeletedRange *out)
 	uint64_t version = 0;
 
 	if (step->count > 0)
-		KV_TRY(commit_step(step, &step->ops, &version));
-	if (o->ack != ACK_QUORUM)
-		c->own_version = version;
+		KV_TRY(commit_step(c, step, &step->ops, &version));
 	return tell(c, o->ack == ACK_QUORUM ? version : 0, slice_buf(&step->answer), out);
 }
 
@@ -165,7 +163,7 @@ write_stamped_step(Client *c, Step *step, DeletedRange *out)
 		st = buf_append_slice(&body, slice_buf(&step->ops));
 	if (st == ST_OK) {
 		op_header_refuse(body.data, step->refused != ST_OK);
-		st = commit_step(step, &body, &version);
+		st = commit_step(c, step, &body, &version);
 		if (st == ST_OK)
 			st = tell_from_slot(c, step, version, out);
 		kvstore_release();

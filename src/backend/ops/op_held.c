@@ -65,7 +65,7 @@ op_held_answer(Client *c, bool last)
 		WriteOutcome out = { .tag = h[i].tag, .answer = slice_of(c->held.bytes.data + at, h[i].len) };
 
 		if (!delegates)
-			out.status = write_await(&h[i].needs, ACK_QUORUM, h[i].deadline_ns);
+			out.status = write_await(c, &h[i].needs, ACK_QUORUM, h[i].deadline_ns);
 		st = c->protocol->answer_write(c, &out);
 	}
 	buf_clear(&c->held.items);

@@ -731,7 +731,7 @@ run_all(Client *c, Run *r)
 static Status
 await_record(Client *c, Run *r, size_t mark)
 {
-	Status st = write_await(&r->needs, ACK_QUORUM, r->deadline_ns);
+	Status st = write_await(c, &r->needs, ACK_QUORUM, r->deadline_ns);
 
 	r->needs.end = 0;
 	if (st != ST_OK)

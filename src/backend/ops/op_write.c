@@ -457,9 +457,7 @@ write_part(Client *c, uint32_t generation, bool last, size_t *from)
 	}
 	delegates = st == ST_OK && last && leaves_answers(c, &part);
 	if (st == ST_OK && !delegates)
-		st = write_await(&record, run->ack, kvstore_deadline(run->timeout_ms));
-	if (st == ST_OK && run->ack != ACK_QUORUM)
-		c->own_version = record.start;
+		st = write_await(c, &record, run->ack, kvstore_deadline(run->timeout_ms));
 	st = answer_part(c, &part, st, record.start);
 	kvstore_release();
 	*from = part.to;

@@ -103,8 +103,8 @@ KV_CHECK Status write_admit(uint32_t generation, int timeout_ms);
  * no_sleep it REQUIRES ACK_QUORUM, and neither `plain` nor `keys`: the others may have to sleep.
  */
 KV_CHECK Status write_submit(ClientWrite *w, RecordId *out);
-/* kvstore_await(), measured for the metrics. */
-KV_CHECK Status write_await(const RecordId *r, Ack ack, uint64_t deadline_ns);
+/* kvstore_await(), measured for the metrics. The client's later reads see a write with a weak ack (rule A7). */
+KV_CHECK Status write_await(Client *c, const RecordId *r, Ack ack, uint64_t deadline_ns);
 /* Should answers of so many bytes be left to the WAL writer (rule P5)? */
 bool write_may_delegate(Client *c, size_t bytes);
 /* Have it send Client.out once the record is applied. Client.out is empty afterwards. CLOSED. */

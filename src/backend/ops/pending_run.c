@@ -88,7 +88,7 @@ pending_delegate(Client *c, const RecordId *record, bool all_of_it)
 {
 	if (all_of_it && c->out.len > 0 && conn_sealed_most(&c->conn, c->out.len) <= DELEGATE_REPLY_MAX)
 		return write_delegate(c, record);
-	if (kvstore_await(record, ACK_QUORUM, 0) == ST_OK)
+	if (write_await(c, record, ACK_QUORUM, 0) == ST_OK)
 		return ST_OK;
 	buf_clear(&c->out);
 	return status_fail(ST_CLOSED, "the outcome of a write is unknown, and its answer was made already");

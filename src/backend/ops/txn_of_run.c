@@ -114,7 +114,7 @@ answer_all(Client *c, const Attempt *a, size_t n)
 	if (st == ST_OK && a->needs.end > kvstore_applied() && write_may_delegate(c, c->out.len))
 		return write_delegate(c, &a->needs);
 	if (st == ST_OK)
-		st = write_await(&a->needs, ACK_QUORUM, 0);
+		st = write_await(c, &a->needs, ACK_QUORUM, 0);
 	if (st != ST_OK)
 		c->out.len = mark;
 	return st;

@@ -6,6 +6,7 @@
  */
 #include "backend/audit_keys.h"
 #include "backend/own_writes.h"
+#include "backend/pending_run.h"
 #include "common/kv_assert.h"
 #include "common/process_local.h"
 #include "ipc/delegate.h"
@@ -81,18 +82,36 @@ write_submit(ClientWrite *w, RecordId *out)
 	return ST_OK;
 }
 
-Status
-write_await(const RecordId *r, Ack ack, uint64_t deadline_ns)
+static bool
+is_sampled(void)
 {
-	static CLIENT_STATE unsigned measured;
-	bool measures =
-		ack == ACK_QUORUM && r->end > kvstore_applied() && measured++ % LATENCY_COMMIT_SAMPLE == 0;
+	static CLIENT_STATE unsigned commits;
+
+	return commits++ % LATENCY_COMMIT_SAMPLE == 0;
+}
+
+Status
+write_await(Client *c, const RecordId *r, Ack ack, uint64_t deadline_ns)
+{
+	bool measures = ack == ACK_QUORUM && r->end > kvstore_applied() && is_sampled();
 	uint64_t began = measures ? clock_mono_ns() : 0;
 
 	KV_TRY(kvstore_await(r, ack, deadline_ns));
 	if (measures)
 		latency_add(LATENCY_COMMIT, clock_mono_ns() - began);
+	if (ack != ACK_QUORUM)
+		c->own_version = r->start;
 	return ST_OK;
+}
+
+bool
+pending_settled(const PendingRun *p, uint64_t since_ns, Status *outcome)
+{
+	if (!kvstore_settled(&p->record, outcome))
+		return false;
+	if (*outcome == ST_OK && is_sampled())
+		latency_add(LATENCY_COMMIT, clock_mono_ns() - since_ns);
+	return true;
 }
 
 bool

@@ -53,6 +53,8 @@ pending_tag(const PendingRun *p, size_t i)
  * NO_SPACE.
  */
 KV_CHECK Status pending_insert(PendingRun *p);
+/* kvstore_settled(), measured for the metrics. Ask no more once it is true. */
+bool pending_settled(const PendingRun *p, uint64_t since_ns, Status *outcome);
 /* REQUIRES a read, and the identity of the request's client. st: what became of the whole record. */
 void pending_outcome(const PendingRun *p, size_t i, Status st, WriteOutcome *out);
 
