@@ -10,7 +10,6 @@
 
 #include "common/process_local.h"
 #include "ipc/logclock.h"
-#include "ipc/procslot.h"
 #include "kvstore_internal.h"
 #include "tail_index.h"
 
