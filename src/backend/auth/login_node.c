@@ -144,11 +144,9 @@ login_node(Client *c, NodeLogin *n, Slice request, Buf *out)
 	if (step == CUTOFF_AUTH_STEP && (rest.len == 0 || rest.len == sizeof(uint64_t)))
 		return set_cutoff(rest, out);
 	n->asked = n->proved = false;
-	if (!tls_node_suffices(&c->conn)) {
-		c->closing = true; /* a node whose connection is older than the setting makes a new one */
+	if (!tls_node_suffices(&c->conn))
 		return status_fail(ST_FOREIGN, "this node takes the secret only over TLS, and with a certificate if "
 									   "its peer_tls says so: compare peer_tls or KVD_PEER_TLS with that");
-	}
 	if (step == 1 && request.len == NODE_PROOF_ASK_SIZE)
 		return ask(n, rest.data, out);
 	if (step != 2 || request.len != NODE_PROOF_READ_SIZE || !asked)

@@ -92,7 +92,8 @@ relay_speak(Relay *r, const RelayKind *kind, bool fresh, bool asked, uint64_t de
 		(!secret_known() && identity()->user[0] == '\0' && r->spoken_len == 0) ||
 		(n == r->spoken_len && memcmp(client, r->spoken, n) == 0))
 		return true;
-	if (!r->proved && secret_known() && !prove(r, kind, deadline_ns))
+	/* A connection that was kept may be older than peer_tls, so after a refusal a new one is tried. */
+	if (!r->proved && secret_known() && (!prove(r, kind, deadline_ns) || (!r->proved && !fresh)))
 		return false;
 	memcpy(r->spoken, client, n); /* when it was refused, too: asking again changes nothing */
 	r->spoken_len = n;

@@ -60,8 +60,8 @@ typedef struct NodeLogin {
 	uint8_t proof[SECRET_PROOF];
 } NodeLogin;
 /*
- * A request of AUTH, mechanism 4, at least PROTO_AUTH_HEAD bytes. Appends the answer. FOREIGN, BAD_REQUEST. It sets
- * Client.closing if the connection is not what peer_tls asks for.
+ * A request of AUTH, mechanism 4, at least PROTO_AUTH_HEAD bytes. Appends the answer. FOREIGN: also if the
+ * connection is not what peer_tls asks for. BAD_REQUEST.
  */
 struct Client;
 KV_CHECK Status login_node(struct Client *c, NodeLogin *n, Slice request, Buf *out);
