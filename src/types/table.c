@@ -7,6 +7,7 @@
 #include "common/limits.h"
 
 #define NEVER_APART 8 /* bytes: a score */
+
 static bool
 is_short_name(Slice name)
 {

@@ -78,6 +78,11 @@ for my $bytes (rdb_file('REDIS0010', "\xf5", rdb_string($library), "\0\1a\1v"),
 	like(refuses('scripts = off', [$node], $bytes, '', 'a'),
 		qr/runs no scripts.*--skip-unsupported.*warning: .*functions are left out/s, '... and says why');
 }
+
+my $password = $node->kvctl(qw(user add app app:=rw))->{out} =~ s/\n\z//r;
+spew($path, commands('INCR app:n', 'SET other 1'));
+like(run_command(kvd_bin('kvctl'), '-u', "kv://app:$password\@127.0.0.1:" . $node->port . '/', 'import', $path)->{err},
+	qr/key "other": NOPERM/, 'a refusal of permission names its key');
 $node->stop;
 
 my @nodes = Kvd::Shards->new(2)->start->nodes;

@@ -71,7 +71,7 @@ name_command(Slice command, Status st)
 
 	while (n < 4 && redis_take(&command, &word[n]) == ST_OK)
 		n++;
-	if (slice_eq(word[1].text, slice_str("KVD")))
+	if (slice_eq(word[1].text, slice_str("KVD")) || slice_eq(word[1].text, slice_str("XGROUP")))
 		return name_key(word[3].text, st);
 	if (slice_eq(word[1].text, slice_str("SET")))
 		return name_key(word[2].text, st);
@@ -94,7 +94,7 @@ check_answers(RedisBatch *b)
 		if (v.kind == REDIS_ERROR) {
 			Status st = redis_failure(v.text);
 
-			b->undone = st == ST_BAD_REQUEST && slice_eq(command, slice_str(EXEC));
+			b->undone = (st == ST_BAD_REQUEST || st == ST_DENIED) && slice_eq(command, slice_str(EXEC));
 			return name_command(command, st);
 		}
 		b->present += b->if_absent && v.kind == REDIS_NULL;
