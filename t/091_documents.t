@@ -209,6 +209,7 @@ my %constants = (
 	'ranges of a shard' => ['include/shard/ownership.h OWNERSHIP_RANGES_MAX'],
 	'grants of a user; a prefix' => [ map {"include/common/user.h $_"} qw(USER_GRANTS_MAX USER_PREFIX_MAX) ],
 	'networks of a user' => ['include/common/user.h USER_NETWORKS_MAX'],
+	"keys and ranges that a user's clients wait for on a node" => ['storage/notify/notifier.c INTERESTS_MAX / 2'],
 	'log, over the lifetime of a directory' => ['include/storage/wal.h WAL_LSN_MAX + 8'],
 );
 
