@@ -18,7 +18,6 @@
 #include "backup/set.h"
 #include "backup/target.h"
 #include "common/config.h"
-#include "common/elog.h"
 #include "port/clock.h"
 #include "port/config_files.h"
 #include "port/fs.h"

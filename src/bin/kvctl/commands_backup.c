@@ -83,7 +83,7 @@ show_backup(Ctl *ctl, const char *root, const Backup *b, const CopyJob *job)
 {
 	static const char *const columns[] = { "backup", "time",      "position", "files",
 										   "bytes",  "new_files", "new_bytes" };
-	bool person = ctl->out.format == FORMAT_TABLE || (ctl->out.format == FORMAT_AUTO && ctl->out.tty);
+	bool person = output_is_table(&ctl->out);
 	char moment[MOMENT_TEXT], size[24], new_size[24];
 
 	if (ctl->quiet)
