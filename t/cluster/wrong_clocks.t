@@ -83,7 +83,7 @@ subtest 'one slow clock of three' => sub {
 	comes_true(sub { $slow->log =~ /WARNING: +the wall clock of this node is 3600 s behind/ }, 'its node says so');
 	is_between(metric($slow, 'clock.error_ms'), 1000 * HOUR, 1000 * HOUR, 'and has a metric');
 	is(metric($next, 'clock.error_ms'), 0, 'the others are right');
-	comes_true(sub { $cluster->kvctl('cluster')->{out} =~ /its clock is 3600 s behind/ }, 'kvctl cluster shows it');
+	comes_true(sub { $slow->kvctl('cluster')->{out} =~ /its clock is 3600 s behind/ }, 'kvctl cluster shows it');
 	my $from = now_ms();
 	is_between(1000 * redis($slow, 'TIME')->[0], $from - 1000, now_ms(), 'TIME is the time of the cluster');
 
