@@ -318,15 +318,11 @@ commit_unwaited_ns(uint64_t ahead, int timeout_ms)
  * Up to UNWAITED_MAX a writer is only slowed until others have caught up: a sync by itself may take as long as the disk
  * likes, and in applying, a process that rarely does maps one page of a memtable after the other.
  */
-void
-commit_bound_unwaited(uint32_t generation, int timeout_ms, bool deletes_only)
+static __attribute__((noinline)) void
+slow_unwaited(uint32_t generation, int timeout_ms, bool deletes_only)
 {
 	uint64_t began = 0, now, ahead;
-	Lsn applied = kvstore_applied();
 
-	/* What is reserved is at least what is inserted, and known without a look at all who insert. */
-	if (wal_reserved() <= applied + UNWAITED_SOFT)
-		return;
 	/* What will be refused does not wait first. */
 	while ((ahead = unapplied()) > UNWAITED_SOFT && wal_generation() == generation &&
 		   !(deletes_only ? wal_out_of_space() : kvstore_no_space())) {
@@ -342,6 +338,16 @@ commit_bound_unwaited(uint32_t generation, int timeout_ms, bool deletes_only)
 	}
 	if (began != 0)
 		throttle_count((clock_mono_ns() - began) / 1000);
+}
+
+void
+commit_bound_unwaited(const Submission *s)
+{
+	Lsn applied = atomic_load_explicit(&kvs->applied, memory_order_acquire);
+
+	/* What is reserved is at least what is inserted, and known without a look at all who insert. */
+	if (wal_reserved() > applied + UNWAITED_SOFT)
+		slow_unwaited(s->generation, s->timeout_ms, s->class != SUBMIT_NORMAL);
 }
 
 bool
@@ -363,18 +369,24 @@ kvstore_flush_comes(void)
 		   shortcut_hook.busy;
 }
 
-Status
-kvstore_await(const RecordId *r, Ack ack, uint64_t deadline_ns)
+static __attribute__((noinline)) Status
+await_record(const RecordId *r, Ack ack, uint64_t deadline_ns)
 {
 	Wait w = { .want = r->end, .start = r->end - 8, .term = r->term, .generation = r->generation };
 
-	if (r->end == 0)
-		return ST_OK;
 	w.want |= ack == ACK_LOCAL ? WANT_LOCAL : 0;
 	w.after_ms = (uint64_t) config.election_timeout;
 	w.until_ns = ack != ACK_QUORUM || wal_alone() ? 0 : deadline_ns;
+	return wait_for(&w);
+}
+
+Status
+kvstore_await(const RecordId *r, Ack ack, uint64_t deadline_ns)
+{
+	if (r->end == 0)
+		return ST_OK;
 	if (ack != ACK_NONE)
-		KV_TRY(wait_for(&w));
+		KV_TRY(await_record(r, ack, deadline_ns));
 	commit_poke_walwriter();
 	return ST_OK;
 }
@@ -538,10 +550,9 @@ kvstore_wait_applied(Lsn at_least, int timeout_ms)
 	return ST_OK;
 }
 
-Status
-kvstore_wait_gate(uint32_t generation, int timeout_ms)
+static __attribute__((noinline)) Status
+wait_gate(uint32_t generation, Lsn from, int timeout_ms)
 {
-	Lsn from = wal_gate_from();
 	int left = timeout_ms;
 
 	while (kvstore_applied() < from) {
@@ -555,6 +566,14 @@ kvstore_wait_gate(uint32_t generation, int timeout_ms)
 			return st;
 	}
 	return ST_OK;
+}
+
+Status
+kvstore_wait_gate(uint32_t generation, int timeout_ms)
+{
+	Lsn from = wal_gate_from();
+
+	return kvstore_applied() < from ? wait_gate(generation, from, timeout_ms) : ST_OK;
 }
 
 void

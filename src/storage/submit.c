@@ -27,7 +27,7 @@
 /* A process that does not sleep has its records refused until then. */
 static PROCESS_LOCAL uint64_t paused_until_ns;
 
-static Status
+static __attribute__((noinline)) Status
 insert_validated(const Submission *s, const WalPrepared *record, RecordId *out)
 {
 	Lsn at = s->keys != NULL ? s->keys->at : s->ranges->checked;
@@ -49,7 +49,7 @@ insert_validated(const Submission *s, const WalPrepared *record, RecordId *out)
 }
 
 /* BUSY: the ring is full. */
-static inline Status
+static inline __attribute__((always_inline)) Status
 insert_once(const Submission *s, uint64_t time_ms, RecordId *out)
 {
 	WalPrepared record;
@@ -62,31 +62,48 @@ insert_once(const Submission *s, uint64_t time_ms, RecordId *out)
 	return wal_insert_at(s->generation, 0, &record, logclock_now(), &out->start, &out->end);
 }
 
-Status
-submit_insert(const Submission *s, uint64_t time_ms, RecordId *out)
+/* The ring was full. */
+static __attribute__((noinline)) Status
+insert_later(const Submission *s, uint64_t time_ms, RecordId *out)
 {
-	uint64_t deadline_ns = 0;
-	Status st;
+	uint64_t deadline_ns = clock_mono_ns() + (uint64_t) s->timeout_ms * 1000000;
+	Status st = ST_BUSY;
 
-	out->term = wal_term(); /* it is the generation's if the insertion succeeds */
-	out->generation = s->generation;
-	while ((st = insert_once(s, time_ms, out)) == ST_BUSY && !s->no_sleep && s->keys == NULL) {
-		if (deadline_ns == 0)
-			deadline_ns = clock_mono_ns() + (uint64_t) s->timeout_ms * 1000000;
-		else if (clock_mono_ns() > deadline_ns)
-			return status_fail(ST_TIMEOUT, "the log's buffer (wal_buffers) was full for %d ms",
-							   s->timeout_ms);
+	if (s->no_sleep)
+		procslot_wake(PROC_WALWRITER); /* it makes the room (rule L11) */
+	while (st == ST_BUSY && !s->no_sleep && s->keys == NULL) {
 		if (wal_out_of_space())
 			return status_fail(ST_NO_SPACE,
 							   "no disk space for the log: free some; writes then go on by themselves");
 		if (!commit_make_room())
 			procslot_sleep(procslot_prepare_sleep(), RING_SLEEP_US);
+		st = insert_once(s, time_ms, out);
+		if (st == ST_BUSY && clock_mono_ns() > deadline_ns)
+			return status_fail(ST_TIMEOUT, "the log's buffer (wal_buffers) was full for %d ms",
+							   s->timeout_ms);
 	}
-	if (st == ST_BUSY && s->no_sleep)
-		procslot_wake(PROC_WALWRITER); /* it makes the room (rule L11) */
+	return st;
+}
+
+static inline __attribute__((always_inline)) Status
+insert(const Submission *s, uint64_t time_ms, RecordId *out)
+{
+	Status st;
+
+	out->term = wal_term(); /* it is the generation's if the insertion succeeds */
+	out->generation = s->generation;
+	st = insert_once(s, time_ms, out);
+	if (st == ST_BUSY)
+		st = insert_later(s, time_ms, out);
 	if (st == ST_OK && !wal_alone())
 		procslot_wake(PROC_CONSENSUS); /* it sends while this node syncs */
 	return st;
+}
+
+Status
+submit_insert(const Submission *s, uint64_t time_ms, RecordId *out)
+{
+	return insert(s, time_ms, out);
 }
 
 static Status
@@ -107,7 +124,7 @@ kvstore_submit(const Submission *s, RecordId *out)
 
 	KV_ASSERT(s->count > 0 && s->count <= OP_RECORD_MAX && (s->keys == NULL || s->ranges == NULL));
 	if (s->ack == ACK_NONE)
-		commit_bound_unwaited(s->generation, s->timeout_ms, s->class != SUBMIT_NORMAL);
+		commit_bound_unwaited(s);
 	if (kvstore_no_space()) {
 		if (s->class == SUBMIT_NORMAL || wal_out_of_space())
 			return refuse_for_space();
@@ -118,7 +135,7 @@ kvstore_submit(const Submission *s, RecordId *out)
 	if (slowed && !s->no_sleep && s->keys == NULL)
 		throttle_write(bytes);
 	stop_point("insert");
-	KV_TRY(submit_insert(s, 0, out));
+	KV_TRY(insert(s, 0, out));
 	/* A pause between reading keys and inserting would let other writers come between, so it comes afterwards. */
 	if (slowed && s->keys != NULL)
 		throttle_write(bytes);

@@ -457,7 +457,8 @@ write_part(Client *c, uint32_t generation, bool last, size_t *from)
 	}
 	delegates = st == ST_OK && last && leaves_answers(c, &part);
 	if (st == ST_OK && !delegates)
-		st = write_await(c, &record, run->ack, kvstore_deadline(run->timeout_ms));
+		st =
+			write_await(c, &record, run->ack, run->ack == ACK_QUORUM ? kvstore_deadline(run->timeout_ms) : 0);
 	st = answer_part(c, &part, st, record.start);
 	kvstore_release();
 	*from = part.to;

@@ -28,7 +28,7 @@ write_admit(uint32_t generation, int timeout_ms)
  * refused instead, by the turns that it meets within TURN_MS. So a line of owners cannot starve it. A
  * record of write_ahead() has no time to wait: its caller then writes with conditions.
  */
-static Status
+static __attribute__((noinline)) Status
 heed_turns(const ClientWrite *w)
 {
 	Reader reader = reader_of(w->record.body.data, w->record.body.len);
@@ -90,8 +90,8 @@ is_sampled(void)
 	return commits++ % LATENCY_COMMIT_SAMPLE == 0;
 }
 
-Status
-write_await(Client *c, const RecordId *r, Ack ack, uint64_t deadline_ns)
+static __attribute__((noinline)) Status
+await_commit(Client *c, const RecordId *r, Ack ack, uint64_t deadline_ns)
 {
 	bool measures = ack == ACK_QUORUM && r->end > kvstore_applied() && is_sampled();
 	uint64_t began = measures ? clock_mono_ns() : 0;
@@ -99,9 +99,18 @@ write_await(Client *c, const RecordId *r, Ack ack, uint64_t deadline_ns)
 	KV_TRY(kvstore_await(r, ack, deadline_ns));
 	if (measures)
 		latency_add(LATENCY_COMMIT, clock_mono_ns() - began);
-	if (ack != ACK_QUORUM)
+	if (ack == ACK_LOCAL)
 		c->own_version = r->start;
 	return ST_OK;
+}
+
+Status
+write_await(Client *c, const RecordId *r, Ack ack, uint64_t deadline_ns)
+{
+	if (ack != ACK_NONE)
+		return await_commit(c, r, ack, deadline_ns);
+	c->own_version = r->start;
+	return kvstore_await(r, ACK_NONE, 0); /* which cannot fail */
 }
 
 bool
