@@ -136,13 +136,21 @@ sub old_values
 
 # --- spoiling ---------------------------------------------------------------------------------------
 
-# The last read of a list that is not empty loses its last element.
+# The last read of a list ends before its last acknowledged element. One of unknown outcome may rightly be missing.
 sub stale_read
 {
 	my ($h) = @_;
-	my ($txn) = grep { $_->{final} && $_->{ops} =~ /,/ } all($h, 'txn');
-	$txn->{ops} =~ s/,[^,]*\z//;
-	return;
+	my %acknowledged = map { $_ => 1 } map { $_->{ops} =~ /append:([^;]+)/g }
+		grep { $_->{outcome} eq 'ok' } all($h, 'txn');
+	for my $txn (grep { $_->{final} } all($h, 'txn')) {
+		my ($kind, $key, $list) = split /:/, $txn->{ops}, 3;
+		my @elements = split /,/, $list;
+		my ($last) = grep { $acknowledged{"$key:$elements[$_]"} } reverse 0 .. $#elements;
+		next if !defined $last;
+		$txn->{ops} = "$kind:$key:" . join ',', @elements[ 0 .. $last - 1 ];
+		return;
+	}
+	die "no append was acknowledged\n";
 }
 
 sub early_expiry
