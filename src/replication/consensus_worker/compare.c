@@ -25,6 +25,7 @@ static char verdict_text[160];
 static bool announced = true; /* `current` has ended and was told */
 static uint64_t verdict_ms;   /* wall clock */
 static uint64_t begun_us;     /* when the last one was begun, or this node began to lead */
+static uint64_t led_term;     /* in which that was */
 
 Status
 compare_begin(Lsn *lsn)
@@ -35,6 +36,7 @@ compare_begin(Lsn *lsn)
 	check_begin(&current, *lsn, &cons.current.members, now_us() / 1000);
 	announced = false;
 	begun_us = now_us();
+	led_term = cons.raft.vote.term;
 	return ST_OK;
 }
 
@@ -127,12 +129,11 @@ judge(void)
 static void
 lead(uint64_t us)
 {
-	static uint64_t term;
 	CheckReport own;
 	Lsn lsn;
 
-	if (term != cons.raft.vote.term) {
-		term = cons.raft.vote.term;
+	if (led_term != cons.raft.vote.term) {
+		led_term = cons.raft.vote.term;
 		begun_us = us;
 		announced = true;
 	}
