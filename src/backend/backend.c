@@ -16,6 +16,7 @@
 #include "backend/audit_keys.h"
 #include "backend/first_auth.h"
 #include "backend/login.h"
+#include "backend/seat.h"
 #include "backend/shards.h"
 #include "backend/txn.h"
 #include "backend/work.h"
@@ -37,6 +38,7 @@
 #include "backend/watchers.h"
 #include "backend_internal.h"
 #include "crowd.h"
+#include "backend/pool_shared.h"
 #include "types/parts.h"
 
 /* More than this is given back when a buffer is empty. */
@@ -45,12 +47,13 @@
 #define FIRST_LINE_BYTES 4096
 
 static CLIENT_STATE _Atomic(Conn *) conn_for_signal; /* NULL: none */
+const Protocol *const *backend_protocols;
 
 size_t
 backend_shmem_size(int slots)
 {
 	return turns_shmem_size() + crowd_shmem_size() + watchers_shmem_size(slots) + counters_shmem_size(slots) +
-		   work_shmem_size(slots);
+		   work_shmem_size(slots) + seats_shmem_size(slots);
 }
 
 void
@@ -61,6 +64,8 @@ backend_shmem_init(void *mem, int slots)
 	type_limits_from_environment();
 	work_shmem_init(next, slots);
 	next += work_shmem_size(slots);
+	seats_shmem_init(next, slots);
+	next += seats_shmem_size(slots);
 	turns_shmem_init(next);
 	next += turns_shmem_size();
 	crowd_shmem_init(next);
@@ -114,21 +119,20 @@ say_goodbye(Client *c)
 		elog(LOG_LEVEL_DEBUG, "client left before the goodbye");
 }
 
-/* Large buffers go back. */
-static void
-shrink(Client *c)
+void
+backend_shrink(Client *c, size_t keep)
 {
-	if (c->out.cap > KEEP_BYTES && !c->copies)
+	if (c->out.cap > keep && !c->copies)
 		buf_free(&c->out);
-	if (c->in.cap > KEEP_BYTES && c->in_at == c->in.len) {
+	if (c->in.cap > keep && c->in_at == c->in.len) {
 		buf_free(&c->in);
 		c->in_at = 0;
 	}
-	if (c->run.body.cap > KEEP_BYTES || c->run.requests.cap > KEEP_BYTES)
+	if (c->run.body.cap > keep || c->run.requests.cap > keep)
 		write_run_free(&c->run);
-	if (c->key.cap > KEEP_BYTES)
+	if (c->key.cap > keep)
 		buf_free(&c->key);
-	c->protocol->shrink(c, KEEP_BYTES);
+	c->protocol->shrink(c, keep);
 }
 
 /* Returns client_receive_ms(). */
@@ -295,21 +299,22 @@ keeps_reserved(const Client *c, const Protocol *const *protocols)
 	return c->protocol == protocols[0] && c->known && c->request_since_ns == 0;
 }
 
-/* Returns the client, who may have become one of another protocol. */
+/* Returns the client, who may have become one of another protocol. *moved: it has gone to the pool. */
 static Client *
-serve(Client *c, const Protocol *const *protocols)
+serve(Client *c, const Protocol *const *protocols, bool *moved)
 {
 	int waits_ms;
 
 	(void) reload_if_asked(); /* the deadline for the login is set only once */
 	login_enter(c->reserved_slot);
 	waits_ms = take_timeouts(c->conn.fd);
-	for (;;) {
+	if (client_send(c) != ST_OK) /* what the pool could not send */
+		return c;
+	while (!(*moved = pool_takes(c))) {
 		Status st = receive(c);
 		bool timed;
 
-		if (config.sched_batch)
-			crowd_schedule(my_slot_no);
+		crowd_note(my_slot_no, config.sched_batch);
 		if (reload_if_asked())
 			waits_ms = take_timeouts(c->conn.fd);
 		if (st == ST_OK)
@@ -340,8 +345,20 @@ serve(Client *c, const Protocol *const *protocols)
 			login_review(keeps_reserved(c, protocols));
 		if (waits_ms != client_receive_ms())
 			waits_ms = take_timeouts(c->conn.fd);
-		shrink(c);
+		backend_shrink(c, KEEP_BYTES);
 	}
+	return c;
+}
+
+void
+backend_free_client(Client *c)
+{
+	c->protocol->end(c);
+	write_run_free(&c->run);
+	op_held_free(c);
+	buf_free(&c->in);
+	buf_free(&c->out);
+	buf_free(&c->key);
 }
 
 /*
@@ -356,15 +373,11 @@ forget_client(Client *c)
 	op_end_read(c);
 	audit_keys_send();
 	audit_libraries = false;
-	c->protocol->end(c);
-	write_run_free(&c->run);
-	op_held_free(c);
+	backend_free_client(c);
 	client_io_forget();
 	cutoff_forget();
 	wait_clear();
-	buf_free(&c->in);
-	buf_free(&c->out);
-	buf_free(&c->key);
+	pool_forget_client();
 	*c = (Client){ .conn = CONN_NONE };
 	login_forget();
 	login_leave();
@@ -374,9 +387,12 @@ forget_client(Client *c)
 }
 
 static void
-serve_client(const Protocol *const *protocols, int client_fd, bool reserved)
+serve_client(const Protocol *const *protocols, PoolMove *came, bool reserved)
 {
-	const Protocol *own = own_port_protocol(protocols, client_fd), *first = own != NULL ? own : protocols[0];
+	int client_fd = came->fd;
+	bool from_pool = came->record.protocol != NULL, moved = false;
+	const Protocol *own = from_pool ? came->record.protocol : own_port_protocol(protocols, client_fd);
+	const Protocol *first = own != NULL ? own : protocols[0];
 	Client *c = first->begin();
 	static CLIENT_STATE int served;
 	bool tell = config.log_level == LOG_LEVEL_DEBUG;
@@ -398,12 +414,16 @@ serve_client(const Protocol *const *protocols, int client_fd, bool reserved)
 	if (tell)
 		net_peer_name(client_fd, peer, sizeof peer);
 	elog(LOG_LEVEL_DEBUG, "connection from %s", peer);
-	c = serve(c, protocols);
+	if (!from_pool || pool_resume(c, came) == ST_OK)
+		c = serve(c, protocols, &moved);
+	if (moved)
+		conn_for_signal = NULL;
 	stop_point("backend-exit");
 	delegate_wait();
 	request_time_end();
-	say_goodbye(c);
-	if (delegate_end_connection())
+	if (!moved)
+		say_goodbye(c);
+	if ((delegate_end_connection() || from_pool) && !moved)
 		conn_shutdown(&c->conn); /* the WAL writer may have a descriptor of it too */
 	conn_for_signal = NULL;
 	conn = c->conn;
@@ -415,6 +435,8 @@ serve_client(const Protocol *const *protocols, int client_fd, bool reserved)
 void
 backend_main(const Protocol *const *protocols, int client_fd, bool reserved)
 {
+	PoolMove came = { .fd = client_fd };
+
 	proc_signal(SIGTERM, on_terminate);
 	proc_signal(SIGCONT, on_continue);
 #ifndef KV_DEBUG /* the sanitizers have to see each block freed */
@@ -424,12 +446,23 @@ backend_main(const Protocol *const *protocols, int client_fd, bool reserved)
 	watchers_leave();
 	if (client_fd >= 0) {
 		procslot_set_duty(DUTY_SERVING);
-		serve_client(protocols, client_fd, reserved);
+		pool_count_backends();
+		serve_client(protocols, &came, reserved);
 	}
-	while (!reserved && next_client(&client_fd))
-		serve_client(protocols, client_fd, false);
+	while (!reserved && next_client(&came))
+		serve_client(protocols, &came, false);
 	procslot_detach();
 	child_exit(EXIT_SUCCESS);
+}
+
+Status
+backend_put_refusal(Buf *out, const Protocol *p, int fd, Slice came, Status code, const char *text)
+{
+	const Protocol *own = p == NULL ? own_port_protocol(backend_protocols, fd) : NULL;
+
+	if (p == NULL)
+		p = own != NULL ? protocol_at(backend_protocols, own, came, true) : protocol_of(backend_protocols, came, true);
+	return put_refusal(out, p, came, code, text);
 }
 
 bool
@@ -437,15 +470,12 @@ backend_refuse(const Protocol *const *protocols, int client_fd, Status code, con
 {
 	uint8_t first[FIRST_LINE_BYTES];
 	int n = net_peek(client_fd, first, sizeof first);
-	const Protocol *p = own_port_protocol(protocols, client_fd);
 	Buf b = { 0 };
-	Slice came;
 
 	if (n < 0)
 		return false; /* as in say_goodbye() */
-	came = slice_of(first, (size_t) n);
-	p = p != NULL ? protocol_at(protocols, p, came, true) : protocol_of(protocols, came, true);
-	if (put_refusal(&b, p, came, code, text) == ST_OK &&
+	backend_protocols = protocols;
+	if (backend_put_refusal(&b, NULL, client_fd, slice_of(first, (size_t) n), code, text) == ST_OK &&
 		net_send_some(client_fd, b.data, b.len) < 0)
 		elog(LOG_LEVEL_DEBUG, "a refused client did not read the reason");
 	buf_free(&b);

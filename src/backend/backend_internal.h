@@ -8,6 +8,28 @@
 #include "backend/ops.h"
 #include "backend/own_port.h"
 
+struct PoolMove;
+
+/* ---- backend.c */
+/* Give back the client's buffers that are larger than `keep` and hold nothing. */
+void backend_shrink(Client *c, size_t keep);
+/* Free all that the client has. */
+void backend_free_client(Client *c);
+/* Append the reason why this connection is not served. p NULL: the bytes that `came` tell its protocol. */
+KV_CHECK Status backend_put_refusal(Buf *out, const Protocol *p, int fd, Slice came, Status code,
+									const char *text);
+/* What clients may speak: backend_main(). */
+extern const Protocol *const *backend_protocols;
+
+/* ---- pool_join.c */
+/* Call it before a receive. It may wait for the next request. True: the connection has moved to a pool backend. */
+bool pool_takes(const Client *c);
+/* `c` is new, and goes on with a connection from the pool. It gets the buffers of `m`. Not OK: close it. */
+KV_CHECK Status pool_resume(Client *c, struct PoolMove *m);
+void pool_forget_client(void);
+/* This backend has got a client, or has lost one. */
+void pool_count_backends(void);
+
 /* ---- client_io.c: bytes in. CLOSED: the client is gone or too slow. */
 KV_CHECK Status client_receive(Client *c);
 /* The same without waiting. REQUIRES that the connection is readable, or client_has_ahead(). */
@@ -26,6 +48,8 @@ int client_receive_ms(void);
 bool client_has_ahead(void);
 bool client_may_receive_ahead(void);
 KV_CHECK Status client_receive_ahead(Client *c, bool serves_rest);
+/* The connection has come from the pool with these requests. They belong to this file now. */
+void client_put_ahead(Buf bytes);
 /* The client has left: drop what was received and not handled. */
 void client_io_forget(void);
 
@@ -46,7 +70,10 @@ KV_CHECK Status client_encrypted_enough(const Client *c, const Protocol *p);
 /* ---- spare.c */
 /* The settings were changed: take the new ones. False: they were not. */
 bool reload_if_asked(void);
-/* Wait for the next client. False: this process has had enough, or the server needs it no more. */
-bool next_client(int *fd);
+/*
+ * Wait for the next client. A new one has only PoolMove.fd; one from the pool has a record with a protocol. False: this
+ * process has had enough, or the server needs it no more.
+ */
+bool next_client(struct PoolMove *m);
 
 #endif

@@ -96,6 +96,12 @@ client_io_forget(void)
 	ahead.at = 0;
 }
 
+void
+client_put_ahead(Buf bytes)
+{
+	ahead.bytes = bytes;
+}
+
 static Status
 take_ahead(Client *c)
 {
@@ -365,6 +371,8 @@ client_send(Client *c)
 	audit_keys_send();
 	if (c->out.len == 0)
 		return ST_OK;
+	if (pool_calls != NULL)
+		return pool_calls->send(c);
 	st = send_some(c, &done);
 	if (done < c->out.len)
 		return send_rest(c, done, st);

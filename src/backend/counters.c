@@ -46,6 +46,7 @@ static CallCounters *calls;
 static Counters *all;
 static int count;
 static CLIENT_STATE uint64_t cpu_before; /* of those that had this process's slot before it */
+static CLIENT_STATE uint64_t kept_number;
 
 size_t
 counters_shmem_size(int slots)
@@ -191,7 +192,13 @@ client_number(void)
 	uint64_t clients = atomic_load_explicit(&c->started, memory_order_relaxed) +
 					   atomic_load_explicit(&c->reused, memory_order_relaxed);
 
-	return clients * (uint64_t) count + (uint64_t) my_slot_no;
+	return kept_number != 0 ? kept_number : clients * (uint64_t) count + (uint64_t) my_slot_no;
+}
+
+void
+client_number_keep(uint64_t number)
+{
+	kept_number = number;
 }
 
 static uint64_t

@@ -51,7 +51,7 @@ crowd_shmem_init(void *mem)
 }
 
 void
-crowd_schedule(int slot)
+crowd_note(int slot, bool schedules)
 {
 	bool before = mine.crowded;
 
@@ -59,5 +59,17 @@ crowd_schedule(int slot)
 		return;
 	if (is_batch)
 		proc_sched_batch_end();
-	is_batch = mine.crowded && slot % CROWD_ORDINARY != 0 && proc_sched_batch_begin();
+	is_batch = schedules && mine.crowded && slot % CROWD_ORDINARY != 0 && proc_sched_batch_begin();
+}
+
+bool
+crowd_is_there(void)
+{
+	return mine.crowded;
+}
+
+uint64_t
+crowd_sampled_ns(void)
+{
+	return mine.last.ns;
 }

@@ -56,7 +56,10 @@ bool crowd_count(Crowd *c, CrowdShared *shared, uint64_t now_ns);
 /* Postmaster, before fork. */
 size_t crowd_shmem_size(void);
 void crowd_shmem_init(void *mem);
-/* This backend has received requests. Change its scheduling if a crowd has come or gone. slot: its number. */
-void crowd_schedule(int slot);
+/* This backend has received requests. schedules: its scheduling follows the crowd. slot: its number. */
+void crowd_note(int slot, bool schedules);
+/* What its last sample has found, and when that was. */
+bool crowd_is_there(void);
+uint64_t crowd_sampled_ns(void);
 
 #endif

@@ -126,7 +126,7 @@ client_await(Client *c, const WaitSleep *how, bool receives, unsigned *woken)
 	if (!receives)
 		return client_receive_ahead(c, false);
 	if (config.sched_batch)
-		crowd_schedule(my_slot_no);
+		crowd_note(my_slot_no, true);
 	(void) reload_if_asked();
 	shards_look();
 	return client_receive_now(c);

@@ -2,8 +2,8 @@
  * spare.c - a backend without a client waits for the next one.
  *
  * A new process costs thousands of times what a system call does, most of it for pages that it touches for the first
- * time; this one has them all. Clients wait in the kernel's queue of the listening sockets until a backend takes them:
- * no process ever hands a client to another.
+ * time; this one has them all. Clients wait in the kernel's queue of the listening sockets until a backend takes them.
+ * Connections that come back from the pool wait in a queue of their own (pool_shared.h), and go first.
  *  1. A spare that dies, or ends because it has had enough, while a client comes: the client is still in the queue, and
  *     is the next one's. If the dead one was woken for it, nobody else was: every spare looks again within LOOK_MS.
  *  2. A spare that dies with a client costs that connection, as ever.
@@ -27,6 +27,7 @@
 #include "port/tls.h"
 #include "backend/rights.h"
 #include "backend_internal.h"
+#include "backend/pool_shared.h"
 
 #define LOOK_MS 1000        /* rule P2 */
 #define TROUBLE_US 100000   /* out of descriptors: others may give some back */
@@ -35,7 +36,7 @@
 #define LARGE_BYTES 1048576 /* ... after a client that moved so much */
 #define LOOK_CLIENTS 64     /* ... and after so many others */
 
-static CLIENT_STATE NetAcceptor acceptor = { .waiter = -1 };
+static CLIENT_STATE NetAcceptor acceptor = { .waiter = -1, .also = -1 };
 static CLIENT_STATE int clients;              /* that this process has waited for */
 static CLIENT_STATE uint64_t bytes_at_client; /* counted when the last one came */
 
@@ -76,7 +77,19 @@ worn_out(void)
 static bool
 wanted(void)
 {
-	return !child_stop && !child_retire && config.spare_backends > 0 && acceptor.n > 0;
+	return !child_stop && !child_retire && config.spare_backends > 0 && acceptor.n > 0 &&
+		   (pool_connections() == 0 || pool_room_for_backends(procslot_count_duty(DUTY_SERVING) +
+															  procslot_count_duty(DUTY_WAITING)) >= 0);
+}
+
+static bool
+take_from_pool(PoolMove *m)
+{
+	acceptor.also = pool_queue_fd(POOL_QUEUE_BACK);
+	if (acceptor.also >= 0 && !child_stop && pool_queue_take(POOL_QUEUE_BACK, m))
+		return true;
+	*m = (PoolMove){ .fd = -1 };
+	return false;
 }
 
 /*
@@ -97,15 +110,17 @@ too_many(void)
 
 /* One look at the queue. False: leave. */
 static bool
-wait_once(int *fd)
+wait_once(PoolMove *m)
 {
 	bool silent;
 
 	(void) reload_if_asked();
+	if (take_from_pool(m))
+		return true;
 	if (!wanted())
 		return false;
 	(void) idle_memory_tend();
-	if (net_acceptor_next(&acceptor, LOOK_MS, fd, &silent) != ST_OK) {
+	if (net_acceptor_next(&acceptor, LOOK_MS, &m->fd, &silent) != ST_OK) {
 		elog(LOG_LEVEL_WARNING, "%s", status_detail());
 		procslot_sleep(procslot_prepare_sleep(), TROUBLE_US);
 		return true;
@@ -121,20 +136,20 @@ wait_once(int *fd)
 }
 
 bool
-next_client(int *fd)
+next_client(PoolMove *m)
 {
-	*fd = -1;
-	if (wanted() && !worn_out()) {
+	m->fd = -1;
+	if (!child_stop && !child_retire && !worn_out()) {
 		procslot_set_duty(DUTY_WAITING);
+		pool_count_backends();
 		proc_title(BACKEND_SPARE_TITLE);
-		while (*fd < 0 && wait_once(fd))
+		while (m->fd < 0 && wait_once(m))
 			;
 	}
-	if (*fd < 0) {
-		procslot_set_duty(DUTY_LEAVING);
+	procslot_set_duty(m->fd >= 0 ? DUTY_SERVING : DUTY_LEAVING);
+	pool_count_backends();
+	if (m->fd < 0)
 		return false;
-	}
-	procslot_set_duty(DUTY_SERVING);
 	if (backend_few_wait(procslot_count_duty(DUTY_WAITING), (int) config.spare_backends))
 		child_report(REPORT_FEW_WAIT);
 	proc_title("backend");

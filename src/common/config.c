@@ -221,6 +221,7 @@ fit_memory(Config *c, Origin *from)
 		.block_cache_size = is_named(from, "block_cache_size"),
 		.metadata_size = is_named(from, "metadata_size"),
 		.max_connections = is_named(from, "max_connections"),
+		.max_backends = is_named(from, "max_backends"),
 		.disk_reserve = is_named(from, "disk_reserve"),
 	};
 

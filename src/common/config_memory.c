@@ -5,7 +5,10 @@
 
 /* Shared memory besides the parts, with room for rounding up to a large page. t/process/memory_setting.t checks it. */
 #define REST_BYTES (14 * MB)
-#define REST_CONNECTION_BYTES INT64_C(7296)
+#define REST_BACKEND_BYTES INT64_C(7296)
+#define REST_CONNECTION_BYTES INT64_C(416)
+/* By default a node has at most one connection for so many bytes of its shared memory. */
+#define BYTES_FOR_CONNECTION INT64_C(32768)
 
 /* What a limit must leave for the processes and the system's page cache: 3/8, but of a large limit only this or 1/8. */
 #define HEADROOM_BYTES (288 * MB)
@@ -55,7 +58,7 @@ config_memory_parts(const Config *c)
 static int64_t
 rest(const Config *c)
 {
-	return REST_BYTES + c->max_connections * REST_CONNECTION_BYTES;
+	return REST_BYTES + c->max_backends * REST_BACKEND_BYTES + c->max_connections * REST_CONNECTION_BYTES;
 }
 
 /* The shared memory that is suitable under a limit. */
@@ -103,11 +106,11 @@ share(Config *c, MemoryNamed named, int64_t room)
 
 /* It is better to refuse a client than to have the system end the node for lack of memory. */
 static void
-limit_connections(Config *c, int64_t total)
+limit_backends(Config *c, int64_t total)
 {
 	int64_t left = total - config_memory_parts(c) - rest(c) - WORKERS_BYTES;
 
-	c->max_connections = smaller(c->max_connections, larger(left / CONNECTION_BYTES, CONNECTIONS_MIN));
+	c->max_backends = smaller(c->max_backends, larger(left / CONNECTION_BYTES, CONNECTIONS_MIN));
 }
 
 void
@@ -117,11 +120,16 @@ config_memory_fit(Config *c, MemoryNamed named, MemoryLimits limits)
 
 	if (budget == 0)
 		budget = smaller(budget_under(limits.total), budget_under(limits.address_space));
+	if (!named.max_connections)
+		c->max_connections =
+			larger(c->max_backends, smaller(c->max_connections, budget / BYTES_FOR_CONNECTION));
+	else if (!named.max_backends || c->max_backends > c->max_connections)
+		c->max_backends = c->max_connections;
 	grow(c, named);
 	share(c, named, budget - rest(c) - c->wal_buffers - c->metadata_size);
 	/* The reserve must take all memtables when the disk is full (doc/troubleshooting.md). */
 	if (!named.disk_reserve && c->memtable_size > memtable_before)
 		c->disk_reserve += (c->memtable_count + 1) * (c->memtable_size - memtable_before);
-	if (!named.max_connections && limits.total > 0)
-		limit_connections(c, limits.total);
+	if (!named.max_connections && !named.max_backends && limits.total > 0)
+		limit_backends(c, limits.total);
 }

@@ -41,7 +41,9 @@ static _Atomic uint8_t *duties; /* behind the slots */
 
 CLIENT_STATE PROCESS_LOCAL int my_slot_no = -1;
 CLIENT_STATE PROCESS_LOCAL ProcSlot *my_slot;
-static int wake_pipe[2] = { -1, -1 }; /* the same numbers in all processes: made before fork, never closed */
+static int wake_pipes[PROC_PIPES_MAX][2]; /* the same numbers in all processes: made before fork, never closed */
+static int npipes;
+static CLIENT_STATE PROCESS_LOCAL ProcSleep sleep_instead;
 /* Critical sections of a process without a slot (offline tools, tests). */
 static CLIENT_STATE PROCESS_LOCAL uint32_t slotless_depth;
 
@@ -310,12 +312,18 @@ procslot_cancel_sleep(void)
 	atomic_store_explicit(&my_slot->sleeping, 0, memory_order_release);
 }
 
+static int
+my_pipe(void)
+{
+	return wake_pipes[atomic_load_explicit(&my_slot->piped, memory_order_relaxed) - 1][0];
+}
+
 static void
 drain_pipe(void)
 {
 	char bytes[64];
 
-	while (child_pipe_get(wake_pipe[0], bytes, sizeof bytes) == (int) sizeof bytes)
+	while (child_pipe_get(my_pipe(), bytes, sizeof bytes) == (int) sizeof bytes)
 		;
 }
 
@@ -326,7 +334,7 @@ sleep_on_pipe(uint32_t token, uint64_t timeout_us)
 	bool readable = false;
 
 	if (atomic_load(&my_slot->wake) == token)
-		child_poll(&wake_pipe[0], &readable, 1, (int) ((timeout_us + 999) / 1000));
+		child_poll(&(int){ my_pipe() }, &readable, 1, (int) ((timeout_us + 999) / 1000));
 	if (readable)
 		drain_pipe();
 }
@@ -339,18 +347,20 @@ procslot_sleep(uint32_t token, uint64_t timeout_us)
 	atomic_thread_fence(memory_order_seq_cst);
 	if (timeout_us > SLEEP_MAX_US)
 		timeout_us = SLEEP_MAX_US;
-	if (atomic_load_explicit(&my_slot->piped, memory_order_relaxed))
-		sleep_on_pipe(token, timeout_us);
-	else
+	if (!atomic_load_explicit(&my_slot->piped, memory_order_relaxed))
 		park(&my_slot->wake, token, timeout_us);
+	else if (sleep_instead == NULL || !sleep_instead(token, timeout_us))
+		sleep_on_pipe(token, timeout_us);
 	procslot_cancel_sleep();
 }
 
 static void
 wake_sleeper(ProcSlot *s)
 {
-	if (atomic_load_explicit(&s->piped, memory_order_relaxed)) {
-		child_pipe_put(wake_pipe[1], 'w');
+	uint32_t piped = atomic_load_explicit(&s->piped, memory_order_relaxed);
+
+	if (piped != 0) {
+		child_pipe_put(wake_pipes[piped - 1][1], 'w');
 		return;
 	}
 	/*
@@ -380,17 +390,26 @@ procslot_wake(int i)
 /* ---- sleeping in poll() */
 
 Status
-procslot_make_pipe(void)
+procslot_make_pipes(int n)
 {
-	return wake_pipe[0] >= 0 ? ST_OK : child_pipe(wake_pipe);
+	KV_ASSERT(n <= PROC_PIPES_MAX);
+	for (; npipes < n; npipes++)
+		KV_TRY(child_pipe(wake_pipes[npipes]));
+	return ST_OK;
 }
 
 int
-procslot_use_pipe(void)
+procslot_use_pipe(int pipe)
 {
-	KV_ASSERT(wake_pipe[0] >= 0 && my_slot != NULL);
-	atomic_store(&my_slot->piped, 1);
-	return wake_pipe[0];
+	KV_ASSERT(pipe < npipes && my_slot != NULL);
+	atomic_store(&my_slot->piped, (uint32_t) pipe + 1);
+	return my_pipe();
+}
+
+void
+procslot_sleep_by(ProcSleep instead)
+{
+	sleep_instead = instead;
 }
 
 bool

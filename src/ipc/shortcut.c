@@ -23,6 +23,7 @@ static const struct {
 	[SHORTCUT_PREDICT] = { "no-predict", "path.predict" },
 	[SHORTCUT_JOIN] = { "no-join", "path.join" },
 	[SHORTCUT_GET_RUN] = { "no-get-run", "path.get_run" },
+	[SHORTCUT_POOL] = { "no-pool", "path.pool" },
 };
 
 ShortcutHook shortcut_hook;
@@ -35,6 +36,10 @@ obey(const char *word)
 
 	if (strcmp(word, "busy") == 0)
 		known = shortcut_hook.busy = true;
+	if (strcmp(word, "moving") == 0)
+		shortcut_hook.moving = true;
+	if (strcmp(word, "pooled") == 0 || strcmp(word, "moving") == 0)
+		known = shortcut_hook.pooled = true;
 	for (int s = 0; s < SHORTCUTS; s++)
 		if (all || strcmp(word, names[s].word) == 0)
 			known = shortcut_hook.off[s] = true;

@@ -21,9 +21,16 @@
 void
 net_acceptor_init(NetAcceptor *a, const int *listeners, int n)
 {
-	a->waiter = -1;
+	a->waiter = a->also = -1;
 	a->n = n < NET_LISTENERS_MAX ? n : NET_LISTENERS_MAX;
 	memcpy(a->listeners, listeners, (size_t) a->n * sizeof *listeners);
+}
+
+/* The listeners, and after them NetAcceptor.also. */
+static int
+descriptor(const NetAcceptor *a, int i)
+{
+	return i < a->n ? a->listeners[i] : a->also;
 }
 
 #if defined(EPOLLEXCLUSIVE)
@@ -32,29 +39,29 @@ net_acceptor_init(NetAcceptor *a, const int *listeners, int n)
 static int
 wait_for_one(NetAcceptor *a, int timeout_ms, bool *ready)
 {
-	struct epoll_event events[NET_LISTENERS_MAX];
+	struct epoll_event events[NET_LISTENERS_MAX + 1];
 	int n = 0, registered = 0, err = 0;
 
 	if (a->waiter < 0)
 		a->waiter = epoll_create1(EPOLL_CLOEXEC);
 	if (a->waiter < 0)
 		return -1;
-	while (registered < a->n && err == 0) {
+	while (registered < a->n + (a->also >= 0) && err == 0) {
 		struct epoll_event e = { .events = EPOLLIN | EPOLLEXCLUSIVE, .data.u32 = (uint32_t) registered };
 
-		if (epoll_ctl(a->waiter, EPOLL_CTL_ADD, a->listeners[registered], &e) == 0)
+		if (epoll_ctl(a->waiter, EPOLL_CTL_ADD, descriptor(a, registered), &e) == 0)
 			registered++;
 		else
 			err = errno;
 	}
 	if (err == 0) {
-		n = epoll_wait(a->waiter, events, NET_LISTENERS_MAX, timeout_ms);
+		n = epoll_wait(a->waiter, events, NET_LISTENERS_MAX + 1, timeout_ms);
 		err = n < 0 ? errno : 0;
 	}
 	for (int i = 0; i < n; i++)
 		ready[events[i].data.u32] = true;
 	while (registered > 0)
-		(void) epoll_ctl(a->waiter, EPOLL_CTL_DEL, a->listeners[--registered], NULL);
+		(void) epoll_ctl(a->waiter, EPOLL_CTL_DEL, descriptor(a, --registered), NULL);
 	errno = err;
 	return err == 0 ? n : -1;
 }
@@ -64,13 +71,13 @@ wait_for_one(NetAcceptor *a, int timeout_ms, bool *ready)
 static int
 wait_for_one(NetAcceptor *a, int timeout_ms, bool *ready)
 {
-	struct pollfd p[NET_LISTENERS_MAX];
+	struct pollfd p[NET_LISTENERS_MAX + 1];
 	int n;
 
-	for (int i = 0; i < a->n; i++)
-		p[i] = (struct pollfd){ .fd = a->listeners[i], .events = POLLIN };
-	n = poll(p, (nfds_t) a->n, timeout_ms);
-	for (int i = 0; i < a->n; i++)
+	for (int i = 0; i <= a->n; i++)
+		p[i] = (struct pollfd){ .fd = descriptor(a, i), .events = POLLIN };
+	n = poll(p, (nfds_t) a->n + 1, timeout_ms);
+	for (int i = 0; i <= a->n; i++)
 		ready[i] = n > 0 && p[i].revents != 0;
 	return n;
 }
@@ -80,14 +87,14 @@ wait_for_one(NetAcceptor *a, int timeout_ms, bool *ready)
 Status
 net_acceptor_next(NetAcceptor *a, int timeout_ms, int *fd, bool *silent)
 {
-	bool ready[NET_LISTENERS_MAX] = { false };
+	bool ready[NET_LISTENERS_MAX + 1] = { false };
 	int n = wait_for_one(a, timeout_ms, ready);
 
 	*fd = -1;
 	*silent = n == 0;
 	if (n < 0 && errno != EINTR)
 		return status_fail_errno(ST_BUSY, "cannot wait for connections");
-	for (int i = 0; i < a->n && *fd < 0; i++)
+	for (int i = 0; i < a->n && *fd < 0 && !ready[a->n]; i++)
 		if (ready[i])
 			KV_TRY(net_accept(a->listeners[i], fd));
 	return ST_OK;

@@ -1,7 +1,7 @@
 /*
  * net_pass.c - hand a socket to another process; send and look without blocking; leave.
  *
- * Descriptors travel as SCM_RIGHTS (POSIX 2008 TC1 names it) over a local datagram pair, one a message.
+ * Descriptors travel as SCM_RIGHTS (POSIX 2008 TC1 names it) over a local datagram pair.
  */
 #define _GNU_SOURCE
 #include <errno.h>
@@ -15,6 +15,7 @@
 
 #define FINISH_NS UINT64_C(2000000000)
 #define FINISH_SILENCE_MS 500
+#define MESSAGES_BYTES 262144
 
 #ifndef MSG_CMSG_CLOEXEC
 #define MSG_CMSG_CLOEXEC 0
@@ -22,12 +23,17 @@
 
 typedef union Control {
 	struct cmsghdr align;
-	char room[CMSG_SPACE(sizeof(int))];
+	char room[CMSG_SPACE(NET_PASS_FDS * sizeof(int))];
 } Control;
 
 static bool
 set_flags(int fd)
 {
+	int room = MESSAGES_BYTES;
+
+	/* Some systems begin with room for 2 KiB. Where this fails, the usual room remains. */
+	(void) setsockopt(fd, SOL_SOCKET, SO_SNDBUF, &room, sizeof room);
+	(void) setsockopt(fd, SOL_SOCKET, SO_RCVBUF, &room, sizeof room);
 	return fcntl(fd, F_SETFD, FD_CLOEXEC) == 0 && fcntl(fd, F_SETFL, O_NONBLOCK) == 0;
 }
 
@@ -54,44 +60,70 @@ net_close_pair(int pair[2])
 }
 
 bool
-net_pass_fd(int pair_end, int fd, uint64_t number)
+net_pass(int pair_end, const int fds[NET_PASS_FDS], const void *data, size_t len)
 {
-	struct iovec iov = { &number, sizeof number };
+	struct iovec iov = { (void *) (uintptr_t) data, len };
+	size_t bytes = (fds[1] >= 0 ? 2 : 1) * sizeof *fds;
 	Control control = { 0 };
 	struct msghdr msg = { .msg_iov = &iov, .msg_iovlen = 1, .msg_control = control.room };
 	struct cmsghdr *c;
 
-	msg.msg_controllen = sizeof control.room;
+	msg.msg_controllen = (socklen_t) CMSG_SPACE(bytes);
 	c = CMSG_FIRSTHDR(&msg);
 	c->cmsg_level = SOL_SOCKET;
 	c->cmsg_type = SCM_RIGHTS;
-	c->cmsg_len = CMSG_LEN(sizeof fd);
-	memcpy(CMSG_DATA(c), &fd, sizeof fd);
-	return sendmsg(pair_end, &msg, MSG_DONTWAIT | MSG_NOSIGNAL) == (ssize_t) sizeof number;
+	c->cmsg_len = (socklen_t) CMSG_LEN(bytes);
+	memcpy(CMSG_DATA(c), fds, bytes);
+	return sendmsg(pair_end, &msg, MSG_DONTWAIT | MSG_NOSIGNAL) == (ssize_t) len;
+}
+
+size_t
+net_take(int pair_end, int fds[NET_PASS_FDS], void *data, size_t size)
+{
+	struct iovec iov = { data, size };
+	Control control = { 0 };
+	struct msghdr msg = { .msg_iov = &iov, .msg_iovlen = 1, .msg_control = control.room };
+	struct cmsghdr *c;
+	ssize_t n;
+
+	msg.msg_controllen = sizeof control.room;
+	while ((n = recvmsg(pair_end, &msg, MSG_DONTWAIT | MSG_CMSG_CLOEXEC)) < 0 && errno == EINTR)
+		continue;
+	fds[0] = fds[1] = -1;
+	if (n <= 0)
+		return 0;
+	c = CMSG_FIRSTHDR(&msg);
+	if (c != NULL && c->cmsg_level == SOL_SOCKET && c->cmsg_type == SCM_RIGHTS)
+		memcpy(fds, CMSG_DATA(c), c->cmsg_len - CMSG_LEN(0));
+	return (size_t) n;
+}
+
+bool
+net_pass_fd(int pair_end, int fd, uint64_t number)
+{
+	return net_pass(pair_end, (int[NET_PASS_FDS]){ fd, -1 }, &number, sizeof number);
 }
 
 bool
 net_take_fd(int pair_end, int *fd, uint64_t *number)
 {
-	for (;;) {
-		struct iovec iov = { number, sizeof *number };
-		Control control = { 0 };
-		struct msghdr msg = { .msg_iov = &iov, .msg_iovlen = 1, .msg_control = control.room };
-		struct cmsghdr *c;
+	int fds[NET_PASS_FDS];
 
-		msg.msg_controllen = sizeof control.room;
-		if (recvmsg(pair_end, &msg, MSG_DONTWAIT | MSG_CMSG_CLOEXEC) != (ssize_t) sizeof *number) {
-			if (errno == EINTR)
-				continue;
-			return false;
-		}
-		c = CMSG_FIRSTHDR(&msg);
-		/* Out of descriptors here: the message comes without one. Its sender does without. */
-		if (c == NULL || c->cmsg_level != SOL_SOCKET || c->cmsg_type != SCM_RIGHTS)
-			continue;
-		memcpy(fd, CMSG_DATA(c), sizeof *fd);
-		return true;
-	}
+	/* Out of descriptors here: the message comes without one. Its sender does without. */
+	while (net_take(pair_end, fds, number, sizeof *number) == sizeof *number)
+		if ((*fd = fds[0]) >= 0)
+			return true;
+	return false;
+}
+
+int
+net_receive_some(int fd, void *out, size_t len)
+{
+	ssize_t n = recv(fd, out, len, MSG_DONTWAIT);
+
+	if (n >= 0)
+		return (int) n;
+	return errno == EAGAIN || errno == EWOULDBLOCK || errno == EINTR ? -1 : 0;
 }
 
 int

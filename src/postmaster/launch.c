@@ -6,6 +6,7 @@
  * with the postmaster, sets its signals, attaches its slot, runs its main function.
  */
 #include "backend/backend.h"
+#include "backend/pool.h"
 #include "common/elog.h"
 #include "common/process_local.h"
 #include "ipc/childsig.h"
@@ -41,7 +42,7 @@ Status
 launch_make_pipes(void)
 {
 	KV_TRY(child_pipe(launch_pipes.death));
-	KV_TRY(procslot_make_pipe());
+	KV_TRY(procslot_make_pipes(PROC_PIPE_POOL + pool_backends_most()));
 	return child_pipe(launch_pipes.report);
 }
 
@@ -61,6 +62,8 @@ close_quietly(int *fd)
 	*fd = -1;
 }
 
+static CLIENT_STATE int pool_number = -1; /* of the child that is being forked; -1: it is no pool backend */
+
 static _Noreturn void
 run_child(ProcKind kind, int slot, int client_fd, void (*in_child)(void), pid_t parent)
 {
@@ -75,7 +78,7 @@ run_child(ProcKind kind, int slot, int client_fd, void (*in_child)(void), pid_t 
 	in_child();
 	lock_close_in_child(k->attaches);
 	elog_process(k->name);
-	proc_title(kind == PROC_BACKEND && client_fd < 0 ? BACKEND_SPARE_TITLE : k->name);
+	proc_title(pool_number >= 0 ? POOL_TITLE : kind == PROC_BACKEND && client_fd < 0 ? BACKEND_SPARE_TITLE : k->name);
 	childsig_setup(launch_pipes.death[0], launch_pipes.report[1],
 	               kind == PROC_BACKEND ? CHILDSIG_STOP_BACKEND : CHILDSIG_STOP_WORKER);
 	if (k->attaches)
@@ -85,6 +88,8 @@ run_child(ProcKind kind, int slot, int client_fd, void (*in_child)(void), pid_t 
 		pages_visit();
 	if (kind == PROC_BACKEND)
 		proc_give_up_protection(PROC_OOM_FILE); /* its end costs one connection, that of any other all */
+	if (pool_number >= 0)
+		pool_main(client_protocols, pool_number);
 	if (kind == PROC_BACKEND)
 		backend_main(client_protocols, client_fd, slot >= shmem_first_reserved());
 	k->run();
@@ -100,4 +105,15 @@ launch_child(ProcKind kind, int slot, int client_fd, void (*in_child)(void), pid
 	if (*pid == 0)
 		run_child(kind, slot, client_fd, in_child, parent);
 	return ST_OK;
+}
+
+Status
+launch_pool(int number, int slot, void (*in_child)(void), pid_t *pid)
+{
+	Status st;
+
+	pool_number = number;
+	st = launch_child(PROC_BACKEND, slot, -1, in_child, pid);
+	pool_number = -1;
+	return st;
 }

@@ -242,9 +242,9 @@ memory_explain(uint64_t bytes)
 	if (config.memory == 0 &&
 	    (is_fitted("block_cache_size") || is_fitted("memtable_size") || is_fitted("memtable_count")))
 		elog(LOG_LEVEL_LOG, "the default sizes are too large for %s, so the server takes %s", what, sum);
-	if (is_fitted("max_connections"))
-		elog(LOG_LEVEL_LOG, "max_connections is %" PRId64 ", because %s has too little memory for more; set it by name "
-		     "to change that", config.max_connections, machine().what);
+	if (is_fitted("max_backends") && config.max_backends < config.max_connections)
+		elog(LOG_LEVEL_LOG, "max_backends is %" PRId64 ", because %s has too little memory for more; set it by name "
+		     "to change that", config.max_backends, machine().what);
 }
 
 void

@@ -15,6 +15,7 @@
 #include <string.h>
 
 #include "backend/audit_keys.h"
+#include "backend/pool.h"
 #include "backend/resp.h"
 #include "backend/shards.h"
 #include "common/config.h"
@@ -47,6 +48,7 @@ typedef struct Child {
 	uint64_t stay;           /* as seen by the last look for stuck processes (ipc/procslot.h); 0: it stays nowhere */
 	uint64_t seen_ns;        /* when that was seen first */
 	int looks;               /* in a row that saw the same */
+	int pool;                /* of a pool backend its number + 1; else 0 */
 } Child;
 
 static CLIENT_STATE PmState state;
@@ -345,17 +347,20 @@ used_slots(int from, int to)
 static SparesView
 look_at_spares(void)
 {
-	SparesView v = { .wanted = (int) config.spare_backends, .room = (int) config.max_connections };
+	SparesView v = { .wanted = (int) config.spare_backends, .returning = pool_returning() };
+	int backends = 0;
 
 	for (int i = PROC_AUX_COUNT; i < shmem_first_reserved(); i++) {
 		ProcDuty duty = procslot_duty(i);
 
-		if (children[i].pid == 0)
+		if (children[i].pid == 0 || children[i].pool != 0)
 			continue;
-		v.room--;
+		backends++;
 		v.waiting += duty == DUTY_WAITING;
 		v.coming += duty == DUTY_NONE || duty == DUTY_LEAVING;
 	}
+	v.room = pool_room_for_backends(backends);
+	v.process_room = (int) config.max_backends - backends;
 	v.expected = procslot_expected_clients();
 	v.ignored = ignored >= STUCK_LOOKS;
 	return v;
@@ -392,6 +397,33 @@ next_free_slot(void)
 	return slot;
 }
 
+static bool
+pool_runs(int number)
+{
+	for (int i = PROC_AUX_COUNT; i < shmem_first_reserved(); i++)
+		if (children[i].pool == number + 1)
+			return true;
+	return false;
+}
+
+/* A pool backend starts when a connection asks for it, and again after it was killed. */
+static void
+start_pools(void)
+{
+	for (int number = 0; number < pool_backends_most(); number++) {
+		int slot;
+
+		if (!pool_take_wish(number) || pool_runs(number) || (slot = next_free_slot()) < 0)
+			continue;
+		if (launch_pool(number, slot, close_in_child, &children[slot].pid) != ST_OK) {
+			warn_not_started(PROC_BACKEND);
+			continue;
+		}
+		children[slot].pool = number + 1;
+		step((PmEvent){ .event = PM_EV_BACKEND });
+	}
+}
+
 /* Start the backends that are missing. True: nobody takes clients, so the postmaster has to. */
 static bool
 keep_spares(void)
@@ -400,6 +432,7 @@ keep_spares(void)
 
 	if (pm_accept(&state) != ST_OK)
 		return true;
+	start_pools();
 	v = look_at_spares();
 	for (int n = spares_to_start(&v); n > 0; n--) {
 		int slot = next_free_slot();
@@ -465,8 +498,8 @@ postmaster_place(ClientPlace *out)
 		out->what = out->slot >= 0 ? PLACE_SERVE : PLACE_WAIT;
 	} else {
 		out->code = ST_TOO_MANY_CONNECTIONS;
-		snprintf(out->text, sizeof out->text, "all %d connections (max_connections) and %d reserved ones are in use",
-		         (int) config.max_connections, (int) config.reserved_connections);
+		snprintf(out->text, sizeof out->text, "%s, and so are the %d reserved ones", pool_full_text(),
+		         (int) config.reserved_connections);
 	}
 }
 

@@ -176,6 +176,8 @@ KV_CHECK Status launch_make_pipes(void);
 const char *launch_name(ProcKind kind);
 /* Fork a child of this kind into this slot. in_child closes what it does not use. client_fd -1: it waits for one. */
 KV_CHECK Status launch_child(ProcKind kind, int slot, int client_fd, void (*in_child)(void), pid_t *pid);
+/* The same for the pool backend with this number. */
+KV_CHECK Status launch_pool(int number, int slot, void (*in_child)(void), pid_t *pid);
 
 /* ---- worker.c: the loop all auxiliary children share */
 /*

@@ -11,6 +11,7 @@
 #include "common/kv_assert.h"
 #include "backend/backend.h"
 #include "backend/login.h"
+#include "backend/pool.h"
 #include "backend/resp.h"
 #include "ipc/delegate.h"
 #include "ipc/epoch.h"
@@ -35,7 +36,7 @@ static const Control *init_control;
 int
 shmem_first_reserved(void)
 {
-	return PROC_AUX_COUNT + (int) config.max_connections + SLOTS_SPARE;
+	return PROC_AUX_COUNT + (int) config.max_backends + pool_backends_most() + SLOTS_SPARE;
 }
 
 int
@@ -230,6 +231,7 @@ static const struct {
 	{ delegate_size, delegate_make },
 	{ shortcut_size, shortcut_make },
 	{ backend_size, backend_make },
+	{ pool_shmem_size, pool_shmem_init },
 	{ login_size, login_make },
 	{ resp_shmem_size, resp_shmem_init },
 	{ resp_digests_shmem_size, resp_digests_shmem_init },

@@ -7,8 +7,8 @@
 
 #include "backend/backend.h"
 
-int
-spares_to_start(const SparesView *v)
+static int
+for_new_clients(const SparesView *v)
 {
 	int ready = v->waiting + v->coming, missing = v->wanted - ready;
 
@@ -19,6 +19,16 @@ spares_to_start(const SparesView *v)
 	if (missing < v->expected - ready)
 		missing = v->expected - ready;
 	return missing < v->room ? missing : v->room;
+}
+
+int
+spares_to_start(const SparesView *v)
+{
+	int n = for_new_clients(v), back = v->returning - v->waiting - v->coming;
+
+	if (back > v->process_room)
+		back = v->process_room;
+	return back > 0 && back > n ? back : n;
 }
 
 bool

@@ -7,10 +7,12 @@
 #include <stdbool.h>
 
 typedef struct SparesView {
-	int wanted;   /* spare_backends */
-	int expected; /* clients that will come soon: each shall find one */
-	int room;     /* processes that may be started before there are max_connections */
-	int waiting;  /* backends without a client */
+	int wanted;       /* spare_backends */
+	int expected;     /* clients that will come soon: each shall find one */
+	int room;         /* processes that may be started for new clients */
+	int returning;    /* connections of the pool that wait for a backend */
+	int process_room; /* processes that may be started for those */
+	int waiting;      /* backends without a client */
 	int coming; /* have just been forked, or are about to end, which makes room: worth a moment of waiting */
 	bool
 		ignored; /* clients stay in the queue and nobody takes any, though somebody waits: a stopped process */

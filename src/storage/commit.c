@@ -16,6 +16,7 @@
  * count, or to acknowledge), and calls kvstore_commit_moved(). Until then a waiter whose bytes are durable has
  * nothing to do and sleeps. What nobody waits for is applied by the replay process there.
  */
+#include "common/process_local.h"
 #include "gather.h"
 #include "ipc/delegate.h"
 #include "ipc/lwlock.h"
@@ -38,6 +39,14 @@
 #define DELEGATED_NS UINT64_C(20000000)
 #define GATE_LOOK_MS 100 /* who waits for the log of before the election looks whether it still leads */
 #define TIME_WAIT_MS 5000 /* for a TIME record: ring room, which may be of the reserve, then a majority */
+
+static CLIENT_STATE PROCESS_LOCAL bool leaves_syncs;
+
+void
+kvstore_leave_syncs(void)
+{
+	leaves_syncs = true;
+}
 
 /* Has the position been reached that this want word stands for? */
 static bool
@@ -122,6 +131,10 @@ flush_up_to(Lsn end)
 
 	if (wal_durable() >= end)
 		return false;
+	if (leaves_syncs) {
+		kvstore_leave(&(RecordId){ .end = end });
+		return false;
+	}
 	began = clock_mono_ns();
 	if (!wal_flush())
 		return false;
@@ -227,13 +240,18 @@ straggler(Lsn end)
 static bool
 sleep_on(Wait *w)
 {
-	uint32_t token = procslot_prepare_sleep();
-	bool lost = false, look = want_reached(w->want);
+	uint32_t token;
+	bool lost = false, look;
+
+	if (leaves_syncs) /* another wait may have come and gone inside of the last sleep */
+		atomic_store(&kvs->want[my_slot_no], w->want);
+	token = procslot_prepare_sleep();
+	look = want_reached(w->want);
 
 	/* All that ends the wait is looked at between preparing and sleeping; with a closed gate others do the work. */
 	if (!look) {
 		lost = hopeless(w);
-		look = lost || (!w->closed && work_free(w->want & ~WANT_FLAGS));
+		look = lost || (!w->closed && (leaves_syncs ? apply_free() : work_free(w->want & ~WANT_FLAGS)));
 	}
 	if (look && !lost && straggler(w->want & ~WANT_FLAGS) && !want_reached(w->want))
 		procslot_sleep(token, STRAGGLER_US);

@@ -8,6 +8,7 @@
 #include "backend/users.h"
 #include "admin_internal.h"
 #include "backend/watchers.h"
+#include "backend/pool.h"
 #include "common/config.h"
 #include "ipc/latency.h"
 #include "ipc/logclock.h"
@@ -70,7 +71,9 @@ emit_processes(StatsEmit emit, void *arg)
 	};
 
 	KV_TRY(emit(arg, "process.backends", (uint64_t) procslot_count_duty(DUTY_SERVING)));
-	KV_TRY(emit(arg, "process.backends_max", (uint64_t) config.max_connections));
+	KV_TRY(emit(arg, "process.backends_max", (uint64_t) config.max_backends));
+	KV_TRY(emit(arg, "pool.connections_max", (uint64_t) config.max_connections));
+	KV_TRY(pool_emit(emit, arg));
 	KV_TRY(emit(arg, "process.waiting", (uint64_t) procslot_count_duty(DUTY_WAITING)));
 	for (int i = 0; i < PROC_AUX_COUNT; i++)
 		if (atomic_load(&procslot_get(i)->state) == PROC_LIVE)

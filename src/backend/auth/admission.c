@@ -2,7 +2,7 @@
  * admission.c - which connections may keep their process before they have logged in, in all protocols.
  *
  * Backends, and the postmaster when all connections are in use. A connection is provisional while it
- *   - has not logged in, and is beyond the share of max_connections that such connections have;
+ *   - has not logged in, and is beyond the share of max_backends that such connections have;
  *   - uses a reserved slot, and has not turned out to be an administrator's; or
  *   - waits for its turn to have a password checked.
  * A provisional connection is served as any other, so a pool that starts all at once is not refused. But it is closed
@@ -14,6 +14,7 @@
 #include <string.h>
 
 #include "backend/audit.h"
+#include "backend/pool.h"
 #include "common/config.h"
 #include "common/elog.h"
 #include "common/process_local.h"
@@ -94,7 +95,7 @@ other_slot(int i)
 static int
 share(void)
 {
-	int most = (int) config.max_connections / SHARE_PART;
+	int most = (int) config.max_backends / SHARE_PART;
 
 	return most > SHARE_MIN ? most : SHARE_MIN;
 }
@@ -245,7 +246,7 @@ login_listens(void)
 	if (atomic_load(&my()->stranger) != LISTENER) {
 		for (int i = 0; i < procslot_high_water(); i++)
 			listeners += other_slot(i) != NULL && atomic_load(&shared->slot[i].stranger) == LISTENER;
-		if (listeners >= config.max_connections / LISTENERS_PART)
+		if (listeners >= config.max_backends / LISTENERS_PART)
 			return;
 		atomic_store(&my()->stranger, LISTENER);
 		set_provisional(false);
@@ -280,10 +281,8 @@ logged(Status st)
 Status
 login_no_slot(void)
 {
-	return logged(status_fail(ST_TOO_MANY_CONNECTIONS,
-							  "all %d connections are in use " MAX_CONNECTIONS_NAMED
-							  "; the last ones are kept for administration",
-							  (int) config.max_connections));
+	return logged(status_fail(ST_TOO_MANY_CONNECTIONS, "%s; the last ones are kept for administration",
+							  pool_full_text()));
 }
 
 static Status
@@ -293,7 +292,7 @@ refuse_provisional(void)
 		return login_no_slot();
 	return logged(status_fail(ST_TOO_MANY_CONNECTIONS,
 							  "too many connections have not logged in: at most %d may wait, %d from one "
-							  "address (an eighth of max_connections). Log in right after connecting",
+							  "address (an eighth of max_backends). Log in right after connecting",
 							  share(), share() / 2));
 }
 
@@ -364,7 +363,7 @@ wait_for_turn(uint64_t from, uint64_t since_ns)
 		if (now >= until_ns || (slot_is_wanted(now) && now - since_ns > HEARD_WANTED_NS))
 			return status_fail(ST_TOO_MANY_CONNECTIONS,
 							   "too many logins are being checked: at most %d at a time, %d from one address "
-							   "(an eighth of max_connections). Try again in a moment",
+							   "(an eighth of max_backends). Try again in a moment",
 							   share(), share() / 2);
 		atomic_store(&my()->looked_ns, now);
 		procslot_sleep(procslot_prepare_sleep(), (uint64_t) naps * TURN_NAP_US);

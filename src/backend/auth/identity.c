@@ -58,14 +58,20 @@ identity_speak(const Identity *client)
 }
 
 bool
+identity_same(const Identity *a, const Identity *b, bool by_address)
+{
+	return strcmp(a->user, b->user) == 0 && a->login == b->login &&
+		   a->credential.kind == b->credential.kind &&
+		   memcmp(a->credential.id, b->credential.id, sizeof a->credential.id) == 0 &&
+		   a->loopback == b->loopback && a->tls == b->tls && strcmp(a->certified, b->certified) == 0 &&
+		   (!by_address ||
+			(a->family == b->family && memcmp(a->address, b->address, sizeof a->address) == 0));
+}
+
+bool
 identity_is(const Identity *who)
 {
-	return strcmp(now.user, who->user) == 0 && now.login == who->login &&
-		   now.credential.kind == who->credential.kind &&
-		   memcmp(now.credential.id, who->credential.id, sizeof now.credential.id) == 0 &&
-		   now.loopback == who->loopback && now.tls == who->tls && now.family == who->family &&
-		   memcmp(now.address, who->address, sizeof now.address) == 0 &&
-		   strcmp(now.certified, who->certified) == 0;
+	return identity_same(&now, who, true);
 }
 
 void

@@ -7,6 +7,7 @@
 #include <stdatomic.h>
 #include <string.h>
 
+#include "backend/seat.h"
 #include "common/coding.h"
 #include "common/config.h"
 #include "common/elog.h"
@@ -88,7 +89,7 @@ login_take_place(const char *user, int most)
 	atomic_store(&door->user[my_slot_no], who);
 	for (int i = 0; i < procslot_high_water() && most > 0; i++)
 		n += atomic_load(&door->user[i]) == who && procslot_duty(i) == DUTY_SERVING;
-	if (most == 0 || n <= most)
+	if (most == 0 || n + seats_of_user(user) <= most)
 		return ST_OK;
 	login_leave_place();
 	return status_fail(

@@ -199,12 +199,13 @@ rights_renew(void)
 		renew_glance();
 		return;
 	}
+	/* Before anything changes here: a pool backend runs other requests during the wait. */
+	if (number != 0 && kvstore_applied() <= number)
+		st = kvstore_wait_applied(number, WAIT_MS);
 	rights = (Rights){ .number = number, .looked = looked, .fresh = RIGHTS_UNKNOWN, .glance = NO_GLANCE };
 	by_certificate = config.tls == TLS_CERTIFICATE;
 	wait_charge_to(share_account());
 	grants_clear(&grants);
-	if (number != 0 && kvstore_applied() <= number)
-		st = kvstore_wait_applied(number, WAIT_MS);
 	if (st == ST_OK)
 		st = read_rights(identity());
 	refused = ST_OK;

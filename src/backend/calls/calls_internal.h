@@ -8,44 +8,12 @@
 
 #include "backend/calls.h"
 #include "backend/relay.h"
+#include "common/link.h"
 
 #define MS_NS UINT64_C(1000000)
 #define PATIENCE_NS (CALL_PATIENCE_MS * MS_NS)
 /* What has no wake-up of its own, such as a full ring or an election, is tried again so often. */
 #define RETRY_NS (10 * MS_NS)
-
-/* A member of a circular list, or its head. Alone, it points to itself. */
-typedef struct Link {
-	struct Link *previous, *next;
-} Link;
-
-static inline void
-link_init(Link *l)
-{
-	l->previous = l->next = l;
-}
-
-static inline bool
-link_is_alone(const Link *l)
-{
-	return l->next == l;
-}
-
-static inline void
-link_remove(Link *l)
-{
-	l->previous->next = l->next;
-	l->next->previous = l->previous;
-	link_init(l);
-}
-
-static inline void
-link_append(Link *head, Link *l)
-{
-	*l = (Link){ head->previous, head };
-	head->previous->next = l;
-	head->previous = l;
-}
 
 /* The loop has a queue for each state. */
 typedef enum TaskState {

@@ -42,14 +42,14 @@ warn_of_connections(void)
 	uint64_t now = clock_mono_ns(), before = atomic_load(&nodestate()->etcd_warned_ns);
 	int used = procslot_count_duty(DUTY_SERVING);
 
-	if (INT64_C(5) * used < 4 * config.max_connections || (before != 0 && now - before < WARN_NS) ||
+	if (INT64_C(5) * used < 4 * config.max_backends || (before != 0 && now - before < WARN_NS) ||
 		!atomic_compare_exchange_strong(&nodestate()->etcd_warned_ns, &before, now))
 		return;
 	elog(LOG_LEVEL_WARNING,
-		 "%d of %d connections are in use (max_connections), and clients of etcd's API open more. Kubernetes "
-		 "needs up to (62 + CRDs) x API servers x nodes connections on the leader: raise max_connections "
+		 "%d of %d connections are in use (max_backends), and clients of etcd's API open more. Kubernetes "
+		 "needs up to (62 + CRDs) x API servers x nodes connections on the leader: raise max_backends "
 		 "(doc/etcd.md)",
-		 used, (int) config.max_connections);
+		 used, (int) config.max_backends);
 }
 
 static Status

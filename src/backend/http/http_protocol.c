@@ -57,7 +57,7 @@ look_at_peer(HttpClient *k)
 	k->same_machine = identity()->loopback;
 	/* Clients keep connections that they may need again, each a process. Not the last tenth of them. */
 	k->brief =
-		config.max_connections - procslot_count_duty(DUTY_SERVING) < config.max_connections / PLACES_NOT_KEPT;
+		config.max_backends - procslot_count_duty(DUTY_SERVING) < config.max_backends / PLACES_NOT_KEPT;
 	k->met = true;
 }
 

@@ -30,9 +30,16 @@ held_add(Client *c, size_t mark, uint64_t tag, const RecordId *needs, uint64_t d
 	KV_TRY(buf_reserve(&c->held.items, sizeof h));
 	KV_TRY(buf_append(&c->held.bytes, c->out.data + mark, h.len));
 	c->out.len = mark;
-	if (needs->end != 0)
+	if (needs->end > c->held.newest.end ||
+		(needs->end != 0 && needs->generation != c->held.newest.generation))
 		c->held.newest = *needs;
 	return buf_append(&c->held.items, &h, sizeof h);
+}
+
+Status
+op_hold_answer(Client *c, size_t mark, uint64_t tag)
+{
+	return held_add(c, mark, tag, &(RecordId){ 0 }, 0);
 }
 
 /* May the WAL writer send all of them? *newest: what it has to wait for. */

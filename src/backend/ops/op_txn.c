@@ -448,6 +448,10 @@ write_with_conditions(Txn *t, Run *r, bool *again)
 	WriteOutcome out = { 0 };
 	bool used_tail = t->view.needs.end != 0;
 
+	if (t->client->budgeted) { /* each such record has a sync of its own */
+		write_run_reset(run);
+		return client_put_back(t->client);
+	}
 	/* Rule X6: in another generation, a version that was read in the tail may be another write's. */
 	run->generation = used_tail ? t->view.needs.generation : 0;
 	if (range_check_is_empty(&t->walked))
@@ -497,6 +501,8 @@ with_writes(const Txn *t, Run *r, RangeCheck *read, void (*take)(RangeRuns *runs
 static Status
 want_all_turns(Txn *t, Run *r)
 {
+	if (t->client->budgeted)
+		return client_put_back(t->client);
 	r->wanted = TURN_NONE;
 	return with_writes(t, r, &t->walked, ranges_after_conflict);
 }
@@ -531,6 +537,8 @@ write_parts(Txn *t, Run *r, uint32_t n, bool *again)
 	KV_TRY(txn_place_parts(t, n, &r->ranges, r->timeout_ms, again));
 	if (*again || !t->staged)
 		return ST_OK;
+	if (t->client->budgeted)
+		return client_put_back(t->client);
 	st = hold_writers(t, r, &read);
 	range_check_free(&read);
 	*again = st == ST_CONDITION_FAILED;
@@ -652,7 +660,7 @@ run_once(Client *c, Run *r, bool *again)
 
 /* Before the next run: take the turn that it wants. Who has it and was late all the same insists. */
 static void
-take_turn(Run *r)
+take_turn(const Client *c, Run *r)
 {
 	if (r->wanted == TURN_NONE)
 		return;
@@ -661,7 +669,9 @@ take_turn(Run *r)
 		return;
 	}
 	release_turn(r);
-	r->turn = turn_take(r->wanted, r->deadline_ns) ? r->wanted : TURN_NONE;
+	r->turn = turn_take(r->wanted, c->budgeted ? clock_mono_ns() + CLIENT_BUDGET_NS : r->deadline_ns)
+				  ? r->wanted
+				  : TURN_NONE;
 }
 
 /*
@@ -704,16 +714,20 @@ run_all(Client *c, Run *r)
 		c->out.len = mark;
 		count_transaction(runs > 0);
 		if (runs > 0) {
-			take_turn(r);
+			take_turn(c, r);
 			st = work_check(c);
 		}
 		if (st == ST_OK)
 			st = run_once(c, r, &again);
-		if (!again && r->inserted == 0 && r->needs.end != 0)
+		/* A pool backend holds the answer instead, so that the next request need not wait for a sync. */
+		if (!again && r->inserted == 0 && r->needs.end != 0 &&
+			!(c->budgeted && (st == ST_OK || client_is_put_back(c))))
 			st = confirm_reads(r, st, &again);
 		if (again && st == ST_OK && (st = ranges_may_repeat(&r->ranges)) == ST_OK)
 			st = work_check(c);
 	}
+	if (st == ST_OK) /* it has ignored a check of its budget, and is done */
+		c->put_back_at = 0;
 	work_end();
 	release_turn(r);
 	ranges_end(&r->ranges);

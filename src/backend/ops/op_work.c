@@ -30,7 +30,7 @@ typedef struct Held {
 
 static Held *held;
 
-static CLIENT_STATE struct {
+static CLIENT_STATE struct Work {
 	bool serves, runs, stopped;
 	int fd, timeout_ms;
 	NetState socket; /* as it was at looked_ns */
@@ -88,6 +88,20 @@ work_end(void)
 	memset(work.memory, 0, sizeof work.memory);
 	if (work.told != 0)
 		tell_memory(0);
+}
+
+void
+work_set_aside(void (*other)(void *arg), void *arg)
+{
+	struct Work mine = work;
+	char why[STATUS_DETAIL_MAX];
+
+	memcpy(why, status_detail(), strlen(status_detail()) + 1);
+	work = (struct Work){ 0 };
+	other(arg);
+	work = mine;
+	if (strcmp(why, status_detail()) != 0)
+		(void) status_fail(ST_OK, "%s", why);
 }
 
 /* ---- time */
@@ -164,6 +178,8 @@ check_all(Client *c)
 
 	if (work.began_ns == 0)
 		work.began_ns = now;
+	if (c->budgeted && now >= work.began_ns + CLIENT_BUDGET_NS)
+		return client_put_back(c);
 	if (c->txn != NULL)
 		KV_TRY(txn_hold_memory(c->txn));
 	if (work.limit.check != NULL)

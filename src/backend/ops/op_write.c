@@ -198,6 +198,8 @@ op_write_end(Client *c, const WriteOptions *o, uint64_t tag)
 	KV_TRY(check_next(run, w->conditional, o->ack));
 	if (w->elsewhere)
 		KV_TRY(refuse_request(run, w));
+	if (c->budgeted && write_meets_turn(slice_of(run->body.data + w->body_at, run->body.len - w->body_at)))
+		return client_put_back(c);
 	w->tag = tag;
 	if (run->requests.len == sizeof *w)
 		shortcut_count(SHORTCUT_WRITE_RUN);

@@ -105,6 +105,8 @@ KV_CHECK Status write_admit(uint32_t generation, int timeout_ms);
 KV_CHECK Status write_submit(ClientWrite *w, RecordId *out);
 /* kvstore_await(), measured for the metrics. The client's later reads see a write with a weak ack (rule A7). */
 KV_CHECK Status write_await(Client *c, const RecordId *r, Ack ack, uint64_t deadline_ns);
+/* Would a plain write of these encoded operations wait for another client's transaction? */
+bool write_meets_turn(Slice ops);
 /* Should answers of so many bytes be left to the WAL writer (rule P5)? */
 bool write_may_delegate(Client *c, size_t bytes);
 /* Have it send Client.out once the record is applied. Client.out is empty afterwards. CLOSED. */

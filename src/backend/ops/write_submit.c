@@ -55,6 +55,18 @@ heed_turns(const ClientWrite *w)
 	return ST_OK;
 }
 
+bool
+write_meets_turn(Slice ops)
+{
+	Reader reader = reader_of(ops.data, ops.len);
+	Op op;
+
+	while (turns_insisted() && reader_left(&reader) > 0 && op_decode(&reader, &op) == ST_OK)
+		if (turn_is_against(op.key, op.kind == OP_DELETE_RANGE ? op.value : op.key, UINT64_MAX))
+			return true;
+	return false;
+}
+
 Status
 write_submit(ClientWrite *w, RecordId *out)
 {
@@ -67,7 +79,7 @@ write_submit(ClientWrite *w, RecordId *out)
 	if (s->no_sleep && kvstore_applied() < wal_gate_from() && wal_generation() == s->generation)
 		return status_fail(ST_BUSY, "this node has just been elected, and still applies the log");
 	KV_TRY(write_admit(s->generation, s->timeout_ms));
-	if (turns_insisted())
+	if (turns_insisted() && (pool_calls == NULL || s->keys != NULL)) /* a pool has asked write_meets_turn() */
 		KV_TRY(heed_turns(w));
 	if (paced && s->keys == NULL)
 		shard_slow_down(s->body);
@@ -96,6 +108,8 @@ await_commit(Client *c, const RecordId *r, Ack ack, uint64_t deadline_ns)
 	bool measures = ack == ACK_QUORUM && r->end > kvstore_applied() && is_sampled();
 	uint64_t began = measures ? clock_mono_ns() : 0;
 
+	if (pool_calls != NULL && r->end > kvstore_applied())
+		pool_calls->before_wait();
 	KV_TRY(kvstore_await(r, ack, deadline_ns));
 	if (measures)
 		latency_add(LATENCY_COMMIT, clock_mono_ns() - began);
@@ -130,7 +144,7 @@ write_may_delegate(Client *c, size_t bytes)
 	 * Among others what was inserted may be cut off, and another leader's record applied at its position (rule P5). And
 	 * a version is told here before its record is applied: not while a new base may come first (rule M8).
 	 */
-	if (!wal_alone() || shard_rising())
+	if (!wal_alone() || shard_rising() || pool_calls != NULL)
 		return false;
 	return kvstore_flush_comes() && conn_sealed_most(&c->conn, bytes) <= DELEGATE_REPLY_MAX &&
 		   delegate_ready(&c->conn) && !audit_writes_on(); /* whose lines come first */

@@ -177,6 +177,16 @@ resp_txn(RespClient *k, TxnBody body, void *arg, size_t mark, int n)
 					   (uint64_t) n << COUNT_AT | tag_of(k, RESP_AS_HELD));
 }
 
+Status
+resp_hold_answer(RespClient *k, size_t mark)
+{
+	Client *c = &k->client;
+
+	if (c->held.items.len == 0 || c->out.len <= mark)
+		return ST_OK;
+	return op_hold_answer(c, mark, (uint64_t) 1 << COUNT_AT | tag_of(k, RESP_AS_HELD));
+}
+
 static Status
 refuse_each(RespClient *k, Status st, int n)
 {

@@ -296,7 +296,8 @@ resp_refuse(RespClient *k, Status st)
 		return ST_OK;
 	if (st == ST_WRONG_SHARD && say_moved(k, &said))
 		return said;
-	audit_error(st);
+	if (!client_is_put_back(&k->client))
+		audit_error(st);
 	if (st == ST_NOT_LEADER && !k->router.from_node && leader_known())
 		return resp_error(k, "READONLY You can't write against a read only replica.");
 	if (st == ST_CORRUPT || st == ST_IO_ERROR)

@@ -196,6 +196,8 @@ KV_CHECK Status resp_before_txn(RespClient *k);
 KV_CHECK Status resp_txn(RespClient *k, TxnBody body, void *arg, size_t mark, int n);
 /* That has failed: answer what came before the n requests, and refuse each of them. */
 KV_CHECK Status resp_refuse_txn(RespClient *k, Status st, int n);
+/* The answer from `mark` on in `out` comes after those that are held, if there are any. */
+KV_CHECK Status resp_hold_answer(RespClient *k, size_t mark);
 /* VALUE_TOO_LARGE: may a client store this value? */
 KV_CHECK Status resp_check_value(Slice value);
 /* BAD_REQUEST, KEY_TOO_LARGE: may this be a key? */

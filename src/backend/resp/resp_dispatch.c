@@ -331,6 +331,26 @@ refuse_debugging(RespClient *k)
 						 "scripts, whose writes then take effect");
 }
 
+/*
+ * A pool backend has all from MULTI to EXEC, and only commands that run inside of the transaction. So none of them has
+ * to wait for the transactions before it.
+ */
+static Status
+run_pooled_multi(RespClient *k, const RespRequest *r)
+{
+	bool taken = false;
+	size_t mark;
+
+	KV_TRY(resp_before_txn(k));
+	op_end_read(&k->client);
+	mark = k->client.out.len;
+	if (resp_queueing(k))
+		KV_TRY(resp_queue(k, r, &taken));
+	if (!taken)
+		KV_TRY(resp_run_allowed(k, r));
+	return resp_hold_answer(k, mark);
+}
+
 static Status
 dispatch(RespClient *k)
 {
@@ -364,6 +384,8 @@ dispatch(RespClient *k)
 	}
 	if (route_gathers(&k->router))
 		KV_TRY(resp_commit(k));
+	if (k->client.budgeted && (resp_queueing(k) || (r.command->flags & RESP_AT_ONCE) != 0))
+		return run_pooled_multi(k, &r);
 	if (resp_queueing(k)) {
 		KV_TRY(resp_queue(k, &r, &taken));
 		if (taken)
@@ -637,6 +659,16 @@ after_request(RespClient *k, uint64_t *since_ns)
 	return due || c->out.len >= OUT_FLUSH_BYTES ? flush(k) : ST_OK;
 }
 
+/* In a pool backend: are the remaining requests left for another pipeline? */
+static inline bool
+stops_early(const RespClient *k)
+{
+	const Client *c = &k->client;
+
+	return c->budgeted && c->in_at > 0 &&
+		   (client_is_put_back(c) || (!resp_queueing(k) && clock_mono_ns() >= c->slice_ends_ns));
+}
+
 /* All requests of the batch have been looked at. */
 static Status
 finish(RespClient *k)
@@ -661,7 +693,7 @@ go_back(RespClient *k, Status *st)
 static inline void
 renew_card(RespClient *k)
 {
-	if (!k->entered && !k->called)
+	if (!k->entered && !k->called && pool_calls == NULL)
 		resp_roster_enter(k);
 	k->entered = true;
 }
@@ -693,7 +725,7 @@ resp_handle(Client *c)
 	k->parser.max_value = longest_argument(k);
 	k->parser.room = op_key_before();
 	do {
-		while (st == ST_OK && !k->router.rewinds && !c->closing && c->in_at < c->in.len &&
+		while (st == ST_OK && !k->router.rewinds && !c->closing && c->in_at < c->in.len && !stops_early(k) &&
 			   next_request(k, &st))
 			if (st == ST_OK)
 				st = after_request(k, &since_ns);

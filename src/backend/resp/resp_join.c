@@ -108,6 +108,7 @@ run_joined(RespClient *k, Join *j, bool *taken)
 	*taken = st == ST_OK || st == ST_OUTCOME_UNKNOWN;
 	if (!*taken) {
 		c->in_at = first_end;
+		c->put_back_at = 0;
 		k->alone_until = j->end;
 		return ST_OK;
 	}

@@ -10,6 +10,7 @@
 #include "pubsub/resp_mailbox.h"
 #include "resp_multi.h"
 #include "cluster/resp_forward.h"
+#include "resp_pool.h"
 #include "resp_roster.h"
 #include "scripts/resp_script.h"
 #include "scripts/resp_script_room.h"
@@ -126,4 +127,5 @@ const Protocol resp_protocol = {
 	.refuse = refuse,
 	.shrink = shrink,
 	.end = end,
+	.pool = &resp_pool_kind,
 };

@@ -6,6 +6,7 @@
 #include <errno.h>
 #include <stdatomic.h>
 
+#include "backend/seat.h"
 #include "ipc/childsig.h"
 #include "ipc/procslot.h"
 #include "port/clock.h"
@@ -17,18 +18,22 @@
 #include "commands/resp_time.h"
 #include "storage/wait.h"
 
+/* One for each seat. It counts only while its id is that of the seat. */
 typedef struct SharedCard {
-	_Alignas(64) _Atomic uint64_t id; /* 0: there is none, or it is being written */
-	_Atomic uint64_t owner;           /* the same, but it stays while the card is written */
-	_Atomic uint64_t asked;           /* the client with this id shall leave; written by anybody */
-	_Atomic bool wants_signal;        /* set with `asked`, cleared by the postmaster */
-	_Atomic uint64_t blocked;         /* blocked_word(); anybody may change it from BLOCKED */
-	_Atomic uint64_t running;         /* running_word(); anybody may change it to RUN_IS_KILLED */
-	_Atomic uint64_t lookups[2];      /* misses, hits: of all clients that the slot has had */
+	_Atomic uint64_t id;      /* 0: it is being written */
+	_Atomic uint64_t blocked; /* blocked_word(); anybody may change it from BLOCKED */
+	_Atomic uint64_t running; /* running_word(); anybody may change it to RUN_IS_KILLED */
 	RespCard card;
 } SharedCard;
 
+/* One for each slot. */
+typedef struct SlotState {
+	_Alignas(64) _Atomic uint64_t lookups[2]; /* misses, hits: of all clients that the slot has had */
+	_Atomic bool wants_signal;                /* CLIENT KILL sets it, the postmaster clears it */
+} SlotState;
+
 static SharedCard *all;
+static SlotState *by_slot;
 static CLIENT_STATE _Atomic int client_fd = -1; /* of the client that has a card */
 
 static uint64_t
@@ -37,20 +42,26 @@ blocked_word(uint64_t id, RespBlocked state)
 	return id << 2 | state;
 }
 
+static size_t
+own_size(int slots)
+{
+	return ((size_t) slots * sizeof(SlotState) + (size_t) seats_most(slots) * sizeof(SharedCard) + 63) &
+		   ~(size_t) 63;
+}
+
 size_t
 resp_roster_shmem_size(int slots)
 {
-	return (size_t) slots * sizeof(SharedCard) + resp_time_shmem_size() + resp_stats_shmem_size() +
-		   resp_encodings_shmem_size();
+	return own_size(slots) + resp_time_shmem_size() + resp_stats_shmem_size() + resp_encodings_shmem_size();
 }
 
 void
 resp_roster_shmem_init(void *mem, int slots)
 {
-	uint8_t *next = (uint8_t *) mem + (size_t) slots * sizeof(SharedCard);
+	uint8_t *next = (uint8_t *) mem + own_size(slots);
 
-	all = mem;
-	memset(mem, 0, (size_t) slots * sizeof(SharedCard));
+	by_slot = memset(mem, 0, own_size(slots));
+	all = (SharedCard *) (void *) (by_slot + slots);
 	resp_time_shmem_init(next);
 	next += resp_time_shmem_size();
 	resp_stats_shmem_init(next);
@@ -89,16 +100,20 @@ await_end_client(int fd)
 void
 resp_roster_enter(const RespClient *k)
 {
-	SharedCard *s = &all[my_slot_no];
-	RespCard *c = &s->card;
+	SharedCard *s;
+	RespCard *c;
 	size_t n = k->name.len < sizeof c->name ? k->name.len : sizeof c->name - 1;
 
-	if (atomic_exchange(&s->id, 0) == 0) {
+	if (!seat_take())
+		return;
+	s = &all[my_seat];
+	c = &s->card;
+	if (atomic_exchange(&s->id, 0) != client_number()) {
 		c->since_ms = clock_wall_ms();
 		net_peer_name(k->client.conn.fd, c->address, sizeof c->address);
 	}
 	await_end_client(k->client.conn.fd);
-	c->slot = my_slot_no;
+	c->seat = my_seat;
 	c->id = client_number();
 	c->database = k->database;
 	c->version = k->version;
@@ -112,7 +127,6 @@ resp_roster_enter(const RespClient *k)
 	memset(c->name, 0, sizeof c->name);
 	if (n > 0)
 		memcpy(c->name, k->name.data, n);
-	atomic_store(&s->owner, c->id);
 	atomic_store(&s->id, c->id);
 }
 
@@ -120,23 +134,15 @@ void
 resp_roster_leave(void)
 {
 	client_fd = -1;
-	atomic_store(&all[my_slot_no].id, 0);
-	atomic_store(&all[my_slot_no].owner, 0);
 }
 
 bool
-resp_roster_has(int slot, uint64_t id)
+resp_roster_read(int seat, RespCard *out)
 {
-	return atomic_load(&all[slot].owner) == id && procslot_duty(slot) == DUTY_SERVING;
-}
-
-bool
-resp_roster_read(int slot, RespCard *out)
-{
-	const SharedCard *s = &all[slot];
+	const SharedCard *s = &all[seat];
 	uint64_t id = atomic_load(&s->id);
 
-	if (id == 0 || procslot_duty(slot) != DUTY_SERVING) /* a process that was killed has left its card */
+	if (id == 0 || id != seat_client(seat))
 		return false;
 	*out = s->card;
 	out->blocked = atomic_load(&s->blocked) == blocked_word(id, BLOCKED);
@@ -144,42 +150,54 @@ resp_roster_read(int slot, RespCard *out)
 	return atomic_load(&s->id) == id && out->id == id;
 }
 
+/* A process that gets the connection later looks at the seat by itself. */
 void
 resp_roster_ask(const RespCard *card)
 {
-	atomic_store(&all[card->slot].asked, card->id);
-	atomic_store(&all[card->slot].wants_signal, true);
+	int slot;
+
+	seat_ask(card->seat, card->id);
+	slot = seat_slot(card->seat);
+	if (slot < 0)
+		return;
+	atomic_store(&by_slot[slot].wants_signal, true);
 	child_report(REPORT_END_CLIENT);
-	if (card->listens || atomic_load(&all[card->slot].blocked) == blocked_word(card->id, BLOCKED))
-		wait_poke(card->slot);
+	if (card->listens || atomic_load(&all[card->seat].blocked) == blocked_word(card->id, BLOCKED))
+		wait_poke(slot);
 }
 
 bool
 resp_roster_take_signal(int slot)
 {
-	return atomic_load(&all[slot].wants_signal) && atomic_exchange(&all[slot].wants_signal, false);
+	return atomic_load(&by_slot[slot].wants_signal) && atomic_exchange(&by_slot[slot].wants_signal, false);
 }
 
 void
 resp_roster_set_blocked(bool blocked)
 {
-	atomic_store(&all[my_slot_no].blocked, blocked_word(client_number(), blocked ? BLOCKED : NOT_BLOCKED));
+	if (my_seat >= 0)
+		atomic_store(&all[my_seat].blocked, blocked_word(client_number(), blocked ? BLOCKED : NOT_BLOCKED));
 }
 
 RespBlocked
 resp_roster_blocked(void)
 {
-	return (RespBlocked) (atomic_load(&all[my_slot_no].blocked) & 3);
+	uint64_t word = my_seat >= 0 ? atomic_load(&all[my_seat].blocked) : 0;
+
+	return word >> 2 == client_number() ? (RespBlocked) (word & 3) : NOT_BLOCKED;
 }
 
 bool
 resp_roster_unblock(const RespCard *card, RespBlocked how)
 {
 	uint64_t blocked = blocked_word(card->id, BLOCKED);
+	int slot;
 
-	if (!atomic_compare_exchange_strong(&all[card->slot].blocked, &blocked, blocked_word(card->id, how)))
+	if (!atomic_compare_exchange_strong(&all[card->seat].blocked, &blocked, blocked_word(card->id, how)))
 		return false;
-	wait_poke(card->slot);
+	slot = seat_slot(card->seat);
+	if (slot >= 0)
+		wait_poke(slot);
 	return true;
 }
 
@@ -188,9 +206,8 @@ resp_roster_count_blocked(void)
 {
 	int n = 0;
 
-	for (int i = 0, slots = procslot_high_water(); i < slots; i++)
-		n += atomic_load(&all[i].blocked) == blocked_word(atomic_load(&all[i].owner), BLOCKED) &&
-			 procslot_duty(i) == DUTY_SERVING;
+	for (int i = 0, seats = seats_high_water(); i < seats; i++)
+		n += atomic_load(&all[i].blocked) == blocked_word(seat_client(i), BLOCKED);
 	return n;
 }
 
@@ -203,13 +220,14 @@ running_word(uint64_t id, RespRunning what)
 void
 resp_roster_set_running(RespRunning what)
 {
-	atomic_store(&all[my_slot_no].running, running_word(client_number(), what));
+	if (my_seat >= 0)
+		atomic_store(&all[my_seat].running, running_word(client_number(), what));
 }
 
 bool
 resp_roster_run_is_killed(void)
 {
-	return atomic_load(&all[my_slot_no].running) == running_word(client_number(), RUN_IS_KILLED);
+	return my_seat >= 0 && atomic_load(&all[my_seat].running) == running_word(client_number(), RUN_IS_KILLED);
 }
 
 bool
@@ -217,7 +235,7 @@ resp_roster_kill_run(const RespCard *card, RespRunning what)
 {
 	uint64_t running = running_word(card->id, what);
 
-	return atomic_compare_exchange_strong(&all[card->slot].running, &running,
+	return atomic_compare_exchange_strong(&all[card->seat].running, &running,
 										  running_word(card->id, RUN_IS_KILLED));
 }
 
@@ -232,16 +250,13 @@ resp_card_subscribes(const RespCard *card)
 bool
 resp_roster_asked(void)
 {
-	const SharedCard *s = &all[my_slot_no];
-	uint64_t asked = atomic_load_explicit(&s->asked, memory_order_relaxed);
-
-	return asked != 0 && asked == atomic_load_explicit(&s->owner, memory_order_relaxed);
+	return my_seat >= 0 && seat_is_asked(my_seat);
 }
 
 void
 resp_roster_count_lookup(bool hit)
 {
-	_Atomic uint64_t *n = &all[my_slot_no].lookups[hit];
+	_Atomic uint64_t *n = &by_slot[my_slot_no].lookups[hit];
 
 	atomic_store_explicit(n, atomic_load_explicit(n, memory_order_relaxed) + 1, memory_order_relaxed);
 }
@@ -252,6 +267,6 @@ resp_roster_lookups(bool hits)
 	uint64_t sum = 0;
 
 	for (int i = 0, slots = procslot_high_water(); i < slots; i++)
-		sum += atomic_load_explicit(&all[i].lookups[hits], memory_order_relaxed);
+		sum += atomic_load_explicit(&by_slot[i].lookups[hits], memory_order_relaxed);
 	return sum;
 }

@@ -1,20 +1,21 @@
 /*
  * resp_roster.h - who is connected with the Redis protocol, for CLIENT LIST and KILL. Shared memory.
  *
- * Each backend has a card that it alone writes, but for `asked`, `wants_signal`, `blocked` and `running`. Readers take
- * no lock: a card that changes while it is read is left out.
+ * Each seat (backend/seat.h) has a card, which only the backend of its connection writes. A pool backend changes
+ * nothing that is on a card. Readers take no lock: a card that changes while it is read is left out.
  */
 #ifndef BACKEND_RESP_ROSTER_H
 #define BACKEND_RESP_ROSTER_H
 
 #include "backend/identity.h"
+#include "backend/seat.h"
 #include "pubsub/resp_channels.h"
 #include "resp_client.h"
 
 typedef struct RespCard {
 	uint64_t id; /* client_number() */
 	uint64_t since_ms;
-	int slot, database, version;
+	int seat, database, version;
 	uint32_t subscriptions[SUBSCRIPTION_KINDS];
 	bool tracks;                  /* CLIENT TRACKING */
 	bool listens;                 /* its backend can be woken to send something */
@@ -26,13 +27,11 @@ typedef struct RespCard {
 
 /* The user of the client that is served, as Redis calls it: "default" if nobody has logged in. */
 const char *resp_user(void);
-/* Write or change the card of the client that is served; and take it back when it leaves. */
+/* Write or change the card of the client that is served. resp_roster_leave(): it is no longer served here. */
 void resp_roster_enter(const RespClient *k);
 void resp_roster_leave(void);
-/* False: nobody is in this slot. */
-bool resp_roster_read(int slot, RespCard *out);
-/* Is this client still served in this slot? */
-bool resp_roster_has(int slot, uint64_t id);
+/* False: no Redis client has this seat. */
+bool resp_roster_read(int seat, RespCard *out);
 /* Ask the client of a card to leave, and has this one been asked? */
 void resp_roster_ask(const RespCard *card);
 bool resp_roster_asked(void);

@@ -18,6 +18,7 @@ new_link(Router *r, RoutePlace place)
 		return NULL;
 	l->router = r;
 	l->place = place;
+	l->relay.meanwhile = pool_calls != NULL ? pool_calls->wait : NULL;
 	l->next = r->links;
 	r->links = l;
 	return l;

@@ -183,6 +183,7 @@ route_rewind(Router *r)
 {
 	before_next_try(r, &r->tries);
 	r->rewinds = false;
+	r->client->put_back_at = 0;
 	r->client->in_at = r->safe_in;
 	r->client->out.len = r->safe_out;
 }

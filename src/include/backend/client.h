@@ -77,7 +77,17 @@ typedef struct Protocol {
 	void (*shrink)(Client *c, size_t keep);
 	/* The client has left: nothing of it stays. Members of Client are let go by the backend. */
 	void (*end)(Client *c);
+	const struct PoolKind *pool; /* backend/pool.h; NULL: each connection keeps a backend of its own */
 } Protocol;
+
+/* What a client of a pool backend does in place of these things. */
+typedef struct PoolCalls {
+	Status (*send)(Client *c);
+	void (*before_wait)(void);                                       /* for the log, or for the leader */
+	bool (*wait)(void *unused, const Conn *conn, uint64_t until_ns); /* for another node: RelayMeanwhile */
+} PoolCalls;
+/* NULL: this is no pool backend. */
+extern const PoolCalls *pool_calls;
 
 /* How new what a read sees has to be. Numbers travel: never renumber. */
 typedef enum ReadFreshness {
@@ -155,6 +165,12 @@ struct Client {
 	HeldAnswers held; /* they come after `out`, and before those of `run` */
 	WriteRun run;
 
+	/* In a pool backend */
+	bool budgeted; /* the present request can be put back, so it may neither wait nor take long */
+	size_t
+		put_back_at; /* the request that ends here in `in` has done nothing, and its answer does not count */
+	uint64_t slice_ends_ns; /* no further request begins after this */
+
 	struct Txn *txn; /* whose body runs, NULL: none. Ranges are read as it sees them (backend/txn.h) */
 	struct RangeCheck
 		*walked; /* walks note their ranges here, for the write that follows; NULL: they do not */
@@ -169,6 +185,21 @@ struct Client {
 	uint64_t told_version; /* the same of writes that the leader was passed, as it told it */
 	Buf key;               /* scratch: a key that can't be made in place, or one that an operation found */
 };
+
+/* How long a budgeted request may take. */
+#define CLIENT_BUDGET_NS UINT64_C(3000000)
+/* REQUIRES Client.budgeted. The present request needs a backend of its own. Returns BUSY, with which it has to fail. */
+static inline Status
+client_put_back(Client *c)
+{
+	c->put_back_at = c->in_at;
+	return status_fail(ST_BUSY, "the request needs a backend of its own");
+}
+static inline bool
+client_is_put_back(const Client *c)
+{
+	return c->put_back_at != 0 && c->put_back_at == c->in_at;
+}
 
 /* Send what has gathered. CLOSED: the client is gone or too slow. */
 KV_CHECK Status client_send(Client *c);

@@ -19,6 +19,8 @@ uint64_t bytes_of_others(void);
 void count_error(Status code);
 /* Of the client that is served: no other has had it since the node started. */
 uint64_t client_number(void);
+/* The client that is served has come from another process with this number. 0: it has left. */
+void client_number_keep(uint64_t number);
 void count_bytes(uint64_t in, uint64_t out);
 /* In and out, of all clients that this slot has had. */
 uint64_t counted_bytes(void);

@@ -69,6 +69,8 @@ void identity_speak(const Identity *client);
 #define IDENTITY_MAX (IDENTITY_HEAD + USER_NAME_MAX + IDENTITY_CREDENTIAL)
 /* For a connection that carries several users: is identity() this copy of an earlier one? Make it that. */
 bool identity_is(const Identity *who);
+/* by_address false: their addresses may differ. */
+bool identity_same(const Identity *a, const Identity *b, bool by_address);
 void identity_become(const Identity *who);
 /* It has logged out, but is still there: then it is whom its certificate names, if anybody. */
 void identity_reset(void);

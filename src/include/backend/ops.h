@@ -251,6 +251,8 @@ KV_CHECK Status op_write_end(Client *c, const WriteOptions *o, uint64_t tag);
 KV_CHECK Status op_write_run(Client *c, bool last);
 /* The same for the answers that op_txn_held() has kept: op_held.c. */
 KV_CHECK Status op_held_answer(Client *c, bool last);
+/* The answer from `mark` on in Client.out comes after those that are held. REQUIRES that no run has begun. */
+KV_CHECK Status op_hold_answer(Client *c, size_t mark, uint64_t tag);
 /* Do requests wait for op_write_commit()? Then nothing else may be answered. */
 static inline bool
 op_writes_wait(const Client *c)

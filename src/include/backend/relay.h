@@ -85,7 +85,7 @@ typedef struct Relay {
 	uint8_t spoken[RELAY_SPOKEN_MAX];
 	size_t spoken_len;
 	RelayCutoff cutoff;
-	RelayMeanwhile meanwhile; /* only during relay_connect() */
+	RelayMeanwhile meanwhile; /* during relay_connect(), and in a pool backend */
 	void *meanwhile_arg;
 } Relay;
 

@@ -65,7 +65,9 @@ typedef enum ConfigSource {
 	X(STRING, tls_key_file, "", 0, 255, "", RELOAD, "Key of that certificate, which only kvd's user may read.") \
 	X(STRING, tls_ca_file, "", 0, 255, "", RELOAD, "Certificates of the CAs that sign those of users who log in by certificate, as PEM; empty: nobody does.") \
 	X(ENUM, tls_min_version, "1.3", 0, 0, "1.2,1.3", RELOAD, "Oldest version of TLS that clients may use.") \
-	X(INT, max_connections, 1024, 1, 65536, "", RESTART, "Largest number of client connections; reserved_connections come on top.") \
+	X(INT, max_connections, 16384, 1, 65536, "", RESTART, "Largest number of client connections; reserved_connections come on top.") \
+	X(INT, max_backends, 1024, 1, 65536, "", RESTART, "Largest number of processes that each serve one connection; if only max_connections is set, it is the same as that.") \
+	X(INT, pool_backends, -1, -1, 16, "", RESTART, "Processes that each serve many Redis and HTTP connections while many are active or idle; -1: one for every three CPUs; 0: each connection keeps a process of its own.") \
 	X(INT, reserved_connections, 3, 0, 64, "", RESTART, "Additional connections for administration; kvctl uses them when all others are taken.") \
 	X(INT, spare_backends, 8, 0, 1024, "", RELOAD, "Processes that wait for new clients, so that connecting is fast; 0: each client gets a new process.") \
 	X(SIZE, memory, 0, 0, 1024 * 1024 * MB, "", RESTART, "Shared memory in all, which sizes the parts that are not set by name; 0: their defaults, or less if the machine or the container has too little.") \

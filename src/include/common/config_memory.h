@@ -20,7 +20,8 @@ typedef struct MemoryLimits {
 
 /* Which settings are set by name. */
 typedef struct MemoryNamed {
-	bool memtable_size, memtable_count, block_cache_size, metadata_size, max_connections, disk_reserve;
+	bool memtable_size, memtable_count, block_cache_size, metadata_size, max_connections, max_backends,
+		disk_reserve;
 } MemoryNamed;
 
 /* REQUIRES: the settings that are not set by name have their defaults in *c. */

@@ -52,7 +52,7 @@ typedef struct ProcSlot {
 	_Atomic uint32_t sleeping;                /* owner: 1 while it is parked or about to; others may skip unpark at 0 */
 	_Atomic uint64_t critical_stay;           /* another number whenever critical leaves 0, or work goes on inside */
 	_Atomic uint32_t syncing;                 /* 1: waiting for the disk, where being killed helps nobody */
-	_Atomic uint32_t piped;                   /* 1: the owner waits for the pipe below, not for `wake` */
+	_Atomic uint32_t piped;                   /* its pipe (see below) + 1: the owner waits for that, not for `wake` */
 	_Atomic uint32_t awaits_change;           /* 1: in wait_sleep(), where the owner passes no wake-up on */
 	/* -- line 2: pins (rule A5). Stale reads only make others keep things longer. */
 	_Alignas(64) _Atomic uint64_t pin_epoch;  /* PROC_NO_PIN or an epoch (ipc/epoch.h) */
@@ -66,7 +66,8 @@ typedef enum ProcDuty {
 	DUTY_NONE,    /* not a backend, or one that has just been forked */
 	DUTY_WAITING, /* for its next client: it has none */
 	DUTY_SERVING,
-	DUTY_LEAVING  /* it takes no more */
+	DUTY_LEAVING, /* it takes no more */
+	DUTY_POOL     /* it serves many clients (backend/pool.h) */
 } ProcDuty;
 
 /* Shared memory for n slots; init once, by the postmaster, before any fork. */
@@ -169,13 +170,16 @@ procslot_sleep_until(uint32_t token, uint64_t deadline_ns)
 void procslot_wake(int i);
 
 /*
- * A process that sleeps in poll(), because it waits for sockets too, is woken by a byte in a pipe. There is
- * one pipe, made before the first fork and inherited by all; the process that uses it is the consensus
- * worker.
+ * A process that sleeps in poll(), because it waits for sockets too, is woken by a byte in a pipe. The pipes are made
+ * before the first fork, and inherited by all. The consensus worker has one, and so has each pool backend.
  */
-KV_CHECK Status procslot_make_pipe(void);
+enum { PROC_PIPE_CONSENSUS, PROC_PIPE_POOL, PROC_PIPES_MAX = 32 };
+KV_CHECK Status procslot_make_pipes(int n);
 /* Owner, after procslot_attach(): from now on I sleep on this descriptor (returned; readable means woken). */
-int procslot_use_pipe(void);
+int procslot_use_pipe(int pipe);
+/* procslot_sleep() calls this first, for a process that has other work meanwhile. False: it has to sleep after all. */
+typedef bool (*ProcSleep)(uint32_t token, uint64_t timeout_us);
+void procslot_sleep_by(ProcSleep instead);
 /*
  * Instead of prepare and sleep:
  *   for (;;) { look at everything; wait_ms = procslot_prepare_pipe_sleep(&seen) ? some : 0; poll();

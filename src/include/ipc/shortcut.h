@@ -21,13 +21,16 @@ typedef enum Shortcut {
 	SHORTCUT_PREDICT,   /* a busy node finds the outcome of a conditional write before the log */
 	SHORTCUT_JOIN,      /* pipelined commands on collections share a transaction */
 	SHORTCUT_GET_RUN,   /* pipelined GETs are looked up together */
+	SHORTCUT_POOL,      /* the requests of many connections share a pipeline */
 	SHORTCUTS
 } Shortcut;
 
 /* What KVD_TEST_PATHS says. The postmaster sets it before it forks. */
 typedef struct ShortcutHook {
 	bool off[SHORTCUTS];
-	bool busy; /* the node acts as if other clients were writing all the time */
+	bool busy;   /* the node acts as if other clients were writing all the time */
+	bool pooled; /* each connection moves to the pool as soon as it can */
+	bool moving; /* ... and back after each pipeline there */
 } ShortcutHook;
 
 extern ShortcutHook shortcut_hook;

@@ -63,6 +63,8 @@ void net_set_timeouts(int fd, int recv_ms, int send_ms);
 void net_set_waiting(int fd, bool waits);
 /* As much as goes without blocking; 0 when the socket is full, -1 when the connection is broken. */
 int net_send_some(int fd, const void *data, size_t len);
+/* What has come, without waiting. -1: nothing yet; 0: the connection has ended or is broken. */
+int net_receive_some(int fd, void *out, size_t len);
 /* What has come, without waiting, and without taking it. -1: nothing yet; 0: the connection has ended or is broken. */
 int net_peek(int fd, void *out, size_t len);
 /*
@@ -138,6 +140,7 @@ typedef struct NetAcceptor {
 	int listeners[NET_LISTENERS_MAX];
 	int n;
 	int waiter; /* of this process, -1: none yet */
+	int also;   /* a wait also ends when this descriptor is readable; -1: there is none */
 } NetAcceptor;
 void net_acceptor_init(NetAcceptor *a, const int *listeners, int n);
 /*
@@ -151,6 +154,11 @@ KV_CHECK Status net_acceptor_next(NetAcceptor *a, int timeout_ms, int *fd, bool 
 KV_CHECK Status net_socket_pair(int pair[2]);
 /* -1s are ignored; sets them. */
 void net_close_pair(int pair[2]);
+/* Send a message with copies of the descriptors that are not -1. False when the pair is full or broken. */
+#define NET_PASS_FDS 2
+bool net_pass(int pair_end, const int fds[NET_PASS_FDS], const void *data, size_t len);
+/* The next message, and its length; 0: there is none. The caller owns the descriptors; -1: it did not arrive. */
+size_t net_take(int pair_end, int fds[NET_PASS_FDS], void *data, size_t size);
 /* Send a copy of `fd` with a number. False when the pair is full or broken. */
 bool net_pass_fd(int pair_end, int fd, uint64_t number);
 /* The next one; false when there is none. The caller owns *fd. */

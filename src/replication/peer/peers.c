@@ -63,7 +63,7 @@ open_as(const Control *control, bool blank)
 	prng_seed(&peer_self.prng, seed);
 	snprintf(peer_self.name, sizeof peer_self.name, "%.*s", MEMBERSHIP_NAME_MAX, config.node_name);
 	KV_TRY(address_of_self(peer_self.peer_address, peer_self.client_address));
-	wake_fd = my_slot != NULL ? procslot_use_pipe() : -1;
+	wake_fd = my_slot != NULL ? procslot_use_pipe(PROC_PIPE_CONSENSUS) : -1;
 	return config.peer_port == 0 ? ST_OK : peer_in_listen();
 }
 

@@ -37,8 +37,8 @@ patience_ms(bool slow)
 	return leader[0] != '\0' ? RESP_DEADLINE_MS + (int) config.script_timeout : PATIENCE_MS;
 }
 
-static bool
-may_be_slow(const RespCommand *c)
+bool
+resp_may_be_slow(const RespCommand *c)
 {
 	return (c->flags & RESP_FAST) == 0 &&
 		   ((c->flags & (RESP_ATOMIC | RESP_READ)) != 0 || strcmp(c->group, "scripting") == 0);
@@ -88,7 +88,7 @@ put_parsed(const void *parsed, Buf *out)
 static RouteRequest
 request_of(const RespRequest *r, bool write, bool takes_moved)
 {
-	bool slow = may_be_slow(r->command);
+	bool slow = resp_may_be_slow(r->command);
 
 	return (RouteRequest){ .write = write,
 						   .slow = slow,
@@ -173,9 +173,14 @@ static Status
 run_here(Router *router, const RouteRequest *q, const RouteLink *doubt)
 {
 	RespClient *k = resp_client(router->client);
+	bool budgeted = k->client.budgeted;
+	Status st;
 
-	(void) doubt; /* no write is sent twice */
-	return q->parsed != NULL ? resp_run_here(k, q->parsed) : resp_run_bytes_here(k, q->bytes);
+	(void) doubt;               /* no write is sent twice */
+	k->client.budgeted = false; /* the input has moved on, so it cannot be put back */
+	st = q->parsed != NULL ? resp_run_here(k, q->parsed) : resp_run_bytes_here(k, q->bytes);
+	k->client.budgeted = budgeted;
+	return st;
 }
 
 static Status

@@ -6,6 +6,9 @@
 
 #include "resp_client.h"
 
+/* May the leader take long over this command? */
+bool resp_may_be_slow(const struct RespCommand *c);
+
 extern const RouteKind resp_route_kind;
 
 /* Where does the request run? One that MULTI queues, or that leaves something with the connection, stays here. */

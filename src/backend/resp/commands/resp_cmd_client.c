@@ -3,7 +3,6 @@
  */
 #include "backend/audit.h"
 #include "common/integer.h"
-#include "ipc/procslot.h"
 #include "port/clock.h"
 #include "resp_answer.h"
 #include "resp_commands.h"
@@ -83,7 +82,7 @@ cmd_client_info(RespClient *k, const RespRequest *r)
 
 	(void) r;
 	resp_roster_enter(k);
-	return answer_lines(k, resp_roster_read(my_slot_no, &c) ? put_card(&c, &b) : ST_OK, &b);
+	return answer_lines(k, my_seat >= 0 && resp_roster_read(my_seat, &c) ? put_card(&c, &b) : ST_OK, &b);
 }
 
 static bool
@@ -121,7 +120,7 @@ cmd_client_list(RespClient *k, const RespRequest *r)
 		return resp_error(k, "ERR syntax error");
 	resp_roster_enter(k);
 	op_end_read(&k->client);
-	for (int i = 0; i < procslot_high_water() && st == ST_OK; i++)
+	for (int i = 0; i < seats_high_water() && st == ST_OK; i++)
 		if (resp_roster_read(i, &c) && (of_all || users_is_mine(c.user, c.credential)) &&
 			(!by_id || listed(&c, r)) && (!by_type || is_of_type(&c, r->arg[3])))
 			st = put_card(&c, &b);
@@ -166,15 +165,15 @@ ask_to_leave(RespClient *k, const Victims *v)
 	RespCard c;
 	int n = 0;
 
-	for (int i = 0; i < procslot_high_water(); i++) {
+	for (int i = 0; i < seats_high_water(); i++) {
 		if (!resp_roster_read(i, &c) || (v->id != 0 && (uint64_t) v->id != c.id) ||
 			(v->address.data != NULL && !slice_eq(v->address, slice_str(c.address))) ||
 			(v->user.data != NULL && !slice_eq(v->user, slice_str(c.user))) ||
-			(v->type.data != NULL && !is_of_type(&c, v->type)) || (v->skip_me && i == my_slot_no))
+			(v->type.data != NULL && !is_of_type(&c, v->type)) || (v->skip_me && i == my_seat))
 			continue;
 		n++;
 		audit("client kill", slice_str(c.address), ST_OK);
-		if (i == my_slot_no)
+		if (i == my_seat)
 			k->client.closing = true;
 		else
 			resp_roster_ask(&c);
@@ -223,7 +222,7 @@ cmd_client_unblock(RespClient *k, const RespRequest *r)
 		return resp_error(k, "ERR CLIENT UNBLOCK reason should be TIMEOUT or ERROR");
 	if (!integer_parse(r->arg[2], &id))
 		return resp_refuse(k, ST_NOT_INTEGER);
-	for (int i = 0; i < procslot_high_water(); i++)
+	for (int i = 0; i < seats_high_water(); i++)
 		if (resp_roster_read(i, &c) && c.id == (uint64_t) id)
 			return resp_int(k, unblock(&c, error ? UNBLOCKED_ERROR : UNBLOCKED_TIMEOUT));
 	return resp_int(k, 0);

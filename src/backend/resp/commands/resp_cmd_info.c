@@ -7,6 +7,7 @@
 #include <stdio.h>
 #include <stdlib.h>
 
+#include "backend/pool.h"
 #include "common/config.h"
 #include "ipc/nodestate.h"
 #include "ipc/procslot.h"
@@ -97,8 +98,8 @@ put_clients(Buf *b, const Figures *f)
 {
 	(void) f;
 	return buf_printf(b, "connected_clients:%d\r\nmaxclients:%lld\r\nblocked_clients:%d\r\n",
-					  procslot_count_duty(DUTY_SERVING), (long long) config.max_connections,
-					  resp_roster_count_blocked());
+					  procslot_count_duty(DUTY_SERVING) + pool_connections(),
+					  (long long) config.max_connections, resp_roster_count_blocked());
 }
 
 static Status

@@ -4,7 +4,6 @@
 #include <stdlib.h>
 
 #include "common/integer.h"
-#include "ipc/procslot.h"
 #include "resp_answer.h"
 #include "resp_argument.h"
 #include "resp_commands.h"
@@ -34,18 +33,18 @@ take_redirect(RespClient *k, Slice arg, TrackingOptions *o)
 		return resp_mistake("value is not an integer or out of range");
 	resp_roster_enter(k);
 	op_end_read(&k->client);
-	for (int slot = 0; slot < procslot_high_water(); slot++) {
-		if (!resp_roster_read(slot, &card) || card.id != (uint64_t) id)
+	for (int seat = 0; seat < seats_high_water(); seat++) {
+		if (!resp_roster_read(seat, &card) || card.id != (uint64_t) id)
 			continue;
 		if (!users_is_mine(card.user, card.credential))
 			return status_fail(ST_DENIED,
 							   "invalidations can be redirected only to a client of the same user");
 		/* A client of RESP2 gets nothing before it subscribes, as in Redis. */
-		if (card.version == 3 && !card.listens && slot != my_slot_no)
+		if (card.version == 3 && !card.listens && seat != my_seat)
 			return resp_mistake(
 				"the client that you redirect to has to subscribe to __redis__:invalidate first");
 		o->redirect = card.id;
-		o->redirect_slot = slot;
+		o->redirect_seat = seat;
 		return ST_OK;
 	}
 	return resp_mistake("The client ID you want redirect to does not exist");

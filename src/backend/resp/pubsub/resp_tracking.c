@@ -1,6 +1,7 @@
 /*
  * resp_tracking.c - which keys a client may have cached, and their invalidations. A backend.
  */
+#include "ipc/procslot.h"
 #include "resp_tracking.h"
 
 #include <stdlib.h>
@@ -305,9 +306,13 @@ redirect_invalidation(RespClient *k, const Slice *keys, size_t n)
 {
 	const TrackingOptions *o = &k->tracking->o;
 
-	if (resp_roster_has(o->redirect_slot, o->redirect)) {
-		resp_mailbox_post(o->redirect_slot, o->redirect, keys, n);
-		wait_poke(o->redirect_slot);
+	if (seat_client(o->redirect_seat) == o->redirect) {
+		int slot = seat_slot(o->redirect_seat);
+
+		if (slot < 0 || procslot_duty(slot) != DUTY_SERVING) /* it is in the pool, so it has not subscribed */
+			return ST_OK;
+		resp_mailbox_post(slot, o->redirect, keys, n);
+		wait_poke(slot);
 		return ST_OK;
 	}
 	k->tracking->broken = true;

@@ -15,7 +15,7 @@
 typedef struct TrackingOptions {
 	bool bcast, optin, optout, noloop;
 	uint64_t redirect; /* the id of the client that gets the invalidations; 0: this one */
-	int redirect_slot;
+	int redirect_seat;
 } TrackingOptions;
 
 struct RespTracking {

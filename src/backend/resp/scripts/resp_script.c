@@ -9,7 +9,6 @@
 #include "backend/work.h"
 #include "common/config.h"
 #include "common/integer.h"
-#include "ipc/procslot.h"
 #include "port/clock.h"
 #include "port/proc.h"
 #include "resp_answer.h"
@@ -100,7 +99,7 @@ resp_script_kill(RespClient *k, RespRunning what)
 	if (!replstate_may_lead())
 		return resp_refuse(k, replstate_not_leader());
 	op_end_read(&k->client);
-	for (int i = 0; i < procslot_high_water(); i++)
+	for (int i = 0; i < seats_high_water(); i++)
 		if (resp_roster_read(i, &card) && (of_all || users_is_mine(card.user, card.credential)))
 			killed |= resp_roster_kill_run(&card, what);
 	return killed ? resp_ok(k) : resp_error(k, "NOTBUSY No scripts in execution right now.");

@@ -260,7 +260,7 @@ no_wake_up_is_lost(void **state)
 static void
 play_odd_with_a_pipe(void)
 {
-	int fd = procslot_use_pipe();
+	int fd = procslot_use_pipe(PROC_PIPE_CONSENSUS);
 	uint32_t seen = 0;
 
 	for (uint32_t turn = 1; turn < TURNS; turn += 2) {
@@ -291,7 +291,7 @@ no_wake_up_is_lost_in_a_pipe(void **state)
 	pid_t a, b;
 
 	(void) state;
-	assert_int_equal(procslot_make_pipe(), ST_OK);
+	assert_int_equal(procslot_make_pipes(1), ST_OK);
 	b = child(PROC_CONSENSUS, play_odd_with_a_pipe);
 	a = child(PROC_REPLAY, play_even);
 	assert_true(end_of(a) == 0 && end_of(b) == 0);

@@ -1,0 +1,42 @@
+/*
+ * link.h - circular lists whose links are fields of their members.
+ */
+#ifndef COMMON_LINK_H
+#define COMMON_LINK_H
+
+#include <stdbool.h>
+
+/* A member of a circular list, or its head. Alone, it points to itself. */
+typedef struct Link {
+	struct Link *previous, *next;
+} Link;
+
+static inline void
+link_init(Link *l)
+{
+	l->previous = l->next = l;
+}
+
+static inline bool
+link_is_alone(const Link *l)
+{
+	return l->next == l;
+}
+
+static inline void
+link_remove(Link *l)
+{
+	l->previous->next = l->next;
+	l->next->previous = l->previous;
+	link_init(l);
+}
+
+static inline void
+link_append(Link *head, Link *l)
+{
+	*l = (Link){ head->previous, head };
+	head->previous->next = l;
+	head->previous = l;
+}
+
+#endif

@@ -1,0 +1,98 @@
+/*
+ * net_poller.c - epoll on Linux, where a wait costs only what is ready. Elsewhere poll(), which looks at all.
+ */
+#define _GNU_SOURCE
+#include "port/net_poller.h"
+
+#include <poll.h>
+
+#if defined(__linux__)
+#include <sys/epoll.h>
+
+Status
+net_poller_open(NetPoller *p)
+{
+	*p = (NetPoller){ .fd = epoll_create1(EPOLL_CLOEXEC) };
+	return p->fd >= 0 ? ST_OK : status_fail_errno(ST_BUSY, "cannot make a set of connections");
+}
+
+Status
+net_poller_add(NetPoller *p, int fd, void *tag)
+{
+	struct epoll_event e = { .events = EPOLLIN, .data.ptr = tag };
+
+	if (epoll_ctl(p->fd, EPOLL_CTL_ADD, fd, &e) != 0)
+		return status_fail_errno(ST_BUSY, "cannot watch another connection");
+	return ST_OK;
+}
+
+void
+net_poller_remove(NetPoller *p, int fd)
+{
+	(void) epoll_ctl(p->fd, EPOLL_CTL_DEL, fd, NULL); /* it fails only if the descriptor is not in the set */
+}
+
+int
+net_poller_wait(NetPoller *p, int timeout_ms, void *ready[NET_POLLER_READY_MAX])
+{
+	struct epoll_event events[NET_POLLER_READY_MAX];
+	int n = epoll_wait(p->fd, events, NET_POLLER_READY_MAX, timeout_ms);
+
+	for (int i = 0; i < n; i++)
+		ready[i] = events[i].data.ptr;
+	return n > 0 ? n : 0;
+}
+
+#else
+
+Status
+net_poller_open(NetPoller *p)
+{
+	*p = (NetPoller){ .fd = -1 };
+	return ST_OK;
+}
+
+Status
+net_poller_add(NetPoller *p, int fd, void *tag)
+{
+	KV_TRY(buf_reserve(&p->tags, sizeof tag));
+	KV_TRY(buf_append(&p->fds, &(struct pollfd){ .fd = fd, .events = POLLIN }, sizeof(struct pollfd)));
+	return buf_append(&p->tags, &tag, sizeof tag);
+}
+
+void
+net_poller_remove(NetPoller *p, int fd)
+{
+	struct pollfd *fds = (struct pollfd *) (void *) p->fds.data;
+	void **tags = (void **) (void *) p->tags.data;
+	size_t n = p->fds.len / sizeof *fds;
+
+	for (size_t i = 0; i < n; i++)
+		if (fds[i].fd == fd) {
+			fds[i] = fds[n - 1];
+			tags[i] = tags[n - 1];
+			p->fds.len -= sizeof *fds;
+			p->tags.len -= sizeof *tags;
+			return;
+		}
+}
+
+int
+net_poller_wait(NetPoller *p, int timeout_ms, void *ready[NET_POLLER_READY_MAX])
+{
+	struct pollfd *fds = (struct pollfd *) (void *) p->fds.data;
+	void **tags = (void **) (void *) p->tags.data;
+	size_t all = p->fds.len / sizeof *fds;
+	int n = 0;
+
+	if (poll(fds, (nfds_t) all, timeout_ms) <= 0)
+		return 0;
+	for (size_t looked = 0; looked < all && n < NET_POLLER_READY_MAX; looked++) {
+		p->next = (p->next + 1) % all;
+		if (fds[p->next].revents != 0)
+			ready[n++] = tags[p->next];
+	}
+	return n;
+}
+
+#endif
