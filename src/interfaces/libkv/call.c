@@ -17,8 +17,6 @@
 
 #define IDLE_CHECK_NS 10000000 /* look whether the server has gone before using a connection that rested so long */
 #define BROKEN_MAX 3           /* connections that one request may lose: it may be what kills them */
-#define RETRY_FIRST_MS 5
-#define RETRY_MAX_MS 200
 #define LEADERLESS_NS UINT64_C(1000000000) /* longer than any pause between two tries */
 #define TRY_PARTS 3            /* of several hosts one may be silent for this part of the time that is left */
 #define TRY_MIN_MS 100
@@ -280,10 +278,9 @@ run_until(kv_client *c, Call *call, uint64_t deadline)
 {
 	char why[STATUS_DETAIL_MAX] = "";
 	Status first = ST_OK; /* how the last connection was lost */
-	int pause_ms = RETRY_FIRST_MS;
 	int broken = 0;
 
-	for (;;) {
+	for (int tries = 0;; tries++) {
 		bool again = false;
 		bool follow;
 		Status st;
@@ -299,10 +296,9 @@ run_until(kv_client *c, Call *call, uint64_t deadline)
 			return st;
 		snprintf(why, sizeof why, "%s", status_detail());
 		/* A first hint to the leader is followed at once; a second one may be two servers that point at each other. */
-		follow = st == ST_NOT_LEADER && c->leader.name[0] != '\0' && pause_ms == RETRY_FIRST_MS;
-		if (!follow && !connect_pause(c, pause_ms, deadline))
+		follow = st == ST_NOT_LEADER && c->leader.name[0] != '\0' && tries == 0;
+		if (!follow && !connect_pause(c, connect_retry_ms(tries), deadline))
 			return st;
-		pause_ms = pause_ms * 2 < RETRY_MAX_MS ? pause_ms * 2 : RETRY_MAX_MS;
 	}
 }
 

@@ -17,6 +17,8 @@
 
 #define PAUSE_FIRST_MS 5   /* between two rounds over the hosts, doubled each time */
 #define PAUSE_MAX_MS 200
+#define SOON_DOUBLINGS 3   /* a request is repeated at least every 40 ms ... */
+#define SOON_TRIES 15      /* ... for half a second, in which a leader that died is replaced */
 #define PAUSE_SLICE_MS 20  /* how soon a cancelled pause ends */
 #define HELLO_CUTS_MAX 3   /* on the first connection: a server whose processes start over cuts it off once or twice */
 
@@ -204,6 +206,14 @@ connect_round(kv_client *c, uint64_t deadline_ns, Round *r)
 	if (c->cancelled)
 		return status_fail(ST_CLOSED, "cancelled");
 	return st;
+}
+
+int
+connect_retry_ms(int tries)
+{
+	if (tries >= SOON_TRIES)
+		return PAUSE_MAX_MS;
+	return PAUSE_FIRST_MS << (tries < SOON_DOUBLINGS ? tries : SOON_DOUBLINGS);
 }
 
 bool

@@ -211,6 +211,8 @@ KV_CHECK Status connect_ensure(kv_client *c, uint64_t deadline_ns);
 void connect_follow(kv_client *c, Slice text);
 /* Another host is asked first the next time; after the last one, another address of the first. */
 void connect_skip(kv_client *c);
+/* How long to pause when a request that was repeated so often has failed. */
+int connect_retry_ms(int tries);
 /* Sleep, unless cancelled or the deadline comes first. False: do not try again. */
 bool connect_pause(kv_client *c, int ms, uint64_t deadline_ns);
 

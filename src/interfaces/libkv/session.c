@@ -17,8 +17,6 @@
 #include "port/clock.h"
 
 #define SESSION_REQUEST 16
-#define OPEN_PAUSE_FIRST_MS 5
-#define OPEN_PAUSE_MAX_MS 200
 /* A session outlives the calls that use it by so much; less, and a slow call could meet its end. */
 #define TTL_TIMEOUTS 4
 
@@ -73,9 +71,7 @@ open_session(kv_client *c, uint64_t deadline_ns)
 Status
 session_ready(kv_client *c, uint64_t deadline_ns)
 {
-	int pause_ms = OPEN_PAUSE_FIRST_MS;
-
-	for (;;) {
+	for (int tries = 0;; tries++) {
 		Status st = connect_ensure(c, deadline_ns);
 
 		if (st != ST_OK || session_usable(c))
@@ -90,10 +86,9 @@ session_ready(kv_client *c, uint64_t deadline_ns)
 				connect_skip(c);
 		}
 		/* Nothing has been written: a session that was opened and not heard of ends by itself. */
-		if (!(session_may_repeat(st) || st == ST_CLOSED) || !connect_pause(c, pause_ms, deadline_ns))
+		if (!(session_may_repeat(st) || st == ST_CLOSED) || !connect_pause(c, connect_retry_ms(tries), deadline_ns))
 			return st == ST_OUTCOME_UNKNOWN
 				? status_fail(ST_TIMEOUT, "no session could be opened in time, nothing was written") : st;
-		pause_ms = pause_ms * 2 < OPEN_PAUSE_MAX_MS ? pause_ms * 2 : OPEN_PAUSE_MAX_MS;
 	}
 }
 
