@@ -205,8 +205,8 @@ for my $lease (qw(off on)) {
 	sleep 0.2;
 	cmp_ok(told($old, 'cut')->{lag}, '>=', $lag + 150, '... which grow old, and it says so');
 	like($old->put('cut', 'wrong')->{status}, qr/\A(?:NOT_LEADER|OUTCOME_UNKNOWN)\z/, '... and takes no writes');
-	# The write proves a lease of nine tenths of the election timeout from when it was asked for.
-	cmp_ok($reads, '>', 0, '... while its lease lasted it did') if $lease eq 'on' && $first_s < 0.8 * $election_s;
+	# The write proves a lease of nine tenths of a quarter of the election timeout from when it was asked for.
+	cmp_ok($reads, '>', 0, '... while its lease lasted it did') if $lease eq 'on' && $first_s < 0.2 * $election_s;
 	$cluster->heal;
 	$cluster->wait_leader;
 	$cluster->wait_for(sub { $old->get('cut', read => 'local')->{value} eq 'new' }, 60, 'the old leader to follow');

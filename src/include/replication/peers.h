@@ -29,7 +29,8 @@ typedef enum PeerEventKind {
 	PEER_EV_DOWN,     /* and is gone */
 	PEER_EV_MESSAGE,  /* `msg`, and `bytes` of the log that stand at msg.pos (APPEND), a piece of the stream at
 	                     most PEERS_CHUNK long that may begin and end inside records */
-	PEER_EV_LOST      /* its connection to us ended: what was begun there does not go on */
+	PEER_EV_LOST,     /* its connection to us ended: what was begun there does not go on */
+	PEER_EV_GONE      /* it closed that connection, and nobody listens where it was: its process seems to have ended */
 } PeerEventKind;
 
 typedef struct PeerEvent {

@@ -43,7 +43,9 @@ typedef struct RaftConfig {
 
 /* Times: microseconds of a monotonic clock of this node. base: see rule R2, from the configuration. */
 typedef struct RaftTiming {
-	uint64_t election_us;  /* smallest election timeout; drawn from [1, 2) of it. Lease: 9/10 of it */
+	uint64_t election_us;  /* smallest election timeout; drawn from [1, 2) of it */
+	uint64_t promise_us;   /* at most election_us: no vote for this long after a leader that is gone (R6). The lease
+	                          lasts 9/10 of it. 0, as in earlier releases: election_us, and nobody is told */
 	uint64_t heartbeat_us; /* at most election_us / 4 */
 	uint64_t commit_delay_us; /* what no commit waits for is sent at most this late: a new commit position, bytes for
 	                             a spare follower, a follower's word that bytes have come */
@@ -77,6 +79,7 @@ typedef enum RaftKind {
 #define RAFT_SNAPSHOT 16u
 #define RAFT_OWN_TERM 32u  /* APPEND: the leader has committed in its own term: commit is the newest there can be */
 #define RAFT_QUEUED 64u    /* the host's own: the receiver's answers come late, so its link has a queue */
+#define RAFT_SHORT_LEASE 128u /* APPEND, CATCH_UP: the leader's lease rests on promise_us, not on election_us */
 
 typedef struct RaftMsg {
 	uint8_t kind;          /* RaftKind */
@@ -113,6 +116,7 @@ typedef enum RaftEventKind {
 	RAFT_EV_PEER_UP,       /* id: a new connection to it (its log may be shorter than it was, L5). What was sent over
 	                          earlier ones is not delivered any more */
 	RAFT_EV_PEER_DOWN,     /* id */
+	RAFT_EV_PEER_GONE,     /* id: its process seems to have ended. If that is wrong, it may cost an election */
 	RAFT_EV_PROPOSE,       /* leader: make `config` the configuration; answer in out.proposal */
 	RAFT_EV_TRANSFER,      /* leader: hand over to id (0: whoever is furthest; self: to nobody, step down, G6);
 	                          answer in out.proposal */
@@ -230,6 +234,7 @@ typedef struct Raft {
 	uint64_t commit;
 	RaftConfig config;     /* newest in the log (C2) */
 	bool transferring;
+	bool leader_gone;      /* R6: the leader of contact_us had a short lease, and seems to have ended since */
 	/* -- private */
 	RaftTiming timing;
 	Prng prng;
@@ -243,6 +248,7 @@ typedef struct Raft {
 	uint64_t truncate_to;
 	uint64_t term_end;     /* leader: end of the own TERM record; commit below it counts for nothing */
 	uint64_t contact_us;   /* of a leader, or the start (R1) */
+	bool short_lease;      /* that leader said RAFT_SHORT_LEASE */
 	uint64_t deadline_us;  /* follower: campaign; candidate: again */
 	uint64_t quorum_us;    /* leader: checks that a majority answers (CheckQuorum) */
 	uint64_t transfer_to, transfer_until_us;

@@ -36,6 +36,9 @@
 #define TURN_MAX_NS UINT64_C(100000000)            /* look at everything at least this often */
 #define HELD_UP_NS (TURN_MAX_NS + TURN_MAX_NS / 2) /* longer between two turns: this process did not run */
 #define HEARTBEATS_PER_TIMEOUT 8
+/* Rule R6. All nodes must compute the same from the election timeout, so these belong to the peer protocol. */
+#define PROMISES_PER_TIMEOUT 4
+#define PROMISE_MIN_US 250000
 #define COMMIT_DELAY_US 2000 /* what no commit waits for is sent at most this late: RaftTiming */
 /* A leader whose disk gets nowhere for this many election timeouts hands leadership over (rule G6). */
 #define STALLED_TIMEOUTS 3
@@ -54,9 +57,12 @@ now_us(void)
 static RaftTiming
 timing_of(const Membership *m)
 {
-	uint64_t election_us = (uint64_t) m->election_ms * 1000;
+	uint64_t election_us = (uint64_t) m->election_ms * 1000, promise_us = election_us / PROMISES_PER_TIMEOUT;
 
+	if (promise_us < PROMISE_MIN_US)
+		promise_us = election_us < PROMISE_MIN_US ? election_us : PROMISE_MIN_US;
 	return (RaftTiming){ .election_us = election_us,
+						 .promise_us = promise_us,
 						 .heartbeat_us = election_us / HEARTBEATS_PER_TIMEOUT,
 						 .commit_delay_us = COMMIT_DELAY_US,
 						 .window = (uint64_t) config.replication_window };
@@ -293,6 +299,10 @@ on_message(const PeerEvent *p)
 	RaftEvent e = { .kind = RAFT_EV_MESSAGE, .msg = &m };
 	uint64_t sent_ns = m.kind < RAFT_HOST_KINDS ? clocks_hear(&m) : 0;
 
+	if (m.kind == GONE_MSG) {
+		gone_message(&m);
+		return;
+	}
 	if (m.kind != AILMENTS_MSG || m.flags != 0) /* "I am healthy" comes even from a node that hears nobody */
 		report_heard(p->id);
 	if (m.kind == WANTED_TIME_MSG)
@@ -318,12 +328,16 @@ look_at_peers(void)
 		switch (p.kind) {
 		case PEER_EV_UP:
 			consensus_tell(RAFT_EV_PEER_UP, p.id, 0, 0);
+			gone_tell(p.id);
 			break;
 		case PEER_EV_DOWN:
 			consensus_tell(RAFT_EV_PEER_DOWN, p.id, 0, 0);
 			break;
 		case PEER_EV_LOST:
 			assemble_lost(p.id);
+			break;
+		case PEER_EV_GONE:
+			gone_noticed(p.id);
 			break;
 		case PEER_EV_MESSAGE:
 			on_message(&p);

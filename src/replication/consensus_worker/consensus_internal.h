@@ -165,6 +165,13 @@ uint64_t ailments_in_step_us(uint64_t led_us);
 /* Leader: the healthiest node that can take over now, and of those the furthest. 0: there is none. */
 uint64_t ailments_successor(void);
 
+/* ---- gone.c: the leader's process has ended (rule R6) */
+#define GONE_MSG (RAFT_HOST_KINDS + 11) /* if the sender led in `term`, it has been started again since */
+void gone_noticed(uint64_t id);
+/* For each new connection to a member. */
+void gone_tell(uint64_t id);
+void gone_message(const RaftMsg *m);
+
 /* ---- report.c */
 /* A message came from this node. */
 void report_heard(uint64_t id);

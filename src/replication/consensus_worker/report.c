@@ -113,13 +113,17 @@ static void
 follow_leaders(ReplView *v, uint64_t us)
 {
 	static uint64_t seen_us, missed_us, term, self_term;
+	static bool gone;
 	const Raft *r = &cons.raft;
 	uint64_t patience_us = (uint64_t) cons.current.members.election_ms * 1000, newest = seen_us;
 
 	if (r->leader != 0 && r->vote.term != term) {
 		term = r->vote.term;
 		v->leader_changes++;
+		if (gone)
+			patience_us = 0; /* its successor came sooner than an election timeout (rule R6) */
 	}
+	gone = r->leader_gone;
 	if (seen_us == 0 || (r->leader == r->self && self_term == term))
 		seen_us = newest = us; /* one that leads needs no messages */
 	else if (r->leader != 0)

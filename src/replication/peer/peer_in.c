@@ -210,6 +210,7 @@ admit(PeerIn *in, const PeerHello *h, const char *from)
 	in->id = h->self;
 	in->config_at = h->config_at;
 	replace_older(in);
+	peer_out_hung_up(in->id, false);
 	if (!peer_self.blank && membership_find(&peer_self.members, h->self) == NULL)
 		peer_out_guest(h, from);
 	return ST_OK;
@@ -364,6 +365,7 @@ read_some(PeerIn *in)
 	if (n <= 0) {
 		if (n == CONN_BROKEN && in->conn.why != NULL)
 			complain_about(in, in->conn.why);
+		peer_out_hung_up(in->id, n == CONN_END);
 		conn_close(&in->conn);
 		if (in->id == 0)
 			release(in);

@@ -107,6 +107,9 @@ typedef struct PeerOut {
 	bool proved;                 /* both sides have shown that they know the cluster's secret */
 	PeerAnswer said;             /* the newest that was no refusal; IDENTIFY: the newest */
 	bool was_up, ev_up, ev_down; /* was_up: the user was told; ev_*: is to be told */
+	bool hung_up,
+		ev_gone; /* hung_up: its connection to us was closed, not reset, and there is no newer one */
+	NetAddress dialled, reached;     /* by the last attempt; by the last one that succeeded */
 	char trouble[PEER_TEXT_MAX + 1]; /* of the last attempt */
 } PeerOut;
 
@@ -117,6 +120,8 @@ void peer_out_members(const Membership *m);
 void peer_out_guest(const PeerHello *h, const char *from);
 /* A hello came from this member, on a connection from that machine: where it is now, and that it lives. */
 void peer_out_heard(const PeerHello *h, const char *from);
+/* Sets PeerOut.hung_up. */
+void peer_out_hung_up(uint64_t id, bool hung_up);
 /* It was reached there once, or somebody says so. */
 void peer_out_told(uint64_t id, PlaceBy by, const char *address);
 /* The address it is in use at, else the one that it says it has; "": as the configuration says, or not known. */

@@ -7,6 +7,7 @@
  * Invariant: the user hears UP and DOWN in turn, beginning with UP; and UP again when a node becomes a member
  * while the connection to it stands.
  */
+#include <errno.h>
 #include <stdio.h>
 #include <stdlib.h>
 
@@ -121,6 +122,28 @@ give_up(PeerOut *o, const char *why)
 		return;
 	memcpy(p->logged, p->trouble, sizeof p->logged);
 	elog(LOG_LEVEL_LOG, "no connection to node %s at %s: %s", o->name, p->address, p->trouble);
+}
+
+/*
+ * After connect() has failed. When a process ends, its system closes its connections and refuses new ones. A pause or a
+ * cut link does neither, a firewall resets instead of closing, and a proxy that runs accepts connections (rule R6).
+ */
+static void
+not_connected(PeerOut *o)
+{
+	if (errno == ECONNREFUSED && o->hung_up && o->dialled.len == o->reached.len &&
+		memcmp(o->dialled.bytes, o->reached.bytes, o->dialled.len) == 0)
+		o->ev_gone = true;
+	give_up(o, status_detail());
+}
+
+void
+peer_out_hung_up(uint64_t id, bool hung_up)
+{
+	PeerOut *o = peer_out_find(id);
+
+	if (o != NULL)
+		o->hung_up = hung_up;
 }
 
 void
@@ -342,10 +365,13 @@ connect_now(PeerOut *o)
 		enter(o, OUT_RESOLVING);
 		return;
 	}
-	if (p->nto > 0)
-		st = net_connect_begin(&p->to[p->to_next % (unsigned) p->nto], &fd);
-	if (st != ST_OK) {
+	if (p->nto == 0) {
 		give_up(o, status_detail());
+		return;
+	}
+	o->dialled = p->to[p->to_next % (unsigned) p->nto];
+	if (net_connect_begin(&o->dialled, &fd) != ST_OK) {
+		not_connected(o);
 		return;
 	}
 	conn_open(&o->conn, fd);
@@ -377,7 +403,7 @@ greet(PeerOut *o)
 	Status st;
 
 	if (net_connect_end(o->conn.fd) != ST_OK) {
-		give_up(o, status_detail());
+		not_connected(o);
 		return;
 	}
 	net_tune(o->conn.fd, PEERS_SEND_BUFFER, (int) peer_self.stall_ms);
@@ -435,6 +461,7 @@ stands(PeerOut *o, const PeerAnswer *a)
 
 	enter(o, OUT_UP);
 	o->said = *a;
+	o->reached = o->dialled;
 	o->pause_ms = PEERS_PAUSE_MIN_MS;
 	o->trouble[0] = '\0';
 	for (int i = 0; i < PLACES; i++)
@@ -654,7 +681,7 @@ bool
 peer_out_event_waits(void)
 {
 	for (int i = 0; i < high; i++)
-		if (outs[i].ev_down || outs[i].ev_up)
+		if (outs[i].ev_down || outs[i].ev_up || outs[i].ev_gone)
 			return true;
 	return false;
 }
@@ -665,6 +692,11 @@ peer_out_event(PeerEvent *out)
 	for (int i = 0; i < high; i++) {
 		PeerOut *o = &outs[i];
 
+		if (o->ev_gone) {
+			o->ev_gone = false;
+			*out = (PeerEvent){ .kind = PEER_EV_GONE, .id = o->id };
+			return true;
+		}
 		if (!o->ev_down && !o->ev_up)
 			continue;
 		*out = (PeerEvent){ .kind = o->ev_down ? PEER_EV_DOWN : PEER_EV_UP, .id = o->id };

@@ -6,17 +6,53 @@
  * before it counts. A node that hears from a leader, or has just started and may have, refuses whoever asks,
  * itself too: so the leader's lease, which is shorter, has ended before another can be elected. The
  * exception is the campaign a leader has asked for.
+ *
+ * A leader that says so needs this for promise_us only. Nodes still wait a whole election timeout, so that a pause
+ * causes no election, unless they have reason to think that the leader's process has ended (R6). They may be wrong in
+ * that: the lease rests on the time alone.
  */
 #include "bug.h"
 #include "raft_internal.h"
 
 #define FIRST_ELECTION_US 300000
+#define TRIES_PER_PROMISE 16 /* how often a node asks for pre-votes after its leader has gone */
 
 /* A node in term 0 has never answered a leader, so no lease depends on it. A new cluster elects its leader soon. */
 uint64_t
 raft_election_us(const Raft *r)
 {
 	return r->vote.term == 0 && r->timing.election_us > FIRST_ELECTION_US ? FIRST_ELECTION_US : r->timing.election_us;
+}
+
+/* How long after contact_us this node gives no vote. */
+static uint64_t
+promised_us(const Raft *r)
+{
+	if (!r->leader_gone)
+		return raft_election_us(r);
+	return BUG(GONE_ENDS_LEASE) ? 0 : r->timing.promise_us;
+}
+
+void
+raft_on_peer_gone(Step *s, uint64_t id)
+{
+	Raft *r = s->r;
+	uint64_t from;
+
+	if (r->role != RAFT_FOLLOWER || id != r->leader || r->leader_gone || r->timing.promise_us == 0 ||
+		(!r->short_lease && !BUG(EVERY_LEASE_IS_SHORT)))
+		return;
+	r->leader_gone = true;
+	from = r->contact_us + promised_us(r);
+	r->deadline_us =
+		(from > s->now ? from : s->now) + prng_below(&r->prng, r->timing.promise_us / TRIES_PER_PROMISE + 1);
+}
+
+/* Its leader has gone, and the others' promises end at about the same time as its own. */
+static bool
+in_a_hurry(const Step *s)
+{
+	return s->r->leader_gone && s->now < s->r->contact_us + s->r->timing.election_us;
 }
 
 /* R1. contact_us is also the time of the own start. */
@@ -37,7 +73,7 @@ leader_may_have_lease(const Step *s)
 		return false;
 	if (BUG(VOTE_AFTER_START) && r->stamp_us == 0)
 		return false;
-	return s->now < r->contact_us + raft_election_us(r);
+	return s->now < r->contact_us + promised_us(r);
 }
 
 /* Paper 5.4.1. */
@@ -143,8 +179,25 @@ raft_campaign(Step *s, bool force)
 	clear_votes(r);
 	r->role = RAFT_PRECANDIDATE;
 	/* Costs nobody anything: who asked a moment too early for R1 asks again soon. */
-	r->deadline_us = raft_random_timeout(s, raft_election_us(r) / 4);
+	r->deadline_us =
+		raft_random_timeout(s, in_a_hurry(s) ? r->timing.promise_us / TRIES_PER_PROMISE : raft_election_us(r) / 4);
 	ask_for_votes(s, RAFT_PREVOTE, r->vote.term + 1);
+}
+
+/*
+ * A split vote would cost an election timeout. So the node that asked first gets time to sync its vote. Of two that
+ * ask at the same moment, the one with the lower id goes on.
+ */
+static void
+give_way(Step *s, uint64_t to)
+{
+	Raft *r = s->r;
+	uint64_t until = raft_random_timeout(s, r->timing.promise_us / 4);
+
+	if (r->role == RAFT_PRECANDIDATE && to < r->self)
+		r->role = RAFT_FOLLOWER;
+	if (r->deadline_us < until)
+		r->deadline_us = until;
 }
 
 void
@@ -160,6 +213,8 @@ raft_on_prevote(Step *s, const RaftMsg *m)
 		reply->term = m->term;
 		reply->flags |= RAFT_GRANTED;
 	}
+	if (granted && in_a_hurry(s) && !BUG(NOBODY_GIVES_WAY))
+		give_way(s, m->from);
 }
 
 /* True if the voice is one that counts. */

@@ -243,6 +243,9 @@ dispatch(Step *s, const RaftEvent *e)
 		if (p != NULL)
 			p->up = false;
 		break;
+	case RAFT_EV_PEER_GONE:
+		raft_on_peer_gone(s, e->id);
+		break;
 	case RAFT_EV_PROPOSE:
 		raft_on_propose(s, e->config);
 		break;

@@ -34,6 +34,7 @@ void raft_raise_commit(Step *s, uint64_t to);
 
 /* ---- election.c */
 uint64_t raft_election_us(const Raft *r);
+void raft_on_peer_gone(Step *s, uint64_t id);
 void raft_campaign(Step *s, bool force);
 void raft_on_prevote(Step *s, const RaftMsg *m);
 void raft_on_prevote_reply(Step *s, const RaftMsg *m);

@@ -2,8 +2,8 @@
  * read.c - reads without a log entry: lease and ReadIndex (thesis 6.4, 6.4.1; rules R2, R4).
  *
  * Each APPEND carries the leader's clock, its answer carries it back. If a majority has answered a stamp t,
- * then that majority knew this leader at t or later, and refuses its vote until an election timeout after
- * that (R1). So up to t + 9/10 of it nobody else leads (the lease; the tenth is for clocks that run at
+ * then that majority knew this leader at t or later, and refuses its vote for at least promise_us after
+ * that (R1, R6). So up to t + 9/10 of it nobody else leads (the lease; the tenth is for clocks that run at
  * different speed), and every read that arrived before t sees the commit position of now. A round for reads
  * is stamped one microsecond after the event.
  */
@@ -34,6 +34,8 @@ raft_lease_us(const Raft *r)
 	since = raft_majority_of(r, echoed, UINT64_MAX);
 	if (since == 0 || since == UINT64_MAX)
 		return 0;
+	if (r->timing.promise_us != 0 && !BUG(SHORT_LEASE_ONLY_SAID))
+		return since + r->timing.promise_us / 10 * 9;
 	return since + r->timing.election_us / 10 * 9;
 }
 

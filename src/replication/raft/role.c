@@ -77,6 +77,9 @@ raft_heard_leader(Step *s, const RaftMsg *m)
 	if (r->role != RAFT_FOLLOWER || r->leader != m->from)
 		raft_become_follower(s, m->from);
 	r->contact_us = s->now;
+	r->short_lease = (m->flags & RAFT_SHORT_LEASE) != 0;
+	if (!BUG(GONE_FOR_GOOD))
+		r->leader_gone = false;
 	r->deadline_us = raft_random_timeout(s, r->timing.election_us);
 	if (m->stamp_us > r->stamp_us)
 		r->stamp_us = m->stamp_us;
@@ -100,6 +103,7 @@ raft_become_leader(Step *s)
 
 	r->role = RAFT_LEADER;
 	r->leader = r->self;
+	r->leader_gone = false;
 	r->force = false;
 	r->term_end = 0;
 	r->quorum_us = s->now;

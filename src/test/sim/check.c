@@ -222,6 +222,10 @@ check_elected(Node *n, uint32_t rec)
 	if (votes * 2 <= raft_voters(&n->raft.config))
 		sim_fail("elected by a majority", "node %d in term %llu: %d of %d voters", n->slot, LLU(term), votes,
 				 raft_voters(&n->raft.config));
+	for (int i = 0; i < SLOTS; i++)
+		if (W.node[i].up && W.node[i].raft.vote.term < term && W.node[i].lease > local_now(&W.node[i]))
+			sim_fail("elected during a read lease", "node %d in term %llu, the lease is of node %d", n->slot,
+					 LLU(term), i);
 	W.leader_rec[term] = rec;
 	W.leader_id[term] = n->id;
 	if (term > W.max_term)

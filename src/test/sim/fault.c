@@ -131,6 +131,21 @@ attack_begins(int leader, int victim)
 		net_block(victim, leader, W.now + 5 * ELECTION_US);
 }
 
+/* It seems to have ended, but only its links or its consensus worker have: its backends go on answering reads. */
+static void
+feign_death(Node *n)
+{
+	uint64_t us = random_time(2 * ELECTION_US);
+
+	TRACE("%d FEIGNS DEATH", n->slot);
+	if (below(&W.chance, 2) == 0)
+		block_some(1u << n->slot, true, W.now + us);
+	else
+		node_pause(n, WORKER_STOPPED, us);
+	for (int i = 0; i < SLOTS; i++)
+		net_tell_gone(i, n->slot);
+}
+
 static void
 attack_ends(int slot, uint32_t how)
 {
@@ -198,6 +213,9 @@ do_fault(int kind)
 		break;
 	case FAULT_ATTACK:
 		attack();
+		break;
+	case FAULT_FEIGN:
+		feign_death(n);
 		break;
 	case FAULT_DAMAGE:
 		damage(n);

@@ -123,6 +123,7 @@ node_start(Node *n)
 	s.now_us = local_now(n);
 	s.vote = n->disk.vote;
 	s.timing = (RaftTiming){ .election_us = ELECTION_US,
+							 .promise_us = level_promise_us(n),
 							 .heartbeat_us = W.p.heartbeat_us,
 							 .commit_delay_us = W.p.commit_delay_us,
 							 .window = W.p.window };

@@ -114,6 +114,22 @@ tell_down(int slot, int peer)
 }
 
 void
+net_tell_gone(int slot, int peer)
+{
+	if (slot != peer && W.node[slot].up)
+		push_aux(W.now + below(&W.chance, PROMISE_US), EV_GONE, slot, 0, peer);
+}
+
+void
+net_gone(Node *n, int peer)
+{
+	RaftEvent e = { .kind = RAFT_EV_PEER_GONE, .id = W.node[peer].id };
+
+	TRACE("%d: %d seems to have ended", n->slot, peer);
+	host_event(n, &e);
+}
+
+void
 net_break(int a, int b)
 {
 	Link *p = pair(a, b);
@@ -138,6 +154,8 @@ net_down_all(Node *n)
 			continue;
 		if (pair(n->slot, i)->connected && below(&W.chance, 2) == 0)
 			tell_down(i, n->slot);
+		if (pair(n->slot, i)->connected && below(&W.chance, 2) == 0)
+			net_tell_gone(i, n->slot);
 		pair(n->slot, i)->connected = false;
 		pair(n->slot, i)->session++;
 		n->seen[i] = pair(n->slot, i)->session;

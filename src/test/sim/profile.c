@@ -65,7 +65,7 @@ profile_draw(Profile *p, Chance *c)
 		p->weight[i] = sometimes(c, 100);
 	if (below(c, 8) == 0) /* some seeds are about leases only */
 		for (int i = 0; i < FAULT_KINDS; i++)
-			p->weight[i] = i == FAULT_ATTACK;
+			p->weight[i] = i == FAULT_ATTACK || i == FAULT_FEIGN;
 	p->lease_reads = below(c, 4) != 0;
 	p->crash_point_ppm = sometimes(c, 3000);
 	p->skew_permille = below(c, 2) == 0 ? 50 : spread(c, 0, 50);
@@ -85,7 +85,7 @@ fault_name(int kind)
 {
 	static const char *const name[FAULT_KINDS] = { "crash",   "power",  "pause", "pause-worker", "split",
 												   "one-way", "bridge", "flap",  "damage",       "wipe",
-												   "isolate", "reset",  "attack" };
+												   "isolate", "reset",  "attack", "feign" };
 
 	return kind >= 0 && kind < FAULT_KINDS ? name[kind] : NULL;
 }

@@ -28,6 +28,7 @@
 #define FIRST_POS 4096 /* the logs' first position */
 #define NEVER UINT64_MAX
 #define ELECTION_US 100000
+#define PROMISE_US (ELECTION_US / 4)
 
 /* ---- mistakes of the host, switched on by name like those of bug.h */
 /* clang-format off */
@@ -240,6 +241,7 @@ typedef enum EventKind {
 	EV_FLUSH,
 	EV_CONNECT,
 	EV_CONNECTED,
+	EV_GONE,
 	EV_APPLY,
 	EV_RESUME,
 	EV_MARK,
@@ -313,6 +315,7 @@ typedef struct World {
 	RaftConfig first_config;
 	bool upgrades; /* nodes get the newer release now and then */
 	bool way_back; /* and some go back to the first one */
+	bool all_short; /* without upgrades: all nodes are of a release with short leases */
 	bool raising;  /* the configuration that is proposed has feature level 1 */
 	Client client[CLIENTS];
 	uint32_t nops, incarnations;
@@ -375,6 +378,7 @@ typedef enum FaultKind {
 	FAULT_ISOLATE,
 	FAULT_RESET,
 	FAULT_ATTACK,
+	FAULT_FEIGN,
 	FAULT_KINDS
 } FaultKind;
 void profile_draw(Profile *p, Chance *c);
@@ -436,6 +440,9 @@ void net_break(int a, int b);
 void net_connect(int a, int b);
 void net_connected(Node *n, int peer, uint32_t session);
 void net_down_all(Node *n);
+/* The node in `slot` is soon told that the process of `peer` has ended, whether that is so or not. */
+void net_tell_gone(int slot, int peer);
+void net_gone(Node *n, int peer);
 void net_block(int from, int to, uint64_t until);
 void net_heal_all(void);
 bool net_reachable(int a, int b);
@@ -486,6 +493,8 @@ void check_read(const Node *n, uint32_t floor, const char *how);
 void level_begin(uint64_t seed);
 /* Which program is started, on what the disk holds. */
 void level_start(Node *n);
+/* RaftTiming.promise_us of that program. */
+uint64_t level_promise_us(const Node *n);
 /* Before these records are put into its log. False: the node is down. */
 bool level_accept(Node *n, const uint32_t *rec, uint32_t count);
 void level_turn(Node *n);

@@ -201,6 +201,9 @@ node_event(Node *n, const Event *e)
 	case EV_CONNECTED:
 		net_connected(n, e->aux, e->number);
 		break;
+	case EV_GONE:
+		net_gone(n, e->aux);
+		break;
 	case EV_APPLY:
 		n->apply_due = false;
 		apply_up_to(n);

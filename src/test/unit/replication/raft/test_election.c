@@ -407,6 +407,92 @@ two_leaders_in_a_term_are_not_believed(void)
 	CHECK(leads(1));
 }
 
+/* Node 1 leads, and was heard just now. Nodes from `first` on are of a release with short leases. */
+static void
+three_with_short_leases(int first)
+{
+	nodes(3, 0);
+	for (int id = first; id <= 3; id++)
+		node(id)->timing.promise_us = PROMISE;
+	elect(1);
+	write_records(1, 1);
+}
+
+static void
+leader_seems_gone(void)
+{
+	seems_gone(2, 1);
+	seems_gone(3, 1);
+}
+
+static void
+a_leader_that_is_gone_is_replaced_after_its_lease(void)
+{
+	uint64_t lease;
+
+	three_with_short_leases(1);
+	lease = raft_lease_us(node(1));
+	CHECK(lease > now_us() && lease < now_us() + PROMISE);
+	isolate(1);
+	leader_seems_gone();
+	pass(lease - now_us());
+	CHECK(term(2) == 1 && term(3) == 1);
+	pass(PROMISE / 4);
+	CHECK(leads(2) + leads(3) == 1 && term(2) == 2);
+}
+
+static void
+a_long_lease_is_waited_for(void)
+{
+	three_with_short_leases(2);
+	isolate(1);
+	leader_seems_gone();
+	pass(ELECTION - HEARTBEAT);
+	CHECK(term(2) == 1 && term(3) == 1);
+}
+
+static void
+silence_alone_causes_no_early_election(void)
+{
+	three_with_short_leases(1);
+	story_says("a false alarm ends with the leader's next message");
+	seems_gone(3, 1);
+	pass(ELECTION);
+	write_records(1, 1);
+	story_says("one voter is not enough, and the end of a follower is no reason");
+	isolate(1);
+	seems_gone(2, 1);
+	seems_gone(3, 2);
+	pass(3 * PROMISE);
+	CHECK(term(2) == 1 && term(3) == 1);
+	rejoin(1);
+	pass(3 * ELECTION);
+	CHECK(leads(1) && term(1) == 1 && node(2)->leader == 1);
+}
+
+static void
+two_in_a_hurry_do_not_split_the_vote(void)
+{
+	three_with_short_leases(1);
+	crash(1);
+	leader_seems_gone();
+	wait_blind(2 * PROMISE);
+	tick(2);
+	tick(3);
+	settle();
+	CHECK(leads(2) && term(2) == 2);
+	story_says("who has granted a pre-vote does not ask while the other one syncs its vote");
+	three_with_short_leases(1);
+	crash(1);
+	leader_seems_gone();
+	wait_blind(2 * PROMISE);
+	hold(RAFT_VOTE);
+	tick(3);
+	settle();
+	pass(PROMISE / 8);
+	CHECK(sent_count(RAFT_PREVOTE, 2, 3) == 0);
+}
+
 static const Story stories[] = {
 	{ "three elect a leader, who stays", three_elect_a_leader, { BUG_NONE } },
 	{ "only the first election comes early", only_the_first_election_comes_early, { BUG_NONE } },
@@ -431,6 +517,12 @@ static const Story stories[] = {
 	  no_vote_while_there_may_be_a_leader,
 	  { BUG_VOTE_AFTER_CONTACT } },
 	{ "no vote right after the start", no_vote_right_after_the_start, { BUG_VOTE_AFTER_START } },
+	{ "a leader that is gone is replaced after its lease",
+	  a_leader_that_is_gone_is_replaced_after_its_lease,
+	  { BUG_GONE_ENDS_LEASE, BUG_SHORT_LEASE_ONLY_SAID } },
+	{ "a long lease is waited for", a_long_lease_is_waited_for, { BUG_EVERY_LEASE_IS_SHORT } },
+	{ "silence alone causes no early election", silence_alone_causes_no_early_election, { BUG_GONE_FOR_GOOD } },
+	{ "two in a hurry do not split the vote", two_in_a_hurry_do_not_split_the_vote, { BUG_NOBODY_GIVES_WAY } },
 	{ "the own timeout is never shorter", the_own_timeout_is_never_shorter, { BUG_NONE } },
 	{ "an append of the same term ends a campaign",
 	  an_append_of_the_same_term_ends_a_campaign,

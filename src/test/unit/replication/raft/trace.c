@@ -368,7 +368,7 @@ start(Node *d, int id, uint64_t end, const RaftConfig *base)
 		.self = (uint64_t) id, .seed = (uint64_t) id, .now_us = w.now, .vote = d->disk, .first = FIRST
 	};
 
-	s.timing = (RaftTiming){ ELECTION, HEARTBEAT, COMMIT_DELAY, WINDOW };
+	s.timing = (RaftTiming){ ELECTION, 0, HEARTBEAT, COMMIT_DELAY, WINDOW };
 	s.config = *base;
 	d->n = index_of(end);
 	for (int i = 0; i < d->n; i++) {
@@ -649,6 +649,12 @@ void
 disconnect(int id, int peer)
 {
 	step(&w.node[id], &(RaftEvent){ .kind = RAFT_EV_PEER_DOWN, .id = (uint64_t) peer });
+}
+
+void
+seems_gone(int id, int peer)
+{
+	step(&w.node[id], &(RaftEvent){ .kind = RAFT_EV_PEER_GONE, .id = (uint64_t) peer });
 }
 
 RaftProposal

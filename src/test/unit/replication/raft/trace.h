@@ -21,6 +21,7 @@
 #define AT(n) (FIRST + (n) *RECORD) /* after n records */
 #define MS UINT64_C(1000)
 #define ELECTION (1000 * MS)
+#define PROMISE (250 * MS)
 #define HEARTBEAT (100 * MS)
 #define COMMIT_DELAY (5 * MS)
 #define WINDOW (16 * RECORD)
@@ -94,6 +95,8 @@ void restart_damaged(int id, uint64_t end);
 void connect_again(int leader, int peer);
 /* Only this node notices; what is under way arrives nevertheless. */
 void disconnect(int id, int peer);
+/* This node is told that the process of the other has ended, whether that is so or not. */
+void seems_gone(int id, int peer);
 RaftProposal transfer(int id, int to);
 RaftProposal propose(int id, const RaftConfig *c);
 RaftConfig with_learner(int id, int learner);
