@@ -17,9 +17,10 @@
 #include "port/proc.h"
 
 #define MS UINT64_C(1000000)
-/* All connections are looked at so often: while requests come, and while none does. */
+/* Active connections are counted so often. All are looked at as often, or less often if they are many or idle. */
 #define TICK_NS (100 * MS)
 #define IDLE_TICK_NS (500 * MS)
+#define LOOK_EACH_TICK 1000
 /* With so many active connections, others that are active join them. */
 #define BUSY_ACTIVE 10
 /* Descriptors that are kept for tables, links to the leader, the queues and other files. */
@@ -73,14 +74,18 @@ receive(uint32_t token, uint64_t until_ns)
 static void
 tick(void)
 {
+	static uint64_t looked_ns;
 	static int incoming;
 	PoolFigures *f = pool.figures;
+	bool due = pool.now_ns >= ticked_ns + TICK_NS;
 
-	if (!killed && !child_stop && !child_retire && pool.now_ns < ticked_ns + TICK_NS)
-		return;
-	killed = 0;
-	members_look_at_all();
-	if (pool.now_ns < ticked_ns + TICK_NS)
+	if (killed || child_stop || child_retire ||
+		(due && (atomic_load(&f->connections) < LOOK_EACH_TICK || pool.now_ns >= looked_ns + IDLE_TICK_NS))) {
+		killed = 0;
+		looked_ns = pool.now_ns;
+		members_look_at_all();
+	}
+	if (!due)
 		return;
 	/* A backend that was killed in the middle of a move has left its count. */
 	if (incoming > 0 && pool.arrivals == 0)

@@ -60,7 +60,7 @@ static void
 free_move(PoolMove *move)
 {
 	net_close(move->fd);
-	secret_wipe(move->in.data, move->in.len);
+	secret_wipe(move->in.data, move->in.cap);
 	buf_free(&move->in);
 	buf_free(&move->out);
 }
@@ -163,6 +163,7 @@ member_receive(Pooled *m)
 	m->move.record.heard_ns = pool.now_ns;
 	m->ended = n == 0;
 	m->broken |= buf_append(&m->move.in, bytes, (size_t) n) != ST_OK;
+	secret_wipe(bytes, (size_t) n); /* it may be a password */
 	count_bytes((uint64_t) n, 0);
 	if ((size_t) n == room)
 		member_dismiss(m, POOL_FOR_BUDGET);
@@ -400,7 +401,7 @@ look_at(Pooled *m)
 
 	if (child_stop || (child_retire && (idle || m->leaves)) || is_late_for_login(m) ||
 		(idle && is_past(r->heard_ns, *r->protocol->idle_timeout)) || seat_is_asked(r->seat))
-		m->broken = true;
+		m->closes = true;
 	else if (!m->leaves && !idle && link_is_alone(&m->waits) && pool.now_ns > r->heard_ns + STALLED_NS)
 		member_dismiss(m, POOL_FOR_BUDGET);
 	else if (!m->leaves && is_faster_alone(m))
