@@ -197,7 +197,7 @@ groups:
           description: More is written than the disk takes, so that all memtables are full again and again.
 
       - alert: KvdConnectionsFull
-        expr: kvd_connections / kvd_connections_max > 0.9
+        expr: kvd_connections / kvd_connections_max > 0.9 or (kvd_connections + kvd_pool_connections) / kvd_pool_connections_max > 0.9
         for: 5m
         labels: { severity: warning }
         annotations:

@@ -4,8 +4,8 @@
  * With many clients that each wait for their answer, most time goes to switches between processes. So a connection
  * without state of its own moves to a pool backend while the node is crowded, or while it is idle among many. There
  * the requests of all connections with the same context become one pipeline, which Protocol.handle() runs as any other.
- * A request that needs state, time or a wait sends its connection back to a backend of its own. src/backend/README.md
- * has the rules.
+ * A request that needs state, time or a wait sends its connection back to a backend of its own. doc/rules.md has
+ * the rules (O1 to O6).
  */
 #ifndef BACKEND_POOL_H
 #define BACKEND_POOL_H

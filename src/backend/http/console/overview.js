@@ -225,7 +225,7 @@ export function showOverview(status, points, shards, user) {
 	setText(byId('scope'), `The rest of this page is about the node ${status.node}.`);
 	setText(byId('members-title'), status.shard ? `Nodes of shard ${status.shard.name}` : 'Nodes');
 	charts.forEach((chart) => chart.show(points));
-	const connections = status.figures['process.backends'];
+	const connections = status.figures['process.backends'] + status.figures['pool.connections'];
 	mendList(byId('member-list'), ...status.members.map((member) => memberRow(member, connections)));
 	showStorage(status);
 }
