@@ -19,7 +19,7 @@ use Kvd::Client;
 
 our @EXPORT = qw($root $bin $tmp $keep in_path spawn_process output_of wait_until end_process free_port slurp
 	start_kvd settle start_bare start_node start_cluster find_leader leader_now stop_kvd kvbench median thousands
-	machine_line start_etcd_cluster sum_of_processes);
+	machine_line start_etcd_cluster sum_of_processes cpu_seconds);
 
 our $root = abs_path(dirname(__FILE__) . '/../..');
 our $bin = $ENV{KVD_BIN} || "$root/build/bin";
@@ -137,14 +137,35 @@ sub slurp
 	return defined $t ? $t : '';
 }
 
+sub children_of
+{
+	my ($s) = @_;
+	my @lists = glob "/proc/$s->{pid}/task/*/children"; # not all kernels have them
+	return map { split ' ', slurp($_) } @lists if @lists;
+	return map { slurp($_) =~ /\A(\d+) \(.*\) \S $s->{pid} / } glob '/proc/[0-9]*/stat';
+}
+
 # The sum of a number in this file of /proc/PID, over a server's processes.
 sub sum_of_processes
 {
 	my ($s, $file, $pattern) = @_;
-	my @children = map { slurp($_) =~ /\A(\d+) \(.*\) \S $s->{pid} / } glob '/proc/[0-9]*/stat';
 	my $sum = 0;
-	$sum += (slurp($_) =~ $pattern)[0] // 0 for map { glob "/proc/$_/$file" } $s->{pid}, @children;
+	$sum += (slurp($_) =~ $pattern)[0] // 0 for map { glob "/proc/$_/$file" } $s->{pid}, children_of($s);
 	return $sum;
+}
+
+# The CPU time of all threads and processes of a server, also of the processes that have ended.
+sub cpu_seconds
+{
+	my ($s) = @_;
+	while (1) {
+		my $before = join ' ', children_of($s);
+		my $ns = sum_of_processes($s, 'task/*/schedstat', qr/\A(\d+)/);
+		my @stat = split ' ', slurp("/proc/$s->{pid}/stat") =~ s/\A.*\) //sr;
+		die "$name: the server of $s->{dir} has ended\n" if !@stat || $stat[0] eq 'Z';
+		next if $before ne join ' ', children_of($s); # one that ended meanwhile may have counted twice
+		return $ns / 1e9 + ($stat[13] + $stat[14]) / POSIX::sysconf(POSIX::_SC_CLK_TCK()); # proc(5): cutime, cstime
+	}
 }
 
 # n nodes of etcd, as start_kvd() gives them. They are not ready yet.

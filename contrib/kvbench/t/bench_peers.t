@@ -1,0 +1,34 @@
+#!/usr/bin/perl
+#
+# bench_peers.t - bench_peers fills each cell of its table, and its ratios follow from the cells. No speed is judged.
+#
+use strict;
+use warnings;
+use Test::More;
+use FindBin;
+use lib "$FindBin::Bin/../../../t";
+use File::Basename qw(dirname);
+use Kvd::Test;
+
+for my $program (qw(redis-server redis-benchmark redis-cli)) {
+	plan skip_all => "$program is not installed" if !grep { -x "$_/$program" } split /:/, $ENV{PATH};
+}
+plan skip_all => 'the CPU times come from /proc' if !-e '/proc/self/schedstat';
+
+my $bench = "$FindBin::Bin/../bench_peers";
+$ENV{KVD_BIN} = dirname(kvd_bin('kvd'));
+
+like(run_command($bench, qw(--rows nosuch))->{err}, qr/no row "nosuch"/, 'an unknown row is refused');
+
+my $r = run_command({ timeout => 300 }, $bench, qw(--server redis-server --client redis-benchmark --rows set8),
+	qw(--runs 1 --seconds 0.1 --scale 0.002 --old), kvd_bin('kvd'));
+is($r->{code}, 0, 'a short run') or diag $r->{err};
+my ($line) = $r->{out} =~ /^\| SET, 8 clients \|(.*)/m;
+my @cells = map {tr/,//dr} ($line // '') =~ /([\d,.]+) \|/g;
+is(scalar @cells, 7, '... fills each cell') or diag $r->{out};
+my ($redis, $kvd, $ratio, $redis_cpu, $kvd_cpu, $old, $to_old) = @cells;
+cmp_ok(abs($ratio - $kvd / $redis), '<=', 0.01 + 0.02 * $ratio, '... with the ratio to Redis');
+cmp_ok(abs($to_old - $kvd / $old), '<=', 0.01 + 0.02 * $to_old, '... and to the other kvd');
+cmp_ok($_, '>', 0, '... and a CPU time') for $redis_cpu, $kvd_cpu;
+
+done_testing;
