@@ -5,15 +5,16 @@
 
 /* Shared memory besides the parts, with room for rounding up to a large page. t/process/memory_setting.t checks it. */
 #define REST_BYTES (14 * MB)
-#define REST_BACKEND_BYTES INT64_C(7296)
-#define REST_CONNECTION_BYTES INT64_C(416)
-/* By default a node has at most one connection for so many bytes of its shared memory. */
-#define BYTES_FOR_CONNECTION INT64_C(32768)
+#define REST_BACKEND_BYTES INT64_C(6784)
+#define REST_CONNECTION_BYTES INT64_C(384)
+/* By default a node has 1024 connections, and one more for so many bytes of its shared memory beyond the least. */
+#define CONNECTIONS_LEAST 1024
+#define BYTES_FOR_CONNECTION INT64_C(16384)
 
 /* What a limit must leave for the processes and the system's page cache: 3/8, but of a large limit only this or 1/8. */
 #define HEADROOM_BYTES (288 * MB)
 /* Private memory of the processes that serve no client, and of a connection with its page tables and its socket. */
-#define WORKERS_BYTES (24 * MB)
+#define WORKERS_BYTES (22 * MB)
 #define CONNECTION_BYTES (MB / 4)
 #define CONNECTIONS_MIN 64
 
@@ -21,6 +22,7 @@
 #define MEMTABLE_MAX (256 * MB) /* larger ones make the replay after a crash too long */
 #define MEMTABLES_MIN 2
 #define CACHE_MIN (8 * MB)
+#define CACHE_SQUEEZED MB /* only if that keeps the node within `memory` */
 /* A large `memory` gives these fractions to each memtable and to the list of tables. */
 #define MEMTABLE_PART 32
 #define METADATA_PART 64
@@ -100,8 +102,23 @@ share(Config *c, MemoryNamed named, int64_t room)
 	shrink_memtables(c, named, room - for_cache);
 	if (named.block_cache_size)
 		return;
-	for_cache = larger(whole_mb(room - memtables(c)), CACHE_MIN);
+	for_cache = whole_mb(room - memtables(c));
+	if (c->memory == 0 || for_cache < CACHE_SQUEEZED)
+		for_cache = larger(for_cache, CACHE_MIN);
 	c->block_cache_size = c->memory > 0 ? for_cache : smaller(c->block_cache_size, for_cache);
+}
+
+static void
+limit_connections(Config *c, MemoryNamed named, int64_t budget)
+{
+	Config least = *c;
+	int64_t left;
+
+	least.max_connections = CONNECTIONS_LEAST;
+	share(&least, named, 0);
+	left = larger(budget - config_memory_parts(&least) - rest(&least), 0);
+	c->max_connections =
+		larger(c->max_backends, smaller(c->max_connections, CONNECTIONS_LEAST + left / BYTES_FOR_CONNECTION));
 }
 
 /* It is better to refuse a client than to have the system end the node for lack of memory. */
@@ -109,8 +126,9 @@ static void
 limit_backends(Config *c, int64_t total)
 {
 	int64_t left = total - config_memory_parts(c) - rest(c) - WORKERS_BYTES;
+	int64_t most = (left + c->max_backends * REST_BACKEND_BYTES) / (CONNECTION_BYTES + REST_BACKEND_BYTES);
 
-	c->max_backends = smaller(c->max_backends, larger(left / CONNECTION_BYTES, CONNECTIONS_MIN));
+	c->max_backends = smaller(c->max_backends, larger(most, CONNECTIONS_MIN));
 }
 
 void
@@ -120,12 +138,11 @@ config_memory_fit(Config *c, MemoryNamed named, MemoryLimits limits)
 
 	if (budget == 0)
 		budget = smaller(budget_under(limits.total), budget_under(limits.address_space));
+	grow(c, named);
 	if (!named.max_connections)
-		c->max_connections =
-			larger(c->max_backends, smaller(c->max_connections, budget / BYTES_FOR_CONNECTION));
+		limit_connections(c, named, budget);
 	else if (!named.max_backends || c->max_backends > c->max_connections)
 		c->max_backends = c->max_connections;
-	grow(c, named);
 	share(c, named, budget - rest(c) - c->wal_buffers - c->metadata_size);
 	/* The reserve must take all memtables when the disk is full (doc/troubleshooting.md). */
 	if (!named.disk_reserve && c->memtable_size > memtable_before)

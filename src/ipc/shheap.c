@@ -236,6 +236,12 @@ shheap_used(void)
 	return heap->used;
 }
 
+const void *
+shheap_memory(void)
+{
+	return heap;
+}
+
 size_t
 shheap_total(void)
 {

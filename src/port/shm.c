@@ -14,14 +14,18 @@
 #include <errno.h>
 #include <fcntl.h>
 #include <stdio.h>
-#include <string.h>
 #include <sys/mman.h>
 #include <sys/stat.h>
 #include <sys/statvfs.h>
 #include <unistd.h>
 
+#define SMALL_PAGE_LEAST 4096
+
 #ifdef MAP_ANONYMOUS
-/* MAP_FAILED with errno. ENOMEM: more than the system gives (vm.overcommit_memory, address space). */
+/*
+ * MAP_FAILED with errno. ENOMEM: more than the system gives (vm.overcommit_memory, address space). Without
+ * MAP_NORESERVE all of it is accounted for now, so a later touch is never a SIGBUS.
+ */
 static void *
 map_fresh(size_t bytes)
 {
@@ -117,7 +121,9 @@ shm_touch(void *p, size_t bytes)
 	if (errno != EINVAL) /* EINVAL: Linux before 5.14 */
 		return errno;
 #endif
-	memset(p, 0, bytes);
+	for (size_t at = 0; at < bytes;
+		 at += SMALL_PAGE_LEAST) /* it may be in use, and a read makes the page, too */
+		(void) ((const volatile char *) p)[at];
 	return 0;
 }
 
@@ -137,20 +143,22 @@ Status
 proc_shm_map(size_t bytes, void **out)
 {
 	void *p = map_fresh(bytes);
-	int err;
 
 	if (p == MAP_FAILED)
 		return shm_fail(bytes, errno);
 #ifdef MADV_NOHUGEPAGE
 	(void) madvise(p, bytes, MADV_NOHUGEPAGE); /* a system without large pages has none to refuse */
 #endif
-	err = shm_touch(p, bytes);
-	if (err != 0) {
-		munmap(p, bytes);
-		return shm_fail(bytes, err);
-	}
 	*out = p;
 	return ST_OK;
+}
+
+Status
+proc_shm_touch(void *p, size_t bytes)
+{
+	int err = shm_touch(p, bytes);
+
+	return err == 0 ? ST_OK : shm_fail(bytes, err);
 }
 
 void

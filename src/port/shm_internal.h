@@ -8,7 +8,7 @@
 
 #include "common/status.h"
 
-/* Make every page exist now, so that it can't run out later, and no first touch costs time. 0 or errno. */
+/* proc_shm_touch(), with 0 or errno. */
 int shm_touch(void *p, size_t bytes);
 /* The failure of mapping them. */
 Status shm_fail(size_t bytes, int err);

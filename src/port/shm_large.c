@@ -18,7 +18,6 @@
 #include <stdlib.h>
 #include <sys/mman.h>
 
-#include "port/clock.h"
 #include "shm_internal.h"
 
 #define LARGE_USUAL ((size_t) 2 << 20)
@@ -34,12 +33,6 @@
 #define MAP_HUGE_SHIFT 26
 #endif
 
-/*
- * A large page may take as long as the small ones in its place, 0.7 to 1.6 ms, and a little more. Usually it takes
- * 0.4 ms; ten times that in a virtual machine whose host has yet to find the memory.
- */
-#define SMALL_NS UINT64_C(1000000)
-#define EXTRA_NS UINT64_C(50000000)
 #define TRIES 3 /* a page may be in some other processor's hands for a moment */
 
 /* Those that can be put together; 0: none of a useful size. */
@@ -120,37 +113,35 @@ map_aligned(size_t bytes, size_t page)
 static int
 join(void *at, size_t page)
 {
-	int err = EAGAIN;
+	int err = shm_touch(at, 1);
 
+	if (err != 0)
+		return err;
+	err = EAGAIN;
 	for (int i = 0; i < TRIES && err == EAGAIN; i++)
 		err = madvise(at, page, MADV_COLLAPSE) == 0 ? 0 : errno;
 	return err;
 }
 
-/* From the start of fresh memory on, until one can't be had or the time is over. */
+/* From the start of fresh memory on, until one can't be had. Without `all`, one tells whether the system gives any. */
 static void
-join_first(char *p, size_t bytes, size_t page, bool patient, ProcLarge *large)
+join_first(char *p, size_t bytes, size_t page, bool all, ProcLarge *large)
 {
-	uint64_t start = clock_mono_ns();
-	int err = 0;
+	int err;
 
-	while (err == 0 && large->bytes < bytes &&
-		   (patient || clock_mono_ns() - start < EXTRA_NS + large->bytes / page * SMALL_NS)) {
-		err = shm_touch(p + large->bytes, 1);
-		if (err == 0)
-			err = join(p + large->bytes, page);
+	do {
+		err = join(p + large->bytes, page);
 		if (err == 0)
 			large->bytes += page;
-	}
+	} while (all && err == 0 && large->bytes < bytes);
 	large->fixed = large->bytes == bytes || (large->bytes == 0 && err == EINVAL);
 }
 
 Status
-proc_shm_map_large(size_t bytes, bool patient, void **out, ProcLarge *large)
+proc_shm_map_large(size_t bytes, bool all, void **out, ProcLarge *large)
 {
 	size_t joined = joined_size(), page = joined > 0 ? joined : LARGE_USUAL;
 	void *p = map_reserved(bytes, page);
-	int err;
 
 	*large = (ProcLarge){ bytes, true };
 	if (p == NULL) {
@@ -161,12 +152,7 @@ proc_shm_map_large(size_t bytes, bool patient, void **out, ProcLarge *large)
 		(void) madvise(p, bytes,
 					   MADV_HUGEPAGE); /* where the system's settings give them at the first touch */
 		if (joined > 0)
-			join_first(p, bytes, page, patient, large);
-		err = shm_touch(p, bytes);
-		if (err != 0) {
-			munmap(p, bytes);
-			return shm_fail(bytes, err);
-		}
+			join_first(p, bytes, page, all, large);
 	}
 	*out = p;
 	return ST_OK;
@@ -191,9 +177,9 @@ proc_large_page(void)
 }
 
 Status
-proc_shm_map_large(size_t bytes, bool patient, void **out, ProcLarge *large)
+proc_shm_map_large(size_t bytes, bool all, void **out, ProcLarge *large)
 {
-	(void) patient;
+	(void) all;
 	*large = (ProcLarge){ 0, true };
 	return proc_shm_map(bytes, out);
 }

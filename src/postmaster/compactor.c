@@ -1,5 +1,5 @@
 /*
- * compactor.c - the compaction worker: writes full memtables to tables, merges tables, puts large pages together.
+ * compactor.c - the compaction worker: writes full memtables to tables, merges tables, prepares pages of memory.
  *
  * Work is kvstore_compactor_step()'s. A step may be a compaction of many seconds, and no step leaves anything on
  * disk that the next start would not clean up; so the stop signal ends the process at once, unless it is inside a

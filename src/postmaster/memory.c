@@ -1,8 +1,8 @@
 /*
  * memory.c - is there as much memory as the settings ask for? One sum, held against the machine before it is mapped.
  *
- * Postmaster, before it forks. All of it is touched when it is mapped, so that it can't run out later; where it can't
- * be had, the system would end this process, or another one, without a word. So it is refused here, with the sum.
+ * Postmaster, before it forks. The node takes the memory as it grows (pages.c). If it can't be had then, the system
+ * ends one of the node's processes, or another one, without a word. So it is refused here, with the sum.
  * Before that, the settings are told the limits, so that those which are not set by name fit (common/config_memory.h).
  */
 #include <inttypes.h>

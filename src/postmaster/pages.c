@@ -1,9 +1,11 @@
 /*
- * pages.c - the node's shared memory, in large pages as far as they can be had (setting huge_pages).
+ * pages.c - the node takes its shared memory as it needs it, in large pages as far as they can be had (huge_pages).
  *
- * The postmaster maps it, and has as much of it put together as takes no longer than small pages would. The compaction
- * worker puts the rest together, a little at a time, while clients are served. It looks again now and then: memory may
- * be free in one piece later, and the kernel takes large pages apart when it swaps.
+ * The postmaster maps all of it, and takes what an empty node uses. Of the parts that grow (storage/growing.h), the
+ * compaction worker takes pages well ahead of their use, a little at a time. So no client waits for a first touch. One
+ * who is faster than the worker gets small pages from the kernel, which the worker then puts together. Nothing is given
+ * back, also not by a restart after a crash. The worker looks at what it has taken again now and then: memory may be
+ * free in one piece later, and the kernel takes large pages apart when it swaps.
  */
 #include "common/config.h"
 #include "common/elog.h"
@@ -11,6 +13,7 @@
 #include "port/clock.h"
 #include "port/proc.h"
 #include "postmaster_internal.h"
+#include "storage/growing.h"
 
 enum { HUGE_TRY, HUGE_ON, HUGE_OFF }; /* huge_pages */
 
@@ -23,9 +26,24 @@ enum { HUGE_TRY, HUGE_ON, HUGE_OFF }; /* huge_pages */
 #define AGAIN_FIRST_NS UINT64_C(1000000000)
 #define AGAIN_LAST_NS UINT64_C(3600000000000)
 
+/* A part is taken as far again as it is used, which lasts steady writers as long as they have written. Bounds: */
+#define AHEAD_LEAST ((size_t) 2 << 20) /* for the first writes, until the worker wakes */
+#define AHEAD_MOST ((size_t) 128 << 20)
+
+typedef enum PageKind { PAGE_UNTAKEN, PAGE_SMALL, PAGE_LARGE } PageKind;
+
 static char *memory;
-static size_t memory_bytes;
-static ProcLarge large; /* as it was mapped */
+static size_t page_count; /* of the size of a large one */
+static ProcLarge large;   /* as it was mapped */
+/* Of each page. Shared, and outlives a restart. The postmaster writes before it forks, then the compaction worker. */
+static _Atomic uint8_t *kinds;
+static bool changed; /* since the figures were set */
+
+/* One look at all that is taken, in slices. */
+static struct {
+	size_t at;
+	uint64_t due_ns, again_ns; /* when it begins; the pause before it */
+} look;
 
 size_t
 pages_round(size_t bytes)
@@ -38,7 +56,8 @@ pages_round(size_t bytes)
 Status
 pages_map(size_t bytes, void **out)
 {
-	void *p;
+	void *p, *table;
+	Status st;
 
 	if (config.huge_pages == HUGE_OFF) {
 		KV_TRY(proc_shm_map(bytes, &p));
@@ -53,76 +72,156 @@ pages_map(size_t bytes, void **out)
 			"reserve %zu of them (sysctl vm.nr_hugepages), or set huge_pages = try",
 			large.bytes >> 20, bytes >> 20, bytes / proc_large_page());
 	}
-	memory = p;
-	memory_bytes = bytes;
-	*out = p;
+	page_count = bytes / proc_large_page();
+	st = proc_shm_map(page_count, &table);
+	if (st != ST_OK) {
+		proc_shm_unmap(p, bytes);
+		return st;
+	}
+	kinds = table;
+	for (size_t i = 0; i < large.bytes / proc_large_page(); i++)
+		kinds[i] = PAGE_LARGE;
+	*out = memory = p;
 	return ST_OK;
 }
 
-size_t
-pages_large(void)
+static char *
+page_at(size_t i)
 {
-	return large.bytes;
+	return memory + i * proc_large_page();
+}
+
+/* Set the figures. True: all that is taken is large. */
+static bool
+show(void)
+{
+	size_t taken = 0, joined = 0;
+
+	for (size_t i = 0; i < page_count; i++) {
+		taken += kinds[i] != PAGE_UNTAKEN;
+		joined += kinds[i] == PAGE_LARGE;
+	}
+	atomic_store(&nodestate()->memory_taken, taken * proc_large_page());
+	atomic_store(&nodestate()->memory_large, joined * proc_large_page());
+	changed = false;
+	return joined == taken;
+}
+
+static void
+take(size_t i)
+{
+	changed = true;
+	if (!large.fixed && proc_shm_join(page_at(i)) == ST_OK) {
+		kinds[i] = PAGE_LARGE;
+		return;
+	}
+	if (proc_shm_touch(page_at(i), proc_large_page()) != ST_OK)
+		elog(LOG_LEVEL_WARNING, "cannot take memory ahead of its use, so the machine may be short of it: %s",
+			 status_detail());
+	kinds[i] = PAGE_SMALL;
+	look.again_ns = AGAIN_FIRST_NS;
+	if (look.due_ns > clock_mono_ns() + AGAIN_FIRST_NS)
+		look.due_ns = clock_mono_ns() + AGAIN_FIRST_NS;
+}
+
+/* Take the pages that have a byte of [from, to). False: the time was over first. */
+static bool
+take_range(const void *from, const void *to, uint64_t until_ns)
+{
+	size_t page = proc_large_page(), end = pages_round((size_t) ((const char *) to - memory)) / page;
+
+	for (size_t i = (size_t) ((const char *) from - memory) / page; i < end && from != to; i++) {
+		if (kinds[i] != PAGE_UNTAKEN)
+			continue;
+		if (clock_mono_ns() >= until_ns)
+			return false;
+		take(i);
+	}
+	return true;
+}
+
+static size_t
+smaller(size_t a, size_t b)
+{
+	return a < b ? a : b;
+}
+
+static bool
+take_ahead(const Growing *g, uint64_t until_ns)
+{
+	const uint8_t *p = g->memory.data;
+	size_t used = smaller(g->used, g->memory.len);
+	size_t wanted = smaller(used + smaller(AHEAD_LEAST + used, AHEAD_MOST), g->memory.len);
+	size_t to_end = smaller(wanted, g->memory.len - g->first);
+
+	return used == 0 || (take_range(p + g->first, p + g->first + to_end, until_ns) &&
+						 take_range(p, p + (wanted - to_end), until_ns));
+}
+
+/* All around the growing parts, and what they need. False: the time was over first. */
+static bool
+take_needed(bool attached, uint64_t until_ns)
+{
+	Growing parts[GROWING_PARTS];
+	const void *from = memory;
+
+	growing_parts(attached, parts);
+	for (int i = 0; i < GROWING_PARTS; i++) {
+		if (!take_range(from, parts[i].memory.data, until_ns) || !take_ahead(&parts[i], until_ns))
+			return false;
+		from = parts[i].memory.data + parts[i].memory.len;
+	}
+	return true;
+}
+
+void
+pages_begin(void)
+{
+	look.again_ns = AGAIN_FIRST_NS;
+	(void) take_needed(false, clock_mono_ns() + VISIT_NS); /* the worker does the rest */
+	show();
 }
 
 void
 pages_visit(void)
 {
-	const volatile char *p = memory;
 	uint64_t until_ns = clock_mono_ns() + VISIT_NS;
 
-	if (atomic_load(&nodestate()->memory_large) == 0)
-		return;
-	for (size_t at = 0; at < memory_bytes && clock_mono_ns() < until_ns; at += proc_large_page())
-		(void) p[at];
-}
-
-/* One look at all of the memory, in slices. */
-typedef struct Round {
-	size_t at, found;
-	uint64_t due_ns, again_ns; /* when it begins; the pause after it */
-} Round;
-
-/* What was found is shown when it is more than is known, or when all of the memory was looked at. */
-static void
-show(const Round *r)
-{
-	_Atomic uint64_t *shown = &nodestate()->memory_large;
-
-	if (r->found == memory_bytes && atomic_load(shown) < memory_bytes)
-		elog(LOG_LEVEL_INFO, "all %zu MB of shared memory are in large pages now", memory_bytes >> 20);
-	if (r->at == memory_bytes || r->found > atomic_load(shown))
-		atomic_store(shown, r->found);
-}
-
-static void
-end_round(Round *r)
-{
-	r->again_ns =
-		r->found == memory_bytes || r->again_ns > AGAIN_LAST_NS / 2 ? AGAIN_LAST_NS : r->again_ns * 2;
-	r->due_ns = clock_mono_ns() + r->again_ns;
-	r->at = r->found = 0;
+	for (size_t i = 0; i < page_count; i++) {
+		if (kinds[i] != PAGE_LARGE)
+			continue;
+		if (clock_mono_ns() >= until_ns)
+			return;
+		(void) *(const volatile char *) page_at(i);
+	}
 }
 
 uint64_t
 pages_step(void)
 {
-	static Round r = { .again_ns = AGAIN_FIRST_NS / 2 };
-	uint64_t start = clock_mono_ns();
+	uint64_t until_ns = clock_mono_ns() + SLICE_NS;
+	bool done = take_needed(true, until_ns);
 	Status st = ST_OK;
 
-	if (large.fixed || start < r.due_ns)
-		return UINT64_MAX;
-	while (r.at < memory_bytes && st != ST_OUT_OF_MEMORY && clock_mono_ns() - start < SLICE_NS) {
-		st = proc_shm_join(memory + r.at);
-		if (st != ST_OUT_OF_MEMORY) /* else the next one would not get any either */
-			r.at += proc_large_page();
-		if (st == ST_OK)
-			r.found += proc_large_page();
-	}
-	show(&r);
-	if (r.at < memory_bytes && st != ST_OUT_OF_MEMORY)
+	if (changed)
+		show();
+	if (!done)
 		return PAUSE_US;
-	end_round(&r);
+	if (large.fixed || clock_mono_ns() < look.due_ns)
+		return UINT64_MAX;
+	/* After OUT_OF_MEMORY the next one would not get any either. */
+	for (; look.at < page_count && st != ST_OUT_OF_MEMORY; look.at++) {
+		if (kinds[look.at] == PAGE_UNTAKEN)
+			continue;
+		if (clock_mono_ns() >= until_ns) {
+			show();
+			return PAUSE_US;
+		}
+		st = proc_shm_join(page_at(look.at));
+		kinds[look.at] = st == ST_OK ? PAGE_LARGE : PAGE_SMALL;
+	}
+	look.again_ns = show() || look.again_ns > AGAIN_LAST_NS / 2 ? AGAIN_LAST_NS : look.again_ns * 2;
+	look.due_ns = clock_mono_ns() + look.again_ns;
+	look.at = 0;
 	return UINT64_MAX;
 }

@@ -141,19 +141,19 @@ Status memory_failed(Status st, uint64_t bytes);
 void memory_explain(uint64_t bytes);
 void memory_log(uint64_t bytes, uint64_t large);
 
-/* ---- pages.c: shared memory in large pages */
+/* ---- pages.c: shared memory is taken as it is needed, in large pages */
 /* Up to a whole large page. */
 size_t pages_round(size_t bytes);
 /* REQUIRES: rounded so. BAD_SETTING: huge_pages is on, and they can't be had. */
 KV_CHECK Status pages_map(size_t bytes, void **out);
-/* Bytes that were in large pages when they had been mapped. */
-size_t pages_large(void);
+/* Postmaster, when it has made the rooms: take what an empty node uses, and set the figures in the node's state. */
+void pages_begin(void);
 /*
  * A backend, before it waits for its first client: touch each large page, which the client's first requests would have
  * to wait for. Small ones are too many.
  */
 void pages_visit(void);
-/* Compaction worker: put some more together; microseconds until it wants to go on, at most. */
+/* Compaction worker: take or put together some more; microseconds until it wants to go on, at most. */
 uint64_t pages_step(void);
 
 /* ---- shmem.c */

@@ -217,7 +217,7 @@ pubsub_make(void *mem)
 	return ST_OK;
 }
 
-/* In this order: storage may take locks while it initialises. */
+/* Storage is last: it may take locks while it initialises, and pages.c prepares nothing behind its block cache. */
 static const struct {
 	size_t (*size)(void);
 	Status (*make)(void *mem);
@@ -284,7 +284,7 @@ shmem_create(const Control *control)
 	KV_ASSERT(pages_round(at) == mapping_bytes);
 	nodestate()->memory_mapped = mapping_bytes;
 	nodestate()->memory_limit = limit;
-	atomic_store(&nodestate()->memory_large, pages_large());
-	memory_log(mapping_bytes, pages_large());
+	pages_begin();
+	memory_log(mapping_bytes, atomic_load(&nodestate()->memory_large));
 	return ST_OK;
 }

@@ -93,7 +93,7 @@ kvstore_shmem_init(void *mem, const Control *control)
 		kvs->mem[i].memory = p;
 		p += round_line((size_t) config.memtable_size);
 	}
-	cache_shmem_init(p, (size_t) config.block_cache_size); /* last: what comes first is in large pages first */
+	cache_shmem_init(p, (size_t) config.block_cache_size); /* last: what comes first is prepared first */
 	return ST_OK;
 }
 

@@ -87,8 +87,8 @@ is($text->{'kvd_log_sync_max_seconds'} * 1e9, $stats->{'log.flush_ns_max'}, 'nan
 is($text->{kvd_is_leader}, 1, 'a node alone leads');
 is($text->{kvd_log_unflushed_bytes}, $stats->{'log.applied'} - $stats->{'log.flushed'}, 'what a start would replay');
 cmp_ok(abs(time - $text->{process_start_time_seconds}), '<', 600, 'the start of the server');
-cmp_ok($text->{process_resident_memory_bytes}, $^O eq 'linux' ? '>' : '==', $stats->{'memory.mapped'},
-	'its memory is the shared one, and that of its processes');
+cmp_ok($text->{process_resident_memory_bytes}, $^O eq 'linux' ? '>' : '==', $stats->{'memory.taken'},
+	'its memory is the shared one that it has taken, and that of its processes');
 
 # 2. Histograms are cumulative, and the last bucket has all.
 my @histograms = map { my $name = $_; map { [ $name, /\A\Q$name\E_count(.*)\z/s ? $1 : () ] } sort keys %$open }

@@ -67,15 +67,16 @@ SKIP: {
 	like($node->log, qr/MB of shared memory \(.*\), $mb MB of it in large pages$/m, '... and so does the log');
 	is($node->stop, 0, 'stop');
 
-	# try: what is not large at the start becomes so while the node works. Its compaction worker has touched all then.
+	# try: what the node takes becomes large while it works.
 	$node->start;
+	is($node->client->put('k', 'w' x (1 << 20))->{status}, 'OK', 'try: a write');
 	my $large;
-	poll_until(sub { ($large = stat_of($node, 'large')) == stat_of($node, 'mapped') }, 120, 'all pages to be large');
-	is($node->client->put('k', 'w')->{status}, 'OK', 'try: all is large in the end');
-	my ($worker) = @{ $node->children->{compactor} };
-	cmp_ok(large_of($node->pid), '<=', $large, '... the kernel gives the first process no more');
-	my $most = large_of($worker) > large_of($node->pid) ? large_of($worker) : large_of($node->pid);
-	is($most, $large, '... and as much to who has touched all');
+	poll_until(sub {
+		$large = stat_of($node, 'large');
+		return $large == stat_of($node, 'taken') && $large == large_of($node->children->{compactor}[0]);
+	}, 120, 'all pages that are taken to be large, as the kernel says of the worker that has touched them');
+	cmp_ok($large, '<', stat_of($node, 'mapped'), '... all that is taken is large in the end, and not all is taken');
+	cmp_ok(large_of($node->pid), '<=', stat_of($node, 'large'), '... the kernel gives the first process no more');
 	is($node->stop, 0, 'stop');
 }
 done_testing;

@@ -27,10 +27,10 @@ sub redis   { return Kvd::Redis->new($node->port)->call(@_) } # the binary clien
 sub with    { return (args => [ map { ('-c', $_) } @_ ]) }
 sub large   { return $_[0] x (16 * MB) }
 
-for my $connections (1024, 10_000) {
-	$node->start(with('memory=300MB', "max_connections=$connections", 'memtable_size=40MB'));
+for my $connections ([], ['max_connections=10000'], [ 'max_connections=65536', 'max_backends=1024' ]) {
+	$node->start(with('memory=301MB', @$connections, 'memtable_size=40MB'));
 	my $mapped = $node->client->stats->{'memory.mapped'};
-	ok($mapped <= 300 * MB && $mapped > 275 * MB, "memory = 300MB is what it maps, with $connections connections")
+	ok($mapped <= 301 * MB && $mapped > 290 * MB, "memory = 301MB is what it maps (@$connections)")
 		or diag $mapped;
 	like(setting('memtable_size'), qr/^40MB command line/, '... a part that is set by name wins');
 	like(setting('block_cache_size'), qr/^\d+MB memory/, '... and the others show their source');
@@ -38,6 +38,8 @@ for my $connections (1024, 10_000) {
 }
 my ($least) = slurp("$FindBin::Bin/../../doc/configuration.md") =~ /(\d+MB), the least/;
 is($node->start(with("memory=$least"))->stop, 0, "$least, the least that the manual names");
+is($node->start(with(@$_))->stop, 0, "@$_")
+	for ['memory=192MB'], [ 'memory=198MB', 'max_connections=2048' ];
 unlike($node->log, qr/more than memory/, 'there was no warning');
 $node->start(with('memory=100MB'));
 like($node->log, qr/WARNING.*takes \d+ MB .* more than memory = 100MB/, 'a value that is too small gets one');
@@ -58,9 +60,9 @@ spew("$groups/memory.max", 256 * MB . "\n");
 	local $ENV{KVD_TEST_CGROUPS} = $groups;
 	my $from = $node->log_size;
 	$node->start;
-	cmp_ok($node->client->stats->{'memory.mapped'}, '<', 192 * MB, 'it leaves room in a container of 256 MB');
+	cmp_ok($node->client->stats->{'memory.mapped'}, '<=', 192 * MB, 'it leaves room in a container of 256 MB');
 	like($node->log($from), qr/too large for this control group, so the server takes \d+ MB/, '... and says so');
-	like($node->log($from), qr/max_connections is 1\d\d, because this control group/, '... also of the connections');
+	like($node->log($from), qr/max_backends is 1\d\d, because this control group/, '... also of the processes');
 	ok(redis('GET', "large$_") eq large($_), "... it has replayed value $_") for 1 .. LARGE_VALUES;
 	is(redis('SET', 'large1', large('x')), 'OK', '... and takes the largest value');
 	is($node->kvctl('config', 'reload')->{code}, 0, 'a reload');

@@ -42,6 +42,7 @@ emit_node(StatsEmit emit, void *arg)
 	KV_TRY(emit(arg, "memory.mapped", n->memory_mapped));
 	KV_TRY(emit(arg, "memory.memtables", (uint64_t) (config.memtable_count * config.memtable_size)));
 	KV_TRY(emit(arg, "memory.metadata", (uint64_t) config.metadata_size));
+	KV_TRY(emit(arg, "memory.taken", atomic_load(&n->memory_taken)));
 	KV_TRY(emit(arg, "memory.wal_buffers", (uint64_t) config.wal_buffers));
 	KV_TRY(emit(arg, "node.term", atomic_load(&n->term)));
 	KV_TRY(emit(arg, "node.uptime_ms", clock_wall_ms() - n->started_ms));

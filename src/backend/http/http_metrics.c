@@ -82,7 +82,7 @@ add_absent_errors(Page *p)
 static uint64_t
 resident_bytes(void)
 {
-	uint64_t sum = nodestate()->memory_mapped + proc_private_bytes(nodestate()->postmaster_pid);
+	uint64_t sum = atomic_load(&nodestate()->memory_taken) + proc_private_bytes(nodestate()->postmaster_pid);
 
 	for (int i = 0, slots = procslot_high_water(); i < slots; i++)
 		if (atomic_load(&procslot_get(i)->state) == PROC_LIVE)

@@ -152,8 +152,9 @@ const Metric metric_table[] = {
 		"Log files made, reused, and those that a commit had to wait for."),
 	/* memory */
 	GAUGE("derived.resident", 0, "process_resident_memory_bytes", NULL,
-		"Shared memory, and on Linux the private memory of all processes."),
+		"Shared memory that is taken, and on Linux the private memory of all processes."),
 	GAUGE("memory.mapped", 0, "kvd_memory_shared_bytes", NULL, "Shared memory."),
+	GAUGE("memory.taken", 0, "kvd_memory_taken_bytes", NULL, "Shared memory that is taken from the system so far."),
 	GAUGE("memory.limit", 0, "kvd_memory_limit_bytes", NULL, "Most memory that was available at start."),
 	GAUGE("memory.large", 0, "kvd_memory_large_page_bytes", NULL, "Shared memory in large pages."),
 	GAUGE("memory.wal_buffers", 0, "kvd_memory_part_bytes", "part=\"wal_buffers\"",

@@ -18,5 +18,7 @@ KV_CHECK void *shheap_alloc(size_t bytes);
 void shheap_free(void *p);
 size_t shheap_used(void);
 size_t shheap_total(void);
+/* Its start, from which it fills. */
+const void *shheap_memory(void);
 
 #endif

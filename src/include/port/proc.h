@@ -12,10 +12,12 @@
 #include "common/status.h"
 
 /*
- * Map `bytes` of fresh zeroed memory that children share, and touch every page: what can't be had is an error here
- * (NO_SPACE, OUT_OF_MEMORY) and never a SIGBUS later.
+ * Map `bytes` of fresh zeroed memory that children share. A page takes memory from its first touch on. What the system
+ * does not promise is an error here (NO_SPACE, OUT_OF_MEMORY) and never a SIGBUS later.
  */
 KV_CHECK Status proc_shm_map(size_t bytes, void **out);
+/* Make these pages exist now, so that their first use costs less. They may be in use. */
+KV_CHECK Status proc_shm_touch(void *p, size_t bytes);
 void proc_shm_unmap(void *p, size_t bytes);
 
 /* Bytes of a large page: 2 MiB on most machines. */
@@ -25,12 +27,12 @@ typedef struct ProcLarge {
 	bool fixed;   /* trying again changes nothing: all of it is, or the system gives none */
 } ProcLarge;
 /*
- * As proc_shm_map(), in large pages: reserved ones, else as many as can be had in about the time that small pages take;
- * with `patient`, however long that is. The rest is in small ones. REQUIRES: bytes a multiple of proc_large_page().
+ * As proc_shm_map(), for large pages. Reserved ones are all taken at once. Else the first page is made large, or with
+ * `all` as many from the start on as can be had. REQUIRES: bytes a multiple of proc_large_page().
  */
-KV_CHECK Status proc_shm_map_large(size_t bytes, bool patient, void **out, ProcLarge *large);
+KV_CHECK Status proc_shm_map_large(size_t bytes, bool all, void **out, ProcLarge *large);
 /*
- * Put the small pages of one large page together, in any process that has the mapping, while all use it. The others map
+ * Make one large page, of small ones or of none, in any process that has the mapping, while all use it. The others map
  * it at their next touch. OUT_OF_MEMORY: no memory is free in one piece now; BUSY: refused for another reason.
  */
 KV_CHECK Status proc_shm_join(void *large_page);

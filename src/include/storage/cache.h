@@ -35,6 +35,8 @@ typedef struct CacheStats {
 size_t cache_shmem_size(size_t cache_bytes);
 /* Any memory: what has to be zero is cleared. Before fork: children use the cache at the same address. */
 void cache_shmem_init(void *mem, size_t cache_bytes);
+/* The memory for blocks, which fills from its start. */
+Slice cache_frames(void);
 
 /* REQUIRES an epoch pin. The bytes stay valid until the pin ends. False: not there. */
 bool cache_lookup(uint64_t file, uint64_t offset, CacheUse use, Slice *out);

@@ -57,6 +57,8 @@ memtable_value_size(const Entry *e)
 size_t memtable_room(const Memtable *m);
 /* Bytes in use, its head and hash index included, so that an empty one has some. A hint, as all figures here. */
 size_t memtable_used(const Memtable *m);
+/* The same of an empty one of this size: its header and its index. */
+size_t memtable_used_empty(size_t bytes);
 /* Entries, every version and tombstone; range deletions do not count. */
 uint64_t memtable_count(const Memtable *m);
 /* Has any user's entry a deadline? True for every reader whose snapshot sees such an entry. */

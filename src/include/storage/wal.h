@@ -78,6 +78,8 @@ wal_record_size(size_t body_len)
 size_t wal_shmem_size(size_t ring_bytes, int slots);
 /* BAD_SETTING when the ring cannot hold 4 of the largest records (and the reserve). */
 KV_CHECK Status wal_shmem_init(void *mem, size_t ring_bytes, int slots, const Control *control);
+/* A position's offset in it is the position modulo its length. */
+Slice wal_ring_memory(void);
 /* A new data directory: directory "wal" and the durable mark. The log is empty and starts at one segment. */
 KV_CHECK Status wal_create(const Control *control);
 /*

@@ -69,7 +69,7 @@ typedef struct LimboBatch {
 typedef struct Shard {
 	/* constant after cache_shmem_init */
 	_Alignas(64) _Atomic uint64_t *index;
-	Frame *frames;
+	Frame *frames;           /* its first one; the shards' frames alternate, so the cache fills from one end */
 	/*
 	 * Beside the frames, a byte each, so that the clock's hand does not touch every frame it passes. Clock count:
 	 * readers raise it, the lock's holder lowers it; lost updates are harmless. Lock: 1 while a word names the frame.
@@ -78,6 +78,7 @@ typedef struct Shard {
 	uint8_t *indexed_frame;
 	uint32_t mask;           /* index words - 1 */
 	uint32_t nframes;
+	uint32_t shift;          /* log2 of the number of shards */
 	uint32_t batch;
 	/* lock */
 	_Alignas(64) uint32_t fresh; /* frames from here on were never used */
@@ -141,13 +142,21 @@ cache_shmem_size(size_t cache_bytes)
 	return cache_bytes;
 }
 
+static inline Frame *
+frame_at(const Shard *s, uint32_t i)
+{
+	return &s->frames[(size_t) i << s->shift];
+}
+
+/* `mem`: `bytes` less those of its frames. */
 static void
-shard_init(Shard *s, uint8_t *mem, size_t bytes)
+shard_init(Shard *s, Frame *first, uint8_t *mem, size_t bytes)
 {
 	s->nframes = frames_in(bytes);
 	KV_ASSERT(s->nframes >= SHARD_FRAMES_MIN / 2);
-	s->frames = (Frame *) mem;
-	s->index = (_Atomic uint64_t *) (mem + (size_t) s->nframes * sizeof(Frame));
+	s->frames = first;
+	s->shift = (uint32_t) __builtin_ctz(cache->nshards);
+	s->index = (_Atomic uint64_t *) mem;
 	s->mask = index_words(s->nframes) - 1;
 	s->used = (_Atomic uint8_t *) (s->index + s->mask + 1);
 	s->indexed_frame = (uint8_t *) (s->used + s->nframes);
@@ -163,7 +172,8 @@ cache_shmem_init(void *mem, size_t cache_bytes)
 {
 	uint8_t *base = (uint8_t *) (((uintptr_t) mem + 63) & ~(uintptr_t) 63);
 	uint8_t *end = (uint8_t *) mem + cache_bytes;
-	size_t each;
+	size_t each, index_bytes;
+	Frame *frames;
 
 	KV_ASSERT(cache_bytes >= CACHE_BYTES_MIN);
 	cache = (Cache *) base;
@@ -173,9 +183,19 @@ cache_shmem_init(void *mem, size_t cache_bytes)
 	while (cache->nshards > 1 && (size_t) (end - base) / cache->nshards / sizeof(Frame) < SHARD_FRAMES_MIN)
 		cache->nshards /= 2;
 	each = (size_t) (end - base) / cache->nshards & ~(size_t) 63;
-	for (uint32_t i = 0; i < cache->nshards; i++, base += each)
-		shard_init(&cache->shards[i], base, each);
+	index_bytes = each - frames_in(each) * sizeof(Frame);
+	frames = (Frame *) (base + cache->nshards * index_bytes);
+	for (uint32_t i = 0; i < cache->nshards; i++)
+		shard_init(&cache->shards[i], frames + i, base + i * index_bytes, each);
 	hits_here = misses_here = 0;
+}
+
+Slice
+cache_frames(void)
+{
+	const Shard *s = &cache->shards[0];
+
+	return (Slice){ (const uint8_t *) s->frames, ((size_t) s->nframes << s->shift) * sizeof(Frame) };
 }
 
 /* ---- index */
@@ -219,7 +239,7 @@ index_find(const Shard *s, uint32_t tag, uint64_t file, uint64_t offset)
 			return NULL;
 		if ((uint32_t) (w >> 32) != tag)
 			continue;
-		f = &s->frames[(uint32_t) w - 1];
+		f = frame_at(s, (uint32_t) w - 1);
 		if (frame_is(f, file, offset))
 			return f;
 	}
@@ -278,9 +298,9 @@ limbo_reclaim(Shard *s)
 		if (b->retired > min)
 			return;
 		for (uint32_t i = 0; i < b->n; i++) {
-			uint32_t next = s->frames[f].next;
+			uint32_t next = frame_at(s, f)->next;
 
-			s->frames[f].next = s->free_first;
+			frame_at(s, f)->next = s->free_first;
 			s->free_first = f;
 			f = next;
 		}
@@ -327,7 +347,7 @@ pick_batch(Shard *s, uint32_t picked[BATCH_MAX])
 		if (picked[n] == NO_FRAME)
 			break;
 		s->indexed_frame[picked[n]] = 0; /* not twice */
-		__builtin_prefetch(&s->frames[picked[n]]);
+		__builtin_prefetch(frame_at(s, picked[n]));
 	}
 	return n;
 }
@@ -349,14 +369,14 @@ evict_batch(Shard *s)
 	if (b.n == 0)
 		return;
 	for (uint32_t i = 0; i < b.n; i++) {
-		const Frame *f = &s->frames[picked[i]];
+		const Frame *f = frame_at(s, picked[i]);
 
 		tags[i] = tag_of(block_hash(f->file, f->offset));
 		__builtin_prefetch(&s->index[tags[i] & s->mask], 1);
 	}
 	for (uint32_t i = 0; i < b.n; i++) {
 		index_remove(s, tags[i], picked[i]);
-		s->frames[picked[i]].next = b.first;
+		frame_at(s, picked[i])->next = b.first;
 		b.first = picked[i];
 	}
 	b.retired = epoch_retire();
@@ -383,7 +403,7 @@ frame_take(Shard *s)
 		return s->fresh++;
 	f = s->free_first;
 	if (f != NO_FRAME) {
-		s->free_first = s->frames[f].next;
+		s->free_first = frame_at(s, f)->next;
 		s->nfree--;
 	}
 	return f;
@@ -394,7 +414,7 @@ frame_take(Shard *s)
 static inline void
 hit(const Shard *s, const Frame *f, CacheUse use, Slice *out)
 {
-	_Atomic uint8_t *used = &s->used[f - s->frames];
+	_Atomic uint8_t *used = &s->used[(size_t) (f - s->frames) >> s->shift];
 
 	if (atomic_load_explicit(used, memory_order_relaxed) < (uint8_t) use)
 		atomic_store_explicit(used, (uint8_t) use, memory_order_relaxed);
@@ -435,7 +455,7 @@ cache_probe_fetch(CacheProbe *p, uint32_t from, uint32_t bytes)
 			return;
 		if ((uint32_t) (w >> 32) != tag)
 			continue;
-		p->frame = &s->frames[(uint32_t) w - 1];
+		p->frame = frame_at(s, (uint32_t) w - 1);
 		__builtin_prefetch(p->frame);
 		block = p->frame->data + from;
 		for (uint32_t at = 0; at < bytes; at += 64)
@@ -503,7 +523,7 @@ insert_locked(Shard *s, uint32_t tag, uint64_t file, uint64_t offset, Slice bloc
 	i = frame_take(s);
 	if (i == NO_FRAME)
 		return false;
-	f = &s->frames[i];
+	f = frame_at(s, i);
 	if (block.len > 0)
 		fill(f, block);
 	atomic_store_explicit(&f->file, file, memory_order_relaxed);

@@ -89,24 +89,35 @@ memtable_search(const Memtable *m, const Target *t, Link *path)
 	return search(m, t, 0, (int) atomic_load_explicit(&m->height, memory_order_relaxed) - 1, path);
 }
 
+#define BUCKETS_AT ((sizeof(Memtable) + 63) & ~(uint64_t) 63)
+
+/* At most what links reach: 64 GiB less one unit. */
+static uint64_t
+usable(size_t bytes)
+{
+	return bytes / UNIT > UINT32_MAX ? (uint64_t) UINT32_MAX * UNIT : bytes & ~(uint64_t) (UNIT - 1);
+}
+
+size_t
+memtable_used_empty(size_t bytes)
+{
+	return (BUCKETS_AT + usable(bytes) / BYTES_PER_BUCKET * sizeof(Link) + 63) & ~(uint64_t) 63;
+}
+
 Memtable *
 memtable_init(void *mem, size_t bytes, uint64_t seed)
 {
 	Memtable *m = mem;
-	uint64_t nodes_at;
 
 	KV_ASSERT(bytes >= MEMTABLE_BYTES_MIN && (uintptr_t) mem % 64 == 0);
 	memset(m, 0, sizeof *m);
-	if (bytes / UNIT > UINT32_MAX)
-		bytes = (size_t) UINT32_MAX * UNIT; /* what links reach: 64 GiB less one unit */
-	m->bytes = bytes & ~(uint64_t) (UNIT - 1);
+	m->bytes = usable(bytes);
 	m->seed = hash_mix(seed);
 	m->random = hash_mix(seed + 1) | 1;
-	m->buckets_at = (sizeof *m + 63) & ~(uint64_t) 63;
+	m->buckets_at = BUCKETS_AT;
 	m->nbuckets = (uint32_t) (m->bytes / BYTES_PER_BUCKET);
 	memset((uint8_t *) mem + m->buckets_at, 0, (size_t) m->nbuckets * sizeof(Link));
-	nodes_at = (m->buckets_at + (uint64_t) m->nbuckets * sizeof(Link) + 63) & ~(uint64_t) 63;
-	atomic_init(&m->used, nodes_at);
+	atomic_init(&m->used, memtable_used_empty(bytes));
 	atomic_init(&m->height, 1);
 	return m;
 }

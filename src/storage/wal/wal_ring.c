@@ -119,6 +119,12 @@ wal_shmem_init(void *mem, size_t ring_bytes, int slots, const Control *control)
 	return wal_ring_init(mem, ring_bytes, slots, control, KV_RECORD_MAX);
 }
 
+Slice
+wal_ring_memory(void)
+{
+	return (Slice){ wal_sh->ring, wal_sh->ring_bytes };
+}
+
 Lsn
 wal_first_lsn(const Control *control)
 {

@@ -48,19 +48,20 @@ test_enough_memory_changes_no_default(void **state)
 	}
 	start("block_cache_size = 20GB", 24 * GB, 0);
 	assert_int_equal(config_memory_parts(&config), DEFAULT_PARTS - 128 * MB + 20 * GB);
-	assert_int_equal(config.max_connections, 1024);
+	assert_int_equal(config.max_connections, 16384);
+	assert_int_equal(config.max_backends, 1024);
 }
 
 static void
 test_the_parts_fill_memory_and_stay_in_their_ranges(void **state)
 {
 	(void) state;
-	for (int64_t mb = 192; mb <= 1024 * GB / MB; mb += 1 + mb / 50) {
+	for (int64_t mb = 190; mb <= 1024 * GB / MB; mb += 1 + mb / 50) {
 		char conf[64];
 
 		snprintf(conf, sizeof conf, "memory = %lldMB", (long long) mb);
 		start(conf, 0, 0);
-		assert_in_range(config_memory_parts(&config), (mb - 23) * MB, (mb - 8) * MB);
+		assert_in_range(config_memory_parts(&config), (mb - 28) * MB, (mb - 21) * MB);
 		assert_int_equal(config.wal_buffers, 72 * MB);
 		assert_true(config.metadata_size >= 32 * MB);
 		assert_true(config.disk_reserve >= (config.memtable_count + 1) * config.memtable_size + 128 * MB);
@@ -81,7 +82,7 @@ test_named_settings_win_and_the_others_share_the_rest(void **state)
 	(void) state;
 	start("memory = 1GB\nblock_cache_size = 800MB", 0, 0);
 	assert_int_equal(config.block_cache_size, 800 * MB);
-	assert_in_range(config_memory_parts(&config), 1000 * MB, 1016 * MB);
+	assert_in_range(config_memory_parts(&config), 992 * MB, 1003 * MB);
 	start("memory = 16GB\nmemtable_size = 64MB\nmetadata_size = 4MB", 0, 0);
 	assert_int_equal(config.memtable_size, 64 * MB);
 	assert_int_equal(config.metadata_size, 4 * MB);
@@ -92,6 +93,27 @@ test_named_settings_win_and_the_others_share_the_rest(void **state)
 	start("memtable_count = 3\nmax_connections = 1024", 256 * MB, 0);
 	assert_int_equal(config.memtable_count, 3);
 	assert_int_equal(config.max_connections, 1024);
+	assert_int_equal(config.max_backends, 1024);
+}
+
+static void
+test_connections_get_what_the_parts_leave(void **state)
+{
+	(void) state;
+	start("memory = 192MB", 0, 0);
+	assert_int_equal(config.max_connections, 1024);
+	assert_int_equal(config.max_backends, 1024);
+	assert_int_equal(config.block_cache_size, 3 * MB);
+	start("memory = 1GB", 0, 0);
+	assert_int_equal(config.max_connections, 16384);
+	start("memory = 445MB\nblock_cache_size = 128MB\nmemtable_size = 64MB\nmemtable_count = 3", 0, 0);
+	assert_int_equal(config.max_connections, 1024);
+	start("max_connections = 5000", 0, 0);
+	assert_int_equal(config.max_backends, 5000);
+	start("max_connections = 5000\nmax_backends = 100", 256 * MB, 0);
+	assert_int_equal(config.max_backends, 100);
+	start("max_backends = 20000", 0, 0);
+	assert_int_equal(config.max_connections, 20000);
 }
 
 static void
@@ -104,10 +126,11 @@ test_a_limit_shrinks_the_defaults(void **state)
 		start("", limit, 0);
 		parts = config_memory_parts(&config);
 		assert_in_range(parts, LEAST_PARTS, limit / 10 * 7);
-		assert_in_range(config.max_connections, 128, (limit - parts) / (MB / 4));
+		assert_in_range(config.max_backends, 163, (limit - parts) / (MB / 4));
+		assert_in_range(config.max_connections, 1024, limit / 32768);
 		start("", 24 * GB, limit);
 		assert_int_equal(config_memory_parts(&config), parts);
-		assert_int_equal(config.max_connections, 1024); /* each process has its own address space */
+		assert_int_equal(config.max_backends, 1024); /* each process has its own address space */
 	}
 }
 
@@ -148,6 +171,7 @@ main(void)
 		cmocka_unit_test(test_enough_memory_changes_no_default),
 		cmocka_unit_test(test_the_parts_fill_memory_and_stay_in_their_ranges),
 		cmocka_unit_test(test_named_settings_win_and_the_others_share_the_rest),
+		cmocka_unit_test(test_connections_get_what_the_parts_leave),
 		cmocka_unit_test(test_a_limit_shrinks_the_defaults),
 		cmocka_unit_test(test_a_reload_keeps_the_sizes),
 		cmocka_unit_test(test_a_preview_is_what_the_next_start_gets),

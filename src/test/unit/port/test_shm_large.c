@@ -67,11 +67,11 @@ __wrap_mmap(void *p, size_t bytes, int prot, int flags, int fd, off_t offset)
 }
 
 static char *
-map(bool patient, ProcLarge *large)
+map(bool all, ProcLarge *large)
 {
 	void *p;
 
-	assert_int_equal(proc_shm_map_large(PAGES * proc_large_page(), patient, &p, large), ST_OK);
+	assert_int_equal(proc_shm_map_large(PAGES * proc_large_page(), all, &p, large), ST_OK);
 	return p;
 }
 

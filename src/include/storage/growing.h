@@ -1,0 +1,23 @@
+/*
+ * growing.h - the parts of shared memory that fill from one end, and of which a small node never touches the rest.
+ */
+#ifndef STORAGE_GROWING_H
+#define STORAGE_GROWING_H
+
+#include <stdbool.h>
+#include <stddef.h>
+
+#include "common/bytes.h"
+
+#define GROWING_PARTS 4 /* the log's ring, the list of tables, the memtables, the block cache */
+
+/* Use began at the offset `first`, and goes on at 0 when it reaches the end. `used` is an estimate, and may fall. */
+typedef struct Growing {
+	Slice memory;
+	size_t first, used;
+} Growing;
+
+/* In the order of their addresses. Without `attached` (the postmaster, which has just made them) nothing is used. */
+void growing_parts(bool attached, Growing out[GROWING_PARTS]);
+
+#endif
