@@ -16,7 +16,8 @@ C<new> takes the two ports and the C<version> of the protocol. C<login> is the u
 commands to kvd. The node must not require a login, and needs the settings C<%Kvd::Compare::EVENTS>.
 
 C<reference> is the port of a node without shortcuts (L<Kvd::Paths>). It gets the same steps, and must agree with
-redis-server, too. The steps are then drawn so that many of them take shortcuts.
+redis-server, too. The steps are then drawn so that many of them take shortcuts. C<neighbours> are
+L<Kvd::Neighbours> at kvd.
 
 A round empties both servers, fills some keys, sends random steps, and reads all keys. Steps travel alone, in pipelines
 and in MULTI. L<Kvd::Compare::Steps> draws them, and L<Kvd::Compare::Rules> says which answers agree. The events of each
@@ -116,7 +117,9 @@ sub outcomes
 sub play_pipeline
 {
 	my ($self, $node, $requests, $wanted) = @_;
-	my @kvd = eval { $self->{$node}{client}->ask(@$requests) } or return { name => 'connection', text => "$node: $@" };
+	my $ask = sub { $self->{$node}{client}->ask(@$requests) };
+	my @kvd = eval { $node eq 'kvd' && $self->{neighbours} ? $self->{neighbours}->beside($ask) : $ask->() }
+		or return { name => 'connection', text => "$node: $@" };
 	my $before;
 	for (outcomes($requests, $wanted, \@kvd)) {
 		my ($words, $redis, $kvd) = @$_;

@@ -15,7 +15,8 @@ Kvd::Paths - starts nodes that take certain shortcuts, and asserts that they hav
 =head1 DESCRIPTION
 
 A path has the C<words> for KVD_TEST_PATHS, the shortcuts that it C<lacks>, and a C<weight>: its share of a suite's
-effort. C<$REFERENCE> has no shortcut. doc/testing.md explains the shortcuts.
+effort. If it C<pools>, a suite gives its clients L<Kvd::Neighbours>. C<$REFERENCE> has no shortcut.
+doc/testing.md explains the shortcuts.
 
 C<was_taken> is one test. The counters of the shortcuts that the path lacks must be 0. All other counters of the server
 must have risen, so a new shortcut fails until the suites reach it. Further arguments name the shortcuts that the
@@ -28,13 +29,18 @@ use warnings;
 use Test::More ();
 
 our $REFERENCE = { id => 'reference', name => 'node without shortcuts', words => 'none', lacks => qr/./ };
-our $BUSY = { id => 'busy', name => 'busy node', words => 'busy', lacks => qr/\A\z/, weight => 4 };
+our $BUSY = { id => 'busy', name => 'busy node', words => 'busy no-pool', lacks => qr/\Apool\z/, weight => 3 };
+our $POOLED = { id => 'pooled', name => 'node that pools', words => 'pooled no-delegate', pools => 1,
+	lacks => qr/\A(?:delegate|predict)\z/, weight => 1 };
 
 our @SHORT = (
 	$BUSY,
-	{ id => 'behind', name => 'busy node that does not run ahead', words => 'busy no-ahead',
-		lacks => qr/\A(?:ahead|predict)\z/, weight => 1 },
-	{ id => 'quiet', name => 'quiet node', words => 'no-delegate', lacks => qr/\A(?:delegate|predict)\z/, weight => 1 },
+	{ id => 'behind', name => 'busy node that does not run ahead', words => 'busy no-ahead no-pool',
+		lacks => qr/\A(?:ahead|predict|pool)\z/, weight => 1 },
+	{ id => 'quiet', name => 'quiet node', words => 'no-delegate no-pool',
+		lacks => qr/\A(?:delegate|predict|pool)\z/, weight => 1 },
+	$POOLED,
+	{ %$POOLED, id => 'moving', name => 'node whose connections move', words => 'moving no-delegate' },
 );
 
 sub start

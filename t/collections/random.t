@@ -16,6 +16,7 @@ use lib "$FindBin::Bin/..";
 use Kvd::Test;
 use Kvd::Cluster;
 use Kvd::Compare;
+use Kvd::Neighbours;
 use Kvd::Paths;
 use Kvd::Proto qw(%CMD op write_prefix);
 use Kvd::Redis;
@@ -82,7 +83,8 @@ sub start_with { return Kvd::Paths::start($_[0], Kvd::Test->new($_[0]{id})->init
 my $reference = start_with($Kvd::Paths::REFERENCE);
 for my $path (@Kvd::Paths::SHORT) {
 	my $node = start_with($path);
-	compare("a $path->{name}", $node, version => 2, reference => $reference->port, rounds => $path->{weight} * ROUNDS);
+	compare("a $path->{name}", $node, version => 2, reference => $reference->port, rounds => $path->{weight} * ROUNDS,
+		neighbours => $path->{pools} && Kvd::Neighbours->at($node));
 	Kvd::Paths::was_taken($path, Kvd::Paths::counters($node->client), $ENV{KVD_TYPES} ? 'join' : ());
 	is($node->stop, 0, 'the node stops');
 }
@@ -101,7 +103,16 @@ wait_for_channels($cluster->nodes);
 my $login = add_user($cluster->leader, 'app', 'k:=rw');
 $cluster->wait_settled;
 compare('tiny limits and records, through a follower', $follower, version => 2);
-compare('the same as a user', $follower, version => 3, login => $login);
+compare('the same as a user', $follower, version => 3, login => $login, rounds => ROUNDS / 2);
+$cluster->stop_node($follower);
+$ENV{KVD_TEST_PATHS} = $Kvd::Paths::POOLED->{words};
+$cluster->start_node($follower);
+$cluster->wait_settled;
+$cluster->kvctl('cluster', 'transfer') if $cluster->leader == $follower;
+$cluster->wait_settled;
+compare('through a follower that pools', $follower, version => 3, rounds => ROUNDS / 2,
+	neighbours => Kvd::Neighbours->at($follower, $cluster->leader));
+ok($follower != $cluster->leader && Kvd::Paths::counters($follower->client)->{pool}, '... which it has done');
 is($cluster->kvctl('cluster', 'check')->{code}, 0, 'the replicas are equal');
 
 done_testing;

@@ -11,10 +11,11 @@ use Test::More;
 use FindBin;
 use lib "$FindBin::Bin/..";
 use Kvd::Test;
+use Kvd::Neighbours;
 use Kvd::Paths;
 use Kvd::Redis;
 
-use constant { BATCH => 100, BATCHES => $ENV{KVD_REDIS_BATCHES} || 8, NEAR_MS => 60_000 };
+use constant { BATCH => 100, BATCHES => $ENV{KVD_REDIS_BATCHES} || 7, NEAR_MS => 60_000 };
 
 my $redis_port = start_redis();
 plan skip_all => 'redis-server 7.0 is not installed' if !$redis_port;
@@ -136,16 +137,17 @@ sub text { return join ' ', map { /\A[!-~]+\z/ ? $_ : '"' . shown($_) . '"' } @_
 # Some shortcuts are only for the end of a pipeline, and others for long ones.
 sub in_bursts
 {
-	my ($client, @groups) = @_;
+	my ($client, $neighbours, @groups) = @_;
 	my @answers;
-	push @answers, $client->ask(map {@$_} splice @groups, 0, rand() < 0.05 ? 20 : one(1, 1, 1, 2, 3)) while @groups;
+	my $ask = sub { $client->ask(map {@$_} splice @groups, 0, rand() < 0.05 ? 20 : one(1, 1, 1, 2, 3)) };
+	push @answers, $neighbours ? $neighbours->beside($ask) : $ask->() while @groups;
 	return @answers;
 }
 
 # Returns the last commands before the first answer that differs, or nothing.
 sub compare
 {
-	my ($version, $batches, @nodes) = @_;
+	my ($version, $batches, $neighbours, @nodes) = @_;
 	my ($redis, $reference, $kvd) = map { Kvd::Redis->new($_) } $redis_port, map { $_->port } @nodes;
 	$_->ask([ 'HELLO', $version ], ['FLUSHALL']) for $redis, $reference, $kvd;
 	my @past;
@@ -153,7 +155,7 @@ sub compare
 		my @groups = map { draw_group() } 1 .. BATCH;
 		my @batch = map {@$_} @groups;
 		my @wanted = $redis->ask(@batch);
-		my @got = ([ $reference->ask(@batch) ], [ in_bursts($kvd, @groups) ]);
+		my @got = ([ $reference->ask(@batch) ], [ in_bursts($kvd, $neighbours, @groups) ]);
 		my @queue;
 		for my $i (0 .. $#batch) {
 			@queue = () if $batch[$i][0] eq 'MULTI';
@@ -171,8 +173,9 @@ my @paths = ($Kvd::Paths::REFERENCE, @Kvd::Paths::SHORT);
 my @nodes = map { Kvd::Paths::start($_, Kvd::Test->new($_->{id})->init) } @paths;
 for my $i (1 .. $#paths) {
 	my $batches = $paths[$i]{weight} * BATCHES;
+	my $neighbours = $paths[$i]{pools} && Kvd::Neighbours->at($nodes[$i]);
 	for my $version (2, 3) {
-		my $wrong = compare($version, $batches, @nodes[ 0, $i ]);
+		my $wrong = compare($version, $batches, $neighbours, @nodes[ 0, $i ]);
 		ok(!$wrong, "RESP$version, a $paths[$i]{name}: the same answers to " . BATCH * $batches . ' commands')
 			or diag($wrong);
 	}

@@ -31,7 +31,7 @@ my @WRAPPINGS = (
 
 # Every so many steps, one is of another kind.
 my @SPECIAL = ({ every => 60, draw => \&atomic_step }, { every => 130, draw => \&memory_step },
-	{ every => 7, draw => \&shortcut_step });
+	{ every => 5, draw => \&shortcut_step });
 
 sub new
 {

@@ -47,6 +47,15 @@ sub clusters
 	return Kvd::Crossing::Site->new(nodes => \%nodes, has_tls => $settings->{tls});
 }
 
+sub pooled_cluster
+{
+	my ($settings) = @_;
+	local $ENV{KVD_TEST_PATHS} = $Kvd::Paths::POOLED->{words};
+	my $site = clusters($settings, p => [qw(forward forward)]);
+	$site->{path} = { %$Kvd::Paths::POOLED, name => 'cluster that pools' };
+	return $site;
+}
+
 sub single
 {
 	my ($settings, $name, $path) = @_;
@@ -86,6 +95,7 @@ sub start_sites
 	my $settings = common_settings();
 	my %sites = (
 		cluster => clusters($settings, n => [qw(forward forward redirect)]),
+		'pooled cluster' => pooled_cluster($settings),
 		hashed => clusters($settings, a => [qw(forward forward)], b => [qw(forward forward)]),
 		single => single($settings, 'single', $Kvd::Paths::REFERENCE),
 		(map { ($_->{id} => single($settings, $_->{id}, $_)) } @Kvd::Paths::SHORT),

@@ -5,6 +5,7 @@ package Kvd::Crossing::Site;
 
 use strict;
 use warnings;
+use Kvd::Neighbours;
 use Kvd::Paths;
 use Kvd::Proto qw(:all);
 use Kvd::Shards;
@@ -57,8 +58,27 @@ sub admin
 }
 
 sub figure { my ($self, $node, $name) = @_; return $self->admin($node)->stats($name)->{$name} }
-sub shortcuts { my ($self) = @_; return Kvd::Paths::counters($self->admin($self->leader)) }
 sub terms { my ($self) = @_; return join ' ', map { $self->figure($_, 'node.term') } $self->nodes }
+
+sub shortcuts
+{
+	my ($self) = @_;
+	my %sum;
+	for my $counters (map { Kvd::Paths::counters($self->admin($_)) } $self->nodes) {
+		$sum{$_} += $counters->{$_} for keys %$counters;
+	}
+	return \%sum;
+}
+
+# Runs the code, among neighbours if the node pools.
+sub among_neighbours
+{
+	my ($self, $node, $code) = @_;
+	return $code->() if !$self->{path} || !$self->{path}{pools};
+	$self->{neighbours}{ $node->name } //= Kvd::Neighbours->new(port => $node->port, key => OWN . 'nobody',
+		writer => [ ADMIN, first_password(ADMIN) ], reader => [ 'reader', first_password('reader') ]);
+	return $self->{neighbours}{ $node->name }->beside($code);
+}
 
 # The leader of a shard, if all its nodes follow it and it is one that forwards.
 sub find_leader

@@ -46,10 +46,12 @@ sub one_by_one
 # the shortcuts that they have taken.
 sub in_bursts
 {
-	my ($site, $wire, $step) = @_;
+	my ($site, $node, $wire, $step) = @_;
 	my @rest = @{ $step->{requests} };
 	my $before = $site->shortcuts;
-	$wire->is_over or $wire->post(splice @rest, 0, $_)->wait_answers for @{ $step->{bursts} };
+	for my $burst (@{ $step->{bursts} }) {
+		$site->among_neighbours($node, sub { $wire->post(splice @rest, 0, $burst)->wait_answers }) if !$wire->is_over;
+	}
 	my $after = $site->shortcuts;
 	$site->{taken}{$_} += $after->{$_} - $before->{$_} for keys %$after;
 	return;
@@ -96,16 +98,17 @@ sub crossed
 	my ($way, $requests, @changed) = @$step{qw(way requests)};
 	$site->contents->replace(Kvd::Crossing::Data::initial());
 	my $wire = connect_to($site, $way, $step, tls => $step->{tls}, split => $step->{split});
+	my $node = $way->{node}->($site, $step->{choice});
 	my $is_under_way = $way->{start} && $way->{start}->($site);
 	during_change($wire, $step, $is_under_way) if $is_under_way;
 	if ($step->{bursts}) {
-		in_bursts($site, $wire, $step);
+		in_bursts($site, $node, $wire, $step);
 		$wire->finish;
 	} elsif ($step->{wrapping}{alone}) {
 		one_by_one($wire, $requests, $is_under_way ? undef : watch_changes($site->contents, $wire, \@changed));
 		$wire->finish;
 	} else {
-		$wire->finish(@$requests);
+		$site->among_neighbours($node, sub { $wire->finish(@$requests) });
 	}
 	$site->finish_change($is_under_way) if $is_under_way;
 	return result($wire, $site->contents, \@changed);

@@ -29,8 +29,11 @@ sub shard_ways
 
 our $PLAINEST = { name => $Kvd::Paths::REFERENCE->{name}, site => 'single', node => sub { $_[0]->leader } };
 
-# Single nodes with certain shortcuts.
-our @SHORT = map { +{ %$PLAINEST, name => $_->{name}, site => $_->{id}, weight => $_->{weight} } } @Kvd::Paths::SHORT;
+# Nodes with certain shortcuts.
+our @SHORT = (
+	(map { +{ %$PLAINEST, name => $_->{name}, site => $_->{id}, weight => $_->{weight} } } @Kvd::Paths::SHORT),
+	{ name => 'follower that pools', weight => 2, site => 'pooled cluster', node => sub { ($_[0]->followers)[0] } },
+);
 
 our @ALL = (
 	{ name => 'leader', weight => 6, site => 'cluster', node => sub { $_[0]->leader } },
