@@ -5,6 +5,7 @@
 # The clients (Kvd::Month::Clients) use a cluster of three, and a single node. That one never serves etcd's API, so age
 # ends its history. Time passes in two ways. In twelve quiet minutes it goes in strides that are shorter than an
 # election timeout, so all connections must stay. Then all clocks jump by days, as after a pause of all machines.
+# The cluster moves each plain connection to the pool.
 #
 use strict;
 use warnings;
@@ -32,7 +33,10 @@ if (!tls_missing()) {
 	%tls = (tls => 'on', tls_cert_file => $ca->file('server.pem'), tls_key_file => $ca->file('server.key'));
 }
 my $cluster = Kvd::Cluster->new(clocks => $clocks, steady => 1, election => ELECTION_MS, proxy => 0, settings => \%tls);
-$cluster->start;
+{
+	local $ENV{KVD_TEST_PATHS} = 'pooled';
+	$cluster->start;
+}
 my $single = Kvd::Test->new('single')->init(port => keep_port())->start(under => [ $clocks->under ]);
 wait_for_channels($cluster->nodes, $single);
 
@@ -93,12 +97,18 @@ sub quiet_minutes
 	return;
 }
 
+my $pooled = 0; # requests
+
 sub restart
 {
 	my ($node) = @_;
 	$cluster->wait_settled;
+	$pooled += $cluster->stats($node)->{'pool.requests'};
 	$cluster->stop_node($node);
-	$cluster->start_node($node);
+	{
+		local $ENV{KVD_TEST_PATHS} = 'pooled';
+		$cluster->start_node($node);
+	}
 	$single->stop;
 	$single->start(under => [ $clocks->under ]);
 	$cluster->wait_settled;
@@ -148,6 +158,7 @@ for (my $rounds = 0; $rounds < @nodes || time < $until; $rounds++) {
 all_clients(finish => 'at the end');
 
 cmp_ok($clocks->passed, '>', 30 * DAY_S, 'a month has passed');
+cmp_ok($pooled, '>', 0, 'the pool has served requests');
 is($_->{noticed}, undef, "$_->{site}{name}: $_->{name} has noticed nothing") for @clients;
 Kvd::Month::Clients::end_programs($_) for @clients;
 is(join('', $_->log =~ /^(.* (?:WARNING|ERROR|FATAL|PANIC):.*\n)/m), '', $_->name . ' has had no complaint')

@@ -13,6 +13,7 @@ Kvd::Histories::Faults - a cluster of three nodes, perhaps with a second shard, 
 =head1 DESCRIPTION
 
 Each fault ends before C<inflict> returns. A majority of the nodes always has a right clock, and a sound disk with room.
+Without shards, one node moves each connection to the pool, and another one also moves it back after each pipeline.
 To add a fault, add a row to C<@FAULTS>.
 
 =cut
@@ -51,6 +52,7 @@ sub start
 		$self->{single} = Kvd::Test->new("${letter}0")->init(port => $port, shards => $list, shard => 'one')->start;
 		$self->{owner} = SLOT < Kvd::Shards::SLOTS / 2 ? 'three' : 'one';
 	}
+	@{ $self->{paths} }{ map { $_->name } $cluster->nodes } = shuffle 'pooled', 'moving', '' if !$o{sharded};
 	$self->start_node($_, no_wait => 1) for $cluster->nodes;
 	$_->wait_ready for $cluster->nodes;
 	$cluster->wait_settled;
@@ -70,6 +72,7 @@ sub start_node
 {
 	my ($self, $node, %o) = @_;
 	return $self->{cluster}->start_node($node, %o, under => [ @{ $self->{preload} },
+		$self->{paths} ? "KVD_TEST_PATHS=$self->{paths}{ $node->name }" : (),
 		'KVD_TEST_FULL_DISK=' . full_flag($node), 'KVD_TEST_CLOCK_OFFSET_MS=' . ($o{clock_offset} // 0) ]);
 }
 
@@ -124,6 +127,14 @@ sub kill_process
 {
 	my ($self) = @_;
 	return $self->any_node->kill9((shuffle qw(backend walwriter consensus replay notifier reaper))[0]);
+}
+
+sub kill_pool
+{
+	my ($self) = @_;
+	my ($node) = grep { $self->{paths}{ $_->name } eq 'pooled' } $self->nodes;
+	return poll_until(sub { eval { Kvd::Redis->new($node->port)->call('PING') }; $node->kill9('pool') }, 120,
+		'a pool backend');
 }
 
 sub pause_node
@@ -222,6 +233,7 @@ my @FAULTS = (
 	{ name => 'links work in one direction', run => \&one_way_links },
 	{ name => 'the leader is killed', run => \&kill_node },
 	{ name => 'a process is killed', run => \&kill_process },
+	{ name => 'a pool backend is killed', run => \&kill_pool },
 	{ name => 'a node is paused', run => \&pause_node },
 	{ name => "the leader's disk is slow", run => \&slow_disk },
 	{ name => 'a clock is an hour behind', run => sub { wrong_clock($_[0], -(HOUR_MS)) } },
@@ -240,6 +252,7 @@ sub faults { my ($self) = @_; return shuffle map { $_->{name} } grep { !$_->{sha
 sub inflict
 {
 	my ($self, $name, $clients) = @_;
+	$self->{pooled} ||= grep { ($self->{cluster}->stats($_) // {})->{'pool.requests'} } $self->{cluster}->nodes;
 	$_->{run}->($self, $clients) for grep { $_->{name} eq $name } @FAULTS;
 	return;
 }
@@ -256,6 +269,7 @@ sub stop
 		return $r->{out} =~ / 3 of 3 / || $r->{err} =~ /differ/;
 	}, $cluster->patience, 'a comparison of all nodes');
 	Test::More::is($r->{code}, 0, 'all replicas hold the same') or Test::More::diag($r->{err});
+	Test::More::ok($self->{pooled}, 'the pool has served requests') if !$self->{single};
 	$cluster->no_crashes;
 	$_->stop for $self->nodes;
 	return $cluster->proxy->stop;

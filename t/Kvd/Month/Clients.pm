@@ -181,6 +181,22 @@ sub expect_mark
 sub subscribe { my ($c) = @_; send_redis($c, 'SUBSCRIBE', $c->{key}); return expect_mark($c, 'subscribe') }
 sub wait_for_job { my ($c) = @_; return send_redis($c, 'BLPOP', $c->{key}, 0) }
 
+sub connect_counter
+{
+	my ($c) = @_;
+	$c->{redis} = Kvd::Redis->new($c->{node}->port);
+	$c->{redis}->ask([qw(CLIENT SETNAME counter)], [qw(SELECT 1)]);
+	return;
+}
+
+sub try_counter
+{
+	my ($c) = @_;
+	my $got = join ' ', map { $c->{redis}->call(@$_) } [ 'INCR', $c->{key} ], [qw(CLIENT GETNAME)];
+	die "it got $got\n" if $got ne ++$c->{count} . ' counter';
+	return;
+}
+
 sub wait_for_entry
 {
 	my ($c) = @_;
@@ -332,6 +348,8 @@ our @CLIENTS = (
 		resume => sub { $_[0]{may_end} = 1 } },
 	{ name => 'a subscriber', key => 'channel', start => \&subscribe, resume => \&subscribe,
 		try => sub { write_at($_[0], 'PUBLISH', $_[0]{key}, $_[1]); expect_mark(@_) } },
+	{ name => 'an idle Redis connection', key => 'counter', start => \&connect_counter, try => \&try_counter,
+		resume => sub { connect_counter(@_) if !eval { $_[0]{redis}->is_quiet } } },
 	{ name => 'a worker on a list', key => 'jobs', start => \&wait_for_job,
 		resume => sub { leave(@_); wait_for_job(@_) },
 		try => sub { write_at($_[0], 'RPUSH', $_[0]{key}, $_[1]); expect_mark(@_); wait_for_job($_[0]) } },
