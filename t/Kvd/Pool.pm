@@ -1,0 +1,103 @@
+package Kvd::Pool;
+
+=head1 NAME
+
+Kvd::Pool - Redis connections in a pool backend, whose requests arrive together
+
+=head1 SYNOPSIS
+
+  my $node = pool_node('main');
+  my ($first, $second) = map { member($node, [ 'SELECT', $_ ]) } 0, 1;
+  together($node, [ $first, [qw(INCR k)] ], [ $second, [qw(GET k)], ['PING'] ]);
+  is($first->answer, ":1\r\n");
+
+=head1 DESCRIPTION
+
+C<pool_node> starts a node with one pool backend, to which each connection moves after its first pipeline. C<member>
+connects, sends the given requests, and waits until the pool answers the connection. C<wait_pooled> only waits.
+Other Redis clients must be silent meanwhile.
+
+C<together> sends requests while the pool backend is stopped, so that it finds them all at once. C<post> just sends.
+Neither reads an answer; C<has_answer> tells whether one has come. C<figure> is a number of STATS.
+
+=cut
+
+use strict;
+use warnings;
+use Exporter 'import';
+use Kvd::Redis;
+use Kvd::Test;
+
+our @EXPORT = qw(pool_node member wait_pooled pool_pid together post has_answer is_closed figure add_user);
+
+$SIG{PIPE} = 'IGNORE';
+
+sub pool_node
+{
+	my ($name, %settings) = @_;
+	local $ENV{KVD_TEST_PATHS} = 'pooled';
+	return Kvd::Test->new($name)->init(pool_backends => 1, %settings)->start;
+}
+
+sub figure { my ($node, $name) = @_; return $node->client->stats($name)->{$name} // die "STATS lacks $name\n" }
+
+sub wait_pooled
+{
+	my ($node, @clients) = @_;
+	poll_until(sub {
+		my $before = figure($node, 'pool.requests');
+		$_->is_quiet or die "a connection has an answer that it has not asked for\n" for @clients;
+		return figure($node, 'pool.requests') == $before + @clients;
+	}, 60, 'connections to move to the pool');
+	return;
+}
+
+sub member
+{
+	my ($node, @requests) = @_;
+	my $client = Kvd::Redis->new($node->port);
+	my @refusals = grep {/\A-/} $client->ask(['PING'], @requests);
+	die "a connection is refused: @refusals" if @refusals;
+	wait_pooled($node, $client);
+	return $client;
+}
+
+sub pool_pid { my ($node) = @_; return poll_until(sub { ($node->children->{pool} // [])->[0] }, 60, 'a pool backend') }
+
+sub post
+{
+	my ($client, @requests) = @_;
+	return $client->send_bytes(join '', map { Kvd::Redis::encoded(@$_) } @requests);
+}
+
+sub together
+{
+	my ($node, @posts) = @_;
+	my $pid = pool_pid($node);
+	kill 'STOP', $pid;
+	poll_until(sub { slurp("/proc/$pid/stat") =~ /\) T / }, 60, 'the pool backend to stop');
+	ref eq 'CODE' ? $_->() : post(@$_) for @posts;
+	kill 'CONT', $pid;
+	return;
+}
+
+sub has_answer
+{
+	my ($client) = @_;
+	vec(my $readable = '', fileno $client->socket, 1) = 1;
+	return $client->{in} ne '' || select($readable, undef, undef, 0) > 0;
+}
+
+# Does the connection end before any further answer?
+sub is_closed { my ($client) = @_; return !eval { $client->answer } && $@ eq "the connection has ended\n" }
+
+# Returns the request that logs in.
+sub add_user
+{
+	my ($node, $name, @options) = @_;
+	my $added = $node->kvctl('user', 'add', $name, @options);
+	die "kvctl user add $name: $added->{err}" if $added->{code} != 0;
+	return [ 'AUTH', $name, $added->{out} =~ s/\n\z//r ];
+}
+
+1;
