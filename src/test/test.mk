@@ -247,6 +247,7 @@ soak: $(sim)/kvsim $(sim)/kvmoves $(kvmodel)
 	@KVD_SOAK=1 KVD_BIN=$(abspath $(bin)) KVD_BUILD=$(abspath $(BUILD)) $(PROVE) -It t/backup/stories.t
 	@KVD_SOAK=1 $(MAKE) --no-print-directory tap TESTS="t/crossing/crossing.t t/collections/random.t"
 	@KVD_SOAK=1 $(MAKE) --no-print-directory tap TESTS=t/soak
+	@KVD_TEST_PATHS=pooled $(MAKE) --no-print-directory tap TESTS=t/programs
 	@$(MAKE) --no-print-directory arm64-tap
 
 # `make unit-storage/wal`: build and run one room's unit tests. (A pattern rule would not match the slash.)

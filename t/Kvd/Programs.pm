@@ -14,6 +14,7 @@ Kvd::Programs - runs programs that were written for Redis on three nodes
 
 The applications are in F<t/programs/apps>. C<ports> are those of a cluster that starts at first use: the leader's,
 then the followers'. With C<KVD_ON_REDIS=1> all three are one redis-server. That shows whether a failure is kvd's.
+With C<KVD_TEST_PATHS=pooled> each connection moves to the pool, and C<stop_servers> tests that.
 
 A queue's application takes a role and a port. C<work> runs jobs until it is ended; a job appends its number to the file
 F<done>. C<demo> tries the queue's features, and prints what it saw. C<produce> adds numbered jobs until the file
@@ -50,6 +51,8 @@ sub ports
 
 sub stop_servers
 {
+	ok(scalar(grep { $cluster->stats($_)->{'pool.requests'} } $cluster->running), 'the pool has served requests')
+		if $cluster && ($ENV{KVD_TEST_PATHS} // '') =~ /pooled|moving/;
 	$cluster->stop_node($_) for $cluster ? $cluster->running : ();
 	return;
 }
