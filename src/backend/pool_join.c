@@ -52,11 +52,12 @@ describe(const Client *c, PoolRecord *r)
 {
 	if (c->in_at < c->in.len || c->discard > 0 || c->out.len > 0 || client_has_ahead() || c->subscribed ||
 		c->reserved_slot || login_door.watched || !conn_is_plain(&c->conn) || child_retire || child_stop ||
-		c->told_version != 0 || (c->own_version != 0 && c->own_version >= kvstore_applied()))
+		(c->own_version != 0 && c->own_version >= kvstore_applied()))
 		return false;
 	*r = (PoolRecord){
 		.protocol = c->protocol, .known = c->known, .own_port = c->own_port, .guest = c->guest
 	};
+	r->told_version = c->told_version;
 	return !c->known || c->protocol->pool->save(c, &r->state);
 }
 
@@ -182,6 +183,7 @@ pool_resume(Client *c, PoolMove *m)
 	c->known = r->known;
 	c->own_port = r->own_port;
 	c->guest = r->guest;
+	c->told_version = r->told_version;
 	c->out = m->out;
 	client_put_ahead(m->in);
 	identity_become(&r->who);

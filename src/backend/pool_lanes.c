@@ -28,7 +28,9 @@
 #include "pool_internal.h"
 #include "port/proc.h"
 
+/* So many lanes are in use at most, and so many has each protocol. */
 #define LANES_MAX 64
+#define LANE_PROTOCOLS 2
 /* Further lanes of writes leave this many to the reads that run during their wait. */
 #define LANES_KEPT 4
 #define READS_NESTED_MAX (LANES_KEPT - 1)
@@ -63,7 +65,7 @@ typedef struct Lane {
 	struct Lane *outer;
 } Lane;
 
-static Lane lanes[LANES_MAX];
+static Lane lanes[LANE_PROTOCOLS * LANES_MAX];
 static Lane *innermost;
 static int depth;
 static uint64_t writes_until_ns;
@@ -106,6 +108,8 @@ give(const Lane *l, const Entrant *e, Slice answers, uint64_t now_ns)
 	m->broken = m->move.out.len > TXN_ANSWERS_MAX || buf_append_slice(&m->move.out, answers) != ST_OK;
 	m->in_at += e->unit.len;
 	m->requests++;
+	if (l->client->told_version > m->move.record.told_version)
+		m->move.record.told_version = l->client->told_version;
 	if (link_is_alone(&m->unsent))
 		link_append(&pool.unsent, &m->unsent);
 	latency_add((LatencyKind) (LATENCY_REQUEST + e->unit.command), now_ns - m->move.record.heard_ns);
@@ -236,7 +240,7 @@ add_units(Lane *l, Pooled *m)
 		KV_TRY(buf_append(&l->entrants, &e, sizeof e));
 		m->busy = true;
 		rest = slice_of(rest.data + e.unit.len, rest.len - e.unit.len);
-		if (rest.len == 0)
+		if (rest.len == 0 || e.unit.alone)
 			break;
 		e.unit = r->protocol->pool->next_unit(rest, &r->state);
 	}
@@ -251,6 +255,7 @@ gather(Lane *l, bool by_address)
 	for (Link *at = ready->next, *next; at != ready && l->entrants.len < UNITS_MAX * sizeof(Entrant);
 		 at = next) {
 		Pooled *m = member_at(at, waits);
+		bool alone = m->next.alone;
 
 		next = at->next;
 		if (!has_context(l, &m->move.record, by_address))
@@ -258,6 +263,8 @@ gather(Lane *l, bool by_address)
 		link_remove(at);
 		m->broken = seat_is_asked(m->move.record.seat) || add_units(l, m) != ST_OK;
 		member_review(m);
+		if (alone)
+			return;
 	}
 }
 
@@ -268,8 +275,9 @@ static Lane *
 lane_for(const PoolRecord *r, bool by_address)
 {
 	Lane *other = NULL;
+	int own = 0;
 
-	for (Lane *l = lanes; l < lanes + LANES_MAX; l++) {
+	for (Lane *l = lanes; l < lanes + sizeof lanes / sizeof *lanes && own < LANES_MAX; l++) {
 		if (l->client == NULL) {
 			l->client = r->protocol->pool->new_client();
 			if (l->client == NULL)
@@ -283,6 +291,7 @@ lane_for(const PoolRecord *r, bool by_address)
 			return l;
 		if (!l->in_use && l->client->protocol == r->protocol)
 			other = l;
+		own += l->client->protocol == r->protocol;
 	}
 	return other;
 }
@@ -317,7 +326,8 @@ clear(Lane *l, bool sound)
 {
 	Client *c = l->client;
 
-	c->in.len = c->in_at = c->out.len = c->put_back_at = c->request_since_ns = 0;
+	secret_wipe(c->in.data, c->in.len);
+	c->in.len = c->in_at = c->out.len = c->put_back_at = c->request_since_ns = c->told_version = 0;
 	c->closing = l->garbled = l->in_use = false;
 	l->entrants.len = l->rest.len = l->answered = 0;
 	if (l->rest.cap > KEEP_BYTES)

@@ -193,6 +193,7 @@ drop_answered(Pooled *m)
 		return;
 	in->len -= m->in_at;
 	memmove(in->data, in->data + m->in_at, in->len);
+	secret_wipe(in->data + in->len, m->in_at);
 	m->in_at = 0;
 	if (in->len == 0 && in->cap > KEEP_BYTES)
 		buf_free(in);
@@ -202,12 +203,16 @@ static PoolUnit
 next_unit(const Pooled *m)
 {
 	const PoolRecord *r = &m->move.record;
+	PoolUnit unit;
 
 	if (m->move.in.len == 0)
 		return (PoolUnit){ .class = POOL_MORE };
 	if (!r->known)
 		return (PoolUnit){ .class = POOL_LEAVES };
-	return r->protocol->pool->next_unit(slice_buf(&m->move.in), &r->state);
+	unit = r->protocol->pool->next_unit(slice_buf(&m->move.in), &r->state);
+	if (unit.class == POOL_READ && r->told_version != 0 && r->told_version >= kvstore_applied())
+		unit.class = POOL_LEAVES; /* it has to wait until this node has the connection's forwarded write */
+	return unit;
 }
 
 void

@@ -162,25 +162,30 @@ login_finish(Slice text, Buf *out)
 
 /* ---- credentials that come again */
 
-static CLIENT_STATE uint8_t kept[SHA256_SIZE];
-static CLIENT_STATE uint64_t kept_number; /* access_number() then */
+CLIENT_STATE KeptLogin login_kept;
 
 void
 login_keep(Slice credentials)
 {
-	login_digest(credentials, kept);
-	kept_number = access_number();
+	login_digest(credentials, login_kept.digest);
+	login_kept.number = access_number();
 }
 
 bool
 login_stands(Slice credentials)
 {
+	return login_stands_by(&login_kept, credentials);
+}
+
+bool
+login_stands_by(const KeptLogin *kept, Slice credentials)
+{
 	uint8_t digest[SHA256_SIZE];
 
-	if (identity()->login == LOGIN_NONE || access_number() != kept_number || rights_login_valid() != ST_OK)
+	if (identity()->login == LOGIN_NONE || access_number() != kept->number || rights_login_valid() != ST_OK)
 		return false;
 	login_digest(credentials, digest);
-	return secret_equal(digest, kept, sizeof kept);
+	return secret_equal(digest, kept->digest, sizeof digest);
 }
 
 void

@@ -41,14 +41,14 @@ typedef struct HttpClient {
 	bool continued; /* it was asked for: 100 Continue */
 	bool has_value; /* it is whole: */
 	Slice value;
-	const HttpHead *asked; /* the write that is being committed */
-	bool weak_match;       /* its If-Match has a weak ETag */
-	Status admitted;       /* http_admit(), of the request that is served */
-	bool met;              /* the next three members are known */
-	bool guarded;          /* it came from the loopback range, which a browser on this machine can reach */
-	bool same_machine;     /* the other end of the connection is on this machine; it may be a proxy */
-	bool brief;            /* its connection is not kept: few places are left */
-	bool unread;           /* it is left although it has more to send */
+	Buf asked;         /* HttpHead[], of the writes that wait for their commit */
+	KeptLogin login;   /* in a pool backend: of the connections that this client stands for */
+	Status admitted;   /* http_admit(), of the request that is served */
+	bool met;          /* the next three members are known */
+	bool guarded;      /* it came from the loopback range, which a browser on this machine can reach */
+	bool same_machine; /* the other end of the connection is on this machine; it may be a proxy */
+	bool brief;        /* its connection is not kept: few places are left */
+	bool unread;       /* it is left although it has more to send */
 	HttpNode node;
 	HttpForwarded forwarded;
 	Router router;
@@ -157,6 +157,11 @@ bool http_forward_wants_body(const HttpClient *k, const HttpHead *h, Status st);
 KV_CHECK Status http_forward_fetch(HttpClient *k, const HttpHead *h, uint16_t shard, int timeout_ms,
 								   Slice *body);
 extern const RouteKind http_route_kind;
+
+/* ---- http_pool.c */
+extern const struct PoolKind http_pool_kind;
+/* In a pool backend: does the request pass http_admit() as identity(), without a login? If not, it is put back. */
+bool http_pool_admits(HttpClient *k, const HttpHead *h);
 
 /* ---- http_node.c */
 /* Is this the greeting of another node, or a step of its login? */

@@ -78,34 +78,35 @@ read_key(HttpClient *k, const HttpHead *h, const HttpKv *q)
 
 /* ---- writes --------------------------------------------------------------- */
 
-/* What the answer to a write that is done tells. */
-enum { TAG_DONE, TAG_CREATED, TAG_NUMBER };
+/* A write's tag: these flags, and its place in HttpClient.asked times TAG_PLACE. */
+enum { TAG_CREATES = 1, TAG_WEAK_MATCH = 2, TAG_PLACE = 4 };
 
 /* Protocol.answer_write() */
 Status
 http_kv_answer(Client *c, const WriteOutcome *o)
 {
 	HttpClient *k = http_client(c);
+	const HttpHead *h = (const HttpHead *) (const void *) k->asked.data + o->tag / TAG_PLACE;
 	char fields[FIELDS_MAX] = "";
-	HttpAnswer a = { .code = o->tag == TAG_CREATED ? 201 : 204, .fields = fields };
+	HttpAnswer a = { .code = (o->tag & TAG_CREATES) != 0 ? 201 : 204, .fields = fields };
 	char number[INTEGER_TEXT_MAX + 2];
 
 	if (o->status == ST_NOT_FOUND) /* If-Match, and there is nothing */
-		return http_refuse(k, k->asked, ST_CONDITION_FAILED, 0);
-	if (o->status == ST_CONDITION_FAILED && k->weak_match)
-		return http_refuse(k, k->asked, condition_failed(true), o->found_version);
+		return http_refuse(k, h, ST_CONDITION_FAILED, 0);
+	if (o->status == ST_CONDITION_FAILED && (o->tag & TAG_WEAK_MATCH) != 0)
+		return http_refuse(k, h, condition_failed(true), o->found_version);
 	if (o->status != ST_OK)
-		return http_refuse(k, k->asked, o->status, o->found_version);
-	if (o->version != 0 && k->asked->method != HTTP_DELETE)
+		return http_refuse(k, h, o->status, o->found_version);
+	if (o->version != 0 && h->method != HTTP_DELETE)
 		http_etag_field(o->version, fields);
 	http_node_version_field(k, o->version, fields + strlen(fields));
-	if (o->tag == TAG_NUMBER) {
+	if (h->method == HTTP_POST) {
 		snprintf(number, sizeof number, "%lld", (long long) o->number);
 		a.code = 200;
 		a.type = HTTP_TEXT;
 		a.body = slice_str(number);
 	}
-	return http_answer(&c->out, k->asked, c->closing, &a);
+	return http_answer(&c->out, h, c->closing, &a);
 }
 
 /* The condition of the request; `version` is memory for it. */
@@ -128,9 +129,8 @@ add_write(HttpClient *k, const HttpHead *h, const HttpKv *q, Slice value)
 {
 	uint8_t version[8], step[8];
 	Op op = { .kind = OP_DELETE, .ttl_ms = q->ttl_ms, .key = op_key_in_place(q->key) };
-	uint64_t tag = h->method == HTTP_POST             ? TAG_NUMBER
-				   : q->none_match.match == MATCH_ANY ? TAG_CREATED
-													  : TAG_DONE;
+	uint64_t tag = k->asked.len / sizeof *h * TAG_PLACE | (q->match.has_weak ? TAG_WEAK_MATCH : 0) |
+				   (q->none_match.match == MATCH_ANY ? TAG_CREATES : 0);
 
 	if (h->method == HTTP_PUT) {
 		op.kind = OP_PUT;
@@ -146,6 +146,7 @@ add_write(HttpClient *k, const HttpHead *h, const HttpKv *q, Slice value)
 	if (q->lease != 0)
 		op_set_lease(&op, q->lease);
 	set_condition(&op, q, version);
+	KV_TRY(buf_append(&k->asked, h, sizeof *h));
 	KV_TRY(op_write_begin(&k->client, &q->terms.write));
 	KV_TRY(op_write_add(&k->client, &op));
 	return op_write_end(&k->client, &q->terms.write, tag);
@@ -155,12 +156,15 @@ static Status
 write_key(HttpClient *k, const HttpHead *h, const HttpKv *q, Slice value)
 {
 	Client *c = &k->client;
-	Status st = add_write(k, h, q, value);
+	Status st;
 
+	if (!op_writes_wait(c))
+		buf_clear(&k->asked);
+	st = add_write(k, h, q, value);
 	if (st != ST_OK)
 		return http_refuse(k, h, st, 0);
-	k->asked = h;
-	k->weak_match = q->match.has_weak;
+	if (pool_calls != NULL && !k->router.following)
+		return ST_OK; /* the writes of the pool's pipeline share a record */
 	return op_write_commit(c, c->in_at == c->in.len && !c->closing);
 }
 

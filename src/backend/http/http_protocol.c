@@ -102,6 +102,25 @@ take_body(HttpClient *k, const HttpHead *h, size_t max, uint8_t *p, size_t n, si
 	return buf_printf(&k->client.out, "HTTP/1.1 100 Continue\r\n\r\n");
 }
 
+/* In a pool backend: a write joins those that wait. If it is refused instead, their answers have to come first. */
+static Status
+serve_after_writes(HttpClient *k, const HttpHead *h)
+{
+	Client *c = &k->client;
+	size_t mark;
+
+	if (!op_write_fits(c, &(WriteOptions){ .ack = ACK_QUORUM }, 1, HTTP_HEAD_MAX + k->value.len))
+		KV_TRY(op_write_commit(c, false));
+	mark = c->out.len;
+	KV_TRY(http_serve(k, h));
+	if (c->out.len == mark || !op_writes_wait(c))
+		return ST_OK;
+	KV_TRY(buf_set(&k->body, slice_of(c->out.data + mark, c->out.len - mark)));
+	c->out.len = mark;
+	KV_TRY(op_write_commit(c, false));
+	return buf_append_slice(&c->out, slice_buf(&k->body));
+}
+
 /*
  * A body that this request does not need is thrown away; one without a length, or not yet sent, ends the connection.
  * used: head and body as far as they were taken.
@@ -117,15 +136,14 @@ serve(HttpClient *k, const HttpHead *h, size_t used)
 	c->in_at += used;
 	c->request_since_ns = 0;
 	k->looked = 0;
-	c->closing |= !h->keep_alive || (k->brief && !h->from_node) || rest || c->reserved_slot || child_retire ||
-				  k->admitted == ST_TLS_NEEDED;
+	c->closing |= !h->keep_alive || (k->brief && !h->from_node) || rest || c->reserved_slot ||
+				  (child_retire && pool_calls == NULL) || k->admitted == ST_TLS_NEEDED;
 	if (!c->closing && !k->has_value)
 		c->discard = h->body;
 	k->unread = c->closing && !k->has_value && (h->body > 0 || h->chunked);
-	st = http_serve(k, h);
+	st = op_writes_wait(c) ? serve_after_writes(k, h) : http_serve(k, h);
 	k->has_value = k->continued = false;
 	k->value = slice_of(NULL, 0);
-	k->asked = NULL;
 	k->chunks = (HttpChunks){ 0 };
 	return st;
 }
@@ -155,7 +173,13 @@ next_request(HttpClient *k, Status *st)
 		*st = http_head_parse(slice_of(p, end), &h);
 	if (!k->met)
 		look_at_peer(k);
-	if (*st == ST_OK)
+	if (*st == ST_OK && pool_calls != NULL && !http_pool_admits(k, &h)) {
+		c->in_at += end + (size_t) h.body;
+		k->looked = 0;
+		(void) client_put_back(c);
+		return false;
+	}
+	if (*st == ST_OK && pool_calls == NULL)
 		k->admitted = http_admit(k, &h);
 	wanted = *st == ST_OK && k->admitted == ST_OK && !c->reserved_slot && http_wants_body(k, &h, &max);
 	if (wanted)
@@ -169,9 +193,17 @@ next_request(HttpClient *k, Status *st)
 		return false;
 	}
 	*st = serve(k, &h, end + used);
-	if (h.authorization.data != NULL)
+	if (h.authorization.data != NULL &&
+		pool_calls == NULL) /* the heads of writes that wait are still needed */
 		client_wipe(c);
 	return true;
+}
+
+/* In a pool backend: are the remaining requests left for another pipeline? */
+static bool
+stops_early(const Client *c)
+{
+	return c->budgeted && c->in_at > 0 && (client_is_put_back(c) || clock_mono_ns() >= c->slice_ends_ns);
 }
 
 static Status
@@ -180,12 +212,12 @@ handle(Client *c)
 	uint64_t since_ns = 0;
 	Status st = ST_OK;
 
-	while (st == ST_OK && !c->closing && client_discard(c) && c->in_at < c->in.len &&
+	while (st == ST_OK && !c->closing && client_discard(c) && c->in_at < c->in.len && !stops_early(c) &&
 		   next_request(http_client(c), &st))
 		if (st == ST_OK &&
 			(c->out.len >= OUT_FLUSH_BYTES || (c->in_at < c->in.len && work_answers_are_due(&since_ns))))
 			st = client_send(c);
-	return st;
+	return st == ST_OK ? op_write_commit(c, false) : st;
 }
 
 static bool
@@ -242,6 +274,7 @@ end(Client *c)
 	resp_guest_end();
 	buf_free(&http_client(c)->body);
 	buf_free(&http_client(c)->key);
+	buf_free(&http_client(c)->asked);
 }
 
 const Protocol http_protocol = {
@@ -260,4 +293,5 @@ const Protocol http_protocol = {
 	.refuse = refuse,
 	.shrink = shrink,
 	.end = end,
+	.pool = &http_pool_kind,
 };

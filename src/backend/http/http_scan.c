@@ -317,6 +317,7 @@ delete_range(HttpClient *k, const HttpHead *h, const HttpScan *q)
 	if (h->if_match.data != NULL || h->if_none_match.data != NULL)
 		return status_fail(ST_BAD_REQUEST, "a range has no ETag: it is deleted without conditions");
 	KV_TRY(op_range_in_place(start, end, q->unbounded, &op.key, &op.value));
+	KV_TRY(buf_set(&k->asked, slice_of(h, sizeof *h)));
 	KV_TRY(op_write_begin(c, &q->terms.write));
 	KV_TRY(op_write_add(c, &op));
 	return op_write_end(c, &q->terms.write, 0);
@@ -337,7 +338,6 @@ http_scan(HttpClient *k, const HttpHead *h)
 	if (st != ST_OK) {
 		st = http_refuse(k, h, st, 0);
 	} else if (deletes) {
-		k->asked = h;
 		st = op_write_commit(&k->client, k->client.in_at == k->client.in.len && !k->client.closing);
 	} else {
 		Lines l = { .q = &q, .chunked = !h->old };

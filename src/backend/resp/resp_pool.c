@@ -114,7 +114,7 @@ next_request(Slice in, RespRequest *r)
 		return (PoolUnit){ .class = found == RESP_MORE && !resp_refusing(&parser) ? POOL_MORE : POOL_LEAVES };
 	r->arg = resp_args(&parser, &r->n);
 	r->command = memchr(r->arg[0].data, '|', r->arg[0].len) == NULL ? resp_find(r->arg[0]) : NULL;
-	return (PoolUnit){ class_of(r), (uint32_t) used, 1, r->command != NULL ? r->command->counts : 0 };
+	return (PoolUnit){ class_of(r), (uint32_t) used, 1, r->command != NULL ? r->command->counts : 0, false };
 }
 
 static bool
@@ -135,7 +135,7 @@ transaction(Slice in, PoolUnit all)
 		all.len += next.len;
 		all.answers++;
 		if (is_bare(&r, "exec"))
-			return (PoolUnit){ POOL_TXN, all.len, all.answers, r.command->counts };
+			return (PoolUnit){ POOL_TXN, all.len, all.answers, r.command->counts, false };
 		if (next.class >= POOL_CLASSES)
 			break;
 	}

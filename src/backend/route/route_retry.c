@@ -116,6 +116,10 @@ try_there(Router *r, const RouteRequest *q)
 	if (st != ST_OK || l == NULL)
 		return refuse(r, q, r->to, st, NULL);
 	st = link_add(l, q);
+	if (st == ST_OK && pool_calls != NULL) { /* the next lanes send theirs before this one waits */
+		relay_begin(&l->relay, r->kind->relay);
+		pool_calls->before_wait();
+	}
 	if (st == ST_OK)
 		st = take_item(l, q, relay_next(&l->relay, r->kind->relay));
 	relay_clear(&l->relay);

@@ -76,6 +76,13 @@ void login_forget(void);
  */
 bool login_stands(Slice credentials);
 void login_keep(Slice credentials);
+/* What login_keep() has noted last. It has to move with its connection, together with the identity. */
+typedef struct KeptLogin {
+	uint8_t digest[SHA256_SIZE];
+	uint64_t number; /* access_number() then */
+} KeptLogin;
+extern KeptLogin login_kept;
+bool login_stands_by(const KeptLogin *kept, Slice credentials);
 
 /* ---- login_limits.c */
 /* Shared by all backends; postmaster, before fork. IO_ERROR: no random bytes. */

@@ -52,6 +52,7 @@ typedef struct PoolRecord {
 	int strikes;                 /* how often in a row it had to leave the pool soon */
 	uint64_t away_until_ns;      /* it does not move to the pool before then */
 	uint64_t heard_ns;           /* when it last sent something */
+	uint64_t told_version;       /* as in Client */
 	Identity who;
 	PoolState state;
 } PoolRecord;
