@@ -109,13 +109,15 @@ move(const Client *c, PoolMove *m, uint64_t heard_ns)
 	m->record.who = *identity();
 	delegate_wait(); /* answers keep their order */
 	seat_count_for(my_seat, identity()->user);
+	login_leave_place(); /* or it would count twice for its user */
 	atomic_fetch_add(&pool_shared->pool[number].incoming, 1);
 	if (pool_queue_put(number, m) == ST_OK) {
 		my_seat = -1;
 		return true;
 	}
 	atomic_fetch_sub(&pool_shared->pool[number].incoming, 1);
-	seat_count_for(my_seat, "");
+	if (identity()->user[0] != '\0' && login_take_place(identity()->user, 0) == ST_OK)
+		seat_count_for(my_seat, "");
 	stay.next_try_ns = now + STARTING_NS;
 	return false;
 }
