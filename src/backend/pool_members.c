@@ -362,7 +362,9 @@ members_return(void)
 	look_at_returning();
 	refuse_returning();
 	before = nreturning;
-	while (!link_is_alone(&pool.leaving) && pass_on(member_at(pool.leaving.next, waits)))
+	/* During a stop no backend would take them, and look_at() refuses them. */
+	while (!child_stop && !child_retire && !link_is_alone(&pool.leaving) &&
+		   pass_on(member_at(pool.leaving.next, waits)))
 		continue;
 	atomic_store(&pool.figures->returning, nreturning);
 	if (nreturning > before && procslot_count_duty(DUTY_WAITING) < nreturning)
@@ -398,12 +400,25 @@ is_faster_alone(const Pooled *m)
 		   !pool_backends_are_scarce() && !shortcut_hook.pooled;
 }
 
+/* The client learns that nothing of the request that waits has been done. */
+static void
+refuse_for_stop(Pooled *m)
+{
+	const PoolRecord *r = &m->move.record;
+
+	if (r->known && m->move.in.len > 0)
+		m->broken |= r->protocol->refuse(&m->move.out, slice_buf(&m->move.in), ST_SHUTTING_DOWN,
+										 "the server is shutting down") != ST_OK;
+}
+
 static void
 look_at(Pooled *m)
 {
 	const PoolRecord *r = &m->move.record;
 	bool idle = m->move.in.len == 0 && m->move.out.len == 0;
 
+	if (child_stop || (child_retire && m->leaves))
+		refuse_for_stop(m);
 	if (child_stop || (child_retire && (idle || m->leaves)) || is_late_for_login(m) ||
 		(idle && is_past(r->heard_ns, *r->protocol->idle_timeout)) || seat_is_asked(r->seat))
 		m->closes = true;
