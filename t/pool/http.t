@@ -104,7 +104,8 @@ check('failures stand between the writes of their neighbours', '204 400 201 412 
 # 2. What needs a backend of its own.
 check('other requests leave', 'of0 204 of0 1 204  of0 204 of0', 1,
 	[ $c[0], GET => 'k0?at_least=1' ], [ $c[1], PUT => 'b?ack=local', body => 1 ], [ $c[2], GET => 'k0?wait=1ms' ],
-	[ $c[3], POST => 'n?incr=1', body => '' ], [ $c[4], PUT => 'large', body => 'x' x 100_000 ], [ $c[5], HEAD => 'k0' ],
+	[ $c[3], POST => 'n?incr=1', body => '' ], [ $c[4], PUT => 'large', body => 'x' x 100_000 ],
+	[ $c[5], HEAD => 'k0' ],
 	[ $c[6], GET => 'k0', fields => [ 'Connection: Upgrade', 'Upgrade: h2c' ] ],
 	[ $c[7], PUT => 'k7', body => 7, fields => [qq{If-Match: "1", $put->[7]{field}{etag}}] ], [ $c[8], GET => 'k0' ]);
 check('a large answer comes whole', 'x' x 100_000 . ' of0 of1', 1,
@@ -198,6 +199,9 @@ is_deeply([ map { $_->{field}{location} } @$sent ],
 	'... each to its own key');
 check('it forwards if it is asked to', join(' ', map {"204 of$_"} 0 .. 69), 140,
 	map { ([ $c[$_], PUT => "k$_?forward", body => "of$_" ], [ $c[$_], GET => "k$_?forward" ]) } 0 .. 69);
+$leader->client->put('large', 'x' x 600_000);
+check('... also a value that the leader sends in pieces', 'of1 ' . 'x' x 600_000 . ' of2', 3,
+	[ $c[1], GET => 'k1?forward' ], [ $c[0], GET => 'large?forward' ], [ $c[2], GET => 'k2?forward' ]);
 
 my $replay = Kvd::Shards::hold($node, 'replay');
 check('a forwarded write, while the follower applies nothing', 204, 1, [ $c[0], PUT => 'k0?forward', body => 'newer' ]);
