@@ -131,18 +131,12 @@ pool_room_for_backends(int backends)
 	return (int) (by_connections < config.max_backends ? by_connections : config.max_backends) - backends;
 }
 
-const char *
-pool_full_text(void)
+ConnectionLimit
+pool_limit_reached(void)
 {
-	static char text[96];
-
 	if (config.max_connections - pool_connections() <= config.max_backends)
-		snprintf(text, sizeof text, "all %d connections are in use (max_connections)",
-				 (int) config.max_connections);
-	else
-		snprintf(text, sizeof text, "all %d processes for connections are in use (max_backends)",
-				 (int) config.max_backends);
-	return text;
+		return (ConnectionLimit){ (int) config.max_connections, "max_connections" };
+	return (ConnectionLimit){ (int) config.max_backends, "max_backends" };
 }
 
 static uint64_t

@@ -497,9 +497,11 @@ postmaster_place(ClientPlace *out)
 		out->slot = free_slot(first, nslots, 0);
 		out->what = out->slot >= 0 ? PLACE_SERVE : PLACE_WAIT;
 	} else {
+		ConnectionLimit limit = pool_limit_reached();
+
 		out->code = ST_TOO_MANY_CONNECTIONS;
-		snprintf(out->text, sizeof out->text, "%s, and so are the %d reserved ones", pool_full_text(),
-		         (int) config.reserved_connections);
+		snprintf(out->text, sizeof out->text, "all %d connections (%s) and %d reserved ones are in use", limit.most,
+		         limit.setting, (int) config.reserved_connections);
 	}
 }
 

@@ -281,8 +281,11 @@ logged(Status st)
 Status
 login_no_slot(void)
 {
-	return logged(status_fail(ST_TOO_MANY_CONNECTIONS, "%s; the last ones are kept for administration",
-							  pool_full_text()));
+	ConnectionLimit limit = pool_limit_reached();
+
+	return logged(status_fail(ST_TOO_MANY_CONNECTIONS,
+							  "all %d connections are in use (%s); the last ones are kept for administration",
+							  limit.most, limit.setting));
 }
 
 static Status

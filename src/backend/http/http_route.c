@@ -287,7 +287,8 @@ http_serve(HttpClient *k, const HttpHead *h)
 	if (page < PAGES)
 		return serve_page(k, h, page);
 	if (k->client.reserved_slot) {
-		(void) status_fail(ST_TOO_MANY_CONNECTIONS, "%s", pool_full_text());
+		(void) status_fail(ST_TOO_MANY_CONNECTIONS, "all %d connections are in use (%s)",
+						   pool_limit_reached().most, pool_limit_reached().setting);
 		if (http_is_gateway(k, h))
 			return http_gateway_unavailable(&k->client.out, h, k->client.closing, status_detail());
 		return refuse(k, h, 503, "Retry-After: 1\r\n", ST_TOO_MANY_CONNECTIONS);

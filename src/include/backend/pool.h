@@ -73,8 +73,12 @@ int pool_connections(void);
 int pool_returning(void);
 /* How many more backends there may be for new clients, if `backends` are running. It may be negative. */
 int pool_room_for_backends(int backends);
-/* Why a client finds no backend. The text names the setting whose limit is reached. */
-const char *pool_full_text(void);
+typedef struct ConnectionLimit {
+	int most;
+	const char *setting;
+} ConnectionLimit;
+/* Why does a new client find no backend? */
+ConnectionLimit pool_limit_reached(void);
 /* The figures of STATS. */
 KV_CHECK Status pool_emit(Status (*emit)(void *arg, const char *name, uint64_t value), void *arg);
 
