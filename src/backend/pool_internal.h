@@ -29,6 +29,7 @@ typedef struct Pooled {
 	bool leaves;    /* no further request runs here */
 	PoolReason reason;
 	uint32_t tick, requests; /* so many it has sent during that tick */
+	int continues;           /* Pool.continues when its socket was last looked at */
 	uint64_t arrived_ns, leaves_ns, stranger_ns;
 } Pooled;
 
@@ -42,6 +43,7 @@ typedef struct Pool {
 	uint64_t now_ns; /* after the last wait */
 	uint32_t tick;
 	int active, arrivals; /* members that have sent something, and that have come, during this tick */
+	volatile sig_atomic_t continues; /* how often this process has got SIGCONT */
 } Pool;
 
 extern Pool pool;
@@ -61,6 +63,8 @@ void members_admit(void);
 void member_receive(Pooled *m);
 /* Its state has changed: put it where it belongs, or close it. So `m` may be gone afterwards, unless it is busy. */
 void member_review(Pooled *m);
+/* Was it killed, or has its client reset the connection while this process was stopped (rule G8)? */
+bool member_is_given_up(Pooled *m);
 /* It goes back to a backend of its own. member_review() has to follow. */
 void member_dismiss(Pooled *m, PoolReason reason);
 void members_send(void);

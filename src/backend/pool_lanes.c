@@ -12,7 +12,6 @@
 #include <stdlib.h>
 
 #include "backend/audit_keys.h"
-#include "backend/seat.h"
 #include "backend/shards.h"
 #include "backend/txn.h"
 #include "backend/users.h"
@@ -261,7 +260,7 @@ gather(Lane *l, bool by_address)
 		if (!has_context(l, &m->move.record, by_address))
 			continue;
 		link_remove(at);
-		m->broken = seat_is_asked(m->move.record.seat) || add_units(l, m) != ST_OK;
+		m->broken = member_is_given_up(m) || add_units(l, m) != ST_OK;
 		member_review(m);
 		if (alone)
 			return;

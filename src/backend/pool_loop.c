@@ -170,6 +170,13 @@ on_end_client(int signo)
 	procslot_wake(my_slot_no);
 }
 
+static void
+on_continue(int signo)
+{
+	(void) signo;
+	pool.continues = (pool.continues + 1) % INT16_MAX;
+}
+
 static Status
 start(int number)
 {
@@ -248,6 +255,7 @@ pool_main(const Protocol *const *protocols, int number)
 #endif
 	count_process();
 	proc_signal(CHILDSIG_END_CLIENT, on_end_client);
+	proc_signal(SIGCONT, on_continue);
 	if (start(number) != ST_OK) {
 		elog(LOG_LEVEL_ERROR, "a pool backend cannot start: %s", status_detail());
 		procslot_sleep(procslot_prepare_sleep(), 1000000); /* its successor would come at once */

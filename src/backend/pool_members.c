@@ -123,7 +123,7 @@ admit(PoolMove *move)
 		free(m);
 		return;
 	}
-	*m = (Pooled){ .move = *move, .listening = true, .arrived_ns = pool.now_ns };
+	*m = (Pooled){ .move = *move, .listening = true, .arrived_ns = pool.now_ns, .continues = -1 };
 	link_init(&m->all);
 	link_init(&m->waits);
 	link_init(&m->unsent);
@@ -171,6 +171,15 @@ member_receive(Pooled *m)
 		stop_listening(m);
 	if (!m->busy && (link_is_alone(&m->waits) || m->leaves))
 		member_review(m);
+}
+
+bool
+member_is_given_up(Pooled *m)
+{
+	bool was_stopped = m->continues != pool.continues;
+
+	m->continues = pool.continues;
+	return seat_is_asked(m->move.record.seat) || (was_stopped && net_was_reset(m->move.fd));
 }
 
 void
@@ -415,8 +424,14 @@ static void
 look_at(Pooled *m)
 {
 	const PoolRecord *r = &m->move.record;
-	bool idle = m->move.in.len == 0 && m->move.out.len == 0;
+	uint8_t first;
+	bool idle = m->move.in.len == 0 && m->move.out.len == 0 &&
+				(!child_retire || net_peek(m->move.fd, &first, 1) <= 0);
 
+	/* A smart stop waits for a client that still reads its answers. */
+	if (child_retire && !child_stop && m->leaves && !is_past(m->leaves_ns, config.client_timeout) &&
+		send_some(&m->move) && m->move.out.len > 0)
+		return;
 	if (child_stop || (child_retire && m->leaves))
 		refuse_for_stop(m);
 	if (child_stop || (child_retire && (idle || m->leaves)) || is_late_for_login(m) ||

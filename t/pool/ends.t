@@ -9,6 +9,7 @@ use warnings;
 use Test::More;
 use FindBin;
 use lib "$FindBin::Bin/..";
+use Socket qw(SOL_SOCKET SO_LINGER);
 use Kvd::Pool;
 use Kvd::Redis;
 use Kvd::Test;
@@ -48,18 +49,31 @@ is(figure($node, 'pool.connections'), 0, '... and the count');
 isnt(pool_pid($node), $killed, 'another pool backend takes as many connections of that user');
 is(join(' ', map { $members[$_]->call('GET', "k$_") } 0 .. 4), join(' ', map {"doomed$_"} 0 .. 4), 'no write is lost');
 like(Kvd::Redis::as_line($members[0]->ask([qw(MGET k5 k6)])), qr/\A(both|null) \1\z/, 'none is done in part');
+
+my ($gives_up, $pool) = (member($node), pool_pid($node));
+kill STOP => $pool;
+poll_until(sub { slurp("/proc/$pool/stat") =~ /\) T /}, 60, 'the pause');
+post($gives_up, [qw(SET late v)]);
+setsockopt $gives_up->{socket}, SOL_SOCKET, SO_LINGER, pack 'ii', 1, 0 or die "SO_LINGER: $!\n";
+close $gives_up->{socket};
+kill CONT => $pool;
+poll_until(sub { figure($node, 'pool.connections') == @members }, 60, 'the end of the connection');
+is($watcher->call(qw(EXISTS late)), 0, 'a write that was given up during a pause of the pool backend is not done');
+$binary->put('large', 'x' x 12_000_000);
 undef $_ for $watcher, $binary;
 
 for my $mode (qw(smart fast)) {
-	my ($idle, $writer) = map { member($node) } 1, 2;
+	my ($idle, $writer, $reader) = map { member($node) } 1 .. 3;
 	begin_write($writer, 'SET', $mode, 'writer');
 	post($writer, [qw(WATCH x)]); # it needs a process of its own, which it gets only if the sync ends first
+	post($reader, [qw(GETSET large small)]) if $mode eq 'smart';
 	$idle->is_quiet for 1, 2;
 	$node->signal($mode eq 'smart' ? 'TERM' : 'INT');
 	unlink $delay;
 	is($writer->answer, "+OK\r\n", "a $mode stop lets a write that is under way have its answer");
 	like(eval { $writer->answer } // $@, qr/\A-LOADING .*shutting down|\A\+OK/, '... and answers the next one');
 	ok(is_closed($idle), '... and closes an idle connection without a word');
+	is(length($reader->answer), 12_000_013, '... and sends all of a large answer') if $mode eq 'smart';
 	is($node->wait_end(60), 0, '... and ends');
 	local $ENV{KVD_TEST_PATHS} = 'pooled';
 	is($node->start->client->get($mode)->{value}, 'writer', '... and the write is there afterwards');
