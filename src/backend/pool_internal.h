@@ -26,10 +26,12 @@ typedef struct Pooled {
 	bool broken;    /* it is closed without a further answer */
 	bool closes;    /* it is closed after the answers that it has */
 	bool repeats;   /* the answers of its present pipeline are dropped from now on, and its requests stay */
+	bool needs_log; /* its next request is a read that has to wait for the log, so it runs among the writes */
 	bool leaves;    /* no further request runs here */
 	PoolReason reason;
 	uint32_t tick, requests; /* so many it has sent during that tick */
 	int continues;           /* Pool.continues when its socket was last looked at */
+	uint64_t next_ns;        /* when its next request began to arrive, or the one before was answered */
 	uint64_t arrived_ns, leaves_ns, stranger_ns;
 } Pooled;
 
@@ -63,7 +65,7 @@ void members_admit(void);
 void member_receive(Pooled *m);
 /* Its state has changed: put it where it belongs, or close it. So `m` may be gone afterwards, unless it is busy. */
 void member_review(Pooled *m);
-/* Was it killed, or has its client reset the connection while this process was stopped (rule G8)? */
+/* Before its next request runs: was it killed, has its client gone meanwhile, or is it too late (rule G8)? */
 bool member_is_given_up(Pooled *m);
 /* It goes back to a backend of its own. member_review() has to follow. */
 void member_dismiss(Pooled *m, PoolReason reason);
@@ -79,6 +81,8 @@ extern const PoolCalls lanes_calls;
 bool lanes_run(PoolClass class);
 /* Run the writes that are ready, so that they share one sync. */
 void lanes_run_writes(void);
+/* End the links to the leader that no pipeline has used for a while. */
+void lanes_end_idle(void);
 /* While a pipeline waits: may reads run now? If not, *look_ns is lowered to the time from which they may. */
 bool lanes_let_reads_run(uint64_t *look_ns);
 /* Call serve(arg) while the innermost pipeline waits, if there is one and that is safe. False: it was not called. */

@@ -12,6 +12,7 @@
 #include <stdlib.h>
 
 #include "backend/audit_keys.h"
+#include "backend/route.h"
 #include "backend/shards.h"
 #include "backend/txn.h"
 #include "backend/users.h"
@@ -42,6 +43,10 @@
 #define SLICE_NS UINT64_C(2000000)
 /* A pipeline that took this long is asked whether it has read from the disk. */
 #define DISK_NS UINT64_C(300000)
+/* Requests share a pipeline only if they came within this time, because they share its deadline. */
+#define SAME_TIME_NS UINT64_C(500000000)
+/* A lane that has forwarded keeps its link so long, and with it a backend at the leader. */
+#define LINK_IDLE_NS UINT64_C(1000000000)
 #define KEEP_BYTES 262144
 
 typedef struct Entrant {
@@ -60,13 +65,14 @@ typedef struct Lane {
 	size_t answered; /* so many of them */
 	Buf rest;        /* the first answers of a unit that lacks others */
 	bool garbled;
+	bool forwards; /* it may have a link */
 	uint64_t began_ns;
 	struct Lane *outer;
 } Lane;
 
 static Lane lanes[LANE_PROTOCOLS * LANES_MAX];
 static Lane *innermost;
-static int depth;
+static int lanes_made, depth;
 static uint64_t writes_until_ns;
 
 static Entrant *
@@ -122,9 +128,25 @@ is_done(const Lane *l, const Entrant *e)
 	return e->end + client_is_put_back(l->client) <= l->client->in_at;
 }
 
-/* PoolCalls.send() */
+/* Has `out` the answers of all units that are done, and no more? Those of a unit that is not done may follow. */
+static bool
+adds_up(Lane *l, Slice out)
+{
+	size_t n, len, i = l->answered;
+	const Entrant *e = entrants_of(l, &n);
+
+	for (; i < n && is_done(l, &e[i]); i++) {
+		len = answers_length(l, &e[i].unit, out);
+		if (len == 0)
+			return false;
+		out = slice_of(out.data + len, out.len - len);
+	}
+	return out.len == 0 || (i < n && e[i].end - e[i].unit.len < l->client->in_at);
+}
+
+/* early: the pipeline goes on, so the answers may leave before settle() has checked them. */
 static Status
-distribute(Client *c)
+distribute(Client *c, bool early)
 {
 	Lane *l = innermost;
 	size_t n, len;
@@ -137,7 +159,8 @@ distribute(Client *c)
 		KV_TRY(buf_append_slice(&l->rest, out));
 		out = slice_buf(&l->rest);
 	}
-	while (l->answered < n && is_done(l, &e[l->answered]) && out.len > 0 &&
+	l->garbled |= early && !l->forwards && !adds_up(l, out); /* the leader's answers come one by one */
+	while (!l->garbled && l->answered < n && is_done(l, &e[l->answered]) && out.len > 0 &&
 		   (len = answers_length(l, &e[l->answered].unit, out)) > 0) {
 		give(l, &e[l->answered++], slice_of(out.data, len), now);
 		out = slice_of(out.data + len, out.len - len);
@@ -174,7 +197,9 @@ settle(Lane *l, Status st)
 	}
 	if (ended && c->closing && l->answered > 0 && !lacks) /* it gets its answer, and nothing more */
 		e[l->answered - 1].member->closes = true;
-	if (put_back && !l->garbled)
+	if (put_back && !l->garbled && c->needs_log)
+		e[l->answered].member->needs_log = true;
+	else if (put_back && !l->garbled)
 		member_dismiss(e[l->answered].member, POOL_FOR_BUDGET);
 }
 
@@ -238,6 +263,7 @@ add_units(Lane *l, Pooled *m)
 		e.end = (uint32_t) in->len;
 		KV_TRY(buf_append(&l->entrants, &e, sizeof e));
 		m->busy = true;
+		m->needs_log = false;
 		rest = slice_of(rest.data + e.unit.len, rest.len - e.unit.len);
 		if (rest.len == 0 || e.unit.alone)
 			break;
@@ -250,14 +276,16 @@ static void
 gather(Lane *l, bool by_address)
 {
 	Link *ready = &pool.ready[l->class];
+	uint64_t first_ns = member_at(ready->next, waits)->next_ns;
 
+	l->client->waited_ns = pool.now_ns - first_ns;
 	for (Link *at = ready->next, *next; at != ready && l->entrants.len < UNITS_MAX * sizeof(Entrant);
 		 at = next) {
 		Pooled *m = member_at(at, waits);
 		bool alone = m->next.alone;
 
 		next = at->next;
-		if (!has_context(l, &m->move.record, by_address))
+		if (m->next_ns > first_ns + SAME_TIME_NS || !has_context(l, &m->move.record, by_address))
 			continue;
 		link_remove(at);
 		m->broken = member_is_given_up(m) || add_units(l, m) != ST_OK;
@@ -269,30 +297,39 @@ gather(Lane *l, bool by_address)
 
 /* ---- lanes */
 
-/* The one that had this context last, else a new one, else any. NULL: none is free. */
+/*
+ * The one that had this context last; else one of the same identity, so that a client cannot collect links; else a new
+ * one; else any. NULL: none is free.
+ */
 static Lane *
 lane_for(const PoolRecord *r, bool by_address)
 {
-	Lane *other = NULL;
+	Lane *unused = NULL, *same = NULL, *other = NULL;
 	int own = 0;
 
-	for (Lane *l = lanes; l < lanes + sizeof lanes / sizeof *lanes && own < LANES_MAX; l++) {
-		if (l->client == NULL) {
-			l->client = r->protocol->pool->new_client();
-			if (l->client == NULL)
-				break;
-			l->client->protocol = r->protocol;
-			l->client->conn = (Conn) CONN_NONE;
-			l->client->known = true;
+	for (Lane *l = lanes; l < lanes + lanes_made; l++) {
+		if (l->client == NULL && unused == NULL)
+			unused = l;
+		if (l->client == NULL || l->client->protocol != r->protocol)
+			continue;
+		own++;
+		if (l->in_use)
+			continue;
+		if (has_context(l, r, by_address))
 			return l;
-		}
-		if (!l->in_use && has_context(l, r, by_address))
-			return l;
-		if (!l->in_use && l->client->protocol == r->protocol)
-			other = l;
-		own += l->client->protocol == r->protocol;
+		*(identity_same(&l->who, &r->who, by_address) ? &same : &other) = l;
 	}
-	return other;
+	if (same != NULL || own >= LANES_MAX)
+		return same != NULL ? same : other;
+	if (unused == NULL)
+		unused = &lanes[lanes_made++];
+	unused->client = r->protocol->pool->new_client();
+	if (unused->client == NULL)
+		return other;
+	unused->client->protocol = r->protocol;
+	unused->client->conn = (Conn) CONN_NONE;
+	unused->client->known = true;
+	return unused;
 }
 
 static Status
@@ -312,11 +349,32 @@ run_pipeline(Lane *l, const PoolRecord *first, bool by_address)
 	shortcut_count(SHORTCUT_POOL);
 	shards_look();
 	c->budgeted = true;
+	c->reads_only = l->class <= POOL_READ;
+	c->needs_log = false;
+	l->forwards |= !route_all_here();
 	c->slice_ends_ns = l->began_ns + SLICE_NS;
 	st = c->protocol->handle(c);
 	op_end_read(c);
 	audit_keys_send();
-	return distribute(c) == ST_OK ? st : ST_OUT_OF_MEMORY;
+	l->forwards |= !route_all_here();
+	return distribute(c, false) == ST_OK ? st : ST_OUT_OF_MEMORY;
+}
+
+static void
+end_client(Lane *l)
+{
+	backend_free_client(l->client);
+	free(l->client);
+	l->client = NULL;
+	l->forwards = false;
+}
+
+void
+lanes_end_idle(void)
+{
+	for (Lane *l = lanes; l < lanes + lanes_made && innermost == NULL; l++)
+		if (l->client != NULL && l->forwards && pool.now_ns > l->began_ns + LINK_IDLE_NS)
+			end_client(l);
 }
 
 /* sound false: the client may be in the middle of anything. */
@@ -332,11 +390,8 @@ clear(Lane *l, bool sound)
 	if (l->rest.cap > KEEP_BYTES)
 		buf_free(&l->rest);
 	backend_shrink(c, KEEP_BYTES);
-	if (sound)
-		return;
-	backend_free_client(c);
-	free(c);
-	l->client = NULL;
+	if (!sound)
+		end_client(l);
 }
 
 bool
@@ -408,7 +463,15 @@ next_writes(void)
 		(void) lanes_meanwhile(run_next_writes, NULL);
 }
 
-const PoolCalls lanes_calls = { distribute, next_writes, pool_wait_for };
+/* PoolCalls.send() */
+static Status
+send_early(Client *c)
+{
+	innermost->forwards |= !route_all_here();
+	return distribute(c, true);
+}
+
+const PoolCalls lanes_calls = { send_early, next_writes, pool_wait_for };
 
 void
 lanes_run_writes(void)

@@ -242,6 +242,7 @@ turn(void)
 	if (has_writes || child_stop)
 		(void) tend_members(0);
 	tick();
+	lanes_end_idle();
 	warn_if_full();
 }
 

@@ -18,6 +18,7 @@
 #include "ipc/shortcut.h"
 #include "pool_internal.h"
 #include "port/net.h"
+#include "port/net_state.h"
 
 #define MS UINT64_C(1000000)
 /* Larger buffers are given back when they are empty. */
@@ -27,17 +28,24 @@
 #define STRIKES_MAX 10
 #define LONG_STAY_NS (10000 * MS)
 #define STALLED_NS (500 * MS)
+/*
+ * A request that has waited so long for its pipeline runs only if its connection is not reset; only if its client has
+ * not closed its side; not at all, because its deadline has passed.
+ */
+#define SOCKET_LOOK_NS (20 * MS)
+#define INPUT_ENDED_NS (1000 * MS)
+#define TOO_LATE_NS (30000 * MS)
 /* So many connections wait for a backend in the shared queue. More would make the postmaster start too many. */
 #define RETURNING_MAX 32
 /* A connection is refused after it has waited so long for a backend, if all are in use. */
-#define REFUSE_NS (1000 * MS)
+#define REFUSE_MS 1000
 /* A busy connection with so many requests in a tick leaves if so few are active. */
 #define BUSY_REQUESTS 100
 #define FEW_ACTIVE 4
 
 static struct {
 	int seat;
-	uint64_t client, since_ns;
+	uint64_t client;
 } returning[RETURNING_MAX];
 static int nreturning;
 static uint64_t taken_ns; /* when a backend last took one of them */
@@ -124,12 +132,15 @@ admit(PoolMove *move)
 		return;
 	}
 	*m = (Pooled){ .move = *move, .listening = true, .arrived_ns = pool.now_ns, .continues = -1 };
+	m->next_ns = pool.now_ns;
 	link_init(&m->all);
 	link_init(&m->waits);
 	link_init(&m->unsent);
 	link_append(&pool.all, &m->all);
 	add_connections(1);
 	pool_count(&pool.figures->arrived, 1);
+	if (move->in.len + move->out.len > 0) /* it was on its way back */
+		member_dismiss(m, POOL_FOR_BUDGET);
 	member_review(m);
 }
 
@@ -153,8 +164,12 @@ member_receive(Pooled *m)
 	size_t room = POOL_IN_BYTES - (m->move.in.len - m->in_at);
 	int n = net_receive_some(m->move.fd, bytes, room);
 
-	if (n < 0)
+	if (n == -1)
 		return;
+	m->broken |= n < 0;
+	n = n < 0 ? 0 : n;
+	if (m->move.in.len == m->in_at)
+		m->next_ns = pool.now_ns;
 	if (m->tick != pool.tick) {
 		m->tick = pool.tick;
 		m->requests = 0;
@@ -169,17 +184,34 @@ member_receive(Pooled *m)
 		member_dismiss(m, POOL_FOR_BUDGET);
 	if (m->ended || m->broken)
 		stop_listening(m);
-	if (!m->busy && (link_is_alone(&m->waits) || m->leaves))
+	if (!m->busy && (link_is_alone(&m->waits) || m->leaves || m->broken))
 		member_review(m);
+}
+
+/* The client learns that nothing of the request that waits has been done. */
+static void
+put_refusal(Pooled *m, Status code, const char *text)
+{
+	const PoolRecord *r = &m->move.record;
+
+	if (r->known && m->move.in.len > 0)
+		m->broken |= r->protocol->refuse(&m->move.out, slice_buf(&m->move.in), code, text) != ST_OK;
 }
 
 bool
 member_is_given_up(Pooled *m)
 {
-	bool was_stopped = m->continues != pool.continues;
+	uint64_t waited_ns = pool.now_ns - m->next_ns;
+	bool looks = m->continues != pool.continues || waited_ns > SOCKET_LOOK_NS;
+	NetState state = looks ? net_state(m->move.fd) : NET_OPEN;
 
 	m->continues = pool.continues;
-	return seat_is_asked(m->move.record.seat) || (was_stopped && net_was_reset(m->move.fd));
+	if (waited_ns > TOO_LATE_NS) {
+		put_refusal(m, ST_TIMEOUT, "earlier writes have waited for the log all this time: nothing was done");
+		(void) send_some(&m->move);
+	}
+	return waited_ns > TOO_LATE_NS || seat_is_asked(m->move.record.seat) || state == NET_ENDED ||
+		   (state == NET_INPUT_ENDED && waited_ns > INPUT_ENDED_NS);
 }
 
 void
@@ -204,6 +236,8 @@ drop_answered(Pooled *m)
 	memmove(in->data, in->data + m->in_at, in->len);
 	secret_wipe(in->data + in->len, m->in_at);
 	m->in_at = 0;
+	m->next_ns = pool.now_ns;
+	m->needs_log &= in->len > 0;
 	if (in->len == 0 && in->cap > KEEP_BYTES)
 		buf_free(in);
 }
@@ -221,6 +255,8 @@ next_unit(const Pooled *m)
 	unit = r->protocol->pool->next_unit(slice_buf(&m->move.in), &r->state);
 	if (unit.class == POOL_READ && r->told_version != 0 && r->told_version >= kvstore_applied())
 		unit.class = POOL_LEAVES; /* it has to wait until this node has the connection's forwarded write */
+	if (unit.class == POOL_READ && m->needs_log)
+		unit.class = POOL_TXN;
 	return unit;
 }
 
@@ -280,9 +316,9 @@ set_time_away(Pooled *m)
 
 /* Nothing of the request that waits has been done. */
 static void
-refuse(PoolMove *move)
+refuse(Pooled *m)
 {
-	const PoolRecord *r = &move->record;
+	const PoolRecord *r = &m->move.record;
 	char text[STATUS_DETAIL_MAX];
 
 	snprintf(text, sizeof text,
@@ -290,11 +326,9 @@ refuse(PoolMove *move)
 			 (int) config.max_backends);
 	login_log_refusal(text);
 	pool_count(&pool.figures->refused, 1);
-	if (send_some(move) && move->out.len == 0 &&
-		backend_put_refusal(&move->out, r->known ? r->protocol : NULL, move->fd, slice_buf(&move->in),
-							ST_TOO_MANY_CONNECTIONS, text) == ST_OK)
-		(void) send_some(move);
-	end_connection(move);
+	m->broken |= backend_put_refusal(&m->move.out, r->known ? r->protocol : NULL, m->move.fd,
+									 slice_buf(&m->move.in), ST_TOO_MANY_CONNECTIONS, text) != ST_OK;
+	m->closes = true;
 }
 
 /* Forget those that a backend has taken. */
@@ -312,31 +346,48 @@ look_at_returning(void)
 }
 
 static bool
-waits_in_vain(uint64_t since_ns)
+is_past(uint64_t since_ns, int64_t ms)
 {
-	return pool.now_ns > since_ns + REFUSE_NS && pool.now_ns > taken_ns + REFUSE_NS &&
-		   procslot_count_duty(DUTY_SERVING) >= config.max_backends;
+	return ms > 0 && pool.now_ns > since_ns + MS * (uint64_t) ms;
 }
 
-/* False: it has to wait. */
+static bool
+waits_in_vain(uint64_t since_ns)
+{
+	return is_past(since_ns, REFUSE_MS) && is_past(taken_ns, REFUSE_MS);
+}
+
+/* No backend is free. It gets the answers that it has, and it stays if it has sent nothing more. */
+static void
+wait_for_backend(Pooled *m)
+{
+	m->broken |=
+		!send_some(&m->move) || (m->move.out.len > 0 && is_past(m->leaves_ns, config.client_timeout));
+	if (!m->broken && (m->move.out.len > 0 || (m->move.in.len > 0 && !waits_in_vain(m->leaves_ns))))
+		return;
+	if (!m->broken && m->move.in.len > 0)
+		refuse(m);
+	m->leaves = m->repeats = false;
+	m->listening = !m->ended && net_poller_add(&pool.poller, m->move.fd, m) == ST_OK;
+	m->broken |= !m->ended && !m->listening;
+	member_review(m);
+}
+
+/* False: the queue is full. */
 static bool
 pass_on(Pooled *m)
 {
-	Status st = ST_BUSY;
+	Status st;
 
 	set_time_away(m);
-	if (nreturning < RETURNING_MAX)
-		st = pool_queue_put(POOL_QUEUE_BACK, &m->move);
-	if (st == ST_BUSY && !waits_in_vain(m->leaves_ns))
+	st = nreturning < RETURNING_MAX ? pool_queue_put(POOL_QUEUE_BACK, &m->move) : ST_BUSY;
+	if (st == ST_BUSY)
 		return false;
 	if (st == ST_OK) {
 		returning[nreturning].seat = m->move.record.seat;
-		returning[nreturning].client = m->move.record.client;
-		returning[nreturning++].since_ns = m->leaves_ns;
+		returning[nreturning++].client = m->move.record.client;
 		atomic_store(&pool.figures->returning, nreturning);
 		pool_count(&pool.figures->left[m->reason], 1);
-	} else if (st == ST_BUSY) {
-		refuse(&m->move);
 	} else {
 		elog(LOG_LEVEL_WARNING, "a connection was closed in the pool: %s", status_detail());
 		end_connection(&m->move);
@@ -346,16 +397,15 @@ pass_on(Pooled *m)
 	return true;
 }
 
+/* New clients have taken the last backends first. */
 static void
-refuse_returning(void)
+take_back_returning(void)
 {
 	uint64_t before = taken_ns;
 	PoolMove move;
 
-	while (nreturning > 0 && waits_in_vain(returning[0].since_ns) &&
-		   pool_queue_take(POOL_QUEUE_BACK, &move)) {
-		refuse(&move);
-		free_move(&move);
+	while (nreturning > 0 && pool_queue_take(POOL_QUEUE_BACK, &move)) {
+		admit(&move);
 		look_at_returning();
 		taken_ns = before;
 	}
@@ -364,17 +414,23 @@ refuse_returning(void)
 bool
 members_return(void)
 {
-	int before;
+	int before, room;
 
 	if (nreturning == 0 && link_is_alone(&pool.leaving))
 		return false;
 	look_at_returning();
-	refuse_returning();
+	room = (int) config.max_backends - procslot_count_duty(DUTY_SERVING);
+	if (room <= 0)
+		take_back_returning();
 	before = nreturning;
 	/* During a stop no backend would take them, and look_at() refuses them. */
-	while (!child_stop && !child_retire && !link_is_alone(&pool.leaving) &&
-		   pass_on(member_at(pool.leaving.next, waits)))
-		continue;
+	for (Link *l = pool.leaving.next, *next; l != &pool.leaving && !child_stop && !child_retire; l = next) {
+		next = l->next;
+		if (nreturning >= room)
+			wait_for_backend(member_at(l, waits));
+		else if (!pass_on(member_at(l, waits)))
+			break;
+	}
 	atomic_store(&pool.figures->returning, nreturning);
 	if (nreturning > before && procslot_count_duty(DUTY_WAITING) < nreturning)
 		child_report(REPORT_FEW_WAIT);
@@ -382,12 +438,6 @@ members_return(void)
 }
 
 /* ---- the passing of time */
-
-static bool
-is_past(uint64_t since_ns, int64_t ms)
-{
-	return ms > 0 && pool.now_ns > since_ns + MS * (uint64_t) ms;
-}
 
 /* A login has become necessary since it arrived. */
 static bool
@@ -409,17 +459,6 @@ is_faster_alone(const Pooled *m)
 		   !pool_backends_are_scarce() && !shortcut_hook.pooled;
 }
 
-/* The client learns that nothing of the request that waits has been done. */
-static void
-refuse_for_stop(Pooled *m)
-{
-	const PoolRecord *r = &m->move.record;
-
-	if (r->known && m->move.in.len > 0)
-		m->broken |= r->protocol->refuse(&m->move.out, slice_buf(&m->move.in), ST_SHUTTING_DOWN,
-										 "the server is shutting down") != ST_OK;
-}
-
 static void
 look_at(Pooled *m)
 {
@@ -433,11 +472,11 @@ look_at(Pooled *m)
 		send_some(&m->move) && m->move.out.len > 0)
 		return;
 	if (child_stop || (child_retire && m->leaves))
-		refuse_for_stop(m);
+		put_refusal(m, ST_SHUTTING_DOWN, "the server is shutting down");
 	if (child_stop || (child_retire && (idle || m->leaves)) || is_late_for_login(m) ||
 		(idle && is_past(r->heard_ns, *r->protocol->idle_timeout)) || seat_is_asked(r->seat))
 		m->closes = true;
-	else if (!m->leaves && !idle && link_is_alone(&m->waits) && pool.now_ns > r->heard_ns + STALLED_NS)
+	else if (!m->leaves && !idle && link_is_alone(&m->waits) && pool.now_ns > m->next_ns + STALLED_NS)
 		member_dismiss(m, POOL_FOR_BUDGET);
 	else if (!m->leaves && is_faster_alone(m))
 		member_dismiss(m, POOL_FOR_SPEED);

@@ -123,7 +123,7 @@ net_receive_some(int fd, void *out, size_t len)
 
 	if (n >= 0)
 		return (int) n;
-	return errno == EAGAIN || errno == EWOULDBLOCK || errno == EINTR ? -1 : 0;
+	return errno == EAGAIN || errno == EWOULDBLOCK || errno == EINTR ? -1 : -2;
 }
 
 int

@@ -280,13 +280,18 @@ put_members(Writer *w, bool with_values)
 		put_number(w, with_values ? '%' : '~', n);
 	else
 		put_number(w, '*', with_values ? 2 * n : n);
-	for (lua_pushnil(L); lua_next(L, -2); lua_pop(L, 1)) {
+	for (lua_pushnil(L); lua_next(L, -2); lua_pop(L, 1), n--) {
 		lua_pushvalue(L, -2);
 		put_value(w);
 		lua_pop(L, 1);
 		if (with_values)
 			put_value(w);
 	}
+	/* The collector may have taken members of a weak table meanwhile. The answer must have as many as it says. */
+	lua_pushnil(L);
+	for (n *= with_values ? 2 : 1; n > 0; n--)
+		put_value(w);
+	lua_pop(L, 1);
 }
 
 static bool

@@ -25,10 +25,12 @@ Neither reads an answer; C<has_answer> tells whether one has come. C<figure> is 
 use strict;
 use warnings;
 use Exporter 'import';
+use IO::Socket::INET;
+use Socket qw(IPPROTO_TCP TCP_MAXSEG SOL_SOCKET SO_RCVBUF inet_aton pack_sockaddr_in);
 use Kvd::Redis;
 use Kvd::Test;
 
-our @EXPORT = qw(pool_node member wait_pooled pool_pid together post has_answer is_closed figure add_user);
+our @EXPORT = qw(pool_node member narrow_member wait_pooled pool_pid together post has_answer is_closed figure add_user);
 
 $SIG{PIPE} = 'IGNORE';
 
@@ -58,6 +60,19 @@ sub member
 	my $client = Kvd::Redis->new($node->port);
 	my @refusals = grep {/\A-/} $client->ask(['PING'], @requests);
 	die "a connection is refused: @refusals" if @refusals;
+	wait_pooled($node, $client);
+	return $client;
+}
+
+# A member whose connection takes less than 200 kB that it does not read.
+sub narrow_member
+{
+	my ($node) = @_;
+	my $client = Kvd::Redis->new($node->port);
+	my $socket = $client->{socket} = IO::Socket::INET->new(Proto => 'tcp') or die "no socket: $!\n";
+	setsockopt $socket, IPPROTO_TCP, TCP_MAXSEG, 600 and setsockopt $socket, SOL_SOCKET, SO_RCVBUF, 4096
+		and connect $socket, pack_sockaddr_in($node->port, inet_aton('127.0.0.1')) or die "cannot connect: $!\n";
+	$client->call('PING');
 	wait_pooled($node, $client);
 	return $client;
 }

@@ -59,11 +59,11 @@ close $gives_up->{socket};
 kill CONT => $pool;
 poll_until(sub { figure($node, 'pool.connections') == @members }, 60, 'the end of the connection');
 is($watcher->call(qw(EXISTS late)), 0, 'a write that was given up during a pause of the pool backend is not done');
-$binary->put('large', 'x' x 12_000_000);
+$binary->put('large', 'x' x 700_000);
 undef $_ for $watcher, $binary;
 
 for my $mode (qw(smart fast)) {
-	my ($idle, $writer, $reader) = map { member($node) } 1 .. 3;
+	my ($idle, $writer, $reader) = (member($node), member($node), narrow_member($node));
 	begin_write($writer, 'SET', $mode, 'writer');
 	post($writer, [qw(WATCH x)]); # it needs a process of its own, which it gets only if the sync ends first
 	post($reader, [qw(GETSET large small)]) if $mode eq 'smart';
@@ -73,7 +73,7 @@ for my $mode (qw(smart fast)) {
 	is($writer->answer, "+OK\r\n", "a $mode stop lets a write that is under way have its answer");
 	like(eval { $writer->answer } // $@, qr/\A-LOADING .*shutting down|\A\+OK/, '... and answers the next one');
 	ok(is_closed($idle), '... and closes an idle connection without a word');
-	is(length($reader->answer), 12_000_013, '... and sends all of a large answer') if $mode eq 'smart';
+	is(length($reader->answer), 700_011, '... and sends all of a large answer') if $mode eq 'smart';
 	is($node->wait_end(60), 0, '... and ends');
 	local $ENV{KVD_TEST_PATHS} = 'pooled';
 	is($node->start->client->get($mode)->{value}, 'writer', '... and the write is there afterwards');

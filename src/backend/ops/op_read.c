@@ -147,6 +147,10 @@ op_advance_time(Client *c)
 	op_await_range(c);
 	if (c->snapshot.now == KVSTORE_ASK_CLOCK) /* it was only the range that was waited for */
 		return ST_OK;
+	if (c->budgeted && c->reads_only) {
+		c->needs_log = true;
+		return client_put_back(c);
+	}
 	/* Only a turn for all keys: it needs the log time to stand still (rule X8). A pool backend waits for no turn. */
 	if (turns_insisted() && pool_calls == NULL)
 		(void) turn_heed_ranges(slice_of(NULL, 0), slice_of(NULL, 0),

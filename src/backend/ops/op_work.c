@@ -202,6 +202,15 @@ work_check(Client *c)
 	return c->txn != NULL ? txn_break(c->txn, st) : st;
 }
 
+Status
+work_check_long(Client *c)
+{
+	Status st = c->budgeted && work.runs ? client_put_back(c) : ST_OK;
+
+	work.stopped |= st != ST_OK;
+	return st != ST_OK && c->txn != NULL ? txn_break(c->txn, st) : st;
+}
+
 bool
 work_is_stopped(void)
 {

@@ -58,10 +58,12 @@ op_write_fits(const Client *c, const WriteOptions *o, uint32_t count, size_t byt
 	const WriteRun *run = &c->run;
 	uint32_t ops = count + o->stamped;
 
-	return run->ops == 0 || (run->ack == o->ack && run->ops + ops <= OP_RECORD_MAX &&
-							 run->sum.ranges <= OP_RANGES_MAX - KV_BATCH_RANGES_MAX &&
-							 run->whole + bytes + (size_t) ops * OP_GROWTH <= WRITE_RUN_BYTES &&
-							 shortcut_is_on(SHORTCUT_WRITE_RUN));
+	return run->ops == 0 ||
+		   (run->ack == o->ack && run->ops + ops <= OP_RECORD_MAX &&
+			run->sum.ranges <= OP_RANGES_MAX - KV_BATCH_RANGES_MAX &&
+			run->whole + bytes + (size_t) ops * OP_GROWTH <= WRITE_RUN_BYTES &&
+			shortcut_is_on(SHORTCUT_WRITE_RUN) &&
+			(pool_calls == NULL || !kvstore_no_space())); /* a deletion is taken only by itself */
 }
 
 Status

@@ -59,8 +59,9 @@ resp_int(RespClient *k, int64_t n)
 
 /* The next string does not count as memory yet, so a single value is never refused for it. */
 static Status
-check_large(const RespClient *k, size_t more)
+check_large(RespClient *k, size_t more)
 {
+	KV_TRY(work_check_long(&k->client));
 	if (k->client.out.len + more <= TXN_ANSWERS_MAX)
 		return work_hold(WORK_ANSWER, k->client.out.len);
 	return status_fail(ST_BATCH_TOO_LARGE, "%s more than %zu bytes: ask for less at a time",

@@ -508,6 +508,13 @@ answer_gets_twice(RespClient *k, GetRun *run)
 	Status st;
 
 	KV_TRY(answer_gets(k, run, resp_begin_read(k)));
+	if (c->reads_only && c->reading &&
+		c->snapshot.time_behind) { /* each runs by itself, and one is put back */
+		op_end_read(c);
+		c->out.len = mark;
+		run->answered = 0;
+		return ST_OK;
+	}
 	if (!op_read_again(c, mark, &st))
 		return ST_OK;
 	return answer_gets(k, run, st == ST_OK ? resp_begin_read(k) : st);
@@ -537,7 +544,7 @@ get_run(RespClient *k, bool *taken)
 		run.n++;
 		end += used;
 	}
-	*taken = run.n > 1 && shortcut_is_on(SHORTCUT_GET_RUN);
+	*taken = run.n > 1 && c->in_at >= k->alone_until && shortcut_is_on(SHORTCUT_GET_RUN);
 	if (!*taken)
 		return ST_OK;
 	shortcut_count(SHORTCUT_GET_RUN);
@@ -545,6 +552,11 @@ get_run(RespClient *k, bool *taken)
 	for (int i = 0; i < run.n; i++)
 		run.key[i] = resp_internal(k, run.key[i]);
 	KV_TRY(answer_gets_twice(k, &run));
+	if (run.answered == 0) {
+		put_back(&run);
+		k->alone_until = end;
+		return ST_OK;
+	}
 	for (int i = 0; i < run.answered; i++)
 		count_command(PROTO_GET);
 	resp_stats_count(resp_find(slice_str("get"))->name, (uint64_t) run.answered);

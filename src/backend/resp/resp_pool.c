@@ -10,6 +10,7 @@
 #include "common/config.h"
 #include "resp_commands.h"
 #include "resp_word.h"
+#include "scripts/resp_script.h"
 
 enum { CONTEXT_DATABASE, CONTEXT_VERSION };
 
@@ -62,8 +63,6 @@ new_client(void)
 static bool
 writes_atomically(const RespRequest *r)
 {
-	if ((r->command->flags & RESP_ALL_SHARDS) != 0) /* scripts */
-		return true;
 	if (r->n > 3 && strstr(r->command->name, "expire") != NULL) /* with NX or its like */
 		return true;
 	for (int i = 3; i < r->n && resp_command_is(r->command, "set"); i++)
@@ -89,7 +88,8 @@ class_of(const RespRequest *r)
 	/* A request that was forwarded cannot be put back, so there it has to be one that is always quick. */
 	if (!route_all_here() && (shard_number() != 0 || resp_may_be_slow(c)))
 		return POOL_LEAVES;
-	if ((c->flags & RESP_ATOMIC) != 0 || ((c->flags & RESP_WRITE) != 0 && writes_atomically(r)))
+	if ((c->flags & RESP_ATOMIC) != 0 || c->keys.find == resp_script_keys ||
+		((c->flags & RESP_WRITE) != 0 && writes_atomically(r)))
 		return POOL_TXN;
 	return (c->flags & RESP_WRITE) != 0 ? POOL_WRITE : POOL_READ;
 }
@@ -127,6 +127,7 @@ is_bare(const RespRequest *r, const char *name)
 static PoolUnit
 transaction(Slice in, PoolUnit all)
 {
+	bool writes = false;
 	RespRequest r;
 
 	while (route_all_here()) {
@@ -135,9 +136,11 @@ transaction(Slice in, PoolUnit all)
 		all.len += next.len;
 		all.answers++;
 		if (is_bare(&r, "exec"))
-			return (PoolUnit){ POOL_TXN, all.len, all.answers, r.command->counts, false };
+			return (PoolUnit){ writes ? POOL_TXN : POOL_READ, all.len, all.answers, r.command->counts,
+							   false };
 		if (next.class >= POOL_CLASSES)
 			break;
+		writes |= next.class > POOL_READ;
 	}
 	return (PoolUnit){ .class = POOL_LEAVES };
 }

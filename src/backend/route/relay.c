@@ -14,6 +14,7 @@
 #include "backend/relay.h"
 
 #include "backend/work.h"
+#include "common/integer.h"
 #include "common/proto.h"
 #include "ipc/childsig.h"
 #include "ipc/procslot.h"
@@ -444,7 +445,7 @@ begin_exchange(Relay *r, const RelayKind *kind)
 	const RelayItem *items = relay_items(r, &n);
 
 	if (r->deadline_ns == 0) {
-		r->deadline_ns = now + patience(r);
+		r->deadline_ns = now + patience(r) - min_u64(r->late_ns, patience(r));
 		r->patience_ns = UINT64_C(1000000) * PATIENCE_MS;
 	}
 	if (!next_range(r, &first, &end) || now >= r->deadline_ns || child_stop ||

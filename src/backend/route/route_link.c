@@ -47,6 +47,7 @@ link_add(RouteLink *l, const RouteRequest *q)
 	Buf *requests = &l->relay.requests;
 	size_t at = requests->len;
 
+	l->relay.late_ns = l->router->client->waited_ns;
 	KV_TRY(q->parsed != NULL ? q->put(q->parsed, requests) : buf_append_slice(requests, q->bytes));
 	return relay_add(&l->relay, at,
 					 (RelayItem){ .tag = q->tag,

@@ -169,6 +169,9 @@ struct Client {
 	bool budgeted; /* the present request can be put back, so it may neither wait nor take long */
 	size_t
 		put_back_at; /* the request that ends here in `in` has done nothing, and its answer does not count */
+	bool reads_only; /* the pipeline may not wait for the log, either */
+	bool needs_log;  /* that is why the request was put back */
+	uint64_t waited_ns;     /* so long have its requests waited for their pipeline */
 	uint64_t slice_ends_ns; /* no further request begins after this */
 
 	struct Txn *txn; /* whose body runs, NULL: none. Ranges are read as it sees them (backend/txn.h) */

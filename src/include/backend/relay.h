@@ -85,6 +85,7 @@ typedef struct Relay {
 	uint8_t spoken[RELAY_SPOKEN_MAX];
 	size_t spoken_len;
 	RelayCutoff cutoff;
+	uint64_t late_ns;         /* so much of the requests' time had passed before they were added */
 	RelayMeanwhile meanwhile; /* during relay_connect(), and in a pool backend */
 	void *meanwhile_arg;
 } Relay;

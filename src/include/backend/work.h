@@ -49,6 +49,8 @@ bool work_connection_has_ended(void);
 bool work_answers_are_due(uint64_t *since_ns);
 /* A CALL cannot send them, and asks this instead. CLOSED. */
 KV_CHECK Status work_check_call(void);
+/* Before a step that is known to be long or large. In a pool backend it fails, and the request is put back. */
+KV_CHECK Status work_check_long(Client *c);
 /* Has a check failed since work_begin()? */
 bool work_is_stopped(void);
 

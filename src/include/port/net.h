@@ -63,7 +63,7 @@ void net_set_timeouts(int fd, int recv_ms, int send_ms);
 void net_set_waiting(int fd, bool waits);
 /* As much as goes without blocking; 0 when the socket is full, -1 when the connection is broken. */
 int net_send_some(int fd, const void *data, size_t len);
-/* What has come, without waiting. -1: nothing yet; 0: the connection has ended or is broken. */
+/* What has come, without waiting. -1: nothing yet; 0: the other end sends no more; -2: it is broken. */
 int net_receive_some(int fd, void *out, size_t len);
 /* What has come, without waiting, and without taking it. -1: nothing yet; 0: the connection has ended or is broken. */
 int net_peek(int fd, void *out, size_t len);

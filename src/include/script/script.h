@@ -57,6 +57,8 @@ typedef struct ScriptHost {
 	size_t memory;   /* bytes that one run may take */
 	uint64_t seed;   /* for math.random, when the interpreter is made */
 	uint64_t second; /* of a monotonic clock, for the limit of redis.log(). check() may advance it */
+	/* The same as check(), before a step that may take long and cannot be interrupted. NULL: it may. */
+	Status (*check_long)(void *arg);
 } ScriptHost;
 
 /* Was this program built with Lua? The functions below, except script_close(), REQUIRE that. */

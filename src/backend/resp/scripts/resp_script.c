@@ -24,6 +24,7 @@ enum { KEY_COUNT = 2, FIRST_KEY }; /* places among the arguments */
 /* This belongs to the client that is served. */
 static struct {
 	char user[USER_NAME_MAX + 1]; /* for whom the interpreter was made */
+	uint64_t access;              /* access_number() then: the name may be another user's by now */
 	uint64_t seed;                /* 0: there has been no interpreter */
 	bool from_shard;              /* within KVD SCRIPTS */
 } state;
@@ -88,6 +89,13 @@ check(void *arg)
 	KV_TRY(work_hold(WORK_SCRIPT, script_bytes()));
 	KV_TRY(work_check(c));
 	return work_go_on(c, 0);
+}
+
+/* ScriptHost.check_long() */
+static Status
+check_long(void *arg)
+{
+	return work_check_long(&((Host *) arg)->k->client);
 }
 
 Status
@@ -261,8 +269,9 @@ resp_script_end(void)
 bool
 resp_script_is_compiled(const ScriptDigest *d, bool library, unsigned *flags)
 {
-	if (strcmp(state.user, identity()->user) != 0) {
+	if (strcmp(state.user, identity()->user) != 0 || state.access != access_number()) {
 		resp_script_end();
+		state.access = access_number();
 		memcpy(state.user, identity()->user, sizeof state.user);
 	}
 	return script_is_compiled(d, library, flags);
@@ -280,10 +289,14 @@ begin(Host *h, RespClient *k, RespRunning kind)
 	*h = (Host){ .k = k, .kind = kind, .look_ns = now + SLOW_NS };
 	h->until_ns = now + MS_NS * (uint64_t) config.script_timeout;
 	work_set_limit((WorkLimit){ h->until_ns, check_limits, h });
-	h->script = (ScriptHost){
-		call_command,        may_call, check, h, (size_t) config.script_memory, state.seed >> 16,
-		now / (1000 * MS_NS)
-	};
+	h->script = (ScriptHost){ .call = call_command,
+							  .may_call = may_call,
+							  .check = check,
+							  .check_long = check_long,
+							  .arg = h,
+							  .memory = (size_t) config.script_memory,
+							  .seed = state.seed >> 16,
+							  .second = now / (1000 * MS_NS) };
 	return ST_OK;
 }
 

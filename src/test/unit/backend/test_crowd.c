@@ -132,7 +132,7 @@ policy_with(int slot, uint64_t others)
 			sched_yield();
 		shared.receives += others;
 		shared.samples += others;
-		crowd_schedule(slot);
+		crowd_note(slot, true);
 	}
 	return sched_getscheduler(0);
 }
