@@ -42,7 +42,8 @@ typedef struct Pool {
 	Link all;
 	Link ready[POOL_CLASSES]; /* by the class of their next request, oldest first */
 	Link unsent, leaving;
-	uint64_t now_ns; /* after the last wait */
+	uint64_t now_ns;          /* after the last wait */
+	uint64_t writes_in_a_row; /* that it has answered since its last read or local request */
 	uint32_t tick;
 	int active, arrivals; /* members that have sent something, and that have come, during this tick */
 	volatile sig_atomic_t continues; /* how often this process has got SIGCONT */

@@ -113,6 +113,7 @@ give(const Lane *l, const Entrant *e, Slice answers, uint64_t now_ns)
 	m->broken = m->move.out.len > TXN_ANSWERS_MAX || buf_append_slice(&m->move.out, answers) != ST_OK;
 	m->in_at += e->unit.len;
 	m->requests++;
+	pool.writes_in_a_row = l->class > POOL_READ ? pool.writes_in_a_row + 1 : 0;
 	if (l->client->told_version > m->move.record.told_version)
 		m->move.record.told_version = l->client->told_version;
 	if (link_is_alone(&m->unsent))

@@ -1,8 +1,8 @@
 /*
  * pool_loop.c - a pool backend from fork to exit: it waits for its connections, and runs what they have sent.
  *
- * It never syncs the log itself, and it does not sleep while a pipeline waits. In place of each sleep it receives,
- * runs reads, and sends answers. Writes that come meanwhile gather for the next sync.
+ * It does not sleep while a pipeline waits. In place of each sleep it receives, runs reads, and sends answers. Writes
+ * that come meanwhile gather for the next sync. That is the WAL writer's, unless nobody reads and the disk is quick.
  */
 #include <stdlib.h>
 
@@ -21,6 +21,8 @@
 #define TICK_NS (100 * MS)
 #define IDLE_TICK_NS (500 * MS)
 #define LOOK_EACH_TICK 1000
+/* After so many writes without a read, it syncs by itself. That spares two switches for each sync. */
+#define ONLY_WRITES 256
 /* With so many active connections, others that are active join them. */
 #define BUSY_ACTIVE 10
 /* Descriptors that are kept for tables, links to the leader, the queues and other files. */
@@ -194,7 +196,7 @@ start(int number)
 	KV_TRY(net_poller_add(&pool.poller, pool_queue_fd(number), &queue_tag));
 	pool_calls = &lanes_calls;
 	procslot_sleep_by(instead_of_sleep);
-	kvstore_leave_syncs();
+	kvstore_leave_syncs(true);
 	atomic_store(&f->connections, 0);
 	atomic_store(&f->returning, 0);
 	atomic_store(&f->capacity, capacity > 0 ? capacity : 0);
@@ -225,7 +227,7 @@ turn(void)
 	bool has_writes = !link_is_alone(&pool.ready[POOL_TXN]) || !link_is_alone(&pool.ready[POOL_WRITE]);
 	uint32_t token = procslot_prepare_sleep();
 	uint64_t until_ns = has_writes ? 0 : tend_members(idle_memory_tend());
-	bool ran;
+	bool ran, syncs;
 
 	(void) receive(token, any_ready(POOL_WRITE) || killed ? 0 : until_ns);
 	if (pool.active == 0) {
@@ -236,9 +238,12 @@ turn(void)
 	(void) reload_if_asked();
 	ran = lanes_run(POOL_LOCAL);
 	ran |= lanes_run(POOL_READ);
-	if (ran)
+	syncs = pool.writes_in_a_row >= ONLY_WRITES && kvstore_sync_ms() == 0;
+	if (ran || syncs) /* else the answers of the last writes leave while the next ones wait */
 		members_send();
-	lanes_run_writes(); /* the answers of the last ones leave while these wait */
+	kvstore_leave_syncs(!syncs);
+	lanes_run_writes();
+	kvstore_leave_syncs(true);
 	if (has_writes || child_stop)
 		(void) tend_members(0);
 	tick();

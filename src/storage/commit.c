@@ -43,9 +43,9 @@
 static CLIENT_STATE PROCESS_LOCAL bool leaves_syncs;
 
 void
-kvstore_leave_syncs(void)
+kvstore_leave_syncs(bool leaves)
 {
-	leaves_syncs = true;
+	leaves_syncs = leaves;
 }
 
 /* Has the position been reached that this want word stands for? */
@@ -243,7 +243,8 @@ sleep_on(Wait *w)
 	uint32_t token;
 	bool lost = false, look;
 
-	if (leaves_syncs) /* another wait may have come and gone inside of the last sleep */
+	/* In a pool backend, another wait may have come and gone inside of the last sleep. */
+	if (atomic_load_explicit(&kvs->want[my_slot_no], memory_order_relaxed) != w->want)
 		atomic_store(&kvs->want[my_slot_no], w->want);
 	token = procslot_prepare_sleep();
 	look = want_reached(w->want);

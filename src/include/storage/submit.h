@@ -52,8 +52,8 @@ KV_CHECK Status kvstore_commit(const Submission *s, uint64_t *version);
 
 /* Have the WAL writer sync the log up to this record. */
 void kvstore_leave(const RecordId *r);
-/* This process has other work while it waits, so it leaves all syncs to the WAL writer from now on. */
-void kvstore_leave_syncs(void);
+/* This process has other work while it waits, so it leaves its syncs to the WAL writer; or not any more. */
+void kvstore_leave_syncs(bool leaves);
 /*
  * Sync it in this process if that is likely to be quick, and wait a moment for the outcome. If it has not come, the
  * record is left to the WAL writer.
