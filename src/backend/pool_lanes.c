@@ -43,6 +43,8 @@
 #define SLICE_NS UINT64_C(2000000)
 /* A pipeline that took this long is asked whether it has read from the disk. */
 #define DISK_NS UINT64_C(300000)
+/* Its connections then stay away for more than a second: their next reads will miss the cache, too. */
+#define DISK_STRIKES 6
 /* Requests share a pipeline only if they came within this time, because they share its deadline. */
 #define SAME_TIME_NS UINT64_C(500000000)
 /* A lane that has forwarded keeps its link so long, and with it a backend at the leader. */
@@ -233,6 +235,8 @@ release_members(const Lane *l)
 		if (i + 1 < n && e[i + 1].member == m)
 			continue;
 		m->busy = false;
+		if (disk && m->move.record.strikes < DISK_STRIKES)
+			m->move.record.strikes = DISK_STRIKES;
 		if (disk || shortcut_hook.moving)
 			member_dismiss(m, POOL_FOR_BUDGET);
 		member_review(m);
