@@ -30,7 +30,8 @@ use Socket qw(IPPROTO_TCP TCP_MAXSEG SOL_SOCKET SO_RCVBUF inet_aton pack_sockadd
 use Kvd::Redis;
 use Kvd::Test;
 
-our @EXPORT = qw(pool_node member narrow_member wait_pooled pool_pid together post has_answer is_closed figure add_user);
+our @EXPORT = qw(pool_node member narrow_member wait_pooled pool_pid together post has_answer is_closed figure
+	add_user);
 
 $SIG{PIPE} = 'IGNORE';
 

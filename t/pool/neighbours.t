@@ -96,7 +96,8 @@ $node->kvctl(qw(config set disk_reserve 1000TB))->{code} == 0 or die "disk_reser
 poll_until(sub { $other->call(qw(SET probe 1)) =~ /\AOOM/ }, 60, 'writes to be refused');
 wait_pooled($node, $other, $members[0]);
 together($node, [ $members[0], [qw(SET more 1)] ], [ $other, [qw(DEL live)] ]);
-like($members[0]->answer . $other->answer, qr/\A-OOM [^\n]*\n:1\r\n\z/, "a DEL is done although a neighbour's SET is not");
+like($members[0]->answer . $other->answer, qr/\A-OOM [^\n]*\n:1\r\n\z/,
+	"a DEL is done although a neighbour's SET is not");
 is($node->stop, 0, 'the node stops');
 
 say_why('one client of a follower uses all databases');
