@@ -16,6 +16,8 @@ use constant { TTL_S => 8, SYNC_MS => 12_000, RENEW => '/v1/lease/00000000000000
 my $delay = $ENV{KVD_TEST_SYNC_DELAY} = test_dir() . '/sync_delay';
 my $node = Kvd::Test->new->init->start;
 Kvd::Etcd::wait_for_etcd_api($node);
+# The consensus worker repeats renewals, but not while it syncs the members of a new cluster.
+poll_until(sub { -e $node->dir . '/kvd.members' }, 60, 'the first configuration');
 my $etcd = Kvd::Etcd->new($node->port);
 my $has_etcdctl = Kvd::Etcd::program_path('etcdctl');
 
