@@ -7,7 +7,7 @@
 #include <stdio.h>
 #include <stdlib.h>
 
-#include "backup/repository.h"
+#include "backup_internal.h"
 #include "common/escape.h"
 #include "common/integer.h"
 #include "common/sha256.h"
@@ -86,16 +86,22 @@ put_all(Buf *t, const Backup *b)
 }
 
 Status
+backup_encode(const Backup *b, Buf *out)
+{
+	char sum[2 * SHA256_SIZE + 1];
+
+	KV_TRY(put_all(out, b));
+	sum_of(slice_buf(out), sum);
+	return buf_printf(out, "sum\t%s\n", sum);
+}
+
+Status
 backup_write(const char *dir, const Backup *b)
 {
-	char sum[2 * SHA256_SIZE + 1], path[FS_PATH_MAX];
+	char path[FS_PATH_MAX];
 	Buf t = { 0 };
-	Status st = put_all(&t, b);
+	Status st = backup_encode(b, &t);
 
-	if (st == ST_OK) {
-		sum_of(slice_buf(&t), sum);
-		st = buf_printf(&t, "sum\t%s\n", sum);
-	}
 	snprintf(path, sizeof path, "%.480s/" NAME, dir);
 	if (st == ST_OK)
 		st = fs_replace_file(path, t.data, t.len);

@@ -15,6 +15,15 @@ bool repo_is_numbered(const char *name, const char *ending);
 /* The folder that has this one in it. out: FS_PATH_MAX bytes. */
 void repo_parent(const Repo *r, char *out);
 
+/* ---- backup_file.c */
+/* The text of BACKUP, into an empty buffer. */
+KV_CHECK Status backup_encode(const Backup *b, Buf *out);
+
+/* ---- tar.c */
+#define TAR_BLOCK 512
+/* The header of a file in a tar archive. OUT_OF_RANGE: the file is too large for it. */
+KV_CHECK Status tar_head(const char *name, uint64_t bytes, uint64_t time_ms, char h[TAR_BLOCK]);
+
 /* ---- archive.c */
 /* BUSY: a process archives into this folder. */
 KV_CHECK Status archive_check_idle(const Repo *r);

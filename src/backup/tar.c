@@ -8,7 +8,7 @@
 #include "backup_internal.h"
 #include "common/crc32c.h"
 
-#define BLOCK 512
+#define BLOCK TAR_BLOCK
 #define PIECE 1048576
 #define SIZE_MAX_TAR (UINT64_C(1) << 33) /* eleven octal digits */
 
@@ -18,12 +18,12 @@ typedef struct Tar {
 	const BackupSink *to;
 } Tar;
 
-static Status
-put_head(const Tar *t, const char *name, uint64_t bytes)
+Status
+tar_head(const char *name, uint64_t bytes, uint64_t time_ms, char h[TAR_BLOCK])
 {
-	char h[BLOCK] = { 0 };
 	unsigned sum = 0;
 
+	memset(h, 0, BLOCK);
 	if (bytes >= SIZE_MAX_TAR)
 		return status_fail(ST_OUT_OF_RANGE,
 						   "%s is too large for a tar archive (8 GB): copy the folder instead", name);
@@ -32,13 +32,22 @@ put_head(const Tar *t, const char *name, uint64_t bytes)
 	snprintf(h + 108, 8, "%07o", 0u);
 	snprintf(h + 116, 8, "%07o", 0u);
 	snprintf(h + 124, 12, "%011llo", (unsigned long long) bytes);
-	snprintf(h + 136, 12, "%011llo", (unsigned long long) (t->b->done_ms / 1000 % SIZE_MAX_TAR));
+	snprintf(h + 136, 12, "%011llo", (unsigned long long) (time_ms / 1000 % SIZE_MAX_TAR));
 	memset(h + 148, ' ', 8);
 	h[156] = '0';
 	memcpy(h + 257, "ustar\00000", 8);
-	for (size_t i = 0; i < sizeof h; i++)
+	for (size_t i = 0; i < BLOCK; i++)
 		sum += (unsigned char) h[i];
 	snprintf(h + 148, 8, "%06o", sum);
+	return ST_OK;
+}
+
+static Status
+put_head(const Tar *t, const char *name, uint64_t bytes)
+{
+	char h[BLOCK];
+
+	KV_TRY(tar_head(name, bytes, t->b->done_ms, h));
 	return t->to->write(t->to->arg, h, sizeof h);
 }
 
