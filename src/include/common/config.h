@@ -106,6 +106,9 @@ typedef enum ConfigSource {
 	X(SIZE, disk_reserve, 384 * MB, 0, 1024 * 1024 * 1024 * MB, "", RELOAD, "Refuse writes while the file system has less free space than this; deletes still work.") \
 	X(ENUM, log_level, "log", 0, 0, "debug,info,log,warning,error", RELOAD, "Lowest level of messages to log.") \
 	X(ENUM, log_format, "text", 0, 0, "text,json", RELOAD, "Format of log messages.") \
+	X(INT, slow_request_us, 10000, -1, 86400000000, "", RELOAD, "Microseconds from which a request enters the log of slow requests; 0: each request; -1: none.") \
+	X(INT, slow_log_length, 128, 0, 1024, "", RELOAD, "Entries that the log of slow requests keeps.") \
+	X(TIME_MS, latency_event_time, 10, 0, 86400000, "", RELOAD, "Time from which a request counts as a spike in Redis' LATENCY; 0: none does.") \
 	X(STRING, audit_log, "", 0, 255, "", RELOAD, "File for lines of JSON about logins, refusals and changes of users, settings and nodes, relative to the data directory; empty: none.") \
 	X(TEXT, audit_keys, "", 0, 1023, "", RELOAD, "Prefixes of keys, separated by spaces: each read or write of such a key adds a line to audit_log; * means all keys.") \
 	X(STRING, log_file, "", 0, 255, "", RESTART, "Log file, relative to the data directory; empty means standard error.") \
