@@ -75,6 +75,7 @@ typedef struct RespCommand {
 	X(client) \
 	X(cluster) \
 	X(command) \
+	X(compare) \
 	X(config) \
 	X(connection) \
 	X(database) \

@@ -53,7 +53,7 @@ resp_set_deadline(const char *command, Slice when, RespTimeUnit unit, int64_t no
 /* ---- SET, GETEX ----------------------------------------------------------- */
 
 /* Options that are no flag of RespSetOptions. */
-#define KEEPTTL 8
+#define KEEPTTL 512
 #define PERSIST 16
 #define EX 32
 #define PX 64
@@ -68,8 +68,8 @@ static const struct Option {
 	bool set, getex;
 	RespTimeUnit unit; /* of the argument that follows; for TIMES */
 } options[] = {
-	{ "nx", RESP_NX, RESP_XX, true, false, { 0 } },
-	{ "xx", RESP_XX, RESP_NX, true, false, { 0 } },
+	{ "nx", RESP_NX, RESP_XX | RESP_IF, true, false, { 0 } },
+	{ "xx", RESP_XX, RESP_NX | RESP_IF, true, false, { 0 } },
 	{ "get", RESP_GET, 0, true, false, { 0 } },
 	{ "keepttl", KEEPTTL, TIMES, true, false, { 0 } },
 	{ "persist", PERSIST, TIMES, false, true, { 0 } },
@@ -91,6 +91,19 @@ find_option(Slice word, bool getex, int before)
 	return NULL;
 }
 
+bool
+resp_comparison(Slice word, Slice with, RespComparison *c)
+{
+	static const char *const names[] = { "ifeq", "ifne", "ifdeq", "ifdne" };
+
+	for (size_t i = 0; i < sizeof names / sizeof *names; i++)
+		if (resp_is_word(word, names[i])) {
+			*c = (RespComparison){ .differs = i % 2 != 0, .of_digest = i >= 2, .with = with };
+			return true;
+		}
+	return false;
+}
+
 Status
 resp_set_options(bool getex, const Slice *arg, int n, RespSetOptions *o)
 {
@@ -100,8 +113,14 @@ resp_set_options(bool getex, const Slice *arg, int n, RespSetOptions *o)
 	for (int i = 0; i < n; i++) {
 		const struct Option *option = find_option(arg[i], getex, flags);
 
-		if (option == NULL)
-			return syntax();
+		if (option == NULL) {
+			if (getex || (flags & (RESP_NX | RESP_XX | RESP_IF)) != 0 || i + 1 == n ||
+				!resp_comparison(arg[i], arg[i + 1], &o->comparison))
+				return syntax();
+			flags |= RESP_IF;
+			i++;
+			continue;
+		}
 		flags |= option->flag;
 		if ((option->flag & TIMES) == 0)
 			continue;
@@ -110,7 +129,7 @@ resp_set_options(bool getex, const Slice *arg, int n, RespSetOptions *o)
 		o->when = arg[i];
 		o->unit = option->unit;
 	}
-	o->flags = flags & (RESP_NX | RESP_XX | RESP_GET);
+	o->flags = flags & (RESP_NX | RESP_XX | RESP_GET | RESP_IF);
 	if ((flags & TIMES) != 0)
 		o->deadline = DEADLINE_AT;
 	else if ((flags & KEEPTTL) != 0 || (getex && (flags & PERSIST) == 0))
@@ -175,10 +194,16 @@ resp_scan_cursor(Slice arg, uint64_t *cursor)
 }
 
 Status
-resp_scan_options(const Slice *arg, int n, bool of_keys, RespScanOptions *o)
+resp_scan_options(const Slice *arg, int n, const char *own, RespScanOptions *o)
 {
+	bool of_keys = own != NULL && strcmp(own, "type") == 0;
+
 	*o = (RespScanOptions){ .pattern = slice_str("*"), .count = 10 };
 	for (int i = 0; i < n; i += 2) {
+		for (; i < n && own != NULL && !of_keys && resp_is_word(arg[i], own); i++)
+			o->only_names = true;
+		if (i == n)
+			break;
 		if (i + 1 == n)
 			return syntax();
 		if (resp_is_word(arg[i], "match")) {

@@ -20,12 +20,23 @@ typedef enum RespDeadlineKind {
 	DEADLINE_AT    /* resp_set_deadline() with `when` and `unit` */
 } RespDeadlineKind;
 
-/* Of SET and GETEX. */
+/* IFEQ, IFNE, IFDEQ or IFDNE, with its argument. */
+typedef struct RespComparison {
+	bool differs, of_digest;
+	Slice with;
+} RespComparison;
+
+/* False: `word` is none of them. */
+bool resp_comparison(Slice word, Slice with, RespComparison *c);
+
+/* Of SET, MSETEX and GETEX. */
 #define RESP_NX 1
 #define RESP_XX 2
 #define RESP_GET 4
+#define RESP_IF 8
 typedef struct RespSetOptions {
-	int flags; /* RESP_NX, RESP_XX, RESP_GET */
+	int flags;                 /* RESP_NX, RESP_XX, RESP_GET, RESP_IF */
+	RespComparison comparison; /* with RESP_IF */
 	RespDeadlineKind deadline;
 	Slice when;
 	RespTimeUnit unit;
@@ -58,10 +69,14 @@ typedef struct RespScanOptions {
 	int64_t count;
 	bool has_type;
 	Slice type;
+	bool only_names;
 } RespScanOptions;
 
-/* These two fail with BAD_REQUEST and Redis' text. arg[0 .. n) follow the cursor. of_keys: TYPE is an option. */
+/*
+ * These two fail with BAD_REQUEST and Redis' text. arg[0 .. n) follow the cursor. `own` is the option that only this
+ * command has: "type", one that asks for only_names such as "novalues", or NULL.
+ */
 KV_CHECK Status resp_scan_cursor(Slice arg, uint64_t *cursor);
-KV_CHECK Status resp_scan_options(const Slice *arg, int n, bool of_keys, RespScanOptions *o);
+KV_CHECK Status resp_scan_options(const Slice *arg, int n, const char *own, RespScanOptions *o);
 
 #endif

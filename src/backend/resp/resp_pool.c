@@ -9,6 +9,7 @@
 #include "cluster/resp_length.h"
 #include "common/config.h"
 #include "resp_commands.h"
+#include "resp_options.h"
 #include "resp_word.h"
 #include "scripts/resp_script.h"
 
@@ -63,10 +64,12 @@ new_client(void)
 static bool
 writes_atomically(const RespRequest *r)
 {
+	RespComparison comparison;
+
 	if (r->n > 3 && strstr(r->command->name, "expire") != NULL) /* with NX or its like */
 		return true;
 	for (int i = 3; i < r->n && resp_command_is(r->command, "set"); i++)
-		if (resp_is_word(r->arg[i], "get"))
+		if (resp_is_word(r->arg[i], "get") || resp_comparison(r->arg[i], r->arg[i], &comparison))
 			return true;
 	return false;
 }

@@ -5,9 +5,10 @@
 
 #include "common/integer.h"
 #include "resp_answer.h"
-#include "resp_commands.h"
+#include "resp_argument.h"
 #include "resp_elements.h"
 #include "resp_float.h"
+#include "resp_word.h"
 #include "types/fields.h"
 
 static Status
@@ -163,6 +164,39 @@ cmd_hmget(RespClient *k, const RespRequest *r)
 	return put_values_of(k, c, r->arg + 2, r->n - 2);
 }
 
+/* The words "FIELDS numfields field ..." begin at arg[at], and end the request. */
+static Status
+check_field_list(const RespRequest *r, int at)
+{
+	int64_t n;
+
+	if (!resp_is_word(r->arg[at], "fields"))
+		return resp_mistake("Mandatory argument FIELDS is missing or not at the right position");
+	KV_TRY(resp_integer_from(r->arg[at + 1], 1, "Number of fields must be a positive integer", &n));
+	if (n != r->n - at - 2)
+		return resp_mistake("The `numfields` parameter must match the number of arguments");
+	return ST_OK;
+}
+
+static Status
+cmd_hgetdel(RespClient *k, const RespRequest *r)
+{
+	Collection *c;
+	uint64_t before;
+
+	KV_TRY(resp_open_to_write(k, r->arg[1], TYPE_HASH, &c));
+	KV_TRY(check_field_list(r, 2));
+	KV_TRY(resp_array(k, (size_t) r->n - 4));
+	before = c->count;
+	for (int i = 4; i < r->n; i++) {
+		KV_TRY(put_values_of(k, c, r->arg + i, 1));
+		if (c->count > 0)
+			KV_TRY(fields_remove(c, r->arg[i]));
+		parts_forget(c->parts);
+	}
+	return c->count < before ? resp_save(c, CAUSE_HDEL) : ST_OK;
+}
+
 static Status
 cmd_hexists(RespClient *k, const RespRequest *r)
 {
@@ -242,6 +276,7 @@ static const RespElements of_a_hash = { .type = TYPE_HASH,
 										.each = collection_each,
 										.each_member = fields_each_name,
 										.with = "withvalues",
+										.without = "novalues",
 										.put_scanned = put_value,
 										.put_drawn = put_value };
 
@@ -266,6 +301,8 @@ const RespCommand resp_hash_commands[] = {
 	  "Returns the value of a field." },
 	{ "hgetall", cmd_hgetall, 2, RESP_READ, ACCESS_KEYS, RESP_KEY(1), PROTO_GET, "hash", "key",
 	  "Returns all fields and values of a hash." },
+	{ "hgetdel", cmd_hgetdel, -5, RESP_ATOMIC | RESP_FAST, ACCESS_KEYS, RESP_KEY(1), PROTO_DELETE, "hash",
+	  "key FIELDS numfields field [field ...]", "Returns the values of fields, and removes the fields." },
 	{ "hincrby", cmd_hincrby, 4, RESP_ATOMIC | RESP_FAST, ACCESS_KEYS, RESP_KEY(1), PROTO_INCR, "hash",
 	  "key field increment", "Adds to the number in a field." },
 	{ "hincrbyfloat", cmd_hincrbyfloat, 4, RESP_ATOMIC | RESP_FAST, ACCESS_KEYS, RESP_KEY(1), PROTO_INCR,
@@ -281,7 +318,7 @@ const RespCommand resp_hash_commands[] = {
 	{ "hrandfield", cmd_hrandfield, -2, RESP_READ, ACCESS_KEYS, RESP_KEY(1), PROTO_GET, "hash",
 	  "key [count [WITHVALUES]]", "Returns random fields of a hash." },
 	{ "hscan", cmd_hscan, -3, RESP_READ, ACCESS_KEYS, RESP_KEY(1), PROTO_SCAN, "hash",
-	  "key cursor [MATCH pattern] [COUNT count]",
+	  "key cursor [MATCH pattern] [COUNT count] [NOVALUES]",
 	  "Returns some fields and values, and a cursor for the next ones." },
 	{ "hset", cmd_hset, -4, RESP_ATOMIC | RESP_FAST, ACCESS_KEYS, RESP_KEY(1), PROTO_PUT, "hash",
 	  "key field value [field value ...]", "Sets fields of a hash, and returns how many are new." },

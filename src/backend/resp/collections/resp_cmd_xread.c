@@ -106,12 +106,29 @@ parse_reading(const RespRequest *r, Reading *q)
 	return ST_OK;
 }
 
+/* For the id "+". A stream without entries is read from its start, so that a waiter gets what comes first. */
+static Status
+before_last_entry(RespStream *x, StreamId *id)
+{
+	StreamEntry e;
+
+	*id = (StreamId){ 0 };
+	if (x->c->count == 0)
+		return ST_OK;
+	KV_TRY(stream_at(&x->s, x->c->count - 1, &e));
+	if (stream_id_previous(&e.id))
+		*id = e.id;
+	return ST_OK;
+}
+
 /* The id after which the stream is read. For a group, the highest one means its new entries. */
 static Status
-parse_after(const RespStream *x, const Reading *q, StreamId *after)
+parse_after(RespStream *x, const Reading *q, StreamId *after)
 {
 	bool last = resp_is_word(q->id, "$"), undelivered = resp_is_word(q->id, ">");
 
+	if (!q->for_group && resp_is_word(q->id, "+"))
+		return before_last_entry(x, after);
 	if (last && q->for_group)
 		return resp_mistake(
 			"The $ ID is meaningless in the context of XREADGROUP: you want to read the history of "
@@ -348,7 +365,7 @@ const RespCommand resp_xread_commands[] = {
 	  PROTO_GET,
 	  "stream",
 	  "[COUNT count] [BLOCK milliseconds] STREAMS key [key ...] id [id ...]",
-	  "Returns the entries after an id, or waits for some. The id $ is the last one." },
+	  "Returns the entries after an id, or waits. The id $ is the last one; + gives the last entry." },
 	{ "xreadgroup",
 	  cmd_xread,
 	  -7,

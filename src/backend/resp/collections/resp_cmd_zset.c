@@ -233,15 +233,28 @@ cmd_zmscore(RespClient *k, const RespRequest *r)
 static Status
 answer_rank(RespClient *k, const RespRequest *r, bool reverse)
 {
+	bool with_score = r->n == 4;
 	uint64_t rank;
+	double score;
 	Collection *c;
 	Status st;
 
+	if (r->n > 4)
+		return resp_error(k, "ERR wrong number of arguments for '%s' command", r->command->name);
+	if (with_score && !resp_is_word(r->arg[3], "withscore"))
+		return resp_syntax_error();
 	KV_TRY(resp_open(k, r->arg[1], TYPE_ZSET, &c));
 	st = zset_rank(c, r->arg[2], &rank);
 	if (st == ST_NOT_FOUND)
-		return resp_null(k);
-	return st == ST_OK ? resp_int(k, (int64_t) (reverse ? c->count - 1 - rank : rank)) : st;
+		return with_score ? resp_null_array(k) : resp_null(k);
+	KV_TRY(st);
+	if (with_score)
+		KV_TRY(resp_array(k, 2));
+	KV_TRY(resp_int(k, (int64_t) (reverse ? c->count - 1 - rank : rank)));
+	if (!with_score)
+		return ST_OK;
+	KV_TRY(zset_score(c, r->arg[2], &score));
+	return resp_score(k, score);
 }
 
 static Status
@@ -281,6 +294,7 @@ static const RespElements members = { .type = TYPE_ZSET,
 									  .each = zset_each_slot,
 									  .each_member = zset_each_slot,
 									  .with = "withscores",
+									  .without = "noscores",
 									  .put_scanned = put_score_as_string,
 									  .put_drawn = put_score };
 
@@ -312,14 +326,14 @@ const RespCommand resp_zset_commands[] = {
 	  "key [count]", "Removes and returns the members with the lowest scores." },
 	{ "zrandmember", cmd_zrandmember, -2, RESP_READ, ACCESS_KEYS, RESP_KEY(1), PROTO_GET, "sorted-set",
 	  "key [count [WITHSCORES]]", "Returns random members of a sorted set." },
-	{ "zrank", cmd_zrank, 3, RESP_READ | RESP_FAST, ACCESS_KEYS, RESP_KEY(1), PROTO_GET, "sorted-set",
-	  "key member", "Returns the rank of a member, counted from the lowest score." },
+	{ "zrank", cmd_zrank, -3, RESP_READ | RESP_FAST, ACCESS_KEYS, RESP_KEY(1), PROTO_GET, "sorted-set",
+	  "key member [WITHSCORE]", "Returns the rank of a member, counted from the lowest score." },
 	{ "zrem", cmd_zrem, -3, RESP_ATOMIC | RESP_FAST, ACCESS_KEYS, RESP_KEY(1), PROTO_PUT, "sorted-set",
 	  "key member [member ...]", "Removes members from a sorted set." },
-	{ "zrevrank", cmd_zrevrank, 3, RESP_READ | RESP_FAST, ACCESS_KEYS, RESP_KEY(1), PROTO_GET, "sorted-set",
-	  "key member", "Returns the rank of a member, counted from the highest score." },
+	{ "zrevrank", cmd_zrevrank, -3, RESP_READ | RESP_FAST, ACCESS_KEYS, RESP_KEY(1), PROTO_GET, "sorted-set",
+	  "key member [WITHSCORE]", "Returns the rank of a member, counted from the highest score." },
 	{ "zscan", cmd_zscan, -3, RESP_READ, ACCESS_KEYS, RESP_KEY(1), PROTO_GET, "sorted-set",
-	  "key cursor [MATCH pattern] [COUNT count]", "Returns a page of members and their scores." },
+	  "key cursor [MATCH pattern] [COUNT count] [NOSCORES]", "Returns a page of members and their scores." },
 	{ "zscore", cmd_zscore, 3, RESP_READ | RESP_FAST, ACCESS_KEYS, RESP_KEY(1), PROTO_GET, "sorted-set",
 	  "key member", "Returns the score of a member." },
 	{ 0 },

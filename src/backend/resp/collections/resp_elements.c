@@ -123,7 +123,8 @@ cursor_of(const Collection *c, uint64_t number)
 
 typedef struct Page {
 	RespClient *k;
-	const RespElements *of;
+	RespEachSlot each;
+	ElementVisit put_value; /* NULL: the page has only members */
 	Slice pattern;
 	RespMatchBudget budget;
 	size_t strings;
@@ -146,8 +147,8 @@ put_if_it_matches(void *arg, const Element *e)
 	if (!matches)
 		return ST_OK;
 	KV_TRY(resp_element(page->k, e->member));
-	page->strings += page->of->put_scanned != NULL ? 2 : 1;
-	return page->of->put_scanned != NULL ? page->of->put_scanned(page->k, e) : ST_OK;
+	page->strings += page->put_value != NULL ? 2 : 1;
+	return page->put_value != NULL ? page->put_value(page->k, e) : ST_OK;
 }
 
 /* Redis answers with all of a small collection, and some programs never ask for a second page of one. */
@@ -160,13 +161,13 @@ fill_page(Page *page, Collection *c, uint64_t looks, Cursor *at)
 
 	if (collection_is_inline(c)) {
 		at->left = 0;
-		return resp_walk_elements(c, page->of->each, put_if_it_matches, page);
+		return resp_walk_elements(c, page->each, put_if_it_matches, page);
 	}
 	if (c->count <= type_limits.inline_elements || looks > c->count)
 		looks = c->count;
 	looks <<= LOOKS_GROWTH_BITS * at->restarts;
 	for (; looks > 0 && at->left > 0 && page->k->client.out.len < full; looks--) {
-		KV_TRY(page->of->each(c, --at->left, 1, put_if_it_matches, page));
+		KV_TRY(page->each(c, --at->left, 1, put_if_it_matches, page));
 		parts_forget(c->parts);
 	}
 	return ST_OK;
@@ -175,7 +176,7 @@ fill_page(Page *page, Collection *c, uint64_t looks, Cursor *at)
 Status
 resp_scan_elements(RespClient *k, const RespRequest *r, const RespElements *of)
 {
-	Page page = { .k = k, .of = of, .budget = { RESP_MATCH_STEPS, count_steps, &k->client } };
+	Page page = { .k = k, .budget = { RESP_MATCH_STEPS, count_steps, &k->client } };
 	RespScanOptions o = { 0 };
 	char text[INTEGER_TEXT_MAX];
 	size_t at, head;
@@ -186,7 +187,9 @@ resp_scan_elements(RespClient *k, const RespRequest *r, const RespElements *of)
 	KV_TRY(resp_scan_cursor(r->arg[2], &number));
 	KV_TRY(resp_open(k, r->arg[1], of->type, &c));
 	if (c->exists) /* Redis does not look at the options for an absent key */
-		KV_TRY(resp_scan_options(r->arg + 3, r->n - 3, false, &o));
+		KV_TRY(resp_scan_options(r->arg + 3, r->n - 3, of->without, &o));
+	page.each = o.only_names ? of->each_member : of->each;
+	page.put_value = o.only_names ? NULL : of->put_scanned;
 	page.pattern = o.pattern;
 	at = k->client.out.len;
 	cursor = cursor_of(c, number);

@@ -14,6 +14,7 @@ typedef struct RespElements {
 	RespEachSlot each;        /* with values or scores */
 	RespEachSlot each_member; /* may leave them out */
 	const char *with;         /* the option of the random command, such as "withscores"; NULL for sets */
+	const char *without;      /* the option of the scan that leaves values or scores out; NULL for sets */
 	/* These append the value or the score, and are NULL for sets. Their argument is the RespClient. */
 	ElementVisit put_scanned, put_drawn;
 } RespElements;

@@ -259,7 +259,7 @@ cmd_scan(RespClient *k, const RespRequest *r)
 	Status st = resp_scan_cursor(r->arg[1], &cursor);
 
 	if (st == ST_OK)
-		st = resp_scan_options(r->arg + 2, r->n - 2, true, &o);
+		st = resp_scan_options(r->arg + 2, r->n - 2, "type", &o);
 	if (st == ST_OK)
 		st = resp_begin_read(k);
 	if (st == ST_OK)

@@ -8,6 +8,7 @@
 #include "ipc/procslot.h"
 #include "port/clock.h"
 #include "resp_answer.h"
+#include "resp_argument.h"
 #include "resp_collection.h"
 #include "resp_commands.h"
 #include "cluster/resp_places.h"
@@ -121,25 +122,62 @@ count_replicas(const Client *c, Lsn at, bool *more)
 	return n;
 }
 
-/* All that this connection has written is applied, and below `at`. */
+/*
+ * All that this connection has written is applied. Wait until `wanted` followers have it on disk, and this node too if
+ * `local`. *here: this node has it on disk.
+ */
 static Status
-cmd_wait(RespClient *k, const RespRequest *r)
+await_copies(RespClient *k, bool local, int64_t wanted, Slice timeout, bool *here, int *followers)
 {
 	uint64_t until = clock_mono_ns();
 	Lsn at = kvstore_applied();
-	int64_t wanted, ms;
+	int64_t ms;
 	bool more;
-	int n;
 
-	if (!integer_parse(r->arg[1], &wanted))
-		return resp_error(k, "ERR value is not an integer or out of range");
-	if (!integer_parse(r->arg[2], &ms))
-		return resp_error(k, "ERR timeout is not an integer or out of range");
+	KV_TRY(resp_integer(timeout, "timeout is not an integer or out of range", &ms));
 	if (ms < 0)
-		return resp_error(k, "ERR timeout is negative");
+		return resp_mistake("timeout is negative");
 	until += (uint64_t) (ms == 0 || ms > PROTO_DEADLINE_MAX_MS ? ENDLESS_MS : ms) * 1000000;
-	while ((n = count_replicas(&k->client, at, &more)) < wanted && more && clock_mono_ns() < until)
+	for (;;) {
+		*here = wal_durable() >= at;
+		*followers = count_replicas(&k->client, at, &more);
+		if (((*followers >= wanted || !more) && (*here || !local)) || clock_mono_ns() >= until)
+			return ST_OK;
 		procslot_sleep(procslot_prepare_sleep(), LOOK_US);
+	}
+}
+
+static Status
+cmd_wait(RespClient *k, const RespRequest *r)
+{
+	int64_t wanted;
+	bool here;
+	int n;
+	Status st = resp_integer(r->arg[1], NULL, &wanted);
+
+	if (st == ST_OK)
+		st = await_copies(k, false, wanted, r->arg[2], &here, &n);
+	return st == ST_OK ? resp_int(k, n) : resp_refuse(k, st);
+}
+
+static Status
+cmd_waitaof(RespClient *k, const RespRequest *r)
+{
+	int64_t local, wanted;
+	bool here;
+	int n;
+	Status st = resp_integer(r->arg[1], NULL, &local);
+
+	if (st == ST_OK && local != 0 && local != 1)
+		st = resp_mistake("value is out of range, value must between 0 and 1");
+	if (st == ST_OK)
+		st = resp_integer_from(r->arg[2], 0, "value is out of range, must be positive", &wanted);
+	if (st == ST_OK)
+		st = await_copies(k, local != 0, wanted, r->arg[3], &here, &n);
+	if (st != ST_OK)
+		return resp_refuse(k, st);
+	KV_TRY(resp_array(k, 2));
+	KV_TRY(resp_int(k, here));
 	return resp_int(k, n);
 }
 
@@ -189,6 +227,8 @@ cmd_memory_usage(RespClient *k, const RespRequest *r)
 const RespCommand resp_server_commands[] = {
 	{ "wait", cmd_wait, 3, RESP_ALONE | RESP_LEADER, ACCESS_KEYS, RESP_NO_KEYS, PROTO_PING, "generic",
 	  "numreplicas timeout", "Waits until other nodes have what this connection has written." },
+	{ "waitaof", cmd_waitaof, 4, RESP_ALONE | RESP_LEADER, ACCESS_KEYS, RESP_NO_KEYS, PROTO_PING, "generic",
+	  "numlocal numreplicas timeout", "Waits until nodes have on disk what this connection has written." },
 	{ "bgsave", cmd_bgsave, -1, RESP_ALONE | RESP_ADMIN, ACCESS_ADMIN, RESP_NO_KEYS, PROTO_CHECKPOINT,
 	  "server", "[SCHEDULE]", "Begins to write what is in memory to tables." },
 	{ "lastsave", cmd_lastsave, 1, RESP_ALONE | RESP_IN_SCRIPT | RESP_FAST, ACCESS_MONITOR, RESP_NO_KEYS,

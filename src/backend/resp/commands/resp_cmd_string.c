@@ -2,8 +2,8 @@
  * resp_cmd_string.c - whole strings: GET and SET with all that belongs to them.
  */
 #include "resp_answer.h"
-#include "resp_commands.h"
-#include "resp_options.h"
+#include "resp_argument.h"
+#include "resp_cmd_compare.h"
 
 static Status
 cmd_get(RespClient *k, const RespRequest *r)
@@ -85,7 +85,7 @@ cmd_mget(RespClient *k, const RespRequest *r)
 
 /* The deadline that a value gets. BAD_REQUEST */
 static Status
-set_deadline(const RespClient *k, const RespSetOptions *o, Op *op)
+set_deadline(const RespClient *k, const RespRequest *r, const RespSetOptions *o, Op *op)
 {
 	int64_t at_ms;
 
@@ -93,7 +93,7 @@ set_deadline(const RespClient *k, const RespSetOptions *o, Op *op)
 		op->flags = OP_KEEP_TTL;
 	if (o->deadline != DEADLINE_AT)
 		return ST_OK;
-	KV_TRY(resp_set_deadline("set", o->when, o->unit, resp_now(k), &at_ms));
+	KV_TRY(resp_set_deadline(r->command->name, o->when, o->unit, resp_now(k), &at_ms));
 	resp_op_deadline(k, op, at_ms);
 	return ST_OK;
 }
@@ -118,16 +118,42 @@ put_and_get(RespClient *k, Op *op, int flags)
 	return txn_do(k->txn, op, &outcome);
 }
 
+/* RESP_ATOMIC. An absent key differs from every value. */
 static Status
-set_and_get(RespClient *k, const RespRequest *r)
+put_if(RespClient *k, Op *op, const RespSetOptions *o)
+{
+	bool holds = o->comparison.differs;
+	WriteOutcome outcome;
+	Entry e;
+	Status st = resp_check_value(op->value);
+
+	if (st != ST_OK)
+		return resp_refuse(k, st);
+	st = resp_get_to_compare(k, op->key, &e);
+	if (st != ST_OK && st != ST_NOT_FOUND)
+		return st;
+	if (st == ST_OK)
+		KV_TRY(resp_comparison_holds(&o->comparison, e.value, &holds));
+	if ((o->flags & RESP_GET) != 0)
+		KV_TRY(st == ST_OK ? resp_bulk(k, e.value) : resp_null(k));
+	else
+		KV_TRY(holds ? resp_ok(k) : resp_null(k));
+	op->key = resp_internal(k, op->key);
+	return holds ? txn_do(k->txn, op, &outcome) : ST_OK;
+}
+
+static Status
+set_after_reading(RespClient *k, const RespRequest *r)
 {
 	Op op = { .kind = OP_PUT, .key = r->arg[1], .value = r->arg[2] };
 	RespSetOptions o;
 	Status st = resp_set_options(false, r->arg + 3, r->n - 3, &o);
 
 	if (st == ST_OK)
-		st = set_deadline(k, &o, &op);
-	return st == ST_OK ? put_and_get(k, &op, o.flags) : resp_refuse(k, st);
+		st = set_deadline(k, r, &o, &op);
+	if (st != ST_OK)
+		return resp_refuse(k, st);
+	return (o.flags & RESP_IF) != 0 ? put_if(k, &op, &o) : put_and_get(k, &op, o.flags);
 }
 
 static Status
@@ -154,10 +180,10 @@ cmd_set(RespClient *k, const RespRequest *r)
 	RespSetOptions o = { 0 };
 	Status st = r->n > 3 ? resp_set_options(false, r->arg + 3, r->n - 3, &o) : ST_OK;
 
-	if (st == ST_OK && (o.flags & RESP_GET) != 0)
-		return resp_atomic(k, r, set_and_get);
+	if (st == ST_OK && (o.flags & (RESP_GET | RESP_IF)) != 0)
+		return resp_atomic(k, r, set_after_reading);
 	if (st == ST_OK)
-		st = set_deadline(k, &o, &op);
+		st = set_deadline(k, r, &o, &op);
 	if (st != ST_OK)
 		return resp_refuse(k, st);
 	op.condition = (o.flags & RESP_NX) != 0   ? COND_ABSENT
@@ -224,6 +250,70 @@ cmd_msetnx(RespClient *k, const RespRequest *r)
 	return put_pairs(k, r, COND_ABSENT, RESP_ONE_OR_ZERO);
 }
 
+/* RespKeyPlaces.find */
+static RespKeys
+counted_pairs(const RespRequest *r)
+{
+	int64_t n;
+
+	if (!integer_parse(r->arg[1], &n) || n < 1 || n > (r->n - 2) / 2)
+		return (RespKeys){ 0 };
+	return (RespKeys){ r->arg + 2, 2 * (size_t) n, 2 };
+}
+
+/* `op` gets the deadline. */
+static Status
+check_msetex(RespClient *k, const RespRequest *r, RespKeys pairs, RespSetOptions *o, Op *op)
+{
+	int end = 2 + (int) pairs.span;
+	int64_t n;
+
+	if (!integer_parse(r->arg[1], &n) || n < 1 || n > INT32_MAX)
+		return resp_mistake("invalid numkeys value");
+	if (pairs.span == 0)
+		return resp_mistake("wrong number of key-value pairs");
+	KV_TRY(resp_set_options(false, r->arg + end, r->n - end, o));
+	if ((o->flags & (RESP_GET | RESP_IF)) != 0)
+		return resp_syntax_error();
+	KV_TRY(set_deadline(k, r, o, op));
+	for (size_t i = 0; i < pairs.span; i += 2) {
+		KV_TRY(resp_check_key(pairs.first[i]));
+		KV_TRY(resp_check_value(pairs.first[i + 1]));
+	}
+	return ST_OK;
+}
+
+static Status
+cmd_msetex(RespClient *k, const RespRequest *r)
+{
+	RespKeys pairs = counted_pairs(r);
+	Op model = { .kind = OP_PUT };
+	RespSetOptions o = { 0 };
+	Status st = check_msetex(k, r, pairs, &o, &model);
+
+	if (st != ST_OK)
+		return resp_refuse(k, st);
+	for (size_t i = 0; i < pairs.span; i += 2)
+		KV_TRY(rights_key(resp_internal(k, pairs.first[i]), o.flags != 0 ? RIGHTS_OF_KEYS : RIGHT_WRITE));
+	for (size_t i = 0; i < pairs.span && o.flags != 0; i += 2) {
+		bool there;
+
+		KV_TRY(txn_exists(k->txn, resp_internal(k, pairs.first[i]), &there));
+		if ((o.flags & (there ? RESP_NX : RESP_XX)) != 0)
+			return resp_int(k, 0);
+	}
+	for (size_t i = 0; i < pairs.span; i += 2) {
+		WriteOutcome outcome;
+		Op op = model;
+
+		op.key = resp_internal(k, pairs.first[i]);
+		if (op.kind == OP_PUT)
+			op.value = pairs.first[i + 1];
+		KV_TRY(txn_do(k->txn, &op, &outcome));
+	}
+	return resp_int(k, 1);
+}
+
 /* ---- GETDEL, GETEX -------------------------------------------------------- */
 
 static Status
@@ -280,13 +370,24 @@ const RespCommand resp_string_commands[] = {
 	  "key [key ...]", "Returns the values of keys." },
 	{ "mset", cmd_mset, -3, RESP_WRITE, ACCESS_KEYS, RESP_KEYS(1, -1, 2), PROTO_BATCH, "string",
 	  "key value [key value ...]", "Sets the values of keys, all at once." },
+	{ "msetex",
+	  cmd_msetex,
+	  -4,
+	  RESP_ATOMIC,
+	  ACCESS_KEYS,
+	  { 0, 0, 0, counted_pairs },
+	  PROTO_BATCH,
+	  "string",
+	  "numkeys key value [key value ...] [NX|XX] [EX seconds|PX milliseconds|EXAT unix-time-seconds|PXAT "
+	  "unix-time-milliseconds|KEEPTTL]",
+	  "Sets the values of keys, all at once, and how long they live." },
 	{ "msetnx", cmd_msetnx, -3, RESP_WRITE, ACCESS_KEYS, RESP_KEYS(1, -1, 2), PROTO_BATCH, "string",
 	  "key value [key value ...]", "Sets the values of keys if none of them exists." },
 	{ "psetex", cmd_psetex, 4, RESP_WRITE, ACCESS_KEYS, RESP_KEY(1), PROTO_PUT, "string",
 	  "key milliseconds value", "Sets the value of a key, and how long it lives." },
 	{ "set", cmd_set, -3, RESP_WRITE, ACCESS_KEYS, RESP_KEY(1), PROTO_PUT, "string",
-	  "key value [NX|XX] [GET] [EX seconds|PX milliseconds|EXAT unix-time-seconds|PXAT "
-	  "unix-time-milliseconds|KEEPTTL]",
+	  "key value [NX|XX|IFEQ value|IFNE value|IFDEQ digest|IFDNE digest] [GET] "
+	  "[EX seconds|PX milliseconds|EXAT unix-time-seconds|PXAT unix-time-milliseconds|KEEPTTL]",
 	  "Sets the value of a key." },
 	{ "setex", cmd_setex, 4, RESP_WRITE, ACCESS_KEYS, RESP_KEY(1), PROTO_PUT, "string", "key seconds value",
 	  "Sets the value of a key, and how long it lives." },
