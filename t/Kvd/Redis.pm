@@ -11,6 +11,7 @@ Kvd::Redis - the Redis protocol byte by byte: a client, lists of recorded answer
   my @list = read_answers("$FindBin::Bin/data/redis_strings.txt");
 
   my $port = start_redis();                         # undef: not installed
+  my @ports = map { start_redis($_) } @Kvd::Redis::NEWER;
 
 =head1 DESCRIPTION
 
@@ -363,15 +364,29 @@ sub write_answers
 
 # --- redis-server -----------------------------------------------------------
 
-# Its port on the loopback; it ends with the test. undef: it is not installed, or another version than 7.0.
+my %VERSIONS = (redis7 => qr/\ARedis server v=7\.0\./, redis8 => qr/\ARedis server v=8\./,
+	valkey9 => qr/\AValkey server v=9\./);
+our @NEWER = qw(redis8 valkey9);
+
+# The first server of this kind in any folder of PATH.
+sub redis_program
+{
+	my ($kind) = @_;
+	for my $program (grep {-x} map { ("$_/redis-server", "$_/valkey-server") } split /:/, $ENV{PATH}) {
+		return $program if run_command($program, '--version')->{out} =~ $VERSIONS{$kind};
+	}
+	return undef;
+}
+
+# Its port on the loopback; it ends with the test. undef: it is not installed. Without a kind it is Redis 7.0.
 sub start_redis
 {
-	my ($program) = grep {-x} map {"$_/redis-server"} split /:/, $ENV{PATH};
-	return undef if !$program || run_command($program, '--version')->{out} !~ /v=7\.0\./;
+	my ($kind, @options) = @_;
+	my $program = redis_program($kind //= 'redis7') // return undef;
 	my $dir = test_dir();
 	my $port = keep_port();
-	start_command({ out => "$dir/redis.log", err => "$dir/redis.log" },
-		$program, '--port', $port, '--bind', '127.0.0.1', '--dir', $dir, '--save', '', '--appendonly', 'no');
+	start_command({ out => "$dir/$kind.log", err => "$dir/$kind.log" }, $program, '--port', $port,
+		'--bind', '127.0.0.1', '--dir', $dir, '--save', '', '--appendonly', 'no', @options);
 	poll_until(sub { eval { Kvd::Redis->new($port) } }, PATIENCE_S, 'redis-server');
 	return $port;
 }

@@ -52,14 +52,15 @@ is(join(' ', grep { !$got->{$_} } @others), 'migrate object|freq object|idletime
 $wanted->{$_}{categories} =~ s/\@(?:list|set|sortedset) ?//g for qw(sort sort_ro);
 $wanted->{sort_ro}{categories} =~ s/ \z//;
 $wanted->{sort_ro}{flags} =~ s/movablekeys //;
+$wanted->{$_}{arity} = -3 for qw(zrank zrevrank); # WITHSCORE came with Redis 7.2
 for my $field (qw(group arity keys flags categories)) {
 	is(join("\n", map {"$_: $got->{$_}{$field}, not $wanted->{$_}{$field}"}
 		grep { $got->{$_} && $got->{$_}{$field} ne $wanted->{$_}{$field} } @names), '', "the same $field");
 }
 
 for my $category (qw(hash geo)) {
-	is_deeply(map({ [ sort @{ $_->call(qw(COMMAND LIST FILTERBY ACLCAT), $category) } ] } $kvd, $redis),
-		"the commands of \@$category");
+	my ($ours, $theirs) = map { $_->call(qw(COMMAND LIST FILTERBY ACLCAT), $category) } $kvd, $redis;
+	is_deeply([ sort @$ours ], [ sort @$theirs, $category eq 'hash' ? 'hgetdel' : () ], "the commands of \@$category");
 }
 
 # Redis finds keys in some requests that it refuses. In MULTI, none of them blocks.

@@ -27,16 +27,31 @@ use constant BUSY_MAX_S => 300 + 10 * ROUNDS;
 $ENV{KVD_SEED} //= 1 if !$ENV{KVD_SOAK} && !$ENV{KVD_ROUNDS};
 $ENV{HOME} = test_dir(); # kvctl must not find a ~/.kvpass
 $ENV{LC_ALL} = 'C';      # Redis sorts by its locale
-my $redis = start_redis();
-plan skip_all => 'redis-server 7.0 is not installed' if !$redis;
+my %port = map { ($_ => scalar start_redis($_)) } 'redis7', @Kvd::Redis::NEWER;
+my ($usual_peer) = grep { $port{$_} } 'redis7', @Kvd::Redis::NEWER;
+plan skip_all => 'neither Redis 7.0 or 8 nor Valkey 9 is installed' if !$usual_peer;
 my $seed = seed();
 
 sub compare
 {
 	my ($what, $node, %options) = @_;
 	my $rounds = delete $options{rounds} // ROUNDS;
-	my $failure = Kvd::Compare->new(redis => $redis, kvd => $node->port, %options)->run($rounds);
-	ok(!$failure, "RESP$options{version}, $what") or diag("KVD_SEED=$seed\n$failure");
+	my $peer = $options{peer} //= $usual_peer;
+	my $failure = Kvd::Compare->new(redis => $port{$peer}, kvd => $node->port, %options)->run($rounds);
+	ok(!$failure, "$peer, RESP$options{version}, $what") or diag("KVD_SEED=$seed\n$failure");
+	return;
+}
+
+# These comparisons also draw the commands that Redis 7.0 lacks.
+sub compare_with_newer
+{
+	my ($node, $what, $version, %options) = @_;
+	for my $peer (@Kvd::Redis::NEWER) {
+	SKIP: {
+			skip "$peer is not installed", 1 if !$port{$peer};
+			compare($what, $node, version => $version, peer => $peer, %options);
+		}
+	}
 	return;
 }
 
@@ -77,6 +92,7 @@ my $usual = Kvd::Test->new('usual')->init(%Kvd::Compare::EVENTS)->start;
 compare('usual limits', $usual, version => $_) for 2, 3;
 compare_while_busy($usual);
 compare('as a user with a prefix', $usual, version => 2, login => add_user($usual, 'app', 'k:=rw'));
+compare_with_newer($usual, 'usual limits', 2);
 is($usual->stop, 0, 'the node stops');
 
 sub start_with { return Kvd::Paths::start($_[0], Kvd::Test->new($_[0]{id})->init(%Kvd::Compare::EVENTS)) }
@@ -94,6 +110,7 @@ is($reference->stop, 0, 'the node stops');
 $ENV{KVD_TEST_TYPE_LIMITS} = TINY;
 my $tiny = Kvd::Test->new('tiny')->init(%Kvd::Compare::EVENTS)->start;
 compare('tiny limits', $tiny, version => $_) for 2, 3;
+compare_with_newer($tiny, 'tiny limits', 3);
 is($tiny->stop, 0, 'the node stops');
 
 $ENV{KVD_TEST_TYPE_LIMITS} = TINY . ',20'; # a transaction that writes more parts is staged
@@ -112,6 +129,7 @@ $cluster->kvctl('cluster', 'transfer') if $cluster->leader == $follower;
 $cluster->wait_settled;
 compare('through a follower that pools', $follower, version => 3, rounds => ROUNDS / 2,
 	neighbours => Kvd::Neighbours->at($follower, $cluster->leader));
+compare_with_newer($follower, 'through a follower that pools', 2, rounds => ROUNDS / 2);
 ok($follower != $cluster->leader && Kvd::Paths::counters($follower->client)->{pool}, '... which it has done');
 is($cluster->kvctl('cluster', 'check')->{code}, 0, 'the replicas are equal');
 

@@ -17,8 +17,9 @@ use Kvd::Redis;
 
 use constant { BATCH => 100, BATCHES => $ENV{KVD_REDIS_BATCHES} || 7, NEAR_MS => 60_000 };
 
-my $redis_port = start_redis();
-plan skip_all => 'redis-server 7.0 is not installed' if !$redis_port;
+my %port = map { ($_ => scalar start_redis($_)) } 'redis7', @Kvd::Redis::NEWER;
+my ($peer) = grep { $port{$_} } 'redis7', @Kvd::Redis::NEWER; # the server that kvd is compared with now
+plan skip_all => 'neither Redis 7.0 or 8 nor Valkey 9 is installed' if !$peer;
 seed();
 
 sub one { return $_[ rand @_ ] }
@@ -42,8 +43,14 @@ sub at_ms { return one(4_000_000_000_000, 4_000_000_000_500, 4_000_000_001_499, 
 sub at_s { return one(4_000_000_000, 4_000_000_001, 1, odd()) }
 sub until_when { return one([ 'EX', seconds() ], [ 'PX', millis() ], [ 'EXAT', at_s() ], [ 'PXAT', at_ms() ]) }
 sub when { return maybe(one(qw(NX XX GT LT nx lt)), maybe(one(qw(NX XX GT LT foo)))) }
-sub unit { return maybe(small(), maybe(one(small(), small(), 'x'), maybe(one(qw(BIT BYTE bit foo))))) }
 sub pattern { return join '', map { one(qw(* ? a b [a-c] [^a] [ab] \\a { } x [ ] ^ -), '') } 1 .. 1 + rand 4 }
+
+# Newer servers look at a wrong range also if the key is absent.
+sub unit
+{
+	return maybe(small(), small(), maybe(one(qw(BIT BYTE)))) if $peer ne 'redis7';
+	return maybe(small(), maybe(one(small(), small(), 'x'), maybe(one(qw(BIT BYTE bit foo)))));
+}
 
 sub field_step
 {
@@ -61,7 +68,8 @@ my @commands = (
 	sub { (one(qw(GETDEL STRLEN TYPE INCR DECR PERSIST TTL PTTL EXPIRETIME PEXPIRETIME)), key()) },
 	sub { (one(qw(GETSET SETNX APPEND APPEND)), key(), value()) },
 	sub { ('GETEX', key(), maybe(one(qw(PERSIST KEEPTTL EX)))) },
-	sub { ('GETEX', key(), @{ until_when() }) },
+	# Valkey looks at a wrong time also if the key is absent.
+	sub { ('GETEX', key(), $peer eq 'valkey9' ? ('PXAT', one(1, 4_000_000_000_000)) : @{ until_when() }) },
 	sub { ('SETEX', key(), seconds(), value()) },
 	sub { ('PSETEX', key(), millis(), value()) },
 	sub { ('MGET', some(4, \&key)) },
@@ -93,10 +101,32 @@ my @commands = (
 	sub { ('SELECT', one(0, 0, 0, 1)) },
 );
 
+sub set_options { return (maybe('GET'), @{ one([], ['KEEPTTL'], until_when()) }) }
+sub pairs { my @pairs = some(3, sub { (key(), value()) }); return (@pairs / 2, @pairs) }
+sub known { return one(0, 1, 2) }
+# The digests of "1" and "2".
+sub digest { return one(qw(65cd25028f98f158 FB95A7322F5DA314)) }
+sub comparison { return @{ one([ one(qw(IFEQ IFNE)), known() ], [ one(qw(IFDEQ IFDNE)), digest() ]) } }
+
+my @since_7 = (
+	(sub { ('SET', key(), known()) }) x 3,
+	(sub { ('SET', key(), known(), 'IFEQ', known(), set_options()) }) x 2,
+	sub { ('MSETEX', pairs(), maybe(one(qw(NX XX))), @{ one([], ['KEEPTTL'], until_when()) }) },
+);
+my %own_commands = (
+	redis7 => [],
+	redis8 => [ @since_7, (sub { ('SET', key(), known(), comparison(), set_options()) }) x 2,
+		sub { ('DELEX', key(), maybe(one('IFEQ', 'IFDEQ', 'x'), maybe('1'))) }, sub { ('DELEX', key(), comparison()) },
+		sub { ('DIGEST', key()) } ],
+	valkey9 => [ @since_7, sub { ('DELIFEQ', key(), known()) } ],
+);
+
+sub draw_command { return [ one(@commands, @{ $own_commands{$peer} })->() ] }
+
 # Some commands together in a transaction.
 sub together
 {
-	my @queue = grep { $_->[0] ne 'SWAPDB' } map { [ one(@commands)->() ] } 1 .. 1 + int rand 12;
+	my @queue = grep { $_->[0] ne 'SWAPDB' } map { draw_command() } 1 .. 1 + int rand 12;
 	return (['MULTI'], @queue, [ rand() < 0.9 ? 'EXEC' : 'DISCARD' ]);
 }
 
@@ -109,7 +139,7 @@ sub run_of_one_kind
 }
 
 # A list of the commands that travel together.
-sub draw_group { return [ rand() < 0.02 ? together() : rand() < 0.1 ? run_of_one_kind() : [ one(@commands)->() ] ] }
+sub draw_group { return [ rand() < 0.02 ? together() : rand() < 0.1 ? run_of_one_kind() : draw_command() ] }
 
 sub sorted { my ($list) = @_; return join "\0", sort @$list }
 
@@ -148,7 +178,7 @@ sub in_bursts
 sub compare
 {
 	my ($version, $batches, $neighbours, @nodes) = @_;
-	my ($redis, $reference, $kvd) = map { Kvd::Redis->new($_) } $redis_port, map { $_->port } @nodes;
+	my ($redis, $reference, $kvd) = map { Kvd::Redis->new($_) } $port{$peer}, map { $_->port } @nodes;
 	$_->ask([ 'HELLO', $version ], ['FLUSHALL']) for $redis, $reference, $kvd;
 	my @past;
 	for (1 .. $batches) {
@@ -171,13 +201,23 @@ sub compare
 
 my @paths = ($Kvd::Paths::REFERENCE, @Kvd::Paths::SHORT);
 my @nodes = map { Kvd::Paths::start($_, Kvd::Test->new($_->{id})->init) } @paths;
+my @neighbours = map { $paths[$_]{pools} && Kvd::Neighbours->at($nodes[$_]) } 0 .. $#paths;
 for my $i (1 .. $#paths) {
 	my $batches = $paths[$i]{weight} * BATCHES;
-	my $neighbours = $paths[$i]{pools} && Kvd::Neighbours->at($nodes[$i]);
 	for my $version (2, 3) {
-		my $wrong = compare($version, $batches, $neighbours, @nodes[ 0, $i ]);
-		ok(!$wrong, "RESP$version, a $paths[$i]{name}: the same answers to " . BATCH * $batches . ' commands')
+		my $wrong = compare($version, $batches, $neighbours[$i], @nodes[ 0, $i ]);
+		ok(!$wrong, "$peer, RESP$version, a $paths[$i]{name}: the same answers to " . BATCH * $batches . ' commands')
 			or diag($wrong);
+	}
+}
+for my $newer (@Kvd::Redis::NEWER) {
+SKIP: {
+		skip "$newer is not installed", $#paths if !$port{$newer};
+		$peer = $newer;
+		for my $i (1 .. $#paths) {
+			my $wrong = compare(2 + $i % 2, BATCHES, $neighbours[$i], @nodes[ 0, $i ]);
+			ok(!$wrong, "$peer, a $paths[$i]{name}: the same answers") or diag($wrong);
+		}
 	}
 }
 # Only commands on collections join.

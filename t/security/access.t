@@ -149,7 +149,11 @@ push @{ $redis{rw} }, (map {"$_ q v"} qw(LPUSH RPUSH LPUSHX RPUSHX)), 'LINSERT q
 	'XADD x * f v', 'XDEL x 1', 'XTRIM x MAXLEN 9', 'XSETID x 1', 'XGROUP CREATE x g 0', 'XGROUP SETID x g 0',
 	'XGROUP CREATECONSUMER x g c', 'XREADGROUP GROUP g c STREAMS x >', 'XACK x g 1', 'XCLAIM x g c 0 1',
 	'XAUTOCLAIM x g c 0 0', 'XGROUP DELCONSUMER x g c', 'XGROUP DESTROY x g';
-push @{ $redis{r} }, 'DUMP k';
+push @{ $redis{r} }, 'DUMP k', 'DIGEST k';
+push @{ $redis{''} }, 'WAITAOF 0 0 1';
+push @{ $redis{w} }, 'MSETEX 1 k v EX 100';
+push @{ $redis{rw} }, 'SET k v IFEQ other', 'DELEX k IFEQ other', 'DELIFEQ k other', 'MSETEX 1 none v XX',
+	'HGETDEL h FIELDS 1 none';
 push @{ $redis{rw} }, 'KVD FILL filled list NEW ' . "\1\1v",
 	map { "$_ restored 0 " . payload("\1\1\1v") . ' REPLACE' } qw(RESTORE RESTORE-ASKING);
 push @{ $redis{r} }, (map {"$_ h"} qw(HGETALL HKEYS HVALS HLEN HRANDFIELD)),

@@ -24,10 +24,13 @@ use warnings;
 use Exporter 'import';
 
 our @EXPORT = qw(one maybe rarely some mostly key any_key keys_of element large integer fraction small pattern
-	scan_options);
+	scan_options peer_is);
 
 our @TYPES;     # of which there are keys; Kvd::Compare sets it
 our $POOL = 12; # how many numbers and words the elements come from; Kvd::Compare varies it
+our $PEER = 'redis7'; # the kind of server that kvd is compared with, as start_redis() names it
+
+sub peer_is { my (@kinds) = @_; return scalar grep { $_ eq $PEER } @kinds }
 
 sub one { return $_[ rand @_ ] }
 sub maybe { my (@words) = @_; return rand() < 0.5 ? @words : () }

@@ -23,6 +23,7 @@ answer to the request before. C<named(NAME)> gives the function of a rule above.
 
 use strict;
 use warnings;
+use Kvd::Compare::Changes;
 use Kvd::Redis;
 
 use constant NEAR_MS => 60_000;
@@ -99,7 +100,8 @@ sub named { my ($name) = @_; return $NAMED{$name} // die "there is no rule named
 
 sub agree
 {
-	my ($case) = @_;
+	my $case = { %{ $_[0] } };
+	$_ = Kvd::Compare::Changes::as_of_old($case->{words}, $_) for @$case{qw(redis kvd before)};
 	return 1 if $case->{redis} eq $case->{kvd};
 	my $rule = $OF{ $case->{words}[0] };
 	return 0 if !$rule || grep {/\A-/} @$case{qw(redis kvd)};

@@ -28,6 +28,10 @@ A step of one request sometimes loses its last word or gets another one. That ne
 
 The generators that C<KVD_TYPES> chooses together with this one.
 
+=item is_for_peer()
+
+If not every server has its commands: whether the present one has.
+
 =item $TYPE, fill(KEY, N), contents(KEY)
 
 If it has keys of its own: their name for C<key>, a step that adds about N elements, and a step that reads them all.
@@ -39,6 +43,7 @@ If it has keys of its own: their name for C<key>, a step that adds about N eleme
 use strict;
 use warnings;
 use File::Basename;
+use Kvd::Compare::Changes;
 use Kvd::Compare::Draw;
 use Kvd::Compare::Rules;
 
@@ -55,7 +60,7 @@ sub load
 	no warnings 'once';
 	%Kvd::Compare::Rules::OF = (%Kvd::Compare::Rules::OF, %{"${package}::RULES"});
 	return { type => ${"${package}::TYPE"}, (map { (lc($_) => \@{"${package}::$_"}) } qw(COMMANDS EXACT NEEDS)),
-		map { ($_ => $package->can($_)) } qw(fill contents) };
+		map { ($_ => $package->can($_)) } qw(fill contents is_for_peer) };
 }
 
 sub generators
@@ -91,10 +96,11 @@ sub grouped
 	my ($pipeline, $multi, $end, @steps) = (0, 0);
 	my $pipeline_ends = one(@$chances);
 	for my $requests (@all) {
-		$end = undef if rand() < 0.2 || $requests->[0][0] eq 'MULTI';
+		my $has_multi = grep { $_->[0] eq 'MULTI' } @$requests;
+		$end = undef if rand() < 0.2 || $has_multi;
 		$pipeline++ if !$end && rand() < $pipeline_ends;
 		($multi, $end) = ($multi + 1, mostly('EXEC', 'DISCARD'))
-			if !$end && rand() < 0.04 && $requests->[0][0] ne 'MULTI';
+			if !$end && rand() < 0.04 && !$has_multi;
 		push @steps, { requests => $requests, pipeline => $pipeline, multi => $end ? $multi : 0, end => $end };
 	}
 	return @steps;
@@ -125,10 +131,12 @@ sub draw_round
 {
 	my ($for_shortcuts) = @_;
 	my @chances = $for_shortcuts ? (0.3, 0.6, 0.9) : (0.02, 0.1, 0.5); # that a pipeline ends after a step
-	my $favourite = one(@GENERATORS);
+	my @generators = grep { !$_->{is_for_peer} || $_->{is_for_peer}->() } @GENERATORS;
+	my $favourite = one(@generators);
 	$Kvd::Compare::Draw::POOL = one(4, 12, 12, 40, 300);
 	my @fill = grep { rand() < 0.7 } for_all_keys('fill', sub { one(1, 3, 10, $Kvd::Compare::Draw::POOL) });
-	my @middle = map { draw_requests(rand() < 0.5 ? $favourite : one(@GENERATORS)) } 1 .. STEPS;
+	my @middle = map { draw_requests(rand() < 0.5 ? $favourite : one(@generators)) } 1 .. STEPS;
+	@middle = map { [ Kvd::Compare::Changes::adapt(@$_) ] } @middle;
 	@middle = map { rand() < 0.1 ? draw_for_shortcuts() : $_ } @middle if $for_shortcuts;
 	return (grouped(\@chances, [ [ 'SET', 'k:string', 'text' ] ], @fill, @middle),
 		map { { requests => $_, pipeline => -1, multi => 0 } } for_all_keys('contents'));

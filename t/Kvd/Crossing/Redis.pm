@@ -13,7 +13,7 @@ use Kvd::Crossing::RedisSyntax;
 my @TRAITS = (
 	[ qr/\A\@(?:cluster|sentinel|server)\z/, compare => 'access', not_redis => 1 ],
 	[ qr/\A(?:acl\|whoami|command\b.*)\z/, compare => 'exact' ],
-	[ qr/\A(?:client\|(?:id|info|list)|hello|randomkey|wait)\z/, compare => 'access' ],
+	[ qr/\A(?:client\|(?:id|info|list)|hello|randomkey|wait|waitaof)\z/, compare => 'access' ],
 	[ qr/\A(?:auth|client\|.*|object\|encoding|script\|.*|function\|.*|wait|kvd\|verify)\z/, not_redis => 1 ],
 	[ qr/\A(?:ttl|expiretime)\z/, tolerance => 1000 ],
 	[ qr/\A(?:pttl|pexpiretime)\z/, tolerance => 1_000_000 ],
@@ -46,6 +46,8 @@ my @TRAITS = (
 	[ qr/\Adump\z/, compare => 'access' ], # the order of members and the encodings differ
 	[ qr/\Akvd\|fill\z/, ends_redis => 1 ],
 	[ qr/\Arestore-asking\z/, compare => 'exact', not_redis => 0 ],
+	[ qr/\A(?:delex|delifeq|hgetdel|msetex)\z/, ends_redis => 1 ], # Redis 7.0 lacks them
+	[ qr/\A(?:digest|waitaof)\z/, not_redis => 1 ],
 	[ qr/\Aquit\z/, closes => 1 ],
 	[ qr/\Aclient\|list\z/, needs => undef ],
 	[ qr/\A(?:lastsave|client\|no-evict|config\|get|latency\|latest|module\|list|slowlog\|(?:get|len))\z/,
@@ -53,6 +55,8 @@ my @TRAITS = (
 );
 
 my $CHANGES_CONNECTION = qr/\A(?:auth|hello|select|client\|reply|kvd\|auth)\z/;
+
+my $AFTER_REDIS_7 = qr/\ASET .* IFD?(?:EQ|NE)\b|\AZ(?:REV)?RANK \S+ .+ |\A[HZ]SCAN .* NO(?:VALUES|SCORES)/s;
 
 my %KINDS = (NOAUTH => 'login', WRONGPASS => 'login', NOPERM => 'denied', MOVED => 'elsewhere', READONLY => 'elsewhere',
 	map { ($_ => 'later') } qw(TRYAGAIN MASTERDOWN CLUSTERDOWN LOADING));
@@ -113,6 +117,7 @@ sub request
 	$request{own_error} = qr/$request{own_error}|\A-WRONGTYPE/ if $name eq 'eval' && $words[1] =~ /\Aif redis\.call/;
 	$request{logs_in} = $name =~ /\A(?:auth|hello)\z/ && grep { $_ eq 'AUTH' } @words;
 	$request{ends_redis} = 1 if $request{logs_in} && $name eq 'hello';
+	$request{ends_redis} = 1 if $request{text} =~ $AFTER_REDIS_7;
 	$request{once} = 1 if $request{logs_in}; # the answer to a failed login is delayed
 	$request{once} = 1 if $name =~ /\Ap?expire\z/ && $words[-1] =~ /\A[GL]T\z/; # the clock would decide the second
 	return $name eq 'client|reply' ? with_replies_restored(\%request, $words[2]) : \%request;

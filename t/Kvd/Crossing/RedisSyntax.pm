@@ -19,6 +19,7 @@ my $DIGEST = '68861aa8724846c4d49fb1b44ff4aa7d57e0fe5c';
 my $SCRIPT = 'if redis.call("get",KEYS[1]) == ARGV[1] then return redis.call("del",KEYS[1]) else return 0 end';
 
 my $NUMBER_OF_KEYS = 'draw() replaces this';
+my $NUMBER_OF_FIELDS = 'draw() replaces this, too';
 
 # The types of the keys that a command takes, by its name or its group. '' stands for a string.
 my %TYPES_OF = (sort => [qw(list set zset)], sort_ro => [qw(list set zset)], geo => ['zset'], 'sorted-set' => ['zset'],
@@ -70,6 +71,9 @@ my @VALUES = (
 	[ qr/\A(?:cursor|numreplicas|id)\z/, sub {0} ],
 	[ 'timeout', sub {1} ],
 	[ 'numkeys', sub {$NUMBER_OF_KEYS} ],
+	[ 'numfields', sub {$NUMBER_OF_FIELDS} ],
+	[ 'numlocal', sub { pick(0, 1) } ],
+	[ 'digest', sub { pick(qw(65cd25028f98f158 short)) } ],
 	[ 'limit', sub { pick(0, 1, 2) } ],
 	[ 'by-pattern', sub { pick(OWN . '*', HIDDEN . '*', OWN . 'hash*->one') } ],
 	[ 'get-pattern', sub { pick('#', OWN . '*', HIDDEN . '*') } ],
@@ -195,10 +199,12 @@ sub draw
 	my $types = $TYPES_OF{ $command->{name} } // $TYPES_OF{ $command->{group} };
 	%context = (key => sub { draw_key($types && pick(@$types)) }, value => \&draw_value, %context);
 	my @words = (split(/\|/, uc $command->{name}), map { words_of($_, \%context) } @{ $command->{arguments} });
+	my $step = $command->{name} eq 'msetex' ? 2 : 1; # from one key to the next
 	for my $at (grep { $words[$_] eq $NUMBER_OF_KEYS } 0 .. $#words) {
 		$words[$at] = 0;
-		$words[$at]++ while is_key($words[ $at + $words[$at] + 1 ] // '');
+		$words[$at]++ while is_key($words[ $at + $step * $words[$at] + 1 ] // '');
 	}
+	$words[$_] = $#words - $_ for grep { $words[$_] eq $NUMBER_OF_FIELDS } 0 .. $#words;
 	return @words;
 }
 

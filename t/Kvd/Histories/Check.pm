@@ -112,6 +112,13 @@ sub queue
 		pairs(grep { ($outcome{$_} // '') eq 'ok' } @jobs);
 }
 
+sub races
+{
+	my %winners;
+	$winners{ $_->{what} }++ for all($_[0], 'won');
+	return map {"$_ has $winners{$_} winners"} grep { $winners{$_} > 1 } sort keys %winners;
+}
+
 sub waiters
 {
 	return map { 'a waiter gets nil although its job is there: ' . shown($_) }
@@ -176,6 +183,7 @@ my @RULES = (
 	[ 'a transaction sees one moment', \&one_moment, sub { @{ $_[0]{expiring}[0] }{qw(read sum)} = (100, 1) } ],
 	[ 'no TTL ends early', \&ttls, \&early_expiry ],
 	[ 'each job is handed out once and in order', \&queue, sub { push @{ $_[0]{pop} }, $_[0]{pop}[0] } ],
+	[ 'a conditional write has one winner', \&races, sub { push @{ $_[0]{won} }, $_[0]{won}[0] } ],
 	[ 'no waiter is kept waiting in vain', \&waiters, sub { @{ $_[0]{wait}[0] }{qw(got pushed)} = ('nil', -60) } ],
 	[ 'a lock has one holder, and tokens rise', \&locks, \&second_holder ],
 	[ 'damage is never served', \&old_values, sub { $_[0]{old_value}[0]{got} = 'other' } ],

@@ -223,6 +223,24 @@ sub take_expired
 	return checked(@answers);
 }
 
+# Several clients race for each number. Its winner leaves three prizes, for which they race again.
+sub race
+{
+	my ($c) = @_;
+	my ($redis, $key) = (redis($c), TAG . 'race');
+	my $n = call($redis, 'GET', $key) // return call($redis, 'SET', $key, 1, 'NX');
+	my $wins = sub { my ($what, @words) = @_; my $won = call($redis, @words); $won = $won->[0] if ref $won;
+		record($c, 'won', what => "$what:$n") if $won; return $won };
+	$wins->(claim => 'MSETEX', 2, "$key.claim$n", 1, "$key.also$n", 1, 'NX');
+	$wins->(first => 'DELIFEQ', "$key.first$n", 1);
+	$wins->(second => 'DELEX', "$key.second$n", 'IFEQ', 1);
+	$wins->(third => 'HGETDEL', "$key.third", 'FIELDS', 1, $n);
+	return if !$wins->(swap => 'SET', $key, $n + 1, 'IFEQ', $n);
+	$n++;
+	return multi($redis, [ 'MSETEX', 2, "$key.first$n", 1, "$key.second$n", 1, 'EX', 60 ],
+		[ 'HSET', "$key.third", $n, 1 ]);
+}
+
 sub produce
 {
 	my ($c) = @_;
@@ -298,6 +316,7 @@ my @CLIENTS = (
 	{ name => 'subscriber', step => \&subscribe, copies => 'each', pause => 0, listens => 1, plain => 1 },
 	{ name => 'expirer', step => \&expire_inside, copies => 1, pause => 0.05 },
 	{ name => 'taker', step => \&take_expired, copies => 1, pause => 0.04 },
+	{ name => 'racer', step => \&race, copies => 2, pause => 0.1 },
 	{ name => 'producer', step => \&produce, copies => 1, pause => 0.05 },
 	{ name => 'worker', step => \&work, copies => 2, pause => 0 },
 	{ name => 'waiter', step => \&wait_for_job, copies => 'each', pause => 0.1 },

@@ -197,6 +197,28 @@ sub try_counter
 	return;
 }
 
+# The mark goes through each conditional write. A lock that was taken for a century outlasts every leap of the clocks.
+sub try_conditions
+{
+	my ($c, $mark) = @_;
+	my ($lock, $other, $hash) = map {"$c->{key}$_"} 1 .. 3;
+	my @answers = map { redis($c->{node}, @$_) } [ 'SET', $lock, $mark, 'IFEQ', $c->{holder}, 'KEEPTTL' ],
+		[ 'DELIFEQ', $lock, $mark ], [ 'DELEX', $other, 'IFEQ', $c->{holder} ], [ 'HSET', $hash, $mark, 1 ],
+		[ 'HGETDEL', $hash, 'FIELDS', 1, $mark ];
+	my $got = join ' ', map { (ref $_ ? $_->[0] : $_) // 'nil' } @answers;
+	die "it got $got\n" if $got ne 'OK 1 1 1 1';
+	return take_both($c, $mark);
+}
+
+sub take_both
+{
+	my ($c, $holder) = @_;
+	$c->{holder} = $holder;
+	my $got = redis($c->{node}, 'MSETEX', 2, "$c->{key}1", $holder, "$c->{key}2", $holder, 'NX', 'EX', CENTURY_S);
+	die "MSETEX got $got\n" if $got ne '1';
+	return;
+}
+
 sub wait_for_entry
 {
 	my ($c) = @_;
@@ -350,6 +372,7 @@ our @CLIENTS = (
 		try => sub { write_at($_[0], 'PUBLISH', $_[0]{key}, $_[1]); expect_mark(@_) } },
 	{ name => 'an idle Redis connection', key => 'counter', start => \&connect_counter, try => \&try_counter,
 		resume => sub { connect_counter(@_) if !eval { $_[0]{redis}->is_quiet } } },
+	{ name => 'conditional writes', key => 'held', start => sub { take_both($_[0], 'first') }, try => \&try_conditions },
 	{ name => 'a worker on a list', key => 'jobs', start => \&wait_for_job,
 		resume => sub { leave(@_); wait_for_job(@_) },
 		try => sub { write_at($_[0], 'RPUSH', $_[0]{key}, $_[1]); expect_mark(@_); wait_for_job($_[0]) } },

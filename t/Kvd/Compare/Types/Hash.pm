@@ -5,6 +5,7 @@ package Kvd::Compare::Types::Hash;
 use strict;
 use warnings;
 use Kvd::Compare::Draw;
+use Kvd::Compare::Rules;
 
 our $TYPE = 'hash';
 
@@ -37,7 +38,13 @@ our @COMMANDS = (
 	\&random_fields,
 );
 
-our %RULES = (HGETALL => 'pairs', HKEYS => 'unordered', HVALS => 'unordered', HSCAN => 'scan_pairs',
+sub same_page
+{
+	my ($case) = @_;
+	return Kvd::Compare::Rules::named((grep { $_ eq 'NOVALUES' } @{ $case->{words} }) ? 'scan' : 'scan_pairs')->($case);
+}
+
+our %RULES = (HGETALL => 'pairs', HKEYS => 'unordered', HVALS => 'unordered', HSCAN => \&same_page,
 	HRANDFIELD => 'drawn_pairs');
 
 1;

@@ -53,7 +53,9 @@ sub streams
 	return (mostly('STREAMS', 'x'), @keys, (map { $after->() } @keys), rarely(0));
 }
 
-sub xread { return ('XREAD', maybe(count()), @_, rarely(one(qw(NOACK GROUP))), streams(sub { one(id(), 0, '$') })) }
+# Redis 7.0 refuses the id "+", which Newer.pm draws.
+sub after { return one(id(), 0, '$') =~ s/\A\+\z/0/r }
+sub xread { return ('XREAD', maybe(count()), @_, rarely(one(qw(NOACK GROUP))), streams(\&after)) }
 
 sub xreadgroup
 {

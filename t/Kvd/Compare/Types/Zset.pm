@@ -9,6 +9,7 @@ use Kvd::Compare::Rules;
 
 our $TYPE = 'zset';
 our @NEEDS = qw(Set);
+our @EXACT = qw(ZRANK ZREVRANK); # Redis 7.0 takes no option
 
 # Ranges of members are only defined where all scores are equal, so they have a key of their own.
 use constant LEVEL => 'k:level';
@@ -102,8 +103,10 @@ sub with_equal_scores
 	};
 }
 
-our %RULES = (ZSCAN => with_equal_scores('scan_pairs'), ZRANDMEMBER => with_equal_scores('drawn_pairs'),
+sub same_page { return with_equal_scores($_[0]{words}[-1] eq 'NOSCORES' ? 'scan' : 'scan_pairs')->($_[0]) }
+
+our %RULES = (ZSCAN => \&same_page, ZRANDMEMBER => with_equal_scores('drawn_pairs'),
 	map { ($_ => with_equal_scores()) } qw(ZADD ZINCRBY ZSCORE ZMSCORE ZPOPMIN ZPOPMAX ZMPOP BZPOPMIN BZPOPMAX
-		BZMPOP ZRANGE ZREVRANGE ZRANGEBYSCORE ZREVRANGEBYSCORE ZUNION ZINTER ZDIFF));
+		BZMPOP ZRANGE ZREVRANGE ZRANGEBYSCORE ZREVRANGEBYSCORE ZUNION ZINTER ZDIFF ZRANK ZREVRANK));
 
 1;

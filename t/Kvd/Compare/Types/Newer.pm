@@ -1,0 +1,54 @@
+package Kvd::Compare::Types::Newer;
+
+# Commands and options that came after Redis 7.0. Kvd::Compare::Steps describes the form.
+
+use strict;
+use warnings;
+use Kvd::Compare::Draw;
+
+our @NEEDS = qw(Hash Key Stream Zset);
+our @EXACT = qw(MSETEX HGETDEL); # Redis and Valkey word their mistakes differently
+
+sub is_for_peer { return peer_is(qw(redis8 valkey9)) }
+
+sub string { return one(key('string'), key('string'), any_key()) }
+sub value { return int rand 3 }
+sub deadline { return @{ one([], [], ['KEEPTTL'], [ 'PXAT', 4_000_000_000_000 + int rand 3 ]) } }
+
+# The digests of "1" and "2".
+sub comparison
+{
+	return ('IFEQ', value()) if !peer_is('redis8');
+	return @{ one([ one(qw(IFEQ IFNE ifeq)), value() ],
+		[ one(qw(IFDEQ IFDNE)), one(qw(65cd25028f98f158 FB95A7322F5DA314)) ]) };
+}
+
+sub get_and_delete
+{
+	my @fields = some(4, \&element);
+	return ('HGETDEL', key('hash'), 'FIELDS', peer_is('redis8') ? mostly(scalar @fields, 0, 9, 'x') : scalar @fields,
+		@fields);
+}
+
+# Redis sends the event "expire" before "set" here. kvd keeps the order of SET, as Valkey does.
+sub set_several
+{
+	my @pairs = some(3, sub { (key('string'), value()) });
+	return ('MSETEX', @pairs / 2, @pairs, maybe(one(qw(NX XX))), peer_is('redis8') ? maybe('KEEPTTL') : deadline());
+}
+
+our @COMMANDS = (
+	(sub { ('SET', key('string'), value()) }) x 2,
+	(sub { ('SET', string(), value(), comparison(), maybe('GET'), deadline()) }) x 2,
+	sub { peer_is('redis8') ? ('DELEX', string(), maybe(comparison())) : ('DELIFEQ', string(), value()) },
+	sub { (peer_is('redis8') ? 'DIGEST' : 'PEXPIRETIME', string()) },
+	\&set_several,
+	(\&get_and_delete) x 2,
+	sub { (one(qw(ZRANK ZREVRANK)), key('zset'), element(), mostly('WITHSCORE', 'x')) },
+	sub { ('HSCAN', key('hash'), 0, maybe('MATCH', pattern()), qw(NOVALUES COUNT 100000)) },
+	sub { peer_is('valkey9') ? ('ZSCAN', key('zset'), qw(0 COUNT 100000 NOSCORES)) : ('ZCARD', key('zset')) },
+	# Valkey gives nothing if the last entry has been deleted.
+	sub { peer_is('redis8') ? ('XREAD', maybe(qw(COUNT 5)), 'STREAMS', key('stream'), '+') : ('XLEN', key('stream')) },
+);
+
+1;
