@@ -40,6 +40,21 @@ enum {
 	RDB_ENCODINGS
 };
 
+/* The first byte of a record of a file. */
+enum {
+	OPCODE_FIRST = 240, /* lower bytes begin a key */
+	OPCODE_SLOT_INFO = 244,
+	OPCODE_MODULE_DATA = 247,
+	OPCODE_IDLE = 248,
+	OPCODE_FREQUENCY = 249,
+	OPCODE_PROPERTY = 250,
+	OPCODE_SIZES = 251,
+	OPCODE_EXPIRE_MS = 252,
+	OPCODE_EXPIRE = 253,
+	OPCODE_DATABASE = 254,
+	OPCODE_END = 255
+};
+
 /* The first byte of a length. */
 #define RDB_LENGTH_14 0x40
 #define RDB_LENGTH_32 0x80

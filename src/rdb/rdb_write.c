@@ -1,11 +1,12 @@
 /*
- * rdb_write.c - writes the payload of DUMP. Pure.
+ * rdb_write.c - writes the payload of DUMP, and whole files. Pure.
  *
  * It uses the plain encodings, which every Redis reads and converts. Only a stream needs listpacks.
  */
 #include "rdb_internal.h"
 
 #define NODE_ENTRIES 100
+#define VERSION_OF_REDIS_5 9
 #define LISTPACK_COUNT_MAX 65535 /* it stands for any higher number */
 
 static Status
@@ -48,14 +49,32 @@ rdb_put_string(Buf *out, Slice s)
 	return buf_append(out, bytes, 1 + ((size_t) 1 << width));
 }
 
-Status
-rdb_seal_payload(Buf *out)
+static Status
+put_byte(Buf *out, uint8_t byte)
+{
+	return buf_append(out, &byte, 1);
+}
+
+static Status
+seal(Buf *out, uint16_t number)
 {
 	uint8_t version[2];
 
-	put_u16(version, RDB_WRITTEN_VERSION);
+	put_u16(version, number);
 	KV_TRY(buf_append(out, version, sizeof version));
 	return put_fixed(out, rdb_crc64(0, slice_buf(out)));
+}
+
+Status
+rdb_seal_payload(Buf *out)
+{
+	return seal(out, RDB_WRITTEN_VERSION);
+}
+
+static uint16_t
+version_of(const RdbWriter *w)
+{
+	return w->before_7 ? VERSION_OF_REDIS_5 : RDB_WRITTEN_VERSION;
 }
 
 /* ---- the entries of a stream */
@@ -108,9 +127,7 @@ begin_node(RdbWriter *w, const Item *entry)
 static Status
 end_node(RdbWriter *w)
 {
-	static const uint8_t end = PACKED_END;
-
-	KV_TRY(buf_append(&w->node, &end, 1));
+	KV_TRY(put_byte(&w->node, PACKED_END));
 	put_u32(w->node.data, (uint32_t) w->node.len);
 	put_u16(w->node.data + 4,
 			(uint16_t) (w->node_elements < LISTPACK_COUNT_MAX ? w->node_elements : LISTPACK_COUNT_MAX));
@@ -135,8 +152,13 @@ write_entry(RdbWriter *w, const Item *entry)
 	KV_TRY(node_integer(w, entry->id.ms - w->node_id.ms));
 	KV_TRY(node_integer(w, entry->id.seq - w->node_id.seq));
 	KV_TRY(node_integer(w, pairs));
-	for (uint64_t i = 0; i < 2 * pairs && reader_ok(&strings); i++, w->node_elements++)
-		KV_TRY(listpack_put_string(&w->node, item_take_string(&strings)));
+	for (uint64_t i = 0; i < 2 * pairs && reader_ok(&strings); i++, w->node_elements++) {
+		Slice s = item_take_string(&strings);
+
+		if (s.len == 16378 || s.len == 2097146)
+			w->ambiguous_size = s.len;
+		KV_TRY(listpack_put_string(&w->node, s));
+	}
 	KV_TRY(node_integer(w, 4 + 2 * pairs)); /* the elements of this entry so far */
 	w->written++;
 	return w->written % NODE_ENTRIES == 0 || w->written == w->count ? end_node(w) : ST_OK;
@@ -150,9 +172,11 @@ write_counters(RdbWriter *w, const Item *counters)
 
 	KV_TRY(put_length(&w->out, w->count));
 	KV_TRY(put_id(&w->out, counters->id));
-	KV_TRY(put_id(&w->out, w->first_id));
-	KV_TRY(put_id(&w->out, counters->deleted_id));
-	KV_TRY(put_length(&w->out, counters->count));
+	if (!w->before_7) {
+		KV_TRY(put_id(&w->out, w->first_id));
+		KV_TRY(put_id(&w->out, counters->deleted_id));
+		KV_TRY(put_length(&w->out, counters->count));
+	}
 	w->groups_at = w->out.len + 1;
 	return buf_append(&w->out, groups, sizeof groups);
 }
@@ -193,7 +217,7 @@ write_group(RdbWriter *w, const Item *group)
 	w->groups++;
 	KV_TRY(rdb_put_string(&w->out, group->group));
 	KV_TRY(put_id(&w->out, group->id));
-	return put_length(&w->out, group->count);
+	return w->before_7 ? ST_OK : put_length(&w->out, group->count);
 }
 
 static Status
@@ -218,8 +242,9 @@ write_pending(RdbWriter *w, const Item *pending)
 
 /* ---- any value */
 
-Status
-rdb_write_begin(RdbWriter *w, CollectionType type, uint64_t count)
+/* key NULL: it is a payload. */
+static Status
+begin_value(RdbWriter *w, const Slice *key, CollectionType type, uint64_t count)
 {
 	static const uint8_t encodings[] = {
 		[TYPE_NONE] = RDB_STRING, [TYPE_HASH] = RDB_HASH, [TYPE_LIST] = RDB_LIST,
@@ -227,10 +252,20 @@ rdb_write_begin(RdbWriter *w, CollectionType type, uint64_t count)
 	};
 
 	w->count = count;
-	KV_TRY(buf_append(&w->out, &encodings[type], 1));
+	w->written = w->groups = w->ambiguous_size = 0;
+	w->first_id = (StreamId){ 0 };
+	KV_TRY(put_byte(&w->out, type == TYPE_STREAM && w->before_7 ? RDB_STREAM_1 : encodings[type]));
+	if (key != NULL)
+		KV_TRY(rdb_put_string(&w->out, *key));
 	if (type == TYPE_NONE)
 		return ST_OK;
 	return put_length(&w->out, type == TYPE_STREAM ? (count + NODE_ENTRIES - 1) / NODE_ENTRIES : count);
+}
+
+Status
+rdb_write_begin(RdbWriter *w, CollectionType type, uint64_t count)
+{
+	return begin_value(w, NULL, type, count);
 }
 
 static Status
@@ -261,7 +296,68 @@ Status
 rdb_write_end(RdbWriter *w)
 {
 	KV_TRY(end_group(w));
-	return rdb_seal_payload(&w->out);
+	return seal(&w->out, version_of(w));
+}
+
+/* ---- a file */
+
+Status
+rdb_write_header(RdbWriter *w, uint64_t made_s)
+{
+	char text[INTEGER_TEXT_MAX];
+
+	KV_TRY(buf_printf(&w->out, "REDIS%04u%c", (unsigned) version_of(w), OPCODE_PROPERTY));
+	KV_TRY(rdb_put_string(&w->out, slice_str("ctime")));
+	return rdb_put_string(&w->out, slice_of(text, integer_format((int64_t) made_s, text)));
+}
+
+Status
+rdb_write_library(RdbWriter *w, Slice text)
+{
+	KV_TRY(put_byte(&w->out, RDB_FUNCTION));
+	return rdb_put_string(&w->out, text);
+}
+
+Status
+rdb_write_database(RdbWriter *w, int database)
+{
+	KV_TRY(put_byte(&w->out, OPCODE_DATABASE));
+	return put_length(&w->out, (uint64_t) database);
+}
+
+Status
+rdb_write_key(RdbWriter *w, Slice key, uint64_t expire_ms, CollectionType type, uint64_t count)
+{
+	if (expire_ms != 0) {
+		KV_TRY(put_byte(&w->out, OPCODE_EXPIRE_MS));
+		KV_TRY(put_fixed(&w->out, expire_ms));
+	}
+	return begin_value(w, &key, type, count);
+}
+
+Status
+rdb_write_key_end(RdbWriter *w)
+{
+	KV_TRY(end_group(w));
+	w->groups_at = 0;
+	return ST_OK;
+}
+
+Slice
+rdb_take_output(RdbWriter *w)
+{
+	Slice bytes = slice_of(w->out.data, w->groups_at == 0 ? w->out.len : 0);
+
+	w->crc = rdb_crc64(w->crc, bytes);
+	w->out.len -= bytes.len;
+	return bytes;
+}
+
+Status
+rdb_write_trailer(RdbWriter *w)
+{
+	KV_TRY(put_byte(&w->out, OPCODE_END));
+	return put_fixed(&w->out, rdb_crc64(w->crc, slice_buf(&w->out)));
 }
 
 void

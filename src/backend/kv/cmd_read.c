@@ -116,11 +116,11 @@ decode_range(const Request *r, uint32_t flags_allowed, RangeRequest *q)
 }
 
 static Status
-begin_range_read(Client *c, const Request *r, const RangeRequest *q)
+begin_range_read(Client *c, const Request *r, RangeRequest *q)
 {
 	ReadOptions o = { 0 };
 
-	KV_TRY(decode_read_prefix(r, &o));
+	KV_TRY(decode_read_prefix_with_database(r, &o, &q->range.space));
 	o.snapshot = q->snapshot;
 	return op_begin_read(c, &o);
 }

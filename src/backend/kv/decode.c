@@ -3,13 +3,14 @@
  */
 #include "kv_client.h"
 
-Status
-decode_read_prefix(const Request *r, ReadOptions *o)
+/* database: the third byte may be more than 0. */
+static inline Status
+decode_prefix(const Request *r, bool database, ReadOptions *o)
 {
 	const uint8_t *p = r->payload;
 
 	if (r->header.length < PROTO_READ_PREFIX || p[0] > READ_LOCAL_TOLD ||
-		(p[1] & ~PROTO_READ_ATTRIBUTES) > PROTO_READ_AT_TIME || p[2] != 0 || p[3] != 0)
+		(p[1] & ~PROTO_READ_ATTRIBUTES) > PROTO_READ_AT_TIME || (p[2] != 0 && !database) || p[3] != 0)
 		return status_fail(
 			ST_BAD_REQUEST,
 			"bad read prefix: freshness is 0, 1 or 2; so are the flags, plus 4; then two bytes 0");
@@ -22,6 +23,22 @@ decode_read_prefix(const Request *r, ReadOptions *o)
 	o->at_time = (p[1] & PROTO_READ_AT_TIME) != 0;
 	o->at_least = 0;
 	return o->at != 0 ? ST_OK : status_fail(ST_BAD_REQUEST, "0 is no revision and no time to read at");
+}
+
+Status
+decode_read_prefix(const Request *r, ReadOptions *o)
+{
+	return decode_prefix(r, false, o);
+}
+
+Status
+decode_read_prefix_with_database(const Request *r, ReadOptions *o, uint8_t *space)
+{
+	KV_TRY(decode_prefix(r, true, o));
+	if (r->payload[2] > (op_has_databases() ? KEYSPACE_LAST - KEYSPACE_USER : 0))
+		return status_fail(ST_BAD_REQUEST, "there is no database %u", r->payload[2]);
+	*space = (uint8_t) (KEYSPACE_USER + r->payload[2]);
+	return ST_OK;
 }
 
 Status

@@ -145,6 +145,8 @@ KV_CHECK Status write_answer(Client *c, const WriteOutcome *o);
 /* ---- decode.c: BAD_REQUEST */
 /* The prefix of 16 bytes before reads, at the start of the payload. */
 KV_CHECK Status decode_read_prefix(const Request *r, ReadOptions *o);
+/* For the commands whose prefix may name a Redis database. *space: its keyspace. */
+KV_CHECK Status decode_read_prefix_with_database(const Request *r, ReadOptions *o, uint8_t *space);
 /* A stamp alone. */
 KV_CHECK Status decode_stamp(Reader *r, WriteOptions *o);
 /* The write prefix and the stamp behind it, if there is one. */

@@ -67,6 +67,8 @@ op_elements(Client *c, const ReadOptions *o, ElementsPage *page)
 
 	if (st == ST_OK)
 		st = op_key_copy(page->key, &memory, &key);
+	if (st == ST_OK && page->space != 0)
+		memory.data[key.data - memory.data] = page->space;
 	if (st == ST_OK)
 		st = read_items(c, key, page);
 	closed = op_collections_close(opened);

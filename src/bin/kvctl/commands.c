@@ -216,6 +216,15 @@ const Command command_table[] = {
 	  "  --source-ca FILE   trust this CA for rediss:// instead of the system's\n",
 	  run_import, 0, 1, { FLAG("--follow"), VALUE("--database"), VALUE("--into"), VALUE("--source-ca"),
 	    FLAG("--finish"), FLAG("--skip-unsupported") } },
+	{ "export", "FILE | redis://HOST [--prefix P]", "copy the data to a Redis or Valkey",
+	  "export writes the keys, deadlines and functions of all databases to an RDB file (-: standard output), or into a\n"
+	  "running server, where it replaces keys of the same names. A server is named as for import. With /N at its end,\n"
+	  "the keys of one database go into its database N. See doc/coming-from-redis.md.\n"
+	  "  --prefix P         export only the keys that begin with P, and no functions\n"
+	  "  --database N       export only this database\n"
+	  "  --redis-6          write a file for Redis 5 or 6, which have no functions\n"
+	  "  --target-ca FILE   trust this CA for rediss:// instead of the system's\n",
+	  run_export, 1, 1, { VALUE("--prefix"), VALUE("--database"), FLAG("--redis-6"), VALUE("--target-ca") } },
 	{ "backup", "FOLDER [--node NAME] [--rate SIZE] | FOLDER --list | --verify | --expire AGE",
 	  "copy everything to a folder of backups while the server runs",
 	  "backup adds a backup to FOLDER, which it makes if it does not exist. Each backup is a whole one, but only what\n"

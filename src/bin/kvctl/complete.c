@@ -69,6 +69,7 @@ static const Expected arguments[] = {
 	{ "load", FILES, NULL },
 	{ "dump", FILES, NULL },
 	{ "import", FILES, NULL },
+	{ "export", FILES, NULL },
 	{ "verify", KEYS, NULL },
 	{ "redis", REDIS_COMMANDS, NULL },
 	{ "redis *", KEYS, NULL },

@@ -101,12 +101,15 @@ static Status
 write_collection(Dump *d, kv_iter *it, const kv_item *item)
 {
 	kv_elements *elements = NULL;
-	Status st = d->form == FORM_JSON ? (Status) kv_iter_elements(it, item, &elements)
+	Status st = d->form == FORM_JSON ? (Status) kv_raw_iter_elements(it, item, &elements)
 		: status_fail(ST_WRONG_TYPE, "it is a %s, which only JSON can hold: use --json, or --strings-only",
 			kv_type_name(kv_iter_collection(it)->type));
 
+	if (st == ST_NOT_FOUND)
+		return ST_OK;
 	if (st == ST_OK)
 		st = write_elements(d, item, elements);
+	d->records += st == ST_OK;
 	kv_elements_free(elements);
 	return st == ST_OK ? ST_OK : name_key(slice_kv(item->key), st);
 }
@@ -131,7 +134,7 @@ dump(Dump *d, kv_iter *it)
 			continue;
 		}
 		KV_TRY(string ? write_record(d, &r) : write_collection(d, it, &item));
-		d->records++;
+		d->records += string;
 		d->without_ttl += d->form != FORM_JSON && item.ttl_ms != 0;
 		if (d->text.len >= WRITE_BYTES)
 			KV_TRY(write_text(d));

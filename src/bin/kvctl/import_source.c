@@ -1,5 +1,5 @@
 /*
- * import_source.c - the connection to the Redis that kvctl import reads.
+ * import_source.c - the connection to the Redis that kvctl import reads, or that export writes.
  */
 #include <stdarg.h>
 #include <stdlib.h>
@@ -76,7 +76,7 @@ parse_place(const char *p, SourceAddress *out)
 	}
 	out->port = (uint16_t) port;
 	return sound ? ST_OK
-				 : status_fail(ST_USAGE, "write the source as redis://USER:PASSWORD@HOST:PORT/DATABASE");
+				 : status_fail(ST_USAGE, "write the server as redis://USER:PASSWORD@HOST:PORT/DATABASE");
 }
 
 Status

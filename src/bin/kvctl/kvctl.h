@@ -310,6 +310,7 @@ int run_auth(Ctl *ctl, const Args *a);
 int run_load(Ctl *ctl, const Args *a);
 int run_dump(Ctl *ctl, const Args *a);
 int run_import(Ctl *ctl, const Args *a);
+int run_export(Ctl *ctl, const Args *a);
 int run_redis(Ctl *ctl, const Args *a);
 int run_verify(Ctl *ctl, const Args *a);
 int run_start(Ctl *ctl, const Args *a);

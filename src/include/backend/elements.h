@@ -37,6 +37,7 @@ summary_count32(const Summary *s)
 typedef struct ElementsPage {
 	/* What is asked. */
 	Slice key;        /* the client's */
+	uint8_t space;    /* its keyspace; 0: KEYSPACE_USER */
 	uint64_t from;    /* the number of the first item */
 	uint64_t version; /* that the key must have, 0: any. Afterwards it is the key's */
 	uint32_t limit;   /* 0: none */

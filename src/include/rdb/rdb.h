@@ -81,12 +81,15 @@ KV_CHECK Status rdb_seal_payload(Buf *out);
 /* Begin with zeros. Free it with rdb_writer_free(). */
 typedef struct RdbWriter {
 	Buf out;
+	bool before_7; /* write for Redis 5 and 6, whose streams have fewer counters */
+	uint64_t crc;  /* of what rdb_take_output() has given */
 	/* Of a stream: */
 	uint64_t count, written;
 	StreamId first_id, node_id;
 	Buf node, pending, consumers, owned;
 	uint64_t node_elements, groups, group_pending, group_consumers, consumer_pending;
 	size_t groups_at;
+	size_t ambiguous_size; /* of a string that Redis 8.8 and Valkey 9.1 would encode differently; 0: none */
 } RdbWriter;
 /* Begin the payload of a value with so many elements. Then give it all items in order; a string is one ITEM_MEMBER. */
 KV_CHECK Status rdb_write_begin(RdbWriter *w, CollectionType type, uint64_t count);
@@ -95,5 +98,17 @@ KV_CHECK Status rdb_write_item(void *writer, const Item *item);
 /* Afterwards `out` has the whole payload. */
 KV_CHECK Status rdb_write_end(RdbWriter *w);
 void rdb_writer_free(RdbWriter *w);
+
+/* A file has its header, libraries of functions, each database with its keys, and its trailer. */
+KV_CHECK Status rdb_write_header(RdbWriter *w, uint64_t made_s);
+KV_CHECK Status rdb_write_library(RdbWriter *w, Slice text);
+KV_CHECK Status rdb_write_database(RdbWriter *w, int database);
+/* As rdb_write_begin(). expire_ms: since 1970, or 0. */
+KV_CHECK Status rdb_write_key(RdbWriter *w, Slice key, uint64_t expire_ms, CollectionType type,
+							  uint64_t count);
+KV_CHECK Status rdb_write_key_end(RdbWriter *w);
+KV_CHECK Status rdb_write_trailer(RdbWriter *w);
+/* Take the bytes that are final out of `out`. They live until the next call with this writer. */
+Slice rdb_take_output(RdbWriter *w);
 
 #endif

@@ -69,7 +69,7 @@ encode_read_prefix(const kv_client *c, Buf *b, const ReadOptions *o)
 			return status_fail(ST_USAGE, "read %d is not one of enum kv_read", asked);
 		read = (uint8_t) (asked - KV_READ_LINEARIZABLE);
 	}
-	KV_TRY(encode_u32(b, read | (uint32_t) past << 8));
+	KV_TRY(encode_u32(b, read | (uint32_t) past << 8 | (uint32_t) c->database << 16));
 	KV_TRY(encode_u32(b, o != NULL && o->timeout_ms > 0 ? (uint32_t) o->timeout_ms : PROTO_DEADLINE_MS));
 	return encode_u64(b, o != NULL ? o->at_least : 0);
 }

@@ -28,6 +28,12 @@ int kv_raw_commands(kv_client *c, kv_bytes commands, const kv_call_options *o, k
  */
 #define KV_RAW_FEW 20000
 int kv_raw_count_few(kv_client *c, const kv_range *r, const kv_read_options *o, int shard, uint64_t *count);
+/* Scans and the elements of their items read this Redis database from now on. Other reads fail unless it is 0. */
+void kv_raw_set_database(kv_client *c, int database);
+/* When the item that a scan has just given expires, in ms since 1970 by this machine's clock; 0: never. */
+uint64_t kv_raw_deadline(const kv_iter *it, const kv_item *item);
+/* As kv_iter_elements(). KV_NOT_FOUND: the key has expired since its page of the scan was read. */
+int kv_raw_iter_elements(kv_iter *it, const kv_item *item, kv_elements **out);
 /* As kv_elements_next(), but it also gives a stream's counters and groups (common/item.h). */
 struct Item;
 int kv_raw_next_item(kv_elements *e, struct Item *item);

@@ -9,8 +9,12 @@
 #include <stdlib.h>
 
 #include "common/proto_lease.h"
+#include "kv_raw.h"
 #include "libkv_internal.h"
+#include "port/clock.h"
 #include "route.h"
+
+#define PAGE_TRAVEL_MS 1000 /* a deadline that is worked out from a page may be so much too late */
 
 struct kv_iter {
 	kv_client *client;
@@ -27,6 +31,7 @@ struct kv_iter {
 	uint64_t limit;         /* items still wanted; UINT64_MAX = all */
 	uint64_t snapshot;      /* of the newest page */
 	uint16_t snapshot_shard;
+	uint64_t page_ms;       /* when it came, since 1970 */
 	ReadOptions read;
 	Buf page;
 	Reader entries;         /* what is left of the page */
@@ -228,6 +233,7 @@ next_stored(kv_iter *it, kv_item *item)
 			return status_fail(ST_NOT_FOUND, "no more items");
 		KV_TRY(call_begin(it->client));
 		KV_TRY(call_end(it->client, fetch(it->client, it)));
+		it->page_ms = clock_wall_ms();
 		if (it->left == 0)
 			KV_TRY(leave_page(it, slice_of(NULL, 0)));
 	}
@@ -318,4 +324,25 @@ scan_one(kv_client *c, kv_bytes key, Moment *at, kv_value *out)
 	kv_iter_free(it);
 	buf_free(&end);
 	return st == ST_NOT_FOUND ? status_fail(st, "no such key") : st;
+}
+
+uint64_t
+kv_raw_deadline(const kv_iter *it, const kv_item *item)
+{
+	return item->ttl_ms != 0 ? it->page_ms + item->ttl_ms : 0;
+}
+
+void
+kv_raw_set_database(kv_client *c, int database)
+{
+	c->database = (uint8_t) database;
+}
+
+int
+kv_raw_iter_elements(kv_iter *it, const kv_item *item, kv_elements **out)
+{
+	int code = kv_iter_elements(it, item, out);
+	bool expired = item->ttl_ms != 0 && kv_raw_deadline(it, item) <= clock_wall_ms() + PAGE_TRAVEL_MS;
+
+	return code == KV_SNAPSHOT_GONE && expired ? (int) status_fail(ST_NOT_FOUND, "the key has expired") : code;
 }

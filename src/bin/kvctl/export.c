@@ -1,0 +1,208 @@
+/*
+ * export.c - kvctl export: the command. It reads each database at one snapshot, and gives the keys to a target.
+ */
+#include "export.h"
+
+#include <unistd.h>
+
+#include "kv_raw.h"
+
+#define PAGE_BYTES (1u << 20)
+#define DATABASES 16
+
+enum { PREFIX, DATABASE, REDIS_6, TARGET_CA };
+
+static Status
+export_item(Export *e, const Item *item)
+{
+	if (ctl_interrupted)
+		return status_fail(ST_CLOSED, "interrupted");
+	progress_update(&e->progress, e->keys, e->bytes);
+	return e->target->item(e, item);
+}
+
+static Status
+export_elements(Export *e, kv_elements *elements)
+{
+	Item item;
+	Status st;
+
+	while ((st = (Status) kv_raw_next_item(elements, &item)) == ST_OK)
+		KV_TRY(export_item(e, &item));
+	return st == ST_NOT_FOUND ? ST_OK : name_key(e->key.name, st);
+}
+
+static void
+warn_of_size(Export *e)
+{
+	Status st = status_fail(ST_BAD_VERSION,
+							"this stream has a string of %zu bytes, which Redis 8.8 and Valkey 9.1 cannot "
+							"load: for them, delete that entry and export again",
+							e->writer.ambiguous_size);
+
+	if (name_key(e->key.name, st) == st)
+		ctl_warn(e->ctl, status_detail());
+}
+
+/* elements NULL: it is a string. */
+static Status
+export_value(Export *e, const kv_item *item, kv_elements *elements)
+{
+	const Item string = { .kind = ITEM_MEMBER, .member = slice_kv(item->value) };
+
+	KV_TRY(e->target->begin_key(e));
+	KV_TRY(elements != NULL ? export_elements(e, elements) : export_item(e, &string));
+	e->keys++;
+	if (e->key.type == TYPE_STREAM && e->writer.ambiguous_size != 0)
+		warn_of_size(e);
+	return e->target->end_key(e);
+}
+
+static Status
+export_key(Export *e, kv_iter *it, const kv_item *item)
+{
+	const kv_collection *about = kv_iter_collection(it);
+	kv_elements *elements = NULL;
+	Status st = about->type != KV_TYPE_STRING ? (Status) kv_raw_iter_elements(it, item, &elements) : ST_OK;
+
+	if (st != ST_OK)
+		return st == ST_NOT_FOUND ? ST_OK : name_key(slice_kv(item->key), st);
+	e->key = (ExportKey){ slice_kv(item->key), (CollectionType) about->type, about->count,
+						  kv_raw_deadline(it, item) };
+	st = export_value(e, item, elements);
+	kv_elements_free(elements);
+	return st;
+}
+
+static Status
+export_database(Export *e, const kv_scan_options *o, int database)
+{
+	kv_item item;
+	kv_iter *it;
+	Status read = ST_OK, st = ST_OK;
+
+	KV_TRY((Status) kv_scan_attributes(e->ctl->client, o, &it));
+	kv_iter_set_typed(it);
+	kv_raw_set_database(e->ctl->client, database);
+	for (bool first = true; st == ST_OK && (read = (Status) kv_iter_next(it, &item)) != ST_NOT_FOUND;
+		 first = false) {
+		st = read == ST_OK && first ? e->target->database(e, database) : read;
+		if (st == ST_OK && kv_iter_attributes(it)->lease != 0)
+			e->leased++;
+		else if (st == ST_OK)
+			st = export_key(e, it, &item);
+	}
+	kv_iter_free(it);
+	kv_raw_set_database(e->ctl->client, 0);
+	if (database > 0 && read == ST_BAD_REQUEST)
+		return status_fail(read, "database %d cannot be read: upgrade the server, or use --database 0",
+						   database);
+	return st;
+}
+
+static Status
+export_library(Export *e, const kv_answer *library)
+{
+	for (size_t i = 0; i + 1 < library->count; i += 2)
+		if (slice_eq(slice_kv(library->elements[i].text), slice_str("library_code")))
+			return e->target->library(e, slice_kv(library->elements[i + 1].text));
+	return status_fail(ST_PROTOCOL, "FUNCTION LIST gives a library without its code");
+}
+
+/* A server without Lua refuses the command, and so does one whose user may run no scripts. */
+static Status
+export_libraries(Export *e)
+{
+	const kv_bytes words[] = { kv_str("FUNCTION"), kv_str("LIST"), kv_str("WITHCODE") };
+	kv_answer *list;
+	Status st = (Status) kv_call(e->ctl->client, words, 3, NULL, &list);
+
+	if (st == ST_DENIED)
+		ctl_warn(e->ctl, "functions are left out, because this user may not list them");
+	if (st != ST_OK)
+		return st == ST_DENIED || st == ST_BAD_REQUEST ? ST_OK : st;
+	if (list->count > 0 && e->writer.before_7)
+		ctl_warn(e->ctl, "functions are left out, because Redis 5 and 6 have none");
+	for (size_t i = 0; i < list->count && st == ST_OK && !e->writer.before_7; i++)
+		st = export_library(e, &list->elements[i]);
+	kv_answer_free(list);
+	return st;
+}
+
+/* only -1: all databases. */
+static Status
+export_all(Export *e, const Args *a, int only)
+{
+	const kv_scan_options o = { .range = range_from(a->option[PREFIX], NULL, NULL),
+								.page_bytes = PAGE_BYTES };
+	int last = only >= 0 ? only : has_shards(e->ctl->client) ? 0 : DATABASES - 1;
+
+	KV_TRY(e->target->open(e, a->positional[0].data));
+	if (o.range.prefix.len == 0)
+		KV_TRY(export_libraries(e));
+	for (int database = only >= 0 ? only : 0; database <= last; database++)
+		KV_TRY(export_database(e, &o, database));
+	return ST_OK;
+}
+
+static int
+parse_arguments(Export *e, const Args *a, int *only)
+{
+	const char *name = a->positional[0].data;
+	bool url = source_is_url(name);
+
+	if (name[0] == '\0')
+		return ctl_usage(e->ctl, "the name of the file is empty");
+	if (!url && strstr(name, "://") != NULL)
+		return ctl_usage(e->ctl, "write a server as redis://HOST, also if it is a Valkey");
+	if (url && source_address_parse(name, &e->address) != ST_OK)
+		return ctl_usage(e->ctl, "%s", status_detail());
+	if (a->option[TARGET_CA] != NULL && !e->address.tls)
+		return ctl_usage(e->ctl, "--target-ca is for TLS: write rediss://HOST");
+	e->address.ca = a->option[TARGET_CA] != NULL ? a->option[TARGET_CA]->data : NULL;
+	e->target = url ? &export_to_server : &export_to_file;
+	e->writer.before_7 = a->option[REDIS_6] != NULL;
+	*only = url && e->address.database >= 0 ? 0 : -1;
+	if (!database_option(e->ctl, a->option[DATABASE], only))
+		return EXIT_USAGE;
+	return *only < DATABASES ? EXIT_DONE : ctl_usage(e->ctl, "kvd has the databases 0 to %d", DATABASES - 1);
+}
+
+static int export(Export *e, const Args *a, int only)
+{
+	Ctl *ctl = e->ctl;
+	Status st;
+
+	be_patient(ctl);
+	progress_start(&e->progress, isatty(STDERR_FILENO) && !ctl->quiet, 0, "exported");
+	e->progress.unit = "key";
+	st = e->target->close(e, export_all(e, a, only));
+	if (st != ST_OK && e->progress.shown)
+		(void) fputs("\r\033[K", stderr);
+	if (st != ST_OK)
+		return ctl_fail_hint(ctl, st,
+							 e->has_sent ? "Redis may have some keys; a new export replaces them" : "");
+	progress_end(&e->progress, e->keys, e->bytes);
+	warn_of_leased_keys(ctl, e->leased);
+	if (only == 0 && a->option[DATABASE] == NULL && has_other_databases(ctl->client))
+		ctl_warn(ctl,
+				 "other databases than 0 have keys; a URL without a database at its end exports them, too");
+	if (!e->out.is_stdout && !e->progress.shown && !ctl->quiet)
+		output_fact(&ctl->out, "keys", CELL_OF_U64(e->keys), NULL);
+	return EXIT_DONE;
+}
+
+int
+run_export(Ctl *ctl, const Args *a)
+{
+	Export e = { .ctl = ctl };
+	int only = -1, code = parse_arguments(&e, a, &only);
+
+	e.server = (Source){ .address = &e.address, .conn = CONN_NONE };
+	if (code == EXIT_DONE && ctl_client(ctl, &code) != NULL)
+		code = export(&e, a, only);
+	rdb_writer_free(&e.writer);
+	buf_free(&e.address.user);
+	buf_free(&e.address.password);
+	return code;
+}

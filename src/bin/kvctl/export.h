@@ -1,0 +1,54 @@
+/*
+ * export.h - kvctl export: kvd's keys for a Redis.
+ *
+ * export.c        the command, which reads the keys
+ * export_file.c   an RDB file
+ * export_server.c a running Redis
+ */
+#ifndef KVCTL_EXPORT_H
+#define KVCTL_EXPORT_H
+
+#include "import.h"
+
+typedef struct ExportKey {
+	Slice name;
+	CollectionType type; /* TYPE_NONE: a string, which is one ITEM_MEMBER */
+	uint64_t count;      /* of elements */
+	uint64_t expire_ms;  /* since 1970; 0: never */
+} ExportKey;
+
+typedef struct Export Export;
+
+/* Where the keys go. The functions are called in this order; those of a key once for each key. */
+typedef struct ExportTarget {
+	Status (*open)(Export *e, const char *name);
+	Status (*library)(Export *e, Slice text);
+	Status (*database)(Export *e, int database);
+	Status (*begin_key)(Export *e);
+	Status (*item)(Export *e, const Item *item);
+	Status (*end_key)(Export *e);
+	/* Called also after a failure, with its status. */
+	Status (*close)(Export *e, Status st);
+} ExportTarget;
+
+extern const ExportTarget export_to_file, export_to_server;
+
+struct Export {
+	Ctl *ctl;
+	const ExportTarget *target;
+	ExportKey key; /* at hand */
+	RdbWriter writer;
+	uint64_t keys, bytes, leased;
+	Progress progress;
+	/* A file: */
+	OutFile out;
+	/* A server: */
+	SourceAddress address;
+	Source server;
+	Buf words;      /* of the command that is being filled */
+	size_t n_words; /* of these */
+	Buf unanswered; /* the key of each command that waits for its answer, after its length */
+	bool has_sent;
+};
+
+#endif

@@ -1,0 +1,81 @@
+/*
+ * export_file.c - kvctl export into an RDB file. A named file appears when it is complete.
+ */
+#include "export.h"
+#include "port/clock.h"
+
+#define WRITE_BYTES (256u << 10)
+
+static Status
+write_out(Export *e, size_t at_least)
+{
+	Slice bytes;
+
+	if (e->writer.out.len < at_least)
+		return ST_OK;
+	bytes = rdb_take_output(&e->writer);
+	e->bytes += bytes.len;
+	return fwrite(bytes.data, 1, bytes.len, e->out.file) == bytes.len
+			   ? ST_OK
+			   : status_fail_errno(ST_USAGE, "cannot write the file");
+}
+
+static Status
+open_file(Export *e, const char *name)
+{
+	if (strcmp(name, "-") == 0)
+		e->out.is_stdout = true;
+	else
+		KV_TRY(outfile_open(&e->out, name));
+	if (e->out.file == NULL)
+		e->out.file = e->ctl->out.file;
+	if (e->out.is_stdout && e->ctl->out.tty)
+		return status_fail(ST_USAGE, "an RDB file is no text for a terminal: name a file, or use a pipe");
+	return rdb_write_header(&e->writer, clock_wall_ms() / 1000);
+}
+
+static Status
+write_library(Export *e, Slice text)
+{
+	return rdb_write_library(&e->writer, text);
+}
+
+static Status
+write_database(Export *e, int database)
+{
+	return rdb_write_database(&e->writer, database);
+}
+
+static Status
+begin_key(Export *e)
+{
+	return rdb_write_key(&e->writer, e->key.name, e->key.expire_ms, e->key.type, e->key.count);
+}
+
+static Status
+write_item(Export *e, const Item *item)
+{
+	KV_TRY(rdb_write_item(&e->writer, item));
+	return write_out(e, WRITE_BYTES);
+}
+
+static Status
+end_key(Export *e)
+{
+	return rdb_write_key_end(&e->writer);
+}
+
+static Status
+close_file(Export *e, Status st)
+{
+	if (st == ST_OK)
+		st = rdb_write_trailer(&e->writer);
+	if (st == ST_OK)
+		st = write_out(e, 0);
+	if (e->out.file == NULL || e->out.file == e->ctl->out.file)
+		return st;
+	return outfile_close(&e->out, st == ST_OK) == ST_OK ? st : ST_USAGE;
+}
+
+const ExportTarget export_to_file = { open_file,  write_library, write_database, begin_key,
+									  write_item, end_key,       close_file };

@@ -1,0 +1,230 @@
+/*
+ * export_server.c - kvctl export into a running Redis.
+ *
+ * Plain commands write the values, so a collection of any size needs little memory, and any version takes it. Only a
+ * stream goes by RESTORE, because no commands make its groups as they are. TTLs are sent as durations, so the clock of
+ * Redis does not matter.
+ */
+#include "export.h"
+#include "port/clock.h"
+
+#define SEND_BYTES (256u << 10)
+#define COMMAND_WORDS 1024
+#define RESTORE_MAX ((size_t) 512 << 20) /* Redis' default of proto-max-bulk-len */
+
+static Status
+explain(Slice error, Status st)
+{
+	if (slice_has_prefix(error, slice_str("NOAUTH")))
+		return status_fail(st, "Redis wants a password: put it into the URL or into REDISCLI_AUTH");
+	return st;
+}
+
+static Status
+take_answer(Export *e, Slice key)
+{
+	RedisValue v;
+	Status st = source_expect(&e->server, &v, NULL);
+
+	if (st != ST_BAD_REQUEST)
+		return st;
+	return key.len > 0 ? name_key(key, st) : explain(v.text, st);
+}
+
+static Status
+take_answers(Export *e)
+{
+	Reader keys = reader_of(e->unanswered.data, e->unanswered.len);
+
+	e->bytes += e->server.out.len;
+	while (reader_left(&keys) > 0)
+		KV_TRY(take_answer(e, item_take_string(&keys)));
+	buf_clear(&e->unanswered);
+	return ST_OK;
+}
+
+/* Call it after each command. The key is empty if the command has none. */
+static Status
+expect_answer(Export *e, Slice key)
+{
+	e->has_sent |= key.len > 0;
+	KV_TRY(item_put_string(&e->unanswered, key));
+	return e->server.out.len >= SEND_BYTES ? take_answers(e) : ST_OK;
+}
+
+static Status
+add_command(Export *e, Slice key, const Slice *word, size_t n)
+{
+	KV_TRY(redis_put_command(&e->server.out, word, n));
+	return expect_answer(e, key);
+}
+
+/* What follows "NAME:" in INFO; empty if there is no such field. */
+static Slice
+field_of(Slice info, const char *name)
+{
+	Slice wanted = slice_str(name);
+
+	for (size_t i = 0; i < info.len; i++)
+		if (info.data[i] == '\n' && slice_has_prefix(slice_of(info.data + i + 1, info.len - i - 1), wanted))
+			return slice_of(info.data + i + 1 + wanted.len, info.len - i - 1 - wanted.len);
+	return slice_of(NULL, 0);
+}
+
+static Status
+open_server(Export *e, const char *name)
+{
+	RedisValue info;
+	Slice version;
+	Status st;
+
+	(void) name; /* e->address has it */
+	KV_TRY(source_connect(&e->server));
+	KV_TRY(source_say(&e->server, "INFO"));
+	st = source_expect(&e->server, &info, NULL);
+	if (st != ST_OK)
+		return explain(info.text, st);
+	if (field_of(info.text, "kvd_version:").len > 0)
+		return status_fail(ST_USAGE, "the target is a kvd: export to a file, and import that there");
+	if (slice_has_prefix(field_of(info.text, "cluster_enabled:"), slice_str("1")))
+		return status_fail(ST_USAGE, "the target is a node of a Redis Cluster: export to a single Redis, and "
+									 "move its keys with redis-cli --cluster import");
+	version = field_of(info.text, "redis_version:");
+	e->writer.before_7 = version.len > 1 && version.data[0] < '7' && version.data[1] == '.';
+	return ST_OK;
+}
+
+static Status
+load_library(Export *e, Slice text)
+{
+	const Slice word[] = { slice_str("FUNCTION"), slice_str("LOAD"), slice_str("REPLACE"), text };
+
+	return add_command(e, slice_of(NULL, 0), word, 4);
+}
+
+/* It waits for the answer: after a refusal, the keys would go into the database before. */
+static Status
+select_database(Export *e, int database)
+{
+	if (e->address.database >= 0)
+		database = e->address.database;
+	KV_TRY(take_answers(e));
+	KV_TRY(source_say(&e->server, "SELECT %d", database));
+	return take_answer(e, slice_of(NULL, 0)) == ST_OK
+			   ? ST_OK
+			   : status_prefix(ST_BAD_REQUEST, "database %d", database);
+}
+
+/* At least 1 ms, because 0 would mean "never" or "invalid". */
+static Slice
+ttl_text(const Export *e, char room[INTEGER_TEXT_MAX])
+{
+	uint64_t now = clock_wall_ms();
+
+	return slice_of(room,
+					integer_format(e->key.expire_ms > now ? (int64_t) (e->key.expire_ms - now) : 1, room));
+}
+
+static Status
+begin_key(Export *e)
+{
+	const Slice word[] = { slice_str("UNLINK"), e->key.name };
+
+	if (e->key.type == TYPE_NONE)
+		return ST_OK;
+	buf_clear(&e->writer.out);
+	return e->key.type == TYPE_STREAM ? rdb_write_begin(&e->writer, TYPE_STREAM, e->key.count)
+									  : add_command(e, e->key.name, word, 2);
+}
+
+static Status
+add_elements(Export *e)
+{
+	static const char *const commands[] = {
+		[TYPE_HASH] = "HSET", [TYPE_LIST] = "RPUSH", [TYPE_SET] = "SADD", [TYPE_ZSET] = "ZADD"
+	};
+	Buf *out = &e->server.out;
+
+	if (e->n_words == 0)
+		return ST_OK;
+	KV_TRY(buf_printf(out, "*%zu\r\n", e->n_words + 2));
+	KV_TRY(redis_put_word(out, slice_str(commands[e->key.type])));
+	KV_TRY(redis_put_word(out, e->key.name));
+	KV_TRY(buf_append_slice(out, slice_buf(&e->words)));
+	buf_clear(&e->words);
+	e->n_words = 0;
+	return expect_answer(e, e->key.name);
+}
+
+static Status
+add_word(Export *e, Slice word)
+{
+	e->n_words++;
+	return redis_put_word(&e->words, word);
+}
+
+static Status
+set_string(Export *e, Slice value)
+{
+	char room[INTEGER_TEXT_MAX];
+	const Slice word[] = { slice_str("SET"), e->key.name, value, slice_str("PX"), ttl_text(e, room) };
+
+	return add_command(e, e->key.name, word, e->key.expire_ms != 0 ? 5 : 3);
+}
+
+static Status
+add_item(Export *e, const Item *item)
+{
+	char room[ITEM_TEXT_MAX];
+
+	if (e->key.type == TYPE_NONE)
+		return set_string(e, item->member);
+	if (e->key.type == TYPE_STREAM && e->writer.out.len > RESTORE_MAX)
+		return name_key(e->key.name, status_fail(ST_VALUE_TOO_LARGE, "Redis restores no stream of more than "
+																	 "512 MB: export to a file"));
+	if (e->key.type == TYPE_STREAM)
+		return rdb_write_item(&e->writer, item);
+	if (item->kind == ITEM_SCORED)
+		KV_TRY(add_word(e, item_score_text(item->score, room)));
+	KV_TRY(add_word(e, item->member));
+	if (item->kind == ITEM_FIELD)
+		KV_TRY(add_word(e, item->value));
+	return e->n_words >= COMMAND_WORDS || e->words.len >= SEND_BYTES ? add_elements(e) : ST_OK;
+}
+
+static Status
+restore_stream(Export *e)
+{
+	Slice word[] = { slice_str("RESTORE"), e->key.name, slice_str("0"), { 0 }, slice_str("REPLACE") };
+
+	KV_TRY(rdb_write_end(&e->writer));
+	word[3] = slice_buf(&e->writer.out);
+	return add_command(e, e->key.name, word, 5);
+}
+
+static Status
+end_key(Export *e)
+{
+	char room[INTEGER_TEXT_MAX];
+	Slice word[] = { slice_str("PEXPIRE"), e->key.name, { 0 } };
+
+	if (e->key.type == TYPE_NONE)
+		return ST_OK;
+	KV_TRY(e->key.type == TYPE_STREAM ? restore_stream(e) : add_elements(e));
+	word[2] = ttl_text(e, room);
+	return e->key.expire_ms != 0 ? add_command(e, e->key.name, word, 3) : ST_OK;
+}
+
+static Status
+close_server(Export *e, Status st)
+{
+	if (st == ST_OK)
+		st = take_answers(e);
+	source_close(&e->server);
+	buf_free(&e->words);
+	buf_free(&e->unanswered);
+	return st;
+}
+
+const ExportTarget export_to_server = { open_server, load_library, select_database, begin_key,
+										add_item,    end_key,      close_server };
