@@ -10,6 +10,7 @@
 #include "ipc/lwlock.h"
 #include "ipc/procslot.h"
 #include "kvstore_internal.h"
+#include "storage/shard_head.h"
 
 bool
 kvstore_level_allows(Level level)
@@ -21,6 +22,16 @@ uint32_t
 kvstore_level(void)
 {
 	return atomic_load_explicit(&kvs->level, memory_order_relaxed);
+}
+
+Status
+kvstore_level_refuse(Status st, const char *needs, Level level)
+{
+	if (kvstore_level() == 0)
+		return status_fail(st, "this node does not know the cluster's feature level yet: try again");
+	return status_fail(
+		st, "%s feature level %u, but this %s has level %u: finish its upgrade, see kvctl cluster", needs,
+		(unsigned) level, shard_number() != 0 ? "shard" : "cluster", (unsigned) kvstore_level());
 }
 
 void
@@ -41,7 +52,10 @@ raise_control(uint32_t level)
 	next.format = level;
 	KV_TRY(control_write(&next));
 	atomic_store(&kvs->control_format, level);
-	elog(LOG_LEVEL_LOG, "this directory has feature level %u from now on: older releases of kvd refuse it",
+	elog(LOG_LEVEL_LOG,
+		 "this directory has feature level %u from now on: older releases of kvd refuse it. Their kvctl "
+		 "makes no more "
+		 "backups, and their kvd --restore needs a --time before now",
 		 (unsigned) level);
 	return ST_OK;
 }

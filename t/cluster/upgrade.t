@@ -115,7 +115,7 @@ sub asked_too_early
 		return $r && $r->{status} ne 'NOT_LEADER';
 	}, 60, 'an answer of the leader');
 	is($r->{status}, 'BUSY', $text);
-	like(substr($r->{payload}, 8), qr/members of the cluster do not know this operation yet/, '... with the reason');
+	like(substr($r->{payload}, 8), qr/needs feature level 2, but this cluster has level 1/, '... with the reason');
 	return;
 }
 

@@ -76,7 +76,7 @@ sub with_new { return $_[0]->() }
 
 replace($first, \&with_new);
 my $r = $first->client->history('key', read => 'local');
-like("$r->{status} $r->{text}", qr/^BUSY some members .* do not keep history yet/, 'no history while others are older');
+like("$r->{status} $r->{text}", qr/^BUSY .* history need feature level 3/, 'no history while others are older');
 $cluster->wait_for(sub {
 	$cluster->kvctl('cluster', 'transfer', $rest[0]->name) if $cluster->wait_leader == $first;
 	return (Kvd::Redis->new($first->port)->call(qw(BLPOP list 0.01)) // '') =~ /^ERR the leader has no blocking/;
@@ -92,7 +92,7 @@ is($first->client->get('key', read => 'local')->{status}, 'NOT_FOUND', '... whic
 replace($_, \&with_new) for $first, $rest[0];
 $cluster->wait_for(sub {
 	$cluster->kvctl('cluster', 'transfer', $first->name) if $cluster->wait_leader != $first;
-	return Kvd::Redis->new($first->port)->call(qw(RPUSH list x)) =~ /^ERR hashes, lists.* once all members/;
+	return Kvd::Redis->new($first->port)->call(qw(RPUSH list x)) =~ /^ERR hashes, lists.* need feature level 3/;
 }, 60, 'a new leader to refuse collections');
 replace($rest[1], \&with_new);
 $cluster->wait_for(sub { !grep { !($cluster->stats($_) || {})->{'history.floor'} } $cluster->nodes }, 60, 'history');

@@ -152,7 +152,9 @@ put_member(Buf *b, const ReplView *v, int i)
 	KV_TRY(put_text(b, p->trouble));
 	if (p->trouble[0] == '\0' && p->ailments != 0)
 		KV_TRY(buf_printf(b, "it %s", ailment_text(p->ailments)));
-	return p->level != 0 ? buf_printf(b, "\t%u\n", (unsigned) p->level) : buf_printf(b, "\t\n");
+	if (p->release.level == 0)
+		return buf_printf(b, "\t\t\t\n");
+	return buf_printf(b, "\t%u\t%s\t%d\n", (unsigned) p->release.level, p->release.version, p->release.holds);
 }
 
 Status
@@ -164,7 +166,7 @@ op_cluster_status(Buf *b)
 	KV_TRY(put_cluster(b, &v));
 	KV_TRY(buf_printf(
 		b, "name\tid\trole\tvoter\tstate\tself\tpeer_address\tclient_address\tsent\tacked\tlag_bytes\t"
-		   "lag_ms\theard_ms\ttrouble\tlevel\n"));
+		   "lag_ms\theard_ms\ttrouble\tlevel\tversion\tholds\n"));
 	for (int i = 0; i < v.n; i++)
 		KV_TRY(put_member(b, &v, i));
 	return ST_OK;
@@ -297,7 +299,7 @@ op_cluster_change(const ReplRequest *q, int timeout_ms, Buf *out)
 		[REPL_ADD] = "cluster add",         [REPL_REMOVE] = "cluster remove",
 		[REPL_PROMOTE] = "cluster promote", [REPL_TRANSFER] = "cluster transfer",
 		[REPL_REPLACE] = "cluster replace", [REPL_CHECK] = "cluster check",
-		[REPL_REPAIR] = "cluster repair"
+		[REPL_REPAIR] = "cluster repair",   [REPL_UPGRADE] = "cluster upgrade"
 	};
 	Status st = change(q, timeout_ms, out);
 

@@ -107,9 +107,7 @@ prepare(const UserRequest *q, Look *l, bool *gone)
 	if (q->action != PROTO_USER_DELETE)
 		KV_TRY(user_change(&l->now, q->changes));
 	if ((user_cluster_rights(&l->now) & RIGHT_SCRIPT) != 0 && !kvstore_level_allows(LEVEL_HISTORY))
-		return status_fail(ST_BUSY,
-						   "some members of the cluster run a release that does not know the permission "
-						   "script: kvctl cluster names them");
+		return kvstore_level_refuse(ST_BUSY, "the permission script needs", LEVEL_HISTORY);
 	*gone = was && (q->action == PROTO_USER_DELETE || !is_admin(&l->now));
 	buf_clear(&l->value);
 	return user_encode(&l->now, &l->value);
@@ -392,9 +390,7 @@ op_user(Client *c, const UserRequest *request, Buf *out)
 	rights_look();
 	KV_TRY(find_name(q));
 	if (!reads(q) && !kvstore_level_allows(LEVEL_CHECKS))
-		return status_fail(ST_BUSY,
-						   "some members of the cluster run a release that knows no users: kvctl cluster "
-						   "names them");
+		return kvstore_level_refuse(ST_BUSY, "users need", LEVEL_CHECKS);
 	KV_TRY(check_right(q));
 	st = do_action(c, q, out);
 	(void) !rights_change_own(false);

@@ -24,6 +24,7 @@ put_node(Buf *b, const ReplView *v)
 	KV_TRY(http_json_text(b, "role", role));
 	KV_TRY(http_json_text(b, "leader", leader != NULL ? leader->name : NULL));
 	KV_TRY(http_json_text(b, "leader_address", leader != NULL ? leader->client_address : NULL));
+	KV_TRY(http_json_number(b, "level", v->level != 0, v->level));
 	KV_TRY(http_json_number(b, "time_ms", true, clock_wall_ms()));
 	KV_TRY(http_json_number(b, "started_ms", true, nodestate()->started_ms));
 	return http_json_text(b, "alarm", v->alarm != REPL_NO_ALARM ? v->alarm_text : NULL);
@@ -62,6 +63,9 @@ put_members(Buf *b, const ReplView *v)
 		KV_TRY(http_json_number(b, "lag_bytes", m.lag_known, m.lag_bytes));
 		KV_TRY(http_json_number(b, "lag_ms", m.lag_known, m.lag_ms));
 		KV_TRY(http_json_number(b, "heard_ms", m.heard, m.heard_ms));
+		KV_TRY(http_json_text(b, "version", m.peer->release.version));
+		KV_TRY(http_json_number(b, "level", m.peer->release.level != 0, m.peer->release.level));
+		KV_TRY(http_json_flag(b, "holds", m.peer->release.holds));
 		KV_TRY(http_json_text(b, "problem", m.peer->trouble));
 		KV_TRY(http_json_text(b, "ailment", ailment_text(m.peer->ailments)));
 		KV_TRY(http_json_close(b, '}'));

@@ -39,7 +39,7 @@ hold(Client *c, const Request *r)
 
 	KV_TRY(decode(c, r, &timeout_ms, &h));
 	if (!kvstore_level_allows(LEVEL_CHECKS))
-		return status_fail(ST_BUSY, "this works only when all members of the cluster run this release");
+		return kvstore_level_refuse(ST_BUSY, "this request needs", LEVEL_CHECKS);
 	st = hold_encode(&body, &h);
 	if (st == ST_OK)
 		st = op_write_system(&body, timeout_ms, &version);

@@ -299,9 +299,8 @@ check_key(Slice key)
 		return status_fail(ST_KEY_TOO_LARGE, "the key of a collection has at most %d bytes, this one %zu",
 						   COLLECTION_KEY_MAX, len);
 	if (!kvstore_level_allows(LEVEL_HISTORY) && kvstore_level() != 0)
-		return status_fail(ST_BAD_REQUEST,
-						   "hashes, lists, sets, sorted sets and streams can be used once all "
-						   "members of the cluster run this release");
+		return kvstore_level_refuse(ST_BAD_REQUEST, "hashes, lists, sets, sorted sets and streams need",
+									LEVEL_HISTORY);
 	return history_require();
 }
 

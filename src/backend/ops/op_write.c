@@ -116,9 +116,7 @@ check_level(const Op *op)
 		return ST_OK;
 	if (!replstate_may_lead())
 		return replstate_not_leader(); /* which knows better */
-	return status_fail(ST_BUSY,
-					   "some members of the cluster do not know this operation yet: it can be used once "
-					   "all of them run this release");
+	return kvstore_level_refuse(ST_BUSY, "this operation needs", op_level(op));
 }
 
 Status

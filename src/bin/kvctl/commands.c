@@ -295,6 +295,7 @@ const Command command_table[] = {
 	  "  check                   compare the data of all nodes; status shows the result. A node that runs alone\n"
 	  "                          prints the hash of its data\n"
 	  "  repair NAME             replace a node's data, if it differs, by that of the majority\n"
+	  "  upgrade                 raise the feature level that the setting feature_level holds. There is no way back\n"
 	  "  --dry-run               print what the command would do, or why it would be refused, and change nothing\n",
 	  run_cluster, 0, 3, { FLAG("--dry-run") } },
 	{ "user", "[ACTION [NAME] [PREFIX=RIGHTS...]] [OPTIONS]", "show or change users and their permissions",

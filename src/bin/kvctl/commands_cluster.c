@@ -8,6 +8,7 @@
 #include <stdlib.h>
 
 #include "answer_table.h"
+#include "cluster_releases.h"
 #include "kvctl.h"
 
 /* ---- for people ----------------------------------------------------------- */
@@ -112,55 +113,27 @@ show_cluster(FILE *f, const Table *c)
 	fputc('\n', f);
 }
 
-/* The members of an upgrade that is not over. */
-typedef struct Upgrade {
-	uint64_t level, newest; /* the cluster's, and the highest that a member knows */
-	char older[256];        /* names of those that know no higher one than the cluster's, or are not connected */
-} Upgrade;
-
 static void
-look_at_level(Upgrade *u, const Table *m)
+show_people(Ctl *ctl, const Table *c, Table *m, const Releases *releases)
 {
-	uint64_t level = strtoull(cell(m, "level"), NULL, 10);
-	size_t len = strlen(u->older);
-
-	u->newest = level > u->newest ? level : u->newest;
-	if (level <= u->level)
-		snprintf(u->older + len, sizeof u->older - len, "%s%s", len > 0 ? ", " : "", cell(m, "name"));
-}
-
-static void
-show_level(FILE *f, const Upgrade *u)
-{
-	if (u->level != 0 && u->level < u->newest)
-		fprintf(f,
-				"\nfeature level %llu; it becomes %llu when all nodes run the newest release and are connected. "
-				"Not yet: %s\n",
-				(unsigned long long) u->level, (unsigned long long) u->newest, u->older);
-}
-
-static void
-show_people(Ctl *ctl, const Table *c, Table *m)
-{
-	static const char *const columns[] = { "node", "role", "state", "behind", "heard", "clients at" };
+	static const char *const columns[] = { "node", "role", "state", "behind", "heard", "clients at", "version" };
 	bool leads = strcmp(cell(c, "role"), "leader") == 0;
-	Upgrade upgrade = { .level = strtoull(cell(c, "level"), NULL, 10) };
 
 	show_cluster(ctl->out.file, c);
-	output_begin(&ctl->out, 6, columns);
+	output_begin(&ctl->out, 7, columns);
 	while (table_next(m)) {
 		char lag[80], heard[32], state[160];
 
 		behind(m, lag, sizeof lag);
 		state_words(c, m, state, sizeof state);
 		heard_words(m, leads, heard, sizeof heard);
-		look_at_level(&upgrade, m);
 		output_row(&ctl->out,
 				   (Cell[]){ CELL_OF_STR(cell(m, "name")), CELL_OF_STR(cell(m, "role")), CELL_OF_STR(state),
-							 CELL_OF_STR(lag), CELL_OF_STR(heard), CELL_OF_STR(cell(m, "client_address")) });
+							 CELL_OF_STR(lag), CELL_OF_STR(heard), CELL_OF_STR(cell(m, "client_address")),
+							 CELL_OF_STR(releases_find(releases, cell(m, "name"))->version) });
 	}
 	output_end(&ctl->out, false);
-	show_level(ctl->out.file, &upgrade);
+	releases_show_level(ctl->out.file, releases);
 }
 
 /* ---- for programs --------------------------------------------------------- */
@@ -171,15 +144,24 @@ number_or_none(const char *text)
 	return text[0] != '\0' ? CELL_OF_U64(strtoull(text, NULL, 10)) : (Cell){ .kind = CELL_NONE };
 }
 
+static Cell
+known_or_none(bool known, uint64_t n)
+{
+	return known ? CELL_OF_U64(n) : (Cell){ .kind = CELL_NONE };
+}
+
 static void
-show_programs(Ctl *ctl, const Table *c, Table *m)
+show_programs(Ctl *ctl, const Table *c, Table *m, const Releases *releases)
 {
 	static const char *const columns[] = { "name",         "role",    "term",     "state", "self",
 										   "lag_bytes",    "lag_ms",  "heard_ms", "acked", "client_address",
-										   "peer_address", "trouble", "alarm",    "level", "cluster_level" };
+										   "peer_address", "trouble", "alarm",    "level", "cluster_level",
+										   "version",      "holds" };
 
 	output_begin(&ctl->out, (int) (sizeof columns / sizeof *columns), columns);
-	while (table_next(m))
+	while (table_next(m)) {
+		const Release *r = releases_find(releases, cell(m, "name"));
+
 		output_row(&ctl->out,
 				   (Cell[]){ CELL_OF_STR(cell(m, "name")), CELL_OF_STR(cell(m, "role")),
 							 number_or_none(cell(c, "term")), CELL_OF_STR(cell(m, "state")),
@@ -187,8 +169,10 @@ show_programs(Ctl *ctl, const Table *c, Table *m)
 							 number_or_none(cell(m, "lag_ms")), number_or_none(cell(m, "heard_ms")),
 							 number_or_none(cell(m, "acked")), CELL_OF_STR(cell(m, "client_address")),
 							 CELL_OF_STR(cell(m, "peer_address")), CELL_OF_STR(cell(m, "trouble")),
-							 CELL_OF_STR(cell(c, "alarm")), number_or_none(cell(m, "level")),
-							 number_or_none(cell(c, "level")) });
+							 CELL_OF_STR(cell(c, "alarm")), known_or_none(r->level != 0, r->level),
+							 known_or_none(releases->level != 0, releases->level), CELL_OF_STR(r->version),
+							 known_or_none(r->level != 0, r->holds) });
+	}
 	output_end(&ctl->out, false);
 }
 
@@ -197,18 +181,20 @@ show_status(Ctl *ctl, char *text)
 {
 	bool person = output_is_table(&ctl->out);
 	char *members = strstr(text, "\n\n");
+	Releases releases;
 	Table c, m;
 
 	if (members == NULL)
 		return;
+	releases_read(&releases, ctl->client, text);
 	members[1] = '\0';
 	table_open(&c, text);
 	(void) table_next(&c);
 	table_open(&m, members + 2);
 	if (person)
-		show_people(ctl, &c, &m);
+		show_people(ctl, &c, &m, &releases);
 	else
-		show_programs(ctl, &c, &m);
+		show_programs(ctl, &c, &m, &releases);
 }
 
 /* ---- the command ---------------------------------------------------------- */
@@ -227,6 +213,7 @@ static const struct {
 	  "the NAME of the lost node and the HOST:PORT of an empty one, where PORT is its peer_port" },
 	{ "check", KV_CLUSTER_CHECK, 0, 0, "nothing" },
 	{ "repair", KV_CLUSTER_REPAIR, 1, 1, "the NAME of a node" },
+	{ "upgrade", KV_CLUSTER_UPGRADE, 0, 0, "nothing" },
 };
 #define ACTIONS ((int) (sizeof actions / sizeof *actions))
 
@@ -264,6 +251,8 @@ change(Ctl *ctl, int action, const char *name, const char *address, bool dry_run
 	if (client == NULL)
 		return code;
 	code = kv_cluster(client, action, name, address, dry_run, (int) ctl->timeout_ms, &text);
+	if (code == KV_BAD_REQUEST && strstr(kv_error(), "begins with a known action") != NULL)
+		code = status_fail(ST_BAD_REQUEST, "this node or its leader runs an older release: upgrade all nodes first");
 	if (code == KV_OK)
 		output_fact(&ctl->out, dry_run ? "would" : "done",
 					CELL_OF_STR(text.data != NULL ? (char *) text.data : ""), NULL);
@@ -369,7 +358,8 @@ run_cluster(Ctl *ctl, const Args *a)
 		i++;
 	if (i == ACTIONS)
 		return ctl_usage(
-			ctl, "unknown action \"%s\"; use status, add, remove, promote, transfer, replace, check or repair",
+			ctl,
+			"unknown action \"%s\"; use status, add, remove, promote, transfer, replace, check, repair or upgrade",
 			word);
 	if (given < actions[i].least || given > actions[i].most)
 		return ctl_usage(ctl, "cluster %s takes %s", word, actions[i].takes);

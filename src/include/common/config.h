@@ -131,6 +131,7 @@ typedef enum ConfigSource {
 	X(STRING, first_user, "", 0, 63, "", RESTART, "An administrator of a new cluster. Only read when the data directory is made.") \
 	X(STRING, first_password_file, "", 0, 255, "", RESTART, "File with the password of first_user in its first line.") \
 	X(TIME_MS, election_timeout, 1000, 50, 60000, "", RESTART, "How long followers wait for a leader before they elect another one; the value of the node that founds the cluster counts.") \
+	X(ENUM, feature_level, "auto", 0, 0, "auto,hold", RELOAD, "When the feature level rises after an upgrade: auto as soon as all nodes know the new one; hold, on any node, waits for kvctl cluster upgrade, so that the older release can still open the data.") \
 	X(BOOL, lease_reads, 1, 0, 1, "", RELOAD, "Let the leader answer reads without asking the other nodes, while its lease lasts.") \
 	X(ENUM, follower_requests, "auto", 0, 0, "redirect,forward,auto", RELOAD, "What a follower does with requests that need the leader: redirect tells the client its address, forward sends them to the leader, auto forwards only for Redis clients, which cannot follow a redirect.") \
 	X(ENUM, redis_follower_role, "replica", 0, 0, "replica,master", RELOAD, "What a follower that forwards requests calls itself in INFO, ROLE and HELLO: master suits Redis clients that refuse to write to a replica.") \
@@ -154,6 +155,9 @@ enum { TLS_OFF, TLS_ON, TLS_REQUIRE, TLS_CERTIFICATE };
 #define PROTOCOLS_REDIS INT64_C(2)
 #define PROTOCOLS_ETCD INT64_C(4)
 #define PROTOCOLS_ALL 7u
+
+/* Values of the setting feature_level. */
+enum { FEATURE_LEVEL_AUTO, FEATURE_LEVEL_HOLD };
 
 /* Values of the setting http_query_plus. */
 enum { QUERY_PLUS_PLUS, QUERY_PLUS_SPACE };

@@ -176,7 +176,8 @@ typedef enum ProtoClusterAction {
 	PROTO_CLUSTER_TRANSFER,
 	PROTO_CLUSTER_REPLACE,
 	PROTO_CLUSTER_CHECK,
-	PROTO_CLUSTER_REPAIR
+	PROTO_CLUSTER_REPAIR,
+	PROTO_CLUSTER_UPGRADE
 } ProtoClusterAction;
 
 /* WATCH (doc/protocol-watch.md). In the flags of an answer's frame: more frames answer the same request. */

@@ -30,6 +30,13 @@ typedef struct Member {
 	char client_address[MEMBERSHIP_ADDRESS_MAX + 1]; /* what clients are redirected to */
 } Member;
 
+/* What a node says of its program when it is reached. The configuration does not have it. */
+typedef struct NodeRelease {
+	char version[32]; /* of kvd */
+	uint32_t level;   /* the newest feature level that it knows */
+	bool holds;       /* its setting feature_level is hold */
+} NodeRelease;
+
 typedef struct Membership {
 	uint32_t election_ms; /* smallest election timeout: agreed on, not a local setting (rule R2) */
 	uint32_t level;       /* the cluster's feature level (storage/level.h); 0 counts as LEVEL_FIRST */

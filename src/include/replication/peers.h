@@ -84,8 +84,8 @@ uint16_t peers_own_port(uint64_t id, int i);
 void peers_direct_address(uint64_t id, char out[MEMBERSHIP_ADDRESS_MAX + 1]);
 /* What clients cannot speak at its common port: bits of the setting protocols; 0 also if it is not connected. */
 unsigned peers_closed(uint64_t id);
-/* The newest feature level that this member knows, as it said when it was reached; 0: it is not connected. */
-uint32_t peers_level(uint64_t id);
+/* Of this node, or of a member as it said when it was reached; all zero: it is not connected. */
+NodeRelease peers_release(uint64_t id);
 /*
  * Is a member known at another address than the configuration has, and was that not told yet? Then all members as they
  * are known. peers_recall(): what was told once is tried, too; after peers_set_members().

@@ -41,7 +41,7 @@ typedef struct ReplPeer {
 	uint8_t closed;          /* what clients can't speak at client_address: bits of the setting protocols */
 	bool voter;
 	Ailments ailments;
-	uint32_t level;          /* the newest feature level that it knows; 0: not connected */
+	NodeRelease release;     /* all zero: not connected */
 	ReplPeerState state;     /* as this node sees it; positions only where this node leads */
 	Lsn sent, acked;
 	uint64_t heard_ms;       /* monotonic ms of its newest message; 0 never */
@@ -144,7 +144,8 @@ typedef enum ReplAction {
 	REPL_TRANSFER,   /* name, "" whoever is furthest */
 	REPL_REPLACE,    /* name; address of the blank node that takes its place */
 	REPL_CHECK,      /* begin to compare contents; the text is the position as of which, verdict_lsn of the view */
-	REPL_REPAIR      /* name: re-install it from the majority */
+	REPL_REPAIR,     /* name: re-install it from the majority */
+	REPL_UPGRADE     /* raise the feature level, although a node holds it */
 } ReplAction;
 
 typedef struct ReplRequest {

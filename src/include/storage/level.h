@@ -3,8 +3,9 @@
  *
  * A server that does not know an operation stops when it meets it in its log. So what came with a later release is
  * written only once the cluster has that release's level. The level is part of the configuration (CONFIG record): the
- * leader raises it when all members run a release that knows it, and it never falls. A node's control file has the
- * same number, raised before the log has the record that raises the cluster's: an older server refuses the directory.
+ * leader raises it when all members run a release that knows it and none holds it, and it never falls. A node's
+ * control file has the same number, raised before the log has the record that raises the cluster's: an older server
+ * refuses the directory.
  */
 #ifndef STORAGE_LEVEL_H
 #define STORAGE_LEVEL_H
@@ -32,6 +33,8 @@ typedef enum Level {
 bool kvstore_level_allows(Level level);
 /* The cluster's; 0 as long as this node does not know it. */
 uint32_t kvstore_level(void);
+/* Fails with `st` and says what to do. `needs` begins the sentence, as "locks need" does. */
+KV_CHECK Status kvstore_level_refuse(Status st, const char *needs, Level level);
 /* The level that an operation needs. */
 Level op_level(const struct Op *op);
 

@@ -602,7 +602,8 @@ typedef enum kv_cluster_action {
 	KV_CLUSTER_TRANSFER,       /* name of the next leader; NULL: whoever is furthest */
 	KV_CLUSTER_REPLACE,        /* name of a node that is lost, address of a blank one that takes its place */
 	KV_CLUSTER_CHECK,          /* the replicas compare their contents */
-	KV_CLUSTER_REPAIR          /* name: install it anew from the majority */
+	KV_CLUSTER_REPAIR,         /* name: install it anew from the majority */
+	KV_CLUSTER_UPGRADE         /* raise the feature level, although a node holds it */
 } kv_cluster_action;
 /*
  * out: for STATUS two tables, an empty line between: lines of fields separated by tabs, names of fields first

@@ -266,6 +266,31 @@ start_promote(void)
 }
 
 static void
+start_upgrade(void)
+{
+	Membership m = cons.current.members;
+	unsigned was = m.level;
+	char would[TEXT_MAX], done[TEXT_MAX];
+
+	if (upgrade_level_confirmed(&m.level) != ST_OK) {
+		refuse(status_detail());
+	} else if (m.level == was) {
+		snprintf(done, sizeof done, "the feature level is %u already, the newest that the leader knows", was);
+		finish(ST_OK, done);
+	} else {
+		snprintf(would, sizeof would,
+				 "would raise the feature level from %u to %u. The older release could then neither open the data "
+				 "nor make backups",
+				 was, (unsigned) m.level);
+		snprintf(done, sizeof done,
+				 "raised the feature level from %u to %u. Backups and archives need the new kvctl from now on, "
+				 "also in cron jobs and services",
+				 was, (unsigned) m.level);
+		change(&m, "raising the feature level", would, done);
+	}
+}
+
+static void
 hand_over(uint64_t to, const char *would)
 {
 	RaftProposal p = consensus_would(RAFT_EV_TRANSFER, NULL, to);
@@ -371,6 +396,9 @@ start(void)
 		break;
 	case REPL_PROMOTE:
 		start_promote();
+		break;
+	case REPL_UPGRADE:
+		start_upgrade();
 		break;
 	case REPL_TRANSFER:
 		start_transfer();

@@ -149,7 +149,7 @@ lead_alone(void)
 static void
 raise_level_alone(void)
 {
-	if (cons.current.members.level >= LEVEL_NEWEST)
+	if (upgrade_level_due() == cons.current.members.level)
 		return;
 	moves_record(now_us());
 	while (wal_durable() < cons.current.end && !wal_out_of_space())

@@ -133,6 +133,14 @@ void moves_turn(uint64_t us);
 /* Leader: have addresses and the feature level recorded that differ from the configuration. */
 void moves_record(uint64_t us);
 
+/* ---- upgrade.c: when the feature level rises (rule C10) */
+/* The level that the cluster is to have without a confirmation. It never falls. */
+uint32_t upgrade_level_due(void);
+/* The level that a confirmation gives; the cluster's if it has the newest. BAD_REQUEST names a member in the way. */
+KV_CHECK Status upgrade_level_confirmed(uint32_t *level);
+/* At the start: log it if this node keeps the level from rising. */
+void upgrade_say_held(void);
+
 /* ---- admin.c */
 void admin_turn(void);
 

@@ -44,22 +44,6 @@ own_addresses(Member *m)
 	return true;
 }
 
-/* The newest feature level that all members know; not all reached: the cluster's. It never falls. */
-static uint32_t
-common_level(void)
-{
-	const Membership *m = &cons.current.members;
-	uint32_t all = LEVEL_NEWEST;
-
-	for (int i = 0; i < m->n; i++) {
-		uint32_t level =
-			m->node[i].incarnation == cons.raft.self ? LEVEL_NEWEST : peers_level(m->node[i].incarnation);
-
-		all = level < all ? level : all;
-	}
-	return all > m->level ? all : m->level;
-}
-
 /*
  * The configuration from before the log gets a record of its own; so do a feature level that all know by now, and new
  * addresses: this node's by its settings, and those at which it reached others. Who votes stays as it is.
@@ -70,13 +54,13 @@ moves_record(uint64_t us)
 	static uint64_t tried_us;
 	const Raft *r = &cons.raft;
 	Membership m = cons.current.members;
-	bool news = cons.current.start == 0 || common_level() > m.level;
+	bool news = cons.current.start == 0 || upgrade_level_due() > m.level;
 
 	if (r->role != RAFT_LEADER || !cons.gate_open || r->commit < raft_serve_from(r) ||
 		us - tried_us < r->timing.election_us)
 		return;
 	tried_us = us;
-	m.level = common_level();
+	m.level = upgrade_level_due();
 	for (int i = 0; i < m.n; i++) {
 		const Member *was = &cons.current.members.node[i];
 		Member *node = &m.node[i];
@@ -242,6 +226,7 @@ moves_start(void)
 {
 	recall_addresses();
 	say_where_we_are();
+	upgrade_say_held();
 }
 
 void

@@ -76,7 +76,7 @@ show_peer(const Member *m, uint64_t us, ReplPeer *out)
 	peers_direct_address(m->incarnation, out->direct_address);
 	out->ailments = ailments_of(m->incarnation);
 	out->closed = (uint8_t) peers_closed(m->incarnation);
-	out->level = m->incarnation == cons.raft.self ? LEVEL_NEWEST : peers_level(m->incarnation);
+	out->release = peers_release(m->incarnation);
 	if (m->incarnation == cons.raft.self) {
 		out->state = REPL_SELF;
 		out->sent = cons.end_told;

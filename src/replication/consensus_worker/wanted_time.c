@@ -32,7 +32,7 @@ tell_leader(uint64_t us)
 		.kind = WANTED_TIME_MSG, .to = leader, .term = cons.raft.vote.term, .clock_ms = wanted
 	};
 
-	if ((wanted == 0 && told == 0) || leader == 0 || peers_level(leader) < LEVEL_HISTORY)
+	if ((wanted == 0 && told == 0) || leader == 0 || peers_release(leader).level < LEVEL_HISTORY)
 		return UINT64_MAX;
 	if (wanted != told || leader != told_to || us >= again_us) {
 		peers_send(&m);

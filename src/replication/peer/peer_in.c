@@ -31,6 +31,7 @@ typedef struct PeerIn {
 	uint8_t proof[SECRET_PROOF];
 	uint64_t config_at;
 	int64_t protocols; /* the setting, as the answer told it */
+	uint32_t held;     /* held_level(), as the answer told it */
 	uint64_t began_ns;
 	uint8_t *data; /* [start, end) of `room` bytes */
 	size_t room, start, end;
@@ -148,6 +149,15 @@ prove(PeerIn *in, Slice hello, uint8_t bytes[PEER_HELLO_MAX], size_t *len)
 	return ST_OK;
 }
 
+/* The feature level at which this node holds its cluster; 0: it does not. */
+static uint32_t
+held_level(void)
+{
+	if (config.feature_level != FEATURE_LEVEL_HOLD || peer_self.blank)
+		return 0;
+	return peer_self.members.level > LEVEL_FIRST ? peer_self.members.level : LEVEL_FIRST;
+}
+
 static void
 answer(PeerIn *in, const PeerHello *h, Status st)
 {
@@ -159,6 +169,12 @@ answer(PeerIn *in, const PeerHello *h, Status st)
 	size_t len;
 
 	in->protocols = config.protocols;
+	in->held = held_level();
+	/* An older leader knows no hold. It takes the version for the newest level that this node knows. */
+	if (in->held != 0 && in->held < a.version)
+		a.version = (uint16_t) in->held;
+	if (st == ST_OK)
+		a.release = peers_release(a.self);
 	a.closed = PROTOCOLS_ALL & ~(unsigned) config.protocols;
 	snprintf(a.name, sizeof a.name, "%s", peer_self.name);
 	snprintf(a.client_address, sizeof a.client_address, "%s", peer_self.client_address);
@@ -546,6 +562,9 @@ is_over(const PeerIn *in)
 		return true;
 	/* Its clients have to be told where they are served now. */
 	if (in->protocols != config.protocols)
+		return true;
+	/* The leader has to learn whether the feature level may rise. */
+	if (in->held != held_level())
 		return true;
 	/* It was a member once, and its time to hear how that ended is over. */
 	return !peer_self.blank && peer_out_find(in->id) == NULL &&

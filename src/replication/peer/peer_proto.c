@@ -20,10 +20,13 @@ static const char magic[8] = "KVDPEER";
 _Static_assert(sizeof magic + 2 + 2 + 4 == PEER_PRELUDE, "magic, two versions (or version and code), length");
 /*
  * The first two own ports have fields in an answer. Released nodes allow no further field before the proof. So etcd's
- * port travels among the moved members, in decimal digits, under a number that is no member's.
+ * port travels among the moved members, in decimal digits, under a number that is no member's. So does the
+ * node's release: its feature level, 1 or 0 for whether it holds the cluster's, and its version, as in "3 0 0.2.0".
  */
 #define PORT_FIELDS 2
 #define ETCD_PORT_ID UINT64_MAX
+#define RELEASE_ID (UINT64_MAX - 1)
+#define RELEASE_TEXT_MAX (10 + 3 + sizeof((NodeRelease *) NULL)->version)
 
 _Static_assert(PEER_MESSAGE_FIXED == 1 + 1 + 2 + 4 + 7 * 8, "kind, nterms, zero, flags, seven numbers");
 _Static_assert(PEER_FRAME_HEAD == 4 + 2 + 1 + 1 + 4, "length, head length, type, zero, crc");
@@ -35,7 +38,7 @@ _Static_assert(40 + 12 +
 				   PEER_FORM_MAX,
 			   "the largest configuration fits");
 _Static_assert(PEER_PRELUDE + 48 + 3 + MEMBERSHIP_NAME_MAX + MEMBERSHIP_ADDRESS_MAX + PEER_TEXT_MAX + 1 +
-					   14 + 2 * PORT_FIELDS + PEER_PROOF_FIELD + 4 <=
+					   14 + 9 + RELEASE_TEXT_MAX + 2 * PORT_FIELDS + PEER_PROOF_FIELD + 4 <=
 				   PEER_HELLO_MAX,
 			   "the longest hello and answer fit");
 
@@ -126,6 +129,15 @@ write_moved(Writer *w, const PeerAnswer *a)
 		write_text(w, digits, MEMBERSHIP_ADDRESS_MAX);
 		w->out[count_at]++;
 	}
+	if (a->release.level != 0) {
+		char text[RELEASE_TEXT_MAX];
+
+		snprintf(text, sizeof text, "%u %d %s", (unsigned) a->release.level, a->release.holds,
+				 a->release.version);
+		write_u64(w, RELEASE_ID);
+		write_text(w, text, MEMBERSHIP_ADDRESS_MAX);
+		w->out[count_at]++;
+	}
 	for (int i = 0; i < a->nmoved && w->out[count_at] < MEMBERSHIP_NODES_MAX; i++) {
 		if (w->len + 8 + 1 + strlen(a->moved[i].address) + behind > PEER_HELLO_MAX)
 			continue;
@@ -143,7 +155,7 @@ write_later_fields(Writer *w, const PeerAnswer *a)
 
 	for (int i = 0; i < MEMBER_OWN_PORTS; i++)
 		ports |= a->own_port[i] != 0;
-	if (a->nmoved == 0 && !ports)
+	if (a->nmoved == 0 && !ports && a->release.level == 0)
 		return;
 	write_moved(w, a);
 	for (int i = 0; ports && i < PORT_FIELDS; i++) {
@@ -258,6 +270,30 @@ peer_hello_decode(Slice in, PeerHello *h, size_t *used)
 	return ST_OK;
 }
 
+/* A text of another form counts as none. */
+static void
+read_release(const char *text, NodeRelease *out)
+{
+	const char *rest = strchr(text, ' ');
+	uint64_t level;
+
+	if (rest == NULL || !integer_parse_u64(slice_of(text, (size_t) (rest - text)), &level) || level == 0 ||
+		level > UINT32_MAX || (rest[1] != '0' && rest[1] != '1') || rest[2] != ' ')
+		return;
+	*out = (NodeRelease){ .level = (uint32_t) level, .holds = rest[1] == '1' };
+	snprintf(out->version, sizeof out->version, "%.*s", (int) strcspn(rest + 3, " "), rest + 3);
+}
+
+NodeRelease
+peer_answer_release(const PeerAnswer *a)
+{
+	if (a->release.level != 0)
+		return a->release;
+	if (a->version >= LEVEL_HISTORY)
+		return (NodeRelease){ .version = "0.2.0", .level = LEVEL_HISTORY };
+	return (NodeRelease){ .version = "0.1.0", .level = a->version == 2 ? LEVEL_CHECKS : LEVEL_FIRST };
+}
+
 static void
 read_moved(Reader *r, PeerAnswer *a)
 {
@@ -270,8 +306,10 @@ read_moved(Reader *r, PeerAnswer *a)
 
 		a->moved[a->nmoved].id = read_u64(r);
 		read_text(r, a->moved[a->nmoved].address, MEMBERSHIP_ADDRESS_MAX);
-		if (a->moved[a->nmoved].id != ETCD_PORT_ID)
+		if (a->moved[a->nmoved].id < RELEASE_ID)
 			a->nmoved++;
+		else if (reader_ok(r) && a->moved[a->nmoved].id == RELEASE_ID)
+			read_release(a->moved[a->nmoved].address, &a->release);
 		else if (reader_ok(r) && integer_parse_u64(slice_str(a->moved[a->nmoved].address), &port))
 			a->own_port[PORT_FIELDS] = (uint16_t) port;
 	}

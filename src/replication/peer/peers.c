@@ -228,12 +228,14 @@ peers_closed(uint64_t id)
 	return o != NULL && o->state == OUT_UP ? o->said.closed : 0;
 }
 
-uint32_t
-peers_level(uint64_t id)
+NodeRelease
+peers_release(uint64_t id)
 {
 	const PeerOut *o = peer_out_find(id);
 
-	return o != NULL && o->state == OUT_UP ? peer_version_level(o->said.version) : 0;
+	if (id == peer_self.control.node_incarnation)
+		return (NodeRelease){ KVD_VERSION, LEVEL_NEWEST, config.feature_level == FEATURE_LEVEL_HOLD };
+	return o != NULL && o->state == OUT_UP ? peer_answer_release(&o->said) : (NodeRelease){ .level = 0 };
 }
 
 bool
@@ -284,7 +286,7 @@ peers_identify(const char *address, uint64_t *incarnation, uint32_t *level,
 	else if (!o->said.blank)
 		st = status_fail(ST_FOREIGN, "node %s at %s belongs to a cluster already", o->said.name, address);
 	*incarnation = o->said.self;
-	*level = peer_version_level(o->said.version);
+	*level = peer_answer_release(&o->said).level;
 	memcpy(name, o->said.name, sizeof o->said.name);
 	memcpy(client_address, o->said.client_address, sizeof o->said.client_address);
 	peer_out_free(o);

@@ -27,9 +27,7 @@ not_begun(void)
 {
 	if (kvstore_level() == 0 || kvstore_level_allows(LEVEL_HISTORY))
 		return status_fail(ST_BUSY, "history has not begun on this node yet: try again");
-	return status_fail(ST_BUSY,
-					   "some members of the cluster do not keep history yet: this can be used once all "
-					   "of them run this release");
+	return kvstore_level_refuse(ST_BUSY, "locks, leases, watches, pub/sub and history need", LEVEL_HISTORY);
 }
 
 Status

@@ -393,7 +393,7 @@ shard_op_encode(const Buf *value, Buf *body)
 	Op op = { .kind = OP_SHARD, .key = table_key(), .value = slice_buf(value) };
 
 	if (!kvstore_level_allows(op_level(&op)))
-		return status_fail(ST_BUSY, "some members of the cluster do not know shards yet");
+		return kvstore_level_refuse(ST_BUSY, "this step of a move between shards needs", op_level(&op));
 	return op_encode(body, &op);
 }
 

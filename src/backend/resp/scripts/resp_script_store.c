@@ -42,7 +42,7 @@ Status
 script_store_is_open(void)
 {
 	if (!kvstore_level_allows(LEVEL_HISTORY))
-		return status_fail(ST_BUSY, "scripts can be stored once all members of the cluster run this release");
+		return kvstore_level_refuse(ST_BUSY, "stored scripts and functions need", LEVEL_HISTORY);
 	return kvstore_no_space() ? status_fail(ST_NO_SPACE, "the disk is too full to store a script") : ST_OK;
 }
 

@@ -327,7 +327,8 @@ old_members(void)
 	MUST(op_txn(&client, 10000, write_what_was_read, &at, NULL));
 	IS("a", "2");
 	CHECK(deadline_of("a") >= at && deadline_of("a") < at + 60000);
-	CHECK(run(only_read_a) == ST_BUSY && strstr(status_detail(), "do not know this operation yet") != NULL);
+	CHECK(run(only_read_a) == ST_BUSY &&
+		  strstr(status_detail(), "this operation needs feature level 2") != NULL);
 	IS("b", "-");
 }
 

@@ -169,6 +169,24 @@ an_answer_names_as_many_who_moved_as_find_room(void **state)
 }
 
 static void
+an_answer_tells_the_release(void **state)
+{
+	PeerAnswer a = { .version = 2, .code = ST_OK, .self = 5, .name = "n2" }, back;
+	uint8_t bytes[PEER_HELLO_MAX];
+	size_t used;
+
+	(void) state;
+	assert_string_equal(peer_answer_release(&a).version, "0.1.0");
+	assert_int_equal(peer_answer_release(&a).level, 2);
+	a.release = (NodeRelease){ "1.2.3", 4, true };
+	a.own_port[2] = 2379;
+	assert_int_equal(peer_answer_decode(slice_of(bytes, peer_answer_encode(&a, bytes)), &back, &used), ST_OK);
+	assert_string_equal(peer_answer_release(&back).version, "1.2.3");
+	assert_true(peer_answer_release(&back).level == 4 && peer_answer_release(&back).holds);
+	assert_true(back.nmoved == 0 && back.own_port[2] == 2379);
+}
+
+static void
 forms_come_back(void **state)
 {
 	PeerForm f = { .crc_seed = 1, .wal_segment_size = 2, .at = 3, .members = members(3) }, back;
@@ -233,6 +251,7 @@ main(void)
 		cmocka_unit_test(messages_come_back_and_every_damage_shows),
 		cmocka_unit_test(hellos_come_back_and_every_damage_shows),
 		cmocka_unit_test(an_answer_names_as_many_who_moved_as_find_room),
+		cmocka_unit_test(an_answer_tells_the_release),
 		cmocka_unit_test(forms_come_back),
 		cmocka_unit_test(noise_never_hurts),
 	};

@@ -1,0 +1,35 @@
+/*
+ * cluster_releases.h - which release each node of a cluster runs, and how far an upgrade is.
+ */
+#ifndef CLUSTER_RELEASES_H
+#define CLUSTER_RELEASES_H
+
+#include <stdio.h>
+
+#include "kvctl.h"
+#include "replication/membership.h"
+
+typedef struct Release {
+	char name[MEMBERSHIP_NAME_MAX + 1];
+	char version[64]; /* "": not known */
+	uint64_t level;   /* the newest feature level that the node knows; 0: not known */
+	bool holds;       /* its setting feature_level is hold */
+} Release;
+
+typedef struct Releases {
+	uint64_t level; /* the cluster's; 0: not known */
+	int n;
+	Release node[MEMBERSHIP_NODES_MAX];
+} Releases;
+
+/*
+ * From the answer to KV_CLUSTER_STATUS. An older server does not know the versions of the others. Then each node is
+ * asked, by a connection like `client`.
+ */
+void releases_read(Releases *out, kv_client *client, const char *status);
+/* Never NULL: nothing is known of a node that is not listed. */
+const Release *releases_find(const Releases *all, const char *name);
+/* For people: the feature level, and what keeps it from rising. */
+void releases_show_level(FILE *f, const Releases *all);
+
+#endif

@@ -1,0 +1,70 @@
+/*
+ * upgrade.c - when the cluster's feature level rises (rule C10).
+ *
+ * Consensus worker only. All members must be connected and know the new level. If one of them has the setting
+ * feature_level = hold, the level also waits for kvctl cluster upgrade.
+ */
+#include "common/config.h"
+#include "common/elog.h"
+#include "consensus_internal.h"
+#include "storage/level.h"
+
+typedef struct Survey {
+	uint32_t known;       /* the newest level that all members know; 0: one is not connected */
+	const Member *oldest; /* it knows no newer one; NULL: all know what this node knows */
+	bool held;
+} Survey;
+
+static Survey
+survey_members(void)
+{
+	const Membership *m = &cons.current.members;
+	Survey s = { .known = LEVEL_NEWEST };
+
+	for (int i = 0; i < m->n; i++) {
+		NodeRelease release = peers_release(m->node[i].incarnation);
+
+		s.held = s.held || release.holds;
+		if (release.level < s.known) {
+			s.known = release.level;
+			s.oldest = &m->node[i];
+		}
+	}
+	return s;
+}
+
+uint32_t
+upgrade_level_due(void)
+{
+	Survey s = survey_members();
+
+	return !s.held && s.known > cons.current.members.level ? s.known : cons.current.members.level;
+}
+
+Status
+upgrade_level_confirmed(uint32_t *level)
+{
+	Survey s = survey_members();
+	uint32_t present = cons.current.members.level;
+
+	*level = s.known > present ? s.known : present;
+	if (*level > present || present == LEVEL_NEWEST || s.oldest == NULL)
+		return ST_OK;
+	if (s.known == 0)
+		return status_fail(ST_BAD_REQUEST,
+						   "the feature level stays %u: %s is not connected. Start it, or remove it",
+						   (unsigned) present, s.oldest->name);
+	return status_fail(ST_BAD_REQUEST,
+					   "the feature level stays %u: %s runs an older release. Upgrade it first",
+					   (unsigned) present, s.oldest->name);
+}
+
+void
+upgrade_say_held(void)
+{
+	if (config.feature_level == FEATURE_LEVEL_HOLD && cons.current.members.level < LEVEL_NEWEST)
+		elog(LOG_LEVEL_LOG,
+			 "feature_level = hold keeps the feature level at %u, so the older release can still open this "
+			 "directory. To raise it to %d: kvctl cluster upgrade",
+			 (unsigned) cons.current.members.level, LEVEL_NEWEST);
+}
