@@ -150,7 +150,7 @@ push @{ $redis{rw} }, (map {"$_ q v"} qw(LPUSH RPUSH LPUSHX RPUSHX)), 'LINSERT q
 	'XGROUP CREATECONSUMER x g c', 'XREADGROUP GROUP g c STREAMS x >', 'XACK x g 1', 'XCLAIM x g c 0 1',
 	'XAUTOCLAIM x g c 0 0', 'XGROUP DELCONSUMER x g c', 'XGROUP DESTROY x g';
 push @{ $redis{r} }, 'DUMP k', 'DIGEST k';
-push @{ $redis{''} }, 'WAITAOF 0 0 1';
+push @{ $redis{''} }, 'WAITAOF 0 0 1', 'ACL CAT';
 push @{ $redis{w} }, 'MSETEX 1 k v EX 100';
 push @{ $redis{rw} }, 'SET k v IFEQ other', 'DELEX k IFEQ other', 'DELIFEQ k other', 'MSETEX 1 none v XX',
 	'HGETDEL h FIELDS 1 none';

@@ -4,7 +4,8 @@
 #include <ctype.h>
 
 #include "resp_answer.h"
-#include "resp_commands.h"
+#include "resp_argument.h"
+#include "resp_key_specs.h"
 #include "resp_match.h"
 #include "resp_syntax.h"
 #include "resp_word.h"
@@ -53,18 +54,37 @@ static const struct {
 };
 #define WORDS (sizeof words / sizeof *words)
 
-/* The categories of Redis' ACL that stand for a type of data. */
+/* The other categories of Redis' ACL have a group of commands, with some exceptions. */
 static const struct {
-	const char *group, *category;
-} type_categories[] = {
-	{ "bitmap", "@bitmap" },           { "geo", "@geo" },       { "hash", "@hash" },
-	{ "hyperloglog", "@hyperloglog" }, { "list", "@list" },     { "set", "@set" },
-	{ "sorted-set", "@sortedset" },    { "stream", "@stream" }, { "string", "@string" },
+	const char *category, *group, *also, *except;
+} group_categories[] = {
+	{ "@bitmap", "bitmap", "", "" },
+	{ "@geo", "geo", "", "" },
+	{ "@hash", "hash", "", "" },
+	{ "@hyperloglog", "hyperloglog", "", "" },
+	{ "@list", "list", "", "" },
+	{ "@set", "set", "", "" },
+	{ "@sortedset", "sorted-set", "", "" },
+	{ "@stream", "stream", "", "" },
+	{ "@string", "string", "", "" },
+	{ "@keyspace", "generic", "dbsize flushall flushdb restore-asking swapdb",
+	  "object sort sort_ro wait waitaof" },
+	{ "@connection", "connection",
+	  "asking command command|count command|docs command|getkeys command|info command|list readonly "
+	  "readwrite "
+	  "wait waitaof",
+	  "client" },
+	{ "@transaction", "transactions", "", "" },
+	{ "@scripting", "scripting", "", "function script" },
 };
+#define GROUP_CATEGORIES (sizeof group_categories / sizeof *group_categories)
+
+/* Besides the commands for administrators. */
+#define DANGEROUS "flushall flushdb info keys lastsave restore restore-asking role sort sort_ro swapdb"
 
 typedef struct Words {
 	size_t n;
-	const char *word[WORDS + 3];
+	const char *word[WORDS + GROUP_CATEGORIES + 2];
 } Words;
 
 /* These read or write in the log, but Redis gives "readonly" and "write" only to commands on keys and libraries. */
@@ -102,9 +122,13 @@ words_of(const RespCommand *c, bool categories)
 		all.word[all.n++] = "movablekeys";
 	if (categories && (c->flags & RESP_FAST) == 0)
 		all.word[all.n++] = "@slow";
-	for (size_t i = 0; categories && i < sizeof type_categories / sizeof *type_categories; i++)
-		if (strcmp(c->group, type_categories[i].group) == 0)
-			all.word[all.n++] = type_categories[i].category;
+	if (categories && ((flags & RESP_ADMIN) != 0 || resp_command_is_among(c, DANGEROUS)))
+		all.word[all.n++] = "@dangerous";
+	for (size_t i = 0; categories && i < GROUP_CATEGORIES; i++)
+		if (strcmp(c->group, group_categories[i].group) == 0
+				? !resp_command_is_among(c, group_categories[i].except)
+				: resp_command_is_among(c, group_categories[i].also))
+			all.word[all.n++] = group_categories[i].category;
 	return all;
 }
 
@@ -120,6 +144,76 @@ put_words(RespClient *k, const RespCommand *c, bool categories)
 }
 
 static Status
+put_spec_flags(RespClient *k, const char *flags)
+{
+	size_t mark = k->client.out.len, n = 0;
+
+	for (size_t len; *flags != '\0'; flags += len + (flags[len] == ' '), n++) {
+		len = strcspn(flags, " ");
+		KV_TRY(buf_printf(&k->client.out, "+%.*s\r\n", (int) len, flags));
+	}
+	return resp_begin_before(k, mark, resp_set, n);
+}
+
+/* One step of the search for keys. So many fields follow. */
+static Status
+begin_search_step(RespClient *k, const char *step, const char *type, size_t fields)
+{
+	KV_TRY(resp_text(k, step));
+	KV_TRY(resp_map(k, 2));
+	KV_TRY(resp_text(k, "type"));
+	KV_TRY(resp_text(k, type));
+	KV_TRY(resp_text(k, "spec"));
+	return resp_map(k, fields);
+}
+
+static Status
+put_number(RespClient *k, const char *name, int n)
+{
+	KV_TRY(resp_text(k, name));
+	return resp_int(k, n);
+}
+
+static Status
+put_key_spec(RespClient *k, const KeySpec *s)
+{
+	bool counted = s->search == KEYS_COUNTED;
+
+	KV_TRY(resp_map(k, 3));
+	KV_TRY(resp_text(k, "flags"));
+	KV_TRY(put_spec_flags(k, s->flags));
+	if (s->search == KEYS_UNKNOWN) {
+		KV_TRY(begin_search_step(k, "begin_search", "unknown", 0));
+		return begin_search_step(k, "find_keys", "unknown", 0);
+	}
+	KV_TRY(begin_search_step(k, "begin_search", s->keyword != NULL ? "keyword" : "index",
+							 1 + (s->keyword != NULL)));
+	if (s->keyword != NULL) {
+		KV_TRY(resp_text(k, "keyword"));
+		KV_TRY(resp_text(k, s->keyword));
+	}
+	KV_TRY(put_number(k, s->keyword != NULL ? "startfrom" : "index", s->index));
+	KV_TRY(begin_search_step(k, "find_keys", counted ? "keynum" : "range", 3));
+	KV_TRY(counted ? put_number(k, "keynumidx", 0) : put_number(k, "lastkey", s->last));
+	if (counted)
+		KV_TRY(put_number(k, "firstkey", 1));
+	KV_TRY(put_number(k, "keystep", s->step));
+	return counted ? ST_OK : put_number(k, "limit", s->limit);
+}
+
+static Status
+put_key_specs(RespClient *k, const RespCommand *c)
+{
+	KeySpec spec[KEY_SPECS_MAX];
+	size_t n = resp_key_specs(c, spec);
+
+	KV_TRY(resp_set(k, n));
+	for (size_t i = 0; i < n; i++)
+		KV_TRY(put_key_spec(k, &spec[i]));
+	return ST_OK;
+}
+
+static Status
 put_info(RespClient *k, const RespCommand *c)
 {
 	KV_TRY(resp_array(k, 10));
@@ -131,7 +225,7 @@ put_info(RespClient *k, const RespCommand *c)
 	KV_TRY(resp_int(k, c->keys.step));
 	KV_TRY(put_words(k, c, true));
 	KV_TRY(resp_set(k, 0)); /* tips for proxies */
-	KV_TRY(resp_set(k, 0)); /* key specifications: clients use the three numbers, or COMMAND GETKEYS */
+	KV_TRY(put_key_specs(k, c));
 	if ((c->flags & RESP_PARENT) == 0)
 		return resp_array(k, 0);
 	KV_TRY(resp_array(k, count_children(c)));
@@ -297,24 +391,54 @@ listed(const RespCommand *c, const char *by, Slice what)
 }
 
 static Status
+put_listed(RespClient *k, const char *by, Slice what)
+{
+	size_t n = 0;
+
+	for (const RespCommand *c = resp_next(NULL); c != NULL; c = resp_next(c))
+		n += listed(c, by, what);
+	KV_TRY(resp_array(k, n));
+	for (const RespCommand *c = resp_next(NULL); c != NULL; c = resp_next(c))
+		if (listed(c, by, what))
+			KV_TRY(resp_text(k, c->name));
+	return ST_OK;
+}
+
+static Status
+cmd_acl_cat(RespClient *k, const RespRequest *r)
+{
+	Words all = { .n = 2, .word = { "@slow", "@dangerous" } };
+
+	if (r->n > 3)
+		return resp_refuse(k, resp_wrong_subcommand(r, "ACL"));
+	for (size_t i = 0; i < WORDS; i++)
+		if (words[i].category != NULL)
+			all.word[all.n++] = words[i].category;
+	for (size_t i = 0; i < GROUP_CATEGORIES; i++)
+		all.word[all.n++] = group_categories[i].category;
+	for (size_t i = 0; r->n == 3 && i < all.n; i++)
+		if (resp_is_word(r->arg[2], all.word[i] + 1))
+			return put_listed(k, "aclcat", r->arg[2]);
+	if (r->n == 3)
+		return resp_error(k, "ERR Unknown category '%.*s'", RESP_SHOWN(r->arg[2]));
+	KV_TRY(resp_array(k, all.n));
+	for (size_t i = 0; i < all.n; i++)
+		KV_TRY(resp_text(k, all.word[i] + 1));
+	return ST_OK;
+}
+
+static Status
 cmd_command_list(RespClient *k, const RespRequest *r)
 {
 	static const char *const filters[] = { "pattern", "aclcat", "module" };
 	const char *by = NULL;
-	size_t n = 0;
 
 	for (size_t i = 0; i < 3 && r->n == 5 && resp_is_word(r->arg[2], "filterby"); i++)
 		if (resp_is_word(r->arg[3], filters[i]))
 			by = filters[i];
 	if (r->n != 2 && by == NULL)
 		return resp_error(k, "ERR syntax error");
-	for (const RespCommand *c = resp_next(NULL); c != NULL; c = resp_next(c))
-		n += listed(c, by, r->arg[r->n - 1]);
-	KV_TRY(resp_array(k, n));
-	for (const RespCommand *c = resp_next(NULL); c != NULL; c = resp_next(c))
-		if (listed(c, by, r->arg[r->n - 1]))
-			KV_TRY(resp_text(k, c->name));
-	return ST_OK;
+	return put_listed(k, by, r->arg[r->n - 1]);
 }
 
 static Status
@@ -369,6 +493,8 @@ resp_help(RespClient *k, const RespCommand *parent)
 }
 
 const RespCommand resp_command_commands[] = {
+	{ "acl|cat", cmd_acl_cat, -2, RESP_ALONE, ACCESS_FREE, RESP_NO_KEYS, PROTO_PING, "server", "[category]",
+	  "Lists the categories, or the commands of one." },
 	{ "command", cmd_command, -1, RESP_ALONE | RESP_IN_SCRIPT | RESP_PARENT, ACCESS_FREE, RESP_NO_KEYS,
 	  PROTO_PING, "server", "", "Describes all commands." },
 	{ "command|count", cmd_command_count, 2, RESP_ALONE | RESP_IN_SCRIPT, ACCESS_FREE, RESP_NO_KEYS,
