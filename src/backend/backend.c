@@ -404,6 +404,8 @@ serve_client(const Protocol *const *protocols, PoolMove *came, bool reserved)
 	c->reserved_slot = reserved;
 	if (served++ > 0)
 		count_reuse();
+	if (!from_pool)
+		count_connection();
 	net_set_keepalive(client_fd, (int) ((config.tcp_keepalive + 999) / 1000));
 	conn_open(&c->conn, client_fd);
 	identity_begin(&c->conn);

@@ -22,7 +22,8 @@ typedef struct Counters {
 	_Alignas(64) _Atomic uint64_t command[PROTO_COMMANDS]; /* 0: unknown ones */
 	_Atomic uint64_t error[STATUS_SLOTS];
 	_Atomic uint64_t bytes_in, bytes_out;
-	_Atomic uint64_t started, reused;
+	_Atomic uint64_t started, reused, connections;
+	_Atomic uint64_t in_seconds; /* of the commands, so many are in NodeCounters.second */
 	_Atomic uint64_t transactions, transactions_late;
 	_Atomic uint64_t parts_read, parts_written, staged_builds;
 	_Atomic uint64_t scripts, scripts_stopped;
@@ -34,14 +35,20 @@ typedef struct Counters {
 #define CALL_METHODS 64
 #define CALL_NAME_MAX 48
 
-/* Calls of etcd's API, of all slots together. Any backend adds, and writes a method's name before its first count. */
-typedef struct CallCounters {
-	_Alignas(64) _Atomic uint64_t calls[CALL_METHODS];
-	_Atomic uint64_t failures[CALL_METHODS]; /* by code */
-	_Atomic char name[CALL_METHODS][CALL_NAME_MAX];
-} CallCounters;
+#define SECOND_SHIFT 40
+#define SECOND_COUNT ((UINT64_C(1) << SECOND_SHIFT) - 1)
 
-static CallCounters *calls;
+/* Of all slots together. Any backend adds, and writes a method's name before its first count. */
+typedef struct NodeCounters {
+	EtcdCalls calls[CALL_METHODS];
+	_Atomic bool named[CALL_METHODS];
+	_Atomic char name[CALL_METHODS][CALL_NAME_MAX];
+	_Atomic uint64_t refused; /* the postmaster adds, too */
+	/* For an even and an odd second: its number above SECOND_SHIFT, and its requests below. */
+	_Alignas(64) _Atomic uint64_t second[2];
+} NodeCounters;
+
+static NodeCounters *node;
 
 static Counters *all;
 static int count;
@@ -51,14 +58,14 @@ static CLIENT_STATE uint64_t kept_number;
 size_t
 counters_shmem_size(int slots)
 {
-	return (size_t) slots * sizeof(Counters) + sizeof(CallCounters);
+	return (size_t) slots * sizeof(Counters) + sizeof(NodeCounters);
 }
 
 void
 counters_shmem_init(void *mem, int slots)
 {
 	all = mem;
-	calls = (CallCounters *) (void *) (all + slots);
+	node = (NodeCounters *) (void *) (all + slots);
 	memset(all, 0, counters_shmem_size(slots));
 	count = slots;
 }
@@ -106,9 +113,43 @@ count_process(void)
 	cpu_before = atomic_load_explicit(&all[my_slot_no].cpu_ns, memory_order_relaxed);
 }
 
+static uint64_t
+in_second(uint64_t word, uint64_t second)
+{
+	return (word & ~SECOND_COUNT) == second << SECOND_SHIFT ? word & SECOND_COUNT : 0;
+}
+
+static void
+count_in_second(void)
+{
+	Counters *c = &all[my_slot_no];
+	uint64_t second, before, commands = 0, more;
+
+	for (int i = 0; i < PROTO_COMMANDS; i++)
+		commands += atomic_load_explicit(&c->command[i], memory_order_relaxed);
+	more = commands - atomic_load_explicit(&c->in_seconds, memory_order_relaxed);
+	if (more == 0)
+		return;
+	atomic_store_explicit(&c->in_seconds, commands, memory_order_relaxed);
+	second = clock_mono_ns() / SECOND_NS;
+	before = atomic_load(&node->second[second % 2]);
+	while (!atomic_compare_exchange_weak(&node->second[second % 2], &before,
+										 second << SECOND_SHIFT | (in_second(before, second) + more)))
+		continue;
+}
+
+uint64_t
+requests_last_second(void)
+{
+	uint64_t second = clock_mono_ns() / SECOND_NS - 1;
+
+	return in_second(atomic_load(&node->second[second % 2]), second);
+}
+
 void
 count_cpu(void)
 {
+	count_in_second();
 	atomic_store_explicit(&all[my_slot_no].cpu_ns, cpu_before + clock_cpu_ns(0), memory_order_relaxed);
 }
 
@@ -166,17 +207,36 @@ count_etcd_watches(int more)
 
 /* "/etcdserverpb.KV/Range" is named "kv_range". */
 void
-count_etcd_call(size_t method, const char *path, int code)
+count_etcd_call(size_t method, const char *path, int code, uint64_t took_ns)
 {
-	if (atomic_load(&calls->calls[method]) == 0) {
+	if (!atomic_load(&node->named[method])) {
 		const char *name = strrchr(path, '.') != NULL ? strrchr(path, '.') + 1 : path;
 
 		for (size_t i = 0; name[i] != '\0' && i < CALL_NAME_MAX - 1; i++)
-			atomic_store(&calls->name[method][i], (char) (name[i] == '/' ? '_' : tolower((unsigned char) name[i])));
+			atomic_store(&node->name[method][i], (char) (name[i] == '/' ? '_' : tolower((unsigned char) name[i])));
+		atomic_store(&node->named[method], true);
 	}
-	atomic_fetch_add(&calls->calls[method], 1);
-	if (code != 0)
-		atomic_fetch_add_explicit(&calls->failures[code], 1, memory_order_relaxed);
+	atomic_fetch_add_explicit(&node->calls[method].ended[code], 1, memory_order_relaxed);
+	time_counts_add(&node->calls[method].times, took_ns);
+}
+
+const EtcdCalls *
+etcd_calls_of(size_t method)
+{
+	return atomic_load(&node->named[method]) ? &node->calls[method] : NULL;
+}
+
+void
+count_connection(void)
+{
+	figure_add(&all[my_slot_no].connections, 1);
+}
+
+void
+count_refused_connection(void)
+{
+	if (node != NULL) /* tests of the postmaster have no backends */
+		atomic_fetch_add(&node->refused, 1);
 }
 
 void
@@ -244,21 +304,32 @@ static Status
 emit_etcd(StatsEmit emit, void *arg)
 {
 	char name[32 + CALL_NAME_MAX], method[CALL_NAME_MAX];
+	uint64_t ended[GRPC_CODES] = { 0 };
 
 	KV_TRY(emit(arg, "etcd.connections", sum_of_serving(offsetof(Counters, etcd_connections))));
 	KV_TRY(emit(arg, "etcd.streams", sum_of_serving(offsetof(Counters, etcd_streams))));
 	KV_TRY(emit(arg, "etcd.watches", sum_of_serving(offsetof(Counters, etcd_watches))));
-	for (int i = 0; i < CALL_METHODS; i++) {
-		uint64_t n = atomic_load(&calls->calls[i]), failures = atomic_load(&calls->failures[i]);
+	for (size_t i = 0; i < CALL_METHODS; i++) {
+		const EtcdCalls *calls = etcd_calls_of(i);
+		uint64_t n = 0;
 
+		if (calls == NULL)
+			continue;
+		for (int code = 0; code < GRPC_CODES; code++) {
+			uint64_t more = atomic_load(&calls->ended[code]);
+
+			n += more;
+			ended[code] += more;
+		}
 		for (int at = 0; at < CALL_NAME_MAX; at++)
-			method[at] = atomic_load(&calls->name[i][at]);
+			method[at] = atomic_load(&node->name[i][at]);
 		snprintf(name, sizeof name, "etcd.call.%s", method);
-		if (n > 0)
-			KV_TRY(emit(arg, name, n));
-		snprintf(name, sizeof name, "etcd.error.%d", i);
-		if (failures > 0)
-			KV_TRY(emit(arg, name, failures));
+		KV_TRY(emit(arg, name, n));
+	}
+	for (int code = 1; code < GRPC_CODES; code++) {
+		snprintf(name, sizeof name, "etcd.error.%d", code);
+		if (ended[code] > 0)
+			KV_TRY(emit(arg, name, ended[code]));
 	}
 	return ST_OK;
 }
@@ -275,6 +346,8 @@ counters_emit(StatsEmit emit, void *arg)
 
 	KV_TRY(emit(arg, "client.bytes_in", sum(offsetof(Counters, bytes_in))));
 	KV_TRY(emit(arg, "client.bytes_out", sum(offsetof(Counters, bytes_out))));
+	KV_TRY(emit(arg, "client.connections", sum(offsetof(Counters, connections))));
+	KV_TRY(emit(arg, "client.refused", atomic_load(&node->refused)));
 	KV_TRY(emit(arg, "process.backend.cpu_ms", sum(offsetof(Counters, cpu_ns)) / 1000000));
 	KV_TRY(emit(arg, "process.reused", sum(offsetof(Counters, reused))));
 	KV_TRY(emit(arg, "process.started", sum(offsetof(Counters, started))));

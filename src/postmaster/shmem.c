@@ -20,6 +20,8 @@
 #include "ipc/lwlock.h"
 #include "ipc/move_progress.h"
 #include "ipc/nodestate.h"
+#include "ipc/peer_times.h"
+#include "ipc/resources.h"
 #include "ipc/shortcut.h"
 #include "ipc/stop_point.h"
 #include "postmaster_internal.h"
@@ -84,6 +86,20 @@ static Status
 nodestate_make(void *mem)
 {
 	nodestate_shmem_init(mem);
+	return ST_OK;
+}
+
+static Status
+resources_make(void *mem)
+{
+	resources_shmem_init(mem);
+	return ST_OK;
+}
+
+static Status
+peer_times_make(void *mem)
+{
+	peer_times_shmem_init(mem);
 	return ST_OK;
 }
 
@@ -228,6 +244,8 @@ static const struct {
 	{ nodestate_shmem_size, nodestate_make },
 	{ logclock_shmem_size, logclock_make },
 	{ latency_shmem_size, latency_make },
+	{ resources_shmem_size, resources_make },
+	{ peer_times_shmem_size, peer_times_make },
 	{ delegate_size, delegate_make },
 	{ shortcut_size, shortcut_make },
 	{ backend_size, backend_make },

@@ -88,5 +88,7 @@ hold_look(void)
 	atomic_store(&kvs->archives, k.from);
 	atomic_store(&kvs->backup_ms, k.backup_ms);
 	atomic_store(&kvs->archived_ms, k.archived_ms);
+	if (k.archived_ms != 0)
+		atomic_store(&kvs->archive_seen_ms, k.archived_ms);
 	return ST_OK;
 }

@@ -180,6 +180,7 @@ emit_memtables(const Out *o)
 	EMIT(o, "metadata.bytes_used", shheap_used());
 	EMIT(o, "snapshot.floor", atomic_load(&kvs->snapshot_floor));
 	EMIT(o, "snapshot.oldest_pin", epoch_min_version(kvstore_applied()));
+	EMIT(o, "backup.archive_seen_ms", atomic_load(&kvs->archive_seen_ms));
 	EMIT(o, "backup.archived_ms", atomic_load(&kvs->archived_ms));
 	EMIT(o, "backup.last_ms", atomic_load(&kvs->backup_ms));
 	EMIT(o, "backup.log_from", atomic_load(&kvs->archives) == UINT64_MAX ? 0 : atomic_load(&kvs->archives));

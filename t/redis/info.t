@@ -29,7 +29,7 @@ $as{boss}->call(qw(MSET app:1 v other v));
 sub sections { my ($text) = @_; return join ' ', $text =~ /^# (\w+)\r$/mg }
 
 my %info = map { $_ => $as{$_}->call('INFO') } keys %as;
-is(sections($info{mon}), 'Server Clients Memory Persistence Stats Replication Errorstats Cluster Keyspace',
+is(sections($info{mon}), 'Server Clients Memory Persistence Stats Replication CPU Errorstats Cluster Keyspace',
 	'a monitor gets all');
 unlike($info{$_}, qr/^db0/m, "$_ gets no number of keys") for qw(mon app);
 like($info{$_}, qr/^db0:keys=2,/m, "$_ does") for qw(boss reader);

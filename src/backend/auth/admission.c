@@ -14,6 +14,7 @@
 #include <string.h>
 
 #include "backend/audit.h"
+#include "backend/counters.h"
 #include "backend/pool.h"
 #include "common/config.h"
 #include "common/elog.h"
@@ -126,6 +127,7 @@ login_log_refusal(const char *why)
 {
 	uint64_t n = throttle(&shared->refusals, LOG_NS);
 
+	count_refused_connection();
 	if (n > 0)
 		elog(LOG_LEVEL_WARNING, "a client was refused (%llu since the last such line): %s",
 			 (unsigned long long) n, why);

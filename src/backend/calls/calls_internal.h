@@ -50,6 +50,7 @@ typedef struct Task {
 	bool token_unchecked; /* the check has had to wait, and comes before its first step */
 	bool awaits_login;    /* it is held for its turn to log in */
 
+	uint64_t began_ns;
 	uint64_t deadline_ns; /* the client's; 0: none */
 	uint64_t
 		patience_ns; /* when it gives up waiting for its request, a leader or the end of conflicts; 0: not set */

@@ -8,6 +8,7 @@
 #include "backend/login.h"
 #include "backend/sleep.h"
 #include "calls_internal.h"
+#include "port/clock.h"
 #include "common/config.h"
 #include "common/process_local.h"
 #include "common/proto.h"
@@ -86,6 +87,7 @@ task_new(const CallStart *start, bool unary)
 		free(t);
 		return NULL;
 	}
+	t->began_ns = loop.now_ns;
 	t->deadline_ns = start->timeout_ns != 0 ? loop.now_ns + start->timeout_ns : 0;
 	t->patience_ns = loop.now_ns + (uint64_t) config.client_timeout * MS_NS;
 	task_review_at(t->deadline_ns);
@@ -233,7 +235,8 @@ task_finish(Task *t, CallResult result)
 	if (t->unary && result.code != CALL_OK)
 		t->out_whole = 0;
 	if (!loop.for_follower && t->parent == NULL && m->path[0] != '\0') /* else it is not the service's */
-		count_etcd_call((size_t) (m - loop.service->methods), m->path, (int) result.code);
+		count_etcd_call((size_t) (m - loop.service->methods), m->path, (int) result.code,
+						clock_mono_ns() - t->began_ns);
 	call_add_news(&t->call);
 	if (t->state == TASK_FORWARDED)
 		forward_cancel(t);

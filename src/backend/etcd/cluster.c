@@ -9,7 +9,7 @@
 #include "common/config.h"
 #include "etcd_internal.h"
 #include "port/clock.h"
-#include "port/fs.h"
+#include "storage/usage.h"
 
 #define TRANSFER_LOOK_NS (2 * MS_NS)
 
@@ -49,20 +49,6 @@ step_members(Call *call)
 	return reply_end(call, &w);
 }
 
-/* REQUIRES a read. About what tables, value files and the log take. */
-static Status
-bytes_on_disk(uint64_t *bytes)
-{
-	static const uint8_t first = KEYSPACE_SYSTEM;
-	EntrySum sum = { 0 };
-	uint32_t cuts = 0;
-	Lsn floor = wal_files_floor();
-
-	KV_TRY(kvstore_estimate(slice_of(&first, 1), slice_of(NULL, 0), true, &sum, &cuts));
-	*bytes = sum.disk_bytes + (wal_inserted() > floor ? wal_inserted() - floor : 0);
-	return ST_OK;
-}
-
 static void
 put_errors(PbWriter *w, const ReplView *v)
 {
@@ -92,27 +78,26 @@ etcd_cluster_version(void)
 Status
 step_status(Call *call)
 {
-	uint64_t bytes, free_bytes = 0;
+	StoreUsage u;
 	ReplView v;
 	PbWriter w;
 
 	KV_TRY(rights_login_valid());
-	KV_TRY(fs_free_space(".", &free_bytes));
 	KV_TRY(call_read(call, CALL_READ_LOCAL));
-	KV_TRY(bytes_on_disk(&bytes));
+	kvstore_usage(&u);
 	replstate_view(&v);
 	KV_TRY(reply_begin(call, op_read_revision(call->client), &w));
 	pb_put_bytes(&w, STATUS_VERSION, slice_str(config.etcd_version));
-	pb_put_number(&w, STATUS_DB_SIZE, bytes);
+	pb_put_number(&w, STATUS_DB_SIZE, u.disk);
 	pb_put_number(&w, STATUS_LEADER, v.leader);
 	pb_put_number(&w, STATUS_RAFT_INDEX, call->client->snapshot.at);
 	pb_put_number(&w, STATUS_RAFT_TERM, v.term);
 	pb_put_number(&w, STATUS_RAFT_APPLIED_INDEX, call->client->snapshot.at);
 	put_errors(&w, &v);
-	pb_put_number(&w, STATUS_DB_SIZE_IN_USE, bytes);
+	pb_put_number(&w, STATUS_DB_SIZE_IN_USE, u.disk);
 	pb_put_number(&w, STATUS_IS_LEARNER, !v.voter);
 	pb_put_bytes(&w, STATUS_STORAGE_VERSION, slice_str(etcd_cluster_version()));
-	pb_put_number(&w, STATUS_DB_SIZE_QUOTA, bytes + free_bytes); /* the disk is the only limit */
+	pb_put_number(&w, STATUS_DB_SIZE_QUOTA, u.disk_limit);
 	return reply_end(call, &w);
 }
 

@@ -10,9 +10,9 @@
 #include "http_client.h"
 #include "ipc/latency.h"
 #include "ipc/nodestate.h"
-#include "ipc/procslot.h"
+#include "ipc/resources.h"
+#include "metric_page.h"
 #include "metric_table.h"
-#include "port/proc.h"
 
 #define TEXT_TYPE "text/plain; version=0.0.4; charset=utf-8"
 #define OPENMETRICS_TYPE "application/openmetrics-text; version=1.0.0; charset=utf-8"
@@ -22,18 +22,12 @@ typedef struct Figure {
 	uint64_t value;
 } Figure;
 
-typedef struct Page {
-	Buf *out;
-	Buf figures; /* Figure[] */
-	bool openmetrics;
-} Page;
-
 /* ---- figures -------------------------------------------------------------- */
 
 static Status
 add_figure(void *arg, const char *name, uint64_t value)
 {
-	Page *p = arg;
+	MetricPage *p = arg;
 	size_t len = strlen(name);
 	Figure f = { .value = value };
 
@@ -42,14 +36,14 @@ add_figure(void *arg, const char *name, uint64_t value)
 }
 
 static const Figure *
-figures_of(const Page *p, size_t *n)
+figures_of(const MetricPage *p, size_t *n)
 {
 	*n = p->figures.len / sizeof(Figure);
 	return (const Figure *) (const void *) p->figures.data;
 }
 
-static uint64_t
-figure(const Page *p, const char *name)
+uint64_t
+metric_figure(const MetricPage *p, const char *name)
 {
 	size_t n;
 	const Figure *f = figures_of(p, &n);
@@ -62,7 +56,7 @@ figure(const Page *p, const char *name)
 
 /* STATS leaves out errors that have not occurred. A counter that begins with its first error hides that from rate(). */
 static Status
-add_absent_errors(Page *p)
+add_absent_errors(MetricPage *p)
 {
 	static const int codes[] = {
 #define STATUS_NUMBER(name, number, text) number,
@@ -73,33 +67,26 @@ add_absent_errors(Page *p)
 
 	for (size_t i = 0; i < sizeof codes / sizeof codes[0]; i++) {
 		snprintf(name, sizeof name, "error.%s", status_name(codes[i]));
-		if (codes[i] != ST_OK && codes[i] < ST_CANNOT_CONNECT && figure(p, name) == 0)
+		if (codes[i] != ST_OK && codes[i] < ST_CANNOT_CONNECT && metric_figure(p, name) == 0)
 			KV_TRY(add_figure(p, name, 0));
 	}
 	return ST_OK;
 }
 
-static uint64_t
-resident_bytes(void)
-{
-	uint64_t sum = atomic_load(&nodestate()->memory_taken) + proc_private_bytes(nodestate()->postmaster_pid);
-
-	for (int i = 0, slots = procslot_high_water(); i < slots; i++)
-		if (atomic_load(&procslot_get(i)->state) == PROC_LIVE)
-			sum += proc_private_bytes(atomic_load(&procslot_get(i)->pid));
-	return sum;
-}
-
 /* What follows from other figures. */
 static Status
-derive(Page *p)
+derive(MetricPage *p)
 {
-	uint64_t applied = figure(p, "log.applied"), flushed = figure(p, "log.flushed");
+	uint64_t applied = metric_figure(p, "log.applied"), flushed = metric_figure(p, "log.flushed");
+	Resources used;
 
+	resources_measure(&used);
+	if (used.cpu_known)
+		KV_TRY(add_figure(p, "derived.cpu_ms", used.cpu.user_ms + used.cpu.system_ms));
 	KV_TRY(add_figure(p, "derived.unflushed", applied > flushed ? applied - flushed : 0));
 	KV_TRY(add_absent_errors(p));
-	KV_TRY(add_figure(p, "derived.resident", resident_bytes()));
-	KV_TRY(add_figure(p, "derived.is_leader", figure(p, "replication.role") == NODE_LEADER));
+	KV_TRY(add_figure(p, "derived.resident", used.resident_bytes));
+	KV_TRY(add_figure(p, "derived.is_leader", metric_figure(p, "replication.role") == NODE_LEADER));
 	return add_figure(p, "derived.started_ms", nodestate()->started_ms);
 }
 
@@ -123,8 +110,8 @@ ends_in(const char *name, const char *end)
 	return n > m && strcmp(name + n - m, end) == 0;
 }
 
-static Status
-put_head(Page *p, const char *name, const char *type, const char *help)
+Status
+metric_put_head(MetricPage *p, const char *name, const char *type, const char *help)
 {
 	const char *total = !p->openmetrics && strcmp(type, "counter") == 0 ? "_total" : "";
 	const char *unit = ends_in(name, "_seconds") ? "seconds" : ends_in(name, "_bytes") ? "bytes" : NULL;
@@ -133,9 +120,8 @@ put_head(Page *p, const char *name, const char *type, const char *help)
 	return p->openmetrics && unit != NULL ? PUT(p->out, "# UNIT ", name, " ", unit, "\n") : ST_OK;
 }
 
-/* value / 10^decimals, exactly: the end of a line. */
-static Status
-put_value(Buf *out, uint64_t value, int decimals)
+Status
+metric_put_value(Buf *out, uint64_t value, int decimals)
 {
 	char text[32], *p = text + sizeof text;
 	uint64_t whole = 1;
@@ -190,19 +176,19 @@ matches(const Metric *m, const char *name, Slice *star)
 }
 
 static Status
-put_sample(Page *p, const Metric *m, const Figure *f, Slice star)
+put_sample(MetricPage *p, const Metric *m, const Figure *f, Slice star)
 {
 	KV_TRY(PUT(p->out, m->name, m->counter ? "_total" : ""));
 	if (star.data != NULL)
 		KV_TRY(put_label(p->out, m->labels, star));
 	else if (m->labels != NULL)
 		KV_TRY(PUT(p->out, "{", m->labels, "}"));
-	return put_value(p->out, f->value, m->decimals);
+	return metric_put_value(p->out, f->value, m->decimals);
 }
 
 /* One row of the table. *last: the name that had its head last. */
 static Status
-put_metric(Page *p, const Metric *m, const char **last)
+put_metric(MetricPage *p, const Metric *m, const char **last)
 {
 	size_t n;
 	const Figure *f = figures_of(p, &n);
@@ -212,7 +198,7 @@ put_metric(Page *p, const Metric *m, const char **last)
 		if (m->figure[0] != f[i].name[0] || !matches(m, f[i].name, &star))
 			continue;
 		if (*last == NULL || strcmp(*last, m->name) != 0)
-			KV_TRY(put_head(p, m->name, m->counter ? "counter" : "gauge", m->help));
+			KV_TRY(metric_put_head(p, m->name, m->counter ? "counter" : "gauge", m->help));
 		*last = m->name;
 		KV_TRY(put_sample(p, m, &f[i], star));
 	}
@@ -236,12 +222,9 @@ static const struct {
 #define BOUNDS (sizeof bounds / sizeof *bounds)
 #define FIRST_OF_DISK 4
 
-/*
- * The lines of one histogram. label: {name="value"} without the braces, or "". Each bucket of the shared histogram
- * counts as a whole, so a bound is exact to 1/64.
- */
-static Status
-put_histogram(Page *p, const char *name, const char *label, LatencyKind kind)
+/* Each bucket of the shared histogram counts as a whole, so a bound is exact to 1/64. */
+Status
+metric_put_histogram(MetricPage *p, const char *name, const char *label, LatencyKind kind)
 {
 	const char *comma = label[0] != '\0' ? "," : "";
 	uint64_t below = 0;
@@ -256,35 +239,35 @@ put_histogram(Page *p, const char *name, const char *label, LatencyKind kind)
 		for (; next <= histogram_bucket(bounds[i].ns); next++)
 			below += h.bucket[next];
 		KV_TRY(PUT(p->out, name, "_bucket{", label, comma, "le=\"", bounds[i].le, "\"}"));
-		KV_TRY(put_value(p->out, below, 0));
+		KV_TRY(metric_put_value(p->out, below, 0));
 	}
 	KV_TRY(PUT(p->out, name, "_bucket{", label, comma, "le=\"+Inf\"}"));
-	KV_TRY(put_value(p->out, h.count, 0));
+	KV_TRY(metric_put_value(p->out, h.count, 0));
 	KV_TRY(PUT(p->out, name, "_sum", braces));
-	KV_TRY(put_value(p->out, h.sum, 9));
+	KV_TRY(metric_put_value(p->out, h.sum, 9));
 	KV_TRY(PUT(p->out, name, "_count", braces));
-	return put_value(p->out, h.count, 0);
+	return metric_put_value(p->out, h.count, 0);
 }
 
 static Status
-put_histograms(Page *p)
+put_histograms(MetricPage *p)
 {
 	static const char requests[] = "kvd_request_duration_seconds", syncs[] = "kvd_log_sync_duration_seconds",
 					  commits[] = "kvd_commit_duration_seconds";
 	char label[48], name[48];
 
-	KV_TRY(put_head(p, syncs, "histogram", "One write and sync of the log."));
-	KV_TRY(put_histogram(p, syncs, "", LATENCY_LOG_SYNC));
-	KV_TRY(put_head(p, commits, "histogram",
-					"From a write's insertion into the log until it is applied; a sample."));
-	KV_TRY(put_histogram(p, commits, "", LATENCY_COMMIT));
-	KV_TRY(put_head(p, requests, "histogram",
-					"From the arrival of a request until its answer is ready; a sample."));
+	KV_TRY(metric_put_head(p, syncs, "histogram", "One write and sync of the log."));
+	KV_TRY(metric_put_histogram(p, syncs, "", LATENCY_LOG_SYNC));
+	KV_TRY(metric_put_head(p, commits, "histogram",
+						   "From a write's insertion into the log until it is applied; a sample."));
+	KV_TRY(metric_put_histogram(p, commits, "", LATENCY_COMMIT));
+	KV_TRY(metric_put_head(p, requests, "histogram",
+						   "From the arrival of a request until its answer is ready; a sample."));
 	for (int i = 1; i < PROTO_COMMANDS; i++) {
 		snprintf(name, sizeof name, "command.%s", proto_command_name(i));
 		snprintf(label, sizeof label, "command=\"%s\"", proto_command_name(i));
-		if (figure(p, name) > 0)
-			KV_TRY(put_histogram(p, requests, label, (LatencyKind) (LATENCY_REQUEST + i)));
+		if (metric_figure(p, name) > 0)
+			KV_TRY(metric_put_histogram(p, requests, label, (LatencyKind) (LATENCY_REQUEST + i)));
 	}
 	return ST_OK;
 }
@@ -293,24 +276,24 @@ put_histograms(Page *p)
 
 /* What has a name instead of a number is a label of a 1. */
 static Status
-put_names(Page *p)
+put_names(MetricPage *p)
 {
 	const ReplPeer *self;
 	ReplView v;
 
 	replstate_view(&v);
 	self = replview_peer(&v, v.self);
-	KV_TRY(put_head(p, "kvd_build_info", "gauge", "1, with the version of this server."));
+	KV_TRY(metric_put_head(p, "kvd_build_info", "gauge", "1, with the version of this server."));
 	KV_TRY(buf_printf(p->out, "kvd_build_info{version=\"%s\"} 1\n", KVD_VERSION));
-	KV_TRY(put_head(p, "kvd_node_info", "gauge",
-					"1, with the name of this node, by which others call it a peer."));
+	KV_TRY(metric_put_head(p, "kvd_node_info", "gauge",
+						   "1, with the name of this node, by which others call it a peer."));
 	KV_TRY(buf_printf(p->out, "kvd_node_info"));
 	KV_TRY(put_label(p->out, "name", slice_str(self != NULL ? self->name : config.node_name)));
 	return buf_printf(p->out, " 1\n");
 }
 
 static Status
-put_all(Page *p)
+put_all(MetricPage *p)
 {
 	const char *last = NULL;
 
@@ -321,6 +304,7 @@ put_all(Page *p)
 		if (m->name != NULL)
 			KV_TRY(put_metric(p, m, &last));
 	KV_TRY(put_histograms(p));
+	KV_TRY(metrics_put_etcd(p));
 	return p->openmetrics ? buf_printf(p->out, "# EOF\n") : ST_OK;
 }
 
@@ -341,7 +325,7 @@ http_wants_openmetrics(Slice accept)
 Status
 http_metrics(HttpClient *k, const HttpHead *h, HttpAnswer *a)
 {
-	Page p = { .out = &k->body, .openmetrics = http_wants_openmetrics(h->accept) };
+	MetricPage p = { .out = &k->body, .openmetrics = http_wants_openmetrics(h->accept) };
 	Status st = put_all(&p);
 
 	buf_free(&p.figures);

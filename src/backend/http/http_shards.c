@@ -73,6 +73,7 @@ put_keys(Client *c, Buf *b)
 static Status
 put_nodes(Buf *b)
 {
+	char warning[WARNING_MAX];
 	const ReplPeer *leader;
 	uint64_t up = 0;
 	ReplView v;
@@ -87,6 +88,7 @@ put_nodes(Buf *b)
 	leader = v.leader != 0 ? replview_peer(&v, v.leader) : NULL;
 	KV_TRY(http_json_number(b, "nodes", true, (uint64_t) v.n));
 	KV_TRY(http_json_number(b, "up", true, up));
+	KV_TRY(http_json_text(b, "warning", op_warning(warning)));
 	KV_TRY(http_json_text(b, "leader", leader != NULL ? leader->name : NULL));
 	return http_json_text(b, "leader_address", leader != NULL ? leader->client_address : NULL);
 }

@@ -16,6 +16,7 @@ const Metric metric_table[] = {
 	/* node */
 	GAUGE("derived.started_ms", 3, "process_start_time_seconds", NULL,
 		"When the server was started, in seconds since 1970."),
+	COUNTER("derived.cpu_ms", 3, "process_cpu_seconds", NULL, "CPU time of all processes of the server."),
 	NO_METRIC("node.uptime_ms", "see process_start_time_seconds"),
 	COUNTER("node.restarts", 0, "kvd_restarts", NULL, "Restarts of the node after a crash of one of its processes."),
 	GAUGE("node.gate_open", 0, "kvd_accepts_writes", NULL, "1 if this node accepts writes."),
@@ -51,6 +52,8 @@ const Metric metric_table[] = {
 	/* requests */
 	COUNTER("client.bytes_in", 0, "kvd_client_received_bytes", NULL, "Bytes received from clients."),
 	COUNTER("client.bytes_out", 0, "kvd_client_sent_bytes", NULL, "Bytes sent to clients."),
+	COUNTER("client.connections", 0, "kvd_connections_accepted", NULL, "Connections that clients have made."),
+	COUNTER("client.refused", 0, "kvd_connections_refused", NULL, "Connections that were closed because of a limit."),
 	COUNTER("command.*", 0, "kvd_commands", "command", "Requests by command."),
 	COUNTER("error.*", 0, "kvd_errors", "code", "Answers that were errors."),
 	COUNTER("etcd.call.*", 0, "kvd_etcd_calls", "method", "Calls of etcd's API that have ended, by method."),
@@ -137,6 +140,7 @@ const Metric metric_table[] = {
 		"Time up to which writes are in a backup, in seconds since 1970; 0 if there is none."),
 	GAUGE("backup.archived_ms", 3, "kvd_backup_archived_seconds", NULL,
 		"Time up to which writes are archived, in seconds since 1970; 0 if nobody archives."),
+	NO_METRIC("backup.archive_seen_ms", "max_over_time(kvd_backup_archived_seconds[1d])"),
 	NO_METRIC("backup.log_from", "a position that only the server goes by"),
 	COUNTER("log.records", 0, "kvd_log_records", NULL, "Records inserted into the log."),
 	COUNTER("log.bytes", 0, "kvd_log_bytes", NULL, "Bytes inserted into the log."),

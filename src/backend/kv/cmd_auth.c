@@ -41,6 +41,7 @@ check_place(Client *c)
 	if ((rights.cluster & RIGHT_ADMIN) != 0)
 		return ST_OK;
 	c->closing = true;
+	count_refused_connection();
 	return status_fail(ST_TOO_MANY_CONNECTIONS,
 					   "all connections are in use (max_connections); the last ones are for administrators");
 }

@@ -158,8 +158,6 @@ KV_CHECK Status resp_peek(RespClient *k, Slice key, Entry *e);
  * after these cannot be read, or is a collection. With `any_type` a collection gives null.
  */
 KV_CHECK Status resp_values(RespClient *k, const Slice *keys, int n, size_t enough, bool any_type, int *done);
-/* REQUIRES a read that is open. How many keys a database has; an estimate, if counting takes long. */
-KV_CHECK Status resp_count_keys(RespClient *k, int database, uint64_t *n);
 /* REQUIRES a read that is open. BAD_REQUEST: keys are ordered, and other shards have some of the database. */
 KV_CHECK Status resp_check_all_here(RespClient *k);
 /* Of KEYS or SCAN: what all matching keys begin with. */

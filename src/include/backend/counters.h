@@ -5,6 +5,7 @@
 #define BACKEND_COUNTERS_H
 
 #include "common/bytes.h"
+#include "ipc/time_counts.h"
 
 typedef Status (*StatsEmit)(void *arg, const char *name, uint64_t value);
 
@@ -27,6 +28,9 @@ uint64_t counted_bytes(void);
 /* A process has begun; it has another client than its first. */
 void count_process(void);
 void count_reuse(void);
+/* A client has connected. One was refused for a limit on connections: the postmaster may call that, too. */
+void count_connection(void);
+void count_refused_connection(void);
 /* A transaction has begun; one has to run again, because others were faster. */
 void count_transaction(bool late);
 /* A command has read or written a part of a collection; a transaction has staged a collection. */
@@ -41,9 +45,19 @@ void count_etcd_client(bool speaks);
 void count_etcd_streams(uint32_t streams);
 void count_etcd_watches(int more);
 /* A call has ended with this status code of gRPC. method: its number, below 64. path: "/package.Service/Method". */
-void count_etcd_call(size_t method, const char *path, int code);
-/* This process's CPU time until now. Costs a system call. */
+void count_etcd_call(size_t method, const char *path, int code, uint64_t took_ns);
+#define GRPC_CODES 17
+/* Of one method, and all slots together. Any backend adds. */
+typedef struct EtcdCalls {
+	_Alignas(64) _Atomic uint64_t ended[GRPC_CODES]; /* by status code */
+	TimeCounts times;
+} EtcdCalls;
+/* NULL: no call of this method has ended. */
+const EtcdCalls *etcd_calls_of(size_t method);
+/* This process's CPU time until now, and its part of requests_last_second(). Costs a system call. */
 void count_cpu(void);
+/* Requests of all clients in the last whole second. A busy process reports its own some 50 ms late. */
+uint64_t requests_last_second(void);
 KV_CHECK Status counters_emit(StatsEmit emit, void *arg);
 /* Requests of all clients so far. */
 uint64_t command_count(int command);

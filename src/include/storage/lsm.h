@@ -294,6 +294,11 @@ const Table *lsm_find_expired(const Version *v, uint64_t now_ms, uint64_t oldest
  * opt->between. BUSY and OUT_OF_MEMORY may be tried again; a damaged table is logged and passed over.
  */
 KV_CHECK Status lsm_survey(const LsmCompactOptions *opt, uint64_t *bytes);
+/* Expired keys of users are counted up to the log time lsm_expired_until(). Compaction adds later ones it drops. */
+uint64_t lsm_expired_keys(void);
+uint64_t lsm_expired_until(void);
+/* Any process: n keys have expired between these log times. Of several that pass the same `since`, the first counts. */
+void lsm_add_expired(uint64_t since, uint64_t until, uint64_t n);
 /* Everything into the last level in one compaction, which takes twice the space: for small trees, and tests. */
 KV_CHECK Status lsm_compact_all(const LsmCompactOptions *opt, Version **out);
 /*

@@ -13,6 +13,7 @@
 #include "common/elog.h"
 #include "consensus_internal.h"
 #include "ipc/logclock.h"
+#include "ipc/peer_times.h"
 #include "ipc/procslot.h"
 #include "port/clock.h"
 #include "storage/clock_offset.h"
@@ -149,6 +150,8 @@ clocks_hear(const RaftMsg *m)
 	Reading *r = place_of(m->from), heard = { m->from, mono, (int64_t) (m->clock_ms - mono) };
 	bool delayed;
 
+	if (m->kind == RAFT_APPEND_REPLY && leads())
+		peer_times_answered(m->from, sent, now_us());
 	if (sent > cons.sent_after_ns / 1000)
 		sent = cons.sent_after_ns / 1000;
 	delayed = mono - sent / 1000 > BEST_OF_MS;

@@ -12,6 +12,7 @@
  * reader that saw a word of the new filling therefore sees, behind its own fence, the raised number, and
  * tries again.
  */
+#include "ipc/peer_times.h"
 #include "port/clock.h"
 #include "replication/replstate.h"
 
@@ -43,6 +44,9 @@ replstate_publish(const ReplView *v)
 	uint64_t words[REPL_VIEW_WORDS] = { 0 };
 
 	KV_ASSERT(v->n >= 0 && v->n <= MEMBERSHIP_NODES_MAX);
+	for (int i = 0; i < v->n; i++)
+		if (v->peer[i].id != v->self)
+			peer_times_see(v->peer[i].id, replview_is_down(v, &v->peer[i]), clock_mono_ms());
 	memcpy(words, v, sizeof *v);
 	atomic_store_explicit(&repl_sh->election_ns, (uint64_t) v->election_ms * 1000000, memory_order_relaxed);
 	atomic_thread_fence(memory_order_release);

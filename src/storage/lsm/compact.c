@@ -49,6 +49,7 @@ typedef struct Compaction {
 	ReclaimPlan plan;         /* dry: what comes of it */
 	uint32_t tables_in;
 	uint64_t bytes_in, bytes_out;
+	uint64_t expired;         /* keys of users that go, and that lsm_expired_keys() lacks */
 } Compaction;
 
 static bool
@@ -155,6 +156,8 @@ judge(Compaction *c, Entry *e, bool *keep, bool *new_key)
 		return ST_OK;
 	if (k != KEEP_NEWEST_BELOW || (e->kind != ENTRY_DELETE && !expired))
 		return ST_OK;
+	if (expired && e->key.data[0] >= KEYSPACE_USER && e->key.data[0] <= KEYSPACE_LAST)
+		c->expired += e->expire_ms > lsm_expired_until();
 	if (!is_kept(&c->opt->kept, e) && !older_elsewhere(c, e->key, e->version)) {
 		*keep = false;
 		return ST_OK;
@@ -481,6 +484,7 @@ compact_run(const Pick *p, const LsmCompactOptions *opt, bool above)
 		figure_add(&lsm_shared->level_written[p->out_level], c.bytes_out);
 		figure_add(&lsm_shared->level0_out, level0_bytes(p, c.base));
 		figure_add(&lsm_shared->range_entries, c.rule.hidden);
+		atomic_fetch_add(&lsm_shared->expired_keys, c.expired);
 	}
 	value_gc_free(&c.values);
 	edit_free(&c.edit);

@@ -31,6 +31,25 @@ table_expired(const Table *t, uint64_t now_ms)
 						   .bytes = (uint64_t) ((double) t->deadlines->bytes * part) };
 }
 
+uint64_t
+lsm_expired_keys(void)
+{
+	return atomic_load(&lsm_shared->expired_keys);
+}
+
+uint64_t
+lsm_expired_until(void)
+{
+	return atomic_load(&lsm_shared->expired_until);
+}
+
+void
+lsm_add_expired(uint64_t since, uint64_t until, uint64_t n)
+{
+	if (atomic_compare_exchange_strong(&lsm_shared->expired_until, &since, until))
+		atomic_fetch_add(&lsm_shared->expired_keys, n);
+}
+
 /* ---- tables that were there at the start */
 
 static Table *

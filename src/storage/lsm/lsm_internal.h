@@ -34,6 +34,8 @@ typedef struct LsmShared {
 	/* The compaction under way; running_total 0: none. */
 	_Atomic uint32_t running_level, running_level0;
 	_Atomic uint64_t running_done, running_total, running_out;
+	/* Keys of users that have expired: the compaction worker and backends add. Backends raise expired_until. */
+	_Atomic uint64_t expired_keys, expired_until;
 	/* Any reader adds, many at once. */
 	_Alignas(64) _Atomic uint64_t level_reads[LSM_LEVELS];
 	/* lsm_open() writes, lsm_writer_open() reads; the processes follow each other. */

@@ -253,7 +253,7 @@ put_shards_node(RespClient *k, const ClusterNode *n, bool master)
 	KV_TRY(resp_text(k, "role"));
 	KV_TRY(resp_text(k, master ? "master" : "replica"));
 	KV_TRY(resp_text(k, "replication-offset"));
-	KV_TRY(resp_int(k, 0));
+	KV_TRY(resp_int(k, n->self ? (int64_t) kvstore_applied() : 0)); /* clients need the field; 0: not known */
 	KV_TRY(resp_text(k, "health"));
 	return resp_text(k, n->down ? "fail" : "online");
 }
@@ -345,11 +345,27 @@ cmd_cluster_nodes(RespClient *k, const RespRequest *r)
 	return st;
 }
 
+static unsigned
+own_slots(void)
+{
+	size_t n;
+	const ShardRange *r = shard_map_ranges(shards_map(), &n);
+	unsigned first, end, slots = 0;
+
+	for (size_t i = 0; i < n; i++)
+		if (r[i].shard == shards_self() && slots_of(i, &first, &end))
+			slots += end - first;
+	return slots;
+}
+
+/* A node knows only of its own shard whether it has a leader. */
 static Status
 cmd_cluster_info(RespClient *k, const RespRequest *r)
 {
 	size_t shards, nodes = 0;
 	const ShardInfo *s;
+	unsigned failed;
+	RespPlaces places;
 	char text[512];
 	int len;
 
@@ -362,13 +378,15 @@ cmd_cluster_info(RespClient *k, const RespRequest *r)
 		for (size_t j = 0; j < s[i].addresses.len; j++)
 			nodes += s[i].addresses.data[j] == ',';
 	}
+	resp_places(&k->client, &places);
+	failed = places.leads || places.leader.port != 0 ? 0 : own_slots();
 	len = snprintf(
 		text, sizeof text,
-		"cluster_enabled:1\r\ncluster_state:ok\r\ncluster_slots_assigned:%d\r\ncluster_slots_ok:%d\r\n"
-		"cluster_slots_pfail:0\r\ncluster_slots_fail:0\r\ncluster_known_nodes:%zu\r\n"
+		"cluster_enabled:1\r\ncluster_state:%s\r\ncluster_slots_assigned:%d\r\ncluster_slots_ok:%u\r\n"
+		"cluster_slots_pfail:0\r\ncluster_slots_fail:%u\r\ncluster_known_nodes:%zu\r\n"
 		"cluster_size:%zu\r\ncluster_current_epoch:%llu\r\ncluster_my_epoch:%llu\r\n",
-		SHARD_SLOTS, SHARD_SLOTS, nodes, shards, (unsigned long long) shards_map()->version,
-		(unsigned long long) shards_map()->version);
+		failed > 0 ? "fail" : "ok", SHARD_SLOTS, SHARD_SLOTS - failed, failed, nodes, shards,
+		(unsigned long long) shards_map()->version, (unsigned long long) shards_map()->version);
 	return resp_verbatim(k, slice_of(text, (size_t) len));
 }
 

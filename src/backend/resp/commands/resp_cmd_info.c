@@ -3,6 +3,7 @@
  *
  * Libraries send INFO when they connect, so every user gets what they need: version, role, and that nothing is loading
  * or evicted. What tells of other clients needs the right monitor, and the numbers of keys the right to read them all.
+ * A field is true, or an estimate that doc/redis-monitoring.md explains, or absent.
  */
 #include <stdio.h>
 #include <stdlib.h>
@@ -11,20 +12,25 @@
 #include "common/config.h"
 #include "ipc/nodestate.h"
 #include "ipc/procslot.h"
+#include "ipc/resources.h"
 #include "port/clock.h"
+#include "port/proc.h"
 #include "resp_answer.h"
 #include "resp_commands.h"
 #include "cluster/resp_places.h"
+#include "resp_key_count.h"
 #include "resp_roster.h"
 #include "resp_stats.h"
 #include "resp_time.h"
 #include "resp_word.h"
+#include "storage/usage.h"
 
 /* Of STATS, what INFO tells. */
 typedef struct Figures {
-	const RespClient *asks;
+	RespClient *asks;
 	bool monitors; /* it has the right to; else the numbers below are not read */
-	uint64_t commands, errors, clients, mapped, bytes_in, bytes_out;
+	uint64_t commands, errors, clients, refused, bytes_in, bytes_out;
+	StoreUsage store;
 } Figures;
 
 static Status
@@ -35,11 +41,13 @@ take_figure(void *arg, const char *name, uint64_t value)
 		const char *name;
 		uint64_t *sum;
 	} wanted[] = {
-		{ "command.", &f->commands },        { "error.", &f->errors },
-		{ "process.reused", &f->clients },   { "process.started", &f->clients },
-		{ "client.bytes_in", &f->bytes_in }, { "client.bytes_out", &f->bytes_out },
+		{ "command.", &f->commands },          { "error.", &f->errors },
+		{ "client.connections", &f->clients }, { "client.refused", &f->refused },
+		{ "client.bytes_in", &f->bytes_in },   { "client.bytes_out", &f->bytes_out },
 	};
 
+	if (strcmp(name, "error.NOT_FOUND") == 0 || strcmp(name, "error.CONDITION_FAILED") == 0)
+		return ST_OK; /* Redis answers these without an error */
 	for (size_t i = 0; i < sizeof wanted / sizeof *wanted; i++)
 		if (slice_has_prefix(slice_str(name), slice_str(wanted[i].name)))
 			*wanted[i].sum += value;
@@ -106,36 +114,115 @@ static Status
 put_memory(Buf *b, const Figures *f)
 {
 	if (f->monitors) {
-		KV_TRY(put_size(b, "used_memory", f->mapped));
-		KV_TRY(put_size(b, "used_memory_peak", f->mapped));
+		uint64_t total = proc_memory_bytes();
+		Resources r;
+
+		resources_measure(&r);
+		KV_TRY(put_size(b, "used_memory", f->store.memory + r.private_bytes));
+		KV_TRY(put_size(b, "used_memory_rss", r.resident_bytes));
+		KV_TRY(put_size(b, "used_memory_peak", resources_note_peak(f->store.memory + r.private_bytes)));
+		if (total > 0)
+			KV_TRY(put_size(b, "total_system_memory", total));
 	}
 	KV_TRY(put_size(b, "maxmemory", 0));
 	return buf_printf(b, "maxmemory_policy:noeviction\r\n");
 }
 
+/* Alerts read rdb_last_save_time to find a missing backup. Redis has its start there until the first one, too. */
 static Status
 put_persistence(Buf *b, const Figures *f)
 {
-	(void) f;
-	return buf_printf(b,
-					  "loading:0\r\nrdb_bgsave_in_progress:0\r\nrdb_last_save_time:%lld\r\n"
-					  "rdb_last_bgsave_status:ok\r\naof_enabled:1\r\naof_last_write_status:%s\r\n",
-					  (long long) clock_wall_ms() / 1000, kvstore_no_space() ? "err" : "ok");
+	const StoreUsage *u = &f->store;
+	const char *status = kvstore_no_space() ? "err" : "ok";
+	uint64_t saved_ms = u->archived_ms > u->backup_ms ? u->archived_ms : u->backup_ms;
+
+	KV_TRY(buf_printf(b,
+					  "loading:0\r\nrdb_bgsave_in_progress:%d\r\nrdb_last_save_time:%llu\r\n"
+					  "rdb_last_bgsave_status:%s\r\naof_enabled:1\r\naof_last_write_status:%s\r\n",
+					  u->flushing,
+					  (unsigned long long) (saved_ms != 0 ? saved_ms : nodestate()->started_ms) / 1000,
+					  status, status));
+	if (!f->monitors)
+		return ST_OK;
+	KV_TRY(put_size(b, "kvd_disk_used", u->disk));
+	KV_TRY(put_size(b, "kvd_disk_free", u->disk_free));
+	return put_size(b, "kvd_disk_needed", u->disk_needed);
+}
+
+/* Monitoring has to go on when a table is damaged. The log, /readyz and the reads of clients report the damage. */
+static bool
+is_damage(const RespClient *k, Status st)
+{
+	return k->txn == NULL && (st == ST_CORRUPT || st == ST_IO_ERROR);
+}
+
+/* A script gets the number of the last look. */
+static Status
+put_expired(RespClient *k, Buf *b)
+{
+	const ReadOptions here = { .freshness = READ_LOCAL };
+	Status st = ST_OK;
+
+	if (k->txn == NULL && nodestate_check_refilled() == ST_OK) {
+		KV_TRY(op_begin_read(&k->client, &here));
+		st = kvstore_count_expired(&k->client.snapshot);
+		op_end_read(&k->client);
+	}
+	if (is_damage(k, st))
+		return ST_OK;
+	KV_TRY(st);
+	return buf_printf(b, "expired_keys:%llu\r\n", (unsigned long long) kvstore_expired_keys());
 }
 
 static Status
 put_stats(Buf *b, const Figures *f)
 {
-	return buf_printf(b,
+	KV_TRY(buf_printf(b,
 					  "total_connections_received:%llu\r\ntotal_commands_processed:%llu\r\n"
-					  "total_net_input_bytes:%llu\r\ntotal_net_output_bytes:%llu\r\nevicted_keys:0\r\n"
-					  "total_error_replies:%llu\r\nkeyspace_hits:%llu\r\nkeyspace_misses:%llu\r\n"
-					  "pubsub_channels:%u\r\npubsub_patterns:%u\r\npubsubshard_channels:%u\r\n",
+					  "instantaneous_ops_per_sec:%llu\r\ntotal_net_input_bytes:%llu\r\n"
+					  "total_net_output_bytes:%llu\r\nrejected_connections:%llu\r\n",
 					  (unsigned long long) f->clients, (unsigned long long) f->commands,
-					  (unsigned long long) f->bytes_in, (unsigned long long) f->bytes_out,
-					  (unsigned long long) f->errors, (unsigned long long) resp_roster_lookups(true),
-					  (unsigned long long) resp_roster_lookups(false), resp_channels_names(TO_CHANNEL),
-					  resp_channels_names(TO_PATTERN), resp_channels_names(TO_SHARD_CHANNEL));
+					  (unsigned long long) requests_last_second(), (unsigned long long) f->bytes_in,
+					  (unsigned long long) f->bytes_out, (unsigned long long) f->refused));
+	KV_TRY(put_expired(f->asks, b));
+	return buf_printf(
+		b,
+		"evicted_keys:0\r\ntotal_error_replies:%llu\r\nkeyspace_hits:%llu\r\nkeyspace_misses:%llu\r\n"
+		"pubsub_channels:%u\r\npubsub_patterns:%u\r\npubsubshard_channels:%u\r\n",
+		(unsigned long long) f->errors, (unsigned long long) resp_roster_lookups(true),
+		(unsigned long long) resp_roster_lookups(false), resp_channels_names(TO_CHANNEL),
+		resp_channels_names(TO_PATTERN), resp_channels_names(TO_SHARD_CHANNEL));
+}
+
+static Status
+put_cpu(Buf *b, const Figures *f)
+{
+	Resources r;
+
+	(void) f;
+	resources_measure(&r);
+	if (!r.cpu_known)
+		return ST_OK;
+	return buf_printf(b, "used_cpu_sys:%.6f\r\nused_cpu_user:%.6f\r\n", (double) r.cpu.system_ms / 1000,
+					  (double) r.cpu.user_ms / 1000);
+}
+
+/* As in Redis, a replica that is down is neither counted nor listed. */
+static Status
+put_replicas(Buf *b, const RespPlaces *places)
+{
+	int n = 0;
+
+	for (int i = 0; i < places->others; i++)
+		n += places->other[i].up;
+	KV_TRY(buf_printf(b, "role:master\r\nconnected_slaves:%d\r\n", n));
+	n = 0;
+	for (const RespPlace *p = places->other; p < places->other + places->others; p++)
+		if (p->up)
+			KV_TRY(buf_printf(b, "slave%d:ip=%s,port=%u,state=%s,offset=%llu,lag=%llu\r\n", n++, p->host,
+							  p->port, p->in_step ? "online" : "wait_bgsave", (unsigned long long) p->acked,
+							  (unsigned long long) p->silent_ms / 1000));
+	return ST_OK;
 }
 
 static Status
@@ -145,18 +232,16 @@ put_replication(Buf *b, const Figures *f)
 
 	resp_places(&f->asks->client, &places);
 	if (places.leads) {
-		KV_TRY(buf_printf(b, "role:master\r\nconnected_slaves:%d\r\n", places.others));
-		for (int i = 0; i < places.others; i++)
-			KV_TRY(buf_printf(b, "slave%d:ip=%s,port=%u,state=%s,offset=%llu\r\n", i, places.other[i].host,
-							  places.other[i].port, places.other[i].in_step ? "online" : "wait_bgsave",
-							  (unsigned long long) places.other[i].acked));
+		KV_TRY(put_replicas(b, &places));
 	} else if (resp_says_master(f->asks, false)) {
 		KV_TRY(buf_printf(b, "role:master\r\nconnected_slaves:0\r\n"));
 	} else {
 		KV_TRY(buf_printf(b,
 						  "role:slave\r\nmaster_host:%s\r\nmaster_port:%u\r\nmaster_link_status:%s\r\n"
-						  "slave_repl_offset:%llu\r\nslave_read_only:0\r\nconnected_slaves:0\r\n",
+						  "master_last_io_seconds_ago:%lld\r\nslave_repl_offset:%llu\r\n"
+						  "slave_read_only:0\r\nconnected_slaves:0\r\n",
 						  places.leader.host, places.leader.port, places.linked ? "up" : "down",
+						  places.leader.port != 0 ? (long long) places.leader.silent_ms / 1000 : -1,
 						  (unsigned long long) kvstore_applied()));
 	}
 	return buf_printf(b, "master_repl_offset:%llu\r\n", (unsigned long long) wal_commit());
@@ -195,13 +280,19 @@ put_keyspace(RespClient *k, Buf *b)
 		KV_TRY(op_begin_read(&k->client, &here));
 	for (int i = 0; i < RESP_DATABASES; i++) {
 		KeyRange all = resp_all_of(i);
+		RespTtls ttls;
 		uint64_t n;
+		Status st;
 
 		if (rights_range(&all, RIGHT_READ) != ST_OK)
 			continue;
-		KV_TRY(resp_count_keys(k, i, &n));
+		st = resp_count_keys(k, i, &n, &ttls);
+		if (is_damage(k, st))
+			continue;
+		KV_TRY(st);
 		if (n > 0)
-			KV_TRY(buf_printf(b, "db%d:keys=%llu,expires=0,avg_ttl=0\r\n", i, (unsigned long long) n));
+			KV_TRY(buf_printf(b, "db%d:keys=%llu,expires=%llu,avg_ttl=%llu\r\n", i, (unsigned long long) n,
+							  (unsigned long long) ttls.keys, (unsigned long long) ttls.mean_ms));
 	}
 	if (k->txn == NULL)
 		op_end_read(&k->client);
@@ -219,6 +310,7 @@ static const struct {
 	{ "persistence", "Persistence", put_persistence, false },
 	{ "stats", "Stats", put_stats, true },
 	{ "replication", "Replication", put_replication, false },
+	{ "cpu", "CPU", put_cpu, true },
 	{ "commandstats", "Commandstats", put_commandstats, true },
 	{ "errorstats", "Errorstats", put_errorstats, true },
 	{ "cluster", "Cluster", put_cluster, false },
@@ -241,7 +333,7 @@ put_sections(RespClient *k, const RespRequest *r, Buf *b)
 	Figures f = { .asks = k, .monitors = rights_command(ACCESS_MONITOR, "info") == ST_OK };
 	bool all = named(r, "all") || named(r, "everything"), usual = r->n == 1 || named(r, "default");
 
-	f.mapped = nodestate()->memory_mapped;
+	kvstore_usage(&f.store);
 	if (f.monitors)
 		KV_TRY(counters_emit(take_figure, &f));
 	for (size_t i = 0; i < sizeof sections / sizeof *sections; i++) {

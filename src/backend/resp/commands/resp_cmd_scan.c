@@ -9,6 +9,7 @@
 #include "resp_answer.h"
 #include "resp_commands.h"
 #include "resp_cursor.h"
+#include "resp_key_count.h"
 #include "resp_match.h"
 #include "resp_options.h"
 #include "resp_word.h"
@@ -269,63 +270,6 @@ cmd_scan(RespClient *k, const RespRequest *r)
 
 /* ---- DBSIZE --------------------------------------------------------------- */
 
-/* Where most entries are deleted or expired, an estimate says little. Then so many more walks may count the keys. */
-#define COUNT_WALKS 16
-
-/* One walk; adds to *n. A local read does not advance log time, so it asks the clock. */
-static Status
-count_some(Client *c, const KeyRange *range, uint64_t *n, ScanEnd *end)
-{
-	uint64_t more = 0;
-
-	KV_TRY((c->snapshot.now == 0 ? op_count_now : op_count)(c, range, UINT32_MAX, &more, end));
-	*n += more;
-	return ST_OK;
-}
-
-/* Go on where the last walk has paused. */
-static Status
-count_rest(Client *c, KeyRange range, uint64_t *n, ScanEnd *end)
-{
-	Buf from = { 0 };
-	Status st = ST_OK;
-
-	range.after_from = true;
-	range.noted = true;
-	for (int i = 0; i < COUNT_WALKS && st == ST_OK && *end != SCAN_DONE && !c->snapshot.time_behind; i++) {
-		st = buf_set(&from, slice_buf(&c->key));
-		range.from = slice_buf(&from);
-		op_renew_read(c);
-		if (st == ST_OK)
-			st = count_some(c, &range, n, end);
-	}
-	buf_free(&from);
-	return st;
-}
-
-/* Exactly, if one walk can count them (SCAN_KEYS_MAX, SCAN_MS_MAX) or few of many are live; else an estimate. */
-Status
-resp_count_keys(RespClient *k, int database, uint64_t *n)
-{
-	KeyRange range = resp_all_of(database);
-	EntrySum sum;
-	uint64_t keys;
-	uint32_t cuts;
-	ScanEnd end;
-
-	*n = 0;
-	KV_TRY(count_some(&k->client, &range, n, &end));
-	if (end == SCAN_DONE)
-		return ST_OK;
-	KV_TRY(op_estimate(&k->client, &range, &sum, &cuts));
-	keys = entry_sum_keys(&sum);
-	if (keys <= SCAN_KEYS_MAX && keys <= sum.entries / 2)
-		KV_TRY(count_rest(&k->client, range, n, &end));
-	if (end != SCAN_DONE && keys > *n)
-		*n = keys;
-	return ST_OK;
-}
-
 static Status
 cmd_dbsize(RespClient *k, const RespRequest *r)
 {
@@ -336,7 +280,7 @@ cmd_dbsize(RespClient *k, const RespRequest *r)
 	if (st == ST_OK)
 		st = resp_check_all_here(k);
 	if (st == ST_OK)
-		st = resp_count_keys(k, k->database, &n);
+		st = resp_count_keys(k, k->database, &n, NULL);
 	return st == ST_OK ? resp_int(k, (int64_t) n) : resp_refuse(k, st);
 }
 

@@ -19,6 +19,8 @@
 /* SCRIPT KILL ends scripts that have run for this long. From then on they renew their read at this interval, too. */
 #define SLOW_NS (100 * MS_NS)
 
+#define ERROR_KEPT 48
+
 enum { KEY_COUNT = 2, FIRST_KEY }; /* places among the arguments */
 
 /* This belongs to the client that is served. */
@@ -37,7 +39,9 @@ typedef struct Host {
 	RespRunning kind;
 	bool slow; /* SCRIPT KILL may end it now */
 	uint64_t look_ns, until_ns;
-	Buf words; /* the present command's Slice[], then their bytes */
+	Buf words;                 /* the present command's Slice[], then their bytes */
+	uint8_t error[ERROR_KEPT]; /* how the last error of a command begins */
+	size_t error_len;
 } Host;
 
 Status
@@ -229,6 +233,11 @@ call_command(void *arg, const Slice *word, int n, int version, Slice *answer)
 	if (out->len == mark) /* route_takes() */
 		return status_fail(ST_BUSY, "a key of the script is moving to another shard: nothing was written");
 	*answer = slice_of(out->data + mark, out->len - mark);
+	if (answer->data[0] == '-') {
+		h->error_len =
+			answer->len - 2 < ERROR_KEPT ? answer->len - 2 : ERROR_KEPT; /* without the line's end */
+		memcpy(h->error, answer->data, h->error_len);
+	}
 	out->len = mark;
 	return check(h);
 }
@@ -359,6 +368,17 @@ defuse_error(Buf *out, size_t mark)
 	return ST_OK;
 }
 
+/* An error that the script only passes on was counted when its command failed. */
+static void
+count_own_error(const Host *h, Slice answer)
+{
+	if (!slice_has_prefix(answer, slice_str("-")) ||
+		(h->error_len > 0 && slice_has_prefix(answer, slice_of(h->error, h->error_len))))
+		return;
+	count_error(ST_BAD_REQUEST);
+	resp_stats_count_error(slice_of(answer.data + 1, answer.len - 3));
+}
+
 Status
 resp_script_run(RespClient *k, ScriptCall *call, unsigned flags, bool read_only)
 {
@@ -384,6 +404,8 @@ resp_script_run(RespClient *k, ScriptCall *call, unsigned flags, bool read_only)
 		st = work_hold(WORK_ANSWER, k->client.out.len);
 	k->database = database;
 	count_script(st == ST_BATCH_TOO_LARGE);
+	if (st == ST_OK)
+		count_own_error(&h, slice_of(k->client.out.data + mark, k->client.out.len - mark));
 	return end(&h, st == ST_OK ? defuse_error(&k->client.out, mark) : st);
 }
 

@@ -1,0 +1,17 @@
+/*
+ * proc_cpu.h - the CPU time of other processes, split as monitoring tools want it.
+ */
+#ifndef PORT_PROC_CPU_H
+#define PORT_PROC_CPU_H
+
+#include <stdbool.h>
+#include <stdint.h>
+
+typedef struct ProcCpu {
+	uint64_t user_ms, system_ms;
+} ProcCpu;
+
+/* Adds the time of a process and of its children that have ended. False: it is gone, or the system does not tell. */
+bool proc_add_cpu(long pid, ProcCpu *sum);
+
+#endif

@@ -1,0 +1,36 @@
+/*
+ * usage.h - what the engine uses of memory and disk, and how many keys have a TTL. Any backend; for statistics only.
+ */
+#ifndef STORAGE_USAGE_H
+#define STORAGE_USAGE_H
+
+#include "storage/kvstore.h"
+
+typedef struct StoreUsage {
+	uint64_t memory;      /* the used parts of memtables, cache and metadata, and the log buffers */
+	uint64_t disk;        /* tables, value files and the log that is kept */
+	uint64_t disk_free;   /* at the last check */
+	uint64_t disk_needed; /* with less free space, writes are refused */
+	uint64_t disk_limit;  /* `disk` at the moment when that happens */
+	bool serves_etcd;     /* the cluster has clients of etcd's API */
+	bool flushing;        /* memtables wait to be written to tables */
+	/* What was written before these times is in a backup, or archived; ms since 1970, 0: none is known. */
+	uint64_t backup_ms, archived_ms;
+} StoreUsage;
+
+/* Inside or outside of a read. archived_ms stays when the archive has ended, until the node restarts. */
+void kvstore_usage(StoreUsage *out);
+
+typedef struct TtlEstimate {
+	double share;     /* of the live keys, those with a TTL */
+	uint64_t mean_ms; /* of their TTLs; within a third */
+} TtlEstimate;
+
+/* REQUIRES a read. An estimate for a keyspace, from the summaries of tables and a sample of the memtables. */
+KV_CHECK Status kvstore_estimate_ttls(uint8_t space, TtlEstimate *out);
+/* REQUIRES the read `s`. Adds the keys of users that have expired since the last call to kvstore_expired_keys(). */
+KV_CHECK Status kvstore_count_expired(const Snapshot *s);
+/* An estimate, since the node started. It never falls. */
+uint64_t kvstore_expired_keys(void);
+
+#endif

@@ -1,0 +1,37 @@
+/*
+ * proc_cpu.c - reads the CPU time of a process from Linux' /proc. Any process.
+ */
+#include "port/proc_cpu.h"
+
+#include <stdio.h>
+#include <stdlib.h>
+#include <string.h>
+#include <unistd.h>
+
+#include "port/proc.h"
+
+/* proc(5): after the name in parentheses, so many fields come before utime, stime, cutime and cstime. */
+#define FIELDS_BEFORE 11
+#define TIMES 4
+
+bool
+proc_add_cpu(long pid, ProcCpu *sum)
+{
+	long hertz = sysconf(_SC_CLK_TCK);
+	char path[48], text[512], *at;
+	uint64_t ticks[TIMES];
+
+	snprintf(path, sizeof path, "/proc/%ld/stat", pid);
+	if (hertz <= 0 || !proc_read_text(path, text, sizeof text))
+		return false;
+	at = strrchr(text, ')');
+	for (int i = 0; i <= FIELDS_BEFORE && at != NULL; i++)
+		at = strchr(at + 1, ' ');
+	if (at == NULL)
+		return false;
+	for (int i = 0; i < TIMES; i++)
+		ticks[i] = strtoull(at, &at, 10);
+	sum->user_ms += (ticks[0] + ticks[2]) * 1000 / (uint64_t) hertz;
+	sum->system_ms += (ticks[1] + ticks[3]) * 1000 / (uint64_t) hertz;
+	return true;
+}

@@ -1,0 +1,105 @@
+/*
+ * ttl_stats.c - how many keys have a TTL, and how many have expired. Any backend, within a read.
+ *
+ * Nothing happens when a key expires (rule F3), so there is no place to count it. Instead, a backend that wants the
+ * number looks for the deadlines that have passed since the last look. Compaction counts the keys that it removes
+ * before anybody has looked.
+ */
+#include "ipc/logclock.h"
+#include "ipc/nodestate.h"
+#include "kvstore_internal.h"
+#include "storage/usage.h"
+
+#define WALKED_MAX 20000 /* so many keys take a few ms; more are estimated */
+#define FOREVER (UINT64_MAX - 1)
+#define FIRST_STEP_MS 250
+
+/* The keyspaces [first, last] as they will be at this log time. */
+static Status
+estimate_at(uint8_t first, uint8_t last, uint64_t time, EntrySum *sum)
+{
+	uint8_t end = (uint8_t) (last + 1);
+	uint32_t cuts;
+
+	return estimate_in(read_superversion(), slice_of(&first, 1), slice_of(&end, 1), false, time, sum, &cuts);
+}
+
+static uint64_t
+less(uint64_t a, uint64_t b)
+{
+	return a > b ? a - b : 0;
+}
+
+Status
+kvstore_estimate_ttls(uint8_t space, TtlEstimate *out)
+{
+	uint64_t now = kvstore_clock(), live, expiring, gone, from = 0;
+	EntrySum present, last, then;
+	double total = 0;
+
+	*out = (TtlEstimate){ 0 };
+	KV_TRY(estimate_at(space, space, now, &present));
+	KV_TRY(estimate_at(space, space, FOREVER, &last));
+	live = less(last.entries, last.tombstones + present.expired);
+	expiring = less(last.expired, present.expired);
+	if (expiring == 0)
+		return ST_OK;
+	gone = present.expired;
+	for (uint64_t to = FIRST_STEP_MS; gone < last.expired && to < FOREVER / 4; from = to, to *= 2) {
+		KV_TRY(estimate_at(space, space, now + to, &then));
+		total += (double) less(then.expired, gone) * (double) (from + to) / 2;
+		gone = then.expired > gone ? then.expired : gone;
+	}
+	out->share = expiring < live ? (double) expiring / (double) live : 1;
+	out->mean_ms = (uint64_t) (total / (double) (gone > last.expired ? gone - present.expired : expiring));
+	return ST_OK;
+}
+
+/* Walks the keys as they were at the log time `since`. BUSY: they are too many. */
+static Status
+walk_expired(Snapshot s, uint64_t since, uint64_t now, uint64_t *n)
+{
+	static const uint8_t first = KEYSPACE_USER, end = KEYSPACE_LAST + 1;
+	uint32_t walked = 0;
+	Status st;
+	Scan *scan;
+	Entry e;
+
+	s.log_time = since;
+	s.now = 0;
+	s.past = true;
+	KV_TRY(kvstore_scan_open(&s, slice_of(&first, 1), slice_of(&end, 1), false, false, false, &scan));
+	kvstore_scan_keys_only(scan);
+	while ((st = ++walked > WALKED_MAX ? ST_BUSY : kvstore_scan_next(scan, &e)) == ST_OK)
+		*n += e.expire_ms != 0 && e.expire_ms <= now;
+	kvstore_scan_close(scan);
+	return st == ST_NOT_FOUND ? ST_OK : st;
+}
+
+Status
+kvstore_count_expired(const Snapshot *s)
+{
+	uint64_t until = lsm_expired_until(), now = kvstore_clock(), n = 0;
+	uint64_t since = until != 0 ? until : logclock_from_wall(nodestate()->started_ms);
+	EntrySum before, after;
+	Status st = ST_BUSY;
+
+	if (now <= since)
+		return ST_OK;
+	KV_TRY(estimate_at(KEYSPACE_USER, KEYSPACE_LAST, since, &before));
+	if (before.entries <= SCAN_KEYS_MAX)
+		st = walk_expired(*s, since, now, &n);
+	if (st == ST_BUSY) {
+		st = estimate_at(KEYSPACE_USER, KEYSPACE_LAST, now, &after);
+		n = less(after.expired, before.expired);
+	}
+	if (st == ST_OK)
+		lsm_add_expired(until, now, n);
+	return st;
+}
+
+uint64_t
+kvstore_expired_keys(void)
+{
+	return lsm_expired_keys();
+}
