@@ -1,34 +1,47 @@
 /*
  * archive.c - adding to the archive: what a node has written since.
  *
- * One process. A file grows to 16 MB, then the next one begins. STATE is written after each sync: below the position
- * that it names the log has to be whole; what a kill leaves above is cut. The file is closed before STATE is
- * written, because mounts of object stores upload a file only when it is closed.
+ * One process. A file grows to the size that its store wants, then the next one begins. STATE is written after each
+ * sync: below the position that it names the log has to be whole; what a kill leaves above is cut. The file is closed
+ * before STATE is written, because mounts of object stores upload a file only when it is closed.
  */
 #include "backup/archive.h"
 
 #include "backup_internal.h"
-#include "port/child.h"
 #include "port/clock.h"
 #include "port/net.h"
 
-#define LOCK "lock"
-#define FILE_BYTES (16u << 20)
 #define WAIT_MS 10000 /* for a follower to get what the leader has */
+
+/* The newest file is closed afterwards, and the store has all of it. */
+static Status
+store_file(Archive *a)
+{
+	char local[FS_PATH_MAX], path[FS_PATH_MAX];
+
+	if (a->log.bytes == a->synced)
+		return log_writer_close(&a->log);
+	archive_file_path(&a->work, a->file, local);
+	archive_file_path(a->repo, a->file, path);
+	KV_TRY(log_writer_sync(&a->log));
+	KV_TRY(log_writer_close(&a->log));
+	KV_TRY(a->repo->store->check_in(local, path));
+	a->synced = a->log.bytes;
+	return ST_OK;
+}
 
 static Status
 begin_file(Archive *a, const uint8_t cluster_id[16], const LogPoint *from)
 {
 	char path[FS_PATH_MAX];
 
-	archive_file_path(a->repo, from->at, path);
+	archive_file_path(&a->work, from->at, path);
 	KV_TRY(log_writer_begin(&a->log, path, cluster_id, from));
 	a->file = from->at;
 	a->synced = 0;
+	KV_TRY(store_file(a));
 	repo_path(a->repo, REPO_LOG, "", path);
-	KV_TRY(log_writer_sync(&a->log));
-	a->synced = a->log.bytes; /* the round may end here, with the file closed */
-	return fs_sync_dir(path);
+	return a->repo->store->sync(path);
 }
 
 /*
@@ -38,18 +51,21 @@ begin_file(Archive *a, const uint8_t cluster_id[16], const LogPoint *from)
 static Status
 go_on(Archive *a, const ArchiveIndex *x)
 {
-	char path[FS_PATH_MAX];
+	char path[FS_PATH_MAX], local[FS_PATH_MAX];
 	LogFile f;
 	Status st;
 
 	a->file = x->files[x->n - 1].from;
 	archive_file_path(a->repo, a->file, path);
+	archive_file_path(&a->work, a->file, local);
 	KV_TRY(log_file_read(path, &f));
 	st = log_file_pass(&f, x->synced == 0 ? WAL_LSN_MAX : x->synced, 0);
 	if (st == ST_OK)
 		st = f.now.at < x->synced ? status_fail(ST_CORRUPT, "\"%s\" is damaged at log position %llu", path,
 												(unsigned long long) f.now.at)
-								  : log_writer_go_on(&a->log, &f);
+								  : a->repo->store->check_out(path, local);
+	if (st == ST_OK)
+		st = log_writer_go_on(&a->log, local, &f);
 	log_file_end(&f);
 	return st;
 }
@@ -89,18 +105,16 @@ open_locked(Archive *a, bool anew)
 static Status
 take_lock(const Repo *r, int *lock)
 {
-	char path[FS_PATH_MAX];
-	pid_t holder = 0;
+	char path[FS_PATH_MAX], holder[STORE_HOLDER_MAX];
 	Status st;
 
 	fs_allow_unsynced_dirs();
 	repo_path(r, REPO_LOG, "", path);
-	KV_TRY(fs_mkdir(path));
-	KV_TRY(fs_sync_dir(r->root));
-	repo_path(r, REPO_LOG, LOCK, path);
-	st = child_lock_file(path, lock, &holder);
+	KV_TRY(r->store->mkdir(path));
+	KV_TRY(r->store->sync(r->root));
+	st = r->store->lock(r->root, REPO_LOG, lock, holder);
 	if (st == ST_BUSY)
-		return status_fail(st, "process %ld archives into \"%s\" already", (long) holder, r->root);
+		return status_fail(st, "%s archives into \"%s\" already", holder, r->root);
 	return st;
 }
 
@@ -110,7 +124,8 @@ archive_check_idle(const Repo *r)
 	int lock;
 
 	KV_TRY(take_lock(r, &lock));
-	return fs_close(lock);
+	r->store->unlock(lock);
+	return ST_OK;
 }
 
 Status
@@ -119,6 +134,7 @@ archive_open(Archive *a, const Repo *r, bool anew)
 	Status st;
 
 	*a = (Archive){ .repo = r, .lock = -1, .log.fd = -1 };
+	KV_TRY(repo_workplace(r, &a->work));
 	KV_TRY(take_lock(r, &a->lock));
 	st = open_locked(a, anew);
 	if (st != ST_OK)
@@ -126,22 +142,23 @@ archive_open(Archive *a, const Repo *r, bool anew)
 	return st;
 }
 
+/* A file that has `enough` bytes is ended. */
 static Status
-sync_all(Archive *a)
+sync_all(Archive *a, uint64_t enough)
 {
 	LogPoint end = a->log.now;
+	char local[FS_PATH_MAX];
 	uint8_t cluster[16];
 
-	if (a->log.bytes != a->synced)
-		KV_TRY(log_writer_sync(&a->log));
-	a->synced = a->log.bytes;
-	KV_TRY(log_writer_close(&a->log));
+	KV_TRY(store_file(a));
 	KV_TRY(archive_write_state(a->repo, a->log.cluster_id, end.at, a->until_ms));
-	if (a->log.bytes < FILE_BYTES)
+	if (a->log.bytes < enough)
 		return ST_OK;
+	archive_file_path(&a->work, a->file, local);
+	if (strcmp(a->work.root, a->repo->root) != 0)
+		KV_TRY(fs_unlink(local));
 	memcpy(cluster, a->log.cluster_id, sizeof cluster);
-	KV_TRY(begin_file(a, cluster, &end));
-	return log_writer_close(&a->log);
+	return begin_file(a, cluster, &end);
 }
 
 static Status
@@ -151,7 +168,7 @@ open_file(Archive *a)
 
 	if (a->log.fd >= 0)
 		return ST_OK;
-	archive_file_path(a->repo, a->file, path);
+	archive_file_path(&a->work, a->file, path);
 	return fs_open(path, FS_WRITE, &a->log.fd);
 }
 
@@ -160,10 +177,15 @@ static Status
 fetch_some(Archive *a, FetchClient *c, uint64_t give_up_ns, bool *more)
 {
 	NetPoll none = { .fd = -1 };
-	Status st = log_writer_fetch(&a->log, c, more);
+	uint64_t max = a->repo->store->log_file_max;
+	Status st;
 
-	if (st == ST_OK && (*more || a->log.bytes >= FILE_BYTES))
-		return a->log.bytes >= FILE_BYTES ? sync_all(a) : ST_OK;
+	*more = true;
+	if (a->log.bytes >= max) /* it could not be stored in the round before, and must not grow meanwhile */
+		return sync_all(a, max);
+	st = log_writer_fetch(&a->log, c, more);
+	if (st == ST_OK && (*more || a->log.bytes >= max))
+		return a->log.bytes >= max ? sync_all(a, max) : ST_OK;
 	if (st != ST_OK && (st != ST_CONDITION_FAILED || clock_mono_ns() > give_up_ns))
 		return st;
 	if (st == ST_CONDITION_FAILED)
@@ -188,13 +210,15 @@ archive_fetch(Archive *a, FetchClient *c, Lsn at_least, uint64_t until_ms)
 		KV_TRY(fetch_some(a, c, give_up, &more));
 	}
 	a->until_ms = until_ms; /* also if it is earlier: the clock was set back */
-	return sync_all(a);
+	return sync_all(a, a->repo->store->log_file_enough);
 }
 
 void
 archive_close(Archive *a)
 {
-	if (log_writer_close(&a->log) != ST_OK || (a->lock >= 0 && fs_close(a->lock) != ST_OK))
+	if (log_writer_close(&a->log) != ST_OK)
 		(void) status_detail(); /* what counts was synced */
+	if (a->lock >= 0)
+		a->repo->store->unlock(a->lock);
 	a->lock = -1;
 }

@@ -11,7 +11,6 @@
 #include "common/coding.h"
 #include "common/crc32c.h"
 
-#define STATE "STATE"
 #define STATE_MAGIC "KVDLOGST"
 #define STATE_FORMAT 1u
 #define STATE_SIZE 56
@@ -39,20 +38,23 @@ archive_write_state(const Repo *r, const uint8_t cluster_id[16], Lsn end, uint64
 	put_u64(p + 32, end);
 	put_u64(p + 40, until_ms);
 	put_u32(p + 52, crc32c(0, p, 52));
-	repo_path(r, REPO_LOG, STATE, path);
-	return fs_replace_file(path, p, sizeof p);
+	repo_path(r, REPO_LOG, ARCHIVE_STATE, path);
+	return r->store->replace(path, p, sizeof p);
 }
 
 static Status
-read_state(const Repo *r, ArchiveIndex *x)
+read_state(const char *root, Status (*fetch)(const char *path, char *local), ArchiveIndex *x)
 {
-	char path[FS_PATH_MAX], *text;
+	char path[FS_PATH_MAX], local[FS_PATH_MAX], *text;
 	const uint8_t *p;
 	size_t len;
 	Status st;
 
-	repo_path(r, REPO_LOG, STATE, path);
-	st = fs_read_file(path, 4096, &text, &len);
+	*x = (ArchiveIndex){ .n = 0 };
+	snprintf(path, sizeof path, "%.480s/" REPO_LOG "/" ARCHIVE_STATE, root);
+	st = fetch(path, local);
+	if (st == ST_OK)
+		st = fs_read_file(local, 4096, &text, &len);
 	if (st == ST_NOT_FOUND)
 		return ST_OK;
 	KV_TRY(st);
@@ -69,6 +71,12 @@ read_state(const Repo *r, ArchiveIndex *x)
 	}
 	free(text);
 	return st;
+}
+
+Status
+archive_progress(const char *root, ArchiveIndex *out)
+{
+	return read_state(root, store_of(root)->fetch_newest, out);
 }
 
 /* ---- files */
@@ -94,28 +102,22 @@ measure(const Repo *r, ArchiveFile *f)
 {
 	char path[FS_PATH_MAX];
 	uint64_t bytes = 0;
-	Status st, closed;
-	int fd;
 
 	archive_file_path(r, f->from, path);
-	KV_TRY(fs_open(path, FS_READ, &fd));
-	st = fs_size(fd, &bytes);
-	closed = fs_close(fd);
+	KV_TRY(r->store->size(path, &bytes));
 	f->end = f->from + (bytes > LOG_FILE_HEAD ? bytes - LOG_FILE_HEAD : 0);
-	return st != ST_OK ? st : closed;
+	return ST_OK;
 }
 
-Status
-archive_index(const Repo *r, ArchiveIndex *out)
+static Status
+list_files(const Repo *r, ArchiveIndex *out)
 {
 	char path[FS_PATH_MAX];
 	Buf files = { 0 };
 	Status st;
 
-	*out = (ArchiveIndex){ .n = 0 };
-	KV_TRY(read_state(r, out)); /* first: a running archive writes it after the log that it speaks of */
 	repo_path(r, REPO_LOG, "", path);
-	st = fs_list(path, note_file, &files);
+	st = store_list(path, note_file, &files);
 	out->files = (ArchiveFile *) (void *) files.data;
 	if (st == ST_NOT_FOUND)
 		return ST_OK;
@@ -126,6 +128,39 @@ archive_index(const Repo *r, ArchiveIndex *out)
 	for (size_t i = 0; i < out->n; i++)
 		KV_TRY(measure(r, &out->files[i]));
 	return ST_OK;
+}
+
+/* STATE is read first: a running archive writes it after the log that it speaks of. */
+Status
+archive_index(const Repo *r, ArchiveIndex *out)
+{
+	char path[FS_PATH_MAX];
+
+	KV_TRY(read_state(r->root, r->store->fetch, out));
+	KV_TRY(list_files(r, out));
+	if (out->synced <= (out->n > 0 ? out->files[out->n - 1].end : 0))
+		return ST_OK;
+	archive_index_free(out); /* the store may remember the files from before STATE was read */
+	repo_path(r, REPO_LOG, "", path);
+	KV_TRY(r->store->refresh(path));
+	return list_files(r, out);
+}
+
+Status
+archive_expect(const Repo *r, const ArchiveIndex *x, size_t first)
+{
+	char path[FS_PATH_MAX];
+	Buf paths = { 0 };
+	Status st = ST_OK;
+
+	for (size_t i = first; st == ST_OK && i < x->n; i++) {
+		archive_file_path(r, x->files[i].from, path);
+		st = buf_append(&paths, path, strlen(path) + 1);
+	}
+	if (st == ST_OK)
+		st = r->store->expect(slice_buf(&paths));
+	buf_free(&paths);
+	return st;
 }
 
 void
@@ -140,12 +175,20 @@ archive_index_free(ArchiveIndex *x)
 static const ArchiveFile *
 file_behind(const ArchiveIndex *x, Lsn at)
 {
-	const ArchiveFile *found = NULL;
+	size_t low = 0, high = x->n;
 
-	for (size_t i = 0; i < x->n && x->files[i].from <= at; i++)
-		if (x->files[i].end > at)
-			found = &x->files[i];
-	return found;
+	while (low < high) {
+		size_t middle = low + (high - low) / 2;
+
+		if (x->files[middle].from <= at)
+			low = middle + 1;
+		else
+			high = middle;
+	}
+	while (low-- > 0)
+		if (x->files[low].end > at)
+			return &x->files[low];
+	return NULL;
 }
 
 Lsn
@@ -248,6 +291,8 @@ go_over(LogChain *c)
 
 	if (f == NULL || f->from == c->archived) /* the rest of this one is cut off */
 		return ST_NOT_FOUND;
+	if (c->archived == 0)
+		KV_TRY(archive_expect(c->repo, c->index, (size_t) (f - c->index->files)));
 	memcpy(cluster, c->file.cluster_id, sizeof cluster);
 	log_chain_close(c);
 	archive_file_path(c->repo, f->from, path);

@@ -283,7 +283,7 @@ backup_read(const char *dir, Backup *out)
 	*out = (Backup){ .nfiles = 0 };
 	snprintf(out->id, sizeof out->id, "%s", id != NULL ? id + 1 : dir);
 	snprintf(path, sizeof path, "%.480s/" NAME, dir);
-	KV_TRY(fs_read_file(path, BYTES_MAX, &text, &len));
+	KV_TRY(store_read_file(path, BYTES_MAX, &text, &len));
 	st = parse(out, text, len, path);
 	free(text);
 	return st;

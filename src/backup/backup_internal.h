@@ -9,7 +9,24 @@
 #include "backup/repository.h"
 #include "backup/set.h"
 
+#define REPO_LOCK "lock"
+#define ARCHIVE_STATE "STATE"
+
+/* ---- store.c, store_folder.c, store_remote.c */
+extern const Store store_folder, store_remote;
+/* The last name of the path. folder: gets what is before it, FS_PATH_MAX bytes. */
+const char *store_split(const char *path, char *folder);
+KV_CHECK Status store_ignore_name(void *arg, const char *name);
+
 /* ---- repository.c */
+/* "There is no folder", with the right spelling if a remote seems to be meant. */
+KV_CHECK Status repo_is_missing(Status code, const char *root);
+/* The store's workplace for this folder. */
+KV_CHECK Status repo_workplace(const Repo *r, Repo *out);
+/* Announces that the backup's tables and value files will be read. except: sorted by name. */
+KV_CHECK Status backup_expect(const Repo *r, const Backup *b, const BackupFile *except, size_t n);
+/* Has it the form of an id, 20261218T145900Z? */
+bool backup_is_id(const char *name);
 /* Is it 16 hexadecimal digits and this ending? Other names in our folders are not ours, and are left alone. */
 bool repo_is_numbered(const char *name, const char *ending);
 /* The folder that has this one in it. out: FS_PATH_MAX bytes. */
@@ -27,6 +44,10 @@ KV_CHECK Status tar_head(const char *name, uint64_t bytes, uint64_t time_ms, cha
 /* ---- archive.c */
 /* BUSY: a process archives into this folder. */
 KV_CHECK Status archive_check_idle(const Repo *r);
+
+/* ---- verify.c */
+/* CORRUPT: a table or value file is missing, or has another size than the backup says. */
+KV_CHECK Status backup_check_sizes(const Repo *r, const Backup *b);
 
 /* ---- set_file.c */
 #define SET_NAME_MAX 24
@@ -46,6 +67,8 @@ void log_head_encode(const uint8_t cluster_id[16], const LogPoint *from, uint8_t
 /* ---- archive_index.c */
 /* Below `end` everything is on disk; all that was written before until_ms is there. */
 KV_CHECK Status archive_write_state(const Repo *r, const uint8_t cluster_id[16], Lsn end, uint64_t until_ms);
+/* Announces that the files from this one on will be read. */
+KV_CHECK Status archive_expect(const Repo *r, const ArchiveIndex *x, size_t first);
 /* How far the archive goes on without a gap from here. */
 Lsn archive_reaches(const ArchiveIndex *x, Lsn at);
 /* A log that is read from this backup up to `end`, at end_ms, has all that was written before the result. */

@@ -6,14 +6,14 @@
  *
  * What is in files/ is whole, checked and synced. What is on its way is in incoming/, and the next backup goes on with
  * it: a file's id stands for its content. The backup itself is made as backups/unfinished, BACKUP last, and gets its
- * name when everything is on disk.
+ * name when everything is on disk. incoming/ and backups/unfinished are in the store's workplace.
  */
 #include "backup/copy.h"
 
 #include <stdio.h>
 #include <stdlib.h>
 
-#include "backup/log_file.h"
+#include "backup_internal.h"
 #include "common/coding.h"
 #include "common/proto.h"
 #include "port/beside.h"
@@ -23,10 +23,12 @@
 
 #define OPEN_ANSWER 64
 #define LOG_EVERY_NS UINT64_C(1000000000) /* in between the log is read this often */
+#define STORE_NAP_NS 10000000
 #define WAIT_FOR_LOG_MS 30000 /* a follower that is behind gets what the leader had within this time */
 
 typedef struct Copy {
 	const Repo *repo;
+	Repo work;
 	CopyJob *job;
 	Backup *b;
 	FetchClient client;
@@ -102,7 +104,7 @@ begin_log(Copy *c)
 {
 	char path[FS_PATH_MAX];
 
-	backup_file_path(c->repo, c->b, BACKUP_LOG, path);
+	backup_file_path(&c->work, c->b, BACKUP_LOG, path);
 	KV_TRY(wal_offline(&c->b->control));
 	KV_TRY(log_writer_begin(&c->log, path, c->self.cluster_id,
 							&(LogPoint){ c->sum.flushed, c->sum.term, c->sum.log_time }));
@@ -160,6 +162,18 @@ after_piece(void *arg, uint64_t bytes)
 	return c->log.fd >= 0 && clock_mono_ns() - c->log_read_ns > LOG_EVERY_NS ? catch_up(c) : ST_OK;
 }
 
+/* NULL: the newest backup has no file of this name. */
+static const BackupFile *
+known_file(const Copy *c, const char *name)
+{
+	BackupFile wanted = { .bytes = 0 };
+
+	snprintf(wanted.name, sizeof wanted.name, "%s", name);
+	return c->before.nfiles > 0
+			   ? bsearch(&wanted, c->before.files, c->before.nfiles, sizeof wanted, name_order)
+			   : NULL;
+}
+
 /*
  * *there: among those that are whole. Its sum is that of an earlier backup; one that was cut off has left none, so that
  * its files are checked again.
@@ -167,34 +181,27 @@ after_piece(void *arg, uint64_t bytes)
 static Status
 look_for(Copy *c, uint64_t i, const BackupFile *wanted, const char *path, uint32_t *crc, bool *there)
 {
-	const BackupFile *known = NULL;
-	char dir[FS_PATH_MAX];
+	const BackupFile *known = known_file(c, wanted->name);
+	char dir[FS_PATH_MAX], local[FS_PATH_MAX];
 	uint64_t bytes = 0;
-	Status st, closed;
-	int fd;
+	Status st = c->repo->store->size(path, &bytes);
 
 	*there = false;
-	st = fs_open(path, FS_READ, &fd);
 	if (st == ST_NOT_FOUND)
 		return ST_OK;
 	KV_TRY(st);
-	st = fs_size(fd, &bytes);
-	closed = fs_close(fd);
-	KV_TRY(st);
-	KV_TRY(closed);
 	if (bytes != wanted->bytes) /* not as it was made: the new copy takes its place */
 		return ST_OK;
-	if (c->before.nfiles > 0)
-		known = bsearch(wanted, c->before.files, c->before.nfiles, sizeof *wanted, name_order);
 	*there = known != NULL;
 	if (known != NULL) {
 		*crc = known->crc;
 		return ST_OK;
 	}
-	repo_path(c->repo, REPO_FILES, "", dir);
+	KV_TRY(c->repo->store->fetch(path, local));
+	(void) store_split(local, dir);
 	st = transfer_verify(c->list, i, dir, NULL, NULL);
 	*there = st == ST_OK;
-	return st == ST_OK ? backup_file_sum(path, NULL, &bytes, crc) : st == ST_CORRUPT ? ST_OK : st;
+	return st == ST_OK ? backup_file_sum(local, NULL, &bytes, crc) : st == ST_CORRUPT ? ST_OK : st;
 }
 
 /* arg: how many bytes were checked at the last nap. */
@@ -218,9 +225,24 @@ check_and_sync(void *arg)
 	uint64_t napped_at = 0;
 	char dir[FS_PATH_MAX];
 
-	repo_path(c->repo, REPO_INCOMING, "", dir);
+	repo_path(&c->work, REPO_INCOMING, "", dir);
 	KV_TRY(transfer_verify(c->list, c->last.i, dir, busy ? nap_between_slices : NULL, &napped_at));
 	return fs_sync(c->last.fd);
+}
+
+/* Log is read meanwhile, so the node need not keep it, and does not take the connection for an idle one. */
+static Status
+wait_for_store(Copy *c, bool all)
+{
+	for (;;) {
+		bool ready;
+
+		KV_TRY(c->repo->store->poll(all, &ready));
+		if (ready)
+			return ST_OK;
+		KV_TRY(after_piece(c, 0));
+		rest(clock_mono_ns() + STORE_NAP_NS);
+	}
 }
 
 /* The last file that has come is put among the others, once it is checked and on disk. */
@@ -248,7 +270,8 @@ settle(Copy *c)
 			c->job->address, why);
 	}
 	KV_TRY(st);
-	KV_TRY(fs_rename(c->last.part, c->last.path));
+	KV_TRY(wait_for_store(c, false));
+	KV_TRY(c->repo->store->put(c->last.part, c->last.path));
 	c->job->new_files++;
 	return ST_OK;
 }
@@ -259,7 +282,7 @@ get_new(Copy *c, uint64_t i, const TransferFile *f, const char *path, uint32_t *
 	char dir[FS_PATH_MAX], part[FS_PATH_MAX];
 	int fd;
 
-	repo_path(c->repo, REPO_INCOMING, "", dir);
+	repo_path(&c->work, REPO_INCOMING, "", dir);
 	transfer_fetched_path(dir, f, part, sizeof part);
 	KV_TRY(fetch_file(&c->client, &(FetchFile){ part, f->number, f->bytes, after_piece, c, crc, &fd }));
 	KV_TRY(settle(c)); /* the one before */
@@ -327,24 +350,38 @@ open_snapshot(Copy *c)
 	return ST_OK;
 }
 
+/* *needed: the bytes of the files that the store lacks. The others are announced, if they have to be checked. */
+static Status
+survey_files(const Copy *c, uint64_t *needed)
+{
+	char files[FS_PATH_MAX], path[FS_PATH_MAX];
+	Buf unchecked = { 0 };
+	Status st = ST_OK;
+
+	repo_path(c->repo, REPO_FILES, "", files);
+	for (uint64_t i = 0; st == ST_OK && i < c->sum.files; i++) {
+		TransferFile f = transfer_list_file(c->list, i);
+		uint64_t bytes;
+
+		transfer_fetched_path(files, &f, path, sizeof path);
+		if (c->repo->store->size(path, &bytes) != ST_OK)
+			*needed += f.bytes; /* a part of it may be there */
+		else if (bytes == f.bytes && known_file(c, path + strlen(files) + 1) == NULL)
+			st = buf_append(&unchecked, path, strlen(path) + 1);
+	}
+	if (st == ST_OK)
+		st = c->repo->store->expect(slice_buf(&unchecked));
+	buf_free(&unchecked);
+	return st;
+}
+
 static Status
 check_space(const Copy *c)
 {
 	uint64_t left, needed = 0;
 
-	for (uint64_t i = 0; i < c->sum.files; i++) {
-		TransferFile f = transfer_list_file(c->list, i);
-		char files[FS_PATH_MAX], path[FS_PATH_MAX];
-		int fd;
-
-		repo_path(c->repo, REPO_FILES, "", files);
-		transfer_fetched_path(files, &f, path, sizeof path);
-		if (fs_open(path, FS_READ, &fd) != ST_OK)
-			needed += f.bytes; /* a part of it may be there */
-		else
-			KV_TRY(fs_close(fd));
-	}
-	KV_TRY(fs_free_space(c->repo->root, &left));
+	KV_TRY(survey_files(c, &needed));
+	KV_TRY(c->repo->store->free_space(c->repo->root, &left));
 	if (left >= needed)
 		return ST_OK;
 	return status_fail(ST_NO_SPACE, "there is no room for this backup: %llu MB are free, %llu MB are needed",
@@ -357,7 +394,7 @@ get_list(Copy *c)
 	char path[FS_PATH_MAX];
 	uint32_t crc = 0;
 
-	backup_file_path(c->repo, c->b, BACKUP_LIST, path);
+	backup_file_path(&c->work, c->b, BACKUP_LIST, path);
 	KV_TRY(fetch_file(&c->client,
 					  &(FetchFile){ path, TRANSFER_LIST, c->sum.list_bytes, after_piece, c, &crc, NULL }));
 	c->done = 0;
@@ -370,6 +407,7 @@ get_list(Copy *c)
 	for (uint64_t i = 0; i < c->sum.files; i++)
 		KV_TRY(get_file(c, i));
 	KV_TRY(settle(c));
+	KV_TRY(wait_for_store(c, true));
 	add_file(c, BACKUP_LIST, c->sum.list_bytes, crc);
 	return ST_OK;
 }
@@ -389,6 +427,20 @@ look_back(Copy *c)
 	return ST_OK;
 }
 
+/* The store is asked again, so a backup never rests on a file that was removed meanwhile, or never arrived. */
+static Status
+confirm_files(const Copy *c)
+{
+	char files[FS_PATH_MAX];
+	Status st;
+
+	repo_path(c->repo, REPO_FILES, "", files);
+	KV_TRY(c->repo->store->sync(files));
+	KV_TRY(c->repo->store->refresh(files));
+	st = backup_check_sizes(c->repo, c->b);
+	return st == ST_CORRUPT ? status_prefix(ST_IO_ERROR, "no backup was made, so run it again") : st;
+}
+
 /* Everything is there: BACKUP, then the name. */
 static Status
 finish(Copy *c)
@@ -398,11 +450,10 @@ finish(Copy *c)
 	uint32_t crc;
 
 	KV_TRY(log_writer_close(&c->log)); /* SMB does not rename a folder with an open file in it */
-	backup_file_path(c->repo, c->b, BACKUP_LOG, path);
+	backup_file_path(&c->work, c->b, BACKUP_LOG, path);
 	KV_TRY(backup_file_sum(path, NULL, &bytes, &crc));
 	add_file(c, BACKUP_LOG, bytes, crc);
-	repo_path(c->repo, REPO_FILES, "", path);
-	KV_TRY(fs_sync_dir(path));
+	KV_TRY(confirm_files(c));
 	c->b->done_ms = clock_wall_ms();
 	snprintf(c->b->version, sizeof c->b->version, "%s", KVD_VERSION);
 	KV_TRY(backup_write(c->dir, c->b));
@@ -411,9 +462,7 @@ finish(Copy *c)
 	else
 		backup_make_id(c->b->done_ms, c->before.id, c->b->id);
 	repo_backup_dir(c->repo, c->b->id, to);
-	KV_TRY(fs_rename(c->dir, to));
-	repo_path(c->repo, REPO_BACKUPS, "", path);
-	return fs_sync_dir(path);
+	return c->repo->store->publish(c->dir, to);
 }
 
 static Status
@@ -421,6 +470,8 @@ copy_all(Copy *c)
 {
 	char incoming[FS_PATH_MAX];
 
+	KV_TRY(repo_workplace(c->repo, &c->work));
+	repo_backup_dir(&c->work, REPO_UNFINISHED, c->dir);
 	KV_TRY(fs_remove_tree(c->dir)); /* of one that was cut off */
 	if (c->job->via != NULL) {
 		c->client = *c->job->via;
@@ -431,7 +482,7 @@ copy_all(Copy *c)
 	KV_TRY(look_back(c));
 	KV_TRY(open_snapshot(c));
 	KV_TRY(fs_mkdir(c->dir));
-	repo_path(c->repo, REPO_INCOMING, "", incoming);
+	repo_path(&c->work, REPO_INCOMING, "", incoming);
 	KV_TRY(fs_mkdir(incoming));
 	KV_TRY(begin_log(c));
 	KV_TRY(get_list(c));
@@ -453,7 +504,6 @@ backup_copy(const Repo *r, CopyJob *job, Backup *out)
 
 	*out = (Backup){ .began_ms = clock_wall_ms(), .id = REPO_UNFINISHED, .shard = job->shard };
 	c.paced_ns = clock_mono_ns();
-	repo_backup_dir(r, REPO_UNFINISHED, c.dir);
 	st = copy_all(&c);
 	snprintf(why, sizeof why, "%s", status_detail());
 	job->files = c.sum.files;

@@ -1,7 +1,7 @@
 /*
  * expire.c - which moments can be restored, and letting go of those that nobody wants any more.
  *
- * A backup goes by one rename, then its files. What others need is found anew from all that are left, so an expiry that
+ * A backup goes in one step, then its files. What others need is found anew from all that are left, so an expiry that
  * is cut off leaves only more than it should.
  */
 #include <stdio.h>
@@ -197,18 +197,12 @@ note_useless(void *arg, const char *name)
 }
 
 static Status
-remove_file(const char *path, uint64_t *bytes)
+remove_file(const Repo *r, const char *path, uint64_t *bytes)
 {
 	uint64_t size = 0;
-	int fd;
 
-	if (fs_open(path, FS_READ, &fd) == ST_OK) {
-		Status st = fs_size(fd, &size);
-
-		KV_TRY(fs_close(fd));
-		KV_TRY(st);
-	}
-	KV_TRY(fs_unlink(path));
+	(void) !r->store->size(path, &size); /* the size is only reported */
+	KV_TRY(r->store->remove(path));
 	*bytes += size;
 	return ST_OK;
 }
@@ -222,12 +216,13 @@ remove_files(const Repo *r, const Backups *all, size_t first, uint64_t *bytes)
 
 	repo_path(r, REPO_FILES, "", path);
 	if (st == ST_OK)
-		st = fs_list(path, note_useless, &s);
+		st = store_list(path, note_useless, &s);
+	st = st == ST_NOT_FOUND ? ST_OK : st;
 	for (size_t at = 0; st == ST_OK && at < s.useless.len;) {
 		const char *name = (const char *) s.useless.data + at;
 
 		repo_path(r, REPO_FILES, name, path);
-		st = remove_file(path, bytes);
+		st = remove_file(r, path, bytes);
 		at += strlen(name) + 1;
 	}
 	free(s.names);
@@ -246,7 +241,7 @@ remove_log(const Repo *r, const Backup *oldest, uint64_t *bytes)
 	for (size_t i = 0; st == ST_OK && i + 1 < x.n; i++)
 		if (x.files[i].end <= oldest->end) {
 			archive_file_path(r, x.files[i].from, path);
-			st = remove_file(path, bytes);
+			st = remove_file(r, path, bytes);
 		}
 	archive_index_free(&x);
 	return st;
@@ -255,15 +250,22 @@ remove_log(const Repo *r, const Backup *oldest, uint64_t *bytes)
 static Status
 remove_backup(const Repo *r, const char *id)
 {
-	char dir[FS_PATH_MAX], gone[FS_PATH_MAX], backups[FS_PATH_MAX];
+	char dir[FS_PATH_MAX], rest[FS_PATH_MAX];
 
 	repo_backup_dir(r, id, dir);
-	repo_backup_dir(r, REPO_UNFINISHED, gone);
-	repo_path(r, REPO_BACKUPS, "", backups);
-	KV_TRY(fs_remove_tree(gone));
-	KV_TRY(fs_rename(dir, gone));
-	KV_TRY(fs_sync_dir(backups));
-	return fs_remove_tree(gone);
+	KV_TRY(r->store->withdraw(dir, rest));
+	return r->store->remove(rest);
+}
+
+/* What is left of a backup whose upload or removal was cut off. */
+static Status
+remove_if_unpublished(void *repo, const char *name)
+{
+	const Repo *r = repo;
+	char dir[FS_PATH_MAX];
+
+	repo_backup_dir(r, name, dir);
+	return backup_is_id(name) && !r->store->is_published(dir) ? r->store->remove(dir) : ST_OK;
 }
 
 /* All moments since then stay: that takes the newest backup before it, too. */
@@ -321,7 +323,7 @@ remove_sets(const Repo *r, const Sets *s, const BackupSet *keep)
 	for (const BackupSet *set = sets_list(s, &n); set < keep; set++) {
 		set_file_name(set, name);
 		repo_path(r, REPO_SETS, name, path);
-		KV_TRY(fs_remove_tree(path));
+		KV_TRY(r->store->remove(path));
 	}
 	return ST_OK;
 }
@@ -330,29 +332,35 @@ remove_sets(const Repo *r, const Sets *s, const BackupSet *keep)
 static Status
 remove_shard(Repo *r, const Backups *all, uint64_t *bytes)
 {
-	static const char *const names[] = {
-		REPO_LOG, REPO_INCOMING, REPO_FILES, REPO_BACKUPS, REPO_SETS, "lock"
-	};
+	static const char *const names[] = { REPO_LOG,     REPO_INCOMING, REPO_FILES,
+										 REPO_BACKUPS, REPO_SETS,     REPO_LOCK };
 	char path[FS_PATH_MAX];
 
 	KV_TRY(archive_check_idle(r));
 	KV_TRY(remove_files(r, all, all->n, bytes));
+	KV_TRY(r->store->sync(r->root));
 	repo_close(r);
 	for (size_t i = 0; i < sizeof names / sizeof *names; i++) {
 		repo_path(r, names[i], "", path);
-		KV_TRY(fs_remove_tree(path));
+		KV_TRY(r->store->remove(path));
+		KV_TRY(r->store->sync(r->root));
 	}
-	(void) !fs_rmdir(r->root); /* it fails if foreign files are left */
+	(void) !fs_rmdir(r->root); /* it fails if foreign files are left, and a remote needs none */
 	return ST_OK;
 }
 
 static Status
-remove_before(const Repo *r, const Backups *all, size_t first, size_t *backups, uint64_t *bytes)
+remove_before(Repo *r, const Backups *all, size_t first, size_t *backups, uint64_t *bytes)
 {
+	char path[FS_PATH_MAX];
+
+	repo_path(r, REPO_BACKUPS, "", path);
+	KV_TRY(store_list(path, remove_if_unpublished, r));
 	for (*backups = 0; *backups < first; ++*backups)
 		KV_TRY(remove_backup(r, all->b[*backups].id));
 	KV_TRY(remove_files(r, all, first, bytes));
-	return remove_log(r, &all->b[first], bytes);
+	KV_TRY(remove_log(r, &all->b[first], bytes));
+	return r->store->sync(r->root);
 }
 
 static Status
@@ -407,6 +415,8 @@ repo_withdraw(const char *root, const char *id)
 		st = repo_open_to_write(&r, f[i].repo.root);
 		if (st == ST_OK) {
 			st = remove_backup(&r, id);
+			if (st == ST_OK)
+				st = r.store->sync(r.root);
 			repo_close(&r);
 		}
 		st = st == ST_NOT_FOUND ? ST_OK : st; /* the shard was added later */

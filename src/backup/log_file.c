@@ -54,7 +54,7 @@ log_file_read(const char *path, LogFile *f)
 
 	*f = (LogFile){ .read_to = LOG_FILE_HEAD };
 	snprintf(f->path, sizeof f->path, "%s", path);
-	KV_TRY(fs_open(path, FS_READ, &f->fd));
+	KV_TRY(store_open(path, &f->fd));
 	st = read_head(f);
 	if (st != ST_OK)
 		log_file_end(f);

@@ -25,11 +25,11 @@ log_writer_begin(LogWriter *w, const char *path, const uint8_t cluster_id[16], c
 }
 
 Status
-log_writer_go_on(LogWriter *w, const LogFile *f)
+log_writer_go_on(LogWriter *w, const char *path, const LogFile *f)
 {
 	*w = (LogWriter){ .now = f->now, .bytes = LOG_FILE_HEAD + (f->now.at - f->from.at), .fd = -1 };
 	memcpy(w->cluster_id, f->cluster_id, sizeof w->cluster_id);
-	KV_TRY(fs_open(f->path, FS_WRITE, &w->fd));
+	KV_TRY(fs_open(path, FS_WRITE, &w->fd));
 	return fs_truncate(w->fd, w->bytes);
 }
 

@@ -56,10 +56,11 @@ bool
 passing_marked(const Repo *r, const char *id)
 {
 	char dir[FS_PATH_MAX], path[FS_PATH_MAX];
+	uint64_t bytes;
 
 	repo_backup_dir(r, id, dir);
 	snprintf(path, sizeof path, "%.500s/" APART, dir);
-	return fs_is_file(path);
+	return r->store->size(path, &bytes) == ST_OK;
 }
 
 /* ---- the other shards' backups, which stand beside this one's */

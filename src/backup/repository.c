@@ -8,9 +8,6 @@
 #include <time.h>
 
 #include "backup_internal.h"
-#include "port/child.h"
-
-#define LOCK "lock"
 
 /* ---- the folder */
 
@@ -40,9 +37,19 @@ static Status
 set_root(Repo *r, const char *root)
 {
 	r->lock = -1;
+	r->store = store_of(root);
 	if (root[0] == '\0' || (size_t) snprintf(r->root, sizeof r->root, "%s", root) >= sizeof r->root)
 		return status_fail(ST_USAGE, "the name of a folder of backups has 1 to %d bytes", REPO_ROOT_MAX - 1);
 	return ST_OK;
+}
+
+Status
+repo_workplace(const Repo *r, Repo *out)
+{
+	char root[FS_PATH_MAX];
+
+	KV_TRY(r->store->workplace(r->root, root));
+	return set_root(out, root);
 }
 
 typedef struct Found {
@@ -70,7 +77,7 @@ look_at(void *arg, const char *name)
 
 	if (strcmp(name, REPO_BACKUPS) == 0) {
 		f->ours = true;
-	} else if (strcmp(name, LOCK) != 0 && strcmp(name, REPO_FILES) != 0 && !is_clutter(name)) {
+	} else if (strcmp(name, REPO_LOCK) != 0 && strcmp(name, REPO_FILES) != 0 && !is_clutter(name)) {
 		f->other = true;
 		snprintf(f->example, sizeof f->example, "%s", name);
 	}
@@ -100,20 +107,19 @@ repo_next_part(const char *root, char *name, char *path)
 		Found f = { .ours = false };
 		Next n = { .after = name };
 
-		if (fs_list(root, note_next, &n) != ST_OK || n.name[0] == '\0')
+		if (store_list(root, note_next, &n) != ST_OK || n.name[0] == '\0')
 			return false;
 		memcpy(name, n.name, sizeof n.name);
 		snprintf(path, FS_PATH_MAX, "%.400s/%.100s", root, name);
-		if ((name[0] == '.' || !is_clutter(name)) && fs_list(path, look_at, &f) == ST_OK && f.ours)
+		if ((name[0] == '.' || !is_clutter(name)) && store_list(path, look_at, &f) == ST_OK && f.ours)
 			return true;
 	}
 }
 
-/* The system resolves it, so a slash at the end, "." and links lead to the same place. */
 void
 repo_parent(const Repo *r, char *out)
 {
-	repo_path(r, "..", "", out);
+	r->store->parent(r->root, out);
 }
 
 static bool
@@ -142,7 +148,7 @@ repo_undivided(const char *root)
 	char name[FS_PATH_MAX] = "", first[FS_PATH_MAX], second[FS_PATH_MAX];
 	Found f = { .ours = false };
 
-	KV_TRY(fs_list(root, look_at, &f));
+	KV_TRY(store_list(root, look_at, &f));
 	if (!repo_next_part(root, name, first))
 		return ST_OK;
 	if (f.ours || is_of_shard(first))
@@ -158,22 +164,17 @@ repo_undivided(const char *root)
 Status
 repo_check_name(const char *root)
 {
-	Found f = { .ours = false };
-	Status st = fs_list(root, look_at, &f);
+	return store_of(root)->check_name(root);
+}
 
-	if (st == ST_NOT_FOUND && strstr(root, "://") != NULL)
+Status
+repo_is_missing(Status code, const char *root)
+{
+	if (store_of(root) == &store_folder && store_looks_remote(root))
 		return status_fail(
-			ST_USAGE,
-			"\"%s\" is a URL, but backups are kept only in local folders: mount the storage, or "
-			"copy the folder with another program",
+			code, "there is no folder \"%s\". For a remote of rclone, write " STORE_REMOTE_PREFIX "%s", root,
 			root);
-	if (st == ST_IO_ERROR && fs_is_file(root))
-		return status_fail(
-			ST_USAGE,
-			"\"%s\" is a file, not a folder of backups. If it is a tar archive, unpack it into an "
-			"empty folder first, and name that folder",
-			root);
-	return ST_OK;
+	return status_fail(code, "there is no folder \"%s\"", root);
 }
 
 Status
@@ -184,9 +185,9 @@ repo_open(Repo *r, const char *root)
 
 	KV_TRY(set_root(r, root));
 	KV_TRY(repo_check_name(root));
-	st = fs_list(root, look_at, &f);
+	st = store_list(root, look_at, &f);
 	if (st == ST_NOT_FOUND)
-		return status_fail(st, "there is no folder \"%s\"", root);
+		return repo_is_missing(st, root);
 	KV_TRY(st);
 	if (!f.ours)
 		KV_TRY(repo_undivided(root));
@@ -204,33 +205,32 @@ make_folders(const Repo *r)
 
 	for (size_t i = 0; i < sizeof folders / sizeof *folders; i++) {
 		repo_path(r, folders[i], "", path);
-		KV_TRY(fs_mkdir(path));
+		KV_TRY(r->store->mkdir(path));
 	}
-	return fs_sync_dir(r->root);
+	return r->store->sync(r->root);
 }
 
 Status
 repo_open_to_write(Repo *r, const char *root)
 {
-	char path[FS_PATH_MAX];
+	char holder[STORE_HOLDER_MAX];
 	Found f = { .ours = false };
-	pid_t holder = 0;
 	Status st;
 
 	KV_TRY(set_root(r, root));
 	KV_TRY(repo_check_name(root));
 	fs_allow_unsynced_dirs();
-	KV_TRY(fs_mkdir(root));
-	KV_TRY(fs_list(root, look_at, &f));
+	KV_TRY(r->store->mkdir(root));
+	st = store_list(root, look_at, &f);
+	if (st != ST_NOT_FOUND)
+		KV_TRY(st);
 	if (!f.ours && f.other)
 		return status_fail(ST_FOREIGN,
 						   "\"%s\" is not empty (\"%s\") and holds no backups: name another folder", root,
 						   f.example);
-	repo_path(r, "", LOCK, path);
-	st = child_lock_file(path, &r->lock, &holder);
+	st = r->store->lock(root, "", &r->lock, holder);
 	if (st == ST_BUSY)
-		return status_fail(st, "process %ld is working in \"%s\": wait until it has ended", (long) holder,
-						   root);
+		return status_fail(st, "%s is working in \"%s\": wait until it has ended", holder, root);
 	KV_TRY(st);
 	st = make_folders(r);
 	if (st != ST_OK)
@@ -241,8 +241,8 @@ repo_open_to_write(Repo *r, const char *root)
 void
 repo_close(Repo *r)
 {
-	if (r->lock >= 0 && fs_close(r->lock) != ST_OK)
-		(void) status_detail(); /* nothing was written through it */
+	if (r->lock >= 0)
+		r->store->unlock(r->lock);
 	r->lock = -1;
 }
 
@@ -269,9 +269,9 @@ repo_set_aside(const char *root, char *to)
 	KV_TRY(st);
 	for (unsigned i = 1;; i++) { /* no shard has a plus in its name */
 		snprintf(to, FS_PATH_MAX, "%.400s+old%u", root, i);
-		st = fs_list(to, look_at, &f);
+		st = store_list(to, look_at, &f);
 		if (st != ST_OK)
-			return st == ST_NOT_FOUND ? fs_rename(root, to) : st;
+			return st == ST_NOT_FOUND ? r.store->rename(root, to) : st;
 	}
 }
 
@@ -291,8 +291,7 @@ backup_make_id(uint64_t ms, const char *after, char out[BACKUP_ID_MAX])
 	} while (strcmp(out, after) <= 0 && s < (time_t) (ms / 1000) + 86400);
 }
 
-/* Has it the form of an id, 20261218T145900Z? */
-static bool
+bool
 backup_is_id(const char *name)
 {
 	static const char digits[] = "0123456789";
@@ -307,10 +306,21 @@ repo_is_numbered(const char *name, const char *ending)
 	return strspn(name, "0123456789abcdef") == 16 && strcmp(name + 16, ending) == 0;
 }
 
+typedef struct Ids {
+	const Repo *repo;
+	Buf *into;
+} Ids;
+
 static Status
 note_id(void *arg, const char *name)
 {
-	return backup_is_id(name) ? buf_append(arg, name, strlen(name) + 1) : ST_OK;
+	const Ids *ids = arg;
+	char dir[FS_PATH_MAX];
+
+	if (!backup_is_id(name))
+		return ST_OK;
+	repo_backup_dir(ids->repo, name, dir);
+	return ids->repo->store->is_published(dir) ? buf_append(ids->into, name, strlen(name) + 1) : ST_OK;
 }
 
 static int
@@ -327,7 +337,7 @@ repo_backups(const Repo *r, Buf *ids, size_t *n)
 
 	*n = 0;
 	repo_path(r, REPO_BACKUPS, "", path);
-	KV_TRY(fs_list(path, note_id, ids));
+	KV_TRY(store_list(path, note_id, &(Ids){ r, ids }));
 	for (size_t i = 0; i < ids->len; i++)
 		*n += ids->data[i] == '\0';
 	if (*n == 0)
@@ -345,6 +355,29 @@ repo_backups(const Repo *r, Buf *ids, size_t *n)
 	}
 	free(list);
 	return ST_OK;
+}
+
+/* A BackupFile begins with its name. */
+Status
+backup_expect(const Repo *r, const Backup *b, const BackupFile *except, size_t n)
+{
+	char path[FS_PATH_MAX];
+	Buf paths = { 0 };
+	Status st = ST_OK;
+
+	for (size_t i = 0; st == ST_OK && i < b->nfiles; i++) {
+		const char *name = b->files[i].name;
+
+		if (strchr(name, '.') == NULL ||
+			(n > 0 && bsearch(name, except, n, sizeof *except, id_order) != NULL))
+			continue;
+		backup_file_path(r, b, name, path);
+		st = buf_append(&paths, path, strlen(path) + 1);
+	}
+	if (st == ST_OK)
+		st = r->store->expect(slice_buf(&paths));
+	buf_free(&paths);
+	return st;
 }
 
 /* Which of the ids is meant. NULL: none, or several. */

@@ -132,10 +132,10 @@ write_into(const char *root, const SetMember *m, const char *name, Slice bytes)
 	snprintf(path, sizeof path, "%.400s/%s", root, m->name);
 	KV_TRY(repo_open(&r, path));
 	repo_path(&r, REPO_SETS, "", path);
-	KV_TRY(fs_mkdir(path));
-	KV_TRY(fs_sync_dir(r.root));
+	KV_TRY(r.store->mkdir(path));
+	KV_TRY(r.store->sync(r.root));
 	repo_path(&r, REPO_SETS, name, path);
-	return fs_replace_file(path, bytes.data, bytes.len);
+	return r.store->replace(path, bytes.data, bytes.len);
 }
 
 Status
@@ -225,7 +225,7 @@ set_read(const Repo *r, const char *name, BackupSet *out)
 
 	*out = (BackupSet){ .since_ms = 0 };
 	repo_path(r, REPO_SETS, name, path);
-	KV_TRY(fs_read_file(path, BYTES_MAX, &bytes, &len));
+	KV_TRY(store_read_file(path, BYTES_MAX, &bytes, &len));
 	st = decode((const uint8_t *) bytes, len, out);
 	free(bytes);
 	if (st != ST_OK)

@@ -151,7 +151,7 @@ read_one(const Repo *r, bool strict, Sets *out)
 		return st;
 	}
 	repo_path(r, REPO_SETS, "", path);
-	st = fs_list(path, read_set, &(Reading){ r, out, strict });
+	st = store_list(path, read_set, &(Reading){ r, out, strict });
 	out->sharded = out->sharded || out->sets.len > 0;
 	return st == ST_NOT_FOUND ? ST_OK : st;
 }
@@ -261,7 +261,7 @@ sets_of_shard(const Repo *r, Sets *out)
 	if (out->sharded)
 		KV_TRY(add_parts(out, parent, true));
 	sort_sets(out);
-	return ST_OK;
+	return store_failure(); /* folders that could not be read were passed over */
 }
 
 Status
@@ -270,7 +270,7 @@ sets_of_root(const char *root, Sets *out)
 	*out = (Sets){ .sharded = false };
 	KV_TRY(add_parts(out, root, false));
 	sort_sets(out);
-	return ST_OK;
+	return store_failure();
 }
 
 /* ---- which can be restored */

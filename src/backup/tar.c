@@ -78,7 +78,7 @@ put_file(const Tar *t, const char *path, const char *name, const BackupFile *f)
 	Status st, closed;
 	int fd;
 
-	KV_TRY(fs_open(path, FS_READ, &fd));
+	KV_TRY(store_open(path, &fd));
 	st = fs_size(fd, &bytes);
 	if (st == ST_OK)
 		st = put_head(t, name, bytes);
@@ -119,6 +119,7 @@ put_all(const Repo *r, const Backup *b, const BackupSet *set, const BackupSink *
 	Tar t = { r, b, to };
 	char path[FS_PATH_MAX], name[100];
 
+	KV_TRY(backup_expect(r, b, NULL, 0));
 	for (size_t i = 0; i < b->nfiles; i++) {
 		const BackupFile *f = &b->files[i];
 

@@ -545,6 +545,7 @@ target_find(const Repo *r, const Wish *w, Target *out)
 	if (st == ST_OK)
 		st = find(&s, out);
 	sets_free(&sets);
+	KV_TRY(store_failure()); /* log that could not be read may have been taken for its end */
 	return st;
 }
 

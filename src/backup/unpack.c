@@ -72,7 +72,7 @@ copy_file(const Unpack *u, const char *from, const char *to, uint32_t *crc, int 
 	Status st, closed;
 	int in;
 
-	KV_TRY(fs_open(from, FS_READ, &in));
+	KV_TRY(store_open(from, &in));
 	st = fs_open(to, FS_CREATE_NEW, out);
 	if (st == ST_OK) {
 		st = copy_pieces(u, in, *out, crc);
@@ -108,7 +108,7 @@ Status
 backup_unpack(const Repo *r, const Backup *b, const char *to, const BackupProgress *p)
 {
 	Unpack u = { .repo = r, .backup = b, .to = to, .progress = p, .last = -1 };
-	Status st = ST_OK;
+	Status st = backup_expect(r, b, NULL, 0);
 
 	for (size_t i = 0; st == ST_OK && i < b->nfiles; i++)
 		if (strcmp(b->files[i].name, BACKUP_LOG) != 0)

@@ -33,7 +33,7 @@ backup_file_sum(const char *path, const BackupProgress *p, uint64_t *bytes, uint
 	Status st, closed;
 	int fd;
 
-	KV_TRY(fs_open(path, FS_READ, &fd));
+	KV_TRY(store_open(path, &fd));
 	st = sum_pieces(fd, p, bytes, crc);
 	closed = fs_close(fd);
 	return st != ST_OK ? st : closed;
@@ -85,7 +85,9 @@ check_list(const Repo *r, const Backup *b)
 	TransferSum sum;
 	Status st = ST_OK;
 
-	repo_backup_dir(r, b->id, dir);
+	backup_file_path(r, b, BACKUP_LIST, dir);
+	KV_TRY(r->store->fetch(dir, path));
+	(void) store_split(path, dir);
 	KV_TRY(transfer_list_read(dir, &list));
 	transfer_list_sum(list, &sum);
 	if (sum.flushed != b->flushed || sum.term != b->term || sum.files + 2 != b->nfiles)
@@ -132,29 +134,32 @@ check_size(const Repo *r, const Backup *b, const BackupFile *f)
 {
 	char path[FS_PATH_MAX];
 	uint64_t bytes = 0;
-	Status st, closed;
-	int fd;
+	Status st;
 
 	backup_file_path(r, b, f->name, path);
-	st = fs_open(path, FS_READ, &fd);
+	st = r->store->size(path, &bytes);
 	if (st == ST_NOT_FOUND)
 		return is_missing(path, b);
 	KV_TRY(st);
-	st = fs_size(fd, &bytes);
-	closed = fs_close(fd);
-	KV_TRY(st);
-	KV_TRY(closed);
 	return bytes == f->bytes ? ST_OK : has_other_size(path, bytes, f);
+}
+
+Status
+backup_check_sizes(const Repo *r, const Backup *b)
+{
+	for (size_t i = 0; i < b->nfiles; i++)
+		if (strchr(b->files[i].name, '.') != NULL)
+			KV_TRY(check_size(r, b, &b->files[i]));
+	return ST_OK;
 }
 
 Status
 backup_check_frame(const Repo *r, const Backup *b)
 {
-	for (size_t i = 0; i < b->nfiles; i++) {
-		const BackupFile *f = &b->files[i];
-
-		KV_TRY(strchr(f->name, '.') != NULL ? check_size(r, b, f) : check_file(r, b, f, NULL));
-	}
+	KV_TRY(backup_check_sizes(r, b));
+	for (size_t i = 0; i < b->nfiles; i++)
+		if (strchr(b->files[i].name, '.') == NULL)
+			KV_TRY(check_file(r, b, &b->files[i], NULL));
 	KV_TRY(check_list(r, b));
 	return check_log(r, b);
 }
@@ -176,10 +181,11 @@ name_order(const void *a, const void *b)
 	return strcmp(((const BackupFile *) a)->name, ((const BackupFile *) b)->name);
 }
 
-/* Damage is told, and it goes on. */
+/* Damage is told, and it goes on. A store that cannot be reached is not damaged. */
 static Status
 note(Verify *v, Status st)
 {
+	KV_TRY(store_failure());
 	if (st != ST_CORRUPT && st != ST_FOREIGN && st != ST_IO_ERROR)
 		return st;
 	v->found++;
@@ -220,6 +226,7 @@ verify_backup(Verify *v, const char *id)
 		backup_free(&b);
 		return note(v, st == ST_NOT_FOUND ? ST_CORRUPT : st);
 	}
+	st = backup_expect(v->repo, &b, v->seen, v->nseen);
 	for (size_t i = 0; st == ST_OK && i < b.nfiles; i++) {
 		const BackupFile *f = &b.files[i], *known = NULL;
 
@@ -242,6 +249,7 @@ verify_backup(Verify *v, const char *id)
 static Status
 verify_archive(Verify *v, const ArchiveIndex *x)
 {
+	KV_TRY(archive_expect(v->repo, x, 0));
 	for (size_t i = 0; i < x->n; i++) {
 		char path[FS_PATH_MAX];
 		LogFile f;
@@ -283,7 +291,7 @@ verify_sets(Verify *v)
 	Status st;
 
 	repo_path(v->repo, REPO_SETS, "", path);
-	st = fs_list(path, verify_set, v);
+	st = store_list(path, verify_set, v);
 	return st == ST_NOT_FOUND ? ST_OK : st;
 }
 

@@ -470,8 +470,7 @@ check_backup(const Arguments *a)
 	static char from[PATH_MAX_SHOWN], repo[2 * PATH_MAX_SHOWN];
 
 	must(child_enter_dir(".", from, sizeof from));
-	snprintf(repo, sizeof repo, "%s%s%s", a->restore[0] == '/' ? "" : from, a->restore[0] == '/' ? "" : "/",
-	         a->restore);
+	must(store_of(a->restore)->anchor(a->restore, repo, sizeof repo));
 	enter_place(a->dir);
 	must(restore_check(repo, &a->wish));
 	must(child_enter_dir(from, from, sizeof from));

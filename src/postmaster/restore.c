@@ -381,6 +381,8 @@ restore_do(const char *shown, bool hash)
 
 	todo.hash = hash;
 	st = restore_all();
+	snprintf(why, sizeof why, "%s", status_detail());
+	store_end();
 	if (st == ST_OK) {
 		if (initdir_tidy() != ST_OK) /* only the marker is left: the first start removes it */
 			fprintf(stderr, "kvd: %s\n", status_detail());
@@ -388,7 +390,6 @@ restore_do(const char *shown, bool hash)
 		tell_about_shard();
 		return ST_OK;
 	}
-	snprintf(why, sizeof why, "%s", status_detail());
 	/* The marker stays: no server starts there without data. */
 	if (st == ST_CORRUPT && initdir_sweep() == ST_OK)
 		return damaged(why);

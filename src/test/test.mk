@@ -265,6 +265,7 @@ unit-replication: $(patsubst %,unit-%,$(filter replication/%,$(UNIT_ROOMS)))
 deps-for-tests:
 	@src/tools/test_deps
 	@src/tools/test_deps npm
+	@src/tools/test_deps s3
 
 layers:
 	@src/tools/check_layers

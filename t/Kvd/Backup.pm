@@ -13,7 +13,7 @@ Kvd::Backup - a folder of backups, and servers that are restored from it
 =head1 DESCRIPTION
 
 C<restore> makes a directory with the small buffers of a test and runs kvd --restore there. C<command> gives what it
-runs, for who wants to interrupt it: the node, and the words.
+runs, for who wants to interrupt it: the node, and the words. C<at> takes a whole name, such as that of a remote.
 
 =cut
 
@@ -28,6 +28,8 @@ sub new
 	my ($class, $name) = @_;
 	return bless { dir => test_dir() . "/$name" }, $class;
 }
+
+sub at { return bless { dir => $_[1] }, $_[0] }
 
 sub dir { return $_[0]{dir} }
 

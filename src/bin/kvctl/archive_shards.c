@@ -15,7 +15,6 @@
 #include "port/net.h"
 #include "port/proc.h"
 
-#define TICK_MS 100 /* so often it looks whether the folders have reached a new set */
 #define ONCE_TRIES 3
 #define ADDRESSES_MAX 2048
 
@@ -214,13 +213,9 @@ measure_folders(Archiver *g)
 	for (size_t i = 0; i < n; i++) {
 		char path[FS_PATH_MAX];
 		ArchiveIndex x = { .n = 0 };
-		Repo repo;
-		bool read;
 
 		snprintf(path, sizeof path, "%.400s/%s", g->root, m[i].name);
-		read = repo_open(&repo, path) == ST_OK && archive_index(&repo, &x) == ST_OK;
-		archive_index_free(&x);
-		if (!read || x.synced < m[i].from || x.until_ms < g->base.set.since_ms)
+		if (archive_progress(path, &x) != ST_OK || x.synced < m[i].from || x.until_ms < g->base.set.since_ms)
 			return false;
 		m[i].to = x.synced;
 		until = x.until_ms < until ? x.until_ms : until;
@@ -266,8 +261,10 @@ write_set(Archiver *g, const Survey *now)
 
 		m[i].to = seen > m[i].to ? seen : m[i].to;
 	}
-	if (!g->written)
+	if (!g->written) {
+		KV_TRY(store_of(g->root)->refresh(g->root)); /* the processes of the shards have written there */
 		continue_last_set(g);
+	}
 	g->written = true;
 	return set_write(g->root, &g->base.set);
 }
@@ -316,14 +313,17 @@ survey(Archiver *g, Survey *out, bool *same)
 static int
 advance(Archiver *g, Survey *scratch, const Survey **now)
 {
-	bool reached = g->has_base && measure_folders(g), same = false;
-	int code = survey(g, scratch, &same);
+	bool reached, same = false;
+	int code;
 
+	store_resume();
+	reached = g->has_base && measure_folders(g);
+	code = survey(g, scratch, &same);
 	*now = scratch;
 	if (code != KV_OK)
 		return code;
 	if (same && same_members(&g->base.set, &scratch->set))
-		return reached ? (int) write_set(g, scratch) : KV_OK;
+		return reached ? (int) write_set(g, scratch) : (int) store_failure();
 	survey_free(&g->base);
 	g->base = *scratch;
 	*scratch = (Survey){ .finished = 0 };
@@ -395,7 +395,8 @@ static int
 archive_for_good(Archiver *g, Survey *scratch, uint64_t every_ms)
 {
 	NetPoll none = { .fd = -1 };
-	uint64_t due_ns = 0;
+	/* So often it looks whether the folders have reached a new set. */
+	uint64_t tick_ms = store_of(g->root)->poll_ms, due_ns = 0;
 
 	while (!ctl_interrupted) {
 		bool running;
@@ -410,7 +411,7 @@ archive_for_good(Archiver *g, Survey *scratch, uint64_t every_ms)
 		code = reap_all(g, WNOHANG, &running);
 		if (!running)
 			return g->children.len > 0 ? code : EXIT_CONNECT;
-		net_poll(&none, 1, clock_mono_ns() + (every_ms < TICK_MS ? every_ms : TICK_MS) * 1000000);
+		net_poll(&none, 1, clock_mono_ns() + (every_ms < tick_ms ? every_ms : tick_ms) * 1000000);
 	}
 	return EXIT_DONE;
 }

@@ -219,8 +219,9 @@ prepare_folders(Ctl *ctl, const char *root, const Survey *s)
 	bool ours = false;
 
 	KV_TRY(repo_check_name(root));
+	KV_TRY(store_of(root)->refresh(root));
 	KV_TRY(repo_check_for_shards(root));
-	KV_TRY(fs_mkdir(root));
+	KV_TRY(store_of(root)->mkdir(root));
 	for (size_t i = 0; i < n && !ours; i++) {
 		ours = occupant_of(root, &m[i], path) == OCCUPANT_SAME;
 		silent = is_known(m[i].cluster_id) ? silent : m[i].name;
@@ -241,7 +242,7 @@ prepare_folders(Ctl *ctl, const char *root, const Survey *s)
 				 m[i].name, aside);
 		ctl_warn(ctl, text);
 	}
-	return ST_OK;
+	return store_failure();
 }
 
 int

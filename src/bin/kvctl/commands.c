@@ -4,6 +4,7 @@
 #include <signal.h>
 #include <strings.h>
 
+#include "backup/store.h"
 #include "kvctl.h"
 
 #define FLAG(name) { name, false, false }
@@ -230,6 +231,7 @@ const Command command_table[] = {
 	  "backup adds a backup to FOLDER, which it makes if it does not exist. Each backup is a whole one, but only what\n"
 	  "is new since the one before is copied. If backup is interrupted, run it again: it goes on with what is there.\n"
 	  "In a cluster it copies from a follower. To restore: kvd -D NEW --restore FOLDER. See doc/backup.md.\n"
+	  "For an object store such as S3, FOLDER is rclone:REMOTE:PATH, with a remote of the program rclone.\n"
 	  "  --node NAME        copy from this node of the cluster\n"
 	  "  --rate SIZE        copy at most this much per second, such as 50MB\n"
 	  "  --secret-file FILE    the secret of the cluster (peer_secret_file), instead of a login; -D DIR finds it\n"
@@ -497,6 +499,7 @@ command_run(Ctl *ctl, kv_bytes *words, int n)
 		code = c->run(ctl, &a);
 	txn_command_ended(ctl, code);
 	code = end_result(ctl, c, code);
+	store_end(); /* the next command of a shell must not see what this one has read from a remote */
 	signal(SIGPIPE, SIG_DFL);
 	ctl->command = NULL;
 	return code;

@@ -150,7 +150,7 @@ after_round(Archiving *g, int code)
 {
 	bool gap = code == ST_NOT_FOUND;
 
-	if (code == KV_OK ||
+	if (code == KV_OK || store_failure() != ST_OK || /* a remote may answer again in the next round */
 		(!gap && code != ST_FOREIGN && code != ST_NO_SPACE && code != ST_IO_ERROR && code != ST_CORRUPT)) {
 		if (code != KV_OK && !g->troubled)
 			ctl_warn(g->ctl, status_detail());
@@ -166,20 +166,35 @@ after_round(Archiving *g, int code)
 	return open_archive(g, true);
 }
 
-/* Restoring takes the longer, the more log lies behind a backup. */
-static int
-renew_backup(Archiving *g)
+static Status
+is_backup_due(const Archiving *g, bool *due)
 {
 	uint64_t now = clock_wall_ms();
 	Backup b;
 	Status st = repo_find(&g->repo, NULL, &b);
-	bool old = st == ST_OK && now > b.done_ms && now - b.done_ms >= g->backup_every_ms;
 
+	*due = st == ST_OK && now > b.done_ms && now - b.done_ms >= g->backup_every_ms &&
+		   clock_mono_ns() >= g->no_backup_before_ns;
 	backup_free(&b);
+	return st;
+}
+
+/* Restoring takes the longer, the more log lies behind a backup. */
+static int
+renew_backup(Archiving *g, bool once)
+{
+	bool due;
+	Status st = is_backup_due(g, &due);
+
+	if (due) /* another process may have made one */
+		st = g->repo.store->refresh(g->repo.root);
+	if (due && st == ST_OK)
+		st = is_backup_due(g, &due);
+	if (!once && store_failure() != ST_OK)
+		return after_round(g, ST_IO_ERROR);
 	if (st != ST_OK)
 		return ctl_fail_hint(g->ctl, KV_USAGE, "");
-	if (old && clock_mono_ns() >= g->no_backup_before_ns &&
-		backup_into(g->ctl, g->repo.root, g->task) != EXIT_DONE)
+	if (due && backup_into(g->ctl, g->repo.root, g->task) != EXIT_DONE)
 		g->no_backup_before_ns = clock_mono_ns() + BACKUP_RETRY_NS; /* the failure was reported */
 	return EXIT_DONE;
 }
@@ -208,12 +223,13 @@ archive_loop(Archiving *g, uint64_t every_ms, bool once)
 	while (code == EXIT_DONE && !ctl_interrupted) {
 		if (g->task->shard == 0) /* the process of a shard is started again instead */
 			(void) ctl_renew_key(g->ctl);
+		store_resume();
 		round = archive_round(g, client);
 		if (once && round != KV_OK && round != ST_NOT_FOUND)
 			return backup_fail(g->ctl, g->repo.root, round);
 		code = after_round(g, round);
 		if (code == EXIT_DONE && round == KV_OK)
-			code = renew_backup(g);
+			code = renew_backup(g, once);
 		if (once && round == KV_OK)
 			break;
 		if (code == EXIT_DONE && has_grown(g, client))
@@ -263,6 +279,7 @@ archive_one(Ctl *ctl, const char *root, const BackupTask *task, void *arg)
 	fetch_client_close(&g.client);
 	source_link_close(&g.link);
 	source_state_free(&g.state);
+	store_end();
 	return code;
 }
 

@@ -264,7 +264,20 @@ backup_check_folder(Ctl *ctl, const char *root)
 				ctl,
 				"\"%s\" would become a new folder. Did you mean %s? For a folder of this name, write ./%s",
 				root, slips[i][1], root);
-	return repo_check_name(root) == ST_OK ? EXIT_DONE : ctl_fail_hint(ctl, KV_USAGE, "");
+	if (repo_check_name(root) != ST_OK)
+		return ctl_fail_hint(ctl, KV_USAGE, "");
+	if (strncmp(root, STORE_REMOTE_PREFIX, sizeof STORE_REMOTE_PREFIX - 1) != 0)
+		return store_looks_remote(root)
+				   ? confirm_doubt(ctl, "\"%s\" becomes a local folder. For a remote of rclone, write %s%s",
+								   root, STORE_REMOTE_PREFIX, root)
+				   : EXIT_DONE;
+	if (store_looks_remote(root))
+		return EXIT_DONE;
+	return confirm_doubt(
+		ctl,
+		"\"%s\" is taken as a local folder, because \"%.*s\" exists here. Rename that to use "
+		"the remote",
+		root, (int) strcspn(root, "/"), root);
 }
 
 int

@@ -307,7 +307,10 @@ repo_command(Ctl *ctl, const char *root, bool verifying, const char *age)
 		one = one_repository(ctl, root, path, verifying, age);
 		code = one > code ? one : code;
 	}
-	if (verifying && code == EXIT_DONE)
+	if (found > 0 && code == EXIT_DONE &&
+		store_failure() != ST_OK) /* some folders may have been passed over */
+		return fail_here(ctl);
+	if (found > 0 && verifying && code == EXIT_DONE)
 		code = verify_members(ctl, root);
 	return found > 0 ? code : one_repository(ctl, root, root, verifying, age);
 }

@@ -152,7 +152,7 @@ make_copy(Copying *c, const char *root, const char *how, const char **dir)
 	size_t number = c->copies->len / sizeof(ScratchDir);
 	ScratchDir d, *kept;
 	Buf said = { 0 };
-	char time[32];
+	char time[32], place[FS_PATH_MAX];
 	int code;
 
 	snprintf(time, sizeof time, "@%" PRIu64 ".%03u", w->time_ms / 1000, (unsigned) (w->time_ms % 1000));
@@ -164,8 +164,10 @@ make_copy(Copying *c, const char *root, const char *how, const char **dir)
 	}
 	if (buf_reserve(c->copies, sizeof d) != ST_OK)
 		return ctl_fail(c->ctl, KV_OUT_OF_MEMORY);
+	if (w->work_dir == NULL && store_of(root)->workplace(root, place) != ST_OK)
+		return ctl_fail_hint(c->ctl, KV_USAGE, "");
 	code = w->work_dir != NULL ? scratch_make(c->ctl, w->work_dir, number, &d)
-							   : scratch_make(c->ctl, root, 0, &d);
+							   : scratch_make(c->ctl, place, 0, &d);
 	if (code != EXIT_DONE)
 		return code;
 	kept = (ScratchDir *) (void *) c->copies->data + number;

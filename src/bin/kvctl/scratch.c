@@ -25,14 +25,13 @@ extern char **environ; /* NOLINT(readability-redundant-declaration): POSIX has i
 
 /* Those that say how much memory and disk a server may take on this machine hold for the copy, too. */
 static bool
-is_hidden(const char *variable)
+is_hidden(const char *variable, bool with_home)
 {
 	static const char *const kept[] = { "KVD_BLOCK_CACHE_SIZE=", "KVD_MEMTABLE_SIZE=",  "KVD_MEMTABLE_COUNT=",
 										"KVD_WAL_BUFFERS=",      "KVD_METADATA_SIZE=",  "KVD_HUGE_PAGES=",
 										"KVD_DISK_RESERVE=",     "KVD_MAX_CONNECTIONS=" };
-	static const char *const hidden[] = { "KVD_",
-										  "NOTIFY_SOCKET=", "HOME=" }; /* HOME has the file of passwords */
-	bool is = false;
+	static const char *const hidden[] = { "KVD_", "NOTIFY_SOCKET=" };
+	bool is = !with_home && strncmp(variable, "HOME=", 5) == 0;
 
 	for (size_t i = 0; i < sizeof hidden / sizeof *hidden; i++)
 		is = is || strncmp(variable, hidden[i], strlen(hidden[i])) == 0;
@@ -41,9 +40,9 @@ is_hidden(const char *variable)
 	return is;
 }
 
-/* To be freed. NULL: no memory. */
+/* To be freed. NULL: no memory. HOME has the file of passwords, and also the configuration of rclone. */
 static char **
-private_environment(void)
+private_environment(bool with_home)
 {
 	size_t n = 0, kept = 0;
 	char **list;
@@ -52,16 +51,16 @@ private_environment(void)
 		n++;
 	list = (char **) calloc(n + 1, sizeof *list);
 	for (size_t i = 0; list != NULL && i < n; i++)
-		if (!is_hidden(environ[i]))
+		if (!is_hidden(environ[i], with_home))
 			list[kept++] = environ[i];
 	return list;
 }
 
 /* In a process group of its own: Ctrl-C is for kvctl, which ends the copy and removes it. */
 static _Noreturn void
-become(const char *kvd, const char *const *argv, pid_t parent)
+become(const char *kvd, const char *const *argv, pid_t parent, bool with_home)
 {
-	char **list = private_environment();
+	char **list = private_environment(with_home);
 
 	proc_never_outlive(parent);
 	(void) setpgid(0, 0);
@@ -107,7 +106,7 @@ scratch_restore(Ctl *ctl, const char *root, const char *dir, const char *const *
 		(void) dup2(fds[1], STDOUT_FILENO);
 		(void) close(fds[0]);
 		(void) close(fds[1]);
-		become(kvd, argv, parent);
+		become(kvd, argv, parent, true);
 	}
 	(void) close(fds[1]);
 	while (!ctl_interrupted && ((n = read(fds[0], piece, sizeof piece)) > 0 || (n < 0 && errno == EINTR)))
@@ -136,7 +135,7 @@ is_ready(const char *dir, PidFile *p)
 static kv_client *
 connect_to(Ctl *ctl, const char *dir, const PidFile *p)
 {
-	char uri[80], **own = environ, **list = private_environment();
+	char uri[80], **own = environ, **list = private_environment(false);
 	kv_client *c = NULL;
 	int code;
 
@@ -189,7 +188,7 @@ scratch_start(Ctl *ctl, const char *dir, pid_t *pid)
 
 		/* Its port is nobody's business. What goes wrong is on standard error. */
 		(void) dup2(open("/dev/null", O_WRONLY), STDOUT_FILENO);
-		become(kvd, argv, parent);
+		become(kvd, argv, parent, false);
 	}
 	while (*pid > 0 && clock_mono_ns() < until && !ctl_interrupted) {
 		if (waitpid(*pid, NULL, WNOHANG) == *pid)

@@ -13,6 +13,7 @@
 /* ---- adding to it */
 typedef struct Archive {
 	const Repo *repo;
+	Repo work; /* where its files are written */
 	int lock;
 	LogWriter log;
 	Lsn file;          /* where the newest file begins; it is open only during a round */
@@ -44,6 +45,8 @@ typedef struct ArchiveIndex {
 } ArchiveIndex;
 /* By names and sizes. Free it, also after a failure. */
 KV_CHECK Status archive_index(const Repo *r, ArchiveIndex *out);
+/* Only `synced` and `until_ms`, as another process has just written them. There is nothing to free. */
+KV_CHECK Status archive_progress(const char *root, ArchiveIndex *out);
 void archive_index_free(ArchiveIndex *x);
 void archive_file_path(const Repo *r, Lsn from, char *out);
 /* CORRUPT: the log from there on breaks off before the last file ends, or before the position that STATE has. */

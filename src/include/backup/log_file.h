@@ -57,8 +57,8 @@ typedef struct LogWriter {
 /* A new file that begins at this point. */
 KV_CHECK Status log_writer_begin(LogWriter *w, const char *path, const uint8_t cluster_id[16],
 								 const LogPoint *from);
-/* The file that f has read to its end: go on behind the last whole record. */
-KV_CHECK Status log_writer_go_on(LogWriter *w, const LogFile *f);
+/* `path` has what f has read to its end: go on behind the last whole record. */
+KV_CHECK Status log_writer_go_on(LogWriter *w, const char *path, const LogFile *f);
 /*
  * What the node has behind our last record: whole records, 4 MB or one at most. *more: it has more than that. Checked,
  * written, not synced. NOT_FOUND: it no longer has the log from here. CONDITION_FAILED: not yet, or it has another log.

@@ -12,12 +12,13 @@
  * a checksum.
  *
  * For programs that are no server, and for kvd before it is one. Paths are made of the folder's name, which may be
- * absolute. Failures name the file: CORRUPT damage, FOREIGN a newer format or no repository, NOT_FOUND, IO_ERROR.
+ * absolute, or that of a remote (store.h). Failures name the file: CORRUPT damage, FOREIGN a newer format or no
+ * repository, NOT_FOUND, IO_ERROR.
  */
 #ifndef BACKUP_REPOSITORY_H
 #define BACKUP_REPOSITORY_H
 
-#include "port/fs.h"
+#include "backup/store.h"
 #include "storage/control.h"
 #include "storage/transfer.h"
 
@@ -29,15 +30,17 @@
 #define REPO_UNFINISHED "unfinished" /* in place of an id */
 #define REPO_LOG "log"
 #define BACKUP_ID_MAX 32
+#define BACKUP_RECORD "BACKUP"
 #define BACKUP_LIST "LIST"
 #define BACKUP_LOG "LOG"
 
 typedef struct Repo {
 	char root[REPO_ROOT_MAX];
+	const Store *store;
 	int lock; /* -1: not taken */
 } Repo;
 
-/* USAGE: the name is a URL, or that of a file. */
+/* USAGE: the name is a URL, that of a file, or that of a remote in a wrong form. */
 KV_CHECK Status repo_check_name(const char *root);
 /* A folder that is there. */
 KV_CHECK Status repo_open(Repo *r, const char *root);

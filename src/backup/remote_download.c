@@ -1,0 +1,271 @@
+/*
+ * remote_download.c - local copies of a remote's objects, a few at a time.
+ *
+ * One run of rclone brings a batch into a temporary folder. While the reader works on one batch of its plan, the next
+ * ones are on their way. Small batches stay, because a command reads the same small files several times.
+ */
+#include <stdio.h>
+
+#include "remote_internal.h"
+
+#define BATCHES 16
+#define KEPT_BYTES (16U << 20) /* of the batches that were read, besides the current one */
+#define DROPPED '\n'           /* in place of the first byte of a name */
+
+typedef struct Batch {
+	unsigned number; /* 0: this place is free */
+	bool ahead;      /* it was started for the plan, and nothing of it was asked for yet */
+	Rclone rclone;   /* its object is the folder that the files are fetched from */
+	Buf objects;     /* each with its NUL */
+	size_t files;
+	uint64_t bytes;
+	char dir[FS_PATH_MAX];
+} Batch;
+
+static Batch batches[BATCHES];
+static unsigned started;
+static unsigned records_missed;
+static Buf plan;       /* objects, each with its NUL */
+static size_t planned; /* the plan is under way up to here */
+
+static char *
+find_name(const Buf *names, const char *object)
+{
+	for (size_t at = 0; at < names->len; at += strlen((char *) names->data + at) + 1)
+		if (strcmp((char *) names->data + at, object) == 0)
+			return (char *) names->data + at;
+	return NULL;
+}
+
+static Batch *
+batch_with(const char *object)
+{
+	for (size_t i = 0; i < BATCHES; i++)
+		if (find_name(&batches[i].objects, object) != NULL)
+			return &batches[i];
+	return NULL;
+}
+
+static void
+discard(Batch *b)
+{
+	program_kill(&b->rclone.program);
+	if (b->dir[0] != '\0')
+		(void) !fs_remove_tree(b->dir); /* what stays goes with the temporary folder */
+	buf_free(&b->objects);
+	*b = (Batch){ .number = 0 };
+}
+
+/* If no place is free, the oldest batch goes. */
+static Batch *
+new_batch(const Batch *current)
+{
+	Batch *b = NULL;
+
+	for (size_t i = 0; i < BATCHES; i++)
+		if (&batches[i] != current && !batches[i].ahead && (b == NULL || batches[i].number < b->number))
+			b = &batches[i];
+	if (b == NULL) /* fewer batches are ahead than there are places */
+		b = batches;
+	discard(b);
+	b->number = ++started;
+	return b;
+}
+
+/* The largest batches go first. */
+static void
+trim(const Batch *current)
+{
+	for (;;) {
+		Batch *largest = NULL;
+		uint64_t sum = 0;
+
+		for (Batch *b = batches; b < batches + BATCHES; b++)
+			if (b != current && !b->ahead) {
+				sum += b->bytes;
+				largest = largest == NULL || b->bytes > largest->bytes ? b : largest;
+			}
+		if (largest == NULL || sum <= KEPT_BYTES)
+			return;
+		discard(largest);
+	}
+}
+
+static bool
+is_full(const Batch *b)
+{
+	return b->bytes >= REMOTE_BATCH_BYTES || b->files >= REMOTE_BATCH_FILES;
+}
+
+/* Leaves out what the remote lacks, and what is here or on its way. */
+static Status
+add(Batch *b, const char *object)
+{
+	uint64_t bytes;
+
+	if (!listing_find(object, &bytes) || batch_with(object) != NULL)
+		return ST_OK;
+	b->bytes += bytes;
+	b->files++;
+	return buf_append(&b->objects, object, strlen(object) + 1);
+}
+
+static Status
+start(Batch *b, const char *from)
+{
+	Buf list = { 0 };
+	Status st = rclone_temp_path("in", b->number, b->dir);
+
+	for (size_t at = 0; st == ST_OK && at < b->objects.len; at += strlen((char *) b->objects.data + at) + 1)
+		st = buf_printf(&list, "%s\n", (char *) b->objects.data + at + strlen(from) + 1);
+	if (st == ST_OK)
+		st = rclone_start(&b->rclone, "read from", from,
+						  WORDS("copy", "--files-from-raw", "-", "--no-traverse", "--", from, b->dir),
+						  slice_buf(&list));
+	buf_free(&list);
+	if (st != ST_OK)
+		discard(b);
+	return st;
+}
+
+static Status
+start_planned(Batch *b)
+{
+	while (planned < plan.len && !is_full(b)) {
+		const char *object = (const char *) plan.data + planned;
+
+		KV_TRY(add(b, object));
+		planned += strlen(object) + 1;
+	}
+	if (b->files > 0)
+		return start(b, listing_base());
+	discard(b);
+	return ST_OK;
+}
+
+static Status
+read_ahead(const Batch *current)
+{
+	size_t ahead = 0;
+
+	for (size_t i = 0; i < BATCHES; i++)
+		ahead += batches[i].ahead;
+	for (; ahead + 1 < REMOTE_TRANSFERS && planned < plan.len; ahead++) {
+		Batch *b = new_batch(current);
+
+		KV_TRY(start_planned(b));
+		b->ahead = b->number != 0;
+	}
+	return ST_OK;
+}
+
+/* The small files that say what a folder of backups has. */
+static bool
+is_record(const char *object)
+{
+	const char *name = strrchr(object, '/') + 1;
+
+	return strcmp(name, BACKUP_RECORD) == 0 || strcmp(name, ARCHIVE_STATE) == 0 || set_is_file_name(name);
+}
+
+/* A backup reads one record. A command that asks for a second one will read them all. */
+static Status
+start_unplanned(Batch *b, const char *object)
+{
+	Buf all = { 0 };
+	Status st = add(b, object);
+
+	if (st == ST_OK && is_record(object) && records_missed++ > 0)
+		st = listing_below(listing_base(), &all);
+	for (size_t at = 0; st == ST_OK && at < all.len && !is_full(b); at += strlen((char *) all.data + at) + 1)
+		if (is_record((char *) all.data + at) && strcmp((char *) all.data + at, object) > 0)
+			st = add(b, (char *) all.data + at);
+	buf_free(&all);
+	return st == ST_OK ? start(b, listing_base()) : st;
+}
+
+/* rclone passes over a file that is not there. */
+static Status
+await(Batch *b, const char *object, char *local)
+{
+	Status st = b->rclone.program.pid != 0 ? rclone_wait(&b->rclone, NULL) : ST_OK;
+
+	if (st != ST_OK) {
+		discard(b);
+		return st;
+	}
+	snprintf(local, FS_PATH_MAX, "%.320s%.190s", b->dir, object + strlen(b->rclone.object));
+	return fs_is_file(local) ? ST_OK
+							 : status_fail(ST_NOT_FOUND, "there is no \"" STORE_REMOTE_PREFIX "%s\"", object);
+}
+
+Status
+download_get(const char *object, char *local)
+{
+	Batch *b = batch_with(object);
+	bool follows_plan = b != NULL && b->ahead;
+
+	if (b == NULL) {
+		const char *in_plan = find_name(&plan, object);
+
+		follows_plan = in_plan != NULL;
+		if (follows_plan)
+			planned = (size_t) (in_plan - (const char *) plan.data);
+		b = new_batch(NULL);
+		KV_TRY(follows_plan ? start_planned(b) : start_unplanned(b, object));
+	}
+	b->ahead = false;
+	trim(b);
+	if (follows_plan)
+		KV_TRY(read_ahead(b));
+	return await(b, object, local);
+}
+
+Status
+download_newest(const char *object, char *local)
+{
+	char folder[FS_PATH_MAX];
+	Batch *b = new_batch(NULL);
+	Status st;
+
+	(void) store_split(object, folder);
+	KV_TRY(buf_append(&b->objects, object, strlen(object) + 1));
+	KV_TRY(start(b, folder));
+	b->rclone.may_lack = true;
+	st = await(b, object, local);
+	buf_clear(&b->objects); /* it may be newer than the listing, so it serves no other reader */
+	return st;
+}
+
+Status
+download_plan(Slice objects)
+{
+	for (size_t i = 0; i < BATCHES; i++)
+		if (batches[i].ahead)
+			discard(&batches[i]);
+	planned = 0;
+	return buf_set(&plan, objects);
+}
+
+void
+download_drop(const char *name)
+{
+	for (Batch *b = batches; b < batches + BATCHES; b++)
+		for (size_t at = 0; at < b->objects.len; at += strlen((char *) b->objects.data + at) + 1)
+			if (remote_is_within((char *) b->objects.data + at, name))
+				b->objects.data[at] = DROPPED;
+}
+
+void
+download_end(bool own)
+{
+	for (Batch *b = batches; b < batches + BATCHES; b++) {
+		if (own)
+			discard(b);
+		buf_free(&b->objects);
+		*b = (Batch){ .number = 0 };
+	}
+	buf_free(&plan);
+	planned = 0;
+	records_missed = 0;
+}

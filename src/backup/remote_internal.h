@@ -1,0 +1,82 @@
+/*
+ * remote_internal.h - what the files of the remote store share.
+ *
+ * An *object* is named as rclone names it: "REMOTE:PATH", without our prefix and without needless slashes. All state
+ * belongs to one process; a forked one begins anew (rclone_is_inherited()).
+ */
+#ifndef BACKUP_REMOTE_INTERNAL_H
+#define BACKUP_REMOTE_INTERNAL_H
+
+#include "backup_internal.h"
+#include "port/program.h"
+
+/* So many rclones move files at once, each at least so many bytes: starting one costs as much as several MB. */
+#define REMOTE_TRANSFERS 4
+#define REMOTE_BATCH_BYTES (32U << 20)
+#define REMOTE_BATCH_FILES 256
+
+#define WORDS(...) ((const char *const[]){ __VA_ARGS__, NULL })
+
+/* ---- rclone.c */
+typedef struct Rclone {
+	Program program;
+	const char *verb; /* for messages: "list", "write to" */
+	char object[FS_PATH_MAX];
+	bool may_lack; /* a folder that does not exist is no failure */
+} Rclone;
+
+/* words: the command, its options, "--", and its paths. A failure becomes that of store_failure(). */
+KV_CHECK Status rclone_start(Rclone *r, const char *verb, const char *object, const char *const *words,
+							 Slice input);
+/* out: NULL, or gets what it has printed. */
+KV_CHECK Status rclone_wait(Rclone *r, Buf *out);
+KV_CHECK Status rclone_run(const char *verb, const char *object, const char *const *words, Slice input);
+/* Runs it in spite of an earlier failure, and keeps no failure. Has it succeeded? */
+bool rclone_try(const char *const *words, Slice input);
+/* Remembers the working directory: rclone always runs there. */
+KV_CHECK Status rclone_anchor(void);
+/* A path in this process's temporary folder, which is made at the first call. */
+KV_CHECK Status rclone_temp_path(const char *name, unsigned number, char *out);
+/* True once in a process that was forked: the state that it has is its parent's. */
+bool rclone_is_inherited(void);
+void rclone_end(void);
+
+/* ---- remote_listing.c: names and sizes below one folder, the base */
+KV_CHECK Status listing_cover(const char *folder);
+KV_CHECK Status listing_refresh(const char *folder);
+const char *listing_base(void);
+/* REQUIRES listing_cover() of its folder. */
+bool listing_find(const char *object, uint64_t *bytes);
+/* Appends all objects below the folder, each with its NUL. */
+KV_CHECK Status listing_below(const char *folder, Buf *objects);
+/* This process has written the object. */
+KV_CHECK Status listing_note(const char *object, uint64_t bytes);
+/* This process has removed the object, or the folder. */
+void listing_drop(const char *name);
+void listing_end(void);
+/* Is the object this one, or below it? */
+bool remote_is_within(const char *object, const char *name);
+
+/* ---- remote_download.c */
+/* REQUIRES: the listing has the object. */
+KV_CHECK Status download_get(const char *object, char *local);
+KV_CHECK Status download_newest(const char *object, char *local);
+KV_CHECK Status download_plan(Slice objects);
+/* Copies of this object, or of those in this folder, are out of date. */
+void download_drop(const char *name);
+/* own: the transfers are those of this process, and are stopped. */
+void download_end(bool own);
+
+/* ---- remote_upload.c: changes that wait for upload_sync() */
+KV_CHECK Status upload_put(const char *local, const char *object);
+/* REQUIRES: the listing has the object. */
+KV_CHECK Status upload_remove(const char *object);
+KV_CHECK Status upload_poll(bool all, bool *ready);
+KV_CHECK Status upload_sync(void);
+void upload_end(bool own);
+
+/* ---- remote_lock.c */
+KV_CHECK Status remote_lock(const char *root, bool archive, int *lock, char holder[STORE_HOLDER_MAX]);
+void remote_unlock(int lock);
+
+#endif

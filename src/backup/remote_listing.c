@@ -1,0 +1,209 @@
+/*
+ * remote_listing.c - the names and sizes of a remote's objects, from one run of rclone.
+ *
+ * A command asks for thousands of sizes, and each run of rclone takes a tenth of a second or more.
+ */
+#include <stdio.h>
+#include <stdlib.h>
+
+#include "remote_internal.h"
+
+#define DEPTH "4" /* SHARD/backups/ID/BACKUP */
+
+typedef struct Object {
+	char *name;
+	uint64_t bytes;
+} Object;
+
+static char base[FS_PATH_MAX]; /* "": nothing is listed */
+static Buf objects;            /* Object[], by name */
+
+static Object *
+all(size_t *n)
+{
+	*n = objects.len / sizeof(Object);
+	return (Object *) (void *) objects.data;
+}
+
+bool
+remote_is_within(const char *object, const char *name)
+{
+	size_t len = strlen(name);
+
+	return strncmp(object, name, len) == 0 && (object[len] == '\0' || object[len] == '/');
+}
+
+/* The place of the first object that is not before this name. */
+static size_t
+place_of(const char *name)
+{
+	size_t low = 0, high;
+	const Object *o = all(&high);
+
+	while (low < high) {
+		size_t middle = low + (high - low) / 2;
+
+		if (strcmp(o[middle].name, name) < 0)
+			low = middle + 1;
+		else
+			high = middle;
+	}
+	return low;
+}
+
+static int
+name_order(const void *a, const void *b)
+{
+	return strcmp(((const Object *) a)->name, ((const Object *) b)->name);
+}
+
+static Status
+append(const char *name, uint64_t bytes)
+{
+	Object o = { .bytes = bytes };
+
+	KV_TRY(buf_reserve(&objects, sizeof o));
+	o.name = strdup(name);
+	if (o.name == NULL)
+		return status_fail(ST_OUT_OF_MEMORY, "no memory for the list of a remote's files");
+	memcpy(objects.data + objects.len, &o, sizeof o);
+	objects.len += sizeof o;
+	return ST_OK;
+}
+
+/* Each line has a size, a semicolon and a path. A path that is too long for us is none of ours. */
+static Status
+take_lines(const char *folder, const char *text)
+{
+	for (const char *line = text; *line != '\0'; line += strspn(line, "\n")) {
+		size_t len = strcspn(line, "\n"), digits = strspn(line, "-0123456789");
+		char name[FS_PATH_MAX];
+
+		if (digits == 0 || line[digits] != ';')
+			return status_fail(ST_IO_ERROR, "rclone lists \"%s\" in a form that this program does not know",
+							   folder);
+		snprintf(name, sizeof name, "%s/%.*s", folder, (int) (len - digits - 1), line + digits + 1);
+		KV_TRY(append(name, strtoull(line, NULL, 10)));
+		line += len;
+	}
+	return ST_OK;
+}
+
+Status
+listing_refresh(const char *folder)
+{
+	Buf text = { 0 };
+	Rclone r;
+	Status st;
+
+	KV_TRY(rclone_start(&r, "list", folder,
+						WORDS("lsf", "--recursive", "--max-depth", DEPTH, "--files-only", "--format", "sp",
+							  "--separator", ";", "--", folder),
+						slice_of(NULL, 0)));
+	r.may_lack = true;
+	st = rclone_wait(&r, &text);
+	if (st == ST_OK)
+		st = buf_append(&text, "", 1);
+	if (st != ST_OK) {
+		buf_free(&text);
+		return st;
+	}
+	if (base[0] == '\0' || !remote_is_within(folder, base)) {
+		listing_end();
+		snprintf(base, sizeof base, "%s", folder);
+	}
+	listing_drop(folder);
+	st = take_lines(folder, (const char *) text.data);
+	buf_free(&text);
+	if (st != ST_OK)
+		listing_end();
+	else if (objects.len > 0)
+		qsort(objects.data, objects.len / sizeof(Object), sizeof(Object), name_order);
+	return st;
+}
+
+Status
+listing_cover(const char *folder)
+{
+	return base[0] != '\0' && remote_is_within(folder, base) ? store_failure() : listing_refresh(folder);
+}
+
+const char *
+listing_base(void)
+{
+	return base;
+}
+
+bool
+listing_find(const char *object, uint64_t *bytes)
+{
+	size_t n, i = place_of(object);
+	const Object *o = all(&n);
+
+	if (i >= n || strcmp(o[i].name, object) != 0)
+		return false;
+	*bytes = o[i].bytes;
+	return true;
+}
+
+Status
+listing_below(const char *folder, Buf *names)
+{
+	char first[FS_PATH_MAX + 1];
+	size_t n, len = (size_t) snprintf(first, sizeof first, "%s/", folder);
+	const Object *o;
+
+	KV_TRY(listing_cover(folder));
+	o = all(&n);
+	for (size_t i = place_of(first); i < n && strncmp(o[i].name, first, len) == 0; i++)
+		KV_TRY(buf_append(names, o[i].name, strlen(o[i].name) + 1));
+	return ST_OK;
+}
+
+Status
+listing_note(const char *object, uint64_t bytes)
+{
+	size_t n, i = place_of(object);
+	Object *o = all(&n), added;
+
+	if (base[0] == '\0' || !remote_is_within(object, base))
+		return ST_OK;
+	if (i < n && strcmp(o[i].name, object) == 0) {
+		o[i].bytes = bytes;
+		return ST_OK;
+	}
+	KV_TRY(append(object, bytes));
+	o = all(&n);
+	added = o[n - 1];
+	memmove(o + i + 1, o + i, (n - 1 - i) * sizeof *o);
+	o[i] = added;
+	return ST_OK;
+}
+
+void
+listing_drop(const char *name)
+{
+	size_t n, kept = place_of(name), i = kept, len = strlen(name);
+	Object *o = all(&n);
+
+	for (; i < n && strncmp(o[i].name, name, len) == 0; i++)
+		if (remote_is_within(o[i].name, name))
+			free(o[i].name);
+		else
+			o[kept++] = o[i];
+	if (i < n)
+		memmove(o + kept, o + i, (n - i) * sizeof *o);
+	objects.len -= (i - kept) * sizeof *o;
+}
+
+void
+listing_end(void)
+{
+	size_t n;
+	Object *o = all(&n);
+
+	for (size_t i = 0; i < n; i++)
+		free(o[i].name);
+	buf_free(&objects);
+	base[0] = '\0';
+}

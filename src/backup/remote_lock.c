@@ -1,0 +1,133 @@
+/*
+ * remote_lock.c - one process at a time changes a remote, which has no locks (doc/formats-backup.md).
+ *
+ * A process writes an object that names it, and then lists the folder. It gives way if it sees another such object.
+ * Of two processes at least one sees the other. A keeper renews the object, and removes it however the process ends.
+ */
+#include <inttypes.h>
+#include <stdio.h>
+#include <stdlib.h>
+
+#include "port/child.h"
+#include "port/clock.h"
+#include "port/keeper.h"
+#include "remote_internal.h"
+
+#define RENEW_MS 60000
+#define VALID_MS 300000
+#define TEXT_MAX 128
+/* An object that stays lapses by itself, so nobody waits long for a remote that does not answer. */
+#define BRIEFLY "--retries=1", "--low-level-retries=2", "--contimeout=10s", "--timeout=10s"
+
+static Keeper keepers[2]; /* of backups, and of the archive */
+
+static Slice
+describe_holder(char text[TEXT_MAX])
+{
+	char host[64];
+
+	keeper_host(host, sizeof host);
+	snprintf(text, TEXT_MAX, "%" PRIu64 "\t%s\n", clock_wall_ms(), host);
+	return slice_str(text);
+}
+
+static void
+renew(const void *object)
+{
+	char text[TEXT_MAX];
+
+	(void) rclone_try(WORDS("rcat", BRIEFLY, "--", object), describe_holder(text)); /* it has several tries */
+}
+
+static void
+release(const void *object)
+{
+	(void) rclone_try(WORDS("deletefile", BRIEFLY, "--", object), slice_of(NULL, 0));
+}
+
+/* BUSY: the object's process may be at work. rest: its name from the machine on. */
+static Status
+check_other(const char *object, const char *rest, char holder[STORE_HOLDER_MAX])
+{
+	char local[FS_PATH_MAX], *text, *end;
+	unsigned long machine = strtoul(rest, &end, 16);
+	long pid = *end == '-' ? strtol(end + 1, NULL, 10) : 0;
+	uint64_t renewed, now = clock_wall_ms();
+	size_t len;
+	Status st;
+
+	if (machine == keeper_machine() && keeper_owner_is_gone((pid_t) pid)) {
+		release(object);
+		return ST_OK;
+	}
+	st = download_newest(object, local);
+	if (st == ST_NOT_FOUND)
+		return ST_OK;
+	KV_TRY(st);
+	KV_TRY(fs_read_file(local, TEXT_MAX, &text, &len));
+	renewed = strtoull(text, &end, 10);
+	if (*end != '\t') {
+		snprintf(holder, STORE_HOLDER_MAX, "process %ld (if it is gone, remove %.60s)", pid,
+				 strrchr(object, '/') + 1);
+		st = ST_BUSY;
+	} else if (now < renewed || now - renewed < VALID_MS) {
+		snprintf(holder, STORE_HOLDER_MAX,
+				 "process %ld on %.*s (if it is gone, its lock lapses in %" PRIu64 " s)", pid,
+				 (int) strcspn(end + 1, "\n"), end + 1, (renewed + VALID_MS - now) / 1000 + 1);
+		st = ST_BUSY;
+	} else {
+		release(object);
+	}
+	free(text);
+	return st;
+}
+
+static Status
+check_others(const char *root, const char *kind, const char *own, char holder[STORE_HOLDER_MAX])
+{
+	Buf all = { 0 };
+	Status st = listing_refresh(root);
+
+	download_drop(root);
+	if (st == ST_OK)
+		st = listing_below(root, &all);
+	for (size_t at = 0; st == ST_OK && at < all.len; at += strlen((char *) all.data + at) + 1) {
+		const char *object = (const char *) all.data + at;
+
+		/* Some remotes have a temporary name, with a dot, for an object that is being written. */
+		if (strncmp(object, kind, strlen(kind)) == 0 && strcmp(object, own) != 0 &&
+			strchr(object + strlen(kind), '.') == NULL)
+			st = check_other(object, object + strlen(kind), holder);
+	}
+	buf_free(&all);
+	return st;
+}
+
+Status
+remote_lock(const char *root, bool archive, int *lock, char holder[STORE_HOLDER_MAX])
+{
+	char kind[FS_PATH_MAX], own[FS_PATH_MAX], text[TEXT_MAX], why[STATUS_DETAIL_MAX];
+	Status st;
+
+	snprintf(kind, sizeof kind, "%.400s/.lock-%s-", root, archive ? "archive" : "backup");
+	snprintf(own, sizeof own, "%.440s%08" PRIx32 "-%ld", kind, keeper_machine(), (long) child_self());
+	KV_TRY(rclone_run("write to", root, WORDS("rcat", "--", own), describe_holder(text)));
+	st = keeper_start(&keepers[archive], &(KeeperWork){ renew, RENEW_MS, release, own });
+	if (st == ST_BUSY) /* no process could be started, which does not mean that another has the lock */
+		return ST_IO_ERROR;
+	if (st == ST_OK)
+		st = check_others(root, kind, own, holder);
+	if (st == ST_OK) {
+		*lock = archive;
+		return ST_OK;
+	}
+	snprintf(why, sizeof why, "%s", status_detail());
+	keeper_end(&keepers[archive]);
+	return status_fail(st, "%s", why);
+}
+
+void
+remote_unlock(int lock)
+{
+	keeper_end(&keepers[lock]);
+}

@@ -1,0 +1,137 @@
+/*
+ * remote_upload.c - writes and removes a remote's objects in batches.
+ *
+ * Files gather in a temporary folder, which rclone moves to the remote while the next one fills. rclone reads whole
+ * files and knows their sizes, so it can retry, and the death of this process never ends an object early.
+ */
+#include <stdio.h>
+
+#include "remote_internal.h"
+
+typedef struct Upload {
+	char dir[FS_PATH_MAX]; /* "": there is none */
+	char to[FS_PATH_MAX];
+	size_t files;
+	uint64_t bytes;
+	Rclone rclone;
+} Upload;
+
+static Upload filling, moving[REMOTE_TRANSFERS];
+static unsigned made;
+static Buf doomed; /* lines: names below `doomed_in` */
+static char doomed_in[FS_PATH_MAX];
+
+static void
+discard(Upload *u)
+{
+	program_kill(&u->rclone.program);
+	if (u->dir[0] != '\0')
+		(void) !fs_remove_tree(u->dir); /* what stays goes with the temporary folder */
+	*u = (Upload){ .files = 0 };
+}
+
+static Status
+finish(Upload *u)
+{
+	if (u->rclone.program.pid != 0)
+		KV_TRY(rclone_wait(&u->rclone, NULL));
+	discard(u);
+	return ST_OK;
+}
+
+/* An object of the same size and time may be damaged, so it is replaced in any case. */
+static Status
+send_filled(void)
+{
+	Upload *u = moving;
+
+	if (filling.files == 0)
+		return ST_OK;
+	while (u->rclone.program.pid != 0 && u + 1 < moving + REMOTE_TRANSFERS)
+		u++;
+	KV_TRY(finish(u));
+	*u = filling;
+	filling = (Upload){ .files = 0 };
+	return rclone_start(
+		&u->rclone, "write to", u->to,
+		WORDS("move", "--ignore-times", "--ignore-existing=false", "--no-traverse", "--", u->dir, u->to),
+		slice_of(NULL, 0));
+}
+
+Status
+upload_put(const char *local, const char *object)
+{
+	char folder[FS_PATH_MAX], path[FS_PATH_MAX];
+	const char *name = store_split(object, folder);
+	uint64_t bytes;
+
+	if (strcmp(folder, filling.to) != 0)
+		KV_TRY(send_filled());
+	if (filling.files == 0) {
+		KV_TRY(rclone_temp_path("out", ++made, filling.dir));
+		KV_TRY(fs_mkdir(filling.dir));
+		memcpy(filling.to, folder, sizeof folder);
+	}
+	snprintf(path, sizeof path, "%.400s/%.100s", filling.dir, name);
+	KV_TRY(store_folder.size(local, &bytes));
+	KV_TRY(fs_rename(local, path));
+	filling.files++;
+	filling.bytes += bytes;
+	return filling.bytes >= REMOTE_BATCH_BYTES || filling.files >= REMOTE_BATCH_FILES ? send_filled() : ST_OK;
+}
+
+Status
+upload_poll(bool all, bool *ready)
+{
+	size_t running = 0;
+
+	for (Upload *u = moving; u < moving + REMOTE_TRANSFERS; u++) {
+		if (u->rclone.program.pid != 0 && program_has_ended(&u->rclone.program))
+			KV_TRY(finish(u));
+		running += u->rclone.program.pid != 0;
+	}
+	*ready = all ? running == 0 && filling.files == 0 : running < REMOTE_TRANSFERS;
+	return all && running < REMOTE_TRANSFERS ? send_filled() : ST_OK;
+}
+
+static Status
+remove_doomed(void)
+{
+	Status st = ST_OK;
+
+	if (doomed.len > 0)
+		st = rclone_run("remove files from", doomed_in,
+						WORDS("delete", "--files-from-raw", "-", "--", doomed_in), slice_buf(&doomed));
+	buf_free(&doomed);
+	return st;
+}
+
+Status
+upload_remove(const char *object)
+{
+	if (strcmp(doomed_in, listing_base()) != 0)
+		KV_TRY(remove_doomed());
+	snprintf(doomed_in, sizeof doomed_in, "%s", listing_base());
+	return buf_printf(&doomed, "%s\n", object + strlen(doomed_in) + 1);
+}
+
+Status
+upload_sync(void)
+{
+	KV_TRY(send_filled());
+	for (size_t i = 0; i < REMOTE_TRANSFERS; i++)
+		KV_TRY(finish(&moving[i]));
+	return remove_doomed();
+}
+
+void
+upload_end(bool own)
+{
+	for (size_t i = 0; own && i < REMOTE_TRANSFERS; i++)
+		discard(&moving[i]);
+	if (own)
+		discard(&filling);
+	memset(moving, 0, sizeof moving);
+	filling = (Upload){ .files = 0 };
+	buf_free(&doomed);
+}

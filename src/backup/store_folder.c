@@ -1,0 +1,188 @@
+/*
+ * store_folder.c - backups in a local or mounted folder.
+ *
+ * Files are written where they stay, and a rename makes a backup count.
+ */
+#include <stdio.h>
+
+#include "backup_internal.h"
+#include "port/child.h"
+
+#define LOG_FILE_BYTES (16U << 20)
+
+static Status
+check_name(const char *root)
+{
+	Status st = fs_list(root, store_ignore_name, NULL);
+	const char *url = strstr(root, "://"), *slash = strchr(root, '/');
+
+	if (st == ST_NOT_FOUND && url != NULL)
+		return status_fail(
+			ST_USAGE,
+			"\"%s\" is a URL, but backups are kept only in local folders and in remotes of rclone: "
+			"make a remote with rclone config, and write " STORE_REMOTE_PREFIX "REMOTE:%s",
+			root, url + 3);
+	if (st == ST_NOT_FOUND && store_looks_remote(root) && slash != NULL && slash[1] != '\0')
+		return repo_is_missing(ST_USAGE, root);
+	if (st == ST_IO_ERROR && fs_is_file(root))
+		return status_fail(
+			ST_USAGE,
+			"\"%s\" is a file, not a folder of backups. If it is a tar archive, unpack it into an "
+			"empty folder first, and name that folder",
+			root);
+	return ST_OK;
+}
+
+static Status
+anchor(const char *root, char *out, size_t size)
+{
+	size_t len = 0;
+
+	if (store_looks_remote(root)) /* the message has the name as it was typed */
+		return check_name(root) != ST_OK ? ST_USAGE : repo_is_missing(ST_NOT_FOUND, root);
+	if (root[0] != '/') {
+		KV_TRY(child_enter_dir(".", out, size - 1));
+		len = strlen(out);
+		out[len++] = '/';
+	}
+	snprintf(out + len, size - len, "%s", root);
+	return ST_OK;
+}
+
+/* The system resolves it, so a slash at the end, "." and links lead to the same place. */
+static void
+parent(const char *root, char *out)
+{
+	snprintf(out, FS_PATH_MAX, "%.500s/..", root);
+}
+
+static Status
+size(const char *path, uint64_t *bytes)
+{
+	Status st, closed;
+	int fd;
+
+	KV_TRY(fs_open(path, FS_READ, &fd));
+	st = fs_size(fd, bytes);
+	closed = fs_close(fd);
+	return st != ST_OK ? st : closed;
+}
+
+static Status
+same_path(const char *path, char *out)
+{
+	snprintf(out, FS_PATH_MAX, "%s", path);
+	return ST_OK;
+}
+
+static Status
+expect(Slice paths)
+{
+	(void) paths;
+	return ST_OK;
+}
+
+static Status
+refresh(const char *folder)
+{
+	(void) folder;
+	return ST_OK;
+}
+
+static Status
+always_ready(bool all, bool *ready)
+{
+	(void) all;
+	*ready = true;
+	return ST_OK;
+}
+
+/* The workplace is the folder itself. */
+static Status
+in_place(const char *from, const char *to)
+{
+	(void) from;
+	(void) to;
+	return ST_OK;
+}
+
+static Status
+publish(const char *local, const char *folder)
+{
+	char backups[FS_PATH_MAX];
+
+	(void) store_split(folder, backups);
+	KV_TRY(fs_rename(local, folder));
+	return fs_sync_dir(backups);
+}
+
+/* Its name says so. If BACKUP is missing in it, that is damage. */
+static bool
+is_published(const char *folder)
+{
+	(void) folder;
+	return true;
+}
+
+static Status
+withdraw(const char *folder, char *rest)
+{
+	char backups[FS_PATH_MAX];
+
+	(void) store_split(folder, backups);
+	snprintf(rest, FS_PATH_MAX, "%.480s/" REPO_UNFINISHED, backups);
+	KV_TRY(fs_remove_tree(rest));
+	KV_TRY(fs_rename(folder, rest));
+	return fs_sync_dir(backups);
+}
+
+static Status
+lock(const char *root, const char *folder, int *fd, char holder[STORE_HOLDER_MAX])
+{
+	char path[FS_PATH_MAX];
+	pid_t pid = 0;
+	Status st;
+
+	snprintf(path, sizeof path, "%.400s/%s%s" REPO_LOCK, root, folder, folder[0] != '\0' ? "/" : "");
+	st = child_lock_file(path, fd, &pid);
+	snprintf(holder, STORE_HOLDER_MAX, "process %ld", (long) pid);
+	return st;
+}
+
+static void
+unlock(int fd)
+{
+	if (fs_close(fd) != ST_OK)
+		(void) status_detail(); /* nothing was written through it */
+}
+
+const Store store_folder = {
+	.check_name = check_name,
+	.anchor = anchor,
+	.parent = parent,
+	.list = fs_list,
+	.size = size,
+	.fetch = same_path,
+	.fetch_newest = same_path,
+	.expect = expect,
+	.refresh = refresh,
+	.free_space = fs_free_space,
+	.mkdir = fs_mkdir,
+	.workplace = same_path,
+	.put = fs_rename,
+	.poll = always_ready,
+	.check_out = in_place,
+	.check_in = in_place,
+	.replace = fs_replace_file,
+	.remove = fs_remove_tree,
+	.sync = fs_sync_dir,
+	.rename = fs_rename,
+	.publish = publish,
+	.is_published = is_published,
+	.withdraw = withdraw,
+	.lock = lock,
+	.unlock = unlock,
+	.log_file_max = LOG_FILE_BYTES,
+	.log_file_enough = LOG_FILE_BYTES,
+	.poll_ms = 100,
+};

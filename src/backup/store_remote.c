@@ -1,0 +1,417 @@
+/*
+ * store_remote.c - backups in a remote of rclone.
+ *
+ * A remote has no rename, no append and no empty folders. So a backup counts once its BACKUP is there, which is written
+ * last and removed first, and the newest file of the archive is replaced as a whole.
+ */
+#include <stdio.h>
+
+#include "common/crc32c.h"
+#include "remote_internal.h"
+
+#define NO_INPUT slice_of(NULL, 0)
+
+/* ---- names */
+
+/* Where PATH begins in REMOTE:PATH. REMOTE may begin with a colon, and have quoted options. NULL: there is no PATH. */
+static const char *
+path_part(const char *object)
+{
+	char quote = '\0';
+
+	for (const char *p = object + (object[0] == ':'); *p != '\0'; p++)
+		if (quote != '\0')
+			quote = (char) (*p == quote ? '\0' : quote);
+		else if (*p == '"' || *p == '\'')
+			quote = *p;
+		else if (*p == ':')
+			return p + 1;
+		else if (*p == '/')
+			break;
+	return NULL;
+}
+
+static void
+forget(bool own)
+{
+	upload_end(own);
+	download_end(own);
+	listing_end();
+}
+
+/* Every call begins here. */
+static Status
+object_of(const char *path, char *out)
+{
+	const char *name = path + sizeof STORE_REMOTE_PREFIX - 1, *part = path_part(name);
+	size_t len = part != NULL ? (size_t) (part - name) : 0;
+
+	if (rclone_is_inherited())
+		forget(false);
+	if (part == NULL || part[strspn(part, "/")] == '\0' || strlen(path) >= FS_PATH_MAX)
+		return status_fail(ST_USAGE,
+						   "\"%s\" does not name a remote and a folder in it: write " STORE_REMOTE_PREFIX
+						   "REMOTE:PATH, such as " STORE_REMOTE_PREFIX "s3:bucket/kvd",
+						   path);
+	memcpy(out, name, len);
+	for (const char *p = part; *p != '\0'; p++)
+		if (*p != '/' || (p[1] != '/' && p[1] != '\0'))
+			out[len++] = *p;
+	out[len] = '\0';
+	return store_failure();
+}
+
+static Status
+check_name(const char *root)
+{
+	char object[FS_PATH_MAX];
+
+	return object_of(root, object);
+}
+
+static Status
+anchor(const char *root, char *out, size_t size)
+{
+	KV_TRY(check_name(root));
+	snprintf(out, size, "%s", root);
+	return rclone_anchor();
+}
+
+/* A folder at the top of a remote stands alone: its neighbours are other buckets. */
+static void
+parent(const char *root, char *out)
+{
+	char object[FS_PATH_MAX];
+	const char *part = object_of(root, object) == ST_OK ? path_part(object) : NULL;
+	const char *slash = part != NULL ? strrchr(part + 1, '/') : NULL;
+
+	if (slash != NULL)
+		snprintf(out, FS_PATH_MAX, STORE_REMOTE_PREFIX "%.*s", (int) (slash - object), object);
+	else
+		snprintf(out, FS_PATH_MAX, "%s", root);
+}
+
+/* ---- reading */
+
+static Status
+is_missing(const char *path)
+{
+	return status_fail(ST_NOT_FOUND, "there is no \"%s\"", path);
+}
+
+static Status
+list(const char *path, FsListFn fn, void *arg)
+{
+	char folder[FS_PATH_MAX], last[FS_PATH_MAX] = "";
+	Buf all = { 0 };
+	Status st;
+
+	KV_TRY(object_of(path, folder));
+	st = listing_below(folder, &all);
+	if (st == ST_OK && all.len == 0)
+		st = is_missing(path);
+	for (size_t at = 0; st == ST_OK && at < all.len; at += strlen((char *) all.data + at) + 1) {
+		const char *name = (const char *) all.data + at + strlen(folder) + 1;
+		size_t len = strcspn(name, "/");
+
+		if (len == strlen(last) && strncmp(name, last, len) == 0)
+			continue;
+		snprintf(last, sizeof last, "%.*s", (int) len, name);
+		st = fn(arg, last);
+	}
+	buf_free(&all);
+	return st;
+}
+
+static Status
+look_up(const char *path, char *object, uint64_t *bytes)
+{
+	char folder[FS_PATH_MAX];
+
+	KV_TRY(object_of(path, object));
+	(void) store_split(object, folder);
+	KV_TRY(listing_cover(folder));
+	return listing_find(object, bytes) ? ST_OK : is_missing(path);
+}
+
+static Status
+size(const char *path, uint64_t *bytes)
+{
+	char object[FS_PATH_MAX];
+
+	return look_up(path, object, bytes);
+}
+
+static Status
+fetch(const char *path, char *local)
+{
+	char object[FS_PATH_MAX];
+	uint64_t bytes;
+
+	KV_TRY(look_up(path, object, &bytes));
+	return download_get(object, local);
+}
+
+static Status
+fetch_newest(const char *path, char *local)
+{
+	char object[FS_PATH_MAX];
+
+	KV_TRY(object_of(path, object));
+	return download_newest(object, local);
+}
+
+static Status
+expect(Slice paths)
+{
+	char object[FS_PATH_MAX];
+	Buf objects = { 0 };
+	Status st = ST_OK;
+
+	for (size_t at = 0; st == ST_OK && at < paths.len; at += strlen((const char *) paths.data + at) + 1) {
+		st = object_of((const char *) paths.data + at, object);
+		if (st == ST_OK)
+			st = buf_append(&objects, object, strlen(object) + 1);
+	}
+	if (st == ST_OK)
+		st = download_plan(slice_buf(&objects));
+	buf_free(&objects);
+	return st;
+}
+
+static Status
+refresh(const char *path)
+{
+	char folder[FS_PATH_MAX];
+
+	KV_TRY(object_of(path, folder));
+	download_drop(folder);
+	return listing_refresh(folder);
+}
+
+/* ---- writing */
+
+/* Few remotes say it. A full one refuses an upload. */
+static Status
+free_space(const char *root, uint64_t *bytes)
+{
+	*bytes = INT64_MAX;
+	return check_name(root);
+}
+
+/* A folder appears with its first object. What follows will use this one, so it is listed as a whole. */
+static Status
+make_folder(const char *path)
+{
+	char folder[FS_PATH_MAX];
+
+	KV_TRY(object_of(path, folder));
+	return listing_cover(folder);
+}
+
+static Status
+workplace(const char *root, char *out)
+{
+	static const char *const folders[] = { "", REPO_BACKUPS, REPO_LOG };
+	char object[FS_PATH_MAX], path[FS_PATH_MAX];
+
+	KV_TRY(object_of(root, object));
+	KV_TRY(rclone_temp_path("work", crc32c(0, object, strlen(object)), out));
+	for (size_t i = 0; i < sizeof folders / sizeof *folders; i++) {
+		snprintf(path, sizeof path, "%.400s/%s", out, folders[i]);
+		KV_TRY(fs_mkdir(path));
+	}
+	return ST_OK;
+}
+
+static Status
+put(const char *local, const char *path)
+{
+	char object[FS_PATH_MAX];
+
+	KV_TRY(object_of(path, object));
+	download_drop(object);
+	return upload_put(local, object);
+}
+
+static Status
+check_out(const char *path, const char *local)
+{
+	char object[FS_PATH_MAX], copy[FS_PATH_MAX];
+
+	KV_TRY(object_of(path, object));
+	KV_TRY(fetch(path, copy));
+	download_drop(object);
+	return fs_rename(copy, local);
+}
+
+static Status
+check_in(const char *local, const char *path)
+{
+	char object[FS_PATH_MAX];
+	uint64_t bytes;
+
+	KV_TRY(object_of(path, object));
+	KV_TRY(store_folder.size(local, &bytes));
+	download_drop(object);
+	KV_TRY(rclone_run("write", object,
+					  WORDS("copyto", "--ignore-times", "--ignore-existing=false", "--", local, object),
+					  NO_INPUT));
+	return listing_note(object, bytes);
+}
+
+static Status
+replace(const char *path, const void *data, size_t len)
+{
+	char local[FS_PATH_MAX];
+
+	KV_TRY(check_name(path));
+	KV_TRY(rclone_temp_path("small", 0, local));
+	KV_TRY(fs_replace_file(local, data, len));
+	return check_in(local, path);
+}
+
+static Status
+remove_all(const char *path)
+{
+	char name[FS_PATH_MAX];
+	Buf all = { 0 };
+	uint64_t bytes;
+	Status st = look_up(path, name, &bytes);
+
+	if (st == ST_OK)
+		st = upload_remove(name);
+	else if (st == ST_NOT_FOUND)
+		st = listing_below(name, &all);
+	for (size_t at = 0; st == ST_OK && at < all.len; at += strlen((char *) all.data + at) + 1)
+		st = upload_remove((char *) all.data + at);
+	buf_free(&all);
+	KV_TRY(st);
+	listing_drop(name);
+	return ST_OK;
+}
+
+static Status
+sync_all(const char *folder)
+{
+	KV_TRY(check_name(folder));
+	return upload_sync();
+}
+
+/* At any moment one of the two has all backups, and the old name is free only when nothing else is left there. */
+static Status
+rename_root(const char *root, const char *to)
+{
+	static const char *const records = "/" REPO_BACKUPS "/*/" BACKUP_RECORD;
+	char from[FS_PATH_MAX], object[FS_PATH_MAX];
+
+	KV_TRY(object_of(root, from));
+	KV_TRY(object_of(to, object));
+	KV_TRY(rclone_run("write to", object, WORDS("copy", "--exclude", records, "--", from, object), NO_INPUT));
+	KV_TRY(rclone_run("write to", object, WORDS("copy", "--", from, object), NO_INPUT));
+	KV_TRY(
+		rclone_run("remove files from", from, WORDS("delete", "--exclude", records, "--", from), NO_INPUT));
+	KV_TRY(rclone_run("remove files from", from, WORDS("delete", "--", from), NO_INPUT));
+	KV_TRY(refresh(root));
+	return refresh(to);
+}
+
+/* ---- the folder of one backup */
+
+static Status
+publish(const char *dir, const char *folder)
+{
+	static const char *const names[] = { BACKUP_LIST, BACKUP_LOG };
+	char local[FS_PATH_MAX], path[FS_PATH_MAX], object[FS_PATH_MAX];
+	uint64_t bytes;
+
+	for (size_t i = 0; i < sizeof names / sizeof *names; i++) {
+		snprintf(local, sizeof local, "%.480s/%s", dir, names[i]);
+		snprintf(path, sizeof path, "%.480s/%s", folder, names[i]);
+		KV_TRY(object_of(path, object));
+		KV_TRY(store_folder.size(local, &bytes));
+		KV_TRY(put(local, path));
+		KV_TRY(listing_note(object, bytes));
+	}
+	KV_TRY(upload_sync());
+	snprintf(local, sizeof local, "%.480s/" BACKUP_RECORD, dir);
+	snprintf(path, sizeof path, "%.480s/" BACKUP_RECORD, folder);
+	return check_in(local, path);
+}
+
+static bool
+is_published(const char *folder)
+{
+	char path[FS_PATH_MAX];
+	uint64_t bytes;
+
+	snprintf(path, sizeof path, "%.480s/" BACKUP_RECORD, folder);
+	return size(path, &bytes) != ST_NOT_FOUND;
+}
+
+static Status
+withdraw(const char *folder, char *rest)
+{
+	snprintf(rest, FS_PATH_MAX, "%.480s/" BACKUP_RECORD, folder);
+	KV_TRY(remove_all(rest));
+	snprintf(rest, FS_PATH_MAX, "%s", folder);
+	return upload_sync();
+}
+
+/* ---- locks */
+
+static Status
+lock(const char *root, const char *folder, int *out, char holder[STORE_HOLDER_MAX])
+{
+	char object[FS_PATH_MAX];
+
+	*out = -1;
+	KV_TRY(object_of(root, object));
+	return remote_lock(object, folder[0] != '\0', out, holder);
+}
+
+/* Changes that were not synced must not happen after the lock is gone. */
+static void
+unlock(int held)
+{
+	upload_end(true);
+	remote_unlock(held);
+}
+
+void
+store_end(void)
+{
+	forget(!rclone_is_inherited());
+	rclone_end();
+}
+
+const Store store_remote = {
+	.check_name = check_name,
+	.anchor = anchor,
+	.parent = parent,
+	.list = list,
+	.size = size,
+	.fetch = fetch,
+	.fetch_newest = fetch_newest,
+	.expect = expect,
+	.refresh = refresh,
+	.free_space = free_space,
+	.mkdir = make_folder,
+	.workplace = workplace,
+	.put = put,
+	.poll = upload_poll,
+	.check_out = check_out,
+	.check_in = check_in,
+	.replace = replace,
+	.remove = remove_all,
+	.sync = sync_all,
+	.rename = rename_root,
+	.publish = publish,
+	.is_published = is_published,
+	.withdraw = withdraw,
+	.lock = lock,
+	.unlock = unlock,
+	.log_file_max = 64U << 20,
+	.log_file_enough = 1U << 20, /* each round uploads the newest file again */
+	.poll_ms = 1000,
+};
