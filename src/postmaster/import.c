@@ -1,5 +1,5 @@
 /*
- * import.c - kvd --import-etcd: an export of etcd becomes a new data directory.
+ * import.c - kvd --import-etcd: a snapshot or an export of etcd becomes a new data directory.
  *
  * Offline. The file is read twice: first to check it and to learn its leases, then to write the keys and leases into
  * the log. As in a restore, the log is then replayed into tables, and the versions jump beyond etcd's revision
@@ -8,9 +8,11 @@
 #include <inttypes.h>
 #include <stdio.h>
 
-#include "backend/etcd_export.h"
+#include "backend/etcd_snapshot.h"
 #include "backend/first_auth.h"
+#include "backup/snapshot_file.h"
 #include "common/config.h"
+#include "common/escape.h"
 #include "common/key_table.h"
 #include "ipc/logclock.h"
 #include "ipc/procslot.h"
@@ -25,10 +27,11 @@
 #include "storage/transfer.h"
 
 #define PIECE 1048576 /* bytes of the file that are read, and of a record that are written, at once */
-#define HEAD_BYTES 64 /* that tell what kind of file it is */
+#define KEY_SHOWN 60  /* bytes in a message */
 #define RECORD_OPS 4096
 #define WRITE_MS 600000
 #define LAST_LINE "{\"kvd-export\":\"complete\"}" /* of contrib/etcd-export */
+#define LOGINS_LINE "{\"kvd-export\":\"logins\"}"
 #define REVISION_MAX (INT64_C(1) << 50)
 
 typedef struct KnownLease {
@@ -40,6 +43,9 @@ static struct {
 	const char *path;
 	int fd;
 	uint64_t start; /* of the text, after a byte-order mark */
+	bool is_snapshot;
+	EtcdSnapshot snapshot;
+	EtcdUsers users;
 	Control control;
 	KeyTable leases; /* those that live */
 	uint64_t revision, announced;
@@ -59,21 +65,79 @@ typedef struct Pass {
 } Pass;
 
 static Status
-note_lease(const ExportLine *line)
+note_lease(int64_t id, int64_t ttl)
 {
 	KnownLease *lease;
 
-	if (line->ttl < 0)
-		return ST_OK;
-	if (line->granted_ttl <= 0 || line->granted_ttl > (int64_t) (LEASE_TTL_MAX_MS / 1000))
-		return status_fail(ST_BAD_REQUEST, "lease %" PRIx64 " has an impossible TTL", (uint64_t) line->lease);
-	lease = key_table_entry(&job.leases, slice_of(&line->lease, sizeof line->lease));
+	if (ttl <= 0 || ttl > (int64_t) (LEASE_TTL_MAX_MS / 1000))
+		return status_fail(ST_BAD_REQUEST, "lease %" PRIx64 " has an impossible TTL", (uint64_t) id);
+	lease = key_table_entry(&job.leases, slice_of(&id, sizeof id));
 	if (lease == NULL)
 		return ST_OUT_OF_MEMORY;
-	lease->id = line->lease;
-	lease->ttl = line->granted_ttl;
+	lease->id = id;
+	lease->ttl = ttl;
 	return ST_OK;
 }
+
+static Status
+refuse_key(const KeyValue *kv)
+{
+	Buf shown = { 0 };
+	Status st =
+		escape_text(&shown, slice_of(kv->key.data, kv->key.len < KEY_SHOWN ? kv->key.len : KEY_SHOWN));
+
+	if (st == ST_OK)
+		st = status_fail(
+			ST_BAD_REQUEST,
+			"a key of %zu bytes with a value of %zu bytes is too large for kvd: delete it in etcd "
+			"first. It begins with \"%.*s\"",
+			kv->key.len, kv->value.len, (int) shown.len, (const char *) shown.data);
+	buf_free(&shown);
+	return st;
+}
+
+/* arg: the Pass. */
+static Status
+take_key(void *arg, const KeyValue *kv)
+{
+	Pass *p = arg;
+
+	if (kv->key.len > (kv->lease != 0 ? LEASE_KEY_MAX : KV_KEY_MAX) || kv->value.len > KV_VALUE_MAX)
+		return refuse_key(kv);
+	p->keys++;
+	return p->key != NULL ? p->key(p, kv) : ST_OK;
+}
+
+/* ---- a snapshot */
+
+static Status
+read_bytes_at(void *arg, uint64_t offset, size_t len, uint8_t *to)
+{
+	size_t got;
+
+	(void) arg;
+	KV_TRY(fs_pread(job.fd, to, len, offset, &got));
+	return got == len ? ST_OK : status_fail(ST_CORRUPT, "it has become shorter while it was read");
+}
+
+static Status
+check_snapshot(void)
+{
+	EtcdSnapshot *s = &job.snapshot;
+	Pass p = { 0 };
+
+	s->file.read = read_bytes_at;
+	KV_TRY(fs_size(job.fd, &s->file.size));
+	KV_TRY(etcd_snapshot_open(s));
+	job.revision = s->revision;
+	if (job.revision > REVISION_MAX)
+		return status_fail(ST_BAD_REQUEST, "the revision is too high for kvd");
+	KV_TRY(etcd_snapshot_leases(s, note_lease));
+	KV_TRY(etcd_snapshot_users(s, &job.users));
+	return etcd_snapshot_keys(s, take_key, &p);
+}
+
+/* ---- an export */
 
 static Status
 note_page(const ExportLine *page)
@@ -97,14 +161,8 @@ read_keys(Pass *p, ExportLine *page)
 	while ((st = export_next_key(page, &kv)) == ST_OK) {
 		if (slice_cmp(kv.key, slice_buf(&p->last)) <= 0)
 			continue;
-		if (kv.key.len > (kv.lease != 0 ? LEASE_KEY_MAX : KV_KEY_MAX) || kv.value.len > KV_VALUE_MAX)
-			return status_fail(ST_BAD_REQUEST,
-							   "a key of %zu bytes with a value of %zu bytes is too large for kvd",
-							   kv.key.len, kv.value.len);
 		KV_TRY(buf_set(&p->last, kv.key));
-		p->keys++;
-		if (p->key != NULL)
-			KV_TRY(p->key(p, &kv));
+		KV_TRY(take_key(p, &kv));
 	}
 	return st == ST_NOT_FOUND ? ST_OK : st;
 }
@@ -113,6 +171,7 @@ static Status
 read_line(Pass *p)
 {
 	ExportLine line;
+	bool logins;
 
 	p->line++;
 	while (p->text.len > 0 && strchr(" \t\r", p->text.data[p->text.len - 1]) != NULL)
@@ -122,14 +181,18 @@ read_line(Pass *p)
 	if (p->complete)
 		return status_fail(ST_BAD_REQUEST, "more text follows the end of the export");
 	p->complete = slice_eq(slice_buf(&p->text), slice_str(LAST_LINE));
-	if (p->complete) {
+	logins = slice_eq(slice_buf(&p->text), slice_str(LOGINS_LINE));
+	job.users.logins |= logins;
+	if (p->complete || logins) {
 		buf_clear(&p->text);
 		return ST_OK;
 	}
 	KV_TRY(export_read_line(slice_buf(&p->text), &p->memory, &line));
 	buf_clear(&p->text);
-	if (p->key == NULL)
-		KV_TRY(line.header.data != NULL ? note_page(&line) : note_lease(&line));
+	if (p->key == NULL && line.header.data != NULL)
+		KV_TRY(note_page(&line));
+	else if (p->key == NULL && line.ttl >= 0)
+		KV_TRY(note_lease(line.lease, line.granted_ttl));
 	return read_keys(p, &line);
 }
 
@@ -169,17 +232,27 @@ read_file(Pass *p)
 	return st == ST_BAD_REQUEST ? status_prefix(st, "%s, line %" PRIu64, job.path, p->line) : st;
 }
 
-/* Most other files are snapshots of etcd. */
+/* ---- either */
+
 static Status
 check_start(void)
 {
-	char head[HEAD_BYTES + 1] = "";
+	char head[SNAPSHOT_HEAD + 1] = "";
 	size_t len;
-	Status st = fs_pread(job.fd, head, HEAD_BYTES, 0, &len);
+	Status st = fs_pread(job.fd, head, SNAPSHOT_HEAD, 0, &len);
 
 	if (st != ST_OK)
 		return status_prefix(st, "%s is read twice, so it has to be a file, and not a pipe or a folder",
 							 job.path);
+	if (len == 0)
+		return status_fail(ST_BAD_REQUEST, "%s is empty", job.path);
+	if (snapshot_file_recognizes(slice_of(head, len)))
+		return status_fail(ST_USAGE,
+						   "%s is a snapshot of kvd, not of etcd: use --restore instead of --import-etcd",
+						   job.path);
+	job.is_snapshot = bolt_recognizes(slice_of(head, len));
+	if (job.is_snapshot)
+		return ST_OK;
 	if (memcmp(head, "\xff\xfe", 2) == 0 || memcmp(head, "\xfe\xff", 2) == 0)
 		return status_fail(ST_BAD_REQUEST,
 						   "%s is in UTF-16: convert it, for example with iconv -f utf-16 -t utf-8",
@@ -188,8 +261,8 @@ check_start(void)
 	if (head[job.start + strspn(head + job.start, " \t\r\n")] == '{')
 		return ST_OK;
 	return status_fail(ST_BAD_REQUEST,
-					   "%s is no export: make one with contrib/etcd-export. If you have only a "
-					   "snapshot of etcd, restore it into an etcd first",
+					   "%s is neither a snapshot of etcd nor an output of contrib/etcd-export, or its "
+					   "beginning is damaged. If it is compressed, unpack it first",
 					   job.path);
 }
 
@@ -197,10 +270,15 @@ Status
 import_check(const char *path)
 {
 	Pass p = { 0 };
+	Status st;
 
 	job.path = path;
 	KV_TRY(fs_open(path, FS_READ, &job.fd));
 	KV_TRY(check_start());
+	if (job.is_snapshot) {
+		st = check_snapshot();
+		return st == ST_OK ? ST_OK : status_prefix(st, "nothing was imported from %s", path);
+	}
 	KV_TRY(read_file(&p));
 	if (job.revision == 0)
 		return status_fail(ST_BAD_REQUEST,
@@ -265,6 +343,17 @@ write_key(Pass *p, const KeyValue *kv)
 	return op_encode(&p->body, &op);
 }
 
+/* arg: the Pass. */
+static Status
+write_op(void *arg, const Op *op)
+{
+	Pass *p = arg;
+
+	KV_TRY(make_room(p, op->key.len + op->value.len));
+	p->ops++;
+	return op_encode(&p->body, op);
+}
+
 static Status
 write_leases(Pass *p)
 {
@@ -305,7 +394,9 @@ write_all(void)
 	Status st;
 
 	KV_TRY(open_log());
-	st = read_file(&p);
+	st = job.is_snapshot ? etcd_snapshot_keys(&job.snapshot, take_key, &p) : read_file(&p);
+	if (st == ST_OK)
+		st = import_logins_write(&job.users, write_op, &p);
 	if (st == ST_OK) /* they come last, so the import takes nothing of their TTL */
 		st = write_leases(&p);
 	buf_free(&p.body);
@@ -345,6 +436,7 @@ static Status
 import_all(void)
 {
 	KV_TRY(first_auth_check());
+	KV_TRY(import_logins_prepare(&job.users));
 	KV_TRY(control_make(&job.control, (uint32_t) config.wal_segment_size));
 	KV_TRY(initdir_make_marker(RESTORE_MARKER));
 	KV_TRY(initdir_sweep());
@@ -372,6 +464,13 @@ import_do(const char *shown)
 			"command again. The cause",
 			shown);
 	KV_TRY(initdir_tidy());
+	if (job.is_snapshot && !job.snapshot.file.has_checksum)
+		printf("the file has no checksum, so damage in a value would go unnoticed. If it is member/snap/db, "
+			   "it has "
+			   "all writes only if that etcd was stopped cleanly\n");
+	if (!job.is_snapshot && job.users.logins)
+		printf("an export has no users: add them with kvctl user add, or import a snapshot instead\n");
+	import_logins_tell(&job.users, shown);
 	printf("made %s, as a new cluster of one node.\n"
 		   "  start it:    kvctl start -D %s\n"
 		   "  other nodes: they join with empty directories: kvctl cluster add (doc/cluster.md)\n",

@@ -34,6 +34,7 @@ typedef struct Arguments {
 	bool yes;
 	const char *restore; /* folder; NULL: nothing is restored */
 	Wish wish;
+	bool snapshot;       /* `restore` names the file of etcdctl snapshot save */
 	bool hash;           /* of what is restored */
 	const char *import;  /* file of --import-etcd; NULL: nothing is imported */
 } Arguments;
@@ -59,6 +60,7 @@ static const char help_text[] =
 	"  --recover-alone turn a stopped node into a cluster of one, after the majority of its cluster is lost\n"
 	"                  for good. kvd prints what may be lost; it changes something only with --yes\n"
 	"  --restore FOLDER  make the data directory DIR from a backup (kvctl backup FOLDER), then end\n"
+	"  --restore FILE  the same from the file that etcdctl snapshot save has got from a kvd\n"
 	"  --time TIME     with --restore: the data as it was then, such as '2026-12-18 14:59:07'; local time, or\n"
 	"                  UTC with a Z after it. Without it: the newest data that FOLDER has\n"
 	"  --lsn N         with --restore: all writes whose version is below N\n"
@@ -66,7 +68,7 @@ static const char help_text[] =
 	"  --apart         with --restore: restore one shard alone, to inspect it while the others are running\n"
 	"  --anyway        like --apart, and allow a time during a handover between shards\n"
 	"  --hash          with --restore: print the hash of the contents, as kvctl cluster check does\n"
-	"  --import-etcd FILE  make the data directory DIR from the output of etcd-export, then end\n"
+	"  --import-etcd FILE  make the data directory DIR from a snapshot of etcd (or etcd-export), then end\n"
 	"  --make-secret FILE  make a secret for the nodes of a cluster, for the setting peer_secret_file\n"
 	"  --help          print this text\n"
 	"  --version       print the version, and which optional features this build has\n"
@@ -465,14 +467,16 @@ enter_place(const char *dir)
  * what would refuse it afterwards.
  */
 static void
-check_backup(const Arguments *a)
+check_backup(Arguments *a)
 {
 	static char from[PATH_MAX_SHOWN], repo[2 * PATH_MAX_SHOWN];
 
 	must(child_enter_dir(".", from, sizeof from));
 	must(store_of(a->restore)->anchor(a->restore, repo, sizeof repo));
 	enter_place(a->dir);
-	must(restore_check(repo, &a->wish));
+	must(restore_snapshot_check(repo, &a->wish, &a->snapshot));
+	if (!a->snapshot)
+		must(restore_check(repo, &a->wish));
 	must(child_enter_dir(from, from, sizeof from));
 }
 
@@ -487,7 +491,7 @@ restore(const Arguments *a, const char *dir)
 	worker_apply_settings();
 	must(access_check(dir));
 	must(lock_take(dir));
-	must(a->import != NULL ? import_do(dir) : restore_do(dir, a->hash));
+	must(a->import != NULL ? import_do(dir) : (a->snapshot ? restore_snapshot_do : restore_do)(dir, a->hash));
 	return proc_output_end("kvd", 0, EXIT_FATAL);
 }
 

@@ -110,8 +110,24 @@ KV_CHECK Status restore_check(const char *repo, const Wish *wish);
  */
 KV_CHECK Status restore_do(const char *shown, bool hash);
 
+/* ---- restore_snapshot.c: kvd --restore with the file of "etcdctl snapshot save" */
+/* If the path names such a file, read all of it. USAGE: the file is one for --import-etcd. */
+KV_CHECK Status restore_snapshot_check(const char *path, const Wish *wish, bool *is_snapshot);
+/* As restore_do(), after restore_snapshot_check(). */
+KV_CHECK Status restore_snapshot_do(const char *shown, bool hash);
+
+/* ---- import_logins.c: the users of an import */
+struct EtcdUsers;
+struct Op;
+/* In the new directory: add the user that the settings name. BAD_SETTING. */
+KV_CHECK Status import_logins_prepare(struct EtcdUsers *users);
+KV_CHECK Status import_logins_write(const struct EtcdUsers *users, Status (*put)(void *arg, const struct Op *op),
+                                    void *arg);
+/* Print what became of them, and what the operator has to do. */
+void import_logins_tell(const struct EtcdUsers *users, const char *shown);
+
 /* ---- import.c: kvd --import-etcd */
-/* Open the file, and read all of it. BAD_REQUEST says what is wrong with it. */
+/* Open the file, and read all of it. A failure says what is wrong with it. */
 KV_CHECK Status import_check(const char *path);
 /* Into this directory, which holds nothing yet; after import_check(). REQUIRES the lock. shown: its name. */
 KV_CHECK Status import_do(const char *shown);

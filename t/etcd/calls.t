@@ -268,7 +268,7 @@ is($e->must('maintenance/alarm')->{alarms}, undef, 'there is no alarm');
 is(failure('maintenance/defragment'), '0 ', 'defragmenting succeeds');
 is(failure('maintenance/transfer-leadership', { targetID => 5 }), '9 etcdserver: bad leader transferee',
 	'a node that is no member cannot lead');
-my %advice = ('maintenance/snapshot' => 'backup', 'cluster/member/add' => 'cluster add', 'auth/user/add' => 'user add');
+my %advice = ('cluster/member/add' => 'cluster add', 'auth/user/add' => 'user add');
 like(failure($_), qr/\A12 .*"kvctl $advice{$_}"/, "$_ is refused with advice") for sort keys %advice;
 my @refused = slurp("$FindBin::Bin/../../src/backend/etcd/service.c") =~ /\{ REFUSED\(\w+, "\w+", "([^"]+)"/g;
 is(join(' ', grep { failure($_) !~ /\A12 .*"kvctl \w/ } @refused), '',

@@ -66,7 +66,7 @@ my %bad = (
 	'is cut short' => $page . $leases =~ s/\n.*/\n/sr,
 	'contrib/etcd-export did not make it' => $page =~ s/,"value":"dg=="//r,
 	'line 5: more text follows' => $page . $leases . $end . $page,
-	'is no export: make one with contrib/etcd-export' => "\0" x 16 . "\xed\xda\x0c\xed",
+	'is neither a snapshot of etcd nor an output of contrib/etcd-export' => "\x1f\x8b" . "\0" x 30,
 	'is in UTF-16: convert it' => "\xff\xfe" . ($page . $leases . $end) =~ s/(.)/$1\0/gsr,
 	'line 2: ' => $page . substr($leases, 0, 20),
 	'line 1: .*impossible revisions' => $page =~ s/"mod_revision":8/"mod_revision":6/r,

@@ -100,9 +100,8 @@ make_salt(uint8_t salt[SCRAM_SALT])
 	return ST_OK;
 }
 
-/* The administrator that the settings name. */
-static Status
-make_user(User *u)
+Status
+first_auth_make_user(User *u)
 {
 	char password[PASSWORD_MAX + 1];
 	uint8_t salted[SHA256_SIZE];
@@ -128,7 +127,7 @@ make_plan(Buf *out)
 	KV_TRY(buf_append(out, head, sizeof head));
 	if (name > 0) {
 		KV_TRY(buf_append(out, config.first_user, name));
-		KV_TRY(make_user(&u));
+		KV_TRY(first_auth_make_user(&u));
 		KV_TRY(user_encode(&u, out));
 	}
 	put_u32(out->data, crc32c(0, out->data + 4, out->len - 4));

@@ -131,6 +131,16 @@ KV_CHECK Status step_move_leader(Call *call);
 void end_move_leader(Call *call);
 KV_CHECK Status step_health(Call *call);
 
+/* snapshot.c */
+typedef struct SnapshotState {
+	struct SnapshotWriter *writer;
+	uint64_t revision;
+	uint64_t until_ns; /* the call ends unless a message is made before */
+	Buf blob;
+} SnapshotState;
+KV_CHECK Status step_snapshot(Call *call);
+void end_snapshot(Call *call);
+
 /* user_list.c: UserList and RoleList */
 KV_CHECK Status step_list_users(Call *call);
 

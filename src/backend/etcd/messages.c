@@ -311,6 +311,14 @@ const PbMessage pb_users_response = TABLE(users_response, 0);
 static const PbField roles_response[] = { { HEADER }, { FIELD(NAMES_NAMES, STRING, "roles"), LIST } };
 const PbMessage pb_roles_response = TABLE(roles_response, 0);
 
+static const PbField snapshot_response[] = {
+	{ HEADER },
+	{ FIELD(SNAPSHOT_REMAINING_BYTES, UINT64, "remaining_bytes") },
+	{ FIELD(SNAPSHOT_BLOB, BYTES, "blob") },
+	{ FIELD(SNAPSHOT_VERSION, STRING, "version") },
+};
+const PbMessage pb_snapshot_response = TABLE(snapshot_response, 0);
+
 static const char *const serving_states[] = { "UNKNOWN", "SERVING", "NOT_SERVING", NULL };
 static const PbField health_response[] = { { FIELD(HEALTH_STATUS, ENUM, "status"),
 											 .names = serving_states } };

@@ -153,11 +153,12 @@ enum { AUTHENTICATE_TOKEN = 2 };
 enum { AUTH_STATUS_ENABLED = 2 };
 enum { NAMES_NAMES = 2 }; /* of users, and of roles */
 
+enum { SNAPSHOT_REMAINING_BYTES = 2, SNAPSHOT_BLOB, SNAPSHOT_VERSION };
 enum { HEALTH_STATUS = 1, HEALTH_SERVING = 1, HEALTH_NOT_SERVING = 2 };
 
 extern const PbMessage pb_members_response, pb_status_response, pb_alarm_request, pb_alarm_response,
 	pb_move_leader_request, pb_authenticate_request, pb_authenticate_response, pb_auth_status_response,
-	pb_users_response, pb_roles_response, pb_health_response;
+	pb_users_response, pb_roles_response, pb_snapshot_response, pb_health_response;
 
 /* ---- Lock and Election */
 

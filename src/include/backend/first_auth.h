@@ -14,6 +14,8 @@
 KV_CHECK Status first_auth_check(void);
 /* While it is made: keep what the settings say. */
 KV_CHECK Status first_auth_keep(void);
+/* REQUIRES first_user. The administrator that the settings name. BAD_SETTING. */
+KV_CHECK Status first_auth_make_user(User *u);
 /* The directory joins a cluster that has begun already. */
 KV_CHECK Status first_auth_drop(void);
 /* Postmaster, at each start: take what was kept. */

@@ -21,6 +21,10 @@ KV_CHECK Status snapshot_open(bool member, TransferSum *out);
  * Bytes of the list or a table, fewer at its end, appended. NOT_FOUND: nothing open, or no such file in it.
  */
 KV_CHECK Status snapshot_read(uint64_t number, uint64_t offset, size_t length, Buf *out);
+/* REQUIRES an open snapshot. Its list of tables. */
+KV_CHECK Status snapshot_list(TransferList **out);
+/* REQUIRES that list. Compare every byte of its file i with the checksums, once for each file. CORRUPT, NOT_FOUND. */
+KV_CHECK Status snapshot_verify(const TransferList *list, uint64_t i);
 /* At the end of the connection; cheap when nothing is open. */
 void snapshot_close(void);
 

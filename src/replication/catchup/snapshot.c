@@ -82,6 +82,26 @@ snapshot_read(uint64_t number, uint64_t offset, size_t length, Buf *out)
 	return st;
 }
 
+Status
+snapshot_list(TransferList **out)
+{
+	return transfer_list_read(dir, out);
+}
+
+/* The check looks for a table under the name that a receiver gives it. */
+Status
+snapshot_verify(const TransferList *list, uint64_t i)
+{
+	TransferFile f = transfer_list_file(list, i);
+	char sent[FS_PATH_MAX], fetched[FS_PATH_MAX];
+
+	transfer_path(dir, f.number, sent, sizeof sent);
+	transfer_fetched_path(dir, &f, fetched, sizeof fetched);
+	if (strcmp(sent, fetched) != 0)
+		KV_TRY(fs_link(sent, fetched));
+	return transfer_verify(list, i, dir, NULL, NULL);
+}
+
 /* ---- house-keeping */
 typedef struct Sweep {
 	bool all;

@@ -90,7 +90,7 @@ my %METHODS = (
 	'election/observe' => describes({ name => HIDDEN }, needs => 'admin'), # it never ends for a client that may
 	'cluster/member/list' => describes({}, before_login => 1),
 	(map { ($_ => describes({}, needs => 'admin')) } qw(maintenance/defragment maintenance/transfer-leadership)),
-	(map { ($_ => describes({}, needs => 'admin')) } qw(auth/user/list auth/role/list)),
+	(map { ($_ => describes({}, needs => 'admin')) } qw(auth/user/list auth/role/list maintenance/snapshot)),
 	'auth/authenticate' => describes({ name => Kvd::Crossing::Identities::GUEST,
 		password => Kvd::Crossing::Site::first_password(Kvd::Crossing::Identities::GUEST) }, before_login => 1),
 );

@@ -1,0 +1,70 @@
+/*
+ * etcd_snapshot.h - the database file of etcd 3.4 to 3.6: a snapshot, or member/snap/db. kvd --import-etcd reads it.
+ *
+ * Pure: the caller supplies the bytes. No offset or length in the file is trusted. Damage is CORRUPT, and a format that
+ * is not known is FOREIGN. The messages do not name the file.
+ */
+#ifndef BACKEND_ETCD_SNAPSHOT_H
+#define BACKEND_ETCD_SNAPSHOT_H
+
+#include "backend/etcd_export.h"
+#include "common/key_table.h"
+
+/* ---- bolt.c: the container, a file of bbolt */
+
+typedef struct Bolt {
+	/* The caller sets these three. `read` is asked only for bytes below `size`. */
+	uint64_t size;
+	Status (*read)(void *arg, uint64_t offset, size_t len, uint8_t *to);
+	void *arg;
+	uint32_t page_size;
+	uint64_t pages, root;
+	bool has_checksum; /* etcd has appended the SHA-256 of the file, and it is right */
+} Bolt;
+
+/* Does a file that begins with these bytes claim to be one of bbolt? */
+bool bolt_recognizes(Slice head);
+/* Check the file's size, its meta pages and its checksum. */
+KV_CHECK Status bolt_open(Bolt *b);
+/* Visit the pairs of a bucket in the order of their keys. The slices live until the visitor returns. */
+typedef Status (*BoltVisit)(void *arg, Slice key, Slice value);
+KV_CHECK Status bolt_walk(const Bolt *b, const char *bucket, BoltVisit visit, void *arg);
+
+/* ---- import_keys.c */
+
+/* Zero-initialise, and fill the first members of `file`. Free it with etcd_snapshot_free(), also after a failure. */
+typedef struct EtcdSnapshot {
+	Bolt file;
+	uint64_t revision;
+	KeyTable newest; /* for each key that exists, the revision that has its value */
+} EtcdSnapshot;
+
+/* It reads all revisions, and keeps the keys in memory, without their values. */
+KV_CHECK Status etcd_snapshot_open(EtcdSnapshot *s);
+/* Visit the keys that exist at the newest revision, in the order of their last changes. */
+KV_CHECK Status etcd_snapshot_keys(const EtcdSnapshot *s, Status (*visit)(void *arg, const KeyValue *kv),
+								   void *arg);
+/* ttl: the seconds that were granted. */
+KV_CHECK Status etcd_snapshot_leases(const EtcdSnapshot *s, Status (*visit)(int64_t id, int64_t ttl));
+void etcd_snapshot_free(EtcdSnapshot *s);
+
+/* ---- import_users.c */
+
+typedef struct ImportedUser {
+	Slice key;  /* its name */
+	Buf stored; /* as user_encode() makes it */
+	bool is_group, had_password;
+} ImportedUser;
+
+/* Zero-initialise. Free it with etcd_users_free(), also after a failure. */
+typedef struct EtcdUsers {
+	bool logins;  /* etcd's authentication was enabled */
+	KeyTable all; /* ImportedUser */
+	Buf notes;    /* lines for people: what does not fit */
+} EtcdUsers;
+
+/* Turn users into users without passwords, and roles into groups. Nobody gets a permission that it lacked in etcd. */
+KV_CHECK Status etcd_snapshot_users(const EtcdSnapshot *s, EtcdUsers *out);
+void etcd_users_free(EtcdUsers *u);
+
+#endif
