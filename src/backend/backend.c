@@ -13,8 +13,10 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "backend/activity.h"
 #include "backend/audit_keys.h"
 #include "backend/first_auth.h"
+#include "backend/hot_keys.h"
 #include "backend/login.h"
 #include "backend/seat.h"
 #include "backend/shards.h"
@@ -53,7 +55,8 @@ size_t
 backend_shmem_size(int slots)
 {
 	return turns_shmem_size() + crowd_shmem_size() + watchers_shmem_size(slots) + counters_shmem_size(slots) +
-		   work_shmem_size(slots) + seats_shmem_size(slots);
+		   work_shmem_size(slots) + seats_shmem_size(slots) + activity_shmem_size(slots) +
+		   hot_keys_shmem_size();
 }
 
 void
@@ -66,6 +69,10 @@ backend_shmem_init(void *mem, int slots)
 	next += work_shmem_size(slots);
 	seats_shmem_init(next, slots);
 	next += seats_shmem_size(slots);
+	activity_shmem_init(next, slots);
+	next += activity_shmem_size(slots);
+	hot_keys_shmem_init(next);
+	next += hot_keys_shmem_size();
 	turns_shmem_init(next);
 	next += turns_shmem_size();
 	crowd_shmem_init(next);
@@ -86,6 +93,19 @@ on_terminate(int signo)
 		conn_stop_reading(conn);
 	if (my_slot_no >= 0)
 		procslot_wake(my_slot_no);
+	errno = saved;
+}
+
+/* activity_end(). The shutdown ends every wait for the client, also one that has not begun yet. */
+static void
+on_end_client(int signo)
+{
+	int saved = errno;
+	Conn *conn = conn_for_signal;
+
+	(void) signo;
+	if (conn != NULL && my_seat >= 0 && seat_is_asked(my_seat))
+		net_shutdown(conn->fd);
 	errno = saved;
 }
 
@@ -264,6 +284,7 @@ meet(Client *c, const Protocol *const *protocols, Status *st)
 		return c;
 	}
 	c->known = true;
+	activity_set_protocol(p);
 	c->guest = c->own_port && p != c->protocol;
 	may = client_encrypted_enough(c, p);
 	if (may == ST_OK && p != protocols[0] && (config.protocols & p->setting) == 0 && !c->own_port &&
@@ -312,9 +333,11 @@ serve(Client *c, const Protocol *const *protocols, bool *moved)
 		return c;
 	while (!(*moved = pool_takes(c))) {
 		Status st = receive(c);
+		uint64_t now_ns = crowd_note(my_slot_no, config.sched_batch);
 		bool timed;
 
-		crowd_note(my_slot_no, config.sched_batch);
+		if (c->in.len != 0) /* else it was only woken */
+			activity_heard(now_ns);
 		if (reload_if_asked())
 			waits_ms = take_timeouts(c->conn.fd);
 		if (st == ST_OK)
@@ -341,6 +364,7 @@ serve(Client *c, const Protocol *const *protocols, bool *moved)
 		}
 		if (st != ST_OK || c->closing || child_stop)
 			return c;
+		(void) activity_wait(WAITS_FOR_REQUEST);
 		if (login_door.watched || identity()->login == LOGIN_NONE)
 			login_review(keeps_reserved(c, protocols));
 		if (waits_ms != client_receive_ms())
@@ -377,6 +401,8 @@ forget_client(Client *c)
 	client_io_forget();
 	cutoff_forget();
 	wait_clear();
+	hot_keys_forget_client();
+	activity_leave();
 	pool_forget_client();
 	*c = (Client){ .conn = CONN_NONE };
 	login_forget();
@@ -411,6 +437,8 @@ serve_client(const Protocol *const *protocols, PoolMove *came, bool reserved)
 	identity_begin(&c->conn);
 	work_serve(client_fd);
 	conn_for_signal = &c->conn;
+	if (!from_pool)
+		activity_begin(client_fd);
 	if (child_stop) /* it came before there was a connection to shut down */
 		conn_stop_reading(&c->conn);
 	if (tell)
@@ -441,6 +469,7 @@ backend_main(const Protocol *const *protocols, int client_fd, bool reserved)
 
 	proc_signal(SIGTERM, on_terminate);
 	proc_signal(SIGCONT, on_continue);
+	proc_signal(CHILDSIG_END_CLIENT, on_end_client);
 #ifndef KV_DEBUG /* the sanitizers have to see each block freed */
 	block_reuse_start();
 #endif

@@ -10,6 +10,7 @@
  */
 #include <stdlib.h>
 
+#include "backend/activity.h"
 #include "common/config.h"
 #include "common/elog.h"
 #include "common/process_local.h"
@@ -166,7 +167,7 @@ client_receive(Client *c)
 			KV_TRY(login_in_time());
 		if (n > 0) {
 			c->in.len += (size_t) n;
-			count_bytes((uint64_t) n, 0);
+			count_received((uint64_t) n);
 			return too_slow(c) ? status_fail(ST_CLOSED, "client sends a request too slowly") : ST_OK;
 		}
 		if (n == CONN_END)
@@ -202,7 +203,8 @@ client_receive_now(Client *c)
 		net_set_waiting(c->conn.fd, true);
 	if (n > 0) {
 		c->in.len += (size_t) n;
-		count_bytes((uint64_t) n, 0);
+		count_received((uint64_t) n);
+		activity_heard(clock_mono_ns());
 	}
 	if (n == CONN_BROKEN)
 		return conn_failed(&c->conn, ST_CLOSED, "cannot receive from the client");
@@ -238,7 +240,7 @@ receive_ahead(Client *c, bool *ended)
 	*ended = n == CONN_END || n == CONN_BROKEN;
 	if (n > 0) {
 		ahead.bytes.len += (size_t) n;
-		count_bytes((uint64_t) n, 0);
+		count_received((uint64_t) n);
 	}
 	return ST_OK;
 }
@@ -350,11 +352,14 @@ send_slowly(Client *c, size_t *done)
 static __attribute__((noinline)) Status
 send_rest(Client *c, size_t done, Status st)
 {
+	WaitsFor before = activity_wait(WAITS_FOR_CLIENT);
+
 	if (st == ST_OK)
 		st = send_slowly(c, &done);
+	(void) activity_wait(before);
 	if (c->out.len + ahead.bytes.len >= WORK_MEMORY_STEP)
 		work_keep(identity()->user, 0);
-	count_bytes(0, done);
+	count_sent(done);
 	/* What the client has not got stays: a goodbye may follow, and no byte may come twice. */
 	c->out.len -= done;
 	if (c->out.len > 0)
@@ -376,7 +381,7 @@ client_send(Client *c)
 	st = send_some(c, &done);
 	if (done < c->out.len)
 		return send_rest(c, done, st);
-	count_bytes(0, done);
+	count_sent(done);
 	c->out.len = 0;
 	return ST_OK;
 }

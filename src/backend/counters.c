@@ -83,10 +83,15 @@ count_error(Status code)
 }
 
 void
-count_bytes(uint64_t in, uint64_t out)
+count_received(uint64_t bytes)
 {
-	figure_add(&all[my_slot_no].bytes_in, in);
-	figure_add(&all[my_slot_no].bytes_out, out);
+	figure_add(&all[my_slot_no].bytes_in, bytes);
+}
+
+void
+count_sent(uint64_t bytes)
+{
+	figure_add(&all[my_slot_no].bytes_out, bytes);
 }
 
 void
@@ -96,13 +101,20 @@ counted_commands(uint64_t *out)
 		out[i] = atomic_load_explicit(&all[my_slot_no].command[i], memory_order_relaxed);
 }
 
+void
+counted_bytes_of(int slot, uint64_t *in, uint64_t *out)
+{
+	*in = atomic_load_explicit(&all[slot].bytes_in, memory_order_relaxed);
+	*out = atomic_load_explicit(&all[slot].bytes_out, memory_order_relaxed);
+}
+
 uint64_t
 counted_bytes(void)
 {
-	const Counters *c = &all[my_slot_no];
+	uint64_t in, out;
 
-	return atomic_load_explicit(&c->bytes_in, memory_order_relaxed) +
-		   atomic_load_explicit(&c->bytes_out, memory_order_relaxed);
+	counted_bytes_of(my_slot_no, &in, &out);
+	return in + out;
 }
 
 void

@@ -50,16 +50,18 @@ crowd_shmem_init(void *mem)
 	atomic_init(&node->samples, 0);
 }
 
-void
+uint64_t
 crowd_note(int slot, bool schedules)
 {
+	uint64_t now = clock_mono_ns();
 	bool before = mine.crowded;
 
-	if (crowd_count(&mine, node, clock_mono_ns()) == before)
-		return;
+	if (crowd_count(&mine, node, now) == before)
+		return now;
 	if (is_batch)
 		proc_sched_batch_end();
 	is_batch = schedules && mine.crowded && slot % CROWD_ORDINARY != 0 && proc_sched_batch_begin();
+	return now;
 }
 
 bool

@@ -57,7 +57,7 @@ bool crowd_count(Crowd *c, CrowdShared *shared, uint64_t now_ns);
 size_t crowd_shmem_size(void);
 void crowd_shmem_init(void *mem);
 /* This backend has received requests. schedules: its scheduling follows the crowd. slot: its number. */
-void crowd_note(int slot, bool schedules);
+uint64_t crowd_note(int slot, bool schedules); /* returns clock_mono_ns() */
 /* What its last sample has found, and when that was. */
 bool crowd_is_there(void);
 uint64_t crowd_sampled_ns(void);

@@ -4,6 +4,7 @@
 #ifndef BACKEND_POOL_INTERNAL_H
 #define BACKEND_POOL_INTERNAL_H
 
+#include "backend/activity.h"
 #include "common/link.h"
 #include "backend/pool_shared.h"
 #include "port/net_poller.h"
@@ -52,6 +53,12 @@ typedef struct Pool {
 extern Pool pool;
 
 #define member_at(link, field) ((Pooled *) (void *) ((char *) (link) -offsetof(Pooled, field)))
+
+static inline Activity *
+member_activity(const Pooled *m)
+{
+	return activity_at(m->move.record.seat);
+}
 
 static inline void
 pool_count(_Atomic uint64_t *counter, uint64_t n)

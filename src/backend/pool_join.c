@@ -1,6 +1,7 @@
 /*
  * pool_join.c - a backend decides that its connection moves to the pool, and takes connections back from there.
  */
+#include "backend/activity.h"
 #include "backend/login.h"
 #include "backend/seat.h"
 #include "backend_internal.h"
@@ -110,12 +111,14 @@ move(const Client *c, PoolMove *m, uint64_t heard_ns)
 	delegate_wait(); /* answers keep their order */
 	seat_count_for(my_seat, identity()->user);
 	login_leave_place(); /* or it would count twice for its user */
+	activity_leave();
 	atomic_fetch_add(&pool_shared->pool[number].incoming, 1);
 	if (pool_queue_put(number, m) == ST_OK) {
 		my_seat = -1;
 		return true;
 	}
 	atomic_fetch_sub(&pool_shared->pool[number].incoming, 1);
+	activity_resume();
 	if (identity()->user[0] != '\0' && login_take_place(identity()->user, 0) == ST_OK)
 		seat_count_for(my_seat, "");
 	stay.next_try_ns = now + STARTING_NS;
@@ -180,6 +183,7 @@ pool_resume(Client *c, PoolMove *m)
 
 	my_seat = r->seat;
 	client_number_keep(r->client);
+	activity_resume();
 	stay.strikes = r->strikes;
 	stay.away_until_ns = r->away_until_ns;
 	c->known = r->known;

@@ -115,6 +115,7 @@ give(const Lane *l, const Entrant *e, Slice answers, uint64_t now_ns)
 	m->broken = m->move.out.len > TXN_ANSWERS_MAX || buf_append_slice(&m->move.out, answers) != ST_OK;
 	m->in_at += e->unit.len;
 	m->requests++;
+	member_activity(m)->requests += e->unit.answers;
 	pool.writes_in_a_row = l->class > POOL_READ ? pool.writes_in_a_row + 1 : 0;
 	if (l->client->told_version > m->move.record.told_version)
 		m->move.record.told_version = l->client->told_version;
@@ -260,8 +261,10 @@ add_units(Lane *l, Pooled *m)
 	const PoolRecord *r = &m->move.record;
 	Buf *in = &l->client->in;
 	Slice rest = slice_buf(&m->move.in);
+	Activity *activity = member_activity(m);
 	Entrant e = { m, 0, m->next };
 
+	activity->waits_for = WAITS_FOR_NOTHING;
 	for (int n = 0; n < MEMBER_UNITS_MAX && e.unit.class == l->class; n++) {
 		KV_TRY(buf_reserve(&l->entrants, sizeof e));
 		KV_TRY(buf_append(in, rest.data, e.unit.len));
@@ -269,6 +272,8 @@ add_units(Lane *l, Pooled *m)
 		KV_TRY(buf_append(&l->entrants, &e, sizeof e));
 		m->busy = true;
 		m->needs_log = false;
+		activity->command = e.unit.name;
+		activity->method = e.unit.method;
 		rest = slice_of(rest.data + e.unit.len, rest.len - e.unit.len);
 		if (rest.len == 0 || e.unit.alone)
 			break;
@@ -353,6 +358,7 @@ run_pipeline(Lane *l, const PoolRecord *first, bool by_address)
 		return ST_OK;
 	shortcut_count(SHORTCUT_POOL);
 	shards_look();
+	(void) activity_wait(WAITS_FOR_NOTHING);
 	c->budgeted = true;
 	c->reads_only = l->class <= POOL_READ;
 	c->needs_log = false;
@@ -460,10 +466,21 @@ run_next_writes(void *unused)
 		continue;
 }
 
+static void
+show_wait(const Lane *l, WaitsFor what)
+{
+	size_t n;
+	const Entrant *e = entrants_of(l, &n);
+
+	for (size_t i = l->answered; i < n; i++)
+		member_activity(e[i].member)->waits_for = what;
+}
+
 /* PoolCalls.before_wait() */
 static void
 next_writes(void)
 {
+	show_wait(innermost, my_activity->waits_for == WAITS_FOR_LOG ? WAITS_FOR_LOG : WAITS_FOR_NODE);
 	if (innermost->class >= POOL_TXN)
 		(void) lanes_meanwhile(run_next_writes, NULL);
 }
@@ -476,7 +493,20 @@ send_early(Client *c)
 	return distribute(c, true);
 }
 
-const PoolCalls lanes_calls = { send_early, next_writes, pool_wait_for };
+/* PoolCalls.seat(): of the unit that has the last byte that was taken from the input. */
+static int
+seat_of_request(const Client *c)
+{
+	size_t n = 0;
+	const Entrant *e = innermost != NULL && innermost->client == c ? entrants_of(innermost, &n) : NULL;
+
+	for (size_t i = 0; i < n; i++)
+		if (e[i].end >= c->in_at)
+			return e[i].member->move.record.seat;
+	return -1;
+}
+
+const PoolCalls lanes_calls = { send_early, next_writes, pool_wait_for, seat_of_request };
 
 void
 lanes_run_writes(void)

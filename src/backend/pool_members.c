@@ -108,7 +108,8 @@ send_some(PoolMove *move)
 
 	if (n <= 0)
 		return n == 0;
-	count_bytes(0, (uint64_t) n);
+	count_sent((uint64_t) n);
+	activity_at(move->record.seat)->bytes_out += (uint64_t) n;
 	out->len -= (size_t) n;
 	memmove(out->data, out->data + n, out->len);
 	if (out->len == 0 && out->cap > KEEP_BYTES)
@@ -179,7 +180,9 @@ member_receive(Pooled *m)
 	m->ended = n == 0;
 	m->broken |= buf_append(&m->move.in, bytes, (size_t) n) != ST_OK;
 	secret_wipe(bytes, (size_t) n); /* it may be a password */
-	count_bytes((uint64_t) n, 0);
+	count_received((uint64_t) n);
+	member_activity(m)->bytes_in += (uint64_t) n;
+	member_activity(m)->heard_ns = pool.now_ns;
 	if ((size_t) n == room)
 		member_dismiss(m, POOL_FOR_BUDGET);
 	if (m->ended || m->broken)
@@ -274,6 +277,7 @@ member_review(Pooled *m)
 		return;
 	}
 	m->next = m->leaves ? (PoolUnit){ .class = POOL_LEAVES } : next_unit(m);
+	member_activity(m)->waits_for = m->next.class == POOL_MORE ? WAITS_FOR_REQUEST : WAITS_FOR_BACKEND;
 	if (m->next.class == POOL_LEAVES) {
 		member_dismiss(m, POOL_FOR_REQUEST);
 		link_append(&pool.leaving, &m->waits);

@@ -3,6 +3,7 @@
  */
 #include "backend/sleep.h"
 
+#include "backend/activity.h"
 #include "backend/login.h"
 #include "backend/shards.h"
 #include "backend_internal.h"
@@ -72,7 +73,9 @@ sleep_once(Client *c, const ClientSleep *how, unsigned *woken)
 	if (how->until_input && client_has_ahead())
 		sleep.deadline_ns = 0;
 	kvstore_release_files();
+	(void) activity_wait(WAITS_FOR_CHANGE);
 	*woken = wait_sleep(&sleep);
+	(void) activity_wait(WAITS_FOR_NOTHING);
 	(void) reload_if_asked();
 	KV_TRY(check_may_wait(how));
 	if ((*woken & WOKEN_CLIENT) != 0)
@@ -138,5 +141,6 @@ subscriber_sleep(Client *c)
 	uint64_t now = clock_mono_ns(), due_ns = c->due_ns != 0 ? c->due_ns : now + CLIENT_DUE_MS * MS_NS;
 	const WaitSleep sleep = { .deadline_ns = min_u64(due_ns, housekeeping_ns(now)), .client = &c->conn };
 
+	(void) activity_wait(WAITS_FOR_CHANGE);
 	return (wait_sleep(&sleep) & WOKEN_CLIENT) != 0;
 }

@@ -122,6 +122,12 @@ delegate_pending(void)
 	return atomic_load_explicit(&shared->want[my_slot_no], memory_order_acquire) != 0;
 }
 
+bool
+delegate_pending_in(int slot)
+{
+	return atomic_load(&shared->want[slot]) != 0;
+}
+
 uint8_t *
 delegate_buffer(void)
 {

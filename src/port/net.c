@@ -371,20 +371,32 @@ net_connect_from(const char *host, uint16_t port, unsigned first, int timeout_ms
 	return status_fail_errno(ST_CANNOT_CONNECT, "cannot connect to %s port %u", host, port);
 }
 
-void
-net_peer_name(int fd, char *out, size_t size)
+static void
+name_of_end(int fd, bool peer, char *out, size_t size)
 {
 	struct sockaddr_storage a;
 	socklen_t len = sizeof a;
 	char host[NI_MAXHOST], service[NI_MAXSERV];
 
-	if (getpeername(fd, (struct sockaddr *) &a, &len) != 0 ||
+	if ((peer ? getpeername(fd, (struct sockaddr *) &a, &len) : getsockname(fd, (struct sockaddr *) &a, &len)) != 0 ||
 		getnameinfo((struct sockaddr *) &a, len, host, sizeof host, service, sizeof service,
 			NI_NUMERICHOST | NI_NUMERICSERV) != 0) {
 		snprintf(out, size, "unknown");
 		return;
 	}
 	snprintf(out, size, a.ss_family == AF_INET6 ? "[%s]:%s" : "%s:%s", host, service);
+}
+
+void
+net_peer_name(int fd, char *out, size_t size)
+{
+	name_of_end(fd, true, out, size);
+}
+
+void
+net_local_name(int fd, char *out, size_t size)
+{
+	name_of_end(fd, false, out, size);
 }
 
 static void

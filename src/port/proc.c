@@ -81,16 +81,6 @@ proc_let_others_first(void)
 	(void) !nice(10); /* a hint */
 }
 
-void
-proc_title(const char *title)
-{
-#ifdef __linux__
-	(void) prctl(PR_SET_NAME, title); /* the kernel keeps 15 bytes */
-#else
-	(void) title;
-#endif
-}
-
 Status
 proc_random(void *out, size_t len)
 {

@@ -532,6 +532,7 @@ main(int argc, char **argv)
 	bool made;
 
 	proc_begin();
+	argv = proc_title_begin(argc, argv);
 	proc_signal(SIGUSR1, SIG_IGN); /* they would end it without a word */
 	proc_signal(SIGUSR2, SIG_IGN);
 	(void) proc_most_fds(); /* for sockets and tables: the usual soft limit is 1024 */

@@ -14,9 +14,9 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "backend/activity.h"
 #include "backend/audit_keys.h"
 #include "backend/pool.h"
-#include "backend/resp.h"
 #include "backend/shards.h"
 #include "common/config.h"
 #include "common/elog.h"
@@ -586,12 +586,12 @@ handle_signals(void)
 			}
 }
 
-/* CLIENT KILL. Only a signal reaches a backend that waits for its client, and only we know its pid (rule P2). */
+/* activity_end(). Only a signal reaches a backend that waits for its client, and only we know its pid (rule P2). */
 static void
 signal_ended_clients(void)
 {
 	for (int i = PROC_AUX_COUNT; i < nslots; i++)
-		if (children[i].pid != 0 && resp_roster_take_signal(i))
+		if (children[i].pid != 0 && activity_take_signal(i))
 			child_signal(children[i].pid, CHILDSIG_END_CLIENT);
 }
 

@@ -72,7 +72,7 @@ sub open_setting
 }
 
 # 1. A user with some prefixes.
-is(come_as('app', ''), 'Keys|Locks', 'a user with prefixes has only keys and locks');
+is(come_as('app', ''), 'Keys|Locks|Clients', 'a user with prefixes has only keys, locks and clients');
 is(listed(), 'app:1|cfg:1', '... and starts with those that it may read');
 is($page->text('#grants'), 'Your permissions: app: (read and write), cfg: (read only), inbox: (write only).',
 	'... and is told its permissions');
@@ -91,16 +91,16 @@ save('letter');
 is($client->get('inbox:1')->{value}, 'letter', '... and is stored');
 
 # 2. The others.
-is(come_as('reader', 'settings'), 'Keys|Locks', 'a reader has only those, whatever the address says');
+is(come_as('reader', 'settings'), 'Keys|Locks|Clients', 'a reader has only those, whatever the address says');
 is(listed(), 'app:1|cfg:1|inbox:1|other', '... all of them');
 is($page->text('#new-key') . open_key(1), 'Close', '... and no button that writes');
-is(come_as('watch', 'keys'), 'Overview|Locks|Settings', 'a monitor has no keys');
+is(come_as('watch', 'keys'), 'Overview|Locks|Clients|Settings', 'a monitor has no keys');
 $page->wait_for('document.getElementById("headline").textContent === "All is well."', 'the overview');
 unlike($page->text('#summary'), qr/keys/, '... nor their number');
 come_as('watch', 'settings');
 is(open_setting(), 'Close', '... and cannot change a setting');
 like($page->text('dialog'), qr/Only an administrator/, '... but is told who can');
-is(come_as('boss', 'settings'), 'Overview|Keys|Locks|Settings', 'an administrator has all pages');
+is(come_as('boss', 'settings'), 'Overview|Keys|Locks|Clients|Settings', 'an administrator has all pages');
 is(open_setting(), 'Save|Cancel', '... and can change a setting');
 for my $case ([ app => 'Locks|Leases' ], [ watch => 'Leases|Watchers of this node' ]) {
 	come_as($case->[0], 'locks');

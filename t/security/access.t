@@ -99,7 +99,7 @@ my %redis = (
 		'COMMAND GETKEYS GET k', 'COMMAND INFO get', 'COMMAND LIST', 'SCRIPT FLUSH', 'SCRIPT EXISTS x',
 		"SCRIPT LOAD returnredis.call('incrby',KEYS[1],ARGV[1])", 'EVALSHA_RO x 0', 'EVAL_RO x -1',
 		'SCRIPT DEBUG NO', 'KVD SCRIPTS SCRIPT FLUSH', 'FUNCTION FLUSH', 'INFO', 'CLIENT GETNAME',
-		'CLIENT LIST',
+		'CLIENT LIST', 'KVD CLIENTS', 'KVD HOTKEYS',
 		'CLIENT ID', 'CLIENT INFO', 'CLIENT REPLY ON', 'CLIENT SETINFO LIB-NAME x', 'CLIENT SETNAME x', 'CLUSTER INFO',
 		'CLUSTER KEYSLOT k', 'CLUSTER COUNTKEYSINSLOT 1', 'CLUSTER MYID', 'CLUSTER NODES', 'CLUSTER SHARDS',
 		'CLUSTER SLOTS', 'ASKING', 'READONLY',
@@ -149,7 +149,7 @@ push @{ $redis{rw} }, (map {"$_ q v"} qw(LPUSH RPUSH LPUSHX RPUSHX)), 'LINSERT q
 	'XADD x * f v', 'XDEL x 1', 'XTRIM x MAXLEN 9', 'XSETID x 1', 'XGROUP CREATE x g 0', 'XGROUP SETID x g 0',
 	'XGROUP CREATECONSUMER x g c', 'XREADGROUP GROUP g c STREAMS x >', 'XACK x g 1', 'XCLAIM x g c 0 1',
 	'XAUTOCLAIM x g c 0 0', 'XGROUP DELCONSUMER x g c', 'XGROUP DESTROY x g';
-push @{ $redis{r} }, 'DUMP k', 'DIGEST k';
+push @{ $redis{r} }, 'DUMP k', 'OBJECT FREQ k', 'DIGEST k';
 push @{ $redis{''} }, 'WAITAOF 0 0 1', 'ACL CAT';
 push @{ $redis{w} }, 'MSETEX 1 k v EX 100';
 push @{ $redis{rw} }, 'SET k v IFEQ other', 'DELEX k IFEQ other', 'DELIFEQ k other', 'MSETEX 1 none v XX',
@@ -228,6 +228,8 @@ my @http = (
 	[ '/v1/elements', GET => '/v1/elements/k', 'r' ], [ '/v1/call', POST => '/v1/call', 'r', '["TYPE","k"]' ],
 	[ '/v1/call', POST => '/v1/call', 'a', '["CONFIG","RESETSTAT"]' ],
 	[ '/v1/watchers', GET => '/v1/watchers', 'm' ],
+	[ '/v1/clients', GET => '/v1/clients', '' ], [ '/v1/clients', DELETE => '/v1/clients/999999', 'a' ],
+	[ '/v1/hotkeys', GET => '/v1/hotkeys', '' ],
 	[ '/v3', POST => '/v3/kv/range', 'r', '{"key":"aw=="}' ], [ '/v3', POST => '/v3/kv/put', 'w', '{"key":"eA=="}' ],
 	[ '/version', GET => '/version', 'r' ], [ '/health', GET => '/health', 'r' ], # on this port they are keys
 	(map { [ $_, GET => $_, 'r' ] } qw(/readyz/linearizable_read /readyz/serializable_read /livez/serializable_read)),

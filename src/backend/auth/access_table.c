@@ -80,6 +80,8 @@ static const struct {
 	{ "/v1/status", ACCESS_MONITOR, ACCESS_MONITOR },
 	{ "/v1/shards", ACCESS_MONITOR, ACCESS_MONITOR },
 	{ "/v1/watchers", ACCESS_MONITOR, ACCESS_MONITOR },
+	{ "/v1/clients", ACCESS_OWN, ACCESS_OWN },
+	{ "/v1/hotkeys", ACCESS_OWN, ACCESS_OWN },
 	{ "/v1/me", ACCESS_FREE, ACCESS_FREE },
 	{ "/v1/keys", ACCESS_KEYS, ACCESS_KEYS },
 	{ "/v1/history", ACCESS_KEYS, ACCESS_KEYS },

@@ -6,6 +6,7 @@
 #include <stdio.h>
 #include <string.h>
 
+#include "backend/activity.h"
 #include "backend/rights.h"
 #include "common/process_local.h"
 #include "port/net.h"
@@ -44,6 +45,7 @@ identity_set(const char *user, Credential credential)
 	if (now.login == LOGIN_CERTIFICATE)
 		memcpy(now.certified, now.user, sizeof now.certified);
 	rights_forget();
+	activity_set_user(&now);
 }
 
 void
@@ -55,6 +57,7 @@ identity_speak(const Identity *client)
 	memcpy(now.address, client->address, sizeof now.address);
 	identity_set(client->user, (Credential){ .kind = client->user[0] != '\0' ? LOGIN_NODE : LOGIN_NONE });
 	now.credential = client->credential;
+	activity_set_user(&now);
 }
 
 bool

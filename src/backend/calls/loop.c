@@ -1,6 +1,7 @@
 /*
  * loop.c - the turns of a connection with many calls, and the sleep between them.
  */
+#include "backend/activity.h"
 #include "backend/counters.h"
 #include "backend/login.h"
 #include "backend/sleep.h"
@@ -254,6 +255,19 @@ serve_once(Client *c, const CallTransport *t)
 	return ST_OK;
 }
 
+/* What the list of connections shows while the loop sleeps. */
+static WaitsFor
+what_calls_wait_for(void)
+{
+	if (first_task(TASK_WRITING) != NULL)
+		return WAITS_FOR_LOG;
+	if (first_task(TASK_FORWARDED) != NULL || first_task(TASK_UNSENT) != NULL)
+		return WAITS_FOR_NODE;
+	if (first_task(TASK_HELD) != NULL)
+		return WAITS_FOR_SERVER;
+	return first_task(TASK_WAITING) != NULL ? WAITS_FOR_CHANGE : WAITS_FOR_REQUEST;
+}
+
 /* Until the loop has something to do, `other` (may be NULL) has bytes, or until_ns passes. */
 static Status
 sleep_once(Client *c, const CallTransport *t, const Conn *other, uint64_t until_ns)
@@ -267,7 +281,9 @@ sleep_once(Client *c, const CallTransport *t, const Conn *other, uint64_t until_
 		how.other = other;
 	if (until_ns < how.deadline_ns)
 		how.deadline_ns = until_ns;
+	(void) activity_wait(what_calls_wait_for());
 	KV_TRY(client_await(c, &how, t->receive != NULL, &woken));
+	(void) activity_wait(WAITS_FOR_NOTHING);
 	after_sleep(woken);
 	return ST_OK;
 }

@@ -3,6 +3,7 @@
  */
 #include <stdlib.h>
 
+#include "backend/activity.h"
 #include "backend/audit.h"
 #include "backend/counters.h"
 #include "backend/login.h"
@@ -111,6 +112,8 @@ call_open(const CallStart *start)
 		return NULL;
 	link_append(&loop.open, &t->sibling);
 	count_command(PROTO_ETCD);
+	my_activity->method = NULL;
+	activity_requests(start->method->path, 1);
 	if (t->token.len > 0)
 		task_log_in(t);
 	if (!t->finished && t->needs_leader && client_check_leader() != ST_OK)

@@ -5,6 +5,7 @@
 
 #include <stddef.h>
 
+#include "backend/activity.h"
 #include "backend/hpack.h"
 #include "backend/proxy_fields.h"
 #include "common/integer.h"
@@ -91,6 +92,9 @@ grpc_request_add(GrpcRequest *q, Slice name, Slice value)
 		q->grpc = is_grpc_type(value);
 	} else if (slice_eq(name, LITERAL("grpc-timeout"))) {
 		q->malformed |= !parse_timeout(value, &q->timeout_ns);
+	} else if (slice_eq(name, LITERAL("user-agent"))) {
+		if (my_activity->requests == 0)
+			activity_set_text(ACTIVITY_LIBRARY, value);
 	} else if (slice_eq(name, LITERAL("hasleader"))) {
 		q->needs_leader = slice_eq(value, LITERAL("true"));
 	} else if (slice_eq(name, LITERAL("token")) ||

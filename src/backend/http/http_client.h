@@ -201,6 +201,9 @@ KV_CHECK Status http_shards(HttpClient *k, const HttpHead *h);
 KV_CHECK Status http_estimate_own(Client *c, uint64_t *keys, uint64_t *bytes);
 /* With hashed keys: the slot of a place; 0 for the empty one. */
 uint16_t http_slot_at(Slice place);
+/* ---- http_clients.c: /v1/clients, /v1/hotkeys */
+KV_CHECK Status http_clients(HttpClient *k, const HttpHead *h);
+KV_CHECK Status http_hot_keys(HttpClient *k, const HttpHead *h);
 /* ---- http_keys.c: /v1/keys */
 KV_CHECK Status http_keys(HttpClient *k, const HttpHead *h);
 /* ---- http_history.c: /v1/history */

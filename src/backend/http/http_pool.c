@@ -127,6 +127,8 @@ next_unit(Slice in, const PoolState *state)
 	unit.class = unit.alone ? POOL_TXN : h.method == HTTP_GET ? POOL_READ : POOL_WRITE;
 	unit.len = (uint32_t) (end + h.body);
 	unit.command = commands[h.method];
+	unit.name = "/v1/kv";
+	unit.method = http_method_name(h.method);
 	return unit;
 }
 

@@ -1,6 +1,7 @@
 /*
  * http_protocol.c - HTTP as a backend sees it: a client comes, sends requests one after the other, and leaves.
  */
+#include "backend/activity.h"
 #include "backend/calls.h"
 #include "backend/resp.h"
 #include "backend/identity.h"
@@ -59,6 +60,26 @@ look_at_peer(HttpClient *k)
 	k->brief =
 		config.max_backends - procslot_count_duty(DUTY_SERVING) < config.max_backends / PLACES_NOT_KEPT;
 	k->met = true;
+}
+
+/* Only the first request of a connection is searched for it, so that the others cost nothing more. */
+static void
+note_library(const HttpHead *h, Slice head)
+{
+	const Slice name = slice_str("user-agent:");
+	Slice line;
+
+	while (http_next_element(&head, '\n', &line)) {
+		Slice value;
+
+		if (line.len <= name.len || !http_same_text(slice_of(line.data, name.len), name))
+			continue;
+		line = slice_of(line.data + name.len, line.len - name.len);
+		if (http_next_element(&line, '\r', &value))
+			activity_set_text(ACTIVITY_LIBRARY, value);
+	}
+	if (h->from_node)
+		activity_set_node();
 }
 
 /* Nobody knows where the next request would begin, or wants to read so far. */
@@ -171,6 +192,8 @@ next_request(HttpClient *k, Status *st)
 	}
 	if (*st == ST_OK)
 		*st = http_head_parse(slice_of(p, end), &h);
+	if (!k->met && *st == ST_OK)
+		note_library(&h, slice_of(p, end));
 	if (!k->met)
 		look_at_peer(k);
 	if (*st == ST_OK && pool_calls != NULL && !http_pool_admits(k, &h)) {

@@ -3,6 +3,7 @@
  */
 #include <stdio.h>
 
+#include "backend/activity.h"
 #include "backend/users.h"
 #include "backend/pool.h"
 #include "common/config.h"
@@ -64,6 +65,8 @@ static const Route routes[] = {
 	{ "/v1/lock", true, HTTP_READS | HTTP_WRITES, http_lock_wants_body, http_lock, true },
 	{ "/v1/shards", false, HTTP_READS, NULL, http_shards, true },
 	{ "/v1/txn", false, HTTP_POSTS, http_txn_wants_body, http_txn, true },
+	{ "/v1/clients", true, HTTP_READS | HTTP_DELETES, NULL, http_clients, false },
+	{ "/v1/hotkeys", false, HTTP_READS, NULL, http_hot_keys, false },
 	{ "/v1/settings", false, HTTP_READS | HTTP_PUTS, http_settings_wants_body, http_settings, false },
 };
 
@@ -272,12 +275,22 @@ serve_route(HttpClient *k, const HttpHead *h, const Route *r)
 	return r->for_keys ? http_serve_or_forward(k, h, r->serve) : r->serve(k, h);
 }
 
+static void
+note_request(const HttpClient *k, const HttpHead *h, const Route *r, size_t page)
+{
+	if (r == &gateway && k->admitted == ST_OK) /* its call is counted */
+		return;
+	my_activity->method = http_method_name(h->method);
+	activity_requests(page < PAGES ? pages[page].path : r != NULL ? r->path : "unknown", 1);
+}
+
 Status
 http_serve(HttpClient *k, const HttpHead *h)
 {
 	const Route *r = route_of(k, h);
 	size_t page = page_of(k, h);
 
+	note_request(k, h, r, page);
 	if (k->admitted == ST_BAD_REQUEST || k->admitted == ST_TLS_NEEDED)
 		return refuse(k, h, 403, "", k->admitted);
 	if (k->admitted == ST_STARTING && http_is_gateway(k, h))

@@ -5,8 +5,8 @@
  */
 #include <stdlib.h>
 
+#include "backend/activity.h"
 #include "backend/watchers.h"
-#include "common/config.h"
 #include "common/json.h"
 #include "http_json.h"
 #include "ipc/procslot.h"
@@ -27,16 +27,6 @@ by_lag(const void *a, const void *b)
 	if (x->lag_bytes != y->lag_bytes)
 		return x->lag_bytes > y->lag_bytes ? -1 : 1;
 	return x->slot - y->slot;
-}
-
-static const char *
-protocol_word(int64_t setting)
-{
-	if (setting == PROTOCOLS_HTTP)
-		return "http";
-	if (setting == PROTOCOLS_ETCD)
-		return "etcd";
-	return setting == PROTOCOLS_REDIS ? "redis" : "kvd";
 }
 
 static Status

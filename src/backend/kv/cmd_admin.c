@@ -1,6 +1,7 @@
 /*
  * cmd_admin.c - HELLO, PING, STATS, CONFIG, CHECKPOINT.
  */
+#include "backend/activity.h"
 #include "common/config.h"
 #include "ipc/childsig.h"
 #include "ipc/nodestate.h"
@@ -25,13 +26,18 @@ check_hello(Client *c, const Request *r)
 	Reader reader = reader_of(r->payload, r->header.length);
 	Slice magic = read_bytes(&reader, 4);
 	uint16_t version = read_u16(&reader), flags = read_u16(&reader), n = read_u16(&reader);
+	Slice name = read_bytes(&reader, n);
 
-	(void) read_bytes(&reader, n);
 	if (!reader_ok(&reader) || reader_left(&reader) != 0 || n > PROTO_NAME_MAX ||
 		!slice_eq(magic, slice_str(PROTO_MAGIC)))
 		return status_fail(ST_BAD_REQUEST, "this is not a HELLO of the kvd protocol");
 	kv_client(c)->router.from_node = (flags & PROTO_HELLO_FORWARDED) != 0;
 	kv_client(c)->router.knows_shards = (flags & PROTO_HELLO_SHARDS) != 0;
+	activity_set_text(ACTIVITY_NAME, name);
+	if ((flags & PROTO_HELLO_FORWARDED) != 0)
+		activity_set_node();
+	if ((flags & PROTO_HELLO_LIBKV) != 0)
+		activity_set_text(ACTIVITY_LIBRARY, slice_str("libkv"));
 	if (version < PROTO_VERSION)
 		return status_fail(ST_BAD_VERSION, "this server speaks protocol version %d", PROTO_VERSION);
 	if (child_retire) /* the queue had it when the stop began */

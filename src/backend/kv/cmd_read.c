@@ -4,6 +4,7 @@
  * Pages are bounded in bytes here, and in the work done by the operations: what is to be kept for a client that reads
  * slowly is its page, nothing of the engine's.
  */
+#include "backend/activity.h"
 #include "backend/elements.h"
 #include "kv_client.h"
 
@@ -58,13 +59,16 @@ get_at_once(Client *c, const Request *r, Status *st)
 		get_u32(r->payload) != READ_LINEARIZABLE || get_u64(key - 8) != 0 || !op_begin_read_at_once(c))
 		return false;
 	if (rights_at_a_glance(r->payload, len)) {
-		*st = kvstore_get(&c->snapshot, op_key_plain(slice_of(key, len - PROTO_READ_PREFIX), KEYSPACE_USER),
-						  &e);
+		Slice internal = op_key_plain(slice_of(key, len - PROTO_READ_PREFIX), KEYSPACE_USER);
+
+		hot_keys_read(internal);
+		*st = kvstore_get(&c->snapshot, internal, &e);
 		key[-1] = 0;
 		done = !c->snapshot.time_behind && !(*st == ST_OK && e.typed); /* else cmd_get() has it */
 	}
 	if (done) {
 		count_command(PROTO_GET);
+		activity_requests("get", 1);
 		if (*st == ST_OK)
 			*st = answer_value(c, r, &e);
 		else

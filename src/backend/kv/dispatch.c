@@ -4,6 +4,7 @@
  * Order of answers = order of requests: a run of writes is committed, and its answers appended, before any other
  * command is looked at; a read ends (unpins) before a write is committed or anything is sent (rule A7).
  */
+#include "backend/activity.h"
 #include "backend/users.h"
 #include "backend/work.h"
 #include "cmd_cluster_data.h"
@@ -53,6 +54,9 @@ static const struct {
 	[PROTO_CALL] = { CLASS_OTHER, cmd_call },
 	[PROTO_ELEMENTS] = { CLASS_OTHER, cmd_elements },
 };
+
+#define PROTO_WORD(name, number, word) [number] = (word),
+static const char *const words[PROTO_COMMANDS] = { [0] = "unknown", PROTO_COMMAND_LIST(PROTO_WORD) };
 
 /* Answer a read, and once more if it came too early (op_read_again()). */
 static Status
@@ -112,6 +116,7 @@ dispatch(Client *c, const Request *r)
 	RoutePlace place;
 
 	count_command(known ? command : 0);
+	activity_requests(words[known ? command : 0], 1);
 	if (!k->hello_done && command != PROTO_HELLO) {
 		c->closing = true;
 		(void) status_fail(ST_BAD_REQUEST, "the first request must be HELLO");

@@ -4,6 +4,7 @@
  * Point reads wait for memory; those of one batch wait at the same time (op_get_many()). What is out of the
  * ordinary, a request that is not whole, not well-formed, or asks for a version, is left to cmd_get().
  */
+#include "backend/activity.h"
 #include "common/kv_assert.h"
 #include "ipc/shortcut.h"
 #include "kv_client.h"
@@ -165,5 +166,6 @@ get_run(Client *c, const Request *r, bool *taken)
 				   : (size_t) (run.request[run.answered].payload - PROTO_HEADER_SIZE - c->in.data);
 	for (int i = 1; i < run.answered; i++)
 		count_command(PROTO_GET);
+	activity_requests("get", (uint64_t) run.answered - 1);
 	return ST_OK;
 }

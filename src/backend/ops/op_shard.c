@@ -231,8 +231,10 @@ look_up_judged(Client *c, Slice key, Status (*look_up)(Snapshot *s, Slice key, E
 {
 	Status st = op_judge_read(c, key);
 
-	if (st == ST_OK)
+	if (st == ST_OK) {
+		hot_keys_read(key);
 		st = look_up(&c->snapshot, key, e);
+	}
 	if (audit_keys_on())
 		audit_key_read(key, st);
 	if (st == ST_OK)
@@ -259,6 +261,8 @@ op_get_many_judged(Client *c, const Slice *keys, int n, Entry *e, Status *found)
 	for (int i = 0; i < n; i++) {
 		Status st = op_judge_read(c, keys[i]);
 
+		if (st == ST_OK)
+			hot_keys_read(keys[i]);
 		if (st != ST_OK)
 			found[i] = st;
 		else if (found[i] == ST_OK)

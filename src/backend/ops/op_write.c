@@ -148,6 +148,7 @@ op_write_add(Client *c, Op *op)
 		sum->ranges++;
 		sum->range_bytes += op->key.len + op->value.len;
 	}
+	hot_keys_written(op);
 	return op_encode(&c->run.body, op);
 }
 

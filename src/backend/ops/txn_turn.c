@@ -8,6 +8,7 @@
 
 #include <string.h>
 
+#include "backend/activity.h"
 #include "backend/identity.h"
 #include "backend/work.h"
 #include "common/hash.h"
@@ -111,8 +112,12 @@ await(Turn *t, uint32_t word, uint64_t now, uint64_t until, TurnWait *w)
 		until = w->deadline_ns;
 	if (until > now + CLIENT_LOOK_NS)
 		until = now + CLIENT_LOOK_NS;
-	if ((word & AWAITED) != 0 || atomic_compare_exchange_strong(&t->word, &word, word | AWAITED))
+	if ((word & AWAITED) != 0 || atomic_compare_exchange_strong(&t->word, &word, word | AWAITED)) {
+		WaitsFor before = activity_wait(WAITS_FOR_KEY);
+
 		park(&t->word, word | AWAITED, (until - now) / 1000 + 1);
+		(void) activity_wait(before);
+	}
 	return true;
 }
 

@@ -200,8 +200,10 @@ read_view(Txn *t, Slice key, bool with_value, Entry *e)
 	Client *c = t->client;
 	Status st = key.data[0] == KEYSPACE_SYSTEM ? ST_OK : op_judge_read(c, key); /* no client names those */
 
-	if (st == ST_OK)
+	if (st == ST_OK) {
+		hot_keys_read(key);
 		st = read_ahead(t, key, with_value, e);
+	}
 	if (audit_keys_on())
 		audit_key_read(key, st);
 	if (st == ST_OK)

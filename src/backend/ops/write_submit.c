@@ -4,6 +4,7 @@
  * Runs, transactions, calls that do not sleep and steps of DELETE_RANGE all pass here, so a rule for writes has one
  * place.
  */
+#include "backend/activity.h"
 #include "backend/audit_keys.h"
 #include "backend/own_writes.h"
 #include "backend/pending_run.h"
@@ -107,10 +108,14 @@ await_commit(Client *c, const RecordId *r, Ack ack, uint64_t deadline_ns)
 {
 	bool measures = ack == ACK_QUORUM && r->end > kvstore_applied() && is_sampled();
 	uint64_t began = measures ? clock_mono_ns() : 0;
+	WaitsFor before = activity_wait(WAITS_FOR_LOG);
+	Status st;
 
 	if (pool_calls != NULL && r->end > kvstore_applied())
 		pool_calls->before_wait();
-	KV_TRY(kvstore_await(r, ack, deadline_ns));
+	st = kvstore_await(r, ack, deadline_ns);
+	(void) activity_wait(before);
+	KV_TRY(st);
 	if (measures)
 		latency_add(LATENCY_COMMIT, clock_mono_ns() - began);
 	if (ack == ACK_LOCAL)
@@ -159,6 +164,6 @@ write_delegate(Client *c, const RecordId *r)
 	if (sealed == 0)
 		return status_fail(ST_CLOSED, "the answer to a write could not be encrypted");
 	delegate_offer(sealed, r->end, r->generation);
-	count_bytes(0, len);
+	count_sent(len);
 	return ST_OK;
 }

@@ -69,6 +69,7 @@ typedef struct RespCommand {
 /* The table of each file resp_cmd_NAME.c is resp_NAME_commands[]. It ends with a row without a name. */
 /* clang-format off */
 #define RESP_COMMAND_FILES(X) \
+	X(activity) \
 	X(auth) \
 	X(bitfield) \
 	X(bits) \

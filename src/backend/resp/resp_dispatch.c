@@ -6,6 +6,7 @@
  */
 #include <stdio.h>
 
+#include "backend/activity.h"
 #include "backend/login.h"
 #include "backend/shards.h"
 #include "backend/users.h"
@@ -133,6 +134,7 @@ refuse_unknown(RespClient *k, const RespRequest *r)
 	size_t len = 0;
 
 	count_command(0);
+	activity_requests("unknown", !k->called);
 	KV_TRY(resp_commit(k));
 	for (int i = 1; i < r->n && len < 128; i++) {
 		int room = 128 - (int) len, n = r->arg[i].len < (size_t) room ? (int) r->arg[i].len : room;
@@ -365,6 +367,7 @@ dispatch(RespClient *k)
 	}
 	k->may_be_slow = (r.command->flags & (RESP_FAST | RESP_WRITE)) == 0;
 	count_command(r.command->counts);
+	activity_requests(r.command->name, !k->called); /* a call is one request of its own protocol */
 	resp_stats_count(r.command->name, 1);
 	if (k->needs_proof && !k->node.proved && !resp_command_is(r.command, "kvd|auth") &&
 		!resp_command_is(r.command, "kvd|passed"))
@@ -560,6 +563,7 @@ get_run(RespClient *k, bool *taken)
 	for (int i = 0; i < run.answered; i++)
 		count_command(PROTO_GET);
 	resp_stats_count(resp_find(slice_str("get"))->name, (uint64_t) run.answered);
+	activity_requests("get", k->called ? 0 : (uint64_t) run.answered);
 	last = run.key[run.answered - 1];
 	c->in_at = (size_t) (last.data + last.len + 2 - c->in.data);
 	if (shard_is_hashed())

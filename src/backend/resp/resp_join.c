@@ -6,6 +6,7 @@
  */
 #include "resp_join.h"
 
+#include "backend/activity.h"
 #include "backend/audit_keys.h"
 #include "ipc/shortcut.h"
 #include "resp_collection.h"
@@ -115,6 +116,7 @@ run_joined(RespClient *k, Join *j, bool *taken)
 	shortcut_count(SHORTCUT_JOIN);
 	for (int i = 1; i < j->n; i++) {
 		count_command(j->request[i].command->counts);
+		activity_requests(j->request[i].command->name, !k->called);
 		resp_stats_count(j->request[i].command->name, 1);
 	}
 	return st == ST_OK ? ST_OK : resp_refuse_txn(k, st, j->n);

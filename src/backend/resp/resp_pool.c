@@ -117,7 +117,9 @@ next_request(Slice in, RespRequest *r)
 		return (PoolUnit){ .class = found == RESP_MORE && !resp_refusing(&parser) ? POOL_MORE : POOL_LEAVES };
 	r->arg = resp_args(&parser, &r->n);
 	r->command = memchr(r->arg[0].data, '|', r->arg[0].len) == NULL ? resp_find(r->arg[0]) : NULL;
-	return (PoolUnit){ class_of(r), (uint32_t) used, 1, r->command != NULL ? r->command->counts : 0, false };
+	if (r->command == NULL)
+		return (PoolUnit){ .class = POOL_LEAVES };
+	return (PoolUnit){ class_of(r), (uint32_t) used, 1, r->command->counts, false, r->command->name, NULL };
 }
 
 static bool
@@ -139,8 +141,11 @@ transaction(Slice in, PoolUnit all)
 		all.len += next.len;
 		all.answers++;
 		if (is_bare(&r, "exec"))
-			return (PoolUnit){ writes ? POOL_TXN : POOL_READ, all.len, all.answers, r.command->counts,
-							   false };
+			return (PoolUnit){ .class = writes ? POOL_TXN : POOL_READ,
+							   .len = all.len,
+							   .answers = all.answers,
+							   .command = r.command->counts,
+							   .name = r.command->name };
 		if (next.class >= POOL_CLASSES)
 			break;
 		writes |= next.class > POOL_READ;

@@ -11,7 +11,6 @@
 #include "resp_multi.h"
 #include "cluster/resp_forward.h"
 #include "resp_pool.h"
-#include "resp_roster.h"
 #include "scripts/resp_script.h"
 #include "scripts/resp_script_room.h"
 #include "cluster/resp_slot_guess.h"
@@ -103,7 +102,6 @@ end(Client *c)
 	resp_script_end();
 	resp_function_end();
 	route_end(&k->router);
-	resp_roster_leave();
 	resp_slot_guess_end();
 	buf_free(&k->parser.args);
 	buf_free(&k->parser.copies);

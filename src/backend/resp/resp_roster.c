@@ -3,15 +3,10 @@
  */
 #include "resp_roster.h"
 
-#include <errno.h>
 #include <stdatomic.h>
 
 #include "backend/seat.h"
-#include "ipc/childsig.h"
 #include "ipc/procslot.h"
-#include "port/clock.h"
-#include "port/net.h"
-#include "port/proc.h"
 #include "commands/resp_encodings.h"
 #include "resp_stats.h"
 #include "pubsub/resp_subscribe.h"
@@ -29,12 +24,10 @@ typedef struct SharedCard {
 /* One for each slot. */
 typedef struct SlotState {
 	_Alignas(64) _Atomic uint64_t lookups[2]; /* misses, hits: of all clients that the slot has had */
-	_Atomic bool wants_signal;                /* CLIENT KILL sets it, the postmaster clears it */
 } SlotState;
 
 static SharedCard *all;
 static SlotState *by_slot;
-static CLIENT_STATE _Atomic int client_fd = -1; /* of the client that has a card */
 
 static uint64_t
 blocked_word(uint64_t id, RespBlocked state)
@@ -74,46 +67,21 @@ resp_user(void)
 	return identity()->user[0] != '\0' ? identity()->user : "default";
 }
 
-/* The shutdown ends every wait for the client, also one that has not begun yet. */
-static void
-on_end_client(int signo)
-{
-	int saved = errno, fd = client_fd;
-
-	(void) signo;
-	if (fd >= 0 && resp_roster_asked())
-		net_shutdown(fd);
-	errno = saved;
-}
-
-static void
-await_end_client(int fd)
-{
-	static CLIENT_STATE bool installed;
-
-	if (!installed)
-		proc_signal(CHILDSIG_END_CLIENT, on_end_client);
-	installed = true;
-	client_fd = fd;
-}
-
 void
 resp_roster_enter(const RespClient *k)
 {
 	SharedCard *s;
 	RespCard *c;
-	size_t n = k->name.len < sizeof c->name ? k->name.len : sizeof c->name - 1;
 
-	if (!seat_take())
+	if (my_seat < 0 || k->called)
 		return;
+	activity_set_text(ACTIVITY_NAME, slice_buf(&k->name));
+	if (k->router.from_node)
+		activity_set_node();
 	s = &all[my_seat];
 	c = &s->card;
-	if (atomic_exchange(&s->id, 0) != client_number()) {
-		c->since_ms = clock_wall_ms();
-		net_peer_name(k->client.conn.fd, c->address, sizeof c->address);
-	}
-	await_end_client(k->client.conn.fd);
-	c->seat = my_seat;
+	if (atomic_exchange(&s->id, 0) != client_number())
+		resp_roster_set_multi(-1, 0);
 	c->id = client_number();
 	c->database = k->database;
 	c->version = k->version;
@@ -121,19 +89,16 @@ resp_roster_enter(const RespClient *k)
 		c->subscriptions[kind] = (uint32_t) resp_subscriptions(k, (SubscriptionKind) kind);
 	c->tracks = k->tracking != NULL;
 	c->listens = k->client.subscribed;
-	memset(c->user, 0, sizeof c->user);
-	memcpy(c->user, resp_user(), strlen(resp_user()));
-	c->credential = identity()->credential;
-	memset(c->name, 0, sizeof c->name);
-	if (n > 0)
-		memcpy(c->name, k->name.data, n);
 	atomic_store(&s->id, c->id);
 }
 
 void
-resp_roster_leave(void)
+resp_roster_set_multi(int queued, int watched)
 {
-	client_fd = -1;
+	if (my_seat < 0)
+		return;
+	all[my_seat].card.queued = queued;
+	all[my_seat].card.watched = watched;
 }
 
 bool
@@ -148,28 +113,6 @@ resp_roster_read(int seat, RespCard *out)
 	out->blocked = atomic_load(&s->blocked) == blocked_word(id, BLOCKED);
 	atomic_thread_fence(memory_order_acquire);
 	return atomic_load(&s->id) == id && out->id == id;
-}
-
-/* A process that gets the connection later looks at the seat by itself. */
-void
-resp_roster_ask(const RespCard *card)
-{
-	int slot;
-
-	seat_ask(card->seat, card->id);
-	slot = seat_slot(card->seat);
-	if (slot < 0)
-		return;
-	atomic_store(&by_slot[slot].wants_signal, true);
-	child_report(REPORT_END_CLIENT);
-	if (card->listens || atomic_load(&all[card->seat].blocked) == blocked_word(card->id, BLOCKED))
-		wait_poke(slot);
-}
-
-bool
-resp_roster_take_signal(int slot)
-{
-	return atomic_load(&by_slot[slot].wants_signal) && atomic_exchange(&by_slot[slot].wants_signal, false);
 }
 
 void
@@ -188,14 +131,14 @@ resp_roster_blocked(void)
 }
 
 bool
-resp_roster_unblock(const RespCard *card, RespBlocked how)
+resp_roster_unblock(const ConnectionView *v, RespBlocked how)
 {
-	uint64_t blocked = blocked_word(card->id, BLOCKED);
+	uint64_t blocked = blocked_word(v->is.id, BLOCKED);
 	int slot;
 
-	if (!atomic_compare_exchange_strong(&all[card->seat].blocked, &blocked, blocked_word(card->id, how)))
+	if (!atomic_compare_exchange_strong(&all[v->seat].blocked, &blocked, blocked_word(v->is.id, how)))
 		return false;
-	slot = seat_slot(card->seat);
+	slot = seat_slot(v->seat);
 	if (slot >= 0)
 		wait_poke(slot);
 	return true;
@@ -231,12 +174,12 @@ resp_roster_run_is_killed(void)
 }
 
 bool
-resp_roster_kill_run(const RespCard *card, RespRunning what)
+resp_roster_kill_run(const ConnectionView *v, RespRunning what)
 {
-	uint64_t running = running_word(card->id, what);
+	uint64_t running = running_word(v->is.id, what);
 
-	return atomic_compare_exchange_strong(&all[card->seat].running, &running,
-										  running_word(card->id, RUN_IS_KILLED));
+	return atomic_compare_exchange_strong(&all[v->seat].running, &running,
+										  running_word(v->is.id, RUN_IS_KILLED));
 }
 
 bool

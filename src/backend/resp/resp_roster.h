@@ -1,5 +1,5 @@
 /*
- * resp_roster.h - who is connected with the Redis protocol, for CLIENT LIST and KILL. Shared memory.
+ * resp_roster.h - what only a Redis connection has, besides its Activity (backend/activity.h). Shared memory.
  *
  * Each seat (backend/seat.h) has a card, which only the backend of its connection writes. A pool backend changes
  * nothing that is on a card. Readers take no lock: a card that changes while it is read is left out.
@@ -7,47 +7,43 @@
 #ifndef BACKEND_RESP_ROSTER_H
 #define BACKEND_RESP_ROSTER_H
 
-#include "backend/identity.h"
+#include "backend/connections.h"
 #include "backend/seat.h"
 #include "pubsub/resp_channels.h"
 #include "resp_client.h"
 
 typedef struct RespCard {
 	uint64_t id; /* client_number() */
-	uint64_t since_ms;
-	int seat, database, version;
+	int database, version;
+	int queued, watched; /* commands after MULTI, -1 outside of one; keys of WATCH */
 	uint32_t subscriptions[SUBSCRIPTION_KINDS];
-	bool tracks;                  /* CLIENT TRACKING */
-	bool listens;                 /* its backend can be woken to send something */
-	bool blocked;                 /* it waits in a blocking command */
-	char address[64], name[64];   /* a longer name is cut */
-	char user[USER_NAME_MAX + 1]; /* "default": nobody has logged in */
-	Credential credential;        /* for users_is_mine() */
+	bool tracks;  /* CLIENT TRACKING */
+	bool listens; /* its backend can be woken to send something */
+	bool blocked; /* it waits in a blocking command */
 } RespCard;
 
 /* The user of the client that is served, as Redis calls it: "default" if nobody has logged in. */
 const char *resp_user(void);
-/* Write or change the card of the client that is served. resp_roster_leave(): it is no longer served here. */
+/* Write or change the card of the client that is served. */
 void resp_roster_enter(const RespClient *k);
-void resp_roster_leave(void);
+void resp_roster_set_multi(int queued, int watched);
 /* False: no Redis client has this seat. */
 bool resp_roster_read(int seat, RespCard *out);
-/* Ask the client of a card to leave, and has this one been asked? */
-void resp_roster_ask(const RespCard *card);
+/* Has another client ended the connection that is served? */
 bool resp_roster_asked(void);
 /* The client that is served begins or ends waiting in a blocking command. */
 void resp_roster_set_blocked(bool blocked);
 typedef enum RespBlocked { NOT_BLOCKED, BLOCKED, UNBLOCKED_TIMEOUT, UNBLOCKED_ERROR } RespBlocked;
 RespBlocked resp_roster_blocked(void);
-/* CLIENT UNBLOCK. False: the client of this card is not blocked. */
-bool resp_roster_unblock(const RespCard *card, RespBlocked how);
+/* CLIENT UNBLOCK. False: this connection is not blocked. */
+bool resp_roster_unblock(const ConnectionView *v, RespBlocked how);
 int resp_roster_count_blocked(void);
 /* The client that is served has run a script or a function for a while, or does not any more. */
 typedef enum RespRunning { RUNS_NOTHING, RUNS_SCRIPT, RUNS_FUNCTION, RUN_IS_KILLED } RespRunning;
 void resp_roster_set_running(RespRunning what);
 bool resp_roster_run_is_killed(void);
-/* SCRIPT KILL, FUNCTION KILL. False: the client of this card does not run such a thing. */
-bool resp_roster_kill_run(const RespCard *card, RespRunning what);
+/* SCRIPT KILL, FUNCTION KILL. False: this connection does not run such a thing. */
+bool resp_roster_kill_run(const ConnectionView *v, RespRunning what);
 /* Is it the card of a subscriber? */
 bool resp_card_subscribes(const RespCard *card);
 /* A command has looked up a key. The sums over all clients are keyspace_hits and keyspace_misses of INFO. */

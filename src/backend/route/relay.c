@@ -13,6 +13,7 @@
  */
 #include "backend/relay.h"
 
+#include "backend/activity.h"
 #include "backend/work.h"
 #include "common/integer.h"
 #include "common/proto.h"
@@ -71,13 +72,18 @@ static bool
 link_wait(const Relay *r, int want, uint64_t *deadline_ns)
 {
 	uint64_t now = clock_mono_ns();
+	WaitsFor before;
+	int ready;
 
 	if (child_stop && *deadline_ns > now + UINT64_C(1000000) * STOP_MS)
 		*deadline_ns = now + UINT64_C(1000000) * STOP_MS;
 	if (now >= *deadline_ns)
 		return false;
 	now += UINT64_C(1000000) * LOOK_MS;
-	return wait_or_work(r, want, now < *deadline_ns ? now : *deadline_ns) >= 0;
+	before = activity_wait(WAITS_FOR_NODE);
+	ready = wait_or_work(r, want, now < *deadline_ns ? now : *deadline_ns);
+	(void) activity_wait(before);
+	return ready >= 0;
 }
 
 /* Take in what has come. False: the connection is of no more use. */

@@ -5,6 +5,7 @@
 #include <strings.h>
 
 #include "backup/store.h"
+#include "commands_clients.h"
 #include "kvctl.h"
 
 #define FLAG(name) { name, false, false }
@@ -274,6 +275,21 @@ const Command command_table[] = {
 	  run_ping, 0, 0, { VALUE("--count") } },
 	{ "stats", "[PREFIX]", "print the server's metrics", "With PREFIX, only those whose names begin with it.\n",
 	  run_stats, 0, 1, NO_OPTIONS },
+	{ "clients", "[list | kill ID | kill --user NAME]", "list or end the connections of this node",
+	  "With --monitor you see all connections, and an administrator ends any. Other users see and end their own.\n"
+	  "  list               user, address, protocol, last command, what it waits for, requests and bytes\n"
+	  "  kill ID            end this connection\n"
+	  "  kill --user NAME   end all connections of this user, except that of kvctl\n",
+	  run_clients, 0, 2, { VALUE("--user") } },
+	{ "hotkeys", "[--limit N]", "list the keys that are read and written most",
+	  "The numbers are estimated from a sample of this node's last minute. You see only keys that you may read.\n"
+	  "  --limit N          list N keys (default: 20)\n",
+	  run_hotkeys, 0, 0, { VALUE("--limit") } },
+	{ "top", "[--interval TIME] [--once]", "show the busiest connections and the hottest keys, live",
+	  "q ends it. Requests that take long come first. In a pipe, top prints one frame with all connections.\n"
+	  "  --interval TIME    the time between two frames (default: 1s)\n"
+	  "  --once             print one frame, also on a terminal\n",
+	  run_top, 0, 0, { VALUE("--interval"), FLAG("--once") } },
 	{ "config", "[list [NAME] | get NAME | set NAME VALUE | reset NAME | reload]",
 	  "show or change the server's settings",
 	  "  list [NAME]        all settings, or one, with source, default and meaning\n"

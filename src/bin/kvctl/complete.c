@@ -87,6 +87,7 @@ static const Expected arguments[] = {
 	{ "cluster replace", MEMBERS, NULL },
 	{ "cluster repair", MEMBERS, NULL },
 	{ "lease", LIST, "grant keep revoke list" },
+	{ "clients", LIST, "list kill" },
 	{ "auth", LIST, "open local required" },
 	{ "token", LIST, "list add del" },
 	{ "token add", USERS, NULL },

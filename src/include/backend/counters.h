@@ -22,9 +22,11 @@ void count_error(Status code);
 uint64_t client_number(void);
 /* The client that is served has come from another process with this number. 0: it has left. */
 void client_number_keep(uint64_t number);
-void count_bytes(uint64_t in, uint64_t out);
+void count_received(uint64_t bytes);
+void count_sent(uint64_t bytes);
 /* In and out, of all clients that this slot has had. */
 uint64_t counted_bytes(void);
+void counted_bytes_of(int slot, uint64_t *in, uint64_t *out);
 /* A process has begun; it has another client than its first. */
 void count_process(void);
 void count_reuse(void);

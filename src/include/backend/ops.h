@@ -17,6 +17,7 @@
 
 #include "backend/audit_keys.h"
 #include "backend/client.h"
+#include "backend/hot_keys.h"
 #include "backend/key.h"
 #include "backend/rights.h"
 #include "common/kv_assert.h"
@@ -153,6 +154,7 @@ op_get_any(Client *c, Slice key, Entry *e)
 {
 	if (shard_number() != 0 || !rights_reads(key) || audit_keys_on())
 		return op_get_judged(c, key, e);
+	hot_keys_read(key);
 	return kvstore_get(&c->snapshot, key, e);
 }
 /* An internal key. WRONG_TYPE: it is a collection. */
@@ -173,10 +175,12 @@ op_get_many(Client *c, const Slice *keys, int n, Entry *e, Status *found)
 
 	while (known < n && key_span_has(&rights.reads, keys[known]))
 		known++;
-	if (shard_number() != 0 || known < n || audit_keys_on())
+	if (shard_number() != 0 || known < n || audit_keys_on()) {
 		n = op_get_many_judged(c, keys, n, e, found);
-	else
+	} else {
 		n = kvstore_get_many(&c->snapshot, keys, n, e, found);
+		hot_keys_read_many(keys, n);
+	}
 	for (int i = 0; i < n; i++)
 		if (found[i] == ST_OK && e[i].typed)
 			found[i] = ST_WRONG_TYPE;

@@ -42,6 +42,7 @@ typedef struct PoolUnit {
 	uint32_t answers; /* that it gets */
 	int command;      /* of common/proto.h, for the metrics of latency */
 	bool alone; /* it waits by itself, so it gets a lane of its own. All units of its class must say so */
+	const char *name, *method; /* as Activity.command and Activity.method (backend/activity.h) */
 } PoolUnit;
 
 typedef struct PoolKind {

@@ -17,9 +17,6 @@ KV_CHECK Status resp_guest_call(Client *host, int database, Slice commands, size
 /* That client has left. */
 void resp_guest_end(void);
 
-/* Postmaster: has a client asked that this slot's backend gets CHILDSIG_END_CLIENT? True once for each request. */
-bool resp_roster_take_signal(int slot);
-
 /* What its backends share: postmaster, before fork. */
 size_t resp_shmem_size(void);
 KV_CHECK Status resp_shmem_init(void *mem);

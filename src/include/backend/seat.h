@@ -1,8 +1,8 @@
 /*
  * seat.h - a connection's place in shared memory, which stays the same while the connection moves between processes.
  *
- * A Redis connection takes a seat with its first request, any other one when it first moves to the pool (pool.h). The
- * process that serves the connection holds its seat. A seat whose holder has died counts as free.
+ * A connection takes a seat when it comes, and the process that serves it holds the seat. A seat whose holder has died
+ * counts as free.
  */
 #ifndef BACKEND_SEAT_H
 #define BACKEND_SEAT_H

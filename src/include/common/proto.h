@@ -98,6 +98,7 @@ typedef enum ProtoCommand {
 #define PROTO_HELLO_ADMIN 1
 #define PROTO_HELLO_FORWARDED 2 /* a follower passes its clients' requests on: they go no further */
 #define PROTO_HELLO_SHARDS 4    /* the client knows the map of shards: WRONG_SHARD tells it where to go */
+#define PROTO_HELLO_LIBKV 8     /* the list of connections names this library */
 #define PROTO_CHECKPOINT_COMPACT 1
 typedef enum ProtoConfigAction {
 	PROTO_CONFIG_LIST,

@@ -34,6 +34,8 @@ KV_CHECK Status delegate_shmem_init(void *mem, int slots);
 bool delegate_ready(const Conn *client);
 /* Is a reply of mine pending? While it is, nothing else may be sent. */
 bool delegate_pending(void);
+/* The same of the backend in this slot. */
+bool delegate_pending_in(int slot);
 /* Where to put the reply, as conn_seal() makes it. REQUIRES !delegate_pending(). */
 uint8_t *delegate_buffer(void);
 /* Hand the reply over: to be sent once everything below `want` is applied. */

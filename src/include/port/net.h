@@ -50,6 +50,8 @@ const char *net_detour(const char *address, char *instead, size_t size);
 KV_CHECK Status net_connect_from(const char *host, uint16_t port, unsigned first, int timeout_ms, int *fd);
 /* "127.0.0.1:54321" of the other end, for logs. */
 void net_peer_name(int fd, char *out, size_t size);
+/* The same for this end of the connection. */
+void net_local_name(int fd, char *out, size_t size);
 /*
  * Where the other end is: 4 or 6 with as many bytes as such an address has, 0: not known. loopback: it is 127.0.0.1,
  * ::1 or the address that was connected to.

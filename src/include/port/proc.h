@@ -58,8 +58,6 @@ void proc_let_others_first(void);
 uint64_t proc_queued_ns(void);
 /* Processors that are online; 1 where the system does not tell. */
 int proc_cpu_count(void);
-/* Title shown by ps, where it can be set without tricks. */
-void proc_title(const char *title);
 /* Cryptographically random bytes from the system. */
 KV_CHECK Status proc_random(void *out, size_t len);
 /*
@@ -79,6 +77,15 @@ void proc_trim_memory(void);
 uint64_t proc_address_limit(void);
 /* Is somebody looking at what is written to this descriptor? */
 bool proc_is_terminal(int fd);
+
+/* ---- what ps shows, where the system can change it (proc_title.c) */
+#define PROC_TITLE_BYTES 192
+/* Early in main(). Use the arguments that it returns: titles overwrite the others. */
+char **proc_title_begin(int argc, char **argv);
+/* The kind of this process, a static string. After proc_title_begin() its command line becomes "kvd: TITLE". */
+void proc_title(const char *title);
+/* The command line becomes "kvd: TITLE DETAIL". Only printable ASCII is shown. */
+void proc_title_detail(const char *detail);
 
 /* ---- what a program is started with (proc_begin.c) */
 /*

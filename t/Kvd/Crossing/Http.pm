@@ -108,6 +108,7 @@ my %PATHS = (
 	(map { ($_ => page(@HEALTH)) } qw(/livez /readyz /leader)),
 	(map { ($_ => page(compare => 'access', needs => 'monitor')) } qw(/metrics /v1/status /v1/shards /v1/watchers)),
 	'/v1/me' => page(compare => 'access'),
+	(map { ($_ => page(compare => 'access')) } qw(/v1/clients /v1/hotkeys)),
 	'/v1/kv' => sub { one_key('/v1/kv/', \&draw_value, qw(GET GET HEAD PUT PUT POST DELETE)) },
 	'/KEY' => sub { one_key('/', sub { $JSON->encode({ value => draw_value() }) }, qw(GET HEAD PUT DELETE)) },
 	'/v1/history' => sub {

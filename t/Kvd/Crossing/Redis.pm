@@ -50,6 +50,8 @@ my @TRAITS = (
 	[ qr/\A(?:digest|waitaof)\z/, not_redis => 1 ],
 	[ qr/\Aquit\z/, closes => 1 ],
 	[ qr/\Aclient\|list\z/, needs => undef ],
+	[ qr/\Akvd\|(?:clients|hotkeys)\z/, needs => undef, compare => 'access', not_redis => 1 ],
+	[ qr/\Aobject\|freq\z/, compare => 'access', not_redis => 1 ],
 	[ qr/\A(?:lastsave|client\|no-evict|config\|get|latency\|latest|module\|list|slowlog\|(?:get|len))\z/,
 		needs => 'monitor' ],
 );

@@ -146,6 +146,7 @@ sub argument_of
 	my ($command, $fields) = @_;
 	my %argument = @$fields;
 	$argument{$_} = 1 for @{ $argument{flags} || [] };
+	delete $argument{optional} if "$command $argument{name}" eq 'client|kill client-id'; # else it may end others
 	delete @argument{qw(optional multiple)} if "$command $argument{name}" =~ $SENT_ONCE;
 	if ($argument{arguments}) {
 		$argument{arguments} = [ map { argument_of($command, $_) } @{ $argument{arguments} } ];

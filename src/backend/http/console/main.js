@@ -1,6 +1,7 @@
 /**
  * main.js - which part of the page is shown, and the question that is asked each second.
  */
+import { showClients } from './clients.js';
 import { byId, setText } from './dom.js';
 import { formatSpan } from './format.js';
 import { remember } from './history.js';
@@ -20,7 +21,7 @@ const SLOW_POLL_MS = 5000;
 /** After so many failures in a row it is asked less often. */
 const PATIENCE = 10;
 
-const PAGES = ['overview', 'keys', 'locks', 'settings'];
+const PAGES = ['overview', 'keys', 'locks', 'clients', 'settings'];
 
 /** @type {Me | null} */
 let me = null;
@@ -50,6 +51,8 @@ function showPage() {
 		leaveKeys();
 	if (page === 'locks' && me)
 		showLocks(me).catch(() => undefined); /* watch() asks again, and reports a failure */
+	if (page === 'clients' && me)
+		showClients(me).catch(() => undefined);
 	if (page === 'settings')
 		void showSettings(me?.admin);
 }
@@ -96,6 +99,8 @@ async function refresh() {
 	const user = me && !isDue('me') ? me : await refreshMe();
 	if (!byId('locks').hidden)
 		await showLocks(user);
+	if (!byId('clients').hidden)
+		await showClients(user);
 	if (!user.monitor) {
 		showNoPermission();
 		return;

@@ -42,6 +42,7 @@ export const reachesLeader = (me) => me.leads || (me.forwards && me.leader_addre
 export function pagesOf(me) {
 	const keys = me.grants.some((grant) => grant.read || grant.write);
 	const locks = me.monitor || me.grants.some((grant) => grant.read);
-	return [me.monitor && 'overview', keys && 'keys', locks && 'locks', me.monitor && 'settings']
+	const clients = me.monitor || me.user !== null;
+	return [me.monitor && 'overview', keys && 'keys', locks && 'locks', clients && 'clients', me.monitor && 'settings']
 		.flatMap((page) => page || []);
 }

@@ -113,6 +113,38 @@ async function getJson(path) {
 /** @returns {Promise<Status>} */
 export const getStatus = () => getJson('v1/status');
 
+/**
+ * @typedef {object} Connection  of GET /v1/clients
+ * @property {number} id
+ * @property {string | null} user
+ * @property {string} address
+ * @property {string | null} protocol
+ * @property {string | null} library
+ * @property {string | null} name
+ * @property {string | null} command
+ * @property {string} waits_for
+ * @property {number} idle_ms
+ * @property {number} requests
+ * @property {number} bytes_in
+ * @property {number} bytes_out
+ * @property {number} pid
+ */
+
+/** @returns {Promise<{ clients: Connection[], self: number }>} */
+export const getConnections = () => getJson('v1/clients');
+
+/** @param {string} id */
+export async function endConnection(id) {
+	const answer = await ask(`v1/clients/${id}`, { method: 'DELETE' });
+	if (!answer.ok)
+		throw await refusalOf(answer);
+}
+
+/** @typedef {{ db: number, reads: number, writes: number }} HotKey  bytesIn() gives its key */
+
+/** @returns {Promise<{ keys: HotKey[] }>} */
+export const getHotKeys = () => getJson('v1/hotkeys?limit=10');
+
 /** @typedef {{ prefix: Uint8Array, read: boolean, write: boolean }} Grant */
 
 /**

@@ -1,9 +1,10 @@
 /*
  * resp_cmd_client.c - CLIENT: the connection as others see it.
  */
+#include <stdio.h>
+
 #include "backend/audit.h"
 #include "common/integer.h"
-#include "port/clock.h"
 #include "resp_answer.h"
 #include "resp_commands.h"
 #include "resp_roster.h"
@@ -47,23 +48,81 @@ cmd_client_no_evict(RespClient *k, const RespRequest *r)
 	return resp_error(k, "ERR syntax error");
 }
 
+static Status
+cmd_client_setinfo(RespClient *k, const RespRequest *r)
+{
+	bool is_name = resp_is_word(r->arg[2], "lib-name");
+
+	if (!is_name && !resp_is_word(r->arg[2], "lib-ver"))
+		return resp_error(k, "ERR Unrecognized option '%.*s'", RESP_SHOWN(r->arg[2]));
+	for (size_t i = 0; i < r->arg[3].len; i++)
+		if (r->arg[3].data[i] < '!' || r->arg[3].data[i] > '~')
+			return resp_error(k, "ERR %.*s cannot contain spaces, newlines or special characters.",
+							  RESP_SHOWN(r->arg[2]));
+	activity_set_text(is_name ? ACTIVITY_LIBRARY : ACTIVITY_LIBRARY_VERSION, r->arg[3]);
+	return resp_ok(k);
+}
+
 /* ---- CLIENT INFO, LIST ---------------------------------------------------- */
 
-/* One line, as programs take it apart: name=value, separated by blanks. */
-static Status
-put_card(const RespCard *c, Buf *b)
+/* A connection of another protocol has no card, and is shown as a new Redis connection would be. */
+static RespCard
+card_of(const ConnectionView *v)
 {
-	static const char *const flags[] = { "N", "t", "b", "bt", "P", "Pt", "Pb", "Pbt" };
-	const uint32_t *n = c->subscriptions;
-	uint64_t now = clock_wall_ms();
+	RespCard c;
 
-	return buf_printf(
-		b,
-		"id=%llu addr=%s name=%s age=%llu flags=%s db=%d sub=%u psub=%u ssub=%u multi=-1 user=%s resp=%d\n",
-		(unsigned long long) c->id, c->address, c->name,
-		(unsigned long long) (now > c->since_ms ? (now - c->since_ms) / 1000 : 0),
-		flags[4 * resp_card_subscribes(c) + 2 * c->blocked + c->tracks], c->database, n[TO_CHANNEL],
-		n[TO_PATTERN], n[TO_SHARD_CHANNEL], c->user, c->version);
+	return resp_roster_read(v->seat, &c) && c.id == v->is.id ? c : (RespCard){ .queued = -1, .version = 2 };
+}
+
+/* Spaces separate the fields, so no value may have one. */
+static Status
+put_word(Buf *b, const char *name, const char *value)
+{
+	size_t at;
+
+	KV_TRY(buf_printf(b, " %s=", name));
+	at = b->len;
+	KV_TRY(buf_append_slice(b, slice_str(value)));
+	for (; at < b->len; at++)
+		if (b->data[at] <= ' ' || b->data[at] == 0x7f)
+			b->data[at] = '_';
+	return ST_OK;
+}
+
+static Status
+put_state(const RespCard *c, Buf *b)
+{
+	const uint32_t *n = c->subscriptions;
+	char flags[8];
+
+	snprintf(flags, sizeof flags, "%s%s%s%s", resp_card_subscribes(c) ? "P" : "", c->queued >= 0 ? "x" : "",
+			 c->blocked ? "b" : "", c->tracks ? "t" : "");
+	return buf_printf(b, " flags=%s db=%d sub=%u psub=%u ssub=%u multi=%d watch=%d",
+					  flags[0] != '\0' ? flags : "N", c->database, n[TO_CHANNEL], n[TO_PATTERN],
+					  n[TO_SHARD_CHANNEL], c->queued, c->watched);
+}
+
+/* One line of name=value. CLIENT INFO has no own_fields: some libraries refuse fields that Redis lacks. */
+static Status
+put_line(const ConnectionView *v, const RespCard *c, bool own_fields, Buf *b)
+{
+	const Activity *a = &v->is;
+
+	KV_TRY(buf_printf(b, "id=%llu addr=%s", (unsigned long long) a->id, a->address));
+	KV_TRY(put_word(b, "name", a->text[ACTIVITY_NAME]));
+	KV_TRY(buf_printf(b, " laddr=%s age=%llu idle=%llu", a->local_address,
+					  (unsigned long long) v->age_ms / 1000, (unsigned long long) v->idle_ms / 1000));
+	KV_TRY(put_state(c, b));
+	KV_TRY(put_word(b, "cmd", v->command[0] != '\0' ? v->command : "NULL"));
+	KV_TRY(put_word(b, "lib-name", a->text[ACTIVITY_LIBRARY]));
+	KV_TRY(put_word(b, "lib-ver", a->text[ACTIVITY_LIBRARY_VERSION]));
+	KV_TRY(buf_printf(b, " tot-net-in=%llu tot-net-out=%llu tot-cmds=%llu", (unsigned long long) a->bytes_in,
+					  (unsigned long long) a->bytes_out, (unsigned long long) a->requests));
+	if (own_fields)
+		KV_TRY(buf_printf(b, " protocol=%s waits-for=%s pid=%u", a->protocol != NULL ? a->protocol : "",
+						  waits_for_word(a->waits_for), v->pid));
+	KV_TRY(put_word(b, "user", connection_user(v)));
+	return buf_printf(b, " resp=%d\n", c->version);
 }
 
 static Status
@@ -78,11 +137,15 @@ static Status
 cmd_client_info(RespClient *k, const RespRequest *r)
 {
 	Buf b = { 0 };
+	ConnectionView v;
 	RespCard c;
 
 	(void) r;
 	resp_roster_enter(k);
-	return answer_lines(k, my_seat >= 0 && resp_roster_read(my_seat, &c) ? put_card(&c, &b) : ST_OK, &b);
+	if (my_seat < 0 || !activity_read(my_seat, &v))
+		return resp_error(k, "ERR this connection is not in the list, which is full (max_connections)");
+	c = card_of(&v);
+	return answer_lines(k, put_line(&v, &c, false, &b), &b);
 }
 
 static bool
@@ -93,47 +156,52 @@ is_of_type(const RespCard *c, Slice type)
 
 /* Is it one of the numbers behind CLIENT LIST ID? */
 static bool
-listed(const RespCard *c, const RespRequest *r)
+listed(const ConnectionView *v, const RespRequest *r)
 {
 	int64_t id;
 
 	for (int i = 4; i <= r->n; i++)
-		if (integer_parse(r->arg[i - 1], &id) && (uint64_t) id == c->id)
+		if (integer_parse(r->arg[i - 1], &id) && (uint64_t) id == v->is.id)
 			return true;
 	return false;
 }
 
-/* Without the permission monitor, a user sees the connections of its own name. */
+typedef struct Listing {
+	const RespRequest *request;
+	bool by_id, by_type;
+	Buf lines;
+} Listing;
+
+static Status
+list_one(void *arg, const ConnectionView *v)
+{
+	Listing *l = arg;
+	RespCard c = card_of(v);
+
+	if ((l->by_id && !listed(v, l->request)) || (l->by_type && !is_of_type(&c, l->request->arg[3])))
+		return ST_OK;
+	return put_line(v, &c, true, &l->lines);
+}
+
 static Status
 cmd_client_list(RespClient *k, const RespRequest *r)
 {
-	bool by_id = r->n > 3 && resp_is_word(r->arg[2], "id"),
-		 by_type = r->n == 4 && resp_is_word(r->arg[2], "type");
-	bool of_all = rights_command(ACCESS_MONITOR, r->command->name) == ST_OK;
-	Status st = ST_OK;
-	Buf b = { 0 };
-	RespCard c;
+	Listing l = { .request = r,
+				  .by_id = r->n > 3 && resp_is_word(r->arg[2], "id"),
+				  .by_type = r->n == 4 && resp_is_word(r->arg[2], "type") };
 
-	if (!of_all && identity()->user[0] == '\0')
-		return resp_refuse(k, rights_command(ACCESS_MONITOR, r->command->name));
-	if (r->n > 2 && !by_id && !by_type)
+	if (r->n > 2 && !l.by_id && !l.by_type)
 		return resp_error(k, "ERR syntax error");
 	resp_roster_enter(k);
 	op_end_read(&k->client);
-	for (int i = 0; i < seats_high_water() && st == ST_OK; i++)
-		if (resp_roster_read(i, &c) && (of_all || users_is_mine(c.user, c.credential)) &&
-			(!by_id || listed(&c, r)) && (!by_type || is_of_type(&c, r->arg[3])))
-			st = put_card(&c, &b);
-	return answer_lines(k, st, &b);
+	return answer_lines(k, op_connections(r->command->name, list_one, &l), &l.lines);
 }
 
 /* ---- CLIENT KILL ---------------------------------------------------------- */
 
 typedef struct Victims {
-	int64_t id;    /* 0: any */
-	Slice address; /* data NULL: any */
-	Slice user;    /* the same */
-	Slice type;    /* the same */
+	int64_t id, least_age;                    /* 0: any. The age is in seconds */
+	Slice address, local_address, user, type; /* data NULL: any */
 	bool skip_me;
 } Victims;
 
@@ -141,69 +209,87 @@ typedef struct Victims {
 static bool
 take_option(Slice name, Slice value, Victims *v)
 {
-	if (resp_is_word(name, "id"))
-		return integer_parse(value, &v->id) && v->id > 0;
-	if (resp_is_word(name, "addr")) {
-		v->address = value;
+	Slice *text = resp_is_word(name, "addr")    ? &v->address
+				  : resp_is_word(name, "laddr") ? &v->local_address
+				  : resp_is_word(name, "user")  ? &v->user
+												: NULL;
+
+	if (text != NULL) {
+		*text = value;
 		return true;
 	}
+	if (resp_is_word(name, "id"))
+		return integer_parse(value, &v->id) && v->id > 0;
+	if (resp_is_word(name, "maxage"))
+		return integer_parse(value, &v->least_age) && v->least_age > 0;
 	if (resp_is_word(name, "skipme")) {
 		v->skip_me = resp_is_word(value, "yes");
 		return v->skip_me || resp_is_word(value, "no");
-	}
-	if (resp_is_word(name, "user")) {
-		v->user = value;
-		return true;
 	}
 	v->type = value;
 	return resp_is_word(name, "type") && (resp_is_word(value, "normal") || resp_is_word(value, "pubsub"));
 }
 
-static int
-ask_to_leave(RespClient *k, const Victims *v)
+static bool
+fits(Slice wanted, const char *text)
 {
-	RespCard c;
-	int n = 0;
+	return wanted.data == NULL || slice_eq(wanted, slice_str(text));
+}
 
-	for (int i = 0; i < seats_high_water(); i++) {
-		if (!resp_roster_read(i, &c) || (v->id != 0 && (uint64_t) v->id != c.id) ||
-			(v->address.data != NULL && !slice_eq(v->address, slice_str(c.address))) ||
-			(v->user.data != NULL && !slice_eq(v->user, slice_str(c.user))) ||
-			(v->type.data != NULL && !is_of_type(&c, v->type)) || (v->skip_me && i == my_seat))
-			continue;
-		n++;
-		audit("client kill", slice_str(c.address), ST_OK);
-		if (i == my_seat)
-			k->client.closing = true;
-		else
-			resp_roster_ask(&c);
-	}
-	return n;
+static bool
+is_victim(const void *arg, const ConnectionView *v)
+{
+	const Victims *x = arg;
+	RespCard c = card_of(v);
+
+	return (x->id == 0 || (uint64_t) x->id == v->is.id) && v->age_ms / 1000 >= (uint64_t) x->least_age &&
+		   fits(x->address, v->is.address) && fits(x->local_address, v->is.local_address) &&
+		   fits(x->user, connection_user(v)) && (x->type.data == NULL || is_of_type(&c, x->type)) &&
+		   !(x->skip_me && v->seat == my_seat);
+}
+
+/* A request that makes no sense names none of the user's own connections, so it needs the permission. */
+static Status
+refuse_kill(RespClient *k, const RespRequest *r)
+{
+	Status st = rights_command(ACCESS_ADMIN, r->command->name);
+
+	return st == ST_OK ? resp_error(k, "ERR syntax error") : resp_refuse(k, st);
 }
 
 static Status
 cmd_client_kill(RespClient *k, const RespRequest *r)
 {
-	Victims v = { .skip_me = r->n > 3 };
+	Victims victims = { .skip_me = r->n > 3 };
+	ConnectionView own;
+	uint64_t ended;
+	Status st;
 
+	if (r->n == 3)
+		victims.address = r->arg[2];
+	for (int i = 2; i < r->n && r->n > 3; i += 2)
+		if (i + 1 == r->n || !take_option(r->arg[i], r->arg[i + 1], &victims))
+			return refuse_kill(k, r);
 	resp_roster_enter(k);
-	if (r->n == 3) {
-		v.address = r->arg[2];
-		return ask_to_leave(k, &v) > 0 ? resp_ok(k) : resp_error(k, "ERR No such client");
-	}
-	for (int i = 2; i < r->n; i += 2)
-		if (i + 1 == r->n || !take_option(r->arg[i], r->arg[i + 1], &v))
-			return resp_error(k, "ERR syntax error");
-	return resp_int(k, ask_to_leave(k, &v));
+	op_end_read(&k->client);
+	st = op_end_connections(&k->client, r->command->name, is_victim, &victims, &ended);
+	if (st != ST_OK)
+		return resp_refuse(k, st);
+	if (k->called && k->client.closing &&
+		activity_read(my_seat, &own)) /* a call cannot close its connection */
+		activity_end(&own);
+	if (r->n > 3)
+		return resp_int(k, (int64_t) ended);
+	return ended > 0 ? resp_ok(k) : resp_error(k, "ERR No such client");
 }
 
 static bool
-unblock(const RespCard *c, RespBlocked how)
+unblock(const ConnectionView *v, RespBlocked how)
 {
-	bool done = resp_roster_unblock(c, how);
+	bool done = resp_roster_unblock(v, how);
 
 	if (done)
-		audit("client unblock", slice_str(c->address), ST_OK);
+		audit("client unblock", slice_str(v->is.address), ST_OK);
 	return done;
 }
 
@@ -212,7 +298,7 @@ cmd_client_unblock(RespClient *k, const RespRequest *r)
 {
 	bool error = r->n == 4 && resp_is_word(r->arg[3], "error");
 	int64_t id;
-	RespCard c;
+	ConnectionView v;
 
 	if (r->n > 4)
 		return resp_error(k,
@@ -223,8 +309,8 @@ cmd_client_unblock(RespClient *k, const RespRequest *r)
 	if (!integer_parse(r->arg[2], &id))
 		return resp_refuse(k, ST_NOT_INTEGER);
 	for (int i = 0; i < seats_high_water(); i++)
-		if (resp_roster_read(i, &c) && c.id == (uint64_t) id)
-			return resp_int(k, unblock(&c, error ? UNBLOCKED_ERROR : UNBLOCKED_TIMEOUT));
+		if (activity_read(i, &v) && v.is.id == (uint64_t) id)
+			return resp_int(k, unblock(&v, error ? UNBLOCKED_ERROR : UNBLOCKED_TIMEOUT));
 	return resp_int(k, 0);
 }
 
@@ -237,18 +323,19 @@ const RespCommand resp_client_commands[] = {
 	  "Returns the number of the connection." },
 	{ "client|info", cmd_client_info, 2, RESP_ALONE, ACCESS_FREE, RESP_NO_KEYS, PROTO_PING, "connection", "",
 	  "Describes the connection." },
-	{ "client|kill", cmd_client_kill, -3, RESP_ALONE | RESP_ADMIN, ACCESS_ADMIN, RESP_NO_KEYS, PROTO_PING,
-	  "connection", "[ip:port] [ID client-id] [ADDR ip:port] [SKIPME [YES|NO]]", "Closes connections." },
+	{ "client|kill", cmd_client_kill, -3, RESP_ALONE | RESP_ADMIN, ACCESS_OWN, RESP_NO_KEYS, PROTO_PING,
+	  "connection",
+	  "[ip:port] [ID client-id] [ADDR ip:port] [LADDR ip:port] [USER username] [MAXAGE seconds] [SKIPME "
+	  "[YES|NO]]",
+	  "Closes connections." },
 	{ "client|list", cmd_client_list, -2, RESP_ALONE | RESP_ADMIN, ACCESS_OWN, RESP_NO_KEYS, PROTO_PING,
 	  "connection", "[TYPE type] [ID client-id ...]", "Describes connections." },
 	{ "client|no-evict", cmd_client_no_evict, 3, RESP_ALONE | RESP_ADMIN, ACCESS_MONITOR, RESP_NO_KEYS,
 	  PROTO_PING, "connection", "ON|OFF", "Does nothing: nobody is evicted." },
 	{ "client|reply", cmd_client_reply, 3, RESP_ALONE | RESP_NO_MULTI, ACCESS_FREE, RESP_NO_KEYS, PROTO_PING,
 	  "connection", "ON|OFF|SKIP", "Sets whether the connection gets answers." },
-	/* Clients of Redis 7.2 send it unasked, and monitoring complains of each error. */
-	{ "client|setinfo", resp_cmd_nothing_to_do, 4, RESP_ALONE | RESP_BEFORE_LOGIN, ACCESS_FREE, RESP_NO_KEYS,
-	  PROTO_PING, "connection", "LIB-NAME|LIB-VER value",
-	  "Accepts the name and version of a client library." },
+	{ "client|setinfo", cmd_client_setinfo, 4, RESP_ALONE | RESP_BEFORE_LOGIN, ACCESS_FREE, RESP_NO_KEYS,
+	  PROTO_PING, "connection", "LIB-NAME|LIB-VER value", "Sets the name and version of a client library." },
 	{ "client|unblock", cmd_client_unblock, -3, RESP_ALONE | RESP_ADMIN, ACCESS_ADMIN, RESP_NO_KEYS,
 	  PROTO_PING, "connection", "client-id [TIMEOUT|ERROR]",
 	  "Ends the blocking command of a connection to this node." },

@@ -27,6 +27,7 @@
 #include "cluster/resp_length.h"
 #include "resp_multi.h"
 #include "cluster/resp_shards.h"
+#include "resp_roster.h"
 
 /* Requests that wait for EXEC, with their arguments: what one transaction can write, and a little. */
 #define QUEUE_BYTES_MAX (2 * (size_t) KV_RECORD_MAX)
@@ -70,6 +71,13 @@ resp_queueing(const RespClient *k)
 	return k->multi != NULL && k->multi->open;
 }
 
+/* For CLIENT LIST. */
+static void
+show_state(const struct RespMulti *m)
+{
+	resp_roster_set_multi(m->open ? (int) (m->queue.len / sizeof(Queued)) : -1, (int) m->watches.n);
+}
+
 void
 resp_queue_spoil(RespClient *k)
 {
@@ -90,6 +98,7 @@ resp_multi_end(RespClient *k)
 	arena_free(&m->memory);
 	free(m);
 	k->multi = NULL;
+	resp_roster_set_multi(-1, 0);
 }
 
 static Status
@@ -153,6 +162,7 @@ resp_queue(RespClient *k, const RespRequest *r, bool *taken)
 	st = rights_command(r->command->access, r->command->name);
 	if (st == ST_OK)
 		st = keep_request(k->multi, r);
+	show_state(k->multi);
 	if (st == ST_OK)
 		return resp_simple(k, "QUEUED");
 	resp_queue_spoil(k);
@@ -171,6 +181,7 @@ cmd_multi(RespClient *k, const RespRequest *r)
 	if (st != ST_OK)
 		return resp_refuse(k, st);
 	k->multi->open = true;
+	show_state(k->multi);
 	return resp_ok(k);
 }
 
@@ -359,6 +370,8 @@ cmd_watch(RespClient *k, const RespRequest *r)
 		st = route_at_leader(&k->router, watch_here, watch_there, k);
 	refused = k->client.out.len > mark; /* by the leader */
 	settle(k->multi, st != ST_OK || refused);
+	if (k->multi != NULL)
+		show_state(k->multi);
 	if (refused)
 		return st;
 	return st == ST_OK ? resp_ok(k) : resp_refuse(k, st);

@@ -24,6 +24,7 @@ typedef struct Wish {
 static Status
 take_redirect(RespClient *k, Slice arg, TrackingOptions *o)
 {
+	ConnectionView v;
 	RespCard card;
 	int64_t id;
 
@@ -34,9 +35,9 @@ take_redirect(RespClient *k, Slice arg, TrackingOptions *o)
 	resp_roster_enter(k);
 	op_end_read(&k->client);
 	for (int seat = 0; seat < seats_high_water(); seat++) {
-		if (!resp_roster_read(seat, &card) || card.id != (uint64_t) id)
+		if (!resp_roster_read(seat, &card) || card.id != (uint64_t) id || !activity_read(seat, &v))
 			continue;
-		if (!users_is_mine(card.user, card.credential))
+		if (!connection_is_mine(&v))
 			return status_fail(ST_DENIED,
 							   "invalidations can be redirected only to a client of the same user");
 		/* A client of RESP2 gets nothing before it subscribes, as in Redis. */

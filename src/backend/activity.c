@@ -1,0 +1,291 @@
+/*
+ * activity.c - what each connection does (backend/activity.h), and the title of the process that serves it.
+ *
+ * A backend counts bytes for its slot anyway. So while a connection has a backend of its own, a reader adds those
+ * counters, and requests pay nothing more for them.
+ */
+#include "backend/activity.h"
+
+#include <sched.h>
+#include <stdio.h>
+
+#include "backend/counters.h"
+#include "backend/seat.h"
+#include "common/config.h"
+#include "common/process_local.h"
+#include "ipc/childsig.h"
+#include "ipc/delegate.h"
+#include "ipc/procslot.h"
+#include "port/net.h"
+#include "port/proc.h"
+#include "storage/wait.h"
+
+/* A reader leaves a connection out if it changes during so many tries. */
+#define READ_TRIES 100
+
+typedef struct SharedActivity {
+	/* The holder of the seat makes it odd while it changes what no single request changes. */
+	_Alignas(64) _Atomic uint64_t changes;
+	Activity is;
+} SharedActivity;
+
+static SharedActivity *all;
+static _Atomic bool *wants_signal; /* by slot: activity_end() sets it, the postmaster clears it */
+
+static CLIENT_STATE Activity unseen;
+CLIENT_STATE Activity *my_activity = &unseen;
+
+size_t
+activity_shmem_size(int slots)
+{
+	return (size_t) seats_most(slots) * sizeof *all + ((size_t) slots * sizeof *wants_signal + 63) / 64 * 64;
+}
+
+void
+activity_shmem_init(void *mem, int slots)
+{
+	all = mem;
+	wants_signal = (_Atomic bool *) (void *) (all + seats_most(slots));
+}
+
+const char *
+protocol_word(int64_t setting)
+{
+	if (setting == PROTOCOLS_HTTP)
+		return "http";
+	if (setting == PROTOCOLS_ETCD)
+		return "etcd";
+	return setting == PROTOCOLS_REDIS ? "redis" : "kvd";
+}
+
+const char *
+waits_for_word(WaitsFor what)
+{
+	static const char *const words[WAITS_FOR_KINDS] = {
+		[WAITS_FOR_REQUEST] = "request", [WAITS_FOR_NOTHING] = "nothing", [WAITS_FOR_LOG] = "log",
+		[WAITS_FOR_NODE] = "node",       [WAITS_FOR_CHANGE] = "change",   [WAITS_FOR_KEY] = "key",
+		[WAITS_FOR_CLIENT] = "client",   [WAITS_FOR_BACKEND] = "backend", [WAITS_FOR_SERVER] = "server",
+	};
+
+	return words[what];
+}
+
+/* ---- the holder of the seat */
+
+static bool
+is_seen(void)
+{
+	return my_activity != &unseen;
+}
+
+/* The last holder may have been killed in the middle of a change. */
+static Activity *
+begin_change(void)
+{
+	atomic_fetch_or(&all[my_seat].changes, 1);
+	atomic_thread_fence(memory_order_release);
+	return &all[my_seat].is;
+}
+
+static void
+end_change(void)
+{
+	atomic_fetch_add(&all[my_seat].changes, 1);
+}
+
+static void
+show_title(void)
+{
+	const Activity *a = my_activity;
+	char detail[PROC_TITLE_BYTES];
+
+	snprintf(detail, sizeof detail, "%s%s%s%s%s", a->user, a->user[0] != '\0' ? " " : "", a->address,
+			 a->protocol != NULL ? " " : "", a->protocol != NULL ? a->protocol : "");
+	proc_title_detail(detail);
+}
+
+void
+activity_begin(int fd)
+{
+	uint64_t now = clock_mono_ns();
+	Activity fresh = { .id = client_number(), .connected_ns = now, .heard_ns = now, .counting_slot = -1 };
+
+	if (!seat_take())
+		return;
+	net_peer_name(fd, fresh.address, sizeof fresh.address);
+	net_local_name(fd, fresh.local_address, sizeof fresh.local_address);
+	*begin_change() = fresh;
+	end_change();
+	activity_resume();
+}
+
+void
+activity_resume(void)
+{
+	Activity *a = begin_change();
+	uint64_t in, out;
+
+	counted_bytes_of(my_slot_no, &in, &out);
+	a->bytes_in -= in;
+	a->bytes_out -= out;
+	a->counting_slot = my_slot_no;
+	end_change();
+	my_activity = a;
+	show_title();
+}
+
+void
+activity_leave(void)
+{
+	uint64_t in, out;
+	Activity *a;
+
+	if (!is_seen())
+		return;
+	a = begin_change();
+	counted_bytes_of(my_slot_no, &in, &out);
+	a->bytes_in += in;
+	a->bytes_out += out;
+	a->counting_slot = -1;
+	end_change();
+	my_activity = &unseen;
+}
+
+void
+activity_set_protocol(const Protocol *protocol)
+{
+	if (!is_seen())
+		return;
+	my_activity->protocol = protocol_word(protocol->setting);
+	show_title();
+}
+
+void
+activity_set_user(const Identity *who)
+{
+	Activity *a = my_activity;
+
+	if (!is_seen() || (strcmp(a->user, who->user) == 0 && a->credential.kind == who->credential.kind &&
+					   memcmp(a->credential.id, who->credential.id, sizeof a->credential.id) == 0))
+		return;
+	a = begin_change();
+	memcpy(a->user, who->user, sizeof a->user);
+	a->credential = who->credential;
+	end_change();
+	show_title();
+}
+
+void
+activity_set_text(ActivityText which, Slice text)
+{
+	char clean[ACTIVITY_TEXT_BYTES + 1] = "";
+
+	for (size_t i = 0; i < text.len && i < ACTIVITY_TEXT_BYTES; i++)
+		clean[i] = (char) (text.data[i] >= ' ' && text.data[i] <= '~' ? text.data[i] : '?');
+	if (!is_seen() || strcmp(my_activity->text[which], clean) == 0)
+		return;
+	memcpy(begin_change()->text[which], clean, sizeof clean);
+	end_change();
+}
+
+void
+activity_set_node(void)
+{
+	activity_set_text(ACTIVITY_LIBRARY, slice_str("kvd-node"));
+}
+
+int
+activity_seat_of(const Client *c)
+{
+	return pool_calls != NULL ? pool_calls->seat(c) : my_seat;
+}
+
+Activity *
+activity_at(int seat)
+{
+	return &all[seat].is;
+}
+
+/* ---- readers */
+
+static bool
+copy_once(const SharedActivity *s, Activity *out)
+{
+	uint64_t changes = atomic_load(&s->changes), in = 0, sent = 0;
+
+	*out = s->is;
+	if (out->counting_slot >= 0)
+		counted_bytes_of(out->counting_slot, &in, &sent);
+	out->bytes_in += in;
+	out->bytes_out += sent;
+	atomic_thread_fence(memory_order_acquire);
+	return changes % 2 == 0 && atomic_load(&s->changes) == changes;
+}
+
+/* Some waits show in the slot of the process, so the backend does not have to note them. */
+static WaitsFor
+wait_in_slot(WaitsFor noted, int slot)
+{
+	if (noted <= WAITS_FOR_NOTHING && delegate_pending_in(slot))
+		return WAITS_FOR_LOG;
+	if (noted == WAITS_FOR_NOTHING && atomic_load(&procslot_get(slot)->sleeping) != 0)
+		return WAITS_FOR_SERVER;
+	return noted;
+}
+
+static uint64_t
+ms_since(uint64_t ns, uint64_t now_ns)
+{
+	return now_ns > ns ? (now_ns - ns) / MS_NS : 0;
+}
+
+bool
+activity_read(int seat, ConnectionView *out)
+{
+	Activity *a = &out->is;
+	uint64_t id = seat_client(seat), now;
+	int tries = 0, slot;
+
+	if (id == 0)
+		return false;
+	while (!copy_once(&all[seat], a)) {
+		if (++tries == READ_TRIES)
+			return false;
+		sched_yield();
+	}
+	slot = seat_slot(seat);
+	if (a->id != id || seat_client(seat) != id)
+		return false;
+	now = clock_mono_ns();
+	out->seat = seat;
+	out->pid = slot >= 0 ? atomic_load(&procslot_get(slot)->pid) : 0;
+	out->pooled = slot >= 0 && procslot_duty(slot) == DUTY_POOL;
+	out->age_ms = ms_since(a->connected_ns, now);
+	out->idle_ms = ms_since(a->heard_ns, now);
+	if (slot >= 0 && !out->pooled && slot != my_slot_no)
+		a->waits_for = wait_in_slot(a->waits_for, slot);
+	snprintf(out->command, sizeof out->command, "%s%s%s", a->method != NULL ? a->method : "",
+			 a->method != NULL ? " " : "", a->command != NULL ? a->command : "");
+	return true;
+}
+
+void
+activity_end(const ConnectionView *v)
+{
+	int slot;
+
+	seat_ask(v->seat, v->is.id);
+	slot = seat_slot(v->seat);
+	if (slot < 0)
+		return;
+	atomic_store(&wants_signal[slot], true);
+	child_report(REPORT_END_CLIENT);
+	if (v->is.waits_for == WAITS_FOR_CHANGE)
+		wait_poke(slot);
+}
+
+bool
+activity_take_signal(int slot)
+{
+	return atomic_load(&wants_signal[slot]) && atomic_exchange(&wants_signal[slot], false);
+}

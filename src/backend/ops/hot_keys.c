@@ -1,0 +1,339 @@
+/*
+ * hot_keys.c - the sample of accesses to keys (backend/hot_keys.h).
+ *
+ * A key has a set of WAYS entries, by its hash. If it is in none of them, it replaces the coldest. So rare keys replace
+ * each other, and hot ones stay. Any backend writes any field, without a lock. A race loses a count at most, and a
+ * reader leaves out a key whose bytes do not match their checksum.
+ */
+#include "backend/hot_keys.h"
+
+#include <limits.h>
+#include <stdatomic.h>
+#include <stdlib.h>
+
+#include "backend/key.h"
+#include "backend/rights.h"
+#include "common/hash.h"
+#include "port/clock.h"
+
+#define WAYS 4
+#define SETS (HOT_KEYS_MAX / WAYS)
+/* Accesses are counted by period. The present period and the five before it are "the last minute". */
+#define PERIOD_SECONDS 10
+#define PERIODS 6
+/* A process takes about so many samples a second, until the gap between them has reached HOT_KEYS_GAP. */
+#define SAMPLES_PER_SECOND 32
+/* A tally is a period in the upper bits, and a count in these. */
+#define COUNT_BITS 36
+
+typedef struct HotEntry {
+	_Atomic uint64_t hash;              /* of the key and its keyspace; 0: free */
+	_Atomic uint64_t heat;              /* a tally of all accesses, which is halved with each period */
+	_Atomic uint64_t tally[2][PERIODS]; /* of reads, and of writes */
+} HotEntry;
+
+typedef struct HotName {
+	uint64_t checksum; /* name_checksum() */
+	uint32_t whole_len;
+	uint8_t keyspace;
+	uint8_t bytes[HOT_KEY_BYTES];
+} HotName;
+
+typedef struct HotTable {
+	_Alignas(64) HotEntry entry[HOT_KEYS_MAX];
+	HotName name[HOT_KEYS_MAX];
+} HotTable;
+
+static HotTable *table; /* NULL in programs that only test operations */
+
+PROCESS_LOCAL CLIENT_STATE int hot_keys_left;
+
+static PROCESS_LOCAL CLIENT_STATE struct {
+	uint32_t skipped; /* so many accesses come before the next sample */
+	uint64_t recent;  /* accesses, halved with each second */
+	uint64_t second;
+} pace;
+
+size_t
+hot_keys_shmem_size(void)
+{
+	return sizeof *table;
+}
+
+void
+hot_keys_shmem_init(void *mem)
+{
+	table = mem;
+}
+
+/* ---- tallies */
+
+static uint64_t
+period_at(uint64_t now_ns)
+{
+	return now_ns / (PERIOD_SECONDS * SECOND_NS) + PERIODS; /* so that period 0 is long ago */
+}
+
+static uint64_t
+count_of(uint64_t tally)
+{
+	return tally & ((UINT64_C(1) << COUNT_BITS) - 1);
+}
+
+/* Another process may be in the next period already. */
+static uint64_t
+age_of(uint64_t tally, uint64_t period)
+{
+	return period > tally >> COUNT_BITS ? period - (tally >> COUNT_BITS) : 0;
+}
+
+static uint64_t
+heat_of(const HotEntry *e, uint64_t period)
+{
+	uint64_t heat = atomic_load_explicit(&e->heat, memory_order_relaxed), age = age_of(heat, period);
+
+	return age < PERIODS ? count_of(heat) >> age : 0;
+}
+
+static uint64_t
+last_minute(const HotEntry *e, bool written, uint64_t period)
+{
+	uint64_t sum = 0;
+
+	for (int i = 0; i < PERIODS; i++) {
+		uint64_t tally = atomic_load_explicit(&e->tally[written][i], memory_order_relaxed);
+
+		sum += age_of(tally, period) < PERIODS ? count_of(tally) : 0;
+	}
+	return sum;
+}
+
+/* ---- the table */
+
+static uint64_t
+hash_of(Slice key)
+{
+	return hash64(key.data, key.len, 0) | 1;
+}
+
+static HotEntry *
+set_of(uint64_t hash)
+{
+	return &table->entry[(hash >> 32) % SETS * WAYS];
+}
+
+static HotEntry *
+find(uint64_t hash)
+{
+	HotEntry *set = set_of(hash);
+
+	for (int i = 0; i < WAYS; i++)
+		if (atomic_load_explicit(&set[i].hash, memory_order_relaxed) == hash)
+			return &set[i];
+	return NULL;
+}
+
+static size_t
+kept_len(size_t whole_len)
+{
+	return whole_len < HOT_KEY_BYTES ? whole_len : HOT_KEY_BYTES;
+}
+
+static uint64_t
+name_checksum(Slice kept, uint32_t whole_len, uint8_t keyspace, uint64_t hash)
+{
+	return hash64(kept.data, kept.len, hash ^ ((uint64_t) whole_len << 8 | keyspace));
+}
+
+static void
+write_name(const HotEntry *e, Slice key, uint64_t hash)
+{
+	HotName *name = &table->name[e - table->entry];
+	Slice given = op_key_given(key), kept = slice_of(given.data, kept_len(given.len));
+
+	name->keyspace = key.data[0];
+	name->whole_len = (uint32_t) given.len;
+	memcpy(name->bytes, kept.data, kept.len);
+	name->checksum = name_checksum(kept, (uint32_t) given.len, key.data[0], hash);
+}
+
+static HotEntry *
+replace_coldest(uint64_t hash, uint64_t period)
+{
+	HotEntry *set = set_of(hash), *coldest = set;
+	uint64_t least = heat_of(set, period);
+
+	for (int i = 1; i < WAYS; i++) {
+		uint64_t heat = heat_of(&set[i], period);
+
+		if (heat < least) {
+			least = heat;
+			coldest = &set[i];
+		}
+	}
+	atomic_store(&coldest->hash, hash);
+	atomic_store_explicit(&coldest->heat, 0, memory_order_relaxed);
+	for (int i = 0; i < PERIODS; i++) {
+		atomic_store_explicit(&coldest->tally[0][i], 0, memory_order_relaxed);
+		atomic_store_explicit(&coldest->tally[1][i], 0, memory_order_relaxed);
+	}
+	return coldest;
+}
+
+static void
+add(Slice key, bool written, uint64_t n, uint64_t period)
+{
+	uint64_t hash = hash_of(key);
+	HotEntry *e = find(hash);
+	_Atomic uint64_t *tally;
+
+	if (e == NULL)
+		e = replace_coldest(hash, period);
+	tally = &e->tally[written][period % PERIODS];
+	if (age_of(atomic_load(tally), period) == 0) {
+		atomic_fetch_add(tally, n);
+	} else {
+		atomic_store(tally, period << COUNT_BITS | n);
+		write_name(e, key, hash); /* in each period, so that a name does not stay torn */
+	}
+	atomic_store_explicit(&e->heat, period << COUNT_BITS | (heat_of(e, period) + n), memory_order_relaxed);
+}
+
+/* ---- sampling */
+
+/* The gap is drawn by lot, because a fixed one would always meet the same key of a client that has a rhythm. */
+static uint32_t
+draw_skipped(uint64_t accesses, uint64_t now_ns)
+{
+	uint64_t second = now_ns / SECOND_NS, passed = second - pace.second, mean;
+
+	pace.recent = (passed < 64 ? pace.recent >> passed : 0) + accesses;
+	pace.second = second;
+	mean = pace.recent / SAMPLES_PER_SECOND;
+	mean = mean < HOT_KEYS_GAP ? mean : HOT_KEYS_GAP;
+	return (uint32_t) (hash_mix(now_ns + pace.recent) % (2 * mean + 1));
+}
+
+/* An empty key is left out, as are those that clients do not name. */
+static void
+sample(Slice key, bool written)
+{
+	uint64_t now = clock_mono_ns(), accesses = (uint64_t) pace.skipped + 1;
+
+	if (table != NULL && key.len > op_key_before() && key.data[0] >= KEYSPACE_USER &&
+		key.data[0] <= KEYSPACE_LAST)
+		add(key, written, accesses, period_at(now));
+	pace.skipped = draw_skipped(accesses, now);
+	hot_keys_left += (int) pace.skipped + 1;
+}
+
+void
+hot_keys_sample(Slice key)
+{
+	sample(key, false);
+}
+
+void
+hot_keys_sample_op(const Op *op)
+{
+	bool changes_key =
+		op->kind == OP_PUT || op->kind == OP_DELETE || op->kind == OP_INCR || op->kind == OP_TOUCH;
+
+	sample(changes_key ? op->key : slice_of(NULL, 0), true);
+}
+
+void
+hot_keys_sample_many(const Slice *keys, int n)
+{
+	while (hot_keys_left < 0)
+		sample(keys[n + hot_keys_left], false);
+}
+
+int
+hot_keys_pause(void)
+{
+	int left = hot_keys_left;
+
+	hot_keys_left = INT_MAX;
+	return left;
+}
+
+void
+hot_keys_resume(int left)
+{
+	hot_keys_left = left;
+}
+
+void
+hot_keys_forget_client(void)
+{
+	hot_keys_left = 0;
+	pace.skipped = 0;
+	pace.recent = 0;
+}
+
+/* ---- readers */
+
+uint64_t
+hot_keys_accesses(Slice key)
+{
+	const HotEntry *e = find(hash_of(key));
+	uint64_t period = period_at(clock_mono_ns());
+
+	return e != NULL ? last_minute(e, false, period) + last_minute(e, true, period) : 0;
+}
+
+/* False: the entry has no key of the last minute. */
+static bool
+read_entry(size_t i, uint64_t period, HotKey *out)
+{
+	const HotEntry *e = &table->entry[i];
+	const HotName *name = &table->name[i];
+	uint64_t hash = atomic_load(&e->hash);
+	uint32_t whole_len;
+	uint8_t keyspace;
+
+	out->reads = last_minute(e, false, period);
+	out->writes = last_minute(e, true, period);
+	if (out->reads + out->writes == 0)
+		return false;
+	whole_len = name->whole_len;
+	keyspace = name->keyspace;
+	out->database = keyspace - KEYSPACE_USER;
+	out->len = kept_len(whole_len);
+	memcpy(out->key, name->bytes, out->len);
+	return name->checksum == name_checksum(slice_of(out->key, out->len), whole_len, keyspace, hash) &&
+		   atomic_load(&e->hash) == hash;
+}
+
+static int
+hottest_first(const void *a, const void *b)
+{
+	const HotKey *x = a, *y = b;
+
+	if (x->reads + x->writes != y->reads + y->writes)
+		return x->reads + x->writes > y->reads + y->writes ? -1 : 1;
+	return slice_cmp(slice_of(x->key, x->len), slice_of(y->key, y->len));
+}
+
+Status
+hot_keys_list(size_t most, Buf *out)
+{
+	uint64_t period = period_at(clock_mono_ns());
+	size_t n = 0;
+	HotKey hot;
+
+	KV_TRY(rights_login_valid());
+	rights_look();
+	for (size_t i = 0; i < HOT_KEYS_MAX; i++) {
+		if (!read_entry(i, period, &hot) ||
+			rights_name(slice_of(hot.key, hot.len), RIGHT_READ, "this key") != ST_OK)
+			continue;
+		KV_TRY(buf_append(out, &hot, sizeof hot));
+		n++;
+	}
+	if (n > 0)
+		qsort(out->data, n, sizeof hot, hottest_first);
+	out->len = (n < most ? n : most) * sizeof hot;
+	return ST_OK;
+}

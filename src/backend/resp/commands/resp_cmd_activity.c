@@ -1,0 +1,124 @@
+/*
+ * resp_cmd_activity.c - what the clients of this node do: KVD CLIENTS, KVD HOTKEYS and OBJECT FREQ.
+ */
+#include "backend/connections.h"
+#include "common/integer.h"
+#include "resp_answer.h"
+#include "resp_commands.h"
+
+typedef struct Listing {
+	RespClient *k;
+	size_t n;
+} Listing;
+
+static Status
+put_number(RespClient *k, const char *name, uint64_t n)
+{
+	KV_TRY(resp_text(k, name));
+	return resp_int(k, (int64_t) n);
+}
+
+static Status
+put_field(RespClient *k, const ConnectionField *f)
+{
+	if (f->text == NULL)
+		return put_number(k, f->name, f->number);
+	KV_TRY(resp_text(k, f->name));
+	return f->text[0] != '\0' ? resp_text(k, f->text) : resp_null(k);
+}
+
+static Status
+put_connection(void *arg, const ConnectionView *v)
+{
+	Listing *l = arg;
+	ConnectionFields all;
+
+	connection_fields(v, &all);
+	l->n++;
+	KV_TRY(resp_map(l->k, CONNECTION_FIELDS));
+	for (int i = 0; i < CONNECTION_FIELDS; i++)
+		KV_TRY(put_field(l->k, &all.field[i]));
+	return ST_OK;
+}
+
+static Status
+cmd_kvd_clients(RespClient *k, const RespRequest *r)
+{
+	size_t mark = k->client.out.len;
+	Listing l = { k, 0 };
+	Status st;
+
+	(void) r;
+	op_end_read(&k->client);
+	st = op_connections("the list of connections", put_connection, &l);
+	if (st == ST_OK)
+		return resp_begin_before(k, mark, resp_array, l.n);
+	k->client.out.len = mark;
+	return resp_refuse(k, st);
+}
+
+static Status
+put_hot_key(RespClient *k, const HotKey *hot)
+{
+	KV_TRY(resp_map(k, 4));
+	KV_TRY(resp_text(k, "key"));
+	KV_TRY(resp_bulk(k, slice_of(hot->key, hot->len)));
+	KV_TRY(put_number(k, "db", (uint64_t) hot->database));
+	KV_TRY(put_number(k, "reads", hot->reads));
+	return put_number(k, "writes", hot->writes);
+}
+
+static Status
+put_hot_keys(RespClient *k, const Buf *found)
+{
+	size_t n = found->len / sizeof(HotKey);
+
+	KV_TRY(resp_array(k, n));
+	for (size_t i = 0; i < n; i++)
+		KV_TRY(put_hot_key(k, (const HotKey *) (const void *) found->data + i));
+	return ST_OK;
+}
+
+static Status
+cmd_kvd_hotkeys(RespClient *k, const RespRequest *r)
+{
+	int64_t most = HOT_KEYS_USUAL;
+	Buf found = { 0 };
+	Status st;
+
+	if (r->n > 3)
+		return resp_error(k, "ERR syntax error");
+	if (r->n == 3 && (!integer_parse(r->arg[2], &most) || most < 1 || most > HOT_KEYS_MAX))
+		return resp_error(k, "ERR the number of keys must be from 1 to %d", HOT_KEYS_MAX);
+	op_end_read(&k->client);
+	st = hot_keys_list((size_t) most, &found);
+	st = st == ST_OK ? put_hot_keys(k, &found) : resp_refuse(k, st);
+	buf_free(&found);
+	return st;
+}
+
+/* As in Redis, the question itself is no access. */
+static Status
+cmd_object_freq(RespClient *k, const RespRequest *r)
+{
+	int left = hot_keys_pause();
+	Entry e;
+	Status st = resp_peek(k, r->arg[2], &e);
+
+	hot_keys_resume(left);
+	if (st == ST_NOT_FOUND)
+		return resp_null(k);
+	if (st != ST_OK)
+		return resp_refuse(k, st);
+	return resp_int(k, (int64_t) hot_keys_accesses(resp_internal(k, r->arg[2])));
+}
+
+const RespCommand resp_activity_commands[] = {
+	{ "kvd|clients", cmd_kvd_clients, 2, RESP_ALONE | RESP_ADMIN, ACCESS_OWN, RESP_NO_KEYS, PROTO_PING,
+	  "connection", "", "Lists the connections of this node, of all protocols." },
+	{ "kvd|hotkeys", cmd_kvd_hotkeys, -2, RESP_ALONE | RESP_ADMIN, ACCESS_OWN, RESP_NO_KEYS, PROTO_PING,
+	  "server", "[count]", "Lists the keys that this node has read and written most in the last minute." },
+	{ "object|freq", cmd_object_freq, 3, RESP_READ, ACCESS_KEYS, RESP_KEY(2), PROTO_GET, "generic", "key",
+	  "Estimates how often a key was read and written in the last minute." },
+	{ 0 },
+};

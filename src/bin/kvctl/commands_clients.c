@@ -1,0 +1,217 @@
+/*
+ * commands_clients.c - the commands clients and hotkeys: what the clients of one node do.
+ */
+#include "commands_clients.h"
+
+#include <inttypes.h>
+
+#define COUNT(array) ((int) (sizeof(array) / sizeof *(array)))
+#define HOT_KEYS_USUAL 20
+
+/* ---- answers */
+
+static const kv_answer *
+member(const kv_answer *map, const char *name)
+{
+	static const kv_answer none = { .kind = KV_ANSWER_NULL };
+
+	for (size_t i = 0; map->kind == KV_ANSWER_MAP && i + 1 < map->count; i += 2)
+		if (slice_eq(slice_kv(map->elements[i].text), slice_str(name)))
+			return &map->elements[i + 1];
+	return &none;
+}
+
+Slice
+member_text(const kv_answer *map, const char *name)
+{
+	const kv_answer *m = member(map, name);
+
+	return m->kind == KV_ANSWER_STRING ? slice_kv(m->text) : slice_str("");
+}
+
+uint64_t
+member_number(const kv_answer *map, const char *name)
+{
+	return (uint64_t) member(map, name)->integer;
+}
+
+static Cell
+member_cell(const kv_answer *map, const char *name)
+{
+	const kv_answer *m = member(map, name);
+
+	if (m->kind == KV_ANSWER_INTEGER)
+		return CELL_OF_I64(m->integer);
+	return m->kind == KV_ANSWER_STRING ? CELL_OF_BYTES(m->text) : (Cell){ .kind = CELL_NONE };
+}
+
+/* A Redis command of at most four words. */
+static int
+ask(Ctl *ctl, const char *const *words, int n, kv_answer **out)
+{
+	kv_bytes bytes[4];
+	int code = EXIT_DONE;
+	kv_client *client = ctl_client(ctl, &code);
+
+	*out = NULL;
+	if (client == NULL)
+		return code;
+	for (int i = 0; i < n; i++)
+		bytes[i] = (kv_bytes){ words[i], strlen(words[i]) };
+	code = kv_call(client, bytes, (size_t) n, NULL, out);
+	if (code == KV_BAD_REQUEST && strstr(status_detail(), "unknown subcommand") != NULL)
+		return ctl_fail_hint(ctl, code, "this server is older than kvctl: upgrade it");
+	return code == KV_OK ? EXIT_DONE : ctl_fail(ctl, code);
+}
+
+int
+ask_connections(Ctl *ctl, kv_answer **out)
+{
+	return ask(ctl, (const char *[]){ "KVD", "CLIENTS" }, 2, out);
+}
+
+int
+ask_hot_keys(Ctl *ctl, uint64_t most, kv_answer **out)
+{
+	char number[SHORT_TEXT_BYTES];
+
+	snprintf(number, sizeof number, "%" PRIu64, most);
+	return ask(ctl, (const char *[]){ "KVD", "HOTKEYS", number }, 3, out);
+}
+
+/* ---- output */
+
+void
+short_time_text(uint64_t ms, char out[SHORT_TEXT_BYTES])
+{
+	static const struct {
+		uint64_t seconds;
+		char letter;
+	} units[] = { { 86400, 'd' }, { 3600, 'h' }, { 60, 'm' }, { 1, 's' } };
+	int i = 0;
+
+	while (i < COUNT(units) - 1 && ms / 1000 < 2 * units[i].seconds)
+		i++;
+	snprintf(out, SHORT_TEXT_BYTES, "%" PRIu64 "%c", ms / 1000 / units[i].seconds, units[i].letter);
+}
+
+static void
+show_members(Output *out, const kv_answer *maps, const char *const *columns, int n)
+{
+	output_begin(out, n, columns);
+	for (size_t row = 0; row < maps->count; row++) {
+		Cell cells[OUTPUT_COLUMNS_MAX];
+
+		for (int i = 0; i < n; i++)
+			cells[i] = member_cell(&maps->elements[row], columns[i]);
+		output_row(out, cells);
+	}
+	output_end(out, true);
+}
+
+static void
+show_for_people(Output *out, const kv_answer *connections)
+{
+	static const char *const columns[] = { "id",   "user",     "address", "protocol", "command", "waits_for",
+										   "idle", "requests", "in",      "out",      "library", "name" };
+
+	output_begin(out, COUNT(columns), columns);
+	for (size_t row = 0; row < connections->count; row++) {
+		const kv_answer *c = &connections->elements[row];
+		char idle[SHORT_TEXT_BYTES], in[SHORT_TEXT_BYTES], sent[SHORT_TEXT_BYTES];
+
+		short_time_text(member_number(c, "idle_ms"), idle);
+		size_text((double) member_number(c, "bytes_in"), in, sizeof in);
+		size_text((double) member_number(c, "bytes_out"), sent, sizeof sent);
+		output_row(out, (Cell[]){ member_cell(c, "id"), member_cell(c, "user"), member_cell(c, "address"),
+								  member_cell(c, "protocol"), member_cell(c, "command"),
+								  member_cell(c, "waits_for"), CELL_OF_STR(idle), member_cell(c, "requests"),
+								  CELL_OF_STR(in), CELL_OF_STR(sent), member_cell(c, "library"),
+								  member_cell(c, "name") });
+	}
+	output_end(out, true);
+}
+
+/* ---- commands */
+
+static int
+list_connections(Ctl *ctl)
+{
+	static const char *const columns[] = { "id",       "user",     "address",   "protocol", "library",
+										   "name",     "command",  "waits_for", "age_ms",   "idle_ms",
+										   "requests", "bytes_in", "bytes_out", "pid",      "process" };
+	kv_answer *connections;
+	int code = ask_connections(ctl, &connections);
+
+	if (connections == NULL)
+		return code;
+	if (output_is_table(&ctl->out) && !ctl->out.expanded)
+		show_for_people(&ctl->out, connections);
+	else
+		show_members(&ctl->out, connections, columns, COUNT(columns));
+	kv_answer_free(connections);
+	return EXIT_DONE;
+}
+
+/* filter: of CLIENT KILL. */
+static int
+end_connections(Ctl *ctl, const char *filter, const char *value)
+{
+	char shown[64];
+	kv_answer *answer;
+	int code = ask(ctl, (const char *[]){ "CLIENT", "KILL", filter, value }, 4, &answer);
+	int64_t ended;
+
+	if (answer == NULL)
+		return code;
+	ended = answer->integer;
+	kv_answer_free(answer);
+	if (ended == 0) {
+		(void) status_fail(ST_NOT_FOUND, "this node has no such connection");
+		return ctl_fail_hint(ctl, KV_NOT_FOUND, "kvctl clients lists them");
+	}
+	snprintf(shown, sizeof shown, "ended %" PRId64 " connection%s", ended, ended == 1 ? "" : "s");
+	output_fact(&ctl->out, "ended", CELL_OF_I64(ended), shown);
+	return EXIT_DONE;
+}
+
+int
+run_clients(Ctl *ctl, const Args *a)
+{
+	const char *action = a->n > 0 ? a->positional[0].data : "list";
+	const kv_bytes *user = a->option[0];
+	uint64_t id;
+
+	if (strcmp(action, "list") == 0)
+		return a->n > 1 || user != NULL ? ctl_usage(ctl, "list takes no arguments") : list_connections(ctl);
+	if (strcmp(action, "kill") != 0)
+		return ctl_usage(ctl, "unknown action \"%s\"; use list or kill", action);
+	if ((a->n == 2) == (user != NULL))
+		return ctl_usage(ctl, "kill takes either an id or --user NAME");
+	if (user != NULL)
+		return end_connections(ctl, "USER", user->data);
+	if (u64_parse(a->positional[1].data, &id) != ST_OK || id == 0 || id > INT64_MAX)
+		return ctl_usage(ctl, "\"%s\" is no id of a connection; kvctl clients lists them",
+						 (const char *) a->positional[1].data);
+	return end_connections(ctl, "ID", a->positional[1].data);
+}
+
+int
+run_hotkeys(Ctl *ctl, const Args *a)
+{
+	static const char *const columns[] = { "key", "db", "reads", "writes" };
+	uint64_t most = HOT_KEYS_USUAL;
+	kv_answer *keys;
+	int code;
+
+	if (a->option[0] != NULL && u64_parse(a->option[0]->data, &most) != ST_OK)
+		return ctl_usage(ctl, "--limit: %s", status_detail());
+	code = ask_hot_keys(ctl, most, &keys);
+	if (keys == NULL)
+		return code;
+	if (output_is_table(&ctl->out))
+		fputs("Estimated from a sample of this node's last minute.\n", ctl->out.file);
+	show_members(&ctl->out, keys, columns, COUNT(columns));
+	kv_answer_free(keys);
+	return EXIT_DONE;
+}

@@ -1,0 +1,24 @@
+/*
+ * commands_clients.h - the commands clients, hotkeys and top.
+ */
+#ifndef KVCTL_COMMANDS_CLIENTS_H
+#define KVCTL_COMMANDS_CLIENTS_H
+
+#include "kvctl.h"
+
+#define SHORT_TEXT_BYTES 24
+
+int run_clients(Ctl *ctl, const Args *a);
+int run_hotkeys(Ctl *ctl, const Args *a);
+int run_top(Ctl *ctl, const Args *a);
+
+/* These answer with an array of maps, for kv_answer_free(). They return an exit code, and have printed any failure. */
+int ask_connections(Ctl *ctl, kv_answer **out);
+int ask_hot_keys(Ctl *ctl, uint64_t most, kv_answer **out);
+/* A member of such a map. One that is missing is empty, or 0. */
+Slice member_text(const kv_answer *map, const char *name);
+uint64_t member_number(const kv_answer *map, const char *name);
+/* In one unit: "40s", "12m", "5h", "3d". */
+void short_time_text(uint64_t ms, char out[SHORT_TEXT_BYTES]);
+
+#endif

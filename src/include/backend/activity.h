@@ -1,0 +1,135 @@
+/*
+ * activity.h - who is connected, and what each connection does. Shared memory, for all protocols.
+ *
+ * Each seat (backend/seat.h) has one Activity. Only the process that holds the seat writes it, so it stays the same
+ * while the connection moves to the pool and back. Readers take no lock. Names of commands are static strings, which
+ * have the same address in all processes.
+ */
+#ifndef BACKEND_ACTIVITY_H
+#define BACKEND_ACTIVITY_H
+
+#include "backend/client.h"
+#include "backend/identity.h"
+
+/* Longer texts are cut. */
+#define ACTIVITY_TEXT_BYTES 64
+
+typedef enum WaitsFor {
+	WAITS_FOR_REQUEST, /* it is idle */
+	WAITS_FOR_NOTHING, /* it runs */
+	WAITS_FOR_LOG,     /* until a write is synced and committed */
+	WAITS_FOR_NODE,    /* to which a request was forwarded */
+	WAITS_FOR_CHANGE,  /* an event, a message, an element or a lock */
+	WAITS_FOR_KEY,     /* which the transaction of another client has */
+	WAITS_FOR_CLIENT,  /* which does not read its answers */
+	WAITS_FOR_BACKEND, /* it is in the pool, and other connections go first */
+	WAITS_FOR_SERVER,  /* it sleeps for any other reason */
+	WAITS_FOR_KINDS
+} WaitsFor;
+
+typedef enum ActivityText {
+	ACTIVITY_NAME, /* that the client has given to itself */
+	ACTIVITY_LIBRARY,
+	ACTIVITY_LIBRARY_VERSION,
+	ACTIVITY_TEXTS
+} ActivityText;
+
+typedef struct Activity {
+	/* Each request changes these. A reader may see any mixture of old and new values. */
+	const char *command; /* the last one; NULL: none yet */
+	const char *method;  /* of HTTP, where `command` is a path; else NULL */
+	uint64_t requests;
+	uint64_t heard_ns; /* when bytes last came, by clock_mono_ns() */
+	WaitsFor waits_for;
+	/* If this is not -1, the byte counters of that slot have to be added to the next two. */
+	int counting_slot;
+	uint64_t bytes_in, bytes_out;
+
+	uint64_t id; /* client_number() */
+	uint64_t connected_ns;
+	const char *protocol; /* protocol_word(); NULL: the client has not spoken yet */
+	char address[ACTIVITY_TEXT_BYTES], local_address[ACTIVITY_TEXT_BYTES];
+	char text[ACTIVITY_TEXTS][ACTIVITY_TEXT_BYTES + 1]; /* printable ASCII */
+	char user[USER_NAME_MAX + 1];                       /* of the last login; "": none */
+	Credential credential;
+} Activity;
+
+/* Postmaster, before fork. REQUIRES memory that is all zero. slots: procslot_count(). */
+size_t activity_shmem_size(int slots);
+void activity_shmem_init(void *mem, int slots);
+
+/* ---- the backend of a connection */
+
+/* Never NULL. Without a connection of its own, as in a pool backend, a process has one that no other sees. */
+extern Activity *my_activity;
+
+/* A client has come, and takes a seat. */
+void activity_begin(int fd);
+/* The connection of my_seat has come from the pool, or stays here after all. */
+void activity_resume(void);
+/* It is about to move to the pool, or it has ended. */
+void activity_leave(void);
+void activity_set_protocol(const Protocol *protocol);
+void activity_set_user(const Identity *who);
+void activity_set_text(ActivityText which, Slice text);
+/* The client is another node of kvd. */
+void activity_set_node(void);
+
+/* Bytes have come, and are going to be handled. */
+static inline void
+activity_heard(uint64_t now_ns)
+{
+	Activity *a = my_activity;
+
+	a->heard_ns = now_ns;
+	a->waits_for = WAITS_FOR_NOTHING;
+}
+
+/* So many requests begin. With 0, the request that runs only gets a better name. */
+static inline void
+activity_requests(const char *command, uint64_t n)
+{
+	Activity *a = my_activity;
+
+	a->command = command;
+	a->requests += n;
+}
+
+/* Returns what to call it with when the wait has ended. */
+static inline WaitsFor
+activity_wait(WaitsFor what)
+{
+	WaitsFor before = my_activity->waits_for;
+
+	my_activity->waits_for = what;
+	return before;
+}
+
+/* The seat of the connection whose request runs now, also in a pool backend. -1: there is none. */
+int activity_seat_of(const Client *c);
+/* For the pool backend that holds this seat. */
+Activity *activity_at(int seat);
+
+/* ---- any backend */
+
+typedef struct ConnectionView {
+	Activity is; /* with whole byte counts */
+	int seat;
+	uint32_t pid; /* 0: it is between two processes */
+	bool pooled;
+	uint64_t age_ms, idle_ms;
+	char command[ACTIVITY_TEXT_BYTES]; /* with its method; "": none yet */
+} ConnectionView;
+
+/* False: this seat has no connection. */
+bool activity_read(int seat, ConnectionView *out);
+/* Have the process that serves it close the connection, now or when it gets it. */
+void activity_end(const ConnectionView *v);
+/* Postmaster: has activity_end() asked for CHILDSIG_END_CLIENT for this slot since the last call? */
+bool activity_take_signal(int slot);
+
+/* "kvd", "redis", "http" or "etcd", for Protocol.setting. */
+const char *protocol_word(int64_t setting);
+const char *waits_for_word(WaitsFor what);
+
+#endif

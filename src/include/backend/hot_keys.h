@@ -1,0 +1,75 @@
+/*
+ * hot_keys.h - which keys clients read and write most at this node, estimated from a sample. Shared memory.
+ *
+ * Each process counts accesses down, and samples the one at which it reaches 0. That one stands for all since the last
+ * sample. A quiet process samples every access, and a busy one about every HOT_KEYS_GAP-th.
+ */
+#ifndef BACKEND_HOT_KEYS_H
+#define BACKEND_HOT_KEYS_H
+
+#include "common/bytes.h"
+#include "common/process_local.h"
+#include "common/user.h"
+#include "storage/op.h"
+
+#define HOT_KEYS_GAP 256
+/* So many keys are followed at a time, and so many are listed unless a client asks for more. */
+#define HOT_KEYS_MAX 512
+#define HOT_KEYS_USUAL 20
+/* A longer key is cut. No grant has a longer prefix, so what is left decides who may see the key. */
+#define HOT_KEY_BYTES USER_PREFIX_MAX
+
+/* Postmaster, before fork. REQUIRES memory that is all zero. */
+size_t hot_keys_shmem_size(void);
+void hot_keys_shmem_init(void *mem);
+
+/* ---- accesses to internal keys, after their permission was checked */
+
+extern PROCESS_LOCAL int hot_keys_left;
+void hot_keys_sample(Slice key);
+void hot_keys_sample_op(const Op *op);
+void hot_keys_sample_many(const Slice *keys, int n);
+
+static inline void
+hot_keys_read(Slice key)
+{
+	if (__builtin_expect(--hot_keys_left < 0, 0))
+		hot_keys_sample(key);
+}
+
+static inline void
+hot_keys_read_many(const Slice *keys, int n)
+{
+	hot_keys_left -= n;
+	if (__builtin_expect(hot_keys_left < 0, 0))
+		hot_keys_sample_many(keys, n);
+}
+
+static inline void
+hot_keys_written(const Op *op)
+{
+	if (__builtin_expect(--hot_keys_left < 0, 0))
+		hot_keys_sample_op(op);
+}
+
+/* Accesses between these two are not counted. The second one takes what the first has returned. */
+int hot_keys_pause(void);
+void hot_keys_resume(int left);
+/* The client has left. The rate of the next one is not known. */
+void hot_keys_forget_client(void);
+
+/* ---- the last minute */
+
+typedef struct HotKey {
+	uint64_t reads, writes;
+	int database;
+	size_t len;
+	uint8_t key[HOT_KEY_BYTES]; /* as clients name it */
+} HotKey;
+
+/* Append the `most` hottest keys that the client may read to *out, as HotKey[], the hottest first. REQUIRES no read. */
+KV_CHECK Status hot_keys_list(size_t most, Buf *out);
+/* Reads and writes of an internal key; 0 if the sample does not have it. It checks no permission. */
+uint64_t hot_keys_accesses(Slice key);
+
+#endif

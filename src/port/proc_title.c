@@ -1,0 +1,117 @@
+/*
+ * proc_title.c - what ps shows of a process.
+ *
+ * Linux shows the memory in which the arguments came, and goes on into the environment if their last byte is not 0
+ * (proc(5)). So both are copied first, and a title is written over them. POSIX has no way to change a title: elsewhere
+ * each process keeps the command line of the server.
+ */
+#define _GNU_SOURCE
+#include <stdio.h>
+#include <stdlib.h>
+#include <string.h>
+#include <unistd.h>
+#ifdef __linux__
+#include <sys/prctl.h>
+#endif
+
+#include "common/process_local.h"
+#include "port/proc.h"
+
+#ifdef __linux__
+
+static char *area;                 /* NULL: the title cannot be changed */
+static size_t area_bytes;          /* of the arguments and the environment */
+static char **arguments;           /* the copy, which the environment follows */
+static CLIENT_STATE size_t in_use; /* bytes of the area that ps may show */
+static CLIENT_STATE const char *kind;
+
+/* Where the strings that follow each other from `at` on end. */
+static char *
+end_of_adjacent(char *at, char *const *strings)
+{
+	for (; *strings == at; strings++)
+		at += strlen(at) + 1;
+	return at;
+}
+
+/* Point `to` at the copies of the strings that are in the area. Returns the place after its NULL. */
+static char **
+point_at_copies(char **to, char *const *strings, char *copy)
+{
+	for (; *strings != NULL; strings++)
+		*to++ = *strings >= area && *strings < area + area_bytes ? copy + (*strings - area) : *strings;
+	*to++ = NULL;
+	return to;
+}
+
+char **
+proc_title_begin(int argc, char **argv)
+{
+	size_t pointers = (size_t) argc + 2;
+	char *end, *copy, **environment;
+
+	if (argc == 0 || environ == NULL)
+		return argv;
+	for (char **e = environ; *e != NULL; e++)
+		pointers++;
+	end = end_of_adjacent(argv[0], argv);
+	in_use = (size_t) (end - argv[0]);
+	area_bytes = (size_t) (end_of_adjacent(end, environ) - argv[0]);
+	arguments = malloc(pointers * sizeof *arguments + area_bytes);
+	if (arguments == NULL)
+		return argv;
+	area = argv[0];
+	copy = memcpy((void *) (arguments + pointers), area, area_bytes);
+	environment = point_at_copies(arguments, argv, copy);
+	(void) point_at_copies(environment, environ, copy);
+	environ = environment;
+	return arguments;
+}
+
+void
+proc_title_detail(const char *detail)
+{
+	size_t room = area_bytes < PROC_TITLE_BYTES ? area_bytes : PROC_TITLE_BYTES, len;
+
+	if (area == NULL || kind == NULL)
+		return;
+	snprintf(area, room, "kvd: %s%s%s", kind, detail[0] != '\0' ? " " : "", detail);
+	for (len = 0; area[len] != '\0'; len++)
+		if (area[len] < ' ' || area[len] > '~')
+			area[len] = '?';
+	if (in_use > len)
+		memset(area + len, 0, in_use - len);
+	else
+		in_use = len;
+}
+
+void
+proc_title(const char *title)
+{
+	(void) prctl(PR_SET_NAME, title); /* the kernel keeps 15 bytes */
+	kind = title;
+	proc_title_detail("");
+}
+
+#else
+
+char **
+proc_title_begin(int argc, char **argv)
+{
+	(void) argc;
+	return argv;
+}
+
+void
+proc_title_detail(const char *detail)
+{
+	(void) detail;
+}
+
+void
+proc_title(const char *title)
+{
+	(void) title;
+}
+
+#endif
