@@ -13,6 +13,7 @@
 #define TEMP_PREFIX "kvd-remote-"
 #define TEMP_MAX 200
 #define WORDS_MAX 24
+#define STAMP_LEN 20 /* "2026/12/18 14:59:07 " */
 #define EXIT_NO_FOLDER 3
 /* A long complaint names the operation first and the cause last. */
 #define COMPLAINT_HEAD 70
@@ -53,22 +54,45 @@ keep_failure(Status st)
 	return store_failure();
 }
 
-/* The last message of rclone's log, on one line and without its time and level. */
-static const char *
-last_complaint(char *log)
+/* A message of rclone's log begins with its time, and may have several lines. NULL: none follows. */
+static char *
+next_message(char *text)
 {
-	static const char *const levels[] = { "NOTICE: ", "ERROR : ", "CRITICAL: " };
-	static const char stamp[] = "2026/12/18 14:59:07 ";
-	char *found = log;
-	size_t len = 0;
-
-	for (char *line = log; *line != '\0'; line += strspn(line, "\n")) {
+	for (char *line = text; *line != '\0'; line += strspn(line, "\n")) {
 		size_t n = strcspn(line, "\n");
 
-		if (n >= sizeof stamp && line[4] == '/' && line[13] == ':')
-			found = line + sizeof stamp - 1;
+		if (n > STAMP_LEN && line[4] == '/' && line[13] == ':')
+			return line;
 		line += n;
 	}
+	return NULL;
+}
+
+/* The last message about a file, or else the last one: rclone's summary does not name the file. */
+static char *
+choose_message(char *log)
+{
+	char *last = log, *of_file = NULL, *next = next_message(log);
+
+	while (next != NULL) {
+		last = next + STAMP_LEN;
+		next = next_message(last + strcspn(last, "\n"));
+		if (next != NULL)
+			next[-1] = '\0';
+		if (strncmp(last, "ERROR : ", 8) == 0 && strstr(last + 8, ": Failed to copy: ") != NULL)
+			of_file = last;
+	}
+	return of_file != NULL ? of_file : last;
+}
+
+/* What rclone complains of, on one line and without its level. */
+static const char *
+complaint_in(char *log)
+{
+	static const char *const levels[] = { "NOTICE: ", "ERROR : ", "CRITICAL: " };
+	char *found = choose_message(log);
+	size_t len = 0;
+
 	for (size_t i = 0; i < sizeof levels / sizeof *levels; i++)
 		if (strncmp(found, levels[i], strlen(levels[i])) == 0)
 			found += strlen(levels[i]);
@@ -88,7 +112,7 @@ complain(const Rclone *r, int code, Buf *log)
 	size_t len;
 
 	KV_TRY(buf_append(log, "", 1));
-	text = last_complaint((char *) log->data);
+	text = complaint_in((char *) log->data);
 	len = strlen(text);
 	if (code < 0)
 		(void) status_fail(ST_IO_ERROR, "signal %d has ended it", -code);

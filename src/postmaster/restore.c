@@ -377,11 +377,13 @@ Status
 restore_do(const char *shown, bool hash)
 {
 	char why[STATUS_DETAIL_MAX];
+	bool unread; /* a remote has not delivered a file */
 	Status st;
 
 	todo.hash = hash;
 	st = restore_all();
 	snprintf(why, sizeof why, "%s", status_detail());
+	unread = store_failure() != ST_OK;
 	store_end();
 	if (st == ST_OK) {
 		if (initdir_tidy() != ST_OK) /* only the marker is left: the first start removes it */
@@ -393,6 +395,9 @@ restore_do(const char *shown, bool hash)
 	/* The marker stays: no server starts there without data. */
 	if (st == ST_CORRUPT && initdir_sweep() == ST_OK)
 		return damaged(why);
+	if (unread && initdir_sweep() == ST_OK)
+		return status_fail(st, "nothing was restored: %s. Once the cause is gone, run the same command again",
+						   why);
 	return status_fail(
 		st,
 		"%s. %s is incomplete, and no server starts there. Once the cause is gone, run the same "

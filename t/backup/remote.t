@@ -139,6 +139,16 @@ is_deeply([ grep { -f && /\.kvt$|control/ } glob $r->{node}->dir . '/{*,*/*}' ],
 put_object("$place/$table", substr($bytes, 0, 5000));
 like(restore($remote)->{err}, qr/nothing was restored: .*$table" is damaged: it has 5000 bytes/, 'a cut object');
 
+say_why('damage that rclone finds');
+Kvd::ObjectStore::add_remote('secret', type => 'crypt', remote => "$dir/secret", filename_encryption => 'off',
+	password => rclone(qw(obscure test)) =~ s/\n//r);
+kvctl(qw(backup rclone:secret:kvd));
+$bytes = slurp("secret/kvd/$table.bin");
+spew("secret/kvd/$table.bin", substr($bytes, 0, 5000) . ~substr($bytes, 5000, 1) . substr($bytes, 5001));
+$r = restore('rclone:secret:kvd');
+like($r->{err}, qr/nothing was restored: rclone cannot read from "secret:kvd": $table: Failed/, 'an encrypted object');
+is_deeply([ grep { -f && /\.kv[tv]$|control/ } glob $r->{node}->dir . '/{*,*/*}' ], [], '... and nothing is stored');
+
 say_why('the lock of another machine');
 my $lock = "$place/.lock-backup-00000000-1";
 put_object($lock, time . "000\tthere\n");
