@@ -17,6 +17,7 @@ kvd and kvctl are built from the history of this repository, and kept in the bui
 use strict;
 use warnings;
 use Exporter 'import';
+use Fcntl qw(:flock);
 use File::Basename qw(dirname);
 use File::Path qw(make_path remove_tree);
 use Kvd::Test;
@@ -28,6 +29,8 @@ sub release_programs
 	my ($commit) = @_;
 	my ($build) = test_dir() =~ m{\A(.*)/t/[^/]+\z};
 	my ($kept, $source, $root) = ("$build/release-$commit", test_dir() . '/source', dirname(__FILE__) . '/../..');
+	open my $lock, '>>', "$kept.lock" or die "cannot open $kept.lock: $!\n";
+	flock $lock, LOCK_EX or die "cannot lock $kept.lock: $!\n"; # another suite may be building the same release
 	return $kept if -x "$kept/kvctl";
 	return (undef, 'no git') if run_command('sh', '-c', 'command -v git')->{code} != 0;
 	return (undef, 'the history of the repository is not here')

@@ -95,6 +95,7 @@ subtest 'a single server' => sub {
 	like($node->kvctl(qw(cluster upgrade))->{out}, qr/is 3 already/, 'a second confirmation does no harm');
 	like(table($node), qr/\| \Q$version\E\n.*^feature level 3\n\z/ms, 'kvctl cluster has version and level');
 
+	like($old_kvctl->('backup', $repo)->{err}, qr/use a newer kvctl/, 'the older kvctl makes no more backups');
 	is($old_kvctl->('archive', $repo, '--once')->{code}, 0, 'an older archive goes on after the rise');
 	my ($back, $on) = map { Kvd::Test->new($_) } qw(back on);
 	my $r = run_command("$old/kvd", '-D', $back->dir, '--restore', $repo, '--time',
