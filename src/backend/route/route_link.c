@@ -73,8 +73,11 @@ link_failure(const RouteLink *l, const RelayItem *i)
 						   "the request was sent to %s and no answer came: it may have been done or not",
 						   relay->silent);
 	if (relay->unsupported)
-		return status_fail(ST_UNKNOWN_COMMAND,
-						   "its node runs an older release, or is closed to this protocol");
+		return status_fail(
+			ST_UNKNOWN_COMMAND,
+			"its node runs an older release, or is closed to this protocol: upgrade %s, or check "
+			"its setting protocols",
+			l->place == ROUTE_LEADER ? "the leader" : "the other shard");
 	KV_TRY(relay_had_room(relay));
 	if (l->place == ROUTE_LEADER)
 		return status_fail(ST_TIMEOUT, "no leader could be reached in time");

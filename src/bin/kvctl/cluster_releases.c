@@ -132,3 +132,49 @@ releases_show_level(FILE *f, const Releases *all)
 						" for good: kvctl cluster upgrade\n",
 						holders, newest);
 }
+
+/* NodeAsk. A user without the permission monitor learns only the version, and 0.1 knows no level 3. */
+static bool
+ask_if_older(kv_client *node, kv_bytes address, void *is_older)
+{
+	kv_value text = { 0 };
+	uint64_t level = 0;
+	kv_info info;
+	Table m;
+
+	(void) address;
+	if (node == NULL)
+		return false;
+	kv_get_info(node, &info);
+	if (kv_cluster(node, KV_CLUSTER_STATUS, NULL, NULL, 0, 0, &text) == KV_OK)
+		(void) open_members(text.data, &m, &level);
+	kv_value_free(&text);
+	*(bool *) is_older = level != 0 ? level < LEVEL_NEWEST : strncmp(info.server_version, "0.1.", 4) == 0;
+	return true;
+}
+
+bool
+releases_shard_advice(kv_client *client, const char *only, char *out, size_t size)
+{
+	char names[NAMES_MAX] = "";
+	bool own = false;
+	kv_shard_map map;
+	int n = 0;
+
+	if (kv_shards(client, 0, &map) == KV_OK && map.shard_count > 1)
+		for (size_t i = 0; i < map.shard_count; i++) {
+			bool is_older = false;
+
+			if (only == NULL || strcmp(only, map.shards[i].name) == 0)
+				(void) shard_ask_nodes(client, map.shards[i].addresses, ask_if_older, &is_older);
+			if (!is_older)
+				continue;
+			add_name(names, map.shards[i].name);
+			own = own || map.shards[i].id == map.self;
+			n++;
+		}
+	kv_shards_free(&map);
+	snprintf(out, size, own ? "upgrade shard%s %s" : "upgrade the other shard%s, %s", n > 1 ? "s" : "",
+			 names);
+	return n > 0;
+}

@@ -32,4 +32,10 @@ const Release *releases_find(const Releases *all, const char *name);
 /* For people: the feature level, and what keeps it from rising. */
 void releases_show_level(FILE *f, const Releases *all);
 
+/*
+ * "upgrade the other shard, b", if there are shards and one lacks the newest feature level. only: NULL, or the name of
+ * the one shard to look at. It asks each shard, and changes the text of the last failure.
+ */
+bool releases_shard_advice(kv_client *client, const char *only, char *out, size_t size);
+
 #endif

@@ -7,6 +7,7 @@
 #include <time.h>
 
 #include "answer_table.h"
+#include "cluster_releases.h"
 #include "kvctl.h"
 
 #define EMPTY_DUMP 10 /* bytes of FUNCTION DUMP without libraries: a version and a checksum */
@@ -120,9 +121,16 @@ static void
 ask_about_move(kv_client *like, const kv_shard_map *map, const Table *m, MoveDone *out)
 {
 	const char *const shard[] = { cell(m, "from"), cell(m, "to") };
+	char advice[64];
 
-	if (ask_shard(like, map, shard[1], ask_for_move, &(MoveSearch){ cell(m, "move"), out }))
+	if (ask_shard(like, map, shard[1], ask_for_move, &(MoveSearch){ cell(m, "move"), out })) {
+		/* An older target has no other words for data that it does not know. */
+		if (strcmp(out->trouble, "this shard cannot write") == 0 &&
+			releases_shard_advice(like, shard[1], advice, sizeof advice))
+			snprintf(out->trouble, sizeof out->trouble,
+					 "the target cannot write; for collections and leases, %s", advice);
 		return;
+	}
 	for (int i = 0; i < 2 && out->trouble[0] == '\0'; i++)
 		if (!ask_shard(like, map, shard[i], is_reached, NULL))
 			snprintf(out->trouble, sizeof out->trouble, "kvctl cannot reach shard %s", shard[i]);

@@ -4,6 +4,7 @@
 #include <stdarg.h>
 #include <stdlib.h>
 
+#include "cluster_releases.h"
 #include "common/crc32c.h"
 #include "common/sha256.h"
 #include "kvctl.h"
@@ -107,21 +108,32 @@ server_is_too_old(const Ctl *ctl, int code)
 	return code == KV_UNKNOWN_COMMAND;
 }
 
+/* kvctl asks each shard directly, so no node has added advice to such a refusal. */
+static bool
+may_be_for_release(const char *why)
+{
+	return strstr(why, "this shard has level") != NULL && strstr(why, "other shard") == NULL;
+}
+
 int
 ctl_fail_hint(Ctl *ctl, int code, const char *hint)
 {
-	char why[STATUS_DETAIL_MAX];
-	bool too_old;
+	char why[STATUS_DETAIL_MAX], advice[256];
+	bool too_old, of_shard;
 
 	if (ctl->mute)
 		return exit_code_of(code);
 	snprintf(why, sizeof why, "%s", kv_error());
 	too_old = server_is_too_old(ctl, code);
+	of_shard = (too_old || may_be_for_release(why)) && ctl->client != NULL &&
+		releases_shard_advice(ctl->client, NULL, advice, sizeof advice);
 	(void) status_fail((Status) code, "%s", why);
 	/* What was printed so far comes first, also when both go to one file. */
 	fflush(ctl->out.file);
 	print_prefix(ctl);
-	if (too_old)
+	if (of_shard)
+		terminal_printf(stderr, "%s%s; %s\n", too_old ? "a shard is too old for that: " : "", why, advice);
+	else if (too_old)
 		terminal_printf(stderr,
 			"this server is too old for that, or its leader is; upgrade kvd there (it answered: %s)\n", why);
 	else

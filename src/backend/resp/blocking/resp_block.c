@@ -15,6 +15,7 @@
 #include "resp_answer.h"
 #include "pubsub/resp_feed.h"
 #include "cluster/resp_forward.h"
+#include "cluster/resp_older.h"
 #include "resp_receipt.h"
 #include "resp_roster.h"
 
@@ -242,9 +243,12 @@ try_once(Waiter *w, bool *waits)
 		KV_TRY(send_try(w, &lost));
 	}
 	if (has_answered(k, mark, "-ERR unknown subcommand")) {
+		bool of_shard = resp_names_older_shard(answer_since(k, mark));
+
 		k->client.out.len = k->answered = mark;
-		KV_TRY(resp_error(k, "ERR the leader has no blocking commands: they can be used once all members run "
-							 "this release"));
+		KV_TRY(resp_error(k,
+						  "ERR the leader has no blocking commands, as it runs an older release: upgrade %s",
+						  of_shard ? "the other shard" : "it"));
 	}
 	return take_answer(w, mark, waits);
 }

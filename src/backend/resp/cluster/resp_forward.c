@@ -13,6 +13,7 @@
 #include "resp_length.h"
 #include "resp_link.h"
 #include "resp_multi.h"
+#include "resp_older.h"
 
 /* A client waits so long for a leader. Libraries for Redis give up sooner than ours. */
 #define PATIENCE_MS 10000
@@ -166,7 +167,7 @@ static Status
 put_answer(RouteLink *l, const RouteRequest *q, const RelayItem *i)
 {
 	(void) q;
-	return buf_append_slice(&l->router->client->out, relay_answer(&l->relay, i));
+	return resp_put_forwarded(&l->router->client->out, l->place, relay_answer(&l->relay, i));
 }
 
 static Status

@@ -8,6 +8,7 @@
 #include "resp_answer.h"
 #include "resp_collection.h"
 #include "resp_length.h"
+#include "resp_older.h"
 
 /* For each other shard. A follower that has forwarded the command waits for 10 seconds. */
 #define PATIENCE_MS 3000
@@ -48,6 +49,9 @@ tell(RespClient *k, uint16_t shard, Slice request)
 	KV_TRY(route_ask(&k->router, shard, &q, &a));
 	if (a.bytes.data[0] != '-')
 		return ST_OK;
+	if (resp_asks_for_upgrade(a.bytes))
+		return status_fail(ST_UNKNOWN_COMMAND, "its upgrade is unfinished: upgrade the other shard, %.*s",
+						   RESP_SHOWN(resp_shard_name(shard)));
 	return status_fail(ST_BUSY, "%.*s", (int) a.bytes.len - 3, (const char *) a.bytes.data + 1);
 }
 
