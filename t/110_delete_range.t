@@ -116,7 +116,7 @@ is($c->put('many-0000005', 'again')->{status}, 'OK', 'a new key in the range');
 # killed before anything of it is in tables
 is(figure('ranges.tables_dropped'), 0, 'no table has gone: the old snapshot may still be asked for');
 $node->kill9('postmaster');
-$node->append_conf(snapshot_retention => '5s', history_max_size => '1MB')->start;
+$node->append_conf(snapshot_retention => '5s', history_retention => '5s')->start;
 $c = $node->client(timeout => 60);
 is(keys_of($c, start => 'l', end => 'n'), 'lot many-0000005 more', 'killed and started: the same');
 ok(poll_until(sub { table_bytes() < $full / 10 }, 60, 'space'), 'space comes back without a command');

@@ -3,9 +3,9 @@
  *
  * Run by the compaction worker, between its steps and between the blocks of a long compaction. The floor is the start
  * of the newest record that is older than history_retention, at most history_max_size of log back, and not below the
- * record that COMPACT has named. Where history would cost too much it yields, as far as paged scans allow. It then
- * waits a moment for readers (history_readers.c). Each node decides by itself, and nothing that is applied depends on
- * it.
+ * record that COMPACT has named. Age and size do not pass a position that is kept (history_keep.c). Where history would
+ * cost too much it yields, as far as paged scans allow. It then waits a moment for readers (history_readers.c). Each
+ * node decides by itself, and nothing that is applied depends on it.
  */
 #include "common/elog.h"
 #include "history_internal.h"
@@ -159,6 +159,25 @@ trim_by_age(Trim *t)
 	return raise_to_record(t, to);
 }
 
+/* Rule H8. The limits go on from where they had got, so that a kept position does not make them search again. */
+static Status
+trim_by_limits(Trim *t)
+{
+	static LogPoint reached;
+	LogPoint from = t->from;
+	Lsn kept;
+
+	if (reached.at > from.at && reached.at <= t->s.at)
+		t->from = reached;
+	KV_TRY(trim_by_size(t));
+	KV_TRY(trim_by_age(t));
+	reached = t->from;
+	if (reached.at == from.at || !kvstore_has_room())
+		return ST_OK;
+	KV_TRY(history_lowest_kept(&t->s, from.at, log_time_now(&t->s), &kept));
+	return kept < reached.at ? history_point_below(from, kept, &t->from) : ST_OK;
+}
+
 /* ---- yielding */
 
 static uint64_t
@@ -182,6 +201,8 @@ ranges_cost_too_much(Lsn from, Lsn to)
 		return false;
 	if (superversion_ranges_short(sv))
 		return true;
+	if (kvstore_has_room()) /* a deletion has not made the data any larger */
+		return false;
 	/* Estimates read index blocks, so they are repeated only after a change. */
 	if (sv->version->number == measured_version &&
 		superversion_ranges_below(sv, measured_to) == superversion_ranges_below(sv, to))
@@ -286,9 +307,8 @@ static Status
 find_floor(Trim *t, Lsn snapshot_floor)
 {
 	KV_TRY(history_look_for_etcd(&t->s));
-	KV_TRY(trim_by_size(t));
 	KV_TRY(raise_to_record(t, atomic_load(&kvs->history.compacted)));
-	KV_TRY(trim_by_age(t));
+	KV_TRY(trim_by_limits(t));
 	return yield(t, snapshot_floor);
 }
 

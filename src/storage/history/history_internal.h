@@ -69,6 +69,10 @@ KV_CHECK Status history_look_for_etcd(const Snapshot *s);
 /* Has this cluster served etcd's API, and can it still? */
 bool history_serves_etcd(void);
 
+/* ---- history_keep.c */
+/* Within a read: the lowest position from `from` on that is still kept at this log time; UINT64_MAX: none. */
+KV_CHECK Status history_lowest_kept(const Snapshot *now, Lsn from, uint64_t time, Lsn *lowest);
+
 /* ---- history_floor.c: compaction worker */
 /* Move the floor up, now and then. Not within a read. Returns where history_kept() will be once readers have moved. */
 Lsn history_trim(void);

@@ -1,0 +1,120 @@
+/*
+ * history_keep.c - positions that history keeps beyond its limits (storage/history_keep.h).
+ *
+ * Backends of the leader write the keys. The compaction worker of each node reads them.
+ */
+#include "storage/history_keep.h"
+
+#include "common/big_endian.h"
+#include "common/process_local.h"
+#include "history_internal.h"
+#include "ipc/procslot.h"
+#include "port/clock.h"
+
+#define PREFIX "\0hk"
+#define PREFIX_END "\0hl"
+#define PREFIX_SIZE (sizeof PREFIX - 1)
+#define KEY_SIZE (PREFIX_SIZE + 9) /* the position, highest byte first, and the reason */
+#define READER_MS 300000
+/* A deletion is large from this part of history_max_size on. */
+#define LARGE_PART 4
+/* Deletions within this time share one key. */
+#define SHARED_MS UINT64_C(1000)
+/* With history_retention = manual. */
+#define DELETED_MS 600000
+
+typedef enum Reason { FOR_DELETION = 'd', FOR_READER = 'r' } Reason;
+
+static Slice
+key_of(Lsn at, Reason why, uint8_t room[KEY_SIZE])
+{
+	memcpy(room, PREFIX, PREFIX_SIZE);
+	put_big(room + PREFIX_SIZE, at, sizeof at);
+	room[KEY_SIZE - 1] = (uint8_t) why;
+	return slice_of(room, KEY_SIZE);
+}
+
+/* ttl_ms 0: delete the key. */
+static Status
+insert(Lsn at, Reason why, uint64_t ttl_ms)
+{
+	uint8_t room[KEY_SIZE];
+	Op op = { .kind = OP_DELETE, .key = key_of(at, why, room) };
+	Lsn end;
+
+	if (!history_begun() || kvstore_no_space())
+		return ST_OK;
+	if (ttl_ms != 0)
+		op = (Op){ .kind = OP_PUT, .flags = OP_TTL, .key = op.key, .ttl_ms = ttl_ms };
+	KV_TRY(kvstore_insert_op(wal_generation(), &op, &end));
+	procslot_wake(PROC_WALWRITER);
+	if (!wal_alone())
+		procslot_wake(PROC_CONSENSUS);
+	return ST_OK;
+}
+
+Status
+history_keep(Snapshot *now, Lsn at)
+{
+	Snapshot s = { .at = now->at, .log_time = now->log_time };
+	uint8_t room[KEY_SIZE];
+	Entry e;
+	Status st = kvstore_peek(&s, key_of(at, FOR_READER, room), &e);
+
+	if (st != ST_OK && st != ST_NOT_FOUND)
+		return st;
+	if (st == ST_OK && e.expire_ms > kvstore_clock() + READER_MS - READER_MS / 10)
+		return ST_OK;
+	return insert(at, FOR_READER, READER_MS);
+}
+
+Status
+history_let_go(Lsn at)
+{
+	return insert(at, FOR_READER, 0);
+}
+
+Status
+history_keep_deleted(uint64_t bytes)
+{
+	static PROCESS_LOCAL struct {
+		Lsn at;
+		uint64_t ms;
+		uint32_t generation;
+	} last;
+	uint64_t ms = config.history_retention == CONFIG_WORD ? DELETED_MS : (uint64_t) config.history_retention;
+	Lsn at = kvstore_applied() - 1;
+
+	if (ms == 0 || bytes < (uint64_t) config.history_max_size / LARGE_PART)
+		return ST_OK;
+	if (last.at >= history_floor() && last.generation == wal_generation() &&
+		clock_mono_ms() - last.ms < SHARED_MS)
+		return ST_OK;
+	KV_TRY(insert(at, FOR_DELETION, ms + 2 * SHARED_MS));
+	last.at = at;
+	last.ms = clock_mono_ms();
+	last.generation = wal_generation();
+	return ST_OK;
+}
+
+Status
+history_lowest_kept(const Snapshot *now, Lsn from, uint64_t time, Lsn *lowest)
+{
+	Snapshot s = { .at = now->at, .log_time = time };
+	uint8_t room[KEY_SIZE];
+	Scan *scan;
+	Entry e;
+	Status st;
+
+	KV_TRY(kvstore_scan_open(&s, key_of(from, FOR_DELETION, room), slice_of(PREFIX_END, PREFIX_SIZE), false,
+							 false, false, &scan));
+	st = kvstore_scan_next(scan, &e);
+	/* A walk that pauses has passed only keys that are gone. */
+	if (st == ST_BUSY)
+		e.key = kvstore_scan_last(scan);
+	*lowest = UINT64_MAX;
+	if ((st == ST_OK || st == ST_BUSY) && e.key.len == KEY_SIZE)
+		*lowest = get_big(e.key.data + PREFIX_SIZE, sizeof *lowest);
+	kvstore_scan_close(scan);
+	return st == ST_NOT_FOUND || st == ST_BUSY ? ST_OK : st;
+}
