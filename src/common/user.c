@@ -71,6 +71,31 @@ take_networks(User *u, Reader *r)
 	}
 }
 
+/*
+ * An older release ignores USER_NO_FLUSH, so it must not let such a user in. So the end of its validity is stored as
+ * a number that lies in the past for that release. A larger one was written by it, and has the usual unit.
+ */
+#define SECONDS_MAX UINT64_C(100000000000)
+
+static uint64_t
+stored_until(const User *u)
+{
+	uint64_t seconds = u->until_ms / 1000;
+
+	if ((u->flags & USER_NO_FLUSH) == 0)
+		return u->until_ms;
+	if (u->until_ms != 0 && seconds == 0)
+		seconds = 1;
+	return seconds < SECONDS_MAX ? seconds + 1 : SECONDS_MAX;
+}
+
+static uint64_t
+until_of(uint8_t flags, uint64_t stored)
+{
+	return (flags & USER_NO_FLUSH) != 0 && stored != 0 && stored <= SECONDS_MAX ? (stored - 1) * 1000
+																				: stored;
+}
+
 Status
 user_decode(Slice value, User *out)
 {
@@ -89,7 +114,7 @@ user_decode(Slice value, User *out)
 	memcpy(out->keys, p + AT_KEYS, sizeof out->keys);
 	while (out->passwords < 2 && memcmp(&out->keys[out->passwords], &none, sizeof none) != 0)
 		out->passwords++;
-	out->until_ms = get_u64(p + AT_UNTIL);
+	out->until_ms = until_of(out->flags, get_u64(p + AT_UNTIL));
 	out->connections = get_u16(p + AT_CONNECTIONS);
 	out->networks = get_u16(p + AT_NETWORKS);
 	take_networks(out, &r);
@@ -113,7 +138,7 @@ user_encode(const User *u, Buf *out)
 	put_u32(head + AT_ROUNDS, u->rounds);
 	memcpy(head + AT_SALT, u->salt, sizeof u->salt);
 	memcpy(head + AT_KEYS, u->keys, (size_t) u->passwords * sizeof *u->keys);
-	put_u64(head + AT_UNTIL, u->until_ms);
+	put_u64(head + AT_UNTIL, stored_until(u));
 	put_u16(head + AT_CONNECTIONS, u->connections);
 	put_u16(head + AT_NETWORKS, (uint16_t) u->networks);
 	KV_TRY(buf_append(out, head, sizeof head));

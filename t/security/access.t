@@ -154,6 +154,8 @@ push @{ $redis{''} }, 'WAITAOF 0 0 1', 'ACL CAT';
 push @{ $redis{w} }, 'MSETEX 1 k v EX 100';
 push @{ $redis{rw} }, 'SET k v IFEQ other', 'DELEX k IFEQ other', 'DELIFEQ k other', 'MSETEX 1 none v XX',
 	'HGETDEL h FIELDS 1 none';
+push @{ $redis{r} }, 'KVD REVERT k PLAN MISSING 1 k l 0';
+push @{ $redis{rw} }, 'KVD REVERT k WRITE MISSING 1 k l 0';
 push @{ $redis{rw} }, 'KVD FILL filled list NEW ' . "\1\1v",
 	map { "$_ restored 0 " . payload("\1\1\1v") . ' REPLACE' } qw(RESTORE RESTORE-ASKING);
 push @{ $redis{r} }, (map {"$_ h"} qw(HGETALL HKEYS HVALS HLEN HRANDFIELD)),

@@ -78,7 +78,8 @@ local_ctl('del', '--prefix', 'secret:', '--yes');
 is($lines[0], '#local read range secret: OK', 'a scan of the prefix');
 is_deeply([ sort @lines[ 1, 2 ] ], [ '#local read range pay roll OK', '#local read range secret: OK' ],
 	'one of everything meets both');
-like("@lines[3 .. $#lines]", qr/\A(?:#local (?:measure|read) range secret: OK )*#local delete range secret: OK\z/,
+my $undo = qr/#local range deletion kvctl restore --at \d+ --missing --database 0 --prefix 'secret:' OK/;
+like("@lines[3 .. $#lines]", qr/\A(?:#local (?:measure|read) range secret: OK )*$undo #local delete range secret: OK\z/,
 	'the range is deleted; others are not noted');
 
 say_why('what is refused');

@@ -257,6 +257,12 @@ change_certificate(User *u, Slice value)
 	return change_flag(u, "certificate", value, USER_CERTIFICATE);
 }
 
+static Status
+change_no_flush(User *u, Slice value)
+{
+	return change_flag(u, "no_flush", value, USER_NO_FLUSH);
+}
+
 /* One line a word. */
 static const struct {
 	const char *word;
@@ -279,6 +285,7 @@ static const struct {
 	{ "tls", change_tls },
 	{ "connections", change_connections },
 	{ "certificate", change_certificate },
+	{ "no_flush", change_no_flush },
 };
 
 bool
@@ -318,6 +325,8 @@ user_change(User *u, Slice changes)
 							   (int) (word.len < 40 ? word.len : 40), (const char *) word.data);
 		KV_TRY(words[i].change(u, value));
 	}
+	if (st == ST_OK && (u->flags & USER_NO_FLUSH) != 0 && (user_cluster_rights(u) & RIGHT_ADMIN) != 0)
+		return status_fail(ST_BAD_REQUEST, "an administrator may do everything, and so cannot have no-flush");
 	return st;
 }
 
@@ -370,5 +379,7 @@ user_describe(const char *name, const User *u, Buf *out)
 		KV_TRY(put_line(out, name, "disabled", "yes"));
 	if ((u->flags & USER_CERTIFICATE) != 0)
 		KV_TRY(put_line(out, name, "certificate", "yes"));
+	if ((u->flags & USER_NO_FLUSH) != 0)
+		KV_TRY(put_line(out, name, "no_flush", "yes"));
 	return (u->flags & USER_TLS_ONLY) != 0 ? put_line(out, name, "tls", "yes") : ST_OK;
 }

@@ -51,6 +51,36 @@ no_such_group(Slice name)
 	return st;
 }
 
+/* A restriction holds only for its own user. On a group it would seem to protect, and not do so. */
+static Status
+refuse_restricted(Slice group)
+{
+	return status_fail(ST_BAD_REQUEST,
+					   "the group %.*s cannot have no-flush: give that to each of its members",
+					   (int) group.len, (const char *) group.data);
+}
+
+static Status
+check_unrestricted(Slice name, Slice value)
+{
+	static User u;
+
+	KV_TRY(user_decode(value, &u));
+	return (u.flags & USER_NO_FLUSH) == 0 ? ST_OK : refuse_restricted(name);
+}
+
+/* EachStored */
+static Status
+check_no_member(void *group, Slice key, Slice value, uint64_t version)
+{
+	static User u;
+
+	(void) key;
+	(void) version;
+	KV_TRY(user_decode(value, &u));
+	return user_revoke(&u, GRANT_GROUP, *(Slice *) group) ? refuse_restricted(*(Slice *) group) : ST_OK;
+}
+
 Status
 groups_check(Change *ch, Slice own, Slice changes)
 {
@@ -61,6 +91,8 @@ groups_check(Change *ch, Slice own, Slice changes)
 	Status st = ST_OK, read;
 
 	while (st == ST_OK && user_next_change(&r, &word, &value, &read)) {
+		if (slice_eq(word, slice_str("no_flush")) && slice_eq(value, slice_str("yes")))
+			st = stored_each(USER_TAG, check_no_member, &own);
 		if (!slice_eq(word, slice_str("group")))
 			continue;
 		if (slice_eq(value, own))
@@ -69,6 +101,8 @@ groups_check(Change *ch, Slice own, Slice changes)
 			st = stored_read(user_key(value, key), &group);
 		if (st == ST_OK && group.version == 0)
 			st = no_such_group(value);
+		if (st == ST_OK)
+			st = check_unrestricted(value, slice_buf(&group.value));
 		if (st == ST_OK)
 			st = change_add(ch, OP_CHECK, slice_buf(&group.key), slice_of(NULL, 0), group.version);
 	}

@@ -10,6 +10,7 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "backend/deletion.h"
 #include "backend/key.h"
 #include "storage/message.h"
 #include "storage/wait.h"
@@ -36,6 +37,7 @@ static CLIENT_STATE Grants grants;
 static CLIENT_STATE Status refused; /* not OK: nothing is allowed, for this reason: */
 static CLIENT_STATE char why[STATUS_DETAIL_MAX];
 static CLIENT_STATE bool own_user;       /* rights_change_own() */
+static CLIENT_STATE bool no_flush;       /* USER_NO_FLUSH */
 static CLIENT_STATE bool by_certificate; /* they were read with tls = certificate */
 
 static void
@@ -117,6 +119,7 @@ read_user(Snapshot *s, const Identity *who, CheckedLogin *login)
 	KV_TRY(login_check(s, who, who->login != LOGIN_NONE, login));
 	rights.until_ms = login->until_ms;
 	rights.since = login->version;
+	no_flush = (login->user.flags & USER_NO_FLUSH) != 0;
 	KV_TRY(add_grants(&login->user, false));
 	return add_groups(s, &login->user);
 }
@@ -204,6 +207,7 @@ rights_renew(void)
 		st = kvstore_wait_applied(number, WAIT_MS);
 	rights = (Rights){ .number = number, .looked = looked, .fresh = RIGHTS_UNKNOWN, .glance = NO_GLANCE };
 	by_certificate = config.tls == TLS_CERTIFICATE;
+	no_flush = false;
 	wait_charge_to(share_account());
 	grants_clear(&grants);
 	if (st == ST_OK)
@@ -407,6 +411,17 @@ judge_deleted(const Op *op)
 }
 
 Status
+rights_flush(void)
+{
+	if (!no_flush)
+		return ST_OK;
+	return status_fail(ST_DENIED,
+					   "user %s may not flush or swap databases, or delete ranges of keys: it has the "
+					   "restriction no-flush",
+					   who_is_it());
+}
+
+Status
 rights_judge_op(const Op *op)
 {
 	unsigned wanted = op->kind == OP_CHECK ? RIGHT_READ : RIGHT_WRITE;
@@ -419,6 +434,8 @@ rights_judge_op(const Op *op)
 		return op->kind == OP_CHECK || !access_is_about(op->key) || is_own_user(op->key)
 				   ? ST_OK
 				   : rights_command(ACCESS_ADMIN, "user");
+	if (op->kind == OP_DELETE_RANGE)
+		KV_TRY(rights_flush());
 	if ((rights.all & RIGHTS_OF_KEYS) == RIGHTS_OF_KEYS)
 		return ST_OK;
 	if (op->kind == OP_DELETE_RANGE)

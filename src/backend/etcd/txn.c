@@ -6,6 +6,8 @@
  */
 #include "txn.h"
 
+#include "backend/deletion.h"
+
 static bool
 reads_past(const Step *s)
 {
@@ -121,6 +123,15 @@ begin_listing(const Step *s, Listing *l)
 	return true;
 }
 
+static void
+log_deletion(const Call *call, Keys keys)
+{
+	BulkDeletion d = { .start = keys.key, .end = keys_are_unbounded(keys) ? slice_of(NULL, 0) : keys.end };
+
+	if (!keys_are_one(keys))
+		deletion_log(&d, ST_OK, call->written);
+}
+
 static Status
 continue_listing(Call *call, TxnState *t, const Step *s, PbWriter *w, bool *done)
 {
@@ -141,6 +152,8 @@ continue_listing(Call *call, TxnState *t, const Step *s, PbWriter *w, bool *done
 		listing_put_count(&t->listing, w);
 	else if (s->kind == REQUEST_DELETE)
 		pb_put_number(w, DELETE_DELETED, t->listing.count);
+	if (s->kind == REQUEST_DELETE && t->listing.count > 0)
+		log_deletion(call, (Keys){ s->u.del.key, s->u.del.range_end });
 	listing_free(&t->listing);
 	t->listing_begun = false;
 	return ST_OK;

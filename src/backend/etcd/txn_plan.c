@@ -4,6 +4,7 @@
  * The group gets the weakest conditions that keep the path true. If one fails, the call starts again. A plain Put has
  * none, so the puts of one key never collide.
  */
+#include "backend/deletion.h"
 #include "storage/range.h"
 #include "txn.h"
 
@@ -328,6 +329,18 @@ note_found(Client *c, void *arg, const Entry *e, bool *stop)
 	return ST_OK;
 }
 
+static Status internal_bounds(Plan *p, Keys keys, Slice *first, Slice *last);
+
+static Status
+prepare_singly(Plan *p, Keys keys)
+{
+	Slice first = { 0 }, last = { 0 };
+
+	KV_TRY(internal_bounds(p, keys, &first, &last));
+	deletion_prepare(first, last);
+	return ST_OK;
+}
+
 /*
  * Range deletions are few, and history yields to them. So a small range is deleted key by key, also after conflicts:
  * other writers then wait for the call (call_write_end()).
@@ -338,11 +351,14 @@ plan_delete(Plan *p, Keys keys, bool *changes)
 	Deletion d = { .plan = p };
 	size_t writes = p->writes.len, bytes = p->bytes;
 
+	if (!keys_are_one(keys))
+		KV_TRY(rights_flush());
 	KV_TRY(keys_walk(p->call->client, keys, false, keys_are_one(keys) ? note_found : delete_entry, &d));
 	*changes |= d.found;
 	if (keys_are_one(keys))
 		return plan_op(p, &p->writes, &(Planned){ .op = { .kind = OP_DELETE, .key = keys.key } });
 	if (!d.whole) {
+		KV_TRY(d.found ? prepare_singly(p, keys) : ST_OK);
 		p->singly += d.keys;
 		p->singly_bytes += d.bytes;
 		return buf_append(&p->ranges, &keys, sizeof keys);

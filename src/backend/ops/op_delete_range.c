@@ -8,9 +8,11 @@
  * know. So a stamped step puts its answer into the session's slot (storage/session.h), and is answered from there.
  */
 #include "backend/audit_keys.h"
+#include "backend/deletion.h"
 #include "ops_internal.h"
 #include "common/kv_assert.h"
 #include "common/proto.h"
+#include "storage/range.h"
 #include "storage/session.h"
 
 /* Operations of a step: the record has room for the stamp and its answer too. */
@@ -172,6 +174,21 @@ write_stamped_step(Client *c, Step *step, DeletedRange *out)
 	return st;
 }
 
+/* History has to keep all steps. Where keys are hashed, their range lies in all slots. */
+static Status
+prepare_deletion(Client *c, const Step *step)
+{
+	Reader reader = reader_of(step->ops.data, step->ops.len);
+	Slice last = range_user_end();
+	Op first;
+
+	KV_TRY(op_decode(&reader, &first));
+	if (!step->range->unbounded && !shard_is_hashed())
+		KV_TRY(op_key_copy(step->range->end, &c->key, &last));
+	deletion_prepare(first.key, last);
+	return ST_OK;
+}
+
 static Status
 delete_step(Client *c, const KeyRange *range, uint32_t limit, const WriteOptions *o, DeletedRange *out)
 {
@@ -186,6 +203,7 @@ delete_step(Client *c, const KeyRange *range, uint32_t limit, const WriteOptions
 		KV_TRY(kvstore_wait_applied(c->own_version, o->timeout_ms));
 	step.looked = rights_look();
 	KV_TRY(rights_range(range, RIGHT_WRITE));
+	KV_TRY(rights_flush());
 	if (shard_number() != 0) {
 		shard_unfreeze(step.generation); /* the last try may have met a range that leaves */
 		step.looked = rights_look();
@@ -199,8 +217,13 @@ delete_step(Client *c, const KeyRange *range, uint32_t limit, const WriteOptions
 		step.answer.len = ANSWER_HEAD;
 		st = ST_OK;
 	}
+	if (st == ST_OK && step.count > 0)
+		st = prepare_deletion(c, &step);
 	if (st == ST_OK)
 		st = o->stamped ? write_stamped_step(c, &step, out) : write_step(c, &step, out);
+	if (step.count > 0)
+		deletion_log(&(BulkDeletion){ .start = range->start, .end = range->end }, st,
+					 st == ST_OK ? out->version : 0);
 	if (st == ST_WRONG_SHARD && judged_number() != step.looked)
 		st = status_fail(ST_BUSY, "this shard's ranges or the write permissions are changing, try again");
 	buf_free(&step.ops);

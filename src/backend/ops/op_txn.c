@@ -426,8 +426,9 @@ write_checked(Txn *t, Run *r, bool *again)
 {
 	Buf body = { 0 };
 	uint32_t count;
-	bool inserted =
-		!t->staged && encode_effects(t, &body, &count) && write_ahead(t->client, &t->view, &body, count);
+	bool logs = t->deletions.len > 0 || t->ranges.len > 0; /* txn_log_deletions() needs the outcome */
+	bool inserted = !t->staged && !logs && encode_effects(t, &body, &count) &&
+					write_ahead(t->client, &t->view, &body, count);
 
 	buf_free(&body);
 	if (inserted) {
@@ -459,6 +460,7 @@ write_with_conditions(Txn *t, Run *r, bool *again)
 	else
 		KV_TRY(ranges_write(t->client, &t->walked, &out, t->sums.len > 0 ? read_sums : NULL, t));
 	r->version = out.version;
+	txn_log_deletions(t, out.status, out.version);
 	if (out.status == ST_OK)
 		return tell_sums(t) == ST_OK ? ST_OK
 									 : status_prefix(ST_OUTCOME_UNKNOWN, "it is done, but not answered");
@@ -616,6 +618,7 @@ txn_free(Txn *t)
 	arena_free(&t->memory);
 	key_table_free(&t->keys);
 	buf_free(&t->ranges);
+	buf_free(&t->deletions);
 	buf_free(&t->sums);
 	buf_free(&t->events);
 	buf_free(&t->published);

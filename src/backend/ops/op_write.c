@@ -5,6 +5,7 @@
  * (write_outcome.c); versions from before the insertion on are held meanwhile.
  */
 #include "backend/audit_keys.h"
+#include "backend/deletion.h"
 #include "backend/share.h"
 #include "common/config.h"
 #include "common/kv_assert.h"
@@ -143,8 +144,9 @@ op_write_add(Client *c, Op *op)
 		KV_TRY(shard_judge_op(&c->run, w, op));
 	sum->deletes_only &= op->kind == OP_DELETE || op->kind == OP_DELETE_RANGE || op->kind == OP_CHECK;
 	if (op->kind == OP_DELETE_RANGE) {
-		if (!rights_on_all(RIGHTS_OF_KEYS))
-			KV_TRY(judge_op(op));
+		KV_TRY(judge_op(op));
+		if (!is_twin_space(op->key.data[0]))
+			deletion_prepare(op->key, op->value);
 		sum->ranges++;
 		sum->range_bytes += op->key.len + op->value.len;
 	}
@@ -262,6 +264,16 @@ write_audit(const WriteRun *run, const WriteRequest *w, Status st)
 		audit_op(&op, st);
 }
 
+/* A caller of op_write_one() logs its deletions itself. version: of the request's first operation, a position. */
+static __attribute__((noinline)) void
+log_deletions(const WriteRun *run, const WriteRequest *w, Status st, uint64_t version)
+{
+	size_t end = w + 1 < next_request(run) ? w[1].at : run->body.len;
+
+	if (run->outcome == NULL)
+		deletion_log_ops(slice_of(run->body.data + w->body_at, end - w->body_at), st, shard_version(version));
+}
+
 /* As clients see them: until here they are positions. */
 static inline void
 tell_versions(WriteOutcome *out)
@@ -295,6 +307,8 @@ answer_part(Client *c, const Part *part, Status st, uint64_t version)
 			out.version = own;
 		if (audit_writes_on())
 			write_audit(&c->run, &all[i], out.status);
+		if (c->run.sum.ranges > 0)
+			log_deletions(&c->run, &all[i], out.status, out.version != 0 ? out.version : own);
 		out.tag = all[i].tag;
 		if (c->run.outcome != NULL) {
 			if (out.status == ST_OK && c->run.look != NULL &&

@@ -6,6 +6,7 @@
  * tombstones and no log time of the past, and it holds across failovers and moves. txn_ranges.h covers the time from
  * this walk to the insertion.
  */
+#include "backend/deletion.h"
 #include "backend/work.h"
 #include "ops_internal.h"
 #include "port/clock.h"
@@ -159,4 +160,5 @@ op_write_seen(Client *c, const WriteOptions *o, Slice ops, const SeenRange *rang
 	ranges_end(&w.runs);
 	if (st != ST_OK)
 		*out = (WriteOutcome){ .status = st };
+	deletion_log_ops(ops, out->status, out->version);
 }

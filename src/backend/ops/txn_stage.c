@@ -135,6 +135,18 @@ go_on(Stage *s)
 /* Given each part of the base that the transaction has not written. Not within a write. */
 typedef Status (*BaseVisit)(Stage *s, Slice kind_and_name, Slice value, bool *stop);
 
+static Status
+begin_base_read(const Stage *s)
+{
+	Txn *t = s->txn;
+
+	if (t->copies_from == NULL)
+		return op_begin_read(t->client, &(ReadOptions){ .timeout_ms = s->options.timeout_ms });
+	KV_TRY(op_begin_read(t->client, t->copies_from));
+	/* A shard refuses a read of the past only here. */
+	return op_judge_read(t->client, txn_key_at(t, s->generation->head)->key);
+}
+
 /* One read's worth, from s->from on, which it moves on. NOT_FOUND: that was the last part. */
 static Status
 walk_base(Stage *s, BaseVisit visit, bool *stop)
@@ -143,7 +155,7 @@ walk_base(Stage *s, BaseVisit visit, bool *stop)
 	size_t prefix = s->generation->base.len;
 	Scan *scan = NULL;
 	Entry e;
-	Status st = op_begin_read(c, &(ReadOptions){ .timeout_ms = s->options.timeout_ms });
+	Status st = begin_base_read(s);
 
 	*stop = false;
 	if (st == ST_OK)
@@ -489,7 +501,7 @@ place_all(Stage *s, bool *again)
 			if (s->generation->goes != GENERATION_DROPPED && rank_of(s->generation) == rank)
 				KV_TRY(place_generation(s, again));
 		}
-	return t->staged && !*again ? check_copies(s) : ST_OK;
+	return t->staged && !*again && t->copies_from == NULL ? check_copies(s) : ST_OK;
 }
 
 static Stage

@@ -53,6 +53,7 @@ struct Txn {
 	RangeCheck walked; /* the ranges that it has read */
 	KeyTable keys;     /* TxnKey[] */
 	Buf ranges;        /* TxnRange[]: deleted before any of the writes in `keys` */
+	Buf deletions;     /* BulkDeletion[]: txn_note_deletion() */
 	Arena memory;      /* of values and ranges */
 	size_t taken;      /* bytes of it */
 	Buf sums;          /* TxnSum[], in the order of their places */
@@ -75,6 +76,8 @@ struct Txn {
 	Buf part_key;
 	bool staged;       /* parts of it go into the log before its record */
 	bool never_staged; /* txn_forbid_staging() */
+	/* Its copies of collections are of this moment of the past, and it opens no collection. NULL: of now. */
+	const ReadOptions *copies_from;
 
 	/* txn_messages.c */
 	size_t writes;    /* of keys, so far */
@@ -122,6 +125,10 @@ txn_is_written(const TxnKey *k)
 /* The write of a key as an operation without a condition. False: only apply knows its result. */
 bool txn_effect(const Txn *t, const TxnKey *k, Op *op);
 void txn_free(Txn *t);
+
+/* ---- deletion.c */
+/* The transaction was written with this outcome: log its deletions of many keys. */
+void txn_log_deletions(const Txn *t, Status outcome, uint64_t version);
 
 /* ---- txn_messages.c */
 /* The key is being written. usual: the cause, unless txn_with_cause() has given another. OUT_OF_MEMORY. */

@@ -97,6 +97,7 @@ typedef struct RespCommand {
 	X(pubsub) \
 	X(random) \
 	X(range) \
+	X(revert) \
 	X(scan) \
 	X(script) \
 	X(sentinel) \

@@ -20,13 +20,13 @@ static const struct {
 	const char *begins;
 	bool allowed;
 } rules[] = {
-	{ "kvd|clients", true }, { "kvd|hotkeys", true },  { "kvd|fill", true },      { "kvd|verify", true },
-	{ "kvd|", false },       { "client|list", true },  { "client|kill", true },   { "client|unblock", true },
-	{ "client|", false },    { "auth", false },        { "hello", false },        { "quit", false },
-	{ "reset", false },      { "watch", false },       { "unwatch", false },      { "asking", false },
-	{ "readonly", false },   { "readwrite", false },   { "subscribe", false },    { "psubscribe", false },
-	{ "ssubscribe", false }, { "unsubscribe", false }, { "punsubscribe", false }, { "sunsubscribe", false },
-	{ "wait", false },
+	{ "kvd|revert", true },     { "kvd|clients", true }, { "kvd|hotkeys", true },  { "kvd|fill", true },
+	{ "kvd|verify", true },     { "kvd|", false },       { "client|list", true },  { "client|kill", true },
+	{ "client|unblock", true }, { "client|", false },    { "auth", false },        { "hello", false },
+	{ "quit", false },          { "reset", false },      { "watch", false },       { "unwatch", false },
+	{ "asking", false },        { "readonly", false },   { "readwrite", false },   { "subscribe", false },
+	{ "psubscribe", false },    { "ssubscribe", false }, { "unsubscribe", false }, { "punsubscribe", false },
+	{ "sunsubscribe", false },  { "wait", false },
 };
 
 static bool

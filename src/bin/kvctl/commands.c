@@ -113,8 +113,9 @@ const Command command_table[] = {
 	{ "redis", "COMMAND [WORD...]", "run a Redis command, such as one on a list or a hash",
 	  "redis prints the answer: a value, a row for each element, or with --format json one line of JSON. The exit\n"
 	  "code is 1 if the answer is nil. A blocking command answers at once. Write kvctl's options before COMMAND.\n"
-	  DATABASE_HELP "Example: kvctl redis HSET user:1 name Ada\n",
-	  run_redis, 1, ARGS_THEN_COMMAND, { VALUE("--database") } },
+	  DATABASE_HELP "  --yes              do not ask, on a terminal, before FLUSHALL, FLUSHDB and SWAPDB\n"
+	  "Example: kvctl redis HSET user:1 name Ada\n",
+	  run_redis, 1, ARGS_THEN_COMMAND, { VALUE("--database"), FLAG("--yes") } },
 	{ "verify", "KEY", "check the structure of a collection",
 	  "verify reads all of a hash, list, set, sorted set or stream, checks its counts and its order, and prints how\n"
 	  "many parts it has. The exit code is 4 if it is damaged, and 1 if the key does not exist.\n" DATABASE_HELP,
@@ -196,14 +197,14 @@ const Command command_table[] = {
 	  "FILE, or to standard output if FILE is left out or -. FILE appears under its name when it is complete.\n"
 	  "The end of the name tells the format: .csv (for spreadsheets), .json, .jsonl or .ndjson; any other is TSV.\n"
 	  "Only JSON keeps the remaining TTLs. dump leaves out keys that are on leases, and says how many.\n"
-	  "Only JSON can hold collections; the other formats stop at the first one. dump reads only Redis' database 0.\n"
+	  "Only JSON can hold collections; the other formats stop at the first one.\n"
 	  RANGE_HELP
 	  "  --strings-only     leave out hashes, lists, sets, sorted sets and streams\n"
 	  "  --csv, --json, --tsv    choose the format, whatever the name is\n"
 	  "  --delimiter C      CSV: the character between cells (default: comma); some spreadsheets expect ;\n"
-	  LOCAL_HELP,
+	  LOCAL_HELP AT_HELP DATABASE_HELP,
 	  run_dump, 0, 1, { RANGE_OPTIONS, FLAG("--json"), FLAG("--tsv"), FLAG("--local"), FLAG("--csv"),
-	    VALUE("--delimiter"), FLAG("--strings-only") } },
+	    VALUE("--delimiter"), FLAG("--strings-only"), VALUE("--at"), VALUE("--database") } },
 	{ "import", "FILE | FOLDER | redis://HOST [--follow] | --finish", "copy the data of a Redis or Valkey",
 	  "import stores the keys, deadlines and functions of a running server, an RDB file, an append-only file (-:\n"
 	  "standard input) or the folder appendonlydir. It replaces keys of the same names. A server is\n"
@@ -255,9 +256,20 @@ const Command command_table[] = {
 	  "  --secret-file FILE    as with backup\n",
 	  run_archive, 1, 1, { VALUE("--node"), FLAG("--once"), VALUE("--every"), VALUE("--backup-every"),
 	    VALUE("--secret-file") } },
-	{ "restore", "FOLDER --prefix P [--as P2] [--time TIME | --lsn N | --backup ID]",
-	  "bring keys of a backup into a running server",
-	  "restore reads the keys that begin with P from a backup, and writes them to the server that kvctl talks to. For\n"
+	{ "restore", "--at MOMENT [--prefix P] | FOLDER --prefix P [--as P2] [--time TIME]",
+	  "bring keys back, from history or from a backup",
+	  "With --at, restore gives keys the values and deadlines that they had at that moment, in all Redis databases.\n"
+	  "It first shows what it would change, and asks on a terminal. Keys that were added since then stay. See\n"
+	  "doc/history.md.\n"
+	  "  --at MOMENT        a version, or a time such as '5min ago' or '2026-12-18 14:59:07'\n"
+	  RANGE_HELP
+	  "  --missing          bring back only the keys that are gone, and leave the others as they are\n"
+	  "  --replace          also delete the keys that were added since then\n"
+	  "  --database N       only this Redis database\n"
+	  "  --shard NAME       only the keys of this shard; a version belongs to one shard\n"
+	  "  --dry-run          list all keys that would change, and change nothing\n"
+	  "  --yes              do not ask\n"
+	  "With FOLDER, restore reads the keys that begin with P from a backup, and writes them to the server. For\n"
 	  "that it makes a copy in FOLDER, which needs room for all of the data, and removes it at the end. To restore\n"
 	  "everything: kvd -D NEW --restore FOLDER. Only that restores other Redis databases than 0.\n"
 	  "  --prefix P         only keys that begin with P; '' means all keys\n"
@@ -268,8 +280,9 @@ const Command command_table[] = {
 	  "  --replace          delete the keys that the server has there, first\n"
 	  "  --missing          write only the keys that the server lacks, and leave the others as they are\n"
 	  "  --work-dir DIR     make the copy in DIR, for a FOLDER that is read-only or no local disk\n",
-	  run_restore, 1, 1, { VALUE("--prefix"), VALUE("--as"), VALUE("--time"), VALUE("--lsn"), FLAG("--replace"),
-	    VALUE("--backup"), VALUE("--work-dir"), FLAG("--missing") } },
+	  run_restore, 0, 1, { VALUE("--prefix"), VALUE("--as"), VALUE("--time"), VALUE("--lsn"), FLAG("--replace"),
+	    VALUE("--backup"), VALUE("--work-dir"), FLAG("--missing"), VALUE("--at"), VALUE("--start"), VALUE("--end"),
+	    VALUE("--database"), VALUE("--shard"), FLAG("--dry-run"), FLAG("--yes") } },
 	{ "ping", "[--count N]", "test whether the server answers, and how fast",
 	  "  --count N          send N pings, one a second\n",
 	  run_ping, 0, 0, { VALUE("--count") } },
@@ -341,11 +354,12 @@ const Command command_table[] = {
 	  "  --drop-old              passwd: only the newest password stays valid\n"
 	  "  --disable, --enable     disable a user, or enable it again\n"
 	  "  --tls-only              only by encrypted connections, until user revoke NAME --tls-only\n"
+	  "  --no-flush         deny FLUSHALL, FLUSHDB, SWAPDB and deletions of ranges, until user revoke NAME --no-flush\n"
 	  "  --certificate           a certificate with this name (CN) logs in, too: see the setting tls_ca_file\n",
 	  run_user, 0, -1, { LIST("--grant"), LIST("--group"), LIST("--from"), FLAG("--admin"), FLAG("--monitor"),
 	    FLAG("--backup"), VALUE("--valid"), VALUE("--password-file"), FLAG("--no-password"), FLAG("--add"),
 	    FLAG("--drop-old"), FLAG("--disable"), FLAG("--enable"), FLAG("--tls-only"),
-	    FLAG("--certificate"), VALUE("--connections"), FLAG("--script") } },
+	    FLAG("--certificate"), VALUE("--connections"), FLAG("--script"), FLAG("--no-flush") } },
 	{ "token", "[ACTION [NAME] [ID]] [--valid TIME]", "show or change tokens, with which programs log in",
 	  "A program logs in with a token as that token's user. HTTP clients send it as: Authorization: Bearer TOKEN\n"
 	  "  list               the IDs of all tokens; the server does not know the tokens themselves\n"

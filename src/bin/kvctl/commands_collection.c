@@ -209,6 +209,21 @@ warn_of_other_shards(Ctl *ctl, const char *name)
 	kv_shards_free(&m);
 }
 
+/* Scripts are not warned, because the name of the command says what it does. */
+static int
+confirm_flush(Ctl *ctl, const char *name, int database)
+{
+	if (!confirm_can_ask(ctl))
+		return EXIT_DONE;
+	if (strcasecmp(name, "flushall") == 0)
+		return confirm_doubt(ctl, "this deletes all keys of all databases");
+	if (strcasecmp(name, "flushdb") == 0)
+		return confirm_doubt(ctl, "this deletes all keys of database %d", database);
+	if (strcasecmp(name, "swapdb") == 0)
+		return confirm_doubt(ctl, "this exchanges all keys of two databases");
+	return EXIT_DONE;
+}
+
 /* Would the command wait in a client of Redis? */
 static bool
 would_block(const Args *a)
@@ -270,6 +285,9 @@ run_redis(Ctl *ctl, const Args *a)
 	if (!database_option(ctl, a->option[0], &database) || ctl_client(ctl, &code) == NULL)
 		return code;
 	warn_of_other_shards(ctl, a->positional[0].data);
+	code = a->option[1] != NULL ? EXIT_DONE : confirm_flush(ctl, a->positional[0].data, database);
+	if (code != EXIT_DONE)
+		return code;
 	code = (int) call_and_print(ctl, a, database);
 	return code == KV_OK ? EXIT_DONE : ctl_fail(ctl, code);
 }

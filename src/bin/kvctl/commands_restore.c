@@ -11,6 +11,7 @@
 #include "backup/moment.h"
 #include "redis_batch.h"
 #include "restore_sources.h"
+#include "revert_steps.h"
 
 /* Options in the order of the command's table. */
 enum { PREFIX, AS, TIME, LSN, REPLACE, BACKUP, WORK_DIR, MISSING };
@@ -259,6 +260,13 @@ run_restore(Ctl *ctl, const Args *a)
 	kv_shard_map m;
 	int code;
 
+	if (restore_has_at(a))
+		return restore_from_history(ctl, a);
+	if (a->n == 0)
+		return ctl_usage(ctl,
+						 "name a FOLDER of backups, or a moment of the server's history: --at '5min ago'");
+	if (restore_history_option(a) != NULL)
+		return ctl_usage(ctl, "%s works only with --at", restore_history_option(a));
 	if (prefix == NULL)
 		return ctl_usage(ctl,
 						 "name the keys: --prefix P, or --prefix '' for all. For a new server: kvd -D NEW "

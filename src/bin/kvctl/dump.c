@@ -10,6 +10,7 @@
 #include "kv_raw.h"
 #include "kvctl.h"
 #include "redis_batch.h"
+#include "revert_steps.h"
 
 #define PAGE_BYTES (1u << 20)
 #define WRITE_BYTES (256u << 10)
@@ -23,7 +24,25 @@ typedef struct Dump {
 	uint64_t records, bytes, leased, collections; /* the last two: left out */
 	uint64_t without_ttl;                         /* records whose TTL the format cannot hold */
 	Progress progress;
+	Ctl *ctl;
+	RevertSteps past; /* with --at */
+	bool keeps;       /* the server keeps that moment as long as the dump runs */
 } Dump;
+
+/* If the moment is gone, the scan says so. */
+static void
+keep_moment(Dump *d)
+{
+	char text[STATUS_DETAIL_MAX + 64];
+	Status st = d->keeps ? revert_keep(&d->past) : ST_OK;
+
+	if (st == ST_OK)
+		return;
+	d->keeps = false;
+	snprintf(text, sizeof text, "history may end before the dump does: %s", status_detail());
+	if (st != ST_SNAPSHOT_GONE && st != ST_DENIED && d->records > 0)
+		ctl_warn(d->ctl, text);
+}
 
 static Status
 write_text(Dump *d)
@@ -35,6 +54,7 @@ write_text(Dump *d)
 	d->bytes += d->text.len;
 	buf_clear(&d->text);
 	progress_update(&d->progress, d->records, d->bytes);
+	keep_moment(d);
 	return ST_OK;
 }
 
@@ -145,7 +165,7 @@ dump(Dump *d, kv_iter *it)
 }
 
 /* Options in the order of the command's table. */
-enum { PREFIX, START, END, JSON, TSV, LOCAL, CSV, DELIMITER, STRINGS_ONLY };
+enum { PREFIX, START, END, JSON, TSV, LOCAL, CSV, DELIMITER, STRINGS_ONLY, AT, DATABASE };
 
 /* The form by option, --format or name, in this order. */
 static Status
@@ -203,6 +223,22 @@ confirm_name(Ctl *ctl, const char *path)
 	return EXIT_DONE;
 }
 
+static int
+scan_and_dump(Dump *d, kv_client *client, kv_at at, const kv_scan_options *o)
+{
+	kv_iter *it;
+	int code;
+
+	KV_TRY(revert_begin(&d->past, client, at, &o->range));
+	d->keeps = (at.revision | at.time_ms) != 0 && o->read.read != KV_READ_LOCAL;
+	keep_moment(d);
+	KV_TRY(kv_raw_scan_attributes_at(client, at, o, &it));
+	kv_iter_set_typed(it);
+	code = dump(d, it);
+	kv_iter_free(it);
+	return code;
+}
+
 int
 run_dump(Ctl *ctl, const Args *a)
 {
@@ -210,13 +246,18 @@ run_dump(Ctl *ctl, const Args *a)
 	kv_scan_options o = { .range = range_from(a->option[PREFIX], a->option[START], a->option[END]),
 		.page_bytes = PAGE_BYTES,
 		.read.read = a->option[LOCAL] != NULL ? KV_READ_LOCAL : KV_READ_DEFAULT };
-	Dump d = { .file = ctl->out.file, .strings_only = a->option[STRINGS_ONLY] != NULL };
+	Dump d = { .file = ctl->out.file, .strings_only = a->option[STRINGS_ONLY] != NULL, .ctl = ctl };
 	char text[128];
 	OutFile out = { 0 };
-	kv_iter *it;
-	int code = EXIT_DONE;
+	bool others;
+	kv_at at;
+	int database = 0, code = EXIT_DONE;
 	kv_client *client;
 
+	if (!at_option(ctl, a->option[AT], &at) || !database_option(ctl, a->option[DATABASE], &database))
+		return EXIT_USAGE;
+	if (database >= REVERT_DATABASES)
+		return ctl_usage(ctl, "there is no database %d", database);
 	if (choose_form(&d, ctl->out.format, path, a) != ST_OK)
 		return ctl_usage(ctl, "%s", status_detail());
 	code = path != NULL ? confirm_name(ctl, path) : EXIT_DONE;
@@ -235,12 +276,13 @@ run_dump(Ctl *ctl, const Args *a)
 	if (out.is_stdout)
 		fflush(ctl->out.file);
 	progress_start(&d.progress, isatty(STDERR_FILENO) && !ctl->quiet && (path != NULL || !ctl->out.tty), 0, "dumped");
-	code = kv_scan_attributes(client, &o, &it);
-	if (code == KV_OK) {
-		kv_iter_set_typed(it);
-		code = dump(&d, it);
-		kv_iter_free(it);
-	}
+	kv_raw_set_database(client, database);
+	code = scan_and_dump(&d, client, at, &o);
+	kv_raw_set_database(client, 0);
+	others = code == KV_OK && a->option[DATABASE] == NULL && o.range.prefix.len == 0 && o.range.start.len == 0 &&
+		o.range.end.data == NULL &&
+		(has_other_databases(client) || (d.keeps && revert_misses_other_databases(&d.past)));
+	revert_end(&d.past);
 	if (path != NULL && outfile_close(&out, code == KV_OK) != ST_OK)
 		code = KV_USAGE;
 	buf_free(&d.text);
@@ -252,8 +294,9 @@ run_dump(Ctl *ctl, const Args *a)
 	}
 	progress_end(&d.progress, d.records, d.bytes);
 	warn_of_leased_keys(ctl, d.leased);
-	if (o.range.prefix.len == 0 && o.range.start.len == 0 && o.range.end.data == NULL && has_other_databases(client))
-		ctl_warn(ctl, "other Redis databases than 0 have keys, which a dump leaves out; a backup has them");
+	if (others)
+		ctl_warn(ctl, "other Redis databases than 0 have keys, which a dump leaves out; a backup has them, "
+			"and --database N reads one");
 	snprintf(text, sizeof text, "%" PRIu64 " collection%s left out", d.collections,
 		d.collections == 1 ? " is" : "s are");
 	if (d.collections > 0)

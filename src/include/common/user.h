@@ -11,6 +11,7 @@
  *                       8 16    salt
  *                      24 2*64  ScramKeys of the newer and of the older password, zeros: none
  *                     152 8     valid until, ms since 1970; 0: always
+ *                               With USER_NO_FLUSH: 1 + seconds. Older releases then take the user for expired
  *                     160 2     most connections; 0: any number
  *                     162 2     networks a
  *                     164 a*18  family 4 or 6, bits, address
@@ -80,6 +81,7 @@ typedef struct UserNetwork {
 #define USER_DISABLED 1
 #define USER_TLS_ONLY 2
 #define USER_CERTIFICATE 4 /* may log in by a certificate that names it */
+#define USER_NO_FLUSH 8    /* may not delete many keys at once: backend/deletion.h */
 
 #define USER_GRANTS_MAX 128
 #define USER_PREFIX_MAX 1024 /* bytes of a grant's prefix */

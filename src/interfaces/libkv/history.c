@@ -5,6 +5,7 @@
  */
 #include <stdlib.h>
 
+#include "kv_raw.h"
 #include "libkv_internal.h"
 #include "route.h"
 
@@ -83,6 +84,16 @@ kv_scan_at(kv_client *c, kv_at at, const kv_scan_options *o, kv_iter **out)
 	*out = NULL;
 	KV_TRY(past_options(o != NULL ? &o->read : NULL, at, &scan.read));
 	return kv_scan(c, &scan, out);
+}
+
+int
+kv_raw_scan_attributes_at(kv_client *c, kv_at at, const kv_scan_options *o, kv_iter **out)
+{
+	kv_scan_options scan = *o;
+
+	*out = NULL;
+	KV_TRY(past_options(&o->read, at, &scan.read));
+	return kv_scan_attributes(c, &scan, out);
 }
 
 /* ---- the events of a key */

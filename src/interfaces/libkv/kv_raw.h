@@ -34,6 +34,8 @@ void kv_raw_set_database(kv_client *c, int database);
 uint64_t kv_raw_deadline(const kv_iter *it, const kv_item *item);
 /* As kv_iter_elements(). KV_NOT_FOUND: the key has expired since its page of the scan was read. */
 int kv_raw_iter_elements(kv_iter *it, const kv_item *item, kv_elements **out);
+/* kv_scan_at() whose items have attributes, as those of kv_scan_attributes(). */
+int kv_raw_scan_attributes_at(kv_client *c, kv_at at, const kv_scan_options *o, kv_iter **out);
 /* As kv_elements_next(), but it also gives a stream's counters and groups (common/item.h). */
 struct Item;
 int kv_raw_next_item(kv_elements *e, struct Item *item);

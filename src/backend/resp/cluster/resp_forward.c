@@ -42,7 +42,8 @@ bool
 resp_may_be_slow(const RespCommand *c)
 {
 	return (c->flags & RESP_FAST) == 0 &&
-		   ((c->flags & (RESP_ATOMIC | RESP_READ)) != 0 || strcmp(c->group, "scripting") == 0);
+		   ((c->flags & (RESP_ATOMIC | RESP_READ)) != 0 || strcmp(c->group, "scripting") == 0 ||
+			resp_command_is(c, "kvd|revert"));
 }
 
 /* Where keys are ordered, KEYS and SCAN go to the shard that has the first key that may match. */

@@ -1,6 +1,7 @@
 /*
  * resp_cmd_database.c - whole databases: FLUSHDB, FLUSHALL.
  */
+#include "backend/deletion.h"
 #include "resp_answer.h"
 #include "resp_commands.h"
 #include "resp_word.h"
@@ -112,14 +113,21 @@ static Status
 flush(RespClient *k, const RespRequest *r, Status (*one)(RespClient *k, int database))
 {
 	bool all = resp_command_is(r->command, "flushall");
-	Status st = resp_check_all_here(k);
+	uint8_t first = resp_space(all ? 0 : k->database);
+	Status st = rights_flush();
 
+	if (st == ST_OK)
+		st = resp_check_all_here(k);
 	if (st == ST_BAD_REQUEST)
 		return resp_refuse(k, st);
 	KV_TRY(st);
+	if (rights_on_all(RIGHT_WRITE))
+		deletion_prepare(slice_of(&first, 1), range_space_end(all ? resp_space(RESP_DATABASES - 1) : first));
 	for (int i = 0; i < RESP_DATABASES; i++)
 		if (all || i == k->database)
 			KV_TRY(one(k, i));
+	KV_TRY(txn_note_deletion(
+		k->txn, (BulkDeletion){ .kind = all ? DELETES_ALL : DELETES_DATABASE, .database = k->database }));
 	return resp_ok(k);
 }
 

@@ -4,6 +4,7 @@
  * A key that somebody adds meanwhile stays where it was put: as if that had come later.
  */
 #include "backend/collection.h"
+#include "backend/deletion.h"
 #include "common/integer.h"
 #include "resp_answer.h"
 #include "resp_commands.h"
@@ -125,6 +126,7 @@ cmd_swapdb(RespClient *k, const RespRequest *r)
 		return resp_error(k, "ERR invalid second DB index");
 	if (a < 0 || a >= RESP_DATABASES || b < 0 || b >= RESP_DATABASES)
 		return resp_error(k, "ERR DB index is out of range");
+	KV_TRY(rights_flush());
 	if (a == b)
 		return resp_ok(k);
 	st = collect(k, (int) a, &in_a);
@@ -132,6 +134,9 @@ cmd_swapdb(RespClient *k, const RespRequest *r)
 		st = collect(k, (int) b, &in_b);
 	if (st == ST_OK)
 		st = exchange_all(k, &in_a, &in_b, (int) a, (int) b);
+	if (st == ST_OK)
+		st = txn_note_deletion(
+			k->txn, (BulkDeletion){ .kind = DELETES_BY_SWAP, .database = (int) a, .other = (int) b });
 	buf_free(&in_a.bytes);
 	buf_free(&in_b.bytes);
 	return st == ST_OK ? resp_ok(k) : st;

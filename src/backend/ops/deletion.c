@@ -1,0 +1,247 @@
+/*
+ * deletion.c - what comes before and after a deletion of many keys (backend/deletion.h). A backend.
+ */
+#include "backend/deletion.h"
+
+#include <inttypes.h>
+
+#include "backend/audit.h"
+#include "common/elog.h"
+#include "storage/history.h"
+#include "storage/history_keep.h"
+#include "storage/range.h"
+#include "storage/shard.h"
+#include "storage/twin.h"
+#include "txn_view.h"
+
+/* A line has room for so many bytes of each bound. Longer ones are cut, which widens the range. */
+#define BOUND_SHOWN 200
+
+/* ---- before */
+
+static Status
+measure(Slice first, Slice last, uint64_t *bytes)
+{
+	for (int i = first.data[0]; i <= KEYSPACE_LAST; i++) {
+		uint8_t space = (uint8_t) i;
+		Slice from = space == first.data[0] ? first : slice_of(&space, 1);
+		EntrySum sum;
+		uint32_t cuts;
+
+		if (slice_cmp(from, last) >= 0)
+			break;
+		KV_TRY(kvstore_estimate(from, space == last.data[0] ? last : range_space_end(space), false, &sum,
+								&cuts));
+		KV_TRY(twin_add_estimate(from, space == last.data[0] ? last : range_space_end(space), &sum));
+		*bytes += sum.bytes;
+	}
+	return ST_OK;
+}
+
+void
+deletion_prepare(Slice first, Slice last)
+{
+	bool reads = kvstore_is_reading();
+	uint64_t bytes = 0;
+	Snapshot s;
+	Status st;
+
+	if (!replstate_may_lead())
+		return;
+	if (!reads)
+		kvstore_begin_own_read(&s);
+	st = measure(first, last, &bytes);
+	if (!reads)
+		kvstore_end_read();
+	if (st == ST_OK)
+		st = history_keep_deleted(bytes);
+	if (st != ST_OK && st != ST_NOT_LEADER)
+		elog(LOG_LEVEL_WARNING, "history keeps the next deletion only within history_max_size: %s",
+			 status_detail());
+}
+
+/* ---- the command that undoes it */
+
+static bool
+is_plain(uint8_t c)
+{
+	return c >= ' ' && c <= '~' && c != '\'' && c != '\\';
+}
+
+static bool
+needs_escapes(Slice word)
+{
+	for (size_t i = 0; i < word.len; i++)
+		if (!is_plain(word.data[i]))
+			return true;
+	return false;
+}
+
+/* In the quotes of a shell. */
+static Status
+put_option(Buf *out, const char *option, Slice word)
+{
+	if (word.len == 0)
+		return ST_OK;
+	KV_TRY(buf_printf(out, " %s '", option));
+	for (size_t i = 0; i < word.len; i++)
+		KV_TRY(buf_printf(out, is_plain(word.data[i]) ? "%c" : "\\x%02x", word.data[i]));
+	return buf_append(out, "'", 1);
+}
+
+static Slice
+shown_part(Slice bound)
+{
+	return slice_of(bound.data, bound.len < BOUND_SHOWN ? bound.len : BOUND_SHOWN);
+}
+
+/* Returns the bounds that the command names. A prefix has no *end, and sets *is_prefix. */
+static Status
+choose_bounds(const BulkDeletion *d, Slice *start, Buf *end, bool *is_prefix)
+{
+	bool endless = false;
+
+	*start = d->start.len == 1 && d->start.data[0] == 0 ? slice_of(NULL, 0) : shown_part(d->start);
+	*is_prefix = false;
+	if (start->len > 0 && d->end.len > 0) {
+		KV_TRY(slice_prefix_end(*start, end, &endless));
+		*is_prefix = !endless && slice_eq(slice_buf(end), d->end);
+	}
+	buf_clear(end);
+	if (*is_prefix)
+		return ST_OK;
+	if (d->end.len <= BOUND_SHOWN)
+		return buf_append_slice(end, d->end);
+	KV_TRY(slice_prefix_end(shown_part(d->end), end, &endless));
+	if (endless)
+		buf_clear(end);
+	return ST_OK;
+}
+
+static Status
+put_restore(Buf *out, const BulkDeletion *d, uint64_t before, Buf *end)
+{
+	uint64_t number;
+	const Ownership *shards = shard_table(&number);
+	bool is_prefix;
+	Slice start;
+
+	KV_TRY(choose_bounds(d, &start, end, &is_prefix));
+	KV_TRY(buf_printf(out, "kvctl %srestore --at %" PRIu64 " --missing",
+					  needs_escapes(start) || needs_escapes(slice_buf(end)) ? "-e " : "", before));
+	if (shards != NULL)
+		KV_TRY(buf_printf(out, " --shard %u", (unsigned) shards->self));
+	if (d->kind != DELETES_ALL)
+		KV_TRY(buf_printf(out, " --database %d", d->database));
+	KV_TRY(put_option(out, is_prefix ? "--prefix" : "--start", start));
+	return put_option(out, "--end", slice_buf(end));
+}
+
+/* Empty: nothing but a backup undoes it. */
+static Status
+put_undo(Buf *out, const BulkDeletion *d, uint64_t version)
+{
+	Lsn at = version != 0 ? shard_position(version) : kvstore_applied();
+	Buf end = { 0 };
+	Status st;
+
+	if (d->kind == DELETES_BY_SWAP)
+		return buf_printf(out, "kvctl redis SWAPDB %d %d", d->database, d->other);
+	if (!history_begun())
+		return ST_OK;
+	st = put_restore(out, d, shard_version(at - 1), &end);
+	buf_free(&end);
+	return st;
+}
+
+/* ---- after */
+
+static const struct {
+	const char *logged, *audited;
+} names[] = { [DELETES_RANGE] = { "a range deletion", "range deletion" },
+			  [DELETES_DATABASE] = { "FLUSHDB", "flushdb" },
+			  [DELETES_ALL] = { "FLUSHALL", "flushall" },
+			  [DELETES_BY_SWAP] = { "SWAPDB", "swapdb" } };
+
+static void
+write_lines(const BulkDeletion *d, Status outcome, Slice undo)
+{
+	const Identity *who = identity();
+	UserNetwork from = { .family = who->family, .bits = who->family == 4 ? 32 : 128 };
+	char address[USER_NETWORK_TEXT] = "an unknown address";
+	Slice advice = undo.len > 0 ? undo : slice_str("use a backup, because history has not begun");
+
+	memcpy(from.address, who->address, sizeof from.address);
+	if (who->family != 0)
+		user_network_text(&from, address);
+	address[strcspn(address, "/")] = '\0';
+	elog(LOG_LEVEL_LOG, "%s%s at %s %s %s; to undo it: %.*s",
+		 who->user[0] != '\0' ? "user " : "a client without a login", who->user, address,
+		 outcome == ST_OK ? "has run" : "may have run", names[d->kind].logged, (int) advice.len,
+		 (const char *) advice.data);
+	audit(names[d->kind].audited, undo, outcome);
+}
+
+void
+deletion_log(const BulkDeletion *d, Status outcome, uint64_t version)
+{
+	char why[STATUS_DETAIL_MAX];
+	Buf undo = { 0 };
+
+	if (outcome != ST_OK && outcome != ST_OUTCOME_UNKNOWN)
+		return;
+	memcpy(why, status_detail(), strlen(status_detail()) + 1);
+	if (put_undo(&undo, d, version) == ST_OK)
+		write_lines(d, outcome, slice_buf(&undo));
+	else
+		elog(LOG_LEVEL_WARNING, "a line about %s is missing: %s", names[d->kind].logged, status_detail());
+	buf_free(&undo);
+	(void) status_fail(outcome, "%s", why);
+}
+
+static Slice
+bound_given(Slice internal)
+{
+	return internal.len > op_key_before() ? op_key_given(internal) : slice_of(NULL, 0);
+}
+
+void
+deletion_log_range(Slice first, Slice last, Status outcome, uint64_t version)
+{
+	BulkDeletion d = { .database = first.data[0] - KEYSPACE_USER, .start = bound_given(first) };
+
+	d.end = bound_given(last);
+	deletion_log(&d, outcome, version);
+}
+
+void
+deletion_log_ops(Slice ops, Status outcome, uint64_t version)
+{
+	Reader reader = reader_of(ops.data, ops.len);
+	Op op;
+
+	while (reader_left(&reader) > 0 && op_decode(&reader, &op) == ST_OK)
+		if (op.kind == OP_DELETE_RANGE)
+			deletion_log_range(op.key, op.value, outcome, version);
+}
+
+/* ---- in transactions. The commands that note a deletion delete their ranges silently. */
+
+Status
+txn_note_deletion(Txn *t, BulkDeletion d)
+{
+	return buf_append(&t->deletions, &d, sizeof d) == ST_OK ? ST_OK : txn_break(t, ST_OUT_OF_MEMORY);
+}
+
+void
+txn_log_deletions(const Txn *t, Status outcome, uint64_t version)
+{
+	const BulkDeletion *noted = (const BulkDeletion *) (const void *) t->deletions.data;
+	const TxnRange *range = (const TxnRange *) (const void *) t->ranges.data;
+
+	for (size_t i = 0; i < t->deletions.len / sizeof *noted; i++)
+		deletion_log(&noted[i], outcome, version);
+	for (size_t i = 0; i < t->ranges.len / sizeof *range; i++)
+		if (range[i].cause != CAUSE_SILENT)
+			deletion_log_range(range[i].start, range[i].end, outcome, version);
+}

@@ -1,0 +1,354 @@
+/*
+ * op_revert.c - one step of bringing keys back from history (backend/revert.h). A backend of the leader.
+ *
+ * A step lists keys in a read of the past, and then in a read of now. Only the first list needs the log. Afterwards a
+ * read of now can look into the past, too: if the floor has not passed a position when the read ends, then the read
+ * has had all versions from there on (rule H2).
+ */
+#include "backend/collection.h"
+#include "backend/deletion.h"
+#include "common/arena.h"
+#include "ipc/stop_point.h"
+#include "ops_internal.h"
+#include "revert_span.h"
+#include "storage/history.h"
+#include "storage/history_keep.h"
+#include "storage/shard.h"
+#include "txn_view.h"
+
+/* Each list ends at so many keys, or bytes of keys and values. */
+#define STEP_KEYS 2000
+#define STEP_BYTES ((size_t) 2 << 20)
+/* The size of a collection with parts is guessed. */
+#define COLLECTION_BYTES 16384
+#define ELEMENT_BYTES 256
+#define READ_MS 5000
+/* One collection may be as large as the disk. */
+#define WRITE_MS 3600000
+
+typedef struct Listed {
+	Slice key; /* internal */
+	uint64_t version, expire_ms;
+	size_t size; /* of the value */
+	bool typed, leased;
+	RevertKind kind; /* in Step.writes */
+} Listed;
+
+typedef struct List {
+	Arena *memory;
+	Buf items; /* Listed[] */
+	size_t bytes;
+	bool weighs;  /* values count towards its size */
+	Buf *ends_at; /* the internal key before which both lists are complete */
+} List;
+
+typedef struct Step {
+	Revert *asked;
+	RevertSpan span;
+	ReadOptions past;
+	Snapshot then;
+	Arena memory;
+	List old, new;
+	Buf ends_at, value;
+	Buf writes;       /* Listed[] */
+	uint64_t present; /* of the missing keys, so many have been written by others meanwhile */
+} Step;
+
+static const Listed *
+items_of(const Buf *items, size_t *n)
+{
+	*n = items->len / sizeof(Listed);
+	return (const Listed *) (const void *) items->data;
+}
+
+/* ---- the two lists */
+
+static Status
+weigh(List *l, const Entry *e)
+{
+	Head head = { 0 };
+
+	l->bytes += e->key.len;
+	if (!l->weighs)
+		return ST_OK;
+	if (e->typed)
+		KV_TRY(head_decode(e->value, &head));
+	l->bytes += e->value.len + (head.generation != 0 ? COLLECTION_BYTES + head.count * ELEMENT_BYTES : 0);
+	return ST_OK;
+}
+
+/* ScanVisit */
+static Status
+add_key(Client *c, void *arg, const Entry *e, bool *stop)
+{
+	List *l = arg;
+	Listed item = {
+		.version = e->version, .expire_ms = e->expire_ms, .size = e->value.len, .typed = e->typed
+	};
+	uint8_t *key;
+
+	(void) c;
+	*stop = slice_cmp(e->key, slice_buf(l->ends_at)) >= 0;
+	if (*stop)
+		return ST_OK;
+	KV_TRY(weigh(l, e));
+	*stop = l->items.len > 0 && (l->items.len == STEP_KEYS * sizeof item || l->bytes > STEP_BYTES);
+	if (*stop)
+		return buf_set(l->ends_at, e->key);
+	key = arena_alloc(l->memory, e->key.len);
+	if (key == NULL)
+		return status_fail(ST_OUT_OF_MEMORY, "no memory for the keys of a restore");
+	item.key = slice_of(memcpy(key, e->key.data, e->key.len), e->key.len);
+	item.leased = entry_lease(e) != 0;
+	return buf_append(&l->items, &item, sizeof item);
+}
+
+static Status
+list_keys(Client *c, Step *s, List *l)
+{
+	ScanEnd end;
+
+	buf_clear(&l->items);
+	l->bytes = 0;
+	KV_TRY(op_scan(c, &s->span.range, false, true, add_key, l, &end));
+	if (end != SCAN_PAUSED)
+		return ST_OK;
+	KV_TRY(buf_set(&s->value, slice_of(&s->asked->space, 1)));
+	KV_TRY(buf_append_slice(&s->value, slice_buf(&c->key)));
+	KV_TRY(buf_append(&s->value, "", 1));
+	if (slice_cmp(slice_buf(&s->value), slice_buf(&s->ends_at)) < 0)
+		return buf_set(&s->ends_at, slice_buf(&s->value));
+	return ST_OK;
+}
+
+/* ---- what differs */
+
+static Status
+check_floor(const Step *s)
+{
+	return history_floor() <= s->then.at ? ST_OK : history_too_old();
+}
+
+static Status
+get_old(Step *s, Slice key, Entry *e)
+{
+	Status st = kvstore_get(&s->then, key, e);
+
+	KV_TRY(check_floor(s));
+	e->key = key;
+	return st == ST_NOT_FOUND ? status_fail(ST_INTERNAL, "a key has vanished from history") : st;
+}
+
+/* Two heads with parts are never the same, because each names its own generation. */
+static Status
+is_same(Client *c, Step *s, const Listed *old, const Listed *new, bool *same)
+{
+	Head head = { 0 };
+	Entry e;
+
+	*same = old->version == new->version;
+	if (*same || old->typed != new->typed || old->size != new->size || old->expire_ms != new->expire_ms)
+		return ST_OK;
+	KV_TRY(get_old(s, old->key, &e));
+	if (e.typed)
+		KV_TRY(head_decode(e.value, &head));
+	KV_TRY(buf_set(&s->value, e.value));
+	KV_TRY(kvstore_get(&c->snapshot, new->key, &e));
+	*same = head.generation == 0 && slice_eq(e.value, slice_buf(&s->value));
+	return ST_OK;
+}
+
+/* One of the two may be NULL. */
+static Status
+compare_key(Client *c, Step *s, const Listed *old, const Listed *new)
+{
+	Listed item = old != NULL ? *old : *new;
+	bool same = false;
+
+	if (old != NULL && new != NULL)
+		KV_TRY(is_same(c, s, old, new, &same));
+	if (same)
+		return ST_OK;
+	item.kind = new == NULL ? REVERT_MISSING : old != NULL ? REVERT_CHANGED : REVERT_ADDED;
+	if (item.kind <= s->asked->up_to && (item.leased || (new != NULL &&new->leased)))
+		item.kind = REVERT_LEASED;
+	else if (item.kind <= s->asked->up_to && old != NULL && old->expire_ms != 0 &&
+			 old->expire_ms <= kvstore_clock())
+		item.kind = REVERT_EXPIRED;
+	s->asked->count[item.kind]++;
+	return item.kind <= s->asked->up_to ? buf_append(&s->writes, &item, sizeof item) : ST_OK;
+}
+
+static Status
+compare_lists(Client *c, Step *s)
+{
+	size_t olds, news, i = 0, j = 0;
+	const Listed *old = items_of(&s->old.items, &olds), *new = items_of(&s->new.items, &news);
+
+	buf_clear(&s->writes);
+	memset(s->asked->count, 0, sizeof s->asked->count);
+	while (olds > 0 && slice_cmp(old[olds - 1].key, slice_buf(&s->ends_at)) >= 0)
+		olds--;
+	while (i < olds || j < news) {
+		int order = i == olds ? 1 : j == news ? -1 : slice_cmp(old[i].key, new[j].key);
+
+		KV_TRY(compare_key(c, s, order <= 0 ? &old[i] : NULL, order >= 0 ? &new[j] : NULL));
+		i += order <= 0;
+		j += order >= 0;
+	}
+	return ST_OK;
+}
+
+/* ---- the three reads, each an OpRead */
+
+static bool
+looks_at_keys(const Step *s)
+{
+	return s->asked->action == REVERT_PLAN || s->asked->action == REVERT_WRITE;
+}
+
+static Status
+read_span(Client *c, void *arg)
+{
+	Step *s = arg;
+	const Revert *r = s->asked;
+	KeyRange all = { .start = r->start, .end = r->end, .unbounded = r->end.len == 0 };
+
+	KV_TRY(rights_range(&all, r->action == REVERT_WRITE ? RIGHTS_OF_KEYS : RIGHT_READ));
+	if (r->action == REVERT_WRITE && r->up_to == REVERT_ADDED)
+		KV_TRY(rights_flush());
+	KV_TRY(revert_span_find(c, r, &s->span));
+	return buf_set(&s->ends_at, slice_buf(&s->span.last));
+}
+
+static Status
+read_past(Client *c, void *arg)
+{
+	Step *s = arg;
+
+	KV_TRY(revert_span_check(c, s->asked, &s->span));
+	s->then = (Snapshot){ .at = c->snapshot.at, .log_time = c->snapshot.log_time };
+	return looks_at_keys(s) ? list_keys(c, s, &s->old) : ST_OK;
+}
+
+static Status
+read_present(Client *c, void *arg)
+{
+	Step *s = arg;
+
+	if (s->asked->action == REVERT_RELEASE)
+		return history_let_go(s->then.at - 1);
+	KV_TRY(history_keep(&c->snapshot, s->then.at - 1));
+	if (!looks_at_keys(s))
+		return ST_OK;
+	KV_TRY(list_keys(c, s, &s->new));
+	return compare_lists(c, s);
+}
+
+/* ---- writing */
+
+/* Only a missing key is checked. So other writers of a changed key cause no conflict: the later write wins. */
+static Status
+write_key(Txn *t, Step *s, const Listed *item)
+{
+	bool there = false;
+	Entry e;
+
+	if (item->kind == REVERT_ADDED)
+		return txn_delete(t, item->key);
+	if (s->asked->up_to == REVERT_MISSING)
+		KV_TRY(txn_exists(t, item->key, &there));
+	s->present += there;
+	if (there)
+		return ST_OK;
+	KV_TRY(get_old(s, item->key, &e));
+	return op_put_copy(t, &e, item->key, CAUSE_RESTORE);
+}
+
+/* TxnBody */
+static Status
+write_keys(Txn *t, void *arg)
+{
+	Step *s = arg;
+	size_t n;
+	const Listed *item = items_of(&s->writes, &n);
+
+	s->present = 0;
+	t->copies_from = &s->past;
+	txn_allow_any_slot(t);
+	for (size_t i = 0; i < n; i++)
+		KV_TRY(write_key(t, s, &item[i]));
+	return ST_OK;
+}
+
+static Status
+carry_out(Client *c, Step *s)
+{
+	Revert *r = s->asked;
+	size_t n;
+	const Listed *item = items_of(&s->writes, &n);
+
+	for (size_t i = 0; i < n && r->action == REVERT_PLAN; i++)
+		KV_TRY(r->visit(r->arg, item[i].kind, op_key_given(item[i].key)));
+	if (n == 0 || r->action != REVERT_WRITE)
+		return ST_OK;
+	stop_point("revert");
+	KV_TRY(op_txn(c, WRITE_MS, write_keys, s, NULL));
+	r->count[REVERT_MISSING] -= s->present;
+	r->count[REVERT_CHANGED] += s->present;
+	return ST_OK;
+}
+
+/* ---- a step */
+
+static Status
+is_wanted_shard(const Revert *r, bool *wanted)
+{
+	uint64_t number;
+	const Ownership *o = shard_table(&number);
+
+	*wanted = r->shard == 0 || r->shard == (o != NULL ? o->self : FIRST_SHARD);
+	if (*wanted || (o != NULL && op_shard_addresses(r->shard).len > 0))
+		return ST_OK;
+	return status_fail(ST_BAD_REQUEST, "there is no shard %u", (unsigned) r->shard);
+}
+
+static Status
+take_step(Client *c, Step *s)
+{
+	const ReadOptions now = { .timeout_ms = READ_MS };
+	bool wanted;
+
+	KV_TRY(op_read_with(c, &now, read_span, s));
+	KV_TRY(is_wanted_shard(s->asked, &wanted));
+	if (wanted) {
+		KV_TRY(op_read_with(c, &s->past, read_past, s));
+		KV_TRY(op_read_with(c, &now, read_present, s));
+		KV_TRY(carry_out(c, s));
+	}
+	if (s->span.is_last && slice_eq(slice_buf(&s->ends_at), slice_buf(&s->span.last)))
+		return ST_OK;
+	return revert_set_cursor(s->asked, op_key_place(slice_buf(&s->ends_at)));
+}
+
+Status
+op_revert(Client *c, Revert *r)
+{
+	Step s = { .asked = r, .past = { .timeout_ms = READ_MS, .at = r->at, .at_time = r->at_time } };
+	Status st;
+
+	KV_ASSERT(!op_writes_wait(c));
+	if (r->cursor.len == 0)
+		return revert_first_cursor(r);
+	s.old = s.new = (List){ .memory = &s.memory, .ends_at = &s.ends_at };
+	s.old.weighs = true;
+	st = take_step(c, &s);
+	revert_span_free(&s.span);
+	arena_free(&s.memory);
+	buf_free(&s.old.items);
+	buf_free(&s.new.items);
+	buf_free(&s.ends_at);
+	buf_free(&s.value);
+	buf_free(&s.writes);
+	return st;
+}

@@ -1,0 +1,128 @@
+/*
+ * resp_cmd_revert.c - KVD REVERT, by which kvctl and the console bring keys back from history (backend/revert.h).
+ */
+#include <inttypes.h>
+#include <stdio.h>
+
+#include "backend/revert.h"
+#include "common/integer.h"
+#include "common/moment.h"
+#include "port/clock.h"
+#include "resp_answer.h"
+#include "resp_commands.h"
+#include "resp_word.h"
+
+#define MOMENT_MAX 64
+
+enum { CURSOR = 2, ACTION, SCOPE, MOMENT, START, END, SHARD, WORDS };
+
+static const char *const actions[] = { "plan", "write", "keep", "release" };
+static const char *const kinds[REVERT_KINDS] = { "missing", "changed", "added", "expired", "leased" };
+
+/* n: it is none of the first n words. */
+static int
+number_of(Slice word, const char *const *words, int n)
+{
+	int i = 0;
+
+	while (i < n && !resp_is_word(word, words[i]))
+		i++;
+	return i;
+}
+
+static Status
+parse(const RespRequest *r, Revert *q)
+{
+	int action = number_of(r->arg[ACTION], actions, REVERT_RELEASE + 1);
+	int scope = number_of(r->arg[SCOPE], kinds, REVERT_ADDED + 1);
+	char moment[MOMENT_MAX] = "";
+	uint64_t shard;
+
+	if (action > REVERT_RELEASE || scope > REVERT_ADDED || r->arg[MOMENT].len >= sizeof moment ||
+		!integer_parse_u64(r->arg[SHARD], &shard) || shard > UINT16_MAX)
+		return status_fail(ST_BAD_REQUEST, "syntax error");
+	if (r->arg[START].len > op_key_max() || r->arg[END].len > op_key_max())
+		return status_fail(ST_KEY_TOO_LARGE, "a key has at most %zu bytes", op_key_max());
+	memcpy(moment, r->arg[MOMENT].data, r->arg[MOMENT].len);
+	if (moment_or_version(moment, clock_wall_ms(), &q->at, &q->at_time) != ST_OK)
+		return ST_BAD_REQUEST;
+	if (q->at == 0)
+		return status_fail(ST_BAD_REQUEST, "0 is no version and no time to read at");
+	q->action = (RevertAction) action;
+	q->up_to = (RevertKind) scope;
+	q->shard = (uint16_t) shard;
+	q->cursor = r->arg[CURSOR];
+	q->start = r->arg[START];
+	q->end = r->arg[END];
+	return ST_OK;
+}
+
+/* Revert.visit: its kind, its length, the key. */
+static Status
+note_key(void *keys, RevertKind kind, Slice key)
+{
+	uint8_t head[5] = { (uint8_t) kind };
+
+	put_u32(head + 1, (uint32_t) key.len);
+	KV_TRY(buf_append(keys, head, sizeof head));
+	return buf_append_slice(keys, key);
+}
+
+static Status
+put_keys(RespClient *k, const Revert *q, const Buf *keys)
+{
+	Reader r = reader_of(keys->data, keys->len);
+	size_t n = 0;
+
+	for (int kind = 0; kind <= (int) q->up_to && q->action == REVERT_PLAN; kind++)
+		n += q->count[kind];
+	KV_TRY(resp_array(k, 2 * n));
+	while (reader_left(&r) > 0) {
+		KV_TRY(resp_text(k, kinds[read_u8(&r)]));
+		KV_TRY(resp_bulk(k, read_bytes(&r, read_u32(&r))));
+	}
+	return ST_OK;
+}
+
+/* The moment is repeated in a form that stays the same, unlike "5min ago". */
+static Status
+answer(RespClient *k, const Revert *q, const Buf *keys)
+{
+	char moment[MOMENT_MAX];
+
+	if (q->at_time)
+		(void) snprintf(moment, sizeof moment, "@%" PRIu64 ".%03u", q->at / 1000, (unsigned) (q->at % 1000));
+	else
+		(void) snprintf(moment, sizeof moment, "%" PRIu64, q->at);
+	KV_TRY(resp_array(k, 4));
+	KV_TRY(resp_bulk(k, slice_buf(&q->next)));
+	KV_TRY(resp_text(k, moment));
+	KV_TRY(resp_array(k, REVERT_KINDS));
+	for (int kind = 0; kind < REVERT_KINDS; kind++)
+		KV_TRY(resp_int(k, (int64_t) q->count[kind]));
+	return put_keys(k, q, keys);
+}
+
+static Status
+cmd_kvd_revert(RespClient *k, const RespRequest *r)
+{
+	Buf keys = { 0 };
+	Revert q = { .space = resp_space(k->database), .visit = note_key, .arg = &keys };
+	Status st;
+
+	KV_TRY(resp_commit(k));
+	st = parse(r, &q);
+	if (st == ST_OK)
+		st = op_revert(&k->client, &q);
+	st = st == ST_OK ? answer(k, &q, &keys) : resp_refuse(k, st);
+	buf_free(&q.next);
+	buf_free(&keys);
+	return st;
+}
+
+const RespCommand resp_revert_commands[] = {
+	{ "kvd|revert", cmd_kvd_revert, WORDS, RESP_WRITE | RESP_NO_MULTI, ACCESS_KEYS, RESP_KEY(CURSOR),
+	  PROTO_BATCH, "generic", "cursor PLAN|WRITE|KEEP|RELEASE MISSING|CHANGED|ADDED moment start end shard",
+	  "Takes one step of kvctl restore --at." },
+	{ 0 },
+};

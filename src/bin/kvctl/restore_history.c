@@ -1,0 +1,264 @@
+/*
+ * restore_history.c - restore --at: brings keys back from the server's history.
+ *
+ * The server compares and copies the keys. kvctl goes through them twice: first to show what would change, then to
+ * change it.
+ */
+#include <inttypes.h>
+#include <unistd.h>
+
+#include "revert_steps.h"
+
+#define KEYS_SHOWN 10
+#define KEY_BYTES_SHOWN 100
+
+static const char *const own_options[] = { "--start",   "--end", "--database", "--shard",
+										   "--dry-run", "--yes", NULL };
+static const char *const shared_options[] = { "--at", "--prefix", "--missing", "--replace", NULL };
+
+typedef struct Undo {
+	Ctl *ctl;
+	RevertSteps steps;
+	bool dry, asks;
+	uint64_t listed;
+} Undo;
+
+/* ---- options */
+
+static const kv_bytes *
+option(const Args *a, const char *name)
+{
+	const ArgSpec *spec = command_find("restore")->option;
+
+	for (int i = 0; i < ARGS_OPTIONS_MAX && spec[i].name != NULL; i++)
+		if (strcmp(spec[i].name, name) == 0)
+			return a->option[i];
+	return NULL;
+}
+
+static bool
+is_among(const char *name, const char *const *names)
+{
+	while (*names != NULL && strcmp(name, *names) != 0)
+		names++;
+	return *names != NULL;
+}
+
+bool
+restore_has_at(const Args *a)
+{
+	return option(a, "--at") != NULL;
+}
+
+const char *
+restore_history_option(const Args *a)
+{
+	const char *const *name = own_options;
+
+	while (*name != NULL && option(a, *name) == NULL)
+		name++;
+	return *name;
+}
+
+static int
+check_options(Ctl *ctl, const Args *a)
+{
+	const ArgSpec *spec = command_find("restore")->option;
+
+	if (a->n > 0)
+		return ctl_usage(ctl,
+						 "--at reads the server's history and takes no FOLDER; for a backup, use --time");
+	for (int i = 0; i < ARGS_OPTIONS_MAX && spec[i].name != NULL; i++)
+		if (a->option[i] != NULL && !is_among(spec[i].name, own_options) &&
+			!is_among(spec[i].name, shared_options))
+			return ctl_usage(ctl, "%s works only with a FOLDER, and not with --at", spec[i].name);
+	if (option(a, "--replace") != NULL && option(a, "--missing") != NULL)
+		return ctl_usage(ctl, "use only one of --replace and --missing");
+	if (ctl->txn != NULL)
+		return ctl_usage(ctl, "restore does not work in a transaction: commit or rollback first");
+	return EXIT_DONE;
+}
+
+/* By its name, or else by its number, which is what a node's log prints. */
+static Status
+find_shard(kv_client *client, const char *name, int *shard)
+{
+	kv_shard_map m = { 0 };
+	uint64_t number = 0;
+	Status st = (Status) kv_shards(client, 0, &m);
+
+	if (u64_parse(name, &number) != ST_OK)
+		number = 0;
+	for (size_t i = 0; st == ST_OK && i < m.shard_count && *shard == 0; i++)
+		if ((uint64_t) m.shards[i].id == number)
+			*shard = m.shards[i].id;
+	for (size_t i = 0; st == ST_OK && i < m.shard_count && *shard == 0; i++)
+		if (strcmp(m.shards[i].name, name) == 0)
+			*shard = m.shards[i].id;
+	kv_shards_free(&m);
+	if (st == ST_OK && *shard == 0)
+		return status_fail(ST_USAGE, "there is no shard %.80s: kvctl shard lists them", name);
+	return st;
+}
+
+/* ---- the plan */
+
+static uint64_t
+keys_to_write(const RevertSteps *s)
+{
+	uint64_t n = 0;
+
+	for (int i = 0; i <= (int) s->up_to; i++)
+		n += s->count[i];
+	return n;
+}
+
+static const char *
+verb_of(kv_bytes difference)
+{
+	if (slice_eq(slice_kv(difference), slice_str("missing")))
+		return "bring back";
+	return slice_eq(slice_kv(difference), slice_str("changed")) ? "overwrite" : "delete";
+}
+
+/* RevertSteps.each_key. The result of a dry run has all keys. Otherwise a person sees the first ones. */
+static void
+show_key(void *arg, int database, kv_bytes difference, kv_bytes key)
+{
+	static const char *const columns[] = { "change", "database", "key" };
+	Undo *u = arg;
+	Slice shown = slice_of(key.data, key.len < KEY_BYTES_SHOWN ? key.len : KEY_BYTES_SHOWN);
+	Buf text = { 0 };
+
+	if (u->dry && u->listed == 0)
+		output_begin(&u->ctl->out, 3, columns);
+	u->listed++;
+	if (u->dry)
+		output_row(&u->ctl->out, (Cell[]){ CELL_OF_STR(verb_of(difference)), CELL_OF_U64((uint64_t) database),
+										   CELL_OF_BYTES(key) });
+	else if (u->listed == KEYS_SHOWN + 1)
+		(void) fputs("  ... --dry-run lists all keys\n", stderr);
+	else if (u->listed <= KEYS_SHOWN && escape_text(&text, shown) == ST_OK &&
+			 buf_printf(&text, "%s", key.len > shown.len ? "..." : "") == ST_OK &&
+			 (database == 0 || buf_printf(&text, " (database %d)", database) == ST_OK))
+		(void) fprintf(stderr, "  %-10s  %.*s\n", verb_of(difference), (int) text.len,
+					   (const char *) text.data);
+	buf_free(&text);
+}
+
+static void
+tell_counts(const Undo *u)
+{
+	static const struct {
+		const char *written, *left;
+	} words[DIFFERENCES] = {
+		[KEY_MISSING] = { "to bring back", NULL },
+		[KEY_CHANGED] = { "to overwrite, written since then", "left alone, changed since then" },
+		[KEY_ADDED] = { "to delete, added since then", "left alone, added since then" },
+		[KEY_EXPIRED] = { NULL, "left out, expired since then" },
+		[KEY_LEASED] = { NULL, "left out, on a lease" },
+	};
+
+	for (int i = 0; i < DIFFERENCES; i++) {
+		uint64_t n = u->steps.count[i];
+
+		if (n > 0 || i == KEY_MISSING)
+			(void) fprintf(stderr, "%" PRIu64 " key%s %s\n", n, n == 1 ? "" : "s",
+						   i <= (int) u->steps.up_to ? words[i].written : words[i].left);
+	}
+}
+
+static Status
+plan(Undo *u)
+{
+	Status st;
+
+	u->steps.each_key = u->dry || u->asks || !u->ctl->quiet ? show_key : NULL;
+	st = revert_all(&u->steps, "PLAN");
+	if (u->dry && u->listed > 0)
+		output_end(&u->ctl->out, st == ST_OK);
+	if (st != ST_OK)
+		return status_prefix(st, "nothing was changed");
+	(void) fflush(u->ctl->out.file); /* end_result() reports a failure */
+	if (u->asks || !u->ctl->quiet)
+		tell_counts(u);
+	return ST_OK;
+}
+
+/* ---- writing */
+
+/* RevertSteps.after_step */
+static void
+show_progress(void *arg)
+{
+	const Undo *u = arg;
+
+	(void) fprintf(stderr, "\rrestored: %" PRIu64 " keys\033[K", keys_to_write(&u->steps));
+}
+
+static Status
+write_keys(Undo *u)
+{
+	bool shown = isatty(STDERR_FILENO) && !u->ctl->quiet;
+	Status st;
+
+	if (u->asks && !input_yes("Go on?"))
+		return status_fail(ST_CONDITION_FAILED, "nothing was changed");
+	u->steps.after_step = shown ? show_progress : NULL;
+	st = revert_all(&u->steps, "WRITE");
+	if (shown)
+		(void) fputs("\r\033[K", stderr);
+	if (st == ST_OK)
+		return ST_OK;
+	return status_prefix(st,
+						 "after %" PRIu64 " keys (to go on, run it again with --at %s within a few minutes)",
+						 keys_to_write(&u->steps), u->steps.moment);
+}
+
+static Status
+undo(Undo *u, const Args *a)
+{
+	const kv_bytes *shard = option(a, "--shard");
+	char shown[64];
+
+	u->steps.arg = u;
+	if (option(a, "--missing") == NULL)
+		u->steps.up_to = option(a, "--replace") != NULL ? KEY_ADDED : KEY_CHANGED;
+	if (shard != NULL)
+		KV_TRY(find_shard(u->steps.client, shard->data, &u->steps.shard));
+	KV_TRY(plan(u));
+	if (u->dry)
+		return ST_OK;
+	if (keys_to_write(&u->steps) > 0)
+		KV_TRY(write_keys(u));
+	(void) snprintf(shown, sizeof shown, "OK (%" PRIu64 " restored)", keys_to_write(&u->steps));
+	output_fact(&u->ctl->out, "keys", CELL_OF_U64(keys_to_write(&u->steps)), shown);
+	return ST_OK;
+}
+
+int
+restore_from_history(Ctl *ctl, const Args *a)
+{
+	kv_range range = range_from(option(a, "--prefix"), option(a, "--start"), option(a, "--end"));
+	Undo u = { .ctl = ctl, .dry = option(a, "--dry-run") != NULL };
+	int database = -1, code = check_options(ctl, a);
+	kv_at at;
+	Status st;
+
+	if (code != EXIT_DONE)
+		return code;
+	if (!at_option(ctl, option(a, "--at"), &at) || !database_option(ctl, option(a, "--database"), &database))
+		return EXIT_USAGE;
+	if (ctl_client(ctl, &code) == NULL)
+		return code;
+	u.asks = !u.dry && option(a, "--yes") == NULL && confirm_can_ask(ctl);
+	st = revert_begin(&u.steps, ctl->client, at, &range);
+	u.steps.database = database;
+	if (st == ST_OK)
+		st = undo(&u, a);
+	/* After another failure the user needs the moment for the next try. */
+	if (st != ST_OK && st != ST_CONDITION_FAILED)
+		u.steps.kept_ms = 0;
+	revert_end(&u.steps);
+	return st == ST_OK ? EXIT_DONE : ctl_fail_hint(ctl, (int) st, "");
+}

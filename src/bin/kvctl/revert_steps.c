@@ -1,0 +1,188 @@
+/*
+ * revert_steps.c - the steps of KVD REVERT (revert_steps.h, doc/protocol-collections.md).
+ */
+#include "revert_steps.h"
+
+#include <inttypes.h>
+
+#include "port/clock.h"
+
+#define KEEP_EVERY_MS 30000
+#define WRITE_MS 3600000 /* a step copies whole collections */
+#define TRIES 40
+#define PAUSE_US 250000
+
+enum { CURSOR, MOMENT, COUNTS, KEYS, MEMBERS };
+
+Status
+revert_begin(RevertSteps *r, kv_client *client, kv_at at, const kv_range *range)
+{
+	Slice prefix = slice_kv(range->prefix), start = slice_kv(range->start), end = slice_kv(range->end);
+	bool endless = true;
+
+	*r = (RevertSteps){ .client = client, .database = -1 };
+	if (at.revision != 0)
+		(void) snprintf(r->moment, sizeof r->moment, "%" PRIu64, at.revision);
+	else
+		(void) snprintf(r->moment, sizeof r->moment, "@%" PRIu64 ".%03u", at.time_ms / 1000,
+						(unsigned) (at.time_ms % 1000));
+	KV_TRY(buf_set(&r->start, slice_cmp(start, prefix) > 0 ? start : prefix));
+	if (prefix.len > 0)
+		KV_TRY(slice_prefix_end(prefix, &r->end, &endless));
+	if (endless || (end.len > 0 && slice_cmp(end, slice_buf(&r->end)) < 0))
+		return buf_set(&r->end, end);
+	return ST_OK;
+}
+
+static kv_bytes
+word_of(const Buf *b)
+{
+	return (kv_bytes){ b->len > 0 ? (const void *) b->data : "", b->len };
+}
+
+/* A step may be repeated, so it outlasts a failover. */
+static bool
+passes(Status st)
+{
+	return st == ST_OUTCOME_UNKNOWN || st == ST_NOT_LEADER || st == ST_BUSY || st == ST_STARTING;
+}
+
+static Status
+ask(const RevertSteps *r, const char *action, int database, const Buf *cursor, kv_answer **out)
+{
+	static const char *const scopes[] = { "MISSING", "CHANGED", "ADDED" };
+	kv_call_options o = { .database = database, .timeout_ms = strcmp(action, "WRITE") == 0 ? WRITE_MS : 0 };
+	int tries = strcmp(action, "RELEASE") == 0 ? 1 : TRIES;
+	char shard[16];
+	Status st;
+
+	(void) snprintf(shard, sizeof shard, "%d", r->shard);
+	for (;;) {
+		const kv_bytes words[] = { kv_str("KVD"),      kv_str("REVERT"),         word_of(cursor),
+								   kv_str(action),     kv_str(scopes[r->up_to]), kv_str(r->moment),
+								   word_of(&r->start), word_of(&r->end),         kv_str(shard) };
+
+		st = (Status) kv_call(r->client, words, sizeof words / sizeof *words, &o, out);
+		if (!passes(st) || --tries == 0 || ctl_interrupted)
+			break;
+		clock_nap_us(PAUSE_US);
+	}
+	if (st == ST_BAD_REQUEST && strstr(status_detail(), "unknown subcommand") != NULL)
+		return status_fail(st, "a node runs an older release, which cannot restore from history: upgrade it");
+	return st;
+}
+
+static Status
+take_answer(RevertSteps *r, int database, const kv_answer *a, Buf *cursor)
+{
+	const kv_answer *keys;
+
+	if (a->count < MEMBERS || a->elements[COUNTS].count < DIFFERENCES)
+		return status_fail(ST_PROTOCOL, "the server's answer to KVD REVERT is too short");
+	for (int i = 0; i < DIFFERENCES; i++)
+		r->count[i] += (uint64_t) a->elements[COUNTS].elements[i].integer;
+	keys = &a->elements[KEYS];
+	for (size_t i = 0; i + 1 < keys->count && r->each_key != NULL; i += 2)
+		r->each_key(r->arg, database, keys->elements[i].text, keys->elements[i + 1].text);
+	return buf_set(cursor, slice_kv(a->elements[CURSOR].text));
+}
+
+/* The cursor is empty before the first step and after the last one. */
+static Status
+step(RevertSteps *r, const char *action, int database, Buf *cursor)
+{
+	kv_answer *a;
+	Status st;
+
+	KV_TRY(ask(r, action, database, cursor, &a));
+	st = take_answer(r, database, a, cursor);
+	kv_answer_free(a);
+	return st;
+}
+
+/* For the actions that look at no key. */
+static Status
+tell_shards(RevertSteps *r, const char *action)
+{
+	Buf cursor = { 0 };
+	Status st;
+
+	do
+		st = step(r, action, 0, &cursor);
+	while (st == ST_OK && cursor.len > 0);
+	buf_free(&cursor);
+	return st;
+}
+
+Status
+revert_keep(RevertSteps *r)
+{
+	if (r->kept_ms != 0 && clock_mono_ms() - r->kept_ms < KEEP_EVERY_MS)
+		return ST_OK;
+	r->kept_ms = clock_mono_ms();
+	return tell_shards(r, "KEEP");
+}
+
+static Status
+revert_database(RevertSteps *r, const char *action, int database, Buf *cursor)
+{
+	do {
+		if (ctl_interrupted)
+			return status_fail(ST_CLOSED, "interrupted");
+		KV_TRY(revert_keep(r));
+		KV_TRY(step(r, action, database, cursor));
+		if (r->after_step != NULL)
+			r->after_step(r->arg);
+	} while (cursor->len > 0);
+	return ST_OK;
+}
+
+Status
+revert_all(RevertSteps *r, const char *action)
+{
+	bool all = r->database < 0;
+	int database = all ? 0 : r->database;
+	Buf cursor = { 0 };
+	Status st;
+
+	memset(r->count, 0, sizeof r->count);
+	do
+		st = revert_database(r, action, database, &cursor);
+	while (st == ST_OK && all && ++database < REVERT_DATABASES);
+	buf_free(&cursor);
+	/* Shards have only database 0. */
+	if (st == ST_BAD_REQUEST && all && database == 1 && strstr(status_detail(), "no database") != NULL)
+		return ST_OK;
+	return st;
+}
+
+bool
+revert_misses_other_databases(RevertSteps *r)
+{
+	Buf cursor = { 0 };
+	Status st = ST_OK;
+
+	r->count[KEY_MISSING] = 0;
+	for (int database = 1; st == ST_OK && database < REVERT_DATABASES; database++) {
+		buf_clear(&cursor);
+		st = step(r, "PLAN", database, &cursor);
+		if (st == ST_OK)
+			st = step(r, "PLAN", database, &cursor);
+	}
+	buf_free(&cursor);
+	return r->count[KEY_MISSING] > 0;
+}
+
+void
+revert_end(RevertSteps *r)
+{
+	char why[STATUS_DETAIL_MAX];
+
+	memcpy(why, status_detail(), strlen(status_detail()) + 1);
+	/* If this fails, the server lets the moment go after a few minutes. */
+	if (r->kept_ms != 0)
+		(void) !tell_shards(r, "RELEASE");
+	(void) status_fail(ST_OK, "%s", why);
+	buf_free(&r->start);
+	buf_free(&r->end);
+}

@@ -1,0 +1,33 @@
+/*
+ * deletion.h - deletions of many keys: FLUSHALL, FLUSHDB, SWAPDB, and ranges in all protocols.
+ *
+ * Before one is written, its permission is checked, and history is told to keep what it deletes. Afterwards the
+ * server's log and the audit log get a line with the command that undoes it. The operations do all this for
+ * OP_DELETE_RANGE. A command that deletes its keys one by one calls these functions itself.
+ */
+#ifndef BACKEND_DELETION_H
+#define BACKEND_DELETION_H
+
+#include "backend/txn.h"
+
+typedef enum DeletionKind { DELETES_RANGE, DELETES_DATABASE, DELETES_ALL, DELETES_BY_SWAP } DeletionKind;
+
+typedef struct BulkDeletion {
+	DeletionKind kind;
+	int database, other; /* SWAPDB has two */
+	Slice start, end;    /* of a range, as clients name keys; an empty end means none */
+} BulkDeletion;
+
+/* rights.c: DENIED if the user has the restriction no_flush. REQUIRES rights_look(). */
+KV_CHECK Status rights_flush(void);
+/* [first, last) of internal keys is about to be deleted. It may span several databases. Within a read or outside. */
+void deletion_prepare(Slice first, Slice last);
+/* Logs it, if `outcome` is OK or OUTCOME_UNKNOWN. version: of its write, as clients see it; 0: not known. */
+void deletion_log(const BulkDeletion *d, Status outcome, uint64_t version);
+/* The same for an OP_DELETE_RANGE, and for those among encoded operations. */
+void deletion_log_range(Slice first, Slice last, Status outcome, uint64_t version);
+void deletion_log_ops(Slice ops, Status outcome, uint64_t version);
+/* Inside of a body: log this once the transaction is written. It has no `start` and no `end`. */
+KV_CHECK Status txn_note_deletion(Txn *t, BulkDeletion d);
+
+#endif

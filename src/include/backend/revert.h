@@ -1,0 +1,46 @@
+/*
+ * revert.h - brings keys back from history, in bounded steps (doc/protocol-collections.md, KVD REVERT).
+ *
+ * A step compares some keys of one shard as they were with what they are now, and writes the old state in one
+ * transaction. So each key comes back whole, also a large collection. A step may be repeated.
+ */
+#ifndef BACKEND_REVERT_H
+#define BACKEND_REVERT_H
+
+#include "backend/ops.h"
+
+/* Each action but the last one also has history keep the moment for a few minutes. */
+typedef enum RevertAction { REVERT_PLAN, REVERT_WRITE, REVERT_KEEP, REVERT_RELEASE } RevertAction;
+
+typedef enum RevertKind {
+	REVERT_MISSING, /* the key was there, and is gone */
+	REVERT_CHANGED, /* it has another value or deadline */
+	REVERT_ADDED,   /* it was not there */
+	REVERT_EXPIRED, /* it differs, but its old deadline has passed: it is left alone */
+	REVERT_LEASED,  /* it differs, but was or is on a lease: it is left alone */
+	REVERT_KINDS
+} RevertKind;
+
+typedef struct Revert {
+	/* What is asked. */
+	RevertAction action;
+	RevertKind up_to; /* the kinds up to this one are written; at most REVERT_ADDED */
+	uint64_t at;      /* as in ReadOptions */
+	bool at_time;
+	uint16_t shard; /* only the keys of this one; 0: of all */
+	uint8_t space;
+	Slice start, end; /* clients' keys; an empty end means none */
+	/* Empty at first, then `next` of the last step. As a key it belongs to the shard that has to take the step. */
+	Slice cursor;
+	/* REVERT_PLAN calls it for each key that would be written. */
+	Status (*visit)(void *arg, RevertKind kind, Slice key);
+	void *arg;
+	/* What comes of it. */
+	uint64_t count[REVERT_KINDS]; /* up to `up_to`, REVERT_WRITE counts what it has written */
+	Buf next;                     /* empty: that was the last step. The caller frees it */
+} Revert;
+
+/* REQUIRES that no writes wait. No read is open afterwards. Fails as reads of the past and op_txn() do. */
+KV_CHECK Status op_revert(Client *c, Revert *r);
+
+#endif

@@ -1,0 +1,92 @@
+#!/usr/bin/perl
+#
+# kept.t - history keeps the moment before a large deletion, and the moment of a restore that runs.
+#
+# Why so: a restore writes as much log as it brings back, and so do the writers after a FLUSHALL. Both exceed
+# history_max_size. Each node must keep the moment, also after a restart, and must let it go in the end.
+#
+use strict;
+use warnings;
+use Test::More;
+use FindBin;
+use lib "$FindBin::Bin/..";
+use Kvd::Cluster;
+use Kvd::Idle;
+use Kvd::Redis;
+use Kvd::Test;
+use Kvd::Undo;
+
+$Kvd::Test::KVCTL_OPTIONS = '?timeout=50s';
+my %SMALL_HISTORY = (history_max_size => '1MB', snapshot_retention => '1s');
+
+sub write_mb
+{
+	my ($node, $prefix, $mb) = @_;
+	my $r = Kvd::Redis->new($node->port);
+	$r->call(MSET => map { ("$prefix$_", "$_" . 'x' x 16_384) } 16 * $_ .. 16 * $_ + 15) for 0 .. 4 * $mb - 1;
+	return;
+}
+
+sub figure { my ($node, $name) = @_; return $node->client->stats->{$name} }
+
+# The floor has then come as near to the version as it may.
+sub wait_floor
+{
+	my ($node, $version) = @_;
+	return poll_until(sub { figure($node, 'history.floor') > $version - 600_000 }, 60, 'the floor to rise');
+}
+
+subtest 'a large deletion' => sub {
+	my $node = Kvd::Test->new('main')->init(%SMALL_HISTORY, port => keep_port())->start;
+	my $redis = Kvd::Redis->new($node->port);
+	fill_all_types($redis, 'app:');
+	write_mb($node, 'old:', 6);
+	my $before = contents($redis, 0);
+	$node->client->checkpoint;
+	$redis->call('FLUSHALL');
+	my ($undo) = undo_commands($node);
+	my ($version) = $undo =~ /--at (\d+)/;
+	write_mb($node, 'new:', 3);
+	wait_floor($node, $version);
+	$node->restart;
+	write_mb($node, 'new:', 3);
+	$node->client->checkpoint;
+	wait_idle($node, only => 'sweeper');
+	is(run_as_printed($node, $undo)->{out}, keys(%$before) . "\n", 'it is undone after more writes and a restart');
+	$node->kvctl('redis', 'DEL', map {"new:$_"} 0 .. 191);
+	is_deeply(contents(Kvd::Redis->new($node->port), 0), $before, '... with all elements');
+	is(figure($node, 'history.yields'), 0, 'history has not yielded');
+	is($node->kvctl('config', 'set', 'disk_reserve', int(figure($node, 'space.free') * 0.8))->{code}, 0,
+		'the disk becomes short');
+	ok(poll_until(sub { figure($node, 'history.floor') > $version }, 60, 'the floor'), '... and history ends');
+	is($node->stop, 0, 'stops');
+};
+
+subtest 'a range deletion is kept for history_retention, and no longer' => sub {
+	my $node = Kvd::Test->new('brief')->init(%SMALL_HISTORY, history_retention => '100ms')->start;
+	write_mb($node, 'old:', 1);
+	my $version = $node->client->drop_range('old:', 'old;')->{version};
+	ok(poll_until(sub { figure($node, 'history.floor') > $version }, 60, 'the floor'), 'the floor passes it');
+	is($node->stop, 0, 'stops');
+};
+
+subtest 'a restore, through a follower and a change of leader' => sub {
+	my $cluster = Kvd::Cluster->new(nodes => 3, proxy => 0, settings => \%SMALL_HISTORY)->start;
+	my $leader = $cluster->wait_leader;
+	my ($follower, $next) = $cluster->followers;
+	write_mb($leader, 'old:', 4);
+	my $version = $leader->client->put('last', 'x')->{version};
+	Kvd::Redis->new($leader->port)->call(DEL => map {"old:$_"} 0 .. 255);
+	is(Kvd::Redis->new($leader->port)->call(qw(KVD REVERT), "\0", qw(KEEP MISSING), $version, '', '', 0)->[0], '',
+		'it begins');
+	write_mb($leader, 'new:', 2);
+	wait_floor($next, $version);
+	is($leader->kvctl('cluster', 'transfer', $next->name)->{code}, 0, 'another node leads');
+	my $r = $follower->kvctl('restore', '--at', $version, '--missing');
+	is($r->{out}, "256\n", 'it writes four times history_max_size') or diag $r->{err};
+	ok(poll_until(sub { figure($_, 'history.floor') > $version }, 60, 'the floor'), $_->name . ' lets the moment go')
+		for $cluster->nodes;
+	is($_->stop, 0, $_->name . ' stops') for $cluster->nodes;
+};
+
+done_testing;

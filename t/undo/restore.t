@@ -1,0 +1,127 @@
+#!/usr/bin/perl
+#
+# restore.t - restore --at and dump --at bring keys back from history.
+#
+# Why so: a key must come back with its type, elements and deadline, in each database. What others have written since
+# must stay unless the operator says otherwise, and nothing may change before the operator has seen the plan.
+#
+use strict;
+use warnings;
+use Test::More;
+use FindBin;
+use lib "$FindBin::Bin/..";
+use Time::HiRes qw(time);
+use Kvd::StopPoint;
+use Kvd::Redis;
+use Kvd::Terminal;
+use Kvd::Test;
+use Kvd::Undo;
+
+my $node = Kvd::Test->new('main')->init->start;
+my $redis = Kvd::Redis->new($node->port);
+my $c = $node->client;
+$Kvd::Test::KVCTL_OPTIONS = '?timeout=50s';
+
+sub restore { return $node->kvctl('restore', @_) }
+sub terminal { my $answer = shift; return on_terminal({ answer => $answer }, kvd_bin('kvctl'), '-p', $node->port, @_) }
+
+fill_all_types($redis, 'app:', 70_000);
+$redis->call(MSET => map { ("many:$_", $_) } 1 .. 4500);
+$redis->call(SELECT => 15);
+fill_all_types($redis, 'app:');
+$redis->call(SELECT => 0);
+my $version = $c->put('other', 'x')->{version};
+my $before = contents($redis, 0, 15);
+my $dump = $node->kvctl('dump', '--json')->{out};
+
+subtest 'FLUSHALL' => sub {
+	is($redis->call('FLUSHALL'), 'OK', 'all keys are deleted');
+	my $r = $node->kvctl('dump', '--json', '--at', $version);
+	ok($r->{out} =~ s/"ttl_ms":\d+/ttl/gr eq $dump =~ s/"ttl_ms":\d+/ttl/gr, 'dump --at has what dump had');
+	like($r->{err}, qr/other Redis databases/, '... and says what it leaves out');
+	is($node->kvctl('dump', '--json', '--at', $version, '--database', 15, '--prefix', 'app:hash')->{out}
+			=~ s/\d{7}/TTL/r,
+		qq({"key":"app:hash","type":"hash","elements":[{"field":"a","value":"1"},{"field":"b","value":"2"}],)
+			. qq("ttl_ms":TTL}\n), '... which --database reads');
+	$r = restore('--at', $version, '--prefix', 'app:s', '--dry-run');
+	is($r->{out}, join('', map { my $db = $_; map {"bring back\t$db\tapp:$_\n"} qw(set stream string) } 0, 15),
+		'a dry run lists the keys');
+	is_deeply(contents($redis, 0, 15), {}, '... and changes nothing');
+	$r = restore('--at', $version);
+	is($r->{out}, keys(%$before) . "\n", 'restore counts the keys') or diag $r->{err};
+	like($r->{err}, qr/bring back  app:hash\n.*--dry-run lists all.*4517 keys to bring back/s, '... after its plan');
+	is_deeply(contents($redis, 0, 15), $before, 'all are back, with types, elements and deadlines');
+	is($node->kvctl('verify', "app:$_")->{code}, 0, "app:$_ is sound") for qw(large list zset stream);
+	is(restore('--at', $version, '--prefix', 'many:')->{out}, "0\n", 'a second run finds nothing to do');
+};
+
+subtest 'keys that were written since' => sub {
+	my $lease = $node->kvctl('lease', 'grant', '1h')->{out} =~ s/\n//r;
+	$node->kvctl('put', 'k:leased', 'v', '--lease', $lease);
+	$redis->call(MSET => 'k:gone', 'old', 'k:changed', 'old', 'k:same', 'old');
+	my $at = $c->batch([ Kvd::Proto::op(kind => 'put', key => 'k:brief', value => 'v', ttl => 50) ])->{version};
+	poll_until(sub { !$redis->call(EXISTS => 'k:brief') }, 60, 'the expiry');
+	$redis->call(DEL => 'k:gone', 'k:leased');
+	$redis->call(MSET => 'k:changed', 'new', 'k:added', 'new');
+	my $now = sub { join ' ', map { $_ // '-' } @{ $redis->call(MGET => map {"k:$_"} qw(gone changed added leased)) } };
+	my $r = restore('--at', $at, '--prefix', 'k:', '--missing');
+	is($now->(), 'old new new -', '--missing');
+	like($r->{err}, qr/1 key $_/, "... tells: $_")
+		for 'to bring back', 'left alone, changed', 'left alone, added', 'left out, expired', 'left out, on a lease';
+	restore('--at', $at, '--prefix', 'k:');
+	is($now->(), 'old old new -', 'without an option');
+	restore('--at', $at, '--prefix', 'k:', '--replace');
+	is($now->(), 'old old - -', '--replace');
+};
+
+subtest 'a writer comes between the comparison and the write' => sub {
+	$redis->call(DEL => 'app:list', 'app:string');
+	my $own = Kvd::Redis->new($node->port);
+	$own->call('PING');
+	my $point = Kvd::StopPoint->new(revert => $node->backend_of($own));
+	$own->send_bytes(Kvd::Redis::encoded(qw(KVD REVERT app:li WRITE MISSING), $version, 'app:li', 'app:t', 0));
+	$point->wait_held;
+	$redis->call(RPUSH => 'app:list', 'new');
+	$point->release;
+	is(value_of($own->answer)->[2][0], 1, 'one key is brought back');
+	is_deeply($redis->call(LRANGE => 'app:list', 0, -1), ['new'], "the writer's key stays");
+};
+
+subtest 'a time' => sub {
+	my $at = sprintf '@%.3f', time + 0.001;
+	is($node->kvctl('count', 'many:', '--at', $at)->{out}, "4500\n", 'the moment has passed');
+	$node->kvctl('del', '--prefix', 'many:');
+	is(restore('--at', $at, '--start', 'many:2', '--end', 'many:3', '--database', 0)->{out}, "1111\n", 'a range');
+};
+
+subtest 'on a terminal' => sub {
+	plan skip_all => 'no pseudo terminals' if !has_terminal();
+	my @restore = ('restore', '--at', $version, '--prefix', 'many:');
+	my $r = terminal("n\n", @restore);
+	like($r->{screen}, qr/3389 keys to bring back.*Go on\?.*nothing was changed/s, 'restore asks');
+	is($node->kvctl('count', 'many:')->{out}, "1111\n", '... and a no changes nothing');
+	like(terminal("y\n", @restore)->{screen}, qr/OK \(3389 restored\)/, 'a yes');
+	is(terminal("n\n", 'redis', @$_)->{code}, 1, "redis @$_ asks") for ['flushall'], ['FLUSHDB'], [qw(SWAPDB 0 1)];
+	is($node->kvctl('count', 'many:')->{out}, "4500\n", '... and a no deletes nothing');
+	is(terminal("y\n", qw(redis --database 15 FLUSHDB))->{code}, 0, 'a yes');
+	unlike(terminal('', qw(redis --yes FLUSHALL))->{screen}, qr/Go on/, '--yes');
+	is($redis->call('DBSIZE'), 0, '... deletes');
+};
+
+subtest 'refusals' => sub {
+	for ([ [], 2, 'name a FOLDER' ], [ [qw(f --at 1)], 2, 'takes no FOLDER' ], [ [qw(--at soon)], 2, '--at: ' ],
+		[ [qw(--at 1 --as x)], 2, 'only with a FOLDER' ], [ [qw(f --prefix x --dry-run)], 2, 'only with --at' ],
+		[ [qw(--at 1 --missing --replace)], 2, 'only one of' ], [ [qw(--at 1 --shard x)], 2, 'no shard x' ],
+		[ [ '--at', $version * 100 ], 4, 'in the future' ], [ [ '--at', '1h ago' ], 4, 'history reaches back only' ],
+		[ [ '--at', $version, '--database', 16 ], 4, 'no database 16' ])
+	{
+		my ($arguments, $code, $text) = @$_;
+		my $r = restore(@$arguments);
+		like("$r->{code} $r->{err}", qr/\A$code .*\Q$text\E/, "restore @$arguments");
+	}
+	like(($redis->ask([ qw(KVD REVERT), $_, qw(PLAN MISSING), $version, 'b', 'c', 0 ]))[0], qr/no cursor/, "cursor $_")
+		for qw(a d);
+};
+
+is($node->stop, 0, 'stops');
+done_testing;
