@@ -9,6 +9,7 @@ import { AS_TYPED, byId, fill, make } from './dom.js';
 import { Elements } from './elements.js';
 import { count, formatSize, formatSpan } from './format.js';
 import { grantFor, reachesLeader } from './permissions.js';
+import { revertKey } from './revert.js';
 import { addressOf, readKey, readVersion, readVersions, sentence, writeKey } from './server.js';
 import { Versions } from './versions.js';
 
@@ -132,8 +133,8 @@ class Editor {
 	showGoneCollection(summary) {
 		this.text.hidden = this.save.hidden = this.expiryLabel.hidden = true;
 		fill(this.leave, 'Close');
-		this.say(`This key is gone. It was a collection (${summary}), which the console cannot restore. `
-			+ 'kvctl get KEY --at VERSION prints its elements.');
+		this.say(`This key is gone. It was a collection (${summary}).`
+			+ (this.mayWrite ? ' Its history restores it.' : ''));
 	}
 
 	/** @param {Value | null} value */
@@ -225,8 +226,8 @@ class Editor {
 	 * @param {import('./server.js').Version} version
 	 */
 	async restore(key, version) {
-		const bytes = await readVersion(key, version);
-		if (await writeKey(key, bytes, this.value && this.value.tag, this.expiryOption())) {
+		if (version.summary ? await this.restoreCollection(key, version)
+			: await writeKey(key, await readVersion(key, version), this.value && this.value.tag, this.expiryOption())) {
 			this.done();
 			return;
 		}
@@ -235,6 +236,21 @@ class Editor {
 		if (this.isOpen)
 			this.say('Somebody else has changed this key since you opened it. Nothing is restored. '
 				+ 'You now see the new state.');
+	}
+
+	/**
+	 * A collection comes back with the deadline that it had.
+	 * @param {Uint8Array} key
+	 * @param {import('./server.js').Version} version
+	 * @returns {Promise<boolean>}  false: somebody else has changed the key
+	 */
+	async restoreCollection(key, version) {
+		if ((await readKey(key, false))?.tag !== this.value?.tag)
+			return false;
+		const [, changed, , expired, leased] = await revertKey(key, version.at, this.value !== null);
+		if (expired + leased > 0)
+			throw new Error(`nothing is restored, because ${expired ? 'this version has expired' : 'it has a lease'}`);
+		return this.value !== null || changed === 0;
 	}
 
 	/**

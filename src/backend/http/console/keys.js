@@ -8,6 +8,7 @@ import { follow, outdateList } from './follow.js';
 import { count, formatSize, formatSpan } from './format.js';
 import { grantFor, reachesLeader, readsBelow } from './permissions.js';
 import { findKeys, ROWS } from './server.js';
+import { openUndo } from './undo.js';
 
 /** @typedef {import('./server.js').Row} Row */
 /** @typedef {import('./server.js').Me} Me */
@@ -38,6 +39,9 @@ let expiring;
  * @type {Map<string, HTMLElement>}
  */
 let keyItems = new Map();
+
+const undoButton = make('button', { type: 'button', id: 'undo', hidden: true,
+	onclick: () => openUndo(keyOf(inputById('prefix').value), () => void reread()) }, 'Restore …');
 
 /** @param {number} ms */
 function expiryText(ms) {
@@ -204,6 +208,7 @@ export function knowUser(me) {
 	if (!changed)
 		return;
 	byId('new-key').hidden = !writes || !reachesLeader(me);
+	undoButton.hidden = !me.grants.some((grant) => grant.read && grant.write) || !reachesLeader(me);
 	fill(byId('grants'), ...(limited ? ['Your permissions: ', ...me.grants.flatMap(grantText).slice(1), '.'] : []));
 	const elsewhere = me.leader_address
 		? ['Keys can be changed on ', make('a', { href: `//${me.leader_address}/#/keys` }, 'the leader'), '.']
@@ -213,6 +218,7 @@ export function knowUser(me) {
 		void find(false);
 }
 
+byId('search').append(undoButton);
 byId('search').addEventListener('submit', (event) => {
 	event.preventDefault();
 	void find(false);

@@ -58,7 +58,7 @@ export class Versions {
 			make('span', { class: 'what' }, version.time ? momentText(version.time) : 'earlier'),
 			make('span', { class: stored ? 'value' : 'what' }, stored ? previewText(version) : ENDINGS[version.type]),
 			stored && newest && make('span', { class: 'what' }, 'current'),
-			stored && !newest && !version.summary && restore
+			stored && !newest && restore
 				&& make('button', { type: 'button', onclick: () => restore(version) }, 'Restore this version'));
 	}
 
