@@ -10,7 +10,6 @@
 #include <stdlib.h>
 #include <string.h>
 
-#include "backend/deletion.h"
 #include "backend/key.h"
 #include "storage/message.h"
 #include "storage/wait.h"

@@ -6,7 +6,6 @@
  * has had all versions from there on (rule H2).
  */
 #include "backend/collection.h"
-#include "backend/deletion.h"
 #include "common/arena.h"
 #include "ipc/stop_point.h"
 #include "ops_internal.h"

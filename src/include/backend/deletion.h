@@ -1,7 +1,7 @@
 /*
  * deletion.h - deletions of many keys: FLUSHALL, FLUSHDB, SWAPDB, and ranges in all protocols.
  *
- * Before one is written, its permission is checked, and history is told to keep what it deletes. Afterwards the
+ * Before one is written, rights_flush() is asked, and history is told to keep what it deletes. Afterwards the
  * server's log and the audit log get a line with the command that undoes it. The operations do all this for
  * OP_DELETE_RANGE. A command that deletes its keys one by one calls these functions itself.
  */
@@ -18,8 +18,6 @@ typedef struct BulkDeletion {
 	Slice start, end;    /* of a range, as clients name keys; an empty end means none */
 } BulkDeletion;
 
-/* rights.c: DENIED if the user has the restriction no_flush. REQUIRES rights_look(). */
-KV_CHECK Status rights_flush(void);
 /* [first, last) of internal keys is about to be deleted. It may span several databases. Within a read or outside. */
 void deletion_prepare(Slice first, Slice last);
 /* Logs it, if `outcome` is OK or OUTCOME_UNKNOWN. version: of its write, as clients see it; 0: not known. */

@@ -175,5 +175,7 @@ Access access_of_kv(int command, int action);
 Access access_of_http(const char *path, bool reads);
 /* May the client do that? DENIED, LOGIN_NEEDED. name: for people. */
 KV_CHECK Status rights_command(Access access, const char *name);
+/* May it delete many keys at once? DENIED: it has USER_NO_FLUSH. REQUIRES rights_look(). */
+KV_CHECK Status rights_flush(void);
 
 #endif

@@ -70,7 +70,10 @@ KV_CHECK Status history_look_for_etcd(const Snapshot *s);
 bool history_serves_etcd(void);
 
 /* ---- history_keep.c */
-/* Within a read: the lowest position from `from` on that is still kept at this log time; UINT64_MAX: none. */
+/*
+ * Within a read: the lowest position that is still kept at this log time, and that a floor at `from` serves. That may
+ * be the one just before it, for a read at a time. UINT64_MAX: none.
+ */
 KV_CHECK Status history_lowest_kept(const Snapshot *now, Lsn from, uint64_t time, Lsn *lowest);
 
 /* ---- history_floor.c: compaction worker */

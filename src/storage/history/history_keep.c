@@ -106,8 +106,8 @@ history_lowest_kept(const Snapshot *now, Lsn from, uint64_t time, Lsn *lowest)
 	Entry e;
 	Status st;
 
-	KV_TRY(kvstore_scan_open(&s, key_of(from, FOR_DELETION, room), slice_of(PREFIX_END, PREFIX_SIZE), false,
-							 false, false, &scan));
+	KV_TRY(kvstore_scan_open(&s, key_of(from - 1, FOR_DELETION, room), slice_of(PREFIX_END, PREFIX_SIZE),
+							 false, false, false, &scan));
 	st = kvstore_scan_next(scan, &e);
 	/* A walk that pauses has passed only keys that are gone. */
 	if (st == ST_BUSY)

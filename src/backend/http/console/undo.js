@@ -51,8 +51,8 @@ class Undo {
 		this.job = null;
 		this.moment = make('input', { ...AS_TYPED, id: 'undo-moment', required: true, placeholder: '5min ago',
 			oninput: () => this.forget() });
-		this.scope = make('select', { id: 'undo-scope', 'aria-label': 'What to restore', onchange: () => this.forget() },
-			...UNDO_SCOPES.map(([value, text]) => make('option', { value }, text)));
+		this.scope = make('select', { id: 'undo-scope', 'aria-label': 'What to restore',
+			onchange: () => this.forget() }, ...UNDO_SCOPES.map(([value, text]) => make('option', { value }, text)));
 		this.result = make('div', { id: 'undo-result', role: 'status' });
 		this.message = make('div', { class: 'message', role: 'alert' });
 		this.look = make('button', { id: 'undo-plan', class: 'main' }, 'Show what would change');
