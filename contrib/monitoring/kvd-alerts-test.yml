@@ -314,3 +314,67 @@ tests:
             exp_annotations:
               summary: db1 has 95% of its connections in use
               description: When all are, new clients are refused.
+
+  - name: a table is damaged
+    interval: 1m
+    input_series:
+      - { series: 'kvd_damaged{job="kvd", cluster="main", instance="db1"}', values: '0x4 1x5' }
+    alert_rule_test:
+      - { alertname: KvdDamagedTable, eval_time: 4m }
+      - alertname: KvdDamagedTable
+        eval_time: 5m
+        exp_alerts:
+          - exp_labels: { severity: critical, job: kvd, cluster: main, instance: db1 }
+            exp_annotations:
+              summary: db1 has a damaged table
+              description: Reads of the keys in it fail on this node until it is repaired.
+
+  - name: an archive stops after ten minutes, and the nodes forget it an hour later
+    interval: 1m
+    input_series:
+      - { series: 'kvd_backup_archived_seconds{job="kvd", cluster="main", instance="db1"}', values: '0+60x10 600x59 0x60' }
+      - { series: 'kvd_backup_archived_seconds{job="kvd", cluster="none", instance="db2"}', values: '0x130' }
+      - { series: 'kvd_backup_archived_seconds{job="kvd", cluster="good", instance="db3"}', values: '0+60x130' }
+    alert_rule_test:
+      - { alertname: KvdArchiveStopped, eval_time: 25m }
+      - alertname: KvdArchiveStopped
+        eval_time: 2h
+        exp_alerts:
+          - exp_labels: { severity: warning, job: kvd, cluster: main }
+            exp_annotations:
+              summary: The archive of cluster "main" is 1h 50m 0s behind
+              description: After an hour the nodes no longer keep the log for it, and the archive gets a gap.
+
+  - name: watches fall behind, and leases expire
+    interval: 1m
+    input_series:
+      - { series: 'kvd_notifier_lag_bytes{job="kvd", cluster="main", instance="db1"}', values: '0x4 33554432x20' }
+      - { series: 'kvd_watch_too_old_total{job="kvd", cluster="main", instance="db1"}', values: '0x4 1+1x20' }
+      - { series: 'kvd_watch_too_old_total{job="kvd", cluster="main", instance="db2"}', values: '0x4 1x20' }
+      - { series: 'kvd_leases_expired_total{job="kvd", cluster="main", instance="db1"}', values: '0x69 40x10' }
+      - { series: 'kvd_leases_expired_total{job="kvd", cluster="busy", instance="db3"}', values: '0+20x80' }
+    alert_rule_test:
+      - { alertname: KvdWatchesLate, eval_time: 9m }
+      - alertname: KvdWatchesLate
+        eval_time: 10m
+        exp_alerts:
+          - exp_labels: { severity: warning, job: kvd, cluster: main, instance: db1 }
+            exp_annotations:
+              summary: Events on db1 are 32MiB of log behind
+              description: Watchers, subscribers and blocking commands learn of changes late.
+      - { alertname: KvdWatchesTooOld, eval_time: 14m }
+      - alertname: KvdWatchesTooOld
+        eval_time: 15m
+        exp_alerts:
+          - exp_labels: { severity: warning, job: kvd, cluster: main, instance: db1 }
+            exp_annotations:
+              summary: Watches on db1 keep ending because history is too short
+              description: Their clients miss events, and have to read all their keys again.
+      - { alertname: KvdLeasesExpire, eval_time: 69m }
+      - alertname: KvdLeasesExpire
+        eval_time: 71m
+        exp_alerts:
+          - exp_labels: { severity: warning, job: kvd, cluster: main }
+            exp_annotations:
+              summary: 40 leases of cluster "main" have expired in 5 minutes
+              description: That is more than in the hour before. Their holders have lost their locks and keys.

@@ -104,6 +104,13 @@ groups:
           summary: '{{ $labels.instance }} could not read some of its data ({{ $labels.code }})'
           description: Its log names the file. kvd never serves damaged data, so these reads failed.
 
+      - alert: KvdDamagedTable
+        expr: kvd_damaged == 1
+        labels: { severity: critical }
+        annotations:
+          summary: '{{ $labels.instance }} has a damaged table'
+          description: Reads of the keys in it fail on this node until it is repaired.
+
       - alert: KvdLogLost
         expr: kvd_recovers_log == 1
         for: 10m
@@ -134,6 +141,61 @@ groups:
         annotations:
           summary: '{{ $labels.instance }} has used {{ $value | humanizePercentage }} of metadata_size'
           description: Writing stops when the list of tables no longer fits.
+
+  - name: kvd-backups
+    rules:
+      - alert: KvdNoBackup
+        expr: max by (job, cluster) (kvd_backup_last_seconds) == 0
+        for: 24h
+        labels: { severity: warning }
+        annotations:
+          summary: 'Cluster "{{ $labels.cluster }}" has never had a backup'
+          description: Replicas do not protect against a deletion by mistake.
+
+      - alert: KvdBackupOld
+        expr: time() - max by (job, cluster) (kvd_backup_last_seconds > 0) > 2 * 86400
+        for: 10m
+        labels: { severity: warning }
+        annotations:
+          summary: 'The newest backup of cluster "{{ $labels.cluster }}" is {{ $value | humanizeDuration }} old'
+          description: The job that makes backups has stopped, or it fails.
+
+      # The metric returns to 0 an hour after the archive has ended. The alert stays for a day longer.
+      - alert: KvdArchiveStopped
+        expr: time() - max by (job, cluster) (max_over_time(kvd_backup_archived_seconds[24h]) > 0) > 600
+        for: 5m
+        labels: { severity: warning }
+        annotations:
+          summary: 'The archive of cluster "{{ $labels.cluster }}" is {{ $value | humanizeDuration }} behind'
+          description: After an hour the nodes no longer keep the log for it, and the archive gets a gap.
+
+  - name: kvd-watches
+    rules:
+      - alert: KvdWatchesLate
+        expr: kvd_notifier_lag_bytes > 16 * 1024 * 1024
+        for: 5m
+        labels: { severity: warning }
+        annotations:
+          summary: 'Events on {{ $labels.instance }} are {{ $value | humanize1024 }}B of log behind'
+          description: Watchers, subscribers and blocking commands learn of changes late.
+
+      - alert: KvdWatchesTooOld
+        expr: increase(kvd_watch_too_old_total[5m]) > 0
+        for: 10m
+        labels: { severity: warning }
+        annotations:
+          summary: 'Watches on {{ $labels.instance }} keep ending because history is too short'
+          description: Their clients miss events, and have to read all their keys again.
+
+      # Some programs let leases expire on purpose, so the last minutes are compared with the hour before.
+      - alert: KvdLeasesExpire
+        expr: >-
+          sum by (job, cluster) (increase(kvd_leases_expired_total[5m]))
+          > 10 + sum by (job, cluster) (increase(kvd_leases_expired_total[1h] offset 5m))
+        labels: { severity: warning }
+        annotations:
+          summary: '{{ $value | printf "%.0f" }} leases of cluster "{{ $labels.cluster }}" have expired in 5 minutes'
+          description: That is more than in the hour before. Their holders have lost their locks and keys.
 
   - name: kvd-speed
     rules:

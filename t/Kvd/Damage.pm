@@ -6,28 +6,36 @@ Kvd::Damage - damages the data of a running node
 
 =head1 DESCRIPTION
 
-C<damage_table(NODE)> has the node write its keys to a table, and changes a byte in the first block. The node notices
-that when it reads the first key. A compaction would stop the node, so the suite must not write much afterwards.
+C<damage_table(NODE, PREFIX)> writes keys with this prefix, has the node write them to a table, and changes a byte among
+them. Then it reads them on the node, and dies unless that fails. The damaged block has no keys of the system, so it is
+not in the cache by then. A compaction would stop the node, so the suite must not write much afterwards.
 
 =cut
 
 use strict;
 use warnings;
+use Digest::SHA qw(sha512_hex);
 use Exporter 'import';
+use Kvd::Test;
 
 our @EXPORT = qw(damage_table);
 
 sub damage_table
 {
-	my ($node) = @_;
+	my ($node, $prefix) = @_;
+	$node->kvctl({ stdin => join '', map { "$prefix$_\t" . sha512_hex($_) . "\n" } 1000 .. 1999 }, 'load');
+	poll_until(sub { $node->kvctl('count', $prefix, '--local')->{out} =~ /\A1000\b/ }, 60, 'the keys to arrive');
 	$node->kvctl('checkpoint')->{code} == 0 or die "the checkpoint has failed\n";
 	my ($table) = sort { -s $b <=> -s $a } glob $node->dir . '/tables/*.kvt';
+	my $middle = int((-s $table) / 2);
 	open my $file, '+<:raw', $table or die "$table: $!\n";
-	sysseek $file, 10, 0;
+	sysseek $file, $middle, 0;
 	sysread $file, my $byte, 1;
-	sysseek $file, 10, 0;
+	sysseek $file, $middle, 0;
 	syswrite $file, chr(ord($byte) ^ 1);
-	return close $file;
+	close $file;
+	$node->kvctl('scan', $prefix, '--local')->{code} != 0 or die "the damaged keys can be read\n";
+	return;
 }
 
 1;

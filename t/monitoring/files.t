@@ -63,7 +63,8 @@ my %alert = map { $_ => 1 } $rules =~ /alert: (\w+)/g;
 my ($section) = slurp("$tree/doc/troubleshooting.md") =~ /^## Alerts\n(.*?)^## /ms;
 my %said = map { $_ => 1 } map {/`(Kvd\w+)`/g} map {/^\| (.*?) \| /} split /\n/, $section;
 is_deeply([ sort keys %said ], [ sort keys %alert ], 'doc/troubleshooting.md names each alert');
-my %tested = map { $_ => 1 } slurp("$files/kvd-alerts-test.yml") =~ /alertname: (\w+)\n/g;
+my @tests = glob "$files/kvd-alerts-test*.yml";
+my %tested = map { $_ => 1 } map { slurp($_) =~ /alertname: (\w+)\n/g } @tests;
 is_deeply([ sort keys %tested ], [ sort keys %alert ], '... and each has a test in which it fires');
 
 # 3. The dashboard.
@@ -100,7 +101,7 @@ SKIP: {
 	spew(test_dir() . "/$_", slurp("$files/$_")) for qw(prometheus.yml kvd-alerts.yml);
 	spew(test_dir() . '/kvd.token', "kvd_token\n");
 	for my $command ([ qw(check config), test_dir() . '/prometheus.yml' ], [ qw(check rules), "$files/kvd-alerts.yml" ],
-		[ qw(test rules), "$files/kvd-alerts-test.yml" ], [ qw(check rules --lint=none), test_dir() . '/panels.yml' ]) {
+		[ qw(test rules), @tests ], [ qw(check rules --lint=none), test_dir() . '/panels.yml' ]) {
 		my $r = run_command('promtool', @$command);
 		is($r->{code}, 0, "promtool @$command[0, 1]") or diag $r->{out}, $r->{err};
 	}

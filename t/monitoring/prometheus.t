@@ -28,7 +28,7 @@ my $cluster = Kvd::Cluster->new(nodes => 3, election => 500, proxy => 0)->start;
 my $leader = $cluster->wait_leader;
 my $targets = join ', ', map {"'127.0.0.1:$_->{client_port}'"} $cluster->nodes;
 my %minutes = (s => 1 / 60, m => 1, h => 60);
-my $rules = slurp("$files/kvd-alerts.yml") =~ s/(\[|for: )(\d+)([smh])\b/$1 . $2 * $minutes{$3} * MINUTE_MS . 'ms'/ger;
+my $rules = slurp("$files/kvd-alerts.yml") =~ s/(\[|for: |offset )(\d+)([smh])\b/$1 . $2 * $minutes{$3} * MINUTE_MS . 'ms'/ger;
 # Seconds that are compared with seconds.
 $rules =~ s/(leaderless_seconds_total\S+ >|lag_seconds >) (\d+)/"$1 " . $2 * MINUTE_MS \/ 60000/ge;
 spew("$dir/kvd-alerts.yml", $rules);
@@ -64,6 +64,7 @@ for my $panel (@{ $json->decode(slurp("$files/kvd-dashboard.json"))->{panels} })
 }
 cmp_ok(scalar @panels, '>', 30, 'there are panels');
 my $n = 0;
+my $archive = start_command({}, kvd_bin('kvctl'), '-p', $leader->port, 'archive', "$dir/backups");
 $cluster->wait_for(sub {
 	my $c = $leader->client;
 	$n++;
@@ -74,6 +75,7 @@ $cluster->wait_for(sub {
 	return !@panels;
 }, 60, sub { 'data for ' . join '; ', map {"$_->[0]: $_->[1]"} @panels });
 pass('every panel has data');
+kill 'KILL', $archive;
 
 # 3. Alerts.
 sub firing

@@ -61,6 +61,7 @@ is(join('', map { $m->{$_} } grep {/^redis_master_link_up/} keys %$m), 1, 'a fol
 
 $cluster->kill9($first);
 ok(poll_until(sub { (exported($leader)->{redis_connected_slaves} // 2) == 1 }), 'a lost replica is missed');
+is(scalar @{ Kvd::Redis->new($leader->port)->call('ROLE')->[2] }, 1, '... also by ROLE');
 is(exported($first)->{redis_up}, 0, '... and is down');
 $cluster->kill9($leader);
 poll_until(sub { (($m = exported($second))->{redis_cluster_state} // 1) == 0 }, 60, 'a cluster that fails');

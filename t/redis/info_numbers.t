@@ -21,13 +21,6 @@ sub info { return { $c->call('INFO', @_) =~ /^(\w+):(.*)\r$/mg } }
 sub database { return { (info('keyspace')->{"db$_[0]"} // '') =~ /(\w+)=(\d+)/g } }
 sub near { my ($got, $wanted, $by, $name) = @_; return ok(abs($got - $wanted) <= $by, $name) || diag("got $got") }
 
-sub set_many
-{
-	my ($prefix, $n, @options) = @_;
-	$c->ask(map { [ 'SET', "$prefix$_", 'v', @options ] } $_ * 1000 + 1 .. $_ * 1000 + 1000) for 0 .. $n / 1000 - 1;
-	return;
-}
-
 subtest 'keys with a TTL' => sub {
 	$c->ask([qw(SET plain v)], [qw(SET a v EX 1000)], [qw(HSET h f v)], [qw(EXPIRE h 3000)]);
 	my $db = database(0);
@@ -131,9 +124,7 @@ subtest 'connections' => sub {
 subtest 'a damaged table' => sub {
 	$node = Kvd::Test->new('damaged')->init->start;
 	$c = Kvd::Redis->new($node->port);
-	set_many('k', 1000, qw(EX 1000));
-	damage_table($node);
-	like($c->call(qw(GET k1)), qr/\AERR /, 'a read fails');
+	damage_table($node, 'k');
 	my $info = info();
 	is($info->{role}, 'master', 'INFO answers');
 	is_deeply([ grep { exists $info->{$_} } qw(db0 expired_keys) ], [], '... without what it cannot count');

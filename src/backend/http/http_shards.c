@@ -63,11 +63,16 @@ put_keys(Client *c, Buf *b)
 	ScanEnd end = SCAN_PAUSED;
 
 	if (known) {
-		KV_TRY(op_count_now(c, &all, COUNTED_MAX, &counted, &end));
-		KV_TRY(http_estimate_own(c, &keys, &bytes));
+		Status st = op_count_now(c, &all, COUNTED_MAX, &counted, &end);
+
+		if (st == ST_OK)
+			st = http_estimate_own(c, &keys, &bytes);
+		if (st != ST_OK && st != ST_CORRUPT) /* the warning tells of damage */
+			return st;
+		known = st == ST_OK;
 	}
 	KV_TRY(http_json_number(b, "keys", known, end == SCAN_DONE || counted > keys ? counted : keys));
-	return http_json_flag(b, "exact", end == SCAN_DONE);
+	return http_json_flag(b, "exact", known && end == SCAN_DONE);
 }
 
 static Status

@@ -30,12 +30,14 @@ put_node(Buf *b, const ReplView *v)
 	return http_json_text(b, "alarm", v->alarm != REPL_NO_ALARM ? v->alarm_text : NULL);
 }
 
-/* The checks of /readyz. */
+/* What needs an operator, and the checks of /readyz. */
 static Status
 put_health(Buf *b)
 {
 	HealthCheck check[HEALTH_CHECKS];
+	char warning[WARNING_MAX];
 
+	KV_TRY(http_json_text(b, "warning", op_warning(warning)));
 	op_health(check);
 	KV_TRY(http_json_open(b, "trouble", '{'));
 	for (int i = 0; i < HEALTH_CHECKS; i++) {

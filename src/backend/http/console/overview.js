@@ -67,6 +67,7 @@ function healthOf(status, shards) {
 	const away = status.members.filter((member) => member.state === 'down').map((member) => member.name);
 	const silent = shards.filter((shard) => !shard.state).map((shard) => shard.name);
 	const weak = shards.find(({ state }) => state && state.up < state.nodes);
+	const warned = shards.find(({ state, self }) => state?.warning && !(self && status.role === 'leader'));
 	const ailing = status.members.find((member) => member.ailment);
 	const trouble = Object.values(status.trouble)[0] || status.alarm;
 	if (trouble)
@@ -79,6 +80,10 @@ function healthOf(status, shards) {
 		return ['fair', `${away.join(' and ')} cannot be reached.`, 'The others go on. '];
 	if (weak)
 		return ['fair', `Not all nodes of shard ${weak.name} are up.`, 'The others go on. '];
+	if (status.warning)
+		return ['fair', sentence(status.warning), ''];
+	if (warned)
+		return ['fair', sentence(`shard ${warned.name}: ${warned.state?.warning}`), ''];
 	return ['good', 'All is well.', ''];
 }
 
@@ -97,6 +102,16 @@ function keysText(status, { keys, exact }) {
 	return held && ` and holds ${held}`;
 }
 
+/** @param {Status} status */
+function backupsText({ figures, time_ms: now, shard }) {
+	const [backup, archived] = [figures['backup.last_ms'], figures['backup.archive_seen_ms']];
+	const of = shard ? ' of this shard' : '';
+	/** @param {number} ms */
+	const age = (ms) => formatSpan(Math.max(now - ms, 0));
+	return (backup ? `The newest backup${of} is ${age(backup)} old. ` : `No backup${of} has been made. `)
+		+ (archived ? `The archive has the writes up to ${age(archived)} ago.` : 'No archive is running.');
+}
+
 /**
  * @param {Status} status
  * @param {Shard[]} shards  none: they are not known
@@ -111,6 +126,8 @@ function showHealth(status, shards, user) {
 	setText(byId('summary'), `${more}${roleOf(status)}${keysText(status, counted)}. `
 		+ `${status.shard ? 'This node has been up' : 'Up'} for ${formatSpan(status.time_ms - status.started_ms)}, `
 		+ `${formatSize(status.figures['space.free'])} free on its disk.`);
+	byId('backups').hidden = false;
+	setText(byId('backups'), backupsText(status));
 	byId('first').hidden = !counted.exact || counted.keys !== 0 || !reachesLeader(user)
 		|| !grantFor(user, bytesOf('hello')).write;
 	setText(byId('first-command'), `curl ${user.user ? `-u ${user.user} --location-trusted` : '-L'} -X PUT `
@@ -123,7 +140,7 @@ function showHealth(status, shards, user) {
  */
 export function showLost(why) {
 	byId('health').dataset.state = 'bad';
-	byId('first').hidden = true;
+	byId('first').hidden = byId('backups').hidden = true;
 	setText(byId('headline'), 'No answer.');
 	setText(byId('summary'), why);
 }
@@ -131,7 +148,7 @@ export function showLost(why) {
 /** The user may not see how the server does. The overview is shown only if no other page is of use either. */
 export function showNoPermission() {
 	delete byId('health').dataset.state;
-	for (const id of ['first', 'shards', 'scope', 'charts', 'cards'])
+	for (const id of ['first', 'backups', 'shards', 'scope', 'charts', 'cards'])
 		byId(id).hidden = true;
 	setText(byId('headline'), 'Nothing to show.');
 	setText(byId('summary'), 'The console needs the permission --monitor, or a permission for some keys. '

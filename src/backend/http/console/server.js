@@ -30,6 +30,7 @@ import { bytesOf, bytesOfBase64, percentBytes } from './bytes.js';
  * @property {number} time_ms
  * @property {number} started_ms
  * @property {string | null} alarm
+ * @property {string | null} warning  what needs an operator, such as an old backup
  * @property {Record<string, string>} trouble
  * @property {Member[]} members
  * @property {number | null} keys
@@ -176,7 +177,7 @@ export async function getMe() {
  * @property {string | null} name  null: the server has no shards
  * @property {boolean} self
  * @property {Record<string, any>[]} ranges
- * @property {KeyCount & ShardNodes | null} state
+ * @property {KeyCount & ShardNodes & { warning?: string | null } | null} state
  * @property {string | null} problem  why there is no state
  */
 

@@ -83,6 +83,7 @@ put_replica(RespClient *k, const RespPlace *p)
 static Status
 cmd_role(RespClient *k, const RespRequest *r)
 {
+	size_t up = 0;
 	RespPlaces p;
 
 	(void) r;
@@ -100,9 +101,12 @@ cmd_role(RespClient *k, const RespRequest *r)
 	KV_TRY(resp_int(k, (int64_t) wal_commit()));
 	if (!p.leads) /* only the leader knows how far the others are */
 		return resp_array(k, 0);
-	KV_TRY(resp_array(k, (size_t) p.others));
 	for (int i = 0; i < p.others; i++)
-		KV_TRY(put_replica(k, &p.other[i]));
+		up += p.other[i].up;
+	KV_TRY(resp_array(k, up));
+	for (int i = 0; i < p.others; i++)
+		if (p.other[i].up)
+			KV_TRY(put_replica(k, &p.other[i]));
 	return ST_OK;
 }
 
