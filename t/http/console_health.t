@@ -62,7 +62,7 @@ $cluster->wait_for(sub {
 	$cluster->kvctl(qw(put k v));
 	return !$follower->client->stats('backup.')->{'backup.archived_ms'};
 }, 60, 'the cluster to forget the archive');
-shows(headline => qr/\AThe archive is 12\d minutes behind\./, 'an archive that has stopped, also when its hold is over');
+shows(headline => qr/\AThe archive is 12\d minutes behind\./, 'a stopped archive, also when its hold is over');
 
 my $shards = Kvd::Shards->new(2)->start;
 my ($here, $there) = $shards->nodes;

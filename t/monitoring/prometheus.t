@@ -28,7 +28,8 @@ my $cluster = Kvd::Cluster->new(nodes => 3, election => 500, proxy => 0)->start;
 my $leader = $cluster->wait_leader;
 my $targets = join ', ', map {"'127.0.0.1:$_->{client_port}'"} $cluster->nodes;
 my %minutes = (s => 1 / 60, m => 1, h => 60);
-my $rules = slurp("$files/kvd-alerts.yml") =~ s/(\[|for: |offset )(\d+)([smh])\b/$1 . $2 * $minutes{$3} * MINUTE_MS . 'ms'/ger;
+my $rules = slurp("$files/kvd-alerts.yml")
+	=~ s/(\[|for: |offset )(\d+)([smh])\b/$1 . $2 * $minutes{$3} * MINUTE_MS . 'ms'/ger;
 # Seconds that are compared with seconds.
 $rules =~ s/(leaderless_seconds_total\S+ >|lag_seconds >) (\d+)/"$1 " . $2 * MINUTE_MS \/ 60000/ge;
 spew("$dir/kvd-alerts.yml", $rules);

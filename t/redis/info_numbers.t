@@ -65,6 +65,10 @@ subtest 'too many keys to count' => sub {
 		skip 'only Linux tells the CPU time', 1 if $^O ne 'linux';
 		ok(poll_until(sub { info('cpu')->{used_cpu_user} > $before->{used_cpu_user} }), 'CPU time grows');
 	}
+	my $expired = info('stats')->{expired_keys};
+	$node->kvctl({ stdin => $line->(400_000, 449_999, ',"ttl_ms":1') }, qw(load --format json));
+	poll_until(sub { !$c->call(qw(EXISTS k449999)) }, 30, 'the keys to expire');
+	near(info('stats')->{expired_keys} - $expired, 50_000, 20_000, 'expired keys are estimated');
 	$c->call('FLUSHALL');
 };
 
