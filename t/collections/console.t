@@ -61,7 +61,7 @@ press_button('Show more');
 shows('#elements td', qr/\|99\|99\|100\|100\|.*\|149\|149\z/, '... and the next one');
 $page->click('#versions summary');
 shows('#versions .value', qr/\Alist, 150\|list, 1\z/, 'its history');
-is($page->text('#versions li button'), '', '... offers no old version as a string');
+is($page->text('#versions li button'), 'Restore this version', '... offers the older version');
 
 must($redis, [qw(RPUSH list late)]);
 press_button($_) for 'Delete', 'Delete it for good';
@@ -73,7 +73,7 @@ shows('#past', qr/history of the key list\z/, 'its history is offered');
 $page->click('#past');
 shows('dialog .message', qr/is gone.*\(list, 151\)/, '... and the dialog says what it was');
 is($page->run("[...document.querySelectorAll('dialog button, dialog textarea')].filter((e) => e.offsetParent)"
-	. '.map((e) => e.textContent).join()'), 'Delete,Close', '... and offers no Save');
+	. '.map((e) => e.textContent).join()'), 'Delete,Close' . ',Restore this version' x 3, '... and offers no Save');
 is_deeply([ grep { !/\b(?:404|409|412)\b/ } $page->complaints ], [], 'the browser has no complaints');
 
 $page->quit;

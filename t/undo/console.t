@@ -56,6 +56,14 @@ $page->click('#versions li button');
 shows('#key-list .value', qr/hash, 2/, 'it is restored');
 is_deeply(contents($redis, 0, 1), $before, '... with its deadline');
 
+$redis->call(HSET => 'app:hash', c => 3);
+shows('#key-list .value', qr/hash, 3/, 'it gets another field');
+$page->click('#key-list button')->click('#versions summary');
+shows('#dialog .note', qr/hash of 3/, '... is opened');
+shows('#versions li button', qr/Restore this version/, '... has older versions');
+$page->click('#versions li button');
+shows('#key-list .value', qr/hash, 2/, '... and is replaced by one');
+
 $page->quit;
 is($node->stop, 0, 'stops');
 done_testing;

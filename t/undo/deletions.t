@@ -45,6 +45,7 @@ sub etcd { return Kvd::Etcd->new($node->port, token => $token)->call(@_)->{error
 my $odd = "it's \\\0\xff\n";
 my $long = 'l' x 3000;
 my $RANGE = 'range deletion';
+my $range_op = op(kind => 'delete_range', key => 'app:h', value => 'app:s');
 my @WAYS = (
 	[ FLUSHALL => 'flushall', sub { redis(['FLUSHALL']) } ],
 	[ FLUSHDB => 'flushdb', sub { redis([ SELECT => 2 ], [qw(FLUSHDB ASYNC)]) } ],
@@ -56,6 +57,8 @@ my @WAYS = (
 	[ 'odd bytes' => $RANGE, sub { binary()->drop_range($odd, "$odd\0")->{status} } ],
 	[ 'long bounds' => $RANGE, sub { binary()->drop_range($long, "${long}z")->{status} } ],
 	[ 'a weak ack' => $RANGE, sub { binary()->drop_range('app:', 'app;', ack => 'local')->{status} } ],
+	[ 'a batch' => $RANGE,
+		sub { binary()->batch([ op(kind => 'delete', key => 'none'), $range_op ])->{status} } ],
 	[ steps => $RANGE, sub { binary()->delete_range(start => 'app:', end => 'app;')->{status} } ],
 	[ HTTP => $RANGE, sub { http(DELETE => '/v1/scan?prefix=app:') } ],
 	[ 'few keys of etcd' => $RANGE, sub { etcd('kv/deleterange', { prefix('app:') }) } ],

@@ -120,6 +120,7 @@ my @VALUES = (
 	[ qr/\Arestore\S* (?:ttl|seconds|frequency)\z/, sub {0} ],
 	[ 'ticket', sub { sprintf '%024x%024x', below(2**30), below(2**30) } ],
 	[ qr/\Akvd\|revert (?:moment|shard)\z/, sub {'none'} ], # each server has another history: see t/undo
+	[ 'kvd|revert cursor', sub { $_[0]{key}->() } ],
 	[ 'kvd|fill type', sub {'list'} ],
 	[ 'kvd|fill count', sub { pick(qw(NEW ABSENT 4)) } ],
 	[ 'items', sub { pick("\1\1a\1\1b", "\2") } ],
