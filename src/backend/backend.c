@@ -20,6 +20,7 @@
 #include "backend/login.h"
 #include "backend/seat.h"
 #include "backend/shards.h"
+#include "backend/slow_log.h"
 #include "backend/txn.h"
 #include "backend/work.h"
 #include "common/block_reuse.h"
@@ -327,6 +328,7 @@ serve(Client *c, const Protocol *const *protocols, bool *moved)
 	int waits_ms;
 
 	(void) reload_if_asked(); /* the deadline for the login is set only once */
+	slow_review_limit();
 	login_enter(c->reserved_slot);
 	waits_ms = take_timeouts(c->conn.fd);
 	if (client_send(c) != ST_OK) /* what the pool could not send */
@@ -340,9 +342,9 @@ serve(Client *c, const Protocol *const *protocols, bool *moved)
 			activity_heard(now_ns);
 		if (reload_if_asked())
 			waits_ms = take_timeouts(c->conn.fd);
-		if (st == ST_OK)
+		if (slow_answers_left && st == ST_OK)
 			st = client_await_answer(c); /* answers keep their order */
-		else
+		else if (slow_answers_left)
 			delegate_wait();
 		if (st == ST_OK && !c->known)
 			c = meet(c, protocols, &st);
@@ -361,6 +363,8 @@ serve(Client *c, const Protocol *const *protocols, bool *moved)
 
 			if (st == ST_OK)
 				st = sent;
+		} else if (slow_answers_left && st == ST_OK && slow_expects_entry()) {
+			st = client_await_answer(c); /* else the entry would wait for the client's next request */
 		}
 		if (st != ST_OK || c->closing || child_stop)
 			return c;
@@ -450,6 +454,7 @@ serve_client(const Protocol *const *protocols, PoolMove *came, bool reserved)
 		conn_for_signal = NULL;
 	stop_point("backend-exit");
 	delegate_wait();
+	slow_answers_sent();
 	request_time_end();
 	if (!moved)
 		say_goodbye(c);

@@ -11,6 +11,7 @@
 #include <stdlib.h>
 
 #include "backend/activity.h"
+#include "backend/slow.h"
 #include "common/config.h"
 #include "common/elog.h"
 #include "common/process_local.h"
@@ -288,6 +289,8 @@ client_await_answer(Client *c)
 			   conn_wait(&c->conn, CONN_READ, 0) == CONN_READ)
 			st = receive_ahead(c, &ended);
 	}
+	if (slow_answers_left)
+		slow_answers_sent();
 	return st;
 }
 
@@ -354,8 +357,10 @@ send_rest(Client *c, size_t done, Status st)
 {
 	WaitsFor before = activity_wait(WAITS_FOR_CLIENT);
 
+	stopwatch_wait();
 	if (st == ST_OK)
 		st = send_slowly(c, &done);
+	stopwatch_waited(SPENT_ON_PURPOSE);
 	(void) activity_wait(before);
 	if (c->out.len + ahead.bytes.len >= WORK_MEMORY_STEP)
 		work_keep(identity()->user, 0);
@@ -364,6 +369,18 @@ send_rest(Client *c, size_t done, Status st)
 	c->out.len -= done;
 	if (c->out.len > 0)
 		memmove(c->out.data, c->out.data + done, c->out.len);
+	return st;
+}
+
+/* The client may take its time, and that does not make its request slow. */
+static __attribute__((noinline)) Status
+send_much(Client *c, size_t *done)
+{
+	Status st;
+
+	stopwatch_wait();
+	st = send_some(c, done);
+	stopwatch_waited(SPENT_ON_PURPOSE);
 	return st;
 }
 
@@ -378,7 +395,7 @@ client_send(Client *c)
 		return ST_OK;
 	if (pool_calls != NULL)
 		return pool_calls->send(c);
-	st = send_some(c, &done);
+	st = c->out.len < IN_START_BYTES ? send_some(c, &done) : send_much(c, &done);
 	if (done < c->out.len)
 		return send_rest(c, done, st);
 	count_sent(done);

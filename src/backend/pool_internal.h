@@ -87,6 +87,8 @@ void members_look_at_all(void);
 extern const PoolCalls lanes_calls;
 /* Run one pipeline of this class, if a member is ready and a lane is free. False: none ran. */
 bool lanes_run(PoolClass class);
+/* The seat of the connection whose request ends there in the innermost pipeline; -1: there is none. */
+int lanes_seat_at(size_t end);
 /* Run the writes that are ready, so that they share one sync. */
 void lanes_run_writes(void);
 /* End the links to the leader that no pipeline has used for a while. */

@@ -4,6 +4,7 @@
 #include "backend/activity.h"
 #include "backend/login.h"
 #include "backend/seat.h"
+#include "backend/slow.h"
 #include "backend_internal.h"
 #include "common/config.h"
 #include "common/elog.h"
@@ -109,6 +110,7 @@ move(const Client *c, PoolMove *m, uint64_t heard_ns)
 	m->record.heard_ns = heard_ns;
 	m->record.who = *identity();
 	delegate_wait(); /* answers keep their order */
+	slow_answers_sent();
 	seat_count_for(my_seat, identity()->user);
 	login_leave_place(); /* or it would count twice for its user */
 	activity_leave();

@@ -12,6 +12,7 @@
 #include <stdlib.h>
 
 #include "backend/audit_keys.h"
+#include "backend/monitor.h"
 #include "backend/route.h"
 #include "backend/shards.h"
 #include "backend/txn.h"
@@ -346,6 +347,7 @@ static Status
 run_pipeline(Lane *l, const PoolRecord *first, bool by_address)
 {
 	Client *c = l->client;
+	size_t n, shown;
 	Status st;
 
 	l->who = first->who;
@@ -364,11 +366,15 @@ run_pipeline(Lane *l, const PoolRecord *first, bool by_address)
 	c->needs_log = false;
 	l->forwards |= !route_all_here();
 	c->slice_ends_ns = l->began_ns + SLICE_NS;
+	shown = monitor_hold();
 	st = c->protocol->handle(c);
 	op_end_read(c);
 	audit_keys_send();
 	l->forwards |= !route_all_here();
-	return distribute(c, false) == ST_OK ? st : ST_OUT_OF_MEMORY;
+	if (distribute(c, false) != ST_OK)
+		st = ST_OUT_OF_MEMORY;
+	monitor_release(shown, l->answered > 0 ? entrants_of(l, &n)[l->answered - 1].end : 0);
+	return st;
 }
 
 static void
@@ -442,12 +448,15 @@ lanes_meanwhile(void (*serve)(void *arg), void *arg)
 {
 	static bool restores;
 	const Lane *l = innermost;
+	Stopwatch mine = stopwatch;
 
 	if (l == NULL || restores || l->client->txn != NULL || epoch_pinned() ||
 		atomic_load(&my_slot->critical) != 0)
 		return false;
 	audit_keys_send();
+	stopwatch.depth = 0;
 	work_set_aside(serve, arg);
+	stopwatch = mine;
 	if (!identity_is(&l->who)) {
 		restores = true;
 		identity_become(&l->who);
@@ -493,17 +502,23 @@ send_early(Client *c)
 	return distribute(c, true);
 }
 
+int
+lanes_seat_at(size_t end)
+{
+	size_t n = 0;
+	const Entrant *e = innermost != NULL ? entrants_of(innermost, &n) : NULL;
+
+	for (size_t i = 0; i < n; i++)
+		if (e[i].end >= end)
+			return e[i].member->move.record.seat;
+	return -1;
+}
+
 /* PoolCalls.seat(): of the unit that has the last byte that was taken from the input. */
 static int
 seat_of_request(const Client *c)
 {
-	size_t n = 0;
-	const Entrant *e = innermost != NULL && innermost->client == c ? entrants_of(innermost, &n) : NULL;
-
-	for (size_t i = 0; i < n; i++)
-		if (e[i].end >= c->in_at)
-			return e[i].member->move.record.seat;
-	return -1;
+	return innermost != NULL && innermost->client == c ? lanes_seat_at(c->in_at) : -1;
 }
 
 const PoolCalls lanes_calls = { send_early, next_writes, pool_wait_for, seat_of_request };

@@ -6,6 +6,7 @@
  */
 #include <stdlib.h>
 
+#include "backend/slow.h"
 #include "backend_internal.h"
 #include "common/block_reuse.h"
 #include "common/config.h"
@@ -195,6 +196,7 @@ start(int number)
 	KV_TRY(net_poller_add(&pool.poller, procslot_use_pipe(PROC_PIPE_POOL + number), &wake_tag));
 	KV_TRY(net_poller_add(&pool.poller, pool_queue_fd(number), &queue_tag));
 	pool_calls = &lanes_calls;
+	slow_pooled_seat = lanes_seat_at;
 	procslot_sleep_by(instead_of_sleep);
 	kvstore_leave_syncs(true);
 	atomic_store(&f->connections, 0);

@@ -12,6 +12,7 @@
 #include "crowd.h"
 #include "ipc/childsig.h"
 #include "ipc/procslot.h"
+#include "ipc/stopwatch.h"
 #include "port/clock.h"
 #include "replication/replstate.h"
 
@@ -76,6 +77,7 @@ sleep_once(Client *c, const ClientSleep *how, unsigned *woken)
 	(void) activity_wait(WAITS_FOR_CHANGE);
 	*woken = wait_sleep(&sleep);
 	(void) activity_wait(WAITS_FOR_NOTHING);
+	stopwatch_restart(); /* waiting on purpose is not slow, nor does a long stream add up to that */
 	(void) reload_if_asked();
 	KV_TRY(check_may_wait(how));
 	if ((*woken & WOKEN_CLIENT) != 0)

@@ -12,6 +12,7 @@
  */
 #include "backend/backend.h"
 #include "backend/first_auth.h"
+#include "backend/slow_log.h"
 #include "common/config.h"
 #include "common/elog.h"
 #include "common/process_local.h"
@@ -61,6 +62,7 @@ reload_if_asked(void)
 	/* The postmaster says what is wrong with these; then the old ones stay in force. */
 	(void) !secret_load();
 	rights_reload();
+	slow_review_limit();
 	(void) !tls_own_load(); /* now: when a client comes, half of a new pair may be there */
 	return true;
 }

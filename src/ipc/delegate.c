@@ -22,6 +22,7 @@
 #include "port/clock.h"
 #include "port/net.h"
 #include "port/proc.h"
+#include "port/ticks.h"
 
 /*
  * Left for the WAL writer's own files. A new descriptor gets the lowest free number (POSIX): if no socket keeps one of
@@ -39,6 +40,7 @@ typedef struct Box {
 	uint32_t sent;               /* WAL writer */
 	uint64_t stuck_since_ns;     /* WAL writer: the socket was full since then; 0 not */
 	uint64_t sent_ns;            /* backend: TIME_WANTED; WAL writer: when the reply had gone */
+	uint64_t sent_ticks;         /* WAL writer: the same for each reply, by ticks_now() */
 	_Atomic uint32_t connection; /* the slot's present one, never 0; counted on by its next owner; backend */
 	_Atomic uint32_t registered; /* the connection whose socket the WAL writer has; 0 none; WAL writer */
 	uint8_t reply[DELEGATE_REPLY_MAX];
@@ -172,6 +174,12 @@ void
 delegate_ask_time(void)
 {
 	boxes[my_slot_no].sent_ns = TIME_WANTED;
+}
+
+uint64_t
+delegate_sent_ticks(void)
+{
+	return boxes[my_slot_no].sent_ticks;
 }
 
 uint64_t
@@ -309,6 +317,7 @@ send_reply(int slot, uint64_t timeout_ms)
 		return true; /* the client is gone; its backend will notice */
 	b->sent += (uint32_t) n;
 	if (b->sent == b->len) {
+		b->sent_ticks = ticks_now();
 		if (b->sent_ns != 0)
 			b->sent_ns = clock_mono_ns();
 		return true;

@@ -16,6 +16,7 @@
 #include <string.h>
 
 #include "common/kv_assert.h"
+#include "ipc/stopwatch.h"
 #include "port/child.h"
 #include "port/clock.h"
 #include "port/park.h"
@@ -347,10 +348,12 @@ procslot_sleep(uint32_t token, uint64_t timeout_us)
 	atomic_thread_fence(memory_order_seq_cst);
 	if (timeout_us > SLEEP_MAX_US)
 		timeout_us = SLEEP_MAX_US;
+	stopwatch_wait();
 	if (!atomic_load_explicit(&my_slot->piped, memory_order_relaxed))
 		park(&my_slot->wake, token, timeout_us);
 	else if (sleep_instead == NULL || !sleep_instead(token, timeout_us))
 		sleep_on_pipe(token, timeout_us);
+	stopwatch_waited(SPENT_OTHER);
 	procslot_cancel_sleep();
 }
 

@@ -7,6 +7,7 @@
  */
 #include <stdlib.h>
 
+#include "backend/slow_log.h"
 #include "common/config.h"
 #include "common/kv_assert.h"
 #include "backend/backend.h"
@@ -250,6 +251,7 @@ static const struct {
 	{ shortcut_size, shortcut_make },
 	{ backend_size, backend_make },
 	{ pool_shmem_size, pool_shmem_init },
+	{ slow_shmem_size, slow_shmem_init },
 	{ login_size, login_make },
 	{ resp_shmem_size, resp_shmem_init },
 	{ resp_digests_shmem_size, resp_digests_shmem_init },

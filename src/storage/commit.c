@@ -22,6 +22,7 @@
 #include "ipc/lwlock.h"
 #include "ipc/procslot.h"
 #include "ipc/shortcut.h"
+#include "ipc/stopwatch.h"
 #include "kvstore_internal.h"
 #include "port/clock.h"
 #include "notify/wait_shared.h"
@@ -392,11 +393,15 @@ static __attribute__((noinline)) Status
 await_record(const RecordId *r, Ack ack, uint64_t deadline_ns)
 {
 	Wait w = { .want = r->end, .start = r->end - 8, .term = r->term, .generation = r->generation };
+	Status st;
 
 	w.want |= ack == ACK_LOCAL ? WANT_LOCAL : 0;
 	w.after_ms = (uint64_t) config.election_timeout;
 	w.until_ns = ack != ACK_QUORUM || wal_alone() ? 0 : deadline_ns;
-	return wait_for(&w);
+	stopwatch_wait();
+	st = wait_for(&w);
+	stopwatch_waited(SPENT_SYNC);
+	return st;
 }
 
 Status

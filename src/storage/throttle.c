@@ -12,6 +12,7 @@
  */
 #include "common/process_local.h"
 #include "ipc/procslot.h"
+#include "ipc/stopwatch.h"
 #include "kvstore_internal.h"
 #include "port/clock.h"
 
@@ -176,7 +177,9 @@ pause_for(uint64_t pause_ns)
 	if (pause_ns == 0)
 		return;
 	began = clock_mono_ns();
+	stopwatch_wait();
 	procslot_sleep(procslot_prepare_sleep(), pause_ns / 1000);
+	stopwatch_waited(SPENT_DISK);
 	throttle_count((clock_mono_ns() - began) / 1000);
 }
 

@@ -20,7 +20,8 @@ if ($ENV{KVD_RECORD}) {
 	Kvd::Redis::write_answers($_, $port) for @lists;
 }
 
-my $node = Kvd::Test->new('main')->init->start;
+# On a busy machine any request may be slow.
+my $node = Kvd::Test->new('main')->init(slow_request_us => -1, latency_event_time => 0)->start;
 
 for my $path (@lists) {
 	my ($list) = $path =~ /redis_(\w+)/;

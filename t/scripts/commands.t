@@ -37,7 +37,7 @@ is($kvd->call(qw(GET restored)), 'A', '... stores the value');
 ok((grep { $_ eq 'config|get' } @{ $kvd->call(qw(COMMAND LIST)) }), 'COMMAND LIST has subcommands');
 my %parameter = @{ $kvd->call(qw(CONFIG GET dir bind cluster-enabled slowlog-log-slower-than)) };
 is((stat(delete $parameter{dir} // ''))[1], (stat $follower->dir)[1], 'CONFIG GET dir');
-is_deeply(\%parameter, { bind => '127.0.0.1', 'cluster-enabled' => 'no', 'slowlog-log-slower-than' => -1 },
+is_deeply(\%parameter, { bind => '127.0.0.1', 'cluster-enabled' => 'no', 'slowlog-log-slower-than' => 10000 },
 	'... and more');
 
 my $port = start_redis();
@@ -85,13 +85,15 @@ sub compare_with
 		'-noscript' => $blocking, '-refused' => $blocking, '+refused read-only' => $blocking,
 		# SWAPDB is a transaction of its own. PFCOUNT stores no estimate.
 		'+noscript' => 'swapdb', '+refused' => 'swapdb', '-refused read-only' => 'pfcount swapdb',
+		# They have WITHSCORE, as from Redis 7.2 on.
+		'-arity 3' => 'zrank zrevrank', '+arity -3' => 'zrank zrevrank',
 		# These take time in proportion to the keys.
 		'-fast' => 'dbsize swapdb unlink',
 		# Redis calls the keys of SORT_RO movable, but names only the first.
 		'-movablekeys' => 'sort_ro',
 		# These change the connection, or are a transaction of their own.
-		'+no_multi' => 'auth client|caching client|reply client|tracking psubscribe punsubscribe ssubscribe subscribe '
-			. 'sunsubscribe swapdb unsubscribe',
+		'+no_multi' => 'auth client|caching client|reply client|tracking monitor psubscribe punsubscribe ssubscribe '
+			. 'subscribe sunsubscribe swapdb unsubscribe',
 		# Clients find the leader and their shard before they log in.
 		'+no_auth' => 'client|setname cluster|nodes cluster|shards cluster|slots ping psubscribe punsubscribe role '
 			. 'subscribe unsubscribe',

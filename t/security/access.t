@@ -133,7 +133,7 @@ my %redis = (
 	m => [
 		'INFO stats', 'INFO clients', 'CONFIG GET port', 'CLIENT NO-EVICT ON', 'LASTSAVE',
 		'LATENCY LATEST', 'MODULE LIST',
-		'SLOWLOG GET', 'SLOWLOG LEN' ],
+		'SLOWLOG GET', 'SLOWLOG LEN', 'SLOWLOG DETAILS', 'LATENCY DOCTOR', 'LATENCY HISTORY sync', 'LATENCY HISTOGRAM' ],
 	a => [
 		'CONFIG SET maxmemory 0', 'CONFIG RESETSTAT', 'CLIENT KILL ID 999999', 'LATENCY RESET', 'SLOWLOG RESET', 'SAVE',
 		'BGSAVE', 'CLIENT UNBLOCK 999999', 'FUNCTION LOAD x', 'FUNCTION DELETE x', 'FUNCTION RESTORE x' ],
@@ -229,6 +229,7 @@ my @http = (
 	[ '/v1/shards', GET => '/v1/shards', 'm' ], [ '/v1/me', GET => '/v1/me', '' ],
 	[ '/v1/elements', GET => '/v1/elements/k', 'r' ], [ '/v1/call', POST => '/v1/call', 'r', '["TYPE","k"]' ],
 	[ '/v1/call', POST => '/v1/call', 'a', '["CONFIG","RESETSTAT"]' ],
+	[ '/v1/slow', GET => '/v1/slow', 'm' ],
 	[ '/v1/watchers', GET => '/v1/watchers', 'm' ],
 	[ '/v1/clients', GET => '/v1/clients', '' ], [ '/v1/clients', DELETE => '/v1/clients/999999', 'a' ],
 	[ '/v1/hotkeys', GET => '/v1/hotkeys', '' ],

@@ -6,6 +6,7 @@
 #include <stdio.h>
 
 #include "backend/audit.h"
+#include "backend/slow_log.h"
 #include "common/config_memory.h"
 #include "ipc/childsig.h"
 #include "ipc/nodestate.h"
@@ -32,6 +33,7 @@ op_config_reload(void)
 	Status st;
 
 	KV_TRY(config_load(".", true, NULL));
+	slow_review_limit();
 	st = secret_load();
 	atomic_fetch_add(&nodestate()->reloads, 1);
 	child_ask_reload();

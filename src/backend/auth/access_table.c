@@ -79,6 +79,7 @@ static const struct {
 	{ "/metrics", ACCESS_MONITOR, ACCESS_MONITOR },
 	{ "/v1/status", ACCESS_MONITOR, ACCESS_MONITOR },
 	{ "/v1/shards", ACCESS_MONITOR, ACCESS_MONITOR },
+	{ "/v1/slow", ACCESS_MONITOR, ACCESS_MONITOR },
 	{ "/v1/watchers", ACCESS_MONITOR, ACCESS_MONITOR },
 	{ "/v1/clients", ACCESS_OWN, ACCESS_OWN },
 	{ "/v1/hotkeys", ACCESS_OWN, ACCESS_OWN },

@@ -16,6 +16,7 @@
 #include "common/user.h"
 #include "ipc/childsig.h"
 #include "ipc/procslot.h"
+#include "ipc/stopwatch.h"
 #include "login_check.h"
 #include "login_internal.h"
 #include "port/clock.h"
@@ -57,8 +58,10 @@ login_delayed_until(void)
 void
 login_sleep_out_delay(void)
 {
+	stopwatch_wait();
 	while (login_delayed_until() != 0)
 		procslot_sleep_until(procslot_prepare_sleep(), delayed_until_ns);
+	stopwatch_waited(SPENT_ON_PURPOSE);
 }
 
 static Status

@@ -9,6 +9,7 @@
 #include "backend/calls.h"
 #include "backend/relay.h"
 #include "common/link.h"
+#include "ipc/stopwatch.h"
 
 #define MS_NS UINT64_C(1000000)
 #define PATIENCE_NS (CALL_PATIENCE_MS * MS_NS)
@@ -79,6 +80,13 @@ typedef struct Task {
 	LeaseAction lease_action; /* of the write that is under way; 0: it is no change of a lease */
 	bool own_record;          /* that write is of call_write_record() */
 	const char *complaint;    /* the task is only a write of call_write_last() */
+
+	/* task_time.c */
+	Lap lap;
+	uint64_t state_since; /* ticks_now() */
+	uint32_t lap_rounds;  /* Call.rounds, as far as `lap` knows */
+	bool shown;           /* to monitors */
+	bool answered_ahead;  /* its reply was made before its sync */
 
 	/* task_each.c */
 	struct Task *parent;
@@ -191,6 +199,10 @@ bool task_admit_replies(Task *t, size_t more);
 void task_step(Task *t);
 /* It needs the leader, which this node is not, or not for sure. */
 void task_needs_leader(Task *t);
+
+/* ---- task_time.c */
+/* The task is about to get this state. */
+void task_time_move(Task *t, TaskState next);
 
 /* ---- task_each.c */
 KV_CHECK Status each_step(Call *call);

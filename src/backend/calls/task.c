@@ -21,6 +21,7 @@ CLIENT_STATE Loop loop;
 void
 task_move(Task *t, TaskState state)
 {
+	task_time_move(t, state);
 	link_remove(&t->queue);
 	link_append(&loop.queue[state], &t->queue);
 	t->state = state;

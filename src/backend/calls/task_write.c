@@ -7,6 +7,7 @@
 #include <stdlib.h>
 
 #include "backend/pending_run.h"
+#include "backend/slow.h"
 #include "calls_internal.h"
 #include "common/elog.h"
 #include "common/process_local.h"
@@ -509,12 +510,13 @@ insert(Record *r, Record **newest)
 static bool
 answer_ahead(Record *r)
 {
-	const Task *t = (const Task *) (uintptr_t) pending_tag(&r->pending, 0);
+	Task *t = (Task *) (uintptr_t) pending_tag(&r->pending, 0);
 
 	if (!t->call.reply_is_known || t->finished || t->call.gateway || loop.for_follower ||
 		!pending_may_delegate(loop.client, &r->pending))
 		return false;
 	writes.answered = r->pending.record;
+	t->answered_ahead = true;
 	settle(r, NULL, ST_OK);
 	return true;
 }
@@ -546,6 +548,8 @@ writes_guard_output(Status made)
 		return made;
 	writes.answered.end = 0;
 	KV_TRY(pending_delegate(loop.client, &record, made == ST_OK && loop.tasks == 0 && !forward_is_busy()));
+	if (!slow_answers_left)
+		slow_answers_sent();
 	return made;
 }
 

@@ -57,11 +57,11 @@ static const CallMethod methods[] = {
 	  .repeatable = true },
 
 	{ METHOD(LOCK, "Lock", "lock/lock", pb_lock_request, pb_lock_response, step_contest),
-	  STATE(ContestState, end_contest), .repeatable = true },
+	  STATE(ContestState, end_contest), .repeatable = true, .waits = true },
 	{ METHOD(LOCK, "Unlock", "lock/unlock", pb_unlock_request, pb_header_only, step_unlock) },
 	{ METHOD(ELECTION, "Campaign", "election/campaign", pb_campaign_request, pb_campaign_response,
 			 step_contest),
-	  STATE(ContestState, end_contest), .repeatable = true },
+	  STATE(ContestState, end_contest), .repeatable = true, .waits = true },
 	{ METHOD(ELECTION, "Proclaim", "election/proclaim", pb_proclaim_request, pb_header_only, step_proclaim) },
 	{ METHOD(ELECTION, "Leader", "election/leader", pb_leader_request, pb_leader_response, step_leader),
 	  STATE(ObserveState, end_observe), .repeatable = true },
@@ -132,9 +132,39 @@ reply_to_json(const CallMethod *method, Slice reply, Buf *out)
 	return pb_to_json(method->reply_type, reply, out);
 }
 
+/* Messages nest so deep before a key comes: a transaction, its operation, a put. */
+#define KEY_DEPTH 3
+
+static Slice
+first_key(const PbMessage *m, Slice bytes, int depth)
+{
+	Slice key = { 0 };
+	PbValue v;
+
+	for (size_t i = 0; i < m->nfields && key.len == 0; i++) {
+		const PbField *f = &m->fields[i];
+		bool names = f->type == PB_BYTES && (strcmp(f->name, "key") == 0 || strcmp(f->name, "name") == 0);
+
+		if ((!names && (f->type != PB_MESSAGE || f->message == NULL || depth == KEY_DEPTH)) ||
+			pb_field_value(m, i, bytes, &v) != ST_OK || !v.present)
+			continue;
+		if (f->label == PB_REPEATED)
+			(void) pb_next(&v.list, &v.bytes);
+		key = names ? v.bytes : first_key(f->message, v.bytes, depth + 1);
+	}
+	return key;
+}
+
+static Slice
+key_of(const CallMethod *method, Slice request)
+{
+	return first_key(method->request_type, request, 1);
+}
+
 const CallService etcd_service = { .methods = methods,
 								   .count = sizeof methods / sizeof *methods,
 								   .login = etcd_login,
 								   .explain = etcd_explain,
 								   .from_json = request_from_json,
-								   .to_json = reply_to_json };
+								   .to_json = reply_to_json,
+								   .key_of = key_of };

@@ -13,6 +13,7 @@
 #include "backend/ops.h"
 #include "backend/own_port.h"
 #include "backend/route.h"
+#include "backend/slow.h"
 #include "http_body.h"
 #include "http_head.h"
 
@@ -51,6 +52,7 @@ typedef struct HttpClient {
 	bool unread;       /* it is left although it has more to send */
 	HttpNode node;
 	HttpForwarded forwarded;
+	SlowBatch slow;
 	Router router;
 } HttpClient;
 
@@ -136,6 +138,8 @@ KV_CHECK Status http_admit(HttpClient *k, const HttpHead *h);
 bool http_wants_body(HttpClient *k, const HttpHead *h, size_t *max);
 /* Append the answer to a request. Not OK closes the connection. */
 KV_CHECK Status http_serve(HttpClient *k, const HttpHead *h);
+/* The path of its page or route, such as "/v1/kv". NULL: it has none. */
+const char *http_route_name(const HttpClient *k, const HttpHead *h);
 /* For http_exchange.c. Is this a page of etcd_port that needs no TLS? */
 bool http_is_etcd_probe(Slice path);
 /* Make a page of that port, as an HttpPage does, if identity() may see it. NOT_FOUND, LOGIN_NEEDED, DENIED. */
@@ -191,6 +195,15 @@ KV_CHECK Status http_metrics(HttpClient *k, const HttpHead *h, HttpAnswer *a);
 KV_CHECK Status http_console(HttpClient *k, const HttpHead *h, HttpAnswer *a);
 /* http_status.c */
 KV_CHECK Status http_status(HttpClient *k, const HttpHead *h, HttpAnswer *a);
+/* http_slow.c */
+KV_CHECK Status http_slow(HttpClient *k, const HttpHead *h, HttpAnswer *a);
+/* REQUIRES monitor_wants(). */
+void http_show(const HttpClient *k, const HttpHead *h);
+/* slow_judge(). h may be NULL. */
+void http_judge(HttpClient *k, const HttpHead *h);
+/* The request has joined the writes that wait. */
+void http_note_waiting(HttpClient *k, const HttpHead *h);
+
 /* http_watchers.c */
 KV_CHECK Status http_watchers(HttpClient *k, const HttpHead *h, HttpAnswer *a);
 /* http_me.c */

@@ -197,14 +197,22 @@ http_forward_asked(const HttpHead *h)
 }
 
 bool
-http_has_option(const HttpHead *h, const char *name)
+http_option_value(const HttpHead *h, const char *name, Slice *value)
 {
-	Slice query = h->query, given, value;
+	Slice query = h->query, given;
 
-	while (query.len > 0 && next_option(&query, &given, &value))
+	while (query.len > 0 && next_option(&query, &given, value))
 		if (slice_eq(given, slice_str(name)))
 			return true;
 	return false;
+}
+
+bool
+http_has_option(const HttpHead *h, const char *name)
+{
+	Slice value;
+
+	return http_option_value(h, name, &value);
 }
 
 Status

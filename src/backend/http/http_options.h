@@ -30,6 +30,8 @@ KV_CHECK Status http_options(const HttpHead *h, const HttpOption *known, size_t 
 /* For how many ms does the option `forward` ask this node to try other nodes? 0: it is not there, or not valid. */
 int http_forward_asked(const HttpHead *h);
 bool http_has_option(const HttpHead *h, const char *name);
+/* The same with its value, as it was sent. */
+bool http_option_value(const HttpHead *h, const char *name, Slice *value);
 /* Replace the content of `out` by the query without this option. */
 KV_CHECK Status http_query_without(const HttpHead *h, const char *name, Buf *out);
 

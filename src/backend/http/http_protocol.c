@@ -3,6 +3,7 @@
  */
 #include "backend/activity.h"
 #include "backend/calls.h"
+#include "backend/monitor.h"
 #include "backend/resp.h"
 #include "backend/identity.h"
 #include "backend/work.h"
@@ -162,7 +163,15 @@ serve(HttpClient *k, const HttpHead *h, size_t used)
 	if (!c->closing && !k->has_value)
 		c->discard = h->body;
 	k->unread = c->closing && !k->has_value && (h->body > 0 || h->chunked);
+	if (monitor_wants())
+		http_show(k, h);
 	st = op_writes_wait(c) ? serve_after_writes(k, h) : http_serve(k, h);
+	if (slow_is_due())
+		http_judge(k, h);
+	if (op_writes_wait(c))
+		http_note_waiting(k, h);
+	else
+		k->slow.waiting = 0;
 	k->has_value = k->continued = false;
 	k->value = slice_of(NULL, 0);
 	k->chunks = (HttpChunks){ 0 };
@@ -235,12 +244,18 @@ handle(Client *c)
 	uint64_t since_ns = 0;
 	Status st = ST_OK;
 
+	stopwatch_restart();
 	while (st == ST_OK && !c->closing && client_discard(c) && c->in_at < c->in.len && !stops_early(c) &&
 		   next_request(http_client(c), &st))
 		if (st == ST_OK &&
 			(c->out.len >= OUT_FLUSH_BYTES || (c->in_at < c->in.len && work_answers_are_due(&since_ns))))
 			st = client_send(c);
-	return st == ST_OK ? op_write_commit(c, false) : st;
+	if (st == ST_OK)
+		st = op_write_commit(c, false);
+	if (http_client(c)->slow.waiting > 0 && slow_is_due_at_end())
+		http_judge(http_client(c), NULL);
+	http_client(c)->slow.waiting = 0;
+	return st;
 }
 
 static bool

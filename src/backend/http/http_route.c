@@ -33,6 +33,7 @@ static const struct {
 	{ "/metrics", http_metrics, FOR_USERS, EVERYWHERE },
 	{ "/v1/status", http_status, FOR_USERS, AT_KVD },
 	{ "/v1/me", http_me, FOR_USERS, AT_KVD },
+	{ "/v1/slow", http_slow, FOR_USERS, AT_KVD },
 	{ "/v1/watchers", http_watchers, FOR_USERS, AT_KVD },
 	{ "/version", http_etcd_version, FOR_ANYBODY, AT_ETCD_PORT },
 	{ "/health", http_etcd_health, FOR_PROBES, AT_ETCD_PORT },
@@ -152,6 +153,15 @@ route_of(const HttpClient *k, const HttpHead *h)
 			return &routes[i];
 	}
 	return slice_has_prefix(h->path, slice_str("/v1/")) || h->path.data[0] != '/' ? NULL : &short_form;
+}
+
+const char *
+http_route_name(const HttpClient *k, const HttpHead *h)
+{
+	const Route *r = route_of(k, h);
+	size_t page = page_of(k, h);
+
+	return page < PAGES ? pages[page].path : r != NULL ? r->path : NULL;
 }
 
 Status

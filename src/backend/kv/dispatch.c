@@ -5,6 +5,7 @@
  * command is looked at; a read ends (unpins) before a write is committed or anything is sent (rule A7).
  */
 #include "backend/activity.h"
+#include "backend/monitor.h"
 #include "backend/users.h"
 #include "backend/work.h"
 #include "cmd_cluster_data.h"
@@ -122,6 +123,8 @@ dispatch(Client *c, const Request *r)
 		(void) status_fail(ST_BAD_REQUEST, "the first request must be HELLO");
 		return answer_error(c, r, ST_BAD_REQUEST, 0);
 	}
+	if (monitor_wants())
+		request_show(r);
 	if (!route_all_here() && !routing_stays(k, r, &place))
 		return forward(c, r, place);
 	if (route_gathers(&k->router) && (command != PROTO_GET || !route_lets_reads_pass(&k->router)))
@@ -184,23 +187,46 @@ flush_answers(Client *c)
 	return client_send(c);
 }
 
+/* r has run, and more input follows. */
+static inline void
+time_request(Client *c, const Request *r, SlowBatch *batch)
+{
+	if (slow_is_due())
+		request_judge(batch, r, kv_client(c)->together);
+	if (!op_writes_wait(c) && !route_gathers(&kv_client(c)->router))
+		batch->waiting = 0;
+	else if (batch->waiting > 0 || request_describe(r, &batch->first))
+		batch->waiting++;
+}
+
 Status
 kv_handle(Client *c)
 {
 	Request r;
 	Status why, st = ST_OK;
 	uint64_t since_ns = 0;
-	bool first = true;
+	bool first = true, untimed = false;
+	SlowBatch batch;
 
+	stopwatch_restart();
+	batch.waiting = 0;
 	for (; st == ST_OK && !c->closing && c->in_at < c->in.len; first = false) {
 		bool usual = next_frame_at_once(kv_client(c), &r);
 		FrameState frame = usual ? FRAME_WHOLE : next_frame(kv_client(c), &r, &why);
 
 		if (frame == FRAME_NONE)
 			break;
-		if (usual && first && r.header.type == PROTO_GET && c->in_at == c->in.len && get_at_once(c, &r, &st))
+		if (usual && first && r.header.type == PROTO_GET && c->in_at == c->in.len &&
+			get_at_once(c, &r, &st)) {
+			if (slow_is_due_at_end())
+				request_judge_alone(&r);
 			return st;
+		}
+		kv_client(c)->together = 1;
 		st = frame == FRAME_WHOLE ? dispatch(c, &r) : refuse_frame(c, &r, why, frame == FRAME_BROKEN);
+		untimed = frame == FRAME_WHOLE && c->in_at == c->in.len; /* the last one's time includes its commit */
+		if (frame == FRAME_WHOLE && !untimed)
+			time_request(c, &r, &batch);
 		if (st == ST_OK &&
 			(c->out.len >= OUT_FLUSH_BYTES || (r.header.type != PROTO_GET && r.header.type != PROTO_PUT &&
 											   c->in_at < c->in.len && work_answers_are_due(&since_ns))))
@@ -211,5 +237,7 @@ kv_handle(Client *c)
 	if (st == ST_OK)
 		st = op_write_commit(c, true);
 	op_end_read(c);
+	if (slow_is_due_at_end())
+		request_judge(&batch, untimed ? &r : NULL, kv_client(c)->together);
 	return st;
 }

@@ -151,7 +151,7 @@ get_run(Client *c, const Request *r, bool *taken)
 	if (c->in_at == c->in.len) /* nothing is behind it: the usual case */
 		return ST_OK;
 	gather(c, r, &run);
-	if (run.n < 2 || !shortcut_is_on(SHORTCUT_GET_RUN)) {
+	if (run.n < 2 || !shortcut_is_on(SHORTCUT_GET_RUN) || slow_wants_each()) {
 		put_back(&run, 0);
 		return ST_OK;
 	}
@@ -161,6 +161,7 @@ get_run(Client *c, const Request *r, bool *taken)
 					   .timeout_ms = deadline_of(get_u32(r->payload + 4)) };
 	KV_TRY(answer_at_once(c, &run, &o));
 	put_back(&run, run.answered);
+	kv_client(c)->together = (uint32_t) run.answered;
 	c->in_at = run.answered == run.n
 				   ? run.end
 				   : (size_t) (run.request[run.answered].payload - PROTO_HEADER_SIZE - c->in.data);

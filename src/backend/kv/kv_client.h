@@ -11,6 +11,7 @@
 #include "backend/login.h"
 #include "backend/ops.h"
 #include "backend/route.h"
+#include "backend/slow.h"
 #include "common/proto_lease.h"
 #include "port/secret.h"
 
@@ -18,7 +19,8 @@
 typedef struct KvClient {
 	Client client; /* comes first: kv_client() */
 	bool hello_done;
-	NodeLogin node; /* the client may be another node, which proves itself */
+	NodeLogin node;    /* the client may be another node, which proves itself */
+	uint32_t together; /* GETs that the last request was answered with, itself included */
 	Router router;
 } KvClient;
 
@@ -101,6 +103,16 @@ KV_CHECK Status cmd_user(Client *c, const Request *r);
 KV_CHECK Status kv_handle(Client *c);
 /* Answer one write or read at once, whatever else is in the input. REQUIRES no write run and no read under way. */
 KV_CHECK Status dispatch_here(Client *c, const Request *r);
+
+/* ---- describe.c: for backend/slow.h and backend/monitor.h */
+/* False: there is nothing to say of it. */
+bool request_describe(const Request *r, RequestNote *note);
+/* REQUIRES monitor_wants(). */
+void request_show(const Request *r);
+/* slow_judge(). r may be NULL. */
+void request_judge(const SlowBatch *batch, const Request *r, uint32_t requests);
+/* Both, after the only request of a batch. */
+void request_judge_alone(const Request *r);
 
 /* ---- answer.c */
 /* Append an answer's error with the last status detail as text. */

@@ -5,6 +5,7 @@
  * Where that is not possible, conditions in the log decide. That is always right, but the key's next writer has to wait
  * for the sync. A body that has walked a range always writes that way, and its ranges are checked (txn_ranges.h).
  */
+#include "ipc/stopwatch.h"
 #include "ops_internal.h"
 #include "backend/collection.h"
 #include "backend/work.h"
@@ -718,6 +719,7 @@ run_all(Client *c, Run *r)
 		count_transaction(runs > 0);
 		if (runs > 0) {
 			take_turn(c, r);
+			stopwatch_conflict();
 			st = work_check(c);
 		}
 		if (st == ST_OK)

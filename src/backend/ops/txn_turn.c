@@ -14,6 +14,7 @@
 #include "common/hash.h"
 #include "ipc/childsig.h"
 #include "ipc/procslot.h"
+#include "ipc/stopwatch.h"
 #include "port/clock.h"
 #include "port/park.h"
 
@@ -115,7 +116,9 @@ await(Turn *t, uint32_t word, uint64_t now, uint64_t until, TurnWait *w)
 	if ((word & AWAITED) != 0 || atomic_compare_exchange_strong(&t->word, &word, word | AWAITED)) {
 		WaitsFor before = activity_wait(WAITS_FOR_KEY);
 
+		stopwatch_wait();
 		park(&t->word, word | AWAITED, (until - now) / 1000 + 1);
+		stopwatch_waited(SPENT_CONFLICTS);
 		(void) activity_wait(before);
 	}
 	return true;

@@ -8,6 +8,7 @@
 #include "backend/audit_keys.h"
 #include "backend/own_writes.h"
 #include "backend/pending_run.h"
+#include "backend/slow.h"
 #include "common/kv_assert.h"
 #include "common/process_local.h"
 #include "ipc/delegate.h"
@@ -111,8 +112,11 @@ await_commit(Client *c, const RecordId *r, Ack ack, uint64_t deadline_ns)
 	WaitsFor before = activity_wait(WAITS_FOR_LOG);
 	Status st;
 
-	if (pool_calls != NULL && r->end > kvstore_applied())
-		pool_calls->before_wait();
+	if (pool_calls != NULL && r->end > kvstore_applied()) {
+		stopwatch_wait();
+		pool_calls->before_wait(); /* other writes run, which share the sync */
+		stopwatch_waited(SPENT_SYNC);
+	}
 	st = kvstore_await(r, ack, deadline_ns);
 	(void) activity_wait(before);
 	KV_TRY(st);
@@ -163,6 +167,7 @@ write_delegate(Client *c, const RecordId *r)
 	buf_clear(&c->out);
 	if (sealed == 0)
 		return status_fail(ST_CLOSED, "the answer to a write could not be encrypted");
+	slow_leave_answers();
 	delegate_offer(sealed, r->end, r->generation);
 	count_sent(len);
 	return ST_OK;

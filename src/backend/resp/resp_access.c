@@ -150,7 +150,7 @@ resp_room(RespClient *k, uint32_t ops, size_t bytes)
 
 /*
  * What a write of the run is known by: how its outcome is told, where the input goes on behind its request (32 bits),
- * and a count: the receivers of a message, or the requests of a transaction.
+ * and a count: the receivers of a message, the requests of a transaction, or else the command's row of statistics.
  */
 #define SAYS_BITS 8
 #define COUNT_AT 40
@@ -158,7 +158,9 @@ resp_room(RespClient *k, uint32_t ops, size_t bytes)
 static uint64_t
 tag_of(const RespClient *k, RespSays says)
 {
-	return (uint64_t) k->client.in_at << SAYS_BITS | says;
+	uint64_t row = says == RESP_AS_HELD || says == RESP_RECEIVERS ? 0 : k->timing.fails;
+
+	return row << COUNT_AT | (uint64_t) k->client.in_at << SAYS_BITS | says;
 }
 
 /* It need not wait for the transactions before it, which are in the log. */
@@ -401,6 +403,21 @@ is_condition(Status st)
 	return st == ST_NOT_FOUND || st == ST_CONDITION_FAILED;
 }
 
+/* Another command may be running by now, which has not failed. */
+static Status
+refuse_write(RespClient *k, const WriteOutcome *o, RespSays says)
+{
+	uint32_t running = k->timing.fails;
+	Status st;
+
+	if (k->txn != NULL)
+		return refuse_each(k, o->status, 1);
+	k->timing.fails = says == RESP_AS_HELD || says == RESP_RECEIVERS ? 0 : (uint32_t) (o->tag >> COUNT_AT);
+	st = refuse_each(k, o->status, says == RESP_AS_HELD ? (int) (o->tag >> COUNT_AT) : 1);
+	k->timing.fails = running;
+	return st;
+}
+
 static Status
 answer_outcome(RespClient *k, const WriteOutcome *o, RespSays says)
 {
@@ -409,7 +426,7 @@ answer_outcome(RespClient *k, const WriteOutcome *o, RespSays says)
 	if (says == RESP_ONE_OR_ZERO && (o->status == ST_OK || is_condition(o->status)))
 		return resp_int(k, o->status == ST_OK);
 	if (o->status != ST_OK)
-		return refuse_each(k, o->status, says == RESP_AS_HELD ? (int) (o->tag >> COUNT_AT) : 1);
+		return refuse_write(k, o, says);
 	if (says == RESP_AS_HELD)
 		return buf_append_slice(&k->client.out, o->answer);
 	if (says == RESP_RECEIVERS)

@@ -203,6 +203,16 @@ put_line(Buf *out, const char *code, const char *text)
 	return buf_append(out, "\r\n", 2);
 }
 
+void
+resp_count_failure(RespClient *k, bool rejected)
+{
+	if (k->timing.fails != 0 && client_is_put_back(&k->client))
+		resp_stats_count_repeated(k->timing.fails);
+	else if (k->timing.fails != 0)
+		resp_stats_count_failure(k->timing.fails, rejected);
+	k->timing.fails = 0;
+}
+
 Status
 resp_error(RespClient *k, const char *fmt, ...)
 {
@@ -213,6 +223,7 @@ resp_error(RespClient *k, const char *fmt, ...)
 	vsnprintf(text, sizeof text, fmt, args);
 	va_end(args);
 	audit_error(ST_BAD_REQUEST);
+	resp_count_failure(k, false);
 	return put_line(&k->client.out, "", text);
 }
 
@@ -286,6 +297,14 @@ say_moved(RespClient *k, Status *st)
 	return true;
 }
 
+/* Is a command refused so before it does anything? */
+static bool
+rejects(Status st)
+{
+	return st == ST_LOGIN_NEEDED || st == ST_DENIED || st == ST_WRONG_SHARD || st == ST_CROSS_SHARD ||
+		   st == ST_NOT_LEADER || st == ST_STARTING || st == ST_SHUTTING_DOWN || st == ST_NO_SPACE;
+}
+
 Status
 resp_refuse(RespClient *k, Status st)
 {
@@ -295,6 +314,7 @@ resp_refuse(RespClient *k, Status st)
 		return st; /* the whole transaction is refused */
 	if (route_takes(&k->router, st))
 		return ST_OK;
+	resp_count_failure(k, rejects(st));
 	if (st == ST_WRONG_SHARD && say_moved(k, &said))
 		return said;
 	if (!client_is_put_back(&k->client))

@@ -34,7 +34,9 @@ KV_CHECK Status resp_double(RespClient *k, double d);
 KV_CHECK Status resp_error(RespClient *k, const char *fmt, ...) KV_PRINTF(2, 3);
 /* The error for a Status, with the last status detail as text where clients need no certain words. */
 KV_CHECK Status resp_refuse(RespClient *k, Status st);
-/* The same without a client. */
+/* Both count the command that runs as failed, once. This is for other errors. rejected: it has not begun. */
+void resp_count_failure(RespClient *k, bool rejected);
+/* resp_refuse() without a client. */
 KV_CHECK Status resp_put_error(Buf *out, Status st, const char *text);
 
 #endif

@@ -12,6 +12,7 @@
 #include "backend/own_port.h"
 #include "backend/resp.h"
 #include "backend/route.h"
+#include "backend/slow.h"
 #include "backend/txn.h"
 #include "resp_parse.h"
 
@@ -33,6 +34,19 @@ typedef enum RespReply {
 	REPLY_SKIP, /* not that of the present command */
 	REPLY_SKIP_NEXT
 } RespReply;
+
+/* resp_timing.h. Rows are those of resp_stats.h; 0: none. */
+typedef struct RespTiming {
+	const struct RespCommand *command; /* of the request whose lap runs; NULL: none */
+	uint32_t row;                      /* that gets its time */
+	uint32_t weight;                   /* it is a sample for so many calls; 0: it is none */
+	uint32_t fails;                    /* the row that the next error counts for */
+	uint32_t waiting_row;              /* of batch.first */
+	SlowProtocol host;                 /* of a client that is `called` */
+	bool queues;                       /* `queued` is of the MULTI that is open */
+	SlowBatch batch;
+	RequestNote queued; /* the first key and script of the last MULTI */
+} RespTiming;
 
 /* A client, and what only this protocol has to know of it. */
 typedef struct RespClient {
@@ -62,7 +76,9 @@ typedef struct RespClient {
 	bool needs_proof;   /* of `node`, before any other command: the port is closed to Redis clients */
 	NodeLogin node;     /* which proves itself, and says for whom they are */
 	Buf for_shards;     /* requests that the other shards get after the commit: resp_shards.h */
+	bool monitors;      /* it has sent MONITOR */
 	Router router;
+	RespTiming timing;
 } RespClient;
 
 static inline RespClient *

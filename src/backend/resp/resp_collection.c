@@ -6,6 +6,7 @@
 #include "backend/work.h"
 #include "resp_answer.h"
 #include "resp_roster.h"
+#include "resp_timing.h"
 
 /* An answer takes at least so many bytes for each element. */
 #define ELEMENT_BYTES_MIN 6
@@ -60,7 +61,7 @@ resp_call_in(Txn *t, const RespRequest *r, RespHandler run)
 	Status st;
 
 	k->txn = t;
-	st = resp_call(k, r, run);
+	st = resp_timing_call(k, r, run);
 	k->txn = NULL;
 	return st;
 }

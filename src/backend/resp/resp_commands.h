@@ -90,6 +90,7 @@ typedef struct RespCommand {
 	X(info) \
 	X(key) \
 	X(list) \
+	X(monitor) \
 	X(multi) \
 	X(number) \
 	X(pop) \
@@ -104,6 +105,7 @@ typedef struct RespCommand {
 	X(server) \
 	X(set) \
 	X(set_algebra) \
+	X(slowlog) \
 	X(sort) \
 	X(stream) \
 	X(string) \

@@ -23,7 +23,7 @@
 #include "resp_multi.h"
 #include "resp_roster.h"
 #include "cluster/resp_slot_guess.h"
-#include "resp_stats.h"
+#include "resp_timing.h"
 #include "pubsub/resp_subscribe.h"
 #include "pubsub/resp_tracking.h"
 #include "resp_word.h"
@@ -192,6 +192,9 @@ find_command(RespClient *k, RespRequest *r)
 	}
 	if (!resp_has_arity(c, r->n)) {
 		KV_TRY(resp_commit(k));
+		k->timing.fails = resp_stats_row(c->name);
+		(void) resp_stats_count(k->timing.fails, 1);
+		resp_count_failure(k, true);
 		return resp_error(k, "ERR wrong number of arguments for '%s' command", c->name);
 	}
 	r->command = c;
@@ -346,8 +349,10 @@ run_pooled_multi(RespClient *k, const RespRequest *r)
 	KV_TRY(resp_before_txn(k));
 	op_end_read(&k->client);
 	mark = k->client.out.len;
-	if (resp_queueing(k))
+	if (resp_queueing(k)) {
+		resp_timing_queue(k, r);
 		KV_TRY(resp_queue(k, r, &taken));
+	}
 	if (!taken)
 		KV_TRY(resp_run_allowed(k, r));
 	return resp_hold_answer(k, mark);
@@ -368,7 +373,7 @@ dispatch(RespClient *k)
 	k->may_be_slow = (r.command->flags & (RESP_FAST | RESP_WRITE)) == 0;
 	count_command(r.command->counts);
 	activity_requests(r.command->name, !k->called); /* a call is one request of its own protocol */
-	resp_stats_count(r.command->name, 1);
+	resp_timing_begin(k, r.command);
 	if (k->needs_proof && !k->node.proved && !resp_command_is(r.command, "kvd|auth") &&
 		!resp_command_is(r.command, "kvd|passed"))
 		return resp_refuse_closed(k);
@@ -376,6 +381,8 @@ dispatch(RespClient *k)
 		return refuse_without_login(k, &r);
 	if (resp_only_listens(k) && !resp_listener_may(&r))
 		return resp_refuse_listener(k, &r);
+	if (monitor_wants())
+		resp_timing_show(k, &r, false);
 	if (!resp_script_admit(k, &r))
 		return refuse_debugging(k);
 	if (k->tracking != NULL)
@@ -390,6 +397,7 @@ dispatch(RespClient *k)
 	if (k->client.budgeted && (resp_queueing(k) || (r.command->flags & RESP_AT_ONCE) != 0))
 		return run_pooled_multi(k, &r);
 	if (resp_queueing(k)) {
+		resp_timing_queue(k, &r);
 		KV_TRY(resp_queue(k, &r, &taken));
 		if (taken)
 			return ST_OK;
@@ -481,6 +489,7 @@ answer_gets(RespClient *k, GetRun *run, Status st)
 			st = resp_values(k, run->key + at, run->n - at, OUT_FLUSH_BYTES, false, &done);
 		at += done;
 		if (st != ST_OK) {
+			k->timing.fails = resp_timing_row_of_get();
 			KV_TRY(resp_refuse(k, st));
 			at++;
 		}
@@ -547,7 +556,8 @@ get_run(RespClient *k, bool *taken)
 		run.n++;
 		end += used;
 	}
-	*taken = run.n > 1 && c->in_at >= k->alone_until && shortcut_is_on(SHORTCUT_GET_RUN);
+	*taken =
+		run.n > 1 && c->in_at >= k->alone_until && shortcut_is_on(SHORTCUT_GET_RUN) && !slow_wants_each();
 	if (!*taken)
 		return ST_OK;
 	shortcut_count(SHORTCUT_GET_RUN);
@@ -562,7 +572,7 @@ get_run(RespClient *k, bool *taken)
 	}
 	for (int i = 0; i < run.answered; i++)
 		count_command(PROTO_GET);
-	resp_stats_count(resp_find(slice_str("get"))->name, (uint64_t) run.answered);
+	resp_timing_gets(k, op_key_given(run.key[0]), (uint32_t) run.answered);
 	activity_requests("get", k->called ? 0 : (uint64_t) run.answered);
 	last = run.key[run.answered - 1];
 	c->in_at = (size_t) (last.data + last.len + 2 - c->in.data);
@@ -607,6 +617,8 @@ next_request(RespClient *k, Status *st)
 	RespFound found;
 	bool taken = false;
 
+	if (k->timing.command != NULL)
+		resp_timing_end(k, false);
 	k->request_at = c->in_at;
 	if (c->run.ops == 0 && !route_gathers(&k->router))
 		route_mark(&k->router, c->in_at, c->out.len);
@@ -735,6 +747,8 @@ resp_handle(Client *c)
 
 	KV_TRY(check_kill(k));
 	renew_card(k);
+	stopwatch_restart();
+	k->timing.batch.waiting = 0;
 	k->answered = c->out.len;
 	k->alone_until = 0;
 	k->router.tries = (RouteTries){ 0 };
@@ -749,6 +763,7 @@ resp_handle(Client *c)
 			st = finish(k);
 	} while (go_back(k, &st));
 	op_end_read(c);
+	resp_timing_end(k, true);
 	renew_card(k);
 	return st;
 }

@@ -26,7 +26,7 @@ static const struct {
 	{ "quit", false },          { "reset", false },      { "watch", false },       { "unwatch", false },
 	{ "asking", false },        { "readonly", false },   { "readwrite", false },   { "subscribe", false },
 	{ "psubscribe", false },    { "ssubscribe", false }, { "unsubscribe", false }, { "punsubscribe", false },
-	{ "sunsubscribe", false },  { "wait", false },
+	{ "sunsubscribe", false },  { "wait", false },       { "monitor", false },
 };
 
 static bool
@@ -100,6 +100,7 @@ run_commands(Client *host, int database, Slice commands)
 	Status st;
 
 	guest.database = database;
+	guest.timing.host = host->protocol->setting == 0 ? SLOW_BINARY : SLOW_HTTP;
 	guest.wants_debugger = false;
 	c->own_version = host->own_version;
 	c->told_version = host->told_version;

@@ -22,14 +22,15 @@ typedef struct Join {
 	size_t end; /* of the last one in the input */
 } Join;
 
-/* Shards, tracking, CLIENT REPLY and the audit of keys all need to see each request by itself. */
+/* Shards, tracking, CLIENT REPLY, MONITOR and the audit of keys all need to see each request by itself. */
 static bool
 may_join(const RespClient *k)
 {
 	const Client *c = &k->client;
 
 	return c->in_at < c->in.len && c->in_at > k->alone_until && route_all_here() && k->parser.room <= 1 &&
-		   k->tracking == NULL && k->reply == REPLY_ON && !audit_keys_on() && shortcut_is_on(SHORTCUT_JOIN);
+		   k->tracking == NULL && k->reply == REPLY_ON && !audit_keys_on() && shortcut_is_on(SHORTCUT_JOIN) &&
+		   !slow_wants_each();
 }
 
 /* Strings do not join, because a watcher gets each value of a string. Of a collection it only gets the size. */
@@ -117,7 +118,7 @@ run_joined(RespClient *k, Join *j, bool *taken)
 	for (int i = 1; i < j->n; i++) {
 		count_command(j->request[i].command->counts);
 		activity_requests(j->request[i].command->name, !k->called);
-		resp_stats_count(j->request[i].command->name, 1);
+		(void) resp_stats_count(resp_stats_row(j->request[i].command->name), 1);
 	}
 	return st == ST_OK ? ST_OK : resp_refuse_txn(k, st, j->n);
 }

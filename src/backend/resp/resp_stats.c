@@ -1,16 +1,12 @@
 /*
- * resp_stats.c - counts of commands and errors, in two hash tables that only grow. Any backend writes any field.
+ * resp_stats.c - counts of errors, in a table that only grows. Any backend writes any field.
  */
 #include "resp_stats.h"
 
 #include <stdatomic.h>
 
 #include "common/hash.h"
-#include "ipc/procslot.h"
 
-#define COMMANDS 1024 /* a power of two, at least twice the commands */
-/* Backends count in different copies, so that they rarely share a cache line. */
-#define STRIPES 4
 /* Scripts can make up any number of codes. Further ones are not counted. */
 #define ERRORS 128
 #define CODE_MAX 32
@@ -23,9 +19,7 @@ typedef struct ErrorCount {
 } ErrorCount;
 
 typedef struct Stats {
-	_Alignas(64) _Atomic(const char *) name[COMMANDS]; /* all backends have a row at the same address */
-	_Atomic uint64_t calls[STRIPES][COMMANDS];
-	ErrorCount error[ERRORS];
+	_Alignas(64) ErrorCount error[ERRORS];
 } Stats;
 
 static Stats *stats; /* NULL in programs that only encode answers */
@@ -33,30 +27,14 @@ static Stats *stats; /* NULL in programs that only encode answers */
 size_t
 resp_stats_shmem_size(void)
 {
-	return sizeof(Stats);
+	return sizeof(Stats) + resp_command_stats_shmem_size();
 }
 
 void
 resp_stats_shmem_init(void *mem)
 {
 	stats = memset(mem, 0, sizeof(Stats));
-}
-
-void
-resp_stats_count(const char *name, uint64_t calls)
-{
-	size_t at = (size_t) hash_mix((uintptr_t) name) % COMMANDS;
-
-	for (;; at = (at + 1) % COMMANDS) {
-		const char *there = atomic_load_explicit(&stats->name[at], memory_order_relaxed);
-
-		if (there == NULL && atomic_compare_exchange_strong(&stats->name[at], &there, name))
-			break;
-		if (there == name)
-			break;
-	}
-	atomic_fetch_add_explicit(&stats->calls[(unsigned) my_slot_no % STRIPES][at], calls,
-							  memory_order_relaxed);
+	resp_command_stats_shmem_init(stats + 1);
 }
 
 /* The code becomes part of a name in INFO, so it has capitals, digits and underscores only. */
@@ -99,27 +77,9 @@ resp_stats_count_error(Slice error)
 void
 resp_stats_reset(void)
 {
-	for (size_t stripe = 0; stripe < STRIPES; stripe++)
-		for (size_t i = 0; i < COMMANDS; i++)
-			atomic_store(&stats->calls[stripe][i], 0);
+	resp_command_stats_reset();
 	for (size_t i = 0; i < ERRORS; i++)
 		atomic_store(&stats->error[i].count, 0);
-}
-
-/* Commands are not timed one by one. Tools that parse these lines need the fields all the same. */
-Status
-resp_stats_put_commands(Buf *out)
-{
-	for (size_t i = 0; i < COMMANDS; i++) {
-		uint64_t calls = 0;
-
-		for (size_t stripe = 0; stripe < STRIPES; stripe++)
-			calls += atomic_load(&stats->calls[stripe][i]);
-		if (calls > 0)
-			KV_TRY(buf_printf(out, "cmdstat_%s:calls=%llu,usec=0,usec_per_call=0.00\r\n",
-							  atomic_load(&stats->name[i]), (unsigned long long) calls));
-	}
-	return ST_OK;
 }
 
 Status

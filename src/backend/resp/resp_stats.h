@@ -10,13 +10,43 @@
 size_t resp_stats_shmem_size(void);
 void resp_stats_shmem_init(void *mem);
 
-/* name: the pointer in the command's row. */
-void resp_stats_count(const char *name, uint64_t calls);
 /* The first word of the error counts. */
 void resp_stats_count_error(Slice error);
 void resp_stats_reset(void);
-/* The lines of the sections commandstats and errorstats. */
-KV_CHECK Status resp_stats_put_commands(Buf *out);
+/* The lines of the section errorstats. */
 KV_CHECK Status resp_stats_put_errors(Buf *out);
+
+/* ---- resp_command_stats.c */
+
+/* For the functions above */
+size_t resp_command_stats_shmem_size(void);
+void resp_command_stats_shmem_init(void *mem);
+void resp_command_stats_reset(void);
+
+/* The command's row, which is never 0. name: the pointer in its RespCommand. */
+uint32_t resp_stats_row(const char *name);
+/* Returns for how many calls the time of these is to count. Mostly 0: they need not be timed. */
+uint32_t resp_stats_count(uint32_t row, uint32_t calls);
+/* So many calls took this time together. calls 0: it is further time of calls that are timed already. */
+void resp_stats_time(uint32_t row, uint64_t ticks, uint32_t calls);
+/* A call that was counted has failed, or was rejected before it began. */
+void resp_stats_count_failure(uint32_t row, bool rejected);
+/* A pool backend has put it back, so it will be counted again. */
+void resp_stats_count_repeated(uint32_t row);
+
+#define RESP_STATS_BUCKETS 28
+
+typedef struct RespCommandStats {
+	const char *name;
+	uint64_t calls, us, failed, rejected;
+	uint64_t bucket
+		[RESP_STATS_BUCKETS]; /* i: calls that took at most 2^i microseconds, and more than half of that */
+	uint64_t timed;           /* their sum */
+} RespCommandStats;
+/* The next command that was sent. *row is 0 at first. False: there is none. */
+bool resp_stats_next(uint32_t *row, RespCommandStats *out);
+/* The lines of the sections commandstats and latencystats. */
+KV_CHECK Status resp_stats_put_commands(Buf *out);
+KV_CHECK Status resp_stats_put_percentiles(Buf *out);
 
 #endif

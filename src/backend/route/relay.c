@@ -19,6 +19,7 @@
 #include "common/proto.h"
 #include "ipc/childsig.h"
 #include "ipc/procslot.h"
+#include "ipc/stopwatch.h"
 #include "port/clock.h"
 #include "port/net.h"
 #include "port/tls.h"
@@ -81,7 +82,9 @@ link_wait(const Relay *r, int want, uint64_t *deadline_ns)
 		return false;
 	now += UINT64_C(1000000) * LOOK_MS;
 	before = activity_wait(WAITS_FOR_NODE);
+	stopwatch_wait();
 	ready = wait_or_work(r, want, now < *deadline_ns ? now : *deadline_ns);
+	stopwatch_waited(SPENT_OTHER);
 	(void) activity_wait(before);
 	return ready >= 0;
 }

@@ -303,6 +303,17 @@ const Command command_table[] = {
 	  "  --interval TIME    the time between two frames (default: 1s)\n"
 	  "  --once             print one frame, also on a terminal\n",
 	  run_top, 0, 0, { VALUE("--interval"), FLAG("--once") } },
+	{ "slow", "[--count N | --reset]", "show the slow requests of a node, and where their time went",
+	  "The newest come first. A request is slow from slow_request_us on (10 ms). Its time goes to:\n"
+	  "  cpu                computing, or waiting for a free processor\n"
+	  "  disk               reading files, or waiting for compaction\n"
+	  "  sync               waiting until its write is on the disks of a majority\n"
+	  "  conflicts          attempts that were repeated, because other clients changed its keys\n"
+	  "  other              other waits, mostly for the leader or another shard\n"
+	  "\"+3\" after a command: so many further requests shared that time. --format json gives all times.\n"
+	  "  --count N          show at most N requests (default 20)\n"
+	  "  --reset            forget all of them\n",
+	  run_slow, 0, 0, { VALUE("--count"), FLAG("--reset") } },
 	{ "config", "[list [NAME] | get NAME | set NAME VALUE | reset NAME | reload]",
 	  "show or change the server's settings",
 	  "  list [NAME]        all settings, or one, with source, default and meaning\n"

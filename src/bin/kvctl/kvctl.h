@@ -290,6 +290,7 @@ int run_ping(Ctl *ctl, const Args *a);
 int run_stats(Ctl *ctl, const Args *a);
 int run_config(Ctl *ctl, const Args *a);
 int run_checkpoint(Ctl *ctl, const Args *a);
+int run_slow(Ctl *ctl, const Args *a);
 int run_cluster(Ctl *ctl, const Args *a);
 int run_shard(Ctl *ctl, const Args *a);
 int run_backup(Ctl *ctl, const Args *a);

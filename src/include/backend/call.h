@@ -106,6 +106,7 @@ typedef struct CallMethod {
 	bool
 		repeatable; /* it does no harm when it is done twice, so it is sent again if a leader gave no answer */
 	bool any_shards; /* it is served also where there are several shards, or keys are hashed */
+	bool waits;      /* on purpose, so the time at the leader does not make a forwarded call slow */
 	size_t state_size;
 	Status (*step)(Call *call);
 	/* Free what the state holds. It runs once after the last step, under the call's identity. May be NULL. */
@@ -124,6 +125,8 @@ typedef struct CallService {
 	Status (*from_json)(const CallMethod *method, Slice *text, Buf *out);
 	/* Append a reply as one JSON object, without a line break. */
 	Status (*to_json)(const CallMethod *method, Slice reply, Buf *out);
+	/* The first key that a request names, for the log of slow requests. Empty: it has none. */
+	Slice (*key_of)(const CallMethod *method, Slice request);
 } CallService;
 #define CALL_METHODS_MAX 64
 

@@ -48,6 +48,8 @@ void delegate_wait_a_while(uint64_t us);
 void delegate_ask_time(void);
 /* When it had, as clock_mono_ns(); 0: it was not asked for, or nothing was left to the WAL writer since. */
 uint64_t delegate_sent_ns(void);
+/* When my last reply that was sent had gone, as ticks_now(). REQUIRES !delegate_pending(). */
+uint64_t delegate_sent_ticks(void);
 /*
  * The connection ends, another may come: wait, and let the WAL writer close its descriptor of the socket. True: it may
  * have one.

@@ -89,7 +89,7 @@ value_block_read(uint64_t file_id, uint64_t offset, uint32_t most, Buf *own, Sli
 	own->len = 0;
 	KV_TRY(buf_reserve(own, want));
 	KV_TRY(block_file(&f, &fd));
-	KV_TRY(fs_pread(fd, own->data, want, offset - VALUE_PREFIX, &got));
+	KV_TRY(block_pread(fd, own->data, want, offset - VALUE_PREFIX, &got));
 	size = got < VALUE_PREFIX ? 0 : get_u32(own->data);
 	if (size == 0 || size > most || got < VALUE_PREFIX + (size_t) size + BLOCK_TRAILER)
 		return block_damaged(&f, offset, "impossible size");

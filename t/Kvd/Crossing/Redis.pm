@@ -53,7 +53,7 @@ my @TRAITS = (
 	[ qr/\Aclient\|list\z/, needs => undef ],
 	[ qr/\Akvd\|(?:clients|hotkeys)\z/, needs => undef, compare => 'access', not_redis => 1 ],
 	[ qr/\Aobject\|freq\z/, compare => 'access', not_redis => 1 ],
-	[ qr/\A(?:lastsave|client\|no-evict|config\|get|latency\|latest|module\|list|slowlog\|(?:get|len))\z/,
+	[ qr/\A(?:lastsave|client\|no-evict|config\|get|module\|list|(?:latency|slowlog)\|(?!reset).*)\z/,
 		needs => 'monitor' ],
 );
 
@@ -70,6 +70,7 @@ sub new
 	my $client = Kvd::Redis->new($site->leader->port);
 	$client->call('AUTH', @{ $site->login_of({ user => $site->ADMIN }) }{qw(user password)});
 	my %commands = map { ($_->{name} => $_) } Kvd::Crossing::RedisSyntax::read_commands($client);
+	delete $commands{monitor}; # its lines answer no request
 	delete $commands{'function|flush'} if !has_lua(); # everybody may flush while there is no library
 	return bless { name => "RESP$version", family => 'Redis', version => $version, commands => \%commands }, $class;
 }

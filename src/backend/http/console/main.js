@@ -11,6 +11,7 @@ import { showLost, showNoPermission, showOverview } from './overview.js';
 import { pagesOf } from './permissions.js';
 import { getMe, getShards, getStatus, Refusal } from './server.js';
 import { showSettings } from './settings.js';
+import { showSlow } from './slow.js';
 
 /** @typedef {import('./server.js').Me} Me */
 /** @typedef {import('./server.js').Shard} Shard */
@@ -21,7 +22,7 @@ const SLOW_POLL_MS = 5000;
 /** After so many failures in a row it is asked less often. */
 const PATIENCE = 10;
 
-const PAGES = ['overview', 'keys', 'locks', 'clients', 'settings'];
+const PAGES = ['overview', 'keys', 'locks', 'clients', 'slow', 'settings'];
 
 /** @type {Me | null} */
 let me = null;
@@ -53,6 +54,8 @@ function showPage() {
 		showLocks(me).catch(() => undefined); /* watch() asks again, and reports a failure */
 	if (page === 'clients' && me)
 		showClients(me).catch(() => undefined);
+	if (page === 'slow')
+		showSlow().catch(() => undefined);
 	if (page === 'settings')
 		void showSettings(me?.admin);
 }
@@ -101,6 +104,8 @@ async function refresh() {
 		await showLocks(user);
 	if (!byId('clients').hidden)
 		await showClients(user);
+	if (!byId('slow').hidden)
+		await showSlow();
 	if (!user.monitor) {
 		showNoPermission();
 		return;

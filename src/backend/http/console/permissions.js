@@ -43,6 +43,6 @@ export function pagesOf(me) {
 	const keys = me.grants.some((grant) => grant.read || grant.write);
 	const locks = me.monitor || me.grants.some((grant) => grant.read);
 	const clients = me.monitor || me.user !== null;
-	return [me.monitor && 'overview', keys && 'keys', locks && 'locks', clients && 'clients', me.monitor && 'settings']
-		.flatMap((page) => page || []);
+	return [me.monitor && 'overview', keys && 'keys', locks && 'locks', clients && 'clients', me.monitor && 'slow',
+		me.monitor && 'settings'].flatMap((page) => page || []);
 }

@@ -459,6 +459,13 @@ export const getLeases = () => getList(`v1/lease?${FORWARD}`, 'leases');
 /** @returns {Promise<{ items: Watcher[], more: boolean }>} */
 export const getWatchers = () => getList('v1/watchers', 'watchers');
 
+/* ---- slow requests */
+
+/** @typedef {Record<string, any>} SlowRequest  an element of GET /v1/slow */
+
+/** @returns {Promise<{ requests: SlowRequest[], slow_request_us: number | null }>} */
+export const getSlowRequests = () => getJson('v1/slow');
+
 /* ---- settings */
 
 /**

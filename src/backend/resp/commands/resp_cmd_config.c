@@ -71,7 +71,10 @@ static const Parameter parameters[] = {
 	{ .name = "dir", .tell = tell_dir },
 	{ .name = "enable-debug-command", .text = "no" },
 	{ .name = "enable-module-command", .text = "no" },
-	{ .name = "latency-monitor-threshold", .text = "0" },
+	{ .name = "latency-monitor-threshold",
+	  .number = &config.latency_event_time,
+	  .unit = 1,
+	  .setting = "latency_event_time" },
 	{ .name = "logfile", .text = config.log_file },
 	{ .name = "maxclients", .number = &config.max_connections, .unit = 1 },
 	{ .name = "maxmemory", .text = "0" },
@@ -89,8 +92,11 @@ static const Parameter parameters[] = {
 	{ .name = "requirepass", .text = "" },
 	{ .name = "save", .text = "" },
 	{ .name = "slave-read-only", .text = "no" },
-	{ .name = "slowlog-log-slower-than", .text = "-1" },
-	{ .name = "slowlog-max-len", .text = "0" },
+	{ .name = "slowlog-log-slower-than",
+	  .number = &config.slow_request_us,
+	  .unit = 1,
+	  .setting = "slow_request_us" },
+	{ .name = "slowlog-max-len", .number = &config.slow_log_length, .unit = 1, .setting = "slow_log_length" },
 	{ .name = "tcp-keepalive", .number = &config.tcp_keepalive, .unit = 1000, .setting = "tcp_keepalive" },
 	{ .name = "timeout", .number = &config.idle_timeout, .unit = 1000, .setting = "idle_timeout" },
 	{ .name = "unixsocket", .text = "" },
@@ -174,6 +180,8 @@ set_parameter(const Parameter *p, Slice value)
 		return ST_OK;
 	if (p->setting == NULL)
 		return status_fail(ST_BAD_REQUEST, "can't set immutable config");
+	if (p->number == &config.slow_request_us && integer_parse(value, &n) && n < 0)
+		return op_config_set(p->setting, "-1");
 	if (!integer_parse(value, &n) || n < 0 || n > INT64_MAX / p->unit)
 		return status_fail(ST_BAD_REQUEST, "argument must be a number that is not negative");
 	n *= p->unit;

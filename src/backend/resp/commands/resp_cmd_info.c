@@ -255,6 +255,13 @@ put_cluster(Buf *b, const Figures *f)
 }
 
 static Status
+put_latencystats(Buf *b, const Figures *f)
+{
+	(void) f;
+	return resp_stats_put_percentiles(b);
+}
+
+static Status
 put_commandstats(Buf *b, const Figures *f)
 {
 	(void) f;
@@ -313,6 +320,7 @@ static const struct {
 	{ "cpu", "CPU", put_cpu, true },
 	{ "commandstats", "Commandstats", put_commandstats, true },
 	{ "errorstats", "Errorstats", put_errorstats, true },
+	{ "latencystats", "Latencystats", put_latencystats, true },
 	{ "cluster", "Cluster", put_cluster, false },
 	{ "keyspace", "Keyspace", NULL, false },
 };
@@ -338,7 +346,8 @@ put_sections(RespClient *k, const RespRequest *r, Buf *b)
 		KV_TRY(counters_emit(take_figure, &f));
 	for (size_t i = 0; i < sizeof sections / sizeof *sections; i++) {
 		bool hidden = sections[i].for_monitors && !f.monitors;
-		bool included = all || (usual && sections[i].put != put_commandstats);
+		bool included =
+			all || (usual && sections[i].put != put_commandstats && sections[i].put != put_latencystats);
 
 		/* A script that counts all keys conflicts with every write, so it has to ask for that. */
 		included &= k->txn == NULL || sections[i].put != NULL;

@@ -203,13 +203,6 @@ cmd_none(RespClient *k, const RespRequest *r)
 }
 
 static Status
-cmd_zero(RespClient *k, const RespRequest *r)
-{
-	(void) r;
-	return resp_int(k, 0);
-}
-
-static Status
 cmd_memory_usage(RespClient *k, const RespRequest *r)
 {
 	uint64_t parts = 0;
@@ -237,12 +230,6 @@ const RespCommand resp_server_commands[] = {
 	  "server", "[SCHEDULE]", "Begins to write what is in memory to tables." },
 	{ "lastsave", cmd_lastsave, 1, RESP_ALONE | RESP_IN_SCRIPT | RESP_FAST, ACCESS_MONITOR, RESP_NO_KEYS,
 	  PROTO_PING, "server", "", "Returns the present time: all that is written is saved." },
-	{ "latency", cmd_none, -2, RESP_ALONE | RESP_ADMIN | RESP_PARENT, ACCESS_MONITOR, RESP_NO_KEYS,
-	  PROTO_STATS, "server", "", "Commands about latency." },
-	{ "latency|latest", cmd_none, 2, RESP_ALONE | RESP_ADMIN, ACCESS_MONITOR, RESP_NO_KEYS, PROTO_STATS,
-	  "server", "", "Returns nothing: see kvctl stats." },
-	{ "latency|reset", cmd_zero, -2, RESP_ALONE | RESP_ADMIN, ACCESS_ADMIN, RESP_NO_KEYS, PROTO_STATS,
-	  "server", "[event ...]", "Does nothing." },
 	{ "memory", cmd_memory_usage, -2, RESP_READ | RESP_PARENT, ACCESS_KEYS, RESP_NO_KEYS, PROTO_GET, "server",
 	  "", "Commands about memory." },
 	{ "memory|usage", cmd_memory_usage, -3, RESP_READ, ACCESS_KEYS, RESP_KEY(2), PROTO_GET, "server",
@@ -255,14 +242,6 @@ const RespCommand resp_server_commands[] = {
 	  PROTO_CLUSTER, "server", "", "Tells whether this node leads, and where the others are." },
 	{ "save", cmd_save, 1, RESP_ALONE | RESP_ADMIN | RESP_NO_MULTI, ACCESS_ADMIN, RESP_NO_KEYS,
 	  PROTO_CHECKPOINT, "server", "", "Writes what is in memory to tables." },
-	{ "slowlog", cmd_none, -2, RESP_ALONE | RESP_ADMIN | RESP_PARENT, ACCESS_MONITOR, RESP_NO_KEYS,
-	  PROTO_STATS, "server", "", "Commands about slow requests." },
-	{ "slowlog|get", cmd_none, -2, RESP_ALONE | RESP_IN_SCRIPT | RESP_ADMIN, ACCESS_MONITOR, RESP_NO_KEYS,
-	  PROTO_STATS, "server", "[count]", "Returns an empty list: slow requests are not kept." },
-	{ "slowlog|len", cmd_zero, 2, RESP_ALONE | RESP_IN_SCRIPT | RESP_ADMIN, ACCESS_MONITOR, RESP_NO_KEYS,
-	  PROTO_STATS, "server", "", "Returns 0." },
-	{ "slowlog|reset", resp_cmd_nothing_to_do, 2, RESP_ALONE | RESP_IN_SCRIPT | RESP_ADMIN, ACCESS_ADMIN,
-	  RESP_NO_KEYS, PROTO_STATS, "server", "", "Does nothing." },
 	{ "time", cmd_time, 1, RESP_ALONE | RESP_PURE | RESP_FAST, ACCESS_FREE, RESP_NO_KEYS, PROTO_PING,
 	  "server", "", "Returns the time of the server." },
 	{ 0 },

@@ -15,6 +15,7 @@
 #include "port/clock.h"
 #include "resp_announce.h"
 #include "resp_answer.h"
+#include "resp_monitor.h"
 #include "resp_subscribe.h"
 #include "resp_tracking.h"
 #include "storage/history.h"
@@ -159,7 +160,8 @@ resp_feed_settle(RespClient *k)
 		free(k->feed);
 		k->feed = NULL;
 	}
-	k->client.subscribed = k->subscriptions != NULL || k->tracking != NULL || k->counts_for_follower;
+	k->client.subscribed =
+		k->subscriptions != NULL || k->tracking != NULL || k->counts_for_follower || k->monitors;
 	k->entered = false;
 	resp_feed_hurry(k);
 }
@@ -167,7 +169,7 @@ resp_feed_settle(RespClient *k)
 void
 resp_feed_end(RespClient *k)
 {
-	k->counts_for_follower = false;
+	k->counts_for_follower = k->monitors = false;
 	resp_tracking_end(k);
 	resp_unsubscribe_all(k);
 	resp_channels_end();
@@ -317,5 +319,5 @@ resp_feed_put_due(Client *c)
 	KV_TRY(resp_tracking_put_mail(k));
 	if (c->due_ns == WAIT_FOREVER)
 		c->due_ns = next_due_ns(k);
-	return ST_OK;
+	return k->monitors ? resp_monitor_put_due(k) : ST_OK;
 }

@@ -14,7 +14,7 @@
 #include "resp_answer.h"
 #include "resp_collection.h"
 #include "cluster/resp_shards.h"
-#include "resp_stats.h"
+#include "resp_timing.h"
 
 /* SCRIPT KILL ends scripts that have run for this long. From then on they renew their read at this interval, too. */
 #define SLOW_NS (100 * MS_NS)
@@ -204,10 +204,12 @@ run_command(Host *h, const RespRequest *r, int version)
 		KV_TRY(check_shard(h, r));
 	KV_TRY(rights_command(r->command->access, r->command->name));
 	count_command(r->command->counts);
-	resp_stats_count(r->command->name, 1);
+	(void) resp_stats_count(resp_stats_row(r->command->name), 1);
+	if (monitor_wants())
+		resp_timing_show(k, r, true);
 	k->version = version;
 	k->in_script = true;
-	st = resp_call(k, r, r->command->run);
+	st = resp_timing_call(k, r, r->command->run);
 	k->in_script = false;
 	k->version = own_version;
 	KV_TRY(st);

@@ -1,0 +1,79 @@
+/*
+ * task_time.c - where the time of a call goes, for the log of slow requests; and its line for MONITOR.
+ *
+ * Calls overlap, so each has a lap of its own. The time that a task spends in a state goes to that state's kind.
+ */
+#include "backend/monitor.h"
+#include "calls_internal.h"
+
+static const SpentKind kind_of_state[TASK_STATES] = {
+	[TASK_RECEIVING] = SPENT_ON_PURPOSE, [TASK_READY] = SPENT_CPU,          [TASK_RUNNING] = SPENT_CPU,
+	[TASK_PAUSED] = SPENT_CPU,           [TASK_WAITING] = SPENT_ON_PURPOSE, [TASK_HELD] = SPENT_OTHER,
+	[TASK_WRITING] = SPENT_SYNC,         [TASK_UNSENT] = SPENT_OTHER,       [TASK_FORWARDED] = SPENT_OTHER,
+	[TASK_DONE] = SPENT_ON_PURPOSE,
+};
+
+/* False: it is no call of the service. */
+static bool
+describe(const Task *t, RequestNote *note)
+{
+	const CallMethod *m = t->call.method;
+
+	if (m->path[0] == '\0')
+		return false;
+	note_begin(note, SLOW_ETCD, strrchr(m->path, '/') + 1, 0);
+	if (m->kind != CALL_STREAM)
+		note_set_key(note, loop.service->key_of(m, t->call.request));
+	return true;
+}
+
+static void
+charge(Task *t)
+{
+	uint64_t now = ticks_now();
+
+	if (t->state == TASK_RUNNING) {
+		Lap step = stopwatch_lap();
+
+		lap_add(&t->lap, &step);
+	} else if (t->state == TASK_WAITING) {
+		t->lap = (Lap){ 0 };
+	} else if (t->state != TASK_HELD || !t->awaits_login) {
+		t->lap.ticks[kind_of_state[t->state]] += ticks_between(t->state_since, now);
+	}
+	if (t->call.rounds != t->lap_rounds)
+		lap_conflict(&t->lap);
+	t->lap_rounds = t->call.rounds;
+	t->state_since = now;
+}
+
+static void
+judge(Task *t)
+{
+	const Identity *who = t->who != NULL ? t->who : &loop.identity;
+	RequestNote note;
+
+	if (t->call.method->waits)
+		lap_move(&t->lap, SPENT_OTHER, SPENT_ON_PURPOSE);
+	if (t->answered_ahead && describe(t, &note))
+		slow_answer_ahead(&note, &t->lap, who);
+	else if (lap_total(&t->lap) >= atomic_load_explicit(slow_limit, memory_order_relaxed) &&
+			 describe(t, &note))
+		slow_judge_lap(&note, &t->lap, who);
+}
+
+void
+task_time_move(Task *t, TaskState next)
+{
+	RequestNote note;
+
+	charge(t);
+	if (next == TASK_DONE && t->state != TASK_DONE && t->unary)
+		judge(t);
+	if (next != TASK_RUNNING)
+		return;
+	if (!t->shown && t->parent == NULL && monitor_wants() && describe(t, &note))
+		monitor_show(&note, NULL, 0, false);
+	t->shown = true;
+	stopwatch.began = t->state_since;
+}

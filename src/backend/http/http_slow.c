@@ -1,0 +1,145 @@
+/*
+ * http_slow.c - HTTP and the log of slow requests: what a request asks for, and GET /v1/slow. A backend.
+ */
+#include <stdio.h>
+
+#include "backend/monitor.h"
+#include "backend/slow_log.h"
+#include "common/json.h"
+#include "http_json.h"
+#include "http_options.h"
+
+/* ---- requests */
+
+/* The key is what follows the route in the path, or one of these options. Other options may hold values. */
+static void
+describe_key(const HttpHead *h, const char *route, RequestNote *note)
+{
+	static const char *const options[] = { "key", "prefix", "start" };
+	size_t before = strcmp(route, "/KEY") == 0 ? 1 : strlen(route) + 1;
+	Status st = ST_NOT_FOUND;
+	Buf key = { 0 };
+	Slice given;
+
+	if (h->path.len > before && strcmp(route, "/v1/lease") != 0)
+		st = http_decode(slice_of(h->path.data + before, h->path.len - before), false, &key);
+	for (size_t i = 0; i < sizeof options / sizeof *options && st == ST_NOT_FOUND; i++)
+		if (http_option_value(h, options[i], &given))
+			st = http_decode_query(given, &key);
+	if (st == ST_OK)
+		note_set_key(note, slice_buf(&key));
+	buf_free(&key);
+}
+
+/* False: the path is unknown, or what the request carries is described by itself. */
+static bool
+describe(const HttpClient *k, const HttpHead *h, RequestNote *note)
+{
+	const char *route = http_route_name(k, h);
+	char command[SLOW_TEXT];
+
+	if (route == NULL || h->method == HTTP_OTHER || strcmp(route, "/v3") == 0 ||
+		strcmp(route, "/v1/call") == 0)
+		return false;
+	snprintf(command, sizeof command, "%s %s", http_method_name(h->method), route);
+	note_begin(note, SLOW_HTTP, command, k->client.in_at);
+	note->waits =
+		strcmp(route, "/v1/watch") == 0 || strcmp(route, "/v1/lock") == 0 || http_has_option(h, "wait");
+	describe_key(h, route, note);
+	return true;
+}
+
+void
+http_show(const HttpClient *k, const HttpHead *h)
+{
+	RequestNote note;
+
+	if (k->admitted == ST_OK && describe(k, h, &note))
+		monitor_show(&note, NULL, 0, false);
+}
+
+void
+http_judge(HttpClient *k, const HttpHead *h)
+{
+	RequestNote note;
+	bool described = h != NULL && !client_is_put_back(&k->client) && describe(k, h, &note);
+
+	(void) slow_judge(&k->slow, described ? &note : NULL, 1);
+}
+
+void
+http_note_waiting(HttpClient *k, const HttpHead *h)
+{
+	if (k->slow.waiting > 0 || describe(k, h, &k->slow.first))
+		k->slow.waiting++;
+}
+
+/* ---- the page */
+
+static Status
+put_key(Buf *b, const RequestNote *n)
+{
+	bool visible = note_key_is_visible(n);
+
+	if (n->key_len > 0 && visible) {
+		KV_TRY(buf_append(b, ",", 1));
+		KV_TRY(json_put_bytes(b, "key", note_shown_key(n)));
+	} else {
+		KV_TRY(http_json_text(b, "key", NULL));
+	}
+	KV_TRY(http_json_flag(b, "key_cut", visible && n->key_len > SLOW_KEY_BYTES));
+	return http_json_flag(b, "key_hidden", !visible);
+}
+
+static Status
+put_entry(Buf *b, const SlowEntry *e)
+{
+	char name[32];
+
+	KV_TRY(http_json_element(b, '{'));
+	KV_TRY(http_json_number(b, "id", true, e->id));
+	KV_TRY(http_json_number(b, "time_ms", true, e->time_ms));
+	KV_TRY(http_json_number(b, "total_us", true, e->total_us));
+	for (int i = 0; i < SPENT_ON_PURPOSE; i++) {
+		snprintf(name, sizeof name, "%s_us", spent_name((SpentKind) i));
+		KV_TRY(http_json_number(b, name, true, e->us[i]));
+	}
+	KV_TRY(http_json_number(b, "requests", true, e->requests));
+	KV_TRY(http_json_text(b, "protocol", slow_protocol_name(e->note.protocol)));
+	KV_TRY(http_json_text(b, "user", e->user));
+	KV_TRY(http_json_text(b, "address", e->address));
+	KV_TRY(http_json_text(b, "client", e->client));
+	KV_TRY(http_json_text(b, "command", e->note.command));
+	KV_TRY(http_json_text(b, "script", e->note.script));
+	KV_TRY(http_json_number(b, "database", true, e->note.database));
+	KV_TRY(put_key(b, &e->note));
+	return http_json_close(b, '}');
+}
+
+static Status
+put_all(Buf *b, Buf *entries)
+{
+	KV_TRY(slow_log_read(SLOW_LOG_MAX, entries));
+	KV_TRY(buf_append(b, "{", 1));
+	KV_TRY(http_json_number(b, "slow_request_us", config.slow_request_us >= 0,
+							(uint64_t) config.slow_request_us));
+	KV_TRY(http_json_open(b, "requests", '['));
+	for (size_t at = 0; at < entries->len; at += sizeof(SlowEntry))
+		KV_TRY(put_entry(b, (const SlowEntry *) (const void *) (entries->data + at)));
+	KV_TRY(http_json_close(b, ']'));
+	return buf_append(b, "}\n", 2);
+}
+
+Status
+http_slow(HttpClient *k, const HttpHead *h, HttpAnswer *a)
+{
+	Buf entries = { 0 };
+	Status st;
+
+	(void) h;
+	a->type = "application/json";
+	rights_look();
+	st = put_all(&k->body, &entries);
+	buf_free(&entries);
+	return st;
+}

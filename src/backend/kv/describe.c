@@ -1,0 +1,123 @@
+/*
+ * describe.c - what a request of the binary protocol asks for: for the log of slow requests, and for MONITOR.
+ *
+ * It may run before or after the request's handler, and the request may be malformed.
+ */
+#include "backend/monitor.h"
+#include "kv_client.h"
+
+#define OP_FLAG_TTL 1
+
+/* Commands that wait on purpose, perhaps at another node, or that pace themselves. */
+static const bool waits[PROTO_COMMANDS] = {
+	[PROTO_WATCH] = true,         [PROTO_LOCK] = true,       [PROTO_AUTH] = true, [PROTO_LOG_READ] = true,
+	[PROTO_SNAPSHOT_READ] = true, [PROTO_SHARD_READ] = true, [PROTO_HOLD] = true,
+};
+
+static void
+skip_write_prefix(Reader *reader)
+{
+	const uint8_t *prefix = reader_take(reader, PROTO_WRITE_PREFIX);
+
+	if (prefix != NULL && (prefix[1] & PROTO_WRITE_STAMPED) != 0)
+		(void) reader_take(reader, PROTO_STAMP);
+}
+
+static Slice
+key_of_op(Reader *reader)
+{
+	const uint8_t *op = reader_take(reader, PROTO_OP_HEADER);
+
+	if (op == NULL)
+		return slice_of(NULL, 0);
+	(void) reader_take(reader, (op[2] & OP_FLAG_TTL) != 0 ? 8 : 0);
+	(void) reader_take(reader, (op[2] & PROTO_OP_LEASE) != 0 ? 8 : 0);
+	return read_bytes(reader, get_u32(op + 4));
+}
+
+/* The lengths of both bounds come next. */
+static Slice
+start_of_range(Reader *reader)
+{
+	uint32_t len = read_u32(reader);
+
+	(void) read_u32(reader);
+	return read_bytes(reader, len);
+}
+
+static Slice
+first_key(const Request *r)
+{
+	Reader reader = reader_of(r->payload, r->header.length);
+	Slice key = { 0 };
+	ProtoLock lock;
+
+	switch (r->header.type) {
+	case PROTO_PUT:
+	case PROTO_DELETE:
+	case PROTO_INCR:
+	case PROTO_BATCH:
+		skip_write_prefix(&reader);
+		(void) reader_take(&reader, r->header.type == PROTO_BATCH ? 8 : 0);
+		key = key_of_op(&reader);
+		break;
+	case PROTO_DELETE_RANGE:
+		skip_write_prefix(&reader);
+		(void) reader_take(&reader, 8); /* limit, flags */
+		key = start_of_range(&reader);
+		break;
+	case PROTO_SCAN:
+	case PROTO_COUNT:
+		(void) reader_take(&reader, PROTO_READ_PREFIX + 20); /* snapshot, limit, bytes of a page, flags */
+		key = start_of_range(&reader);
+		break;
+	case PROTO_LOCK:
+		return proto_lock_decode(slice_of(r->payload, r->header.length), &lock) == ST_OK ? lock.name : key;
+	default:
+		return routing_key(r, &key) ? key : slice_of(NULL, 0);
+	}
+	return reader_ok(&reader) ? key : slice_of(NULL, 0);
+}
+
+bool
+request_describe(const Request *r, RequestNote *note)
+{
+	int command = r->header.type;
+
+	/* What CALL and ETCD carry is described by itself. */
+	if (command <= 0 || command >= PROTO_COMMANDS || command == PROTO_CALL || command == PROTO_ETCD)
+		return false;
+	note_begin(note, SLOW_BINARY, proto_command_name(command), 0);
+	for (char *p = note->command; *p != '\0'; p++)
+		*p = (char) (*p >= 'a' && *p <= 'z' ? *p - 'a' + 'A' : *p);
+	note->waits = waits[command];
+	note_set_key(note, first_key(r));
+	return true;
+}
+
+void
+request_show(const Request *r)
+{
+	RequestNote note;
+
+	if (request_describe(r, &note))
+		monitor_show(&note, NULL, 0, false);
+}
+
+void
+request_judge(const SlowBatch *batch, const Request *r, uint32_t requests)
+{
+	RequestNote note;
+
+	(void) slow_judge(batch, r != NULL && request_describe(r, &note) ? &note : NULL, requests);
+}
+
+void
+request_judge_alone(const Request *r)
+{
+	static const SlowBatch none;
+
+	if (monitor_wants())
+		request_show(r);
+	request_judge(&none, r, 1);
+}

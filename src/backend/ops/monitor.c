@@ -1,0 +1,278 @@
+/*
+ * monitor.c - the ring of requests for MONITOR. Backends run it.
+ *
+ * A writer reserves bytes by raising `end`, and copies its record there. The checksum covers the record's position. So
+ * a reader tells a whole record from one that is half written, or overwritten, and nobody needs a lock.
+ */
+#include "backend/monitor.h"
+
+#include "backend/slow_log.h"
+#include "common/coding.h"
+#include "common/hash.h"
+#include "common/integer.h"
+
+#define RING_BYTES ((size_t) 1 << 20)
+#define RECORD_ALIGN 32
+#define LEASE_NS (3 * SECOND_NS)
+/* A record that is not whole after this time is given up: its writer was killed or stopped. */
+#define STUCK_NS SECOND_NS
+
+/* A record is this, the address, the command, the key, and the words, each after its length. */
+typedef struct Head {
+	uint64_t checksum; /* of all after it */
+	uint64_t time_us;
+	uint32_t len; /* with this head */
+	uint32_t words, key_len;
+	uint8_t protocol, is_redis, database, unused;
+} Head;
+
+/* Any backend writes any field but `seed`. */
+typedef struct Ring {
+	_Alignas(64) _Atomic uint64_t until_ns; /* the lease; 0: it has lapsed */
+	_Atomic uint64_t lapses;
+	uint64_t seed;
+	_Alignas(64) _Atomic uint64_t end;
+	_Alignas(64) uint8_t bytes[RING_BYTES];
+} Ring;
+
+static Ring *ring;
+
+/* Of a pool backend: each is the end of its request in the pipeline, and a record. */
+static Buf held;
+static int pipelines;
+
+size_t
+monitor_shmem_size(void)
+{
+	return sizeof(Ring);
+}
+
+void
+monitor_shmem_init(void *mem)
+{
+	ring = memset(mem, 0, offsetof(Ring, bytes));
+	ring->seed = clock_mono_ns();
+}
+
+static size_t
+aligned(size_t len)
+{
+	return (len + RECORD_ALIGN - 1) / RECORD_ALIGN * RECORD_ALIGN;
+}
+
+static uint64_t
+checksum_of(const uint8_t *record, size_t len, uint64_t at)
+{
+	return hash64(record + sizeof(uint64_t), len - sizeof(uint64_t), ring->seed + at);
+}
+
+/* ---- writers */
+
+bool
+monitor_is_on(void)
+{
+	uint64_t until_ns = atomic_load(&ring->until_ns);
+
+	if (until_ns == 0 || clock_mono_ns() < until_ns)
+		return until_ns != 0;
+	if (!atomic_compare_exchange_strong(&ring->until_ns, &until_ns, 0))
+		return until_ns != 0;
+	atomic_fetch_add(&ring->lapses, 1);
+	return false;
+}
+
+bool
+monitor_look(void)
+{
+	if (monitor_is_on())
+		return true;
+	slow_review_limit();
+	return false;
+}
+
+static void
+publish(uint8_t *record, size_t len)
+{
+	uint64_t at = atomic_fetch_add(&ring->end, aligned(len)), checksum = checksum_of(record, len, at);
+	size_t offset = at % RING_BYTES, first = (size_t) min_u64(len, RING_BYTES - offset);
+
+	memcpy(record, &checksum, sizeof checksum);
+	memcpy(ring->bytes + offset, record, first);
+	memcpy(ring->bytes, record + first, len - first);
+}
+
+/* As much of the word as fits. False: nothing of it does. */
+static bool
+put_word(uint8_t *record, Head *h, Slice word)
+{
+	size_t room = MONITOR_RECORD_MAX - h->len;
+
+	if (room <= 4)
+		return false;
+	room = (size_t) min_u64(room - 4, word.len);
+	put_u32(record + h->len, (uint32_t) word.len);
+	if (room > 0)
+		memcpy(record + h->len + 4, word.data, room);
+	h->len += 4 + (uint32_t) room;
+	return true;
+}
+
+static bool
+hold(const uint8_t *record, size_t len, size_t end)
+{
+	return pipelines > 0 && buf_reserve(&held, sizeof end + len) == ST_OK &&
+		   buf_append(&held, &end, sizeof end) == ST_OK && buf_append(&held, record, len) == ST_OK;
+}
+
+void
+monitor_show(const RequestNote *note, const Slice *words, size_t n, bool from_script)
+{
+	uint8_t record[MONITOR_RECORD_MAX];
+	char address[SLOW_TEXT] = "lua";
+	Head h = { .time_us = clock_wall_us(),
+			   .len = sizeof h,
+			   .words = (uint32_t) n,
+			   .key_len = note->key_len,
+			   .protocol = (uint8_t) note->protocol,
+			   .is_redis = note->is_redis,
+			   .database = note->database };
+
+	if (!from_script)
+		slow_sender_address(identity(), note->end, address);
+	(void) put_word(record, &h, slice_str(address));
+	(void) put_word(record, &h, slice_str(note->command));
+	(void) put_word(record, &h, note_shown_key(note));
+	for (size_t i = 0; i < n && put_word(record, &h, words[i]); i++)
+		continue;
+	memcpy(record, &h, sizeof h);
+	if (!hold(record, h.len, note->end))
+		publish(record, h.len);
+}
+
+size_t
+monitor_hold(void)
+{
+	pipelines++;
+	return held.len;
+}
+
+void
+monitor_release(size_t mark, size_t done)
+{
+	size_t end;
+	Head h;
+
+	for (size_t at = mark; at < held.len; at += sizeof end + h.len) {
+		memcpy(&end, held.data + at, sizeof end);
+		memcpy(&h, held.data + at + sizeof end, sizeof h);
+		if (end <= done)
+			publish(held.data + at + sizeof end, h.len);
+	}
+	held.len = mark;
+	if (--pipelines == 0 && held.cap > 0 && !slow_wants_each())
+		buf_free(&held);
+}
+
+/* ---- readers */
+
+void
+monitor_renew(void)
+{
+	atomic_store(&ring->until_ns, clock_mono_ns() + LEASE_NS);
+	slow_review_limit();
+}
+
+MonitorCursor
+monitor_begin(void)
+{
+	monitor_renew();
+	return (MonitorCursor){ .at = atomic_load(&ring->end), .lapses = atomic_load(&ring->lapses) };
+}
+
+static void
+copy_out(uint64_t at, void *to, size_t len)
+{
+	size_t offset = at % RING_BYTES, first = (size_t) min_u64(len, RING_BYTES - offset);
+
+	memcpy(to, ring->bytes + offset, first);
+	memcpy((uint8_t *) to + first, ring->bytes, len - first);
+}
+
+bool
+monitor_next_word(MonitorRecord *r, Slice *shown, size_t *len)
+{
+	if (r->bytes.len < 4)
+		return false;
+	*len = get_u32(r->bytes.data);
+	*shown = slice_of(r->bytes.data + 4, (size_t) min_u64(*len, r->bytes.len - 4));
+	r->bytes = slice_of(shown->data + shown->len, r->bytes.len - 4 - shown->len);
+	return true;
+}
+
+static void
+take_field(MonitorRecord *r, void *to, size_t size)
+{
+	Slice word;
+	size_t len;
+
+	if (monitor_next_word(r, &word, &len))
+		memcpy(to, word.data, (size_t) min_u64(word.len, size));
+}
+
+/* Returns the record's length; 0: there is no whole one. */
+static size_t
+read_record(uint64_t at, MonitorRecord *r)
+{
+	Head h;
+
+	copy_out(at, &h, sizeof h);
+	if (h.len < sizeof h || h.len > MONITOR_RECORD_MAX)
+		return 0;
+	memcpy(r->room, &h, sizeof h);
+	copy_out(at + sizeof h, r->room + sizeof h, h.len - sizeof h);
+	if (checksum_of(r->room, h.len, at) != h.checksum)
+		return 0;
+	r->time_us = h.time_us;
+	r->words = h.words;
+	r->note = (RequestNote){ .protocol = (SlowProtocol) h.protocol,
+							 .is_redis = h.is_redis,
+							 .database = h.database,
+							 .key_len = h.key_len };
+	r->bytes = slice_of(r->room + sizeof h, h.len - sizeof h);
+	memset(r->address, 0, sizeof r->address);
+	take_field(r, r->address, sizeof r->address - 1);
+	take_field(r, r->note.command, sizeof r->note.command - 1);
+	take_field(r, r->note.key, sizeof r->note.key);
+	return h.len;
+}
+
+MonitorFound
+monitor_next(MonitorCursor *c, MonitorRecord *out)
+{
+	uint64_t lapses = atomic_load(&ring->lapses), end = atomic_load(&ring->end);
+	size_t len;
+
+	if (c->at == end) {
+		bool lapsed = c->lapses != lapses;
+
+		c->lapses = lapses;
+		return lapsed ? MONITOR_LOST : MONITOR_NOTHING;
+	}
+	len = read_record(c->at, out);
+	if (len > 0) {
+		c->at += aligned(len);
+		c->stuck_ns = 0;
+		return MONITOR_RECORD;
+	}
+	if (c->stuck_ns == 0)
+		c->stuck_ns = clock_mono_ns();
+	if (end - c->at <= RING_BYTES && clock_mono_ns() < c->stuck_ns + STUCK_NS)
+		return MONITOR_NOTHING;
+	/* Go on with the next whole record, and leave the writers some room. */
+	c->at = end - c->at > RING_BYTES ? end - RING_BYTES / 2 : c->at + RECORD_ALIGN;
+	while (c->at < end && read_record(c->at, out) == 0)
+		c->at += RECORD_ALIGN;
+	c->stuck_ns = 0;
+	c->lapses = lapses;
+	return MONITOR_LOST;
+}

@@ -1,0 +1,265 @@
+/*
+ * slow_request.c - decides which request a lap of the stopwatch belongs to, and makes its entry. A backend.
+ */
+#include "backend/slow.h"
+
+#include <stdio.h>
+
+#include "backend/activity.h"
+#include "backend/rights.h"
+#include "backend/slow_log.h"
+#include "common/config.h"
+#include "ipc/delegate.h"
+#include "storage/kvstore.h"
+
+CLIENT_STATE bool slow_answers_left;
+int (*slow_pooled_seat)(size_t end);
+
+/* The requests whose answers the WAL writer has. */
+static CLIENT_STATE struct {
+	const _Atomic uint64_t *limit; /* slow_limit, until the protocol has described them; else NULL */
+	uint32_t requests;             /* 0: they are not described */
+	uint64_t since;
+	Lap lap;
+	RequestNote note;
+	Identity who;
+} left;
+
+/* ---- notes */
+
+static void
+copy_text(char *to, size_t size, Slice from)
+{
+	size_t len = from.len < size ? from.len : size - 1;
+
+	if (len > 0)
+		memcpy(to, from.data, len);
+	to[len] = '\0';
+}
+
+void
+note_begin(RequestNote *n, SlowProtocol protocol, const char *command, size_t end)
+{
+	n->protocol = protocol;
+	n->is_redis = n->waits = false;
+	n->database = 0;
+	n->unnamed = n->key_len = 0;
+	n->end = end;
+	n->script[0] = '\0';
+	copy_text(n->command, sizeof n->command, slice_str(command));
+}
+
+Slice
+note_shown_key(const RequestNote *n)
+{
+	return slice_of(n->key, n->key_len < SLOW_KEY_BYTES ? n->key_len : SLOW_KEY_BYTES);
+}
+
+void
+note_set_key(RequestNote *n, Slice key)
+{
+	n->key_len = (uint32_t) key.len;
+	if (key.len > 0)
+		memcpy(n->key, key.data, note_shown_key(n).len);
+}
+
+bool
+note_key_is_visible(const RequestNote *n)
+{
+	return n->key_len == 0 || rights_name(note_shown_key(n), RIGHT_READ, "this key") == ST_OK;
+}
+
+const char *
+slow_protocol_name(SlowProtocol protocol)
+{
+	static const char *const names[] = {
+		[SLOW_BINARY] = "kvd", [SLOW_HTTP] = "http", [SLOW_REDIS] = "redis", [SLOW_ETCD] = "etcd"
+	};
+
+	return names[protocol];
+}
+
+void
+note_redis_name(const RequestNote *n, char out[2 * SLOW_TEXT])
+{
+	snprintf(out, (size_t) 2 * SLOW_TEXT, "%s%s%s", n->is_redis ? "" : slow_protocol_name(n->protocol),
+			 n->is_redis ? "" : ":", n->command);
+}
+
+/* ---- senders */
+
+static const Activity *
+sender(size_t end)
+{
+	int seat = slow_pooled_seat != NULL ? slow_pooled_seat(end) : -1;
+
+	return seat >= 0 ? activity_at(seat) : my_activity;
+}
+
+void
+slow_sender_address(const Identity *who, size_t end, char out[SLOW_TEXT])
+{
+	if (who->login == LOGIN_NODE && who->family != 0 && who->user[0] != '\0') {
+		UserNetwork from = { .family = who->family, .bits = who->family == 4 ? 32 : 128 };
+		char host[USER_NETWORK_TEXT];
+
+		memcpy(from.address, who->address, sizeof from.address);
+		user_network_text(&from, host);
+		snprintf(out, SLOW_TEXT, who->family == 4 ? "%.*s:0" : "[%.*s]:0", (int) strcspn(host, "/"), host);
+	} else {
+		copy_text(out, SLOW_TEXT, slice_str(sender(end)->address));
+	}
+}
+
+/* ---- entries */
+
+static bool
+is_for_log(uint64_t us)
+{
+	return config.slow_request_us >= 0 && us >= (uint64_t) config.slow_request_us;
+}
+
+static bool
+is_for_events(uint64_t us)
+{
+	return config.latency_event_time > 0 && us >= (uint64_t) config.latency_event_time * 1000;
+}
+
+/* ago: so many ticks have passed since the lap ended. */
+static void
+record(const RequestNote *note, const Lap *lap, uint32_t requests, const Identity *who, uint64_t ago)
+{
+	uint64_t us = ticks_to_us(lap_total(lap));
+	SlowEntry e;
+
+	if (!is_for_log(us) && !is_for_events(us))
+		return;
+	memset(&e, 0, sizeof e);
+	e.time_ms = clock_wall_ms() - ticks_to_us(ago) / 1000;
+	for (int i = 0; i < SPENT_ON_PURPOSE; i++) {
+		e.us[i] = ticks_to_us(lap->ticks[i]);
+		e.total_us += e.us[i];
+	}
+	latency_events_add(&e);
+	if (!is_for_log(e.total_us))
+		return;
+	e.requests = requests;
+	note_begin(&e.note, note->protocol, note->command,
+			   0); /* field by field, so that no stale byte is shared */
+	note_set_key(&e.note, slice_of(note->key, note->key_len));
+	copy_text(e.note.script, sizeof e.note.script, slice_str(note->script));
+	e.note.is_redis = note->is_redis;
+	e.note.database = note->database;
+	e.note.unnamed = note->unnamed;
+	copy_text(e.user, sizeof e.user, slice_str(who->user));
+	copy_text(e.client, sizeof e.client, slice_str(sender(note->end)->text[ACTIVITY_NAME]));
+	slow_sender_address(who, note->end, e.address);
+	slow_log_add(&e);
+}
+
+void
+slow_judge_lap(const RequestNote *note, const Lap *lap, const Identity *who)
+{
+	record(note, lap, 1, who, 0);
+}
+
+/* Take the waits that belong to earlier requests out of the lap. */
+static Lap
+take_earlier(Lap *lap, const RequestNote *note)
+{
+	Lap earlier = { 0 };
+
+	if (note == NULL) {
+		earlier = *lap;
+		*lap = (Lap){ 0 };
+		return earlier;
+	}
+	earlier.ticks[SPENT_SYNC] = lap->ticks[SPENT_SYNC];
+	earlier.ticks[SPENT_OTHER] = lap->ticks[SPENT_OTHER];
+	lap->ticks[SPENT_SYNC] = lap->ticks[SPENT_OTHER] = 0;
+	return earlier;
+}
+
+static void
+keep_for_later(const RequestNote *note, const Lap *lap, uint32_t requests, const Identity *who)
+{
+	left.who = *who;
+	left.note = *note;
+	left.lap = *lap;
+	left.requests = requests;
+	left.since = ticks_now();
+}
+
+SlowShares
+slow_judge(const SlowBatch *batch, const RequestNote *note, uint32_t requests)
+{
+	Lap lap = stopwatch_lap(), earlier = { 0 };
+	bool leaves = left.limit != NULL;
+	/* Where each request gets an entry, those that waited have theirs already. */
+	bool shared = batch->waiting > 0 && config.slow_request_us != 0;
+	SlowShares shares;
+
+	if (leaves)
+		slow_limit = left.limit;
+	left.limit = NULL;
+	shares.slow = lap_total(&lap) + lap.ticks[SPENT_ON_PURPOSE] >= atomic_load(slow_limit);
+	if (note != NULL && note->waits)
+		lap_move(&lap, SPENT_OTHER, SPENT_ON_PURPOSE);
+	if (shared)
+		earlier = take_earlier(&lap, note);
+	if (shared && leaves)
+		keep_for_later(&batch->first, &earlier, batch->waiting, identity());
+	else if (shared)
+		record(&batch->first, &earlier, batch->waiting, identity(), 0);
+	if (note != NULL && leaves && !shared)
+		keep_for_later(note, &lap, requests, identity());
+	else if (note != NULL)
+		record(note, &lap, requests, identity(), 0);
+	shares.own = lap_total(&lap);
+	shares.earlier = lap_total(&earlier);
+	return shares;
+}
+
+/* ---- answers that the WAL writer sends */
+
+void
+slow_leave_answers(void)
+{
+	static const _Atomic uint64_t at_once;
+
+	if (left.limit == NULL)
+		left.limit = slow_limit;
+	slow_limit = &at_once;
+	slow_answers_left = true;
+}
+
+void
+slow_answer_ahead(const RequestNote *note, const Lap *lap, const Identity *who)
+{
+	keep_for_later(note, lap, 1, who);
+}
+
+bool
+slow_expects_entry(void)
+{
+	return is_for_log((uint64_t) kvstore_sync_ms() *
+					  2000); /* it waits for the sync under way, and for its own */
+}
+
+void
+slow_answers_sent(void)
+{
+	uint64_t sent = slow_answers_left ? delegate_sent_ticks() : ticks_now();
+
+	if (left.limit != NULL)
+		slow_limit = left.limit;
+	left.limit = NULL;
+	slow_answers_left = false;
+	if (left.requests == 0)
+		return;
+	left.lap.ticks[SPENT_SYNC] += ticks_between(left.since, sent);
+	if (lap_total(&left.lap) >= atomic_load(slow_limit))
+		record(&left.note, &left.lap, left.requests, &left.who,
+			   ticks_between(sent > left.since ? sent : left.since, ticks_now()));
+	left.requests = 0;
+}

@@ -1,0 +1,177 @@
+/*
+ * resp_command_stats.c - calls, failures and times by command, in a hash table that only grows. Any backend writes any
+ * field.
+ *
+ * Calls and failures are exact. So is the time of a command's first calls, and that of slow ones. Of the others one in
+ * SAMPLE is timed and counts for all, because adding each would cost a quick command several percent.
+ */
+#include <stdatomic.h>
+
+#include "common/hash.h"
+#include "ipc/procslot.h"
+#include "ipc/stopwatch.h"
+#include "resp_stats.h"
+
+#define ROW_BITS 10
+#define ROWS (1 << ROW_BITS) /* at least twice the commands */
+/* Backends count in different copies, so that they rarely share a cache line. */
+#define STRIPES 4
+#define EXACT_CALLS 1024
+#define SAMPLE 64
+
+typedef struct Row {
+	_Atomic uint64_t ticks, failed, rejected, repeated;
+	_Atomic uint64_t bucket[RESP_STATS_BUCKETS];
+} Row;
+
+typedef struct Stats {
+	_Alignas(64) _Atomic(const char *) name[ROWS]; /* all backends have a name at the same address */
+	_Atomic uint64_t calls[STRIPES][ROWS];
+	Row row[ROWS];
+} Stats;
+
+static Stats *stats;
+
+size_t
+resp_command_stats_shmem_size(void)
+{
+	return sizeof(Stats);
+}
+
+void
+resp_command_stats_shmem_init(void *mem)
+{
+	stats = memset(mem, 0, sizeof(Stats));
+}
+
+uint32_t
+resp_stats_row(const char *name)
+{
+	uint32_t at = (uint32_t) ((uintptr_t) name * UINT64_C(0x9e3779b97f4a7c15) >> (64 - ROW_BITS));
+
+	for (;; at = (at + 1) % ROWS) {
+		const char *there = atomic_load_explicit(&stats->name[at], memory_order_relaxed);
+
+		if (there == name)
+			return at;
+		if (at != 0 && there == NULL &&
+			(atomic_compare_exchange_strong(&stats->name[at], &there, name) || there == name))
+			return at;
+	}
+}
+
+uint32_t
+resp_stats_count(uint32_t row, uint32_t calls)
+{
+	uint64_t before = atomic_fetch_add_explicit(&stats->calls[(unsigned) my_slot_no % STRIPES][row], calls,
+												memory_order_relaxed);
+
+	if (before < EXACT_CALLS)
+		return calls;
+	return (uint32_t) (before % SAMPLE + calls) / SAMPLE * SAMPLE;
+}
+
+void
+resp_stats_time(uint32_t row, uint64_t ticks, uint32_t calls)
+{
+	uint64_t us = calls > 0 ? ticks_to_us(ticks / calls) : 0;
+	size_t bucket = 0;
+
+	while (bucket < RESP_STATS_BUCKETS - 1 && us > UINT64_C(1) << bucket)
+		bucket++;
+	atomic_fetch_add_explicit(&stats->row[row].ticks, ticks, memory_order_relaxed);
+	atomic_fetch_add_explicit(&stats->row[row].bucket[bucket], calls, memory_order_relaxed);
+}
+
+void
+resp_stats_count_failure(uint32_t row, bool rejected)
+{
+	atomic_fetch_add(rejected ? &stats->row[row].rejected : &stats->row[row].failed, 1);
+}
+
+void
+resp_stats_count_repeated(uint32_t row)
+{
+	atomic_fetch_add(&stats->row[row].repeated, 1);
+}
+
+void
+resp_command_stats_reset(void)
+{
+	for (size_t i = 0; i < ROWS; i++) {
+		Row *r = &stats->row[i];
+
+		for (size_t stripe = 0; stripe < STRIPES; stripe++)
+			atomic_store(&stats->calls[stripe][i], 0);
+		atomic_store(&r->ticks, 0);
+		atomic_store(&r->failed, 0);
+		atomic_store(&r->rejected, 0);
+		atomic_store(&r->repeated, 0);
+		for (size_t bucket = 0; bucket < RESP_STATS_BUCKETS; bucket++)
+			atomic_store(&r->bucket[bucket], 0);
+	}
+}
+
+bool
+resp_stats_next(uint32_t *row, RespCommandStats *out)
+{
+	while (++*row < ROWS) {
+		const Row *r = &stats->row[*row];
+		uint64_t counted = 0, not_run;
+
+		for (size_t stripe = 0; stripe < STRIPES; stripe++)
+			counted += atomic_load(&stats->calls[stripe][*row]);
+		if (counted == 0)
+			continue;
+		*out = (RespCommandStats){ .name = atomic_load(&stats->name[*row]),
+								   .us = ticks_to_us(atomic_load(&r->ticks)),
+								   .failed = atomic_load(&r->failed),
+								   .rejected = atomic_load(&r->rejected) };
+		not_run = out->rejected + atomic_load(&r->repeated);
+		out->calls = counted > not_run ? counted - not_run : 0;
+		for (size_t i = 0; i < RESP_STATS_BUCKETS; i++) {
+			out->bucket[i] = atomic_load(&r->bucket[i]);
+			out->timed += out->bucket[i];
+		}
+		return true;
+	}
+	return false;
+}
+
+Status
+resp_stats_put_commands(Buf *out)
+{
+	RespCommandStats s;
+
+	for (uint32_t row = 0; resp_stats_next(&row, &s);)
+		KV_TRY(buf_printf(out,
+						  "cmdstat_%s:calls=%llu,usec=%llu,usec_per_call=%.2f,rejected_calls=%llu,"
+						  "failed_calls=%llu\r\n",
+						  s.name, (unsigned long long) s.calls, (unsigned long long) s.us,
+						  s.calls > 0 ? (double) s.us / (double) s.calls : 0, (unsigned long long) s.rejected,
+						  (unsigned long long) s.failed));
+	return ST_OK;
+}
+
+/* The upper bound of the bucket that has this share of the calls, in thousandths. */
+static double
+percentile_us(const RespCommandStats *s, uint64_t share)
+{
+	size_t i = 0;
+
+	for (uint64_t below = s->bucket[0]; i < RESP_STATS_BUCKETS - 1 && below * 1000 < s->timed * share;)
+		below += s->bucket[++i];
+	return (double) (UINT64_C(1) << i);
+}
+
+Status
+resp_stats_put_percentiles(Buf *out)
+{
+	RespCommandStats s;
+
+	for (uint32_t row = 0; resp_stats_next(&row, &s);)
+		if (s.timed > 0)
+			KV_TRY(buf_printf(out, "latency_percentiles_usec_%s:p50=%.3f,p99=%.3f,p99.9=%.3f\r\n", s.name,
+							  percentile_us(&s, 500), percentile_us(&s, 990), percentile_us(&s, 999)));
+	return ST_OK;
+}

@@ -1,0 +1,200 @@
+/*
+ * resp_timing.c - describes Redis commands without their values, and gives each its time. A backend.
+ */
+#include "resp_timing.h"
+
+#include "resp_answer.h"
+#include "resp_collection.h"
+#include "scripts/resp_script.h"
+
+static bool
+begins_with(const RespCommand *c, const char *prefix)
+{
+	return strncmp(c->name, prefix, strlen(prefix)) == 0;
+}
+
+/* "client|list" becomes "CLIENT LIST". */
+static void
+describe_command(const RespClient *k, const char *name, RequestNote *note)
+{
+	note_begin(note, k->called ? k->timing.host : SLOW_REDIS, name, k->client.in_at);
+	for (char *p = note->command; *p != '\0'; p++)
+		*p = (char) (*p == '|' ? ' ' : *p >= 'a' && *p <= 'z' ? *p - 'a' + 'A' : *p);
+	note->is_redis = true;
+	note->database = (uint8_t) k->database;
+}
+
+/* A script's text may hold values, so only its digest is kept. */
+static void
+describe_script(const RespRequest *r, RequestNote *note)
+{
+	Slice name = r->arg[1];
+	size_t len = 0;
+
+	if (begins_with(r->command, "eval") && !begins_with(r->command, "evalsha")) {
+		ScriptDigest digest = script_digest(name);
+
+		script_digest_text(&digest, note->script);
+		return;
+	}
+	for (; len < name.len && len < sizeof note->script - 1; len++)
+		note->script[len] = (char) (name.data[len] > ' ' && name.data[len] <= '~' ? name.data[len] : '?');
+	note->script[len] = '\0';
+}
+
+static void
+describe(const RespClient *k, const RespRequest *r, RequestNote *note)
+{
+	const RespCommand *c = r->command;
+	const RequestNote *queued = &k->timing.queued;
+	RespKeys keys = resp_keys(r);
+	bool script = c->keys.find == resp_script_keys;
+
+	describe_command(k, c->name, note);
+	note->waits = (c->flags & (RESP_BLOCKS | RESP_BEFORE_LOGIN)) != 0 || resp_command_is(c, "wait");
+	if (keys.span > 0)
+		note_set_key(note, *keys.first);
+	if (script)
+		describe_script(r, note);
+	note->unnamed = (uint32_t) (r->n - 1 - (strchr(c->name, '|') != NULL) - (note->key_len > 0) - script);
+	if (resp_command_is(c, "exec")) {
+		note_set_key(note, slice_of(queued->key, queued->key_len));
+		memcpy(note->script, queued->script, sizeof note->script);
+	}
+}
+
+/* False: no command has run since the last lap, or it will run again. */
+static bool
+describe_last(const RespClient *k, RequestNote *note)
+{
+	RespRequest r = { .command = k->timing.command };
+
+	if (r.command == NULL || client_is_put_back(&k->client))
+		return false;
+	r.arg = resp_args(&k->parser, &r.n);
+	describe(k, &r, note);
+	return true;
+}
+
+/* requests: so many were served together. RespTiming.weight calls of their command are to be timed now. */
+static void
+judge(RespClient *k, const RequestNote *note, uint32_t requests)
+{
+	RespTiming *t = &k->timing;
+	SlowShares shares = slow_judge(&t->batch, note, requests);
+	uint32_t calls = shares.slow ? requests : t->weight;
+
+	if (note != NULL && t->row != 0)
+		resp_stats_time(t->row, shares.own * calls / requests, calls);
+	if (t->batch.waiting > 0)
+		resp_stats_time(t->waiting_row, shares.earlier * calls / requests, 0);
+	t->weight = 0;
+}
+
+void
+resp_timing_judge(RespClient *k)
+{
+	RequestNote note;
+
+	judge(k, describe_last(k, &note) ? &note : NULL, 1);
+}
+
+void
+resp_timing_note_waiting(RespClient *k)
+{
+	RespTiming *t = &k->timing;
+
+	if (t->batch.waiting > 0) {
+		t->batch.waiting += t->command != NULL;
+	} else if (describe_last(k, &t->batch.first)) {
+		t->batch.waiting = 1;
+		t->waiting_row = t->row;
+	}
+}
+
+uint32_t
+resp_timing_row_of_get(void)
+{
+	static CLIENT_STATE uint32_t row;
+
+	if (row == 0)
+		row = resp_stats_row(resp_find(slice_str("get"))->name);
+	return row;
+}
+
+void
+resp_timing_gets(RespClient *k, Slice key, uint32_t n)
+{
+	RespTiming *t = &k->timing;
+	RequestNote note;
+
+	t->row = resp_timing_row_of_get();
+	t->weight = resp_stats_count(t->row, n);
+	if (t->weight != 0 || slow_is_due()) {
+		describe_command(k, "get", &note);
+		note_set_key(&note, key);
+		judge(k, &note, n);
+	}
+	t->batch.waiting = 0;
+}
+
+void
+resp_timing_queue(RespClient *k, const RespRequest *r)
+{
+	RespTiming *t = &k->timing;
+	RespKeys keys = resp_keys(r);
+
+	if (!t->queues) {
+		t->queued.key_len = 0;
+		t->queued.script[0] = '\0';
+	}
+	t->queues = !resp_command_is(r->command, "exec") && !resp_command_is(r->command, "discard");
+	if (!t->queues)
+		return;
+	t->row = t->weight = 0; /* it is timed when it runs */
+	if (t->queued.key_len == 0 && keys.span > 0)
+		note_set_key(&t->queued, *keys.first);
+	if (t->queued.script[0] == '\0' && r->command->keys.find == resp_script_keys)
+		describe_script(r, &t->queued);
+}
+
+Status
+resp_timing_call(RespClient *k, const RespRequest *r, RespHandler run)
+{
+	RespTiming *t = &k->timing;
+	const Buf *out = &k->client.out;
+	bool inner = r->arg != (const Slice *) (const void *) k->parser.args.data;
+	uint32_t outer = t->fails, row = inner ? resp_stats_row(r->command->name) : outer;
+	uint64_t began = inner ? ticks_now() : 0;
+	size_t mark = out->len;
+	Status st;
+
+	t->fails = row;
+	st = resp_call(k, r, run);
+	if (st == ST_OK && out->len > mark && out->data[mark] == '-') /* a script writes its errors itself */
+		resp_count_failure(k, false);
+	if (inner) {
+		resp_stats_time(row, ticks_between(began, ticks_now()), 1);
+		t->fails = outer;
+	}
+	return st;
+}
+
+void
+resp_timing_show(const RespClient *k, const RespRequest *r, bool from_script)
+{
+	const RespCommand *c = r->command;
+	const Slice redacted[] = { r->arg[0], slice_str("(redacted)") };
+	bool logs_in = (resp_command_is(c, "auth") || resp_command_is(c, "hello")) && r->n > 1;
+	RespKeys keys = resp_keys(r);
+	RequestNote note;
+
+	/* As in Redis. Their arguments may hold passwords and the proofs of nodes. */
+	if ((c->flags & RESP_ADMIN) != 0 || begins_with(c, "kvd") || begins_with(c, "acl") ||
+		begins_with(c, "sentinel"))
+		return;
+	describe_command(k, c->name, &note);
+	if (keys.span > 0)
+		note_set_key(&note, *keys.first);
+	monitor_show(&note, logs_in ? redacted : r->arg, logs_in ? 2 : (size_t) r->n, from_script);
+}

@@ -1,0 +1,52 @@
+/*
+ * resp_timing.h - Redis commands in the log of slow requests, in MONITOR, and in the statistics by command.
+ */
+#ifndef BACKEND_RESP_TIMING_H
+#define BACKEND_RESP_TIMING_H
+
+#include "backend/monitor.h"
+#include "resp_commands.h"
+#include "resp_stats.h"
+
+/* For the functions below */
+void resp_timing_judge(RespClient *k);
+void resp_timing_note_waiting(RespClient *k);
+
+/* The client's request is about to run. */
+static inline void
+resp_timing_begin(RespClient *k, const RespCommand *c)
+{
+	RespTiming *t = &k->timing;
+
+	t->command = c;
+	t->fails = t->row = resp_stats_row(c->name);
+	t->weight = resp_stats_count(t->row, 1);
+}
+
+/* The last request has run, and its arguments are still in the parser. last: so has the whole batch. */
+static inline void
+resp_timing_end(RespClient *k, bool last)
+{
+	RespTiming *t = &k->timing;
+
+	if (t->weight != 0 || (last ? slow_is_due_at_end() : slow_is_due()))
+		resp_timing_judge(k);
+	if (!last && !op_writes_wait(&k->client) && !route_gathers(&k->router))
+		t->batch.waiting = 0;
+	else if (!last)
+		resp_timing_note_waiting(k);
+	t->command = NULL;
+	t->fails = 0;
+}
+
+uint32_t resp_timing_row_of_get(void);
+/* So many GETs were looked up together. key: the first, as the client has named it. */
+void resp_timing_gets(RespClient *k, Slice key, uint32_t n);
+/* A request comes after MULTI. */
+void resp_timing_queue(RespClient *k, const RespRequest *r);
+/* Run a command for a script, for EXEC, or with others in one transaction, as resp_call() does, and time it. */
+KV_CHECK Status resp_timing_call(RespClient *k, const RespRequest *r, RespHandler run);
+/* REQUIRES monitor_wants(). */
+void resp_timing_show(const RespClient *k, const RespRequest *r, bool from_script);
+
+#endif

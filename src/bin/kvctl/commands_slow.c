@@ -1,0 +1,162 @@
+/*
+ * commands_slow.c - slow: the log of slow requests of a node.
+ */
+#include <time.h>
+
+#include "common/escape.h"
+#include "common/integer.h"
+#include "kvctl.h"
+
+#define DEFAULT_COUNT "20"
+
+enum { OPT_COUNT, OPT_RESET };
+
+/* Of a map. NULL: the server does not tell it. */
+static const kv_answer *
+field(const kv_answer *entry, const char *name)
+{
+	for (size_t i = 0; i + 1 < entry->count; i += 2)
+		if (slice_eq(slice_of(entry->elements[i].text.data, entry->elements[i].text.len), slice_str(name)))
+			return &entry->elements[i + 1];
+	return NULL;
+}
+
+static Cell
+cell_of(const kv_answer *entry, const char *name)
+{
+	const kv_answer *a = field(entry, name);
+
+	if (a == NULL || a->kind == KV_ANSWER_NULL)
+		return (Cell){ .kind = CELL_NONE };
+	return a->kind == KV_ANSWER_INTEGER ? CELL_OF_I64(a->integer) : CELL_OF_BYTES(a->text);
+}
+
+static int64_t
+number_of(const kv_answer *entry, const char *name)
+{
+	return cell_of(entry, name).i;
+}
+
+/* With "(hidden)" or "..." for people. The cell lives as long as `room`. */
+static Cell
+key_for_people(const kv_answer *entry, Buf *room)
+{
+	Cell key = cell_of(entry, "key");
+
+	if (number_of(entry, "key_hidden") != 0)
+		return CELL_OF_STR("(hidden)");
+	if (number_of(entry, "key_cut") != 0 && buf_set(room, key.bytes) == ST_OK &&
+		buf_append(room, "...", 3) == ST_OK)
+		return CELL_OF_BYTES(*room);
+	return key;
+}
+
+/* "cpu 92%": the kind that has most of the time. */
+static void
+tell_cause(const kv_answer *entry, char *out, size_t size)
+{
+	static const char *const kinds[] = { "cpu", "disk", "sync", "conflicts", "other" };
+	int64_t total = number_of(entry, "total_us"), most = -1;
+	char name[32];
+
+	for (size_t i = 0; i < sizeof kinds / sizeof *kinds; i++) {
+		snprintf(name, sizeof name, "%s_us", kinds[i]);
+		if (number_of(entry, name) <= most)
+			continue;
+		most = number_of(entry, name);
+		snprintf(out, size, "%s %d%%", kinds[i], total > 0 ? (int) ((most * 100 + total / 2) / total) : 100);
+	}
+}
+
+static void
+row_for_people(Ctl *ctl, const kv_answer *entry)
+{
+	time_t seconds = (time_t) (number_of(entry, "time_ms") / 1000);
+	Slice command = cell_of(entry, "command").bytes, script = cell_of(entry, "script").bytes;
+	Slice user = cell_of(entry, "user").bytes, address = cell_of(entry, "address").bytes;
+	char when[32], took[32], cause[32], what[192], who[192], more[32] = "";
+	struct tm tm = { 0 };
+	Buf room = { 0 };
+
+	(void) localtime_r(&seconds, &tm);
+	(void) strftime(when, sizeof when, time(NULL) - seconds < 20L * 3600 ? "%H:%M:%S" : "%b %d %H:%M", &tm);
+	duration_text((uint64_t) number_of(entry, "total_us") * 1000, took, sizeof took);
+	tell_cause(entry, cause, sizeof cause);
+	if (number_of(entry, "requests") > 1)
+		snprintf(more, sizeof more, " +%lld", (long long) number_of(entry, "requests") - 1);
+	snprintf(what, sizeof what, "%.*s%s%.*s%s", (int) command.len,
+			 command.len > 0 ? (const char *) command.data : "", script.len > 0 ? " " : "", (int) script.len,
+			 script.len > 0 ? (const char *) script.data : "", more);
+	snprintf(who, sizeof who, "%.*s%s%.*s", (int) user.len, user.len > 0 ? (const char *) user.data : "",
+			 user.len > 0 ? "@" : "", (int) address.len, address.len > 0 ? (const char *) address.data : "");
+	output_row(&ctl->out, (Cell[]){ CELL_OF_STR(when), CELL_OF_STR(took), CELL_OF_STR(cause),
+									CELL_OF_STR(who), CELL_OF_STR(what), key_for_people(entry, &room) });
+	buf_free(&room);
+}
+
+static void
+show_for_people(Ctl *ctl, const kv_answer *entries)
+{
+	static const char *const columns[] = { "time", "took", "mostly", "client", "command", "key" };
+
+	if (entries->count == 0) {
+		fprintf(ctl->out.file,
+				"This node has logged no slow request. The limit is the setting slow_request_us.\n");
+		return;
+	}
+	output_begin(&ctl->out, (int) (sizeof columns / sizeof *columns), columns);
+	for (size_t i = 0; i < entries->count; i++)
+		row_for_people(ctl, &entries->elements[i]);
+	output_end(&ctl->out, false);
+}
+
+static void
+show_for_programs(Ctl *ctl, const kv_answer *entries)
+{
+	static const char *const columns[] = { "id",       "time_ms",  "total_us",     "cpu_us",
+										   "disk_us",  "sync_us",  "conflicts_us", "other_us",
+										   "requests", "protocol", "user",         "address",
+										   "command",  "script",   "key",          "key_hidden" };
+	Cell cells[sizeof columns / sizeof *columns];
+
+	output_begin(&ctl->out, (int) (sizeof columns / sizeof *columns), columns);
+	for (size_t i = 0; i < entries->count; i++) {
+		for (size_t j = 0; j < sizeof columns / sizeof *columns; j++)
+			cells[j] = cell_of(&entries->elements[i], columns[j]);
+		output_row(&ctl->out, cells);
+	}
+	output_end(&ctl->out, false);
+}
+
+int
+run_slow(Ctl *ctl, const Args *a)
+{
+	bool resets = a->option[OPT_RESET] != NULL;
+	const char *verb = resets ? "RESET" : "DETAILS";
+	char count[24] = DEFAULT_COUNT;
+	kv_answer *entries;
+	int code = EXIT_DONE;
+	kv_client *client;
+	uint64_t n;
+
+	if (a->option[OPT_COUNT] != NULL) {
+		if (resets)
+			return ctl_usage(ctl, "--reset shows nothing, so it takes no --count");
+		if (u64_parse(a->option[OPT_COUNT]->data, &n) != ST_OK)
+			return ctl_usage(ctl, "--count: %s", status_detail());
+		snprintf(count, sizeof count, "%llu", (unsigned long long) min_u64(n, INT64_MAX));
+	}
+	client = ctl_client(ctl, &code);
+	if (client == NULL)
+		return code;
+	code = kv_call(client, (kv_bytes[]){ { "SLOWLOG", 7 }, { verb, strlen(verb) }, { count, strlen(count) } },
+				   resets ? 2 : 3, NULL, &entries);
+	if (code != KV_OK)
+		return ctl_fail(ctl, code);
+	if (!resets && output_is_table(&ctl->out) && !ctl->out.expanded)
+		show_for_people(ctl, entries);
+	else if (!resets)
+		show_for_programs(ctl, entries);
+	kv_answer_free(entries);
+	return EXIT_DONE;
+}

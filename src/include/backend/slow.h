@@ -1,0 +1,113 @@
+/*
+ * slow.h - how the protocols find their slow requests. The entries go to backend/slow_log.h.
+ *
+ * A protocol restarts the stopwatch when a batch begins, and asks slow_is_due() after each request. That is all that a
+ * quick request costs. Otherwise the protocol describes the request, and calls slow_judge().
+ *
+ * The writes of a pipeline wait for their sync together, during a later request or after the last one. So do requests
+ * that are forwarded. That wait belongs to them, and not to the later request. Its entry names the first.
+ */
+#ifndef BACKEND_SLOW_H
+#define BACKEND_SLOW_H
+
+#include <stdatomic.h>
+
+#include "backend/identity.h"
+#include "common/bytes.h"
+#include "ipc/stopwatch.h"
+
+#define SLOW_KEY_BYTES 128
+#define SLOW_TEXT 64
+
+typedef enum SlowProtocol { SLOW_BINARY, SLOW_HTTP, SLOW_REDIS, SLOW_ETCD } SlowProtocol;
+
+/* What a request asks for. It never holds a value. */
+typedef struct RequestNote {
+	SlowProtocol protocol;
+	bool is_redis; /* the command is one of Redis, which the other protocols can send, too */
+	bool waits;    /* it may wait on purpose, so SPENT_OTHER does not count */
+	uint8_t database;
+	uint32_t unnamed; /* arguments of a Redis command that are left out */
+	uint32_t key_len; /* of its first key, or of the beginning of its range; 0: it has none */
+	size_t end;       /* of the request in Client.in */
+	char command[SLOW_TEXT];
+	char script[SLOW_TEXT]; /* a digest, or the name of a function; "": none */
+	uint8_t key[SLOW_KEY_BYTES];
+} RequestNote;
+
+void note_begin(RequestNote *n, SlowProtocol protocol, const char *command, size_t end);
+void note_set_key(RequestNote *n, Slice key);
+/* As much of the key as the note has. */
+Slice note_shown_key(const RequestNote *n);
+/* May the client that is served see the key? REQUIRES rights_look(). */
+bool note_key_is_visible(const RequestNote *n);
+const char *slow_protocol_name(SlowProtocol protocol);
+/* The command as Redis' tools show it: "GET", but "kvd:GET" and "etcd:Range". */
+void note_redis_name(const RequestNote *n, char out[2 * SLOW_TEXT]);
+
+/* The requests of a batch whose answers wait. */
+typedef struct SlowBatch {
+	uint32_t waiting;  /* 0 when a batch begins */
+	RequestNote first; /* the protocol fills it when `waiting` leaves 0 */
+} SlowBatch;
+
+/* A lap of so many ticks has to be judged. It is 0 while each request is wanted: for MONITOR, or for the log. */
+extern const _Atomic uint64_t *slow_limit;
+
+static inline bool
+slow_wants_each(void)
+{
+	return atomic_load_explicit(slow_limit, memory_order_relaxed) == 0;
+}
+
+/* After the last request of a batch. True: call slow_judge(). */
+static inline bool
+slow_is_due_at_end(void)
+{
+	return ticks_now() - stopwatch.began >= atomic_load_explicit(slow_limit, memory_order_relaxed);
+}
+
+/* After any request. False: the next lap has begun. */
+static inline bool
+slow_is_due(void)
+{
+	uint64_t now = ticks_now();
+
+	if (now - stopwatch.began >= atomic_load_explicit(slow_limit, memory_order_relaxed))
+		return true;
+	stopwatch.began = now;
+	return false;
+}
+
+/* How slow_judge() has divided a lap. */
+typedef struct SlowShares {
+	uint64_t own, earlier; /* ticks of the request, and of those whose answers waited */
+	bool slow;             /* the lap has reached the limit, so all like it are judged */
+} SlowShares;
+
+/* End the lap. note: its request, NULL if there is none. requests: how many were served together, at least 1. */
+SlowShares slow_judge(const SlowBatch *batch, const RequestNote *note, uint32_t requests);
+/* The same for a request that has its own lap. */
+void slow_judge_lap(const RequestNote *note, const Lap *lap, const Identity *who);
+
+/* ---- answers that the WAL writer sends (ipc/delegate.h) */
+
+/* The last batch has left its answers, and slow_answers_sent() is due. */
+extern bool slow_answers_left;
+/* They are being left. The protocol's next question is answered with true. */
+void slow_leave_answers(void);
+/* slow_judge_lap() for an answer that was made before its sync. The entry comes with slow_answers_sent(). */
+void slow_answer_ahead(const RequestNote *note, const Lap *lap, const Identity *who);
+/* Is the disk so slow that they will probably need an entry? */
+bool slow_expects_entry(void);
+/* REQUIRES that they are sent or given up. If they were not left after all, their sync has ended just now. */
+void slow_answers_sent(void);
+
+/* ---- who has sent a request */
+
+/* Of a pool backend, else NULL: the seat of the connection whose request ends there in the pipeline that runs. */
+extern int (*slow_pooled_seat)(size_t end);
+/* "host:port" of the client. For a request that a node has forwarded in a client's name, the port is 0. */
+void slow_sender_address(const Identity *who, size_t end, char out[SLOW_TEXT]);
+
+#endif
