@@ -12,6 +12,7 @@ use lib "$FindBin::Bin/..";
 use IO::Socket::INET;
 use JSON::PP;
 use MIME::Base64;
+use Kvd::Cluster;
 use Kvd::Etcd;
 use Kvd::Http;
 use Kvd::Pool;
@@ -66,7 +67,7 @@ my @json = map { decode_json($_) } split /\n/, $node->kvctl(qw(--format json cli
 is(fields((grep { $_->{address} eq address($http) } @json)[0], qw(protocol requests)), 'http|2', 'kvctl has them');
 is(join(' ', sort keys %{ $json[0] }), join(' ', sort keys %{ row($http) }), '... with the fields of HTTP');
 is(fields($json[-1], qw(library name command waits_for)), 'libkv|kvctl|kvd|clients|nothing', '... and itself');
-like($node->kvctl(qw(--format table clients))->{out}, qr/ redis .* \d+ B .* redis-py\/5.0/, '... also for people');
+like($node->kvctl(qw(--format table clients))->{out}, qr/ redis .* redis-py\/5.0 .* \d+ B /, '... also for people');
 my $id = row($http)->{id};
 like($redis->call(qw(CLIENT LIST ID), $id), qr{ cmd=GET_/v1/kv lib-name=curl/8_<b>\?\? .* tot-cmds=2 protocol=http },
 	'CLIENT LIST has them');
@@ -136,9 +137,9 @@ cmp_ok($redis->call(qw(CLIENT KILL LADDR), '127.0.0.1:' . $node->port), '>=', 1,
 ok(has_ended($young) && $redis->call('PING'), '... but not the caller');
 
 say_why('top');
-$redis->call(SET => "hot\e[2J", 'v') for 1 .. 30;
+redis()->ask(([ SET => "hot\e[2J", 'v' ]) x 20); # so few that each is counted
 my $frame = $node->kvctl(qw(top --interval 100ms))->{out};
-like($frame, qr/\A\d+ connections: .* REQ\/S .* redis-py\/5.0 +web\n.*Hottest keys.* 30 +0 hot\\x1b\[2J\n/s,
+like($frame, qr/\A\d+ connections: .* REQ\/S .* redis-py\/5.0 +web\n.*Hottest keys.* 20 +0 hot\\x1b\[2J\n/s,
 	'one frame in a pipe');
 unlike($frame, qr/\e/, '... without an escape');
 SKIP: {
@@ -183,5 +184,30 @@ SKIP: {
 	ok(has_ended($http), 'it is ended there');
 	is($member->call(qw(GET k)), 'v', '... and its neighbour is not');
 }
+
+say_why('in a cluster');
+$node->stop;
+my $cluster = do {
+	delete local $ENV{KVD_TEST_PATHS};
+	Kvd::Cluster->new(nodes => 2, settings => { pool_backends => 0 })->start;
+};
+my ($leader, $follower) = ($cluster->wait_leader, $cluster->followers);
+$node = $follower;
+my $forwarded = redis();
+$forwarded->call(qw(SET k v));
+like($node->kvctl('clients')->{out}, qr/\Q${\ address($forwarded)}\E\t/, 'a follower lists its own');
+$node = $leader;
+ok((grep { ($_->{library} // '') eq 'kvd-node' && $_->{command} eq 'set' } listed()), 'the leader sees the follower');
+my $writer = redis();
+$cluster->stop($follower);
+post($writer, [qw(SET k w)]);
+is(waiting($writer, 'log')->{command}, 'set', 'a write waits for the log');
+$cluster->cont($follower);
+$writer->answer;
+$node = $follower;
+$cluster->stop($leader);
+post($forwarded, [qw(GET k)]);
+is(waiting($forwarded, 'node')->{command}, 'get', 'a forwarded request waits for a node');
+$cluster->cont($leader);
 
 done_testing();

@@ -85,7 +85,7 @@ SKIP: {
 	skip $missing, 4 if $missing;
 	my $page = Kvd::Browser->new;
 	my $shows = sub { my ($part, $text) = @_; poll_until(sub { $page->text($part) =~ $text }, 60, "$text in $part") };
-	$redis->call('EXISTS', ('<img src=x>') x 10_000) for 1 .. 3;
+	$redis->call('EXISTS', ('a:hot', 'a:hot', '<img src=x>') x 10_000);
 	$ann->call(qw(CLIENT SETINFO LIB-NAME <i>lib</i>));
 	$page->visit('http://localhost:' . $node->port . '/#/clients');
 	ok($shows->('#hot-list tr', qr/\Aa:hot\s+0\s+about [\d,]+.*<img src=x>/s), 'hot keys are text');
@@ -95,6 +95,7 @@ SKIP: {
 	$page->click('button[data-address$=":' . $ann->socket->sockport . '"]');
 	ok(is_closed($ann) && $shows->('#connection-result', qr/was ended/), 'End ends a connection');
 	is_deeply([ $page->complaints ], [], 'the browser has no complaint');
+	$page->quit;
 }
 
 done_testing();

@@ -56,9 +56,6 @@ static const struct {
 	[PROTO_ELEMENTS] = { CLASS_OTHER, cmd_elements },
 };
 
-#define PROTO_WORD(name, number, word) [number] = (word),
-static const char *const words[PROTO_COMMANDS] = { [0] = "unknown", PROTO_COMMAND_LIST(PROTO_WORD) };
-
 /* Answer a read, and once more if it came too early (op_read_again()). */
 static Status
 answer_read(Client *c, const Request *r, CommandFn handle)
@@ -117,7 +114,7 @@ dispatch(Client *c, const Request *r)
 	RoutePlace place;
 
 	count_command(known ? command : 0);
-	activity_requests(words[known ? command : 0], 1);
+	activity_requests(known ? proto_command_name(command) : "unknown", 1);
 	if (!k->hello_done && command != PROTO_HELLO) {
 		c->closing = true;
 		(void) status_fail(ST_BAD_REQUEST, "the first request must be HELLO");

@@ -109,25 +109,66 @@ show_members(Output *out, const kv_answer *maps, const char *const *columns, int
 	output_end(out, true);
 }
 
+/* A narrow window gets only the first ones, and at least NARROW_COLUMNS. */
+static const char *const short_columns[] = { "id",      "user",      "address", "protocol",
+											 "command", "waits_for", "idle",    "requests",
+											 "library", "in",        "out",     "name" };
+#define NARROW_COLUMNS 6
+#define COLUMN_GAP 3
+
+/* text: room for a cell that is no member. */
+static Cell
+short_cell(const kv_answer *c, const char *column, char text[SHORT_TEXT_BYTES])
+{
+	Cell cell = member_cell(c, column);
+
+	if (strcmp(column, "idle") == 0)
+		short_time_text(member_number(c, "idle_ms"), text);
+	else if (strcmp(column, "in") == 0 || strcmp(column, "out") == 0)
+		size_text((double) member_number(c, column[0] == 'i' ? "bytes_in" : "bytes_out"), text,
+				  SHORT_TEXT_BYTES);
+	else if (cell.kind == CELL_SIGNED)
+		snprintf(text, SHORT_TEXT_BYTES, "%" PRId64, cell.i);
+	else
+		return cell;
+	return CELL_OF_STR(text);
+}
+
+static int
+columns_that_fit(const Output *out, const kv_answer *connections)
+{
+	char text[SHORT_TEXT_BYTES];
+	size_t total = 0;
+
+	for (int i = 0; i < COUNT(short_columns) && out->window > 0; i++) {
+		size_t width = strlen(short_columns[i]);
+
+		for (size_t row = 0; row < connections->count; row++) {
+			size_t len = short_cell(&connections->elements[row], short_columns[i], text).bytes.len;
+
+			width = len > width ? len : width;
+		}
+		total += width + (i > 0 ? COLUMN_GAP : 0);
+		if (total > out->window && i >= NARROW_COLUMNS)
+			return i;
+	}
+	return COUNT(short_columns);
+}
+
 static void
 show_for_people(Output *out, const kv_answer *connections)
 {
-	static const char *const columns[] = { "id",   "user",     "address", "protocol", "command", "waits_for",
-										   "idle", "requests", "in",      "out",      "library", "name" };
+	int n = columns_that_fit(out, connections);
 
-	output_begin(out, COUNT(columns), columns);
+	output_begin(out, n, short_columns);
+	out->cut = n < COUNT(short_columns);
 	for (size_t row = 0; row < connections->count; row++) {
-		const kv_answer *c = &connections->elements[row];
-		char idle[SHORT_TEXT_BYTES], in[SHORT_TEXT_BYTES], sent[SHORT_TEXT_BYTES];
+		char text[COUNT(short_columns)][SHORT_TEXT_BYTES];
+		Cell cells[COUNT(short_columns)];
 
-		short_time_text(member_number(c, "idle_ms"), idle);
-		size_text((double) member_number(c, "bytes_in"), in, sizeof in);
-		size_text((double) member_number(c, "bytes_out"), sent, sizeof sent);
-		output_row(out, (Cell[]){ member_cell(c, "id"), member_cell(c, "user"), member_cell(c, "address"),
-								  member_cell(c, "protocol"), member_cell(c, "command"),
-								  member_cell(c, "waits_for"), CELL_OF_STR(idle), member_cell(c, "requests"),
-								  CELL_OF_STR(in), CELL_OF_STR(sent), member_cell(c, "library"),
-								  member_cell(c, "name") });
+		for (int i = 0; i < n; i++)
+			cells[i] = short_cell(&connections->elements[row], short_columns[i], text[i]);
+		output_row(out, cells);
 	}
 	output_end(out, true);
 }

@@ -374,7 +374,8 @@ show_frame(Ctl *ctl, const Look *look, bool live)
 	if (live) {
 		window_size(&ctl->out);
 		lines = ctl->out.window_lines > 0 ? ctl->out.window_lines : USUAL_WINDOW_LINES;
-		most = lines / 4 < most ? lines / 4 + 1 : most;
+		most = lines > OTHER_LINES + 3 ? (lines - OTHER_LINES) / 3 : 1;
+		most = most < HOT_KEYS_SHOWN ? most : HOT_KEYS_SHOWN;
 	}
 	code = ask_hot_keys(ctl, most, &keys);
 	if (keys == NULL)
