@@ -13,6 +13,8 @@
 #include "backend/backend.h"
 #include "backend/login.h"
 #include "backend/pool.h"
+#include "backend/key_use.h"
+#include "backend/refusals.h"
 #include "backend/resp.h"
 #include "ipc/delegate.h"
 #include "ipc/epoch.h"
@@ -253,8 +255,11 @@ static const struct {
 	{ pool_shmem_size, pool_shmem_init },
 	{ slow_shmem_size, slow_shmem_init },
 	{ login_size, login_make },
+	{ refusals_shmem_size, refusals_shmem_init },
 	{ resp_shmem_size, resp_shmem_init },
 	{ resp_digests_shmem_size, resp_digests_shmem_init },
+	{ resp_pause_shmem_size, resp_pause_shmem_init },
+	{ key_use_shmem_size, key_use_shmem_init },
 	{ roster_size, roster_make },
 	{ pubsub_size, pubsub_make },
 	{ replstate_size, replstate_make },

@@ -45,7 +45,7 @@ my @names = grep { ($wanted->{$_}{group} =~ $GROUPS || /\Asort/) && !/\|help\z/ 
 cmp_ok(scalar @names, '>', 120, 'Redis names its commands');
 is(join(' ', grep { !$got->{$_} } @names), '', 'none is missing');
 my @others = grep { $wanted->{$_}{group} =~ /\A(?:scripting|generic)\z/ && !/\|help\z/ } sort keys %$wanted;
-is(join(' ', grep { !$got->{$_} } @others), 'migrate object|freq object|idletime object|refcount',
+is(join(' ', grep { !$got->{$_} } @others), 'migrate',
 	'of those for scripts and keys, only the documented ones are');
 
 # Redis puts SORT into the categories of three types. It calls the keys of SORT_RO movable, but names only the first.

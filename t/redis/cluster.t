@@ -33,6 +33,8 @@ is_deeply($_->call('CLUSTER', 'SLOTS'), $slots, '... is the same on all nodes') 
 my @ids = map { $_->[2][2] } @$slots;
 is(scalar(grep {/\A[0-9a-f]{40}\z/} @ids), 3, '... ids are those of Redis');
 is_deeply([ map { $_->call('CLUSTER', 'MYID') } @redis ], \@ids, 'CLUSTER MYID');
+my %shard_ids = map { ($_->call('CLUSTER', 'MYSHARDID') => 1) } @redis, @redis;
+is(scalar(grep {/\A[0-9a-f]{40}\z/} keys %shard_ids), 3, 'CLUSTER MYSHARDID');
 
 my @shards = map { +{@$_} } @{ $redis[1]->call('CLUSTER', 'SHARDS') };
 is_deeply([ map { $_->{slots} } @shards ], [ [ 0, 5460 ], [ 5461, 10921 ], [ 10922, 16383 ] ], 'CLUSTER SHARDS');

@@ -133,7 +133,8 @@ my %redis = (
 	m => [
 		'INFO stats', 'INFO clients', 'CONFIG GET port', 'CLIENT NO-EVICT ON', 'LASTSAVE',
 		'LATENCY LATEST', 'MODULE LIST',
-		'SLOWLOG GET', 'SLOWLOG LEN', 'SLOWLOG DETAILS', 'LATENCY DOCTOR', 'LATENCY HISTORY sync', 'LATENCY HISTOGRAM' ],
+		'SLOWLOG GET', 'SLOWLOG LEN', 'SLOWLOG DETAILS', 'LATENCY DOCTOR', 'LATENCY HISTORY sync',
+		'LATENCY HISTOGRAM' ],
 	a => [
 		'CONFIG SET maxmemory 0', 'CONFIG RESETSTAT', 'CLIENT KILL ID 999999', 'LATENCY RESET', 'SLOWLOG RESET', 'SAVE',
 		'BGSAVE', 'CLIENT UNBLOCK 999999', 'FUNCTION LOAD x', 'FUNCTION DELETE x', 'FUNCTION RESTORE x' ],
@@ -150,7 +151,10 @@ push @{ $redis{rw} }, (map {"$_ q v"} qw(LPUSH RPUSH LPUSHX RPUSHX)), 'LINSERT q
 	'XGROUP CREATECONSUMER x g c', 'XREADGROUP GROUP g c STREAMS x >', 'XACK x g 1', 'XCLAIM x g c 0 1',
 	'XAUTOCLAIM x g c 0 0', 'XGROUP DELCONSUMER x g c', 'XGROUP DESTROY x g';
 push @{ $redis{r} }, 'DUMP k', 'OBJECT FREQ k', 'DIGEST k';
-push @{ $redis{''} }, 'WAITAOF 0 0 1', 'ACL CAT';
+push @{ $redis{''} }, 'WAITAOF 0 0 1', 'ACL CAT', 'ACL GENPASS', 'CLIENT NO-TOUCH OFF', 'CLUSTER MYSHARDID';
+push @{ $redis{r} }, 'OBJECT IDLETIME k', 'OBJECT REFCOUNT k';
+push @{ $redis{a} }, 'CLIENT PAUSE 0', 'CLIENT UNPAUSE', map {"ACL $_"} qw(USERS LIST LOG), 'GETUSER boss',
+	'DRYRUN boss PING';
 push @{ $redis{w} }, 'MSETEX 1 k v EX 100';
 push @{ $redis{rw} }, 'SET k v IFEQ other', 'DELEX k IFEQ other', 'DELIFEQ k other', 'MSETEX 1 none v XX',
 	'HGETDEL h FIELDS 1 none';
@@ -196,17 +200,23 @@ sub redis_client
 	is_deeply([ grep { !$known{$_} } @all ], [], 'every command of the Redis protocol is tried');
 }
 
+# These decide by their arguments, or fail for another reason first. Sentinel's channels are open to all.
+my $BEYOND_DRYRUN = qr/^(?:KVD|INFO .|CLIENT KILL|ACL (?:GETUSER|DRYRUN)|EVAL\w* x |.*\+tilt)/;
+
 sub try_redis
 {
 	my ($user) = @_;
 	my (@wrong, $c);
+	my $boss = redis_client('boss');
 	# of a key that is not there some would write nothing
-	redis_client('boss')->ask([ qw(MSET k v l v n 1) ], [ qw(EXPIRE k 1000) ]);
+	$boss->ask([ qw(MSET k v l v n 1) ], [ qw(EXPIRE k 1000) ]);
 	for my $case (@internal, map { my $needs = $_; map { [ $_, $needs ] } @{ $redis{$needs} } } sort keys %redis) {
 		my ($line, $needs) = @$case;
 		$c ||= redis_client($user);
 		my ($answer) = $c->ask([ split / /, $line ]);
 		push @wrong, "$line: $answer" if ($answer =~ /\A-(?:NOPERM|NOAUTH)/) == allowed($user, $needs);
+		push @wrong, "DRYRUN $line" if $line !~ $BEYOND_DRYRUN
+			&& ($boss->call(qw(ACL DRYRUN), $user, split / /, $line) eq 'OK') != allowed($user, $needs);
 		undef $c if $line =~ /^(?:KVD|AUTH|RESET|QUIT|.?SUBSCRIBE c)/;
 	}
 	return @wrong;

@@ -14,6 +14,7 @@
 #include "backend/counters.h"
 #include "backend/login.h"
 #include "backend/identity.h"
+#include "backend/refusals.h"
 #include "backend/users.h"
 #include "common/config.h"
 #include "common/elog.h"
@@ -111,14 +112,18 @@ audit_login(const char *user, Status result)
 	last_client = client_number();
 	snprintf(last, sizeof last, "%s", result == ST_OK ? user : "");
 	/* People type passwords where their name belongs. */
-	if (result == ST_LOGIN_FAILED && config.audit_log[0] != '\0' && !users_exist(user))
+	if (result == ST_LOGIN_FAILED && !users_exist(user))
 		user = "(no user)";
+	if (result == ST_LOGIN_FAILED)
+		refusals_add_login(user);
 	audit("login", slice_str(user), result);
 }
 
 void
 audit_error(Status code)
 {
+	if (code == ST_DENIED)
+		refusals_add_denied();
 	if (code == ST_DENIED && !audit_keys_told())
 		audit("refused", slice_of(NULL, 0), code);
 	if (code == ST_LOGIN_NEEDED)

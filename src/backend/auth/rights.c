@@ -11,6 +11,7 @@
 #include <string.h>
 
 #include "backend/key.h"
+#include "backend/refusals.h"
 #include "storage/message.h"
 #include "storage/wait.h"
 #include "backend/share.h"
@@ -300,7 +301,7 @@ rights_judge_key(Slice internal, unsigned wanted)
 	const GrantRange *r = grants_find(&grants, op_key_given(internal));
 
 	if (r == NULL || (r->rights & wanted) != wanted)
-		return denied(r, wanted, "this key");
+		return refusals_about(denied(r, wanted, "this key"), REFUSED_KEY, op_key_given(internal));
 	if (internal.data[0] == KEYSPACE_SYSTEM || shard_is_hashed())
 		return ST_OK;
 	if ((r->rights & RIGHT_READ) != 0) {
@@ -320,7 +321,10 @@ rights_judge_name(Slice name, unsigned wanted, const char *what)
 {
 	const GrantRange *r = grants_find(&grants, name);
 
-	return r != NULL && (r->rights & wanted) == wanted ? ST_OK : denied(r, wanted, what);
+	if (r != NULL && (r->rights & wanted) == wanted)
+		return ST_OK;
+	return refusals_about(denied(r, wanted, what),
+						  strcmp(what, "this channel") == 0 ? REFUSED_CHANNEL : REFUSED_KEY, name);
 }
 
 static Status
@@ -473,6 +477,7 @@ rights_command(Access access, const char *name)
 		return status_fail(refused, "%s", why);
 	if (access == ACCESS_WRITER)
 		return status_fail(ST_DENIED, "user %s may not write anything (%s)", who_is_it(), name);
-	return status_fail(ST_DENIED, "%s needs the permission %s, which user %s does not have", name,
-					   asks[access].word, who_is_it());
+	return refusals_about(status_fail(ST_DENIED, "%s needs the permission %s, which user %s does not have",
+									  name, asks[access].word, who_is_it()),
+						  REFUSED_COMMAND, slice_str(name));
 }

@@ -57,6 +57,7 @@ typedef struct RespClient {
 	Buf name;     /* CLIENT SETNAME */
 	RespReply reply;
 	bool wants_debugger; /* it has sent SCRIPT DEBUG YES or SYNC */
+	bool no_touch;       /* CLIENT NO-TOUCH */
 	bool entered;        /* its card says what is true now: resp_roster.h */
 	bool called;         /* it has no connection, and runs the commands of a CALL: resp_guest.c */
 	bool may_be_slow;    /* the last command */

@@ -4,6 +4,7 @@
 #include "resp_collection.h"
 
 #include "backend/work.h"
+#include "commands/resp_key_specs.h"
 #include "resp_answer.h"
 #include "resp_roster.h"
 #include "resp_timing.h"
@@ -31,6 +32,22 @@ answer_failure(RespClient *k, Status st, size_t mark, size_t opened, size_t writ
 	return resp_refuse(k, st);
 }
 
+/* As in Redis, a look at what a key is does not use it, and TOUCH uses it in spite of CLIENT NO-TOUCH. */
+static Status
+run_and_note_use(RespClient *k, const RespRequest *r, RespHandler run)
+{
+	const RespCommand *c = r->command;
+	bool looks =
+		(c->flags & RESP_READ) != 0 &&
+		resp_command_is_among(c, "exists expiretime memory|usage object|encoding object|freq object|idletime "
+								 "object|refcount pexpiretime pttl ttl type");
+	bool ignored = key_use_ignore(looks || (k->no_touch && !resp_command_is(c, "touch")));
+	Status st = run(k, r);
+
+	key_use_ignore(ignored);
+	return st;
+}
+
 Status
 resp_call(RespClient *k, const RespRequest *r, RespHandler run)
 {
@@ -42,7 +59,7 @@ resp_call(RespClient *k, const RespRequest *r, RespHandler run)
 	k->uses_collections = false;
 	if (k->txn == NULL)
 		work_begin(0, RESP_DEADLINE_MS);
-	st = run(k, r);
+	st = key_use_on() ? run_and_note_use(k, r, run) : run(k, r);
 	if (k->txn == NULL)
 		work_end();
 	uses = k->uses_collections;

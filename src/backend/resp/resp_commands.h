@@ -70,6 +70,7 @@ typedef struct RespCommand {
 /* clang-format off */
 #define RESP_COMMAND_FILES(X) \
 	X(activity) \
+	X(acl) \
 	X(auth) \
 	X(bitfield) \
 	X(bits) \
@@ -93,6 +94,8 @@ typedef struct RespCommand {
 	X(monitor) \
 	X(multi) \
 	X(number) \
+	X(object) \
+	X(pause) \
 	X(pop) \
 	X(publish) \
 	X(pubsub) \

@@ -21,6 +21,7 @@
 #include "cluster/resp_forward.h"
 #include "resp_join.h"
 #include "resp_multi.h"
+#include "commands/resp_pause.h"
 #include "resp_roster.h"
 #include "cluster/resp_slot_guess.h"
 #include "resp_timing.h"
@@ -385,6 +386,8 @@ dispatch(RespClient *k)
 		resp_timing_show(k, &r, false);
 	if (!resp_script_admit(k, &r))
 		return refuse_debugging(k);
+	if (resp_may_be_paused())
+		KV_TRY(resp_pause_wait(k, &r));
 	if (k->tracking != NULL)
 		KV_TRY(resp_tracking_request(k, &r));
 	if (!route_all_here()) {
@@ -623,7 +626,7 @@ next_request(RespClient *k, Status *st)
 	if (c->run.ops == 0 && !route_gathers(&k->router))
 		route_mark(&k->router, c->in_at, c->out.len);
 	if (!resp_coming(&k->parser) && !resp_queueing(k) && k->reply == REPLY_ON && !c->subscribed &&
-		(!k->needs_proof || k->node.proved) && !route_to_leader(&k->router, false)) {
+		(!k->needs_proof || k->node.proved) && !route_to_leader(&k->router, false) && !resp_may_be_paused()) {
 		*st = get_run(k, &taken);
 		if (taken || *st != ST_OK)
 			return true;
@@ -754,6 +757,7 @@ resp_handle(Client *c)
 	k->router.tries = (RouteTries){ 0 };
 	k->parser.max_value = longest_argument(k);
 	k->parser.room = op_key_before();
+	key_use_ignore(k->no_touch);
 	do {
 		while (st == ST_OK && !k->router.rewinds && !c->closing && c->in_at < c->in.len && !stops_early(k) &&
 			   next_request(k, &st))
@@ -762,6 +766,7 @@ resp_handle(Client *c)
 		if (st == ST_OK && !k->router.rewinds)
 			st = finish(k);
 	} while (go_back(k, &st));
+	key_use_ignore(false);
 	op_end_read(c);
 	resp_timing_end(k, true);
 	renew_card(k);

@@ -7,6 +7,7 @@
 
 #include "cluster/resp_forward.h"
 #include "cluster/resp_length.h"
+#include "commands/resp_pause.h"
 #include "common/config.h"
 #include "resp_commands.h"
 #include "resp_options.h"
@@ -26,8 +27,9 @@ save(const Client *c, PoolState *out)
 	const RespClient *k = (const RespClient *) (const void *) c;
 
 	if (k->multi != NULL || k->subscriptions != NULL || k->tracking != NULL || k->feed != NULL ||
-		k->reply != REPLY_ON || k->wants_debugger || k->counts_for_follower || k->needs_proof ||
-		k->router.from_node || k->router.knows_shards || resp_coming(&k->parser) || shard_number() != 0)
+		k->reply != REPLY_ON || k->wants_debugger || k->no_touch || k->counts_for_follower ||
+		k->needs_proof || k->router.from_node || k->router.knows_shards || resp_coming(&k->parser) ||
+		shard_number() != 0)
 		return false;
 	out->context[CONTEXT_DATABASE] = (uint8_t) k->database;
 	out->context[CONTEXT_VERSION] = (uint8_t) k->version;
@@ -81,6 +83,8 @@ class_of(const RespRequest *r)
 	const RespCommand *c = r->command;
 
 	if (c == NULL || (c->flags & never) != 0 || !resp_has_arity(c, r->n))
+		return POOL_LEAVES;
+	if (resp_may_be_paused() && resp_pause_holds(c))
 		return POOL_LEAVES;
 	if (!resp_touches_keys(c))
 		return resp_command_is(c, "ping") || resp_command_is(c, "echo") || resp_command_is(c, "time")

@@ -7,6 +7,7 @@
 #ifndef BACKEND_HOT_KEYS_H
 #define BACKEND_HOT_KEYS_H
 
+#include "backend/key_use.h"
 #include "common/bytes.h"
 #include "common/process_local.h"
 #include "common/user.h"
@@ -23,7 +24,7 @@
 size_t hot_keys_shmem_size(void);
 void hot_keys_shmem_init(void *mem);
 
-/* ---- accesses to internal keys, after their permission was checked */
+/* ---- accesses to internal keys, after their permission was checked. They count for idle times, too. */
 
 extern PROCESS_LOCAL int hot_keys_left;
 void hot_keys_sample(Slice key);
@@ -33,6 +34,8 @@ void hot_keys_sample_many(const Slice *keys, int n);
 static inline void
 hot_keys_read(Slice key)
 {
+	if (key_use_on())
+		key_use_note(key);
 	if (__builtin_expect(--hot_keys_left < 0, 0))
 		hot_keys_sample(key);
 }
@@ -40,6 +43,8 @@ hot_keys_read(Slice key)
 static inline void
 hot_keys_read_many(const Slice *keys, int n)
 {
+	for (int i = 0; key_use_on() && i < n; i++)
+		key_use_note(keys[i]);
 	hot_keys_left -= n;
 	if (__builtin_expect(hot_keys_left < 0, 0))
 		hot_keys_sample_many(keys, n);
@@ -48,6 +53,8 @@ hot_keys_read_many(const Slice *keys, int n)
 static inline void
 hot_keys_written(const Op *op)
 {
+	if (key_use_on() && op->kind != OP_CHECK)
+		key_use_note(op->key);
 	if (__builtin_expect(--hot_keys_left < 0, 0))
 		hot_keys_sample_op(op);
 }

@@ -24,6 +24,8 @@ size_t resp_digests_shmem_size(void);
 KV_CHECK Status resp_digests_shmem_init(void *mem);
 size_t resp_roster_shmem_size(int slots);
 void resp_roster_shmem_init(void *mem, int slots);
+size_t resp_pause_shmem_size(void);
+KV_CHECK Status resp_pause_shmem_init(void *mem);
 size_t resp_pubsub_shmem_size(int slots);
 void resp_pubsub_shmem_init(void *mem, int slots);
 

@@ -49,6 +49,7 @@ my @TRAITS = (
 	[ qr/\Arestore-asking\z/, compare => 'exact', not_redis => 0 ],
 	[ qr/\A(?:delex|delifeq|hgetdel|msetex)\z/, ends_redis => 1 ], # Redis 7.0 lacks them
 	[ qr/\A(?:digest|waitaof)\z/, not_redis => 1 ],
+	[ qr/\Aobject\|(?:idletime|refcount)\z/, compare => 'access', not_redis => 1 ],
 	[ qr/\Aquit\z/, closes => 1 ],
 	[ qr/\Aclient\|list\z/, needs => undef ],
 	[ qr/\Akvd\|(?:clients|hotkeys)\z/, needs => undef, compare => 'access', not_redis => 1 ],
@@ -59,7 +60,7 @@ my @TRAITS = (
 
 my $CHANGES_CONNECTION = qr/\A(?:auth|hello|select|client\|reply|kvd\|auth)\z/;
 
-my $AFTER_REDIS_7 = qr/\ASET .* IFD?(?:EQ|NE)\b|\AZ(?:REV)?RANK \S+ .+ |\A[HZ]SCAN .* NO(?:VALUES|SCORES)/s;
+my $AFTER_REDIS_7 = qr/\ASET .* IFD?(?:EQ|NE)\b|\AZ(?:REV)?RANK \S+ .* |\A[HZ]SCAN .* NO(?:VALUES|SCORES)/s;
 
 my %KINDS = (NOAUTH => 'login', WRONGPASS => 'login', NOPERM => 'denied', MOVED => 'elsewhere', READONLY => 'elsewhere',
 	map { ($_ => 'later') } qw(TRYAGAIN MASTERDOWN CLUSTERDOWN LOADING));

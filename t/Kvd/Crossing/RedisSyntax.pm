@@ -72,6 +72,7 @@ my @VALUES = (
 	[ 'timeout', sub {1} ],
 	[ 'numkeys', sub {$NUMBER_OF_KEYS} ],
 	[ 'numfields', sub {$NUMBER_OF_FIELDS} ],
+	[ 'bits', sub { pick(8, 5000) } ],
 	[ 'numlocal', sub { pick(0, 1) } ],
 	[ 'digest', sub { pick(qw(65cd25028f98f158 short)) } ],
 	[ 'limit', sub { pick(0, 1, 2) } ],

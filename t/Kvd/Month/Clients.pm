@@ -202,8 +202,8 @@ sub try_conditions
 {
 	my ($c, $mark) = @_;
 	my ($lock, $other, $hash) = map {"$c->{key}$_"} 1 .. 3;
-	my @answers = map { redis($c->{node}, @$_) } [ 'SET', $lock, $mark, 'IFEQ', $c->{holder}, 'KEEPTTL' ],
-		[ 'DELIFEQ', $lock, $mark ], [ 'DELEX', $other, 'IFEQ', $c->{holder} ], [ 'HSET', $hash, $mark, 1 ],
+	my @answers = map { redis($c->{node}, @$_) } [ 'SET', $lock, $mark, 'IFEQ', $c->{held_by}, 'KEEPTTL' ],
+		[ 'DELIFEQ', $lock, $mark ], [ 'DELEX', $other, 'IFEQ', $c->{held_by} ], [ 'HSET', $hash, $mark, 1 ],
 		[ 'HGETDEL', $hash, 'FIELDS', 1, $mark ];
 	my $got = join ' ', map { (ref $_ ? $_->[0] : $_) // 'nil' } @answers;
 	die "it got $got\n" if $got ne 'OK 1 1 1 1';
@@ -213,7 +213,7 @@ sub try_conditions
 sub take_both
 {
 	my ($c, $holder) = @_;
-	$c->{holder} = $holder;
+	$c->{held_by} = $holder;
 	my $got = redis($c->{node}, 'MSETEX', 2, "$c->{key}1", $holder, "$c->{key}2", $holder, 'NX', 'EX', CENTURY_S);
 	die "MSETEX got $got\n" if $got ne '1';
 	return;
@@ -372,7 +372,8 @@ our @CLIENTS = (
 		try => sub { write_at($_[0], 'PUBLISH', $_[0]{key}, $_[1]); expect_mark(@_) } },
 	{ name => 'an idle Redis connection', key => 'counter', start => \&connect_counter, try => \&try_counter,
 		resume => sub { connect_counter(@_) if !eval { $_[0]{redis}->is_quiet } } },
-	{ name => 'conditional writes', key => 'held', start => sub { take_both($_[0], 'first') }, try => \&try_conditions },
+	{ name => 'conditional writes', key => 'held', start => sub { take_both($_[0], 'first') },
+		try => \&try_conditions },
 	{ name => 'a worker on a list', key => 'jobs', start => \&wait_for_job,
 		resume => sub { leave(@_); wait_for_job(@_) },
 		try => sub { write_at($_[0], 'RPUSH', $_[0]{key}, $_[1]); expect_mark(@_); wait_for_job($_[0]) } },

@@ -391,6 +391,19 @@ cmd_cluster_info(RespClient *k, const RespRequest *r)
 }
 
 static Status
+cmd_cluster_myshardid(RespClient *k, const RespRequest *r)
+{
+	char number[16], id[ID_SIZE];
+
+	(void) r;
+	if (!has_slots(k))
+		return refuse(k);
+	snprintf(number, sizeof number, "%u", (unsigned) shards_self());
+	make_id(slice_str(number), id);
+	return resp_text(k, id);
+}
+
+static Status
 cmd_cluster_myid(RespClient *k, const RespRequest *r)
 {
 	static ClusterNodes nodes;
@@ -478,6 +491,8 @@ const RespCommand resp_cluster_commands[] = {
 	  PROTO_CLUSTER, "cluster", "key", "Returns the slot of a key." },
 	{ "cluster|myid", cmd_cluster_myid, 2, RESP_ALONE | RESP_IN_SCRIPT, ACCESS_FREE, RESP_NO_KEYS,
 	  PROTO_CLUSTER, "cluster", "", "Returns the id of this node." },
+	{ "cluster|myshardid", cmd_cluster_myshardid, 2, RESP_ALONE | RESP_IN_SCRIPT, ACCESS_FREE, RESP_NO_KEYS,
+	  PROTO_CLUSTER, "cluster", "", "Returns the id of this node's shard." },
 	{ "cluster|nodes", cmd_cluster_nodes, 2, RESP_ALONE | RESP_IN_SCRIPT | RESP_BEFORE_LOGIN, ACCESS_FREE,
 	  RESP_NO_KEYS, PROTO_CLUSTER, "cluster", "", "Returns the nodes and their slots as lines of text." },
 	{ "cluster|shards", cmd_cluster_shards, 2, RESP_ALONE | RESP_IN_SCRIPT | RESP_BEFORE_LOGIN, ACCESS_FREE,

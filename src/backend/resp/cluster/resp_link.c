@@ -30,6 +30,12 @@ put_words(Buf *out, const char *first, const char *second, int number)
 	return redis_put_command(out, arg, (size_t) n);
 }
 
+static bool
+tells_no_touch(const RespLink *l, bool fresh)
+{
+	return resp_client(l->link.router->client)->no_touch != (!fresh && l->no_touch);
+}
+
 /* What the other node has to know before the next requests; *n: requests that say so. */
 static Status
 put_greeting(const RespLink *l, bool fresh, Buf *out, int *n)
@@ -52,6 +58,13 @@ put_greeting(const RespLink *l, bool fresh, Buf *out, int *n)
 	if (fresh || l->database != k->database) {
 		++*n;
 		KV_TRY(put_words(out, "SELECT", "", k->database));
+	}
+	if (tells_no_touch(l, fresh)) {
+		const Slice words[] = { slice_str("CLIENT"), slice_str("NO-TOUCH"),
+								slice_str(k->no_touch ? "ON" : "OFF") };
+
+		++*n;
+		KV_TRY(redis_put_command(out, words, 3));
 	}
 	return ST_OK;
 }
@@ -133,9 +146,11 @@ greet(Relay *r, bool fresh, uint64_t deadline_ns)
 	buf_free(&out);
 	while (ok && n > 0) {
 		Slice heard = relay_heard(r);
+		bool may_fail = n == 1 && tells_no_touch(l, fresh); /* an older release has no idle times */
 		size_t len = 0;
 
-		ok = heard.len == 0 || (!is_full(r) && resp_answer_length(heard, &len) && heard.data[0] != '-');
+		ok = heard.len == 0 ||
+			 (!is_full(r) && resp_answer_length(heard, &len) && (heard.data[0] != '-' || may_fail));
 		if (ok && len == 0)
 			ok = relay_hear(r, deadline_ns);
 		r->in_at += ok ? len : 0;
@@ -144,6 +159,7 @@ greet(Relay *r, bool fresh, uint64_t deadline_ns)
 	l->connections += fresh;
 	l->version = k->version;
 	l->database = k->database;
+	l->no_touch = k->no_touch;
 	return ok;
 }
 

@@ -12,6 +12,7 @@
 typedef struct RespLink {
 	RouteLink link;        /* comes first */
 	int version, database; /* as the other node was told */
+	bool no_touch;         /* the same */
 	uint64_t connections;  /* how many it has begun */
 } RespLink;
 

@@ -172,6 +172,8 @@ cmd_reset(RespClient *k, const RespRequest *r)
 	k->database = 0;
 	k->reply = REPLY_ON;
 	k->wants_debugger = false;
+	k->no_touch = false;
+	key_use_ignore(false);
 	k->entered = false;
 	return resp_simple(k, "RESET");
 }

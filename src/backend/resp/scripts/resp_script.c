@@ -15,6 +15,7 @@
 #include "resp_collection.h"
 #include "cluster/resp_shards.h"
 #include "resp_timing.h"
+#include "resp_rights.h"
 
 /* SCRIPT KILL ends scripts that have run for this long. From then on they renew their read at this interval, too. */
 #define SLOW_NS (100 * MS_NS)
@@ -249,20 +250,14 @@ static Status
 may_call(void *arg, const Slice *word, int n, bool *allowed)
 {
 	RespRequest r = { .command = command_of(word, n), .n = n };
-	RespKeys keys;
-	unsigned wanted;
+	Status st;
 
 	if (r.command == NULL || !resp_has_arity(r.command, n))
 		return ST_NOT_FOUND;
 	KV_TRY(copy_words(arg, word, &r));
-	keys = resp_keys(&r);
-	wanted = (r.command->flags & RESP_ATOMIC) != 0  ? RIGHTS_OF_KEYS
-			 : (r.command->flags & RESP_WRITE) != 0 ? RIGHT_WRITE
-													: RIGHT_READ;
-	*allowed = rights_command(r.command->access, r.command->name) == ST_OK;
-	for (size_t i = 0; i < keys.span; i += keys.step)
-		*allowed &= rights_name(keys.first[i], wanted, "this key") == ST_OK;
-	return ST_OK;
+	st = resp_check_rights(&r);
+	*allowed = st == ST_OK;
+	return st == ST_OUT_OF_MEMORY ? st : ST_OK;
 }
 
 /* ---- the interpreter */

@@ -1,0 +1,150 @@
+/*
+ * resp_cmd_pause.c - CLIENT PAUSE and UNPAUSE, and the wait of the other clients. A backend runs it.
+ */
+#include "resp_pause.h"
+
+#include "backend/resp.h"
+#include "backend/sleep.h"
+#include "port/clock.h"
+#include "resp_answer.h"
+#include "resp_argument.h"
+#include "resp_key_specs.h"
+#include "resp_multi.h"
+#include "resp_roster.h"
+#include "resp_word.h"
+
+#define LOOK_NS (50 * MS_NS) /* so often a waiting client looks whether the pause has ended */
+#define PAUSE_MS_MAX (INT64_MAX / (int64_t) MS_NS)
+
+static RespPause none; /* for programs that have no shared memory */
+RespPause *resp_pause = &none;
+
+size_t
+resp_pause_shmem_size(void)
+{
+	return sizeof *resp_pause;
+}
+
+Status
+resp_pause_shmem_init(void *mem)
+{
+	resp_pause = memset(mem, 0, sizeof *resp_pause);
+	return ST_OK;
+}
+
+static bool
+lasts(_Atomic uint64_t *until_ns)
+{
+	uint64_t until = atomic_load(until_ns);
+
+	if (until > clock_mono_ns())
+		return true;
+	atomic_compare_exchange_strong(until_ns, &until, 0);
+	return false;
+}
+
+/* KVD TRY is a blocking command that a follower forwards. */
+static bool
+writes(const RespCommand *c)
+{
+	return (c->flags & (RESP_WRITE | RESP_ATOMIC)) != 0 || resp_command_is(c, "kvd|try");
+}
+
+/* An administrator can always log in and end the pause, and another node can always connect. */
+bool
+resp_pause_holds(const RespCommand *c)
+{
+	if (!lasts(&resp_pause->writes_until_ns))
+		return false;
+	return writes(c) ||
+		   (lasts(&resp_pause->all_until_ns) &&
+			!resp_command_is_among(
+				c, "auth client|setinfo client|unpause hello kvd|auth kvd|passed kvd|shard quit select"));
+}
+
+static bool queue_is_held;
+
+/* QueuedVisit */
+static void
+look_at_queued(RespClient *k, const RespRequest *r, int database)
+{
+	(void) k, (void) database;
+	queue_is_held |= resp_pause_holds(r->command);
+}
+
+static bool
+has_to_wait(RespClient *k, const RespRequest *r)
+{
+	queue_is_held = false;
+	if (resp_queueing(k) && resp_command_is(r->command, "exec"))
+		resp_queue_visit(k, look_at_queued);
+	return queue_is_held || resp_pause_holds(r->command);
+}
+
+/* A pool backend has taken its requests before the pause began, and a CALL is a request of another protocol. */
+Status
+resp_pause_wait(RespClient *k, const RespRequest *r)
+{
+	while (!k->client.budgeted && !k->called && has_to_wait(k, r)) {
+		unsigned woken;
+
+		KV_TRY(resp_commit(k));
+		KV_TRY(client_sleep(&k->client, &(ClientSleep){ .deadline_ns = clock_mono_ns() + LOOK_NS }, &woken));
+		k->answered = k->router.safe_out = 0;
+		if (resp_roster_asked())
+			return status_fail(ST_CLOSED, "another client has ended this connection (CLIENT KILL)");
+	}
+	return ST_OK;
+}
+
+/* A later pause never shortens an earlier one. */
+static void
+prolong(_Atomic uint64_t *until_ns, uint64_t end_ns)
+{
+	uint64_t until = atomic_load(until_ns);
+
+	while (until < end_ns && !atomic_compare_exchange_weak(until_ns, &until, end_ns))
+		;
+}
+
+static Status
+cmd_client_pause(RespClient *k, const RespRequest *r)
+{
+	bool all = r->n == 3 || resp_is_word(r->arg[3], "all");
+	uint64_t end_ns;
+	int64_t ms;
+
+	if (r->n > 4)
+		return resp_refuse(k, resp_wrong_subcommand(r, "CLIENT"));
+	if (!all && !resp_is_word(r->arg[3], "write"))
+		return resp_error(k, "ERR CLIENT PAUSE mode must be WRITE or ALL");
+	if (!integer_parse(r->arg[2], &ms) || ms > PAUSE_MS_MAX)
+		return resp_error(k, "ERR timeout is not an integer or out of range");
+	if (ms < 0)
+		return resp_error(k, "ERR timeout is negative");
+	end_ns = clock_mono_ns() + (uint64_t) ms * MS_NS;
+	if (all)
+		prolong(&resp_pause->all_until_ns, end_ns);
+	prolong(&resp_pause->writes_until_ns, end_ns);
+	audit(all ? "client pause" : "client pause write", r->arg[2], ST_OK);
+	return resp_ok(k);
+}
+
+static Status
+cmd_client_unpause(RespClient *k, const RespRequest *r)
+{
+	(void) r;
+	atomic_store(&resp_pause->all_until_ns, 0);
+	atomic_store(&resp_pause->writes_until_ns, 0);
+	audit("client unpause", slice_of(NULL, 0), ST_OK);
+	return resp_ok(k);
+}
+
+const RespCommand resp_pause_commands[] = {
+	{ "client|pause", cmd_client_pause, -3, RESP_ALONE | RESP_ADMIN, ACCESS_ADMIN, RESP_NO_KEYS, PROTO_PING,
+	  "connection", "timeout [WRITE|ALL]",
+	  "Makes the Redis clients of this node wait for so many milliseconds." },
+	{ "client|unpause", cmd_client_unpause, 2, RESP_ALONE | RESP_ADMIN, ACCESS_ADMIN, RESP_NO_KEYS,
+	  PROTO_PING, "connection", "", "Ends CLIENT PAUSE." },
+	{ 0 },
+};

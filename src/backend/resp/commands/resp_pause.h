@@ -1,0 +1,30 @@
+/*
+ * resp_pause.h - CLIENT PAUSE: the Redis clients of this node wait until some time. Shared memory.
+ */
+#ifndef BACKEND_RESP_PAUSE_H
+#define BACKEND_RESP_PAUSE_H
+
+#include <stdatomic.h>
+
+#include "resp_commands.h"
+
+/* Times of clock_mono_ns(); 0: no pause. CLIENT PAUSE and UNPAUSE write both, and any backend ends one that is over. */
+typedef struct RespPause {
+	_Atomic uint64_t writes_until_ns; /* never before the other one */
+	_Atomic uint64_t all_until_ns;
+} RespPause;
+extern RespPause *resp_pause;
+
+/* False: there is certainly no pause. */
+static inline bool
+resp_may_be_paused(void)
+{
+	return atomic_load_explicit(&resp_pause->writes_until_ns, memory_order_relaxed) != 0;
+}
+
+/* Does this command have to wait now? EXEC is not looked into. */
+bool resp_pause_holds(const RespCommand *c);
+/* Answer the requests before this one, and sleep while it has to wait. Not OK closes the connection. */
+KV_CHECK Status resp_pause_wait(RespClient *k, const RespRequest *r);
+
+#endif

@@ -1,0 +1,117 @@
+/*
+ * resp_rights.c - the permissions that a request needs, found without running it. A backend runs it.
+ */
+#include "resp_rights.h"
+
+#include "commands/resp_key_specs.h"
+#include "resp_match.h"
+#include "resp_options.h"
+#include "scripts/resp_builtin.h"
+
+/* Does it write its keys, and tell nothing of what they had? */
+static bool
+writes_blindly(const RespRequest *r, RespKeys keys)
+{
+	int options = resp_command_is(r->command, "set") ? 3 : 2 + (int) keys.span;
+	RespSetOptions o;
+
+	if (!resp_command_is_among(r->command, "set msetex"))
+		return resp_command_is_among(r->command, "mset psetex setex");
+	return resp_set_options(false, r->arg + options, r->n - options, &o) == ST_OK && o.flags == 0;
+}
+
+/* A command with several key specifications has the first one for its first key, and the last one for the others. */
+static Status
+check_keys(const RespRequest *r)
+{
+	RespKeys keys = resp_keys(r);
+	KeySpec spec[KEY_SPECS_MAX];
+	size_t specs = resp_key_specs(r->command, spec);
+	unsigned of_written = writes_blindly(r, keys) ? RIGHT_WRITE : RIGHTS_OF_KEYS;
+
+	for (size_t i = 0; i < keys.span && specs > 0; i += keys.step) {
+		bool reads = (r->command->flags & (RESP_WRITE | RESP_ATOMIC)) == 0 ||
+					 (specs > 1 && strncmp(spec[i == 0 ? 0 : specs - 1].flags, "RO", 2) == 0);
+
+		KV_TRY(rights_name(keys.first[i], reads ? RIGHT_READ : of_written, "this key"));
+	}
+	return ST_OK;
+}
+
+static Status
+check_prefix(Slice prefix, unsigned wanted)
+{
+	KeyRange range = { .start = prefix };
+	Buf end = { 0 };
+	Status st = slice_prefix_end(prefix, &end, &range.unbounded);
+
+	range.end = slice_buf(&end);
+	if (st == ST_OK)
+		st = rights_range(&range, wanted);
+	buf_free(&end);
+	return st;
+}
+
+/* pattern NULL: the one of KEYS or SCAN. */
+static Status
+check_pattern(const RespRequest *r, const Slice *pattern)
+{
+	Buf prefix = { 0 };
+	bool whole = false;
+	Status st =
+		pattern != NULL ? resp_match_prefix(*pattern, &prefix, &whole) : resp_pattern_prefix(r, &prefix);
+
+	if (st == ST_OK)
+		st = whole ? rights_name(slice_buf(&prefix), RIGHT_READ, "this channel")
+				   : check_prefix(slice_buf(&prefix), RIGHT_READ);
+	buf_free(&prefix);
+	return st;
+}
+
+static Status
+check_channels(const RespRequest *r)
+{
+	const RespCommand *c = r->command;
+
+	if (resp_command_is_among(c, "publish spublish"))
+		return rights_name(r->arg[1], RIGHT_WRITE, "this channel");
+	if (!resp_command_is_among(c, "subscribe ssubscribe psubscribe pubsub|numsub pubsub|shardnumsub"))
+		return ST_OK;
+	for (int i = strchr(c->name, '|') != NULL ? 2 : 1; i < r->n; i++)
+		KV_TRY(resp_command_is(c, "psubscribe") ? check_pattern(r, &r->arg[i])
+												: rights_name(r->arg[i], RIGHT_READ, "this channel"));
+	return ST_OK;
+}
+
+/* Every user may run the built-in scripts. */
+static bool
+needs_lua(const RespRequest *r)
+{
+	if (resp_command_is_among(r->command, "evalsha evalsha_ro"))
+		return resp_builtin_of_digest(r->arg[1]) == NULL;
+	if (resp_command_is(r->command, "script|load"))
+		return resp_builtin_spelled(r->arg[2]) == NULL;
+	return resp_command_is_among(r->command, "eval eval_ro") && resp_builtin_spelled(r->arg[1]) == NULL;
+}
+
+Status
+resp_check_command(const RespCommand *c)
+{
+	KV_TRY(rights_command(c->access, c->name));
+	return resp_command_is_among(c, "flushall flushdb swapdb") ? rights_flush() : ST_OK;
+}
+
+Status
+resp_check_rights(const RespRequest *r)
+{
+	const RespCommand *c = r->command;
+
+	KV_TRY(needs_lua(r) ? rights_command(ACCESS_SCRIPT, c->name) : resp_check_command(c));
+	if ((c->flags & RESP_PUBSUB) != 0)
+		return check_channels(r);
+	if ((c->flags & RESP_PATTERN) != 0)
+		return check_pattern(r, NULL);
+	if ((c->flags & RESP_ALL_KEYS) != 0 || resp_command_is_among(c, "randomkey swapdb"))
+		return check_prefix(slice_str(""), (c->flags & RESP_READ) != 0 ? RIGHT_READ : RIGHTS_OF_KEYS);
+	return check_keys(r);
+}

@@ -1,0 +1,17 @@
+/*
+ * resp_rights.h - would the client be allowed a request? Commands do not need this: their operations check each key.
+ */
+#ifndef BACKEND_RESP_RIGHTS_H
+#define BACKEND_RESP_RIGHTS_H
+
+#include "resp_commands.h"
+
+/* May the client send this command with any arguments at all? DENIED says what is missing. */
+KV_CHECK Status resp_check_command(const RespCommand *c);
+/*
+ * Check the command, and the keys, channels and patterns that the request names. DENIED says what is missing. REQUIRES
+ * that the arity has been checked.
+ */
+KV_CHECK Status resp_check_rights(const RespRequest *r);
+
+#endif

@@ -1,0 +1,41 @@
+/*
+ * refusals.h - the last failed logins and refusals for want of a permission at this node, in all protocols. Shared
+ * memory.
+ */
+#ifndef BACKEND_REFUSALS_H
+#define BACKEND_REFUSALS_H
+
+#include "backend/identity.h"
+#include "common/user.h"
+
+#define REFUSALS_MAX 128
+#define REFUSAL_OBJECT_MAX 128 /* bytes; a longer name is cut */
+
+typedef enum RefusalReason { REFUSED_COMMAND, REFUSED_KEY, REFUSED_CHANNEL, REFUSED_LOGIN } RefusalReason;
+
+typedef struct Refusal {
+	uint64_t id;                /* they rise from 0 */
+	uint64_t first_ms, last_ms; /* since 1970 */
+	uint64_t count;             /* equal refusals within a minute of each other are one entry */
+	RefusalReason reason;
+	UserNetwork from; /* of the first one; family 0: not known */
+	char user[USER_NAME_MAX + 1];
+	size_t object_len;
+	uint8_t object[REFUSAL_OBJECT_MAX];
+} Refusal;
+
+/* Postmaster, before fork. */
+size_t refusals_shmem_size(void);
+KV_CHECK Status refusals_shmem_init(void *mem);
+
+/* A check has just failed with `st` for this object. That is no refusal yet: some checks only filter. Returns `st`. */
+Status refusals_about(Status st, RefusalReason reason, Slice object);
+/* The client that is served is answered with DENIED, and the text of status_detail(). */
+void refusals_add_denied(void);
+void refusals_add_login(const char *user);
+
+/* Only administrators may see them. Returns how many there are, the most recent one first. */
+size_t refusals_list(Refusal out[REFUSALS_MAX]);
+void refusals_clear(void);
+
+#endif
