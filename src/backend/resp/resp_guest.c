@@ -32,6 +32,18 @@ static const struct {
 	{ "wait", false },        { "monitor", false },
 };
 
+/* These are about the node that is asked, so a follower answers them also if it forwards nothing. */
+static bool
+is_about_node(const RespCommand *c)
+{
+	static const char *const names[] = { "client|list", "client|kill", "kvd|clients", "kvd|hotkeys" };
+
+	for (size_t i = 0; i < sizeof names / sizeof *names; i++)
+		if (resp_command_is(c, names[i]))
+			return true;
+	return false;
+}
+
 static bool
 is_allowed(const RespCommand *c)
 {
@@ -62,9 +74,9 @@ take_command(Slice *in, const RespCommand **c)
 	return ST_OK;
 }
 
-/* *writes: one of them may change something. */
+/* *writes: one of them may change something. *needs_leader: one of them is not about this node. */
 static Status
-check_commands(Slice in, bool *writes)
+check_commands(Slice in, bool *writes, bool *needs_leader)
 {
 	const RespCommand *c = NULL;
 	bool queueing = false;
@@ -81,6 +93,7 @@ check_commands(Slice in, bool *writes)
 		queueing = resp_command_is(c, "multi") ||
 				   (queueing && !resp_command_is(c, "exec") && !resp_command_is(c, "discard"));
 		*writes |= (c->flags & RESP_READ) == 0;
+		*needs_leader |= !is_about_node(c);
 	}
 	return queueing ? status_fail(ST_BAD_REQUEST, "MULTI needs its EXEC in the same call") : ST_OK;
 }
@@ -93,7 +106,7 @@ check_call(int database)
 	if (database >= RESP_DATABASES || (database != 0 && !op_has_databases()))
 		return status_fail(ST_BAD_REQUEST, "there is no database %d%s", database,
 						   op_has_databases() ? "" : ": with shards there is only database 0");
-	return replstate_may_lead() || route_forwards(&guest.router, false) ? ST_OK : ST_NOT_LEADER;
+	return ST_OK;
 }
 
 static Status
@@ -123,7 +136,7 @@ Status
 resp_guest_call(Client *host, int database, Slice commands, size_t most, Buf *answers)
 {
 	Buf *out = &guest.client.out;
-	bool writes = false;
+	bool writes = false, needs_leader = false;
 	Status st;
 
 	if (!guest.called)
@@ -134,7 +147,9 @@ resp_guest_call(Client *host, int database, Slice commands, size_t most, Buf *an
 			.router = { .kind = &resp_route_kind, .client = &guest.client, .holds_answers = true }
 		};
 	KV_TRY(check_call(database));
-	KV_TRY(check_commands(commands, &writes));
+	KV_TRY(check_commands(commands, &writes, &needs_leader));
+	if (needs_leader && !replstate_may_lead() && !route_forwards(&guest.router, false))
+		return ST_NOT_LEADER;
 	st = run_commands(host, database, commands);
 	if (out->len > most)
 		st = status_fail(ST_BATCH_TOO_LARGE, "the answer takes more than %zu MB: ask for less", most >> 20);
