@@ -57,7 +57,7 @@ backend_shmem_size(int slots)
 {
 	return turns_shmem_size() + crowd_shmem_size() + watchers_shmem_size(slots) + counters_shmem_size(slots) +
 		   work_shmem_size(slots) + seats_shmem_size(slots) + activity_shmem_size(slots) +
-		   hot_keys_shmem_size();
+		   hot_keys_shmem_size() + slow_shmem_size();
 }
 
 void
@@ -66,6 +66,8 @@ backend_shmem_init(void *mem, int slots)
 	uint8_t *next = mem;
 
 	type_limits_from_environment();
+	slow_shmem_init(next);
+	next += slow_shmem_size();
 	work_shmem_init(next, slots);
 	next += work_shmem_size(slots);
 	seats_shmem_init(next, slots);

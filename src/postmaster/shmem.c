@@ -7,7 +7,6 @@
  */
 #include <stdlib.h>
 
-#include "backend/slow_log.h"
 #include "common/config.h"
 #include "common/kv_assert.h"
 #include "backend/backend.h"
@@ -253,7 +252,6 @@ static const struct {
 	{ shortcut_size, shortcut_make },
 	{ backend_size, backend_make },
 	{ pool_shmem_size, pool_shmem_init },
-	{ slow_shmem_size, slow_shmem_init },
 	{ login_size, login_make },
 	{ refusals_shmem_size, refusals_shmem_init },
 	{ resp_shmem_size, resp_shmem_init },

@@ -133,15 +133,16 @@ is_deeply($r->call(qw(LATENCY HISTORY sync)), [], '... forgets');
 
 say_why('waiting on purpose is not slow');
 limit(0);
-$r->call(qw(BLPOP w:list 0.3));
-$http->ask(GET => '/v1/kv/w:poll?wait=300ms', fields => ['If-None-Match: *']);
-my $waited = entry_of('w:list');
-cmp_ok($waited->{total_us} - $waited->{cpu_us} - $waited->{sync_us}, '<', 250_000, 'BLPOP has no wait');
-poll_until(sub {
-	$r->call(qw(BLPOP w:again 0.1));
-	entry_of('w:again')->{total_us} < 100_000;
-}, 60, 'a BLPOP that counts for less than it waited');
-pass('... and counts for less than it waited');
+my $version = $kv->put('w:poll', 'v')->{version};
+my %waits = (
+	'w:list' => sub { $r->call(qw(BLPOP w:list 0.2)) },
+	'w:poll' => sub {
+		$http->ask(GET => '/v1/kv/w:poll?wait=200ms', fields => [qq(If-None-Match: "$version")])->{code} == 304
+			or die "the long poll has not waited\n";
+	},
+);
+ok(poll_until(sub { $waits{$_}->(); entry_of($_)->{total_us} < 150_000 }, 20, "$_ to count for less than it waits"),
+	"$_ counts for less than it waits") for sort keys %waits;
 
 say_why('conflicts, files and scripts');
 {

@@ -41,7 +41,7 @@ slow_shmem_size(void)
 	return sizeof(Shared) + monitor_shmem_size();
 }
 
-Status
+void
 slow_shmem_init(void *mem)
 {
 	shared = memset(mem, 0, offsetof(Shared, place));
@@ -50,7 +50,6 @@ slow_shmem_init(void *mem)
 	ticks_calibrate();
 	monitor_shmem_init(shared + 1);
 	slow_review_limit();
-	return ST_OK;
 }
 
 static void

@@ -163,7 +163,9 @@ resp_timing_call(RespClient *k, const RespRequest *r, RespHandler run)
 {
 	RespTiming *t = &k->timing;
 	const Buf *out = &k->client.out;
-	bool inner = r->arg != (const Slice *) (const void *) k->parser.args.data;
+	/* A blocking command tries with a copy of its arguments. */
+	bool inner = r->arg != (const Slice *) (const void *) k->parser.args.data &&
+				 (r->command != t->command || (r->command->flags & RESP_BLOCKS) == 0);
 	uint32_t outer = t->fails, row = inner ? resp_stats_row(r->command->name) : outer;
 	uint64_t began = inner ? ticks_now() : 0;
 	size_t mark = out->len;

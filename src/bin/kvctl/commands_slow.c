@@ -8,6 +8,8 @@
 #include "kvctl.h"
 
 #define DEFAULT_COUNT "20"
+/* The table has so many digits of a script's digest, so that it fits 80 columns. */
+#define DIGEST_SHOWN 8
 
 enum { OPT_COUNT, OPT_RESET };
 
@@ -75,12 +77,15 @@ row_for_people(Ctl *ctl, const kv_answer *entry)
 	Slice command = cell_of(entry, "command").bytes, script = cell_of(entry, "script").bytes;
 	Slice user = cell_of(entry, "user").bytes, address = cell_of(entry, "address").bytes;
 	char when[32], took[32], cause[32], what[192], who[192], more[32] = "";
+	double ms = (double) number_of(entry, "total_us") / 1000;
 	struct tm tm = { 0 };
 	Buf room = { 0 };
 
 	(void) localtime_r(&seconds, &tm);
 	(void) strftime(when, sizeof when, time(NULL) - seconds < 20L * 3600 ? "%H:%M:%S" : "%b %d %H:%M", &tm);
-	duration_text((uint64_t) number_of(entry, "total_us") * 1000, took, sizeof took);
+	snprintf(took, sizeof took, "%.*f ms", ms < 1 ? 3 : ms < 100, ms);
+	if (slice_has_prefix(command, slice_str("EVAL")) && script.len > DIGEST_SHOWN)
+		script.len = DIGEST_SHOWN;
 	tell_cause(entry, cause, sizeof cause);
 	if (number_of(entry, "requests") > 1)
 		snprintf(more, sizeof more, " +%lld", (long long) number_of(entry, "requests") - 1);

@@ -12,7 +12,7 @@
 
 /* Postmaster, before fork. It includes the memory of backend/monitor.h. */
 size_t slow_shmem_size(void);
-KV_CHECK Status slow_shmem_init(void *mem);
+void slow_shmem_init(void *mem);
 /* Set *slow_limit: the settings may have changed, or whether there is a monitor. */
 void slow_review_limit(void);
 
