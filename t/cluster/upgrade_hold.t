@@ -175,7 +175,7 @@ subtest 'older nodes in the cluster' => sub {
 	holding(sub { replace($n1, $new) });
 	lead($n2);
 	shows($_, "n1 $version 3 1, n2 0.1.0 2 0, n3 0.1.0 2 0", 'versions as ' . $_->name . ' tells them') for $n1, $n2;
-	like(table($n2), qr/^feature level 2; it can become 3 when .* Not yet: n2, n3\nheld by .* of n1\./m, 'older leader');
+	like(table($n2), qr/^feature level 2; it can become 3 when .* Not yet: n2, n3\nheld by .* of n1\./m, 'its text');
 	like($n2->kvctl(qw(cluster upgrade))->{err}, qr/older release: upgrade all nodes first/, 'it cannot confirm');
 	my $status = decode_json(Kvd::Http->new($n1->port)->ask(GET => '/v1/status')->{body});
 	is(join(', ', $status->{level}, map {"$_->{version} $_->{level} $_->{holds}"} @{ $status->{members} }),

@@ -100,7 +100,8 @@ unlike($page->text('#summary'), qr/keys/, '... nor their number');
 come_as('watch', 'settings');
 is(open_setting(), 'Close', '... and cannot change a setting');
 like($page->text('dialog'), qr/Only an administrator/, '... but is told who can');
-is(come_as('boss', 'settings'), 'Overview|Keys|Locks|Clients|Slow|Settings', 'an administrator has all pages');
+is(come_as('boss', 'settings'), 'Overview|Keys|Locks|Clients|Slow|Scripts|Users|Settings',
+	'an administrator has all pages');
 is(open_setting(), 'Save|Cancel', '... and can change a setting');
 for my $case ([ app => 'Locks|Leases' ], [ watch => 'Leases|Watchers of this node' ]) {
 	come_as($case->[0], 'locks');

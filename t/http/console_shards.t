@@ -61,8 +61,10 @@ $client{ $shards->name_of($_) }->put($_, 'old'), $count{ $shards->name_of($_) }+
 $_->close for values %client;
 open_page($home, '');
 my $rows = shard_rows();
-like($rows->[0], qr/^a this shard 1 of 1 \S+ 0.5460 $count{a}$/, 'the table has this shard');
-like($rows->[2], qr/^c 1 of 1 \S+ 10922.16383 $count{c}$/, '... and the others');
+like($rows->[0], qr/^a this shard 1 of 1 node1 at 127.0.0.1:${\ $home->port } 0.5460 $count{a}$/,
+	'the table has this shard');
+like($rows->[2], qr/^c 1 of 1 node1 at 127.0.0.1:${\ $last->port } 10922.16383 $count{c}$/, '... and the others');
+is($page->text('#node'), 'node1, shard a', 'the head of the page tells nodes of one name apart');
 like($page->text('#summary'), qr/^\S+ serves shard a\. The 3 shards hold 130 keys\./, 'the summary adds them up');
 open_page($home, 'keys');
 wait_keys(100);

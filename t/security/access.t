@@ -240,6 +240,7 @@ my @http = (
 	[ '/v1/elements', GET => '/v1/elements/k', 'r' ], [ '/v1/call', POST => '/v1/call', 'r', '["TYPE","k"]' ],
 	[ '/v1/call', POST => '/v1/call', 'a', '["CONFIG","RESETSTAT"]' ],
 	[ '/v1/slow', GET => '/v1/slow', 'm' ],
+	[ '/v1/users', GET => '/v1/users', 'a' ], [ '/v1/scripts', GET => '/v1/scripts', 'a' ],
 	[ '/v1/watchers', GET => '/v1/watchers', 'm' ],
 	[ '/v1/clients', GET => '/v1/clients', '' ], [ '/v1/clients', DELETE => '/v1/clients/999999', 'a' ],
 	[ '/v1/hotkeys', GET => '/v1/hotkeys', '' ],

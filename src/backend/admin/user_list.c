@@ -80,3 +80,31 @@ stored_list(uint8_t tag, Slice changes, EachStored describe, Buf *out)
 	KV_TRY(st);
 	return stored_each_from(tag, slice_of(l.start, l.start_len), add_entry, &l);
 }
+
+typedef struct Visiting {
+	UserVisit visit;
+	void *arg;
+} Visiting;
+
+/* EachStored */
+static Status
+visit_user(void *arg, Slice key, Slice value, uint64_t version)
+{
+	static User u;
+	const Visiting *v = arg;
+	char name[SCRAM_USER_MAX + 1] = "";
+
+	(void) version;
+	memcpy(name, key.data + TAG_BYTES,
+		   key.len - TAG_BYTES < SCRAM_USER_MAX ? key.len - TAG_BYTES : SCRAM_USER_MAX);
+	KV_TRY(user_decode(value, &u));
+	return v->visit(v->arg, name, &u);
+}
+
+Status
+op_users_each(Slice from, UserVisit visit, void *arg)
+{
+	if (from.len > SCRAM_USER_MAX)
+		return status_fail(ST_BAD_REQUEST, "the name of a user has at most %d bytes", SCRAM_USER_MAX);
+	return stored_each_from(USER_TAG, from, visit_user, &(Visiting){ visit, arg });
+}

@@ -94,6 +94,8 @@ static const struct {
 	{ "/v1/scan", ACCESS_KEYS, ACCESS_KEYS },
 	{ "/v1/watch", ACCESS_KEYS, ACCESS_KEYS },
 	{ "/v1/txn", ACCESS_KEYS, ACCESS_KEYS },
+	{ "/v1/users", ACCESS_ADMIN, ACCESS_ADMIN },
+	{ "/v1/scripts", ACCESS_ADMIN, ACCESS_ADMIN },
 	{ "/v1/settings", ACCESS_MONITOR, ACCESS_ADMIN },
 	{ "/KEY", ACCESS_KEYS, ACCESS_KEYS },
 };

@@ -206,6 +206,9 @@ void http_note_waiting(HttpClient *k, const HttpHead *h);
 
 /* http_watchers.c */
 KV_CHECK Status http_watchers(HttpClient *k, const HttpHead *h, HttpAnswer *a);
+/* http_users.c, http_scripts.c */
+KV_CHECK Status http_users(HttpClient *k, const HttpHead *h);
+KV_CHECK Status http_scripts(HttpClient *k, const HttpHead *h);
 /* http_me.c */
 KV_CHECK Status http_me(HttpClient *k, const HttpHead *h, HttpAnswer *a);
 /* ---- http_shards.c: /v1/shards */

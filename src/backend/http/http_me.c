@@ -2,9 +2,11 @@
  * http_me.c - GET /v1/me: who the client is, what it may do, and whether this node forwards for it, as JSON.
  *
  * The console offers only what this allows. Every user may ask: it tells nothing of other users, and of the node only
- * what / and /leader tell everybody.
+ * what /, /leader and the map of shards tell everybody.
  */
+#include "backend/shards.h"
 #include "common/config.h"
+#include "common/escape.h"
 #include "common/json.h"
 #include "http_json.h"
 #include "ipc/nodestate.h"
@@ -34,9 +36,19 @@ put_user(Buf *b)
 	KV_TRY(http_json_text(b, "user", identity()->user));
 	KV_TRY(http_json_flag(b, "monitor", (rights.cluster & RIGHT_MONITOR) != 0));
 	KV_TRY(http_json_flag(b, "admin", (rights.cluster & RIGHT_ADMIN) != 0));
+	KV_TRY(http_json_flag(b, "script", (rights.cluster & RIGHT_SCRIPT) != 0));
 	KV_TRY(http_json_open(b, "grants", '['));
 	KV_TRY(rights_each_grant(put_grant, b));
 	return http_json_close(b, ']');
+}
+
+static Status
+put_shard(Buf *b)
+{
+	const ShardInfo *own = shards_self() != 0 ? shard_map_shard(shards_map(), shards_self()) : NULL;
+
+	KV_TRY(http_json_name(b, "shard"));
+	return own != NULL ? escape_json(b, own->name) : buf_append(b, "null", 4);
 }
 
 static Status
@@ -48,6 +60,7 @@ put_node(const HttpClient *k, Buf *b)
 	replstate_view(&v);
 	op_leader_address(&k->client, leader);
 	KV_TRY(http_json_text(b, "node", config.node_name));
+	KV_TRY(put_shard(b));
 	KV_TRY(http_json_flag(b, "leads", v.role == NODE_LEADER));
 	KV_TRY(http_json_text(b, "leader_address", leader));
 	KV_TRY(http_json_flag(b, "forwards", route_forwards(&k->router, false)));

@@ -65,6 +65,8 @@ static const Route routes[] = {
 	{ "/v1/lease", true, HTTP_READS | HTTP_POSTS | HTTP_DELETES, NULL, http_lease, true },
 	{ "/v1/lock", true, HTTP_READS | HTTP_WRITES, http_lock_wants_body, http_lock, true },
 	{ "/v1/shards", false, HTTP_READS, NULL, http_shards, true },
+	{ "/v1/users", false, HTTP_READS, NULL, http_users, false },
+	{ "/v1/scripts", false, HTTP_READS, NULL, http_scripts, false },
 	{ "/v1/txn", false, HTTP_POSTS, http_txn_wants_body, http_txn, true },
 	{ "/v1/clients", true, HTTP_READS | HTTP_DELETES, NULL, http_clients, false },
 	{ "/v1/hotkeys", false, HTTP_READS, NULL, http_hot_keys, false },

@@ -3,9 +3,15 @@
  */
 #include "backend/script_texts.h"
 
-/* One walk from *from on, which moves. NOT_FOUND: all are counted. BUSY: go on in a new read. */
+typedef struct TextWalk {
+	bool sizes_only;
+	ScriptTextVisit visit;
+	void *arg;
+} TextWalk;
+
+/* One walk from *from on, which moves. NOT_FOUND: it is over. BUSY: go on in a new read. */
 static Status
-measure_some(Snapshot *s, Buf *from, ScriptTexts *sum)
+walk_some(Snapshot *s, Buf *from, const TextWalk *w)
 {
 	static const uint8_t end[] = { KEYSPACE_SYSTEM, SCRIPT_TEXTS_TAG + 1 };
 	Status st = ST_OK;
@@ -13,11 +19,10 @@ measure_some(Snapshot *s, Buf *from, ScriptTexts *sum)
 	Entry e;
 
 	KV_TRY(kvstore_scan_open(s, slice_buf(from), slice_of(end, sizeof end), false, false, false, &scan));
-	kvstore_scan_keys_only(scan);
-	while (sum->count < SCRIPT_TEXTS_COUNTED_MAX && (st = kvstore_scan_next(scan, &e)) == ST_OK) {
-		sum->count++;
-		sum->bytes += e.value.len;
-	}
+	if (w->sizes_only)
+		kvstore_scan_keys_only(scan);
+	while (st == ST_OK && (st = kvstore_scan_next(scan, &e)) == ST_OK)
+		st = w->visit(w->arg, slice_of(e.key.data + sizeof end, e.key.len - sizeof end), &e);
 	if (st == ST_BUSY && kvstore_scan_last(scan).len > 0 &&
 		buf_set_next(from, kvstore_scan_last(scan)) != ST_OK)
 		st = ST_OUT_OF_MEMORY;
@@ -25,19 +30,38 @@ measure_some(Snapshot *s, Buf *from, ScriptTexts *sum)
 	return st;
 }
 
-Status
-script_texts_measure(Snapshot *s, ScriptTexts *out)
+static Status
+walk(Snapshot *s, Slice digest, const TextWalk *w)
 {
 	static const uint8_t first[] = { KEYSPACE_SYSTEM, SCRIPT_TEXTS_TAG };
 	Buf from = { 0 };
 	Status st;
 
-	*out = (ScriptTexts){ 0 };
 	KV_TRY(buf_append(&from, first, sizeof first));
-	while ((st = measure_some(s, &from, out)) == ST_BUSY)
-		kvstore_renew_read(s);
+	st = buf_append_slice(&from, digest);
+	if (st == ST_OK)
+		while ((st = walk_some(s, &from, w)) == ST_BUSY)
+			kvstore_renew_read(s);
 	buf_free(&from);
 	return st == ST_NOT_FOUND ? ST_OK : st;
+}
+
+/* ScriptTextVisit */
+static Status
+count_text(void *arg, Slice digest, const Entry *e)
+{
+	ScriptTexts *sum = arg;
+
+	(void) digest;
+	sum->bytes += e->value.len;
+	return ++sum->count < SCRIPT_TEXTS_COUNTED_MAX ? ST_OK : ST_NOT_FOUND;
+}
+
+Status
+script_texts_measure(Snapshot *s, ScriptTexts *out)
+{
+	*out = (ScriptTexts){ 0 };
+	return walk(s, slice_str(""), &(TextWalk){ true, count_text, out });
 }
 
 Status
@@ -54,4 +78,16 @@ script_texts_emit(StatsEmit emit, void *arg)
 		return ST_OK;
 	KV_TRY(emit(arg, "script.stored", texts.count));
 	return emit(arg, "script.stored_bytes", texts.bytes);
+}
+
+Status
+script_texts_each(Slice digest, ScriptTextVisit visit, void *arg)
+{
+	Snapshot s;
+	Status st;
+
+	kvstore_begin_read(&s, 0);
+	st = walk(&s, digest, &(TextWalk){ false, visit, arg });
+	kvstore_end_read();
+	return st;
 }

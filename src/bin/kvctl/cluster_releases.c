@@ -8,7 +8,8 @@
 
 #include "answer_table.h"
 
-#define NAMES_MAX (MEMBERSHIP_NODES_MAX * (MEMBERSHIP_NAME_MAX + 2) + 1)
+#define LEVEL_OF_TYPES 3 /* the feature level of collections, leases and history */
+#define NAMES_MAX (RELEASE_NODES_MAX * (RELEASE_NAME_MAX + 2) + 1)
 
 static uint64_t
 number_in(const Table *t, const char *name)
@@ -74,7 +75,7 @@ releases_read(Releases *out, kv_client *client, const char *status)
 	*out = (Releases){ 0 };
 	kv_get_info(client, &info);
 	if (open_members(copy, &m, &out->level))
-		while (out->n < MEMBERSHIP_NODES_MAX && table_next(&m)) {
+		while (out->n < RELEASE_NODES_MAX && table_next(&m)) {
 			bool self = number_in(&m, "self") != 0;
 
 			take_row(&out->node[out->n++], &m, self ? info.server_version : cell(&m, "version"));
@@ -149,7 +150,7 @@ ask_if_older(kv_client *node, kv_bytes address, void *is_older)
 	if (kv_cluster(node, KV_CLUSTER_STATUS, NULL, NULL, 0, 0, &text) == KV_OK)
 		(void) open_members(text.data, &m, &level);
 	kv_value_free(&text);
-	*(bool *) is_older = level != 0 ? level < LEVEL_NEWEST : strncmp(info.server_version, "0.1.", 4) == 0;
+	*(bool *) is_older = level != 0 ? level < LEVEL_OF_TYPES : strncmp(info.server_version, "0.1.", 4) == 0;
 	return true;
 }
 

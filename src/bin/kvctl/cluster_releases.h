@@ -7,10 +7,12 @@
 #include <stdio.h>
 
 #include "kvctl.h"
-#include "replication/membership.h"
+
+#define RELEASE_NODES_MAX 16 /* of a cluster */
+#define RELEASE_NAME_MAX 63  /* bytes of a node's name */
 
 typedef struct Release {
-	char name[MEMBERSHIP_NAME_MAX + 1];
+	char name[RELEASE_NAME_MAX + 1];
 	char version[64]; /* "": not known */
 	uint64_t level;   /* the newest feature level that the node knows; 0: not known */
 	bool holds;       /* its setting feature_level is hold */
@@ -19,7 +21,7 @@ typedef struct Release {
 typedef struct Releases {
 	uint64_t level; /* the cluster's; 0: not known */
 	int n;
-	Release node[MEMBERSHIP_NODES_MAX];
+	Release node[RELEASE_NODES_MAX];
 } Releases;
 
 /*
@@ -33,7 +35,7 @@ const Release *releases_find(const Releases *all, const char *name);
 void releases_show_level(FILE *f, const Releases *all);
 
 /*
- * "upgrade the other shard, b", if there are shards and one lacks the newest feature level. only: NULL, or the name of
+ * "upgrade the other shard, b", if there are shards and one lacks feature level 3. only: NULL, or the name of
  * the one shard to look at. It asks each shard, and changes the text of the last failure.
  */
 bool releases_shard_advice(kv_client *client, const char *only, char *out, size_t size);

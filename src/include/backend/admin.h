@@ -60,5 +60,9 @@ typedef struct UserRequest {
  * nothing more is written, on any node, with a right that it took away.
  */
 KV_CHECK Status op_user(Client *c, const UserRequest *q, Buf *out);
+/* user_list.c: this node's copy of the users from this name on. NOT_FOUND of `visit` ends the walk without an error. */
+struct User;
+typedef Status (*UserVisit)(void *arg, const char *name, const struct User *u);
+KV_CHECK Status op_users_each(Slice from, UserVisit visit, void *arg);
 
 #endif

@@ -1,5 +1,5 @@
 /*
- * script_texts.h - how much the stored texts of Lua scripts take. They are keys of the system (doc/formats-ops.md).
+ * script_texts.h - the stored texts of Lua scripts and their sizes. They are keys of the system (doc/formats-ops.md).
  */
 #ifndef BACKEND_SCRIPT_TEXTS_H
 #define BACKEND_SCRIPT_TEXTS_H
@@ -18,5 +18,10 @@ typedef struct ScriptTexts {
 KV_CHECK Status script_texts_measure(Snapshot *s, ScriptTexts *out);
 /* The same for STATS. REQUIRES that no read is open. */
 KV_CHECK Status script_texts_emit(StatsEmit emit, void *arg);
+
+/* NOT_FOUND ends the walk without an error. */
+typedef Status (*ScriptTextVisit)(void *arg, Slice digest, const Entry *e);
+/* This node's copy of the texts from this digest on. REQUIRES that no read is open. */
+KV_CHECK Status script_texts_each(Slice digest, ScriptTextVisit visit, void *arg);
 
 #endif

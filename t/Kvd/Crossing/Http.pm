@@ -108,6 +108,7 @@ my %PATHS = (
 	(map { ($_ => page(@HEALTH)) } qw(/livez /readyz /leader)),
 	(map { ($_ => page(compare => 'access', needs => 'monitor')) } qw(/metrics /v1/status /v1/shards /v1/watchers)),
 	'/v1/slow' => page(compare => 'access', needs => 'monitor'),
+	(map { ($_ => page(compare => 'access', needs => 'admin')) } qw(/v1/users /v1/scripts)),
 	'/v1/me' => page(compare => 'access'),
 	(map { ($_ => page(compare => 'access')) } qw(/v1/clients /v1/hotkeys)),
 	'/v1/kv' => sub { one_key('/v1/kv/', \&draw_value, qw(GET GET HEAD PUT PUT POST DELETE)) },

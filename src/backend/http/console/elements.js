@@ -1,14 +1,12 @@
 /**
  * elements.js - the elements of a collection, in place of a value in the dialog. They are shown, not edited.
  */
-import { bytesOf, bytesOfBase64, escapeBytes } from './bytes.js';
+import { wordText } from './call.js';
 import { fill, make, setText } from './dom.js';
+import { groupsOf } from './groups.js';
 import { readElements, sentence } from './server.js';
 
 /** @typedef {import('./server.js').Page} Page */
-
-/** A longer element is cut. */
-const ELEMENT_SHOWN = 1000;
 
 /** @type {Record<string, string[]>} */
 const HEADINGS = {
@@ -19,12 +17,6 @@ const HEADINGS = {
 	stream: ['ID', 'Fields']
 };
 
-/** @param {string | { base64: string }} given */
-function elementText(given) {
-	const bytes = typeof given === 'string' ? bytesOf(given) : bytesOfBase64(given.base64);
-	return escapeBytes(bytes.subarray(0, ELEMENT_SHOWN)) + (bytes.length > ELEMENT_SHOWN ? ' …' : '');
-}
-
 /**
  * @param {string} type
  * @param {any} element
@@ -33,13 +25,13 @@ function elementText(given) {
  */
 function cellsOf(type, element, index) {
 	if (type === 'hash')
-		return [elementText(element.field), elementText(element.value)];
+		return [wordText(element.field), wordText(element.value)];
 	if (type === 'zset')
-		return [elementText(element.member), String(element.score)];
+		return [wordText(element.member), String(element.score)];
 	if (type !== 'stream')
-		return type === 'list' ? [String(index), elementText(element)] : [elementText(element)];
+		return type === 'list' ? [String(index), wordText(element)] : [wordText(element)];
 	/** @type {string[]} */
-	const texts = element.fields.map(elementText);
+	const texts = element.fields.map(wordText);
 	return [element.id, texts.map((text, i) => (i === 0 ? '' : i % 2 === 1 ? ': ' : ', ') + text).join('')];
 }
 
@@ -58,13 +50,14 @@ export class Elements {
 		this.note = make('p', { class: 'note', role: 'status' });
 		this.more = make('button', { type: 'button', onclick: () => void this.loadMore() }, 'Show more');
 		const headings = HEADINGS[first.collection].map((name) => make('th', { scope: 'col' }, name));
-		this.element = make('div', { id: 'elements', tabindex: 0, role: 'region', 'aria-label': 'Elements' },
+		const table = make('div', { id: 'elements', tabindex: 0, role: 'region', 'aria-label': 'Elements' },
 			make('table', {}, make('thead', {}, make('tr', {}, ...headings)), this.rows), this.note, this.more);
+		this.element = make('div', {}, table, first.collection === 'stream' && groupsOf(key));
 		this.add(first);
 	}
 
 	/**
-	 * A stream's counters and groups follow its entries, and are left out.
+	 * A stream's counters and groups follow its entries, and are left out here.
 	 * @param {Page} page
 	 */
 	add(page) {

@@ -71,15 +71,16 @@ export function formatClock(ms) {
 }
 
 /**
- * A long time, in one unit: 4 days.
+ * A long time, in at most two units: 4 days, 1 h 59 min.
  * @param {number} ms
  */
 export function formatSpan(ms) {
-	/** @type {[number, string][]} */
-	const units = [[86400e3, 'day'], [3600e3, 'hour'], [60e3, 'minute'], [1e3, 'second']];
-	const [size, name] = units.find(([unit]) => ms >= unit) || units[3];
+	/** @type {[number, string, string][]} */
+	const units = [[86400e3, 'day', 'd'], [3600e3, 'hour', 'h'], [60e3, 'minute', 'min'], [1e3, 'second', 's']];
+	const [[size, name, sign], smaller] = units.filter(([unit]) => ms >= unit || unit === 1e3);
 	const n = Math.floor(ms / size);
-	return `${n} ${name}${n === 1 ? '' : 's'}`;
+	const rest = smaller ? Math.floor(ms % size / smaller[0]) : 0;
+	return rest > 0 ? `${n} ${sign} ${rest} ${smaller[2]}` : `${n} ${name}${n === 1 ? '' : 's'}`;
 }
 
 /**

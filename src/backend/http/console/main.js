@@ -9,9 +9,11 @@ import { knowUser, leaveKeys, showKeys } from './keys.js';
 import { showLocks } from './locks.js';
 import { showLost, showNoPermission, showOverview } from './overview.js';
 import { pagesOf } from './permissions.js';
+import { showScripts } from './scripts.js';
 import { getMe, getShards, getStatus, Refusal } from './server.js';
 import { showSettings } from './settings.js';
 import { showSlow } from './slow.js';
+import { showUsers } from './users.js';
 
 /** @typedef {import('./server.js').Me} Me */
 /** @typedef {import('./server.js').Shard} Shard */
@@ -22,7 +24,7 @@ const SLOW_POLL_MS = 5000;
 /** After so many failures in a row it is asked less often. */
 const PATIENCE = 10;
 
-const PAGES = ['overview', 'keys', 'locks', 'clients', 'slow', 'settings'];
+const PAGES = ['overview', 'keys', 'locks', 'clients', 'slow', 'scripts', 'users', 'settings'];
 
 /** @type {Me | null} */
 let me = null;
@@ -56,6 +58,10 @@ function showPage() {
 		showClients(me).catch(() => undefined);
 	if (page === 'slow')
 		showSlow().catch(() => undefined);
+	if (page === 'scripts' && me)
+		showScripts(me);
+	if (page === 'users')
+		showUsers();
 	if (page === 'settings')
 		void showSettings(me?.admin);
 }
@@ -79,9 +85,10 @@ async function refreshMe() {
 	const before = me;
 	me = await getMe();
 	askedAt.me = performance.now();
-	setText(byId('node'), me.node);
+	const node = me.shard ? `${me.node}, shard ${me.shard}` : me.node;
+	setText(byId('node'), node);
 	setText(byId('user'), me.user ? `logged in as ${me.user}` : '');
-	document.title = `${me.node} · kvd`;
+	document.title = `${node} · kvd`;
 	knowUser(me);
 	if (!before || before.admin !== me.admin || pagesOf(before).join() !== pagesOf(me).join())
 		showPage();

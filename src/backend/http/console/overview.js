@@ -182,11 +182,31 @@ function memberRow(member, connections) {
 	const [state, text] = stateOf(member);
 	const name = member.self || !member.address ? make('b', {}, member.name)
 		: make('a', { href: `//${member.address}/` }, member.name);
+	const what = [member.version && `kvd ${member.version}`, member.role === 'learner' && 'learner',
+		member.self && `this node, ${count(connections, 'connection')}`];
 	return make('li', { 'data-state': state },
-		name, make('span', { class: 'what' }, member.self ? `this node, ${count(connections, 'connection')}`
-			: member.role === 'learner' ? 'learner' : ''),
+		name, make('span', { class: 'what' }, what.filter(Boolean).join(', ')),
 		make('span', { class: 'state' }, text),
 		member.problem && make('small', {}, member.problem));
+}
+
+/**
+ * The feature level, and what keeps it from rising.
+ * @param {Status} status
+ */
+function featureLevelText({ level, members }) {
+	if (level === null)
+		return '';
+	const namesOf = (/** @type {Member[]} */ some) => some.map((member) => member.name).join(', ');
+	const newest = Math.max(level, ...members.map((member) => member.level || 0));
+	const older = namesOf(members.filter((member) => (member.level || 0) <= level));
+	const holders = namesOf(members.filter((member) => member.holds));
+	return [
+		`Feature level ${level}.`,
+		newest > level && older && `Level ${newest} needs all nodes upgraded and connected. Not yet: ${older}.`,
+		newest > level && holders
+			&& `The setting feature_level of ${holders} holds it, until you run kvctl cluster upgrade.`
+	].filter(Boolean).join(' ');
 }
 
 /* ---- where the data is */
@@ -244,5 +264,6 @@ export function showOverview(status, points, shards, user) {
 	charts.forEach((chart) => chart.show(points));
 	const connections = status.figures['process.backends'] + status.figures['pool.connections'];
 	mendList(byId('member-list'), ...status.members.map((member) => memberRow(member, connections)));
+	setText(byId('feature-level'), featureLevelText(status));
 	showStorage(status);
 }

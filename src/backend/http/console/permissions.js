@@ -44,5 +44,5 @@ export function pagesOf(me) {
 	const locks = me.monitor || me.grants.some((grant) => grant.read);
 	const clients = me.monitor || me.user !== null;
 	return [me.monitor && 'overview', keys && 'keys', locks && 'locks', clients && 'clients', me.monitor && 'slow',
-		me.monitor && 'settings'].flatMap((page) => page || []);
+		me.script && 'scripts', me.admin && 'users', me.monitor && 'settings'].flatMap((page) => page || []);
 }

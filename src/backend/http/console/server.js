@@ -14,6 +14,9 @@ import { bytesOf, bytesOfBase64, percentBytes } from './bytes.js';
  * @property {number | null} lag_bytes
  * @property {number | null} lag_ms
  * @property {number | null} heard_ms
+ * @property {string | null} version  of kvd; null: it is not connected
+ * @property {number | null} level    the newest feature level that it knows
+ * @property {boolean} holds          it keeps the feature level down until that is confirmed
  * @property {string | null} problem
  * @property {string | null} ailment  words that follow its name, if it is behind, full or damaged
  */
@@ -27,6 +30,7 @@ import { bytesOf, bytesOfBase64, percentBytes } from './bytes.js';
  * @property {string} role
  * @property {string | null} leader
  * @property {string | null} leader_address
+ * @property {number | null} level  the feature level
  * @property {number} time_ms
  * @property {number} started_ms
  * @property {string | null} alarm
@@ -84,7 +88,7 @@ class Unreached extends Refusal {}
  * @param {Response} answer
  * @returns {Promise<Refusal>}
  */
-async function refusalOf(answer) {
+export async function refusalOf(answer) {
 	if (answer.type === 'opaqueredirect')
 		return new Unreached('Another node has to serve this, and this one does not forward requests to it.');
 	const text = await answer.text();
@@ -104,7 +108,7 @@ export function sentence(text) {
 }
 
 /** @param {string} path */
-async function getJson(path) {
+export async function getJson(path) {
 	const answer = await ask(path);
 	if (!answer.ok)
 		throw await refusalOf(answer);
@@ -153,8 +157,10 @@ export const getHotKeys = () => getJson('v1/hotkeys?limit=10');
  * @property {string | null} user
  * @property {boolean} monitor
  * @property {boolean} admin
+ * @property {boolean} script
  * @property {Grant[]} grants
  * @property {string} node
+ * @property {string | null} shard
  * @property {boolean} leads
  * @property {string | null} leader_address  of another node
  * @property {boolean} forwards

@@ -40,23 +40,33 @@ function rangesText({ ranges }) {
 	return (ranges.slice(0, RANGES_SHOWN).map(rangeText).join(', ') || 'none') + (more > 0 ? ` and ${more} more` : '');
 }
 
-/** @param {Shard} shard */
-function leaderCell({ state, problem }) {
+/**
+ * Nodes that were given no names all have the same one. Their addresses tell them apart.
+ * @param {Shard} shard
+ * @param {Shard[]} shards
+ */
+function leaderCell({ state, problem }, shards) {
 	if (!state)
 		return make('span', {}, sentence(problem || 'not known'));
-	return state.leader_address ? make('a', { href: `//${state.leader_address}/` }, state.leader)
-		: make('span', {}, state.leader);
+	if (!state.leader_address)
+		return make('span', {}, state.leader);
+	const isShared = shards.filter((other) => other.state?.leader === state.leader).length > 1;
+	return make('a', { href: `//${state.leader_address}/` },
+		isShared ? `${state.leader} at ${state.leader_address}` : state.leader);
 }
 
-/** @param {Shard} shard */
-function shardRow(shard) {
+/**
+ * @param {Shard} shard
+ * @param {Shard[]} shards
+ */
+function shardRow(shard, shards) {
 	const { state } = shard;
 	const keys = state?.keys ?? null;
 	return make('tr', { 'data-state': !state ? 'bad' : state.up < state.nodes ? 'fair' : 'good' },
 		make('th', { scope: 'row' },
 			make('b', {}, shard.name), make('span', { class: 'what' }, shard.self && ' this shard')),
 		make('td', {}, state ? `${state.up} of ${state.nodes}` : '–'),
-		make('td', {}, leaderCell(shard)),
+		make('td', {}, leaderCell(shard, shards)),
 		make('td', { class: 'ranges' }, rangesText(shard)),
 		make('td', { class: 'number' }, keys === null ? '–' : (state?.exact ? formatCount : formatEstimate)(keys)));
 }
@@ -80,6 +90,6 @@ export function showShards(shards, figures) {
 	const hashed = shards.some((shard) => shard.ranges.some((range) => 'first_slot' in range));
 	byId('shards').hidden = shards.length === 0;
 	setText(byId('ranges-title'), hashed ? 'Slots' : 'Ranges');
-	mendList(byId('shard-list'), ...shards.map(shardRow));
+	mendList(byId('shard-list'), ...shards.map((shard) => shardRow(shard, shards)));
 	setText(byId('moves'), movesText(figures));
 }

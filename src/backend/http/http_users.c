@@ -1,0 +1,156 @@
+/*
+ * http_users.c - GET /v1/users: the users and their permissions as this node has them, as JSON. A backend.
+ *
+ * It needs the permission admin. Nothing that proves a password or a token is in the answer.
+ */
+#include <stdio.h>
+
+#include "backend/users.h"
+#include "common/escape.h"
+#include "common/json.h"
+#include "http_json.h"
+#include "http_lease.h"
+
+#define PAGE_BYTES 32768 /* a page ends with the user that passes this size */
+
+typedef struct UserPage {
+	HttpTerms terms;
+	Slice from;
+	Buf *out;
+	char next[SCRAM_USER_MAX + 1]; /* the first user that found no room */
+} UserPage;
+
+static const struct {
+	const char *name;
+	Right right;
+} cluster_rights[] = {
+	{ "admin", RIGHT_ADMIN },
+	{ "monitor", RIGHT_MONITOR },
+	{ "backup", RIGHT_BACKUP },
+	{ "script", RIGHT_SCRIPT },
+};
+
+static const struct {
+	const char *name;
+	unsigned flag;
+} flags[] = {
+	{ "disabled", USER_DISABLED },
+	{ "tls", USER_TLS_ONLY },
+	{ "certificate", USER_CERTIFICATE },
+	{ "no_flush", USER_NO_FLUSH },
+};
+
+static Status
+take_from(void *page, Slice value)
+{
+	return http_take_word(&((UserPage *) page)->from, value, "from");
+}
+
+static const HttpOption options[] = { { "from", HTTP_READS, take_from } };
+
+static Status
+put_string(Buf *b, Slice text)
+{
+	KV_TRY(buf_append(b, ",", b->data[b->len - 1] != '['));
+	return escape_json(b, text);
+}
+
+static Status
+put_grant(Buf *b, const UserGrant *g)
+{
+	KV_TRY(http_json_element(b, '{'));
+	KV_TRY(json_put_bytes(b, "prefix", g->text));
+	KV_TRY(http_json_flag(b, "read", (g->rights & RIGHT_READ) != 0));
+	KV_TRY(http_json_flag(b, "write", (g->rights & RIGHT_WRITE) != 0));
+	return http_json_close(b, '}');
+}
+
+static Status
+put_grants(Buf *b, const User *u)
+{
+	KV_TRY(http_json_open(b, "grants", '['));
+	for (int i = 0; i < u->grants; i++)
+		if (u->grant[i].kind == GRANT_PREFIX)
+			KV_TRY(put_grant(b, &u->grant[i]));
+	return http_json_close(b, ']');
+}
+
+static Status
+put_groups(Buf *b, const User *u)
+{
+	KV_TRY(http_json_open(b, "groups", '['));
+	for (int i = 0; i < u->grants; i++)
+		if (u->grant[i].kind == GRANT_GROUP)
+			KV_TRY(put_string(b, u->grant[i].text));
+	return http_json_close(b, ']');
+}
+
+static Status
+put_limits(Buf *b, const User *u)
+{
+	char network[USER_NETWORK_TEXT];
+
+	KV_TRY(http_json_number(b, "until_ms", u->until_ms != 0, u->until_ms));
+	KV_TRY(http_json_number(b, "connections", u->connections != 0, u->connections));
+	KV_TRY(http_json_open(b, "from", '['));
+	for (int i = 0; i < u->networks; i++) {
+		user_network_text(&u->network[i], network);
+		KV_TRY(put_string(b, slice_str(network)));
+	}
+	return http_json_close(b, ']');
+}
+
+static Status
+put_flags(Buf *b, const User *u)
+{
+	for (size_t i = 0; i < sizeof cluster_rights / sizeof *cluster_rights; i++)
+		KV_TRY(http_json_flag(b, cluster_rights[i].name,
+							  (user_cluster_rights(u) & cluster_rights[i].right) != 0));
+	for (size_t i = 0; i < sizeof flags / sizeof *flags; i++)
+		KV_TRY(http_json_flag(b, flags[i].name, (u->flags & flags[i].flag) != 0));
+	return ST_OK;
+}
+
+/* UserVisit */
+static Status
+put_user(void *arg, const char *name, const User *u)
+{
+	UserPage *page = arg;
+	Buf *b = page->out;
+
+	if (b->len >= PAGE_BYTES) {
+		snprintf(page->next, sizeof page->next, "%s", name);
+		return ST_NOT_FOUND;
+	}
+	KV_TRY(http_json_element(b, '{'));
+	KV_TRY(http_json_text(b, "name", name));
+	KV_TRY(http_json_number(b, "passwords", true, (uint64_t) u->passwords));
+	KV_TRY(put_flags(b, u));
+	KV_TRY(put_grants(b, u));
+	KV_TRY(put_groups(b, u));
+	KV_TRY(put_limits(b, u));
+	return http_json_close(b, '}');
+}
+
+static Status
+list(HttpClient *k, const HttpHead *h)
+{
+	UserPage page = { .out = &k->body };
+
+	KV_TRY(http_options(h, options, sizeof options / sizeof *options, &page));
+	buf_clear(&k->key);
+	KV_TRY(http_decode_query(page.from, &k->key));
+	KV_TRY(buf_set(page.out, slice_str("{")));
+	KV_TRY(http_json_text(page.out, "auth", user_mode_name((int) users_mode())));
+	KV_TRY(http_json_open(page.out, "users", '['));
+	KV_TRY(op_users_each(slice_buf(&k->key), put_user, &page));
+	KV_TRY(http_json_close(page.out, ']'));
+	KV_TRY(http_json_text(page.out, "next", page.next));
+	return http_json_close(page.out, '}');
+}
+
+Status
+http_users(HttpClient *k, const HttpHead *h)
+{
+	return http_json_answer(k, h, list(k, h));
+}
