@@ -42,7 +42,7 @@ export const reachesLeader = (me) => me.leads || (me.forwards && me.leader_addre
 export function pagesOf(me) {
 	const keys = me.grants.some((grant) => grant.read || grant.write);
 	const locks = me.monitor || me.grants.some((grant) => grant.read);
-	const clients = me.monitor || me.user !== null;
+	const clients = me.monitor || (keys && me.user !== null);
 	return [me.monitor && 'overview', keys && 'keys', locks && 'locks', clients && 'clients', me.monitor && 'slow',
 		me.script && 'scripts', me.admin && 'users', me.monitor && 'settings'].flatMap((page) => page || []);
 }
