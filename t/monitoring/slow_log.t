@@ -226,6 +226,7 @@ $follower->client->put('n:kv', 'v');
 Kvd::Etcd->new($follower->port)->put('n:etcd', 'v');
 ok(entry_of("n:$_", $follower)->{other_us} > 0 && entry_of("n:$_", $leader)->{sync_us} > 0,
 	"$_: the follower has the wait, and the leader its cause") for qw(redis kv etcd);
+$follower->kvctl(qw(config set follower_requests redirect));
 like($follower->kvctl(qw(--format json slow --count 999))->{out}, qr/"sync_us":0,.*"n:kv"/,
-	'kvctl shows the node asked');
+	'kvctl shows the node that it asks, also if that forwards nothing');
 done_testing();

@@ -41,7 +41,8 @@ is_about_node(const RespCommand *c)
 	for (size_t i = 0; i < sizeof names / sizeof *names; i++)
 		if (resp_command_is(c, names[i]))
 			return true;
-	return false;
+	return slice_has_prefix(slice_str(c->name), slice_str("slowlog|")) ||
+		   slice_has_prefix(slice_str(c->name), slice_str("latency|"));
 }
 
 static bool
