@@ -220,7 +220,7 @@ const Command command_table[] = {
 	  run_import, 0, 1, { FLAG("--follow"), VALUE("--database"), VALUE("--into"), VALUE("--source-ca"),
 	    FLAG("--finish"), FLAG("--skip-unsupported") } },
 	{ "export", "FILE | redis://HOST [--prefix P]", "copy the data to a Redis or Valkey",
-	  "export writes the keys, deadlines and functions of all databases to an RDB file (-: standard output), or into a\n"
+	  "export writes the keys, TTLs and functions of all databases to an RDB file (-: standard output), or into a\n"
 	  "running server, where it replaces keys of the same names. A server is named as for import. With /N at its end,\n"
 	  "the keys of one database go into its database N. See doc/coming-from-redis.md.\n"
 	  "  --prefix P         export only the keys that begin with P, and no functions\n"
