@@ -420,6 +420,8 @@ look_back(Copy *c)
 
 	if (st == ST_NOT_FOUND)
 		return ST_OK;
+	if (st == ST_CORRUPT) /* callers take CORRUPT for damage on the node */
+		return status_prefix(ST_IO_ERROR, "remove the folder of the newest backup, then run this again");
 	KV_TRY(st);
 	if (memcmp(c->before.control.cluster_id, c->self.cluster_id, 16) != 0)
 		return repo_of_another_cluster(c->repo->root);

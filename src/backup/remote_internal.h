@@ -71,6 +71,8 @@ void download_end(bool own);
 KV_CHECK Status upload_put(const char *local, const char *object);
 /* REQUIRES: the listing has the object. */
 KV_CHECK Status upload_remove(const char *object);
+/* It goes after its objects, if it is empty then. */
+KV_CHECK Status upload_remove_folder(const char *folder);
 KV_CHECK Status upload_poll(bool all, bool *ready);
 KV_CHECK Status upload_sync(void);
 void upload_end(bool own);

@@ -20,6 +20,7 @@ static Upload filling, moving[REMOTE_TRANSFERS];
 static unsigned made;
 static Buf doomed; /* lines: names below `doomed_in` */
 static char doomed_in[FS_PATH_MAX];
+static Buf emptied; /* folders, each with its NUL */
 
 static void
 discard(Upload *u)
@@ -102,7 +103,11 @@ remove_doomed(void)
 	if (doomed.len > 0)
 		st = rclone_run("remove files from", doomed_in,
 						WORDS("delete", "--files-from-raw", "-", "--", doomed_in), slice_buf(&doomed));
+	/* Most stores have no folders, and one that stays empty does the remote no harm. So this may fail. */
+	for (size_t at = 0; st == ST_OK && at < emptied.len; at += strlen((char *) emptied.data + at) + 1)
+		(void) rclone_try(WORDS("rmdirs", "--", (char *) emptied.data + at), slice_of(NULL, 0));
 	buf_free(&doomed);
+	buf_free(&emptied);
 	return st;
 }
 
@@ -113,6 +118,12 @@ upload_remove(const char *object)
 		KV_TRY(remove_doomed());
 	snprintf(doomed_in, sizeof doomed_in, "%s", listing_base());
 	return buf_printf(&doomed, "%s\n", object + strlen(doomed_in) + 1);
+}
+
+Status
+upload_remove_folder(const char *folder)
+{
+	return buf_append(&emptied, folder, strlen(folder) + 1);
 }
 
 Status
@@ -134,4 +145,5 @@ upload_end(bool own)
 	memset(moving, 0, sizeof moving);
 	filling = (Upload){ .files = 0 };
 	buf_free(&doomed);
+	buf_free(&emptied);
 }

@@ -1,7 +1,7 @@
 /*
  * store_remote.c - backups in a remote of rclone.
  *
- * A remote has no rename, no append and no empty folders. So a backup counts once its BACKUP is there, which is written
+ * A remote may lack rename, append and empty folders. So a backup counts once its BACKUP is there, which is written
  * last and removed first, and the newest file of the archive is replaced as a whole.
  */
 #include <stdio.h>
@@ -278,17 +278,18 @@ remove_all(const char *path)
 	Buf all = { 0 };
 	uint64_t bytes;
 	Status st = look_up(path, name, &bytes);
+	bool is_folder = st == ST_NOT_FOUND;
 
 	if (st == ST_OK)
 		st = upload_remove(name);
-	else if (st == ST_NOT_FOUND)
+	else if (is_folder)
 		st = listing_below(name, &all);
 	for (size_t at = 0; st == ST_OK && at < all.len; at += strlen((char *) all.data + at) + 1)
 		st = upload_remove((char *) all.data + at);
 	buf_free(&all);
 	KV_TRY(st);
 	listing_drop(name);
-	return ST_OK;
+	return is_folder ? upload_remove_folder(name) : ST_OK;
 }
 
 static Status
@@ -311,7 +312,7 @@ rename_root(const char *root, const char *to)
 	KV_TRY(rclone_run("write to", object, WORDS("copy", "--", from, object), NO_INPUT));
 	KV_TRY(
 		rclone_run("remove files from", from, WORDS("delete", "--exclude", records, "--", from), NO_INPUT));
-	KV_TRY(rclone_run("remove files from", from, WORDS("delete", "--", from), NO_INPUT));
+	KV_TRY(rclone_run("remove files from", from, WORDS("delete", "--rmdirs", "--", from), NO_INPUT));
 	KV_TRY(refresh(root));
 	return refresh(to);
 }

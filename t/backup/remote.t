@@ -149,6 +149,16 @@ $r = restore('rclone:secret:kvd');
 like($r->{err}, qr/nothing was restored: rclone cannot read from "secret:kvd": $table: Failed/, 'an encrypted object');
 is_deeply([ grep { -f && /\.kv[tv]$|control/ } glob $r->{node}->dir . '/{*,*/*}' ], [], '... and nothing is stored');
 
+say_why('a store that has folders, as SFTP');
+Kvd::ObjectStore::add_remote('disk', type => 'alias', remote => "$dir/disk");
+kvctl(qw(backup rclone:disk:kvd)) for 1, 2;
+kvctl(qw(backup rclone:disk:kvd --expire 1ms));
+is(scalar(my @kept = glob 'disk/kvd/backups/*'), 1, '--expire leaves no empty folder');
+is($node->kvctl(qw(backup disk/kvd --verify))->{code}, 0, '... so it is a sound folder on the machine of the store');
+spew("$kept[-1]/BACKUP", substr slurp("$kept[-1]/BACKUP"), 0, 100);
+like($node->kvctl(qw(backup rclone:disk:kvd))->{err},
+	qr/remove the folder of the newest backup.*BACKUP" is damaged$/, 'a cut BACKUP is no damage on the server');
+
 say_why('the lock of another machine');
 my $lock = "$place/.lock-backup-00000000-1";
 put_object($lock, time . "000\tthere\n");
