@@ -52,6 +52,8 @@ kvctl('archive', $remote, '--once');
 like(Kvd::Backup->at("$remote/a")->restore->{out}, qr/each of these shards with the same options: a b\n/, 'a set');
 kvctl('restore', $remote, qw(--prefix k --as r:k));
 is(join('', sort map {s/^r://r} split /^/, kvctl(qw(scan r: --format tsv))), $second, 'kvctl restore has all keys');
+like($home->kvctl('export', "$dir/x.rdb", qw(--database 3))->{err}, qr/shards have only database 0/,
+	'an export of another database is refused with the cause');
 
 say_why('shard b is replaced: its folder has the backups of another cluster');
 my $stranger = Kvd::Test->new('stranger')->init->start;
@@ -60,7 +62,7 @@ $stranger->kvctl('backup', "$dir/store/kvd/b");
 like($home->kvctl('backup', $remote)->{err}, qr/are now in "$remote\/b\+old1"/, 'they are set aside');
 like(kvctl('backup', "$remote/b+old1", '--verify'), qr/every byte is as it was written/, '... whole');
 kvctl('backup', $remote, qw(--expire 1ms));
-is(scalar(() = glob "$dir/store/kvd/[ab]/backups/*/BACKUP"), 2, '--expire leaves one backup of each shard');
+is(scalar(() = glob "$dir/store/kvd/[ab]/backups/*"), 2, '--expire leaves one backup of each shard');
 is(scalar(() = kvctl('backup', $remote, '--verify') =~ /every byte is as/g), 3, '--verify reads all folders');
 is_deeply([ glob "$dir/tmp/* $dir/store/kvd/*/.lock*" ], [], 'no temporary file and no lock is left');
 

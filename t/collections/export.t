@@ -81,6 +81,14 @@ $node->kvctl(qw(put leased v --lease), $lease);
 like(export($url, qw(--prefix leased)), qr/\A0 0\n.*1 key is on a lease and was left out/,
 	'and so is a key on a lease');
 
+say_why('The last deadline that Redis knows.');
+must($kvd, [qw(SET last:s v)], [qw(HSET last:h f v)],
+	map { [ 'PEXPIREAT', "last:$_", '9223372036854775807' ] } qw(s h));
+is(export($url, qw(--prefix last:)) . export("$dir/last.rdb", qw(--prefix last:)), "0 2\n0 2\n", 'is exported');
+for my $client ($redis, Kvd::Redis->new(redis_with('last.rdb'))) {
+	cmp_ok($client->call('PTTL', $_), '>', 9e18, "and $_ has it") for qw(last:s last:h);
+}
+
 say_why('Refusals.');
 must($redis, ['FLUSHALL']);
 like(export("$url/99"), qr/\A4 kvctl: export: database 99: .*out of range/, 'a database that Redis lacks');
@@ -88,11 +96,17 @@ is(keys_in(0), '', 'gets no key into another one');
 must($redis, [qw(CONFIG SET maxmemory 1)]);
 like(export($url, qw(--prefix hash:s)),
 	qr/\A4 kvctl: export: key "hash:small": .*OOM.*Redis may have some keys/s, 'a full Redis');
+must($redis, [qw(CONFIG SET maxmemory 0)]);
+my ($used) = $redis->call('INFO') =~ /^used_memory:(\d+)/m;
+must($redis, [ qw(CONFIG SET maxmemory-policy allkeys-random maxmemory), $used + 2_000_000 ]);
+must($kvd, map { [ 'SET', "many:$_", 'v' x 20_000 ] } 1 .. 200);
+like(export($url, qw(--prefix many:)), qr/\A4 kvctl: export: Redis is full, and has evicted \d+/, 'one that evicts');
 must($redis, [qw(CONFIG SET maxmemory 0)], [qw(CONFIG SET requirepass secret)]);
 like(export($url), qr/\A4 kvctl: export: Redis wants a password/, 'a missing password');
 is(export("redis://secret\@127.0.0.1:$port", qw(--prefix visitors)), "0 1\n", 'the password in the URL');
 like(export('redis://127.0.0.1:' . $node->port), qr/\A2 kvctl: export: the target is a kvd/, 'kvd itself');
 like(export("valkey://127.0.0.1:$port"), qr{\A2 .*write a server as redis://HOST}, 'another scheme is no file name');
+like(export("127.0.0.1:$port"), qr{\A2 .*write a server as redis://HOST:PORT}, 'nor is an address');
 
 say_why('A collection expires after its page of the scan has come. A pipe that nobody reads holds kvctl meanwhile.');
 for my $command ([qw(export -)], [qw(dump --json)]) {

@@ -9,6 +9,8 @@
 
 #define PAGE_BYTES (1u << 20)
 #define DATABASES 16
+/* Redis refuses or drops a key that expires after INT64_MAX. A day is left for the way there, and for its clock. */
+#define DEADLINE_MAX ((uint64_t) INT64_MAX - 86400000)
 
 enum { PREFIX, DATABASE, REDIS_6, TARGET_CA };
 
@@ -68,7 +70,7 @@ export_key(Export *e, kv_iter *it, const kv_item *item)
 	if (st != ST_OK)
 		return st == ST_NOT_FOUND ? ST_OK : name_key(slice_kv(item->key), st);
 	e->key = (ExportKey){ slice_kv(item->key), (CollectionType) about->type, about->count,
-						  kv_raw_deadline(it, item) };
+						  min_u64(kv_raw_deadline(it, item), DEADLINE_MAX) };
 	st = export_value(e, item, elements);
 	kv_elements_free(elements);
 	return st;
@@ -137,12 +139,24 @@ export_all(Export *e, const Args *a, int only)
 								.page_bytes = PAGE_BYTES };
 	int last = only >= 0 ? only : has_shards(e->ctl->client) ? 0 : DATABASES - 1;
 
+	if (only > 0 && has_shards(e->ctl->client))
+		return status_fail(ST_USAGE, "shards have only database 0");
 	KV_TRY(e->target->open(e, a->positional[0].data));
 	if (o.range.prefix.len == 0)
 		KV_TRY(export_libraries(e));
 	for (int database = only >= 0 ? only : 0; database <= last; database++)
 		KV_TRY(export_database(e, &o, database));
 	return ST_OK;
+}
+
+static bool
+is_host_and_port(const char *name)
+{
+	const char *colon = strrchr(name, ':');
+	uint64_t port;
+
+	return colon != NULL && strchr(name, '/') == NULL && integer_parse_u64(slice_str(colon + 1), &port) &&
+		   port >= 1024 && port <= UINT16_MAX;
 }
 
 static int
@@ -155,6 +169,8 @@ parse_arguments(Export *e, const Args *a, int *only)
 		return ctl_usage(e->ctl, "the name of the file is empty");
 	if (!url && strstr(name, "://") != NULL)
 		return ctl_usage(e->ctl, "write a server as redis://HOST, also if it is a Valkey");
+	if (is_host_and_port(name))
+		return ctl_usage(e->ctl, "write a server as redis://HOST:PORT, and a file of this name as ./NAME");
 	if (url && source_address_parse(name, &e->address) != ST_OK)
 		return ctl_usage(e->ctl, "%s", status_detail());
 	if (a->option[TARGET_CA] != NULL && !e->address.tls)

@@ -71,6 +71,19 @@ field_of(Slice info, const char *name)
 	return slice_of(NULL, 0);
 }
 
+/* 0 if the server does not say it. */
+static uint64_t
+evicted_keys(Slice info)
+{
+	Slice rest = field_of(info, "evicted_keys:");
+	uint64_t n;
+	size_t len = 0;
+
+	while (len < rest.len && rest.data[len] != '\r')
+		len++;
+	return integer_parse_u64(slice_of(rest.data, len), &n) ? n : 0;
+}
+
 static Status
 open_server(Export *e, const char *name)
 {
@@ -89,6 +102,7 @@ open_server(Export *e, const char *name)
 	if (slice_has_prefix(field_of(info.text, "cluster_enabled:"), slice_str("1")))
 		return status_fail(ST_USAGE, "the target is a node of a Redis Cluster: export to a single Redis, and "
 									 "move its keys with redis-cli --cluster import");
+	e->evicted = evicted_keys(info.text);
 	version = field_of(info.text, "redis_version:");
 	e->writer.before_7 = version.len > 1 && version.data[0] < '7' && version.data[1] == '.';
 	return ST_OK;
@@ -215,11 +229,29 @@ end_key(Export *e)
 	return e->key.expire_ms != 0 ? add_command(e, e->key.name, word, 3) : ST_OK;
 }
 
+/* A full Redis with a policy of eviction answers OK, and drops other keys. */
+static Status
+check_evictions(Export *e)
+{
+	RedisValue info;
+	uint64_t evicted;
+
+	KV_TRY(source_say(&e->server, "INFO"));
+	KV_TRY(source_expect(&e->server, &info, NULL));
+	evicted = evicted_keys(info.text);
+	if (evicted <= e->evicted)
+		return ST_OK;
+	return status_fail(ST_BAD_REQUEST, "Redis is full, and has evicted %llu of its keys: raise its maxmemory",
+					   (unsigned long long) (evicted - e->evicted));
+}
+
 static Status
 close_server(Export *e, Status st)
 {
 	if (st == ST_OK)
 		st = take_answers(e);
+	if (st == ST_OK)
+		st = check_evictions(e);
 	source_close(&e->server);
 	buf_free(&e->words);
 	buf_free(&e->unanswered);
