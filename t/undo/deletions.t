@@ -93,6 +93,13 @@ like($node->kvctl(qw(user show app))->{out}, qr/no-flush.*always/, '... which is
 my $logged = $node->log_size;
 like($_->[2]->(), qr/NOPERM|DENIED|permission denied/, "$_->[0] is denied") for @WAYS;
 like(redis([ qw(KVD REVERT a WRITE ADDED), '1s ago', '', '', 0 ]), qr/NOPERM.*no-flush/, 'so is restore --replace');
+{
+	local @ENV{qw(KVD_USER KVD_PASSWORD)} = ('app', $password);
+	my $version = $node->client->put('added', 1)->{version};
+	$own->call(qw(DEL added));
+	like($node->kvctl(qw(restore --replace --at), $version)->{err},
+		qr/after 0 keys: NOPERM/, '... with no advice to retry');
+}
 ok(eq_array(state(), $before), 'nothing is deleted');
 is(scalar(() = undo_commands($node, $logged)), 0, '... or logged as deleted');
 is(redis([qw(SET k v)], [qw(DEL k)]), 'OK', 'the user writes and deletes keys');

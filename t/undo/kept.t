@@ -70,6 +70,33 @@ subtest 'a range deletion is kept for history_retention, and no longer' => sub {
 	is($node->stop, 0, 'stops');
 };
 
+subtest 'what users can keep' => sub {
+	my $node = Kvd::Test->new('users')->init(%SMALL_HISTORY)->start;
+	my %as = (boss => Kvd::Redis->new($node->port));
+	for ([qw(reader p=r)], [qw(writer p=rw)]) {
+		chomp(my $password = $node->kvctl(qw(user add), @$_)->{out});
+		($as{ $_->[0] } = Kvd::Redis->new($node->port))->call(AUTH => $_->[0], $password);
+	}
+	my $put = sub { $node->client->put('p', 'x')->{version} };
+	my $step = sub {
+		my ($user, $action, $at) = @_;
+		is($as{$user}->call(qw(KVD REVERT p), $action, 'MISSING', $at, qw(p q 0))->[1], $at, "$user: $action");
+	};
+	my $passes = sub { my ($at) = @_; poll_until(sub { figure($node, 'history.floor') > $at }, 60, 'the floor') };
+	my $read = $put->();
+	$step->(reader => $_, $read) for qw(KEEP PLAN);
+	write_mb($node, 'fill:', 1);
+	my $kept = $put->();
+	$step->(@$_, $kept) for [qw(boss KEEP)], [qw(writer KEEP)], [qw(writer RELEASE)], [qw(reader RELEASE)];
+	write_mb($node, 'fill:', 17);
+	ok($passes->($read), 'a user who only reads keeps nothing');
+	wait_floor($node, $kept);
+	cmp_ok(figure($node, 'history.floor'), '<=', $kept, 'nobody releases what another user keeps');
+	$step->(@$_, $kept) for [qw(writer KEEP)], [qw(boss RELEASE)];
+	ok($passes->($kept), 'a user of one prefix does not keep a log of any size');
+	is($node->stop, 0, 'stops');
+};
+
 subtest 'a restore, through a follower and a change of leader' => sub {
 	my $cluster = Kvd::Cluster->new(nodes => 3, proxy => 0, settings => \%SMALL_HISTORY)->start;
 	my $leader = $cluster->wait_leader;

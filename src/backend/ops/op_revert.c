@@ -6,6 +6,7 @@
  * has had all versions from there on (rule H2).
  */
 #include "backend/collection.h"
+#include "backend/identity.h"
 #include "common/arena.h"
 #include "ipc/stop_point.h"
 #include "ops_internal.h"
@@ -24,6 +25,8 @@
 #define READ_MS 5000
 /* One collection may be as large as the disk. */
 #define WRITE_MS 3600000
+/* A user of only some keys keeps a moment until the log after it is so many times history_max_size. */
+#define KEPT_SIZES 16
 
 typedef struct Listed {
 	Slice key; /* internal */
@@ -206,12 +209,18 @@ looks_at_keys(const Step *s)
 	return s->asked->action == REVERT_PLAN || s->asked->action == REVERT_WRITE;
 }
 
+static KeyRange
+asked_range(const Revert *r)
+{
+	return (KeyRange){ .start = r->start, .end = r->end, .unbounded = r->end.len == 0 };
+}
+
 static Status
 read_span(Client *c, void *arg)
 {
 	Step *s = arg;
 	const Revert *r = s->asked;
-	KeyRange all = { .start = r->start, .end = r->end, .unbounded = r->end.len == 0 };
+	KeyRange all = asked_range(r);
 
 	KV_TRY(rights_range(&all, r->action == REVERT_WRITE ? RIGHTS_OF_KEYS : RIGHT_READ));
 	if (r->action == REVERT_WRITE && r->up_to == REVERT_ADDED)
@@ -230,14 +239,29 @@ read_past(Client *c, void *arg)
 	return looks_at_keys(s) ? list_keys(c, s, &s->old) : ST_OK;
 }
 
+/* A kept moment is a write, and it keeps the history of everybody's keys. So the permission to read is not enough. */
+static Status
+keep_or_release(Client *c, const Step *s)
+{
+	KeyRange range = asked_range(s->asked);
+	Slice user = slice_str(identity()->user);
+	bool of_all = rights_on_all(RIGHT_WRITE) || rights_command(ACCESS_BACKUP, "") == ST_OK;
+
+	if (!of_all && rights_range(&range, RIGHT_WRITE) != ST_OK)
+		return ST_OK;
+	if (s->asked->action == REVERT_RELEASE)
+		return history_let_go(s->then.at - 1, user);
+	if (!of_all && c->snapshot.at > s->then.at + KEPT_SIZES * (uint64_t) config.history_max_size)
+		return ST_OK;
+	return history_keep(&c->snapshot, s->then.at - 1, user);
+}
+
 static Status
 read_present(Client *c, void *arg)
 {
 	Step *s = arg;
 
-	if (s->asked->action == REVERT_RELEASE)
-		return history_let_go(s->then.at - 1);
-	KV_TRY(history_keep(&c->snapshot, s->then.at - 1));
+	KV_TRY(keep_or_release(c, s));
 	if (!looks_at_keys(s))
 		return ST_OK;
 	KV_TRY(list_keys(c, s, &s->new));

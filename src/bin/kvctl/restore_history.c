@@ -210,6 +210,8 @@ write_keys(Undo *u)
 		(void) fputs("\r\033[K", stderr);
 	if (st == ST_OK)
 		return ST_OK;
+	if (st == ST_DENIED)
+		return status_prefix(st, "after %" PRIu64 " keys", keys_to_write(&u->steps));
 	return status_prefix(st,
 						 "after %" PRIu64 " keys (to go on, run it again with --at %s within a few minutes)",
 						 keys_to_write(&u->steps), u->steps.moment);
@@ -257,7 +259,7 @@ restore_from_history(Ctl *ctl, const Args *a)
 	if (st == ST_OK)
 		st = undo(&u, a);
 	/* After another failure the user needs the moment for the next try. */
-	if (st != ST_OK && st != ST_CONDITION_FAILED)
+	if (st != ST_OK && st != ST_CONDITION_FAILED && st != ST_DENIED)
 		u.steps.kept_ms = 0;
 	revert_end(&u.steps);
 	return st == ST_OK ? EXIT_DONE : ctl_fail_hint(ctl, (int) st, "");

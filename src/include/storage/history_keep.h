@@ -12,11 +12,11 @@
 /*
  * On the leader. None of these waits for the log. They fail as wal_insert() does.
  *
- * Within a read: the state at this position is needed for a few minutes from now on.
+ * Within a read: this user needs the state at this position for a few minutes from now on.
  */
-KV_CHECK Status history_keep(Snapshot *now, Lsn at);
-/* It is needed no longer. */
-KV_CHECK Status history_let_go(Lsn at);
+KV_CHECK Status history_keep(Snapshot *now, Lsn at, Slice user);
+/* This user needs it no longer. What other users keep stays. */
+KV_CHECK Status history_let_go(Lsn at, Slice user);
 /* So many bytes are about to be deleted. If that is much, the present state is kept for history_retention. */
 KV_CHECK Status history_keep_deleted(uint64_t bytes);
 

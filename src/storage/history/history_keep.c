@@ -6,6 +6,7 @@
 #include "storage/history_keep.h"
 
 #include "common/big_endian.h"
+#include "common/hash.h"
 #include "common/process_local.h"
 #include "history_internal.h"
 #include "ipc/procslot.h"
@@ -14,7 +15,7 @@
 #define PREFIX "\0hk"
 #define PREFIX_END "\0hl"
 #define PREFIX_SIZE (sizeof PREFIX - 1)
-#define KEY_SIZE (PREFIX_SIZE + 9) /* the position, highest byte first, and the reason */
+#define KEY_SIZE (PREFIX_SIZE + 16) /* the position, highest byte first, and the holder */
 #define READER_MS 300000
 /* A deletion is large from this part of history_max_size on. */
 #define LARGE_PART 4
@@ -23,23 +24,30 @@
 /* With history_retention = manual. */
 #define DELETED_MS 600000
 
-typedef enum Reason { FOR_DELETION = 'd', FOR_READER = 'r' } Reason;
+/* The holder of what is kept before a deletion. */
+#define FOR_DELETION 0
+
+static uint64_t
+holder_of(Slice user)
+{
+	return hash64(user.data, user.len, 0) | 1;
+}
 
 static Slice
-key_of(Lsn at, Reason why, uint8_t room[KEY_SIZE])
+key_of(Lsn at, uint64_t holder, uint8_t room[KEY_SIZE])
 {
 	memcpy(room, PREFIX, PREFIX_SIZE);
 	put_big(room + PREFIX_SIZE, at, sizeof at);
-	room[KEY_SIZE - 1] = (uint8_t) why;
+	put_big(room + PREFIX_SIZE + sizeof at, holder, sizeof holder);
 	return slice_of(room, KEY_SIZE);
 }
 
 /* ttl_ms 0: delete the key. */
 static Status
-insert(Lsn at, Reason why, uint64_t ttl_ms)
+insert(Lsn at, uint64_t holder, uint64_t ttl_ms)
 {
 	uint8_t room[KEY_SIZE];
-	Op op = { .kind = OP_DELETE, .key = key_of(at, why, room) };
+	Op op = { .kind = OP_DELETE, .key = key_of(at, holder, room) };
 	Lsn end;
 
 	if (!history_begun() || kvstore_no_space())
@@ -54,24 +62,24 @@ insert(Lsn at, Reason why, uint64_t ttl_ms)
 }
 
 Status
-history_keep(Snapshot *now, Lsn at)
+history_keep(Snapshot *now, Lsn at, Slice user)
 {
 	Snapshot s = { .at = now->at, .log_time = now->log_time };
 	uint8_t room[KEY_SIZE];
 	Entry e;
-	Status st = kvstore_peek(&s, key_of(at, FOR_READER, room), &e);
+	Status st = kvstore_peek(&s, key_of(at, holder_of(user), room), &e);
 
 	if (st != ST_OK && st != ST_NOT_FOUND)
 		return st;
 	if (st == ST_OK && e.expire_ms > kvstore_clock() + READER_MS - READER_MS / 10)
 		return ST_OK;
-	return insert(at, FOR_READER, READER_MS);
+	return insert(at, holder_of(user), READER_MS);
 }
 
 Status
-history_let_go(Lsn at)
+history_let_go(Lsn at, Slice user)
 {
-	return insert(at, FOR_READER, 0);
+	return insert(at, holder_of(user), 0);
 }
 
 Status
