@@ -22,6 +22,7 @@
 
 /* A reader leaves a connection out if it changes during so many tries. */
 #define READ_TRIES 100
+#define NODE_LIBRARY "kvd-node"
 
 typedef struct SharedActivity {
 	/* The holder of the seat makes it odd while it changes what no single request changes. */
@@ -160,6 +161,14 @@ activity_set_protocol(const Protocol *protocol)
 	show_title();
 }
 
+/* Each call of gRPC has its own login, and a node forwards such calls on one connection, too. */
+static bool
+carries_many_logins(const Activity *a)
+{
+	return strcmp(a->text[ACTIVITY_LIBRARY], NODE_LIBRARY) == 0 ||
+		   (a->protocol != NULL && strcmp(a->protocol, protocol_word(PROTOCOLS_ETCD)) == 0);
+}
+
 void
 activity_set_user(const Identity *who)
 {
@@ -169,6 +178,7 @@ activity_set_user(const Identity *who)
 					   memcmp(a->credential.id, who->credential.id, sizeof a->credential.id) == 0))
 		return;
 	a = begin_change();
+	a->is_shared |= a->user[0] != '\0' && strcmp(a->user, who->user) != 0 && carries_many_logins(a);
 	memcpy(a->user, who->user, sizeof a->user);
 	a->credential = who->credential;
 	end_change();
@@ -191,7 +201,7 @@ activity_set_text(ActivityText which, Slice text)
 void
 activity_set_node(void)
 {
-	activity_set_text(ACTIVITY_LIBRARY, slice_str("kvd-node"));
+	activity_set_text(ACTIVITY_LIBRARY, slice_str(NODE_LIBRARY));
 }
 
 int

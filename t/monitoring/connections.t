@@ -161,6 +161,18 @@ like(($ann->ask([ qw(CLIENT KILL), @$_ ]))[0], qr/\A-NOPERM/, "... nor by $_->[0
 is($ann->call(qw(CLIENT KILL ID), row($ann2)->{id}), 1, 'a user ends its own');
 ok(has_ended($ann2) && $bob->call('PING'), '... and only that');
 is($node->kvctl(qw(clients kill --user bob))->{out}, "1\n", 'an administrator ends those of a user');
+SKIP: {
+	skip 'gRPC for Python is not installed', 2 if !has_grpc();
+	my %token = map { ($_ => $node->kvctl(qw(token add), $_)->{out} =~ s/\n//r) } qw(ann bob);
+	my $proxy = Kvd::Etcd->new($node->port, grpc => 1, token => $token{bob});
+	my $watch = $proxy->watch(key => 'b:1');
+	$proxy->{token} = $token{ann};
+	$proxy->put('a:1', 'v');
+	my ($shared) = grep { fields($_, qw(user protocol)) eq 'ann|etcd' } listed();
+	like(($ann->ask([ qw(CLIENT KILL ID), $shared->{id} ]))[0], qr/\A-NOPERM/, 'a connection of two users is not hers');
+	$node->client->put('b:1', 'v');
+	ok($watch->next->{events}, '... so the watch of the other one goes on');
+}
 
 say_why('in the pool');
 SKIP: {

@@ -19,7 +19,7 @@ connection_user(const ConnectionView *v)
 bool
 connection_is_mine(const ConnectionView *v)
 {
-	return users_is_mine(connection_user(v), v->is.credential);
+	return !v->is.is_shared && users_is_mine(connection_user(v), v->is.credential);
 }
 
 /* *of_all: the client has this permission. Otherwise it needs a name and a valid login, for its own connections. */

@@ -52,6 +52,7 @@ typedef struct Activity {
 	char text[ACTIVITY_TEXTS][ACTIVITY_TEXT_BYTES + 1]; /* printable ASCII */
 	char user[USER_NAME_MAX + 1];                       /* of the last login; "": none */
 	Credential credential;
+	bool is_shared; /* it can carry many requests at once, and has carried those of several users */
 } Activity;
 
 /* Postmaster, before fork. REQUIRES memory that is all zero. slots: procslot_count(). */
