@@ -33,7 +33,7 @@ lap_until(uint64_t now)
 {
 	Lap lap = *waits();
 
-	lap.ticks[SPENT_CPU] =
+	lap.ticks[SPENT_CPU] +=
 		ticks_between(stopwatch.began + lap_total(&lap) + lap.ticks[SPENT_ON_PURPOSE], now);
 	return lap;
 }

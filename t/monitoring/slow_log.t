@@ -12,7 +12,7 @@ use FindBin;
 use lib "$FindBin::Bin/..";
 use Digest::SHA qw(sha1_hex);
 use JSON::PP;
-use List::Util qw(sum);
+use List::Util qw(min sum);
 use MIME::Base64;
 use Kvd::Cluster;
 use Kvd::Etcd;
@@ -196,6 +196,11 @@ is_deeply([ map { $_->[3][1] } grep { $_->[3][0] eq 'GET' } @{ $as{eye}->call(qw
 my $seen = page($node, fields => [ 'Authorization: Basic ' . encode_base64("eye:$login{eye}[2]", '') ]);
 like($seen . join('', $as{eye}->ask([qw(SLOWLOG DETAILS -1)])), qr/\A(?!.*closed).*open:1.*open:1/s, '... everywhere');
 like(($as{app}->ask([ split ' ' ]))[0], qr/\A-NOPERM/, "$_ needs --monitor") for 'SLOWLOG DETAILS', 'LATENCY DOCTOR';
+my $first_login = add_user($node, 'new');
+limit(0);
+$as{app}->ask(([qw(AUTH new wrong)]) x 3, $first_login);
+my @logins = map { $_->{cpu_us} } grep { $_->{command} eq 'AUTH' } entries();
+cmp_ok(2 * min(@logins[ 0 .. 2 ]), '<', $logins[3], 'the check of a wrong password does not count as time');
 $node->stop;
 
 SKIP: {

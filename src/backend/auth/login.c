@@ -251,7 +251,9 @@ login_password(Slice user, Slice password)
 	KV_TRY(take_turn());
 	if (user.len > 0 && user.len < sizeof name && memchr(user.data, '\0', user.len) == NULL)
 		memcpy(name, user.data, user.len);
+	stopwatch_wait(); /* anybody can fail to log in, and that must not empty the log of slow requests */
 	st = check_password(name, password);
+	stopwatch_waited(st == ST_OK ? SPENT_CPU : SPENT_ON_PURPOSE);
 	end_turn();
 	secret_wipe(name, sizeof name); /* it may be a mistyped password */
 	return st;
