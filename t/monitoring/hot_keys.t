@@ -57,6 +57,8 @@ my @hot = hot();
 is("$hot[0]{key} $hot[1]{key}", 'a:hot b:warm', 'the hottest come first, among 50,000 others');
 cmp_ok(abs($hot[0]{reads} / 150_000 - 1), '<', 0.3, "$hot[0]{reads} is near 150,000");
 cmp_ok(abs($hot[1]{reads} / 50_000 - 1), '<', 0.5, "$hot[1]{reads} is near 50,000");
+is(join(' ', grep { $_ != 1 } map { $_->{key} =~ /\Acold:/ ? $_->{reads} : () } @hot), '',
+	'a key that was read once does not look hot');
 like($node->kvctl(qw(--format json hotkeys --limit 1))->{out},
 	qr/\A\{"key":"a:hot","db":0,"reads":\d+,"writes":\d+\}\n\z/, 'kvctl hotkeys');
 isnt($node->kvctl(qw(hotkeys --limit 513))->{code}, 0, 'more than the sample has are refused');

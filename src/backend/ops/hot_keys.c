@@ -180,20 +180,22 @@ replace_coldest(uint64_t hash, uint64_t period)
 	return coldest;
 }
 
+/* A sample stands for n accesses, but the first one of a key proves only one. Otherwise rare keys would look hot. */
 static void
 add(Slice key, bool written, uint64_t n, uint64_t period)
 {
 	uint64_t hash = hash_of(key);
 	HotEntry *e = find(hash);
+	uint64_t counted = e != NULL && heat_of(e, period) > 0 ? n : 1;
 	_Atomic uint64_t *tally;
 
 	if (e == NULL)
 		e = replace_coldest(hash, period);
 	tally = &e->tally[written][period % PERIODS];
 	if (age_of(atomic_load(tally), period) == 0) {
-		atomic_fetch_add(tally, n);
+		atomic_fetch_add(tally, counted);
 	} else {
-		atomic_store(tally, period << COUNT_BITS | n);
+		atomic_store(tally, period << COUNT_BITS | counted);
 		write_name(e, key, hash); /* in each period, so that a name does not stay torn */
 	}
 	atomic_store_explicit(&e->heat, period << COUNT_BITS | (heat_of(e, period) + n), memory_order_relaxed);
