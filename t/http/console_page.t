@@ -75,7 +75,7 @@ $page->wait_for('document.querySelectorAll("#key-list li").length === 3', 'the l
 $page->run('document.getElementById("prefix").focus()');
 $page->type('c');
 $page->wait_for('document.querySelectorAll("#key-list li").length === 1', 'the search');
-$page->press('Tab', 'Tab', 'Enter');
+$page->press('Tab', 'Tab', 'Tab', 'Enter'); # past the buttons for a new key and for restoring
 $page->wait_for('document.querySelector("textarea")?.value === "first\\nsecond"', 'the value');
 $page->run('document.activeElement.select()');
 $page->type('new');
