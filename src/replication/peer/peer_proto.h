@@ -15,7 +15,7 @@
 #include "replication/peers.h"
 #include "replication/raft.h"
 
-#define PEER_VERSION 3        /* newest spoken here; a node that speaks version N knows feature level N */
+#define PEER_VERSION 3        /* newest spoken here; a node of version N knows at least feature level N */
 #define PEER_VERSION_OLDEST 1 /* oldest spoken here */
 #define PEER_PRELUDE 16       /* of hello and answer: the same in all versions */
 #define PEER_HELLO_MAX 1024   /* longest hello or answer; version 1 needs half: later ones may say more */
