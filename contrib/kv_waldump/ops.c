@@ -120,7 +120,7 @@ static Status
 op_row(Output *o, uint64_t version, uint64_t term, const Op *op, bool full, Buf *text)
 {
 	Cell c[COLUMNS] = { [C_VERSION] = CELL_OF_U64(version), [C_TERM] = CELL_OF_U64(term),
-		[C_OP] = CELL_OF_STR(op->flags & OP_REFUSED ? "stamp_refused" : op_name(op->kind)),
+		[C_OP] = CELL_OF_STR(op->flags == OP_REFUSED ? "stamp_refused" : op_name(op->kind)),
 		[C_VALUE] = value_cell(op, full),
 		[C_BYTES] = CELL_OF_U64(op->value.len) };
 	Slice key = slice_of(op->key.data + 1, op->key.len - 1); /* op_decode(): never empty */

@@ -24,6 +24,9 @@ const ItemColumn item_columns[ITEM_KINDS][ITEM_PARTS_MAX + 1] = {
 					   { PART_OF_ID, "id" },
 					   { PART_OF_TIME, "delivered_ms" },
 					   { PART_OF_COUNT, "deliveries" } },
+	[ITEM_TIMED_FIELD] = { { PART_OF_MEMBER, "field" },
+						   { PART_OF_VALUE, "value" },
+						   { PART_OF_TIME, "expires_ms" } },
 };
 
 Status

@@ -16,8 +16,6 @@
 #define ARRAY_INTEGER 1
 #define ARRAY_DOUBLE 2
 
-#define FIELD_TTLS "it is a hash whose fields have TTLs, which kvd lacks (HPERSIST removes them)"
-
 typedef struct Value Value;
 typedef struct Encoding {
 	Status (*read)(const Value *v);
@@ -92,6 +90,16 @@ read_element(const Value *v)
 	return v->visit(v->arg, &item);
 }
 
+/* 0 and -1 stand for none. */
+static void
+give_deadline(Item *field, uint64_t deadline)
+{
+	if (deadline == 0 || deadline == UINT64_MAX)
+		return;
+	field->kind = ITEM_TIMED_FIELD;
+	field->time_ms = deadline;
+}
+
 static Status
 read_packed(const Value *v)
 {
@@ -114,8 +122,7 @@ read_packed(const Value *v)
 			KV_TRY(parse_score(second.text, &item.score));
 		if (v->byte == RDB_HASH_LISTPACK_DEADLINES)
 			KV_TRY(packed_next_integer(&p, &deadline));
-		if (deadline != 0)
-			v->reader->lacks = FIELD_TTLS;
+		give_deadline(&item, (uint64_t) deadline);
 		KV_TRY(v->visit(v->arg, &item));
 	}
 	return ST_OK;
@@ -162,28 +169,38 @@ read_packed_with_deadlines(const Value *v)
 	return read_packed(v);
 }
 
-/* ---- values that kvd cannot store */
-
-/* Redis writes the earliest deadline, and a length before each field. Valkey writes a deadline after each value. */
+/*
+ * Redis writes the earliest deadline, and before each field its own distance from that, plus 1. Valkey writes a
+ * deadline after each value.
+ */
 static Status
-skip_hash(const Value *v)
+read_hash_with_deadlines(const Value *v)
 {
 	RdbReader *r = v->reader;
 	bool valkey = v->byte == RDB_HASH_DEADLINES_VALKEY;
-	uint64_t n, deadline;
+	uint64_t n, earliest = 0, deadline = 0;
 
 	if (!valkey)
-		KV_TRY(rdb_read_u64(r, &deadline));
+		KV_TRY(rdb_read_u64(r, &earliest));
 	KV_TRY(rdb_read_length(r, &n));
 	for (; n > 0; n--) {
-		KV_TRY(rdb_skip_lengths(r, !valkey));
+		Item item = { .kind = ITEM_FIELD };
+
+		if (!valkey)
+			KV_TRY(rdb_read_length(r, &deadline));
 		KV_TRY(rdb_read_string(r, &r->first));
-		KV_TRY(rdb_read_string(r, &r->first));
+		KV_TRY(rdb_read_string(r, &r->second));
 		if (valkey)
 			KV_TRY(rdb_read_u64(r, &deadline));
+		item.member = slice_buf(&r->first);
+		item.value = slice_buf(&r->second);
+		give_deadline(&item, valkey || deadline == 0 ? deadline : earliest + deadline - 1);
+		KV_TRY(v->visit(v->arg, &item));
 	}
 	return ST_OK;
 }
+
+/* ---- values that kvd cannot store */
 
 static Status
 skip_module(const Value *v)
@@ -235,8 +252,8 @@ static const Encoding encodings[RDB_ENCODINGS] = {
 	[RDB_STREAM_4] = { .read = read_stream, .type = TYPE_STREAM },
 	[RDB_STREAM_5] = { .read = read_stream, .type = TYPE_STREAM },
 	[RDB_HASH_LISTPACK_DEADLINES] = { read_packed_with_deadlines, TYPE_HASH, PACKED_LISTPACK, NULL },
-	[RDB_HASH_DEADLINES] = { .read = skip_hash, .lacks = FIELD_TTLS },
-	[RDB_HASH_DEADLINES_VALKEY] = { .read = skip_hash, .lacks = FIELD_TTLS },
+	[RDB_HASH_DEADLINES] = { .read = read_hash_with_deadlines, .type = TYPE_HASH },
+	[RDB_HASH_DEADLINES_VALKEY] = { .read = read_hash_with_deadlines, .type = TYPE_HASH },
 	[RDB_MODULE] = { .read = skip_module, .lacks = "its value belongs to a module, and kvd has no modules" },
 	[RDB_ARRAY] = { .read = skip_array, .lacks = "it is an array of Redis 8, which kvd lacks" },
 };

@@ -6,8 +6,8 @@
 #include "rdb_internal.h"
 
 #define NODE_ENTRIES 100
-#define VERSION_OF_REDIS_5 9
-#define LISTPACK_COUNT_MAX 65535 /* it stands for any higher number */
+#define FIELD_DEADLINE_MAX ((UINT64_C(1) << 46) - 1) /* of Redis */
+#define LISTPACK_COUNT_MAX 65535                     /* it stands for any higher number */
 
 static Status
 put_length(Buf *out, uint64_t n)
@@ -74,7 +74,12 @@ rdb_seal_payload(Buf *out)
 static uint16_t
 version_of(const RdbWriter *w)
 {
-	return w->before_7 ? VERSION_OF_REDIS_5 : RDB_WRITTEN_VERSION;
+	static const uint16_t versions[] = { [RDB_FOR_REDIS_7] = RDB_WRITTEN_VERSION,
+										 [RDB_FOR_REDIS_5] = 9,
+										 [RDB_FOR_REDIS_7_4] = 12,
+										 [RDB_FOR_VALKEY_9] = 80 };
+
+	return versions[w->format];
 }
 
 /* ---- the entries of a stream */
@@ -172,7 +177,7 @@ write_counters(RdbWriter *w, const Item *counters)
 
 	KV_TRY(put_length(&w->out, w->count));
 	KV_TRY(put_id(&w->out, counters->id));
-	if (!w->before_7) {
+	if (w->format != RDB_FOR_REDIS_5) {
 		KV_TRY(put_id(&w->out, w->first_id));
 		KV_TRY(put_id(&w->out, counters->deleted_id));
 		KV_TRY(put_length(&w->out, counters->count));
@@ -217,7 +222,7 @@ write_group(RdbWriter *w, const Item *group)
 	w->groups++;
 	KV_TRY(rdb_put_string(&w->out, group->group));
 	KV_TRY(put_id(&w->out, group->id));
-	return w->before_7 ? ST_OK : put_length(&w->out, group->count);
+	return w->format == RDB_FOR_REDIS_5 ? ST_OK : put_length(&w->out, group->count);
 }
 
 static Status
@@ -250,13 +255,20 @@ begin_value(RdbWriter *w, const Slice *key, CollectionType type, uint64_t count)
 		[TYPE_NONE] = RDB_STRING, [TYPE_HASH] = RDB_HASH, [TYPE_LIST] = RDB_LIST,
 		[TYPE_SET] = RDB_SET,     [TYPE_ZSET] = RDB_ZSET, [TYPE_STREAM] = RDB_STREAM_2
 	};
+	uint8_t encoding = encodings[type];
 
 	w->count = count;
 	w->written = w->groups = w->ambiguous_size = 0;
 	w->first_id = (StreamId){ 0 };
-	KV_TRY(put_byte(&w->out, type == TYPE_STREAM && w->before_7 ? RDB_STREAM_1 : encodings[type]));
+	if (type == TYPE_STREAM && w->format == RDB_FOR_REDIS_5)
+		encoding = RDB_STREAM_1;
+	if (w->has_deadlines)
+		encoding = w->format == RDB_FOR_VALKEY_9 ? RDB_HASH_DEADLINES_VALKEY : RDB_HASH_DEADLINES;
+	KV_TRY(put_byte(&w->out, encoding));
 	if (key != NULL)
 		KV_TRY(rdb_put_string(&w->out, *key));
+	if (encoding == RDB_HASH_DEADLINES) /* the deadlines that follow count from this one, plus 1 */
+		KV_TRY(put_fixed(&w->out, 1));
 	if (type == TYPE_NONE)
 		return ST_OK;
 	return put_length(&w->out, type == TYPE_STREAM ? (count + NODE_ENTRIES - 1) / NODE_ENTRIES : count);
@@ -269,13 +281,24 @@ rdb_write_begin(RdbWriter *w, CollectionType type, uint64_t count)
 }
 
 static Status
+write_field(RdbWriter *w, const Item *item)
+{
+	uint64_t deadline = item->time_ms < FIELD_DEADLINE_MAX ? item->time_ms : FIELD_DEADLINE_MAX;
+	bool valkey = w->format == RDB_FOR_VALKEY_9;
+
+	if (w->has_deadlines && !valkey)
+		KV_TRY(put_length(&w->out, deadline));
+	KV_TRY(rdb_put_string(&w->out, item->member));
+	KV_TRY(rdb_put_string(&w->out, item->value));
+	return w->has_deadlines && valkey ? put_fixed(&w->out, deadline != 0 ? deadline : UINT64_MAX) : ST_OK;
+}
+
+static Status
 write_element(RdbWriter *w, const Item *item)
 {
 	uint64_t bits;
 
 	KV_TRY(rdb_put_string(&w->out, item->member));
-	if (item->kind == ITEM_FIELD)
-		return rdb_put_string(&w->out, item->value);
 	memcpy(&bits, &item->score, sizeof bits);
 	return item->kind == ITEM_SCORED ? put_fixed(&w->out, bits) : ST_OK;
 }
@@ -284,9 +307,9 @@ Status
 rdb_write_item(void *writer, const Item *item)
 {
 	static Status (*const writers[ITEM_KINDS])(RdbWriter * w, const Item *item) = {
-		[ITEM_MEMBER] = write_element,    [ITEM_FIELD] = write_element,     [ITEM_SCORED] = write_element,
-		[ITEM_ENTRY] = write_entry,       [ITEM_COUNTERS] = write_counters, [ITEM_GROUP] = write_group,
-		[ITEM_CONSUMER] = write_consumer, [ITEM_PENDING] = write_pending
+		[ITEM_MEMBER] = write_element, [ITEM_FIELD] = write_field,       [ITEM_TIMED_FIELD] = write_field,
+		[ITEM_SCORED] = write_element, [ITEM_ENTRY] = write_entry,       [ITEM_COUNTERS] = write_counters,
+		[ITEM_GROUP] = write_group,    [ITEM_CONSUMER] = write_consumer, [ITEM_PENDING] = write_pending
 	};
 
 	return writers[item->kind](writer, item);
@@ -306,7 +329,8 @@ rdb_write_header(RdbWriter *w, uint64_t made_s)
 {
 	char text[INTEGER_TEXT_MAX];
 
-	KV_TRY(buf_printf(&w->out, "REDIS%04u%c", (unsigned) version_of(w), OPCODE_PROPERTY));
+	KV_TRY(buf_printf(&w->out, w->format == RDB_FOR_VALKEY_9 ? "VALKEY%03u%c" : "REDIS%04u%c",
+					  (unsigned) version_of(w), OPCODE_PROPERTY));
 	KV_TRY(rdb_put_string(&w->out, slice_str("ctime")));
 	return rdb_put_string(&w->out, slice_of(text, integer_format((int64_t) made_s, text)));
 }

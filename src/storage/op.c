@@ -103,7 +103,7 @@ attributes_are_sound(const Op *op)
 static bool
 flags_are_sound(const Op *op)
 {
-	if ((op->flags & ~OP_FLAGS_ALL) != 0)
+	if ((op->flags & ~OP_FLAGS_ALL) != 0 && (op->flags & OP_TYPED) == 0)
 		return op->flags == OP_REFUSED && op->kind == OP_STAMP;
 	if ((op->flags & (OP_COUNTED | OP_ATTRIBUTES)) != 0 && !attributes_are_sound(op))
 		return false;
@@ -188,6 +188,8 @@ op_level(const Op *op)
 {
 	bool later = op->kind >= OP_CHECK || (op->flags & (OP_AT | OP_REFUSED)) != 0 || op->key.data[0] > KEYSPACE_USER;
 
+	if ((op->flags & OP_TYPED) != 0 && op->value.len > 1 && op->value.data[1] > 1) /* the form of the head */
+		return LEVEL_CACHE;
 	if (op->kind >= OP_MESSAGE || op->cause != 0 || (op->flags & OP_TYPED) != 0 || is_twin_space(op->key.data[0]))
 		return LEVEL_HISTORY;
 	if ((op->flags & (OP_COUNTED | OP_ATTRIBUTES)) != 0 || op->condition == COND_CREATED)

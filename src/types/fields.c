@@ -97,8 +97,8 @@ put_inline(Collection *c, Slice field, Slice value, bool *fits)
 	return ST_OK;
 }
 
-static Status
-move_to_table(Collection *c)
+Status
+fields_move_to_table(Collection *c)
 {
 	uint64_t count = c->count;
 	Place p = { 0 };
@@ -156,7 +156,7 @@ fields_have(Collection *c, Slice field, bool *there)
 }
 
 Status
-fields_put(Collection *c, Slice field, Slice value)
+fields_put_value(Collection *c, Slice field, Slice value)
 {
 	TableRow row;
 	bool fits;
@@ -166,12 +166,20 @@ fields_put(Collection *c, Slice field, Slice value)
 		KV_TRY(put_inline(c, field, value, &fits));
 		if (fits)
 			return ST_OK;
-		KV_TRY(move_to_table(c));
+		KV_TRY(fields_move_to_table(c));
 	}
 	st = table_find(c, field, &row);
 	if (st != ST_OK)
 		return st == ST_NOT_FOUND ? table_append(c, field, value) : st;
 	return !row.value_is_apart && slice_eq(row.value, value) ? ST_OK : table_update(c, &row, value);
+}
+
+Status
+fields_put(Collection *c, Slice field, Slice value)
+{
+	if (fields_have_deadlines(c))
+		KV_TRY(fields_set_deadline(c, field, 0));
+	return fields_put_value(c, field, value);
 }
 
 Status
@@ -181,6 +189,8 @@ fields_remove(Collection *c, Slice field)
 	Place p;
 	Status st;
 
+	if (fields_have_deadlines(c))
+		KV_TRY(fields_set_deadline(c, field, 0));
 	if (!collection_is_inline(c)) {
 		st = table_find(c, field, &row);
 		return st == ST_OK ? table_remove(c, &row) : st == ST_NOT_FOUND ? ST_OK : st;
@@ -256,6 +266,8 @@ verify(Collection *c, uint64_t *parts)
 
 	if (!collection_is_inline(c))
 		KV_TRY(table_check(c, parts));
+	if (fields_have_deadlines(c))
+		return fields_check_deadlines(c, parts);
 	for (uint64_t i = 0; collection_is_inline(c) && i < c->count; i++) {
 		KV_TRY(next_place(c->type, slice_buf(&c->body), &p));
 		if (find_place(c, p.element.member, &found) != ST_OK || found.from != p.from)
@@ -292,7 +304,10 @@ encoding(Collection *c, const EncodingLimits *limits, const char **name)
 
 	if (c->count <= (uint64_t) most)
 		st = collection_each(c, 0, c->count, is_hash ? is_short_pair : is_integer, &longest);
-	*name = st != ST_OK ? "hashtable" : is_hash ? "listpack" : "intset";
+	*name = st != ST_OK                ? "hashtable"
+			: fields_have_deadlines(c) ? "listpackex"
+			: is_hash                  ? "listpack"
+									   : "intset";
 	return st == ST_OUT_OF_RANGE ? ST_OK : st;
 }
 

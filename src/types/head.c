@@ -6,8 +6,9 @@
 #include <strings.h>
 
 #include "common/coding.h"
+#include "types/fields.h"
 
-enum { FORM_INLINE, FORM_PARTS };
+enum { FORM_INLINE, FORM_PARTS, FORM_DEADLINES };
 
 #define HEAD_FIXED_MAX 30 /* bytes before the body */
 
@@ -38,19 +39,23 @@ type_by_name(Slice name)
 Status
 head_decode(Slice value, Head *head)
 {
-	Reader r = reader_of(value.data, value.len);
+	Reader r = reader_of(value.data, value.len), body;
 	uint8_t type = read_u8(&r), form = read_u8(&r);
 
 	*head = (Head){ .count = read_varint(&r) };
-	if (form == FORM_PARTS) {
+	if (form != FORM_INLINE) {
 		head->generation = read_u64(&r);
 		head->next_page = read_varint(&r);
 	}
-	if (!reader_ok(&r) || type == TYPE_NONE || type > TYPE_LAST || form > FORM_PARTS ||
-		(form == FORM_PARTS && head->generation == 0))
+	if (!reader_ok(&r) || type == TYPE_NONE || type > TYPE_LAST || form > FORM_DEADLINES ||
+		(form != FORM_INLINE && head->generation == 0) ||
+		(form == FORM_DEADLINES ? type != TYPE_HASH || reader_left(&r) <= 8
+								: form == FORM_PARTS && type == TYPE_HASH && reader_left(&r) > 0))
 		return parts_damaged("the head");
 	head->type = (CollectionType) type;
 	head->body = read_bytes(&r, reader_left(&r));
+	body = reader_of(head->body.data, head->body.len);
+	head->earliest = form == FORM_DEADLINES ? read_u64(&body) : UINT64_MAX;
 	return ST_OK;
 }
 
@@ -65,7 +70,9 @@ head_generation_offset(Slice value)
 Status
 head_encode(const Collection *c, Buf *out)
 {
-	uint8_t fixed[HEAD_FIXED_MAX] = { (uint8_t) c->type, collection_is_inline(c) ? FORM_INLINE : FORM_PARTS };
+	uint8_t fixed[HEAD_FIXED_MAX] = { (uint8_t) c->type, collection_is_inline(c)    ? FORM_INLINE
+														 : fields_have_deadlines(c) ? FORM_DEADLINES
+																					: FORM_PARTS };
 	uint8_t *end = put_varint(fixed + 2, c->count);
 
 	if (!collection_is_inline(c)) {

@@ -3,6 +3,7 @@
  */
 #include "types/items.h"
 
+#include "types/fields.h"
 #include "types/stream.h"
 
 #define STEP_ELEMENTS 256
@@ -15,7 +16,16 @@ static const ItemKind element_kinds[] = { [TYPE_HASH] = ITEM_FIELD,
 
 /* ---- reading */
 
+static uint64_t
+shifted(uint64_t ms, int64_t by)
+{
+	int64_t sum = (int64_t) (ms < INT64_MAX / 2 ? ms : INT64_MAX / 2) + by;
+
+	return sum > 0 ? (uint64_t) sum : 1;
+}
+
 typedef struct Walk {
+	Collection *collection;
 	ItemKind kind; /* of the elements */
 	uint64_t skip; /* so many items after the elements are left out */
 	ItemVisit visit;
@@ -31,6 +41,12 @@ visit_element(void *arg, const Element *e)
 	if (w->kind == ITEM_ENTRY) {
 		item.id = stream_id_of(e->member.data);
 		item.member = slice_of(NULL, 0);
+	}
+	if (fields_have_deadlines(w->collection))
+		KV_TRY(fields_deadline(w->collection, e->member, &item.time_ms));
+	if (item.time_ms != 0) {
+		item.kind = ITEM_TIMED_FIELD;
+		item.time_ms = shifted(item.time_ms, -w->collection->clock_offset);
 	}
 	return w->visit(w->arg, &item);
 }
@@ -100,7 +116,7 @@ visit_groups(Stream *s, Walk *w)
 Status
 items_each(Collection *c, uint64_t first, ItemVisit visit, void *arg)
 {
-	Walk w = { element_kinds[c->type], first > c->count ? first - c->count : 0, visit, arg };
+	Walk w = { c, element_kinds[c->type], first > c->count ? first - c->count : 0, visit, arg };
 	Stream s;
 	Status st;
 
@@ -129,7 +145,11 @@ add_element(Collection *c, const Item *item)
 	if (item->kind == ITEM_ENTRY)
 		e.member = stream_id_bytes(item->id, id);
 	KV_TRY(collection_add(c, &e));
-	return c->count > before ? ST_OK : status_fail(ST_BAD_REQUEST, "a member or a field comes twice");
+	if (c->count == before)
+		return status_fail(ST_BAD_REQUEST, "a member or a field comes twice");
+	return item->kind == ITEM_TIMED_FIELD
+			   ? fields_set_deadline(c, item->member, shifted(item->time_ms, c->clock_offset))
+			   : ST_OK;
 }
 
 static Status
@@ -188,7 +208,8 @@ items_add(void *collection, const Item *item)
 	Stream s;
 	Status st;
 
-	if (item_is_element(item) ? item->kind != element_kinds[c->type] : c->type != TYPE_STREAM)
+	if (item_is_element(item) ? (item_is_field(item) ? ITEM_FIELD : item->kind) != element_kinds[c->type]
+							  : c->type != TYPE_STREAM)
 		return status_fail(ST_BAD_REQUEST, "an element does not fit the type %s", type_name(c->type));
 	parts_forget(c->parts);
 	if (item_is_element(item))

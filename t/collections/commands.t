@@ -58,9 +58,10 @@ for my $field (qw(group arity keys flags categories)) {
 		grep { $got->{$_} && $got->{$_}{$field} ne $wanted->{$_}{$field} } @names), '', "the same $field");
 }
 
+my @NEWER = (qw(hgetdel hgetex hsetex hpersist), map { ("h$_", "hp$_") } qw(expire expireat expiretime ttl));
 for my $category (qw(hash geo)) {
 	my ($ours, $theirs) = map { $_->call(qw(COMMAND LIST FILTERBY ACLCAT), $category) } $kvd, $redis;
-	is_deeply([ sort @$ours ], [ sort @$theirs, $category eq 'hash' ? 'hgetdel' : () ], "the commands of \@$category");
+	is_deeply([ sort @$ours ], [ sort @$theirs, $category eq 'hash' ? @NEWER : () ], "the commands of \@$category");
 }
 
 # Redis finds keys in some requests that it refuses. In MULTI, none of them blocks.

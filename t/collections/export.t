@@ -58,7 +58,7 @@ is(export("$dir/all.rdb"), "0 $count\n", 'export counts the keys');
 has_everything(redis_with('all.rdb'), 'a Redis that has loaded the file');
 spew("$dir/piped.rdb", $node->kvctl(qw(export -))->{out});
 has_everything(redis_with('piped.rdb'), 'one that has loaded it from a pipe');
-like(export("$dir/old.rdb", '--redis-6'), qr/\A0 $count\n/, 'a file for Redis 6');
+like(export("$dir/old.rdb", qw(--for redis-5)), qr/\A0 $count\n/, 'a file for Redis 6');
 like(slurp("$dir/old.rdb"), qr/\AREDIS0009/, 'has its version');
 my $old = Kvd::Redis->new(redis_with('old.rdb'));
 is_deeply($old->call(@$_), $kvd->call(@$_), "and $_->[0] finds the stream in it")

@@ -157,7 +157,10 @@ push @{ $redis{a} }, 'CLIENT PAUSE 0', 'CLIENT UNPAUSE', map {"ACL $_"} qw(USERS
 	'DRYRUN boss PING';
 push @{ $redis{w} }, 'MSETEX 1 k v EX 100';
 push @{ $redis{rw} }, 'SET k v IFEQ other', 'DELEX k IFEQ other', 'DELIFEQ k other', 'MSETEX 1 none v XX',
-	'HGETDEL h FIELDS 1 none';
+	'HGETDEL h FIELDS 1 none', 'HSETEX h FXX FIELDS 1 none v', 'KVD SHIFT h 9000000000000 1',
+	(map {"$_ h 100 FIELDS 1 none"} qw(HEXPIRE HPEXPIRE HEXPIREAT HPEXPIREAT)),
+	map {"$_ h FIELDS 1 none"} qw(HGETEX HPERSIST);
+push @{ $redis{r} }, map {"$_ h FIELDS 1 none"} qw(HTTL HPTTL HEXPIRETIME HPEXPIRETIME);
 push @{ $redis{r} }, 'KVD REVERT k PLAN MISSING 1 k l 0';
 push @{ $redis{rw} }, 'KVD REVERT k WRITE MISSING 1 k l 0';
 push @{ $redis{rw} }, 'KVD FILL filled list NEW ' . "\1\1v",

@@ -34,24 +34,36 @@ decode_elements(const Request *r, ReadOptions *o, ElementsPage *page)
 	page->from = read_u64(&reader);
 	page->limit = read_u32(&reader);
 	bytes = read_u32(&reader);
-	if (!reader_ok(&reader) || attributes_size(r) != 0 || o->freshness == READ_LOCAL_TOLD)
+	if (!reader_ok(&reader) || o->freshness == READ_LOCAL_TOLD)
 		return status_fail(ST_BAD_REQUEST,
-						   "ELEMENTS has a read prefix with freshness 0 or 1 and without attributes, a "
+						   "ELEMENTS has a read prefix with freshness 0 or 1, a "
 						   "snapshot, a version, a position, a limit, a page size, and a key");
 	page->key = slice_of(reader.p, reader_left(&reader));
 	page->bytes = bytes == 0 ? PROTO_PAGE_DEFAULT : bytes < PROTO_PAGE_MAX ? bytes : PROTO_PAGE_MAX;
 	return ST_OK;
 }
 
+/* Released clients do not know the kind of a field with a deadline. */
+static Status
+encode_without_deadline(Buf *out, const Item *item)
+{
+	Item plain = *item;
+
+	if (item_is_field(item))
+		plain.kind = ITEM_FIELD;
+	return item_encode(out, &plain);
+}
+
 static Status
 put_page(Client *c, const Request *r)
 {
 	uint8_t head[PROTO_ELEMENTS_HEAD] = { 0 };
-	ElementsPage page = { .out = &c->out, .put = item_encode };
+	ElementsPage page = { .out = &c->out };
 	ReadOptions o = { 0 };
 	size_t at = c->out.len;
 
 	KV_TRY(decode_elements(r, &o, &page));
+	page.put = attributes_size(r) != 0 ? item_encode : encode_without_deadline;
 	KV_TRY(buf_append(&c->out, head, sizeof head));
 	KV_TRY(op_elements(c, &o, &page));
 	if (c->out.len - at > KV_FRAME_MAX)
@@ -64,6 +76,7 @@ put_page(Client *c, const Request *r)
 	put_u64(head + 32, page.next);
 	put_u32(head + 40, page.items);
 	head[44] = (uint8_t) page.summary.type;
+	head[45] = page.has_deadlines && attributes_size(r) != 0;
 	memcpy(c->out.data + at, head, sizeof head);
 	return ST_OK;
 }

@@ -7,10 +7,12 @@
 
 #include "backend/work.h"
 #include "common/process_local.h"
+#include "ipc/logclock.h"
 #include "ops_internal.h"
 #include "storage/history.h"
 #include "storage/level.h"
 #include "txn_parts.h"
+#include "types/fields.h"
 
 /* op_parts_bytes() reads so many elements. */
 #define SAMPLES 16
@@ -139,7 +141,7 @@ add_open(Client *c, Slice key, CollectionType type)
 		return NULL;
 	}
 	*o = (Open){ .parts = { .ops = &ops, .random = txn_random() },
-				 .collection = { .type = type, .parts = &o->parts },
+				 .collection = { .type = type, .parts = &o->parts, .clock_offset = logclock_offset() },
 				 .older = opened.newest,
 				 .client = c,
 				 .key = slice_of(memcpy(o + 1, key.data, key.len), key.len) };
@@ -172,7 +174,9 @@ load(Open *o, const Entry *e)
 	o->stored.key = o->stored.value = slice_of(NULL, 0);
 	o->generation = o->parts.generation;
 	o->count = o->collection.count;
-	return ST_OK;
+	return fields_have_deadlines(&o->collection)
+			   ? field_expiry_note(o->client, o->key, fields_earliest(&o->collection))
+			   : ST_OK;
 }
 
 static Status

@@ -3,6 +3,7 @@
  */
 #include "backend/collection.h"
 #include "backend/elements.h"
+#include "types/fields.h"
 #include "types/items.h"
 
 typedef struct Filling {
@@ -53,6 +54,7 @@ read_items(Client *c, Slice key, ElementsPage *page)
 	KV_TRY(find_head(c, key, page));
 	KV_TRY(op_collection_open(c, key, TYPE_NONE, &collection));
 	page->summary = (Summary){ collection->type, collection->count };
+	page->has_deadlines = fields_have_deadlines(collection);
 	st = items_each(collection, page->from, add_item, &f);
 	return page->next != 0 ? ST_OK : st;
 }

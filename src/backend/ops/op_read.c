@@ -156,6 +156,8 @@ op_advance_time(Client *c)
 		(void) turn_heed_ranges(slice_of(NULL, 0), slice_of(NULL, 0),
 								&(TurnWait){ .since_ns = clock_mono_ns(), .deadline_ns = UINT64_MAX });
 	st = kvstore_advance_time(c->snapshot.now);
+	if (st == ST_OK)
+		st = field_expiry_remove_noted(c);
 	return st == ST_OK || st == ST_NOT_LEADER ? st : ST_BUSY;
 }
 

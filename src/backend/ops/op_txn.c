@@ -711,6 +711,7 @@ run_all(Client *c, Run *r)
 
 	KV_ASSERT(c->run.ops == 0);
 	work_begin(now, r->timeout_ms);
+	field_expiry_new_transaction();
 	r->turn = TURN_NONE;
 	r->deadline_ns = now + (uint64_t) r->timeout_ms * 1000000;
 	r->ranges.deadline_ns = r->deadline_ns;

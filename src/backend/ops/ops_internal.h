@@ -136,4 +136,11 @@ void write_outcome(const WriteRun *run, const WriteRequest *w, uint64_t version,
 /* Why an operation did not take effect, for people. */
 const char *write_reason(Status st);
 
+/* ---- op_field_expiry.c */
+/* The open read has met a hash with this earliest deadline. If that is over, it has to run again (op_read_again()). */
+KV_CHECK Status field_expiry_note(Client *c, Slice key, uint64_t earliest_ms);
+/* Before it does. REQUIRES that no read is open. */
+KV_CHECK Status field_expiry_remove_noted(Client *c);
+void field_expiry_new_transaction(void);
+
 #endif

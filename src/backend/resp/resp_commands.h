@@ -87,6 +87,7 @@ typedef struct RespCommand {
 	X(geo) \
 	X(geosearch) \
 	X(hash) \
+	X(hash_ttl) \
 	X(hll) \
 	X(info) \
 	X(key) \

@@ -225,9 +225,9 @@ const Command command_table[] = {
 	  "the keys of one database go into its database N. See doc/coming-from-redis.md.\n"
 	  "  --prefix P         export only the keys that begin with P, and no functions\n"
 	  "  --database N       export only this database\n"
-	  "  --redis-6          write a file for Redis 5 or 6, which have no functions\n"
+	  "  --for SERVER       write the file for redis-5, redis-7 (the default), redis-7.4 or valkey-9, or a later one\n"
 	  "  --target-ca FILE   trust this CA for rediss:// instead of the system's\n",
-	  run_export, 1, 1, { VALUE("--prefix"), VALUE("--database"), FLAG("--redis-6"), VALUE("--target-ca") } },
+	  run_export, 1, 1, { VALUE("--prefix"), VALUE("--database"), VALUE("--for"), VALUE("--target-ca") } },
 	{ "backup", "FOLDER [--node NAME] [--rate SIZE] | FOLDER --list | --verify | --expire AGE",
 	  "copy everything to a folder of backups while the server runs",
 	  "backup adds a backup to FOLDER, which it makes if it does not exist. Each backup is a whole one, but only what\n"

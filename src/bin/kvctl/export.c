@@ -12,7 +12,7 @@
 /* Redis refuses or drops a key that expires after INT64_MAX. A day is left for the way there, and for its clock. */
 #define DEADLINE_MAX ((uint64_t) INT64_MAX - 86400000)
 
-enum { PREFIX, DATABASE, REDIS_6, TARGET_CA };
+enum { PREFIX, DATABASE, FOR, TARGET_CA };
 
 static Status
 export_item(Export *e, const Item *item)
@@ -70,7 +70,8 @@ export_key(Export *e, kv_iter *it, const kv_item *item)
 	if (st != ST_OK)
 		return st == ST_NOT_FOUND ? ST_OK : name_key(slice_kv(item->key), st);
 	e->key = (ExportKey){ slice_kv(item->key), (CollectionType) about->type, about->count,
-						  min_u64(kv_raw_deadline(it, item), DEADLINE_MAX) };
+						  min_u64(kv_raw_deadline(it, item), DEADLINE_MAX),
+						  elements != NULL && kv_raw_has_deadlines(elements) };
 	st = export_value(e, item, elements);
 	kv_elements_free(elements);
 	return st;
@@ -123,9 +124,9 @@ export_libraries(Export *e)
 		ctl_warn(e->ctl, "functions are left out, because this user may not list them");
 	if (st != ST_OK)
 		return st == ST_DENIED || st == ST_BAD_REQUEST ? ST_OK : st;
-	if (list->count > 0 && e->writer.before_7)
+	if (list->count > 0 && e->writer.format == RDB_FOR_REDIS_5)
 		ctl_warn(e->ctl, "functions are left out, because Redis 5 and 6 have none");
-	for (size_t i = 0; i < list->count && st == ST_OK && !e->writer.before_7; i++)
+	for (size_t i = 0; i < list->count && st == ST_OK && e->writer.format != RDB_FOR_REDIS_5; i++)
 		st = export_library(e, &list->elements[i]);
 	kv_answer_free(list);
 	return st;
@@ -159,6 +160,22 @@ is_host_and_port(const char *name)
 		   port >= 1024 && port <= UINT16_MAX;
 }
 
+static bool
+parse_format(const char *name, RdbFormat *format)
+{
+	static const char *const names[] = { [RDB_FOR_REDIS_7] = "redis-7",
+										 [RDB_FOR_REDIS_5] = "redis-5",
+										 [RDB_FOR_REDIS_7_4] = "redis-7.4",
+										 [RDB_FOR_VALKEY_9] = "valkey-9" };
+
+	for (size_t i = 0; i < sizeof names / sizeof *names; i++)
+		if (strcmp(name, names[i]) == 0) {
+			*format = (RdbFormat) i;
+			return true;
+		}
+	return false;
+}
+
 static int
 parse_arguments(Export *e, const Args *a, int *only)
 {
@@ -177,7 +194,9 @@ parse_arguments(Export *e, const Args *a, int *only)
 		return ctl_usage(e->ctl, "--target-ca is for TLS: write rediss://HOST");
 	e->address.ca = a->option[TARGET_CA] != NULL ? a->option[TARGET_CA]->data : NULL;
 	e->target = url ? &export_to_server : &export_to_file;
-	e->writer.before_7 = a->option[REDIS_6] != NULL;
+	if (a->option[FOR] != NULL && !parse_format(a->option[FOR]->data, &e->writer.format))
+		return ctl_usage(
+			e->ctl, "--for takes redis-5, redis-7, redis-7.4 or valkey-9; later versions read these, too");
 	*only = url && e->address.database >= 0 ? 0 : -1;
 	if (!database_option(e->ctl, a->option[DATABASE], only))
 		return EXIT_USAGE;

@@ -15,6 +15,7 @@ typedef struct ExportKey {
 	CollectionType type; /* TYPE_NONE: a string, which is one ITEM_MEMBER */
 	uint64_t count;      /* of elements */
 	uint64_t expire_ms;  /* since 1970; 0: never */
+	bool has_deadlines;  /* of fields */
 } ExportKey;
 
 typedef struct Export Export;

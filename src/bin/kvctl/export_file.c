@@ -49,6 +49,11 @@ write_database(Export *e, int database)
 static Status
 begin_key(Export *e)
 {
+	e->writer.has_deadlines = e->key.has_deadlines;
+	if (e->key.has_deadlines && e->writer.format < RDB_FOR_REDIS_7_4)
+		return name_key(e->key.name,
+						status_fail(ST_USAGE, "its fields have TTLs, which Redis and Valkey store "
+											  "differently: add --for redis-7.4 or --for valkey-9"));
 	return rdb_write_key(&e->writer, e->key.name, e->key.expire_ms, e->key.type, e->key.count);
 }
 

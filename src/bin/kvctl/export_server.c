@@ -104,7 +104,8 @@ open_server(Export *e, const char *name)
 									 "move its keys with redis-cli --cluster import");
 	e->evicted = evicted_keys(info.text);
 	version = field_of(info.text, "redis_version:");
-	e->writer.before_7 = version.len > 1 && version.data[0] < '7' && version.data[1] == '.';
+	e->writer.format = version.len > 1 && version.data[0] < '7' && version.data[1] == '.' ? RDB_FOR_REDIS_5
+																						  : RDB_FOR_REDIS_7;
 	return ST_OK;
 }
 
@@ -131,12 +132,11 @@ select_database(Export *e, int database)
 
 /* At least 1 ms, because 0 would mean "never" or "invalid". */
 static Slice
-ttl_text(const Export *e, char room[INTEGER_TEXT_MAX])
+ttl_text(uint64_t expire_ms, char room[INTEGER_TEXT_MAX])
 {
 	uint64_t now = clock_wall_ms();
 
-	return slice_of(room,
-					integer_format(e->key.expire_ms > now ? (int64_t) (e->key.expire_ms - now) : 1, room));
+	return slice_of(room, integer_format(expire_ms > now ? (int64_t) (expire_ms - now) : 1, room));
 }
 
 static Status
@@ -181,9 +181,21 @@ static Status
 set_string(Export *e, Slice value)
 {
 	char room[INTEGER_TEXT_MAX];
-	const Slice word[] = { slice_str("SET"), e->key.name, value, slice_str("PX"), ttl_text(e, room) };
+	const Slice word[] = { slice_str("SET"), e->key.name, value, slice_str("PX"),
+						   ttl_text(e->key.expire_ms, room) };
 
 	return add_command(e, e->key.name, word, e->key.expire_ms != 0 ? 5 : 3);
+}
+
+static Status
+expire_field(Export *e, const Item *field)
+{
+	char room[INTEGER_TEXT_MAX];
+	const Slice word[] = { slice_str("HPEXPIRE"), e->key.name,    ttl_text(field->time_ms, room),
+						   slice_str("FIELDS"),   slice_str("1"), field->member };
+
+	KV_TRY(add_elements(e));
+	return add_command(e, e->key.name, word, 6);
 }
 
 static Status
@@ -201,8 +213,10 @@ add_item(Export *e, const Item *item)
 	if (item->kind == ITEM_SCORED)
 		KV_TRY(add_word(e, item_score_text(item->score, room)));
 	KV_TRY(add_word(e, item->member));
-	if (item->kind == ITEM_FIELD)
+	if (item_is_field(item))
 		KV_TRY(add_word(e, item->value));
+	if (item->kind == ITEM_TIMED_FIELD)
+		return expire_field(e, item);
 	return e->n_words >= COMMAND_WORDS || e->words.len >= SEND_BYTES ? add_elements(e) : ST_OK;
 }
 
@@ -225,7 +239,7 @@ end_key(Export *e)
 	if (e->key.type == TYPE_NONE)
 		return ST_OK;
 	KV_TRY(e->key.type == TYPE_STREAM ? restore_stream(e) : add_elements(e));
-	word[2] = ttl_text(e, room);
+	word[2] = ttl_text(e->key.expire_ms, room);
 	return e->key.expire_ms != 0 ? add_command(e, e->key.name, word, 3) : ST_OK;
 }
 

@@ -70,6 +70,21 @@ defer_option(Slice *word, size_t first, size_t n, DeferredCommand *memory)
 	return ST_OK;
 }
 
+/* The options of HSETEX may come before or after its fields. */
+static Status
+defer_hsetex(Slice *word, size_t n, DeferredCommand *memory)
+{
+	size_t at = 2;
+	uint64_t fields;
+
+	while (at < n && !word_is(word[at], "fields"))
+		at++;
+	if (at + 1 >= n || !integer_parse_u64(word[at + 1], &fields) || fields > n)
+		return status_fail(ST_PROTOCOL, "Redis has sent an HSETEX without fields");
+	KV_TRY(defer_option(word, 2, at, memory));
+	return defer_option(word, at + 2 + 2 * (size_t) fields, n, memory);
+}
+
 /* `word` has room for one more. */
 static Status
 defer_restore(Slice *word, size_t *n, DeferredCommand *memory)
@@ -93,6 +108,10 @@ deadline_defer_command(const Slice **given, size_t *n, DeferredCommand *memory)
 	*given = word = (Slice *) (void *) memory->words.data;
 	if (word_is(word[0], "set"))
 		return defer_option(word, 3, *n, memory);
+	if (word_is(word[0], "hsetex"))
+		return defer_hsetex(word, *n, memory);
+	if (*n >= 3 && word_is(word[0], "hpexpireat")) /* deferring keeps the order, so GT and LT still hold */
+		return defer(&word[2], &forms[AT_MS], memory);
 	if (*n >= 4 && word_is(word[0], "restore"))
 		return defer_restore(word, n, memory);
 	if (*n == 4 && (word_is(word[0], "setex") || word_is(word[0], "psetex"))) {
@@ -121,7 +140,55 @@ typedef struct Pass {
 	int database;
 	Buf keys; /* that `asking` is about, each after its length */
 	uint64_t restored;
+	bool shifts; /* fields of hashes may have deferred deadlines */
 } Pass;
+
+/* One step for each of the keys. `left` gets those that may need another one. */
+static Status
+shift_once(Pass *p, Slice all, Buf *left)
+{
+	char by[INTEGER_TEXT_MAX], width[INTEGER_TEXT_MAX];
+	Slice word[] = { slice_str("KVD"),
+					 slice_str("SHIFT"),
+					 { 0 },
+					 slice_of(by, integer_format_u64(DEFERRAL_MS, by)),
+					 slice_of(width, integer_format_u64(WINDOW_MS, width)) };
+	Reader keys = reader_of(all.data, all.len);
+	Slice answers;
+	RedisValue v;
+
+	while (reader_left(&keys) > 0) {
+		word[2] = item_take_string(&keys);
+		KV_TRY(batch_add(&p->asking, p->database, word, 5, true));
+	}
+	KV_TRY(batch_send(&p->asking));
+	keys = reader_of(all.data, all.len);
+	answers = slice_of(p->asking.answers.data, p->asking.answers.len);
+	while (redis_take(&answers, &v) == ST_OK) {
+		Slice key = v.kind == REDIS_INTEGER ? item_take_string(&keys) : slice_of(NULL, 0);
+
+		if (v.kind == REDIS_INTEGER && v.integer > 0)
+			KV_TRY(item_put_string(left, key));
+	}
+	return ST_OK;
+}
+
+/* Corrects the deferred deadlines of the fields of the keys that have gathered. */
+static Status
+shift_gathered(Pass *p)
+{
+	Status st = ST_OK;
+
+	while (st == ST_OK && p->shifts && p->keys.len > 0) {
+		Buf left = { 0 };
+
+		st = shift_once(p, slice_buf(&p->keys), &left);
+		buf_free(&p->keys);
+		p->keys = left;
+	}
+	buf_clear(&p->keys);
+	return st;
+}
 
 /* Look at the deadlines of the keys that have gathered, and correct those that are deferred. */
 static Status
@@ -149,8 +216,8 @@ restore_gathered(Pass *p)
 		KV_TRY(batch_write(p->batch, p->database, word, 3, true));
 		p->restored++;
 	}
-	buf_clear(&p->keys);
-	return batch_send(p->batch);
+	KV_TRY(batch_send(p->batch));
+	return shift_gathered(p);
 }
 
 static Status
@@ -176,8 +243,10 @@ restore_first_database(Pass *p)
 
 		before = p->restored;
 		st = (Status) kv_scan(p->batch->client, &(kv_scan_options){ .keys_only = 1 }, &it);
+		if (st == ST_OK && p->shifts)
+			kv_iter_set_typed(it);
 		while (st == ST_OK && (st = (Status) kv_iter_next(it, &item)) == ST_OK)
-			if (item.ttl_ms > DEFERRAL_MS / 2)
+			if (item.ttl_ms > DEFERRAL_MS / 2 || (p->shifts && kv_iter_collection(it)->type == KV_TYPE_HASH))
 				st = gather(p, slice_kv(item.key));
 		kv_iter_free(it);
 	}
@@ -207,12 +276,26 @@ restore_other_database(Pass *p)
 	return st == ST_OK ? restore_gathered(p) : st;
 }
 
+/* An older kvd has no deadlines of fields. */
+static bool
+knows_field_deadlines(kv_client *client)
+{
+	const kv_bytes words[] = { kv_str("COMMAND"), kv_str("INFO"), kv_str("hexpire") };
+	kv_answer *info;
+	bool knows = kv_call(client, words, 3, NULL, &info) != KV_OK ||
+				 (info->count > 0 && info->elements[0].kind != KV_ANSWER_NULL);
+
+	kv_answer_free(info);
+	return knows;
+}
+
 Status
 deadlines_restore(Import *m, uint64_t *keys)
 {
 	Pass p = { .batch = &m->batch, .asking.client = m->batch.client };
 	Status st;
 
+	p.shifts = knows_field_deadlines(m->batch.client);
 	kv_set_allowed(m->batch.client, 1);
 	st = m->only < 0 || m->into == 0 ? restore_first_database(&p) : ST_OK;
 	kv_set_allowed(m->batch.client, 0);

@@ -127,6 +127,7 @@ take_item(void *arg, const Item *item)
 	ImportedKey *k = arg;
 	Import *m = k->import;
 	Filling *f = &m->filling;
+	Item deferred = *item;
 	Status st;
 
 	if (ctl_interrupted)
@@ -135,8 +136,10 @@ take_item(void *arg, const Item *item)
 		k->refusal = import_check_item(m, k->key, k->type, item);
 	if (!k->stores || k->refusal != ST_OK)
 		return ST_OK;
+	if (m->defers && item->kind == ITEM_TIMED_FIELD)
+		deferred.time_ms = deadline_deferred((int64_t) item->time_ms);
 	st = f->type == KV_TYPE_STRING ? batch_put_string(f->batch, f->database, f->key, item->member, k->expiry)
-								   : filling_add(f, item);
+								   : filling_add(f, &deferred);
 	k->failed = st != ST_OK;
 	progress_update(&m->progress, m->keys, m->bytes);
 	return st;

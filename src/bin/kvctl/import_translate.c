@@ -238,35 +238,6 @@ translate_bitop(Replay *r, Slice *word, size_t n)
 	return st;
 }
 
-/* ---- hashes: COMMAND key [option ...] FIELDS n field ... */
-
-static Status
-refuse_field_ttl(Replay *r, Slice *word, size_t n)
-{
-	(void) r, (void) word, (void) n;
-	return status_fail(ST_BAD_VERSION, "a field gets a TTL, which kvd lacks");
-}
-
-static Status
-translate_fields(Replay *r, Slice *word, size_t n)
-{
-	Slice original[2];
-	size_t at = 2;
-	Status st;
-
-	while (at < n && (word_is(word[at], "keepttl") || word_is(word[at], "fnx") || word_is(word[at], "fxx") ||
-					  word_is(word[at], "nx") || word_is(word[at], "xx")))
-		at++;
-	if (at + 2 > n || !word_is(word[at], "fields"))
-		return refuse_field_ttl(r, word, n);
-	memcpy(original, word + at, sizeof original);
-	word[at + 1] = word[1];
-	word[at] = slice_str(word_is(word[0], "hsetex") ? "HSET" : "HDEL");
-	st = write_elements(r, word + at, n - at);
-	memcpy(word + at, original, sizeof original);
-	return st;
-}
-
 /* ---- sorted sets: ZUNIONSTORE or ZINTERSTORE target n key ... [WEIGHTS ...] AGGREGATE COUNT */
 
 typedef struct Counted {
@@ -359,10 +330,6 @@ static const struct {
 	{ "bitop", 4, translate_bitop },
 	{ "restore", 4, translate_restore },
 	{ "restore-asking", 4, translate_restore },
-	{ "hsetex", 4, translate_fields },
-	{ "hgetdel", 4, translate_fields },
-	{ "hpexpireat", 2, refuse_field_ttl },
-	{ "hpersist", 2, NULL },
 	{ "zunionstore", 4, translate_aggregate },
 	{ "zinterstore", 4, translate_aggregate },
 	{ "xadd", 5, translate_xadd },

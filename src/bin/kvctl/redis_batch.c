@@ -196,7 +196,9 @@ filling_end(Filling *f, Expiry expiry)
 						   slice_str("FILL"),
 						   f->key,
 						   slice_str(kv_type_name(f->type)),
-						   f->begun ? number_text(f->sent, digits) : first_word(f->batch),
+						   !f->begun                                           ? first_word(f->batch)
+						   : f->type == KV_TYPE_HASH && f->batch->timed_fields ? slice_str("ANY")
+																			   : number_text(f->sent, digits),
 						   slice_buf(&f->items) };
 	Status st =
 		write_with_expiry(f->batch, f->database, word, FILL_WORDS, expiry, !f->begun && !f->batch->if_absent);
@@ -233,6 +235,7 @@ filling_add(void *filling, const Item *item)
 		(f->count > 0 && f->items.len + item->member.len + item->value.len > BATCH_BYTES))
 		KV_TRY(end_piece(f));
 	f->count++;
+	f->batch->timed_fields |= item->kind == ITEM_TIMED_FIELD;
 	f->elements += item_is_element(item);
 	return item_encode(&f->items, item);
 }

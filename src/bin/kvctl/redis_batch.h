@@ -14,12 +14,13 @@ typedef struct RedisBatch {
 	kv_client *client;
 	Buf commands;
 	size_t count;
-	int database;     /* of the last command */
-	bool once;        /* they must not be sent again after a failure */
-	bool fills;       /* one of them writes a collection */
-	bool if_absent;   /* keys that exist are left as they are */
-	uint64_t present; /* how many of those there were */
-	bool undone;      /* batch_send() has failed at an EXEC, none of whose commands has run */
+	int database;      /* of the last command */
+	bool once;         /* they must not be sent again after a failure */
+	bool fills;        /* one of them writes a collection */
+	bool timed_fields; /* it has had a field with a deadline */
+	bool if_absent;    /* keys that exist are left as they are */
+	uint64_t present;  /* how many of those there were */
+	bool undone;       /* batch_send() has failed at an EXEC, none of whose commands has run */
 	kv_value answers;
 } RedisBatch;
 

@@ -47,6 +47,7 @@ typedef struct ElementsPage {
 	/* What comes of it. */
 	Summary summary;
 	uint64_t expire_ms;
+	bool has_deadlines; /* of fields */
 	uint32_t items;
 	uint64_t next; /* `from` of the next page; 0: there is none */
 } ElementsPage;

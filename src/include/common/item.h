@@ -13,14 +13,15 @@
 
 /* In the protocol: never renumber. */
 typedef enum ItemKind {
-	ITEM_MEMBER = 1, /* of a list or a set: member */
-	ITEM_FIELD,      /* member, value */
-	ITEM_SCORED,     /* member, score */
-	ITEM_ENTRY,      /* id, value: varint pairs, then each field and value after its varint length */
-	ITEM_COUNTERS,   /* id: the last one; deleted_id: the highest deleted one; count: entries ever added */
-	ITEM_GROUP,      /* group; id: the last delivered one; count: entries read, or ITEM_UNKNOWN */
-	ITEM_CONSUMER,   /* group, member: its name; time_ms: when it was seen */
-	ITEM_PENDING,    /* group, member: the consumer; id; time_ms: the last delivery; count: deliveries */
+	ITEM_MEMBER = 1,  /* of a list or a set: member */
+	ITEM_FIELD,       /* member, value */
+	ITEM_SCORED,      /* member, score */
+	ITEM_ENTRY,       /* id, value: varint pairs, then each field and value after its varint length */
+	ITEM_COUNTERS,    /* id: the last one; deleted_id: the highest deleted one; count: entries ever added */
+	ITEM_GROUP,       /* group; id: the last delivered one; count: entries read, or ITEM_UNKNOWN */
+	ITEM_CONSUMER,    /* group, member: its name; time_ms: when it was seen */
+	ITEM_PENDING,     /* group, member: the consumer; id; time_ms: the last delivery; count: deliveries */
+	ITEM_TIMED_FIELD, /* member, value; time_ms: when it expires */
 	ITEM_KINDS
 } ItemKind;
 
@@ -46,7 +47,13 @@ typedef Status (*ItemVisit)(void *arg, const Item *item);
 static inline bool
 item_is_element(const Item *item)
 {
-	return item->kind <= ITEM_ENTRY;
+	return item->kind <= ITEM_ENTRY || item->kind == ITEM_TIMED_FIELD;
+}
+
+static inline bool
+item_is_field(const Item *item)
+{
+	return item->kind == ITEM_FIELD || item->kind == ITEM_TIMED_FIELD;
 }
 
 static inline int

@@ -2,7 +2,7 @@
  * rdb.h - Redis' format of values (DUMP and RESTORE) and of whole files (RDB). Pure.
  *
  * The reader takes versions 1 to 14 of Redis and 80 of Valkey, and gives each collection as a series of items. It
- * trusts no length: memory grows only with the bytes that are there. The writer writes Redis 7.0's version 10.
+ * trusts no length: memory grows only with the bytes that are there. The writer has RdbFormat.
  *
  * The reader fails with CORRUPT if the bytes are damaged, and with BAD_VERSION if they have something that kvd cannot
  * store. It also passes on what its source or its visitor returns.
@@ -78,11 +78,15 @@ KV_CHECK Status rdb_put_string(Buf *out, Slice s);
 /* Make a DUMP payload of all that `out` has, by appending version and checksum. */
 KV_CHECK Status rdb_seal_payload(Buf *out);
 
+/* Redis 5 and 6 have fewer counters of streams. Only the last two have deadlines of fields, each in its own way. */
+typedef enum RdbFormat { RDB_FOR_REDIS_7, RDB_FOR_REDIS_5, RDB_FOR_REDIS_7_4, RDB_FOR_VALKEY_9 } RdbFormat;
+
 /* Begin with zeros. Free it with rdb_writer_free(). */
 typedef struct RdbWriter {
 	Buf out;
-	bool before_7; /* write for Redis 5 and 6, whose streams have fewer counters */
-	uint64_t crc;  /* of what rdb_take_output() has given */
+	RdbFormat format;
+	bool has_deadlines; /* the hash that begins next; REQUIRES a format that has them */
+	uint64_t crc;       /* of what rdb_take_output() has given */
 	/* Of a stream: */
 	uint64_t count, written;
 	StreamId first_id, node_id;

@@ -104,6 +104,7 @@ typedef enum OpCondition {
 #define OP_KEEP_TTL 4 /* PUT: the deadline of the value it replaces stays */
 #define OP_AT 8       /* PUT, TOUCH, INCR, with OP_TTL: an absolute deadline. One that is over leaves nothing */
 #define OP_REFUSED 16 /* STAMP: keys of its group are another shard's. The group is not done, and the slot says so */
+#define OP_NEWER_HEAD 16 /* PUT of a head of feature level 4, in a page of a move: an older shard refuses this flag */
 #define OP_COUNTED 32    /* PUT: apply works out the entry's attributes */
 #define OP_ATTRIBUTES 64 /* PUT: with OP_COUNTED, it names a lease; alone, it gives all attributes outright (a move) */
 #define OP_TYPED 128     /* PUT: the value is the head of a collection (types/collection.h) */

@@ -43,6 +43,26 @@ bool twin_is_used(void);
 /* Within a read: adds the bytes of the parts of the keys in [start, end) to *sum, as kvstore_estimate() finds them. */
 KV_CHECK Status twin_add_estimate(Slice start, Slice end, EntrySum *sum);
 
+/* ---- field_expiry.c */
+
+/* A record that removes expired fields of hashes. It may have other deletions, too. Set `body`. */
+typedef struct FieldRemoval {
+	Buf *body;
+	uint32_t generation, ops, fields;
+	uint64_t judged;
+	int timeout_ms;
+	bool more; /* the last hash has more such fields than its group takes */
+} FieldRemoval;
+
+/* Empties the record. Call it before the read begins. */
+KV_CHECK Status field_expiry_begin(uint32_t generation, int timeout_ms, FieldRemoval *out);
+/* Adds a group if the key is a hash with fields that are due by this log time. REQUIRES that the shard owns it. */
+KV_CHECK Status field_expiry_add(Snapshot *s, Slice key, uint64_t until_ms, FieldRemoval *out);
+/* Fails as kvstore_commit() does. WRONG_SHARD: the shard's ranges have changed since the beginning. */
+KV_CHECK Status field_expiry_write(const FieldRemoval *r);
+/* All three for one key, outside of a read. *done: nothing was left to remove. */
+KV_CHECK Status field_expiry_step(Slice key, uint64_t until_ms, int timeout_ms, bool *done);
+
 /* ---- sweeper.c */
 
 /* One step of the sweeper, in the reaper's process. It lowers *nap_us if the next one is due earlier. */

@@ -3,7 +3,9 @@
  *
  * The head is the value under the collection's key:
  *
- *   u8 type | u8 form (0 inline, 1 parts) | varint elements | with parts: generation (8), varint next page | body
+ *   u8 type | u8 form | varint elements | with parts: generation (8), varint next page | body
+ *
+ * The form is 0 (inline), 1 (with parts) or 2 (with parts, of a hash whose fields have deadlines).
  *
  * The body belongs to the type. It has the elements of an inline collection, or the roots of one with parts.
  * An empty inline collection with an empty body is a new one, and every type accepts that.
@@ -32,8 +34,9 @@ typedef struct Collection {
 	CollectionType type;
 	uint64_t count; /* of elements */
 	Buf body;
-	Parts *parts; /* never NULL: an inline collection uses its memory and its random numbers */
-	bool exists;  /* its key has a head */
+	Parts *parts;         /* never NULL: an inline collection uses its memory and its random numbers */
+	bool exists;          /* its key has a head */
+	int64_t clock_offset; /* log time minus the time of day, which items have */
 } Collection;
 
 static inline bool
@@ -58,6 +61,7 @@ typedef struct Head {
 	CollectionType type;
 	uint64_t count, generation, next_page; /* the last two are 0 if it is inline */
 	Slice body;
+	uint64_t earliest; /* deadline of a field; UINT64_MAX: none */
 } Head;
 
 /* CORRUPT. The body points into `value`. */

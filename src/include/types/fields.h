@@ -3,7 +3,8 @@
  *
  * Inline, the body has each field after its varint length, and in a hash the value after it in the same way. A hash
  * keeps the order of arrival. A set has its integers first, in their order. With parts, the body is empty and the
- * fields are a table (types/table.h).
+ * fields are a table (types/table.h). A hash whose fields have deadlines has parts, and its body is the earliest
+ * deadline (u64) and the root of a tree of them. Deadlines are log time in ms.
  *
  * Slices that these functions give live until the next change of the collection, or until parts_forget(). Their
  * arguments must not point into the collection that they change.
@@ -11,19 +12,49 @@
 #ifndef TYPES_FIELDS_H
 #define TYPES_FIELDS_H
 
+#include "common/coding.h"
 #include "types/collection.h"
 
 /* NOT_FOUND. */
 KV_CHECK Status fields_get(Collection *c, Slice field, Slice *value);
 /* It reads no long value. */
 KV_CHECK Status fields_have(Collection *c, Slice field, bool *there);
-/* Adds the field, or replaces its value. c->count tells which. */
+/* Adds the field, or replaces its value and removes its deadline. c->count tells which. */
 KV_CHECK Status fields_put(Collection *c, Slice field, Slice value);
+/* The same, but a deadline stays. */
+KV_CHECK Status fields_put_value(Collection *c, Slice field, Slice value);
 /* An absent field is no error. c->count tells whether it was there. */
 KV_CHECK Status fields_remove(Collection *c, Slice field);
 /* Removes a random field, each with the same chance. REQUIRES c->count > 0. */
 KV_CHECK Status fields_pop(Collection *c, Slice *field);
 /* TypeOps.each() for callers that need no values. It reads half as much. */
 KV_CHECK Status fields_each_name(Collection *c, uint64_t first, uint64_t n, ElementVisit visit, void *arg);
+/* REQUIRES an inline collection. */
+KV_CHECK Status fields_move_to_table(Collection *c);
+
+/* ---- field_deadlines.c */
+
+static inline bool
+fields_have_deadlines(const Collection *c)
+{
+	return c->type == TYPE_HASH && c->body.len > 0 && !collection_is_inline(c);
+}
+
+/* Of a collection of any type. UINT64_MAX: there is none. */
+static inline uint64_t
+fields_earliest(const Collection *c)
+{
+	return fields_have_deadlines(c) ? get_u64(c->body.data) : UINT64_MAX;
+}
+
+/* 0: the field has none, or is not there. */
+KV_CHECK Status fields_deadline(Collection *c, Slice field, uint64_t *deadline);
+/* 0 removes it. Any other REQUIRES that the field is there. */
+KV_CHECK Status fields_set_deadline(Collection *c, Slice field, uint64_t deadline);
+/* The field with the earliest deadline from `from` to `until`. NOT_FOUND. */
+KV_CHECK Status fields_first_due(Collection *c, uint64_t from, uint64_t until, Slice *field,
+								 uint64_t *deadline);
+/* REQUIRES fields_have_deadlines(). CORRUPT. Adds the number of their parts to *parts. */
+KV_CHECK Status fields_check_deadlines(Collection *c, uint64_t *parts);
 
 #endif

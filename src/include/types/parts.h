@@ -18,6 +18,7 @@
 typedef enum PartKind {
 	PART_LEASE = 0, /* of a staged build; the backend's own */
 	PART_TRASH = 1, /* parts_drop_elements() */
+	PART_DEADLINE = 'd',
 	PART_ELEMENT = 'e',
 	PART_FIELD = 'f',
 	PART_PAGE = 'p',

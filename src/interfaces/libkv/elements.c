@@ -7,6 +7,7 @@
 #include <stdlib.h>
 
 #include "common/item.h"
+#include "common/proto_lease.h"
 #include "kv_raw.h"
 #include "libkv_internal.h"
 
@@ -18,6 +19,8 @@ struct kv_elements {
 	kv_collection about;
 	Reader items; /* what is left of the page */
 	kv_element element;
+	bool without_deadlines; /* the server is too old to be asked for those of fields */
+	bool has_deadlines;
 };
 
 static Status
@@ -25,9 +28,12 @@ fetch(kv_client *c, kv_elements *e)
 {
 	Call call = { .command = PROTO_ELEMENTS, .deadline_at = 4, .timeout_ms = e->read.timeout_ms };
 	uint64_t from = e->next;
+	size_t prefix = c->out.len;
 	Reader r;
 
 	KV_TRY(encode_read_prefix(c, &c->out, &e->read));
+	if (!e->without_deadlines)
+		c->out.data[prefix + 1] |= PROTO_READ_ATTRIBUTES;
 	KV_TRY(encode_u64(&c->out, e->snapshot));
 	KV_TRY(encode_u64(&c->out, e->about.version));
 	KV_TRY(encode_u64(&c->out, from));
@@ -44,7 +50,9 @@ fetch(kv_client *c, kv_elements *e)
 	e->about.count = read_u64(&r);
 	e->next = read_u64(&r);
 	(void) read_u32(&r);
-	e->about.type = (int) (read_u32(&r) & UINT8_MAX);
+	e->about.type = read_u8(&r);
+	e->has_deadlines = read_u8(&r) != 0;
+	(void) read_u16(&r);
 	e->items = r;
 	if (e->next == 0 || (e->next > from && reader_left(&r) > 0))
 		return ST_OK;
@@ -55,8 +63,14 @@ fetch(kv_client *c, kv_elements *e)
 static Status
 next_page(kv_elements *e)
 {
-	KV_TRY(call_begin(e->client));
-	return call_end(e->client, fetch(e->client, e));
+	Status st;
+
+	for (;; e->without_deadlines = true) {
+		KV_TRY(call_begin(e->client));
+		st = call_end(e->client, fetch(e->client, e));
+		if (st != ST_BAD_REQUEST || e->without_deadlines)
+			return st;
+	}
 }
 
 Status
@@ -96,6 +110,12 @@ const kv_collection *
 kv_elements_about(const kv_elements *e)
 {
 	return &e->about;
+}
+
+int
+kv_raw_has_deadlines(const kv_elements *e)
+{
+	return e->has_deadlines;
 }
 
 int

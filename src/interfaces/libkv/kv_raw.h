@@ -36,6 +36,8 @@ uint64_t kv_raw_deadline(const kv_iter *it, const kv_item *item);
 int kv_raw_iter_elements(kv_iter *it, const kv_item *item, kv_elements **out);
 /* kv_scan_at() whose items have attributes, as those of kv_scan_attributes(). */
 int kv_raw_scan_attributes_at(kv_client *c, kv_at at, const kv_scan_options *o, kv_iter **out);
+/* Is it a hash in which a field has a deadline? */
+int kv_raw_has_deadlines(const kv_elements *e);
 /* As kv_elements_next(), but it also gives a stream's counters and groups (common/item.h). */
 struct Item;
 int kv_raw_next_item(kv_elements *e, struct Item *item);

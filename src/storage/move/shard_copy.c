@@ -68,7 +68,7 @@ kvstore_shard_progress(uint64_t move, CopyProgress *out)
 typedef struct PageSum {
 	uint32_t ops, ranges;
 	size_t range_bytes, index_bytes;
-	bool needs_history; /* it has attributes, leases or collections */
+	Level level; /* that its operations need */
 } PageSum;
 
 /* Does the operation change nothing but keys of the range and their leases, and can it not fail? */
@@ -97,14 +97,15 @@ check_page(const MoveStep *s, const CopyPage *page, PageSum *sum)
 	Reader r = reader_of(page->ops.data, page->ops.len);
 	Op op;
 
-	*sum = (PageSum){ .needs_history = page->in_parts };
+	*sum = (PageSum){ .level = page->in_parts ? LEVEL_HISTORY : LEVEL_FIRST };
 	while (reader_left(&r) > 0) {
 		if (op_decode(&r, &op) != ST_OK ||
 			!(belongs(&op, s->move, start, end) || belongs(&op, s->move, twin_start, twin_end)))
 			return status_fail(ST_BAD_REQUEST, "operation %u of a page is not one of this range", sum->ops);
 		sum->ops++;
 		sum->index_bytes += lease_index_cost(&op);
-		sum->needs_history |= op_level(&op) >= LEVEL_HISTORY;
+		if (op_level(&op) > sum->level)
+			sum->level = op_level(&op);
 		if (op.kind == OP_DELETE_RANGE) {
 			sum->ranges++;
 			sum->range_bytes += op.key.len + op.value.len;
@@ -178,8 +179,10 @@ kvstore_shard_copy(uint32_t generation, MoveStep *step, const CopyProgress *prog
 	Status st;
 
 	KV_TRY(check_page(step, page, &sum));
-	if (sum.needs_history)
+	if (sum.level >= LEVEL_HISTORY)
 		KV_TRY(history_require());
+	if (sum.level >= LEVEL_CACHE && !kvstore_level_allows(LEVEL_CACHE))
+		return kvstore_level_refuse(ST_BUSY, "TTLs of hash fields need", LEVEL_CACHE);
 	if (sum.ranges > 0)
 		KV_TRY(kvstore_admit_ranges(sum.ranges, sum.range_bytes));
 	step->kind = STEP_COPY;

@@ -222,6 +222,8 @@ add_entry(Page *p, const Entry *e, bool *full)
 	if (op.kind == OP_PUT && e->has_attributes)
 		op_give_attributes(&op, &(Attributes){ 0, entry_created(e), entry_counter(e), entry_lease(e) },
 						   given);
+	if (op_level(&op) >= LEVEL_CACHE)
+		op.flags |= OP_NEWER_HEAD;
 	*full = p->head.count + (op.lease != 0) >= PAGE_OPS ||
 			(p->head.count > 0 && p->out->len - p->ops_at + p->index_bytes + op_encoded_size(&op) > most);
 	if (*full)

@@ -5,8 +5,10 @@
  * generation, and reads the head of each. The first pass goes through all, so the sweeper may be killed at any time. It
  * only deletes, so it works on a full disk.
  *
- * Its writes need no conditions. A generation that is dead in an applied snapshot of a range that the shard owns stays
- * dead, and so do the elements that a trash part names (rules K2 to K4).
+ * It also removes the expired fields of the hashes that it meets (field_expiry.c).
+ *
+ * Its deletions need no conditions. A generation that is dead in an applied snapshot of a range that the shard owns
+ * stays dead, and so do the elements that a trash part names (rules K2 to K4).
  */
 #include "common/process_local.h"
 #include "kvstore_internal.h"
@@ -37,8 +39,9 @@ typedef struct Sweeper {
 	/* Of one step */
 	Snapshot snapshot;
 	Buf body;
-	uint32_t looks; /* at generations */
-	uint32_t ops, ranges;
+	uint32_t looks;      /* at generations */
+	FieldRemoval record; /* in `body` */
+	uint32_t ranges;
 	uint64_t parts; /* that these delete */
 	Buf found, head, end, scratch;
 } Sweeper;
@@ -48,7 +51,7 @@ static PROCESS_LOCAL Sweeper sweeper;
 static bool
 is_full(const Sweeper *w)
 {
-	return w->ops >= STEP_PARTS || w->body.len >= STEP_BYTES || w->ranges > 0;
+	return w->record.ops >= STEP_PARTS || w->body.len >= STEP_BYTES || w->ranges > 0 || w->record.more;
 }
 
 /* ---- deleting */
@@ -56,7 +59,7 @@ is_full(const Sweeper *w)
 static Status
 add_deletion(Sweeper *w, Slice key)
 {
-	w->ops++;
+	w->record.ops++;
 	w->parts++;
 	return op_encode(&w->body, &(Op){ .kind = OP_DELETE, .key = key });
 }
@@ -73,7 +76,7 @@ delete_at_once(Sweeper *w, Slice start, Slice end, bool *done)
 			kvstore_admit_ranges(kvstore_ranges_max() / 4 * 3, kvstore_range_bytes_max() / 4 * 3) == ST_OK;
 	if (!*done)
 		return ST_OK;
-	w->ops++;
+	w->record.ops++;
 	w->ranges++;
 	w->parts += entry_sum_keys(&sum);
 	return op_encode(&w->body, &(Op){ .kind = OP_DELETE_RANGE, .key = start, .value = end });
@@ -149,6 +152,19 @@ may_sweep(Sweeper *w, Slice key, bool *may)
 	return ST_OK;
 }
 
+/* The write of the head brings the sweeper back for the next deadline. */
+static Status
+expire_fields(Sweeper *w, uint64_t earliest)
+{
+	Status st = ST_OK;
+
+	if (earliest <= w->snapshot.log_time)
+		st = field_expiry_add(&w->snapshot, slice_buf(&w->head), w->snapshot.log_time, &w->record);
+	else if (earliest != UINT64_MAX)
+		sweep_plan_add(&w->plan, slice_buf(&w->head), earliest);
+	return st == ST_CORRUPT ? ST_OK : st; /* the clients of this hash get that error */
+}
+
 typedef enum Fate { FATE_LEFT_ALONE, FATE_LIVE, FATE_DEAD } Fate;
 
 static Status
@@ -172,7 +188,7 @@ find_fate(Sweeper *w, const TwinKey *part, Fate *fate)
 		return ST_OK;
 	if (st == ST_OK && e.typed && head.generation == part->generation) {
 		*fate = FATE_LIVE;
-		return ST_OK;
+		return expire_fields(w, head.earliest);
 	}
 	KV_TRY(twin_part_key(part->prefix, PART_LEASE, slice_of(NULL, 0), &w->scratch));
 	st = look_up(w, slice_buf(&w->scratch), &e);
@@ -221,6 +237,8 @@ sweep_generation(Sweeper *w)
 	if (!twin_parse(slice_buf(&w->found), &part))
 		return buf_set_next(&w->next, slice_buf(&w->found));
 	KV_TRY(find_fate(w, &part, &fate));
+	if (w->record.more)
+		return ST_OK; /* the next step comes here again */
 	if (fate == FATE_LIVE && part.kind <= PART_TRASH)
 		return part.kind == PART_TRASH ? empty_trash(w, &part) : buf_set_next(&w->next, slice_buf(&w->found));
 	KV_TRY(slice_prefix_end(part.prefix, &w->end, &unbounded));
@@ -270,7 +288,7 @@ gather(Sweeper *w)
 		else
 			KV_TRY(st == ST_OK ? sweep_generation(w) : st);
 		/* This snapshot would show the same parts to the next stretch again. */
-		if (w->next.len == 0 && w->plan.overlaps && w->ops > 0)
+		if (w->next.len == 0 && w->plan.overlaps && w->record.ops > 0)
 			break;
 	} while (!is_full(w) && clock_mono_ns() < until_ns);
 	return ST_OK;
@@ -295,21 +313,22 @@ rest_ns(uint64_t began_ns)
 static Status
 take_step(Sweeper *w)
 {
-	uint64_t began_ns = working_ns(), now_ns, version;
+	uint64_t began_ns = working_ns(), now_ns;
 	Status st;
 
-	buf_clear(&w->body);
-	w->parts = w->looks = w->ops = w->ranges = 0;
+	w->record.body = &w->body;
+	KV_TRY(field_expiry_begin(w->generation, WRITE_TIMEOUT_MS, &w->record));
+	w->parts = w->looks = w->ranges = 0;
 	kvstore_begin_read(&w->snapshot, 0);
 	st = gather(w);
 	kvstore_end_read();
 	if (st != ST_OK && st != ST_NOT_FOUND)
 		return st;
 	now_ns = clock_mono_ns();
-	if (w->parts < w->looks && !kvstore_no_space())
+	if (w->parts + 2 * (uint64_t) w->record.fields < w->looks && !kvstore_no_space())
 		w->due_ns = now_ns + rest_ns(began_ns);
-	if (w->ops > 0)
-		KV_TRY(kvstore_write(w->generation, &w->body, w->ops, ACK_QUORUM, WRITE_TIMEOUT_MS, true, &version));
+	if (w->record.ops > 0)
+		KV_TRY(field_expiry_write(&w->record));
 	atomic_fetch_add(&kvs->parts_swept, w->parts);
 	if (st == ST_OK)
 		return ST_OK;
@@ -369,7 +388,9 @@ sweeper_step(uint64_t *nap_us)
 		st = take_step(w);
 	if (st != ST_OK) {
 		start_anew(w);
-		return st == ST_NOT_LEADER || st == ST_TIMEOUT || st == ST_OUTCOME_UNKNOWN ? ST_OK : st;
+		return st == ST_NOT_LEADER || st == ST_TIMEOUT || st == ST_OUTCOME_UNKNOWN || st == ST_WRONG_SHARD
+				   ? ST_OK
+				   : st;
 	}
 	now_ns = clock_mono_ns();
 	if (w->passing && w->due_ns < now_ns + *nap_us * 1000)

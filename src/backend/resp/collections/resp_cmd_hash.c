@@ -81,7 +81,7 @@ static Status
 save_sum(RespClient *k, Collection *c, Slice field, Slice sum, Cause cause)
 {
 	KV_TRY(resp_check_elements(k, &field, 1));
-	KV_TRY(fields_put(c, field, sum));
+	KV_TRY(fields_put_value(c, field, sum));
 	return resp_save(c, cause);
 }
 
@@ -131,8 +131,8 @@ cmd_hincrbyfloat(RespClient *k, const RespRequest *r)
 
 /* ---- reading fields by name */
 
-static Status
-put_values_of(RespClient *k, Collection *c, const Slice *field, int n)
+Status
+resp_put_field_values(RespClient *k, Collection *c, const Slice *field, int n)
 {
 	for (int i = 0; i < n; i++) {
 		Slice value;
@@ -151,7 +151,7 @@ cmd_hget(RespClient *k, const RespRequest *r)
 	Collection *c;
 
 	KV_TRY(open_hash(k, r, &c));
-	return put_values_of(k, c, r->arg + 2, 1);
+	return resp_put_field_values(k, c, r->arg + 2, 1);
 }
 
 static Status
@@ -161,19 +161,18 @@ cmd_hmget(RespClient *k, const RespRequest *r)
 
 	KV_TRY(open_hash(k, r, &c));
 	KV_TRY(resp_array(k, (size_t) r->n - 2));
-	return put_values_of(k, c, r->arg + 2, r->n - 2);
+	return resp_put_field_values(k, c, r->arg + 2, r->n - 2);
 }
 
-/* The words "FIELDS numfields field ..." begin at arg[at], and end the request. */
-static Status
-check_field_list(const RespRequest *r, int at)
+Status
+resp_check_field_list(const RespRequest *r)
 {
 	int64_t n;
 
-	if (!resp_is_word(r->arg[at], "fields"))
+	if (!resp_is_word(r->arg[2], "fields"))
 		return resp_mistake("Mandatory argument FIELDS is missing or not at the right position");
-	KV_TRY(resp_integer_from(r->arg[at + 1], 1, "Number of fields must be a positive integer", &n));
-	if (n != r->n - at - 2)
+	KV_TRY(resp_integer_from(r->arg[3], 1, "Number of fields must be a positive integer", &n));
+	if (n != r->n - 4)
 		return resp_mistake("The `numfields` parameter must match the number of arguments");
 	return ST_OK;
 }
@@ -185,11 +184,11 @@ cmd_hgetdel(RespClient *k, const RespRequest *r)
 	uint64_t before;
 
 	KV_TRY(resp_open_to_write(k, r->arg[1], TYPE_HASH, &c));
-	KV_TRY(check_field_list(r, 2));
+	KV_TRY(resp_check_field_list(r));
 	KV_TRY(resp_array(k, (size_t) r->n - 4));
 	before = c->count;
 	for (int i = 4; i < r->n; i++) {
-		KV_TRY(put_values_of(k, c, r->arg + i, 1));
+		KV_TRY(resp_put_field_values(k, c, r->arg + i, 1));
 		if (c->count > 0)
 			KV_TRY(fields_remove(c, r->arg[i]));
 		parts_forget(c->parts);

@@ -35,4 +35,10 @@ KV_CHECK Status resp_answer_stored(RespClient *k, Collection *result, Cause caus
 /* All of HDEL or SREM. */
 KV_CHECK Status resp_remove_fields(RespClient *k, const RespRequest *r, CollectionType type, Cause cause);
 
+/* ---- resp_cmd_hash.c */
+/* Answers the value of each field, or null. */
+KV_CHECK Status resp_put_field_values(RespClient *k, Collection *c, const Slice *field, int n);
+/* Checks the words "FIELDS numfields field ...", which follow the key and end the request. */
+KV_CHECK Status resp_check_field_list(const RespRequest *r);
+
 #endif

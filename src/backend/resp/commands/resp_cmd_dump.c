@@ -9,6 +9,7 @@
 #include "resp_collection.h"
 #include "resp_commands.h"
 #include "resp_word.h"
+#include "types/fields.h"
 #include "types/items.h"
 
 #define NOT_INTEGER "ERR value is not an integer or out of range"
@@ -43,6 +44,8 @@ write_value(RespClient *k, Slice key, const Slice *string, RdbWriter *w)
 		KV_TRY(rdb_write_item(w, &(Item){ .kind = ITEM_MEMBER, .member = *string }));
 	} else {
 		KV_TRY(resp_open(k, key, TYPE_NONE, &c));
+		w->has_deadlines = fields_have_deadlines(c);
+		w->format = w->has_deadlines ? RDB_FOR_REDIS_7_4 : RDB_FOR_REDIS_7;
 		KV_TRY(rdb_write_begin(w, c->type, c->count));
 		KV_TRY(items_each(c, 0, write_item, w));
 	}
@@ -210,7 +213,7 @@ cmd_restore(RespClient *k, const RespRequest *r)
 	return resp_ok(k);
 }
 
-/* ---- KVD FILL key type NEW|ABSENT|count items [PX ms | PXAT ms] */
+/* ---- KVD FILL key type NEW|ABSENT|ANY|count items [PX ms | PXAT ms] */
 
 /* c NULL: only check them. */
 static Status
@@ -242,13 +245,14 @@ cmd_kvd_fill(RespClient *k, const RespRequest *r)
 	CollectionType type = type_by_name(r->arg[3]);
 	bool if_absent = resp_is_word(r->arg[4], "absent"), there = false;
 	bool fresh = if_absent || resp_is_word(r->arg[4], "new");
+	bool any = type == TYPE_HASH && resp_is_word(r->arg[4], "any"); /* fields may have expired meanwhile */
 	bool timed = r->n == 8 && (resp_is_word(r->arg[6], "px") || resp_is_word(r->arg[6], "pxat"));
 	uint64_t count = 0, expire_ms = 0;
 	const char *error = timed ? parse_deadline(k, r->arg[7], r->arg[6].len > 2, &expire_ms) : NULL;
 	Collection *c;
 
 	if ((type == TYPE_NONE && !(fresh && resp_is_word(r->arg[3], "string"))) ||
-		(!fresh && !integer_parse_u64(r->arg[4], &count)) || (r->n > 6 && !timed))
+		(!fresh && !any && !integer_parse_u64(r->arg[4], &count)) || (r->n > 6 && !timed))
 		error = "ERR syntax error";
 	if (error != NULL)
 		return resp_error(k, "%s", error);
@@ -262,7 +266,7 @@ cmd_kvd_fill(RespClient *k, const RespRequest *r)
 		return fill_string(k, r->arg[2], r->arg[5], expire_ms);
 	KV_TRY(fresh ? resp_replace(k, r->arg[2], type, &c) : resp_open(k, r->arg[2], type, &c));
 	KV_TRY(add_items(k, r->arg[5], NULL));
-	if (!fresh && (!c->exists || c->count != count))
+	if (!fresh && !any && (!c->exists || c->count != count))
 		return resp_error(k, "ERR this piece continues a %s of %llu elements, but the key has %llu",
 						  type_name(type), (unsigned long long) count, (unsigned long long) c->count);
 	KV_TRY(add_items(k, r->arg[5], c));

@@ -1,0 +1,78 @@
+/*
+ * op_field_expiry.c - a request that meets expired fields of a hash has them removed, and runs again (rule K10).
+ *
+ * So no command needs to know of deadlines. A read that cannot write, such as a local one or one of the past, sees the
+ * fields until the reaper has removed them.
+ */
+#include "common/item.h"
+#include "common/process_local.h"
+#include "ops_internal.h"
+#include "port/clock.h"
+#include "storage/twin.h"
+
+#define TIMEOUT_MS 30000
+
+static CLIENT_STATE struct {
+	Buf keys;          /* that the present read has met, each after its length */
+	uint64_t until_ms; /* their fields are due up to here */
+	/*
+	 * The present transaction has had fields removed up to here; 0: none. It began before that time, so it may see what
+	 * has expired since. Else it would never end on a hash whose fields expire all the time.
+	 */
+	uint64_t removed_ms;
+} due;
+
+void
+field_expiry_new_transaction(void)
+{
+	due.removed_ms = 0;
+}
+
+Status
+field_expiry_note(Client *c, Slice key, uint64_t earliest_ms)
+{
+	Snapshot *s = &c->snapshot;
+	uint64_t until_ms;
+
+	if (s->now == 0 || (c->txn == NULL && !c->shared_read))
+		return ST_OK;
+	until_ms = c->txn != NULL && due.removed_ms != 0 ? due.removed_ms : kvstore_read_time(s);
+	if (earliest_ms > until_ms)
+		return ST_OK;
+	if (!s->time_behind)
+		buf_clear(&due.keys);
+	s->time_behind = true;
+	due.until_ms = until_ms;
+	return item_put_string(&due.keys, key);
+}
+
+static Status
+remove_from(Client *c, Slice key, uint64_t deadline_ns)
+{
+	bool done = false;
+
+	for (int steps = 0; !done; steps++) {
+		if (c->budgeted && steps > 1)
+			return client_put_back(c);
+		if (clock_mono_ns() > deadline_ns)
+			return status_fail(ST_BUSY, "the expired fields of a hash are still being removed: try again");
+		KV_TRY(field_expiry_step(key, due.until_ms, TIMEOUT_MS, &done));
+	}
+	return ST_OK;
+}
+
+Status
+field_expiry_remove_noted(Client *c)
+{
+	uint64_t deadline_ns = clock_mono_ns() + TIMEOUT_MS * MS_NS;
+	Reader keys = reader_of(due.keys.data, due.keys.len);
+	Status st = ST_OK;
+
+	if (due.keys.len == 0)
+		return ST_OK;
+	while (st == ST_OK && reader_left(&keys) > 0)
+		st = remove_from(c, item_take_string(&keys), deadline_ns);
+	due.removed_ms = due.until_ms;
+	buf_free(&due.keys);
+	return st;
+}

@@ -1,0 +1,227 @@
+/*
+ * field_expiry.c - removes the fields of a hash whose deadlines are over, through the log (rule K10).
+ *
+ * Run on the leader: by the reaper, and by a backend that has met such a field. The removal is one group, on the
+ * condition that the head still has its version. So it needs no turn, and two processes may try it at once.
+ */
+#include "common/key_table.h"
+#include "kvstore_internal.h"
+#include "storage/access.h"
+#include "storage/message.h"
+#include "storage/shard.h"
+#include "storage/twin.h"
+#include "types/fields.h"
+
+/* One group removes at most so many fields, and ends early at so many bytes. */
+#define GROUP_FIELDS 1024
+#define GROUP_BYTES ((size_t) 256 << 10)
+
+typedef struct ChangedPart {
+	Slice key; /* comes first: common/key_table.h */
+	Slice value;
+	bool deleted;
+} ChangedPart;
+
+typedef struct Expiry {
+	Parts parts; /* comes first */
+	Collection hash;
+	Snapshot *snapshot;
+	KeyTable changed; /* ChangedPart[] */
+	Arena values;     /* of these */
+	size_t bytes;
+	Buf prefix, scratch;
+} Expiry;
+
+static Status
+name_part(Expiry *x, PartKind kind, Slice name)
+{
+	return twin_part_key(slice_buf(&x->prefix), kind, name, &x->scratch);
+}
+
+static Status
+get_part(Parts *p, PartKind kind, Slice name, Slice *value)
+{
+	Expiry *x = (Expiry *) (void *) p;
+	const ChangedPart *own;
+	Entry e;
+
+	KV_TRY(name_part(x, kind, name));
+	own = key_table_find(&x->changed, slice_buf(&x->scratch));
+	if (own != NULL) {
+		*value = own->value;
+		return own->deleted ? ST_NOT_FOUND : ST_OK;
+	}
+	KV_TRY(kvstore_get(x->snapshot, slice_buf(&x->scratch), &e));
+	*value = e.value;
+	return ST_OK;
+}
+
+/* value NULL: the part is deleted. */
+static Status
+change_part(Parts *p, PartKind kind, Slice name, const Slice *value)
+{
+	Expiry *x = (Expiry *) (void *) p;
+	size_t len = value != NULL ? value->len : 0;
+	uint8_t *copy = arena_alloc(&x->values, len + 1);
+	ChangedPart *own;
+
+	KV_TRY(name_part(x, kind, name));
+	own = copy != NULL ? key_table_entry(&x->changed, slice_buf(&x->scratch)) : NULL;
+	if (own == NULL)
+		return status_fail(ST_OUT_OF_MEMORY, "no memory to remove the expired fields of a hash");
+	if (len > 0)
+		memcpy(copy, value->data, len);
+	x->bytes = x->bytes + len - own->value.len + (own->value.data == NULL ? own->key.len : 0);
+	own->value = slice_of(copy, len);
+	own->deleted = value == NULL;
+	return ST_OK;
+}
+
+static Status
+put_part(Parts *p, PartKind kind, Slice name, Slice value)
+{
+	return change_part(p, kind, name, &value);
+}
+
+static Status
+remove_part(Parts *p, PartKind kind, Slice name)
+{
+	return change_part(p, kind, name, NULL);
+}
+
+static Status
+remove_fields(Expiry *x, uint64_t until_ms, FieldRemoval *out)
+{
+	for (int i = 0; i < GROUP_FIELDS && x->bytes < GROUP_BYTES && fields_earliest(&x->hash) <= until_ms;
+		 i++) {
+		uint64_t deadline;
+		Slice field;
+		Status st = fields_first_due(&x->hash, 0, until_ms, &field, &deadline);
+
+		KV_TRY(st == ST_NOT_FOUND ? parts_damaged("the earliest deadline") : st);
+		KV_TRY(fields_remove(&x->hash, field));
+		parts_forget(&x->parts);
+		out->fields++;
+	}
+	out->more = fields_earliest(&x->hash) <= until_ms;
+	return ST_OK;
+}
+
+/* The sweeper deletes the parts of a hash that has become empty. */
+static Status
+encode_group(Expiry *x, Slice key, Lsn position, FieldRemoval *out)
+{
+	uint8_t version[8];
+	Op op = { .kind = x->hash.count > 0 ? OP_PUT : OP_DELETE,
+			  .condition = COND_VERSION,
+			  .cause = CAUSE_HEXPIRED,
+			  .key = key,
+			  .expected = slice_of(version, sizeof version) };
+
+	put_u64(version, shard_version(position));
+	if (op.kind == OP_PUT) {
+		KV_TRY(head_encode(&x->hash, &x->scratch));
+		op.flags = OP_TYPED | OP_KEEP_TTL;
+		op.value = slice_buf(&x->scratch);
+	}
+	KV_TRY(op_encode(out->body, &op));
+	for (size_t i = 0; i < x->changed.n; i++) {
+		const ChangedPart *p = key_table_at(&x->changed, i);
+
+		op = (Op){
+			.kind = p->deleted ? OP_DELETE : OP_PUT, .flags = OP_GROUPED, .key = p->key, .value = p->value
+		};
+		KV_TRY(op_encode(out->body, &op));
+	}
+	out->ops += 1 + (uint32_t) x->changed.n;
+	return ST_OK;
+}
+
+static Status
+add_group(Expiry *x, Slice key, uint64_t until_ms, FieldRemoval *out)
+{
+	Entry e;
+	Status st = kvstore_get(x->snapshot, key, &e);
+
+	if (st != ST_OK || !e.typed)
+		return st == ST_NOT_FOUND ? ST_OK : st;
+	KV_TRY(collection_load(&x->hash, e.value));
+	if (fields_earliest(&x->hash) > until_ms)
+		return ST_OK;
+	KV_TRY(twin_prefix(key, x->parts.generation, &x->prefix));
+	KV_TRY(remove_fields(x, until_ms, out));
+	return encode_group(x, key, e.version, out);
+}
+
+Status
+field_expiry_add(Snapshot *s, Slice key, uint64_t until_ms, FieldRemoval *out)
+{
+	static const PartsOps ops = { get_part, put_part, remove_part };
+	Expiry x = { .parts.ops = &ops, .snapshot = s, .changed.entry_size = sizeof(ChangedPart) };
+	Status st;
+
+	x.hash.parts = &x.parts;
+	out->more = false;
+	st = add_group(&x, key, until_ms, out);
+	parts_forget(&x.parts);
+	arena_free(&x.values);
+	key_table_free(&x.changed);
+	buf_free(&x.hash.body);
+	buf_free(&x.prefix);
+	buf_free(&x.scratch);
+	return st;
+}
+
+Status
+field_expiry_begin(uint32_t generation, int timeout_ms, FieldRemoval *out)
+{
+	buf_clear(out->body);
+	*out = (FieldRemoval){ out->body, generation, .judged = judged_number(), .timeout_ms = timeout_ms };
+	return kvstore_wait_applied(atomic_load(&kvs->shard_changed), timeout_ms);
+}
+
+Status
+field_expiry_write(const FieldRemoval *r)
+{
+	const Submission s = { slice_buf(r->body),         r->ops,         r->generation,
+						   { judged_word, r->judged }, SUBMIT_DELETES, .timeout_ms = r->timeout_ms };
+	uint64_t version;
+
+	return kvstore_commit(&s, &version);
+}
+
+/* Rule M4: a range that has been frozen takes no write. */
+static Status
+add_if_owned(Snapshot *s, Slice key, uint64_t until_ms, FieldRemoval *r)
+{
+	const Ownership *o;
+
+	KV_TRY(shard_table_at(s, &o));
+	if (o != NULL && key.data[0] == KEYSPACE_USER &&
+		o->range[ownership_find(o, slice_of(NULL, 0), slice_of(key.data + 1, key.len - 1))].state !=
+			RANGE_OWNED)
+		return ST_OK;
+	return field_expiry_add(s, key, until_ms, r);
+}
+
+/* It first waits for the tail of the log, which may have a newer head. */
+Status
+field_expiry_step(Slice key, uint64_t until_ms, int timeout_ms, bool *done)
+{
+	RecordId tail = { .generation = wal_generation(), .term = wal_term(), .end = wal_inserted() };
+	Buf body = { 0 };
+	FieldRemoval r = { .body = &body };
+	Snapshot s;
+	Status st;
+
+	KV_TRY(kvstore_await(&tail, ACK_QUORUM, kvstore_deadline(timeout_ms)));
+	KV_TRY(field_expiry_begin(tail.generation, timeout_ms, &r));
+	kvstore_begin_read(&s, 0);
+	st = add_if_owned(&s, key, until_ms, &r);
+	kvstore_end_read();
+	*done = r.ops == 0;
+	if (st == ST_OK && r.ops > 0)
+		st = field_expiry_write(&r);
+	buf_free(&body);
+	return st == ST_WRONG_SHARD ? ST_OK : st;
+}

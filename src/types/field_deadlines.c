@@ -1,0 +1,202 @@
+/*
+ * field_deadlines.c - the deadlines of the fields of a hash (types/fields.h). Pure.
+ *
+ * A part of kind `d` has the deadline of a field, and a tree orders the fields by deadline. Nothing here knows the
+ * time: a field is there until somebody removes it.
+ */
+#include "common/coding.h"
+#include "types/fields.h"
+#include "types/table.h"
+#include "types/tree.h"
+
+#define DEADLINE_SIZE 8
+
+typedef struct Order {
+	Tree tree;
+	TreeCursor cursor;
+} Order;
+
+static Status
+order_open(Order *o, Collection *c)
+{
+	Reader r = reader_of(c->body.data, c->body.len);
+
+	tree_init(&o->tree, c->parts);
+	o->cursor = tree_cursor(&o->tree);
+	if (c->body.len == 0)
+		return ST_OK;
+	(void) read_u64(&r);
+	return tree_open(&o->tree, c->parts, &r);
+}
+
+static Status
+order_close(Order *o, Status st)
+{
+	tree_cursor_free(&o->cursor);
+	tree_free(&o->tree);
+	return st;
+}
+
+static Slice
+order_key(uint64_t deadline, Slice name, uint8_t room[DEADLINE_SIZE + SHORT_NAME_MAX])
+{
+	(void) part_number(deadline, room);
+	if (name.len > 0)
+		memcpy(room + DEADLINE_SIZE, name.data, name.len);
+	return slice_of(room, DEADLINE_SIZE + name.len);
+}
+
+/* What the cursor is at. NOT_FOUND: it is at the end. */
+static Status
+order_item(const Order *o, uint64_t *deadline, Slice *name)
+{
+	Slice key = o->cursor.item.key;
+
+	if (!o->cursor.valid)
+		return ST_NOT_FOUND;
+	if (key.len <= DEADLINE_SIZE || part_number_of(key.data) == 0)
+		return parts_damaged("the deadline of a field");
+	*deadline = part_number_of(key.data);
+	*name = slice_of(key.data + DEADLINE_SIZE, key.len - DEADLINE_SIZE);
+	return ST_OK;
+}
+
+/* Without any deadline the body is empty, as that of any other hash with parts. */
+static Status
+order_store(Order *o, Collection *c)
+{
+	uint8_t bytes[DEADLINE_SIZE];
+	uint64_t earliest = 0;
+	Slice name;
+
+	buf_clear(&c->body);
+	if (tree_weight(&o->tree) == 0)
+		return ST_OK;
+	KV_TRY(tree_seek_first(&o->cursor));
+	KV_TRY(order_item(o, &earliest, &name));
+	put_u64(bytes, earliest);
+	KV_TRY(buf_append(&c->body, bytes, sizeof bytes));
+	return tree_put_root(&o->tree, &c->body);
+}
+
+static Status
+order_change(Order *o, Collection *c, Slice name, uint64_t from, uint64_t to)
+{
+	uint8_t room[DEADLINE_SIZE + SHORT_NAME_MAX];
+
+	KV_TRY(order_open(o, c));
+	if (from != 0) {
+		Status st = tree_find(&o->cursor, order_key(from, name, room));
+
+		KV_TRY(st == ST_NOT_FOUND ? parts_damaged("the order of the deadlines") : st);
+		KV_TRY(tree_remove(&o->cursor));
+	}
+	if (to != 0) {
+		Slice key = order_key(to, name, room);
+
+		KV_TRY(tree_seek_key(&o->cursor, key));
+		KV_TRY(tree_insert(&o->cursor, (TreeItem){ .key = key, .weight = 1 }));
+	}
+	return order_store(o, c);
+}
+
+static Status
+deadline_by_name(Collection *c, Slice name, uint64_t *deadline)
+{
+	Slice value;
+	Status st = fields_have_deadlines(c) ? parts_get(c->parts, PART_DEADLINE, name, &value) : ST_NOT_FOUND;
+
+	*deadline = 0;
+	if (st != ST_OK)
+		return st == ST_NOT_FOUND ? ST_OK : st;
+	if (value.len != DEADLINE_SIZE)
+		return parts_damaged("the deadline of a field");
+	*deadline = get_u64(value.data);
+	return ST_OK;
+}
+
+Status
+fields_deadline(Collection *c, Slice field, uint64_t *deadline)
+{
+	uint8_t room[SHORT_NAME_MAX];
+
+	return deadline_by_name(c, short_name(field, room), deadline);
+}
+
+Status
+fields_set_deadline(Collection *c, Slice field, uint64_t deadline)
+{
+	uint8_t room[SHORT_NAME_MAX], bytes[DEADLINE_SIZE];
+	Slice name = short_name(field, room);
+	uint64_t before;
+	Order o;
+
+	KV_TRY(deadline_by_name(c, name, &before));
+	if (before == deadline)
+		return ST_OK;
+	if (collection_is_inline(c))
+		KV_TRY(fields_move_to_table(c));
+	put_u64(bytes, deadline);
+	KV_TRY(deadline != 0 ? parts_put(c->parts, PART_DEADLINE, name, slice_of(bytes, sizeof bytes))
+						 : parts_delete(c->parts, PART_DEADLINE, name));
+	return order_close(&o, order_change(&o, c, name, before, deadline));
+}
+
+static Status
+find_first(Order *o, Collection *c, uint64_t from, uint64_t until, Slice *field, uint64_t *deadline)
+{
+	uint8_t room[DEADLINE_SIZE + SHORT_NAME_MAX];
+	Slice name = { 0 };
+	TableRow row;
+
+	KV_TRY(order_open(o, c));
+	KV_TRY(tree_seek_key(&o->cursor, order_key(from, name, room)));
+	KV_TRY(order_item(o, deadline, &name));
+	if (*deadline > until)
+		return ST_NOT_FOUND;
+	KV_TRY(table_by_name(c, name, &row));
+	*field = row.field;
+	return ST_OK;
+}
+
+Status
+fields_first_due(Collection *c, uint64_t from, uint64_t until, Slice *field, uint64_t *deadline)
+{
+	Order o;
+
+	if (!fields_have_deadlines(c))
+		return ST_NOT_FOUND;
+	return order_close(&o, find_first(&o, c, from, until, field, deadline));
+}
+
+static Status
+check_order(Order *o, Collection *c, uint64_t *parts)
+{
+	uint64_t listed = 0, stored;
+	Slice name = { 0 };
+	TableRow row;
+
+	KV_TRY(order_open(o, c));
+	KV_TRY(tree_check(&o->tree, parts));
+	KV_TRY(tree_seek_first(&o->cursor));
+	if (order_item(o, &listed, &name) != ST_OK || listed != fields_earliest(c))
+		return parts_damaged("the earliest deadline");
+	for (; o->cursor.valid; ++*parts) {
+		KV_TRY(order_item(o, &listed, &name));
+		KV_TRY(table_by_name(c, name, &row));
+		KV_TRY(deadline_by_name(c, name, &stored));
+		if (stored != listed)
+			return parts_damaged("the order of the deadlines");
+		parts_forget(c->parts);
+		KV_TRY(tree_next(&o->cursor));
+	}
+	return ST_OK;
+}
+
+Status
+fields_check_deadlines(Collection *c, uint64_t *parts)
+{
+	Order o;
+
+	return order_close(&o, check_order(&o, c, parts));
+}

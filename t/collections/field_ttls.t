@@ -1,0 +1,233 @@
+#!/usr/bin/perl
+#
+# field_ttls.t - the fields of a hash expire, on every way, and never come back (rule K10).
+#
+# Why so: a field goes only through the log. Either a request that meets it has it removed, or the reaper does. So the
+# suite holds the reaper to see the first, and reads nothing to see the second.
+#
+use strict;
+use warnings;
+use Test::More;
+use FindBin;
+use lib "$FindBin::Bin/..";
+use Kvd::Test;
+use Kvd::Cluster;
+use Kvd::Compare;
+use Kvd::Http;
+use Kvd::Parts qw(wait_swept);
+use Kvd::Paths;
+use Kvd::Rdb qw(must);
+use Kvd::Redis;
+use Kvd::Release;
+use Kvd::Shards;
+
+use constant { LATER => 4_000_000_000_123, MANY => 5000 };
+
+my @CASES = map { [ split / => / ] } split /\n/, <<"END";
+HEXPIRE h 100 FIELDS 1 a => -2
+HSET h a 1 b 2 c 3 d 4 e 5 => 5
+HPEXPIREAT h @{[LATER]} FIELDS 3 a b x => 1 1 -2
+HPEXPIRETIME h FIELDS 3 a c x => @{[LATER]} -1 -2
+HEXPIRETIME h FIELDS 1 a => 4000000001
+HEXPIREAT h 5000000000 NX FIELDS 2 a c => 0 1
+HEXPIREAT h 4500000000 GT FIELDS 3 a c d => 1 0 0
+HEXPIREAT h 4600000000 FIELDS 3 a c d LT => 0 1 1
+HEXPIRE h 0 XX FIELDS 2 e d => 0 2
+HINCRBY h a 1 => 2
+HSET h b 7 => 0
+HEXPIRETIME h FIELDS 2 a b => 4500000000 -1
+HPERSIST h FIELDS 3 a b x => 1 -1 -2
+HGETEX h PXAT @{[LATER]} FIELDS 2 a x => 2 nil
+HSETEX h FNX FIELDS 2 a 0 f 0 => 0
+HSETEX h FXX KEEPTTL FIELDS 1 a 3 => 1
+HSETEX h EXAT 4100000000 FIELDS 1 f 6 => 1
+HSETEX h FIELDS 1 c 8 => 1
+HPEXPIRETIME h FIELDS 3 a f c => @{[LATER]} 4100000000000 -1
+OBJECT ENCODING h => listpackex
+HGETEX h PERSIST FIELDS 1 a => 3
+HDEL h f => 1
+HSET h f 9 => 1
+HTTL h FIELDS 2 a f => -1 -1
+HEXPIRE h 1 NX XX FIELDS 1 a => ERR Multiple condition flags specified
+HEXPIRE h -1 FIELDS 1 a => ERR invalid expire time, must be >= 0
+HEXPIRE h 1 FIELDS 2 a => ERR wrong number of arguments
+HGETEX h PXAT 1 FIELDS 5 a b c e f => 3 7 8 5 9
+EXISTS h => 0
+END
+my @REQUESTS = map { [ split / /, $_->[0] ] } @CASES;
+my $EVENTS = ' hset hexpire hexpire hexpire hexpire hdel hincrby hset hpersist hexpire hset hset hexpire hset hpersist'
+	. ' hdel hset hdel del';
+my %WAYS = (
+	'one by one' => sub { map { $_[0]->ask($_) } @REQUESTS },
+	'in a pipeline' => sub { $_[0]->ask(@REQUESTS) },
+	'in MULTI' => sub { elements(($_[0]->ask(['MULTI'], @REQUESTS, ['EXEC']))[-1]) },
+	has_lua()
+	? ('in scripts' => sub { $_[0]->ask(map { [ 'EVAL', 'return redis.pcall(unpack(ARGV))', 0, @$_ ] } @REQUESTS) })
+	: (),
+);
+
+sub text_of { my ($v) = @_; return ref $v ? join ' ', map { text_of($_) } @$v : ($v // 'nil') =~ s/\A-(?=[A-Z])//r }
+sub now_ms { my $t = $_[0]->call('TIME'); return $t->[0] * 1000 + int($t->[1] / 1000) }
+
+sub listener
+{
+	my $server = { map { ($_ => Kvd::Redis->new($_[0]->port)) } qw(admin listener) };
+	$server->{listener}->call('PSUBSCRIBE', $_) for '__keyspace@*', 'end';
+	return $server;
+}
+
+# Gives the hash the field "stays", and others that have expired when this returns.
+sub with_expired
+{
+	my ($r, $key, @fields) = @_;
+	must($r, [ 'HSET', $key, stays => 1 ],
+		[ qw(HSETEX), $key, qw(PX 30 FIELDS), scalar @fields, map { ($_, 0) } @fields ]);
+	my $over = now_ms($r) + 30;
+	poll_until(sub { now_ms($r) > $over }, 60, 'the deadline');
+	return;
+}
+
+sub try_ways
+{
+	my ($where, $node) = @_;
+	my $server = listener($node);
+	for my $way (sort keys %WAYS) {
+		my @answers = map { text_of(scalar value_of($_)) } $WAYS{$way}->(Kvd::Redis->new($node->port));
+		is_deeply([ map {"$CASES[$_][0] => $answers[$_]"} 0 .. $#CASES ], [ map {"$_->[0] => $_->[1]"} @CASES ],
+			"$where, $way");
+		is_deeply(Kvd::Compare::events_of($server), { '__keyspace@0__:h' => $EVENTS }, '... with their events');
+	}
+	return;
+}
+
+sub try_readers
+{
+	my ($where, $node, $leader) = @_;
+	my $r = Kvd::Redis->new($node->port);
+	my $reaper = Kvd::Shards::hold($leader, 'reaper');
+	my %answers = ('HGET k gone' => 'nil', 'HLEN k' => 1, 'HGETALL k' => 'stays 1', 'HSCAN k 0' => '0 stays 1',
+		'HRANDFIELD k 9' => 'stays', 'HTTL k FIELDS 1 gone' => -2, 'HPERSIST k FIELDS 1 gone' => -2, 'HDEL k gone' => 0,
+		'HSETNX k gone 1' => 1, 'HEXPIRE k 100 FIELDS 1 gone' => -2);
+	my %got = map { with_expired($r, k => 'gone'); ($_ => text_of($r->call(split))) } sort keys %answers;
+	is_deeply(\%got, \%answers, "$where: no command sees an expired field");
+	with_expired($r, $_ => 'gone') for qw(k other);
+	is(text_of((must($r, ['MULTI'], [qw(HLEN k)], [qw(HLEN other)], ['EXEC']))[-1]), '1 1', '... nor does MULTI');
+	with_expired($r, k => 'gone');
+	is($node->kvctl(qw(get k --format tsv))->{out}, "stays\t1\n", '... nor kvctl');
+	with_expired($r, k => 'gone');
+	unlike(Kvd::Http->new($leader->port)->ask(GET => '/v1/elements?key=k')->{body}, qr/gone|error/, '... nor HTTP');
+	with_expired($r, k => 1 .. MANY);
+	is($r->call(qw(HLEN k)), 1, '... however many expire at once');
+	kill 'CONT', $reaper;
+	return;
+}
+
+my $node = Kvd::Paths::start($Kvd::Paths::POOLED,
+	Kvd::Test->new('main')->init(%Kvd::Compare::EVENTS, snapshot_retention => 0, history_retention => 0));
+my $r = Kvd::Redis->new($node->port);
+try_ways('in the pool', $node);
+try_readers('in the pool', $node, $node);
+
+say_why('The reaper removes what nobody reads, also after a restart.');
+must($r, ['FLUSHALL'], [qw(HSETEX far EX 1000 FIELDS 1 a 1)], [qw(EXPIREAT far 4000000000)]);
+my $server = listener($node);
+with_expired($r, far => 1 .. MANY);
+must($r, [qw(HSETEX whole PX 30 FIELDS 2 a 1 b 2)]);
+poll_until(sub { !$r->call(qw(EXISTS whole)) }, 60, 'the hash without fields to go');
+wait_swept($node);
+my $events = Kvd::Compare::events_of($server);
+is($events->{'__keyspace@0__:whole'}, ' hset hexpire hexpired del', 'subscribers are told');
+like($node->kvctl(qw(scan far --format json))->{out}, qr/"count":2\b/, 'of a large hash only the live fields are left');
+is($r->call(qw(KVD VERIFY far)) . ' ' . $r->call(qw(EXPIRETIME far)), '5 4000000000', 'with their parts and its TTL');
+must($r, [qw(HSETEX whole PX 1500 FIELDS 1 a 1)]);
+$node->restart;
+$r = Kvd::Redis->new($node->port);
+ok(poll_until(sub { !$r->call(qw(EXISTS whole)) }, 60, 'the hash to go'), 'a new reaper finds the deadline');
+
+say_why('Copies keep the deadlines.');
+must($r, ['FLUSHALL'], [qw(HSET h plain 1)],
+	[ qw(HSETEX h PXAT), LATER, 'FIELDS', 20_001, 'x' x 100, 1, map { ("f$_", $_) } 1 .. 20_000 ]);
+my $dump = test_dir() . '/h.json';
+my %copies = (
+	COPY => sub { must($r, [qw(COPY h copy)]) },
+	RESTORE => sub { must($r, [ qw(RESTORE copy 0), $r->call(qw(DUMP h)) ]) },
+	'kvctl dump and load' => sub { spew($dump, $node->kvctl(qw(dump --json))->{out} =~ s/"key":"h"/"key":"copy"/gr);
+		$node->kvctl('load', $dump) },
+	map { my $for = $_; ("export for $for and import" => sub { $node->kvctl('export', $dump, '--for', $for);
+		must($r, [qw(DEL h)]); $node->kvctl('import', $dump); must($r, [qw(COPY h copy)]) }) } qw(redis-7.4 valkey-9),
+);
+for my $way (sort keys %copies) {
+	$copies{$way}->();
+	is(text_of([ must($r, [ qw(HPEXPIRETIME copy FIELDS 3 plain f20000), 'x' x 100 ], [qw(HLEN copy)]) ]),
+		"-1 @{[LATER]} @{[LATER]} 20002", $way);
+	like($r->call(qw(KVD VERIFY copy)), qr/\A\d+\z/, '... is sound');
+	must($r, [qw(DEL copy)]);
+}
+like($node->kvctl('export', $dump)->{err}, qr/key "h": its fields have TTLs.*--for/, 'a file for Redis 7.0 is refused');
+
+for my $peer (@Kvd::Redis::NEWER) {
+SKIP: {
+		my $port = start_redis($peer, qw(--repl-diskless-sync-delay 0)) // skip "$peer is not installed", 3;
+		my ($redis, $said) = (Kvd::Redis->new($port), test_dir() . "/follow.$peer");
+		must($r, ['FLUSHALL'], [qw(HSET s plain 1)], [ qw(HSETEX s PXAT), LATER, qw(FIELDS 1 a 1) ]);
+		$node->kvctl('export', "redis://127.0.0.1:$port");
+		cmp_ok(abs($redis->call(qw(HPEXPIRETIME s FIELDS 1 a))->[0] - LATER), '<', 60_000, "$peer gets a deadline");
+		must($r, ['FLUSHALL']);
+		must($redis, [ qw(HSETEX large PXAT), LATER, 'FIELDS', 3000, map { ("f$_", $_) } 1 .. 3000 ]);
+		my $pid = start_command({ out => $said, err => $said }, kvd_bin('kvctl'), '-p', $node->port, 'import',
+			"redis://127.0.0.1:$port", '--follow');
+		poll_until(sub { -e $said && slurp($said) =~ /lag 0$/m }, 60, sub { 'lag 0: ' . slurp($said) });
+		$redis->ask(@REQUESTS[ 0 .. 17 ], [qw(SET end 1)]);
+		poll_until(sub { $r->call(qw(EXISTS end)) }, 60, sub { 'the last key: ' . slurp($said) });
+		kill 'TERM', $pid;
+		is(Kvd::Test::wait_for($pid, 60), 0, "kvctl import follows $peer") or diag slurp($said);
+		my @reads = ([qw(HPEXPIRETIME h FIELDS 6 a b c d e f)], [qw(HPEXPIRETIME s FIELDS 2 a plain)],
+			[ qw(HPEXPIRETIME large FIELDS 3000), map {"f$_"} 1 .. 3000 ]);
+		is_deeply([ $r->ask(@reads) ], [ $redis->ask(@reads) ], '... and has the same deadlines');
+	}
+}
+
+say_why('A user who may only read has expired fields removed, too.');
+my ($password) = $node->kvctl(qw(user add reader k=r))->{out} =~ /(\S+)/;
+my ($reader, $reaper) = (Kvd::Redis->new($node->port), Kvd::Shards::hold($node, 'reaper'));
+$reader->call('AUTH', 'reader', $password);
+with_expired($r, k => 'gone');
+is(text_of((must($reader, ['MULTI'], [qw(HKEYS k)], ['EXEC']))[-1]), 'stays', 'and does not see them');
+kill 'CONT', $reaper;
+is($node->stop, 0, 'the node stops');
+
+my $cluster = Kvd::Cluster->new(nodes => 2, proxy => 0, steady => 1, settings => \%Kvd::Compare::EVENTS)->start;
+my ($follower) = $cluster->followers;
+wait_for_channels($cluster->nodes);
+try_ways('at a follower', $follower);
+try_readers('at a follower', $follower, $cluster->leader);
+like($cluster->leader->kvctl(qw(cluster check))->{code}, qr/\A0\z/, 'the replicas agree');
+
+say_why('Deadlines move to another shard, whose reaper then minds them.');
+my ($home, $second) = map { Kvd::Test->new($_)->init(port => keep_port())->start } qw(home second);
+$r = Kvd::Redis->new($home->port);
+must($r, [qw(HSET m plain 1)], [ qw(HSETEX m PXAT), LATER, qw(FIELDS 1 a 1) ], [qw(HSETEX n PX 2000 FIELDS 1 a 1)]);
+$home->kvctl(qw(shard add second), '127.0.0.1:' . $second->port);
+$home->kvctl(qw(shard move second), "$_-$_") for map { Kvd::Shards::slot($_) } qw(m n);
+Kvd::Shards::wait_moves($home);
+$r = Kvd::Redis->new($second->port);
+is(text_of($r->call(qw(HPEXPIRETIME m FIELDS 2 a plain))), LATER . ' -1', 'with its deadlines');
+ok(poll_until(sub { !$r->call(qw(EXISTS n)) }, 60, 'the hash to go'), 'and they end there');
+
+SKIP: {
+	my ($programs, $why) = release_programs('895a344e');
+	skip $why, 2 if !defined $programs;
+	say_why('The last release would take such a hash for a damaged one.');
+	my $old = do { local $ENV{KVD_BIN} = $programs; Kvd::Test->new('old')->init(port => keep_port())->start };
+	$home->kvctl(qw(shard add old), '127.0.0.1:' . $old->port);
+	$r = Kvd::Redis->new($home->port);
+	must($r, [ qw(HSETEX o PXAT), LATER, qw(FIELDS 1 a 1) ]);
+	my $slot = Kvd::Shards::slot('o');
+	$home->kvctl(qw(shard move old), "$slot-$slot");
+	ok(poll_until(sub { $home->kvctl(qw(shard moves))->{out} =~ /upgrade/ }, 60, 'the refusal'), 'so it gets none');
+	$home->kvctl(qw(shard cancel));
+	Kvd::Shards::wait_moves($home);
+	is(text_of($r->call(qw(HPEXPIRETIME o FIELDS 1 a))), LATER, 'the hash stays where it is');
+}
+
+done_testing;
