@@ -29,7 +29,6 @@ my $good = "\0" . rdb_string('good') . rdb_string('value');
 my $whole = rdb_file('REDIS0010', $good);
 for my $case (
 	[ rdb_file('REDIS0010', $good, "\7" . rdb_string("json\n")), qr/key "json\\n": its value belongs to a module/ ],
-	[ rdb_file('REDIS0012', $good, "\x18" . rdb_string('h')), qr/key "h": it is a hash whose fields have TTLs/ ],
 	[ rdb_file('VALKEY080', $good, "\x40" . rdb_string('new')), qr/key "new": its value has the type 64/ ],
 	[ rdb_file('REDIS0010', $good, "\x10" . rdb_string('h') . rdb_string('garbage')),
 		qr/key "h": a listpack is damaged/ ],

@@ -114,20 +114,19 @@ for my $case (
 say_why('All keys that kvd cannot take are listed at once. These values are as Redis 8.8 and Valkey 9.1 write them.');
 sub small_hash { return "\x19" . rdb_string($_[0]) . "\0" x 8 . rdb_string("\x0f\0\0\0\3\0\x81f\2\x81v\2$_[1]\1\xff") }
 my $large = 'x' x (5 * 2**20 + 1);
-my $mixed = join '', string(first => 1), small_hash(persisted => "\0"), small_hash(small => "\x7f"),
-	"\x18", rdb_string('hash'), "\0" x 8, "\1\1\1f\1v",
+my $mixed = join '', string(first => 1), small_hash(persisted => "\0"),
 	"\x16", rdb_string('valkey'), "\1\1f\1v", pack('Q<', LATER),
 	"\x07", rdb_string('module'), "\1\2\1\5\1x\0",
 	"\x1c", rdb_string('array'), "\2\1\0\0\3\1x\1\1", "\0" x 8,
 	"\x01", rdb_string('long'), "\x4b\xb9", "\1e" x 3000, rdb_string($large),
 	string('', 1), string(last => 1);
 $mixed = "VALKEY080$mixed\xff" . "\0" x 8;
-my $later = commands('HSET small g w', 'RENAME hash renamed', 'HSET h f v', 'HPEXPIREAT h ' . LATER . ' FIELDS 1 f',
+my $later = commands('RPUSH long w', 'RENAME array renamed', 'HSET h f v', 'XNACK h g FAIL IDS 1 1-1',
 	'HSET h g w', 'JSON.SET json $ 1', 'SETBIT bits 100000000 1', 'SET module again');
 sub listed { return join ' ', $_[0] =~ /key "([\w:]*)"/g }
-my $in_snapshot = 'small hash valkey module array long ';
-for my $case ([ {}, $mixed . $later, "$in_snapshot renamed h json bits", 'first last module persisted' ],
-	[ { pipe => 1 }, $mixed, $in_snapshot, 'first last persisted' ])
+my $in_snapshot = 'module array long ';
+for my $case ([ {}, $mixed . $later, "$in_snapshot renamed h json bits", 'first last module persisted valkey' ],
+	[ { pipe => 1 }, $mixed, $in_snapshot, 'first last persisted valkey' ])
 {
 	my ($how, $bytes, $refused, $taken) = @$case;
 	my $said = import_bytes($how, $bytes);
@@ -140,7 +139,7 @@ for my $case ([ {}, $mixed . $later, "$in_snapshot renamed h json bits", 'first 
 		'--skip-unsupported lists those that no later command replaces');
 	is(keys_here(), $taken, '... and stores the others');
 }
-answers({ 'HGETALL persisted' => 'f v' }, 'a hash whose TTLs were removed is an ordinary one');
+answers({ 'HGETALL persisted' => 'f v', 'HPEXPIRETIME valkey FIELDS 1 f' => LATER }, 'fields have their deadlines');
 
 say_why('Commands as Redis 8.8 and Valkey 9.1 forward them. The answers are those of Redis 8.8.');
 is(import_bytes(commands('SET a 1', 'SET b 1', 'DELEX a', 'DELEX b IFEQ 1')) . keys_here(), "0 0\n", 'DELEX is DEL');
@@ -148,7 +147,7 @@ my @entries = map {"XADD s 1-$_ a b"} 1 .. 8;
 like(import_bytes(commands(
 	'SET a 1', 'SET a 2 IFEQ 1', 'SET b 3 IFNE 1 PXAT ' . LATER, 'SET b 4 IFDNE 0000000000000000 KEEPTTL',
 	'MSETEX 2 m1 1 m2 2 PXAT ' . LATER, 'MSETEX 1 m1 5 XX KEEPTTL',
-	'HSETEX h FXX KEEPTTL FIELDS 2 f v g w', 'HGETDEL h FIELDS 1 g', 'HPERSIST h FIELDS 1 f',
+	'HSET h f 0 g 0', 'HSETEX h FXX KEEPTTL FIELDS 2 f v g w', 'HGETDEL h FIELDS 1 g', 'HPERSIST h FIELDS 1 f',
 	'SET x 1z7', 'SET y 3q', 'SET z a', 'BITOP DIFF diff x y z', 'BITOP DIFF1 diff1 x y z', 'BITOP ONE one x y z',
 	'BITOP ANDOR x x y z',
 	'ZADD z1 7 a 7 b', 'SADD z2 b', 'ZUNIONSTORE zu 2 z1 z2 AGGREGATE COUNT',
@@ -170,7 +169,7 @@ like(import_bytes($stock, qw(--database 7)), qr/\A0 0\n.*warning: .*no keys in d
 say_why('SORT reads keys that it does not name.');
 my @users = ('RPUSH ids 1 2 3', 'HSET u:1 n ann', 'HSET u:2 n bob');
 my $sorts = commands('SORT ids GET u:*->n STORE names', 'SORT ids BY w:* GET store STORE other');
-is(listed(import_bytes(commands(@users, 'HPEXPIREAT u:1 ' . LATER . ' FIELDS 1 n') . $sorts, '--skip-unsupported'))
+is(listed(import_bytes(commands(@users, 'JSON.SET u:1 $ 1') . $sorts, '--skip-unsupported'))
 		. ', ' . keys_here(), 'u:1 names, ids other u:2', 'its result is left out with one of them');
 must($kvd, ['FLUSHALL'], [qw(HSET u:3 n stale)], [qw(SET json own)]);
 import_bytes({ keep => 1 }, commands(@users, 'JSON.SET json $ 1') . $sorts, '--skip-unsupported');
