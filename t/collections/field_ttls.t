@@ -224,7 +224,8 @@ SKIP: {
 	must($r, [ qw(HSETEX o PXAT), LATER, qw(FIELDS 1 a 1) ]);
 	my $slot = Kvd::Shards::slot('o');
 	$home->kvctl(qw(shard move old), "$slot-$slot");
-	ok(poll_until(sub { $home->kvctl(qw(shard moves))->{out} =~ /upgrade/ }, 60, 'the refusal'), 'so it gets none');
+	ok(poll_until(sub { $home->kvctl(qw(shard moves))->{out} =~ /cannot write/ }, 60, 'the refusal'),
+		'so it gets none');
 	$home->kvctl(qw(shard cancel));
 	Kvd::Shards::wait_moves($home);
 	is(text_of($r->call(qw(HPEXPIRETIME o FIELDS 1 a))), LATER, 'the hash stays where it is');

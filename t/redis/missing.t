@@ -62,14 +62,15 @@ sub text_of { my ($value) = @_; return ref $value ? '[' . join(' ', map { text_o
 sub key_specs { return text_of([ map { $_->[0] eq 'notes' ? [ @$_[ 2 .. $#$_ ] ] : $_ } @{ $_[0][8] } ]) }
 sub categories { return join ' ', sort grep {/keyspace|connection|transaction|scripting/} @{ $_[0][6] } }
 
+# Redis 7.0 calls the target of SINTERSTORE "RW", and that of its siblings "OW". kvd follows Redis where Valkey differs.
+my $DIFFERING = qr/\A(?:redis7 sinterstore|valkey9 h[gs]etex)\z/;
 for my $peer ('redis7', @Kvd::Redis::NEWER) {
 SKIP: {
 		my $real = $theirs{$peer} or skip "$peer is not installed", 3;
 		my @shared = grep { $kvd->{$_} } sort keys %$real;
 		is(join(' ', grep { !$is_named{$_} } sort keys %$real), '', "$peer has no command that the file lacks");
-		# Redis 7.0 calls the target of SINTERSTORE "RW", and that of its siblings "OW".
 		is(join("\n", map {"$_: " . key_specs($kvd->{$_}) . ', not ' . key_specs($real->{$_})}
-			grep { key_specs($kvd->{$_}) ne key_specs($real->{$_}) && "$peer $_" ne 'redis7 sinterstore' } @shared), '',
+			grep { key_specs($kvd->{$_}) ne key_specs($real->{$_}) && "$peer $_" !~ $DIFFERING } @shared), '',
 			'... the same key specifications');
 		is(join(' ', grep { categories($kvd->{$_}) ne categories($real->{$_}) } @shared),
 			'', '... and categories');

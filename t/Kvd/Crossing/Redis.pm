@@ -48,6 +48,9 @@ my @TRAITS = (
 	[ qr/\Akvd\|revert\z/, ends_redis => 1, no_mistakes => 1 ],
 	[ qr/\Arestore-asking\z/, compare => 'exact', not_redis => 0 ],
 	[ qr/\A(?:delex|delifeq|hgetdel|msetex)\z/, ends_redis => 1 ], # Redis 7.0 lacks them
+	[ qr/\A(?:hp?expire(?:at)?|hpersist|hgetex|hsetex|kvd\|shift)\z/, ends_redis => 1 ],
+	[ qr/\Ah(?:ttl|expiretime)\z/, not_redis => 1, tolerance => 1000 ],
+	[ qr/\Ahp(?:ttl|expiretime)\z/, not_redis => 1, tolerance => 1_000_000 ],
 	[ qr/\A(?:digest|waitaof)\z/, not_redis => 1 ],
 	[ qr/\Aobject\|(?:idletime|refcount)\z/, compare => 'access', not_redis => 1 ],
 	[ qr/\Aquit\z/, closes => 1 ],

@@ -32,8 +32,7 @@ static const struct {
 	{ "append hsetnx linsert lpush lpushx pfadd rpush rpushx sadd xgroup|create xgroup|createconsumer",
 	  { AS_IN_ROW("RW insert") } },
 	{ "expire expireat geoadd hmset hset lset persist pexpire pexpireat setrange xack xadd xclaim "
-	  "xgroup|setid "
-	  "xsetid zadd",
+	  "hexpire hexpireat hpersist hpexpire hpexpireat hsetex xgroup|setid xsetid zadd",
 	  { AS_IN_ROW("RW update") } },
 	{ "hdel lrem ltrim srem xautoclaim xdel xgroup|delconsumer xgroup|destroy xtrim zrem zremrangebylex "
 	  "zremrangebyrank zremrangebyscore",

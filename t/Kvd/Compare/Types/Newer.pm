@@ -30,6 +30,20 @@ sub get_and_delete
 		@fields);
 }
 
+sub fields { my @fields = some(3, \&element); return ('FIELDS', scalar @fields, @fields) }
+sub later { return 4_000_000_000_000 + int rand 3 }
+
+# Valkey words its mistakes differently.
+sub field_ttls
+{
+	return ('HPEXPIRETIME', key('hash'), fields()) if !peer_is('redis8');
+	my @pairs = some(3, sub { (element(), value()) });
+	return @{ one([ 'HPEXPIREAT', key('hash'), mostly(later(), 1, -1), maybe(one(qw(NX XX GT LT))), fields() ],
+		[ one(qw(HPEXPIRETIME HEXPIRETIME HPERSIST)), key('hash'), fields() ],
+		[ 'HGETEX', key('hash'), @{ one([], ['PERSIST'], [ 'PXAT', mostly(later(), 1) ]) }, fields() ],
+		[ 'HSETEX', key('hash'), maybe(one(qw(FNX FXX))), deadline(), 'FIELDS', @pairs / 2, @pairs ]) };
+}
+
 # Redis sends the event "expire" before "set" here. kvd keeps the order of SET, as Valkey does.
 sub set_several
 {
@@ -44,6 +58,7 @@ our @COMMANDS = (
 	sub { (peer_is('redis8') ? 'DIGEST' : 'PEXPIRETIME', string()) },
 	\&set_several,
 	(\&get_and_delete) x 2,
+	(\&field_ttls) x 6,
 	sub { (one(qw(ZRANK ZREVRANK)), key('zset'), element(), mostly('WITHSCORE', 'x')) },
 	sub { ('HSCAN', key('hash'), 0, maybe('MATCH', pattern()), qw(NOVALUES COUNT 100000)) },
 	sub { peer_is('valkey9') ? ('ZSCAN', key('zset'), qw(0 COUNT 100000 NOSCORES)) : ('ZCARD', key('zset')) },
