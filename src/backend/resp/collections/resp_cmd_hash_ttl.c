@@ -390,27 +390,27 @@ cmd_kvd_shift(RespClient *k, const RespRequest *r)
 #define WRITES (RESP_ATOMIC | RESP_FAST), ACCESS_KEYS, RESP_KEY(1), PROTO_PUT, "hash"
 #define READS (RESP_READ | RESP_FAST), ACCESS_KEYS, RESP_KEY(1), PROTO_GET, "hash"
 #define FIELDS "FIELDS numfields field [field ...]"
-#define TIMES "EX seconds | PX milliseconds | EXAT unix-time-seconds | PXAT unix-time-milliseconds"
+#define TIMES "EX seconds|PX milliseconds|EXAT unix-time-seconds|PXAT unix-time-milliseconds"
 
 const RespCommand resp_hash_ttl_commands[] = {
-	{ "hexpire", cmd_hexpire, -6, WRITES, "key seconds [NX | XX | GT | LT] " FIELDS,
+	{ "hexpire", cmd_hexpire, -6, WRITES, "key seconds [NX|XX|GT|LT] " FIELDS,
 	  "Lets fields expire after so many seconds." },
-	{ "hexpireat", cmd_hexpire, -6, WRITES, "key unix-time-seconds [NX | XX | GT | LT] " FIELDS,
+	{ "hexpireat", cmd_hexpire, -6, WRITES, "key unix-time-seconds [NX|XX|GT|LT] " FIELDS,
 	  "Lets fields expire at a time in seconds." },
 	{ "hexpiretime", cmd_httl, -5, READS, "key " FIELDS,
 	  "Returns when fields expire, in seconds since 1970." },
-	{ "hgetex", cmd_hgetex, -5, WRITES, "key [" TIMES " | PERSIST] " FIELDS,
+	{ "hgetex", cmd_hgetex, -5, WRITES, "key [" TIMES "|PERSIST] " FIELDS,
 	  "Returns the values of fields, and changes their TTLs." },
 	{ "hpersist", cmd_hpersist, -5, WRITES, "key " FIELDS, "Removes the TTLs of fields." },
-	{ "hpexpire", cmd_hexpire, -6, WRITES, "key milliseconds [NX | XX | GT | LT] " FIELDS,
+	{ "hpexpire", cmd_hexpire, -6, WRITES, "key milliseconds [NX|XX|GT|LT] " FIELDS,
 	  "Lets fields expire after so many milliseconds." },
-	{ "hpexpireat", cmd_hexpire, -6, WRITES, "key unix-time-milliseconds [NX | XX | GT | LT] " FIELDS,
+	{ "hpexpireat", cmd_hexpire, -6, WRITES, "key unix-time-milliseconds [NX|XX|GT|LT] " FIELDS,
 	  "Lets fields expire at a time in milliseconds." },
 	{ "hpexpiretime", cmd_httl, -5, READS, "key " FIELDS,
 	  "Returns when fields expire, in milliseconds since 1970." },
 	{ "hpttl", cmd_httl, -5, READS, "key " FIELDS, "Returns the milliseconds that fields have left." },
 	{ "hsetex", cmd_hsetex, -6, WRITES,
-	  "key [FNX | FXX] [" TIMES " | KEEPTTL] FIELDS numfields field value [field value ...]",
+	  "key [FNX|FXX] [" TIMES "|KEEPTTL] FIELDS numfields field value [field value ...]",
 	  "Sets fields of a hash together with their TTLs." },
 	{ "httl", cmd_httl, -5, READS, "key " FIELDS, "Returns the seconds that fields have left." },
 	{ "kvd|shift", cmd_kvd_shift, 5, RESP_ATOMIC, ACCESS_KEYS, RESP_KEY(2), PROTO_PUT, "generic",
