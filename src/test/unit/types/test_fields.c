@@ -148,6 +148,108 @@ agrees_with_an_array(void **state)
 	}
 }
 
+/* Of the deadlines from `from` on. UINT64_MAX: there is none. */
+static uint64_t
+earliest_from(const uint64_t *deadlines, uint64_t from)
+{
+	uint64_t earliest = UINT64_MAX;
+
+	for (int i = 0; i < FIELDS; i++)
+		if (deadlines[i] != 0 && deadlines[i] >= from && deadlines[i] < earliest)
+			earliest = deadlines[i];
+	return earliest;
+}
+
+/* Many fields share a deadline, and its bytes differ in more than one place. */
+static uint64_t
+random_deadline(Prng *g)
+{
+	return prng_below(g, 40) * UINT64_C(1000003);
+}
+
+static void
+change_a_field(Model *m, uint64_t *deadlines, Prng *g, int i)
+{
+	uint64_t action = prng_below(g, 10);
+
+	if (action < 5 && m->there[i]) {
+		deadlines[i] = action == 0 ? 0 : random_deadline(g);
+		OK(fields_set_deadline(c, field_of(i), deadlines[i]));
+		return;
+	}
+	m->there[i] = action < 9;
+	m->value[i] = slice_of(filler, prng_below(g, 20) == 0 ? VALUE_MAX : prng_below(g, 12));
+	if (action == 9)
+		OK(fields_remove(c, field_of(i)));
+	else
+		OK((action == 8 ? fields_put : fields_put_value)(c, field_of(i), m->value[i]));
+	if (action >= 8)
+		deadlines[i] = 0;
+}
+
+/* Returns the field that is due first, or -1. */
+static int
+check_first_due(const uint64_t *deadlines, uint64_t from, uint64_t until)
+{
+	uint64_t expected = earliest_from(deadlines, from), deadline = 0;
+	Slice field = { 0 };
+
+	assert_int_equal(fields_first_due(c, from, until, &field, &deadline),
+					 expected <= until ? ST_OK : ST_NOT_FOUND);
+	if (expected > until)
+		return -1;
+	assert_int_equal(deadline, expected);
+	assert_int_equal(deadlines[number_of(field)], expected);
+	return number_of(field);
+}
+
+static void
+random_step_with_deadlines(Model *m, uint64_t *deadlines, Prng *g, int fields)
+{
+	int i = (int) prng_below(g, (uint64_t) fields);
+	uint64_t deadline, from = random_deadline(g);
+
+	OK(fields_deadline(c, field_of(i), &deadline));
+	assert_int_equal(deadline, deadlines[i]);
+	change_a_field(m, deadlines, g, i);
+	i = check_first_due(deadlines, from, random_deadline(g));
+	if (i >= 0 && prng_below(g, 10) == 0) {
+		OK(fields_remove(c, field_of(i)));
+		m->there[i] = false;
+		deadlines[i] = 0;
+	}
+	assert_int_equal(fields_earliest(c), earliest_from(deadlines, 0));
+}
+
+static void
+deadlines_agree_with_an_array(void **state)
+{
+	Prng g;
+
+	(void) state;
+	prng_seed(&g, 2);
+	for (int round = 0; round < 12; round++) {
+		uint64_t deadlines[FIELDS] = { 0 };
+		Model m = { 0 };
+
+		type_limits.page_bytes = round % 2 == 0 ? 64 : usual_limits.page_bytes;
+		type_limits.page_items = round % 2 == 0 ? 4 : usual_limits.page_items;
+		begin_again(TYPE_HASH, (uint64_t) round);
+		for (int step = 0; step < 1500; step++) {
+			random_step_with_deadlines(&m, deadlines, &g, round % 3 == 0 ? 6 : FIELDS);
+			memory_parts_next_command(&memory);
+			if (step % 50 == 0)
+				check_all(&m);
+		}
+		for (int i; (i = check_first_due(deadlines, 0, UINT64_MAX - 1)) >= 0; deadlines[i] = 0) {
+			OK(fields_remove(c, field_of(i)));
+			m.there[i] = false;
+		}
+		assert_false(fields_have_deadlines(c));
+		check_all(&m); /* no part of a deadline is left */
+	}
+}
+
 static Slice
 decimal(uint64_t n)
 {
@@ -285,6 +387,7 @@ main(void)
 {
 	const struct CMUnitTest tests[] = {
 		TEST(agrees_with_an_array),
+		TEST(deadlines_agree_with_an_array),
 		TEST(an_inline_set_has_its_integers_first_and_in_order),
 		TEST(a_pop_costs_the_same_in_a_set_of_any_size),
 		TEST(each_member_is_popped_first_equally_often),
