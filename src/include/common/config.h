@@ -135,6 +135,7 @@ typedef enum ConfigSource {
 	X(BOOL, lease_reads, 1, 0, 1, "", RELOAD, "Let the leader answer reads without asking the other nodes, while its lease lasts.") \
 	X(ENUM, follower_requests, "auto", 0, 0, "redirect,forward,auto", RELOAD, "What a follower does with requests that need the leader: redirect tells the client its address, forward sends them to the leader, auto forwards only for Redis clients, which cannot follow a redirect.") \
 	X(ENUM, redis_follower_role, "replica", 0, 0, "replica,master", RELOAD, "What a follower that forwards requests calls itself in INFO, ROLE and HELLO: master suits Redis clients that refuse to write to a replica.") \
+	X(ENUM, redis_version, "7.4", 0, 0, "7.0,7.4", RELOAD, "The version of Redis that this node reports, and whose answers it gives where the two differ; the same on all nodes.") \
 	X(STRING, sentinel_master_name, "mymaster", 1, 127, "", RELOAD, "Name of the cluster for clients of Redis Sentinel, in SENTINEL MASTERS and in messages; the same on all nodes.") \
 	X(SIZE, replication_window, 32 * MB, 18 * MB, 1024 * MB, "", RELOAD, "Largest amount of log sent to a follower that it has not acknowledged yet; must hold the largest record.") \
 	X(SIZE, wal_keep_max, 1024 * MB, 0, 1024 * 1024 * MB, "", RELOAD, "Largest amount of log to keep for a follower that is behind; one that is further behind gets tables instead.") \
