@@ -13,9 +13,11 @@
 
 #define TEXT_MAX 400
 #define GIVE_UP_US UINT64_C(60000000) /* the client has left long ago */
+#define PATIENCE_US UINT64_C(5000000) /* for the end of another change */
 
 typedef enum Stage {
 	STAGE_NEW,
+	STAGE_WAITING,
 	STAGE_IDENTIFY,
 	STAGE_COMMITTING,
 	STAGE_TRANSFERRING,
@@ -61,7 +63,13 @@ named(const char *name)
 	return membership_named(&cons.current.members, name);
 }
 
-/* Refuse in words, with raft's reason. */
+static bool
+may_wait(RaftProposal p)
+{
+	return p == RAFT_NOT_YET && now_us() - now.since_us < PATIENCE_US;
+}
+
+/* Refuse in words, with raft's reason. The leader also makes changes by itself, so a request first waits for those. */
 static void
 refuse_proposal(const char *what, RaftProposal p)
 {
@@ -70,6 +78,8 @@ refuse_proposal(const char *what, RaftProposal p)
 	snprintf(text, sizeof text, "%s refused: %s", what, raft_proposal_text(p));
 	if (p == RAFT_NOT_LEADER)
 		finish(ST_NOT_LEADER, "");
+	else if (may_wait(p))
+		now.stage = STAGE_WAITING;
 	else
 		refuse(text);
 }
@@ -443,7 +453,12 @@ go_on(void)
 {
 	char text[TEXT_MAX];
 
-	if (now.stage == STAGE_IDENTIFY) {
+	if (now.stage == STAGE_WAITING) {
+		RaftConfig same = raft_config_of(&cons.current);
+
+		if (!may_wait(consensus_would(RAFT_EV_PROPOSE, &same, 0)))
+			start();
+	} else if (now.stage == STAGE_IDENTIFY) {
 		identify();
 	} else if (now.stage == STAGE_TRANSFERRING) {
 		const Member *leader = membership_find(&cons.current.members, cons.raft.leader);
