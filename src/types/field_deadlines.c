@@ -2,7 +2,7 @@
  * field_deadlines.c - the deadlines of the fields of a hash (types/fields.h). Pure.
  *
  * A part of kind `d` has the deadline of a field, and a tree orders the fields by deadline. Nothing here knows the
- * time: a field is there until somebody removes it.
+ * time: a field is there until somebody removes it. Parts and tree have the deadlines without the shift of the head.
  */
 #include "common/coding.h"
 #include "types/fields.h"
@@ -10,11 +10,58 @@
 #include "types/tree.h"
 
 #define DEADLINE_SIZE 8
+#define TIME_MAX (INT64_MAX / 2)
 
 typedef struct Order {
 	Tree tree;
 	TreeCursor cursor;
 } Order;
+
+static int64_t
+bounded(int64_t ms)
+{
+	return ms < -TIME_MAX ? -TIME_MAX : ms < TIME_MAX ? ms : TIME_MAX;
+}
+
+uint64_t
+fields_shifted(uint64_t deadline, int64_t by_ms)
+{
+	int64_t sum = (deadline < TIME_MAX ? (int64_t) deadline : TIME_MAX) + bounded(by_ms);
+
+	return sum > 0 ? (uint64_t) sum : 1;
+}
+
+static int64_t
+shift_in(const uint8_t *body)
+{
+	return bounded((int64_t) get_u64(body + FIELDS_SHIFT_AT));
+}
+
+static int64_t
+shift_of(const Collection *c)
+{
+	return fields_have_deadlines(c) ? shift_in(c->body.data) : 0;
+}
+
+uint64_t
+fields_earliest_in(const uint8_t *body)
+{
+	return fields_shifted(get_u64(body), shift_in(body));
+}
+
+Status
+fields_shift_head(Buf *head, int64_t by_ms)
+{
+	uint8_t *body;
+	Head h;
+
+	KV_TRY(head_decode(slice_buf(head), &h));
+	if (h.earliest == UINT64_MAX)
+		return ST_OK;
+	body = head->data + head->len - h.body.len;
+	put_u64(body + FIELDS_SHIFT_AT, (uint64_t) shift_in(body) + (uint64_t) by_ms);
+	return ST_OK;
+}
 
 static Status
 order_open(Order *o, Collection *c)
@@ -25,7 +72,7 @@ order_open(Order *o, Collection *c)
 	o->cursor = tree_cursor(&o->tree);
 	if (c->body.len == 0)
 		return ST_OK;
-	(void) read_u64(&r);
+	(void) read_bytes(&r, FIELDS_ROOT_AT);
 	return tree_open(&o->tree, c->parts, &r);
 }
 
@@ -65,10 +112,11 @@ order_item(const Order *o, uint64_t *deadline, Slice *name)
 static Status
 order_store(Order *o, Collection *c)
 {
-	uint8_t bytes[DEADLINE_SIZE];
+	uint8_t bytes[FIELDS_ROOT_AT];
 	uint64_t earliest = 0;
 	Slice name;
 
+	put_u64(bytes + FIELDS_SHIFT_AT, (uint64_t) shift_of(c));
 	buf_clear(&c->body);
 	if (tree_weight(&o->tree) == 0)
 		return ST_OK;
@@ -120,7 +168,10 @@ fields_deadline(Collection *c, Slice field, uint64_t *deadline)
 {
 	uint8_t room[SHORT_NAME_MAX];
 
-	return deadline_by_name(c, short_name(field, room), deadline);
+	KV_TRY(deadline_by_name(c, short_name(field, room), deadline));
+	if (*deadline != 0)
+		*deadline = fields_shifted(*deadline, shift_of(c));
+	return ST_OK;
 }
 
 Status
@@ -131,6 +182,8 @@ fields_set_deadline(Collection *c, Slice field, uint64_t deadline)
 	uint64_t before;
 	Order o;
 
+	if (deadline != 0)
+		deadline = fields_shifted(deadline, -shift_of(c));
 	KV_TRY(deadline_by_name(c, name, &before));
 	if (before == deadline)
 		return ST_OK;
@@ -150,8 +203,10 @@ find_first(Order *o, Collection *c, uint64_t from, uint64_t until, Slice *field,
 	TableRow row;
 
 	KV_TRY(order_open(o, c));
-	KV_TRY(tree_seek_key(&o->cursor, order_key(from, name, room)));
+	KV_TRY(
+		tree_seek_key(&o->cursor, order_key(from > 1 ? fields_shifted(from, -shift_of(c)) : 0, name, room)));
 	KV_TRY(order_item(o, deadline, &name));
+	*deadline = fields_shifted(*deadline, shift_of(c));
 	if (*deadline > until)
 		return ST_NOT_FOUND;
 	KV_TRY(table_by_name(c, name, &row));
@@ -179,7 +234,7 @@ check_order(Order *o, Collection *c, uint64_t *parts)
 	KV_TRY(order_open(o, c));
 	KV_TRY(tree_check(&o->tree, parts));
 	KV_TRY(tree_seek_first(&o->cursor));
-	if (order_item(o, &listed, &name) != ST_OK || listed != fields_earliest(c))
+	if (order_item(o, &listed, &name) != ST_OK || listed != get_u64(c->body.data))
 		return parts_damaged("the earliest deadline");
 	for (; o->cursor.valid; ++*parts) {
 		KV_TRY(order_item(o, &listed, &name));

@@ -39,7 +39,7 @@ type_by_name(Slice name)
 Status
 head_decode(Slice value, Head *head)
 {
-	Reader r = reader_of(value.data, value.len), body;
+	Reader r = reader_of(value.data, value.len);
 	uint8_t type = read_u8(&r), form = read_u8(&r);
 
 	*head = (Head){ .count = read_varint(&r) };
@@ -49,13 +49,12 @@ head_decode(Slice value, Head *head)
 	}
 	if (!reader_ok(&r) || type == TYPE_NONE || type > TYPE_LAST || form > FORM_DEADLINES ||
 		(form != FORM_INLINE && head->generation == 0) ||
-		(form == FORM_DEADLINES ? type != TYPE_HASH || reader_left(&r) <= 8
+		(form == FORM_DEADLINES ? type != TYPE_HASH || reader_left(&r) <= FIELDS_ROOT_AT
 								: form == FORM_PARTS && type == TYPE_HASH && reader_left(&r) > 0))
 		return parts_damaged("the head");
 	head->type = (CollectionType) type;
 	head->body = read_bytes(&r, reader_left(&r));
-	body = reader_of(head->body.data, head->body.len);
-	head->earliest = form == FORM_DEADLINES ? read_u64(&body) : UINT64_MAX;
+	head->earliest = form == FORM_DEADLINES ? fields_earliest_in(head->body.data) : UINT64_MAX;
 	return ST_OK;
 }
 

@@ -16,14 +16,6 @@ static const ItemKind element_kinds[] = { [TYPE_HASH] = ITEM_FIELD,
 
 /* ---- reading */
 
-static uint64_t
-shifted(uint64_t ms, int64_t by)
-{
-	int64_t sum = (int64_t) (ms < INT64_MAX / 2 ? ms : INT64_MAX / 2) + by;
-
-	return sum > 0 ? (uint64_t) sum : 1;
-}
-
 typedef struct Walk {
 	Collection *collection;
 	ItemKind kind; /* of the elements */
@@ -46,7 +38,7 @@ visit_element(void *arg, const Element *e)
 		KV_TRY(fields_deadline(w->collection, e->member, &item.time_ms));
 	if (item.time_ms != 0) {
 		item.kind = ITEM_TIMED_FIELD;
-		item.time_ms = shifted(item.time_ms, -w->collection->clock_offset);
+		item.time_ms = fields_shifted(item.time_ms, -w->collection->clock_offset);
 	}
 	return w->visit(w->arg, &item);
 }
@@ -148,7 +140,7 @@ add_element(Collection *c, const Item *item)
 	if (c->count == before)
 		return status_fail(ST_BAD_REQUEST, "a member or a field comes twice");
 	return item->kind == ITEM_TIMED_FIELD
-			   ? fields_set_deadline(c, item->member, shifted(item->time_ms, c->clock_offset))
+			   ? fields_set_deadline(c, item->member, fields_shifted(item->time_ms, c->clock_offset))
 			   : ST_OK;
 }
 

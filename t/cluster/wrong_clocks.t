@@ -215,7 +215,9 @@ subtest 'ranges move after the correction' => sub {
 	my $key = $shards->key_of('a');
 	my $slot = Kvd::Shards::slot($key);
 	my $at = now_ms() + 1000 * HOUR;
+	my ($hash, @fields) = ("{$key}hash", 'first');
 	redis($ahead, 'SET', $key, 'v', 'PXAT', $at);
+	redis($ahead, 'HSETEX', $hash, 'PXAT', $at, qw(FIELDS 1 first 1));
 	for my $target ($right, $ahead) {
 		my $name = $target->name;
 		is($ahead->kvctl('shard', 'move', $name, "$slot-$slot")->{code}, 0, "a move to $name begins");
@@ -223,6 +225,12 @@ subtest 'ranges move after the correction' => sub {
 		Kvd::Shards::wait_moves($ahead);
 		is(redis($target, 'PEXPIRETIME', $key), $at, 'the key keeps its deadline');
 		has_its_ttl($target, $key, 0, $at, $at, 'and its TTL');
+		push @fields, $name;
+		redis($target, 'HSETEX', $hash, 'PXAT', $at, qw(FIELDS 1), $name, 1);
+		redis($target, 'HSETEX', $hash, qw(PX 1 FIELDS 1 brief 1));
+		comes_true(sub { !redis($target, 'HEXISTS', $hash, 'brief') }, 'a field expires there');
+		is_deeply(redis($target, 'HPEXPIRETIME', $hash, 'FIELDS', scalar @fields, @fields), [ ($at) x @fields ],
+			'and the others keep their deadlines');
 	}
 	is(metric($right, 'clock.offset_ms'), 0, 'the other shard has stayed in the present');
 };

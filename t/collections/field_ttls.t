@@ -205,28 +205,31 @@ like($cluster->leader->kvctl(qw(cluster check))->{code}, qr/\A0\z/, 'the replica
 
 say_why('Deadlines move to another shard, whose reaper then minds them.');
 my ($home, $second) = map { Kvd::Test->new($_)->init(port => keep_port())->start } qw(home second);
+sub shard { my $r = $home->kvctl('shard', @_); return $r->{code} == 0 ? $r->{out} : die "shard @_: $r->{err}" }
+sub move_key { my $slot = Kvd::Shards::slot($_[0]); return shard('move', $_[1], "$slot-$slot") }
+shard(qw(add second), '127.0.0.1:' . $second->port);
 $r = Kvd::Redis->new($home->port);
-must($r, [qw(HSET m plain 1)], [ qw(HSETEX m PXAT), LATER, qw(FIELDS 1 a 1) ], [qw(HSETEX n PX 2000 FIELDS 1 a 1)]);
-$home->kvctl(qw(shard add second), '127.0.0.1:' . $second->port);
-$home->kvctl(qw(shard move second), "$_-$_") for map { Kvd::Shards::slot($_) } qw(m n);
+must($r, [qw(HSET m plain 1)], [ qw(HSETEX m PXAT), LATER, qw(FIELDS 1 a 1) ]);
+$reaper = Kvd::Shards::hold($home, 'reaper');
+must($r, [qw(HSETEX {m}n PX 1000 FIELDS 1 a 1)]);
+move_key(m => 'second');
 Kvd::Shards::wait_moves($home);
+kill 'CONT', $reaper;
 $r = Kvd::Redis->new($second->port);
 is(text_of($r->call(qw(HPEXPIRETIME m FIELDS 2 a plain))), LATER . ' -1', 'with its deadlines');
-ok(poll_until(sub { !$r->call(qw(EXISTS n)) }, 60, 'the hash to go'), 'and they end there');
+ok(poll_until(sub { !$r->call(qw(EXISTS {m}n)) }, 60, 'the hash to go'), 'and they end there');
 
 SKIP: {
 	my ($programs, $why) = release_programs('895a344e');
 	skip $why, 2 if !defined $programs;
 	say_why('The last release would take such a hash for a damaged one.');
 	my $old = do { local $ENV{KVD_BIN} = $programs; Kvd::Test->new('old')->init(port => keep_port())->start };
-	$home->kvctl(qw(shard add old), '127.0.0.1:' . $old->port);
+	shard(qw(add old), '127.0.0.1:' . $old->port);
 	$r = Kvd::Redis->new($home->port);
 	must($r, [ qw(HSETEX o PXAT), LATER, qw(FIELDS 1 a 1) ]);
-	my $slot = Kvd::Shards::slot('o');
-	$home->kvctl(qw(shard move old), "$slot-$slot");
-	ok(poll_until(sub { $home->kvctl(qw(shard moves))->{out} =~ /cannot write/ }, 60, 'the refusal'),
-		'so it gets none');
-	$home->kvctl(qw(shard cancel));
+	move_key(o => 'old');
+	ok(poll_until(sub { shard('moves') =~ /cannot write/ }, 60, 'the refusal'), 'so it gets none');
+	shard('cancel');
 	Kvd::Shards::wait_moves($home);
 	is(text_of($r->call(qw(HPEXPIRETIME o FIELDS 1 a))), LATER, 'the hash stays where it is');
 }

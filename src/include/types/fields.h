@@ -3,8 +3,9 @@
  *
  * Inline, the body has each field after its varint length, and in a hash the value after it in the same way. A hash
  * keeps the order of arrival. A set has its integers first, in their order. With parts, the body is empty and the
- * fields are a table (types/table.h). A hash whose fields have deadlines has parts, and its body is the earliest
- * deadline (u64) and the root of a tree of them. Deadlines are log time in ms.
+ * fields are a table (types/table.h). A hash whose fields have deadlines has parts. Its body is the earliest stored
+ * deadline (u64), a shift (i64) and the root of a tree of them. A stored deadline plus the shift is log time in ms, so
+ * a move to a shard with another log time changes only the head (rule T5). These functions take and give log time.
  *
  * Slices that these functions give live until the next change of the collection, or until parts_forget(). Their
  * arguments must not point into the collection that they change.
@@ -12,7 +13,6 @@
 #ifndef TYPES_FIELDS_H
 #define TYPES_FIELDS_H
 
-#include "common/coding.h"
 #include "types/collection.h"
 
 /* NOT_FOUND. */
@@ -34,6 +34,16 @@ KV_CHECK Status fields_move_to_table(Collection *c);
 
 /* ---- field_deadlines.c */
 
+#define FIELDS_SHIFT_AT 8 /* in the body */
+#define FIELDS_ROOT_AT 16
+
+/* The result is a deadline again: it is at least 1, and far from any overflow. */
+uint64_t fields_shifted(uint64_t deadline, int64_t by_ms);
+/* REQUIRES the body of a hash with deadlines. */
+uint64_t fields_earliest_in(const uint8_t *body);
+/* Moves all deadlines of fields, if this head has any. CORRUPT. */
+KV_CHECK Status fields_shift_head(Buf *head, int64_t by_ms);
+
 static inline bool
 fields_have_deadlines(const Collection *c)
 {
@@ -44,7 +54,7 @@ fields_have_deadlines(const Collection *c)
 static inline uint64_t
 fields_earliest(const Collection *c)
 {
-	return fields_have_deadlines(c) ? get_u64(c->body.data) : UINT64_MAX;
+	return fields_have_deadlines(c) ? fields_earliest_in(c->body.data) : UINT64_MAX;
 }
 
 /* 0: the field has none, or is not there. */

@@ -10,6 +10,7 @@
 #include "replication/mapper.h"
 #include "replication/shard_link.h"
 #include "storage/op.h"
+#include "types/fields.h"
 
 #define STEP_HEAD 8 /* action, three times 0, u32 deadline */
 #define STEP_MS 5000
@@ -27,6 +28,7 @@ static struct {
 	bool agreed;      /* the two shards' wall times have been equal during this move */
 	int64_t shift_ms; /* what turns a log time of the source into one of this shard */
 	Buf shifted;      /* the operations of a page after that */
+	Buf head;         /* of one of them */
 	uint32_t clients;
 } source = { .link = SHARD_LINK_CLOSED };
 
@@ -50,6 +52,7 @@ source_leave(void)
 	buf_free(&source.request);
 	buf_free(&source.page);
 	buf_free(&source.shifted);
+	buf_free(&source.head);
 }
 
 uint64_t
@@ -176,6 +179,11 @@ decode_page(CopyPage *page, Slice answer)
 		KV_TRY(op_decode(&r, &op));
 		if ((op.flags & OP_AT) != 0)
 			op.ttl_ms = logclock_shift(op.ttl_ms, source.shift_ms);
+		if ((op.flags & OP_TYPED) != 0 && (op.flags & OP_NEWER_HEAD) != 0) {
+			KV_TRY(buf_set(&source.head, op.value));
+			KV_TRY(fields_shift_head(&source.head, source.shift_ms));
+			op.value = slice_buf(&source.head);
+		}
 		KV_TRY(op_encode(&source.shifted, &op));
 	}
 	page->ops = slice_buf(&source.shifted);

@@ -221,6 +221,20 @@ random_step_with_deadlines(Model *m, uint64_t *deadlines, Prng *g, int fields)
 	assert_int_equal(fields_earliest(c), earliest_from(deadlines, 0));
 }
 
+/* As a move to a shard whose log time differs does it. */
+static void
+shift_all(uint64_t *deadlines, int64_t by)
+{
+	Buf head = { 0 };
+
+	OK(head_encode(c, &head));
+	OK(fields_shift_head(&head, by));
+	OK(collection_load(c, slice_buf(&head)));
+	buf_free(&head);
+	for (int i = 0; i < FIELDS; i++)
+		deadlines[i] += deadlines[i] != 0 ? (uint64_t) by : 0;
+}
+
 static void
 deadlines_agree_with_an_array(void **state)
 {
@@ -240,6 +254,8 @@ deadlines_agree_with_an_array(void **state)
 			memory_parts_next_command(&memory);
 			if (step % 50 == 0)
 				check_all(&m);
+			if (step % 400 == 200)
+				shift_all(deadlines, round % 4 < 2 ? 77 : -77);
 		}
 		for (int i; (i = check_first_due(deadlines, 0, UINT64_MAX - 1)) >= 0; deadlines[i] = 0) {
 			OK(fields_remove(c, field_of(i)));
