@@ -51,6 +51,10 @@ open_key(0);
 shows('#elements td', qr{\A<b>name</b>\|\\xff\z}, 'a hash');
 is($page->run("[...document.querySelectorAll('dialog button, dialog textarea')].filter((e) => e.offsetParent)"
 	. '.map((e) => e.textContent).join()'), 'Delete,Close', '... cannot be saved');
+must($redis, [qw(HSETEX hash EX 907000 FIELDS 1 brief 1)]);
+open_key(0);
+shows('#elements td', qr/\|brief\|1\|10 d 11 h\z/, 'a field with a TTL');
+is($page->text('#elements th'), 'Field|Value|Expires in', '... has a column for it');
 open_key(2);
 shows('#elements td', qr/\A1-1\|a: 1, b: 2\z/, 'a stream, without its groups');
 open_key(4);

@@ -3,6 +3,7 @@
  */
 import { wordText } from './call.js';
 import { fill, make, setText } from './dom.js';
+import { formatSpan } from './format.js';
 import { groupsOf } from './groups.js';
 import { readElements, sentence } from './server.js';
 
@@ -49,11 +50,22 @@ export class Elements {
 		this.rows = make('tbody');
 		this.note = make('p', { class: 'note', role: 'status' });
 		this.more = make('button', { type: 'button', onclick: () => void this.loadMore() }, 'Show more');
-		const headings = HEADINGS[first.collection].map((name) => make('th', { scope: 'col' }, name));
+		this.headings = make('tr', {}, ...HEADINGS[first.collection].map((name) => make('th', { scope: 'col' }, name)));
 		const table = make('div', { id: 'elements', tabindex: 0, role: 'region', 'aria-label': 'Elements' },
-			make('table', {}, make('thead', {}, make('tr', {}, ...headings)), this.rows), this.note, this.more);
+			make('table', {}, make('thead', {}, this.headings), this.rows), this.note, this.more);
 		this.element = make('div', {}, table, first.collection === 'stream' && groupsOf(key));
 		this.add(first);
+	}
+
+	/**
+	 * The column appears with the first field that has a TTL.
+	 * @param {HTMLElement} row
+	 * @param {number} deadline  ms since 1970
+	 */
+	addTtl(row, deadline) {
+		if (this.headings.childElementCount === HEADINGS.hash.length)
+			this.headings.append(make('th', { scope: 'col' }, 'Expires in'));
+		row.append(make('td', {}, formatSpan(Math.max(deadline - Date.now(), 0))));
 	}
 
 	/**
@@ -64,7 +76,10 @@ export class Elements {
 		const before = this.rows.childElementCount;
 		page.elements.slice(0, page.count - before).forEach((element, i) => {
 			const cells = cellsOf(page.collection, element, before + i);
-			this.rows.append(make('tr', {}, ...cells.map((text) => make('td', { class: 'value' }, text))));
+			const row = make('tr', {}, ...cells.map((text) => make('td', { class: 'value' }, text)));
+			if (page.collection === 'hash' && element.expires_ms)
+				this.addTtl(row, element.expires_ms);
+			this.rows.append(row);
 		});
 		this.next = this.rows.childElementCount < page.count ? page.next || null : null;
 		this.more.hidden = !this.next;
