@@ -21,7 +21,7 @@ Each rule has a function that returns what contradicts it, and one that spoils a
 use strict;
 use warnings;
 use Exporter 'import';
-use List::Util qw(max);
+use List::Util qw(max min);
 use Storable qw(dclone);
 use Kvd::Histories::Cycles;
 use Kvd::Test;
@@ -92,6 +92,14 @@ sub ttls
 			$_->[0]{ttl} }
 		grep { $_->[1]{end} < $_->[0]{start} + SURE_SHARE * $_->[0]{ttl} }
 		map { pairs(by(start => @$_)) } grouped(key => all($_[0], 'taken'));
+}
+
+sub expired_fields
+{
+	return map {
+		my $gone = min(map { $_->{end} } grep { !$_->{there} } @$_);
+		map { 'a field is back: ' . shown($_) } grep { $_->{there} && defined $gone && $_->{start} > $gone } @$_;
+	} grouped(name => all($_[0], 'field'));
 }
 
 # Workers move jobs to a second list, so the two lists have each job even if an answer was lost.
@@ -168,6 +176,15 @@ sub early_expiry
 	return;
 }
 
+sub returned_field
+{
+	my ($h) = @_;
+	my ($gone) = grep { !$_->{there} } all($h, 'field');
+	die "no field has expired\n" if !$gone;
+	push @{ $h->{field} }, { %$gone, there => 1, map { $_ => $gone->{end} + 1 } qw(start end) };
+	return;
+}
+
 sub second_holder
 {
 	my ($h) = @_;
@@ -182,6 +199,7 @@ my @RULES = (
 	[ 'watchers get each event once and in order', \&events, sub { splice @{ $_[0]{event} }, 1, 1 } ],
 	[ 'a transaction sees one moment', \&one_moment, sub { @{ $_[0]{expiring}[0] }{qw(read sum)} = (100, 1) } ],
 	[ 'no TTL ends early', \&ttls, \&early_expiry ],
+	[ 'an expired field never comes back', \&expired_fields, \&returned_field ],
 	[ 'each job is handed out once and in order', \&queue, sub { push @{ $_[0]{pop} }, $_[0]{pop}[0] } ],
 	[ 'a conditional write has one winner', \&races, sub { push @{ $_[0]{won} }, $_[0]{won}[0] } ],
 	[ 'no waiter is kept waiting in vain', \&waiters, sub { @{ $_[0]{wait}[0] }{qw(got pushed)} = ('nil', -60) } ],

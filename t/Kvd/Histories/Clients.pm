@@ -39,6 +39,7 @@ use constant {
 	LISTS_LAST_S => 2,  # then they use the next ones, so that reads stay short
 	LONG_LIST => 3000,  # searching it takes so long that a short TTL may end meanwhile
 	TIMED_KEYS => 6,
+	FIELD_TTL_MS => 150,
 	BLOCK_S => 15,
 	LEASE_S => 3,
 	OLD_KEYS => 20,
@@ -241,6 +242,29 @@ sub race
 		[ 'HSET', "$key.third", $n, 1 ]);
 }
 
+sub look_at_field
+{
+	my ($c, $redis, $field) = @_;
+	my ($key, $ttl) = (TAG . 'fields', 1 + int rand FIELD_TTL_MS);
+	my ($command, @options) = @{ pick(['HMGET'], [qw(HPTTL FIELDS 1)], [ 'HPEXPIRE', $ttl, qw(FIELDS 1) ],
+		[ qw(HGETEX PX), $ttl, qw(FIELDS 1) ]) };
+	my $start = now();
+	my $there = (call($redis, $command, $key, @options, $field)->[0] // -2) == -2 ? 0 : 1;
+	record($c, 'field', name => $field, by => $command, there => $there, start => $start, end => now());
+	return $there;
+}
+
+# Several clients read and renew the newest field around its deadline. No field is set twice.
+sub renew_field
+{
+	my ($c) = @_;
+	my $field = call(redis($c), 'GET', TAG . 'newest');
+	return if defined $field && grep { look_at_field($c, $_, $field) } redis($c), elsewhere($c);
+	$field = "$c->{number}." . ++$c->{count};
+	return multi(redis($c), [ 'HSETEX', TAG . 'fields', 'PX', FIELD_TTL_MS, qw(FIELDS 1), $field, 1 ],
+		[ 'SET', TAG . 'newest', $field ]);
+}
+
 sub produce
 {
 	my ($c) = @_;
@@ -317,6 +341,7 @@ my @CLIENTS = (
 	{ name => 'expirer', step => \&expire_inside, copies => 1, pause => 0.05 },
 	{ name => 'taker', step => \&take_expired, copies => 1, pause => 0.04 },
 	{ name => 'racer', step => \&race, copies => 2, pause => 0.1 },
+	{ name => 'renewer', step => \&renew_field, copies => 2, pause => 0.1 },
 	{ name => 'producer', step => \&produce, copies => 1, pause => 0.05 },
 	{ name => 'worker', step => \&work, copies => 2, pause => 0 },
 	{ name => 'waiter', step => \&wait_for_job, copies => 'each', pause => 0.1 },

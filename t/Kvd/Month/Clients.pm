@@ -27,7 +27,7 @@ use Kvd::Redis;
 use Kvd::Test;
 use Kvd::Tls;
 
-use constant { PATIENCE_S => 60, CENTURY_S => 100 * 365 * 86400 };
+use constant { PATIENCE_S => 60, CENTURY_S => 100 * 365 * 86400, FIELDS_A_ROUND => 4 };
 
 sub redis { my ($node, @command) = @_; return Kvd::Redis->new($node->port)->call(@command) }
 
@@ -219,6 +219,29 @@ sub take_both
 	return;
 }
 
+# Each mark is a field for a minute. A field that was seen gone takes no new TTL. The field "stays" outlasts every leap.
+sub try_fields
+{
+	my ($c, $mark) = @_;
+	my $answer = sub { redis($c->{node}, $_[0], $c->{key}, @_[ 1 .. $#_ - 1 ], qw(FIELDS 1), $_[-1])->[0] // 'nil' };
+	for my $field (sort keys %{ $c->{is_gone} }) {
+		die "$field is back\n" if $c->{is_gone}{$field} && $answer->('HEXPIRE', 60, $field) != -2;
+		$c->{is_gone}{$field} = $answer->('HTTL', $field) == -2;
+	}
+	die "the lasting field is gone\n" if $answer->(qw(HGETEX EX), CENTURY_S, 'stays') ne '1';
+	write_at($c, 'HSETEX', $c->{key}, qw(EX 60 FIELDS 1), $mark, 1);
+	$c->{is_gone}{$mark} = 0;
+	return;
+}
+
+sub finish_fields
+{
+	my ($c) = @_;
+	my @left = grep { $_ ne 'stays' } @{ redis($c->{node}, 'HKEYS', $c->{key}) };
+	die "these fields have not expired: @left\n" if @left > FIELDS_A_ROUND;
+	return;
+}
+
 sub wait_for_entry
 {
 	my ($c) = @_;
@@ -374,6 +397,8 @@ our @CLIENTS = (
 		resume => sub { connect_counter(@_) if !eval { $_[0]{redis}->is_quiet } } },
 	{ name => 'conditional writes', key => 'held', start => sub { take_both($_[0], 'first') },
 		try => \&try_conditions },
+	{ name => 'fields with TTLs', key => 'fields', try => \&try_fields, finish => \&finish_fields,
+		start => sub { write_at($_[0], 'HSETEX', $_[0]{key}, 'EX', CENTURY_S, qw(FIELDS 1 stays 1)) } },
 	{ name => 'a worker on a list', key => 'jobs', start => \&wait_for_job,
 		resume => sub { leave(@_); wait_for_job(@_) },
 		try => sub { write_at($_[0], 'RPUSH', $_[0]{key}, $_[1]); expect_mark(@_); wait_for_job($_[0]) } },
