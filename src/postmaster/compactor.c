@@ -11,6 +11,7 @@
 #include "port/child.h"
 #include "port/clock.h"
 #include "postmaster_internal.h"
+#include "replication/replstate.h"
 #include "replication/snapshot.h"
 #include "storage/hold.h"
 #include "storage/kvstore.h"
@@ -46,6 +47,16 @@ look_at_holds(void)
 	return hold_look();
 }
 
+/* A node can get new tables from other members, but only while it runs. The view has no members just after a start. */
+static bool
+may_be_repaired(void)
+{
+	static ReplView view;
+
+	replstate_view(&view);
+	return config.peer_port != 0 && view.n != 1 && atomic_load(&nodestate()->damaged) != 0;
+}
+
 static Status
 step(uint64_t *nap_us)
 {
@@ -55,6 +66,12 @@ step(uint64_t *nap_us)
 
 	sweep(); /* first: behind a step that failed it would replace the words that say why */
 	st = kvstore_compactor_step(&did);
+	if (st == ST_CORRUPT && may_be_repaired()) {
+		elog(LOG_LEVEL_ERROR, "compactions pause until this node is repaired: %s", status_detail());
+		kvstore_compactor_pause_merges();
+		*nap_us = NAP_US;
+		return ST_OK;
+	}
 	if (st == ST_OK)
 		st = look_at_holds();
 	*nap_us = did ? 0 : pages_us < NAP_US ? pages_us : NAP_US;

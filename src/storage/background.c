@@ -12,6 +12,7 @@
 #include "history/history_internal.h"
 #include "ipc/delegate.h"
 #include "ipc/epoch.h"
+#include "ipc/nodestate.h"
 #include "ipc/procslot.h"
 #include "kvstore_internal.h"
 #include "move/shard_internal.h"
@@ -395,10 +396,21 @@ tidy_unless_damaged(bool *did)
 	return ST_OK;
 }
 
+static bool merges_paused;
+
+void
+kvstore_compactor_pause_merges(void)
+{
+	merges_paused = true;
+}
+
 /* What may bring space back, or is otherwise less urgent than a flush. */
 static Status
 after_flush(bool *did)
 {
+	merges_paused = merges_paused && atomic_load(&nodestate()->damaged) != 0;
+	if (merges_paused)
+		return ST_OK;
 	KV_TRY(purge(did));
 	if (!*did && atomic_load(&kvs->no_space))
 		KV_TRY(reclaim(did));

@@ -20,7 +20,7 @@ my ($bad, $other) = $cluster->followers;
 $leader->kvctl(qw(put k v));
 $cluster->wait_settled;
 is($bad->kvctl('checkpoint')->{code}, 0, 'a follower has a table');
-my $compactor = Kvd::Shards::hold($bad, 'compactor'); # a compaction that meets the damage stops the node
+my $compactor = Kvd::Shards::hold($bad, 'compactor'); # so the table stays
 my ($table) = reverse sort glob $bad->dir . '/tables/*.kvt';
 open my $file, '+<:raw', $table or die "$table: $!\n";
 sysseek $file, 10, 0;

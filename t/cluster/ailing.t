@@ -130,7 +130,7 @@ subtest 'a damaged block' => sub {
 	$bad->kvctl(qw(put a0 v)); # in a session, so the first block of the table has what /metrics counts
 	$cluster->wait_settled;
 	is($bad->kvctl('checkpoint')->{code}, 0, 'the leader has a table');
-	my $compactor = Kvd::Shards::hold($bad, 'compactor'); # a compaction that meets the damage stops the node
+	my $compactor = Kvd::Shards::hold($bad, 'compactor'); # so the table stays
 	my ($table) = reverse sort glob $bad->dir . '/tables/*.kvt';
 	open my $file, '+<:raw', $table or die "$table: $!\n";
 	sysseek $file, 10, 0;
@@ -144,9 +144,13 @@ subtest 'a damaged block' => sub {
 	is(Kvd::Redis->new($bad->port)->call(qw(GET a0)), 'v', 'another node leads, and has the key');
 	is(page($bad, '/metrics')->{code}, 200, '/metrics answers');
 	says_so($bad, qr/has a damaged table/, 'kvd_damaged');
-	is($cluster->kvctl('cluster', 'repair', $bad->name)->{code}, 0, 'the advice works');
-	$cluster->wait_for(sub { $bad->log =~ /fetching the leader's tables.*restart/s }, 60, 'tables to be fetched');
 	kill 'CONT', $compactor;
+	$cluster->wait_for(sub {
+		$leader->client->put($_, 'v') for 'a', 'b';
+		$bad->kvctl('checkpoint');
+		return $bad->log =~ /compactions pause until this node is repaired: tables.*damaged block/;
+	}, 120, 'a compaction to meet the damage');
+	is($cluster->kvctl('cluster', 'repair', $bad->name)->{code}, 0, 'the node goes on running, so the advice works');
 	$cluster->wait_for(sub { $bad->log =~ /installed the tables/ }, 60, 'tables to be installed');
 	recovers($bad);
 };

@@ -30,7 +30,7 @@ $leader->client->put('new', 'v');
 $cluster->wait_settled;
 is(page('/v1/kv/new?freshness=local')->{body}, 'v', 'the node has the key');
 
-my $compactor = Kvd::Shards::hold($bad, 'compactor'); # a compaction that meets the damage stops the node
+my $compactor = Kvd::Shards::hold($bad, 'compactor'); # so the table stays
 my ($table) = reverse sort glob $bad->dir . '/tables/*.kvt';
 open my $file, '+<:raw', $table or die "$table: $!\n";
 sysseek $file, (-s $table) / 2, 0;

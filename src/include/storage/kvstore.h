@@ -303,9 +303,11 @@ KV_CHECK Status kvstore_compactor_open(void);
  * writes out memtables that have become full. NO_SPACE, OUT_OF_MEMORY (also: the list of tables does not fit
  * metadata_size) and BUSY may pass: what was being made is given up, nothing is lost, call again later. A merge for
  * which there is no room is put off without a failure. Anything else, CORRUPT or IO_ERROR above all, is for good: the
- * node has to stop. *did is not said then.
+ * node has to stop, or to pause its merges. *did is not said then.
  */
 KV_CHECK Status kvstore_compactor_step(bool *did);
+/* Later steps only write out memtables, for as long as the node counts as damaged. */
+void kvstore_compactor_pause_merges(void);
 /*
  * WAL writer: flush unwaited work, segments ahead, durable mark, retire, reap dead slots. Then sleep on the
  * own slot for sleep_ms.
