@@ -83,7 +83,7 @@ ok(!-e "$dir/missing", '... and nothing was made');
 my $control = slurp("$dir/fresh/kvd.control");
 for my $at (0, 8, 20, length($control) - 1) {
 	my $damaged = $control;
-	substr($damaged, $at, 1) ^= "\x04";
+	substr($damaged, $at, 1) ^= "\x40";
 	spew("$dir/fresh/kvd.control", $damaged);
 	$r = run_command($kvd, '-D', "$dir/fresh", '-p', '0', '--check');
 	is($r->{code}, $at <= 8 ? 1 : 3, "kvd.control with a flipped bit at $at: another or a newer kvd's, or damage");

@@ -757,7 +757,8 @@ resp_handle(Client *c)
 	k->router.tries = (RouteTries){ 0 };
 	k->parser.max_value = longest_argument(k);
 	k->parser.room = op_key_before();
-	key_use_ignore(k->no_touch);
+	if (k->no_touch)
+		key_use_ignore(true);
 	do {
 		while (st == ST_OK && !k->router.rewinds && !c->closing && c->in_at < c->in.len && !stops_early(k) &&
 			   next_request(k, &st))
@@ -766,7 +767,8 @@ resp_handle(Client *c)
 		if (st == ST_OK && !k->router.rewinds)
 			st = finish(k);
 	} while (go_back(k, &st));
-	key_use_ignore(false);
+	if (k->no_touch)
+		key_use_ignore(false);
 	op_end_read(c);
 	resp_timing_end(k, true);
 	renew_card(k);
