@@ -5,12 +5,9 @@
 
 #ifdef WITH_LUA
 
-#include <math.h>
-#include <stdio.h>
-
+#include "common/double_text.h"
 #include "common/elog.h"
 #include "common/escape.h"
-#include "common/integer.h"
 #include "interpreter.h"
 
 #define LOGGED_MAX 1024 /* bytes of a message */
@@ -38,13 +35,12 @@ static void
 number_to_string(lua_State *L, int index)
 {
 	double d = lua_tonumber(L, index);
-	size_t sign = signbit(d) ? 1 : 0;
-	char text[40] = "-";
+	char text[DOUBLE_TEXT_MAX];
 
-	if (fabs(d) < 0x1p53 && fabs(d) == (double) (uint64_t) fabs(d))
-		text[sign + integer_format_u64((uint64_t) fabs(d), text + sign)] = '\0';
+	if (interpreter_of(L)->host->as_7_0)
+		(void) double_text(d, DIGITS_ALL, text);
 	else
-		snprintf(text, sizeof text, "%.17g", d);
+		(void) double_text(d == 0 ? 0 : d, DIGITS_FEWEST, text); /* never "-0" */
 	lua_pushstring(L, text);
 	lua_replace(L, index);
 }
@@ -214,7 +210,7 @@ redis_log(lua_State *L)
 	if (!lua_isnumber(L, 1))
 		return raise_error(L, "First argument must be a number (log level).");
 	if (level < 0 || level >= LOG_LEVELS)
-		return raise_error(L, "Invalid debug level.");
+		return raise_error(L, in->host->as_7_0 ? "Invalid debug level." : "Invalid log level.");
 	messages = count_message(level, in->host->second);
 	if (messages == LOG_LINES_MAX + 1)
 		elog(levels[level],
@@ -242,7 +238,8 @@ redis_set_repl(lua_State *L)
 	int64_t flags = whole_number(lua_tonumber(L, 1));
 
 	if (lua_gettop(L) != 1)
-		return raise_error(L, "redis.set_repl() requires two arguments."); /* as Redis says */
+		return raise_error(L, interpreter_of(L)->host->as_7_0 ? "redis.set_repl() requires two arguments."
+															  : "redis.set_repl() requires one argument.");
 	if (flags < 0 || flags > 3)
 		return raise_error(L,
 						   "Invalid replication flags. Use REPL_AOF, REPL_REPLICA, REPL_ALL or REPL_NONE.");
@@ -303,11 +300,8 @@ static const struct {
 	const char *name;
 	int value;
 } numbers[] = {
-	{ "LOG_DEBUG", 0 },  { "LOG_VERBOSE", 1 },
-	{ "LOG_NOTICE", 2 }, { "LOG_WARNING", 3 },
-	{ "REPL_NONE", 0 },  { "REPL_AOF", 1 },
-	{ "REPL_SLAVE", 2 }, { "REPL_REPLICA", 2 },
-	{ "REPL_ALL", 3 },   { "REDIS_VERSION_NUM", 0x07000f },
+	{ "LOG_DEBUG", 0 }, { "LOG_VERBOSE", 1 }, { "LOG_NOTICE", 2 },   { "LOG_WARNING", 3 }, { "REPL_NONE", 0 },
+	{ "REPL_AOF", 1 },  { "REPL_SLAVE", 2 },  { "REPL_REPLICA", 2 }, { "REPL_ALL", 3 },
 };
 
 void
@@ -324,7 +318,9 @@ lib_redis_open(lua_State *L, Globals which)
 		lua_pushinteger(L, numbers[i].value);
 		lua_setfield(L, -2, numbers[i].name);
 	}
-	lua_pushliteral(L, "7.0.15");
+	lua_pushinteger(L, interpreter_of(L)->host->version_number);
+	lua_setfield(L, -2, "REDIS_VERSION_NUM");
+	lua_pushstring(L, interpreter_of(L)->host->version);
 	lua_setfield(L, -2, "REDIS_VERSION");
 }
 

@@ -1,5 +1,5 @@
 /*
- * replies.c - answers of commands as Lua values, and the value of a script as an answer. Both as in Redis 7.0.
+ * replies.c - answers of commands as Lua values, and the value of a script as an answer. Both as in Redis.
  */
 #include "script/script.h"
 
@@ -9,6 +9,7 @@
 #include <stdio.h>
 #include <stdlib.h>
 
+#include "common/double_text.h"
 #include "common/integer.h"
 #include "common/redis_wire.h"
 #include "interpreter.h"
@@ -224,10 +225,10 @@ static bool
 put_double(Writer *w)
 {
 	double d = lua_tonumber(w->L, -1);
-	char text[40] = "nan";
+	char text[DOUBLE_TEXT_MAX] = "nan";
 
 	if (!isnan(d))
-		snprintf(text, sizeof text, "%.17g", d);
+		(void) double_text(d, interpreter_of(w->L)->host->as_7_0 ? DIGITS_ALL : DIGITS_FEWEST, text);
 	if (w->resp3)
 		put_line(w, ",", slice_str(text));
 	else

@@ -301,12 +301,19 @@ encoding(Collection *c, const EncodingLimits *limits, const char **name)
 	uint64_t longest = (uint64_t) limits->hash_max_listpack_value;
 	int64_t most = is_hash ? limits->hash_max_listpack_entries : limits->set_max_intset_entries;
 	Status st = ST_OUT_OF_RANGE;
+	bool packed = is_hash;
 
 	if (c->count <= (uint64_t) most)
 		st = collection_each(c, 0, c->count, is_hash ? is_short_pair : is_integer, &longest);
+	if (st == ST_OUT_OF_RANGE && !is_hash && limits->packs_sets_and_lists &&
+		c->count <= (uint64_t) limits->set_max_listpack_entries) {
+		packed = true;
+		longest = (uint64_t) limits->set_max_listpack_value;
+		st = collection_each(c, 0, c->count, is_short_pair, &longest);
+	}
 	*name = st != ST_OK                ? "hashtable"
 			: fields_have_deadlines(c) ? "listpackex"
-			: is_hash                  ? "listpack"
+			: packed                   ? "listpack"
 									   : "intset";
 	return st == ST_OUT_OF_RANGE ? ST_OK : st;
 }

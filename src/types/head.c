@@ -8,7 +8,7 @@
 #include "common/coding.h"
 #include "types/fields.h"
 
-enum { FORM_INLINE, FORM_PARTS, FORM_DEADLINES };
+enum { FORM_INLINE, FORM_PARTS, FORM_DEADLINES, FORM_ACTIVE_TIMES };
 
 #define HEAD_FIXED_MAX 30 /* bytes before the body */
 
@@ -47,12 +47,14 @@ head_decode(Slice value, Head *head)
 		head->generation = read_u64(&r);
 		head->next_page = read_varint(&r);
 	}
-	if (!reader_ok(&r) || type == TYPE_NONE || type > TYPE_LAST || form > FORM_DEADLINES ||
+	if (!reader_ok(&r) || type == TYPE_NONE || type > TYPE_LAST || form > FORM_ACTIVE_TIMES ||
 		(form != FORM_INLINE && head->generation == 0) ||
+		(form == FORM_ACTIVE_TIMES && type != TYPE_STREAM) ||
 		(form == FORM_DEADLINES ? type != TYPE_HASH || reader_left(&r) <= FIELDS_ROOT_AT
 								: form == FORM_PARTS && type == TYPE_HASH && reader_left(&r) > 0))
 		return parts_damaged("the head");
 	head->type = (CollectionType) type;
+	head->has_active_times = form == FORM_ACTIVE_TIMES;
 	head->body = read_bytes(&r, reader_left(&r));
 	head->earliest = form == FORM_DEADLINES ? fields_earliest_in(head->body.data) : UINT64_MAX;
 	return ST_OK;
@@ -71,6 +73,7 @@ head_encode(const Collection *c, Buf *out)
 {
 	uint8_t fixed[HEAD_FIXED_MAX] = { (uint8_t) c->type, collection_is_inline(c)    ? FORM_INLINE
 														 : fields_have_deadlines(c) ? FORM_DEADLINES
+														 : c->has_active_times      ? FORM_ACTIVE_TIMES
 																					: FORM_PARTS };
 	uint8_t *end = put_varint(fixed + 2, c->count);
 
@@ -91,6 +94,7 @@ collection_load(Collection *c, Slice value)
 	c->type = head.type;
 	c->count = head.count;
 	c->exists = true;
+	c->has_active_times = head.has_active_times;
 	c->parts->generation = head.generation;
 	c->parts->next_page = head.next_page;
 	return buf_set(&c->body, head.body);

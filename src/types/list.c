@@ -192,13 +192,29 @@ verify(Collection *c, uint64_t *parts)
 	return st;
 }
 
+/* ElementVisit: take about what the element needs in a listpack from *room. OUT_OF_RANGE: it does not fit. */
+static Status
+take_room(void *room, const Element *e)
+{
+	int64_t *left = room, len = (int64_t) e->member.len;
+
+	*left -= len + (len < 64 ? 2 : 4);
+	return *left >= 0 ? ST_OK : ST_OUT_OF_RANGE;
+}
+
+/* A size from 0 on counts elements, in at most 8 kB. The sizes -1 to -5 stand for 4 kB to 64 kB. */
 static Status
 encoding(Collection *c, const EncodingLimits *limits, const char **name)
 {
-	(void) c;
-	(void) limits;
-	*name = "quicklist";
-	return ST_OK;
+	enum { LISTPACK_FRAME = 7 };
+	int64_t size = limits->list_max_listpack_size;
+	int64_t room = (INT64_C(2048) << (size >= 0 ? 2 : size < -5 ? 5 : -size)) - LISTPACK_FRAME;
+	Status st = ST_OUT_OF_RANGE;
+
+	if (limits->packs_sets_and_lists && (size < 0 || c->count == 1 || c->count <= (uint64_t) size))
+		st = collection_each(c, 0, c->count, take_room, &room);
+	*name = st == ST_OK ? "listpack" : "quicklist";
+	return st == ST_OUT_OF_RANGE ? ST_OK : st;
 }
 
 const TypeOps list_type_ops = { .each = each, .add = add, .verify = verify, .encoding = encoding };

@@ -5,7 +5,8 @@
  *
  *   key                                  value
  *   00 | name                            a group: varint number, last id (16), varint entries read + 1
- *   01 | group | 'c' | name              a consumer: varint number, varint time when it was seen
+ *   01 | group | 'c' | name              a consumer: varint number, varint time when it was seen; unless it was
+ *                                        active then, varint ms since it was + 1 (0: never)
  *   01 | group | 'n' | consumer          the consumer's name
  *   01 | group | 'o' | consumer | id     nothing: the consumer owns this pending entry
  *   01 | group | 'p' | id                a pending entry: varint consumer, varint time of delivery, varint deliveries
@@ -294,6 +295,7 @@ take_consumer(Stream *s, Slice name, StreamConsumer *c)
 
 	c->number = read_varint(&r);
 	c->seen_ms = read_varint(&r);
+	c->inactive_ms = s->collection->has_active_times && reader_left(&r) > 0 ? read_varint(&r) - 1 : 0;
 	KV_TRY(check_value(&r, c->number));
 	return copy_name(s, name, &c->name);
 }
@@ -345,6 +347,10 @@ stream_consumer_put(Stream *s, const StreamGroup *g, StreamConsumer *c)
 	if (is_new)
 		c->number = parts_new_page(s->collection->parts);
 	end = put_varint(put_varint(value, c->number), c->seen_ms);
+	if (c->inactive_ms != 0) {
+		end = put_varint(end, c->inactive_ms + 1);
+		s->collection->has_active_times = true;
+	}
 	KV_TRY(put_item(s, key_of_consumer(&key, g, c->name), slice_of(value, (size_t) (end - value)), is_new));
 	return is_new ? put_item(s, key_of_name(&key, g, c->number), c->name, true) : ST_OK;
 }

@@ -12,8 +12,8 @@ has_gap_from(const Stream *s, StreamId first_id, StreamId id)
 {
 	StreamId deleted = s->counters.max_deleted_id;
 
-	return s->collection->count > 0 && !stream_id_is_zero(deleted) && stream_id_cmp(first_id, deleted) <= 0 &&
-		   stream_id_cmp(id, deleted) <= 0;
+	return s->collection->count > 0 && !stream_id_is_zero(deleted) &&
+		   (s->lag_as_7_4 || stream_id_cmp(first_id, deleted) <= 0) && stream_id_cmp(id, deleted) <= 0;
 }
 
 /* How many entries were added up to this id. That is known at both ends of the stream only. */
@@ -23,7 +23,11 @@ added_up_to(const Stream *s, StreamId first_id, StreamId id)
 	const StreamCounters *n = &s->counters;
 	int to_last = stream_id_cmp(id, n->last_id), to_first = stream_id_cmp(id, first_id);
 
-	if (n->entries_added == 0 || to_last == 0 || (to_last < 0 && s->collection->count == 0))
+	if (n->entries_added == 0 || (to_last <= 0 && s->collection->count == 0))
+		return (int64_t) n->entries_added;
+	if (s->lag_as_7_4 && !stream_id_is_zero(id) && stream_id_cmp(id, n->max_deleted_id) < 0)
+		return STREAM_READ_UNKNOWN;
+	if (to_last == 0)
 		return (int64_t) n->entries_added;
 	if (to_last > 0 || to_first > 0 ||
 		(!stream_id_is_zero(n->max_deleted_id) && stream_id_cmp(n->max_deleted_id, first_id) >= 0))
@@ -34,7 +38,11 @@ added_up_to(const Stream *s, StreamId first_id, StreamId id)
 void
 stream_group_advance(const Stream *s, StreamId first_id, StreamGroup *g, StreamId id)
 {
-	if (g->entries_read != STREAM_READ_UNKNOWN && !has_gap_from(s, first_id, id))
+	bool is_next = s->lag_as_7_4
+					   ? stream_id_cmp(g->last_id, first_id) >= 0 && !has_gap_from(s, first_id, g->last_id)
+					   : !has_gap_from(s, first_id, id);
+
+	if (g->entries_read != STREAM_READ_UNKNOWN && is_next)
 		g->entries_read = (int64_t) ((uint64_t) g->entries_read + 1);
 	else if (s->counters.entries_added > 0)
 		g->entries_read = added_up_to(s, first_id, id);
@@ -45,7 +53,13 @@ bool
 stream_group_lag(const Stream *s, StreamId first_id, const StreamGroup *g, int64_t *lag)
 {
 	int64_t read = g->entries_read;
+	bool all_are_ahead =
+		stream_id_cmp(g->last_id, first_id) < 0 && stream_id_cmp(s->counters.max_deleted_id, first_id) < 0;
 
+	if (s->lag_as_7_4 && (s->collection->count == 0 || all_are_ahead)) {
+		*lag = (int64_t) s->collection->count;
+		return true;
+	}
 	if (s->counters.entries_added == 0 || read == STREAM_READ_UNKNOWN ||
 		has_gap_from(s, first_id, g->last_id))
 		read = added_up_to(s, first_id, g->last_id);

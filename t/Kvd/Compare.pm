@@ -15,7 +15,8 @@ Kvd::Compare - sends the same random commands to kvd and redis-server, and compa
 C<new> takes the two ports and the C<version> of the protocol. C<login> is the user and the password that send the
 commands to kvd. The node must not require a login, and needs the settings C<%Kvd::Compare::EVENTS>.
 
-C<peer> is the kind of the other server, if that is not Redis 7.0: C<redis8> or C<valkey9>.
+C<peer> is the kind of the other server, if that is not Redis 7.0: C<redis74>, C<redis8> or C<valkey9>. The node
+needs the setting that C<answering_as> of L<Kvd::Redis> gives for it.
 
 C<reference> is the port of a node without shortcuts (L<Kvd::Paths>). It gets the same steps, and must agree with
 redis-server, too. The steps are then drawn so that many of them take shortcuts. C<neighbours> are

@@ -45,7 +45,7 @@ use IO::Socket::INET;
 use Kvd::Test;
 
 our @EXPORT = qw(read_answers write_answers answer_is value_of elements start_redis python_with node_with shown
-	wait_for_channels has_lua);
+	wait_for_channels has_lua answering_as set_redis_version);
 
 use constant PATIENCE_S => 60;
 
@@ -364,9 +364,13 @@ sub write_answers
 
 # --- redis-server -----------------------------------------------------------
 
-my %VERSIONS = (redis7 => qr/\ARedis server v=7\.0\./, redis8 => qr/\ARedis server v=8\./,
-	valkey9 => qr/\AValkey server v=9\./);
+my %VERSIONS = (redis7 => qr/\ARedis server v=7\.0\./, redis74 => qr/\ARedis server v=7\.4\./,
+	redis8 => qr/\ARedis server v=8\./, valkey9 => qr/\AValkey server v=9\./);
 our @NEWER = qw(redis8 valkey9);
+our @FROM_7_4 = ('redis74', @NEWER);
+
+# The setting with which kvd is compared with a server of this kind.
+sub answering_as { my ($kind) = @_; return (redis_version => $kind eq 'redis7' ? '7.0' : '7.4') }
 
 # The first server of this kind in any folder of PATH.
 sub redis_program
@@ -398,6 +402,17 @@ sub wait_for_channels
 		my $c = Kvd::Redis->new($node->port);
 		poll_until(sub { ref $c->call(qw(SUBSCRIBE ready)) }, PATIENCE_S, 'the cluster to keep history');
 		$c->call('UNSUBSCRIBE');
+	}
+	return;
+}
+
+sub set_redis_version
+{
+	my ($version, @nodes) = @_;
+	for my $node (@nodes) {
+		die "cannot set redis_version\n" if $node->kvctl(qw(config set redis_version), $version)->{code} != 0;
+		poll_until(sub { Kvd::Redis->new($node->port)->call(qw(INFO server)) =~ /^redis_version:\Q$version/m },
+			PATIENCE_S, "the answers of Redis $version");
 	}
 	return;
 }

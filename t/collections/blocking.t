@@ -141,9 +141,13 @@ sub groups
 	gets($_, 'v: 1-0 f v', 'each group and each reader gets an entry') for @readers;
 	@readers = waiters(map { $read->($_) } qw(one two));
 	run('XGROUP DESTROY v: one');
-	gets($readers[0], 'NOGROUP the consumer group this client was blocked on no longer exists', 'a group goes');
+	my $gone = sub {"NOGROUP No such key 'v:' or consumer group '$_[0]' in XREADGROUP with GROUP option"};
+	my $is_7_0 = $way eq 'redis-server';
+	gets($readers[0],
+		$is_7_0 ? 'NOGROUP the consumer group this client was blocked on no longer exists' : $gone->('one'),
+		'a group goes');
 	run('DEL v:');
-	gets($readers[1], 'UNBLOCKED the stream key no longer exists', 'a stream goes');
+	gets($readers[1], $is_7_0 ? 'UNBLOCKED the stream key no longer exists' : $gone->('two'), 'a stream goes');
 	return;
 }
 

@@ -70,11 +70,12 @@ sub is_refused { return grep {/\A(?:\*1\r\n)?-ERR/} $redis->ask(['MULTI'], $_[0]
 my %is_checked = map { ($_ => 1) } @names;
 my @requests = grep { $is_checked{ lc $_->[0] } }
 	map { @{ $_->{requests} } } map { Kvd::Compare::Steps::draw_round() } 1 .. 12;
-my ($of_redis, $of_kvd) = map { [ $_->ask(map { [ 'COMMAND', 'GETKEYS', @$_ ] } @requests) ] } $redis, $kvd;
+my ($of_redis, $of_kvd) = map { [ $_->ask(map { [ qw(COMMAND GETKEYSANDFLAGS), @$_ ] } @requests) ] } $redis, $kvd;
+s/\+RW\r\n(?=\+update)/+OW\r\n/ for @$of_redis[ grep { $requests[$_][0] eq 'SINTERSTORE' } 0 .. $#requests ];
 my %wrong = map { ($requests[$_][0] => shown("@{ $requests[$_] }: $of_kvd->[$_], not $of_redis->[$_]")) }
 	grep { $of_redis->[$_] ne $of_kvd->[$_] && $of_redis->[$_] !~ /\A-/ && !is_refused($requests[$_]) }
 	0 .. $#requests;
-is(join("\n", values %wrong), '', 'the same keys in ' . @requests . ' random requests');
+is(join("\n", values %wrong), '', 'the same keys and flags in ' . @requests . ' random requests');
 
 is($node->stop, 0, 'the node stops');
 done_testing;

@@ -104,7 +104,7 @@ subtest 'commands on any key' => sub {
 	is_deeply([ sort @{ $r->call(qw(SCAN 0 COUNT 100 TYPE), $_)->[1] } ], [ "$_:large", "$_:small" ], "SCAN TYPE $_")
 		for @TYPES;
 	is_deeply($r->call(qw(SCAN 0 COUNT 100 TYPE string))->[1], ['plain'], 'SCAN TYPE string');
-	is($r->call(qw(OBJECT ENCODING list:large)), 'quicklist', 'OBJECT ENCODING');
+	is($r->call(qw(OBJECT ENCODING list:large)), 'listpack', 'OBJECT ENCODING');
 	fill($r, 'hash', 'big', 2000);
 	cmp_ok($r->call(qw(MEMORY USAGE big)), '>', 40_000, 'MEMORY USAGE has the parts');
 	cmp_ok($c->estimate(start => 'big', end => 'bih')->{bytes}, '>', 40_000, '... and so has ESTIMATE');

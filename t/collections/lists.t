@@ -15,7 +15,7 @@ use Kvd::Test;
 
 use constant { BATCH => 2000, SIZE => $ENV{KVD_SOAK} ? 1_000_000 : 4000 };
 
-my $node = Kvd::Test->new('main')->init->start;
+my $node = Kvd::Test->new('main')->init(answering_as('redis7'))->start;
 my ($c, $r) = ($node->client, Kvd::Redis->new($node->port));
 
 # "parts read, parts written" of one command.

@@ -27,10 +27,11 @@ use constant BUSY_MAX_S => 300 + 10 * ROUNDS;
 $ENV{KVD_SEED} //= 1 if !$ENV{KVD_SOAK} && !$ENV{KVD_ROUNDS};
 $ENV{HOME} = test_dir(); # kvctl must not find a ~/.kvpass
 $ENV{LC_ALL} = 'C';      # Redis sorts by its locale
-my %port = map { ($_ => scalar start_redis($_)) } 'redis7', @Kvd::Redis::NEWER;
-my ($usual_peer) = grep { $port{$_} } 'redis7', @Kvd::Redis::NEWER;
-plan skip_all => 'neither Redis 7.0 or 8 nor Valkey 9 is installed' if !$usual_peer;
+my %port = map { ($_ => scalar start_redis($_)) } 'redis7', @Kvd::Redis::FROM_7_4;
+my ($usual_peer) = grep { $port{$_} } 'redis7', @Kvd::Redis::FROM_7_4;
+plan skip_all => 'neither Redis 7 or 8 nor Valkey 9 is installed' if !$usual_peer;
 my $seed = seed();
+my %SETTINGS = (%Kvd::Compare::EVENTS, answering_as($usual_peer));
 
 sub compare
 {
@@ -42,14 +43,15 @@ sub compare
 	return;
 }
 
-# These comparisons also draw the commands that Redis 7.0 lacks.
+# These comparisons also draw the commands that Redis 7.0 lacks. They leave the nodes with the answers of Redis 7.4.
 sub compare_with_newer
 {
-	my ($node, $what, $version, %options) = @_;
-	for my $peer (@Kvd::Redis::NEWER) {
+	my ($nodes, $what, $version, %options) = @_;
+	set_redis_version('7.4', @$nodes);
+	for my $peer (@Kvd::Redis::FROM_7_4) {
 	SKIP: {
 			skip "$peer is not installed", 1 if !$port{$peer};
-			compare($what, $node, version => $version, peer => $peer, %options);
+			compare($what, $nodes->[0], version => $version, peer => $peer, %options);
 		}
 	}
 	return;
@@ -88,14 +90,14 @@ sub compare_while_busy
 	return;
 }
 
-my $usual = Kvd::Test->new('usual')->init(%Kvd::Compare::EVENTS)->start;
+my $usual = Kvd::Test->new('usual')->init(%SETTINGS)->start;
 compare('usual limits', $usual, version => $_) for 2, 3;
 compare_while_busy($usual);
 compare('as a user with a prefix', $usual, version => 2, login => add_user($usual, 'app', 'k:=rw'));
-compare_with_newer($usual, 'usual limits', 2);
+compare_with_newer([$usual], 'usual limits', 2);
 is($usual->stop, 0, 'the node stops');
 
-sub start_with { return Kvd::Paths::start($_[0], Kvd::Test->new($_[0]{id})->init(%Kvd::Compare::EVENTS)) }
+sub start_with { return Kvd::Paths::start($_[0], Kvd::Test->new($_[0]{id})->init(%SETTINGS)) }
 my $reference = start_with($Kvd::Paths::REFERENCE);
 for my $path (@Kvd::Paths::SHORT) {
 	my $node = start_with($path);
@@ -108,13 +110,14 @@ Kvd::Paths::was_taken($Kvd::Paths::REFERENCE, Kvd::Paths::counters($reference->c
 is($reference->stop, 0, 'the node stops');
 
 $ENV{KVD_TEST_TYPE_LIMITS} = TINY;
-my $tiny = Kvd::Test->new('tiny')->init(%Kvd::Compare::EVENTS)->start;
+my $tiny = Kvd::Test->new('tiny')->init(%SETTINGS)->start;
 compare('tiny limits', $tiny, version => $_) for 2, 3;
-compare_with_newer($tiny, 'tiny limits', 3);
+compare_with_newer([$tiny], 'tiny limits', 3);
 is($tiny->stop, 0, 'the node stops');
 
 $ENV{KVD_TEST_TYPE_LIMITS} = TINY . ',20'; # a transaction that writes more parts is staged
 my $cluster = Kvd::Cluster->new(nodes => 2, proxy => 0, steady => 1, settings => \%Kvd::Compare::EVENTS)->start;
+set_redis_version($SETTINGS{redis_version}, $cluster->nodes);
 my ($follower) = $cluster->followers;
 wait_for_channels($cluster->nodes);
 my $login = add_user($cluster->leader, 'app', 'k:=rw');
@@ -129,7 +132,7 @@ $cluster->kvctl('cluster', 'transfer') if $cluster->leader == $follower;
 $cluster->wait_settled;
 compare('through a follower that pools', $follower, version => 3, rounds => ROUNDS / 2,
 	neighbours => Kvd::Neighbours->at($follower, $cluster->leader));
-compare_with_newer($follower, 'through a follower that pools', 2, rounds => ROUNDS / 2);
+compare_with_newer([ $follower, $cluster->leader ], 'through a follower that pools', 2, rounds => ROUNDS / 2);
 ok($follower != $cluster->leader && Kvd::Paths::counters($follower->client)->{pool}, '... which it has done');
 is($cluster->kvctl('cluster', 'check')->{code}, 0, 'the replicas are equal');
 

@@ -51,7 +51,7 @@ for my $case (
 	[ 'redis LLEN r', 4, qr/WRONGTYPE/ ],
 	[ 'hgetall hash:small', 2, qr/so write: redis hgetall/ ],
 	[ 'redis NOTHING', 4, qr/unknown command/ ],
-	[ 'redis INFO server', 0, qr/^redis_version:7.0.15$/m ],
+	[ 'redis INFO server', 0, qr/^redis_version:7.4.7$/m ],
 	(map { [ "redis $_", 4, qr/about a connection/ ] } 'SUBSCRIBE a', 'AUTH a b', 'SELECT 1', 'HELLO 2', 'KVD PASSED'),
 	[ 'redis MULTI', 4, qr/needs its EXEC/ ],
 	[ 'dump', 4, qr/key "hash:large": it is a hash.*--json.*--strings-only/ ],

@@ -21,7 +21,8 @@ if ($ENV{KVD_RECORD}) {
 }
 
 # On a busy machine any request may be slow.
-my $node = Kvd::Test->new('main')->init(slow_request_us => -1, latency_event_time => 0)->start;
+my $node = Kvd::Test->new('main')->init(slow_request_us => -1, latency_event_time => 0, answering_as('redis7'))
+	->start;
 
 for my $path (@lists) {
 	my ($list) = $path =~ /redis_(\w+)/;

@@ -17,9 +17,9 @@ use Kvd::Redis;
 
 use constant { BATCH => 100, BATCHES => $ENV{KVD_REDIS_BATCHES} || 7, NEAR_MS => 60_000 };
 
-my %port = map { ($_ => scalar start_redis($_)) } 'redis7', @Kvd::Redis::NEWER;
-my ($peer) = grep { $port{$_} } 'redis7', @Kvd::Redis::NEWER; # the server that kvd is compared with now
-plan skip_all => 'neither Redis 7.0 or 8 nor Valkey 9 is installed' if !$peer;
+my %port = map { ($_ => scalar start_redis($_)) } 'redis7', @Kvd::Redis::FROM_7_4;
+my ($peer) = grep { $port{$_} } 'redis7', @Kvd::Redis::FROM_7_4; # the server that kvd is compared with now
+plan skip_all => 'neither Redis 7 or 8 nor Valkey 9 is installed' if !$peer;
 seed();
 
 sub one { return $_[ rand @_ ] }
@@ -45,10 +45,10 @@ sub until_when { return one([ 'EX', seconds() ], [ 'PX', millis() ], [ 'EXAT', a
 sub when { return maybe(one(qw(NX XX GT LT nx lt)), maybe(one(qw(NX XX GT LT foo)))) }
 sub pattern { return join '', map { one(qw(* ? a b [a-c] [^a] [ab] \\a { } x [ ] ^ -), '') } 1 .. 1 + rand 4 }
 
-# Newer servers look at a wrong range also if the key is absent.
+# Valkey has other errors for a wrong range.
 sub unit
 {
-	return maybe(small(), small(), maybe(one(qw(BIT BYTE)))) if $peer ne 'redis7';
+	return maybe(small(), small(), maybe(one(qw(BIT BYTE)))) if $peer eq 'valkey9';
 	return maybe(small(), maybe(one(small(), small(), 'x'), maybe(one(qw(BIT BYTE bit foo)))));
 }
 
@@ -115,6 +115,7 @@ my @since_7 = (
 );
 my %own_commands = (
 	redis7 => [],
+	redis74 => [],
 	redis8 => [ @since_7, (sub { ('SET', key(), known(), comparison(), set_options()) }) x 2,
 		sub { ('DELEX', key(), maybe(one('IFEQ', 'IFDEQ', 'x'), maybe('1'))) }, sub { ('DELEX', key(), comparison()) },
 		sub { ('DIGEST', key()) } ],
@@ -200,7 +201,7 @@ sub compare
 }
 
 my @paths = ($Kvd::Paths::REFERENCE, @Kvd::Paths::SHORT);
-my @nodes = map { Kvd::Paths::start($_, Kvd::Test->new($_->{id})->init) } @paths;
+my @nodes = map { Kvd::Paths::start($_, Kvd::Test->new($_->{id})->init(answering_as($peer))) } @paths;
 my @neighbours = map { $paths[$_]{pools} && Kvd::Neighbours->at($nodes[$_]) } 0 .. $#paths;
 for my $i (1 .. $#paths) {
 	my $batches = $paths[$i]{weight} * BATCHES;
@@ -210,7 +211,8 @@ for my $i (1 .. $#paths) {
 			or diag($wrong);
 	}
 }
-for my $newer (@Kvd::Redis::NEWER) {
+set_redis_version('7.4', @nodes);
+for my $newer (@Kvd::Redis::FROM_7_4) {
 SKIP: {
 		skip "$newer is not installed", $#paths if !$port{$newer};
 		$peer = $newer;

@@ -21,7 +21,7 @@ if ($ENV{KVD_RECORD}) {
 	Kvd::Redis::write_answers($_, $redis // die "redis-server 7.0 is needed to record\n") for @lists;
 }
 
-my $cluster = Kvd::Cluster->new(nodes => 3, proxy => 0)->start;
+my $cluster = Kvd::Cluster->new(nodes => 3, proxy => 0, settings => { answering_as('redis7') })->start;
 my %port = (leader => $cluster->wait_leader->port, follower => ($cluster->followers)[0]->port);
 wait_for_channels($cluster->nodes);
 

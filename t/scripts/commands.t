@@ -79,14 +79,17 @@ sub compare_with
 		$count{$_}++ for traits_of($kvd, $got->{$name});
 		push @{ $differs{ ($count{$_} > 0 ? '+' : '-') . $_ } }, $name for grep { $count{$_} } keys %count;
 	}
+	my $getkeys = 'command|getkeys command|getkeysandflags';
 	my $blocking = 'blmove blpop brpop brpoplpush bzpopmax bzpopmin';
 	is_deeply({ map { ($_ => "@{ $differs{$_} }") } keys %differs }, {
-		# Blocking commands answer at once in a script, as from Redis 7.2 on.
-		'-noscript' => $blocking, '-refused' => $blocking, '+refused read-only' => $blocking,
+		# Blocking commands and WAIT answer at once in a script, as from Redis 7.2 on.
+		'-noscript' => "$blocking wait", '-refused' => "$blocking wait", '+refused read-only' => $blocking,
 		# SWAPDB is a transaction of its own. PFCOUNT stores no estimate.
 		'+noscript' => 'swapdb', '+refused' => 'swapdb', '-refused read-only' => 'pfcount swapdb',
-		# They have WITHSCORE, as from Redis 7.2 on.
-		'-arity 3' => 'zrank zrevrank', '+arity -3' => 'zrank zrevrank',
+		# They have WITHSCORE, or take a command without arguments, as from Redis 7.2 on.
+		'-arity 3' => 'zrank zrevrank', '-arity -4' => $getkeys, '+arity -3' => "$getkeys zrank zrevrank",
+		# A user may ask about itself.
+		'-admin' => 'acl|dryrun acl|getuser',
 		# These take time in proportion to the keys.
 		'-fast' => 'dbsize swapdb unlink',
 		# Redis calls the keys of SORT_RO movable, but names only the first.

@@ -3,16 +3,17 @@
  */
 #include "resp_answer.h"
 
-#include <math.h>
 #include <stdarg.h>
 #include <stdio.h>
 
 #include "backend/login.h"
 #include "backend/work.h"
+#include "common/double_text.h"
 #include "common/elog.h"
 #include "common/integer.h"
 #include "replication/address.h"
 #include "resp_stats.h"
+#include "resp_version.h"
 
 #define NUMBER_MAX 24 /* a type, a number of 64 bits, CR LF */
 
@@ -173,13 +174,10 @@ resp_verbatim(RespClient *k, Slice text)
 Status
 resp_double(RespClient *k, double d)
 {
-	char text[40];
+	char room[DOUBLE_TEXT_MAX];
+	Slice text = double_text(d, resp_as_7_0() ? DIGITS_ALL : DIGITS_FEWEST, room);
 
-	if (isinf(d))
-		snprintf(text, sizeof text, "%s", d > 0 ? "inf" : "-inf");
-	else
-		snprintf(text, sizeof text, "%.17g", d);
-	return k->version == 2 ? resp_text(k, text) : buf_printf(&k->client.out, ",%s\r\n", text);
+	return k->version == 2 ? resp_bulk(k, text) : buf_printf(&k->client.out, ",%s\r\n", room);
 }
 
 /* ---- errors --------------------------------------------------------------- */

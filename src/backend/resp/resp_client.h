@@ -19,8 +19,6 @@
 #define RESP_DATABASES 16
 #define RESP_DEADLINE_MS 30000
 #define RESP_NAME_MAX 256 /* bytes, of a client's name */
-/* The newest version of which kvd has all that clients expect of it. */
-#define RESP_REDIS_VERSION "7.0.15"
 
 /* The answer to KVD PASSED where the node has to prove itself. */
 #define RESP_PROVE "PROVE"

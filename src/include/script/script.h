@@ -1,5 +1,5 @@
 /*
- * script.h - Lua scripts and libraries of functions as Redis 7.0 runs them. It knows no keys, clocks or clients.
+ * script.h - Lua scripts and libraries of functions as Redis runs them. It knows no keys, clocks or clients.
  *
  * A process has one interpreter, which is made at first use and keeps what it has compiled. A script reaches the world
  * only through its ScriptHost. If the host fails, or the script takes too much memory, the script is *stopped*. It
@@ -59,6 +59,10 @@ typedef struct ScriptHost {
 	uint64_t second; /* of a monotonic clock, for the limit of redis.log(). check() may advance it */
 	/* The same as check(), before a step that may take long and cannot be interrupted. NULL: it may. */
 	Status (*check_long)(void *arg);
+	/* For redis.REDIS_VERSION and REDIS_VERSION_NUM, when the interpreter is made. */
+	const char *version;
+	int version_number;
+	bool as_7_0; /* numbers and errors have the texts of Redis 7.0 */
 } ScriptHost;
 
 /* Was this program built with Lua? The functions below, except script_close(), REQUIRE that. */

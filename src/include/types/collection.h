@@ -34,9 +34,10 @@ typedef struct Collection {
 	CollectionType type;
 	uint64_t count; /* of elements */
 	Buf body;
-	Parts *parts;         /* never NULL: an inline collection uses its memory and its random numbers */
-	bool exists;          /* its key has a head */
-	int64_t clock_offset; /* log time minus the time of day, which items have */
+	Parts *parts;          /* never NULL: an inline collection uses its memory and its random numbers */
+	bool exists;           /* its key has a head */
+	bool has_active_times; /* a stream: some consumer has had one, which needs feature level 4 */
+	int64_t clock_offset;  /* log time minus the time of day, which items have */
 } Collection;
 
 static inline bool
@@ -61,6 +62,7 @@ typedef struct Head {
 	CollectionType type;
 	uint64_t count, generation, next_page; /* the last two are 0 if it is inline */
 	Slice body;
+	bool has_active_times;
 	uint64_t earliest; /* deadline of a field; UINT64_MAX: none */
 } Head;
 
@@ -102,7 +104,9 @@ typedef Status (*ElementVisit)(void *arg, const Element *e);
 /* Redis' parameters of these names. They steer what commands report, never the layout. */
 typedef struct EncodingLimits {
 	int64_t hash_max_listpack_entries, hash_max_listpack_value;
-	int64_t set_max_intset_entries;
+	int64_t set_max_intset_entries, set_max_listpack_entries, set_max_listpack_value;
+	int64_t list_max_listpack_size;
+	bool packs_sets_and_lists; /* as from Redis 7.2 on */
 	int64_t zset_max_listpack_entries, zset_max_listpack_value;
 	int64_t stream_node_max_entries, stream_node_max_bytes;
 	int64_t hll_sparse_max_bytes;

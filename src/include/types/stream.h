@@ -63,6 +63,7 @@ typedef struct StreamCounters {
 typedef struct Stream {
 	Collection *collection; /* its count is the number of entries */
 	StreamCounters counters;
+	bool lag_as_7_4; /* the owner may set it: stream_lag.c follows Redis 7.4, and not 7.0 */
 	/* The rest is private. */
 	Sequence entries;
 	Tree groups;
@@ -98,6 +99,7 @@ KV_CHECK Status stream_trim(Stream *s, uint64_t n);
 /* The longest name of a group or a consumer. */
 #define STREAM_NAME_MAX 1024
 #define STREAM_READ_UNKNOWN (-1)
+#define STREAM_NEVER_ACTIVE UINT64_MAX
 
 typedef struct StreamGroup {
 	Slice name;
@@ -109,6 +111,8 @@ typedef struct StreamGroup {
 typedef struct StreamConsumer {
 	Slice name;
 	uint64_t seen_ms;
+	/* It last got an entry so long before seen_ms, or STREAM_NEVER_ACTIVE. Anything but 0 needs feature level 4. */
+	uint64_t inactive_ms;
 	uint64_t number; /* 0 for a new consumer: stream_consumer_put() sets it */
 } StreamConsumer;
 

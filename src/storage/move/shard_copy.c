@@ -182,7 +182,8 @@ kvstore_shard_copy(uint32_t generation, MoveStep *step, const CopyProgress *prog
 	if (sum.level >= LEVEL_HISTORY)
 		KV_TRY(history_require());
 	if (sum.level >= LEVEL_CACHE && !kvstore_level_allows(LEVEL_CACHE))
-		return kvstore_level_refuse(ST_BUSY, "TTLs of hash fields need", LEVEL_CACHE);
+		return kvstore_level_refuse(ST_BUSY, "TTLs of hash fields and active times of consumers need",
+									LEVEL_CACHE);
 	if (sum.ranges > 0)
 		KV_TRY(kvstore_admit_ranges(sum.ranges, sum.range_bytes));
 	step->kind = STEP_COPY;

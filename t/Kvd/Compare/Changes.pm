@@ -2,12 +2,12 @@ package Kvd::Compare::Changes;
 
 =head1 NAME
 
-Kvd::Compare::Changes - what Redis 8 and Valkey 9 do otherwise than Redis 7.0, whose answers kvd gives
+Kvd::Compare::Changes - what Redis 8 and Valkey 9 do otherwise than Redis 7.4, whose answers kvd gives
 
 =head1 DESCRIPTION
 
 C<adapt(REQUESTS)> returns the requests of a step as a newer server may get them. C<as_of_old(WORDS, ANSWER)> removes
-from an answer of either server what has changed since 7.0. Neither changes anything if the peer is Redis 7.0.
+from an answer of either server what has changed since 7.4. Neither changes anything if the peer is Redis 7.0.
 
 =cut
 
@@ -24,30 +24,18 @@ my @NOT_SENT = (
 	qr/\A(?:MSET\|k:w|HSET\|k:h\d).*\|(?:4\0x| 3|)(?:\||\z)/s, # their SORT refuses these weights,
 	qr/\ASORT(?:_RO)?\|(?!k:numbers\b)(?!.*\|ALPHA)/si,      # ... and an empty element as a number
 	qr/\APEXPIREAT\|[^|]*\|1(?:\||\z)/,                      # Valkey's event for a past deadline is "expired"
-	qr/\AXREADGROUP\|.*\|\+(?:\||\z)/s,                      # they have another error for it
 	qr/\AXGROUP\|.*\|ENTRIESREAD\|/s,                        # Redis limits it to the entries added
-	qr/\AXSETID\|/,                                          # they refuse an id below a deleted one
 );
 
-# Their errors, and those of 7.0 in their place.
+# Their errors, and those of 7.4 in their place.
 my @ERRORS = (
-	[ qr/timeout is out of range/, 'timeout is negative' ],
 	[ qr/member .* does not exist/s, 'could not decode requested zset member' ],
 	[ qr/(?<=one of )BYRADIUS, BYBOX and BYPOLYGON/, 'BYRADIUS and BYBOX' ],
-	[ qr/'xread\w*' list of streams: .* must/, q(XREAD list of streams: for each stream key an ID or '$' must) ],
+	[ qr/an ID, '\+', or '\$' must/, q(an ID or '$' must) ],
 );
 
 # Fields of XINFO that are new, or that they compute otherwise.
-my $NEW_FIELDS = qr/\A(?:inactive|active-time|idmp-.*|pids-.*|iids-.*|nacked-count|lag|entries-read)\z/;
-
-# They create the consumer also if it gets no entry.
-sub consumers_for
-{
-	my ($name, @words) = @{ $_[0] };
-	return [ qw(XGROUP CREATECONSUMER), @words[ 0 .. 2 ] ] if $name =~ /\AX(?:AUTO)?CLAIM\z/;
-	return if $name ne 'XREADGROUP';
-	return map { [ qw(XGROUP CREATECONSUMER), $_, @words[ 1, 2 ] ] } grep {/\Ak:/} @words;
-}
+my $NEW_FIELDS = qr/\A(?:idmp-.*|pids-.*|iids-.*|nacked-count|lag|entries-read)\z/;
 
 sub adapt
 {
@@ -56,7 +44,7 @@ sub adapt
 	for my $text (map { join '|', @$_ } @requests) {
 		return ['PING'] if grep { $text =~ $_ } @NOT_SENT;
 	}
-	return map({ consumers_for($_) } @requests), @requests;
+	return @requests;
 }
 
 sub without_new_fields
@@ -70,7 +58,8 @@ sub without_new_fields
 	return $type . ($type eq '%' ? @kept / 2 : @kept) . "\r\n" . join '', map { without_new_fields($_) } @kept;
 }
 
-# They write a score or a coordinate with the fewest digits that give the same number.
+# They write a coordinate with the fewest digits that give the same number. For a score, all servers from 7.2 on use a
+# method that sometimes gives more digits than kvd, and ZSCAN gives 17 for a large set.
 sub with_all_digits
 {
 	my ($answer, $format) = @_;
@@ -84,11 +73,13 @@ sub as_of_old
 {
 	my ($words, $answer) = @_;
 	return $answer if peer_is('redis7') || !defined $answer;
+	# kvd words the mistakes in HEXPIRE and its relatives as Redis 8 does.
+	return "-ERR\r\n" if !peer_is('redis8') && $words->[0] =~ /\AHP?(?:EXPIRE|PERSIST)/ && $answer =~ /\A-ERR/;
 	if ($answer =~ /\A-/) {
 		$answer =~ s/$_->[0]/$_->[1]/ for @ERRORS;
 		return $answer;
 	}
-	return without_new_fields($answer) if $words->[0] eq 'XINFO';
+	return without_new_fields($answer) if $words->[0] eq 'XINFO' && !peer_is('redis74');
 	return with_all_digits($answer, '%.17f') if $words->[0] =~ /\AGEO/;
 	return $words->[0] =~ /\AB?Z/ ? with_all_digits($answer, '%.17g') : $answer;
 }

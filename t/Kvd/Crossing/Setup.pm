@@ -23,7 +23,8 @@ sub common_settings
 	Kvd::Tls->new('ca')->issue('node') if $has_tls;
 	return { first_auth => 'required', first_user => $admin, peer_secret_file => $secret,
 		first_password_file => Kvd::Crossing::Site::password_file(Kvd::Crossing::Site::first_password($admin)),
-		login_timeout => '5min', snapshot_retention => '2s', $has_tls ? tls_settings('node') : () };
+		login_timeout => '5min', snapshot_retention => '2s', redis_version => '7.0', # as the peer is
+		$has_tls ? tls_settings('node') : () };
 }
 
 # %shards has for each shard the setting follower_requests of each of its nodes. It does not wait for them.

@@ -7,11 +7,13 @@
 #include "common/integer.h"
 #include "common/process_local.h"
 #include "port/clock.h"
+#include "port/clock.h"
 #include "resp_answer.h"
 #include "resp_block.h"
 #include "resp_collection.h"
 #include "resp_float.h"
 #include "resp_receipt.h"
+#include "resp_version.h"
 #include "resp_word.h"
 
 #define WAIT_ANSWER "+WAIT"
@@ -51,6 +53,8 @@ resp_block_wait(RespClient *k, const RespWait *wait)
 static Status
 check_timeout(int64_t ms)
 {
+	if (!resp_as_7_0() && ms > INT64_MAX - (int64_t) clock_wall_ms())
+		return status_fail(ST_BAD_REQUEST, "timeout is out of range");
 	return ms >= 0 ? ST_OK : status_fail(ST_BAD_REQUEST, "timeout is negative");
 }
 
@@ -64,6 +68,8 @@ resp_timeout_seconds(Slice arg, int64_t *ms)
 	n *= 1000;
 	/* Redis 7.0 calls a number that does not fit negative. */
 	*ms = n > (long double) INT64_MIN && n < (long double) INT64_MAX ? (int64_t) n : -1;
+	if (n >= (long double) INT64_MAX && !resp_as_7_0())
+		*ms = INT64_MAX;
 	if (*ms == 0 && n > 0)
 		*ms = 1;
 	return check_timeout(*ms);
@@ -126,7 +132,7 @@ run_try(RespClient *k, const RespRequest *r)
 	current.runs = true;
 	st = r->command->run(k, r);
 	current.runs = false;
-	if (st != ST_OK || current.ticket.len == 0 || txn_writes(k->txn) == 0)
+	if (st != ST_OK || current.waits || current.ticket.len == 0 || txn_writes(k->txn) == 0)
 		return st;
 	return receipt_store(k, current.ticket, slice_of(out->data + mark, out->len - mark));
 }

@@ -6,6 +6,7 @@
 #include "resp_commands.h"
 #include "resp_argument.h"
 #include "resp_elements.h"
+#include "resp_version.h"
 #include "resp_word.h"
 #include "types/list.h"
 
@@ -82,6 +83,9 @@ take_lpos_option(Slice name, Slice value, ListSearch *search, bool *many)
 
 	if (resp_is_word(name, "rank")) {
 		KV_TRY(resp_integer(value, NULL, &n));
+		if (n == INT64_MIN && !resp_as_7_0())
+			return status_fail(ST_BAD_REQUEST, "value is out of range, value must between %lld and %lld",
+							   (long long) -INT64_MAX, (long long) INT64_MAX);
 		if (n == 0)
 			return status_fail(
 				ST_BAD_REQUEST,

@@ -266,6 +266,8 @@ run_xsetid(RespStream *x, void *counters)
 
 	if (!x->c->exists)
 		return resp_mistake("no such key");
+	if (!resp_as_7_0() && stream_id_cmp(n->last_id, x->s.counters.max_deleted_id) < 0)
+		return resp_mistake("The ID specified in XSETID is smaller than current max_deleted_entry_id");
 	if (x->c->count > 0)
 		KV_TRY(stream_at(&x->s, x->c->count - 1, &last));
 	if (stream_id_cmp(n->last_id, last.id) < 0)

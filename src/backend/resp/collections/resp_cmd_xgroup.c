@@ -120,7 +120,7 @@ run_createconsumer(RespStream *x, void *unused)
 	st = stream_consumer_find(&x->s, &g, x->r->arg[CONSUMER], &c);
 	if (st != ST_NOT_FOUND)
 		return st == ST_OK ? resp_int(x->k, 0) : st;
-	KV_TRY(resp_see_consumer(x, &g, x->r->arg[CONSUMER], &c));
+	KV_TRY(resp_see_consumer(x, &g, x->r->arg[CONSUMER], false, &c));
 	return resp_int(x->k, 1);
 }
 

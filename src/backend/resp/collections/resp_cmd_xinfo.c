@@ -53,6 +53,13 @@ put_progress(RespStream *x, const StreamGroup *g)
 	return stream_group_lag(&x->s, first_id, g, &lag) ? resp_int(k, lag) : resp_null(k);
 }
 
+/* When the consumer last got an entry. -1: never. */
+static int64_t
+active_time(const StreamConsumer *c)
+{
+	return c->inactive_ms <= c->seen_ms ? (int64_t) (c->seen_ms - c->inactive_ms) : -1;
+}
+
 /* ---- XINFO CONSUMERS, GROUPS */
 
 static Status
@@ -63,9 +70,13 @@ put_consumer(RespStream *x, const StreamGroup *g, uint64_t index)
 
 	KV_TRY(stream_consumer_at(&x->s, g, index, &c));
 	KV_TRY(stream_pending_count(&x->s, g, c.number, &pending));
-	KV_TRY(begin_named(x->k, 3, c.name));
+	KV_TRY(begin_named(x->k, resp_as_7_0() ? 3 : 4, c.name));
 	KV_TRY(named_number(x->k, "pending", pending));
-	return named_number(x->k, "idle", (uint64_t) resp_idle_ms(x->k, c.seen_ms));
+	KV_TRY(named_number(x->k, "idle", (uint64_t) resp_idle_ms(x->k, c.seen_ms)));
+	if (resp_as_7_0())
+		return ST_OK;
+	KV_TRY(resp_text(x->k, "inactive"));
+	return resp_int(x->k, active_time(&c) < 0 ? -1 : resp_idle_ms(x->k, (uint64_t) active_time(&c)));
 }
 
 static Status
@@ -158,8 +169,12 @@ put_full_consumer(RespStream *x, const StreamGroup *g, uint64_t index, uint64_t 
 	StreamConsumer c;
 
 	KV_TRY(stream_consumer_at(&x->s, g, index, &c));
-	KV_TRY(begin_named(x->k, 4, c.name));
+	KV_TRY(begin_named(x->k, resp_as_7_0() ? 4 : 5, c.name));
 	KV_TRY(named_number(x->k, "seen-time", c.seen_ms));
+	if (!resp_as_7_0()) {
+		KV_TRY(resp_text(x->k, "active-time"));
+		KV_TRY(resp_int(x->k, active_time(&c)));
+	}
 	return put_all_pending(x, g, c.number, limit);
 }
 

@@ -221,13 +221,21 @@ claim_entry(RespStream *x, Claim *c, StreamPending *p)
 		return ST_OK;
 	KV_TRY(c->only_ids ? resp_stream_id(x->k, p->id) : resp_stream_entry(x->k, &e));
 	if (c->consumer.number == 0)
-		KV_TRY(resp_see_consumer(x, &c->group, x->r->arg[3], &c->consumer));
+		KV_TRY(resp_see_consumer(x, &c->group, x->r->arg[3], true, &c->consumer));
 	c->changed = true;
 	c->claimed++;
 	p->consumer = c->consumer.number;
 	p->delivered_ms = (uint64_t) c->delivered_ms;
 	p->deliveries = c->deliveries >= 0 ? (uint64_t) c->deliveries : p->deliveries + !c->only_ids;
 	return stream_pending_put(&x->s, &c->group, p);
+}
+
+static Status
+finish_claim(RespStream *x, const Claim *c)
+{
+	if (c->claimed == 0)
+		KV_TRY(resp_see_consumer_in_vain(x, &c->group, x->r->arg[3]));
+	return c->changed ? resp_stream_save(x, CAUSE_SILENT) : ST_OK;
 }
 
 static Status
@@ -323,7 +331,7 @@ run_xclaim(RespStream *x, void *claim)
 		KV_TRY(stream_group_put(&x->s, &c->group));
 	}
 	KV_TRY(resp_begin_before(x->k, mark, resp_array, c->claimed));
-	return c->changed ? resp_stream_save(x, CAUSE_SILENT) : ST_OK;
+	return finish_claim(x, c);
 }
 
 static Status
@@ -397,7 +405,7 @@ run_xautoclaim(RespStream *x, void *claim)
 		return ST_OK;
 	KV_TRY(claim_from_start(x, c, &next));
 	KV_TRY(answer_autoclaim(x->k, c, mark, next));
-	return c->changed ? resp_stream_save(x, CAUSE_SILENT) : ST_OK;
+	return finish_claim(x, c);
 }
 
 static Status

@@ -6,7 +6,7 @@
 #include "blocking/resp_block.h"
 #include "resp_stream.h"
 
-/* After a wait, a command without COUNT gives at most so many entries of a stream, as in Redis. */
+/* After a wait, a command without COUNT gives at most so many entries of a stream, as in Redis 7.0. */
 #define COUNT_AFTER_WAIT 1000
 
 typedef struct Reading {
@@ -86,6 +86,25 @@ take_option(const Slice *arg, Reading *q)
 }
 
 static Status
+refuse_unbalanced(const RespRequest *r, const Reading *q)
+{
+	if (resp_as_7_0())
+		return resp_mistake(
+			"Unbalanced XREAD list of streams: for each stream key an ID or '$' must be specified.");
+	return status_fail(
+		ST_BAD_REQUEST,
+		"Unbalanced '%s' list of streams: for each stream key an ID or '%c' must be specified.",
+		r->command->name, q->for_group ? '>' : '$');
+}
+
+/* Redis 7.0 has rules of its own for a command that has waited. Later versions run it again. */
+static bool
+has_waited_in_7_0(void)
+{
+	return resp_has_blocked() && resp_as_7_0();
+}
+
+static Status
 parse_reading(const RespRequest *r, Reading *q)
 {
 	int at = 1, length;
@@ -97,12 +116,11 @@ parse_reading(const RespRequest *r, Reading *q)
 	q->first_key = at + 1;
 	q->streams = (r->n - q->first_key) / 2;
 	if ((r->n - q->first_key) % 2 != 0)
-		return resp_mistake(
-			"Unbalanced XREAD list of streams: for each stream key an ID or '$' must be specified.");
+		return refuse_unbalanced(r, q);
 	if (q->for_group && q->group.data == NULL)
 		return resp_mistake("Missing GROUP option for XREADGROUP");
 	if (q->count <= 0)
-		q->count = resp_has_blocked() ? COUNT_AFTER_WAIT : INT64_MAX;
+		q->count = has_waited_in_7_0() ? COUNT_AFTER_WAIT : INT64_MAX;
 	return ST_OK;
 }
 
@@ -129,11 +147,13 @@ parse_after(RespStream *x, const Reading *q, StreamId *after)
 
 	if (!q->for_group && resp_is_word(q->id, "+"))
 		return before_last_entry(x, after);
-	if (last && q->for_group)
-		return resp_mistake(
-			"The $ ID is meaningless in the context of XREADGROUP: you want to read the history of "
-			"this consumer by specifying a proper ID, or use the > ID to get new messages. The $ ID "
-			"would just return an empty result set.");
+	if (q->for_group && (last || (resp_is_word(q->id, "+") && !resp_as_7_0())))
+		return status_fail(
+			ST_BAD_REQUEST,
+			"The %c ID is meaningless in the context of XREADGROUP: you want to read the history of "
+			"this consumer by specifying a proper ID, or use the > ID to get new messages. The %c ID "
+			"would just return an empty result set.",
+			q->id.data[0], q->id.data[0]);
 	if (undelivered && !q->for_group)
 		return resp_mistake("The > ID can be specified only when calling XREADGROUP using the GROUP <group> "
 							"<consumer> option.");
@@ -157,7 +177,7 @@ check_group(RespStream *x, Reading *q)
 	bool found;
 	Status st;
 
-	if (!resp_has_blocked()) {
+	if (!has_waited_in_7_0()) {
 		KV_TRY(resp_find_group(x, q->group, NO_GROUP_TO_READ, &g, &found));
 		q->refused = !found;
 		return ST_OK;
@@ -176,7 +196,7 @@ check_stream(RespStream *x, void *reading)
 {
 	Reading *q = reading;
 	char text[ITEM_TEXT_MAX];
-	StreamId after;
+	StreamId after = { 0 };
 
 	if (q->for_group)
 		KV_TRY(check_group(x, q));
@@ -213,7 +233,7 @@ static Status
 serve_reader(RespStream *x, void *reading)
 {
 	Reading *q = reading;
-	StreamId after;
+	StreamId after = { 0 };
 	uint64_t first, n;
 
 	KV_TRY(parse_after(x, q, &after));
@@ -234,10 +254,10 @@ deliver_new(RespStream *x, Reading *q, StreamGroup *g)
 	uint64_t first, n;
 
 	KV_TRY(find_after(x, q, g->last_id, &first, &n));
-	if (n == 0)
-		return ST_OK;
+	if (n == 0) /* a later try must not write, or waiters would wake each other for ever */
+		return resp_has_blocked() ? ST_OK : resp_see_consumer_in_vain(x, g, q->consumer);
 	KV_TRY(stream_first_id(&x->s, &first_id));
-	KV_TRY(resp_see_consumer(x, g, q->consumer, &consumer));
+	KV_TRY(resp_see_consumer(x, g, q->consumer, !q->no_ack, &consumer));
 	KV_TRY(begin_stream(x, q));
 	KV_TRY(resp_array(x->k, n));
 	p.consumer = consumer.number;
@@ -281,7 +301,7 @@ deliver_pending(RespStream *x, Reading *q, const StreamGroup *g, StreamId from)
 	StreamPending p;
 	size_t mark, n = 0;
 
-	KV_TRY(resp_see_consumer(x, g, q->consumer, &consumer));
+	KV_TRY(resp_see_consumer(x, g, q->consumer, false, &consumer));
 	KV_TRY(begin_stream(x, q));
 	mark = x->k->client.out.len;
 	for (bool more = true; more && n < (uint64_t) q->count; n++) {
@@ -303,7 +323,7 @@ serve_group(RespStream *x, void *reading)
 {
 	Reading *q = reading;
 	StreamGroup g;
-	StreamId after;
+	StreamId after = { 0 };
 
 	KV_TRY(parse_after(x, q, &after));
 	KV_TRY(stream_group_find(&x->s, q->group, &g));
@@ -322,7 +342,7 @@ each_stream(RespClient *k, const RespRequest *r, Reading *q, RespStreamRun run)
 		if (st != ST_WRONG_TYPE || !resp_has_blocked())
 			KV_TRY(st);
 		else if (q->for_group)
-			return refuse_stream_gone(k, q);
+			return resp_as_7_0() ? refuse_stream_gone(k, q) : st;
 	}
 	return ST_OK;
 }

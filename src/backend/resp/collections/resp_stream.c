@@ -3,6 +3,10 @@
  */
 #include "ipc/logclock.h"
 #include "resp_stream.h"
+#include "storage/level.h"
+
+/* A consumer that asks in vain is written at most so often, so that a loop of reads does not wait for syncs. */
+#define SEEN_EVERY_MS 100
 
 Status
 resp_stream_run(RespClient *k, const RespRequest *r, Slice key, RespStreamRun run, void *arg)
@@ -13,6 +17,7 @@ resp_stream_run(RespClient *k, const RespRequest *r, Slice key, RespStreamRun ru
 	KV_TRY((r->command->flags & RESP_READ) != 0 ? resp_open(k, key, TYPE_STREAM, &x.c)
 												: resp_open_to_write(k, key, TYPE_STREAM, &x.c));
 	st = stream_open(&x.s, x.c);
+	x.s.lag_as_7_4 = !resp_as_7_0();
 	if (st == ST_OK)
 		st = run(&x, arg);
 	stream_close(&x.s);
@@ -106,18 +111,46 @@ resp_find_group(RespStream *x, Slice name, RespNoGroup error, StreamGroup *g, bo
 					  RESP_SHOWN(name), error == NO_GROUP_TO_READ ? " in XREADGROUP with GROUP option" : "");
 }
 
+/* Otherwise a consumer has only one time, as in Redis 7.0. */
+static bool
+keeps_active_times(void)
+{
+	return !resp_as_7_0() && kvstore_level_allows(LEVEL_CACHE);
+}
+
 Status
-resp_see_consumer(RespStream *x, const StreamGroup *g, Slice name, StreamConsumer *c)
+resp_see_consumer(RespStream *x, const StreamGroup *g, Slice name, bool active, StreamConsumer *c)
 {
 	Status st = stream_consumer_find(&x->s, g, name, c);
 
 	if (st == ST_NOT_FOUND)
-		*c = (StreamConsumer){ .name = name };
+		*c = (StreamConsumer){ .name = name, .inactive_ms = STREAM_NEVER_ACTIVE };
 	else if (st != ST_OK)
 		return st;
+	if (active || !keeps_active_times())
+		c->inactive_ms = 0;
+	else if (c->inactive_ms != STREAM_NEVER_ACTIVE)
+		c->inactive_ms += (uint64_t) resp_idle_ms(x->k, c->seen_ms);
 	c->seen_ms = (uint64_t) resp_stream_now(x->k);
 	KV_TRY(stream_consumer_put(&x->s, g, c));
 	return st == ST_NOT_FOUND ? resp_stream_save(x, CAUSE_XGROUP_CREATECONSUMER) : ST_OK;
+}
+
+Status
+resp_see_consumer_in_vain(RespStream *x, const StreamGroup *g, Slice name)
+{
+	StreamConsumer c;
+	Status st;
+
+	if (resp_as_7_0())
+		return ST_OK;
+	st = stream_consumer_find(&x->s, g, name, &c);
+	if (st != ST_OK && st != ST_NOT_FOUND)
+		return st;
+	if (st == ST_OK && (!keeps_active_times() || resp_idle_ms(x->k, c.seen_ms) < SEEN_EVERY_MS))
+		return ST_OK;
+	KV_TRY(resp_see_consumer(x, g, name, false, &c));
+	return st == ST_OK ? resp_stream_save(x, CAUSE_SILENT) : ST_OK;
 }
 
 int64_t

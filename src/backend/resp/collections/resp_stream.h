@@ -8,6 +8,7 @@
 #include "resp_argument.h"
 #include "resp_collection.h"
 #include "resp_commands.h"
+#include "resp_version.h"
 #include "resp_word.h"
 #include "types/stream.h"
 
@@ -44,8 +45,11 @@ KV_CHECK Status resp_check_ids(const RespRequest *r, int from);
 
 typedef enum RespNoGroup { NO_KEY_OR_GROUP, NO_GROUP_FOR_KEY, NO_GROUP_TO_READ } RespNoGroup;
 KV_CHECK Status resp_find_group(RespStream *x, Slice name, RespNoGroup error, StreamGroup *g, bool *found);
-/* The consumer acts now. It is created if it is new, with that event. */
-KV_CHECK Status resp_see_consumer(RespStream *x, const StreamGroup *g, Slice name, StreamConsumer *c);
+/* The consumer acts now. It is created if it is new, with that event. active: it gets new pending entries. */
+KV_CHECK Status resp_see_consumer(RespStream *x, const StreamGroup *g, Slice name, bool active,
+								  StreamConsumer *c);
+/* The consumer has asked for entries in vain. From Redis 7.2 on, it is seen all the same. This saves the stream. */
+KV_CHECK Status resp_see_consumer_in_vain(RespStream *x, const StreamGroup *g, Slice name);
 /* Streams keep wall times, because ids show them and a move does not convert them (rule T5). */
 int64_t resp_stream_now(const RespClient *k);
 /* For so many ms nothing has happened since this time. */

@@ -6,6 +6,7 @@
 #include "resp_answer.h"
 #include "resp_bits.h"
 #include "resp_commands.h"
+#include "resp_version.h"
 #include "resp_word.h"
 
 bool
@@ -128,29 +129,38 @@ to_bits(BitRange *range, Slice s)
 	return true;
 }
 
-/* An absent key is 0 whatever the arguments are; so are two places before the end in the wrong order. */
+/* The answer if the key has no string. */
+static Status
+answer_without_value(RespClient *k, Status st, int64_t if_absent)
+{
+	return st == ST_NOT_FOUND ? resp_int(k, if_absent) : resp_refuse(k, st);
+}
+
+/* Two places before the end in the wrong order give 0. Redis 7.0 stops checking the arguments once it has an answer. */
 static Status
 cmd_bitcount(RespClient *k, const RespRequest *r)
 {
 	BitRange range = { .to = -1 };
 	Status st, answered;
+	bool reversed = false;
 	Entry e;
 
 	st = resp_get(k, r->arg[1], &e);
-	if (st != ST_OK)
-		return st == ST_NOT_FOUND ? resp_int(k, 0) : resp_refuse(k, st);
+	if (st != ST_OK && resp_as_7_0())
+		return answer_without_value(k, st, 0);
 	if (r->n == 3 || r->n > 5)
 		return resp_error(k, "ERR syntax error");
 	if (r->n > 3) {
 		if (!take_place(k, r->arg[2], &range.from, &answered) ||
 			!take_place(k, r->arg[3], &range.to, &answered))
 			return answered;
-		if (range.from < 0 && range.to < 0 && range.from > range.to)
-			return resp_int(k, 0);
-		if (!take_unit(k, r, 4, &range.bits, &answered))
+		reversed = range.from < 0 && range.to < 0 && range.from > range.to;
+		if (!(reversed && resp_as_7_0()) && !take_unit(k, r, 4, &range.bits, &answered))
 			return answered;
 	}
-	if (!to_bits(&range, e.value))
+	if (st != ST_OK)
+		return answer_without_value(k, st, 0);
+	if (reversed || !to_bits(&range, e.value))
 		return resp_int(k, 0);
 	return resp_int(k, (int64_t) bits_count(e.value, (uint64_t) range.from, (uint64_t) range.to));
 }
@@ -169,14 +179,16 @@ cmd_bitpos(RespClient *k, const RespRequest *r)
 	if (bit != 0 && bit != 1)
 		return resp_error(k, "ERR The bit argument must be 1 or 0.");
 	st = resp_get(k, r->arg[1], &e);
-	if (st != ST_OK)
-		return st == ST_NOT_FOUND ? resp_int(k, bit == 0 ? 0 : -1) : resp_refuse(k, st);
+	if (st != ST_OK && resp_as_7_0())
+		return answer_without_value(k, st, -bit);
 	if (r->n > 6)
 		return resp_error(k, "ERR syntax error");
 	if ((r->n > 3 && !take_place(k, r->arg[3], &range.from, &answered)) ||
 		!take_unit(k, r, 5, &range.bits, &answered) ||
 		(r->n > 4 && !take_place(k, r->arg[4], &range.to, &answered)))
 		return answered;
+	if (st != ST_OK)
+		return answer_without_value(k, st, -bit);
 	if (!to_bits(&range, e.value))
 		return resp_int(k, -1);
 	found = bits_find(e.value, bit != 0, (uint64_t) range.from, (uint64_t) range.to);

@@ -8,6 +8,7 @@
 #include "resp_key_specs.h"
 #include "resp_match.h"
 #include "resp_syntax.h"
+#include "resp_version.h"
 #include "resp_word.h"
 
 /* The part of a name in front of its '|'; all, if it has none. */
@@ -70,9 +71,8 @@ static const struct {
 	{ "@keyspace", "generic", "dbsize flushall flushdb restore-asking swapdb",
 	  "object sort sort_ro wait waitaof" },
 	{ "@connection", "connection",
-	  "asking command command|count command|docs command|getkeys command|info command|list readonly "
-	  "readwrite "
-	  "wait waitaof",
+	  "asking command command|count command|docs command|getkeys command|getkeysandflags command|info "
+	  "command|list readonly readwrite wait waitaof",
 	  "client" },
 	{ "@transaction", "transactions", "", "" },
 	{ "@scripting", "scripting", "", "function script" },
@@ -442,24 +442,37 @@ cmd_command_list(RespClient *k, const RespRequest *r)
 }
 
 static Status
+put_key_and_flags(RespClient *k, const RespRequest *r, Slice key, bool is_first)
+{
+	KV_TRY(resp_array(k, 2));
+	KV_TRY(resp_bulk(k, key));
+	return put_spec_flags(k, resp_key_flags(r, is_first));
+}
+
+static Status
 cmd_command_getkeys(RespClient *k, const RespRequest *r)
 {
 	int n = r->n - 2;
 	const RespCommand *c = resp_find_in_words(r->arg + 2, (size_t) n);
+	const RespRequest inner = { c, n, r->arg + 2 };
+	bool with_flags = resp_command_is(r->command, "command|getkeysandflags");
 	RespKeys keys;
 
+	if (n == 1 && resp_as_7_0())
+		return resp_error(k, "ERR wrong number of arguments for '%s' command", r->command->name);
 	if (c == NULL)
 		return resp_error(k, "ERR Invalid command specified");
 	if (c->keys.first == 0 && c->keys.find == NULL)
 		return resp_error(k, "ERR The command has no key arguments");
 	if (!resp_has_arity(c, n))
 		return resp_error(k, "ERR Invalid number of arguments specified for command");
-	keys = resp_keys(&(RespRequest){ c, n, r->arg + 2 });
+	keys = resp_keys(&inner);
 	if (keys.span == 0 && strcmp(c->group, "scripting") != 0) /* a script may have none */
 		return resp_error(k, "ERR Invalid arguments specified for command");
 	KV_TRY(resp_array(k, keys.span > 0 ? (keys.span + keys.step - 1) / keys.step : 0));
 	for (size_t i = 0; i < keys.span; i += keys.step)
-		KV_TRY(resp_bulk(k, keys.first[i]));
+		KV_TRY(with_flags ? put_key_and_flags(k, &inner, keys.first[i], i == 0)
+						  : resp_bulk(k, keys.first[i]));
 	return ST_OK;
 }
 
@@ -501,8 +514,11 @@ const RespCommand resp_command_commands[] = {
 	  PROTO_PING, "server", "", "Returns the number of commands." },
 	{ "command|docs", cmd_command_docs, -2, RESP_ALONE | RESP_IN_SCRIPT, ACCESS_FREE, RESP_NO_KEYS,
 	  PROTO_PING, "server", "[command-name ...]", "Documents commands." },
-	{ "command|getkeys", cmd_command_getkeys, -4, RESP_ALONE | RESP_IN_SCRIPT, ACCESS_FREE, RESP_NO_KEYS,
+	{ "command|getkeys", cmd_command_getkeys, -3, RESP_ALONE | RESP_IN_SCRIPT, ACCESS_FREE, RESP_NO_KEYS,
 	  PROTO_PING, "server", "command [arg ...]", "Returns the keys in a request." },
+	{ "command|getkeysandflags", cmd_command_getkeys, -3, RESP_ALONE | RESP_IN_SCRIPT, ACCESS_FREE,
+	  RESP_NO_KEYS, PROTO_PING, "server", "command [arg ...]",
+	  "Returns the keys in a request, and what it does with each." },
 	{ "command|info", cmd_command_info, -2, RESP_ALONE | RESP_IN_SCRIPT, ACCESS_FREE, RESP_NO_KEYS,
 	  PROTO_PING, "server", "[command-name ...]", "Describes commands for programs." },
 	{ "command|list", cmd_command_list, -2, RESP_ALONE | RESP_IN_SCRIPT, ACCESS_FREE, RESP_NO_KEYS,

@@ -10,6 +10,7 @@
 #include "pubsub/resp_feed.h"
 #include "resp_multi.h"
 #include "pubsub/resp_subscribe.h"
+#include "resp_version.h"
 #include "resp_word.h"
 #include "storage/shard.h"
 
@@ -137,7 +138,7 @@ say_hello(RespClient *k, const RespRequest *r)
 	KV_TRY(resp_text(k, "server"));
 	KV_TRY(resp_text(k, "redis"));
 	KV_TRY(resp_text(k, "version"));
-	KV_TRY(resp_text(k, RESP_REDIS_VERSION));
+	KV_TRY(resp_text(k, resp_version()));
 	KV_TRY(resp_text(k, "proto"));
 	KV_TRY(resp_int(k, version));
 	KV_TRY(resp_text(k, "id"));

@@ -22,6 +22,7 @@
 #include "resp_roster.h"
 #include "resp_stats.h"
 #include "resp_time.h"
+#include "resp_version.h"
 #include "resp_word.h"
 #include "storage/usage.h"
 
@@ -90,9 +91,9 @@ put_server(Buf *b, const Figures *f)
 
 	(void) f;
 	KV_TRY(buf_printf(b,
-					  "redis_version:" RESP_REDIS_VERSION "\r\nredis_mode:%s\r\nkvd_version:" KVD_VERSION
+					  "redis_version:%s\r\nredis_mode:%s\r\nkvd_version:" KVD_VERSION
 					  "\r\narch_bits:%d\r\nprocess_id:%u\r\n",
-					  resp_has_slots() ? "cluster" : "standalone", (int) sizeof(void *) * 8,
+					  resp_version(), resp_has_slots() ? "cluster" : "standalone", (int) sizeof(void *) * 8,
 					  nodestate()->postmaster_pid));
 	KV_TRY(put_run_id(b, "run_id"));
 	return buf_printf(

@@ -128,7 +128,7 @@ count_replicas(const Client *c, Lsn at, bool *more)
 
 /*
  * All that this connection has written is applied. Wait until `wanted` followers have it on disk, and this node too if
- * `local`. *here: this node has it on disk.
+ * `local`. *here: this node has it on disk. A script does not wait.
  */
 static Status
 await_copies(RespClient *k, bool local, int64_t wanted, Slice timeout, bool *here, int *followers)
@@ -145,7 +145,8 @@ await_copies(RespClient *k, bool local, int64_t wanted, Slice timeout, bool *her
 	for (;;) {
 		*here = wal_durable() >= at;
 		*followers = count_replicas(&k->client, at, &more);
-		if (((*followers >= wanted || !more) && (*here || !local)) || clock_mono_ns() >= until)
+		if (((*followers >= wanted || !more) && (*here || !local)) || k->in_script ||
+			clock_mono_ns() >= until)
 			return ST_OK;
 		procslot_sleep(procslot_prepare_sleep(), LOOK_US);
 	}
@@ -222,10 +223,11 @@ cmd_memory_usage(RespClient *k, const RespRequest *r)
 }
 
 const RespCommand resp_server_commands[] = {
-	{ "wait", cmd_wait, 3, RESP_ALONE | RESP_LEADER, ACCESS_KEYS, RESP_NO_KEYS, PROTO_PING, "generic",
-	  "numreplicas timeout", "Waits until other nodes have what this connection has written." },
-	{ "waitaof", cmd_waitaof, 4, RESP_ALONE | RESP_LEADER, ACCESS_KEYS, RESP_NO_KEYS, PROTO_PING, "generic",
-	  "numlocal numreplicas timeout", "Waits until nodes have on disk what this connection has written." },
+	{ "wait", cmd_wait, 3, RESP_ALONE | RESP_IN_SCRIPT | RESP_LEADER, ACCESS_KEYS, RESP_NO_KEYS, PROTO_PING,
+	  "generic", "numreplicas timeout", "Waits until other nodes have what this connection has written." },
+	{ "waitaof", cmd_waitaof, 4, RESP_ALONE | RESP_IN_SCRIPT | RESP_LEADER, ACCESS_KEYS, RESP_NO_KEYS,
+	  PROTO_PING, "generic", "numlocal numreplicas timeout",
+	  "Waits until nodes have on disk what this connection has written." },
 	{ "bgsave", cmd_bgsave, -1, RESP_ALONE | RESP_ADMIN, ACCESS_ADMIN, RESP_NO_KEYS, PROTO_CHECKPOINT,
 	  "server", "[SCHEDULE]", "Begins to write what is in memory to tables." },
 	{ "lastsave", cmd_lastsave, 1, RESP_ALONE | RESP_IN_SCRIPT | RESP_FAST, ACCESS_MONITOR, RESP_NO_KEYS,

@@ -10,12 +10,15 @@
 
 #include "common/integer.h"
 #include "resp_collection.h"
+#include "resp_version.h"
 #include "resp_word.h"
 
 enum {
 	HASH_ENTRIES,
 	HASH_VALUE,
 	SET_ENTRIES,
+	SET_PACKED_ENTRIES,
+	SET_PACKED_VALUE,
 	ZSET_ENTRIES,
 	ZSET_VALUE,
 	LIST_SIZE,
@@ -36,6 +39,8 @@ static const struct {
 	[HASH_ENTRIES] = { FORM_NUMBER, 512, 0, INT64_MAX },
 	[HASH_VALUE] = { FORM_BYTES, 64, 0, INT64_MAX },
 	[SET_ENTRIES] = { FORM_NUMBER, 512, 0, INT64_MAX },
+	[SET_PACKED_ENTRIES] = { FORM_NUMBER, 128, 0, INT64_MAX },
+	[SET_PACKED_VALUE] = { FORM_NUMBER, 64, 0, INT64_MAX },
 	[ZSET_ENTRIES] = { FORM_NUMBER, 128, 0, INT64_MAX },
 	[ZSET_VALUE] = { FORM_BYTES, 64, 0, INT64_MAX },
 	[LIST_SIZE] = { FORM_NUMBER, -2, INT32_MIN, INT32_MAX },
@@ -53,14 +58,24 @@ static const struct {
 	const char *name;
 	int value;
 } names[] = {
-	{ "hash-max-listpack-entries", HASH_ENTRIES }, { "hash-max-listpack-value", HASH_VALUE },
-	{ "hash-max-ziplist-entries", HASH_ENTRIES },  { "hash-max-ziplist-value", HASH_VALUE },
-	{ "hll-sparse-max-bytes", HLL_BYTES },         { "list-compress-depth", LIST_DEPTH },
-	{ "list-max-listpack-size", LIST_SIZE },       { "list-max-ziplist-size", LIST_SIZE },
-	{ "sanitize-dump-payload", SANITIZE },         { "set-max-intset-entries", SET_ENTRIES },
-	{ "stream-node-max-bytes", STREAM_BYTES },     { "stream-node-max-entries", STREAM_ENTRIES },
-	{ "zset-max-listpack-entries", ZSET_ENTRIES }, { "zset-max-listpack-value", ZSET_VALUE },
-	{ "zset-max-ziplist-entries", ZSET_ENTRIES },  { "zset-max-ziplist-value", ZSET_VALUE },
+	{ "hash-max-listpack-entries", HASH_ENTRIES },
+	{ "hash-max-listpack-value", HASH_VALUE },
+	{ "hash-max-ziplist-entries", HASH_ENTRIES },
+	{ "hash-max-ziplist-value", HASH_VALUE },
+	{ "hll-sparse-max-bytes", HLL_BYTES },
+	{ "list-compress-depth", LIST_DEPTH },
+	{ "list-max-listpack-size", LIST_SIZE },
+	{ "list-max-ziplist-size", LIST_SIZE },
+	{ "sanitize-dump-payload", SANITIZE },
+	{ "set-max-intset-entries", SET_ENTRIES },
+	{ "set-max-listpack-entries", SET_PACKED_ENTRIES },
+	{ "set-max-listpack-value", SET_PACKED_VALUE },
+	{ "stream-node-max-bytes", STREAM_BYTES },
+	{ "stream-node-max-entries", STREAM_ENTRIES },
+	{ "zset-max-listpack-entries", ZSET_ENTRIES },
+	{ "zset-max-listpack-value", ZSET_VALUE },
+	{ "zset-max-ziplist-entries", ZSET_ENTRIES },
+	{ "zset-max-ziplist-value", ZSET_VALUE },
 };
 
 static const struct {
@@ -91,6 +106,10 @@ resp_encoding_limits(void)
 	return (EncodingLimits){ .hash_max_listpack_entries = current[HASH_ENTRIES],
 							 .hash_max_listpack_value = current[HASH_VALUE],
 							 .set_max_intset_entries = current[SET_ENTRIES],
+							 .set_max_listpack_entries = current[SET_PACKED_ENTRIES],
+							 .set_max_listpack_value = current[SET_PACKED_VALUE],
+							 .list_max_listpack_size = current[LIST_SIZE],
+							 .packs_sets_and_lists = !resp_as_7_0(),
 							 .zset_max_listpack_entries = current[ZSET_ENTRIES],
 							 .zset_max_listpack_value = current[ZSET_VALUE],
 							 .stream_node_max_entries = current[STREAM_ENTRIES],

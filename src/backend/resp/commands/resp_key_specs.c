@@ -6,6 +6,8 @@
  */
 #include "resp_key_specs.h"
 
+#include "resp_word.h"
+
 #define READS "RO access"
 #define UPDATES "RW access update"
 #define TAKES "RW access delete"
@@ -108,4 +110,29 @@ resp_key_specs(const RespCommand *c, KeySpec out[KEY_SPECS_MAX])
 	if (c->keys.first != 0 || c->keys.find != NULL)
 		out[n++] = as_in_row(c, (c->flags & RESP_READ) != 0 ? READS : UPDATES);
 	return n;
+}
+
+static bool
+has_word(const RespRequest *r, int from, const char *word)
+{
+	for (int i = from; i < r->n; i++)
+		if (resp_is_word(r->arg[i], word))
+			return true;
+	return false;
+}
+
+const char *
+resp_key_flags(const RespRequest *r, bool is_first)
+{
+	KeySpec spec[KEY_SPECS_MAX];
+	size_t n = resp_key_specs(r->command, spec);
+
+	/* These have variable_flags. */
+	if (resp_command_is(r->command, "set"))
+		return has_word(r, 3, "get") ? UPDATES : REPLACES;
+	if (resp_command_is(r->command, "bitfield"))
+		return has_word(r, 2, "set") || has_word(r, 2, "incrby") ? UPDATES : READS;
+	if (resp_command_is(r->command, "delex"))
+		return r->n > 2 ? "RW delete" : "RM delete";
+	return n > 0 ? spec[is_first ? 0 : n - 1].flags : "";
 }

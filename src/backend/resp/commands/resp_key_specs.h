@@ -28,5 +28,7 @@ typedef struct KeySpec {
 bool resp_command_is_among(const RespCommand *c, const char *names);
 /* Returns how many specifications the command has. */
 size_t resp_key_specs(const RespCommand *c, KeySpec out[KEY_SPECS_MAX]);
+/* The flags of a request's first key, or of its others. REQUIRES that it has keys, and the right arity. */
+const char *resp_key_flags(const RespRequest *r, bool is_first);
 
 #endif

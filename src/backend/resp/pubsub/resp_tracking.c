@@ -15,6 +15,7 @@
 #include "resp_multi.h"
 #include "resp_roster.h"
 #include "resp_subscribe.h"
+#include "resp_version.h"
 #include "storage/wait.h"
 
 /* A client that reads more has everything invalidated, and begins anew. */
@@ -171,6 +172,14 @@ track_key(RespClient *k, int database, Slice key)
 		t->all_changed = true;
 }
 
+/* From Redis 7.2 on, what any script reads is tracked. Its named keys stand for that, because the leader runs it. */
+static bool
+is_tracked(const RespCommand *c)
+{
+	return (c->flags & RESP_READ) != 0 ||
+		   (!resp_as_7_0() && c->keys.find != NULL && strcmp(c->group, "scripting") == 0);
+}
+
 /* QueuedVisit */
 static void
 track_request(RespClient *k, const RespRequest *r, int database)
@@ -178,7 +187,7 @@ track_request(RespClient *k, const RespRequest *r, int database)
 	struct RespTracking *t = k->tracking;
 	RespKeys keys = resp_keys(r);
 
-	if ((r->command->flags & RESP_READ) == 0 || (t->o.optin ? !t->caching : t->o.optout && t->caching))
+	if (!is_tracked(r->command) || (t->o.optin ? !t->caching : t->o.optout && t->caching))
 		return;
 	for (size_t i = 0; i < keys.span; i += keys.step)
 		track_key(k, database, keys.first[i]);
@@ -197,7 +206,7 @@ resp_tracking_request(RespClient *k, const RespRequest *r)
 	if (exec || (r->command->flags & (RESP_WRITE | RESP_ATOMIC)) != 0)
 		t->wrote_at_leader |= route_to_leader(&k->router, false);
 	/* A read waits for these anyway, and the watch need not report them. */
-	if ((exec || (r->command->flags & RESP_READ) != 0) && op_writes_wait(&k->client))
+	if ((exec || is_tracked(r->command)) && op_writes_wait(&k->client))
 		KV_TRY(resp_commit(k));
 	(void) rights_look();
 	if (exec && resp_queueing(k))

@@ -16,6 +16,7 @@
 #include "cluster/resp_shards.h"
 #include "resp_timing.h"
 #include "resp_rights.h"
+#include "resp_version.h"
 
 /* SCRIPT KILL ends scripts that have run for this long. From then on they renew their read at this interval, too. */
 #define SLOW_NS (100 * MS_NS)
@@ -29,6 +30,7 @@ static struct {
 	char user[USER_NAME_MAX + 1]; /* for whom the interpreter was made */
 	uint64_t access;              /* access_number() then: the name may be another user's by now */
 	uint64_t seed;                /* 0: there has been no interpreter */
+	bool as_7_0;                  /* resp_as_7_0() then */
 	bool from_shard;              /* within KVD SCRIPTS */
 } state;
 
@@ -275,9 +277,11 @@ resp_script_end(void)
 bool
 resp_script_is_compiled(const ScriptDigest *d, bool library, unsigned *flags)
 {
-	if (strcmp(state.user, identity()->user) != 0 || state.access != access_number()) {
+	if (strcmp(state.user, identity()->user) != 0 || state.access != access_number() ||
+		state.as_7_0 != resp_as_7_0()) {
 		resp_script_end();
 		state.access = access_number();
+		state.as_7_0 = resp_as_7_0();
 		memcpy(state.user, identity()->user, sizeof state.user);
 	}
 	return script_is_compiled(d, library, flags);
@@ -302,7 +306,10 @@ begin(Host *h, RespClient *k, RespRunning kind)
 							  .arg = h,
 							  .memory = (size_t) config.script_memory,
 							  .seed = state.seed >> 16,
-							  .second = now / (1000 * MS_NS) };
+							  .second = now / (1000 * MS_NS),
+							  .version = resp_version(),
+							  .version_number = resp_version_number(),
+							  .as_7_0 = resp_as_7_0() };
 	return ST_OK;
 }
 

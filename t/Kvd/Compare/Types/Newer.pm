@@ -9,7 +9,7 @@ use Kvd::Compare::Draw;
 our @NEEDS = qw(Hash Key Stream Zset);
 our @EXACT = qw(MSETEX HGETDEL); # Redis and Valkey word their mistakes differently
 
-sub is_for_peer { return peer_is(qw(redis8 valkey9)) }
+sub is_for_peer { return !peer_is('redis7') }
 
 sub string { return one(key('string'), key('string'), any_key()) }
 sub value { return int rand 3 }
@@ -36,12 +36,13 @@ sub later { return 4_000_000_000_000 + int rand 3 }
 # Valkey words its mistakes differently.
 sub field_ttls
 {
-	return ('HPEXPIRETIME', key('hash'), fields()) if !peer_is('redis8');
+	return ('HPEXPIRETIME', key('hash'), fields()) if peer_is('valkey9');
 	my @pairs = some(3, sub { (element(), value()) });
 	return @{ one([ 'HPEXPIREAT', key('hash'), mostly(later(), 1, -1), maybe(one(qw(NX XX GT LT))), fields() ],
 		[ one(qw(HPEXPIRETIME HEXPIRETIME HPERSIST)), key('hash'), fields() ],
-		[ 'HGETEX', key('hash'), @{ one([], ['PERSIST'], [ 'PXAT', mostly(later(), 1) ]) }, fields() ],
-		[ 'HSETEX', key('hash'), maybe(one(qw(FNX FXX))), deadline(), 'FIELDS', @pairs / 2, @pairs ]) };
+		peer_is('redis74') ? () : (
+			[ 'HGETEX', key('hash'), @{ one([], ['PERSIST'], [ 'PXAT', mostly(later(), 1) ]) }, fields() ],
+			[ 'HSETEX', key('hash'), maybe(one(qw(FNX FXX))), deadline(), 'FIELDS', @pairs / 2, @pairs ])) };
 }
 
 # Redis sends the event "expire" before "set" here. kvd keeps the order of SET, as Valkey does.
@@ -51,18 +52,22 @@ sub set_several
 	return ('MSETEX', @pairs / 2, @pairs, maybe(one(qw(NX XX))), peer_is('redis8') ? maybe('KEEPTTL') : deadline());
 }
 
-our @COMMANDS = (
-	(sub { ('SET', key('string'), value()) }) x 2,
+my @AFTER_7_4 = (
 	(sub { ('SET', string(), value(), comparison(), maybe('GET'), deadline()) }) x 2,
 	sub { peer_is('redis8') ? ('DELEX', string(), maybe(comparison())) : ('DELIFEQ', string(), value()) },
 	sub { (peer_is('redis8') ? 'DIGEST' : 'PEXPIRETIME', string()) },
 	\&set_several,
 	(\&get_and_delete) x 2,
+);
+
+our @COMMANDS = (
+	(sub { ('SET', key('string'), value()) }) x 2,
+	(sub { peer_is('redis74') ? field_ttls() : one(@AFTER_7_4)->() }) x @AFTER_7_4,
 	(\&field_ttls) x 6,
 	sub { (one(qw(ZRANK ZREVRANK)), key('zset'), element(), mostly('WITHSCORE', 'x')) },
 	sub { ('HSCAN', key('hash'), 0, maybe('MATCH', pattern()), qw(NOVALUES COUNT 100000)) },
 	sub { peer_is('valkey9') ? ('ZSCAN', key('zset'), qw(0 COUNT 100000 NOSCORES)) : ('ZCARD', key('zset')) },
-	# Valkey gives nothing if the last entry has been deleted.
+	# Redis 7.4 and Valkey give nothing if the last entry has been deleted.
 	sub { peer_is('redis8') ? ('XREAD', maybe(qw(COUNT 5)), 'STREAMS', key('stream'), '+') : ('XLEN', key('stream')) },
 );
 

@@ -111,7 +111,7 @@ sub without_times
 {
 	my ($answer) = @_;
 	$answer =~ s/(radix-tree-\w+\r\n:)\d+/$1/g;
-	$answer =~ s{(?<=idle\r\n:|time\r\n:)(\d+)|(?<=\n:)(\d+)(?=\r\n:)}{int(($1 // $2) / DAYS + 0.5)}ge;
+	$answer =~ s{(?<=idle\r\n:|time\r\n:|tive\r\n:)(\d+)|(?<=\n:)(\d+)(?=\r\n:)}{int(($1 // $2) / DAYS + 0.5)}ge;
 	return $answer;
 }
 

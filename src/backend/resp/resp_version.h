@@ -1,0 +1,30 @@
+/*
+ * resp_version.h - the version of Redis that this node reports, and whose answers it gives: the setting redis_version.
+ *
+ * Only answers that have changed depend on it. What Redis 7.0 lacks altogether works with both values.
+ */
+#ifndef BACKEND_RESP_VERSION_H
+#define BACKEND_RESP_VERSION_H
+
+#include "common/config.h"
+
+static inline bool
+resp_as_7_0(void)
+{
+	return config.redis_version == 0;
+}
+
+static inline const char *
+resp_version(void)
+{
+	return resp_as_7_0() ? "7.0.15" : "7.4.7";
+}
+
+/* The same with a byte for each part. */
+static inline int
+resp_version_number(void)
+{
+	return resp_as_7_0() ? 0x07000f : 0x070407;
+}
+
+#endif

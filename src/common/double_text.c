@@ -1,0 +1,124 @@
+/*
+ * double_text.c - a double as text, in the forms of Redis' answers. Pure.
+ */
+#include "common/double_text.h"
+
+#include <float.h>
+#include <math.h>
+#include <stdio.h>
+#include <stdlib.h>
+
+#include "common/integer.h"
+
+#define WHOLE_MAX 0x1p62 /* whole numbers up to here have all their digits */
+#define SHORT_LIMIT 1e15 /* no two numbers of fewer digits are the same double */
+#define DIGITS_MAX 17
+#define PLAIN_ZEROS_MAX 7    /* a whole number that ends in more zeros gets an exponent */
+#define PLAIN_DECIMALS_MAX 6 /* a number with more decimals gets one, too, ... */
+#define PLAIN_EXPONENT_MAX 3 /* ... if that is further from 0 than this */
+
+/* The number is digits times 10 to the power of scale. */
+typedef struct Decimal {
+	uint64_t digits;
+	int scale;
+} Decimal;
+
+/* Most scores have few decimals. They need no printf(), because a division of exact numbers is rounded correctly. */
+static bool
+find_short(double d, Decimal *out)
+{
+	double power = 1;
+
+	for (int decimals = 1; decimals <= DBL_DIG; decimals++) {
+		double back;
+
+		power *= 10;
+		if (d * power >= SHORT_LIMIT)
+			return false;
+		*out = (Decimal){ (uint64_t) (d * power + 0.5), -decimals };
+		back = (double) out->digits / power;
+		if (back == d)
+			return true;
+	}
+	return false;
+}
+
+static Decimal
+find_by_trying(double d)
+{
+	char text[DOUBLE_TEXT_MAX];
+	const char *at = text;
+	int n = d < DBL_MIN ? 0 : DBL_DIG - 1;
+	Decimal found = { 0 };
+
+	do
+		(void) snprintf(text, sizeof text, "%.*e", n++, d);
+	while (n < DIGITS_MAX && strtod(text, NULL) != d);
+	for (; *at != 'e'; at++)
+		if (*at != '.')
+			found.digits = found.digits * 10 + (uint64_t) (*at - '0');
+	found.scale = (int) strtol(at + 1, NULL, 10) - (n - 1);
+	return found;
+}
+
+static char *
+put(char *to, const char *from, int n)
+{
+	memcpy(to, from, (size_t) n);
+	return to + n;
+}
+
+static char *
+put_zeros(char *to, int n)
+{
+	memset(to, '0', (size_t) n);
+	return to + n;
+}
+
+/* REQUIRES a finite number above 0. Returns the end of the text. */
+static char *
+put_fewest(char *to, double d)
+{
+	char digits[INTEGER_TEXT_MAX];
+	int n, exponent;
+	Decimal x;
+
+	if (!find_short(d, &x))
+		x = find_by_trying(d);
+	for (; x.digits % 10 == 0; x.digits /= 10)
+		x.scale++;
+	n = (int) integer_format_u64(x.digits, digits);
+	exponent = x.scale + n - 1;
+	if (x.scale >= 0 && x.scale <= PLAIN_ZEROS_MAX)
+		return put_zeros(put(to, digits, n), x.scale);
+	if (x.scale < 0 && (-x.scale <= PLAIN_DECIMALS_MAX || abs(exponent) <= PLAIN_EXPONENT_MAX)) {
+		if (exponent < 0)
+			return put(put_zeros(put(to, "0.", 2), -exponent - 1), digits, n);
+		return put(put(put(to, digits, exponent + 1), ".", 1), digits + exponent + 1, -x.scale);
+	}
+	*to++ = digits[0];
+	if (n > 1)
+		to = put(put(to, ".", 1), digits + 1, n - 1);
+	to = put(to, exponent < 0 ? "e-" : "e+", 2);
+	return put(to, digits, (int) integer_format_u64((uint64_t) abs(exponent), digits));
+}
+
+Slice
+double_text(double d, DoubleDigits digits, char room[DOUBLE_TEXT_MAX])
+{
+	char *end = signbit(d) ? put(room, "-", 1) : room;
+	double size = fabs(d);
+
+	if (isinf(d))
+		end = put(end, "inf", 3);
+	else if (isnan(d))
+		end = put(end, "nan", 3);
+	else if (size <= (digits == DIGITS_ALL ? SHORT_LIMIT : WHOLE_MAX) && size == (double) (uint64_t) size)
+		end += integer_format_u64((uint64_t) size, end);
+	else if (digits == DIGITS_ALL)
+		end += snprintf(end, DOUBLE_TEXT_MAX - 1, "%.17g", size);
+	else
+		end = put_fewest(end, size);
+	*end = '\0';
+	return slice_of(room, (size_t) (end - room));
+}
