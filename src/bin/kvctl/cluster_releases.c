@@ -8,7 +8,6 @@
 
 #include "answer_table.h"
 
-#define LEVEL_OF_TYPES 3 /* the feature level of collections, leases and history */
 #define NAMES_MAX (RELEASE_NODES_MAX * (RELEASE_NAME_MAX + 2) + 1)
 
 static uint64_t
@@ -136,7 +135,7 @@ releases_show_level(FILE *f, const Releases *all)
 
 /* NodeAsk. A user without the permission monitor learns only the version, and 0.1 knows no level 3. */
 static bool
-ask_if_older(kv_client *node, kv_bytes address, void *is_older)
+ask_for_level(kv_client *node, kv_bytes address, void *found)
 {
 	kv_value text = { 0 };
 	uint64_t level = 0;
@@ -150,12 +149,13 @@ ask_if_older(kv_client *node, kv_bytes address, void *is_older)
 	if (kv_cluster(node, KV_CLUSTER_STATUS, NULL, NULL, 0, 0, &text) == KV_OK)
 		(void) open_members(text.data, &m, &level);
 	kv_value_free(&text);
-	*(bool *) is_older = level != 0 ? level < LEVEL_OF_TYPES : strncmp(info.server_version, "0.1.", 4) == 0;
+	if (level != 0 || strncmp(info.server_version, "0.1.", 4) == 0)
+		*(uint64_t *) found = level;
 	return true;
 }
 
 bool
-releases_shard_advice(kv_client *client, const char *only, char *out, size_t size)
+releases_shard_advice(kv_client *client, const char *only, uint64_t level, char *out, size_t size)
 {
 	char names[NAMES_MAX] = "";
 	bool own = false;
@@ -164,11 +164,11 @@ releases_shard_advice(kv_client *client, const char *only, char *out, size_t siz
 
 	if (kv_shards(client, 0, &map) == KV_OK && map.shard_count > 1)
 		for (size_t i = 0; i < map.shard_count; i++) {
-			bool is_older = false;
+			uint64_t found = UINT64_MAX;
 
 			if (only == NULL || strcmp(only, map.shards[i].name) == 0)
-				(void) shard_ask_nodes(client, map.shards[i].addresses, ask_if_older, &is_older);
-			if (!is_older)
+				(void) shard_ask_nodes(client, map.shards[i].addresses, ask_for_level, &found);
+			if (found >= level)
 				continue;
 			add_name(names, map.shards[i].name);
 			own = own || map.shards[i].id == map.self;

@@ -34,10 +34,13 @@ const Release *releases_find(const Releases *all, const char *name);
 /* For people: the feature level, and what keeps it from rising. */
 void releases_show_level(FILE *f, const Releases *all);
 
+#define LEVEL_OF_TYPES 3 /* the feature level of collections, leases and history */
+#define LEVEL_OF_FIELD_TTLS 4
+
 /*
- * "upgrade the other shard, b", if there are shards and one lacks feature level 3. only: NULL, or the name of
+ * "upgrade the other shard, b", if there are shards and one lacks the feature level. only: NULL, or the name of
  * the one shard to look at. It asks each shard, and changes the text of the last failure.
  */
-bool releases_shard_advice(kv_client *client, const char *only, char *out, size_t size);
+bool releases_shard_advice(kv_client *client, const char *only, uint64_t level, char *out, size_t size);
 
 #endif

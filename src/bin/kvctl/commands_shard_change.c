@@ -116,19 +116,29 @@ ask_shard(kv_client *like, const kv_shard_map *map, const char *shard, NodeAsk a
 	return false;
 }
 
+/* An older target has no other words for data that it does not know. */
+static void
+add_advice(kv_client *like, const char *target, MoveDone *out)
+{
+	char advice[64];
+
+	if (releases_shard_advice(like, target, LEVEL_OF_TYPES, advice, sizeof advice))
+		snprintf(out->trouble, sizeof out->trouble, "the target cannot write; for collections and leases, %s",
+				 advice);
+	else if (releases_shard_advice(like, target, LEVEL_OF_FIELD_TTLS, advice, sizeof advice))
+		snprintf(out->trouble, sizeof out->trouble, "the target cannot write; for feature level 4, %s",
+				 advice);
+}
+
 /* The leader of the target does the work. If it tells nothing, a shard may be down. */
 static void
 ask_about_move(kv_client *like, const kv_shard_map *map, const Table *m, MoveDone *out)
 {
 	const char *const shard[] = { cell(m, "from"), cell(m, "to") };
-	char advice[64];
 
 	if (ask_shard(like, map, shard[1], ask_for_move, &(MoveSearch){ cell(m, "move"), out })) {
-		/* An older target has no other words for data that it does not know. */
-		if (strcmp(out->trouble, "this shard cannot write") == 0 &&
-			releases_shard_advice(like, shard[1], advice, sizeof advice))
-			snprintf(out->trouble, sizeof out->trouble,
-					 "the target cannot write; for collections and leases, %s", advice);
+		if (strcmp(out->trouble, "this shard cannot write") == 0)
+			add_advice(like, shard[1], out);
 		return;
 	}
 	for (int i = 0; i < 2 && out->trouble[0] == '\0'; i++)

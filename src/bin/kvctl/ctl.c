@@ -126,7 +126,7 @@ ctl_fail_hint(Ctl *ctl, int code, const char *hint)
 	snprintf(why, sizeof why, "%s", kv_error());
 	too_old = server_is_too_old(ctl, code);
 	of_shard = (too_old || may_be_for_release(why)) && ctl->client != NULL &&
-		releases_shard_advice(ctl->client, NULL, advice, sizeof advice);
+		releases_shard_advice(ctl->client, NULL, LEVEL_OF_TYPES, advice, sizeof advice);
 	(void) status_fail((Status) code, "%s", why);
 	/* What was printed so far comes first, also when both go to one file. */
 	fflush(ctl->out.file);
