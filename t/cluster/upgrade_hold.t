@@ -16,6 +16,7 @@ use lib "$FindBin::Bin/..";
 use Kvd::Test;
 use Kvd::Cluster;
 use Kvd::Http;
+use Kvd::Rdb;
 use Kvd::Redis;
 use Kvd::Release;
 
@@ -121,6 +122,8 @@ subtest 'a server of the last release' => sub {
 	$node->stop;
 	holding(sub { $node->start });
 	like($ask->(qw(HEXPIRE h 1000 FIELDS 1 f)), qr/fields need feature level 4, but this cluster has level 3/, 'waits');
+	my $timed = Kvd::Rdb::payload("\x18" . pack('Q<', 4e12) . "\1\1\1f\1v", 12);
+	like($ask->(qw(RESTORE timed 0), $timed), qr/feature level 4/, 'so does a dumped hash with such a TTL');
 	is($ask->(qw(HGETDEL h FIELDS 1 g))->[0], 'w', 'newer commands of level 3 work');
 	$node->stop;
 	with($last, sub { $node->start });

@@ -69,6 +69,13 @@ my %WAYS = (
 sub text_of { my ($v) = @_; return ref $v ? join ' ', map { text_of($_) } @$v : ($v // 'nil') =~ s/\A-(?=[A-Z])//r }
 sub now_ms { my $t = $_[0]->call('TIME'); return $t->[0] * 1000 + int($t->[1] / 1000) }
 
+sub output_of
+{
+	my ($node, @words) = @_;
+	my $r = $node->kvctl(@words);
+	return $r->{code} == 0 ? $r->{out} : die "kvctl @words: $r->{err}";
+}
+
 sub listener
 {
 	my $server = { map { ($_ => Kvd::Redis->new($_[0]->port)) } qw(admin listener) };
@@ -112,6 +119,10 @@ sub try_readers
 	is_deeply(\%got, \%answers, "$where: no command sees an expired field");
 	with_expired($r, $_ => 'gone') for qw(k other);
 	is(text_of((must($r, ['MULTI'], [qw(HLEN k)], [qw(HLEN other)], ['EXEC']))[-1]), '1 1', '... nor does MULTI');
+	for my $copy ([qw(RENAME k copy)], [qw(COPY k copy REPLACE)]) {
+		with_expired($r, k => 'gone');
+		is(text_of((must($r, ['MULTI'], $copy, [qw(HKEYS copy)], ['EXEC']))[-1][1]), 'stays', "... after $copy->[0]");
+	}
 	with_expired($r, k => 'gone');
 	is($node->kvctl(qw(get k --format tsv))->{out}, "stays\t1\n", '... nor kvctl');
 	with_expired($r, k => 'gone');
@@ -123,7 +134,7 @@ sub try_readers
 }
 
 my $node = Kvd::Paths::start($Kvd::Paths::POOLED,
-	Kvd::Test->new('main')->init(%Kvd::Compare::EVENTS, snapshot_retention => 0, history_retention => 0));
+	Kvd::Test->new('main')->init(%Kvd::Compare::EVENTS, snapshot_retention => '10min'));
 my $r = Kvd::Redis->new($node->port);
 try_ways('in the pool', $node);
 try_readers('in the pool', $node, $node);
@@ -151,10 +162,11 @@ my $dump = test_dir() . '/h.json';
 my %copies = (
 	COPY => sub { must($r, [qw(COPY h copy)]) },
 	RESTORE => sub { must($r, [ qw(RESTORE copy 0), $r->call(qw(DUMP h)) ]) },
-	'kvctl dump and load' => sub { spew($dump, $node->kvctl(qw(dump --json))->{out} =~ s/"key":"h"/"key":"copy"/gr);
-		$node->kvctl('load', $dump) },
-	map { my $for = $_; ("export for $for and import" => sub { $node->kvctl('export', $dump, '--for', $for);
-		must($r, [qw(DEL h)]); $node->kvctl('import', $dump); must($r, [qw(COPY h copy)]) }) } qw(redis-7.4 valkey-9),
+	'kvctl dump and load' => sub { spew($dump, output_of($node, qw(dump --json)) =~ s/"key":"h"/"key":"copy"/gr);
+		output_of($node, 'load', $dump) },
+	map { my $for = $_; ("export for $for and import" => sub { output_of($node, 'export', $dump, '--for', $for);
+		must($r, [qw(DEL h)]); output_of($node, 'import', $dump); must($r, [qw(COPY h copy)]) }) }
+		qw(redis-7.4 valkey-9),
 );
 for my $way (sort keys %copies) {
 	$copies{$way}->();
@@ -165,12 +177,36 @@ for my $way (sort keys %copies) {
 }
 like($node->kvctl('export', $dump)->{err}, qr/key "h": its fields have TTLs.*--for/, 'a file for Redis 7.0 is refused');
 
+say_why('An expired field does not come back from a copy, not even until the reaper looks.');
+{
+	my $node = Kvd::Test->new('undo')->init->start;
+	my $r = Kvd::Redis->new($node->port);
+	must($r, [qw(HSETEX far EX 1000 FIELDS 1 a 1)]);
+	my $reaper = Kvd::Shards::hold($node, 'reaper');
+	my $keys = sub { join ' ', $node->kvctl(qw(get k --local --format tsv))->{out} =~ /^\w+/mg };
+	with_expired($r, k => 'gone');
+	my ($version) = $node->kvctl(qw(history k))->{out} =~ /\A(\d+)/;
+	must($r, [qw(DEL k)]);
+	output_of($node, qw(restore --yes --at), $version);
+	is($keys->(), 'stays', 'kvctl restore --at');
+	my $payload = Kvd::Rdb::payload("\x18" . pack('Q<', 5000) . "\2\1\4gone\0010\0\5stays\0011", 12);
+	is(text_of((must($r, ['MULTI'], [ qw(RESTORE k 0), $payload, 'REPLACE' ], [qw(HKEYS k)], ['EXEC']))[-1]),
+		'OK stays', 'RESTORE');
+	spew($dump, '{"key":"k","type":"hash","elements":[{"field":"gone","value":"0","expires_ms":5000},'
+		. qq({"field":"loaded","value":"1"}]}\n));
+	output_of($node, 'load', $dump);
+	is($keys->(), 'loaded', 'kvctl load');
+	unlike($r->call(qw(INFO everything)), qr/subexpiry|expired_subkeys/, 'INFO has no figures that kvd does not count');
+	kill 'CONT', $reaper;
+	$node->stop;
+}
+
 for my $peer (@Kvd::Redis::NEWER) {
 SKIP: {
 		my $port = start_redis($peer, qw(--repl-diskless-sync-delay 0)) // skip "$peer is not installed", 3;
 		my ($redis, $said) = (Kvd::Redis->new($port), test_dir() . "/follow.$peer");
 		must($r, ['FLUSHALL'], [qw(HSET s plain 1)], [ qw(HSETEX s PXAT), LATER, qw(FIELDS 1 a 1) ]);
-		$node->kvctl('export', "redis://127.0.0.1:$port");
+		output_of($node, 'export', "redis://127.0.0.1:$port");
 		cmp_ok(abs($redis->call(qw(HPEXPIRETIME s FIELDS 1 a))->[0] - LATER), '<', 60_000, "$peer gets a deadline");
 		must($r, ['FLUSHALL']);
 		must($redis, [ qw(HSETEX large PXAT), LATER, 'FIELDS', 3000, map { ("f$_", $_) } 1 .. 3000 ]);
@@ -205,7 +241,7 @@ like($cluster->leader->kvctl(qw(cluster check))->{code}, qr/\A0\z/, 'the replica
 
 say_why('Deadlines move to another shard, whose reaper then minds them.');
 my ($home, $second) = map { Kvd::Test->new($_)->init(port => keep_port())->start } qw(home second);
-sub shard { my $r = $home->kvctl('shard', @_); return $r->{code} == 0 ? $r->{out} : die "shard @_: $r->{err}" }
+sub shard { return output_of($home, 'shard', @_) }
 sub move_key { my $slot = Kvd::Shards::slot($_[0]); return shard('move', $_[1], "$slot-$slot") }
 shard(qw(add second), '127.0.0.1:' . $second->port);
 $r = Kvd::Redis->new($home->port);
@@ -228,7 +264,8 @@ SKIP: {
 	$r = Kvd::Redis->new($home->port);
 	must($r, [ qw(HSETEX o PXAT), LATER, qw(FIELDS 1 a 1) ]);
 	move_key(o => 'old');
-	ok(poll_until(sub { shard('moves') =~ /cannot write/ }, 60, 'the refusal'), 'so it gets none');
+	ok(poll_until(sub { shard('moves') =~ /level 4, upgrade the other shard, old/ }, 60, 'the refusal'),
+		'so it gets none');
 	shard('cancel');
 	Kvd::Shards::wait_moves($home);
 	is(text_of($r->call(qw(HPEXPIRETIME o FIELDS 1 a))), LATER, 'the hash stays where it is');

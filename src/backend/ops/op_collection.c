@@ -381,6 +381,21 @@ put_on_lease(Txn *t, const Entry *e, Slice to, Slice value)
 	return out.status == ST_LEASE_GONE ? txn_delete(t, to) : out.status;
 }
 
+/*
+ * The transaction may open the copy, whose expired fields nobody can remove yet. So they go from the original first.
+ * SWAPDB and a restore from history open nothing.
+ */
+static Status
+note_due_fields(Txn *t, const Entry *e, Cause cause)
+{
+	Head head;
+
+	if (cause == CAUSE_SILENT || t->copies_from != NULL)
+		return ST_OK;
+	KV_TRY(head_decode(e->value, &head));
+	return head.earliest != UINT64_MAX ? field_expiry_note(t->client, e->key, head.earliest) : ST_OK;
+}
+
 Status
 op_put_copy(Txn *t, const Entry *e, Slice to, Cause cause)
 {
@@ -389,6 +404,8 @@ op_put_copy(Txn *t, const Entry *e, Slice to, Cause cause)
 	Slice value = e->value;
 	Status st = e->typed ? check_key(to) : ST_OK;
 
+	if (st == ST_OK && e->typed)
+		st = note_due_fields(t, e, cause);
 	if (st == ST_OK && e->typed)
 		st = txn_parts_copy(t, e, to, &copy);
 	else if (st == ST_OK && entry_lease(e) != 0)

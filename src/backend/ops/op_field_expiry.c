@@ -47,8 +47,9 @@ field_expiry_note(Client *c, Slice key, uint64_t earliest_ms)
 }
 
 static Status
-remove_from(Client *c, Slice key, uint64_t deadline_ns)
+remove_all(Client *c)
 {
+	uint64_t deadline_ns = clock_mono_ns() + TIMEOUT_MS * MS_NS;
 	bool done = false;
 
 	for (int steps = 0; !done; steps++) {
@@ -56,7 +57,7 @@ remove_from(Client *c, Slice key, uint64_t deadline_ns)
 			return client_put_back(c);
 		if (clock_mono_ns() > deadline_ns)
 			return status_fail(ST_BUSY, "the expired fields of a hash are still being removed: try again");
-		KV_TRY(field_expiry_step(key, due.until_ms, TIMEOUT_MS, &done));
+		KV_TRY(field_expiry_step(slice_buf(&due.keys), due.until_ms, TIMEOUT_MS, &done));
 	}
 	return ST_OK;
 }
@@ -64,14 +65,11 @@ remove_from(Client *c, Slice key, uint64_t deadline_ns)
 Status
 field_expiry_remove_noted(Client *c)
 {
-	uint64_t deadline_ns = clock_mono_ns() + TIMEOUT_MS * MS_NS;
-	Reader keys = reader_of(due.keys.data, due.keys.len);
-	Status st = ST_OK;
+	Status st;
 
 	if (due.keys.len == 0)
 		return ST_OK;
-	while (st == ST_OK && reader_left(&keys) > 0)
-		st = remove_from(c, item_take_string(&keys), deadline_ns);
+	st = remove_all(c);
 	due.removed_ms = due.until_ms;
 	buf_free(&due.keys);
 	return st;

@@ -8,12 +8,14 @@
 #include "backend/collection.h"
 #include "backend/identity.h"
 #include "common/arena.h"
+#include "common/item.h"
 #include "ipc/stop_point.h"
 #include "ops_internal.h"
 #include "revert_span.h"
 #include "storage/history.h"
 #include "storage/history_keep.h"
 #include "storage/shard.h"
+#include "storage/twin.h"
 #include "txn_view.h"
 
 /* Each list ends at so many keys, or bytes of keys and values. */
@@ -31,7 +33,8 @@
 typedef struct Listed {
 	Slice key; /* internal */
 	uint64_t version, expire_ms;
-	size_t size; /* of the value */
+	uint64_t earliest; /* deadline of a field, in the list of the past; UINT64_MAX: none */
+	size_t size;       /* of the value */
 	bool typed, leased;
 	RevertKind kind; /* in Step.writes */
 } Listed;
@@ -66,15 +69,17 @@ items_of(const Buf *items, size_t *n)
 /* ---- the two lists */
 
 static Status
-weigh(List *l, const Entry *e)
+weigh(List *l, const Entry *e, uint64_t *earliest)
 {
-	Head head = { 0 };
+	Head head = { .earliest = UINT64_MAX };
 
+	*earliest = head.earliest;
 	l->bytes += e->key.len;
 	if (!l->weighs)
 		return ST_OK;
 	if (e->typed)
 		KV_TRY(head_decode(e->value, &head));
+	*earliest = head.earliest;
 	l->bytes += e->value.len + (head.generation != 0 ? COLLECTION_BYTES + head.count * ELEMENT_BYTES : 0);
 	return ST_OK;
 }
@@ -93,7 +98,7 @@ add_key(Client *c, void *arg, const Entry *e, bool *stop)
 	*stop = slice_cmp(e->key, slice_buf(l->ends_at)) >= 0;
 	if (*stop)
 		return ST_OK;
-	KV_TRY(weigh(l, e));
+	KV_TRY(weigh(l, e, &item.earliest));
 	*stop = l->items.len > 0 && (l->items.len == STEP_KEYS * sizeof item || l->bytes > STEP_BYTES);
 	if (*stop)
 		return buf_set(l->ends_at, e->key);
@@ -304,6 +309,21 @@ write_keys(Txn *t, void *arg)
 	return ST_OK;
 }
 
+/* A hash is copied whole. The fields that have expired since go before the answer, so that no later read sees them. */
+static Status
+remove_expired_fields(Step *s, const Listed *item, size_t n)
+{
+	uint64_t now = kvstore_clock();
+
+	buf_clear(&s->value);
+	for (size_t i = 0; i < n; i++)
+		if (item[i].earliest <= now)
+			KV_TRY(item_put_string(&s->value, item[i].key));
+	for (bool done = s->value.len == 0; !done;)
+		KV_TRY(field_expiry_step(slice_buf(&s->value), now, READ_MS, &done));
+	return ST_OK;
+}
+
 static Status
 carry_out(Client *c, Step *s)
 {
@@ -319,7 +339,7 @@ carry_out(Client *c, Step *s)
 	KV_TRY(op_txn(c, WRITE_MS, write_keys, s, NULL));
 	r->count[REVERT_MISSING] -= s->present;
 	r->count[REVERT_CHANGED] += s->present;
-	return ST_OK;
+	return remove_expired_fields(s, item, n);
 }
 
 /* ---- a step */

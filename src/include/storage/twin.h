@@ -60,8 +60,8 @@ KV_CHECK Status field_expiry_begin(uint32_t generation, int timeout_ms, FieldRem
 KV_CHECK Status field_expiry_add(Snapshot *s, Slice key, uint64_t until_ms, FieldRemoval *out);
 /* Fails as kvstore_commit() does. WRONG_SHARD: the shard's ranges have changed since the beginning. */
 KV_CHECK Status field_expiry_write(const FieldRemoval *r);
-/* All three for one key, outside of a read. *done: nothing was left to remove. */
-KV_CHECK Status field_expiry_step(Slice key, uint64_t until_ms, int timeout_ms, bool *done);
+/* All three, outside of a read, for keys that item_put_string() has listed. *done: nothing was left to remove. */
+KV_CHECK Status field_expiry_step(Slice keys, uint64_t until_ms, int timeout_ms, bool *done);
 
 /* ---- sweeper.c */
 

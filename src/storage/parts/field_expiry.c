@@ -4,6 +4,7 @@
  * Run on the leader: by the reaper, and by a backend that has met such a field. The removal is one group, on the
  * condition that the head still has its version. So it needs no turn, and two processes may try it at once.
  */
+#include "common/item.h"
 #include "common/key_table.h"
 #include "kvstore_internal.h"
 #include "storage/access.h"
@@ -12,7 +13,7 @@
 #include "storage/twin.h"
 #include "types/fields.h"
 
-/* One group removes at most so many fields, and ends early at so many bytes. */
+/* One group removes at most so many fields. It ends early at so many bytes, and so does the record of a step. */
 #define GROUP_FIELDS 1024
 #define GROUP_BYTES ((size_t) 256 << 10)
 
@@ -206,18 +207,20 @@ add_if_owned(Snapshot *s, Slice key, uint64_t until_ms, FieldRemoval *r)
 
 /* It first waits for the tail of the log, which may have a newer head. */
 Status
-field_expiry_step(Slice key, uint64_t until_ms, int timeout_ms, bool *done)
+field_expiry_step(Slice keys, uint64_t until_ms, int timeout_ms, bool *done)
 {
 	RecordId tail = { .generation = wal_generation(), .term = wal_term(), .end = wal_inserted() };
 	Buf body = { 0 };
 	FieldRemoval r = { .body = &body };
+	Reader left = reader_of(keys.data, keys.len);
+	Status st = ST_OK;
 	Snapshot s;
-	Status st;
 
 	KV_TRY(kvstore_await(&tail, ACK_QUORUM, kvstore_deadline(timeout_ms)));
 	KV_TRY(field_expiry_begin(tail.generation, timeout_ms, &r));
 	kvstore_begin_read(&s, 0);
-	st = add_if_owned(&s, key, until_ms, &r);
+	while (st == ST_OK && reader_left(&left) > 0 && !r.more && body.len < GROUP_BYTES)
+		st = add_if_owned(&s, item_take_string(&left), until_ms, &r);
 	kvstore_end_read();
 	*done = r.ops == 0;
 	if (st == ST_OK && r.ops > 0)

@@ -166,6 +166,23 @@ put_string(void *arg, const Item *item)
 				   q->expire_ms);
 }
 
+typedef struct Target {
+	RespClient *k;
+	Collection *collection;
+} Target;
+
+/* ItemVisit. A field that has expired does not come back (rule K10). */
+static Status
+add_live_item(void *arg, const Item *item)
+{
+	const Target *t = arg;
+
+	if (item->kind == ITEM_TIMED_FIELD && t->collection->type == TYPE_HASH &&
+		logclock_from_wall(item->time_ms) <= (uint64_t) resp_now(t->k))
+		return ST_OK;
+	return items_add(t->collection, item);
+}
+
 static Status
 store_payload(Restore *q)
 {
@@ -175,7 +192,7 @@ store_payload(Restore *q)
 	if (q->type == TYPE_NONE)
 		return read_payload(q, put_string, q);
 	KV_TRY(resp_replace(q->k, q->key, q->type, &c));
-	st = read_payload(q, items_add, c);
+	st = read_payload(q, add_live_item, &(Target){ q->k, c });
 	if (st != ST_OK)
 		return st == ST_BAD_REQUEST ? status_fail(st, "Bad data format") : st;
 	op_collection_set_deadline(c, q->expire_ms);
@@ -224,7 +241,7 @@ add_items(RespClient *k, Slice items, Collection *c)
 
 	while (reader_left(&r) > 0) {
 		KV_TRY(item_decode(&r, &item));
-		KV_TRY(c != NULL ? items_add(c, &item) : check_sizes(k, &item));
+		KV_TRY(c != NULL ? add_live_item(&(Target){ k, c }, &item) : check_sizes(k, &item));
 	}
 	return ST_OK;
 }
