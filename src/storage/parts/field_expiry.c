@@ -198,7 +198,7 @@ add_if_owned(Snapshot *s, Slice key, uint64_t until_ms, FieldRemoval *r)
 	const Ownership *o;
 
 	KV_TRY(shard_table_at(s, &o));
-	if (o != NULL && key.data[0] == KEYSPACE_USER &&
+	if (o != NULL && key.len > 0 && key.data[0] == KEYSPACE_USER &&
 		o->range[ownership_find(o, slice_of(NULL, 0), slice_of(key.data + 1, key.len - 1))].state !=
 			RANGE_OWNED)
 		return ST_OK;
