@@ -89,7 +89,7 @@ sub with_expired
 	my ($r, $key, @fields) = @_;
 	must($r, [ 'HSET', $key, stays => 1 ],
 		[ qw(HSETEX), $key, qw(PX 30 FIELDS), scalar @fields, map { ($_, 0) } @fields ]);
-	my $over = now_ms($r) + 30;
+	my $over = now_ms($r) + 40; # log time may run a tenth slower
 	poll_until(sub { now_ms($r) > $over }, 60, 'the deadline');
 	return;
 }

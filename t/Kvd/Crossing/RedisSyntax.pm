@@ -203,12 +203,12 @@ sub draw
 	my $types = $TYPES_OF{ $command->{name} } // $TYPES_OF{ $command->{group} };
 	%context = (key => sub { draw_key($types && pick(@$types)) }, value => \&draw_value, %context);
 	my @words = (split(/\|/, uc $command->{name}), map { words_of($_, \%context) } @{ $command->{arguments} });
-	my $step = $command->{name} eq 'msetex' ? 2 : 1; # from one key to the next
+	my $step = $command->{name} =~ /\A[hm]setex\z/ ? 2 : 1; # from one key or field to the next
 	for my $at (grep { $words[$_] eq $NUMBER_OF_KEYS } 0 .. $#words) {
 		$words[$at] = 0;
 		$words[$at]++ while is_key($words[ $at + $step * $words[$at] + 1 ] // '');
 	}
-	$words[$_] = $#words - $_ for grep { $words[$_] eq $NUMBER_OF_FIELDS } 0 .. $#words;
+	$words[$_] = ($#words - $_) / $step for grep { $words[$_] eq $NUMBER_OF_FIELDS } 0 .. $#words;
 	return @words;
 }
 
