@@ -64,6 +64,7 @@ sub family
 	my ($name) = @_;
 	$name =~ s/^level\.\d/level.N/;
 	$name =~ s/^(command|error)\.\w+$/$1.NAME/;
+	$name =~ s/^limit\..*\./limit.NAME./;
 	$name =~ s/^etcd\.call\.\w+$/etcd.call.NAME/;
 	$name =~ s/^etcd\.error\.\d+$/etcd.error.N/;
 	$name =~ s/^latency\.(?!commit_|log_sync_)\w+?_(count|ns_\w+)$/latency.NAME_$1/;
@@ -72,6 +73,8 @@ sub family
 my %figure = map { family($_) => 1 } map { /`([a-z_]+\.[\w.]+)`/g } map { /^\| (.*?) \| / } split /\n/, $page{metrics};
 is($node->kvctl('get', 'absent')->{code}, 1, 'an answer that is an error');
 is(Kvd::Http->new($node->port)->ask(POST => '/v3/kv/put', body => '{}')->{code}, 400, "... also in etcd's API");
+$node->kvctl(qw(limit set c: --cache 1MB));
+poll_until(sub { $node->kvctl(qw(stats limit))->{out} =~ /used_bytes/ }, 60, 'the size of a cache');
 my %stats = map { /^(\S+)\s+(\d+)$/ } split /\n/, $node->kvctl('--format', 'tsv', 'stats')->{out};
 cmp_ok(scalar keys %stats, '>', 50, 'there are figures');
 ok($stats{'error.NOT_FOUND'}, 'the error is counted');
@@ -205,6 +208,8 @@ my %constants = (
 		[ map {"backend/calls/task_messages.c $_"} qw(UNFINISHED_MAX REPLIES_MAX) ],
 	'calls before a required login; the size of each' =>
 		[ map {"include/backend/calls.h $_"} qw(CALLS_BEFORE_LOGIN_MAX CALL_BEFORE_LOGIN_BYTES) ],
+	'caches and quotas; the prefix of one' =>
+		[ map {"include/storage/size_limit.h $_"} qw(SIZE_LIMITS_MAX SIZE_LIMIT_PREFIX_MAX) ],
 	'nodes of a cluster' => ['include/replication/membership.h MEMBERSHIP_NODES_MAX'],
 	'ranges of a shard' => ['include/shard/ownership.h OWNERSHIP_RANGES_MAX'],
 	'grants of a user; a prefix' => [ map {"include/common/user.h $_"} qw(USER_GRANTS_MAX USER_PREFIX_MAX) ],

@@ -1,19 +1,21 @@
 /*
- * reaper.c - the reaper process: ends leases that are over, and sweeps the parts of collections that are gone. It runs
- * once the node has had a lease or a part.
+ * reaper.c - the reaper process: ends leases that are over, keeps size limits, and sweeps the parts of collections that
+ * are gone. It runs once the node has had a lease, a limit or a part.
  *
- * The work is in storage/lease/reaper.c and storage/parts/sweeper.c. All of it can be done again, so the stop signal
- * ends the process at once, unless it is inside a critical section.
+ * The work is in storage/lease/reaper.c, storage/limit and storage/parts/sweeper.c. All of it can be done again, so the
+ * stop signal ends the process at once, unless it is inside a critical section.
  */
 #include "port/child.h"
 #include "postmaster_internal.h"
 #include "storage/lease.h"
+#include "storage/size_limit.h"
 #include "storage/twin.h"
 
 static Status
 step(uint64_t *nap_us)
 {
 	KV_TRY(reaper_step(nap_us));
+	KV_TRY(size_limits_step(nap_us));
 	return sweeper_step(nap_us);
 }
 
@@ -21,7 +23,7 @@ void
 reaper_main(void)
 {
 	worker_stops_anywhere();
-	worker_loop("ending leases or sweeping parts", step);
+	worker_loop("ending leases, evicting or sweeping parts", step);
 	procslot_detach();
 	child_exit(0);
 }

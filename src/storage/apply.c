@@ -334,6 +334,7 @@ run_group(Reader *r, uint64_t version, uint64_t now_ms, bool wanted, uint32_t *n
 			access_apply(e->key, e->version);
 			shard_map_apply(e->key, e->version);
 			clock_offset_apply(e);
+			size_limits_apply(e);
 		} else if (e->key.data[0] > KEYSPACE_LAST && !atomic_load_explicit(&kvs->twin_used, memory_order_relaxed))
 			atomic_store(&kvs->twin_used, true);
 		if (op.kind == OP_INCR || op.kind == OP_TOUCH)

@@ -19,6 +19,7 @@
 #include "port/clock.h"
 #include "port/fs.h"
 #include "storage/read_time.h"
+#include "storage/size_limit.h"
 
 #define RETRY_US 1000          /* a publication waits for readers to let go: pins last a request */
 #define PUBLISH_TRIES 60000    /* a minute of them, then something holds a pin for ever: stop */
@@ -469,19 +470,29 @@ oldest_scan(Lsn to, uint64_t keep, uint64_t now_ms)
 	return to;
 }
 
+/* Snapshots keep evicted keys, so with a cache they reach back only so much log. That bounds its space (rule Z5). */
+static uint64_t
+snapshot_reach(void)
+{
+	if (!size_limits_have_cache())
+		return UINT64_MAX;
+	return (uint64_t) (config.history_max_size > config.memtable_size ? config.history_max_size : config.memtable_size);
+}
+
 /* Sample (time, applied); the floor is what was applied snapshot_retention ago, or what scans under way still need. */
 static void
 move_snapshot_floor(uint64_t now_ms)
 {
 	uint64_t keep = (uint64_t) config.snapshot_retention;
 	uint64_t step = keep / (SNAPSHOT_SAMPLES / 2);
+	uint64_t reach = snapshot_reach(), applied = kvstore_applied();
 	int n = kvs->nsamples, old = 0;
 
 	if (atomic_load(&kvs->no_space))
 		raise_snapshot_floor(kvstore_applied()); /* what they keep is what the disk lacks (space.c) */
-	if (n > 0 && now_ms < kvs->samples[n - 1].mono_ms + step)
+	if (n > 0 && now_ms < kvs->samples[n - 1].mono_ms + step && applied - kvs->samples[n - 1].applied < reach / 8)
 		return;
-	while (old < n && kvs->samples[old].mono_ms + keep <= now_ms)
+	while (old < n && (kvs->samples[old].mono_ms + keep <= now_ms || applied - kvs->samples[old].applied >= reach))
 		old++;
 	if (old > 0)
 		raise_snapshot_floor(oldest_scan(kvs->samples[old - 1].applied, keep, now_ms));

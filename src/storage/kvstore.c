@@ -47,6 +47,7 @@ kvstore_shmem_size(int slots)
 		   round_line(cache_shmem_size((size_t) config.block_cache_size)) + round_line(lsm_shmem_size()) +
 		   round_line((size_t) config.metadata_size) + round_line(sizeof(Ownership)) +
 		   round_line(tail_index_shmem_size()) + round_line(wait_shmem_size(slots)) +
+		   round_line(size_limits_shmem_size()) +
 		   (size_t) config.memtable_count * round_line((size_t) config.memtable_size);
 }
 
@@ -81,6 +82,8 @@ kvstore_shmem_init(void *mem, const Control *control)
 	p += round_line(tail_index_shmem_size());
 	wait_shmem_init(p, procslot_count());
 	p += round_line(wait_shmem_size(procslot_count()));
+	size_limits_shmem_init(p);
+	p += round_line(size_limits_shmem_size());
 	kvs->control = *control;
 	atomic_store(&kvs->control_format, control->format);
 	kvs->nmem = (int) config.memtable_count;
@@ -124,6 +127,7 @@ kvstore_open(void)
 	KV_TRY(clock_offset_open());
 	KV_TRY(history_open());
 	KV_TRY(lease_open());
+	KV_TRY(size_limits_open());
 	twin_open();
 	return shard_open();
 }

@@ -338,6 +338,14 @@ KV_CHECK Status access_open(void);
 /* REQUIRES APPLY. This key of the system keyspace gets a new value, or none. */
 void access_apply(Slice key, uint64_t version);
 
+/* ---- limit/limit_table.c */
+size_t size_limits_shmem_size(void);
+void size_limits_shmem_init(void *mem);
+/* Start: publish the table that the tables have. */
+KV_CHECK Status size_limits_open(void);
+/* REQUIRES APPLY. An entry of the system keyspace is applied. */
+void size_limits_apply(const Entry *e);
+
 /* ---- session.c */
 typedef enum StampVerdict {
 	STAMP_NEW,   /* to be done */

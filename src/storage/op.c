@@ -8,6 +8,7 @@
 #include "storage/message.h"
 #include "storage/range.h"
 #include "storage/session.h"
+#include "storage/size_limit.h"
 
 enum { AT_KIND = 0, AT_CONDITION = 1, AT_FLAGS = 2, AT_CAUSE = 3, AT_KEY = 4, AT_VALUE = 8, AT_EXPECTED = 12 };
 
@@ -189,6 +190,8 @@ op_level(const Op *op)
 	bool later = op->kind >= OP_CHECK || (op->flags & (OP_AT | OP_REFUSED)) != 0 || op->key.data[0] > KEYSPACE_USER;
 
 	if ((op->flags & OP_TYPED) != 0 && op->value.len > 1 && op->value.data[1] > 1) /* the form of the head */
+		return LEVEL_CACHE;
+	if (op->cause == CAUSE_EVICTED || slice_eq(op->key, size_limits_key()))
 		return LEVEL_CACHE;
 	if (op->kind >= OP_MESSAGE || op->cause != 0 || (op->flags & OP_TYPED) != 0 || is_twin_space(op->key.data[0]))
 		return LEVEL_HISTORY;

@@ -9,6 +9,7 @@
 #include "admin_internal.h"
 #include "backend/watchers.h"
 #include "backend/pool.h"
+#include "backend/size_limits.h"
 #include "common/config.h"
 #include "ipc/latency.h"
 #include "ipc/logclock.h"
@@ -122,6 +123,7 @@ op_stats(StatsEmit emit, void *arg)
 	KV_TRY(emit(arg, "watch.watchers", watchers_count()));
 	KV_TRY(script_texts_emit(emit, arg));
 	KV_TRY(kvstore_stats(emit, arg));
+	KV_TRY(limit_figures_emit(emit, arg));
 	KV_TRY(emit_node(emit, arg));
 	KV_TRY(emit_processes(emit, arg));
 	KV_TRY(emit_latencies(emit, arg));

@@ -13,6 +13,7 @@
 #include "backend/key.h"
 #include "backend/refusals.h"
 #include "storage/message.h"
+#include "storage/size_limit.h"
 #include "storage/wait.h"
 #include "backend/share.h"
 #include "backend/users.h"
@@ -32,6 +33,8 @@ CLIENT_STATE Rights rights = { .number = RIGHTS_UNKNOWN,
 							   .looked = RIGHTS_UNKNOWN,
 							   .fresh = RIGHTS_UNKNOWN,
 							   .glance = { .shortest = SIZE_MAX } };
+
+CLIENT_STATE bool keys_are_noted;
 
 static CLIENT_STATE Grants grants;
 static CLIENT_STATE Status refused; /* not OK: nothing is allowed, for this reason: */
@@ -60,7 +63,7 @@ set_glance(Slice prefix)
 	KeyGlance g = { .shortest = GLANCE_FRONT + (prefix.len > 0 ? prefix.len : 1) };
 
 	rights.glance = NO_GLANCE;
-	if (shard_number() != 0 || audit_keys_on() || prefix.len > sizeof front - GLANCE_FRONT)
+	if (shard_number() != 0 || keys_are_noted || prefix.len > sizeof front - GLANCE_FRONT)
 		return;
 	if (prefix.len > 0)
 		memcpy(front + GLANCE_FRONT, prefix.data, prefix.len);
@@ -180,6 +183,7 @@ read_rights(const Identity *who)
 static void
 renew_glance(void)
 {
+	keys_are_noted = audit_keys_on() || size_limits_exist();
 	rights.glance = NO_GLANCE;
 	if ((rights.all & RIGHT_READ) != 0)
 		set_glance(slice_of(NULL, 0));
@@ -236,6 +240,7 @@ rights_reload(void)
 		rights.number = RIGHTS_UNKNOWN;
 	rights.fresh = RIGHTS_UNKNOWN;
 	rights.glance = NO_GLANCE;
+	keys_are_noted |= audit_keys_on();
 }
 
 Status

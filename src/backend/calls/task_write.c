@@ -13,6 +13,7 @@
 #include "common/process_local.h"
 #include "ipc/logclock.h"
 #include "port/clock.h"
+#include "storage/size_limit.h"
 #include "storage/history.h"
 
 #define ROUNDS_BEFORE_INSISTING 3
@@ -106,7 +107,7 @@ begin_group(Call *call, uint32_t count, size_t bytes)
 	if (count > OP_RECORD_MAX)
 		return status_fail(ST_BATCH_TOO_LARGE, "a call writes at most %d keys", KV_BATCH_OPS_MAX);
 	if (generation != writes.generation || !op_write_fits(call->client, &options, count, bytes) ||
-		kvstore_no_space())
+		kvstore_no_space() || (keys_are_noted && size_limits_are_tight()))
 		writes_seal();
 	writes.generation = generation;
 	KV_TRY(need_spare());

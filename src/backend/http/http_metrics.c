@@ -13,12 +13,13 @@
 #include "ipc/resources.h"
 #include "metric_page.h"
 #include "metric_table.h"
+#include "storage/size_limit.h"
 
 #define TEXT_TYPE "text/plain; version=0.0.4; charset=utf-8"
 #define OPENMETRICS_TYPE "application/openmetrics-text; version=1.0.0; charset=utf-8"
 
 typedef struct Figure {
-	char name[sizeof "replication.peer..lag_bytes" + MEMBERSHIP_NAME_MAX];
+	char name[sizeof "limit..used_bytes" + SIZE_LIMIT_NAME_MAX]; /* no other figure has a longer one */
 	uint64_t value;
 } Figure;
 

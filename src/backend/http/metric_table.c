@@ -106,6 +106,13 @@ const Metric metric_table[] = {
 		"Parts of deleted or trimmed collections that this node has removed."),
 	COUNTER("collection.sweeps", 0, "kvd_collection_sweeps", NULL, "Passes of the sweeper that have ended."),
 	NO_METRIC("collection.sweep_age_ms", "see kvd_collection_sweeps"),
+	GAUGE("limit.*.max_bytes", 0, "kvd_limit_max_bytes", "limit", "Size that a cache or quota may have on this shard."),
+	GAUGE("limit.*.used_bytes", 0, "kvd_limit_used_bytes", "limit", "Size of its keys and values; only on a leader."),
+	GAUGE("limit.*.keys", 0, "kvd_limit_keys", "limit", "Keys in a cache or quota; only on a leader."),
+	COUNTER("limit.*.hits", 0, "kvd_limit_hits", "limit", "Reads that found their key in a cache or quota."),
+	COUNTER("limit.*.misses", 0, "kvd_limit_misses", "limit", "Reads that did not find their key there."),
+	COUNTER("limit.*.evicted", 0, "kvd_limit_evictions", "limit", "Keys that this node has evicted from a cache."),
+	COUNTER("limit.*.refused", 0, "kvd_limit_refusals", "limit", "Writes that a size limit has refused."),
 	/* latency: histograms in http_metrics.c */
 	NO_METRIC("latency.*", "see kvd_log_sync_duration_seconds, kvd_commit_ and kvd_request_"),
 	/* log */

@@ -46,7 +46,7 @@ static Status
 ask_shard(const Client *c, uint8_t action, Slice payload, int timeout_ms, Buf *out)
 {
 	KV_TRY(check_proved(c));
-	if (action < PROTO_MAP_REPORT || action > PROTO_MAP_RUN)
+	if (action < PROTO_MAP_REPORT || action > PROTO_MAP_LIMITS)
 		return status_fail(ST_BAD_REQUEST, "SHARD_MAP knows no action %u", action);
 	if (action == PROTO_MAP_RUN)
 		return claim_put_run(out);
@@ -62,6 +62,8 @@ ask_shard(const Client *c, uint8_t action, Slice payload, int timeout_ms, Buf *o
 		return map_take_report(payload, timeout_ms, out);
 	if (action == PROTO_MAP_SESSIONS)
 		return map_sessions(out);
+	if (action == PROTO_MAP_LIMITS)
+		return map_limits(out);
 	if (action == PROTO_MAP_USERS)
 		return map_users(payload, ((const KvClient *) (const void *) c)->node.proved, out);
 	return map_pieces(out);

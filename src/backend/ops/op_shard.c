@@ -226,6 +226,13 @@ op_await_range(Client *c)
 	read_awaits = 0;
 }
 
+static void
+note_read(Slice key, Status found)
+{
+	if (keys_are_noted && (found == ST_OK || found == ST_NOT_FOUND))
+		size_limits_note_read(key, found == ST_OK ? LIMIT_HIT : LIMIT_MISS);
+}
+
 static Status
 look_up_judged(Client *c, Slice key, Status (*look_up)(Snapshot *s, Slice key, Entry *out), Entry *e)
 {
@@ -234,6 +241,7 @@ look_up_judged(Client *c, Slice key, Status (*look_up)(Snapshot *s, Slice key, E
 	if (st == ST_OK) {
 		hot_keys_read(key);
 		st = look_up(&c->snapshot, key, e);
+		note_read(key, st);
 	}
 	if (audit_keys_on())
 		audit_key_read(key, st);
@@ -267,6 +275,7 @@ op_get_many_judged(Client *c, const Slice *keys, int n, Entry *e, Status *found)
 			found[i] = st;
 		else if (found[i] == ST_OK)
 			e[i].version = shard_version(e[i].version);
+		note_read(keys[i], found[i]);
 		/* Others are read by themselves. */
 		if (audit_keys_on() && (found[i] == ST_OK || found[i] == ST_NOT_FOUND))
 			audit_key_read(keys[i], found[i]);

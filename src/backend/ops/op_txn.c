@@ -603,11 +603,13 @@ begin_view(Txn *t, Run *r)
 							  r->deadline_ns); /* a failure is reported with the answer that is held */
 		own->end = 0;
 	}
+	read.skips_early = keys_are_noted && !no_tail;
+	t->must_see = read.skips_early ? size_limits_early_end() : 0;
 	KV_TRY(op_begin_read(c, &read));
 	ranges_begin(c, &r->ranges, &t->walked);
 	ahead_begin(&t->view, &c->snapshot, generation);
 	(void) txn_now(t); /* rule X9: the clock is asked here, not when a slow body meets its first deadline */
-	return no_tail || t->view.at < own->end ? txn_leave_tail(t) : ST_OK;
+	return no_tail || t->view.at < own->end || t->view.at < t->must_see ? txn_leave_tail(t) : ST_OK;
 }
 
 void

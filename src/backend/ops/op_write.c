@@ -230,17 +230,17 @@ typedef struct Part {
 } Part;
 
 /*
- * From request `from` on: all of the run, unless values that are touched make its record too large (storage/op.h).
+ * The requests [from, until), unless values that are touched make their record too large (storage/op.h).
  * False: the request that is all of *part is too large alone.
  */
 static bool
-next_part(const WriteRun *run, size_t from, Part *part)
+next_part(const WriteRun *run, size_t from, size_t until, Part *part)
 {
 	const WriteRequest *all = (const WriteRequest *) (const void *) run->requests.data;
 	size_t n = run->requests.len / sizeof *all, size = 0;
 
 	*part = (Part){ .from = from, .at = all[from].at, .first = all[from].first - all[from].stamped };
-	for (part->to = from; part->to < n; part->to++) {
+	for (part->to = from; part->to < until; part->to++) {
 		const WriteRequest *w = &all[part->to];
 		size_t end = part->to + 1 < n ? w[1].at : run->body.len, own = end - w->at + w->touched;
 
@@ -446,9 +446,19 @@ leaves_answers(Client *c, const Part *part)
 		   write_may_delegate(c, part->to * c->protocol->write_answer_max);
 }
 
-/* Write the part that begins with request *from, wait, and have it answered; moves *from on. */
-static Status
-write_part(Client *c, uint32_t generation, bool last, size_t *from)
+/* Later reads of these keys wait for the record, and the client's other reads do not (rule Z4). */
+static __attribute__((noinline)) Status
+answer_early(Client *c, const Part *part, const ClientWrite *w, const RecordId *record)
+{
+	size_limits_note_early(w->record.body, record);
+	return answer_part(c, part, kvstore_await(record, ACK_NONE, 0), record->start);
+}
+
+static Status write_halves(Client *c, uint32_t generation, size_t *from, size_t until);
+
+/* Write the part that begins with request *from, wait, and have it answered; moves *from on, at most to `until`. */
+static inline __attribute__((always_inline)) Status
+write_part(Client *c, uint32_t generation, bool last, size_t *from, size_t until)
 {
 	WriteRun *run = &c->run;
 	RecordId record = { 0 };
@@ -456,7 +466,7 @@ write_part(Client *c, uint32_t generation, bool last, size_t *from)
 	Part part;
 	Status st = ST_OK;
 
-	if (!next_part(run, *from, &part))
+	if (!next_part(run, *from, until, &part))
 		st = status_fail(ST_BATCH_TOO_LARGE, "%s", write_reason(ST_BATCH_TOO_LARGE));
 	else if (!run->singly || take_singly(run, generation, *from, &part, &st)) {
 		ClientWrite w = write_of_run(run, generation);
@@ -465,7 +475,15 @@ write_part(Client *c, uint32_t generation, bool last, size_t *from)
 		w.record.count = part.ops;
 		w.plain = run->outcome == NULL;
 		w.holds = run->conditional;
+		w.divisible = part.to > part.from + 1;
+		w.may_be_early = w.plain && !w.holds && c->protocol->answers_early;
 		st = write_submit(&w, &record);
+		if (w.early && st == ST_OK) {
+			*from = part.to;
+			return answer_early(c, &part, &w, &record);
+		}
+		if (st == ST_NO_SPACE && w.over_limit && w.divisible)
+			return write_halves(c, generation, from, part.to);
 		if (st == ST_WRONG_SHARD) { /* what they were judged by has changed, nothing was written */
 			kvstore_release();
 			run->singly = true;
@@ -480,6 +498,17 @@ write_part(Client *c, uint32_t generation, bool last, size_t *from)
 	kvstore_release();
 	*from = part.to;
 	return st == ST_OK && delegates ? write_delegate(c, &record) : st;
+}
+
+/* A size limit refuses only the requests that do not fit. */
+static __attribute__((noinline)) Status
+write_halves(Client *c, uint32_t generation, size_t *from, size_t until)
+{
+	size_t middle = *from + (until - *from) / 2;
+
+	while (*from < until)
+		KV_TRY(write_part(c, generation, false, from, *from < middle ? middle : until));
+	return ST_OK;
 }
 
 Status
@@ -500,7 +529,7 @@ op_write_run(Client *c, bool last)
 	if (!done && c->run.conditional)
 		write_warm_up(&c->run);
 	for (size_t from = 0; !done && st == ST_OK && from < n;)
-		st = write_part(c, generation, last, &from);
+		st = write_part(c, generation, last, &from, n);
 	write_run_reset(&c->run);
 	return st;
 }

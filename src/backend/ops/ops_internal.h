@@ -7,6 +7,7 @@
 #include "backend/counters.h"
 #include "backend/ops.h"
 #include "shard/ownership.h"
+#include "storage/size_limit.h"
 
 /* ---- op_shard.c */
 /* STARTING: this shard is being founded, and serves nobody. */
@@ -79,6 +80,10 @@ typedef struct ClientWrite {
 	uint64_t looked;   /* rights_look() from before its permissions and shards were checked */
 	bool plain;        /* it is no transaction's, so it also waits for the turn of a key */
 	bool holds;        /* kvstore_hold() before the insertion; the caller releases */
+	bool divisible;    /* it has several requests, and the caller can write them apart */
+	bool may_be_early; /* write_submit() may set the ack to ACK_NONE, and then nobody has to wait (rule Z4) */
+	bool early;        /* it has done so */
+	bool over_limit;   /* write_submit() sets it: a size limit has refused the record */
 	/* With Submission.no_sleep: until when it yields to turns, 0 at first. */
 	uint64_t *yields_until_ns;
 } ClientWrite;
@@ -99,8 +104,8 @@ write_of_run(const WriteRun *run, uint32_t generation)
 /* Does this node lead in this generation? It waits until what earlier leaders wrote is applied. NOT_LEADER, TIMEOUT. */
 KV_CHECK Status write_admit(uint32_t generation, int timeout_ms);
 /*
- * Admit the record, heed turns and the pace of a move, and submit it. Fails as kvstore_submit(). REQUIRES no read. With
- * no_sleep it REQUIRES ACK_QUORUM, and neither `plain` nor `keys`: the others may have to sleep.
+ * Admit the record, heed size limits, turns and the pace of a move, and submit it. Fails as kvstore_submit(). REQUIRES
+ * no read. With no_sleep it REQUIRES ACK_QUORUM, and neither `plain` nor `keys`: the others may have to sleep.
  */
 KV_CHECK Status write_submit(ClientWrite *w, RecordId *out);
 /* kvstore_await(), measured for the metrics. The client's later reads see a write with a weak ack (rule A7). */

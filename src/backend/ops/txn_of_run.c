@@ -71,9 +71,12 @@ attempt(Client *c, uint32_t generation, Attempt *a, bool *again)
 	buf_clear(&a->body);
 	a->effects = 0;
 	op_end_read(c);
-	if (op_begin_read(c, &(ReadOptions){ .timeout_ms = c->run.timeout_ms }) != ST_OK)
+	t.must_see = keys_are_noted ? size_limits_early_end() : 0;
+	if (op_begin_read(c, &(ReadOptions){ .timeout_ms = c->run.timeout_ms, .skips_early = keys_are_noted }) !=
+		ST_OK)
 		return *again = false;
 	ahead_begin(&t.view, &c->snapshot, generation);
+	known = t.view.at >= t.must_see;
 	c->txn = &t;
 	for (Known *k = a->request; known && reader_left(&reader) > 0; k++)
 		known = t.view.sees_tail && op_decode(&reader, &op) == ST_OK && evaluate(&t, &op, a, k);

@@ -40,6 +40,9 @@ typedef struct Stage {
 	Buf left;  /* the first one of the record after that */
 	uint32_t batched;
 	bool has_lease;
+	uint64_t added,
+		replaced; /* bytes of the parts that are staged, and of those in the base that they replace */
+	bool was_in_place;
 } Stage;
 
 static bool
@@ -166,6 +169,8 @@ walk_base(Stage *s, BaseVisit visit, bool *stop)
 
 		if (key_table_find(&s->generation->parts, name) == NULL)
 			st = visit(s, name, e.value, stop);
+		else if (s->was_in_place)
+			s->replaced += name.len + e.value.len;
 	}
 	if (scan != NULL && (st == ST_OK || st == ST_BUSY))
 		st = buf_set_next(&s->from, kvstore_scan_last(scan));
@@ -247,16 +252,23 @@ try_record(Stage *s, bool *fits)
 
 /* ---- into records of their own */
 
-/* Each record renews the lease, on condition that it is still there. That operation also carries the shard's check. */
+/*
+ * Each record renews the lease, on condition that it is still there. That operation also carries the shard's check.
+ * Size limits do not count these records, so the lease tells them how much the transaction's record will add.
+ */
 static Status
 write_batch(Stage *s)
 {
 	Client *c = s->txn->client;
 	Reader batch = reader_of(s->batch.data, s->batch.len);
 	WriteOutcome out = { 0 };
+	uint8_t growth[8];
 	Op op;
 
 	KV_TRY(make_lease_op(s->generation, OP_PUT, &s->key, &op));
+	put_u64(growth, s->added > s->replaced ? s->added - s->replaced : 0);
+	if (size_limits_exist())
+		op.value = slice_of(growth, sizeof growth);
 	op.condition = s->has_lease ? COND_PRESENT : COND_NONE;
 	op.flags = OP_TTL;
 	op.ttl_ms = LEASE_MS;
@@ -295,6 +307,7 @@ stage_own(void *arg, Op *op)
 	if (!has_room_for(s, op_encoded_size(op)))
 		KV_TRY(write_batch(s));
 	s->batched++;
+	s->added += op->key.len - s->generation->prefix.len + op->value.len;
 	return op_encode(&s->batch, op);
 }
 
@@ -307,6 +320,7 @@ stage_from_base(Stage *s, Slice kind_and_name, Slice value, bool *stop)
 	KV_TRY(make_op(s->generation->prefix, kind_and_name, &value, &s->key, &op));
 	*stop = !has_room_for(s, op_encoded_size(&op));
 	s->batched += !*stop;
+	s->added += s->was_in_place ? 0 : kind_and_name.len + value.len;
 	return op_encode(*stop ? &s->left : &s->batch, &op);
 }
 
@@ -351,7 +365,9 @@ stage_generation(Stage *s)
 	const TxnKey *head = txn_key_at(s->txn, g->head);
 
 	KV_TRY(rights_key(head->key, RIGHTS_OF_KEYS));
-	if (is_in_place(g))
+	s->was_in_place = is_in_place(g);
+	s->added = s->replaced = 0;
+	if (s->was_in_place)
 		KV_TRY(leave_place(s, head));
 	s->has_lease = false;
 	count_staged_build();

@@ -166,7 +166,8 @@ txn_leave_tail(Txn *t)
 {
 	Client *c = t->client;
 
-	if (c->held.newest.end <= c->snapshot.at && ahead_fall_back(&t->view, &c->snapshot))
+	if (c->held.newest.end <= c->snapshot.at && t->must_see <= c->snapshot.at &&
+		ahead_fall_back(&t->view, &c->snapshot))
 		return ST_OK;
 	t->too_early = true;
 	return txn_break(t, status_fail(ST_BUSY, "the transaction runs again"));
@@ -203,6 +204,8 @@ read_view(Txn *t, Slice key, bool with_value, Entry *e)
 	if (st == ST_OK) {
 		hot_keys_read(key);
 		st = read_ahead(t, key, with_value, e);
+		if (keys_are_noted)
+			size_limits_note_read(key, LIMIT_IN_TRANSACTION);
 	}
 	if (audit_keys_on())
 		audit_key_read(key, st);

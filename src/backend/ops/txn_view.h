@@ -63,6 +63,7 @@ struct Txn {
 	bool too_early;    /* it has read the tail, and cannot go on there: run again, at the snapshot alone */
 	bool checks_apart; /* keys that are only read are in `walked`, and have no operation in the record */
 	bool has_aside;    /* txn_set_aside() was called */
+	Lsn must_see;      /* SETs up to here were answered before their sync: the snapshot alone may lack them */
 	uint16_t slot;     /* of its keys, if they have slots */
 	bool slotted;      /* `slot` is known */
 	bool any_slot;     /* txn_allow_any_slot() */

@@ -69,18 +69,12 @@ write_meets_turn(Slice ops)
 	return false;
 }
 
-Status
-write_submit(ClientWrite *w, RecordId *out)
+static inline __attribute__((always_inline)) Status
+insert_in_turn(ClientWrite *w, RecordId *out)
 {
 	Submission *s = &w->record;
 	bool paced = !s->no_sleep && shard_number() != 0 && shard_is_paced();
 
-	KV_ASSERT(!kvstore_is_reading());
-	KV_ASSERT(!s->no_sleep ||
-			  (w->yields_until_ns != NULL && !w->plain && s->keys == NULL && s->ack == ACK_QUORUM));
-	if (s->no_sleep && kvstore_applied() < wal_gate_from() && wal_generation() == s->generation)
-		return status_fail(ST_BUSY, "this node has just been elected, and still applies the log");
-	KV_TRY(write_admit(s->generation, s->timeout_ms));
 	if (turns_insisted() && (pool_calls == NULL || s->keys != NULL)) /* a pool has asked write_meets_turn() */
 		KV_TRY(heed_turns(w));
 	if (paced && s->keys == NULL)
@@ -94,6 +88,36 @@ write_submit(ClientWrite *w, RecordId *out)
 	if (paced && s->keys != NULL) /* a pause before the insertion would let other writers come between */
 		shard_slow_down(s->body);
 	return ST_OK;
+}
+
+static __attribute__((noinline)) Status
+insert_within_limits(ClientWrite *w, RecordId *out)
+{
+	Admission admission;
+	Status st = size_limits_admit(&w->record, w->divisible, &admission);
+
+	w->over_limit = st == ST_NO_SPACE;
+	KV_TRY(st);
+	w->early = w->may_be_early && size_limits_answer_early(w->record.body);
+	if (w->early)
+		w->record.ack = ACK_NONE;
+	KV_TRY(insert_in_turn(w, out));
+	size_limits_inserted(&admission);
+	return ST_OK;
+}
+
+Status
+write_submit(ClientWrite *w, RecordId *out)
+{
+	const Submission *s = &w->record;
+
+	KV_ASSERT(!kvstore_is_reading());
+	KV_ASSERT(!s->no_sleep ||
+			  (w->yields_until_ns != NULL && !w->plain && s->keys == NULL && s->ack == ACK_QUORUM));
+	if (s->no_sleep && kvstore_applied() < wal_gate_from() && wal_generation() == s->generation)
+		return status_fail(ST_BUSY, "this node has just been elected, and still applies the log");
+	KV_TRY(write_admit(s->generation, s->timeout_ms));
+	return keys_are_noted ? insert_within_limits(w, out) : insert_in_turn(w, out);
 }
 
 static bool

@@ -8,6 +8,7 @@
 #include "resp_answer.h"
 #include "resp_roster.h"
 #include "storage/level.h"
+#include "storage/size_limit.h"
 
 /*
  * A read lets go of its memtables and files after so many bytes of values, where each look-up counts as a block. The
@@ -23,6 +24,20 @@ Status
 resp_begin_read(RespClient *k)
 {
 	return k->txn != NULL ? ST_OK : op_begin_read(&k->client, &read_now);
+}
+
+/* After a failure no read is open, and resp_begin_read() meets the reason again. */
+void
+resp_see_early(RespClient *k, Lsn end)
+{
+	ReadOptions o = read_now;
+
+	if (k->txn != NULL || (k->client.reading && end <= k->client.snapshot.at))
+		return;
+	op_end_read(&k->client);
+	o.skips_early = true;
+	if (size_limits_early_end() > kvstore_applied() && size_limits_await_early(end, o.timeout_ms) == ST_OK)
+		(void) !op_begin_read(&k->client, &o);
 }
 
 /* Entries of earlier look-ups may be gone after this. */

@@ -91,6 +91,7 @@ typedef struct RespCommand {
 	X(hll) \
 	X(info) \
 	X(key) \
+	X(limit) \
 	X(list) \
 	X(monitor) \
 	X(multi) \
@@ -180,6 +181,9 @@ void resp_script_prepare(RespRequest *r);
 /* The same for a request of the client itself. False: it must not run, because the client expects a debugger. */
 bool resp_script_admit(RespClient *k, RespRequest *r);
 
+/* ---- resp_cmd_limit.c */
+/* Redis' name for what may happen to the keys that this user has in the selected database. */
+const char *resp_eviction_policy(const RespClient *k);
 /* ---- resp_cmd_server.c */
 /* A command that only answers OK. */
 KV_CHECK Status resp_cmd_nothing_to_do(RespClient *k, const RespRequest *r);

@@ -28,6 +28,7 @@
 #include "pubsub/resp_subscribe.h"
 #include "pubsub/resp_tracking.h"
 #include "resp_word.h"
+#include "storage/size_limit.h"
 
 /* ---- one command ---------------------------------------------------------- */
 
@@ -58,6 +59,21 @@ run_write(RespClient *k, const RespRequest *r)
 	return put_in_order(k);
 }
 
+/* A quick command reads only the keys that it names. */
+static __attribute__((noinline)) Lsn
+early_end_of_request(const RespRequest *r)
+{
+	RespKeys keys = resp_keys(r);
+	Lsn end = keys.span > 0 && (r->command->flags & RESP_FAST) != 0 ? 0 : size_limits_early_end();
+
+	for (size_t i = 0; i < keys.span; i += keys.step) {
+		Lsn own = size_limits_early_end_of(keys.first[i]);
+
+		end = own > end ? own : end;
+	}
+	return end;
+}
+
 /* Once more if it came too early (op_read_again()). */
 static Status
 run_read(RespClient *k, const RespRequest *r)
@@ -66,6 +82,8 @@ run_read(RespClient *k, const RespRequest *r)
 	Status st;
 
 	KV_TRY(resp_commit(k));
+	if (keys_are_noted)
+		resp_see_early(k, early_end_of_request(r));
 	mark = k->client.out.len;
 	KV_TRY(resp_call(k, r, r->command->run));
 	if (!op_read_again(&k->client, mark, &st)) {
@@ -515,6 +533,19 @@ put_back(const GetRun *run)
 	}
 }
 
+static __attribute__((noinline)) Lsn
+early_end_of_gets(const GetRun *run)
+{
+	Lsn end = 0;
+
+	for (int i = 0; i < run->n; i++) {
+		Lsn own = size_limits_early_end_of(op_key_given(run->key[i]));
+
+		end = own > end ? own : end;
+	}
+	return end;
+}
+
 static Status
 answer_gets_twice(RespClient *k, GetRun *run)
 {
@@ -522,6 +553,8 @@ answer_gets_twice(RespClient *k, GetRun *run)
 	size_t mark = c->out.len;
 	Status st;
 
+	if (keys_are_noted)
+		resp_see_early(k, early_end_of_gets(run));
 	KV_TRY(answer_gets(k, run, resp_begin_read(k)));
 	if (c->reads_only && c->reading &&
 		c->snapshot.time_behind) { /* each runs by itself, and one is put back */

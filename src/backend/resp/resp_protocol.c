@@ -120,6 +120,7 @@ const Protocol resp_protocol = {
 	.from_node = from_node,
 	.handle = resp_handle,
 	.put_due = resp_feed_put_due,
+	.answers_early = true,
 	.answer_write = resp_answer_write,
 	.write_answer_max = RESP_WRITE_ANSWER_MAX,
 	.refuse = refuse,

@@ -314,6 +314,17 @@ const Command command_table[] = {
 	  "  --count N          show at most N requests (default 20)\n"
 	  "  --reset            forget all of them\n",
 	  run_slow, 0, 0, { VALUE("--count"), FLAG("--reset") } },
+	{ "limit", "[list | set PREFIX --cache SIZE | remove PREFIX]", "make a prefix a cache, or give it a quota",
+	  "A key belongs to the limit with the longest prefix. Sizes count keys and values. See doc/caches.md.\n"
+	  "  list               all limits, with their sizes, hits and evictions\n"
+	  "  set PREFIX         add or change a limit\n"
+	  "  remove PREFIX      remove a limit; the keys stay\n"
+	  "  --cache SIZE       above SIZE, evict the keys that are read least\n"
+	  "  --quota SIZE       above SIZE, refuse writes that add data\n"
+	  "  --no-sync          with --cache: answer Redis' SET before the sync; a crash may lose it\n"
+	  "  --database N       the database (default: 0); without PREFIX, all of its keys\n"
+	  "Example: kvctl limit set cache: --cache 2GB\n",
+	  run_limit, 0, 2, { VALUE("--cache"), VALUE("--quota"), VALUE("--database"), FLAG("--no-sync") } },
 	{ "config", "[list [NAME] | get NAME | set NAME VALUE | reset NAME | reload]",
 	  "show or change the server's settings",
 	  "  list [NAME]        all settings, or one, with source, default and meaning\n"

@@ -17,8 +17,7 @@
 /* Options in the order of the command's table. */
 enum { NODE, RATE, SECRET_FILE, LIST, VERIFY, EXPIRE, DRILL, TAR };
 
-/* "50MB": as settings have it, and at least a byte. */
-static Status
+Status
 size_parse(const char *text, uint64_t *out)
 {
 	static const struct {
@@ -29,7 +28,8 @@ size_parse(const char *text, uint64_t *out)
 	uint64_t n = strtoull(text, NULL, 10);
 
 	for (size_t i = 0; i < sizeof units / sizeof *units; i++)
-		if (digits > 0 && digits < 12 && n > 0 && strcmp(text + digits, units[i].unit) == 0) {
+		if (digits > 0 && digits < 12 && n > 0 && n <= UINT64_MAX >> units[i].shift &&
+			strcmp(text + digits, units[i].unit) == 0) {
 			*out = n << units[i].shift;
 			return ST_OK;
 		}

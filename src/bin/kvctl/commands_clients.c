@@ -35,7 +35,7 @@ member_number(const kv_answer *map, const char *name)
 	return (uint64_t) member(map, name)->integer;
 }
 
-static Cell
+Cell
 member_cell(const kv_answer *map, const char *name)
 {
 	const kv_answer *m = member(map, name);
@@ -45,23 +45,30 @@ member_cell(const kv_answer *map, const char *name)
 	return m->kind == KV_ANSWER_STRING ? CELL_OF_BYTES(m->text) : (Cell){ .kind = CELL_NONE };
 }
 
-/* A Redis command of at most four words. */
-static int
-ask(Ctl *ctl, const char *const *words, int n, kv_answer **out)
+int
+ask_words(Ctl *ctl, const kv_bytes *words, int n, kv_answer **out)
 {
-	kv_bytes bytes[4];
 	int code = EXIT_DONE;
 	kv_client *client = ctl_client(ctl, &code);
 
 	*out = NULL;
 	if (client == NULL)
 		return code;
-	for (int i = 0; i < n; i++)
-		bytes[i] = (kv_bytes){ words[i], strlen(words[i]) };
-	code = kv_call(client, bytes, (size_t) n, NULL, out);
+	code = kv_call(client, words, (size_t) n, NULL, out);
 	if (code == KV_BAD_REQUEST && strstr(status_detail(), "unknown subcommand") != NULL)
 		return ctl_fail_hint(ctl, code, "this server is older than kvctl: upgrade it");
 	return code == KV_OK ? EXIT_DONE : ctl_fail(ctl, code);
+}
+
+/* At most four words. */
+static int
+ask(Ctl *ctl, const char *const *words, int n, kv_answer **out)
+{
+	kv_bytes bytes[4];
+
+	for (int i = 0; i < n; i++)
+		bytes[i] = (kv_bytes){ words[i], strlen(words[i]) };
+	return ask_words(ctl, bytes, n, out);
 }
 
 int
@@ -95,7 +102,7 @@ short_time_text(uint64_t ms, char out[SHORT_TEXT_BYTES])
 	snprintf(out, SHORT_TEXT_BYTES, "%" PRIu64 "%c", ms / 1000 / units[i].seconds, units[i].letter);
 }
 
-static void
+void
 show_members(Output *out, const kv_answer *maps, const char *const *columns, int n)
 {
 	output_begin(out, n, columns);

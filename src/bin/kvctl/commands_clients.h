@@ -1,5 +1,5 @@
 /*
- * commands_clients.h - the commands clients, hotkeys and top.
+ * commands_clients.h - the commands clients, hotkeys, top and limit.
  */
 #ifndef KVCTL_COMMANDS_CLIENTS_H
 #define KVCTL_COMMANDS_CLIENTS_H
@@ -11,6 +11,10 @@
 int run_clients(Ctl *ctl, const Args *a);
 int run_hotkeys(Ctl *ctl, const Args *a);
 int run_top(Ctl *ctl, const Args *a);
+int run_limit(Ctl *ctl, const Args *a);
+
+/* Sends a Redis command. Returns an exit code. *out is for kv_answer_free(); NULL: a failure was printed. */
+int ask_words(Ctl *ctl, const kv_bytes *words, int n, kv_answer **out);
 
 /* These answer with an array of maps, for kv_answer_free(). They return an exit code, and have printed any failure. */
 int ask_connections(Ctl *ctl, kv_answer **out);
@@ -18,6 +22,9 @@ int ask_hot_keys(Ctl *ctl, uint64_t most, kv_answer **out);
 /* A member of such a map. One that is missing is empty, or 0. */
 Slice member_text(const kv_answer *map, const char *name);
 uint64_t member_number(const kv_answer *map, const char *name);
+Cell member_cell(const kv_answer *map, const char *name);
+/* Prints these members of an array of maps. */
+void show_members(Output *out, const kv_answer *maps, const char *const *columns, int n);
 /* In one unit: "40s", "12m", "5h", "3d". */
 void short_time_text(uint64_t ms, char out[SHORT_TEXT_BYTES]);
 

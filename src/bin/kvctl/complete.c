@@ -88,6 +88,7 @@ static const Expected arguments[] = {
 	{ "cluster repair", MEMBERS, NULL },
 	{ "lease", LIST, "grant keep revoke list" },
 	{ "clients", LIST, "list kill" },
+	{ "limit", LIST, "list set remove" },
 	{ "auth", LIST, "open local required" },
 	{ "token", LIST, "list add del" },
 	{ "token add", USERS, NULL },

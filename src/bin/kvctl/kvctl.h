@@ -84,6 +84,8 @@ KV_CHECK Status u64_parse(const char *text, uint64_t *out);
 KV_CHECK Status i64_parse(const char *text, int64_t *out);
 /* "1.5 MB", "3.2 ms", "1:05" for people. */
 void size_text(double bytes, char *out, size_t size);
+/* "50MB": as settings have it, and at least a byte (commands_backup.c). USAGE. */
+KV_CHECK Status size_parse(const char *text, uint64_t *out);
 void duration_text(uint64_t ns, char *out, size_t size);
 
 /* --- the program ----------------------------------------------------------------------------- */

@@ -43,6 +43,7 @@ typedef struct Protocol {
 	int64_t guest_of; /* it is also spoken at the own port of the protocol with this bit; 0: nowhere else */
 	const int64_t *idle_timeout; /* the setting that ends idle connections */
 	bool comes_back;             /* clients expect that an idle connection is closed, and open another */
+	bool answers_early;          /* its plain writes into a cache with no_sync do not wait for the sync */
 	bool checks_tls;             /* it calls client_check_tls() itself, for each request */
 	/*
 	 * Asked in the order of the list. came: at least PROTOCOL_FIRST_BYTES. all: no more will be looked at, so be sure.

@@ -51,7 +51,7 @@ KV_CHECK Status op_judge_keys(const Slice *keys, size_t n, size_t step);
 KV_CHECK Status op_next_own(Client *c, uint8_t space, uint32_t *i, Buf *first, Buf *last, bool *found);
 /* Has this server databases besides the first? They have no place in a set of several shards. */
 bool op_has_databases(void);
-/* op_judge_read() where there are several shards; the other two also where not all may be read, or keys are audited. */
+/* op_judge_read() where there are several shards; the other two also where not all may be read, or keys_are_noted. */
 KV_CHECK Status op_shard_read(Client *c, Slice first, Slice end);
 KV_CHECK Status op_get_judged(Client *c, Slice key, Entry *e);
 int op_get_many_judged(Client *c, const Slice *keys, int n, Entry *e, Status *found);
@@ -74,6 +74,7 @@ typedef struct ReadOptions {
 	uint64_t snapshot; /* read at this one, which op_snapshot() told earlier; 0: now */
 	uint64_t at;       /* read the past as of this revision, and ignore `snapshot`; 0: no */
 	bool at_time;      /* `at` is a time, in ms since 1970 */
+	bool skips_early;  /* the caller sees to the SETs that were answered before their sync (rule Z4) */
 } ReadOptions;
 
 /* Goes on with the read that is open if that serves. NOT_LEADER, TIMEOUT, SNAPSHOT_GONE. */
@@ -152,7 +153,7 @@ KV_CHECK Status op_get(Client *c, Slice key, Entry *e);
 static inline Status
 op_get_any(Client *c, Slice key, Entry *e)
 {
-	if (shard_number() != 0 || !rights_reads(key) || audit_keys_on())
+	if (shard_number() != 0 || !rights_reads(key) || keys_are_noted)
 		return op_get_judged(c, key, e);
 	hot_keys_read(key);
 	return kvstore_get(&c->snapshot, key, e);
@@ -175,7 +176,7 @@ op_get_many(Client *c, const Slice *keys, int n, Entry *e, Status *found)
 
 	while (known < n && key_span_has(&rights.reads, keys[known]))
 		known++;
-	if (shard_number() != 0 || known < n || audit_keys_on()) {
+	if (shard_number() != 0 || known < n || keys_are_noted) {
 		n = op_get_many_judged(c, keys, n, e, found);
 	} else {
 		n = kvstore_get_many(&c->snapshot, keys, n, e, found);

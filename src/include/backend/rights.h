@@ -48,6 +48,8 @@ typedef struct Rights {
 } Rights;
 /* Of the client that is served. */
 extern Rights rights;
+/* Keys are audited, or there are size limits: no access may take a short way. rights_look() keeps it up to date. */
+extern bool keys_are_noted;
 
 /* False only in a server that is built to measure what judging costs (contrib/kvbench/bench_rights): all may do all. */
 #if defined KVD_UNJUDGED || defined KVD_RIGHTS_UNJUDGED

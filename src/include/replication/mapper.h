@@ -56,6 +56,8 @@ KV_CHECK Status readdress_check_setting(void);
 
 /* ---- users.c: the home's users, if their hash is not `known`. FOREIGN: the other node has not proved itself. */
 KV_CHECK Status map_users(Slice known, bool proved, Buf *out);
+/* Leader: appends the table of size limits. */
+KV_CHECK Status map_limits(Buf *out);
 /* May several shards have users? Not without a secret: they would not tell each other, and no range could move. */
 KV_CHECK Status map_may_have_users(void);
 

@@ -104,8 +104,9 @@ typedef enum Cause {
 	CAUSE_HEXPIRE = 62,
 	CAUSE_HPERSIST = 63,
 	CAUSE_HEXPIRED = 64,
+	CAUSE_EVICTED = 65, /* a cache has deleted the key, which may have any type */
 	CAUSE_FIRST_TYPED = CAUSE_HSET,
-	CAUSE_LAST = CAUSE_HEXPIRED
+	CAUSE_LAST = CAUSE_EVICTED
 } Cause;
 
 static inline Slice

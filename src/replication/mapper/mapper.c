@@ -104,8 +104,10 @@ report_to_home(uint32_t generation, const Home *h, uint64_t version, uint16_t se
 	if (news.len > 0)
 		KV_TRY(learn(generation, news, version, &home));
 	in_vain = news.len == 0 && to->id != home;
-	return to->id == home ? users_copy(&home_link, to->addresses, generation, MAPPER_TIMEOUT_MS, users)
-						  : ST_OK;
+	if (to->id != home)
+		return ST_OK;
+	KV_TRY(users_copy(&home_link, to->addresses, generation, MAPPER_TIMEOUT_MS, users));
+	return limits_copy(&home_link, to->addresses, generation);
 }
 
 static void

@@ -70,6 +70,10 @@ KV_CHECK Status report_make(const Home *h, Buf *out);
 /* ---- sessions.c: what map_sessions() says at another shard */
 KV_CHECK Status sessions_left(Slice addresses, uint64_t *open, uint64_t *left_ms);
 
+/* ---- size_limits.c */
+/* The leader of another shard takes over the home's size limits. `home`: its addresses. */
+KV_CHECK Status limits_copy(ShardLink *l, Slice home, uint32_t generation);
+
 /* ---- users.c */
 /* Does another shard have the same users as this one? BUSY: not yet. */
 KV_CHECK Status users_are_there(Slice addresses);

@@ -14,6 +14,7 @@
 #include "kvstore_internal.h"
 #include "port/clock.h"
 #include "storage/history.h"
+#include "storage/size_limit.h"
 
 #define WALK_MS (LEASE_TTL_MIN_MS / 2)
 /* With very many leases the walks take at most this part of the time, and leases may end late. */
@@ -49,7 +50,7 @@ static PROCESS_LOCAL Reaper reaper;
 bool
 reaper_is_needed(void)
 {
-	return atomic_load(&kvs->lease_changes) != 0 || atomic_load(&kvs->twin_used);
+	return atomic_load(&kvs->lease_changes) != 0 || atomic_load(&kvs->twin_used) || size_limits_exist();
 }
 
 /* By the leader's clock. It only says when to look: the log decides what is over. */

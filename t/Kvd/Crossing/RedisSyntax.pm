@@ -125,6 +125,7 @@ my @VALUES = (
 	[ 'kvd|fill type', sub {'list'} ],
 	[ 'kvd|fill count', sub { pick(qw(NEW ABSENT 4)) } ],
 	[ 'items', sub { pick("\1\1a\1\1b", "\2") } ],
+	[ 'kvd|limit bytes', sub {100_000} ],
 	[ 'category', sub {'read'} ],
 	[ 'parameter', sub {'timeout'} ],
 	[ 'section', sub { pick(qw(server keyspace replication all)) } ],

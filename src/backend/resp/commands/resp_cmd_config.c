@@ -19,11 +19,12 @@
 
 #define VALUE_MAX 4096
 
-/* A parameter of Redis. Its value is `text`, or what `tell` gives, or a setting of kvd in units of `unit`. */
+/* A parameter of Redis. Its value is `text`, or what a function gives, or a setting of kvd in units of `unit`. */
 typedef struct Parameter {
 	const char *name;
 	const char *text;
 	const char *(*tell)(char room[VALUE_MAX]);
+	const char *(*tell_client)(const RespClient *k);
 	const int64_t *number;
 	int64_t unit;
 	const char *setting; /* NULL: it can't be changed here */
@@ -79,7 +80,7 @@ static const Parameter parameters[] = {
 	{ .name = "maxclients", .number = &config.max_connections, .unit = 1 },
 	{ .name = "maxmemory", .text = "0" },
 	{ .name = "maxmemory-clients", .text = "0" },
-	{ .name = "maxmemory-policy", .text = "noeviction" },
+	{ .name = "maxmemory-policy", .tell_client = resp_eviction_policy },
 	{ .name = "notify-keyspace-events",
 	  .number = &config.notify_keyspace_events,
 	  .setting = "notify_keyspace_events" },
@@ -111,8 +112,10 @@ is_about_notifications(const Parameter *p)
 }
 
 static const char *
-value_of(const Parameter *p, char room[VALUE_MAX])
+value_of(const RespClient *k, const Parameter *p, char room[VALUE_MAX])
 {
+	if (p->tell_client != NULL)
+		return p->tell_client(k);
 	if (p->text != NULL)
 		return p->text;
 	if (p->tell != NULL)
@@ -159,7 +162,7 @@ cmd_config_get(RespClient *k, const RespRequest *r)
 		if (!asked_for(name_at(i), r, &name))
 			continue;
 		KV_TRY(resp_bulk(k, name));
-		KV_TRY(resp_text(k, i < PARAMETERS ? value_of(&parameters[i], room)
+		KV_TRY(resp_text(k, i < PARAMETERS ? value_of(k, &parameters[i], room)
 										   : resp_encoding_value(i - PARAMETERS, room)));
 	}
 	return ST_OK;
@@ -167,7 +170,7 @@ cmd_config_get(RespClient *k, const RespRequest *r)
 
 /* BAD_REQUEST: why it can't have this value. A value that it has already is always good. */
 static Status
-set_parameter(const Parameter *p, Slice value)
+set_parameter(const RespClient *k, const Parameter *p, Slice value)
 {
 	char room[VALUE_MAX], text[VALUE_MAX + 4];
 	int64_t n;
@@ -176,7 +179,7 @@ set_parameter(const Parameter *p, Slice value)
 		KV_TRY(resp_keyspace_words(value, &n, text));
 		return n == *p->number ? ST_OK : op_config_set(p->setting, text);
 	}
-	if (slice_eq(value, slice_str(value_of(p, room))))
+	if (slice_eq(value, slice_str(value_of(k, p, room))))
 		return ST_OK;
 	if (p->setting == NULL)
 		return status_fail(ST_BAD_REQUEST, "can't set immutable config");
@@ -203,7 +206,7 @@ cmd_config_set(RespClient *k, const RespRequest *r)
 		if (name_at(j) == NULL)
 			return resp_error(k, "ERR Unknown option or number of arguments for CONFIG SET - '%.*s'",
 							  RESP_SHOWN(r->arg[i]));
-		if ((j < PARAMETERS ? set_parameter(&parameters[j], value)
+		if ((j < PARAMETERS ? set_parameter(k, &parameters[j], value)
 							: resp_encoding_set(j - PARAMETERS, value)) != ST_OK)
 			return resp_error(k, "ERR CONFIG SET failed (possibly related to argument '%s') - %s", name_at(j),
 							  status_detail());

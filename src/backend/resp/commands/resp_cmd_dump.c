@@ -78,7 +78,7 @@ typedef struct Restore {
 	size_t unpacked;
 } Restore;
 
-/* Returns the error, or NULL. IDLETIME and FREQ steer eviction, which kvd does not have. */
+/* Returns the error, or NULL. IDLETIME and FREQ are ignored: a cache counts reads itself. */
 static const char *
 parse_options(const RespRequest *r, Restore *q)
 {

@@ -1,8 +1,8 @@
 /*
  * resp_cmd_info.c - INFO: figures under the names that clients and tools of Redis look for.
  *
- * Libraries send INFO when they connect, so every user gets what they need: version, role, and that nothing is loading
- * or evicted. What tells of other clients needs the right monitor, and the numbers of keys the right to read them all.
+ * Libraries send INFO when they connect, so every user gets what they need: version, role, and whether its keys may be
+ * evicted. What tells of other clients needs the right monitor, and the numbers of keys the right to read them all.
  * A field is true, or an estimate that doc/redis-monitoring.md explains, or absent.
  */
 #include <stdio.h>
@@ -24,6 +24,7 @@
 #include "resp_time.h"
 #include "resp_version.h"
 #include "resp_word.h"
+#include "storage/size_limit.h"
 #include "storage/usage.h"
 
 /* Of STATS, what INFO tells. */
@@ -126,7 +127,7 @@ put_memory(Buf *b, const Figures *f)
 			KV_TRY(put_size(b, "total_system_memory", total));
 	}
 	KV_TRY(put_size(b, "maxmemory", 0));
-	return buf_printf(b, "maxmemory_policy:noeviction\r\n");
+	return buf_printf(b, "maxmemory_policy:%s\r\n", resp_eviction_policy(f->asks));
 }
 
 /* Alerts read rdb_last_save_time to find a missing backup. Redis has its start there until the first one, too. */
@@ -188,11 +189,12 @@ put_stats(Buf *b, const Figures *f)
 	KV_TRY(put_expired(f->asks, b));
 	return buf_printf(
 		b,
-		"evicted_keys:0\r\ntotal_error_replies:%llu\r\nkeyspace_hits:%llu\r\nkeyspace_misses:%llu\r\n"
+		"evicted_keys:%llu\r\ntotal_error_replies:%llu\r\nkeyspace_hits:%llu\r\nkeyspace_misses:%llu\r\n"
 		"pubsub_channels:%u\r\npubsub_patterns:%u\r\npubsubshard_channels:%u\r\n",
-		(unsigned long long) f->errors, (unsigned long long) resp_roster_lookups(true),
-		(unsigned long long) resp_roster_lookups(false), resp_channels_names(TO_CHANNEL),
-		resp_channels_names(TO_PATTERN), resp_channels_names(TO_SHARD_CHANNEL));
+		(unsigned long long) size_limits_evicted(), (unsigned long long) f->errors,
+		(unsigned long long) resp_roster_lookups(true), (unsigned long long) resp_roster_lookups(false),
+		resp_channels_names(TO_CHANNEL), resp_channels_names(TO_PATTERN),
+		resp_channels_names(TO_SHARD_CHANNEL));
 }
 
 static Status

@@ -14,6 +14,7 @@
 #include "cluster/resp_places.h"
 #include "resp_time.h"
 #include "resp_word.h"
+#include "storage/size_limit.h"
 
 #define LOOK_US 2000      /* WAIT: how often followers are looked at */
 #define SAVE_MS 600000    /* a checkpoint writes out at most all memtables */
@@ -127,20 +128,23 @@ count_replicas(const Client *c, Lsn at, bool *more)
 }
 
 /*
- * All that this connection has written is applied. Wait until `wanted` followers have it on disk, and this node too if
- * `local`. *here: this node has it on disk. A script does not wait.
+ * All that this connection has written is applied, or was answered early. Wait until `wanted` followers have it on
+ * disk, and this node too if `local`. *here: this node has it on disk. A script does not wait.
  */
 static Status
 await_copies(RespClient *k, bool local, int64_t wanted, Slice timeout, bool *here, int *followers)
 {
 	uint64_t until = clock_mono_ns();
-	Lsn at = kvstore_applied();
+	Lsn at;
 	int64_t ms;
 	bool more;
 
 	KV_TRY(resp_integer(timeout, "timeout is not an integer or out of range", &ms));
 	if (ms < 0)
 		return resp_mistake("timeout is negative");
+	if (k->txn == NULL)
+		KV_TRY(size_limits_await_early(size_limits_early_end(), RESP_DEADLINE_MS));
+	at = kvstore_applied();
 	until += (uint64_t) (ms == 0 || ms > PROTO_DEADLINE_MAX_MS ? ENDLESS_MS : ms) * 1000000;
 	for (;;) {
 		*here = wal_durable() >= at;

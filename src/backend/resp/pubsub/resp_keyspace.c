@@ -148,6 +148,10 @@ notifications_of(const Event *e, Notification out[3])
 		out[0] = (Notification){ NOTIFY_EXPIRED, "expired" };
 		return;
 	}
+	if (e->kind == EVENT_DELETE && cause == CAUSE_EVICTED) {
+		out[0] = (Notification){ NOTIFY_EVICTED, "evicted" };
+		return;
+	}
 	if (e->kind == EVENT_DELETE && cause >= CAUSE_FIRST_TYPED) {
 		out[0] = by_cause[cause][0];
 		out[1] = by_cause[CAUSE_DEL][0];

@@ -17,6 +17,7 @@ enum {
 	NOTIFY_HASH = 1 << 6,
 	NOTIFY_ZSET = 1 << 7,
 	NOTIFY_EXPIRED = 1 << 8,
+	NOTIFY_EVICTED = 1 << 9,
 	NOTIFY_STREAM = 1 << 10,
 	NOTIFY_NEW = 1 << 12
 };

@@ -1,0 +1,123 @@
+/*
+ * op_limit.c - changes the table of size limits, and tells what it means for a client. A backend.
+ */
+#include <stdio.h>
+
+#include "backend/audit.h"
+#include "backend/size_limits.h"
+#include "storage/level.h"
+#include "user_store.h"
+
+static Status
+try_change(Client *c, const SizeLimit *l, int timeout_ms, Stored *stored)
+{
+	SizeLimits t;
+	Change ch;
+
+	KV_TRY(stored_read(size_limits_key(), stored));
+	KV_TRY(size_limits_decode(slice_buf(&stored->value), &t));
+	if (l->bytes != 0)
+		KV_TRY(size_limits_put(&t, l));
+	else if (!size_limits_remove(&t, l))
+		return status_fail(ST_NOT_FOUND, "there is no such limit");
+	buf_clear(&stored->value);
+	KV_TRY(size_limits_encode(&t, &stored->value));
+	KV_TRY(change_begin(&ch, c, timeout_ms));
+	KV_TRY(change_add(&ch, OP_PUT, size_limits_key(), slice_buf(&stored->value), stored->version));
+	return change_end(&ch);
+}
+
+/* The fence refuses later evictions by the old table. Those that are in the log already come before the answer. */
+static Status
+change_table(Client *c, const SizeLimit *l, int timeout_ms)
+{
+	RecordId tail = { .generation = wal_generation(), .term = wal_term() };
+	Stored stored = { 0 };
+	Status st = ST_CONDITION_FAILED;
+
+	if (!replstate_may_lead())
+		return replstate_not_leader();
+	KV_TRY(kvstore_wait_gate(tail.generation, timeout_ms));
+	if (!kvstore_level_allows(LEVEL_CACHE))
+		return kvstore_level_refuse(ST_BUSY, "size limits need", LEVEL_CACHE);
+	for (int i = 0; i < CHANGE_TRIES && st == ST_CONDITION_FAILED; i++)
+		st = try_change(c, l, timeout_ms, &stored);
+	stored_free(&stored);
+	if (st == ST_CONDITION_FAILED)
+		return status_fail(ST_BUSY, "others change the size limits, too: try again");
+	KV_TRY(st);
+	tail.end = wal_inserted();
+	return kvstore_await(&tail, ACK_QUORUM, kvstore_deadline(timeout_ms));
+}
+
+Status
+op_change_limit(Client *c, const SizeLimit *l, int timeout_ms)
+{
+	char name[SIZE_LIMIT_NAME_MAX], text[SIZE_LIMIT_NAME_MAX + 64], why[STATUS_DETAIL_MAX];
+	Status st = change_table(c, l, timeout_ms);
+
+	snprintf(why, sizeof why, "%s", status_detail());
+	snprintf(text, sizeof text, "%s %s=%llu%s", size_limit_name(l, name),
+			 l->kind == LIMIT_CACHE ? "cache" : "quota", (unsigned long long) l->bytes,
+			 l->no_sync ? " nosync" : "");
+	audit(l->bytes != 0 ? "limit set" : "limit remove", slice_str(l->bytes != 0 ? text : name), st);
+	return status_fail(st, "%s", why);
+}
+
+/* RightsVisit. NOT_FOUND ends the walk: the grant begins within a cache. */
+static Status
+look_for_cache(void *space, Slice prefix, unsigned granted)
+{
+	const SizeLimit *l = size_limits_find(size_limits(), *(const uint8_t *) space, prefix);
+
+	return granted != 0 && l != NULL && l->kind == LIMIT_CACHE ? ST_NOT_FOUND : ST_OK;
+}
+
+/* Where a grant and a cache meet, one of them begins within the other. */
+bool
+op_may_lose_keys(uint8_t space)
+{
+	const SizeLimits *t;
+
+	(void) rights_look();
+	t = size_limits();
+	for (const SizeLimit *l = t->limit; l < t->limit + t->n; l++)
+		if (l->space == space && l->kind == LIMIT_CACHE &&
+			(rights_name(size_limit_prefix(l), RIGHT_READ, "") == ST_OK ||
+			 rights_name(size_limit_prefix(l), RIGHT_WRITE, "") == ST_OK))
+			return true;
+	return t->n > 0 && rights_each_grant(look_for_cache, &space) == ST_NOT_FOUND;
+}
+
+/* Only a leader knows the size. */
+static Status
+emit_limit(const SizeLimit *l, StatsEmit emit, void *arg)
+{
+	const LimitUsage u = size_limit_usage(l);
+	const struct {
+		const char *name;
+		uint64_t value;
+		bool known;
+	} figures[] = {
+		{ "evicted", u.evicted, true },        { "hits", u.hits, true },
+		{ "keys", u.keys, u.measured },        { "max_bytes", u.measured ? u.share : l->bytes, true },
+		{ "misses", u.misses, true },          { "refused", u.refused, true },
+		{ "used_bytes", u.bytes, u.measured },
+	};
+	char name[SIZE_LIMIT_NAME_MAX], figure[SIZE_LIMIT_NAME_MAX + 32];
+
+	(void) size_limit_name(l, name);
+	for (size_t i = 0; i < sizeof figures / sizeof *figures; i++) {
+		snprintf(figure, sizeof figure, "limit.%s.%s", name, figures[i].name);
+		KV_TRY(figures[i].known ? emit(arg, figure, figures[i].value) : ST_OK);
+	}
+	return ST_OK;
+}
+
+Status
+limit_figures_emit(StatsEmit emit, void *arg)
+{
+	for (int i = 0; i < size_limits()->n; i++)
+		KV_TRY(emit_limit(&size_limits()->limit[i], emit, arg));
+	return ST_OK;
+}

@@ -1,0 +1,127 @@
+/*
+ * commands_limit.c - the command limit: caches and quotas.
+ */
+#include <inttypes.h>
+
+#include "commands_clients.h"
+
+#define COUNT(array) ((int) (sizeof(array) / sizeof *(array)))
+
+/* Options in the order of the command's table. */
+enum { CACHE, QUOTA, DATABASE, NO_SYNC };
+
+static const char *const columns[] = { "prefix", "db",   "kind",   "sync",    "limit",  "size",
+									   "keys",   "hits", "misses", "evicted", "refused" };
+
+static kv_bytes
+word(const char *text)
+{
+	return (kv_bytes){ text, strlen(text) };
+}
+
+static void
+show_for_people(Output *out, const kv_answer *limits)
+{
+	output_begin(out, COUNT(columns), columns);
+	for (size_t row = 0; row < limits->count; row++) {
+		const kv_answer *l = &limits->elements[row];
+		char text[COUNT(columns)][SHORT_TEXT_BYTES];
+		Cell cells[COUNT(columns)];
+
+		for (int i = 0; i < COUNT(columns); i++) {
+			cells[i] = member_cell(l, columns[i]);
+			if (cells[i].kind == CELL_NONE ||
+				(strcmp(columns[i], "limit") != 0 && strcmp(columns[i], "size") != 0))
+				continue;
+			size_text((double) member_number(l, columns[i]), text[i], sizeof text[i]);
+			cells[i] = CELL_OF_STR(text[i]);
+		}
+		output_row(out, cells);
+	}
+	output_end(out, true);
+}
+
+static int
+list_limits(Ctl *ctl)
+{
+	kv_answer *limits;
+	int code = ask_words(ctl, (kv_bytes[]){ word("KVD"), word("LIMITS") }, 2, &limits);
+
+	if (limits == NULL)
+		return code;
+	if (output_is_table(&ctl->out))
+		show_for_people(&ctl->out, limits);
+	else
+		show_members(&ctl->out, limits, columns, COUNT(columns));
+	kv_answer_free(limits);
+	return EXIT_DONE;
+}
+
+static int
+set_limit(Ctl *ctl, const Args *a, kv_bytes database, kv_bytes prefix)
+{
+	bool cache = a->option[CACHE] != NULL;
+	char number[SHORT_TEXT_BYTES];
+	kv_answer *answer;
+	uint64_t bytes;
+	int code;
+
+	if (cache == (a->option[QUOTA] != NULL))
+		return ctl_usage(ctl, "set takes either --cache SIZE or --quota SIZE");
+	if (!cache && a->option[NO_SYNC] != NULL)
+		return ctl_usage(ctl, "--no-sync goes only with --cache");
+	if (size_parse(a->option[cache ? CACHE : QUOTA]->data, &bytes) != ST_OK)
+		return ctl_usage(ctl, "%s", status_detail());
+	snprintf(number, sizeof number, "%" PRIu64, bytes);
+	code = ask_words(ctl,
+					 (kv_bytes[]){ word("KVD"), word("LIMIT"), database, prefix,
+								   word(cache ? "CACHE" : "QUOTA"), word(number), word("NOSYNC") },
+					 a->option[NO_SYNC] != NULL ? 7 : 6, &answer);
+	if (answer == NULL)
+		return code;
+	kv_answer_free(answer);
+	output_fact(&ctl->out, "limit", CELL_OF_I64((int64_t) bytes),
+				cache ? "the cache is set" : "the quota is set");
+	return EXIT_DONE;
+}
+
+static int
+remove_limit(Ctl *ctl, kv_bytes database, kv_bytes prefix)
+{
+	kv_answer *answer;
+	int code = ask_words(ctl, (kv_bytes[]){ word("KVD"), word("UNLIMIT"), database, prefix }, 4, &answer);
+	int64_t removed;
+
+	if (answer == NULL)
+		return code;
+	removed = answer->integer;
+	kv_answer_free(answer);
+	if (removed == 0) {
+		(void) status_fail(ST_NOT_FOUND, "there is no such limit");
+		return ctl_fail_hint(ctl, KV_NOT_FOUND, "kvctl limit lists them");
+	}
+	output_fact(&ctl->out, "removed", CELL_OF_I64(removed), "the limit is removed");
+	return EXIT_DONE;
+}
+
+int
+run_limit(Ctl *ctl, const Args *a)
+{
+	const char *action = a->n > 0 ? a->positional[0].data : "list";
+	bool sets = strcmp(action, "set") == 0,
+		 sized = a->option[NO_SYNC] != NULL || a->option[CACHE] != NULL || a->option[QUOTA] != NULL;
+	kv_bytes database = a->option[DATABASE] != NULL ? *a->option[DATABASE] : word("0");
+	kv_bytes prefix = a->n > 1 ? a->positional[1] : word("");
+
+	if (strcmp(action, "list") == 0)
+		return a->n > 1 || sized || a->option[DATABASE] != NULL ? ctl_usage(ctl, "list takes no arguments")
+																: list_limits(ctl);
+	if (!sets && strcmp(action, "remove") != 0)
+		return ctl_usage(ctl, "unknown action \"%s\"; use list, set or remove", action);
+	/* An empty variable of a script must not make a cache of everything. */
+	if (prefix.len == 0 && a->option[DATABASE] == NULL)
+		return ctl_usage(ctl, "%s takes a prefix, or --database N for all keys of a database", action);
+	if (sets)
+		return set_limit(ctl, a, database, prefix);
+	return sized ? ctl_usage(ctl, "remove takes no size") : remove_limit(ctl, database, prefix);
+}

@@ -1,0 +1,111 @@
+/*
+ * limit_early.c - SETs that are answered before their sync, and the reads that have to wait for them. Backends.
+ *
+ * Readers see only what is applied. So a writer notes the end of its record for each key before it answers, and a
+ * reader of that key waits until the record is applied (rule Z4). Keys that share a place wait for each other.
+ */
+#include "common/hash.h"
+#include "limit_internal.h"
+
+/* Positions are multiples of 8 below 2^51, so a word has room for the generation that they belong to (rule G3). */
+#define GENERATION_SHIFT 48
+
+static _Atomic uint64_t *
+word_of(Slice key)
+{
+	return &limit_shared->early[hash64(key.data, key.len, 0) % EARLY_PLACES];
+}
+
+static Slice
+given_key(Slice key)
+{
+	size_t before = limit_key_before();
+
+	return key.len > before ? slice_of(key.data + before, key.len - before) : slice_of(NULL, 0);
+}
+
+/* A deadline that has passed makes a deletion of the write. */
+static bool
+is_plain_put(const Op *op)
+{
+	return op->kind == OP_PUT && op->condition == COND_NONE && op->lease == 0 &&
+		   (op->flags & OP_TYPED) == 0 && ((op->flags & OP_AT) == 0 || op->ttl_ms > kvstore_clock());
+}
+
+bool
+size_limits_answer_early(Slice body)
+{
+	const SizeLimits *t = size_limits();
+	Reader r = reader_of(body.data, body.len);
+	Op op;
+
+	while (reader_left(&r) > 0) {
+		const SizeLimit *l;
+
+		if (op_decode(&r, &op) != ST_OK)
+			return false;
+		l = size_limits_find(t, op.key.data[0], given_key(op.key));
+		if (l == NULL || !l->no_sync || !is_plain_put(&op))
+			return false;
+	}
+	return true;
+}
+
+static void
+raise_word(_Atomic uint64_t *word, const RecordId *record)
+{
+	uint64_t new = (uint64_t) record->generation << GENERATION_SHIFT | record->end >> 3,
+			 old = atomic_load(word);
+
+	while (((old ^ new) >> GENERATION_SHIFT != 0 ? wal_generation() == record->generation : old < new) &&
+		   !atomic_compare_exchange_weak(word, &old, new))
+		continue;
+}
+
+void
+size_limits_note_early(Slice body, const RecordId *record)
+{
+	Reader r = reader_of(body.data, body.len);
+	Op op;
+
+	while (reader_left(&r) > 0 && op_decode(&r, &op) == ST_OK)
+		raise_word(word_of(given_key(op.key)), record);
+	raise_word(&limit_shared->newest_early, record);
+}
+
+static Lsn
+end_of(const _Atomic uint64_t *word)
+{
+	uint64_t value = atomic_load(word);
+
+	if (value >> GENERATION_SHIFT != (uint16_t) wal_generation())
+		return 0;
+	return (value & ((UINT64_C(1) << GENERATION_SHIFT) - 1)) << 3;
+}
+
+Lsn
+size_limits_early_end(void)
+{
+	return end_of(&limit_shared->newest_early);
+}
+
+Lsn
+size_limits_early_end_of(Slice key)
+{
+	return size_limits_early_end() != 0 ? end_of(word_of(key)) : 0;
+}
+
+Status
+size_limits_await_early(Lsn end, int timeout_ms)
+{
+	RecordId record = { .end = end, .generation = wal_generation(), .term = wal_term() };
+
+	/* What lies above the end of the log was cut off, and this node has lost its lead. */
+	if (end <= kvstore_applied() || end > wal_reserved() ||
+		kvstore_await(&record, ACK_QUORUM, kvstore_deadline(timeout_ms)) == ST_OK)
+		return ST_OK;
+	if (wal_generation() != record.generation)
+		return status_fail(ST_NOT_LEADER, "this node no longer leads");
+	return status_fail(ST_TIMEOUT,
+					   "the request waits for an earlier SET in a cache, which no majority has yet");
+}

@@ -1,0 +1,346 @@
+/*
+ * limit_meter.c - the size of one limit: a walk over its keys, and the changes since. The reaper runs it.
+ *
+ * The walk first sums the parts of each generation, and then the keys. A head counts with the parts of the generation
+ * that it names. So parts stop counting with their head, long before the sweeper deletes them.
+ */
+#include <stdlib.h>
+
+#include "limit_internal.h"
+#include "port/clock.h"
+#include "types/collection.h"
+
+#define BUCKET_MS_LEAST 100
+/* The buckets reach so many times as far as a walk takes. */
+#define WALK_SHARE 100
+#define WALK_MS 5
+
+typedef struct Generation {
+	Slice prefix; /* comes first: common/key_table.h */
+	uint64_t bytes;
+} Generation;
+
+void
+meter_free(Meter *m)
+{
+	buf_free(&m->next);
+	buf_free(&m->refill);
+	key_table_free(&m->generations);
+	victims_free(&m->victims);
+	free(m->expiring);
+	*m = (Meter){ .limit = m->limit };
+}
+
+Status
+meter_restart(Meter *m, uint64_t now_ms)
+{
+	uint64_t took_ms = m->took_ms, began_ms = m->phase != METER_DONE ? m->began_ms : 0;
+
+	meter_free(m);
+	m->generations.entry_size = sizeof(Generation);
+	m->phase = twin_is_used() ? METER_PARTS : METER_HEADS;
+	m->began_ms = began_ms != 0 ? began_ms : clock_mono_ms();
+	m->took_ms = clock_mono_ms() - m->began_ms > took_ms ? clock_mono_ms() - m->began_ms : took_ms;
+	m->bucket_ms = BUCKET_MS_LEAST + m->took_ms * WALK_SHARE / METER_BUCKETS;
+	m->passed = now_ms / m->bucket_ms;
+	m->horizon = m->passed + METER_BUCKETS;
+	m->expiring = calloc(METER_BUCKETS, sizeof *m->expiring);
+	return m->expiring != NULL ? ST_OK : status_fail(ST_OUT_OF_MEMORY, "no memory to measure a size limit");
+}
+
+Status
+meter_pass_time(Meter *m, uint64_t now_ms)
+{
+	uint64_t now = now_ms / m->bucket_ms;
+
+	if (now >= m->horizon && m->keys_beyond > 0)
+		return meter_restart(m, now_ms);
+	while (m->passed < now && ++m->passed < m->horizon) {
+		Amount *gone = &m->expiring[m->passed % METER_BUCKETS];
+
+		m->sum.bytes -= gone->bytes;
+		m->sum.keys -= gone->keys;
+		*gone = (Amount){ 0 };
+	}
+	m->passed = now;
+	if (m->keys_beyond == 0)
+		m->horizon = now + METER_BUCKETS;
+	return ST_OK;
+}
+
+bool
+meter_owns(const MeterView *v, Slice key, bool writes)
+{
+	RangeState state;
+
+	if (v->owned == NULL || key.data[0] != KEYSPACE_USER)
+		return true;
+	state = v->owned->range[ownership_find(v->owned, slice_of(NULL, 0), slice_of(key.data + 1, key.len - 1))]
+				.state;
+	return state == RANGE_OWNED || (state == RANGE_LEAVING && !writes);
+}
+
+/* ---- counting */
+
+Status
+meter_size_of(Meter *m, MeterView *v, Entry *e, uint64_t *bytes)
+{
+	const Generation *g;
+	Head head;
+
+	*bytes = limit_size_of(e->key, e->value.len);
+	if (!e->typed || m->generations.n == 0)
+		return ST_OK;
+	KV_TRY(kvstore_complete_head(e));
+	if (head_decode(e->value, &head) != ST_OK || head.generation == 0)
+		return ST_OK;
+	KV_TRY(twin_prefix(e->key, head.generation, &v->scratch));
+	g = key_table_find(&m->generations, slice_buf(&v->scratch));
+	*bytes += g != NULL ? g->bytes : 0;
+	return ST_OK;
+}
+
+/* sign: 1 or -1. An entry stops counting at the beginning of the bucket that has its deadline. */
+static Status
+count_entry(Meter *m, MeterView *v, Entry *e, int sign)
+{
+	uint64_t bucket = e->expire_ms / m->bucket_ms, keys = (uint64_t) sign, bytes;
+
+	if (e->expire_ms != 0 && bucket <= m->passed)
+		return ST_OK;
+	KV_TRY(meter_size_of(m, v, e, &bytes));
+	m->sum.bytes += bytes * keys;
+	m->sum.keys += keys;
+	if (e->expire_ms != 0 && bucket < m->horizon) {
+		m->expiring[bucket % METER_BUCKETS].bytes += bytes * keys;
+		m->expiring[bucket % METER_BUCKETS].keys += keys;
+	} else if (e->expire_ms != 0) {
+		m->keys_beyond += keys;
+	}
+	return ST_OK;
+}
+
+static Status
+note_victim(Meter *m, MeterView *v, Entry *e)
+{
+	(void) v;
+	return m->limit->kind == LIMIT_CACHE ? victims_note(&m->victims, e->key, e) : ST_OK;
+}
+
+static Status
+add_entry(Meter *m, MeterView *v, Entry *e)
+{
+	KV_TRY(note_victim(m, v, e));
+	return count_entry(m, v, e, 1);
+}
+
+/* bytes: may be negative, modulo 2^64. */
+static Status
+count_part(Meter *m, Slice key, uint64_t bytes)
+{
+	Generation *g;
+	TwinKey part;
+
+	if (bytes == 0 || !twin_parse(key, &part))
+		return ST_OK;
+	g = key_table_entry(&m->generations, part.prefix);
+	if (g == NULL)
+		return ST_OUT_OF_MEMORY;
+	g->bytes += bytes;
+	if (g->bytes == 0)
+		key_table_remove(&m->generations, g);
+	return ST_OK;
+}
+
+/* Parts with a deadline belong to a build that is under way. */
+static uint64_t
+part_size(const Entry *e)
+{
+	return e->expire_ms == 0 ? limit_size_of(e->key, e->value.len) : 0;
+}
+
+static Status
+add_part(Meter *m, MeterView *v, Entry *e)
+{
+	(void) v;
+	return count_part(m, e->key, part_size(e));
+}
+
+/* ---- changes */
+
+static bool
+has_passed(const Meter *m, MeterPhase phase, Slice key)
+{
+	return m->phase > phase || (m->phase == phase && slice_cmp(key, slice_buf(&m->next)) < 0);
+}
+
+static Status
+look_up(Snapshot *s, Slice key, Entry *e)
+{
+	KV_TRY(kvstore_peek(s, key, e));
+	e->key = key;
+	return ST_OK;
+}
+
+Status
+meter_subtract_key(Meter *m, MeterView *v, Slice key)
+{
+	Entry e;
+	Status st = has_passed(m, METER_HEADS, key) ? look_up(&v->before, key, &e) : ST_NOT_FOUND;
+
+	if (st == ST_OK)
+		return count_entry(m, v, &e, -1);
+	return st == ST_NOT_FOUND ? ST_OK : st;
+}
+
+Status
+meter_add_key(Meter *m, MeterView *v, Slice key)
+{
+	Entry e;
+	Status st = has_passed(m, METER_HEADS, key) ? look_up(&v->now, key, &e) : ST_NOT_FOUND;
+
+	if (st == ST_OK)
+		return add_entry(m, v, &e);
+	return st == ST_NOT_FOUND ? victims_note(&m->victims, key, NULL) : st;
+}
+
+static Status
+part_size_at(Snapshot *s, Slice part, uint64_t *bytes)
+{
+	Entry e;
+	Status st = look_up(s, part, &e);
+
+	*bytes = st == ST_OK ? part_size(&e) : 0;
+	return st == ST_NOT_FOUND ? ST_OK : st;
+}
+
+Status
+meter_change_part(Meter *m, MeterView *v, Slice part)
+{
+	uint64_t before, now;
+
+	if (!has_passed(m, METER_PARTS, part))
+		return ST_OK;
+	KV_TRY(part_size_at(&v->before, part, &before));
+	KV_TRY(part_size_at(&v->now, part, &now));
+	return count_part(m, part, now - before);
+}
+
+/* ---- walks */
+
+typedef struct Walk {
+	Meter *meter;
+	MeterView *view;
+	bool parts;
+	Status (*visit)(Meter *m, MeterView *v, Entry *e);
+	Buf key, start, end;
+} Walk;
+
+/* The bound that w->key stands for, among the keys or the parts. */
+static Status
+bound_of(const Walk *w, Buf *out)
+{
+	return w->parts ? twin_bound(slice_buf(&w->key), out) : buf_set(out, slice_buf(&w->key));
+}
+
+/* Where keys are hashed, each slot has its own stretch of the prefix. */
+static Status
+find_start(Walk *w, uint32_t slot)
+{
+	const uint8_t before[] = { w->meter->limit->space, (uint8_t) (slot >> 8), (uint8_t) slot };
+
+	KV_TRY(buf_set(&w->key, slice_of(before, limit_key_before())));
+	KV_TRY(buf_append_slice(&w->key, size_limit_prefix(w->meter->limit)));
+	return bound_of(w, &w->start);
+}
+
+static Status
+find_bounds(Walk *w)
+{
+	bool unbounded;
+
+	KV_TRY(find_start(w, SHARD_SLOTS - 1));
+	KV_TRY(slice_prefix_end(slice_buf(&w->key), &w->end, &unbounded));
+	KV_TRY(buf_set(&w->key, slice_buf(&w->end)));
+	KV_TRY(bound_of(w, &w->end));
+	return find_start(w, 0);
+}
+
+static Status
+take_entry(Walk *w, Scan *scan, Entry *e)
+{
+	const SizeLimit *own = w->meter->limit, *l;
+	size_t before = limit_key_before();
+	Slice head, given;
+
+	KV_TRY(limit_of_key(w->view->table, e->key, &w->view->head, &head, &l));
+	if (l == own)
+		return meter_owns(w->view, head, false) ? w->visit(w->meter, w->view, e) : ST_OK;
+	if (!shard_is_hashed() || head.len <= before || is_twin_space(head.data[0]))
+		return ST_OK;
+	given = slice_of(head.data + before, head.len - before);
+	if (slice_has_prefix(given, size_limit_prefix(own)))
+		return ST_OK;
+	KV_TRY(find_start(w, (uint32_t) (head.data[1] << 8 | head.data[2]) +
+							 (slice_cmp(given, size_limit_prefix(own)) > 0 ? 1U : 0U)));
+	if (slice_cmp(slice_buf(&w->start), slice_buf(&w->end)) >= 0)
+		return ST_NOT_FOUND;
+	return kvstore_scan_seek(scan, slice_buf(&w->start));
+}
+
+/* From *next on, which moves. NOT_FOUND: the walk has reached its end. */
+static Status
+walk_on(Walk *w, Buf *next)
+{
+	Scan *scan;
+	Entry e;
+	Status st;
+
+	KV_TRY(find_bounds(w));
+	KV_TRY(kvstore_scan_open(&w->view->now, slice_buf(next->len > 0 ? next : &w->start), slice_buf(&w->end),
+							 false, false, false, &scan));
+	kvstore_scan_keys_only(scan);
+	scan_bound(scan, SCAN_KEYS_MAX, WALK_MS);
+	do {
+		st = kvstore_scan_next(scan, &e);
+		if (st == ST_OK)
+			st = take_entry(w, scan, &e);
+	} while (st == ST_OK);
+	if (st == ST_BUSY)
+		st = buf_set_next(next, kvstore_scan_last(scan));
+	kvstore_scan_close(scan);
+	return st;
+}
+
+static Status
+walk(Walk *w, Buf *next, bool *ended)
+{
+	Status st = walk_on(w, next);
+
+	buf_free(&w->key);
+	buf_free(&w->start);
+	buf_free(&w->end);
+	*ended = st == ST_NOT_FOUND;
+	if (*ended)
+		buf_clear(next);
+	return *ended ? ST_OK : st;
+}
+
+Status
+meter_walk(Meter *m, MeterView *v)
+{
+	bool parts = m->phase == METER_PARTS, ended;
+
+	KV_TRY(walk(&(Walk){ m, v, parts, .visit = parts ? add_part : add_entry }, &m->next, &ended));
+	if (ended)
+		m->phase = parts ? METER_HEADS : METER_DONE;
+	if (m->phase == METER_DONE)
+		m->took_ms = clock_mono_ms() - m->began_ms;
+	return ST_OK;
+}
+
+Status
+meter_refill(Meter *m, MeterView *v, bool *wrapped)
+{
+	return walk(&(Walk){ m, v, .visit = note_victim }, &m->refill, wrapped);
+}

@@ -1,0 +1,93 @@
+#!/usr/bin/perl
+#
+# size_limits.t - caches and quotas hold on replicas, after a failover, and with shards (rules Z1 to Z3).
+#
+use strict;
+use warnings;
+use Test::More;
+use FindBin;
+use lib "$FindBin::Bin/..";
+use Kvd::Test;
+use Kvd::Cluster;
+use Kvd::Limits;
+use Kvd::Rdb qw(must);
+use Kvd::Redis;
+use Kvd::Release;
+use Kvd::Shards;
+
+use constant LIMIT => 256 << 10;
+
+sub is_near_limit
+{
+	my ($live, $name) = @_;
+	my ($bytes) = split / /, $live;
+	return ok($bytes > 0.9 * LIMIT && $bytes < 1.1 * LIMIT, $name) || diag "$bytes bytes";
+}
+
+say_why('A follower takes limits and writes, and a new leader goes on evicting.');
+my $cluster = Kvd::Cluster->new(nodes => 3, proxy => 0, steady => 1)->start;
+my ($old, $follower) = ($cluster->leader, $cluster->followers);
+my $r = Kvd::Redis->new($follower->port);
+poll_until(sub { ($r->ask([ qw(KVD LIMIT 0 c: CACHE), LIMIT ]))[0] =~ /\A\+/ }, 60, 'the feature level');
+set_limit($r, 'q:', quota => LIMIT);
+fill_prefix($r, 'q:', 1, 250, 1000);
+fill_prefix($r, 'c:', 1, 2000, 500);
+my $cache = settled_limit($r, 'c:');
+is(live_size('c:', $old), "$cache->{size} $cache->{keys}", 'the follower tells the size');
+is($old->kvctl(qw(cluster check))->{code}, 0, 'the replicas agree');
+$cluster->stop_node($old);
+$cluster->wait_leader;
+is(limit_of($r, 'c:')->{size}, $cache->{size}, 'the new leader has the whole cache');
+like(($r->ask([ 'SET', 'q:more', 'v' x 20_000 ]))[0], qr/\A-OOM the quota/, 'the quota holds');
+fill_prefix($r, 'c:', 2001, 4000, 500);
+is_near_limit(live_size('c:', $follower), 'the cache keeps its size');
+$cluster->stop_node($_) for $cluster->running;
+
+say_why('Shards divide a limit by their slots.');
+my ($home, $second) = map { Kvd::Test->new($_)->init(port => keep_port())->start } qw(home second);
+is($home->kvctl(qw(shard add second), '127.0.0.1:' . $second->port)->{code}, 0, 'a shard is added');
+Kvd::Shards::wait_moves($home);
+$r = Kvd::Redis->new($second->port);
+set_limit($r, 'c:', cache => LIMIT);
+limit_of($r, 'c:');
+my $file = test_dir() . '/keys.tsv';
+spew($file, join '', map { "b:$_\tv\nc:$_\t" . 'v' x 200 . "\nd:$_\tv\n" } 1 .. 400);
+is($home->kvctl('load', $file)->{code}, 0, 'keys are loaded');
+$home->kvctl(qw(shard move second 0-8191));
+Kvd::Shards::wait_moves($home);
+$cache = settled_limit($r, 'c:');
+is("$cache->{size} $cache->{keys}", live_size('c:', $home), 'the list sums up the shards after a move');
+spew($file, join '', map { "c:$_\t" . 'v' x 200 . "\n" } 401 .. 5000);
+is($home->kvctl('load', $file)->{code}, 0, 'four times the limit is loaded');
+is_near_limit(live_size('c:', $home), 'the cache keeps its size');
+like($_->kvctl(qw(stats limit.0:c:.evicted))->{out}, qr/\s[1-9]\d{2,}$/, $_->name . ' has evicted') for $home, $second;
+is(join(' ', map { live_size($_, $home) =~ s/.* //r } qw(b: d:)), '400 400', 'the keys around it stay');
+is($r->call(qw(KVD UNLIMIT 0 c:)), 1, 'the limit is removed');
+ok(poll_until(sub { !@{ $r->call(qw(KVD LIMITS)) } }, 60, 'the empty table'), '... on all shards');
+
+SKIP: {
+	my ($programs, $why) = release_programs('895a344e');
+	skip $why, 4 if !defined $programs;
+	say_why('A node of the last release would not keep a limit.');
+	my $mixed = do { local $ENV{KVD_BIN} = $programs; Kvd::Cluster->new(nodes => 2, letter => 'm', proxy => 0)->start };
+	my ($upgraded) = $mixed->followers;
+	$mixed->stop_node($upgraded);
+	$mixed->start_node($upgraded);
+	$mixed->wait_settled;
+	$upgraded->kvctl(qw(cluster transfer), $upgraded->name);
+	my $set = sub { $upgraded->kvctl(qw(limit set c: --cache 256kB)) };
+	like($set->()->{err}, qr/size limits need .*level 4/, 'so none can be set');
+	my ($last) = grep { $_ != $upgraded } $mixed->nodes;
+	$mixed->stop_node($last);
+	$last->{settings} = { feature_level => 'hold' };
+	$mixed->start_node($last);
+	$mixed->wait_settled;
+	like($set->()->{err}, qr/size limits need .*level 4/, 'nor while the level is held');
+	poll_until(sub { $upgraded->kvctl(qw(cluster upgrade))->{code} == 0 }, 60, 'the upgrade');
+	ok(poll_until(sub { $set->()->{code} == 0 }, 60, 'the limit'), 'after the upgrade it is set');
+	$r = Kvd::Redis->new($last->port);
+	fill_prefix($r, 'c:', 1, 2000, 500);
+	is_near_limit(live_size('c:', $last), '... and kept');
+}
+
+done_testing;

@@ -1,0 +1,37 @@
+#!/usr/bin/perl
+#
+# cache_disk.t - the space that a cache takes does not grow with what is written to it.
+#
+# Why so: snapshots and history keep evicted keys for a time, so a quick writer could fill the disk within that time.
+#
+use strict;
+use warnings;
+use Test::More;
+use FindBin;
+use lib "$FindBin::Bin/..";
+use List::Util qw(sum0);
+use Kvd::Test;
+use Kvd::Limits;
+use Kvd::Rdb qw(must);
+use Kvd::Redis;
+
+use constant { MB => 1 << 20, CACHE_MB => 8, WRITTEN_MB => 400, MOST_MB => 200 };
+
+my $node = Kvd::Test->new('main')->init(history_max_size => '1MB', memtable_size => '32MB', l0_trigger => 2,
+	snapshot_retention => '1h', compression => 'none')->start;
+my $r = Kvd::Redis->new($node->port);
+set_limit($r, 'c:', cache => CACHE_MB * MB);
+must($r, [qw(SET job waiting)]);
+my $value = 'v' x (MB / 8);
+for my $round (1 .. WRITTEN_MB) {
+	must($r, map { [ 'SET', "c:$round.$_", $value ] } 1 .. 8);
+}
+my $used;
+eval {
+	poll_until(sub { ($used = sum0(map { -s || 0 } glob $node->dir . '/{tables,values}/*') / MB) < MOST_MB }, 60);
+};
+cmp_ok($used, '<', MOST_MB, 'tables and value files take at most half of what was written');
+cmp_ok(settled_limit($r, 'c:')->{size}, '>', 0.9 * CACHE_MB * MB, 'the cache is full');
+is($r->call(qw(GET job)), 'waiting', 'the other key is there');
+
+done_testing;
