@@ -94,13 +94,13 @@ is($client->get('inbox:1')->{value}, 'letter', '... and is stored');
 is(come_as('reader', 'settings'), 'Keys|Locks|Clients', 'a reader has only those, whatever the address says');
 is(listed(), 'app:1|cfg:1|inbox:1|other', '... all of them');
 is($page->text('#new-key') . open_key(1), 'Close', '... and no button that writes');
-is(come_as('watch', 'keys'), 'Overview|Locks|Clients|Slow|Settings', 'a monitor has no keys');
+is(come_as('watch', 'keys'), 'Overview|Locks|Clients|Slow|Limits|Settings', 'a monitor has no keys');
 $page->wait_for('document.getElementById("headline").textContent === "All is well."', 'the overview');
 unlike($page->text('#summary'), qr/keys/, '... nor their number');
 come_as('watch', 'settings');
 is(open_setting(), 'Close', '... and cannot change a setting');
 like($page->text('dialog'), qr/Only an administrator/, '... but is told who can');
-is(come_as('boss', 'settings'), 'Overview|Keys|Locks|Clients|Slow|Scripts|Users|Settings',
+is(come_as('boss', 'settings'), 'Overview|Keys|Locks|Clients|Slow|Limits|Scripts|Users|Settings',
 	'an administrator has all pages');
 is(open_setting(), 'Save|Cancel', '... and can change a setting');
 for my $case ([ app => 'Locks|Leases' ], [ watch => 'Leases|Watchers of this node' ]) {

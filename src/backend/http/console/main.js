@@ -6,6 +6,7 @@ import { byId, setText } from './dom.js';
 import { formatSpan } from './format.js';
 import { remember } from './history.js';
 import { knowUser, leaveKeys, showKeys } from './keys.js';
+import { showLimits } from './limits.js';
 import { showLocks } from './locks.js';
 import { showLost, showNoPermission, showOverview } from './overview.js';
 import { pagesOf } from './permissions.js';
@@ -24,7 +25,7 @@ const SLOW_POLL_MS = 5000;
 /** After so many failures in a row it is asked less often. */
 const PATIENCE = 10;
 
-const PAGES = ['overview', 'keys', 'locks', 'clients', 'slow', 'scripts', 'users', 'settings'];
+const PAGES = ['overview', 'keys', 'locks', 'clients', 'slow', 'limits', 'scripts', 'users', 'settings'];
 
 /** @type {Me | null} */
 let me = null;
@@ -58,6 +59,8 @@ function showPage() {
 		showClients(me).catch(() => undefined);
 	if (page === 'slow')
 		showSlow().catch(() => undefined);
+	if (page === 'limits')
+		showLimits().catch(() => undefined);
 	if (page === 'scripts' && me)
 		showScripts(me);
 	if (page === 'users')
@@ -113,6 +116,8 @@ async function refresh() {
 		await showClients(user);
 	if (!byId('slow').hidden)
 		await showSlow();
+	if (!byId('limits').hidden)
+		await showLimits();
 	if (!user.monitor) {
 		showNoPermission();
 		return;

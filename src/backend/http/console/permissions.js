@@ -44,5 +44,6 @@ export function pagesOf(me) {
 	const locks = me.monitor || me.grants.some((grant) => grant.read);
 	const clients = me.monitor || (keys && me.user !== null);
 	return [me.monitor && 'overview', keys && 'keys', locks && 'locks', clients && 'clients', me.monitor && 'slow',
-		me.script && 'scripts', me.admin && 'users', me.monitor && 'settings'].flatMap((page) => page || []);
+		me.monitor && 'limits', me.script && 'scripts', me.admin && 'users', me.monitor && 'settings']
+		.flatMap((page) => page || []);
 }
