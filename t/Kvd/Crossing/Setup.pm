@@ -91,6 +91,16 @@ sub grant_lease
 	return;
 }
 
+# These limits are never reached. So they change no answer, but all requests take the ways that limits need.
+# Only a site whose leaders stay may answer before the sync.
+sub set_limits
+{
+	my ($sites) = @_;
+	my %options = (hashed => '--cache 10GB', 'pooled cluster' => '--quota 10GB', ordered => '--cache 10GB --no-sync');
+	$sites->{$_}->kvctl(qw(limit set --database 0), split ' ', $options{$_}) for sort keys %options;
+	return;
+}
+
 sub start_sites
 {
 	my $settings = common_settings();
@@ -104,6 +114,7 @@ sub start_sites
 	);
 	$_->wait_ready for map { $_->nodes } values %sites;
 	grant_lease($_->settle) for values %sites;
+	set_limits(\%sites);
 	return \%sites;
 }
 

@@ -23,6 +23,7 @@ use List::Util qw(sum);
 use Kvd::Backup;
 use Kvd::Etcd;
 use Kvd::Http;
+use Kvd::Limits;
 use Kvd::Redis;
 use Kvd::Test;
 use Kvd::Tls;
@@ -242,6 +243,28 @@ sub finish_fields
 	return;
 }
 
+sub start_cache
+{
+	my ($c) = @_;
+	write_at($c, qw(KVD LIMIT 0), $c->{key}, qw(CACHE 65536 NOSYNC));
+	write_at($c, qw(KVD LIMIT 0), "$c->{key}kept", qw(QUOTA 65536));
+	return write_at($c, 'SET', "$c->{key}kept", 'v' x 60_000);
+}
+
+# Each mark fills the cache anew, partly with keys that expire. The quota inside of it stays full.
+sub try_cache
+{
+	my ($c, $mark) = @_;
+	my $r = Kvd::Redis->new($c->{node}->port);
+	fill_prefix($r, "$c->{key}$mark$_", 1, 50, 1000, $_ ? (EX => $_) : ()) for 60, 10 * 86400, 0;
+	my $size = settled_limit($r, $c->{key})->{size};
+	my ($live) = split / /, live_size($c->{key}, $c->{node});
+	$live -= length("$c->{key}kept") + 60_000;
+	die "the cache has $live bytes, and tells $size\n" if $live > 65536 || $live < 45_000 || $size < 45_000;
+	die "the quota takes more\n" if ($r->ask([ 'APPEND', "$c->{key}kept", 'v' x 10_000 ]))[0] !~ /\A-OOM/;
+	return;
+}
+
 sub wait_for_entry
 {
 	my ($c) = @_;
@@ -399,6 +422,7 @@ our @CLIENTS = (
 		try => \&try_conditions },
 	{ name => 'fields with TTLs', key => 'fields', try => \&try_fields, finish => \&finish_fields,
 		start => sub { write_at($_[0], 'HSETEX', $_[0]{key}, 'EX', CENTURY_S, qw(FIELDS 1 stays 1)) } },
+	{ name => 'a cache and a quota', key => 'cache:', start => \&start_cache, try => \&try_cache },
 	{ name => 'a worker on a list', key => 'jobs', start => \&wait_for_job,
 		resume => sub { leave(@_); wait_for_job(@_) },
 		try => sub { write_at($_[0], 'RPUSH', $_[0]{key}, $_[1]); expect_mark(@_); wait_for_job($_[0]) } },
