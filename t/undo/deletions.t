@@ -111,9 +111,20 @@ like($node->kvctl(qw(user set), @$_)->{err}, qr/cannot have no-flush/, "refused:
 $node->kvctl(qw(user set app --valid 10d));
 like($node->kvctl(qw(user show app))->{out}, qr/no-flush.*\t10 d\t/, 'it goes with --valid');
 
+is($node->kvctl(qw(user revoke app --no-flush))->{code}, 0, 'the restriction is lifted');
+is(redis(['FLUSHALL']), 'OK', '... at once');
+is($node->stop, 0, 'stops');
+
 SKIP: {
 	my ($bin, $why) = release_programs('895a344e');
 	skip $why, 4 if !$bin;
+	{
+		local $ENV{KVD_BIN} = $bin;
+		$node = Kvd::Test->new('held')->init;
+	}
+	my @held = (args => [ '-c', 'feature_level=hold' ]);
+	$node->start(@held);
+	chomp($password = $node->kvctl(qw(user add app =rw --no-flush))->{out});
 	$node->stop;
 	{
 		local $ENV{KVD_BIN} = $bin;
@@ -124,11 +135,8 @@ SKIP: {
 		is($node->kvctl(qw(user grant app x=rw))->{code}, 0, '... and changes it');
 		$node->stop;
 	}
-	$node->start;
+	$node->start(@held);
 	like(redis(['FLUSHALL']), qr/no-flush/, 'afterwards it logs in, and is still restricted');
+	$node->stop;
 }
-is($node->kvctl(qw(user revoke app --no-flush))->{code}, 0, 'the restriction is lifted');
-is(redis(['FLUSHALL']), 'OK', '... at once');
-
-is($node->stop, 0, 'stops');
 done_testing;
