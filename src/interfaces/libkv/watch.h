@@ -116,6 +116,7 @@ typedef struct Stream {
 	uint8_t cluster_id[16];
 	uint32_t request; /* id of the WATCH whose pages count; 0: it needs a new one */
 	uint64_t heard_ns;
+	uint64_t spared_ns; /* its silence does not count before this */
 
 	Buf fragments; /* the items of an unfinished change */
 	bool unfinished;

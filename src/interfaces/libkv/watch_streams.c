@@ -217,7 +217,9 @@ start_streams(kv_watch *w)
 static uint64_t
 silent_at(const kv_watch *w, const Stream *s)
 {
-	return s->heard_ns + SILENT_INTERVALS * MS_NS * w->progress_ms;
+	uint64_t usual = s->heard_ns + SILENT_INTERVALS * MS_NS * w->progress_ms;
+
+	return s->spared_ns > usual ? s->spared_ns : usual;
 }
 
 /* When there is work even if nothing arrives; at the latest `until_ns`. */
@@ -241,11 +243,15 @@ next_due(const kv_watch *w, uint64_t until_ns)
 	return until_ns;
 }
 
-/* A stream counts as silent only if it has nothing to read, because the program may have been away for long. */
+/*
+ * A stream counts as silent only if it has nothing to read, because the program may have been away for long. If the
+ * whole machine was paused, its server was too. So whoever looks late waits for one more interval.
+ */
 static Status
 serve_socket(kv_watch *w, Stream *s, const NetPoll *polled)
 {
 	kv_client *c = s->client;
+	uint64_t now_ns, interval_ns = MS_NS * w->progress_ms;
 
 	if (polled->readable || polled->writable || polled->broken) {
 		Status st = io_step(c, 0);
@@ -254,8 +260,13 @@ serve_socket(kv_watch *w, Stream *s, const NetPoll *polled)
 			return streams_fail(w, s, st);
 		s->heard_ns = clock_mono_ns();
 	}
-	if (c->eof || clock_mono_ns() < silent_at(w, s))
+	now_ns = clock_mono_ns();
+	if (c->eof || now_ns < silent_at(w, s))
 		return ST_OK;
+	if (s->spared_ns < s->heard_ns && now_ns > silent_at(w, s) + interval_ns) {
+		s->spared_ns = now_ns + interval_ns;
+		return ST_OK;
+	}
 	return streams_fail(w, s,
 						status_fail(ST_TIMEOUT, "%s:%u has sent nothing for %u ms", c->at.name, c->at.port,
 									SILENT_INTERVALS * w->progress_ms));
