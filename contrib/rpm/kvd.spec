@@ -1,6 +1,6 @@
-# git archive --prefix=kvd-0.2.0/ -o kvd-0.2.0.tar.gz HEAD && rpmbuild -ta kvd-0.2.0.tar.gz
+# git archive --prefix=kvd-0.3.0/ -o kvd-0.3.0.tar.gz HEAD && rpmbuild -ta kvd-0.3.0.tar.gz
 Name:           kvd
-Version:        0.2.0
+Version:        0.3.0
 Release:        1%{?dist}
 Summary:        Replicated key-value server
 License:        PostgreSQL
@@ -109,6 +109,9 @@ getent passwd kvd >/dev/null || useradd -r -g kvd -d /var/lib/kvd -s /sbin/nolog
 %{_mandir}/man3/libkv.3*
 
 %changelog
+* Mon Dec 28 2026 kvd developers <kvd@packages.invalid> - 0.3.0-1
+- New version
+
 * Sat Dec 26 2026 kvd developers <kvd@packages.invalid> - 0.2.0-1
 - New version
 
