@@ -32,6 +32,7 @@ our @EXPORT = qw(read_history rules findings spoiled);
 use constant SURE_SHARE => 0.85;
 # A waiter that gets nil so many seconds after a push was kept waiting in vain.
 use constant WAITED_IN_VAIN_S => 12;
+use constant CACHE_BYTES => 65536;
 
 sub read_history
 {
@@ -100,6 +101,14 @@ sub expired_fields
 		my $gone = min(map { $_->{end} } grep { !$_->{there} } @$_);
 		map { 'a field is back: ' . shown($_) } grep { $_->{there} && defined $gone && $_->{start} > $gone } @$_;
 	} grouped(name => all($_[0], 'field'));
+}
+
+sub cache
+{
+	my ($h) = @_;
+	return (map {"the cache keeps $_->{bytes} bytes"} grep { $_->{bytes} > CACHE_BYTES } all($h, 'cache')),
+		map { 'the cache has a wrong or deleted value: ' . shown($_) }
+		grep { $_->{got} ne 'nil' && ($_->{got} != $_->{key} || $_->{was_deleted}) } all($h, 'cached');
 }
 
 # Workers move jobs to a second list, so the two lists have each job even if an answer was lost.
@@ -200,6 +209,8 @@ my @RULES = (
 	[ 'a transaction sees one moment', \&one_moment, sub { @{ $_[0]{expiring}[0] }{qw(read sum)} = (100, 1) } ],
 	[ 'no TTL ends early', \&ttls, \&early_expiry ],
 	[ 'an expired field never comes back', \&expired_fields, \&returned_field ],
+	[ 'a cache keeps its limit and its deletions', \&cache,
+		sub { @{ $_[0]{cached}[0] }{qw(got was_deleted)} = (1, 1) } ],
 	[ 'each job is handed out once and in order', \&queue, sub { push @{ $_[0]{pop} }, $_[0]{pop}[0] } ],
 	[ 'a conditional write has one winner', \&races, sub { push @{ $_[0]{won} }, $_[0]{won}[0] } ],
 	[ 'no waiter is kept waiting in vain', \&waiters, sub { @{ $_[0]{wait}[0] }{qw(got pushed)} = ('nil', -60) } ],

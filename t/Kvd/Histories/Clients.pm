@@ -43,6 +43,7 @@ use constant {
 	BLOCK_S => 15,
 	LEASE_S => 3,
 	OLD_KEYS => 20,
+	CACHED_BYTES => 4000,
 };
 
 sub now { return Kvd::Test::now() }
@@ -265,6 +266,25 @@ sub renew_field
 		[ 'SET', TAG . 'newest', $field ]);
 }
 
+# The cache is so small that it always evicts, and the other clients must lose nothing by that. Nobody sets a key twice.
+# A crash may lose a SET there, but no deletion. Now and then the limit goes, and comes again.
+sub use_cache
+{
+	my ($c) = @_;
+	my ($redis, $n) = (redis($c), ++$c->{count});
+	my $key = sub { 'cache:' . TAG . $_[0] };
+	call($redis, qw(KVD UNLIMIT 0 cache:)) if $n % 100 == 0;
+	call($redis, qw(KVD LIMIT 0 cache: CACHE), Kvd::Histories::Check::CACHE_BYTES, 'NOSYNC')
+		if $n % 100 == 0 || !@{ call($redis, qw(KVD LIMITS)) };
+	call($redis, 'SET', $key->($n), sprintf '%06d%s', $n, 'v' x CACHED_BYTES);
+	my $old = $n - int rand 30;
+	my $value = call(elsewhere($c), 'GET', $key->($old));
+	record($c, 'cached', key => $old, was_deleted => $c->{deleted}{$old} // 0,
+		got => defined $value ? 0 + substr $value, 0, 6 : 'nil');
+	$c->{deleted}{$n} = 1 if rand() < 0.3 && call($redis, 'DEL', $key->($n));
+	return;
+}
+
 sub produce
 {
 	my ($c) = @_;
@@ -342,6 +362,7 @@ my @CLIENTS = (
 	{ name => 'taker', step => \&take_expired, copies => 1, pause => 0.04 },
 	{ name => 'racer', step => \&race, copies => 2, pause => 0.1 },
 	{ name => 'renewer', step => \&renew_field, copies => 2, pause => 0.1 },
+	{ name => 'cacher', step => \&use_cache, copies => 1, pause => 0.03 },
 	{ name => 'producer', step => \&produce, copies => 1, pause => 0.05 },
 	{ name => 'worker', step => \&work, copies => 2, pause => 0 },
 	{ name => 'waiter', step => \&wait_for_job, copies => 'each', pause => 0.1 },
@@ -492,6 +513,11 @@ sub finish
 		push @{ $history->{txn} }, { start => $start, end => now(), outcome => 'ok', final => 1,
 			ops => "read:$list:$elements" };
 	}
+	$self->insist(qw(KVD LIMIT 0 cache: CACHE), Kvd::Histories::Check::CACHE_BYTES);
+	my $bytes;
+	my $cached = sub { $bytes = CACHED_BYTES * @{ $self->insist('KEYS', 'cache:' . TAG . '*') } };
+	eval { poll_until(sub { $cached->() <= Kvd::Histories::Check::CACHE_BYTES }, PATIENCE_S) }; # the rule reports it
+	$history->{cache} = [ { bytes => $bytes } ];
 	$history->{counter} = [ { value => $counter } ];
 	$history->{queue} = [ { jobs => join ',', map { @{ $self->insist('LRANGE', TAG . $_, 0, -1) } } qw(done jobs) } ];
 	return $history;
