@@ -11,6 +11,7 @@ use Test::More;
 use FindBin;
 use lib "$FindBin::Bin/..";
 use Kvd::Test;
+use Kvd::Backup;
 use Kvd::Cluster;
 use Kvd::Compare;
 use Kvd::Http;
@@ -197,7 +198,25 @@ say_why('An expired field does not come back from a copy, not even until the rea
 	output_of($node, 'load', $dump);
 	is($keys->(), 'loaded', 'kvctl load');
 	unlike($r->call(qw(INFO everything)), qr/subexpiry|expired_subkeys/, 'INFO has no figures that kvd does not count');
+
+	my $backups = Kvd::Backup->new('backups');
+	must($r, [ qw(HSETEX k PXAT), LATER, qw(FIELDS 1 later 1) ]);
+	with_expired($r, k => 'gone');
+	output_of($node, 'backup', $backups->dir);
+	my $restored = $backups->restore->{node}->start;
+	is(text_of(Kvd::Redis->new($restored->port)->call(qw(HPEXPIRETIME k FIELDS 3 stays gone later))), '-1 -2 ' . LATER,
+		'a backup');
+	$restored->stop;
+
+	say_why('Everybody who minds the hash learns of the removal.');
+	my $tracker = Kvd::Redis->new($node->port);
+	$tracker->ask([qw(HELLO 3)], [qw(CLIENT TRACKING ON)], [qw(EXISTS k)]);
+	must($r, [qw(WATCH k)]);
+	($version) = output_of($node, qw(history k)) =~ /\A(\d+)/;
 	kill 'CONT', $reaper;
+	like($tracker->answer, qr/invalidate.*\bk\b/s, 'a client that tracks it');
+	like(output_of($node, qw(watch k --count 2 --from), $version), qr/\bput\b.*\(hash, 3\)/, 'a watcher');
+	is(text_of((map { scalar value_of($_) } $r->ask(['MULTI'], ['PING'], ['EXEC']))[-1]), 'nil', 'WATCH');
 	$node->stop;
 }
 
