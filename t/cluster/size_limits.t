@@ -74,7 +74,8 @@ SKIP: {
 	$mixed->stop_node($upgraded);
 	$mixed->start_node($upgraded);
 	$mixed->wait_settled;
-	$upgraded->kvctl(qw(cluster transfer), $upgraded->name);
+	my $leads = sub { ($mixed->leader // 0) == $upgraded };
+	poll_until(sub { $upgraded->kvctl(qw(cluster transfer), $upgraded->name); $leads->() }, 60, 'the new leader');
 	my $set = sub { $upgraded->kvctl(qw(limit set c: --cache 256kB)) };
 	like($set->()->{err}, qr/size limits need .*level 4/, 'so none can be set');
 	my ($last) = grep { $_ != $upgraded } $mixed->nodes;

@@ -69,8 +69,11 @@ KV_CHECK Status limit_of_key(const SizeLimits *t, Slice key, Buf *scratch, Slice
 uint64_t limit_size_of(Slice key, size_t value_len);
 
 /* ---- limit_sketch.c */
+uint64_t sketch_hash(Slice key);
+/* sketch_count() will soon be called. */
+void sketch_prefetch(uint64_t hash);
 /* Not 0 if the key was read lately, and higher if more often. */
-uint8_t sketch_count(Slice key);
+uint8_t sketch_count(uint64_t hash);
 void sketch_halve(void);
 
 /* ---- limit_victims.c */
@@ -85,6 +88,7 @@ typedef struct Victim {
 	Slice key; /* comes first: common/key_table.h */
 	Lsn version;
 	uint64_t expire_ms;
+	uint64_t hash; /* sketch_hash() */
 } Victim;
 
 /* The key now has this entry. NULL: it has none. */

@@ -9,11 +9,28 @@
 #define LINE 64
 #define ROWS 4
 
-static void
-find_counters(Slice key, _Atomic uint8_t *counter[ROWS])
+uint64_t
+sketch_hash(Slice key)
 {
-	uint64_t hash = hash64(key.data, key.len, 0);
-	_Atomic uint8_t *line = limit_shared->sketch + (hash >> 32) % (SKETCH_BYTES / LINE) * LINE;
+	return hash64(key.data, key.len, 0);
+}
+
+static _Atomic uint8_t *
+line_of(uint64_t hash)
+{
+	return limit_shared->sketch + (hash >> 32) % (SKETCH_BYTES / LINE) * LINE;
+}
+
+void
+sketch_prefetch(uint64_t hash)
+{
+	__builtin_prefetch((const void *) (uintptr_t) line_of(hash));
+}
+
+static void
+find_counters(uint64_t hash, _Atomic uint8_t *counter[ROWS])
+{
+	_Atomic uint8_t *line = line_of(hash);
 
 	for (size_t row = 0; row < ROWS; row++, hash /= LINE / ROWS)
 		counter[row] = line + row * (LINE / ROWS) + hash % (LINE / ROWS);
@@ -33,11 +50,11 @@ least_of(_Atomic uint8_t *const counter[ROWS])
 }
 
 uint8_t
-sketch_count(Slice key)
+sketch_count(uint64_t hash)
 {
 	_Atomic uint8_t *counter[ROWS];
 
-	find_counters(key, counter);
+	find_counters(hash, counter);
 	return least_of(counter);
 }
 
@@ -48,7 +65,7 @@ count_read(Slice key)
 	_Atomic uint8_t *counter[ROWS];
 	uint8_t least;
 
-	find_counters(key, counter);
+	find_counters(sketch_hash(key), counter);
 	least = least_of(counter);
 	for (int row = 0; row < ROWS && least < UINT8_MAX; row++)
 		if (atomic_load_explicit(counter[row], memory_order_relaxed) == least)

@@ -11,8 +11,10 @@
 
 #define TABLE_BYTES_MAX ((size_t) 16 << 20)
 /* A sample has so many keys for each victim. */
-#define SAMPLE_FACTOR 32
+#define SAMPLE_FACTOR 16
 #define SAMPLE_LEAST 256
+/* Memory is fetched so many keys before it is needed. */
+#define FETCH_AHEAD ((size_t) 8)
 #define VERSION_BITS 56
 /* It is larger than any table, and prime. So steps of this length meet no key twice. */
 #define STRIDE UINT64_C(2654435761)
@@ -46,6 +48,7 @@ victims_note(Victims *v, Slice key, const Entry *e)
 	}
 	if (known == NULL && (known = key_table_entry(&v->keys, key)) == NULL)
 		return ST_OUT_OF_MEMORY;
+	known->hash = sketch_hash(key);
 	known->version = e->version;
 	known->expire_ms = e->expire_ms;
 	return ST_OK;
@@ -57,7 +60,7 @@ rank_of(const Victim *k, uint64_t now_ms)
 {
 	if (k->expire_ms != 0 && k->expire_ms <= now_ms)
 		return 0;
-	return (uint64_t) sketch_count(k->key) << VERSION_BITS | k->version;
+	return (uint64_t) sketch_count(k->hash) << VERSION_BITS | k->version;
 }
 
 static int
@@ -126,8 +129,13 @@ victims_draw(Victims *v, size_t wanted, uint64_t now_ms, Buf *out)
 		return ST_OK;
 	KV_TRY(buf_reserve(&v->order, n * sizeof *r));
 	r = (Ranked *) (void *) v->order.data;
-	for (size_t i = 0; i < n; i++) {
+	for (size_t i = 0; i < n; i++)
 		r[i].index = (size_t) ((first + i * STRIDE) % v->keys.n);
+	for (size_t i = 0; i < n; i++) {
+		if (i + 2 * FETCH_AHEAD < n) {
+			__builtin_prefetch(key_table_at(&v->keys, r[i + 2 * FETCH_AHEAD].index));
+			sketch_prefetch(((const Victim *) key_table_at(&v->keys, r[i + FETCH_AHEAD].index))->hash);
+		}
 		r[i].rank = rank_of(key_table_at(&v->keys, r[i].index), now_ms);
 		expired += r[i].rank == 0;
 	}
