@@ -12,6 +12,7 @@
 #include "lease/lease_internal.h"
 #include "port/clock.h"
 #include "storage/history.h"
+#include "storage/size_limit.h"
 
 /* This process's read: NULL outside of one. */
 static CLIENT_STATE PROCESS_LOCAL const Superversion *reading;
@@ -122,8 +123,9 @@ kvstore_begin_read_at(Snapshot *s, uint64_t now, Lsn at)
 	if (at < atomic_load(&kvs->snapshot_floor)) {
 		epoch_unpin();
 		return status_fail(ST_SNAPSHOT_GONE,
-						   "snapshot %llu is older than snapshot_retention: begin the scan again",
-						   (unsigned long long) at);
+						   "snapshot %llu is older than snapshot_retention%s: begin the scan again",
+						   (unsigned long long) at,
+						   size_limits_have_cache() ? ", or with a cache than history_max_size" : "");
 	}
 	note_scan(at);
 	enter_read(s, at, now);

@@ -92,7 +92,7 @@ must($r, [ qw(APPEND q:100), 'v' x $room ]);
 like(($r->ask($_))[0], qr/\A-OOM/, "$_->[0] is refused")
 	for [qw(SET q:new v)], [qw(RPUSH q:list e)], [qw(APPEND q:101 v)], [qw(INCR q:new)], [qw(COPY free:100 q:new)];
 is(http(PUT => '/v1/kv/q:new', body => 'v')->{code}, 507, '... and so is HTTP');
-like($node->kvctl(qw(put q:new v))->{err}, qr/quota .* is full/, '... and kvctl');
+like($node->kvctl(qw(put q:new v))->{err}, qr/quota .* is full.* kvctl limit set$/, '... and kvctl');
 like(http(POST => '/v3/kv/put', body => '{"key":"cTpuZXc=","value":"dg=="}')->{body}, qr/database space exceeded/,
 	'... and etcd');
 like(($r->ask($_))[0], qr/\A[^-]/, "$_->[0] works") for [ qw(SET q:101), 'w' x 1000 ], [qw(EXPIRE q:101 1000)],

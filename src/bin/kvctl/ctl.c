@@ -54,10 +54,14 @@ hint_of(int code)
 			return "see which nodes are up: kvctl cluster";
 		return "try again when the nodes have elected a leader, or name all hosts: -u kv://host,host,host/";
 	case KV_NO_SPACE:
+		if (strstr(kv_error(), "kvctl limit") != NULL) /* the disk has room */
+			return "";
 		if (strstr(kv_error(), "free s") != NULL) /* the server has said so */
 			return "reads and deletes still work";
 		return "free disk space; reads and deletes still work";
 	case KV_SNAPSHOT_GONE:
+		if (strstr(kv_error(), "with a cache") != NULL)
+			return "run the command again, or raise that setting";
 		if (strstr(kv_error(), "history") != NULL)
 			return "choose a later moment; a backup may have an earlier one (kvctl restore)";
 		return "run the command again, or raise the setting snapshot_retention";
