@@ -4,9 +4,9 @@
 #include "common/kv_assert.h"
 
 /* Shared memory besides the parts, with room for rounding up to a large page. t/process/memory_setting.t checks it. */
-#define REST_BYTES (14 * MB)
-#define REST_BACKEND_BYTES INT64_C(6784)
-#define REST_CONNECTION_BYTES INT64_C(384)
+#define REST_BYTES (22 * MB)
+#define REST_BACKEND_BYTES INT64_C(7040)
+#define REST_CONNECTION_BYTES INT64_C(672)
 /* By default a node has 1024 connections, and one more for so many bytes of its shared memory beyond the least. */
 #define CONNECTIONS_LEAST 1024
 #define BYTES_FOR_CONNECTION INT64_C(16384)

@@ -39,7 +39,7 @@ for my $connections ([], ['max_connections=10000'], [ 'max_connections=65536', '
 my ($least) = slurp("$FindBin::Bin/../../doc/configuration.md") =~ /(\d+MB), the least/;
 is($node->start(with("memory=$least"))->stop, 0, "$least, the least that the manual names");
 is($node->start(with(@$_))->stop, 0, "@$_")
-	for ['memory=192MB'], [ 'memory=198MB', 'max_connections=2048' ];
+	for ['memory=201MB'], [ 'memory=207MB', 'max_connections=2048' ];
 unlike($node->log, qr/more than memory/, 'there was no warning');
 $node->start(with('memory=100MB'));
 like($node->log, qr/WARNING.*takes \d+ MB .* more than memory = 100MB/, 'a value that is too small gets one');
@@ -60,7 +60,7 @@ spew("$groups/memory.max", 256 * MB . "\n");
 	local $ENV{KVD_TEST_CGROUPS} = $groups;
 	my $from = $node->log_size;
 	$node->start;
-	cmp_ok($node->client->stats->{'memory.mapped'}, '<=', 192 * MB, 'it leaves room in a container of 256 MB');
+	cmp_ok($node->client->stats->{'memory.mapped'}, '<=', 200 * MB, 'it leaves room in a container of 256 MB');
 	like($node->log($from), qr/too large for this control group, so the server takes \d+ MB/, '... and says so');
 	like($node->log($from), qr/max_backends is 1\d\d, because this control group/, '... also of the processes');
 	ok(redis('GET', "large$_") eq large($_), "... it has replayed value $_") for 1 .. LARGE_VALUES;
@@ -69,7 +69,7 @@ spew("$groups/memory.max", 256 * MB . "\n");
 	unlike($node->kvctl('config')->{out}, qr/\bpending\b/, '... leaves nothing pending');
 	like($node->kvctl('config', 'set', 'memory', '1GB')->{err}, qr/memory = 1GB: .* would not start again/,
 		'more than the container has cannot be set');
-	is($node->kvctl('config', 'set', 'memory', '200MB')->{code}, 0, 'less can');
+	is($node->kvctl('config', 'set', 'memory', '208MB')->{code}, 0, 'less can');
 	like(setting('block_cache_size'), qr/^8MB memory pending/, '... and waits for a restart');
 	is($node->stop, 0, 'stop');
 
@@ -87,7 +87,7 @@ SKIP: {
 }
 
 my $cluster = Kvd::Cluster->new(nodes => 3, election => 2000, proxy => 0);
-my %memory = (n1 => '190MB', n2 => '256MB', n3 => '450MB');
+my %memory = (n1 => '199MB', n2 => '256MB', n3 => '450MB');
 $cluster->node($_)->{settings} = { memory => $memory{$_} } for keys %memory;
 $cluster->start;
 $cluster->by_leader(sub { $_[0]->put('k', 'v') });

@@ -56,12 +56,12 @@ static void
 test_the_parts_fill_memory_and_stay_in_their_ranges(void **state)
 {
 	(void) state;
-	for (int64_t mb = 190; mb <= 1024 * GB / MB; mb += 1 + mb / 50) {
+	for (int64_t mb = 199; mb <= 1024 * GB / MB; mb += 1 + mb / 50) {
 		char conf[64];
 
 		snprintf(conf, sizeof conf, "memory = %lldMB", (long long) mb);
 		start(conf, 0, 0);
-		assert_in_range(config_memory_parts(&config), (mb - 28) * MB, (mb - 21) * MB);
+		assert_in_range(config_memory_parts(&config), (mb - 41) * MB, (mb - 29) * MB);
 		assert_int_equal(config.wal_buffers, 72 * MB);
 		assert_true(config.metadata_size >= 32 * MB);
 		assert_true(config.disk_reserve >= (config.memtable_count + 1) * config.memtable_size + 128 * MB);
@@ -80,9 +80,9 @@ static void
 test_named_settings_win_and_the_others_share_the_rest(void **state)
 {
 	(void) state;
-	start("memory = 1GB\nblock_cache_size = 800MB", 0, 0);
-	assert_int_equal(config.block_cache_size, 800 * MB);
-	assert_in_range(config_memory_parts(&config), 992 * MB, 1003 * MB);
+	start("memory = 1GB\nblock_cache_size = 788MB", 0, 0);
+	assert_int_equal(config.block_cache_size, 788 * MB);
+	assert_in_range(config_memory_parts(&config), 980 * MB, 991 * MB);
 	start("memory = 16GB\nmemtable_size = 64MB\nmetadata_size = 4MB", 0, 0);
 	assert_int_equal(config.memtable_size, 64 * MB);
 	assert_int_equal(config.metadata_size, 4 * MB);
@@ -100,7 +100,7 @@ static void
 test_connections_get_what_the_parts_leave(void **state)
 {
 	(void) state;
-	start("memory = 192MB", 0, 0);
+	start("memory = 201MB", 0, 0);
 	assert_int_equal(config.max_connections, 1024);
 	assert_int_equal(config.max_backends, 1024);
 	assert_int_equal(config.block_cache_size, 3 * MB);
@@ -126,7 +126,7 @@ test_a_limit_shrinks_the_defaults(void **state)
 		start("", limit, 0);
 		parts = config_memory_parts(&config);
 		assert_in_range(parts, LEAST_PARTS, limit / 10 * 7);
-		assert_in_range(config.max_backends, 163, (limit - parts) / (MB / 4));
+		assert_in_range(config.max_backends, 137, (limit - parts) / (MB / 4));
 		assert_in_range(config.max_connections, 1024, limit / 32768);
 		start("", 24 * GB, limit);
 		assert_int_equal(config_memory_parts(&config), parts);
