@@ -20,6 +20,7 @@
 #define LEADERLESS_NS UINT64_C(1000000000) /* longer than any pause between two tries */
 #define TRY_PARTS 3            /* of several hosts one may be silent for this part of the time that is left */
 #define TRY_MIN_MS 100
+#define SHORT_TRY_MS 1000      /* with less time left, a try may time out at a server that works */
 #define ANSWER_MARGIN_MS 100   /* the server's deadline ends before ours, so that its definite answer still arrives */
 
 #define SAME_NUMBER(name, number, text) _Static_assert((int) KV_##name == (int) ST_##name, "kv.h: KV_" #name);
@@ -278,20 +279,26 @@ run_until(kv_client *c, Call *call, uint64_t deadline)
 {
 	char why[STATUS_DETAIL_MAX] = "";
 	Status first = ST_OK; /* how the last connection was lost */
+	Status refusal = ST_OK; /* of the last try */
 	int broken = 0;
 
 	for (int tries = 0;; tries++) {
-		bool again = false;
+		bool again = false, too_short = deadline_left_ms(deadline) < SHORT_TRY_MS;
 		bool follow;
-		Status st;
+		Status st = connect_for(c, deadline, first, why);
 
-		KV_TRY(connect_for(c, deadline, first, why));
-		if (call->stamped)
-			KV_TRY(stamp_call(c, call, deadline));
-		st = try_once(c, call, deadline, &again);
+		if (st == ST_OK && call->stamped)
+			st = stamp_call(c, call, deadline);
+		if (st == ST_OK)
+			st = try_once(c, call, deadline, &again);
+		/* The try just before the deadline tells nothing, so the server's last reason stands. */
+		if (too_short && refusal != ST_OK && !c->cancelled &&
+			(st == ST_TIMEOUT || (st == ST_CANNOT_CONNECT && deadline_left_ms(deadline) == 0)))
+			return status_fail(refusal, "%s", why);
 		if (st == ST_OK || !again)
 			return st;
 		first = answer_invites_retry((uint16_t) st) ? ST_OK : st;
+		refusal = st == ST_STARTING || st == ST_BUSY ? st : ST_OK;
 		if (first != ST_OK && ++broken == BROKEN_MAX && !call->stamped && !call->repeatable)
 			return st;
 		snprintf(why, sizeof why, "%s", status_detail());

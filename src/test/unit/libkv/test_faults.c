@@ -554,6 +554,37 @@ test_first_cause(void **state)
 	}
 }
 
+/* Answers BUSY, but not to a request with less than 800 ms left. */
+static void
+busy_until_late(Fake *f, int fd, int n)
+{
+	ProtoHeader h;
+
+	(void) n;
+	if (!fake_hello(f, fd))
+		return;
+	while (fake_request(f, fd, &h))
+		if (get_u32(f->last.data + 4) >= 800 && !fake_error(fd, &h, ST_BUSY, 0, "the reason"))
+			return;
+}
+
+static void
+test_last_refusal_stands(void **state)
+{
+	kv_value v = { 0 };
+	kv_client *c;
+	Fake f;
+
+	(void) state;
+	fake_start(&f, busy_until_late);
+	assert_int_equal(kv_connect(&c, fake_uri(&f, NULL, LONG), NULL), KV_OK);
+	kv_set_timeout(c, 4000);
+	assert_int_equal(kv_get(c, kv_str("k00"), NULL, &v), KV_BUSY);
+	assert_string_equal(kv_error(), "the reason");
+	kv_close(c);
+	fake_stop(&f);
+}
+
 int
 main(void)
 {
@@ -561,7 +592,7 @@ main(void)
 		cmocka_unit_test(test_cases), cmocka_unit_test(test_refused), cmocka_unit_test(test_hello_cut_off),
 		cmocka_unit_test(test_next_round), cmocka_unit_test(test_next_host),
 		cmocka_unit_test(test_leader), cmocka_unit_test(test_stale), cmocka_unit_test(test_cancel),
-		cmocka_unit_test(test_first_cause),
+		cmocka_unit_test(test_first_cause), cmocka_unit_test(test_last_refusal_stands),
 	};
 
 	return cmocka_run_group_tests(tests, NULL, NULL);
