@@ -204,12 +204,6 @@ activity_set_node(void)
 	activity_set_text(ACTIVITY_LIBRARY, slice_str(NODE_LIBRARY));
 }
 
-int
-activity_seat_of(const Client *c)
-{
-	return pool_calls != NULL ? pool_calls->seat(c) : my_seat;
-}
-
 Activity *
 activity_at(int seat)
 {

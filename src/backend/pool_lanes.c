@@ -514,14 +514,7 @@ lanes_seat_at(size_t end)
 	return -1;
 }
 
-/* PoolCalls.seat(): of the unit that has the last byte that was taken from the input. */
-static int
-seat_of_request(const Client *c)
-{
-	return innermost != NULL && innermost->client == c ? lanes_seat_at(c->in_at) : -1;
-}
-
-const PoolCalls lanes_calls = { send_early, next_writes, pool_wait_for, seat_of_request };
+const PoolCalls lanes_calls = { send_early, next_writes, pool_wait_for };
 
 void
 lanes_run_writes(void)

@@ -106,8 +106,6 @@ activity_wait(WaitsFor what)
 	return before;
 }
 
-/* The seat of the connection whose request runs now, also in a pool backend. -1: there is none. */
-int activity_seat_of(const Client *c);
 /* For the pool backend that holds this seat. */
 Activity *activity_at(int seat);
 

@@ -86,7 +86,6 @@ typedef struct PoolCalls {
 	Status (*send)(Client *c);
 	void (*before_wait)(void);                                       /* for the log, or for the leader */
 	bool (*wait)(void *unused, const Conn *conn, uint64_t until_ns); /* for another node: RelayMeanwhile */
-	int (*seat)(const Client *c);                                    /* activity_seat_of() */
 } PoolCalls;
 /* NULL: this is no pool backend. */
 extern const PoolCalls *pool_calls;
