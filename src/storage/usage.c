@@ -18,6 +18,16 @@ cache_bytes(void)
 	return c.frames_total > 0 ? (uint64_t) config.block_cache_size / c.frames_total * c.frames_used : 0;
 }
 
+/* The log buffers take their memory as the log passes through them for the first time. */
+static uint64_t
+ring_bytes(void)
+{
+	WalStats log;
+
+	wal_stats(&log);
+	return log.bytes < (uint64_t) config.wal_buffers ? log.bytes : (uint64_t) config.wal_buffers;
+}
+
 static void
 add_superversion(const Superversion *sv, StoreUsage *u)
 {
@@ -39,7 +49,7 @@ kvstore_usage(StoreUsage *out)
 	Lsn floor = wal_files_floor(), end = wal_inserted();
 	bool pinned = epoch_pinned();
 
-	*out = (StoreUsage){ .memory = (uint64_t) config.wal_buffers + cache_bytes() + shheap_used(),
+	*out = (StoreUsage){ .memory = ring_bytes() + cache_bytes() + shheap_used(),
 						 .disk = end > floor ? end - floor : 0,
 						 .disk_free = atomic_load(&kvs->space_free),
 						 .disk_needed = atomic_load(&kvs->space_needed),

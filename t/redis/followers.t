@@ -166,6 +166,14 @@ cmp_ok($sum, '<=', $done + $unknown, '... and none was done twice');
 is($refused, 0, '... and none was refused');
 
 # 6. Followers that may not pass on say so.
+sub read_only
+{
+	my ($follower) = $cluster->followers;
+	my ($flag) = said(on($follower), 'INFO replication') =~ /^slave_read_only:(\d)/m;
+	return ($flag // 'none') . ' ' . said(on($follower), 'CONFIG GET *-read-only');
+}
+$cluster->wait_for(sub { read_only() eq '0 [replica-read-only,no,slave-read-only,no]' }, 60, 'a writable follower');
+pass('a follower that forwards is not read-only');
 $cluster->wait_for(sub {
 	my @set = map {
 		eval { $_->client->config(set => 'follower_requests=redirect')->{rows}[0][1] } // ''
@@ -177,5 +185,7 @@ $cluster->wait_for(sub {
 	return said(on($follower), 'GET n') eq q(READONLY You can't write against a read only replica.);
 }, 60, 'READONLY');
 pass('follower_requests = redirect');
+$cluster->wait_for(sub { read_only() eq '1 [replica-read-only,yes,slave-read-only,yes]' }, 60, 'a read-only follower');
+pass('... and INFO and CONFIG tell it');
 $cluster->no_crashes;
 done_testing;

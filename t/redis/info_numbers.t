@@ -21,6 +21,13 @@ sub info { return { $c->call('INFO', @_) =~ /^(\w+):(.*)\r$/mg } }
 sub database { return { (info('keyspace')->{"db$_[0]"} // '') =~ /(\w+)=(\d+)/g } }
 sub near { my ($got, $wanted, $by, $name) = @_; return ok(abs($got - $wanted) <= $by, $name) || diag("got $got") }
 
+subtest 'log buffers count as far as they are used' => sub {
+	my $roomy = Kvd::Test->new('roomy')->init(wal_buffers => '512MB')->start;
+	my ($used) = Kvd::Redis->new($roomy->port)->call(qw(INFO memory)) =~ /^used_memory:(\d+)/m;
+	cmp_ok($used, '<', 512 << 20, 'an empty node uses less than their size');
+	$roomy->stop;
+};
+
 subtest 'keys with a TTL' => sub {
 	$c->ask([qw(SET plain v)], [qw(SET a v EX 1000)], [qw(HSET h f v)], [qw(EXPIRE h 3000)]);
 	my $db = database(0);

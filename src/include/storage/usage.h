@@ -7,7 +7,7 @@
 #include "storage/kvstore.h"
 
 typedef struct StoreUsage {
-	uint64_t memory;      /* the used parts of memtables, cache and metadata, and the log buffers */
+	uint64_t memory;      /* the used parts of memtables, cache, metadata and log buffers */
 	uint64_t disk;        /* tables, value files and the log that is kept */
 	uint64_t disk_free;   /* at the last check */
 	uint64_t disk_needed; /* with less free space, writes are refused */

@@ -60,6 +60,12 @@ tell_port(char room[VALUE_MAX])
 	return room;
 }
 
+static const char *
+tell_read_only(const RespClient *k)
+{
+	return route_forwards(&k->router, false) ? "no" : "yes";
+}
+
 static const Parameter parameters[] = {
 	{ .name = "aclfile", .text = "" },
 	{ .name = "activedefrag", .text = "no" },
@@ -89,10 +95,10 @@ static const Parameter parameters[] = {
 	  .number = &config.max_value_size,
 	  .unit = 1,
 	  .setting = "max_value_size" },
-	{ .name = "replica-read-only", .text = "no" },
+	{ .name = "replica-read-only", .tell_client = tell_read_only },
 	{ .name = "requirepass", .text = "" },
 	{ .name = "save", .text = "" },
-	{ .name = "slave-read-only", .text = "no" },
+	{ .name = "slave-read-only", .tell_client = tell_read_only },
 	{ .name = "slowlog-log-slower-than",
 	  .number = &config.slow_request_us,
 	  .unit = 1,
@@ -228,7 +234,7 @@ const RespCommand resp_config_commands[] = {
 	{ "config|get", cmd_config_get, -3, RESP_ALONE | RESP_ADMIN, ACCESS_MONITOR, RESP_NO_KEYS, PROTO_CONFIG,
 	  "server", "parameter [parameter ...]", "Returns settings under the names that Redis has." },
 	{ "config|resetstat", cmd_config_resetstat, 2, RESP_ALONE | RESP_ADMIN, ACCESS_ADMIN, RESP_NO_KEYS,
-	  PROTO_CONFIG, "server", "", "Resets the sections commandstats and errorstats of INFO." },
+	  PROTO_CONFIG, "server", "", "Resets the sections commandstats, latencystats and errorstats of INFO." },
 	{ "config|set", cmd_config_set, -4, RESP_ALONE | RESP_ADMIN, ACCESS_ADMIN, RESP_NO_KEYS, PROTO_CONFIG,
 	  "server", "parameter value [parameter value ...]", "Changes settings under the names that Redis has." },
 	{ 0 },

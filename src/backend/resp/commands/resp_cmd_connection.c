@@ -227,7 +227,7 @@ cmd_kvd_shard(RespClient *k, const RespRequest *r)
 
 const RespCommand resp_connection_commands[] = {
 	{ "kvd", cmd_kvd_passed, -2, RESP_ALONE | RESP_PARENT | RESP_NO_MULTI, ACCESS_FREE, RESP_NO_KEYS,
-	  PROTO_CLUSTER, "cluster", "", "Commands by which a node forwards requests to the leader." },
+	  PROTO_CLUSTER, "cluster", "", "Commands that Redis lacks: for operators, kvctl and other nodes." },
 	{ "kvd|passed", cmd_kvd_passed, 2, RESP_ALONE | RESP_NO_MULTI | RESP_BEFORE_LOGIN, ACCESS_FREE,
 	  RESP_NO_KEYS, PROTO_HELLO, "cluster", "",
 	  "Marks requests as forwarded: they are not forwarded again." },

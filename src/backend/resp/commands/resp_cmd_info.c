@@ -242,10 +242,10 @@ put_replication(Buf *b, const Figures *f)
 		KV_TRY(buf_printf(b,
 						  "role:slave\r\nmaster_host:%s\r\nmaster_port:%u\r\nmaster_link_status:%s\r\n"
 						  "master_last_io_seconds_ago:%lld\r\nslave_repl_offset:%llu\r\n"
-						  "slave_read_only:0\r\nconnected_slaves:0\r\n",
+						  "slave_read_only:%d\r\nconnected_slaves:0\r\n",
 						  places.leader.host, places.leader.port, places.linked ? "up" : "down",
 						  places.leader.port != 0 ? (long long) places.leader.silent_ms / 1000 : -1,
-						  (unsigned long long) kvstore_applied()));
+						  (unsigned long long) kvstore_applied(), !route_forwards(&f->asks->router, false)));
 	}
 	return buf_printf(b, "master_repl_offset:%llu\r\n", (unsigned long long) wal_commit());
 }
