@@ -23,7 +23,7 @@ Requires:       util-linux
 %description
 kvd is an ordered key-value store. It runs on one node, or on three or five that
 Raft keeps identical. A write is acknowledged once a majority of the nodes has it
-on disk. Clients speak its own protocol, HTTP, or that of Redis.
+on disk. Clients speak its own protocol, HTTP, or that of Redis or etcd.
 
 %package client
 Summary:        Command line client of the kvd key-value server
