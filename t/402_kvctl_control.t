@@ -131,6 +131,14 @@ like(ctl($dir, 'restart')->{out}, qr/127\.0\.0\.1:$kept,/, 'restart: the same po
 is(ctl($dir, 'config', 'get', 'l0_trigger')->{out}, "3\n", '... and setting');
 like(ctl($dir, 'restart', '-c', 'l0_trigger=5')->{out}, qr/127\.0\.0\.1:$kept,/, 'with another setting: the same port');
 is(ctl($dir, 'config', 'get', 'l0_trigger')->{out}, "5\n", '... and the new setting');
+for (
+	[ 'hold', 'hold', 'the environment holds the feature level' ], [ undef, 'hold', '... and a restart keeps that' ],
+	[ 'auto', 'auto', '... unless its own environment says otherwise' ], [ undef, 'auto', '... which lasts' ])
+{
+	my ($variable, $wanted, $name) = @$_;
+	local %ENV = (%ENV, defined $variable ? (KVD_FEATURE_LEVEL => $variable) : ());
+	is(ctl($dir, 'restart')->{code} . ' ' . ctl($dir, qw(config get feature_level))->{out}, "0 $wanted\n", $name);
+}
 {
 	local $ENV{KVD_PORT} = $kept;
 	$r = ctl("$base/exported", 'start', @no_port);

@@ -3,7 +3,7 @@
  *
  * Postmaster only. Text, one item a line, replaced as a whole:
  *   1 process id   2 port   3 start, ms since 1970   4 data directory   5 starting | ready | stopping |
- *     waiting (for a cluster)   6 listen_addresses
+ *     waiting (for a cluster)   6 listen_addresses   7 "hold", only if the environment holds the feature level
  * And postmaster.opts: the settings of the command line, a line NAME=VALUE each, for kvctl restart.
  * It is no lock (that is kvd.lock): after a kill -9 it stays and is stale. Nor is it synced: after a power failure
  * there is no server that it could speak of.
@@ -64,12 +64,22 @@ write_options(void)
 	return st;
 }
 
+/* kvctl restart must keep that. It is not in postmaster.opts, because an older kvd refuses it on its command line. */
+static bool
+environment_holds_level(void)
+{
+	ConfigItem item;
+
+	config_item(config_find("feature_level"), &item);
+	return item.source == SOURCE_ENV && config.feature_level == FEATURE_LEVEL_HOLD;
+}
+
 Status
 pidfile_write(const char *dir, uint64_t started_ms, int port, const char *state)
 {
 	Buf text = { 0 };
-	Status st = buf_printf(&text, "%ld\n%d\n%" PRIu64 "\n%s\n%s\n%s\n", (long) child_self(), port, started_ms, dir,
-	                       state, config.listen_addresses);
+	Status st = buf_printf(&text, "%ld\n%d\n%" PRIu64 "\n%s\n%s\n%s\n%s", (long) child_self(), port, started_ms, dir,
+	                       state, config.listen_addresses, environment_holds_level() ? "hold\n" : "");
 
 	if (st == ST_OK)
 		st = replace(PIDFILE, slice_buf(&text));

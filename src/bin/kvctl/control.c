@@ -464,6 +464,9 @@ run_restart(Ctl *ctl, const Args *a)
 	if (!need_dir(ctl) || !wait_time(ctl, a->option[0], &wait_ms))
 		return EXIT_USAGE;
 	if (running(ctl->dir, &p)) {
+		/* A level that has risen never falls again, so a hold must not end because this shell lacks the variable. */
+		if (p.holds_level && setenv("KVD_FEATURE_LEVEL", "hold", 0) != 0)
+			return ctl_fail(ctl, status_fail_errno(ST_USAGE, "cannot set KVD_FEATURE_LEVEL"));
 		if (pidfile_settings(ctl->dir, &settings) == ST_OK)
 			keep_settings(ctl, (char *) settings.data, &next);
 		code = stop(ctl, a->option[2], wait_ms);

@@ -421,6 +421,7 @@ typedef struct PidFile {
 	char dir[CTL_PATH_MAX];
 	char state[32];
 	char listen[256];
+	bool holds_level;       /* by its environment */
 } PidFile;
 
 /* Parse postmaster.pid: lines pid, port, start (unix s, or ms), data directory, state, listen addresses (optional). */
