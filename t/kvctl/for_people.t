@@ -64,6 +64,18 @@ SKIP: {
 		for qw(table json tsv csv);
 	is($node->kvctl(qw(scan turn))->{out}, "turn${override}txt.exe\t$override\n", '... but not in a pipe');
 }
+
+say_why('size limits');
+my $starred = $node->kvctl(qw(limit set cache:* --cache 200kB));
+like("$starred->{code} $starred->{err}", qr/\A0 .*\* is an ordinary character/, 'a pattern gets a warning');
+is($node->kvctl(qw(limit set a-rather-long-prefix: --quota 200kB))->{err}, '', 'a prefix gets none');
+if (has_terminal()) {
+	local @ENV{qw(COLUMNS LINES)} = (80, 24);
+	my $r = on_terminal({}, 'sh', '-c', 'stty cols 80 rows 24 && exec "$@"', 'sh', @kvctl, 'limit');
+	like("$r->{code} $r->{screen}",
+		qr/\A0 .*^a-rather-long-prefix: \| 0 +\| quota \| yes +\| 200\.0 kB \|.*--expanded/ms,
+		'a narrow window gets fewer columns, and whole numbers');
+}
 is($node->stop, 0, 'the node stops');
 
 say_why('a lease of two shards');

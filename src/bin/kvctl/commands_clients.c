@@ -116,42 +116,47 @@ show_members(Output *out, const kv_answer *maps, const char *const *columns, int
 	output_end(out, true);
 }
 
-/* A narrow window gets only the first ones, and at least NARROW_COLUMNS. */
 static const char *const short_columns[] = { "id",      "user",      "address", "protocol",
 											 "command", "waits_for", "idle",    "requests",
 											 "library", "in",        "out",     "name" };
-#define NARROW_COLUMNS 6
+#define NARROW_COLUMNS 6 /* even a narrow window gets so many */
 #define COLUMN_GAP 3
 
-/* text: room for a cell that is no member. */
+Cell
+member_as_text(const kv_answer *map, const char *name, char text[SHORT_TEXT_BYTES])
+{
+	Cell cell = member_cell(map, name);
+
+	if (cell.kind != CELL_SIGNED)
+		return cell;
+	snprintf(text, SHORT_TEXT_BYTES, "%" PRId64, cell.i);
+	return CELL_OF_STR(text);
+}
+
 static Cell
 short_cell(const kv_answer *c, const char *column, char text[SHORT_TEXT_BYTES])
 {
-	Cell cell = member_cell(c, column);
-
 	if (strcmp(column, "idle") == 0)
 		short_time_text(member_number(c, "idle_ms"), text);
 	else if (strcmp(column, "in") == 0 || strcmp(column, "out") == 0)
 		size_text((double) member_number(c, column[0] == 'i' ? "bytes_in" : "bytes_out"), text,
 				  SHORT_TEXT_BYTES);
-	else if (cell.kind == CELL_SIGNED)
-		snprintf(text, SHORT_TEXT_BYTES, "%" PRId64, cell.i);
 	else
-		return cell;
+		return member_as_text(c, column, text);
 	return CELL_OF_STR(text);
 }
 
 static int
-columns_that_fit(const Output *out, const kv_answer *connections)
+columns_that_fit(const Output *out, const kv_answer *maps, const char *const *columns, int n, CellOf cell_of)
 {
 	char text[SHORT_TEXT_BYTES];
 	size_t total = 0;
 
-	for (int i = 0; i < COUNT(short_columns) && out->window > 0; i++) {
-		size_t width = strlen(short_columns[i]);
+	for (int i = 0; i < n && out->window > 0; i++) {
+		size_t width = strlen(columns[i]);
 
-		for (size_t row = 0; row < connections->count; row++) {
-			size_t len = short_cell(&connections->elements[row], short_columns[i], text).bytes.len;
+		for (size_t row = 0; row < maps->count; row++) {
+			size_t len = cell_of(&maps->elements[row], columns[i], text).bytes.len;
 
 			width = len > width ? len : width;
 		}
@@ -159,22 +164,22 @@ columns_that_fit(const Output *out, const kv_answer *connections)
 		if (total > out->window && i >= NARROW_COLUMNS)
 			return i;
 	}
-	return COUNT(short_columns);
+	return n;
 }
 
-static void
-show_for_people(Output *out, const kv_answer *connections)
+void
+show_what_fits(Output *out, const kv_answer *maps, const char *const *columns, int n, CellOf cell_of)
 {
-	int n = columns_that_fit(out, connections);
+	int shown = columns_that_fit(out, maps, columns, n, cell_of);
 
-	output_begin(out, n, short_columns);
-	out->cut = n < COUNT(short_columns);
-	for (size_t row = 0; row < connections->count; row++) {
-		char text[COUNT(short_columns)][SHORT_TEXT_BYTES];
-		Cell cells[COUNT(short_columns)];
+	output_begin(out, shown, columns);
+	out->cut = shown < n;
+	for (size_t row = 0; row < maps->count; row++) {
+		char text[OUTPUT_COLUMNS_MAX][SHORT_TEXT_BYTES];
+		Cell cells[OUTPUT_COLUMNS_MAX];
 
-		for (int i = 0; i < n; i++)
-			cells[i] = short_cell(&connections->elements[row], short_columns[i], text[i]);
+		for (int i = 0; i < shown; i++)
+			cells[i] = cell_of(&maps->elements[row], columns[i], text[i]);
 		output_row(out, cells);
 	}
 	output_end(out, true);
@@ -194,7 +199,7 @@ list_connections(Ctl *ctl)
 	if (connections == NULL)
 		return code;
 	if (output_is_table(&ctl->out) && !ctl->out.expanded)
-		show_for_people(&ctl->out, connections);
+		show_what_fits(&ctl->out, connections, short_columns, COUNT(short_columns), short_cell);
 	else
 		show_members(&ctl->out, connections, columns, COUNT(columns));
 	kv_answer_free(connections);

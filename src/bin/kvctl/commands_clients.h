@@ -25,6 +25,11 @@ uint64_t member_number(const kv_answer *map, const char *name);
 Cell member_cell(const kv_answer *map, const char *name);
 /* Prints these members of an array of maps. */
 void show_members(Output *out, const kv_answer *maps, const char *const *columns, int n);
+/* A cell that is text or empty. text: room for it. */
+typedef Cell (*CellOf)(const kv_answer *map, const char *name, char text[SHORT_TEXT_BYTES]);
+Cell member_as_text(const kv_answer *map, const char *name, char text[SHORT_TEXT_BYTES]);
+/* Prints a table for people. A narrow window gets only the first columns, so that no number is cut. */
+void show_what_fits(Output *out, const kv_answer *maps, const char *const *columns, int n, CellOf cell_of);
 /* In one unit: "40s", "12m", "5h", "3d". */
 void short_time_text(uint64_t ms, char out[SHORT_TEXT_BYTES]);
 

@@ -19,26 +19,15 @@ word(const char *text)
 	return (kv_bytes){ text, strlen(text) };
 }
 
-static void
-show_for_people(Output *out, const kv_answer *limits)
+static Cell
+short_cell(const kv_answer *limit, const char *column, char text[SHORT_TEXT_BYTES])
 {
-	output_begin(out, COUNT(columns), columns);
-	for (size_t row = 0; row < limits->count; row++) {
-		const kv_answer *l = &limits->elements[row];
-		char text[COUNT(columns)][SHORT_TEXT_BYTES];
-		Cell cells[COUNT(columns)];
+	Cell cell = member_as_text(limit, column, text);
 
-		for (int i = 0; i < COUNT(columns); i++) {
-			cells[i] = member_cell(l, columns[i]);
-			if (cells[i].kind == CELL_NONE ||
-				(strcmp(columns[i], "limit") != 0 && strcmp(columns[i], "size") != 0))
-				continue;
-			size_text((double) member_number(l, columns[i]), text[i], sizeof text[i]);
-			cells[i] = CELL_OF_STR(text[i]);
-		}
-		output_row(out, cells);
-	}
-	output_end(out, true);
+	if (cell.kind == CELL_NONE || (strcmp(column, "limit") != 0 && strcmp(column, "size") != 0))
+		return cell;
+	size_text((double) member_number(limit, column), text, SHORT_TEXT_BYTES);
+	return CELL_OF_STR(text);
 }
 
 static int
@@ -50,7 +39,7 @@ list_limits(Ctl *ctl)
 	if (limits == NULL)
 		return code;
 	if (output_is_table(&ctl->out))
-		show_for_people(&ctl->out, limits);
+		show_what_fits(&ctl->out, limits, columns, COUNT(columns), short_cell);
 	else
 		show_members(&ctl->out, limits, columns, COUNT(columns));
 	kv_answer_free(limits);
@@ -72,6 +61,11 @@ set_limit(Ctl *ctl, const Args *a, kv_bytes database, kv_bytes prefix)
 		return ctl_usage(ctl, "--no-sync goes only with --cache");
 	if (size_parse(a->option[cache ? CACHE : QUOTA]->data, &bytes) != ST_OK)
 		return ctl_usage(ctl, "%s", status_detail());
+	if (prefix.len > 0 && ((const char *) prefix.data)[prefix.len - 1] == '*') {
+		code = confirm_doubt(ctl, "* is an ordinary character here, and no pattern; leave it out");
+		if (code != EXIT_DONE)
+			return code;
+	}
 	snprintf(number, sizeof number, "%" PRIu64, bytes);
 	code = ask_words(ctl,
 					 (kv_bytes[]){ word("KVD"), word("LIMIT"), database, prefix,
