@@ -68,6 +68,8 @@ subtest 'keys that were written since' => sub {
 	is($now->(), 'old new new -', '--missing');
 	like($r->{err}, qr/1 key $_/, "... tells: $_")
 		for 'to bring back', 'left alone, changed', 'left alone, added', 'left out, expired', 'left out, on a lease';
+	like($r->{err}, qr/--dry-run without --missing lists them/, '... and how to find the changed keys');
+	is(restore('--at', $at, '--prefix', 'k:', '--dry-run')->{out}, "overwrite\t0\tk:changed\n", '... which works');
 	restore('--at', $at, '--prefix', 'k:');
 	is($now->(), 'old old new -', 'without an option');
 	restore('--at', $at, '--prefix', 'k:', '--replace');

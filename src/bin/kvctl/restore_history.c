@@ -166,6 +166,11 @@ tell_counts(const Undo *u)
 			(void) fprintf(stderr, "%" PRIu64 " key%s %s\n", n, n == 1 ? "" : "s",
 						   i <= (int) u->steps.up_to ? words[i].written : words[i].left);
 	}
+	/* A queue is such a key as soon as one job has arrived since, and then its older jobs stay lost. */
+	if (u->steps.up_to < KEY_CHANGED && u->steps.count[KEY_CHANGED] > 0)
+		(void) fputs(
+			"Changed keys do not get their old contents back. --dry-run without --missing lists them.\n",
+			stderr);
 }
 
 static Status
