@@ -18,6 +18,7 @@
 #include "resp_word.h"
 
 #define VALUE_MAX 4096
+#define MAKE_A_CACHE "; to evict keys, make a prefix or a database a cache with kvctl limit set"
 
 /* A parameter of Redis. Its value is `text`, or what a function gives, or a setting of kvd in units of `unit`. */
 typedef struct Parameter {
@@ -28,6 +29,7 @@ typedef struct Parameter {
 	const int64_t *number;
 	int64_t unit;
 	const char *setting; /* NULL: it can't be changed here */
+	const char *instead; /* what to do then; NULL: nothing */
 } Parameter;
 
 static const char *
@@ -84,9 +86,9 @@ static const Parameter parameters[] = {
 	  .setting = "latency_event_time" },
 	{ .name = "logfile", .text = config.log_file },
 	{ .name = "maxclients", .number = &config.max_connections, .unit = 1 },
-	{ .name = "maxmemory", .text = "0" },
+	{ .name = "maxmemory", .text = "0", .instead = MAKE_A_CACHE },
 	{ .name = "maxmemory-clients", .text = "0" },
-	{ .name = "maxmemory-policy", .tell_client = resp_eviction_policy },
+	{ .name = "maxmemory-policy", .tell_client = resp_eviction_policy, .instead = MAKE_A_CACHE },
 	{ .name = "notify-keyspace-events",
 	  .number = &config.notify_keyspace_events,
 	  .setting = "notify_keyspace_events" },
@@ -188,7 +190,8 @@ set_parameter(const RespClient *k, const Parameter *p, Slice value)
 	if (slice_eq(value, slice_str(value_of(k, p, room))))
 		return ST_OK;
 	if (p->setting == NULL)
-		return status_fail(ST_BAD_REQUEST, "can't set immutable config");
+		return status_fail(ST_BAD_REQUEST, "can't set immutable config%s",
+						   p->instead != NULL ? p->instead : "");
 	if (p->number == &config.slow_request_us && integer_parse(value, &n) && n < 0)
 		return op_config_set(p->setting, "-1");
 	if (!integer_parse(value, &n) || n < 0 || n > INT64_MAX / p->unit)
