@@ -256,8 +256,10 @@ check_may_repair(const CheckVerdict *v, const Membership *now, uint64_t leader, 
 	for (int i = 0; i < v->ndiffer; i++)
 		differs = differs || v->differ[i] == m->incarnation;
 	if (v->outcome != CHECK_DIFFERS || !differs)
-		return refuse("the last comparison found no difference on it (to compare again: kvctl cluster check)",
-					  name);
+		return refuse(
+			"the last comparison found no difference on it (to compare again: kvctl cluster check). "
+			"If it does not start, give it an empty directory and run kvctl cluster replace",
+			name);
 	if (m->incarnation == leader)
 		return refuse("it is the leader. Let another node lead first: kvctl cluster transfer", name);
 	/*

@@ -150,6 +150,7 @@ one_of_three_differs(void **state)
 	assert_int_equal(check_may_repair(&v, &m, 1, "n2", &id), ST_OK);
 	assert_int_equal(id, 2);
 	assert_int_equal(repair(v, 1, "n3"), ST_BAD_REQUEST);
+	assert_non_null(strstr(status_detail(), "kvctl cluster replace"));
 	assert_int_equal(repair(v, 1, "n9"), ST_BAD_REQUEST);
 	assert_int_equal(repair(v, 2, "n2"), ST_BAD_REQUEST);
 	assert_non_null(strstr(status_detail(), "transfer"));
