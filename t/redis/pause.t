@@ -53,6 +53,14 @@ $admin->call(qw(CLIENT PAUSE), HOUR_MS, 'ALL');
 is($node->kvctl(qw(redis CLIENT UNPAUSE))->{code}, 0, 'kvctl ends a pause');
 is($reader->call('PING'), 'PONG', '... of all');
 
+$queuer->send_bytes(Kvd::Redis::encoded(qw(BLPOP jobs 0)));
+poll_until(sub { $admin->call(qw(INFO clients)) =~ /^blocked_clients:1\r/m }, 60, 'the waiter');
+$admin->call(qw(CLIENT PAUSE), HOUR_MS, 'WRITE');
+is($node->kvctl(qw(redis RPUSH jobs a))->{code}, 0, 'kvctl pushes a job during a pause');
+is_deeply([ map { $reader->call(qw(LLEN jobs)) } 1 .. 200 ], [ (1) x 200 ], 'a client that blocked before leaves it');
+$admin->call(qw(CLIENT UNPAUSE));
+is_deeply(value_of($queuer->answer), [qw(jobs a)], '... until the pause ends');
+
 $admin->call(qw(CLIENT PAUSE), HOUR_MS, 'WRITE');
 my $id = $writer->call(qw(CLIENT ID));
 held($writer, [qw(INCR n)]);

@@ -16,6 +16,7 @@
 #include "pubsub/resp_feed.h"
 #include "cluster/resp_forward.h"
 #include "cluster/resp_older.h"
+#include "commands/resp_pause.h"
 #include "resp_receipt.h"
 #include "resp_roster.h"
 
@@ -347,20 +348,25 @@ wait_for_answer(Waiter *w)
 	ready = resp_place(k, &w->inner) <= ROUTE_LEADER;
 	while (st == ST_OK) {
 		RespBlocked state = resp_roster_blocked();
+		bool paused = ready && resp_may_be_paused() && resp_pause_holds(w->inner.command);
 
 		if (state == UNBLOCKED_ERROR)
 			return resp_error(k, "UNBLOCKED client unblocked via CLIENT UNBLOCK");
-		if (state != UNBLOCKED_TIMEOUT && ready && !is_known_empty(w))
+		if (state != UNBLOCKED_TIMEOUT && ready && !paused && !is_known_empty(w))
 			KV_TRY(try_once(w, &waits));
 		if (!waits)
 			return ST_OK;
 		if (state == UNBLOCKED_TIMEOUT || clock_mono_ns() >= w->deadline_ns)
 			return resp_null_array(k);
 		ready = renew_interests(w);
-		if (!ready && state == NOT_BLOCKED)
+		if ((paused || !ready) && state == NOT_BLOCKED)
 			resp_roster_set_blocked(true);
-		if (!ready)
+		if (paused) { /* the try stays due, because the end of a pause wakes nobody */
+			ready = true;
+			st = sleep_here(w, min_u64(w->deadline_ns, clock_mono_ns() + POLL_NS), &woken);
+		} else if (!ready) {
 			st = sleep_once(w, &ready);
+		}
 	}
 	k->router.final = true;
 	return st == ST_CLOSED ? st : resp_refuse(k, st);
