@@ -2,7 +2,7 @@
  * import_deadlines.c - the deadlines of keys while the commands of a Redis are replayed, and the last pass.
  *
  * A key must not expire here while Redis may still renew it. Redis sends a DEL when it does expire. So each deadline of
- * the next two centuries is *deferred* into a window that lies 160,000 years ahead, and the last pass moves it back.
+ * the next 2,000 years is *deferred* into a window that lies 160,000 years ahead, and the last pass moves it back.
  * Programs write "never" as a round number or as the highest one, and the window has none of these. Therefore that pass
  * needs no list of keys, leaves other keys alone, and can be repeated.
  */
@@ -12,7 +12,7 @@
 #include "port/clock.h"
 
 #define DEFERRAL_MS UINT64_C(5123456789000000)
-#define WINDOW_MS (UINT64_C(1) << 43) /* from 1970 to 2248 */
+#define WINDOW_MS (UINT64_C(1) << 46) /* to the year 4199: all that Redis takes for a field */
 #define MS_PER_S 1000
 
 bool
