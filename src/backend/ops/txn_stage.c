@@ -45,6 +45,13 @@ typedef struct Stage {
 	bool was_in_place;
 } Stage;
 
+/* What a part counts in a size limit. */
+static uint64_t
+counted(const Stage *s, size_t name_len, size_t value_len)
+{
+	return size_limit_of_prefix(s->generation->prefix) + name_len + value_len;
+}
+
 static bool
 is_in_place(const TxnGeneration *g)
 {
@@ -170,7 +177,7 @@ walk_base(Stage *s, BaseVisit visit, bool *stop)
 		if (key_table_find(&s->generation->parts, name) == NULL)
 			st = visit(s, name, e.value, stop);
 		else if (s->was_in_place)
-			s->replaced += name.len + e.value.len;
+			s->replaced += counted(s, name.len, e.value.len);
 	}
 	if (scan != NULL && (st == ST_OK || st == ST_BUSY))
 		st = buf_set_next(&s->from, kvstore_scan_last(scan));
@@ -307,7 +314,7 @@ stage_own(void *arg, Op *op)
 	if (!has_room_for(s, op_encoded_size(op)))
 		KV_TRY(write_batch(s));
 	s->batched++;
-	s->added += op->key.len - s->generation->prefix.len + op->value.len;
+	s->added += counted(s, op->key.len - s->generation->prefix.len, op->value.len);
 	return op_encode(&s->batch, op);
 }
 
@@ -320,7 +327,7 @@ stage_from_base(Stage *s, Slice kind_and_name, Slice value, bool *stop)
 	KV_TRY(make_op(s->generation->prefix, kind_and_name, &value, &s->key, &op));
 	*stop = !has_room_for(s, op_encoded_size(&op));
 	s->batched += !*stop;
-	s->added += s->was_in_place ? 0 : kind_and_name.len + value.len;
+	s->added += s->was_in_place ? 0 : counted(s, kind_and_name.len, value.len);
 	return op_encode(*stop ? &s->left : &s->batch, &op);
 }
 

@@ -12,6 +12,7 @@
 #define SIZE_LIMITS_KEY "\0bounds"
 #define SIZE_LIMITS_MAX 64
 #define SIZE_LIMIT_PREFIX_MAX 128
+#define SIZE_LIMIT_FREE_PREFIX 128
 #define SIZE_LIMIT_LEAST (UINT64_C(64) << 10)
 #define SIZE_LIMIT_MOST (UINT64_C(1) << 56)
 /* Room for size_limit_name(). */
@@ -46,6 +47,13 @@ static inline Slice
 size_limit_prefix(const SizeLimit *l)
 {
 	return slice_of(l->prefix, l->len);
+}
+
+/* Each part is stored with this prefix, which has its collection's key (twin.h). It counts only if it is long. */
+static inline size_t
+size_limit_of_prefix(Slice prefix)
+{
+	return prefix.len > SIZE_LIMIT_FREE_PREFIX ? prefix.len - SIZE_LIMIT_FREE_PREFIX : 0;
 }
 
 /* ---- limit_format.c: pure */

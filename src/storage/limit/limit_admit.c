@@ -12,6 +12,8 @@
 
 /* A cache may be above its limit by this part, while the reaper evicts. */
 #define SLACK_PART 16
+/* Writes that seem to add nothing, or that remove something, may take a limit so far above its size (rule Z6). */
+#define LENIENT_PART 8
 /* Near a limit, a record that is larger than this part of it is divided, or has room made first. */
 #define LARGE_PART 32
 /* Writers may be so far ahead of the reaper. */
@@ -32,6 +34,8 @@ typedef struct Demand {
 	const SizeLimit *limit;
 	uint64_t bytes;  /* it adds at most so many */
 	int64_t growth;  /* it adds so many to what is applied */
+	uint64_t gross;  /* ... and so many if nothing that it removes makes room */
+	bool alone;      /* it is one group, and changes one key or collection */
 	bool removes;    /* a collection loses elements */
 	bool consumes;   /* a stream gets no entry, so its groups are at work */
 	uint64_t ticket; /* `admitted` when the writer came */
@@ -40,7 +44,7 @@ typedef struct Demand {
 typedef struct Room {
 	bool known, evicts;
 	uint64_t share, used, settled, admitted;
-	uint64_t ceiling;
+	uint64_t ceiling, lenient;
 } Room;
 
 static Room
@@ -48,7 +52,7 @@ room_of(const SizeLimit *l, uint32_t generation)
 {
 	LimitFigures *f = limit_figures(l);
 	Room r = { .known = atomic_load(&f->stamp) == limit_stamp(generation) };
-	uint64_t walk_ms = atomic_load(&f->walk_ms);
+	uint64_t walk_ms = atomic_load(&f->walk_ms), lowest = atomic_load(&f->lowest);
 
 	r.settled = atomic_load(&f->settled);
 	r.share = r.known ? atomic_load(&f->share) : l->bytes;
@@ -56,6 +60,7 @@ room_of(const SizeLimit *l, uint32_t generation)
 	r.evicts = l->kind == LIMIT_CACHE && !(r.known && atomic_load(&f->stuck));
 	r.admitted = atomic_load(&f->admitted);
 	r.ceiling = r.share;
+	r.lenient = (lowest > r.share ? lowest : r.share) + r.share / LENIENT_PART;
 	if (r.known ? r.evicts : walk_ms != 0 && walk_ms + WALK_PATIENCE_MS < clock_mono_ms())
 		r.ceiling += r.share / SLACK_PART;
 	return r;
@@ -177,6 +182,7 @@ add_growth(Demand *d, Snapshot *s, const Op *op, KeyTable *written)
 
 		st = add_staged(s, op->key, &staged);
 		d->growth += (int64_t) staged;
+		d->gross += staged;
 		return st;
 	}
 	if (written->n > known)
@@ -190,6 +196,7 @@ add_growth(Demand *d, Snapshot *s, const Op *op, KeyTable *written)
 	if (op->kind == OP_INCR && w->size > 0)
 		return ST_OK;
 	d->growth += (int64_t) size_after(op) - (int64_t) w->size;
+	d->gross += size_after(op) > w->size ? size_after(op) - w->size : 0;
 	w->size = size_after(op);
 	return st == ST_OK && old.typed ? compare_heads(d, op, &old) : ST_OK;
 }
@@ -200,27 +207,35 @@ find_growth(Demand *d)
 	Reader r = reader_of(d->record->body.data, d->record->body.len);
 	KeyTable written = { .entry_size = sizeof(Written) };
 	Status st = ST_OK;
-	Buf scratch = { 0 };
+	Buf scratch = { 0 }, first = { 0 };
 	Snapshot s;
 	Op op;
 
 	d->growth = 0;
+	d->gross = 0;
+	d->alone = true;
 	d->removes = d->consumes = false;
 	kvstore_begin_read(&s, 0);
 	s.log_time = kvstore_clock();
 	for (uint32_t n = 1; st == ST_OK && reader_left(&r) > 0 && (st = op_decode(&r, &op)) == ST_OK; n++) {
 		const SizeLimit *l = NULL;
-		Slice head;
+		Slice head = op.key;
 
 		if (op.kind == OP_PUT || op.kind == OP_DELETE || op.kind == OP_INCR)
 			st = limit_of_key(d->table, op.key, &scratch, &head, &l);
-		if (st == ST_OK && l == d->limit)
+		if (st == ST_OK && l == d->limit && first.len == 0)
+			st = buf_set(&first, head);
+		if (st == ST_OK && l == d->limit) {
+			d->alone &= slice_eq(head, slice_buf(&first));
 			st = add_growth(d, &s, &op, &written);
+		}
+		d->alone &= n == 1 || (op.flags & OP_GROUPED) != 0;
 		if (n % RENEW_OPS == 0)
 			kvstore_renew_read(&s);
 	}
 	kvstore_end_read();
 	key_table_free(&written);
+	buf_free(&first);
 	buf_free(&scratch);
 	return st;
 }
@@ -256,14 +271,36 @@ fits(const Demand *d, const Room *r, uint64_t bytes)
 	return size_at_most(r) + bytes + (bytes < wanted ? wanted : 0) <= r->ceiling;
 }
 
+/*
+ * What a record removes may be gone already, or stay because a condition fails. So it makes no room for other requests
+ * of the record, and none at all once the limit has grown by such writes. BUSY: ask again.
+ */
+static Status
+doubt_removals(Demand *d, const Room *r, bool divisible)
+{
+	bool doubts = divisible;
+
+	if (!divisible && r->known && d->gross > 0 && size_at_most(r) > r->lenient) {
+		if (r->settled < d->ticket && atomic_load(&limit_figures(d->limit)->walk_ms) == 0)
+			return ST_BUSY;
+		doubts = r->used > r->lenient && !(d->alone && d->growth <= 0);
+	}
+	if (doubts) {
+		d->growth = (int64_t) d->gross;
+		d->removes = d->consumes = false;
+	}
+	return ST_OK;
+}
+
 /* For a record that may not fit. BUSY: ask again. */
 static Status
-judge_growth(Demand *d, const Room *r)
+judge_growth(Demand *d, const Room *r, bool divisible)
 {
 	LimitFigures *f = limit_figures(d->limit);
 	uint64_t growth;
 
 	KV_TRY(find_growth(d));
+	KV_TRY(doubt_removals(d, r, divisible));
 	if (d->growth <= (d->removes ? REMOVAL_BYTES : 0))
 		return ST_OK;
 	growth = (uint64_t) d->growth;
@@ -300,7 +337,7 @@ try_admit(Demand *d, bool divisible)
 				   (d->bytes > r.share / LARGE_PART || (r.known && !r.evicts && r.settled >= d->ticket))) {
 			return status_fail(ST_NO_SPACE, "these writes do not fit into a size limit together");
 		} else {
-			Status st = judge_growth(d, &r);
+			Status st = judge_growth(d, &r, divisible);
 
 			if (st != ST_OK)
 				return st;
@@ -352,6 +389,29 @@ admit(Demand *d, bool divisible, uint64_t stamp)
 	return st;
 }
 
+/* A staged build ends at once if it cannot fit, even in place of all that its limit has. It would fill the log. */
+static Status
+admit_staged(const Submission *s, const SizeLimits *t)
+{
+	Reader reader = reader_of(s->body.data, s->body.len);
+	Demand d = { s, t, .limit = NULL };
+	Buf scratch = { 0 };
+	Slice head;
+	Status st;
+	Room r;
+	Op op;
+
+	if (op_decode(&reader, &op) != ST_OK || !is_guard(&op, OP_PUT) || op.value.len != sizeof d.growth)
+		return ST_OK;
+	st = limit_of_key(t, op.key, &scratch, &head, &d.limit);
+	buf_free(&scratch);
+	if (st != ST_OK || d.limit == NULL)
+		return st;
+	r = room_of(d.limit, s->generation);
+	d.growth = (int64_t) get_u64(op.value.data);
+	return r.known && (uint64_t) d.growth > r.lenient + size_at_most(&r) ? refuse(&d, &r) : ST_OK;
+}
+
 static Status
 admit_by_table(const Submission *s, bool divisible, Admission *a)
 {
@@ -362,6 +422,7 @@ admit_by_table(const Submission *s, bool divisible, Admission *a)
 	a->looks = atomic_load(&limit_shared->looks);
 	memset(a->bytes, 0, sizeof a->bytes);
 	KV_TRY(sum_record(t, s->body, a->bytes, &a->met));
+	KV_TRY(a->met == 0 ? admit_staged(s, t) : ST_OK);
 	for (int i = 0; i < t->n; i++)
 		if ((a->met >> t->limit[i].place & 1) != 0)
 			KV_TRY(admit(&(Demand){ s, t, &t->limit[i], .bytes = a->bytes[t->limit[i].place] }, divisible,

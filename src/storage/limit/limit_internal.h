@@ -22,6 +22,7 @@ typedef struct LimitFigures {
 	/* The reaper. It stores `settled` and `stamp` after the others, and readers load them first. */
 	_Alignas(64) _Atomic uint64_t used;
 	_Atomic uint64_t keys, share;
+	_Atomic uint64_t lowest;   /* of `used`, with this stamp */
 	_Atomic uint64_t settled;  /* so much of `admitted` is included in `used` */
 	_Atomic uint64_t followed; /* so much of it has been read from the log */
 	_Atomic uint64_t stamp;    /* limit_stamp() when `used` was found */

@@ -349,6 +349,9 @@ keep_limit(Keeper *k, Meter *m, uint64_t admitted)
 		return ST_OK;
 	}
 	atomic_store(&f->stuck, too_large && m->victims.keys.n == 0 && !m->victims.partial);
+	if (atomic_load(&f->stamp) != k->stamp || share != atomic_load(&f->share) ||
+		m->sum.bytes < atomic_load(&f->lowest))
+		atomic_store(&f->lowest, m->sum.bytes);
 	atomic_store(&f->share, share);
 	atomic_store(&f->used, m->sum.bytes);
 	atomic_store(&f->keys, m->sum.keys);

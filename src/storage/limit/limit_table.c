@@ -189,13 +189,12 @@ limit_of_key(const SizeLimits *t, Slice key, Buf *scratch, Slice *head, const Si
 	return ST_OK;
 }
 
-/* A part does not count the name of its collection again. */
 uint64_t
 limit_size_of(Slice key, size_t value_len)
 {
 	TwinKey part;
 
 	if (is_twin_space(key.data[0]) && twin_parse(key, &part))
-		return key.len - part.prefix.len + value_len;
+		return key.len - part.prefix.len + size_limit_of_prefix(part.prefix) + value_len;
 	return key.len - limit_key_before() + value_len;
 }

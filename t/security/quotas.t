@@ -1,0 +1,77 @@
+#!/usr/bin/perl
+#
+# quotas.t - no write gets around a quota, however it is dressed (rule Z6).
+#
+# Why so: each way is repeated until it would have filled the quota several times. Some writes may pass, so the test
+# judges the size afterwards.
+#
+use strict;
+use warnings;
+use Test::More;
+use FindBin;
+use lib "$FindBin::Bin/..";
+use Kvd::Limits;
+use Kvd::Proto qw(%CMD batch_payload op);
+use Kvd::Rdb qw(must);
+use Kvd::Redis;
+use Kvd::Test;
+
+use constant { QUOTA => 65536, MB => 1 << 20 };
+
+my $node = Kvd::Test->new('main')->init->start;
+my ($r, $c) = (Kvd::Redis->new($node->port), $node->client);
+
+sub size_of { return limit_of($r, @_)->{size} }
+sub log_end { return $c->put('marker', 1)->{version} }
+
+sub fill_quota
+{
+	my ($prefix) = @_;
+	set_limit($r, $prefix, quota => QUOTA);
+	my $room = QUOTA - size_of($prefix) - length "${prefix}fill";
+	must($r, [ 'SET', "${prefix}fill", 'v' x $room ]);
+	return;
+}
+
+must($r, [qw(RPUSH pop:0 a b c)], [qw(RPUSH pop:1 a b c)], [ qw(RPUSH pop:list), 1 .. 500 ]);
+fill_quota('pop:');
+$r->ask(['MULTI'], [ 'LMOVE', 'pop:' . $_ % 2, 'pop:' . (1 - $_ % 2), qw(LEFT LEFT) ],
+	[ 'SET', "pop:new$_", 'v' x 1000 ], ['EXEC'])
+	for 1 .. 100;
+cmp_ok(size_of('pop:'), '<', 1.2 * QUOTA, 'a pop in a transaction does not make room for ever');
+like(($r->ask($_))[0], qr/\A[^-]/, "... and $_->[0] still works")
+	for [qw(LPOP pop:list)], [qw(LTRIM pop:list 0 400)], [qw(SET pop:fill v)], [qw(DEL pop:0)];
+
+must($r, [ qw(SET if:old), 'v' x 1900 ]);
+fill_quota('if:');
+$r->ask([ qw(SET if:old), 'w' x 1900 ], [ qw(SET if:old), '', 'NX' ], [ 'SET', "if:new$_", 'v' x 90 ]) for 1 .. 50;
+is(size_of('if:'), QUOTA, 'a write whose condition fails makes no room for others in its pipeline');
+
+must($r, [ qw(SET twice:0-0), 'v' x 2000 ]);
+fill_quota('twice:');
+my @clients = map { $node->client } 1 .. 8;
+for my $round (1 .. 60) {
+	my $old = op(kind => 'delete', key => 'twice:' . ($round - 1) . '-0');
+	my @new = map { op(kind => 'put', key => "twice:$round-$_", value => 'v' x (2000 - 2 * $round)) } 0 .. $#clients;
+	my @id = map { $clients[$_]->request($CMD{BATCH}, batch_payload([ $old, $new[$_] ])) } 0 .. $#clients;
+	$clients[$_]->answer($id[$_], $CMD{BATCH}) for 0 .. $#clients;
+	size_of('twice:');
+}
+cmp_ok(size_of('twice:'), '<', 1.4 * QUOTA, 'nor does a key that several batches delete at once');
+
+must($r, [ qw(RPUSH low:a), ('v' x 1000) x 200 ], [ qw(SET low:old), 'v' x 1000 ]);
+set_limit($r, 'low:', quota => QUOTA);
+size_of('low:');
+like(($r->ask($_))[0], qr/\A[^-]/, "$_->[0] works far above a quota that was lowered")
+	for [qw(LMOVE low:a low:b LEFT LEFT)], [qw(RENAME low:old low:new)];
+
+set_limit($r, 'name:', quota => QUOTA);
+like(($r->ask([ 'RPUSH', 'name:' . 'n' x 16_000, ('e') x 500 ]))[0], qr/\A-OOM the quota/,
+	'a long name counts for each element that is stored with it');
+my $before = log_end();
+like(($r->ask([ 'RPUSH', 'name:' . 'n' x 16_000, ('e') x 4000 ]))[0], qr/\A-OOM the quota/,
+	'a staged build is refused');
+cmp_ok(log_end() - $before, '<', MB, '... before it fills the log');
+is($node->stop, 0, 'the node stops');
+
+done_testing;
