@@ -15,9 +15,11 @@
 
 #include "backend/audit.h"
 #include "backend/counters.h"
+#include "backend/log_share.h"
 #include "backend/pool.h"
 #include "common/config.h"
 #include "common/elog.h"
+#include "common/hash.h"
 #include "common/process_local.h"
 #include "ipc/childsig.h"
 #include "ipc/procslot.h"
@@ -39,6 +41,7 @@
 #define TURN_NAPS_MAX 20
 #define LOG_NS (10000 * MS_NS) /* between two lines about refused connections */
 #define AUDIT_NS (1000 * MS_NS)
+#define LOG_SHARES 1024
 
 /* Each backend writes its own. Times are monotonic; an address is a hash that is never 0. */
 typedef struct Slot {
@@ -61,6 +64,7 @@ typedef struct Throttle {
 typedef struct AdmissionShared {
 	_Atomic uint64_t wanted_ns; /* postmaster: when it last saw a client wait for a slot */
 	Throttle refusals, missing_logins;
+	_Atomic uint64_t lines[LOG_SHARES]; /* any backend, by a user's hash: a minute, and below it its lines */
 	Slot slot[];
 } AdmissionShared;
 
@@ -140,6 +144,23 @@ login_audit_missing(void)
 
 	if (n > 0)
 		audit_times("refused", slice_of(NULL, 0), n, ST_LOGIN_NEEDED);
+}
+
+/* Without shared memory, as in a unit test, each line is the first. */
+uint32_t
+log_share_take(const char *user)
+{
+	uint64_t minute = clock_mono_ns() / (60000 * MS_NS), old, new;
+	_Atomic uint64_t *word;
+
+	if (shared == NULL)
+		return 1;
+	word = &shared->lines[hash64(user, strlen(user), 0) % LOG_SHARES];
+	old = atomic_load(word);
+	do
+		new = (old >> 32 >= minute ? old : minute << 32) + 1;
+	while (!atomic_compare_exchange_weak(word, &old, new));
+	return (uint32_t) new;
 }
 
 /* ---- connections that have not logged in */

@@ -6,6 +6,7 @@
 #include <inttypes.h>
 
 #include "backend/audit.h"
+#include "backend/log_share.h"
 #include "common/elog.h"
 #include "storage/history.h"
 #include "storage/history_keep.h"
@@ -13,9 +14,13 @@
 #include "storage/shard.h"
 #include "storage/twin.h"
 #include "txn_view.h"
+#include "types/collection.h"
 
 /* A line has room for so many bytes of each bound. Longer ones are cut, which widens the range. */
 #define BOUND_SHOWN 200
+/* A deletion is large from so many keys and elements on, or from so many bytes. */
+#define LARGE_ITEMS 1000
+#define LARGE_BYTES (UINT64_C(1) << 20)
 
 /* ---- before */
 
@@ -154,6 +159,136 @@ put_undo(Buf *out, const BulkDeletion *d, uint64_t version)
 	return st;
 }
 
+/* ---- was it large? Estimates cannot tell, because they include what history keeps. */
+
+typedef struct Weight {
+	Snapshot before;
+	uint64_t items, bytes;
+} Weight;
+
+/* BUSY ends the weighing, as any failure does: the deletion is large, or may be. */
+static Status
+weigh_entry(Weight *w, Entry *e)
+{
+	Head head = { 0 };
+	EntrySum parts = { 0 };
+
+	if (e->typed) {
+		KV_TRY(kvstore_complete_head(e));
+		KV_TRY(head_decode(e->value, &head));
+	}
+	if (head.generation != 0) {
+		Buf next = { 0 };
+		Status st = buf_set_next(&next, e->key);
+
+		if (st == ST_OK)
+			st = twin_add_estimate(e->key, slice_buf(&next), &parts);
+		buf_free(&next);
+		KV_TRY(st);
+	}
+	w->items += 1 + head.count;
+	w->bytes += e->key.len + e->value.len + parts.bytes;
+	return w->items < LARGE_ITEMS && w->bytes < LARGE_BYTES ? ST_OK : ST_BUSY;
+}
+
+static Status
+weigh_range(Weight *w, Slice first, Slice last)
+{
+	Scan *scan;
+	Entry e;
+	Status st;
+
+	KV_TRY(kvstore_scan_open(&w->before, first, last, false, false, true, &scan));
+	kvstore_scan_keys_only(scan);
+	do {
+		st = kvstore_scan_next(scan, &e);
+		if (st == ST_OK)
+			st = weigh_entry(w, &e);
+	} while (st == ST_OK);
+	kvstore_scan_close(scan);
+	return st == ST_NOT_FOUND ? ST_OK : st;
+}
+
+/* From `start` to `end` as clients name keys, which are not hashed unless both are empty. */
+static Status
+weigh_database(Weight *w, int database, Slice start, Slice end)
+{
+	uint8_t space = (uint8_t) (KEYSPACE_USER + database);
+	Buf bounds = { 0 };
+	Status st = buf_printf(&bounds, "%c", space);
+
+	if (st == ST_OK)
+		st = buf_append_slice(&bounds, start);
+	if (st == ST_OK)
+		st = buf_append(&bounds, &space, 1);
+	if (st == ST_OK)
+		st = buf_append_slice(&bounds, end);
+	if (st == ST_OK)
+		st = weigh_range(w, slice_of(bounds.data, 1 + start.len),
+						 end.len > 0 ? slice_of(bounds.data + 1 + start.len, 1 + end.len)
+									 : range_space_end(space));
+	buf_free(&bounds);
+	return st;
+}
+
+/* With a weak ack the version is not known, and a key may be gone already. It counts all the same. */
+static Status
+weigh_step(Weight *w, Slice ops)
+{
+	Reader reader = reader_of(ops.data, ops.len);
+	Op op;
+
+	while (reader_left(&reader) > 0) {
+		Entry e;
+		Status st;
+
+		KV_TRY(op_decode(&reader, &op));
+		st = kvstore_peek(&w->before, op.key, &e);
+		if (st != ST_OK && st != ST_NOT_FOUND)
+			return st;
+		e.key = op.key;
+		KV_TRY(weigh_entry(w, &e));
+	}
+	return ST_OK;
+}
+
+static Status
+weigh(Weight *w, const BulkDeletion *d)
+{
+	if (d->ops.len > 0)
+		return weigh_step(w, d->ops);
+	if (d->first.len > 0)
+		return weigh_range(w, d->first, d->last);
+	if (d->kind == DELETES_RANGE && shard_is_hashed())
+		return ST_BUSY;
+	for (int i = 0; KEYSPACE_USER + i <= KEYSPACE_LAST; i++)
+		if (d->kind == DELETES_ALL || i == d->database || (d->kind == DELETES_BY_SWAP && i == d->other))
+			KV_TRY(weigh_database(w, i, d->start, d->end));
+	return ST_OK;
+}
+
+/* It looks at the keys as they were before the record. */
+static bool
+may_be_large(const BulkDeletion *d, uint64_t version)
+{
+	bool reads = kvstore_is_reading();
+	Weight w = { .before = { .at = kvstore_applied(), .log_time = kvstore_clock() } };
+	Status st = ST_BUSY;
+	Snapshot s;
+
+	if (d->repeated)
+		return false;
+	if (version != 0 && shard_position(version) < w.before.at)
+		w.before.at = shard_position(version);
+	if (!reads)
+		kvstore_begin_own_read(&s);
+	if ((version != 0 || d->ops.len > 0) && w.before.at >= history_floor())
+		st = weigh(&w, d);
+	if (!reads)
+		kvstore_end_read();
+	return st != ST_OK;
+}
+
 /* ---- after */
 
 static const struct {
@@ -164,9 +299,11 @@ static const struct {
 			  [DELETES_BY_SWAP] = { "SWAPDB", "swapdb" } };
 
 static void
-write_lines(const BulkDeletion *d, Status outcome, Slice undo)
+write_lines(const BulkDeletion *d, Status outcome, uint64_t version, Slice undo)
 {
 	const Identity *who = identity();
+	const char *subject = who->user[0] != '\0' ? "user " : "a client without a login";
+	uint32_t line = log_share_take(who->user);
 	UserNetwork from = { .family = who->family, .bits = who->family == 4 ? 32 : 128 };
 	char address[USER_NETWORK_TEXT] = "an unknown address";
 	Slice advice = undo.len > 0 ? undo : slice_str("use a backup, because history has not begun");
@@ -175,10 +312,15 @@ write_lines(const BulkDeletion *d, Status outcome, Slice undo)
 	if (who->family != 0)
 		user_network_text(&from, address);
 	address[strcspn(address, "/")] = '\0';
-	elog(LOG_LEVEL_LOG, "%s%s at %s %s %s; to undo it: %.*s",
-		 who->user[0] != '\0' ? "user " : "a client without a login", who->user, address,
-		 outcome == ST_OK ? "has run" : "may have run", names[d->kind].logged, (int) advice.len,
-		 (const char *) advice.data);
+	if (line <= LOG_SHARE_LINES || may_be_large(d, version))
+		elog(LOG_LEVEL_LOG, "%s%s at %s %s %s; to undo it: %.*s", subject, who->user, address,
+			 outcome == ST_OK ? "has run" : "may have run", names[d->kind].logged, (int) advice.len,
+			 (const char *) advice.data);
+	if (line == LOG_SHARE_LINES + 1)
+		elog(LOG_LEVEL_LOG,
+			 "%s%s at %s runs many flushes or range deletions; for up to a minute only the large ones are "
+			 "logged here",
+			 subject, who->user, address);
 	audit(names[d->kind].audited, undo, outcome);
 }
 
@@ -192,7 +334,7 @@ deletion_log(const BulkDeletion *d, Status outcome, uint64_t version)
 		return;
 	memcpy(why, status_detail(), strlen(status_detail()) + 1);
 	if (put_undo(&undo, d, version) == ST_OK)
-		write_lines(d, outcome, slice_buf(&undo));
+		write_lines(d, outcome, version, slice_buf(&undo));
 	else
 		elog(LOG_LEVEL_WARNING, "a line about %s is missing: %s", names[d->kind].logged, status_detail());
 	buf_free(&undo);
@@ -205,31 +347,39 @@ bound_given(Slice internal)
 	return internal.len > op_key_before() ? op_key_given(internal) : slice_of(NULL, 0);
 }
 
-void
-deletion_log_range(Slice first, Slice last, Status outcome, uint64_t version)
+static void
+log_range(Slice first, Slice last, Status outcome, uint64_t version, Lsn since)
 {
-	BulkDeletion d = { .database = first.data[0] - KEYSPACE_USER, .start = bound_given(first) };
+	BulkDeletion d = { .database = first.data[0] - KEYSPACE_USER, .first = first, .last = last };
 
+	d.start = bound_given(first);
 	d.end = bound_given(last);
+	d.repeated = version != 0 && shard_position(version) < since;
 	deletion_log(&d, outcome, version);
 }
 
 void
-deletion_log_ops(Slice ops, Status outcome, uint64_t version)
+deletion_log_ops(Slice ops, Status outcome, uint64_t version, Lsn since)
 {
 	Reader reader = reader_of(ops.data, ops.len);
 	Op op;
 
 	while (reader_left(&reader) > 0 && op_decode(&reader, &op) == ST_OK)
 		if (op.kind == OP_DELETE_RANGE)
-			deletion_log_range(op.key, op.value, outcome, version);
+			log_range(op.key, op.value, outcome, version, since);
 }
 
 /* ---- in transactions. The commands that note a deletion delete their ranges silently. */
 
+/* One line undoes a flush, however often the transaction repeats it. */
 Status
 txn_note_deletion(Txn *t, BulkDeletion d)
 {
+	const BulkDeletion *noted = (const BulkDeletion *) (const void *) t->deletions.data;
+
+	for (size_t i = 0; i < t->deletions.len / sizeof *noted; i++)
+		if (noted[i].kind == d.kind && noted[i].database == d.database && d.kind != DELETES_BY_SWAP)
+			return ST_OK;
 	return buf_append(&t->deletions, &d, sizeof d) == ST_OK ? ST_OK : txn_break(t, ST_OUT_OF_MEMORY);
 }
 
@@ -243,5 +393,5 @@ txn_log_deletions(const Txn *t, Status outcome, uint64_t version)
 		deletion_log(&noted[i], outcome, version);
 	for (size_t i = 0; i < t->ranges.len / sizeof *range; i++)
 		if (range[i].cause != CAUSE_SILENT)
-			deletion_log_range(range[i].start, range[i].end, outcome, version);
+			log_range(range[i].start, range[i].end, outcome, version, 0);
 }

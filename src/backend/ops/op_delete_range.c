@@ -189,10 +189,22 @@ prepare_deletion(Client *c, const Step *step)
 	return ST_OK;
 }
 
+/* The step's record is not before the position `since`. */
+static void
+log_step(const Step *step, Status st, const DeletedRange *out, Lsn since)
+{
+	BulkDeletion d = { .start = step->range->start, .end = step->range->end, .ops = slice_buf(&step->ops) };
+	uint64_t version = st == ST_OK ? out->version : 0;
+
+	d.repeated = st == ST_OK && step->options->stamped && (version == 0 || shard_position(version) < since);
+	deletion_log(&d, st, version);
+}
+
 static Status
 delete_step(Client *c, const KeyRange *range, uint32_t limit, const WriteOptions *o, DeletedRange *out)
 {
 	Step step = { .range = range, .options = o, .limit = limit, .generation = wal_generation() };
+	Lsn since = kvstore_applied();
 	Status st;
 
 	if (limit == 0 || limit > PROTO_DELETE_STEP)
@@ -222,8 +234,7 @@ delete_step(Client *c, const KeyRange *range, uint32_t limit, const WriteOptions
 	if (st == ST_OK)
 		st = o->stamped ? write_stamped_step(c, &step, out) : write_step(c, &step, out);
 	if (step.count > 0)
-		deletion_log(&(BulkDeletion){ .start = range->start, .end = range->end }, st,
-					 st == ST_OK ? out->version : 0);
+		log_step(&step, st, out, since);
 	if (st == ST_WRONG_SHARD && judged_number() != step.looked)
 		st = status_fail(ST_BUSY, "this shard's ranges or the write permissions are changing, try again");
 	buf_free(&step.ops);

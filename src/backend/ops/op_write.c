@@ -266,12 +266,13 @@ write_audit(const WriteRun *run, const WriteRequest *w, Status st)
 
 /* A caller of op_write_one() logs its deletions itself. version: of the request's first operation, a position. */
 static __attribute__((noinline)) void
-log_deletions(const WriteRun *run, const WriteRequest *w, Status st, uint64_t version)
+log_deletions(const WriteRun *run, const WriteRequest *w, Status st, uint64_t version, Lsn record)
 {
 	size_t end = w + 1 < next_request(run) ? w[1].at : run->body.len;
 
 	if (run->outcome == NULL)
-		deletion_log_ops(slice_of(run->body.data + w->body_at, end - w->body_at), st, shard_version(version));
+		deletion_log_ops(slice_of(run->body.data + w->body_at, end - w->body_at), st, shard_version(version),
+						 record);
 }
 
 /* As clients see them: until here they are positions. */
@@ -308,7 +309,7 @@ answer_part(Client *c, const Part *part, Status st, uint64_t version)
 		if (audit_writes_on())
 			write_audit(&c->run, &all[i], out.status);
 		if (c->run.sum.ranges > 0)
-			log_deletions(&c->run, &all[i], out.status, out.version != 0 ? out.version : own);
+			log_deletions(&c->run, &all[i], out.status, out.version != 0 ? out.version : own, version);
 		out.tag = all[i].tag;
 		if (c->run.outcome != NULL) {
 			if (out.status == ST_OK && c->run.look != NULL &&

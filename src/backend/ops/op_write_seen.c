@@ -150,6 +150,7 @@ op_write_seen(Client *c, const WriteOptions *o, Slice ops, const SeenRange *rang
 			  WriteOutcome *out)
 {
 	SeenWrite w = { .client = c, .options = o, .ops = ops, .ranges = ranges, .n = n };
+	Lsn since = kvstore_applied();
 	bool again = true;
 	Status st = ST_OK;
 
@@ -160,5 +161,5 @@ op_write_seen(Client *c, const WriteOptions *o, Slice ops, const SeenRange *rang
 	ranges_end(&w.runs);
 	if (st != ST_OK)
 		*out = (WriteOutcome){ .status = st };
-	deletion_log_ops(ops, out->status, out->version);
+	deletion_log_ops(ops, out->status, out->version, since);
 }

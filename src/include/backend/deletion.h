@@ -4,6 +4,8 @@
  * Before one is written, rights_flush() is asked, and history is told to keep what it deletes. Afterwards the
  * server's log and the audit log get a line with the command that undoes it. The operations do all this for
  * OP_DELETE_RANGE. A command that deletes its keys one by one calls these functions itself.
+ *
+ * Beyond its user's share of the server's log (backend/log_share.h), only a large deletion gets a line there.
  */
 #ifndef BACKEND_DELETION_H
 #define BACKEND_DELETION_H
@@ -16,15 +18,17 @@ typedef struct BulkDeletion {
 	DeletionKind kind;
 	int database, other; /* SWAPDB has two */
 	Slice start, end;    /* of a range, as clients name keys; an empty end means none */
+	Slice first, last;   /* the same as internal keys, if they are known */
+	Slice ops;           /* the DELETEs, if it is one step through that range */
+	bool repeated;       /* an earlier request with the same stamp has done it */
 } BulkDeletion;
 
 /* [first, last) of internal keys is about to be deleted. It may span several databases. Within a read or outside. */
 void deletion_prepare(Slice first, Slice last);
 /* Logs it, if `outcome` is OK or OUTCOME_UNKNOWN. version: of its write, as clients see it; 0: not known. */
 void deletion_log(const BulkDeletion *d, Status outcome, uint64_t version);
-/* The same for an OP_DELETE_RANGE, and for those among encoded operations. */
-void deletion_log_range(Slice first, Slice last, Status outcome, uint64_t version);
-void deletion_log_ops(Slice ops, Status outcome, uint64_t version);
+/* The same for each OP_DELETE_RANGE among encoded operations. Their record is not before the position `since`. */
+void deletion_log_ops(Slice ops, Status outcome, uint64_t version, Lsn since);
 /* Inside of a body: log this once the transaction is written. It has no `start` and no `end`. */
 KV_CHECK Status txn_note_deletion(Txn *t, BulkDeletion d);
 
