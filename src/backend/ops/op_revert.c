@@ -56,6 +56,7 @@ typedef struct Step {
 	List old, new;
 	Buf ends_at, value;
 	Buf writes;       /* Listed[] */
+	size_t from, to;  /* the part of them that one transaction writes */
 	uint64_t present; /* of the missing keys, so many have been written by others meanwhile */
 } Step;
 
@@ -304,8 +305,31 @@ write_keys(Txn *t, void *arg)
 	s->present = 0;
 	t->copies_from = &s->past;
 	txn_allow_any_slot(t);
-	for (size_t i = 0; i < n; i++)
+	for (size_t i = s->from; i < s->to; i++)
 		KV_TRY(write_key(t, s, &item[i]));
+	return ST_OK;
+}
+
+/* Keys that do not fit into a size limit together are written in smaller parts. A cache then evicts between them. */
+static Status
+write_in_parts(Client *c, Step *s, size_t n)
+{
+	size_t most = n;
+
+	for (s->from = 0; s->from < n;) {
+		Status st;
+
+		s->to = n - s->from > most ? s->from + most : n;
+		st = op_txn(c, WRITE_MS, write_keys, s, NULL);
+		if (st == ST_NO_SPACE && s->to - s->from > 1) {
+			most = (s->to - s->from) / 2;
+			continue;
+		}
+		KV_TRY(st);
+		s->asked->count[REVERT_MISSING] -= s->present;
+		s->asked->count[REVERT_CHANGED] += s->present;
+		s->from = s->to;
+	}
 	return ST_OK;
 }
 
@@ -336,9 +360,7 @@ carry_out(Client *c, Step *s)
 	if (n == 0 || r->action != REVERT_WRITE)
 		return ST_OK;
 	stop_point("revert");
-	KV_TRY(op_txn(c, WRITE_MS, write_keys, s, NULL));
-	r->count[REVERT_MISSING] -= s->present;
-	r->count[REVERT_CHANGED] += s->present;
+	KV_TRY(write_in_parts(c, s, n));
 	return remove_expired_fields(s, item, n);
 }
 
