@@ -10,6 +10,7 @@ use Test::More;
 use FindBin;
 use lib "$FindBin::Bin/..";
 use Kvd::Test;
+use Kvd::Etcd;
 use Kvd::Http;
 use Kvd::Limits;
 use Kvd::Paths;
@@ -28,6 +29,8 @@ sub check_node
 	is($node->kvctl(qw(limit set c: --cache 10MB --no-sync))->{code}, 0, 'the cache is set');
 	set_limit($writer, 'c:durable:', cache => 1 << 20);
 	is(limit_of($writer, 'c:')->{sync}, 'no', 'the list says so');
+	my $etcd = Kvd::Etcd->new($node->port);
+	$etcd->put('job', 'v');
 	spew($delay, SYNC_MS);
 
 	my $syncs = $log->('flushes');
@@ -54,6 +57,7 @@ sub check_node
 		WATCH => sub { (must($reader, [ 'WATCH', $_[0] ], ['MULTI'], [ 'GETDEL', $_[0] ], ['EXEC']))[3][0] },
 		DEL => sub { $reader->call('DEL', $_[0]) && $_[0] },
 		HTTP => sub { Kvd::Http->new($node->port)->ask(GET => "/v1/kv/$_[0]")->{body} },
+		"etcd's API" => sub { $etcd->call('kv/range', { key => $_[0] })->{kvs}[0]{value} },
 		'the binary protocol' => sub { $binary->get($_[0])->{value} });
 	my $serial = 0;
 	for my $how (sort keys %sees) {

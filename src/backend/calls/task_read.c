@@ -9,6 +9,7 @@
 #include "common/process_local.h"
 #include "ipc/epoch.h"
 #include "ipc/nodestate.h"
+#include "storage/size_limit.h"
 
 /* A local read waits so long for what this node has passed back. It may be cut off from the leader by now. */
 #define PASSED_BACK_NS (1000 * MS_NS)
@@ -122,7 +123,11 @@ await_passed_back(Task *t)
 static void
 need_confirmed(Task *t)
 {
+	Lsn early = size_limits_exist() ? size_limits_early_end() : 0; /* rule Z4 */
+
 	t->commit_arrival = t->arrival;
+	if (t->needs_position < early)
+		t->needs_position = early;
 	if (t->needs_position < reads.done.position)
 		t->needs_position = reads.done.position;
 }

@@ -76,6 +76,8 @@ typedef struct RespClient {
 	NodeLogin node;     /* which proves itself, and says for whom they are */
 	Buf for_shards;     /* requests that the other shards get after the commit: resp_shards.h */
 	bool monitors;      /* it has sent MONITOR */
+	/* The term of its oldest SET that may have been answered early, and that no WAIT has confirmed; 0: none. */
+	uint64_t early_term;
 	Router router;
 	RespTiming timing;
 } RespClient;

@@ -18,6 +18,7 @@
 #include "blocking/resp_block.h"
 #include "resp_collection.h"
 #include "resp_commands.h"
+#include "resp_early.h"
 #include "cluster/resp_forward.h"
 #include "resp_join.h"
 #include "resp_multi.h"
@@ -56,6 +57,8 @@ run_write(RespClient *k, const RespRequest *r)
 	op_end_read(&k->client);
 	k->answered = k->client.out.len;
 	KV_TRY(r->command->run(k, r));
+	if (keys_are_noted)
+		resp_early_note(k, r);
 	return put_in_order(k);
 }
 
@@ -332,7 +335,10 @@ route(RespClient *k, const RespRequest *r, bool *taken)
 	}
 	*taken = (place != ROUTE_HERE || (shards && shards_move() && may_follow(k, r))) &&
 			 (r->command->flags & RESP_BLOCKS) == 0; /* it waits here, and forwards its tries itself */
-	return *taken ? resp_forward(k, r, place) : ST_OK;
+	if (!*taken)
+		return ST_OK;
+	resp_early_note(k, r);
+	return resp_forward(k, r, place);
 }
 
 /* A MULTI that was opened before a login became necessary does not survive this. */
@@ -408,6 +414,8 @@ dispatch(RespClient *k)
 		KV_TRY(resp_pause_wait(k, &r));
 	if (k->tracking != NULL)
 		KV_TRY(resp_tracking_request(k, &r));
+	if (k->early_term != 0 && resp_early_is_asked(k, &r))
+		return resp_early_wait(k, &r);
 	if (!route_all_here()) {
 		KV_TRY(route(k, &r, &taken));
 		if (taken)

@@ -10,6 +10,7 @@
 #include "commands/resp_pause.h"
 #include "common/config.h"
 #include "resp_commands.h"
+#include "resp_early.h"
 #include "resp_options.h"
 #include "resp_word.h"
 #include "scripts/resp_script.h"
@@ -33,6 +34,7 @@ save(const Client *c, PoolState *out)
 		return false;
 	out->context[CONTEXT_DATABASE] = (uint8_t) k->database;
 	out->context[CONTEXT_VERSION] = (uint8_t) k->version;
+	out->term = resp_early_term(k); /* a pool backend does not note who has sent SETs */
 	out->name_len = (uint16_t) k->name.len;
 	if (k->name.len > 0)
 		memcpy(out->name, k->name.data, k->name.len);
@@ -46,7 +48,10 @@ restore(Client *c, const PoolState *state)
 
 	k->database = state->context[CONTEXT_DATABASE];
 	k->version = state->context[CONTEXT_VERSION];
-	return pool_calls != NULL ? ST_OK : buf_set(&k->name, slice_of(state->name, state->name_len));
+	if (pool_calls != NULL)
+		return ST_OK;
+	k->early_term = state->term;
+	return buf_set(&k->name, slice_of(state->name, state->name_len));
 }
 
 static Client *

@@ -20,6 +20,7 @@
 /* All that a protocol knows of a plain connection. */
 typedef struct PoolState {
 	uint8_t context[POOL_CONTEXT_BYTES]; /* what answers depend on; equal ones may share a pipeline */
+	uint64_t term;                       /* it may have been answered early from this term on (rule Z4) */
 	uint16_t name_len;
 	uint8_t name[POOL_NAME_MAX];
 } PoolState;

@@ -124,6 +124,8 @@ void size_limits_note_early(Slice body, const RecordId *record);
 /* A snapshot from here on has all records that were answered early; or all that have this key, as clients name it. */
 Lsn size_limits_early_end(void);
 Lsn size_limits_early_end_of(Slice key);
+/* The same for those from before the gate opened. size_limits_early_end_of() leaves them out. */
+Lsn size_limits_early_before_gate(void);
 /* Waits until that is applied. REQUIRES no read. NOT_LEADER, TIMEOUT. */
 KV_CHECK Status size_limits_await_early(Lsn end, int timeout_ms);
 

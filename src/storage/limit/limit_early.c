@@ -83,10 +83,21 @@ end_of(const _Atomic uint64_t *word)
 	return (value & ((UINT64_C(1) << GENERATION_SHIFT) - 1)) << 3;
 }
 
+/* A handover that fails closes and opens the gate, and cuts nothing off. */
+Lsn
+size_limits_early_before_gate(void)
+{
+	return atomic_load(&limit_shared->newest_early) != 0 && wal_generation_open(wal_generation())
+			   ? wal_gate_from()
+			   : 0;
+}
+
 Lsn
 size_limits_early_end(void)
 {
-	return end_of(&limit_shared->newest_early);
+	Lsn end = end_of(&limit_shared->newest_early);
+
+	return end != 0 ? end : size_limits_early_before_gate();
 }
 
 Lsn

@@ -11,10 +11,10 @@
 #include "resp_argument.h"
 #include "resp_collection.h"
 #include "resp_commands.h"
+#include "resp_early.h"
 #include "cluster/resp_places.h"
 #include "resp_time.h"
 #include "resp_word.h"
-#include "storage/size_limit.h"
 
 #define LOOK_US 2000      /* WAIT: how often followers are looked at */
 #define SAVE_MS 600000    /* a checkpoint writes out at most all memtables */
@@ -143,7 +143,7 @@ await_copies(RespClient *k, bool local, int64_t wanted, Slice timeout, bool *her
 	if (ms < 0)
 		return resp_mistake("timeout is negative");
 	if (k->txn == NULL)
-		KV_TRY(size_limits_await_early(size_limits_early_end(), RESP_DEADLINE_MS));
+		KV_TRY(resp_early_await(k));
 	at = kvstore_applied();
 	until += (uint64_t) (ms == 0 || ms > PROTO_DEADLINE_MAX_MS ? ENDLESS_MS : ms) * 1000000;
 	for (;;) {

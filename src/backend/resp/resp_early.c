@@ -1,0 +1,90 @@
+/*
+ * resp_early.c - WAIT and WAITAOF confirm no SET that a change of leader may have lost (rule Z4). A backend.
+ *
+ * A connection outlives its leader, and the next leader knows nothing of its SETs. So the node that the client is
+ * connected to remembers the term.
+ */
+#include "resp_early.h"
+
+#include "cluster/resp_forward.h"
+#include "ipc/nodestate.h"
+#include "resp_answer.h"
+#include "resp_commands.h"
+#include "resp_multi.h"
+#include "storage/size_limit.h"
+
+uint64_t
+resp_early_term(const RespClient *k)
+{
+	return k->early_term != 0 ? k->early_term : atomic_load(&nodestate()->term);
+}
+
+void
+resp_early_note(RespClient *k, const RespRequest *r)
+{
+	const SizeLimit *l;
+
+	if (k->early_term != 0 || !size_limits_exist() || (r->command->flags & RESP_WRITE) == 0 ||
+		strcmp(r->command->group, "string") != 0)
+		return;
+	l = size_limits_find(size_limits(), resp_space(k->database), r->arg[1]);
+	if (l != NULL && l->no_sync)
+		k->early_term = resp_early_term(k);
+}
+
+static bool
+any_answers_early(void)
+{
+	const SizeLimits *t = size_limits_exist() ? size_limits() : NULL;
+
+	for (int i = 0; t != NULL && i < t->n; i++)
+		if (t->limit[i].no_sync)
+			return true;
+	return false;
+}
+
+bool
+resp_early_is_asked(const RespClient *k, const RespRequest *r)
+{
+	return (r->command->flags & RESP_LEADER) != 0 && !resp_queueing(k) &&
+		   (resp_command_is(r->command, "wait") || resp_command_is(r->command, "waitaof")) &&
+		   any_answers_early();
+}
+
+Status
+resp_early_wait(RespClient *k, const RespRequest *r)
+{
+	Buf *out = &k->client.out;
+	bool holds = k->router.holds_answers, same_term;
+	size_t mark;
+	Status st;
+
+	KV_TRY(resp_commit(k));
+	op_end_read(&k->client);
+	mark = out->len;
+	k->router.holds_answers = true;
+	st = resp_forward_alone(k, r, resp_place(k, r), false);
+	k->router.holds_answers = holds;
+	if (st != ST_OK || out->len <= mark || out->data[mark] == '-')
+		return st;
+	same_term = k->early_term == atomic_load(&nodestate()->term);
+	k->early_term = 0;
+	if (same_term)
+		return ST_OK;
+	out->len = mark;
+	return resp_refuse(k, status_fail(ST_OUTCOME_UNKNOWN,
+									  "there was an election, so this connection's SETs in a cache "
+									  "without the sync may be lost: send them again"));
+}
+
+Status
+resp_early_await(const RespClient *k)
+{
+	uint32_t generation = wal_generation();
+
+	KV_TRY(size_limits_await_early(size_limits_early_end(), RESP_DEADLINE_MS));
+	if (k->early_term != 0 && any_answers_early() &&
+		(!wal_generation_open(generation) || wal_generation() != generation))
+		return replstate_not_leader();
+	return ST_OK;
+}

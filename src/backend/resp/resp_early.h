@@ -1,0 +1,20 @@
+/*
+ * resp_early.h - WAIT and WAITAOF after SETs that may have been answered before their sync (rule Z4).
+ */
+#ifndef BACKEND_RESP_EARLY_H
+#define BACKEND_RESP_EARLY_H
+
+#include "resp_client.h"
+
+/* RespClient.early_term, if the client sent such a SET now. */
+uint64_t resp_early_term(const RespClient *k);
+/* Call this before a request is written or forwarded. */
+void resp_early_note(RespClient *k, const RespRequest *r);
+/* Is the request a WAIT or WAITAOF that resp_early_wait() has to run? */
+bool resp_early_is_asked(const RespClient *k, const RespRequest *r);
+/* Run it wherever it belongs, and answer with an error if the term has changed since the SETs. */
+KV_CHECK Status resp_early_wait(RespClient *k, const RespRequest *r);
+/* For those commands: wait until this node has applied all SETs that it has answered. NOT_LEADER, TIMEOUT. */
+KV_CHECK Status resp_early_await(const RespClient *k);
+
+#endif
