@@ -116,8 +116,13 @@ start(Batch *b, const char *from)
 	Buf list = { 0 };
 	Status st = rclone_temp_path("in", b->number, b->dir);
 
-	for (size_t at = 0; st == ST_OK && at < b->objects.len; at += strlen((char *) b->objects.data + at) + 1)
-		st = buf_printf(&list, "%s\n", (char *) b->objects.data + at + strlen(from) + 1);
+	for (size_t at = 0; st == ST_OK && at < b->objects.len; at += strlen((char *) b->objects.data + at) + 1) {
+		const char *object = (char *) b->objects.data + at, *name = object + strlen(from) + 1;
+
+		st = buf_printf(&list, "%s\n", name);
+		if (st == ST_OK && listing_is_staged(object)) /* it may have been renamed since */
+			st = buf_printf(&list, "%s" REMOTE_STAGED "\n", name);
+	}
 	if (st == ST_OK)
 		st = rclone_start(&b->rclone, "read from", from,
 						  WORDS("copy", "--files-from-raw", "-", "--no-traverse", "--", from, b->dir),
@@ -189,12 +194,15 @@ static Status
 await(Batch *b, const char *object, char *local)
 {
 	Status st = b->rclone.program.pid != 0 ? rclone_wait(&b->rclone, NULL) : ST_OK;
+	char staged[REMOTE_STAGED_MAX];
 
 	if (st != ST_OK) {
 		discard(b);
 		return st;
 	}
 	snprintf(local, FS_PATH_MAX, "%.320s%.190s", b->dir, object + strlen(b->rclone.object));
+	if (!fs_is_file(local) && fs_is_file(remote_staged_name(local, staged)))
+		return fs_rename(staged, local);
 	return fs_is_file(local) ? ST_OK
 							 : status_fail(ST_NOT_FOUND, "there is no \"" STORE_REMOTE_PREFIX "%s\"", object);
 }

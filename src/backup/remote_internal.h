@@ -15,6 +15,10 @@
 #define REMOTE_BATCH_BYTES (32U << 20)
 #define REMOTE_BATCH_FILES 256
 
+/* Follows the name of an object while its new content is staged (remote_replace.c). */
+#define REMOTE_STAGED ".next"
+#define REMOTE_STAGED_MAX (FS_PATH_MAX + sizeof REMOTE_STAGED)
+
 #define WORDS(...) ((const char *const[]){ __VA_ARGS__, NULL })
 
 /* ---- rclone.c */
@@ -45,8 +49,11 @@ void rclone_end(void);
 KV_CHECK Status listing_cover(const char *folder);
 KV_CHECK Status listing_refresh(const char *folder);
 const char *listing_base(void);
-/* REQUIRES listing_cover() of its folder. */
+/* REQUIRES listing_cover() of its folder. A staged object that stands alone counts as the object, also below. */
 bool listing_find(const char *object, uint64_t *bytes);
+/* Is it there only under its staged name? */
+bool listing_is_staged(const char *object);
+const char *remote_staged_name(const char *object, char out[REMOTE_STAGED_MAX]);
 /* Appends all objects below the folder, each with its NUL. */
 KV_CHECK Status listing_below(const char *folder, Buf *objects);
 /* This process has written the object. */
@@ -76,6 +83,10 @@ KV_CHECK Status upload_remove_folder(const char *folder);
 KV_CHECK Status upload_poll(bool all, bool *ready);
 KV_CHECK Status upload_sync(void);
 void upload_end(bool own);
+
+/* ---- remote_replace.c */
+/* The object has the file's content at once. After a failure, one that existed has its old content or the new one. */
+KV_CHECK Status remote_replace(const char *local, const char *object);
 
 /* ---- remote_lock.c */
 KV_CHECK Status remote_lock(const char *root, bool archive, int *lock, char holder[STORE_HOLDER_MAX]);

@@ -134,8 +134,8 @@ listing_base(void)
 	return base;
 }
 
-bool
-listing_find(const char *object, uint64_t *bytes)
+static bool
+find_exactly(const char *object, uint64_t *bytes)
 {
 	size_t n, i = place_of(object);
 	const Object *o = all(&n);
@@ -144,6 +144,43 @@ listing_find(const char *object, uint64_t *bytes)
 		return false;
 	*bytes = o[i].bytes;
 	return true;
+}
+
+const char *
+remote_staged_name(const char *object, char out[REMOTE_STAGED_MAX])
+{
+	snprintf(out, REMOTE_STAGED_MAX, "%s" REMOTE_STAGED, object);
+	return out;
+}
+
+bool
+listing_find(const char *object, uint64_t *bytes)
+{
+	char staged[REMOTE_STAGED_MAX];
+
+	return find_exactly(object, bytes) || find_exactly(remote_staged_name(object, staged), bytes);
+}
+
+bool
+listing_is_staged(const char *object)
+{
+	uint64_t bytes;
+
+	return !find_exactly(object, &bytes) && listing_find(object, &bytes);
+}
+
+static Status
+append_name(Buf *names, const char *stored)
+{
+	size_t len = strlen(stored), suffix = strlen(REMOTE_STAGED);
+	char object[FS_PATH_MAX];
+
+	if (len > suffix && strcmp(stored + len - suffix, REMOTE_STAGED) == 0) {
+		snprintf(object, sizeof object, "%.*s", (int) (len - suffix), stored);
+		if (listing_is_staged(object))
+			return buf_append(names, object, strlen(object) + 1);
+	}
+	return buf_append(names, stored, len + 1);
 }
 
 Status
@@ -156,7 +193,7 @@ listing_below(const char *folder, Buf *names)
 	KV_TRY(listing_cover(folder));
 	o = all(&n);
 	for (size_t i = place_of(first); i < n && strncmp(o[i].name, first, len) == 0; i++)
-		KV_TRY(buf_append(names, o[i].name, strlen(o[i].name) + 1));
+		KV_TRY(append_name(names, o[i].name));
 	return ST_OK;
 }
 

@@ -249,15 +249,10 @@ static Status
 check_in(const char *local, const char *path)
 {
 	char object[FS_PATH_MAX];
-	uint64_t bytes;
 
 	KV_TRY(object_of(path, object));
-	KV_TRY(store_folder.size(local, &bytes));
 	download_drop(object);
-	KV_TRY(rclone_run("write", object,
-					  WORDS("copyto", "--ignore-times", "--ignore-existing=false", "--", local, object),
-					  NO_INPUT));
-	return listing_note(object, bytes);
+	return remote_replace(local, object);
 }
 
 static Status
@@ -271,6 +266,19 @@ replace(const char *path, const void *data, size_t len)
 	return check_in(local, path);
 }
 
+/* A staged object must not stay, because it would count in its place. */
+static Status
+remove_object(const char *object)
+{
+	char staged[REMOTE_STAGED_MAX];
+	uint64_t bytes;
+
+	if (listing_find(remote_staged_name(object, staged), &bytes))
+		KV_TRY(upload_remove(staged));
+	listing_drop(staged);
+	return upload_remove(object);
+}
+
 static Status
 remove_all(const char *path)
 {
@@ -281,11 +289,11 @@ remove_all(const char *path)
 	bool is_folder = st == ST_NOT_FOUND;
 
 	if (st == ST_OK)
-		st = upload_remove(name);
+		st = remove_object(name);
 	else if (is_folder)
 		st = listing_below(name, &all);
 	for (size_t at = 0; st == ST_OK && at < all.len; at += strlen((char *) all.data + at) + 1)
-		st = upload_remove((char *) all.data + at);
+		st = remove_object((char *) all.data + at);
 	buf_free(&all);
 	KV_TRY(st);
 	listing_drop(name);

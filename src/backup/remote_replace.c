@@ -1,0 +1,99 @@
+/*
+ * remote_replace.c - replaces an object so that a failure leaves the old content or the new one.
+ *
+ * WebDAV writes into the object itself, and rclone deletes it after a failure. There the content goes to a *staged*
+ * object, which is then renamed. rclone deletes the old object before that, so a staged object that stands alone is
+ * complete, and the listing takes it for the object. Beside the object it may be cut, and counts for nothing.
+ */
+#include <stdio.h>
+
+#include "remote_internal.h"
+
+#define NO_INPUT slice_of(NULL, 0)
+/* An object of the same size and time may have another content. */
+#define IN_ANY_CASE "--ignore-times", "--ignore-existing=false", "--"
+
+static char asked[FS_PATH_MAX]; /* the folder that `in_place` is about */
+static bool in_place;
+
+static bool
+has_feature(const Buf *features, const char *name)
+{
+	char text[64];
+
+	snprintf(text, sizeof text, "\"%s\": true", name);
+	return strstr((const char *) features->data, text) != NULL;
+}
+
+/*
+ * Buckets cannot rename, and need not. With PartialUploads rclone stages by itself. Services with public links replace
+ * a file as a whole, and would keep each deleted one in their trash.
+ */
+static Status
+ask_about(const char *folder)
+{
+	Buf features = { 0 };
+	Rclone r;
+	Status st;
+
+	if (strcmp(folder, asked) == 0)
+		return ST_OK;
+	KV_TRY(rclone_start(&r, "write to", folder, WORDS("backend", "features", "--", folder), NO_INPUT));
+	st = rclone_wait(&r, &features);
+	if (st == ST_OK)
+		st = buf_append(&features, "", 1);
+	if (st == ST_OK) {
+		in_place = has_feature(&features, "Move") && !has_feature(&features, "PartialUploads") &&
+				   !has_feature(&features, "PublicLink");
+		snprintf(asked, sizeof asked, "%s", folder);
+	}
+	buf_free(&features);
+	return st;
+}
+
+static Status
+upload(const char *local, const char *object)
+{
+	return rclone_run("write", object, WORDS("copyto", IN_ANY_CASE, local, object), NO_INPUT);
+}
+
+static Status
+promote(const char *staged, const char *object)
+{
+	return rclone_run("write", object, WORDS("moveto", IN_ANY_CASE, staged, object), NO_INPUT);
+}
+
+static Status
+write_object(const char *local, const char *object, const char *staged)
+{
+	char folder[FS_PATH_MAX];
+	uint64_t bytes;
+
+	(void) store_split(object, folder);
+	KV_TRY(listing_cover(folder));
+	if (!listing_find(object, &bytes))
+		return upload(local, object);
+	if (listing_is_staged(object)) /* it is the only copy, and must not be overwritten */
+		KV_TRY(promote(staged, object));
+	KV_TRY(ask_about(listing_base()));
+	if (!in_place)
+		return upload(local, object);
+	KV_TRY(upload(local, staged));
+	KV_TRY(promote(staged, object));
+	listing_drop(staged);
+	return ST_OK;
+}
+
+Status
+remote_replace(const char *local, const char *object)
+{
+	char staged[REMOTE_STAGED_MAX];
+	uint64_t bytes;
+	Status st;
+
+	KV_TRY(store_folder.size(local, &bytes));
+	st = write_object(local, object, remote_staged_name(object, staged));
+	if (st != ST_OK)
+		listing_end(); /* nobody knows which of the two objects are there now */
+	return st == ST_OK ? listing_note(object, bytes) : st;
+}
