@@ -78,11 +78,21 @@ uint8_t sketch_count(uint64_t hash);
 void sketch_halve(void);
 
 /* ---- limit_victims.c */
+#define WRITE_MARKS 16
+
+/* So many bytes had been admitted to a cache when the log ended there. */
+typedef struct WriteMark {
+	uint64_t admitted;
+	Lsn at;
+} WriteMark;
+
 typedef struct Victims {
 	KeyTable keys;
 	bool partial; /* the cache has further keys that may be evicted */
 	Buf order;
 	uint64_t draws;
+	WriteMark mark[WRITE_MARKS]; /* the oldest first. Keys that were written since then are new */
+	size_t marks;
 } Victims;
 
 typedef struct Victim {
@@ -95,6 +105,8 @@ typedef struct Victim {
 /* The key now has this entry. NULL: it has none. */
 KV_CHECK Status victims_note(Victims *v, Slice key, const Entry *e);
 bool victims_have_room(const Victims *v);
+/* Once in each step. `share` is the size that the cache may have. */
+void victims_note_writes(Victims *v, WriteMark now, uint64_t share);
 /* Appends the `wanted` least used keys of a sample to *out, each behind a u32 length. They leave the table. */
 KV_CHECK Status victims_draw(Victims *v, size_t wanted, uint64_t now_ms, Buf *out);
 void victims_free(Victims *v);

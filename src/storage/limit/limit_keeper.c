@@ -357,6 +357,7 @@ keep_limit(Keeper *k, Meter *m, uint64_t admitted)
 	atomic_store(&f->keys, m->sum.keys);
 	atomic_store(&f->settled, admitted);
 	atomic_store(&f->stamp, k->stamp);
+	victims_note_writes(&m->victims, (WriteMark){ admitted, k->at }, share);
 	if (!too_large || k->record.ops + VICTIMS_MAX > KV_BATCH_OPS_MAX)
 		return ST_OK;
 	KV_TRY(find_victims(k, m));

@@ -15,7 +15,10 @@
 #define SAMPLE_LEAST 256
 /* Memory is fetched so many keys before it is needed. */
 #define FETCH_AHEAD ((size_t) 8)
-#define VERSION_BITS 56
+#define VERSION_BITS 55
+#define NEW_RANK (UINT64_C(1) << 63)
+/* The keys of the latest writes, up to this part of a cache, are new. */
+#define NEW_PART 5
 /* It is larger than any table, and prime. So steps of this length meet no key twice. */
 #define STRIDE UINT64_C(2654435761)
 
@@ -54,13 +57,33 @@ victims_note(Victims *v, Slice key, const Entry *e)
 	return ST_OK;
 }
 
-/* Among keys that were read equally often, the one that was written first goes first. */
-static uint64_t
-rank_of(const Victim *k, uint64_t now_ms)
+void
+victims_note_writes(Victims *v, WriteMark now, uint64_t share)
 {
+	uint64_t span = share / NEW_PART;
+	size_t old = 0;
+
+	while (old < v->marks && now.admitted - v->mark[old].admitted > span)
+		old++;
+	v->marks -= old;
+	memmove(v->mark, v->mark + old, v->marks * sizeof *v->mark);
+	if (v->marks == 0 ||
+		(v->marks < WRITE_MARKS && now.admitted - v->mark[v->marks - 1].admitted > span / WRITE_MARKS))
+		v->mark[v->marks++] = now;
+}
+
+/*
+ * New keys go last. Otherwise those that were once read would stay for good, and no other key would live until its
+ * first read. Among keys that were read equally often, the one that was written first goes first.
+ */
+static uint64_t
+rank_of(const Victims *v, const Victim *k, uint64_t now_ms)
+{
+	bool is_new = v->marks > 0 && k->version >= v->mark[0].at;
+
 	if (k->expire_ms != 0 && k->expire_ms <= now_ms)
 		return 0;
-	return (uint64_t) sketch_count(k->hash) << VERSION_BITS | k->version;
+	return (is_new ? NEW_RANK : 0) | (uint64_t) sketch_count(k->hash) << VERSION_BITS | k->version;
 }
 
 static int
@@ -136,7 +159,7 @@ victims_draw(Victims *v, size_t wanted, uint64_t now_ms, Buf *out)
 			__builtin_prefetch(key_table_at(&v->keys, r[i + 2 * FETCH_AHEAD].index));
 			sketch_prefetch(((const Victim *) key_table_at(&v->keys, r[i + FETCH_AHEAD].index))->hash);
 		}
-		r[i].rank = rank_of(key_table_at(&v->keys, r[i].index), now_ms);
+		r[i].rank = rank_of(v, key_table_at(&v->keys, r[i].index), now_ms);
 		expired += r[i].rank == 0;
 	}
 	leaving = expired + wanted < n ? expired + wanted : n;
