@@ -22,7 +22,7 @@
 #include "cluster/resp_forward.h"
 #include "resp_join.h"
 #include "resp_multi.h"
-#include "commands/resp_pause.h"
+#include "resp_pause.h"
 #include "resp_roster.h"
 #include "cluster/resp_slot_guess.h"
 #include "resp_timing.h"

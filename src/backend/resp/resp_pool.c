@@ -7,7 +7,7 @@
 
 #include "cluster/resp_forward.h"
 #include "cluster/resp_length.h"
-#include "commands/resp_pause.h"
+#include "resp_pause.h"
 #include "common/config.h"
 #include "resp_commands.h"
 #include "resp_early.h"

@@ -16,7 +16,7 @@
 #include "pubsub/resp_feed.h"
 #include "cluster/resp_forward.h"
 #include "cluster/resp_older.h"
-#include "commands/resp_pause.h"
+#include "resp_pause.h"
 #include "resp_receipt.h"
 #include "resp_roster.h"
 
