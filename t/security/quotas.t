@@ -59,11 +59,12 @@ for my $round (1 .. 60) {
 }
 cmp_ok(size_of('twice:'), '<', 1.4 * QUOTA, 'nor does a key that several batches delete at once');
 
-must($r, [ qw(RPUSH low:a), ('v' x 1000) x 200 ], [ qw(SET low:old), 'v' x 1000 ]);
+must($r, [ qw(RPUSH low:a), ('v' x 1000) x 200 ], [ qw(SET low:old), 'v' x 1000 ], [qw(XADD low:s * f v)],
+	[qw(XGROUP CREATE low:s g 0)]);
 set_limit($r, 'low:', quota => QUOTA);
 size_of('low:');
 like(($r->ask($_))[0], qr/\A[^-]/, "$_->[0] works far above a quota that was lowered")
-	for [qw(LMOVE low:a low:b LEFT LEFT)], [qw(RENAME low:old low:new)];
+	for [qw(LMOVE low:a low:b LEFT LEFT)], [qw(RENAME low:old low:new)], [qw(XREADGROUP GROUP g c STREAMS low:s >)];
 
 set_limit($r, 'name:', quota => QUOTA);
 like(($r->ask([ 'RPUSH', 'name:' . 'n' x 16_000, ('e') x 500 ]))[0], qr/\A-OOM the quota/,

@@ -44,6 +44,7 @@ typedef struct Demand {
 typedef struct Room {
 	bool known, evicts;
 	uint64_t share, used, settled, admitted;
+	uint64_t base; /* the share, or the lowest size if the limit has always been above that */
 	uint64_t ceiling, lenient;
 } Room;
 
@@ -60,7 +61,8 @@ room_of(const SizeLimit *l, uint32_t generation)
 	r.evicts = l->kind == LIMIT_CACHE && !(r.known && atomic_load(&f->stuck));
 	r.admitted = atomic_load(&f->admitted);
 	r.ceiling = r.share;
-	r.lenient = (lowest > r.share ? lowest : r.share) + r.share / LENIENT_PART;
+	r.base = r.known && lowest > r.share ? lowest : r.share;
+	r.lenient = r.base + r.share / LENIENT_PART;
 	if (r.known ? r.evicts : walk_ms != 0 && walk_ms + WALK_PATIENCE_MS < clock_mono_ms())
 		r.ceiling += r.share / SLACK_PART;
 	return r;
@@ -305,7 +307,7 @@ judge_growth(Demand *d, const Room *r, bool divisible)
 		return ST_OK;
 	growth = (uint64_t) d->growth;
 	if (fits(d, r, growth) ||
-		((d->removes || d->consumes) && size_at_most(r) + growth <= r->share + r->share / SLACK_PART))
+		((d->removes || d->consumes) && size_at_most(r) + growth <= r->base + r->share / SLACK_PART))
 		return ST_OK;
 	if (!r->known)
 		return ST_BUSY;
