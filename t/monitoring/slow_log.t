@@ -20,6 +20,7 @@ use Kvd::Http;
 use Kvd::Pool;
 use Kvd::Proto qw(:all);
 use Kvd::Redis;
+use Kvd::Shards;
 use Kvd::StopPoint;
 use Kvd::Test;
 
@@ -156,6 +157,21 @@ say_why('conflicts, files and scripts');
 	is(value_of($loser->answer), 2, 'a transaction is repeated');
 	my ($append) = grep { $_->{command} eq 'APPEND' } entries();
 	cmp_ok($append->{conflicts_us}, '>', 0, '... and its first attempt counts as a conflict');
+}
+{
+	is($r->call(qw(HSETEX c:hash EX 9000 FIELDS 1 lasts 1)), 1, 'a deadline starts the reaper');
+	my $reaper = Kvd::Shards::hold($node, 'reaper');
+	is($r->call(qw(HSETEX c:hash PX 50 FIELDS 1 brief 1)), 1, 'a field gets a TTL');
+	my $now = sub { my $t = $r->call('TIME'); $t->[0] + $t->[1] / 1e6 };
+	my $over = $now->() + 0.1;
+	poll_until(sub { select undef, undef, undef, 0.05; $now->() > $over }, 30, 'the field to expire');
+	my $repeated = $kv->stats->{'transaction.repeated'};
+	is($r->call(qw(HSET c:hash brief 2)), 1, 'a command has it removed');
+	kill 'CONT', $reaper;
+	my $hset = poll_until(
+		sub { $r->call('PING'); (grep { $_->{command} eq 'HSET' && ($_->{key} // '') eq 'c:hash' } entries())[0] },
+		30, 'its entry');
+	is("$hset->{conflicts_us} " . $kv->stats->{'transaction.repeated'}, "0 $repeated", '... which is no conflict');
 }
 $kv->put('f:file', 'v' x 50_000);
 $kv->checkpoint;

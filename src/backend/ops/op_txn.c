@@ -367,6 +367,7 @@ typedef struct Run {
 	int late;        /* runs that were repeated because of any conflict */
 	RangeRuns ranges;
 	/* What the last run has left */
+	bool met_expiry; /* so it is repeated, which is no conflict */
 	uint64_t version;
 	Lsn inserted;   /* the position of its record, if that is not known to be applied; else 0 */
 	RecordId needs; /* its answer holds only if the log up to here is applied */
@@ -652,7 +653,8 @@ run_once(Client *c, Run *r, bool *again)
 	*again = t.spoilt || t.too_early;
 	if (*again)
 		st = ST_OK;
-	if (c->reading && c->snapshot.time_behind) { /* rule T3: what is over has to be over in the log, too */
+	r->met_expiry = c->reading && c->snapshot.time_behind;
+	if (r->met_expiry) { /* rule T3: what is over has to be over in the log, too */
 		st = op_advance_time(c);
 		*again = st == ST_OK;
 		r->ranges.time_advanced |= !range_check_is_empty(&t.walked);
@@ -719,10 +721,12 @@ run_all(Client *c, Run *r)
 	r->ranges.deadline_ns = r->deadline_ns;
 	for (int runs = 0; again && st == ST_OK && runs < TXN_RUNS_MAX; runs += !ranges_have_turn(&r->ranges)) {
 		c->out.len = mark;
-		count_transaction(runs > 0);
+		if (runs == 0 || !r->met_expiry)
+			count_transaction(runs > 0);
 		if (runs > 0) {
 			take_turn(c, r);
-			stopwatch_conflict();
+			if (!r->met_expiry)
+				stopwatch_conflict();
 			st = work_check(c);
 		}
 		if (st == ST_OK)
