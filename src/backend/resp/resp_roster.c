@@ -10,6 +10,7 @@
 #include "commands/resp_encodings.h"
 #include "resp_stats.h"
 #include "pubsub/resp_subscribe.h"
+#include "pubsub/resp_tracking.h"
 #include "commands/resp_time.h"
 #include "storage/wait.h"
 
@@ -88,6 +89,10 @@ resp_roster_enter(const RespClient *k)
 	for (int kind = 0; kind < SUBSCRIPTION_KINDS; kind++)
 		c->subscriptions[kind] = (uint32_t) resp_subscriptions(k, (SubscriptionKind) kind);
 	c->tracks = k->tracking != NULL;
+	c->bcasts = c->tracks && k->tracking->o.bcast;
+	c->redirect = c->tracks ? k->tracking->o.redirect : 0;
+	c->monitors = k->monitors;
+	c->no_touch = k->no_touch;
 	c->listens = k->client.subscribed;
 	atomic_store(&s->id, c->id);
 }
@@ -144,13 +149,20 @@ resp_roster_unblock(const ConnectionView *v, RespBlocked how)
 	return true;
 }
 
-int
-resp_roster_count_blocked(void)
+RespCensus
+resp_roster_census(void)
 {
-	int n = 0;
+	RespCensus n = { 0 };
+	RespCard c;
 
-	for (int i = 0, seats = seats_high_water(); i < seats; i++)
-		n += atomic_load(&all[i].blocked) == blocked_word(seat_client(i), BLOCKED);
+	for (int i = 0, seats = seats_high_water(); i < seats; i++) {
+		n.blocked += atomic_load(&all[i].blocked) == blocked_word(seat_client(i), BLOCKED);
+		if (!resp_roster_read(i, &c))
+			continue;
+		n.tracking += c.tracks;
+		n.subscribed += resp_card_subscribes(&c);
+		n.watching += c.watched > 0;
+	}
 	return n;
 }
 

@@ -17,7 +17,9 @@ typedef struct RespCard {
 	int database, version;
 	int queued, watched; /* commands after MULTI, -1 outside of one; keys of WATCH */
 	uint32_t subscriptions[SUBSCRIPTION_KINDS];
-	bool tracks;  /* CLIENT TRACKING */
+	uint64_t redirect;   /* of CLIENT TRACKING; 0: none */
+	bool tracks, bcasts; /* CLIENT TRACKING, and its BCAST */
+	bool monitors, no_touch;
 	bool listens; /* its backend can be woken to send something */
 	bool blocked; /* it waits in a blocking command */
 } RespCard;
@@ -37,7 +39,11 @@ typedef enum RespBlocked { NOT_BLOCKED, BLOCKED, UNBLOCKED_TIMEOUT, UNBLOCKED_ER
 RespBlocked resp_roster_blocked(void);
 /* CLIENT UNBLOCK. False: this connection is not blocked. */
 bool resp_roster_unblock(const ConnectionView *v, RespBlocked how);
-int resp_roster_count_blocked(void);
+/* For INFO: how many clients are in each state. */
+typedef struct RespCensus {
+	int blocked, tracking, subscribed, watching;
+} RespCensus;
+RespCensus resp_roster_census(void);
 /* The client that is served has run a script or a function for a while, or does not any more. */
 typedef enum RespRunning { RUNS_NOTHING, RUNS_SCRIPT, RUNS_FUNCTION, RUN_IS_KILLED } RespRunning;
 void resp_roster_set_running(RespRunning what);

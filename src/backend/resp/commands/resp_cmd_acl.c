@@ -274,6 +274,11 @@ put_number_field(RespClient *k, const char *field, uint64_t n)
 	return resp_int(k, (int64_t) n);
 }
 
+/* These numbers of a refused client are not kept. redis-py fails if its client-info lacks one of them. */
+#define NOT_KEPT                                                                                             \
+	"id=-1 age=-1 idle=-1 db=-1 sub=-1 psub=-1 multi=-1 qbuf=-1 qbuf-free=-1 argv-mem=-1 obl=-1 oll=-1 "     \
+	"omem=-1 tot-mem=-1"
+
 static Status
 put_refusal(RespClient *k, const Refusal *r)
 {
@@ -281,12 +286,12 @@ put_refusal(RespClient *k, const Refusal *r)
 										   [REFUSED_KEY] = "key",
 										   [REFUSED_CHANNEL] = "channel",
 										   [REFUSED_LOGIN] = "auth" };
-	char address[USER_NETWORK_TEXT] = "", client[USER_NETWORK_TEXT + 8];
+	char address[USER_NETWORK_TEXT] = "", client[USER_NETWORK_TEXT + 8 + sizeof NOT_KEPT];
 	uint64_t now = clock_wall_ms();
 
 	if (r->from.family != 0)
 		user_network_text(&r->from, address);
-	snprintf(client, sizeof client, "addr=%.*s", (int) strcspn(address, "/"), address);
+	snprintf(client, sizeof client, "addr=%.*s " NOT_KEPT, (int) strcspn(address, "/"), address);
 	KV_TRY(resp_map(k, 9));
 	KV_TRY(put_number_field(k, "count", r->count));
 	KV_TRY(put_text_field(k, "reason", reasons[r->reason]));

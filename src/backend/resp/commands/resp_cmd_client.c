@@ -8,6 +8,7 @@
 #include "resp_answer.h"
 #include "resp_commands.h"
 #include "resp_roster.h"
+#include "resp_version.h"
 #include "resp_word.h"
 
 static Status
@@ -95,34 +96,64 @@ put_state(const RespCard *c, Buf *b)
 	const uint32_t *n = c->subscriptions;
 	char flags[8];
 
-	snprintf(flags, sizeof flags, "%s%s%s%s", resp_card_subscribes(c) ? "P" : "", c->queued >= 0 ? "x" : "",
-			 c->blocked ? "b" : "", c->tracks ? "t" : "");
-	return buf_printf(b, " flags=%s db=%d sub=%u psub=%u ssub=%u multi=%d watch=%d",
-					  flags[0] != '\0' ? flags : "N", c->database, n[TO_CHANNEL], n[TO_PATTERN],
-					  n[TO_SHARD_CHANNEL], c->queued, c->watched);
+	snprintf(flags, sizeof flags, "%s%s%s%s%s%s%s", c->monitors ? "O" : "",
+			 resp_card_subscribes(c) ? "P" : "", c->queued >= 0 ? "x" : "", c->blocked ? "b" : "",
+			 c->tracks ? "t" : "", c->bcasts ? "B" : "", c->no_touch ? "T" : "");
+	return buf_printf(b, " flags=%s db=%d sub=%u psub=%u ssub=%u multi=%d", flags[0] != '\0' ? flags : "N",
+					  c->database, n[TO_CHANNEL], n[TO_PATTERN], n[TO_SHARD_CHANNEL], c->queued);
 }
 
-/* One line of name=value. CLIENT INFO has no own_fields: some libraries refuse fields that Redis lacks. */
+/* Only a connection's own process sees its buffers. All answers are in one, so Redis' list of further ones is empty. */
 static Status
-put_line(const ConnectionView *v, const RespCard *c, bool own_fields, Buf *b)
+put_buffers(const Client *c, const RespRequest *r, Buf *b)
+{
+	size_t arguments = 0;
+
+	for (int i = 0; i < r->n; i++)
+		arguments += r->arg[i].len;
+	return buf_printf(b, " qbuf=%zu qbuf-free=%zu argv-mem=%zu obl=%zu oll=0 omem=0 tot-mem=%zu", c->in.len,
+					  c->in.cap - c->in.len, arguments, c->out.len, c->in.cap + c->out.cap);
+}
+
+static Status
+put_beyond_redis(const ConnectionView *v, Buf *b)
 {
 	const Activity *a = &v->is;
+
+	return buf_printf(b, " tot-net-in=%llu tot-net-out=%llu tot-cmds=%llu protocol=%s waits-for=%s pid=%u",
+					  (unsigned long long) a->bytes_in, (unsigned long long) a->bytes_out,
+					  (unsigned long long) a->requests, a->protocol != NULL ? a->protocol : "",
+					  waits_for_word(a->waits_for), v->pid);
+}
+
+/*
+ * One line of name=value. Libraries parse that of CLIENT INFO strictly: some need the buffers, and others refuse a
+ * field that this version of Redis lacks. `own` and `r` are the client and the request of CLIENT INFO, or NULL.
+ */
+static Status
+put_line(const ConnectionView *v, const RespCard *c, const Client *own, const RespRequest *r, Buf *b)
+{
+	const Activity *a = &v->is;
+	bool newer = own == NULL || !resp_as_7_0();
 
 	KV_TRY(buf_printf(b, "id=%llu addr=%s", (unsigned long long) a->id, a->address));
 	KV_TRY(put_word(b, "name", a->text[ACTIVITY_NAME]));
 	KV_TRY(buf_printf(b, " laddr=%s age=%llu idle=%llu", a->local_address,
 					  (unsigned long long) v->age_ms / 1000, (unsigned long long) v->idle_ms / 1000));
 	KV_TRY(put_state(c, b));
+	if (newer)
+		KV_TRY(buf_printf(b, " watch=%d", c->watched));
+	if (own != NULL)
+		KV_TRY(put_buffers(own, r, b));
 	KV_TRY(put_word(b, "cmd", v->command[0] != '\0' ? v->command : "NULL"));
-	KV_TRY(put_word(b, "lib-name", a->text[ACTIVITY_LIBRARY]));
-	KV_TRY(put_word(b, "lib-ver", a->text[ACTIVITY_LIBRARY_VERSION]));
-	KV_TRY(buf_printf(b, " tot-net-in=%llu tot-net-out=%llu tot-cmds=%llu", (unsigned long long) a->bytes_in,
-					  (unsigned long long) a->bytes_out, (unsigned long long) a->requests));
-	if (own_fields)
-		KV_TRY(buf_printf(b, " protocol=%s waits-for=%s pid=%u", a->protocol != NULL ? a->protocol : "",
-						  waits_for_word(a->waits_for), v->pid));
+	if (newer) {
+		KV_TRY(put_word(b, "lib-name", a->text[ACTIVITY_LIBRARY]));
+		KV_TRY(put_word(b, "lib-ver", a->text[ACTIVITY_LIBRARY_VERSION]));
+	}
+	if (own == NULL)
+		KV_TRY(put_beyond_redis(v, b));
 	KV_TRY(put_word(b, "user", connection_user(v)));
-	return buf_printf(b, " resp=%d\n", c->version);
+	return buf_printf(b, " redir=%lld resp=%d\n", c->tracks ? (long long) c->redirect : -1, c->version);
 }
 
 static Status
@@ -140,12 +171,19 @@ cmd_client_info(RespClient *k, const RespRequest *r)
 	ConnectionView v;
 	RespCard c;
 
-	(void) r;
 	resp_roster_enter(k);
 	if (my_seat < 0 || !activity_read(my_seat, &v))
 		return resp_error(k, "ERR this connection is not in the list, which is full (max_connections)");
 	c = card_of(&v);
-	return answer_lines(k, put_line(&v, &c, false, &b), &b);
+	return answer_lines(k, put_line(&v, &c, &k->client, r, &b), &b);
+}
+
+/* No connection has one of the types for replication, because that has its own port. */
+static bool
+is_a_type(Slice word)
+{
+	return resp_is_word(word, "normal") || resp_is_word(word, "pubsub") || resp_is_word(word, "master") ||
+		   resp_is_word(word, "replica") || resp_is_word(word, "slave");
 }
 
 static bool
@@ -180,7 +218,7 @@ list_one(void *arg, const ConnectionView *v)
 
 	if ((l->by_id && !listed(v, l->request)) || (l->by_type && !is_of_type(&c, l->request->arg[3])))
 		return ST_OK;
-	return put_line(v, &c, true, &l->lines);
+	return put_line(v, &c, NULL, NULL, &l->lines);
 }
 
 static Status
@@ -189,9 +227,15 @@ cmd_client_list(RespClient *k, const RespRequest *r)
 	Listing l = { .request = r,
 				  .by_id = r->n > 3 && resp_is_word(r->arg[2], "id"),
 				  .by_type = r->n == 4 && resp_is_word(r->arg[2], "type") };
+	int64_t id;
 
 	if (r->n > 2 && !l.by_id && !l.by_type)
 		return resp_error(k, "ERR syntax error");
+	if (l.by_type && !is_a_type(r->arg[3]))
+		return resp_error(k, "ERR Unknown client type '%.*s'", RESP_SHOWN(r->arg[3]));
+	for (int i = 3; l.by_id && i < r->n; i++)
+		if (!integer_parse(r->arg[i], &id))
+			return resp_error(k, "ERR Invalid client ID");
 	resp_roster_enter(k);
 	op_end_read(&k->client);
 	return answer_lines(k, op_connections(r->command->name, list_one, &l), &l.lines);
@@ -227,7 +271,7 @@ take_option(Slice name, Slice value, Victims *v)
 		return v->skip_me || resp_is_word(value, "no");
 	}
 	v->type = value;
-	return resp_is_word(name, "type") && (resp_is_word(value, "normal") || resp_is_word(value, "pubsub"));
+	return resp_is_word(name, "type") && is_a_type(value);
 }
 
 static bool

@@ -106,10 +106,14 @@ put_server(Buf *b, const Figures *f)
 static Status
 put_clients(Buf *b, const Figures *f)
 {
+	RespCensus n = resp_roster_census();
+
 	(void) f;
-	return buf_printf(b, "connected_clients:%d\r\nmaxclients:%lld\r\nblocked_clients:%d\r\n",
+	return buf_printf(b,
+					  "connected_clients:%d\r\nmaxclients:%lld\r\nblocked_clients:%d\r\n"
+					  "tracking_clients:%d\r\npubsub_clients:%d\r\nwatching_clients:%d\r\n",
 					  procslot_count_duty(DUTY_SERVING) + pool_connections(),
-					  (long long) config.max_connections, resp_roster_count_blocked());
+					  (long long) config.max_connections, n.blocked, n.tracking, n.subscribed, n.watching);
 }
 
 static Status

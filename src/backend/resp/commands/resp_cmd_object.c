@@ -26,6 +26,7 @@ cmd_client_no_touch(RespClient *k, const RespRequest *r)
 	if (!resp_is_word(r->arg[2], "on") && !resp_is_word(r->arg[2], "off"))
 		return resp_error(k, "ERR syntax error");
 	k->no_touch = resp_is_word(r->arg[2], "on");
+	k->entered = false;
 	key_use_ignore(k->no_touch);
 	return resp_ok(k);
 }
