@@ -16,7 +16,7 @@ my $missing = Kvd::Browser->missing;
 plan skip_all => $missing if $missing;
 my $node = Kvd::Test->new('main')->init->start;
 my $r = Kvd::Redis->new($node->port);
-my $page = Kvd::Browser->new;
+my $page = Kvd::Browser->new(width => 390);
 
 sub shows
 {
@@ -36,5 +36,6 @@ $r->call('GET', "<b>\xff$_") for qw(100 100 100 none);
 shows('#limit-list', qr/<b>\\xff 0 cache 64\S* kB \d\S* kB \(\d+ %\) $cache->{keys} 3 75 % $cache->{evicted} 0/,
 	'a cache has its size, hits and evictions');
 shows('#limit-list', qr/\(all keys\) 2 quota 1\S* GB/, 'a quota of a database');
+cmp_ok($page->run('document.documentElement.scrollWidth'), '<=', 390, 'the page fits a phone');
 
 done_testing;
