@@ -28,8 +28,10 @@ sub answers { my ($client, $n) = @_; return join '', map { $client->answer =~ s/
 
 my $node = Kvd::Paths::start($Kvd::Paths::POOLED, Kvd::Test->new('pooled')->init);
 my ($admin, $reader, $writer, $queuer, $watcher) = map { Kvd::Redis->new($node->port) } 1 .. 5;
-$_->call(qw(SET n 0)) for ($writer, $reader) x 3;
-ok(Kvd::Paths::counters($node->client)->{pool}, 'the pool serves the clients');
+ok(poll_until(sub {
+	$_->call(qw(SET n 0)) for ($writer, $reader) x 3;
+	return Kvd::Paths::counters($node->client)->{pool};
+}, 60, 'the pool'), 'the pool serves the clients');
 $queuer->ask(['MULTI'], [qw(INCR queued)]);
 
 is($admin->call(qw(CLIENT PAUSE), HOUR_MS, 'WRITE'), 'OK', 'a pause of writes');
