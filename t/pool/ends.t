@@ -69,8 +69,8 @@ for my $mode (qw(smart fast)) {
 	post($reader, [qw(GETSET large small)]) if $mode eq 'smart';
 	$idle->is_quiet for 1, 2;
 	$node->signal($mode eq 'smart' ? 'TERM' : 'INT');
-	unlink $delay;
 	is($writer->answer, "+OK\r\n", "a $mode stop lets a write that is under way have its answer");
+	unlink $delay; # no earlier: the sync may not have begun, and would then race with the stop
 	like(eval { $writer->answer } // $@, qr/\A-LOADING .*shutting down|\A\+OK/, '... and answers the next one');
 	ok(is_closed($idle), '... and closes an idle connection without a word');
 	is(length($reader->answer), 700_011, '... and sends all of a large answer') if $mode eq 'smart';
