@@ -58,6 +58,7 @@ sub check_node
 		DEL => sub { $reader->call('DEL', $_[0]) && $_[0] },
 		HTTP => sub { Kvd::Http->new($node->port)->ask(GET => "/v1/kv/$_[0]")->{body} },
 		"etcd's API" => sub { $etcd->call('kv/range', { key => $_[0] })->{kvs}[0]{value} },
+		'a deletion in steps' => sub { $binary->delete_range(start => $_[0], end => "$_[0]\0")->{deleted} && $_[0] },
 		'the binary protocol' => sub { $binary->get($_[0])->{value} });
 	my $serial = 0;
 	for my $how (sort keys %sees) {
