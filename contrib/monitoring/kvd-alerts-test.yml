@@ -217,6 +217,22 @@ tests:
               summary: db1 has used 80% of metadata_size
               description: Writing stops when the list of tables no longer fits.
 
+  - name: limits
+    interval: 1m
+    input_series:
+      - { series: 'kvd_limit_refusals_total{job="kvd", cluster="main", instance="db1", limit="0:a:"}', values: '0x9 5x20' }
+      - { series: 'kvd_limit_refusals_total{job="kvd", cluster="main", instance="db1", limit="0:b:"}', values: '7x30' }
+    alert_rule_test:
+      - { alertname: KvdLimitRefuses, eval_time: 9m }
+      - alertname: KvdLimitRefuses
+        eval_time: 11m
+        exp_alerts:
+          - exp_labels: { severity: warning, job: kvd, cluster: main, limit: '0:a:' }
+            exp_annotations:
+              summary: 'The size limit "0:a:" of cluster "main" refuses writes'
+              description: A quota is full, or a cache cannot make room. Other keys are not affected.
+      - { alertname: KvdLimitRefuses, eval_time: 20m }
+
   - name: errors
     interval: 1m
     input_series:

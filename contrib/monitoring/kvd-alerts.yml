@@ -134,6 +134,13 @@ groups:
           summary: '{{ $labels.instance }} will refuse writes within 4 hours'
           description: That is when its disk is full, if it goes on filling as in the last hour.
 
+      - alert: KvdLimitRefuses
+        expr: sum by (job, cluster, limit) (increase(kvd_limit_refusals_total[5m])) > 0
+        labels: { severity: warning }
+        annotations:
+          summary: 'The size limit "{{ $labels.limit }}" of cluster "{{ $labels.cluster }}" refuses writes'
+          description: A quota is full, or a cache cannot make room. Other keys are not affected.
+
       - alert: KvdMetadataFull
         expr: kvd_metadata_used_bytes / kvd_metadata_size_bytes > 0.75
         for: 10m

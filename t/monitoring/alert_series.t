@@ -100,6 +100,11 @@ subtest 'one node' => sub {
 		return value($node, 'kvd_disk_free_bytes') != $free;
 	}, 60), 'writes: kvd_disk_free_bytes');
 
+	is($node->kvctl(qw(limit set quota: --quota 64kB))->{code}, 0, 'a quota is set');
+	moves($node, 'a write beyond it',
+		sub { poll_until(sub { $c->put('quota:a', 'v' x 100_000)->{status} eq 'NO_SPACE' }, 60, 'a refusal') },
+		'kvd_limit_refusals_total');
+
 	moves($node, 'a crash', sub { $node->kill9('walwriter') }, 'kvd_restarts_total');
 	$node->wait_ready;
 	moves($node, 'a full disk', sub { $node->kvctl(qw(config set disk_reserve 1000TB)) },

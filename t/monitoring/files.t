@@ -29,6 +29,8 @@ is($_->{status}, 'OK', 'a request') for $c->put('k', 'v'), $c->get('k'), $c->mge
 	$c->delete('k');
 $cluster->wait_for(sub { grep {/^kvd_replication_lag_seconds/} keys %{ metrics($leader->{client_port}) } }, 60,
 	'the lag of the other node');
+$cluster->wait_for(sub { $leader->kvctl(qw(limit set k --cache 1MB))->{code} == 0 }, 60, 'a cache');
+$cluster->wait_for(sub { grep {/^kvd_limit_used_bytes/} keys %{ metrics($leader->{client_port}) } }, 60, 'its size');
 my %there = (up => {}); # Prometheus makes that one
 for my $sample (map { keys %{ metrics($_->{client_port}) } } $cluster->nodes) {
 	my ($name, $labels) = $sample =~ /\A(\w+)(?:\{(.*)\})?\z/s;

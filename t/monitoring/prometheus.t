@@ -64,6 +64,7 @@ for my $panel (@{ $json->decode(slurp("$files/kvd-dashboard.json"))->{panels} })
 		@{ $panel->{targets} || [] };
 }
 cmp_ok(scalar @panels, '>', 30, 'there are panels');
+$cluster->wait_for(sub { $leader->kvctl(qw(limit set k --cache 100MB))->{code} == 0 }, 60, 'a cache');
 my $n = 0;
 my $archive = start_command({}, kvd_bin('kvctl'), '-p', $leader->port, 'archive', "$dir/backups");
 $cluster->wait_for(sub {
