@@ -141,6 +141,13 @@ for my $case ([ {}, $mixed . $later, "$in_snapshot renamed h json bits", 'first 
 }
 answers({ 'HGETALL persisted' => 'f v', 'HPEXPIRETIME valkey FIELDS 1 f' => LATER }, 'fields have their deadlines');
 
+say_why('The deadlines in the payload of a RESTORE have passed, but Redis has renewed some in time.');
+my $timed = payload("\x16\3" . join('', map { rdb_string($_) x 2 . pack 'Q<', 1000 } qw(a b c)), 80);
+is(import_bytes(commands([ qw(RESTORE h), LATER, $timed, 'ABSTTL' ], 'HPERSIST h FIELDS 1 a',
+	'HPEXPIREAT h ' . LATER . ' FIELDS 1 b')), "0 1\n", 'the hash is imported');
+answers({ 'HPEXPIRETIME h FIELDS 3 a b c' => '-1 ' . LATER . ' -2', 'HMGET h a b' => 'a b', 'PEXPIRETIME h' => LATER },
+	'... with these fields, and with its own deadline');
+
 say_why('Commands as Redis 8.8 and Valkey 9.1 forward them. The answers are those of Redis 8.8.');
 is(import_bytes(commands('SET a 1', 'SET b 1', 'DELEX a', 'DELEX b IFEQ 1')) . keys_here(), "0 0\n", 'DELEX is DEL');
 my @entries = map {"XADD s 1-$_ a b"} 1 .. 8;

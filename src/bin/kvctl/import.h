@@ -124,6 +124,8 @@ int import_place(const Import *m, Slice key);
 void import_tell(const Import *m, const char *fmt, ...) KV_PRINTF(2, 3);
 #define import_warn(m, ...) ((m)->checked ? (void) 0 : import_tell(m, __VA_ARGS__))
 KV_CHECK Status import_check_payload(Import *m, Slice key, Slice payload);
+/* Visits the fields of a DUMP payload, if it has a hash. */
+KV_CHECK Status import_visit_fields(Slice payload, ItemVisit visit, void *arg);
 KeyTable *import_left_out(Import *m, int here);
 /*
  * kvd cannot take a key, for the cause in status_detail(). Without Import.skips this reports it, and nothing more is

@@ -238,6 +238,22 @@ import_check_payload(Import *m, Slice key, Slice payload)
 	return st == ST_OK ? k.refusal : st;
 }
 
+Status
+import_visit_fields(Slice payload, ItemVisit visit, void *arg)
+{
+	CollectionType type = TYPE_NONE;
+	uint8_t encoding = 0;
+	RdbReader r;
+	Status st = open_payload(&r, payload, &encoding);
+
+	if (st == ST_OK)
+		st = rdb_type_of(encoding, &type);
+	if (st == ST_OK && type == TYPE_HASH)
+		st = rdb_read_value(&r, encoding, visit, arg);
+	rdb_reader_free(&r);
+	return st;
+}
+
 /* ---- all records */
 
 /* A first pass loads an empty text. kvd refuses that in any case, but first says whether it takes any library. */

@@ -167,14 +167,47 @@ check_bitfield(Replay *r, Slice *word, size_t n)
 	return replay_write(r, word, n);
 }
 
+typedef struct RestoredHash {
+	Replay *replay;
+	Slice key;
+	bool has_deferred;
+} RestoredHash;
+
+/* The deadlines in a payload are not deferred, and may have passed. So such a field is written again. */
+static Status
+defer_field(void *arg, const Item *field)
+{
+	RestoredHash *h = arg;
+	char room[INTEGER_TEXT_MAX];
+
+	if (field->kind != ITEM_TIMED_FIELD || deadline_deferred((int64_t) field->time_ms) == field->time_ms)
+		return ST_OK;
+	h->has_deferred = true;
+	return replay_write(h->replay,
+						(Slice[]){ slice_str("HSETEX"), h->key, slice_str("PXAT"),
+								   slice_of(room, integer_format_u64(field->time_ms, room)),
+								   slice_str("FIELDS"), slice_str("1"), field->member, field->value },
+						8);
+}
+
 /* RESTORE key ttl payload. A node of a cluster gets a key that moves to it as RESTORE-ASKING. */
 static Status
 translate_restore(Replay *r, Slice *word, size_t n)
 {
+	RestoredHash hash = { r, word[1], false };
+	bool absolute = false;
+
 	if (r->import->checks)
 		KV_TRY(import_check_payload(r->import, word[1], word[3]));
 	word[0] = slice_str("RESTORE");
-	return replay_write(r, word, n);
+	KV_TRY(replay_write(r, word, n));
+	KV_TRY(import_visit_fields(word[3], defer_field, &hash));
+	if (!hash.has_deferred || word_is(word[2], "0"))
+		return ST_OK;
+	/* If all fields had expired, the hash is a new one. */
+	for (size_t i = 4; i < n; i++)
+		absolute |= word_is(word[i], "absttl");
+	return replay_write(r, (Slice[]){ slice_str(absolute ? "PEXPIREAT" : "PEXPIRE"), word[1], word[2] }, 3);
 }
 
 /* For each byte: the bits of the first source, those that any other has, and those that several have. */
