@@ -222,10 +222,12 @@ say_why('An expired field does not come back from a copy, not even until the rea
 
 for my $peer (@Kvd::Redis::NEWER) {
 SKIP: {
-		my $port = start_redis($peer, qw(--repl-diskless-sync-delay 0)) // skip "$peer is not installed", 3;
+		my $port = start_redis($peer, qw(--repl-diskless-sync-delay 0)) // skip "$peer is not installed", 4;
 		my ($redis, $said) = (Kvd::Redis->new($port), test_dir() . "/follow.$peer");
-		must($r, ['FLUSHALL'], [qw(HSET s plain 1)], [ qw(HSETEX s PXAT), LATER, qw(FIELDS 1 a 1) ]);
+		must($r, ['FLUSHALL'], [qw(HSET s plain 1)], [ qw(HSETEX s PXAT), LATER, qw(FIELDS 1 a 1) ],
+			[ qw(HSETEX far PXAT), 1 << 50, qw(FIELDS 1 a 1) ]);
 		output_of($node, 'export', "redis://127.0.0.1:$port");
+		cmp_ok($redis->call(qw(HPTTL far FIELDS 1 a))->[0], '>', 1 << 45, "$peer gets one that Redis would refuse");
 		cmp_ok(abs($redis->call(qw(HPEXPIRETIME s FIELDS 1 a))->[0] - LATER), '<', 60_000, "$peer gets a deadline");
 		must($r, ['FLUSHALL']);
 		must($redis, [ qw(HSETEX large PXAT), LATER, 'FIELDS', 3000, map { ("f$_", $_) } 1 .. 3000 ]);
@@ -240,6 +242,14 @@ SKIP: {
 			[ qw(HPEXPIRETIME large FIELDS 3000), map {"f$_"} 1 .. 3000 ]);
 		is_deeply([ $r->ask(@reads) ], [ $redis->ask(@reads) ], '... and has the same deadlines');
 	}
+}
+
+SKIP: {
+	my $port = start_redis() // skip 'Redis 7.0 is not installed', 2;
+	must($r, ['FLUSHALL'], [ qw(HSETEX s PXAT), LATER, qw(FIELDS 1 a 1) ]);
+	my $export = $node->kvctl('export', "redis://127.0.0.1:$port");
+	like("$export->{code} $export->{err}", qr/\A4 .*key "s": .*need Redis 7\.4/, 'an export into Redis 7.0 fails');
+	is(Kvd::Redis->new($port)->call('DBSIZE'), 0, '... and leaves no field there without its TTL');
 }
 
 say_why('A user who may only read has expired fields removed, too.');

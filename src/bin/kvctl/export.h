@@ -50,7 +50,8 @@ struct Export {
 	size_t n_words; /* of these */
 	Buf unanswered; /* the key of each command that waits for its answer, after its length */
 	bool has_sent;
-	uint64_t evicted; /* by Redis, before the export */
+	bool takes_deadlines; /* of fields: it has shown that */
+	uint64_t evicted;     /* by Redis, before the export */
 };
 
 #endif

@@ -11,6 +11,8 @@
 #define SEND_BYTES (256u << 10)
 #define COMMAND_WORDS 1024
 #define RESTORE_MAX ((size_t) 512 << 20) /* Redis' default of proto-max-bulk-len */
+/* Redis refuses a field's deadline from 2^46 ms on. A day is left for the way there, and for its clock. */
+#define FIELD_DEADLINE_LAST ((UINT64_C(1) << 46) - 86400000)
 
 static Status
 explain(Slice error, Status st)
@@ -139,6 +141,24 @@ ttl_text(uint64_t expire_ms, char room[INTEGER_TEXT_MAX])
 	return slice_of(room, integer_format(expire_ms > now ? (int64_t) (expire_ms - now) : 1, room));
 }
 
+/* REQUIRES: the key was just deleted. An older server must get none of its fields, because they would stay forever. */
+static Status
+try_deadlines(Export *e)
+{
+	const Slice word[] = { slice_str("HPEXPIRE"), e->key.name,    slice_str("1"),
+						   slice_str("FIELDS"),   slice_str("1"), slice_str("") };
+	RedisValue v;
+	Status st;
+
+	KV_TRY(take_answers(e));
+	KV_TRY(redis_put_command(&e->server.out, word, 6));
+	st = source_expect(&e->server, &v, NULL);
+	e->takes_deadlines = st == ST_OK;
+	if (st == ST_BAD_REQUEST && slice_has_prefix(v.text, slice_str("ERR unknown command")))
+		st = status_fail(st, "its fields have TTLs, which need Redis 7.4 or Valkey 9");
+	return st == ST_BAD_REQUEST ? name_key(e->key.name, st) : st;
+}
+
 static Status
 begin_key(Export *e)
 {
@@ -147,8 +167,10 @@ begin_key(Export *e)
 	if (e->key.type == TYPE_NONE)
 		return ST_OK;
 	buf_clear(&e->writer.out);
-	return e->key.type == TYPE_STREAM ? rdb_write_begin(&e->writer, TYPE_STREAM, e->key.count)
-									  : add_command(e, e->key.name, word, 2);
+	if (e->key.type == TYPE_STREAM)
+		return rdb_write_begin(&e->writer, TYPE_STREAM, e->key.count);
+	KV_TRY(add_command(e, e->key.name, word, 2));
+	return e->key.has_deadlines && !e->takes_deadlines ? try_deadlines(e) : ST_OK;
 }
 
 static Status
@@ -191,7 +213,8 @@ static Status
 expire_field(Export *e, const Item *field)
 {
 	char room[INTEGER_TEXT_MAX];
-	const Slice word[] = { slice_str("HPEXPIRE"), e->key.name,    ttl_text(field->time_ms, room),
+	uint64_t deadline = min_u64(field->time_ms, FIELD_DEADLINE_LAST);
+	const Slice word[] = { slice_str("HPEXPIRE"), e->key.name,    ttl_text(deadline, room),
 						   slice_str("FIELDS"),   slice_str("1"), field->member };
 
 	KV_TRY(add_elements(e));
