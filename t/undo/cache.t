@@ -24,5 +24,15 @@ is("$restore->{code} $restore->{out}", "0 301\n", 'all keys are restored') or di
 is($r->call(qw(GET job)), 'x', '... also the one behind the cache');
 cmp_ok(settled_limit($r, 'c:')->{evicted}, '>=', 200, 'the cache has evicted what does not fit');
 
+say_why('The room that was made for a restore is not made again, which would evict what has come back.');
+for my $round (1 .. 5) {
+	must($r, ['FLUSHALL']);
+	fill_prefix($r, 'c:', 1, 95, 1000);
+	$version = $node->client->put('job', $round)->{version};
+	must($r, ['FLUSHALL']);
+	$restore = $node->kvctl('restore', '--at', $version, '--missing');
+	is("$restore->{code} " . settled_limit($r, 'c:')->{keys}, '0 95', "keys that fit stay, round $round");
+}
+
 is($node->stop, 0, 'stops');
 done_testing;

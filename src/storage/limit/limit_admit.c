@@ -364,7 +364,7 @@ static Status
 admit(Demand *d, bool divisible, uint64_t stamp)
 {
 	const Submission *s = d->record;
-	uint64_t deadline_ms = 0, nap_us = NAP_US, own;
+	uint64_t deadline_ms = 0, nap_us = NAP_US, wanted;
 	Status st;
 
 	d->ticket = atomic_load(&limit_figures(d->limit)->admitted);
@@ -385,9 +385,10 @@ admit(Demand *d, bool divisible, uint64_t stamp)
 		if (size_limits() != d->table || limit_stamp(s->generation) != stamp)
 			return ST_WRONG_SHARD;
 	}
-	own = (uint64_t) d->growth;
-	if (deadline_ms != 0)
-		(void) atomic_compare_exchange_strong(&limit_figures(d->limit)->wanted, &own, 0);
+	/* An earlier try of this write may have asked for the room. Another writer that still waits asks again. */
+	wanted = atomic_load(&limit_figures(d->limit)->wanted);
+	if (wanted != 0 && wanted <= d->bytes)
+		(void) atomic_compare_exchange_strong(&limit_figures(d->limit)->wanted, &wanted, 0);
 	return st;
 }
 
