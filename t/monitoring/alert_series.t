@@ -76,8 +76,14 @@ subtest 'one node' => sub {
 
 	my $old = $c->put('k1', 'old')->{version};
 	my $watch = Kvd::Watch->start($node->client, prefix => 'k');
-	moves($node, 'a notifier that stands still',
-		sub { $held = Kvd::Shards::hold($node, 'notifier'); $c->put('k1', 'new') }, 'kvd_notifier_lag_bytes');
+	# It has no lag before it has noticed the watch. The write is larger than any lag that it has had by itself.
+	my $lags = sub {
+		kill 'CONT', $held if $held;
+		$held = Kvd::Shards::hold($node, 'notifier');
+		$c->put('unwatched', 'v' x 100_000);
+		return value($node, 'kvd_notifier_lag_bytes') > 50_000;
+	};
+	moves($node, 'a notifier that stands still', sub { poll_until($lags, 60, 'a lag') }, 'kvd_notifier_lag_bytes');
 	kill 'CONT', $held;
 	$c->put('k1', 'newest');
 	$c->compact(0);
