@@ -15,7 +15,7 @@ use POSIX ();
 use Kvd::Test;
 use Kvd::Redis;
 
-my $node = Kvd::Test->new('main')->init->start;
+my $node = Kvd::Test->new('main')->init(answering_as('redis7'))->start;
 my $c = Kvd::Redis->new($node->port);
 my $other = Kvd::Redis->new($node->port);
 
