@@ -47,6 +47,16 @@ activity_shmem_init(void *mem, int slots)
 {
 	all = mem;
 	wants_signal = (_Atomic bool *) (void *) (all + seats_most(slots));
+	for (int i = 0; i < slots; i++)
+		atomic_store(&wants_signal[i], false);
+}
+
+Growing
+activity_memory(void)
+{
+	return (Growing){ .memory =
+						  slice_of(all, (size_t) ((const uint8_t *) wants_signal - (const uint8_t *) all)),
+					  .used = (size_t) seats_high_water() * sizeof *all };
 }
 
 const char *

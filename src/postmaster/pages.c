@@ -7,6 +7,7 @@
  * back, also not by a restart after a crash. The worker looks at what it has taken again now and then: memory may be
  * free in one piece later, and the kernel takes large pages apart when it swaps.
  */
+#include "backend/activity.h"
 #include "common/config.h"
 #include "common/elog.h"
 #include "ipc/nodestate.h"
@@ -162,11 +163,11 @@ take_ahead(const Growing *g, uint64_t until_ns)
 static bool
 take_needed(bool attached, uint64_t until_ns)
 {
-	Growing parts[GROWING_PARTS];
+	Growing parts[1 + GROWING_PARTS] = { activity_memory() }; /* in the order of their addresses */
 	const void *from = memory;
 
-	growing_parts(attached, parts);
-	for (int i = 0; i < GROWING_PARTS; i++) {
+	growing_parts(attached, parts + 1);
+	for (int i = 0; i < 1 + GROWING_PARTS; i++) {
 		if (!take_range(from, parts[i].memory.data, until_ns) || !take_ahead(&parts[i], until_ns))
 			return false;
 		from = parts[i].memory.data + parts[i].memory.len;

@@ -63,7 +63,7 @@ hot_keys_shmem_size(void)
 void
 hot_keys_shmem_init(void *mem)
 {
-	table = mem;
+	table = memset(mem, 0, sizeof *table);
 }
 
 /* ---- tallies */

@@ -10,6 +10,7 @@
 
 #include "backend/client.h"
 #include "backend/identity.h"
+#include "storage/growing.h"
 
 /* Longer texts are cut. */
 #define ACTIVITY_TEXT_BYTES 64
@@ -55,9 +56,11 @@ typedef struct Activity {
 	bool is_shared; /* it can carry many requests at once, and has carried those of several users */
 } Activity;
 
-/* Postmaster, before fork. REQUIRES memory that is all zero. slots: procslot_count(). */
+/* Postmaster, before fork. A seat's entry is made by whoever takes it. slots: procslot_count(). */
 size_t activity_shmem_size(int slots);
 void activity_shmem_init(void *mem, int slots);
+/* The entries fill from one end. */
+Growing activity_memory(void);
 
 /* ---- the backend of a connection */
 

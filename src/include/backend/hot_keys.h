@@ -20,7 +20,7 @@
 /* A longer key is cut. No grant has a longer prefix, so what is left decides who may see the key. */
 #define HOT_KEY_BYTES USER_PREFIX_MAX
 
-/* Postmaster, before fork. REQUIRES memory that is all zero. */
+/* Postmaster, before fork. */
 size_t hot_keys_shmem_size(void);
 void hot_keys_shmem_init(void *mem);
 
