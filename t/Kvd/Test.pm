@@ -448,7 +448,7 @@ sub wait_ready
 	poll_until(
 		sub {
 			my @lines = $self->pid_file;
-			if (@lines == 6 && $lines[0] == $self->{pid} && $lines[4] eq 'ready') {
+			if (@lines >= 6 && $lines[0] == $self->{pid} && $lines[4] eq 'ready') {
 				$self->{port} = $ENV{TEST_TLS} ? Kvd::Tls::house_tunnel($lines[1]) : $lines[1];
 				return 1;
 			}
