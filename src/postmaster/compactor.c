@@ -60,20 +60,24 @@ may_be_repaired(void)
 static Status
 step(uint64_t *nap_us)
 {
+	static bool told;
 	bool did = false;
 	uint64_t pages_us = pages_step();
 	Status st;
 
 	sweep(); /* first: behind a step that failed it would replace the words that say why */
 	st = kvstore_compactor_step(&did);
+	if (st == ST_OK)
+		st = look_at_holds();
 	if (st == ST_CORRUPT && may_be_repaired()) {
-		elog(LOG_LEVEL_ERROR, "compactions pause until this node is repaired: %s", status_detail());
+		if (!told)
+			elog(LOG_LEVEL_ERROR, "compactions pause until this node is repaired: %s", status_detail());
+		told = true;
 		kvstore_compactor_pause_merges();
 		*nap_us = NAP_US;
 		return ST_OK;
 	}
-	if (st == ST_OK)
-		st = look_at_holds();
+	told = told && atomic_load(&nodestate()->damaged) != 0;
 	*nap_us = did ? 0 : pages_us < NAP_US ? pages_us : NAP_US;
 	return st;
 }

@@ -7,11 +7,13 @@
 #include "rdb/rdb.h"
 
 #define STRING_MAX 100000
+#define DEADLINE_KEPT_MS (UINT64_C(1) << 46) /* the writer lowers later ones */
 #define ITEMS_BYTES_MAX 1000000
 
 typedef struct Items {
 	Buf bytes;
 	uint64_t elements;
+	uint64_t latest_ms; /* of the deadlines of fields */
 } Items;
 
 static void
@@ -39,6 +41,8 @@ collect(void *arg, const Item *item)
 	size_t at = items->bytes.len;
 
 	items->elements += item_is_element(item);
+	if (item->kind == ITEM_TIMED_FIELD && item->time_ms > items->latest_ms)
+		items->latest_ms = item->time_ms;
 	FUZZ_MUST(item_encode(&items->bytes, item));
 	check_json(item, slice_of(items->bytes.data + at, items->bytes.len - at));
 	return items->bytes.len < ITEMS_BYTES_MAX ? ST_OK : ST_BATCH_TOO_LARGE;
@@ -81,7 +85,9 @@ try_value(Slice bytes)
 	RdbWriter w = { 0 };
 	Slice body;
 
-	if (read_value(bytes, STRING_MAX, &type, &first) == ST_OK) {
+	if (read_value(bytes, STRING_MAX, &type, &first) == ST_OK && first.latest_ms < DEADLINE_KEPT_MS) {
+		w.has_deadlines = first.latest_ms != 0;
+		w.format = w.has_deadlines ? RDB_FOR_VALKEY_9 : w.format;
 		write_value(type, &first, &w);
 		FUZZ_MUST(rdb_open_payload(slice_buf(&w.out), &body));
 		FUZZ_MUST(read_value(body, SIZE_MAX, &type, &second));

@@ -11,7 +11,9 @@
 
 #include "../../storage/kvstore_internal.h"
 #include "backend/backend.h"
+#include "backend/key_use.h"
 #include "backend/login.h"
+#include "backend/refusals.h"
 #include "backend/ops.h"
 #include "backend/resp.h"
 #include "backend/sleep.h"
@@ -86,6 +88,9 @@ here_start(void)
 	FUZZ_MUST(login_shmem_init(memory(login_shmem_size(slots)), slots));
 	FUZZ_MUST(resp_shmem_init(memory(resp_shmem_size())));
 	FUZZ_MUST(resp_digests_shmem_init(memory(resp_digests_shmem_size())));
+	FUZZ_MUST(refusals_shmem_init(memory(refusals_shmem_size())));
+	FUZZ_MUST(resp_pause_shmem_init(memory(resp_pause_shmem_size())));
+	FUZZ_MUST(key_use_shmem_init(memory(key_use_shmem_size())));
 	resp_roster_shmem_init(memory(resp_roster_shmem_size(slots)), slots);
 	resp_pubsub_shmem_init(memory(resp_pubsub_shmem_size(slots)), slots);
 	atomic_store(&nodestate()->role, NODE_LEADER);
