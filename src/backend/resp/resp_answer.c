@@ -106,6 +106,13 @@ resp_text(RespClient *k, const char *s)
 }
 
 Status
+resp_named_int(RespClient *k, const char *name, uint64_t n)
+{
+	KV_TRY(resp_text(k, name));
+	return resp_int(k, (int64_t) n);
+}
+
+Status
 resp_null(RespClient *k)
 {
 	return k->version == 2 ? buf_append(&k->client.out, "$-1\r\n", 5)

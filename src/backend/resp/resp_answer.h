@@ -13,7 +13,8 @@ KV_CHECK Status resp_ok(RespClient *k);
 KV_CHECK Status resp_simple(RespClient *k, const char *text);
 KV_CHECK Status resp_int(RespClient *k, int64_t n);
 KV_CHECK Status resp_bulk(RespClient *k, Slice s);
-KV_CHECK Status resp_text(RespClient *k, const char *s); /* a bulk string */
+KV_CHECK Status resp_text(RespClient *k, const char *s);                     /* a bulk string */
+KV_CHECK Status resp_named_int(RespClient *k, const char *name, uint64_t n); /* one pair of a map */
 KV_CHECK Status resp_null(RespClient *k);
 KV_CHECK Status resp_null_array(RespClient *k);
 /* The beginning; n elements follow, of a map n pairs. */

@@ -9,13 +9,6 @@ enum { KEY = 2, GROUP = 3, OPTIONS = 3 }; /* places of arguments */
 #define FULL_COUNT 10
 
 static Status
-named_number(RespClient *k, const char *name, uint64_t n)
-{
-	KV_TRY(resp_text(k, name));
-	return resp_int(k, (int64_t) n);
-}
-
-static Status
 named_id(RespClient *k, const char *name, StreamId id)
 {
 	KV_TRY(resp_text(k, name));
@@ -71,8 +64,8 @@ put_consumer(RespStream *x, const StreamGroup *g, uint64_t index)
 	KV_TRY(stream_consumer_at(&x->s, g, index, &c));
 	KV_TRY(stream_pending_count(&x->s, g, c.number, &pending));
 	KV_TRY(begin_named(x->k, resp_as_7_0() ? 3 : 4, c.name));
-	KV_TRY(named_number(x->k, "pending", pending));
-	KV_TRY(named_number(x->k, "idle", (uint64_t) resp_idle_ms(x->k, c.seen_ms)));
+	KV_TRY(resp_named_int(x->k, "pending", pending));
+	KV_TRY(resp_named_int(x->k, "idle", (uint64_t) resp_idle_ms(x->k, c.seen_ms)));
 	if (resp_as_7_0())
 		return ST_OK;
 	KV_TRY(resp_text(x->k, "inactive"));
@@ -108,8 +101,8 @@ put_group(RespStream *x, uint64_t index)
 	KV_TRY(stream_consumer_count(&x->s, &g, &consumers));
 	KV_TRY(stream_pending_count(&x->s, &g, STREAM_ANY_CONSUMER, &pending));
 	KV_TRY(begin_named(x->k, 6, g.name));
-	KV_TRY(named_number(x->k, "consumers", consumers));
-	KV_TRY(named_number(x->k, "pending", pending));
+	KV_TRY(resp_named_int(x->k, "consumers", consumers));
+	KV_TRY(resp_named_int(x->k, "pending", pending));
 	return put_progress(x, &g);
 }
 
@@ -154,7 +147,7 @@ put_all_pending(RespStream *x, const StreamGroup *g, uint64_t consumer, uint64_t
 	uint64_t n;
 
 	KV_TRY(stream_pending_count(&x->s, g, consumer, &n));
-	KV_TRY(named_number(x->k, "pel-count", n));
+	KV_TRY(resp_named_int(x->k, "pel-count", n));
 	n = n < limit ? n : limit;
 	KV_TRY(resp_text(x->k, "pending"));
 	KV_TRY(resp_array(x->k, n));
@@ -170,7 +163,7 @@ put_full_consumer(RespStream *x, const StreamGroup *g, uint64_t index, uint64_t 
 
 	KV_TRY(stream_consumer_at(&x->s, g, index, &c));
 	KV_TRY(begin_named(x->k, resp_as_7_0() ? 4 : 5, c.name));
-	KV_TRY(named_number(x->k, "seen-time", c.seen_ms));
+	KV_TRY(resp_named_int(x->k, "seen-time", c.seen_ms));
 	if (!resp_as_7_0()) {
 		KV_TRY(resp_text(x->k, "active-time"));
 		KV_TRY(resp_int(x->k, active_time(&c)));
@@ -231,12 +224,12 @@ put_counters(RespStream *x)
 	StreamId first_id;
 
 	KV_TRY(stream_first_id(&x->s, &first_id));
-	KV_TRY(named_number(k, "length", count));
-	KV_TRY(named_number(k, "radix-tree-keys", nodes));
-	KV_TRY(named_number(k, "radix-tree-nodes", nodes + 1));
+	KV_TRY(resp_named_int(k, "length", count));
+	KV_TRY(resp_named_int(k, "radix-tree-keys", nodes));
+	KV_TRY(resp_named_int(k, "radix-tree-nodes", nodes + 1));
 	KV_TRY(named_id(k, "last-generated-id", x->s.counters.last_id));
 	KV_TRY(named_id(k, "max-deleted-entry-id", x->s.counters.max_deleted_id));
-	KV_TRY(named_number(k, "entries-added", x->s.counters.entries_added));
+	KV_TRY(resp_named_int(k, "entries-added", x->s.counters.entries_added));
 	return named_id(k, "recorded-first-entry-id", first_id);
 }
 
@@ -272,7 +265,7 @@ run_stream(RespStream *x, void *unused)
 	KV_TRY(put_counters(x));
 	if (limit > 0)
 		return put_contents(x, groups, limit);
-	KV_TRY(named_number(x->k, "groups", groups));
+	KV_TRY(resp_named_int(x->k, "groups", groups));
 	KV_TRY(named_entry(x, "first-entry", 0));
 	return named_entry(x, "last-entry", x->c->count - 1);
 }

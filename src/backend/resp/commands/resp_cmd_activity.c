@@ -12,17 +12,10 @@ typedef struct Listing {
 } Listing;
 
 static Status
-put_number(RespClient *k, const char *name, uint64_t n)
-{
-	KV_TRY(resp_text(k, name));
-	return resp_int(k, (int64_t) n);
-}
-
-static Status
 put_field(RespClient *k, const ConnectionField *f)
 {
 	if (f->text == NULL)
-		return put_number(k, f->name, f->number);
+		return resp_named_int(k, f->name, f->number);
 	KV_TRY(resp_text(k, f->name));
 	return f->text[0] != '\0' ? resp_text(k, f->text) : resp_null(k);
 }
@@ -63,9 +56,9 @@ put_hot_key(RespClient *k, const HotKey *hot)
 	KV_TRY(resp_map(k, 4));
 	KV_TRY(resp_text(k, "key"));
 	KV_TRY(resp_bulk(k, slice_of(hot->key, hot->len)));
-	KV_TRY(put_number(k, "db", (uint64_t) hot->database));
-	KV_TRY(put_number(k, "reads", hot->reads));
-	return put_number(k, "writes", hot->writes);
+	KV_TRY(resp_named_int(k, "db", (uint64_t) hot->database));
+	KV_TRY(resp_named_int(k, "reads", hot->reads));
+	return resp_named_int(k, "writes", hot->writes);
 }
 
 static Status

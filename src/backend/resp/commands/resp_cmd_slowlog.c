@@ -65,13 +65,6 @@ put_as_redis(RespClient *k, const SlowEntry *e)
 }
 
 static Status
-put_number(RespClient *k, const char *name, uint64_t n)
-{
-	KV_TRY(resp_text(k, name));
-	return resp_int(k, (int64_t) n);
-}
-
-static Status
 put_bytes(RespClient *k, const char *name, Slice bytes)
 {
 	KV_TRY(resp_text(k, name));
@@ -86,24 +79,24 @@ put_details(RespClient *k, const SlowEntry *e)
 	char name[32];
 
 	KV_TRY(resp_map(k, DETAILS));
-	KV_TRY(put_number(k, "id", e->id));
-	KV_TRY(put_number(k, "time_ms", e->time_ms));
-	KV_TRY(put_number(k, "total_us", e->total_us));
+	KV_TRY(resp_named_int(k, "id", e->id));
+	KV_TRY(resp_named_int(k, "time_ms", e->time_ms));
+	KV_TRY(resp_named_int(k, "total_us", e->total_us));
 	for (int i = 0; i < SPENT_ON_PURPOSE; i++) {
 		snprintf(name, sizeof name, "%s_us", spent_name((SpentKind) i));
-		KV_TRY(put_number(k, name, e->us[i]));
+		KV_TRY(resp_named_int(k, name, e->us[i]));
 	}
-	KV_TRY(put_number(k, "requests", e->requests));
+	KV_TRY(resp_named_int(k, "requests", e->requests));
 	KV_TRY(put_bytes(k, "protocol", slice_str(slow_protocol_name(e->note.protocol))));
 	KV_TRY(put_bytes(k, "user", slice_str(e->user)));
 	KV_TRY(put_bytes(k, "address", slice_str(e->address)));
 	KV_TRY(put_bytes(k, "client", slice_str(e->client)));
 	KV_TRY(put_bytes(k, "command", slice_str(e->note.command)));
 	KV_TRY(put_bytes(k, "script", slice_str(e->note.script)));
-	KV_TRY(put_number(k, "database", e->note.database));
+	KV_TRY(resp_named_int(k, "database", e->note.database));
 	KV_TRY(put_bytes(k, "key", visible ? note_shown_key(&e->note) : slice_of(NULL, 0)));
-	KV_TRY(put_number(k, "key_cut", visible && e->note.key_len > SLOW_KEY_BYTES));
-	return put_number(k, "key_hidden", !visible);
+	KV_TRY(resp_named_int(k, "key_cut", visible && e->note.key_len > SLOW_KEY_BYTES));
+	return resp_named_int(k, "key_hidden", !visible);
 }
 
 static Status
@@ -285,7 +278,7 @@ put_histogram(RespClient *k, const RespCommandStats *s)
 		used += s->bucket[i] > 0;
 	KV_TRY(resp_text(k, s->name));
 	KV_TRY(resp_map(k, 2));
-	KV_TRY(put_number(k, "calls", s->timed));
+	KV_TRY(resp_named_int(k, "calls", s->timed));
 	KV_TRY(resp_text(k, "histogram_usec"));
 	KV_TRY(resp_map(k, used));
 	for (size_t i = 0; i < RESP_STATS_BUCKETS; i++) {
