@@ -83,6 +83,23 @@ my $password = $node->kvctl(qw(user add app app:=rw))->{out} =~ s/\n\z//r;
 spew($path, commands('INCR app:n', 'SET other 1'));
 like(run_command(kvd_bin('kvctl'), '-u', "kv://app:$password\@127.0.0.1:" . $node->port . '/', 'import', $path)->{err},
 	qr/key "other": NOPERM/, 'a refusal of permission names its key');
+
+sub import_as
+{
+	my ($login, @words) = @_;
+	return run_command(kvd_bin('kvctl'), '-u', "kv://$login\@127.0.0.1:" . $node->port . '/', 'import', @words);
+}
+spew($path, commands('SELECT 2', 'SET app:a 1 EX 5000', 'HSET app:h f v', 'HPEXPIREAT app:h 4000000000000 FIELDS 1 f'));
+is(import_as("app:$password", $path)->{code}, 0, 'a user of one prefix imports into another database');
+must($kvd, [qw(SELECT 2)]);
+cmp_ok($kvd->call(qw(TTL app:a)), '<=', 5000, '... and its keys get their deadlines back');
+is_deeply($kvd->call(qw(HPEXPIRETIME app:h FIELDS 1 f)), [4000000000000], '... and so do its fields');
+
+$password = $node->kvctl(qw(user add writer =w))->{out} =~ s/\n\z//r;
+spew($path, commands('SELECT 2', 'SET app:w 1 EX 5000'));
+like(import_as("writer:$password", $path)->{err}, qr/app:w.*NOPERM.*--finish/s,
+	'a user who may not read its keys learns that they do not expire');
+is($node->kvctl(qw(import --finish))->{out}, "1\n", '... and another one can mend that');
 $node->stop;
 
 my @nodes = Kvd::Shards->new(2)->start->nodes;

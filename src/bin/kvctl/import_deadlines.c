@@ -9,6 +9,7 @@
 #include <strings.h>
 
 #include "import.h"
+#include "kv_raw.h"
 #include "port/clock.h"
 
 #define DEFERRAL_MS UINT64_C(5123456789000000)
@@ -231,9 +232,9 @@ gather(Pass *p, Slice key)
 	return batch_add(&p->asking, p->database, word, 2, true);
 }
 
-/* libkv's scan reaches all shards, but only database 0. A snapshot that has ended is replaced by a new one. */
+/* It reaches all shards, and all keys that the user may read. A snapshot that has ended is replaced by a new one. */
 static Status
-restore_first_database(Pass *p)
+restore_database(Pass *p)
 {
 	Status st = ST_SNAPSHOT_GONE;
 
@@ -253,8 +254,9 @@ restore_first_database(Pass *p)
 	return st == ST_NOT_FOUND ? restore_gathered(p) : st;
 }
 
+/* An older kvd lists the databases other than 0 only by SCAN, which needs the permission to read all keys. */
 static Status
-restore_other_database(Pass *p)
+restore_database_of_older(Pass *p)
 {
 	char cursor[INTEGER_TEXT_MAX + 1] = "0";
 	Status st;
@@ -289,20 +291,42 @@ knows_field_deadlines(kv_client *client)
 	return knows;
 }
 
+static bool
+reads_only_some_keys(kv_client *client)
+{
+	kv_item item;
+	kv_iter *it;
+	int code = kv_scan(client, &(kv_scan_options){ .keys_only = 1, .limit = 1 }, &it);
+
+	if (code == KV_OK)
+		code = kv_iter_next(it, &item);
+	kv_iter_free(it);
+	return code == KV_DENIED;
+}
+
 Status
 deadlines_restore(Import *m, uint64_t *keys)
 {
 	Pass p = { .batch = &m->batch, .asking.client = m->batch.client };
-	Status st;
+	Status st = ST_OK;
 
 	p.shifts = knows_field_deadlines(m->batch.client);
 	kv_set_allowed(m->batch.client, 1);
-	st = m->only < 0 || m->into == 0 ? restore_first_database(&p) : ST_OK;
-	kv_set_allowed(m->batch.client, 0);
-	for (p.database = 1; st == ST_OK && !m->sharded && p.database < DATABASES; p.database++) {
-		st = m->only < 0 || m->into == p.database ? restore_other_database(&p) : ST_OK;
-		st = st == ST_DENIED ? ST_OK : st; /* then this user has not imported into it */
+	for (p.database = 0; st == ST_OK && p.database < (m->sharded ? 1 : DATABASES); p.database++) {
+		if (m->only >= 0 && m->into != p.database)
+			continue;
+		kv_raw_set_database(m->batch.client, p.database);
+		st = restore_database(&p);
+		if (st == ST_BAD_REQUEST && p.database > 0)
+			st = restore_database_of_older(&p);
+		if (st == ST_DENIED && p.database > 0 && m->owned[p.database].n == 0)
+			st = ST_OK; /* this import has stored nothing there */
 	}
+	kv_raw_set_database(m->batch.client, 0);
+	kv_set_allowed(m->batch.client, 0);
+	/* The scans have left out keys that the user may write but not read. Counting fails at such a key. */
+	if (st == ST_OK && reads_only_some_keys(m->batch.client))
+		st = import_count_owned(m);
 	*keys = p.restored;
 	batch_free(&p.asking);
 	buf_free(&p.keys);
