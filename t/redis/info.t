@@ -48,6 +48,10 @@ $as{app}->call(qw(GET other));
 is(lookups(), '1 1', 'GET is a hit or a miss, unless it is refused');
 $as{boss}->ask([qw(GET other)], [qw(GET no)], [qw(MGET app:1 other no)], [qw(EXISTS other no)], [qw(TTL other)]);
 is(lookups(), '6 4', 'pipelines, MGET, EXISTS and TTL of other clients add to them');
+$as{boss}->ask([qw(HSET h f v)], [qw(HSET h g v)], [qw(RPUSH l a)], [qw(LPOP l)], [qw(LPOP l)], [qw(ZADD z 1 a)]);
+is(lookups(), '6 4', 'changes of collections do not');
+$as{boss}->ask([qw(HGET h f)], [qw(LLEN l)]);
+is(lookups(), '7 5', '... but their reads do');
 
 is($node->stop, 0, 'stop');
 done_testing;

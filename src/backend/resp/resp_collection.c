@@ -104,7 +104,7 @@ resp_open_to_write(RespClient *k, Slice key, CollectionType type, Collection **c
 {
 	KV_TRY(before_open(k, key));
 	KV_TRY(rights_key(resp_internal(k, key), RIGHTS_OF_KEYS));
-	return resp_open(k, key, type, c);
+	return op_collection_open(&k->client, resp_internal(k, key), type, c); /* neither a hit nor a miss */
 }
 
 Status
