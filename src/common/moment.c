@@ -29,11 +29,16 @@ moment_text(uint64_t ms, char out[MOMENT_TEXT])
 void
 moment_text_exact(uint64_t ms, char out[MOMENT_TEXT])
 {
-	char whole[MOMENT_TEXT];
+	char whole[MOMENT_TEXT], fraction[8] = "";
+	const char *zone;
 
-	moment_text(ms, ms % 1000 == 0 ? out : whole);
+	moment_text(ms, whole);
+	zone = strrchr(whole, ' '); /* a deadline's year may have up to nine digits */
+	if (zone == NULL)
+		zone = whole + strlen(whole);
 	if (ms % 1000 != 0)
-		snprintf(out, MOMENT_TEXT, "%.19s.%03u%.16s", whole, (unsigned) (ms % 1000), whole + 19);
+		snprintf(fraction, sizeof fraction, ".%03u", (unsigned) (ms % 1000));
+	snprintf(out, MOMENT_TEXT, "%.*s%s%s", (int) (zone - whole), whole, fraction, zone);
 }
 
 void

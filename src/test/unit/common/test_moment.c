@@ -67,6 +67,20 @@ what_is_printed_is_understood(void **state)
 }
 
 static void
+prints_deadlines_in_the_far_future(void **state)
+{
+	char text[MOMENT_TEXT];
+
+	(void) state;
+	setenv("TZ", "UTC0", 1);
+	tzset();
+	moment_text_exact(UINT64_C(1797595200250), text);
+	assert_string_equal(text, "2026-12-18 12:00:00.250 UTC");
+	moment_text_exact(INT64_MAX, text);
+	assert_string_equal(text, "292278994-08-17 07:12:55.807 UTC");
+}
+
+static void
 refuses_what_is_none(void **state)
 {
 	static const char *const wrong[] = { "",
@@ -121,6 +135,7 @@ main(void)
 {
 	const struct CMUnitTest tests[] = { cmocka_unit_test(means_one_moment),
 										cmocka_unit_test(what_is_printed_is_understood),
+										cmocka_unit_test(prints_deadlines_in_the_far_future),
 										cmocka_unit_test(refuses_what_is_none),
 										cmocka_unit_test(when_the_clocks_change) };
 
