@@ -49,6 +49,16 @@ is({ @{ $c->call(qw(SENTINEL MASTER other)) } }->{name}, 'other', 'any other nam
 is(on($leader->port)->call(qw(SENTINEL MYID)), $master{runid}, 'all nodes agree on ids');
 like($c->call(qw(SENTINEL CKQUORUM cache)), qr/\AOK [23] usable Sentinels/, 'SENTINEL CKQUORUM');
 
+sub offsets_at
+{
+	my ($node) = @_;
+	my @replicas = map { +{@$_} } @{ on($node->port)->call(qw(SENTINEL REPLICAS cache)) };
+	return { map { @$_{qw(port slave-repl-offset)} } @replicas };
+}
+poll_until(sub { 2 == grep {$_} values %{ offsets_at($leader) } }, 60, 'the leader to know both offsets');
+cmp_ok(offsets_at($near)->{ $near->port }, '>', 0, 'a follower gives its own offset');
+is(offsets_at($near)->{ $far->port }, undef, '... and makes up none for the other follower');
+
 # What a client can rely on: the types, and the names of the fields in their order.
 sub form
 {
@@ -92,7 +102,8 @@ SKIP: {
 		for my $request ('MASTERS', 'MYID', map {"$_ cache"} qw(MASTER REPLICAS SLAVES SENTINELS CKQUORUM
 			GET-MASTER-ADDR-BY-NAME)) {
 			my @words = ('SENTINEL', split / /, $request);
-			my @forms = map { form(on($_, $version)->ask(\@words)) } $near->port, $sentinels[0];
+			my $asked = $request =~ /\A(?:REPLICAS|SLAVES)/ ? $leader : $near;
+			my @forms = map { form(on($_, $version)->ask(\@words)) } $asked->port, $sentinels[0];
 			is($forms[0], $forms[1], "RESP$version: SENTINEL $request has the form of Sentinel's answer");
 		}
 		is_deeply(conversation($near->port, $version), conversation($redis, $version),

@@ -107,13 +107,16 @@ put_replica(RespClient *k, const RespPlaces *all, const RespPlace *p)
 		{ "master-host", all->leader.port != 0 ? all->leader.host : "?", 0 },
 		{ "master-port", NULL, all->leader.port },
 		{ "slave-priority", NULL, 100 },
-		{ "slave-repl-offset", NULL, p->acked },
-		{ "replica-announced", NULL, 1 },
 	};
+	const Field offset = { "slave-repl-offset", NULL, p->acked }, last = { "replica-announced", NULL, 1 };
+	size_t knows_offset = p->acked != 0; /* a follower knows only its own */
 
 	snprintf(name, sizeof name, "%s:%u", p->host, p->port);
-	KV_TRY(put_node(k, all, p, slice_str(name), p->in_step ? "slave" : "slave,s_down", COUNT(fields)));
-	return put_fields(k, fields, COUNT(fields));
+	KV_TRY(put_node(k, all, p, slice_str(name), p->in_step ? "slave" : "slave,s_down",
+					COUNT(fields) + knows_offset + 1));
+	KV_TRY(put_fields(k, fields, COUNT(fields)));
+	KV_TRY(put_fields(k, &offset, knows_offset));
+	return put_fields(k, &last, 1);
 }
 
 static Status
