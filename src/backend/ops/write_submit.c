@@ -8,6 +8,7 @@
 #include "backend/audit_keys.h"
 #include "backend/own_writes.h"
 #include "backend/pending_run.h"
+#include "backend/shards.h"
 #include "backend/slow.h"
 #include "common/kv_assert.h"
 #include "common/process_local.h"
@@ -90,6 +91,14 @@ insert_in_turn(ClientWrite *w, RecordId *out)
 	return ST_OK;
 }
 
+static CLIENT_STATE bool never_early;
+
+void
+op_never_answer_early(void)
+{
+	never_early = true;
+}
+
 static __attribute__((noinline)) Status
 insert_within_limits(ClientWrite *w, RecordId *out)
 {
@@ -98,7 +107,7 @@ insert_within_limits(ClientWrite *w, RecordId *out)
 
 	w->over_limit = st == ST_NO_SPACE;
 	KV_TRY(st);
-	w->early = w->may_be_early && size_limits_answer_early(w->record.body);
+	w->early = w->may_be_early && !never_early && size_limits_answer_early(w->record.body);
 	if (w->early)
 		w->record.ack = ACK_NONE;
 	KV_TRY(insert_in_turn(w, out));

@@ -337,7 +337,8 @@ route(RespClient *k, const RespRequest *r, bool *taken)
 			 (r->command->flags & RESP_BLOCKS) == 0; /* it waits here, and forwards its tries itself */
 	if (!*taken)
 		return ST_OK;
-	resp_early_note(k, r);
+	if (place == ROUTE_HERE || place == ROUTE_LEADER)
+		resp_early_note(k, r);
 	return resp_forward(k, r, place);
 }
 
@@ -414,7 +415,7 @@ dispatch(RespClient *k)
 		KV_TRY(resp_pause_wait(k, &r));
 	if (k->tracking != NULL)
 		KV_TRY(resp_tracking_request(k, &r));
-	if (k->early_term != 0 && resp_early_is_asked(k, &r))
+	if ((r.command->flags & RESP_LEADER) != 0 && resp_early_is_asked(k, &r))
 		return resp_early_wait(k, &r);
 	if (!route_all_here()) {
 		KV_TRY(route(k, &r, &taken));

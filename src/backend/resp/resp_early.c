@@ -2,16 +2,26 @@
  * resp_early.c - WAIT and WAITAOF confirm no SET that a change of leader may have lost (rule Z4). A backend.
  *
  * A connection outlives its leader, and the next leader knows nothing of its SETs. So the node that the client is
- * connected to remembers the term.
+ * connected to remembers the term. It does not know the terms of other shards, so these do not answer it early.
  */
 #include "resp_early.h"
 
 #include "cluster/resp_forward.h"
+#include "cluster/resp_shards.h"
 #include "ipc/nodestate.h"
+#include "port/clock.h"
 #include "resp_answer.h"
 #include "resp_commands.h"
 #include "resp_multi.h"
 #include "storage/size_limit.h"
+
+#define ENDLESS_MS 30000 /* WAIT without an end */
+
+uint64_t
+resp_wait_ms(int64_t timeout)
+{
+	return (uint64_t) (timeout == 0 || timeout > PROTO_DEADLINE_MAX_MS ? ENDLESS_MS : timeout);
+}
 
 uint64_t
 resp_early_term(const RespClient *k)
@@ -46,9 +56,9 @@ any_answers_early(void)
 bool
 resp_early_is_asked(const RespClient *k, const RespRequest *r)
 {
-	return (r->command->flags & RESP_LEADER) != 0 && !resp_queueing(k) &&
+	return !resp_queueing(k) &&
 		   (resp_command_is(r->command, "wait") || resp_command_is(r->command, "waitaof")) &&
-		   any_answers_early();
+		   (shard_number() != 0 || (k->early_term != 0 && any_answers_early()));
 }
 
 Status
@@ -56,6 +66,7 @@ resp_early_wait(RespClient *k, const RespRequest *r)
 {
 	Buf *out = &k->client.out;
 	bool holds = k->router.holds_answers, same_term;
+	uint64_t began_ms = clock_mono_ms();
 	size_t mark;
 	Status st;
 
@@ -67,10 +78,10 @@ resp_early_wait(RespClient *k, const RespRequest *r)
 	k->router.holds_answers = holds;
 	if (st != ST_OK || out->len <= mark || out->data[mark] == '-')
 		return st;
-	same_term = k->early_term == atomic_load(&nodestate()->term);
+	same_term = resp_early_term(k) == atomic_load(&nodestate()->term) || !any_answers_early();
 	k->early_term = 0;
 	if (same_term)
-		return ST_OK;
+		return resp_wait_at_other_shards(k, r, mark, began_ms);
 	out->len = mark;
 	return resp_refuse(k, status_fail(ST_OUTCOME_UNKNOWN,
 									  "there was an election, so this connection's SETs in a cache "

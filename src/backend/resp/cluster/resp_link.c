@@ -132,6 +132,17 @@ speak(Relay *r, bool fresh, uint64_t deadline_ns)
 	return ok && relay_speak(r, &resp_relay_kind, fresh, asked, deadline_ns);
 }
 
+static bool
+has_write(const Relay *r)
+{
+	int n;
+	const RelayItem *item = relay_items(r, &n);
+
+	while (n > 0 && !item[n - 1].write)
+		n--;
+	return n > 0;
+}
+
 /* RelayKind.prepare() */
 static bool
 greet(Relay *r, bool fresh, uint64_t deadline_ns)
@@ -157,6 +168,7 @@ greet(Relay *r, bool fresh, uint64_t deadline_ns)
 		n -= len > 0;
 	}
 	l->connections += fresh;
+	l->wrote = l->wrote || (ok && has_write(r));
 	l->version = k->version;
 	l->database = k->database;
 	l->no_touch = k->no_touch;

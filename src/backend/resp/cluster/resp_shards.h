@@ -20,6 +20,12 @@ resp_goes_to_all_shards(const RespCommand *c)
 KV_CHECK Status resp_for_other_shards(RespClient *k, const char *name, const Slice *arg, int n);
 /* Send those requests. OUTCOME_UNKNOWN: a shard has not confirmed one. */
 KV_CHECK Status resp_tell_other_shards(RespClient *k);
+/*
+ * r is a WAIT or WAITAOF that began at `began_ms`, and the output from `mark` on is this shard's answer. Ask each other
+ * shard that the client has written to, and keep the lowest numbers, or the first error.
+ */
+KV_CHECK Status resp_wait_at_other_shards(RespClient *k, const RespRequest *r, size_t mark,
+										  uint64_t began_ms);
 /* As resp_atomic(), for a command that is RESP_ALL_SHARDS. */
 KV_CHECK Status resp_atomic_everywhere(RespClient *k, const RespRequest *r, RespHandler run);
 

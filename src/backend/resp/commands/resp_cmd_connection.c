@@ -2,6 +2,7 @@
  * resp_cmd_connection.c - what a client tells of itself, and first questions.
  */
 #include "backend/identity.h"
+#include "backend/shards.h"
 #include "common/config.h"
 #include "common/integer.h"
 #include "replication/replstate.h"
@@ -220,9 +221,10 @@ cmd_kvd_shard(RespClient *k, const RespRequest *r)
 	const Ownership *o = shard_table(&number);
 	int64_t id;
 
-	if (integer_parse(r->arg[2], &id) && o != NULL && o->self == id)
-		return resp_ok(k);
-	return resp_refuse(k, status_fail(ST_BAD_REQUEST, "this is another shard, or none"));
+	if (!integer_parse(r->arg[2], &id) || o == NULL || o->self != id)
+		return resp_refuse(k, status_fail(ST_BAD_REQUEST, "this is another shard, or none"));
+	op_never_answer_early();
+	return resp_ok(k);
 }
 
 const RespCommand resp_connection_commands[] = {

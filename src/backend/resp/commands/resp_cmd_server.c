@@ -18,7 +18,6 @@
 
 #define LOOK_US 2000      /* WAIT: how often followers are looked at */
 #define SAVE_MS 600000    /* a checkpoint writes out at most all memtables */
-#define ENDLESS_MS 30000  /* WAIT without an end */
 #define ENTRY_OVERHEAD 32 /* MEMORY USAGE: version, deadline, lengths and links in memory */
 
 static Status
@@ -145,7 +144,7 @@ await_copies(RespClient *k, bool local, int64_t wanted, Slice timeout, bool *her
 	if (k->txn == NULL)
 		KV_TRY(resp_early_await(k));
 	at = kvstore_applied();
-	until += (uint64_t) (ms == 0 || ms > PROTO_DEADLINE_MAX_MS ? ENDLESS_MS : ms) * 1000000;
+	until += resp_wait_ms(ms) * 1000000;
 	for (;;) {
 		*here = wal_durable() >= at;
 		*followers = count_replicas(&k->client, at, &more);
