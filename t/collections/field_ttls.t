@@ -156,6 +156,22 @@ $node->restart;
 $r = Kvd::Redis->new($node->port);
 ok(poll_until(sub { !$r->call(qw(EXISTS whole)) }, 60, 'the hash to go'), 'a new reaper finds the deadline');
 
+say_why('An expired field does not wait until the sweeper has looked at the collections of everybody else.');
+{
+	my $node = Kvd::Test->new('crowd')->init->start;
+	my $r = Kvd::Redis->new($node->port);
+	must($r, [qw(HSETEX dead EX 1000 FIELDS 1 a 1)]);
+	my $swept = wait_swept($node);
+	my $reaper = Kvd::Shards::hold($node, 'reaper');
+	# A pass begins with the keys that were written last.
+	must($r, [qw(HSETEX mine PX 30 FIELDS 1 a 1)], [qw(DEL dead)]);
+	must($r, map { [ 'HSETEX', "other$_", qw(EX 1000 FIELDS 1 a 1) ] } 1 .. 30_000);
+	kill 'CONT', $reaper;
+	poll_until(sub { !$r->call(qw(EXISTS mine)) }, 120, 'the hash to go');
+	is($node->client->stats->{'collection.parts_swept'}, $swept, 'it goes while the pass is under way');
+	$node->stop;
+}
+
 say_why('Copies keep the deadlines.');
 must($r, ['FLUSHALL'], [qw(HSET h plain 1)],
 	[ qw(HSETEX h PXAT), LATER, 'FIELDS', 20_001, 'x' x 100, 1, map { ("f$_", $_) } 1 .. 20_000 ]);

@@ -6,8 +6,9 @@
 #include "common/hash.h"
 #include "recent_log.h"
 #include "storage/twin.h"
+#include "types/collection.h"
 
-/* The table of keys takes at most so much memory. */
+/* Each table of keys takes at most so much memory. */
 #define KEYS_MAX 262144
 #define KEY_BYTES_MAX ((size_t) 16 << 20)
 /* One call reads at most so much log. */
@@ -55,20 +56,48 @@ may_have_parts(const SweepPlan *p, Slice key)
 
 /* ---- what becomes due */
 
-void
-sweep_plan_add(SweepPlan *p, Slice key, uint64_t due)
+/* False: the table has no room. */
+static bool
+list_key(KeyTable *t, Slice key, uint64_t due)
 {
 	DueKey *k;
 
-	p->keys.entry_size = sizeof *k;
-	lower(&p->earliest, due);
-	if (due >= p->all_due)
-		return;
-	k = key_table_find(&p->keys, key);
-	if (k == NULL && p->keys.n < KEYS_MAX && p->keys.key_bytes < KEY_BYTES_MAX &&
-		(k = key_table_entry(&p->keys, key)) != NULL)
+	t->entry_size = sizeof *k;
+	k = key_table_find(t, key);
+	if (k == NULL && t->n < KEYS_MAX && t->key_bytes < KEY_BYTES_MAX && (k = key_table_entry(t, key)) != NULL)
 		k->due = due;
-	lower(k != NULL ? &k->due : &p->all_due, due);
+	if (k != NULL)
+		lower(&k->due, due);
+	return k != NULL;
+}
+
+void
+sweep_plan_add(SweepPlan *p, Slice key, uint64_t due)
+{
+	lower(&p->earliest, due);
+	if (due < p->all_due && !list_key(&p->keys, key, due))
+		p->all_due = due;
+}
+
+void
+sweep_plan_add_hash(SweepPlan *p, Slice key, uint64_t due)
+{
+	if (list_key(&p->hashes, key, due))
+		lower(&p->hashes_due, due);
+}
+
+/* If a deletion has failed on its condition, the next pass lists the hash again. */
+static void
+note_deadline(SweepPlan *p, const Op *op)
+{
+	DueKey *k = op->kind == OP_DELETE && p->hashes.n > 0 ? key_table_find(&p->hashes, op->key) : NULL;
+	Head head;
+
+	if (k != NULL)
+		key_table_remove(&p->hashes, k);
+	if (op->kind == OP_PUT && (op->flags & OP_TYPED) != 0 && head_type(op->value) == TYPE_HASH &&
+		head_decode(op->value, &head) == ST_OK && head.earliest != UINT64_MAX)
+		sweep_plan_add_hash(p, op->key, head.earliest);
 }
 
 static bool
@@ -93,6 +122,7 @@ take_op(void *arg, const Op *op)
 	if (!is_twin_space(op->key.data[0])) {
 		if (op->kind == OP_DELETE_RANGE)
 			return add_range(p, op->key, op->value);
+		note_deadline(p, op);
 		if (op->kind != OP_CHECK && may_have_parts(p, op->key))
 			sweep_plan_add(p, op->key, 0);
 		return true;
@@ -112,7 +142,7 @@ sweep_plan_follow(SweepPlan *p)
 	Lsn applied = kvstore_applied();
 	Buf log = { 0 };
 
-	if (p->all_due == 0 || !recent_log_each(p->read, applied, LOG_BYTES_MAX, &log, take_op, p))
+	if (p->read == 0 || !recent_log_each(p->read, applied, LOG_BYTES_MAX, &log, take_op, p))
 		p->all_due = p->earliest = 0;
 	p->read = applied;
 	buf_free(&log);
@@ -183,5 +213,35 @@ sweep_plan_next(SweepPlan *p, Buf *start, Buf *end)
 	}
 	if (p->keys.n == 0)
 		key_table_free(&p->keys);
+	return ST_NOT_FOUND;
+}
+
+/* ---- a round over the hashes */
+
+void
+sweep_plan_begin_hashes(SweepPlan *p)
+{
+	p->hashes_left = p->hashes.n;
+	p->hashes_due = SWEEP_NEVER; /* the round lowers it for each hash that it leaves */
+}
+
+Status
+sweep_plan_next_hash(SweepPlan *p, uint64_t now, Buf *key)
+{
+	if (p->hashes_left > p->hashes.n)
+		p->hashes_left = p->hashes.n;
+	while (p->hashes_left > 0) {
+		DueKey *k = key_table_at(&p->hashes, --p->hashes_left);
+
+		if (k->due > now) {
+			lower(&p->hashes_due, k->due);
+			continue;
+		}
+		KV_TRY(buf_set(key, k->key));
+		key_table_remove(&p->hashes, k);
+		return ST_OK;
+	}
+	if (p->hashes.n == 0)
+		key_table_free(&p->hashes);
 	return ST_NOT_FOUND;
 }

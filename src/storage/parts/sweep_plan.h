@@ -21,6 +21,10 @@ typedef struct SweepPlan {
 	uint64_t all_due;  /* when a pass has to go through everything */
 	KeyTable keys;     /* each with the time when it is due */
 	Buf first, end;    /* they cover all range deletions since the last pass; empty: there was none */
+	/* Hashes with deadlines of fields. Clients see these, so they do not wait for a pass, which finds them, too. */
+	KeyTable hashes;
+	uint64_t hashes_due; /* none is due before */
+	size_t hashes_left;  /* so many first ones are still to come in this round */
 	/* A Bloom filter of the keys that may have parts. Writes of other keys cost no look. */
 	uint8_t filter[SWEEP_FILTER_BITS / 8];
 	/* Of the pass that is under way */
@@ -44,5 +48,12 @@ void sweep_plan_has_parts(SweepPlan *p, Slice key);
 void sweep_plan_begin(SweepPlan *p, uint64_t now);
 /* Its next stretch of parts. An empty end is none. NOT_FOUND: the pass is over. OUT_OF_MEMORY. */
 KV_CHECK Status sweep_plan_next(SweepPlan *p, Buf *start, Buf *end);
+
+/* A field of this hash expires at this log time. */
+void sweep_plan_add_hash(SweepPlan *p, Slice key, uint64_t due);
+/* Begins a round over the hashes. */
+void sweep_plan_begin_hashes(SweepPlan *p);
+/* The round's next hash that is due leaves the plan. NOT_FOUND: the round is over. OUT_OF_MEMORY. */
+KV_CHECK Status sweep_plan_next_hash(SweepPlan *p, uint64_t now, Buf *key);
 
 #endif

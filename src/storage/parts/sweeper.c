@@ -5,7 +5,8 @@
  * generation, and reads the head of each. The first pass goes through all, so the sweeper may be killed at any time. It
  * only deletes, so it works on a full disk.
  *
- * It also removes the expired fields of the hashes that it meets (field_expiry.c).
+ * It also removes the expired fields of the hashes that it meets (field_expiry.c). A pass rests most of the time, and
+ * may have the collections of all users before it. So the hashes that are known to be due have rounds of their own.
  *
  * Its deletions need no conditions. A generation that is dead in an applied snapshot of a range that the shard owns
  * stays dead, and so do the elements that a trash part names (rules K2 to K4).
@@ -31,11 +32,12 @@
 typedef struct Sweeper {
 	uint32_t generation; /* of the gate */
 	SweepPlan plan;
-	bool passing;    /* a pass is under way */
-	Buf next, limit; /* its stretch goes on at `next`; empty: it needs another. An empty limit is none */
-	Buf in_trash;    /* if `next` is a trash part: its elements are deleted up to here; else empty */
-	uint64_t due_ns; /* no step before */
-	Lsn pass_at;     /* the plan had read the log up to here when the last pass began */
+	bool passing;      /* a pass is under way */
+	Buf next, limit;   /* its stretch goes on at `next`; empty: it needs another. An empty limit is none */
+	Buf in_trash;      /* if `next` is a trash part: its elements are deleted up to here; else empty */
+	uint64_t due_ns;   /* no step before */
+	Lsn pass_at;       /* the plan had read the log up to here when the last pass began */
+	uint64_t round_ns; /* no round over the hashes begins before */
 	/* Of one step */
 	Snapshot snapshot;
 	Buf body;
@@ -162,6 +164,8 @@ expire_fields(Sweeper *w, uint64_t earliest)
 		st = field_expiry_add(&w->snapshot, slice_buf(&w->head), w->snapshot.log_time, &w->record);
 	else if (earliest != UINT64_MAX)
 		sweep_plan_add(&w->plan, slice_buf(&w->head), earliest);
+	if (earliest > w->snapshot.log_time && earliest != UINT64_MAX)
+		sweep_plan_add_hash(&w->plan, slice_buf(&w->head), earliest);
 	return st == ST_CORRUPT ? ST_OK : st; /* the clients of this hash get that error */
 }
 
@@ -356,6 +360,70 @@ begin_pass_if_due(Sweeper *w)
 	return ST_OK;
 }
 
+/* ---- rounds over the hashes */
+
+static Status
+expire_hash(Sweeper *w)
+{
+	bool may;
+	Head head;
+	Entry e;
+	Status st;
+
+	KV_TRY(may_sweep(w, slice_buf(&w->head), &may));
+	st = may ? kvstore_peek(&w->snapshot, slice_buf(&w->head), &e) : ST_NOT_FOUND;
+	if (st != ST_OK || !e.typed)
+		return st == ST_NOT_FOUND ? ST_OK : st;
+	KV_TRY(kvstore_complete_head(&e));
+	return head_decode(e.value, &head) == ST_OK ? expire_fields(w, head.earliest) : ST_OK;
+}
+
+/* A hash gets one group in each round, so a large one does not hold up the others. */
+static Status
+take_round_step(Sweeper *w)
+{
+	uint64_t until_ns;
+	Status st;
+
+	w->record.body = &w->body;
+	KV_TRY(field_expiry_begin(w->generation, WRITE_TIMEOUT_MS, &w->record));
+	w->ranges = 0;
+	until_ns = clock_mono_ns() + STEP_NS;
+	kvstore_begin_read(&w->snapshot, 0);
+	do {
+		st = sweep_plan_next_hash(&w->plan, w->snapshot.log_time, &w->head);
+		if (st == ST_OK)
+			st = expire_hash(w);
+	} while (st == ST_OK && !is_full(w) && clock_mono_ns() < until_ns);
+	kvstore_end_read();
+	if (st != ST_OK && st != ST_NOT_FOUND)
+		return st;
+	if (w->record.more)
+		w->round_ns = 0;
+	return w->record.ops > 0 ? field_expiry_write(&w->record) : ST_OK;
+}
+
+static Status
+expire_due_hashes(Sweeper *w, uint64_t *nap_us)
+{
+	uint64_t now = kvstore_clock();
+
+	if (w->plan.hashes_left == 0) {
+		if (w->plan.hashes.n == 0 || w->plan.hashes_due > now || clock_mono_ns() < w->round_ns)
+			return ST_OK;
+		if (w->plan.hashes_due > kvstore_applied_time())
+			KV_TRY(kvstore_advance_time(now));
+		w->round_ns = clock_mono_ns() + PASS_REST_NS;
+		sweep_plan_begin_hashes(&w->plan);
+	}
+	KV_TRY(take_round_step(w));
+	if (w->plan.hashes_left > 0 || w->round_ns == 0)
+		*nap_us = 0;
+	return ST_OK;
+}
+
+/* ---- the process */
+
 /* What a failed step has passed over is left to a new pass through everything. */
 static void
 start_anew(Sweeper *w)
@@ -386,6 +454,8 @@ sweeper_step(uint64_t *nap_us)
 		sweep_plan_follow(&w->plan);
 	if (st == ST_OK && now_ns >= w->due_ns && w->passing)
 		st = take_step(w);
+	if (st == ST_OK)
+		st = expire_due_hashes(w, nap_us);
 	if (st != ST_OK) {
 		start_anew(w);
 		return st == ST_NOT_LEADER || st == ST_TIMEOUT || st == ST_OUTCOME_UNKNOWN || st == ST_WRONG_SHARD
