@@ -58,6 +58,12 @@ is_deeply([ words_of($m, $r) ],
 		'"kvd:PUT" "binary"', '"http:GET /v1/kv" "web"', '"etcd:Put" "etcd"' ], 'each once, in order, and as text');
 $r->ask([qw(SELECT 2)], ['PING'], [qw(SELECT 0)]);
 is((lines_of($m, $r))[1], '[2 ' . address_of($r) . '] "PING"', 'database and address');
+sub databases_of { return join ' ', map {/\A\[(\d+) /} lines_of(@_) }
+$r->ask([qw(SELECT 2)], [qw(SELECT 99)], [qw(SELECT 0)]);
+is(databases_of($m, $r), '2 2 0', 'SELECT shows the database that it selects');
+$r->ask(['MULTI'], [qw(GET a)], [qw(SELECT 3)], [qw(GET a)], ['EXEC'], ['MULTI'], [qw(SELECT 4)], ['DISCARD'],
+	[qw(GET a)], [qw(SELECT 0)]);
+is(databases_of($m, $r), '0 0 3 3 3 3 4 3 3 0', 'a command in MULTI shows the database in which it will run');
 $r->ask([ 'MSET', 'large', 'v' x 10_000, 'more', 'v' ]);
 like((words_of($m, $r))[0], qr/\A"MSET" "large" "v+\.\.\. \(\d+ more bytes\)" "\.\.\. \(2 more arguments\)"\z/,
 	'a long request is cut');

@@ -74,6 +74,9 @@ is_deeply([ map {"$_->{protocol} $_->{command} $_->{key}"} grep { defined $_->{k
 		'etcd Put e:put', 'etcd Txn e:txn' ],
 	'one entry for each request, in their order');
 is("@{ entry_of('r:set') }{qw(address client)}", address_of($r) . ' worker', 'address and name of the client');
+$r->ask(['MULTI'], [qw(SELECT 3)], [qw(SET r:third 1)], [qw(SELECT 0)], ['EXEC']);
+is_deeply([ map { $_->{database} } grep { $_->{command} eq 'EXEC' && $_->{key} eq 'r:third' } entries() ], [3],
+	'EXEC has the database of its key');
 is(entry_of('k:put')->{address}, address_of($kv), '... also of the binary protocol');
 is_deeply([ grep { $_->{total_us} != sum @$_{qw(cpu_us disk_us sync_us conflicts_us other_us)} } entries() ], [],
 	'the parts add up');

@@ -12,6 +12,8 @@ bool resp_queueing(const RespClient *k);
 KV_CHECK Status resp_queue(RespClient *k, const RespRequest *r, bool *taken);
 /* A request was refused while others wait: EXEC will do none of them. */
 void resp_queue_spoil(RespClient *k);
+/* The database that is selected once this request and those that wait have run. */
+int resp_database_after(const RespClient *k, const RespRequest *r);
 /* Visit the requests that wait, each with the database in which it will run. */
 typedef void (*QueuedVisit)(RespClient *k, const RespRequest *r, int database);
 void resp_queue_visit(RespClient *k, QueuedVisit visit);

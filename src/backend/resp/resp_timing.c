@@ -5,6 +5,7 @@
 
 #include "resp_answer.h"
 #include "resp_collection.h"
+#include "resp_multi.h"
 #include "scripts/resp_script.h"
 
 static bool
@@ -59,6 +60,8 @@ describe(const RespClient *k, const RespRequest *r, RequestNote *note)
 	note->unnamed = (uint32_t) (r->n - 1 - (strchr(c->name, '|') != NULL) - (note->key_len > 0) - script);
 	if (resp_command_is(c, "exec")) {
 		note_set_key(note, slice_of(queued->key, queued->key_len));
+		if (queued->key_len > 0)
+			note->database = queued->database;
 		memcpy(note->script, queued->script, sizeof note->script);
 	}
 }
@@ -152,8 +155,10 @@ resp_timing_queue(RespClient *k, const RespRequest *r)
 	if (!t->queues)
 		return;
 	t->row = t->weight = 0; /* it is timed when it runs */
-	if (t->queued.key_len == 0 && keys.span > 0)
+	if (t->queued.key_len == 0 && keys.span > 0) {
 		note_set_key(&t->queued, *keys.first);
+		t->queued.database = (uint8_t) resp_database_after(k, r);
+	}
 	if (t->queued.script[0] == '\0' && r->command->keys.find == resp_script_keys)
 		describe_script(r, &t->queued);
 }
@@ -196,6 +201,8 @@ resp_timing_show(const RespClient *k, const RespRequest *r, bool from_script)
 		begins_with(c, "sentinel"))
 		return;
 	describe_command(k, c->name, &note);
+	if (!resp_command_is(c, "discard"))
+		note.database = (uint8_t) resp_database_after(k, r);
 	if (keys.span > 0)
 		note_set_key(&note, *keys.first);
 	monitor_show(&note, logs_in ? redacted : r->arg, logs_in ? 2 : (size_t) r->n, from_script);

@@ -55,6 +55,7 @@ struct RespMulti {
 	bool open;    /* MULTI was said */
 	bool spoiled; /* a request was refused: EXEC does nothing */
 	bool changed; /* a watched key is not as it was */
+	int database; /* that is selected after the requests that wait */
 	KeyTable watches;
 	size_t settled; /* so many of them have their versions */
 	Buf queue;      /* Queued[] */
@@ -69,6 +70,22 @@ bool
 resp_queueing(const RespClient *k)
 {
 	return k->multi != NULL && k->multi->open;
+}
+
+static int
+selected_by(const RespRequest *r, int before)
+{
+	int64_t n;
+	bool selects = resp_command_is(r->command, "select") && integer_parse(r->arg[1], &n) && n >= 0 &&
+				   n < (op_has_databases() ? RESP_DATABASES : 1);
+
+	return selects ? (int) n : before;
+}
+
+int
+resp_database_after(const RespClient *k, const RespRequest *r)
+{
+	return selected_by(r, resp_queueing(k) && !k->in_script ? k->multi->database : k->database);
 }
 
 /* For CLIENT LIST. */
@@ -138,11 +155,13 @@ keep_request(struct RespMulti *m, const RespRequest *r)
 	}
 	if (st == ST_OK)
 		st = buf_append(&m->queue, &q, sizeof q);
-	if (st == ST_OK)
-		m->bytes += bytes;
-	else
+	if (st != ST_OK) {
 		m->args.len = before;
-	return st;
+		return st;
+	}
+	m->bytes += bytes;
+	m->database = selected_by(r, m->database);
+	return ST_OK;
 }
 
 Status
@@ -181,6 +200,7 @@ cmd_multi(RespClient *k, const RespRequest *r)
 	if (st != ST_OK)
 		return resp_refuse(k, st);
 	k->multi->open = true;
+	k->multi->database = k->database;
 	show_state(k->multi);
 	return resp_ok(k);
 }
@@ -422,13 +442,12 @@ resp_queue_visit(RespClient *k, QueuedVisit visit)
 	int database = k->database;
 	size_t n;
 	const Queued *q = queue_of(k->multi, &n);
-	int64_t selected;
 
 	for (size_t i = 0; i < n; args += q[i++].n) {
-		if (resp_command_is(q[i].command, "select") && integer_parse(args[1], &selected) && selected >= 0 &&
-			selected < (op_has_databases() ? RESP_DATABASES : 1))
-			database = (int) selected;
-		visit(k, &(RespRequest){ q[i].command, q[i].n, args }, database);
+		RespRequest r = { q[i].command, q[i].n, args };
+
+		database = selected_by(&r, database);
+		visit(k, &r, database);
 	}
 }
 
