@@ -17,7 +17,7 @@ use Kvd::Paths;
 use Kvd::Rdb qw(must);
 use Kvd::Redis;
 
-use constant { SYNC_MS => 30, SETS => 200 };
+use constant { SYNC_MS => 30, LONG_SYNC_MS => 150, SETS => 200 };
 
 my $delay = $ENV{KVD_TEST_SYNC_DELAY} = test_dir() . '/sync_delay';
 
@@ -67,7 +67,31 @@ sub check_node
 		is($sees{$how}->($key), $key, "$how sees the SET");
 	}
 	unlink $delay;
+	$node->kvctl(qw(limit remove c:durable:));
+	for my $how (sort keys %sees) {
+		my $key = 'c:seen' . ++$serial;
+		my $admin = set_behind_removal($node, $writer, $key);
+		is($sees{$how}->($key), $key, "$how sees a SET that follows the removal of the last limit in the log");
+		unlink $delay;
+		$admin->answer;
+	}
+	$node->kvctl(qw(limit set c: --cache 10MB --no-sync));
 	return;
+}
+
+# The SET is answered during the sync of the removal, and gets a sync of its own. Returns the client that removes.
+sub set_behind_removal
+{
+	my ($node, $writer, $key) = @_;
+	my ($admin, $binary) = (Kvd::Redis->new($node->port), $node->client);
+	must($admin, [qw(KVD LIMIT 0 c: CACHE 10000000 NOSYNC)], [qw(KVD LIMITS)]);
+	spew($delay, LONG_SYNC_MS);
+	my $before = $binary->stats('log.')->{'log.inserted'};
+	$admin->send_bytes(Kvd::Redis::encoded(qw(KVD UNLIMIT 0 c:)));
+	poll_until(sub { $binary->stats('log.')->{'log.written'} > $before }, 60, 'the sync of the removal');
+	must($writer, [ 'SET', $key, $key ]);
+	poll_until(sub { $binary->stats('log.')->{'log.applied'} > $before }, 60, 'the removal to be applied');
+	return $admin;
 }
 
 my $node = Kvd::Test->new('main')->init->start;

@@ -183,7 +183,7 @@ read_rights(const Identity *who)
 static void
 renew_glance(void)
 {
-	keys_are_noted = audit_keys_on() || size_limits_exist();
+	keys_are_noted = audit_keys_on() || size_limits_exist() || size_limits_had_no_sync();
 	rights.glance = NO_GLANCE;
 	if ((rights.all & RIGHT_READ) != 0)
 		set_glance(slice_of(NULL, 0));

@@ -123,7 +123,7 @@ await_passed_back(Task *t)
 static void
 need_confirmed(Task *t)
 {
-	Lsn early = size_limits_exist() ? size_limits_early_end() : 0; /* rule Z4 */
+	Lsn early = size_limits_had_no_sync() ? size_limits_early_end() : 0; /* rule Z4 */
 
 	t->commit_arrival = t->arrival;
 	if (t->needs_position < early)

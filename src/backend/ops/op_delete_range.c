@@ -211,7 +211,7 @@ delete_step(Client *c, const KeyRange *range, uint32_t limit, const WriteOptions
 		step.limit = PROTO_DELETE_STEP;
 	KV_TRY(write_admit(step.generation, o->timeout_ms));
 	KV_TRY(replstate_read_barrier(o->timeout_ms)); /* the step deletes the keys that it reads (rule R5) */
-	if (size_limits_exist())                       /* rule Z4 */
+	if (size_limits_had_no_sync())                 /* rule Z4 */
 		KV_TRY(size_limits_await_early(size_limits_early_end(), o->timeout_ms));
 	if (c->own_version != 0) /* among them those that its client has written with a weak ack (rule A7) */
 		KV_TRY(kvstore_wait_applied(c->own_version, o->timeout_ms));

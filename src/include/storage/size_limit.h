@@ -76,6 +76,8 @@ const char *size_limit_name(const SizeLimit *l, char out[SIZE_LIMIT_NAME_MAX]);
 /* It changes together with judged_number(). */
 bool size_limits_exist(void);
 bool size_limits_have_cache(void);
+/* Has a cache with no_sync existed since this node's start? */
+bool size_limits_had_no_sync(void);
 /* This process's copy of the applied table. It is valid until the next call of a function of this header. */
 const SizeLimits *size_limits(void);
 

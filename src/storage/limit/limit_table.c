@@ -98,6 +98,23 @@ clear_large_parts(void)
 		atomic_store_explicit(&limit_shared->sketch[i], 0, memory_order_relaxed);
 }
 
+/* SETs may follow the removal of their cache in the log, so its readers never stop looking for them (rule Z4). */
+static void
+expect_early_answers(const SizeLimits *t)
+{
+	uint64_t none = 0;
+
+	for (int i = 0; i < t->n; i++)
+		if (t->limit[i].no_sync)
+			(void) atomic_compare_exchange_strong(&limit_shared->newest_early, &none, 1);
+}
+
+bool
+size_limits_had_no_sync(void)
+{
+	return limit_shared != NULL && atomic_load(&limit_shared->newest_early) != 0;
+}
+
 static void
 publish(Slice bytes)
 {
@@ -110,6 +127,7 @@ publish(Slice bytes)
 	if (!atomic_exchange(&limit_shared->sketch_ready, true))
 		clear_large_parts();
 	clear_unused_figures(&t);
+	expect_early_answers(&t);
 	atomic_fetch_add(&limit_shared->number, 1);
 	for (size_t i = 0; i < bytes.len; i++)
 		atomic_store(&limit_shared->table[i], bytes.data[i]);
