@@ -2,7 +2,8 @@
  * unpack.c - the files of a backup into a folder, for a restore.
  *
  * Each byte is read once: summed, written, and compared with what BACKUP says when the file is complete. While one file
- * is copied, another process syncs the one before, so that the disk always has something to write.
+ * is copied, another process syncs the one before, so that the disk always has something to write. A file that was
+ * downloaded to the same file system is linked, and needs no copy.
  */
 #include <stdio.h>
 
@@ -43,6 +44,7 @@ settle(Unpack *u)
 	return st == ST_OK ? ST_OK : status_prefix(st, "writing %s", u->last_path);
 }
 
+/* from == to: the bytes are there already. */
 static Status
 copy_pieces(const Unpack *u, int from, int to, uint32_t *crc)
 {
@@ -54,7 +56,8 @@ copy_pieces(const Unpack *u, int from, int to, uint32_t *crc)
 	do {
 		KV_TRY(fs_pread(from, piece, sizeof piece, at, &got));
 		*crc = crc32c(*crc, piece, got);
-		KV_TRY(fs_pwrite(to, piece, got, at));
+		if (from != to)
+			KV_TRY(fs_pwrite(to, piece, got, at));
 		at += got;
 		if (at - flushed >= WRITEBACK) {
 			KV_TRY(fs_writeback(to, flushed, at - flushed));
@@ -65,17 +68,31 @@ copy_pieces(const Unpack *u, int from, int to, uint32_t *crc)
 	return ST_OK;
 }
 
+/* A file of a folder of backups is never shared. rclone's settings may give a download another mode or owner. */
+static bool
+link_download(const char *from, const char *local, const char *to)
+{
+	long owner;
+
+	return strcmp(local, from) != 0 && !fs_open_to_others(local) && !fs_owned_by_another(local, &owner) &&
+		   fs_link(local, to) == ST_OK;
+}
+
 /* *out is open, and not synced. */
 static Status
 copy_file(const Unpack *u, const char *from, const char *to, uint32_t *crc, int *out)
 {
+	char local[FS_PATH_MAX];
 	Status st, closed;
+	bool linked;
 	int in;
 
-	KV_TRY(store_open(from, &in));
-	st = fs_open(to, FS_CREATE_NEW, out);
+	KV_TRY(store_of(from)->fetch(from, local));
+	KV_TRY(fs_open(local, FS_READ, &in));
+	linked = link_download(from, local, to);
+	st = fs_open(to, linked ? FS_WRITE : FS_CREATE_NEW, out);
 	if (st == ST_OK) {
-		st = copy_pieces(u, in, *out, crc);
+		st = copy_pieces(u, linked ? *out : in, *out, crc);
 		if (st != ST_OK && fs_close(*out) != ST_OK)
 			(void) status_detail(); /* it failed before */
 	}
