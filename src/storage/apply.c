@@ -134,6 +134,20 @@ batch_add(const Entry *e)
 		batch_flush();
 }
 
+/* May the verdict of an operation that reads depend on an entry of the batch? Leases are under other keys. */
+static bool
+batch_concerns(const Op *op)
+{
+	size_t last = op->key.len - 1;
+
+	if (op->kind == OP_LEASE || op->lease != 0)
+		return true;
+	for (const Entry *e = batch.entry; e < batch.entry + batch.n; e++)
+		if (e->key.len == op->key.len && e->key.data[last] == op->key.data[last] && slice_eq(e->key, op->key))
+			return true;
+	return false;
+}
+
 Lsn
 apply_taken(void)
 {
@@ -277,7 +291,7 @@ judge_group(Reader r, uint64_t version, uint64_t now_ms, uint32_t *n, GroupVerdi
 		KV_TRY(op_decode(&r, &op));
 		if (*n > 0 && !(op.flags & OP_GROUPED))
 			break;
-		if (op_reads(&op))
+		if (op_reads(&op) && batch_concerns(&op))
 			batch_flush(); /* what it judges by must be in the memtable */
 		apply_judge(&op, version, now_ms, out);
 		if (!is_verdict(out->status))
