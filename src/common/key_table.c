@@ -12,6 +12,12 @@
 /* The memory of removed keys is given back once it is this much, and more than the other keys take. */
 #define REMOVED_BYTES_MIN 65536
 
+/* With the hash, a search reads no entry of another key. */
+typedef struct Place {
+	uint32_t number; /* of the entry, plus 1; 0: the place is free */
+	uint32_t hash;
+} Place;
+
 /* Every entry begins with its key. */
 static Slice
 key_of(const KeyTable *t, uint32_t number)
@@ -21,16 +27,44 @@ key_of(const KeyTable *t, uint32_t number)
 	return *key;
 }
 
-/* Where the number of this key is, or belongs. */
-static uint32_t *
-place_of(const KeyTable *t, Slice key)
+static uint32_t
+hash_of(Slice key)
 {
-	uint32_t *places = (uint32_t *) (void *) t->places.data;
-	size_t mask = t->places.len / sizeof *places - 1, i = hash64(key.data, key.len, 0) & mask;
+	return (uint32_t) hash64(key.data, key.len, 0);
+}
 
-	while (places[i] != 0 && !slice_eq(key_of(t, places[i] - 1), key))
+static Place *
+places_of(const KeyTable *t, size_t *mask)
+{
+	*mask = t->places.len / sizeof(Place) - 1;
+	return (Place *) (void *) t->places.data;
+}
+
+/* Where the number of this key is, or belongs. */
+static Place *
+place_of(const KeyTable *t, Slice key, uint32_t hash)
+{
+	size_t mask;
+	Place *places = places_of(t, &mask);
+	size_t i = hash & mask;
+
+	while (places[i].number != 0 &&
+		   (places[i].hash != hash || !slice_eq(key_of(t, places[i].number - 1), key)))
 		i = (i + 1) & mask;
 	return &places[i];
+}
+
+/* For a key that has no place. */
+static void
+put_place(KeyTable *t, Place p)
+{
+	size_t mask;
+	Place *places = places_of(t, &mask);
+	size_t i = p.hash & mask;
+
+	while (places[i].number != 0)
+		i = (i + 1) & mask;
+	places[i] = p;
 }
 
 static void *
@@ -46,15 +80,15 @@ find_unplaced(const KeyTable *t, Slice key)
 static Status
 make_places(KeyTable *t)
 {
-	size_t size = t->places.len > 0 ? t->places.len * 2 : PLACES_FIRST * sizeof(uint32_t);
+	size_t size = t->places.len > 0 ? t->places.len * 2 : PLACES_FIRST * sizeof(Place);
 
-	if ((t->n + 1) * 2 * sizeof(uint32_t) <= t->places.len)
+	if ((t->n + 1) * 2 * sizeof(Place) <= t->places.len)
 		return ST_OK;
 	KV_TRY(buf_reserve(&t->places, size - t->places.len));
 	t->places.len = size;
 	memset(t->places.data, 0, size);
 	for (uint32_t i = 0; i < t->n; i++)
-		*place_of(t, key_of(t, i)) = i + 1;
+		put_place(t, (Place){ i + 1, hash_of(key_of(t, i)) });
 	return ST_OK;
 }
 
@@ -85,7 +119,8 @@ add(KeyTable *t, Slice key, uint32_t *place)
 void *
 key_table_entry(KeyTable *t, Slice key)
 {
-	uint32_t *place;
+	uint32_t hash;
+	Place *place;
 
 	if (t->places.len == 0 && t->n < UNPLACED_MAX) {
 		void *entry = find_unplaced(t, key);
@@ -95,8 +130,10 @@ key_table_entry(KeyTable *t, Slice key)
 	}
 	if (make_places(t) != ST_OK)
 		return NULL;
-	place = place_of(t, key);
-	return *place != 0 ? key_table_at(t, *place - 1) : add(t, key, place);
+	hash = hash_of(key);
+	place = place_of(t, key, hash);
+	place->hash = hash;
+	return place->number != 0 ? key_table_at(t, place->number - 1) : add(t, key, &place->number);
 }
 
 void *
@@ -106,23 +143,23 @@ key_table_find(const KeyTable *t, Slice key)
 
 	if (t->places.len == 0)
 		return find_unplaced(t, key);
-	number = *place_of(t, key);
+	number = place_of(t, key, hash_of(key))->number;
 	return number != 0 ? key_table_at(t, number - 1) : NULL;
 }
 
 /* Free a place. The keys that follow it without a gap may have stepped over it, so they are placed anew. */
 static void
-free_place(KeyTable *t, uint32_t *place)
+free_place(KeyTable *t, Place *place)
 {
-	uint32_t *places = (uint32_t *) (void *) t->places.data;
-	size_t mask = t->places.len / sizeof *places - 1;
+	size_t mask;
+	Place *places = places_of(t, &mask);
 
-	*place = 0;
-	for (size_t i = (size_t) (place - places + 1) & mask; places[i] != 0; i = (i + 1) & mask) {
-		uint32_t number = places[i];
+	place->number = 0;
+	for (size_t i = (size_t) (place - places + 1) & mask; places[i].number != 0; i = (i + 1) & mask) {
+		Place moved = places[i];
 
-		places[i] = 0;
-		*place_of(t, key_of(t, number - 1)) = number;
+		places[i].number = 0;
+		put_place(t, moved);
 	}
 }
 
@@ -153,11 +190,12 @@ key_table_remove(KeyTable *t, void *entry)
 	void *last = key_table_at(t, t->n - 1);
 
 	if (t->places.len > 0) {
-		uint32_t *place = place_of(t, key), number = *place;
+		Place *place = place_of(t, key, hash_of(key));
+		uint32_t number = place->number;
 
 		free_place(t, place);
 		if (entry != last)
-			*place_of(t, *(Slice *) last) = number;
+			place_of(t, *(Slice *) last, hash_of(*(Slice *) last))->number = number;
 	}
 	if (entry != last)
 		memcpy(entry, last, t->entry_size);

@@ -14,7 +14,7 @@ typedef struct KeyTable {
 	size_t entry_size;
 	size_t n;                        /* entries */
 	Buf entries;                     /* theirs, one behind the other */
-	Buf places;                      /* uint32_t[], a power of two: entry number + 1, 0 free; or empty */
+	Buf places;                      /* the index by hash, whose size is a power of two; or empty */
 	Arena memory;                    /* of the keys */
 	size_t key_bytes, removed_bytes; /* of `memory`: the keys that are there, and those that were removed */
 } KeyTable;
