@@ -78,6 +78,27 @@ must($r, [qw(PEXPIRE job:hash 300)]);
 fill_prefix($r, 'job:short', 1, 50, 100, PX => 300);
 ok(poll_until(sub { told('job:') eq $strings }, 60, 'the expiry'), 'expired keys and their parts stop counting');
 
+say_why('So does that of a cache, whose keys the reaper remembers.');
+set_limit($r, 'm:', cache => MB);
+my ($held) = $node->kvctl(qw(lease grant 1000s))->{out} =~ /(\w+)/;
+for my $step (
+	[ 'new keys', sub { fill_prefix($r, 'm:', 1, 100, 100) } ],
+	[ 'other values', sub { fill_prefix($r, 'm:', 50, 150, 30, EX => 1000) } ],
+	[ 'deletions', sub { must($r, [qw(DEL m:1 m:60 m:none)], [qw(PERSIST m:61)], [qw(PEXPIRE m:2 1)]) } ],
+	[ 'a key that had expired', sub { must($r, [qw(SET m:2 again)]) } ],
+	[ 'a key that goes on a lease', sub { $node->kvctl(qw(put m:3 leased --lease), $held) } ],
+	[ 'and leaves it', sub { must($r, [qw(SET m:3 free)]) } ],
+	[ 'a collection that becomes a string', sub {
+		must($r, map { [ 'HSET', 'm:hash', "field$_", 'v' x 100 ] } 1 .. 500);
+		told('m:');
+		must($r, [qw(SET m:hash v)]);
+	} ])
+{
+	$step->[1]->();
+	ok(poll_until(sub { told('m:') eq live_size('m:', $node) }, 60, 'the size'), $step->[0]);
+}
+must($r, [qw(KVD UNLIMIT 0 m:)]);
+
 say_why('A quota refuses growth, and nothing else.');
 set_limit($r, 'q:', quota => 64 * KB);
 must($r, [ qw(RPUSH q:list), map { 'e' x 50 } 1 .. 300 ], [qw(SET q:n 9)], [qw(XADD q:s * f v)],

@@ -88,7 +88,8 @@ typedef struct WriteMark {
 
 typedef struct Victims {
 	KeyTable keys;
-	bool partial; /* the cache has further keys that may be evicted */
+	bool partial;  /* the cache has further keys that may be evicted */
+	bool left_out; /* a live key was ever left out, also one on a lease */
 	Buf order;
 	uint64_t draws;
 	WriteMark mark[WRITE_MARKS]; /* the oldest first. Keys that were written since then are new */
@@ -100,14 +101,18 @@ typedef struct Victim {
 	Lsn version;
 	uint64_t expire_ms;
 	uint64_t hash; /* sketch_hash() */
+	uint32_t value_len;
+	bool typed;
 } Victim;
 
 /* The key now has this entry. NULL: it has none. */
 KV_CHECK Status victims_note(Victims *v, Slice key, const Entry *e);
+/* The entry that was noted last, without its value. NOT_FOUND: the key has none. BUSY: ask the store. */
+KV_CHECK Status victims_recall(const Victims *v, Slice key, uint64_t now_ms, Entry *out);
 bool victims_have_room(const Victims *v);
 /* Once in each step. `share` is the size that the cache may have. */
 void victims_note_writes(Victims *v, WriteMark now, uint64_t share);
-/* Appends the `wanted` least used keys of a sample to *out, each behind a u32 length. They leave the table. */
+/* Appends the `wanted` least used keys of a sample to *out, each behind a u32 length. They stay in the table. */
 KV_CHECK Status victims_draw(Victims *v, size_t wanted, uint64_t now_ms, Buf *out);
 void victims_free(Victims *v);
 
@@ -155,6 +160,8 @@ KV_CHECK Status meter_add_key(Meter *m, MeterView *v, Slice key);
 KV_CHECK Status meter_walk(Meter *m, MeterView *v);
 /* The same for the walk that finds victims. *wrapped: it has reached its end. */
 KV_CHECK Status meter_refill(Meter *m, MeterView *v, bool *wrapped);
+/* As kvstore_peek(), but without a read if the victims know the key. The snapshot is the one that they are as of. */
+KV_CHECK Status meter_look_up(Meter *m, Snapshot *s, Slice key, Entry *e);
 /* What an entry of a key counts, with its parts. */
 KV_CHECK Status meter_size_of(Meter *m, MeterView *v, Entry *e, uint64_t *bytes);
 /* Does the shard serve this key? writes: and does it take writes for it? */

@@ -255,19 +255,18 @@ follow(Keeper *k)
 
 /* ---- evicting */
 
-/* *freed: what the key counts, or 0 if it cannot be evicted now. */
+/* *freed: what the key counts, or 0 if it cannot be evicted now. It leaves the victims when the log names it. */
 static Status
-add_eviction(Keeper *k, Meter *m, Slice key, bool needed, uint64_t *freed)
+add_eviction(Keeper *k, Meter *m, Slice key, uint64_t *freed)
 {
 	uint8_t version[8];
 	Entry e;
-	Status st = kvstore_peek(&k->view.now, key, &e);
+	Status st = meter_look_up(m, &k->view.now, key, &e);
 
 	*freed = 0;
-	if (st != ST_OK || entry_lease(&e) != 0)
-		return st == ST_NOT_FOUND ? ST_OK : st;
-	e.key = key;
-	if (!needed || k->body.len >= VICTIM_BYTES_MAX || !meter_owns(&k->view, key, true))
+	if (st != ST_OK)
+		return st == ST_NOT_FOUND ? victims_note(&m->victims, key, NULL) : st;
+	if (entry_lease(&e) != 0 || !meter_owns(&k->view, key, true))
 		return victims_note(&m->victims, key, &e);
 	put_u64(version, shard_version(e.version));
 	KV_TRY(meter_size_of(m, &k->view, &e, freed));
@@ -308,11 +307,12 @@ evict(Keeper *k, Meter *m, uint64_t excess)
 	most = most < VICTIMS_MAX ? most : VICTIMS_MAX;
 	buf_clear(&k->drawn);
 	KV_TRY(victims_draw(&m->victims, (size_t) (wanted < most ? wanted : most), k->time, &k->drawn));
-	for (r = reader_of(k->drawn.data, k->drawn.len); reader_left(&r) > 0;) {
+	r = reader_of(k->drawn.data, k->drawn.len);
+	while (reader_left(&r) > 0 && excess > 0 && k->body.len < VICTIM_BYTES_MAX) {
 		Slice key = read_bytes(&r, read_u32(&r));
 		uint64_t freed;
 
-		KV_TRY(add_eviction(k, m, key, excess > 0, &freed));
+		KV_TRY(add_eviction(k, m, key, &freed));
 		excess -= freed < excess ? freed : excess;
 	}
 	k->busy |= k->record.ops > ops || m->victims.keys.n < known || m->victims.partial;
@@ -477,11 +477,7 @@ take_step(Keeper *k, uint32_t generation)
 	KV_TRY(st);
 	age_sketch(k);
 	st = k->record.ops > 0 ? write_evictions(k) : ST_OK;
-	if (st != ST_WRONG_SHARD)
-		return st;
-	for (int i = 0; i < k->table.n; i++) /* the victims have left their tables, and a walk finds them again */
-		k->meter[i].victims.partial = k->table.limit[i].kind == LIMIT_CACHE;
-	return ST_OK;
+	return st == ST_WRONG_SHARD ? ST_OK : st; /* the next step draws again */
 }
 
 Status

@@ -183,10 +183,18 @@ look_up(Snapshot *s, Slice key, Entry *e)
 }
 
 Status
+meter_look_up(Meter *m, Snapshot *s, Slice key, Entry *e)
+{
+	Status st = m->limit->kind == LIMIT_CACHE ? victims_recall(&m->victims, key, s->log_time, e) : ST_BUSY;
+
+	return st == ST_BUSY ? look_up(s, key, e) : st;
+}
+
+Status
 meter_subtract_key(Meter *m, MeterView *v, Slice key)
 {
 	Entry e;
-	Status st = has_passed(m, METER_HEADS, key) ? look_up(&v->before, key, &e) : ST_NOT_FOUND;
+	Status st = has_passed(m, METER_HEADS, key) ? meter_look_up(m, &v->before, key, &e) : ST_NOT_FOUND;
 
 	if (st == ST_OK)
 		return count_entry(m, v, &e, -1);

@@ -41,12 +41,13 @@ victims_note(Victims *v, Slice key, const Entry *e)
 	v->keys.entry_size = sizeof *known;
 	known = key_table_find(&v->keys, key);
 	if (e == NULL || entry_lease(e) != 0) {
+		v->left_out |= e != NULL;
 		if (known != NULL)
 			key_table_remove(&v->keys, known);
 		return ST_OK;
 	}
 	if (known == NULL && !victims_have_room(v)) {
-		v->partial = true;
+		v->partial = v->left_out = true;
 		return ST_OK;
 	}
 	if (known == NULL && (known = key_table_entry(&v->keys, key)) == NULL)
@@ -54,6 +55,29 @@ victims_note(Victims *v, Slice key, const Entry *e)
 	known->hash = sketch_hash(key);
 	known->version = e->version;
 	known->expire_ms = e->expire_ms;
+	known->value_len = (uint32_t) e->value.len;
+	known->typed = e->typed;
+	return ST_OK;
+}
+
+static bool
+has_expired(const Victim *k, uint64_t now_ms)
+{
+	return k->expire_ms != 0 && k->expire_ms <= now_ms;
+}
+
+/* The size of a collection needs its head. */
+Status
+victims_recall(const Victims *v, Slice key, uint64_t now_ms, Entry *out)
+{
+	const Victim *k = key_table_find(&v->keys, key);
+
+	if (k == NULL ? v->left_out : k->typed)
+		return ST_BUSY;
+	if (k == NULL || has_expired(k, now_ms))
+		return ST_NOT_FOUND;
+	*out = (Entry){ .key = key, .value.len = k->value_len, .version = k->version, .expire_ms = k->expire_ms };
+	out->kind = ENTRY_PUT;
 	return ST_OK;
 }
 
@@ -81,7 +105,7 @@ rank_of(const Victims *v, const Victim *k, uint64_t now_ms)
 {
 	bool is_new = v->marks > 0 && k->version >= v->mark[0].at;
 
-	if (k->expire_ms != 0 && k->expire_ms <= now_ms)
+	if (has_expired(k, now_ms))
 		return 0;
 	return (is_new ? NEW_RANK : 0) | (uint64_t) sketch_count(k->hash) << VERSION_BITS | k->version;
 }
@@ -143,7 +167,7 @@ put_key(Buf *out, Slice key)
 Status
 victims_draw(Victims *v, size_t wanted, uint64_t now_ms, Buf *out)
 {
-	size_t n = wanted * SAMPLE_FACTOR + SAMPLE_LEAST, expired = 0, leaving;
+	size_t n = wanted * SAMPLE_FACTOR + SAMPLE_LEAST, expired = 0, chosen, leaving;
 	uint64_t first = hash_mix(++v->draws) >> 32;
 	Ranked *r;
 
@@ -162,16 +186,17 @@ victims_draw(Victims *v, size_t wanted, uint64_t now_ms, Buf *out)
 		r[i].rank = rank_of(v, key_table_at(&v->keys, r[i].index), now_ms);
 		expired += r[i].rank == 0;
 	}
-	leaving = expired + wanted < n ? expired + wanted : n;
-	select_lowest(r, n, leaving);
-	qsort(r, leaving, sizeof *r, by_rank);
-	for (size_t i = expired; i < leaving; i++)
+	chosen = expired + wanted < n ? expired + wanted : n;
+	select_lowest(r, n, chosen);
+	qsort(r, chosen, sizeof *r, by_rank);
+	for (size_t i = expired; i < chosen; i++)
 		KV_TRY(put_key(out, ((const Victim *) key_table_at(&v->keys, r[i].index))->key));
-	/* Otherwise the table of a large cache would fill with the keys that stay. */
-	if (v->partial && n > 8 * leaving) {
-		select_lowest(r + leaving, n - leaving, n - 8 * leaving);
-		memmove(r + leaving, r + n - 7 * leaving, 7 * leaving * sizeof *r);
-		leaving *= 8;
+	leaving = expired;
+	/* The most used keys leave, too. Otherwise the table of a large cache would fill with the keys that stay. */
+	if (v->partial && n > 8 * chosen) {
+		select_lowest(r + chosen, n - chosen, n - 8 * chosen);
+		memmove(r + expired, r + n - 7 * chosen, 7 * chosen * sizeof *r);
+		leaving += 7 * chosen;
 	}
 	qsort(r, leaving, sizeof *r, by_falling_index);
 	for (size_t i = 0; i < leaving; i++)
@@ -184,5 +209,5 @@ victims_free(Victims *v)
 {
 	key_table_free(&v->keys);
 	buf_free(&v->order);
-	v->partial = false;
+	v->partial = v->left_out = false;
 }
