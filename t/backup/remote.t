@@ -12,6 +12,7 @@ use FindBin;
 use lib "$FindBin::Bin/..";
 use Digest::SHA qw(sha256_hex sha512_base64);
 use File::Path qw(make_path);
+use File::Temp ();
 use Kvd::Test;
 use Kvd::Backup;
 use Kvd::ObjectStore;
@@ -118,6 +119,12 @@ is(restored($remote), contents(), 'the newest state is restored');
 {
 	local $ENV{RCLONE_CONFIG} = 'rclone.conf';
 	is(restored($remote, '--lsn', $lsn), $third, '... and an earlier one, with a relative name of the configuration');
+}
+SKIP: {
+	my $other = -d '/dev/shm' && (stat _)[0] != (stat $dir)[0] && eval { File::Temp->newdir(DIR => '/dev/shm') };
+	skip 'there is no second file system', 1 if !$other;
+	local $ENV{TMPDIR} = "$other";
+	is(restored($remote), contents(), '... and the newest one from downloads that cannot be linked');
 }
 is(kvctl('restore', $remote, qw(--prefix k-in-log --as back: --format tsv --backup), $id), "10\n", 'kvctl restore');
 is_deeply([ temporary() ], [], 'no temporary file is left');
