@@ -64,6 +64,17 @@ for ([qw(SUBSCRIBE __keyevent@0__:expired)], [qw(PSUBSCRIBE __keyevent@*__:expir
 	};
 }
 
+for ([qw(SUBSCRIBE __keyevent@0__:hexpired)], [qw(PSUBSCRIBE __keyevent@*__:hexpired)],
+	[qw(PSUBSCRIBE __keyevent@0__:*expired)])
+{
+	my $s = subscriber(@$_);
+	$s->call(qw(SUBSCRIBE end));
+	$c->ask([qw(HSET fields stays 1)], [qw(HSETEX fields PX 1 FIELDS 1 goes 1)]);
+	poll_until(sub { $c->call(qw(HLEN fields)) == 1 }, 60, 'the field to expire');
+	$c->call(qw(PUBLISH end now));
+	is(message($s), 'hexpired fields', "@$_ hears of an expired field");
+}
+
 for my $pattern (qw(__keyspace@0__:app:*:user7 __keyspace@*__:app:1:user7 __keyspace@0__:app:?:use\r7)) {
 	my $s = subscriber('PSUBSCRIBE', $pattern);
 	subtest $pattern => sub {

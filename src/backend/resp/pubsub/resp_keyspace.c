@@ -282,7 +282,8 @@ suffix_of(Slice pattern)
 uint64_t
 resp_keyspace_filter(Slice name, Slice prefix, bool whole)
 {
-	Slice suffix = whole ? prefix : suffix_of(name), expired = slice_str("expired");
+	Slice suffix = whole ? prefix : suffix_of(name);
+	Slice expired = slice_str(":expired"); /* the whole name of the event: `hexpired` is an ordinary write */
 	const uint8_t *colon = suffix.len > 0 ? memchr(suffix.data, ':', suffix.len) : NULL;
 
 	if (slice_has_prefix(prefix, slice_str(NOTIFY_PREFIX "event@")) && suffix.len >= expired.len &&
