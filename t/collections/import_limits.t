@@ -86,25 +86,34 @@ like(run_command(kvd_bin('kvctl'), '-u', "kv://app:$password\@127.0.0.1:" . $nod
 
 sub import_as
 {
-	my ($login, @words) = @_;
-	return run_command(kvd_bin('kvctl'), '-u', "kv://$login\@127.0.0.1:" . $node->port . '/', 'import', @words);
+	my ($into, $login, @words) = @_;
+	return run_command(kvd_bin('kvctl'), '-u', "kv://$login\@127.0.0.1:" . $into->port . '/', 'import', @words);
 }
 spew($path, commands('SELECT 2', 'SET app:a 1 EX 5000', 'HSET app:h f v', 'HPEXPIREAT app:h 4000000000000 FIELDS 1 f'));
-is(import_as("app:$password", $path)->{code}, 0, 'a user of one prefix imports into another database');
+is(import_as($node, "app:$password", $path)->{code}, 0, 'a user of one prefix imports into another database');
 must($kvd, [qw(SELECT 2)]);
 cmp_ok($kvd->call(qw(TTL app:a)), '<=', 5000, '... and its keys get their deadlines back');
 is_deeply($kvd->call(qw(HPEXPIRETIME app:h FIELDS 1 f)), [4000000000000], '... and so do its fields');
+must($kvd, [ qw(PEXPIREAT app:a), 5123456789000000 + 4000000000000 ]);
+is(import_as($node, "app:$password", '--finish')->{out}, "1\n", '... also by --finish');
 
 $password = $node->kvctl(qw(user add writer =w))->{out} =~ s/\n\z//r;
 spew($path, commands('SELECT 2', 'SET app:w 1 EX 5000'));
-like(import_as("writer:$password", $path)->{err}, qr/app:w.*NOPERM.*--finish/s,
+like(import_as($node, "writer:$password", $path)->{err}, qr/app:w.*NOPERM.*--finish/s,
 	'a user who may not read its keys learns that they do not expire');
 is($node->kvctl(qw(import --finish))->{out}, "1\n", '... and another one can mend that');
 $node->stop;
 
-my @nodes = Kvd::Shards->new(2)->start->nodes;
+my $secret = test_dir() . '/secret';
+run_command(kvd_bin('kvd'), '--make-secret', $secret);
+my @nodes = Kvd::Shards->new(2, peer_secret_file => $secret)->start->nodes;
 refuses('hashed shards', \@nodes, commands('SET a 1', 'RENAME a b', 'RPUSH {t}l 1', 'RENAME {t}l {t}m', 'MSET c 1 d 1',
 	'BITOP DIFF e c d', 'SORT {t}m GET {t}u:* STORE {t}in', 'SORT {t}m GET u:* STORE {t}out'),
 	'a b {t}out', 'c d e {t}in {t}m');
+$password = $nodes[0]->kvctl(qw(user add app app:=rw))->{out} =~ s/\n\z//r;
+spew($path, commands(map {"SET app:$_ 1 PXAT 4000000000000"} 1 .. 4));
+is(import_as($nodes[0], "app:$password", $path)->{err}, '', 'a user of one prefix imports into hashed shards');
+is_deeply([ map { $nodes[0]->kvctl(qw(redis PEXPIRETIME), "app:$_")->{out} } 1 .. 4 ], [ ("4000000000000\n") x 4 ],
+	'... with the deadlines');
 $_->stop for @nodes;
 done_testing;

@@ -304,29 +304,40 @@ reads_only_some_keys(kv_client *client)
 	return code == KV_DENIED;
 }
 
+/* The keys that this import has stored. It fails at one that the user may write, but not read. */
+static Status
+restore_owned(Pass *p, const KeyTable *owned)
+{
+	for (size_t i = 0; i < owned->n; i++)
+		KV_TRY(gather(p, *(const Slice *) key_table_at(owned, i)));
+	return restore_gathered(p);
+}
+
+static Status
+restore_listed(Pass *p)
+{
+	kv_client *client = p->batch->client;
+	Status st;
+
+	kv_set_allowed(client, 1);
+	kv_raw_set_database(client, p->database);
+	st = restore_database(p);
+	kv_raw_set_database(client, 0);
+	kv_set_allowed(client, 0);
+	return st == ST_BAD_REQUEST && p->database > 0 ? restore_database_of_older(p) : st;
+}
+
 Status
 deadlines_restore(Import *m, uint64_t *keys)
 {
 	Pass p = { .batch = &m->batch, .asking.client = m->batch.client };
+	bool only_owned = m->defers && reads_only_some_keys(m->batch.client);
 	Status st = ST_OK;
 
 	p.shifts = knows_field_deadlines(m->batch.client);
-	kv_set_allowed(m->batch.client, 1);
-	for (p.database = 0; st == ST_OK && p.database < (m->sharded ? 1 : DATABASES); p.database++) {
-		if (m->only >= 0 && m->into != p.database)
-			continue;
-		kv_raw_set_database(m->batch.client, p.database);
-		st = restore_database(&p);
-		if (st == ST_BAD_REQUEST && p.database > 0)
-			st = restore_database_of_older(&p);
-		if (st == ST_DENIED && p.database > 0 && m->owned[p.database].n == 0)
-			st = ST_OK; /* this import has stored nothing there */
-	}
-	kv_raw_set_database(m->batch.client, 0);
-	kv_set_allowed(m->batch.client, 0);
-	/* The scans have left out keys that the user may write but not read. Counting fails at such a key. */
-	if (st == ST_OK && reads_only_some_keys(m->batch.client))
-		st = import_count_owned(m);
+	for (p.database = 0; st == ST_OK && p.database < (m->sharded ? 1 : DATABASES); p.database++)
+		if (m->only < 0 || m->into == p.database)
+			st = only_owned ? restore_owned(&p, &m->owned[p.database]) : restore_listed(&p);
 	*keys = p.restored;
 	batch_free(&p.asking);
 	buf_free(&p.keys);
