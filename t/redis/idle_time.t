@@ -32,6 +32,7 @@ my %USES = (
 	set => sub { $far->call('SET', @_, 2) },
 	multi => sub { $near->ask(['MULTI'], [ 'STRLEN', @_ ], ['EXEC']) },
 	binary => sub { $leader->client->get(@_) },
+	transaction => sub { $leader->kvctl({ stdin => "begin\nget @_\ncommit\n" }) },
 	hash => sub { $far->call('HGET', @_, 'f') },
 	touch => sub { no_touch($follower, [ 'TOUCH', @_ ]) },
 	touch_again => sub { no_touch($follower, [qw(GET none)], [qw(CLIENT NO-TOUCH OFF)], [ 'GET', @_ ]) },
@@ -40,6 +41,7 @@ my %USES = (
 my %NO_USES = (
 	nothing => sub { },
 	looks => sub { $near->ask(map { [ split(/ /), @_ ] } qw(TYPE TTL EXISTS), 'OBJECT ENCODING', 'OBJECT REFCOUNT') },
+	scan => sub { $leader->kvctl('scan', @_) },
 	near => sub { no_touch($leader, [ 'GET', @_ ], [ 'GET', @_ ]) },
 	far => sub { no_touch($follower, [ 'GET', @_ ]) },
 );

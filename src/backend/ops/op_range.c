@@ -421,6 +421,20 @@ walk(Client *c, Walk *w, ScanVisit visit, void *arg, Rest *rest, ScanEnd *end)
 	return tell_end(c, w, st, rest, end);
 }
 
+/* Transactions of libkv read a key by a scan of it alone. That counts as any other read in a transaction. */
+static void
+note_single_key(const Walk *w)
+{
+	Slice key = slice_buf(&w->bounds.first), end = slice_buf(&w->bounds.last);
+
+	if (w->keys_only || end.len != key.len + 1 || end.data[key.len] != 0 ||
+		memcmp(key.data, end.data, key.len) != 0)
+		return;
+	hot_keys_read(key);
+	if (keys_are_noted)
+		size_limits_note_read(key, LIMIT_IN_TRANSACTION);
+}
+
 Status
 op_scan(Client *c, const KeyRange *range, bool reverse, bool keys_only, ScanVisit visit, void *arg,
 		ScanEnd *end)
@@ -433,8 +447,10 @@ op_scan(Client *c, const KeyRange *range, bool reverse, bool keys_only, ScanVisi
 		return op_scan_allowed(c, range, reverse, keys_only, visit, arg, end);
 	do {
 		st = open_walk(c, &rest.range, reverse, keys_only, &w);
-		if (st == ST_OK)
+		if (st == ST_OK) {
+			note_single_key(&w);
 			st = end_walk(c, &w, walk(c, &w, visit, arg, &rest, end));
+		}
 	} while (walks_on(c, st, &rest));
 	return st;
 }
