@@ -11,9 +11,11 @@ use Test::More;
 use FindBin;
 use lib "$FindBin::Bin/..";
 use Kvd::Limits;
+use Kvd::Parts qw(wait_swept);
 use Kvd::Proto qw(%CMD batch_payload op);
 use Kvd::Rdb qw(must);
 use Kvd::Redis;
+use Kvd::Shards;
 use Kvd::Test;
 
 use constant { QUOTA => 65536, MB => 1 << 20 };
@@ -74,5 +76,34 @@ like(($r->ask([ 'RPUSH', 'name:' . 'n' x 16_000, ('e') x 4000 ]))[0], qr/\A-OOM 
 	'a staged build is refused');
 cmp_ok(log_end() - $before, '<', MB, '... before it fills the log');
 is($node->stop, 0, 'the node stops');
+
+# While a limit is measured anew, its writers may wait. So a neighbour must not be able to cause that.
+for my $placement (qw(ordered hashed)) {
+	$node = $placement eq 'hashed'
+		? Kvd::Shards->new(1, log_level => 'debug')->start->node('a')
+		: Kvd::Test->new($placement)->init(log_level => 'debug')->start;
+	$r = Kvd::Redis->new($node->port);
+	my @prefixes = ('', '{a}', '{a}list:', '{b}');
+	set_limit($r, $_, quota => 100 * MB) for @prefixes;
+	my $measured_after = sub {
+		my ($deletion) = @_;
+		size_of($_) for @prefixes;
+		my $from = $node->log_size;
+		$deletion->();
+		wait_swept($node);
+		must($r, [qw(SET {b}marker 1)], [qw(APPEND {b}grows x)]);
+		my $size = length('{b}marker1{b}grows') + $r->call(qw(STRLEN {b}grows));
+		poll_until(sub { size_of('{b}') == $size }, 60, 'the reaper');
+		return join ' ', $node->log($from) =~ /size limit (\S+) is measured anew/g;
+	};
+	must($r, [ 'RPUSH', '{a}list', ('e') x 10_000 ]) for 1 .. 7;
+	is($measured_after->(sub { must($r, [qw(DEL {a}list)]) }), '0:{a}',
+		"$placement: the deletion of a large list has only its own limit measured anew");
+	must($r, [ 'MSET', map { ("{a}key:$_", 1) } 10_000 * $_ + 1 .. 10_000 * ($_ + 1) ]) for 0 .. 6;
+	is($measured_after->(sub { $node->kvctl(qw(del --yes --prefix {a}key:)) }), '0:{a}',
+		'... and so has a large range');
+	is(size_of('{a}'), 0, '... which is then empty');
+	$node->stop;
+}
 
 done_testing;

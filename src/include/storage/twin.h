@@ -37,6 +37,8 @@ typedef struct TwinKey {
 bool twin_parse(Slice part, TwinKey *out);
 /* The key of the head. REQUIRES a part that twin_parse() accepts. */
 KV_CHECK Status twin_head_key(Slice part, Buf *out);
+/* How the keys of the heads begin, if their parts begin so. *whole: it is the key of their only head. */
+KV_CHECK Status twin_head_start(Slice start, Buf *out, bool *whole);
 
 /* Has this node had a part since its start? If not, its twin keyspaces are empty. Any process, also the postmaster. */
 bool twin_is_used(void);

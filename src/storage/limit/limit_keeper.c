@@ -4,6 +4,7 @@
  * It keeps nothing that the store does not have, so it may be killed at any time.
  */
 #include "common/hash.h"
+#include "common/elog.h"
 #include "common/process_local.h"
 #include "ipc/epoch.h"
 #include "limit_internal.h"
@@ -16,7 +17,7 @@
 #define FOLLOW_US 20000
 #define LOG_BYTES_MAX (UINT64_C(64) << 20)
 #define LOG_BYTES_KEPT ((size_t) 4 << 20)
-/* A range deletion with more keys has the limits of its database measured anew. */
+/* A range deletion with more keys has the limits that it may concern measured anew. */
 #define RANGE_KEYS_MAX 65536
 #define RENEW_KEYS 1024
 /* A cache that is too large is brought this part below its limit, so that evictions share records. */
@@ -48,7 +49,8 @@ typedef struct Keeper {
 	MeterView view;
 	uint64_t admitted[SIZE_LIMITS_MAX];
 	KeyTable changed;
-	Status failure; /* while the log was read */
+	uint64_t restarted; /* as for restart_meters() */
+	Status failure;     /* while the log was read */
 	Buf log, drawn, body;
 	FieldRemoval record; /* in `body` */
 	bool busy;           /* the next step is due at once */
@@ -69,15 +71,23 @@ forget_all(Keeper *k)
 	k->stamp = k->at = k->time = 0;
 }
 
-/* space 0: all. */
+#define ALL_METERS UINT64_MAX
+
+/* `which` has a bit for each, in the order of the table. */
 static Status
-restart_meters(Keeper *k, uint8_t space)
+restart_meters(Keeper *k, uint64_t which)
 {
+	char name[SIZE_LIMIT_NAME_MAX];
+
 	for (int i = 0; i < k->table.n; i++) {
+		if ((which >> i & 1) == 0)
+			continue;
 		k->meter[i].limit = &k->table.limit[i];
-		if (space == 0 || space == k->table.limit[i].space)
-			KV_TRY(meter_restart(&k->meter[i], k->time));
+		elog(LOG_LEVEL_DEBUG, "the size limit %s is measured anew",
+			 size_limit_name(&k->table.limit[i], name));
+		KV_TRY(meter_restart(&k->meter[i], k->time));
 	}
+	k->restarted |= which;
 	return ST_OK;
 }
 
@@ -192,16 +202,65 @@ note_keys_of_range(Keeper *k, const Op *op)
 	return st == ST_NOT_FOUND ? ST_OK : st;
 }
 
+/* How all keys in the range begin. */
+static Slice
+shared_start(const Op *op)
+{
+	Slice start = op->key, end = op->value;
+	size_t n = 0;
+
+	while (n < start.len && n < end.len && start.data[n] == end.data[n])
+		n++;
+	if (n < start.len && n + 1 == end.len && start.data[n] + 1 == end.data[n])
+		n++;
+	return slice_of(start.data, n);
+}
+
+/*
+ * Clears the bits of the limits that cannot have a key of the range, because of how all its keys begin: a longer limit
+ * has them all, or they lie in one slot and have another prefix.
+ */
+static Status
+narrow_meters(Keeper *k, const Op *op, uint64_t *which)
+{
+	Slice start = shared_start(op);
+	size_t before = limit_key_before();
+	const SizeLimit *around;
+	bool whole = false;
+
+	if (start.len > 0 && is_twin_space(start.data[0])) {
+		KV_TRY(twin_head_start(start, &k->view.head, &whole));
+		start = slice_buf(&k->view.head);
+	}
+	if (start.len < before)
+		return ST_OK;
+	start = slice_of(start.data + before, start.len - before);
+	around = size_limits_find(&k->table, op->key.data[0] % KEYSPACE_TWIN, start);
+	for (int i = 0; i < k->table.n; i++) {
+		const SizeLimit *l = &k->table.limit[i];
+
+		if (l != around && (whole || !slice_has_prefix(size_limit_prefix(l), start)))
+			*which &= ~(UINT64_C(1) << i);
+	}
+	return ST_OK;
+}
+
 static Status
 note_range(Keeper *k, const Op *op)
 {
-	bool met = false;
+	uint64_t which = 0;
 	Status st;
 
-	for (int i = 0; i < k->table.n && !met; i++)
+	for (int i = 0; i < k->table.n; i++) {
+		bool met;
+
 		KV_TRY(overlaps(k, &k->table.limit[i], op, &met));
-	st = met ? note_keys_of_range(k, op) : ST_OK;
-	return st == ST_BUSY ? restart_meters(k, op->key.data[0] % KEYSPACE_TWIN) : st;
+		which |= (uint64_t) met << i;
+	}
+	KV_TRY(narrow_meters(k, op, &which));
+	which &= ~k->restarted;
+	st = which != 0 ? note_keys_of_range(k, op) : ST_OK;
+	return st == ST_BUSY ? restart_meters(k, which) : st;
 }
 
 /* RecentVisit */
@@ -237,15 +296,16 @@ follow(Keeper *k)
 	bool same_ranges = ranges == k->ranges;
 
 	k->ranges = ranges;
+	k->restarted = 0;
 	if (k->at == 0 || !same_ranges)
-		return restart_meters(k, 0);
+		return restart_meters(k, ALL_METERS);
 	for (int i = 0; i < k->table.n; i++)
 		KV_TRY(meter_pass_time(&k->meter[i], k->time));
 	key_table_free(&k->changed);
 	k->changed.entry_size = sizeof(Changed);
 	k->failure = ST_OK;
 	if (!recent_log_each(k->at, k->view.now.at, LOG_BYTES_MAX, &k->log, note_op, k))
-		return k->failure != ST_OK ? k->failure : restart_meters(k, 0);
+		return k->failure != ST_OK ? k->failure : restart_meters(k, ALL_METERS);
 	if (k->log.cap > LOG_BYTES_KEPT)
 		buf_free(&k->log);
 	KV_TRY(each_changed(k, false, meter_subtract_key));

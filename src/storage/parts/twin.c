@@ -89,6 +89,23 @@ twin_parse(Slice part, TwinKey *out)
 }
 
 Status
+twin_head_start(Slice start, Buf *out, bool *whole)
+{
+	size_t at = 1;
+
+	buf_clear(out);
+	KV_TRY(buf_reserve(out, start.len));
+	out->data[out->len++] = start.data[0] % KEYSPACE_TWIN;
+	while (at < start.len &&
+		   (start.data[at] != 0 || (at + 1 < start.len && start.data[at + 1] == ESCAPED_ZERO))) {
+		out->data[out->len++] = start.data[at];
+		at += start.data[at] == 0 ? 2 : 1;
+	}
+	*whole = at + 1 < start.len && start.data[at + 1] == PLACE_END;
+	return ST_OK;
+}
+
+Status
 twin_head_key(Slice part, Buf *out)
 {
 	size_t end = place_end(part);
