@@ -110,9 +110,13 @@ add(Batch *b, const char *object)
 	return buf_append(&b->objects, object, strlen(object) + 1);
 }
 
+/* The reader of a plan compares each file with checksums of its own, so rclone need not compute any. */
 static Status
-start(Batch *b, const char *from)
+start(Batch *b, const char *from, bool of_plan)
 {
+	const char *const *checked = WORDS("copy", "--files-from-raw", "-", "--no-traverse", "--", from, b->dir);
+	const char *const *unchecked =
+		WORDS("copy", "--files-from-raw", "-", "--no-traverse", "--ignore-checksum", "--", from, b->dir);
 	Buf list = { 0 };
 	Status st = rclone_temp_path("in", b->number, b->dir);
 
@@ -124,9 +128,7 @@ start(Batch *b, const char *from)
 			st = buf_printf(&list, "%s" REMOTE_STAGED "\n", name);
 	}
 	if (st == ST_OK)
-		st = rclone_start(&b->rclone, "read from", from,
-						  WORDS("copy", "--files-from-raw", "-", "--no-traverse", "--", from, b->dir),
-						  slice_buf(&list));
+		st = rclone_start(&b->rclone, "read from", from, of_plan ? unchecked : checked, slice_buf(&list));
 	buf_free(&list);
 	if (st != ST_OK)
 		discard(b);
@@ -143,7 +145,7 @@ start_planned(Batch *b)
 		planned += strlen(object) + 1;
 	}
 	if (b->files > 0)
-		return start(b, listing_base());
+		return start(b, listing_base(), true);
 	discard(b);
 	return ST_OK;
 }
@@ -186,7 +188,7 @@ start_unplanned(Batch *b, const char *object)
 		if (is_record((char *) all.data + at) && strcmp((char *) all.data + at, object) > 0)
 			st = add(b, (char *) all.data + at);
 	buf_free(&all);
-	return st == ST_OK ? start(b, listing_base()) : st;
+	return st == ST_OK ? start(b, listing_base(), false) : st;
 }
 
 /* rclone passes over a file that is not there. */
@@ -238,7 +240,7 @@ download_newest(const char *object, char *local)
 
 	(void) store_split(object, folder);
 	KV_TRY(buf_append(&b->objects, object, strlen(object) + 1));
-	KV_TRY(start(b, folder));
+	KV_TRY(start(b, folder, false));
 	b->rclone.may_lack = true;
 	st = await(b, object, local);
 	buf_clear(&b->objects); /* it may be newer than the listing, so it serves no other reader */

@@ -33,7 +33,7 @@ typedef struct Store {
 	Status (*fetch)(const char *path, char *local);
 	/* The same for a file that another process keeps replacing: nothing that is remembered is used. */
 	Status (*fetch_newest)(const char *path, char *local);
-	/* These paths, each with its NUL, will be fetched in this order. */
+	/* These paths, each with its NUL, will be fetched in this order. The caller checks their contents. */
 	Status (*expect)(Slice paths);
 	/* What others have changed in this folder is seen from now on. */
 	Status (*refresh)(const char *folder);
