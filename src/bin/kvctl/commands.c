@@ -141,8 +141,8 @@ const Command command_table[] = {
 	  "From here on put, get, del, incr, cas, scan and count see the data of one moment and their own changes.\n"
 	  "commit stores all of these, or none if another client has changed a key or a range that was read. Other\n"
 	  "clients do not wait meanwhile. commit also refuses if a condition of cas, put or del did not hold, or, in a\n"
-	  "script, if a command failed. size, dump, --local, --estimate and --at do not belong to the transaction.\n"
-	  "redis, load, import and lock are refused in a transaction.\n"
+	  "script, if a command failed. size, dump, export, --local, --estimate and --at do not belong to it.\n"
+	  "redis, load, import, restore and lock are refused in a transaction.\n"
 	  "A transaction can read for as long as the setting snapshot_retention says (1 minute).\n",
 	  run_begin, 0, 0, NO_OPTIONS },
 	{ "commit", "", "store what was written since begin",
@@ -376,7 +376,7 @@ const Command command_table[] = {
 	  "  --drop-old              passwd: only the newest password stays valid\n"
 	  "  --disable, --enable     disable a user, or enable it again\n"
 	  "  --tls-only              only by encrypted connections, until user revoke NAME --tls-only\n"
-	  "  --no-flush         deny FLUSHALL, FLUSHDB, SWAPDB and deletions of ranges, until user revoke NAME --no-flush\n"
+	  "  --no-flush              deny flushes, SWAPDB and deletions of ranges, until user revoke NAME --no-flush\n"
 	  "  --certificate           a certificate with this name (CN) logs in, too: see the setting tls_ca_file\n",
 	  run_user, 0, -1, { LIST("--grant"), LIST("--group"), LIST("--from"), FLAG("--admin"), FLAG("--monitor"),
 	    FLAG("--backup"), VALUE("--valid"), VALUE("--password-file"), FLAG("--no-password"), FLAG("--add"),

@@ -218,15 +218,13 @@ txn_allows(Ctl *ctl, const Command *c)
 		refuse(ctl, "a file can't be loaded in a transaction: commit or rollback first");
 		return false;
 	}
-	if (c->run == run_redis) {
-		refuse(ctl, "redis does not work in a transaction: commit or rollback first");
+	if (c->run == run_redis || c->run == run_lock || c->run == run_restore) {
+		(void) ctl_fail(
+			ctl,
+			status_fail(ST_USAGE, "%s does not work in a transaction: commit or rollback first", c->name));
 		return false;
 	}
-	if (c->run == run_lock) {
-		refuse(ctl, "lock does not work in a transaction: commit or rollback first");
-		return false;
-	}
-	if (c->run == run_size || c->run == run_dump)
+	if (c->run == run_size || c->run == run_dump || c->run == run_export)
 		txn_warn_outside(ctl);
 	return true;
 }
