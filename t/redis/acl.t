@@ -83,6 +83,10 @@ Kvd::Redis->new($node->port)->call('AUTH', $_, 'wrong') for qw(app typed-passwor
 is_deeply(log_lines(), [ '1 auth AUTH (no user)', '1 auth AUTH app', '1 command save app', '1 channel news app',
 	'2 key hidden app' ], 'LOG has the refusals, and no name that may be a password');
 is_deeply(log_lines(1), ['1 auth AUTH (no user)'], '... as many as asked for');
+my $entry = $boss->call(qw(ACL LOG 1))->[0];
+is("@$entry[ grep { $_ % 2 == 0 } 0 .. $#$entry ]",
+	'count reason context object username age-seconds client-info entry-id timestamp-created timestamp-last-updated',
+	'... with the fields of Redis in their places');
 $node->client(user => 'app', password => $password{app})->get('binary');
 is(log_lines()->[0], '1 key binary app', '... also of other protocols');
 $app->ask(map { [ 'GET', "hidden$_" ] } 1 .. 200);

@@ -292,9 +292,10 @@ put_refusal(RespClient *k, const Refusal *r)
 	if (r->from.family != 0)
 		user_network_text(&r->from, address);
 	snprintf(client, sizeof client, "addr=%.*s " NOT_KEPT, (int) strcspn(address, "/"), address);
-	KV_TRY(resp_map(k, 9));
+	KV_TRY(resp_map(k, 10));
 	KV_TRY(put_number_field(k, "count", r->count));
 	KV_TRY(put_text_field(k, "reason", reasons[r->reason]));
+	KV_TRY(put_text_field(k, "context", "unknown")); /* node-redis finds the fields by their places */
 	KV_TRY(resp_text(k, "object"));
 	KV_TRY(resp_bulk(k, slice_of(r->object, r->object_len)));
 	KV_TRY(put_text_field(k, "username", r->user[0] != '\0' ? r->user : USER_ANYBODY));
