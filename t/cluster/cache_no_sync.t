@@ -48,4 +48,27 @@ $cluster->wait_settled;
 my $final = ($reader->ask([qw(GET c:pending)]))[0];
 ok($first eq $final || $first =~ /\A-/, 'a read does not miss a SET that survives') or diag "$first, then $final";
 
+say_why('A follower does not hear that its leader has lost the lead and won it back.');
+$leader = $cluster->wait_leader;
+my ($deaf, $other) = $cluster->followers;
+$forwarded = Kvd::Redis->new($deaf->port);
+must($forwarded, [qw(SET c:k 3)], [qw(WAIT 2 0)], [qw(SET c:k 4)]);
+my $worker = $deaf->children->{consensus}[0];
+is(kill(STOP => $worker), 1, 'its consensus worker is stopped');
+for my $next ($other, $leader) {
+	$cluster->wait_for(sub {
+		return 1 if $cluster->wait_leader(not => [$deaf]) == $next;
+		$cluster->leader->kvctl(qw(cluster transfer), $next->name);
+		return 0;
+	}, 60, 'the handover to ' . $next->name);
+}
+must(Kvd::Redis->new($leader->port), [qw(CLIENT KILL TYPE normal)]); # the leader's own backend would know of the SET
+like(($forwarded->ask([qw(WAIT 1 0)]))[0], qr/\A-ERR outcome unknown: there was an election/, 'WAIT fails');
+kill CONT => $worker;
+
+my $node = Kvd::Redis->new($other->port);
+must($node, [qw(KVD PASSED)]);
+like(($node->ask($_))[0], qr/\A-(MASTERDOWN|READONLY) /, "a follower refuses a forwarded @$_")
+	for [qw(WAIT 1 0)], [qw(KVD TERM)];
+
 done_testing;

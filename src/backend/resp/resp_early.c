@@ -3,8 +3,12 @@
  *
  * A connection outlives its leader, and the next leader knows nothing of its SETs. So the node that the client is
  * connected to remembers the term. It does not know the terms of other shards, so these do not answer it early.
+ * A follower may not have heard of an election yet, so it also asks the node that it forwards to for its term.
  */
 #include "resp_early.h"
+
+#include <inttypes.h>
+#include <stdio.h>
 
 #include "cluster/resp_forward.h"
 #include "cluster/resp_shards.h"
@@ -61,6 +65,22 @@ resp_early_is_asked(const RespClient *k, const RespRequest *r)
 		   (shard_number() != 0 || (k->early_term != 0 && any_answers_early()));
 }
 
+/* Does the node that gets this client's requests lead in that term? Without an answer, it does not. */
+static bool
+leader_has_term(RespClient *k, uint64_t term)
+{
+	char expected[32];
+	Slice answer;
+	bool elected;
+
+	if (!route_to_leader(&k->router, false))
+		return true;
+	snprintf(expected, sizeof expected, ":%" PRIu64 "\r\n", term);
+	return resp_ask_leader(k, slice_str("*2\r\n$3\r\nKVD\r\n$4\r\nTERM\r\n"), 1, &answer, &elected) ==
+			   ST_OK &&
+		   !elected && slice_has_prefix(answer, slice_str(expected));
+}
+
 Status
 resp_early_wait(RespClient *k, const RespRequest *r)
 {
@@ -78,7 +98,8 @@ resp_early_wait(RespClient *k, const RespRequest *r)
 	k->router.holds_answers = holds;
 	if (st != ST_OK || out->len <= mark || out->data[mark] == '-')
 		return st;
-	same_term = resp_early_term(k) == atomic_load(&nodestate()->term) || !any_answers_early();
+	same_term = k->early_term == 0 || !any_answers_early() ||
+				(leader_has_term(k, k->early_term) && k->early_term == atomic_load(&nodestate()->term));
 	k->early_term = 0;
 	if (same_term)
 		return resp_wait_at_other_shards(k, r, mark, began_ms);
@@ -94,7 +115,7 @@ resp_early_await(const RespClient *k)
 	uint32_t generation = wal_generation();
 
 	KV_TRY(size_limits_await_early(size_limits_early_end(), RESP_DEADLINE_MS));
-	if (k->early_term != 0 && any_answers_early() &&
+	if ((k->router.from_node || (k->early_term != 0 && any_answers_early())) &&
 		(!wal_generation_open(generation) || wal_generation() != generation))
 		return replstate_not_leader();
 	return ST_OK;

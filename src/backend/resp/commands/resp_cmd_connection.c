@@ -5,6 +5,7 @@
 #include "backend/shards.h"
 #include "common/config.h"
 #include "common/integer.h"
+#include "ipc/nodestate.h"
 #include "replication/replstate.h"
 #include "resp_answer.h"
 #include "resp_commands.h"
@@ -227,6 +228,16 @@ cmd_kvd_shard(RespClient *k, const RespRequest *r)
 	return resp_ok(k);
 }
 
+/* KVD TERM: a follower asks whether the leader that has answered its client's SETs still leads (rule Z4). */
+static Status
+cmd_kvd_term(RespClient *k, const RespRequest *r)
+{
+	(void) r;
+	if (!wal_generation_open(wal_generation()))
+		return resp_refuse(k, replstate_not_leader());
+	return resp_int(k, (int64_t) atomic_load(&nodestate()->term));
+}
+
 const RespCommand resp_connection_commands[] = {
 	{ "kvd", cmd_kvd_passed, -2, RESP_ALONE | RESP_PARENT | RESP_NO_MULTI, ACCESS_FREE, RESP_NO_KEYS,
 	  PROTO_CLUSTER, "cluster", "", "Commands that Redis lacks: for operators, kvctl and other nodes." },
@@ -235,6 +246,8 @@ const RespCommand resp_connection_commands[] = {
 	  "Marks requests as forwarded: they are not forwarded again." },
 	{ "kvd|shard", cmd_kvd_shard, 3, RESP_ALONE | RESP_NO_MULTI | RESP_BEFORE_LOGIN, ACCESS_FREE,
 	  RESP_NO_KEYS, PROTO_SHARDS, "cluster", "id", "Refuses unless this node belongs to the shard." },
+	{ "kvd|term", cmd_kvd_term, 2, RESP_ALONE | RESP_LEADER | RESP_NO_MULTI, ACCESS_FREE, RESP_NO_KEYS,
+	  PROTO_PING, "cluster", "", "Returns the term in which this node leads." },
 	{ "client|setname", cmd_client_setname, 3, RESP_ALONE | RESP_BEFORE_LOGIN, ACCESS_FREE, RESP_NO_KEYS,
 	  PROTO_PING, "connection", "connection-name", "Names the connection." },
 	{ "echo", cmd_echo, 2, RESP_ALONE | RESP_PURE | RESP_FAST, ACCESS_FREE, RESP_NO_KEYS, PROTO_PING,
