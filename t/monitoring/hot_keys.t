@@ -16,6 +16,7 @@ use Kvd::Etcd;
 use Kvd::Http;
 use Kvd::Pool;
 use Kvd::Redis;
+use Kvd::Terminal;
 use Kvd::Test;
 
 my $node = do {
@@ -28,6 +29,12 @@ sub redis { return Kvd::Redis->new($node->port) }
 sub http { return Kvd::Http->new($node->port) }
 sub hot { return @{ decode_json(http()->ask(GET => '/v1/hotkeys?limit=512', @_)->{body})->{keys} } }
 sub counts { return join ',', map {"$_->{db}:$_->{reads}/$_->{writes}"} grep { $_->{key} eq $_[0] } hot() }
+
+SKIP: {
+	skip 'there are no pseudo terminals', 2 if !has_terminal();
+	is(on_terminal({}, kvd_bin('kvctl'), '-p', $node->port, qw(put typed v))->{code}, 0, 'kvctl runs on a terminal');
+	is(join(' ', map { $_->{key} } hot()), 'typed', 'it reads no key to learn whether it must log in');
+}
 
 say_why('a quiet connection has each access counted');
 my ($redis, $binary, $etcd) = (redis(), $node->client, Kvd::Etcd->new($node->port));

@@ -74,13 +74,12 @@ login_hide(const char *uri)
 	return kept;
 }
 
-/* KV_LOGIN_NEEDED: by the server, or the library. Any key tells, and no other node is asked for this. */
+/* KV_LOGIN_NEEDED: by the server, or the library. No other node is asked, and no key counts as read. */
 static int
 try_without(kv_client *client)
 {
-	const kv_read_options here = { .read = KV_READ_LOCAL };
 	kv_value v = { 0 };
-	int code = kv_get(client, kv_str("kvctl"), &here, &v);
+	int code = kv_stats(client, "log.applied", &v);
 
 	kv_value_free(&v);
 	return code;
