@@ -7,6 +7,7 @@
 #include "ipc/procslot.h"
 #include "limit_internal.h"
 #include "port/clock.h"
+#include "storage/message.h"
 #include "storage/op_effect.h"
 #include "types/collection.h"
 
@@ -38,6 +39,7 @@ typedef struct Demand {
 	bool alone;      /* it is one group, and changes one key or collection */
 	bool removes;    /* a collection loses elements */
 	bool consumes;   /* a stream gets no entry, so its groups are at work */
+	bool adjusts;    /* fields that a hash has get a TTL, or count on */
 	uint64_t ticket; /* `admitted` when the writer came */
 } Demand;
 
@@ -165,6 +167,8 @@ compare_heads(Demand *d, const Op *op, Entry *old)
 		return ST_OK;
 	d->removes |= after.count < before.count;
 	d->consumes |= after.type == TYPE_STREAM && after.count == before.count;
+	d->adjusts |= after.count == before.count && (op->cause == CAUSE_HEXPIRE || op->cause == CAUSE_HINCRBY ||
+												  op->cause == CAUSE_HINCRBYFLOAT);
 	return ST_OK;
 }
 
@@ -216,7 +220,7 @@ find_growth(Demand *d)
 	d->growth = 0;
 	d->gross = 0;
 	d->alone = true;
-	d->removes = d->consumes = false;
+	d->removes = d->consumes = d->adjusts = false;
 	kvstore_begin_read(&s, 0);
 	s.log_time = kvstore_clock();
 	for (uint32_t n = 1; st == ST_OK && reader_left(&r) > 0 && (st = op_decode(&r, &op)) == ST_OK; n++) {
@@ -289,7 +293,7 @@ doubt_removals(Demand *d, const Room *r, bool divisible)
 	}
 	if (doubts) {
 		d->growth = (int64_t) d->gross;
-		d->removes = d->consumes = false;
+		d->removes = d->consumes = d->adjusts = false;
 	}
 	return ST_OK;
 }
@@ -306,8 +310,8 @@ judge_growth(Demand *d, const Room *r, bool divisible)
 	if (d->growth <= (d->removes ? REMOVAL_BYTES : 0))
 		return ST_OK;
 	growth = (uint64_t) d->growth;
-	if (fits(d, r, growth) ||
-		((d->removes || d->consumes) && size_at_most(r) + growth <= r->base + r->share / SLACK_PART))
+	if (fits(d, r, growth) || ((d->removes || d->consumes || (d->adjusts && d->alone)) &&
+							   size_at_most(r) + growth <= r->base + r->share / SLACK_PART))
 		return ST_OK;
 	if (!r->known)
 		return ST_BUSY;
