@@ -186,6 +186,10 @@ for my $case (
 	[ $begun . qq({"key":"s","value":"v"}\n), qr/lacks "from"/ ],
 	[ $begun . qq({"key":"k","type":"list","from":2,"elements":["c"]}\n),
 		qr/key "k".*list of 2 elements, but the key has 1/ ],
+	[ qq({"key":"timed","type":"hash","elements":[{"field":"a","value":"1","expires_ms":4000000000000}]}\n)
+		. qq({"key":"k","type":"hash","elements":[{"field":"a","value":"1"}],"more":true}\n)
+		. qq({"key":"k","type":"hash","from":2,"elements":[{"field":"c","value":"1"}]}\n),
+		qr/key "k".*hash of 2 elements, but the key has 1/ ],
 	[ qq({"key":"k","type":"set","elements":["a","a"]}), qr/key "k".*comes twice/ ],
 	[ qq({"key":"k","type":"hash","elements":[{"member":"a","score":1}]}), qr/does not fit the type hash/ ],
 	[ qq({"key":"k","type":"hash","elements":[{"field":"a"}]}), qr/:1: an element lacks a member/ ],

@@ -234,6 +234,8 @@ filling_add(void *filling, const Item *item)
 	if (f->count >= PIECE_ITEMS ||
 		(f->count > 0 && f->items.len + item->member.len + item->value.len > BATCH_BYTES))
 		KV_TRY(end_piece(f));
+	if (!f->begun && f->count == 0)
+		f->batch->timed_fields = false;
 	f->count++;
 	f->batch->timed_fields |= item->kind == ITEM_TIMED_FIELD;
 	f->elements += item_is_element(item);

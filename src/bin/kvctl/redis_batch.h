@@ -17,7 +17,7 @@ typedef struct RedisBatch {
 	int database;      /* of the last command */
 	bool once;         /* they must not be sent again after a failure */
 	bool fills;        /* one of them writes a collection */
-	bool timed_fields; /* it has had a field with a deadline */
+	bool timed_fields; /* the latest collection has a field with a deadline */
 	bool if_absent;    /* keys that exist are left as they are */
 	uint64_t present;  /* how many of those there were */
 	bool undone;       /* batch_send() has failed at an EXEC, none of whose commands has run */
