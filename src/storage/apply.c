@@ -15,6 +15,7 @@
 #include "ipc/epoch.h"
 #include "ipc/lwlock.h"
 #include "ipc/procslot.h"
+#include "ipc/stop_point.h"
 #include "kvstore_internal.h"
 #include "move/shard_internal.h"
 #include "lease/lease_internal.h"
@@ -613,6 +614,7 @@ apply_hash(const WalRecord *rec, uint64_t now_ms)
 	atomic_store(&kvs->hash_lsn, 0);
 	atomic_store(&kvs->hash_time, now_ms);
 	atomic_store(&kvs->hash_lsn, rec->header.lsn);
+	stop_point("hash");
 }
 
 /* A mark of history, after a record that moved log time from `before` to `now_ms`, and perhaps further. */

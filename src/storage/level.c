@@ -45,10 +45,15 @@ kvstore_set_level(uint32_t level)
 static Status
 raise_control(uint32_t level)
 {
-	Control next = kvs->control;
+	Control next = kvs->control, stored;
 
 	if (atomic_load(&kvs->control_format) >= level)
 		return ST_OK;
+	/* After a crash or an installation of tables, shared memory has the format of the server's start. */
+	if (control_read(&stored) == ST_OK && stored.format >= level) {
+		atomic_store(&kvs->control_format, stored.format);
+		return ST_OK;
+	}
 	next.format = level;
 	KV_TRY(control_write(&next));
 	atomic_store(&kvs->control_format, level);

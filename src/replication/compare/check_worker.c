@@ -91,7 +91,8 @@ check_step(uint64_t *nap_us)
 	Status st;
 
 	*nap_us = IDLE_US;
-	if (!kvstore_hash_wanted(&lsn, &log_time))
+	/* The hash is wanted before the batch with its record is visible. */
+	if (!kvstore_hash_wanted(&lsn, &log_time) || kvstore_applied() < lsn)
 		return ST_OK;
 	st = kvstore_content_hash(lsn, log_time, rest, &since, &r.hash, &r.entries);
 	if (st == ST_SHUTTING_DOWN)
@@ -101,8 +102,8 @@ check_step(uint64_t *nap_us)
 		 * A damaged table is what this is here to find; others hold it whole. The node goes on as with any
 		 * read.
 		 */
-		elog(LOG_LEVEL_ERROR, "cannot hash this node's contents as of log position %llu: %s", (unsigned long long) lsn,
-			 status_detail());
+		elog(LOG_LEVEL_ERROR, "cannot hash this node's contents as of log position %llu: %s",
+			 (unsigned long long) lsn, status_detail());
 		r = (CheckReport){ .failed = st == ST_SNAPSHOT_GONE,
 						   .damaged = st == ST_CORRUPT || st == ST_IO_ERROR };
 		if (!r.failed && !r.damaged)

@@ -1,0 +1,63 @@
+#!/usr/bin/perl
+#
+# false_alarms.t - a sound node logs nothing that makes an operator act.
+#
+# Why so: the manual answers "cannot hash" with a repair, and takes the line about the feature level for the time up
+# to which an older release can restore.
+#
+use strict;
+use warnings;
+use Test::More;
+use Time::HiRes qw(time);
+use FindBin;
+use lib "$FindBin::Bin/..";
+use Kvd::StopPoint;
+use Kvd::Cluster;
+use Kvd::Release;
+use Kvd::Test;
+
+subtest 'the checker looks while the record that asks for the hash is being applied' => sub {
+	my $cluster = Kvd::Cluster->new(nodes => 3, proxy => 0, settings => { stuck_timeout => '10min' })->start;
+	my $leader = $cluster->wait_leader;
+	my ($late) = $cluster->followers;
+	my @points = map { Kvd::StopPoint->new(hash => $_) } map {@$_} values %{ $late->children };
+
+	# The follower then applies the write and that record in one batch.
+	$cluster->stop($late);
+	$cluster->by_leader(sub { $_[0]->put('key', 'value') });
+	$cluster->wait_for(
+		sub {
+			$cluster->kvctl(qw(cluster check --timeout 1s));
+			return $cluster->stats($cluster->wait_leader(not => [$late]))->{'replication.hash_lsn'};
+		},
+		60,
+		'a comparison to begin');
+	$cluster->cont($late);
+	poll_until(sub { grep { $_->is_held } @points }, 60, 'the follower to apply that record');
+	my $until = time + 0.7;
+	poll_until(sub { time > $until }, 30, 'three naps of the checker');
+	$_->release for @points;
+	$cluster->wait_same;
+	unlike($late->log, qr/cannot hash/, 'it waits for the batch');
+	$cluster->stop_node($_) for $cluster->running;
+};
+
+subtest 'the rise of the feature level is logged once' => sub {
+	my ($last, $why) = release_programs('895a344e');
+	plan skip_all => $why if !defined $last;
+	my $node = Kvd::Test->new('risen');
+	my $has_risen = sub { $node->client->stats->{'replication.level'} == 4 };
+	{
+		local $ENV{KVD_BIN} = $last;
+		$node->init->start->stop;
+	}
+	$node->start;
+	poll_until($has_risen, 60, 'the level to rise');
+	$node->kill9('walwriter');
+	$node->wait_restart(1);
+	poll_until($has_risen, 60, 'the level to be known');
+	is(scalar(() = $node->log =~ /has feature level 4 from now on/g), 1, 'also after a crash');
+	is($node->stop, 0, 'stops');
+};
+
+done_testing;
