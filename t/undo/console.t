@@ -39,9 +39,16 @@ shows('#undo', qr/Restore/, 'the list offers a restore');
 $page->click('#undo')->type('1h ago')->click('#undo-plan');
 shows('dialog .message', qr/history reaches back only/, 'a moment that is too old');
 $page->run('document.getElementById("undo-moment").value = ""; document.getElementById("undo-moment").focus()');
+# The test runs the page's timers of 30 s itself.
+$page->run('{ const real = setInterval; '
+	. 'window.setInterval = (f, ms) => ms === 30e3 ? (window.due = f, 0) : real(f, ms) }');
 $page->type("$version")->click('#undo-plan');
 shows('#undo-result', qr/9 keys to bring back.*bring back app:hash.*app:<b>\\xff \(database 1\)/, 'the plan');
 is_deeply(contents($redis, 0, 1), {}, '... changes nothing');
+my $steps = sub { ($redis->call(INFO => 'commandstats') =~ /kvd\|revert:calls=(\d+)/)[0] };
+my $planned = $steps->();
+$page->run('window.due?.()');
+ok(eval { poll_until(sub { $steps->() >= $planned + 2 }, 60) }, '... and its moment is renewed while it is shown');
 $page->click('#undo-write');
 shows('#undo-result', qr/Restored: 9 keys/, 'the restore');
 is_deeply(contents($redis, 0, 1), $before, '... brings the prefix back, with types and deadlines');

@@ -10,9 +10,12 @@ use warnings;
 use Test::More;
 use FindBin;
 use lib "$FindBin::Bin/..";
+use Kvd::StopPoint;
+use Kvd::Clocks;
 use Kvd::Cluster;
 use Kvd::Idle;
 use Kvd::Redis;
+use Kvd::Terminal;
 use Kvd::Test;
 use Kvd::Undo;
 
@@ -94,6 +97,54 @@ subtest 'what users can keep' => sub {
 	cmp_ok(figure($node, 'history.floor'), '<=', $kept, 'nobody releases what another user keeps');
 	$step->(@$_, $kept) for [qw(writer KEEP)], [qw(boss RELEASE)];
 	ok($passes->($kept), 'a user of one prefix does not keep a log of any size');
+	is($node->stop, 0, 'stops');
+};
+
+# The server keeps a moment for 300 s, unless somebody renews it.
+subtest 'a restore that takes long' => sub {
+	plan skip_all => 'needs Linux and pseudo terminals' if $^O ne 'linux' || !has_terminal();
+	my $clocks = Kvd::Clocks->new;
+	my $node = Kvd::Test->new('slow')->init(%SMALL_HISTORY, stuck_timeout => '10min');
+	$node->start(under => [ $clocks->under ]);
+	my $redis = Kvd::Redis->new($node->port);
+	my $steps = sub { ($redis->call(INFO => 'commandstats') =~ /kvd\|revert:calls=(\d+)/)[0] };
+	my $time_passes = sub {
+		$clocks->jump(200);
+		write_mb($node, 'fill:', 3);
+		wait_floor($node, $_[0]);
+		wait_idle($node, only => 'compaction');
+	};
+	my $delete_list = sub {
+		write_mb($node, 'fill:', 1);
+		$redis->call(RPUSH => 'list', 1 .. 1000);
+		my $version = $node->client->put('last', 'x')->{version};
+		$redis->call(DEL => 'list');
+		return $version;
+	};
+	my $version = $delete_list->();
+	my $own = Kvd::Redis->new($node->port);
+	$own->call('PING');
+	my $point = Kvd::StopPoint->new(revert => $node->backend_of($own));
+	$own->send_bytes(Kvd::Redis::encoded(qw(KVD REVERT list WRITE MISSING), $version, 'list', 'lisu', 0));
+	$point->wait_held;
+	$clocks->jump(200);
+	$point->release;
+	is(value_of($own->answer)->[2][0], 1, 'a step takes 200 s');
+	$time_passes->($version);
+	is($node->kvctl('get', 'last', '--at', $version)->{out}, 'x', '... and its copy has renewed the moment');
+
+	$own->call(qw(KVD REVERT list RELEASE MISSING), $version, 'list', 'lisu', 0);
+	$version = $delete_list->();
+	my $think = sub {
+		my $before = $steps->();
+		$clocks->jump(200);
+		ok(eval { poll_until(sub { $steps->() >= $before + 2 }, 30) }, 'kvctl renews the moment while it asks');
+		$time_passes->($version);
+		return "y\n";
+	};
+	my $r = on_terminal({ answer => $think }, $clocks->under, kvd_bin('kvctl'), '-p', $node->port, '--timeout', '1h',
+		qw(restore --missing --prefix list --at), $version);
+	like($r->{screen}, qr/OK \(1 restored\)/, '... so a yes after 400 s restores');
 	is($node->stop, 0, 'stops');
 };
 

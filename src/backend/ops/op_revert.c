@@ -11,6 +11,7 @@
 #include "common/item.h"
 #include "ipc/stop_point.h"
 #include "ops_internal.h"
+#include "port/clock.h"
 #include "revert_span.h"
 #include "storage/history.h"
 #include "storage/history_keep.h"
@@ -27,6 +28,7 @@
 #define READ_MS 5000
 /* One collection may be as large as the disk. */
 #define WRITE_MS 3600000
+#define KEEP_EVERY_MS 30000
 /* A user of only some keys keeps a moment until the log after it is so many times history_max_size. */
 #define KEPT_SIZES 16
 
@@ -58,6 +60,7 @@ typedef struct Step {
 	Buf writes;       /* Listed[] */
 	size_t from, to;  /* the part of them that one transaction writes */
 	uint64_t present; /* of the missing keys, so many have been written by others meanwhile */
+	uint64_t kept_ms; /* when the moment was last kept */
 } Step;
 
 static const Listed *
@@ -267,6 +270,7 @@ read_present(Client *c, void *arg)
 {
 	Step *s = arg;
 
+	s->kept_ms = clock_mono_ms();
 	KV_TRY(keep_or_release(c, s));
 	if (!looks_at_keys(s))
 		return ST_OK;
@@ -294,6 +298,23 @@ write_key(Txn *t, Step *s, const Listed *item)
 	return op_put_copy(t, &e, item->key, CAUSE_RESTORE);
 }
 
+/* Txn.keep_moment. The client cannot renew the moment while it waits for this step. */
+static Status
+keep_while_copying(Client *c, void *arg)
+{
+	Step *s = arg;
+	Status st;
+
+	if (clock_mono_ms() - s->kept_ms < KEEP_EVERY_MS)
+		return ST_OK;
+	s->kept_ms = clock_mono_ms();
+	st = op_begin_read(c, &(ReadOptions){ .timeout_ms = READ_MS });
+	if (st == ST_OK)
+		st = keep_or_release(c, s);
+	op_end_read(c);
+	return st;
+}
+
 /* TxnBody */
 static Status
 write_keys(Txn *t, void *arg)
@@ -304,6 +325,8 @@ write_keys(Txn *t, void *arg)
 
 	s->present = 0;
 	t->copies_from = &s->past;
+	t->keep_moment = keep_while_copying;
+	t->keep_arg = s;
 	txn_allow_any_slot(t);
 	for (size_t i = s->from; i < s->to; i++)
 		KV_TRY(write_key(t, s, &item[i]));

@@ -79,6 +79,9 @@ struct Txn {
 	bool never_staged; /* txn_forbid_staging() */
 	/* Its copies of collections are of this moment of the past, and it opens no collection. NULL: of now. */
 	const ReadOptions *copies_from;
+	/* With copies_from: called between two reads of a copy, so that history keeps that moment. */
+	Status (*keep_moment)(Client *c, void *arg);
+	void *keep_arg;
 
 	/* txn_messages.c */
 	size_t writes;    /* of keys, so far */

@@ -7,10 +7,14 @@
 #include <inttypes.h>
 #include <unistd.h>
 
+#include "port/clock.h"
+#include "question.h"
 #include "revert_steps.h"
 
 #define KEYS_SHOWN 10
 #define KEY_BYTES_SHOWN 100
+/* A question that somebody has forgotten must not let the log grow for days. */
+#define KEPT_WHILE_ASKING_MS 3600000
 
 static const char *const own_options[] = { "--start",   "--end", "--database", "--shard",
 										   "--dry-run", "--yes", NULL };
@@ -21,6 +25,7 @@ typedef struct Undo {
 	RevertSteps steps;
 	bool dry, asks;
 	uint64_t listed;
+	uint64_t asked_ms;
 } Undo;
 
 /* ---- options */
@@ -201,13 +206,24 @@ show_progress(void *arg)
 	(void) fprintf(stderr, "\rrestored: %" PRIu64 " keys\033[K", keys_to_write(&u->steps));
 }
 
+/* If the moment is gone or the server is down, the first step after the answer reports it. */
+static void
+keep_while_asking(void *arg)
+{
+	Undo *u = arg;
+
+	if (clock_mono_ms() - u->asked_ms < KEPT_WHILE_ASKING_MS)
+		(void) !revert_keep(&u->steps);
+}
+
 static Status
 write_keys(Undo *u)
 {
 	bool shown = isatty(STDERR_FILENO) && !u->ctl->quiet;
 	Status st;
 
-	if (u->asks && !input_yes("Go on?"))
+	u->asked_ms = clock_mono_ms();
+	if (u->asks && !input_yes_while("Go on?", keep_while_asking, u))
 		return status_fail(ST_CONDITION_FAILED, "nothing was changed");
 	u->steps.after_step = shown ? show_progress : NULL;
 	st = revert_all(&u->steps, "WRITE");

@@ -18,6 +18,7 @@
 #include <wchar.h>
 
 #include "kvctl.h"
+#include "question.h"
 
 #define TTY_LINE_MAX 4096 /* with its end, when the terminal collects lines: termios(3), canonical mode */
 
@@ -46,19 +47,31 @@ refuse_line(char *line, const char *why)
 /* While something is read SIGINT is blocked, except in wait_for_input(): this is the mask there. */
 static sigset_t waiting_mask;
 
-/* Until there is something to read; false: Ctrl-C came, now or since the line was begun. */
+/* Until there is something to read; false: Ctrl-C came, now or since the line was begun. meanwhile may be NULL. */
 static bool
-wait_for_input(void)
+wait_for_input_while(void (*meanwhile)(void *arg), void *arg)
 {
+	const struct timespec second = { .tv_sec = 1 };
+
 	while (!ctl_interrupted) {
 		fd_set in;
+		int n;
 
 		FD_ZERO(&in);
 		FD_SET(STDIN_FILENO, &in);
-		if (pselect(STDIN_FILENO + 1, &in, NULL, NULL, NULL, &waiting_mask) >= 0 || errno != EINTR)
+		n = pselect(STDIN_FILENO + 1, &in, NULL, NULL, meanwhile != NULL ? &second : NULL, &waiting_mask);
+		if (n > 0 || (n < 0 && errno != EINTR))
 			return true;
+		if (n == 0 && meanwhile != NULL)
+			meanwhile(arg);
 	}
 	return false;
+}
+
+static bool
+wait_for_input(void)
+{
+	return wait_for_input_while(NULL, NULL);
 }
 
 /* SIGINT, blocked from here on but in wait_for_input(): one that comes just before the wait is not missed. */
@@ -75,12 +88,18 @@ block_interrupts(void)
 bool
 input_yes(const char *question)
 {
+	return input_yes_while(question, NULL, NULL);
+}
+
+bool
+input_yes_while(const char *question, void (*meanwhile)(void *arg), void *arg)
+{
 	char first = '\0', c = '\0';
 
 	terminal_printf(stdout, "%s [y/N] ", question);
 	fflush(stdout);
 	block_interrupts();
-	while (c != '\n' && wait_for_input() && read(STDIN_FILENO, &c, 1) == 1)
+	while (c != '\n' && wait_for_input_while(meanwhile, arg) && read(STDIN_FILENO, &c, 1) == 1)
 		if (first == '\0' && c != ' ')
 			first = c;
 	sigprocmask(SIG_SETMASK, &waiting_mask, NULL);

@@ -19,7 +19,7 @@ import { ask, Refusal, sentence } from './server.js';
 
 export const REDIS_DATABASES = 16;
 const DIFFERING_KEPT = 20;
-const KEEP_EVERY_MS = 30e3;
+export const KEEP_EVERY_MS = 30e3;
 
 /** @param {Uint8Array} bytes */
 const callWord = (bytes) => ({ base64: btoa(Array.from(bytes, (byte) => String.fromCharCode(byte)).join('')) });

@@ -4,7 +4,7 @@
 import { escapeBytes } from './bytes.js';
 import { AS_TYPED, byId, fill, make } from './dom.js';
 import { count } from './format.js';
-import { REDIS_DATABASES, revertKeys, tellOfMoment } from './revert.js';
+import { KEEP_EVERY_MS, REDIS_DATABASES, revertKeys, tellOfMoment } from './revert.js';
 import { sentence } from './server.js';
 
 /** @typedef {import('./revert.js').Reverting} Reverting */
@@ -26,6 +26,8 @@ const UNDO_WORDS = [
 /** @type {Record<string, string>} */
 const UNDO_VERBS = { missing: 'bring back', changed: 'overwrite', added: 'delete' };
 const UNDO_KEY_SHOWN = 100;
+/** A dialog that somebody has forgotten must not let the log grow for days. */
+const UNDO_KEPT_MS = 3600e3;
 
 /**
  * The first key after all that begin so; empty: there is none.
@@ -49,6 +51,7 @@ class Undo {
 		this.dialog = /** @type {HTMLDialogElement} */ (byId('dialog'));
 		/** @type {Reverting | null} */
 		this.job = null;
+		this.keeper = 0;
 		this.moment = make('input', { ...AS_TYPED, id: 'undo-moment', required: true, placeholder: '5min ago',
 			oninput: () => this.forget() });
 		this.scope = make('select', { id: 'undo-scope', 'aria-label': 'What to restore',
@@ -83,6 +86,7 @@ class Undo {
 
 	/** The plan is no longer what the fields say. If the release fails, the server lets the moment go by itself. */
 	forget() {
+		window.clearInterval(this.keeper);
 		if (this.job?.keptAt)
 			tellOfMoment(this.job, 'RELEASE').catch(() => undefined);
 		this.job = null;
@@ -127,6 +131,20 @@ class Undo {
 		fill(this.result, ...lines, keys.length > 0 && make('pre', {}, keys.join('\n')));
 		this.write.hidden = keys.length === 0;
 		this.look.hidden = !this.write.hidden;
+		if (this.job && !this.write.hidden)
+			this.keepWhileAsking(this.job);
+	}
+
+	/**
+	 * If the moment is gone or the server is down, the restore reports it.
+	 * @param {Reverting} job
+	 */
+	keepWhileAsking(job) {
+		const until = Date.now() + UNDO_KEPT_MS;
+		this.keeper = window.setInterval(() => {
+			if (this.isOpen && Date.now() < until)
+				tellOfMoment(job, 'KEEP').catch(() => undefined);
+		}, KEEP_EVERY_MS);
 	}
 
 	async restore() {
