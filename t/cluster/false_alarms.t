@@ -16,31 +16,47 @@ use Kvd::Cluster;
 use Kvd::Release;
 use Kvd::Test;
 
+my $cluster =
+	Kvd::Cluster->new(nodes => 3, proxy => 0, settings => { stuck_timeout => '10min', log_level => 'info' })->start;
+my ($late) = $cluster->followers;
+
+# It does not wait for the late follower.
+sub compare
+{
+	my $compared = sub { $cluster->stats($cluster->wait_leader(not => [$late]))->{'replication.hash_lsn'} // 0 };
+	my $before = $compared->();
+	my $has_begun = sub { $cluster->kvctl(qw(cluster check --timeout 1s)); $compared->() > $before };
+	return $cluster->wait_for($has_begun, 60, 'a comparison to begin');
+}
+
 subtest 'the checker looks while the record that asks for the hash is being applied' => sub {
-	my $cluster = Kvd::Cluster->new(nodes => 3, proxy => 0, settings => { stuck_timeout => '10min' })->start;
-	my $leader = $cluster->wait_leader;
-	my ($late) = $cluster->followers;
 	my @points = map { Kvd::StopPoint->new(hash => $_) } map {@$_} values %{ $late->children };
 
 	# The follower then applies the write and that record in one batch.
 	$cluster->stop($late);
 	$cluster->by_leader(sub { $_[0]->put('key', 'value') });
-	$cluster->wait_for(
-		sub {
-			$cluster->kvctl(qw(cluster check --timeout 1s));
-			return $cluster->stats($cluster->wait_leader(not => [$late]))->{'replication.hash_lsn'};
-		},
-		60,
-		'a comparison to begin');
+	compare();
 	$cluster->cont($late);
 	poll_until(sub { grep { $_->is_held } @points }, 60, 'the follower to apply that record');
 	my $until = time + 0.7;
 	poll_until(sub { time > $until }, 30, 'three naps of the checker');
 	$_->release for @points;
 	$cluster->wait_same;
-	unlike($late->log, qr/cannot hash/, 'it waits for the batch');
-	$cluster->stop_node($_) for $cluster->running;
+	unlike($late->log, qr/cannot hash .* is newer than/, 'it waits for the batch');
 };
+
+subtest 'a newer record overtakes the checker' => sub {
+	my $point = Kvd::StopPoint->new(checker => $late->children->{checker}[0]);
+	compare();
+	$point->wait_held;
+	compare();
+	$cluster->wait_settled;
+	$point->release;
+	poll_until(sub { $late->log =~ /cannot hash .* no longer keeps/ }, 60, 'the checker to give up');
+	$cluster->wait_same;
+	unlike($late->log, qr/ERROR: +cannot hash/, 'that is no error');
+};
+$cluster->stop_node($_) for $cluster->running;
 
 subtest 'the rise of the feature level is logged once' => sub {
 	my ($last, $why) = release_programs('895a344e');

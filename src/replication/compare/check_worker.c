@@ -11,6 +11,7 @@
 #include "common/elog.h"
 #include "ipc/childsig.h"
 #include "ipc/procslot.h"
+#include "ipc/stop_point.h"
 #include "port/clock.h"
 #include "replication/check.h"
 #include "storage/kvstore.h"
@@ -94,16 +95,18 @@ check_step(uint64_t *nap_us)
 	/* The hash is wanted before the batch with its record is visible. */
 	if (!kvstore_hash_wanted(&lsn, &log_time) || kvstore_applied() < lsn)
 		return ST_OK;
+	stop_point("checker");
 	st = kvstore_content_hash(lsn, log_time, rest, &since, &r.hash, &r.entries);
 	if (st == ST_SHUTTING_DOWN)
 		return ST_OK;
 	if (st != ST_OK) {
 		/*
 		 * A damaged table is what this is here to find; others hold it whole. The node goes on as with any
-		 * read.
+		 * read. SNAPSHOT_GONE is no fault: a newer HASH record has come, as when the node catches up.
 		 */
-		elog(LOG_LEVEL_ERROR, "cannot hash this node's contents as of log position %llu: %s",
-			 (unsigned long long) lsn, status_detail());
+		elog(st == ST_SNAPSHOT_GONE ? LOG_LEVEL_INFO : LOG_LEVEL_ERROR,
+			 "cannot hash this node's contents as of log position %llu: %s", (unsigned long long) lsn,
+			 status_detail());
 		r = (CheckReport){ .failed = st == ST_SNAPSHOT_GONE,
 						   .damaged = st == ST_CORRUPT || st == ST_IO_ERROR };
 		if (!r.failed && !r.damaged)
