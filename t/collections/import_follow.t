@@ -9,6 +9,7 @@ use strict;
 use warnings;
 use Test::More;
 use FindBin;
+use IO::Socket::INET;
 use lib "$FindBin::Bin/..";
 use Kvd::Test;
 use Kvd::Rdb;
@@ -53,12 +54,33 @@ copied($master, [qw(SET bits small)]);
 like(slurp($said), qr/key "bits": .*no longer left out/, 'a warning is withdrawn when Redis replaces the key');
 
 must($replica, [qw(REPLICAOF NO ONE)]);
+
+# Only the import asks for INFO while the script runs.
+my $script = Kvd::Redis->new($port);
+must($replica, [qw(CONFIG SET lua-time-limit 1)]);
+poll_until(sub {
+	$script->call('EVAL', 'local from = redis.call("TIME")[1] while redis.call("TIME")[1] - from < 2 do end', 0);
+	return $replica->call(qw(INFO commandstats)) =~ /cmdstat_info:.*rejected_calls=[1-9]/;
+}, 60, 'a BUSY for the import');
 copied($replica, [qw(INCR failovers)]) for 1, 2;
 must($replica, [qw(CLIENT KILL TYPE replica)]);
 copied($replica, [qw(INCR failovers)]);
 kill 'TERM', $pid;
-is(Kvd::Test::wait_for($pid, 60), 0, 'the import survives a failover, and a lost connection after it')
+is(Kvd::Test::wait_for($pid, 60), 0, 'the import survives a failover, a long script and a lost connection')
 	or diag slurp($said);
 same_contents($node->port, $port, '... and has all keys', databases => [ 0, 3 ]);
+
+# A Redis without PSYNC, in which a long script begins after the last SCAN of database 0.
+my %answer = (PING => '+PONG', SCAN => "*2\r\n\$1\r\n0\r\n*0", SELECT => '-BUSY Redis is busy running a script');
+my $listener = IO::Socket::INET->new(LocalAddr => '127.0.0.1', Listen => 1) or die "listen: $!";
+$pid = start_command({ out => $said, err => $said }, kvd_bin('kvctl'), '-p', $node->port, 'import',
+	'redis://127.0.0.1:' . $listener->sockport);
+my $asker = $listener->accept;
+while (my ($words) = (<$asker> // '') =~ /\A\*(\d+)/) {
+	my (undef, $name) = map { scalar(<$asker>) =~ s/\r\n//r } 1 .. 2 * $words;
+	print $asker $answer{$name} // '-ERR unknown command', "\r\n";
+}
+isnt(Kvd::Test::wait_for($pid, 60), 0, 'BUSY for SELECT is not taken for the last database');
+like(slurp($said), qr/answers: BUSY/, '... but reported');
 $node->stop;
 done_testing;

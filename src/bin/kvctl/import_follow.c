@@ -50,17 +50,21 @@ apply_received(Follower *f)
 
 /* ---- the lag */
 
-/* How far Redis is. */
+/* How far Redis is. BUSY: it runs a long script, and does not say. */
 static Status
 ask_offset(Follower *f, uint64_t *offset)
 {
 	static const char name[] = "\nmaster_repl_offset:";
 	RedisValue v;
+	Status st;
 
 	if (f->asked.conn.fd < 0)
 		KV_TRY(source_connect(&f->asked));
 	KV_TRY(source_say(&f->asked, "INFO replication"));
-	KV_TRY(source_expect(&f->asked, &v, NULL));
+	st = source_expect(&f->asked, &v, NULL);
+	if (st == ST_BAD_REQUEST && slice_has_prefix(v.text, slice_str("BUSY ")))
+		return ST_BUSY;
+	KV_TRY(st);
 	for (size_t i = 0; i < v.text.len; i++) {
 		Slice rest = slice_of(v.text.data + i, v.text.len - i), digits;
 
@@ -97,13 +101,16 @@ report(Follower *f)
 	Import *m = f->import;
 	bool signalled = ending && f->until == 0;
 	uint64_t there = 0;
+	Status st;
 
 	if (!signalled && clock_mono_ns() - f->reported_ns < REPORT_NS)
 		return ST_OK;
 	f->reported_ns = clock_mono_ns();
 	KV_TRY(source_say(&m->source, "REPLCONF ACK %" PRIu64, m->offset));
 	KV_TRY(source_send(&m->source));
-	KV_TRY(ask_offset(f, &there));
+	st = ask_offset(f, &there);
+	if (st != ST_OK)
+		return st == ST_BUSY ? ST_OK : st; /* the next report asks again */
 	f->lag = there > m->offset ? there - m->offset : 0;
 	if (signalled)
 		f->until = there + 1;

@@ -150,7 +150,24 @@ dump_libraries(Import *m)
 	return st;
 }
 
-/* Redis before 7.0 tells only what is left of a TTL. The first database that SELECT refuses ends the list. */
+/* NOT_FOUND: the list of databases ends before this one. An error such as BUSY or LOADING does not mean that. */
+static Status
+select_database(Import *m, int database)
+{
+	RedisValue v;
+	Status st;
+
+	KV_TRY(source_say(&m->source, "SELECT %d", database));
+	st = source_expect(&m->source, &v, NULL);
+	if (st != ST_BAD_REQUEST || m->only >= 0)
+		return st;
+	if (!slice_has_prefix(v.text, slice_str("NOPERM")))
+		return slice_has_prefix(v.text, slice_str("ERR")) ? ST_NOT_FOUND : st;
+	import_warn(m, "Redis refuses SELECT %d, so the databases from %d on are left out", database, database);
+	return ST_NOT_FOUND;
+}
+
+/* Redis before 7.0 tells only what is left of a TTL. */
 static Status
 import_by_scan(Import *m)
 {
@@ -164,15 +181,13 @@ import_by_scan(Import *m)
 	ask_deadline = v.kind == REDIS_INTEGER ? "PEXPIRETIME" : "PTTL";
 	for (int database = m->only < 0 ? 0 : m->only; st == ST_OK && (m->only < 0 || database == m->only);
 		 database++) {
-		v.kind = REDIS_NULL;
-		if (database > 0 && (st = source_say(&m->source, "SELECT %d", database)) == ST_OK)
-			st = (m->only < 0 ? source_answer : source_expect)(&m->source, &v, NULL);
-		if (st == ST_OK && v.kind == REDIS_ERROR && slice_has_prefix(v.text, slice_str("NOPERM")))
-			import_warn(m, "Redis refuses SELECT %d, so the databases from %d on are left out", database,
-						database);
-		if (st != ST_OK || v.kind == REDIS_ERROR)
+		st = database > 0 ? select_database(m, database) : ST_OK;
+		if (st == ST_NOT_FOUND) {
+			st = ST_OK;
 			break;
-		st = scan_database(m, database, ask_deadline, &page);
+		}
+		if (st == ST_OK)
+			st = scan_database(m, database, ask_deadline, &page);
 	}
 	buf_free(&page);
 	KV_TRY(st);
