@@ -24,7 +24,7 @@ $SIG{PIPE} = 'IGNORE';
 my $seed = seed();
 my $steps = $ENV{KVD_STEP} // $ENV{KVD_STEPS} // ($ENV{KVD_SOAK} ? 150_000 : STEPS);
 
-my $world = Kvd::Crossing::World->start;
+my $world = Kvd::Crossing::World->start('redis7');
 note 'redis-server 7.0 is not installed: no answers are compared with it' if !$world->{redis};
 note 'TLS is not available: all steps run without it' if !$world->{sites}{single}{has_tls};
 my $plan = Kvd::Crossing::Plan->new($seed, @{ $world->{protocols} });

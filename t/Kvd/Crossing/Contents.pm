@@ -3,7 +3,7 @@ package Kvd::Crossing::Contents;
 # Reads and replaces all keys of a server, of kvd or of Redis.
 #
 # Contents are { "DATABASE KEY" => [ value, deadline in ms or -1 ] }. The value of a collection is a list: its type, and
-# then its elements as Redis lists them.
+# then its elements as Redis lists them. If fields of a hash have TTLs, a third item names them.
 
 use strict;
 use warnings;
@@ -55,6 +55,16 @@ my %TYPES = (
 	zset => { read => [qw(ZRANGE 0 -1 WITHSCORES)], add => sub { [ 'ZADD', reverse @_ ] } },
 );
 
+sub timed_fields
+{
+	my ($self, $place, %hash) = @_;
+	my @fields = sort keys %hash;
+	return if $self->{lacks_field_ttls} || !@fields;
+	my $ttls = ($self->ask(about($place, 'HTTL', 'FIELDS', scalar @fields, @fields)))[1];
+	my @timed = @fields[ grep { $ttls->[$_] >= 0 } 0 .. $#fields ];
+	return @timed ? " with TTLs of @timed" : ();
+}
+
 sub fetch
 {
 	my ($self) = @_;
@@ -66,6 +76,7 @@ sub fetch
 		my $how = $TYPES{$type} or next;
 		my @elements = @{ ($self->ask(about($place, @{ $how->{read} })))[1] };
 		$contents{$place}[0] = [ $type, $how->{elements} ? $how->{elements}->(@elements) : @elements ];
+		push @{ $contents{$place} }, $self->timed_fields($place, @elements) if $type eq 'hash';
 	}
 	return \%contents;
 }
@@ -111,7 +122,7 @@ sub differences
 	my %all = (%$x, %$y);
 	return grep {
 		!$x->{$_} || !$y->{$_} || text_of($x->{$_}[0]) ne text_of($y->{$_}[0])
-			|| abs($x->{$_}[1] - $y->{$_}[1]) > ($tolerance // 0)
+			|| abs($x->{$_}[1] - $y->{$_}[1]) > ($tolerance // 0) || ($x->{$_}[2] // '') ne ($y->{$_}[2] // '')
 	} sort keys %all;
 }
 
@@ -120,7 +131,7 @@ sub describe
 	my ($contents, @places) = @_;
 	return join ', ', map {
 		my $entry = $contents->{$_};
-		"$_ = " . ($entry ? "'" . text_of($entry->[0]) . "' until $entry->[1]" : 'absent')
+		"$_ = " . ($entry ? "'" . text_of($entry->[0]) . "' until $entry->[1]" . ($entry->[2] // '') : 'absent')
 	} @places;
 }
 

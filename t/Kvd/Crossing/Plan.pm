@@ -48,11 +48,14 @@ sub run_of
 }
 
 # The subjects are dealt, so every command soon comes in every wrapping. Commands about keys stand between them.
+# A suite may give a protocol `favourites`: names that come more often.
 sub draw_requests
 {
 	my ($protocol, $identity, $wrapping) = @_;
 	my $deck = "$protocol->{family} $wrapping->{name}";
 	my @subjects = map { $protocol->draw(deal($deck, $protocol->names)) } 1 .. SUBJECTS;
+	push @subjects, $protocol->draw(deal('favourites', @{ $protocol->{favourites} }))
+		if $protocol->{favourites} && chance(50);
 	# An administrator would stop or reconfigure the server. All others must be refused.
 	@subjects = grep { ($_->{needs} // '') ne 'admin' } @subjects if $identity->{may}{admin};
 	my @requests = shuffled(@subjects, map { companion($protocol) } 0 .. below(3));

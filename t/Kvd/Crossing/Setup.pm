@@ -23,7 +23,7 @@ sub common_settings
 	Kvd::Tls->new('ca')->issue('node') if $has_tls;
 	return { first_auth => 'required', first_user => $admin, peer_secret_file => $secret,
 		first_password_file => Kvd::Crossing::Site::password_file(Kvd::Crossing::Site::first_password($admin)),
-		login_timeout => '5min', snapshot_retention => '2s', redis_version => '7.0', # as the peer is
+		login_timeout => '5min', snapshot_retention => '2s',
 		$has_tls ? tls_settings('node') : () };
 }
 
@@ -103,7 +103,7 @@ sub set_limits
 
 sub start_sites
 {
-	my $settings = common_settings();
+	my $settings = { %{ common_settings() }, @_ };
 	my %sites = (
 		cluster => clusters($settings, n => [qw(forward forward redirect)]),
 		'pooled cluster' => pooled_cluster($settings),

@@ -16,10 +16,11 @@ use Kvd::Crossing::Setup;
 
 use constant ATTEMPTS => 2;
 
+# The nodes answer as this kind of Redis does (Kvd::Redis), and are compared with it if it is installed.
 sub start
 {
-	my ($class) = @_;
-	my $self = bless { sites => Kvd::Crossing::Setup::start_sites() }, $class;
+	my ($class, $kind) = @_;
+	my $self = bless { sites => Kvd::Crossing::Setup::start_sites(answering_as($kind)) }, $class;
 	for my $site ($self->sites) {
 		Kvd::Crossing::Identities::add_users($site);
 		$site->wait_applied;
@@ -27,8 +28,9 @@ sub start
 			@{ $site->login_of({ user => $site->ADMIN }) }{qw(user password)});
 	}
 	$self->{protocols} = [ Kvd::Crossing::Protocols::all($self->{sites}{single}) ];
-	if (my $port = start_redis()) {
+	if (my $port = start_redis($kind)) {
 		$self->{redis} = { port => $port, contents => Kvd::Crossing::Contents->new($port, DATABASES) };
+		$self->{redis}{contents}{lacks_field_ttls} = $kind eq 'redis7';
 		Kvd::Crossing::Redis::load_library($port);
 	}
 	return $self;
