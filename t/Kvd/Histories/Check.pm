@@ -111,6 +111,20 @@ sub cache
 		grep { $_->{got} ne 'nil' && ($_->{got} != $_->{key} || $_->{was_deleted}) } all($h, 'cached');
 }
 
+sub quota
+{
+	return map { ($_->{taken} ? 'the quota has lost a key: ' : 'a refused key is there: ') . shown($_) }
+		grep { $_->{taken} != $_->{there} } all($_[0], 'quota');
+}
+
+sub refused_but_there
+{
+	my ($refused) = grep { !$_->{taken} } all($_[0], 'quota');
+	die "the quota has refused nothing\n" if !$refused;
+	$refused->{there} = 1;
+	return;
+}
+
 # Workers move jobs to a second list, so the two lists have each job even if an answer was lost.
 sub queue
 {
@@ -211,6 +225,7 @@ my @RULES = (
 	[ 'an expired field never comes back', \&expired_fields, \&returned_field ],
 	[ 'a cache keeps its limit and its deletions', \&cache,
 		sub { @{ $_[0]{cached}[0] }{qw(got was_deleted)} = (1, 1) } ],
+	[ 'a quota keeps what it has taken, and nothing that it has refused', \&quota, \&refused_but_there ],
 	[ 'each job is handed out once and in order', \&queue, sub { push @{ $_[0]{pop} }, $_[0]{pop}[0] } ],
 	[ 'a conditional write has one winner', \&races, sub { push @{ $_[0]{won} }, $_[0]{won}[0] } ],
 	[ 'no waiter is kept waiting in vain', \&waiters, sub { @{ $_[0]{wait}[0] }{qw(got pushed)} = ('nil', -60) } ],

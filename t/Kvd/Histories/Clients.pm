@@ -248,7 +248,8 @@ sub look_at_field
 	my ($c, $redis, $field) = @_;
 	my ($key, $ttl) = (TAG . 'fields', 1 + int rand FIELD_TTL_MS);
 	my ($command, @options) = @{ pick(['HMGET'], [qw(HPTTL FIELDS 1)], [ 'HPEXPIRE', $ttl, qw(FIELDS 1) ],
-		[ qw(HGETEX PX), $ttl, qw(FIELDS 1) ]) };
+		[ qw(HGETEX PX), $ttl, qw(FIELDS 1) ], [ pick(qw(HTTL HEXPIRETIME HPEXPIRETIME HPERSIST)), qw(FIELDS 1) ],
+		[ @{ pick([ HEXPIRE => 60 ], [ HEXPIREAT => 2**32 ], [ HPEXPIREAT => 2**42 ]) }, qw(LT FIELDS 1) ]) };
 	my $start = now();
 	my $there = (call($redis, $command, $key, @options, $field)->[0] // -2) == -2 ? 0 : 1;
 	record($c, 'field', name => $field, by => $command, there => $there, start => $start, end => now());
@@ -275,7 +276,7 @@ sub use_cache
 	my $key = sub { 'cache:' . TAG . $_[0] };
 	call($redis, qw(KVD UNLIMIT 0 cache:)) if $n % 100 == 0;
 	call($redis, qw(KVD LIMIT 0 cache: CACHE), Kvd::Histories::Check::CACHE_BYTES, 'NOSYNC')
-		if $n % 100 == 0 || !@{ call($redis, qw(KVD LIMITS)) };
+		if $n % 100 == 0 || !grep { +{@$_}->{prefix} eq 'cache:' } @{ call($redis, qw(KVD LIMITS)) };
 	call($redis, 'SET', $key->($n), sprintf '%06d%s', $n, 'v' x CACHED_BYTES);
 	my $old = $n - int rand 30;
 	my $value = call(elsewhere($c), 'GET', $key->($old));
@@ -283,6 +284,22 @@ sub use_cache
 		got => defined $value ? 0 + substr $value, 0, 6 : 'nil');
 	$c->{deleted}{$n} = 1 if rand() < 0.3 && call($redis, 'DEL', $key->($n));
 	return;
+}
+
+# The quota is full most of the time. After a refusal the oldest key is read once more, and makes room.
+sub use_quota
+{
+	my ($c) = @_;
+	my ($redis, $key) = (redis($c), 'quota:' . TAG . ++$c->{count});
+	my $look = sub { record($c, 'quota', key => $_[0], taken => $_[1], there => call(elsewhere($c), 'EXISTS', $_[0])) };
+	$c->{has_quota} ||= call($redis, qw(KVD LIMIT 0 quota: QUOTA), Kvd::Histories::Check::CACHE_BYTES);
+	my ($answer) = $redis->ask([ 'SET', $key, 'v' x CACHED_BYTES ]);
+	return push @{ $c->{kept} }, $key if $answer =~ /\A\+OK/;
+	die $answer if $answer !~ /\A-OOM the quota/;
+	$look->($key, 0);
+	my $oldest = shift @{ $c->{kept} } // return;
+	$look->($oldest, 1);
+	return call($redis, 'DEL', $oldest);
 }
 
 sub produce
@@ -363,6 +380,7 @@ my @CLIENTS = (
 	{ name => 'racer', step => \&race, copies => 2, pause => 0.1 },
 	{ name => 'renewer', step => \&renew_field, copies => 2, pause => 0.1 },
 	{ name => 'cacher', step => \&use_cache, copies => 1, pause => 0.03 },
+	{ name => 'filler', step => \&use_quota, copies => 1, pause => 0.1 },
 	{ name => 'producer', step => \&produce, copies => 1, pause => 0.05 },
 	{ name => 'worker', step => \&work, copies => 2, pause => 0 },
 	{ name => 'waiter', step => \&wait_for_job, copies => 'each', pause => 0.1 },
