@@ -4,6 +4,9 @@
 #include "recent_log.h"
 
 #include "kvstore_internal.h"
+#include "storage/history.h"
+
+#define FOLLOW_BYTES_MAX (UINT64_C(1) << 30)
 
 /* A copy of [from, to) from the ring: it may be overwritten at any moment (rule C3). */
 static bool
@@ -56,4 +59,21 @@ recent_log_each(Lsn from, Lsn to, uint64_t most, Buf *log, RecentVisit visit, vo
 		at = r.end;
 	}
 	return true;
+}
+
+bool
+recent_log_follow(Lsn from, Lsn to, RecentVisit visit, void *arg)
+{
+	HistoryWalk walk = { .at = from, .until = to };
+	WalRecord r;
+	bool ok;
+
+	if (from >= to)
+		return true;
+	ok = (kvstore_hold_log(from) || from >= wal_ring_floor()) && to - from <= FOLLOW_BYTES_MAX;
+	while (ok && walk.at < to)
+		ok = history_walk_next(&walk, &r) == ST_OK && visit_record(&r, visit, arg);
+	history_walk_end(&walk);
+	kvstore_release_log();
+	return ok;
 }

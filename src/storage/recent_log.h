@@ -1,5 +1,5 @@
 /*
- * recent_log.h - the operations of the newest log, read from its ring. Any process.
+ * recent_log.h - the operations of the newest log, read from its ring or its files. Any process.
  */
 #ifndef STORAGE_RECENT_LOG_H
 #define STORAGE_RECENT_LOG_H
@@ -15,5 +15,11 @@ typedef bool (*RecentVisit)(void *arg, const Op *op);
  * them, they have more than `most` bytes, or the visitor has ended the walk.
  */
 bool recent_log_each(Lsn from, Lsn to, uint64_t most, Buf *log, RecentVisit visit, void *arg);
+/*
+ * The same for a process that follows the log, so it also reads the files: a few large writes fill the whole ring.
+ * False: the log is gone or unreadable, the process is too far behind, or the visitor has ended the walk.
+ * REQUIRES applied ends of records, and that the process has no hold on the log.
+ */
+bool recent_log_follow(Lsn from, Lsn to, RecentVisit visit, void *arg);
 
 #endif

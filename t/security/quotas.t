@@ -103,6 +103,14 @@ for my $placement (qw(ordered hashed)) {
 	is($measured_after->(sub { $node->kvctl(qw(del --yes --prefix {a}key:)) }), '0:{a}',
 		'... and so has a large range');
 	is(size_of('{a}'), 0, '... which is then empty');
+
+	my $large_writes = sub {
+		my $reaper = Kvd::Shards::hold($node, 'reaper');
+		must($r, [qw(SELECT 1)], [ 'SET', 'large', 'v' x (15 * MB) ], [qw(SELECT 0)]) for 1 .. 5;
+		kill 'CONT', $reaper;
+	};
+	is($measured_after->($large_writes), '', '... and no limit is, when large writes have filled the ring of the log')
+		if $placement eq 'ordered';
 	$node->stop;
 }
 

@@ -13,10 +13,10 @@
 #include "storage/message.h"
 
 #define WRITE_TIMEOUT_MS 2000
-/* While the log grows, it is read so often. With more than LOG_BYTES_MAX to read, all is measured anew. */
+/* While the log grows, it is read so often. */
 #define FOLLOW_US 20000
-#define LOG_BYTES_MAX (UINT64_C(64) << 20)
-#define LOG_BYTES_KEPT ((size_t) 4 << 20)
+/* If the keys that have changed in one step take more memory, the limits of further ones are measured anew. */
+#define CHANGED_BYTES_MAX ((size_t) 128 << 20)
 /* A range deletion with more keys has the limits that it may concern measured anew. */
 #define RANGE_KEYS_MAX 65536
 #define RENEW_KEYS 1024
@@ -51,7 +51,7 @@ typedef struct Keeper {
 	KeyTable changed;
 	uint64_t restarted; /* as for restart_meters() */
 	Status failure;     /* while the log was read */
-	Buf log, drawn, body;
+	Buf drawn, body;
 	FieldRemoval record; /* in `body` */
 	bool busy;           /* the next step is due at once */
 } Keeper;
@@ -66,7 +66,6 @@ forget_all(Keeper *k)
 	for (int i = 0; i < k->table.n; i++)
 		meter_free(&k->meter[i]);
 	key_table_free(&k->changed);
-	buf_free(&k->log);
 	epoch_keep(UINT64_MAX);
 	k->stamp = k->at = k->time = 0;
 }
@@ -151,11 +150,15 @@ static Status
 note_key(Keeper *k, Slice key)
 {
 	const SizeLimit *l;
+	uint64_t bit;
 	Slice head;
 
 	KV_TRY(limit_of_key(&k->table, key, &k->view.head, &head, &l));
-	if (l == NULL || !meter_owns(&k->view, head, false))
+	bit = l != NULL ? UINT64_C(1) << (l - k->table.limit) : 0;
+	if ((bit & ~k->restarted) == 0 || !meter_owns(&k->view, head, false))
 		return ST_OK;
+	if (key_table_bytes(&k->changed) > CHANGED_BYTES_MAX)
+		return restart_meters(k, bit);
 	KV_TRY(add_changed(k, head, l));
 	return head.data != key.data ? add_changed(k, key, l) : ST_OK;
 }
@@ -304,10 +307,8 @@ follow(Keeper *k)
 	key_table_free(&k->changed);
 	k->changed.entry_size = sizeof(Changed);
 	k->failure = ST_OK;
-	if (!recent_log_each(k->at, k->view.now.at, LOG_BYTES_MAX, &k->log, note_op, k))
+	if (!recent_log_follow(k->at, k->view.now.at, note_op, k))
 		return k->failure != ST_OK ? k->failure : restart_meters(k, ALL_METERS);
-	if (k->log.cap > LOG_BYTES_KEPT)
-		buf_free(&k->log);
 	KV_TRY(each_changed(k, false, meter_subtract_key));
 	KV_TRY(each_changed(k, true, meter_change_part));
 	return each_changed(k, false, meter_add_key);

@@ -11,8 +11,6 @@
 /* Each table of keys takes at most so much memory. */
 #define KEYS_MAX 262144
 #define KEY_BYTES_MAX ((size_t) 16 << 20)
-/* One call reads at most so much log. */
-#define LOG_BYTES_MAX (UINT64_C(32) << 20)
 
 typedef struct DueKey {
 	Slice key; /* comes first: common/key_table.h */
@@ -140,12 +138,10 @@ void
 sweep_plan_follow(SweepPlan *p)
 {
 	Lsn applied = kvstore_applied();
-	Buf log = { 0 };
 
-	if (p->read == 0 || !recent_log_each(p->read, applied, LOG_BYTES_MAX, &log, take_op, p))
+	if (p->read == 0 || !recent_log_follow(p->read, applied, take_op, p))
 		p->all_due = p->earliest = 0;
 	p->read = applied;
-	buf_free(&log);
 }
 
 /* ---- a pass */
