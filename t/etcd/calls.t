@@ -273,5 +273,18 @@ like(failure($_), qr/\A12 .*"kvctl $advice{$_}"/, "$_ is refused with advice") f
 my @refused = slurp("$FindBin::Bin/../../src/backend/etcd/service.c") =~ /\{ REFUSED\(\w+, "\w+", "([^"]+)"/g;
 is(join(' ', grep { failure($_) !~ /\A12 .*"kvctl \w/ } @refused), '',
 	'so are all ' . @refused . ' calls of that kind');
+
+# --- max_value_size ---------------------------------------------------------------------------------
+my %fits = (key => 'sized', value => 'x' x 100);
+my %large = (key => 'sized', value => 'x' x 101);
+my $holder = $e->must('election/campaign', { name => 'sizes', value => 'first' })->{leader};
+is($node->kvctl(qw(config set max_value_size 100))->{code}, 0, 'max_value_size is lowered');
+$e = Kvd::Etcd->new($node->port);
+poll_until(sub { failure('kv/put', \%large) ne '0 ' }, 30, 'the new setting');
+is(failure('kv/put', \%fits), '0 ', 'a value of that size is stored');
+is(failure(@$_), '3 etcdserver: request is too large', "$_->[0] refuses a larger one") for [ 'kv/put', \%large ],
+	[ 'kv/txn', { success => [ { request_put => \%large } ] } ],
+	[ 'election/campaign', { name => 'other', value => $large{value} } ],
+	[ 'election/proclaim', { leader => $holder, value => $large{value} } ];
 is($node->stop, 0, 'the node stops');
 done_testing;

@@ -3,6 +3,8 @@
  */
 #include "election.h"
 
+#include "backend/value_size.h"
+
 /* As etcd does, a contender without a lease gets one of its own, which nobody renews. */
 #define OWN_LEASE_MS 60000
 
@@ -218,6 +220,8 @@ step_contest(Call *call)
 	Status st;
 
 	KV_TRY(decode_contest(call, &q, &own_lease));
+	if (s->key.len == 0)
+		KV_TRY(value_size_check(q.value.len));
 	if (call->written == 0 && s->created == 0) /* the key may be that of a contender that has just given up */
 		KV_TRY(call_await_last_writes(call));
 	if (call->written == 0)
@@ -313,6 +317,8 @@ step_proclaim(Call *call)
 	bool found;
 
 	KV_TRY(decode_with_leader(call, &q, &leader));
+	if (call->written == 0)
+		KV_TRY(value_size_check(q.value.len));
 	put.key = leader.key;
 	put.value = q.value;
 	KV_TRY(change_key(call, put, &leader.rev, &found));

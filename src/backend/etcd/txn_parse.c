@@ -3,6 +3,7 @@
  */
 #include <stdlib.h>
 
+#include "backend/value_size.h"
 #include "txn.h"
 
 /* So many pairs of a put and a deletion over it may be in branches that exclude each other. */
@@ -39,6 +40,7 @@ parse_put(Parser *p, Slice message, PutRequest *q)
 	KV_TRY(check_keys(p, (Keys){ .key = q->key },
 					  q->prev_kv || q->ignore_value || q->ignore_lease ? RIGHTS_OF_KEYS : RIGHT_WRITE,
 					  "put"));
+	KV_TRY(value_size_check(q->value.len));
 	if (q->ignore_value && q->value.len > 0)
 		return etcd_fail(p->call, ETCD_VALUE_PROVIDED);
 	return q->ignore_lease && q->lease != 0 ? etcd_fail(p->call, ETCD_LEASE_PROVIDED) : ST_OK;

@@ -3,6 +3,7 @@
  */
 #include <stdio.h>
 
+#include "backend/value_size.h"
 #include "common/config.h"
 #include "common/integer.h"
 #include "common/proto.h"
@@ -170,15 +171,6 @@ write_key(HttpClient *k, const HttpHead *h, const HttpKv *q, Slice value)
 
 /* ---- both ----------------------------------------------------------------- */
 
-static Status
-check_value_size(uint64_t size)
-{
-	if (size <= (uint64_t) config.max_value_size)
-		return ST_OK;
-	return status_fail(ST_VALUE_TOO_LARGE, "a value has at most %lld bytes (max_value_size), this one %llu",
-					   (long long) config.max_value_size, (unsigned long long) size);
-}
-
 /* The largest body. JSON may spend six bytes on each byte of the value. */
 static size_t
 body_max(const HttpKv *q)
@@ -193,7 +185,7 @@ static Status
 check_write(const HttpHead *h, const HttpKv *q)
 {
 	if (!q->is_short)
-		KV_TRY(check_value_size(h->body));
+		KV_TRY(value_size_check(h->body));
 	if (h->body > body_max(q))
 		return status_fail(
 			ST_VALUE_TOO_LARGE,
@@ -241,7 +233,7 @@ prepare_write(HttpClient *k, const HttpHead *h, HttpKv *q, Slice *value)
 		return status_fail(ST_BUSY, "leadership has just moved, try again");
 	if (h->method == HTTP_PUT && q->is_short)
 		KV_TRY(http_short_body(k->value, &k->body, q, value));
-	KV_TRY(check_value_size(value->len));
+	KV_TRY(value_size_check(value->len));
 	return q->match.versions > 1 ? choose_version(&k->client, q) : ST_OK;
 }
 

@@ -2,6 +2,7 @@
  * http_lock.c - /v1/lock: take, release, show and list locks. A backend.
  */
 #include "backend/lock.h"
+#include "backend/value_size.h"
 #include "common/config.h"
 #include "common/duration.h"
 #include "common/integer.h"
@@ -188,10 +189,7 @@ list(Client *c, void *arg)
 static Status
 check_write(const HttpHead *h)
 {
-	if (h->body > (uint64_t) config.max_value_size)
-		return status_fail(ST_VALUE_TOO_LARGE,
-						   "a value has at most %lld bytes (max_value_size), this one %" PRIu64,
-						   (long long) config.max_value_size, h->body);
+	KV_TRY(value_size_check(h->body));
 	return replstate_may_lead() ? ST_OK : ST_NOT_LEADER;
 }
 

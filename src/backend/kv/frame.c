@@ -2,6 +2,7 @@
  * frame.c - the requests in a client's input, frame by frame.
  */
 #include "backend/login.h"
+#include "backend/value_size.h"
 #include "common/config.h"
 #include "port/clock.h"
 #include "kv_client.h"
@@ -33,10 +34,7 @@ early_size_check(const ProtoHeader *h, const uint8_t *payload, size_t have)
 				   ? ST_OK
 				   : status_fail(ST_KEY_TOO_LARGE, "a key has at most %d bytes, this one %u", KV_KEY_MAX,
 								 get_u32(op + AT_OP_VALUE));
-	if (get_u32(op + AT_OP_VALUE) > (uint64_t) config.max_value_size)
-		return status_fail(ST_VALUE_TOO_LARGE, "a value has at most %lld bytes (max_value_size), this one %u",
-						   (long long) config.max_value_size, get_u32(op + AT_OP_VALUE));
-	return ST_OK;
+	return value_size_check(get_u32(op + AT_OP_VALUE));
 }
 
 /* The frame can't be served: its payload, whatever comes of it, is thrown away. */

@@ -1,6 +1,7 @@
 /*
  * write.c - PUT, DELETE, INCR, BATCH: into the run of writes, and the answers when it is committed.
  */
+#include "backend/value_size.h"
 #include "common/config.h"
 #include "ipc/logclock.h"
 #include "kv_client.h"
@@ -113,9 +114,7 @@ decode_op(Reader *r, OpKind want, Op *op)
 	op->key = read_bytes(r, get_u32(p + 4));
 	if (get_u32(p + 4) == 0 || get_u32(p + 4) > KV_KEY_MAX)
 		return op_check_key(slice_of(NULL, get_u32(p + 4)));
-	if (get_u32(p + 8) > (uint64_t) config.max_value_size)
-		return status_fail(ST_VALUE_TOO_LARGE, "a value has at most %lld bytes (max_value_size), this one %u",
-						   (long long) config.max_value_size, get_u32(p + 8));
+	KV_TRY(value_size_check(get_u32(p + 8)));
 	op->value = read_bytes(r, get_u32(p + 8));
 	op->expected = read_bytes(r, get_u32(p + 12));
 	if (!reader_ok(r))

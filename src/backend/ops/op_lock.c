@@ -13,6 +13,7 @@
 #include "backend/lease.h"
 #include "backend/lock.h"
 #include "backend/sleep.h"
+#include "backend/value_size.h"
 #include "common/config.h"
 #include "port/clock.h"
 
@@ -90,10 +91,7 @@ write_key(Client *c, const LockWaiter *w, OpKind kind, OpCondition condition, ui
 	Buf memory = { 0 };
 	Status st;
 
-	if (w->value.len > (uint64_t) config.max_value_size)
-		return status_fail(ST_VALUE_TOO_LARGE,
-						   "a value has at most %lld bytes (max_value_size), this one %zu",
-						   (long long) config.max_value_size, w->value.len);
+	KV_TRY(value_size_check(w->value.len));
 	if (kind == OP_PUT) {
 		op.value = w->value;
 		op_set_lease(&op, w->lease);
