@@ -1,6 +1,7 @@
 /*
  * verify.c - is every byte of a repository as it was written?
  */
+#include <errno.h>
 #include <stdio.h>
 #include <stdlib.h>
 
@@ -181,12 +182,15 @@ name_order(const void *a, const void *b)
 	return strcmp(((const BackupFile *) a)->name, ((const BackupFile *) b)->name);
 }
 
-/* Damage is told, and it goes on. A store that cannot be reached is not damaged. */
+/*
+ * Damage is told, and it goes on. The operator removes damaged files. So other failures end the check: a store that
+ * cannot be reached, a file of a newer release, or one that this user may not read.
+ */
 static Status
 note(Verify *v, Status st)
 {
 	KV_TRY(store_failure());
-	if (st != ST_CORRUPT && st != ST_FOREIGN && st != ST_IO_ERROR)
+	if (st != ST_CORRUPT && (st != ST_IO_ERROR || errno == EACCES))
 		return st;
 	v->found++;
 	v->finding(v->arg, status_detail());
