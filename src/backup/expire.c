@@ -363,6 +363,15 @@ remove_before(Repo *r, const Backups *all, size_t first, size_t *backups, uint64
 	return r->store->sync(r->root);
 }
 
+/* This backup takes the place of all older ones. If it is damaged, they may be the only ones that restore. */
+static Status
+check_successor(const Repo *r, const Backup *b)
+{
+	Status st = backup_check_frame(r, b);
+
+	return st == ST_OK ? ST_OK : status_prefix(st, "the backups before %s are kept", b->id);
+}
+
 static Status
 expire(Repo *r, const Backups *all, const Sets *s, uint64_t before_ms, size_t *backups, uint64_t *bytes)
 {
@@ -375,10 +384,12 @@ expire(Repo *r, const Backups *all, const Sets *s, uint64_t before_ms, size_t *b
 		*backups = all->n;
 		return remove_shard(r, all, bytes);
 	}
+	if (keep == NULL && s->sharded) /* backups of an older kvctl may be the only ones that belong together */
+		return ST_OK;
+	if (first > 0)
+		KV_TRY(check_successor(r, &all->b[first]));
 	if (keep != NULL)
 		KV_TRY(remove_sets(r, s, keep));
-	else if (s->sharded) /* backups of an older kvctl may be the only ones that belong together */
-		return ST_OK;
 	return remove_before(r, all, first, backups, bytes);
 }
 
