@@ -178,14 +178,15 @@ cmd_config_get(RespClient *k, const RespRequest *r)
 
 /* BAD_REQUEST: why it can't have this value. A value that it has already is always good. */
 static Status
-set_parameter(const RespClient *k, const Parameter *p, Slice value)
+set_parameter(const RespClient *k, const Parameter *p, Slice value, bool only_check)
 {
+	Status (*set)(const char *name, const char *value) = only_check ? config_check : op_config_set;
 	char room[VALUE_MAX], text[VALUE_MAX + 4];
 	int64_t n;
 
 	if (is_about_notifications(p)) {
 		KV_TRY(resp_keyspace_words(value, &n, text));
-		return n == *p->number ? ST_OK : op_config_set(p->setting, text);
+		return n == *p->number ? ST_OK : set(p->setting, text);
 	}
 	if (slice_eq(value, slice_str(value_of(k, p, room))))
 		return ST_OK;
@@ -193,33 +194,43 @@ set_parameter(const RespClient *k, const Parameter *p, Slice value)
 		return status_fail(ST_BAD_REQUEST, "can't set immutable config%s",
 						   p->instead != NULL ? p->instead : "");
 	if (p->number == &config.slow_request_us && integer_parse(value, &n) && n < 0)
-		return op_config_set(p->setting, "-1");
+		return set(p->setting, "-1");
 	if (!integer_parse(value, &n) || n < 0 || n > INT64_MAX / p->unit)
 		return status_fail(ST_BAD_REQUEST, "argument must be a number that is not negative");
 	n *= p->unit;
 	snprintf(text, sizeof text, "%lld", (long long) n);
-	return op_config_set(p->setting, text);
+	return set(p->setting, text);
 }
 
+static Status
+set_pair(const RespClient *k, const RespRequest *r, int i, size_t at, bool only_check)
+{
+	for (int before = 2; before < i; before += 2)
+		if (resp_is_word(r->arg[before], name_at(at)))
+			return status_fail(ST_BAD_REQUEST, "duplicate parameter");
+	return at < PARAMETERS ? set_parameter(k, &parameters[at], r->arg[i + 1], only_check)
+						   : resp_encoding_set(at - PARAMETERS, r->arg[i + 1], only_check);
+}
+
+/* The first pass only checks, so that a wrong pair leaves all settings as they are. */
 static Status
 cmd_config_set(RespClient *k, const RespRequest *r)
 {
 	if (r->n % 2 != 0)
 		return resp_error(k, "ERR syntax error");
-	for (int i = 2; i < r->n; i += 2) {
-		Slice value = r->arg[i + 1];
-		size_t j = 0;
+	for (int pass = 0; pass < 2; pass++)
+		for (int i = 2; i < r->n; i += 2) {
+			size_t j = 0;
 
-		while (name_at(j) != NULL && !resp_is_word(r->arg[i], name_at(j)))
-			j++;
-		if (name_at(j) == NULL)
-			return resp_error(k, "ERR Unknown option or number of arguments for CONFIG SET - '%.*s'",
-							  RESP_SHOWN(r->arg[i]));
-		if ((j < PARAMETERS ? set_parameter(k, &parameters[j], value)
-							: resp_encoding_set(j - PARAMETERS, value)) != ST_OK)
-			return resp_error(k, "ERR CONFIG SET failed (possibly related to argument '%s') - %s", name_at(j),
-							  status_detail());
-	}
+			while (name_at(j) != NULL && !resp_is_word(r->arg[i], name_at(j)))
+				j++;
+			if (name_at(j) == NULL)
+				return resp_error(k, "ERR Unknown option or number of arguments for CONFIG SET - '%.*s'",
+								  RESP_SHOWN(r->arg[i]));
+			if (set_pair(k, r, i, j, pass == 0) != ST_OK)
+				return resp_error(k, "ERR CONFIG SET failed (possibly related to argument '%s') - %s",
+								  name_at(j), status_detail());
+		}
 	return resp_ok(k);
 }
 

@@ -164,7 +164,7 @@ parse(Form form, Slice text, int64_t *n)
 }
 
 Status
-resp_encoding_set(size_t i, Slice value)
+resp_encoding_set(size_t i, Slice value, bool only_check)
 {
 	int which = names[i].value;
 	int64_t n = 0;
@@ -173,6 +173,7 @@ resp_encoding_set(size_t i, Slice value)
 	if (n < values[which].least || n > values[which].most)
 		return status_fail(ST_BAD_REQUEST, "argument must be between %lld and %lld inclusive",
 						   (long long) values[which].least, (long long) values[which].most);
-	current[which] = n;
+	if (!only_check)
+		current[which] = n;
 	return ST_OK;
 }

@@ -16,6 +16,6 @@ void resp_encodings_shmem_init(void *mem);
 const char *resp_encoding_name(size_t i);
 const char *resp_encoding_value(size_t i, char room[ENCODING_TEXT_MAX]);
 /* BAD_REQUEST, in Redis' words. */
-KV_CHECK Status resp_encoding_set(size_t i, Slice value);
+KV_CHECK Status resp_encoding_set(size_t i, Slice value, bool only_check);
 
 #endif
