@@ -157,18 +157,21 @@ $r = Kvd::Redis->new($node->port);
 ok(poll_until(sub { !$r->call(qw(EXISTS whole)) }, 60, 'the hash to go'), 'a new reaper finds the deadline');
 
 say_why('An expired field does not wait until the sweeper has looked at the collections of everybody else.');
-{
-	my $node = Kvd::Test->new('crowd')->init->start;
+for my $long_keys (0, 1100) {
+	my $node = Kvd::Test->new("crowd$long_keys")->init->start;
 	my $r = Kvd::Redis->new($node->port);
-	must($r, [qw(HSETEX dead EX 1000 FIELDS 1 a 1)]);
+	must($r, [qw(HSETEX z:dead EX 1000 FIELDS 1 a 1)]);
 	my $swept = wait_swept($node);
 	my $reaper = Kvd::Shards::hold($node, 'reaper');
-	# A pass begins with the keys that were written last.
-	must($r, [qw(HSETEX mine PX 30 FIELDS 1 a 1)], [qw(DEL dead)]);
+	# These fill the sweeper's tables, so that its pass goes through all keys in their order.
+	must($r, map { [ 'HSETEX', $_ . 'k' x 16_000, qw(EX 1000 FIELDS 1 a 1) ] } 1 .. $long_keys) if $long_keys;
+	# Any other pass begins with the keys that were written last.
+	must($r, [qw(HSETEX z:mine PX 30 FIELDS 1 a 1)], [qw(DEL z:dead)]);
 	must($r, map { [ 'HSETEX', "other$_", qw(EX 1000 FIELDS 1 a 1) ] } 1 .. 30_000);
 	kill 'CONT', $reaper;
-	poll_until(sub { !$r->call(qw(EXISTS mine)) }, 120, 'the hash to go');
-	is($node->client->stats->{'collection.parts_swept'}, $swept, 'it goes while the pass is under way');
+	poll_until(sub { !$r->call(qw(EXISTS z:mine)) }, 120, 'the hash to go');
+	is($node->client->stats->{'collection.parts_swept'}, $swept,
+		"it goes while the pass is under way, with $long_keys long keys");
 	$node->stop;
 }
 

@@ -11,6 +11,8 @@
 /* Each table of keys takes at most so much memory. */
 #define KEYS_MAX 262144
 #define KEY_BYTES_MAX ((size_t) 16 << 20)
+/* A hash that finds its table full is compared with so many others. */
+#define RIVALS 16
 
 typedef struct DueKey {
 	Slice key; /* comes first: common/key_table.h */
@@ -77,10 +79,21 @@ sweep_plan_add(SweepPlan *p, Slice key, uint64_t due)
 		p->all_due = due;
 }
 
+/* It may take the place of hashes that are due later. Those are left to the passes. */
 void
 sweep_plan_add_hash(SweepPlan *p, Slice key, uint64_t due)
 {
-	if (list_key(&p->hashes, key, due))
+	bool listed = list_key(&p->hashes, key, due);
+
+	for (int i = 0; i < RIVALS && !listed && p->hashes.n > 0; i++) {
+		DueKey *rival = key_table_at(&p->hashes, hash64(key.data, key.len, due + (uint64_t) i) % p->hashes.n);
+
+		if (rival->due > due) {
+			key_table_remove(&p->hashes, rival);
+			listed = list_key(&p->hashes, key, due);
+		}
+	}
+	if (listed)
 		lower(&p->hashes_due, due);
 }
 
