@@ -230,6 +230,10 @@ sub try_fields
 		$c->{is_gone}{$field} = $answer->('HTTL', $field) == -2;
 	}
 	die "the lasting field is gone\n" if $answer->(qw(HGETEX EX), CENTURY_S, 'stays') ne '1';
+	my $far_s = 2**35;
+	my $got = join ' ', map { $answer->(@$_, 'stays') } ['HPERSIST'], ['HPTTL'], [ HEXPIREAT => $far_s ],
+		['HEXPIRETIME'], [ HPEXPIREAT => 2000 * $far_s ], ['HPEXPIRETIME'], [ HPEXPIRE => 1000 * CENTURY_S ];
+	die "the lasting field got $got\n" if $got ne "1 -1 1 $far_s 1 " . 2000 * $far_s . ' 1';
 	write_at($c, 'HSETEX', $c->{key}, qw(EX 60 FIELDS 1), $mark, 1);
 	$c->{is_gone}{$mark} = 0;
 	return;
