@@ -114,16 +114,32 @@ subtest 'a single server' => sub {
 	like(with($old, sub { $node->start(fails => 1) })->{out}, qr/use a newer kvd/, 'now there is no way back');
 };
 
+sub refuses_import
+{
+	my ($node, $name) = @_;
+	my ($path, $redis) = (test_dir() . '/timed.rdb', Kvd::Redis->new($node->port));
+	spew($path, Kvd::Rdb::rdb_file('REDIS0012', "\0\5plain\1v", "\x18\5timed" . pack('Q<', 4e12) . "\1\1\1f\1v"));
+	like($node->kvctl('import', $path)->{err}, qr/key "timed": it has fields with TTLs, .* finish the upgrade/,
+		"$name: an import names the hash with TTLs of fields");
+	is($redis->call(qw(EXISTS plain timed)), 0, '... and stores nothing');
+	is($node->kvctl('import', $path, '--skip-unsupported')->{code}, 0, '... or leaves it out');
+	is($redis->call(qw(DEL plain timed)), 1, '... and stores the rest');
+	return;
+}
+
 subtest 'a server of the last release' => sub {
 	my $node = Kvd::Test->new('last');
 	my $ask = sub { Kvd::Redis->new($node->port)->call(@_) };
 	with($last, sub { $node->init->start });
 	$ask->(qw(HSET h f v g w));
+	refuses_import($node, 'the last release');
 	$node->stop;
 	holding(sub { $node->start });
+	refuses_import($node, 'a held level');
 	like($ask->(qw(HEXPIRE h 1000 FIELDS 1 f)), qr/fields need feature level 4, but this cluster has level 3/, 'waits');
 	my $timed = Kvd::Rdb::payload("\x18" . pack('Q<', 4e12) . "\1\1\1f\1v", 12);
-	like($ask->(qw(RESTORE timed 0), $timed), qr/feature level 4/, 'so does a dumped hash with such a TTL');
+	like($ask->(qw(RESTORE timed 0), $timed), qr/\AERR TTLs of hash fields need feature level 4/,
+		'so does a dumped hash with such a TTL');
 	is($ask->(qw(HGETDEL h FIELDS 1 g))->[0], 'w', 'newer commands of level 3 work');
 	$node->stop;
 	with($last, sub { $node->start });

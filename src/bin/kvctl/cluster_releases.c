@@ -179,3 +179,13 @@ releases_shard_advice(kv_client *client, const char *only, uint64_t level, char 
 			 names);
 	return n > 0;
 }
+
+bool
+releases_lack_level(kv_client *client, uint64_t level)
+{
+	char advice[NAMES_MAX];
+	uint64_t found = UINT64_MAX;
+
+	(void) ask_for_level(client, kv_str(""), &found);
+	return found < level || releases_shard_advice(client, NULL, level, advice, sizeof advice);
+}

@@ -42,5 +42,7 @@ void releases_show_level(FILE *f, const Releases *all);
  * the one shard to look at. It asks each shard, and changes the text of the last failure.
  */
 bool releases_shard_advice(kv_client *client, const char *only, uint64_t level, char *out, size_t size);
+/* Is the cluster, or one of its shards, below this feature level? False if the user may not ask. */
+bool releases_lack_level(kv_client *client, uint64_t level);
 
 #endif

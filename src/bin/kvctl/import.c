@@ -6,6 +6,8 @@
 #include <inttypes.h>
 #include <unistd.h>
 
+#include "cluster_releases.h"
+
 #define DEFERRED_HINT                                                                                        \
 	"no imported key expires yet. Empty kvd and import again, or keep what it has with: kvctl import "       \
 	"--finish"
@@ -127,6 +129,8 @@ run_import(Ctl *ctl, const Args *a)
 
 		be_patient(ctl);
 		m.sharded = has_shards(ctl->client);
+		m.lacks_field_ttls =
+			!knows_field_deadlines(ctl->client) || releases_lack_level(ctl->client, LEVEL_OF_FIELD_TTLS);
 		kv_get_info(ctl->client, &info);
 		m.value_max = info.value_max;
 		code = a->n > 0 ? import(&m, a->positional[0].data, m.only >= 0 && a->option[DATABASE] == NULL)

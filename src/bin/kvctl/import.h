@@ -84,10 +84,11 @@ typedef struct Import {
 	bool skips; /* keys that kvd cannot take are left out */
 	bool
 		checks; /* nothing is stored: this is a first pass, or the import goes on only to list its refusals */
-	bool checked; /* a first pass has reported all that there is to say */
-	bool defers;  /* commands follow the snapshot, so no key may expire yet, and `owned` is kept */
-	bool spares;  /* they come from a file, and may change only the keys in `owned` */
-	bool sharded; /* a command must not name keys of several slots or shards */
+	bool checked;          /* a first pass has reported all that there is to say */
+	bool defers;           /* commands follow the snapshot, so no key may expire yet, and `owned` is kept */
+	bool spares;           /* they come from a file, and may change only the keys in `owned` */
+	bool sharded;          /* a command must not name keys of several slots or shards */
+	bool lacks_field_ttls; /* kvd's release or its feature level does */
 	int only,
 		into; /* the one database that is imported, and where it goes; -1: all, each to its own number */
 	size_t value_max;
@@ -166,6 +167,8 @@ typedef struct DeferredCommand {
 } DeferredCommand;
 /* If the command sets a deadline, *word and *n become those of one that sets the deferred one. */
 KV_CHECK Status deadline_defer_command(const Slice **word, size_t *n, DeferredCommand *memory);
+/* False: the server runs a release without TTLs of fields. */
+bool knows_field_deadlines(kv_client *client);
 /* Give each key with a deferred deadline its real one. *keys: how many there were. */
 KV_CHECK Status deadlines_restore(Import *m, uint64_t *keys);
 /* Of any case. */

@@ -278,8 +278,7 @@ restore_database_of_older(Pass *p)
 	return st == ST_OK ? restore_gathered(p) : st;
 }
 
-/* An older kvd has no deadlines of fields. */
-static bool
+bool
 knows_field_deadlines(kv_client *client)
 {
 	const kv_bytes words[] = { kv_str("COMMAND"), kv_str("INFO"), kv_str("hexpire") };

@@ -3,6 +3,7 @@
  */
 #include <inttypes.h>
 
+#include "cluster_releases.h"
 #include "common/limits.h"
 #include "common/shard_map.h"
 #include "import.h"
@@ -72,6 +73,11 @@ import_check_request(const Slice *word, size_t n)
 Status
 import_check_item(const Import *m, Slice key, CollectionType type, const Item *item)
 {
+	if (item->kind == ITEM_TIMED_FIELD && m->lacks_field_ttls)
+		return status_fail(ST_BAD_REQUEST,
+						   "it has fields with TTLs, which need feature level %d: finish the upgrade of kvd, "
+						   "see kvctl cluster",
+						   LEVEL_OF_FIELD_TTLS);
 	KV_TRY(import_check_group(item->group));
 	if (!item_is_element(item))
 		return import_check_group(item->member);

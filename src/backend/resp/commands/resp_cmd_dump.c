@@ -9,6 +9,7 @@
 #include "resp_collection.h"
 #include "resp_commands.h"
 #include "resp_word.h"
+#include "storage/level.h"
 #include "types/fields.h"
 #include "types/items.h"
 
@@ -169,34 +170,38 @@ put_string(void *arg, const Item *item)
 typedef struct Target {
 	RespClient *k;
 	Collection *collection;
+	bool lacks_level; /* that is why an item was refused */
 } Target;
 
 /* ItemVisit. A field that has expired does not come back (rule K10). */
 static Status
 add_live_item(void *arg, const Item *item)
 {
-	const Target *t = arg;
+	Target *t = arg;
 
-	if (item->kind == ITEM_TIMED_FIELD && t->collection->type == TYPE_HASH &&
-		logclock_from_wall(item->time_ms) <= (uint64_t) resp_now(t->k))
+	if (item->kind != ITEM_TIMED_FIELD || t->collection->type != TYPE_HASH)
+		return items_add(t->collection, item);
+	if (logclock_from_wall(item->time_ms) <= (uint64_t) resp_now(t->k))
 		return ST_OK;
-	return items_add(t->collection, item);
+	t->lacks_level = !kvstore_level_allows(LEVEL_CACHE);
+	return t->lacks_level ? kvstore_level_refuse(ST_BAD_REQUEST, "TTLs of hash fields need", LEVEL_CACHE)
+						  : items_add(t->collection, item);
 }
 
 static Status
 store_payload(Restore *q)
 {
-	Collection *c;
+	Target t = { .k = q->k };
 	Status st;
 
 	if (q->type == TYPE_NONE)
 		return read_payload(q, put_string, q);
-	KV_TRY(resp_replace(q->k, q->key, q->type, &c));
-	st = read_payload(q, add_live_item, &(Target){ q->k, c });
+	KV_TRY(resp_replace(q->k, q->key, q->type, &t.collection));
+	st = read_payload(q, add_live_item, &t);
 	if (st != ST_OK)
-		return st == ST_BAD_REQUEST ? status_fail(st, "Bad data format") : st;
-	op_collection_set_deadline(c, q->expire_ms);
-	return resp_save(c, CAUSE_RESTORE);
+		return st == ST_BAD_REQUEST && !t.lacks_level ? status_fail(st, "Bad data format") : st;
+	op_collection_set_deadline(t.collection, q->expire_ms);
+	return resp_save(t.collection, CAUSE_RESTORE);
 }
 
 /* The payload is read twice, so that a damaged one is refused before anything is written. */
@@ -241,7 +246,8 @@ add_items(RespClient *k, Slice items, Collection *c)
 
 	while (reader_left(&r) > 0) {
 		KV_TRY(item_decode(&r, &item));
-		KV_TRY(c != NULL ? add_live_item(&(Target){ k, c }, &item) : check_sizes(k, &item));
+		KV_TRY(c != NULL ? add_live_item(&(Target){ .k = k, .collection = c }, &item)
+						 : check_sizes(k, &item));
 	}
 	return ST_OK;
 }
