@@ -415,6 +415,11 @@ KV_CHECK Status scan_open_in(const Superversion *sv, Snapshot *s, Slice start, S
  * and what has expired, too. What has not changed for long costs little. Else as kvstore_scan_open(), upwards.
  */
 KV_CHECK Status scan_open_changes(Snapshot *s, Slice start, Slice end, uint64_t since, Scan **out);
+/*
+ * The keys, upwards, without those in damaged blocks. What such a block hides may show, so look a key up before you
+ * change it.
+ */
+KV_CHECK Status scan_open_readable(Snapshot *s, Slice start, Slice end, bool unbounded, Scan **out);
 /* From now on the walk may look at so many keys (SCAN_KEYS_SURE and some 64s more) and take so long. For tests. */
 void scan_bound(Scan *sc, uint32_t keys, uint32_t ms);
 

@@ -128,6 +128,16 @@ scan_open_changes(Snapshot *s, Slice start, Slice end, uint64_t since, Scan **ou
 }
 
 Status
+scan_open_readable(Snapshot *s, Slice start, Slice end, bool unbounded, Scan **out)
+{
+	const TableIterOptions opt = { .skips_damage = true };
+
+	KV_TRY(open_scan(read_superversion(), s, start, end, unbounded, false, opt, out));
+	kvstore_scan_keys_only(*out);
+	return ST_OK;
+}
+
+Status
 scan_open_in(const Superversion *sv, Snapshot *s, Slice start, Scan **out)
 {
 	return open_scan(sv, s, start, slice_of(NULL, 0), true, false, (TableIterOptions){ 0 }, out);

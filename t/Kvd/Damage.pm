@@ -9,6 +9,7 @@ Kvd::Damage - damages the data of a running node
 C<damage_table(NODE, PREFIX)> writes keys with this prefix, has the node write them to a table, and changes a byte among
 them. Then it reads them on the node, and dies unless that fails. The damaged block has no keys of the system, so it is
 not in the cache by then. A compaction would stop the node, so the suite must not write much afterwards.
+C<damage_largest_table(NODE)> does the same to what the suite has written itself, and reads nothing.
 
 =cut
 
@@ -18,13 +19,21 @@ use Digest::SHA qw(sha512_hex);
 use Exporter 'import';
 use Kvd::Test;
 
-our @EXPORT = qw(damage_table);
+our @EXPORT = qw(damage_table damage_largest_table);
 
 sub damage_table
 {
 	my ($node, $prefix) = @_;
 	$node->kvctl({ stdin => join '', map { "$prefix$_\t" . sha512_hex($_) . "\n" } 1000 .. 1999 }, 'load');
 	poll_until(sub { $node->kvctl('count', $prefix, '--local')->{out} =~ /\A1000\b/ }, 60, 'the keys to arrive');
+	damage_largest_table($node);
+	$node->kvctl('scan', $prefix, '--local')->{code} != 0 or die "the damaged keys can be read\n";
+	return;
+}
+
+sub damage_largest_table
+{
+	my ($node) = @_;
 	$node->kvctl('checkpoint')->{code} == 0 or die "the checkpoint has failed\n";
 	my ($table) = sort { -s $b <=> -s $a } glob $node->dir . '/tables/*.kvt';
 	my $middle = int((-s $table) / 2);
@@ -34,7 +43,6 @@ sub damage_table
 	sysseek $file, $middle, 0;
 	syswrite $file, chr(ord($byte) ^ 1);
 	close $file;
-	$node->kvctl('scan', $prefix, '--local')->{code} != 0 or die "the damaged keys can be read\n";
 	return;
 }
 

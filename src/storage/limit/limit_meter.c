@@ -3,9 +3,11 @@
  *
  * The walk first sums the parts of each generation, and then the keys. A head counts with the parts of the generation
  * that it names. So parts stop counting with their head, long before the sweeper deletes them.
+ * What lies in a damaged block does not count, and is never evicted: applying that deletion would stop the node.
  */
 #include <stdlib.h>
 
+#include "ipc/nodestate.h"
 #include "limit_internal.h"
 #include "port/clock.h"
 #include "types/collection.h"
@@ -87,11 +89,14 @@ meter_size_of(Meter *m, MeterView *v, Entry *e, uint64_t *bytes)
 {
 	const Generation *g;
 	Head head;
+	Status st;
 
 	*bytes = limit_size_of(e->key, e->value.len);
 	if (!e->typed || m->generations.n == 0)
 		return ST_OK;
-	KV_TRY(kvstore_complete_head(e));
+	st = kvstore_complete_head(e);
+	if (st != ST_OK)
+		return st == ST_CORRUPT ? ST_OK : st;
 	if (head_decode(e->value, &head) != ST_OK || head.generation == 0)
 		return ST_OK;
 	KV_TRY(twin_prefix(e->key, head.generation, &v->scratch));
@@ -177,15 +182,17 @@ has_passed(const Meter *m, MeterPhase phase, Slice key)
 static Status
 look_up(Snapshot *s, Slice key, Entry *e)
 {
-	KV_TRY(kvstore_peek(s, key, e));
+	Status st = kvstore_peek(s, key, e);
+
 	e->key = key;
-	return ST_OK;
+	return st == ST_CORRUPT ? ST_NOT_FOUND : st;
 }
 
 Status
 meter_look_up(Meter *m, Snapshot *s, Slice key, Entry *e)
 {
-	Status st = m->limit->kind == LIMIT_CACHE ? victims_recall(&m->victims, key, s->log_time, e) : ST_BUSY;
+	bool recalls = m->limit->kind == LIMIT_CACHE && atomic_load(&nodestate()->damaged) == 0;
+	Status st = recalls ? victims_recall(&m->victims, key, s->log_time, e) : ST_BUSY;
 
 	return st == ST_BUSY ? look_up(s, key, e) : st;
 }
@@ -305,9 +312,8 @@ walk_on(Walk *w, Buf *next)
 	Status st;
 
 	KV_TRY(find_bounds(w));
-	KV_TRY(kvstore_scan_open(&w->view->now, slice_buf(next->len > 0 ? next : &w->start), slice_buf(&w->end),
-							 false, false, false, &scan));
-	kvstore_scan_keys_only(scan);
+	KV_TRY(scan_open_readable(&w->view->now, slice_buf(next->len > 0 ? next : &w->start), slice_buf(&w->end),
+							  false, &scan));
 	scan_bound(scan, SCAN_KEYS_MAX, WALK_MS);
 	do {
 		st = kvstore_scan_next(scan, &e);

@@ -253,6 +253,20 @@ sweep_generation(Sweeper *w)
 	return done ? buf_set(&w->next, slice_buf(&w->end)) : ST_OK;
 }
 
+/* A generation with a damaged block stays as it is. The clients of its collection get that error. */
+static Status
+sweep_unless_damaged(Sweeper *w)
+{
+	Status st = sweep_generation(w);
+	bool unbounded;
+	TwinKey part;
+
+	if (st != ST_CORRUPT || !twin_parse(slice_buf(&w->found), &part))
+		return st;
+	buf_clear(&w->in_trash);
+	return slice_prefix_end(part.prefix, &w->next, &unbounded);
+}
+
 /* Sets w->found. A queue has many deleted parts before its first live one, so the walk is short. NOT_FOUND. */
 static Status
 find_next(Sweeper *w)
@@ -261,9 +275,8 @@ find_next(Sweeper *w)
 	Entry e;
 	Status st;
 
-	KV_TRY(kvstore_scan_open(&w->snapshot, slice_buf(&w->next), slice_buf(&w->limit), w->limit.len == 0,
-							 false, false, &scan));
-	kvstore_scan_keys_only(scan);
+	KV_TRY(scan_open_readable(&w->snapshot, slice_buf(&w->next), slice_buf(&w->limit), w->limit.len == 0,
+							  &scan));
 	scan_bound(scan, 0, 0);
 	st = kvstore_scan_next(scan, &e);
 	if (st == ST_OK || st == ST_BUSY)
@@ -290,7 +303,7 @@ gather(Sweeper *w)
 		if (st == ST_NOT_FOUND)
 			buf_clear(&w->next);
 		else
-			KV_TRY(st == ST_OK ? sweep_generation(w) : st);
+			KV_TRY(st == ST_OK ? sweep_unless_damaged(w) : st);
 		/* This snapshot would show the same parts to the next stretch again. */
 		if (w->next.len == 0 && w->plan.overlaps && w->record.ops > 0)
 			break;
@@ -394,6 +407,8 @@ take_round_step(Sweeper *w)
 		st = sweep_plan_next_hash(&w->plan, w->snapshot.log_time, &w->head);
 		if (st == ST_OK)
 			st = expire_hash(w);
+		if (st == ST_CORRUPT)
+			st = ST_OK; /* the clients of this hash get that error */
 	} while (st == ST_OK && !is_full(w) && clock_mono_ns() < until_ns);
 	kvstore_end_read();
 	if (st != ST_OK && st != ST_NOT_FOUND)

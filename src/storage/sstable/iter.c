@@ -29,7 +29,7 @@ typedef struct TableIter {
 	Iter base;
 	const TableInfo *t;
 	BlockFile file;
-	bool fill_cache;
+	bool fill_cache, skips_damage;
 	BlockHandle data_at;    /* the block that `data` moves in */
 	DataCursor data;
 	Buf own;                /* data block unpacked from the window */
@@ -37,6 +37,7 @@ typedef struct TableIter {
 	uint32_t ahead_in;      /* entries until its frame is asked for; 0: not to be */
 	ReadWindow window;      /* data blocks that are not in the cache */
 	uint32_t height;
+	uint32_t above;         /* so many of `path` lead to the block that was opened last */
 	IndexCursor path[];     /* [0] root .. [height - 1] */
 } TableIter;
 
@@ -114,6 +115,7 @@ open_data(TableIter *it)
 	BlockHandle h;
 	Slice block;
 
+	it->above = it->height;
 	if (!index_child(&leaf->view, leaf->i, &h))
 		return table_damaged(it->t, leaf->at.offset, "malformed index");
 	KV_TRY(block_child_check(it->t, leaf->at, h));
@@ -133,6 +135,7 @@ open_index(TableIter *it, uint32_t level, BlockUse use)
 	BlockHandle h = { it->t->root_offset, it->t->root_size };
 	Slice block;
 
+	it->above = level;
 	if (level > 0) {
 		if (!index_child(&c[-1].view, c[-1].i, &h))
 			return table_damaged(it->t, c[-1].at.offset, "malformed index");
@@ -160,7 +163,7 @@ static Status
 step_block(TableIter *it, bool back, bool *end)
 {
 	BlockHandle from = it->data_at;
-	uint32_t level = it->height;
+	uint32_t level = it->above;
 
 	*end = false;
 	for (;;) {
@@ -211,6 +214,16 @@ cross(TableIter *it, bool back)
 		settle(it, back ? data_cursor_last(&it->data) : data_cursor_first(&it->data));
 }
 
+/* Upwards, past each block that is damaged, and past all that a damaged index block names. */
+static void
+skip_damage(TableIter *it)
+{
+	while (it->base.status == ST_CORRUPT && it->skips_damage) {
+		it->base.status = ST_OK;
+		cross(it, false);
+	}
+}
+
 static void
 seek_edge(Iter *base, bool last)
 {
@@ -230,6 +243,7 @@ static void
 op_seek_first(Iter *base)
 {
 	seek_edge(base, false);
+	skip_damage((TableIter *) base);
 }
 
 static void
@@ -279,6 +293,7 @@ op_seek_step(Iter *base, Slice key, uint64_t version, uint32_t step)
 		settle(it, data_cursor_seek(&it->data, key, version));
 		cross(it, false);
 	}
+	skip_damage(it);
 	return st != ST_OK || beyond || level == it->height;
 }
 
@@ -291,8 +306,10 @@ op_next(Iter *base)
 	if (it->ahead_in > 0 && --it->ahead_in == 0)
 		cache_probe_fetch(&it->ahead, 0, AHEAD_BYTES);
 	settle(it, data_cursor_next(&it->data));
-	if (!base->valid)
+	if (!base->valid) {
 		cross(it, false);
+		skip_damage(it);
+	}
 }
 
 static void
@@ -359,5 +376,6 @@ table_iter(const TableInfo *t, TableIterOptions opt)
 	it->height = t->index_height;
 	it->window.always = opt.read_ahead;
 	it->fill_cache = opt.fill_cache;
+	it->skips_damage = opt.skips_damage;
 	return &it->base;
 }

@@ -70,6 +70,26 @@ damage(Status st)
 	return st == ST_CORRUPT || st == ST_FOREIGN;
 }
 
+/* A walk that skips damage shows, in their order, all entries that can be looked up. */
+static void
+check_skipping(const Model *m, const TableInfo *t)
+{
+	Iter *it = table_iter(t, (TableIterOptions){ .skips_damage = true });
+
+	assert_non_null(it);
+	iter_seek(it, m->e[0].key, UINT64_MAX);
+	for (size_t i = 0; i < m->n; i++) {
+		Entry out;
+
+		if (it->valid && same_entry(&it->entry, &m->e[i]))
+			iter_next(it);
+		else
+			assert_true(table_get(t, m->e[i].key, m->e[i].version + 1, &out) != ST_OK);
+	}
+	assert_true(!it->valid && it->status != ST_CORRUPT);
+	iter_close(it);
+}
+
 /* Every answer is right or says CORRUPT, with the file's name. Returns how many said so. */
 static int
 check_answers(const Model *m, const TableInfo *t)
@@ -103,6 +123,7 @@ check_answers(const Model *m, const TableInfo *t)
 		refused += it->status != ST_OK;
 		iter_close(it);
 	}
+	check_skipping(m, t);
 	return refused;
 }
 
