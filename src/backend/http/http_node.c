@@ -7,6 +7,7 @@
  */
 #include <stdio.h>
 
+#include "backend/shards.h"
 #include "backend/users.h"
 #include "http_client.h"
 #include "http_reply.h"
@@ -41,6 +42,7 @@ static Status
 greet(HttpClient *k)
 {
 	k->node.greeted = k->router.from_node = true;
+	op_never_answer_early();
 	identity_reset();
 	return buf_append(&k->body, users_mode() != USER_MODE_OPEN || access_number() != 0 ? "1" : "0", 1);
 }

@@ -2,6 +2,7 @@
  * cmd_admin.c - HELLO, PING, STATS, CONFIG, CHECKPOINT.
  */
 #include "backend/activity.h"
+#include "backend/shards.h"
 #include "common/config.h"
 #include "ipc/childsig.h"
 #include "ipc/nodestate.h"
@@ -32,6 +33,8 @@ check_hello(Client *c, const Request *r)
 		!slice_eq(magic, slice_str(PROTO_MAGIC)))
 		return status_fail(ST_BAD_REQUEST, "this is not a HELLO of the kvd protocol");
 	kv_client(c)->router.from_node = (flags & PROTO_HELLO_FORWARDED) != 0;
+	if (kv_client(c)->router.from_node)
+		op_never_answer_early();
 	kv_client(c)->router.knows_shards = (flags & PROTO_HELLO_SHARDS) != 0;
 	activity_set_text(ACTIVITY_NAME, name);
 	if ((flags & PROTO_HELLO_FORWARDED) != 0)

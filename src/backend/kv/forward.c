@@ -132,14 +132,19 @@ put_answer(RouteLink *l, const RouteRequest *q, const RelayItem *i)
 	Client *c = l->router->client;
 	Slice answer = relay_answer(&l->relay, i);
 	size_t at = c->out.len;
+	bool versioned;
 	ProtoHeader h;
 
 	proto_get_header(answer.data, &h);
+	versioned = has_version(q->tag) && h.status == ST_OK && h.length >= 8;
 	/* Later reads of this connection see it, here too. Versions of another shard say nothing here. */
-	if (l->place == ROUTE_LEADER && has_version(q->tag) && h.status == ST_OK && h.length >= 8 &&
-		get_u64(answer.data + PROTO_HEADER_SIZE) > c->told_version)
+	if (l->place == ROUTE_LEADER && versioned && get_u64(answer.data + PROTO_HEADER_SIZE) > c->told_version)
 		c->told_version = get_u64(answer.data + PROTO_HEADER_SIZE);
 	KV_TRY(buf_append_slice(&c->out, answer));
+	if (versioned && q->bytes.data[PROTO_HEADER_SIZE] != ACK_QUORUM) { /* the client expects none */
+		put_u64(c->out.data + at + PROTO_HEADER_SIZE, 0);
+		proto_finish(&c->out, at, h.id, h.type, ST_OK);
+	}
 	KV_TRY(check_doubt(c, q->tag, at, i->doubt ? l : NULL, i->state == RELAY_DONE));
 	redirect(l->router, q, at);
 	return ST_OK;

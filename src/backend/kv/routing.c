@@ -188,7 +188,10 @@ routing_request(const Request *r)
 		.slow = true,
 		.bytes = slice_of(r->payload - PROTO_HEADER_SIZE, PROTO_HEADER_SIZE + (size_t) r->header.length)
 	};
-	bool has_version = q.write && r->header.length > 0 && r->payload[0] == ACK_QUORUM &&
+	/* The other node tells the version of these with any ack. */
+	bool has_ack =
+		type == PROTO_PUT || type == PROTO_DELETE || type == PROTO_DELETE_RANGE || type == PROTO_BATCH;
+	bool has_version = q.write && r->header.length > 0 && (has_ack || r->payload[0] == ACK_QUORUM) &&
 					   type != PROTO_SESSION && type != PROTO_CLUSTER && type != PROTO_SHARD_MAP &&
 					   type != PROTO_LEASE && type != PROTO_LOCK;
 

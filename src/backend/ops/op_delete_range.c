@@ -104,7 +104,7 @@ commit_step(Client *c, const Step *step, const Buf *body, uint64_t *version)
 {
 	const WriteOptions *o = step->options;
 	ClientWrite w = { .record = { slice_buf(body), step->count + o->stamped, step->generation,
-								  .class = SUBMIT_DELETES, .ack = o->stamped ? ACK_QUORUM : o->ack,
+								  .class = SUBMIT_DELETES, .ack = o->stamped ? ACK_QUORUM : write_ack(o->ack),
 								  .timeout_ms = o->timeout_ms },
 					  .looked = step->looked,
 					  .plain = true,
@@ -124,7 +124,7 @@ write_step(Client *c, Step *step, DeletedRange *out)
 
 	if (step->count > 0)
 		KV_TRY(commit_step(c, step, &step->ops, &version));
-	return tell(c, o->ack == ACK_QUORUM ? version : 0, slice_buf(&step->answer), out);
+	return tell(c, write_ack(o->ack) == ACK_QUORUM ? version : 0, slice_buf(&step->answer), out);
 }
 
 /* The answer that the slot keeps: of this step, or of the same one when it was done before. */
@@ -213,7 +213,8 @@ delete_step(Client *c, const KeyRange *range, uint32_t limit, const WriteOptions
 	KV_TRY(replstate_read_barrier(o->timeout_ms)); /* the step deletes the keys that it reads (rule R5) */
 	if (size_limits_had_no_sync())                 /* rule Z4 */
 		KV_TRY(size_limits_await_early(size_limits_early_end(), o->timeout_ms));
-	if (c->own_version != 0) /* among them those that its client has written with a weak ack (rule A7) */
+	if (own_version_in_log(c) !=
+		0) /* among them those that its client has written with a weak ack (rule A7) */
 		KV_TRY(kvstore_wait_applied(c->own_version, o->timeout_ms));
 	step.looked = rights_look();
 	KV_TRY(rights_range(range, RIGHT_WRITE));

@@ -58,7 +58,7 @@ reach(const Client *c, const ReadOptions *o)
 		KV_TRY(reach_version(at_least, o));
 		at_least = 0;
 	}
-	if (at_least < c->own_version)
+	if (at_least < own_version_in_log(c))
 		at_least = c->own_version;
 	if (at_least == 0 || kvstore_applied() > at_least)
 		return ST_OK;

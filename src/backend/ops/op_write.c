@@ -60,7 +60,7 @@ op_write_fits(const Client *c, const WriteOptions *o, uint32_t count, size_t byt
 	uint32_t ops = count + o->stamped;
 
 	return run->ops == 0 ||
-		   (run->ack == o->ack && run->ops + ops <= OP_RECORD_MAX &&
+		   (run->ack == write_ack(o->ack) && run->ops + ops <= OP_RECORD_MAX &&
 			run->sum.ranges <= OP_RANGES_MAX - KV_BATCH_RANGES_MAX &&
 			run->whole + bytes + (size_t) ops * OP_GROWTH <= WRITE_RUN_BYTES &&
 			shortcut_is_on(SHORTCUT_WRITE_RUN) &&
@@ -210,7 +210,7 @@ op_write_end(Client *c, const WriteOptions *o, uint64_t tag)
 		run->timeout_ms = o->timeout_ms;
 	run->whole = run->body.len;
 	run->requests.len += sizeof *w;
-	run->ack = o->ack;
+	run->ack = write_ack(o->ack);
 	run->ops += w->count + w->stamped;
 	run->sum.ranges += run->next.ranges;
 	run->sum.range_bytes += run->next.range_bytes;

@@ -148,4 +148,14 @@ KV_CHECK Status field_expiry_note(Client *c, Slice key, uint64_t earliest_ms);
 KV_CHECK Status field_expiry_remove_noted(Client *c);
 void field_expiry_new_transaction(void);
 
+/* The ack that a write gets. A node that forwards it needs its version, for the local reads of its client (rule A7). */
+Ack write_ack(Ack asked);
+
+/* Client.own_version, or 0 if a new leader has cut that write off and the log has not grown that far again. */
+static inline Lsn
+own_version_in_log(const Client *c)
+{
+	return c->own_version != 0 && c->own_version < wal_reserved() ? c->own_version : 0;
+}
+
 #endif

@@ -99,6 +99,12 @@ op_never_answer_early(void)
 	never_early = true;
 }
 
+Ack
+write_ack(Ack asked)
+{
+	return never_early ? ACK_QUORUM : asked;
+}
+
 static __attribute__((noinline)) Status
 insert_within_limits(ClientWrite *w, RecordId *out)
 {

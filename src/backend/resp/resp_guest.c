@@ -9,7 +9,10 @@
 #include "common/redis_wire.h"
 #include "resp_commands.h"
 #include "cluster/resp_forward.h"
+#include "cluster/resp_link.h"
+#include "pubsub/resp_tracking.h"
 #include "resp_multi.h"
+#include "storage/size_limit.h"
 
 #define KEPT_BYTES 65536
 
@@ -111,10 +114,30 @@ check_call(int database)
 	return ST_OK;
 }
 
+/* Redis' answers have no versions, but the host's local reads must see what the leader has written (rule A7). */
+static void
+learn_forwarded_writes(void)
+{
+	for (RouteLink *l = guest.router.links; l != NULL; l = l->next) {
+		RespLink *link = (RespLink *) (void *) l;
+		OwnWrites own;
+
+		if (l->place != ROUTE_LEADER || !link->wrote)
+			continue;
+		resp_ask_own_writes(&guest, &own);
+		link->wrote = false;
+		for (uint32_t i = 0; i < own.n; i++)
+			if (own.record[i].version > guest.client.told_version)
+				guest.client.told_version = own.record[i].version;
+		return;
+	}
+}
+
 static Status
 run_commands(Client *host, int database, Slice commands)
 {
 	Client *c = &guest.client;
+	Lsn early_end;
 	Status st;
 
 	guest.database = database;
@@ -126,6 +149,13 @@ run_commands(Client *host, int database, Slice commands)
 	buf_clear(&c->out);
 	KV_TRY(buf_set(&c->in, commands));
 	st = resp_handle(c);
+	if (st == ST_OK && route_to_leader(&guest.router, false) &&
+		!slice_has_prefix(slice_buf(&c->out), slice_str("-")))
+		learn_forwarded_writes();
+	early_end = guest.early_term != 0 ? size_limits_early_end() : 0;
+	if (early_end > host->own_version + 1) /* a SET may have been answered before its sync */
+		host->own_version = early_end - 1;
+	guest.early_term = 0;
 	host->told_version = c->told_version;
 	resp_multi_end(&guest);
 	if (c->in.cap > KEPT_BYTES)

@@ -65,7 +65,7 @@ bool shards_move(void);
 typedef enum KeyMove { KEY_STAYS, KEY_LEAVES, KEY_COMES } KeyMove;
 KeyMove shards_move_of(Slice key);
 
-/* The present client is a node of another shard. Its SETs wait for the sync in every cache (rule Z4). */
+/* The present client is a node that forwards. All its writes wait for a quorum, also in a cache (rules A7, Z4). */
 void op_never_answer_early(void);
 
 #endif

@@ -7,6 +7,7 @@
 #include "resp_answer.h"
 #include "resp_argument.h"
 #include "resp_commands.h"
+#include "resp_early.h"
 #include "resp_feed.h"
 #include "resp_roster.h"
 #include "resp_tracking.h"
@@ -255,13 +256,15 @@ cmd_trackinginfo(RespClient *k, const RespRequest *r)
 	return put_prefixes(k, &t->prefixes);
 }
 
-/* KVD WRITTEN: a follower asks for NOLOOP which records its connection has written here. */
+/* KVD WRITTEN: a follower asks which records its connection has written here, for NOLOOP or after a call. */
 static Status
 cmd_kvd_written(RespClient *k, const RespRequest *r)
 {
 	OwnWrites own = { 0 };
 
 	(void) r;
+	if (k->router.from_node && k->early_term != 0)
+		(void) !resp_early_await(k); /* only what is applied is listed */
 	if (k->router.from_node)
 		own_writes_list(&own);
 	KV_TRY(resp_array(k, 2 * (size_t) own.n));

@@ -220,9 +220,8 @@ resp_tracking_request(RespClient *k, const RespRequest *r)
 
 /* ---- changes */
 
-/* The leader's backend that has made this client's writes knows their versions. Without an answer none is known. */
-static void
-ask_own_writes(RespClient *k, OwnWrites *own)
+void
+resp_ask_own_writes(RespClient *k, OwnWrites *own)
 {
 	Slice answer;
 	int64_t n, version, ops;
@@ -257,7 +256,7 @@ resp_tracking_prepare(RespClient *k)
 	if (t->o.noloop && !route_to_leader(&k->router, false))
 		own_writes_list(&t->own);
 	else if (t->o.noloop && t->wrote_at_leader)
-		ask_own_writes(k, &t->own);
+		resp_ask_own_writes(k, &t->own);
 	t->wrote_at_leader = false;
 }
 
