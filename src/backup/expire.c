@@ -363,13 +363,20 @@ remove_before(Repo *r, const Backups *all, size_t first, size_t *backups, uint64
 	return r->store->sync(r->root);
 }
 
-/* This backup takes the place of all older ones. If it is damaged, they may be the only ones that restore. */
+/* The backup `first` takes the place of all older ones. It may be damaged only if they all are. */
 static Status
-check_successor(const Repo *r, const Backup *b)
+check_successor(const Repo *r, const Backups *all, size_t first)
 {
-	Status st = backup_check_frame(r, b);
+	char why[STATUS_DETAIL_MAX];
+	Status st = backup_check_frame(r, &all->b[first]);
 
-	return st == ST_OK ? ST_OK : status_prefix(st, "the backups before %s are kept", b->id);
+	if (st != ST_CORRUPT)
+		return st;
+	(void) snprintf(why, sizeof why, "%s", status_detail());
+	for (size_t i = first; i-- > 0;)
+		if (backup_check_frame(r, &all->b[i]) != ST_CORRUPT)
+			return status_fail(st, "the backups before %s are kept: %s", all->b[first].id, why);
+	return ST_OK;
 }
 
 static Status
@@ -387,7 +394,7 @@ expire(Repo *r, const Backups *all, const Sets *s, uint64_t before_ms, size_t *b
 	if (keep == NULL && s->sharded) /* backups of an older kvctl may be the only ones that belong together */
 		return ST_OK;
 	if (first > 0)
-		KV_TRY(check_successor(r, &all->b[first]));
+		KV_TRY(check_successor(r, all, first));
 	if (keep != NULL)
 		KV_TRY(remove_sets(r, s, keep));
 	return remove_before(r, all, first, backups, bytes);

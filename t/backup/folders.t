@@ -48,13 +48,16 @@ $c->put('b', 2);
 my ($id) = $node->kvctl('backup', $share)->{out} =~ /^(\d{8}T\d{6}Z)/m;
 cmp_ok($id, 'lt', strftime('%Y%m%dT%H%M%SZ', gmtime time + 60), 'the next backup has the ID of its time');
 is($node->kvctl('backup', $share, '--verify')->{code}, 0, '--verify finds nothing');
-for my $file ("$share/backups/$id/LOG", "$share/backups/$id/LIST", (glob "$share/files/*.kvt")[-1]) {
+for my $file ("$share/backups/$id/LOG", "$share/backups/$id/LIST") {
 	rename $file, "$dir/aside" or die "$file: $!";
 	like($node->kvctl('backup', $share, qw(-q --expire 1ms))->{err}, qr/before $id are kept: .*is missing/,
 		'--expire fails if the backup that stays lacks a file');
 	ok(-d $first, '... and keeps the one before');
 	rename "$dir/aside", $file or die "$file: $!";
 }
+run_command('cp', '-a', $share, "$dir/lost");
+unlink glob "$dir/lost/files/*.kvt";
+like($node->kvctl('backup', "$dir/lost", qw(--expire 1ms))->{out}, qr/removed 1 backup /, '... unless both lack it');
 like($node->kvctl('backup', $share, '--expire', '1ms')->{out}, qr/removed 1 backup /, '--expire removes the first');
 is_deeply([ grep { !-e } @foreign ], [], '... and no foreign file');
 is(restored_count($backups), 2, 'the newest backup is restored');
