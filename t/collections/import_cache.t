@@ -1,6 +1,6 @@
 #!/usr/bin/perl
 #
-# import_cache.t - kvctl import into a cache, which may evict keys meanwhile.
+# import_cache.t - a collection that a cache evicts between two of its pieces stays away, and the other keys arrive.
 #
 use strict;
 use warnings;
@@ -9,13 +9,37 @@ use FindBin;
 use lib "$FindBin::Bin/..";
 use Kvd::Test;
 use Kvd::Limits;
-use Kvd::Rdb qw(commands);
+use Kvd::Rdb qw(commands must);
 use Kvd::Redis;
 
-use constant { CACHE_BYTES => 1_000_000 };
+use constant { ELEMENTS => 3000, CACHE_BYTES => 1_000_000 };
 
 my $node = Kvd::Test->new('main')->init->start;
 my $r = Kvd::Redis->new($node->port);
+my %file = map { $_ => test_dir() . "/$_" } qw(dump.rdb dump.json backup);
+
+# Each of the two ends with a piece that the cache has room for.
+my %large = (
+	'a hash with TTLs' => [ (map { [ qw(HSET c:large), $_, 'v' x 1000 ] } 1 .. ELEMENTS),
+		[ qw(HEXPIRE c:large 100000 FIELDS), ELEMENTS, 1 .. ELEMENTS ] ],
+	'a list' => [ map { [ qw(RPUSH c:large), 'v' x 1000 ] } 1 .. ELEMENTS ],
+);
+for my $what (sort keys %large) {
+	must($r, ['FLUSHALL'], @{ $large{$what} }, [qw(SET job x)]);
+	$node->kvctl(@$_)->{code} == 0 or die "kvctl @$_" for [ 'export', $file{'dump.rdb'}, qw(--for redis-7.4) ],
+		[ 'dump', $file{'dump.json'}, '--json' ], [ 'backup', $file{backup} ];
+	set_limit($r, 'c:', cache => CACHE_BYTES);
+	for my $command ([ 'import', $file{'dump.rdb'} ], [ 'load', $file{'dump.json'}, '--json' ],
+		[ 'restore', $file{backup}, '--prefix', '', '--missing' ])
+	{
+		must($r, ['FLUSHALL']);
+		my $run = $node->kvctl(@$command);
+		is($run->{code}, 0, "$command->[0] of $what that is larger than its cache succeeds") or diag $run->{err};
+		is($r->call(qw(EXISTS c:large)), 0, '... no part of it stays');
+		is($r->call(qw(GET job)), 'x', '... and the key outside of the cache is there');
+	}
+	must($r, [qw(KVD UNLIMIT 0 c:)]);
+}
 
 my $commands = test_dir() . '/appendonly.aof';
 spew($commands, commands('HSET c:h a 1', 'HSET c:h b 2'));
@@ -23,6 +47,10 @@ is($node->kvctl('import', $commands)->{err}, '', 'commands are replayed without 
 set_limit($r, 'c:', cache => CACHE_BYTES);
 like($node->kvctl('import', $commands)->{err}, qr/\A[^\n]*database 0 has a cache[^\n]*\n\z/,
 	'... unless a cache may evict a key between two of them');
+
+set_limit($r, 'c:', quota => CACHE_BYTES);
+like(($r->ask([ qw(KVD FILL c:gone list 5), "\1\1v" ]))[0], qr/continues a list of 5 elements, but the key has 0/,
+	'outside of a cache, a piece without its beginning is refused');
 
 is($node->stop, 0, 'the node stops');
 done_testing;

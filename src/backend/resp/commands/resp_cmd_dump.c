@@ -10,6 +10,7 @@
 #include "resp_commands.h"
 #include "resp_word.h"
 #include "storage/level.h"
+#include "storage/size_limit.h"
 #include "types/fields.h"
 #include "types/items.h"
 
@@ -262,6 +263,14 @@ fill_string(RespClient *k, Slice key, Slice value, uint64_t expire_ms)
 	return resp_int(k, 1);
 }
 
+static bool
+is_in_cache(const RespClient *k, Slice key)
+{
+	const SizeLimit *l = size_limits_find(size_limits(), resp_space(k->database), key);
+
+	return l != NULL && l->kind == LIMIT_CACHE;
+}
+
 static Status
 cmd_kvd_fill(RespClient *k, const RespRequest *r)
 {
@@ -289,6 +298,9 @@ cmd_kvd_fill(RespClient *k, const RespRequest *r)
 		return fill_string(k, r->arg[2], r->arg[5], expire_ms);
 	KV_TRY(fresh ? resp_replace(k, r->arg[2], type, &c) : resp_open(k, r->arg[2], type, &c));
 	KV_TRY(add_items(k, r->arg[5], NULL));
+	if (!fresh && !c->exists &&
+		is_in_cache(k, r->arg[2])) /* its first pieces were evicted, so the rest goes, too */
+		return resp_int(k, 0);
 	if (!fresh && !any && (!c->exists || c->count != count))
 		return resp_error(k, "ERR this piece continues a %s of %llu elements, but the key has %llu",
 						  type_name(type), (unsigned long long) count, (unsigned long long) c->count);
