@@ -66,7 +66,9 @@ proc_begin(void)
 	core_allow_if_asked();
 	crash_begin();
 	proc_signal(SIGXFSZ, SIG_IGN);
-	if (proc_is_first()) /* elsewhere `nohup` and the like have their way */
+	proc_signal(SIGCHLD,
+				SIG_DFL); /* if a parent has ignored it, waitpid() cannot tell how a child has ended */
+	if (proc_is_first())  /* elsewhere `nohup` and the like have their way */
 		proc_default_stops();
 }
 

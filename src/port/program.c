@@ -63,6 +63,7 @@ become(const Program *p, const char *const *argv, const char *dir, int in, int r
 	int err;
 
 	child_unblock_signals();
+	child_private_umask(); /* the files that it makes may hold keys and values */
 	if (dup2(in, STDIN_FILENO) >= 0 && dup2(p->out, STDOUT_FILENO) >= 0 && dup2(p->err, STDERR_FILENO) >= 0) {
 		(void) !chdir(dir); /* only relative names need it, and the program reports those */
 		execvp(argv[0], (char *const *) (uintptr_t) argv);

@@ -162,6 +162,19 @@ kvctl(qw(backup rclone:disk:kvd)) for 1, 2;
 kvctl(qw(backup rclone:disk:kvd --expire 1ms));
 is(scalar(my @kept = glob 'disk/kvd/backups/*'), 1, '--expire leaves no empty folder');
 is($node->kvctl(qw(backup disk/kvd --verify))->{code}, 0, '... so it is a sound folder on the machine of the store');
+{
+	my $mask = umask 022;
+	kvctl(qw(archive rclone:disk:private --once));
+	umask $mask;
+	is_deeply([ grep { (stat)[2] & 077 } 'disk/private', glob 'disk/private/{*,*/*,*/*/*}' ], [],
+		'nobody else can read it');
+}
+for my $command ([ kvd_bin('kvctl'), '-p', $node->port, qw(backup rclone:disk:private) ],
+	[ kvd_bin('kvd'), qw(-D ignoring --restore rclone:disk:private) ])
+{
+	my $run = run_command($^X, '-e', '$SIG{CHLD} = "IGNORE"; exec @ARGV', @$command);
+	is($run->{code}, 0, "$command->[3] works for a parent that ignores SIGCHLD") or diag $run->{err};
+}
 spew("$kept[-1]/BACKUP", substr slurp("$kept[-1]/BACKUP"), 0, 100);
 like($node->kvctl(qw(backup rclone:disk:kvd))->{err},
 	qr/remove the folder of the newest backup.*BACKUP" is damaged$/, 'a cut BACKUP is no damage on the server');
