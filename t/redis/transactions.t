@@ -34,6 +34,11 @@ for (
 	[ 'an end that comes at once', [qw(PEXPIRE w 0)], 0 ],
 	[ 'nothing but looking', [qw(GETRANGE w 0 -1)], 1 ],
 	[ 'a condition that does not hold', [qw(SET w 2 NX)], 1 ],
+	[ 'another bit', [qw(SETBIT w 7 0)], 0 ],
+	[ 'the same bit', [qw(SETBIT w 7 1)], 1 ],
+	[ 'a bit that makes it longer', [qw(SETBIT w 8 0)], 0 ],
+	[ 'another field of bits', [qw(BITFIELD w INCRBY u8 0 1)], 0 ],
+	[ 'a field of bits that would overflow', [qw(BITFIELD w OVERFLOW FAIL INCRBY u8 0 255)], 1 ],
 	[ 'another key', [qw(SET w3 2)], 1 ],
 	[ 'the same name in another database', [qw(MOVE w2 1)], 1, [qw(MSET w 1 w2 1)] ],
 ) {

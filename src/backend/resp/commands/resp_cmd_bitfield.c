@@ -141,7 +141,7 @@ run_steps(RespClient *k, const RespRequest *r, const Buf *steps, int64_t last)
 		st = resp_array(k, n);
 	for (size_t i = 0; i < n && st == ST_OK; i++)
 		st = run_step(k, &step[i], &value);
-	if (st == ST_OK && last >= 0)
+	if (st == ST_OK && last >= 0 && !slice_eq(before.value, slice_buf(&value)))
 		st = txn_replace(txn_with_cause(k->txn, CAUSE_SETBIT), resp_internal(k, r->arg[1]), &before,
 						 slice_buf(&value));
 	buf_free(&value);

@@ -35,6 +35,8 @@ resp_take_bits(RespClient *k, Slice key, int64_t last, Buf *value, Entry *old)
 
 	if (st != ST_OK && st != ST_NOT_FOUND)
 		return st;
+	if (last >= 0) /* also if the bits stay as they are, so that nothing is written */
+		KV_TRY(rights_key(resp_internal(k, key), RIGHTS_OF_KEYS));
 	len = len > e.value.len ? len : e.value.len;
 	KV_TRY(buf_reserve(value, len + 1));
 	memset(value->data, 0, len);
@@ -65,9 +67,10 @@ cmd_setbit(RespClient *k, const RespRequest *r)
 	if (st == ST_OK) {
 		old = bits_get(slice_buf(&value), f.at);
 		field_set(value.data, f, bit);
+	}
+	if (st == ST_OK && !slice_eq(before.value, slice_buf(&value)))
 		st = txn_replace(txn_with_cause(k->txn, CAUSE_SETBIT), resp_internal(k, r->arg[1]), &before,
 						 slice_buf(&value));
-	}
 	buf_free(&value);
 	return st == ST_OK ? resp_int(k, old) : st;
 }
