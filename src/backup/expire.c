@@ -182,12 +182,29 @@ typedef struct Sweep {
 	Buf useless; /* names, NUL-terminated */
 } Sweep;
 
+/* rclone writes to a name such as 00000000000000a7.kvt.39329f26.partial, which stays if the upload is interrupted. */
+static bool
+is_cut_upload(const char *name)
+{
+	char target[sizeof "00000000000000a7.kvt"];
+	size_t len = sizeof target - 1;
+
+	if (strlen(name) != len + strlen(".39329f26.partial") || name[len] != '.' ||
+		!slice_has_suffix(slice_str(name), slice_str(".partial")))
+		return false;
+	memcpy(target, name, len);
+	target[len] = '\0';
+	return repo_is_numbered(target, ".kvt") || repo_is_numbered(target, ".kvv");
+}
+
 static Status
 note_useless(void *arg, const char *name)
 {
 	Sweep *s = arg;
 	char key[24];
 
+	if (is_cut_upload(name))
+		return buf_append(&s->useless, name, strlen(name) + 1);
 	if (!repo_is_numbered(name, ".kvt") && !repo_is_numbered(name, ".kvv"))
 		return ST_OK; /* none of ours */
 	snprintf(key, sizeof key, "%s", name);

@@ -159,7 +159,10 @@ is_deeply([ grep { -f && /\.kv[tv]$|control/ } glob $r->{node}->dir . '/{*,*/*}'
 say_why('a store that has folders, as SFTP');
 Kvd::ObjectStore::add_remote('disk', type => 'alias', remote => "$dir/disk");
 kvctl(qw(backup rclone:disk:kvd)) for 1, 2;
+spew("disk/kvd/$_.39329f26.partial", 'cut') for $table, 'files/foreign';
 kvctl(qw(backup rclone:disk:kvd --expire 1ms));
+is_deeply([ glob 'disk/kvd/files/*.partial' ], ['disk/kvd/files/foreign.39329f26.partial'],
+	'--expire removes what an interrupted upload of a table has left');
 is(scalar(my @kept = glob 'disk/kvd/backups/*'), 1, '--expire leaves no empty folder');
 is($node->kvctl(qw(backup disk/kvd --verify))->{code}, 0, '... so it is a sound folder on the machine of the store');
 {
