@@ -34,7 +34,7 @@ sweep(void)
 		elog(LOG_LEVEL_WARNING, "cannot remove files that a backup has left, trying again later: %s", status_detail());
 }
 
-/* Archives come and go slowly. What a start has not replayed yet may name some. */
+/* Archives come and go slowly. What a start has not replayed yet may name some. After damage the last look stands. */
 static Status
 look_at_holds(void)
 {
@@ -44,7 +44,7 @@ look_at_holds(void)
 	if (now - looked_ns < HOLDS_NS || !atomic_load(&nodestate()->replayed))
 		return ST_OK;
 	looked_ns = now;
-	return hold_look();
+	return worker_bear_damage("looking for archives", hold_look());
 }
 
 /* A node can get new tables from other members, but only while it runs. The view has no members just after a start. */

@@ -202,6 +202,11 @@ KV_CHECK Status launch_pool(int number, int slot, void (*in_child)(void), pid_t 
  * messages.
  */
 void worker_loop(const char *what, Status (*step)(uint64_t *nap_us));
+/*
+ * For work that only reads the store and asks for writes: the node must run to be repaired, so CORRUPT becomes OK, and
+ * is logged once a minute. Any other `st` is returned as it is.
+ */
+KV_CHECK Status worker_bear_damage(const char *what, Status st);
 /* The whole life of a child whose work nobody waits for, and may be stopped anywhere. */
 _Noreturn void worker_run(const char *what, Status (*step)(uint64_t *nap_us));
 /* For a command that somebody waits for: from now on NO_SPACE and OUT_OF_MEMORY end this process, with a message. */

@@ -14,9 +14,9 @@
 static Status
 step(uint64_t *nap_us)
 {
-	KV_TRY(reaper_step(nap_us));
+	KV_TRY(worker_bear_damage("ending leases", reaper_step(nap_us)));
 	KV_TRY(size_limits_step(nap_us));
-	return sweeper_step(nap_us);
+	return worker_bear_damage("sweeping parts", sweeper_step(nap_us));
 }
 
 void

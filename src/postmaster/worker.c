@@ -88,6 +88,20 @@ may_pass(Status st)
 	return st == ST_NO_SPACE || st == ST_OUT_OF_MEMORY || st == ST_BUSY;
 }
 
+Status
+worker_bear_damage(const char *what, Status st)
+{
+	static uint64_t complained_ns;
+
+	if (st != ST_CORRUPT)
+		return st;
+	if (complained_ns == 0 || clock_mono_ns() - complained_ns >= COMPLAIN_NS) {
+		elog(LOG_LEVEL_ERROR, "%s leaves out what is damaged: %s", what, status_detail());
+		complained_ns = clock_mono_ns();
+	}
+	return ST_OK;
+}
+
 void
 worker_loop(const char *what, Status (*step)(uint64_t *nap_us))
 {

@@ -9,7 +9,8 @@ Kvd::Damage - damages the data of a running node
 C<damage_table(NODE, PREFIX)> writes keys with this prefix, has the node write them to a table, and changes a byte among
 them. Then it reads them on the node, and dies unless that fails. The damaged block has no keys of the system, so it is
 not in the cache by then. A compaction would stop the node, so the suite must not write much afterwards.
-C<damage_largest_table(NODE)> does the same to what the suite has written itself, and reads nothing.
+C<damage_largest_table(NODE, SHARE)> does the same to what the suite has written itself, and reads nothing. The byte is
+behind this share of the table, by default a half.
 
 =cut
 
@@ -33,14 +34,14 @@ sub damage_table
 
 sub damage_largest_table
 {
-	my ($node) = @_;
+	my ($node, $share) = @_;
 	$node->kvctl('checkpoint')->{code} == 0 or die "the checkpoint has failed\n";
 	my ($table) = sort { -s $b <=> -s $a } glob $node->dir . '/tables/*.kvt';
-	my $middle = int((-s $table) / 2);
+	my $at = int((-s $table) * ($share // 0.5));
 	open my $file, '+<:raw', $table or die "$table: $!\n";
-	sysseek $file, $middle, 0;
+	sysseek $file, $at, 0;
 	sysread $file, my $byte, 1;
-	sysseek $file, $middle, 0;
+	sysseek $file, $at, 0;
 	syswrite $file, chr(ord($byte) ^ 1);
 	close $file;
 	return;

@@ -24,6 +24,8 @@ KV_CHECK Status lease_apply(const Op *op, Lsn below, uint64_t version, uint64_t 
 void lease_add_index(const Op *op, uint64_t version);
 
 /* ---- lease_read.c */
+/* As lease_walk_on() over leases, without those in damaged blocks. Older states that such a block hides may show. */
+KV_CHECK Status lease_walk_on_readable(LeaseWalk *w, Snapshot *s, LeaseWalkVisit visit, void *arg);
 /* Start: note whether memtables and tables have leases. */
 KV_CHECK Status lease_open(void);
 /* Within a read: count the leases that have not ended. *all is false if that has met a limit. */

@@ -120,6 +120,38 @@ lease_walk_on(LeaseWalk *w, Snapshot *s, LeaseWalkVisit visit, void *arg)
 	return st;
 }
 
+typedef struct Visitor {
+	Snapshot *snapshot;
+	LeaseWalkVisit visit;
+	void *arg;
+} Visitor;
+
+/* The scan leaves out values that lie in value files. */
+static Status
+visit_with_value(void *arg, const Entry *e, bool *stop)
+{
+	const Visitor *v = arg;
+	Entry whole = *e;
+	Status st = e->value.data == NULL ? kvstore_get(v->snapshot, e->key, &whole) : ST_OK;
+
+	if (st != ST_OK)
+		return st == ST_CORRUPT || st == ST_NOT_FOUND ? ST_OK : st;
+	whole.key = e->key;
+	return v->visit(v->arg, &whole, stop);
+}
+
+Status
+lease_walk_on_readable(LeaseWalk *w, Snapshot *s, LeaseWalkVisit visit, void *arg)
+{
+	Scan *sc;
+	Status st;
+
+	KV_TRY(scan_open_readable(s, slice_buf(&w->next), slice_buf(&w->end), false, &sc));
+	st = visit_entries(w, sc, visit_with_value, &(Visitor){ s, visit, arg });
+	kvstore_scan_close(sc);
+	return st;
+}
+
 void
 lease_walk_free(LeaseWalk *w)
 {

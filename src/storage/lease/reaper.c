@@ -5,6 +5,8 @@
  * leases, and lists those that may be over before the next walk. A lease that is granted or renewed after a walk lasts
  * at least LEASE_TTL_MIN_MS, so the next walk finds it in time, and apply never has to wake the reaper. A walk is left
  * out while no deadline is near and no lease has been granted.
+ *
+ * A lease stays if its record, its index or one of its keys is in a damaged block. The others end as usual.
  */
 #include <stdlib.h>
 
@@ -12,6 +14,7 @@
 #include "ipc/logclock.h"
 #include "ipc/lwlock.h"
 #include "kvstore_internal.h"
+#include "lease_internal.h"
 #include "port/clock.h"
 #include "storage/history.h"
 #include "storage/size_limit.h"
@@ -107,7 +110,7 @@ walk(Reaper *r)
 		Snapshot s;
 
 		kvstore_begin_read(&s, 0);
-		st = lease_walk_on(&w, &s, note_lease, r);
+		st = lease_walk_on_readable(&w, &s, note_lease, r);
 		kvstore_end_read();
 	}
 	lease_walk_free(&w);
@@ -135,22 +138,33 @@ next_due(const Reaper *r)
 	return r->next < r->due.len / sizeof(Due) ? (const Due *) (const void *) r->due.data + r->next : NULL;
 }
 
+/* CORRUPT: some cannot be read, and all others are done. Halving finds them, and keeps the records few. */
+static Status
+end_readable(const Reaper *r, const uint64_t *ids, size_t n)
+{
+	LeaseEnded ended;
+	Status st = lease_end(r->generation, ids, n, WRITE_TIMEOUT_MS, &ended), rest;
+
+	atomic_fetch_add(&kvs->leases_expired, ended.expired);
+	if (st != ST_CORRUPT || n == 1)
+		return st;
+	st = end_readable(r, ids, n / 2);
+	if (st != ST_OK && st != ST_CORRUPT)
+		return st;
+	rest = end_readable(r, ids + n / 2, n - n / 2);
+	return rest != ST_OK ? rest : st;
+}
+
 static Status
 end_due(Reaper *r)
 {
 	static PROCESS_LOCAL uint64_t ids[END_MAX];
 	uint64_t now = steady_now();
-	LeaseEnded ended;
 	size_t n = 0;
-	Status st;
 
 	for (; n < END_MAX && next_due(r) != NULL && next_due(r)->deadline <= now; r->next++)
 		ids[n++] = next_due(r)->id;
-	if (n == 0)
-		return ST_OK;
-	st = lease_end(r->generation, ids, n, WRITE_TIMEOUT_MS, &ended);
-	atomic_fetch_add(&kvs->leases_expired, ended.expired);
-	return st;
+	return n > 0 ? end_readable(r, ids, n) : ST_OK;
 }
 
 static Status
@@ -165,15 +179,19 @@ log_time_if_idle(const Reaper *r)
 																			 : ST_OK;
 }
 
-/* One step for each turn. */
+/* One step for each turn. Damage ends the sweep: stale index keys only take room. */
 static Status
 sweep(Reaper *r)
 {
+	Status st;
+
 	if (r->sweep.done && clock_mono_ms() >= r->sweep_ms) {
 		r->sweep_ms = clock_mono_ms() + SWEEP_MS;
 		KV_TRY(lease_walk_index(&r->sweep));
 	}
-	return r->sweep.done ? ST_OK : lease_sweep(r->generation, &r->sweep, WRITE_TIMEOUT_MS);
+	st = r->sweep.done ? ST_OK : lease_sweep(r->generation, &r->sweep, WRITE_TIMEOUT_MS);
+	r->sweep.done |= st == ST_CORRUPT;
+	return st;
 }
 
 /* ---- turns */
@@ -202,11 +220,16 @@ nap_ms(const Reaper *r)
 static Status
 turn(Reaper *r)
 {
+	Status st;
+
 	if (needs_walk(r))
 		KV_TRY(walk(r));
-	KV_TRY(end_due(r));
+	st = end_due(r);
+	if (st != ST_OK && st != ST_CORRUPT)
+		return st;
 	KV_TRY(log_time_if_idle(r));
-	return sweep(r);
+	KV_TRY(sweep(r));
+	return st;
 }
 
 Status
@@ -222,10 +245,9 @@ reaper_step(uint64_t *nap_us)
 	if (generation != r->generation)
 		begin_leading(r, generation);
 	st = turn(r);
-	if (st == ST_OK) {
+	if (st != ST_OK)
+		r->changes = 0; /* the next walk finds what was left undone */
+	if (st == ST_OK || st == ST_CORRUPT)
 		*nap_us = nap_ms(r) * 1000;
-		return ST_OK;
-	}
-	r->changes = 0; /* the next walk finds what was left undone */
 	return st == ST_NOT_LEADER || st == ST_TIMEOUT || st == ST_OUTCOME_UNKNOWN ? ST_OK : st;
 }
