@@ -33,6 +33,8 @@ sub is_put_back
 		"$answer 1 0", $what);
 }
 is_put_back([ MGET => ('large') x 3 ], 4 + 3 * 600_011, 'an answer of more than a megabyte is made in a backend');
+$other->ask([ 'SET', 'text', 'x' x 2000 ]);
+is_put_back([qw(LCS text text LEN)], length ":2000\r\n", '... and so is the comparison of two long strings');
 
 SKIP: {
 	skip 'kvd is built without Lua', 3 if !has_lua();

@@ -1,6 +1,7 @@
 /*
  * resp_cmd_range.c - parts of strings, and what two strings have in common.
  */
+#include "backend/work.h"
 #include "common/config.h"
 #include "common/integer.h"
 #include "resp_answer.h"
@@ -8,6 +9,9 @@
 #include "resp_commands.h"
 #include "resp_lcs.h"
 #include "resp_word.h"
+
+/* LCS cannot be interrupted. With more pairs of bytes, it takes too long for a pool backend. */
+#define LCS_QUICK_PAIRS (UINT64_C(1) << 20)
 
 Status
 resp_too_long(RespClient *k)
@@ -161,11 +165,15 @@ static Status
 answer_lcs(RespClient *k, const LcsOptions *o, Slice a, Slice b)
 {
 	Buf parts = { 0 };
-	uint32_t len;
-	Status st = resp_lcs(a, b, &len, o->len ? NULL : &parts);
-	const LcsPart *part = (const LcsPart *) (const void *) parts.data;
-	size_t n = parts.len / sizeof *part;
+	uint32_t len = 0;
+	Status st = (uint64_t) a.len * b.len > LCS_QUICK_PAIRS ? work_check_long(&k->client) : ST_OK;
+	const LcsPart *part;
+	size_t n;
 
+	if (st == ST_OK)
+		st = resp_lcs(a, b, &len, o->len ? NULL : &parts);
+	part = (const LcsPart *) (const void *) parts.data;
+	n = parts.len / sizeof *part;
 	if (st == ST_OUT_OF_RANGE)
 		st = resp_error(k, "ERR Insufficient memory, transient memory for LCS exceeds proto-max-bulk-len");
 	else if (st != ST_OK)
