@@ -66,9 +66,9 @@ proc_begin(void)
 	core_allow_if_asked();
 	crash_begin();
 	proc_signal(SIGXFSZ, SIG_IGN);
-	proc_signal(SIGCHLD,
-				SIG_DFL); /* if a parent has ignored it, waitpid() cannot tell how a child has ended */
-	if (proc_is_first())  /* elsewhere `nohup` and the like have their way */
+	/* If a parent has ignored this signal, waitpid() cannot tell how a child has ended. */
+	proc_signal(SIGCHLD, SIG_DFL);
+	if (proc_is_first()) /* elsewhere `nohup` and the like have their way */
 		proc_default_stops();
 }
 

@@ -213,8 +213,8 @@ delete_step(Client *c, const KeyRange *range, uint32_t limit, const WriteOptions
 	KV_TRY(replstate_read_barrier(o->timeout_ms)); /* the step deletes the keys that it reads (rule R5) */
 	if (size_limits_had_no_sync())                 /* rule Z4 */
 		KV_TRY(size_limits_await_early(size_limits_early_end(), o->timeout_ms));
-	if (own_version_in_log(c) !=
-		0) /* among them those that its client has written with a weak ack (rule A7) */
+	/* Those keys include what its client has written with a weak ack (rule A7). */
+	if (own_version_in_log(c) != 0)
 		KV_TRY(kvstore_wait_applied(c->own_version, o->timeout_ms));
 	step.looked = rights_look();
 	KV_TRY(rights_range(range, RIGHT_WRITE));

@@ -298,8 +298,8 @@ cmd_kvd_fill(RespClient *k, const RespRequest *r)
 		return fill_string(k, r->arg[2], r->arg[5], expire_ms);
 	KV_TRY(fresh ? resp_replace(k, r->arg[2], type, &c) : resp_open(k, r->arg[2], type, &c));
 	KV_TRY(add_items(k, r->arg[5], NULL));
-	if (!fresh && !c->exists &&
-		is_in_cache(k, r->arg[2])) /* its first pieces were evicted, so the rest goes, too */
+	/* If the first pieces were evicted, the rest goes, too. */
+	if (!fresh && !c->exists && is_in_cache(k, r->arg[2]))
 		return resp_int(k, 0);
 	if (!fresh && !any && (!c->exists || c->count != count))
 		return resp_error(k, "ERR this piece continues a %s of %llu elements, but the key has %llu",
