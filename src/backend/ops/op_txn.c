@@ -738,6 +738,8 @@ run_all(Client *c, Run *r)
 		if (again && st == ST_OK && (st = ranges_may_repeat(&r->ranges)) == ST_OK)
 			st = work_check(c);
 	}
+	if (st == ST_OK && again && c->budgeted) /* a pool backend hardly waits between the runs */
+		st = client_put_back(c);
 	if (st == ST_OK) /* it has ignored a check of its budget, and is done */
 		c->put_back_at = 0;
 	work_end();
