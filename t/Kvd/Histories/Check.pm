@@ -167,6 +167,12 @@ sub locks
 		grep { $_->[1]{token} <= $_->[0]{token} } pairs(by(got => @tenures)), pairs(@fenced);
 }
 
+sub inspections
+{
+	return map { 'a wrong description: ' . shown($_) }
+		grep { "@$_{qw(refcount idletime freq users)}" !~ /\A1 \d+ \d+ default\z/ } all($_[0], 'inspected');
+}
+
 sub old_values
 {
 	return map { 'a wrong value: ' . shown($_) } grep { $_->{got} ne $_->{stored} } all($_[0], 'old_value');
@@ -226,6 +232,7 @@ my @RULES = (
 	[ 'a cache keeps its limit and its deletions', \&cache,
 		sub { @{ $_[0]{cached}[0] }{qw(got was_deleted)} = (1, 1) } ],
 	[ 'a quota keeps what it has taken, and nothing that it has refused', \&quota, \&refused_but_there ],
+	[ 'OBJECT and ACL know the keys and users', \&inspections, sub { $_[0]{inspected}[0]{refcount} = 'nil' } ],
 	[ 'each job is handed out once and in order', \&queue, sub { push @{ $_[0]{pop} }, $_[0]{pop}[0] } ],
 	[ 'a conditional write has one winner', \&races, sub { push @{ $_[0]{won} }, $_[0]{won}[0] } ],
 	[ 'no waiter is kept waiting in vain', \&waiters, sub { @{ $_[0]{wait}[0] }{qw(got pushed)} = ('nil', -60) } ],

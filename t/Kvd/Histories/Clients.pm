@@ -367,6 +367,17 @@ sub read_old_value
 	return;
 }
 
+# Its short pauses hold the writes of the other clients, which must lose nothing by that.
+sub inspect
+{
+	my ($c) = @_;
+	my ($redis, $key) = (redis($c), TAG . 'old' . int rand OLD_KEYS);
+	call($redis, qw(CLIENT PAUSE 20 WRITE));
+	my %told = map { (lc $_ => call($redis, 'OBJECT', $_, $key) // 'nil') } qw(REFCOUNT IDLETIME FREQ);
+	record($c, 'inspected', key => $key, %told, users => join ',', @{ call($redis, qw(ACL USERS)) });
+	return;
+}
+
 # `copies` is a number, or 'each' for one at each node. A `plain` client needs a cluster without shards.
 my @CLIENTS = (
 	{ name => 'appender', step => \&append_and_read, copies => 4, pause => 0.03 },
@@ -386,6 +397,7 @@ my @CLIENTS = (
 	{ name => 'waiter', step => \&wait_for_job, copies => 'each', pause => 0.1 },
 	{ name => 'holder', step => \&hold_lock, copies => 2, pause => 0.1 },
 	{ name => 'reader', step => \&read_old_value, copies => 1, pause => 0.03 },
+	{ name => 'inspector', step => \&inspect, copies => 1, pause => 0.5 },
 );
 
 # --- processes --------------------------------------------------------------------------------------

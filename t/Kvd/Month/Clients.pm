@@ -247,6 +247,17 @@ sub finish_fields
 	return;
 }
 
+# A pause must end, and a key that was just written must not seem idle for as long as the clocks have leapt.
+sub try_inspection
+{
+	my ($c, $mark) = @_;
+	redis($c->{node}, @$_) for [qw(CLIENT PAUSE 20 WRITE)], [ 'SET', $c->{key}, $mark ];
+	my $got = join ' ', map { redis($c->{node}, 'OBJECT', $_, $c->{key}) // 'nil' } qw(REFCOUNT FREQ IDLETIME);
+	die "OBJECT tells $got\n" if $got !~ /\A1 \d+ (\d+)\z/ || $1 >= 86400;
+	die "ACL USERS is empty\n" if !@{ redis($c->{node}, qw(ACL USERS)) };
+	return;
+}
+
 sub start_cache
 {
 	my ($c) = @_;
@@ -424,6 +435,7 @@ our @CLIENTS = (
 		resume => sub { connect_counter(@_) if !eval { $_[0]{redis}->is_quiet } } },
 	{ name => 'conditional writes', key => 'held', start => sub { take_both($_[0], 'first') },
 		try => \&try_conditions },
+	{ name => 'OBJECT, ACL and CLIENT PAUSE', key => 'inspected', try => \&try_inspection },
 	{ name => 'fields with TTLs', key => 'fields', try => \&try_fields, finish => \&finish_fields,
 		start => sub { write_at($_[0], 'HSETEX', $_[0]{key}, 'EX', CENTURY_S, qw(FIELDS 1 stays 1)) } },
 	{ name => 'a cache and a quota', key => 'cache:', start => \&start_cache, try => \&try_cache },
