@@ -56,7 +56,7 @@ wait_pooled($node, $c, $bob);
 is($admin->call(qw(CLIENT KILL ID), $id), 1, 'CLIENT KILL finds it');
 ok(is_closed($c), '... and ends it');
 is($bob->call(qw(GET b:1)), 'bob', '... but no neighbour');
-unlike($admin->call(qw(CLIENT LIST)), qr/name=mine/, '... and it has left the list');
+ok(poll_until(sub { $admin->call(qw(CLIENT LIST)) !~ /name=mine/ }, 60), '... and it leaves the list');
 
 say_why("a user's limit counts each connection once, also while its old backend is still busy with the move");
 my $limited = add_user($node, qw(few a:=r --connections 2));

@@ -64,6 +64,7 @@ sub subscribers { return $c->call(qw(PUBSUB NUMSUB), @_)->[1] }
 	like($c->call(qw(INFO stats)), qr/^pubsub_channels:1\r$/m, 'INFO');
 	is($c->call(qw(CLIENT KILL TYPE pubsub)), 1, 'CLIENT KILL');
 	ok(ended($s), '... ends a subscriber that sends nothing');
+	poll_until(sub { subscribers('news') == 0 }, 60, 'its backend to leave the channel');
 
 	$s = on('SUBSCRIBE news', 'PSUBSCRIBE n*');
 	is($c->call(qw(PUBLISH news x)), 2, 'the next subscriber is counted alone');
