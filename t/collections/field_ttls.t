@@ -175,6 +175,33 @@ for my $long_keys (0, 1100) {
 	$node->stop;
 }
 
+say_why('A removal moves the last field of its hash, which may be almost as large as a record of the log.');
+for my $who ('the reaper', 'a request') {
+	my $node = Kvd::Test->new('large' . length $who)->init->start;
+	my $r = Kvd::Redis->new($node->port);
+	my $largest = (16 << 20) - 1024;
+	my @hashes = ([ a => 250_000 ], [ a2 => 250_000 ], [ 'b' x 5000, $largest ], [ c => 250_000 ],
+		[ 'd' x 8000, $largest, 200_000 ]);
+	must($r, [qw(HSETEX far EX 1000 FIELDS 1 a 1)]);
+	my $reaper = Kvd::Shards::hold($node, 'reaper');
+	for my $hash (@hashes) {
+		my ($key, @sizes) = @$hash;
+		must($r, [ 'HSET', $key, map { ("gone$_", 'v' x 2000) } 1 .. @sizes ]);
+		must($r, [ 'HSET', $key, 'f' x $_, 1 ]) for @sizes;
+	}
+	must($r, ['MULTI'], (map { [ 'HPEXPIRE', $_->[0], qw(30 FIELDS 2 gone1 gone2) ] } @hashes), ['EXEC']);
+	with_expired($r, last => 'gone');
+	if ($who eq 'the reaper') {
+		my $counts = sub { join ' ', $node->kvctl(qw(scan --end e --format json))->{out} =~ /"count":(\d+)/g };
+		kill 'CONT', $reaper;
+		ok(poll_until(sub { $counts->() eq '1 1 1 1 2' }, 60, $counts), 'the reaper removes such fields');
+	}
+	is(text_of(value_of(($r->ask(['MULTI'], (map { [ 'HLEN', $_->[0] ] } @hashes), ['EXEC']))[-1])), '1 1 1 1 2',
+		"$who leaves the other fields");
+	kill 'CONT', $reaper;
+	is($node->stop, 0, 'the node has run all the time');
+}
+
 say_why('Copies keep the deadlines.');
 must($r, ['FLUSHALL'], [qw(HSET h plain 1)],
 	[ qw(HSETEX h PXAT), LATER, 'FIELDS', 20_001, 'x' x 100, 1, map { ("f$_", $_) } 1 .. 20_000 ]);

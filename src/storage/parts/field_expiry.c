@@ -16,6 +16,7 @@
 /* One group removes at most so many fields. It ends early at so many bytes, and so does the record of a step. */
 #define GROUP_FIELDS 1024
 #define GROUP_BYTES ((size_t) 256 << 10)
+#define BODY_MAX ((size_t) KV_RECORD_MAX - WAL_HEADER_SIZE - 8)
 
 typedef struct ChangedPart {
 	Slice key; /* comes first: common/key_table.h */
@@ -27,6 +28,7 @@ typedef struct Expiry {
 	Parts parts; /* comes first */
 	Collection hash;
 	Snapshot *snapshot;
+	uint32_t most;    /* fields of the group */
 	KeyTable changed; /* ChangedPart[] */
 	Arena values;     /* of these */
 	size_t bytes;
@@ -93,7 +95,7 @@ remove_part(Parts *p, PartKind kind, Slice name)
 static Status
 remove_fields(Expiry *x, uint64_t until_ms, FieldRemoval *out)
 {
-	for (int i = 0; i < GROUP_FIELDS && x->bytes < GROUP_BYTES && fields_earliest(&x->hash) <= until_ms;
+	for (uint32_t i = 0; i < x->most && x->bytes < GROUP_BYTES && fields_earliest(&x->hash) <= until_ms;
 		 i++) {
 		uint64_t deadline;
 		Slice field;
@@ -154,11 +156,11 @@ add_group(Expiry *x, Slice key, uint64_t until_ms, FieldRemoval *out)
 	return encode_group(x, key, e.version, out);
 }
 
-Status
-field_expiry_add(Snapshot *s, Slice key, uint64_t until_ms, FieldRemoval *out)
+static Status
+add_at_most(Snapshot *s, Slice key, uint64_t until_ms, uint32_t most, FieldRemoval *out)
 {
 	static const PartsOps ops = { get_part, put_part, remove_part };
-	Expiry x = { .parts.ops = &ops, .snapshot = s, .changed.entry_size = sizeof(ChangedPart) };
+	Expiry x = { .parts.ops = &ops, .snapshot = s, .most = most, .changed.entry_size = sizeof(ChangedPart) };
 	Status st;
 
 	x.hash.parts = &x.parts;
@@ -171,6 +173,32 @@ field_expiry_add(Snapshot *s, Slice key, uint64_t until_ms, FieldRemoval *out)
 	buf_free(&x.prefix);
 	buf_free(&x.scratch);
 	return st;
+}
+
+/*
+ * A removal moves the last field of the hash, which may be almost as large as a record. If the group then does not fit,
+ * it ends before that removal, and the next record begins with it.
+ */
+Status
+field_expiry_add(Snapshot *s, Slice key, uint64_t until_ms, FieldRemoval *out)
+{
+	const FieldRemoval before = *out;
+	size_t mark = out->body->len;
+
+	for (uint32_t most = GROUP_FIELDS; most > 0;) {
+		KV_TRY(add_at_most(s, key, until_ms, most, out));
+		if (out->body->len <= BODY_MAX)
+			return ST_OK;
+		most = out->fields - before.fields - 1;
+		*out = before;
+		out->body->len = mark;
+	}
+	out->more = mark > 0;
+	if (out->more)
+		return ST_OK;
+	return status_fail(ST_BATCH_TOO_LARGE,
+					   "an expired field cannot be removed, because the key of this hash and "
+					   "another field of it are too long together: delete the key");
 }
 
 Status

@@ -164,9 +164,9 @@ expire_fields(Sweeper *w, uint64_t earliest)
 		st = field_expiry_add(&w->snapshot, slice_buf(&w->head), w->snapshot.log_time, &w->record);
 	else if (earliest != UINT64_MAX)
 		sweep_plan_add(&w->plan, slice_buf(&w->head), earliest);
-	if (earliest > w->snapshot.log_time && earliest != UINT64_MAX)
+	if (earliest != UINT64_MAX && (earliest > w->snapshot.log_time || w->record.more))
 		sweep_plan_add_hash(&w->plan, slice_buf(&w->head), earliest);
-	return st == ST_CORRUPT ? ST_OK : st; /* the clients of this hash get that error */
+	return st == ST_CORRUPT || st == ST_BATCH_TOO_LARGE ? ST_OK : st; /* the hash's clients get that error */
 }
 
 typedef enum Fate { FATE_LEFT_ALONE, FATE_LIVE, FATE_DEAD } Fate;
@@ -241,7 +241,7 @@ sweep_generation(Sweeper *w)
 	if (!twin_parse(slice_buf(&w->found), &part))
 		return buf_set_next(&w->next, slice_buf(&w->found));
 	KV_TRY(find_fate(w, &part, &fate));
-	if (w->record.more)
+	if (is_full(w))
 		return ST_OK; /* the next step comes here again */
 	if (fate == FATE_LIVE && part.kind <= PART_TRASH)
 		return part.kind == PART_TRASH ? empty_trash(w, &part) : buf_set_next(&w->next, slice_buf(&w->found));
