@@ -159,6 +159,11 @@ subtest 'CONFIG and INFO' => sub {
 		[qw(hash-max-listpack-entries 1 stream-node-max-bytes 2048)], '... hold for all connections, under both names');
 	is($other->call(qw(OBJECT ENCODING h)), 'hashtable', '... and steer OBJECT ENCODING');
 	like($r->call(qw(CONFIG SET set-max-intset-entries -1)), qr/argument must be between 0 and/, 'a bad value');
+	for my $case ([ '2M', 2_000_000 ], [ '16mb', 16_777_216 ]) {
+		is($r->call(qw(CONFIG SET proto-max-bulk-len), $case->[0]), 'OK', "proto-max-bulk-len takes $case->[0]");
+		is($r->call(qw(CONFIG GET proto-max-bulk-len))->[1], $case->[1], '... as Redis reads it');
+	}
+	like($r->call(qw(CONFIG SET proto-max-bulk-len -1)), qr/argument must be a memory value/, '... and only a size');
 	$r->call(qw(CONFIG RESETSTAT));
 	$r->ask([qw(GET a)], [qw(GET h)], [qw(GET b)], [qw(HLEN h)], ['NOSUCH']);
 	is_deeply([ sort $r->call(qw(INFO commandstats errorstats)) =~ /^(\w+stat_\w+:\w+=\d+)/mg ],

@@ -195,7 +195,9 @@ set_parameter(const RespClient *k, const Parameter *p, Slice value, bool only_ch
 						   p->instead != NULL ? p->instead : "");
 	if (p->number == &config.slow_request_us && integer_parse(value, &n) && n < 0)
 		return set(p->setting, "-1");
-	if (!integer_parse(value, &n) || n < 0 || n > INT64_MAX / p->unit)
+	if (p->number == &config.max_value_size)
+		KV_TRY(resp_parameter_bytes(value, &n));
+	else if (!integer_parse(value, &n) || n < 0 || n > INT64_MAX / p->unit)
 		return status_fail(ST_BAD_REQUEST, "argument must be a number that is not negative");
 	n *= p->unit;
 	snprintf(text, sizeof text, "%lld", (long long) n);

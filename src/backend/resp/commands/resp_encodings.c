@@ -148,11 +148,17 @@ parse_bytes(Slice text, int64_t *n)
 	return false;
 }
 
+Status
+resp_parameter_bytes(Slice text, int64_t *n)
+{
+	return parse_bytes(text, n) ? ST_OK : status_fail(ST_BAD_REQUEST, "argument must be a memory value");
+}
+
 static Status
 parse(Form form, Slice text, int64_t *n)
 {
 	if (form == FORM_BYTES)
-		return parse_bytes(text, n) ? ST_OK : status_fail(ST_BAD_REQUEST, "argument must be a memory value");
+		return resp_parameter_bytes(text, n);
 	if (form == FORM_NUMBER)
 		return integer_parse(text, n)
 				   ? ST_OK
