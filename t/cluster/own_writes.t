@@ -8,6 +8,7 @@ use Test::More;
 use FindBin;
 use lib "$FindBin::Bin/..";
 use IO::Select;
+use Kvd::StopPoint;
 use Kvd::Test;
 use Kvd::Cluster;
 use Kvd::Http;
@@ -56,6 +57,16 @@ is($client->put('binary', 'new', ack => 'none')->{version}, 0, 'a weak write of 
 is($client->get('binary', read => 'local', deadline => 100)->{status}, 'TIMEOUT', '... but a local read waits for it');
 kill CONT => @$replay;
 is($client->get('binary', read => 'local')->{value}, 'new', '... and then sees it');
+
+say_why("The leader's backend ends before it has told the versions of a call.");
+my $http = Kvd::Http->new($follower->port);
+$http->ask(GET => '/v1/kv/call');
+my $point = Kvd::StopPoint->new('call-written' => $follower->backend_of($http));
+$http->send_request(POST => '/v1/call', body => '["SET","call","newer"]', @json);
+$point->wait_held;
+must($redis, [qw(CLIENT KILL TYPE normal)]);
+$point->release;
+like($http->answer->{body}, qr/OUTCOME_UNKNOWN/, 'the call is not confirmed, because a local read could miss it');
 
 say_why('The leader answers a call before its sync.');
 read_after($leader, [ map { @{ $_->children->{walwriter} } } $follower, $other ],

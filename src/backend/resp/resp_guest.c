@@ -7,6 +7,7 @@
 #include "backend/users.h"
 #include "common/process_local.h"
 #include "common/redis_wire.h"
+#include "ipc/stop_point.h"
 #include "resp_commands.h"
 #include "cluster/resp_forward.h"
 #include "cluster/resp_link.h"
@@ -114,29 +115,46 @@ check_call(int database)
 	return ST_OK;
 }
 
-/* Redis' answers have no versions, but the host's local reads must see what the leader has written (rule A7). */
-static void
-learn_forwarded_writes(void)
+/*
+ * Redis' answers have no versions, but the host's local reads must see what the leader has written (rule A7). Only the
+ * backend that has written knows the versions. If it is gone, the call fails as if its answer had been lost.
+ */
+static Status
+learn_forwarded_writes(RespLink *link)
+{
+	uint64_t connections = link->connections;
+	OwnWrites own;
+
+	stop_point("call-written");
+	if (!route_to_leader(&guest.router, false) || !resp_ask_own_writes(&guest, &own) ||
+		link->connections != connections)
+		return status_fail(ST_OUTCOME_UNKNOWN, "the connection to the leader has ended");
+	for (uint32_t i = 0; i < own.n; i++)
+		if (own.record[i].version > guest.client.told_version)
+			guest.client.told_version = own.record[i].version;
+	return ST_OK;
+}
+
+/* The link that has carried a write to the leader since this was last asked, or NULL. */
+static RespLink *
+take_writing_link(void)
 {
 	for (RouteLink *l = guest.router.links; l != NULL; l = l->next) {
 		RespLink *link = (RespLink *) (void *) l;
-		OwnWrites own;
 
-		if (l->place != ROUTE_LEADER || !link->wrote)
-			continue;
-		resp_ask_own_writes(&guest, &own);
-		link->wrote = false;
-		for (uint32_t i = 0; i < own.n; i++)
-			if (own.record[i].version > guest.client.told_version)
-				guest.client.told_version = own.record[i].version;
-		return;
+		if (l->place == ROUTE_LEADER && link->wrote) {
+			link->wrote = false;
+			return link;
+		}
 	}
+	return NULL;
 }
 
 static Status
 run_commands(Client *host, int database, Slice commands)
 {
 	Client *c = &guest.client;
+	RespLink *link;
 	Lsn early_end;
 	Status st;
 
@@ -149,9 +167,11 @@ run_commands(Client *host, int database, Slice commands)
 	buf_clear(&c->out);
 	KV_TRY(buf_set(&c->in, commands));
 	st = resp_handle(c);
-	if (st == ST_OK && route_to_leader(&guest.router, false) &&
-		!slice_has_prefix(slice_buf(&c->out), slice_str("-")))
-		learn_forwarded_writes();
+	link = take_writing_link();
+	if (st == ST_OK && link != NULL && !slice_has_prefix(slice_buf(&c->out), slice_str("-"))) {
+		st = learn_forwarded_writes(link);
+		link->wrote = false; /* the question counts as a write, too */
+	}
 	early_end = guest.early_term != 0 ? size_limits_early_end() : 0;
 	if (early_end > host->own_version + 1) /* a SET may have been answered before its sync */
 		host->own_version = early_end - 1;

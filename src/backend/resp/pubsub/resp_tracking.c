@@ -220,7 +220,7 @@ resp_tracking_request(RespClient *k, const RespRequest *r)
 
 /* ---- changes */
 
-void
+bool
 resp_ask_own_writes(RespClient *k, OwnWrites *own)
 {
 	Slice answer;
@@ -230,13 +230,16 @@ resp_ask_own_writes(RespClient *k, OwnWrites *own)
 	own->n = 0;
 	if (resp_ask_leader(k, slice_str("*2\r\n$3\r\nKVD\r\n$7\r\nWRITTEN\r\n"), 1, &answer, &elected) !=
 			ST_OK ||
-		elected || answer.data[0] != '*' || !resp_take_number(&answer, &n))
-		return;
+		elected)
+		return false;
+	if (answer.data[0] != '*' || !resp_take_number(&answer, &n))
+		return true;
 	while (own->n < OWN_WRITES_MAX && resp_take_number(&answer, &version) &&
 		   resp_take_number(&answer, &ops)) {
 		own->record[own->n].version = (uint64_t) version;
 		own->record[own->n++].ops = (uint32_t) ops;
 	}
+	return true;
 }
 
 void

@@ -60,7 +60,7 @@ KV_CHECK Status resp_tracking_flush(RespClient *k);
 /* Append the invalidations that other clients have redirected to this one. */
 KV_CHECK Status resp_tracking_put_mail(RespClient *k);
 
-/* The leader's backend that has made this client's writes knows their versions. Without an answer none is known. */
-void resp_ask_own_writes(RespClient *k, OwnWrites *own);
+/* The leader's backend that has made this client's writes knows their versions. False: no answer has come. */
+bool resp_ask_own_writes(RespClient *k, OwnWrites *own);
 
 #endif
