@@ -69,7 +69,12 @@ sub draw_key
 	return chance(20) ? HIDDEN . pick(1, 1, 2) : OWN . pick(1, 1, 2, 2, 3, 4, 5);
 }
 
-sub draw_value { return pick('one', '20', '-7', '1.5', '', "two\r\nlines", "\0\xff", 'v' . below(1000), 'long' x 70) }
+our $ONLY_VALUE; # if a suite sets it, no other value is drawn
+
+sub draw_value
+{
+	return $ONLY_VALUE // pick('one', '20', '-7', '1.5', '', "two\r\nlines", "\0\xff", 'v' . below(1000), 'long' x 70);
+}
 
 # The empty prefix stands for keys of all shards.
 sub draw_prefix { return pick(OWN, OWN, OWN, HIDDEN, TAG, '') }

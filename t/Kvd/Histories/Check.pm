@@ -111,6 +111,19 @@ sub cache
 		grep { $_->{got} ne 'nil' && ($_->{got} != $_->{key} || $_->{was_deleted}) } all($h, 'cached');
 }
 
+sub confirmed_writes
+{
+	return map { 'a confirmed write is lost: ' . shown($_) } grep { $_->{read} < $_->{written} }
+		all($_[0], 'confirmed');
+}
+
+sub own_writes
+{
+	return map { 'a local read misses its own write: ' . shown($_) }
+		grep { $_->{read} < $_->{written} && ($_->{later} == $_->{written} || $_->{way} !~ /none|local/) }
+		all($_[0], 'own_write');
+}
+
 sub quota
 {
 	return map { ($_->{taken} ? 'the quota has lost a key: ' : 'a refused key is there: ') . shown($_) }
@@ -231,6 +244,10 @@ my @RULES = (
 	[ 'an expired field never comes back', \&expired_fields, \&returned_field ],
 	[ 'a cache keeps its limit and its deletions', \&cache,
 		sub { @{ $_[0]{cached}[0] }{qw(got was_deleted)} = (1, 1) } ],
+	[ 'what WAIT has confirmed stays', \&confirmed_writes,
+		sub { @{ $_[0]{confirmed}[0] }{qw(written read)} = (2, 1) } ],
+	[ 'a local read sees the writes of its connection', \&own_writes,
+		sub { @{ $_[0]{own_write}[0] }{qw(written read later)} = (2, 1, 2) } ],
 	[ 'a quota keeps what it has taken, and nothing that it has refused', \&quota, \&refused_but_there ],
 	[ 'OBJECT and ACL know the keys and users', \&inspections, sub { $_[0]{inspected}[0]{refcount} = 'nil' } ],
 	[ 'each job is handed out once and in order', \&queue, sub { push @{ $_[0]{pop} }, $_[0]{pop}[0] } ],

@@ -286,6 +286,38 @@ sub use_cache
 	return;
 }
 
+# This cache is never full. A crash may lose a SET there, but not after WAIT has confirmed it.
+sub confirm
+{
+	my ($c) = @_;
+	my ($key, $n) = ("roomy:$c->{number}", ++$c->{count});
+	call(redis($c), 'SET', $key, $n);
+	sleep rand 0.2;
+	return if !call(redis($c), qw(WAIT 1 2000));
+	record($c, 'confirmed', key => $key, written => $n, read => call(elsewhere($c), 'GET', $key) // 0);
+	return;
+}
+
+# A write and a local read share a connection. A weak write may be lost, so a later read tells whether it was.
+sub read_own_write
+{
+	my ($c) = @_;
+	my ($key, $n, $way) = ("own$c->{number}", ++$c->{count}, pick(qw(none local quorum call)));
+	my $http = $c->{open}{http} ||= Kvd::Http->new($c->{port});
+	my $ask = sub {
+		my $r = $http->ask(@_);
+		die "the connection has ended\n" if !$r || !$r->{whole};
+		die "$r->{code} $r->{body}\n" if $r->{code} >= 300 && ($r->{code} != 404 || $_[0] ne 'GET');
+		return $r->{code} == 404 ? 0 : $r->{body};
+	};
+	$ask->($way eq 'call' ? (POST => '/v1/call?forward', json([ 'SET', $key, "$n" ]))
+		: (PUT => "/v1/kv/$key?forward" . ($way eq 'quorum' ? '' : "&ack=$way"), body => $n));
+	my $local = $ask->(GET => "/v1/kv/$key?freshness=local");
+	record($c, 'own_write', client => $c->{name}, way => $way, written => $n, read => $local,
+		later => $ask->(GET => "/v1/kv/$key?forward"));
+	return;
+}
+
 # The quota is full most of the time. After a refusal the oldest key is read once more, and makes room.
 sub use_quota
 {
@@ -391,6 +423,8 @@ my @CLIENTS = (
 	{ name => 'racer', step => \&race, copies => 2, pause => 0.1 },
 	{ name => 'renewer', step => \&renew_field, copies => 2, pause => 0.1 },
 	{ name => 'cacher', step => \&use_cache, copies => 1, pause => 0.03 },
+	{ name => 'confirmer', step => \&confirm, copies => 'each', pause => 0.05, plain => 1 },
+	{ name => 'rereader', step => \&read_own_write, copies => 'each', pause => 0.1, plain => 1 },
 	{ name => 'filler', step => \&use_quota, copies => 1, pause => 0.1 },
 	{ name => 'producer', step => \&produce, copies => 1, pause => 0.05 },
 	{ name => 'worker', step => \&work, copies => 2, pause => 0 },
@@ -462,6 +496,7 @@ sub start
 {
 	my ($class, $name, %o) = @_;
 	my $self = bless { ports => $o{ports}, began => now(), lua => scalar has_lua() }, $class;
+	$self->insist(qw(KVD LIMIT 0 roomy: CACHE 1000000000 NOSYNC)) if !$o{sharded};
 	my %common = (%$self, $self->prepare);
 	for my $row (grep { !($_->{plain} && $o{sharded}) } @CLIENTS) {
 		for my $port ($row->{copies} eq 'each' ? @{ $o{ports} } : (undef) x $row->{copies}) {

@@ -247,6 +247,23 @@ sub finish_fields
 	return;
 }
 
+sub subscribe_to_fields
+{
+	my ($c) = @_;
+	redis($c->{node}, qw(CONFIG SET notify-keyspace-events Eh));
+	send_redis($c, qw(SUBSCRIBE __keyevent@0__:hexpired));
+	return expect_mark($c, 'subscribe');
+}
+
+# Only the end of the TTL can wake the subscriber, because the other clients rest. Their fields may come first.
+sub try_field_event
+{
+	my ($c, $mark) = @_;
+	write_at($c, 'HSETEX', $mark, qw(PX 1 FIELDS 1 field 1));
+	1 until index($c->{redis}->answer, $mark) >= 0;
+	return;
+}
+
 # A pause must end, and a key that was just written must not seem idle for as long as the clocks have leapt.
 sub try_inspection
 {
@@ -438,6 +455,8 @@ our @CLIENTS = (
 	{ name => 'OBJECT, ACL and CLIENT PAUSE', key => 'inspected', try => \&try_inspection },
 	{ name => 'fields with TTLs', key => 'fields', try => \&try_fields, finish => \&finish_fields,
 		start => sub { write_at($_[0], 'HSETEX', $_[0]{key}, 'EX', CENTURY_S, qw(FIELDS 1 stays 1)) } },
+	{ name => 'a subscriber of expired fields', key => 'field_events', start => \&subscribe_to_fields,
+		resume => \&subscribe_to_fields, try => \&try_field_event },
 	{ name => 'a cache and a quota', key => 'cache:', start => \&start_cache, try => \&try_cache },
 	{ name => 'a worker on a list', key => 'jobs', start => \&wait_for_job,
 		resume => sub { leave(@_); wait_for_job(@_) },
