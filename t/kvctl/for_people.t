@@ -78,6 +78,8 @@ if (has_terminal()) {
 		qr/\A0 .*^a-rather-long-prefix: \| 0 +\| quota \| yes +\| 200\.0 kB \|.*--expanded/ms,
 		'a narrow window gets fewer columns, and whole numbers');
 }
+is($node->kvctl(qw(limit set large: --quota), $_)->{out}, "2199023255552\n", "a limit may be $_")
+	for qw(2TB 2199023255552);
 is($node->stop, 0, 'the node stops');
 
 say_why('a lease of two shards');

@@ -23,17 +23,19 @@ size_parse(const char *text, uint64_t *out)
 	static const struct {
 		const char *unit;
 		int shift;
-	} units[] = { { "", 0 }, { "B", 0 }, { "kB", 10 }, { "KB", 10 }, { "MB", 20 }, { "GB", 30 } };
+	} units[] = {
+		{ "", 0 }, { "B", 0 }, { "kB", 10 }, { "KB", 10 }, { "MB", 20 }, { "GB", 30 }, { "TB", 40 }
+	};
 	size_t digits = strspn(text, "0123456789");
 	uint64_t n = strtoull(text, NULL, 10);
 
 	for (size_t i = 0; i < sizeof units / sizeof *units; i++)
-		if (digits > 0 && digits < 12 && n > 0 && n <= UINT64_MAX >> units[i].shift &&
+		if (digits > 0 && digits < 20 && n > 0 && n <= UINT64_MAX >> units[i].shift &&
 			strcmp(text + digits, units[i].unit) == 0) {
 			*out = n << units[i].shift;
 			return ST_OK;
 		}
-	return status_fail(ST_USAGE, "\"%s\" is no size: write a number and kB, MB or GB", text);
+	return status_fail(ST_USAGE, "\"%s\" is no size: write a number and kB, MB, GB or TB", text);
 }
 
 static int
