@@ -80,7 +80,8 @@ cmp_ok(scalar keys %stats, '>', 50, 'there are figures');
 ok($stats{'error.NOT_FOUND'}, 'the error is counted');
 my %printed;
 for my $name (sort keys %stats) {
-	like($page{metrics}, qr/^\| `command\.NAME` .*\b\Q$1\E\b/m, "command $1 is in doc/metrics.md") if $name =~ /^command\.(\w+)$/;
+	like($page{metrics}, qr/^\| `command\.NAME` .*\b\Q$1\E\b/m, "command $1 is in doc/metrics.md")
+		if $name =~ /^command\.(\w+)$/;
 	$name = family($name);
 	ok($figure{$name}, "figure $name is in doc/metrics.md") if !$printed{$name}++;
 }
