@@ -73,6 +73,25 @@ send_held('there', 'BRPOP large 0');
 poll_until(sub { Kvd::Redis->new($follower->port)->call(qw(INFO commandstats)) =~ /^cmdstat_brpop:/m }, 60, 'BRPOP');
 is(answer_after_cut(), 'large next', 'a pop that has not arrived is sent again');
 
+# A follower waits 10 seconds for a leader. The link heals before that, whether it has noticed the end or not.
+said($direct, 'RPUSH jobs a');
+for my $case ([ 'BLPOP jobs 0', 'LLEN jobs', 1 ],
+	[ 'XREADGROUP GROUP g c BLOCK 0 STREAMS stream >', 'XPENDING stream g', '1 1-0 1-0 c 1' ])
+{
+	my ($pop, $look, $left) = @$case;
+	my $leaves = Kvd::Redis->new($follower->port);
+	my $id = $leaves->call(qw(CLIENT ID));
+	my $has_ended = sub { $worker->call(qw(CLIENT LIST ID), $id) eq '' };
+	$links->set($link, state => 'reset');
+	$leaves->send_bytes(Kvd::Redis::encoded(split / /, $pop));
+	shutdown $leaves->socket, 1;
+	my $heals_at = Kvd::Test::now() + 7;
+	poll_until(sub { $has_ended->() || Kvd::Test::now() > $heals_at }, 60, 'the time to heal');
+	$links->heal;
+	poll_until($has_ended, 60, 'the end of the connection');
+	is(said($direct, $look), $left, "a client that has closed while no leader could be reached takes nothing: $pop");
+}
+
 my $ticket = sub { 'f' x 32 . sprintf '%016x', $_[0] };
 is(said($direct, 'KVD RECALL ' . $ticket->(2) . ' BLPOP list 0'), 'NOTDONE', 'a try is recalled before it arrives');
 like(said($direct, 'KVD TRY FIRST' . $ticket->($_) . ' BLPOP list 0'), qr/no longer waits/, '... and refused') for 1, 2;

@@ -445,6 +445,22 @@ patience(const Relay *r)
 	return UINT64_C(1000000) * ((uint64_t) r->timeout_ms + GRACE_MS);
 }
 
+/*
+ * Has the client gone, which has waited for this request since since_ns? Then nothing more is sent. The other node
+ * stops its work when the connection is reset.
+ */
+static bool
+is_abandoned(Relay *r, int item, uint64_t since_ns)
+{
+	int n;
+
+	if (!work_client_has_gone(since_ns, clock_mono_ns()) ||
+		!(relay_items(r, &n)[item].slow || work_connection_has_ended()))
+		return false;
+	r->deadline_ns = 1;
+	return true;
+}
+
 /* Send what goes at once. False: there is nothing to send, or it is no use to try. */
 static bool
 begin_exchange(Relay *r, const RelayKind *kind)
@@ -452,12 +468,14 @@ begin_exchange(Relay *r, const RelayKind *kind)
 	uint64_t now = clock_mono_ns();
 	int n, first, end;
 	const RelayItem *items = relay_items(r, &n);
+	bool again = r->deadline_ns != 0;
 
-	if (r->deadline_ns == 0) {
+	if (!again) {
 		r->deadline_ns = now + patience(r) - min_u64(r->late_ns, patience(r));
 		r->patience_ns = UINT64_C(1000000) * PATIENCE_MS;
 	}
 	if (!next_range(r, &first, &end) || now >= r->deadline_ns || child_stop ||
+		(again && is_abandoned(r, first, r->deadline_ns - min_u64(patience(r), r->deadline_ns))) ||
 		(r->nodes.len == 0 && wal_generation_open(wal_generation())))
 		return false;
 	r->kept = r->open;
@@ -503,19 +521,6 @@ asks_another(Relay *r)
 	return true;
 }
 
-/* The other node stops its work when the connection is reset. */
-static bool
-is_abandoned(Relay *r)
-{
-	int n;
-
-	if (!work_client_has_gone(r->heard_ns, clock_mono_ns()) ||
-		!(relay_items(r, &n)[r->next].slow || work_connection_has_ended()))
-		return false;
-	r->deadline_ns = 1;
-	return true;
-}
-
 /* Wait, and send and receive what goes: neither side waits for the other to read. */
 static void
 go_on(Relay *r, const RelayKind *kind)
@@ -531,7 +536,7 @@ go_on(Relay *r, const RelayKind *kind)
 		bool lives = relay_receive(r);
 
 		ok = r->in.len - r->in_at > had ? take_answers(r, kind) && lives
-										: lives && !is_abandoned(r) && !asks_another(r);
+										: lives && !is_abandoned(r, r->next, r->heard_ns) && !asks_another(r);
 	}
 	if (!ok || r->next == r->end) {
 		end_exchange(r);

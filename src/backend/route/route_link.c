@@ -60,7 +60,10 @@ link_add(RouteLink *l, const RouteRequest *q)
 bool
 link_left_it_here(const RouteLink *l, const RelayItem *i)
 {
-	return i->state == RELAY_TODO && l->place == ROUTE_LEADER && wal_generation_open(wal_generation());
+	bool given_up = l->relay.deadline_ns == 1;
+
+	return i->state == RELAY_TODO && !given_up && l->place == ROUTE_LEADER &&
+		   wal_generation_open(wal_generation());
 }
 
 Status

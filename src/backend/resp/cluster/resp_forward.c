@@ -117,8 +117,9 @@ resp_forward(RespClient *k, const RespRequest *r, RoutePlace place)
 Status
 resp_forward_alone(RespClient *k, const RespRequest *r, RoutePlace place, bool write)
 {
-	const RouteRequest q = request_of(r, write, place == ROUTE_LEADER && k->router.knows_shards);
+	RouteRequest q = request_of(r, write, place == ROUTE_LEADER && k->router.knows_shards);
 
+	q.slow |= write; /* the try of a blocking pop must take nothing for a client that has closed (rule B2) */
 	if (place == ROUTE_HERE)
 		return route_run(&k->router, &q);
 	KV_TRY(route_add(&k->router, place, &q));
