@@ -78,5 +78,9 @@ my $began = Kvd::Test::now();
 $at_leader->call(qw(CLIENT PAUSE), SHORT_MS, 'WRITE');
 is($forwarded->call(qw(INCR n)), 1, 'a follower forwards a write to a paused leader');
 cmp_ok(Kvd::Test::now() - $began, '>=', SHORT_MS / 1000, '... where it waits');
+$at_leader->call(qw(XADD log 1 f v));
+$at_leader->call(qw(CLIENT PAUSE), HOUR_MS, 'WRITE');
+is(Kvd::Redis::as_line($forwarded->ask([qw(XREAD STREAMS log 0)])), 'log 1-0 f v', 'a forwarded XREAD is no write');
+$at_leader->call(qw(CLIENT UNPAUSE));
 
 done_testing;

@@ -15,6 +15,7 @@
 
 #define LOOK_NS (50 * MS_NS) /* so often a waiting client looks whether the pause has ended */
 #define PAUSE_MS_MAX (INT64_MAX / (int64_t) MS_NS)
+#define TRIED_AT 3 /* KVD TRY word command ... */
 
 static RespPause none; /* for programs that have no shared memory */
 RespPause *resp_pause = &none;
@@ -75,6 +76,11 @@ look_at_queued(RespClient *k, const RespRequest *r, int database)
 static bool
 has_to_wait(RespClient *k, const RespRequest *r)
 {
+	bool tries = r->n > TRIED_AT && resp_command_is(r->command, "kvd|try");
+	const RespCommand *tried = tries ? resp_find(r->arg[TRIED_AT]) : NULL;
+
+	if (tried != NULL) /* a follower forwards XREAD in this way, too */
+		return resp_pause_holds(tried);
 	queue_is_held = false;
 	if (resp_queueing(k) && resp_command_is(r->command, "exec"))
 		resp_queue_visit(k, look_at_queued);
