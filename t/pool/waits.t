@@ -13,6 +13,7 @@ use lib "$FindBin::Bin/..";
 use Kvd::Cluster;
 use Kvd::Pool;
 use Kvd::Redis;
+use Kvd::Shards;
 use Kvd::Test;
 
 plan skip_all => 'finding the pool backend needs Linux' if $^O ne 'linux';
@@ -103,6 +104,19 @@ is($neighbour->call(qw(GET synced)), undef, '... without the write');
 ok(!has_answer($slow), '... which still waits');
 unlink $delay;
 is(join(' ', $slow->lines(2)), 'OK slow', '... and which its own next read sees');
+
+say_why('a new quota is not measured while the reaper is held');
+my $operator = Kvd::Redis->new($node->port);
+$operator->ask([qw(KVD LIMIT 0 first: QUOTA 1000000)], [qw(KVD LIMITS)]);
+my $reaper = Kvd::Shards::hold($node, 'reaper');
+$operator->call(qw(KVD LIMIT 0 q: QUOTA 1000000));
+wait_pooled($node, $slow, $neighbour);
+together($node, [ $slow, [qw(SET q:new slow)] ], [ $neighbour, $WRITE ]);
+is($neighbour->answer, "+OK\r\n", 'a write comes with one that waits for its quota');
+is_served('... and its connection is served', $WRITE);
+ok(!has_answer($slow), '... while that one waits');
+kill 'CONT', $reaper;
+is($slow->answer, "+OK\r\n", '... until the quota is measured');
 is($node->stop, 0, 'the node stops');
 
 say_why('at a follower, reads and writes of several databases wait for an election that cannot end yet');

@@ -192,6 +192,13 @@ refuse_request(const WriteRun *run, const WriteRequest *w)
 	return noted ? ST_OK : st;
 }
 
+/* Rule O4: once a request is in the run, a pool backend cannot put it back. */
+static bool
+may_wait_long(Slice ops)
+{
+	return write_meets_turn(ops) || (keys_are_noted && size_limits_may_hold_up(ops));
+}
+
 Status
 op_write_end(Client *c, const WriteOptions *o, uint64_t tag)
 {
@@ -201,7 +208,7 @@ op_write_end(Client *c, const WriteOptions *o, uint64_t tag)
 	KV_TRY(check_next(run, w->conditional, o->ack));
 	if (w->elsewhere)
 		KV_TRY(refuse_request(run, w));
-	if (c->budgeted && write_meets_turn(slice_of(run->body.data + w->body_at, run->body.len - w->body_at)))
+	if (c->budgeted && may_wait_long(slice_of(run->body.data + w->body_at, run->body.len - w->body_at)))
 		return client_put_back(c);
 	w->tag = tag;
 	if (run->requests.len == sizeof *w)

@@ -464,6 +464,30 @@ size_limits_inserted(const Admission *a)
 }
 
 bool
+size_limits_may_hold_up(Slice ops)
+{
+	Reader reader = reader_of(ops.data, ops.len);
+	Buf scratch = { 0 };
+	bool may = false;
+	Op op;
+
+	while (!may && size_limits_exist() && reader_left(&reader) > 0 && op_decode(&reader, &op) == ST_OK) {
+		const SizeLimit *l = NULL;
+		LimitFigures *f;
+		Slice head;
+
+		if (size_after(&op) == 0 || limit_of_key(size_limits(), op.key, &scratch, &head, &l) != ST_OK ||
+			l == NULL)
+			continue;
+		f = limit_figures(l);
+		may = atomic_load(&f->stamp) != limit_stamp(wal_generation()) || atomic_load(&f->walk_ms) != 0 ||
+			  atomic_load(&f->wanted) > BACKLOG_BYTES;
+	}
+	buf_free(&scratch);
+	return may;
+}
+
+bool
 size_limits_are_tight(void)
 {
 	const SizeLimits *t = size_limits();
