@@ -202,6 +202,24 @@ for my $who ('the reaper', 'a request') {
 	is($node->stop, 0, 'the node has run all the time');
 }
 
+SKIP: {
+	skip 'the memory of processes is not known', 2 if !-r '/proc/self/status' || kvd_bin('kvd') =~ /address|thread/;
+	say_why('A command may open a hash with an expired field any number of times.');
+	my $node = Kvd::Test->new('often')->init(pool_backends => 0)->start;
+	my ($r, $key) = (Kvd::Redis->new($node->port), 'k' x 16_000);
+	must($r, [qw(HSETEX far EX 1000 FIELDS 1 a 1)], [ qw(RPUSH list), ('') x 20_000 ]);
+	my $status = '/proc/' . $node->backend_of($r) . '/status';
+	my $peak_after_sort = sub { must($r, [ qw(SORT list LIMIT 0 1 BY), "$key*->stays" ]);
+		return (slurp($status) =~ /^VmHWM:\s*(\d+)/m)[0] >> 10 };
+	my $reaper = Kvd::Shards::hold($node, 'reaper');
+	must($r, [ HSETEX => $key, qw(EX 1000 FIELDS 1 stays 1) ]);
+	my $before = $peak_after_sort->();
+	with_expired($r, $key => 'gone');
+	cmp_ok($peak_after_sort->() - $before, '<', 150, 'it does not keep 320 MB of copies of the key');
+	kill 'CONT', $reaper;
+	is($node->stop, 0, 'the node stops');
+}
+
 say_why('Copies keep the deadlines.');
 must($r, ['FLUSHALL'], [qw(HSET h plain 1)],
 	[ qw(HSETEX h PXAT), LATER, 'FIELDS', 20_001, 'x' x 100, 1, map { ("f$_", $_) } 1 .. 20_000 ]);

@@ -5,6 +5,7 @@
  * fields until the reaper has removed them.
  */
 #include "common/item.h"
+#include "common/key_table.h"
 #include "common/process_local.h"
 #include "ops_internal.h"
 #include "port/clock.h"
@@ -14,6 +15,7 @@
 
 static CLIENT_STATE struct {
 	Buf keys;          /* that the present read has met, each after its length */
+	KeyTable met;      /* the same keys. A script or SORT may open one hash any number of times */
 	uint64_t until_ms; /* their fields are due up to here */
 	/*
 	 * The present transaction has had fields removed up to here; 0: none. It began before that time, so it may see what
@@ -28,6 +30,13 @@ field_expiry_new_transaction(void)
 	due.removed_ms = 0;
 }
 
+static void
+forget_keys(void)
+{
+	buf_free(&due.keys);
+	key_table_free(&due.met);
+}
+
 Status
 field_expiry_note(Client *c, Slice key, uint64_t earliest_ms)
 {
@@ -40,10 +49,14 @@ field_expiry_note(Client *c, Slice key, uint64_t earliest_ms)
 	if (earliest_ms > until_ms)
 		return ST_OK;
 	if (!s->time_behind)
-		buf_clear(&due.keys);
+		forget_keys();
 	s->time_behind = true;
 	due.until_ms = until_ms;
-	return item_put_string(&due.keys, key);
+	due.met.entry_size = sizeof key;
+	if (key_table_find(&due.met, key) != NULL)
+		return ST_OK;
+	KV_TRY(item_put_string(&due.keys, key));
+	return key_table_entry(&due.met, key) != NULL ? ST_OK : ST_OUT_OF_MEMORY;
 }
 
 static Status
@@ -71,6 +84,6 @@ field_expiry_remove_noted(Client *c)
 		return ST_OK;
 	st = remove_all(c);
 	due.removed_ms = due.until_ms;
-	buf_free(&due.keys);
+	forget_keys();
 	return st;
 }
