@@ -19,6 +19,13 @@ use Kvd::Test;
 
 use constant { COMMAND => qr/needs more than 8 MB of memory \(command_memory\)/, USER => qr/\(user_memory\)/ };
 
+sub peak_mb
+{
+	my ($node, $client) = @_;
+	my %kb = slurp('/proc/' . $node->backend_of($client) . '/status') =~ /^(VmHWM|RssShmem|RssFile):\s*(\d+)/mg;
+	return int(($kb{VmHWM} - $kb{RssShmem} - $kb{RssFile}) / 1024);
+}
+
 my $cluster = Kvd::Cluster->new(nodes => 2, steady => 1, election => 2000, proxy => 0);
 @{ $_->{settings} }{qw(command_memory user_memory client_timeout)} = qw(8MB 12MB 10min) for $cluster->nodes;
 $cluster->start;
@@ -43,16 +50,31 @@ $http->send_bytes("POST /v1/txn HTTP/1.1\r\nHost: localhost\r\nContent-Type: app
 		. length($steps) . "\r\n\r\n$steps");
 like(substr($http->answer->{body}, 0, 200), COMMAND, 'a transaction of HTTP is refused');
 SKIP: {
-	skip 'kvd is built without Lua', 7 if !has_lua();
+	skip 'kvd is built without Lua', 8 if !has_lua();
 	my $begin = "redis.call('set', 'done', 1) local p, t = string.rep('k', 60000), {} for i = 1, 300 do";
 	like($c->call('EVAL', "$begin redis.call($_) end", 0), COMMAND, "a script with many of ($_) is refused")
 		for "'exists', p .. i", "'del', p .. i", "'set', 'k' .. i, p", "'keys', p .. i .. '*'", "'publish', 'c', p";
+	like($c->call('EVAL', "$begin for k = 1, 3 do redis.call('copy', 'set', p:sub(-16000), 'replace') end end", 0),
+		COMMAND, '... or with many copies that replace each other');
 	like($c->call('EVAL', "$begin t[i] = p end return t", 0), qr/takes more than 8388608 bytes/, '... or large answer');
 	like($c->call('EVAL', "$begin t[i] = p .. i end", 0), USER, "Lua's memory counts for the user");
 }
 is($c->call(qw(EXISTS done)), 0, 'none of them has written');
 is(scalar @{ $c->call('MGET', ('v') x 7) }, 7, 'a smaller answer is served');
 is(length $c->call(qw(GETRANGE huge 0 9999999)), 10_000_000, '... and so is a single larger value');
+
+SKIP: {
+	skip 'the memory of processes is not known', 4 if !-r '/proc/self/status' || kvd_bin('kvd') =~ /address|thread/;
+	my $sorter = Kvd::Redis->new($leader->port);
+	$sorter->call('RPUSH', 'numbers', 1 .. 20_000);
+	is($sorter->call(qw(SORT_RO numbers LIMIT 0 1 GET), '#', 'BY', 'k' x 16_000 . '*->f')->[0], 1,
+		'SORT_RO opens many hashes');
+	cmp_ok(peak_mb($leader, $sorter), '<', 150, '... without memory for 320 MB of keys');
+	my $before = peak_mb($leader, $sorter);
+	$c->call('SADD', "one$_", $large) for 1 .. 80;
+	is($sorter->call('SINTERCARD', 80, map {"one$_"} 1 .. 80), 1, 'SINTERCARD finds a large member in many sets');
+	cmp_ok(peak_mb($leader, $sorter) - $before, '<', 40, '... without memory for all of them');
+}
 
 say_why("etcd's calls");
 my $etcd = Kvd::H2->new($leader->port);
@@ -88,8 +110,7 @@ for my $node ($leader, $follower) {
 	is($answer->{status}, 'OUTCOME_UNKNOWN', $node->name . ' refuses it');
 	SKIP: {
 		skip 'the memory of processes is not known', 1 if !-r '/proc/self/status' || kvd_bin('kvd') =~ /address|thread/;
-		my %kb = slurp('/proc/' . $node->backend_of($client) . '/status') =~ /^(VmHWM|RssShmem|RssFile):\s*(\d+)/mg;
-		cmp_ok(($kb{VmHWM} - $kb{RssShmem} - $kb{RssFile}) >> 10, '<', 100, '... without memory for 400 MB');
+		cmp_ok(peak_mb($node, $client), '<', 100, '... without memory for 400 MB');
 	}
 }
 

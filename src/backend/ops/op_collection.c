@@ -157,7 +157,7 @@ forget_key(Slice key, const Open *only)
 	Indexed *i = key_table_find(&opened.by_key, key);
 
 	if (i != NULL && (only == NULL || i->open == only))
-		i->open = NULL;
+		key_table_remove(&opened.by_key, i);
 }
 
 static Status
@@ -192,21 +192,12 @@ open_again(Open *o, CollectionType type, Collection **out)
 	return ST_OK;
 }
 
-Status
-op_collection_open(Client *c, Slice key, CollectionType type, Collection **out)
+static Status
+open_first(Client *c, Slice key, CollectionType type, Collection **out)
 {
-	Indexed *known;
 	Entry e;
 	Open *o;
-	Status st;
-
-	opened.by_key.entry_size = sizeof(Indexed);
-	known = key_table_entry(&opened.by_key, key);
-	if (known == NULL)
-		return ST_OUT_OF_MEMORY;
-	if (known->open != NULL)
-		return open_again(known->open, type, out);
-	st = c->txn != NULL ? txn_get_any(c->txn, key, &e) : op_get_any(c, key, &e);
+	Status st = c->txn != NULL ? txn_get_any(c->txn, key, &e) : op_get_any(c, key, &e);
 	if (st != ST_OK && st != ST_NOT_FOUND)
 		return st;
 	if (st == ST_OK && (!e.typed || (type != TYPE_NONE && head_type(e.value) != type)))
@@ -216,9 +207,29 @@ op_collection_open(Client *c, Slice key, CollectionType type, Collection **out)
 		return ST_OUT_OF_MEMORY;
 	if (st == ST_OK)
 		KV_TRY(load(o, &e));
-	known->open = o;
 	*out = &o->collection;
 	return ST_OK;
+}
+
+/* The index keeps only open collections, because one command may try any number of keys. */
+Status
+op_collection_open(Client *c, Slice key, CollectionType type, Collection **out)
+{
+	Indexed *known;
+	Status st;
+
+	opened.by_key.entry_size = sizeof(Indexed);
+	known = key_table_entry(&opened.by_key, key);
+	if (known == NULL)
+		return ST_OUT_OF_MEMORY;
+	if (known->open != NULL)
+		return open_again(known->open, type, out);
+	st = open_first(c, key, type, out);
+	if (st == ST_OK)
+		known->open = open_of(*out);
+	else
+		key_table_remove(&opened.by_key, known);
+	return st;
 }
 
 Status

@@ -71,7 +71,8 @@ txn_use_slot(Txn *t, Slice key)
 Status
 txn_hold_memory(Txn *t)
 {
-	size_t bytes = key_table_bytes(&t->keys) + t->taken + t->walked.bytes + t->published.len + t->events.len;
+	size_t bytes = key_table_bytes(&t->keys) + key_table_bytes(&t->generations) + t->taken + t->walked.bytes +
+				   t->published.len + t->events.len;
 	Status st = bytes >= WORK_MEMORY_STEP ? work_hold(WORK_TXN, bytes) : ST_OK;
 
 	return st == ST_OK ? ST_OK : txn_break(t, st);

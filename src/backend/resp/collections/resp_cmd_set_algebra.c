@@ -67,8 +67,8 @@ consider(void *arg, const Element *e)
 		bool there = true;
 
 		if (other != a->source[0].set) {
-			parts_forget(other->parts);
 			KV_TRY(fields_have(other, e->member, &there));
+			parts_forget(other->parts);
 		}
 		if (there != (a->operation == INTERSECTION))
 			return ST_OK;
