@@ -74,6 +74,18 @@ for my $end ('CLIENT KILL', 'a disconnection') {
 	poll_until(sub { $redis->call(qw(CLIENT LIST)) !~ /\bid=$id / }, 120, 'its end');
 	is($redis->call(qw(DEL done)), 0, "its last write does not come after $end");
 }
+{
+	my $victim = Kvd::Redis->new($node->port);
+	my $id = $victim->call(qw(CLIENT ID));
+	$victim->ask(['MULTI'], [qw(SET committed 1)]);
+	$victim->ask(([qw(COMMAND LIST FILTERBY ACLCAT x)]) x 1000) for 1 .. 30;
+	$victim->send_bytes(Kvd::Redis::encoded(qw(CONFIG SET hash-max-listpack-entries 77)) . Kvd::Redis::encoded('EXEC'));
+	poll_until(sub { $redis->call(qw(EXISTS committed)) }, 60, 'the transaction');
+	$redis->call(qw(CLIENT KILL ID), $id);
+	poll_until(sub { $redis->call(qw(CLIENT LIST)) !~ /\bid=$id / }, 120, 'its end');
+	isnt($redis->call(qw(CONFIG GET hash-max-listpack-entries))->[1], 77,
+		'CLIENT KILL ends the commands about the server that follow a transaction');
+}
 my $reader = Kvd::Redis->new($node->port);
 $reader->send_bytes($slow x 20 . $last);
 is(last_words($reader->socket), ":0\r\n" x 20 . "+OK\r\n", 'a client that has only stopped sending gets all answers');

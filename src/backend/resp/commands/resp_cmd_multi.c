@@ -550,6 +550,7 @@ run_others(const Exec *x)
 	const Slice *args = (const Slice *) (const void *) x->m->args.data;
 	size_t n, from = 0;
 	const Queued *q = queue_of(x->m, &n);
+	uint64_t began_ns = clock_mono_ns();
 	Status st = buf_append(&answers, out->data + x->begin, out->len - x->begin);
 
 	out->len = x->begin;
@@ -562,6 +563,8 @@ run_others(const Exec *x)
 		if (q[i].answered) {
 			st = buf_append(out, answers.data + from, q[i].answer - from);
 			from = q[i].answer;
+		} else if (work_client_has_gone(began_ns, clock_mono_ns()) && work_connection_has_ended()) {
+			st = status_fail(ST_CLOSED, "the connection has ended during a long EXEC");
 		} else {
 			st = resp_run_allowed(k, &(RespRequest){ q[i].command, q[i].n, own.out });
 			op_end_read(&k->client);
