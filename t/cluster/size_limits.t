@@ -65,6 +65,26 @@ is(join(' ', map { live_size($_, $home) =~ s/.* //r } qw(b: d:)), '400 400', 'th
 is($r->call(qw(KVD UNLIMIT 0 c:)), 1, 'the limit is removed');
 ok(poll_until(sub { !@{ $r->call(qw(KVD LIMITS)) } }, 60, 'the empty table'), '... on all shards');
 
+say_why('A shard that has just got slots refuses nothing by the part that it had before.');
+$home->kvctl(qw(shard move second 8192-16383));
+Kvd::Shards::wait_moves($home);
+set_limit($r, 'q:', quota => LIMIT);
+set_limit($r, 'e:', cache => LIMIT);
+my ($observer, @writers) = map { Kvd::Redis->new($home->port) } 0 .. 2;
+for my $name (map {"limit.0:$_.max_bytes"} qw(q: e:)) {
+	poll_until(sub { $home->kvctl('stats', $name)->{out} =~ /\s0$/ }, 60, "$name to be 0");
+}
+my $reaper = Kvd::Shards::hold($home, 'reaper');
+is($home->kvctl(qw(shard move s1 0-8191))->{code}, 0, 'slots come while the reaper is held up');
+Kvd::Shards::wait_moves($home);
+for my $i (0, 1) {
+	my $id = $writers[$i]->call(qw(CLIENT ID));
+	$writers[$i]->send_bytes(Kvd::Redis::encoded('SET', (qw(q:{b} e:{b}))[$i], 'v'));
+	poll_until(sub { $observer->call(qw(CLIENT LIST ID), $id) =~ / cmd=set / }, 60, 'the write');
+}
+kill 'CONT', $reaper;
+is(join('', map { $_->answer } @writers), "+OK\r\n" x 2, '... and a quota and a cache take a write');
+
 SKIP: {
 	my ($programs, $why) = release_programs('895a344e');
 	skip $why, 4 if !defined $programs;

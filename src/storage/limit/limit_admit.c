@@ -70,6 +70,22 @@ room_of(const SizeLimit *l, uint32_t generation)
 	return r;
 }
 
+/* Slots have come or gone, and the reaper has not measured since. Its figures then refuse nothing (rule Z3). */
+static bool
+is_outdated(const SizeLimit *l, const Room *r)
+{
+	uint64_t number;
+
+	return !r->known || limit_share_of(l, shard_table(&number)) != r->share;
+}
+
+/* The log will refuse the record, and its writer will judge it anew. Its keys may have left this shard. */
+static bool
+is_fenced_out(const Submission *s)
+{
+	return s->fence.word != NULL && atomic_load(s->fence.word) != s->fence.value;
+}
+
 /* If all that was admitted is new. */
 static uint64_t
 size_at_most(const Room *r)
@@ -313,7 +329,9 @@ judge_growth(Demand *d, const Room *r, bool divisible)
 	if (fits(d, r, growth) || ((d->removes || d->consumes || (d->adjusts && d->alone)) &&
 							   size_at_most(r) + growth <= r->base + r->share / SLACK_PART))
 		return ST_OK;
-	if (!r->known)
+	if (is_fenced_out(d->record))
+		return ST_OK;
+	if (is_outdated(d->limit, r))
 		return ST_BUSY;
 	if (r->evicts && growth > r->share)
 		return refuse(d, r);
@@ -416,7 +434,9 @@ admit_staged(const Submission *s, const SizeLimits *t)
 		return st;
 	r = room_of(d.limit, s->generation);
 	d.growth = (int64_t) get_u64(op.value.data);
-	return r.known && (uint64_t) d.growth > r.lenient + size_at_most(&r) ? refuse(&d, &r) : ST_OK;
+	if ((uint64_t) d.growth <= r.lenient + size_at_most(&r) || is_fenced_out(s) || is_outdated(d.limit, &r))
+		return ST_OK;
+	return refuse(&d, &r);
 }
 
 static Status

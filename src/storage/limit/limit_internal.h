@@ -69,6 +69,10 @@ KV_CHECK Status limit_of_key(const SizeLimits *t, Slice key, Buf *scratch, Slice
 /* What a key or part with such a value counts. */
 uint64_t limit_size_of(Slice key, size_t value_len);
 
+/* ---- limit_keeper.c */
+/* The bytes of the limit that a shard with these ranges may use. NULL: it has all keys. */
+uint64_t limit_share_of(const SizeLimit *l, const Ownership *o);
+
 /* ---- limit_sketch.c */
 uint64_t sketch_hash(Slice key);
 /* sketch_count() will soon be called. */

@@ -120,8 +120,8 @@ first_slot(const Ownership *o, uint32_t i)
 }
 
 /* Hashed keys spread evenly, so a shard gets as much of a limit as it has of the slots. */
-static uint64_t
-share_of(const SizeLimit *l, const Ownership *o)
+uint64_t
+limit_share_of(const SizeLimit *l, const Ownership *o)
 {
 	uint64_t slots = 0;
 
@@ -397,7 +397,7 @@ static Status
 keep_limit(Keeper *k, Meter *m, uint64_t admitted)
 {
 	LimitFigures *f = limit_figures(m->limit);
-	uint64_t share = share_of(m->limit, k->view.owned), target = target_of(f, share);
+	uint64_t share = limit_share_of(m->limit, k->view.owned), target = target_of(f, share);
 	bool too_large;
 
 	if (m->phase != METER_DONE)
