@@ -368,6 +368,7 @@ restore_all(void)
 	KV_TRY(jump_tables(&todo.control, todo.jump));
 	KV_TRY(jump_stage("beginning a new log", begin_anew, NULL));
 	KV_TRY(fs_sync_dir("."));
+	store_end(); /* a table is not given to the owner while its download is a second name of it */
 	KV_TRY(fs_give_to_owner(".")); /* the service that runs there may not be root's */
 	KV_TRY(control_write(&todo.control));
 	return fs_give_to_owner(".");

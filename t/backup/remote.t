@@ -172,6 +172,14 @@ is($node->kvctl(qw(backup disk/kvd --verify))->{code}, 0, '... so it is a sound 
 	is_deeply([ grep { (stat)[2] & 077 } 'disk/private', glob 'disk/private/{*,*/*,*/*/*}' ], [],
 		'nobody else can read it');
 }
+SKIP: {
+	skip 'only root gives files to another user', 2 if $> != 0;
+	make_path('service', { mode => 0700 });
+	chown 12345, 12345, 'service' or die "chown: $!\n";
+	is(run_command(kvd_bin('kvd'), qw(-D service --restore rclone:disk:private))->{code}, 0,
+		"root restores into a service's directory");
+	is_deeply([ grep { (stat)[4] != 12345 } glob 'service/{*,*/*}' ], [], '... whose user gets the linked tables, too');
+}
 for my $command ([ kvd_bin('kvctl'), '-p', $node->port, qw(backup rclone:disk:private) ],
 	[ kvd_bin('kvd'), qw(-D ignoring --restore rclone:disk:private) ])
 {
