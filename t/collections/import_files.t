@@ -171,6 +171,11 @@ is(join(' ', map { $_->[0] } @{ $kvd->call(qw(XRANGE s - +)) }), '1-4 1-8 1-9', 
 is(join(' ', map { $_->[0] } map { @{ $kvd->call('XPENDING', 's', $_, qw(- + 9)) } } qw(g other)), '1-3 1-4',
 	'... and on its groups');
 
+my $searches = commands('GEOADD places 1 1 bypolygon', 'GEOSEARCHSTORE inside places BYPOLYGON 3 0 0 0 3 3 0',
+	'GEOSEARCHSTORE near places FROMMEMBER bypolygon BYRADIUS 1 km');
+is(listed(import_bytes($searches, '--skip-unsupported')) . ', ' . keys_here(), 'inside, near places',
+	'what Valkey stores by a polygon is left out');
+
 like(import_bytes($stock, qw(--database 7)), qr/\A0 0\n.*warning: .*no keys in database 7/, 'an absent database');
 
 say_why('SORT reads keys that it does not name.');

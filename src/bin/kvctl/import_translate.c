@@ -346,6 +346,16 @@ translate_aggregate(Replay *r, Slice *word, size_t n)
 	return st;
 }
 
+/* GEOSEARCHSTORE target key ...; Valkey 9 also searches in a polygon. */
+static Status
+check_shape(Replay *r, Slice *word, size_t n)
+{
+	for (size_t i = 3; i < n; i += word_is(word[i], "frommember") ? 2 : 1)
+		if (word_is(word[i], "bypolygon"))
+			return status_fail(ST_BAD_VERSION, "Valkey has made it with BYPOLYGON, which kvd lacks");
+	return replay_write(r, word, n);
+}
+
 /* ---- any command */
 
 static const struct {
@@ -365,6 +375,7 @@ static const struct {
 	{ "restore-asking", 4, translate_restore },
 	{ "zunionstore", 4, translate_aggregate },
 	{ "zinterstore", 4, translate_aggregate },
+	{ "geosearchstore", 3, check_shape },
 	{ "xadd", 5, translate_xadd },
 	{ "xtrim", 4, translate_xadd },
 	{ "xdelex", 5, translate_xdelex },
