@@ -20,7 +20,7 @@ my $r = Kvd::Redis->new($node->port);
 sub said { return Kvd::Redis::as_line(($r->ask(map { [ split / / ] } @_))[-1]) }
 
 fill($r, $_, $_, 600) for @TYPES;
-said('RPUSH small a b c d', 'RPUSH jobs a b', 'XGROUP CREATE stream group 0');
+said('RPUSH small a b c d', 'RPUSH jobs a b', 'XGROUP CREATE stream group 0', 'MSET k1 v k2 v k3 v k4 v');
 $node->kvctl(qw(config set disk_reserve 1000TB));
 poll_until(sub { $node->client->stats->{'space.full'} }, 60, 'the disk to be full');
 
@@ -54,6 +54,10 @@ for (
 like(said('MULTI', @$_, 'EXEC'), qr/\AOOM /, "@$_ is refused")
 	for [ 'RPOPLPUSH taken jobs', 'RPUSH jobs x' ], [ 'RPUSH jobs x', 'RPOPLPUSH taken jobs' ];
 is(scalar(() = $node->kvctl(qw(put k v))->{err} =~ /free (?:disk )?space/g), 1, 'kvctl gives its advice once');
+
+my @pipeline = ('DEL k1', 'SET k4 x', 'INCR n', 'UNLINK k2', 'EXPIRE k3 0', 'PUBLISH channel x', 'MGET k1 k2 k3 k4');
+is(join(', ', map { Kvd::Redis::as_line($_) =~ s/\AOOM .*/OOM/sr } $r->ask(map { [ split / / ] } @pipeline)),
+	'1, OOM, OOM, 1, 1, OOM, null null null v', 'deletions work in a pipeline with writes that are refused');
 
 my $parts = 0;
 $parts += $r->call(qw(KVD VERIFY), $_) for @TYPES;

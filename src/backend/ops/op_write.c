@@ -120,6 +120,12 @@ check_level(const Op *op)
 	return kvstore_level_refuse(ST_BUSY, "this operation needs", op_level(op));
 }
 
+static inline bool
+adds_nothing(const Op *op)
+{
+	return op->kind == OP_DELETE || op->kind == OP_DELETE_RANGE || op->kind == OP_CHECK;
+}
+
 Status
 op_write_add(Client *c, Op *op)
 {
@@ -142,7 +148,7 @@ op_write_add(Client *c, Op *op)
 	w->conditional |= op_is_conditional(op);
 	if (c->run.judged != 0)
 		KV_TRY(shard_judge_op(&c->run, w, op));
-	sum->deletes_only &= op->kind == OP_DELETE || op->kind == OP_DELETE_RANGE || op->kind == OP_CHECK;
+	sum->deletes_only &= adds_nothing(op);
 	if (op->kind == OP_DELETE_RANGE) {
 		KV_TRY(judge_op(op));
 		if (!is_twin_space(op->key.data[0]))
@@ -519,6 +525,35 @@ write_halves(Client *c, uint32_t generation, size_t *from, size_t until)
 	return ST_OK;
 }
 
+static bool
+request_only_deletes(const WriteRun *run, size_t i)
+{
+	const WriteRequest *w = (const WriteRequest *) (const void *) run->requests.data + i;
+	Reader reader = reader_of(run->body.data + w->body_at, run->body.len - w->body_at);
+	Op op;
+
+	for (uint32_t n = 0; n < w->count; n++)
+		if (op_decode(&reader, &op) != ST_OK || !adds_nothing(&op))
+			return false;
+	return true;
+}
+
+/* A full disk takes deletions, but only in a record without other writes. */
+static __attribute__((noinline)) Status
+write_deletions_apart(Client *c, uint32_t generation, size_t n)
+{
+	WriteRun *run = &c->run;
+
+	for (size_t from = 0, until = 0; from < n;) {
+		run->sum.deletes_only = request_only_deletes(run, until++);
+		while (until < n && request_only_deletes(run, until) == run->sum.deletes_only)
+			until++;
+		while (from < until)
+			KV_TRY(write_part(c, generation, false, &from, until));
+	}
+	return ST_OK;
+}
+
 Status
 op_write_run(Client *c, bool last)
 {
@@ -536,6 +571,10 @@ op_write_run(Client *c, bool last)
 		st = txn_of_run(c, generation, &done);
 	if (!done && c->run.conditional)
 		write_warm_up(&c->run);
+	if (!done && st == ST_OK && n > 1 && !c->run.sum.deletes_only && kvstore_no_space()) {
+		st = write_deletions_apart(c, generation, n);
+		done = true;
+	}
 	for (size_t from = 0; !done && st == ST_OK && from < n;)
 		st = write_part(c, generation, last, &from, n);
 	write_run_reset(&c->run);
