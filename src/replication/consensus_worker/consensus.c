@@ -368,6 +368,15 @@ send_ranges(void)
 	}
 }
 
+static bool
+another_disk_is_ahead(Lsn durable)
+{
+	for (int i = 0; i < cons.raft.npeers; i++)
+		if (cons.raft.peer[i].acked > durable)
+			return true;
+	return false;
+}
+
 /* Rule G6: a leader that cannot make anything durable is none, nor one that cannot begin its term. */
 static void
 watch_progress(uint64_t us)
@@ -385,7 +394,10 @@ watch_progress(uint64_t us)
 		return;
 	cons.progress_us = us;
 	elog(LOG_LEVEL_WARNING, "the disk of the log makes no progress: letting another node lead");
-	if (consensus_transfer(0) != ST_OK && consensus_transfer(cons.raft.self) != ST_OK)
+	/* A handover to a disk that stalls, too, must fail. Until the stall ends, no lease could be renewed after it. */
+	if (!cons.term_wanted && !another_disk_is_ahead(durable))
+		elog(LOG_LEVEL_WARNING, "no other node can lead: none has more of the log on its disk");
+	else if (consensus_transfer(0) != ST_OK && consensus_transfer(cons.raft.self) != ST_OK)
 		elog(LOG_LEVEL_WARNING, "no other node can lead: %s", status_detail());
 }
 

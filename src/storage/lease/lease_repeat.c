@@ -25,6 +25,7 @@ typedef struct Waiting {
 } Waiting;
 
 typedef struct Repeater {
+	uint64_t term;
 	uint32_t generation;
 	Lsn inserted; /* at the last call: what is below and not applied has waited since then */
 	Lsn read;     /* the ring has been read up to here */
@@ -149,10 +150,12 @@ lease_repeat_waiting(uint32_t generation)
 	Repeater *r = &repeater;
 	Status st;
 
-	if (generation != r->generation) {
+	/* A handover that fails begins a new generation, but cuts nothing off. So the same renewals still wait. */
+	if (wal_term() != r->term) {
 		buf_free(&r->waiting);
-		*r = (Repeater){ .generation = generation, .read = wal_gate_from() };
+		*r = (Repeater){ .term = wal_term(), .read = wal_gate_from() };
 	}
+	r->generation = generation;
 	st = repeat(r);
 	r->inserted = wal_inserted();
 	return st == ST_NOT_FOUND ? ST_OK : st;
