@@ -8,10 +8,18 @@
 #include "ipc/childsig.h"
 #include "port/child.h"
 #include "port/clock.h"
+#include "port/proc.h"
 #include "postmaster_internal.h"
 #include "replication/consensus.h"
 
 #define LIFE_CHECK_NS UINT64_C(500000000) /* rule P4: where the system does not kill us with the postmaster */
+
+static void
+on_retire(int signo)
+{
+	(void) signo;
+	child_retire = 1;
+}
 
 void
 consensus_main(void)
@@ -24,6 +32,7 @@ consensus_main(void)
 		st = consensus_start(&control);
 	if (st != ST_OK)
 		worker_cannot_start(st, "beginning to take part in the cluster");
+	proc_signal(RETIRE_CONSENSUS_SIGNAL, on_retire);
 	child_report(REPORT_READY);
 	while (!child_stop) {
 		uint64_t now = clock_mono_ns();

@@ -207,8 +207,10 @@ step(PmEvent e)
 	signal_kinds(a.term & PM_BIT(PROC_BACKEND), CHILDSIG_STOP_BACKEND);
 	signal_kinds(a.term & ~PM_BIT(PROC_BACKEND), CHILDSIG_STOP_WORKER);
 	signal_kinds(a.kill, SIGKILL);
-	if (a.retire)
+	if (a.retire) {
 		signal_kinds(PM_BIT(PROC_BACKEND), CHILDSIG_RETIRE_BACKEND);
+		signal_kinds(PM_BIT(PROC_CONSENSUS), RETIRE_CONSENSUS_SIGNAL);
+	}
 	if (a.ready)
 		announce_ready();
 	if (strcmp(pm_state_name(&state), before) != 0)

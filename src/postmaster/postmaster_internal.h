@@ -229,6 +229,8 @@ _Noreturn void worker_cannot_start(Status st, const char *what);
 _Noreturn void replay_main(void);
 _Noreturn void walwriter_main(void);
 _Noreturn void compactor_main(void);
+/* Sets child_retire in the consensus worker, for which CHILDSIG_RETIRE_BACKEND means "stop". */
+#define RETIRE_CONSENSUS_SIGNAL SIGURG
 _Noreturn void consensus_main(void);
 _Noreturn void fetcher_main(void);
 _Noreturn void checker_main(void);

@@ -155,6 +155,20 @@ subtest 'a damaged block' => sub {
 	recovers($bad);
 };
 
+subtest 'a leader that waits for its clients to leave' => sub {
+	my $leader = $cluster->wait_leader;
+	my ($follower) = $cluster->followers;
+	my $stays = $leader->client;
+	$stays->get('stopping');
+	$leader->signal('TERM');
+	$cluster->wait_for(sub { (eval { Kvd::Redis->new($follower->port)->call(qw(SET stopping yes)) } // '') eq 'OK'
+		&& $leader->log =~ /is stopping: letting another node lead/ }, 60, 'a new client to be served');
+	is($leader->state, 'stopping', 'another node leads while the first one still waits');
+	is($cluster->stop_node($leader), 0, '... which then ends as asked');
+	$cluster->start_node($leader);
+	$cluster->wait_settled;
+};
+
 subtest 'without a majority' => sub {
 	my $leader = $cluster->wait_leader;
 	my ($left, $gone) = $cluster->followers;

@@ -3,9 +3,13 @@
  *
  * Consensus worker only. An ailing node tells all members with each heartbeat interval, since messages may be lost. A
  * healthy node does so once in an election timeout. One of an older release says nothing, and counts as healthy.
+ *
+ * A node in a smart stop takes no new clients, and may wait long for its old ones. So it gives up the lead, too. It
+ * stops saying that it is healthy, which makes the others prefer another successor.
  */
 #include "common/elog.h"
 #include "consensus_internal.h"
+#include "ipc/childsig.h"
 #include "ipc/nodestate.h"
 #include "storage/kvstore.h"
 
@@ -112,7 +116,7 @@ tell_members(uint64_t us, bool changed)
 	static uint64_t again_us;
 	RaftMsg m = { .kind = AILMENTS_MSG, .from = cons.raft.self, .term = cons.raft.vote.term, .flags = own };
 
-	if (!changed && us < again_us)
+	if ((!changed && us < again_us) || (child_retire && own == 0))
 		return;
 	again_us = us + (own != 0 ? cons.raft.timing.heartbeat_us : timeouts_us(1));
 	for (int i = 0; i < cons.current.members.n; i++) {
@@ -179,11 +183,12 @@ ailments_successor(void)
 	return best != NULL ? best->id : 0;
 }
 
-/* The lead only goes to a node that ails less, so it never goes round in a circle. */
+/* The lead only goes to a node that ails less, or from a stopping one to a healthy one: never in a circle. */
 static void
 give_up_lead(uint64_t us)
 {
 	static uint64_t term, again_us, warn_us;
+	const char *why = own != 0 ? ailment_text(own) : "is stopping";
 	uint64_t to;
 
 	if (term != cons.raft.vote.term) {
@@ -194,15 +199,15 @@ give_up_lead(uint64_t us)
 	if (us < again_us || cons.raft.transferring)
 		return;
 	to = ailments_successor();
-	if (to != 0 && ailments_of(to) < own) {
+	if (to != 0 && (own != 0 ? ailments_of(to) < own : rank_of(to) == 0)) {
 		again_us = us + timeouts_us(HAND_OVER_AGAIN_TIMEOUTS);
-		elog(LOG_LEVEL_WARNING, "this node %s: letting another node lead", ailment_text(own));
+		elog(own != 0 ? LOG_LEVEL_WARNING : LOG_LEVEL_LOG, "this node %s: letting another node lead", why);
 		if (consensus_transfer(to) != ST_OK)
 			elog(LOG_LEVEL_WARNING, "no other node can lead: %s", status_detail());
 	} else if (us >= warn_us) {
 		warn_us = us + WARN_AGAIN_US;
 		elog(LOG_LEVEL_WARNING, "this node %s, and no other node can lead in its place: see kvctl cluster",
-			 ailment_text(own));
+			 why);
 	}
 }
 
@@ -215,6 +220,6 @@ ailments_turn(uint64_t us)
 	log_change(now);
 	own = now;
 	tell_members(us, changed);
-	if (own != 0 && cons.raft.role == RAFT_LEADER && raft_voters(&cons.raft.config) > 1)
+	if ((own != 0 || child_retire) && cons.raft.role == RAFT_LEADER && raft_voters(&cons.raft.config) > 1)
 		give_up_lead(us);
 }
