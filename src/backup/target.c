@@ -12,6 +12,9 @@
 #include "storage/clock_offset.h"
 
 #define WINDOWS_TOLD 3 /* the newest ones; a message has no room for more */
+/* The bases of a shard's versions (shard/ownership.h) are known only when its tables and log have been restored. */
+#define NO_VERSION                                                                                           \
+	"--lsn takes a log position, and a shard that has received keys gives higher versions: use --time there"
 
 /* Why a wish cannot be granted. */
 typedef enum Obstacle { OBSTACLE_NONE, OBSTACLE_MISSING, OBSTACLE_PASSING } Obstacle;
@@ -437,8 +440,8 @@ refuse_missing(const Search *s)
 	if (st == ST_OK && advice.len == 0)
 		st = sets_advice(s->sets, &advice);
 	if (st == ST_OK && advice.len > 0)
-		st = status_fail(ST_USAGE, "%s cannot be restored. What can: %.*s", what, (int) advice.len,
-						 advice.data);
+		st = status_fail(ST_USAGE, "%s cannot be restored. What can: %.*s%s", what, (int) advice.len,
+						 advice.data, s->wish.lsn != 0 && s->sets->sharded ? ". " NO_VERSION : "");
 	else if (st == ST_OK && sets_folders(s->sets, &n)->backups.len == 0)
 		st = status_fail(ST_NOT_FOUND, "\"%s\" has no backup yet", s->repo->root);
 	else if (st == ST_OK)
@@ -531,6 +534,8 @@ find(Search *s, Target *t)
 		return s->obstacle == OBSTACLE_MISSING ? refuse_missing(s) : refuse_passing(s, t);
 	if (!s->wish.apart && !s->wish.anyway)
 		note_shards(s, t);
+	if (s->wish.lsn != 0 && t->backup.shard != 0)
+		snprintf(t->note, sizeof t->note, "warning: " NO_VERSION "\n");
 	return ST_OK;
 }
 
