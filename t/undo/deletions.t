@@ -117,7 +117,7 @@ is($node->stop, 0, 'stops');
 
 SKIP: {
 	my ($bin, $why) = release_programs('895a344e');
-	skip $why, 4 if !$bin;
+	skip $why, 5 if !$bin;
 	{
 		local $ENV{KVD_BIN} = $bin;
 		$node = Kvd::Test->new('held')->init;
@@ -133,8 +133,9 @@ SKIP: {
 			'the last release does not let the user in');
 		like($node->kvctl(qw(user list))->{out}, qr/^app\t.*no longer/m, '... lists it');
 		is($node->kvctl(qw(user grant app x=rw))->{code}, 0, '... and changes it');
-		$node->stop;
 	}
+	like($node->kvctl('slow')->{err}, qr/older than kvctl: upgrade it/, 'kvctl slow says that this release is too old');
+	$node->stop;
 	$node->start(@held);
 	like(redis(['FLUSHALL']), qr/no-flush/, 'afterwards it logs in, and is still restricted');
 	$node->stop;
