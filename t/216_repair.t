@@ -173,7 +173,7 @@ for my $kind ('forged', 'damaged') {
 	my ($other) = grep { $_ != $bad && $_ != $leader } $cluster->nodes;
 	isnt($cluster->kvctl('cluster', 'repair', $other->name)->{code}, 0, 'a node that does not differ is not repaired');
 	is($cluster->by_leader(sub { $_[0]->put("before-$kind", 'x') })->{status}, 'OK', 'a write before the repair');
-	cluster_says(!!1, qr/\w/, 'begins', 'repair', $name);
+	cluster_says(!!1, qr/Then run kvctl cluster check/, 'begins', 'repair', $name);
 	$repaired++;
 	$cluster->wait_for(sub { my @n = $bad->log =~ /installed the tables/g; @n >= $repaired }, 60,
 		'tables to be installed');

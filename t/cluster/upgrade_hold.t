@@ -110,6 +110,13 @@ subtest 'a single server' => sub {
 	is(Kvd::Redis->new($on->start->port)->call(qw(HGET h f)), 'v', '... with the hash');
 	$on->stop;
 
+	my ($newer) = $node->kvctl('backup', $repo)->{out} =~ /\A(\S+)/;
+	my @again = ("$old/kvd", '-D', test_dir() . '/back_again', '--restore', $repo, '--time',
+		strftime('%Y-%m-%dT%H:%M:%SZ', gmtime $second));
+	like(run_command(@again)->{err}, qr/backups\/\Q$newer\E.*use a newer/, 'a newer backup stops the older release');
+	rename "$repo/backups/$newer", test_dir() . '/newer' or die "cannot move the backup: $!\n";
+	is(run_command(@again)->{code}, 0, '... until it is moved out of the folder');
+
 	$node->stop;
 	like(with($old, sub { $node->start(fails => 1) })->{out}, qr/use a newer kvd/, 'now there is no way back');
 };

@@ -12,6 +12,7 @@
 #include "consensus_internal.h"
 
 #define TEXT_MAX 400
+#define AFTER_REPAIR ". Then run kvctl cluster check, because only a new comparison ends an alarm"
 #define GIVE_UP_US UINT64_C(60000000) /* the client has left long ago */
 #define PATIENCE_US UINT64_C(5000000) /* for the end of another change */
 
@@ -288,14 +289,16 @@ start_upgrade(void)
 		snprintf(done, sizeof done, "the feature level is %u already, the newest that the leader knows", was);
 		finish(ST_OK, done);
 	} else {
-		snprintf(would, sizeof would,
-				 "would raise the feature level from %u to %u. The older release could then neither open the data "
-				 "nor make backups",
-				 was, (unsigned) m.level);
-		snprintf(done, sizeof done,
-				 "raised the feature level from %u to %u. Backups and archives need the new kvctl from now on, "
-				 "also in cron jobs and services",
-				 was, (unsigned) m.level);
+		snprintf(
+			would, sizeof would,
+			"would raise the feature level from %u to %u. The older release could then neither open the data "
+			"nor make backups",
+			was, (unsigned) m.level);
+		snprintf(
+			done, sizeof done,
+			"raised the feature level from %u to %u. Backups and archives need the new kvctl from now on, "
+			"also in cron jobs and services",
+			was, (unsigned) m.level);
 		change(&m, "raising the feature level", would, done);
 	}
 }
@@ -368,8 +371,9 @@ repair(void)
 	Status st = compare_repair(now.request.name, now.request.dry_run);
 
 	snprintf(text, sizeof text,
-			 now.request.dry_run ? "would tell %s to install the leader's tables"
-								 : "told %s to install the leader's tables; it restarts when it has them",
+			 now.request.dry_run
+				 ? "would tell %s to install the leader's tables"
+				 : "told %s to install the leader's tables; it restarts when it has them" AFTER_REPAIR,
 			 now.request.name);
 	if (st == ST_OK)
 		finish(ST_OK, text);
@@ -443,8 +447,9 @@ repair_under(const Member *leader)
 		return;
 	}
 	compare_begin_repair();
-	snprintf(text, sizeof text, "%s leads now. %s installs its tables, and restarts when it has them",
-			 leader->name, now.request.name);
+	snprintf(text, sizeof text,
+			 "%s leads now. %s installs its tables, and restarts when it has them" AFTER_REPAIR, leader->name,
+			 now.request.name);
 	finish(ST_OK, text);
 }
 
