@@ -133,13 +133,15 @@ subtest 'a damaged block' => sub {
 	my $compactor = Kvd::Shards::hold($bad, 'compactor'); # so the table stays
 	my ($table) = reverse sort glob $bad->dir . '/tables/*.kvt';
 	open my $file, '+<:raw', $table or die "$table: $!\n";
-	sysseek $file, 10, 0;
-	sysread $file, my $byte, 1;
-	sysseek $file, 10, 0;
-	syswrite $file, chr(ord($byte) ^ 1);
+	for my $at (10, int((-s $file) / 2)) { # a worker may have read the first block into the cache by now
+		sysseek $file, $at, 0;
+		sysread $file, my $byte, 1;
+		sysseek $file, $at, 0;
+		syswrite $file, chr(ord($byte) ^ 1);
+	}
 	close $file;
 
-	like($bad->client->get('a0')->{text}, qr/damaged block.*kvctl cluster repair/, 'a read meets the damage');
+	like($bad->kvctl(qw(count a))->{err}, qr/damaged block.*kvctl cluster repair/, 'a read meets the damage');
 	my $leader = $cluster->wait_leader(not => [$bad]);
 	is(Kvd::Redis->new($bad->port)->call(qw(GET a0)), 'v', 'another node leads, and has the key');
 	is(page($bad, '/metrics')->{code}, 200, '/metrics answers');
