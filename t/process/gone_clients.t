@@ -90,6 +90,13 @@ my $reader = Kvd::Redis->new($node->port);
 $reader->send_bytes($slow x 20 . $last);
 is(last_words($reader->socket), ":0\r\n" x 20 . "+OK\r\n", 'a client that has only stopped sending gets all answers');
 
+$redis->call('SET', 'hashed', 'x' x 3_000_000);
+my $hasher = Kvd::Redis->new($node->port);
+$hasher->call('MULTI');
+$hasher->ask(([qw(DIGEST hashed)]) x 1000) for 1 .. 100;
+$hasher->send_bytes(Kvd::Redis::encoded('EXEC'));
+like(last_words($hasher->socket), $ended, 'an EXEC ends with its client, also if its commands only read one string');
+
 say_why('patterns of subscribers');
 my $listener = Kvd::Redis->new($node->port);
 $listener->call('PSUBSCRIBE', '*' . 'c' x 1000 . $_) for 1 .. 2000;

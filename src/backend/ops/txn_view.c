@@ -606,6 +606,8 @@ txn_do(Txn *t, const Op *op, WriteOutcome *out)
 	if (k == NULL || (st != ST_OK && st != ST_NOT_FOUND))
 		return out->status = st;
 	out->status = op_effect(op, st == ST_OK ? &before : NULL, &(OpContext){ .now_ms = txn_now(t) }, &effect);
+	if (op->kind == OP_INCR && st == ST_OK)
+		work_add(before.value.len);
 	if (out->status == ST_WRONG_TYPE && st == ST_OK)
 		out->status = head_refuse(before.value);
 	else if (out->status != ST_OK)

@@ -497,8 +497,9 @@ compare_watched(Txn *t, struct RespMulti *m)
 
 /* One slow command after the other must not hold the read's memtables and files, nor run without end. */
 static Status
-between_commands(RespClient *k, const Queued *done, uint64_t until_ns)
+between_commands(Txn *t, RespClient *k, const Queued *done, uint64_t until_ns)
 {
+	KV_TRY(txn_failure(t)); /* the command may have taken it for an error of its own */
 	if (clock_mono_ns() < until_ns)
 		return work_go_on(&k->client, (done->command->flags & RESP_FAST) == 0 ? WORK_STEP : 0);
 	return status_fail(ST_BATCH_TOO_LARGE,
@@ -536,7 +537,7 @@ run_queue(Txn *t, void *arg)
 			st = status_fail(ST_BATCH_TOO_LARGE, "the answers of a transaction take more than %zu bytes",
 							 TXN_ANSWERS_MAX);
 		if (st == ST_OK && i + 1 < n)
-			st = between_commands(k, &q[i], until_ns);
+			st = between_commands(t, k, &q[i], until_ns);
 	}
 	return st;
 }
