@@ -97,6 +97,11 @@ $hasher->ask(([qw(DIGEST hashed)]) x 1000) for 1 .. 100;
 $hasher->send_bytes(Kvd::Redis::encoded('EXEC'));
 like(last_words($hasher->socket), $ended, 'an EXEC ends with its client, also if its commands only read one string');
 
+my $own = $redis->call(qw(CLIENT ID));
+like($redis->call(qw(CLIENT LIST ID), (map { 2e9 - $_ } 1 .. 100_000), $own, -1, $own), qr/\Aid=$own .*\n\z/,
+	'CLIENT LIST finds a connection among many numbers');
+is($redis->call(qw(CLIENT LIST ID), $own, 'x'), 'ERR Invalid client ID', '... and refuses a word');
+
 say_why('patterns of subscribers');
 my $listener = Kvd::Redis->new($node->port);
 $listener->call('PSUBSCRIBE', '*' . 'c' x 1000 . $_) for 1 .. 2000;

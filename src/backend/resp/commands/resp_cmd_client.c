@@ -2,6 +2,7 @@
  * resp_cmd_client.c - CLIENT: the connection as others see it.
  */
 #include <stdio.h>
+#include <stdlib.h>
 
 #include "backend/audit.h"
 #include "common/integer.h"
@@ -192,23 +193,40 @@ is_of_type(const RespCard *c, Slice type)
 	return resp_is_word(type, resp_card_subscribes(c) ? "pubsub" : "normal");
 }
 
-/* Is it one of the numbers behind CLIENT LIST ID? */
-static bool
-listed(const ConnectionView *v, const RespRequest *r)
-{
-	int64_t id;
-
-	for (int i = 4; i <= r->n; i++)
-		if (integer_parse(r->arg[i - 1], &id) && (uint64_t) id == v->is.id)
-			return true;
-	return false;
-}
-
 typedef struct Listing {
 	const RespRequest *request;
 	bool by_id, by_type;
+	Buf ids; /* uint64_t[], ascending: the numbers behind CLIENT LIST ID */
 	Buf lines;
 } Listing;
+
+static int
+by_number(const void *a, const void *b)
+{
+	uint64_t x = *(const uint64_t *) a, y = *(const uint64_t *) b;
+
+	return (x > y) - (x < y);
+}
+
+static Status
+take_ids(const RespRequest *r, Buf *ids)
+{
+	int64_t id;
+
+	for (int i = 3; i < r->n; i++) {
+		if (!integer_parse(r->arg[i], &id))
+			return status_fail(ST_BAD_REQUEST, "Invalid client ID");
+		KV_TRY(buf_append(ids, &id, sizeof id));
+	}
+	qsort(ids->data, ids->len / sizeof id, sizeof id, by_number);
+	return ST_OK;
+}
+
+static bool
+is_listed(const Buf *ids, uint64_t id)
+{
+	return bsearch(&id, ids->data, ids->len / sizeof id, sizeof id, by_number) != NULL;
+}
 
 static Status
 list_one(void *arg, const ConnectionView *v)
@@ -216,7 +234,7 @@ list_one(void *arg, const ConnectionView *v)
 	Listing *l = arg;
 	RespCard c = card_of(v);
 
-	if ((l->by_id && !listed(v, l->request)) || (l->by_type && !is_of_type(&c, l->request->arg[3])))
+	if ((l->by_id && !is_listed(&l->ids, v->is.id)) || (l->by_type && !is_of_type(&c, l->request->arg[3])))
 		return ST_OK;
 	return put_line(v, &c, NULL, NULL, &l->lines);
 }
@@ -227,18 +245,19 @@ cmd_client_list(RespClient *k, const RespRequest *r)
 	Listing l = { .request = r,
 				  .by_id = r->n > 3 && resp_is_word(r->arg[2], "id"),
 				  .by_type = r->n == 4 && resp_is_word(r->arg[2], "type") };
-	int64_t id;
+	Status st;
 
 	if (r->n > 2 && !l.by_id && !l.by_type)
 		return resp_error(k, "ERR syntax error");
 	if (l.by_type && !is_a_type(r->arg[3]))
 		return resp_error(k, "ERR Unknown client type '%.*s'", RESP_SHOWN(r->arg[3]));
-	for (int i = 3; l.by_id && i < r->n; i++)
-		if (!integer_parse(r->arg[i], &id))
-			return resp_error(k, "ERR Invalid client ID");
+	st = l.by_id ? take_ids(r, &l.ids) : ST_OK;
 	resp_roster_enter(k);
 	op_end_read(&k->client);
-	return answer_lines(k, op_connections(r->command->name, list_one, &l), &l.lines);
+	if (st == ST_OK)
+		st = op_connections(r->command->name, list_one, &l);
+	buf_free(&l.ids);
+	return answer_lines(k, st, &l.lines);
 }
 
 /* ---- CLIENT KILL ---------------------------------------------------------- */
