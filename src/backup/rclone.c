@@ -26,6 +26,7 @@ static struct {
 	char dir[FS_PATH_MAX]; /* our folder there; "": not made yet */
 	int lock;
 	Keeper keeper;
+	bool has_bucket; /* a listing has found the remote's folder or its bucket */
 	Status failure;
 	char why[STATUS_DETAIL_MAX];
 } state;
@@ -156,6 +157,8 @@ launch(Program *p, const char *const *words, Slice input)
 
 	while (argv[n] != NULL)
 		n++;
+	if (state.has_bucket) /* else rclone tries to create it before an upload, which few keys of S3 may do */
+		argv[n++] = "--s3-no-check-bucket";
 	while (*words != NULL && n + 1 < WORDS_MAX)
 		argv[n++] = *words++;
 	KV_TRY(rclone_anchor());
@@ -185,6 +188,7 @@ rclone_wait(Rclone *r, Buf *out)
 
 	if (st == ST_OK && code != 0 && !(code == EXIT_NO_FOLDER && r->may_lack))
 		st = complain(r, code, &log);
+	state.has_bucket |= st == ST_OK && code == 0 && strcmp(r->verb, "list") == 0;
 	buf_free(&unused);
 	buf_free(&log);
 	return keep_failure(st);

@@ -24,7 +24,8 @@ $ENV{ 'KVD_' . uc } = $Kvd::Test::SMALL{$_}
 $Kvd::Test::KVCTL_OPTIONS = '?timeout=50s';
 my $dir = test_dir();
 Kvd::ObjectStore::isolate($dir);
-my $s3 = Kvd::ObjectStore::program('weed') && Kvd::ObjectStore->start($dir, reader => [qw(Read List)]);
+my $s3 = Kvd::ObjectStore::program('weed') && Kvd::ObjectStore->start($dir, reader => [qw(Read List)],
+	writer => [qw(Read Write List)]);
 my $node = Kvd::Test->new('main')->init->start;
 my $proxy = $s3 && Kvd::Proxy->start(s3 => '127.0.0.1:' . $s3->port);
 make_path($ENV{TMPDIR} = "$dir/tmp");
@@ -87,7 +88,7 @@ write_keys('k-in-log', 10);
 if ($s3) {
 	$s3->remote('store');
 	$s3->remote('far', port => $proxy->port('s3'));
-	$s3->remote('reader', user => 'reader');
+	$s3->remote($_, user => $_) for qw(reader writer);
 	$s3->wait_ready('store:bucket');
 } else {
 	Kvd::ObjectStore::add_remote('store', type => 'alias', remote => "$dir/store");
@@ -199,7 +200,7 @@ kvctl('backup', $remote);
 is(restored($remote), contents(), 'it lapses, and the next backup replaces the cut object');
 
 SKIP: {
-	skip 'SeaweedFS is not installed: src/tools/test_deps s3', 16 if !$s3;
+	skip 'SeaweedFS is not installed: src/tools/test_deps s3', 17 if !$s3;
 	local @ENV{qw(RCLONE_RETRIES RCLONE_LOW_LEVEL_RETRIES)} = (1, 1);
 	my $far = 'rclone:far:bucket/far';
 
@@ -210,6 +211,12 @@ SKIP: {
 		poll_until(sub { () = glob "$dir/tmp/kvd-*/out-*/*.kv?" }, 120, sub { 'an upload: ' . slurp('err') });
 		return $pid;
 	};
+
+	{
+		local $ENV{RCLONE_S3_NO_CHECK_BUCKET} = 'false';    # rclone's default
+		$r = $node->kvctl(qw(archive rclone:writer:bucket/least --once));
+		is($r->{code}, 0, 'the keys need no permission to create a bucket') or diag $r->{err};
+	}
 
 	say_why('refused uploads and lost connections');
 	$r = $node->kvctl(qw(backup rclone:reader:bucket/refused));
