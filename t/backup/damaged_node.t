@@ -1,6 +1,6 @@
 #!/usr/bin/perl
 #
-# damaged_node.t - a backup of a cluster succeeds although a follower has a damaged table.
+# damaged_node.t - backups and archives of a cluster succeed although a follower has a damaged file.
 #
 # Why so: the other follower is stopped, so the damaged one is the only follower that kvctl could choose.
 #
@@ -46,4 +46,30 @@ $cluster->wait_for(sub {
 $r = $leader->kvctl('backup', test_dir() . '/known');
 is("$r->{code} $r->{err}", '0 ', 'a follower that is known to be damaged is not chosen');
 kill 'CONT', $compactor;
+$cluster->stop_node($_) for $cluster->running;
+
+say_why('both followers have damage in old log, which they read from the file after a restart');
+$cluster = Kvd::Cluster->new(letter => 'm', nodes => 3, proxy => 0, steady => 1, election => 2000)->start;
+$leader = $cluster->wait_leader;
+my ($archive, $marker) = (test_dir() . '/archive', 'a value to look for in the log');
+is($leader->kvctl('archive', $archive, '--once')->{code}, 0, 'an archive');
+$leader->client->put('logged', $marker);
+$leader->client->put("filler$_", 'x' x 100_000) for 1 .. 3;
+for my $follower ($cluster->followers) {
+	$cluster->wait_settled;
+	is($follower->kvctl('checkpoint')->{code}, 0, 'a start does not need that log');
+	$cluster->stop_node($follower);
+	my ($log) = grep { index(slurp($_), $marker) >= 0 } glob $follower->dir . '/wal/*.kvw';
+	open $file, '+<:raw', $log or die "$log: $!\n";
+	sysseek $file, index(slurp($log), $marker), 0;
+	syswrite $file, 'X';
+	close $file;
+	$cluster->start_node($follower);
+}
+$cluster->wait_settled;
+$cluster->wait_for(sub { 2 <= grep { $_->{state} eq 'streaming' } values %{ $cluster->members // {} } },
+	60, 'both to be in step');
+$r = $leader->kvctl('archive', $archive, '--once');
+like("$r->{code} $r->{err}", qr/\A0 .*cannot give its log, so the leader is asked.*damaged/, 'the archive goes on');
+is($leader->kvctl('backup', $archive, '--verify')->{code}, 0, '... and is whole');
 done_testing();

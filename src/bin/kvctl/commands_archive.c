@@ -28,9 +28,10 @@ typedef struct Archiving {
 	uint64_t backup_every_ms;
 	uint64_t no_backup_before_ns; /* after one has failed */
 	SourceLink link;
-	bool linked;         /* it logs in as the client does */
-	bool open, troubled; /* troubled: said once, until it is well again */
-	char name[64];       /* towards the cluster */
+	char source[SOURCE_ADDRESS_MAX]; /* the node that `client` is connected to */
+	bool linked;                     /* it logs in as the client does */
+	bool open, troubled;             /* troubled: said once, until it is well again */
+	char name[64];                   /* towards the cluster */
 	uint64_t held_ns;
 } Archiving;
 
@@ -59,6 +60,7 @@ connect_to(Archiving *g, const char *address)
 	Control self = { .format = 0 };
 	int code;
 
+	snprintf(g->source, sizeof g->source, "%s", address);
 	memcpy(self.cluster_id, g->archive.log.cluster_id, sizeof self.cluster_id);
 	if (!g->linked)
 		return (int) fetch_client_open(&g->client, address, &self);
@@ -111,6 +113,19 @@ name_archive(Archiving *g)
 	snprintf(g->name, sizeof g->name, "%s-%08x", host, sum);
 }
 
+/* A follower's copy of the log is damaged. The archive stays with the leader until that connection ends. */
+static int
+fetch_from_leader(Archiving *g, uint64_t now_ms)
+{
+	int code;
+
+	(void) !status_prefix(ST_CORRUPT, "the node %s cannot give its log, so the leader is asked", g->source);
+	ctl_warn(g->ctl, status_detail());
+	fetch_client_close(&g->client);
+	code = connect_to(g, g->state.leader);
+	return code == KV_OK ? (int) archive_fetch(&g->archive, &g->client, g->state.position, now_ms) : code;
+}
+
 static int
 fetch_all(Archiving *g, kv_client *client)
 {
@@ -126,6 +141,9 @@ fetch_all(Archiving *g, kv_client *client)
 		code = connect_to_node(g);
 	if (code == KV_OK)
 		code = (int) archive_fetch(&g->archive, &g->client, g->state.position, now_ms);
+	if (code == ST_CORRUPT && g->task->node == NULL && g->state.leader[0] != '\0' &&
+		strcmp(g->source, g->state.leader) != 0)
+		code = fetch_from_leader(g, now_ms);
 	if (code == KV_OK)
 		renew_hold(g);
 	else
