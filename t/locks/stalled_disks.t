@@ -1,9 +1,9 @@
 #!/usr/bin/perl
 #
-# stalled_disks.t - the disks of all nodes stall for longer than a TTL, and a lease that is renewed lives on (rule E6).
+# stalled_disks.t - two of three disks stall for longer than a TTL, and a lease that is renewed lives on (rule E6).
 #
-# Why so: a handover cannot succeed then, but it closes the gate. Afterwards no renewal enters the log until the stall
-# is over. So the leader must not try one by itself, and one that an operator asks for must not end the repeats.
+# Why so: no leader can commit then, and after a handover no renewal enters the log until the stall is over. So the
+# leader must not try one by itself. One that an operator asks for, and that fails, must not end the repeats.
 #
 use strict;
 use warnings;
@@ -20,6 +20,7 @@ use constant { TTL_S => 10, SYNC_MS => 20_000, RENEW => '/v1/lease/0000000000000
 
 my $cluster = Kvd::Cluster->new(nodes => 3, election => 1000, steady => 1, proxy => 0)->start;
 my $leader = $cluster->wait_leader;
+my ($stalled) = $cluster->followers;
 Kvd::Etcd::wait_for_etcd_api($leader);
 # A consensus worker does nothing else while it syncs the members of a new cluster. It has done that once it
 # has passed on a later write.
@@ -42,9 +43,10 @@ sub renew_while_stalled
 		$etcd->put($key, 'v', lease => $id{$key});
 	}
 	$cluster->wait_settled;
-	$cluster->slow_disk($_, SYNC_MS) for $cluster->nodes;
+	$cluster->slow_disk($_, SYNC_MS) for $stalled, $leader;
 	$leader->client->put('stall', 'v', ack => 'none');
 	poll_until(sub { $leader->log =~ /makes no progress/ || was_deposed() }, 60, 'the stall');
+	poll_until(sub { $leader->log =~ /no other node can lead/ || was_deposed() }, 60, 'what the leader does');
 
 	my $before = inserted();
 	my $http = Kvd::Http->new($leader->port)->send_request(POST => RENEW, body => '');
@@ -52,8 +54,8 @@ sub renew_while_stalled
 		poll_until(sub { inserted() > $before || time - $granted > TTL_S }, 60, $record);
 		$before = inserted();
 	}
-	my $late = time - $granted > TTL_S - 2 && $leader->log =~ /no other node can lead/;
-	$leader->kvctl(qw(--timeout 2s cluster transfer));
+	my $late = time - $granted > TTL_S - 2;
+	$leader->kvctl(qw(--timeout 2s cluster transfer), $stalled->name);
 	$cluster->slow_disk($_, 0) for $cluster->nodes;
 	$cluster->by_leader(sub { $_[0]->put('after', 'v') }, seconds => 120);
 	poll_until(sub { status_of('abandoned') eq 'NOT_FOUND' }, 60, 'the end of the lease that nobody renews');
@@ -68,5 +70,6 @@ SKIP: {
 	is(status_of('renewed'), 'OK', 'the lease lives on, unlike the one that nobody renews');
 	is(Kvd::Http->new($leader->port)->ask(POST => RENEW, body => '')->{code}, 200, 'and can be renewed');
 }
+unlike($leader->log, qr/makes no progress.*\n.*no longer leads/, 'the leader has not handed over because of its disk');
 is($cluster->stop_node($_, 'fast'), 0, $_->name . ' stops') for $cluster->nodes;
 done_testing;

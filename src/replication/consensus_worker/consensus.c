@@ -368,13 +368,22 @@ send_ranges(void)
 	}
 }
 
+/*
+ * Do so many other disks stall that nothing can be committed without this one? A node that is away or catching up does
+ * not count, because it may need a leader whose disk works.
+ */
 static bool
-another_disk_is_ahead(Lsn durable)
+others_stall_too(Lsn durable)
 {
-	for (int i = 0; i < cons.raft.npeers; i++)
-		if (cons.raft.peer[i].acked > durable)
-			return true;
-	return false;
+	const Raft *r = &cons.raft;
+	int voters = raft_voters(&r->config), working = voters - 1;
+
+	for (int i = 0; i < r->npeers; i++) {
+		const RaftPeer *p = &r->peer[i];
+
+		working -= raft_is_voter(&r->config, p->id) && p->up && p->mode == RAFT_STREAM && p->acked <= durable;
+	}
+	return working < voters - 1 && working <= voters / 2;
 }
 
 /* Rule G6: a leader that cannot make anything durable is none, nor one that cannot begin its term. */
@@ -394,9 +403,9 @@ watch_progress(uint64_t us)
 		return;
 	cons.progress_us = us;
 	elog(LOG_LEVEL_WARNING, "the disk of the log makes no progress: letting another node lead");
-	/* A handover to a disk that stalls, too, must fail. Until the stall ends, no lease could be renewed after it. */
-	if (!cons.term_wanted && !another_disk_is_ahead(durable))
-		elog(LOG_LEVEL_WARNING, "no other node can lead: none has more of the log on its disk");
+	/* If most disks stall, no leader can commit. After a handover, no lease could be renewed until the stall ends. */
+	if (!cons.term_wanted && others_stall_too(durable))
+		elog(LOG_LEVEL_WARNING, "no other node can lead: other disks make no progress either");
 	else if (consensus_transfer(0) != ST_OK && consensus_transfer(cons.raft.self) != ST_OK)
 		elog(LOG_LEVEL_WARNING, "no other node can lead: %s", status_detail());
 }
