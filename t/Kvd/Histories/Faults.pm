@@ -123,6 +123,19 @@ sub kill_node
 	return $self->start_node($node);
 }
 
+# The node takes no new clients, and waits for one that stays. So another node has to lead meanwhile.
+sub smart_stop
+{
+	my ($self) = @_;
+	my ($cluster, $node) = ($self->{cluster}, $self->leader);
+	my $stays = $node->client;
+	$stays->stats;
+	$node->signal('TERM');
+	$cluster->wait_leader(not => [$node]);
+	last_a_while();
+	return $self->restart_node($node);
+}
+
 sub kill_process
 {
 	my ($self) = @_;
@@ -232,6 +245,7 @@ my @FAULTS = (
 	{ name => 'the leader is cut off', run => \&cut_links },
 	{ name => 'links work in one direction', run => \&one_way_links },
 	{ name => 'the leader is killed', run => \&kill_node },
+	{ name => 'the leader waits for its clients to leave', run => \&smart_stop },
 	{ name => 'a process is killed', run => \&kill_process },
 	{ name => 'a pool backend is killed', run => \&kill_pool },
 	{ name => 'a node is paused', run => \&pause_node },
