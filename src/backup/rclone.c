@@ -146,6 +146,13 @@ rclone_anchor(void)
 					   TEMP_MAX - 1);
 }
 
+/* A file that a kill catches before its unlink goes with our folder. A keeper may outlive that folder. */
+static const char *
+place_of_streams(void)
+{
+	return state.dir[0] != '\0' && state.owner == child_self() ? state.dir : state.place;
+}
+
 static Status
 launch(Program *p, const char *const *words, Slice input)
 {
@@ -162,7 +169,7 @@ launch(Program *p, const char *const *words, Slice input)
 	while (*words != NULL && n + 1 < WORDS_MAX)
 		argv[n++] = *words++;
 	KV_TRY(rclone_anchor());
-	st = program_start(p, argv, state.start, state.place, input);
+	st = program_start(p, argv, state.start, place_of_streams(), input);
 	if (st == ST_NOT_FOUND)
 		return status_fail(st,
 						   "backups in a remote need the program rclone, which is not in PATH: install it "

@@ -181,6 +181,16 @@ SKIP: {
 		"root restores into a service's directory");
 	is_deeply([ grep { (stat)[4] != 12345 } glob 'service/{*,*/*}' ], [], '... whose user gets the linked tables, too');
 }
+SKIP: {
+	skip 'it needs /proc', 1 if $^O ne 'linux';
+	make_path('telling');
+	spew('telling/rclone', "#!/bin/sh\ncase \"\$*\" in */out-*) (readlink /proc/\$\$/fd/1 >>'$dir/streams') ;; esac\n"
+		. 'exec ' . Kvd::ObjectStore::program('rclone') . " \"\$@\"\n");
+	chmod 0755, 'telling/rclone';
+	local $ENV{PATH} = "$dir/telling:$ENV{PATH}";
+	kvctl(qw(backup rclone:disk:streams));
+	like(slurp('streams'), qr{\A(?:.*/tmp/kvd-remote-\w+/kvd-.*\n)+\z}, "rclone's output is in the folder that a kill removes");
+}
 for my $command ([ kvd_bin('kvctl'), '-p', $node->port, qw(backup rclone:disk:private) ],
 	[ kvd_bin('kvd'), qw(-D ignoring --restore rclone:disk:private) ])
 {
