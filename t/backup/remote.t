@@ -189,7 +189,8 @@ SKIP: {
 	chmod 0755, 'telling/rclone';
 	local $ENV{PATH} = "$dir/telling:$ENV{PATH}";
 	kvctl(qw(backup rclone:disk:streams));
-	like(slurp('streams'), qr{\A(?:.*/tmp/kvd-remote-\w+/kvd-.*\n)+\z}, "rclone's output is in the folder that a kill removes");
+	like(slurp('streams'), qr{\A(?:.*/tmp/kvd-remote-\w+/kvd-.*\n)+\z},
+		"rclone's output is in the folder that a kill removes");
 }
 for my $command ([ kvd_bin('kvctl'), '-p', $node->port, qw(backup rclone:disk:private) ],
 	[ kvd_bin('kvd'), qw(-D ignoring --restore rclone:disk:private) ])
