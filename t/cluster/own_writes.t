@@ -72,6 +72,27 @@ say_why('The leader answers a call before its sync.');
 read_after($leader, [ map { @{ $_->children->{walwriter} } } $follower, $other ],
 	[ 'c:here', 'new', POST => '/v1/call', body => '["SET","c:here","new"]', @json ]);
 
+say_why('The leader hands over and leads again before it has told the versions of a call.');
+$cluster->wait_settled;
+$http = Kvd::Http->new($follower->port);
+$http->ask(GET => '/v1/kv/call');
+$point = Kvd::StopPoint->new('call-written' => $follower->backend_of($http));
+kill STOP => @$replay;
+$http->send_request(POST => '/v1/call', body => '["SET","call","newest"]', @json);
+$point->wait_held;
+for my $next ($other, $leader) {
+	$cluster->wait_for(sub {
+		my $now = $cluster->wait_leader(not => [$follower]);
+		return $now == $next || $now->kvctl(qw(cluster transfer), $next->name) && 0;
+	}, 60, 'the handover to ' . $next->name);
+}
+$point->release;
+my $called = $http->answer->{body};
+$http->send_request(GET => '/v1/kv/call?freshness=local');
+IO::Select->new($http->socket)->can_read(0.2);
+kill CONT => @$replay;
+like($called . $http->answer->{body}, qr/OUTCOME_UNKNOWN|newest\z/, 'if the call is confirmed, a local read sees it');
+
 say_why('The next leader cuts off weak writes, and its log stays shorter.');
 $cluster->wait_settled;
 $client = $leader->client;

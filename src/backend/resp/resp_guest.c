@@ -116,8 +116,8 @@ check_call(int database)
 }
 
 /*
- * Redis' answers have no versions, but the host's local reads must see what the leader has written (rule A7). Only the
- * backend that has written knows the versions. If it is gone, the call fails as if its answer had been lost.
+ * Redis' answers have no versions, but the host's local reads must see what the leader has written (rule A7). If the
+ * backend that has written cannot tell the versions, the call fails as if its answer had been lost.
  */
 static Status
 learn_forwarded_writes(RespLink *link)
@@ -126,12 +126,9 @@ learn_forwarded_writes(RespLink *link)
 	OwnWrites own;
 
 	stop_point("call-written");
-	if (!route_to_leader(&guest.router, false) || !resp_ask_own_writes(&guest, &own) ||
-		link->connections != connections)
+	if (!route_to_leader(&guest.router, false) ||
+		!resp_ask_own_writes(&guest, &own, &guest.client.told_version) || link->connections != connections)
 		return status_fail(ST_OUTCOME_UNKNOWN, "the connection to the leader has ended");
-	for (uint32_t i = 0; i < own.n; i++)
-		if (own.record[i].version > guest.client.told_version)
-			guest.client.told_version = own.record[i].version;
 	return ST_OK;
 }
 

@@ -7,7 +7,6 @@
 #include "resp_answer.h"
 #include "resp_argument.h"
 #include "resp_commands.h"
-#include "resp_early.h"
 #include "resp_feed.h"
 #include "resp_roster.h"
 #include "resp_tracking.h"
@@ -256,23 +255,42 @@ cmd_trackinginfo(RespClient *k, const RespRequest *r)
 	return put_prefixes(k, &t->prefixes);
 }
 
-/* KVD WRITTEN: a follower asks which records its connection has written here, for NOLOOP or after a call. */
+/* The newest version that any client may have been told of, also by an earlier leader. */
+static Status
+newest_told(Client *c, uint64_t *version)
+{
+	KV_TRY(
+		op_begin_read(c, &(ReadOptions){ .freshness = READ_LINEARIZABLE, .timeout_ms = RESP_DEADLINE_MS }));
+	*version = shard_version(c->snapshot.at - 1);
+	op_end_read(c);
+	return ST_OK;
+}
+
+/*
+ * KVD WRITTEN: a follower asks which records its connection has written here, for NOLOOP or after a call. A handover
+ * empties that list. So a last pair without operations has a version that none of those writes exceeds.
+ */
 static Status
 cmd_kvd_written(RespClient *k, const RespRequest *r)
 {
-	OwnWrites own = { 0 };
+	OwnWrites own;
+	uint64_t newest = 0;
+	Status st;
 
 	(void) r;
-	if (k->router.from_node && k->early_term != 0)
-		(void) !resp_early_await(k); /* only what is applied is listed */
-	if (k->router.from_node)
-		own_writes_list(&own);
-	KV_TRY(resp_array(k, 2 * (size_t) own.n));
+	if (!k->router.from_node)
+		return resp_array(k, 0);
+	st = newest_told(&k->client, &newest);
+	if (st != ST_OK)
+		return resp_refuse(k, st);
+	own_writes_list(&own);
+	KV_TRY(resp_array(k, 2 * (size_t) own.n + 2));
 	for (uint32_t i = 0; i < own.n; i++) {
 		KV_TRY(resp_int(k, (int64_t) own.record[i].version));
 		KV_TRY(resp_int(k, own.record[i].ops));
 	}
-	return ST_OK;
+	KV_TRY(resp_int(k, (int64_t) newest));
+	return resp_int(k, 0);
 }
 
 const RespCommand resp_tracking_commands[] = {

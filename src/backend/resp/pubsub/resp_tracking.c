@@ -221,7 +221,7 @@ resp_tracking_request(RespClient *k, const RespRequest *r)
 /* ---- changes */
 
 bool
-resp_ask_own_writes(RespClient *k, OwnWrites *own)
+resp_ask_own_writes(RespClient *k, OwnWrites *own, uint64_t *newest)
 {
 	Slice answer;
 	int64_t n, version, ops;
@@ -230,12 +230,13 @@ resp_ask_own_writes(RespClient *k, OwnWrites *own)
 	own->n = 0;
 	if (resp_ask_leader(k, slice_str("*2\r\n$3\r\nKVD\r\n$7\r\nWRITTEN\r\n"), 1, &answer, &elected) !=
 			ST_OK ||
-		elected)
+		elected || answer.data[0] != '*' || !resp_take_number(&answer, &n))
 		return false;
-	if (answer.data[0] != '*' || !resp_take_number(&answer, &n))
-		return true;
-	while (own->n < OWN_WRITES_MAX && resp_take_number(&answer, &version) &&
-		   resp_take_number(&answer, &ops)) {
+	while (resp_take_number(&answer, &version) && resp_take_number(&answer, &ops)) {
+		if (newest != NULL && (uint64_t) version > *newest)
+			*newest = (uint64_t) version;
+		if (ops == 0 || own->n == OWN_WRITES_MAX)
+			continue;
 		own->record[own->n].version = (uint64_t) version;
 		own->record[own->n++].ops = (uint32_t) ops;
 	}
@@ -259,7 +260,7 @@ resp_tracking_prepare(RespClient *k)
 	if (t->o.noloop && !route_to_leader(&k->router, false))
 		own_writes_list(&t->own);
 	else if (t->o.noloop && t->wrote_at_leader)
-		resp_ask_own_writes(k, &t->own);
+		resp_ask_own_writes(k, &t->own, NULL);
 	t->wrote_at_leader = false;
 }
 

@@ -60,7 +60,10 @@ KV_CHECK Status resp_tracking_flush(RespClient *k);
 /* Append the invalidations that other clients have redirected to this one. */
 KV_CHECK Status resp_tracking_put_mail(RespClient *k);
 
-/* The leader's backend that has made this client's writes knows their versions. False: no answer has come. */
-bool resp_ask_own_writes(RespClient *k, OwnWrites *own);
+/*
+ * The leader's backend that has made this client's writes knows their versions. *newest, unless it is NULL, rises so
+ * that no write exceeds it. False: the leader has not told them.
+ */
+bool resp_ask_own_writes(RespClient *k, OwnWrites *own, uint64_t *newest);
 
 #endif
