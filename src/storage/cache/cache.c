@@ -50,6 +50,7 @@
 #define LIMBO_BATCHES 4     /* so no more than this ever wait */
 #define REFUSED_RECHECK 4   /* with nothing ready, pins are scanned (all slots) at every fourth insert only */
 #define HITS_FLUSH 256      /* hits a process counts for itself before it adds them to the shared count */
+#define MISSES_FLUSH 16     /* the same for misses, if it inserts no block meanwhile */
 #define NO_FRAME UINT32_MAX
 
 /* Header fields are written under the shard's lock as invariant 2 says; read by pinned readers without it. */
@@ -477,7 +478,10 @@ cache_probe_get(const CacheProbe *p, CacheUse use, Slice *out)
 	if (f == NULL || !frame_is(f, p->file, p->offset))
 		f = index_find(s, tag_of(p->hash), p->file, p->offset);
 	if (f == NULL) {
-		misses_here++;
+		if (++misses_here == MISSES_FLUSH) {
+			atomic_fetch_add_explicit(&cache->shards[0].misses, MISSES_FLUSH, memory_order_relaxed);
+			misses_here = 0;
+		}
 		return false;
 	}
 	hit(s, f, use, out);
