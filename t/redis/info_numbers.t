@@ -58,7 +58,10 @@ subtest 'too many keys to count' => sub {
 		qw(load --format json));
 	is($r->{code}, 0, 'they are loaded') or diag $r->{err};
 	my $loaded = info('memory');
-	cmp_ok($loaded->{used_memory}, '>', $before->{used_memory} + 3e6, 'used_memory grows');
+	SKIP: {
+		skip 'sanitizers need memory of their own', 1 if kvd_bin('kvd') =~ /address|thread/;
+		cmp_ok($loaded->{used_memory}, '>', $before->{used_memory} + 3e6, 'used_memory grows');
+	}
 	cmp_ok($loaded->{used_memory_rss}, '>=', $node->client->stats('memory.')->{'memory.mapped'} / 10, 'resident');
 	$node->kvctl('checkpoint');
 	my $db = database(0);
