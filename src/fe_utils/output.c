@@ -188,7 +188,8 @@ output_value(Output *o, Slice key, Slice value)
 		output_fact(o, "value", cells[1], NULL);
 		page_leave(o);
 	} else if (f == FORMAT_RAW) {
-		fwrite(value.data, 1, value.len, o->file);
+		if (value.len > 0)
+			fwrite(value.data, 1, value.len, o->file);
 		if (o->tty || o->session)
 			fputc('\n', o->file);
 	} else if (f == FORMAT_TSV) {

@@ -49,7 +49,7 @@ write_text(Dump *d)
 {
 	if (d->tty)
 		KV_TRY(terminal_escape(&d->text, d->form == FORM_JSON));
-	if (fwrite(d->text.data, 1, d->text.len, d->file) != d->text.len)
+	if (d->text.len > 0 && fwrite(d->text.data, 1, d->text.len, d->file) != d->text.len)
 		return status_fail_errno(ST_USAGE, "cannot write the file");
 	d->bytes += d->text.len;
 	buf_clear(&d->text);

@@ -15,7 +15,7 @@ write_out(Export *e, size_t at_least)
 		return ST_OK;
 	bytes = rdb_take_output(&e->writer);
 	e->bytes += bytes.len;
-	return fwrite(bytes.data, 1, bytes.len, e->out.file) == bytes.len
+	return bytes.len == 0 || fwrite(bytes.data, 1, bytes.len, e->out.file) == bytes.len
 			   ? ST_OK
 			   : status_fail_errno(ST_USAGE, "cannot write the file");
 }
