@@ -34,6 +34,7 @@
 #define GRACE_MS 1000  /* the leader's own answer to a deadline that has passed is waited for */
 #define STOP_MS 1000   /* what is under way may end when the server stops */
 #define FULL_MS 1000   /* a free connection is waited for so long */
+#define GIVEN_UP 1     /* as a deadline: it has long passed */
 #define RECEIVE_BYTES 65536
 #define ADDRESSES_MAX 8 /* of one name */
 #define WRITABLE_LOOK_NS UINT64_C(1000000)
@@ -150,7 +151,13 @@ void
 relay_note_unsupported(Relay *r)
 {
 	r->unsupported = true;
-	r->deadline_ns = 1;
+	r->deadline_ns = GIVEN_UP;
+}
+
+bool
+relay_has_given_up(const Relay *r)
+{
+	return r->deadline_ns == GIVEN_UP;
 }
 
 Status
@@ -457,7 +464,7 @@ is_abandoned(Relay *r, int item, uint64_t since_ns)
 	if (!work_client_has_gone(since_ns, clock_mono_ns()) ||
 		!(relay_items(r, &n)[item].slow || work_connection_has_ended()))
 		return false;
-	r->deadline_ns = 1;
+	r->deadline_ns = GIVEN_UP;
 	return true;
 }
 

@@ -60,9 +60,7 @@ link_add(RouteLink *l, const RouteRequest *q)
 bool
 link_left_it_here(const RouteLink *l, const RelayItem *i)
 {
-	bool given_up = l->relay.deadline_ns == 1;
-
-	return i->state == RELAY_TODO && !given_up && l->place == ROUTE_LEADER &&
+	return i->state == RELAY_TODO && !relay_has_given_up(&l->relay) && l->place == ROUTE_LEADER &&
 		   wal_generation_open(wal_generation());
 }
 

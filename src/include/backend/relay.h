@@ -198,6 +198,8 @@ bool relay_speak(Relay *r, const RelayKind *kind, bool fresh, bool asked, uint64
 void relay_note_full(Relay *r);
 /* The other node takes no forwarded requests of this protocol, so they are not tried again. */
 void relay_note_unsupported(Relay *r);
+/* Nothing more is tried, because of that or because the client has gone. */
+bool relay_has_given_up(const Relay *r);
 /* Send all of it. */
 bool relay_say(Relay *r, Slice s, uint64_t deadline_ns);
 /* Wait until more has come, and take it in. */
