@@ -402,11 +402,14 @@ watch_progress(uint64_t us)
 	if (us - cons.progress_us < limit || cons.raft.transferring || raft_voters(&cons.raft.config) == 1)
 		return;
 	cons.progress_us = us;
-	elog(LOG_LEVEL_WARNING, "the disk of the log makes no progress: letting another node lead");
 	/* If most disks stall, no leader can commit. After a handover, no lease could be renewed until the stall ends. */
-	if (!cons.term_wanted && others_stall_too(durable))
-		elog(LOG_LEVEL_WARNING, "no other node can lead: other disks make no progress either");
-	else if (consensus_transfer(0) != ST_OK && consensus_transfer(cons.raft.self) != ST_OK)
+	if (!cons.term_wanted && others_stall_too(durable)) {
+		elog(LOG_LEVEL_WARNING,
+			 "the disk of the log makes no progress, and no other node can lead: other disks stall, too");
+		return;
+	}
+	elog(LOG_LEVEL_WARNING, "the disk of the log makes no progress: letting another node lead");
+	if (consensus_transfer(0) != ST_OK && consensus_transfer(cons.raft.self) != ST_OK)
 		elog(LOG_LEVEL_WARNING, "no other node can lead: %s", status_detail());
 }
 
