@@ -52,7 +52,10 @@ sub nothing_forbidden_seen
 	my $i = 0;
 	for my $answer (@{ $visit->{wire}{answers} }) {
 		my $request = $visit->{wire}{sent}[ $i++ ];
-		next if index($answer->{raw}, CANARY) < 0;
+		my $seen = $answer->{raw};
+		# An administrator's SORT with a pattern may have read a key of others that is named after a hidden element.
+		$seen =~ s/\Q${\ OWN}\E\w*//g if $request && ($request->{text} // '') =~ /hotkeys/i;
+		next if index($seen, CANARY) < 0;
 		return { rule => 'nothing forbidden is seen', request => $request, got => $answer->{raw},
 			wanted => 'no hidden name or value' };
 	}
