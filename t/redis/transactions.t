@@ -15,6 +15,7 @@ use POSIX ();
 use Kvd::Test;
 use Kvd::Redis;
 
+my $delay = $ENV{KVD_TEST_SYNC_DELAY} = test_dir() . '/sync_delay';
 my $node = Kvd::Test->new('main')->init(answering_as('redis7'))->start;
 my $c = Kvd::Redis->new($node->port);
 my $other = Kvd::Redis->new($node->port);
@@ -170,6 +171,17 @@ my @refused = grep {/\A-/} map { one($c, qw(APPEND busy y)) } 1 .. 60;
 is("@refused", '', 'a key that is written all the time');
 kill 'KILL', @pids;
 waitpid $_, 0 for @pids;
+
+say_why('a transaction that reads a range waits for a write into it whose sync is slow, whatever it writes itself');
+for my $write ([qw(SET counted 1)], ['FLUSHDB'], ['FLUSHALL'], [qw(PUBLISH channel counted)]) {
+	my $before = $node->client->stats->{'log.inserted'};
+	spew($delay, "300\n");
+	$other->send_bytes(Kvd::Redis::encoded(qw(SET slow x)));
+	poll_until(sub { $node->client->stats->{'log.inserted'} > $before }, 60, 'the write');
+	like(($c->ask(['MULTI'], ['DBSIZE'], $write, ['EXEC']))[-1], qr/\A\*2\r\n:[1-9]/, "DBSIZE and $write->[0]");
+	unlink $delay or die "unlink: $!\n";
+	$other->answer;
+}
 
 say_why('scripts by which libraries hold locks, known by their digest: all locks or none');
 one($other, 'FLUSHALL');

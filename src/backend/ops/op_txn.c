@@ -515,7 +515,9 @@ static Status
 write_with_ranges(Txn *t, Run *r, bool *again)
 {
 	KV_TRY(write_with_conditions(t, r, again));
-	return *again && r->wanted != TURN_NONE ? want_all_turns(t, r) : ST_OK;
+	if (*again && (r->wanted != TURN_NONE || t->walked.conflict != CONFLICT_NONE))
+		return want_all_turns(t, r);
+	return ST_OK;
 }
 
 /* Make writers of all that it has read wait. CONDITION_FAILED: one of them has come before that. */
