@@ -661,6 +661,7 @@ END {
 			} else {
 				spew("$base/failed", "exit code $code\n");
 				Test::More::diag("directories and logs are kept in $base");
+				Test::More::diag("repeat with KVD_SEED=$seed") if defined $seed;
 			}
 		}
 		$? = $code;
