@@ -220,6 +220,8 @@ MODEL_SEEDS ?= 2000
 MODEL_CUTS ?= 1000
 SOAK_CUTS ?= 100000
 SOAK_SECONDS ?= 3600
+SOAK_PERCENT ?= 100
+soak_share = $$((($(1) * $(SOAK_PERCENT) + 99) / 100))
 kvmodel = $(BUILD)/test/kvmodel
 MODEL_PARTS = model power install io malloc damage mistakes
 ARGS_model = --seeds $(MODEL_SEEDS)
@@ -235,14 +237,14 @@ soak: $(sim)/kvsim $(sim)/kvmoves $(kvmodel)
 	@$(MAKE) --no-print-directory unit-soak
 	@$(kvmodel) model --first $(SOAK_FIRST) --seconds $(SOAK_SECONDS)
 	@$(kvmodel) power --first $(SOAK_FIRST) --cuts $(SOAK_CUTS)
-	@$(kvmodel) install --first $(SOAK_FIRST) --seeds 20000
-	@$(kvmodel) io --first $(SOAK_FIRST) --seeds 100
-	@$(kvmodel) malloc --first $(SOAK_FIRST) --seeds 100
-	@$(kvmodel) damage --first $(SOAK_FIRST) --seeds 20
+	@$(kvmodel) install --first $(SOAK_FIRST) --seeds $(call soak_share,20000)
+	@$(kvmodel) io --first $(SOAK_FIRST) --seeds $(call soak_share,100)
+	@$(kvmodel) malloc --first $(SOAK_FIRST) --seeds $(call soak_share,100)
+	@$(kvmodel) damage --first $(SOAK_FIRST) --seeds $(call soak_share,20)
 	@$(MAKE) --no-print-directory fuzz-soak
-	@$(MAKE) --no-print-directory tsan THREADS_OPS=20000 THREADS_SEEDS=100
+	@$(MAKE) --no-print-directory tsan THREADS_OPS=20000 THREADS_SEEDS=$(call soak_share,100)
 	@$(sim)/kvsim --first $(SOAK_FIRST) --seeds $(SOAK_SEEDS) --steps $(SOAK_STEPS)
-	@$(sim)/kvmoves --first $(SOAK_FIRST) --seeds 5000000
+	@$(sim)/kvmoves --first $(SOAK_FIRST) --seeds $(call soak_share,5000000)
 	@KVD_SOAK=1 $(MAKE) --no-print-directory tap TESTS="t/shards/links.t t/shards/move_faults.t t/backup/backup.t t/backup/archive.t t/backup/restore_some.t"
 	@KVD_SOAK=1 KVD_BIN=$(abspath $(bin)) KVD_BUILD=$(abspath $(BUILD)) $(PROVE) -It t/backup/stories.t
 	@KVD_SOAK=1 $(MAKE) --no-print-directory tap TESTS="t/crossing/crossing.t t/collections/random.t"
