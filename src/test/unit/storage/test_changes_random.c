@@ -228,7 +228,9 @@ take_key(Follower *f, const Event *e)
 	/* A put whose deadline has passed already expires in its own change. */
 	CHECK(e->entry.version > now->version ||
 		  (e->kind == EVENT_EXPIRE && e->revision == f->revision && e->entry.version == now->version));
-	CHECK(e->reason == REASON_DELETED || e->previous == NULL || entry_lease(e->previous) == LEASE);
+	/* A RELEASE sees the key as it was before its group, which may have written the key since. */
+	CHECK(e->reason == REASON_DELETED || e->previous == NULL || entry_lease(e->previous) == LEASE ||
+		  e->previous->version >= e->revision);
 	*now = e->kind == EVENT_PUT ? state_of(f, &e->entry) : (KeyState){ 0 };
 }
 
