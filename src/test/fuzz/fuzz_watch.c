@@ -24,7 +24,8 @@ add_and_remove(const WatchRequest *q)
 	Feed *f;
 
 	o.npieces = q->options.npieces;
-	if (changes_open(&o, &f) != ST_OK)
+	/* A feed without pieces announces its position in the store's shared memory, and there is no store here. */
+	if (o.npieces == 0 || changes_open(&o, &f) != ST_OK)
 		return;
 	while (added < q->ranges.len / sizeof *ranges &&
 		   changes_add(f, &ranges[added], touch_range, NULL) == ST_OK)
