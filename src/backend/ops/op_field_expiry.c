@@ -13,7 +13,7 @@
 
 #define TIMEOUT_MS 30000
 
-static CLIENT_STATE struct {
+static CLIENT_STATE struct Due {
 	Buf keys;          /* that the present read has met, each after its length */
 	KeyTable met;      /* the same keys. A script or SORT may open one hash any number of times */
 	uint64_t until_ms; /* their fields are due up to here */
@@ -35,6 +35,17 @@ forget_keys(void)
 {
 	buf_free(&due.keys);
 	key_table_free(&due.met);
+}
+
+void
+field_expiry_set_aside(void (*other)(void *arg), void *arg)
+{
+	struct Due mine = due;
+
+	due = (struct Due){ 0 };
+	other(arg);
+	forget_keys();
+	due = mine;
 }
 
 Status

@@ -11,6 +11,7 @@
 #include "common/process_local.h"
 #include "ipc/childsig.h"
 #include "ipc/procslot.h"
+#include "ops_internal.h"
 #include "port/clock.h"
 #include "port/net_state.h"
 #include "txn_view.h"
@@ -98,7 +99,7 @@ work_set_aside(void (*other)(void *arg), void *arg)
 
 	memcpy(why, status_detail(), strlen(status_detail()) + 1);
 	work = (struct Work){ 0 };
-	other(arg);
+	field_expiry_set_aside(other, arg);
 	work = mine;
 	if (strcmp(why, status_detail()) != 0)
 		(void) status_fail(ST_OK, "%s", why);

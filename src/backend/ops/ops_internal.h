@@ -147,6 +147,8 @@ KV_CHECK Status field_expiry_note(Client *c, Slice key, uint64_t earliest_ms);
 /* Before it does. REQUIRES that no read is open. */
 KV_CHECK Status field_expiry_remove_noted(Client *c);
 void field_expiry_new_transaction(void);
+/* For work_set_aside(): the requests that run meanwhile note keys of their own. */
+void field_expiry_set_aside(void (*other)(void *arg), void *arg);
 
 /* The ack that a write gets. A node that forwards it needs its version, for the local reads of its client (rule A7). */
 Ack write_ack(Ack asked);
