@@ -54,6 +54,7 @@ copied($master, [qw(SET bits small)]);
 like(slurp($said), qr/key "bits": .*no longer left out/, 'a warning is withdrawn when Redis replaces the key');
 
 must($replica, [qw(REPLICAOF NO ONE)]);
+copied($replica, [qw(INCR failovers)]); # the import has connected again, which Redis refuses during a script
 
 # Only the import asks for INFO while the script runs.
 my $script = Kvd::Redis->new($port);
@@ -62,7 +63,7 @@ poll_until(sub {
 	$script->call('EVAL', 'local from = redis.call("TIME")[1] while redis.call("TIME")[1] - from < 2 do end', 0);
 	return $replica->call(qw(INFO commandstats)) =~ /cmdstat_info:.*rejected_calls=[1-9]/;
 }, 60, 'a BUSY for the import');
-copied($replica, [qw(INCR failovers)]) for 1, 2;
+copied($replica, [qw(INCR failovers)]);
 must($replica, [qw(CLIENT KILL TYPE replica)]);
 copied($replica, [qw(INCR failovers)]);
 kill 'TERM', $pid;
