@@ -198,6 +198,17 @@ merge(Sets *all, Sets *one, const ShardFolder *own)
 	return ST_OK;
 }
 
+static void
+note_unrelated(Sets *all, const Sets *one)
+{
+	size_t n;
+	const BackupSet *set = sets_list(one, &n);
+
+	for (size_t i = 0; i < n; i++)
+		if (set[i].until_ms > all->unrelated_ms)
+			all->unrelated_ms = set[i].until_ms;
+}
+
 /* related: only folders of the same shards as the first one of *all; then what cannot be read is somebody else's. */
 static Status
 add_part(Sets *all, const char *path, bool related)
@@ -216,6 +227,8 @@ add_part(Sets *all, const char *path, bool related)
 	else if (other->backups.len > 0 &&
 			 (!related || mentions(all, other->cluster_id) || mentions(&one, own->cluster_id)))
 		st = merge(all, &one, own);
+	else
+		note_unrelated(all, &one);
 	sets_free(&one);
 	return st;
 }

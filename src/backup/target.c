@@ -482,6 +482,19 @@ note_ended(const Search *s, const BackupSet *set, Target *t)
 	}
 }
 
+/* If all shards were replaced between two runs, no set links the new ones to the old ones. */
+static void
+note_successors(const Search *s, Target *t)
+{
+	size_t len = strlen(t->note);
+
+	if (s->set != NULL && s->sets->unrelated_ms > s->set->until_ms)
+		snprintf(
+			t->note + len, sizeof t->note - len,
+			"warning: folders beside this one have newer backups of other shards. If those have replaced "
+			"these shards, restore them instead\n");
+}
+
 static void
 note_shards(const Search *s, Target *t)
 {
@@ -514,6 +527,7 @@ note_shards(const Search *s, Target *t)
 			 len >= sizeof t->note - 2 * sizeof m->name ? " ..."
 			 : s->wish.time_ms > set->until_ms          ? ", and any that was added since"
 														: "");
+	note_successors(s, t);
 	note_ended(s, set, t);
 }
 

@@ -65,6 +65,8 @@ typedef struct Sets {
 	Buf sets;     /* BackupSet[], oldest first */
 	Buf folders;  /* ShardFolder[], one for each cluster */
 	bool sharded; /* a backup or a set says that these are shards */
+	/* When the newest set ends among the folders beside these that share no shard with them; 0: there is none. */
+	uint64_t unrelated_ms;
 } Sets;
 
 /* Of this folder, which becomes the first one, and of the other shards whose folders are in the same parent. */

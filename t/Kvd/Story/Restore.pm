@@ -93,12 +93,17 @@ sub restore_all
 			$refusal{$name} .= $r->{err};
 			next;
 		}
-		next if $r->{out} =~ /was no shard at that moment/;
+		next if $r->{out} =~ /was no shard at that moment|newer backups of other shards/;
 		$w->fail("two folders restore the shard $name") if $node{$name};
 		$node{$name} = $r->{node};
 		$needed{$_} = 1 for map { split ' ' } "$r->{out}$r->{err}" =~ /each of these shards[^:]*:([\w ]+)/;
+		# The restore cannot know whether such a shard had been removed, but its user does.
+		$needed{$_} = 1 for grep { ($w->{removed}{$_} // time) > $wish->{from} }
+			$r->{out} =~ /the backups of shard (\w+) end earlier/g;
 	}
-	my @refused = grep { !$node{$_} } sort keys %{ %needed ? \%needed : \%refusal };
+	# Before the first set no restore names others. A shard that never had a backup must then have had no keys.
+	%needed = map { ($_ => 1) } grep { !%node || $refusal{$_} !~ /has no backup yet/ } keys %refusal if !%needed;
+	my @refused = grep { !$node{$_} } sort keys %needed;
 	return [ @node{ sort keys %node } ] if %node && !@refused;
 	my $said = join '', map { $refusal{$_} // "$_ has no folder\n" } @refused;
 	my @advice = advice($w, $said);

@@ -192,6 +192,7 @@ sub remove_shard
 		$w->finish_moves($w->{node}{$stays});
 		return 0;
 	}, 60, sub {"$name to be removed: $r->{out}$r->{err}"});
+	$w->{removed}{$name} = time;
 	delete($w->{node}{$name})->stop;
 	return;
 }
