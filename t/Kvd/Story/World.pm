@@ -92,6 +92,8 @@ sub begin
 		my $list = join ' ', map {"$_=127.0.0.1:$self->{port}{$_}"} qw(a b);
 		$self->{node}{$_} = $self->start_node($_, shards => $list, shard => $_) for qw(a b);
 		Kvd::Shards::wait_founded($self->nodes);
+		my $founded = int time; # wishes are whole seconds, and shards cannot be restored to a time before they all ran
+		poll_until(sub { time >= $founded + 1 }, 60, 'the next second');
 		$self->{sharded} = 1;
 	}
 	$self->tell('begin with ' . join ' ', $self->names);
