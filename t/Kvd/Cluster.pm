@@ -218,11 +218,22 @@ sub all_pids
 	return map {@$_} values %$kids;
 }
 
+# A postmaster that is inside fork() still gets that child. So its children are known only when it has stopped.
+sub stop_postmaster
+{
+	my ($node) = @_;
+	my $pid = $node->pid;
+	kill 'STOP', $pid;
+	Kvd::Test::poll_until(sub { (eval { Kvd::Test::slurp("/proc/$pid/stat") } // ') Z ') =~ /\) [TtZ] / }, 60,
+		'the postmaster of ' . $node->name . ' to stop');
+	return;
+}
+
 sub kill9
 {
 	my ($self, $node) = @_;
 	$node = $self->node($node);
-	kill 'STOP', $node->pid;
+	stop_postmaster($node);
 	my @kids = all_pids($node);
 	kill 'KILL', @kids, $node->pid;
 	waitpid $node->pid, 0;
@@ -238,7 +249,7 @@ sub stop
 {
 	my ($self, $node) = @_;
 	$node = $self->node($node);
-	kill 'STOP', $node->pid;
+	stop_postmaster($node);
 	$node->{stopped} = 1;
 	kill 'STOP', all_pids($node);
 	return;
