@@ -14,6 +14,7 @@
 #include "backend/slow.h"
 #include "common/config.h"
 #include "common/elog.h"
+#include "common/integer.h"
 #include "common/process_local.h"
 #include "ipc/childsig.h"
 #include "ipc/delegate.h"
@@ -36,6 +37,8 @@
 #define STALL_NS UINT64_C(1000000000)
 /* How often a client that has to log in is looked at. */
 #define STRANGER_LOOK_MS 1000
+/* A backend that has to watch its postmaster waits at most so long at a time. */
+#define POSTMASTER_LOOK_NS (500 * MS_NS)
 
 /* Requests that came while a send was blocked. They cannot join Client.in then: commands hold pointers into it. */
 static CLIENT_STATE struct {
@@ -143,10 +146,29 @@ tend_memory(Client *c)
 		(void) idle_memory_tend();
 }
 
+/*
+ * Like conn_recv(), but it returns CONN_SIGNAL now and then, so that the caller can look for the postmaster (rule P4).
+ * *until_ns is 0 at first, and keeps the end of the whole wait between the calls.
+ */
+static ssize_t
+receive_with_breaks(Client *c, uint64_t *until_ns)
+{
+	uint64_t now = clock_mono_ns();
+
+	if (*until_ns == 0)
+		*until_ns = now + MS_NS * (uint64_t) client_receive_ms();
+	if (conn_wait(&c->conn, CONN_READ, min_u64(*until_ns, now + POSTMASTER_LOOK_NS)) != 0)
+		return conn_recv(&c->conn, c->in.data + c->in.len, c->in.cap - c->in.len);
+	if (clock_mono_ns() < *until_ns)
+		return CONN_SIGNAL;
+	*until_ns = 0;
+	return CONN_AGAIN;
+}
+
 Status
 client_receive(Client *c)
 {
-	uint64_t idle_since_ns = *c->protocol->idle_timeout > 0 ? clock_mono_ns() : 0;
+	uint64_t idle_since_ns = *c->protocol->idle_timeout > 0 ? clock_mono_ns() : 0, until_ns = 0;
 
 	KV_TRY(make_room(c));
 	if (ahead.bytes.len > 0)
@@ -162,8 +184,11 @@ client_receive(Client *c)
 			return status_fail(ST_CLOSED, "the server is shutting down, and the client is idle");
 		if (c->subscribed && !subscriber_sleep(c))
 			n = CONN_AGAIN;
+		else if (child_watches_postmaster())
+			n = receive_with_breaks(c, &until_ns);
 		else
 			n = conn_recv(&c->conn, c->in.data + c->in.len, c->in.cap - c->in.len);
+		child_end_if_orphaned();
 		if (login_door.watched)
 			KV_TRY(login_in_time());
 		if (n > 0) {
@@ -190,6 +215,7 @@ client_receive_now(Client *c)
 	bool encrypted = !conn_is_plain(&c->conn);
 	ssize_t n;
 
+	child_end_if_orphaned();
 	if (c->in_at == c->in.len && c->in.cap > AHEAD_PIECE_BYTES) {
 		buf_free(&c->in);
 		c->in_at = 0;
@@ -225,6 +251,7 @@ send_some(Client *c, size_t *done)
 {
 	ssize_t n = conn_send(&c->conn, c->out.data + *done, c->out.len - *done);
 
+	child_end_if_orphaned();
 	if (n > 0)
 		*done += (size_t) n;
 	return n != CONN_BROKEN ? ST_OK : conn_failed(&c->conn, ST_CLOSED, "cannot send to the client");

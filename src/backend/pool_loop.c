@@ -232,11 +232,9 @@ turn(void)
 	bool ran, syncs;
 
 	(void) receive(token, any_ready(POOL_WRITE) || killed ? 0 : until_ns);
-	if (pool.active == 0) {
-		if (!child_postmaster_lives())
-			child_exit(EXIT_FATAL);
+	child_end_if_orphaned();
+	if (pool.active == 0)
 		kvstore_release_files();
-	}
 	(void) reload_if_asked();
 	ran = lanes_run(POOL_LOCAL);
 	ran |= lanes_run(POOL_READ);

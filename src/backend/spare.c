@@ -129,8 +129,7 @@ wait_once(PoolMove *m)
 	}
 	if (!silent)
 		return true;
-	if (!child_postmaster_lives())
-		child_exit(EXIT_FATAL);
+	child_end_if_orphaned();
 	if (first_auth_waits) /* all clients may be at followers, where they wait for the first user */
 		first_auth_found();
 	kvstore_release_files();

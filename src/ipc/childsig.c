@@ -8,10 +8,12 @@
 
 #include "ipc/procslot.h"
 #include "port/child.h"
+#include "port/clock.h"
 #include "port/log_file.h"
 #include "port/proc.h"
 
 #define EXIT_QUIT 2 /* told to go at once */
+#define DEATH_LOOK_NS UINT64_C(100000000)
 
 volatile sig_atomic_t child_stop;
 volatile sig_atomic_t child_retire;
@@ -19,6 +21,7 @@ volatile sig_atomic_t child_reload;
 static CLIENT_STATE pid_t postmaster;
 static CLIENT_STATE int stopped_by;
 static CLIENT_STATE int death_pipe = -1;
+static CLIENT_STATE uint64_t death_look_ns; /* The death pipe is not read again before this time. */
 static CLIENT_STATE int report_pipe = -1;
 
 static void
@@ -48,6 +51,7 @@ childsig_setup(int death_fd, int report_fd, int stop_signal)
 {
 	postmaster = child_parent();
 	death_pipe = death_fd;
+	death_look_ns = 0;
 	report_pipe = report_fd;
 	child_stop = 0;
 	child_retire = 0;
@@ -64,11 +68,22 @@ childsig_setup(int death_fd, int report_fd, int stop_signal)
 }
 
 bool
-child_postmaster_lives(void)
+child_watches_postmaster(void)
 {
+	return death_pipe >= 0;
+}
+
+void
+child_end_if_orphaned(void)
+{
+	uint64_t now;
 	char c;
 
-	return death_pipe < 0 || child_pipe_get(death_pipe, &c, 1) >= 0;
+	if (death_pipe < 0 || (now = clock_mono_ns()) < death_look_ns)
+		return;
+	death_look_ns = now + DEATH_LOOK_NS;
+	if (child_pipe_get(death_pipe, &c, 1) < 0)
+		child_exit(EXIT_QUIT);
 }
 
 void

@@ -17,6 +17,7 @@
 #include <string.h>
 
 #include "common/kv_assert.h"
+#include "ipc/childsig.h"
 #include "ipc/procslot.h"
 #include "port/park.h"
 
@@ -103,8 +104,10 @@ lwlock_acquire(LwLockName name, unsigned which)
 			return;
 		park_relax();
 	}
-	while (!attempt(p, 2))
+	while (!attempt(p, 2)) {
+		child_end_if_orphaned(); /* The holder may have ended for that reason. */
 		park(&locks[p].word, 2, RECHECK_US);
+	}
 }
 
 bool

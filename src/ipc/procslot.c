@@ -16,6 +16,7 @@
 #include <string.h>
 
 #include "common/kv_assert.h"
+#include "ipc/childsig.h"
 #include "ipc/stopwatch.h"
 #include "port/child.h"
 #include "port/clock.h"
@@ -343,6 +344,7 @@ sleep_on_pipe(uint32_t token, uint64_t timeout_us)
 void
 procslot_sleep(uint32_t token, uint64_t timeout_us)
 {
+	child_end_if_orphaned();
 	/* Again: what was called since prepare may have slept itself. A wake since prepare shows in the token. */
 	atomic_store(&my_slot->sleeping, 1);
 	atomic_thread_fence(memory_order_seq_cst);

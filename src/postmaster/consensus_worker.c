@@ -7,12 +7,9 @@
 #include "common/elog.h"
 #include "ipc/childsig.h"
 #include "port/child.h"
-#include "port/clock.h"
 #include "port/proc.h"
 #include "postmaster_internal.h"
 #include "replication/consensus.h"
-
-#define LIFE_CHECK_NS UINT64_C(500000000) /* rule P4: where the system does not kill us with the postmaster */
 
 static void
 on_retire(int signo)
@@ -24,7 +21,6 @@ on_retire(int signo)
 void
 consensus_main(void)
 {
-	uint64_t looked_ns = 0;
 	Control control;
 	Status st = control_read(&control);
 
@@ -35,15 +31,9 @@ consensus_main(void)
 	proc_signal(RETIRE_CONSENSUS_SIGNAL, on_retire);
 	child_report(REPORT_READY);
 	while (!child_stop) {
-		uint64_t now = clock_mono_ns();
-
 		if (child_reload)
 			worker_reload();
-		if (now - looked_ns > LIFE_CHECK_NS) {
-			looked_ns = now;
-			if (!child_postmaster_lives())
-				child_exit(EXIT_FATAL);
-		}
+		child_end_if_orphaned();
 		consensus_turn();
 	}
 	consensus_stop();

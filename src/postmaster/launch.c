@@ -68,18 +68,20 @@ static _Noreturn void
 run_child(ProcKind kind, int slot, int client_fd, void (*in_child)(void), pid_t parent)
 {
 	const ChildKind *k = &kinds[kind];
+	bool dies_with_parent;
 
 	close_quietly(&launch_pipes.death[1]);
 	close_quietly(&launch_pipes.report[0]);
 	if (!k->reports)
 		close_quietly(&launch_pipes.report[1]);
-	if (!proc_die_with_parent(parent) && child_parent() != parent)
+	dies_with_parent = proc_die_with_parent(parent);
+	if (!dies_with_parent && child_parent() != parent)
 		child_exit(EXIT_FATAL);
 	in_child();
 	lock_close_in_child(k->attaches);
 	elog_process(k->name);
 	proc_title(pool_number >= 0 ? POOL_TITLE : kind == PROC_BACKEND && client_fd < 0 ? BACKEND_SPARE_TITLE : k->name);
-	childsig_setup(launch_pipes.death[0], launch_pipes.report[1],
+	childsig_setup(dies_with_parent ? -1 : launch_pipes.death[0], launch_pipes.report[1],
 	               kind == PROC_BACKEND ? CHILDSIG_STOP_BACKEND : CHILDSIG_STOP_WORKER);
 	if (k->attaches)
 		procslot_attach(slot, kind);

@@ -20,8 +20,8 @@ notifier_main(void)
 	while (!child_stop) {
 		if (child_reload)
 			worker_reload();
-		if (notifier_turn() && !child_postmaster_lives())
-			child_exit(EXIT_FATAL);
+		if (notifier_turn())
+			child_end_if_orphaned();
 	}
 	notifier_end();
 	procslot_detach();

@@ -129,8 +129,7 @@ worker_loop(const char *what, Status (*step)(uint64_t *nap_us))
 				elog(LOG_LEVEL_WARNING, "%s failed, trying again: %s", what, status_detail());
 			complained_ns = complained_ns == 0 || now - complained_ns >= COMPLAIN_NS ? now : complained_ns;
 		}
-		if (nap_us > 0 && !child_postmaster_lives())
-			child_exit(EXIT_FATAL);
+		child_end_if_orphaned();
 		if (nap_us == 0 || child_stop || child_reload)
 			procslot_cancel_sleep();
 		else {

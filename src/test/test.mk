@@ -359,7 +359,8 @@ arm64-tap: arm64 $(TEST_PROGRAMS)
 # Another C library, and the POSIX fallbacks instead of Linux' own calls. Without musl-gcc it is the fallbacks alone.
 # Of the build with musl and Linux' calls only src/port differs. Checkers and recorders are the usual build's.
 POSIX_BUILD = $(BUILD)-posix
-POSIX_TESTS = t/210_failover.t t/collections/queue_faults.t t/locks/fenced_counter.t t/watch/redis_failover.t
+POSIX_TESTS = t/210_failover.t t/collections/queue_faults.t t/locks/fenced_counter.t t/process/orphans.t \
+	t/watch/redis_failover.t
 posix_make = $(MAKE) --no-print-directory -j$(JOBS) CC="$$(command -v musl-gcc || echo '$(CC)')" HOSTCC='$(CC)' \
 	PKG_CONFIG=false SANITIZE= OPT=-O1
 .PHONY: posix

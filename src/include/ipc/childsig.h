@@ -30,11 +30,16 @@ extern volatile sig_atomic_t child_stop;
 extern volatile sig_atomic_t child_retire;
 extern volatile sig_atomic_t child_reload; /* set by the handler, cleared by whoever reloads */
 
-/* death_fd: read end of the pipe whose write end only the postmaster has. report_fd: see child_report(), -1 none.
- * stop_signal: one of CHILDSIG_STOP_*. */
+/* death_fd: read end of the pipe whose write end only the postmaster has; -1 if the system kills this process with it.
+ * report_fd: see child_report(), -1 none. stop_signal: one of CHILDSIG_STOP_*. */
 void childsig_setup(int death_fd, int report_fd, int stop_signal);
-/* False once the postmaster is gone: exit at once (Linux kills us anyway). A system call: not in hot loops. */
-bool child_postmaster_lives(void);
+/*
+ * End this process if the postmaster is gone (rule P4). Every loop that waits or serves without a bound calls it;
+ * procslot_sleep() does so for its callers. It reads the death pipe at most ten times a second.
+ */
+void child_end_if_orphaned(void);
+/* True if the system does not kill this process with the postmaster. Then no wait may last longer than a second. */
+bool child_watches_postmaster(void);
 /* All processes shall read the settings again, as if an operator had asked the postmaster. */
 void child_ask_reload(void);
 

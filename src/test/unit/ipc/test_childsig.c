@@ -119,17 +119,31 @@ reload_and_quit(void **state)
 	assert_int_equal(end_and_reap(pid), 2);
 }
 
+/* The exit code of a child that sleeps once on its slot, with this death pipe. */
+static int
+end_of_sleeper(int death_fd)
+{
+	pid_t pid = fork();
+
+	if (pid == 0) {
+		childsig_setup(death_fd, -1, CHILDSIG_STOP_WORKER);
+		procslot_attach(PROC_AUX_COUNT, PROC_BACKEND);
+		procslot_sleep(procslot_prepare_sleep(), 1);
+		_exit(0);
+	}
+	return end_and_reap(pid);
+}
+
 static void
-the_death_pipe_tells(void **state)
+the_death_pipe_ends_a_sleeper(void **state)
 {
 	int fds[2];
 
 	(void) state;
 	assert_int_equal(child_pipe(fds), ST_OK);
-	childsig_setup(fds[0], -1, CHILDSIG_STOP_WORKER);
-	assert_true(child_postmaster_lives());
+	assert_int_equal(end_of_sleeper(fds[0]), 0);
 	close(fds[1]);
-	assert_false(child_postmaster_lives());
+	assert_int_equal(end_of_sleeper(fds[0]), 2);
 	close(fds[0]);
 }
 
@@ -162,7 +176,7 @@ main(void)
 	const struct CMUnitTest tests[] = {
 		cmocka_unit_test_setup_teardown(the_stop_signal_of_its_kind_and_no_other, setup, teardown),
 		cmocka_unit_test_setup_teardown(reload_and_quit, setup, teardown),
-		cmocka_unit_test(the_death_pipe_tells),
+		cmocka_unit_test_setup_teardown(the_death_pipe_ends_a_sleeper, setup, teardown),
 		cmocka_unit_test(reports_arrive_in_order),
 	};
 
