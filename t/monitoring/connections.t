@@ -180,8 +180,11 @@ SKIP: {
 	$node->stop;
 	$node = pool_node('pooled');
 	my $member = member($node, [qw(CLIENT SETINFO LIB-NAME x)]);
-	my $before = waiting($member, 'request');
-	my $grown = sub { my $r = waiting($member, 'request'); $r->{$_} -= $before->{$_} for @_; $r };
+	my $neighbour = member($node);
+	# The pool backend counts bytes after it has sent them. It has done so once it answers another connection.
+	my $counted = sub { wait_pooled($node, $neighbour); waiting($member, 'request') };
+	my $before = $counted->();
+	my $grown = sub { my $r = $counted->(); $r->{$_} -= $before->{$_} for @_; $r };
 	my @counts = qw(requests bytes_in bytes_out);
 	$member->ask([qw(SET k v)], [qw(GET k)]);
 	is(fields($grown->(@counts), qw(process library command), @counts), 'pool|x|get|2|47|12', 'a pooled connection');
