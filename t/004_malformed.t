@@ -205,6 +205,17 @@ is(answer_to(frame(id => 5, type => $CMD{HELLO}, payload => hello_payload(versio
 	'BAD_VERSION id 5, then closed', 'a version too low');
 is(answer_to(frame(id => 5, type => $CMD{HELLO}, payload => 'KVDX' . substr(hello_payload(), 4)), hello => 0),
 	'BAD_REQUEST id 5, then closed', 'a wrong magic');
+
+# A changed request can ask for any form of an answer, so the test's client has to know them all.
+for my $bits (0 .. 7) {
+	my $scan = scan_payload(start => 'w1', end => 'w2', limit => 10);
+	vec($scan, 0, 8) = $bits & 1 ? 2 : 0;
+	vec($scan, 1, 8) = $bits & 2 ? 4 : 0;
+	vec($scan, 32, 8) = $bits & 4 ? 64 : 0;
+	is(answer_to(frame(id => 5, type => $CMD{SCAN}, payload => $scan)), 'OK id 5, then open', "form $bits of SCAN");
+	is($witness->call($CMD{SCAN}, $scan)->{status}, 'OK', '... also where the client knows the request');
+}
+
 my $tls = $node->client(hello => 0);
 $tls->send_bytes("\x16\x03\x01\x02\x00\x01\x00\x01\xfc\x03\x03" . 'x' x 40);
 is(unpack('H*', join '', readline $tls->socket), '15030300020228',

@@ -149,9 +149,7 @@ sub request
 {
 	my ($self, $command, $payload) = @_;
 	my $id = $self->{next_id}++;
-	my $is_read = grep { $CMD{$_} == $command } qw(GET MGET SCAN COUNT ESTIMATE);
-	push @{ $self->{asked} }, { id => $id, command => $command, aged => $is_read && ord($payload // '') == 2,
-		attributes => $is_read && vec($payload // '', 1, 8) & 4 };
+	push @{ $self->{asked} }, { id => $id, command => $command, form => { answer_form($command, $payload // '') } };
 	$self->write_all(frame(id => $id, type => $command, payload => $payload)) or die "connection lost\n";
 	return $id;
 }
@@ -211,9 +209,9 @@ sub receive
 	die "answer with a wrong CRC\n" if !($self->{trust_crc} && $h->{length} > 1048576) && !frame_ok($h, $payload);
 	my $request = $self->request_of($h);
 	if ($request) {
-		check_answer($h, $payload, @$request{qw(aged attributes)});
-	} elsif (!grep { eval { check_answer($h, $payload, @$_); 1 } } [ 0, 0 ], [ 0, 1 ], [ 1, 1 ]) {
-		check_answer($h, $payload, 1); # the prefix of a request that the test has built is not known
+		check_answer($h, $payload, %{ $request->{form} });
+	} else {
+		check_answer_of_any_form($h, $payload); # the test has built the request
 	}
 	my $a = { id => $h->{id}, type => $h->{type}, code => $h->{status}, payload => $payload,
 		status => $CODE_NAME{ $h->{status} } || $h->{status} };

@@ -24,7 +24,8 @@ our (%CMD, %NODE_CMD, %CODE, %CODE_NAME);
 our @EXPORT_OK = qw(%CMD %NODE_CMD %CODE %CODE_NAME crc32c frame header frame_ok error_payload hello_payload
 	write_prefix
 	read_prefix op put_payload get_payload mget_payload scan_payload count_payload delete_range_payload batch_payload
-	check_range history_payload parse_history parse_scan parse_mget check_answer prefix_end);
+	check_range history_payload parse_history parse_scan parse_mget answer_form check_answer
+	check_answer_of_any_form prefix_end);
 our %EXPORT_TAGS = (all => \@EXPORT_OK);
 
 %CMD = (HELLO => 1, PING => 2, PUT => 3, GET => 4, MGET => 5, DELETE => 6, DELETE_RANGE => 7, SCAN => 8, COUNT => 9,
@@ -256,15 +257,25 @@ sub take
 	return substr $$p, $$at - $n, $n;
 }
 
+# The form that a request asks its answer to have. It can have an age, entries with attributes, and typed entries.
+sub answer_form
+{
+	my ($command, $payload) = @_;
+	return () if !grep { $CMD{$_} == $command } qw(GET MGET SCAN COUNT ESTIMATE);
+	return (aged => vec($payload, 0, 8) == 2, attributes => vec($payload, 1, 8) & 4,
+		typed => $command == $CMD{SCAN} && vec($payload, 32, 8) & 64);
+}
+
 # { snapshot, more, last: the key to go on behind, if more; entries => [ { key, value, version, ttl } ] }
 sub parse_scan
 {
-	my ($p, $attributes) = @_;
+	my ($p, %form) = @_;
 	my ($at, @entries) = (0);
 	my ($snapshot, $count, $more, $zeros) = unpack 'Q<VCa3', take(\$p, \$at, 16);
 	die "answer to SCAN has a wrong head\n" if $more > 2 || $zeros ne "\0\0\0" || ($more == 1 && $count == 0);
 	for (1 .. $count) {
-		my ($k, $v, $version, $ttl) = unpack 'VVQ<Q<', take(\$p, \$at, $attributes ? 56 : 24);
+		my ($k, $v, $version, $ttl) = unpack 'VVQ<Q<', take(\$p, \$at, $form{attributes} ? 56 : 24);
+		take(\$p, \$at, 8) if $form{typed};
 		push @entries, { key => take(\$p, \$at, $k), value => take(\$p, \$at, $v), version => $version, ttl => $ttl };
 	}
 	my $last = $more == 1 ? $entries[-1]{key} : $more == 2 ? substr $p, $at : undef;
@@ -275,12 +286,12 @@ sub parse_scan
 # { snapshot, entries => [ undef or { value, version, ttl } ] }
 sub parse_mget
 {
-	my ($p, $attributes) = @_;
+	my ($p, %form) = @_;
 	my ($at, @entries) = (0);
 	my ($snapshot, $count, $zero) = unpack 'Q<VV', take(\$p, \$at, 16);
 	die "answer to MGET has a wrong head\n" if $count == 0 || $zero != 0;
 	for (1 .. $count) {
-		my ($found, $v, $version, $ttl) = unpack 'VVQ<Q<', take(\$p, \$at, $attributes ? 56 : 24);
+		my ($found, $v, $version, $ttl) = unpack 'VVQ<Q<', take(\$p, \$at, $form{attributes} ? 56 : 24);
 		die "answer to MGET has a wrong entry\n" if $found > 1 || (!$found && $v != 0);
 		my $value = take(\$p, \$at, $v);
 		push @entries, $found ? { value => $value, version => $version, ttl => $ttl } : undef;
@@ -307,21 +318,31 @@ my %SHAPE = (
 );
 my %CMD_NAME = reverse %CMD;
 
-# Dies unless header and payload are those of an answer. aged: the request was a read with freshness 2.
-# attributes: it has asked for them.
+# Dies unless header and payload are those of an answer in this form, which answer_form() gives.
 sub check_answer
 {
-	my ($h, $payload, $aged, $attributes) = @_;
+	my ($h, $payload, %form) = @_;
 	my $name = $CMD_NAME{ $h->{type} - 128 } // "type $h->{type}";
 	die "answer to $name has the flags $h->{flags}\n" if $h->{flags} != 0;
 	die "answer to $name has the unknown status $h->{status}\n" if !$CODE_NAME{ $h->{status} };
 	die "error of $name lacks its detail\n" if $h->{status} != 0 && length $payload < 8;
 	my $shape = $h->{status} == 0 && $SHAPE{$name} or return;
 	die "answer to $name has a wrong form, or lacks its age\n"
-		if $aged && ($name !~ /GET|SCAN|COUNT|ESTIMATE/ || $payload !~ s/\A.{12}\0{4}//s);
+		if $form{aged} && ($name !~ /GET|SCAN|COUNT|ESTIMATE/ || $payload !~ s/\A.{12}\0{4}//s);
 	die "answer to $name has a wrong form; its length is " . length($payload) . "\n"
-		if !(ref $shape eq 'CODE' ? $shape->($payload, $attributes) : $payload =~ $shape);
+		if !(ref $shape eq 'CODE' ? $shape->($payload, %form) : $payload =~ $shape);
 	return;
+}
+
+# The same for an answer whose request is not known. It may have any form.
+sub check_answer_of_any_form
+{
+	my ($h, $payload) = @_;
+	for my $bits (0 .. 7) {
+		my %form = (aged => $bits & 1, attributes => $bits & 2, typed => $bits & 4);
+		return if eval { check_answer($h, $payload, %form); 1 };
+	}
+	die "answer of type $h->{type} has none of its forms: " . unpack('H400', $payload) . ": $@";
 }
 
 # The end of the range of all keys with this prefix; undef: no upper end.
