@@ -367,6 +367,31 @@ advise_times(const Search *s, Buf *advice)
 	return ST_OK;
 }
 
+/* A shard that was added after the newest set has no link to the others. OK: they have nothing to offer either. */
+static Status
+refuse_unlinked(const Search *s, const char *why)
+{
+	char parent[FS_PATH_MAX];
+	Buf advice = { 0 };
+	Sets beside;
+	size_t n;
+	Status st = ST_OK;
+
+	if (s->sets->sets.len > 0 || s->sets->unrelated_ms == 0 || sets_folders(s->sets, &n)->backups.len == 0)
+		return ST_OK;
+	repo_parent(s->repo, parent);
+	if (sets_of_root(parent, &beside) == ST_OK) /* what cannot be read there may be somebody else's */
+		st = sets_advice(&beside, &advice);
+	if (st == ST_OK && advice.len > 0)
+		st = status_fail(ST_USAGE,
+						 "%s. No set of backups has this shard. If it was added to the shards in the folders "
+						 "beside it, restore those without it, with %.*s",
+						 why, (int) advice.len, advice.data);
+	sets_free(&beside);
+	buf_free(&advice);
+	return st;
+}
+
 static Status
 refuse_passing(const Search *s, const Target *t)
 {
@@ -379,6 +404,8 @@ refuse_passing(const Search *s, const Target *t)
 
 	if (st == ST_OK && advice.len == 0)
 		st = sets_advice(s->sets, &advice);
+	if (st == ST_OK && advice.len == 0)
+		st = refuse_unlinked(s, why);
 	if (st == ST_OK && advice.len > 0)
 		st = status_fail(ST_USAGE, "%s. Restore all shards with %.*s", why, (int) advice.len, advice.data);
 	else if (st == ST_OK && s->sets->sharded)
@@ -428,7 +455,7 @@ advise_windows(const Search *s, Buf *advice)
 static Status
 refuse_missing(const Search *s)
 {
-	char what[80];
+	char what[80], why[120];
 	Buf advice = { 0 };
 	size_t n;
 	Status st = advise_windows(s, &advice);
@@ -437,19 +464,21 @@ refuse_missing(const Search *s)
 		moment_text_exact(s->wish.time_ms, what);
 	else
 		snprintf(what, sizeof what, "log position %" PRIu64, s->wish.lsn);
+	snprintf(why, sizeof why, "%s cannot be restored", what);
 	if (st == ST_OK && advice.len == 0)
 		st = sets_advice(s->sets, &advice);
+	if (st == ST_OK && advice.len == 0)
+		st = refuse_unlinked(s, why);
 	if (st == ST_OK && advice.len > 0)
-		st = status_fail(ST_USAGE, "%s cannot be restored. What can: %.*s%s", what, (int) advice.len,
-						 advice.data, s->wish.lsn != 0 && s->sets->sharded ? ". " NO_VERSION : "");
+		st = status_fail(ST_USAGE, "%s. What can: %.*s%s", why, (int) advice.len, advice.data,
+						 s->wish.lsn != 0 && s->sets->sharded ? ". " NO_VERSION : "");
 	else if (st == ST_OK && sets_folders(s->sets, &n)->backups.len == 0)
 		st = status_fail(ST_NOT_FOUND, "\"%s\" has no backup yet", s->repo->root);
 	else if (st == ST_OK)
-		st = status_fail(
-			ST_USAGE,
-			"%s cannot be restored, and the shards have no moment in common. Make a new backup, or "
-			"restore the newest state of this shard by itself with --anyway",
-			what);
+		st = status_fail(ST_USAGE,
+						 "%s, and the shards have no moment in common. Make a new backup, or "
+						 "restore the newest state of this shard by itself with --anyway",
+						 why);
 	buf_free(&advice);
 	return st;
 }
