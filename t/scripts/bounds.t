@@ -129,10 +129,10 @@ my $refusal = poll_until(sub {
 		return undef;
 	}
 	my $answer = $c->call(@sort);
-	return ref $answer ? undef : $answer;
+	# If both ask for the last room at once, both are refused. Then no script is left to kill.
+	return !ref $answer && $c->call(qw(SCRIPT KILL)) eq 'OK' ? $answer : undef;
 }, 60, 'the script to hold its memory');
 like($refusal, qr/\AERR the running commands .* need more than 40 MB/, '... but not next to a large script');
-poll_until(sub { $c->call(qw(SCRIPT KILL)) eq 'OK' }, 60, 'the script to be killed');
 $other->answer;
 is(scalar @{ $c->call(@sort) }, 1, '... until that has ended');
 
