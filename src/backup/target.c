@@ -535,7 +535,7 @@ note_shards(const Search *s, Target *t)
 		set = sets_named(s->sets, t->backup.id);
 	else if (s->wish.time_ms != 0)
 		set = set_around(s->sets, s->wish.time_ms, false);
-	if (set == NULL && s->wish.backup != NULL && t->backup.shard != 0)
+	if (set == NULL && (s->wish.backup != NULL || s->sets->sets.len == 0) && t->backup.shard != 0)
 		snprintf(
 			t->note, sizeof t->note,
 			"warning: this backup belongs to no complete set. With backups of the other shards, keys may be "

@@ -34,6 +34,10 @@ my ($moment) = $home->kvctl(@restore)->{err} =~ /--time '([^']+)'/;
 is($home->kvctl(@restore, '--time', $moment // 'none')->{code}, 0, 'kvctl restore names a moment that works');
 is($home->kvctl(qw(get old))->{out}, 'value', '... and has the key');
 like(Kvd::Backup->new('repo')->restore->{err}, qr/--time '\Q$moment\E'/, 'kvd names it, too');
+my $in_no_set = qr/^warning: this backup belongs to no complete set/m;
+my $lone = Kvd::Backup->new('repo/s2');
+my ($own) = $lone->restore(qw(--anyway --time 2020-01-01T00:00:00Z))->{err} =~ /every moment from .* to (.* UTC)/;
+like($lone->restore('--time', $own // 'none')->{out}, $in_no_set, 'a moment of the second shard alone gives a warning');
 
 say_why('the node that is asked has not heard of a new shard');
 my $mapper = Kvd::Shards::hold($second, 'mapper');
@@ -53,6 +57,7 @@ poll_until(sub { time > $after }, 60, 'the next second');
 is($home->kvctl('archive', $folder, '--once')->{code}, 0, 'a set without it');
 $r = Kvd::Backup->new('repo/s1')->restore('--time', strftime('%Y-%m-%d %H:%M:%S', gmtime $after));
 like($r->{out} . $r->{err}, qr/same options: s1 s2\b(?! s3)/, 'the restore names the shards that can be restored');
+unlike($r->{out}, $in_no_set, '... and does not say that a set is missing');
 
 say_why('a shard whose only backup failed is removed: no later backup can fill its folder');
 my $fourth = Kvd::Test->new('s4')->init(port => keep_port())->start;

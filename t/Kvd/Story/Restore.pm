@@ -85,7 +85,7 @@ sub restore_all
 	my ($w, $wish, $port, %settings) = @_;
 	my $whole = restore_folder($w, $wish, $w->folder, port => $port->{s1});
 	return [ $whole->{node} ] if $whole->{code} == 0;
-	my (%node, %needed, %refusal);
+	my (%node, %needed, %refusal, $warned);
 	for my $folder ($w->shard_folders) {
 		my $name = shard_of($folder);
 		my $r = restore_folder($w, $wish, $folder, port => $port->{$name}, %settings);
@@ -96,13 +96,15 @@ sub restore_all
 		next if $r->{out} =~ /was no shard at that moment|newer backups of other shards/;
 		$w->fail("two folders restore the shard $name") if $node{$name};
 		$node{$name} = $r->{node};
+		$warned ||= $r->{out} =~ /belongs to no complete set/;
 		$needed{$_} = 1 for map { split ' ' } "$r->{out}$r->{err}" =~ /each of these shards[^:]*:([\w ]+)/;
 		# The restore cannot know whether such a shard had been removed, but its user does.
 		$needed{$_} = 1 for grep { ($w->{removed}{$_} // time) > $wish->{from} }
 			$r->{out} =~ /the backups of shard (\w+) end earlier/g;
 	}
-	# Before the first set no restore names others. A shard that never had a backup must then have had no keys.
-	%needed = map { ($_ => 1) } grep { !%node || $refusal{$_} !~ /has no backup yet/ } keys %refusal if !%needed;
+	# Before the first set no restore names others. Unless one warns, a shard that never had a backup had no keys.
+	%needed = map { ($_ => 1) } grep { !%node || $warned || $refusal{$_} !~ /has no backup yet/ } keys %refusal
+		if !%needed;
 	my @refused = grep { !$node{$_} } sort keys %needed;
 	return [ @node{ sort keys %node } ] if %node && !@refused;
 	my $said = join '', map { $refusal{$_} // "$_ has no folder\n" } @refused;
