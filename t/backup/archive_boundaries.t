@@ -69,5 +69,15 @@ like($node->kvctl('restore', $backups->dir, qw(--prefix key --as old))->{err}, q
 	'so does kvctl restore');
 like($node->kvctl('archive', $backups->dir, '--once')->{err}, qr/warning: .*$missing/, 'the archive notices it');
 is($node->kvctl('backup', $backups->dir, '--verify')->{code}, 0, '... and bridges the gap with a new backup');
+
+say_why('the archive ends at the first byte that it writes into a new file');
+my $cut = Kvd::Backup->new('cut')->dir;
+is($node->kvctl('backup', $cut)->{code}, 0, 'a backup');
+run_command('sh', '-c', 'ulimit -c 0; ulimit -f 0; "$@"', 'sh', kvd_bin('kvctl'), '-p', $node->port, 'archive', $cut,
+	'--once');
+is(scalar(grep {-z} glob "$cut/log/*.kvl*"), 1, 'it leaves an empty file');
+is($node->kvctl('backup', $cut, '--verify')->{code}, 0, '... which is no damage');
+$r = $node->kvctl('archive', $cut, '--once');
+is("$r->{code} $r->{err}", '0 ', 'the next run has nothing to report');
 $_->stop for $restored, $node;
 done_testing();
