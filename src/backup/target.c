@@ -173,9 +173,11 @@ is_harmless(const Walk *w, const WalRecord *record)
 		return record->end <= set_member(s->set, cluster)->to;
 	for (size_t i = 0; i < n && wanted != 0; i++) {
 		const SetMember *m = set_member(&set[i], cluster);
+		/* If no keys had moved by the first set, it also covers the moments before it. */
+		bool covers_earlier = m != NULL && i == 0 && set[i].map.departed == 0 && record->end > m->from;
 
-		if (m != NULL && wanted >= set[i].since_ms / 1000 * 1000 && wanted <= set[i].until_ms &&
-			(record->end <= m->from) == (w->time <= wanted))
+		if (m != NULL && (covers_earlier || wanted >= set[i].since_ms / 1000 * 1000) &&
+			wanted <= set[i].until_ms && (record->end <= m->from) == (w->time <= wanted))
 			return true;
 	}
 	return false;

@@ -92,8 +92,13 @@ sub as_before_sets
 
 say_why('a backup right after a move');
 my $first = write_all('first');
+my $quiet = time + 1;
+poll_until(sub { time > $quiet }, 60, 'a whole second after the writes');
+kvctl('archive', "$dir/soon", '--once');
 move('b', '0-2047');
 my ($id, $same) = kvctl('backup', "$dir/bk") =~ /^(\d{8}T\d{6}Z)/mg;
+kvctl('archive', "$dir/soon", '--once');
+is(restored([qw(soon/a soon/b)], '--time', "\@$quiet.999"), $first, 'a moment before the first set and a move');
 is($same, $id, 'the backups of both shards have one ID');
 is(restored([qw(bk/a bk/b)]), $first, 'it is restored');
 like(Kvd::Backup->new('bk/a')->restore->{out}, qr/each of these shards with the same options: a b\n/, '... as a set');

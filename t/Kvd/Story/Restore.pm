@@ -103,8 +103,8 @@ sub restore_all
 			$r->{out} =~ /the backups of shard (\w+) end earlier/g;
 	}
 	# Before the first set no restore names others. Unless one warns, a shard that never had a backup had no keys.
-	%needed = map { ($_ => 1) } grep { !%node || $warned || $refusal{$_} !~ /has no backup yet/ } keys %refusal
-		if !%needed;
+	my @existed = grep { !%node || ($w->{added}{$_} // 0) <= $wish->{until} } keys %refusal;
+	%needed = map { ($_ => 1) } grep { !%node || $warned || $refusal{$_} !~ /has no backup yet/ } @existed if !%needed;
 	my @refused = grep { !$node{$_} } sort keys %needed;
 	return [ @node{ sort keys %node } ] if %node && !@refused;
 	my $said = join '', map { $refusal{$_} // "$_ has no folder\n" } @refused;

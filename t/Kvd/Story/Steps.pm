@@ -169,6 +169,7 @@ sub add_shard
 	my ($w) = @_;
 	my $name = pick($w->free_names);
 	return if !defined $name || $w->nodes >= 3;
+	$w->{added}{$name} = time if !$w->{removed}{$name};
 	my $node = $w->start_node($name);
 	$w->must('shard', 'add', $name, '127.0.0.1:' . $node->port);
 	$w->{node}{$name} = $node;
