@@ -341,13 +341,15 @@ set_around(const Sets *s, uint64_t ms, bool later)
 static bool
 is_good(const Search *s, uint64_t ms, bool later)
 {
-	const BackupSet *set = set_around(s->sets, ms, later);
+	const BackupSet *set = set_around(s->sets, ms, later), *next = set_around(s->sets, ms, true);
 	size_t n;
 
 	if (set == NULL)
 		return !s->sets->sharded && has_time(s->sets, s->repo, ms);
 	if (sets_folders(s->sets, &n) != NULL && ms > set->until_ms && n < set->members.len / sizeof(SetMember))
 		return false; /* the folders that are not here may end with the set */
+	if (ms > set->until_ms && (next == NULL || !target_all_have(s->sets, next, ms)))
+		return false; /* a shard that was added after the set may have had keys, and no backup */
 	return target_all_have(s->sets, set, ms);
 }
 
