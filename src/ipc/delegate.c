@@ -364,6 +364,7 @@ void
 delegate_forget(int slot)
 {
 	drain(); /* also what was sent by one that died before it counted its offer */
+	close_ended(); /* a connection that its backend has given up may live on in the pool: no shutdown for it */
 	atomic_store(&shared->want[slot], 0);
 	atomic_store(&boxes[slot].registered, 0);
 	if (sockets == NULL || sockets[slot] < 0)

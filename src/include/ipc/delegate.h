@@ -73,7 +73,7 @@ int delegate_count(void);
 int delegate_send(uint64_t applied, uint64_t commit, uint32_t generation, uint64_t timeout_ms);
 /* Has each backend whose reply the last delegate_send() was done with left another one? */
 bool delegate_all_back(void);
-/* The slot's process is gone: close its socket. Before the slot is freed. */
+/* The slot's process is gone: end the connection that it still served. Before the slot is freed. */
 void delegate_forget(int slot);
 
 #endif

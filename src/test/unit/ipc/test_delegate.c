@@ -328,6 +328,42 @@ the_next_client_gets_its_own_answers(void **state)
 	}
 }
 
+/*
+ * A backend gives its connection to another process and exits. The WAL writer clears the slot before it has looked at
+ * the offers again. It has not yet taken the first socket, and it has taken the second.
+ */
+static void
+a_connection_that_moved_outlives_its_backend(void **state)
+{
+	(void) state;
+	for (int i = 0; i < 2; i++) {
+		pid_t pid = fork();
+		char byte;
+
+		if (pid == 0) {
+			alarm(300);
+			my_slot = NULL;
+			procslot_attach(FIRST + i, PROC_BACKEND);
+			(void) delegate_ready(&server[i]);
+			assert_int_equal(send(server[i].fd, "offered", 7, 0), 7);
+			assert_int_equal(recv(server[i].fd, &byte, 1, 0), 1);
+			assert_true(delegate_end_connection());
+			_exit(0);
+		}
+		assert_received(client[i], "offered");
+		if (i == 1)
+			delegate_collect();
+		assert_int_equal(send(client[i], "!", 1, 0), 1);
+		assert_int_equal(waitpid(pid, NULL, 0), pid);
+		reap(FIRST + i);
+		assert_silent(client[i]);
+		assert_int_equal(send(server[i].fd, "open", 4, MSG_NOSIGNAL), 4);
+		assert_received(client[i], "open");
+		conn_close(&server[i]); /* the WAL writer has closed its descriptor, so this is the last one */
+		assert_int_equal(recv(client[i], &byte, 1, 0), 0);
+	}
+}
+
 static void
 offer_and_wait(uint64_t want)
 {
@@ -381,6 +417,7 @@ main(void)
 		TEST(a_slot_begins_anew),
 		TEST(an_offer_of_the_dead_is_not_the_next_owners),
 		TEST(the_next_client_gets_its_own_answers),
+		TEST(a_connection_that_moved_outlives_its_backend),
 		TEST(who_asks_is_told_when_a_reply_had_gone),
 		};
 
