@@ -24,6 +24,27 @@ seed();
 my $cluster = Kvd::Cluster->new(nodes => 3, election => ELECTION_MS, proxy => 0)->start;
 $cluster->wait_leader;
 
+# The times at which the reads of a history began that have not ended yet.
+sub open_reads
+{
+	my ($history) = @_;
+	my %began;
+	for my $line (split /\n/, slurp($history->path)) {
+		my ($at, $process, $event) = $line =~ /\A(\d+) (\d+) (\w+ \w+) / or next;
+		$began{$process} = $event eq 'invoke get' ? $at : undef;
+	}
+	return grep {defined} values %began;
+}
+
+# libkv gives a read up when it has lost three connections. So no read may still be open from the kill before.
+sub wait_for_reads
+{
+	my ($history) = @_;
+	my %open = map { $_ => 1 } open_reads($history);
+	$cluster->wait_for(sub { !grep { $open{$_} } open_reads($history) }, $cluster->patience, 'the end of open reads');
+	return;
+}
+
 subtest 'leader killed under load' => sub {
 	my %patient = (uri => 'timeout=60s');
 	my $journal = $cluster->journal('kills', '-c', 4, '-r', 2000, \%patient);
@@ -38,6 +59,7 @@ subtest 'leader killed under load' => sub {
 		$journal->wait_progress(mark => $mark);
 		push @took, 1000 * (time - $began);
 		$cluster->start_node($leader);
+		wait_for_reads($history);
 	}
 	for my $r (map { $_->finish } $journal, $history) {
 		is($r->{failed} + $r->{unknown}, 0, "no request of a client failed or ended in doubt, of $r->{operations}");

@@ -18,9 +18,9 @@
  * Deadlines. Every call ends within its timeout (5 s unless the URI or the call's options say otherwise),
  * connecting and trying again included. Only the resolution of host names is bounded by the system alone.
  *
- * Trying again. Reads whose connection breaks are asked again, on another host where there is one, while the
- * deadline lasts. With the option retry (the default when the URI names several hosts) writes are too, and are done
- * exactly once: the library opens a session at the server and gives every write a number there, by which a server,
+ * Trying again. A read whose connection breaks is asked again, on another host if there is one, until its deadline or
+ * its third break. With the option retry (the default when the URI names several hosts) writes are sent again, and
+ * done exactly once: the library opens a session at the server and gives every write a number there, by which a server,
  * the same or the next leader, knows a copy and answers it as the first. A silent host is left for another one in time.
  * KV_OUTCOME_UNKNOWN, it may or may not have happened, is then said only when the deadline passes and no
  * answer to a write came that had been sent. Writes with weak acknowledgement have no number.
