@@ -44,8 +44,8 @@ sub wish
 {
 	my ($w, $kind) = @_;
 	my @promises = $w->promises;
-	my %present = map { $_ => 1 } $w->backup_ids;
-	my $run = pick(grep { my @ids = @{ $_->{ids} }; @ids && !grep { !$present{$_} } @ids } @promises);
+	my %present = map { $_ => 1 } $w->backups;
+	my $run = pick(grep { my @made = @{ $_->{backups} }; @made && !grep { !$present{$_} } @made } @promises);
 	my $moment = pick(@{ $w->{moments} });
 	return wish_moment(strftime('%Y-%m-%d %H:%M:%S UTC', gmtime $moment)) if $kind eq 'time';
 	return { options => [ '--backup', pick(@{ $run->{ids} }) ], ids => $run->{ids}, from => $run->{began},

@@ -202,16 +202,22 @@ sub spelled
 # The folders of shards, also of removed ones.
 sub shard_folders { return grep { -d "$_/backups" } sort glob $_[0]->folder . '/*' }
 
-sub backup_ids
+# Each backup as SHARD/ID. A folder such as b+old1 counts for its shard, so a renamed folder keeps its backups.
+sub backups
 {
 	my ($self) = @_;
-	return map { m{/(2[^/]+)/BACKUP\z} } map { glob "$_/backups/*/BACKUP" } $self->folder, $self->shard_folders;
+	return map { m{/(\w+)[^/]*/backups/(2[^/]+)/BACKUP\z} ? "$1/$2" : () }
+		map { glob "$_/backups/*/BACKUP" } $self->folder, $self->shard_folders;
 }
+
+sub backup_ids { my ($self) = @_; return map { s{.*/}{}r } $self->backups }
 
 sub promise
 {
 	my ($self, $began, @ids) = @_;
-	push @{ $self->{promises} }, { began => $began, ended => time, ids => \@ids };
+	my %made = map { $_ => 1 } @ids;
+	my @backups = grep { $made{ s{.*/}{}r } } $self->backups;
+	push @{ $self->{promises} }, { began => $began, ended => time, ids => \@ids, backups => \@backups };
 	return;
 }
 
