@@ -4,6 +4,7 @@
 #include "backup/target.h"
 
 #include <inttypes.h>
+#include <stdarg.h>
 #include <stdio.h>
 
 #include "backup/moment.h"
@@ -498,34 +499,39 @@ ends_before(const Search *s, const BackupSet *set, const SetMember *m)
 	return f != NULL && s->wish.time_ms > set->until_ms && s->wish.time_ms > f->newest_ms;
 }
 
+/* Append to the note. What does not fit is cut off. */
+static void KV_PRINTF(2, 3) add_note(Target *t, const char *fmt, ...)
+{
+	size_t len = strlen(t->note);
+	va_list args;
+
+	va_start(args, fmt);
+	vsnprintf(t->note + len, sizeof t->note - len, fmt, args);
+	va_end(args);
+}
+
 static void
 note_ended(const Search *s, const BackupSet *set, Target *t)
 {
 	size_t n;
 	const SetMember *m = set_members(set, &n);
 
-	for (size_t i = 0; i < n; i++) {
-		size_t len = strlen(t->note);
-
+	for (size_t i = 0; i < n; i++)
 		if (ends_before(s, set, &m[i]))
-			snprintf(
-				t->note + len, sizeof t->note - len,
+			add_note(
+				t,
 				"warning: the backups of shard %s end earlier. If it still had keys then, they are missing\n",
 				m[i].name);
-	}
 }
 
 /* If all shards were replaced between two runs, no set links the new ones to the old ones. */
 static void
 note_successors(const Search *s, Target *t)
 {
-	size_t len = strlen(t->note);
-
 	if (s->set != NULL && s->sets->unrelated_ms > s->set->until_ms)
-		snprintf(
-			t->note + len, sizeof t->note - len,
-			"warning: folders beside this one have newer backups of other shards. If those have replaced "
-			"these shards, restore them instead\n");
+		add_note(
+			t, "warning: folders beside this one have newer backups of other shards. If those have replaced "
+			   "these shards, restore them instead\n");
 }
 
 static void
@@ -533,33 +539,33 @@ note_shards(const Search *s, Target *t)
 {
 	const BackupSet *set = s->set, *all;
 	const SetMember *m;
-	size_t n, len;
+	const size_t list_max = sizeof t->note - 2 * sizeof m->name;
+	size_t n;
 
 	if (s->wish.backup != NULL)
 		set = sets_named(s->sets, t->backup.id);
 	else if (s->wish.time_ms != 0)
 		set = set_around(s->sets, s->wish.time_ms, false);
 	if (set == NULL && (s->wish.backup != NULL || s->sets->sets.len == 0) && t->backup.shard != 0)
-		snprintf(
-			t->note, sizeof t->note,
+		add_note(
+			t,
 			"warning: this backup belongs to no complete set. With backups of the other shards, keys may be "
 			"missing or on two shards\n");
 	if (set == NULL)
 		return;
 	all = sets_list(s->sets, &n);
-	len = (size_t) snprintf(
-		t->note, sizeof t->note, "%srestore each of these shards with the same options:",
-		s->set != NULL && set != &all[n - 1]
-			? "warning: a newer set of backups is skipped, because a shard's folder lacks its part\n"
-			: "");
+	if (s->set != NULL && set != &all[n - 1])
+		add_note(t, "warning: a newer set of backups is skipped, because a shard's folder lacks its part\n");
+	add_note(t, "restore each of these shards with the same options:");
 	m = set_members(set, &n);
-	for (size_t i = 0; i < n && len < sizeof t->note - 2 * sizeof m->name; i++)
+	for (size_t i = 0; i < n && strlen(t->note) < list_max; i++)
 		if (!ends_before(s, set, &m[i]))
-			len += (size_t) snprintf(t->note + len, sizeof t->note - len, " %s", m[i].name);
-	snprintf(t->note + len, sizeof t->note - len, "%s\n",
-			 len >= sizeof t->note - 2 * sizeof m->name ? " ..."
-			 : s->wish.time_ms > set->until_ms          ? ", and any that was added since"
-														: "");
+			add_note(t, " %s", m[i].name);
+	if (strlen(t->note) >= list_max)
+		add_note(t, " ...");
+	else if (s->wish.time_ms > set->until_ms)
+		add_note(t, ", and any that was added since");
+	add_note(t, "\n");
 	note_successors(s, t);
 	note_ended(s, set, t);
 }
