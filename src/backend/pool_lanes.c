@@ -61,6 +61,7 @@ typedef struct Entrant {
 typedef struct Lane {
 	Client *client; /* NULL: it has never been used */
 	bool in_use;
+	bool in_request; /* the protocol's code runs, and not that of the pool */
 	PoolClass class;
 	Identity who; /* it and the context stay, because a link to the leader is set up for them */
 	uint8_t context[POOL_CONTEXT_BYTES];
@@ -367,7 +368,9 @@ run_pipeline(Lane *l, const PoolRecord *first, bool by_address)
 	l->forwards |= !route_all_here();
 	c->slice_ends_ns = l->began_ns + SLICE_NS;
 	shown = monitor_hold();
+	l->in_request = true;
 	st = c->protocol->handle(c);
+	l->in_request = false;
 	op_end_read(c);
 	audit_keys_send();
 	l->forwards |= !route_all_here();
@@ -443,26 +446,26 @@ lanes_run(PoolClass class)
 
 /* ---- lanes inside of lanes */
 
+/* Only a request's wait serves others. The pool's own code walks lists of members, which serving would change. */
 bool
 lanes_meanwhile(void (*serve)(void *arg), void *arg)
 {
-	static bool restores;
-	const Lane *l = innermost;
+	Lane *l = innermost;
 	Stopwatch mine = stopwatch;
 
-	if (l == NULL || restores || l->client->txn != NULL || epoch_pinned() ||
+	if (l == NULL || !l->in_request || l->client->txn != NULL || epoch_pinned() ||
 		atomic_load(&my_slot->critical) != 0)
 		return false;
+	l->in_request = false;
 	audit_keys_send();
 	stopwatch.depth = 0;
 	work_set_aside(serve, arg);
 	stopwatch = mine;
 	if (!identity_is(&l->who)) {
-		restores = true;
 		identity_become(&l->who);
 		rights_look(); /* the request that waits may have looked already */
-		restores = false;
 	}
+	l->in_request = true;
 	return true;
 }
 

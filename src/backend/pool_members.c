@@ -10,6 +10,7 @@
 #include "backend/counters.h"
 #include "backend/login.h"
 #include "backend/seat.h"
+#include "backend/users.h"
 #include "backend_internal.h"
 #include "common/config.h"
 #include "common/elog.h"
@@ -447,6 +448,8 @@ members_return(void)
 static bool
 is_late_for_login(Pooled *m)
 {
+	if (users_are_changing()) /* the answer would have to wait, so a later tick asks */
+		return false;
 	if (!users_ask_login(&m->move.record.who)) {
 		m->stranger_ns = 0;
 		return false;

@@ -5,6 +5,7 @@
 #include "storage/access.h"
 
 #include "common/user.h"
+#include "ipc/stop_point.h"
 #include "kvstore_internal.h"
 
 static const _Atomic uint64_t none;
@@ -45,8 +46,10 @@ access_is_about(Slice key)
 void
 access_apply(Slice key, uint64_t version)
 {
-	if (access_is_about(key))
-		set_number(version);
+	if (!access_is_about(key))
+		return;
+	set_number(version);
+	stop_point("users");
 }
 
 /* The first user brings the mode, and it stays: so it tells whether there were any. */

@@ -14,6 +14,7 @@ use Kvd::Cluster;
 use Kvd::Pool;
 use Kvd::Redis;
 use Kvd::Shards;
+use Kvd::StopPoint;
 use Kvd::Test;
 
 plan skip_all => 'finding the pool backend needs Linux' if $^O ne 'linux';
@@ -119,7 +120,6 @@ kill 'CONT', $reaper;
 is($slow->answer, "+OK\r\n", '... until the quota is measured');
 is($node->stop, 0, 'the node stops');
 
-say_why('at a follower, reads and writes of several databases wait for an election that cannot end yet');
 $ENV{KVD_TEST_PATHS} = 'pooled';
 my $cluster = Kvd::Cluster->new(proxy => 0, steady => 1, election => 1500, settings => { pool_backends => 1 })->start;
 my ($follower, $third) = $cluster->followers;
@@ -127,6 +127,22 @@ my @readers = map { member($follower, [ 'SELECT', $_ ], [ 'SET', 'k', "reader$_"
 my @writers = map { member($follower, [ 'SELECT', $_ ]) } 0 .. 2;
 my $pinger = member($follower);
 my $leader = $cluster->leader;
+
+say_why('a follower is in the middle of a change of users, and the pool looks at its members while a write waits');
+add_user($leader, qw(app a=r));
+poll_until(sub { $follower->kvctl(qw(user list))->{out} =~ /app/ }, 60, 'the user');
+wait_pooled($follower, @writers, $pinger);
+my $pool = pool_pid($follower);
+my $point = Kvd::StopPoint->new(users => $follower->children->{replay}[0]);
+$leader->kvctl(qw(user grant app a=rw));
+$point->wait_held;
+post($writers[0], [qw(SET during 1)]);
+select undef, undef, undef, 0.7; # no counter tells that a tick has come
+$point->release;
+is(join(' ', $writers[0]->lines(1), pool_pid($follower)), "OK $pool", 'the pool backend lives, and answers');
+wait_pooled($follower, @readers, @writers, $pinger);
+
+say_why('at a follower, reads and writes of several databases wait for an election that cannot end yet');
 $cluster->stop($third);
 $cluster->kill9($leader);
 together($follower, (map { [ $_, [qw(GET k)] ] } @readers),

@@ -75,6 +75,14 @@ users_mode(void)
 }
 
 bool
+users_are_changing(void)
+{
+	uint64_t number = access_number();
+
+	return number != 0 && kvstore_applied() <= number;
+}
+
+bool
 users_in_use(void)
 {
 	return access_number() != 0 || config.tls == TLS_CERTIFICATE;

@@ -16,6 +16,8 @@ bool credential_is_password_of(const Credential *c, const User *u);
 
 /* Who has to log in. Not within a read. */
 UserMode users_mode(void);
+/* Is a change of users being applied? users_mode() and users_ask_login() wait for that. */
+bool users_are_changing(void);
 /* LOGIN_NEEDED, with the ways out. */
 KV_CHECK Status users_refuse(void);
 /* Is there a user of this name? False also if that cannot be read. Not within a read. */
