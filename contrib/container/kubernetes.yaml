@@ -8,8 +8,9 @@
 #   kubectl apply -f contrib/container/kubernetes.yaml
 #   kubectl exec kvd-0 -- kvctl user add app =rw
 #
-# Clients in the same namespace use kv://app@kvd-0.kvd,kvd-1.kvd,kvd-2.kvd/. Prometheus needs a token, see
-# contrib/monitoring. The probes need no login, and work without TLS also where tls = require.
+# Clients in the same namespace use kv://app@kvd-0.kvd,kvd-1.kvd,kvd-2.kvd/, others add .NAMESPACE.svc to each host.
+# Prometheus needs a token, see contrib/monitoring.
+# The probes need no login, and work without TLS also where tls = require.
 apiVersion: v1
 kind: Service
 metadata:
@@ -82,7 +83,9 @@ spec:
           securityContext: { allowPrivilegeEscalation: false, capabilities: { drop: [ALL] } }
           env:
             - { name: KVD_NODE_NAME, valueFrom: { fieldRef: { fieldPath: metadata.name } } }
-            - { name: KVD_ADVERTISE_ADDRESS, value: $(KVD_NODE_NAME).kvd }
+            - { name: NAMESPACE, valueFrom: { fieldRef: { fieldPath: metadata.namespace } } }
+            # Followers send clients to this name, so it has to resolve in every namespace.
+            - { name: KVD_ADVERTISE_ADDRESS, value: $(KVD_NODE_NAME).kvd.$(NAMESPACE).svc }
             - { name: KVD_LISTEN_ADDRESSES, value: "*" }
             - { name: KVD_PEER_LISTEN_ADDRESSES, value: "*" }
             - { name: KVD_CLUSTER_MEMBERS, value: "kvd-0@kvd-0.kvd:8400,kvd-1@kvd-1.kvd:8400,kvd-2@kvd-2.kvd:8400" }

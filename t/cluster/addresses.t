@@ -40,6 +40,22 @@ subtest 'a name server that does not answer, and a dead node' => sub {
 	$cluster->wipe($_) for $cluster->nodes;
 };
 
+# A name with an empty label fails without a question to any name server.
+subtest 'clients cannot resolve the name that the leader advertises' => sub {
+	my $cluster = Kvd::Cluster->new(nodes => 3, proxy => 0, letter => 'a',
+		settings => { advertise_address => 'no..name' })->start;
+	my @hosts = map { '127.0.0.1:' . $_->port } $cluster->followers, $cluster->leader;
+	my $kvctl = sub { run_command(kvd_bin('kvctl'), '-u', @_) };
+	my $all = 'kv://' . join(',', @hosts) . '/?timeout=30s';
+	spew(my $file = test_dir() . '/rows', "a\t1\n");
+	is($kvctl->("$all&retry=no", qw(put k v))->{err}, '', 'a write finds the leader among the other hosts');
+	is($kvctl->($all, @$_)->{err}, '', "so does $_->[0]")
+		for [qw(del k)], [ 'load', $file, '-q' ], [ 'backup', test_dir() . '/backups' ], [qw(lock l -- true)];
+	ok(poll_until(sub { $kvctl->("kv://$hosts[0]/?timeout=500ms", qw(put k v))->{err}
+		=~ /is the leader, .* cannot resolve "no\.\.name"/ }), 'with a follower alone, the error names the cause');
+	$cluster->stop_node($_) for $cluster->nodes;
+};
+
 # --- nodes that have moved ---------------------------------------------------------------------------
 
 # Does the log of each node name them all? Addresses stand there as they are written.

@@ -52,6 +52,8 @@ hint_of(int code)
 	case KV_NOT_LEADER:
 		if (strstr(kv_error(), "no leader") != NULL)
 			return "see which nodes are up: kvctl cluster";
+		if (strstr(kv_error(), "cannot resolve") != NULL)
+			return "name all hosts (-u kv://host,host,host/), or give the nodes an advertise_address that clients know";
 		return "try again when the nodes have elected a leader, or name all hosts: -u kv://host,host,host/";
 	case KV_NO_SPACE:
 		if (strstr(kv_error(), "kvctl limit") != NULL) /* the disk has room */

@@ -336,6 +336,24 @@ ended_without_leader(const kv_client *c, Status st)
 		   clock_mono_ns() - c->leaderless_ns < LEADERLESS_NS;
 }
 
+/* Says why no leader has answered, if that is how the call has ended. */
+static Status
+explain_leader(const kv_client *c, Status st)
+{
+	bool missed = c->missed.name[0] != '\0', leaderless = ended_without_leader(c, st);
+
+	if ((st == ST_NOT_LEADER || leaderless) && missed && c->missed_status == ST_TOO_MANY_CONNECTIONS)
+		return status_fail(ST_TOO_MANY_CONNECTIONS, "the leader %s:%u has reached max_connections", c->missed.name,
+			c->missed.port);
+	if (leaderless)
+		return status_fail(ST_NOT_LEADER, "there is no leader: an election is under way, or a majority of the nodes "
+			"is down");
+	if (st == ST_NOT_LEADER && missed)
+		return status_fail(st, "%s:%u is the leader, but this client cannot reach it: %s", c->missed.name,
+			c->missed.port, c->missed_why);
+	return st;
+}
+
 Status
 call_here(kv_client *c, Call *call, uint64_t deadline)
 {
@@ -344,15 +362,10 @@ call_here(kv_client *c, Call *call, uint64_t deadline)
 	if (c->fd >= 0 && clock_mono_ns() - c->used_ns > IDLE_CHECK_NS && io_is_stale(c))
 		io_close(c);
 	call->stamped = call->write && (c->out.data[PROTO_HEADER_SIZE + 1] & PROTO_WRITE_STAMPED) != 0;
-	c->full.name[0] = '\0';
+	c->missed.name[0] = '\0';
 	c->leaderless_ns = 0;
 	st = run_until(c, call, deadline);
-	if (ended_without_leader(c, st))
-		st = status_fail(ST_NOT_LEADER, "there is no leader: an election is under way, or a majority of the nodes "
-			"is down");
-	if (st == ST_NOT_LEADER && c->full.name[0] != '\0')
-		st = status_fail(ST_TOO_MANY_CONNECTIONS, "the leader %s:%u has reached max_connections", c->full.name,
-			c->full.port);
+	st = explain_leader(c, st);
 	return call->stamped ? session_verdict(st, call->doubt, call->command) : st;
 }
 

@@ -71,6 +71,12 @@ put_hello(const kv_client *c, Buf *out)
 }
 
 static bool
+same_host(const Host *a, const Host *b)
+{
+	return a->port == b->port && strcmp(a->name, b->name) == 0;
+}
+
+static bool
 logs_in(const kv_client *c)
 {
 	const Login *l = &c->options.login;
@@ -79,7 +85,7 @@ logs_in(const kv_client *c)
 		return false;
 	if (l->who.password[0] == '\0' && c->options.encryption.cert[0] != '\0') /* a certificate says it */
 		return false;
-	return l->only.name[0] == '\0' || (strcmp(l->only.name, c->at.name) == 0 && l->only.port == c->at.port);
+	return l->only.name[0] == '\0' || same_host(&l->only, &c->at);
 }
 
 /* The hello, and behind it at once the first step of a login: two round trips in all. */
@@ -171,6 +177,31 @@ try_host(kv_client *c, const Host *host, int ms, Round *r)
 	return st;
 }
 
+/* The leader may advertise a name that is useless here, and be among the handle's hosts under another one. */
+static Status
+try_leader(kv_client *c, int ms, Round *r)
+{
+	Host leader = c->leader;
+	bool follower_is_next = same_host(&c->at, &c->options.hosts[c->host]);
+	Status st;
+
+	c->leader.name[0] = '\0';
+	st = try_host(c, &leader, ms, r);
+	if (st == ST_OK) {
+		c->missed.name[0] = '\0';
+		return ST_OK;
+	}
+	/* The first reason stands, because the last try before a deadline may be too short to tell. */
+	if (st == ST_TOO_MANY_CONNECTIONS || !same_host(&leader, &c->missed)) {
+		c->missed = leader;
+		c->missed_status = st;
+		snprintf(c->missed_why, sizeof c->missed_why, "%s", status_detail());
+	}
+	if (follower_is_next)
+		connect_skip(c);
+	return st;
+}
+
 /*
  * Every host once, the leader that was pointed to first, then the one after the last tried. Not OK: how the last one
  * failed.
@@ -182,14 +213,7 @@ connect_round(kv_client *c, uint64_t deadline_ns, Round *r)
 	Status st = ST_CANNOT_CONNECT;
 
 	if (c->leader.name[0] != '\0') {
-		Host leader = c->leader;
-
-		c->leader.name[0] = '\0';
-		st = try_host(c, &leader, deadline_left_ms(deadline_ns) / (n + 1) + 1, r);
-		if (st == ST_TOO_MANY_CONNECTIONS)
-			c->full = leader;
-		else if (st == ST_OK || leader.port != c->full.port || strcmp(leader.name, c->full.name) != 0)
-			c->full.name[0] = '\0'; /* the last try before a deadline may be too short to tell */
+		st = try_leader(c, deadline_left_ms(deadline_ns) / (n + 1) + 1, r);
 		if (st == ST_OK || st == ST_LOGIN_FAILED || st == ST_LOGIN_NEEDED)
 			return st;
 	}

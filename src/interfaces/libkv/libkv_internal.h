@@ -108,7 +108,9 @@ struct kv_client {
 	_Atomic bool cancelled;
 	int host;                   /* place in options.hosts of the last one tried */
 	unsigned address;           /* which of a name's addresses is tried first: there may be a node behind each */
-	Host full;                  /* that leader, if all its connections were in use; name "" = they were not */
+	Host missed;                /* the leader, if the last try to connect to it has failed; else name "" */
+	Status missed_status;       /* how it failed */
+	char missed_why[200];
 	Host leader;                /* where a NOT_LEADER answer pointed to; name "" = nowhere */
 	uint64_t leaderless_ns;     /* when a node answered that it knows no leader; 0: a later one named a leader */
 	Host at;                    /* the host of the connection */
