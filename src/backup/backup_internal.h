@@ -104,4 +104,14 @@ log_point_pass(LogPoint *p, const WalRecord *r)
 	p->time = r->header.log_time > p->time ? r->header.log_time : p->time;
 }
 
+/* ---- own_files.c */
+/* Is it a name that file systems, NAS boxes and desktops put into any folder? */
+bool repo_is_clutter(const char *name);
+/* The name without the ending that it has while it is being written. out: FS_PATH_MAX bytes. */
+void repo_final_name(const char *name, char *out);
+/* Does the folder contain something that kvctl does not write? False, too, if it cannot be listed. */
+bool repo_has_foreign(const char *folder);
+/* Removes the files that kvctl writes, and the folder unless it has others. A missing one is no failure. */
+KV_CHECK Status repo_remove_own(const char *folder);
+
 #endif

@@ -45,6 +45,7 @@ typedef struct Copy {
 	} last; /* file that has come */
 	LogWriter log;
 	uint64_t log_read_ns;
+	bool awaits_goal;
 	uint64_t done, total; /* bytes */
 	uint64_t paced_ns, paced_bytes;
 } Copy;
@@ -153,11 +154,25 @@ add_file(Copy *c, const char *name, uint64_t bytes, uint32_t crc)
 }
 
 static Status
+poll_goal(Copy *c)
+{
+	Lsn at_least = 0;
+
+	KV_TRY(c->job->goal->poll(c->job->goal->arg, &at_least));
+	c->awaits_goal = at_least == 0;
+	if (at_least > c->job->at_least)
+		c->job->at_least = at_least;
+	return ST_OK;
+}
+
+static Status
 after_piece(void *arg, uint64_t bytes)
 {
 	Copy *c = arg;
 
 	c->job->new_bytes += bytes;
+	if (c->awaits_goal)
+		KV_TRY(poll_goal(c));
 	KV_TRY(count(c, bytes));
 	return c->log.fd >= 0 && clock_mono_ns() - c->log_read_ns > LOG_EVERY_NS ? catch_up(c) : ST_OK;
 }
@@ -238,7 +253,7 @@ wait_for_store(Copy *c, bool all)
 		bool ready;
 
 		KV_TRY(c->repo->store->poll(all, &ready));
-		if (ready)
+		if (ready && !(all && c->awaits_goal))
 			return ST_OK;
 		KV_TRY(after_piece(c, 0));
 		rest(clock_mono_ns() + STORE_NAP_NS);
@@ -483,6 +498,9 @@ copy_all(Copy *c)
 	}
 	KV_TRY(look_back(c));
 	KV_TRY(open_snapshot(c));
+	c->awaits_goal = c->job->goal != NULL;
+	if (c->awaits_goal)
+		KV_TRY(c->job->goal->begin(c->job->goal->arg));
 	KV_TRY(fs_mkdir(c->dir));
 	repo_path(&c->work, REPO_INCOMING, "", incoming);
 	KV_TRY(fs_mkdir(incoming));
@@ -491,7 +509,7 @@ copy_all(Copy *c)
 	KV_TRY(end_log(c));
 	if (c->job->approve != NULL)
 		KV_TRY(c->job->approve(c->job->arg));
-	KV_TRY(fs_remove_tree(incoming)); /* what an earlier one left of files that are no longer needed */
+	KV_TRY(repo_remove_own(incoming)); /* what an earlier one left of files that are no longer needed */
 	return finish(c);
 }
 

@@ -182,33 +182,16 @@ typedef struct Sweep {
 	Buf useless; /* names, NUL-terminated */
 } Sweep;
 
-/* rclone writes to a name such as 00000000000000a7.kvt.39329f26.partial, which stays if the upload is interrupted. */
-static bool
-is_cut_upload(const char *name)
-{
-	char target[sizeof "00000000000000a7.kvt"];
-	size_t len = sizeof target - 1;
-
-	if (strlen(name) != len + strlen(".39329f26.partial") || name[len] != '.' ||
-		!slice_has_suffix(slice_str(name), slice_str(".partial")))
-		return false;
-	memcpy(target, name, len);
-	target[len] = '\0';
-	return repo_is_numbered(target, ".kvt") || repo_is_numbered(target, ".kvv");
-}
-
 static Status
 note_useless(void *arg, const char *name)
 {
 	Sweep *s = arg;
-	char key[24];
+	char final[FS_PATH_MAX];
 
-	if (is_cut_upload(name))
-		return buf_append(&s->useless, name, strlen(name) + 1);
-	if (!repo_is_numbered(name, ".kvt") && !repo_is_numbered(name, ".kvv"))
+	repo_final_name(name, final); /* the two differ after an interrupted upload, which no backup needs */
+	if (!repo_is_numbered(final, ".kvt") && !repo_is_numbered(final, ".kvv"))
 		return ST_OK; /* none of ours */
-	snprintf(key, sizeof key, "%s", name);
-	return bsearch(key, s->names, s->n, sizeof key, name_order) != NULL
+	return bsearch(name, s->names, s->n, sizeof *s->names, name_order) != NULL
 			   ? ST_OK
 			   : buf_append(&s->useless, name, strlen(name) + 1);
 }
@@ -270,11 +253,17 @@ remove_backup(const Repo *r, const char *id)
 	char dir[FS_PATH_MAX], rest[FS_PATH_MAX];
 
 	repo_backup_dir(r, id, dir);
-	KV_TRY(r->store->withdraw(dir, rest));
-	return r->store->remove(rest);
+	if (!repo_has_foreign(dir)) {
+		KV_TRY(r->store->withdraw(dir, rest));
+		return r->store->remove(rest);
+	}
+	snprintf(rest, sizeof rest, "%.480s/" BACKUP_RECORD, dir);
+	KV_TRY(r->store->remove(rest));
+	KV_TRY(r->store->sync(dir));
+	return repo_remove_own(dir);
 }
 
-/* What is left of a backup whose upload or removal was cut off. */
+/* What is left of a backup whose upload or removal was cut off. Other programs name folders by the time, too. */
 static Status
 remove_if_unpublished(void *repo, const char *name)
 {
@@ -282,7 +271,8 @@ remove_if_unpublished(void *repo, const char *name)
 	char dir[FS_PATH_MAX];
 
 	repo_backup_dir(r, name, dir);
-	return backup_is_id(name) && !r->store->is_published(dir) ? r->store->remove(dir) : ST_OK;
+	return backup_is_id(name) && !r->store->is_published(dir) && !repo_has_foreign(dir) ? repo_remove_own(dir)
+																						: ST_OK;
 }
 
 /* All moments since then stay: that takes the newest backup before it, too. */
@@ -345,23 +335,39 @@ remove_sets(const Repo *r, const Sets *s, const BackupSet *keep)
 	return ST_OK;
 }
 
+static Status
+remove_if_backup(void *repo, const char *name)
+{
+	const Repo *r = repo;
+	char dir[FS_PATH_MAX];
+
+	repo_backup_dir(r, name, dir);
+	if (backup_is_id(name) && r->store->is_published(dir))
+		return remove_backup(r, name);
+	return strcmp(name, REPO_UNFINISHED) == 0 ? repo_remove_own(dir) : remove_if_unpublished(repo, name);
+}
+
 /* The sets go last: if this is cut off, they tell the next expiry to go on. Foreign files stay. */
 static Status
 remove_shard(Repo *r, const Backups *all, uint64_t *bytes)
 {
-	static const char *const names[] = { REPO_LOG,     REPO_INCOMING, REPO_FILES,
-										 REPO_BACKUPS, REPO_SETS,     REPO_LOCK };
+	static const char *const names[] = { REPO_LOG, REPO_INCOMING, REPO_FILES, REPO_BACKUPS, REPO_SETS };
 	char path[FS_PATH_MAX];
 
 	KV_TRY(archive_check_idle(r));
 	KV_TRY(remove_files(r, all, all->n, bytes));
+	repo_path(r, REPO_BACKUPS, "", path);
+	KV_TRY(store_list(path, remove_if_backup, r));
 	KV_TRY(r->store->sync(r->root));
 	repo_close(r);
 	for (size_t i = 0; i < sizeof names / sizeof *names; i++) {
 		repo_path(r, names[i], "", path);
-		KV_TRY(r->store->remove(path));
+		KV_TRY(repo_remove_own(path));
 		KV_TRY(r->store->sync(r->root));
 	}
+	repo_path(r, REPO_LOCK, "", path);
+	KV_TRY(r->store->remove(path));
+	KV_TRY(r->store->sync(r->root));
 	(void) !fs_rmdir(r->root); /* it fails if foreign files are left, and a remote needs none */
 	return ST_OK;
 }

@@ -57,19 +57,6 @@ typedef struct Found {
 	char example[64];
 } Found;
 
-/* What file systems, NAS boxes and desktops put into any folder. */
-static bool
-is_clutter(const char *name)
-{
-	static const char *const names[] = { "lost+found", "Thumbs.db", "desktop.ini",
-										 "System Volume Information" };
-
-	for (size_t i = 0; i < sizeof names / sizeof *names; i++)
-		if (strcmp(name, names[i]) == 0)
-			return true;
-	return strchr(".@#$", name[0]) != NULL;
-}
-
 static Status
 look_at(void *arg, const char *name)
 {
@@ -77,7 +64,7 @@ look_at(void *arg, const char *name)
 
 	if (strcmp(name, REPO_BACKUPS) == 0) {
 		f->ours = true;
-	} else if (strcmp(name, REPO_LOCK) != 0 && strcmp(name, REPO_FILES) != 0 && !is_clutter(name)) {
+	} else if (strcmp(name, REPO_LOCK) != 0 && strcmp(name, REPO_FILES) != 0 && !repo_is_clutter(name)) {
 		f->other = true;
 		snprintf(f->example, sizeof f->example, "%s", name);
 	}
@@ -111,7 +98,7 @@ repo_next_part(const char *root, char *name, char *path)
 			return false;
 		memcpy(name, n.name, sizeof n.name);
 		snprintf(path, FS_PATH_MAX, "%.400s/%.100s", root, name);
-		if ((name[0] == '.' || !is_clutter(name)) && store_list(path, look_at, &f) == ST_OK && f.ours)
+		if ((name[0] == '.' || !repo_is_clutter(name)) && store_list(path, look_at, &f) == ST_OK && f.ours)
 			return true;
 	}
 }

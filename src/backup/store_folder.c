@@ -116,12 +116,14 @@ publish(const char *local, const char *folder)
 	return fs_sync_dir(backups);
 }
 
-/* Its name says so. If BACKUP is missing in it, that is damage. */
+/* Its name says so. If BACKUP is missing in it, that is damage, unless the folder is another program's. */
 static bool
 is_published(const char *folder)
 {
-	(void) folder;
-	return true;
+	char record[FS_PATH_MAX];
+
+	snprintf(record, sizeof record, "%.480s/" BACKUP_RECORD, folder);
+	return fs_is_file(record) || !repo_has_foreign(folder);
 }
 
 static Status

@@ -13,6 +13,7 @@
 #include "common/kv_assert.h"
 #include "port/child.h"
 #include "port/proc.h"
+#include "port/program.h"
 
 typedef struct BesideOutcome {
 	Status status;
@@ -50,6 +51,12 @@ reap(Beside *b)
 		;
 	b->pid = 0;
 	return end;
+}
+
+bool
+beside_is_running(const Beside *b)
+{
+	return b->pid != 0 && !program_has_ended(&(Program){ .pid = b->pid });
 }
 
 Status

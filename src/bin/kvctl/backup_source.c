@@ -238,6 +238,16 @@ source_state_free(SourceState *s)
 	*s = (SourceState){ .position = 0 };
 }
 
+int
+source_own_client(Ctl *ctl, const SourceState *s)
+{
+	char addresses[2 * SOURCE_ADDRESS_MAX];
+	bool both = s->leader[0] != '\0' && strcmp(s->asked, s->leader) != 0;
+
+	snprintf(addresses, sizeof addresses, "%s%s%s", s->asked, both ? "," : "", both ? s->leader : "");
+	return kv_raw_open(&ctl->client, ctl->client, addresses);
+}
+
 /* ---- which node */
 
 /* The node with this name, or a sound follower that is in step. It cuts up the text. */

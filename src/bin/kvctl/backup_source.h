@@ -27,6 +27,8 @@ typedef struct SourceState {
 /* A code of libkv. The client may be connected to the leader afterwards. */
 int source_ask(kv_client *client, SourceState *out);
 void source_state_free(SourceState *s);
+/* A forked process must not use its parent's connection: ctl->client becomes a new one. A code of libkv. */
+int source_own_client(Ctl *ctl, const SourceState *s);
 /*
  * Where to copy from: the node that was named, a follower, or, where there is none, whoever answers. address:
  * SOURCE_ADDRESS_MAX bytes. EXIT_DONE, or another exit code after a message. of_shard: the name may be that of a node
@@ -54,6 +56,7 @@ typedef struct BackupTask {
 	uint64_t rate;
 	uint16_t shard; /* as in CopyJob */
 	const char *id;
+	const CopyGoal *goal;
 } BackupTask;
 int backup_into(Ctl *ctl, const char *root, const BackupTask *task);
 /* As ctl_fail(); where the disk with the backups is full, it says so: the server's is not meant. */

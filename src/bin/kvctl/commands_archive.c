@@ -1,10 +1,13 @@
 /*
  * commands_archive.c - archive: keeps copying the log of a running server beside its backups.
+ *
+ * A backup may take hours, so a process of its own makes it while the rounds continue.
  */
 #include <unistd.h>
 
 #include "backup_shards.h"
 #include "common/crc32c.h"
+#include "port/beside.h"
 #include "port/clock.h"
 #include "port/net.h"
 #include "port/proc.h"
@@ -27,6 +30,7 @@ typedef struct Archiving {
 	FetchClient client;
 	uint64_t backup_every_ms;
 	uint64_t no_backup_before_ns; /* after one has failed */
+	Beside backup;
 	SourceLink link;
 	char source[SOURCE_ADDRESS_MAX]; /* the node that `client` is connected to */
 	bool linked;                     /* it logs in as the client does */
@@ -34,6 +38,38 @@ typedef struct Archiving {
 	char name[64];                   /* towards the cluster */
 	uint64_t held_ns;
 } Archiving;
+
+static Status
+back_up_beside(void *arg)
+{
+	Archiving *g = arg;
+	int code = source_own_client(g->ctl, &g->state);
+
+	code = code == KV_OK ? backup_into(g->ctl, g->repo.root, g->task) : ctl_fail(g->ctl, code);
+	store_end();
+	(void) fflush(NULL);
+	return code == EXIT_DONE ? ST_OK : status_fail(ST_IO_ERROR, "the backup has failed");
+}
+
+static void
+postpone_if_failed(Archiving *g, Status st)
+{
+	if (st == ST_OK)
+		return;
+	g->no_backup_before_ns = clock_mono_ns() + BACKUP_RETRY_NS;
+	(void) status_prefix(st, "the archive continues, and tries another backup in an hour");
+	ctl_warn(g->ctl, status_detail());
+}
+
+static void
+start_backup(Archiving *g)
+{
+	/* The child's copy of this connection would make the node keep its log. */
+	fetch_client_close(&g->client);
+	source_link_close(&g->link);
+	(void) fflush(NULL);
+	postpone_if_failed(g, beside_start(&g->backup, back_up_beside, g));
+}
 
 /* The archive is open afterwards; where there is no backup that it could go on from, one is made first. */
 static int
@@ -179,6 +215,7 @@ after_round(Archiving *g, int code)
 		return backup_fail(g->ctl, g->repo.root, code);
 	ctl_warn(g->ctl, "the server no longer has the log that comes next: the archive has a gap, and continues "
 					 "after a new backup");
+	beside_end(&g->backup); /* it has the folder's lock, and the new backup reuses its files */
 	archive_close(&g->archive);
 	g->open = false;
 	return open_archive(g, true);
@@ -202,8 +239,12 @@ static int
 renew_backup(Archiving *g, bool once)
 {
 	bool due;
-	Status st = is_backup_due(g, &due);
+	Status st;
 
+	if (beside_is_running(&g->backup))
+		return EXIT_DONE;
+	postpone_if_failed(g, beside_wait(&g->backup));
+	st = is_backup_due(g, &due);
 	if (due) /* another process may have made one */
 		st = g->repo.store->refresh(g->repo.root);
 	if (due && st == ST_OK)
@@ -212,8 +253,10 @@ renew_backup(Archiving *g, bool once)
 		return after_round(g, ST_IO_ERROR);
 	if (st != ST_OK)
 		return ctl_fail_hint(g->ctl, KV_USAGE, "");
-	if (due && backup_into(g->ctl, g->repo.root, g->task) != EXIT_DONE)
-		g->no_backup_before_ns = clock_mono_ns() + BACKUP_RETRY_NS; /* the failure was reported */
+	if (due && once)
+		(void) backup_into(g->ctl, g->repo.root, g->task); /* it reports a failure; the log is archived */
+	else if (due)
+		start_backup(g);
 	return EXIT_DONE;
 }
 
@@ -239,6 +282,8 @@ archive_loop(Archiving *g, uint64_t every_ms, bool once)
 		return code;
 	code = open_archive(g, false);
 	while (code == EXIT_DONE && !ctl_interrupted) {
+		uint64_t next_ns = clock_mono_ns() + every_ms * 1000000;
+
 		if (g->task->shard == 0) /* the process of a shard is started again instead */
 			(void) ctl_renew_key(g->ctl);
 		store_resume();
@@ -253,7 +298,7 @@ archive_loop(Archiving *g, uint64_t every_ms, bool once)
 		if (code == EXIT_DONE && has_grown(g, client))
 			return GROWN;
 		if (code == EXIT_DONE && !once)
-			net_poll(&none, 1, clock_mono_ns() + every_ms * 1000000);
+			net_poll(&none, 1, next_ns);
 	}
 	return code;
 }
@@ -292,6 +337,7 @@ archive_one(Ctl *ctl, const char *root, const BackupTask *task, void *arg)
 	repo_close(&g.repo);
 	name_archive(&g);
 	code = archive_loop(&g, w->every_ms, w->once);
+	beside_end(&g.backup);
 	if (g.open)
 		archive_close(&g.archive);
 	fetch_client_close(&g.client);

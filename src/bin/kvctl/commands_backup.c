@@ -192,7 +192,9 @@ static int
 back_up(Ctl *ctl, const Repo *repo, const BackupTask *task, SourceState *state)
 {
 	char address[SOURCE_ADDRESS_MAX];
-	CopyJob job = { .address = address, .rate = task->rate, .shard = task->shard, .id = task->id };
+	CopyJob job = {
+		.address = address, .rate = task->rate, .shard = task->shard, .id = task->id, .goal = task->goal
+	};
 	bool led, linked;
 	Backup b;
 	int code = ask_leader(ctl, repo->root, state, &led);

@@ -4,12 +4,17 @@
  * The server says the hash of its contents at a position, the one that its replicas agree on. The backup is brought up
  * to there and restored by kvd, which hashes what has come out. So the proof covers everything in between: tables, log,
  * the folder, and restoring.
+ *
+ * A backup cannot be restored to a position before its tables, so the hash is asked for once these are chosen. Hashing
+ * takes long, and the backup has to read the log meanwhile, so another process waits for the answer.
  */
 #include <inttypes.h>
 #include <stdlib.h>
 #include <sys/stat.h>
 
 #include "backup_source.h"
+#include "port/beside.h"
+#include "port/proc.h"
 #include "scratch.h"
 
 #define HASH_TEXT 16
@@ -17,7 +22,15 @@
 typedef struct Contents {
 	Lsn at; /* 0: not known */
 	char hash[HASH_TEXT + 1];
+	Lsn end; /* a backup that reaches this position contains `at` */
 } Contents;
+
+typedef struct Hashing {
+	Ctl *ctl;
+	SourceState state;
+	Beside process;
+	Contents *server; /* shared with that process */
+} Hashing;
 
 /* "... hash 0123456789abcdef ..." */
 static bool
@@ -33,7 +46,7 @@ take_hash(const char *text, Contents *c)
 
 /* As of a position that is agreed on now. */
 static int
-ask_server(Ctl *ctl, kv_client *client, Contents *c)
+ask_hash(kv_client *client, Contents *c)
 {
 	kv_value text = { 0 };
 	const char *p;
@@ -47,7 +60,63 @@ ask_server(Ctl *ctl, kv_client *client, Contents *c)
 	if (code == KV_OK && c->at == 0)
 		code = status_fail(ST_USAGE,
 						   "the server does not report the hash of its contents: it is an older release");
-	return code == KV_OK ? EXIT_DONE : ctl_fail(ctl, code);
+	return code;
+}
+
+static Status
+hash_beside(void *arg)
+{
+	Hashing *h = arg;
+	int code = source_own_client(h->ctl, &h->state);
+
+	if (code == KV_OK)
+		code = ask_hash(h->ctl->client, h->server);
+	if (code == KV_OK)
+		code = source_ask(h->ctl->client, &h->state);
+	h->server->end = h->state.position > h->server->at ? h->state.position : h->server->at;
+	return (Status) code;
+}
+
+static Status
+begin_hash(void *arg)
+{
+	Hashing *h = arg;
+
+	beside_end(&h->process); /* of an attempt at another node */
+	KV_TRY((Status) source_ask(h->ctl->client, &h->state));
+	return beside_start(&h->process, hash_beside, h);
+}
+
+static Status
+poll_hash(void *arg, Lsn *at_least)
+{
+	Hashing *h = arg;
+
+	if (beside_is_running(&h->process))
+		return ST_OK;
+	KV_TRY(beside_wait(&h->process));
+	*at_least = h->server->end;
+	return ST_OK;
+}
+
+static int
+back_up_with_hash(Ctl *ctl, const char *root, BackupTask task, Contents *server)
+{
+	Hashing h = { .ctl = ctl };
+	CopyGoal goal = { begin_hash, poll_hash, &h };
+	void *page;
+	int code = proc_shm_map(sizeof *server, &page);
+
+	if (code != ST_OK)
+		return ctl_fail(ctl, code);
+	h.server = page;
+	task.goal = &goal;
+	code = backup_into(ctl, root, &task);
+	beside_end(&h.process);
+	*server = *h.server;
+	proc_shm_unmap(page, sizeof *server);
+	source_state_free(&h.state);
+	return code;
 }
 
 static int
@@ -86,9 +155,7 @@ drill(Ctl *ctl, const char *root, const char *dir, const BackupTask *task)
 		return ctl_fail_hint(ctl, KV_USAGE, "name a directory that does not exist");
 	}
 	scratch_defer_signals();
-	code = ask_server(ctl, client, &server);
-	if (code == EXIT_DONE)
-		code = backup_into(ctl, root, task);
+	code = back_up_with_hash(ctl, root, *task, &server);
 	if (code == EXIT_DONE) {
 		snprintf(lsn, sizeof lsn, "%" PRIu64, server.at + 1);
 		code = scratch_restore(ctl, root, dir,

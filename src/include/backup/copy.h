@@ -11,15 +11,24 @@
 #include "replication/fetch_client.h"
 #include "storage/hold.h"
 
+/* A position that the backup has to reach, and that is chosen only once the backup's beginning is fixed. */
+typedef struct CopyGoal {
+	Status (*begin)(void *arg);
+	/* Never waits. It is called until it sets *at_least, which is 0 before. */
+	Status (*poll)(void *arg, Lsn *at_least);
+	void *arg;
+} CopyGoal;
+
 typedef struct CopyJob {
 	const char *address; /* of the node, host:port for clients */
 	/* Instead of a connection of its own: one that is open, and the cluster that it leads to. NULL: its own. */
 	const FetchClient *via;
 	uint8_t cluster_id[16];
-	uint16_t shard; /* 0: the server is not one of several */
-	const char *id; /* that the backups of a set share; NULL: the time when this one is done */
-	Lsn at_least;   /* everything below has to be in it; 0: what the node has */
-	uint64_t rate;  /* most bytes in a second; 0: no bound */
+	uint16_t shard;       /* 0: the server is not one of several */
+	const char *id;       /* that the backups of a set share; NULL: the time when this one is done */
+	Lsn at_least;         /* everything below has to be in it; 0: what the node has */
+	uint64_t rate;        /* most bytes in a second; 0: no bound */
+	const CopyGoal *goal; /* NULL: none */
 	/* Told now and then: bytes copied, of how many. Not OK ends it. */
 	Status (*progress)(void *arg, uint64_t bytes, uint64_t of);
 	/* Asked before the backup gets its name. Not OK: there is no backup. NULL: nobody is asked. */

@@ -4,6 +4,7 @@
 #ifndef PORT_BESIDE_H
 #define PORT_BESIDE_H
 
+#include <stdbool.h>
 #include <sys/types.h>
 
 #include "common/status.h"
@@ -18,6 +19,8 @@ typedef struct Beside {
  * returns comes back. REQUIRES: nothing is under way.
  */
 KV_CHECK Status beside_start(Beside *b, Status (*work)(void *arg), void *arg);
+/* Would beside_wait() have to wait? */
+bool beside_is_running(const Beside *b);
 /* What the work returned, with its words. OK if nothing is under way. INTERNAL: the process was killed. */
 KV_CHECK Status beside_wait(Beside *b);
 /* Ends what is under way, and frees everything. */
