@@ -31,6 +31,14 @@ address_of(const char *name, struct sockaddr_un *out)
 	return (socklen_t) (offsetof(struct sockaddr_un, sun_path) + len);
 }
 
+bool
+supervisor_is_there(void)
+{
+	const char *name = environment_value("NOTIFY_SOCKET");
+
+	return name != NULL && name[0] != '\0';
+}
+
 Status
 supervisor_tell(const char *lines)
 {

@@ -17,6 +17,7 @@
 #include "common/integer.h"
 #include "port/child.h"
 #include "port/config_files.h"
+#include "port/data_owner.h"
 #include "port/fs.h"
 #include "port/log_file.h"
 #include "port/proc.h"
@@ -405,6 +406,7 @@ serve(Control *control, const char *dir)
 	warn_addresses();
 	exposure_warn();
 	must(certificate_begin());
+	must(first_auth_settle());
 	await_network();
 	if (control_blank(control)) {
 		Status st = blank_wait(dir, control);
@@ -480,6 +482,23 @@ check_backup(Arguments *a)
 	must(child_enter_dir(from, from, sizeof from));
 }
 
+/* At the exit of a mode that root may run for the service's user, also after a failure. */
+static void
+give_files_to_owner(void)
+{
+	if (fs_give_to_owner(".") == ST_OK)
+		return;
+	fprintf(stderr, "kvd: %s\n", status_detail());
+	child_exit(EXIT_FATAL);
+}
+
+static void
+work_for_owner(void)
+{
+	if (atexit(give_files_to_owner) != 0)
+		must(status_fail(ST_OUT_OF_MEMORY, "out of memory"));
+}
+
 /* Fill a new directory from a backup, or from an export of etcd. */
 static int
 restore(const Arguments *a, const char *dir)
@@ -490,6 +509,7 @@ restore(const Arguments *a, const char *dir)
 	config.log_level = LOG_LEVEL_WARNING; /* what is done is told in other words */
 	worker_apply_settings();
 	must(access_check(dir));
+	work_for_owner();
 	must(lock_take(dir));
 	must(a->import != NULL ? import_do(dir) : (a->snapshot ? restore_snapshot_do : restore_do)(dir, a->hash));
 	return proc_output_end("kvd", 0, EXIT_FATAL);
@@ -499,9 +519,11 @@ restore(const Arguments *a, const char *dir)
 static bool
 prepare(const Arguments *a, const char *dir)
 {
-	bool empty;
+	bool empty, serves = !a->init_only && !a->recover_alone;
 
 	must(initdir_look(dir, &empty));
+	if (serves)
+		must(data_owner_check(dir));
 	if (empty)
 		must(restore_pending());
 	if (empty && a->recover_alone) {
@@ -514,7 +536,10 @@ prepare(const Arguments *a, const char *dir)
 	worker_apply_settings();
 	must(access_check(dir));
 	must(lock_take(dir));
-	access_warn(dir);
+	if (!serves && fs_my_user() == 0 && (empty || data_owner_check(dir) != ST_OK))
+		work_for_owner();
+	else
+		access_warn(dir);
 	must(initdir_look(dir, &empty)); /* again: another server may have made it meanwhile */
 	if (empty)
 		make_directory(a);

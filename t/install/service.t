@@ -47,6 +47,9 @@ for my $address ("$dir/notify", $^O eq 'linux' ? "\@$name" : ()) {
 			ok(!$m->{STOPPING} && $m->{STATUS} =~ /^starting/, 'a crash of a process is no stop') or diag explain $m;
 			is(message($socket)->{READY}, 1, 'ready again');
 		}
+		my $r = run_command(kvd_bin('kvctl'), 'restart', '-D', $node->dir);
+		like("$r->{code} $r->{err}", qr/^4 .*use systemctl restart kvd/, 'kvctl does not restart a service');
+		is($node->state, 'ready', '... nor stop it');
 		$node->stop;
 		is(message($socket)->{STOPPING}, 1, 'it stops');
 	}
@@ -82,6 +85,51 @@ SKIP: {
 	$r = run_command('systemd-analyze', 'security', '--offline=yes', '--threshold=20', "$dir/kvd.service");
 	skip 'this systemd-analyze reads no files', 1 if $r->{err} =~ /unrecognized option|Unknown/;
 	is($r->{code}, 0, 'and finds it closed (at most 2.0 of 10)') or diag $r->{out}, $r->{err};
+}
+
+# 5. The unit's settings apply to a directory that was prepared by hand.
+spew("$dir/password", "long enough\n");
+my %of_unit = slurp($unit_file) =~ /^Environment=(\w+)=(.*)$/mg;
+for my $case ([ cluster => 'local', '--cluster-init', '-p', keep_port(), '-c', 'peer_port=' . keep_port() ],
+	[ user => 'local', qw(-c first_user=boss -c), "first_password_file=$dir/password" ],
+	[ open => 'open', qw(-c first_auth=open) ])
+{
+	my ($what, $mode, @options) = @$case;
+	my $node = Kvd::Test->new($what);
+	run_command(kvd_bin('kvd'), '-D', $node->dir, '--init-only', @options);
+	$node->append_conf(%Kvd::Test::SMALL);
+	local @ENV{ keys %of_unit } = values %of_unit;
+	is($node->start->kvctl('auth')->{out}, "$mode\n", "prepared by hand ($what): auth is $mode");
+	ok(poll_until(sub { $node->kvctl('user')->{out} =~ /^boss/m }), '... with its first user') if $what eq 'user';
+	$node->stop;
+}
+
+# 6. Root leaves no file that the service's user cannot open.
+SKIP: {
+	skip 'only root can use the directory of another user', 10 if $> != 0;
+	my $node = Kvd::Test->new('owned');
+	my $data = $node->dir;
+	my $of_root = sub { [ grep { (lstat)[4] == 0 } glob "$data/{*,*/*}" ] };
+	mkdir $data and chown 12345, 12345, $data or die "$data: $!\n";
+	$node->init;
+	is_deeply($of_root->(), [], '--init-only gives its files to the owner');
+	for my $command (['kvd'], [qw(kvctl start)], [qw(kvctl restart)]) {
+		my ($program, @words) = @$command;
+		like(run_command({ timeout => 60 }, kvd_bin($program), @words, '-D', $data)->{err},
+			qr/belongs to user 12345.*systemctl/, "@$command is refused");
+	}
+	is_deeply($of_root->(), [], '... and leaves nothing');
+	chown 0, 0, glob "$data/*";
+	is($node->start->kvctl('ping')->{code}, 0, "root's own server runs in a folder of another user");
+	chown 12345, 12345, "$data/admin.key";
+	like(run_command(kvd_bin('kvctl'), 'restart', '-D', $data)->{err}, qr/belongs to user 12345/,
+		"the restart of another user's server is refused");
+	is($node->state, 'ready', '... before the stop');
+	$node->stop;
+	my $member = "$dir/cluster";
+	chown 12345, 12345, $member, glob "$member/{*,*/*}";
+	is(run_command(kvd_bin('kvd'), '-D', $data = $member, qw(--recover-alone --yes))->{code}, 0, '--recover-alone');
+	is_deeply($of_root->(), [], '... gives its files to the owner');
 }
 
 done_testing;

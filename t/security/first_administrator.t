@@ -64,8 +64,9 @@ for my $round (1 .. 5) {
 }
 is($node->stop, 0, 'stop');
 
-say_why('a directory that is there already stays as it was');
-my $old = Kvd::Test->new('old')->init;
+say_why('a directory that has served already stays as it was');
+my $old = Kvd::Test->new('old')->init->start;
+$old->stop;
 $old->append_conf(first_auth => 'local');
 $old->start;
 is($old->kvctl('put', 'a', 'b')->{code}, 0, 'nobody has to log in');

@@ -21,6 +21,7 @@
 #include "storage/op.h"
 
 #define PLAN_FILE "kvd.first"
+#define UNSETTLED_FILE "kvd.new" /* empty: first_auth was not set, and no server has started here */
 #define PLAN_HEAD 8
 #define PLAN_FORMAT 1
 #define PLAN_MAX 4096
@@ -134,16 +135,22 @@ make_plan(Buf *out)
 	return ST_OK;
 }
 
-Status
-first_auth_drop(void)
+static Status
+remove_if_there(const char *name)
 {
-	Status st = fs_unlink(PLAN_FILE);
+	Status st = fs_unlink(name);
 
 	return st == ST_NOT_FOUND ? ST_OK : st;
 }
 
 Status
-first_auth_keep(void)
+first_auth_drop(void)
+{
+	return remove_if_there(PLAN_FILE);
+}
+
+static Status
+write_plan(void)
 {
 	Buf out = { 0 };
 	Status st;
@@ -155,6 +162,20 @@ first_auth_keep(void)
 		st = fs_replace_file(PLAN_FILE, out.data, out.len);
 	buf_free(&out);
 	return st;
+}
+
+Status
+first_auth_keep(void)
+{
+	ConfigItem item;
+	int fd;
+
+	KV_TRY(write_plan());
+	config_item(config_find("first_auth"), &item);
+	if (item.source != SOURCE_DEFAULT)
+		return remove_if_there(UNSETTLED_FILE);
+	KV_TRY(fs_open(UNSETTLED_FILE, FS_CREATE, &fd));
+	return fs_close(fd);
 }
 
 /* ---- a start ------------------------------------------------------------------- */
@@ -181,6 +202,35 @@ first_auth_load(void)
 	return ST_OK;
 }
 
+/* A first user that was named when the directory was made stays, unless the settings name one now. */
+static Status
+renew_plan(void)
+{
+	Status st;
+
+	KV_TRY(first_auth_check());
+	if (config.first_user[0] != '\0' || !fs_is_file(PLAN_FILE))
+		return write_plan();
+	KV_TRY(first_auth_load());
+	plan.data[6] = (uint8_t) config.first_auth;
+	put_u32(plan.data, crc32c(0, plan.data + 4, plan.len - 4));
+	st = fs_replace_file(PLAN_FILE, plan.data, plan.len);
+	buf_free(&plan); /* a node that joins a cluster drops the file before it is loaded for good */
+	first_auth_waits = false;
+	return st;
+}
+
+Status
+first_auth_settle(void)
+{
+	if (!fs_is_file(UNSETTLED_FILE))
+		return ST_OK;
+	/* The key shows that an older release, which leaves the file alone, has served here. */
+	if (config.first_auth != USER_MODE_OPEN && !fs_is_file(HOUSE_KEY_FILE))
+		KV_TRY(renew_plan());
+	return fs_unlink(UNSETTLED_FILE);
+}
+
 bool
 first_auth_counts(void)
 {
@@ -188,8 +238,9 @@ first_auth_counts(void)
 
 	if (config.first_auth == USER_MODE_OPEN && name == 0)
 		return true;
-	return plan.len > 0 && plan.data[6] == config.first_auth && plan.data[7] == name &&
-		   memcmp(plan.data + PLAN_HEAD, config.first_user, name) == 0;
+	return plan.len > 0 && plan.data[6] == config.first_auth &&
+		   (name == 0 ||
+			(plan.data[7] == name && memcmp(plan.data + PLAN_HEAD, config.first_user, name) == 0));
 }
 
 UserMode

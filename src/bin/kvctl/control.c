@@ -16,6 +16,7 @@
 
 #include "kvctl.h"
 #include "port/clock.h"
+#include "port/data_owner.h"
 #include "port/log_file.h"
 
 #define CONTROL_NAME "kvd.control"
@@ -329,6 +330,8 @@ start(Ctl *ctl, const Args *a, uint64_t wait_ms)
 	code = init_dir(ctl, kvd, a);
 	if (code != EXIT_DONE)
 		return code;
+	if (data_owner_check(ctl->dir) != ST_OK)
+		return ctl_fail(ctl, ST_DENIED);
 	if ((size_t) snprintf(log, sizeof log, "%s/" LOG_FILE_OF_KVCTL, ctl->dir) >= sizeof log)
 		return ctl_usage(ctl, "the name of the directory is too long");
 	fd = open(log, O_WRONLY | O_APPEND | O_CREAT | O_CLOEXEC, 0600);
@@ -452,6 +455,16 @@ keep_settings(const Ctl *ctl, char *text, Args *a)
 	}
 }
 
+/* Asked before the stop: would the new server be what the old one is? */
+static Status
+check_restart(const char *dir, const PidFile *p)
+{
+	if (p->service)
+		return status_fail(ST_FOREIGN, "the server in \"%s\" is a service, and kvctl would start it without the unit's "
+			"settings and protection: use systemctl restart kvd", dir);
+	return data_owner_check(dir);
+}
+
 int
 run_restart(Ctl *ctl, const Args *a)
 {
@@ -464,6 +477,8 @@ run_restart(Ctl *ctl, const Args *a)
 	if (!need_dir(ctl) || !wait_time(ctl, a->option[0], &wait_ms))
 		return EXIT_USAGE;
 	if (running(ctl->dir, &p)) {
+		if (!p.elsewhere && check_restart(ctl->dir, &p) != ST_OK)
+			return ctl_fail(ctl, ST_DENIED);
 		/* A level that has risen never falls again, so a hold must not end because this shell lacks the variable. */
 		if (p.holds_level && setenv("KVD_FEATURE_LEVEL", "hold", 0) != 0)
 			return ctl_fail(ctl, status_fail_errno(ST_USAGE, "cannot set KVD_FEATURE_LEVEL"));

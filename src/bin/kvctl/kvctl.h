@@ -422,6 +422,7 @@ typedef struct PidFile {
 	char state[32];
 	char listen[256];
 	bool holds_level;       /* by its environment */
+	bool service;           /* a service manager has started it */
 } PidFile;
 
 /* Parse postmaster.pid: lines pid, port, start (unix s, or ms), data directory, state, listen addresses (optional). */

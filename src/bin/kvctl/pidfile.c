@@ -53,7 +53,8 @@ pidfile_parse(const char *text, PidFile *out)
 		return status_fail(ST_FOREIGN, PIDFILE " is not understood: it is too short");
 	if (!next_line(&text, out->listen, sizeof out->listen) || out->listen[0] == '\0')
 		snprintf(out->listen, sizeof out->listen, "127.0.0.1");
-	out->holds_level = strcmp(text, "hold\n") == 0;
+	out->holds_level = strstr(text, "hold\n") != NULL;
+	out->service = strstr(text, "service\n") != NULL;
 	/* To connect, one address is enough, and "all" means this machine too. */
 	out->listen[strcspn(out->listen, ", ")] = '\0';
 	if (strcmp(out->listen, "*") == 0 || strcmp(out->listen, "0.0.0.0") == 0)

@@ -1,8 +1,9 @@
 /*
  * first_auth.h - how a cluster begins: who has to log in, the first user, and the key of a node's data directory.
  *
- * The settings first_auth, first_user and first_password_file are read when the data directory is made, and never
- * again. What they say stands in a file until the first leader has written it as users and mode (common/user.h); until
+ * The settings first_auth, first_user and first_password_file are read when the data directory is made. If first_auth
+ * is not set then, they are read once more at the first start: a service may set it for a directory made by hand.
+ * What they say stands in a file until the first leader has written it as users and mode (common/user.h); until
  * then every node goes by its file. Where there is a mode, the file says nothing any more.
  */
 #ifndef BACKEND_FIRST_AUTH_H
@@ -18,6 +19,8 @@ KV_CHECK Status first_auth_keep(void);
 KV_CHECK Status first_auth_make_user(User *u);
 /* The directory joins a cluster that has begun already. */
 KV_CHECK Status first_auth_drop(void);
+/* Postmaster, at each start, before it waits for a cluster. Only the first start changes anything. BAD_SETTING. */
+KV_CHECK Status first_auth_settle(void);
 /* Postmaster, at each start: take what was kept. */
 KV_CHECK Status first_auth_load(void);
 /* Behind that: do the settings say now what counted when the directory was made? Also if they say nothing. */

@@ -4,6 +4,8 @@
 #ifndef PORT_SUPERVISOR_H
 #define PORT_SUPERVISOR_H
 
+#include <stdbool.h>
+
 #include "common/status.h"
 
 /*
@@ -12,5 +14,7 @@
  * manager may wait for the message.
  */
 KV_CHECK Status supervisor_tell(const char *lines);
+/* Has a service manager started this process? */
+bool supervisor_is_there(void);
 
 #endif

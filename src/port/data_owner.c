@@ -1,0 +1,32 @@
+/*
+ * data_owner.c - whose server runs in a data directory. For kvd and kvctl, before they change anything there.
+ *
+ * The directory's own owner proves nothing: a container may always run as root on a folder of the host's user. Each
+ * start writes admin.key, so that file tells. Before the first start, kvd.control does.
+ */
+#include "port/data_owner.h"
+
+#include <stdio.h>
+
+#include "port/fs.h"
+
+#define PATH_BYTES 4200
+
+Status
+data_owner_check(const char *dir)
+{
+	char path[PATH_BYTES];
+	long owner;
+
+	snprintf(path, sizeof path, "%s/admin.key", dir);
+	if (!fs_is_file(path))
+		snprintf(path, sizeof path, "%s/kvd.control", dir);
+	if (fs_my_user() != 0 || !fs_owned_by_another(path, &owner))
+		return ST_OK;
+	return status_fail(
+		ST_FOREIGN,
+		"the data in \"%.200s\" belongs to user %ld, who could not open the files that a server of "
+		"root writes. For the service, use systemctl restart kvd. Otherwise run this command "
+		"with sudo -u '#%ld', or give the directory to root with chown -R",
+		dir, owner, owner);
+}
