@@ -115,6 +115,8 @@ subtest 'refusals' => sub {
 		[ [qw(--at 1 --as x)], 2, 'only with a FOLDER' ], [ [qw(f --prefix x --dry-run)], 2, 'only with --at' ],
 		[ [qw(--at 1 --missing --replace)], 2, 'only one of' ], [ [qw(--at 1 --shard x)], 2, 'no shard x' ],
 		[ [ '--at', $version * 100 ], 4, 'in the future' ], [ [ '--at', '1h ago' ], 4, 'history reaches back only' ],
+		[ [qw(--at 5 --replace)], 4, 'never been a version 5' ],
+		(map { [ [ '--at', $version, $_, '', qw(--replace --yes) ], 2, "$_ is empty" ] } qw(--prefix --start --end)),
 		[ [ '--at', $version, '--database', 16 ], 4, 'no database 16' ])
 	{
 		my ($arguments, $code, $text) = @$_;

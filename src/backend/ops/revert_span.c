@@ -7,6 +7,7 @@
 #include "revert_span.h"
 
 #include "ops_internal.h"
+#include "storage/history.h"
 #include "storage/range.h"
 #include "storage/shard.h"
 
@@ -183,6 +184,13 @@ revert_span_check(Client *c, const Revert *r, const RevertSpan *span)
 	RevertSpan all = { 0 }, then = { 0 };
 	Status st;
 
+	/* A read finds the empty store there, so an undo would take every key for a new one. */
+	if (!r->at_time && shard_position(r->at) < wal_first_lsn(kvstore_control()))
+		return status_fail(
+			ST_SNAPSHOT_GONE,
+			"there has never been a version %llu, and history reaches back only to version %llu; "
+			"a time needs a unit, as in '5min ago'",
+			(unsigned long long) r->at, (unsigned long long) shard_version(history_floor()));
 	if (shard_number() == 0)
 		return ST_OK;
 	KV_TRY(op_shard_read(c, slice_buf(&span->first), slice_buf(&span->last)));

@@ -65,6 +65,23 @@ restore_history_option(const Args *a)
 	return *name;
 }
 
+/* An unset variable is enough to widen the range, and --replace deletes the newer keys in all of it. */
+static int
+check_bounds(Ctl *ctl, const Args *a)
+{
+	static const char *const bounds[] = { "--prefix", "--start", "--end", NULL };
+
+	if (option(a, "--replace") == NULL || option(a, "--dry-run") != NULL)
+		return EXIT_DONE;
+	for (const char *const *name = bounds; *name != NULL; name++)
+		if (option(a, *name) != NULL && option(a, *name)->len == 0)
+			return ctl_usage(ctl,
+							 "%s is empty, so it does not limit which keys --replace deletes; "
+							 "if you mean that, leave %s out",
+							 *name, *name);
+	return EXIT_DONE;
+}
+
 static int
 check_options(Ctl *ctl, const Args *a)
 {
@@ -81,7 +98,7 @@ check_options(Ctl *ctl, const Args *a)
 		return ctl_usage(ctl, "use only one of --replace and --missing");
 	if (ctl->txn != NULL)
 		return ctl_usage(ctl, "restore does not work in a transaction: commit or rollback first");
-	return EXIT_DONE;
+	return check_bounds(ctl, a);
 }
 
 /* By its name, or else by its number, which is what a node's log prints. */
