@@ -53,7 +53,33 @@ for my $node ($follower, $leader) {
 		'*6\r\n+OK\r\n+OK\r\n+OK\r\n:' . $id . '\r\n$-1\r\n-ERR DB index is out of range\r\n',
 		"$where: commands about the connection are answered in their places");
 	is($c->call(qw(CLIENT GETNAME)), 'mine', '... and act on this connection');
-	is($c->call(qw(GET app:1)), undef, '... as SELECT does');
+	like($c->call(qw(CLIENT INFO)), qr/ db=1 /, '... as SELECT does');
+
+	my $guard = qr/ERR the last SELECT was refused/;
+	like($c->call(qw(GET app:1)), $guard, "$where: a SELECT that is refused in MULTI leaves no database");
+	for my $select ([qw(SELECT 16)], [ 'SELECT', '' ], ['SELECT']) {
+		my @on_keys = (([qw(GET app:1)]) x 2, [qw(DEL app:1)], [qw(WATCH app:1)], [qw(BLPOP app:l 0)], ['FLUSHDB']);
+		my @answers = $c->ask([qw(SELECT 0)], [qw(SET app:1 a)], $select, ['PING'], @on_keys);
+		is(join('', map { /$guard/ ? 'g' : substr $_, 0, 1 } @answers), '++-+gggggg', "... as does '@$select'");
+	}
+	like(says($c, ['MULTI'], [qw(DEL app:1)], ['EXEC']), qr/$guard.*EXECABORT/, '... also for a transaction');
+	like(says($c, [qw(SELECT 0)], ['MULTI'], [qw(SELECT 16)], [qw(DEL app:1)], [qw(SELECT 0)], ['EXEC']), $guard,
+		'... and within one');
+	is($c->call(qw(GET app:1)), 'a', '... until a SELECT succeeds');
+
+	my @boss = ('AUTH', 'boss', $password{boss});
+	like($c->call(@$_), qr/\A(?:ERR|WRONGPASS) /, "$where: $_->[0] is refused")
+		for [qw(AUTH default wrong)], [qw(HELLO 3 SETNAME other AUTH app wrong)], [ 'HELLO', 3, @boss, 'x' ],
+		[ 'HELLO', 3, @boss, 'SETNAME', 'a b' ];
+	like($c->call(qw(CLIENT SETNAME), 'x' x 300), qr/has 300 bytes, and at most 256/, '... as is a long name');
+	like($c->call(qw(CLIENT INFO)), qr/ name=mine .* user=app .*resp=2/, '... and the connection is as it was');
+	is($c->call(qw(GET app:1)), 'a', '... and works');
+
+	$c->call(qw(SELECT 1));
+	my $at = $where =~ /leader/ ? 'the leader' : '127.0.0.1:' . $follower->port;
+	like(ctl(qw(--timeout 50s shard add s2 --dry-run), '127.0.0.1:' . keep_port())->{err},
+		qr/1 client at \Q$at\E uses/, "$where: an idle client of database 1 prevents a second shard");
+	$c->call(qw(SELECT 0));
 }
 
 say_why('each command of the table, with arguments that name the administrator');
@@ -63,7 +89,7 @@ my @wrong;
 for my $name (grep { !/\A(?:quit|reset|hello|multi|exec|discard)\z/ } @names) {
 	my $c = as('app', $follower);
 	for my $args ([], ["\x03\x04\0\0" . "\0" x 18 . 'boss'], [ 'boss', $password{boss} ]) {
-		$c->ask(['MULTI'], [ split(/\|/, $name), @$args ], ['EXEC']);
+		$c->ask(['MULTI'], [ split(/\|/, $name), @$args ], ['EXEC'], [qw(SELECT 0)]);
 		my ($near, $far) = map { value_of($_) // 'null' } $c->ask([qw(ACL WHOAMI)], [qw(GET hidden)]);
 		push @wrong, "$name: $near, $far" if $near ne 'app' || $far !~ /\ANOPERM user app /;
 	}

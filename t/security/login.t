@@ -143,8 +143,10 @@ my %error = map { my $name = $_; ($name => eval { $node->client(user => $name, p
 	qw(app nobody);
 like($error{app}, qr/\ALOGIN_FAILED: /, 'a wrong password');
 is($error{nobody}, $error{app}, '... is answered as an unknown name is');
+my $working = $node->client(user => 'app', password => $canary);
 my $began = time;
-eval { $node->client(user => 'app', password => 'wrong') };
+eval { $working->log_in('app', 'wrong') };
+is($working->get('app:1')->{status}, 'OK', 'a failed login leaves a connection with its user');
 cmp_ok(time - $began, '>=', 1, 'who goes on guessing waits');
 ok($node->client(user => 'app', password => $canary), '... but the user is not locked out');
 

@@ -25,12 +25,19 @@ my @add = (qw(shard add s2), '127.0.0.1:' . $second->port);
 $first->kvctl(qw(put key value));
 my $early = Kvd::Redis->new($first->port);
 is($early->call(qw(SELECT 1)), 'OK', 'a server that is alone has database 1');
+like($first->kvctl(@add)->{err}, qr/1 client at the leader uses Redis databases/, '... whose client prevents a shard');
+my $link = Kvd::Redis->new($first->port); # as of a node that could not be asked
+$link->ask([qw(KVD PASSED)], [qw(SELECT 1)]);
+$early->ask([qw(SELECT 0)], ['MULTI'], [qw(SELECT 1)], ['FLUSHDB']);
 is($first->kvctl(@add)->{code}, 0, 'a second shard');
 for my $node ($first, $second) {
 	like(Kvd::Redis->new($node->port)->call(qw(SELECT 1)), qr/not allowed/, $node->name . ' refuses SELECT at once');
 }
-like($early->call(qw(SET late value)), qr/only in database 0/, 'a connection that had selected it stores nothing');
-is($early->call(qw(GET late)), undef, '... indeed');
+like($link->call(qw(SET late value)), qr/only in database 0/, 'a connection that had selected it stores nothing');
+is($link->call(qw(GET late)), undef, '... indeed');
+like($early->call('EXEC')->[1], qr/last SELECT was refused/, 'a transaction that selects it flushes nothing');
+like($early->call('FLUSHDB'), qr/last SELECT was refused/, '... nor does its connection afterwards');
+is($first->kvctl(qw(get key))->{out}, 'value', '... indeed');
 
 say_why('a move says why it waits, also if its target is down and cannot tell');
 $second->stop;

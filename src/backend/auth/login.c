@@ -2,6 +2,9 @@
  * login.c - a client logs in: by SCRAM, by its password, by a token.
  *
  * A name that is nobody's takes the same steps and the same time as any other, and gets the same answer.
+ *
+ * A failed login by SCRAM or by password leaves the connection with its user. Credentials that come with each request
+ * (Basic, tokens and tickets) first log the last request's user out.
  */
 #include <stdio.h>
 #include <string.h>
@@ -108,6 +111,8 @@ admit(const char *user, Credential credential, uint64_t since_ns)
 	if (st == ST_TOO_MANY_CONNECTIONS)
 		audit_login(user, st);
 	KV_TRY(st);
+	if (credential.kind == LOGIN_HOUSE) /* any other user has just taken a place of its own */
+		login_leave_place();
 	identity_set(user, credential);
 	audit_login(user, ST_OK);
 	login_pass();
@@ -116,6 +121,13 @@ admit(const char *user, Credential credential, uint64_t since_ns)
 
 /* ---- SCRAM-SHA-256 */
 
+static void
+scram_end(void)
+{
+	scram_server_end(&scram);
+	secret_wipe(&scram_user, sizeof scram_user);
+}
+
 Status
 login_begin(Slice text, Slice binding, Buf *out)
 {
@@ -123,7 +135,6 @@ login_begin(Slice text, Slice binding, Buf *out)
 	Buf nonce = { 0 };
 	Status st;
 
-	identity_reset();
 	KV_TRY(scram_server_begin(&scram, text, binding));
 	KV_TRY(users_login(scram.user, &scram_user));
 	KV_TRY(proc_random(random, sizeof random));
@@ -151,7 +162,7 @@ login_finish(Slice text, Buf *out)
 	now = clock_mono_ns();
 	st = scram_server_finish(&scram, text, scram_user.keys, scram_user.n, out);
 	credential = credential_of(user, &scram_user.keys[scram.matched]);
-	login_forget();
+	scram_end();
 	if (st == ST_LOGIN_FAILED)
 		st = fail(user, now);
 	else if (st == ST_OK)
@@ -195,8 +206,7 @@ void
 login_forget(void)
 {
 	login_leave_place();
-	scram_server_end(&scram);
-	secret_wipe(&scram_user, sizeof scram_user);
+	scram_end();
 }
 
 /* ---- the password itself */
@@ -247,7 +257,6 @@ login_password(Slice user, Slice password)
 	char name[USER_NAME_MAX + 1] = "";
 	Status st;
 
-	identity_reset();
 	KV_TRY(take_turn());
 	if (user.len > 0 && user.len < sizeof name && memchr(user.data, '\0', user.len) == NULL)
 		memcpy(name, user.data, user.len);
@@ -266,6 +275,7 @@ login_basic(Slice value)
 	const uint8_t *colon;
 	Status st;
 
+	identity_reset();
 	st = base64_decode(&text, (const char *) value.data, value.len);
 	colon = st == ST_OK && text.len > 0 ? memchr(text.data, ':', text.len) : NULL;
 	if (colon != NULL) {

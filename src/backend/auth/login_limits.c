@@ -84,14 +84,14 @@ Status
 login_take_place(const char *user, int most)
 {
 	uint64_t who = hash64(user, strlen(user), get_u64(door->key)) | 1;
+	uint64_t before = atomic_exchange(&door->user[my_slot_no], who);
 	int n = 0;
 
-	atomic_store(&door->user[my_slot_no], who);
 	for (int i = 0; i < procslot_high_water() && most > 0; i++)
 		n += atomic_load(&door->user[i]) == who && procslot_duty(i) == DUTY_SERVING;
 	if (most == 0 || n + seats_of_user(user) <= most)
 		return ST_OK;
-	login_leave_place();
+	atomic_store(&door->user[my_slot_no], before);
 	return status_fail(
 		ST_TOO_MANY_CONNECTIONS,
 		"user %s may have %d connections to this node, and all are in use: close one, or allow "

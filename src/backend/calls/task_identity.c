@@ -85,6 +85,7 @@ call_log_in(Call *call, Slice user, Slice password)
 
 	op_end_read(call->client);
 	begin_login(t);
+	identity_reset();
 	st = login_password(user, password);
 	end_login(t);
 	if (st == ST_BUSY)

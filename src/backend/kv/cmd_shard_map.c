@@ -3,6 +3,7 @@
  * shards have to tell each other about the map.
  */
 #include "backend/audit.h"
+#include "backend/resp.h"
 #include "backend/shards.h"
 #include "cmd_cluster_data.h"
 #include "replication/claim.h"
@@ -37,17 +38,29 @@ ask_home(const Request *r, MapRequest *q, int timeout_ms, Buf *out)
 	if (!reader_ok(&reader) || reader_left(&reader) != 0)
 		return status_fail(ST_BAD_REQUEST, "three texts must follow the head of SHARD_MAP");
 	KV_TRY(shards_serves());
+	q->database_clients = resp_database_clients();
 	st = map_request(q, timeout_ms, out);
 	note_change(q, st);
 	return st;
 }
 
 static Status
+put_database_clients(Buf *out)
+{
+	uint8_t number[4];
+
+	put_u32(number, resp_database_clients());
+	return buf_append(out, number, sizeof number);
+}
+
+static Status
 ask_shard(const Client *c, uint8_t action, Slice payload, int timeout_ms, Buf *out)
 {
 	KV_TRY(check_proved(c));
-	if (action < PROTO_MAP_REPORT || action > PROTO_MAP_LIMITS)
+	if (action < PROTO_MAP_REPORT || action > PROTO_MAP_DATABASE_CLIENTS)
 		return status_fail(ST_BAD_REQUEST, "SHARD_MAP knows no action %u", action);
+	if (action == PROTO_MAP_DATABASE_CLIENTS)
+		return put_database_clients(out);
 	if (action == PROTO_MAP_RUN)
 		return claim_put_run(out);
 	if (shard_number() != 0) /* without waiting for the check: the shard that asks may be in its own */

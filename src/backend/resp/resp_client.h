@@ -54,6 +54,7 @@ typedef struct RespClient {
 	int database; /* 0 .. RESP_DATABASES - 1 */
 	Buf name;     /* CLIENT SETNAME */
 	RespReply reply;
+	bool lacks_database; /* its last SELECT was refused: resp_select.h */
 	bool wants_debugger; /* it has sent SCRIPT DEBUG YES or SYNC */
 	bool no_touch;       /* CLIENT NO-TOUCH */
 	bool entered;        /* its card says what is true now: resp_roster.h */
@@ -116,7 +117,7 @@ KV_CHECK Status resp_run_allowed(RespClient *k, const RespRequest *r);
 KV_CHECK Status resp_atomic(RespClient *k, const RespRequest *r, RespHandler run);
 
 /* ---- resp_cmd_auth.c */
-/* Have the client be this user from now on. *good false: an error has been answered, and it is nobody. */
+/* Have the client be this user from now on. *good false: an error has been answered, and it is who it was. */
 KV_CHECK Status resp_log_in(RespClient *k, Slice user, Slice password, bool *good);
 /* What has come so far had a password in it: overwrite it. REQUIRES that nothing before this request is to be done. */
 void resp_wipe(RespClient *k);

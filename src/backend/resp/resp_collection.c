@@ -7,6 +7,7 @@
 #include "commands/resp_key_specs.h"
 #include "resp_answer.h"
 #include "resp_roster.h"
+#include "resp_select.h"
 #include "resp_timing.h"
 
 /* An answer takes at least so many bytes for each element. */
@@ -56,6 +57,8 @@ resp_call(RespClient *k, const RespRequest *r, RespHandler run)
 	bool outer = k->uses_collections, uses;
 	Status st;
 
+	if (resp_select_forbids(k, r->command)) /* the SELECT was in the same transaction or script */
+		return resp_select_refuse(k);
 	k->uses_collections = false;
 	if (k->txn == NULL)
 		work_begin(0, RESP_DEADLINE_MS);

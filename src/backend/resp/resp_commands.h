@@ -33,6 +33,7 @@
 #define RESP_ALL_SHARDS 65536 /* it may have something for the other shards (resp_shards.h) */
 #define RESP_BLOCKS 131072    /* with READ or ATOMIC: it may wait for its keys to change (resp_block.h) */
 #define RESP_IN_SCRIPT 262144 /* with RESP_ALONE: scripts may call it, because it only tells of the server */
+#define RESP_SELECTS 524288   /* it chooses the database (resp_select.h) */
 
 /* The keys of a request: every `step`-th one of `span` arguments. span 0: it has none. */
 typedef struct RespKeys {

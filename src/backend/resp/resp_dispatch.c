@@ -24,6 +24,7 @@
 #include "resp_multi.h"
 #include "resp_pause.h"
 #include "resp_roster.h"
+#include "resp_select.h"
 #include "cluster/resp_slot_guess.h"
 #include "resp_timing.h"
 #include "pubsub/resp_subscribe.h"
@@ -212,6 +213,10 @@ find_command(RespClient *k, RespRequest *r)
 		if (c == NULL)
 			return refuse_subcommand(k, r);
 	}
+	if ((c->flags & RESP_SELECTS) != 0 && !resp_queueing(k)) {
+		KV_TRY(resp_commit(k)); /* earlier requests may be dispatched again until then */
+		resp_select_begin(k, r);
+	}
 	if (!resp_has_arity(c, r->n)) {
 		KV_TRY(resp_commit(k));
 		k->timing.fails = resp_stats_row(c->name);
@@ -354,6 +359,14 @@ refuse_without_login(RespClient *k, const RespRequest *r)
 }
 
 static Status
+refuse_without_database(RespClient *k)
+{
+	KV_TRY(resp_commit(k));
+	resp_queue_spoil(k);
+	return resp_select_refuse(k);
+}
+
+static Status
 refuse_debugging(RespClient *k)
 {
 	KV_TRY(resp_commit(k));
@@ -407,6 +420,8 @@ dispatch(RespClient *k)
 		return refuse_without_login(k, &r);
 	if (resp_only_listens(k) && !resp_listener_may(&r))
 		return resp_refuse_listener(k, &r);
+	if (resp_select_forbids(k, r.command))
+		return refuse_without_database(k);
 	if (monitor_wants())
 		resp_timing_show(k, &r, false);
 	if (!resp_script_admit(k, &r))
@@ -668,7 +683,8 @@ next_request(RespClient *k, Status *st)
 	if (c->run.ops == 0 && !route_gathers(&k->router))
 		route_mark(&k->router, c->in_at, c->out.len);
 	if (!resp_coming(&k->parser) && !resp_queueing(k) && k->reply == REPLY_ON && !c->subscribed &&
-		(!k->needs_proof || k->node.proved) && !route_to_leader(&k->router, false) && !resp_may_be_paused()) {
+		!k->lacks_database && (!k->needs_proof || k->node.proved) && !route_to_leader(&k->router, false) &&
+		!resp_may_be_paused()) {
 		*st = get_run(k, &taken);
 		if (taken || *st != ST_OK)
 			return true;

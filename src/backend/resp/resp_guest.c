@@ -156,6 +156,7 @@ run_commands(Client *host, int database, Slice commands)
 	Status st;
 
 	guest.database = database;
+	guest.lacks_database = false;
 	guest.timing.host = host->protocol->setting == 0 ? SLOW_BINARY : SLOW_HTTP;
 	guest.wants_debugger = false;
 	c->own_version = host->own_version;

@@ -28,9 +28,9 @@ save(const Client *c, PoolState *out)
 	const RespClient *k = (const RespClient *) (const void *) c;
 
 	if (k->multi != NULL || k->subscriptions != NULL || k->tracking != NULL || k->feed != NULL ||
-		k->reply != REPLY_ON || k->wants_debugger || k->no_touch || k->counts_for_follower ||
-		k->needs_proof || k->router.from_node || k->router.knows_shards || resp_coming(&k->parser) ||
-		shard_number() != 0)
+		k->reply != REPLY_ON || k->lacks_database || k->wants_debugger || k->no_touch ||
+		k->counts_for_follower || k->needs_proof || k->router.from_node || k->router.knows_shards ||
+		resp_coming(&k->parser) || shard_number() != 0)
 		return false;
 	out->context[CONTEXT_DATABASE] = (uint8_t) k->database;
 	out->context[CONTEXT_VERSION] = (uint8_t) k->version;

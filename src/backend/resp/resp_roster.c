@@ -93,6 +93,7 @@ resp_roster_enter(const RespClient *k)
 	c->redirect = c->tracks ? k->tracking->o.redirect : 0;
 	c->monitors = k->monitors;
 	c->no_touch = k->no_touch;
+	c->from_node = k->router.from_node;
 	c->listens = k->client.subscribed;
 	atomic_store(&s->id, c->id);
 }
@@ -163,6 +164,17 @@ resp_roster_census(void)
 		n.subscribed += resp_card_subscribes(&c);
 		n.watching += c.watched > 0;
 	}
+	return n;
+}
+
+uint32_t
+resp_database_clients(void)
+{
+	uint32_t n = 0;
+	RespCard c;
+
+	for (int i = 0, seats = seats_high_water(); i < seats; i++)
+		n += resp_roster_read(i, &c) && c.database != 0 && !c.from_node;
 	return n;
 }
 

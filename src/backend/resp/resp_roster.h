@@ -20,8 +20,9 @@ typedef struct RespCard {
 	uint64_t redirect;   /* of CLIENT TRACKING; 0: none */
 	bool tracks, bcasts; /* CLIENT TRACKING, and its BCAST */
 	bool monitors, no_touch;
-	bool listens; /* its backend can be woken to send something */
-	bool blocked; /* it waits in a blocking command */
+	bool from_node; /* another node forwards requests on it */
+	bool listens;   /* its backend can be woken to send something */
+	bool blocked;   /* it waits in a blocking command */
 } RespCard;
 
 /* The user of the client that is served, as Redis calls it: "default" if nobody has logged in. */

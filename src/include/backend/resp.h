@@ -17,6 +17,9 @@ KV_CHECK Status resp_guest_call(Client *host, int database, Slice commands, size
 /* That client has left. */
 void resp_guest_end(void);
 
+/* How many Redis clients of this node have selected a database other than 0? Links of other nodes do not count. */
+uint32_t resp_database_clients(void);
+
 /* What its backends share: postmaster, before fork. */
 size_t resp_shmem_size(void);
 KV_CHECK Status resp_shmem_init(void *mem);

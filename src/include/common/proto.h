@@ -166,7 +166,8 @@ typedef enum ProtoMapAction {
 	PROTO_MAP_SESSIONS = 20, /* how long clients may need the answers of a shard that was removed */
 	PROTO_MAP_ANNOUNCE = 21, /* a home with new addresses sends its map */
 	PROTO_MAP_RUN = 22,      /* what tells this running server from a copy of it */
-	PROTO_MAP_LIMITS = 23    /* the home's size limits */
+	PROTO_MAP_LIMITS = 23,   /* the home's size limits */
+	PROTO_MAP_DATABASE_CLIENTS = 24 /* how many clients of this node use a Redis database other than 0 */
 } ProtoMapAction;
 
 #define PROTO_CLUSTER_DRY_RUN 1 /* flag of CLUSTER, SHARD_MAP */

@@ -82,7 +82,8 @@ KV_CHECK Status map_has_database_keys(bool *any);
 typedef struct MapRequest {
 	uint8_t action; /* ProtoMapAction */
 	bool dry_run;
-	Slice name, what, more; /* as the action has them (doc/protocol.md) */
+	uint32_t database_clients; /* of this node: they have selected a Redis database other than 0 */
+	Slice name, what, more;    /* as the action has them (doc/protocol.md) */
 } MapRequest;
 /* Leader of the home. Appends a sentence, or a table, about what was done. BAD_REQUEST: refused, with the reason. */
 KV_CHECK Status map_request(const MapRequest *q, int timeout_ms, Buf *text);

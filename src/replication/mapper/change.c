@@ -133,6 +133,8 @@ add(const MapRequest *q, int timeout_ms, Buf *text)
 
 	if (st == ST_OK)
 		st = check_databases();
+	if (st == ST_OK)
+		st = check_database_clients(q->database_clients);
 	if (st == ST_OK && access_number() != 0)
 		st = map_may_have_users();
 	if (st == ST_OK)

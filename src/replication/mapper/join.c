@@ -7,6 +7,7 @@
  */
 #include "mapper_internal.h"
 
+#include "common/elog.h"
 #include "storage/range.h"
 #include "storage/shard.h"
 
@@ -106,6 +107,44 @@ check_databases(void)
 						   "there are keys in Redis databases other than 0, which several shards cannot "
 						   "have: move or delete them first");
 	return ST_OK;
+}
+
+/* A node that cannot tell, such as one of an older release, must not keep the cluster from growing. */
+static uint32_t
+database_clients_at(const char *address)
+{
+	ShardLink link = SHARD_LINK_CLOSED;
+	Slice answer = { 0 };
+	Status st = map_call(&link, slice_str(address), PROTO_MAP_DATABASE_CLIENTS, slice_of(NULL, 0), &answer);
+	uint32_t n = st == ST_OK && answer.len >= sizeof n ? get_u32(answer.data) : 0;
+
+	if (st != ST_OK)
+		elog(LOG_LEVEL_LOG, "shard add cannot learn which databases the clients of %s use: %s", address,
+			 status_detail());
+	link_close(&link);
+	return n;
+}
+
+Status
+check_database_clients(uint32_t here)
+{
+	const char *node = "the leader";
+	uint32_t n = here;
+	ReplView v;
+
+	replstate_view(&v);
+	for (int i = 0; i < v.n && n == 0; i++) {
+		node = v.peer[i].client_address;
+		if (v.peer[i].id != v.self && node[0] != '\0' && !replview_is_down(&v, &v.peer[i]))
+			n = database_clients_at(node);
+	}
+	if (n == 0)
+		return ST_OK;
+	return status_fail(
+		ST_BAD_REQUEST,
+		"%u %s at %s %s Redis databases other than 0, which several shards cannot have: change "
+		"those programs to database 0 first. CLIENT LIST there shows them",
+		n, n == 1 ? "client" : "clients", node, n == 1 ? "uses" : "use");
 }
 
 Status

@@ -98,6 +98,8 @@ KV_CHECK Status join_ask(ShardLink *l, const Home *h, const ShardInfo *s, bool d
 KV_CHECK Status join_found(uint16_t id, int timeout_ms);
 /* BAD_REQUEST: this shard has keys in Redis databases other than 0, so no shard can be added. */
 KV_CHECK Status check_databases(void);
+/* The same if clients of its nodes have selected such a database. here: so many of this node have. */
+KV_CHECK Status check_database_clients(uint32_t here);
 /* How a cluster that was alone goes on with others: in order if it has keys. */
 KV_CHECK Status first_placement(Placement *out);
 

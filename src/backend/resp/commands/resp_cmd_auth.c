@@ -18,9 +18,11 @@
 static bool
 is_anybody(Slice user)
 {
+	Identity logged_out = *identity();
 	UserLogin u;
 
-	return slice_eq(user, slice_str("default")) && !users_ask_login(identity()) &&
+	logged_out.login = logged_out.certified[0] != '\0' ? LOGIN_CERTIFICATE : LOGIN_NONE;
+	return slice_eq(user, slice_str("default")) && !users_ask_login(&logged_out) &&
 		   users_login("default", &u) == ST_OK && u.n == 0;
 }
 
@@ -30,8 +32,9 @@ resp_log_in(RespClient *k, Slice user, Slice password, bool *good)
 	Status st = ST_OK;
 
 	op_end_read(&k->client);
-	identity_reset();
-	if (!is_anybody(user)) {
+	if (is_anybody(user)) {
+		identity_reset();
+	} else {
 		st = login_password(user, password);
 		if (st == ST_OK)
 			login_was_readable(&k->client.conn);

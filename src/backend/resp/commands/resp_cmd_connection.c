@@ -11,6 +11,7 @@
 #include "resp_commands.h"
 #include "pubsub/resp_feed.h"
 #include "resp_multi.h"
+#include "resp_select.h"
 #include "pubsub/resp_subscribe.h"
 #include "resp_version.h"
 #include "resp_word.h"
@@ -42,6 +43,7 @@ cmd_select(RespClient *k, const RespRequest *r)
 {
 	int64_t n;
 
+	resp_select_begin(k, r);
 	if (!integer_parse(r->arg[1], &n))
 		return resp_error(k, "ERR value is not an integer or out of range");
 	if (n < 0 || n >= RESP_DATABASES)
@@ -49,6 +51,7 @@ cmd_select(RespClient *k, const RespRequest *r)
 	if (n > 0 && !op_has_databases())
 		return resp_error(k, "ERR SELECT is not allowed in cluster mode");
 	k->database = (int) n;
+	k->lacks_database = false;
 	k->entered = false;
 	return resp_ok(k);
 }
@@ -62,46 +65,51 @@ cmd_quit(RespClient *k, const RespRequest *r)
 	return resp_ok(k);
 }
 
-#define BAD_NAME "ERR Client names cannot contain spaces, newlines or special characters."
-
-static bool
-set_name(RespClient *k, Slice name)
+static Status
+check_name(Slice name)
 {
 	for (size_t i = 0; i < name.len; i++)
 		if (name.data[i] < '!' || name.data[i] > '~')
-			return false;
-	k->entered = false;
-	return name.len <= RESP_NAME_MAX && buf_set(&k->name, name) == ST_OK;
+			return status_fail(ST_BAD_REQUEST,
+							   "Client names cannot contain spaces, newlines or special characters.");
+	if (name.len > RESP_NAME_MAX)
+		return status_fail(ST_BAD_REQUEST, "the client name has %zu bytes, and at most %d are allowed",
+						   name.len, RESP_NAME_MAX);
+	return ST_OK;
 }
 
 static Status
 cmd_client_setname(RespClient *k, const RespRequest *r)
 {
-	return set_name(k, r->arg[2]) ? resp_ok(k) : resp_error(k, BAD_NAME);
+	if (check_name(r->arg[2]) != ST_OK)
+		return resp_error(k, "ERR %s", status_detail());
+	KV_TRY(buf_set(&k->name, r->arg[2]));
+	k->entered = false;
+	return resp_ok(k);
 }
 
-/* The options of HELLO, one after the other. *good false: an error has been answered. */
+/* Each is NULL if HELLO lacks the option. */
+typedef struct HelloOptions {
+	const Slice *login; /* the user, then the password */
+	const Slice *name;
+} HelloOptions;
+
+/* This only reads them, so that a refused HELLO leaves the connection as it was. */
 static Status
-hello_options(RespClient *k, const RespRequest *r, bool *good)
+hello_options(const RespRequest *r, HelloOptions *o)
 {
-	*good = false;
 	for (int i = 2; i < r->n;) {
 		if (resp_is_word(r->arg[i], "auth") && i + 2 < r->n) {
-			bool known;
-
-			KV_TRY(resp_log_in(k, r->arg[i + 1], r->arg[i + 2], &known));
-			if (!known)
-				return ST_OK;
+			o->login = &r->arg[i + 1];
 			i += 3;
 		} else if (resp_is_word(r->arg[i], "setname") && i + 1 < r->n) {
-			if (!set_name(k, r->arg[i + 1]))
-				return resp_error(k, BAD_NAME);
+			o->name = &r->arg[i + 1];
+			KV_TRY(check_name(*o->name));
 			i += 2;
 		} else {
-			return resp_error(k, "ERR Syntax error in HELLO option '%.*s'", RESP_SHOWN(r->arg[i]));
+			return status_fail(ST_BAD_REQUEST, "Syntax error in HELLO option '%.*s'", RESP_SHOWN(r->arg[i]));
 		}
 	}
-	*good = true;
 	return ST_OK;
 }
 
@@ -123,17 +131,23 @@ static Status
 say_hello(RespClient *k, const RespRequest *r)
 {
 	int64_t version = k->version;
-	bool good;
+	HelloOptions o = { 0 };
+	bool good = true;
 
 	if (r->n > 1 && !integer_parse(r->arg[1], &version))
 		return resp_error(k, "ERR Protocol version is not an integer or out of range");
 	if (version < 2 || version > 3)
 		return resp_error(k, "NOPROTO unsupported protocol version");
-	KV_TRY(hello_options(k, r, &good));
+	if (hello_options(r, &o) != ST_OK)
+		return resp_error(k, "ERR %s", status_detail());
+	if (o.login != NULL)
+		KV_TRY(resp_log_in(k, o.login[0], o.login[1], &good));
 	if (!good)
 		return ST_OK;
 	if (users_ask_login(identity()))
 		return resp_error(k, LOGIN_FIRST);
+	if (o.name != NULL)
+		KV_TRY(buf_set(&k->name, *o.name));
 	k->version = (int) version;
 	k->entered = false;
 	KV_TRY(resp_map(k, 7));
@@ -173,6 +187,7 @@ cmd_reset(RespClient *k, const RespRequest *r)
 	buf_clear(&k->name);
 	k->version = 2;
 	k->database = 0;
+	k->lacks_database = false;
 	k->reply = REPLY_ON;
 	k->wants_debugger = false;
 	k->no_touch = false;
@@ -261,7 +276,7 @@ const RespCommand resp_connection_commands[] = {
 	  ACCESS_FREE, RESP_NO_KEYS, PROTO_PING, "connection", "", "Closes the connection." },
 	{ "reset", cmd_reset, 1, RESP_ALONE | RESP_FAST | RESP_AT_ONCE | RESP_BEFORE_LOGIN | RESP_SUBSCRIBED,
 	  ACCESS_FREE, RESP_NO_KEYS, PROTO_PING, "connection", "", "Makes the connection as it was at first." },
-	{ "select", cmd_select, 2, RESP_ALONE | RESP_PURE | RESP_FAST, ACCESS_FREE, RESP_NO_KEYS, PROTO_PING,
-	  "connection", "index", "Changes the database of this connection." },
+	{ "select", cmd_select, 2, RESP_SELECTS | RESP_ALONE | RESP_PURE | RESP_FAST, ACCESS_FREE, RESP_NO_KEYS,
+	  PROTO_PING, "connection", "index", "Changes the database of this connection." },
 	{ 0 },
 };

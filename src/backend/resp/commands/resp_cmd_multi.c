@@ -76,7 +76,7 @@ static int
 selected_by(const RespRequest *r, int before)
 {
 	int64_t n;
-	bool selects = resp_command_is(r->command, "select") && integer_parse(r->arg[1], &n) && n >= 0 &&
+	bool selects = (r->command->flags & RESP_SELECTS) != 0 && integer_parse(r->arg[1], &n) && n >= 0 &&
 				   n < (op_has_databases() ? RESP_DATABASES : 1);
 
 	return selects ? (int) n : before;
@@ -411,7 +411,8 @@ cmd_unwatch(RespClient *k, const RespRequest *r)
 typedef struct Exec {
 	RespClient *k;
 	struct RespMulti *m;
-	int database;
+	int database; /* before EXEC, as the next one */
+	bool lacks_database;
 	size_t mark, begin; /* of the answer, and of those in it, in `out` */
 	bool refused;       /* by the leader, whose answer is in `out` */
 } Exec;
@@ -519,6 +520,7 @@ run_queue(Txn *t, void *arg)
 	Status st = ST_OK;
 
 	k->database = x->database;
+	k->lacks_database = x->lacks_database;
 	buf_clear(&k->for_shards);
 	if (has_others(x->m))
 		txn_be_exact(t);
@@ -646,9 +648,12 @@ take_answers(const Exec *x, Slice answers)
 			continue;
 		if (!resp_answer_length(slice_of(answers.data + at, answers.len - at), &len) || len == 0)
 			return status_fail(ST_OUTCOME_UNKNOWN, "the leader's answer to EXEC lacks some commands");
-		if (resp_command_is(q[i].command, "select") && answers.data[at] == '+' &&
-			integer_parse(args[1], &database))
-			x->k->database = (int) database;
+		if ((q[i].command->flags & RESP_SELECTS) != 0) {
+			x->k->lacks_database = answers.data[at] != '+';
+			if (!x->k->lacks_database && integer_parse(args[1], &database))
+				x->k->database = (int) database;
+			x->k->entered = false;
+		}
 		at += len;
 		q[i].answer = at;
 	}
@@ -685,7 +690,7 @@ run_exec(RespClient *k, struct RespMulti *m)
 {
 	Buf *out = &k->client.out;
 	size_t mark = out->len, n;
-	Exec x = { .k = k, .m = m, .database = k->database, .mark = mark };
+	Exec x = { .k = k, .m = m, .database = k->database, .lacks_database = k->lacks_database, .mark = mark };
 	Status st;
 
 	(void) queue_of(m, &n);
@@ -697,6 +702,7 @@ run_exec(RespClient *k, struct RespMulti *m)
 	if (st == ST_OK && !m->changed)
 		return has_others(m) ? run_others(&x) : ST_OK;
 	k->database = x.database;
+	k->lacks_database = x.lacks_database;
 	out->len = mark;
 	return st == ST_OK ? resp_null_array(k) : resp_refuse(k, st);
 }

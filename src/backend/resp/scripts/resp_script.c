@@ -407,6 +407,7 @@ resp_script_run(RespClient *k, ScriptCall *call, unsigned flags, bool read_only)
 	if (st == ST_OK)
 		st = work_hold(WORK_ANSWER, k->client.out.len);
 	k->database = database;
+	k->lacks_database = false; /* no script begins without one */
 	count_script(st == ST_BATCH_TOO_LARGE);
 	if (st == ST_OK)
 		count_own_error(&h, slice_of(k->client.out.data + mark, k->client.out.len - mark));

@@ -1,0 +1,37 @@
+/*
+ * resp_select.h - the guard after a refused SELECT.
+ *
+ * Some libraries only log that refusal, and continue. Their next FLUSHDB would empty another program's database. So
+ * each SELECT first takes the database from its connection, and only its success gives the connection one again.
+ */
+#ifndef BACKEND_RESP_SELECT_H
+#define BACKEND_RESP_SELECT_H
+
+#include "common/integer.h"
+#include "resp_answer.h"
+#include "resp_commands.h"
+
+/* Call this before anything can refuse the SELECT. One that names the present database may fail without harm. */
+static inline void
+resp_select_begin(RespClient *k, const RespRequest *r)
+{
+	int64_t n;
+
+	k->lacks_database |= r->n != 2 || !integer_parse(r->arg[1], &n) || n != k->database;
+}
+
+/* Does the command have to be refused? Channels belong to no database. */
+static inline bool
+resp_select_forbids(const RespClient *k, const RespCommand *c)
+{
+	return k->lacks_database && (resp_touches_keys(c) || c->keys.first != 0) && (c->flags & RESP_PUBSUB) == 0;
+}
+
+KV_CHECK static inline Status
+resp_select_refuse(RespClient *k)
+{
+	return resp_error(k, "ERR the last SELECT was refused, so this connection has no database: "
+						 "select one that exists, such as 0");
+}
+
+#endif
