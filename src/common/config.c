@@ -9,6 +9,7 @@
 #include <stdio.h>
 #include <string.h>
 
+#include "common/address_secret.h"
 #include "common/config_memory.h"
 #include "common/environment.h"
 #include "common/kv_assert.h"
@@ -81,6 +82,10 @@ assign(const char *name, const char *value, Config *c, int *index)
 	*index = config_find(name);
 	if (*index < 0)
 		return status_fail(ST_BAD_SETTING, "unknown setting \"%s\"", name);
+	/* No setting takes one, and listings would show it. Those of shards may name keys, which can look like anything. */
+	if (config_table[*index].type != CONFIG_TEXT && address_has_secret(value))
+		return status_fail(ST_BAD_SETTING, "the value of \"%s\" is an address with a password or a key in it, "
+			"which no setting takes", name);
 	return config_value_parse(&config_table[*index], value, c);
 }
 

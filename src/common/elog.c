@@ -9,6 +9,7 @@
  * UTF-8 become '?': what a client sends can neither start a line nor break a reader of JSON.
  */
 #include "common/elog.h"
+#include "common/address_secret.h"
 #include "common/process_local.h"
 
 #include <errno.h>
@@ -210,7 +211,7 @@ elog_v(LogLevel level, const char *fmt, va_list args)
 	if (level < log_min)
 		return;
 	vsnprintf(message, sizeof message, fmt, args);
-	elog_text(level, message);
+	elog_text(level, address_hide(message));
 	errno = saved_errno;
 }
 

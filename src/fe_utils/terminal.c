@@ -5,6 +5,7 @@
 
 #include <string.h>
 
+#include "common/address_secret.h"
 #include "common/escape.h"
 
 #define MESSAGE_MAX 16384 /* has room for several paths; a longer message is cut */
@@ -30,7 +31,9 @@ terminal_vprintf(FILE *f, const char *fmt, va_list args)
 
 	vsnprintf(text, sizeof text, fmt, args);
 	len = strlen(text);
-	print_escaped(f, slice_of(text, ends_line && len > 0 ? len - 1 : len), "");
+	if (ends_line && len > 0)
+		text[len - 1] = '\0';
+	print_escaped(f, slice_str(f == stderr ? address_hide(text) : text), "");
 	if (ends_line)
 		fputc('\n', f);
 }

@@ -4,6 +4,7 @@
  * Linux shows the memory in which the arguments came, and goes on into the environment if their last byte is not 0
  * (proc(5)). So both are copied first, and a title is written over them. POSIX has no way to change a title: elsewhere
  * each process keeps the command line of the server.
+ * Until it has a title, a process shows its arguments, without the secrets of addresses.
  */
 #define _GNU_SOURCE
 #include <stdio.h>
@@ -14,10 +15,13 @@
 #include <sys/prctl.h>
 #endif
 
+#include "common/address_secret.h"
 #include "common/process_local.h"
 #include "port/proc.h"
 
 #ifdef __linux__
+
+#define ADDRESS_BYTES_MAX 8192 /* a longer argument is data, and would take long to search */
 
 static char *area;                 /* NULL: the title cannot be changed */
 static size_t area_bytes;          /* of the arguments and the environment */
@@ -65,6 +69,9 @@ proc_title_begin(int argc, char **argv)
 	environment = point_at_copies(arguments, argv, copy);
 	(void) point_at_copies(environment, environ, copy);
 	environ = environment;
+	for (int i = 1; i < argc; i++)
+		if (arguments[i] != argv[i] && strlen(argv[i]) < ADDRESS_BYTES_MAX)
+			address_blank(argv[i]);
 	return arguments;
 }
 

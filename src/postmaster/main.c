@@ -12,6 +12,7 @@
 #include "backend/first_auth.h"
 #include "backend/shards.h"
 #include "backup/moment.h"
+#include "common/address_secret.h"
 #include "common/config.h"
 #include "common/elog.h"
 #include "common/integer.h"
@@ -83,13 +84,16 @@ static const char help_text[] =
 static _Noreturn void
 usage(const char *message, const char *what)
 {
-	fprintf(stderr, "kvd: %s%s\nTry \"kvd --help\".\n", message, what);
+	char shown[PATH_MAX_SHOWN];
+
+	fprintf(stderr, "kvd: %s%s\nTry \"kvd --help\".\n", message, address_shown(what, shown, sizeof shown));
 	exit(EXIT_USAGE);
 }
 
 static _Noreturn void
 fail(void)
 {
+	(void) address_hide_in_status(ST_USAGE);
 	fprintf(stderr, "kvd: %s\n", status_detail());
 	exit(EXIT_FATAL);
 }

@@ -17,6 +17,7 @@
 #include "backup/moment.h"
 #include "backup/set.h"
 #include "backup/target.h"
+#include "common/address_secret.h"
 #include "common/config.h"
 #include "port/clock.h"
 #include "port/config_files.h"
@@ -155,9 +156,9 @@ restore_check(const char *repo, const Wish *wish)
 		   todo.from.end.at);
 	printf("from backup %s, %" PRIu64 " MB in %zu files, and %" PRIu64 " MB of log\n", b->id, b->bytes >> 20,
 		   b->nfiles, (todo.from.end.at - b->flushed) >> 20);
-	fputs(todo.from.note, stdout);
+	fputs(address_hide(todo.from.note), stdout);
 	fflush(stdout);
-	if (newest && archive_check_whole(&todo.repo, &todo.from.index, b->end) != ST_OK)
+	if (newest && address_hide_in_status(archive_check_whole(&todo.repo, &todo.from.index, b->end)) != ST_OK)
 		fprintf(stderr, "kvd: warning: %s\n", status_detail());
 	st = backup_check_frame(&todo.repo, b);
 	if (st != ST_CORRUPT)

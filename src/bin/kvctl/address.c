@@ -6,6 +6,7 @@
  */
 #include <time.h>
 
+#include "common/address_secret.h"
 #include "common/environment.h"
 #include "kvctl.h"
 #include "port/clock.h"
@@ -109,6 +110,8 @@ address_of(const Ctl *ctl, char *out, size_t size)
 			host = environment_value("KVD_HOST");
 		if (host == NULL || host[0] == '\0')
 			host = "127.0.0.1";
+		if (strstr(host, "://") != NULL || (port != NULL && address_has_secret(port)))
+			return status_fail(ST_USAGE, "-h and KVD_HOST take hosts, and -p a number: give a URI with -u");
 		KV_TRY(address_uri(host, port != NULL && port[0] != '\0' ? port : NULL, ctl->host == NULL, &used, out,
 						   size));
 		if (ctl->port != NULL && !used)

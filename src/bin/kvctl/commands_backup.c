@@ -8,6 +8,7 @@
 #include "backup/copy.h"
 #include "backup/moment.h"
 #include "backup_shards.h"
+#include "common/address_secret.h"
 #include "port/proc.h"
 #include "port/secret.h"
 #include "scratch.h"
@@ -86,7 +87,7 @@ show_backup(Ctl *ctl, const char *root, const Backup *b, const CopyJob *job)
 	static const char *const columns[] = { "backup", "time",      "position", "files",
 										   "bytes",  "new_files", "new_bytes" };
 	bool person = output_is_table(&ctl->out);
-	char moment[MOMENT_TEXT], size[24], new_size[24];
+	char moment[MOMENT_TEXT], size[24], new_size[24], name[FS_PATH_MAX];
 
 	if (ctl->quiet)
 		return;
@@ -104,7 +105,7 @@ show_backup(Ctl *ctl, const char *root, const Backup *b, const CopyJob *job)
 	fprintf(ctl->out.file, "backup %s is complete: all writes up to %s (log position %" PRIu64 ")\n", b->id,
 			moment, b->end);
 	fprintf(ctl->out.file, "%s, of which %s were new. To restore it: kvd -D NEW --restore %s\n", size,
-			new_size, root);
+			new_size, address_shown(root, name, sizeof name));
 }
 
 static int

@@ -6,6 +6,7 @@
 
 #include "backup/moment.h"
 #include "backup/set.h"
+#include "common/address_secret.h"
 #include "common/duration.h"
 #include "port/clock.h"
 #include "scratch.h"
@@ -68,11 +69,13 @@ show_windows(FILE *f, const Repo *repo, const char *head, bool *nothing)
 static Status
 list_rows(Ctl *ctl, const Repo *repo)
 {
+	char folder[FS_PATH_MAX];
 	Buf ids = { 0 };
 	const char *id;
 	size_t n;
 	Status st = repo_backups(repo, &ids, &n);
 
+	(void) address_shown(repo->root, folder, sizeof folder);
 	id = (const char *) ids.data;
 	for (size_t i = 0; st == ST_OK && i < n; i++, id += strlen(id) + 1) {
 		char dir[FS_PATH_MAX], moment[MOMENT_TEXT];
@@ -84,7 +87,7 @@ list_rows(Ctl *ctl, const Repo *repo)
 			(output_is_table(&ctl->out) ? moment_text_exact : moment_text_utc)(b.began_ms, moment);
 			output_row(&ctl->out, (Cell[]){ CELL_OF_STR(b.id), CELL_OF_STR(moment), CELL_OF_U64(b.end),
 											CELL_OF_U64(b.nfiles), CELL_OF_U64(b.bytes),
-											CELL_OF_STR(b.version), CELL_OF_STR(repo->root) });
+											CELL_OF_STR(b.version), CELL_OF_STR(folder) });
 		}
 		backup_free(&b);
 	}
@@ -129,11 +132,12 @@ step(void *arg, uint64_t bytes)
 static void
 tell_damage(void *arg, const char *text)
 {
+	char shown[2 * STATUS_DETAIL_MAX];
 	Verifying *v = arg;
 
 	if (v->progress.shown)
 		fputs("\r\033[K", stderr);
-	fprintf(v->ctl->out.file, "%s\n", text);
+	fprintf(v->ctl->out.file, "%s\n", address_shown(text, shown, sizeof shown));
 }
 
 /* Beside a complete set, a folder may have nothing to restore: no backup fills that of a removed shard. */
@@ -292,7 +296,7 @@ verify_members(Ctl *ctl, const char *root)
 int
 repo_command(Ctl *ctl, const char *root, bool verifying, const char *age)
 {
-	char path[FS_PATH_MAX], name[FS_PATH_MAX] = "";
+	char path[FS_PATH_MAX], name[FS_PATH_MAX] = "", shown[FS_PATH_MAX];
 	int code = EXIT_DONE, found = 0, one;
 	Repo repo;
 
@@ -303,7 +307,8 @@ repo_command(Ctl *ctl, const char *root, bool verifying, const char *age)
 	while (repo_next_part(root, name, path)) {
 		found++;
 		if (output_is_table(&ctl->out))
-			fprintf(ctl->out.file, "%s%s:\n", found > 1 ? "\n" : "", path);
+			fprintf(ctl->out.file, "%s%s:\n", found > 1 ? "\n" : "",
+					address_shown(path, shown, sizeof shown));
 		one = one_repository(ctl, root, path, verifying, age);
 		code = one > code ? one : code;
 	}

@@ -499,10 +499,5 @@ bool input_word(const char *question, char *out, size_t size);
 int login_if_asked(const Ctl *ctl);
 /* input_word() that does not show what is typed. REQUIRES a terminal as standard input. */
 bool login_ask_secret(const char *question, char *out, size_t size);
-/*
- * A copy of a URI that came as an argument, until the next call. In the argument itself, which `ps` shows to all, each
- * character of the password becomes an x. One of 4 KiB or more is returned as it is.
- */
-const char *login_hide(const char *uri);
 
 #endif

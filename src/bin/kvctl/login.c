@@ -13,7 +13,6 @@
 
 #define NAME_SIZE 64
 #define PASSWORD_SIZE 256
-#define URI_SIZE 4096
 
 /* The user that was named, with a URI or in the environment. "": none. */
 static void
@@ -55,23 +54,6 @@ ask_password(const char *user, char out[PASSWORD_SIZE])
 
 	snprintf(question, sizeof question, "Password of %s: ", user);
 	return login_ask_secret(question, out, PASSWORD_SIZE);
-}
-
-const char *
-login_hide(const char *uri)
-{
-	static char kept[URI_SIZE];
-	const char *hosts = strstr(uri, "://"), *at = strrchr(uri, '@');
-	size_t from;
-
-	if (hosts == NULL || at == NULL || strlen(uri) >= sizeof kept)
-		return uri;
-	memcpy(kept, uri, strlen(uri) + 1);
-	from = (size_t) (hosts + 3 - uri);
-	from += strcspn(uri + from, ":@") + 1;
-	if (uri + from < at)
-		memset((char *) (uintptr_t) uri + from, 'x', (size_t) (at - uri) - from);
-	return kept;
 }
 
 /* KV_LOGIN_NEEDED: by the server, or the library. No other node is asked, and no key counts as read. */

@@ -57,7 +57,7 @@ set(Ctl *ctl, OptionId id, const char *value)
 		ctl->port = value;
 		break;
 	case OPT_URI:
-		ctl->uri = login_hide(value);
+		ctl->uri = value;
 		break;
 	case OPT_DIR:
 		ctl->dir = value;

@@ -17,6 +17,7 @@
 #include <unistd.h>
 #include <wchar.h>
 
+#include "common/address_secret.h"
 #include "kvctl.h"
 #include "question.h"
 
@@ -321,7 +322,7 @@ edited_line(const char *prompt, char **line)
 			"you typed a byte that is not a character in this locale; write it as \"\\xHH\"");
 		return;
 	}
-	if (history_list != NULL && *line != NULL && (*line)[0] != ' ' && (*line)[0] != '\0')
+	if (history_list != NULL && *line != NULL && (*line)[0] != ' ' && (*line)[0] != '\0' && !address_has_secret(*line))
 		history(history_list, &event, H_ENTER, *line);
 }
 

@@ -6,6 +6,7 @@
 #include <stdio.h>
 #include <stdlib.h>
 
+#include "common/address_secret.h"
 #include "common/duration.h"
 #include "common/environment.h"
 #include "common/escape.h"
@@ -196,6 +197,8 @@ query_parse(const char *text, Options *o)
 		if (equals == NULL || name_len >= sizeof name || len - name_len - 1 >= sizeof value)
 			return status_fail(ST_USAGE, "\"%.*s\" is not option=value", (int) len, text);
 		KV_TRY(percent_decode(text, name_len, name));
+		if (address_option_is_secret(slice_str(name))) /* it is refused, and no message may quote its value */
+			return option_set(name, "", o);
 		KV_TRY(percent_decode(equals + 1, len - name_len - 1, value));
 		KV_TRY(option_set(name, value, o));
 		text += len;
@@ -216,6 +219,8 @@ environment_parse(Options *o)
 		return status_prefix(ST_USAGE, "environment variable KVD_PORT");
 	if (host == NULL || host[0] == '\0')
 		host = "127.0.0.1";
+	if (strchr(host, '@') != NULL || address_has_secret(host))
+		return status_fail(ST_USAGE, "environment variable KVD_HOST takes only hosts and ports, without a login");
 	if (hosts_parse(host, strlen(host), default_port, o) != ST_OK)
 		return status_prefix(ST_USAGE, "environment variable KVD_HOST");
 	o->retry = o->host_count > 1;
@@ -252,6 +257,16 @@ login_end(const char *text, const char *end)
 	return NULL;
 }
 
+/* The reason quotes a part of the hosts. That part may be a password, if the @ after it is missing. */
+static Status
+refuse_hosts(const char *uri)
+{
+	if (address_has_secret(uri))
+		(void) status_fail(ST_USAGE, "what follows a colon is not a port from 1 to 65535. Write "
+			"kv://USER:PASSWORD@HOST:PORT, and an IPv6 address in brackets");
+	return status_prefix(ST_USAGE, "URI \"%s\"", uri);
+}
+
 static Status
 uri_parse(const char *uri, Options *o)
 {
@@ -270,7 +285,7 @@ uri_parse(const char *uri, Options *o)
 	if (end == hosts)
 		KV_TRY(environment_parse(o));
 	else if (hosts_parse(hosts, (size_t) (end - hosts), KV_DEFAULT_PORT, o) != ST_OK)
-		return status_prefix(ST_USAGE, "URI \"%s\"", uri);
+		return refuse_hosts(uri);
 	o->retry = o->host_count > 1;
 	if (*end == '/')
 		end++;
@@ -301,6 +316,6 @@ options_parse(const char *uri, Options *o)
 	if (st != ST_OK && uri != NULL && splits_password(uri))
 		return status_fail(ST_USAGE,
 			"this URI cannot be read. If it has a password, write %%2F there for /, and %%3F for ?");
-	KV_TRY(st);
+	KV_TRY(address_hide_in_status(st));
 	return credentials_find(o->hosts[0].name, o->hosts[0].port, &o->login.who);
 }

@@ -1,0 +1,35 @@
+/*
+ * address_secret.h - finds the secrets in addresses, so that no message, listing or process title shows them.
+ *
+ * Secrets are the password of a URL (kv://USER:PASSWORD@HOST, ?password=...), and the values of the options in a
+ * connection string of rclone (rclone::s3,NAME=VALUE:PATH). An address may be malformed, or cut off. If in doubt, more
+ * is hidden.
+ *
+ * elog() and all that terminal_printf() writes to standard error pass through address_hide() by themselves.
+ */
+#ifndef COMMON_ADDRESS_SECRET_H
+#define COMMON_ADDRESS_SECRET_H
+
+#include "common/bytes.h"
+
+/* Replaces each secret in a message, or in one address, by at most three stars. Returns `text`. */
+char *address_hide(char *text);
+/* The same for a copy, which is cut to `size` bytes. Returns `out`. */
+const char *address_shown(const char *text, char *out, size_t size);
+/* The same for status_detail(), unless `st` is OK. Returns `st`. */
+Status address_hide_in_status(Status st);
+/* Overwrites each byte of a secret with an x. The length stays, as an argument that ps shows needs it. */
+void address_blank(char *text);
+bool address_has_secret(const char *text);
+
+/* One ",NAME=VALUE" or ",NAME" of a connection string. The value includes its quotes. */
+typedef struct AddressOption {
+	Slice name, value;
+	bool has_value;
+} AddressOption;
+/* Reads the option at *p, and moves *p past it. False: none begins there. */
+bool address_next_option(const char **p, AddressOption *out);
+/* Does the name of an option say that its value is a password, a key or a token? */
+bool address_option_is_secret(Slice name);
+
+#endif
