@@ -1,29 +1,27 @@
 /*
- * rclone.c - starts rclone, turns its failures into messages, and owns the temporary folder.
+ * rclone.c - starts rclone, remembers its failure, and owns the temporary folder.
  *
  * rclone gets the user's environment, so its own settings apply: credentials, retries, timeouts, bandwidth. A keeper
  * removes the temporary folder however this process ends. After a power cut the next command removes it.
  */
 #include <stdio.h>
+#include <stdlib.h>
 
 #include "port/child.h"
+#include "port/clock.h"
 #include "port/keeper.h"
 #include "remote_internal.h"
 
 #define TEMP_PREFIX "kvd-remote-"
 #define TEMP_MAX 200
-#define WORDS_MAX 24
-#define STAMP_LEN 20 /* "2026/12/18 14:59:07 " */
-#define EXIT_NO_FOLDER 3
-/* A long complaint names the operation first and the cause last. */
-#define COMPLAINT_HEAD 70
-#define COMPLAINT_TAIL 170
+#define WORDS_MAX 32
+#define NAP_US 5000
 
 static struct {
 	pid_t owner;
-	char start[4096];      /* the working directory at first use; "": not known yet */
-	char place[TEMP_MAX];  /* of temporary files */
-	char dir[FS_PATH_MAX]; /* our folder there; "": not made yet */
+	char start[RCLONE_DIR_MAX]; /* the working directory at first use; "": not known yet */
+	char place[TEMP_MAX];       /* of temporary files */
+	char dir[FS_PATH_MAX];      /* our folder there; "": not made yet */
 	int lock;
 	Keeper keeper;
 	bool has_bucket; /* a listing has found the remote's folder or its bucket */
@@ -55,75 +53,16 @@ keep_failure(Status st)
 	return store_failure();
 }
 
-/* A message of rclone's log begins with its time, and may have several lines. NULL: none follows. */
-static char *
-next_message(char *text)
-{
-	for (char *line = text; *line != '\0'; line += strspn(line, "\n")) {
-		size_t n = strcspn(line, "\n");
-
-		if (n > STAMP_LEN && line[4] == '/' && line[13] == ':')
-			return line;
-		line += n;
-	}
-	return NULL;
-}
-
-/* The last message about a file, or else the last one: rclone's summary does not name the file. */
-static char *
-choose_message(char *log)
-{
-	char *last = log, *of_file = NULL, *next = next_message(log);
-
-	while (next != NULL) {
-		last = next + STAMP_LEN;
-		next = next_message(last + strcspn(last, "\n"));
-		if (next != NULL)
-			next[-1] = '\0';
-		if (strncmp(last, "ERROR : ", 8) == 0 && strstr(last + 8, ": Failed to copy: ") != NULL)
-			of_file = last;
-	}
-	return of_file != NULL ? of_file : last;
-}
-
-/* What rclone complains of, on one line and without its level. */
-static const char *
-complaint_in(char *log)
-{
-	static const char *const levels[] = { "NOTICE: ", "ERROR : ", "CRITICAL: " };
-	char *found = choose_message(log);
-	size_t len = 0;
-
-	for (size_t i = 0; i < sizeof levels / sizeof *levels; i++)
-		if (strncmp(found, levels[i], strlen(levels[i])) == 0)
-			found += strlen(levels[i]);
-	for (const char *p = found; *p != '\0'; p++)
-		if ((unsigned char) *p > ' ' && *p != 0x7f)
-			found[len++] = *p;
-		else if (len > 0 && found[len - 1] != ' ')
-			found[len++] = ' ';
-	found[len > 0 && found[len - 1] == ' ' ? len - 1 : len] = '\0';
-	return found;
-}
-
 static Status
 complain(const Rclone *r, int code, Buf *log)
 {
-	const char *text;
-	size_t len;
+	char end[80];
 
-	KV_TRY(buf_append(log, "", 1));
-	text = complaint_in((char *) log->data);
-	len = strlen(text);
+	snprintf(end, sizeof end, code < 0 ? "signal %d has ended it%s" : "its exit code is %d%s", abs(code),
+			 getenv("RCLONE_SYSLOG") != NULL ? ", and the system log has the cause" : "");
 	if (code < 0)
-		(void) status_fail(ST_IO_ERROR, "signal %d has ended it", -code);
-	else if (len == 0)
-		(void) status_fail(ST_IO_ERROR, "its exit code is %d", code);
-	else if (len <= COMPLAINT_HEAD + COMPLAINT_TAIL)
-		(void) status_fail(ST_IO_ERROR, "%s", text);
-	else
-		(void) status_fail(ST_IO_ERROR, "%.*s ... %s", COMPLAINT_HEAD, text, text + len - COMPLAINT_TAIL);
-	return status_prefix(ST_IO_ERROR, "rclone cannot %s \"%.150s\"", r->verb, r->object);
+		buf_clear(log);
+	return rclone_complain(r, "cannot", end, log);
 }
 
 /* ---- running it */
@@ -153,12 +92,33 @@ place_of_streams(void)
 	return state.dir[0] != '\0' && state.owner == child_self() ? state.dir : state.place;
 }
 
+/*
+ * Appends each path with its NUL. A folder gets a slash at its end. Otherwise rclone asks the store whether it is a
+ * file, and some stores say so of the folders in a bucket with versions.
+ */
 static Status
-launch(Program *p, const char *const *words, Slice input)
+put_paths(const char *command, const char *const *paths, Buf *words, Buf *variables)
 {
-	/* The environment may set any option. These would make rclone wait for a person, or only pretend. */
-	const char *argv[WORDS_MAX] = { "rclone", "--ask-password=false", "--interactive=false",
-									"--progress=false", "--dry-run=false" };
+	static const char *const for_files[] = { "rcat", "copyto", "moveto", "deletefile" };
+	const char *end = "/";
+
+	for (size_t i = 0; i < sizeof for_files / sizeof *for_files; i++)
+		end = strcmp(command, for_files[i]) == 0 ? "" : end;
+	for (; *paths != NULL; paths++) {
+		KV_TRY(remote_argument(*paths, words, variables));
+		KV_TRY(buf_append(words, end, strlen(end) + 1));
+	}
+	return ST_OK;
+}
+
+Status
+rclone_launch(Program *p, const char *const *words, Slice input)
+{
+	/* The environment may set any option. These would make rclone wait for a person, pretend, or hide its errors. */
+	const char *argv[WORDS_MAX] = { "rclone",           "--ask-password=false", "--interactive=false",
+									"--progress=false", "--dry-run=false",      "--log-file=" };
+	const char *command = words[0];
+	Buf paths = { 0 }, variables = { 0 };
 	size_t n = 0;
 	Status st;
 
@@ -166,10 +126,16 @@ launch(Program *p, const char *const *words, Slice input)
 		n++;
 	if (state.has_bucket) /* else rclone tries to create it before an upload, which few keys of S3 may do */
 		argv[n++] = "--s3-no-check-bucket";
-	while (*words != NULL && n + 1 < WORDS_MAX)
+	while (strcmp(argv[n - 1], "--") != 0)
 		argv[n++] = *words++;
 	KV_TRY(rclone_anchor());
-	st = program_start(p, argv, state.start, place_of_streams(), input);
+	st = put_paths(command, words, &paths, &variables);
+	for (size_t at = 0; st == ST_OK && at < paths.len; at += strlen(argv[n++]) + 1)
+		argv[n] = (const char *) paths.data + at;
+	if (st == ST_OK)
+		st = program_start(p, argv, state.start, place_of_streams(), slice_buf(&variables), input);
+	buf_free(&paths);
+	buf_free(&variables);
 	if (st == ST_NOT_FOUND)
 		return status_fail(st,
 						   "backups in a remote need the program rclone, which is not in PATH: install it "
@@ -180,10 +146,10 @@ launch(Program *p, const char *const *words, Slice input)
 Status
 rclone_start(Rclone *r, const char *verb, const char *object, const char *const *words, Slice input)
 {
-	*r = (Rclone){ .verb = verb };
+	*r = (Rclone){ .verb = verb, .began_ns = clock_mono_ns() };
 	snprintf(r->object, sizeof r->object, "%s", object);
 	KV_TRY(store_failure());
-	return keep_failure(launch(&r->program, words, input));
+	return keep_failure(rclone_launch(&r->program, words, input));
 }
 
 Status
@@ -191,9 +157,14 @@ rclone_wait(Rclone *r, Buf *out)
 {
 	Buf unused = { 0 }, log = { 0 };
 	int code = 0;
-	Status st = program_wait(&r->program, out != NULL ? out : &unused, &log, &code);
+	Status st;
 
-	if (st == ST_OK && code != 0 && !(code == EXIT_NO_FOLDER && r->may_lack))
+	while (!rclone_has_ended(r))
+		clock_nap_us(NAP_US);
+	st = program_wait(&r->program, out != NULL ? out : &unused, &log, &code);
+	if (st == ST_OK)
+		remote_warn(rclone_keep_log(state.start, slice_buf(&log)));
+	if (st == ST_OK && code != 0 && !(code == RCLONE_NO_FOLDER && r->may_lack))
 		st = complain(r, code, &log);
 	state.has_bucket |= st == ST_OK && code == 0 && strcmp(r->verb, "list") == 0;
 	buf_free(&unused);
@@ -211,13 +182,19 @@ rclone_run(const char *verb, const char *object, const char *const *words, Slice
 }
 
 bool
+rclone_has_bucket(void)
+{
+	return state.has_bucket;
+}
+
+bool
 rclone_try(const char *const *words, Slice input)
 {
 	Buf unused = { 0 };
 	Program p;
 	int code = 0;
-	bool done =
-		launch(&p, words, input) == ST_OK && program_wait(&p, &unused, &unused, &code) == ST_OK && code == 0;
+	bool done = rclone_launch(&p, words, input) == ST_OK &&
+				program_wait(&p, &unused, &unused, &code) == ST_OK && code == 0;
 
 	buf_free(&unused);
 	return done;

@@ -19,7 +19,21 @@
 #define REMOTE_STAGED ".next"
 #define REMOTE_STAGED_MAX (FS_PATH_MAX + sizeof REMOTE_STAGED)
 
+#define NO_INPUT slice_of(NULL, 0)
 #define WORDS(...) ((const char *const[]){ __VA_ARGS__, NULL })
+
+#define RCLONE_NO_FOLDER 3 /* an exit code */
+#define RCLONE_DIR_MAX 4096
+/* Options for a question that is not worth a long wait. */
+#define RCLONE_BRIEFLY "--retries=1", "--low-level-retries=2", "--contimeout=10s", "--timeout=10s"
+
+/* ---- remote_name.c */
+/* Where PATH begins in REMOTE:PATH. REMOTE may begin with a colon, and have options. NULL: it is malformed. */
+const char *remote_path_part(const char *object);
+/* Appends the object as rclone's argument, and the variables for program_start() that replace its options. */
+KV_CHECK Status remote_argument(const char *object, Buf *word, Buf *variables);
+/* For a message of rclone, which may quote the value of an option by itself. */
+KV_CHECK Status remote_hide_secrets(const char *object, char *message);
 
 /* ---- rclone.c */
 typedef struct Rclone {
@@ -27,6 +41,7 @@ typedef struct Rclone {
 	const char *verb; /* for messages: "list", "write to" */
 	char object[FS_PATH_MAX];
 	bool may_lack; /* a folder that does not exist is no failure */
+	uint64_t began_ns;
 } Rclone;
 
 /* words: the command, its options, "--", and its paths. A failure becomes that of store_failure(). */
@@ -37,6 +52,10 @@ KV_CHECK Status rclone_wait(Rclone *r, Buf *out);
 KV_CHECK Status rclone_run(const char *verb, const char *object, const char *const *words, Slice input);
 /* Runs it in spite of an earlier failure, and keeps no failure. Has it succeeded? */
 bool rclone_try(const char *const *words, Slice input);
+/* Only starts it, in spite of an earlier failure. */
+KV_CHECK Status rclone_launch(Program *p, const char *const *words, Slice input);
+/* Has any listing found its folder, or at least its bucket? */
+bool rclone_has_bucket(void);
 /* Remembers the working directory: rclone always runs there. */
 KV_CHECK Status rclone_anchor(void);
 /* A path in this process's temporary folder, which is made at the first call. */
@@ -44,6 +63,19 @@ KV_CHECK Status rclone_temp_path(const char *name, unsigned number, char *out);
 /* True once in a process that was forked: the state that it has is its parent's. */
 bool rclone_is_inherited(void);
 void rclone_end(void);
+
+/* ---- rclone_log.c */
+/* Fails with "rclone HOW VERB OBJECT: " and the log's complaint. It changes the log. */
+KV_CHECK Status rclone_complain(const Rclone *r, const char *how, const char *if_silent, Buf *log);
+/* Appends the log to the file that RCLONE_LOG_FILE names, if any. A relative name begins at `dir`. */
+KV_CHECK Status rclone_keep_log(const char *dir, Slice log);
+
+/* ---- rclone_watch.c */
+/* Never waits. Call it often while rclone runs, because it gives the warnings. */
+bool rclone_has_ended(const Rclone *r);
+/* Warns with status_detail(), unless `st` is OK. */
+void remote_warn(Status st);
+void rclone_watch_end(bool own);
 
 /* ---- remote_listing.c: names and sizes below one folder, the base */
 KV_CHECK Status listing_cover(const char *folder);
@@ -83,6 +115,15 @@ KV_CHECK Status upload_remove_folder(const char *folder);
 KV_CHECK Status upload_poll(bool all, bool *ready);
 KV_CHECK Status upload_sync(void);
 void upload_end(bool own);
+
+/* ---- remote_features.c */
+typedef struct RemoteFeatures {
+	bool writes_in_place; /* an upload that fails destroys the object that it was to replace */
+	bool has_buckets;
+} RemoteFeatures;
+KV_CHECK Status remote_features(const char *folder, RemoteFeatures *out);
+/* REQUIRES listing_cover() of the folder. *lacks: the first upload will create a bucket. */
+KV_CHECK Status remote_lacks_bucket(const char *folder, bool *lacks);
 
 /* ---- remote_replace.c */
 /* The object has the file's content at once. After a failure, one that existed has its old content or the new one. */

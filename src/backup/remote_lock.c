@@ -16,8 +16,6 @@
 #define RENEW_MS 60000
 #define VALID_MS 300000
 #define TEXT_MAX 128
-/* An object that stays lapses by itself, so nobody waits long for a remote that does not answer. */
-#define BRIEFLY "--retries=1", "--low-level-retries=2", "--contimeout=10s", "--timeout=10s"
 
 static Keeper keepers[2]; /* of backups, and of the archive */
 
@@ -36,13 +34,41 @@ renew(const void *object)
 {
 	char text[TEXT_MAX];
 
-	(void) rclone_try(WORDS("rcat", BRIEFLY, "--", object), describe_holder(text)); /* it has several tries */
+	(void) rclone_try(WORDS("rcat", RCLONE_BRIEFLY, "--", object),
+					  describe_holder(text)); /* it has several tries */
 }
 
+/* An object that stays lapses by itself, so nobody waits long for a remote that does not answer. */
 static void
 release(const void *object)
 {
-	(void) rclone_try(WORDS("deletefile", BRIEFLY, "--", object), slice_of(NULL, 0));
+	(void) rclone_try(WORDS("deletefile", RCLONE_BRIEFLY, "--", object), slice_of(NULL, 0));
+}
+
+/* For an object that names no plausible time, such as an empty one, the store's own time of it counts. */
+static Status
+check_undated(const char *object, long pid, char holder[STORE_HOLDER_MAX])
+{
+	char folder[FS_PATH_MAX], age[32], line[FS_PATH_MAX];
+	const char *name = store_split(object, folder);
+	Buf old = { 0 };
+	Rclone r;
+	Status st;
+
+	snprintf(age, sizeof age, "--min-age=%dms", VALID_MS);
+	snprintf(line, sizeof line, "%s\n", name);
+	KV_TRY(rclone_start(&r, "list", folder, WORDS("lsf", "--files-only", age, "--", folder), NO_INPUT));
+	st = rclone_wait(&r, &old);
+	if (st == ST_OK)
+		st = buf_append(&old, "", 1);
+	if (st == ST_OK && strstr((const char *) old.data, line) == NULL)
+		st = ST_BUSY;
+	buf_free(&old);
+	snprintf(holder, STORE_HOLDER_MAX, "process %ld (if it is gone, wait %d s, or remove %.60s)", pid,
+			 VALID_MS / 1000, name);
+	if (st == ST_OK)
+		release(object);
+	return st;
 }
 
 /* BUSY: the object's process may be at work. rest: its name from the machine on. */
@@ -52,7 +78,7 @@ check_other(const char *object, const char *rest, char holder[STORE_HOLDER_MAX])
 	char local[FS_PATH_MAX], *text, *end;
 	unsigned long machine = strtoul(rest, &end, 16);
 	long pid = *end == '-' ? strtol(end + 1, NULL, 10) : 0;
-	uint64_t renewed, now = clock_wall_ms();
+	uint64_t bytes, renewed, now = clock_wall_ms();
 	size_t len;
 	Status st;
 
@@ -64,12 +90,13 @@ check_other(const char *object, const char *rest, char holder[STORE_HOLDER_MAX])
 	if (st == ST_NOT_FOUND)
 		return ST_OK;
 	KV_TRY(st);
+	KV_TRY(store_folder.size(local, &bytes));
+	if (bytes >= TEXT_MAX)
+		return check_undated(object, pid, holder);
 	KV_TRY(fs_read_file(local, TEXT_MAX, &text, &len));
 	renewed = strtoull(text, &end, 10);
-	if (*end != '\t') {
-		snprintf(holder, STORE_HOLDER_MAX, "process %ld (if it is gone, remove %.60s)", pid,
-				 strrchr(object, '/') + 1);
-		st = ST_BUSY;
+	if (*end != '\t' || renewed > now + VALID_MS) {
+		st = check_undated(object, pid, holder);
 	} else if (now < renewed || now - renewed < VALID_MS) {
 		snprintf(holder, STORE_HOLDER_MAX,
 				 "process %ld on %.*s (if it is gone, its lock lapses in %" PRIu64 " s)", pid,

@@ -9,47 +9,8 @@
 
 #include "remote_internal.h"
 
-#define NO_INPUT slice_of(NULL, 0)
 /* An object of the same size and time may have another content. */
 #define IN_ANY_CASE "--ignore-times", "--ignore-existing=false", "--"
-
-static char asked[FS_PATH_MAX]; /* the folder that `in_place` is about */
-static bool in_place;
-
-static bool
-has_feature(const Buf *features, const char *name)
-{
-	char text[64];
-
-	snprintf(text, sizeof text, "\"%s\": true", name);
-	return strstr((const char *) features->data, text) != NULL;
-}
-
-/*
- * Buckets cannot rename, and need not. With PartialUploads rclone stages by itself. Services with public links replace
- * a file as a whole, and would keep each deleted one in their trash.
- */
-static Status
-ask_about(const char *folder)
-{
-	Buf features = { 0 };
-	Rclone r;
-	Status st;
-
-	if (strcmp(folder, asked) == 0)
-		return ST_OK;
-	KV_TRY(rclone_start(&r, "write to", folder, WORDS("backend", "features", "--", folder), NO_INPUT));
-	st = rclone_wait(&r, &features);
-	if (st == ST_OK)
-		st = buf_append(&features, "", 1);
-	if (st == ST_OK) {
-		in_place = has_feature(&features, "Move") && !has_feature(&features, "PartialUploads") &&
-				   !has_feature(&features, "PublicLink");
-		snprintf(asked, sizeof asked, "%s", folder);
-	}
-	buf_free(&features);
-	return st;
-}
 
 static Status
 upload(const char *local, const char *object)
@@ -67,6 +28,7 @@ static Status
 write_object(const char *local, const char *object, const char *staged)
 {
 	char folder[FS_PATH_MAX];
+	RemoteFeatures features;
 	uint64_t bytes;
 
 	(void) store_split(object, folder);
@@ -75,8 +37,8 @@ write_object(const char *local, const char *object, const char *staged)
 		return upload(local, object);
 	if (listing_is_staged(object)) /* it is the only copy, and must not be overwritten */
 		KV_TRY(promote(staged, object));
-	KV_TRY(ask_about(listing_base()));
-	if (!in_place)
+	KV_TRY(remote_features(listing_base(), &features));
+	if (!features.writes_in_place)
 		return upload(local, object);
 	KV_TRY(upload(local, staged));
 	KV_TRY(promote(staged, object));

@@ -87,7 +87,7 @@ upload_poll(bool all, bool *ready)
 	size_t running = 0;
 
 	for (Upload *u = moving; u < moving + REMOTE_TRANSFERS; u++) {
-		if (u->rclone.program.pid != 0 && program_has_ended(&u->rclone.program))
+		if (u->rclone.program.pid != 0 && rclone_has_ended(&u->rclone))
 			KV_TRY(finish(u));
 		running += u->rclone.program.pid != 0;
 	}

@@ -161,6 +161,11 @@ repo_is_missing(Status code, const char *root)
 		return status_fail(
 			code, "there is no folder \"%s\". For a remote of rclone, write " STORE_REMOTE_PREFIX "%s", root,
 			root);
+	if (store_of(root) == &store_remote)
+		return status_fail(code,
+						   "there is no folder \"%s\". If the remote is encrypted (crypt), check its "
+						   "passwords, too: a wrong one hides all folders",
+						   root);
 	return status_fail(code, "there is no folder \"%s\"", root);
 }
 

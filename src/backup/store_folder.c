@@ -6,6 +6,7 @@
 #include <stdio.h>
 
 #include "backup_internal.h"
+#include "common/address_secret.h"
 #include "port/child.h"
 
 #define LOG_FILE_BYTES (16U << 20)
@@ -21,7 +22,7 @@ check_name(const char *root)
 			ST_USAGE,
 			"\"%s\" is a URL, but backups are kept only in local folders and in remotes of rclone: "
 			"make a remote with rclone config, and write " STORE_REMOTE_PREFIX "REMOTE:%s",
-			root, url + 3);
+			root, strchr(url, '@') != NULL || address_has_secret(root) ? "PATH" : url + 3);
 	if (st == ST_NOT_FOUND && store_looks_remote(root) && slash != NULL && slash[1] != '\0')
 		return repo_is_missing(ST_USAGE, root);
 	if (st == ST_IO_ERROR && fs_is_file(root))

@@ -9,27 +9,7 @@
 #include "common/crc32c.h"
 #include "remote_internal.h"
 
-#define NO_INPUT slice_of(NULL, 0)
-
 /* ---- names */
-
-/* Where PATH begins in REMOTE:PATH. REMOTE may begin with a colon, and have quoted options. NULL: there is no PATH. */
-static const char *
-path_part(const char *object)
-{
-	char quote = '\0';
-
-	for (const char *p = object + (object[0] == ':'); *p != '\0'; p++)
-		if (quote != '\0')
-			quote = (char) (*p == quote ? '\0' : quote);
-		else if (*p == '"' || *p == '\'')
-			quote = *p;
-		else if (*p == ':')
-			return p + 1;
-		else if (*p == '/')
-			break;
-	return NULL;
-}
 
 static void
 forget(bool own)
@@ -37,13 +17,14 @@ forget(bool own)
 	upload_end(own);
 	download_end(own);
 	listing_end();
+	rclone_watch_end(own);
 }
 
 /* Every call begins here. */
 static Status
 object_of(const char *path, char *out)
 {
-	const char *name = path + sizeof STORE_REMOTE_PREFIX - 1, *part = path_part(name);
+	const char *name = path + sizeof STORE_REMOTE_PREFIX - 1, *part = remote_path_part(name);
 	size_t len = part != NULL ? (size_t) (part - name) : 0;
 
 	if (rclone_is_inherited())
@@ -51,8 +32,11 @@ object_of(const char *path, char *out)
 	if (part == NULL || part[strspn(part, "/")] == '\0' || strlen(path) >= FS_PATH_MAX)
 		return status_fail(ST_USAGE,
 						   "\"%s\" does not name a remote and a folder in it: write " STORE_REMOTE_PREFIX
-						   "REMOTE:PATH, such as " STORE_REMOTE_PREFIX "s3:bucket/kvd",
-						   path);
+						   "REMOTE:PATH, such as " STORE_REMOTE_PREFIX "s3:bucket/kvd%s",
+						   path,
+						   strchr(name, ',') != NULL
+							   ? ". Put the value of an option in quotes if it has a colon or a comma"
+							   : "");
 	memcpy(out, name, len);
 	for (const char *p = part; *p != '\0'; p++)
 		if (*p != '/' || (p[1] != '/' && p[1] != '\0'))
@@ -82,7 +66,7 @@ static void
 parent(const char *root, char *out)
 {
 	char object[FS_PATH_MAX];
-	const char *part = object_of(root, object) == ST_OK ? path_part(object) : NULL;
+	const char *part = object_of(root, object) == ST_OK ? remote_path_part(object) : NULL;
 	const char *slash = part != NULL ? strrchr(part + 1, '/') : NULL;
 
 	if (slash != NULL)
@@ -373,10 +357,17 @@ static Status
 lock(const char *root, const char *folder, int *out, char holder[STORE_HOLDER_MAX])
 {
 	char object[FS_PATH_MAX];
+	bool creates;
 
 	*out = -1;
 	KV_TRY(object_of(root, object));
-	return remote_lock(object, folder[0] != '\0', out, holder);
+	KV_TRY(remote_lacks_bucket(object, &creates));
+	KV_TRY(remote_lock(object, folder[0] != '\0', out, holder));
+	if (creates)
+		remote_warn(status_fail(
+			ST_NOT_FOUND, "the bucket of \"%s\" did not exist, and rclone has created it: check its name",
+			root));
+	return ST_OK;
 }
 
 /* Changes that were not synced must not happen after the lock is gone. */

@@ -111,7 +111,7 @@ address_next_option(const char **p, AddressOption *out)
 	return true;
 }
 
-/* A value may lack the quotes that its colons and commas need. So it reaches to the next option, or to the last colon. */
+/* A value may lack the quotes that its colons and commas need. So it reaches the next option or the last colon. */
 static const char *
 value_end(const char *value)
 {

@@ -56,15 +56,29 @@ close_if_open(int *fd)
 	*fd = -1;
 }
 
+static bool
+set_variables(Slice variables)
+{
+	for (size_t at = 0; at < variables.len;) {
+		const char *name = (const char *) variables.data + at, *value = name + strlen(name) + 1;
+
+		if (setenv(name, value, 1) != 0)
+			return false;
+		at += strlen(name) + strlen(value) + 2;
+	}
+	return true;
+}
+
 /* In the child. If it cannot become the program, errno goes to `report`. */
 static _Noreturn void
-become(const Program *p, const char *const *argv, const char *dir, int in, int report)
+become(const Program *p, const char *const *argv, const char *dir, Slice variables, int in, int report)
 {
 	int err;
 
 	child_unblock_signals();
 	child_private_umask(); /* the files that it makes may hold keys and values */
-	if (dup2(in, STDIN_FILENO) >= 0 && dup2(p->out, STDOUT_FILENO) >= 0 && dup2(p->err, STDERR_FILENO) >= 0) {
+	if (set_variables(variables) && dup2(in, STDIN_FILENO) >= 0 && dup2(p->out, STDOUT_FILENO) >= 0 &&
+		dup2(p->err, STDERR_FILENO) >= 0) {
 		(void) !chdir(dir); /* only relative names need it, and the program reports those */
 		execvp(argv[0], (char *const *) (uintptr_t) argv);
 	}
@@ -74,7 +88,7 @@ become(const Program *p, const char *const *argv, const char *dir, int in, int r
 }
 
 static Status
-launch(Program *p, const char *const *argv, const char *dir, int in)
+launch(Program *p, const char *const *argv, const char *dir, Slice variables, int in)
 {
 	pid_t parent = child_self();
 	int report[2], err = 0;
@@ -87,7 +101,7 @@ launch(Program *p, const char *const *argv, const char *dir, int in)
 	st = child_fork(&p->pid);
 	if (st == ST_OK && p->pid == 0) {
 		proc_never_outlive(parent);
-		become(p, argv, dir, in, report[1]);
+		become(p, argv, dir, variables, in, report[1]);
 	}
 	close_if_open(&report[1]);
 	while (read(report[0], &err, sizeof err) < 0 && errno == EINTR)
@@ -100,7 +114,8 @@ launch(Program *p, const char *const *argv, const char *dir, int in)
 }
 
 Status
-program_start(Program *p, const char *const *argv, const char *dir, const char *temp, Slice input)
+program_start(Program *p, const char *const *argv, const char *dir, const char *temp, Slice variables,
+			  Slice input)
 {
 	int in = -1;
 	Status st = open_nameless(temp, &in);
@@ -113,7 +128,7 @@ program_start(Program *p, const char *const *argv, const char *dir, const char *
 	if (st == ST_OK)
 		st = open_nameless(temp, &p->err);
 	if (st == ST_OK)
-		st = launch(p, argv, dir, in);
+		st = launch(p, argv, dir, variables, in);
 	close_if_open(&in);
 	if (st != ST_OK) {
 		program_kill(p);
@@ -134,6 +149,12 @@ collect(int fd, Buf *into)
 		into->len += got;
 	}
 	return ST_OK;
+}
+
+Status
+program_errors(const Program *p, Buf *err)
+{
+	return collect(p->err, err);
 }
 
 static Status

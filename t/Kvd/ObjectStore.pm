@@ -100,6 +100,15 @@ sub remote
 		endpoint => 'http://127.0.0.1:' . ($o{port} // $self->{port}));
 }
 
+# A request of the administrator that rclone cannot make. It needs curl.
+sub put
+{
+	my ($self, $path, @options) = @_;
+	my $r = run_command(qw(curl -sSf -X PUT --aws-sigv4 aws:amz:us-east-1:s3 --user admin:secret-of-admin),
+		qw(-H x-amz-content-sha256:UNSIGNED-PAYLOAD), @options, "http://127.0.0.1:$self->{port}/$path");
+	return $r->{code} == 0 || die "PUT $path: $r->{err}";
+}
+
 # Until an object can be written into this bucket, such as "s3:bucket".
 sub wait_ready
 {

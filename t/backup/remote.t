@@ -211,7 +211,7 @@ kvctl('backup', $remote);
 is(restored($remote), contents(), 'it lapses, and the next backup replaces the cut object');
 
 SKIP: {
-	skip 'SeaweedFS is not installed: src/tools/test_deps s3', 17 if !$s3;
+	skip 'SeaweedFS is not installed: src/tools/test_deps s3', 21 if !$s3;
 	local @ENV{qw(RCLONE_RETRIES RCLONE_LOW_LEVEL_RETRIES)} = (1, 1);
 	my $far = 'rclone:far:bucket/far';
 
@@ -228,6 +228,14 @@ SKIP: {
 		$r = $node->kvctl(qw(archive rclone:writer:bucket/least --once));
 		is($r->{code}, 0, 'the keys need no permission to create a bucket') or diag $r->{err};
 	}
+
+	say_why('a new bucket, and buckets that keep versions');
+	like($node->kvctl(qw(backup rclone:store:bukcet/kvd))->{err}, qr/warning: the bucket .* did not exist/, 'a typo');
+	rclone(qw(backend versioning store:bukcet Enabled));
+	is(restored('rclone:store:bukcet/kvd'), contents(), 'a restore finds the backups after versioning was turned on');
+	$s3->put('locked', qw(-H x-amz-bucket-object-lock-enabled:true));
+	is($node->kvctl(qw(archive rclone:store:locked/kvd --once))->{err}, '', 'backup and archive with object lock');
+	is(restored('rclone:store:locked/kvd'), contents(), '... are restored');
 
 	say_why('refused uploads and lost connections');
 	$r = $node->kvctl(qw(backup rclone:reader:bucket/refused));

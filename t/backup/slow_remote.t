@@ -14,6 +14,7 @@ use File::Basename qw(dirname);
 use File::Path qw(make_path);
 use Kvd::Test;
 use Kvd::Backup;
+use Kvd::Clocks;
 use Kvd::ObjectStore;
 
 my $rclone = Kvd::ObjectStore::program('rclone') or plan skip_all => 'rclone is not installed: src/tools/test_deps';
@@ -60,6 +61,51 @@ kill 'TERM', $pid;
 waitpid $pid, 0;
 poll_until(sub { !(() = glob 'tmp/kvd-remote-* far/kvd/.lock-*') }, 60, 'the keepers');
 hook();
+
+say_why('a lock that names no time');
+spew(my $lock = 'far/kvd/.lock-backup-0badf00d-7', '');
+like(outcome(qw(backup rclone:far:kvd --expire 1d)), qr/^2 .*process 7 .* is working/, 'a new one applies');
+utime time - 301, time - 301, $lock;
+is(outcome(qw(-q backup rclone:far:kvd --expire 1d)), '0 ', 'an old one has lapsed');
+
+SKIP: {
+	skip 'the clocks need Linux', 2 if $^O ne 'linux';
+	say_why('a store that refuses connections, while rclone would retry for minutes');
+	my $clocks = Kvd::Clocks->new;
+	$lsn = $node->client->put(order => 'sent')->{version};
+	$pid = start_command({ err => 'outage' }, $clocks->under, @kvctl, qw(archive rclone:far:kvd --every 300ms));
+	poll_until(sub { archived() > $lsn }, 120, 'the archive');
+	Kvd::ObjectStore::add_remote('down', type => 'webdav', url => 'http://127.0.0.1:' . keep_port());
+	hook('*copyto*|*lsf*', 'touch down; export RCLONE_CONFIG_FAR_REMOTE=down:');
+	poll_until(sub { -e 'down' }, 60, 'the next round');
+	$clocks->jump(25);
+	ok(poll_until(sub { slurp('outage') =~ $_ }, 60, sub { slurp('outage') }), 'the archive warns')
+		for qr/warning: the newest writes are not archived yet/, qr/warning: rclone is still trying .* refused/;
+	kill 'TERM', $pid;
+	waitpid $pid, 0;
+	poll_until(sub { !(() = glob 'far/kvd/.lock-*') }, 60, 'the keeper');
+}
+
+say_why('secrets in a connection string');
+hook('*', 'echo "$*" >>shown; cat /proc/$PPID/cmdline >>shown 2>/dev/null');
+my ($secret, $wrong) = map { run_command($rclone, 'obscure', $_)->{out} =~ s/\n//r } qw(right wrong);
+my $crypt = "rclone::crypt,remote='far:it''s',password=$secret:kvd";
+my @runs = ((map { $node->kvctl('backup', $crypt, @$_, qw(--format table)) } [], ['--list']),
+	Kvd::Backup->at($crypt)->restore);
+is_deeply([ map {"$_->{code} $_->{err}"} @runs ], [ ('0 ') x 3 ], 'backup, --list and a restore work');
+ok(-d "far/it's", '... with a quoted value');
+like(outcome('backup', $crypt =~ s/\Q$secret/$wrong/r, '--list'), qr/password=\*\*\*:kvd".*check its passwords/,
+	'a wrong password gets a hint');
+push @runs, map { ($node->kvctl('backup', $_, '--list'), Kvd::Backup->at($_)->restore) } $crypt =~ s/rclone://r,
+	$crypt =~ s/:kvd//r, $crypt =~ s/'//gr, $crypt =~ s/:crypt/unknown/r, "https://me:$secret\@127.0.0.1/kvd";
+unlike(join('', map { @$_{qw(out err)} } @runs), qr/\Q$secret/, 'no message shows the password');
+unlike(slurp('shown'), qr/\Q$secret/, '... nor does ps');
+hook();
+{
+	local $ENV{RCLONE_LOG_FILE} = 'rclone.log';
+	like(outcome(qw(backup rclone:unknown:x --list)), qr/config file/, 'RCLONE_LOG_FILE does not hide the cause');
+	like(slurp('rclone.log'), qr/config file/, '... and gets it, too');
+}
 
 say_why('files of other programs');
 for my $case ([qw(rclone:far:all far/all)], [qw(local local)]) {

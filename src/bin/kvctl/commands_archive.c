@@ -19,6 +19,7 @@ enum { NODE, ONCE, EVERY, BACKUP_EVERY, SECRET_FILE };
 #define EVERY_MS 10000
 #define BACKUP_EVERY_MS 86400000
 #define BACKUP_RETRY_NS UINT64_C(3600000000000)
+#define OVERDUE_NS UINT64_C(20000000000) /* after the next round should have begun */
 #define HOLD_EVERY_NS UINT64_C(60000000000)
 
 typedef struct Archiving {
@@ -287,7 +288,9 @@ archive_loop(Archiving *g, uint64_t every_ms, bool once)
 		if (g->task->shard == 0) /* the process of a shard is started again instead */
 			(void) ctl_renew_key(g->ctl);
 		store_resume();
+		store_round_due(once ? 0 : next_ns + OVERDUE_NS);
 		round = archive_round(g, client);
+		store_round_due(0);
 		if (once && round != KV_OK && round != ST_NOT_FOUND)
 			return backup_fail(g->ctl, g->repo.root, round);
 		code = after_round(g, round);

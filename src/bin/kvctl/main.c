@@ -5,6 +5,7 @@
 #include <stdlib.h>
 #include <unistd.h>
 
+#include "backup/store.h"
 #include "common/elog.h"
 #include "kvctl.h"
 #include "port/proc.h"
@@ -57,9 +58,16 @@ unescape_words(Ctl *ctl, kv_bytes *words, int n, char **argv)
 	return ok;
 }
 
-int
-main(int argc, char **argv)
+static void
+warn_of_store(void *ctl, const char *text)
 {
+	ctl_warn(ctl, text);
+}
+
+int
+main(int argc, char **given)
+{
+	char **argv = proc_title_begin(argc, given); /* so ps shows no password */
 	Ctl ctl = { .exe = argv[0], .out = { .file = stdout, .tty = isatty(STDOUT_FILENO), .page = pager_open,
 		.page_end = pager_close, .whole = "--expanded" } };
 	kv_bytes *words = words_of(argc, argv);
@@ -69,6 +77,7 @@ main(int argc, char **argv)
 
 	proc_begin();
 	elog_process("kvctl");
+	store_warn_with(warn_of_store, &ctl);
 	if (words == NULL)
 		return EXIT_USAGE;
 	input_locale();

@@ -86,6 +86,12 @@ KV_CHECK Status store_list(const char *folder, FsListFn fn, void *arg);
 KV_CHECK Status store_open(const char *path, int *fd);
 KV_CHECK Status store_read_file(const char *path, size_t max, char **out, size_t *len);
 
+/* Receives what a person should know although nothing has failed yet. Without one, kvd's standard error does. */
+typedef void (*StoreWarn)(void *arg, const char *text);
+void store_warn_with(StoreWarn fn, void *arg);
+/* A remote warns if the archive's round still waits for it at this monotonic time. 0: there is no round. */
+void store_round_due(uint64_t ns);
+
 /* The failure of rclone that all calls repeat. OK: there is none. */
 KV_CHECK Status store_failure(void);
 /* Later calls try again. */

@@ -23,11 +23,14 @@ KV_CHECK Status program_make_temp_dir(char *path);
 /*
  * Looks for argv[0] in PATH, and runs it in `dir`, with temporary files in `temp`. The program ends with this process
  * where the system can do that. NOT_FOUND: there is no such program.
+ * variables: added to its environment; a name, then its value, each with its NUL.
  */
 KV_CHECK Status program_start(Program *p, const char *const *argv, const char *dir, const char *temp,
-							  Slice input);
+							  Slice variables, Slice input);
 /* Would program_wait() return at once? */
 bool program_has_ended(const Program *p);
+/* Appends what it has written to standard error so far. */
+KV_CHECK Status program_errors(const Program *p, Buf *err);
 /* Appends its standard output and standard error. *code: its exit code, or the negated signal that ended it. */
 KV_CHECK Status program_wait(Program *p, Buf *out, Buf *err, int *code);
 /* Does nothing if none is running. */

@@ -1,0 +1,75 @@
+/*
+ * remote_features.c - asks rclone what kind of store a remote is.
+ */
+#include <stdio.h>
+
+#include "remote_internal.h"
+
+static char asked[FS_PATH_MAX]; /* the folder that `known` is about */
+static RemoteFeatures known;
+
+static bool
+has_feature(const Buf *features, const char *name)
+{
+	char text[64];
+
+	snprintf(text, sizeof text, "\"%s\": true", name);
+	return strstr((const char *) features->data, text) != NULL;
+}
+
+/*
+ * Buckets cannot rename, and need not. With PartialUploads rclone stages by itself. Services with public links replace
+ * a file as a whole, and would keep each deleted one in their trash.
+ */
+static Status
+ask_about(const char *folder)
+{
+	Buf features = { 0 };
+	Rclone r;
+	Status st;
+
+	if (strcmp(folder, asked) == 0)
+		return ST_OK;
+	KV_TRY(rclone_start(&r, "write to", folder, WORDS("backend", "features", "--", folder), NO_INPUT));
+	st = rclone_wait(&r, &features);
+	if (st == ST_OK)
+		st = buf_append(&features, "", 1);
+	if (st == ST_OK) {
+		known.has_buckets = has_feature(&features, "BucketBased");
+		known.writes_in_place = has_feature(&features, "Move") && !has_feature(&features, "PartialUploads") &&
+								!has_feature(&features, "PublicLink");
+		snprintf(asked, sizeof asked, "%s", folder);
+	}
+	buf_free(&features);
+	return st;
+}
+
+Status
+remote_features(const char *folder, RemoteFeatures *out)
+{
+	KV_TRY(ask_about(folder));
+	*out = known;
+	return ST_OK;
+}
+
+Status
+remote_lacks_bucket(const char *folder, bool *lacks)
+{
+	const char *path = remote_path_part(folder);
+	char bucket[FS_PATH_MAX];
+	Rclone r;
+
+	*lacks = false;
+	if (rclone_has_bucket())
+		return ST_OK;
+	KV_TRY(ask_about(folder));
+	if (!known.has_buckets)
+		return ST_OK;
+	path += strspn(path, "/");
+	snprintf(bucket, sizeof bucket, "%.*s", (int) (path + strcspn(path, "/") - folder), folder);
+	KV_TRY(rclone_start(&r, "list", bucket, WORDS("lsf", "--dirs-only", "--", bucket), NO_INPUT));
+	r.may_lack = true;
+	*lacks = rclone_wait(&r, NULL) == ST_OK && !rclone_has_bucket();
+	store_resume(); /* a key may be allowed to list only its own folder */
+	return ST_OK;
+}
