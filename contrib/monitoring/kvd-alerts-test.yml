@@ -239,6 +239,7 @@ tests:
       - { series: 'kvd_commands_total{job="kvd", cluster="main", instance="db1", command="get"}', values: '0+600x60' }
       - { series: 'kvd_commands_total{job="kvd", cluster="main", instance="db1", command="put"}', values: '0+400x60' }
       - { series: 'kvd_errors_total{job="kvd", cluster="main", instance="db1", code="NOT_FOUND"}', values: '0+500x60' }
+      - { series: 'kvd_errors_total{job="kvd", cluster="main", instance="db1", code="NO_SPACE"}', values: '0+200x60' }
       - { series: 'kvd_errors_total{job="kvd", cluster="main", instance="db1", code="TIMEOUT"}', values: '0+9x9 81+20x20 481+60x30' }
     alert_rule_test:
       - { alertname: KvdErrors, eval_time: 18m }

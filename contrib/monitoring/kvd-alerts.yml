@@ -207,9 +207,10 @@ groups:
   - name: kvd-speed
     rules:
       # The part of the requests that failed, and not through the client's fault.
+      # NO_SPACE is left out: a full quota and a full disk have alerts of their own.
       - record: kvd:failed_requests:ratio
         expr: >-
-          sum by (job, cluster, instance) (rate(kvd_errors_total{code=~"BUSY|CORRUPT|INTERNAL|IO_ERROR|NO_SPACE|OUTCOME_UNKNOWN|OUT_OF_MEMORY|TIMEOUT|TOO_MANY_CONNECTIONS"}[5m]))
+          sum by (job, cluster, instance) (rate(kvd_errors_total{code=~"BUSY|CORRUPT|INTERNAL|IO_ERROR|OUTCOME_UNKNOWN|OUT_OF_MEMORY|TIMEOUT|TOO_MANY_CONNECTIONS"}[5m]))
           / sum by (job, cluster, instance) (rate(kvd_commands_total[5m]))
       - alert: KvdErrors
         expr: kvd:failed_requests:ratio > 0.01
