@@ -213,7 +213,7 @@ own_pairs(lua_State *L)
 	return 3;
 }
 
-/* Lua's own overflows when it counts the results. */
+/* Lua's own overflows when it counts the results (CVE-2025-46817). */
 static int
 own_unpack(lua_State *L)
 {
@@ -255,7 +255,7 @@ sandbox_compile(lua_State *L, Slice text, const char *name)
 {
 	int failed;
 
-	if (text.len > SCRIPT_TEXT_MAX) {
+	if (text.len > SCRIPT_TEXT_MAX) { /* it also keeps the lexer's counts from overflowing (CVE-2025-46819) */
 		lua_pushfstring(L, "the text is longer than %d bytes", (int) SCRIPT_TEXT_MAX);
 		return false;
 	}
@@ -263,7 +263,7 @@ sandbox_compile(lua_State *L, Slice text, const char *name)
 		lua_pushliteral(L, "binary chunks are not allowed");
 		return false;
 	}
-	lua_gc(L, LUA_GCSTOP, 0); /* the parser does not protect all its strings from the collector */
+	lua_gc(L, LUA_GCSTOP, 0); /* the collector would free strings of the parser (CVE-2025-49844) */
 	failed = luaL_loadbuffer(L, (const char *) text.data, text.len, name);
 	lua_gc(L, LUA_GCRESTART, 0);
 	return failed == 0;

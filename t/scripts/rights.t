@@ -68,7 +68,7 @@ like($app->call(@$_), qr/\ANOPERM .* admin/, "$_->[1] of a library is for admini
 	for [ qw(FUNCTION LOAD REPLACE), $library ], [qw(FUNCTION DELETE lib)], [qw(FUNCTION FLUSH)],
 	[qw(KVD SCRIPTS FUNCTION DELETE lib)];
 
-say_why("a library's variables do not pass from one user or client to the next");
+say_why("a library's variables do not pass from one user or client to the next (CVE-2025-46818)");
 for my $node ($leader, $follower) {
 	my $c = log_in('boss', Kvd::Redis->new($node->port));
 	$c->call(qw(FCALL get 0 secret));

@@ -40,10 +40,14 @@ is(run('local r = {} for k in pairs(os) do r[#r + 1] = k end return table.concat
 	'os has only clock');
 is(run('return select(2, loadstring(string.dump(function() end)))'), 'binary chunks are not allowed', 'no bytecode');
 like(run("\033LuaQ"), qr/binary chunks are not allowed/, '... also as the script');
-like(run('return 1 --' . 'x' x 2**20), qr/longer than 1048576 bytes/, 'no long text');
+like(run('return 1 --' . 'x' x 2**20), qr/longer than 1048576 bytes/, 'no long text (CVE-2025-46819)');
 like(run('return select(2, loadstring(("-"):rep(2^20 + 1)))'), qr/longer than/, '... also for loadstring');
 is(run('local n = 0 for i = 1, 300 do n = n + loadstring("return " .. i, ("name"):rep(i))() end return n'), 45150,
 	'compiling while there is garbage');
+# Each loadstring finds the collector due, and nothing else in the loop lets it run. It would clear the weak table.
+is(run('local weak = setmetatable({}, {__mode = "v"}) collectgarbage() weak[1] = {} '
+	. 'for i = 1, 3000 do loadstring("return 1") end return #weak'), 1,
+	'the collector does not run in the parser (CVE-2025-49844)');
 
 say_why('nothing that outlives a run can be changed');
 for my $table ('_G', 'string', 'redis', 'cjson', 'getmetatable("")', 'getmetatable("").__index',
@@ -61,7 +65,7 @@ isnt(run('return math.random(2^30)'), Kvd::Redis->new($node->port)->call('EVAL',
 
 say_why('what would overflow a stack or a number');
 for my $case (
-	[ 'return unpack({}, -2^31, 2^31 - 1)', qr/too many results/ ],
+	[ 'return unpack({}, -2^31, 2^31 - 1)', qr/too many results/ ],    # CVE-2025-46817
 	[ 'return unpack({}, 0, 2^31 - 1)', qr/too many results/ ],
 	(map { [ "return string.$_(('a'):rep(3e5), ('a?'):rep(3e5), '')", qr/too complex/ ] } qw(gsub gmatch gfind)),
 	(map { [ "return ('a'):rep(3e5):$_(('a?'):rep(3e5))", qr/pattern too complex/ ] } qw(find match)),

@@ -273,7 +273,7 @@ resp_script_end(void)
 	state.seed = 0;
 }
 
-/* A library's variables may hold what its last caller has read. */
+/* Users share no interpreter (CVE-2025-46818). A library's variables may hold what its last caller has read. */
 bool
 resp_script_is_compiled(const ScriptDigest *d, bool library, unsigned *flags)
 {
