@@ -61,8 +61,10 @@ make(TlsContext **out)
 		return status_fail(ST_BAD_SETTING, "tls needs a certificate: set tls_cert_file and tls_key_file");
 	if (config.tls == TLS_REQUIRE && config.peer_port != 0 && tls_nodes() == TLS_NODES_PLAIN)
 		return status_fail(ST_BAD_SETTING,
-						   "tls = require in a cluster needs peer_secret_file: without it the nodes "
-						   "cannot encrypt what they forward to each other");
+						   "tls = require in a cluster %s, because the nodes have to encrypt what they "
+						   "forward to each other",
+						   secret_known() ? "does not work with peer_tls = off: remove that setting"
+										  : "needs peer_secret_file");
 	if (config.tls == TLS_CERTIFICATE && f.ca[0] == '\0')
 		return status_fail(ST_BAD_SETTING,
 						   "tls = certificate needs the CA of the clients' certificates: set tls_ca_file");
@@ -70,8 +72,10 @@ make(TlsContext **out)
 		(!secret_required() || tls_nodes() != TLS_NODES_REQUIRE))
 		return status_fail(
 			ST_BAD_SETTING,
-			"tls = certificate in a cluster needs peer_secret_file, and peer_auth and peer_tls "
-			"must require it: otherwise anybody could copy the data as a node");
+			"tls = certificate in a cluster needs %s: otherwise anybody could copy the data as a node",
+			!secret_known()      ? "peer_secret_file"
+			: !secret_required() ? "peer_auth = require"
+								 : "peer_tls = require");
 	return tls_server_context(&f, out);
 }
 

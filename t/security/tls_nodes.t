@@ -28,6 +28,8 @@ my $alone = Kvd::Test->new('alone')->init;
 Kvd::Tls->new('ca')->issue('n1');
 my %with = tls_settings('n1', 'require');
 for my $case ([ { peer_tls => 'require' }, qr/set peer_secret_file, too/, 'encryption without a secret' ],
+	[ { %with, peer_port => keep_port(), peer_secret_file => $file, peer_tls => 'off' },
+		qr/does not work with peer_tls = off/, 'nodes that may not encrypt' ],
 	[ { %with, peer_port => keep_port() }, qr/in a cluster needs peer_secret_file/, 'nodes that could not talk' ])
 {
 	my ($settings, $why, $name) = @$case;

@@ -4,7 +4,9 @@
 #include <stdio.h>
 
 #include "common/elog.h"
+#include "common/no_leader.h"
 #include "http_client.h"
+#include "replication/leaderless.h"
 
 #define FIELDS_MAX 64
 
@@ -101,8 +103,8 @@ http_refuse(HttpClient *k, const HttpHead *h, Status st, uint64_t version)
 		if (leader[0] != '\0')
 			(void) status_fail(st, "the leader has no port that speaks HTTP");
 		else
-			(void) status_fail(st, "there is no leader: an election is under way, or a majority of the nodes "
-								   "is down. kvctl cluster shows which nodes are up");
+			(void) status_fail(st, "%s. kvctl cluster shows which nodes are up",
+							   leaderless_is_removed() ? NO_MEMBER_TEXT : NO_LEADER_TEXT);
 	}
 	if (st == ST_WRONG_SHARD) {
 		Slice node = op_shard_addresses(op_wrong_shard()->shard), first;

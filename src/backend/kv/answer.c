@@ -2,6 +2,8 @@
  * answer.c - answers to a client's requests, appended to what will be sent.
  */
 #include "common/elog.h"
+#include "common/no_leader.h"
+#include "replication/leaderless.h"
 #include "replication/replstate.h"
 #include "kv_client.h"
 #include "storage/history.h"
@@ -45,6 +47,8 @@ answer_error(Client *c, const Request *r, Status code, uint64_t detail)
 	audit_error(code);
 	if (code == ST_NOT_LEADER)
 		(void) replstate_not_leader(); /* its text says where to go */
+	if (code == ST_NOT_LEADER && leaderless_is_removed())
+		detail = NO_MEMBER_DETAIL;
 	if (code == ST_SNAPSHOT_GONE && detail == 0)
 		detail = shard_version(history_floor());
 	if (code == ST_CORRUPT || code == ST_IO_ERROR)

@@ -24,6 +24,7 @@
 #include "port/net.h"
 #include "port/tls.h"
 #include "replication/address.h"
+#include "replication/leaderless.h"
 #include "replication/replstate.h"
 #include "storage/kvstore.h"
 
@@ -468,6 +469,15 @@ is_abandoned(Relay *r, int item, uint64_t since_ns)
 	return true;
 }
 
+/* The grace is for a leader's answer. Without a leader, the client is told so before its own time is over. */
+static bool
+is_too_late(const Relay *r, uint64_t now)
+{
+	return now >= r->deadline_ns ||
+		   (r->nodes.len == 0 && now + UINT64_C(1000000) * GRACE_MS >= r->deadline_ns &&
+			leaderless_reason() != NULL);
+}
+
 /* Send what goes at once. False: there is nothing to send, or it is no use to try. */
 static bool
 begin_exchange(Relay *r, const RelayKind *kind)
@@ -481,7 +491,7 @@ begin_exchange(Relay *r, const RelayKind *kind)
 		r->deadline_ns = now + patience(r) - min_u64(r->late_ns, patience(r));
 		r->patience_ns = UINT64_C(1000000) * PATIENCE_MS;
 	}
-	if (!next_range(r, &first, &end) || now >= r->deadline_ns || child_stop ||
+	if (!next_range(r, &first, &end) || is_too_late(r, now) || child_stop ||
 		(again && is_abandoned(r, first, r->deadline_ns - min_u64(patience(r), r->deadline_ns))) ||
 		(r->nodes.len == 0 && wal_generation_open(wal_generation())))
 		return false;

@@ -7,6 +7,7 @@
 #include <stdlib.h>
 
 #include "backend/ops.h"
+#include "replication/leaderless.h"
 #include "route_internal.h"
 
 static RouteLink *
@@ -68,6 +69,7 @@ Status
 link_failure(const RouteLink *l, const RelayItem *i)
 {
 	const Relay *relay = &l->relay;
+	const char *leaderless = leaderless_reason();
 
 	if (i->state == RELAY_LOST)
 		return status_fail(ST_OUTCOME_UNKNOWN,
@@ -81,7 +83,8 @@ link_failure(const RouteLink *l, const RelayItem *i)
 			l->place == ROUTE_LEADER ? "the leader" : "the other shard");
 	KV_TRY(relay_had_room(relay));
 	if (l->place == ROUTE_LEADER)
-		return status_fail(ST_TIMEOUT, "no leader could be reached in time");
+		return status_fail(ST_TIMEOUT, "%s",
+						   leaderless != NULL ? leaderless : "no leader could be reached in time");
 	return status_fail(ST_TIMEOUT, "no node of the shard that has this key could be reached in time: %.*s",
 					   (int) relay->nodes.len, (const char *) relay->nodes.data);
 }

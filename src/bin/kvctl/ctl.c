@@ -38,6 +38,8 @@ exit_code_of(int code)
 static const char *
 hint_of(int code)
 {
+	if ((code == KV_NOT_LEADER || code == KV_TIMEOUT) && strstr(kv_error(), "no leader") != NULL)
+		return "see which nodes are up: kvctl cluster";
 	switch (code) {
 	case KV_CANNOT_CONNECT:
 		return "is kvd running? start it with: kvctl start -D DIR";
@@ -50,8 +52,6 @@ hint_of(int code)
 	case KV_STARTING:
 		return "try again in a moment";
 	case KV_NOT_LEADER:
-		if (strstr(kv_error(), "no leader") != NULL)
-			return "see which nodes are up: kvctl cluster";
 		if (strstr(kv_error(), "cannot resolve") != NULL)
 			return "name all hosts (-u kv://host,host,host/), or give the nodes an advertise_address that clients know";
 		return "try again when the nodes have elected a leader, or name all hosts: -u kv://host,host,host/";

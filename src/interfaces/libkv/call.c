@@ -10,6 +10,7 @@
 #include <stdio.h>
 #include <stdlib.h>
 
+#include "common/no_leader.h"
 #include "common/outcome.h"
 #include "libkv_internal.h"
 #include "port/clock.h"
@@ -120,15 +121,27 @@ call_try_deadline(const kv_client *c, uint64_t deadline_ns)
 	return c->options.host_count > 1 && part < deadline_ns ? part : deadline_ns;
 }
 
-/* Write deadline, id and CRC into the frame and forget what was sent of it. */
-static void
-finish_frame(kv_client *c, const Call *call, uint64_t deadline_ns)
+uint32_t
+call_server_ms(uint64_t deadline_ns)
 {
 	int ms = deadline_left_ms(deadline_ns);
 	int margin = ms / 10 < ANSWER_MARGIN_MS ? ms / 10 : ANSWER_MARGIN_MS;
 
+	return (uint32_t) (ms - margin > 0 ? ms - margin : 1);
+}
+
+bool
+call_time_is_used(Status st, uint64_t deadline_ns)
+{
+	return st == ST_TIMEOUT && deadline_left_ms(deadline_ns) <= ANSWER_MARGIN_MS;
+}
+
+/* Write deadline, id and CRC into the frame and forget what was sent of it. */
+static void
+finish_frame(kv_client *c, const Call *call, uint64_t deadline_ns)
+{
 	if (call->deadline_at >= 0)
-		put_u32(c->out.data + PROTO_HEADER_SIZE + call->deadline_at, (uint32_t) (ms - margin > 0 ? ms - margin : 1));
+		put_u32(c->out.data + PROTO_HEADER_SIZE + call->deadline_at, call_server_ms(deadline_ns));
 	c->out_sent = 0;
 	proto_finish(&c->out, 0, call_next_id(c), (uint8_t) call->command, 0);
 }
@@ -224,9 +237,12 @@ try_once(kv_client *c, Call *call, uint64_t deadline_ns, bool *again)
 		return ST_OK;
 	st = call_error(h.status, call->answer, &call->detail, &text);
 	*again = answer_invites_retry(h.status) || ((call->stamped || call->repeatable) && session_may_repeat(st));
+	*again &= !call_time_is_used(st, deadline_ns);
 	call->doubt |= call->stamped && st == ST_OUTCOME_UNKNOWN;
 	if (h.status == ST_NOT_LEADER) {
 		connect_follow(c, text);
+		c->removed = call->detail == NO_MEMBER_DETAIL;
+		call->detail = 0;
 		(void) call_error(h.status, call->answer, NULL, NULL);
 	}
 	if (*again && h.status != ST_BUSY)
@@ -346,8 +362,7 @@ explain_leader(const kv_client *c, Status st)
 		return status_fail(ST_TOO_MANY_CONNECTIONS, "the leader %s:%u has reached max_connections", c->missed.name,
 			c->missed.port);
 	if (leaderless)
-		return status_fail(ST_NOT_LEADER, "there is no leader: an election is under way, or a majority of the nodes "
-			"is down");
+		return status_fail(ST_NOT_LEADER, c->removed && c->options.host_count == 1 ? NO_MEMBER_TEXT : NO_LEADER_TEXT);
 	if (st == ST_NOT_LEADER && missed)
 		return status_fail(st, "%s:%u is the leader, but this client cannot reach it: %s", c->missed.name,
 			c->missed.port, c->missed_why);

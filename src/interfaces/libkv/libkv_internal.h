@@ -113,6 +113,7 @@ struct kv_client {
 	char missed_why[200];
 	Host leader;                /* where a NOT_LEADER answer pointed to; name "" = nowhere */
 	uint64_t leaderless_ns;     /* when a node answered that it knows no leader; 0: a later one named a leader */
+	bool removed;               /* the last such answer came from a node that is no member any more */
 	Host at;                    /* the host of the connection */
 	bool was_connected;
 	uint64_t used_ns;           /* when the connection last carried something */
@@ -210,6 +211,10 @@ void io_break(kv_client *c, Status st);
 /* --- connect.c --- */
 /* Connected afterwards, or an error: hosts in turn, more than once where that can help, until the deadline. */
 KV_CHECK Status connect_ensure(kv_client *c, uint64_t deadline_ns);
+/* The deadline in ms that a request names. It ends before ours, so that the server's answer still arrives. */
+uint32_t call_server_ms(uint64_t deadline_ns);
+/* Has the server used up that time? Another try would then only replace its reason by "no answer". */
+bool call_time_is_used(Status st, uint64_t deadline_ns);
 /* The answer was NOT_LEADER: remember where it pointed to (text: host:port or nothing), leave this host. */
 void connect_follow(kv_client *c, Slice text);
 /* Another host is asked first the next time; after the last one, another address of the first. */

@@ -12,6 +12,7 @@
  */
 #include <stdio.h>
 
+#include "common/no_leader.h"
 #include "common/outcome.h"
 #include "libkv_internal.h"
 #include "port/clock.h"
@@ -45,16 +46,18 @@ open_session(kv_client *c, uint64_t deadline_ns)
 
 	ttl = ttl < PROTO_SESSION_TTL ? PROTO_SESSION_TTL : ttl > PROTO_SESSION_TTL_MAX ? PROTO_SESSION_TTL_MAX : ttl;
 	frame[PROTO_HEADER_SIZE] = PROTO_SESSION_OPEN;
-	put_u32(frame + PROTO_HEADER_SIZE + 4, (uint32_t) deadline_left_ms(deadline_ns));
+	put_u32(frame + PROTO_HEADER_SIZE + 4, call_server_ms(deadline_ns));
 	put_u64(frame + PROTO_HEADER_SIZE + 8, ttl);
 	proto_put_header(frame, SESSION_REQUEST, call_next_id(c), PROTO_SESSION, 0);
 	st = io_ask(c, frame, sizeof frame, call_try_deadline(c, deadline_ns), &h, &answer);
 	if (st == ST_OK && h.id != 0 && h.id != c->last_id)
 		st = status_fail(ST_PROTOCOL, "%s:%u gave an answer that belongs to no request", c->at.name, c->at.port);
 	if (st == ST_OK && h.status != ST_OK) {
+		uint64_t detail;
 		Slice text;
 
-		st = call_error(h.status, answer, NULL, &text);
+		st = call_error(h.status, answer, &detail, &text);
+		c->removed = st == ST_NOT_LEADER && detail == NO_MEMBER_DETAIL;
 		if (st == ST_NOT_LEADER)
 			connect_follow(c, text);
 	} else if (st == ST_OK && answer.len < 16)
@@ -86,7 +89,8 @@ session_ready(kv_client *c, uint64_t deadline_ns)
 				connect_skip(c);
 		}
 		/* Nothing has been written: a session that was opened and not heard of ends by itself. */
-		if (!(session_may_repeat(st) || st == ST_CLOSED) || !connect_pause(c, connect_retry_ms(tries), deadline_ns))
+		if (!(session_may_repeat(st) || st == ST_CLOSED) || call_time_is_used(st, deadline_ns) ||
+			!connect_pause(c, connect_retry_ms(tries), deadline_ns))
 			return st == ST_OUTCOME_UNKNOWN
 				? status_fail(ST_TIMEOUT, "no session could be opened in time, nothing was written") : st;
 	}

@@ -12,6 +12,7 @@
 #include "common/elog.h"
 #include "consensus_internal.h"
 #include "replication/address.h"
+#include "replication/leaderless.h"
 #include "storage/level.h"
 
 #define NO_CONTACT_US UINT64_C(15000000)        /* so long without any other member: say what may help */
@@ -166,6 +167,20 @@ lasts(Trouble *t, bool fine, uint64_t us)
 	return true;
 }
 
+/* True: the others refuse this node, so advice about a lost majority or about addresses would mislead. */
+static bool
+watch_removal(uint64_t us)
+{
+	static Trouble refused = { .at_once = true };
+	bool removed = cons.raft.leader == 0 && leaderless_is_removed();
+
+	if (lasts(&refused, !removed, us))
+		elog(LOG_LEVEL_WARNING, "the other nodes say that this node is no member of their cluster. If it was "
+								"removed or replaced, "
+								"stop it. To add it again, start it with --join in an empty directory");
+	return removed;
+}
+
 /* A node that has just started waits longer: the others may be starting, too. */
 static void
 watch_majority(uint64_t us)
@@ -234,6 +249,8 @@ moves_turn(uint64_t us)
 {
 	moves_record(us);
 	remember_addresses();
+	if (watch_removal(us))
+		return;
 	watch_majority(us);
 	watch_contact(us);
 }

@@ -5,6 +5,7 @@
  */
 #include <stdio.h>
 
+#include "common/no_leader.h"
 #include "peer_internal.h"
 
 static Status
@@ -13,9 +14,9 @@ refuse_unknown(const PeerHello *h)
 	const Member *same_name = membership_named(&peer_self.members, h->name);
 
 	if (same_name != NULL)
-		return status_fail(ST_NOT_FOUND, "node %s was replaced by another node of the same name", h->name);
-	return status_fail(ST_NOT_FOUND,
-					   "node %s is not a member of the cluster: it was removed, or not added yet", h->name);
+		return status_fail(ST_NOT_FOUND, "node %s " REFUSED_AS_REPLACED " of the same name", h->name);
+	return status_fail(ST_NOT_FOUND, "node %s " REFUSED_AS_REMOVED ": it was removed, or not added yet",
+					   h->name);
 }
 
 /* Rule C1 */

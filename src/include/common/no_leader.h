@@ -1,0 +1,15 @@
+/*
+ * no_leader.h - the words for why a node knows no leader, which nodes and libkv share.
+ */
+#ifndef COMMON_NO_LEADER_H
+#define COMMON_NO_LEADER_H
+
+#define NO_LEADER_TEXT "there is no leader: an election is under way, or a majority of the nodes is down"
+#define NO_MEMBER_TEXT "this node was removed from its cluster, so it has no leader: connect to another node"
+#define NO_MEMBER_DETAIL 1 /* of an answer NOT_LEADER */
+
+/* A member's refusal of a hello contains one of these. Nodes of all releases send them, so they never change. */
+#define REFUSED_AS_REMOVED "is not a member of the cluster"
+#define REFUSED_AS_REPLACED "was replaced by another node"
+
+#endif

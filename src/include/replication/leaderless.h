@@ -1,0 +1,14 @@
+/*
+ * leaderless.h - why this node knows no leader, for its log and for clients of every protocol.
+ */
+#ifndef REPLICATION_LEADERLESS_H
+#define REPLICATION_LEADERLESS_H
+
+#include <stdbool.h>
+
+/* Does this node lack a leader, while another node refuses it as no member? */
+bool leaderless_is_removed(void);
+/* The cause and what to do, as a sentence. NULL: this node knows a leader. */
+const char *leaderless_reason(void);
+
+#endif

@@ -1,0 +1,38 @@
+/*
+ * leaderless.c - reads from the view why this node knows no leader. Any process of the server.
+ */
+#include "replication/leaderless.h"
+
+#include "common/no_leader.h"
+#include "replication/replstate.h"
+
+/* A removed node may never get the record that removes it. It learns of that only when the others refuse it. */
+static bool
+is_refused(const ReplView *v)
+{
+	for (int i = 0; i < v->n; i++)
+		if (strstr(v->peer[i].trouble, REFUSED_AS_REMOVED) != NULL ||
+			strstr(v->peer[i].trouble, REFUSED_AS_REPLACED) != NULL)
+			return true;
+	return false;
+}
+
+bool
+leaderless_is_removed(void)
+{
+	ReplView v;
+
+	replstate_view(&v);
+	return v.leader == 0 && is_refused(&v);
+}
+
+const char *
+leaderless_reason(void)
+{
+	ReplView v;
+
+	replstate_view(&v);
+	if (v.leader != 0)
+		return NULL;
+	return is_refused(&v) ? NO_MEMBER_TEXT : NO_LEADER_TEXT;
+}
