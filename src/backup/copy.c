@@ -326,7 +326,8 @@ get_file(Copy *c, uint64_t i)
 	else
 		KV_TRY(get_new(c, i, &f, path, &crc));
 	add_file(c, wanted.name, f.bytes, crc);
-	return ST_OK;
+	return after_piece(c,
+					   0); /* to check the files of an interrupted backup may take as long as to copy them */
 }
 
 /* ---- steps */

@@ -9,6 +9,8 @@
 #include "common/crc32c.h"
 #include "remote_internal.h"
 
+#define FETCH_TRIES 3
+
 /* ---- names */
 
 static void
@@ -126,14 +128,24 @@ size(const char *path, uint64_t *bytes)
 	return look_up(path, object, bytes);
 }
 
+/* A running archive may have staged or renamed the object since it was listed. */
 static Status
 fetch(const char *path, char *local)
 {
-	char object[FS_PATH_MAX];
+	char object[FS_PATH_MAX], folder[FS_PATH_MAX];
 	uint64_t bytes;
 
-	KV_TRY(look_up(path, object, &bytes));
-	return download_get(object, local);
+	for (int tries = 1;; tries++) {
+		Status st;
+
+		KV_TRY(look_up(path, object, &bytes));
+		st = download_get(object, local);
+		if (st != ST_NOT_FOUND || tries == FETCH_TRIES)
+			return st;
+		(void) store_split(object, folder);
+		download_drop(object);
+		KV_TRY(listing_refresh(folder));
+	}
 }
 
 static Status

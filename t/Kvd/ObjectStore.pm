@@ -51,6 +51,7 @@ sub isolate
 {
 	my ($dir) = @_;
 	delete @ENV{ grep {/^(RCLONE_|AWS_|WEED_)|_proxy$/i} keys %ENV };
+	$ENV{GOGC} = 400;    # each start of rclone would spend a third of its time on collecting garbage
 	$ENV{PATH} .= ':' . dirname(program('rclone'));
 	spew($config = $ENV{RCLONE_CONFIG} = "$dir/rclone.conf", '');
 	return;

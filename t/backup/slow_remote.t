@@ -62,6 +62,12 @@ waitpid $pid, 0;
 poll_until(sub { !(() = glob 'tmp/kvd-remote-* far/kvd/.lock-*') }, 60, 'the keepers');
 hook();
 
+say_why('a reader meets the archive between the deletion of a file and the rename of its successor');
+my $newest = (glob 'far/kvd/log/*.kvl')[-1];
+hook("*' copy '*", "[ ! -e $newest ] || mv $newest $newest.next");
+is(outcome(qw(backup rclone:far:kvd --verify)), '0 ', '--verify finds the file');
+hook();
+
 say_why('a lock that names no time');
 spew(my $lock = 'far/kvd/.lock-backup-0badf00d-7', '');
 like(outcome(qw(backup rclone:far:kvd --expire 1d)), qr/^2 .*process 7 .* is working/, 'a new one applies');
