@@ -82,8 +82,8 @@ assign(const char *name, const char *value, Config *c, int *index)
 	*index = config_find(name);
 	if (*index < 0)
 		return status_fail(ST_BAD_SETTING, "unknown setting \"%s\"", name);
-	/* No setting takes one, and listings would show it. Those of shards may name keys, which can look like anything. */
-	if (config_table[*index].type != CONFIG_TEXT && address_has_secret(value))
+	/* No setting takes one, and listings would show it. Only prefixes of keys can look like anything. */
+	if (config_table[*index].offset != offsetof(Config, audit_keys) && address_has_secret(value))
 		return status_fail(ST_BAD_SETTING, "the value of \"%s\" is an address with a password or a key in it, "
 			"which no setting takes", name);
 	return config_value_parse(&config_table[*index], value, c);

@@ -103,6 +103,8 @@ like($r->{err}, qr/protects this node from clients/, 'nobody switches the audit 
 $r = local_ctl('config', 'set', 'audit_log', '');
 isnt($r->{code}, 0, '... in no way');
 is(scalar(() = join(' ', new_lines()) =~ /config set audit_\w+= BAD_SETTING/g), 2, '... and who tries is noted');
+like(local_ctl(qw(config set http_hosts http://ann:sesame@proxy))->{err}, qr/with a password/, 'no setting has one');
+like(join(' ', new_lines()), qr{http://ann:\*\*\*\@proxy BAD_SETTING}, '... and the audit log hides it');
 
 say_why('users, tokens, nodes, copies of all data');
 local_ctl('user', 'grant', 'ann', 'b=r');

@@ -16,6 +16,7 @@
 #include "backend/identity.h"
 #include "backend/refusals.h"
 #include "backend/users.h"
+#include "common/address_secret.h"
 #include "common/config.h"
 #include "common/elog.h"
 #include "common/json.h"
@@ -82,17 +83,27 @@ audit(const char *action, Slice object, Status result)
 	audit_times(action, object, 1, result);
 }
 
+/* What was refused may be an address with a password, given in the wrong place. */
+static Slice
+without_secret(Slice object, char text[STATUS_DETAIL_MAX])
+{
+	snprintf(text, STATUS_DETAIL_MAX, "%.*s", (int) object.len,
+			 object.len > 0 ? (const char *) object.data : "");
+	return address_has_secret(text) ? slice_str(address_hide(text)) : object;
+}
+
 void
 audit_times(const char *action, Slice object, uint64_t n, Status result)
 {
-	char why[STATUS_DETAIL_MAX];
+	char why[STATUS_DETAIL_MAX], shown[STATUS_DETAIL_MAX];
 	Buf line = { 0 };
 	Status st;
 
 	if (config.audit_log[0] == '\0')
 		return;
 	snprintf(why, sizeof why, "%s", status_detail());
-	st = audit_put(&line, identity(), action, object, n, result, why);
+	st = audit_put(&line, identity(), action, result == ST_OK ? object : without_secret(object, shown), n,
+				   result, why);
 	if (st == ST_OK)
 		audit_write(slice_buf(&line));
 	else

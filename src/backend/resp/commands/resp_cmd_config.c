@@ -5,6 +5,7 @@
  */
 #include <stdio.h>
 
+#include "common/address_secret.h"
 #include "common/config.h"
 #include "common/integer.h"
 #include "ipc/nodestate.h"
@@ -226,9 +227,11 @@ cmd_config_set(RespClient *k, const RespRequest *r)
 
 			while (name_at(j) != NULL && !resp_is_word(r->arg[i], name_at(j)))
 				j++;
-			if (name_at(j) == NULL)
-				return resp_error(k, "ERR Unknown option or number of arguments for CONFIG SET - '%.*s'",
-								  RESP_SHOWN(r->arg[i]));
+			if (name_at(j) == NULL) {
+				(void) address_hide_in_status(status_fail(ST_BAD_SETTING, "%.*s", RESP_SHOWN(r->arg[i])));
+				return resp_error(k, "ERR Unknown option or number of arguments for CONFIG SET - '%s'",
+								  status_detail());
+			}
 			if (set_pair(k, r, i, j, pass == 0) != ST_OK)
 				return resp_error(k, "ERR CONFIG SET failed (possibly related to argument '%s') - %s",
 								  name_at(j), status_detail());
