@@ -23,6 +23,7 @@ not reach programs in Go, and the suite itself keeps the real time. Durations ar
 
 C<under(MACHINE)> is the start of a command that has the clocks of that machine. Any name makes a machine, and a
 cluster uses the names of its nodes. Without a name the wall clock is right.
+C<everywhere> gives those right clocks to every program that the suite starts from then on.
 
 C<wrong(MACHINE, SECONDS)> sets the error of one wall clock. C<jump> and C<speed> change the wall clock and the
 monotonic clock of all machines, and so their timeouts. A program sees a jump as it sees a pause of its virtual machine.
@@ -97,6 +98,13 @@ sub under
 {
 	my ($self, $machine) = @_;
 	return (@{ $self->{under} }, 'SHARED_CLOCKS_MACHINE=' . $self->row($machine));
+}
+
+sub everywhere
+{
+	my ($self) = @_;
+	/\A(\w+)=(.*)/s and $ENV{$1} = $2 for $self->under;
+	return $self;
 }
 
 sub wrong

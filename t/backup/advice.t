@@ -11,6 +11,7 @@ use FindBin;
 use lib "$FindBin::Bin/..";
 use Kvd::Test;
 use Kvd::Backup;
+use Kvd::Clocks;
 use Kvd::Shards;
 
 use constant ROOM => 7;    # seconds between two handovers, so that a moment is far enough from both
@@ -18,6 +19,8 @@ use constant ROOM => 7;    # seconds between two handovers, so that a moment is 
 $ENV{ 'KVD_' . uc } = $Kvd::Test::SMALL{$_}
 	for qw(block_cache_size memtable_size memtable_count wal_buffers metadata_size);
 $Kvd::Test::KVCTL_OPTIONS = '?timeout=50s';
+plan skip_all => 'the clocks need Linux' if $^O ne 'linux';
+my $clocks = Kvd::Clocks->new->everywhere;
 my $folder = test_dir() . '/repo';
 my $shards = Kvd::Shards->new(2)->start;
 my ($home) = $shards->nodes;
@@ -34,16 +37,16 @@ sub move_slots
 {
 	kvctl('shard', 'move', 'c', @_);
 	Kvd::Shards::wait_moves($home);
-	return time;
+	return int $clocks->now;
 }
 
 kvctl(qw(put key value));
 kvctl('archive', $folder, '--once');
 kvctl('shard', 'add', 'c', '127.0.0.1:' . $added->port);
-my $first = move_slots('0-99');
-poll_until(sub { time > $first + ROOM }, 60, 'room after the first handover');
+move_slots('0-99');
+$clocks->jump(ROOM + 1);
 my $second = move_slots('100-199');
-poll_until(sub { time > $second }, 60, 'the next second');
+$clocks->jump(1);
 $added->stop;
 isnt($home->kvctl('backup', $folder)->{code}, 0, 'a backup fails without the new shard');
 $added->start;

@@ -12,20 +12,21 @@ use Test::More;
 use FindBin;
 use lib "$FindBin::Bin/..";
 use POSIX qw(strftime);
-use Time::HiRes qw(time);
 use Kvd::Test;
 use Kvd::Backup;
+use Kvd::Clocks;
 use Kvd::Shards;
 
 use constant KEYS => 400;
 
 $ENV{TZ} = 'UTC';
 $Kvd::Test::KVCTL_OPTIONS = '?timeout=50s';
+plan skip_all => 'the clocks need Linux' if $^O ne 'linux';
+my $clocks = Kvd::Clocks->new->everywhere;
 my $shards = Kvd::Shards->new(2)->start;
 my ($here, $there) = $shards->nodes;
 my $folder = test_dir() . '/repo';
 
-sub wait_until { my ($until) = @_; poll_until(sub { time >= $until }, 60, 'the time to pass'); return }
 sub moment { my ($t) = @_; return strftime('%Y-%m-%d %H:%M:%S', gmtime $t) }
 
 sub archived
@@ -82,13 +83,12 @@ is($here->kvctl('load', test_dir() . '/load')->{code}, 0, 'keys');
 archived();
 
 say_why('keys pass from one shard to the other');
-my $began = time;
-wait_until($began + 4);
-my $asked = time;
+$clocks->jump(4);
+my $asked = $clocks->now;
 is($here->kvctl(qw(shard move b 0-4000))->{code}, 0, 'a move');
 poll_until(sub { $here->kvctl('shard', '--format', 'tsv')->{out} =~ /^b\t.*\b0-4000\b/m }, 60, 'the move');
-my $moved = time;
-wait_until($moved + 5);
+my $moved = $clocks->now;
+$clocks->jump(5);
 is($here->kvctl('put', 'key-1', 'later')->{code}, 0, 'a write');
 archived();
 $_->stop for $shards->nodes;
