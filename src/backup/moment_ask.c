@@ -8,6 +8,7 @@
 #include <unistd.h>
 
 #include "backup/moment.h"
+#include "port/clock.h"
 
 Status
 moment_ask(const char *program, const char *text, uint64_t *ms)
@@ -15,7 +16,7 @@ moment_ask(const char *program, const char *text, uint64_t *ms)
 	char first[MOMENT_TEXT], second[MOMENT_TEXT], answer[16];
 	uint64_t earlier;
 
-	KV_TRY(moment_readings(text, &earlier, ms));
+	KV_TRY(moment_readings(text, clock_wall_ms(), &earlier, ms));
 	if (earlier == *ms)
 		return ST_OK;
 	moment_text(earlier, first);

@@ -11,6 +11,7 @@
 
 #include "common/address_secret.h"
 #include "common/config_memory.h"
+#include "common/doubt.h"
 #include "common/environment.h"
 #include "common/kv_assert.h"
 #include "config_internal.h"
@@ -27,7 +28,10 @@ Config config;
 static Origin origin[SETTINGS_MAX];
 static bool differs[SETTINGS_MAX]; /* the layers hold another value, which needs a restart */
 
-static char warning[CONFIG_WARNING_MAX]; /* of the last config_apply() */
+#define WARNINGS_SIZE (4 * CONFIG_WARNING_MAX)
+
+static char warnings[WARNINGS_SIZE]; /* of the last config_apply() */
+static char command_line_warnings[WARNINGS_SIZE];
 
 static MemoryLimits memory_limits;
 
@@ -45,6 +49,7 @@ config_init(void)
 	memset(differs, 0, sizeof differs);
 	memory_limits = (MemoryLimits){ 0 };
 	memset(on_command_line, 0, sizeof on_command_line);
+	command_line_warnings[0] = '\0';
 }
 
 int
@@ -75,13 +80,39 @@ config_find(const char *name)
 
 #define VARIABLE_SIZE 80 /* a variable of the environment, with its NUL */
 
+/* A warning that does not fit shows once the earlier ones are mended. */
+static void
+add_warning(char all[WARNINGS_SIZE], const char *where, const char *text)
+{
+	size_t len = strlen(all), room = WARNINGS_SIZE - len;
+
+	if ((size_t) snprintf(all + len, room, "%s%s: %s", len > 0 ? ". " : "", where, text) >= room)
+		all[len] = '\0';
+}
+
+static void
+note_doubt(char all[WARNINGS_SIZE], const char *where, const char *name, const char *value)
+{
+	char text[DOUBT_TEXT];
+
+	if (doubt_setting(name, value, text))
+		add_warning(all, where, text);
+}
+
+const char *
+config_advice(Slice name)
+{
+	return slice_has_prefix(name, slice_str("maxmemory")) ?
+		"; kvd has no maxmemory: to evict keys, make a prefix or a database a cache with kvctl limit set" : "";
+}
+
 /* Read name = value into *c; *index tells which setting it was. */
 static Status
 assign(const char *name, const char *value, Config *c, int *index)
 {
 	*index = config_find(name);
 	if (*index < 0)
-		return status_fail(ST_BAD_SETTING, "unknown setting \"%s\"", name);
+		return status_fail(ST_BAD_SETTING, "unknown setting \"%s\"%s", name, config_advice(slice_str(name)));
 	/* No setting takes one, and listings would show it. Only prefixes of keys can look like anything. */
 	if (config_table[*index].offset != offsetof(Config, audit_keys) && address_has_secret(value))
 		return status_fail(ST_BAD_SETTING, "the value of \"%s\" is an address with a password or a key in it, "
@@ -122,6 +153,7 @@ config_set_command_line(const char *assignment)
 	name[len] = '\0';
 	if (assign(name, equals + 1, &command_line, &i) != ST_OK)
 		return status_prefix(ST_BAD_SETTING, "-c");
+	note_doubt(command_line_warnings, "-c", name, equals + 1);
 	on_command_line[i] = true;
 	config_value_copy(&config_table[i], &config, &command_line);
 	origin[i] = (Origin){ SOURCE_COMMAND_LINE, 0 };
@@ -130,11 +162,18 @@ config_set_command_line(const char *assignment)
 
 /* As released, a # ends the value wherever it stands. Who meant it as a part of the value is to hear of that. */
 static void
-note_glued(const char *file, const ConfigLine *line)
+note_line(const char *file, ConfigSource source, const Setting *s, const ConfigLine *line)
 {
-	if (warning[0] == '\0')
-		snprintf(warning, sizeof warning, "%s:%d: \"%s\" is \"%.200s\", since a # begins a comment; if it belongs to "
-			"the value, write the value in quotes", file, line->number, line->name, line->value);
+	char where[VARIABLE_SIZE], text[CONFIG_WARNING_MAX];
+
+	snprintf(where, sizeof where, "%s:%d", file, line->number);
+	if (source == SOURCE_FILE) /* CONFIG SET writes bare numbers into the other file */
+		note_doubt(warnings, where, s->name, line->value);
+	if (!line->glued || !config_is_text(s))
+		return;
+	snprintf(text, sizeof text, "\"%s\" is \"%.200s\", since a # begins a comment; if it belongs to "
+		"the value, write the value in quotes", s->name, line->value);
+	add_warning(warnings, where, text);
 }
 
 static Status
@@ -151,10 +190,9 @@ read_text(Slice text, const char *file, ConfigSource source, Config *c, Origin *
 			return ST_OK;
 		if (s == ST_OK)
 			s = assign(line.name, line.value, c, &i);
-		if (s == ST_OK && line.glued && config_is_text(&config_table[i]))
-			note_glued(file, &line);
 		if (s != ST_OK)
 			return status_prefix(s, "%s:%d", file, line.number);
+		note_line(file, source, &config_table[i], &line);
 		from[i] = (Origin){ source, line.number };
 	}
 }
@@ -185,6 +223,7 @@ read_environment(Config *c, Origin *from)
 			continue;
 		if (config_value_parse(&config_table[i], value, c) != ST_OK)
 			return status_prefix(ST_BAD_SETTING, "environment %s", name);
+		note_doubt(warnings, name, config_table[i].name, value);
 		from[i] = (Origin){ SOURCE_ENV, 0 };
 	}
 	return ST_OK;
@@ -265,7 +304,7 @@ config_apply(Slice conf, Slice auto_conf, bool reload, int *restart_needed)
 
 	for (int i = 0; i < config_table_count; i++)
 		config_value_default(&config_table[i], &next);
-	warning[0] = '\0';
+	memcpy(warnings, command_line_warnings, sizeof warnings);
 	KV_TRY(read_text(conf, "kvd.conf", SOURCE_FILE, &next, from));
 	KV_TRY(read_text(auto_conf, "kvd.auto.conf", SOURCE_AUTO_FILE, &next, from));
 	KV_TRY(read_environment(&next, from));
@@ -294,7 +333,7 @@ config_apply(Slice conf, Slice auto_conf, bool reload, int *restart_needed)
 const char *
 config_warning(void)
 {
-	return warning;
+	return warnings;
 }
 
 void

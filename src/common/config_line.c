@@ -103,7 +103,7 @@ assignment(Slice s, ConfigLine *line)
 	Slice name = trim(left);
 
 	if (left.len == s.len || name.len == 0 || memchr(name.data, '#', name.len) != NULL)
-		return status_fail(ST_BAD_SETTING, "expected name = value");
+		return status_fail(ST_BAD_SETTING, "expected name = value%s", config_advice(name));
 	if (name.len >= sizeof line->name)
 		return status_fail(ST_BAD_SETTING, "unknown setting \"%.*s...\"", (int) sizeof line->name,
 			(const char *) name.data);

@@ -1,15 +1,16 @@
 /*
  * config_value.c - the table of settings; values from text and back.
  *
- * Pure. Numbers are integers with an optional unit after optional blanks; no unit means the base unit
- * (bytes, milliseconds). Times are read by duration.c.
+ * Pure. Sizes are read by size.c, and times by duration.c. No unit means the base unit (bytes, milliseconds).
  */
 #include <stdio.h>
 #include <string.h>
 #include <strings.h>
 
+#include "common/doubt.h"
 #include "common/duration.h"
 #include "common/kv_assert.h"
+#include "common/size.h"
 #include "config_internal.h"
 
 #define NUMBER_DEF_BOOL(d) d
@@ -43,7 +44,7 @@ typedef struct Unit {
 	int64_t factor;
 } Unit;
 
-/* Smallest first. Times are printed in these units. */
+/* Smallest first. Values are printed in these units. */
 static const Unit size_units[] = { { "B", 1 }, { "kB", 1024 }, { "MB", 1024 * 1024 }, { "GB", 1024 * 1024 * 1024 },
 	{ "TB", INT64_C(1024) * 1024 * 1024 * 1024 }, { NULL, 0 } };
 static const Unit time_units[] = { { "ms", 1 }, { "s", 1000 }, { "min", 60 * 1000 }, { "h", 3600 * 1000 },
@@ -95,7 +96,7 @@ config_number_format(const Setting *s, int64_t v, char out[CONFIG_TEXT_MAX])
 static Status
 fail_syntax(const Setting *s, const char *text)
 {
-	const char *expected = is_size(s) ? "a size such as 64MB (units B, kB, MB, GB, TB; no fractions)"
+	const char *expected = is_size(s) ? "a size such as 64MB (units " SIZE_UNITS ")"
 		: s->type == CONFIG_TIME_MS             ? "a time such as 250ms (units " DURATION_UNITS ")"
 		: s->type == CONFIG_BOOL                ? "on or off"
 		                                        : "a whole number";
@@ -114,45 +115,19 @@ fail_range(const Setting *s, const char *text)
 	return status_fail(ST_BAD_SETTING, "%s is out of range for \"%s\": allowed are %s to %s", text, s->name, min, max);
 }
 
-/* Multiply by the unit. Returns false when the unit is none of the setting's; *huge when it overflows. */
-static bool
-unit_scale(const Setting *s, const char *unit, int64_t *v, bool *huge)
-{
-	const Unit *u = units_of(s);
-
-	if (*unit == '\0')
-		return true;
-	for (; u != NULL && u->name != NULL; u++) {
-		if (strcmp(unit, u->name) == 0) {
-			*huge = *huge || __builtin_mul_overflow(*v, u->factor, v);
-			return true;
-		}
-	}
-	return false;
-}
-
+/* A whole number is a size without a unit. */
 static Status
 parse_number(const Setting *s, const char *text, int64_t *out)
 {
-	const char *p = text;
-	bool negative = *p == '-';
-	bool huge = false;
-	int64_t v = 0;
+	bool negative = *text == '-';
+	const char *number = text + negative;
+	uint64_t magnitude = 0;
+	Status st = size_parse(slice_str(number), &magnitude);
+	int64_t v = negative ? -(int64_t) magnitude : (int64_t) magnitude;
 
-	p += negative;
-	if (*p < '0' || *p > '9')
+	if (st == ST_USAGE || (!is_size(s) && number[strspn(number, "0123456789")] != '\0'))
 		return fail_syntax(s, text);
-	for (; *p >= '0' && *p <= '9'; p++)
-		huge = huge || __builtin_mul_overflow(v, 10, &v) || __builtin_add_overflow(v, *p - '0', &v);
-	if (*p == ' ' && p[1] == '\0')
-		return fail_syntax(s, text);
-	while (*p == ' ')
-		p++;
-	if (!unit_scale(s, p, &v, &huge))
-		return fail_syntax(s, text);
-	if (negative)
-		v = -v;
-	if (huge || v < s->min || v > s->max)
+	if (st != ST_OK || v < s->min || v > s->max)
 		return fail_range(s, text);
 	if (s->type == CONFIG_SIZE_POW2 && (v & (v - 1)) != 0)
 		return status_fail(ST_BAD_SETTING,
@@ -330,6 +305,32 @@ config_value_parse(const Setting *s, const char *text, Config *c)
 		return parse_string(s, text, text_of(s, c));
 	}
 	return status_fail(ST_INTERNAL, "setting \"%s\" has no type", s->name);
+}
+
+/* They are separated by spaces, and a star alone means all keys. */
+static bool
+doubt_prefixes(const char *text, char out[DOUBT_TEXT])
+{
+	for (size_t len; *text != '\0'; text += len + (text[len] == ' ')) {
+		len = strcspn(text, " ");
+		if (len > 1 && doubt_prefix(slice_of(text, len), "", out))
+			return true;
+	}
+	return false;
+}
+
+bool
+doubt_setting(const char *name, const char *text, char out[DOUBT_TEXT])
+{
+	int i = config_find(name);
+
+	if (i < 0)
+		return false;
+	if (config_table[i].offset == offsetof(Config, audit_keys))
+		return doubt_prefixes(text, out);
+	if (config_table[i].type == CONFIG_TIME_MS)
+		return doubt_duration(name, text, 0, out);
+	return is_size(&config_table[i]) && doubt_size(name, text, out);
 }
 
 void

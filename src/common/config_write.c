@@ -87,12 +87,20 @@ Status
 config_auto_text(Slice auto_conf, const char *name, const char *value, Buf *out)
 {
 	ConfigLine line = { .number = 0 };
+	char size[CONFIG_TEXT_MAX];
+	int i = config_find(name);
+	Config parsed;
 	bool found;
 
-	if (config_find(name) < 0)
-		return status_fail(ST_BAD_SETTING, "unknown setting \"%s\"", name);
+	if (i < 0)
+		return status_fail(ST_BAD_SETTING, "unknown setting \"%s\"%s", name, config_advice(slice_str(name)));
 	if (value != NULL)
-		KV_TRY(config_check(name, value));
+		KV_TRY(config_assign(name, value, &parsed));
+	/* An older release, which knows fewer units, must still be able to start with this file. */
+	if (value != NULL && (config_table[i].type == CONFIG_SIZE || config_table[i].type == CONFIG_SIZE_POW2)) {
+		config_value_format(&config_table[i], &parsed, size);
+		value = size;
+	}
 	KV_TRY(buf_printf(out, "# Written by the server: edit kvd.conf instead. The settings in this file win over it.\n"));
 	for (;;) {
 		Status s = config_line_next(&auto_conf, &line, &found);

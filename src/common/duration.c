@@ -79,11 +79,11 @@ add_parts(const char *text, unsigned rules, long double *ms)
 		size_t len;
 		int64_t us;
 
-		if (*p < '0' || *p > '9')
+		if (strspn(p + (p == text && *p == '.'), "0123456789") == 0)
 			return fail_syntax(text);
 		number = strtold(p, &end);
 		if (p == text && *end == '\0') {
-			*ms = number;
+			*ms = (rules & DURATION_BARE_SECONDS) != 0 ? number * 1000 : number;
 			return (rules & DURATION_NEEDS_UNIT) != 0 ? fail_no_unit(text) : ST_OK;
 		}
 		p = end + strspn(end, " ");

@@ -15,6 +15,8 @@
 #define DIGITS "0123456789"
 #define UNIX_DIGITS_MAX 11 /* a longer number is not in seconds */
 #define UNIX_DIGITS_NOW 10
+#define WRITTEN_MAX 80
+#define NAME_LETTERS 3 /* of a month or a day of the week */
 
 void
 moment_text(uint64_t ms, char out[MOMENT_TEXT])
@@ -190,14 +192,23 @@ offset(const char *p, int64_t *seconds)
 	return *p == '\0' && hours <= 23 && minutes <= 59;
 }
 
+/* Is the zone UTC or an offset? For UTC it leaves *ahead alone. */
+static bool
+fixed_zone(const char *zone, int64_t *ahead)
+{
+	return strcasecmp(zone, "Z") == 0 || strcasecmp(zone, "UTC") == 0 || strcasecmp(zone, "GMT") == 0 ||
+		   offset(zone, ahead);
+}
+
 static Status
 fail_spelling(const char *text)
 {
-	return status_fail(ST_USAGE,
-					   "\"%s\" is not a valid time: write \"2026-12-18 14:59:07\" for local time, add Z or "
-					   "an offset such as "
-					   "+01:00 for another zone, or write @ and the seconds since 1970",
-					   text);
+	return status_fail(
+		ST_USAGE,
+		"\"%.64s\" is not a valid time: write \"5min ago\", \"14:59\" or \"2026-12-18 14:59:07\" for local "
+		"time, "
+		"add Z or an offset such as +01:00 for another zone, or write @ and the seconds since 1970",
+		text);
 }
 
 /* "@1798272718", with a fraction or without. The @ may be missing before ten digits, as metrics print them. */
@@ -215,10 +226,90 @@ unix_time(const char *p, int64_t *seconds, int *ms)
 	return fraction(&p, ms) && *p == '\0';
 }
 
-static Status
-calendar_time(const char *text, int64_t seconds[2], int *ms)
+/* The place of a name in "JanFeb...", from 1 on; 0 if the word is none of them. */
+static int
+name_number(const char *word, const char *names)
 {
-	const char *zone = text;
+	for (size_t i = 0; strlen(word) == NAME_LETTERS && names[i] != '\0'; i += NAME_LETTERS)
+		if (strncasecmp(word, names + i, NAME_LETTERS) == 0)
+			return (int) (i / NAME_LETTERS) + 1;
+	return 0;
+}
+
+/* The parts of a date in words. Their order depends on the locale. */
+enum { WORD_WEEKDAY, WORD_MONTH, WORD_DAY, WORD_YEAR, WORD_CLOCK, WORD_HALF, WORD_ZONE, WORD_KINDS };
+#define MONTHS "JanFebMarAprMayJunJulAugSepOctNovDec"
+
+static int
+kind_of_word(const char *word)
+{
+	size_t digits = strspn(word, DIGITS);
+
+	if (word[digits] == '\0')
+		return digits <= 2 ? WORD_DAY : WORD_YEAR;
+	if (digits >= 1 && digits <= 2 && word[digits] == ':')
+		return WORD_CLOCK;
+	if (strcasecmp(word, "AM") == 0 || strcasecmp(word, "PM") == 0)
+		return WORD_HALF;
+	if (name_number(word, MONTHS) != 0)
+		return WORD_MONTH;
+	return name_number(word, "MonTueWedThuFriSatSun") != 0 ? WORD_WEEKDAY : WORD_ZONE;
+}
+
+/* Without a date it is today, in the zone that follows the time. */
+static bool
+date_of_words(const char *const word[WORD_KINDS], const char *zone, uint64_t now_ms, char out[MOMENT_TEXT])
+{
+	int64_t now = (int64_t) (now_ms / 1000), ahead = 0;
+	time_t shown;
+	struct tm t;
+
+	if (word[WORD_YEAR] != NULL && word[WORD_MONTH] != NULL && word[WORD_DAY] != NULL)
+		return snprintf(out, MOMENT_TEXT, "%s-%02d-%02ld", word[WORD_YEAR],
+						name_number(word[WORD_MONTH], MONTHS),
+						strtol(word[WORD_DAY], NULL, 10)) < MOMENT_TEXT;
+	for (int kind = WORD_WEEKDAY; kind <= WORD_YEAR; kind++)
+		if (word[kind] != NULL)
+			return false;
+	shown = (time_t) (now + (fixed_zone(zone, &ahead) ? ahead : local_offset(now)));
+	return strftime(out, MOMENT_TEXT, "%Y-%m-%d", gmtime_r(&shown, &t)) > 0;
+}
+
+/* Rewrites "14:59", and "Fri Dec 18 02:59:07 PM CET 2026" as date(1) prints it, for date_and_time(). */
+static bool
+rewrite_words(const char *text, uint64_t now_ms, char out[WRITTEN_MAX])
+{
+	char copy[WRITTEN_MAX], date[MOMENT_TEXT], *rest = NULL, *minutes;
+	const char *word[WORD_KINDS] = { NULL }, *zone;
+	long hour;
+
+	if (snprintf(copy, sizeof copy, "%s", text) >= WRITTEN_MAX)
+		return false;
+	for (char *w = strtok_r(copy, " ,", &rest); w != NULL; w = strtok_r(NULL, " ,", &rest)) {
+		int kind = kind_of_word(w);
+
+		if (word[kind] != NULL || (kind == WORD_ZONE && word[WORD_CLOCK] == NULL))
+			return false;
+		word[kind] = w;
+	}
+	if (word[WORD_CLOCK] == NULL)
+		return false;
+	hour = strtol(word[WORD_CLOCK], &minutes, 10);
+	if (word[WORD_HALF] != NULL && (hour < 1 || hour > 12))
+		return false;
+	if (word[WORD_HALF] != NULL)
+		hour = hour % 12 + (strcasecmp(word[WORD_HALF], "PM") == 0 ? 12 : 0);
+	zone = word[WORD_ZONE] != NULL ? word[WORD_ZONE] : "";
+	return date_of_words(word, *zone != '\0' ? zone : minutes + strspn(minutes, DIGITS ":."), now_ms, date) &&
+		   snprintf(out, WRITTEN_MAX, "%s %02ld%s%s%s", date, hour, minutes, *zone != '\0' ? " " : "", zone) <
+			   WRITTEN_MAX;
+}
+
+static Status
+calendar_time(const char *text, uint64_t now_ms, int64_t seconds[2], int *ms)
+{
+	char rewritten[WRITTEN_MAX];
+	const char *zone = rewrite_words(text, now_ms, rewritten) ? rewritten : text;
 	struct tm t = { .tm_sec = 0 };
 	int64_t ahead = 0;
 
@@ -228,9 +319,7 @@ calendar_time(const char *text, int64_t seconds[2], int *ms)
 		return status_fail(ST_USAGE, "\"%s\" is not a valid time: that month has %d days", text,
 						   days_of_month(&t));
 	zone += strspn(zone, " ");
-	tzset();
-	if (strcasecmp(zone, "Z") == 0 || strcasecmp(zone, "UTC") == 0 || strcasecmp(zone, "GMT") == 0 ||
-		offset(zone, &ahead))
+	if (fixed_zone(zone, &ahead))
 		seconds[0] = utc_seconds(&t) - ahead;
 	else if (*zone == '\0' || (strcmp(zone, tzname[0]) == 0 && strcmp(zone, tzname[1]) == 0))
 		return local_readings(&t, seconds) ? ST_OK
@@ -247,32 +336,6 @@ calendar_time(const char *text, int64_t seconds[2], int *ms)
 	return ST_OK;
 }
 
-Status
-moment_readings(const char *text, uint64_t *earlier_ms, uint64_t *later_ms)
-{
-	int64_t seconds[2] = { 0, 0 };
-	int rest = 0;
-
-	if (unix_time(text, &seconds[0], &rest))
-		seconds[1] = seconds[0];
-	else
-		KV_TRY(calendar_time(text, seconds, &rest));
-	/* To a restore the time 0 means "the newest". */
-	if (seconds[0] <= 0)
-		return status_fail(ST_USAGE, "\"%s\" is not a time that a backup can have: it is too early", text);
-	*earlier_ms = (uint64_t) seconds[0] * 1000 + (uint64_t) rest;
-	*later_ms = (uint64_t) seconds[1] * 1000 + (uint64_t) rest;
-	return ST_OK;
-}
-
-Status
-moment_parse(const char *text, uint64_t *ms)
-{
-	uint64_t earlier;
-
-	return moment_readings(text, &earlier, ms);
-}
-
 /* The text before "ago" and the space, which a URL may write as a plus. */
 static Status
 time_ago(const char *text, size_t len, uint64_t now_ms, uint64_t *ms)
@@ -287,22 +350,39 @@ time_ago(const char *text, size_t len, uint64_t now_ms, uint64_t *ms)
 }
 
 Status
+moment_readings(const char *text, uint64_t now_ms, uint64_t *earlier_ms, uint64_t *later_ms)
+{
+	int64_t seconds[2] = { 0, 0 };
+	size_t len = strlen(text);
+	int rest = 0;
+
+	if (len >= 3 && strcmp(text + len - 3, "ago") == 0) {
+		KV_TRY(time_ago(text, len - 3, now_ms, later_ms));
+		*earlier_ms = *later_ms;
+		return ST_OK;
+	}
+	tzset();
+	if (unix_time(text, &seconds[0], &rest))
+		seconds[1] = seconds[0];
+	else
+		KV_TRY(calendar_time(text, now_ms, seconds, &rest));
+	/* To a restore the time 0 means "the newest". */
+	if (seconds[0] <= 0)
+		return status_fail(ST_USAGE, "\"%s\" is not a time that a backup can have: it is too early", text);
+	*earlier_ms = (uint64_t) seconds[0] * 1000 + (uint64_t) rest;
+	*later_ms = (uint64_t) seconds[1] * 1000 + (uint64_t) rest;
+	return ST_OK;
+}
+
+Status
 moment_or_version(const char *text, uint64_t now_ms, uint64_t *out, bool *is_time)
 {
-	size_t len = strlen(text);
+	uint64_t earlier;
 
-	*is_time = strspn(text, DIGITS) < len;
-	if (!*is_time && integer_parse_u64(slice_str(text), out) && *out != 0)
+	*is_time = !integer_parse_u64(slice_str(text), out) || *out == 0;
+	if (!*is_time || moment_readings(text, now_ms, &earlier, out) == ST_OK)
 		return ST_OK;
-	if (len >= 3 && strcmp(text + len - 3, "ago") == 0)
-		return time_ago(text, len - 3, now_ms, out);
-	if (*is_time && moment_parse(text, out) == ST_OK)
-		return ST_OK;
-	return status_fail(ST_USAGE,
-					   "\"%.64s\" is no version and no time: write a number, \"5min ago\", "
-					   "\"2026-12-18 14:59:07\" with Z or an offset for another zone, or @ and the seconds "
-					   "since 1970",
-					   text);
+	return status_prefix(ST_USAGE, "this is no version and no time");
 }
 
 bool

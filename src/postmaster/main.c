@@ -247,6 +247,8 @@ parse(int argc, char **argv, Arguments *a)
 static int
 print_config(void)
 {
+	if (config_warning()[0] != '\0')
+		elog(LOG_LEVEL_WARNING, "%s", config_warning());
 	printf("name\tvalue\tunit\tsource\tdefault\thelp\n");
 	for (int i = 0; i < config_count(); i++) {
 		ConfigItem item;

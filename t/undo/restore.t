@@ -121,7 +121,7 @@ subtest 'refusals' => sub {
 	{
 		my ($arguments, $code, $text) = @$_;
 		my $r = restore(@$arguments);
-		like("$r->{code} $r->{err}", qr/\A$code .*\Q$text\E/, "restore @$arguments");
+		like("$r->{code} $r->{err}", qr/\A$code .*\Q$text\E/s, "restore @$arguments");
 	}
 	like(($redis->ask([ qw(KVD REVERT), $_, qw(PLAN MISSING), $version, 'b', 'c', 0 ]))[0], qr/no cursor/, "cursor $_")
 		for qw(a d);

@@ -87,7 +87,7 @@ set(const char *name, const char *value)
 	Status st;
 
 	if (config_find(name) < 0)
-		return status_fail(ST_BAD_SETTING, "unknown setting \"%s\"", name);
+		return config_check(name, ""); /* it words the refusal */
 	if (config_is_guard(name))
 		return status_fail(ST_BAD_SETTING,
 						   "%s protects this node from clients, so they cannot change it: edit " CONFIG_FILE

@@ -16,6 +16,7 @@
 /* A client's clock may be a little ahead. A read waits for a time that is at most so far in the future. */
 #define CLOCK_AHEAD_MS 1000
 #define CLOCK_NAP_US 2000
+#define UNIX_TIME_LEAST 1000000000
 
 /* Why the read of the past that is open cannot be served, once it is known that its keys are this shard's. */
 static CLIENT_STATE struct {
@@ -26,9 +27,10 @@ static CLIENT_STATE struct {
 static Status
 in_the_future(uint64_t revision)
 {
-	return status_fail(ST_BAD_REQUEST, "version %llu is in the future: the newest one is %llu",
-					   (unsigned long long) revision,
-					   (unsigned long long) shard_version(history_now().revision));
+	return status_fail(
+		ST_BAD_REQUEST, "version %llu is in the future: the newest one is %llu%s",
+		(unsigned long long) revision, (unsigned long long) shard_version(history_now().revision),
+		revision >= UNIX_TIME_LEAST ? "; if this is a time, write @ before the seconds since 1970" : "");
 }
 
 uint64_t

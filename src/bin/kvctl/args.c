@@ -31,6 +31,15 @@ find_option(const Command *c, kv_bytes w, kv_bytes *inline_value)
 	return -1;
 }
 
+const kv_bytes *
+args_option(const Command *c, const Args *a, const char *name)
+{
+	kv_bytes unused;
+	int i = find_option(c, kv_str(name), &unused);
+
+	return i >= 0 ? a->option[i] : NULL;
+}
+
 /* In "del --prefix $UNSET --yes" the next option has become the value. */
 static bool
 accept_value(Ctl *ctl, const Command *c, const ArgSpec *spec, kv_bytes value)
@@ -51,7 +60,7 @@ take_option(Ctl *ctl, const Command *c, kv_bytes *words, int n, int *i, int k, k
 	const ArgSpec *spec = &c->option[k];
 	int at = *i;
 
-	if (spec->has_value && inline_value.data == NULL) {
+	if (spec->type != ARG_NONE && inline_value.data == NULL) {
 		if (++*i >= n) {
 			ctl_usage(ctl, "a value is missing after %s", spec->name);
 			return false;
@@ -59,11 +68,11 @@ take_option(Ctl *ctl, const Command *c, kv_bytes *words, int n, int *i, int k, k
 		a->option[k] = &words[*i];
 		if (!accept_value(ctl, c, spec, words[*i]))
 			return false;
-	} else if (!spec->has_value && inline_value.data != NULL) {
+	} else if (spec->type == ARG_NONE && inline_value.data != NULL) {
 		ctl_usage(ctl, "%s takes no value", spec->name);
 		return false;
 	} else {
-		if (spec->has_value)
+		if (spec->type != ARG_NONE)
 			words[at] = inline_value;
 		a->option[k] = &words[at];
 	}

@@ -8,12 +8,18 @@
 #include "commands_clients.h"
 #include "kvctl.h"
 
-#define FLAG(name) { name, false, false }
-#define VALUE(name) { name, true, false }
-#define LIST(name) { name, true, true }
-#define NO_OPTIONS { { NULL, false, false } }
+#define FLAG(name) { name, ARG_NONE, false }
+#define VALUE(name) { name, ARG_TEXT, false }
+#define LIST(name) { name, ARG_TEXT, true }
+#define SIZE(name) { name, ARG_SIZE, false }
+#define TIME(name) { name, ARG_DURATION, false }
+#define LIFETIME(name) { name, ARG_LIFETIME, false }
+#define AGE(name) { name, ARG_AGE, false }
+#define MOMENT(name) { name, ARG_MOMENT, false }
+#define PREFIX(name) { name, ARG_PREFIX, false }
+#define NO_OPTIONS { FLAG(NULL) }
 
-#define RANGE_OPTIONS VALUE("--prefix"), VALUE("--start"), VALUE("--end")
+#define RANGE_OPTIONS PREFIX("--prefix"), VALUE("--start"), VALUE("--end")
 #define RANGE_HELP \
 	"  --prefix P         only keys that begin with P\n" \
 	"  --start S          only keys from S on; S is included\n" \
@@ -38,8 +44,8 @@
 	"                     local (the leader has it on disk) or none (no disk; a crash may lose the write)\n"
 
 #define DEL_OPTIONS \
-	{ VALUE("--prefix"), FLAG("--range"), VALUE("--if-version"), VALUE("--if-value"), VALUE("--ack"), FLAG("--count"), \
-	  FLAG("--yes") }
+	{ PREFIX("--prefix"), FLAG("--range"), VALUE("--if-version"), VALUE("--if-value"), VALUE("--ack"), \
+	  FLAG("--count"), FLAG("--yes") }
 #define DEL_HELP \
 	"With keys, del prints how many it deleted. The exit code is 1 if one of them did not exist.\n" \
 	"With --prefix or --range, one write deletes all keys of the range, whatever its size. del prints its version.\n" \
@@ -60,16 +66,16 @@ const Command command_table[] = {
 	  "  --keep-ttl         keep the TTL that the key has; without this option, put removes it\n"
 	  "  --lease ID         delete the key when this lease ends (see lease)\n"
 	  CONDITION_HELP ACK_HELP, run_put, 1, 2,
-	  { VALUE("--ttl"), CONDITION_OPTIONS, VALUE("--ack"), FLAG("-x"), VALUE("--file"),
+	  { TIME("--ttl"), CONDITION_OPTIONS, VALUE("--ack"), FLAG("-x"), VALUE("--file"),
 	    FLAG("--keep-ttl"), VALUE("--lease") } },
 	{ "get", "KEY... [--with-version] [--local]", "read values",
 	  "With one key, get prints only the value: with C escapes on a terminal, otherwise byte for byte and without a\n"
 	  "newline. With several keys, it prints one row for each. The exit code is 1 if a key does not exist.\n"
 	  "If the one key is a collection, get prints a row for each of its elements.\n"
 	  VERSION_HELP LOCAL_HELP AT_HELP,
-	  run_get, 1, -1, { FLAG("--with-version"), FLAG("--local"), VALUE("--at") } },
+	  run_get, 1, -1, { FLAG("--with-version"), FLAG("--local"), MOMENT("--at") } },
 	{ "mget", "KEY... [--with-version] [--local]", "the same as get", "", run_get, 1, -1,
-	  { FLAG("--with-version"), FLAG("--local"), VALUE("--at") } },
+	  { FLAG("--with-version"), FLAG("--local"), MOMENT("--at") } },
 	{ "del", "KEY... | --prefix P | --range START END", "delete keys", DEL_HELP, run_del, 0, -1, DEL_OPTIONS },
 	{ "delete", "KEY... | --prefix P | --range START END", "the same as del", DEL_HELP, run_del, 0, -1,
 	  DEL_OPTIONS },
@@ -83,10 +89,10 @@ const Command command_table[] = {
 	  "  --keys             print keys without values\n"
 	  VERSION_HELP LOCAL_HELP AT_HELP,
 	  run_scan, 0, 1, { RANGE_OPTIONS, VALUE("--limit"), FLAG("--reverse"), FLAG("--keys"),
-	    FLAG("--with-version"), FLAG("--local"), VALUE("--at") } },
+	    FLAG("--with-version"), FLAG("--local"), MOMENT("--at") } },
 	{ "count", "[PREFIX] [--start S] [--end E]", "count keys", RANGE_HELP LOCAL_HELP AT_HELP
 	  "  --estimate         print a fast estimate instead of the exact number (see size)\n",
-	  run_count, 0, 1, { RANGE_OPTIONS, FLAG("--local"), FLAG("--estimate"), VALUE("--at") } },
+	  run_count, 0, 1, { RANGE_OPTIONS, FLAG("--local"), FLAG("--estimate"), MOMENT("--at") } },
 	{ "size", "[PREFIX] [--start S] [--end E]", "estimate how much data there is", RANGE_HELP LOCAL_HELP
 	  "size prints the number of keys, the bytes of keys and values, the bytes on disk, and the number of entries and\n"
 	  "tombstones (marks of deleted keys). The server estimates them from the indexes of its files. Old versions and\n"
@@ -105,11 +111,11 @@ const Command command_table[] = {
 	{ "incr", "KEY [STEP]", "add to a number and print the new value",
 	  "STEP may be negative; it is 1 if left out. A key that does not exist counts as 0.\n"
 	  "  --ttl TIME         delete the key after this time; without this option, its TTL does not change\n",
-	  run_incr, 1, 2, { VALUE("--ttl") } },
+	  run_incr, 1, 2, { TIME("--ttl") } },
 	{ "cas", "KEY OLD NEW", "store NEW if the value is OLD",
 	  "The exit code is 1 if the key has another value or does not exist.\n"
 	  "  --ttl TIME         delete the key after this time\n", run_cas, 3, 3,
-	  { VALUE("--ttl") } },
+	  { TIME("--ttl") } },
 	{ "redis", "COMMAND [WORD...]", "run a Redis command, such as one on a list or a hash",
 	  "redis prints the answer: a value, a row for each element, or with --format json one line of JSON. The exit\n"
 	  "code is 1 if the answer is nil. A blocking command answers at once. Write kvctl's options before COMMAND.\n"
@@ -135,7 +141,7 @@ const Command command_table[] = {
 	  "COMMAND runs for each event, without a shell. It gets the value on standard input, and KVD_EVENT, KVD_KEY,\n"
 	  "KVD_END, KVD_TYPE and KVD_VERSION in its environment. If it fails, watch ends with exit code 2. With COMMAND,\n"
 	  "-q leaves out the rows.\n",
-	  run_watch, 0, -1, { VALUE("--prefix"), FLAG("--range"), VALUE("--from"), FLAG("--initial"), FLAG("--prev"),
+	  run_watch, 0, -1, { PREFIX("--prefix"), FLAG("--range"), VALUE("--from"), FLAG("--initial"), FLAG("--prev"),
 	    FLAG("--keys"), FLAG("--expand"), VALUE("--count"), VALUE("--cursor-file") } },
 	{ "begin", "", "begin a transaction: its writes are stored together, at commit",
 	  "From here on put, get, del, incr, cas, scan and count see the data of one moment and their own changes.\n"
@@ -161,7 +167,7 @@ const Command command_table[] = {
 	  "  --list             list the holders and waiters of all locks, or of those whose names begin with PREFIX\n"
 	  "Options go before COMMAND. lock passes signals on and returns the exit code of COMMAND. If it cannot renew its\n"
 	  "lease, it sends SIGTERM to the process group of COMMAND at 0.7 TTL and SIGKILL at 0.85 TTL, and returns 5.\n",
-	  run_lock, 0, ARGS_THEN_COMMAND, { VALUE("--ttl"), VALUE("--wait"), VALUE("--value"), FLAG("--list") } },
+	  run_lock, 0, ARGS_THEN_COMMAND, { TIME("--ttl"), TIME("--wait"), VALUE("--value"), FLAG("--list") } },
 	{ "lease", "[grant [TIME] | keep ID [--once] | revoke ID | list]", "manage leases, which keep keys alive",
 	  "The keys on a lease (put --lease ID) are deleted when it is not renewed within its TTL. See doc/locks.md.\n"
 	  "  grant [TIME]       make a lease with this TTL (default: 15s) and print its id; --ttl TIME is the same\n"
@@ -169,7 +175,7 @@ const Command command_table[] = {
 	  "  keep ID --once     renew it once\n"
 	  "  revoke ID          end the lease now; this also frees a lock that is held on it\n"
 	  "  list               your leases; administrators and monitors see all\n",
-	  run_lease, 0, 2, { VALUE("--ttl"), FLAG("--once") } },
+	  run_lease, 0, 2, { TIME("--ttl"), FLAG("--once") } },
 	{ "load", "[FILE] [--csv | --json | --tsv]", "store the records of a file",
 	  "load reads FILE, or standard input if FILE is left out or -. Its name or an option tells the format:\n"
 	  "  .csv, --csv        a table. One or two columns are key and value. If there are more, the first row names\n"
@@ -189,7 +195,7 @@ const Command command_table[] = {
 	  "If the connection breaks, load connects again for up to a minute (or --timeout). It repeats the batches that\n"
 	  "were not answered, and the server stores each of them once. You can load a file again, or the rest of it, as\n"
 	  "long as nobody else writes the same keys. A file that is sorted by key loads fastest.\n",
-	  run_load, 0, 1, { FLAG("--json"), FLAG("--tsv"), FLAG("--csv"), VALUE("--ttl"), VALUE("--ack"), VALUE("--skip"),
+	  run_load, 0, 1, { FLAG("--json"), FLAG("--tsv"), FLAG("--csv"), TIME("--ttl"), VALUE("--ack"), VALUE("--skip"),
 	    VALUE("--delimiter"), VALUE("--key"), VALUE("--value"), FLAG("--header"), FLAG("--no-header"),
 	    VALUE("--encoding") } },
 	{ "dump", "[FILE] [--csv | --json | --tsv] [--prefix P] [--start S] [--end E]", "write keys and values to a file",
@@ -204,7 +210,7 @@ const Command command_table[] = {
 	  "  --delimiter C      CSV: the character between cells (default: comma); some spreadsheets expect ;\n"
 	  LOCAL_HELP AT_HELP DATABASE_HELP,
 	  run_dump, 0, 1, { RANGE_OPTIONS, FLAG("--json"), FLAG("--tsv"), FLAG("--local"), FLAG("--csv"),
-	    VALUE("--delimiter"), FLAG("--strings-only"), VALUE("--at"), VALUE("--database") } },
+	    VALUE("--delimiter"), FLAG("--strings-only"), MOMENT("--at"), VALUE("--database") } },
 	{ "import", "FILE | FOLDER | redis://HOST [--follow] | --finish", "copy the data of a Redis or Valkey",
 	  "import stores the keys, deadlines and functions of a running server, an RDB file, an append-only file (-:\n"
 	  "standard input) or the folder appendonlydir. It replaces keys of the same names. A server is\n"
@@ -227,7 +233,7 @@ const Command command_table[] = {
 	  "  --database N       export only this database\n"
 	  "  --for SERVER       write the file for redis-5, redis-7 (the default), redis-7.4 or valkey-9, or a later one\n"
 	  "  --target-ca FILE   trust this CA for rediss:// instead of the system's\n",
-	  run_export, 1, 1, { VALUE("--prefix"), VALUE("--database"), VALUE("--for"), VALUE("--target-ca") } },
+	  run_export, 1, 1, { PREFIX("--prefix"), VALUE("--database"), VALUE("--for"), VALUE("--target-ca") } },
 	{ "backup", "FOLDER [--node NAME] [--rate SIZE] | FOLDER --list | --verify | --expire AGE",
 	  "copy everything to a folder of backups while the server runs",
 	  "backup adds a backup to FOLDER, which it makes if it does not exist. Each backup is a whole one, but only what\n"
@@ -243,8 +249,8 @@ const Command command_table[] = {
 	  "  --verify           read all of it and report damage\n"
 	  "  --tar FILE         write the newest backup to a tar archive; -: to standard output\n"
 	  "  --expire AGE       remove what only older moments need (14d: older than 14 days); never the last backup\n",
-	  run_backup, 1, 1, { VALUE("--node"), VALUE("--rate"), VALUE("--secret-file"), FLAG("--list"), FLAG("--verify"),
-	    VALUE("--expire"), VALUE("--drill"), VALUE("--tar") } },
+	  run_backup, 1, 1, { VALUE("--node"), SIZE("--rate"), VALUE("--secret-file"), FLAG("--list"), FLAG("--verify"),
+	    AGE("--expire"), VALUE("--drill"), VALUE("--tar") } },
 	{ "archive", "FOLDER [--every TIME]", "keep copying new writes to a folder of backups",
 	  "With the archive, you can restore every moment since the first backup: kvd -D NEW --restore FOLDER --time T.\n"
 	  "archive runs until you end it, and makes a backup when there is none, when one is due, and after a gap. It may\n"
@@ -254,9 +260,9 @@ const Command command_table[] = {
 	  "  --once             copy what there is, then end\n"
 	  "  --node NAME        copy from this node of the cluster\n"
 	  "  --secret-file FILE    as with backup\n",
-	  run_archive, 1, 1, { VALUE("--node"), FLAG("--once"), VALUE("--every"), VALUE("--backup-every"),
+	  run_archive, 1, 1, { VALUE("--node"), FLAG("--once"), TIME("--every"), TIME("--backup-every"),
 	    VALUE("--secret-file") } },
-	{ "restore", "--at MOMENT [--prefix P] | FOLDER --prefix P [--as P2] [--time TIME]",
+	{ "restore", "--at MOMENT [--prefix P] | FOLDER --prefix P [--as P2] [--time MOMENT]",
 	  "bring keys back, from history or from a backup",
 	  "With --at, restore gives keys the values and deadlines that they had at that moment, in all Redis databases.\n"
 	  "It first shows what it would change, and asks on a terminal. Keys that were added since then stay. See\n"
@@ -274,14 +280,14 @@ const Command command_table[] = {
 	  "everything: kvd -D NEW --restore FOLDER. Only that restores other Redis databases than 0.\n"
 	  "  --prefix P         only keys that begin with P; '' means all keys\n"
 	  "  --as P2            write them with P2 instead of P, and keep the existing keys\n"
-	  "  --time TIME        as they were then, such as '2026-12-18 14:59:07'; without it, the newest that FOLDER has\n"
+	  "  --time MOMENT      as they were then, such as '2026-12-18 14:59:07'; without it, the newest that FOLDER has\n"
 	  "  --lsn N            as the writes with versions below N had left them\n"
 	  "  --backup ID        as of the end of this backup; the first digits are enough\n"
 	  "  --replace          delete the keys that the server has there, first\n"
 	  "  --missing          write only the keys that the server lacks, and leave the others as they are\n"
 	  "  --work-dir DIR     make the copy in DIR, for a FOLDER that is read-only or no local disk\n",
-	  run_restore, 0, 1, { VALUE("--prefix"), VALUE("--as"), VALUE("--time"), VALUE("--lsn"), FLAG("--replace"),
-	    VALUE("--backup"), VALUE("--work-dir"), FLAG("--missing"), VALUE("--at"), VALUE("--start"), VALUE("--end"),
+	  run_restore, 0, 1, { PREFIX("--prefix"), PREFIX("--as"), VALUE("--time"), VALUE("--lsn"), FLAG("--replace"),
+	    VALUE("--backup"), VALUE("--work-dir"), FLAG("--missing"), MOMENT("--at"), VALUE("--start"), VALUE("--end"),
 	    VALUE("--database"), VALUE("--shard"), FLAG("--dry-run"), FLAG("--yes") } },
 	{ "ping", "[--count N]", "test whether the server answers, and how fast",
 	  "  --count N          send N pings, one a second\n",
@@ -302,7 +308,7 @@ const Command command_table[] = {
 	  "q ends it. Requests that take long come first. In a pipe, top prints one frame with all connections.\n"
 	  "  --interval TIME    the time between two frames (default: 1s)\n"
 	  "  --once             print one frame, also on a terminal\n",
-	  run_top, 0, 0, { VALUE("--interval"), FLAG("--once") } },
+	  run_top, 0, 0, { TIME("--interval"), FLAG("--once") } },
 	{ "slow", "[--count N | --reset]", "show the slow requests of a node, and where their time went",
 	  "The newest come first. A request is slow from slow_request_us on (10 ms). Its time goes to:\n"
 	  "  cpu                computing, or waiting for a free processor\n"
@@ -324,7 +330,7 @@ const Command command_table[] = {
 	  "  --no-sync          with --cache: answer Redis' SET before the sync; a crash may lose it\n"
 	  "  --database N       the database (default: 0); without PREFIX, all of its keys\n"
 	  "Example: kvctl limit set cache: --cache 2GB\n",
-	  run_limit, 0, 2, { VALUE("--cache"), VALUE("--quota"), VALUE("--database"), FLAG("--no-sync") } },
+	  run_limit, 0, 2, { SIZE("--cache"), SIZE("--quota"), VALUE("--database"), FLAG("--no-sync") } },
 	{ "config", "[list [NAME] | get NAME | set NAME VALUE | reset NAME | reload]",
 	  "show or change the server's settings",
 	  "  list [NAME]        all settings, or one, with source, default and meaning\n"
@@ -379,7 +385,7 @@ const Command command_table[] = {
 	  "  --no-flush              deny flushes, SWAPDB and deletions of ranges, until user revoke NAME --no-flush\n"
 	  "  --certificate           a certificate with this name (CN) logs in, too: see the setting tls_ca_file\n",
 	  run_user, 0, -1, { LIST("--grant"), LIST("--group"), LIST("--from"), FLAG("--admin"), FLAG("--monitor"),
-	    FLAG("--backup"), VALUE("--valid"), VALUE("--password-file"), FLAG("--no-password"), FLAG("--add"),
+	    FLAG("--backup"), LIFETIME("--valid"), VALUE("--password-file"), FLAG("--no-password"), FLAG("--add"),
 	    FLAG("--drop-old"), FLAG("--disable"), FLAG("--enable"), FLAG("--tls-only"),
 	    FLAG("--certificate"), VALUE("--connections"), FLAG("--script"), FLAG("--no-flush") } },
 	{ "token", "[ACTION [NAME] [ID]] [--valid TIME]", "show or change tokens, with which programs log in",
@@ -389,7 +395,7 @@ const Command command_table[] = {
 	  "  del NAME [ID]      delete one token of this user, or all. The token itself serves as ID, too\n"
 	  "  del TOKEN          delete this token, whoever its user is\n"
 	  "  --valid TIME       only for this time from now on, such as 90d\n",
-	  run_token, 0, 3, { VALUE("--valid") } },
+	  run_token, 0, 3, { LIFETIME("--valid") } },
 	{ "auth", "[open | local | required]", "show or change who has to log in",
 	  "  open               nobody: whoever reaches the server may do everything\n"
 	  "  local              clients on other machines\n"
@@ -414,17 +420,17 @@ const Command command_table[] = {
 	  "prints the last lines of its log, DIR/kvd.log.\n"
 	  "  --wait TIME        stop waiting after this time (default: 60s); the server goes on starting\n"
 	  "  -c NAME=VALUE      use this setting for this run; may be repeated\n",
-	  run_start, 0, 0, { VALUE("--wait"), LIST("-c") } },
+	  run_start, 0, 0, { TIME("--wait"), LIST("-c") } },
 	{ "stop", "-D DIR [-m MODE] [--wait TIME]", "stop a server and wait until it has ended",
 	  "  -m smart           wait until all clients have disconnected\n"
 	  "  -m fast            disconnect the clients (default)\n"
 	  "  -m immediate       stop at once; the next start takes longer, because it replays the log\n"
 	  "  --wait TIME        stop waiting after this time (default: 60s)\n", run_stop, 0, 0,
-	  { VALUE("-m"), VALUE("--wait") } },
+	  { VALUE("-m"), TIME("--wait") } },
 	{ "restart", "-D DIR [-m MODE] [--wait TIME] [-c NAME=VALUE]...", "stop a server, then start it again",
 	  "The options are those of stop and start. Without -p the server keeps its port, and without -c the settings\n"
 	  "that it got with -c when it was started.\n",
-	  run_restart, 0, 0, { VALUE("--wait"), LIST("-c"), VALUE("-m") } },
+	  run_restart, 0, 0, { TIME("--wait"), LIST("-c"), VALUE("-m") } },
 	{ "reload", "-D DIR", "make the server read its settings files again", "", run_reload, 0, 0, NO_OPTIONS },
 	{ "status", "-D DIR", "show whether a server is running",
 	  "The exit code is 0 if it is running and 3 if it is not.\n", run_status, 0, 0, NO_OPTIONS },
@@ -548,6 +554,8 @@ command_run(Ctl *ctl, kv_bytes *words, int n)
 	window_size(&ctl->out);
 	code = EXIT_USAGE;
 	if (args_parse(ctl, c, words + 1, n - 1, &a) && txn_allows(ctl, c))
+		code = args_read_typed(ctl, c, &a);
+	if (code == EXIT_DONE)
 		code = c->run(ctl, &a);
 	txn_command_ended(ctl, code);
 	code = end_result(ctl, c, code);
@@ -584,6 +592,7 @@ command_help_list(FILE *f)
 	      "To log in, set KVD_USER and KVD_PASSWORD_FILE, or write ~/.kvpass; at a terminal kvctl asks. With -D,\n"
 	      "whoever may read the data directory is an administrator.\n"
 	      "TIME is a number with ms, s, min, h, d or w (500ms, 5s, 1d12h); a bare number is milliseconds.\n"
+	      "SIZE is a number with kB, MB, GB or TB. doc/arguments.md has all forms, also those of MOMENT.\n"
 	      "On a terminal, kvctl shows a result that is longer than the window in a pager (PAGER; default: less -S).\n"
 	      "It cuts a table that is wider than the window; --expanded shows everything.\n"
 	      "exit codes: 0 done, 1 key absent or condition false, 2 wrong usage or problem with a local file,\n"

@@ -4,6 +4,7 @@
 #include <inttypes.h>
 #include <time.h>
 
+#include "common/doubt.h"
 #include "kvctl.h"
 
 #define CHECKPOINT_TIMEOUT_MS 600000 /* merging all tables of a large database; --timeout says otherwise */
@@ -77,6 +78,8 @@ run_stats(Ctl *ctl, const Args *a)
 
 	if (client == NULL)
 		return code;
+	if (a->n > 0)
+		arg_prefix(ctl, "the prefix", a->positional[0]);
 	code = kv_stats(client, a->n > 0 ? a->positional[0].data : NULL, &text);
 	if (code == KV_OK)
 		show_lines(ctl, &text, " ", 2, columns);
@@ -132,6 +135,7 @@ run_config(Ctl *ctl, const Args *a)
 		{ "list", 0, 1 }, { "get", 1, 1 }, { "set", 2, 2 }, { "reset", 1, 1 }, { "reload", 0, 0 } };
 	enum { LIST, GET, SET, RESET, RELOAD, ACTIONS };
 	const char *name = a->n > 1 ? a->positional[1].data : NULL;
+	char doubt[DOUBT_TEXT];
 	int action = LIST;
 	kv_value text = { 0 };
 	int code = EXIT_DONE;
@@ -149,6 +153,8 @@ run_config(Ctl *ctl, const Args *a)
 	client = ctl_client(ctl, &code);
 	if (client == NULL)
 		return code;
+	if (action == SET && doubt_setting(name, a->positional[2].data, doubt))
+		ctl_warn(ctl, doubt);
 	if (action == SET)
 		code = kv_config_set(client, name, a->positional[2].data, &text);
 	else if (action == RESET)

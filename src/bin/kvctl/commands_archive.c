@@ -306,19 +306,6 @@ archive_loop(Archiving *g, uint64_t every_ms, bool once)
 	return code;
 }
 
-static bool
-time_option(Ctl *ctl, const kv_bytes *option, const char *name, uint64_t *ms)
-{
-	if (option == NULL)
-		return true;
-	if (time_parse(option->data, ms) != ST_OK || *ms == 0) {
-		ctl_usage(ctl, "%s: expected a time such as 10s", name);
-		return false;
-	}
-	warn_of_bare_time(ctl, name, option->data);
-	return true;
-}
-
 /* What the options say; the same for all shards. */
 typedef struct Wanted {
 	bool once;
@@ -353,15 +340,17 @@ archive_one(Ctl *ctl, const char *root, const BackupTask *task, void *arg)
 int
 run_archive(Ctl *ctl, const Args *a)
 {
-	Wanted w = { .once = a->option[ONCE] != NULL, .every_ms = EVERY_MS, .backup_every_ms = BACKUP_EVERY_MS };
+	Wanted w = { .once = a->option[ONCE] != NULL,
+				 .every_ms = a->option[EVERY] != NULL ? a->number[EVERY] : EVERY_MS,
+				 .backup_every_ms =
+					 a->option[BACKUP_EVERY] != NULL ? a->number[BACKUP_EVERY] : BACKUP_EVERY_MS };
 	const char *root = a->positional[0].data;
 	BackupTask task = { .node = a->option[NODE] };
 	bool shards = false;
 	int code;
 
-	if (!time_option(ctl, a->option[EVERY], "--every", &w.every_ms) ||
-		!time_option(ctl, a->option[BACKUP_EVERY], "--backup-every", &w.backup_every_ms))
-		return EXIT_USAGE;
+	if (w.every_ms == 0 || w.backup_every_ms == 0)
+		return ctl_usage(ctl, "--every and --backup-every must be longer than 0");
 	if (source_secret(ctl, a->option[SECRET_FILE]) != ST_OK)
 		return ctl_fail_hint(ctl, KV_USAGE, "");
 	proc_let_others_first();

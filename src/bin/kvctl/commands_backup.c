@@ -13,41 +13,8 @@
 #include "port/secret.h"
 #include "scratch.h"
 
-#define LOW_RATE (1u << 20) /* a bare number below this was meant as MB or kB */
-
 /* Options in the order of the command's table. */
 enum { NODE, RATE, SECRET_FILE, LIST, VERIFY, EXPIRE, DRILL, TAR };
-
-Status
-size_parse(const char *text, uint64_t *out)
-{
-	static const struct {
-		const char *unit;
-		int shift;
-	} units[] = {
-		{ "", 0 }, { "B", 0 }, { "kB", 10 }, { "KB", 10 }, { "MB", 20 }, { "GB", 30 }, { "TB", 40 }
-	};
-	size_t digits = strspn(text, "0123456789");
-	uint64_t n = strtoull(text, NULL, 10);
-
-	for (size_t i = 0; i < sizeof units / sizeof *units; i++)
-		if (digits > 0 && digits < 20 && n > 0 && n <= UINT64_MAX >> units[i].shift &&
-			strcmp(text + digits, units[i].unit) == 0) {
-			*out = n << units[i].shift;
-			return ST_OK;
-		}
-	return status_fail(ST_USAGE, "\"%s\" is no size: write a number and kB, MB, GB or TB", text);
-}
-
-static int
-rate_option(Ctl *ctl, const char *text, uint64_t *rate)
-{
-	if (size_parse(text, rate) != ST_OK)
-		return ctl_usage(ctl, "--rate: %s", status_detail());
-	if (*rate >= LOW_RATE || text[strspn(text, "0123456789")] != '\0')
-		return EXIT_DONE;
-	return confirm_doubt(ctl, "--rate %s means bytes a second; add a unit, such as %sMB", text, text);
-}
 
 /* ---- backup */
 
@@ -300,11 +267,8 @@ run_backup(Ctl *ctl, const Args *a)
 	if (a->option[TAR] != NULL)
 		return repo_tar(ctl, root, a->option[TAR]->data);
 	if (modes == 1)
-		return repo_command(ctl, root, a->option[VERIFY] != NULL,
-							a->option[EXPIRE] != NULL ? a->option[EXPIRE]->data : NULL);
-	code = a->option[RATE] != NULL ? rate_option(ctl, a->option[RATE]->data, &task.rate) : EXIT_DONE;
-	if (code != EXIT_DONE)
-		return code;
+		return repo_command(ctl, root, a->option[VERIFY] != NULL, a->number[EXPIRE]);
+	task.rate = a->number[RATE];
 	if (source_secret(ctl, a->option[SECRET_FILE]) != ST_OK)
 		return ctl_fail_hint(ctl, KV_USAGE, "");
 	proc_let_others_first();

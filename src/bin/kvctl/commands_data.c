@@ -56,14 +56,10 @@ ack_parse(const kv_bytes *text, kv_write_options *o)
 }
 
 static Status
-ttl_parse(Ctl *ctl, const kv_bytes *text, kv_write_options *o)
+take_ttl(const Args *a, int option, kv_write_options *o)
 {
-	if (text == NULL)
-		return ST_OK;
-	KV_TRY(time_parse(text->data, &o->ttl_ms));
-	if (ctl->out.tty || (o->ttl_ms > 0 && o->ttl_ms < CTL_SHORT_TTL_MS))
-		warn_of_bare_time(ctl, "--ttl", text->data);
-	return o->ttl_ms > 0 ? ST_OK : status_fail(ST_USAGE, "--ttl must be longer than 0");
+	o->ttl_ms = a->number[option];
+	return a->option[option] == NULL || o->ttl_ms > 0 ? ST_OK : status_fail(ST_USAGE, "--ttl must be longer than 0");
 }
 
 /* At most one of the four conditions. */
@@ -139,7 +135,7 @@ run_put(Ctl *ctl, const Args *a)
 	bool elsewhere = a->option[STDIN] != NULL || a->option[FROM_FILE] != NULL;
 	Buf from = { 0 };
 	uint64_t lease = 0;
-	Status st = ttl_parse(ctl, a->option[TTL], &o);
+	Status st = take_ttl(a, TTL, &o);
 	int code;
 
 	if (st == ST_OK)
@@ -169,7 +165,7 @@ run_cas(Ctl *ctl, const Args *a)
 {
 	kv_write_options o = { .condition = KV_IF_VALUE, .if_value = a->positional[1] };
 
-	if (ttl_parse(ctl, a->option[0], &o) != ST_OK)
+	if (take_ttl(a, 0, &o) != ST_OK)
 		return ctl_usage(ctl, "%s", status_detail());
 	return put(ctl, a->positional[0], a->positional[2], 0, &o);
 }
@@ -183,7 +179,7 @@ run_incr(Ctl *ctl, const Args *a)
 	int code = EXIT_DONE;
 	kv_client *client;
 
-	if (ttl_parse(ctl, a->option[0], &o) != ST_OK || (a->n > 1 && i64_parse(a->positional[1].data, &step) != ST_OK))
+	if (take_ttl(a, 0, &o) != ST_OK || (a->n > 1 && i64_parse(a->positional[1].data, &step) != ST_OK))
 		return ctl_usage(ctl, "%s", status_detail());
 	client = ctl_client(ctl, &code);
 	if (client == NULL)
@@ -255,9 +251,9 @@ run_get(Ctl *ctl, const Args *a)
 	bool with_version = a->option[0] != NULL;
 	bool past = a->option[2] != NULL;
 	kv_items items;
-	kv_at at;
+	kv_at at = a->at;
 	int code = EXIT_USAGE;
-	kv_client *client = at_option(ctl, a->option[2], &at) ? ctl_client(ctl, &code) : NULL;
+	kv_client *client = ctl_client(ctl, &code);
 
 	if (client == NULL)
 		return code;

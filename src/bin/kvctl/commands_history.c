@@ -1,27 +1,12 @@
 /*
- * commands_history.c - history, and the option --at of reads.
+ * commands_history.c - the command history.
  */
 #include <inttypes.h>
 
 #include "common/moment.h"
 #include "kvctl.h"
-#include "port/clock.h"
 
 enum { LIMIT, SIZES, LOCAL, COMPACT, REVISIONS };
-
-bool
-at_option(Ctl *ctl, const kv_bytes *option, kv_at *at)
-{
-	uint64_t number = 0;
-	bool is_time = false;
-
-	if (option != NULL && moment_or_version(option->data, clock_wall_ms(), &number, &is_time) != ST_OK) {
-		ctl_usage(ctl, "--at: %s", status_detail());
-		return false;
-	}
-	*at = (kv_at){ .revision = is_time ? 0 : number, .time_ms = is_time ? number : 0 };
-	return true;
-}
 
 /* People get their local time, which --at takes. Programs get milliseconds since 1970. */
 static Cell

@@ -12,16 +12,10 @@
 enum { TTL, ONCE };
 
 Status
-lease_ttl_parse(Ctl *ctl, const kv_bytes *text, uint64_t *ttl_ms)
+lease_ttl(bool given, uint64_t given_ms, uint64_t *ttl_ms)
 {
-	*ttl_ms = CTL_LEASE_TTL_MS;
-	if (text != NULL)
-		KV_TRY(time_parse(text->data, ttl_ms));
-	if (text != NULL && *ttl_ms >= TTL_MIN_MS && ctl->out.tty)
-		warn_of_bare_time(ctl, "the TTL", text->data);
-	return *ttl_ms >= TTL_MIN_MS
-			   ? ST_OK
-			   : status_fail(ST_USAGE, "the TTL must be at least 1s; a bare number is milliseconds");
+	*ttl_ms = given ? given_ms : CTL_LEASE_TTL_MS;
+	return *ttl_ms >= TTL_MIN_MS ? ST_OK : status_fail(ST_USAGE, "the TTL must be at least 1s");
 }
 
 void
@@ -192,7 +186,7 @@ static const LeaseAction actions[] = {
 };
 
 static Status
-parse_argument(Ctl *ctl, const Args *a, const LeaseAction *action, uint64_t *out)
+parse_argument(const Args *a, const LeaseAction *action, uint64_t ttl_ms, uint64_t *out)
 {
 	const kv_bytes *word = a->n > 1 ? &a->positional[1] : NULL;
 
@@ -201,7 +195,7 @@ parse_argument(Ctl *ctl, const Args *a, const LeaseAction *action, uint64_t *out
 	if (a->option[ONCE] != NULL && action->run != keep)
 		return status_fail(ST_USAGE, "--once belongs to keep");
 	if (action->takes == TAKES_TTL)
-		return lease_ttl_parse(ctl, word != NULL ? word : a->option[TTL], out);
+		return lease_ttl(word != NULL || a->option[TTL] != NULL, ttl_ms, out);
 	if (action->takes == TAKES_NOTHING)
 		return word == NULL ? ST_OK : status_fail(ST_USAGE, "too many arguments");
 	return word != NULL ? lease_id_parse(slice_kv(*word), out)
@@ -212,7 +206,7 @@ int
 run_lease(Ctl *ctl, const Args *a)
 {
 	const LeaseAction *action = actions, *end = actions + sizeof actions / sizeof *actions;
-	uint64_t argument = 0;
+	uint64_t argument = 0, ttl_ms = a->number[TTL];
 	int code = EXIT_DONE;
 
 	while (a->n > 0 && action < end && strcmp(a->positional[0].data, action->name) != 0)
@@ -220,7 +214,10 @@ run_lease(Ctl *ctl, const Args *a)
 	if (action == end)
 		return ctl_usage(ctl, "unknown action \"%s\"; there are grant, keep, revoke and list",
 						 (const char *) a->positional[0].data);
-	if (parse_argument(ctl, a, action, &argument) != ST_OK)
+	if (action->takes == TAKES_TTL && a->n > 1 &&
+		arg_duration(ctl, "the TTL", a->positional[1].data, ARG_DURATION, &ttl_ms) != EXIT_DONE)
+		return EXIT_USAGE;
+	if (parse_argument(a, action, ttl_ms, &argument) != ST_OK)
 		return ctl_usage(ctl, "%s", status_detail());
 	if (ctl_client(ctl, &code) == NULL)
 		return code;

@@ -52,20 +52,16 @@ set_limit(Ctl *ctl, const Args *a, kv_bytes database, kv_bytes prefix)
 	bool cache = a->option[CACHE] != NULL;
 	char number[SHORT_TEXT_BYTES];
 	kv_answer *answer;
-	uint64_t bytes;
+	uint64_t bytes = a->number[cache ? CACHE : QUOTA];
 	int code;
 
 	if (cache == (a->option[QUOTA] != NULL))
 		return ctl_usage(ctl, "set takes either --cache SIZE or --quota SIZE");
 	if (!cache && a->option[NO_SYNC] != NULL)
 		return ctl_usage(ctl, "--no-sync goes only with --cache");
-	if (size_parse(a->option[cache ? CACHE : QUOTA]->data, &bytes) != ST_OK)
-		return ctl_usage(ctl, "%s", status_detail());
-	if (prefix.len > 0 && ((const char *) prefix.data)[prefix.len - 1] == '*') {
-		code = confirm_doubt(ctl, "* is an ordinary character here, and no pattern; leave it out");
-		if (code != EXIT_DONE)
-			return code;
-	}
+	code = arg_stored_prefix(ctl, prefix, "");
+	if (code != EXIT_DONE)
+		return code;
 	snprintf(number, sizeof number, "%" PRIu64, bytes);
 	code = ask_words(ctl,
 					 (kv_bytes[]){ word("KVD"), word("LIMIT"), database, prefix,
@@ -112,6 +108,8 @@ run_limit(Ctl *ctl, const Args *a)
 																: list_limits(ctl);
 	if (!sets && strcmp(action, "remove") != 0)
 		return ctl_usage(ctl, "unknown action \"%s\"; use list, set or remove", action);
+	if (a->n > 1 && (prefix.len == 0 || !sets))
+		arg_prefix(ctl, "the prefix", prefix);
 	/* An empty variable of a script must not make a cache of everything. */
 	if (prefix.len == 0 && a->option[DATABASE] == NULL)
 		return ctl_usage(ctl, "%s takes a prefix, or --database N for all keys of a database", action);

@@ -77,7 +77,7 @@ default_value(Buf *out)
 static Status
 parse(Ctl *ctl, const Args *a, Locking *l)
 {
-	uint64_t wait_ms = 0;
+	uint64_t wait_ms = a->number[WAIT];
 	LockKey key;
 
 	if (a->n < 2)
@@ -86,13 +86,9 @@ parse(Ctl *ctl, const Args *a, Locking *l)
 	KV_TRY(lock_key_make(&key, slice_buf(&l->name), 0, 0));
 	KV_TRY(a->option[VALUE] != NULL ? take_word(ctl, *a->option[VALUE], &l->value)
 									: default_value(&l->value));
-	KV_TRY(lease_ttl_parse(ctl, a->option[TTL], &l->ttl_ms));
-	if (a->option[WAIT] != NULL)
-		KV_TRY(time_parse(a->option[WAIT]->data, &wait_ms));
+	KV_TRY(lease_ttl(a->option[TTL] != NULL, a->number[TTL], &l->ttl_ms));
 	if (wait_ms > INT_MAX)
 		return status_fail(ST_USAGE, "--wait is at most 24d; leave it out to wait without a limit");
-	if (wait_ms > 0 && wait_ms < CTL_SHORT_WAIT_MS)
-		warn_of_bare_time(ctl, "--wait", a->option[WAIT]->data);
 	l->wait_ms = a->option[WAIT] != NULL ? (int) wait_ms : -1;
 	l->command = calloc((size_t) a->n, sizeof *l->command);
 	if (l->command == NULL)
@@ -209,6 +205,8 @@ run_lock(Ctl *ctl, const Args *a)
 	else if (st == ST_OK &&
 			 (a->n > 1 || a->option[TTL] != NULL || a->option[WAIT] != NULL || a->option[VALUE] != NULL))
 		st = status_fail(ST_USAGE, "--list takes only the beginning of the names");
+	else if (st == ST_OK && a->n > 0)
+		arg_prefix(ctl, "the prefix", bytes_of(&l.name));
 	if (st != ST_OK)
 		code = ctl_usage(ctl, "%s", status_detail());
 	else

@@ -10,8 +10,8 @@
 #define CTL_LEASE_TTL_MS 15000
 
 /* ---- commands_lease.c */
-/* text NULL: the default. USAGE. */
-KV_CHECK Status lease_ttl_parse(Ctl *ctl, const kv_bytes *text, uint64_t *ttl_ms);
+/* The TTL that was given, or the default. USAGE: it is too short. */
+KV_CHECK Status lease_ttl(bool given, uint64_t given_ms, uint64_t *ttl_ms);
 
 /* ---- lock_command.c */
 /* From now on signals are noted. SIGINT, SIGTERM and SIGHUP also cancel the client's call, until a command runs. */

@@ -28,6 +28,8 @@ range_args(Ctl *ctl, const Args *a, kv_range *r)
 		ctl_usage(ctl, "the prefix is given twice");
 		return false;
 	}
+	if (a->n > 0)
+		arg_prefix(ctl, "the prefix", a->positional[0]);
 	*r = range_from(a->n > 0 ? &a->positional[0] : a->option[PREFIX], a->option[START], a->option[END]);
 	return true;
 }
@@ -131,12 +133,12 @@ run_scan(Ctl *ctl, const Args *a)
 	kv_scan_options o = { .keys_only = keys, .reverse = a->option[REVERSE] != NULL };
 	kv_item item;
 	kv_iter *it;
-	kv_at at;
+	kv_at at = a->at;
 	int code = EXIT_DONE;
 	kv_client *client;
 
 	o.read.read = a->option[LOCAL] != NULL ? KV_READ_LOCAL : KV_READ_DEFAULT;
-	if (!range_args(ctl, a, &o.range) || !at_option(ctl, a->option[AT], &at))
+	if (!range_args(ctl, a, &o.range))
 		return EXIT_USAGE;
 	if (a->option[LIMIT] != NULL && u64_parse(a->option[LIMIT]->data, &o.limit) != ST_OK)
 		return ctl_usage(ctl, "--limit: %s", status_detail());
@@ -184,9 +186,9 @@ run_count(Ctl *ctl, const Args *a)
 	kv_range r;
 	kv_size size;
 	uint64_t count;
-	kv_at at;
+	kv_at at = a->at;
 	int code = EXIT_USAGE;
-	kv_client *client = at_option(ctl, a->option[AT], &at) ? range_client(ctl, a, &r, &code) : NULL;
+	kv_client *client = range_client(ctl, a, &r, &code);
 
 	if (client == NULL)
 		return code;

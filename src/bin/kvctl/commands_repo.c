@@ -7,7 +7,6 @@
 #include "backup/moment.h"
 #include "backup/set.h"
 #include "common/address_secret.h"
-#include "common/duration.h"
 #include "port/clock.h"
 #include "scratch.h"
 
@@ -193,25 +192,20 @@ verify(Ctl *ctl, const Repo *repo, const char *top)
 /* ---- --expire */
 
 static int
-expire(Ctl *ctl, const char *root, const char *age)
+expire(Ctl *ctl, const char *root, uint64_t age_ms)
 {
-	uint64_t ms, bytes, now = clock_wall_ms();
+	uint64_t bytes, now = clock_wall_ms();
 	char size[24];
 	bool nothing, gone = false;
 	size_t backups;
 	Repo repo;
 	Status st;
 
-	/* A bare number would be milliseconds: whoever forgets the d would lose nearly everything. */
-	if (duration_parse(slice_str(age), DURATION_NEEDS_UNIT | DURATION_LONG, &ms) != ST_OK)
-		return ctl_usage(ctl, "--expire: expected an age with its unit, such as 14d: %s", status_detail());
-	if (ms == 0 || ms > now)
-		return ctl_usage(ctl, "--expire %s: expected an age with its unit, such as 14d", age);
 	if (repo_open(&repo, root) != ST_OK || repo_open_to_write(&repo, root) != ST_OK)
 		return fail_here(ctl);
 	st = ctl->quiet ? ST_OK : show_windows(ctl->out.file, &repo, "before: ", &nothing);
 	if (st == ST_OK)
-		st = repo_expire(&repo, now - ms, &backups, &bytes, &gone);
+		st = repo_expire(&repo, now - age_ms, &backups, &bytes, &gone);
 	if (st == ST_OK && !ctl->quiet) {
 		size_text((double) bytes, size, sizeof size);
 		fprintf(ctl->out.file, "removed %zu backup%s and %s of files that no other one needs\n", backups,
@@ -259,13 +253,13 @@ repo_tar(Ctl *ctl, const char *root, const char *path)
 
 /* top: the folder that was named; it is `root` or its parent. */
 static int
-one_repository(Ctl *ctl, const char *top, const char *root, bool verifying, const char *age)
+one_repository(Ctl *ctl, const char *top, const char *root, bool verifying, uint64_t age_ms)
 {
 	Repo repo;
 
 	scratch_sweep(ctl, root);
-	if (age != NULL)
-		return expire(ctl, root, age);
+	if (age_ms != 0)
+		return expire(ctl, root, age_ms);
 	if (repo_open(&repo, root) != ST_OK)
 		return fail_here(ctl);
 	return verifying ? verify(ctl, &repo, top) : list(ctl, &repo);
@@ -294,7 +288,7 @@ verify_members(Ctl *ctl, const char *root)
 }
 
 int
-repo_command(Ctl *ctl, const char *root, bool verifying, const char *age)
+repo_command(Ctl *ctl, const char *root, bool verifying, uint64_t age_ms)
 {
 	char path[FS_PATH_MAX], name[FS_PATH_MAX] = "", shown[FS_PATH_MAX];
 	int code = EXIT_DONE, found = 0, one;
@@ -302,14 +296,14 @@ repo_command(Ctl *ctl, const char *root, bool verifying, const char *age)
 
 	if (repo_open(&repo, root) == ST_OK) { /* beside it, there may be some of shards that came later */
 		found++;
-		code = one_repository(ctl, root, root, verifying, age);
+		code = one_repository(ctl, root, root, verifying, age_ms);
 	}
 	while (repo_next_part(root, name, path)) {
 		found++;
 		if (output_is_table(&ctl->out))
 			fprintf(ctl->out.file, "%s%s:\n", found > 1 ? "\n" : "",
 					address_shown(path, shown, sizeof shown));
-		one = one_repository(ctl, root, path, verifying, age);
+		one = one_repository(ctl, root, path, verifying, age_ms);
 		code = one > code ? one : code;
 	}
 	if (found > 0 && code == EXIT_DONE &&
@@ -317,5 +311,5 @@ repo_command(Ctl *ctl, const char *root, bool verifying, const char *age)
 		return fail_here(ctl);
 	if (found > 0 && verifying && code == EXIT_DONE)
 		code = verify_members(ctl, root);
-	return found > 0 ? code : one_repository(ctl, root, root, verifying, age);
+	return found > 0 ? code : one_repository(ctl, root, root, verifying, age_ms);
 }

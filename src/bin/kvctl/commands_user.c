@@ -8,7 +8,6 @@
 #include <stdlib.h>
 #include <unistd.h>
 
-#include "common/duration.h"
 #include "common/scram.h"
 #include "common/sha256.h"
 #include "kvctl.h"
@@ -92,49 +91,29 @@ add_text(Changes *c, const char *word, const char *value)
 
 /* A time from now on as the server has it; 0 stays 0. */
 static Status
-add_until(Changes *c, const char *valid)
+add_until(Changes *c, uint64_t ms)
 {
-	uint64_t ms;
 	char text[32];
 
-	if (duration_parse(slice_str(valid), DURATION_LONG, &ms) != ST_OK)
-		return status_prefix(ST_USAGE, "--valid");
 	snprintf(text, sizeof text, "%" PRIu64, ms == 0 ? 0 : clock_wall_ms() + ms);
 	return add_text(c, "until", text);
 }
 
-/* Nobody means a user or token that lasts some milliseconds. valid: NULL if the option was not given. */
-static int
-confirm_valid(Ctl *ctl, const kv_bytes *valid)
-{
-	const char *text = valid != NULL ? valid->data : "";
-
-	if (text[strspn(text, "0123456789.")] != '\0' || strpbrk(text, "123456789") == NULL)
-		return EXIT_DONE;
-	return confirm_doubt(ctl, "--valid %.20s means milliseconds; add a unit, such as %.20sd for days", text,
-						 text);
-}
-
-/* People who know Redis write a prefix as a pattern. */
+/* PREFIX=RIGHTS. The server refuses anything else. */
 static int
 confirm_grant(Ctl *ctl, kv_bytes grant)
 {
-	const char *text = grant.data, *star = memchr(text, '*', grant.len), *rights = strrchr(text, '=');
+	const char *text = grant.data, *rights = strrchr(text, '=');
 
-	if (star == NULL || rights == NULL || rights < star)
-		return EXIT_DONE;
-	return confirm_doubt(
-		ctl,
-		"the star in \"%.80s\" is not a wildcard: it matches only a star in a key. A prefix needs "
-		"none: write \"%.*s%.8s\"",
-		text, (int) (star - text < 80 ? star - text : 80), text, rights);
+	return rights != NULL ? arg_stored_prefix(ctl, (kv_bytes){ text, (size_t) (rights - text) }, rights)
+						  : EXIT_DONE;
 }
 
 /* Asks about what is allowed, but is probably a mistake. */
 static int
 confirm_changes(Ctl *ctl, const Args *a)
 {
-	int code = confirm_valid(ctl, a->option[OPT_VALID]);
+	int code = EXIT_DONE;
 
 	for (int i = 2; i < a->n && code == EXIT_DONE; i++)
 		code = confirm_grant(ctl, a->positional[i]);
@@ -169,7 +148,7 @@ add_options(Changes *c, const Args *a, bool revoke)
 			KV_TRY(add_text(c, flags[i].word, revoke ? flags[i].revoked : flags[i].value));
 	if (a->option[OPT_CONNECTIONS] != NULL)
 		KV_TRY(add_text(c, "connections", a->option[OPT_CONNECTIONS]->data));
-	return a->option[OPT_VALID] != NULL ? add_until(c, a->option[OPT_VALID]->data) : ST_OK;
+	return a->option[OPT_VALID] != NULL ? add_until(c, a->number[OPT_VALID]) : ST_OK;
 }
 
 /* ---- passwords -------------------------------------------------------------- */
@@ -533,7 +512,7 @@ run_user(Ctl *ctl, const Args *a)
 		return code;
 	if (action == LIST || action == SHOW)
 		return read_users(ctl, client, (UserAction) action, a->n > 1 ? a->positional[1].data : NULL);
-	code = action == REVOKE ? confirm_valid(ctl, a->option[OPT_VALID]) : confirm_changes(ctl, a);
+	code = action == REVOKE ? EXIT_DONE : confirm_changes(ctl, a);
 	return code == EXIT_DONE ? change_user(ctl, client, (UserAction) action, a) : code;
 }
 
@@ -595,20 +574,17 @@ make_token(char token[TOKEN_SIZE])
 }
 
 static int
-add_token(Ctl *ctl, kv_client *client, const char *user, const kv_bytes *valid)
+add_token(Ctl *ctl, kv_client *client, const char *user, uint64_t valid_ms)
 {
 	char token[TOKEN_SIZE] = "", hash[2 * SHA256_SIZE + 1];
 	Changes c = { 0 };
-	int code = confirm_valid(ctl, valid);
+	int code = (int) make_token(token);
 
-	if (code != EXIT_DONE)
-		return code;
-	code = (int) make_token(token);
 	hash_token(token, hash);
 	if (code == KV_OK)
 		code = (int) add_text(&c, "hash", hash);
-	if (code == KV_OK && valid != NULL)
-		code = (int) add_until(&c, valid->data);
+	if (code == KV_OK && valid_ms != 0)
+		code = (int) add_until(&c, valid_ms);
 	if (code == KV_OK)
 		code = kv_user(client, KV_USER_TOKEN_ADD, user, c.text, c.n, (int) ctl->timeout_ms, NULL);
 	free_changes(&c);
@@ -694,7 +670,7 @@ run_token(Ctl *ctl, const Args *a)
 		return code;
 	if (strcmp(word, "list") == 0)
 		return show_tokens(ctl, client);
-	return add ? add_token(ctl, client, a->positional[1].data, a->option[0]) : delete_token(ctl, client, a);
+	return add ? add_token(ctl, client, a->positional[1].data, a->number[0]) : delete_token(ctl, client, a);
 }
 
 /* ---- auth ----------------------------------------------------------------------- */

@@ -329,7 +329,7 @@ takes_value(const Command *c, const char *word)
 {
 	for (int i = 0; c != NULL && i < ARGS_OPTIONS_MAX && c->option[i].name != NULL; i++)
 		if (strcmp(c->option[i].name, word) == 0)
-			return c->option[i].has_value;
+			return c->option[i].type != ARG_NONE;
 	return false;
 }
 

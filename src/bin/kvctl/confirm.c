@@ -33,17 +33,6 @@ confirm_doubt(Ctl *ctl, const char *fmt, ...)
 	return ctl_fail(ctl, status_fail(ST_CONDITION_FAILED, "nothing was done"));
 }
 
-void
-warn_of_bare_time(Ctl *ctl, const char *option, const char *time)
-{
-	char text[120];
-
-	if (time[strspn(time, "0123456789.")] != '\0' || ctl->mute)
-		return;
-	snprintf(text, sizeof text, "%s %.20s means milliseconds; write %.20ss for seconds", option, time, time);
-	ctl_warn(ctl, text);
-}
-
 /* How many keys, but no further than one more than goes without asking. */
 static int
 count_some(kv_client *client, const kv_range *r, uint64_t *n)
@@ -79,18 +68,6 @@ confirm_open_end(Ctl *ctl, const kv_range *r)
 						 r->end.len == 0 ? "END" : "START", r->end.len == 0 ? "from START on" : "before END");
 }
 
-/* Users of Redis write app:* for a prefix. It then deletes nothing, and the answer looks like success. */
-static void
-warn_of_star(Ctl *ctl, kv_client *client, const kv_range *r)
-{
-	uint64_t n;
-
-	if (r->prefix.len > 0 && ((const char *) r->prefix.data)[r->prefix.len - 1] == '*' &&
-		count_some(client, r, &n) == KV_OK && n == 0)
-		ctl_warn(ctl,
-				 "no key begins with this prefix, because * is an ordinary character here; leave it out");
-}
-
 int
 confirm_range(Ctl *ctl, kv_client *client, const kv_range *r)
 {
@@ -100,7 +77,6 @@ confirm_range(Ctl *ctl, kv_client *client, const kv_range *r)
 	uint64_t n;
 	int code;
 
-	warn_of_star(ctl, client, r);
 	if (!confirm_can_ask(ctl)) {
 		if (all)
 			ctl_warn(ctl,

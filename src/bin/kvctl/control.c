@@ -187,17 +187,10 @@ show_log(const char *path, off_t from)
 	terminal_lines(stderr, p);
 }
 
-static bool
-wait_time(Ctl *ctl, const kv_bytes *option, uint64_t *ms)
+static uint64_t
+wait_time(const Args *a, int option)
 {
-	*ms = WAIT_MS;
-	if (option != NULL && time_parse(option->data, ms) != ST_OK) {
-		ctl_usage(ctl, "--wait: %s", status_detail());
-		return false;
-	}
-	if (option != NULL && *ms > 0 && *ms < CTL_SHORT_WAIT_MS)
-		warn_of_bare_time(ctl, "--wait", option->data);
-	return true;
+	return a->option[option] != NULL ? a->number[option] : WAIT_MS;
 }
 
 /* For a person who waits: the seconds so far. What is printed next is longer, and takes their place. */
@@ -418,9 +411,9 @@ stop(Ctl *ctl, const kv_bytes *mode, uint64_t wait_ms)
 int
 run_start(Ctl *ctl, const Args *a)
 {
-	uint64_t wait_ms;
+	uint64_t wait_ms = wait_time(a, 0);
 
-	if (!need_dir(ctl) || !wait_time(ctl, a->option[0], &wait_ms))
+	if (!need_dir(ctl))
 		return EXIT_USAGE;
 	return start(ctl, a, wait_ms);
 }
@@ -428,9 +421,9 @@ run_start(Ctl *ctl, const Args *a)
 int
 run_stop(Ctl *ctl, const Args *a)
 {
-	uint64_t wait_ms;
+	uint64_t wait_ms = wait_time(a, 1);
 
-	if (!need_dir(ctl) || !wait_time(ctl, a->option[1], &wait_ms))
+	if (!need_dir(ctl))
 		return EXIT_USAGE;
 	return stop(ctl, a->option[0], wait_ms);
 }
@@ -468,13 +461,13 @@ check_restart(const char *dir, const PidFile *p)
 int
 run_restart(Ctl *ctl, const Args *a)
 {
-	uint64_t wait_ms;
+	uint64_t wait_ms = wait_time(a, 0);
 	Buf settings = { 0 };
 	Args next = *a;
 	PidFile p;
 	int code = EXIT_DONE;
 
-	if (!need_dir(ctl) || !wait_time(ctl, a->option[0], &wait_ms))
+	if (!need_dir(ctl))
 		return EXIT_USAGE;
 	if (running(ctl->dir, &p)) {
 		if (!p.elsewhere && check_restart(ctl->dir, &p) != ST_OK)

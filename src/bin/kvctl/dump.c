@@ -250,11 +250,11 @@ run_dump(Ctl *ctl, const Args *a)
 	char text[128];
 	OutFile out = { 0 };
 	bool others;
-	kv_at at;
+	kv_at at = a->at;
 	int database = 0, code = EXIT_DONE;
 	kv_client *client;
 
-	if (!at_option(ctl, a->option[AT], &at) || !database_option(ctl, a->option[DATABASE], &database))
+	if (!database_option(ctl, a->option[DATABASE], &database))
 		return EXIT_USAGE;
 	if (database >= REVERT_DATABASES)
 		return ctl_usage(ctl, "there is no database %d", database);

@@ -49,8 +49,6 @@ enum {
 };
 
 #define CTL_TIMEOUT_MS 5000
-#define CTL_SHORT_WAIT_MS 100 /* a bare number below this, as a time to wait, was meant as seconds */
-#define CTL_SHORT_TTL_MS 1000 /* the same for a TTL */
 #define CTL_DRILL_MS 3600000 /* all nodes read all of their data */
 
 static inline Slice
@@ -78,14 +76,10 @@ typedef struct Words {
  */
 KV_CHECK Status words_split(Words *w, const char *line, size_t len);
 void words_free(Words *w);
-/* duration_parse() for an option; a bare number is in ms, as in settings. */
-KV_CHECK Status time_parse(const char *text, uint64_t *ms);
 KV_CHECK Status u64_parse(const char *text, uint64_t *out);
 KV_CHECK Status i64_parse(const char *text, int64_t *out);
 /* "1.5 MB", "3.2 ms", "1:05" for people. */
 void size_text(double bytes, char *out, size_t size);
-/* "50MB": as settings have it, and at least a byte (commands_backup.c). USAGE. */
-KV_CHECK Status size_parse(const char *text, uint64_t *out);
 void duration_text(uint64_t ns, char *out, size_t size);
 
 /* --- the program ----------------------------------------------------------------------------- */
@@ -182,14 +176,24 @@ int confirm_keys(Ctl *ctl, int n);
 int confirm_doubt(Ctl *ctl, const char *fmt, ...) KV_PRINTF(2, 3);
 /* Are the commands typed, and their results read, by a person? */
 bool confirm_can_ask(const Ctl *ctl);
-/* Most people who type a time without a unit mean seconds. Does nothing if it has a unit. */
-void warn_of_bare_time(Ctl *ctl, const char *option, const char *time);
 
 /* --- args.c ---------------------------------------------------------------------------------- */
 
+/* What a value is. Those after ARG_TEXT are read and guarded before the handler runs: args_typed.c. */
+typedef enum ArgType {
+	ARG_NONE,               /* the option takes no value */
+	ARG_TEXT,
+	ARG_SIZE,
+	ARG_DURATION,
+	ARG_LIFETIME,           /* a duration that is often months long */
+	ARG_AGE,                /* the same, and it needs a unit, because what is older is deleted */
+	ARG_MOMENT,             /* a version or a point in time */
+	ARG_PREFIX
+} ArgType;
+
 typedef struct ArgSpec {
 	const char *name;       /* "--ttl" or "-x" */
-	bool has_value;
+	ArgType type;
 	bool many;              /* may be repeated: its values are in Args.list */
 } ArgSpec;
 
@@ -204,6 +208,8 @@ typedef struct Args {
 	const char *list[ARGS_LIST_MAX];
 	int list_of[ARGS_LIST_MAX];               /* and whose value each is: place of the option */
 	int listed;
+	uint64_t number[ARGS_OPTIONS_MAX];        /* bytes of a size, ms of a duration; 0 if it is not given */
+	kv_at at;                                 /* of the ARG_MOMENT; all zero: now */
 } Args;
 
 /* --- commands.c ------------------------------------------------------------------------------ */
@@ -235,11 +241,23 @@ void command_help(FILE *f, const Command *c);
 
 /* Sort words (without the command) into options and the rest. False: a message was printed. */
 bool args_parse(Ctl *ctl, const Command *c, kv_bytes *words, int n, Args *a);
+/* The value of the option of this name; NULL: it is not given, or the command lacks it. */
+const kv_bytes *args_option(const Command *c, const Args *a, const char *name);
 /* -h -p -u ... at words[*i]: 1 taken (*i moves over it), 0 it is none of these, -1 wrong (a message was printed). */
 int options_take(Ctl *ctl, const kv_bytes *words, int n, int *i);
 void options_help(FILE *f);
 /* The i-th long option, NULL after the last. */
 const char *options_name(int i);
+
+/* --- args_typed.c: each function returns EXIT_DONE, or the exit code after a message ---------- */
+
+/* Read all typed options into `a`. Handlers call the others for what is no option. */
+int args_read_typed(Ctl *ctl, const Command *c, Args *a);
+int arg_duration(Ctl *ctl, const char *name, const char *text, ArgType type, uint64_t *ms);
+/* A prefix that chooses keys for this command. It only warns. */
+void arg_prefix(Ctl *ctl, const char *name, kv_bytes prefix);
+/* A prefix that the server keeps, so that a mistake would last. after: see doubt_prefix(). */
+int arg_stored_prefix(Ctl *ctl, kv_bytes prefix, const char *after);
 
 /* --- complete.c: what a word may become ------------------------------------------------------- */
 
@@ -285,8 +303,6 @@ int run_scan(Ctl *ctl, const Args *a);
 int run_count(Ctl *ctl, const Args *a);
 int run_size(Ctl *ctl, const Args *a);
 int run_history(Ctl *ctl, const Args *a);
-/* The moment that --at names; option NULL: none. False after a message. */
-bool at_option(Ctl *ctl, const kv_bytes *option, kv_at *at);
 int run_watch(Ctl *ctl, const Args *a);
 int run_ping(Ctl *ctl, const Args *a);
 int run_stats(Ctl *ctl, const Args *a);
@@ -391,9 +407,9 @@ bool cluster_leader(kv_client *client, char *address, size_t size);
 /* --- control.c: the kvd that belongs to this program --- */
 void kvd_path(const Ctl *ctl, char *out, size_t size);
 
-/* --- commands_repo.c: look at a folder of backups, or expire what is older than `age` (NULL: do not) --- */
+/* --- commands_repo.c: look at a folder of backups, or expire what is older than age_ms (0: do not) --- */
 int repo_tar(Ctl *ctl, const char *root, const char *path); /* the newest backup; "-": standard output */
-int repo_command(Ctl *ctl, const char *root, bool verifying, const char *age);
+int repo_command(Ctl *ctl, const char *root, bool verifying, uint64_t age_ms);
 
 /* --- commands_user.c: call each() with the name of every user; of none if the server does not tell them --- */
 void users_each(Ctl *ctl, void (*each)(void *arg, const char *name), void *arg);

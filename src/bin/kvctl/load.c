@@ -450,10 +450,7 @@ static Status
 choose_options(Load *l, const Args *a)
 {
 	/* Here --ttl 0 means that there is none. */
-	if (a->option[TTL] != NULL && time_parse(text_of(a, TTL), &l->options.ttl_ms) != ST_OK)
-		return status_prefix(ST_USAGE, "--ttl");
-	if (l->options.ttl_ms > 0 && (l->ctl->out.tty || l->options.ttl_ms < CTL_SHORT_TTL_MS))
-		warn_of_bare_time(l->ctl, "--ttl", text_of(a, TTL));
+	l->options.ttl_ms = a->number[TTL];
 	if (a->option[SKIP] != NULL && u64_parse(text_of(a, SKIP), &l->skip) != ST_OK)
 		return status_prefix(ST_USAGE, "--skip");
 	return ack_parse(a->option[ACK], &l->options);

@@ -1,7 +1,6 @@
 /*
  * options.c - options of the whole program. They may stand before the command or behind it.
  */
-#include "common/duration.h"
 #include "kvctl.h"
 
 typedef enum OptionId {
@@ -71,13 +70,12 @@ set(Ctl *ctl, OptionId id, const char *value)
 		ctl->out.expanded = true;
 		break;
 	case OPT_TIMEOUT:
-		if (time_parse(value, &ctl->timeout_ms) != ST_OK || ctl->timeout_ms == 0 || ctl->timeout_ms > 86400000) {
-			ctl_usage(ctl, "--timeout %s: expected a time from 1ms to 24h, such as 5s (units " DURATION_UNITS ")",
-				value);
+		if (arg_duration(ctl, "--timeout", value, ARG_DURATION, &ctl->timeout_ms) != EXIT_DONE)
+			return -1;
+		if (ctl->timeout_ms == 0 || ctl->timeout_ms > 86400000) {
+			ctl_usage(ctl, "--timeout %s: expected a time from 1ms to 24h, such as 5s", value);
 			return -1;
 		}
-		if (ctl->timeout_ms < CTL_SHORT_WAIT_MS)
-			warn_of_bare_time(ctl, "--timeout", value);
 		break;
 	case OPT_ESCAPES:
 		ctl->escapes = true;

@@ -33,12 +33,7 @@ typedef struct Undo {
 static const kv_bytes *
 option(const Args *a, const char *name)
 {
-	const ArgSpec *spec = command_find("restore")->option;
-
-	for (int i = 0; i < ARGS_OPTIONS_MAX && spec[i].name != NULL; i++)
-		if (strcmp(spec[i].name, name) == 0)
-			return a->option[i];
-	return NULL;
+	return args_option(command_find("restore"), a, name);
 }
 
 static bool
@@ -282,12 +277,12 @@ restore_from_history(Ctl *ctl, const Args *a)
 	kv_range range = range_from(option(a, "--prefix"), option(a, "--start"), option(a, "--end"));
 	Undo u = { .ctl = ctl, .dry = option(a, "--dry-run") != NULL };
 	int database = -1, code = check_options(ctl, a);
-	kv_at at;
+	kv_at at = a->at;
 	Status st;
 
 	if (code != EXIT_DONE)
 		return code;
-	if (!at_option(ctl, option(a, "--at"), &at) || !database_option(ctl, option(a, "--database"), &database))
+	if (!database_option(ctl, option(a, "--database"), &database))
 		return EXIT_USAGE;
 	if (ctl_client(ctl, &code) == NULL)
 		return code;

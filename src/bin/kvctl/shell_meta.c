@@ -6,10 +6,12 @@
 #include <time.h>
 #include <unistd.h>
 
+#include "common/duration.h"
 #include "kvctl.h"
 
-#define WATCH_SECONDS 2.0
-#define WATCH_MAX 86400.0
+#define WATCH_MS 2000
+#define WATCH_LEAST_MS 10
+#define WATCH_MOST_MS 86400000
 
 /* The last line that was a command, for \watch. */
 static char *last_line;
@@ -47,13 +49,14 @@ meta_expanded(Ctl *ctl, const char *argument)
 static int
 meta_watch(Ctl *ctl, const char *argument)
 {
-	char *end = NULL;
-	double seconds = argument != NULL ? strtod(argument, &end) : WATCH_SECONDS;
+	uint64_t ms = WATCH_MS;
 	char *line;
 	int code = EXIT_DONE;
 
-	if ((end != NULL && *end != '\0') || !(seconds >= 0.01 && seconds <= WATCH_MAX))
-		return ctl_usage(ctl, "\\watch takes seconds, from 0.01 to %.0f", WATCH_MAX);
+	if (argument != NULL && duration_parse(slice_str(argument), DURATION_BARE_SECONDS, &ms) != ST_OK)
+		return ctl_usage(ctl, "\\watch: %s", status_detail());
+	if (ms < WATCH_LEAST_MS || ms > WATCH_MOST_MS)
+		return ctl_usage(ctl, "\\watch takes seconds, or a time with a unit, from 10ms to 24h");
 	if (last_line == NULL)
 		return ctl_usage(ctl, "\\watch repeats the last command; there is none yet");
 	line = strdup(last_line);
@@ -61,7 +64,7 @@ meta_watch(Ctl *ctl, const char *argument)
 		return ctl_usage(ctl, "out of memory");
 	ctl->out.page = NULL; /* nobody could leave it as fast */
 	while (code < EXIT_USAGE && !ctl_interrupted) {
-		struct timespec t = { (time_t) seconds, (long) ((seconds - (double) (time_t) seconds) * 1e9) };
+		struct timespec t = { (time_t) (ms / 1000), (long) (ms % 1000) * 1000000 };
 		time_t now = time(NULL);
 		char stamp[32] = "";
 		struct tm tm;

@@ -413,13 +413,11 @@ run_top(Ctl *ctl, const Args *a)
 {
 	const char *term = getenv("TERM");
 	bool live = ctl->out.tty && a->option[1] == NULL && (term == NULL || strcmp(term, "dumb") != 0);
-	uint64_t interval_ms = INTERVAL_MS;
+	uint64_t interval_ms = a->option[0] != NULL ? a->number[0] : INTERVAL_MS;
 	Screen screen = { 0 };
 	Look look = { 0 };
 	int code;
 
-	if (a->option[0] != NULL && time_parse(a->option[0]->data, &interval_ms) != ST_OK)
-		return ctl_usage(ctl, "--interval: %s", status_detail());
 	if (interval_ms < INTERVAL_LEAST_MS || interval_ms > INTERVAL_MOST_MS)
 		return ctl_usage(ctl, "--interval must be from 100ms to 1h, such as 2s");
 	if (ctl->out.format != FORMAT_AUTO && ctl->out.format != FORMAT_TABLE)

@@ -7,7 +7,6 @@
 #include <inttypes.h>
 #include <stdlib.h>
 
-#include "common/duration.h"
 #include "kvctl.h"
 
 static bool
@@ -135,12 +134,6 @@ words_free(Words *w)
 	free(w->word);
 	buf_free(&w->memory);
 	*w = (Words){ 0 };
-}
-
-Status
-time_parse(const char *text, uint64_t *ms)
-{
-	return duration_parse(slice_str(text), 0, ms) == ST_OK ? ST_OK : ST_USAGE;
 }
 
 Status

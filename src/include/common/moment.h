@@ -20,13 +20,12 @@ void moment_text_exact(uint64_t ms, char out[MOMENT_TEXT]);
 void moment_text_utc(uint64_t ms, char out[MOMENT_TEXT]);
 /*
  * "2026-12-18 14:59", also with T between, seconds and a fraction; in the time zone of this process unless Z, UTC or
- * an offset such as +01:00 follows. Or "@1798272718". What the functions above print is understood. USAGE says what is
- * expected. The two readings differ only for a local time in the hour that the clocks repeat.
+ * an offset such as +01:00 follows. Or "14:59" for today, "5min ago", "@1798272718", or what date(1) or the functions
+ * above print. USAGE says what is expected. The two readings differ only for a local time in the hour that the clocks
+ * repeat.
  */
-KV_CHECK Status moment_readings(const char *text, uint64_t *earlier_ms, uint64_t *later_ms);
-/* The later reading. */
-KV_CHECK Status moment_parse(const char *text, uint64_t *ms);
-/* A moment of the recent past: a number is a version; "5min ago" and what moment_parse() takes are times. USAGE. */
+KV_CHECK Status moment_readings(const char *text, uint64_t now_ms, uint64_t *earlier_ms, uint64_t *later_ms);
+/* A moment of the recent past: a number is a version, and anything else gives its later reading. USAGE. */
 KV_CHECK Status moment_or_version(const char *text, uint64_t now_ms, uint64_t *out, bool *is_time);
 /* "20261218T135907Z". As a time it lacks the milliseconds and can lie before its backup, so look it up by name. */
 bool moment_is_backup_id(const char *text);

@@ -7,6 +7,7 @@
 
 #include "common/address_secret.h"
 #include "common/config.h"
+#include "common/duration.h"
 #include "common/integer.h"
 #include "ipc/nodestate.h"
 #include "port/child.h"
@@ -17,6 +18,7 @@
 #include "resp_match.h"
 #include "resp_stats.h"
 #include "resp_word.h"
+#include "storage/size_limit.h"
 
 #define VALUE_MAX 4096
 #define MAKE_A_CACHE "; to evict keys, make a prefix or a database a cache with kvctl limit set"
@@ -177,13 +179,49 @@ cmd_config_get(RespClient *k, const RespRequest *r)
 	return ST_OK;
 }
 
+/* *n is in the unit of the setting. A bare number has the unit that it has in Redis. */
+static Status
+read_number(const Parameter *p, Slice value, int64_t *n)
+{
+	unsigned rules = DURATION_WHOLE_MS | (p->unit == 1000 ? DURATION_BARE_SECONDS : 0);
+	ConfigItem setting;
+	uint64_t ms;
+
+	config_item(config_find(p->setting), &setting);
+	if (strcmp(setting.unit, "B") == 0)
+		return resp_parameter_bytes(value, n);
+	if (strcmp(setting.unit, "ms") != 0)
+		return integer_parse(value, n) && *n >= 0
+				   ? ST_OK
+				   : status_fail(ST_BAD_REQUEST, "argument must be a number that is not negative");
+	if (duration_parse(value, rules, &ms) != ST_OK)
+		return ST_BAD_REQUEST;
+	*n = (int64_t) ms;
+	return ST_OK;
+}
+
+/* Job queues ask for noeviction at their start. It is the policy of all keys outside of caches. */
+static Status
+check_no_eviction(const RespClient *k)
+{
+	const SizeLimit *all;
+
+	(void) rights_look();
+	all = size_limits_find(size_limits(), resp_space(k->database), slice_str(""));
+	if (all == NULL || all->kind != LIMIT_CACHE)
+		return ST_OK;
+	return status_fail(ST_BAD_REQUEST,
+					   "this whole database is a cache; kvctl limit remove --database %d changes that",
+					   k->database);
+}
+
 /* BAD_REQUEST: why it can't have this value. A value that it has already is always good. */
 static Status
 set_parameter(const RespClient *k, const Parameter *p, Slice value, bool only_check)
 {
 	Status (*set)(const char *name, const char *value) = only_check ? config_check : op_config_set;
 	char room[VALUE_MAX], text[VALUE_MAX + 4];
-	int64_t n;
+	int64_t n = 0;
 
 	if (is_about_notifications(p)) {
 		KV_TRY(resp_keyspace_words(value, &n, text));
@@ -191,16 +229,14 @@ set_parameter(const RespClient *k, const Parameter *p, Slice value, bool only_ch
 	}
 	if (slice_eq(value, slice_str(value_of(k, p, room))))
 		return ST_OK;
+	if (p->tell_client == resp_eviction_policy && resp_is_word(value, "noeviction"))
+		return check_no_eviction(k);
 	if (p->setting == NULL)
 		return status_fail(ST_BAD_REQUEST, "can't set immutable config%s",
 						   p->instead != NULL ? p->instead : "");
 	if (p->number == &config.slow_request_us && integer_parse(value, &n) && n < 0)
 		return set(p->setting, "-1");
-	if (p->number == &config.max_value_size)
-		KV_TRY(resp_parameter_bytes(value, &n));
-	else if (!integer_parse(value, &n) || n < 0 || n > INT64_MAX / p->unit)
-		return status_fail(ST_BAD_REQUEST, "argument must be a number that is not negative");
-	n *= p->unit;
+	KV_TRY(read_number(p, value, &n));
 	snprintf(text, sizeof text, "%lld", (long long) n);
 	return set(p->setting, text);
 }

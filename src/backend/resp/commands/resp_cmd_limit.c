@@ -8,6 +8,7 @@
 #include "cluster/resp_shards.h"
 #include "common/integer.h"
 #include "common/redis_wire.h"
+#include "common/size.h"
 #include "resp_answer.h"
 #include "resp_word.h"
 #include "shard/home.h"
@@ -52,7 +53,8 @@ take_limit(const RespRequest *r, SizeLimit *l)
 	l->no_sync = r->n > 6;
 	if (l->no_sync && (r->n > 7 || l->kind != LIMIT_CACHE || !resp_is_word(r->arg[6], "nosync")))
 		return status_fail(ST_BAD_REQUEST, "only NOSYNC may follow the size, and only for a cache");
-	if (!integer_parse_u64(r->arg[5], &l->bytes) || l->bytes < SIZE_LIMIT_LEAST || l->bytes > SIZE_LIMIT_MOST)
+	if (size_parse(r->arg[5], &l->bytes) != ST_OK || l->bytes < SIZE_LIMIT_LEAST ||
+		l->bytes > SIZE_LIMIT_MOST)
 		return status_fail(ST_BAD_REQUEST,
 						   "a limit is a number of bytes, at least %d (64kB) and at most 2^56",
 						   (int) SIZE_LIMIT_LEAST);

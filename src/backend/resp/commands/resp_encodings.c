@@ -9,6 +9,7 @@
 #include <stdio.h>
 
 #include "common/integer.h"
+#include "common/size.h"
 #include "resp_collection.h"
 #include "resp_version.h"
 #include "resp_word.h"
@@ -78,12 +79,6 @@ static const struct {
 	{ "zset-max-ziplist-value", ZSET_VALUE },
 };
 
-static const struct {
-	const char *suffix;
-	int64_t factor;
-} units[] = { { "", 1 },        { "b", 1 },        { "k", 1000 },       { "kb", 1 << 10 },
-			  { "m", 1000000 }, { "mb", 1 << 20 }, { "g", 1000000000 }, { "gb", 1 << 30 } };
-
 static _Atomic int64_t *current;
 
 size_t
@@ -134,24 +129,14 @@ resp_encoding_value(size_t i, char room[ENCODING_TEXT_MAX])
 	return room;
 }
 
-static bool
-parse_bytes(Slice text, int64_t *n)
-{
-	size_t digits = 0;
-
-	while (digits < text.len && text.data[digits] >= '0' && text.data[digits] <= '9')
-		digits++;
-	for (size_t i = 0; i < sizeof units / sizeof *units; i++)
-		if (resp_is_word(slice_of(text.data + digits, text.len - digits), units[i].suffix))
-			return integer_parse(slice_of(text.data, digits), n) &&
-				   !__builtin_mul_overflow(*n, units[i].factor, n);
-	return false;
-}
-
 Status
 resp_parameter_bytes(Slice text, int64_t *n)
 {
-	return parse_bytes(text, n) ? ST_OK : status_fail(ST_BAD_REQUEST, "argument must be a memory value");
+	uint64_t bytes = 0;
+	Status st = size_parse(text, &bytes);
+
+	*n = (int64_t) bytes;
+	return st == ST_OK ? ST_OK : status_fail(ST_BAD_REQUEST, "argument must be a memory value");
 }
 
 static Status

@@ -184,10 +184,11 @@ sizes(void **state)
 {
 	static const struct { const char *text; int64_t bytes; } good[] = {
 		{ "0", 0 }, { "123", 123 }, { "7B", 7 }, { "5kB", 5 * 1024 }, { "64MB", 64 * MB }, { "3GB", 3072 * MB },
-		{ "1TB", 1024 * 1024 * MB }, { "64 MB", 64 * MB },
+		{ "1TB", 1024 * 1024 * MB }, { "64 MB", 64 * MB }, { "64mb", 64 * MB }, { "64KB", 64 * 1024 },
+		{ "64M", 64000000 }, { "1.5GiB", 1536 * MB }, { "1.1k", 1100 }, { "0.0001kB", 1 }, { "2Gi", 2048 * MB },
 	};
-	static const char *const bad[] = { "", "x", "MB", "64mb", "64KB", "64M", "64MBs", "64MB ",
-		"1.5GB", "0x10", "+5", "--5", "1 2" };
+	static const char *const bad[] = { "", "x", "MB", "64 ", "1.5", "1.GB", "64MBs", "64MB ",
+		"1,5GB", "0x10", "+5", "--5", "1 2" };
 
 	(void) state;
 	for (size_t i = 0; i < sizeof good / sizeof good[0]; i++) {

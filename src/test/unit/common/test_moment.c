@@ -13,12 +13,14 @@
 
 #include "common/moment.h"
 
+#define NOW_MS UINT64_C(1797636600000) /* 2026-12-18 23:30Z */
+
 static uint64_t
 parsed(const char *text)
 {
-	uint64_t ms = 0;
+	uint64_t earlier, ms = 0;
 
-	assert_int_equal(moment_parse(text, &ms), ST_OK);
+	assert_int_equal(moment_readings(text, NOW_MS, &earlier, &ms), ST_OK);
 	return ms;
 }
 
@@ -85,6 +87,13 @@ refuses_what_is_none(void **state)
 {
 	static const char *const wrong[] = { "",
 										 "yesterday",
+										 "5 ago",
+										 "24:00",
+										 "13:00 PM",
+										 "Fri 14:59",
+										 "Dec 18 14:59",
+										 "14:59 2026-12-18",
+										 "Dec 18 19 14:59 2026",
 										 "2026-12-18",
 										 "2026-13-18 12:00",
 										 "2026-12-32 12:00",
@@ -109,7 +118,29 @@ refuses_what_is_none(void **state)
 
 	(void) state;
 	for (size_t i = 0; i < sizeof wrong / sizeof *wrong; i++)
-		assert_int_equal(moment_parse(wrong[i], &ms), ST_USAGE);
+		assert_int_equal(moment_readings(wrong[i], NOW_MS, &ms, &ms), ST_USAGE);
+}
+
+static void
+in_words(void **state)
+{
+	static const char *const same[] = { "25min ago",
+										"0:05",
+										"00:05:00",
+										"12:05 AM",
+										"23:05Z",
+										"11:05 pm UTC",
+										"18:05 -0500",
+										"Sat Dec 19 00:05:00 CET 2026",
+										"Fri Dec 18 11:05:00 PM UTC 2026",
+										"Sat 19 Dec 2026 12:05:00 AM CET",
+										"Sat, 19 Dec 2026 00:05:00 +0100" };
+
+	(void) state;
+	setenv("TZ", "CET-1CEST,M3.5.0,M10.5.0/3", 1);
+	for (size_t i = 0; i < sizeof same / sizeof *same; i++)
+		assert_int_equal(parsed(same[i]), parsed("2026-12-18 23:05Z"));
+	assert_int_equal(parsed("Wed Jul  1 12:00:00 PM CEST 2026"), parsed("2026-07-01 10:00Z"));
 }
 
 static void
@@ -119,14 +150,14 @@ when_the_clocks_change(void **state)
 
 	(void) state;
 	setenv("TZ", "CET-1CEST,M3.5.0,M10.5.0/3", 1);
-	assert_int_equal(moment_readings("2026-10-25 02:30", &earlier, &later), ST_OK);
+	assert_int_equal(moment_readings("2026-10-25 02:30", NOW_MS, &earlier, &later), ST_OK);
 	assert_int_equal(earlier, parsed("2026-10-25 00:30Z"));
 	assert_int_equal(later, parsed("2026-10-25 01:30Z"));
 	assert_int_equal(earlier, parsed("2026-10-25 02:30 CEST"));
 	assert_int_equal(later, parsed("2026-10-25 02:30 CET"));
-	assert_int_equal(moment_readings("2026-10-25 03:00", &earlier, &later), ST_OK);
+	assert_int_equal(moment_readings("2026-10-25 03:00", NOW_MS, &earlier, &later), ST_OK);
 	assert_int_equal(earlier, later);
-	assert_int_equal(moment_parse("2026-03-29 02:30", &later), ST_USAGE);
+	assert_int_equal(moment_readings("2026-03-29 02:30", NOW_MS, &earlier, &later), ST_USAGE);
 	assert_non_null(strstr(status_detail(), "skip it"));
 }
 
@@ -137,6 +168,7 @@ main(void)
 										cmocka_unit_test(what_is_printed_is_understood),
 										cmocka_unit_test(prints_deadlines_in_the_far_future),
 										cmocka_unit_test(refuses_what_is_none),
+										cmocka_unit_test(in_words),
 										cmocka_unit_test(when_the_clocks_change) };
 
 	return cmocka_run_group_tests(tests, NULL, NULL);

@@ -10,6 +10,7 @@
 
 #include <cmocka.h>
 
+#include "common/duration.h"
 #include "kvctl.h"
 
 static void
@@ -72,15 +73,15 @@ test_numbers(void **state)
 	char text[40];
 
 	(void) state;
-	assert_true(time_parse("250ms", &ms) == ST_OK && ms == 250);
-	assert_true(time_parse("1.5s", &ms) == ST_OK && ms == 1500);
-	assert_true(time_parse("7d", &ms) == ST_OK && ms == 7 * 86400000);
-	assert_true(time_parse("0", &ms) == ST_OK && ms == 0);
-	assert_true(time_parse("5", &ms) == ST_OK && ms == 5);
-	assert_true(time_parse("9007199254740992", &ms) == ST_OK && ms == UINT64_C(9007199254740992));
-	assert_int_equal(time_parse("9007199254740994", &ms), ST_USAGE);
+	assert_true(duration_parse(slice_str("250ms"), 0, &ms) == ST_OK && ms == 250);
+	assert_true(duration_parse(slice_str("1.5s"), 0, &ms) == ST_OK && ms == 1500);
+	assert_true(duration_parse(slice_str("7d"), 0, &ms) == ST_OK && ms == 7 * 86400000);
+	assert_true(duration_parse(slice_str("0"), 0, &ms) == ST_OK && ms == 0);
+	assert_true(duration_parse(slice_str("5"), 0, &ms) == ST_OK && ms == 5);
+	assert_true(duration_parse(slice_str("9007199254740992"), 0, &ms) == ST_OK && ms == UINT64_C(9007199254740992));
+	assert_int_equal(duration_parse(slice_str("9007199254740994"), 0, &ms), ST_VALUE_TOO_LARGE);
 	for (size_t k = 0; k < sizeof bad_times / sizeof bad_times[0]; k++)
-		if (time_parse(bad_times[k], &ms) == ST_OK)
+		if (duration_parse(slice_str(bad_times[k]), 0, &ms) == ST_OK)
 			fail_msg("accepted %s", bad_times[k]);
 	assert_true(u64_parse("18446744073709551615", &u) == ST_OK && u == UINT64_MAX);
 	for (size_t k = 0; k < sizeof bad_u64 / sizeof bad_u64[0]; k++)

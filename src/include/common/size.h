@@ -1,0 +1,17 @@
+/*
+ * size.h - numbers of bytes as people write them, for settings, options and CONFIG SET.
+ */
+#ifndef COMMON_SIZE_H
+#define COMMON_SIZE_H
+
+#include "common/bytes.h"
+
+#define SIZE_UNITS "B, kB, MB, GB, TB"
+
+/*
+ * Takes "4096", "2gb", "512 MB", "1.5GiB" and "2G". A fraction of a byte is rounded up. USAGE: the text is no size, and
+ * the detail lists the units. VALUE_TOO_LARGE: the size is above INT64_MAX.
+ */
+KV_CHECK Status size_parse(Slice text, uint64_t *bytes);
+
+#endif

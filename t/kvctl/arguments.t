@@ -1,0 +1,194 @@
+#!/usr/bin/perl
+#
+# arguments.t - each command that takes a size, a duration, a point in time, a prefix or an address, with each form.
+#
+# Why so: the arguments are found in the help pages. So a new one fails this suite until it has a row in %USES.
+# A row without a way to see the value has to end as it does with the first form of its type.
+#
+use strict;
+use warnings;
+use Test::More;
+use FindBin;
+use lib "$FindBin::Bin/..";
+use POSIX qw(strftime setlocale LC_TIME);
+use Kvd::Redis;
+use Kvd::Test;
+
+$ENV{HOME} = test_dir(); # no ~/.kvpass, and no remotes of rclone
+$ENV{TZ} = sprintf 'NOON%+d', (gmtime)[2] - 12; # "today" does not change during the suite
+POSIX::tzset();
+setlocale(LC_TIME, 'C');
+$Kvd::Test::KVCTL_OPTIONS = '?timeout=50s';
+my $node = Kvd::Test->new('main')->init(history_retention => '1h')->start;
+my $unstarted = Kvd::Test->new('unstarted')->init;
+my $redis = Kvd::Redis->new($node->port);
+chdir test_dir() or die "cannot change into the folder of the test: $!\n";
+
+sub said { my ($r) = @_; return "$r->{code} $r->{err}" }
+sub kvd { return run_command(kvd_bin('kvd'), @_) }
+
+$node->kvctl(qw(user add app));
+$redis->call(qw(SET app:1 old));
+my $then = time + 1;
+poll_until(sub { time > $then }, 60, 'the next second');
+$redis->call(qw(MSET app:1 new app:2 new));
+is($node->kvctl(qw(backup backups))->{code}, 0, 'a backup');
+
+# The forms. Those that are good have their values, and the others their messages.
+my @MOMENTS = ("\@$then", strftime('%FT%TZ', gmtime $then),
+	map { strftime($_, localtime $then) } '%F %T', '%T', '%a %b %e %T %Z %Y', '%a %d %b %Y %r %Z',
+	'%a, %d %b %Y %T %z');
+my %FORMS = (
+	size => {
+		good => [ [ '2GB', 2 << 30 ], [ '2gb', 2 << 30 ], [ '512 MB', 512 << 20 ], [ '1.5GiB', 3 << 29 ], [ '2G', 2e9 ],
+			[ 2 << 30, 2 << 30 ] ],
+		doubtful => [ [ 100_000, qr/100000 means bytes/ ] ],
+		bad => [ '', '2 gigs', '1,5GB', '99999999999TB' ] },
+	duration => {
+		good => [ map { [ $_, 3_600_000 ] } '1h', '60 Minutes', '0.5h30min', '3600s' ],
+		doubtful => [ [ 3000, qr/3000 (?:means milliseconds|needs a unit)/ ] ],
+		bad => [ '', 'soon', '1y', '1M' ] },
+	moment => { good => [ map { [$_] } @MOMENTS ], bad => [ '', 'noon', '25:00', '5 ago' ] },
+	prefix => {
+		good => [ ['none:'] ],
+		doubtful => [ [ 'none:*', qr/warning: the star in "none:\*/ ],
+			[ '', qr/warning: .* is empty, so it matches/ ] ] });
+
+sub limit { return $_[0]{out} =~ s/\n//r }
+sub ttl { my ($key) = @_; return sub { 600_000 * int($redis->call(PTTL => $key) / 600_000 + 0.9) } }
+
+# "COMMAND ARGUMENT" => [ the words after the command, with % for the form; what gives the value, or the output ].
+# Commands that would take long lack something else, and say so after they have read their arguments.
+spew('records', "loaded\t1\n");
+$redis->call(qw(SET swapped 1));
+my %USES = (
+	'put --ttl' => [ 'put 1 --ttl %', ttl('put') ],
+	'incr --ttl' => [ 'counted --ttl %', ttl('counted') ],
+	'cas --ttl' => [ 'swapped 1 1 --ttl %', ttl('swapped') ],
+	'load --ttl' => [ 'records --ttl %', ttl('loaded') ],
+	(map { ("lock $_" => ["job $_ % true"]) } qw(--ttl --wait)),
+	'lease --ttl' => ['grant --ttl %'],
+	'lease TIME' => ['grant %'],
+	'user --valid' => ['set app --valid %'],
+	'token --valid' => ['add nobody --valid %'],
+	'top --interval' => ['--interval % --format json'],
+	'help --timeout' => ['--timeout %'],
+	(map { ("$_ --wait" => ['--wait %']) } qw(start stop restart)),
+	(map { ("archive $_" => ["- $_ %"]) } qw(--every --backup-every)),
+	'backup --expire' => ['backups --expire %'],
+	'backup --rate' => ['- --rate %'],
+	(map { ("limit $_" => [ "set limited: $_ %", \&limit ]) } qw(--cache --quota)),
+	'get --at' => [ 'app:1 --at %', 'old' ],
+	'count --at' => [ 'app: --at %', "1\n" ],
+	(map { ("$_ --at" => [ '--prefix app: --at %', "app:1\told\n" ]) } qw(scan dump)),
+	'restore --at' => [ '--dry-run --at %', "overwrite\t0\tapp:1\n" ],
+	'restore --time' => [ 'backups --prefix app: --as old: --replace --time %', "1\n" ],
+	(map { ("$_ --prefix" => ['--prefix %']) } qw(del delete scan count size dump)),
+	(map { ("$_ PREFIX" => ['%']) } qw(scan count size stats)),
+	'watch --prefix' => ['--prefix % --count x'],
+	'export --prefix' => ['- --prefix %'],
+	'restore --prefix' => ["--dry-run --at \@$then --prefix %"],
+	'restore --as' => ['missing --prefix app: --as %'],
+	'lock PREFIX' => ['--list %'],
+	'limit PREFIX' => ['set % --database 9 --quota 1GB'],
+	'user PREFIX' => ['grant app %=r'],
+	'user --grant' => ['grant app --grant %=r']);
+
+say_why('the help pages name no other arguments of these types');
+my %TYPES = (SIZE => 'size', TIME => 'duration', AGE => 'duration', MOMENT => 'moment',
+	map { ($_ => 'prefix') } qw(P P2 PREFIX));
+my $overview = $node->kvctl('help')->{out};
+my @commands = ($overview =~ /^commands:(.*)^options:/ms)[0] =~ /^  (\w+) /mg;
+my %type_of;
+for my $command (@commands) {
+	my $page = $command eq 'help' ? $overview : $node->kvctl('help', $command)->{out} =~ s/kvd -D .*//gr;
+	$TYPES{$2} and $type_of{"$command $1"} = $TYPES{$2} while $page =~ /(--[a-z-]+) ([A-Z]\w*)/g;
+	$TYPES{$_} and $type_of{"$command $_"} = $TYPES{$_}
+		for (($page =~ /^usage: (.*)/m)[0] =~ s/--[a-z-]+ [A-Z]\w*//gr) =~ /\w+/g;
+}
+is_deeply([ sort keys %type_of ], [ sort keys %USES ], 'each has a row');
+
+sub cross
+{
+	my ($name, $type, $run, $value) = @_;
+	my $forms = $FORMS{$type};
+	my ($first, @wrong);
+	for (@{ $forms->{good} }) {
+		my $r = $run->($_->[0]);
+		$first //= ref $value ? '0 ' : said($r);
+		push @wrong, "$_->[0]: " . said($r) if said($r) ne $first || $r->{err} =~ /warning/;
+		push @wrong, "$_->[0]: another value" if ref $value ? $value->($r) != $_->[1] : $value && $r->{out} ne $value;
+	}
+	for (@{ $forms->{doubtful} // [] }) {
+		next if $_->[0] eq '' && $name =~ /\Auser /; # =r is how all keys are granted
+		my $r = $run->($_->[0]);
+		push @wrong, "'$_->[0]': " . said($r) if $r->{err} !~ $_->[1];
+	}
+	for (@{ $forms->{bad} // [] }) {
+		my $r = $run->($_);
+		push @wrong, "'$_': " . said($r) if $r->{code} == 0 || said($r) eq $first;
+	}
+	return is_deeply(\@wrong, [], "$name takes a $type");
+}
+
+sub use_with
+{
+	my ($name, $form) = @_;
+	return $node->kvctl($name =~ /\A(\w+)/, map {s/%/$form/r} split ' ', $USES{$name}[0]);
+}
+
+say_why('kvctl'); # prefixes come after the moments, because del deletes all keys
+for my $name (sort { $type_of{$a} cmp $type_of{$b} or $a cmp $b } grep { $USES{$_} } keys %type_of) {
+	cross($name, $type_of{$name}, sub { use_with($name, @_) }, $USES{$name}[1]);
+	next if $type_of{$name} ne 'moment';
+	my $year = strftime('%Y', localtime $then - 1000 * 86400);
+	like(use_with($name, '1000d ago')->{err}, qr/history reaches back only|\b$year-/, '... also one with "ago"');
+	next if $name !~ /--at/;
+	like(use_with($name, 5)->{err}, qr/warning: --at 5 means a version/, '... warns of a small number');
+	like(use_with($name, $then)->{err}, qr/write \@$then/, '... and of seconds since 1970');
+}
+
+say_why('kvd, kvd.conf and CONFIG SET');
+cross('kvd --time', 'moment', sub { kvd(qw(-D restored --restore missing --time), @_) });
+my @config = ('-D', $unstarted->dir, '--config');
+sub with_file { spew($unstarted->dir . '/kvd.conf', $_[0]); return kvd(@config) }
+my %WAYS = (
+	'kvd.conf' => sub { my $r = with_file("$_[0] = '$_[1]'\n"); spew($unstarted->dir . '/kvd.conf', ''); $r },
+	'kvd -c' => sub { kvd(@config, '-c', "$_[0]=$_[1]") },
+	'the environment' => sub { local $ENV{"KVD_\U$_[0]"} = $_[1] eq '' ? '?' : $_[1]; kvd(@config) },
+	'kvctl config set' => sub { $node->kvctl(qw(config set), @_) });
+my %UNITS = (kB => 1 << 10, MB => 1 << 20, GB => 1 << 30, h => 3_600_000);
+for my $way (sort keys %WAYS) {
+	for ([qw(wal_keep size)], [qw(hash_check_interval duration)]) {
+		my ($setting, $type) = @$_;
+		cross($way, $type, sub { $WAYS{$way}->($setting, @_) },
+			sub { $_[0]{out} =~ /^$setting\W+(\d+)(\w+)/m && $1 * $UNITS{$2} });
+	}
+	like($WAYS{$way}->(qw(maxmemory 2gb))->{err}, qr/kvctl limit set/, '... and has advice for maxmemory')
+		if $way ne 'the environment';
+}
+like(with_file("maxmemory-policy allkeys-lru\n")->{err}, qr/kvctl limit set/, '... also for a line of redis.conf');
+like(with_file("history_retention = 30\nidle_timeout = 300\naudit_keys = 'a: b:*'\n")->{err},
+	qr/conf:1: history_retention 30 means milli.*conf:2: idle_timeout 300 .*conf:3: the star in "b:\*"/,
+	'each doubtful line of kvd.conf is named');
+$node->kvctl(qw(config set wal_keep 1.5gib));
+like(slurp($node->dir . '/kvd.auto.conf'), qr/^wal_keep = '1536MB'/m, 'a size is stored as older releases read it');
+
+sub parameter { $redis->call(qw(CONFIG SET), @_) eq 'OK' or return 'refused'; $redis->call(qw(CONFIG GET), $_[0])->[1] }
+for ([qw(stream-node-max-bytes size 1)], [qw(latency-monitor-threshold duration 1)], [qw(timeout duration 1000)],
+	[qw(tcp-keepalive duration 1000)])
+{
+	my ($name, $type, $unit) = @$_;
+	my ($good, $bad) = @{ $FORMS{$type} }{qw(good bad)};
+	is_deeply([ map { parameter($name, $_) } 300, (map { $_->[0] } @$good), @$bad ],
+		[ 300, (map { $_->[1] / $unit } @$good), ('refused') x @$bad ], "CONFIG SET $name takes a $type");
+}
+is(parameter('proto-max-bulk-len', '1.5 MiB'), 3 << 19, '... and so does proto-max-bulk-len');
+$node->kvctl(qw(limit set cache: --cache 1gb));
+is($redis->call(qw(CONFIG SET maxmemory-policy noeviction)), 'OK', 'noeviction is true beside a cache');
+$node->kvctl(qw(limit set --database 0 --cache 1gb));
+like($redis->call(qw(CONFIG SET maxmemory-policy noeviction)), qr/limit remove/, '... but not in one');
+
+chdir '/';
+$node->stop;
+done_testing;
