@@ -13,6 +13,7 @@ use Kvd::Etcd;
 use Kvd::Http;
 use Kvd::Pool;
 use Kvd::Redis;
+use Kvd::StopPoint;
 use Kvd::Test;
 
 $ENV{HOME} = test_dir(); # no ~/.kvpass
@@ -65,12 +66,23 @@ $r->ask(['MULTI'], [qw(GET a)], [qw(SELECT 3)], [qw(GET a)], ['EXEC'], ['MULTI']
 	[qw(GET a)], [qw(SELECT 0)]);
 is(databases_of($m, $r), '0 0 3 3 3 3 4 3 3 0', 'a command in MULTI shows the database in which it will run');
 $r->ask([ 'MSET', 'large', 'v' x 10_000, 'more', 'v' ]);
-like((words_of($m, $r))[0], qr/\A"MSET" "large" "v+\.\.\. \(\d+ more bytes\)" "\.\.\. \(2 more arguments\)"\z/,
-	'a long request is cut');
+like((words_of($m, $r))[0], qr/\A"MSET" "large" "v+\.\.\. \(\d+ more bytes\)" "more" "v"\z/,
+	'a long word is cut, and hides no later one');
+$r->call('MGET', 1 .. 1000);
+like((words_of($m, $r))[0], qr/\A"MGET" "1" .* "\.\.\. \(\d+ more arguments\)"\z/, 'a long request is cut');
 SKIP: {
-	skip 'kvd is built without Lua', 1 if !has_lua();
+	skip 'kvd is built without Lua', 3 if !has_lua();
 	$r->call('EVAL', "return redis.call('get', KEYS[1])", 1, 'a');
 	is((lines_of($m, $r))[1], '[0 lua] "get" "a"', 'what a script calls');
+	my $point = Kvd::StopPoint->new(insert => $node->backend_of($r));
+	post($r, [ 'EVAL', "return redis.call('set', 'copy', redis.call('get', 'k'), 'get')", 0 ]);
+	$point->wait_held;
+	$kv->put('k', 'newer');
+	$point->release;
+	$r->answer;
+	is($r->call(qw(GET copy)), 'newer', 'a script is repeated after a conflict');
+	is_deeply([ grep {s/\A\[0 lua\] //} lines_of($m, $r) ], [ '"get" "k"', '"set" "copy" "newer" "get"' ],
+		'... and shows only its last attempt');
 }
 my $blocked = Kvd::Redis->new($node->port);
 post($blocked, [qw(BLPOP never 0)]);

@@ -13,6 +13,10 @@
 
 #define RING_BYTES ((size_t) 1 << 20)
 #define RECORD_ALIGN 32
+/* No word is cut below this length to make room for later ones. */
+#define WORD_LEAST 128
+/* An attempt that shows more than this does not wait for its end. */
+#define ATTEMPT_BYTES (RING_BYTES / 4)
 #define LEASE_NS (3 * SECOND_NS)
 /* A record that is not whole after this time is given up: its writer was killed or stopped. */
 #define STUCK_NS SECOND_NS
@@ -21,7 +25,8 @@
 typedef struct Head {
 	uint64_t checksum; /* of all after it */
 	uint64_t time_us;
-	uint32_t len; /* with this head */
+	uint16_t len;      /* with this head */
+	uint16_t word_max; /* the words of the request are cut to this length */
 	uint32_t words, key_len;
 	uint8_t protocol, is_redis, database, unused;
 } Head;
@@ -37,9 +42,9 @@ typedef struct Ring {
 
 static Ring *ring;
 
-/* Of a pool backend: each is the end of its request in the pipeline, and a record. */
+/* Of a pool backend or a transaction: each is the end of its request in the pipeline, and a record. */
 static Buf held;
-static int pipelines;
+static int pipelines, attempts;
 
 size_t
 monitor_shmem_size(void)
@@ -105,22 +110,55 @@ publish(uint8_t *record, size_t len)
 static bool
 put_word(uint8_t *record, Head *h, Slice word)
 {
-	size_t room = MONITOR_RECORD_MAX - h->len;
+	size_t room = (size_t) MONITOR_RECORD_MAX - h->len;
 
 	if (room <= 4)
 		return false;
-	room = (size_t) min_u64(room - 4, word.len);
+	room = (size_t) min_u64(min_u64(room - 4, h->word_max), word.len);
 	put_u32(record + h->len, (uint32_t) word.len);
 	if (room > 0)
 		memcpy(record + h->len + 4, word.data, room);
-	h->len += 4 + (uint32_t) room;
+	h->len = (uint16_t) (h->len + 4 + room);
 	return true;
+}
+
+/* Long words are cut so that they do not hide the later ones, as a script would hide its keys. */
+static uint16_t
+word_max_of(const Slice *words, size_t n, size_t room)
+{
+	for (size_t most = MONITOR_RECORD_MAX; most > WORD_LEAST; most -= most / 4) {
+		size_t needed = 0;
+
+		for (size_t i = 0; i < n && needed < room; i++)
+			needed += 4 + (size_t) min_u64(words[i].len, most);
+		if (needed < room)
+			return (uint16_t) most;
+	}
+	return WORD_LEAST;
+}
+
+/* The held records from `mark` on, but not those of requests that end after `done`. */
+static void
+publish_held(size_t mark, size_t done)
+{
+	size_t end;
+	Head h;
+
+	for (size_t at = mark; at < held.len; at += sizeof end + h.len) {
+		memcpy(&end, held.data + at, sizeof end);
+		memcpy(&h, held.data + at + sizeof end, sizeof h);
+		if (end <= done)
+			publish(held.data + at + sizeof end, h.len);
+	}
+	held.len = mark;
 }
 
 static bool
 hold(const uint8_t *record, size_t len, size_t end)
 {
-	return pipelines > 0 && buf_reserve(&held, sizeof end + len) == ST_OK &&
+	if (pipelines == 0 && attempts == 1 && held.len > ATTEMPT_BYTES)
+		publish_held(0, SIZE_MAX);
+	return pipelines + attempts > 0 && buf_reserve(&held, sizeof end + len) == ST_OK &&
 		   buf_append(&held, &end, sizeof end) == ST_OK && buf_append(&held, record, len) == ST_OK;
 }
 
@@ -131,6 +169,7 @@ monitor_show(const RequestNote *note, const Slice *words, size_t n, bool from_sc
 	char address[SLOW_TEXT] = "lua";
 	Head h = { .time_us = clock_wall_us(),
 			   .len = sizeof h,
+			   .word_max = MONITOR_RECORD_MAX,
 			   .words = (uint32_t) n,
 			   .key_len = note->key_len,
 			   .protocol = (uint8_t) note->protocol,
@@ -142,6 +181,7 @@ monitor_show(const RequestNote *note, const Slice *words, size_t n, bool from_sc
 	(void) put_word(record, &h, slice_str(address));
 	(void) put_word(record, &h, slice_str(note->command));
 	(void) put_word(record, &h, note_shown_key(note));
+	h.word_max = word_max_of(words, n, (size_t) MONITOR_RECORD_MAX - h.len);
 	for (size_t i = 0; i < n && put_word(record, &h, words[i]); i++)
 		continue;
 	memcpy(record, &h, sizeof h);
@@ -159,18 +199,27 @@ monitor_hold(void)
 void
 monitor_release(size_t mark, size_t done)
 {
-	size_t end;
-	Head h;
-
-	for (size_t at = mark; at < held.len; at += sizeof end + h.len) {
-		memcpy(&end, held.data + at, sizeof end);
-		memcpy(&h, held.data + at + sizeof end, sizeof h);
-		if (end <= done)
-			publish(held.data + at + sizeof end, h.len);
-	}
-	held.len = mark;
+	publish_held(mark, done);
 	if (--pipelines == 0 && held.cap > 0 && !slow_wants_each())
 		buf_free(&held);
+}
+
+size_t
+monitor_begin_attempt(void)
+{
+	attempts++;
+	return held.len;
+}
+
+void
+monitor_end_attempt(size_t mark, bool is_repeated)
+{
+	if (is_repeated)
+		held.len = mark;
+	if (--attempts > 0 || pipelines > 0 || held.cap == 0)
+		return;
+	publish_held(0, SIZE_MAX);
+	buf_free(&held);
 }
 
 /* ---- readers */
@@ -204,7 +253,7 @@ monitor_next_word(MonitorRecord *r, Slice *shown, size_t *len)
 	if (r->bytes.len < 4)
 		return false;
 	*len = get_u32(r->bytes.data);
-	*shown = slice_of(r->bytes.data + 4, (size_t) min_u64(*len, r->bytes.len - 4));
+	*shown = slice_of(r->bytes.data + 4, (size_t) min_u64(min_u64(*len, r->word_max), r->bytes.len - 4));
 	r->bytes = slice_of(shown->data + shown->len, r->bytes.len - 4 - shown->len);
 	return true;
 }
@@ -239,10 +288,12 @@ read_record(uint64_t at, MonitorRecord *r)
 							 .database = h.database,
 							 .key_len = h.key_len };
 	r->bytes = slice_of(r->room + sizeof h, h.len - sizeof h);
+	r->word_max = MONITOR_RECORD_MAX;
 	memset(r->address, 0, sizeof r->address);
 	take_field(r, r->address, sizeof r->address - 1);
 	take_field(r, r->note.command, sizeof r->note.command - 1);
 	take_field(r, r->note.key, sizeof r->note.key);
+	r->word_max = h.word_max;
 	return h.len;
 }
 

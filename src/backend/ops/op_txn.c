@@ -8,6 +8,7 @@
 #include "ipc/stopwatch.h"
 #include "ops_internal.h"
 #include "backend/collection.h"
+#include "backend/monitor.h"
 #include "backend/work.h"
 #include "common/kv_assert.h"
 #include "port/clock.h"
@@ -722,6 +723,8 @@ run_all(Client *c, Run *r)
 	r->deadline_ns = now + (uint64_t) r->timeout_ms * 1000000;
 	r->ranges.deadline_ns = r->deadline_ns;
 	for (int runs = 0; again && st == ST_OK && runs < TXN_RUNS_MAX; runs += !ranges_have_turn(&r->ranges)) {
+		size_t shown = monitor_begin_attempt();
+
 		c->out.len = mark;
 		if (runs == 0 || !r->met_expiry)
 			count_transaction(runs > 0);
@@ -737,6 +740,7 @@ run_all(Client *c, Run *r)
 		if (!again && r->inserted == 0 && r->needs.end != 0 &&
 			!(c->budgeted && (st == ST_OK || client_is_put_back(c))))
 			st = confirm_reads(r, st, &again);
+		monitor_end_attempt(shown, again);
 		if (again && st == ST_OK && (st = ranges_may_repeat(&r->ranges)) == ST_OK)
 			st = work_check(c);
 	}

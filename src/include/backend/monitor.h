@@ -37,6 +37,9 @@ void monitor_show(const RequestNote *note, const Slice *words, size_t n, bool fr
 size_t monitor_hold(void);
 /* The pipeline has ended. Its requests up to this place in its input are done. */
 void monitor_release(size_t mark, size_t done);
+/* Of the attempts of a transaction, only the last one shows what its scripts call. Returns a mark. */
+size_t monitor_begin_attempt(void);
+void monitor_end_attempt(size_t mark, bool is_repeated);
 
 /* ---- readers */
 
@@ -51,6 +54,7 @@ typedef struct MonitorRecord {
 	RequestNote note;
 	char address[SLOW_TEXT]; /* "lua": a script has called it */
 	uint32_t words;          /* that the request had */
+	uint32_t word_max;       /* longer ones are cut */
 	Slice bytes;             /* monitor_next_word() */
 	uint8_t room[MONITOR_RECORD_MAX];
 } MonitorRecord;
