@@ -64,7 +64,7 @@ SKIP: {
 		$c->ask([qw(HELLO 3)], [qw(CLIENT TRACKING ON)], [ 'EVAL', 'return redis.call("GET", KEYS[1])', 1, 'read' ],
 			[qw(GET last)]);
 		run("SET $_ 1") for qw(read last);
-		is(value_of($c->answer)->[1][0], $version eq '7.4' ? 'read' : 'last', 'only 7.4 tracks what EVAL reads');
+		is(value_of($c->answer)->[1][0], 'read', 'what EVAL reads is tracked');
 	}
 	return;
 }

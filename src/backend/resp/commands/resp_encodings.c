@@ -28,6 +28,7 @@ enum {
 	STREAM_BYTES,
 	HLL_BYTES,
 	SANITIZE,
+	TRACKED_KEYS, /* it bounds a table of all clients, which kvd does not have */
 	VALUES
 };
 
@@ -50,6 +51,7 @@ static const struct {
 	[STREAM_BYTES] = { FORM_BYTES, 4096, 0, INT64_MAX },
 	[HLL_BYTES] = { FORM_BYTES, 3000, 0, INT64_MAX },
 	[SANITIZE] = { FORM_WORD, 0, 0, 2 },
+	[TRACKED_KEYS] = { FORM_NUMBER, 1000000, 0, INT64_MAX },
 };
 
 /* Of SANITIZE. RESTORE checks every payload, whatever it says. */
@@ -73,6 +75,7 @@ static const struct {
 	{ "set-max-listpack-value", SET_PACKED_VALUE },
 	{ "stream-node-max-bytes", STREAM_BYTES },
 	{ "stream-node-max-entries", STREAM_ENTRIES },
+	{ "tracking-table-max-keys", TRACKED_KEYS },
 	{ "zset-max-listpack-entries", ZSET_ENTRIES },
 	{ "zset-max-listpack-value", ZSET_VALUE },
 	{ "zset-max-ziplist-entries", ZSET_ENTRIES },

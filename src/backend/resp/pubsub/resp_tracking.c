@@ -15,7 +15,6 @@
 #include "resp_multi.h"
 #include "resp_roster.h"
 #include "resp_subscribe.h"
-#include "resp_version.h"
 #include "storage/wait.h"
 
 /* A client that reads more has everything invalidated, and begins anew. */
@@ -172,12 +171,11 @@ track_key(RespClient *k, int database, Slice key)
 		t->all_changed = true;
 }
 
-/* From Redis 7.2 on, what any script reads is tracked. Its named keys stand for that, because the leader runs it. */
+/* What any script reads is tracked. Its named keys stand for that, because the leader runs it. */
 static bool
 is_tracked(const RespCommand *c)
 {
-	return (c->flags & RESP_READ) != 0 ||
-		   (!resp_as_7_0() && c->keys.find != NULL && strcmp(c->group, "scripting") == 0);
+	return (c->flags & RESP_READ) != 0 || (c->keys.find != NULL && strcmp(c->group, "scripting") == 0);
 }
 
 /* QueuedVisit */
@@ -264,13 +262,15 @@ resp_tracking_prepare(RespClient *k)
 	t->wrote_at_leader = false;
 }
 
-static bool
-has_tracked_prefix(const struct RespTracking *t, Slice key)
+/* The place of the tracked prefix with which the key begins; their number if there is none. */
+static size_t
+prefix_of(const struct RespTracking *t, Slice key)
 {
-	for (size_t i = 0; i < t->prefixes.n; i++)
-		if (slice_has_prefix(key, slice_at(&t->prefixes, i)))
-			return true;
-	return false;
+	size_t i = 0;
+
+	while (i < t->prefixes.n && !slice_has_prefix(key, slice_at(&t->prefixes, i)))
+		i++;
+	return i;
 }
 
 void
@@ -284,7 +284,7 @@ resp_tracking_event(RespClient *k, const Event *e)
 	if (t->o.noloop && e->kind != EVENT_EXPIRE && own_writes_have(&t->own, e->entry.version))
 		return;
 	entry = make_entry(t, e->space, e->key);
-	if (!t->all_changed && (has_tracked_prefix(t, e->key) || key_table_find(&t->keys, entry) != NULL))
+	if (!t->all_changed && (prefix_of(t, e->key) < t->prefixes.n || key_table_find(&t->keys, entry) != NULL))
 		note_change(t, entry);
 }
 
@@ -362,7 +362,22 @@ invalidate_all(RespClient *k)
 	return invalidate(k, NULL, 0);
 }
 
-/* BCAST has one message for all keys, and the default mode one for each. */
+/* Sorting brings the keys of each prefix together. */
+static Status
+invalidate_by_prefix(RespClient *k, Slice *name, size_t n)
+{
+	qsort(name, n, sizeof *name, slice_order);
+	for (size_t from = 0, to = 0; from < n; from = to) {
+		size_t prefix = prefix_of(k->tracking, name[from]);
+
+		while (to < n && prefix_of(k->tracking, name[to]) == prefix)
+			to++;
+		KV_TRY(invalidate(k, name + from, to - from));
+	}
+	return ST_OK;
+}
+
+/* BCAST has one message for each prefix, and the default mode one for each key. */
 static Status
 invalidate_changed(RespClient *k, Buf *names)
 {
@@ -380,7 +395,7 @@ invalidate_changed(RespClient *k, Buf *names)
 			KV_TRY(t->o.bcast ? buf_append(names, &name, sizeof name) : invalidate(k, &name, 1));
 	}
 	return names->len > 0
-			   ? invalidate(k, (const Slice *) (const void *) names->data, names->len / sizeof(Slice))
+			   ? invalidate_by_prefix(k, (Slice *) (void *) names->data, names->len / sizeof(Slice))
 			   : ST_OK;
 }
 
