@@ -20,11 +20,13 @@ resp_select_begin(RespClient *k, const RespRequest *r)
 	k->lacks_database |= r->n != 2 || !integer_parse(r->arg[1], &n) || n != k->database;
 }
 
-/* Does the command have to be refused? Channels belong to no database. */
+/* Does the command have to be refused? Channels, stored scripts and libraries belong to no database. */
 static inline bool
 resp_select_forbids(const RespClient *k, const RespCommand *c)
 {
-	return k->lacks_database && (resp_touches_keys(c) || c->keys.first != 0) && (c->flags & RESP_PUBSUB) == 0;
+	if (!k->lacks_database || (c->flags & RESP_PUBSUB) != 0)
+		return false;
+	return c->keys.first != 0 || c->keys.find != NULL || (resp_touches_keys(c) && c->access == ACCESS_KEYS);
 }
 
 KV_CHECK static inline Status
