@@ -21,6 +21,12 @@ check_version(uint64_t version)
 					   (unsigned) version, VERSION_NEWEST, VERSION_VALKEY);
 }
 
+int
+rdb_payload_version(Slice body)
+{
+	return get_u16(body.data + body.len);
+}
+
 Status
 rdb_open_payload(Slice payload, Slice *body)
 {
@@ -118,6 +124,7 @@ read_property(RdbReader *r)
 	KV_TRY(rdb_read_string(r, &r->first));
 	KV_TRY(rdb_read_string(r, &r->second));
 	name = slice_buf(&r->first);
+	r->keydb_deadlines += slice_eq(name, slice_str("keydb-subexpire-when"));
 	r->has_slots |= slice_eq(name, slice_str("slot-info"));
 	if (!integer_parse_u64(slice_buf(&r->second), &n))
 		return ST_OK;
@@ -128,6 +135,22 @@ read_property(RdbReader *r)
 	r->is_base |= n != 0 && slice_eq(name, slice_str("aof-base"));
 	r->begins_commands |= r->is_base || (n != 0 && slice_eq(name, slice_str("aof-preamble")));
 	return ST_OK;
+}
+
+static Status
+fail_unknown(uint8_t first)
+{
+	return status_fail(ST_BAD_VERSION, "it has a record of kind %u, which kvd does not know", first);
+}
+
+/* Another server's opcode looks like the type of a key. That no name follows it is no damage. */
+static Status
+read_name(RdbReader *r, uint8_t first)
+{
+	Status st = rdb_read_string(r, &r->key);
+	bool known = first < RDB_ENCODINGS || first == RDB_FUNCTION;
+
+	return !known && (st == ST_CORRUPT || st == ST_VALUE_TOO_LARGE) ? fail_unknown(first) : st;
 }
 
 /* An opcode that is no record of its own. */
@@ -141,6 +164,7 @@ read_opcode(RdbReader *r, uint8_t opcode, RdbRecord *record)
 	case OPCODE_SIZES:
 		return rdb_skip_lengths(r, 2);
 	case OPCODE_IDLE:
+	case OPCODE_ENTERPRISE_IDLE:
 		return rdb_skip_lengths(r, 1);
 	case OPCODE_FREQUENCY:
 		return rdb_read_byte(r, &opcode);
@@ -155,7 +179,7 @@ read_opcode(RdbReader *r, uint8_t opcode, RdbRecord *record)
 	case OPCODE_DATABASE:
 		return read_database(r);
 	default:
-		return status_fail(ST_BAD_VERSION, "it has a record of kind %u, which kvd does not know", opcode);
+		return fail_unknown(opcode);
 	}
 }
 
@@ -171,11 +195,11 @@ rdb_read_record(RdbReader *r, RdbRecord *record)
 		KV_TRY(rdb_read_byte(r, &first));
 		if (first == OPCODE_END)
 			return read_checksum(r);
-		if (first < OPCODE_FIRST || first == RDB_FUNCTION)
+		if ((first < OPCODE_FIRST && first != OPCODE_ENTERPRISE_IDLE) || first == RDB_FUNCTION)
 			break;
 		KV_TRY(read_opcode(r, first, record));
 	}
-	KV_TRY(rdb_read_string(r, &r->key));
+	KV_TRY(read_name(r, first));
 	record->kind = first == RDB_FUNCTION ? RDB_LIBRARY : RDB_KEY;
 	record->name = slice_buf(&r->key);
 	record->database = r->database;

@@ -8,6 +8,8 @@
 #include "common/integer.h"
 #include "rdb/rdb.h"
 
+#define RDB_VERSION_7_4 12
+
 /* The first byte of a value. */
 enum {
 	RDB_STRING = 0,
@@ -30,8 +32,9 @@ enum {
 	RDB_LIST_LISTPACKS = 18,
 	RDB_STREAM_2 = 19, /* with counters */
 	RDB_SET_LISTPACK = 20,
-	RDB_STREAM_3 = 21, /* with the time at which each consumer was active */
-	RDB_HASH_DEADLINES_VALKEY = 22,
+	RDB_STREAM_3 = 21,              /* with the time at which each consumer was active */
+	RDB_HASH_DEADLINES_VALKEY = 22, /* in RDB_VERSION_7_4 it is that of the release candidates of Redis 7.4 */
+	RDB_HASH_LISTPACK_DEADLINES_RC = 23,
 	RDB_HASH_DEADLINES = 24,
 	RDB_HASH_LISTPACK_DEADLINES = 25, /* a hash keeps this form after its last deadline is removed */
 	RDB_STREAM_4 = 26,                /* with the ids of idempotent producers */
@@ -42,7 +45,8 @@ enum {
 
 /* The first byte of a record of a file. */
 enum {
-	OPCODE_FIRST = 240, /* lower bytes begin a key */
+	OPCODE_ENTERPRISE_IDLE = 107,
+	OPCODE_FIRST = 240, /* other lower bytes begin a key */
 	OPCODE_SLOT_INFO = 244,
 	OPCODE_MODULE_DATA = 247,
 	OPCODE_IDLE = 248,

@@ -120,7 +120,7 @@ read_packed(const Value *v)
 			item.value = second.text;
 		if (item.kind == ITEM_SCORED)
 			KV_TRY(parse_score(second.text, &item.score));
-		if (v->byte == RDB_HASH_LISTPACK_DEADLINES)
+		if (v->byte == RDB_HASH_LISTPACK_DEADLINES || v->byte == RDB_HASH_LISTPACK_DEADLINES_RC)
 			KV_TRY(packed_next_integer(&p, &deadline));
 		give_deadline(&item, (uint64_t) deadline);
 		KV_TRY(v->visit(v->arg, &item));
@@ -171,16 +171,16 @@ read_packed_with_deadlines(const Value *v)
 
 /*
  * Redis writes the earliest deadline, and before each field its own distance from that, plus 1. Valkey writes a
- * deadline after each value.
+ * deadline after each value, and the release candidates of Redis 7.4 one before each field.
  */
 static Status
 read_hash_with_deadlines(const Value *v)
 {
 	RdbReader *r = v->reader;
-	bool valkey = v->byte == RDB_HASH_DEADLINES_VALKEY;
+	bool relative = v->byte == RDB_HASH_DEADLINES, valkey = !relative && r->version != RDB_VERSION_7_4;
 	uint64_t n, earliest = 0, deadline = 0;
 
-	if (!valkey)
+	if (relative)
 		KV_TRY(rdb_read_u64(r, &earliest));
 	KV_TRY(rdb_read_length(r, &n));
 	for (; n > 0; n--) {
@@ -194,7 +194,7 @@ read_hash_with_deadlines(const Value *v)
 			KV_TRY(rdb_read_u64(r, &deadline));
 		item.member = slice_buf(&r->first);
 		item.value = slice_buf(&r->second);
-		give_deadline(&item, valkey || deadline == 0 ? deadline : earliest + deadline - 1);
+		give_deadline(&item, !relative || deadline == 0 ? deadline : earliest + deadline - 1);
 		KV_TRY(v->visit(v->arg, &item));
 	}
 	return ST_OK;
@@ -252,6 +252,7 @@ static const Encoding encodings[RDB_ENCODINGS] = {
 	[RDB_STREAM_4] = { .read = read_stream, .type = TYPE_STREAM },
 	[RDB_STREAM_5] = { .read = read_stream, .type = TYPE_STREAM },
 	[RDB_HASH_LISTPACK_DEADLINES] = { read_packed_with_deadlines, TYPE_HASH, PACKED_LISTPACK, NULL },
+	[RDB_HASH_LISTPACK_DEADLINES_RC] = { read_packed, TYPE_HASH, PACKED_LISTPACK, NULL },
 	[RDB_HASH_DEADLINES] = { .read = read_hash_with_deadlines, .type = TYPE_HASH },
 	[RDB_HASH_DEADLINES_VALKEY] = { .read = read_hash_with_deadlines, .type = TYPE_HASH },
 	[RDB_MODULE] = { .read = skip_module, .lacks = "its value belongs to a module, and kvd has no modules" },

@@ -65,6 +65,21 @@ is_deeply($old->call(@$_), $kvd->call(@$_), "and $_->[0] finds the stream in it"
 	for [qw(XRANGE stream:large - +)], [qw(XPENDING stream:large workers)];
 like(export("$dir/none/x.rdb"), qr{\A2 kvctl: .*none/x\.rdb.*No such file}, 'a folder that is not there is named');
 
+for ([qw(redis-6.2 REDIS0009)], [qw(redis-7.2.4 REDIS0010)], [qw(redis-8 REDIS0012)], [qw(valkey-8 REDIS0010)],
+	[qw(valkey-10 VALKEY080)])
+{
+	like(export(qw(- --prefix none --for), $_->[0]), qr/\A0 $_->[1]/, "--for $_->[0]");
+}
+like(export(qw(- --for), $_), qr/\A2 .*--for takes/, "--for $_ is refused") for qw(redis-4 redis redis-8x keydb-6);
+like(export("$dir/x.json", qw(--prefix none)), qr/warning: .* is an RDB file: .*kvctl dump/, 'a misleading name');
+like($node->kvctl('dump', "$dir/x.rdb", qw(--prefix none))->{err}, qr/is plain text: .*kvctl export/, '... of a dump');
+if (Kvd::Redis::has_lua()) {
+	must($kvd, [ qw(FUNCTION LOAD), "#!lua name=other\nserver.register_function('f', function() end)" ]);
+	like(export("$dir/x.rdb", qw(--database 15)), qr/warning: the library other uses "server"/, 'a library for Valkey');
+	is(export("$dir/x.rdb", qw(--database 15 --for valkey-8)), "0 1\n", '... suits Valkey');
+	must($kvd, [qw(FUNCTION DELETE other)]);
+}
+
 say_why('A running server.');
 must($redis, [qw(SET own 1)], [qw(SET list:large string)], [qw(SADD set:small stale)], [qw(SET string:2 x EX 1000)]);
 is(export($url), "0 $count\n", 'export counts the keys');
@@ -98,6 +113,11 @@ like(export($url, qw(--prefix hash:s)),
 	qr/\A4 kvctl: export: key "hash:small": .*OOM.*Redis may have some keys/s, 'a full Redis');
 must($redis, [qw(CONFIG SET maxmemory 0)]);
 my ($used) = $redis->call('INFO') =~ /^used_memory:(\d+)/m;
+must($redis, [ qw(CONFIG SET maxmemory), $used + 1_000_000 ], [qw(ACL SETUSER plain on >secret ~* +@all -select)]);
+must($kvd, [qw(RPUSH half:a whole)], [ qw(RPUSH half:b), ('v' x 20_000) x 150 ], [qw(EXPIRE half:b 3600)]);
+like(export($url =~ s{//}{//plain:secret@}r, qw(--prefix half:)), qr/\A4 kvctl: export: key "half:b": .*OOM/,
+	'one that fills up within a list, for a user without SELECT');
+is(keys_in(0), 'half:a', '... keeps only whole keys');
 must($redis, [ qw(CONFIG SET maxmemory-policy allkeys-random maxmemory), $used + 2_000_000 ]);
 must($kvd, map { [ 'SET', "many:$_", 'v' x 20_000 ] } 1 .. 200);
 like(export($url, qw(--prefix many:)), qr/\A4 kvctl: export: Redis is full, and has evicted \d+/, 'one that evicts');

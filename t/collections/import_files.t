@@ -10,6 +10,7 @@ use warnings;
 use Test::More;
 use FindBin;
 use lib "$FindBin::Bin/..";
+use IO::Socket::INET;
 use Kvd::Test;
 use Kvd::Rdb;
 use Kvd::Redis;
@@ -211,6 +212,35 @@ SKIP: {
 		is("$r->{code} $r->{err}", '0 ', "the folder of a real Redis; its base is a snapshot: $snapshot");
 		same_contents($node->port, $port, '... is imported whole', databases => [ 0, 3 ], times => 0);
 	}
+}
+
+say_why('The files of other servers.');
+my $packed = pack('Vv', 23, 3) . "\x81f\2\x81v\2\xf4" . pack('Q<', LATER) . "\x09\xff";
+my $candidate = "\2\x81" . pack('Q>', LATER) . "\1f\1v\0\1g\1w";
+is(import_bytes(rdb_file('REDIS0012', "\x6b\x7f\xff", string(qw(k v)), "\x16\1h$candidate",
+		"\x17\1p" . rdb_string($packed))), "0 3\n", 'Redis Enterprise, and the release candidates of 7.4');
+must($kvd, [ qw(RESTORE r 0), payload("\x16$candidate", 12) ]);
+answers({ 'GET k' => 'v', 'HPEXPIRETIME p FIELDS 1 f' => LATER,
+		map { ("HPEXPIRETIME $_ FIELDS 2 f g" => LATER . ' -1') } qw(h r) }, '... with the deadlines of fields');
+like(import_bytes(rdb_file('REDIS0012', "\x79\x7f\xff")), qr/\A2 .*kind 121, which kvd does not know/,
+	'an unknown record is not called damage');
+like(import_bytes(rdb_file('REDIS0009', "\4\1h\1\1f\1v", property(qw(keydb-subexpire-key f)),
+		property('keydb-subexpire-when', LATER))), qr/\A0 1\n.*warning: the TTLs of KeyDB/, 'KeyDB');
+
+say_why('A server that answers OK to any SELECT.');
+for my $info ("\$24\r\n# Keyspace\r\ndb0:keys=1\r\n", '-ERR unknown command') {
+	my $listener = IO::Socket::INET->new(LocalAddr => '127.0.0.1', Listen => 1, Timeout => 60) or die "listen: $!\n";
+	my $pid = Kvd::Test::start_command({ out => "$dir/mock.out", err => "$dir/mock.out" }, kvd_bin('kvctl'), '-p',
+		$node->port, 'import', 'redis://127.0.0.1:' . $listener->sockport);
+	my $peer = bless { socket => scalar $listener->accept, in => '', at => 0 }, 'Kvd::Redis';
+	my %answers = (INFO => $info, SELECT => '+OK', SCAN => "*2\r\n\$1\r\n0\r\n*0");
+	my $scans = 0;
+	while ($scans < 3 and my $request = eval { value_of($peer->answer) }) {
+		$scans += $request->[0] eq 'SCAN';
+		$peer->send_bytes(($answers{ $request->[0] } // '-ERR unknown command') . "\r\n");
+	}
+	undef $peer;
+	is(Kvd::Test::wait_for($pid, 60) . " $scans", '0 1', 'one scan, ' . ($info =~ /db0/ ? 'by INFO' : 'without it'));
 }
 $node->stop;
 done_testing;

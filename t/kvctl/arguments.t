@@ -189,6 +189,23 @@ is($redis->call(qw(CONFIG SET maxmemory-policy noeviction)), 'OK', 'noeviction i
 $node->kvctl(qw(limit set --database 0 --cache 1gb));
 like($redis->call(qw(CONFIG SET maxmemory-policy noeviction)), qr/limit remove/, '... but not in one');
 
+say_why('no message has the secret of an address, wherever that stands');
+my $closed = '127.0.0.1:' . keep_port();
+my @ADDRESSES = ((map {"$_:Hunter2\@$closed"} qw(kv://app redis://app redis:/app valkey:// app)),
+	"redis://Hunter2\@$closed/x", 'rclone::crypt,remote=store,password=Hunter2:kvd');
+my %ENDS = (watch => '--count x', archive => '--every 0', backup => '--list', restore => '--prefix none:');
+sub leaks
+{
+	my ($run, @words) = @_;
+	return grep {/Hunter2/} map { my $address = $_; $run->(map {s/%/$address/r} @words)->{err} } @ADDRESSES;
+}
+for my $words ((map { "$_ % " . ($ENDS{$_} // '') } @commands), '%', '--url=%', 'ping --url=%', '--timeout %',
+	'get k --at %', 'limit set k --cache %', 'export - --for %', '--timeout 50ms -u %?x ping')
+{
+	is_deeply([ leaks(sub { $node->kvctl(@_) }, split ' ', $words) ], [], "kvctl $words");
+}
+is_deeply([ leaks(\&kvd, qw(-D restored), split) ], [], "kvd $_") for '--restore %', '--restore=%', '--config -c %';
+
 chdir '/';
 $node->stop;
 done_testing;

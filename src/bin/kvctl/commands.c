@@ -231,7 +231,7 @@ const Command command_table[] = {
 	  "the keys of one database go into its database N. See doc/coming-from-redis.md.\n"
 	  "  --prefix P         export only the keys that begin with P, and no functions\n"
 	  "  --database N       export only this database\n"
-	  "  --for SERVER       write the file for redis-5, redis-7 (the default), redis-7.4 or valkey-9, or a later one\n"
+	  "  --for SERVER       write the file for this server, such as redis-6, redis-8 or valkey-9 (default: redis-7)\n"
 	  "  --target-ca FILE   trust this CA for rediss:// instead of the system's\n",
 	  run_export, 1, 1, { PREFIX("--prefix"), VALUE("--database"), VALUE("--for"), VALUE("--target-ca") } },
 	{ "backup", "FOLDER [--node NAME] [--rate SIZE] | FOLDER --list | --verify | --expire AGE",

@@ -5,6 +5,7 @@
  * told when it deletes everything, since a variable that is not set is enough for that.
  */
 #include <stdarg.h>
+#include <strings.h>
 #include <unistd.h>
 
 #include "kvctl.h"
@@ -31,6 +32,37 @@ confirm_doubt(Ctl *ctl, const char *fmt, ...)
 	if (ctl->mute || !confirm_can_ask(ctl) || input_yes("Go on?"))
 		return EXIT_DONE;
 	return ctl_fail(ctl, status_fail(ST_CONDITION_FAILED, "nothing was done"));
+}
+
+void
+warn_of_ending(Ctl *ctl, const char *path, bool writes_rdb)
+{
+	static const struct {
+		const char *endings;
+		const char *advice[2]; /* for text, and for an RDB; NULL: the name fits */
+	} kinds[] = {
+		{ ".gz.zst.xz.bz2.zip",
+		  { "to compress it, write kvctl dump | gzip > FILE",
+			"to compress it, write kvctl export - | gzip > FILE" } },
+		{ ".xlsx.xls.ods.parquet",
+		  { "for spreadsheets, let its name end in .csv", "for spreadsheets, use kvctl dump FILE.csv" } },
+		{ ".json.jsonl.ndjson.csv.tsv.txt", { NULL, "for text, use kvctl dump" } },
+		{ ".rdb.aof", { "for a file that Redis reads, use kvctl export", NULL } },
+	};
+	const char *ending = strrchr(path, '.');
+	char text[CTL_PATH_MAX];
+
+	for (size_t i = 0; ending != NULL && i < sizeof kinds / sizeof *kinds; i++)
+		for (const char *p = kinds[i].endings; p != NULL; p = strchr(p + 1, '.')) {
+			const char *advice = kinds[i].advice[writes_rdb];
+			size_t len = 1 + strcspn(p + 1, ".");
+
+			if (advice == NULL || strlen(ending) != len || strncasecmp(ending, p, len) != 0)
+				continue;
+			snprintf(text, sizeof text, "%s is %s: %s", path, writes_rdb ? "an RDB file" : "plain text",
+					 advice);
+			ctl_warn(ctl, text);
+		}
 }
 
 /* How many keys, but no further than one more than goes without asking. */

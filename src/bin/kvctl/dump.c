@@ -187,24 +187,6 @@ choose_form(Dump *d, Format format, const char *path, const Args *a)
 	return ST_OK;
 }
 
-/* A name that promises what dump does not write. */
-static void
-warn_of_name(Ctl *ctl, const char *path)
-{
-	static const char *const ends[] = { ".gz", ".zst", ".xz", ".bz2", ".zip", ".xlsx", ".xls", ".ods", ".parquet" };
-	char text[CTL_PATH_MAX];
-
-	for (size_t i = 0; i < sizeof ends / sizeof ends[0]; i++) {
-		size_t n = strlen(ends[i]), len = strlen(path);
-
-		if (len <= n || strcasecmp(path + len - n, ends[i]) != 0)
-			continue;
-		snprintf(text, sizeof text, "%s is plain text: %s", path,
-			i < 5 ? "to compress it, write kvctl dump | gzip > FILE" : "for spreadsheets, let its name end in .csv");
-		ctl_warn(ctl, text);
-	}
-}
-
 /* "dump json" and "dump app:" write all keys to a file of that name. A file that exists shows that it is meant. */
 static int
 confirm_name(Ctl *ctl, const char *path)
@@ -267,7 +249,7 @@ run_dump(Ctl *ctl, const Args *a)
 	if (client == NULL)
 		return code;
 	if (path != NULL)
-		warn_of_name(ctl, path);
+		warn_of_ending(ctl, path, false);
 	if (path != NULL && outfile_open(&out, path) != ST_OK)
 		return ctl_fail(ctl, ST_USAGE);
 	if (path != NULL)

@@ -3,8 +3,13 @@
  */
 #include "export.h"
 
+#include <ctype.h>
+#include <stdlib.h>
+#include <strings.h>
 #include <unistd.h>
 
+#include "commands_clients.h"
+#include "common/address_secret.h"
 #include "kv_raw.h"
 
 #define PAGE_BYTES (1u << 20)
@@ -103,13 +108,49 @@ export_database(Export *e, const kv_scan_options *o, int database)
 	return st;
 }
 
+static bool
+is_in_name(char c)
+{
+	return isalnum((unsigned char) c) || c == '_';
+}
+
+/* Does the Lua code have "server.NAME", "server[" or "= server"? This does not tell comments from code. */
+static bool
+uses_valkey_name(Slice code)
+{
+	const Slice name = slice_str("server");
+	const char *text = (const char *) code.data;
+
+	for (size_t i = 2; i + name.len + 2 <= code.len; i++) {
+		const char *after = text + i + name.len;
+
+		if (memcmp(text + i, name.data, name.len) != 0 || is_in_name(text[i - 1]) || text[i - 1] == '.' ||
+			is_in_name(*after))
+			continue;
+		if ((*after == '.' && is_in_name(after[1])) || *after == '[' ||
+			text[i - 1 - (text[i - 1] == ' ')] == '=')
+			return true;
+	}
+	return false;
+}
+
 static Status
 export_library(Export *e, const kv_answer *library)
 {
-	for (size_t i = 0; i + 1 < library->count; i += 2)
-		if (slice_eq(slice_kv(library->elements[i].text), slice_str("library_code")))
-			return e->target->library(e, slice_kv(library->elements[i + 1].text));
-	return status_fail(ST_PROTOCOL, "FUNCTION LIST gives a library without its code");
+	Slice name = member_text(library, "library_name"), code = member_text(library, "library_code");
+	char text[STATUS_DETAIL_MAX];
+
+	if (code.len == 0)
+		return status_fail(ST_PROTOCOL, "FUNCTION LIST gives a library without its code");
+	if (!e->for_valkey && uses_valkey_name(code)) {
+		(void) snprintf(
+			text, sizeof text,
+			"the library %.*s uses \"server\", which only Valkey and kvd know. Redis cannot run that, "
+			"and may not start with a file that has it: write \"redis\" there, and export again",
+			(int) min_u64(name.len, UINT8_MAX), (const char *) name.data);
+		ctl_warn(e->ctl, text);
+	}
+	return e->target->library(e, code);
 }
 
 /* A server without Lua refuses the command, and so does one whose user may run no scripts. */
@@ -160,19 +201,34 @@ is_host_and_port(const char *name)
 		   port >= 1024 && port <= UINT16_MAX;
 }
 
+/* "redis-8" or "valkey-8.1.3" gets the newest format that this server reads. */
 static bool
-parse_format(const char *name, RdbFormat *format)
+parse_server(const char *name, Export *e)
 {
-	static const char *const names[] = { [RDB_FOR_REDIS_7] = "redis-7",
-										 [RDB_FOR_REDIS_5] = "redis-5",
-										 [RDB_FOR_REDIS_7_4] = "redis-7.4",
-										 [RDB_FOR_VALKEY_9] = "valkey-9" };
+	static const struct {
+		const char *product;
+		unsigned long major, minor; /* from this version on */
+		RdbFormat format;
+		bool is_valkey;
+	} servers[] = {
+		{ "redis-", 7, 4, RDB_FOR_REDIS_7_4, false }, { "redis-", 7, 0, RDB_FOR_REDIS_7, false },
+		{ "redis-", 5, 0, RDB_FOR_REDIS_5, false },   { "valkey-", 9, 0, RDB_FOR_VALKEY_9, true },
+		{ "valkey-", 7, 0, RDB_FOR_REDIS_7, true },
+	};
+	size_t len = strcspn(name, "0123456789");
+	char *end;
+	unsigned long major = strtoul(name + len, &end, 10), minor = *end == '.' ? strtoul(end + 1, NULL, 10) : 0;
 
-	for (size_t i = 0; i < sizeof names / sizeof *names; i++)
-		if (strcmp(name, names[i]) == 0) {
-			*format = (RdbFormat) i;
-			return true;
-		}
+	if (end[strspn(end, "0123456789.")] != '\0')
+		return false;
+	for (size_t i = 0; i < sizeof servers / sizeof *servers; i++) {
+		if (len != strlen(servers[i].product) || strncasecmp(name, servers[i].product, len) != 0 ||
+			major < servers[i].major || (major == servers[i].major && minor < servers[i].minor))
+			continue;
+		e->writer.format = servers[i].format;
+		e->for_valkey = servers[i].is_valkey;
+		return true;
+	}
 	return false;
 }
 
@@ -184,7 +240,7 @@ parse_arguments(Export *e, const Args *a, int *only)
 
 	if (name[0] == '\0')
 		return ctl_usage(e->ctl, "the name of the file is empty");
-	if (!url && strstr(name, "://") != NULL)
+	if (!url && (strstr(name, "://") != NULL || address_has_secret(name)))
 		return ctl_usage(e->ctl, "write a server as redis://HOST, also if it is a Valkey");
 	if (is_host_and_port(name))
 		return ctl_usage(e->ctl, "write a server as redis://HOST:PORT, and a file of this name as ./NAME");
@@ -194,9 +250,11 @@ parse_arguments(Export *e, const Args *a, int *only)
 		return ctl_usage(e->ctl, "--target-ca is for TLS: write rediss://HOST");
 	e->address.ca = a->option[TARGET_CA] != NULL ? a->option[TARGET_CA]->data : NULL;
 	e->target = url ? &export_to_server : &export_to_file;
-	if (a->option[FOR] != NULL && !parse_format(a->option[FOR]->data, &e->writer.format))
-		return ctl_usage(
-			e->ctl, "--for takes redis-5, redis-7, redis-7.4 or valkey-9; later versions read these, too");
+	if (a->option[FOR] != NULL && !parse_server(a->option[FOR]->data, e))
+		return ctl_usage(e->ctl,
+						 "--for takes a server from redis-5 or valkey-7 on, such as redis-7.4 or valkey-9");
+	if (!url)
+		warn_of_ending(e->ctl, name, true);
 	*only = url && e->address.database >= 0 ? 0 : -1;
 	if (!database_option(e->ctl, a->option[DATABASE], only))
 		return EXIT_USAGE;

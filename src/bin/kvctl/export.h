@@ -41,6 +41,7 @@ struct Export {
 	RdbWriter writer;
 	uint64_t keys, bytes, leased;
 	Progress progress;
+	bool for_valkey;
 	/* A file: */
 	OutFile out;
 	/* A server: */
@@ -48,7 +49,11 @@ struct Export {
 	Source server;
 	Buf words;      /* of the command that is being filled */
 	size_t n_words; /* of these */
-	Buf unanswered; /* the key of each command that waits for its answer, after its length */
+	Buf unanswered; /* for each command that waits for its answer: 1 if it writes only a part of its key, and the key */
+	Buf unfinished;      /* the key whose last part is still to come; empty: none */
+	KeyTable incomplete; /* keys of which Redis has refused a part */
+	int selected;        /* the database */
+	bool out_of_step;    /* answers are missing, so the connection is of no use */
 	bool has_sent;
 	bool takes_deadlines; /* of fields: it has shown that */
 	uint64_t evicted;     /* by Redis, before the export */

@@ -33,24 +33,48 @@ take_answer(Export *e, Slice key)
 	return key.len > 0 ? name_key(key, st) : explain(v.text, st);
 }
 
+/* It takes them all, and fails with the first refusal: Redis has run the commands after that one, too. */
 static Status
 take_answers(Export *e)
 {
-	Reader keys = reader_of(e->unanswered.data, e->unanswered.len);
+	Reader commands = reader_of(e->unanswered.data, e->unanswered.len);
+	char refusal[STATUS_DETAIL_MAX] = "";
 
 	e->bytes += e->server.out.len;
-	while (reader_left(&keys) > 0)
-		KV_TRY(take_answer(e, item_take_string(&keys)));
+	e->out_of_step = true;
+	while (reader_left(&commands) > 0) {
+		bool is_part = read_u8(&commands) != 0;
+		Slice key = item_take_string(&commands);
+		Status st = take_answer(e, key);
+
+		if (st == ST_OK)
+			continue;
+		if (st != ST_BAD_REQUEST)
+			return refusal[0] != '\0' ? status_prefix(st, "%s", refusal) : st;
+		if (refusal[0] == '\0')
+			(void) snprintf(refusal, sizeof refusal, "%s", status_detail());
+		if (is_part && key_table_entry(&e->incomplete, key) == NULL)
+			return ST_OUT_OF_MEMORY;
+	}
+	e->out_of_step = false;
 	buf_clear(&e->unanswered);
-	return ST_OK;
+	return refusal[0] == '\0' ? ST_OK : status_fail(ST_BAD_REQUEST, "%s", refusal);
 }
 
 /* Call it after each command. The key is empty if the command has none. */
 static Status
-expect_answer(Export *e, Slice key)
+note_command(Export *e, Slice key)
 {
 	e->has_sent |= key.len > 0;
-	KV_TRY(item_put_string(&e->unanswered, key));
+	KV_TRY(buf_append(&e->unanswered, &(uint8_t){ e->unfinished.len > 0 }, 1));
+	return item_put_string(&e->unanswered, key);
+}
+
+/* The same, and it sends the commands once they are many. */
+static Status
+expect_answer(Export *e, Slice key)
+{
+	KV_TRY(note_command(e, key));
 	return e->server.out.len >= SEND_BYTES ? take_answers(e) : ST_OK;
 }
 
@@ -94,6 +118,7 @@ open_server(Export *e, const char *name)
 	Status st;
 
 	(void) name; /* e->address has it */
+	e->incomplete.entry_size = sizeof(Slice);
 	KV_TRY(source_connect(&e->server));
 	KV_TRY(source_say(&e->server, "INFO"));
 	st = source_expect(&e->server, &info, NULL);
@@ -104,6 +129,7 @@ open_server(Export *e, const char *name)
 	if (slice_has_prefix(field_of(info.text, "cluster_enabled:"), slice_str("1")))
 		return status_fail(ST_USAGE, "the target is a node of a Redis Cluster: export to a single Redis, and "
 									 "move its keys with redis-cli --cluster import");
+	e->for_valkey = field_of(info.text, "valkey_version:").len > 0;
 	e->evicted = evicted_keys(info.text);
 	version = field_of(info.text, "redis_version:");
 	e->writer.format = version.len > 1 && version.data[0] < '7' && version.data[1] == '.' ? RDB_FOR_REDIS_5
@@ -126,6 +152,9 @@ select_database(Export *e, int database)
 	if (e->address.database >= 0)
 		database = e->address.database;
 	KV_TRY(take_answers(e));
+	if (database == e->selected) /* a user of database 0 may lack SELECT */
+		return ST_OK;
+	e->selected = database;
 	KV_TRY(source_say(&e->server, "SELECT %d", database));
 	return take_answer(e, slice_of(NULL, 0)) == ST_OK
 			   ? ST_OK
@@ -169,10 +198,21 @@ begin_key(Export *e)
 	buf_clear(&e->writer.out);
 	if (e->key.type == TYPE_STREAM)
 		return rdb_write_begin(&e->writer, TYPE_STREAM, e->key.count);
+	KV_TRY(buf_set(&e->unfinished, e->key.name));
 	KV_TRY(add_command(e, e->key.name, word, 2));
 	return e->key.has_deadlines && !e->takes_deadlines ? try_deadlines(e) : ST_OK;
 }
 
+static Status
+expire_key(Export *e)
+{
+	char room[INTEGER_TEXT_MAX];
+	const Slice word[] = { slice_str("PEXPIRE"), e->key.name, ttl_text(e->key.expire_ms, room) };
+
+	return add_command(e, e->key.name, word, 3);
+}
+
+/* The TTL is sent together with each part, so that a key that a killed export leaves behind still expires. */
 static Status
 add_elements(Export *e)
 {
@@ -189,7 +229,10 @@ add_elements(Export *e)
 	KV_TRY(buf_append_slice(out, slice_buf(&e->words)));
 	buf_clear(&e->words);
 	e->n_words = 0;
-	return expect_answer(e, e->key.name);
+	if (e->key.expire_ms == 0)
+		return expect_answer(e, e->key.name);
+	KV_TRY(note_command(e, e->key.name));
+	return expire_key(e);
 }
 
 static Status
@@ -246,7 +289,9 @@ add_item(Export *e, const Item *item)
 static Status
 restore_stream(Export *e)
 {
-	Slice word[] = { slice_str("RESTORE"), e->key.name, slice_str("0"), { 0 }, slice_str("REPLACE") };
+	char room[INTEGER_TEXT_MAX];
+	Slice ttl = e->key.expire_ms != 0 ? ttl_text(e->key.expire_ms, room) : slice_str("0");
+	Slice word[] = { slice_str("RESTORE"), e->key.name, ttl, { 0 }, slice_str("REPLACE") };
 
 	KV_TRY(rdb_write_end(&e->writer));
 	word[3] = slice_buf(&e->writer.out);
@@ -256,14 +301,11 @@ restore_stream(Export *e)
 static Status
 end_key(Export *e)
 {
-	char room[INTEGER_TEXT_MAX];
-	Slice word[] = { slice_str("PEXPIRE"), e->key.name, { 0 } };
-
-	if (e->key.type == TYPE_NONE)
-		return ST_OK;
-	KV_TRY(e->key.type == TYPE_STREAM ? restore_stream(e) : add_elements(e));
-	word[2] = ttl_text(e->key.expire_ms, room);
-	return e->key.expire_ms != 0 ? add_command(e, e->key.name, word, 3) : ST_OK;
+	if (e->key.type == TYPE_STREAM)
+		return restore_stream(e);
+	KV_TRY(add_elements(e));
+	buf_clear(&e->unfinished);
+	return ST_OK;
 }
 
 /* A full Redis with a policy of eviction answers OK, and drops other keys. */
@@ -282,6 +324,36 @@ check_evictions(Export *e)
 					   (unsigned long long) (evicted - e->evicted));
 }
 
+static void
+remove_key(Export *e, Slice key)
+{
+	const Slice word[] = { slice_str("UNLINK"), key };
+
+	if (!e->out_of_step && add_command(e, key, word, 2) == ST_OK && take_answers(e) == ST_OK)
+		return;
+	(void) !name_key(
+		key, status_fail(ST_CLOSED, "Redis may have only a part of it: delete it there, or export again"));
+	ctl_warn(e->ctl, status_detail());
+}
+
+/* After a failure, no half of a collection may stay. It returns that failure with its text. */
+static Status
+remove_incomplete(Export *e, Status failure)
+{
+	char why[STATUS_DETAIL_MAX];
+	Slice unfinished = slice_buf(&e->unfinished);
+
+	(void) snprintf(why, sizeof why, "%s", status_detail());
+	buf_clear(&e->unfinished);
+	if (!e->out_of_step)
+		(void) !take_answers(e); /* the first failure is the one to report */
+	if (unfinished.len > 0 && key_table_find(&e->incomplete, unfinished) == NULL)
+		remove_key(e, unfinished);
+	for (size_t i = 0; i < e->incomplete.n; i++)
+		remove_key(e, *(const Slice *) key_table_at(&e->incomplete, i));
+	return status_fail(failure, "%s", why);
+}
+
 static Status
 close_server(Export *e, Status st)
 {
@@ -289,7 +361,11 @@ close_server(Export *e, Status st)
 		st = take_answers(e);
 	if (st == ST_OK)
 		st = check_evictions(e);
+	else if (e->has_sent)
+		st = remove_incomplete(e, st);
 	source_close(&e->server);
+	key_table_free(&e->incomplete);
+	buf_free(&e->unfinished);
 	buf_free(&e->words);
 	buf_free(&e->unanswered);
 	return st;

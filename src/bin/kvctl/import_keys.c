@@ -207,6 +207,7 @@ open_payload(RdbReader *r, Slice payload, uint8_t *encoding)
 {
 	*r = (RdbReader){ .string_max = IMPORT_STRING_MAX };
 	KV_TRY(rdb_open_payload(payload, &r->bytes));
+	r->version = rdb_payload_version(r->bytes);
 	return rdb_read_byte(r, encoding);
 }
 
@@ -299,6 +300,12 @@ import_records(Import *m, RdbReader *r)
 			return r->version == 0 ? st : status_prefix(st, "at byte %" PRIu64, r->offset);
 		if (r->begins_commands && !m->follows && !m->checked)
 			m->defers = m->spares = true;
+		if (record.kind == RDB_END && r->keydb_deadlines > 0)
+			import_warn(m,
+						"the TTLs of KeyDB's EXPIREMEMBER are left out (%" PRIu64
+						"), so those fields and members never expire; "
+						"HEXPIRE sets one on a field again",
+						r->keydb_deadlines);
 		if (record.kind == RDB_END)
 			return m->checks ? ST_OK : batch_send(&m->batch);
 		KV_TRY(record.kind == RDB_KEY ? take_key(m, r, &record) : import_library(m, record.name));

@@ -152,8 +152,9 @@ dump_libraries(Import *m)
 
 /* NOT_FOUND: the list of databases ends before this one. An error such as BUSY or LOADING does not mean that. */
 static Status
-select_database(Import *m, int database)
+select_database(Import *m, int database, bool has_keys)
 {
+	bool denied;
 	RedisValue v;
 	Status st;
 
@@ -161,10 +162,78 @@ select_database(Import *m, int database)
 	st = source_expect(&m->source, &v, NULL);
 	if (st != ST_BAD_REQUEST || m->only >= 0)
 		return st;
-	if (!slice_has_prefix(v.text, slice_str("NOPERM")))
-		return slice_has_prefix(v.text, slice_str("ERR")) ? ST_NOT_FOUND : st;
-	import_warn(m, "Redis refuses SELECT %d, so the databases from %d on are left out", database, database);
+	denied = slice_has_prefix(v.text, slice_str("NOPERM"));
+	if (!denied && !slice_has_prefix(v.text, slice_str("ERR")))
+		return st;
+	if (denied || has_keys)
+		import_warn(m, "Redis refuses SELECT %d, so the databases from %d on are left out", database,
+					database);
 	return ST_NOT_FOUND;
+}
+
+/* Appends an int for each line such as "db3:keys=1" of INFO. A server that refuses INFO lists none. */
+static Status
+list_databases(Import *m, Buf *listed)
+{
+	const Slice start = slice_str("\ndb");
+	RedisValue v;
+
+	KV_TRY(source_say(&m->source, "INFO"));
+	KV_TRY(source_answer(&m->source, &v, NULL));
+	for (size_t i = 0; i < v.text.len; i++) {
+		Slice rest = slice_of(v.text.data + i, v.text.len - i);
+		const uint8_t *colon = slice_has_prefix(rest, start) ? memchr(rest.data, ':', rest.len) : NULL;
+		uint64_t n;
+
+		if (colon != NULL &&
+			integer_parse_u64(slice_of(rest.data + start.len, (size_t) (colon - rest.data) - start.len),
+							  &n) &&
+			n <= INT32_MAX)
+			KV_TRY(buf_append(listed, &(int){ (int) n }, sizeof(int)));
+	}
+	return ST_OK;
+}
+
+/* The databases above 0 that have keys. */
+static Status
+scan_listed(Import *m, const Buf *listed, const char *ask_deadline, Buf *page)
+{
+	const int *database = (const int *) (const void *) listed->data;
+
+	for (size_t i = 0; i < listed->len / sizeof *database; i++) {
+		Status st;
+
+		if (database[i] == 0 || (m->only >= 0 && database[i] != m->only))
+			continue;
+		st = select_database(m, database[i], true);
+		if (st != ST_OK)
+			return st == ST_NOT_FOUND ? ST_OK : st;
+		KV_TRY(scan_database(m, database[i], ask_deadline, page));
+	}
+	return ST_OK;
+}
+
+/* Without a list, each is tried until SELECT fails. Some servers ignore that command, so it would never fail. */
+static Status
+scan_unlisted(Import *m, const char *ask_deadline, Buf *page)
+{
+	RedisValue v;
+
+	KV_TRY(source_say(&m->source, "SELECT %d", INT32_MAX));
+	KV_TRY(source_answer(&m->source, &v, NULL));
+	if (v.kind != REDIS_ERROR) {
+		import_warn(m, "this server accepts any SELECT, and its INFO lists no databases, so all but database "
+					   "0 are left out");
+		return ST_OK;
+	}
+	for (int database = m->only < 0 ? 1 : m->only; m->only < 0 || database == m->only; database++) {
+		Status st = select_database(m, database, false);
+
+		if (st != ST_OK)
+			return st == ST_NOT_FOUND ? ST_OK : st;
+		KV_TRY(scan_database(m, database, ask_deadline, page));
+	}
+	return ST_OK;
 }
 
 /* Redis before 7.0 tells only what is left of a TTL. */
@@ -172,23 +241,20 @@ static Status
 import_by_scan(Import *m)
 {
 	const char *ask_deadline;
-	Buf page = { 0 };
+	Buf page = { 0 }, listed = { 0 };
 	RedisValue v;
-	Status st = ST_OK;
+	Status st;
 
 	KV_TRY(source_say(&m->source, "PEXPIRETIME kvctl"));
 	KV_TRY(source_answer(&m->source, &v, NULL));
 	ask_deadline = v.kind == REDIS_INTEGER ? "PEXPIRETIME" : "PTTL";
-	for (int database = m->only < 0 ? 0 : m->only; st == ST_OK && (m->only < 0 || database == m->only);
-		 database++) {
-		st = database > 0 ? select_database(m, database) : ST_OK;
-		if (st == ST_NOT_FOUND) {
-			st = ST_OK;
-			break;
-		}
-		if (st == ST_OK)
-			st = scan_database(m, database, ask_deadline, &page);
-	}
+	st = list_databases(m, &listed);
+	if (st == ST_OK && m->only <= 0)
+		st = scan_database(m, 0, ask_deadline, &page);
+	if (st == ST_OK && m->only != 0)
+		st = listed.len > 0 ? scan_listed(m, &listed, ask_deadline, &page)
+							: scan_unlisted(m, ask_deadline, &page);
+	buf_free(&listed);
 	buf_free(&page);
 	KV_TRY(st);
 	KV_TRY(dump_libraries(m));

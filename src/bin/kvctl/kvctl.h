@@ -174,6 +174,8 @@ int confirm_range(Ctl *ctl, kv_client *client, const kv_range *r);
 int confirm_keys(Ctl *ctl, int n);
 /* For what works but is probably a mistake: a person is asked whether to go on, and a script is warned. */
 int confirm_doubt(Ctl *ctl, const char *fmt, ...) KV_PRINTF(2, 3);
+/* Warns if the name of a file promises something else than the text of dump, or the RDB of export. */
+void warn_of_ending(Ctl *ctl, const char *path, bool writes_rdb);
 /* Are the commands typed, and their results read, by a person? */
 bool confirm_can_ask(const Ctl *ctl);
 

@@ -35,11 +35,12 @@ typedef struct RdbReader {
 	int version;
 	int database;
 	/* What the records of a file have told of it so far: */
-	uint64_t made_s;      /* since 1970; 0: not known */
-	bool begins_commands; /* it is the beginning of an append-only file */
-	bool is_base;         /* since Redis 7.0, that is a file of its own */
-	bool has_slots;       /* it is of one node of a Redis Cluster */
-	int selected;         /* the database of the commands that follow it on a replication link */
+	uint64_t made_s;          /* since 1970; 0: not known */
+	bool begins_commands;     /* it is the beginning of an append-only file */
+	bool is_base;             /* since Redis 7.0, that is a file of its own */
+	bool has_slots;           /* it is of one node of a Redis Cluster */
+	int selected;             /* the database of the commands that follow it on a replication link */
+	uint64_t keydb_deadlines; /* TTLs that KeyDB has given to fields and members; they are passed over */
 	/* Of the last value: */
 	const char *lacks; /* why kvd cannot store it; NULL: no reason is known */
 	bool passed_over;  /* it was refused for that reason and read to its end, so the next record follows */
@@ -61,6 +62,8 @@ KV_CHECK Status rdb_read_value(RdbReader *r, uint8_t encoding, ItemVisit visit, 
 
 /* Check the version and the checksum at the end of a DUMP payload. *body is what comes before them. */
 KV_CHECK Status rdb_open_payload(Slice payload, Slice *body);
+/* RdbReader.version for such a body. One type of hash depends on it. */
+int rdb_payload_version(Slice body);
 
 typedef struct RdbRecord {
 	enum { RDB_KEY, RDB_LIBRARY, RDB_END } kind;

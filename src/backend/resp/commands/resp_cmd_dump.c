@@ -145,7 +145,9 @@ check_item(void *arg, const Item *item)
 static Status
 read_payload(Restore *q, ItemVisit visit, void *arg)
 {
-	RdbReader reader = { .bytes = q->body, .string_max = TXN_ANSWERS_MAX };
+	RdbReader reader = { .bytes = q->body,
+						 .string_max = TXN_ANSWERS_MAX,
+						 .version = rdb_payload_version(q->body) };
 	uint8_t encoding;
 	Status st = rdb_read_byte(&reader, &encoding);
 
