@@ -17,6 +17,9 @@
 #include "port/clock.h"
 
 #define NS_PER_MS UINT64_C(1000000)
+/* A start takes back only an offset of at least this size, and only if the clocks are within this part of it. */
+#define TAKEN_BACK_MS_MIN (INT64_C(12) * 3600 * 1000)
+#define TAKEN_BACK_PART 100
 
 typedef struct LogClock {
 	_Alignas(64) _Atomic uint64_t published; /* lines so far; line `published & 1` is the one in force */
@@ -74,9 +77,11 @@ int64_t
 logline_term_offset(uint64_t last_ms, uint64_t earliest_ms, uint64_t latest_ms, int64_t offset)
 {
 	int64_t step = (int64_t) (earliest_ms - last_ms), ahead = (int64_t) (last_ms - latest_ms);
+	/* Clocks that were set back and forward again look like a stop as long as the offset. Mostly that is likelier. */
+	bool is_stop = offset > 0 && (offset < TAKEN_BACK_MS_MIN || step > offset / TAKEN_BACK_PART);
 
 	/* The log fits the clocks better without the offset: they were wrong when it was set, and are right again. */
-	if (ahead <= LOGCLOCK_SLEW_MAX_MS && imaxabs(step) < imaxabs(step + offset))
+	if (!is_stop && ahead <= LOGCLOCK_SLEW_MAX_MS && imaxabs(step) < imaxabs(step + offset))
 		return 0;
 	return ahead - offset > LOGCLOCK_SLEW_MAX_MS ? ahead : offset;
 }
@@ -187,11 +192,23 @@ logclock_from_wall(uint64_t wall_ms)
 }
 
 uint64_t
+logclock_cluster_us(void)
+{
+	int64_t less_mono_ms = atomic_load(&shared->cluster_less_mono_ms);
+	uint64_t own, heard;
+	LogLine l;
+
+	if (atomic_load(&shared->leads) && current(&l))
+		return logline_at(&l, clock_mono_ns()) / 1000 - (uint64_t) logclock_offset() * 1000;
+	own = clock_wall_us();
+	heard = clock_mono_ns() / 1000 + (uint64_t) less_mono_ms * 1000;
+	return less_mono_ms == 0 || imaxabs((int64_t) (own - heard)) / 1000 <= LOGCLOCK_NEAR_MS ? own : heard;
+}
+
+uint64_t
 logclock_cluster_ms(void)
 {
-	if (logclock_error() == 0)
-		return clock_wall_ms();
-	return clock_mono_ns() / NS_PER_MS + (uint64_t) atomic_load(&shared->cluster_less_mono_ms);
+	return logclock_cluster_us() / 1000;
 }
 
 int64_t

@@ -79,6 +79,13 @@ subtest 'one slow clock of three' => sub {
 	my $cluster = Kvd::Cluster->new(clocks => $clocks, proxy => 0)->start;
 	my $slow = $cluster->leader;
 	my ($next) = $cluster->followers;
+	for my $case ([ $slow, -1.5 ], [ $slow, -1 * HOUR ]) {
+		my ($node, $error) = @$case;
+		$clocks->wrong($node, $error);
+		my ($from, $time, $to) = (now_ms(), redis($node, 'TIME'), now_ms());
+		$clocks->wrong($node, 0);
+		is_between(1000 * $time->[0] + $time->[1] / 1000, $from, $to, "TIME does not follow a step of $error s");
+	}
 	$clocks->wrong($slow, -1 * HOUR);
 	comes_true(sub { $slow->log =~ /WARNING: +the wall clock of this node is 3600 s behind/ }, 'its node says so');
 	is_between(metric($slow, 'clock.error_ms'), 1000 * HOUR, 1000 * HOUR, 'and has a metric');

@@ -19,6 +19,7 @@
 
 #define LOGCLOCK_SLEW_PERMILLE 100 /* rule T2: at most 10 % */
 #define LOGCLOCK_SLEW_MAX_MS 1000  /* a larger difference becomes part of the offset */
+#define LOGCLOCK_NEAR_MS 100       /* the own clock has no delay, so it stands for others that are this close */
 #define LOGCLOCK_TICK_MS 250       /* how often the consensus worker looks at the wall clock */
 /* A line's slew ends here: if the worker is late, time goes on at the monotonic clock's own speed. */
 #define LOGCLOCK_HORIZON_NS (UINT64_C(2) * LOGCLOCK_TICK_MS * 1000000)
@@ -63,7 +64,8 @@ uint64_t logclock_to_wall(uint64_t log_ms);
 uint64_t logclock_from_wall(uint64_t wall_ms);
 /* The same for any shift. */
 uint64_t logclock_shift(uint64_t ms, int64_t by_ms);
-/* The node's wall clock, or the cluster's time while that clock is known to be wrong. */
+/* The cluster's time. A leader has it from the log clock. Another node takes its wall clock if that is near enough. */
+uint64_t logclock_cluster_us(void);
 uint64_t logclock_cluster_ms(void);
 /* How far the node's wall clock is ahead of the cluster's time. It is 0 unless the clock is known to be wrong. */
 int64_t logclock_error(void);

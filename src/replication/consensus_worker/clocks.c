@@ -22,8 +22,6 @@
 #define READING_LASTS_MS 600000
 /* A delay makes a clock seem slow. So for this long, only a later time replaces a reading. */
 #define BEST_OF_MS 500
-/* The own clock is read without delay. It stands for the majority if it is this close. */
-#define NEAR_MS 100
 /* A difference counts after so many ticks in a row. The leader follows a step before anybody is reported for it. */
 #define STEP_TICKS 4
 #define WRONG_TICKS 10
@@ -136,7 +134,7 @@ hear_log_time(const RaftMsg *m, bool delayed)
 	uint64_t term = m->terms[0].term;
 	int64_t heard = (int64_t) (m->terms[0].start - (uint64_t) mono_ms());
 
-	if (term > known.term || (term == known.term && (heard > known.less_mono_ms + NEAR_MS ||
+	if (term > known.term || (term == known.term && (heard > known.less_mono_ms + LOGCLOCK_NEAR_MS ||
 													 (m->kind == RAFT_APPEND && !delayed)))) {
 		known.term = term;
 		known.less_mono_ms = heard;
@@ -210,7 +208,7 @@ majority(int64_t near, Span *out)
 	if (n < needed)
 		return false;
 	qsort(times, (size_t) n, sizeof *times, by_time);
-	if (own + NEAR_MS >= times[needed - 1] && own - NEAR_MS <= times[n - needed])
+	if (own + LOGCLOCK_NEAR_MS >= times[needed - 1] && own - LOGCLOCK_NEAR_MS <= times[n - needed])
 		return true;
 	*out = (Span){ times[n - needed], times[needed - 1], times[n - needed] };
 	for (int i = n - needed; i < needed; i++)
@@ -342,7 +340,7 @@ clocks_tick(void)
 		known.less_mono_ms = (int64_t) logclock_now() - mono_ms();
 		now = cluster_ms();
 	} else if (!read_clock(last_leader, &now)) {
-		now = (int64_t) logclock_cluster_ms();
+		now = (int64_t) (logclock_error() != 0 ? logclock_cluster_ms() : clock_wall_ms());
 	}
 	check_own_clock(now);
 }

@@ -7,7 +7,7 @@
 #include "backend/revert.h"
 #include "common/integer.h"
 #include "common/moment.h"
-#include "port/clock.h"
+#include "ipc/logclock.h"
 #include "resp_answer.h"
 #include "resp_commands.h"
 #include "resp_word.h"
@@ -44,7 +44,7 @@ parse(const RespRequest *r, Revert *q)
 	if (r->arg[START].len > op_key_max() || r->arg[END].len > op_key_max())
 		return status_fail(ST_KEY_TOO_LARGE, "a key has at most %zu bytes", op_key_max());
 	memcpy(moment, r->arg[MOMENT].data, r->arg[MOMENT].len);
-	if (moment_or_version(moment, clock_wall_ms(), &q->at, &q->at_time) != ST_OK)
+	if (moment_or_version(moment, logclock_cluster_ms(), &q->at, &q->at_time) != ST_OK)
 		return ST_BAD_REQUEST;
 	if (q->at == 0)
 		return status_fail(ST_BAD_REQUEST, "0 is no version and no time to read at");

@@ -6,7 +6,6 @@
 #include <stdatomic.h>
 
 #include "ipc/logclock.h"
-#include "port/clock.h"
 
 #define CACHE_LINE 64
 /* A clock that is further behind the last answer has been corrected, and counts again. */
@@ -33,7 +32,7 @@ resp_time_us(void)
 	uint64_t last = atomic_load(last_us), now;
 
 	do {
-		now = logclock_error() == 0 ? clock_wall_us() : logclock_cluster_ms() * 1000;
+		now = logclock_cluster_us();
 		if (now <= last && last - now < AHEAD_US_MAX)
 			now = last + 1;
 	} while (!atomic_compare_exchange_weak(last_us, &last, now));

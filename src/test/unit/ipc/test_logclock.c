@@ -179,6 +179,10 @@ a_term_finds_its_offset(void **state)
 	/* The offset came from a clock that is right again. */
 	assert_int_equal(logline_term_offset(stopped, now, now, day), 0);
 	assert_int_equal(logline_term_offset(stopped, now, now, -day), 0);
+	/* A stop that is longer than an old correction is a stop. */
+	assert_int_equal(logline_term_offset(now - 50, now, now, 10000), 10000);
+	assert_int_equal(logline_term_offset(stopped, now, now, day / 12), day / 12);
+	assert_int_equal(logline_term_offset(now - DAY_MS, now, now, day), day);
 	/* One slow clock of two is no majority. */
 	assert_int_equal(logline_term_offset(stopped, now - DAY_MS, now, 0), 0);
 }
