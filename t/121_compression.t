@@ -71,4 +71,17 @@ for my $codec (qw(none lz4 zstd none)) {
 	check_all($codec);
 }
 
+SKIP: {
+	my $node = Kvd::Test->new('values')->init(compression => 'zstd', blob_threshold => 512);
+	eval { $node->start } or $node->forget, skip 'kvd is built without zstd', 1;
+	my $c = $node->client(timeout => 60);
+	$c->put($_, value($_, 'zstd')) for 1 .. KEYS;
+	$c->checkpoint(compact => 1, deadline => 60_000);
+	my $files = 0;
+	$files += -s for glob $node->dir . '/{tables,values}/*';
+	my ($told) = $node->kvctl(qw(size --format json))->{out} =~ /"disk_bytes":(\d+)/;
+	cmp_ok(abs($told / $files - 1), '<', 0.2, 'kvctl size counts compressed value files with their size');
+	$node->stop;
+}
+
 done_testing;

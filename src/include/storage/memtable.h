@@ -90,9 +90,10 @@ void memtable_get_many(const Memtable *m, const Slice *keys, int n, uint64_t sna
                        bool *found);
 /*
  * About what lies in [start, end) (unbounded: from start on): within some 6 % as a rule, exact below 256 entries. Some
- * microseconds. disk_bytes is 0. Expiry is as of log time now_ms.
+ * microseconds. disk_bytes is 0. Expiry is as of log time now_ms. What `view` hides is left out; it may be NULL.
  */
-void memtable_estimate(const Memtable *m, Slice start, Slice end, bool unbounded, uint64_t now_ms, EntrySum *sum);
+void memtable_estimate(const Memtable *m, Slice start, Slice end, bool unbounded, const RangeView *view,
+					   uint64_t now_ms, EntrySum *sum);
 /*
  * Entries only, whatever range deletions say of them. NULL: out of memory. Sees entries added after its creation too;
  * callers filter by version.

@@ -8,6 +8,7 @@
  * count wholly.
  */
 #include "lsm_internal.h"
+#include "storage/op.h"
 
 #define PIECE_LOOKUPS 2 /* both ends of a piece of a table */
 
@@ -65,6 +66,12 @@ add_part(const Table *t, const Keys *k, uint32_t *cuts, double *part)
 	return ST_OK;
 }
 
+static bool
+is_last_cover(const Table *t, const Keys *k, const Cover *c)
+{
+	return c->to.len == 0 || slice_cmp(c->to, t->largest) > 0 || (!k->unbounded && slice_cmp(c->to, k->end) >= 0);
+}
+
 /*
  * The same of what the view shows; entries of the table newer than a range deletion make that hide nothing of it. Each
  * stretch that is shown is a piece; the last one, for which lookups are kept, goes on to the end of the range.
@@ -85,7 +92,7 @@ shown_part(const Table *t, const Keys *k, const RangeView *view, uint32_t *cuts,
 	for (; !last; at = c.to) {
 		bool hidden = range_view_at(view, at, &c) > t->info.version_max;
 
-		last = c.to.len == 0 || slice_cmp(c.to, t->largest) > 0 || (!k->unbounded && slice_cmp(c.to, k->end) >= 0);
+		last = is_last_cover(t, k, &c);
 		if (hidden && open) {
 			shown.end = at;
 			KV_TRY(add_part(t, &shown, cuts, part));
@@ -100,8 +107,44 @@ shown_part(const Table *t, const Keys *k, const RangeView *view, uint32_t *cuts,
 	return open ? add_part(t, &shown, cuts, part) : ST_OK;
 }
 
+/*
+ * If range deletions lie over all the table's keys in the range, only what was written after them is left. The log
+ * since then has room for at most this part of the table.
+ */
+static double
+newer_part(const Version *v, const Table *t, const Keys *k, const RangeView *view)
+{
+	const TableInfo *info = &t->info;
+	Cover c = { .to = slice_cmp(t->smallest, k->start) < 0 ? k->start : t->smallest };
+	uint64_t oldest = info->version_max;
+
+	do {
+		uint64_t version = range_view_at(view, c.to, &c);
+
+		if (version <= info->version_min)
+			return 1;
+		oldest = version < oldest ? version : oldest;
+	} while (!is_last_cover(t, k, &c));
+	return (double) (v->flushed > oldest ? v->flushed - oldest : 0) /
+		   (double) (info->entries * OP_HEADER_SIZE + info->key_bytes + info->value_bytes);
+}
+
+/* A value file may be compressed, so a table's values count with their part of its size. */
+static uint64_t
+disk_bytes(const Version *v, const Table *t)
+{
+	uint64_t bytes = t->info.bytes;
+
+	for (uint32_t i = 0; i < t->info.value_files; i++) {
+		const ValueFileInfo *file = &version_values_find(v, t->values[i].file_id)->file->info;
+
+		bytes += (uint64_t) ((double) t->values[i].bytes / (double) file->value_bytes * (double) file->bytes);
+	}
+	return bytes;
+}
+
 static void
-add(EntrySum *sum, const Table *t, double part, uint64_t now_ms)
+add(EntrySum *sum, const Version *v, const Table *t, double part, uint64_t now_ms)
 {
 	const TableInfo *info = &t->info;
 	TableExpired expired = table_expired(t, now_ms);
@@ -111,7 +154,7 @@ add(EntrySum *sum, const Table *t, double part, uint64_t now_ms)
 		sum->entries += info->entries;
 		sum->tombstones += info->tombstones;
 		sum->bytes += info->key_bytes + info->value_bytes;
-		sum->disk_bytes += table_bytes(t);
+		sum->disk_bytes += disk_bytes(v, t);
 		sum->expired += expired.entries;
 		sum->expired_bytes += expired.bytes;
 		return;
@@ -119,7 +162,7 @@ add(EntrySum *sum, const Table *t, double part, uint64_t now_ms)
 	sum->entries += (uint64_t) ((double) info->entries * part);
 	sum->tombstones += (uint64_t) ((double) info->tombstones * part);
 	sum->bytes += (uint64_t) ((double) (info->key_bytes + info->value_bytes) * part);
-	sum->disk_bytes += (uint64_t) ((double) table_bytes(t) * part);
+	sum->disk_bytes += (uint64_t) ((double) disk_bytes(v, t) * part);
 	sum->expired += (uint64_t) ((double) expired.entries * part);
 	sum->expired_bytes += (uint64_t) ((double) expired.bytes * part);
 }
@@ -137,7 +180,7 @@ lsm_estimate(const Version *v, Slice start, Slice end, bool unbounded, const Ran
 
 		for (; i < v->ntables[level]; i++) {
 			const Table *t = v->tables[level][i];
-			double part;
+			double part, most;
 
 			if (!unbounded && slice_cmp(t->smallest, end) >= 0) {
 				if (level > 0)
@@ -147,7 +190,8 @@ lsm_estimate(const Version *v, Slice start, Slice end, bool unbounded, const Ran
 			if (slice_cmp(t->largest, start) < 0)
 				continue;
 			KV_TRY(view == NULL ? part_of(t, &k, cuts, &part) : shown_part(t, &k, view, cuts, &part));
-			add(sum, t, part, now_ms);
+			most = view != NULL && part > 0 ? newer_part(v, t, &k, view) : 1;
+			add(sum, v, t, part < most ? part : most, now_ms);
 		}
 	}
 	return ST_OK;

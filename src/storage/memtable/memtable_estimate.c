@@ -11,6 +11,8 @@
 #define BRANCH_BITS 2
 /* The error of a sample of n is about 1 in sqrt(n): 6 %. The walk is at most a few times as long. */
 #define SAMPLE_MIN 256
+/* Where range deletions hide most nodes, a smaller sample has to do. */
+#define NODES_ENOUGH 4096
 
 /* A value that the node only names counts with its own length: that is what expires. */
 static void
@@ -26,36 +28,44 @@ add_expired(const Node *n, uint64_t now_ms, EntrySum *sum)
 	sum->expired_bytes += n->key_len + (n->kind == ENTRY_PUT ? value.len : same_value_length(value));
 }
 
-/* Nodes of the level from `at` on that are before `end` (NULL: all). */
-static void
-add_up(const Memtable *m, Link at, int level, const Target *end, uint64_t now_ms, EntrySum *sum)
+/* Nodes of the level from `at` on that are before `end` (NULL: all). Returns their number, with hidden ones. */
+static uint64_t
+add_up(const Memtable *m, Link at, int level, const Target *end, const RangeView *view, uint64_t now_ms, EntrySum *sum)
 {
+	Cover cover = { .known = false };
+	uint64_t nodes = 0;
+
 	*sum = (EntrySum){ 0 };
-	for (; at != 0; at = next_of(m, at, level)) {
+	for (; at != 0; at = next_of(m, at, level), nodes++) {
 		const Node *n = node_at(m, at);
 
 		if (end != NULL && !node_before(n, end))
 			break;
+		if (view != NULL && range_view_at(view, node_key(n), &cover) > n->version)
+			continue;
 		sum->entries++;
 		sum->tombstones += n->kind == ENTRY_DELETE;
 		sum->bytes += n->key_len + (uint64_t) n->value_len;
 		if (n->expires && n->kind != ENTRY_DELETE)
 			add_expired(n, now_ms, sum);
 	}
+	return nodes;
 }
 
 void
-memtable_estimate(const Memtable *m, Slice start, Slice end, bool unbounded, uint64_t now_ms, EntrySum *sum)
+memtable_estimate(const Memtable *m, Slice start, Slice end, bool unbounded, const RangeView *view, uint64_t now_ms,
+				  EntrySum *sum)
 {
 	Target from = target_of(start, UINT64_MAX), to = target_of(end, UINT64_MAX);
 	int level = (int) atomic_load_explicit(&m->height, memory_order_relaxed);
 	Link path[HEIGHT_MAX] = { 0 };
+	uint64_t nodes;
 
 	(void) memtable_search(m, &from, path);
 	do {
 		level--;
-		add_up(m, next_of(m, path[level], level), level, unbounded ? NULL : &to, now_ms, sum);
-	} while (level > 0 && sum->entries < SAMPLE_MIN);
+		nodes = add_up(m, next_of(m, path[level], level), level, unbounded ? NULL : &to, view, now_ms, sum);
+	} while (level > 0 && sum->entries < SAMPLE_MIN && nodes < NODES_ENOUGH);
 	sum->entries <<= BRANCH_BITS * level;
 	sum->tombstones <<= BRANCH_BITS * level;
 	sum->bytes <<= BRANCH_BITS * level;

@@ -5,8 +5,8 @@
 
 #include "storage/usage.h"
 
-/* Where most entries are deleted or expired, an estimate says little. Then so many more walks may count the keys. */
-#define COUNT_WALKS 16
+/* Where few keys are live, an estimate says little. Then so many more walks may count them. */
+#define COUNT_WALKS 32
 
 typedef struct Count {
 	bool with_ttls;
@@ -46,16 +46,18 @@ count_some(Client *c, const KeyRange *range, Count *n, ScanEnd *end)
 	return ST_OK;
 }
 
-/* Go on where the last walk has paused. */
+/* Go on where the last walk has paused, until `enough` keys are found. */
 static Status
-count_rest(Client *c, KeyRange range, Count *n, ScanEnd *end)
+count_rest(Client *c, KeyRange range, uint64_t enough, Count *n, ScanEnd *end)
 {
 	Buf from = { 0 };
 	Status st = ST_OK;
 
 	range.after_from = true;
 	range.noted = true;
-	for (int i = 0; i < COUNT_WALKS && st == ST_OK && *end != SCAN_DONE && !c->snapshot.time_behind; i++) {
+	for (int i = 0;
+		 i < COUNT_WALKS && st == ST_OK && *end != SCAN_DONE && n->keys < enough && !c->snapshot.time_behind;
+		 i++) {
 		st = buf_set(&from, slice_buf(&c->key));
 		range.from = slice_buf(&from);
 		op_renew_read(c);
@@ -66,7 +68,7 @@ count_rest(Client *c, KeyRange range, Count *n, ScanEnd *end)
 	return st;
 }
 
-/* Exactly, if one walk can count them (SCAN_KEYS_MAX, SCAN_MS_MAX) or few of many are live. Else *end says no. */
+/* Exactly, unless many keys are live or very many are dead. Then *end says no. */
 static Status
 count_or_estimate(Client *c, const KeyRange *range, Count *n, ScanEnd *end)
 {
@@ -79,8 +81,7 @@ count_or_estimate(Client *c, const KeyRange *range, Count *n, ScanEnd *end)
 		return ST_OK;
 	KV_TRY(op_estimate(c, range, &sum, &cuts));
 	keys = entry_sum_keys(&sum);
-	if (keys <= SCAN_KEYS_MAX && keys <= sum.entries / 2)
-		KV_TRY(count_rest(c, *range, n, end));
+	KV_TRY(count_rest(c, *range, keys <= SCAN_KEYS_MAX ? SCAN_KEYS_MAX : SCAN_KEYS_SURE, n, end));
 	if (*end != SCAN_DONE && keys > n->keys)
 		n->keys = keys;
 	return ST_OK;

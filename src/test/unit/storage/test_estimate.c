@@ -192,7 +192,7 @@ with_range_deletions(void)
 		check_left(KEYS / 2, KEYS, KEYS / 2, 4);
 		flush_all();
 	}
-	/* what is newer is not hidden, and a table that holds some counts as if nothing of it were */
+	/* what is newer is not hidden */
 	write_keys(OP_PUT, KEYS / 4, KEYS / 2, 1, 0);
 	check_left(0, KEYS / 4, KEYS / 4, 4);
 	flush_all();
@@ -205,6 +205,30 @@ with_range_deletions(void)
 	for (uint32_t i = 0; i < 200; i++)
 		delete_range(i * (KEYS / 200), i * (KEYS / 200) + KEYS / 400);
 	check_left(0, KEYS / 10, KEYS / 20, 42);
+}
+
+static void
+deleted_in_memory(void)
+{
+	uint32_t cuts;
+
+	start_engine();
+	kvstore_hold(); /* nothing is dropped */
+	write_keys(OP_PUT, 0, KEYS, 1, 0);
+	delete_range(0, KEYS);
+	check_left(0, KEYS, 0, 0);
+	write_keys(OP_PUT, 0, 100, 1, 0);
+	flush_all();
+	CHECK(about(estimate(0, KEYS, &cuts).entries, 100, 1.1, 0));
+}
+
+static void
+range_deletions_hide_entries_beside_newer_ones(void **state)
+{
+	(void) state;
+	enter_new_dir();
+	run_child(deleted_in_memory);
+	leave_dir();
 }
 
 static void
@@ -241,6 +265,7 @@ main(void)
 		cmocka_unit_test(memtables_are_sampled),
 		cmocka_unit_test(tables_tell_exactly_but_where_they_are_cut),
 		cmocka_unit_test(range_deletions_hide_what_older_tables_hold),
+		cmocka_unit_test(range_deletions_hide_entries_beside_newer_ones),
 	};
 
 	return cmocka_run_group_tests(tests, NULL, NULL);
