@@ -103,6 +103,9 @@ for my $placement (qw(ordered hashed)) {
 	is($measured_after->(sub { $node->kvctl(qw(del --yes --prefix {a}key:)) }), '0:{a}',
 		'... and so has a large range');
 	is(size_of('{a}'), 0, '... which is then empty');
+	my $set = sub { my @limit = @_; $measured_after->(sub { set_limit($r, @limit) }) };
+	is($set->('{a}key:', quota => MB), '0: 0:{a} 0:{a}key:', 'a new limit is measured with those around it');
+	is($set->('{b}', quota => 50 * MB), '', '... and a new size needs no measuring');
 
 	my $large_writes = sub {
 		my $reaper = Kvd::Shards::hold($node, 'reaper');

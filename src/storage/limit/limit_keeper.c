@@ -90,6 +90,56 @@ restart_meters(Keeper *k, uint64_t which)
 	return ST_OK;
 }
 
+static bool
+is_within(const SizeLimits *t, int i, const SizeLimit *outer)
+{
+	return i < t->n && t->limit[i].space == outer->space &&
+		   slice_has_prefix(size_limit_prefix(&t->limit[i]), size_limit_prefix(outer));
+}
+
+/* Does each key that belongs to the i-th limit of `a` belong to the j-th of `b`, and the other way round? */
+static bool
+has_same_keys(const SizeLimits *a, int i, const SizeLimits *b, int j)
+{
+	const SizeLimit *l = &a->limit[i];
+
+	for (;; i++, j++) { /* the limits within it follow it */
+		bool in_a = is_within(a, i, l), in_b = is_within(b, j, l);
+
+		if (!in_a || !in_b)
+			return in_a == in_b;
+		if (!slice_eq(size_limit_prefix(&a->limit[i]), size_limit_prefix(&b->limit[j])))
+			return false;
+	}
+}
+
+/* A limit keeps its meter if the change leaves it the same keys. */
+static Status
+change_table(Keeper *k, const SizeLimits *table)
+{
+	Meter kept[SIZE_LIMITS_MAX] = { 0 };
+	uint64_t fresh = ALL_METERS;
+
+	for (int i = 0; i < k->table.n && k->at != 0; i++) {
+		const SizeLimit *old = &k->table.limit[i];
+		int j = 0;
+
+		while (j < table->n && table->limit[j].place != old->place)
+			j++;
+		if (j == table->n || table->limit[j].kind != old->kind || !has_same_keys(&k->table, i, table, j)) {
+			meter_free(&k->meter[i]);
+			continue;
+		}
+		kept[j] = k->meter[i];
+		kept[j].limit = &k->table.limit[j];
+		fresh &= ~(UINT64_C(1) << j);
+	}
+	memcpy(k->meter, kept, sizeof kept);
+	memset(k->in_vain, 0, sizeof k->in_vain);
+	k->table = *table;
+	return k->at != 0 ? restart_meters(k, fresh) : ST_OK;
+}
+
 /* ---- shards */
 
 static bool
@@ -523,13 +573,14 @@ take_step(Keeper *k, uint32_t generation)
 	const SizeLimits *table;
 	Status st;
 
+	if (generation != k->record.generation)
+		forget_all(k);
 	k->record.body = &k->body;
 	KV_TRY(field_expiry_begin(generation, WRITE_TIMEOUT_MS, &k->record));
 	table = size_limits(); /* after the number for the fence */
 	if (limit_stamp(generation) != k->stamp) {
-		forget_all(k);
-		k->table = *table;
 		k->stamp = limit_stamp(generation);
+		KV_TRY(change_table(k, table));
 	}
 	KV_TRY(await_writers(k, generation));
 	kvstore_begin_read(&k->view.now, 0);
