@@ -211,6 +211,9 @@ member_is_given_up(Pooled *m)
 
 	m->continues = pool.continues;
 	if (waited_ns > TOO_LATE_NS) {
+		login_log_refusal("its request has waited 30 s in the pool behind earlier writes: check the disk and "
+						  "the other nodes");
+		pool_count(&pool.figures->refused, 1);
 		put_refusal(m, ST_TIMEOUT, "earlier writes have waited for the log all this time: nothing was done");
 		(void) send_some(&m->move);
 	}

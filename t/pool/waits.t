@@ -10,6 +10,7 @@ use warnings;
 use Test::More;
 use FindBin;
 use lib "$FindBin::Bin/..";
+use Kvd::Clocks;
 use Kvd::Cluster;
 use Kvd::Pool;
 use Kvd::Redis;
@@ -120,7 +121,24 @@ kill 'CONT', $reaper;
 is($slow->answer, "+OK\r\n", '... until the quota is measured');
 is($node->stop, 0, 'the node stops');
 
+say_why('a write waits for 30 s behind one whose sync does not come');
 $ENV{KVD_TEST_PATHS} = 'pooled';
+my $clocks = Kvd::Clocks->new;
+$node = Kvd::Test->new('late')->init(pool_backends => 1, stuck_timeout => '10min');
+$node->start(under => [ $clocks->under($node) ]);
+my ($first, $late, $probe) = map { member($node) } 1 .. 3;
+my $walwriter = Kvd::Shards::hold($node, 'walwriter');
+for my $writer ($first, $late) {
+	post($writer, $WRITE);
+	$probe->is_quiet for 1, 2;
+}
+$clocks->jump(31);
+$probe->is_quiet;
+kill 'CONT', $walwriter;
+like($late->answer . figure($node, 'pool.refused'), qr/\A-TRYAGAIN.*\n1\z/, 'it is refused, and counted');
+like($node->log, qr/WARNING: .*waited 30 s in the pool/, '... and logged');
+$node->stop;
+
 my $cluster = Kvd::Cluster->new(proxy => 0, steady => 1, election => 1500, settings => { pool_backends => 1 })->start;
 my ($follower, $third) = $cluster->followers;
 my @readers = map { member($follower, [ 'SELECT', $_ ], [ 'SET', 'k', "reader$_" ]) } 0 .. 5;

@@ -44,7 +44,7 @@ const Metric metric_table[] = {
 	COUNTER("pool.arrived", 0, "kvd_pool_arrivals", NULL, "Connections that moved to the pool."),
 	COUNTER("pool.left.*", 0, "kvd_pool_departures", "reason", "Connections that went back to a backend of their own."),
 	COUNTER("pool.refused", 0, "kvd_pool_refusals", NULL,
-		"Connections that were closed because they needed a backend, and none was free."),
+		"Connections that were closed because they needed a backend and none was free, or had waited 30 s."),
 	GAUGE("process.waiting", 0, "kvd_spare_backends", NULL, "Processes that wait for new clients."),
 	COUNTER("process.started", 0, "kvd_backends_started", NULL, "Processes started for clients."),
 	COUNTER("process.reused", 0, "kvd_backends_reused", NULL,
