@@ -518,10 +518,9 @@ pending_end(uint64_t word)
 	return (word & ((UINT64_C(1) << 48) - 1)) << 3;
 }
 
-Status
-kvstore_advance_time(uint64_t now_ms)
+static Status
+advance_time(uint32_t generation, uint64_t now_ms)
 {
-	uint32_t generation = wal_generation();
 	uint64_t pending;
 	Wait w = { .term = wal_term(), .generation = generation };
 	RecordId own;
@@ -547,6 +546,18 @@ kvstore_advance_time(uint64_t now_ms)
 	w.start = own.start;
 	w.want = own.end;
 	return wait_for(&w);
+}
+
+/* The outcome of a TIME record matters to nobody, so after a change of leader the next one can be asked. */
+Status
+kvstore_advance_time(uint64_t now_ms)
+{
+	uint32_t generation = wal_generation();
+	Status st = advance_time(generation, now_ms);
+
+	if (st != ST_OK && (wal_generation() != generation || !wal_generation_open(generation)))
+		return status_fail(ST_NOT_LEADER, "this node no longer leads");
+	return st;
 }
 
 Status

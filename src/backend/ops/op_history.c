@@ -68,7 +68,7 @@ pass_time(uint64_t time)
 		clock_nap_us(CLOCK_NAP_US);
 	}
 	st = kvstore_advance_time(now);
-	return st == ST_OK || st == ST_NOT_LEADER ? st : ST_BUSY;
+	return st == ST_OK ? st : st == ST_NOT_LEADER ? replstate_not_leader() : ST_BUSY;
 }
 
 /* On success the read is open, and holds no log. */
