@@ -146,6 +146,12 @@ typedef struct HistoryShared {
 
 typedef enum TidyReason { TIDY_FOR_READS, TIDY_FOR_EXPIRY, TIDY_FOR_DELETIONS, TIDY_REASONS } TidyReason;
 
+#define SPARED_HASHES 256
+
+typedef struct SparedHash {
+	_Atomic uint64_t key_hash, until_ms;
+} SparedHash;
+
 typedef struct KvShared {
 	/* -- line 1: positions. Writer: holder of APPLY. Readers: anyone; late only means an older snapshot. */
 	_Alignas(64) _Atomic Lsn applied;
@@ -247,6 +253,7 @@ typedef struct KvShared {
 	 * hashing[].
 	 */
 	_Atomic Lsn *reading;
+	SparedHash spared[SPARED_HASHES]; /* backends write, and the reaper reads: field_expiry_put_off() */
 	/*
 	 * want[slot]: position the process waits for (WANT_LOCAL: durable is enough), 0 = none. Writer: the slot's owner.
 	 */

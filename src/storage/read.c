@@ -13,6 +13,7 @@
 #include "port/clock.h"
 #include "storage/history.h"
 #include "storage/size_limit.h"
+#include "storage/twin.h"
 
 /* This process's read: NULL outside of one. */
 static CLIENT_STATE PROCESS_LOCAL const Superversion *reading;
@@ -54,7 +55,8 @@ enter_read(Snapshot *s, Lsn at, uint64_t now)
 	if (at != 0)
 		s->at = at;
 	s->now = now;
-	s->time_behind = s->past = false;
+	s->time_behind = s->past = s->hides_hashes = false;
+	s->hidden_hash = s->fields_until = 0;
 	reading = atomic_load_explicit(&kvs->current, memory_order_acquire);
 	release_files(reading->version);
 }
@@ -280,16 +282,31 @@ read_if_live(Snapshot *s, Status found, Entry *e)
 	return ST_NOT_FOUND;
 }
 
+static __attribute__((noinline)) Status
+head_if_live(Snapshot *s, Slice key, Entry *e)
+{
+	Entry head = *e;
+	Status st;
+
+	head.key = key;
+	st = hash_check_live(s, &head);
+	if (st == ST_NOT_FOUND)
+		*e = (Entry){ 0 };
+	return st;
+}
+
 Status
 kvstore_get(Snapshot *s, Slice key, Entry *out)
 {
-	return read_if_live(s, superversion_get(reading, key, s->at, out), out);
+	KV_TRY(read_if_live(s, superversion_get(reading, key, s->at, out), out));
+	return out->typed ? head_if_live(s, key, out) : ST_OK;
 }
 
 Status
 kvstore_peek(Snapshot *s, Slice key, Entry *out)
 {
-	return read_if_live(s, superversion_peek(reading, key, s->at, out), out);
+	KV_TRY(read_if_live(s, superversion_peek(reading, key, s->at, out), out));
+	return out->typed ? head_if_live(s, key, out) : ST_OK;
 }
 
 /* Memtables drop nothing, and tables nothing from the snapshot floor on, which only rises. */
@@ -304,6 +321,23 @@ kvstore_untouched(const Snapshot *s, Slice key, Lsn since, bool *untouched)
 	*untouched = (st == ST_NOT_FOUND || e.version < since) &&
 				 (since >= reading->version->flushed || since >= atomic_load(&kvs->snapshot_floor));
 	return ST_OK;
+}
+
+Status
+kvstore_stayed_absent(const Snapshot *s, Slice key, Lsn since, bool *stayed)
+{
+	Snapshot before = *s;
+	Entry e;
+	Status st = superversion_peek(reading, key, s->at, &e);
+
+	if (st == ST_OK && e.kind == ENTRY_DELETE && e.version >= since) {
+		Lsn deleted = e.version;
+
+		st = superversion_peek(reading, key, deleted, &e);
+		if (st == ST_OK && e.typed)
+			before.at = deleted;
+	}
+	return st == ST_OK || st == ST_NOT_FOUND ? kvstore_untouched(&before, key, since, stayed) : st;
 }
 
 Status
@@ -400,5 +434,7 @@ kvstore_get_many(Snapshot *s, const Slice *keys, int n, Entry *out, Status *st)
 	for (int i = 0; i < n; i++)
 		if (st[i] == ST_OK && !read_entry_live(s, &out[i]))
 			st[i] = ST_NOT_FOUND;
+		else if (st[i] == ST_OK && out[i].typed)
+			st[i] = head_if_live(s, keys[i], &out[i]);
 	return n;
 }

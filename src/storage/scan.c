@@ -12,6 +12,7 @@
 
 #include "kvstore_internal.h"
 #include "port/clock.h"
+#include "storage/twin.h"
 
 /* Versions of one key skipped one by one before seeking past them. */
 #define SKIP_BY_STEPS 8
@@ -337,8 +338,8 @@ next_reverse(Scan *sc, Entry *out)
 	return !it->valid && it->status != ST_OK ? it->status : ST_NOT_FOUND;
 }
 
-Status
-kvstore_scan_next(Scan *sc, Entry *out)
+static inline Status
+next_stored(Scan *sc, Entry *out)
 {
 	KV_TRY(sc->reverse ? next_reverse(sc, out) : next_forward(sc, out));
 	dead_walk_break(&sc->dead);
@@ -352,6 +353,19 @@ kvstore_scan_next(Scan *sc, Entry *out)
 		return ST_OK;
 	out->kind = ENTRY_PUT;
 	return value_read(&sc->large, out->value, (TableIterOptions){ .fill_cache = sc->opt.fill_cache }, &out->value);
+}
+
+/* A hidden hash is in no run of dead keys, because other readers have to find it. */
+Status
+kvstore_scan_next(Scan *sc, Entry *out)
+{
+	Status st;
+
+	do {
+		KV_TRY(next_stored(sc, out));
+		st = out->typed && sc->opt.since == 0 ? hash_check_live(sc->snapshot, out) : ST_OK;
+	} while (st == ST_NOT_FOUND);
+	return st;
 }
 
 Status

@@ -1,8 +1,8 @@
 /*
  * field_deadlines.c - the deadlines of the fields of a hash (types/fields.h). Pure.
  *
- * A part of kind `d` has the deadline of a field, and a tree orders the fields by deadline. Nothing here knows the
- * time: a field is there until somebody removes it. Parts and tree have the deadlines without the shift of the head.
+ * A part of kind `d` has the deadline of a field, and a tree orders the fields by deadline. Parts and tree have the
+ * deadlines without the shift of the head.
  */
 #include "common/coding.h"
 #include "types/fields.h"
@@ -174,6 +174,13 @@ fields_deadline(Collection *c, Slice field, uint64_t *deadline)
 	return ST_OK;
 }
 
+static void
+note_if_live(const FieldView *v, uint64_t deadline, uint64_t *earliest)
+{
+	if (v->now_ms != 0 && deadline > v->now_ms && (*earliest == 0 || deadline < *earliest))
+		*earliest = deadline;
+}
+
 Status
 fields_set_deadline(Collection *c, Slice field, uint64_t deadline)
 {
@@ -187,6 +194,8 @@ fields_set_deadline(Collection *c, Slice field, uint64_t deadline)
 	KV_TRY(deadline_by_name(c, name, &before));
 	if (before == deadline)
 		return ST_OK;
+	if (before != 0)
+		note_if_live(&c->view, fields_shifted(before, shift_of(c)), &c->view.renew_until);
 	if (collection_is_inline(c))
 		KV_TRY(fields_move_to_table(c));
 	put_u64(bytes, deadline);
@@ -195,16 +204,22 @@ fields_set_deadline(Collection *c, Slice field, uint64_t deadline)
 	return order_close(&o, order_change(&o, c, name, before, deadline));
 }
 
+/* The cursor goes to the first field whose deadline is not before `from`. */
 static Status
-find_first(Order *o, Collection *c, uint64_t from, uint64_t until, Slice *field, uint64_t *deadline)
+order_open_at(Order *o, Collection *c, uint64_t from)
 {
-	uint8_t room[DEADLINE_SIZE + SHORT_NAME_MAX];
+	uint8_t room[PART_NUMBER_SIZE];
+
+	KV_TRY(order_open(o, c));
+	return tree_seek_key(&o->cursor, part_number(from > 1 ? fields_shifted(from, -shift_of(c)) : 0, room));
+}
+
+static Status
+field_at_cursor(const Order *o, Collection *c, uint64_t until, Slice *field, uint64_t *deadline)
+{
 	Slice name = { 0 };
 	TableRow row;
 
-	KV_TRY(order_open(o, c));
-	KV_TRY(
-		tree_seek_key(&o->cursor, order_key(from > 1 ? fields_shifted(from, -shift_of(c)) : 0, name, room)));
 	KV_TRY(order_item(o, deadline, &name));
 	*deadline = fields_shifted(*deadline, shift_of(c));
 	if (*deadline > until)
@@ -212,6 +227,13 @@ find_first(Order *o, Collection *c, uint64_t from, uint64_t until, Slice *field,
 	KV_TRY(table_by_name(c, name, &row));
 	*field = row.field;
 	return ST_OK;
+}
+
+static Status
+find_first(Order *o, Collection *c, uint64_t from, uint64_t until, Slice *field, uint64_t *deadline)
+{
+	KV_TRY(order_open_at(o, c, from));
+	return field_at_cursor(o, c, until, field, deadline);
 }
 
 Status
@@ -223,6 +245,124 @@ fields_first_due(Collection *c, uint64_t from, uint64_t until, Slice *field, uin
 		return ST_NOT_FOUND;
 	return order_close(&o, find_first(&o, c, from, until, field, deadline));
 }
+
+static Status
+find_by_rank(Order *o, Collection *c, uint64_t rank, Slice *field, uint64_t *deadline)
+{
+	KV_TRY(order_open(o, c));
+	KV_TRY(tree_seek_position(&o->cursor, rank));
+	return field_at_cursor(o, c, UINT64_MAX, field, deadline);
+}
+
+Status
+fields_by_deadline(Collection *c, uint64_t rank, Slice *field, uint64_t *deadline)
+{
+	Order o;
+
+	if (!fields_have_deadlines(c))
+		return ST_NOT_FOUND;
+	return order_close(&o, find_by_rank(&o, c, rank, field, deadline));
+}
+
+static Status
+deadline_in_key(const Collection *c, Slice key, uint64_t *deadline)
+{
+	if (key.len <= DEADLINE_SIZE)
+		return parts_damaged("the deadline of a field");
+	*deadline = fields_shifted(part_number_of(key.data), shift_of(c));
+	return ST_OK;
+}
+
+static Status
+find_last(Order *o, Collection *c, uint64_t exact_until, uint64_t *deadline)
+{
+	uint64_t at_least = 0;
+
+	KV_TRY(order_open(o, c));
+	if (c->count == 0 || tree_weight(&o->tree) != c->count)
+		return ST_OK;
+	KV_TRY(deadline_in_key(c, tree_last_root_key(&o->tree), &at_least));
+	if (at_least > exact_until) {
+		*deadline = at_least;
+		return ST_OK;
+	}
+	KV_TRY(tree_seek_position(&o->cursor, c->count - 1));
+	return deadline_in_key(c, o->cursor.item.key, deadline);
+}
+
+Status
+fields_last_deadline(Collection *c, uint64_t exact_until, uint64_t *deadline)
+{
+	Order o;
+
+	*deadline = UINT64_MAX;
+	return fields_have_deadlines(c) ? order_close(&o, find_last(&o, c, exact_until, deadline)) : ST_OK;
+}
+
+/* ---- the view */
+
+static void
+note_deadline(FieldView *v, uint64_t deadline)
+{
+	if (deadline <= v->now_ms && deadline > v->expired_at)
+		v->expired_at = deadline;
+	note_if_live(v, deadline, &v->live_until);
+}
+
+Status
+fields_is_expired(Collection *c, Slice field, bool *expired)
+{
+	uint64_t deadline = 0;
+
+	*expired = false;
+	if (c->view.now_ms == 0 || !fields_have_deadlines(c))
+		return ST_OK;
+	if (c->view.live_until != 0 && c->view.live_until <= fields_earliest(c))
+		return ST_OK; /* no deadline can add to what the view has noted */
+	KV_TRY(fields_deadline(c, field, &deadline));
+	note_deadline(&c->view, deadline);
+	*expired = deadline != 0 && deadline <= c->view.now_ms;
+	return ST_OK;
+}
+
+static Status
+note_cursor(const Order *o, Collection *c)
+{
+	uint64_t deadline = 0;
+
+	KV_TRY(deadline_in_key(c, o->cursor.item.key, &deadline));
+	note_deadline(&c->view, deadline);
+	return ST_OK;
+}
+
+/* The count depends on the last field that has expired, and on the next one that will. */
+static Status
+count_live(Order *o, Collection *c, uint64_t *live)
+{
+	KV_TRY(order_open_at(o, c, c->view.now_ms + 1));
+	if (o->cursor.position == 0 || o->cursor.position > c->count)
+		return parts_damaged("the order of the deadlines");
+	*live = c->count - o->cursor.position;
+	if (o->cursor.valid)
+		KV_TRY(note_cursor(o, c));
+	KV_TRY(tree_previous(&o->cursor));
+	return note_cursor(o, c);
+}
+
+Status
+fields_count_live(Collection *c, uint64_t *live)
+{
+	Order o;
+
+	*live = c->count;
+	if (fields_have_expired(c))
+		return order_close(&o, count_live(&o, c, live));
+	if (c->view.now_ms != 0 && fields_have_deadlines(c))
+		note_deadline(&c->view, fields_earliest(c));
+	return ST_OK;
+}
+
+/* ---- checking */
 
 static Status
 check_order(Order *o, Collection *c, uint64_t *parts)

@@ -127,6 +127,39 @@ each_inline(Collection *c, uint64_t first, uint64_t n, ElementVisit visit, void 
 
 /* ---- both forms */
 
+/* NOT_FOUND: the field is absent, or has expired. */
+static Status
+find_live_row(Collection *c, Slice field, TableRow *row)
+{
+	bool expired;
+
+	KV_TRY(table_find(c, field, row));
+	KV_TRY(fields_is_expired(c, field, &expired));
+	return expired ? ST_NOT_FOUND : ST_OK;
+}
+
+/* A field that has expired and is set again is a new one, without a deadline. */
+static Status
+reuse_if_expired(Collection *c, Slice field)
+{
+	bool expired;
+
+	KV_TRY(fields_is_expired(c, field, &expired));
+	c->view.reused += expired;
+	return expired ? fields_set_deadline(c, field, 0) : ST_OK;
+}
+
+static Status
+remove_row(Collection *c, const TableRow *row)
+{
+	FieldView view = c->view;
+
+	if (fields_have_deadlines(c))
+		KV_TRY(fields_set_deadline(c, row->field, 0));
+	c->view = view; /* that was no renewal */
+	return table_remove(c, row);
+}
+
 Status
 fields_get(Collection *c, Slice field, Slice *value)
 {
@@ -138,7 +171,7 @@ fields_get(Collection *c, Slice field, Slice *value)
 		*value = p.element.value;
 		return ST_OK;
 	}
-	KV_TRY(table_find(c, field, &row));
+	KV_TRY(find_live_row(c, field, &row));
 	KV_TRY(table_load_value(c, &row));
 	*value = row.value;
 	return ST_OK;
@@ -149,14 +182,14 @@ fields_have(Collection *c, Slice field, bool *there)
 {
 	TableRow row;
 	Place p;
-	Status st = collection_is_inline(c) ? find_place(c, field, &p) : table_find(c, field, &row);
+	Status st = collection_is_inline(c) ? find_place(c, field, &p) : find_live_row(c, field, &row);
 
 	*there = st == ST_OK;
 	return st == ST_NOT_FOUND ? ST_OK : st;
 }
 
-Status
-fields_put_value(Collection *c, Slice field, Slice value)
+static Status
+store_value(Collection *c, Slice field, Slice value)
 {
 	TableRow row;
 	bool fits;
@@ -175,11 +208,19 @@ fields_put_value(Collection *c, Slice field, Slice value)
 }
 
 Status
+fields_put_value(Collection *c, Slice field, Slice value)
+{
+	KV_TRY(reuse_if_expired(c, field));
+	return store_value(c, field, value);
+}
+
+Status
 fields_put(Collection *c, Slice field, Slice value)
 {
+	KV_TRY(reuse_if_expired(c, field));
 	if (fields_have_deadlines(c))
 		KV_TRY(fields_set_deadline(c, field, 0));
-	return fields_put_value(c, field, value);
+	return store_value(c, field, value);
 }
 
 Status
@@ -189,17 +230,30 @@ fields_remove(Collection *c, Slice field)
 	Place p;
 	Status st;
 
-	if (fields_have_deadlines(c))
-		KV_TRY(fields_set_deadline(c, field, 0));
 	if (!collection_is_inline(c)) {
-		st = table_find(c, field, &row);
-		return st == ST_OK ? table_remove(c, &row) : st == ST_NOT_FOUND ? ST_OK : st;
+		st = find_live_row(c, field, &row);
+		return st == ST_OK ? remove_row(c, &row) : st == ST_NOT_FOUND ? ST_OK : st;
 	}
 	st = find_place(c, field, &p);
 	if (st != ST_OK)
 		return st == ST_NOT_FOUND ? ST_OK : st;
 	c->count--;
 	return resize_place(&c->body, &p, 0);
+}
+
+Status
+fields_remove_expired(Collection *c)
+{
+	uint64_t deadline;
+	TableRow row;
+	Slice field;
+	Status st = fields_first_due(c, 0, c->view.now_ms, &field, &deadline);
+
+	if (st == ST_OK)
+		st = table_find(c, field, &row);
+	if (st != ST_OK)
+		return st == ST_NOT_FOUND ? parts_damaged("the earliest deadline") : st;
+	return remove_row(c, &row);
 }
 
 Status
@@ -228,9 +282,13 @@ fields_each_name(Collection *c, uint64_t first, uint64_t n, ElementVisit visit, 
 		return each_inline(c, first, n, visit, arg);
 	for (uint64_t slot = first; slot < first + n; slot++) {
 		Element e = { 0 };
+		bool expired;
 
 		KV_TRY(table_field_at(c, slot, &e.member));
-		KV_TRY(visit(arg, &e));
+		KV_TRY(fields_is_expired(c, e.member, &expired));
+		c->view.skipped += expired;
+		if (!expired)
+			KV_TRY(visit(arg, &e));
 	}
 	return ST_OK;
 }
@@ -244,8 +302,13 @@ each_pair(Collection *c, uint64_t first, uint64_t n, ElementVisit visit, void *a
 		return each_inline(c, first, n, visit, arg);
 	for (uint64_t slot = first; slot < first + n; slot++) {
 		TableRow row;
+		bool expired;
 
 		KV_TRY(table_at(c, slot, &row));
+		KV_TRY(fields_is_expired(c, row.field, &expired));
+		c->view.skipped += expired;
+		if (expired)
+			continue;
 		KV_TRY(table_load_value(c, &row));
 		KV_TRY(visit(arg, &(Element){ .member = row.field, .value = row.value }));
 	}

@@ -60,6 +60,12 @@ head_decode(Slice value, Head *head)
 	return ST_OK;
 }
 
+bool
+head_has_deadlines(Slice value)
+{
+	return value.len > 1 && value.data[1] == FORM_DEADLINES;
+}
+
 size_t
 head_generation_offset(Slice value)
 {

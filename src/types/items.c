@@ -132,12 +132,12 @@ add_element(Collection *c, const Item *item)
 {
 	Element e = { .member = item->member, .value = item->value, .score = item->score };
 	uint8_t id[STREAM_ID_SIZE];
-	uint64_t before = c->count;
+	uint64_t before = fields_tally(c);
 
 	if (item->kind == ITEM_ENTRY)
 		e.member = stream_id_bytes(item->id, id);
 	KV_TRY(collection_add(c, &e));
-	if (c->count == before)
+	if (fields_tally(c) == before)
 		return status_fail(ST_BAD_REQUEST, "a member or a field comes twice");
 	return item->kind == ITEM_TIMED_FIELD
 			   ? fields_set_deadline(c, item->member, fields_shifted(item->time_ms, c->clock_offset))

@@ -35,6 +35,16 @@ tree_free(Tree *t)
 	tree_init(t, t->parts);
 }
 
+Slice
+tree_last_root_key(const Tree *t)
+{
+	TreeItem item = { 0 };
+
+	for (size_t i = 0, offset = 0; i < t->root.items; i++)
+		offset = page_item(&t->root, offset, &item);
+	return item.key;
+}
+
 void
 tree_cursor_free(TreeCursor *c)
 {

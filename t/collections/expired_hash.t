@@ -1,49 +1,185 @@
 #!/usr/bin/perl
 #
-# expired_hash.t - a hash whose fields have all expired, before anybody has removed them (rule K10).
+# expired_hash.t - fields that have expired or were renewed, before anybody has removed them (rule K10).
 #
-# Why so: Redis 8 also removes such fields later. With that work held on both servers, they must give the same answers.
+# Why so: the reaper is held. A hash without live fields must then give the answers of a key that never existed, and
+# whatever copies a hash must give its live fields. The clock jumps past the deadlines.
 #
 use strict;
 use warnings;
 use Test::More;
 use FindBin;
 use lib "$FindBin::Bin/..";
+use JSON::PP qw(decode_json);
 use Kvd::Test;
+use Kvd::Backup;
+use Kvd::Clocks;
+use Kvd::Compare;
+use Kvd::Http;
+use Kvd::Pool qw(has_answer);
 use Kvd::Rdb qw(must);
 use Kvd::Redis;
 use Kvd::Shards;
+use Kvd::StopPoint;
 
-my %SAME = ('EXISTS k' => ':1', 'TYPE k' => '+hash', 'TTL k' => ':-1', 'KEYS k' => '*1 $1 k', 'SET k v NX' => '$-1',
-	'GET k' => '-WRONGTYPE', 'LPUSH k e' => '-WRONGTYPE', 'DEL k' => ':1', 'EXPIRE k 100' => ':1', 'HGET k f' => '$-1',
-	'HGETALL k' => '*0', 'HEXISTS k f' => ':0', 'HSTRLEN k f' => ':0', 'HRANDFIELD k' => '$-1',
-	'HSCAN k 0' => '*2 $1 0 *0', 'HTTL k FIELDS 1 f' => '*1 :-2', 'HPERSIST k FIELDS 1 f' => '*1 :-2');
-# Redis still counts the field in these answers.
-my %EXACT = ('HLEN k' => ':0', 'HDEL k f' => ':0', 'HSET k f v' => ':1');
+plan skip_all => 'the hook for clocks needs Linux' if $^O ne 'linux';
+use constant { TTL => 20, MANY => 300 }; # so many deadlines do not fit into the head
+
+my $clocks = Kvd::Clocks->new;
+my $node = Kvd::Test->new('main')->init(%Kvd::Compare::EVENTS, pool_backends => 0, history_retention => '1d',
+	snapshot_retention => '10min');
+$node->start(under => [ $clocks->under($node) ]);
+my $r = Kvd::Redis->new($node->port);
+must($r, [qw(HSETEX first EX 1000 FIELDS 1 f v)]);
+my $reaper = Kvd::Shards::hold($node, 'reaper');
+
+sub ask { return join ' ', map { split /\r\n/ } $r->ask(map { [split] } map { split /; / } @_) }
+sub ctl { my $done = $node->kvctl(@_); return "$done->{code} $done->{out}$done->{err}" }
+sub http { return Kvd::Http->new($node->port)->ask(@_) }
+sub fields { my %all = @{ $r->call(HGETALL => $_[0]) }; return join ' ', map {"$_=$all{$_}"} sort keys %all }
+sub version { return (ctl(history => $_[0]) =~ /\A0 (\d+)/)[0] }
+
+sub set_fields
+{
+	my ($key, $ms, @fields) = @_;
+	return must($r, [ HSETEX => $key, PX => $ms, FIELDS => scalar @fields, map { ($_, 1) } @fields ]);
+}
+
+# TIME does not advance log time, so the next request has to.
+sub expire_hash
+{
+	my $now = sub { my $t = $r->call('TIME'); $t->[0] * 1000 + $t->[1] / 1000 };
+	set_fields(k => 2, @_);
+	my $over = $now->() + 3;
+	1 while $now->() < $over;
+	return;
+}
+
+my @COMMANDS = ('EXISTS k', 'TYPE k', 'TTL k', 'KEYS *', 'SCAN 0', 'DBSIZE', 'RANDOMKEY', 'GET k',
+	'GET k; GET k', 'MGET k k',
+	'SET k v NX', 'SET k v XX', 'SET k v GET', 'MSETNX k v', 'INCR k', 'APPEND k v', 'LPUSH k e', 'SADD k e', 'DEL k',
+	'EXPIRE k 100', 'PERSIST k', 'TOUCH k', 'RENAME k x', 'COPY k x', 'MOVE k 1', 'DUMP k', 'OBJECT ENCODING k',
+	'SET x 1; RENAMENX x k', 'SET x 1; COPY x k', 'SUNIONSTORE x k', 'SORT k', 'HGET k f', 'HLEN k', 'HGETALL k',
+	'HRANDFIELD k', 'HSCAN k 0', 'HTTL k FIELDS 1 f', 'HPERSIST k FIELDS 1 f', 'HDEL k f', 'HSET k f v',
+	'HINCRBY k f 1', 'KEYS *; HSET k f v');
+my %WAYS = (
+	(map { my $c = $_; ($c => sub { ask($c) }, "$c in MULTI" => sub { ask("MULTI; $c; EXEC") }) } @COMMANDS),
+	'WATCH' => sub { ask('WATCH k; DEL k; MULTI; HSET k f v; EXEC') },
+	(map { my $c = $_; ("kvctl $c" => sub { ctl(split / /, $c) }) } 'get k', 'scan', 'count', 'incr k', 'dump --json'),
+	(map { my $c = $_; ($c => sub { http(split / /, $c)->{code} }) } 'GET /v1/kv/k', 'GET /v1/elements?key=k',
+		'DELETE /v1/kv/k'),
+);
 
 sub answers
 {
-	my ($port, @commands) = @_;
-	my $r = Kvd::Redis->new($port);
+	my (@fields) = @_;
 	return { map {
-		must($r, [qw(DEL k)], [qw(HSETEX k PX 20 FIELDS 1 f v)], [qw(SET later v PX 21)]);
-		poll_until(sub { !$r->call(qw(EXISTS later)) }, 60, 'the deadline');
-		($_ => join ' ', split /\r\n/, ($r->ask([split]))[0] =~ s/\A(-\w+).*/$1/sr);
-	} @commands };
+		must($r, [qw(DEL first k x)]);
+		expire_hash(@fields) if @fields;
+		($_ => $WAYS{$_}->() . ' ' . ask('TYPE k; TYPE x'));
+	} sort keys %WAYS };
 }
+my $absent = answers();
+is_deeply(answers('f'), $absent, 'a hash whose only field has expired is absent');
+is_deeply(answers('f', 1 .. MANY), $absent, '... and so is a large one');
 
-my $node = Kvd::Test->new('main')->init->start;
-must(Kvd::Redis->new($node->port), [qw(HSETEX lasting EX 1000 FIELDS 1 f v)]);
-poll_until(sub { @{ $node->children->{reaper} // [] } }, 60, 'the reaper');
-my $reaper = Kvd::Shards::hold($node, 'reaper');
-is_deeply(answers($node->port, keys %SAME, keys %EXACT), { %SAME, %EXACT }, 'the key exists, and no field does');
+my $server = { map { ($_ => Kvd::Redis->new($node->port)) } qw(admin listener) };
+ask('DEL k');
+$server->{listener}->call('PSUBSCRIBE', $_) for '__keyspace@*', 'end';
+for my $write ('HSET k a 1', 'MULTI; KEYS *; HSET k a 1; EXEC', 'SET k v NX') {
+	expire_hash('f');
+	ask($write, 'DEL k');
+	like(Kvd::Compare::events_of($server)->{'__keyspace@0__:k'}, qr/\A hset hexpire hexpired del h?set del\z/,
+		"$write tells subscribers of the expiry once");
+}
+undef $server;
+
+say_why('"some" has expired, renewed and lasting fields, "all" only a renewed one, and "none" only expired ones.');
+ask('FLUSHALL');
+set_fields(some => 1000 * TTL, 1 .. MANY / 2, 'renewed', MANY / 2 + 1 .. MANY);
+set_fields($_ => 1000 * TTL, 'renewed') for qw(all none);
+ask('EXPIRE none 9000; HSET some a 1 b 1 c 1');
+my $before = version('some');
+ask(map {"HSETEX $_ EX 9000 FIELDS 1 renewed 2"} qw(some all));
+$clocks->jump(TTL + 1);
+ask('SET later 1; DEL later');
+my $LIVE = 'a=1 b=1 c=1 renewed=2';
+is(fields('some'), $LIVE, 'HGETALL');
+for my $count (1, 2, 3, 9, -2, -50) {
+	my @drawn = @{ $r->call(qw(HRANDFIELD some), $count) };
+	my %distinct = map { ($_ => 1) } @drawn;
+	is(scalar(grep {/[a-z]/} $count > 0 ? keys %distinct : @drawn), $count > 4 ? 4 : abs $count, "HRANDFIELD $count");
+}
+my ($page, @paged);
+for (1 .. 4) {
+	$page = decode_json(http(GET => '/v1/elements?key=some&limit=1' . ($page ? "&cursor=$page->{next}" : ''))->{body});
+	push @paged, map {"$_->{field}=$_->{value}"} @{ $page->{elements} };
+}
+is(join(' ', sort(@paged), $page->{count}, $page->{next} // 'end'), "$LIVE 4 end", 'pages of elements');
+for my $options ([], ['--local'], [ '--at', version('later') ]) {
+	is(join(' ', ctl(qw(dump --json), @$options) =~ /"(?:key|field)":"(\w+)"/g), 'all renewed some renewed a b c',
+		"kvctl dump @$options[ 0 .. !!@$options - 1 ]");
+}
+is(scalar(() = ctl(qw(dump --json --at), $before) =~ /"field"/g), MANY + 6, 'the past has the fields that lived then');
+
+my ($file, $backups) = (test_dir() . '/keys.rdb', Kvd::Backup->new('backups'));
+ctl('export', $file, qw(--for redis-7.4));
+ctl('backup', $backups->dir);
+for my $copy ('COPY some x', 'COPY some y; RENAME y x', 'COPY some x DB 1; SELECT 1; MOVE x 0; SELECT 0',
+	'SWAPDB 0 1; SELECT 1; COPY some x; SELECT 0; SWAPDB 0 1') {
+	ask($copy);
+	is(fields('x') . ' ' . ask('DEL x; DBSIZE'), "$LIVE :1 :2", $copy);
+}
+must($r, [ qw(RESTORE x 0), $r->call(qw(DUMP some)) ]);
+is(fields('x') . ' ' . ask('DEL x'), "$LIVE :1", 'DUMP and RESTORE');
+
+ask('HSET some a 5 added 1');
+like(ctl(qw(restore --yes --at), $before), qr/\A0 .*\b2 .*(expired|deadline)/s, 'an undo counts two hashes as expired');
+is(join(', ', map { fields($_) } qw(some all none)), "$LIVE, renewed=2, ", '... and leaves renewed fields alone');
+like(ask('HTTL some FIELDS 1 renewed; KVD VERIFY some'), qr/\A\*1 :8\d{3} :\d+\z/, '... with their deadlines');
+is(ask('HDEL some a b c renewed 300; EXISTS some'), ':4 :0', 'a hash goes with its last live field');
+
+sub has_live_fields
+{
+	return is(join(', ', ask('DBSIZE'), map { fields($_) } qw(some all)), ":2, $LIVE, renewed=2", $_[0]);
+}
+ask('FLUSHALL');
+ctl('import', $file);
+has_live_fields('export and import');
+
+say_why('A transaction has read a field as live, and a reader finds it expired before the record is inserted.');
+my $writer = Kvd::Redis->new($node->port);
+$writer->call('PING');
+set_fields(some => 1000 * TTL, 'late');
+my $point = Kvd::StopPoint->new(insert => $node->backend_of($writer));
+$writer->send_bytes(Kvd::Redis::encoded(qw(HPERSIST some FIELDS 1 late)));
+$point->wait_held;
+$clocks->jump(TTL + 1);
+is(ask('HEXISTS some late'), ':0', 'the field is gone');
+$point->release;
+like($writer->answer . ask('HEXISTS some late'), qr/\A(\*1\r\n:-2|-TRYAGAIN .*)\r\n:0\z/, '... and does not come back');
+
+say_why('During each run of a transaction, another field expires that it has counted.');
+set_fields(some => 2000 * $_, "tick$_") for 1 .. 20;
+$point = Kvd::StopPoint->new(insert => $node->backend_of($writer));
+$writer->ask(['MULTI'], [qw(HLEN some)], [qw(HINCRBY some a 1)]);
+$writer->send_bytes(Kvd::Redis::encoded('EXEC'));
+for (1 .. 20) {
+	poll_until(sub { $point->is_held || has_answer($writer) }, 60, 'the next run');
+	last if has_answer($writer);
+	$clocks->jump(2);
+	ask('HLEN some');
+	spew($point->{path}, ''); # as advance(), but this may be its last stop
+	unlink "$point->{path}.held";
+}
+$point->release;
+like($writer->answer, qr/\A\*2\r\n:\d+\r\n:2\r\n/, 'it commits all the same');
 kill 'CONT', $reaper;
 is($node->stop, 0, 'the node stops');
 
-SKIP: {
-	my $port = start_redis(qw(redis8 --enable-debug-command yes)) or skip 'Redis 8 is not installed', 1;
-	must(Kvd::Redis->new($port), [qw(DEBUG SET-ACTIVE-EXPIRE 0)]);
-	is_deeply(answers($port, keys %SAME), \%SAME, 'so it is in Redis 8');
-}
-
+$node = $backups->restore->{node};
+$r = Kvd::Redis->new($node->start(under => [ $clocks->under($node) ])->port);
+has_live_fields('a backup');
+is(ask('SET none v KEEPTTL; TTL none'), '+OK :-1', 'KEEPTTL finds no TTL on an expired hash');
+$node->stop;
 done_testing;

@@ -2,8 +2,8 @@
 #
 # field_ttls.t - the fields of a hash expire, on every way, and never come back (rule K10).
 #
-# Why so: a field goes only through the log. Either a request that meets it has it removed, or the reaper does. So the
-# suite holds the reaper to see the first, and reads nothing to see the second.
+# Why so: an expired field stays stored until a write or the reaper removes it. So the suite holds the reaper to see
+# that readers leave it out, and looks at history to see the removal.
 #
 use strict;
 use warnings;
@@ -77,6 +77,8 @@ sub output_of
 	return $r->{code} == 0 ? $r->{out} : die "kvctl @words: $r->{err}";
 }
 
+sub is_deleted { my ($node, $key) = @_; return output_of($node, 'history', $key) =~ /\A.*\bdel/ }
+
 sub listener
 {
 	my $server = { map { ($_ => Kvd::Redis->new($_[0]->port)) } qw(admin listener) };
@@ -130,6 +132,10 @@ sub try_readers
 	unlike(Kvd::Http->new($leader->port)->ask(GET => '/v1/elements?key=k')->{body}, qr/gone|error/, '... nor HTTP');
 	with_expired($r, k => 1 .. MANY);
 	is($r->call(qw(HLEN k)), 1, '... however many expire at once');
+	my $history = output_of($leader, qw(history k));
+	must($r, [qw(WATCH k)], [qw(HGET k stays)], [qw(HGET k 1)], [qw(HGETALL k)]);
+	is(output_of($leader, qw(history k)), $history, 'reads do not change the hash');
+	is(text_of((must($r, ['MULTI'], [qw(HINCRBY k stays 1)], ['EXEC']))[-1]), 2, '... so a WATCH commits');
 	kill 'CONT', $reaper;
 	return;
 }
@@ -145,7 +151,8 @@ must($r, ['FLUSHALL'], [qw(HSETEX far EX 1000 FIELDS 1 a 1)], [qw(EXPIREAT far 4
 my $server = listener($node);
 with_expired($r, far => 1 .. MANY);
 must($r, [qw(HSETEX whole PX 30 FIELDS 2 a 1 b 2)]);
-poll_until(sub { !$r->call(qw(EXISTS whole)) }, 60, 'the hash without fields to go');
+poll_until(sub { is_deleted($node, 'whole') }, 60, 'the hash without fields to go');
+poll_until(sub { $r->call(qw(KVD VERIFY far)) == 5 }, 60, 'the fields to go');
 wait_swept($node);
 my $events = Kvd::Compare::events_of($server);
 is($events->{'__keyspace@0__:whole'}, ' hset hexpire hexpired del', 'subscribers are told');
@@ -154,7 +161,7 @@ is($r->call(qw(KVD VERIFY far)) . ' ' . $r->call(qw(EXPIRETIME far)), '5 4000000
 must($r, [qw(HSETEX whole PX 1500 FIELDS 1 a 1)]);
 $node->restart;
 $r = Kvd::Redis->new($node->port);
-ok(poll_until(sub { !$r->call(qw(EXISTS whole)) }, 60, 'the hash to go'), 'a new reaper finds the deadline');
+ok(poll_until(sub { is_deleted($node, 'whole') }, 60, 'the hash to go'), 'a new reaper finds the deadline');
 
 say_why('An expired field does not wait until the sweeper has looked at the collections of everybody else.');
 for my $long_keys (0, 1100) {
@@ -169,7 +176,7 @@ for my $long_keys (0, 1100) {
 	must($r, [qw(HSETEX z:mine PX 30 FIELDS 1 a 1)], [qw(DEL z:dead)]);
 	must($r, map { [ 'HSETEX', "other$_", qw(EX 1000 FIELDS 1 a 1) ] } 1 .. 30_000);
 	kill 'CONT', $reaper;
-	poll_until(sub { !$r->call(qw(EXISTS z:mine)) }, 120, 'the hash to go');
+	poll_until(sub { is_deleted($node, 'z:mine') }, 120, 'the hash to go');
 	is($node->client->stats->{'collection.parts_swept'}, $swept,
 		"it goes while the pass is under way, with $long_keys long keys");
 	$node->stop;
@@ -316,7 +323,7 @@ SKIP: {
 	is(Kvd::Redis->new($port)->call('DBSIZE'), 0, '... and leaves no field there without its TTL');
 }
 
-say_why('A user who may only read has expired fields removed, too.');
+say_why('A user who may only read meets expired fields.');
 my ($password) = $node->kvctl(qw(user add reader k=r))->{out} =~ /(\S+)/;
 my ($reader, $reaper) = (Kvd::Redis->new($node->port), Kvd::Shards::hold($node, 'reaper'));
 $reader->call('AUTH', 'reader', $password);
@@ -325,12 +332,30 @@ is(text_of((must($reader, ['MULTI'], [qw(HKEYS k)], ['EXEC']))[-1]), 'stays', 'a
 kill 'CONT', $reaper;
 is($node->stop, 0, 'the node stops');
 
+my $delay = $ENV{KVD_TEST_SYNC_DELAY} = test_dir() . '/delay';
 my $cluster = Kvd::Cluster->new(nodes => 2, proxy => 0, steady => 1, settings => \%Kvd::Compare::EVENTS)->start;
 my ($follower) = $cluster->followers;
 wait_for_channels($cluster->nodes);
 try_ways('at a follower', $follower);
 try_readers('at a follower', $follower, $cluster->leader);
 like($cluster->leader->kvctl(qw(cluster check))->{code}, qr/\A0\z/, 'the replicas agree');
+
+say_why('Reads wait for log time to pass a deadline, and the leader changes meanwhile.');
+{
+	my $old = $cluster->leader;
+	my @reads = ([qw(GET brief)], [qw(HGET k gone)], [qw(HPERSIST k FIELDS 1 gone)]);
+	my @readers = map { Kvd::Redis->new($old->port) } @reads;
+	my $reaper = Kvd::Shards::hold($old, 'reaper');
+	must($readers[0], ['MULTI'], [qw(SET brief 1 PX 30)], [qw(HSETEX k PX 30 FIELDS 1 gone 1)], ['EXEC']);
+	my $over = now_ms($readers[0]) + 30;
+	poll_until(sub { now_ms($readers[0]) > $over }, 60, 'the deadline');
+	spew($delay, 400);
+	$readers[$_]->send_bytes(Kvd::Redis::encoded(@{ $reads[$_] })) for 0 .. $#reads;
+	$old->kvctl(qw(cluster transfer), $follower->name);
+	unlink $delay;
+	is(text_of([ map { scalar value_of($_->answer) } @readers ]), 'nil nil -2', 'the next leader answers them');
+	kill 'CONT', $reaper;
+}
 
 say_why('Deadlines move to another shard, whose reaper then minds them.');
 my ($home, $second) = map { Kvd::Test->new($_)->init(port => keep_port())->start } qw(home second);
@@ -346,7 +371,17 @@ Kvd::Shards::wait_moves($home);
 kill 'CONT', $reaper;
 $r = Kvd::Redis->new($second->port);
 is(text_of($r->call(qw(HPEXPIRETIME m FIELDS 2 a plain))), LATER . ' -1', 'with its deadlines');
-ok(poll_until(sub { !$r->call(qw(EXISTS {m}n)) }, 60, 'the hash to go'), 'and they end there');
+ok(poll_until(sub { is_deleted($second, '{m}n') }, 60, 'the hash to go'), 'and they end there');
+my @reapers = map { Kvd::Shards::hold($_, 'reaper') } $home, $second;
+$r = Kvd::Redis->new($home->port);
+must($r, [qw(HSETEX {e}n PX 1 FIELDS 1 a 1)]);
+with_expired($r, e => 'gone');
+move_key(e => 'second');
+Kvd::Shards::wait_moves($home);
+$r = Kvd::Redis->new($second->port);
+my @checks = ([qw(WATCH e {e}n)], [qw(HLEN e)], [qw(EXISTS {e}n)], ['MULTI'], [qw(HINCRBY e stays 1)], ['EXEC']);
+is(text_of([ must($r, @checks) ]), 'OK 1 0 OK QUEUED 2', 'a move brings back nothing that has expired');
+kill 'CONT', @reapers;
 
 SKIP: {
 	my ($programs, $why) = release_programs('895a344e');

@@ -1,9 +1,9 @@
 #!/usr/bin/perl
 #
-# expired_fields.t - in the pool, each request has the expired fields of its own hashes removed (rule K10).
+# expired_fields.t - in the pool, no request sees an expired field (rule K10).
 #
-# Why so: a request waits for the log while it has them removed, and its neighbours meet other hashes meanwhile. The
-# naps only spread the requests over several syncs. The address sanitizer sees if they share their list of keys.
+# Why so: a request waits for the log when it sets such a field again, and its neighbours meet other hashes.
+# The naps only spread the requests over several syncs.
 #
 use strict;
 use warnings;

@@ -70,7 +70,7 @@ for ([qw(SUBSCRIBE __keyevent@0__:hexpired)], [qw(PSUBSCRIBE __keyevent@*__:hexp
 	my $s = subscriber(@$_);
 	$s->call(qw(SUBSCRIBE end));
 	$c->ask([qw(HSET fields stays 1)], [qw(HSETEX fields PX 1 FIELDS 1 goes 1)]);
-	poll_until(sub { $c->call(qw(HLEN fields)) == 1 }, 60, 'the field to expire');
+	poll_until(sub { $c->call(qw(KVD VERIFY fields)) == 2 }, 60, 'the parts of the field to go');
 	$c->call(qw(PUBLISH end now));
 	is(message($s), 'hexpired fields', "@$_ hears of an expired field");
 }

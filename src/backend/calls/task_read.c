@@ -136,7 +136,7 @@ void
 begin_own_read(Client *c, uint64_t now)
 {
 	kvstore_begin_read(&c->snapshot, now);
-	c->reading = true;
+	c->reading = c->snapshot.hides_hashes = true;
 	c->shared_read = false;
 }
 

@@ -16,6 +16,9 @@
 
 /* op_parts_bytes() reads so many elements. */
 #define SAMPLES 16
+/* A transaction takes so many expired fields along, or as many as it adds. It stops at so many bytes of parts. */
+#define EXPIRED_FIELDS 64
+#define EXPIRED_BYTES ((size_t) 1 << 20)
 
 typedef struct Open {
 	Parts parts; /* comes first */
@@ -26,6 +29,7 @@ typedef struct Open {
 	Entry stored;        /* deadline and attributes of the head */
 	uint64_t generation; /* that the head has in the transaction; 0: none */
 	uint64_t count;      /* ... and its elements there */
+	uint64_t reused;     /* FieldView.reused at the last save */
 	uint64_t prefixed;   /* the generation that `prefix` is of */
 	Buf prefix, scratch;
 	bool unsaved;  /* parts that the head names have changed */
@@ -145,6 +149,7 @@ add_open(Client *c, Slice key, CollectionType type)
 				 .older = opened.newest,
 				 .client = c,
 				 .key = slice_of(memcpy(o + 1, key.data, key.len), key.len) };
+	o->collection.view.now_ms = c->txn != NULL ? c->txn->fields_ms : c->snapshot.log_time;
 	opened.newest = o;
 	opened.n++;
 	return o;
@@ -166,6 +171,13 @@ refuse_type(const Entry *e)
 	return e->typed ? head_refuse(e->value) : status_fail(ST_WRONG_TYPE, "this key is a string");
 }
 
+/* REQUIRES that the transaction has looked at the key. */
+static TxnKey *
+txn_key_of(const Open *o)
+{
+	return key_table_find(&o->client->txn->keys, o->key);
+}
+
 static Status
 load(Open *o, const Entry *e)
 {
@@ -174,9 +186,7 @@ load(Open *o, const Entry *e)
 	o->stored.key = o->stored.value = slice_of(NULL, 0);
 	o->generation = o->parts.generation;
 	o->count = o->collection.count;
-	return fields_have_deadlines(&o->collection)
-			   ? field_expiry_note(o->client, o->key, fields_earliest(&o->collection))
-			   : ST_OK;
+	return ST_OK;
 }
 
 static Status
@@ -262,6 +272,26 @@ op_collections_changed(size_t mark)
 	return false;
 }
 
+/* Tells the read or the transaction on which deadlines of fields the command's answer depends (rule K10). */
+static void
+report_view(const Open *o)
+{
+	const FieldView *v = &o->collection.view;
+	Snapshot *s = &o->client->snapshot;
+	Txn *t = o->client->txn;
+	uint64_t first, until;
+
+	if (t == NULL) {
+		s->time_behind |= v->live_until != 0 && v->live_until <= kvstore_read_time(s);
+		return;
+	}
+	t->fields_early |= v->expired_at > s->log_time;
+	until = t->only_renewals ? v->renew_until : v->live_until;
+	first = until != 0 ? txn_key_of(o)->first_field : 0;
+	if (first != 0) /* an earlier deadline is the transaction's own */
+		snapshot_rely_on_field(s, until > first ? until : first);
+}
+
 Status
 op_collections_close(size_t mark)
 {
@@ -272,6 +302,7 @@ op_collections_close(size_t mark)
 
 		if (o->unsaved && o->client->txn != NULL)
 			st = txn_break(o->client->txn, status_fail(ST_INTERNAL, "a command has not saved a collection"));
+		report_view(o);
 		opened.newest = o->older;
 		if (mark > 0)
 			forget_key(o->key, o);
@@ -358,10 +389,31 @@ write_head(Open *o, Cause cause)
 	KV_TRY(head_encode(c, &o->scratch));
 	KV_TRY(txn_put_head(txn_with_cause(t, cause), o->key, &o->stored, slice_buf(&o->scratch)));
 	if (shrinks)
-		((TxnKey *) key_table_find(&t->keys, o->key))->shrinks = true;
+		txn_key_of(o)->shrinks = true;
 	c->exists = true;
 	o->count = c->count;
 	o->generation = o->parts.generation;
+	return ST_OK;
+}
+
+/* The reaper's removals would conflict with the writers of a busy hash, so these do that work. */
+static Status
+remove_expired_fields(Open *o)
+{
+	Collection *c = &o->collection;
+	Txn *t = o->client->txn;
+	uint64_t last;
+
+	KV_TRY(fields_last_deadline(c, c->view.now_ms, &last));
+	if (last <= c->view.now_ms) {
+		c->count = 0;
+		return ST_OK;
+	}
+	while (fields_have_expired(c) && (t->fields_removed < EXPIRED_FIELDS || c->count > o->count) &&
+		   t->parts_taken < EXPIRED_BYTES && !kvstore_no_space()) {
+		KV_TRY(fields_remove_expired(c));
+		t->fields_removed++;
+	}
 	return ST_OK;
 }
 
@@ -369,8 +421,14 @@ Status
 op_collection_save(Collection *c, Cause cause)
 {
 	Open *o = open_of(c);
+	uint64_t stored = c->count;
 
 	KV_TRY(check_txn(o));
+	if (fields_have_expired(c))
+		KV_TRY(remove_expired_fields(o));
+	if (c->count > 0 && (c->count < stored || c->view.reused > o->reused))
+		KV_TRY(write_head(o, CAUSE_HEXPIRED));
+	o->reused = c->view.reused;
 	KV_TRY(write_head(o, cause));
 	if (o->replaces)
 		forget_key(o->key, NULL);
@@ -392,21 +450,6 @@ put_on_lease(Txn *t, const Entry *e, Slice to, Slice value)
 	return out.status == ST_LEASE_GONE ? txn_delete(t, to) : out.status;
 }
 
-/*
- * The transaction may open the copy, whose expired fields nobody can remove yet. So they go from the original first.
- * SWAPDB and a restore from history open nothing.
- */
-static Status
-note_due_fields(Txn *t, const Entry *e, Cause cause)
-{
-	Head head;
-
-	if (cause == CAUSE_SILENT || t->copies_from != NULL)
-		return ST_OK;
-	KV_TRY(head_decode(e->value, &head));
-	return head.earliest != UINT64_MAX ? field_expiry_note(t->client, e->key, head.earliest) : ST_OK;
-}
-
 Status
 op_put_copy(Txn *t, const Entry *e, Slice to, Cause cause)
 {
@@ -415,8 +458,6 @@ op_put_copy(Txn *t, const Entry *e, Slice to, Cause cause)
 	Slice value = e->value;
 	Status st = e->typed ? check_key(to) : ST_OK;
 
-	if (st == ST_OK && e->typed)
-		st = note_due_fields(t, e, cause);
 	if (st == ST_OK && e->typed)
 		st = txn_parts_copy(t, e, to, &copy);
 	else if (st == ST_OK && entry_lease(e) != 0)
@@ -428,6 +469,7 @@ op_put_copy(Txn *t, const Entry *e, Slice to, Cause cause)
 	else if (st == ST_OK)
 		st = (e->typed ? txn_put_head : txn_replace)(txn_with_cause(t, cause), to, &rest, value);
 	t->next_cause = CAUSE_KIND;
+	forget_key(to, NULL);
 	buf_free(&copy);
 	return st;
 }

@@ -44,19 +44,49 @@ find_head(Client *c, Slice key, ElementsPage *page)
 	return e.typed ? ST_OK : status_fail(ST_WRONG_TYPE, "this key is a string, and has no elements");
 }
 
+/*
+ * All pages of a hash have to leave out the same fields. So a position is a slot, plus the number of slots for each
+ * field that had expired at the first page. This takes that part out of page->from.
+ */
+static Status
+resume_view(Collection *hash, ElementsPage *page)
+{
+	uint64_t expired = page->from / hash->count;
+	Status st = ST_OK;
+	Slice field;
+
+	page->from %= hash->count;
+	hash->view.now_ms = 0;
+	if (expired > 0)
+		st = fields_by_deadline(hash, expired - 1, &field, &hash->view.now_ms);
+	if (st == ST_NOT_FOUND)
+		return status_fail(ST_BAD_REQUEST, "this hash has no such position: send the one from the last page");
+	return st;
+}
+
+/* A first page that names a version continues a scan, and has all the fields that the scan has counted. */
 static Status
 read_items(Client *c, Slice key, ElementsPage *page)
 {
 	Filling f = { page, page->out->len };
+	bool continues = page->from != 0 || page->version != 0;
 	Collection *collection;
 	Status st;
 
 	KV_TRY(find_head(c, key, page));
 	KV_TRY(op_collection_open(c, key, TYPE_NONE, &collection));
-	page->summary = (Summary){ collection->type, collection->count };
 	page->has_deadlines = fields_have_deadlines(collection);
+	if (continues && page->has_deadlines && collection->count > 0)
+		KV_TRY(resume_view(collection, page));
+	page->summary.type = collection->type;
+	KV_TRY(fields_count_live(collection, &page->summary.count));
 	st = items_each(collection, page->from, add_item, &f);
-	return page->next != 0 ? ST_OK : st;
+	if (continues)
+		collection->view.live_until = 0;
+	if (page->next == 0)
+		return st;
+	page->next += collection->view.skipped + (collection->count - page->summary.count) * collection->count;
+	return ST_OK;
 }
 
 Status
@@ -71,8 +101,10 @@ op_elements(Client *c, const ReadOptions *o, ElementsPage *page)
 		st = op_key_copy(page->key, &memory, &key);
 	if (st == ST_OK && page->space != 0)
 		memory.data[key.data - memory.data] = page->space;
+	c->snapshot.hides_hashes = o->snapshot == 0 && page->version == 0; /* else the client has seen the key */
 	if (st == ST_OK)
 		st = read_items(c, key, page);
+	c->snapshot.hides_hashes = true;
 	closed = op_collections_close(opened);
 	buf_free(&memory);
 	return st != ST_OK ? st : closed;

@@ -95,7 +95,7 @@ start_read(Client *c, const ReadOptions *o)
 		kvstore_begin_read(&c->snapshot, now);
 	else
 		KV_TRY(kvstore_begin_read_at(&c->snapshot, now, snapshot_position(c, o->snapshot)));
-	c->reading = true;
+	c->reading = c->snapshot.hides_hashes = true;
 	/*
 	 * If this node was deposed between the barrier and the snapshot, it may have applied what the new leader has not
 	 * yet: a later read there could return older data than this one.
@@ -118,7 +118,7 @@ op_begin_read_at_once(Client *c)
 	if ((c->told_version | c->own_version) != 0 || !replstate_reads_at_once(generation))
 		return false;
 	kvstore_begin_read(&c->snapshot, KVSTORE_ASK_CLOCK);
-	c->reading = true;
+	c->reading = c->snapshot.hides_hashes = true;
 	c->shared_read = false;
 	c->read_freshness = READ_LINEARIZABLE;
 	/* Behind the snapshot, which holds no change that these do not tell of. The first one: as in start_read(). */
@@ -159,9 +159,7 @@ op_advance_time(Client *c)
 		(void) turn_heed_ranges(slice_of(NULL, 0), slice_of(NULL, 0),
 								&(TurnWait){ .since_ns = clock_mono_ns(), .deadline_ns = UINT64_MAX });
 	st = kvstore_advance_time(c->snapshot.now);
-	if (st == ST_OK)
-		st = field_expiry_remove_noted(c);
-	return st == ST_OK || st == ST_NOT_LEADER ? st : ST_BUSY;
+	return st == ST_OK ? st : st == ST_NOT_LEADER ? replstate_not_leader() : ST_BUSY;
 }
 
 Status

@@ -8,7 +8,6 @@
 #include "backend/collection.h"
 #include "backend/identity.h"
 #include "common/arena.h"
-#include "common/item.h"
 #include "ipc/stop_point.h"
 #include "ops_internal.h"
 #include "port/clock.h"
@@ -18,6 +17,7 @@
 #include "storage/shard.h"
 #include "storage/twin.h"
 #include "txn_view.h"
+#include "types/fields.h"
 
 /* Each list ends at so many keys, or bytes of keys and values. */
 #define STEP_KEYS 2000
@@ -57,10 +57,11 @@ typedef struct Step {
 	Arena memory;
 	List old, new;
 	Buf ends_at, value;
-	Buf writes;       /* Listed[] */
-	size_t from, to;  /* the part of them that one transaction writes */
-	uint64_t present; /* of the missing keys, so many have been written by others meanwhile */
-	uint64_t kept_ms; /* when the moment was last kept */
+	Buf writes;                     /* Listed[] */
+	size_t from, to;                /* the part of them that one transaction writes */
+	uint64_t present;               /* of the missing keys, so many have been written by others meanwhile */
+	uint64_t expired[REVERT_ADDED]; /* of each kind, so many have expired meanwhile */
+	uint64_t kept_ms;               /* when the moment was last kept */
 } Step;
 
 static const Listed *
@@ -140,13 +141,23 @@ check_floor(const Step *s)
 	return history_floor() <= s->then.at ? ST_OK : history_too_old();
 }
 
+/* Txn.get_past */
 static Status
-get_old(Step *s, Slice key, Entry *e)
+get_past(void *arg, Slice key, Entry *e)
 {
+	Step *s = arg;
 	Status st = kvstore_get(&s->then, key, e);
 
 	KV_TRY(check_floor(s));
 	e->key = key;
+	return st;
+}
+
+static Status
+get_old(Step *s, Slice key, Entry *e)
+{
+	Status st = get_past(s, key, e);
+
 	return st == ST_NOT_FOUND ? status_fail(ST_INTERNAL, "a key has vanished from history") : st;
 }
 
@@ -169,12 +180,28 @@ is_same(Client *c, Step *s, const Listed *old, const Listed *new, bool *same)
 	return ST_OK;
 }
 
+/* Is the old deadline of the key over, or that of each of its fields? */
+static Status
+has_expired(Step *s, const Listed *old, uint64_t now, bool *expired)
+{
+	uint64_t last = UINT64_MAX;
+	Entry e;
+
+	if (old->earliest <= now) {
+		KV_TRY(get_old(s, old->key, &e));
+		KV_TRY(hash_deadline(&s->then, &e, now, &last));
+		KV_TRY(check_floor(s));
+	}
+	*expired = last <= now || (old->expire_ms != 0 && old->expire_ms <= now);
+	return ST_OK;
+}
+
 /* One of the two may be NULL. */
 static Status
 compare_key(Client *c, Step *s, const Listed *old, const Listed *new)
 {
 	Listed item = old != NULL ? *old : *new;
-	bool same = false;
+	bool same = false, expired = false;
 
 	if (old != NULL && new != NULL)
 		KV_TRY(is_same(c, s, old, new, &same));
@@ -183,8 +210,9 @@ compare_key(Client *c, Step *s, const Listed *old, const Listed *new)
 	item.kind = new == NULL ? REVERT_MISSING : old != NULL ? REVERT_CHANGED : REVERT_ADDED;
 	if (item.kind <= s->asked->up_to && (item.leased || (new != NULL &&new->leased)))
 		item.kind = REVERT_LEASED;
-	else if (item.kind <= s->asked->up_to && old != NULL && old->expire_ms != 0 &&
-			 old->expire_ms <= kvstore_clock())
+	else if (item.kind <= s->asked->up_to && old != NULL)
+		KV_TRY(has_expired(s, old, kvstore_clock(), &expired));
+	if (expired)
 		item.kind = REVERT_EXPIRED;
 	s->asked->count[item.kind]++;
 	return item.kind <= s->asked->up_to ? buf_append(&s->writes, &item, sizeof item) : ST_OK;
@@ -280,12 +308,73 @@ read_present(Client *c, void *arg)
 
 /* ---- writing */
 
-/* Only a missing key is checked. So other writers of a changed key cause no conflict: the later write wins. */
+static Status
+keep_if_live(Collection *present, Collection *copy, Slice field, bool *kept)
+{
+	uint64_t deadline;
+	Slice value;
+	Status st = fields_get(present, field, &value);
+
+	*kept = st == ST_OK;
+	if (!*kept)
+		return st == ST_NOT_FOUND ? ST_OK : st;
+	KV_TRY(fields_deadline(present, field, &deadline));
+	KV_TRY(fields_put_value(copy, field, value));
+	return fields_set_deadline(copy, field, deadline);
+}
+
+/* A field whose old deadline is over is left as it is now, like such a key. */
+static Status
+keep_renewed_fields(Txn *t, Collection *present, Slice key)
+{
+	uint64_t rank = 0, deadline;
+	bool kept, changed = false;
+	Collection *copy;
+	Slice field;
+	Status st;
+
+	KV_TRY(op_collection_open(t->client, key, TYPE_HASH, &copy));
+	copy->view.now_ms = 0;
+	while ((st = fields_by_deadline(copy, rank, &field, &deadline)) == ST_OK && deadline <= t->fields_ms) {
+		KV_TRY(keep_if_live(present, copy, field, &kept));
+		rank += !kept;
+		changed |= kept;
+		parts_forget(present->parts);
+		parts_forget(copy->parts);
+	}
+	if (st != ST_OK && st != ST_NOT_FOUND)
+		return st;
+	present->view.live_until = 0; /* these fields keep their deadlines, so they may expire meanwhile */
+	return changed ? op_collection_save(copy, CAUSE_RESTORE) : ST_OK;
+}
+
+static Status
+put_old(Txn *t, Step *s, const Listed *item)
+{
+	size_t mark = op_collections_mark();
+	Collection *present = NULL;
+	Status st = ST_OK;
+	Entry e;
+
+	if (item->earliest <= t->fields_ms)
+		st = op_collection_open(t->client, item->key, TYPE_HASH, &present);
+	if (st != ST_OK && st != ST_WRONG_TYPE)
+		return st;
+	KV_TRY(get_old(s, item->key, &e));
+	KV_TRY(op_put_copy(t, &e, item->key, CAUSE_RESTORE));
+	if (present != NULL && present->exists)
+		KV_TRY(keep_renewed_fields(t, present, item->key));
+	return op_collections_close(mark);
+}
+
+/*
+ * Only missing keys and hashes with expired fields are checked. So the writers of other changed keys cause no conflict:
+ * the later write wins.
+ */
 static Status
 write_key(Txn *t, Step *s, const Listed *item)
 {
-	bool there = false;
-	Entry e;
+	bool there = false, expired;
 
 	if (item->kind == REVERT_ADDED)
 		return txn_delete(t, item->key);
@@ -294,8 +383,9 @@ write_key(Txn *t, Step *s, const Listed *item)
 	s->present += there;
 	if (there)
 		return ST_OK;
-	KV_TRY(get_old(s, item->key, &e));
-	return op_put_copy(t, &e, item->key, CAUSE_RESTORE);
+	KV_TRY(has_expired(s, item, txn_now(t), &expired));
+	s->expired[item->kind] += expired;
+	return expired ? ST_OK : put_old(t, s, item);
 }
 
 /* Txn.keep_moment. The client cannot renew the moment while it waits for this step. */
@@ -324,9 +414,11 @@ write_keys(Txn *t, void *arg)
 	const Listed *item = items_of(&s->writes, &n);
 
 	s->present = 0;
+	memset(s->expired, 0, sizeof s->expired);
 	t->copies_from = &s->past;
 	t->keep_moment = keep_while_copying;
-	t->keep_arg = s;
+	t->get_past = get_past;
+	t->past_arg = s;
 	txn_allow_any_slot(t);
 	for (size_t i = s->from; i < s->to; i++)
 		KV_TRY(write_key(t, s, &item[i]));
@@ -351,23 +443,12 @@ write_in_parts(Client *c, Step *s, size_t n)
 		KV_TRY(st);
 		s->asked->count[REVERT_MISSING] -= s->present;
 		s->asked->count[REVERT_CHANGED] += s->present;
+		for (int kind = 0; kind < REVERT_ADDED; kind++) {
+			s->asked->count[kind] -= s->expired[kind];
+			s->asked->count[REVERT_EXPIRED] += s->expired[kind];
+		}
 		s->from = s->to;
 	}
-	return ST_OK;
-}
-
-/* A hash is copied whole. The fields that have expired since go before the answer, so that no later read sees them. */
-static Status
-remove_expired_fields(Step *s, const Listed *item, size_t n)
-{
-	uint64_t now = kvstore_clock();
-
-	buf_clear(&s->value);
-	for (size_t i = 0; i < n; i++)
-		if (item[i].earliest <= now)
-			KV_TRY(item_put_string(&s->value, item[i].key));
-	for (bool done = s->value.len == 0; !done;)
-		KV_TRY(field_expiry_step(slice_buf(&s->value), now, READ_MS, &done));
 	return ST_OK;
 }
 
@@ -383,8 +464,7 @@ carry_out(Client *c, Step *s)
 	if (n == 0 || r->action != REVERT_WRITE)
 		return ST_OK;
 	stop_point("revert");
-	KV_TRY(write_in_parts(c, s, n));
-	return remove_expired_fields(s, item, n);
+	return write_in_parts(c, s, n);
 }
 
 /* ---- a step */

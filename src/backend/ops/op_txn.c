@@ -29,6 +29,12 @@
 /* Keys that are only read leave the record if it has more operations, or if they take more bytes. */
 #define CHECKS_OPS_MAX (KV_BATCH_OPS_MAX / 2)
 #define CHECKS_BYTES_MAX ((size_t) 1 << 20)
+/* No record takes so long from its last check to the log. */
+#define INSERTION_MS_MAX 60000
+/* After so many runs during which a field expired, only the fields that it renews have to outlive a run. */
+#define FIELD_RACES_MAX 2
+/* The reaper leaves its hashes alone for so long, and for twice the time of the last run. */
+#define SPARED_MS 1000
 
 /* ---- the record: ranges, then keys that are written, then messages, then keys that are only checked, then parts */
 
@@ -44,6 +50,10 @@ op_of(const Txn *t, const TxnKey *k, uint8_t version[8])
 	if (k->need != NEED_NOTHING)
 		op.condition = k->seen == 0 ? COND_ABSENT : k->need == NEED_PRESENCE ? COND_PRESENT : COND_VERSION;
 	put_u64(version, k->seen);
+	if (k->expired_hash != 0 && txn_is_written(k)) { /* if its deletion comes first, that has the events */
+		op.condition = COND_VERSION;
+		put_u64(version, k->expired_hash);
+	}
 	if (op.condition == COND_VERSION)
 		op.expected = slice_of(version, 8);
 	if (!txn_is_written(k))
@@ -367,6 +377,8 @@ typedef struct Run {
 	int conflicts;   /* that were found before the log */
 	int late;        /* runs that were repeated because of any conflict */
 	RangeRuns ranges;
+	int field_races;    /* runs during which a field expired that they had read */
+	bool fields_by_log; /* it has had log time advanced for fields, and now goes by that time alone */
 	/* What the last run has left */
 	bool met_expiry; /* so it is repeated, which is no conflict */
 	uint64_t version;
@@ -445,6 +457,13 @@ write_checked(Txn *t, Run *r, bool *again)
 	return true;
 }
 
+/* No condition in the log notices that a field has expired. So the record has to be inserted before that (rule K10). */
+static bool
+races_with_field(const Txn *t)
+{
+	return t->fields_until != 0 && t->fields_until < kvstore_clock() + INSERTION_MS_MAX;
+}
+
 static Status
 write_with_conditions(Txn *t, Run *r, bool *again)
 {
@@ -458,7 +477,7 @@ write_with_conditions(Txn *t, Run *r, bool *again)
 	}
 	/* Rule X6: in another generation, a version that was read in the tail may be another write's. */
 	run->generation = used_tail ? t->view.needs.generation : 0;
-	if (range_check_is_empty(&t->walked))
+	if (range_check_is_empty(&t->walked) && !races_with_field(t))
 		KV_TRY(op_write_one(t->client, &out, t->sums.len > 0 ? read_sums : NULL, t));
 	else
 		KV_TRY(ranges_write(t->client, &t->walked, &out, t->sums.len > 0 ? read_sums : NULL, t));
@@ -613,6 +632,8 @@ begin_view(Txn *t, Run *r)
 	ranges_begin(c, &r->ranges, &t->walked);
 	ahead_begin(&t->view, &c->snapshot, generation);
 	(void) txn_now(t); /* rule X9: the clock is asked here, not when a slow body meets its first deadline */
+	t->only_renewals = r->field_races >= FIELD_RACES_MAX;
+	t->fields_ms = r->fields_by_log ? c->snapshot.log_time : txn_now(t);
 	return no_tail || t->view.at < own->end || t->view.at < t->must_see ? txn_leave_tail(t) : ST_OK;
 }
 
@@ -629,6 +650,38 @@ txn_free(Txn *t)
 	buf_free(&t->sums);
 	buf_free(&t->events);
 	buf_free(&t->published);
+}
+
+/*
+ * After the body. Its record must precede the expiry of the fields that it saw as live, and the record's stamp makes
+ * the others expire. Without a record, log time has to advance as for a key.
+ */
+static void
+settle_fields(Txn *t, Run *r, bool succeeded)
+{
+	Snapshot *s = &t->client->snapshot;
+	const Entry live = { .expire_ms = s->fields_until };
+	bool writes = false;
+
+	t->fields_until = s->fields_until;
+	ahead_rely_on(&t->view, &live);
+	range_check_deadline(&t->walked, &live);
+	if (t->fields_early && succeeded && !t->has_aside)
+		(void) number_ops(t, &writes);
+	if (t->fields_early && !writes)
+		s->time_behind = r->fields_by_log = true;
+}
+
+/* The run has met a conflict. The reaper heeds no turn, so it is asked to leave the hashes alone. */
+static void
+protect_next_run(const Txn *t, Run *r)
+{
+	uint64_t now = kvstore_clock(), took_ms = (clock_mono_ns() - r->ranges.began_ns) / MS_NS;
+
+	r->field_races += t->fields_until != 0 && t->fields_until <= now;
+	for (size_t i = 0; i < t->keys.n; i++)
+		if (txn_key_at(t, i)->first_field != 0)
+			field_expiry_put_off(txn_key_at(t, i)->key, now + SPARED_MS + 2 * took_ms);
 }
 
 /* One run, from a new snapshot to the log. */
@@ -656,6 +709,8 @@ run_once(Client *c, Run *r, bool *again)
 	*again = t.spoilt || t.too_early;
 	if (*again)
 		st = ST_OK;
+	else if (c->reading)
+		settle_fields(&t, r, st == ST_OK);
 	r->met_expiry = c->reading && c->snapshot.time_behind;
 	if (r->met_expiry) { /* rule T3: what is over has to be over in the log, too */
 		st = op_advance_time(c);
@@ -663,8 +718,11 @@ run_once(Client *c, Run *r, bool *again)
 		r->ranges.time_advanced |= !range_check_is_empty(&t.walked);
 	}
 	op_end_read(c);
-	if (st == ST_OK && !*again)
+	if (st == ST_OK && !*again) {
 		st = finish(&t, r, again);
+		if (*again)
+			protect_next_run(&t, r);
+	}
 	txn_free(&t);
 	return st;
 }
@@ -718,7 +776,6 @@ run_all(Client *c, Run *r)
 
 	KV_ASSERT(c->run.ops == 0);
 	work_begin(now, r->timeout_ms);
-	field_expiry_new_transaction();
 	r->turn = TURN_NONE;
 	r->deadline_ns = now + (uint64_t) r->timeout_ms * 1000000;
 	r->ranges.deadline_ns = r->deadline_ns;

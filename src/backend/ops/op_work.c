@@ -99,7 +99,7 @@ work_set_aside(void (*other)(void *arg), void *arg)
 
 	memcpy(why, status_detail(), strlen(status_detail()) + 1);
 	work = (struct Work){ 0 };
-	field_expiry_set_aside(other, arg);
+	other(arg);
 	work = mine;
 	if (strcmp(why, status_detail()) != 0)
 		(void) status_fail(ST_OK, "%s", why);

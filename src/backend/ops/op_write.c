@@ -12,7 +12,9 @@
 #include "ipc/shortcut.h"
 #include "port/clock.h"
 #include "replication/replstate.h"
+#include "common/item.h"
 #include "ops_internal.h"
+#include "storage/twin.h"
 #include "storage/lease.h"
 #include "storage/level.h"
 #include "storage/range.h"
@@ -39,7 +41,7 @@ write_run_reset(WriteRun *run)
 	run->whole = 0;
 	run->ops = 0;
 	run->sum = (WriteSum){ .deletes_only = true };
-	run->conditional = false;
+	run->conditional = run->keeps_ttl = false;
 	run->singly = false;
 	run->generation = 0;
 	run->check = NULL;
@@ -146,6 +148,7 @@ op_write_add(Client *c, Op *op)
 		op->flags |= OP_GROUPED;
 	w->count++;
 	w->conditional |= op_is_conditional(op);
+	c->run.keeps_ttl |= (op->flags & OP_KEEP_TTL) != 0;
 	if (c->run.judged != 0)
 		KV_TRY(shard_judge_op(&c->run, w, op));
 	sum->deletes_only &= adds_nothing(op);
@@ -341,20 +344,32 @@ answer_part(Client *c, const Part *part, Status st, uint64_t version)
 	return result;
 }
 
+static Status
+list_if_expired(Snapshot *snapshot, Slice key, Entry *head, Buf *hashes)
+{
+	uint64_t now = kvstore_clock(), deadline;
+
+	head->key = key;
+	KV_TRY(hash_deadline(snapshot, head, now, &deadline));
+	return deadline <= now ? item_put_string(hashes, key) : ST_OK;
+}
+
 /* Read before insertion what applying this operation will read. IO_ERROR: it can't be read. */
 static Status
-warm_up_op(Snapshot *snapshot, const Op *op, size_t *value)
+warm_up_op(Snapshot *snapshot, const Op *op, size_t *value, Buf *expired_hashes)
 {
 	uint8_t key[SESSION_KEY_SIZE];
 	Entry e;
 	Status st;
 
 	*value = 0;
-	if (op->kind != OP_STAMP && !op_is_conditional(op) && (op->flags & OP_COUNTED) == 0)
+	if (op->kind != OP_STAMP && !op_is_conditional(op) && (op->flags & (OP_COUNTED | OP_KEEP_TTL)) == 0)
 		return ST_OK;
 	st = (op->kind == OP_STAMP || op_needs_value(op) ? kvstore_get : kvstore_peek)(snapshot, op->key, &e);
 	if (st == ST_OK)
 		*value = e.value.len;
+	if (st == ST_OK && e.typed)
+		return list_if_expired(snapshot, op->key, &e, expired_hashes);
 	if (op->kind == OP_STAMP && st != ST_IO_ERROR)
 		st = kvstore_get(snapshot, session_key(session_of_slot(op->key), key), &e);
 	return st == ST_IO_ERROR ? st : ST_OK;
@@ -365,13 +380,17 @@ warm_up_op(Snapshot *snapshot, const Op *op, size_t *value)
 /*
  * Read the keys of conditional operations, and the slots of stamps, before they enter the log, so that applying
  * them rarely waits for the disk. Notes how large the values are that requests touch.
+ *
+ * Apply would take a hash without live fields for present, so its deletion goes into the log first (rule K10).
  */
-void
-write_warm_up(WriteRun *run)
+Status
+write_warm_up(WriteRun *run, const Submission *record)
 {
 	WriteRequest *w = (WriteRequest *) (void *) run->requests.data;
 	Reader reader = reader_of(run->body.data, run->body.len);
 	size_t value, largest = 0; /* that the run itself has written so far: it may be what is touched */
+	Buf expired_hashes = { 0 };
+	Status st = ST_OK;
 	Snapshot snapshot;
 	Op op;
 
@@ -379,8 +398,9 @@ write_warm_up(WriteRun *run)
 	for (uint32_t n = 1; reader_left(&reader) > 0 && op_decode(&reader, &op) == ST_OK; n++) {
 		if (n > w->first + w->count)
 			w++;
-		if (warm_up_op(&snapshot, &op, &value) != ST_OK)
-			break; /* the apply will meet it, and say so */
+		st = warm_up_op(&snapshot, &op, &value, &expired_hashes);
+		if (st != ST_OK)
+			break;
 		if (op.kind == OP_TOUCH) {
 			w->touches = true;
 			w->touched += value > largest ? value : largest;
@@ -392,6 +412,12 @@ write_warm_up(WriteRun *run)
 		kvstore_begin_read(&snapshot, 0);
 	}
 	kvstore_end_read();
+	if (st == ST_IO_ERROR) /* the apply will meet it, and say so */
+		st = ST_OK;
+	if (st == ST_OK && expired_hashes.len > 0)
+		st = field_expiry_delete_hashes(slice_buf(&expired_hashes), record);
+	buf_free(&expired_hashes);
+	return st;
 }
 
 /* What it was judged by has changed: by the newest rights. */
@@ -559,9 +585,9 @@ op_write_run(Client *c, bool last)
 {
 	uint32_t generation = c->run.generation != 0 ? c->run.generation : wal_generation();
 	size_t n = c->run.requests.len / sizeof(WriteRequest);
-	bool done = false;
+	bool done = false, reads = c->run.conditional || c->run.keeps_ttl;
 	/* Such runs do some work before write_submit() asks this. */
-	Status st = c->run.conditional || c->run.singly ? write_admit(generation, c->run.timeout_ms) : ST_OK;
+	Status st = reads || c->run.singly ? write_admit(generation, c->run.timeout_ms) : ST_OK;
 
 	c->run.body.len = c->run.whole;
 	if (st != ST_OK) {
@@ -569,8 +595,13 @@ op_write_run(Client *c, bool last)
 		done = true;
 	} else if (last && c->run.conditional)
 		st = txn_of_run(c, generation, &done);
-	if (!done && c->run.conditional)
-		write_warm_up(&c->run);
+	if (!done && reads) {
+		st = write_warm_up(&c->run,
+						   &(Submission){ .generation = generation, .timeout_ms = c->run.timeout_ms });
+		done = st != ST_OK;
+		if (done)
+			st = answer_part(c, &(Part){ .to = n }, st, 0);
+	}
 	if (!done && st == ST_OK && n > 1 && !c->run.sum.deletes_only && kvstore_no_space()) {
 		st = write_deletions_apart(c, generation, n);
 		done = true;

@@ -71,7 +71,7 @@ void write_run_reset(WriteRun *run);
  */
 bool write_ahead(Client *c, Ahead *view, const Buf *body, uint32_t count);
 /* Steps of op_write_run() that pending_run.c takes, too. */
-void write_warm_up(WriteRun *run);
+KV_CHECK Status write_warm_up(WriteRun *run, const Submission *record);
 void write_audit(const WriteRun *run, const WriteRequest *w, Status st);
 
 /* ---- write_submit.c */
@@ -140,15 +140,6 @@ KV_CHECK Status held_add(Client *c, size_t mark, uint64_t tag, const RecordId *n
 void write_outcome(const WriteRun *run, const WriteRequest *w, uint64_t version, WriteOutcome *out);
 /* Why an operation did not take effect, for people. */
 const char *write_reason(Status st);
-
-/* ---- op_field_expiry.c */
-/* The open read has met a hash with this earliest deadline. If that is over, it has to run again (op_read_again()). */
-KV_CHECK Status field_expiry_note(Client *c, Slice key, uint64_t earliest_ms);
-/* Before it does. REQUIRES that no read is open. */
-KV_CHECK Status field_expiry_remove_noted(Client *c);
-void field_expiry_new_transaction(void);
-/* For work_set_aside(): the requests that run meanwhile note keys of their own. */
-void field_expiry_set_aside(void (*other)(void *arg), void *arg);
 
 /* The ack that a write gets. A node that forwards it needs its version, for the local reads of its client (rule A7). */
 Ack write_ack(Ack asked);

@@ -56,9 +56,10 @@ pending_insert(PendingRun *p)
 	w.record.class = p->urgent ? SUBMIT_URGENT : w.record.class;
 	w.record.ranges = range_check_is_empty(&p->check) ? NULL : &p->check;
 	w.yields_until_ns = &p->yields_until_ns;
-	if (!p->warm && p->run.conditional)
-		write_warm_up(&p->run);
-	p->warm = true;
+	if (!p->warm && p->run.conditional && kvstore_applied() >= wal_gate_from()) {
+		KV_TRY(write_warm_up(&p->run, &w.record));
+		p->warm = true;
+	}
 	if (w.record.ranges != NULL && wal_generation() == p->run.generation)
 		KV_TRY(range_check_applied(&p->check, p->run.generation));
 	return write_submit(&w, &p->record);

@@ -43,7 +43,7 @@ evaluate(Txn *t, const Op *op, Attempt *a, Known *out)
 		return false;
 	if (own && k->write != WRITE_DELETE)
 		ahead_rely_on(&t->view, &(Entry){ .expire_ms = k->expire_ms });
-	if (txn_do(t, op, &done) != ST_OK)
+	if (txn_do(t, op, &done) != ST_OK || k->expired_hash != 0)
 		return false;
 	if (done.status != ST_OK) {
 		bool has_value = own && k->write != WRITE_DELETE;
@@ -83,6 +83,7 @@ attempt(Client *c, uint32_t generation, Attempt *a, bool *again)
 	c->txn = NULL;
 	/* A run without effects does not meet the log's fence. */
 	known = known && !c->snapshot.time_behind && judged_number() == c->run.looked;
+	ahead_rely_on(&t.view, &(Entry){ .expire_ms = c->snapshot.fields_until });
 	op_end_read(c);
 	known = known && (a->effects == 0 || write_ahead(c, &t.view, &a->body, a->effects));
 	*again = t.view.conflict != AHEAD_UNSURE;

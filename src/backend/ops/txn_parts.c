@@ -84,7 +84,10 @@ txn_part_get(Txn *t, Slice prefix, bool is_new, Slice kind_and_name, Slice *valu
 	if (buf_set(&t->part_key, g != NULL ? g->base : prefix) != ST_OK ||
 		buf_append_slice(&t->part_key, kind_and_name) != ST_OK)
 		return txn_break(t, ST_OUT_OF_MEMORY);
-	KV_TRY(txn_read_unchecked(t, slice_buf(&t->part_key), &e));
+	if (t->copies_from != NULL && g != NULL && !slice_eq(g->base, prefix))
+		KV_TRY(t->get_past(t->past_arg, slice_buf(&t->part_key), &e));
+	else
+		KV_TRY(txn_read_unchecked(t, slice_buf(&t->part_key), &e));
 	*value = e.value;
 	return ST_OK;
 }

@@ -152,7 +152,7 @@ begin_base_read(const Stage *s)
 
 	if (t->copies_from == NULL)
 		return op_begin_read(t->client, &(ReadOptions){ .timeout_ms = s->options.timeout_ms });
-	KV_TRY(t->keep_moment(t->client, t->keep_arg));
+	KV_TRY(t->keep_moment(t->client, t->past_arg));
 	KV_TRY(op_begin_read(t->client, t->copies_from));
 	/* A shard refuses a read of the past only here. */
 	return op_judge_read(t->client, txn_key_at(t, s->generation->head)->key);

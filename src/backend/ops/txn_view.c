@@ -9,6 +9,7 @@
 #include "backend/lease.h"
 #include "backend/work.h"
 #include "storage/op_effect.h"
+#include "storage/twin.h"
 #include "types/collection.h"
 
 /* Memory for values, some of which grew several times. */
@@ -219,10 +220,16 @@ read_view(Txn *t, Slice key, bool with_value, Entry *e)
 static Status
 look_up(Txn *t, TxnKey *k, TxnNeed need, bool with_value, Entry *e)
 {
+	Snapshot *s = &t->client->snapshot;
 	Status st;
 
 	KV_TRY(work_go_on(t->client, WORK_LOOK_UP));
+	s->hidden_hash = 0;
 	st = read_view(t, k->key, with_value, e);
+	if (st == ST_OK && e->typed && hash_first_deadline(e) != 0)
+		k->first_field = hash_first_deadline(e);
+	if (s->hidden_hash != 0)
+		k->expired_hash = shard_version(s->hidden_hash);
 	if (st != ST_OK && st != ST_NOT_FOUND)
 		return txn_break(t, st);
 	if (k->need == NEED_NOTHING && ahead_watch(&t->view, k->key, (size_t) (k - txn_key_at(t, 0))) != ST_OK)
@@ -300,9 +307,22 @@ is_over(const Txn *t, uint64_t expire_ms)
 	return expire_ms != 0 && expire_ms <= txn_now(t);
 }
 
+/* The write takes the place of the reaper's deletion, so it tells subscribers of that. */
+static Status
+note_expired_hash(Txn *t, TxnKey *k)
+{
+	Cause own = t->next_cause;
+	Status st = txn_note_write(txn_with_cause(t, CAUSE_HEXPIRED), k, CAUSE_DEL);
+
+	t->next_cause = own;
+	return st == ST_OK ? ST_OK : txn_break(t, ST_OUT_OF_MEMORY);
+}
+
 static Status
 note_write(Txn *t, TxnKey *k, Cause usual)
 {
+	if (k->expired_hash != 0 && k->cause == CAUSE_KIND && usual != CAUSE_DEL)
+		KV_TRY(note_expired_hash(t, k));
 	if (k->key.data[0] == KEYSPACE_SYSTEM)
 		audit_expect_system_write(k->key);
 	return txn_note_write(t, k, usual) == ST_OK ? ST_OK : txn_break(t, ST_OUT_OF_MEMORY);

@@ -28,12 +28,14 @@ typedef struct TxnKey {
 	bool names_lease; /* the put names `lease`; else the key was on it before, and stays */
 	uint64_t created; /* 0: not known */
 	uint64_t lease;
-	uint8_t step[8]; /* WRITE_ADD, as OP_INCR has it */
-	uint32_t place;  /* of its operation in the record, once they are numbered */
-	Cause cause;     /* of its last write; CAUSE_KIND: it has none */
-	bool shrinks;    /* the disk is full, and each of its writes has removed elements of a collection */
-	bool aside;      /* txn_set_aside() */
-	bool merged;     /* `cause` does not stand for all its writes */
+	uint8_t step[8];       /* WRITE_ADD, as OP_INCR has it */
+	uint32_t place;        /* of its operation in the record, once they are numbered */
+	Cause cause;           /* of its last write; CAUSE_KIND: it has none */
+	bool shrinks;          /* the disk is full, and each of its writes has removed elements of a collection */
+	bool aside;            /* txn_set_aside() */
+	bool merged;           /* `cause` does not stand for all its writes */
+	uint64_t expired_hash; /* the version of a hash without live fields that is stored there; 0: none */
+	uint64_t first_field;  /* the earliest deadline of a field in the hash that was read; 0: none */
 } TxnKey;
 
 typedef struct TxnRange {
@@ -71,17 +73,26 @@ struct Txn {
 	Status broken;     /* a read or a copy failed: whatever the body makes of it, nothing is written */
 	char why[STATUS_DETAIL_MAX];
 
+	/* The fields of hashes (rule K10) */
+	uint64_t fields_ms;    /* they are seen as of this log time */
+	uint64_t fields_until; /* Snapshot.fields_until, after the body */
+	bool fields_early;     /* it has seen one as expired before the log's time has reached the deadline */
+	bool only_renewals;    /* fields that it only reads may expire before its record */
+	size_t fields_removed; /* expired ones that its writes take along */
+
 	/* txn_parts.h */
 	KeyTable generations; /* TxnGeneration[] */
 	size_t parts_taken;   /* bytes of memory for their parts */
 	Buf part_key;
 	bool staged;       /* parts of it go into the log before its record */
 	bool never_staged; /* txn_forbid_staging() */
-	/* Its copies of collections are of this moment of the past, and it opens no collection. NULL: of now. */
+	/* Its copies of collections are of this moment of the past. NULL: of now. */
 	const ReadOptions *copies_from;
+	/* With copies_from: reads a part as of that moment. */
+	Status (*get_past)(void *arg, Slice key, Entry *e);
 	/* With copies_from: called between two reads of a copy, so that history keeps that moment. */
 	Status (*keep_moment)(Client *c, void *arg);
-	void *keep_arg;
+	void *past_arg;
 
 	/* txn_messages.c */
 	size_t writes;    /* of keys, so far */

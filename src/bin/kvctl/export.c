@@ -74,6 +74,8 @@ export_key(Export *e, kv_iter *it, const kv_item *item)
 
 	if (st != ST_OK)
 		return st == ST_NOT_FOUND ? ST_OK : name_key(slice_kv(item->key), st);
+	if (elements != NULL)
+		about = kv_elements_about(elements); /* the scan also counts fields that have expired */
 	e->key = (ExportKey){ slice_kv(item->key), (CollectionType) about->type, about->count,
 						  min_u64(kv_raw_deadline(it, item), DEADLINE_MAX),
 						  elements != NULL && kv_raw_has_deadlines(elements) };

@@ -129,6 +129,7 @@ typedef struct WriteRun {
 	Ack ack;
 	int timeout_ms;
 	bool conditional;
+	bool keeps_ttl;  /* a put takes the deadline of what it replaces */
 	uint64_t judged; /* number of the table of ranges by which they are this shard's (storage/shard.h) */
 	uint64_t looked; /* judged_number() of then, by which the log refuses them if that has changed */
 	bool singly; /* ranges or rights change: judge each request again, just before it is written by itself */

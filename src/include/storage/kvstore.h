@@ -153,7 +153,7 @@ bool kvstore_flush_comes(void);
  */
 void kvstore_hold(void);
 void kvstore_release(void);
-/* Move log time on to at least now (a TIME record), shared by all who wait for it (rule T3). */
+/* Move log time on to at least now (a TIME record), shared by all who wait for it (rule T3). NOT_LEADER. */
 KV_CHECK Status kvstore_advance_time(uint64_t now_ms);
 
 /* ---- reading: any attached process */
@@ -164,7 +164,19 @@ typedef struct Snapshot {
 	bool time_behind;   /* set by reads: met an entry with log_time < expire_ms <= now. Then end the read,
 	                       kvstore_advance_time(now), begin again */
 	bool past;          /* log_time is that of an earlier moment, and stays when the read is renewed */
+	/* Rule K10. A client's read sets the first after it has begun, and reads set the other two. */
+	bool hides_hashes;  /* a hash whose fields have all expired is absent */
+	Lsn hidden_hash;    /* the version of the last such hash that was met; 0: none */
+	uint64_t fields_until; /* the fields and hashes that were read as live stay so until then; 0: for ever */
 } Snapshot;
+
+static inline void
+snapshot_rely_on_field(Snapshot *s, uint64_t deadline)
+{
+	if (deadline != UINT64_MAX && (s->fields_until == 0 || deadline < s->fields_until))
+		s->fields_until = deadline;
+}
+
 /* Snapshot.now: the clock is asked when the first deadline is met. Most reads meet none. */
 #define KVSTORE_ASK_CLOCK UINT64_MAX
 
@@ -204,6 +216,8 @@ KV_CHECK Status kvstore_peek(Snapshot *s, Slice key, Entry *out);
  * compaction may have dropped the traces (snapshot_retention).
  */
 KV_CHECK Status kvstore_untouched(const Snapshot *s, Slice key, Lsn since, bool *untouched);
+/* The same for a key that was absent then. The deletion of a hash that had expired before is no change. */
+KV_CHECK Status kvstore_stayed_absent(const Snapshot *s, Slice key, Lsn since, bool *stayed);
 /*
  * kvstore_get() of keys[0..n), n <= KVSTORE_BATCH_MAX (asserted), at once, faster than one after the other:
  * st[i], and out[i] where it is OK. Gives how many keys, from the first, were answered: all, unless large

@@ -62,8 +62,25 @@ KV_CHECK Status field_expiry_begin(uint32_t generation, int timeout_ms, FieldRem
 KV_CHECK Status field_expiry_add(Snapshot *s, Slice key, uint64_t until_ms, FieldRemoval *out);
 /* Fails as kvstore_commit() does. WRONG_SHARD: the shard's ranges have changed since the beginning. */
 KV_CHECK Status field_expiry_write(const FieldRemoval *r);
-/* All three, outside of a read, for keys that item_put_string() has listed. *done: nothing was left to remove. */
-KV_CHECK Status field_expiry_step(Slice keys, uint64_t until_ms, int timeout_ms, bool *done);
+/* Any process: asks the sweeper to remove no field of this hash before that log time. It is only a hint. */
+void field_expiry_put_off(Slice key, uint64_t until_ms);
+/* `due`, or the later time that was asked for. */
+uint64_t field_expiry_due(Slice key, uint64_t due);
+struct Submission;
+/*
+ * Outside of a read: inserts the deletions of these hashes without live fields, and does not wait for their commit.
+ * item_put_string() has listed the keys. They go before the record `next`, and fail as that would.
+ */
+KV_CHECK Status field_expiry_delete_hashes(Slice keys, const struct Submission *next);
+
+/* ---- hash_deadline.c */
+
+/* The earliest deadline of a field. 0: there is none, or the entry lacks its value. */
+uint64_t hash_first_deadline(const Entry *e);
+/* fields_last_deadline() for an entry of any type that the snapshot has. */
+KV_CHECK Status hash_deadline(Snapshot *s, const Entry *e, uint64_t exact_until_ms, uint64_t *deadline);
+/* For a typed entry of the snapshot. NOT_FOUND: Snapshot.hides_hashes makes it absent. */
+KV_CHECK Status hash_check_live(Snapshot *s, const Entry *e);
 
 /* ---- sweeper.c */
 

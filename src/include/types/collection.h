@@ -29,15 +29,26 @@ typedef enum CollectionType {
 	TYPE_LAST = TYPE_STREAM
 } CollectionType;
 
+/* The time at which the fields of a hash are seen, and what the answers so far depend on. All times are log time. */
+typedef struct FieldView {
+	uint64_t now_ms;      /* a field whose deadline is not later is absent; 0: all stored fields are seen */
+	uint64_t live_until;  /* the earliest deadline of a field that was seen as live; 0: none */
+	uint64_t renew_until; /* the same of those that got another deadline, or lost theirs */
+	uint64_t expired_at;  /* the latest deadline of a field that was seen as expired */
+	uint64_t skipped;     /* expired fields that walks have left out */
+	uint64_t reused;      /* expired fields that were set again */
+} FieldView;
+
 /* Each function of a type leaves `count` and `body` up to date, so the head can be saved between any two calls. */
 typedef struct Collection {
 	CollectionType type;
-	uint64_t count; /* of elements */
+	uint64_t count; /* of elements, with the expired fields that are still stored */
 	Buf body;
 	Parts *parts;          /* never NULL: an inline collection uses its memory and its random numbers */
 	bool exists;           /* its key has a head */
 	bool has_active_times; /* a stream: some consumer has had one, which needs feature level 4 */
 	int64_t clock_offset;  /* log time minus the time of day, which items have */
+	FieldView view;
 } Collection;
 
 static inline bool
@@ -74,6 +85,8 @@ head_type(Slice value)
 {
 	return value.len > 0 ? (CollectionType) value.data[0] : TYPE_NONE;
 }
+/* Is it a hash of which a field has a deadline? */
+bool head_has_deadlines(Slice value);
 /* Where the generation is. REQUIRES a head with parts that head_decode() accepts. */
 size_t head_generation_offset(Slice value);
 /* Replaces the contents of `out`. */
@@ -115,7 +128,8 @@ typedef struct EncodingLimits {
 typedef struct TypeOps {
 	/*
 	 * Visits the elements at positions first to first + n - 1, which REQUIRES first + n <= count. The position is the
-	 * index of a list, the rank in a sorted set or a stream, and the slot in a hash or a set.
+	 * index of a list, the rank in a sorted set or a stream, and the slot in a hash or a set. Expired fields are left
+	 * out.
 	 */
 	Status (*each)(Collection *c, uint64_t first, uint64_t n, ElementVisit visit, void *arg);
 	/*

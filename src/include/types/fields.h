@@ -7,6 +7,8 @@
  * deadline (u64), a shift (i64) and the root of a tree of them. A stored deadline plus the shift is log time in ms, so
  * a move to a shard with another log time changes only the head (rule T5). These functions take and give log time.
  *
+ * A field that has expired by Collection.view is absent, but keeps its slot until it is removed (rule K10).
+ *
  * Slices that these functions give live until the next change of the collection, or until parts_forget(). Their
  * arguments must not point into the collection that they change.
  */
@@ -15,16 +17,25 @@
 
 #include "types/collection.h"
 
+/* It rises by one with each field that was absent and is put. */
+static inline uint64_t
+fields_tally(const Collection *c)
+{
+	return c->count + c->view.reused;
+}
+
 /* NOT_FOUND. */
 KV_CHECK Status fields_get(Collection *c, Slice field, Slice *value);
 /* It reads no long value. */
 KV_CHECK Status fields_have(Collection *c, Slice field, bool *there);
-/* Adds the field, or replaces its value and removes its deadline. c->count tells which. */
+/* Adds the field, or replaces its value and removes its deadline. fields_tally() tells which. */
 KV_CHECK Status fields_put(Collection *c, Slice field, Slice value);
 /* The same, but a deadline stays. */
 KV_CHECK Status fields_put_value(Collection *c, Slice field, Slice value);
 /* An absent field is no error. c->count tells whether it was there. */
 KV_CHECK Status fields_remove(Collection *c, Slice field);
+/* Removes the field that has expired first. REQUIRES fields_have_expired(). */
+KV_CHECK Status fields_remove_expired(Collection *c);
 /* Removes a random field, each with the same chance. REQUIRES c->count > 0. */
 KV_CHECK Status fields_pop(Collection *c, Slice *field);
 /* TypeOps.each() for callers that need no values. It reads half as much. */
@@ -57,6 +68,22 @@ fields_earliest(const Collection *c)
 	return fields_have_deadlines(c) ? fields_earliest_in(c->body.data) : UINT64_MAX;
 }
 
+static inline bool
+fields_have_expired(const Collection *c)
+{
+	return fields_earliest(c) <= c->view.now_ms;
+}
+
+/* These two take a collection of any type, and note in its view what their answer depends on. */
+KV_CHECK Status fields_is_expired(Collection *c, Slice field, bool *expired);
+KV_CHECK Status fields_count_live(Collection *c, uint64_t *live);
+/* The stored field that has so many before it in the order of deadlines. NOT_FOUND. */
+KV_CHECK Status fields_by_deadline(Collection *c, uint64_t rank, Slice *field, uint64_t *deadline);
+/*
+ * When the last field expires; UINT64_MAX: never. A result after `exact_until` may be too early. With exact_until 0 no
+ * part is read.
+ */
+KV_CHECK Status fields_last_deadline(Collection *c, uint64_t exact_until, uint64_t *deadline);
 /* 0: the field has none, or is not there. */
 KV_CHECK Status fields_deadline(Collection *c, Slice field, uint64_t *deadline);
 /* 0 removes it. Any other REQUIRES that the field is there. */

@@ -76,6 +76,9 @@ tree_weight(const Tree *t)
 	return t->weight;
 }
 
+/* The last key in the root. The key of the last item is not below it. Empty: the tree is. */
+Slice tree_last_root_key(const Tree *t);
+
 /* ---- reading */
 static inline TreeCursor
 tree_cursor(Tree *t)

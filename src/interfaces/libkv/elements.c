@@ -73,6 +73,20 @@ next_page(kv_elements *e)
 	}
 }
 
+/* It names no version, so that the server leaves out the fields that have expired. So the version is checked here. */
+static Status
+first_page(kv_elements *e, uint64_t version)
+{
+	Status st = next_page(e);
+
+	if (version == 0 ||
+		(st == ST_OK ? e->about.version == version : st != ST_NOT_FOUND && st != ST_WRONG_TYPE))
+		return st;
+	e->about.version = version; /* the server's refusal says what has become of it */
+	e->next = 0;
+	return next_page(e);
+}
+
 Status
 elements_open(kv_client *c, kv_bytes key, const ReadOptions *o, uint64_t snapshot, uint64_t version,
 			  kv_elements **out)
@@ -85,10 +99,10 @@ elements_open(kv_client *c, kv_bytes key, const ReadOptions *o, uint64_t snapsho
 	e = calloc(1, sizeof *e);
 	if (e == NULL)
 		return status_fail(ST_OUT_OF_MEMORY, "out of memory for an iterator");
-	*e = (kv_elements){ .client = c, .read = *o, .snapshot = snapshot, .about.version = version };
+	*e = (kv_elements){ .client = c, .read = *o, .snapshot = snapshot };
 	st = buf_append(&e->key, key.data, key.len);
 	if (st == ST_OK)
-		st = next_page(e);
+		st = first_page(e, version);
 	if (st == ST_OK)
 		*out = e;
 	else

@@ -348,5 +348,10 @@ kv_raw_iter_elements(kv_iter *it, const kv_item *item, kv_elements **out)
 	int code = kv_iter_elements(it, item, out);
 	bool expired = item->ttl_ms != 0 && kv_raw_deadline(it, item) <= clock_wall_ms() + PAGE_TRAVEL_MS;
 
+	if (code == KV_OK && kv_raw_has_deadlines(*out) && kv_elements_about(*out)->count == 0) {
+		kv_elements_free(*out);
+		*out = NULL;
+		return (int) status_fail(ST_NOT_FOUND, "all fields of the hash have expired");
+	}
 	return code == KV_SNAPSHOT_GONE && expired ? (int) status_fail(ST_NOT_FOUND, "the key has expired") : code;
 }

@@ -1,9 +1,11 @@
 /*
  * field_expiry.c - removes the fields of a hash whose deadlines are over, through the log (rule K10).
  *
- * Run on the leader: by the reaper, and by a backend that has met such a field. The removal is one group, on the
- * condition that the head still has its version. So it needs no turn, and two processes may try it at once.
+ * Run on the leader: by the reaper, and by a backend that is about to write over a hash without live fields. The
+ * removal is one group, on the condition that the head still has its version. So it needs no turn, and two processes
+ * may try it at once.
  */
+#include "common/hash.h"
 #include "common/item.h"
 #include "common/key_table.h"
 #include "kvstore_internal.h"
@@ -17,6 +19,7 @@
 #define GROUP_FIELDS 1024
 #define GROUP_BYTES ((size_t) 256 << 10)
 #define BODY_MAX ((size_t) KV_RECORD_MAX - WAL_HEADER_SIZE - 8)
+#define PUT_OFF_MS_MAX 60000
 
 typedef struct ChangedPart {
 	Slice key; /* comes first: common/key_table.h */
@@ -95,18 +98,21 @@ remove_part(Parts *p, PartKind kind, Slice name)
 static Status
 remove_fields(Expiry *x, uint64_t until_ms, FieldRemoval *out)
 {
-	for (uint32_t i = 0; i < x->most && x->bytes < GROUP_BYTES && fields_earliest(&x->hash) <= until_ms;
-		 i++) {
-		uint64_t deadline;
-		Slice field;
-		Status st = fields_first_due(&x->hash, 0, until_ms, &field, &deadline);
+	uint64_t last;
 
-		KV_TRY(st == ST_NOT_FOUND ? parts_damaged("the earliest deadline") : st);
-		KV_TRY(fields_remove(&x->hash, field));
+	KV_TRY(fields_last_deadline(&x->hash, until_ms, &last));
+	if (last <= until_ms) {
+		x->hash.count = 0;
+		out->fields++;
+		return ST_OK;
+	}
+	x->hash.view.now_ms = until_ms;
+	for (uint32_t i = 0; i < x->most && x->bytes < GROUP_BYTES && fields_have_expired(&x->hash); i++) {
+		KV_TRY(fields_remove_expired(&x->hash));
 		parts_forget(&x->parts);
 		out->fields++;
 	}
-	out->more = fields_earliest(&x->hash) <= until_ms;
+	out->more = fields_have_expired(&x->hash);
 	return ST_OK;
 }
 
@@ -219,6 +225,28 @@ field_expiry_write(const FieldRemoval *r)
 	return kvstore_commit(&s, &version);
 }
 
+void
+field_expiry_put_off(Slice key, uint64_t until_ms)
+{
+	uint64_t hash = hash64(key.data, key.len, 0);
+	SparedHash *spared = &kvs->spared[hash % SPARED_HASHES];
+
+	if (atomic_exchange(&spared->key_hash, hash) != hash || atomic_load(&spared->until_ms) < until_ms)
+		atomic_store(&spared->until_ms, until_ms);
+}
+
+uint64_t
+field_expiry_due(Slice key, uint64_t due)
+{
+	uint64_t hash = hash64(key.data, key.len, 0);
+	SparedHash *spared = &kvs->spared[hash % SPARED_HASHES];
+	uint64_t until_ms = atomic_load(&spared->until_ms);
+
+	if (atomic_load(&spared->key_hash) != hash || until_ms <= due)
+		return due;
+	return until_ms - due < PUT_OFF_MS_MAX ? until_ms : due + PUT_OFF_MS_MAX;
+}
+
 /* Rule M4: a range that has been frozen takes no write. */
 static Status
 add_if_owned(Snapshot *s, Slice key, uint64_t until_ms, FieldRemoval *r)
@@ -233,26 +261,48 @@ add_if_owned(Snapshot *s, Slice key, uint64_t until_ms, FieldRemoval *r)
 	return field_expiry_add(s, key, until_ms, r);
 }
 
-/* It first waits for the tail of the log, which may have a newer head. */
-Status
-field_expiry_step(Slice keys, uint64_t until_ms, int timeout_ms, bool *done)
+/* One record. It moves *left past its keys. WRONG_SHARD: users or ranges have changed meanwhile. */
+static Status
+delete_some(Reader *left, const Submission *next, Buf *body)
 {
-	RecordId tail = { .generation = wal_generation(), .term = wal_term(), .end = wal_inserted() };
-	Buf body = { 0 };
-	FieldRemoval r = { .body = &body };
-	Reader left = reader_of(keys.data, keys.len);
-	Status st = ST_OK;
+	FieldRemoval r = { .body = body };
+	Submission record = { .generation = next->generation,
+						  .class = SUBMIT_DELETES,
+						  .timeout_ms = next->timeout_ms,
+						  .no_sleep = next->no_sleep };
+	Status st = field_expiry_begin(next->generation, next->no_sleep ? 0 : next->timeout_ms, &r);
+	RecordId id;
 	Snapshot s;
 
-	KV_TRY(kvstore_await(&tail, ACK_QUORUM, kvstore_deadline(timeout_ms)));
-	KV_TRY(field_expiry_begin(tail.generation, timeout_ms, &r));
+	if (st != ST_OK)
+		return next->no_sleep ? ST_BUSY : st;
 	kvstore_begin_read(&s, 0);
-	while (st == ST_OK && reader_left(&left) > 0 && !r.more && body.len < GROUP_BYTES)
-		st = add_if_owned(&s, item_take_string(&left), until_ms, &r);
+	while (st == ST_OK && reader_left(left) > 0 && body->len < GROUP_BYTES)
+		st = add_if_owned(&s, item_take_string(left), kvstore_clock(), &r);
 	kvstore_end_read();
-	*done = r.ops == 0;
-	if (st == ST_OK && r.ops > 0)
-		st = field_expiry_write(&r);
+	if (st != ST_OK || r.ops == 0)
+		return st;
+	record.body = slice_buf(body);
+	record.count = r.ops;
+	record.fence = (WalFence){ judged_word, r.judged };
+	KV_TRY(kvstore_submit(&record, &id));
+	return kvstore_await(&id, ACK_NONE, 0);
+}
+
+Status
+field_expiry_delete_hashes(Slice keys, const Submission *next)
+{
+	Reader left = reader_of(keys.data, keys.len);
+	Status st = ST_OK;
+	Buf body = { 0 };
+
+	while (reader_left(&left) > 0 && (st == ST_OK || st == ST_WRONG_SHARD)) {
+		Reader after = left;
+
+		st = delete_some(&after, next, &body);
+		if (st == ST_OK)
+			left = after;
+	}
 	buf_free(&body);
-	return st == ST_WRONG_SHARD ? ST_OK : st;
+	return st;
 }

@@ -108,7 +108,7 @@ note_deadline(SweepPlan *p, const Op *op)
 		key_table_remove(&p->hashes, k);
 	if (op->kind == OP_PUT && (op->flags & OP_TYPED) != 0 && head_type(op->value) == TYPE_HASH &&
 		head_decode(op->value, &head) == ST_OK && head.earliest != UINT64_MAX)
-		sweep_plan_add_hash(p, op->key, head.earliest);
+		sweep_plan_add_hash(p, op->key, sweep_fields_due(head.earliest));
 }
 
 static bool

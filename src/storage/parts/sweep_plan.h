@@ -15,6 +15,18 @@
 #define SWEEP_FILTER_BITS ((size_t) 1 << 22)
 
 /* Times are log times; 0 means at once. All zeros is a plan for a pass through everything. */
+/*
+ * The sweeper leaves expired fields to the writers of their hash for so long, because a removal of its own would
+ * conflict with their transactions.
+ */
+#define SWEEP_FIELDS_AFTER_MS 400
+
+static inline uint64_t
+sweep_fields_due(uint64_t earliest)
+{
+	return earliest != UINT64_MAX ? earliest + SWEEP_FIELDS_AFTER_MS : earliest;
+}
+
 typedef struct SweepPlan {
 	Lsn read;          /* the log below is in the plan; 0: none is */
 	uint64_t earliest; /* nothing is due before */

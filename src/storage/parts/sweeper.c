@@ -158,14 +158,15 @@ may_sweep(Sweeper *w, Slice key, bool *may)
 static Status
 expire_fields(Sweeper *w, uint64_t earliest)
 {
+	uint64_t due = field_expiry_due(slice_buf(&w->head), sweep_fields_due(earliest));
 	Status st = ST_OK;
 
-	if (earliest <= w->snapshot.log_time)
+	if (due <= w->snapshot.log_time)
 		st = field_expiry_add(&w->snapshot, slice_buf(&w->head), w->snapshot.log_time, &w->record);
-	else if (earliest != UINT64_MAX)
-		sweep_plan_add(&w->plan, slice_buf(&w->head), earliest);
-	if (earliest != UINT64_MAX && (earliest > w->snapshot.log_time || w->record.more))
-		sweep_plan_add_hash(&w->plan, slice_buf(&w->head), earliest);
+	else if (due != UINT64_MAX)
+		sweep_plan_add(&w->plan, slice_buf(&w->head), due);
+	if (due != UINT64_MAX && (due > w->snapshot.log_time || w->record.more))
+		sweep_plan_add_hash(&w->plan, slice_buf(&w->head), due);
 	return st == ST_CORRUPT || st == ST_BATCH_TOO_LARGE ? ST_OK : st; /* the hash's clients get that error */
 }
 

@@ -10,6 +10,7 @@
 #include "ipc/shortcut.h"
 #include "kvstore_internal.h"
 #include "storage/op_effect.h"
+#include "storage/twin.h"
 #include "tail_index.h"
 
 /* A read follows at most so many operations of which each depends on the one before. */
@@ -79,7 +80,8 @@ fetch_op(Ahead *a, const TailOp *found, bool with_value, Op *op)
 
 	if (!wal_ring_fetch(a->needs.generation, found->at, header, sizeof header))
 		return not_known();
-	if (!with_value && found->kind == TAIL_PLAIN && op_header_value_length(header) > AHEAD_SMALL_VALUE)
+	if (!with_value && found->kind == TAIL_PLAIN && op_header_value_length(header) > AHEAD_SMALL_VALUE &&
+		(op_header_flags(header) & OP_TYPED) == 0)
 		left_out = op_header_value_length(header);
 	size = OP_HEADER_SIZE + op_header_rest(header) - left_out;
 	bytes = take_memory(a, size);
@@ -150,21 +152,39 @@ find_ops(const Ahead *a, const Snapshot *s, Slice key, TailOp found[DERIVED_MAX]
 	return tail_index_covers(a->needs.generation, s->at) ? ST_OK : not_known();
 }
 
+/* The snapshot may lack the parts of a head in the tail. So the head alone has to show that its hash lives. */
+static Status
+check_head(Snapshot *s, const Entry *e)
+{
+	uint64_t deadline;
+
+	KV_TRY(hash_deadline(s, e, 0, &deadline));
+	if (deadline != UINT64_MAX && deadline <= kvstore_read_time(s))
+		return not_known();
+	snapshot_rely_on_field(s, deadline);
+	return ST_OK;
+}
+
 /* The entry that n > 0 operations of the tail leave. */
 static Status
 get_from_tail(Ahead *a, Snapshot *s, Slice key, const TailOp *found, int n, bool with_value, Entry *out)
 {
 	/* Not above the end of the operation's record, and above its start. */
 	Lsn needed = (found[0].at + 8) & ~(Lsn) 7;
+	bool hides = s->hides_hashes;
 	Status st;
 
+	s->hides_hashes = false; /* operations meet what is stored */
 	st = found[n - 1].kind == TAIL_DERIVED ? kvstore_get(s, key, out) : ST_NOT_FOUND;
+	s->hides_hashes = hides;
 	if (st != ST_OK && st != ST_NOT_FOUND)
 		return st;
 	if (st == ST_NOT_FOUND)
 		*out = (Entry){ .key = key, .kind = ENTRY_DELETE };
 	for (int i = n - 1; i >= 0; i--)
 		KV_TRY(follow_op(a, s, &found[i], with_value || n > 1, out));
+	if (out->kind != ENTRY_DELETE && out->typed)
+		KV_TRY(check_head(s, out));
 	if (needed > a->needs.end)
 		a->needs.end = needed; /* rule X4 */
 	return read_if_live(s, ST_OK, out);

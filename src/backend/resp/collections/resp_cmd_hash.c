@@ -35,17 +35,18 @@ static Status
 set_fields(RespClient *k, const RespRequest *r, bool answers_count)
 {
 	Collection *c;
-	uint64_t before;
+	uint64_t before, added;
 
 	if (r->n % 2 != 0)
 		return resp_error(k, "ERR wrong number of arguments for '%s' command", r->command->name);
 	KV_TRY(resp_open_to_write(k, r->arg[1], TYPE_HASH, &c));
 	KV_TRY(resp_check_elements(k, r->arg + 2, r->n - 2));
-	before = c->count;
+	before = fields_tally(c);
 	for (int i = 2; i < r->n; i += 2)
 		KV_TRY(fields_put(c, r->arg[i], r->arg[i + 1]));
+	added = fields_tally(c) - before;
 	KV_TRY(resp_save(c, CAUSE_HSET));
-	return answers_count ? resp_int(k, (int64_t) (c->count - before)) : resp_ok(k);
+	return answers_count ? resp_int(k, (int64_t) added) : resp_ok(k);
 }
 
 static Status
@@ -222,9 +223,11 @@ static Status
 cmd_hlen(RespClient *k, const RespRequest *r)
 {
 	Collection *c;
+	uint64_t live;
 
 	KV_TRY(open_hash(k, r, &c));
-	return resp_int(k, (int64_t) c->count);
+	KV_TRY(fields_count_live(c, &live));
+	return resp_int(k, (int64_t) live);
 }
 
 /* ---- reading all fields, or some */
@@ -246,10 +249,12 @@ static Status
 answer_all(RespClient *k, const RespRequest *r, ElementVisit put)
 {
 	Collection *c;
+	uint64_t live;
 
 	KV_TRY(open_hash(k, r, &c));
-	KV_TRY(resp_expect_elements(k, c->count));
-	KV_TRY(put == put_pair ? resp_map(k, c->count) : resp_array(k, c->count));
+	KV_TRY(fields_count_live(c, &live));
+	KV_TRY(resp_expect_elements(k, live));
+	KV_TRY(put == put_pair ? resp_map(k, live) : resp_array(k, live));
 	return resp_walk_elements(c, put == resp_put_member ? fields_each_name : collection_each, put, k);
 }
 

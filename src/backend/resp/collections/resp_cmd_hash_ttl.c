@@ -1,7 +1,5 @@
 /*
  * resp_cmd_hash_ttl.c - the commands on the TTLs of the fields of a hash.
- *
- * Opening a hash removes its expired fields (rule K10), so these commands meet only live ones.
  */
 #include "ipc/logclock.h"
 #include "resp_answer.h"

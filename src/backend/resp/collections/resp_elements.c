@@ -53,7 +53,7 @@ Status
 resp_remove_fields(RespClient *k, const RespRequest *r, CollectionType type, Cause cause)
 {
 	Collection *c;
-	uint64_t before;
+	uint64_t before, removed;
 
 	KV_TRY(resp_open_to_write(k, r->arg[1], type, &c));
 	before = c->count;
@@ -61,9 +61,10 @@ resp_remove_fields(RespClient *k, const RespRequest *r, CollectionType type, Cau
 		KV_TRY(fields_remove(c, r->arg[i]));
 		parts_forget(c->parts);
 	}
-	if (c->count < before)
+	removed = before - c->count;
+	if (removed > 0)
 		KV_TRY(resp_save(c, cause));
-	return resp_int(k, (int64_t) (before - c->count));
+	return resp_int(k, (int64_t) removed);
 }
 
 /* ---- scans */
@@ -158,12 +159,16 @@ fill_page(Page *page, Collection *c, uint64_t looks, Cursor *at)
 	size_t full =
 		page->k->client.out.len +
 		(PAGE_BYTES << (at->restarts < BYTES_GROWTH_BITS_MAX ? at->restarts : BYTES_GROWTH_BITS_MAX));
+	FieldView view = c->view;
+	uint64_t live;
 
 	if (collection_is_inline(c)) {
 		at->left = 0;
 		return resp_walk_elements(c, page->each, put_if_it_matches, page);
 	}
-	if (c->count <= type_limits.inline_elements || looks > c->count)
+	KV_TRY(fields_count_live(c, &live));
+	c->view = view; /* only the size of the page depends on that */
+	if (live <= type_limits.inline_elements || looks > c->count)
 		looks = c->count;
 	looks <<= LOOKS_GROWTH_BITS * at->restarts;
 	for (; looks > 0 && at->left > 0 && page->k->client.out.len < full; looks--) {
@@ -209,6 +214,8 @@ typedef struct Draw {
 	const RespElements *of;
 	bool with_values;
 	Collection *c;
+	uint64_t live; /* elements */
+	Buf slots;     /* uint64_t[]: those of the live fields, if list_live_slots() was called */
 } Draw;
 
 static Status
@@ -236,11 +243,57 @@ put_slot(Draw *d, uint64_t slot)
 	return each_of(d)(d->c, slot, 1, put_drawn, d);
 }
 
+static Status
+put_numbered(Draw *d, uint64_t i)
+{
+	return put_slot(d, d->slots.len > 0 ? get_u64(d->slots.data + i * sizeof i) : i);
+}
+
+/* ElementVisit */
+static Status
+list_slot(void *arg, const Element *e)
+{
+	Draw *d = arg;
+	uint8_t slot[sizeof(uint64_t)];
+
+	(void) e;
+	put_u64(slot, d->slots.len / sizeof slot + d->c->view.skipped);
+	KV_TRY(work_hold(WORK_RESULT, d->slots.len));
+	return buf_append(&d->slots, slot, sizeof slot);
+}
+
+static Status
+list_live_slots(Draw *d)
+{
+	d->c->view.skipped = 0;
+	KV_TRY(resp_walk_elements(d->c, d->of->each_member, list_slot, d));
+	return d->slots.len == d->live * sizeof(uint64_t) ? ST_OK : parts_damaged("the order of the deadlines");
+}
+
+/* Draws again for each slot that has an expired field. taken NULL: a slot may come twice. */
+static Status
+put_by_trial(Draw *d, uint64_t n, KeyTable *taken)
+{
+	while (n > 0) {
+		uint64_t slot = parts_random(d->c->parts, d->c->count), skipped = d->c->view.skipped;
+
+		if (taken != NULL && key_table_find(taken, slice_of(&slot, sizeof slot)) != NULL)
+			continue;
+		KV_TRY(put_slot(d, slot));
+		if (d->c->view.skipped > skipped)
+			continue;
+		if (taken != NULL && key_table_entry(taken, slice_of(&slot, sizeof slot)) == NULL)
+			return ST_OUT_OF_MEMORY;
+		n--;
+	}
+	return ST_OK;
+}
+
 /* Floyd's algorithm: each set of n slots has the same chance, and it takes n steps. */
 static Status
 put_distinct(Draw *d, uint64_t n, KeyTable *taken)
 {
-	for (uint64_t last = d->c->count - n; last < d->c->count; last++) {
+	for (uint64_t last = d->live - n; last < d->live; last++) {
 		uint64_t slot = parts_random(d->c->parts, last + 1);
 
 		KV_TRY(work_hold(WORK_RESULT, key_table_bytes(taken)));
@@ -248,8 +301,23 @@ put_distinct(Draw *d, uint64_t n, KeyTable *taken)
 			slot = last;
 		if (key_table_entry(taken, slice_of(&slot, sizeof slot)) == NULL)
 			return ST_OUT_OF_MEMORY;
-		KV_TRY(put_slot(d, slot));
+		KV_TRY(put_numbered(d, slot));
 	}
+	return ST_OK;
+}
+
+/* taken NULL: an element may come twice. */
+static Status
+put_several(Draw *d, uint64_t n, KeyTable *taken)
+{
+	if (d->live < d->c->count && n <= d->live / 2)
+		return put_by_trial(d, n, taken);
+	if (d->live < d->c->count)
+		KV_TRY(list_live_slots(d));
+	if (taken != NULL)
+		return put_distinct(d, n, taken);
+	for (uint64_t i = 0; i < n; i++)
+		KV_TRY(put_numbered(d, parts_random(d->c->parts, d->live)));
 	return ST_OK;
 }
 
@@ -257,9 +325,9 @@ put_distinct(Draw *d, uint64_t n, KeyTable *taken)
 static Status
 put_random(Draw *d, int64_t count)
 {
-	uint64_t all = d->c->count, n = (uint64_t) (count < 0 ? -count : count);
+	uint64_t all = d->live, n = (uint64_t) (count < 0 ? -count : count);
 	KeyTable taken = { .entry_size = sizeof(Slice) };
-	Status st = ST_OK;
+	Status st;
 
 	if (all == 0 || (count > 0 && n > all))
 		n = all;
@@ -267,10 +335,8 @@ put_random(Draw *d, int64_t count)
 	KV_TRY(resp_array(d->k, d->with_values && d->k->version == 2 ? 2 * n : n));
 	if (count >= 0 && n == all)
 		return resp_walk_elements(d->c, each_of(d), put_drawn, d);
-	for (uint64_t i = 0; count < 0 && i < n; i++)
-		KV_TRY(put_slot(d, parts_random(d->c->parts, all)));
-	if (count > 0)
-		st = put_distinct(d, n, &taken);
+	st = put_several(d, n, count > 0 ? &taken : NULL);
+	buf_free(&d->slots);
 	key_table_free(&taken);
 	return st;
 }
@@ -300,7 +366,8 @@ resp_random_elements(RespClient *k, const RespRequest *r, const RespElements *of
 	if (r->n > 2)
 		KV_TRY(random_options(r, of->with, &count));
 	KV_TRY(resp_open(k, r->arg[1], of->type, &d.c));
+	KV_TRY(fields_count_live(d.c, &d.live));
 	if (r->n > 2)
 		return put_random(&d, count);
-	return d.c->count > 0 ? put_slot(&d, parts_random(d.c->parts, d.c->count)) : resp_null(k);
+	return d.live > 0 ? put_by_trial(&d, 1, NULL) : resp_null(k);
 }

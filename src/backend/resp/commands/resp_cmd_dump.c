@@ -40,6 +40,7 @@ static Status
 write_value(RespClient *k, Slice key, const Slice *string, RdbWriter *w)
 {
 	Collection *c;
+	uint64_t count;
 
 	if (string != NULL) {
 		KV_TRY(rdb_write_begin(w, TYPE_NONE, 1));
@@ -48,7 +49,8 @@ write_value(RespClient *k, Slice key, const Slice *string, RdbWriter *w)
 		KV_TRY(resp_open(k, key, TYPE_NONE, &c));
 		w->has_deadlines = fields_have_deadlines(c);
 		w->format = w->has_deadlines ? RDB_FOR_REDIS_7_4 : RDB_FOR_REDIS_7;
-		KV_TRY(rdb_write_begin(w, c->type, c->count));
+		KV_TRY(fields_count_live(c, &count));
+		KV_TRY(rdb_write_begin(w, c->type, count));
 		KV_TRY(items_each(c, 0, write_item, w));
 	}
 	KV_TRY(rdb_write_end(w));

@@ -28,6 +28,7 @@
 #include "resp_multi.h"
 #include "cluster/resp_shards.h"
 #include "resp_roster.h"
+#include "storage/twin.h"
 
 /* Requests that wait for EXEC, with their arguments: what one transaction can write, and a little. */
 #define QUEUE_BYTES_MAX (2 * (size_t) KV_RECORD_MAX)
@@ -35,6 +36,9 @@
 #define EXEC_MS_MAX RESP_DEADLINE_MS
 /* KVD VERSIONS renews its read after so many keys. */
 #define VERSIONS_RENEW 256
+/* WATCH puts the removal of expired fields off for so long, but at most until they are so old. */
+#define SPARED_MS 1000
+#define OVERDUE_MS_MAX 5000
 
 typedef struct Watch {
 	Slice key; /* comes first: common/key_table.h. Internal */
@@ -217,10 +221,14 @@ cmd_discard(RespClient *k, const RespRequest *r)
 
 /* ---- WATCH ------------------------------------------------------------------- */
 
-/* Watch.version, after a look-up that gave `found`. */
+/* Returns Watch.version, after a look-up that gave `found`. */
 static uint64_t
-version_to_watch(const Client *c, Status found, const Entry *e)
+begin_watch(const Client *c, Slice key, Status found, const Entry *e)
 {
+	uint64_t first = found == ST_OK ? hash_first_deadline(e) : 0;
+
+	if (first != 0)
+		field_expiry_put_off(key, min_u64(kvstore_clock() + SPARED_MS, first + OVERDUE_MS_MAX));
 	return found == ST_OK ? e->version : ABSENT_AT | c->snapshot.at;
 }
 
@@ -238,7 +246,7 @@ look_at_watched(Txn *t, void *arg)
 
 		if (st != ST_OK && st != ST_NOT_FOUND)
 			return st;
-		w->version = version_to_watch(txn_client(t), st, &e);
+		w->version = begin_watch(txn_client(t), w->key, st, &e);
 	}
 	return ST_OK;
 }
@@ -315,7 +323,7 @@ cmd_kvd_versions(RespClient *k, const RespRequest *r)
 			k->router.final |= st == ST_WRONG_SHARD; /* no node forwards it to another shard */
 			return resp_refuse(k, st);
 		}
-		KV_TRY(resp_int(k, (int64_t) version_to_watch(&k->client, st, &e)));
+		KV_TRY(resp_int(k, (int64_t) begin_watch(&k->client, r->arg[i], st, &e)));
 	}
 	return ST_OK;
 }
@@ -490,7 +498,7 @@ compare_watched(Txn *t, struct RespMulti *m)
 			return st;
 		/* The client may have seen it while it was there. */
 		if (st == ST_NOT_FOUND && (w->version & ABSENT_AT) != 0)
-			KV_TRY(kvstore_untouched(&txn_client(t)->snapshot, w->key, w->version - ABSENT_AT, &same));
+			KV_TRY(kvstore_stayed_absent(&txn_client(t)->snapshot, w->key, w->version - ABSENT_AT, &same));
 		m->changed = !same;
 	}
 	return ST_OK;

@@ -1,0 +1,82 @@
+/*
+ * hash_deadline.c - a hash expires with its last field (rule K10). Any process runs it, within a read.
+ *
+ * No entry stores that deadline. It follows from the tree of the fields' deadlines, and mostly its root is enough.
+ */
+#include "kvstore_internal.h"
+#include "storage/twin.h"
+#include "types/fields.h"
+
+/* A read wants the exact deadline only if it may be this near. */
+#define NEAR_MS 5000
+
+typedef struct StoredParts {
+	Parts parts; /* comes first */
+	Snapshot *snapshot;
+	Slice key;
+	Buf prefix, scratch;
+} StoredParts;
+
+static Status
+get_part(Parts *p, PartKind kind, Slice name, Slice *value)
+{
+	StoredParts *stored = (StoredParts *) (void *) p;
+	Entry e;
+
+	KV_TRY(twin_prefix(stored->key, p->generation, &stored->prefix));
+	KV_TRY(twin_part_key(slice_buf(&stored->prefix), kind, name, &stored->scratch));
+	KV_TRY(kvstore_get(stored->snapshot, slice_buf(&stored->scratch), &e));
+	*value = e.value;
+	return ST_OK;
+}
+
+uint64_t
+hash_first_deadline(const Entry *e)
+{
+	Head head;
+
+	if (!e->typed || e->value.data == NULL || !head_has_deadlines(e->value))
+		return 0;
+	return head_decode(e->value, &head) == ST_OK ? head.earliest : 0;
+}
+
+/* A damaged hash stays, so that it can be listed and deleted. The commands that open it report the damage. */
+Status
+hash_deadline(Snapshot *s, const Entry *e, uint64_t exact_until_ms, uint64_t *deadline)
+{
+	static const PartsOps ops = { .get = get_part };
+	StoredParts stored = { .parts.ops = &ops, .snapshot = s, .key = e->key };
+	Collection hash = { .parts = &stored.parts };
+	Entry whole = *e;
+	Status st = kvstore_complete_head(&whole);
+
+	*deadline = UINT64_MAX;
+	if (st == ST_OK && (!e->typed || !head_has_deadlines(whole.value)))
+		return ST_OK;
+	if (st == ST_OK)
+		st = collection_load(&hash, whole.value);
+	if (st == ST_OK)
+		st = fields_last_deadline(&hash, exact_until_ms, deadline);
+	parts_forget(&stored.parts);
+	buf_free(&hash.body);
+	buf_free(&stored.prefix);
+	buf_free(&stored.scratch);
+	return st == ST_CORRUPT ? ST_OK : st;
+}
+
+Status
+hash_check_live(Snapshot *s, const Entry *e)
+{
+	uint64_t deadline;
+
+	if (!s->hides_hashes || (e->value.data != NULL && !head_has_deadlines(e->value)))
+		return ST_OK;
+	KV_TRY(hash_deadline(s, e, kvstore_read_time(s) + NEAR_MS, &deadline));
+	if (deadline <= s->log_time) {
+		s->hidden_hash = e->version;
+		return ST_NOT_FOUND;
+	}
+	s->time_behind |= deadline <= kvstore_read_time(s);
+	snapshot_rely_on_field(s, deadline);
+	return ST_OK;
+}
