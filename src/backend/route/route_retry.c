@@ -103,9 +103,9 @@ take_item(RouteLink *l, const RouteRequest *q, const RelayItem *i)
 	return refuse(r, q, l->place, link_failure(l, i), doubt);
 }
 
-/* One try at Router.to. */
+/* One try at Router.to, in the time that the earlier tries have left. */
 static Status
-try_there(Router *r, const RouteRequest *q)
+try_there(Router *r, const RouteRequest *q, const RouteTries *tries)
 {
 	RouteLink *l = NULL;
 	Status st;
@@ -116,6 +116,7 @@ try_there(Router *r, const RouteRequest *q)
 	if (st != ST_OK || l == NULL)
 		return refuse(r, q, r->to, st, NULL);
 	st = link_add(l, q);
+	l->relay.late_ns += clock_mono_ns() - tries->since_ns;
 	if (st == ST_OK && pool_calls != NULL) { /* the next lanes send theirs before this one waits */
 		relay_begin(&l->relay, r->kind->relay);
 		pool_calls->before_wait();
@@ -136,16 +137,14 @@ time_is_over(const Router *r)
 
 /* After the first try, which has ended with st and whose answer begins at `mark` in `out`. */
 static Status
-follow(Router *r, const RouteRequest *q, size_t mark, Status st)
+follow(Router *r, const RouteRequest *q, RouteTries tries, size_t mark, Status st)
 {
-	RouteTries tries = { 0 };
-
 	while (st == ST_OK && r->pending) {
 		r->pending = false;
 		r->client->out.len = mark;
 		if (has_time(&tries, q->timeout_ms)) {
 			before_next_try(r, &tries);
-			st = try_there(r, q);
+			st = try_there(r, q, &tries);
 		} else {
 			st = refuse(r, q, r->to, time_is_over(r), NULL);
 		}
@@ -167,17 +166,18 @@ retry_answer(RouteLink *l, const RelayItem *i)
 							 .slow = i->slow };
 
 	r->following = true;
-	return follow(r, &q, mark, take_item(l, &q, i));
+	return follow(r, &q, (RouteTries){ 0 }, mark, take_item(l, &q, i));
 }
 
 Status
 route_run(Router *r, const RouteRequest *q)
 {
 	size_t mark = r->client->out.len;
+	const RouteTries tries = { .since_ns = clock_mono_ns() };
 
 	KV_ASSERT(!route_gathers(r) && !r->following);
 	r->following = true;
-	return follow(r, q, mark, r->kind->run(r, q, NULL));
+	return follow(r, q, tries, mark, r->kind->run(r, q, NULL));
 }
 
 /* ---- a pipeline is read again */
