@@ -215,7 +215,7 @@ sub settle
 		my ($before, $since) = ('', time);
 		wait_until('a server at rest', 600, sub {
 			my $now = join '', grep {/^(?:memory\.large|compaction\.|flush\.)/} split /^/,
-				output_of("$bin/kvctl", '-p', $s->{port}, '--format', 'tsv', 'stats');
+				output_of("$bin/kvctl", '-D', $s->{dir}, '--format', 'tsv', 'stats');
 			($before, $since) = ($now, time) if $now ne $before;
 			sleep 0.1;
 			return time - $since > 0.7;

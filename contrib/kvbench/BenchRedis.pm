@@ -11,7 +11,7 @@ use List::Util qw(min);
 use Bench;
 
 our @EXPORT = qw($VALUE need_programs server_of cpus start_redis start_kvrocks tls_settings redis_cli load_once
-	fill redis_benchmark start_busy print_row);
+	certificate fill redis_benchmark start_busy print_row);
 
 our $VALUE = 100; # bytes
 
@@ -57,7 +57,7 @@ sub certificate
 
 sub start_redis
 {
-	my ($program, $durable, $tls) = @_;
+	my ($program, $durable, $tls, @more) = @_;
 	my $dir = "$tmp/redis" . ++$serial;
 	mkdir $dir or die "$dir: $!\n";
 	my $port = free_port();
@@ -66,7 +66,7 @@ sub start_redis
 	my @port = $tls ? ('--port', 0, '--tls-port', $port, '--tls-auth-clients', 'no',
 		'--tls-cert-file', certificate() . '.pem', '--tls-key-file', certificate() . '.key') : ('--port', $port);
 	my $pid = spawn_process("$dir.log", $program, @port, '--bind', '127.0.0.1', '--dir', $dir, '--save', '',
-		'--maxclients', 11_000, @options);
+		'--maxclients', 11_000, @options, @more);
 	wait_until($program, 20, sub { IO::Socket::INET->new(PeerAddr => '127.0.0.1', PeerPort => $port) });
 	return { pid => $pid, port => $port, dir => $dir, tls => $tls };
 }
@@ -85,14 +85,22 @@ sub start_kvrocks
 	return { pid => $pid, port => $port, dir => $dir, trims_exactly => 1 }; # its XADD refuses MAXLEN ~
 }
 
-sub tls_options { return $_[0]{tls} ? ('--tls', '--insecure') : () }
+sub client_options
+{
+	my ($s) = @_;
+	return ($s->{tls} ? qw(--tls --insecure) : (), $s->{login} ? ('--user', $s->{login}[0], '-a', $s->{login}[1]) : ());
+}
 
-sub tls_settings { return ('tls=on', 'tls_cert_file=' . certificate() . '.pem', "tls_key_file=$certificate.key") }
+sub tls_settings
+{
+	my ($mode) = @_;
+	return ('tls=' . ($mode // 'on'), 'tls_cert_file=' . certificate() . '.pem', "tls_key_file=$certificate.key");
+}
 
 sub redis_cli
 {
 	my ($s, @args) = @_;
-	return ('redis-cli', '-h', '127.0.0.1', '-p', $s->{port}, tls_options($s), @args);
+	return ('redis-cli', '-h', '127.0.0.1', '-p', $s->{port}, '--no-auth-warning', client_options($s), @args);
 }
 
 # Sends the commands that $command makes of the numbers below $count. All servers get them from one file.
@@ -132,7 +140,7 @@ sub redis_benchmark
 {
 	my ($client, $s, @args) = @_;
 	my $out = output_of('timeout', '--foreground', RUN_LIMIT_S, $client, '-h', '127.0.0.1', '-p', $s->{port}, '--csv',
-		tls_options($s), @args);
+		client_options($s), $s->{sharded} ? '--cluster' : (), @args);
 	my ($names, $values) = map { [/"([^"]*)"/g] } grep {/^"/} split /\n/, $out;
 	my %result;
 	@result{@$names} = @$values if $values;

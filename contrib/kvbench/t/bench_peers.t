@@ -9,6 +9,7 @@ use FindBin;
 use lib "$FindBin::Bin/../../../t";
 use File::Basename qw(dirname);
 use Kvd::Test;
+use Kvd::Tls;
 
 for my $program (qw(redis-server redis-benchmark redis-cli)) {
 	plan skip_all => "$program is not installed" if !grep { -x "$_/$program" } split /:/, $ENV{PATH};
@@ -30,5 +31,15 @@ my ($redis, $kvd, $ratio, $redis_cpu, $kvd_cpu, $old, $to_old) = @cells;
 cmp_ok(abs($ratio - $kvd / $redis), '<=', 0.01 + 0.02 * $ratio, '... with the ratio to Redis');
 cmp_ok(abs($to_old - $kvd / $old), '<=', 0.01 + 0.02 * $to_old, '... and to the other kvd');
 cmp_ok($_, '>', 0, '... and a CPU time') for $redis_cpu, $kvd_cpu;
+
+SKIP: {
+	my $why = tls_missing();
+	skip $why, 3 if $why;
+	$r = run_command({ timeout => 300 }, $bench, qw(--server redis-server --client redis-benchmark),
+		'--rows', 'follget,shardset', qw(--runs 1 --seconds 0.05 --scale 0.002));
+	is($r->{code}, 0, 'a short run with replicas and with shards') or diag $r->{err};
+	like($r->{out}, qr/^\| $_, 50 clients \|(?: [\d,.]+ \|){5}$/m, '... fills each cell')
+		for 'at a follower: GET', 'three shards: SET';
+}
 
 done_testing;
