@@ -39,6 +39,7 @@ use Time::HiRes qw(time);
 use Errno qw(EAGAIN EINTR);
 use Digest::SHA qw(hmac_sha256 sha256);
 use MIME::Base64;
+use Kvd::Access;
 use Kvd::Proto qw(:all);
 
 use constant FRAME_MAX => 17_039_360;
@@ -49,7 +50,7 @@ sub new
 	my $self = bless { in => '', next_id => 1, asked => [], timeout => 60, %o }, $class;
 	my $socket = IO::Socket::INET->new(
 		PeerAddr => $o{host} || '127.0.0.1',
-		PeerPort => $o{port},
+		PeerPort => Kvd::Access::port_for($o{port}),
 		Proto => 'tcp',
 		Timeout => 60
 	) or die "cannot connect to port $o{port}: $@\n";
@@ -62,6 +63,7 @@ sub new
 		@$self{qw(version highest key_max value_max frame_max batch_ops_max role term)} =
 			unpack 'vvVVVVCx3Q<', $a->{payload};
 	}
+	@o{qw(user password)} = Kvd::Access::login_for($o{port}, Kvd::Access::ADMINISTRATOR) if !defined $o{user};
 	$self->log_in(@o{qw(user password)}) if defined $o{user};
 	return $self;
 }

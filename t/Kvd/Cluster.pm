@@ -58,8 +58,9 @@ C<proxy> is the L<Kvd::Proxy>.
 
 =head2 Load
 
-C<record(NAME, @options)> starts a recorder (build/test/kvrecord) on all nodes; its C<finish> ends it and
-returns its report; C<check_history> has kvlin judge; C<journal> and C<verify> do the same with unique keys.
+C<record(NAME, @options)> starts a recorder (build/test/kvrecord) on all nodes; its C<finish> ends it, tests
+that no call has outlasted its timeout, and returns its report;
+C<check_history> has kvlin judge; C<journal> and C<verify> do the same with unique keys.
 
 =cut
 
@@ -69,6 +70,7 @@ use Digest::MD5 qw(md5_hex);
 use File::Path qw(remove_tree);
 use Time::HiRes qw(time sleep);
 use Test::More ();
+use Kvd::Access;
 use Kvd::Test;
 use Kvd::Proxy;
 
@@ -186,12 +188,12 @@ sub start
 # A new, empty node that waits to be added.
 sub blank
 {
-	my ($self, $name) = @_;
+	my ($self, $name, %o) = @_;
 	my $node = $self->node($name);
 	$node->{joins} = 1;
 	$node->{was_started} = 0;
 	my $before = $node->log_size;
-	$self->start_node($node, no_wait => 1);
+	$self->start_node($node, %o, no_wait => 1);
 	$self->wait_for(sub { $node->log($before) =~ /^waiting to be added/m }, 60, "$name to wait to be added");
 	return $node;
 }
@@ -492,7 +494,8 @@ sub kvctl
 {
 	my ($self, @args) = @_;
 	my @o = ref $args[0] ? shift @args : ();
-	return run_command(@o, kvd_bin('kvctl'), '-u', $self->uri, @args);
+	return run_command(@o, Kvd::Access::under(($self->nodes)[0]{client_port}), kvd_bin('kvctl'), '-u', $self->uri,
+		@args);
 }
 
 # --- links ------------------------------------------------------------------------------------------
@@ -553,7 +556,7 @@ sub record
 	my $pid = start_command({ out => "$path.report", err => "$path.report" }, test_program('kvrecord'), '-o', $path,
 		'-n', 0, '-s', 1 + int rand 1e9, '-p', "$name-", @options, $self->uri($o{uri}));
 	return bless { pid => $pid, path => $path, cluster => $self, name => $name, journal => scalar grep { $_ eq '-j' }
-		@options }, 'Kvd::Cluster::Recorder';
+		@options, timeout_s => (($o{uri} // '') =~ /timeout=(\d+)s/)[0] // 5 }, 'Kvd::Cluster::Recorder';
 }
 
 sub journal { my ($self, $name, @options) = @_; return $self->record($name, '-j', @options) }
@@ -562,6 +565,8 @@ package Kvd::Cluster::Recorder;
 
 use strict;
 use warnings;
+
+use constant GRACE_S => 5; # for a busy machine
 
 sub path { return $_[0]{path} }
 
@@ -617,6 +622,8 @@ sub finish
 	die "recorder $self->{name} ended with $code: $text\n" if $code != 0;
 	my %report = map { /\A(\S+) ([\d.]+)\z/ ? ($1, $2) : () } split /\n/, $text;
 	Test::More::note("$self->{name}: " . join ' ', map {"$_=$report{$_}"} sort keys %report);
+	Test::More::cmp_ok($report{slowest_ms} / 1000, '<=', $self->{timeout_s} + GRACE_S,
+		"$self->{name}: each call has ended by its deadline");
 	return \%report;
 }
 

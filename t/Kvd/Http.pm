@@ -28,6 +28,7 @@ use strict;
 use warnings;
 use IO::Socket::INET;
 use Socket qw(SOL_SOCKET SO_RCVBUF pack_sockaddr_in inet_aton);
+use Kvd::Access;
 
 use constant PATIENCE_S => 60;
 
@@ -37,10 +38,11 @@ sub new
 	my $s = IO::Socket::INET->new(Proto => 'tcp') or die "no socket: $!\n";
 	setsockopt $s, SOL_SOCKET, SO_RCVBUF, pack('i', $o{receive_buffer}) if $o{receive_buffer};
 	bind $s, pack_sockaddr_in(0, inet_aton($o{from})) or die "cannot bind to $o{from}: $!\n" if $o{from};
-	connect $s, pack_sockaddr_in($port, inet_aton('127.0.0.1')) or die "cannot connect to port $port: $!\n";
+	connect $s, pack_sockaddr_in(Kvd::Access::port_for($port), inet_aton('127.0.0.1'))
+		or die "cannot connect to port $port: $!\n";
 	binmode $s;
 	$s->autoflush(1);
-	return bless { socket => $s }, $class;
+	return bless { socket => $s, map { (token => $_) } Kvd::Access::token_for($port) }, $class;
 }
 
 # The same on a socket that is connected already.
@@ -59,6 +61,7 @@ sub send_request
 {
 	my ($self, $method, $target, %o) = @_;
 	my @fields = ('Host: ' . ($o{host} || 'localhost'), @{ $o{fields} || [] });
+	push @fields, "Authorization: Bearer $self->{token}" if $self->{token};
 	push @fields, 'Content-Length: ' . length $o{body} if defined $o{body};
 	return $self->send_bytes("$method $target HTTP/1.1\r\n", (map {"$_\r\n"} @fields), "\r\n", $o{body} // '');
 }

@@ -2,21 +2,23 @@ package Kvd::Programs;
 
 =head1 NAME
 
-Kvd::Programs - runs programs that were written for Redis on three nodes
+Kvd::Programs - runs programs that were written for Redis in the production set-up
 
 =head1 SYNOPSIS
 
   my @app = app('rq_app.py', 'rq');                  # empty: the library is not installed
-  is(output_of(@app, ports()), "done\n");
+  is(output_of(@app, urls()), "done\n");
   try_queue(app => \@app, demo => "done\n");
 
 =head1 DESCRIPTION
 
-The applications are in F<t/programs/apps>. C<ports> are those of a cluster that starts at first use: the leader's,
-then the followers'. With C<KVD_ON_REDIS=1> all three are one redis-server. That shows whether a failure is kvd's.
-With C<KVD_TEST_PATHS=pooled> each connection moves to the pool, and C<stop_servers> tests that.
+The applications are in F<t/programs/apps>. C<ports> and C<urls> are those of a L<Kvd::Production> that starts at first
+use: the leader's, then the followers'. Each program uses its own library's TLS, and logs in as a user who is no
+administrator. With C<KVD_ON_REDIS=1> all three are one redis-server. That shows whether a failure is kvd's.
+With C<KVD_TEST_PATHS=pooled> the programs connect without TLS from the nodes' machine, so that each connection moves to
+the pool, and C<stop_servers> tests that.
 
-A queue's application takes a role and a port. C<work> runs jobs until it is ended; a job appends its number to the file
+A queue's application takes a role and a URL. C<work> runs jobs until it is ended; a job appends its number to the file
 F<done>. C<demo> tries the queue's features, and prints what it saw. C<produce> adds numbered jobs until the file
 F<stop> exists, and prints the number of each that was acknowledged. While the file F<hold> exists, a job of Celery
 or RQ writes its number to F<held>, and waits. These files are in C<$ENV{APP_DIR}>.
@@ -28,31 +30,42 @@ use warnings;
 use Exporter 'import';
 use File::Basename qw(dirname);
 use Test::More;
-use Kvd::Cluster;
+use Kvd::Production;
 use Kvd::Redis;
 use Kvd::Test;
 
-our @EXPORT = qw(app ports output_of try_queue stop_servers);
+our @EXPORT = qw(app ports urls output_of try_queue stop_servers);
 
 use constant { PATIENCE_S => 120, JOBS => 40 };
 
 my ($cluster, $redis);
+my $pooled = ($ENV{KVD_TEST_PATHS} // '') =~ /pooled|moving/;
+Kvd::Production->or_skip;
 
 sub ports
 {
 	$redis //= start_redis() // die "redis-server 7.0 is not installed\n" if $ENV{KVD_ON_REDIS};
 	return ($redis) x 3 if $redis;
 	if (!$cluster) {
-		$cluster = Kvd::Cluster->new(nodes => 3, proxy => 0, steady => 1, election => 3000)->start;
+		$cluster = Kvd::Production->new(proxy => 0, steady => 1, election => 3000)->start;
 		wait_for_channels($cluster->nodes);
 	}
 	return map { $_->port } $cluster->wait_leader, $cluster->followers;
 }
 
+sub urls
+{
+	my @ports = ports();
+	return map {"redis://127.0.0.1:$_"} @ports if $redis;
+	return map { $pooled ? s/\Arediss/redis/r : $_ } map { $cluster->redis_url($_) } @ports;
+}
+
+sub under { return $cluster && !$pooled ? $cluster->under : () }
+
 sub stop_servers
 {
 	ok(scalar(grep { $cluster->stats($_)->{'pool.requests'} } $cluster->running), 'the pool has served requests')
-		if $cluster && ($ENV{KVD_TEST_PATHS} // '') =~ /pooled|moving/;
+		if $cluster && $pooled;
 	$cluster->stop_node($_) for $cluster ? $cluster->running : ();
 	return;
 }
@@ -77,7 +90,7 @@ sub app
 # What it prints, and its errors if it fails.
 sub output_of
 {
-	my $r = run_command({ timeout => PATIENCE_S }, @_);
+	my $r = run_command({ timeout => PATIENCE_S }, under(), @_);
 	return $r->{code} == 0 ? $r->{out} : "$r->{out}exit code $r->{code}: $r->{err}";
 }
 
@@ -89,8 +102,9 @@ sub numbers_in
 
 sub start_role
 {
-	my ($app, $role, $port) = @_;
-	return start_command({ out => test_dir() . "/$role.out", err => test_dir() . "/$role.err" }, @$app, $role, $port);
+	my ($app, $role, $url) = @_;
+	return start_command({ out => test_dir() . "/$role.out", err => test_dir() . "/$role.err" }, under(), @$app,
+		$role, $url);
 }
 
 sub end_role
@@ -125,7 +139,7 @@ sub lost_jobs
 sub try_queue
 {
 	my (%o) = @_;
-	my (undef, $first, $second) = ports();
+	my (undef, $first, $second) = urls();
 	my $worker = start_role($o{app}, 'work', $first);
 	is(output_of(@{ $o{app} }, 'demo', $second), $o{demo}, 'a worker runs the jobs of a client at another node')
 		or diag logs();
@@ -133,7 +147,7 @@ sub try_queue
 	my $producer = start_role($o{app}, 'produce', $second);
 	poll_until(sub { (() = numbers_in('done')) > 0 }, PATIENCE_S, sub { 'the first job' . logs() });
 	if ($o{rests}) {
-		my $c = Kvd::Redis->new($first);
+		my $c = Kvd::Redis->new((ports())[1]);
 		spew(test_dir() . '/hold', '');
 		poll_until(sub { grep { $o{rests}->($c, $_) } numbers_in('held') }, PATIENCE_S, sub { 'a held job' . logs() });
 	}

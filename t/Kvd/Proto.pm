@@ -61,19 +61,36 @@ for my $k (1 .. 3) {
 	$T[$k][$_] = ($T[ $k - 1 ][$_] >> 8) ^ $T[0][ $T[ $k - 1 ][$_] & 0xff ] for 0 .. 255;
 }
 
-sub crc32c
+# A shorter text with the same remainder. x^209 + x^144 + x^54 + x^39 + x^14 + 1 is a multiple of the polynomial, and
+# stays one if each exponent is multiplied by a power of two. So the first bytes can be removed, and added at five later
+# places instead. Perl does that for whole strings at once, which is far quicker than the tables.
+sub folded
 {
-	my $crc = 0xffffffff;
-	my ($t0, $t1, $t2, $t3) = @T;
-	my $whole = length($_[0]) & ~3;
-	for (my $at = 0; $at < $whole; $at += 65536) {
-		my $n = $whole - $at < 65536 ? $whole - $at : 65536;
-		for my $word (unpack 'V*', substr $_[0], $at, $n) {
-			$crc ^= $word;
-			$crc = $t3->[ $crc & 0xff ] ^ $t2->[ $crc >> 8 & 0xff ] ^ $t1->[ $crc >> 16 & 0xff ] ^ $t0->[ $crc >> 24 ];
+	my ($bytes) = @_;
+	for (my $unit = 256; $unit >= 1; $unit /= 2) {
+		while ((my $excess = length($bytes) - 209 * $unit) > 0) {
+			my $first = substr $bytes, 0, $excess < 65 * $unit ? $excess : 65 * $unit, '';
+			my $n = length $first;
+			substr($bytes, (209 - $_) * $unit - $n, $n) ^= $first for 144, 54, 39, 14, 0;
 		}
 	}
-	$crc = ($crc >> 8) ^ $t0->[ ($crc ^ $_) & 0xff ] for unpack 'C*', substr $_[0], $whole;
+	return $bytes;
+}
+
+sub crc32c
+{
+	my ($bytes) = @_;
+	my $crc = 0xffffffff;
+	my ($t0, $t1, $t2, $t3) = @T;
+	if (length $bytes > 400) {
+		substr($bytes, 0, 4) ^= pack 'V', $crc;
+		($bytes, $crc) = (folded($bytes), 0);
+	}
+	for my $word (unpack 'V*', $bytes) {
+		$crc ^= $word;
+		$crc = $t3->[ $crc & 0xff ] ^ $t2->[ $crc >> 8 & 0xff ] ^ $t1->[ $crc >> 16 & 0xff ] ^ $t0->[ $crc >> 24 ];
+	}
+	$crc = ($crc >> 8) ^ $t0->[ ($crc ^ $_) & 0xff ] for unpack 'C*', substr $bytes, length($bytes) & ~3;
 	return $crc ^ 0xffffffff;
 }
 

@@ -42,6 +42,7 @@ use strict;
 use warnings;
 use Exporter 'import';
 use IO::Socket::INET;
+use Kvd::Access;
 use Kvd::Test;
 
 our @EXPORT = qw(read_answers write_answers answer_is value_of elements start_redis python_with node_with shown
@@ -52,10 +53,13 @@ use constant PATIENCE_S => 60;
 sub new
 {
 	my ($class, $port) = @_;
-	my $s = IO::Socket::INET->new(PeerAddr => '127.0.0.1', PeerPort => $port, Timeout => PATIENCE_S)
-		or die "cannot connect to port $port: $@\n";
+	my $s = IO::Socket::INET->new(PeerAddr => '127.0.0.1', PeerPort => Kvd::Access::port_for($port),
+		Timeout => PATIENCE_S) or die "cannot connect to port $port: $@\n";
 	$s->autoflush(1);
-	return bless { socket => $s, in => '', at => 0 }, $class;
+	my $self = bless { socket => $s, in => '', at => 0 }, $class;
+	my @login = Kvd::Access::login_for($port) or return $self;
+	my ($answer) = $self->ask([ 'AUTH', @login ]);
+	return $answer eq "+OK\r\n" ? $self : die "cannot log in at port $port: $answer";
 }
 
 sub socket
@@ -138,6 +142,22 @@ sub head
 	return ($type, $rest);
 }
 
+# Steps over up to n answers of the most usual kinds that are in the buffer already, and returns how many are left.
+# These have the same form in both versions, and the suites read millions of them.
+sub skip_usual
+{
+	my ($self, $n) = @_;
+	my ($in, $at) = (\$self->{in}, $self->{at});
+	while ($n > 0 && (my $end = index $$in, "\r\n", $at) >= 0) {
+		last if substr($$in, $at, $end - $at) !~ /\A(?:\$(0|[1-9][0-9]{0,8})|:0|:-?[1-9][0-9]{0,18}|\+OK|\+QUEUED)\z/;
+		last if defined $1 && (($end += 2 + $1) > length $$in || substr($$in, $end, 2) ne "\r\n");
+		$at = $end + 2;
+		$n--;
+	}
+	$self->{at} = $at;
+	return $n;
+}
+
 # Step over one answer.
 sub skip
 {
@@ -151,7 +171,8 @@ sub skip
 		$self->{at} += $n + 2;
 		die "a string of $n bytes does not end there\n" if substr($self->{in}, $self->{at} - 2, 2) ne "\r\n";
 	} elsif ($type =~ /[*~>%]/) {
-		$self->skip(1) for 1 .. ($type eq '%' ? 2 * $n : $n);
+		my $left = $type eq '%' ? 2 * $n : $n;
+		$self->skip(1) while ($left = $self->skip_usual($left) - 1) >= 0;
 	}
 	return;
 }
@@ -160,11 +181,13 @@ sub skip
 sub answer
 {
 	my ($self) = @_;
-	local $SIG{ALRM} = sub { die "no answer within " . PATIENCE_S . " s\n" };
-	alarm PATIENCE_S;
-	my $whole = eval { $self->skip; 1 };
-	alarm 0;
-	die $@ if !$whole;
+	if ($self->skip_usual(1)) {
+		local $SIG{ALRM} = sub { die "no answer within " . PATIENCE_S . " s\n" };
+		alarm PATIENCE_S;
+		my $whole = eval { $self->skip; 1 };
+		alarm 0;
+		die $@ if !$whole;
+	}
 	my $answer = substr $self->{in}, 0, $self->{at}, '';
 	$self->{at} = 0;
 	return $answer;
@@ -229,7 +252,7 @@ sub value_of
 {
 	my ($bytes) = @_;
 	my $self = bless { in => $bytes, at => 0 };
-	$self->skip;
+	$self->skip if $self->skip_usual(1);
 	die 'this is more than one answer: ' . shown(substr $bytes, 0, 200) . "\n" if $self->{at} != length $bytes;
 	$self->{at} = 0;
 	return $self->value;
@@ -241,7 +264,8 @@ sub elements
 	my ($bytes) = @_;
 	my $self = bless { in => $bytes, at => 0 };
 	my ($n) = $self->line =~ /\A\*(\d+)\z/ or return;
-	return map { my $from = $self->{at}; $self->skip; substr $bytes, $from, $self->{at} - $from } 1 .. $n;
+	return map { my $from = $self->{at}; $self->skip if $self->skip_usual(1);
+		substr $bytes, $from, $self->{at} - $from } 1 .. $n;
 }
 
 sub value

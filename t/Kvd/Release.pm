@@ -10,7 +10,8 @@ Kvd::Release - the programs of an earlier release, for tests of upgrades
 
 =head1 DESCRIPTION
 
-kvd and kvctl are built from the history of this repository, and kept in the build directory.
+kvd and kvctl are built from the history of this repository, and kept in F<~/.cache/kvd-test>, so that all clones
+and builds with the same libraries share them.
 
 =cut
 
@@ -24,17 +25,23 @@ use Kvd::Test;
 
 our @EXPORT = qw(release_programs);
 
+# Both are read now, because suites change HOME and KVD_BIN.
+my $cache = ($ENV{XDG_CACHE_HOME} || ($ENV{HOME} // test_dir()) . '/.cache') . '/kvd-test';
+my $kvd = kvd_bin('kvd');
+
 sub release_programs
 {
 	my ($commit) = @_;
-	my ($build) = test_dir() =~ m{\A(.*)/t/[^/]+\z};
-	my ($kept, $source, $root) = ("$build/release-$commit", test_dir() . '/source', dirname(__FILE__) . '/../..');
+	my $kept = join '-', "$cache/release", $commit, run_command($kvd, '--version')->{out} =~ /(\w+)=yes/g;
+	my ($source, $root) = ("$kept.source", dirname(__FILE__) . '/../..');
+	make_path($cache);
 	open my $lock, '>>', "$kept.lock" or die "cannot open $kept.lock: $!\n";
 	flock $lock, LOCK_EX or die "cannot lock $kept.lock: $!\n"; # another suite may be building the same release
 	return $kept if -x "$kept/kvctl";
 	return (undef, 'no git') if run_command('sh', '-c', 'command -v git')->{code} != 0;
 	return (undef, 'the history of the repository is not here')
 		if run_command('git', '-C', $root, 'cat-file', '-e', "$commit^{commit}")->{code} != 0;
+	remove_tree($source);
 	make_path($source);
 	my $r = run_command('sh', '-c', 'git -C "$1" archive "$2" | tar -x -C "$3"', 'sh', $root, $commit, $source);
 	die "cannot unpack release $commit: $r->{err}" if $r->{code} != 0;

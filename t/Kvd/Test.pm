@@ -63,7 +63,8 @@ leading hash: { stdin =E<gt> text, timeout =E<gt> s }.
 =item poll_until(CODE, SECONDS, WHAT)
 
 Calls CODE every 10 ms (sooner at first) until it is true, and returns that; dies after SECONDS (30) naming WHAT, a text
-or a function that gives one. Tests wait for conditions, they never sleep and hope.
+or a function that gives one. Tests wait for conditions, they never sleep and hope. In a long wait, a CODE that is
+expensive is called less often, down to every 100 ms, so that waiting takes little CPU time.
 
 =item keep_port()
 
@@ -77,7 +78,8 @@ is itself to go hands over first. Returns what kvctl said; dies as C<poll_until>
 
 =item seed()
 
-Seed of this run: C<KVD_SEED> or chosen, printed with the test's output; C<srand> was called with it.
+Seed of this run: C<KVD_SEED>, a new one with C<KVD_SOAK=1>, or else the suite's fixed one (L<Kvd::Seeds>). It is
+printed with the test's output, and C<srand> was called with it.
 
 =item open_terminal()
 
@@ -100,9 +102,12 @@ use Socket qw(SOL_SOCKET SO_REUSEADDR);
 use Cwd qw(abs_path);
 use File::Basename qw(basename dirname);
 use File::Path qw(make_path remove_tree);
+use List::Util qw(max min);
 use POSIX qw(:sys_wait_h);
 use Time::HiRes qw(time sleep clock_gettime CLOCK_MONOTONIC);
+use Kvd::Access;
 use Kvd::Client;
+use Kvd::Seeds;
 
 our @EXPORT = qw(poll_until seed say_why slurp spew kvd_bin test_dir run_command start_command
 	open_terminal keep_port change_members);
@@ -162,15 +167,17 @@ sub now { return clock_gettime(CLOCK_MONOTONIC) } # nobody sets this one
 sub poll_until
 {
 	my ($code, $seconds, $what) = @_;
-	my $until = now() + (defined $seconds ? $seconds : 30);
+	my $began = now();
 	my $nap = 0.001;
 	while (1) {
-		my $last = now() > $until; # there is a look after the time, however long this process was held up
+		my $asked = now();
 		my $result = $code->();
 		return $result if $result;
-		die 'waited in vain for ' . (ref $what ? $what->() : $what // 'a condition') . "\n" if $last;
-		sleep $nap;
-		$nap = $nap * 1.5 < 0.01 ? $nap * 1.5 : 0.01;
+		# There is a look after the time, however long this process was held up.
+		die 'waited in vain for ' . (ref $what ? $what->() : $what // 'a condition') . "\n"
+			if $asked > $began + ($seconds // 30);
+		sleep max($nap, min(3 * (now() - $asked), ($asked - $began) / 10, 0.1));
+		$nap = min($nap * 1.5, 0.01);
 	}
 }
 
@@ -206,7 +213,7 @@ sub keep_port
 sub seed
 {
 	if (!defined $seed) {
-		$seed = defined $ENV{KVD_SEED} ? $ENV{KVD_SEED} : int(time * 1000) % 1_000_000_007;
+		$seed = $ENV{KVD_SEED} // ($ENV{KVD_SOAK} ? int(time * 1000) % 1_000_000_007 : Kvd::Seeds::usual_seed($0));
 		srand $seed;
 		Test::More::note("seed $seed (repeat with KVD_SEED=$seed)");
 	}
@@ -633,7 +640,7 @@ sub kvctl
 	my @o = ref $args[0] ? shift @args : ();
 	my $uri = 'kv://127.0.0.1:' . $self->port . "/$KVCTL_OPTIONS";
 	my @where = $KVCTL_OPTIONS eq '' ? ('-p', $self->port) : ('-u', $uri);
-	return run_command(@o, kvd_bin('kvctl'), @where, @args);
+	return run_command(@o, Kvd::Access::under($self->port), kvd_bin('kvctl'), @where, @args);
 }
 
 # --- the end ----------------------------------------------------------------------------------------

@@ -15,7 +15,8 @@ Kvd::Tls - certificates for tests, made by the program openssl
 
 C<tls_missing()> tells why a suite has to be skipped: kvd was built without OpenSSL, or there is no program C<openssl>.
 
-C<new(NAME)> makes a CA. C<issue(NAME, %o)> makes a certificate with key; its default names are localhost and 127.0.0.1.
+C<new(NAME)> makes a CA that is valid for 60 C<days>.
+C<issue(NAME, %o)> makes a certificate with key; its default names are localhost and 127.0.0.1.
 C<cn> is its common name, if that is not NAME, C<for> what it may be used for, C<from> and C<to> when, in seconds from
 now. With C<names =E<gt> ''> it has no subjectAltName. C<issuing_ca(NAME, %o)> makes a CA below this one, and
 returns it. C<file(NAME)> gives C<test_dir()/NAME>.
@@ -58,9 +59,9 @@ my @KEY = ('-newkey', 'ec', '-pkeyopt', 'ec_paramgen_curve:P-256', '-nodes');
 
 sub new
 {
-	my ($class, $name) = @_;
-	openssl('req', '-x509', @KEY, '-keyout', file("$name.key"), '-out', file("$name.pem"), '-days', 60, '-subj',
-		"/CN=$name", '-addext', $CA_USAGE);
+	my ($class, $name, %o) = @_;
+	openssl('req', '-x509', @KEY, '-keyout', file("$name.key"), '-out', file("$name.pem"), '-days', $o{days} // 60,
+		'-subj', "/CN=$name", '-addext', $CA_USAGE);
 	return prepare_signing($class, $name);
 }
 
@@ -118,11 +119,11 @@ sub tls_settings
 
 sub tunnel
 {
-	my ($port, $ca) = @_;
+	my ($port, $ca, @under) = @_;
 	my $said = file("tunnel.$port");
 	unlink $said;
 	my $program = ($ENV{KVD_BUILD} || dirname(kvd_bin('kvd')) . '/..') . '/test/kvtunnel';
-	Kvd::Test::start_command({ out => $said, err => file('tunnel.log') }, $program, $port, file("$ca.pem"));
+	Kvd::Test::start_command({ out => $said, err => file('tunnel.log') }, @under, $program, $port, file("$ca.pem"));
 	return poll_until(sub { -e $said && slurp($said) =~ /\A(\d+)\n/ ? $1 : 0 }, 30, 'the tunnel');
 }
 

@@ -10,6 +10,7 @@ use warnings;
 use Test::More;
 use FindBin;
 use lib "$FindBin::Bin/..";
+use List::Util qw(max);
 use Kvd::Paths;
 use Kvd::Test;
 use Kvd::Crossing::Findings;
@@ -18,11 +19,11 @@ use Kvd::Crossing::World;
 
 use constant STEPS => 650;
 
-$ENV{KVD_SEED} //= 1 if !$ENV{KVD_SOAK};
 $ENV{HOME} = test_dir(); # kvctl must not find a ~/.kvpass
 $SIG{PIPE} = 'IGNORE';
 my $seed = seed();
-my $steps = $ENV{KVD_STEP} // $ENV{KVD_STEPS} // ($ENV{KVD_SOAK} ? 150_000 : STEPS);
+my %chosen = map { $_ => 1 } split /,/, $ENV{KVD_STEP} // '';
+my $steps = max(keys %chosen) // $ENV{KVD_STEPS} // ($ENV{KVD_SOAK} ? 150_000 : STEPS);
 
 my $world = Kvd::Crossing::World->start('redis7');
 note 'redis-server 7.0 is not installed: no answers are compared with it' if !$world->{redis};
@@ -32,7 +33,7 @@ my $findings = Kvd::Crossing::Findings->new($seed);
 
 for (1 .. $steps) {
 	my $step = $plan->next_step;
-	next if $ENV{KVD_STEP} && $step->{number} != $ENV{KVD_STEP};
+	next if %chosen && !$chosen{ $step->{number} };
 	$findings->add($step, $_) for $world->run($step);
 }
 my @kinds = $findings->summary;

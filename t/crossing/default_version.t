@@ -20,7 +20,6 @@ use constant STEPS => 250;
 my @NEWER = qw(delex delifeq msetex hgetdel hgetex hsetex hexpire hexpireat hpexpire hpexpireat hpersist httl hpttl
 	hexpiretime hpexpiretime);
 
-$ENV{KVD_SEED} //= 2 if !$ENV{KVD_SOAK};
 $ENV{HOME} = test_dir(); # kvctl must not find a ~/.kvpass
 $SIG{PIPE} = 'IGNORE';
 my $seed = seed();

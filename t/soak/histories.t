@@ -16,10 +16,11 @@ use Kvd::Test;
 use Kvd::Histories::Check;
 use Kvd::Histories::Clients;
 use Kvd::Histories::Faults;
+use Kvd::Production;
 
 use constant FINDINGS_SHOWN => 3;
 
-plan skip_all => 'the full disk needs Linux' if $^O ne 'linux';
+Kvd::Production->or_skip;
 seed();
 $SIG{PIPE} = 'IGNORE';
 
@@ -39,7 +40,8 @@ sub round
 {
 	my ($name, $sharded) = @_;
 	my $site = Kvd::Histories::Faults->start(sharded => $sharded);
-	my $clients = Kvd::Histories::Clients->start($name, ports => [ $site->ports ], sharded => $sharded);
+	my $clients = Kvd::Histories::Clients->start($name, cluster => $site->cluster, ports => [ $site->ports ],
+		sharded => $sharded);
 	$clients->wait_progress;
 	for my $fault ($site->faults) {
 		note sprintf '%.3f %s', Kvd::Test::now(), $fault;

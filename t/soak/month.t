@@ -2,10 +2,10 @@
 #
 # month.t - a month passes for servers and their clients, nodes restart in turn, and nobody may notice.
 #
-# The clients (Kvd::Month::Clients) use a cluster of three, and a single node. That one never serves etcd's API, so age
-# ends its history. Time passes in two ways. In twelve quiet minutes it goes in strides that are shorter than an
-# election timeout, so all connections must stay. Then all clocks jump by days, as after a pause of all machines.
-# The cluster moves each plain connection to the pool.
+# The clients (Kvd::Month::Clients) use the production set-up, and a plain single node that moves each connection to the
+# pool. That node never serves etcd's API, so its history expires by age. Time passes in two ways. In twelve quiet
+# minutes it goes in strides that are shorter than an election timeout, so all connections must stay. Then all clocks
+# jump by days, as after a pause of all machines.
 #
 use strict;
 use warnings;
@@ -13,13 +13,12 @@ use Test::More;
 use FindBin;
 use lib "$FindBin::Bin/..";
 use Kvd::Clocks;
-use Kvd::Cluster;
 use Kvd::Month::Clients;
+use Kvd::Production;
 use Kvd::Redis;
 use Kvd::Test;
-use Kvd::Tls;
 
-plan skip_all => 'the hook for clocks needs Linux' if $^O ne 'linux';
+Kvd::Production->or_skip;
 
 use constant { DAY_S => 86400, QUIET_S => 720, STRIDE_S => 15, ELECTION_MS => 60_000, MEGABYTES_A_ROUND => 6 };
 
@@ -27,17 +26,9 @@ seed();
 $SIG{PIPE} = 'IGNORE';
 my $until = time + ($ENV{KVD_SOAK} ? $ENV{KVD_SOAK_SECONDS} // 7200 : 0);
 my $clocks = Kvd::Clocks->new;
-my %tls; # gRPC for Python sends a login token only through TLS
-if (!tls_missing()) {
-	my $ca = Kvd::Tls->new('ca')->issue('server', to => Kvd::Month::Clients::CENTURY_S);
-	%tls = (tls => 'on', tls_cert_file => $ca->file('server.pem'), tls_key_file => $ca->file('server.key'));
-}
-my $cluster = Kvd::Cluster->new(clocks => $clocks, steady => 1, election => ELECTION_MS, proxy => 0, settings => \%tls);
-{
-	local $ENV{KVD_TEST_PATHS} = 'pooled';
-	$cluster->start;
-}
-my $single = Kvd::Test->new('single')->init(port => keep_port())->start(under => [ $clocks->under ]);
+my $cluster = Kvd::Production->new(clocks => $clocks, steady => 1, election => ELECTION_MS, proxy => 0)->start;
+my @pooled = (under => [ $clocks->under, 'KVD_TEST_PATHS=pooled' ]);
+my $single = Kvd::Test->new('single')->init(port => keep_port())->start(@pooled);
 wait_for_channels($cluster->nodes, $single);
 
 # Has each follower answered the leader within the last stride?
@@ -83,6 +74,7 @@ sub all_clients
 	CORE::state $marks = 0;
 	note sprintf 'day %.2f: %s %s', $clocks->passed / DAY_S, $action, $when;
 	for my $c (grep { $_->{$action} && !$_->{noticed} } @clients) {
+		local $Kvd::Access::USER = $c->{user} // $Kvd::Access::USER;
 		next if eval { $c->{$action}->($c, 'mark' . ++$marks . '.'); 1 };
 		$c->{noticed} = sprintf 'on day %d, %s: %s', $clocks->passed / DAY_S, $when, $@;
 	}
@@ -103,14 +95,11 @@ sub restart
 {
 	my ($node) = @_;
 	$cluster->wait_settled;
-	$pooled += $cluster->stats($node)->{'pool.requests'};
+	$pooled += $single->client->stats('pool')->{'pool.requests'};
 	$cluster->stop_node($node);
-	{
-		local $ENV{KVD_TEST_PATHS} = 'pooled';
-		$cluster->start_node($node);
-	}
+	$cluster->start_node($node);
 	$single->stop;
-	$single->start(under => [ $clocks->under ]);
+	$single->start(@pooled);
 	$cluster->wait_settled;
 	return;
 }

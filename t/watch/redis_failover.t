@@ -82,7 +82,8 @@ my $socket_io = "$FindBin::Bin/../programs/apps/socket_io.js";
 SKIP: {
 	my @node = node_with(qw(socket.io socket.io-client @socket.io/redis-adapter ioredis))
 		or skip 'socket.io is not installed', 1;
-	my $r = run_command({ timeout => 120 }, @node, $socket_io, map { $_->port } $cluster->nodes);
+	my $r = run_command({ timeout => 120 }, @node, $socket_io,
+		map { 'redis://127.0.0.1:' . $_->port } $cluster->nodes);
 	is($r->{out}, "hello,hello,hello 3 2\n" x 3, 'socket.io works with a server at each node') or diag $r->{err};
 }
 

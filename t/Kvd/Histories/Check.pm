@@ -32,6 +32,8 @@ our @EXPORT = qw(read_history rules findings spoiled);
 use constant SURE_SHARE => 0.85;
 # A waiter that gets nil so many seconds after a push was kept waiting in vain.
 use constant WAITED_IN_VAIN_S => 12;
+# A request has 30 s, a script 5 s more, and a node that forwards it one more (doc/consistency.md).
+use constant DEADLINE_S => 36;
 use constant CACHE_BYTES => 65536;
 
 sub read_history
@@ -183,12 +185,24 @@ sub locks
 sub inspections
 {
 	return map { 'a wrong description: ' . shown($_) }
-		grep { "@$_{qw(refcount idletime freq users)}" !~ /\A1 \d+ \d+ default\z/ } all($_[0], 'inspected');
+		grep { "@$_{qw(refcount idletime freq users)}" !~ /\A1 \d+ \d+ app,boss,guest\z/ } all($_[0], 'inspected');
 }
 
 sub old_values
 {
 	return map { 'a wrong value: ' . shown($_) } grep { $_->{got} ne $_->{stored} } all($_[0], 'old_value');
+}
+
+sub permissions
+{
+	return map { 'a revoked permission is used: ' . shown($_) } grep { $_->{allowed} && !$_->{granted} }
+		all($_[0], 'permission');
+}
+
+sub deadlines
+{
+	return map { 'an answer comes after its deadline: ' . shown($_) } grep { $_->{took} > DEADLINE_S }
+		all($_[0], 'answer');
 }
 
 # --- spoiling ---------------------------------------------------------------------------------------
@@ -235,6 +249,14 @@ sub second_holder
 	return;
 }
 
+sub revoked_but_allowed
+{
+	my ($allowed) = grep { $_->{allowed} } all($_[0], 'permission');
+	die "the guest was never allowed anything\n" if !$allowed;
+	$allowed->{granted} = 0;
+	return;
+}
+
 my @RULES = (
 	[ 'transactions are strictly serializable', \&appends, \&stale_read ],
 	[ 'a read sees what an event has told', \&reads_after_events, sub { $_[0]{reread}[0]{read} = 0 } ],
@@ -255,6 +277,8 @@ my @RULES = (
 	[ 'no waiter is kept waiting in vain', \&waiters, sub { @{ $_[0]{wait}[0] }{qw(got pushed)} = ('nil', -60) } ],
 	[ 'a lock has one holder, and tokens rise', \&locks, \&second_holder ],
 	[ 'damage is never served', \&old_values, sub { $_[0]{old_value}[0]{got} = 'other' } ],
+	[ 'a revoked permission is never used', \&permissions, \&revoked_but_allowed ],
+	[ 'each answer comes by its deadline', \&deadlines, sub { $_[0]{answer}[0]{took} = DEADLINE_S + 1 } ],
 );
 my %RULE = map { $_->[0] => $_ } @RULES;
 

@@ -6,7 +6,7 @@ Kvd::Histories::Clients - users of transactions, watches, TTLs, queues and locks
 
 =head1 SYNOPSIS
 
-  my $clients = Kvd::Histories::Clients->start('plain', ports => \@ports, sharded => 0);
+  my $clients = Kvd::Histories::Clients->start('plain', cluster => $cluster, ports => \@ports, sharded => 0);
   $clients->wait_progress;                    # each client has completed a step since this call
   my $history = $clients->finish;             # for Kvd::Histories::Check
 
@@ -15,6 +15,9 @@ Kvd::Histories::Clients - users of transactions, watches, TTLs, queues and locks
 A client repeats one I<step>. A step dies when a request fails; the client then connects again, to a random node or to
 its own. Clients check nothing: L<Kvd::Histories::Check> does that afterwards. All keys have the tag C<{h}>, so they
 move together.
+
+Most connections use TLS and come from other addresses. The others are plain and local, so that the pool serves them.
+Each request is timed, and a client records the one that has come closest to its deadline so far.
 
 =cut
 
@@ -26,6 +29,7 @@ use JSON::PP qw(decode_json encode_json);
 use List::Util qw(min);
 use POSIX ();
 use Time::HiRes qw(sleep);
+use Kvd::Access;
 use Kvd::Etcd;
 use Kvd::Histories::Check;
 use Kvd::Http;
@@ -44,6 +48,9 @@ use constant {
 	LEASE_S => 3,
 	OLD_KEYS => 20,
 	CACHED_BYTES => 4000,
+	LOCAL_SHARE => 0.3, # of the connections
+	HTTP_IDLE_S => 2,   # the server closes connections that are idle for longer
+	ADMINISTRATOR => Kvd::Access::ADMINISTRATOR,
 };
 
 sub now { return Kvd::Test::now() }
@@ -59,6 +66,30 @@ sub record
 
 # --- requests ---------------------------------------------------------------------------------------
 
+my $me; # the client of this process; the suite's own process has none
+
+# Runs a request that may block for so many seconds. A connection that ends counts as an answer.
+sub timed
+{
+	my ($what, $blocks_s, $request) = @_;
+	my $start = now();
+	my @answers = eval { $request->() };
+	my ($error, $took) = ($@, now() - $start - $blocks_s);
+	record($me, 'answer', client => $me->{name}, to => $what, start => $start, took => $me->{longest} = $took)
+		if $me && $took > ($me->{longest} // 0);
+	die $error if $error;
+	return @answers;
+}
+
+sub ask { my ($redis, @requests) = @_; return timed($requests[-1][0], 0, sub { $redis->ask(@requests) }) }
+
+sub ask_http
+{
+	my ($http, @request) = @_;
+	my ($r) = timed("HTTP-$request[0]", 0, sub { $http->ask(@request) });
+	return $r && $r->{whole} ? $r : die "the connection has ended\n";
+}
+
 sub any_port { my ($c) = @_; return pick(@{ $c->{ports} }) }
 sub redis { my ($c) = @_; return $c->{open}{redis} ||= Kvd::Redis->new($c->{port} // any_port($c)) }
 sub elsewhere { my ($c) = @_; return $c->{open}{elsewhere} ||= Kvd::Redis->new(any_port($c)) }
@@ -70,8 +101,8 @@ sub checked
 	return value_of($answers[-1]);
 }
 
-sub call { my ($redis, @words) = @_; return checked($redis->ask(\@words)) }
-sub multi { my ($redis, @commands) = @_; return checked($redis->ask(['MULTI'], @commands, ['EXEC'])) }
+sub call { my ($redis, @words) = @_; return checked(ask($redis, \@words)) }
+sub multi { my ($redis, @commands) = @_; return checked(ask($redis, ['MULTI'], @commands, ['EXEC'])) }
 
 # What an error says about a write. Only an error of the server can tell that it was not done.
 sub outcome_of
@@ -85,10 +116,12 @@ sub http
 {
 	my ($port, $method, $target, %o) = @_;
 	for (1 .. 5) {
-		my $r = Kvd::Http->new($port)->ask($method, $target, %o);
-		die "the connection has ended\n" if !$r || !$r->{whole};
+		my $http = $me && delete $me->{open}{"http$port"};
+		$http = Kvd::Http->new($port) if !$http || $http->{closed} || now() > $http->{used} + HTTP_IDLE_S;
+		my $r = ask_http($http, $method, $target, %o);
+		($me->{open}{"http$port"}, $http->{used}) = ($http, now()) if $me;
 		return ($r->{code}, $r->{body}) if $r->{code} != 307;
-		($port) = $r->{field}{location} =~ m{\Ahttp://127\.0\.0\.1:(\d+)/} or die "sent to $r->{field}{location}\n";
+		($port) = $r->{field}{location} =~ m{\Ahttps?://127\.0\.0\.1:(\d+)/} or die "sent to $r->{field}{location}\n";
 	}
 	die "too many redirections\n";
 }
@@ -219,7 +252,7 @@ sub take_expired
 	my ($c) = @_;
 	my @ttls = map { 1000 + int rand 500 } 1 .. TIMED_KEYS;
 	my ($redis, $start) = (redis($c), now());
-	my @answers = $redis->ask(map { [ 'SET', TAG . "timed$_", 1, 'NX', 'PX', $ttls[$_] ] } 0 .. $#ttls);
+	my @answers = ask($redis, map { [ 'SET', TAG . "timed$_", 1, 'NX', 'PX', $ttls[$_] ] } 0 .. $#ttls);
 	record($c, 'taken', key => "timed$_", ttl => $ttls[$_] / 1000, start => $start, end => now())
 		for grep { $answers[$_] eq "+OK\r\n" } 0 .. $#ttls;
 	return checked(@answers);
@@ -305,8 +338,7 @@ sub read_own_write
 	my ($key, $n, $way) = ("own$c->{number}", ++$c->{count}, pick(qw(none local quorum call)));
 	my $http = $c->{open}{http} ||= Kvd::Http->new($c->{port});
 	my $ask = sub {
-		my $r = $http->ask(@_);
-		die "the connection has ended\n" if !$r || !$r->{whole};
+		my $r = ask_http($http, @_);
 		die "$r->{code} $r->{body}\n" if $r->{code} >= 300 && ($r->{code} != 404 || $_[0] ne 'GET');
 		return $r->{code} == 404 ? 0 : $r->{body};
 	};
@@ -325,7 +357,7 @@ sub use_quota
 	my ($redis, $key) = (redis($c), 'quota:' . TAG . ++$c->{count});
 	my $look = sub { record($c, 'quota', key => $_[0], taken => $_[1], there => call(elsewhere($c), 'EXISTS', $_[0])) };
 	$c->{has_quota} ||= call($redis, qw(KVD LIMIT 0 quota: QUOTA), Kvd::Histories::Check::CACHE_BYTES);
-	my ($answer) = $redis->ask([ 'SET', $key, 'v' x CACHED_BYTES ]);
+	my ($answer) = ask($redis, [ 'SET', $key, 'v' x CACHED_BYTES ]);
 	return push @{ $c->{kept} }, $key if $answer =~ /\A\+OK/;
 	die $answer if $answer !~ /\A-OOM the quota/;
 	$look->($key, 0);
@@ -362,7 +394,7 @@ sub wait_for_job
 	sleep 0.05;
 	call(elsewhere($c), 'RPUSH', $key, 'job');
 	my $pushed = now();
-	my $answer = eval { redis($c)->answer } // "-$@";
+	my $answer = eval { (timed('BLPOP', BLOCK_S, sub { redis($c)->answer }))[0] } // "-$@";
 	record($c, 'wait', client => $c->{name}, pushed => $pushed, end => now(),
 		got => $answer =~ /\A-/ ? 'error' : defined value_of($answer) ? 'job' : 'nil');
 	return checked($answer);
@@ -410,6 +442,21 @@ sub inspect
 	return;
 }
 
+# The guest gets and loses a permission in turn, and then tries it on a connection that was open before the change.
+sub change_permission
+{
+	my ($c) = @_;
+	my ($redis, $granted, $key) = (elsewhere($c), ++$c->{count} % 2, TAG . 'guest');
+	my $r = $c->{cluster}->kvctl(qw(user grant guest), $granted ? "$key=rw" : "$key=");
+	die $r->{err} if $r->{code} != 0;
+	my $command = pick(qw(GET INCR));
+	my ($answer) = ask($redis, [ $command, $key ]);
+	die $answer if $answer =~ /\A-(?!NOPERM)/;
+	record($c, 'permission', granted => $granted, command => $command, end => now(),
+		allowed => $answer =~ /\A-/ ? 0 : 1);
+	return;
+}
+
 # `copies` is a number, or 'each' for one at each node. A `plain` client needs a cluster without shards.
 my @CLIENTS = (
 	{ name => 'appender', step => \&append_and_read, copies => 4, pause => 0.03 },
@@ -422,16 +469,17 @@ my @CLIENTS = (
 	{ name => 'taker', step => \&take_expired, copies => 1, pause => 0.04 },
 	{ name => 'racer', step => \&race, copies => 2, pause => 0.1 },
 	{ name => 'renewer', step => \&renew_field, copies => 2, pause => 0.1 },
-	{ name => 'cacher', step => \&use_cache, copies => 1, pause => 0.03 },
+	{ name => 'cacher', step => \&use_cache, copies => 1, pause => 0.03, user => ADMINISTRATOR },
 	{ name => 'confirmer', step => \&confirm, copies => 'each', pause => 0.05, plain => 1 },
 	{ name => 'rereader', step => \&read_own_write, copies => 'each', pause => 0.1, plain => 1 },
-	{ name => 'filler', step => \&use_quota, copies => 1, pause => 0.1 },
+	{ name => 'filler', step => \&use_quota, copies => 1, pause => 0.1, user => ADMINISTRATOR },
 	{ name => 'producer', step => \&produce, copies => 1, pause => 0.05 },
 	{ name => 'worker', step => \&work, copies => 2, pause => 0 },
 	{ name => 'waiter', step => \&wait_for_job, copies => 'each', pause => 0.1 },
 	{ name => 'holder', step => \&hold_lock, copies => 2, pause => 0.1 },
 	{ name => 'reader', step => \&read_old_value, copies => 1, pause => 0.03 },
-	{ name => 'inspector', step => \&inspect, copies => 1, pause => 0.5 },
+	{ name => 'inspector', step => \&inspect, copies => 1, pause => 0.5, user => ADMINISTRATOR },
+	{ name => 'guest', step => \&change_permission, copies => 1, pause => 0.4, user => 'guest' },
 );
 
 # --- processes --------------------------------------------------------------------------------------
@@ -444,12 +492,15 @@ sub run_client
 		qw(history steps errors);
 	$_->autoflush(1) for values %file;
 	$c->{out} = $file{history};
+	$me = $c;
+	local $Kvd::Access::USER = $c->{user} // $Kvd::Access::USER;
 	until (-e "$c->{path}.end") {
+		local $Kvd::Access::LOCAL = rand() < LOCAL_SHARE;
 		sleep 0.05 while -e "$c->{path}.rest";
 		if (eval { $c->{step}->($c); 1 }) {
 			print { $file{steps} } '.';
 			sleep rand 2 * $c->{pause};
-			delete $c->{open}{elsewhere} if rand() < 0.1;
+			delete $c->{open}{elsewhere} if rand() < 0.03;
 			next;
 		}
 		printf { $file{errors} } "%.3f %s\n", now(), $@ =~ s/\s+\z//r;
@@ -468,6 +519,7 @@ sub fork_client
 	return $c if $c->{pid};
 	Kvd::Test::die_with_parent($parent);
 	srand $seed;
+	POSIX::nice(5); # so many clients must not starve the servers, or other suites
 	eval { run_client($c); 1 } or print STDERR "$c->{name}: $@";
 	POSIX::_exit($@ && !-e "$c->{path}.end" ? 1 : 0);
 }
@@ -476,6 +528,7 @@ sub fork_client
 sub insist
 {
 	my ($self, @words) = @_;
+	local $Kvd::Access::USER = ADMINISTRATOR;
 	return poll_until(sub { eval { [ call(Kvd::Redis->new(any_port($self)), @words) ] } }, PATIENCE_S,
 		sub {"an answer to $words[0]: $@"})->[0];
 }
@@ -495,7 +548,7 @@ sub prepare
 sub start
 {
 	my ($class, $name, %o) = @_;
-	my $self = bless { ports => $o{ports}, began => now(), lua => scalar has_lua() }, $class;
+	my $self = bless { %o{qw(cluster ports)}, began => now(), lua => scalar has_lua() }, $class;
 	$self->insist(qw(KVD LIMIT 0 roomy: CACHE 1000000000 NOSYNC)) if !$o{sharded};
 	my %common = (%$self, $self->prepare);
 	for my $row (grep { !($_->{plain} && $o{sharded}) } @CLIENTS) {

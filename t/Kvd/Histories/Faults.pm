@@ -2,7 +2,7 @@ package Kvd::Histories::Faults;
 
 =head1 NAME
 
-Kvd::Histories::Faults - a cluster of three nodes, perhaps with a second shard, and what can go wrong with it
+Kvd::Histories::Faults - the production set-up, perhaps with a second shard, and what can go wrong with it
 
 =head1 SYNOPSIS
 
@@ -13,8 +13,8 @@ Kvd::Histories::Faults - a cluster of three nodes, perhaps with a second shard, 
 =head1 DESCRIPTION
 
 Each fault ends before C<inflict> returns. A majority of the nodes always has a right clock, and a sound disk with room.
-Without shards, one node moves each connection to the pool, and another one also moves it back after each pipeline.
-To add a fault, add a row to C<@FAULTS>.
+Without shards, one node moves each plain connection to the pool, and another one also moves it back after each
+pipeline. To add a fault, add a row to C<@FAULTS>.
 
 =cut
 
@@ -22,8 +22,8 @@ use strict;
 use warnings;
 use List::Util qw(shuffle);
 use Time::HiRes qw(sleep);
-use Kvd::Cluster;
 use Kvd::Preload;
+use Kvd::Production;
 use Kvd::Redis;
 use Kvd::Shards;
 use Kvd::Test;
@@ -42,14 +42,15 @@ sub start
 	my ($class, %o) = @_;
 	my $letter = chr(ord('a') + $sites % 26) x (1 + $sites++ / 26);
 	# Values stay in the tables, uncompressed, so that a block can be found by its contents.
-	my $cluster = Kvd::Cluster->new(nodes => 3, letter => $letter, election => ELECTION_MS,
+	my $cluster = Kvd::Production->new(spare => $o{sharded} ? 0 : 1, letter => $letter, election => ELECTION_MS,
 		settings => { blob_threshold => 0, compression => 'none', stuck_timeout => '600s' });
 	my $self = bless { cluster => $cluster, preload => [ preload('full_disk') ] }, $class;
 	if ($o{sharded}) {
 		my $port = keep_port();
 		my $list = 'three=' . join(',', map {"127.0.0.1:$_->{client_port}"} $cluster->nodes) . " one=127.0.0.1:$port";
 		$_->{settings} = { shards => $list, shard => 'three' } for $cluster->nodes;
-		$self->{single} = Kvd::Test->new("${letter}0")->init(port => $port, shards => $list, shard => 'one')->start;
+		$self->{single} = Kvd::Test->new("${letter}0")
+			->init($cluster->admit($port), port => $port, shards => $list, shard => 'one')->start;
 		$self->{owner} = SLOT < Kvd::Shards::SLOTS / 2 ? 'three' : 'one';
 	}
 	@{ $self->{paths} }{ map { $_->name } $cluster->nodes } = shuffle 'pooled', 'moving', '' if !$o{sharded};
@@ -57,10 +58,12 @@ sub start
 	$_->wait_ready for $cluster->nodes;
 	$cluster->wait_settled;
 	Kvd::Shards::wait_founded($cluster->wait_leader, $self->nodes) if $o{sharded};
+	$cluster->add_app->add_user('guest');
 	wait_for_channels($self->nodes);
 	return $self;
 }
 
+sub cluster { my ($self) = @_; return $self->{cluster} }
 sub nodes { my ($self) = @_; return ($self->{cluster}->nodes, $self->{single} // ()) }
 sub ports { my ($self) = @_; return map { $_->port } $self->nodes }
 sub leader { my ($self) = @_; return $self->{cluster}->wait_leader }
@@ -68,12 +71,17 @@ sub follower { my ($self) = @_; return (shuffle $self->{cluster}->followers)[0] 
 sub any_node { my ($self) = @_; return rand() < 0.5 ? $self->leader : $self->follower }
 sub full_flag { my ($node) = @_; return $node->dir . '.full' }
 
+sub environment
+{
+	my ($self, $node, $clock_offset) = @_;
+	return [ @{ $self->{preload} }, $self->{paths} ? "KVD_TEST_PATHS=$self->{paths}{ $node->name }" : (),
+		'KVD_TEST_FULL_DISK=' . full_flag($node), 'KVD_TEST_CLOCK_OFFSET_MS=' . ($clock_offset // 0) ];
+}
+
 sub start_node
 {
 	my ($self, $node, %o) = @_;
-	return $self->{cluster}->start_node($node, %o, under => [ @{ $self->{preload} },
-		$self->{paths} ? "KVD_TEST_PATHS=$self->{paths}{ $node->name }" : (),
-		'KVD_TEST_FULL_DISK=' . full_flag($node), 'KVD_TEST_CLOCK_OFFSET_MS=' . ($o{clock_offset} // 0) ]);
+	return $self->{cluster}->start_node($node, %o, under => $self->environment($node, $o{clock_offset}));
 }
 
 sub restart_node
@@ -146,6 +154,7 @@ sub kill_pool
 {
 	my ($self) = @_;
 	my ($node) = grep { $self->{paths}{ $_->name } eq 'pooled' } $self->nodes;
+	local $Kvd::Access::LOCAL = 1;
 	return poll_until(sub { eval { Kvd::Redis->new($node->port)->call('PING') }; $node->kill9('pool') }, 120,
 		'a pool backend');
 }
@@ -229,6 +238,45 @@ sub damaged_block
 		$cluster->patience, 'the node to recover');
 }
 
+sub alter_members
+{
+	my ($self, $done, @command) = @_;
+	return change_members(sub { $self->{cluster}->kvctl(@_) }, $done, @command);
+}
+
+sub wait_voters { my ($cluster) = @_; return $cluster->wait_voters(map { $_->name } $cluster->nodes) }
+
+# The new node replays all earlier changes of users while clients connect to it.
+sub lost_disk
+{
+	my ($self) = @_;
+	my ($cluster, $node) = ($self->{cluster}, $self->any_node);
+	$cluster->kill9($node);
+	$cluster->wipe($node);
+	$cluster->blank($node->name, under => $self->environment($node));
+	$self->alter_members(qr/belongs to a cluster already/, 'replace', $node->name, $cluster->peer_address($node));
+	$node->wait_ready;
+	return wait_voters($cluster);
+}
+
+sub fourth_node
+{
+	my ($self) = @_;
+	my $cluster = $self->{cluster};
+	my $name = ($cluster->nodes)[0]->name =~ s/1\z/4/r;
+	my $node = $cluster->blank($name);
+	$self->alter_members(qr/is a member already/, 'add', "$name\@" . $cluster->peer_address($node));
+	$cluster->joined($name);
+	$node->wait_ready;
+	wait_voters($cluster);
+	$self->make_leader($node);
+	last_a_while();
+	$self->alter_members(qr/no member has the name/, 'remove', $name);
+	$cluster->left($name);
+	$cluster->stop_node($node);
+	return $cluster->wipe($node);
+}
+
 # The keys of all clients go to the other shard, while another fault happens.
 sub move_during
 {
@@ -254,6 +302,9 @@ my @FAULTS = (
 	{ name => 'a clock is an hour ahead', run => sub { wrong_clock($_[0], HOUR_MS) } },
 	{ name => "a follower's disk is full", run => \&full_disk },
 	{ name => 'a block is damaged', run => \&damaged_block },
+	{ name => 'a node loses its disk and is replaced', run => \&lost_disk },
+	{ name => 'a fourth node joins, leads and is removed', run => \&fourth_node },
+	{ name => "the clients' password is replaced", run => sub { $_[0]{cluster}->rotate_password('app') } },
 	{ name => 'keys move', run => sub { move_during(@_, sub { }) }, sharded => 1 },
 	{ name => 'keys move, and a leader is killed', run => sub { move_during(@_, \&kill_node) }, sharded => 1 },
 	{ name => 'keys move, and a leader is cut off', run => sub { move_during(@_, \&cut_links) }, sharded => 1 },

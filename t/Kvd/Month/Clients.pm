@@ -13,6 +13,7 @@ seconds pass. C<node> is the one of its nodes that this client uses.
 C<start> connects. C<try> makes something happen for the client, with a new mark, and waits until it knows. C<resume> is
 what the client's library does after an outage, and C<wake> comes on top after a pause.
 C<finish> is the last check. C<missing> says why a client cannot run. With C<cluster> it does not use the single node.
+C<user> is set for a client that needs more permissions than a program has.
 
 =cut
 
@@ -20,15 +21,17 @@ use strict;
 use warnings;
 use File::Basename qw(dirname);
 use List::Util qw(sum);
+use Kvd::Access;
 use Kvd::Backup;
 use Kvd::Etcd;
 use Kvd::Http;
 use Kvd::Limits;
+use Kvd::Production;
 use Kvd::Redis;
 use Kvd::Test;
-use Kvd::Tls;
 
 use constant { PATIENCE_S => 60, CENTURY_S => 100 * 365 * 86400, FIELDS_A_ROUND => 4 };
+use constant ADMINISTRATOR => Kvd::Access::ADMINISTRATOR;
 
 sub redis { my ($node, @command) = @_; return Kvd::Redis->new($node->port)->call(@command) }
 
@@ -44,12 +47,19 @@ sub write_at
 # ---- programs
 
 sub addresses { my ($c) = @_; return join ',', map { '127.0.0.1:' . $_->port } @{ $c->{site}{nodes} } }
-sub etcdctl_at { my ($where, @words) = @_; return ('etcdctl', "--endpoints=$where", '--dial-timeout=60s', @words) }
+
+sub etcdctl_at
+{
+	my ($nodes, @words) = @_;
+	return ('etcdctl', '--endpoints', join(',', map { 'https://127.0.0.1:' . $_->port } @$nodes), '--dial-timeout=60s',
+		'--cacert', Kvd::Production::ca_file(), '--user', join(':', Kvd::Access::login_for($nodes->[0]->port)), @words);
+}
 
 sub kvctl
 {
 	my ($c, @words) = @_;
-	return ($c->{site}{clocks}->under, kvd_bin('kvctl'), '-u', 'kv://' . addresses($c), @words);
+	return ($c->{site}{clocks}->under, Kvd::Access::under($c->{node}->port), kvd_bin('kvctl'),
+		'-u', 'kv://' . addresses($c), @words);
 }
 
 sub run
@@ -117,7 +127,7 @@ sub try_watcher
 sub start_etcdctl_watch
 {
 	my ($c) = @_;
-	my @command = etcdctl_at('127.0.0.1:' . $c->{node}->port, 'watch', $c->{key});
+	my @command = etcdctl_at([ $c->{node} ], 'watch', $c->{key});
 	return start_watcher($c, @command) if !$c->{main};
 	end_programs($c);
 	my $last = Kvd::Etcd->new($c->{node}->port)->call('kv/range', { key => $c->{key} })->{kvs}[0]{mod_revision};
@@ -329,7 +339,7 @@ sub start_lock
 sub start_etcdctl_lock
 {
 	my ($c) = @_;
-	return start_lock($c, "$c->{key}/", etcdctl_at(addresses($c), 'lock', '--ttl', CENTURY_S, $c->{key}));
+	return start_lock($c, "$c->{key}/", etcdctl_at($c->{site}{nodes}, 'lock', '--ttl', CENTURY_S, $c->{key}));
 }
 
 sub start_kvctl_lock
@@ -359,12 +369,12 @@ sub finish_lock
 sub start_login
 {
 	my ($c) = @_;
-	my $r = run_command({ stdin => "a long password\n" }, kvctl($c, qw(user add app =rw --password-file -)));
+	my $r = run_command({ stdin => "a long password\n" }, kvctl($c, qw(user add python =rw --password-file -)));
 	die "user add: $r->{err}" if $r->{code} != 0;
-	poll_until(sub { $c->{node}->kvctl(qw(user show app))->{code} == 0 }, PATIENCE_S, 'the user');
+	poll_until(sub { $c->{node}->kvctl(qw(user show python))->{code} == 0 }, PATIENCE_S, 'the user');
 	spew($c->{marks_file} = test_dir() . '/login.marks', '');
 	run($c, main => Kvd::Etcd::PYTHON, dirname(__FILE__) . '/logged_in.py', $c->{node}->port,
-		Kvd::Tls::file('ca.pem'), $c->{marks_file});
+		Kvd::Production::ca_file(), $c->{marks_file});
 	return await_line($c->{main}, qr/^logged in/m);
 }
 
@@ -406,7 +416,8 @@ sub finish_archive
 	my ($restored, @command) = $c->{backups}->command;
 	my $r = run_command($c->{site}{clocks}->under, @command);
 	die "the restore fails: $r->{err}" if $r->{code} != 0;
-	my $mark = redis($restored->start(under => [ $c->{site}{clocks}->under ]), 'GET', $c->{key}) // 'nothing';
+	$restored->start(under => [ $c->{site}{clocks}->under ]);
+	my $mark = run_command(kvd_bin('kvctl'), '-D', $restored->dir, 'get', $c->{key})->{out} =~ s/\n\z//r || 'nothing';
 	$restored->stop;
 	die "the restored server has $mark" if $mark ne $c->{mark};
 	return;
@@ -417,7 +428,7 @@ sub start_import
 	my ($c) = @_;
 	my $port = $c->{source_port} = keep_port();
 	run($c, source => $c->{site}{clocks}->under, 'redis-server', '--port', $port, '--dir', test_dir(),
-		'--save', '', qw(--bind 127.0.0.1 --repl-diskless-sync-delay 0 --repl-backlog-ttl 0));
+		'--save', '', qw(--bind 127.0.0.1 --protected-mode no --repl-diskless-sync-delay 0 --repl-backlog-ttl 0));
 	await($c->{source}, sub { eval { Kvd::Redis->new($port) } }, 'redis-server');
 	run($c, main => kvctl($c, 'import', "redis://127.0.0.1:$port", '--follow'));
 	return try_import($c, 'first');
@@ -452,12 +463,13 @@ our @CLIENTS = (
 		resume => sub { connect_counter(@_) if !eval { $_[0]{redis}->is_quiet } } },
 	{ name => 'conditional writes', key => 'held', start => sub { take_both($_[0], 'first') },
 		try => \&try_conditions },
-	{ name => 'OBJECT, ACL and CLIENT PAUSE', key => 'inspected', try => \&try_inspection },
+	{ name => 'OBJECT, ACL and CLIENT PAUSE', key => 'inspected', try => \&try_inspection, user => ADMINISTRATOR },
 	{ name => 'fields with TTLs', key => 'fields', try => \&try_fields, finish => \&finish_fields,
 		start => sub { write_at($_[0], 'HSETEX', $_[0]{key}, 'EX', CENTURY_S, qw(FIELDS 1 stays 1)) } },
 	{ name => 'a subscriber of expired fields', key => 'field_events', start => \&subscribe_to_fields,
-		resume => \&subscribe_to_fields, try => \&try_field_event },
-	{ name => 'a cache and a quota', key => 'cache:', start => \&start_cache, try => \&try_cache },
+		resume => \&subscribe_to_fields, try => \&try_field_event, user => ADMINISTRATOR },
+	{ name => 'a cache and a quota', key => 'cache:', start => \&start_cache, try => \&try_cache,
+		user => ADMINISTRATOR },
 	{ name => 'a worker on a list', key => 'jobs', start => \&wait_for_job,
 		resume => sub { leave(@_); wait_for_job(@_) },
 		try => sub { write_at($_[0], 'RPUSH', $_[0]{key}, $_[1]); expect_mark(@_); wait_for_job($_[0]) } },
@@ -470,7 +482,7 @@ our @CLIENTS = (
 		finish => \&finish_lock },
 	{ name => 'python3-etcd3 with a password', key => 'login', cluster => 1,
 		start => \&start_login, try => \&try_login,
-		missing => sub { Kvd::Etcd::has_grpc() ? tls_missing() : 'python3-etcd3 is not installed' } },
+		missing => sub { Kvd::Etcd::has_grpc() ? undef : 'python3-etcd3 is not installed' } },
 	{ name => 'kvctl import --follow', key => 'imported', cluster => 1, missing => no_program('redis-server'),
 		start => \&start_import, try => \&try_import },
 	{ name => 'kvctl archive', key => 'archived', start => \&start_archive, try => \&try_archive,

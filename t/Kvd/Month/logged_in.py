@@ -4,7 +4,7 @@ import time
 
 import etcd3
 
-client = etcd3.client('127.0.0.1', int(sys.argv[1]), ca_cert=sys.argv[2], user='app', password='a long password',
+client = etcd3.client('127.0.0.1', int(sys.argv[1]), ca_cert=sys.argv[2], user='python', password='a long password',
                       timeout=60,
                       grpc_options=[('grpc.enable_http_proxy', 0), ('grpc.max_reconnect_backoff_ms', 500)])
 print('logged in', flush=True)

@@ -1,14 +1,14 @@
-// BullMQ: ROLE PORT. t/Kvd/Programs.pm describes the roles.
+// BullMQ: ROLE URL. t/Kvd/Programs.pm describes the roles.
 const fs = require('fs'), { setTimeout: sleep } = require('timers/promises');
 const { FlowProducer, Queue, QueueEvents, Worker } = require('bullmq');
-const [role, port] = process.argv.slice(2), dir = process.env.APP_DIR;
-const options = { connection: { host: '127.0.0.1', port: +port } };
+const [role, url] = process.argv.slice(2), dir = process.env.APP_DIR;
+const options = { connection: { url } };
 const order = [];
 
 const jobs = {
 	note: job => fs.appendFileSync(`${dir}/done`, `${job.data}\n`),
 	add: job => job.data[0] + job.data[1],
-	port: () => +port,
+	url: () => url,
 	echo: job => job.data,
 	children: async job => Object.values(await job.getChildrenValues()).sort().join(),
 	order: job => order.push(job.data) && order.join(),
@@ -34,7 +34,7 @@ async function demo(queue) {
 	console.log('priorities:', await result(added[0]));
 
 	// CLIENT LIST shows the clients of one node.
-	const connection = { host: '127.0.0.1', port: await result(queue.add('port', {})) };
+	const connection = { url: await result(queue.add('url', {})) };
 	const workers = await new Queue('jobs', { connection }).getWorkers();
 	const counts = await queue.getJobCounts();
 	console.log(`${workers.length} worker, ${counts.failed} failed, ${counts.waiting} waiting`);

@@ -1,10 +1,12 @@
-"""Celery: ROLE PORT."""
+"""Celery: ROLE URL."""
 import sys
 from celery import Celery, chord
 import queues
 
-role, port = sys.argv[1:]
-app = Celery('app', broker=f'redis://127.0.0.1:{port}', backend=f'redis://127.0.0.1:{port}')
+role, url = sys.argv[1:]
+if url.startswith('rediss:'):
+    url += '?ssl_cert_reqs=required'
+app = Celery('app', broker=url, backend=url)
 work = app.task(queues.work, name='work', ignore_result=True)
 fail_once = app.task(name='fail_once', autoretry_for=[ValueError], default_retry_delay=0.1)(queues.fail_once)
 

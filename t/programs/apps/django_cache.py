@@ -1,12 +1,12 @@
-"""django-redis: PORT PORT PORT."""
+"""django-redis: URL URL URL."""
 import sys
 from concurrent.futures import ThreadPoolExecutor
 from django.conf import settings
 from django.core.cache import caches
 
 names = [f'node{i}' for i in range(3)]
-settings.configure(CACHES={name: {'BACKEND': 'django_redis.cache.RedisCache', 'LOCATION': f'redis://127.0.0.1:{port}'}
-                           for name, port in zip(names, sys.argv[1:])})
+settings.configure(CACHES={name: {'BACKEND': 'django_redis.cache.RedisCache', 'LOCATION': url}
+                           for name, url in zip(names, sys.argv[1:])})
 first, second, third = (caches[name] for name in names)
 
 first.set('hits', 0, timeout=1000)

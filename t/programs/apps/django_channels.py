@@ -1,11 +1,11 @@
-"""Django Channels, with both of its layers for Redis: PORT PORT PORT."""
+"""Django Channels, with both of its layers for Redis: URL URL URL."""
 import asyncio
 import sys
 from channels.exceptions import ChannelFull
 from channels_redis.core import RedisChannelLayer
 from channels_redis.pubsub import RedisPubSubChannelLayer
 
-hosts = [[f'redis://127.0.0.1:{port}'] for port in sys.argv[1:]]
+hosts = [[url] for url in sys.argv[1:]]
 
 
 async def queued():

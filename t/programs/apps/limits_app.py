@@ -1,9 +1,9 @@
-"""limits, on which Flask-Limiter is built: PORT PORT PORT."""
+"""limits, on which Flask-Limiter is built: URL URL URL."""
 import sys
 from concurrent.futures import ThreadPoolExecutor
 from limits import parse, storage, strategies
 
-stores = [storage.storage_from_string(f'redis://127.0.0.1:{port}') for port in sys.argv[1:]]
+stores = [storage.storage_from_string(url) for url in sys.argv[1:]]
 limit = parse('25/hour')
 
 for kind in (strategies.FixedWindowRateLimiter, strategies.FixedWindowElasticExpiryRateLimiter,

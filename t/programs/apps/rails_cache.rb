@@ -1,4 +1,4 @@
-# The cache of Rails, and Rack::Attack on it: PORT PORT PORT.
+# The cache of Rails, and Rack::Attack on it: URL URL URL.
 require 'active_support'
 require 'active_support/cache'
 require 'active_support/cache/redis_cache_store'
@@ -6,8 +6,8 @@ require 'rack'
 require 'rack/attack'
 
 Redis.silence_deprecations = true
-caches = ARGV.map do |port|
-  ActiveSupport::Cache::RedisCacheStore.new(url: "redis://127.0.0.1:#{port}", read_timeout: 60, write_timeout: 60,
+caches = ARGV.map do |url|
+  ActiveSupport::Cache::RedisCacheStore.new(url: url, read_timeout: 60, write_timeout: 60,
                                             error_handler: ->(exception:, **) { raise exception })
 end
 

@@ -1,7 +1,7 @@
-// rate-limiter-flexible: PORT PORT PORT.
+// rate-limiter-flexible: URL URL URL.
 const Redis = require('ioredis'), { RateLimiterRedis } = require('rate-limiter-flexible');
-const limiters = process.argv.slice(2).map(port =>
-	new RateLimiterRedis({ storeClient: new Redis(+port, '127.0.0.1'), points: 25, duration: 3600 }));
+const limiters = process.argv.slice(2).map(url =>
+	new RateLimiterRedis({ storeClient: new Redis(url), points: 25, duration: 3600 }));
 
 // A refusal is no Error.
 const allowed = promise => promise.then(() => true, refusal => refusal instanceof Error && Promise.reject(refusal));

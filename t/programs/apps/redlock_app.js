@@ -1,6 +1,6 @@
-// redlock, with the cluster as its one server: PORT PORT PORT.
+// redlock, with the cluster as its one server: URL URL URL.
 const Redis = require('ioredis'), Redlock = require('redlock');
-const clients = process.argv.slice(2).map(port => new Redis(+port, '127.0.0.1'));
+const clients = process.argv.slice(2).map(url => new Redis(url));
 
 async function count(client) {
 	const redlock = new Redlock([client], { retryCount: 10000, retryDelay: 5, retryJitter: 5 });

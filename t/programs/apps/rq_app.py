@@ -1,4 +1,4 @@
-"""RQ: ROLE PORT."""
+"""RQ: ROLE URL."""
 import sys
 from datetime import timedelta
 from redis import Redis
@@ -29,8 +29,8 @@ def demo(queue):
     print(len(Worker.all(queue=queue)), 'worker')
 
 
-def main(role, port):
-    queue = Queue(connection=Redis('127.0.0.1', int(port)))
+def main(role, url):
+    queue = Queue(connection=Redis.from_url(url))
     if role == 'work':
         Worker([queue], connection=queue.connection).work(with_scheduler=True)
     elif role == 'demo':

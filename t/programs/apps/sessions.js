@@ -1,9 +1,9 @@
-// connect-redis, with a web server at each node: PORT PORT PORT.
+// connect-redis, with a web server at each node: URL URL URL.
 const { once } = require('events'), http = require('http');
 const { RedisStore } = require('connect-redis'), session = require('express-session'), redis = require('redis');
 
-async function serve(port) {
-	const store = new RedisStore({ client: await redis.createClient({ url: `redis://127.0.0.1:${port}` }).connect() });
+async function serve(url) {
+	const store = new RedisStore({ client: await redis.createClient({ url }).connect() });
 	const sessions = session({ store, secret: 'test', resave: false, saveUninitialized: false });
 	const server = http.createServer((request, response) => sessions(request, response, () => {
 		if (request.url === '/logout')

@@ -1,12 +1,12 @@
-# Sidekiq: ROLE PORT. t/Kvd/Programs.pm describes the roles.
+# Sidekiq: ROLE URL. t/Kvd/Programs.pm describes the roles.
 require 'sidekiq'
 require 'sidekiq/api'
 require 'sidekiq/scheduled'
 
 DIR = ENV.fetch('APP_DIR')
-ROLE, PORT = defined?(Sidekiq::CLI) ? ['worker', ENV.fetch('APP_PORT')] : ARGV
+ROLE, URL = defined?(Sidekiq::CLI) ? ['worker', ENV.fetch('APP_URL')] : ARGV
 Redis.silence_deprecations = true
-Sidekiq.redis = { url: "redis://127.0.0.1:#{PORT}", network_timeout: 60 }
+Sidekiq.redis = { url: URL, network_timeout: 60 }
 
 class Note
   include Sidekiq::Worker
@@ -62,7 +62,7 @@ def produce
 end
 
 case ROLE
-when 'work' then exec({ 'APP_PORT' => PORT }, 'sidekiq', '-c', '3', '-r', File.expand_path(__FILE__), out: :err)
+when 'work' then exec({ 'APP_URL' => URL }, 'sidekiq', '-c', '3', '-r', File.expand_path(__FILE__), out: :err)
 when 'demo' then demo
 when 'produce' then produce
 end

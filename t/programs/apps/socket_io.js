@@ -1,16 +1,16 @@
-// socket.io with a server at each node: PORT PORT PORT.
+// socket.io with a server at each node: URL URL URL.
 const { Server } = require('socket.io'), { io } = require('socket.io-client'), Redis = require('ioredis');
 const { createAdapter } = require('@socket.io/redis-adapter');
 const once = (emitter, name) => new Promise(go => emitter.once(name, go));
 (async () => {
 	const servers = [], clients = [];
-	for (const port of process.argv.slice(2)) {
-		const http = require('http').createServer().listen(0, '127.0.0.1'), pub = new Redis(+port, '127.0.0.1');
+	for (const url of process.argv.slice(2)) {
+		const http = require('http').createServer().listen(0, '127.0.0.1'), pub = new Redis(url);
 		await once(http, 'listening');
 		const sub = pub.duplicate();
 		await once(sub, 'ready');
 		const server = new Server(http, { adapter: createAdapter(pub, sub, { requestsTimeout: 50000 }) });
-		server.on('connection', s => s.join('room')).on('name', answer => answer(port));
+		server.on('connection', s => s.join('room')).on('name', answer => answer(url));
 		await sub.ping();
 		const client = io(`http://127.0.0.1:${http.address().port}`, { transports: ['websocket'] });
 		await once(client, 'connect');
