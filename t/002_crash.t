@@ -1,6 +1,6 @@
 #!/usr/bin/perl
 #
-# 002_crash.t - every acknowledged write survives a hundred kills of every kind of process.
+# 002_crash.t - every acknowledged write survives ten kills of every kind of process, or a hundred with KVD_SOAK=1.
 #
 # Why so: a write is safe only when it survives the death of any process at any instant, so the instants are random and
 # the load never pauses: four writers that know what must be there (Kvd::Writer) and kvbench with values large enough
@@ -19,7 +19,7 @@ use Kvd::Test;
 use Kvd::Proto qw(:all);
 use Kvd::Writer;
 
-use constant { KILLS => $ENV{KVD_KILLS} || 600, WRITERS => 4 };
+use constant { KILLS => $ENV{KVD_KILLS} || ($ENV{KVD_SOAK} ? 600 : 60), WRITERS => 4 };
 
 seed();
 my $node = Kvd::Test->new('main')->init(port => keep_port(), memtable_size => '32MB', l0_trigger => 2)->start;

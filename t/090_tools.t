@@ -226,18 +226,27 @@ write_file('make', <<"SH");
 #!$sh
 [ "\$2" = early ] || { echo 'ok 1 # skip zsh is not installed'; exit 0; }
 printf '%s\\n' "#   Failed test 'the sum'" '#          got: 3' 't/a.t (Wstat: 256 (exited 1) Tests: 2 Failed: 1)'
-printf '%s\\n' '[10:00:00] t/b.t ... ok     2100 ms' '[10:00:09] t/c.t ... ' 'ok 1 # skip no' 'ok     9000 ms'
+printf '%s\\n' '2.1 1.0 t/b.t' '9.0 3.0 t/c.t' >$dir/logs/times
 exit 1
 SH
 chmod 0755, "$dir/make" or die;
 $out = qx($tree/src/tools/run_stages $dir/logs $dir/make early late);
 is($? >> 8, 1, 'run_stages fails if a stage did');
-like($out, qr{^The slowest suites:\n +9 s  t/c\.t\n +2 s  t/b\.t\n}m, 'it names the slowest suites');
+like($out, qr{^The slowest suites.*\n +9 s, CPU +3 s  t/c\.t\n +2 s, CPU +1 s  t/b\.t\n}m,
+	'it names the slowest suites');
 my ($summary) = $out =~ /^(early +FAILED.*)/ms;
 like($summary, qr/^late +ok .*\n +skipped: zsh is not installed$/m, 'the later stages still run');
 like($summary, qr/skipped: .*Failed test 'the sum'\n +# +got: 3\n/s, 'the complaint follows the lines of all stages');
 like($summary, qr{\nFAILED early t/a\.t\n\z}, 'the last line names the suite');
 unlike(qx($tree/src/tools/run_stages $dir/logs $dir/make late), qr/FAILED|From/, 'success has neither');
+$out = qx($tree/src/tools/run_stages $dir/logs $dir/make test-programs --beside early late);
+is($? >> 8, 1, 'a stage in the background can fail the run');
+like($out, qr{^late +ok .*Failed test 'the sum'.*\nFAILED early t/a\.t\n\z}ms, '... and is reported like the others');
+
+# --- time_suite -------------------------------------------------------------
+system "$tree/src/tools/time_suite", "$dir/times", $^X, '-e', '1 while (times)[0] + (times)[1] < 0.2; exit 3', 't/d.t';
+is($? >> 8, 3, "time_suite has the suite's exit code");
+like(qx(cat $dir/times), qr{\A[\d.]+\t(?!0\.[01])[\d.]+\tt/d\.t\n\z}, '... and notes its times');
 
 # --- stress -----------------------------------------------------------------
 is(qx($tree/src/tools/stress 2 echo x),

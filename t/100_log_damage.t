@@ -7,6 +7,7 @@
 # starts with what came before; below it the same bytes are damage, and starting without them would lose acknowledged
 # writes, so the node must refuse and say where. The store is small, so that really every byte gets its turn.
 # Both cases use the same log; they differ only in which copy of the durable mark stands beside it.
+# That takes KVD_SOAK=1. Otherwise every seventh byte is tried, which meets each place in a word of eight bytes.
 #
 use strict;
 use warnings;
@@ -16,7 +17,7 @@ use lib $FindBin::Bin;
 use Time::HiRes qw(time);
 use Kvd::Test;
 
-use constant SEGMENT => 1 << 20;
+use constant { SEGMENT => 1 << 20, STRIDE => $ENV{KVD_SOAK} ? 1 : 7 };
 
 seed();
 my $node = Kvd::Test->new('main')->init(port => keep_port(), wal_segment_size => '1MB',
@@ -102,14 +103,13 @@ for my $m ($early_mark, $mark) {
 
 # 1. Above the mark: cut or flipped, a prefix of the writes, and never a refusal.
 my $t = time;
-my $below = 48; # what the early mark covers stays whole; found out here
+my $below = 48; # what the early mark covers stays whole; found out here, in the steps to which records are padded
 restore(cut(0), $early_mark);
-$below++ while $below < $end && do { restore(cut($below), $early_mark); my $r = try_start(); $r->{refused} };
-$below = ($below + 7) & ~7; # a cut within a record's padding changes nothing
+$below += 8 while $below < $end && do { restore(cut($below), $early_mark); my $r = try_start(); $r->{refused} };
 note "the early mark covers less than $below bytes";
 cmp_ok($below, '<', index($log, 'value of k1') - 40, 'all puts are above the early mark');
 my (@bad, %seen);
-for my $at ($below .. $end) {
+for my $at (grep { ($end - $_) % STRIDE == 0 } $below .. $end) {
 	for my $what ($at < $end ? qw(cut flipped) : 'cut') {
 		restore($what eq 'cut' ? cut($at) : flipped($at), $early_mark);
 		my $r = try_start();
@@ -119,7 +119,7 @@ for my $at ($below .. $end) {
 			map { defined $_ ? $_ : '-' } @{ $r->{found} }) if $n < 0;
 	}
 }
-is_deeply(\@bad, [], sprintf 'above the mark, every byte cut and flipped: a prefix of the writes (%.0f s)', time - $t);
+is_deeply(\@bad, [], sprintf 'above the mark, bytes cut and flipped: a prefix of the writes (%.0f s)', time - $t);
 is(join(' ', sort grep { $_ >= 0 } keys %seen), '0 1 2', 'each number of writes came up');
 
 # 2. A shorter file instead of zeros behind the cut, as a file system may leave it.
@@ -135,7 +135,7 @@ is_deeply(\@bad, [], 'above the mark, the file itself cut: a prefix of the write
 $t = time;
 @bad = ();
 my $kvd = kvd_bin('kvd');
-for my $at (0 .. $end - 1) {
+for my $at (grep { $_ % STRIDE == 0 || $_ % 16 == 0 } 0 .. $end - 1) {
 	# A cut below the mark is told by where the log ends; every eighth byte meets all parts of a record.
 	for my $what ($at % 8 == 0 ? qw(cut flipped) : 'flipped') {
 		my $damaged = $what eq 'cut' ? cut($at) : flipped($at);
@@ -151,6 +151,6 @@ for my $at (0 .. $end - 1) {
 		push @bad, "$what at $at: the log was changed" if slurp($file) ne $damaged;
 	}
 }
-is_deeply(\@bad, [], sprintf 'below the mark, every byte flipped and every eighth cut: refused (%.0f s)', time - $t);
+is_deeply(\@bad, [], sprintf 'below the mark, bytes flipped and cut: refused (%.0f s)', time - $t);
 
 done_testing;

@@ -17,6 +17,8 @@ use Kvd::Cluster;
 use Kvd::Test;
 use Kvd::Proto qw(:all);
 
+seed();
+
 # Sections 1 to 3 speak of one leader again and again: it stays, also when somebody is held up for a second.
 my $cluster = Kvd::Cluster->new(nodes => 3, proxy => 0)->start;
 my $election_s = $cluster->election / 1000;

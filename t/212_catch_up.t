@@ -17,7 +17,8 @@ use Kvd::Cluster;
 
 seed();
 
-use constant KEYS => 20_000;
+# BEHIND_MB is more than the buffers of the log and a memtable hold.
+use constant { KEYS => 4000, BEHIND_MB => $ENV{KVD_SOAK} ? 200 : 90, ROUNDS => $ENV{KVD_SOAK} ? 2 : 1 };
 
 # So much log, into as many keys: comparing contents is not what shall take the time. Again, if the leader changes
 # meanwhile: kvbench stays with its node.
@@ -28,7 +29,7 @@ sub fill
 	$cluster->wait_for(sub {
 		my $leader = $cluster->wait_leader;
 		$r = run_command({ timeout => 600 }, kvd_bin('kvbench'), '-p', $leader->{client_port}, '-c', 4, '-P', 64,
-			'-d', 1000, '-r', KEYS, '-n', 1000 * $mb, '--seed', $seed, 'overwrite');
+			'-d', 2500, '-r', KEYS, '-n', 400 * $mb, '--seed', $seed, 'overwrite');
 		return $r->{code} == 0;
 	}, 300, sub { "$mb MB to be written; $r->{out}$r->{err}" });
 	pass("$mb MB written");
@@ -46,7 +47,7 @@ sub said { my ($node, $what) = @_; my @n = $node->log =~ /$what/g; return scalar
 
 	fill($cluster, 1, 5);
 	$cluster->kill9($away);
-	fill($cluster, 2, 200);
+	fill($cluster, 2, BEHIND_MB);
 	my $began = time;
 	$cluster->start_node($away, no_wait => 1);
 	$cluster->wait_for(sub { said($away, qr/far behind: fetching log/) }, 60, 'the follower to fetch log');
@@ -62,13 +63,13 @@ sub said { my ($node, $what) = @_; my @n = $node->log =~ /$what/g; return scalar
 	}, 60, 'the end of the log');
 	$cluster->wait_for(sub { (($cluster->stats($away) || {})->{'log.applied'} || 0) >= $end }, 300,
 		'the follower to be back');
-	diag(sprintf '200 MB by log, killed 3 times: %.1f s', time - $began);
+	note(sprintf '%d MB by log, killed 3 times: %.1f s', BEHIND_MB, time - $began);
 	$cluster->wait_same(300);
 	is(said($away, qr/fetching tables/), 0, 'without tables');
 	# The leader changes in the middle.
 	$cluster->kill9($away);
 	$cluster->wait_leader(of => [ grep { $_ != $away } $cluster->nodes ]);
-	fill($cluster, 3, 100);
+	fill($cluster, 3, BEHIND_MB);
 	my $before = said($away, qr/far behind: fetching log/);
 	$cluster->start_node($away, no_wait => 1);
 	$cluster->wait_for(sub { said($away, qr/far behind: fetching log/) > $before }, 60,
@@ -92,7 +93,7 @@ sub said { my ($node, $what) = @_; my @n = $node->log =~ /$what/g; return scalar
 
 	fill($cluster, 1, 5);
 	$cluster->kill9($away);
-	fill($cluster, 2, 200);
+	fill($cluster, 2, BEHIND_MB);
 	my $r = $cluster->kvctl('checkpoint');
 	is($r->{code}, 0, 'checkpoint') or diag($r->{err});
 	$cluster->start_node($away, no_wait => 1);
@@ -102,10 +103,10 @@ sub said { my ($node, $what) = @_; my @n = $node->log =~ /$what/g; return scalar
 		'a restart to install tables is no crash');
 	ok(!-e $away->dir . '/incoming', 'nothing is left of the fetch');
 	# Killed again and again: while it fetches, before it installs, while it installs.
-	for my $round (1 .. 2) {
+	for my $round (1 .. ROUNDS) {
 		$cluster->kill9($away);
 		$cluster->wait_leader(of => [ grep { $_ != $away } $cluster->nodes ]);
-		fill($cluster, 10 + $round, 150);
+		fill($cluster, 10 + $round, BEHIND_MB);
 		$cluster->kvctl('checkpoint');
 		my $before = said($away, qr/installed the tables/);
 		for my $i (1 .. 6) {

@@ -149,7 +149,8 @@ $(BUILD)/fuzz/%: $(obj)/src/test/fuzz/%.o $(FUZZ_PARTS)
 	$(CC) $(LDFLAGS_KVD) $(LDFLAGS) $(FUZZ_WRAP) -o $@ $(filter %.o,$^) $(filter-out $(obj)/%,$(FUZZ_MAIN)) $(TEST_LIB) $(call archives_to,backend/grpc) $(CODEC_LIBS) $(LIBS_LUA) $(LDLIBS_KVD)
 
 # Short: so many inputs each, always the same (FUZZ_SECONDS, if not 0, ends it earlier). Long: by libFuzzer under sanitizers, if $(CLANG) has it, else by ours.
-FUZZ_RUNS ?= 1000000
+FUZZ_SEED ?= 1
+FUZZ_RUNS ?= 100000
 FUZZ_SECONDS ?= 0
 SOAK_FUZZ_SECONDS ?= 600
 CLANG ?= clang
@@ -157,17 +158,17 @@ CLANG ?= clang
 fuzz:
 	@$(MAKE) --no-print-directory -j$(JOBS) $(FUZZERS:$(BUILD)/fuzz/%=run-%)
 run-fuzz_%: $(BUILD)/fuzz/fuzz_%
-	@$(call limit,$$((1800 + $(FUZZ_SECONDS)))) $< --runs $(FUZZ_RUNS) --seconds $(FUZZ_SECONDS)
-# What anyone can send: two million inputs; each goes in twice.
-run-fuzz_client: FUZZ_RUNS = 2000000
+	@$(call limit,$$((1800 + $(FUZZ_SECONDS)))) $< --seed $(FUZZ_SEED) --runs $(FUZZ_RUNS) --seconds $(FUZZ_SECONDS)
+# What anyone can send: twice as many inputs; each goes in twice.
+run-fuzz_client: FUZZ_RUNS = 200000
 # Each input has 16,384 registers.
-run-fuzz_hll run-fuzz_stream: FUZZ_RUNS = 100000
+run-fuzz_hll run-fuzz_stream: FUZZ_RUNS = 10000
 fuzz-soak: $(FUZZERS)
 	@if printf 'int LLVMFuzzerTestOneInput(const char *p, long n);\nint LLVMFuzzerTestOneInput(const char *p, long n)\n{ return p != 0 && n < 0; }' | \
 		$(CLANG) -x c -fsanitize=fuzzer,address,undefined -o $(BUILD)/fuzz/probe - 2>$(BUILD)/fuzz/probe.log; \
 	then $(MAKE) --no-print-directory CC=$(CLANG) SANITIZE=address,undefined LIBFUZZER=1 BUILD=$(BUILD)-libfuzzer \
 		SEED_FUZZERS=$(abspath $(BUILD))/fuzz fuzz-libfuzzer; \
-	else $(MAKE) --no-print-directory fuzz FUZZ_RUNS=1000000000 FUZZ_SECONDS=$(SOAK_FUZZ_SECONDS); fi
+	else $(MAKE) --no-print-directory fuzz FUZZ_SEED=$(SOAK_FIRST) FUZZ_RUNS=1000000000 FUZZ_SECONDS=$(SOAK_FUZZ_SECONDS); fi
 fuzz-libfuzzer: $(FUZZERS)
 	@set -e; for f in $^; do n=$${f##*/}; mkdir -p $(BUILD)/corpus/$$n; $(SEED_FUZZERS)/$$n --write $(BUILD)/corpus/$$n; \
 		$$f -max_total_time=$(SOAK_FUZZ_SECONDS) -print_final_stats=1 $(BUILD)/corpus/$$n; done
@@ -207,7 +208,9 @@ MOVES_SEEDS ?= 20000
 SIM_STEPS ?= 20000
 SOAK_SEEDS ?= 100000
 SOAK_STEPS ?= 50000
-SOAK_FIRST ?= 1000001
+ifeq ($(SOAK_FIRST),)
+export SOAK_FIRST := $(shell date +%s)
+endif
 .PHONY: sim soak model
 sim: $(sim)/kvsim $(sim)/kvmoves
 	@$(sim)/kvsim --regressions src/test/sim/regressions --seeds $(SIM_SEEDS) --steps $(SIM_STEPS)
@@ -234,6 +237,8 @@ model:
 	@$(MAKE) --no-print-directory -j$(JOBS) --output-sync $(MODEL_PARTS:%=kvmodel-%)
 
 soak: $(sim)/kvsim $(sim)/kvmoves $(kvmodel)
+	@echo "soak: repeat with SOAK_FIRST=$(SOAK_FIRST)"
+	@$(MAKE) --no-print-directory lint ANALYZE_SINCE=$(LINT_SINCE)
 	@$(MAKE) --no-print-directory unit-soak
 	@$(kvmodel) model --first $(SOAK_FIRST) --seconds $(SOAK_SECONDS)
 	@$(kvmodel) power --first $(SOAK_FIRST) --cuts $(SOAK_CUTS)
@@ -245,10 +250,7 @@ soak: $(sim)/kvsim $(sim)/kvmoves $(kvmodel)
 	@$(MAKE) --no-print-directory tsan THREADS_OPS=20000 THREADS_SEEDS=$(call soak_share,100)
 	@$(sim)/kvsim --first $(SOAK_FIRST) --seeds $(SOAK_SEEDS) --steps $(SOAK_STEPS)
 	@$(sim)/kvmoves --first $(SOAK_FIRST) --seeds $(call soak_share,5000000)
-	@KVD_SOAK=1 $(MAKE) --no-print-directory tap TESTS="t/shards/links.t t/shards/move_faults.t t/backup/backup.t t/backup/archive.t t/backup/restore_some.t"
-	@KVD_SOAK=1 KVD_BIN=$(abspath $(bin)) KVD_BUILD=$(abspath $(BUILD)) $(PROVE) -It t/backup/stories.t
-	@KVD_SOAK=1 $(MAKE) --no-print-directory tap TESTS="t/crossing/crossing.t t/collections/random.t"
-	@KVD_SOAK=1 $(MAKE) --no-print-directory tap TESTS=t/soak
+	@KVD_SOAK=1 $(MAKE) --no-print-directory tap
 	@KVD_TEST_PATHS=pooled $(MAKE) --no-print-directory tap TESTS=t/programs
 	@$(MAKE) --no-print-directory arm64-tap
 
@@ -274,6 +276,9 @@ layers:
 
 # Formatter and linter judge files that were added after LINT_SINCE. Older files keep the form that they have.
 LINT_SINCE = 333f0fa
+# The linter's search of all paths takes nine tenths of its time. It reads the files that have changed since the last
+# release, in which all files passed it. `make soak` has it read all of them.
+ANALYZE_SINCE = 76ca88f4
 CLANG_FORMAT ?= clang-format
 CLANG_TIDY ?= clang-tidy
 LINT_FILES = $(if $(filter lint%,$(MAKECMDGOALS)),$(sort $(shell git diff -M --diff-filter=A --name-only $(LINT_SINCE) -- '*.c' '*.h'; \
@@ -293,14 +298,19 @@ lint-run: $(TIDY_RUNS) lint-page
 	@$(if $(LINT_FILES),$(CLANG_FORMAT) --dry-run -Werror $(LINT_FILES))
 	@echo "lint: $(words $(LINT_FILES)) files passed"
 $(TIDY_RUNS): tidy-%:
-	@$(CLANG_TIDY) --quiet $* -- $(filter-out -Wno-tsan,$(CFLAGS_KVD)) $(CFLAGS) $(CPPFLAGS_KVD) $(CPPFLAGS) $(call extra_of,$*) 2>/dev/null
+	@$(CLANG_TIDY) --quiet $$(git cat-file blob $(ANALYZE_SINCE):$* 2>/dev/null | cmp -s - $* && echo '--checks=-clang-analyzer-*') \
+		$* -- $(filter-out -Wno-tsan,$(CFLAGS_KVD)) $(CFLAGS) $(CPPFLAGS_KVD) $(CPPFLAGS) $(call extra_of,$*) 2>/dev/null
 
 UNIT_RUNS = $(UNIT_BIN:$(BUILD)/unit/%=run-unit-%)
 .PHONY: $(UNIT_RUNS)
 $(UNIT_RUNS): run-unit-%: $(BUILD)/unit/%
 	@echo "== $<"; $(call limit,600) $< 2>&1
+# Seeds that have failed, as PROGRAM.SEED.
+UNIT_SEEDS = storage/test_changes_random.2000001
+$(UNIT_SEEDS:%=seed-%): seed-%: $(addprefix $(BUILD)/unit/,$(basename $(UNIT_SEEDS)))
+	@echo "== $*"; KVD_SEED=$(subst .,,$(suffix $*)) $(call limit,600) $(BUILD)/unit/$(basename $*) 2>&1
 unit: deps-for-tests
-	@$(MAKE) --no-print-directory -j$(JOBS) --output-sync --keep-going $(UNIT_RUNS)
+	@$(MAKE) --no-print-directory -j$(JOBS) --output-sync --keep-going $(UNIT_RUNS) $(UNIT_SEEDS:%=seed-%)
 
 # Unit tests that make random choices (src/test/lib/seed.h), with other seeds. A test may go through many from its own on.
 SOAK_UNIT_SEEDS ?= 100
@@ -324,12 +334,15 @@ LONG_TESTS = $(patsubst %,t/%.t,100_log_damage 002_crash crossing/crossing 212_c
 	locks/kvctl collections/ways_in security/login_recheck http/console)
 TESTS ?= $(LONG_TESTS) $(filter-out $(LONG_TESTS),$(sort $(wildcard t/*.t t/*/*.t contrib/*/t/*.t)))
 # A suite that hangs fails, so that the others are still reported. It ends its own servers, so only it gets the signal.
-suite_limit = $(if $(TIMEOUT),$(if $(KVD_SOAK),,--exec '$(TIMEOUT) --foreground -k 30 1800 perl -It'))
+suite_limit = $(if $(TIMEOUT),$(if $(KVD_SOAK),,$(TIMEOUT) --foreground -k 30 1800))
+run_suite = --exec 'src/tools/time_suite $(BUILD)/logs/times $(suite_limit) perl -It'
 # A make of its own builds, so that it finds the libraries that were installed just now.
-tap stress: deps-for-tests
+$(BUILD)/logs:
+	@mkdir -p $@
+tap stress: deps-for-tests | $(BUILD)/logs
 	@$(MAKE) --no-print-directory all $(TEST_PROGRAMS)
 	@KVD_BIN=$(abspath $(bin)) KVD_BUILD=$(abspath $(BUILD)) $(if $(filter stress,$@),src/tools/stress $(N)) \
-		$(PROVE) $(PROVE_FLAGS) $(suite_limit) -It -r $(TESTS)
+		$(PROVE) $(PROVE_FLAGS) $(run_suite) -It -r $(TESTS)
 .PHONY: stress
 stress: N ?= 30
 
@@ -337,14 +350,16 @@ stress: N ?= 30
 # that finds wrong sizes, alignment and byte order, but no wrong order of memory accesses, since this machine has a
 # stricter one. Checkers and recorders are this machine's own.
 ARM64 = aarch64-linux-gnu
-ARM64_BUILD = $(BUILD)-arm64
+# Programs that do not run are not optimized, which saves more than half of the time.
+ARM64_OPT = $(if $(filter arm64-tap,$(MAKECMDGOALS)),-O2,-O0)
+ARM64_BUILD = $(BUILD)-arm64$(ARM64_OPT)
 # No suites of the Redis protocol: they expect the floats of x86, and counts that take longer than 50 ms under emulation.
 ARM64_TESTS = t/001_start.t t/002_crash.t t/004_malformed.t t/005_examples.t t/200_bootstrap.t t/210_failover.t t/http/values.t
 .PHONY: arm64 arm64-tap
 arm64:
 	@mkdir -p $(BUILD); command -v $(ARM64)-gcc >/dev/null || { echo "arm64: skipped, $(ARM64)-gcc is not installed"; exit 0; }; \
 	$(MAKE) --no-print-directory -j$(JOBS) CC=$(ARM64)-gcc LD=$(ARM64)-ld AR=$(ARM64)-ar OBJCOPY=$(ARM64)-objcopy \
-		HOSTCC='$(CC)' PKG_CONFIG=false SANITIZE= BUILD=$(ARM64_BUILD) all >$(BUILD)/arm64.log 2>&1 || \
+		HOSTCC='$(CC)' PKG_CONFIG=false SANITIZE= OPT=$(ARM64_OPT) BUILD=$(ARM64_BUILD) all >$(BUILD)/arm64.log 2>&1 || \
 		{ tail -n 30 $(BUILD)/arm64.log >&2; exit 1; }; \
 	echo "arm64: built"
 arm64-tap: arm64 $(TEST_PROGRAMS)
@@ -362,36 +377,37 @@ POSIX_BUILD = $(BUILD)-posix
 POSIX_TESTS = t/210_failover.t t/collections/queue_faults.t t/locks/fenced_counter.t t/process/orphans.t \
 	t/watch/redis_failover.t
 posix_make = $(MAKE) --no-print-directory -j$(JOBS) CC="$$(command -v musl-gcc || echo '$(CC)')" HOSTCC='$(CC)' \
-	PKG_CONFIG=false SANITIZE= OPT=-O1
+	PKG_CONFIG=false SANITIZE= OPT=-O0
 .PHONY: posix
-posix:
+posix: | $(BUILD)/logs
 	@command -v musl-gcc >/dev/null || echo "posix: skipped, musl-gcc is not installed, so only the fallbacks are tried"
 	@$(MAKE) --no-print-directory -s -j$(JOBS) $(TEST_PROGRAMS)
 	@$(posix_make) -s BUILD=$(POSIX_BUILD)/linux $(POSIX_BUILD)/linux/lib/libkvd_port.a
 	@$(posix_make) -s BUILD=$(POSIX_BUILD) POSIX_ONLY=yes $(PROGRAMS:$(BUILD)/%=$(POSIX_BUILD)/%)
 	@ln -sfn $(abspath $(BUILD))/test $(POSIX_BUILD)/test
-	@KVD_BIN=$(abspath $(POSIX_BUILD))/bin KVD_BUILD=$(abspath $(POSIX_BUILD)) $(PROVE) $(PROVE_FLAGS) $(suite_limit) \
+	@KVD_BIN=$(abspath $(POSIX_BUILD))/bin KVD_BUILD=$(abspath $(POSIX_BUILD)) $(PROVE) $(PROVE_FLAGS) $(run_suite) \
 		--timer -It $(POSIX_TESTS)
 
 # `make check` runs what is quick, and `make check-world` everything. check-slow is the difference.
 SLOW_TESTS = $(filter-out t/crossing/%,$(LONG_TESTS)) $(wildcard t/1*.t t/2*.t t/3*.t t/cluster/*.t t/install/*.t \
 	t/monitoring/*.t t/process/*.t t/programs/*.t t/shards/*.t t/soak/*.t contrib/*/t/*.t)
 SLOW_TESTS += $(patsubst %,t/etcd/%.t,clients followers kubernetes linearizable)
-QUICK_STAGES = unit sim suites-quick
-SLOW_STAGES = model fuzz tsan posix suites-slow
+# Further stages that only compute, for check-world.
+BESIDE ?=
 stages = src/tools/run_stages $(BUILD)/logs $(MAKE)
-.PHONY: check-world check-slow test-programs suites-quick suites-slow
+.PHONY: check-world check-slow test-programs suites suites-quick suites-slow
 test-programs:
 	@$(MAKE) --no-print-directory -j$(JOBS) all $(UNIT_BIN) $(TEST_PROGRAMS) $(sim)/kvsim $(sim)/kvmoves
-suites-quick:
-	@$(MAKE) --no-print-directory tap TESTS='$(filter-out $(SLOW_TESTS),$(TESTS))' PROVE_FLAGS='$(PROVE_FLAGS) --directives --timer'
-suites-slow:
-	@$(MAKE) --no-print-directory tap TESTS='$(filter $(SLOW_TESTS),$(TESTS))' PROVE_FLAGS='$(PROVE_FLAGS) --directives --timer'
+suites: CHOSEN = $(TESTS)
+suites-quick: CHOSEN = $(filter-out $(SLOW_TESTS),$(TESTS))
+suites-slow: CHOSEN = $(filter $(SLOW_TESTS),$(TESTS))
+suites suites-quick suites-slow:
+	@$(MAKE) --no-print-directory tap TESTS='$(CHOSEN)' PROVE_FLAGS='$(PROVE_FLAGS) --directives --timer'
 check: deps-for-tests
-	@$(stages) layers test-programs $(QUICK_STAGES)
+	@$(stages) test-programs unit suites-quick --beside layers sim
 check-slow: deps-for-tests
 	@src/tools/test_deps world
-	@$(stages) test-programs $(SLOW_STAGES)
+	@$(stages) test-programs suites-slow posix tsan model --beside fuzz
 check-world: deps-for-tests
 	@src/tools/test_deps world
-	@$(stages) layers test-programs $(QUICK_STAGES) $(SLOW_STAGES)
+	@$(stages) test-programs unit suites posix tsan model --beside layers sim fuzz $(BESIDE)

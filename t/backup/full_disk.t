@@ -13,6 +13,8 @@ use FindBin;
 use lib "$FindBin::Bin/..";
 use Kvd::Test;
 
+seed();
+
 # A mount of our own goes with our name space, however this ends.
 if (!$ENV{KVD_TEST_UNSHARED}) {
 	plan(skip_all => 'no name space with a mount of its own (unshare -rm mount -t tmpfs)')

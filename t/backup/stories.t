@@ -21,7 +21,6 @@ use Kvd::Story::World;
 use constant { CHAPTERS => 2, STEPS => 6, STORIES => 4, SOAK_SECONDS => 7200 };
 
 $ENV{TZ} = 'UTC';
-$ENV{KVD_SEED} //= 1 if !$ENV{KVD_SOAK};
 my $first = seed();
 my $stories = $ENV{KVD_STORIES} || ($ENV{KVD_SOAK} ? 9**9 : STORIES);
 my $until = $ENV{KVD_SOAK} ? time + ($ENV{KVD_SOAK_SECONDS} || SOAK_SECONDS) : 9**99;

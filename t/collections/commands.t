@@ -18,7 +18,6 @@ my $port = start_redis();
 plan skip_all => 'redis-server 7.0 is not installed' if !$port;
 my $node = Kvd::Test->new('main')->init->start;
 my ($redis, $kvd) = map { Kvd::Redis->new($_) } $port, $node->port;
-$ENV{KVD_SEED} //= 1;
 seed();
 
 my $GROUPS = qr/\A(?:hash|list|set|sorted-set|stream|geo|hyperloglog)\z/;

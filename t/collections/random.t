@@ -24,7 +24,7 @@ use Kvd::Redis;
 use constant { ROUNDS => $ENV{KVD_ROUNDS} || ($ENV{KVD_SOAK} ? 1000 : 4), TINY => '4,64,64,4,8' };
 use constant BUSY_MAX_S => 300 + 10 * ROUNDS;
 
-$ENV{KVD_SEED} //= 1 if !$ENV{KVD_SOAK} && !$ENV{KVD_ROUNDS};
+$ENV{KVD_SEED} //= time if $ENV{KVD_ROUNDS};
 $ENV{HOME} = test_dir(); # kvctl must not find a ~/.kvpass
 $ENV{LC_ALL} = 'C';      # Redis sorts by its locale
 my %port = map { ($_ => scalar start_redis($_)) } 'redis7', @Kvd::Redis::FROM_7_4;

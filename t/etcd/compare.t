@@ -20,7 +20,6 @@ use Kvd::Test;
 use constant { FUTURE => 1 << 50, LEASES => 4, WATCHES => 3 };
 
 plan skip_all => 'etcd is not installed' if !program_path('etcd');
-$ENV{KVD_SEED} //= 1 if !$ENV{KVD_SOAK};
 seed();
 my $steps = $ENV{KVD_STEPS} // ($ENV{KVD_SOAK} ? 20_000 : 400);
 my %watcher; # the clients that open the watches

@@ -16,6 +16,8 @@ use Time::HiRes qw(sleep time);
 use Kvd::Test;
 use Kvd::Proto qw(:all);
 
+seed();
+
 # --- 1. the same process, again and again -----------------------------------------------------------
 
 # There may be one client, so there is one process for all of them.

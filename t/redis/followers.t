@@ -16,6 +16,8 @@ use Kvd::Test;
 use Kvd::Cluster;
 use Kvd::Redis;
 
+seed();
+
 # Has something come for this node's clients that nobody has read? Linux tells.
 sub unread
 {

@@ -43,7 +43,7 @@ my @answers = grep { $_ ne 'OK' } map { $clients[$_]->lines($_ % 3 == 0 ? 40 : 2
 is_deeply([ sort @answers ], [ sort map {"0 $_"} 1 .. 480 ], 'each run sees a sum of 0, and gets a number of its own');
 
 say_why('a slow script reads eight lists that others keep writing');
-my $push = 'my $c = Kvd::Redis->new(shift); $c->call("LPUSH", "list" . int rand 8, 1) for 1 .. 1e6';
+my $push = 'my $c = Kvd::Redis->new(shift); $c->call("LPUSH", "list" . $_ % 8, 1) for 1 .. 1e6';
 my @writers = map { start_command({}, $^X, "-I$FindBin::Bin/..", '-MKvd::Redis', '-e', $push, $leader->port) } 1 .. 3;
 poll_until(sub { $c->call('EXISTS', map {"list$_"} 0 .. 7) == 8 });
 my $slow = 'for i = 0, 7 do redis.call("llen", "list" .. i) end for i = 1, 2e6 do end return redis.call("incr", "n")';

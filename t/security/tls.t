@@ -16,6 +16,8 @@ use Kvd::Test;
 use Kvd::Tls;
 use Kvd::Proto qw(:all);
 
+seed();
+
 my $missing = tls_missing();
 plan skip_all => $missing if defined $missing;
 

@@ -14,6 +14,8 @@ use POSIX qw(strftime);
 use Kvd::Test;
 use Kvd::Tls;
 
+seed();
+
 my $missing = tls_missing();
 plan skip_all => $missing if defined $missing;
 
