@@ -9,9 +9,9 @@ Kvd::Access - how the clients of the suites reach a node that demands TLS and a 
 L<Kvd::Production> registers the ports of its nodes here. L<Kvd::Client>, L<Kvd::Redis>, L<Kvd::Http> and the method
 C<kvctl> look each port up, so a suite uses them in the same way in each set-up.
 
-C<port_for(PORT)> is the port to connect to: that of a tunnel which adds TLS, or PORT itself. C<login_for(PORT, USER)> is
-a user with its password, C<token_for(PORT)> a token for HTTP, and C<under(PORT)> the start of a command that makes kvctl
-an administrator on another machine. These three are empty for a port that is not registered.
+C<port_for(PORT)> is the port to connect to: that of a tunnel which adds TLS, or PORT itself.
+C<login_for(PORT, USER)> is a user with its password, C<token_for(PORT)> a token for HTTP, and C<under(PORT)> the start
+of a command that makes kvctl an administrator on another machine. These three are empty for other ports.
 
 Redis and HTTP clients log in as C<$USER>. While C<$LOCAL> is set, clients connect without TLS from the node's own
 machine, as a proxy does that terminates TLS there.

@@ -53,8 +53,8 @@ use constant PATIENCE_S => 60;
 sub new
 {
 	my ($class, $port) = @_;
-	my $s = IO::Socket::INET->new(PeerAddr => '127.0.0.1', PeerPort => Kvd::Access::port_for($port),
-		Timeout => PATIENCE_S) or die "cannot connect to port $port: $@\n";
+	my $s = IO::Socket::INET->new(PeerAddr => '127.0.0.1', PeerPort => Kvd::Access::port_for($port))
+		or die "cannot connect to port $port: $@\n";
 	$s->autoflush(1);
 	my $self = bless { socket => $s, in => '', at => 0 }, $class;
 	my @login = Kvd::Access::login_for($port) or return $self;

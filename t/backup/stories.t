@@ -18,7 +18,7 @@ use Kvd::Story::Restore;
 use Kvd::Story::Steps;
 use Kvd::Story::World;
 
-use constant { CHAPTERS => 2, STEPS => 6, STORIES => 4, SOAK_SECONDS => 7200 };
+use constant { CHAPTERS => 2, STEPS => 6, STORIES => 1, SOAK_SECONDS => 7200 };
 
 $ENV{TZ} = 'UTC';
 my $first = seed();

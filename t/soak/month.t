@@ -57,10 +57,13 @@ sub quickly
 	return;
 }
 
+my @sites = map { +{ %$_, clocks => $clocks, stride => \&stride } }
+	{ name => 'cluster', nodes => [ $cluster->nodes ] }, { name => 'single', nodes => [$single] };
+
+# Both archives come last. Time passes while the suite waits for them, so each watcher has to resume before that.
 my @clients;
-for my $site ({ name => 'cluster', nodes => [ $cluster->nodes ] }, { name => 'single', nodes => [$single] }) {
-	@$site{qw(clocks stride)} = ($clocks, \&stride);
-	for my $kind (grep { !$_->{cluster} || $site->{name} eq 'cluster' } @Kvd::Month::Clients::CLIENTS) {
+for my $kind (@Kvd::Month::Clients::CLIENTS) {
+	for my $site (grep { !$kind->{cluster} || $_->{name} eq 'cluster' } @sites) {
 		my $missing = $kind->{missing} && $kind->{missing}->();
 		SKIP: { skip "$kind->{name}: $missing", 1 if $missing }
 		push @clients, { %$kind, site => $site, node => $site->{nodes}[ rand @{ $site->{nodes} } ] } if !$missing;
