@@ -58,7 +58,7 @@ for my $node ($follower, $leader) {
 	my $guard = qr/ERR the last SELECT was refused/;
 	like($c->call(qw(GET app:1)), $guard, "$where: a SELECT that is refused in MULTI leaves no database");
 	for my $select ([qw(SELECT 16)], [ 'SELECT', '' ], ['SELECT']) {
-		my @on_keys = (([qw(GET app:1)]) x 2, [qw(DEL app:1)], [qw(WATCH app:1)], [qw(BLPOP app:l 0)], ['FLUSHDB']);
+		my @on_keys = (([qw(GET app:1)]) x 2, [qw(DEL app:1)], [qw(WATCH app:1)], [qw(BLPOP app:l 1)], ['FLUSHDB']);
 		my @answers = $c->ask([qw(SELECT 0)], [qw(SET app:1 a)], $select, [qw(SCRIPT EXISTS x)], @on_keys);
 		is(join('', map { /$guard/ ? 'g' : substr $_, 0, 1 } @answers), '++-*gggggg', "... as does '@$select'");
 	}

@@ -127,6 +127,8 @@ sub request
 	$request{logs_in} = $name =~ /\A(?:auth|hello)\z/ && grep { $_ eq 'AUTH' } @words;
 	$request{ends_redis} = 1 if $request{logs_in} && $name eq 'hello';
 	$request{ends_redis} = 1 if $request{text} =~ $AFTER_REDIS_7;
+	# Redis continues in the previous database after a refused SELECT.
+	$request{ends_redis} = 1 if $name eq 'select' && $request{text} !~ /\ASELECT \d\z/i;
 	$request{once} = 1 if $request{logs_in}; # the answer to a failed login is delayed
 	$request{once} = 1 if $name =~ /\Ap?expire\z/ && $words[-1] =~ /\A[GL]T\z/; # the clock would decide the second
 	return $name eq 'client|reply' ? with_replies_restored(\%request, $words[2]) : \%request;
