@@ -26,6 +26,7 @@ sub turned_away
 		$allowed{elsewhere} = 1 if $request->{asks_for_redirects} || ($way->{away} && $request->{stays_in_shard});
 		$allowed{later} = 1 if $request->{acts_as_node};
 		push @turned, $allowed{$kind}
+			|| $visit->{outcomes}[$i]{raw} =~ /\A-ERR the last SELECT was refused/ # the other server may not get that
 			|| ($kind eq 'elsewhere' && $request->{any_node})
 			|| ($kind =~ /elsewhere|later/ && $way->{away} && $request->{range})
 			|| ($kind eq 'error' && $site->{is_ordered} && $request->{whole_shard})
