@@ -38,7 +38,7 @@ sub fill
 {
 	my ($leader) = @_;
 	my $writers = start_command({}, kvd_bin('kvbench'), '-p', $leader->port,
-		qw(-c 80 -P 1 -d 1000000 -r 5000 -T 600 overwrite));
+		qw(-c 80 -P 1 -d 1000000 -r 40 -T 600 overwrite));
 	my ($from, $before);
 	poll_until(sub {
 		my $s = $cluster->stats($leader) or return 0; # it has much to do

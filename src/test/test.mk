@@ -323,15 +323,20 @@ unit-soak: deps-for-tests
 			{ cat $(BUILD)/unit-soak.log; exit 1; }; \
 	done
 
-# Suites that take more than 20 seconds, the longest first: else the last one would run alone. Of these, `make check`
-# runs only the crossing test.
-LONG_TESTS = $(patsubst %,t/%.t,100_log_damage 002_crash crossing/crossing 212_catch_up collections/new_shard \
-	backup/sets soak/month backup/changing_shards backup/archive backup/moves shards/grow 102_full_disk 218_full_ring \
-	401_kvctl_load soak/histories etcd/failover shards/links etcd/check_perf 215_linearizable backup/long_archive \
-	003_limits 218_sessions_failover backup/cluster backup/restore_keys backup/backup backup/stories collections/random \
-	http/console_page cluster/given_up security/login etcd/patroni backup/archive_boundaries backup/full_disk \
-	collections/import collections/full_disk backup/least_right backup/restore_some http/console_shards etcd/loop \
-	locks/kvctl collections/ways_in security/login_recheck http/console)
+# Suites that take long by $(BUILD)/logs/times. They come first, or else the last one would run alone, and those that
+# compute stand between those that wait. `make check` leaves them out.
+LONG_TESTS = $(patsubst %,t/%.t, \
+	crossing/crossing cluster/false_alarms cluster/deadlines etcd/check_perf backup/sets failed_seeds \
+	cluster/given_up security/login backup/changing_shards cluster/leader_gone security/login_recheck etcd/patroni \
+	soak/month backup/archive backup/moves 215_linearizable 218_sessions_failover backup/slow_remote \
+	backup/long_archive etcd/loop soak/histories locks/kvctl backup/cluster backup/restore_keys backup/backup \
+	backup/archive_boundaries backup/full_disk backup/least_right backup/restore_some 212_catch_up 218_full_ring \
+	102_full_disk 100_log_damage 002_crash crossing/default_version crossing/value_size collections/random \
+	401_kvctl_load shards/links etcd/compare etcd/failover 003_limits backup/stories backup/remote \
+	backup/remote_shards backup/remote_replace http/console_page http/console_shards http/console collections/import \
+	collections/ways_in locks/stalled_disks pool/limits redis/bounds redis/shares redis/size_limits redis/tidy \
+	scripts/bounds scripts/neighbours security/least_rights security/quotas etcd/import_snapshot \
+	watch/redis_failover)
 TESTS ?= $(LONG_TESTS) $(filter-out $(LONG_TESTS),$(sort $(wildcard t/*.t t/*/*.t contrib/*/t/*.t)))
 # A suite that hangs fails, so that the others are still reported. It ends its own servers, so only it gets the signal.
 suite_limit = $(if $(TIMEOUT),$(if $(KVD_SOAK),,$(TIMEOUT) --foreground -k 30 1800))
@@ -389,9 +394,10 @@ posix: | $(BUILD)/logs
 		--timer -It $(POSIX_TESTS)
 
 # `make check` runs what is quick, and `make check-world` everything. check-slow is the difference.
-SLOW_TESTS = $(filter-out t/crossing/%,$(LONG_TESTS)) $(wildcard t/1*.t t/2*.t t/3*.t t/cluster/*.t t/install/*.t \
+SLOW_TESTS = $(LONG_TESTS) $(wildcard t/1*.t t/2*.t t/3*.t t/cluster/*.t t/install/*.t \
 	t/monitoring/*.t t/process/*.t t/programs/*.t t/shards/*.t t/soak/*.t contrib/*/t/*.t)
 SLOW_TESTS += $(patsubst %,t/etcd/%.t,clients followers kubernetes linearizable)
+SLOW_TESTS += $(shell grep -l Kvd::Release t/*/*.t) # they build an earlier release
 # Further stages that only compute, for check-world.
 BESIDE ?=
 stages = src/tools/run_stages $(BUILD)/logs $(MAKE)

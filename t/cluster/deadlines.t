@@ -38,19 +38,20 @@ my @REQUESTS = (
 	{ http => [ GET => '/v1/kv/k?freshness=local' ], deadline => 0, answer => qr/\A200 old\z/ },
 );
 
-# The leader resigns after an election timeout. That is longer than GRACE_S, so a deadline that begins again is noticed.
-my %OPTIONS = (proxy => 0, steady => 1, election => 8000, settings => { lease_reads => 'off' });
+my %OPTIONS = (proxy => 0, steady => 1, settings => { lease_reads => 'off' });
 
 # Each fault gets the cluster, the node of the clients, and the other two. Without read leases no read succeeds.
+# The leader resigns after an election timeout. That is longer than GRACE_S, so a deadline that begins again is noticed.
 my @FAULTS = (
 	{ name => 'a follower, the others are killed', run => sub { $_[0]->kill9($_) for @_[ 2, 3 ] } },
 	{ name => 'a follower, the others are paused', run => sub { $_[0]->stop($_) for @_[ 2, 3 ] } },
-	{ name => 'the leader, the others are paused', run => sub { $_[0]->stop($_) for @_[ 2, 3 ] }, leader => 1 },
+	{ name => 'the leader, the others are paused', run => sub { $_[0]->stop($_) for @_[ 2, 3 ] }, leader => 1,
+		election => 8000 },
 );
 
 my $letter = 'a';
 for my $fault (@FAULTS) {
-	my $cluster = Kvd::Production->new(letter => $letter++, %OPTIONS)->start;
+	my $cluster = Kvd::Production->new(letter => $letter++, election => $fault->{election}, %OPTIONS)->start;
 	my @nodes = ($cluster->wait_leader, $cluster->followers);
 	is(Kvd::Redis->new($nodes[0]->port)->call(qw(SET k old)), 'OK', 'a write before the fault');
 	$cluster->wait_settled;
