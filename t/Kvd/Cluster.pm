@@ -144,7 +144,7 @@ sub member_list
 sub arguments
 {
 	my ($self, $node) = @_;
-	my %all = (%Kvd::Test::SMALL, election_timeout => $self->{election}, %{ $self->{settings} },
+	my %all = (%Kvd::Test::SMALL, election_timeout => "$self->{election}ms", %{ $self->{settings} },
 		%{ $node->{settings} || {} }, port => $node->{client_port}, peer_port => $node->{peer_port},
 		node_name => $node->name, peer_advertise_address => $self->peer_address($node));
 	$all{cluster_members} = $node->{list} || $self->member_list if !$node->{joins};
