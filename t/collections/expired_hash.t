@@ -27,7 +27,7 @@ use constant { TTL => 20, MANY => 300 }; # so many deadlines do not fit into the
 
 my $clocks = Kvd::Clocks->new;
 my $node = Kvd::Test->new('main')->init(%Kvd::Compare::EVENTS, pool_backends => 0, history_retention => '1d',
-	snapshot_retention => '10min');
+	snapshot_retention => '10min', blob_threshold => 64);
 $node->start(under => [ $clocks->under($node) ]);
 my $r = Kvd::Redis->new($node->port);
 must($r, [qw(HSETEX first EX 1000 FIELDS 1 f v)]);
@@ -158,6 +158,20 @@ $clocks->jump(TTL + 1);
 is(ask('HEXISTS some late'), ':0', 'the field is gone');
 $point->release;
 like($writer->answer . ask('HEXISTS some late'), qr/\A(\*1\r\n:-2|-TRYAGAIN .*)\r\n:0\z/, '... and does not come back');
+
+say_why('Fields expire between WATCH and EXEC, and nobody removes them.');
+ask('HSET k stays 1');
+set_fields(k => 1000 * TTL * $_, "f$_") for 1 .. 9;
+ctl('checkpoint'); # the head goes to a value file
+for my $which ('the first', 'a further') {
+	ask('WATCH k');
+	$clocks->jump(TTL + 1);
+	is(ask('MULTI; SET x 1; EXEC'), '+OK +QUEUED *-1', "WATCH notices $which one");
+}
+ask('WATCH k');
+$clocks->jump(($r->call(qw(HPTTL k FIELDS 1 f3))->[0] + 1) / 1000);
+is(ask('MULTI; HINCRBY k f3 1; EXEC'), '+OK +QUEUED *-1', '... at once if the transaction names it');
+is(ask('WATCH k; MULTI; HINCRBY k f3 1; EXEC'), '+OK +OK +QUEUED *1 :1', '... and the next try commits');
 
 say_why('During each run of a transaction, another field expires that it has counted.');
 set_fields(some => 2000 * $_, "tick$_") for 1 .. 20;

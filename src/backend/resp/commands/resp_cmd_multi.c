@@ -28,7 +28,7 @@
 #include "resp_multi.h"
 #include "cluster/resp_shards.h"
 #include "resp_roster.h"
-#include "storage/twin.h"
+#include "resp_field_watch.h"
 
 /* Requests that wait for EXEC, with their arguments: what one transaction can write, and a little. */
 #define QUEUE_BYTES_MAX (2 * (size_t) KV_RECORD_MAX)
@@ -36,13 +36,10 @@
 #define EXEC_MS_MAX RESP_DEADLINE_MS
 /* KVD VERSIONS renews its read after so many keys. */
 #define VERSIONS_RENEW 256
-/* WATCH puts the removal of expired fields off for so long, but at most until they are so old. */
-#define SPARED_MS 1000
-#define OVERDUE_MS_MAX 5000
 
 typedef struct Watch {
 	Slice key; /* comes first: common/key_table.h. Internal */
-	/* The key's version, or ABSENT_AT and the snapshot at which it was absent. Leaders of older releases say 0. */
+	/* field_watch_begin(), or ABSENT_AT and the snapshot at which it was absent. Leaders of older releases say 0. */
 	uint64_t version;
 } Watch;
 #define ABSENT_AT (UINT64_C(1) << 62)
@@ -221,15 +218,26 @@ cmd_discard(RespClient *k, const RespRequest *r)
 
 /* ---- WATCH ------------------------------------------------------------------- */
 
+/* A peek leaves out what is in a value file, but the head of a hash has its earliest deadline. */
+static bool
+lacks_head(Status found, const Entry *e)
+{
+	return found == ST_OK && e->typed && e->value.data == NULL;
+}
+
+static Status
+peek_watched(Txn *t, Slice key, Entry *e)
+{
+	Status st = txn_peek(t, key, e);
+
+	return lacks_head(st, e) ? txn_get_any(t, key, e) : st;
+}
+
 /* Returns Watch.version, after a look-up that gave `found`. */
 static uint64_t
-begin_watch(const Client *c, Slice key, Status found, const Entry *e)
+begin_watch(Client *c, Slice key, Status found, const Entry *e)
 {
-	uint64_t first = found == ST_OK ? hash_first_deadline(e) : 0;
-
-	if (first != 0)
-		field_expiry_put_off(key, min_u64(kvstore_clock() + SPARED_MS, first + OVERDUE_MS_MAX));
-	return found == ST_OK ? e->version : ABSENT_AT | c->snapshot.at;
+	return found == ST_OK ? field_watch_begin(c, key, e) : ABSENT_AT | c->snapshot.at;
 }
 
 /* Which version has each new key now? */
@@ -242,7 +250,7 @@ look_at_watched(Txn *t, void *arg)
 	for (size_t i = m->settled; i < m->watches.n; i++) {
 		Watch *w = key_table_at(&m->watches, i);
 		Entry e;
-		Status st = txn_peek(t, w->key, &e);
+		Status st = peek_watched(t, w->key, &e);
 
 		if (st != ST_OK && st != ST_NOT_FOUND)
 			return st;
@@ -318,6 +326,8 @@ cmd_kvd_versions(RespClient *k, const RespRequest *r)
 			op_renew_read(&k->client);
 		st = is_internal(r->arg[i]) ? op_peek_internal(&k->client, r->arg[i], &e)
 									: status_fail(ST_BAD_REQUEST, "this is not an internal key");
+		if (lacks_head(st, &e))
+			st = op_get_any(&k->client, r->arg[i], &e);
 		if (st != ST_OK && st != ST_NOT_FOUND) {
 			k->client.out.len = mark;
 			k->router.final |= st == ST_WRONG_SHARD; /* no node forwards it to another shard */
@@ -491,8 +501,8 @@ compare_watched(Txn *t, struct RespMulti *m)
 	for (size_t i = 0; i < m->watches.n && !m->changed; i++) {
 		const Watch *w = key_table_at(&m->watches, i);
 		Entry e;
-		Status st = txn_peek(t, w->key, &e);
-		bool same = w->version == (st == ST_OK ? e.version : 0);
+		Status st = peek_watched(t, w->key, &e);
+		bool same = st == ST_OK ? field_watch_has_version(w->version, &e) : w->version == 0;
 
 		if (st != ST_OK && st != ST_NOT_FOUND)
 			return st;
@@ -500,6 +510,8 @@ compare_watched(Txn *t, struct RespMulti *m)
 		if (st == ST_NOT_FOUND && (w->version & ABSENT_AT) != 0)
 			KV_TRY(kvstore_stayed_absent(&txn_client(t)->snapshot, w->key, w->version - ABSENT_AT, &same));
 		m->changed = !same;
+		if (st == ST_OK && same)
+			KV_TRY(field_watch_check(t, w->key, w->version, &e, &m->args, &m->changed));
 	}
 	return ST_OK;
 }

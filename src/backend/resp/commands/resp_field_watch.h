@@ -1,0 +1,20 @@
+/*
+ * resp_field_watch.h - WATCH on a hash whose fields expire.
+ */
+#ifndef BACKEND_RESP_FIELD_WATCH_H
+#define BACKEND_RESP_FIELD_WATCH_H
+
+#include "resp_client.h"
+
+/* Returns what WATCH keeps of a key that exists: a number below 2^62, which is mostly its version. */
+uint64_t field_watch_begin(Client *c, Slice key, const Entry *e);
+/* Does the key still have that version? */
+bool field_watch_has_version(uint64_t watched, const Entry *e);
+/*
+ * Has a field expired since the WATCH, so that EXEC must fail? `words` are those of all queued requests.
+ * REQUIRES field_watch_has_version().
+ */
+KV_CHECK Status field_watch_check(Txn *t, Slice key, uint64_t watched, const Entry *e, const Buf *words,
+								  bool *expired);
+
+#endif
