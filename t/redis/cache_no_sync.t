@@ -75,6 +75,11 @@ sub check_node
 		unlink $delay;
 		$admin->answer;
 	}
+	must($reader, map { [ qw(KVD LIMIT 0), $_, qw(CACHE 10000000 NOSYNC) ] } qw(d: e:));
+	my $admin = set_behind_removal($node, $writer, 'c:among');
+	is($sees{GET}->('c:among'), 'c:among', 'GET also sees it if two other such caches remain');
+	unlink $delay;
+	$admin->answer;
 	$node->kvctl(qw(limit set c: --cache 10MB --no-sync));
 	return;
 }

@@ -102,11 +102,12 @@ clear_large_parts(void)
 static void
 expect_early_answers(const SizeLimits *t)
 {
-	uint64_t none = 0;
+	for (int i = 0; i < t->n; i++) {
+		uint64_t none = 0; /* an exchange that fails overwrites it */
 
-	for (int i = 0; i < t->n; i++)
 		if (t->limit[i].no_sync)
 			(void) atomic_compare_exchange_strong(&limit_shared->newest_early, &none, 1);
+	}
 }
 
 bool
