@@ -174,13 +174,6 @@ fields_deadline(Collection *c, Slice field, uint64_t *deadline)
 	return ST_OK;
 }
 
-static void
-note_if_live(const FieldView *v, uint64_t deadline, uint64_t *earliest)
-{
-	if (v->now_ms != 0 && deadline > v->now_ms && (*earliest == 0 || deadline < *earliest))
-		*earliest = deadline;
-}
-
 Status
 fields_set_deadline(Collection *c, Slice field, uint64_t deadline)
 {
@@ -194,8 +187,6 @@ fields_set_deadline(Collection *c, Slice field, uint64_t deadline)
 	KV_TRY(deadline_by_name(c, name, &before));
 	if (before == deadline)
 		return ST_OK;
-	if (before != 0)
-		note_if_live(&c->view, fields_shifted(before, shift_of(c)), &c->view.renew_until);
 	if (collection_is_inline(c))
 		KV_TRY(fields_move_to_table(c));
 	put_u64(bytes, deadline);
@@ -306,7 +297,8 @@ note_deadline(FieldView *v, uint64_t deadline)
 {
 	if (deadline <= v->now_ms && deadline > v->expired_at)
 		v->expired_at = deadline;
-	note_if_live(v, deadline, &v->live_until);
+	if (v->now_ms != 0 && deadline > v->now_ms && (v->live_until == 0 || deadline < v->live_until))
+		v->live_until = deadline;
 }
 
 Status

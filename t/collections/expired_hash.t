@@ -173,21 +173,49 @@ $clocks->jump(($r->call(qw(HPTTL k FIELDS 1 f3))->[0] + 1) / 1000);
 is(ask('MULTI; HINCRBY k f3 1; EXEC'), '+OK +QUEUED *-1', '... at once if the transaction names it');
 is(ask('WATCH k; MULTI; HINCRBY k f3 1; EXEC'), '+OK +OK +QUEUED *1 :1', '... and the next try commits');
 
-say_why('During each run of a transaction, another field expires that it has counted.');
-set_fields(some => 2000 * $_, "tick$_") for 1 .. 20;
-$point = Kvd::StopPoint->new(insert => $node->backend_of($writer));
-$writer->ask(['MULTI'], [qw(HLEN some)], [qw(HINCRBY some a 1)]);
-$writer->send_bytes(Kvd::Redis::encoded('EXEC'));
-for (1 .. 20) {
-	poll_until(sub { $point->is_held || has_answer($writer) }, 60, 'the next run');
-	last if has_answer($writer);
-	$clocks->jump(2);
-	ask('HLEN some');
-	spew($point->{path}, ''); # as advance(), but this may be its last stop
-	unlink "$point->{path}.held";
+say_why('A plain write has found a hash live, and a reader finds it expired before the record is inserted.');
+for my $write ('SET k v XX', 'SET k v NX', 'SET k v KEEPTTL', 'EXPIRE k 100', 'DEL k') {
+	ask('DEL k');
+	my $expected = ask($write, 'TTL k');
+	ask('DEL k');
+	set_fields(k => 1000 * TTL, 'f');
+	ask('EXPIRE k 9000');
+	$point = Kvd::StopPoint->new(insert => $node->backend_of($writer));
+	$writer->send_bytes(Kvd::Redis::encoded(split / /, $write));
+	$point->wait_held;
+	$clocks->jump(TTL + 1);
+	my $exists = ask('EXISTS k');
+	$point->release;
+	is(join(' ', $exists, $writer->answer =~ s/\r\n//r, ask('TTL k')), ":0 $expected", $write);
 }
-$point->release;
-like($writer->answer, qr/\A\*2\r\n:\d+\r\n:2\r\n/, 'it commits all the same');
+
+# Before each insertion of the script's record, a field expires and $meanwhile runs.
+sub rewrite_fields
+{
+	my ($meanwhile) = @_;
+	my $script = q{for _, f in ipairs(redis.call('HKEYS', KEYS[1])) do
+		redis.call('HDEL', KEYS[1], f) redis.call('HSET', KEYS[1], f, 2) end return 1};
+	must($r, [qw(DEL k)], map { [ qw(HSETEX k PX), 250 * $_, qw(FIELDS 1), "tick$_", 1 ] } 1 .. MANY);
+	$point = Kvd::StopPoint->new(insert => $node->backend_of($writer));
+	$writer->send_bytes(Kvd::Redis::encoded(EVAL => $script, 1, 'k'));
+	for (1 .. MANY) {
+		poll_until(sub { $point->is_held || has_answer($writer) }, 60, 'the next run');
+		last if has_answer($writer);
+		$clocks->jump(0.3);
+		$meanwhile->();
+		spew($point->{path}, ''); # as advance(), but this may be its last stop
+		unlink "$point->{path}.held";
+	}
+	$point->release;
+	return $writer->answer;
+}
+
+say_why('During each run of a script, another field expires that it has read.');
+my $seen;
+like(rewrite_fields(sub { $seen = $r->call(qw(HLEN k)) }), qr/\A-TRYAGAIN fields of a hash .* expired/,
+	'beside a reader it is refused, with the cause');
+cmp_ok($r->call(qw(HLEN k)), '<=', $seen, '... and no field comes back');
+is(rewrite_fields(sub { }), ":1\r\n", 'it commits if nobody has seen the expiry');
 kill 'CONT', $reaper;
 is($node->stop, 0, 'the node stops');
 

@@ -279,14 +279,13 @@ report_view(const Open *o)
 	const FieldView *v = &o->collection.view;
 	Snapshot *s = &o->client->snapshot;
 	Txn *t = o->client->txn;
-	uint64_t first, until;
+	uint64_t first, until = v->live_until;
 
 	if (t == NULL) {
 		s->time_behind |= v->live_until != 0 && v->live_until <= kvstore_read_time(s);
 		return;
 	}
 	t->fields_early |= v->expired_at > s->log_time;
-	until = t->only_renewals ? v->renew_until : v->live_until;
 	first = until != 0 ? txn_key_of(o)->first_field : 0;
 	if (first != 0) /* an earlier deadline is the transaction's own */
 		snapshot_rely_on_field(s, until > first ? until : first);

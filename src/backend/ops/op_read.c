@@ -155,6 +155,8 @@ op_advance_time(Client *c)
 		return client_put_back(c);
 	}
 	/* Only a turn for all keys: it needs the log time to stand still (rule X8). A pool backend waits for no turn. */
+	if (turns_insisted() && c->budgeted && turn_is_against(slice_of("", 0), slice_of("", 0), UINT64_MAX))
+		return client_put_back(c);
 	if (turns_insisted() && pool_calls == NULL)
 		(void) turn_heed_ranges(slice_of(NULL, 0), slice_of(NULL, 0),
 								&(TurnWait){ .since_ns = clock_mono_ns(), .deadline_ns = UINT64_MAX });

@@ -29,10 +29,6 @@
 /* Keys that are only read leave the record if it has more operations, or if they take more bytes. */
 #define CHECKS_OPS_MAX (KV_BATCH_OPS_MAX / 2)
 #define CHECKS_BYTES_MAX ((size_t) 1 << 20)
-/* No record takes so long from its last check to the log. */
-#define INSERTION_MS_MAX 60000
-/* After so many runs during which a field expired, only the fields that it renews have to outlive a run. */
-#define FIELD_RACES_MAX 2
 /* The reaper leaves its hashes alone for so long, and for twice the time of the last run. */
 #define SPARED_MS 1000
 
@@ -377,7 +373,7 @@ typedef struct Run {
 	int conflicts;   /* that were found before the log */
 	int late;        /* runs that were repeated because of any conflict */
 	RangeRuns ranges;
-	int field_races;    /* runs during which a field expired that they had read */
+	bool field_expired; /* that was its last conflict */
 	bool fields_by_log; /* it has had log time advanced for fields, and now goes by that time alone */
 	/* What the last run has left */
 	bool met_expiry; /* so it is repeated, which is no conflict */
@@ -632,7 +628,6 @@ begin_view(Txn *t, Run *r)
 	ranges_begin(c, &r->ranges, &t->walked);
 	ahead_begin(&t->view, &c->snapshot, generation);
 	(void) txn_now(t); /* rule X9: the clock is asked here, not when a slow body meets its first deadline */
-	t->only_renewals = r->field_races >= FIELD_RACES_MAX;
 	t->fields_ms = r->fields_by_log ? c->snapshot.log_time : txn_now(t);
 	return no_tail || t->view.at < own->end || t->view.at < t->must_see ? txn_leave_tail(t) : ST_OK;
 }
@@ -678,7 +673,7 @@ protect_next_run(const Txn *t, Run *r)
 {
 	uint64_t now = kvstore_clock(), took_ms = (clock_mono_ns() - r->ranges.began_ns) / MS_NS;
 
-	r->field_races += t->fields_until != 0 && t->fields_until <= now;
+	r->field_expired = t->fields_until != 0 && t->fields_until <= t->walked.time_ms;
 	for (size_t i = 0; i < t->keys.n; i++)
 		if (txn_key_at(t, i)->first_field != 0)
 			field_expiry_put_off(txn_key_at(t, i)->key, now + SPARED_MS + 2 * took_ms);
@@ -765,6 +760,33 @@ confirm_reads(Run *r, Status st, bool *again)
 	return ST_OK;
 }
 
+static Status
+blame_fields(Status st)
+{
+	return status_fail(st, "fields of a hash that this transaction read expired before it could commit: "
+						   "nothing was done, read fewer fields or do less in one transaction");
+}
+
+static Status
+give_up(const Run *r)
+{
+	if (r->field_expired)
+		return blame_fields(ST_BUSY);
+	return status_fail(
+		ST_BUSY, "other clients changed what this transaction read, %d times: nothing was done, try again",
+		TXN_RUNS_MAX);
+}
+
+static Status
+may_repeat(Client *c, const Run *r)
+{
+	Status st = ranges_may_repeat(&r->ranges);
+
+	if (st == ST_OK)
+		return work_check(c);
+	return r->field_expired ? blame_fields(st) : st;
+}
+
 /* Run it until it is through. Its record, if r->inserted says so, is still to be waited for. */
 static Status
 run_all(Client *c, Run *r)
@@ -798,8 +820,8 @@ run_all(Client *c, Run *r)
 			!(c->budgeted && (st == ST_OK || client_is_put_back(c))))
 			st = confirm_reads(r, st, &again);
 		monitor_end_attempt(shown, again);
-		if (again && st == ST_OK && (st = ranges_may_repeat(&r->ranges)) == ST_OK)
-			st = work_check(c);
+		if (again && st == ST_OK)
+			st = may_repeat(c, r);
 	}
 	if (st == ST_OK && again && c->budgeted) /* a pool backend hardly waits between the runs */
 		st = client_put_back(c);
@@ -810,12 +832,7 @@ run_all(Client *c, Run *r)
 	ranges_end(&r->ranges);
 	if (st != ST_OK || again)
 		c->out.len = mark;
-	if (st == ST_OK && again)
-		return status_fail(
-			ST_BUSY,
-			"other clients changed what this transaction read, %d times: nothing was done, try again",
-			TXN_RUNS_MAX);
-	return st;
+	return st == ST_OK && again ? give_up(r) : st;
 }
 
 /* Wait for the record of the last run. Not OK: its answer, from `mark` on, is taken back. */

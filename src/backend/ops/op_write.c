@@ -12,7 +12,6 @@
 #include "ipc/shortcut.h"
 #include "port/clock.h"
 #include "replication/replstate.h"
-#include "common/item.h"
 #include "ops_internal.h"
 #include "storage/twin.h"
 #include "storage/lease.h"
@@ -26,12 +25,6 @@
 #define RUN_BODY_MAX (KV_RECORD_MAX - WAL_HEADER_SIZE - 8)
 /* An operation grows by what is put before its keys, at most two of them, when it enters the run. */
 #define OP_GROWTH (2 * OP_KEY_ROOM)
-
-static bool
-op_is_conditional(const Op *op)
-{
-	return op->condition != COND_NONE || op->kind == OP_INCR || op->kind == OP_TOUCH || op->lease != 0;
-}
 
 void
 write_run_reset(WriteRun *run)
@@ -344,82 +337,6 @@ answer_part(Client *c, const Part *part, Status st, uint64_t version)
 	return result;
 }
 
-static Status
-list_if_expired(Snapshot *snapshot, Slice key, Entry *head, Buf *hashes)
-{
-	uint64_t now = kvstore_clock(), deadline;
-
-	head->key = key;
-	KV_TRY(hash_deadline(snapshot, head, now, &deadline));
-	return deadline <= now ? item_put_string(hashes, key) : ST_OK;
-}
-
-/* Read before insertion what applying this operation will read. IO_ERROR: it can't be read. */
-static Status
-warm_up_op(Snapshot *snapshot, const Op *op, size_t *value, Buf *expired_hashes)
-{
-	uint8_t key[SESSION_KEY_SIZE];
-	Entry e;
-	Status st;
-
-	*value = 0;
-	if (op->kind != OP_STAMP && !op_is_conditional(op) && (op->flags & (OP_COUNTED | OP_KEEP_TTL)) == 0)
-		return ST_OK;
-	st = (op->kind == OP_STAMP || op_needs_value(op) ? kvstore_get : kvstore_peek)(snapshot, op->key, &e);
-	if (st == ST_OK)
-		*value = e.value.len;
-	if (st == ST_OK && e.typed)
-		return list_if_expired(snapshot, op->key, &e, expired_hashes);
-	if (op->kind == OP_STAMP && st != ST_IO_ERROR)
-		st = kvstore_get(snapshot, session_key(session_of_slot(op->key), key), &e);
-	return st == ST_IO_ERROR ? st : ST_OK;
-}
-
-#define WARM_UP_RENEW 256
-
-/*
- * Read the keys of conditional operations, and the slots of stamps, before they enter the log, so that applying
- * them rarely waits for the disk. Notes how large the values are that requests touch.
- *
- * Apply would take a hash without live fields for present, so its deletion goes into the log first (rule K10).
- */
-Status
-write_warm_up(WriteRun *run, const Submission *record)
-{
-	WriteRequest *w = (WriteRequest *) (void *) run->requests.data;
-	Reader reader = reader_of(run->body.data, run->body.len);
-	size_t value, largest = 0; /* that the run itself has written so far: it may be what is touched */
-	Buf expired_hashes = { 0 };
-	Status st = ST_OK;
-	Snapshot snapshot;
-	Op op;
-
-	kvstore_begin_read(&snapshot, 0);
-	for (uint32_t n = 1; reader_left(&reader) > 0 && op_decode(&reader, &op) == ST_OK; n++) {
-		if (n > w->first + w->count)
-			w++;
-		st = warm_up_op(&snapshot, &op, &value, &expired_hashes);
-		if (st != ST_OK)
-			break;
-		if (op.kind == OP_TOUCH) {
-			w->touches = true;
-			w->touched += value > largest ? value : largest;
-		} else if (op.value.len > largest && op.kind == OP_PUT)
-			largest = op.value.len;
-		if (n % WARM_UP_RENEW != 0)
-			continue;
-		kvstore_end_read(); /* no pin lasts as long as a slow disk takes for all of them */
-		kvstore_begin_read(&snapshot, 0);
-	}
-	kvstore_end_read();
-	if (st == ST_IO_ERROR) /* the apply will meet it, and say so */
-		st = ST_OK;
-	if (st == ST_OK && expired_hashes.len > 0)
-		st = field_expiry_delete_hashes(slice_buf(&expired_hashes), record);
-	buf_free(&expired_hashes);
-	return st;
-}
-
 /* What it was judged by has changed: by the newest rights. */
 static Status
 judge_rights(WriteRun *run, const WriteRequest *w)
@@ -494,11 +411,17 @@ answer_early(Client *c, const Part *part, const ClientWrite *w, const RecordId *
 	return answer_part(c, part, kvstore_await(record, ACK_NONE, 0), record->start);
 }
 
-static Status write_halves(Client *c, uint32_t generation, size_t *from, size_t until);
+/* What the parts of a run have in common. */
+typedef struct Writing {
+	uint32_t generation;
+	bool hash_expires; /* see write_warm_up() */
+} Writing;
+
+static Status write_halves(Client *c, const Writing *how, size_t *from, size_t until);
 
 /* Write the part that begins with request *from, wait, and have it answered; moves *from on, at most to `until`. */
 static inline __attribute__((always_inline)) Status
-write_part(Client *c, uint32_t generation, bool last, size_t *from, size_t until)
+write_part(Client *c, const Writing *how, bool last, size_t *from, size_t until)
 {
 	WriteRun *run = &c->run;
 	RecordId record = { 0 };
@@ -508,8 +431,8 @@ write_part(Client *c, uint32_t generation, bool last, size_t *from, size_t until
 
 	if (!next_part(run, *from, until, &part))
 		st = status_fail(ST_BATCH_TOO_LARGE, "%s", write_reason(ST_BATCH_TOO_LARGE));
-	else if (!run->singly || take_singly(run, generation, *from, &part, &st)) {
-		ClientWrite w = write_of_run(run, generation);
+	else if (!run->singly || take_singly(run, how->generation, *from, &part, &st)) {
+		ClientWrite w = write_of_run(run, how->generation);
 
 		w.record.body = slice_of(run->body.data + part.at, part.end - part.at);
 		w.record.count = part.ops;
@@ -517,13 +440,13 @@ write_part(Client *c, uint32_t generation, bool last, size_t *from, size_t until
 		w.holds = run->conditional;
 		w.divisible = part.to > part.from + 1;
 		w.may_be_early = w.plain && !w.holds && c->protocol->answers_early;
-		st = write_submit(&w, &record);
+		st = how->hash_expires ? write_before_expiry(&w, &record) : write_submit(&w, &record);
 		if (w.early && st == ST_OK) {
 			*from = part.to;
 			return answer_early(c, &part, &w, &record);
 		}
-		if (st == ST_NO_SPACE && w.over_limit && w.divisible)
-			return write_halves(c, generation, from, part.to);
+		if (w.divisible && (st == ST_NO_SPACE ? w.over_limit : st == ST_CONDITION_FAILED))
+			return write_halves(c, how, from, part.to);
 		if (st == ST_WRONG_SHARD) { /* what they were judged by has changed, nothing was written */
 			kvstore_release();
 			run->singly = true;
@@ -540,14 +463,14 @@ write_part(Client *c, uint32_t generation, bool last, size_t *from, size_t until
 	return st == ST_OK && delegates ? write_delegate(c, &record) : st;
 }
 
-/* A size limit refuses only the requests that do not fit. */
+/* A size limit refuses only the requests that do not fit. And fewer requests meet fewer deadlines of hashes. */
 static __attribute__((noinline)) Status
-write_halves(Client *c, uint32_t generation, size_t *from, size_t until)
+write_halves(Client *c, const Writing *how, size_t *from, size_t until)
 {
 	size_t middle = *from + (until - *from) / 2;
 
 	while (*from < until)
-		KV_TRY(write_part(c, generation, false, from, *from < middle ? middle : until));
+		KV_TRY(write_part(c, how, false, from, *from < middle ? middle : until));
 	return ST_OK;
 }
 
@@ -566,7 +489,7 @@ request_only_deletes(const WriteRun *run, size_t i)
 
 /* A full disk takes deletions, but only in a record without other writes. */
 static __attribute__((noinline)) Status
-write_deletions_apart(Client *c, uint32_t generation, size_t n)
+write_deletions_apart(Client *c, const Writing *how, size_t n)
 {
 	WriteRun *run = &c->run;
 
@@ -575,7 +498,7 @@ write_deletions_apart(Client *c, uint32_t generation, size_t n)
 		while (until < n && request_only_deletes(run, until) == run->sum.deletes_only)
 			until++;
 		while (from < until)
-			KV_TRY(write_part(c, generation, false, &from, until));
+			KV_TRY(write_part(c, how, false, &from, until));
 	}
 	return ST_OK;
 }
@@ -585,6 +508,7 @@ op_write_run(Client *c, bool last)
 {
 	uint32_t generation = c->run.generation != 0 ? c->run.generation : wal_generation();
 	size_t n = c->run.requests.len / sizeof(WriteRequest);
+	Writing how = { generation, false };
 	bool done = false, reads = c->run.conditional || c->run.keeps_ttl;
 	/* Such runs do some work before write_submit() asks this. */
 	Status st = reads || c->run.singly ? write_admit(generation, c->run.timeout_ms) : ST_OK;
@@ -597,17 +521,18 @@ op_write_run(Client *c, bool last)
 		st = txn_of_run(c, generation, &done);
 	if (!done && reads) {
 		st = write_warm_up(&c->run,
-						   &(Submission){ .generation = generation, .timeout_ms = c->run.timeout_ms });
+						   &(Submission){ .generation = generation, .timeout_ms = c->run.timeout_ms },
+						   &how.hash_expires);
 		done = st != ST_OK;
 		if (done)
 			st = answer_part(c, &(Part){ .to = n }, st, 0);
 	}
 	if (!done && st == ST_OK && n > 1 && !c->run.sum.deletes_only && kvstore_no_space()) {
-		st = write_deletions_apart(c, generation, n);
+		st = write_deletions_apart(c, &how, n);
 		done = true;
 	}
 	for (size_t from = 0; !done && st == ST_OK && from < n;)
-		st = write_part(c, generation, last, &from, n);
+		st = write_part(c, &how, last, &from, n);
 	write_run_reset(&c->run);
 	return st;
 }

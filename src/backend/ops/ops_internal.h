@@ -70,9 +70,26 @@ void write_run_reset(WriteRun *run);
  * place, if the watched keys are unchanged. Ahead.needs is the record then. False: see Ahead.conflict. The run stays.
  */
 bool write_ahead(Client *c, Ahead *view, const Buf *body, uint32_t count);
-/* Steps of op_write_run() that pending_run.c takes, too. */
-KV_CHECK Status write_warm_up(WriteRun *run, const Submission *record);
+/* A step of op_write_run() that pending_run.c takes, too. */
 void write_audit(const WriteRun *run, const WriteRequest *w, Status st);
+
+static inline bool
+op_is_conditional(const Op *op)
+{
+	return op->condition != COND_NONE || op->kind == OP_INCR || op->kind == OP_TOUCH || op->lease != 0;
+}
+
+/* ---- write_warm_up.c */
+/* No record takes so long from its last check to the log. */
+#define INSERTION_MS_MAX 60000
+/*
+ * Read the keys of conditional operations, and the slots of stamps. Notes how large the values are that requests touch.
+ * *hash_expires, if not NULL: one of the keys is a hash that may expire before the insertion.
+ */
+KV_CHECK Status write_warm_up(WriteRun *run, const Submission *record, bool *hash_expires);
+/* write_submit() for such a run. CONDITION_FAILED, if the record is divisible: write its requests apart. */
+struct ClientWrite;
+KV_CHECK Status write_before_expiry(struct ClientWrite *w, RecordId *out);
 
 /* ---- write_submit.c */
 typedef struct ClientWrite {

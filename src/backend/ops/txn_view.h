@@ -77,7 +77,6 @@ struct Txn {
 	uint64_t fields_ms;    /* they are seen as of this log time */
 	uint64_t fields_until; /* Snapshot.fields_until, after the body */
 	bool fields_early;     /* it has seen one as expired before the log's time has reached the deadline */
-	bool only_renewals;    /* fields that it only reads may expire before its record */
 	size_t fields_removed; /* expired ones that its writes take along */
 
 	/* txn_parts.h */

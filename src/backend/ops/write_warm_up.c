@@ -1,0 +1,142 @@
+/*
+ * write_warm_up.c - a backend reads what the conditions of a record will read, before it enters the log.
+ *
+ * So apply rarely waits for the disk. Also, apply would take a hash without live fields for present. So either the
+ * deletion of the hash goes into the log first, or the record is applied before the last deadline (rule K10).
+ */
+#include "common/item.h"
+#include "ops_internal.h"
+#include "port/clock.h"
+#include "storage/range_check.h"
+#include "storage/session.h"
+#include "storage/twin.h"
+
+#define WARM_UP_RENEW 256
+
+typedef struct Hashes {
+	Buf expired;      /* their keys, by item_put_string() */
+	RangeCheck *live; /* has no ranges, only the earliest deadline that is near */
+} Hashes;
+
+static Status
+note_hash(Snapshot *snapshot, Slice key, Entry *head, Hashes *hashes)
+{
+	uint64_t now = kvstore_clock(), deadline;
+
+	head->key = key;
+	KV_TRY(hash_deadline(snapshot, head, now + INSERTION_MS_MAX, &deadline));
+	if (deadline <= now)
+		return item_put_string(&hashes->expired, key);
+	if (deadline <= now + INSERTION_MS_MAX)
+		range_check_deadline(hashes->live, &(Entry){ .expire_ms = deadline });
+	return ST_OK;
+}
+
+/* Read before insertion what applying this operation will read. IO_ERROR: it can't be read. */
+static Status
+warm_up_op(Snapshot *snapshot, const Op *op, size_t *value, Hashes *hashes)
+{
+	uint8_t key[SESSION_KEY_SIZE];
+	Entry e;
+	Status st;
+
+	*value = 0;
+	if (op->kind != OP_STAMP && !op_is_conditional(op) && (op->flags & (OP_COUNTED | OP_KEEP_TTL)) == 0)
+		return ST_OK;
+	st = (op->kind == OP_STAMP || op_needs_value(op) ? kvstore_get : kvstore_peek)(snapshot, op->key, &e);
+	if (st == ST_OK)
+		*value = e.value.len;
+	if (st == ST_OK && e.typed)
+		return note_hash(snapshot, op->key, &e, hashes);
+	if (op->kind == OP_STAMP && st != ST_IO_ERROR)
+		st = kvstore_get(snapshot, session_key(session_of_slot(op->key), key), &e);
+	return st == ST_IO_ERROR ? st : ST_OK;
+}
+
+/* w: the first request of these operations, or NULL if their sizes are known. */
+static Status
+warm_up(Slice ops, WriteRequest *w, const Submission *record, RangeCheck *live)
+{
+	Reader reader = reader_of(ops.data, ops.len);
+	size_t value, largest = 0; /* that the run itself has written so far: it may be what is touched */
+	Hashes hashes = { .live = live };
+	Status st = ST_OK;
+	Snapshot snapshot;
+	Op op;
+
+	kvstore_begin_read(&snapshot, 0);
+	range_check_begin(live, &snapshot);
+	for (uint32_t n = 1; reader_left(&reader) > 0 && op_decode(&reader, &op) == ST_OK; n++) {
+		if (w != NULL && n > w->first + w->count)
+			w++;
+		st = warm_up_op(&snapshot, &op, &value, &hashes);
+		if (st != ST_OK)
+			break;
+		if (w != NULL && op.kind == OP_TOUCH) {
+			w->touches = true;
+			w->touched += value > largest ? value : largest;
+		} else if (op.value.len > largest && op.kind == OP_PUT)
+			largest = op.value.len;
+		if (n % WARM_UP_RENEW != 0)
+			continue;
+		kvstore_end_read(); /* no pin lasts as long as a slow disk takes for all of them */
+		kvstore_begin_read(&snapshot, 0);
+	}
+	kvstore_end_read();
+	if (st == ST_IO_ERROR) /* the apply will meet it, and say so */
+		st = ST_OK;
+	if (st == ST_OK && hashes.expired.len > 0)
+		st = field_expiry_delete_hashes(slice_buf(&hashes.expired), record);
+	buf_free(&hashes.expired);
+	return st;
+}
+
+Status
+write_warm_up(WriteRun *run, const Submission *record, bool *hash_expires)
+{
+	RangeCheck live;
+
+	KV_TRY(warm_up(slice_buf(&run->body), (WriteRequest *) (void *) run->requests.data, record, &live));
+	if (run->check != NULL) /* its owner repeats it after a conflict */
+		range_check_deadline(run->check, &(Entry){ .expire_ms = live.deadline_ms });
+	if (hash_expires != NULL)
+		*hash_expires = run->check == NULL && live.deadline_ms != 0;
+	return ST_OK;
+}
+
+/* CONDITION_FAILED: log time may have reached a deadline first. */
+static Status
+try_before_expiry(ClientWrite *w, RecordId *out)
+{
+	RangeCheck live;
+	Status st;
+
+	KV_TRY(warm_up(w->record.body, NULL, &w->record, &live));
+	w->record.ranges = live.deadline_ms != 0 ? &live : NULL;
+	st = write_submit(w, out);
+	w->record.ranges = NULL;
+	return st;
+}
+
+Status
+write_before_expiry(ClientWrite *w, RecordId *out)
+{
+	uint64_t deadline_ns = clock_mono_ns() + (uint64_t) w->record.timeout_ms * MS_NS;
+
+	for (int tries = 0; tries < 2 || clock_mono_ns() < deadline_ns; tries++) {
+		RecordId tail = { .term = wal_term(), .generation = w->record.generation };
+		Status st = try_before_expiry(w, out);
+
+		if (st != ST_CONDITION_FAILED)
+			return st;
+		kvstore_release();
+		if (w->divisible && tries > 0)
+			return st;
+		tail.end = wal_inserted();
+		if (tries >
+			0) /* a step of a move is a conflict until it is applied. The next try reports a failure */
+			(void) !kvstore_await(&tail, ACK_QUORUM, deadline_ns);
+	}
+	return status_fail(ST_TIMEOUT, "hashes that this write names kept expiring until its time was over: "
+								   "nothing was done, name fewer keys in one request");
+}
