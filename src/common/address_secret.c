@@ -18,7 +18,11 @@ typedef struct Scan {
 	const char *at;   /* the text before this is done, and may have been changed */
 	bool in_remote;   /* a connection string has begun, and its path has not */
 	const char *from; /* the secret that was found; it ends at `at` */
+	const char *text; /* its beginning, if USER:PASSWORD@HOST counts without a port; otherwise NULL */
+	bool anywhere;    /* ... and also inside a word */
 } Scan;
+
+static bool login_was_typed;
 
 static bool
 is_one_of(char c, const char *set)
@@ -179,15 +183,26 @@ take_login(Scan *s, const char *p, bool named_user)
 	return found(s, colon + 1, later != NULL ? later : end);
 }
 
+/* A user's name begins a word. So the end of a path or of a remote is none. */
+static bool
+follows_user(const char *text, const char *colon)
+{
+	while (colon > text && is_one_of(colon[-1], NAME_BYTES "@+%"))
+		colon--;
+	return colon == text || is_one_of(colon[-1], SPACES "\"'=,");
+}
+
 /* USER:PASSWORD@HOST:PORT without a scheme. The port tells it from a key such as user:ada@example.com. */
 static bool
 take_bare_login(Scan *s)
 {
 	const char *from = ++s->at, *at = last_of(from, word_end(from), '@');
 	const char *port = at != NULL ? at + 1 + strspn(at + 1, NAME_BYTES) : "";
+	bool certain = (*port == ':' && is_one_of(port[1], DIGITS)) || (*port == '[' && port == at + 1);
 
-	if (*port != ':' || !is_one_of(port[1], DIGITS) || is_port(from) ||
-		memchr(from, ']', (size_t) (at - from)) != NULL)
+	if (at == NULL || is_port(from) || memchr(from, ']', (size_t) (at - from)) != NULL)
+		return false;
+	if (!certain && (s->text == NULL || !(s->anywhere || follows_user(s->text, from - 1))))
 		return false;
 	return found(s, from, at);
 }
@@ -240,10 +255,10 @@ next_secret(Scan *s)
 
 /* ---- what is done with them */
 
-char *
-address_hide(char *text)
+static char *
+hide(char *text, bool portless)
 {
-	Scan s = { .at = text };
+	Scan s = { .at = text, .text = portless ? text : NULL, .anywhere = login_was_typed };
 
 	while (next_secret(&s)) {
 		char *from = text + (s.from - text);
@@ -256,11 +271,30 @@ address_hide(char *text)
 	return text;
 }
 
+char *
+address_hide(char *text)
+{
+	return hide(text, login_was_typed);
+}
+
+bool
+address_may_have_secret(const char *text)
+{
+	return next_secret(&(Scan){ .at = text, .text = text });
+}
+
+void
+address_note_typed(const char *word)
+{
+	if (strnlen(word, STATUS_DETAIL_MAX) < STATUS_DETAIL_MAX && address_may_have_secret(word))
+		login_was_typed = true;
+}
+
 const char *
 address_shown(const char *text, char *out, size_t size)
 {
 	snprintf(out, size, "%s", text);
-	return address_hide(out);
+	return hide(out, true);
 }
 
 Status

@@ -572,6 +572,8 @@ main(int argc, char **argv)
 	config_init();
 	memory_find_limits();
 	parse(argc, argv, &a);
+	if (a.restore != NULL)
+		address_note_typed(a.restore);
 	if (a.dir == NULL) { /* no files: environment and arguments over the defaults */
 		must(config_apply(slice_of(NULL, 0), slice_of(NULL, 0), false, NULL));
 		return print_config();

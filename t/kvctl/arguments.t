@@ -183,7 +183,10 @@ for ([qw(stream-node-max-bytes size 1)], [qw(latency-monitor-threshold duration 
 	is_deeply([ map { parameter($name, $_) } 300, (map { $_->[0] } @$good), @$bad ],
 		[ 300, (map { $_->[1] / $unit } @$good), ('refused') x @$bad ], "CONFIG SET $name takes a $type");
 }
-is(parameter('proto-max-bulk-len', '1.5 MiB'), 3 << 19, '... and so does proto-max-bulk-len');
+is(parameter(qw(tcp-keepalive 1500ms)), 2, 'a part of a second is rounded up, since 0 would mean off');
+parameter(qw(tcp-keepalive 2));
+like($node->kvctl(qw(config get tcp_keepalive))->{out}, qr/\b2s\b/, '... and the rounded value can be set');
+is(parameter('proto-max-bulk-len', '1.5 MiB'), 3 << 19, 'proto-max-bulk-len takes a size');
 $node->kvctl(qw(limit set cache: --cache 1gb));
 is($redis->call(qw(CONFIG SET maxmemory-policy noeviction)), 'OK', 'noeviction is true beside a cache');
 $node->kvctl(qw(limit set --database 0 --cache 1gb));
@@ -192,7 +195,8 @@ like($redis->call(qw(CONFIG SET maxmemory-policy noeviction)), qr/limit remove/,
 say_why('no message has the secret of an address, wherever that stands');
 my $closed = '127.0.0.1:' . keep_port();
 my @ADDRESSES = ((map {"$_:Hunter2\@$closed"} qw(kv://app redis://app redis:/app valkey:// app)),
-	"redis://Hunter2\@$closed/x", 'rclone::crypt,remote=store,password=Hunter2:kvd');
+	"redis://Hunter2\@$closed/x", 'localhost:Hunter2@127.0.0.1',
+	'rclone::crypt,remote=store,password=Hunter2:kvd');
 my %ENDS = (watch => '--count x', archive => '--every 0', backup => '--list', restore => '--prefix none:');
 sub leaks
 {
@@ -205,6 +209,8 @@ for my $words ((map { "$_ % " . ($ENDS{$_} // '') } @commands), '%', '--url=%', 
 	is_deeply([ leaks(sub { $node->kvctl(@_) }, split ' ', $words) ], [], "kvctl $words");
 }
 is_deeply([ leaks(\&kvd, qw(-D restored), split) ], [], "kvd $_") for '--restore %', '--restore=%', '--config -c %';
+is_deeply([ leaks(sub { +{ err => $redis->call(@_) } }, qw(CONFIG SET timeout %)) ], [], 'CONFIG SET');
+like($node->kvctl(qw(export app:pw@localhost))->{err}, qr/this writes a file/, 'export warns if the scheme is missing');
 
 chdir '/';
 $node->stop;

@@ -134,6 +134,12 @@ sub subscribers { return $c->call(qw(PUBSUB NUMSUB), @_)->[1] }
 	$t->call(qw(GET put));
 	$c->ask([qw(SET many:1 v)], [qw(SET put w)]);
 	is_deeply(pending($t), ['invalidate put'], '... and tracking begins anew');
+	$c->call(qw(CONFIG SET tracking-table-max-keys 2));
+	$t->call(qw(EXISTS few:1 few:2));
+	is_deeply(pending($t), [], 'tracking-table-max-keys allows so many keys');
+	$t->call(qw(EXISTS few:3));
+	is_deeply(pending($t), ['invalidate null'], '... and no more');
+	$c->call(qw(CONFIG SET tracking-table-max-keys 0));
 
 	my $target = on('HELLO 3');
 	my $id = $target->call(qw(CLIENT ID));

@@ -7,7 +7,7 @@
 
 #include "backend/seat.h"
 #include "ipc/procslot.h"
-#include "commands/resp_encodings.h"
+#include "resp_encodings.h"
 #include "resp_stats.h"
 #include "pubsub/resp_subscribe.h"
 #include "pubsub/resp_tracking.h"

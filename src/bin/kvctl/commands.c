@@ -6,6 +6,7 @@
 
 #include "backup/store.h"
 #include "commands_clients.h"
+#include "common/address_secret.h"
 #include "kvctl.h"
 
 #define FLAG(name) { name, ARG_NONE, false }
@@ -540,6 +541,8 @@ command_run(Ctl *ctl, kv_bytes *words, int n)
 	int code;
 
 	ctl->command = NULL;
+	for (int i = 0; i < n; i++)
+		address_note_typed(words[i].data);
 	if (c == NULL)
 		return unknown_command(ctl, words[0].data);
 	ctl->command = c->name;

@@ -6,6 +6,7 @@
 #include <unistd.h>
 
 #include "backup/store.h"
+#include "common/address_secret.h"
 #include "common/elog.h"
 #include "kvctl.h"
 #include "port/proc.h"
@@ -80,6 +81,8 @@ main(int argc, char **given)
 	store_warn_with(warn_of_store, &ctl);
 	if (words == NULL)
 		return EXIT_USAGE;
+	for (int word = 1; word < argc; word++)
+		address_note_typed(argv[word]);
 	input_locale();
 	signal(SIGPIPE, SIG_DFL); /* nobody reads on (| head): end quietly; for sockets it is never raised */
 	while (i < argc && argv[i][0] == '-' && (taken = options_take(&ctl, words, argc, &i)) > 0)

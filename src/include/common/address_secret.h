@@ -22,6 +22,14 @@ Status address_hide_in_status(Status st);
 void address_blank(char *text);
 bool address_has_secret(const char *text);
 
+/*
+ * USER:PASSWORD@HOST without a port looks like the key user:ada@example.com. It counts for address_may_have_secret(),
+ * address_shown() and address_hide_in_status(). For address_hide() it counts once address_note_typed() has been given a
+ * word of the user that may have a secret. Until then, keys in messages stay readable.
+ */
+bool address_may_have_secret(const char *text);
+void address_note_typed(const char *word);
+
 /* One ",NAME=VALUE" or ",NAME" of a connection string. The value includes its quotes. */
 typedef struct AddressOption {
 	Slice name, value;

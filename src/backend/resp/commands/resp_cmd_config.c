@@ -134,7 +134,7 @@ value_of(const RespClient *k, const Parameter *p, char room[VALUE_MAX])
 	if (is_about_notifications(p))
 		resp_keyspace_letters(*p->number, room);
 	else
-		snprintf(room, VALUE_MAX, "%lld", (long long) (*p->number / p->unit));
+		snprintf(room, VALUE_MAX, "%lld", (long long) ((*p->number / p->unit) + (*p->number % p->unit > 0)));
 	return room;
 }
 
@@ -227,7 +227,7 @@ set_parameter(const RespClient *k, const Parameter *p, Slice value, bool only_ch
 		KV_TRY(resp_keyspace_words(value, &n, text));
 		return n == *p->number ? ST_OK : set(p->setting, text);
 	}
-	if (slice_eq(value, slice_str(value_of(k, p, room))))
+	if (slice_eq(value, slice_str(value_of(k, p, room))) && (p->number == NULL || *p->number % p->unit == 0))
 		return ST_OK;
 	if (p->tell_client == resp_eviction_policy && resp_is_word(value, "noeviction"))
 		return check_no_eviction(k);
@@ -268,7 +268,7 @@ cmd_config_set(RespClient *k, const RespRequest *r)
 				return resp_error(k, "ERR Unknown option or number of arguments for CONFIG SET - '%s'",
 								  status_detail());
 			}
-			if (set_pair(k, r, i, j, pass == 0) != ST_OK)
+			if (address_hide_in_status(set_pair(k, r, i, j, pass == 0)) != ST_OK)
 				return resp_error(k, "ERR CONFIG SET failed (possibly related to argument '%s') - %s",
 								  name_at(j), status_detail());
 		}

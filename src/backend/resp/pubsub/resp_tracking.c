@@ -8,6 +8,7 @@
 
 #include "resp_answer.h"
 #include "resp_commands.h"
+#include "resp_encodings.h"
 #include "resp_feed.h"
 #include "cluster/resp_forward.h"
 #include "cluster/resp_length.h"
@@ -147,7 +148,7 @@ watch_key(RespClient *k, Slice entry)
 
 	if (key_table_find(&t->keys, entry) != NULL)
 		return true;
-	if (t->keys.n == KEYS_MAX || t->keys.key_bytes > KEY_BYTES_MAX)
+	if (t->keys.n == KEYS_MAX || t->keys.n >= resp_tracked_keys_max() || t->keys.key_bytes > KEY_BYTES_MAX)
 		return false;
 	added = key_table_entry(&t->keys, entry);
 	if (added == NULL || resp_feed_add(k, &range) == ST_OK)

@@ -28,7 +28,7 @@ enum {
 	STREAM_BYTES,
 	HLL_BYTES,
 	SANITIZE,
-	TRACKED_KEYS, /* it bounds a table of all clients, which kvd does not have */
+	TRACKED_KEYS, /* it bounds the table of each connection */
 	VALUES
 };
 
@@ -113,6 +113,14 @@ resp_encoding_limits(void)
 							 .stream_node_max_entries = current[STREAM_ENTRIES],
 							 .stream_node_max_bytes = current[STREAM_BYTES],
 							 .hll_sparse_max_bytes = current[HLL_BYTES] };
+}
+
+uint64_t
+resp_tracked_keys_max(void)
+{
+	int64_t n = current[TRACKED_KEYS];
+
+	return n > 0 ? (uint64_t) n : UINT64_MAX;
 }
 
 const char *

@@ -18,6 +18,9 @@ const char *resp_encoding_value(size_t i, char room[ENCODING_TEXT_MAX]);
 /* BAD_REQUEST, in Redis' words. */
 KV_CHECK Status resp_encoding_set(size_t i, Slice value, bool only_check);
 
+/* tracking-table-max-keys; UINT64_MAX if that is 0. */
+uint64_t resp_tracked_keys_max(void);
+
 /* A size as Redis' parameters take it, such as 2048 or 2kb. BAD_REQUEST, in Redis' words. */
 KV_CHECK Status resp_parameter_bytes(Slice text, int64_t *n);
 
