@@ -104,6 +104,7 @@ sub everywhere
 {
 	my ($self) = @_;
 	/\A(\w+)=(.*)/s and $ENV{$1} = $2 for $self->under;
+	$ENV{LD_PRELOAD} = run_command($self->under, qw(printenv LD_PRELOAD))->{out} =~ s/\n\z//r;
 	return $self;
 }
 
