@@ -127,7 +127,7 @@ typedef enum ConfigSource {
 	X(TEXT, shard_addresses, "", 0, 2047, "", RESTART, "New addresses of shards that cannot find each other any more, written like shards. Each value counts once, at the first start with it.") \
 	X(ENUM, placement, "auto", 0, 0, "auto,ordered,hashed", RESTART, "How keys are divided among shards: auto is hashed where shards names any. Only read when the data directory is made.") \
 	X(BOOL, rebalance, 0, 0, 1, "", RELOAD, "Move data between shards automatically when one has more than its share. The value on the leader of the coordinator shard counts.") \
-	X(ENUM, first_auth, "open", 0, 0, "open,local,required", RESTART, "Who has to log in to a new cluster: nobody, clients on other machines, or everybody. Only read when the data directory is made; later kvctl auth changes it.") \
+	X(ENUM, first_auth, "open", 0, 0, "open,local,required", RESTART, "Who has to log in to a new cluster: nobody, clients on other machines, or everybody. Only read until the first start; later kvctl auth changes it.") \
 	X(STRING, first_user, "", 0, 63, "", RESTART, "An administrator of a new cluster. Only read when the data directory is made.") \
 	X(STRING, first_password_file, "", 0, 255, "", RESTART, "File with the password of first_user in its first line.") \
 	X(TIME_MS, election_timeout, 1000, 50, 60000, "", RESTART, "How long followers wait for a leader before they elect another one; the value of the node that founds the cluster counts.") \
