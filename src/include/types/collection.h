@@ -31,12 +31,11 @@ typedef enum CollectionType {
 
 /* The time at which the fields of a hash are seen, and what the answers so far depend on. All times are log time. */
 typedef struct FieldView {
-	uint64_t now_ms;      /* a field whose deadline is not later is absent; 0: all stored fields are seen */
-	uint64_t live_until;  /* the earliest deadline of a field that was seen as live; 0: none */
-	uint64_t renew_until; /* the same of those that got another deadline, or lost theirs */
-	uint64_t expired_at;  /* the latest deadline of a field that was seen as expired */
-	uint64_t skipped;     /* expired fields that walks have left out */
-	uint64_t reused;      /* expired fields that were set again */
+	uint64_t now_ms;     /* a field whose deadline is not later is absent; 0: all stored fields are seen */
+	uint64_t live_until; /* the earliest deadline of a field that was seen as live; 0: none */
+	uint64_t expired_at; /* the latest deadline of a field that was seen as expired */
+	uint64_t skipped;    /* expired fields that walks have left out */
+	uint64_t reused;     /* expired fields that were set again */
 } FieldView;
 
 /* Each function of a type leaves `count` and `body` up to date, so the head can be saved between any two calls. */
