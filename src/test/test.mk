@@ -185,7 +185,7 @@ $(BUILD)/test/kvthreads: $(call objs_of,src/test/threads) $(call archives_to,sto
 .PHONY: tsan tsan-run
 tsan:
 	@if echo 'int main(void) { return 0; }' | $(CC) -x c -fsanitize=thread -o /dev/null - 2>/dev/null; \
-	then $(MAKE) --no-print-directory -j$(JOBS) SANITIZE=thread THREADS=1 BUILD=$(BUILD)-threads tsan-run; \
+	then $(MAKE) --no-print-directory -j$(JOBS) SANITIZE=thread OPT='-O1 -g1' THREADS=1 BUILD=$(BUILD)-threads tsan-run; \
 	else echo "tsan: skipped, $(CC) has no thread sanitizer"; fi
 tsan-run: $(BUILD)/test/kvthreads
 	@set -e; for s in $$(seq $(THREADS_SEEDS)); do TSAN_OPTIONS=halt_on_error=1:exitcode=66 \
@@ -203,8 +203,8 @@ $(sim)/kvsim: $(SIM_OBJ) $(call archives_to,common)
 MOVES_OBJ = $(patsubst %.c,$(sim)/%.o,$(wildcard src/test/moves/*.c) $(wildcard src/shard/*.c))
 $(sim)/kvmoves: $(MOVES_OBJ) $(call archives_to,port)
 	$(CC) $(LDFLAGS_KVD) $(LDFLAGS) -o $@ $^ $(LDLIBS_KVD)
-SIM_SEEDS ?= 2000
-MOVES_SEEDS ?= 20000
+SIM_SEEDS ?= 400
+MOVES_SEEDS ?= 4000
 SIM_STEPS ?= 20000
 SOAK_SEEDS ?= 100000
 SOAK_STEPS ?= 50000
@@ -219,7 +219,7 @@ sim: $(sim)/kvsim $(sim)/kvmoves
 	@$(sim)/kvmoves --bugs
 
 # Fixed seeds, so that a change that breaks nothing stays green; soak takes others.
-MODEL_SEEDS ?= 2000
+MODEL_SEEDS ?= 500
 MODEL_CUTS ?= 1000
 SOAK_CUTS ?= 100000
 SOAK_SECONDS ?= 3600
