@@ -186,6 +186,7 @@ for ([qw(stream-node-max-bytes size 1)], [qw(latency-monitor-threshold duration 
 is(parameter(qw(tcp-keepalive 1500ms)), 2, 'a part of a second is rounded up, since 0 would mean off');
 parameter(qw(tcp-keepalive 2));
 like($node->kvctl(qw(config get tcp_keepalive))->{out}, qr/\b2s\b/, '... and the rounded value can be set');
+is(parameter(qw(slowlog-log-slower-than 25ms)), 25_000, 'a duration is converted to microseconds');
 is(parameter('proto-max-bulk-len', '1.5 MiB'), 3 << 19, 'proto-max-bulk-len takes a size');
 $node->kvctl(qw(limit set cache: --cache 1gb));
 is($redis->call(qw(CONFIG SET maxmemory-policy noeviction)), 'OK', 'noeviction is true beside a cache');

@@ -3,6 +3,7 @@
  *
  * kvd's own settings are changed with kvctl; those that mean the same can be changed here too.
  */
+#include <inttypes.h>
 #include <stdio.h>
 
 #include "common/address_secret.h"
@@ -134,7 +135,7 @@ value_of(const RespClient *k, const Parameter *p, char room[VALUE_MAX])
 	if (is_about_notifications(p))
 		resp_keyspace_letters(*p->number, room);
 	else
-		snprintf(room, VALUE_MAX, "%lld", (long long) ((*p->number / p->unit) + (*p->number % p->unit > 0)));
+		snprintf(room, VALUE_MAX, "%" PRId64, *p->number / p->unit + (*p->number % p->unit > 0));
 	return room;
 }
 
@@ -184,19 +185,20 @@ static Status
 read_number(const Parameter *p, Slice value, int64_t *n)
 {
 	unsigned rules = DURATION_WHOLE_MS | (p->unit == 1000 ? DURATION_BARE_SECONDS : 0);
+	bool in_us = p->number == &config.slow_request_us;
 	ConfigItem setting;
 	uint64_t ms;
 
 	config_item(config_find(p->setting), &setting);
 	if (strcmp(setting.unit, "B") == 0)
 		return resp_parameter_bytes(value, n);
-	if (strcmp(setting.unit, "ms") != 0)
+	if (strcmp(setting.unit, "ms") != 0 && (!in_us || integer_parse(value, n)))
 		return integer_parse(value, n) && *n >= 0
 				   ? ST_OK
 				   : status_fail(ST_BAD_REQUEST, "argument must be a number that is not negative");
 	if (duration_parse(value, rules, &ms) != ST_OK)
 		return ST_BAD_REQUEST;
-	*n = (int64_t) ms;
+	*n = in_us ? (int64_t) min_u64(ms, INT64_MAX / 1000) * 1000 : (int64_t) ms;
 	return ST_OK;
 }
 
