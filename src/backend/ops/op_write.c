@@ -520,9 +520,9 @@ op_write_run(Client *c, bool last)
 	} else if (last && c->run.conditional)
 		st = txn_of_run(c, generation, &done);
 	if (!done && reads) {
-		st = write_warm_up(&c->run,
-						   &(Submission){ .generation = generation, .timeout_ms = c->run.timeout_ms },
-						   &how.hash_expires);
+		st =
+			write_warm_up(&c->run, &(Submission){ .generation = generation, .timeout_ms = c->run.timeout_ms },
+						  &how.hash_expires);
 		done = st != ST_OK;
 		if (done)
 			st = answer_part(c, &(Part){ .to = n }, st, 0);
