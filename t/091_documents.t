@@ -252,7 +252,7 @@ for my $what (sort keys %constants) {
 my $benchmarks = slurp("$tree/doc/benchmarks.md");
 is_deeply([ grep { index($benchmarks, "| $_ |") < 0 } $readme =~ m{([\d,]+)/s\b}g ], [],
 	"README's rates were measured");
-my %rate_of_ratio = reverse $benchmarks =~ /^\|(?:[^|\n]+\|){3} ([\d,]+) \| (\d\.\d\d) \|(?:[^|\n]+\|){2}$/mg;
+my %rate_of_ratio = reverse $benchmarks =~ /^\|(?:[^|\n]+\|){2,3} ([\d,]+) \| (\d\.\d\d) \|(?:[^|\n]+\|){2}$/mg;
 my ($worst) = sort { $a <=> $b } keys %rate_of_ratio;
 like($readme, qr{worst row.* \Q$rate_of_ratio{$worst}\E/s}, "README shows the worst row, with the ratio $worst");
 
