@@ -120,7 +120,7 @@ remove_fields(Expiry *x, uint64_t until_ms, FieldRemoval *out)
 static Status
 encode_group(Expiry *x, Slice key, Lsn position, FieldRemoval *out)
 {
-	uint8_t version[8];
+	uint8_t version[8] = { 0 };
 	Op op = { .kind = x->hash.count > 0 ? OP_PUT : OP_DELETE,
 			  .condition = COND_VERSION,
 			  .cause = CAUSE_HEXPIRED,
