@@ -167,7 +167,7 @@ for my $case (
 	[ 'max_connections = many', qr/"many".*max_connections/ ],
 	[ 'max_connections = 0', qr/out of range.*max_connections/ ],
 	[ 'wal_segment_size = 3MB', qr/3MB.*wal_segment_size.*must be a power of two/ ],
-	[ 'memtable_size = 64Mb', qr/64Mb.*memtable_size/ ],
+	[ 'memtable_size = 64Mx', qr/64Mx.*memtable_size/ ],
 	[ 'client_timeout = 30 parsecs', qr/client_timeout|unexpected text/ ],
 	[ 'log_level = loud', qr/loud.*log_level/ ],
 	[ "log_file = 'open", qr/closing quote/ ],

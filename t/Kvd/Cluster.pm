@@ -553,10 +553,11 @@ sub record
 	my ($self, $name, @options) = @_;
 	my %o = ref $options[-1] ? %{ pop @options } : ();
 	my $path = test_dir() . "/$name";
+	my ($timeout_s) = ($o{uri} // '') =~ /timeout=(\d+)s/;
 	my $pid = start_command({ out => "$path.report", err => "$path.report" }, test_program('kvrecord'), '-o', $path,
 		'-n', 0, '-s', 1 + int rand 1e9, '-p', "$name-", @options, $self->uri($o{uri}));
-	return bless { pid => $pid, path => $path, cluster => $self, name => $name, journal => scalar grep { $_ eq '-j' }
-		@options, timeout_s => (($o{uri} // '') =~ /timeout=(\d+)s/)[0] // 5 }, 'Kvd::Cluster::Recorder';
+	return bless { pid => $pid, path => $path, cluster => $self, name => $name, timeout_s => $timeout_s // 5,
+		journal => scalar grep { $_ eq '-j' } @options }, 'Kvd::Cluster::Recorder';
 }
 
 sub journal { my ($self, $name, @options) = @_; return $self->record($name, '-j', @options) }

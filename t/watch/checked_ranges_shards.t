@@ -67,7 +67,8 @@ for my $lines ([ "count {$tag}:", "get $far" ], [ "count {$tag}:", "put $stays v
 }
 for my $read ([ "count ''", qr/^2$/m ], [ "scan --keys ''", qr/^\{\Q$far\E\}:1$/m ], [ "scan {$far}:", qr/:1\tv$/m ]) {
 	my $r = script($read->[0] =~ /\{/ ? "count {$tag}:" : (), $read->[0], "put {$tag}:1 v");
-	like("$r->{code} $r->{err}", qr/\A0 .*outside the transaction/, "read outside, with a warning: $read->[0]");
+	like("$r->{code} $r->{err}", qr/\A0 (?:.*the prefix is empty.*\n)?.*outside the transaction/,
+		"read outside, with a warning: $read->[0]");
 	like($r->{out}, $read->[1], '... and with its result');
 }
 
