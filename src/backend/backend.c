@@ -37,6 +37,7 @@
 #include "port/net.h"
 #include "port/proc.h"
 #include "port/tls.h"
+#include "serve/client_life.h"
 #include "storage/wait.h"
 #include "backend/watchers.h"
 #include "backend_internal.h"
@@ -142,22 +143,6 @@ say_goodbye(Client *c)
 		elog(LOG_LEVEL_DEBUG, "client left before the goodbye");
 }
 
-void
-backend_shrink(Client *c, size_t keep)
-{
-	if (c->out.cap > keep && !c->copies)
-		buf_free(&c->out);
-	if (c->in.cap > keep && c->in_at == c->in.len) {
-		buf_free(&c->in);
-		c->in_at = 0;
-	}
-	if (c->run.body.cap > keep || c->run.requests.cap > keep)
-		write_run_free(&c->run);
-	if (c->key.cap > keep)
-		buf_free(&c->key);
-	c->protocol->shrink(c, keep);
-}
-
 /* Returns client_receive_ms(). */
 static int
 take_timeouts(int fd)
@@ -195,22 +180,17 @@ protocol_at(const Protocol *const *protocols, const Protocol *host, Slice came, 
 	return host;
 }
 
-/* The client goes on as one of this protocol; nothing has been handled yet. */
+/* The client goes on as one of this protocol; nothing has been handled yet. Without memory it is closed. */
 static Client *
-become(Client *c, const Protocol *protocol)
+become(const Protocol *protocol)
 {
-	const Protocol *before = c->protocol;
-	Client *now = protocol->begin();
-
-	*now = *c;
-	now->protocol = protocol;
-	now->request_since_ns = 0;
-	conn_for_signal = &now->conn;
-	if (child_stop) /* the signal may have met the one that was copied */
-		conn_stop_reading(&now->conn);
-	*c = (Client){ .conn = CONN_NONE };
-	before->end(c);
-	return now;
+	conn_for_signal = NULL;
+	if (client_become(protocol) == NULL)
+		my_client->closing = true;
+	conn_for_signal = &my_client->conn;
+	if (child_stop) /* the signal may have come in between */
+		conn_stop_reading(&my_client->conn);
+	return my_client;
 }
 
 static bool
@@ -296,7 +276,7 @@ meet(Client *c, const Protocol *const *protocols, Status *st)
 	if (may == ST_OK && c->reserved_slot && !may_use_reserved(p, protocols))
 		may = login_no_slot();
 	if (p != c->protocol)
-		c = become(c, p);
+		c = become(p);
 	if (may != ST_OK)
 		*st = turn_away(c, p, may);
 	return c;
@@ -323,9 +303,9 @@ keeps_reserved(const Client *c, const Protocol *const *protocols)
 	return c->protocol == protocols[0] && c->known && c->request_since_ns == 0;
 }
 
-/* Returns the client, who may have become one of another protocol. *moved: it has gone to the pool. */
+/* Returns the client, who may have become one of another protocol. */
 static Client *
-serve(Client *c, const Protocol *const *protocols, bool *moved)
+serve(Client *c, const Protocol *const *protocols)
 {
 	int waits_ms;
 
@@ -333,14 +313,12 @@ serve(Client *c, const Protocol *const *protocols, bool *moved)
 	slow_review_limit();
 	login_enter(c->reserved_slot);
 	waits_ms = take_timeouts(c->conn.fd);
-	if (client_send(c) != ST_OK) /* what the pool could not send */
-		return c;
-	while (!(*moved = pool_takes(c))) {
-		Status st = receive(c);
+	for (;;) {
+		Status st = client_is_parked(c) ? client_sleep_parked(c) : receive(c);
 		uint64_t now_ns = crowd_note(my_slot_no, config.sched_batch);
 		bool timed;
 
-		if (c->in.len != 0) /* else it was only woken */
+		if (c->in.len != 0 && !client_is_parked(c)) /* else it was only woken */
 			activity_heard(now_ns);
 		if (reload_if_asked())
 			waits_ms = take_timeouts(c->conn.fd);
@@ -351,13 +329,8 @@ serve(Client *c, const Protocol *const *protocols, bool *moved)
 		if (st == ST_OK && !c->known)
 			c = meet(c, protocols, &st);
 		timed = request_time_begin();
-		shards_look();
-		if (first_auth_waits)
-			first_auth_found();
-		if (st == ST_OK && c->subscribed)
-			st = c->protocol->put_due(c);
 		if (st == ST_OK && (c->known || c->in.len < PROTOCOL_FIRST_BYTES))
-			st = c->protocol->handle(c);
+			st = client_run(c);
 		if (timed)
 			request_time_end();
 		if (c->out.len > 0) {
@@ -375,98 +348,51 @@ serve(Client *c, const Protocol *const *protocols, bool *moved)
 			login_review(keeps_reserved(c, protocols));
 		if (waits_ms != client_receive_ms())
 			waits_ms = take_timeouts(c->conn.fd);
-		backend_shrink(c, KEEP_BYTES);
+		client_shrink(c, KEEP_BYTES);
 	}
-	return c;
-}
-
-void
-backend_free_client(Client *c)
-{
-	c->protocol->end(c);
-	write_run_free(&c->run);
-	op_held_free(c);
-	buf_free(&c->in);
-	buf_free(&c->out);
-	buf_free(&c->key);
-}
-
-/*
- * Rule P6: nothing of a client is left for the next one of this process. What a client can leave behind is in
- * Client, in this process's slot (pins, log and tables held for a follower), with the WAL writer (a descriptor of its
- * socket), with the notifier (interests), or the text of its last error. Whatever is added to one of them is let go
- * here; t/process/next_client.t meets a process again and again.
- */
-static void
-forget_client(Client *c)
-{
-	op_end_read(c);
-	audit_keys_send();
-	audit_libraries = false;
-	backend_free_client(c);
-	client_io_forget();
-	cutoff_forget();
-	wait_clear();
-	hot_keys_forget_client();
-	activity_leave();
-	pool_forget_client();
-	*c = (Client){ .conn = CONN_NONE };
-	login_forget();
-	login_leave();
-	identity_forget();
-	procslot_end_client();
-	(void) status_fail(ST_OK, "%s", "");
 }
 
 static void
 serve_client(const Protocol *const *protocols, PoolMove *came, bool reserved)
 {
 	int client_fd = came->fd;
-	bool from_pool = came->record.protocol != NULL, moved = false;
-	const Protocol *own = from_pool ? came->record.protocol : own_port_protocol(protocols, client_fd);
-	const Protocol *first = own != NULL ? own : protocols[0];
-	Client *c = first->begin();
+	const Protocol *own = own_port_protocol(protocols, client_fd);
 	static CLIENT_STATE int served;
 	bool tell = config.log_level == LOG_LEVEL_DEBUG;
 	char peer[64] = "";
-	Conn conn;
+	Client *c;
 
-	c->protocol = first;
-	c->own_port = own != NULL;
-	c->reserved_slot = reserved;
 	if (served++ > 0)
 		count_reuse();
-	if (!from_pool)
-		count_connection();
-	net_set_keepalive(client_fd, (int) ((config.tcp_keepalive + 999) / 1000));
-	conn_open(&c->conn, client_fd);
-	identity_begin(&c->conn);
+	c = client_new(own != NULL ? own : protocols[0]);
+	if (c == NULL) {
+		elog(LOG_LEVEL_WARNING, "a connection was closed, because there is no memory for it");
+		net_close(client_fd);
+		return;
+	}
+	c->own_port = own != NULL;
+	c->reserved_slot = reserved;
+	client_connect(client_fd);
 	work_serve(client_fd);
 	conn_for_signal = &c->conn;
-	if (!from_pool)
-		activity_begin(client_fd);
 	if (child_stop) /* it came before there was a connection to shut down */
 		conn_stop_reading(&c->conn);
 	if (tell)
 		net_peer_name(client_fd, peer, sizeof peer);
 	elog(LOG_LEVEL_DEBUG, "connection from %s", peer);
-	if (!from_pool || pool_resume(c, came) == ST_OK)
-		c = serve(c, protocols, &moved);
-	if (moved)
-		conn_for_signal = NULL;
+	c = serve(c, protocols);
 	stop_point("backend-exit");
 	delegate_wait();
 	slow_answers_sent();
 	request_time_end();
-	if (!moved)
-		say_goodbye(c);
-	if ((delegate_end_connection() || from_pool) && !moved)
+	say_goodbye(c);
+	if (delegate_end_connection())
 		conn_shutdown(&c->conn); /* the WAL writer may have a descriptor of it too */
 	conn_for_signal = NULL;
-	conn = c->conn;
-	forget_client(c);
+	op_end_read(c);
+	procslot_end_client();
 	elog(LOG_LEVEL_DEBUG, "connection from %s ends", peer);
-	conn_close(&conn); /* last: who sees it knows that nothing is held any more */
+	client_free(c);
 }
 
 void
@@ -484,7 +410,6 @@ backend_main(const Protocol *const *protocols, int client_fd, bool reserved)
 	watchers_leave();
 	if (client_fd >= 0) {
 		procslot_set_duty(DUTY_SERVING);
-		pool_count_backends();
 		serve_client(protocols, &came, reserved);
 	}
 	while (!reserved && next_client(&came))

@@ -11,24 +11,11 @@
 struct PoolMove;
 
 /* ---- backend.c */
-/* Give back the client's buffers that are larger than `keep` and hold nothing. */
-void backend_shrink(Client *c, size_t keep);
-/* Free all that the client has. */
-void backend_free_client(Client *c);
 /* Append the reason why this connection is not served. p NULL: the bytes that `came` tell its protocol. */
 KV_CHECK Status backend_put_refusal(Buf *out, const Protocol *p, int fd, Slice came, Status code,
 									const char *text);
 /* What clients may speak: backend_main(). */
 extern const Protocol *const *backend_protocols;
-
-/* ---- pool_join.c */
-/* Call it before a receive. It may wait for the next request. True: the connection has moved to a pool backend. */
-bool pool_takes(const Client *c);
-/* `c` is new, and goes on with a connection from the pool. It gets the buffers of `m`. Not OK: close it. */
-KV_CHECK Status pool_resume(Client *c, struct PoolMove *m);
-void pool_forget_client(void);
-/* This backend has got a client, or has lost one. */
-void pool_count_backends(void);
 
 /* ---- client_io.c: bytes in. CLOSED: the client is gone or too slow. */
 KV_CHECK Status client_receive(Client *c);
@@ -45,13 +32,9 @@ int client_receive_ms(void);
  * client_receive_ahead() REQUIRES that the connection is readable. CLOSED: the client has ended it. With
  * serves_rest, that is no failure while there are requests left.
  */
-bool client_has_ahead(void);
-bool client_may_receive_ahead(void);
+bool client_has_ahead(const Client *c);
+bool client_may_receive_ahead(const Client *c);
 KV_CHECK Status client_receive_ahead(Client *c, bool serves_rest);
-/* The connection has come from the pool with these requests. They belong to this file now. */
-void client_put_ahead(Buf bytes);
-/* The client has left: drop what was received and not handled. */
-void client_io_forget(void);
 
 /* ---- idle_memory.c */
 /* Call it before a wait. Returns when to call it again, of clock_mono_ns(); UINT64_MAX: before the next wait. */
@@ -60,6 +43,8 @@ uint64_t idle_memory_tend(void);
 /* ---- sleep.c */
 /* Sleep until it is time for Protocol.put_due(). True: the connection is readable. */
 bool subscriber_sleep(Client *c);
+/* Sleep until the parked request of a client with its own backend has to run again. CLOSED. */
+KV_CHECK Status client_sleep_parked(Client *c);
 
 /* ---- encrypt.c */
 /* The client's first bytes are TLS: do the handshake. BAD_SETTING: it cannot be done here, and nothing was sent. */

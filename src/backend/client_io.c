@@ -40,12 +40,6 @@
 /* A backend that has to watch its postmaster waits at most so long at a time. */
 #define POSTMASTER_LOOK_NS (500 * MS_NS)
 
-/* Requests that came while a send was blocked. They cannot join Client.in then: commands hold pointers into it. */
-static CLIENT_STATE struct {
-	Buf bytes;
-	size_t at; /* the bytes before have gone to Client.in */
-} ahead;
-
 /* Make room: move what is left to the front, grow when full. */
 static Status
 make_room(Client *c)
@@ -93,34 +87,22 @@ only_idles(const Client *c)
 		   !conn_pending(&c->conn) && net_peek(c->conn.fd, &first, 1) < 0;
 }
 
-void
-client_io_forget(void)
-{
-	secret_wipe(ahead.bytes.data, ahead.bytes.len);
-	buf_free(&ahead.bytes);
-	ahead.at = 0;
-}
-
-void
-client_put_ahead(Buf bytes)
-{
-	ahead.bytes = bytes;
-}
-
 static Status
 take_ahead(Client *c)
 {
-	size_t left = ahead.bytes.len - ahead.at, n = left < AHEAD_PIECE_BYTES ? left : AHEAD_PIECE_BYTES;
+	size_t left = c->ahead.len - c->ahead_at, n = left < AHEAD_PIECE_BYTES ? left : AHEAD_PIECE_BYTES;
 
-	KV_TRY(buf_append(&c->in, ahead.bytes.data + ahead.at, n));
-	ahead.at += n;
+	KV_TRY(buf_append(&c->in, c->ahead.data + c->ahead_at, n));
+	c->ahead_at += n;
 	if (n == left) {
-		client_io_forget();
-	} else if (ahead.at > ahead.bytes.len / 2) {
-		memmove(ahead.bytes.data, ahead.bytes.data + ahead.at, left - n);
-		secret_wipe(ahead.bytes.data + left - n, ahead.at);
-		ahead.bytes.len = left - n;
-		ahead.at = 0;
+		secret_wipe(c->ahead.data, c->ahead.len);
+		buf_free(&c->ahead);
+		c->ahead_at = 0;
+	} else if (c->ahead_at > c->ahead.len / 2) {
+		memmove(c->ahead.data, c->ahead.data + c->ahead_at, left - n);
+		secret_wipe(c->ahead.data + left - n, c->ahead_at);
+		c->ahead.len = left - n;
+		c->ahead_at = 0;
 	}
 	if (c->request_since_ns != 0)
 		c->request_since_ns = clock_mono_ns(); /* the client was not slow */
@@ -171,7 +153,7 @@ client_receive(Client *c)
 	uint64_t idle_since_ns = *c->protocol->idle_timeout > 0 ? clock_mono_ns() : 0, until_ns = 0;
 
 	KV_TRY(make_room(c));
-	if (ahead.bytes.len > 0)
+	if (c->ahead.len > 0)
 		return take_ahead(c);
 	/* Who waits for an answer that the WAL writer has sends nothing before it. */
 	if (!conn_pending(&c->conn) && !delegate_pending() && !c->subscribed)
@@ -221,7 +203,7 @@ client_receive_now(Client *c)
 		c->in_at = 0;
 	}
 	KV_TRY(make_room(c));
-	if (ahead.bytes.len > 0)
+	if (c->ahead.len > 0)
 		return take_ahead(c);
 	if (encrypted) /* what has come may be only a part of a record */
 		net_set_waiting(c->conn.fd, false);
@@ -263,32 +245,32 @@ receive_ahead(Client *c, bool *ended)
 {
 	ssize_t n;
 
-	KV_TRY(buf_reserve(&ahead.bytes, AHEAD_PIECE_BYTES));
-	n = conn_recv(&c->conn, ahead.bytes.data + ahead.bytes.len, AHEAD_PIECE_BYTES);
+	KV_TRY(buf_reserve(&c->ahead, AHEAD_PIECE_BYTES));
+	n = conn_recv(&c->conn, c->ahead.data + c->ahead.len, AHEAD_PIECE_BYTES);
 	*ended = n == CONN_END || n == CONN_BROKEN;
 	if (n > 0) {
-		ahead.bytes.len += (size_t) n;
+		c->ahead.len += (size_t) n;
 		count_received((uint64_t) n);
 	}
 	return ST_OK;
 }
 
 static bool
-ahead_is_full(void)
+ahead_is_full(const Client *c)
 {
-	return ahead.bytes.len - ahead.at >= AHEAD_BYTES_MAX;
+	return c->ahead.len - c->ahead_at >= AHEAD_BYTES_MAX;
 }
 
 bool
-client_has_ahead(void)
+client_has_ahead(const Client *c)
 {
-	return ahead.bytes.len > ahead.at;
+	return c->ahead.len > c->ahead_at;
 }
 
 bool
-client_may_receive_ahead(void)
+client_may_receive_ahead(const Client *c)
 {
-	return !ahead_is_full();
+	return !ahead_is_full(c);
 }
 
 Status
@@ -298,8 +280,8 @@ client_receive_ahead(Client *c, bool serves_rest)
 
 	do /* the end of the connection may be right after a last request, such as QUIT (rule B2) */
 		KV_TRY(receive_ahead(c, &ended));
-	while (!ended && !ahead_is_full() && conn_wait(&c->conn, CONN_READ, 0) == CONN_READ);
-	if (ended && !(serves_rest && client_has_ahead()))
+	while (!ended && !ahead_is_full(c) && conn_wait(&c->conn, CONN_READ, 0) == CONN_READ);
+	if (ended && !(serves_rest && client_has_ahead(c)))
 		return status_fail(ST_CLOSED, "client closed the connection");
 	return ST_OK;
 }
@@ -312,7 +294,7 @@ client_await_answer(Client *c)
 
 	while (delegate_pending()) {
 		delegate_wait_a_while(UINT64_C(1000) * CLIENT_SEND_MS);
-		while (delegate_pending() && st == ST_OK && !ended && !ahead_is_full() &&
+		while (delegate_pending() && st == ST_OK && !ended && !ahead_is_full(c) &&
 			   conn_wait(&c->conn, CONN_READ, 0) == CONN_READ)
 			st = receive_ahead(c, &ended);
 	}
@@ -326,7 +308,7 @@ does_not_read(const Client *c)
 {
 	char peer[64];
 
-	if (ahead_is_full()) {
+	if (ahead_is_full(c)) {
 		net_peer_name(c->conn.fd, peer, sizeof peer);
 		elog(LOG_LEVEL_WARNING,
 			 "closing the connection from %s: it sent more than %zu MB of requests and read no answer for "
@@ -346,13 +328,13 @@ send_slowly(Client *c, size_t *done)
 	bool ended = c->closing || login_door.stranger;
 
 	while (*done < c->out.len) {
-		size_t before = *done + ahead.bytes.len;
-		int want = CONN_WRITE | (ended || ahead_is_full() ? 0 : CONN_READ);
+		size_t before = *done + c->ahead.len;
+		int want = CONN_WRITE | (ended || ahead_is_full(c) ? 0 : CONN_READ);
 		uint64_t now;
 		int ready;
 
-		if (c->out.len + ahead.bytes.len >= WORK_MEMORY_STEP)
-			work_keep(identity()->user, c->out.len + ahead.bytes.len);
+		if (c->out.len + c->ahead.len >= WORK_MEMORY_STEP)
+			work_keep(identity()->user, c->out.len + c->ahead.len);
 		ready = conn_wait(&c->conn, want, clock_mono_ns() + SEND_AGAIN_NS);
 		if (ready < 0)
 			return status_fail(ST_CLOSED, "cannot wait for the client");
@@ -363,9 +345,9 @@ send_slowly(Client *c, size_t *done)
 		if (login_door.watched)
 			KV_TRY(login_in_time());
 		now = clock_mono_ns();
-		if (*done + ahead.bytes.len > before)
+		if (*done + c->ahead.len > before)
 			moved_ns = now;
-		bytes += *done + ahead.bytes.len - before;
+		bytes += *done + c->ahead.len - before;
 		if (now - moved_ns > patience_ns ||
 			now - began_ns > patience_ns + bytes * 1000 / SLOWEST_BYTES_PER_SECOND * 1000000)
 			return does_not_read(c);
@@ -389,7 +371,7 @@ send_rest(Client *c, size_t done, Status st)
 		st = send_slowly(c, &done);
 	stopwatch_waited(SPENT_ON_PURPOSE);
 	(void) activity_wait(before);
-	if (c->out.len + ahead.bytes.len >= WORK_MEMORY_STEP)
+	if (c->out.len + c->ahead.len >= WORK_MEMORY_STEP)
 		work_keep(identity()->user, 0);
 	count_sent(done);
 	/* What the client has not got stays: a goodbye may follow, and no byte may come twice. */
@@ -420,8 +402,8 @@ client_send(Client *c)
 	audit_keys_send();
 	if (c->out.len == 0)
 		return ST_OK;
-	if (pool_calls != NULL)
-		return pool_calls->send(c);
+	if (c->send != NULL)
+		return c->send(c);
 	st = c->out.len < IN_START_BYTES ? send_some(c, &done) : send_much(c, &done);
 	if (done < c->out.len)
 		return send_rest(c, done, st);

@@ -31,7 +31,6 @@ typedef struct Seats {
 static Seats *all;
 static int most;
 CLIENT_STATE int my_seat = -1;
-CLIENT_STATE const PoolCalls *pool_calls;
 
 int
 seats_most(int slots)

@@ -66,12 +66,12 @@ sleep_once(Client *c, const ClientSleep *how, unsigned *woken)
 	uint64_t now = clock_mono_ns();
 	WaitSleep sleep = { .deadline_ns = min_u64(how->deadline_ns, housekeeping_ns(now)),
 						.position = how->position,
-						.client = client_may_receive_ahead() ? &c->conn : NULL,
+						.client = client_may_receive_ahead(c) ? &c->conn : NULL,
 						.other = how->other };
 
 	if (how->needs_leader)
 		sleep.deadline_ns = min_u64(sleep.deadline_ns, cut_off_at_ns(now));
-	if (how->until_input && client_has_ahead())
+	if (how->until_input && client_has_ahead(c))
 		sleep.deadline_ns = 0;
 	kvstore_release_files();
 	(void) activity_wait(WAITS_FOR_CHANGE);
@@ -83,7 +83,7 @@ sleep_once(Client *c, const ClientSleep *how, unsigned *woken)
 	if ((*woken & WOKEN_CLIENT) != 0)
 		KV_TRY(client_receive_ahead(c, how->until_input));
 	*woken &= ~(unsigned) (WOKEN_CLIENT | WOKEN_SIGNAL | WOKEN_DEADLINE);
-	if (how->until_input && client_has_ahead())
+	if (how->until_input && client_has_ahead(c))
 		*woken |= WOKEN_CLIENT;
 	if (clock_mono_ns() >= how->deadline_ns)
 		*woken |= WOKEN_DEADLINE;
@@ -112,9 +112,9 @@ client_await(Client *c, const WaitSleep *how, bool receives, unsigned *woken)
 
 	request_time_drop();
 	KV_TRY(client_send(c));
-	if (!child_stop && (receives || client_may_receive_ahead())) /* a stop has ended the input */
+	if (!child_stop && (receives || client_may_receive_ahead(c))) /* a stop has ended the input */
 		sleep.client = &c->conn;
-	if (receives && client_has_ahead())
+	if (receives && client_has_ahead(c))
 		sleep.deadline_ns = 0;
 	if (sleep.deadline_ns != 0) {
 		sleep.deadline_ns = min_u64(sleep.deadline_ns, housekeeping_ns(clock_mono_ns()));
@@ -126,7 +126,7 @@ client_await(Client *c, const WaitSleep *how, bool receives, unsigned *woken)
 	if ((*woken & WOKEN_SIGNAL) != 0)
 		(void) reload_if_asked();
 	KV_TRY(login_in_time());
-	if (child_stop || ((*woken & WOKEN_CLIENT) == 0 && !(receives && client_has_ahead())))
+	if (child_stop || ((*woken & WOKEN_CLIENT) == 0 && !(receives && client_has_ahead(c))))
 		return ST_OK;
 	if (!receives)
 		return client_receive_ahead(c, false);
@@ -145,4 +145,21 @@ subscriber_sleep(Client *c)
 
 	(void) activity_wait(WAITS_FOR_CHANGE);
 	return (wait_sleep(&sleep) & WOKEN_CLIENT) != 0;
+}
+
+Status
+client_sleep_parked(Client *c)
+{
+	const Park *park = &c->park;
+	WaitSleep sleep = { .deadline_ns = housekeeping_ns(clock_mono_ns()),
+						.position = park->position,
+						.client = client_may_receive_ahead(c) && !child_stop ? &c->conn : NULL };
+
+	if (park->until_ns != 0 || park->on == PARK_ITERATION)
+		sleep.deadline_ns = min_u64(sleep.deadline_ns, park->until_ns);
+	kvstore_release_files();
+	(void) activity_wait(WAITS_FOR_CHANGE);
+	c->woken = wait_sleep(&sleep);
+	KV_TRY(login_in_time());
+	return (c->woken & WOKEN_CLIENT) != 0 && !child_stop ? client_receive_ahead(c, false) : ST_OK;
 }

@@ -142,13 +142,11 @@ next_client(PoolMove *m)
 	m->fd = -1;
 	if (!child_stop && !child_retire && !worn_out()) {
 		procslot_set_duty(DUTY_WAITING);
-		pool_count_backends();
 		proc_title(BACKEND_SPARE_TITLE);
 		while (m->fd < 0 && wait_once(m))
 			;
 	}
 	procslot_set_duty(m->fd >= 0 ? DUTY_SERVING : DUTY_LEAVING);
-	pool_count_backends();
 	if (m->fd < 0)
 		return false;
 	if (backend_few_wait(procslot_count_duty(DUTY_WAITING), (int) config.spare_backends))

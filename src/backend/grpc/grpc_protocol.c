@@ -12,6 +12,7 @@
 #include "ipc/procslot.h"
 #include "port/clock.h"
 #include "port/tls.h"
+#include <stdlib.h>
 
 #define FIRST_LINE "PRI * HTTP/2.0\r\n"
 #define STOPPING "the server is shutting down"
@@ -21,10 +22,12 @@
 static Client *
 begin(void)
 {
-	static GrpcClient g; /* a process has one client at a time */
+	GrpcClient *g = malloc(sizeof *g);
 
-	memset(&g, 0, offsetof(GrpcClient, request));
-	return &g.client;
+	if (g == NULL)
+		return NULL;
+	memset(g, 0, offsetof(GrpcClient, request));
+	return &g->client;
 }
 
 static Beginning

@@ -164,7 +164,7 @@ write_key(HttpClient *k, const HttpHead *h, const HttpKv *q, Slice value)
 	st = add_write(k, h, q, value);
 	if (st != ST_OK)
 		return http_refuse(k, h, st, 0);
-	if (pool_calls != NULL && !k->router.following)
+	if (k->client.pooled && !k->router.following)
 		return ST_OK; /* the writes of the pool's pipeline share a record */
 	return op_write_commit(c, c->in_at == c->in.len && !c->closing);
 }

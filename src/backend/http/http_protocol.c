@@ -14,16 +14,19 @@
 #include "ipc/procslot.h"
 #include "port/clock.h"
 #include "port/tls.h"
+#include <stdlib.h>
 
 #define PLACES_NOT_KEPT 10 /* one in so many */
 
 static Client *
 begin(void)
 {
-	static CLIENT_STATE HttpClient k; /* a process has one client at a time */
+	HttpClient *k = calloc(1, sizeof *k);
 
-	k = (HttpClient){ .router = { .kind = &http_route_kind, .client = &k.client } };
-	return &k.client;
+	if (k == NULL)
+		return NULL;
+	k->router = (Router){ .kind = &http_route_kind, .client = &k->client };
+	return &k->client;
 }
 
 /*
@@ -159,7 +162,7 @@ serve(HttpClient *k, const HttpHead *h, size_t used)
 	c->request_since_ns = 0;
 	k->looked = 0;
 	c->closing |= !h->keep_alive || (k->brief && !h->from_node) || rest || c->reserved_slot ||
-				  (child_retire && pool_calls == NULL) || k->admitted == ST_TLS_NEEDED;
+				  child_retire || k->admitted == ST_TLS_NEEDED;
 	if (!c->closing && !k->has_value)
 		c->discard = h->body;
 	k->unread = c->closing && !k->has_value && (h->body > 0 || h->chunked);
@@ -205,13 +208,7 @@ next_request(HttpClient *k, Status *st)
 		note_library(&h, slice_of(p, end));
 	if (!k->met)
 		look_at_peer(k);
-	if (*st == ST_OK && pool_calls != NULL && !http_pool_admits(k, &h)) {
-		c->in_at += end + (size_t) h.body;
-		k->looked = 0;
-		(void) client_put_back(c);
-		return false;
-	}
-	if (*st == ST_OK && pool_calls == NULL)
+	if (*st == ST_OK)
 		k->admitted = http_admit(k, &h);
 	wanted = *st == ST_OK && k->admitted == ST_OK && !c->reserved_slot && http_wants_body(k, &h, &max);
 	if (wanted)
@@ -225,8 +222,7 @@ next_request(HttpClient *k, Status *st)
 		return false;
 	}
 	*st = serve(k, &h, end + used);
-	if (h.authorization.data != NULL &&
-		pool_calls == NULL) /* the heads of writes that wait are still needed */
+	if (h.authorization.data != NULL)
 		client_wipe(c);
 	return true;
 }
@@ -235,7 +231,7 @@ next_request(HttpClient *k, Status *st)
 static bool
 stops_early(const Client *c)
 {
-	return c->budgeted && c->in_at > 0 && (client_is_put_back(c) || clock_mono_ns() >= c->slice_ends_ns);
+	return c->pooled && c->in_at > 0 && (client_is_interrupted(c) || clock_mono_ns() >= c->slice_ends_ns);
 }
 
 static Status
@@ -331,5 +327,4 @@ const Protocol http_protocol = {
 	.refuse = refuse,
 	.shrink = shrink,
 	.end = end,
-	.pool = &http_pool_kind,
 };

@@ -187,8 +187,7 @@ http_admit(HttpClient *k, const HttpHead *h)
 		identity_reset();
 		return ST_OK;
 	}
-	if (pool_calls == NULL) /* else http_pool_admits() has seen that the login stands */
-		KV_TRY(http_log_in(h, k->same_machine || identity()->tls));
+	KV_TRY(http_log_in(h, k->same_machine || identity()->tls));
 	return audience == FOR_USERS && users_ask_login(identity()) ? users_refuse() : ST_OK;
 }
 

@@ -62,7 +62,7 @@ void
 http_judge(HttpClient *k, const HttpHead *h)
 {
 	RequestNote note;
-	bool described = h != NULL && !client_is_put_back(&k->client) && describe(k, h, &note);
+	bool described = h != NULL && !client_is_interrupted(&k->client) && describe(k, h, &note);
 
 	(void) slow_judge(&k->slow, described ? &note : NULL, 1);
 }

@@ -7,14 +7,17 @@
 #include "kv_client.h"
 #include "common/process_local.h"
 #include "port/tls.h"
+#include <stdlib.h>
 
 static Client *
 begin(void)
 {
-	static CLIENT_STATE KvClient k; /* a process has one client at a time */
+	KvClient *k = calloc(1, sizeof *k);
 
-	k = (KvClient){ .router = { .kind = &kv_route_kind, .client = &k.client } };
-	return &k.client;
+	if (k == NULL)
+		return NULL;
+	k->router = (Router){ .kind = &kv_route_kind, .client = &k->client };
+	return &k->client;
 }
 
 static Status

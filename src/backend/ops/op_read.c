@@ -150,14 +150,10 @@ op_advance_time(Client *c)
 	op_await_range(c);
 	if (c->snapshot.now == KVSTORE_ASK_CLOCK) /* it was only the range that was waited for */
 		return ST_OK;
-	if (c->budgeted && c->reads_only) {
-		c->needs_log = true;
-		return client_put_back(c);
-	}
 	/* Only a turn for all keys: it needs the log time to stand still (rule X8). A pool backend waits for no turn. */
-	if (turns_insisted() && c->budgeted && turn_is_against(slice_of("", 0), slice_of("", 0), UINT64_MAX))
+	if (turns_insisted() && c->pooled && turn_is_against(slice_of("", 0), slice_of("", 0), UINT64_MAX))
 		return client_put_back(c);
-	if (turns_insisted() && pool_calls == NULL)
+	if (turns_insisted() && !c->pooled)
 		(void) turn_heed_ranges(slice_of(NULL, 0), slice_of(NULL, 0),
 								&(TurnWait){ .since_ns = clock_mono_ns(), .deadline_ns = UINT64_MAX });
 	st = kvstore_advance_time(c->snapshot.now);

@@ -467,7 +467,7 @@ write_with_conditions(Txn *t, Run *r, bool *again)
 	WriteOutcome out = { 0 };
 	bool used_tail = t->view.needs.end != 0;
 
-	if (t->client->budgeted) { /* each such record has a sync of its own */
+	if (t->client->pooled) { /* each such record has a sync of its own */
 		write_run_reset(run);
 		return client_put_back(t->client);
 	}
@@ -521,7 +521,7 @@ with_writes(const Txn *t, Run *r, RangeCheck *read, void (*take)(RangeRuns *runs
 static Status
 want_all_turns(Txn *t, Run *r)
 {
-	if (t->client->budgeted)
+	if (t->client->pooled)
 		return client_put_back(t->client);
 	r->wanted = TURN_NONE;
 	return with_writes(t, r, &t->walked, ranges_after_conflict);
@@ -559,7 +559,7 @@ write_parts(Txn *t, Run *r, uint32_t n, bool *again)
 	KV_TRY(txn_place_parts(t, n, &r->ranges, r->timeout_ms, again));
 	if (*again || !t->staged)
 		return ST_OK;
-	if (t->client->budgeted)
+	if (t->client->pooled)
 		return client_put_back(t->client);
 	st = hold_writers(t, r, &read);
 	range_check_free(&read);
@@ -733,7 +733,7 @@ take_turn(const Client *c, Run *r)
 		return;
 	}
 	release_turn(r);
-	r->turn = turn_take(r->wanted, c->budgeted ? clock_mono_ns() + CLIENT_BUDGET_NS : r->deadline_ns)
+	r->turn = turn_take(r->wanted, c->pooled ? clock_mono_ns() + CLIENT_BUDGET_NS : r->deadline_ns)
 				  ? r->wanted
 				  : TURN_NONE;
 }
@@ -817,16 +817,16 @@ run_all(Client *c, Run *r)
 			st = run_once(c, r, &again);
 		/* A pool backend holds the answer instead, so that the next request need not wait for a sync. */
 		if (!again && r->inserted == 0 && r->needs.end != 0 &&
-			!(c->budgeted && (st == ST_OK || client_is_put_back(c))))
+			!(c->pooled && (st == ST_OK || client_is_interrupted(c))))
 			st = confirm_reads(r, st, &again);
 		monitor_end_attempt(shown, again);
 		if (again && st == ST_OK)
 			st = may_repeat(c, r);
 	}
-	if (st == ST_OK && again && c->budgeted) /* a pool backend hardly waits between the runs */
+	if (st == ST_OK && again && c->pooled) /* a pool backend hardly waits between the runs */
 		st = client_put_back(c);
 	if (st == ST_OK) /* it has ignored a check of its budget, and is done */
-		c->put_back_at = 0;
+		c->put_back = false;
 	work_end();
 	release_turn(r);
 	ranges_end(&r->ranges);

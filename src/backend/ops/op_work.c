@@ -91,20 +91,6 @@ work_end(void)
 		tell_memory(0);
 }
 
-void
-work_set_aside(void (*other)(void *arg), void *arg)
-{
-	struct Work mine = work;
-	char why[STATUS_DETAIL_MAX];
-
-	memcpy(why, status_detail(), strlen(status_detail()) + 1);
-	work = (struct Work){ 0 };
-	other(arg);
-	work = mine;
-	if (strcmp(why, status_detail()) != 0)
-		(void) status_fail(ST_OK, "%s", why);
-}
-
 /* ---- time */
 
 void
@@ -179,7 +165,7 @@ check_all(Client *c)
 
 	if (work.began_ns == 0)
 		work.began_ns = now;
-	if (c->budgeted && now >= work.began_ns + CLIENT_BUDGET_NS)
+	if (c->pooled && now >= work.began_ns + CLIENT_BUDGET_NS)
 		return client_put_back(c);
 	if (c->txn != NULL)
 		KV_TRY(txn_hold_memory(c->txn));
@@ -206,7 +192,7 @@ work_check(Client *c)
 Status
 work_check_long(Client *c)
 {
-	Status st = c->budgeted && work.runs ? client_put_back(c) : ST_OK;
+	Status st = c->pooled && work.runs ? client_put_back(c) : ST_OK;
 
 	work.stopped |= st != ST_OK;
 	return st != ST_OK && c->txn != NULL ? txn_break(c->txn, st) : st;

@@ -58,8 +58,7 @@ op_write_fits(const Client *c, const WriteOptions *o, uint32_t count, size_t byt
 		   (run->ack == write_ack(o->ack) && run->ops + ops <= OP_RECORD_MAX &&
 			run->sum.ranges <= OP_RANGES_MAX - KV_BATCH_RANGES_MAX &&
 			run->whole + bytes + (size_t) ops * OP_GROWTH <= WRITE_RUN_BYTES &&
-			shortcut_is_on(SHORTCUT_WRITE_RUN) &&
-			(pool_calls == NULL || !kvstore_no_space())); /* a deletion is taken only by itself */
+			shortcut_is_on(SHORTCUT_WRITE_RUN));
 }
 
 Status
@@ -210,7 +209,7 @@ op_write_end(Client *c, const WriteOptions *o, uint64_t tag)
 	KV_TRY(check_next(run, w->conditional, o->ack));
 	if (w->elsewhere)
 		KV_TRY(refuse_request(run, w));
-	if (c->budgeted && may_wait_long(slice_of(run->body.data + w->body_at, run->body.len - w->body_at)))
+	if (c->pooled && may_wait_long(slice_of(run->body.data + w->body_at, run->body.len - w->body_at)))
 		return client_put_back(c);
 	w->tag = tag;
 	if (run->requests.len == sizeof *w)

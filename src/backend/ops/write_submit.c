@@ -76,7 +76,7 @@ insert_in_turn(ClientWrite *w, RecordId *out)
 	Submission *s = &w->record;
 	bool paced = !s->no_sleep && shard_number() != 0 && shard_is_paced();
 
-	if (turns_insisted() && (pool_calls == NULL || s->keys != NULL)) /* a pool has asked write_meets_turn() */
+	if (turns_insisted() && (!my_client->pooled || s->keys != NULL)) /* a pool has asked write_meets_turn() */
 		KV_TRY(heed_turns(w));
 	if (paced && s->keys == NULL)
 		shard_slow_down(s->body);
@@ -151,11 +151,6 @@ await_commit(Client *c, const RecordId *r, Ack ack, uint64_t deadline_ns)
 	WaitsFor before = activity_wait(WAITS_FOR_LOG);
 	Status st;
 
-	if (pool_calls != NULL && r->end > kvstore_applied()) {
-		stopwatch_wait();
-		pool_calls->before_wait(); /* other writes run, which share the sync */
-		stopwatch_waited(SPENT_SYNC);
-	}
 	st = kvstore_await(r, ack, deadline_ns);
 	(void) activity_wait(before);
 	KV_TRY(st);
@@ -192,7 +187,7 @@ write_may_delegate(Client *c, size_t bytes)
 	 * Among others what was inserted may be cut off, and another leader's record applied at its position (rule P5). And
 	 * a version is told here before its record is applied: not while a new base may come first (rule M8).
 	 */
-	if (!wal_alone() || shard_rising() || pool_calls != NULL)
+	if (!wal_alone() || shard_rising() || c->pooled || c->linked)
 		return false;
 	return kvstore_flush_comes() && conn_sealed_most(&c->conn, bytes) <= DELEGATE_REPLY_MAX &&
 		   delegate_ready(&c->conn) && !audit_writes_on(); /* whose lines come first */

@@ -146,13 +146,21 @@ resp_op_deadline(const RespClient *k, Op *op, int64_t at_ms)
 Status
 resp_commit(RespClient *k)
 {
-	Status st = route_finish(&k->router);
+	Client *c = &k->client;
+	Status st;
 
+	if (client_is_interrupted(c))
+		return ST_BUSY;
+	st = route_finish(&k->router);
 	if (st == ST_OK)
-		st = op_write_commit(&k->client, false);
-	k->answered = k->client.out.len;
+		st = op_write_commit(c, false);
+	k->answered = c->out.len;
 	if (k->router.rewinds)
 		return ST_NOT_LEADER; /* resp_handle() goes on from the last safe place */
+	if (c->put_back)          /* the writes without an answer were dropped */
+		k->request_at = k->router.safe_in;
+	if (client_is_interrupted(c))
+		return ST_BUSY;
 	route_mark(&k->router, k->request_at, k->answered);
 	return st;
 }

@@ -211,9 +211,7 @@ put_line(Buf *out, const char *code, const char *text)
 void
 resp_count_failure(RespClient *k, bool rejected)
 {
-	if (k->timing.fails != 0 && client_is_put_back(&k->client))
-		resp_stats_count_repeated(k->timing.fails);
-	else if (k->timing.fails != 0)
+	if (k->timing.fails != 0 && !client_is_interrupted(&k->client))
 		resp_stats_count_failure(k->timing.fails, rejected);
 	k->timing.fails = 0;
 }
@@ -317,13 +315,14 @@ resp_refuse(RespClient *k, Status st)
 
 	if ((st == ST_BATCH_TOO_LARGE || st == ST_DENIED) && k->txn != NULL)
 		return st; /* the whole transaction is refused */
+	if (client_is_interrupted(&k->client))
+		return ST_BUSY;
 	if (route_takes(&k->router, st))
 		return ST_OK;
 	resp_count_failure(k, rejects(st));
 	if (st == ST_WRONG_SHARD && say_moved(k, &said))
 		return said;
-	if (!client_is_put_back(&k->client))
-		audit_error(st);
+	audit_error(st);
 	if (st == ST_NOT_LEADER && !k->router.from_node && leader_known())
 		return resp_error(k, "READONLY You can't write against a read only replica.");
 	if (st == ST_CORRUPT || st == ST_IO_ERROR)

@@ -73,6 +73,7 @@ typedef struct RespClient {
 	Buf held;           /* an answer that waits for those of earlier writes */
 	size_t request_at;  /* the present request begins here in the input */
 	size_t alone_until; /* requests up to here in the input are not joined: resp_join.h */
+	size_t counted_until, shown_until; /* requests up to here run again, and statistics and MONITOR have them */
 	bool needs_proof;   /* of `node`, before any other command: the port is closed to Redis clients */
 	NodeLogin node;     /* which proves itself, and says for whom they are */
 	Buf for_shards;     /* requests that the other shards get after the commit: resp_shards.h */
@@ -106,6 +107,8 @@ typedef Status (*RespHandler)(RespClient *k, const RespRequest *r);
 /* ---- resp_dispatch.c */
 /* Protocol.handle() */
 KV_CHECK Status resp_handle(Client *c);
+/* Run or queue a request that stays on this node. Its answer may wait for resp_commit(). */
+KV_CHECK Status resp_run(RespClient *k, const RespRequest *r);
 /* Run one request by itself, and append its answer. The second form parses it first. */
 KV_CHECK Status resp_run_here(RespClient *k, const RespRequest *r);
 KV_CHECK Status resp_run_bytes_here(RespClient *k, Slice request);
@@ -226,7 +229,10 @@ KV_CHECK Status resp_check_value(Slice value);
 /* Protocol.answer_write(), and the most that it appends for a plain write. */
 KV_CHECK Status resp_answer_write(Client *c, const WriteOutcome *o);
 #define RESP_WRITE_ANSWER_MAX 24
-/* Have all requests before this one answered: commit writes that wait, and pass on what waits for the leader. */
+/*
+ * Have all requests before this one answered: commit writes that wait, and pass on what waits for the leader. A pooled
+ * client parks for that, and continues at RespClient.request_at. So call it before the request has any effect.
+ */
 KV_CHECK Status resp_commit(RespClient *k);
 
 #endif

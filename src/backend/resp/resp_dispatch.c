@@ -34,121 +34,6 @@
 
 /* ---- one command ---------------------------------------------------------- */
 
-/* What stands in `out` behind k->answered was said while earlier writes wait: their answers go first. */
-static Status
-put_in_order(RespClient *k)
-{
-	Buf *out = &k->client.out;
-	Status st = ST_OK;
-
-	if (out->len > k->answered && op_writes_wait(&k->client)) {
-		KV_TRY(buf_set(&k->held, slice_of(out->data + k->answered, out->len - k->answered)));
-		out->len = k->answered;
-		st = resp_commit(k);
-		if (st == ST_OK)
-			st = buf_append_slice(out, slice_buf(&k->held));
-	}
-	k->answered = out->len;
-	return st;
-}
-
-static Status
-run_write(RespClient *k, const RespRequest *r)
-{
-	op_end_read(&k->client);
-	k->answered = k->client.out.len;
-	KV_TRY(r->command->run(k, r));
-	if (keys_are_noted)
-		resp_early_note(k, r);
-	return put_in_order(k);
-}
-
-/* A quick command reads only the keys that it names. */
-static __attribute__((noinline)) Lsn
-early_end_of_request(const RespRequest *r)
-{
-	RespKeys keys = resp_keys(r);
-	Lsn end = keys.span > 0 && (r->command->flags & RESP_FAST) != 0 ? 0 : size_limits_early_end();
-
-	for (size_t i = 0; i < keys.span; i += keys.step) {
-		Lsn own = size_limits_early_end_of(keys.first[i]);
-
-		end = own > end ? own : end;
-	}
-	return end;
-}
-
-/* Once more if it came too early (op_read_again()). */
-static Status
-run_read(RespClient *k, const RespRequest *r)
-{
-	size_t mark;
-	Status st;
-
-	KV_TRY(resp_commit(k));
-	if (keys_are_noted)
-		resp_see_early(k, early_end_of_request(r));
-	mark = k->client.out.len;
-	KV_TRY(resp_call(k, r, r->command->run));
-	if (!op_read_again(&k->client, mark, &st)) {
-		if ((r->command->flags & RESP_FAST) == 0) /* many of them would make one long read */
-			op_end_read(&k->client);
-		return ST_OK;
-	}
-	route_forget_refusal(&k->router);
-	return st == ST_OK ? resp_call(k, r, r->command->run) : resp_refuse(k, st);
-}
-
-typedef struct AtomicCall {
-	const RespRequest *request;
-	RespHandler run;
-} AtomicCall;
-
-static Status
-atomic_body(Txn *t, void *arg)
-{
-	const AtomicCall *call = arg;
-
-	route_forget_refusal(&resp_client(txn_client(t))->router); /* of an earlier run of this body */
-	return resp_call_in(t, call->request, call->run);
-}
-
-Status
-resp_atomic(RespClient *k, const RespRequest *r, RespHandler run)
-{
-	AtomicCall call = { r, run };
-	Status st;
-
-	if (k->txn != NULL)
-		return run(k, r);
-	KV_TRY(resp_before_txn(k));
-	st = resp_txn(k, atomic_body, &call, k->client.out.len, 1);
-	return st == ST_OK ? ST_OK : resp_refuse_txn(k, st, 1);
-}
-
-Status
-resp_run_allowed(RespClient *k, const RespRequest *r)
-{
-	Status st = rights_command(r->command->access, r->command->name);
-	size_t mark = k->client.out.len;
-
-	if (st != ST_OK)
-		return resp_refuse(k, st);
-	st = r->command->run(k, r);
-	if (st != ST_BATCH_TOO_LARGE)
-		return st;
-	k->client.out.len = mark;
-	return resp_refuse(k, st);
-}
-
-static Status
-run_alone(RespClient *k, const RespRequest *r)
-{
-	KV_TRY(resp_commit(k));
-	op_end_read(&k->client);
-	return resp_run_allowed(k, r);
-}
-
 /* An error that is no command's; writes before it are answered first. */
 static Status
 refuse_unknown(RespClient *k, const RespRequest *r)
@@ -226,27 +111,6 @@ find_command(RespClient *k, RespRequest *r)
 	}
 	r->command = c;
 	return ST_OK;
-}
-
-static Status
-run(RespClient *k, const RespRequest *r)
-{
-	if ((r->command->flags & RESP_ATOMIC) != 0)
-		return resp_atomic(k, r, r->command->run);
-	if ((r->command->flags & RESP_WRITE) != 0)
-		return run_write(k, r);
-	return (r->command->flags & RESP_READ) != 0 ? run_read(k, r) : run_alone(k, r);
-}
-
-Status
-resp_run_here(RespClient *k, const RespRequest *r)
-{
-	Status st = run(k, r);
-
-	if (st == ST_OK)
-		st = resp_commit(k);
-	op_end_read(&k->client);
-	return st;
 }
 
 Status
@@ -375,28 +239,6 @@ refuse_debugging(RespClient *k)
 						 "scripts, whose writes then take effect");
 }
 
-/*
- * A pool backend has all from MULTI to EXEC, and only commands that run inside of the transaction. So none of them has
- * to wait for the transactions before it.
- */
-static Status
-run_pooled_multi(RespClient *k, const RespRequest *r)
-{
-	bool taken = false;
-	size_t mark;
-
-	KV_TRY(resp_before_txn(k));
-	op_end_read(&k->client);
-	mark = k->client.out.len;
-	if (resp_queueing(k)) {
-		resp_timing_queue(k, r);
-		KV_TRY(resp_queue(k, r, &taken));
-	}
-	if (!taken)
-		KV_TRY(resp_run_allowed(k, r));
-	return resp_hold_answer(k, mark);
-}
-
 static Status
 dispatch(RespClient *k)
 {
@@ -410,9 +252,14 @@ dispatch(RespClient *k)
 		return ST_OK;
 	}
 	k->may_be_slow = (r.command->flags & (RESP_FAST | RESP_WRITE)) == 0;
-	count_command(r.command->counts);
-	activity_requests(r.command->name, !k->called); /* a call is one request of its own protocol */
-	resp_timing_begin(k, r.command);
+	if (k->request_at >= k->counted_until) {
+		k->counted_until = k->client.in_at;
+		count_command(r.command->counts);
+		activity_requests(r.command->name, !k->called); /* a call is one request of its own protocol */
+		resp_timing_begin(k, r.command);
+	} else {
+		resp_timing_resume(k, r.command);
+	}
 	if (k->needs_proof && !k->node.proved && !resp_command_is(r.command, "kvd|auth") &&
 		!resp_command_is(r.command, "kvd|passed"))
 		return resp_refuse_closed(k);
@@ -422,8 +269,10 @@ dispatch(RespClient *k)
 		return resp_refuse_listener(k, &r);
 	if (resp_select_forbids(k, r.command))
 		return refuse_without_database(k);
-	if (monitor_wants())
+	if (monitor_wants() && k->request_at >= k->shown_until)
 		resp_timing_show(k, &r, false);
+	if (k->shown_until < k->client.in_at)
+		k->shown_until = k->client.in_at;
 	if (!resp_script_admit(k, &r))
 		return refuse_debugging(k);
 	if (resp_may_be_paused())
@@ -439,20 +288,7 @@ dispatch(RespClient *k)
 	}
 	if (route_gathers(&k->router))
 		KV_TRY(resp_commit(k));
-	if (k->client.budgeted && (resp_queueing(k) || (r.command->flags & RESP_AT_ONCE) != 0))
-		return run_pooled_multi(k, &r);
-	if (resp_queueing(k)) {
-		resp_timing_queue(k, &r);
-		KV_TRY(resp_queue(k, &r, &taken));
-		if (taken)
-			return ST_OK;
-	}
-	if ((r.command->flags & RESP_ATOMIC) != 0) {
-		KV_TRY(resp_join(k, &r, &taken));
-		if (taken)
-			return ST_OK;
-	}
-	return (r.command->flags & RESP_BLOCKS) != 0 ? resp_block(k, &r) : run(k, &r);
+	return resp_run(k, &r);
 }
 
 /* Is the request SUBSCRIBE or one of its like? Their confirmations are pushes, and no answers. */
@@ -580,8 +416,8 @@ answer_gets_twice(RespClient *k, GetRun *run)
 	if (keys_are_noted)
 		resp_see_early(k, early_end_of_gets(run));
 	KV_TRY(answer_gets(k, run, resp_begin_read(k)));
-	if (c->reads_only && c->reading &&
-		c->snapshot.time_behind) { /* each runs by itself, and one is put back */
+	if (c->put_back || (c->pooled && c->reading && c->snapshot.time_behind)) { /* each runs by itself */
+		c->put_back = false;
 		op_end_read(c);
 		c->out.len = mark;
 		run->answered = 0;
@@ -625,7 +461,7 @@ get_run(RespClient *k, bool *taken)
 	for (int i = 0; i < run.n; i++)
 		run.key[i] = resp_internal(k, run.key[i]);
 	KV_TRY(answer_gets_twice(k, &run));
-	if (run.answered == 0) {
+	if (run.answered == 0 || client_is_parked(c)) {
 		put_back(&run);
 		k->alone_until = end;
 		return ST_OK;
@@ -680,6 +516,7 @@ next_request(RespClient *k, Status *st)
 	if (k->timing.command != NULL)
 		resp_timing_end(k, false);
 	k->request_at = c->in_at;
+	k->answered = c->out.len;
 	if (c->run.ops == 0 && !route_gathers(&k->router))
 		route_mark(&k->router, c->in_at, c->out.len);
 	if (!resp_coming(&k->parser) && !resp_queueing(k) && k->reply == REPLY_ON && !c->subscribed &&
@@ -748,23 +585,12 @@ after_request(RespClient *k, uint64_t *since_ns)
 	return due || c->out.len >= OUT_FLUSH_BYTES ? flush(k) : ST_OK;
 }
 
-/* In a pool backend: are the remaining requests left for another pipeline? */
-static inline bool
-stops_early(const RespClient *k)
-{
-	const Client *c = &k->client;
-
-	return c->budgeted && c->in_at > 0 &&
-		   (client_is_put_back(c) || (!resp_queueing(k) && clock_mono_ns() >= c->slice_ends_ns));
-}
-
 /* All requests of the batch have been looked at. */
 static Status
 finish(RespClient *k)
 {
 	k->request_at = k->client.in_at;
-	KV_TRY(route_finish(&k->router));
-	return op_write_commit(&k->client, !k->client.closing && !k->called);
+	return resp_commit(k);
 }
 
 /* Requests were refused because leadership or a range has moved: look at them again, to pass them on. */
@@ -782,7 +608,7 @@ go_back(RespClient *k, Status *st)
 static inline void
 renew_card(RespClient *k)
 {
-	if (!k->entered && !k->called && pool_calls == NULL)
+	if (!k->entered && !k->called && !k->client.linked)
 		resp_roster_enter(k);
 	k->entered = true;
 }
@@ -799,32 +625,59 @@ longest_argument(const RespClient *k)
 	return config.max_value_size > KV_KEY_MAX ? (size_t) config.max_value_size : KV_KEY_MAX;
 }
 
+static void
+begin_batch(RespClient *k)
+{
+	stopwatch_restart();
+	k->timing.batch.waiting = 0;
+	k->alone_until = k->counted_until = k->shown_until = 0;
+	k->router.tries = (RouteTries){ 0 };
+	k->parser.max_value = longest_argument(k);
+}
+
+/* Until the input ends, a request is interrupted, or the pipeline has to be read again. */
+static Status
+run_requests(RespClient *k)
+{
+	Client *c = &k->client;
+	uint64_t since_ns = 0;
+	Status st = ST_OK;
+
+	while (!c->closing && c->in_at < c->in.len && next_request(k, &st)) {
+		if (st != ST_OK || k->router.rewinds || client_is_interrupted(c))
+			return st;
+		k->request_at = c->in_at;
+		k->answered = c->out.len;
+		KV_TRY(after_request(k, &since_ns));
+		if (c->in_at < c->in.len && client_should_yield(c))
+			return client_yield(c);
+	}
+	return finish(k);
+}
+
 Status
 resp_handle(Client *c)
 {
 	RespClient *k = resp_client(c);
-	uint64_t since_ns = 0;
-	Status st = ST_OK;
+	Status st;
 
 	KV_TRY(check_kill(k));
 	renew_card(k);
-	stopwatch_restart();
-	k->timing.batch.waiting = 0;
-	k->answered = c->out.len;
-	k->alone_until = 0;
-	k->router.tries = (RouteTries){ 0 };
-	k->parser.max_value = longest_argument(k);
+	if (!c->resumes)
+		begin_batch(k);
+	k->answered = k->router.safe_out = c->out.len;
 	k->parser.room = op_key_before();
 	if (k->no_touch)
 		key_use_ignore(true);
-	do {
-		while (st == ST_OK && !k->router.rewinds && !c->closing && c->in_at < c->in.len && !stops_early(k) &&
-			   next_request(k, &st))
-			if (st == ST_OK)
-				st = after_request(k, &since_ns);
-		if (st == ST_OK && !k->router.rewinds)
-			st = finish(k);
-	} while (go_back(k, &st));
+	do
+		st = run_requests(k);
+	while (go_back(k, &st));
+	if (client_is_parked(c)) {
+		c->in_at = k->request_at;
+		c->out.len = k->answered;
+		c->put_back = false;
+		st = ST_OK;
+	}
 	if (k->no_touch)
 		key_use_ignore(false);
 	op_end_read(c);

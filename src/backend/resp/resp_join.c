@@ -110,7 +110,7 @@ run_joined(RespClient *k, Join *j, bool *taken)
 	*taken = st == ST_OK || st == ST_OUTCOME_UNKNOWN;
 	if (!*taken) {
 		c->in_at = first_end;
-		c->put_back_at = 0;
+		c->put_back = false;
 		k->alone_until = j->end;
 		return ST_OK;
 	}

@@ -10,10 +10,10 @@
 #include "pubsub/resp_mailbox.h"
 #include "resp_multi.h"
 #include "cluster/resp_forward.h"
-#include "resp_pool.h"
 #include "scripts/resp_script.h"
 #include "scripts/resp_script_room.h"
 #include "cluster/resp_slot_guess.h"
+#include <stdlib.h>
 
 static size_t
 channels_room(int slots)
@@ -40,11 +40,14 @@ resp_pubsub_shmem_init(void *mem, int slots)
 static Client *
 begin(void)
 {
-	static CLIENT_STATE RespClient k; /* a process has one client at a time */
+	RespClient *k = calloc(1, sizeof *k);
 
-	k = (RespClient){ .version = 2, .router = { .kind = &resp_route_kind, .client = &k.client } };
+	if (k == NULL)
+		return NULL;
+	k->version = 2;
+	k->router = (Router){ .kind = &resp_route_kind, .client = &k->client };
 	own_writes_forget();
-	return &k.client;
+	return &k->client;
 }
 
 /* Whatever else begins so is looked for first. In a frame of the binary protocol bytes 2 and 3 are zero. */
@@ -126,5 +129,4 @@ const Protocol resp_protocol = {
 	.refuse = refuse,
 	.shrink = shrink,
 	.end = end,
-	.pool = &resp_pool_kind,
 };

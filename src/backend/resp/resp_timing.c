@@ -72,7 +72,7 @@ describe_last(const RespClient *k, RequestNote *note)
 {
 	RespRequest r = { .command = k->timing.command };
 
-	if (r.command == NULL || client_is_put_back(&k->client))
+	if (r.command == NULL || client_is_interrupted(&k->client))
 		return false;
 	r.arg = resp_args(&k->parser, &r.n);
 	describe(k, &r, note);

@@ -23,6 +23,14 @@ resp_timing_begin(RespClient *k, const RespCommand *c)
 	t->weight = resp_stats_count(t->row, 1);
 }
 
+/* The same for a request that runs again, and was counted before. */
+static inline void
+resp_timing_resume(RespClient *k, const RespCommand *c)
+{
+	k->timing.command = c;
+	k->timing.fails = k->timing.row = resp_stats_row(c->name);
+}
+
 /* The last request has run, and its arguments are still in the parser. last: so has the whole batch. */
 static inline void
 resp_timing_end(RespClient *k, bool last)

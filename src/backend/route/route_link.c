@@ -19,7 +19,6 @@ new_link(Router *r, RoutePlace place)
 		return NULL;
 	l->router = r;
 	l->place = place;
-	l->relay.meanwhile = pool_calls != NULL ? pool_calls->wait : NULL;
 	l->next = r->links;
 	r->links = l;
 	return l;
@@ -48,7 +47,7 @@ link_add(RouteLink *l, const RouteRequest *q)
 	Buf *requests = &l->relay.requests;
 	size_t at = requests->len;
 
-	l->relay.late_ns = l->router->client->waited_ns;
+	l->relay.late_ns = 0;
 	KV_TRY(q->parsed != NULL ? q->put(q->parsed, requests) : buf_append_slice(requests, q->bytes));
 	return relay_add(&l->relay, at,
 					 (RelayItem){ .tag = q->tag,

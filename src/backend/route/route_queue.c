@@ -158,8 +158,6 @@ route_finish_queue(Router *r)
 	for (RouteLink *l = r->links; l != NULL; l = l->next)
 		if (l->relay.items.len > 0)
 			relay_begin(&l->relay, r->kind->relay);
-	if (pool_calls != NULL)
-		pool_calls->before_wait();
 	if (out->len > queue[0].at) {
 		st = buf_set(&own, slice_of(out->data + queue[0].at, out->len - queue[0].at));
 		out->len = queue[0].at;

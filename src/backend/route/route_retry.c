@@ -117,10 +117,6 @@ try_there(Router *r, const RouteRequest *q, const RouteTries *tries)
 		return refuse(r, q, r->to, st, NULL);
 	st = link_add(l, q);
 	l->relay.late_ns += clock_mono_ns() - tries->since_ns;
-	if (st == ST_OK && pool_calls != NULL) { /* the next lanes send theirs before this one waits */
-		relay_begin(&l->relay, r->kind->relay);
-		pool_calls->before_wait();
-	}
 	if (st == ST_OK)
 		st = take_item(l, q, relay_next(&l->relay, r->kind->relay));
 	relay_clear(&l->relay);
@@ -187,7 +183,7 @@ route_rewind(Router *r)
 {
 	before_next_try(r, &r->tries);
 	r->rewinds = false;
-	r->client->put_back_at = 0;
+	r->client->put_back = false;
 	r->client->in_at = r->safe_in;
 	r->client->out.len = r->safe_out;
 }

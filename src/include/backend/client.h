@@ -1,7 +1,7 @@
 /*
  * client.h - one client of a backend: what every protocol needs of it, and what a protocol has to offer.
  *
- * A backend serves one client at a time. Its protocol takes whole requests from `in`, has the operations of
+ * One client of a backend runs at a time. Its protocol takes whole requests from `in`, has the operations of
  * backend/ops.h done, and appends the answers to `out`, in the order of the requests; they leave in one send.
  */
 #ifndef BACKEND_CLIENT_H
@@ -55,7 +55,7 @@ typedef struct Protocol {
 	 * NULL: never.
 	 */
 	bool (*from_node)(Slice came);
-	/* A new client, all of it zero: the first member of what the protocol knows of it. One at a time. */
+	/* A new client of all zeros, the first member of what the protocol knows of it. Free it. NULL: no memory. */
 	Client *(*begin)(void);
 	/* Handle every whole request in the input. Not OK: close the connection (after sending what is in `out`). */
 	Status (*handle)(Client *c);
@@ -81,14 +81,22 @@ typedef struct Protocol {
 	const struct PoolKind *pool; /* backend/pool.h; NULL: each connection keeps a backend of its own */
 } Protocol;
 
-/* What a client of a pool backend does in place of these things. */
-typedef struct PoolCalls {
-	Status (*send)(Client *c);
-	void (*before_wait)(void);                                       /* for the log, or for the leader */
-	bool (*wait)(void *unused, const Conn *conn, uint64_t until_ns); /* for another node: RelayMeanwhile */
-} PoolCalls;
-/* NULL: this is no pool backend. */
-extern const PoolCalls *pool_calls;
+/* What a parked request waits for (backend/park.h). */
+typedef enum ParkOn {
+	PARK_NONE,
+	PARK_ITERATION, /* the next iteration of the loop */
+	PARK_TIME,      /* only Park.until_ns */
+	PARK_LOG,       /* until Park.position is applied. The loop has the log synced */
+	PARK_CHANGE,    /* one of its interests (storage/wait.h). All earlier requests have their answers */
+	PARK_LINK       /* the answer of another process */
+} ParkOn;
+
+typedef struct Park {
+	ParkOn on;
+	bool needs_client; /* the connection is closed as soon as its input ends. PARK_CHANGE implies this */
+	uint64_t until_ns; /* of clock_mono_ns(): it runs again by then. 0: there is no such time */
+	Lsn position;
+} Park;
 
 /* How new what a read sees has to be. Numbers travel: never renumber. */
 typedef enum ReadFreshness {
@@ -160,6 +168,8 @@ struct Client {
 	uint64_t due_ns; /* subscribed: call put_due() by then. 0: every CLIENT_DUE_MS; WAIT_FOREVER: no time */
 	Buf in;          /* received, from in_at on not yet handled */
 	size_t in_at;
+	Buf ahead;       /* received while `in` was in use */
+	size_t ahead_at; /* the bytes before this have gone to `in` */
 	uint64_t discard; /* bytes still to come of a request that was refused for its size */
 	Awake awake;
 	uint64_t request_since_ns; /* when the first byte of an incomplete request came; 0 none */
@@ -167,14 +177,17 @@ struct Client {
 	HeldAnswers held; /* they come after `out`, and before those of `run` */
 	WriteRun run;
 
-	/* In a pool backend */
-	bool budgeted; /* the present request can be put back, so it may neither wait nor take long */
-	size_t
-		put_back_at; /* the request that ends here in `in` has done nothing, and its answer does not count */
-	bool reads_only; /* the pipeline may not wait for the log, either */
-	bool needs_log;  /* that is why the request was put back */
-	uint64_t waited_ns;     /* so long have its requests waited for their pipeline */
-	uint64_t slice_ends_ns; /* no further request begins after this */
+	/* How it is served: src/backend/serve/README.md */
+	bool pooled;    /* it shares a pool backend, so its requests neither sleep nor take long */
+	bool linked;    /* it has no socket, and stands for the client of another process at the end of a link */
+	bool resumes;   /* it was parked, so Protocol.handle() continues a batch */
+	bool put_back;  /* the present request has done nothing, and needs a borrowed backend */
+	bool congested; /* many of its answers wait to be sent */
+	Park park;
+	unsigned woken;            /* WOKEN_* of storage/wait.h: what has happened since it last ran */
+	uint64_t slice_ends_ns;    /* a pooled client yields after this */
+	Status (*send)(Client *c); /* takes `out` in place of the socket; NULL: client_send() writes there */
+	struct Member *member;     /* what the loop of a pool backend knows of it; else NULL */
 
 	struct Txn *txn; /* whose body runs, NULL: none. Ranges are read as it sees them (backend/txn.h) */
 	struct RangeCheck
@@ -191,20 +204,9 @@ struct Client {
 	Buf key;               /* scratch: a key that can't be made in place, or one that an operation found */
 };
 
-/* How long a budgeted request may take. */
-#define CLIENT_BUDGET_NS UINT64_C(3000000)
-/* REQUIRES Client.budgeted. The present request needs a backend of its own. Returns BUSY, with which it has to fail. */
-static inline Status
-client_put_back(Client *c)
-{
-	c->put_back_at = c->in_at;
-	return status_fail(ST_BUSY, "the request needs a backend of its own");
-}
-static inline bool
-client_is_put_back(const Client *c)
-{
-	return c->put_back_at != 0 && c->put_back_at == c->in_at;
-}
+/* The client that runs. An embedded client, as of a CALL, runs as its host. Between clients it is &no_client. */
+extern Client *my_client;
+extern Client no_client;
 
 /* Send what has gathered. CLOSED: the client is gone or too slow. */
 KV_CHECK Status client_send(Client *c);

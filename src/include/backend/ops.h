@@ -19,6 +19,7 @@
 #include "backend/client.h"
 #include "backend/hot_keys.h"
 #include "backend/key.h"
+#include "backend/park.h"
 #include "backend/rights.h"
 #include "common/kv_assert.h"
 #include "common/shard_map.h"

@@ -14,49 +14,15 @@
 
 /* ---- what a protocol offers: Protocol.pool */
 
-#define POOL_CONTEXT_BYTES 48
-#define POOL_NAME_MAX 256
-
-/* All that a protocol knows of a plain connection. */
-typedef struct PoolState {
-	uint8_t context[POOL_CONTEXT_BYTES]; /* what answers depend on; equal ones may share a pipeline */
-	uint64_t term;                       /* it may have been answered early from this term on (rule Z4) */
-	uint16_t name_len;
-	uint8_t name[POOL_NAME_MAX];
-} PoolState;
-
-/* Each class has pipelines of its own. */
-typedef enum PoolClass {
-	POOL_LOCAL, /* it touches no key, and never waits */
-	POOL_READ,
-	POOL_TXN,   /* it runs as a transaction, whose answer is held */
-	POOL_WRITE, /* it joins a run of writes */
-	POOL_CLASSES,
-	POOL_MORE,  /* not all of it has come */
-	POOL_LEAVES /* it needs a backend of its own */
-} PoolClass;
-
-/* Requests that run together or not at all: mostly one. */
-typedef struct PoolUnit {
-	PoolClass class;
-	uint32_t len;     /* bytes */
-	uint32_t answers; /* that it gets */
-	int command;      /* of common/proto.h, for the metrics of latency */
-	bool alone; /* it waits by itself, so it gets a lane of its own. All units of its class must say so */
-	const char *name, *method; /* as Activity.command and Activity.method (backend/activity.h) */
-} PoolUnit;
-
+/*
+ * A request that leaves on a link carries the state of its connection that answers depend on. The linked client at the
+ * other end gets that state, runs the requests through Protocol.handle(), and sends its own state back. The identity and
+ * Client.told_version travel by themselves. Nodes send these bytes, so fields can only be added at the end.
+ */
 typedef struct PoolKind {
-	/* Fill *out, which is all zero. False: the connection has other state, and so it stays where it is. */
-	bool (*save)(const Client *c, PoolState *out);
-	/* The reverse, for a client of Protocol.begin() or of new_client(). */
-	Status (*restore)(Client *c, const PoolState *state);
-	/* A further client without a connection, which lives as long as the process. NULL: there is no memory. */
-	Client *(*new_client)(void);
-	/* The unit at the front of `in`. It changes nothing. */
-	PoolUnit (*next_unit)(Slice in, const PoolState *state);
-	/* The length of the answer at the front of `out`; 0: not all of it is there. False: it is no answer. */
-	bool (*answer_length)(Slice out, size_t *len);
+	Status (*put_context)(const Client *c, Buf *out);
+	/* `c` is linked. Whatever its earlier requests have left with it ends. from_node: as Router.from_node. */
+	Status (*take_context)(Client *c, Slice context, bool from_node);
 } PoolKind;
 
 /* ---- pool_shared.c */

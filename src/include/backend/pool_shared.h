@@ -54,7 +54,6 @@ typedef struct PoolRecord {
 	uint64_t heard_ns;           /* when it last sent something */
 	uint64_t told_version;       /* as in Client */
 	Identity who;
-	PoolState state;
 } PoolRecord;
 
 typedef struct PoolMove {

@@ -21,6 +21,8 @@
 typedef int RoutePlace;
 #define ROUTE_HERE (-1)
 #define ROUTE_LEADER 0
+/* A backend of this node that may sleep. A request that was put back goes there in place of ROUTE_HERE. */
+#define ROUTE_BORROWED (-2)
 
 typedef struct Router Router;
 

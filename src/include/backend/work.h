@@ -21,9 +21,6 @@ void work_serve(int fd);
 /* The time counts from began_ns (clock_mono_ns()); if that is 0, from the first check. */
 void work_begin(uint64_t began_ns, int timeout_ms);
 void work_end(void);
-/* In a pool backend: the command waits, and others run meanwhile. Its state and status_detail() are kept. */
-void work_set_aside(void (*other)(void *arg), void *arg);
-
 /* Count a cost at a place where the read cannot be renewed. */
 void work_add(size_t cost);
 /* Count a cost. After each WORK_STEP it calls op_renew_read(), so that entries are gone, and work_check(). */

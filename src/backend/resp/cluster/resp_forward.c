@@ -176,14 +176,9 @@ static Status
 run_here(Router *router, const RouteRequest *q, const RouteLink *doubt)
 {
 	RespClient *k = resp_client(router->client);
-	bool budgeted = k->client.budgeted;
-	Status st;
 
-	(void) doubt;               /* no write is sent twice */
-	k->client.budgeted = false; /* the input has moved on, so it cannot be put back */
-	st = q->parsed != NULL ? resp_run_here(k, q->parsed) : resp_run_bytes_here(k, q->bytes);
-	k->client.budgeted = budgeted;
-	return st;
+	(void) doubt; /* no write is sent twice */
+	return q->parsed != NULL ? resp_run_here(k, q->parsed) : resp_run_bytes_here(k, q->bytes);
 }
 
 static Status

@@ -91,7 +91,7 @@ has_to_wait(RespClient *k, const RespRequest *r)
 Status
 resp_pause_wait(RespClient *k, const RespRequest *r)
 {
-	while (!k->client.budgeted && !k->called && has_to_wait(k, r)) {
+	while (!k->client.pooled && !k->called && has_to_wait(k, r)) {
 		unsigned woken;
 
 		KV_TRY(resp_commit(k));

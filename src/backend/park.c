@@ -1,0 +1,26 @@
+/*
+ * park.c - the client that runs, and how its request is interrupted (backend/park.h).
+ */
+#include "backend/park.h"
+
+#include "common/kv_assert.h"
+#include "common/process_local.h"
+
+CLIENT_STATE Client no_client = { .conn = CONN_NONE };
+CLIENT_STATE Client *my_client = &no_client;
+
+Status
+client_park(Client *c, Park park)
+{
+	KV_ASSERT(park.on != PARK_NONE);
+	c->park = park;
+	return status_fail(ST_BUSY, "the request has to wait");
+}
+
+Status
+client_put_back(Client *c)
+{
+	KV_ASSERT(c->pooled);
+	c->put_back = true;
+	return status_fail(ST_BUSY, "the request needs a backend of its own");
+}

@@ -1,0 +1,29 @@
+/*
+ * client_life.h - a Client is made, runs and is freed in the same way in every kind of backend.
+ */
+#ifndef BACKEND_CLIENT_LIFE_H
+#define BACKEND_CLIENT_LIFE_H
+
+#include "backend/client.h"
+
+/* A client without a connection, a seat or a login. It becomes my_client. NULL: there is no memory. */
+Client *client_new(const Protocol *protocol);
+/* Give my_client a new connection, with a number, a seat and an identity. */
+void client_connect(int fd);
+/*
+ * my_client continues with another protocol, at another address. REQUIRES that it has handled nothing. NULL: there is
+ * no memory, and it stays as it was.
+ */
+Client *client_become(const Protocol *protocol);
+
+/* Make `c` the client that runs. REQUIRES that no request runs. */
+void client_switch(Client *c);
+/* Append what is due for a subscriber, and handle the input until it ends or a request parks. */
+KV_CHECK Status client_run(Client *c);
+
+/* Give back the client's buffers that are larger than `keep` and hold nothing. */
+void client_shrink(Client *c, size_t keep);
+/* Release all that the client has, and close its connection last. my_client becomes no_client. */
+void client_free(Client *c);
+
+#endif

@@ -1,0 +1,58 @@
+/*
+ * park.h - a request that cannot finish now returns, and runs again later (src/backend/serve/README.md).
+ *
+ * A request is *interrupted* in one of two ways. It then fails with BUSY, and its protocol drops what it has answered.
+ *  - It *parks*: the loop runs it again from its bytes after the event that it waits for, or earlier. It has done
+ *    nothing, or it keeps what it has done in its Client. It holds no read and no contention lock.
+ *  - It is *put back*: it has done nothing, and needs a backend that may sleep. Only a pooled client does this.
+ *
+ * Client.in neither moves nor grows while a request is parked.
+ */
+#ifndef BACKEND_PARK_H
+#define BACKEND_PARK_H
+
+#include "backend/client.h"
+#include "port/clock.h"
+
+/* How long one request may compute in a pool backend. */
+#define CLIENT_BUDGET_NS UINT64_C(3000000)
+
+/* Returns BUSY. A change of this node's role or leader, and a stop, wake every parked client. */
+Status client_park(Client *c, Park park);
+
+static inline Status
+client_park_for_ms(Client *c, uint64_t ms)
+{
+	return client_park(c, (Park){ .on = PARK_TIME, .until_ns = clock_mono_ns() + ms * MS_NS });
+}
+
+/* Continue when the other clients have run, and this one has taken most of its answers. */
+static inline Status
+client_yield(Client *c)
+{
+	return client_park(c, (Park){ .on = PARK_ITERATION });
+}
+
+/* Ask this between two requests, or two pages. */
+static inline bool
+client_should_yield(const Client *c)
+{
+	return c->pooled && (c->congested || clock_mono_ns() >= c->slice_ends_ns);
+}
+
+static inline bool
+client_is_parked(const Client *c)
+{
+	return c->park.on != PARK_NONE;
+}
+
+/* REQUIRES Client.pooled. Returns BUSY. */
+Status client_put_back(Client *c);
+
+static inline bool
+client_is_interrupted(const Client *c)
+{
+	return c->put_back || client_is_parked(c);
+}
+
+#endif
