@@ -1,13 +1,11 @@
 /*
  * activity.c - what each connection does (backend/activity.h), and the title of the process that serves it.
- *
- * A backend counts bytes for its slot anyway. So while a connection has a backend of its own, a reader adds those
- * counters, and requests pay nothing more for them.
  */
 #include "backend/activity.h"
 
 #include <sched.h>
 #include <stdio.h>
+#include <stdlib.h>
 
 #include "backend/counters.h"
 #include "backend/seat.h"
@@ -32,9 +30,6 @@ typedef struct SharedActivity {
 
 static SharedActivity *all;
 static _Atomic bool *wants_signal; /* by slot: activity_end() sets it, the postmaster clears it */
-
-static CLIENT_STATE Activity unseen;
-CLIENT_STATE Activity *my_activity = &unseen;
 
 size_t
 activity_shmem_size(int slots)
@@ -84,90 +79,103 @@ waits_for_word(WaitsFor what)
 /* ---- the holder of the seat */
 
 static bool
-is_seen(void)
+has_activity(void)
 {
-	return my_activity != &unseen;
+	return my_client->activity != no_client.activity;
 }
 
 /* The last holder may have been killed in the middle of a change. */
 static Activity *
 begin_change(void)
 {
-	atomic_fetch_or(&all[my_seat].changes, 1);
+	if (my_client->owns_seat)
+		atomic_fetch_or(&all[my_client->seat].changes, 1);
 	atomic_thread_fence(memory_order_release);
-	return &all[my_seat].is;
+	return my_client->activity;
 }
 
 static void
 end_change(void)
 {
-	atomic_fetch_add(&all[my_seat].changes, 1);
+	if (my_client->owns_seat)
+		atomic_fetch_add(&all[my_client->seat].changes, 1);
 }
 
 static void
 show_title(void)
 {
-	const Activity *a = my_activity;
+	const Activity *a = my_client->activity;
 	char detail[PROC_TITLE_BYTES];
 
+	if (!my_client->owns_seat || procslot_duty(my_slot_no) == DUTY_POOL)
+		return;
 	snprintf(detail, sizeof detail, "%s%s%s%s%s", a->user, a->user[0] != '\0' ? " " : "", a->address,
 			 a->protocol != NULL ? " " : "", a->protocol != NULL ? a->protocol : "");
 	proc_title_detail(detail);
 }
 
-void
-activity_begin(int fd)
+static Activity
+fresh_activity(const char *address)
 {
 	uint64_t now = clock_mono_ns();
-	Activity fresh = { .id = client_number(), .connected_ns = now, .heard_ns = now, .counting_slot = -1 };
+	Activity fresh = { .id = client_number(), .connected_ns = now, .heard_ns = now };
 
-	if (!seat_take())
-		return;
-	net_peer_name(fd, fresh.address, sizeof fresh.address);
-	net_local_name(fd, fresh.local_address, sizeof fresh.local_address);
-	*begin_change() = fresh;
-	end_change();
-	activity_resume();
+	snprintf(fresh.address, sizeof fresh.address, "%s", address);
+	return fresh;
 }
 
 void
-activity_resume(void)
+activity_begin(int fd)
 {
-	Activity *a = begin_change();
-	uint64_t in, out;
+	Activity fresh = fd < 0 && has_activity() ? *my_client->activity : fresh_activity("");
 
-	counted_bytes_of(my_slot_no, &in, &out);
-	a->bytes_in -= in;
-	a->bytes_out -= out;
-	a->counting_slot = my_slot_no;
+	activity_leave();
+	if (!seat_take())
+		return;
+	if (fd >= 0) {
+		net_peer_name(fd, fresh.address, sizeof fresh.address);
+		net_local_name(fd, fresh.local_address, sizeof fresh.local_address);
+	}
+	my_client->activity = &all[my_client->seat].is;
+	*begin_change() = fresh;
 	end_change();
-	my_activity = a;
 	show_title();
+}
+
+void
+activity_stand_in(const char *address)
+{
+	Activity *a;
+
+	if (my_client->owns_seat)
+		activity_leave();
+	a = has_activity() ? my_client->activity : malloc(sizeof *a);
+	if (a == NULL)
+		return;
+	*a = fresh_activity(address);
+	my_client->activity = a;
+	activity_set_protocol(my_client->protocol);
+	activity_set_user(identity());
 }
 
 void
 activity_leave(void)
 {
-	uint64_t in, out;
-	Activity *a;
-
-	if (!is_seen())
-		return;
-	a = begin_change();
-	counted_bytes_of(my_slot_no, &in, &out);
-	a->bytes_in += in;
-	a->bytes_out += out;
-	a->counting_slot = -1;
-	end_change();
-	my_activity = &unseen;
+	if (my_client->owns_seat)
+		seat_free(my_client->seat);
+	else if (has_activity())
+		free(my_client->activity);
+	my_client->owns_seat = false;
+	my_client->seat = -1;
+	my_client->activity = no_client.activity;
 }
 
 void
 activity_set_protocol(const Protocol *protocol)
 {
-	if (!is_seen())
+	if (!has_activity())
 		return;
-	my_activity->protocol = protocol_word(protocol->setting);
+	my_client->activity->protocol = protocol_word(protocol->setting);
 	show_title();
 }
 
@@ -182,9 +190,9 @@ carries_many_logins(const Activity *a)
 void
 activity_set_user(const Identity *who)
 {
-	Activity *a = my_activity;
+	Activity *a = my_client->activity;
 
-	if (!is_seen() || (strcmp(a->user, who->user) == 0 && a->credential.kind == who->credential.kind &&
+	if (!has_activity() || (strcmp(a->user, who->user) == 0 && a->credential.kind == who->credential.kind &&
 					   memcmp(a->credential.id, who->credential.id, sizeof a->credential.id) == 0))
 		return;
 	a = begin_change();
@@ -202,7 +210,7 @@ activity_set_text(ActivityText which, Slice text)
 
 	for (size_t i = 0; i < text.len && i < ACTIVITY_TEXT_BYTES; i++)
 		clean[i] = (char) (text.data[i] >= ' ' && text.data[i] <= '~' ? text.data[i] : '?');
-	if (!is_seen() || strcmp(my_activity->text[which], clean) == 0)
+	if (!has_activity() || strcmp(my_client->activity->text[which], clean) == 0)
 		return;
 	memcpy(begin_change()->text[which], clean, sizeof clean);
 	end_change();
@@ -225,13 +233,9 @@ activity_at(int seat)
 static bool
 copy_once(const SharedActivity *s, Activity *out)
 {
-	uint64_t changes = atomic_load(&s->changes), in = 0, sent = 0;
+	uint64_t changes = atomic_load(&s->changes);
 
 	*out = s->is;
-	if (out->counting_slot >= 0)
-		counted_bytes_of(out->counting_slot, &in, &sent);
-	out->bytes_in += in;
-	out->bytes_out += sent;
 	atomic_thread_fence(memory_order_acquire);
 	return changes % 2 == 0 && atomic_load(&s->changes) == changes;
 }

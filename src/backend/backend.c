@@ -108,7 +108,7 @@ on_end_client(int signo)
 	Conn *conn = conn_for_signal;
 
 	(void) signo;
-	if (conn != NULL && my_seat >= 0 && seat_is_asked(my_seat))
+	if (conn != NULL && my_client->seat >= 0 && seat_is_asked(my_client->seat))
 		net_shutdown(conn->fd);
 	errno = saved;
 }
@@ -288,7 +288,7 @@ receive(Client *c)
 {
 	Status st = client_receive(c);
 
-	login_door.heard |= c->in.len > 0;
+	my_client->door.heard |= c->in.len > 0;
 	if (st != ST_TOO_MANY_CONNECTIONS)
 		return st;
 	if (c->known)
@@ -344,7 +344,7 @@ serve(Client *c, const Protocol *const *protocols)
 		if (st != ST_OK || c->closing || child_stop)
 			return c;
 		(void) activity_wait(WAITS_FOR_REQUEST);
-		if (login_door.watched || identity()->login == LOGIN_NONE)
+		if (my_client->door.watched || identity()->login == LOGIN_NONE)
 			login_review(keeps_reserved(c, protocols));
 		if (waits_ms != client_receive_ms())
 			waits_ms = take_timeouts(c->conn.fd);

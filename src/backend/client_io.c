@@ -112,9 +112,9 @@ take_ahead(Client *c)
 int
 client_receive_ms(void)
 {
-	if (login_door.provisional)
+	if (my_client->door.provisional)
 		return LOGIN_PROVISIONAL_LOOK_MS;
-	return login_door.stranger ? STRANGER_LOOK_MS : (int) config.client_timeout;
+	return my_client->door.stranger ? STRANGER_LOOK_MS : (int) config.client_timeout;
 }
 
 /* A receive may wait for long, so the wait until memory is given back comes first. */
@@ -123,7 +123,7 @@ tend_memory(Client *c)
 {
 	uint64_t due_ns = idle_memory_tend();
 
-	if (due_ns != UINT64_MAX && !c->subscribed && !login_door.watched && !child_retire &&
+	if (due_ns != UINT64_MAX && !c->subscribed && !my_client->door.watched && !child_retire &&
 		conn_wait(&c->conn, CONN_READ, due_ns) == 0)
 		(void) idle_memory_tend();
 }
@@ -171,7 +171,7 @@ client_receive(Client *c)
 		else
 			n = conn_recv(&c->conn, c->in.data + c->in.len, c->in.cap - c->in.len);
 		child_end_if_orphaned();
-		if (login_door.watched)
+		if (my_client->door.watched)
 			KV_TRY(login_in_time());
 		if (n > 0) {
 			c->in.len += (size_t) n;
@@ -325,7 +325,7 @@ send_slowly(Client *c, size_t *done)
 	uint64_t began_ns = clock_mono_ns(), moved_ns = began_ns,
 			 patience_ns = (uint64_t) config.client_timeout * 1000000;
 	uint64_t bytes = 0; /* in both directions */
-	bool ended = c->closing || login_door.stranger;
+	bool ended = c->closing || my_client->door.stranger;
 
 	while (*done < c->out.len) {
 		size_t before = *done + c->ahead.len;
@@ -342,7 +342,7 @@ send_slowly(Client *c, size_t *done)
 			KV_TRY(receive_ahead(c, &ended));
 		if (ready != CONN_READ)
 			KV_TRY(send_some(c, done));
-		if (login_door.watched)
+		if (my_client->door.watched)
 			KV_TRY(login_in_time());
 		now = clock_mono_ns();
 		if (*done + c->ahead.len > before)

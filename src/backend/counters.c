@@ -8,6 +8,7 @@
 #include <stdio.h>
 #include <string.h>
 
+#include "backend/activity.h"
 #include "backend/counters.h"
 #include "common/figure.h"
 #include "common/process_local.h"
@@ -44,6 +45,7 @@ typedef struct NodeCounters {
 	_Atomic bool named[CALL_METHODS];
 	_Atomic char name[CALL_METHODS][CALL_NAME_MAX];
 	_Atomic uint64_t refused; /* the postmaster adds, too */
+	_Atomic uint64_t numbered; /* clients */
 	/* For an even and an odd second: its number above SECOND_SHIFT, and its requests below. */
 	_Alignas(64) _Atomic uint64_t second[2];
 } NodeCounters;
@@ -51,9 +53,7 @@ typedef struct NodeCounters {
 static NodeCounters *node;
 
 static Counters *all;
-static int count;
 static CLIENT_STATE uint64_t cpu_before; /* of those that had this process's slot before it */
-static CLIENT_STATE uint64_t kept_number;
 
 size_t
 counters_shmem_size(int slots)
@@ -67,7 +67,6 @@ counters_shmem_init(void *mem, int slots)
 	all = mem;
 	node = (NodeCounters *) (void *) (all + slots);
 	memset(all, 0, counters_shmem_size(slots));
-	count = slots;
 }
 
 void
@@ -86,12 +85,14 @@ void
 count_received(uint64_t bytes)
 {
 	figure_add(&all[my_slot_no].bytes_in, bytes);
+	my_client->activity->bytes_in += bytes;
 }
 
 void
 count_sent(uint64_t bytes)
 {
 	figure_add(&all[my_slot_no].bytes_out, bytes);
+	my_client->activity->bytes_out += bytes;
 }
 
 void
@@ -101,20 +102,11 @@ counted_commands(uint64_t *out)
 		out[i] = atomic_load_explicit(&all[my_slot_no].command[i], memory_order_relaxed);
 }
 
-void
-counted_bytes_of(int slot, uint64_t *in, uint64_t *out)
-{
-	*in = atomic_load_explicit(&all[slot].bytes_in, memory_order_relaxed);
-	*out = atomic_load_explicit(&all[slot].bytes_out, memory_order_relaxed);
-}
-
 uint64_t
 counted_bytes(void)
 {
-	uint64_t in, out;
-
-	counted_bytes_of(my_slot_no, &in, &out);
-	return in + out;
+	return atomic_load_explicit(&all[my_slot_no].bytes_in, memory_order_relaxed) +
+		   atomic_load_explicit(&all[my_slot_no].bytes_out, memory_order_relaxed);
 }
 
 void
@@ -260,17 +252,13 @@ count_reuse(void)
 uint64_t
 client_number(void)
 {
-	const Counters *c = &all[my_slot_no];
-	uint64_t clients = atomic_load_explicit(&c->started, memory_order_relaxed) +
-					   atomic_load_explicit(&c->reused, memory_order_relaxed);
-
-	return kept_number != 0 ? kept_number : clients * (uint64_t) count + (uint64_t) my_slot_no;
+	return my_client->number;
 }
 
-void
-client_number_keep(uint64_t number)
+uint64_t
+client_number_new(void)
 {
-	kept_number = number;
+	return atomic_fetch_add(&node->numbered, 1) + 1;
 }
 
 static uint64_t

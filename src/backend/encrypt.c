@@ -19,8 +19,6 @@
 
 #define REFUSAL_LOG_S 60 /* the same reason is logged this often */
 
-static bool from_node; /* the last handshake of this process was made with the cluster's secret */
-
 /* Is this reason due in the log? Each entry of the shared list holds a reason's checksum and when it was logged. */
 static bool
 refusal_is_due(const char *why)
@@ -64,7 +62,7 @@ next_look_ns(uint64_t until_ns)
 {
 	uint64_t look_ns = clock_mono_ns() + UINT64_C(1000000) * LOGIN_PROVISIONAL_LOOK_MS;
 
-	return login_door.provisional && look_ns < until_ns ? look_ns : until_ns;
+	return my_client->door.provisional && look_ns < until_ns ? look_ns : until_ns;
 }
 
 static Status
@@ -111,7 +109,7 @@ client_encrypt(Client *c)
 	if (t == NULL)
 		return status_fail(ST_BAD_SETTING,
 						   "this server accepts no encrypted connections (its setting tls is off)");
-	from_node = node;
+	c->tls_from_node = node;
 	KV_TRY(tls_accept(&c->conn, t, slice_buf(&c->in)));
 	if (c->own_port && c->protocol->setting == PROTOCOLS_ETCD && !c->reserved_slot) /* that is for HTTP/1.1 */
 		tls_prefer_h2(&c->conn);
@@ -129,7 +127,7 @@ Status
 client_check_tls(const Client *c)
 {
 	if (config.tls == TLS_CERTIFICATE &&
-		(conn_is_plain(&c->conn) || (!from_node && identity()->certified[0] == '\0')))
+		(conn_is_plain(&c->conn) || (!c->tls_from_node && identity()->certified[0] == '\0')))
 		return status_fail(ST_TLS_NEEDED, "this server serves only clients that use TLS and show a "
 										  "certificate of its CA (tls = certificate)");
 	if (config.tls != TLS_REQUIRE || !conn_is_plain(&c->conn) || identity()->loopback)

@@ -3,10 +3,18 @@
  */
 #include "backend/park.h"
 
+#include "backend/activity.h"
 #include "common/kv_assert.h"
 #include "common/process_local.h"
 
-CLIENT_STATE Client no_client = { .conn = CONN_NONE };
+static CLIENT_STATE Activity unseen;
+CLIENT_STATE Client no_client = { .conn = CONN_NONE,
+								  .seat = -1,
+								  .activity = &unseen,
+								  .rights = { .number = RIGHTS_UNKNOWN,
+											  .looked = RIGHTS_UNKNOWN,
+											  .fresh = RIGHTS_UNKNOWN,
+											  .glance = { .shortest = SIZE_MAX } } };
 CLIENT_STATE Client *my_client = &no_client;
 
 Status

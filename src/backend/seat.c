@@ -8,29 +8,33 @@
 #include "backend/client.h"
 #include "backend/counters.h"
 #include "common/config.h"
-#include "common/hash.h"
-#include "common/process_local.h"
 #include "ipc/procslot.h"
 
 /* In Seat.holder, with the second at which the move began. A process may have been killed with the connection. */
 #define MOVING (UINT64_C(1) << 63)
 #define MOVE_SECONDS 60
+#define SEATS_MAX (3 * 65536) /* above the largest max_connections and number of slots together */
+#define TALLIES 2039          /* a prime */
+#define SWEEP_NS (100 * MS_NS)
 
 typedef struct Seat {
 	_Atomic uint64_t holder; /* 0: free; MOVING; else the slot's generation and, below, its number + 1 */
 	_Atomic uint64_t client; /* the holder writes it */
-	_Atomic uint64_t user;   /* the same: a hash of the name, 0: it counts for nobody */
+	_Atomic uint64_t tally[TALLY_KINDS]; /* the same */
 	_Atomic uint64_t asked;  /* anybody writes it */
 } Seat;
 
 typedef struct Seats {
 	_Alignas(64) _Atomic int high_water; /* raised by whoever takes a seat */
+	_Atomic uint64_t swept_ns;           /* seats_sweep() */
+	/* Holders change both. A bit for each seat that is taken; it only speeds up the search. */
+	_Atomic uint64_t taken[SEATS_MAX / 64];
+	_Atomic int32_t counts[TALLY_KINDS][TALLIES];
 	_Alignas(64) Seat seat[];
 } Seats;
 
 static Seats *all;
 static int most;
-CLIENT_STATE int my_seat = -1;
 
 int
 seats_most(int slots)
@@ -80,43 +84,98 @@ lives(uint64_t holder)
 	return holder != 0 && holder == holder_of(slot) && atomic_load(&procslot_get(slot)->state) == PROC_LIVE;
 }
 
+static uint64_t
+bit_of(int seat)
+{
+	return UINT64_C(1) << seat % 64;
+}
+
+/* In this order, a process that is killed in between leaves a count too low, which refuses nobody. */
+static uint64_t
+count_in(Seat *s, SeatTally kind, uint64_t tally)
+{
+	uint64_t before = atomic_load_explicit(&s->tally[kind], memory_order_relaxed);
+
+	if (before == tally)
+		return before;
+	if (before != 0)
+		atomic_fetch_sub(&all->counts[kind][before % TALLIES], 1);
+	atomic_store(&s->tally[kind], tally);
+	if (tally != 0)
+		atomic_fetch_add(&all->counts[kind][tally % TALLIES], 1);
+	return before;
+}
+
+static void
+clear(Seat *s)
+{
+	atomic_store(&s->client, 0);
+	for (int kind = 0; kind < TALLY_KINDS; kind++)
+		(void) count_in(s, (SeatTally) kind, 0);
+}
+
+/* Become the holder of a seat that has none, or a dead one. */
+static bool
+seize(Seat *s)
+{
+	uint64_t holder = atomic_load(&s->holder);
+
+	return !lives(holder) && atomic_compare_exchange_strong(&s->holder, &holder, holder_of(my_slot_no));
+}
+
 static bool
 take(int seat)
 {
 	Seat *s = &all->seat[seat];
-	uint64_t holder = atomic_load_explicit(&s->holder, memory_order_relaxed);
 	int high = seats_high_water();
 
-	if (lives(holder) || !atomic_compare_exchange_strong(&s->holder, &holder, holder_of(my_slot_no)))
+	if (!seize(s))
 		return false;
-	atomic_store(&s->user, 0);
-	atomic_store(&s->client, client_number());
+	clear(s);
 	while (high <= seat && !atomic_compare_exchange_weak(&all->high_water, &high, seat + 1))
 		continue;
-	my_seat = seat;
+	atomic_fetch_or(&all->taken[seat / 64], bit_of(seat));
+	atomic_store(&s->client, client_number());
+	my_client->seat = seat;
+	my_client->owns_seat = true;
 	return true;
 }
 
 bool
 seat_take(void)
 {
-	static CLIENT_STATE int last;
+	for (int first = 0; first < most; first += 64)
+		for (uint64_t vacant = ~atomic_load(&all->taken[first / 64]); vacant != 0; vacant &= vacant - 1) {
+			int seat = first + __builtin_ctzll(vacant);
 
-	if (my_seat >= 0 || take(last))
-		return true;
-	for (int i = 0; i < most; i++)
-		if (take(i)) {
-			last = i;
-			return true;
+			if (seat < most && take(seat))
+				return true;
 		}
+	seats_sweep();
+	for (int seat = 0; seat < most; seat++)
+		if (take(seat))
+			return true;
 	return false;
 }
 
 void
 seat_free(int seat)
 {
-	atomic_store(&all->seat[seat].client, 0);
+	clear(&all->seat[seat]);
+	atomic_fetch_and(&all->taken[seat / 64], ~bit_of(seat));
 	atomic_store(&all->seat[seat].holder, 0);
+}
+
+void
+seats_sweep(void)
+{
+	uint64_t before = atomic_load(&all->swept_ns), now = clock_mono_ns();
+
+	if (now < before + SWEEP_NS || !atomic_compare_exchange_strong(&all->swept_ns, &before, now))
+		return;
+	for (int seat = 0, high = seats_high_water(); seat < high; seat++)
+		if (atomic_load(&all->seat[seat].holder) != 0 && seize(&all->seat[seat]))
+			seat_free(seat);
 }
 
 uint64_t
@@ -163,25 +222,24 @@ seat_is_asked(int seat)
 	return asked != 0 && asked == atomic_load_explicit(&all->seat[seat].client, memory_order_relaxed);
 }
 
-static uint64_t
-hash_of(const char *user)
+uint64_t
+seat_count_in(SeatTally kind, uint64_t tally)
 {
-	return user[0] == '\0' ? 0 : hash64(user, strlen(user), 0) | 1;
-}
-
-void
-seat_count_for(int seat, const char *user)
-{
-	atomic_store(&all->seat[seat].user, hash_of(user));
+	return my_client->owns_seat ? count_in(&all->seat[my_client->seat], kind, tally) : 0;
 }
 
 int
-seats_of_user(const char *user)
+seats_at_most(SeatTally kind, uint64_t tally)
 {
-	uint64_t who = hash_of(user);
+	return atomic_load(&all->counts[kind][tally % TALLIES]);
+}
+
+int
+seats_exactly(SeatTally kind, uint64_t tally)
+{
 	int n = 0;
 
 	for (int i = 0, high = seats_high_water(); i < high; i++)
-		n += atomic_load_explicit(&all->seat[i].user, memory_order_relaxed) == who && seat_client(i) != 0;
+		n += atomic_load(&all->seat[i].tally[kind]) == tally && seat_client(i) != 0;
 	return n;
 }

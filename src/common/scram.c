@@ -14,25 +14,38 @@
 
 /* ---- keys */
 
-/* Rounds of HMAC with one key, each of what the last one gave: the hashes of both pads are the same each time. */
 void
-scram_salt(Slice password, Slice salt, uint32_t rounds, uint8_t salted[SHA256_SIZE])
+scram_salt_begin(ScramSalting *s, Slice password, Slice salt, uint32_t rounds)
 {
 	static const uint8_t first_block[4] = { 0, 0, 0, 1 };
 	Slice pieces[] = { salt, { first_block, sizeof first_block } };
-	uint8_t u[SHA256_SIZE];
-	HmacKey key;
 
-	hmac_key(&key, password);
-	hmac_with(&key, pieces, 2, u);
-	memcpy(salted, u, sizeof u);
-	for (uint32_t i = 1; i < rounds; i++) {
-		hmac_again(&key, u);
+	hmac_key(&s->key, password);
+	hmac_with(&s->key, pieces, 2, s->last);
+	memcpy(s->salted, s->last, sizeof s->last);
+	s->left = rounds > 0 ? rounds - 1 : 0;
+}
+
+/* Rounds of HMAC with one key, each of what the last one gave: the hashes of both pads are the same each time. */
+void
+scram_salt_step(ScramSalting *s, uint32_t most_rounds)
+{
+	for (; most_rounds > 0 && s->left > 0; most_rounds--, s->left--) {
+		hmac_again(&s->key, s->last);
 		for (int k = 0; k < SHA256_SIZE; k++)
-			salted[k] ^= u[k];
+			s->salted[k] ^= s->last[k];
 	}
-	secret_wipe(&key, sizeof key);
-	secret_wipe(u, sizeof u);
+}
+
+void
+scram_salt(Slice password, Slice salt, uint32_t rounds, uint8_t salted[SHA256_SIZE])
+{
+	ScramSalting s;
+
+	scram_salt_begin(&s, password, salt, rounds);
+	scram_salt_step(&s, rounds);
+	memcpy(salted, s.salted, sizeof s.salted);
+	secret_wipe(&s, sizeof s);
 }
 
 static void

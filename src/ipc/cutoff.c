@@ -5,32 +5,38 @@
 
 #include "port/clock.h"
 
-CLIENT_STATE PROCESS_LOCAL Cutoff cutoff;
+static Cutoff without_client;
+CLIENT_STATE PROCESS_LOCAL Cutoff *cutoff = &without_client;
 
 uint64_t
 cutoff_clock_ms(void)
 {
 	uint64_t now = clock_mono_ns();
 
-	if (cutoff.clock_began_ns == 0)
-		cutoff.clock_began_ns = now;
-	return (now - cutoff.clock_began_ns) / MS_NS;
+	if (cutoff->clock_began_ns == 0)
+		cutoff->clock_began_ns = now;
+	return (now - cutoff->clock_began_ns) / MS_NS;
 }
 
 void
 cutoff_set(uint64_t clock_ms)
 {
-	bool never = clock_ms == 0 || clock_ms > (UINT64_MAX - cutoff.clock_began_ns) / MS_NS;
+	bool never = clock_ms == 0 || clock_ms > (UINT64_MAX - cutoff->clock_began_ns) / MS_NS;
 
-	atomic_store_explicit(&cutoff.at_ns, never ? 0 : cutoff.clock_began_ns + clock_ms * MS_NS,
-						  memory_order_relaxed);
-	cutoff.missed = false;
+	cutoff_set_at(never ? 0 : cutoff->clock_began_ns + clock_ms * MS_NS);
+}
+
+void
+cutoff_set_at(uint64_t mono_ns)
+{
+	atomic_store_explicit(&cutoff->at_ns, mono_ns, memory_order_relaxed);
+	cutoff->missed = false;
 }
 
 void
 cutoff_now(void)
 {
-	atomic_store_explicit(&cutoff.at_ns, 1, memory_order_relaxed);
+	atomic_store_explicit(&cutoff->at_ns, 1, memory_order_relaxed);
 }
 
 bool
@@ -38,13 +44,8 @@ cutoff_refuses(void)
 {
 	uint64_t at_ns = cutoff_at_ns();
 
-	cutoff.missed = at_ns != 0 && clock_mono_ns() >= at_ns;
-	return cutoff.missed;
-}
-
-void
-cutoff_forget(void)
-{
-	cutoff_set(0);
-	cutoff.clock_began_ns = 0;
+	if (at_ns == 0)
+		return false;
+	cutoff->missed = clock_mono_ns() >= at_ns;
+	return cutoff->missed;
 }

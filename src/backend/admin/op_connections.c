@@ -75,7 +75,7 @@ op_end_connections(Client *c, const char *command, ConnectionMatch matches, cons
 			continue;
 		++*ended;
 		audit("client kill", slice_str(v.is.address), ST_OK);
-		if (seat == my_seat)
+		if (seat == my_client->seat)
 			c->closing = true;
 		else
 			activity_end(&v);

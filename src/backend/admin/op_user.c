@@ -274,7 +274,7 @@ check_right(const UserRequest *q)
 
 	if (own && q->action == PROTO_USER_SHOW)
 		return rights_login_valid();
-	if (own && is_about_password(q) && (rights.cluster & RIGHT_ADMIN) == 0)
+	if (own && is_about_password(q) && (my_client->rights.cluster & RIGHT_ADMIN) == 0)
 		return rights_change_own(true);
 	if (q->action == PROTO_USER_MODE && q->changes.len == 0)
 		return ST_OK;

@@ -1,12 +1,13 @@
 /*
- * admission.c - which connections may keep their process before they have logged in, in all protocols.
+ * admission.c - which connections may stay before they have logged in, in all protocols.
  *
  * Backends, and the postmaster when all connections are in use. A connection is provisional while it
- *   - has not logged in, and is beyond the share of max_backends that such connections have;
+ *   - has no login, and is beyond the share of max_backends (in the pool: max_connections) that such connections have;
  *   - uses a reserved slot, and has not turned out to be an administrator's; or
  *   - waits for its turn to have a password checked.
  * A provisional connection is served as any other, so a pool that starts all at once is not refused. But it is closed
  * soon if it stays silent, or if another client waits for its slot. The postmaster lets that client wait meanwhile.
+ * A pooled one takes no process, so it is closed early only if another client waits for its seat.
  *
  * Shared memory without locks. A count that is slightly wrong only lets a connection stay or wait a little longer.
  */
@@ -17,11 +18,10 @@
 #include "backend/counters.h"
 #include "backend/log_share.h"
 #include "backend/pool.h"
+#include "backend/seat.h"
 #include "common/config.h"
 #include "common/elog.h"
 #include "common/hash.h"
-#include "common/process_local.h"
-#include "ipc/childsig.h"
 #include "ipc/procslot.h"
 #include "login_internal.h"
 #include "port/clock.h"
@@ -29,7 +29,6 @@
 #define SHARE_PART 8     /* one connection in so many may be without a login, ... */
 #define SHARE_MIN 16     /* ... but at least so many; half of them from one address */
 #define LISTENERS_PART 4 /* one connection in so many may be subscribed without a login */
-#define LISTENER 2       /* stands for such a connection in place of its address, whose hash is odd */
 /* A provisional connection is closed after these times. */
 #define SILENT_NS (1000 * MS_NS)       /* it has sent nothing */
 #define SILENT_WANTED_NS (100 * MS_NS) /* it has sent nothing, and another client waits for a slot */
@@ -37,21 +36,19 @@
 #define LOOKS_MIN 3                    /* a process that was held up first reads what has come */
 #define WANTED_NS (250 * MS_NS)        /* the postmaster repeats more often that a client waits */
 #define STUCK_NS (3000 * MS_NS)        /* nobody waits for a process that has not looked for so long */
-#define TURN_NAP_US 5000
-#define TURN_NAPS_MAX 20
+#define BURST_TIMEOUTS 6 /* while a burst of pooled clients makes progress, they get so many times login_timeout */
 #define LOG_NS (10000 * MS_NS) /* between two lines about refused connections */
 #define AUDIT_NS (1000 * MS_NS)
 #define LOG_SHARES 1024
 
-/* Each backend writes its own. Times are monotonic; an address is a hash that is never 0. */
+/* The tallies of TALLY_DOOR. Pooled clients have their own, with WAITS_POOLED added. */
+enum { WAITS_IN_SHARE = 1, WAITS_BEYOND_SHARE, WAITS_LISTENING, WAITS_POOLED = 4 };
+
+/* Each backend with one client writes its own. Times are monotonic. */
 typedef struct Slot {
-	_Atomic uint64_t stranger;  /* the address of a client that has to log in; else 0 */
-	_Atomic uint64_t since_ns;  /* when it became one */
+	_Atomic uint64_t since_ns;  /* when its client became a stranger */
 	_Atomic uint64_t passed_ns; /* when it logged in */
 	_Atomic uint64_t looked_ns; /* when a provisional connection last checked whether it must go; else 0 */
-	_Atomic uint64_t attempt;   /* the address of a client whose login is checked or waits for that; else 0 */
-	_Atomic uint64_t attempt_ns; /* when that login came */
-	_Atomic bool checking;       /* it does not wait any more */
 	_Atomic bool reserved;       /* the slot is one of reserved_connections, and has a client */
 } Slot;
 
@@ -63,13 +60,14 @@ typedef struct Throttle {
 
 typedef struct AdmissionShared {
 	_Atomic uint64_t wanted_ns; /* postmaster: when it last saw a client wait for a slot */
+	_Atomic uint64_t seat_wanted_ns; /* any process: the same for a seat */
+	_Atomic uint64_t progress_ns;    /* pool backends: admission_note_progress() of a client in a burst */
 	Throttle refusals, missing_logins;
 	_Atomic uint64_t lines[LOG_SHARES]; /* any backend, by a user's hash: a minute, and below it its lines */
 	Slot slot[];
 } AdmissionShared;
 
 static AdmissionShared *shared;
-CLIENT_STATE LoginDoor login_door;
 
 size_t
 admission_shmem_size(int slots)
@@ -98,17 +96,28 @@ other_slot(int i)
 }
 
 static int
-share(void)
+share_of(int64_t connections)
 {
-	int most = (int) config.max_backends / SHARE_PART;
+	return connections / SHARE_PART > SHARE_MIN ? (int) (connections / SHARE_PART) : SHARE_MIN;
+}
 
-	return most > SHARE_MIN ? most : SHARE_MIN;
+int
+admission_share(void)
+{
+	return share_of(config.max_backends);
+}
+
+/* How many connections like that of the client there may be. */
+static int64_t
+room(void)
+{
+	return my_client->pooled ? config.max_connections : config.max_backends;
 }
 
 static bool
-slot_is_wanted(uint64_t now_ns)
+place_is_wanted(uint64_t now_ns)
 {
-	return now_ns < atomic_load(&shared->wanted_ns) + WANTED_NS;
+	return now_ns < atomic_load(my_client->pooled ? &shared->seat_wanted_ns : &shared->wanted_ns) + WANTED_NS;
 }
 
 /* ---- the log and the audit log */
@@ -165,113 +174,148 @@ log_share_take(const char *user)
 
 /* ---- connections that have not logged in */
 
-/* Do older connections use up the share? *passed_ns: when the last of the older ones has logged in. */
-static bool
-share_is_used(uint64_t *passed_ns)
+static uint64_t
+tally_of(uint64_t which)
 {
-	uint64_t from = atomic_load(&my()->stranger);
-	int all = 0, same = 0;
+	return which + (my_client->pooled ? WAITS_POOLED : 0);
+}
 
-	*passed_ns = 0;
+static void
+count_as(uint64_t door, uint64_t address)
+{
+	(void) seat_count_in(TALLY_DOOR, door);
+	(void) seat_count_in(TALLY_ADDRESS, address);
+}
+
+static bool
+share_has_room(void)
+{
+	return seats_at_most(TALLY_DOOR, tally_of(WAITS_IN_SHARE)) < share_of(room()) &&
+		   seats_at_most(TALLY_ADDRESS, tally_of(my_client->door.address)) < share_of(room()) / 2;
+}
+
+/* False: other strangers use up the share. */
+static bool
+enter_share(void)
+{
+	if (!share_has_room())
+		seats_sweep();
+	if (!share_has_room()) {
+		count_as(tally_of(WAITS_BEYOND_SHARE), 0);
+		return false;
+	}
+	count_as(tally_of(WAITS_IN_SHARE), tally_of(my_client->door.address));
+	return true;
+}
+
+/* Is a program's pool logging in, one connection after the other? */
+static bool
+older_has_just_passed(uint64_t now_ns)
+{
 	for (int i = 0; i < procslot_high_water(); i++) {
 		Slot *s = other_slot(i);
-		uint64_t address, passed;
 
-		if (s == NULL || atomic_load(&s->since_ns) > login_door.since_ns)
-			continue;
-		address = atomic_load(&s->stranger);
-		passed = atomic_load(&s->passed_ns);
-		all += address != 0 && address != LISTENER;
-		same += address == from;
-		*passed_ns = passed > *passed_ns ? passed : *passed_ns;
+		if (s != NULL && atomic_load(&s->since_ns) <= my_client->door.since_ns &&
+			now_ns < atomic_load(&s->passed_ns) + SILENT_NS)
+			return true;
 	}
-	return all >= share() || same >= share() / 2;
+	return false;
+}
+
+/* Mostly nothing changes, and the memory is only read. */
+static void
+note_in_slot(_Atomic uint64_t *word, uint64_t ns)
+{
+	if (!my_client->pooled && atomic_load_explicit(word, memory_order_relaxed) != ns)
+		atomic_store(word, ns);
 }
 
 static void
 set_provisional(bool provisional)
 {
-	login_door.provisional = provisional;
-	login_door.watched = provisional || login_door.stranger;
-	if (provisional || atomic_load_explicit(&my()->looked_ns, memory_order_relaxed) != 0)
-		atomic_store(&my()->looked_ns, provisional ? clock_mono_ns() : 0);
+	my_client->door.provisional = provisional;
+	my_client->door.watched = provisional || my_client->door.stranger;
+	note_in_slot(&my()->looked_ns, provisional ? clock_mono_ns() : 0);
 }
 
 static void
 start_clock(void)
 {
-	login_door.since_ns = clock_mono_ns();
-	login_door.until_ns = login_door.since_ns + MS_NS * (uint64_t) config.login_timeout;
-	login_door.looks = 0;
+	my_client->door.since_ns = clock_mono_ns();
+	my_client->door.until_ns = my_client->door.since_ns + MS_NS * (uint64_t) config.login_timeout;
+	my_client->door.looks = 0;
 }
 
 static void
 become_stranger(void)
 {
-	uint64_t passed_ns;
+	LoginDoor *d = &my_client->door;
 
 	start_clock();
-	login_door.stranger = true;
-	atomic_store(&my()->since_ns, login_door.since_ns);
-	atomic_store(&my()->passed_ns, 0);
-	atomic_store(&my()->stranger, login_address_hash());
-	set_provisional(login_door.reserved || share_is_used(&passed_ns));
+	d->stranger = true;
+	d->address = login_address_hash();
+	d->in_burst = !enter_share();
+	note_in_slot(&my()->since_ns, d->since_ns);
+	note_in_slot(&my()->passed_ns, 0);
+	set_provisional(d->reserved || d->in_burst);
 }
 
 void
 login_leave(void)
 {
-	Slot *s = my();
-
-	/* Mostly there is nothing to undo, and the memory is only read. */
-	if (atomic_load(&s->stranger) != 0 || atomic_load(&s->looked_ns) != 0 || atomic_load(&s->attempt) != 0 ||
-		atomic_load(&s->reserved)) {
-		atomic_store(&s->stranger, 0);
-		atomic_store(&s->looked_ns, 0);
-		atomic_store(&s->reserved, false);
-		login_end_turn();
-	}
-	login_door = (LoginDoor){ 0 };
+	count_as(0, 0);
+	note_in_slot(&my()->looked_ns, 0);
+	if (atomic_load(&my()->reserved))
+		atomic_store(&my()->reserved, false);
+	my_client->door = (LoginDoor){ 0 };
 }
 
 void
 login_enter(bool reserved)
 {
 	login_leave(); /* the last process in this slot may have been killed */
-	login_door.reserved = reserved;
+	my_client->door.reserved = reserved;
 	if (reserved) {
 		start_clock();
 		set_provisional(true);
-		atomic_store(&my()->reserved, true);
+		atomic_store(&my()->reserved, !my_client->pooled);
 	}
 	if (users_ask_login(identity()))
 		become_stranger();
 }
 
 void
+admission_note_progress(void)
+{
+	if (my_client->pooled && my_client->door.in_burst)
+		atomic_store(&shared->progress_ns, clock_mono_ns());
+}
+
+void
 login_pass(void)
 {
-	if (!login_door.stranger)
+	LoginDoor *d = &my_client->door;
+
+	if (!d->stranger)
 		return;
-	atomic_store(&my()->stranger, 0);
-	atomic_store(&my()->passed_ns, clock_mono_ns());
-	login_door.stranger = false;
-	set_provisional(login_door.reserved);
+	count_as(0, 0);
+	note_in_slot(&my()->passed_ns, clock_mono_ns());
+	admission_note_progress();
+	d->stranger = d->listens = false;
+	set_provisional(d->reserved);
 }
 
 void
 login_listens(void)
 {
-	int listeners = 0;
-
-	if (!login_door.stranger)
+	if (!my_client->door.stranger)
 		return;
-	if (atomic_load(&my()->stranger) != LISTENER) {
-		for (int i = 0; i < procslot_high_water(); i++)
-			listeners += other_slot(i) != NULL && atomic_load(&shared->slot[i].stranger) == LISTENER;
-		if (listeners >= config.max_backends / LISTENERS_PART)
+	if (!my_client->door.listens) {
+		seats_sweep();
+		if (seats_at_most(TALLY_DOOR, tally_of(WAITS_LISTENING)) >= room() / LISTENERS_PART)
 			return;
-		atomic_store(&my()->stranger, LISTENER);
+		count_as(tally_of(WAITS_LISTENING), 0);
+		my_client->door.listens = true;
 		set_provisional(false);
 	}
 	start_clock();
@@ -280,16 +324,16 @@ login_listens(void)
 void
 login_review(bool keeps_reserved)
 {
-	bool must_log_in = !login_door.node && users_ask_login(identity());
+	bool must_log_in = !my_client->door.node && users_ask_login(identity());
 
-	if (identity()->login == LOGIN_NONE && !login_door.per_call)
+	if (identity()->login == LOGIN_NONE && !my_client->door.per_call)
 		login_leave_place();
-	if (must_log_in && !login_door.stranger)
+	if (must_log_in && !my_client->door.stranger)
 		become_stranger();
 	if (must_log_in)
 		return;
 	login_pass();
-	if (login_door.provisional && keeps_reserved)
+	if (my_client->door.provisional && keeps_reserved)
 		set_provisional(false);
 }
 
@@ -314,31 +358,42 @@ login_no_slot(void)
 static Status
 refuse_provisional(void)
 {
-	if (login_door.reserved)
+	if (my_client->door.reserved)
 		return login_no_slot();
 	return logged(status_fail(ST_TOO_MANY_CONNECTIONS,
 							  "too many connections have not logged in: at most %d may wait, %d from one "
-							  "address (an eighth of max_backends). Log in right after connecting",
-							  share(), share() / 2));
+							  "address (an eighth of %s). Log in right after connecting",
+							  share_of(room()), share_of(room()) / 2,
+							  my_client->pooled ? "max_connections" : "max_backends"));
 }
 
 static Status
 check_provisional(uint64_t now_ns)
 {
-	uint64_t waited_ns = now_ns - login_door.since_ns, passed_ns = 0;
-	bool wanted =
-		slot_is_wanted(now_ns) && waited_ns > (login_door.heard ? HEARD_WANTED_NS : SILENT_WANTED_NS);
+	LoginDoor *d = &my_client->door;
+	uint64_t waited_ns = now_ns - d->since_ns;
+	bool wanted = place_is_wanted(now_ns) && waited_ns > (d->heard ? HEARD_WANTED_NS : SILENT_WANTED_NS);
+	bool is_silent = !d->heard && waited_ns >= SILENT_NS && (!my_client->pooled || d->reserved);
 
-	atomic_store(&my()->looked_ns, now_ns);
-	if (++login_door.looks < LOOKS_MIN || (!wanted && (login_door.heard || waited_ns < SILENT_NS)))
+	note_in_slot(&my()->looked_ns, now_ns);
+	if (++d->looks < LOOKS_MIN || (!wanted && !is_silent))
 		return ST_OK;
-	if (!login_door.reserved && !share_is_used(&passed_ns)) {
+	if (!d->reserved && enter_share()) {
 		set_provisional(false);
 		return ST_OK;
 	}
-	if (!wanted && now_ns < passed_ns + SILENT_NS) /* a pool is logging in, one connection after the other */
-		return ST_OK;
-	return refuse_provisional();
+	return !wanted && !d->reserved && older_has_just_passed(now_ns) ? ST_OK : refuse_provisional();
+}
+
+/* Thousands of handshakes can take the pool longer than login_timeout, which is not the clients' fault. */
+static bool
+is_too_late(uint64_t now_ns)
+{
+	const LoginDoor *d = &my_client->door;
+	uint64_t timeout_ns = d->until_ns - d->since_ns;
+
+	return now_ns >= d->until_ns && (!my_client->pooled || now_ns >= d->since_ns + BURST_TIMEOUTS * timeout_ns ||
+									 now_ns >= atomic_load(&shared->progress_ns) + timeout_ns);
 }
 
 Status
@@ -346,94 +401,30 @@ login_in_time(void)
 {
 	uint64_t now;
 
-	if (!login_door.watched)
+	if (!my_client->door.watched)
 		return ST_OK;
 	now = clock_mono_ns();
-	if (now >= login_door.until_ns)
+	if (is_too_late(now))
 		return status_fail(ST_CLOSED, "the client has not logged in within login_timeout");
-	return login_door.provisional ? check_provisional(now) : ST_OK;
+	return my_client->door.provisional ? check_provisional(now) : ST_OK;
 }
 
-/* ---- logins that are checked at the same time */
-
-/* How many naps are worth taking before the next look? 0: it is this login's turn. One address is served in order. */
-static int
-naps_before_turn(uint64_t from, uint64_t since_ns)
-{
-	int checked = 0, older = 0, naps;
-
-	for (int i = 0; i < procslot_high_water(); i++) {
-		Slot *s = other_slot(i);
-
-		if (s == NULL)
-			continue;
-		checked += atomic_load(&s->checking);
-		older += atomic_load(&s->attempt) == from && atomic_load(&s->attempt_ns) < since_ns;
-	}
-	naps = older / (share() / 2) + (checked >= share());
-	return naps < TURN_NAPS_MAX ? naps : TURN_NAPS_MAX;
-}
-
-static Status
-wait_for_turn(uint64_t from, uint64_t since_ns)
-{
-	uint64_t until_ns =
-		login_door.stranger ? login_door.until_ns : since_ns + MS_NS * (uint64_t) config.login_timeout;
-	int naps;
-
-	while ((naps = naps_before_turn(from, since_ns)) > 0) {
-		uint64_t now = clock_mono_ns();
-
-		if (child_stop)
-			return status_fail(ST_SHUTTING_DOWN, "the server is shutting down");
-		if (now >= until_ns || (slot_is_wanted(now) && now - since_ns > HEARD_WANTED_NS))
-			return status_fail(ST_TOO_MANY_CONNECTIONS,
-							   "too many logins are being checked: at most %d at a time, %d from one address "
-							   "(an eighth of max_backends). Try again in a moment",
-							   share(), share() / 2);
-		atomic_store(&my()->looked_ns, now);
-		procslot_sleep(procslot_prepare_sleep(), (uint64_t) naps * TURN_NAP_US);
-	}
-	return ST_OK;
-}
-
-Status
-login_take_turn(void)
-{
-	uint64_t from = login_address_hash(), now = clock_mono_ns();
-	Status st;
-
-	atomic_store(&my()->attempt_ns, now);
-	atomic_store(&my()->attempt, from);
-	st = wait_for_turn(from, now);
-	set_provisional(login_door.provisional);
-	if (st == ST_OK)
-		atomic_store(&my()->checking, true);
-	else
-		login_end_turn();
-	return st == ST_TOO_MANY_CONNECTIONS ? logged(st) : st;
-}
+/* ---- logins that wait for their turn */
 
 bool
-login_try_turn(void)
+admission_ends_wait(uint64_t since_ns, uint64_t now_ns)
 {
-	uint64_t from = login_address_hash(), now = clock_mono_ns();
-
-	atomic_store(&my()->attempt_ns, now);
-	atomic_store(&my()->attempt, from);
-	if (naps_before_turn(from, now) > 0) {
-		login_end_turn();
-		return false;
-	}
-	atomic_store(&my()->checking, true);
-	return true;
+	note_in_slot(&my()->looked_ns, now_ns);
+	if (place_is_wanted(now_ns) && now_ns - since_ns > HEARD_WANTED_NS)
+		return true;
+	return my_client->door.stranger ? is_too_late(now_ns)
+								: now_ns >= since_ns + MS_NS * (uint64_t) config.login_timeout;
 }
 
 void
-login_end_turn(void)
+admission_wait_is_over(void)
 {
-	atomic_store(&my()->checking, false);
-	atomic_store(&my()->attempt, 0);
+	set_provisional(my_client->door.provisional);
 }
 
 /* ---- the postmaster */
@@ -457,5 +448,16 @@ login_ask_for_slot(bool reserved_too)
 	if (provisional == 0 && (!reserved_too || reserved_kept >= config.reserved_connections))
 		return false;
 	atomic_store(&shared->wanted_ns, now);
+	return true;
+}
+
+bool
+login_ask_for_seat(void)
+{
+	uint64_t beyond = WAITS_BEYOND_SHARE + WAITS_POOLED;
+
+	if (seats_at_most(TALLY_DOOR, beyond) <= 0 || seats_exactly(TALLY_DOOR, beyond) == 0)
+		return false;
+	atomic_store(&shared->seat_wanted_ns, clock_mono_ns());
 	return true;
 }

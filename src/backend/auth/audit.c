@@ -115,13 +115,11 @@ audit_times(const char *action, Slice object, uint64_t n, Status result)
 void
 audit_login(const char *user, Status result)
 {
-	static char last[SCRAM_USER_MAX + 1];
-	static uint64_t last_client;
+	Login *login = &my_client->login;
 
-	if (result == ST_OK && last_client == client_number() && strcmp(last, user) == 0)
+	if (result == ST_OK && strcmp(login->audited, user) == 0)
 		return;
-	last_client = client_number();
-	snprintf(last, sizeof last, "%s", result == ST_OK ? user : "");
+	snprintf(login->audited, sizeof login->audited, "%s", result == ST_OK ? user : "");
 	/* People type passwords where their name belongs. */
 	if (result == ST_LOGIN_FAILED && !users_exist(user))
 		user = "(no user)";

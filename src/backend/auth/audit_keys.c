@@ -34,7 +34,7 @@ static struct {
 } last;
 
 static Buf lines;
-bool audit_keys_gathered, audit_libraries;
+bool audit_keys_gathered;
 
 /* ---- the setting ------------------------------------------------------------ */
 
@@ -158,7 +158,8 @@ audit_keys_flush(void)
 bool
 audit_keys_told(void)
 {
-	return last.times > 0 && last.result == ST_DENIED && strcmp(last.why, status_detail()) == 0;
+	return last.times > 0 && last.result == ST_DENIED && identity_is(&last.who) &&
+		   strcmp(last.why, status_detail()) == 0;
 }
 
 /* ---- what is noted ---------------------------------------------------------- */
@@ -229,7 +230,7 @@ void
 audit_expect_system_write(Slice internal)
 {
 	if (is_library(internal) && config.audit_log[0] != '\0')
-		audit_libraries = true;
+		my_client->audits_libraries = true;
 }
 
 /* Each change of libraries also writes their catalog, which has no name. After a conflict it is tried again. */
@@ -241,7 +242,7 @@ note_library(const Op *op, Status st)
 	if (op->kind == OP_CHECK)
 		return;
 	if (name.len == 0)
-		audit_libraries = false;
+		my_client->audits_libraries = false;
 	else if (!is_elsewhere(st) && st != ST_CONDITION_FAILED && st != ST_NOT_FOUND)
 		audit(op->kind == OP_DELETE ? "function delete" : "function load", name, st);
 }

@@ -210,3 +210,11 @@ grants_span(const Grants *g, const GrantRange *r, uint8_t keyspace)
 	}
 	return span;
 }
+
+void
+grants_free(Grants *g)
+{
+	buf_free(&g->texts);
+	buf_free(&g->prefixes);
+	buf_free(&g->ranges);
+}

@@ -9,13 +9,7 @@
 #include <stdint.h>
 
 #include "common/key_head.h"
-
-/* Zero-initialise it. It owns its buffers. */
-typedef struct Grants {
-	Buf texts;
-	Buf prefixes; /* Prefix[] */
-	Buf ranges;   /* GrantRange[] */
-} Grants;
+#include "backend/client_login.h"
 
 /* Keys from `start` on, up to the next one's. The first begins with the empty key. */
 typedef struct GrantRange {
@@ -26,6 +20,7 @@ typedef struct GrantRange {
 } GrantRange;
 
 void grants_clear(Grants *g);
+void grants_free(Grants *g);
 /* own: the user's own one counts instead of those of its groups for the same prefix; these add up. OUT_OF_MEMORY */
 KV_CHECK Status grants_add(Grants *g, Slice prefix, unsigned rights, bool own);
 /* After the last one. OUT_OF_MEMORY: nothing is granted. */

@@ -8,56 +8,61 @@
 
 #include "backend/activity.h"
 #include "backend/rights.h"
-#include "common/process_local.h"
 #include "port/net.h"
-
-static CLIENT_STATE Identity now;
 
 const Identity *
 identity(void)
 {
-	return &now;
+	return &my_client->identity;
 }
 
 void
 identity_begin(const Conn *c)
 {
-	now = (Identity){ .tls = !conn_is_plain(c) };
-	now.family = net_peer_address(c->fd, now.address, &now.loopback);
+	Identity *now = &my_client->identity;
+
+	*now = (Identity){ .tls = !conn_is_plain(c) };
+	now->family = net_peer_address(c->fd, now->address, &now->loopback);
 	rights_forget();
 }
 
 void
 identity_set_local(bool local)
 {
-	if (now.loopback == local)
+	Identity *now = &my_client->identity;
+
+	if (now->loopback == local)
 		return;
-	now.loopback = local;
+	now->loopback = local;
 	rights_forget();
 }
 
 void
 identity_set(const char *user, Credential credential)
 {
-	snprintf(now.user, sizeof now.user, "%s", user);
-	now.login = credential.kind;
-	now.credential = credential;
-	if (now.login == LOGIN_CERTIFICATE)
-		memcpy(now.certified, now.user, sizeof now.certified);
+	Identity *now = &my_client->identity;
+
+	snprintf(now->user, sizeof now->user, "%s", user);
+	now->login = credential.kind;
+	now->credential = credential;
+	if (now->login == LOGIN_CERTIFICATE)
+		memcpy(now->certified, now->user, sizeof now->certified);
 	rights_forget();
-	activity_set_user(&now);
+	activity_set_user(now);
 }
 
 void
 identity_speak(const Identity *client)
 {
-	now.loopback = client->loopback;
-	now.tls = client->tls;
-	now.family = client->family;
-	memcpy(now.address, client->address, sizeof now.address);
+	Identity *now = &my_client->identity;
+
+	now->loopback = client->loopback;
+	now->tls = client->tls;
+	now->family = client->family;
+	memcpy(now->address, client->address, sizeof now->address);
 	identity_set(client->user, (Credential){ .kind = client->user[0] != '\0' ? LOGIN_NODE : LOGIN_NONE });
-	now.credential = client->credential;
-	activity_set_user(&now);
+	now->credential = client->credential;
+	activity_set_user(now);
 }
 
 bool
@@ -74,7 +79,7 @@ identity_same(const Identity *a, const Identity *b, bool by_address)
 bool
 identity_is(const Identity *who)
 {
-	return identity_same(&now, who, true);
+	return identity_same(identity(), who, true);
 }
 
 void
@@ -82,7 +87,7 @@ identity_become(const Identity *who)
 {
 	if (identity_is(who))
 		return;
-	memcpy(&now, who, sizeof now);
+	my_client->identity = *who;
 	rights_forget();
 }
 
@@ -91,13 +96,6 @@ identity_reset(void)
 {
 	char user[USER_NAME_MAX + 1];
 
-	memcpy(user, now.certified, sizeof user);
+	memcpy(user, identity()->certified, sizeof user);
 	identity_set(user, (Credential){ .kind = user[0] != '\0' ? LOGIN_CERTIFICATE : LOGIN_NONE });
-}
-
-void
-identity_forget(void)
-{
-	now = (Identity){ 0 };
-	rights_forget();
 }

@@ -8,14 +8,15 @@
  */
 #include <stdio.h>
 #include <string.h>
+#include <stdlib.h>
 
 #include "backend/audit.h"
+#include "backend/park.h"
 #include "backend/rights.h"
 #include "common/config.h"
 #include "common/elog.h"
 #include "common/escape.h"
 #include "common/integer.h"
-#include "common/process_local.h"
 #include "common/user.h"
 #include "ipc/childsig.h"
 #include "ipc/procslot.h"
@@ -27,8 +28,10 @@
 #include "port/tls.h"
 #include "storage/access.h"
 
-static ScramServer scram; /* between the two steps; one client at a time */
-static UserLogin scram_user;
+typedef struct LoginScram {
+	ScramServer server;
+	UserLogin user;
+} LoginScram;
 
 static Credential
 credential_of(const char *user, const ScramKeys *keys)
@@ -38,39 +41,54 @@ credential_of(const char *user, const ScramKeys *keys)
 
 /* ---- turns, and the delay after a failure */
 
-static CLIENT_STATE bool is_sleepless;
-static CLIENT_STATE uint64_t delayed_until_ns; /* a failed login keeps its turn until then; 0: none does */
-
 void
 login_set_sleepless(bool sleepless)
 {
-	is_sleepless = sleepless;
+	my_client->login.is_sleepless = sleepless;
 }
 
 uint64_t
 login_delayed_until(void)
 {
-	if (delayed_until_ns != 0 &&
-		(child_stop || access_number() == 0 || clock_mono_ns() >= delayed_until_ns)) {
-		delayed_until_ns = 0;
-		login_end_turn();
-	}
-	return delayed_until_ns;
+	Login *l = &my_client->login;
+
+	if (l->delayed_until_ns != 0 &&
+		(child_stop || access_number() == 0 || clock_mono_ns() >= l->delayed_until_ns))
+		l->delayed_until_ns = 0;
+	return l->delayed_until_ns;
 }
 
-void
-login_sleep_out_delay(void)
+static void
+sleep_out_delay(void)
 {
 	stopwatch_wait();
 	while (login_delayed_until() != 0)
-		procslot_sleep_until(procslot_prepare_sleep(), delayed_until_ns);
+		procslot_sleep_until(procslot_prepare_sleep(), my_client->login.delayed_until_ns);
 	stopwatch_waited(SPENT_ON_PURPOSE);
 }
 
+/* LOGIN_FAILED, after the delay. */
 static Status
-take_turn(void)
+answer_failure(void)
 {
-	if (!is_sleepless)
+	Client *c = my_client;
+
+	if (c->pooled && login_delayed_until() != 0)
+		return client_park(c, (Park){ .on = PARK_TIME, .until_ns = c->login.delayed_until_ns });
+	if (!c->login.is_sleepless)
+		sleep_out_delay();
+	return status_fail(ST_LOGIN_FAILED, "wrong user or password, or this user may not log in from here");
+}
+
+/* Whatever it returns, end_attempt() follows. */
+static Status
+begin_attempt(void)
+{
+	const Login *l = &my_client->login;
+
+	if (l->is_parked && l->delayed_until_ns != 0)
+		return answer_failure();
+	if (!l->is_sleepless)
 		return login_take_turn();
 	if (login_delayed_until() == 0 && login_try_turn())
 		return ST_OK;
@@ -78,35 +96,52 @@ take_turn(void)
 }
 
 static void
-end_turn(void)
+end_attempt(void)
 {
-	if (delayed_until_ns == 0)
-		login_end_turn();
+	my_client->login.is_parked = client_is_parked(my_client);
+	if (my_client->login.is_parked)
+		return;
+	login_hash_end();
+	login_end_turn(0);
+}
+
+/* A right password is answered at once if it is remembered. So an unfinished check costs as much as a failed one. */
+void
+login_abandon(void)
+{
+	Login *l = &my_client->login;
+
+	login_hash_end();
+	login_end_turn(l->began_ns + PENALTY_MAX_MS * MS_NS);
+	l->is_parked = false;
+	l->delayed_until_ns = 0;
 }
 
 /*
- * The answer comes later with each failure, unless there is nobody whose password could be found out. since_ns: when
- * the request came, so that what it cost does not show.
+ * The answer comes later with each failure, unless there is nobody whose password could be found out. The delay counts
+ * from the beginning of the check, so that what it cost does not show.
  */
 static Status
-fail(const char *user, uint64_t since_ns)
+fail(const char *user)
 {
-	delayed_until_ns = since_ns + MS_NS * (uint64_t) login_penalty_ms(user);
-	if (!is_sleepless)
-		login_sleep_out_delay();
+	Login *l = &my_client->login;
+
+	l->delayed_until_ns = l->began_ns + MS_NS * (uint64_t) login_penalty_ms(user);
+	login_hash_end();
+	login_end_turn(login_delayed_until());
 	audit_login(user, ST_LOGIN_FAILED);
-	return status_fail(ST_LOGIN_FAILED, "wrong user or password, or this user may not log in from here");
+	return answer_failure();
 }
 
 /* The proof was right. */
 static Status
-admit(const char *user, Credential credential, uint64_t since_ns)
+admit(const char *user, Credential credential)
 {
 	Status st = users_admit(user, credential, identity());
 
 	if (st == ST_LOGIN_FAILED || st == ST_DENIED) {
 		elog(LOG_LEVEL_LOG, "a login was refused although the password was right: %s", status_detail());
-		return fail(user, since_ns);
+		return fail(user);
 	}
 	if (st == ST_TOO_MANY_CONNECTIONS)
 		audit_login(user, st);
@@ -124,8 +159,14 @@ admit(const char *user, Credential credential, uint64_t since_ns)
 static void
 scram_end(void)
 {
-	scram_server_end(&scram);
-	secret_wipe(&scram_user, sizeof scram_user);
+	LoginScram *scram = my_client->login.scram;
+
+	if (scram == NULL)
+		return;
+	scram_server_end(&scram->server);
+	secret_wipe(scram, sizeof *scram);
+	free(scram);
+	my_client->login.scram = NULL;
 }
 
 Status
@@ -133,122 +174,130 @@ login_begin(Slice text, Slice binding, Buf *out)
 {
 	uint8_t random[SCRAM_NONCE];
 	Buf nonce = { 0 };
+	LoginScram *scram;
 	Status st;
 
-	KV_TRY(scram_server_begin(&scram, text, binding));
-	KV_TRY(users_login(scram.user, &scram_user));
+	scram_end();
+	scram = my_client->login.scram = calloc(1, sizeof *scram);
+	if (scram == NULL)
+		return status_fail(ST_OUT_OF_MEMORY, "out of memory for a login");
+	KV_TRY(scram_server_begin(&scram->server, text, binding));
+	KV_TRY(users_login(scram->server.user, &scram->user));
 	KV_TRY(proc_random(random, sizeof random));
 	st = base64_encode(&nonce, slice_of(random, sizeof random));
 	if (st == ST_OK)
-		st = scram_server_challenge(&scram, slice_buf(&nonce), slice_of(scram_user.salt, SCRAM_SALT),
-									scram_user.rounds, out);
+		st = scram_server_challenge(&scram->server, slice_buf(&nonce), slice_of(scram->user.salt, SCRAM_SALT),
+									scram->user.rounds, out);
 	buf_free(&nonce);
 	return st;
 }
 
-Status
-login_finish(Slice text, Buf *out)
+static Status
+check_proof(LoginScram *scram, Slice text, Buf *out)
 {
-	uint64_t now;
 	char user[USER_NAME_MAX + 1];
 	size_t at = out->len;
 	Credential credential;
 	Status st;
 
-	if (scram.user[0] == '\0')
-		return status_fail(ST_BAD_REQUEST, "a login begins with its first step");
-	KV_TRY(take_turn());
-	memcpy(user, scram.user, sizeof user);
-	now = clock_mono_ns();
-	st = scram_server_finish(&scram, text, scram_user.keys, scram_user.n, out);
-	credential = credential_of(user, &scram_user.keys[scram.matched]);
+	memcpy(user, scram->server.user, sizeof user);
+	st = scram_server_finish(&scram->server, text, scram->user.keys, scram->user.n, out);
+	credential = credential_of(user, &scram->user.keys[scram->server.matched]);
 	scram_end();
 	if (st == ST_LOGIN_FAILED)
-		st = fail(user, now);
+		st = fail(user);
 	else if (st == ST_OK)
-		st = admit(user, credential, now);
-	end_turn();
+		st = admit(user, credential);
 	secret_wipe(user, sizeof user);
 	if (st != ST_OK)
 		out->len = at; /* our proof is only for who comes in */
 	return st;
 }
 
-/* ---- credentials that come again */
+Status
+login_finish(Slice text, Buf *out)
+{
+	LoginScram *scram = my_client->login.scram;
+	Status st;
 
-CLIENT_STATE KeptLogin login_kept;
+	if (scram == NULL || scram->server.user[0] == '\0')
+		return status_fail(ST_BAD_REQUEST, "a login begins with its first step");
+	st = begin_attempt();
+	if (st == ST_OK)
+		st = check_proof(scram, text, out);
+	end_attempt();
+	return st;
+}
+
+/* ---- credentials that come again */
 
 void
 login_keep(Slice credentials)
 {
-	login_digest(credentials, login_kept.digest);
-	login_kept.number = access_number();
+	login_digest(credentials, my_client->login.kept);
+	my_client->login.kept_number = access_number();
 }
 
 bool
 login_stands(Slice credentials)
 {
-	return login_stands_by(&login_kept, credentials);
-}
-
-bool
-login_stands_by(const KeptLogin *kept, Slice credentials)
-{
+	const Login *l = &my_client->login;
 	uint8_t digest[SHA256_SIZE];
 
-	if (identity()->login == LOGIN_NONE || access_number() != kept->number || rights_login_valid() != ST_OK)
+	if (identity()->login == LOGIN_NONE || access_number() != l->kept_number || rights_login_valid() != ST_OK)
 		return false;
 	login_digest(credentials, digest);
-	return secret_equal(digest, kept->digest, sizeof digest);
+	return secret_equal(digest, l->kept, sizeof digest);
 }
 
 void
 login_forget(void)
 {
-	login_leave_place();
+	login_abandon();
 	scram_end();
 }
 
 /* ---- the password itself */
 
 /* Which of the user's keys are made of this password? -1: none. */
-static int
-key_of(Slice password, const UserLogin *u)
+static Status
+find_key(Slice password, const UserLogin *u, int *found)
 {
 	uint8_t salted[SHA256_SIZE];
 	ScramKeys keys;
-	int found = -1;
 
-	for (int i = 0; i < u->n; i++)
-		if (login_remembered(password, u, i))
-			return i;
-	scram_salt(password, slice_of(u->salt, SCRAM_SALT), u->rounds, salted);
+	for (*found = 0; *found < u->n; ++*found)
+		if (login_remembered(password, u, *found))
+			return ST_OK;
+	*found = -1;
+	KV_TRY(login_hash(password, u, salted));
 	scram_keys(salted, &keys);
 	for (int i = 0; i < u->n; i++)
 		if (secret_equal(keys.stored, u->keys[i].stored, SHA256_SIZE))
-			found = i;
+			*found = i;
 	secret_wipe(salted, sizeof salted);
 	secret_wipe(&keys, sizeof keys);
-	return found;
+	return ST_OK;
 }
 
 static Status
 check_password(const char *name, Slice password)
 {
-	uint64_t now = clock_mono_ns();
 	Credential credential;
 	UserLogin u;
 	int key;
+	Status st;
 
 	if (name[0] == '\0')
-		return fail("", now);
+		return fail("");
 	KV_TRY(users_login(name, &u));
-	key = key_of(password, &u);
+	st = find_key(password, &u, &key);
 	if (key >= 0)
 		login_remember(password, &u, key);
 	credential = credential_of(name, &u.keys[key >= 0 ? key : 0]);
 	secret_wipe(&u, sizeof u);
-	return key >= 0 ? admit(name, credential, now) : fail(name, now);
+	KV_TRY(st);
+	return key >= 0 ? admit(name, credential) : fail(name);
 }
 
 Status
@@ -257,13 +306,14 @@ login_password(Slice user, Slice password)
 	char name[USER_NAME_MAX + 1] = "";
 	Status st;
 
-	KV_TRY(take_turn());
 	if (user.len > 0 && user.len < sizeof name && memchr(user.data, '\0', user.len) == NULL)
 		memcpy(name, user.data, user.len);
 	stopwatch_wait(); /* anybody can fail to log in, and that must not empty the log of slow requests */
-	st = check_password(name, password);
+	st = begin_attempt();
+	if (st == ST_OK)
+		st = check_password(name, password);
 	stopwatch_waited(st == ST_OK ? SPENT_CPU : SPENT_ON_PURPOSE);
-	end_turn();
+	end_attempt();
 	secret_wipe(name, sizeof name); /* it may be a mistyped password */
 	return st;
 }
@@ -324,6 +374,7 @@ login_certificate(const Conn *c)
 	Credential credential = { .kind = LOGIN_CERTIFICATE };
 	char user[USER_NAME_MAX + 1];
 
+	admission_note_progress();
 	if (config.tls == TLS_CERTIFICATE ? !name_holder(c, user) : !admit_named_user(c, credential, user))
 		return;
 	identity_set(user, credential);
@@ -334,7 +385,6 @@ login_certificate(const Conn *c)
 static Status
 check_token(Slice token)
 {
-	uint64_t now = clock_mono_ns();
 	char name[USER_NAME_MAX + 1] = "";
 	Credential credential = { .kind = LOGIN_TOKEN };
 	Sha256 h;
@@ -345,9 +395,9 @@ check_token(Slice token)
 	sha256_end(&h, credential.id);
 	st = users_of_token(credential.id, name);
 	if (st == ST_NOT_FOUND)
-		return fail(name, now);
+		return fail(name);
 	KV_TRY(st);
-	return admit(name, credential, now);
+	return admit(name, credential);
 }
 
 Status
@@ -356,9 +406,10 @@ login_token(Slice token)
 	Status st;
 
 	identity_reset();
-	KV_TRY(take_turn());
-	st = check_token(token);
-	end_turn();
+	st = begin_attempt();
+	if (st == ST_OK)
+		st = check_token(token);
+	end_attempt();
 	return st;
 }
 
@@ -435,7 +486,6 @@ read_ticket(Slice ticket, char name[USER_NAME_MAX + 1])
 static Status
 check_ticket(const char *name, Slice ticket)
 {
-	uint64_t now = clock_mono_ns();
 	Slice text = slice_of(ticket.data, ticket.len - TICKET_SEAL);
 	Credential credential = { .kind = LOGIN_NONE };
 	char seal[TICKET_SEAL + 1];
@@ -448,7 +498,7 @@ check_ticket(const char *name, Slice ticket)
 			credential = credential_of(name, &u.keys[i]);
 	}
 	secret_wipe(&u, sizeof u);
-	return credential.kind != LOGIN_NONE ? admit(name, credential, now) : fail(name, now);
+	return credential.kind != LOGIN_NONE ? admit(name, credential) : fail(name);
 }
 
 Status
@@ -464,9 +514,10 @@ login_ticket(Slice ticket)
 	if (login_stands(ticket))
 		return ST_OK;
 	identity_reset();
-	KV_TRY(take_turn());
-	st = check_ticket(name, ticket);
-	end_turn();
+	st = begin_attempt();
+	if (st == ST_OK)
+		st = check_ticket(name, ticket);
+	end_attempt();
 	if (st == ST_OK)
 		login_keep(ticket);
 	return st;

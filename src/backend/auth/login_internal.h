@@ -1,11 +1,12 @@
 /*
- * login_internal.h - what login.c, login_limits.c and admission.c share.
+ * login_internal.h - what the files about logins share.
  */
 #ifndef BACKEND_LOGIN_INTERNAL_H
 #define BACKEND_LOGIN_INTERNAL_H
 
 #include "backend/login.h"
 
+#define PENALTY_MAX_MS 2000
 /* How long a failed login of this user, from where the client is, waits for its answer. Counts it. ms */
 int login_penalty_ms(const char *user);
 /*
@@ -23,13 +24,30 @@ uint64_t login_address_hash(void);
 /* ---- admission.c */
 size_t admission_shmem_size(int slots);
 void admission_shmem_init(void *mem, int slots);
+/* So many clients without a login may have a backend, and so many logins are checked at a time. */
+int admission_share(void);
+/* The login has waited for its turn since then. Does it have to give up? */
+bool admission_ends_wait(uint64_t since_ns, uint64_t now_ns);
+void admission_wait_is_over(void);
+/* The client has finished its TLS handshake, or has logged in. */
+void admission_note_progress(void);
+
+/* ---- login_turns.c */
+size_t login_turns_shmem_size(void);
+void login_turns_shmem_init(void *mem);
 /*
- * Waits until the client's password or token may be checked. Only so many are checked at a time, and a failed one
- * keeps its turn while its answer is delayed: that bounds how fast anybody can guess. TOO_MANY_CONNECTIONS.
+ * Wait until the client's password or token may be checked, or extend the turn that it has. A pooled client parks
+ * (BUSY). TOO_MANY_CONNECTIONS: it has waited too long.
  */
 KV_CHECK Status login_take_turn(void);
 /* The same without waiting. False: not now. */
 bool login_try_turn(void);
-void login_end_turn(void);
+/* The client no longer waits for a turn. The one that it has becomes free at this time; 0: now. */
+void login_end_turn(uint64_t at_ns);
+
+/* ---- login_hashing.c */
+/* scram_salt() with the salt and rounds of `u`. A pooled client does it in slices, and parks (BUSY) in between. */
+KV_CHECK Status login_hash(Slice password, const UserLogin *u, uint8_t salted[SHA256_SIZE]);
+void login_hash_end(void);
 
 #endif

@@ -19,7 +19,6 @@
 #include "port/proc.h"
 
 #define PENALTY_MS 500 /* for each failure of the last minute */
-#define PENALTY_MAX_MS 2000
 #define REMEMBER_S 60
 #define FAILURES                                                                                             \
 	4096 /* places; who shares one is taken for the other, if the rest of the hash is the same, too */
@@ -35,8 +34,6 @@ typedef struct DoorShared {
 	_Atomic uint64_t failures[FAILURES];
 	/* HMACs of passwords and the keys that they belong to. Any backend. */
 	_Atomic uint64_t proved[PROVED][PROVED_WORDS];
-	/* Who has logged in; 0: nobody. By slot, which writes its own. The memory of admission.c follows. */
-	_Atomic uint64_t user[];
 } DoorShared;
 
 static DoorShared *door;
@@ -44,7 +41,7 @@ static DoorShared *door;
 size_t
 login_shmem_size(int slots)
 {
-	return sizeof *door + (size_t) slots * sizeof door->user[0] + admission_shmem_size(slots);
+	return sizeof *door + login_turns_shmem_size() + admission_shmem_size(slots);
 }
 
 Status
@@ -52,6 +49,7 @@ login_shmem_init(void *mem, int slots)
 {
 	door = mem;
 	memset(mem, 0, login_shmem_size(slots));
+	login_turns_shmem_init(door + 1);
 	admission_shmem_init((uint8_t *) mem + login_shmem_size(slots) - admission_shmem_size(slots), slots);
 	return proc_random(door->key, sizeof door->key);
 }
@@ -84,14 +82,11 @@ Status
 login_take_place(const char *user, int most)
 {
 	uint64_t who = hash64(user, strlen(user), get_u64(door->key)) | 1;
-	uint64_t before = atomic_exchange(&door->user[my_slot_no], who);
-	int n = 0;
+	uint64_t before = seat_count_in(TALLY_USER, who);
 
-	for (int i = 0; i < procslot_high_water() && most > 0; i++)
-		n += atomic_load(&door->user[i]) == who && procslot_duty(i) == DUTY_SERVING;
-	if (most == 0 || n + seats_of_user(user) <= most)
+	if (most == 0 || seats_at_most(TALLY_USER, who) <= most || seats_exactly(TALLY_USER, who) <= most)
 		return ST_OK;
-	atomic_store(&door->user[my_slot_no], before);
+	(void) seat_count_in(TALLY_USER, before);
 	return status_fail(
 		ST_TOO_MANY_CONNECTIONS,
 		"user %s may have %d connections to this node, and all are in use: close one, or allow "
@@ -102,8 +97,7 @@ login_take_place(const char *user, int most)
 void
 login_leave_place(void)
 {
-	if (atomic_load_explicit(&door->user[my_slot_no], memory_order_relaxed) != 0)
-		atomic_store(&door->user[my_slot_no], 0);
+	(void) seat_count_in(TALLY_USER, 0);
 }
 
 void

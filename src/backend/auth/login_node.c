@@ -155,7 +155,7 @@ login_node(Client *c, NodeLogin *n, Slice request, Buf *out)
 	if (!n->proved)
 		return unknown_secret();
 	identity_set("", (Credential){ .kind = LOGIN_NODE });
-	login_door.node = true;
+	my_client->door.node = true;
 	login_pass();
 	return ST_OK;
 }

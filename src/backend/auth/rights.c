@@ -24,35 +24,39 @@
 #include "ipc/epoch.h"
 #include "login_check.h"
 
-#define WAIT_MS 10000 /* for a change that is being applied */
 #define SHOWN_MAX 80  /* bytes of a prefix in a message */
 
 #define NO_GLANCE ((KeyGlance){ .shortest = SIZE_MAX }) /* no key is so long */
 
-CLIENT_STATE Rights rights = { .number = RIGHTS_UNKNOWN,
-							   .looked = RIGHTS_UNKNOWN,
-							   .fresh = RIGHTS_UNKNOWN,
-							   .glance = { .shortest = SIZE_MAX } };
-
 CLIENT_STATE bool keys_are_noted;
+unsigned rights_reloads;
 
-static CLIENT_STATE Grants grants;
-static CLIENT_STATE Status refused; /* not OK: nothing is allowed, for this reason: */
-static CLIENT_STATE char why[STATUS_DETAIL_MAX];
-static CLIENT_STATE bool own_user;       /* rights_change_own() */
-static CLIENT_STATE bool no_flush;       /* USER_NO_FLUSH */
-static CLIENT_STATE bool by_certificate; /* they were read with tls = certificate */
-
+/* Nothing is allowed afterwards, and they have to be read again. */
 static void
-refuse(Status st, const char *text)
+clear(Rights *r)
 {
-	refused = st;
-	snprintf(why, sizeof why, "%s", text);
-	rights.all = rights.cluster = rights.until_ms = 0;
-	rights.since = UINT64_MAX;
-	rights.reads = rights.writes = (KeySpan){ 0 };
-	rights.glance = NO_GLANCE;
-	grants_clear(&grants);
+	free(r->why);
+	grants_clear(&r->grants);
+	*r = (Rights){ .number = RIGHTS_UNKNOWN,
+				   .looked = RIGHTS_UNKNOWN,
+				   .fresh = RIGHTS_UNKNOWN,
+				   .since = UINT64_MAX,
+				   .glance = NO_GLANCE,
+				   .account = r->account,
+				   .reloads = rights_reloads,
+				   .grants = r->grants,
+				   .refused = ST_DENIED,
+				   .own_user = r->own_user,
+				   .by_certificate = config.tls == TLS_CERTIFICATE };
+}
+
+static Status
+refusal(void)
+{
+	const Rights *r = &my_client->rights;
+
+	return status_fail(r->refused, "%s",
+					   r->why != NULL ? r->why : "the permissions of this client are not known yet");
 }
 
 /* Keys that begin with `prefix` may be read. */
@@ -62,7 +66,7 @@ set_glance(Slice prefix)
 	uint8_t front[2 * GLANCE_FRONT] = { 0 };
 	KeyGlance g = { .shortest = GLANCE_FRONT + (prefix.len > 0 ? prefix.len : 1) };
 
-	rights.glance = NO_GLANCE;
+	my_client->rights.glance = NO_GLANCE;
 	if (shard_number() != 0 || keys_are_noted || prefix.len > sizeof front - GLANCE_FRONT)
 		return;
 	if (prefix.len > 0)
@@ -72,7 +76,7 @@ set_glance(Slice prefix)
 	g.at[0] = prefix.len > 8 ? g.at[1] - 8 : g.at[1];
 	g.is[0] = key_word_at(front + g.at[0]);
 	g.is[1] = key_word_at(front + g.at[1]);
-	rights.glance = g;
+	my_client->rights.glance = g;
 }
 
 /* ---- reading ---------------------------------------------------------------- */
@@ -80,10 +84,10 @@ set_glance(Slice prefix)
 static Status
 add_grants(const User *u, bool group)
 {
-	rights.cluster |= user_cluster_rights(u);
+	my_client->rights.cluster |= user_cluster_rights(u);
 	for (int i = 0; i < u->grants; i++)
 		if (u->grant[i].kind == GRANT_PREFIX)
-			KV_TRY(grants_add(&grants, u->grant[i].text, u->grant[i].rights, !group));
+			KV_TRY(grants_add(&my_client->rights.grants, u->grant[i].text, u->grant[i].rights, !group));
 	return ST_OK;
 }
 
@@ -96,12 +100,12 @@ add_groups(Snapshot *s, const User *u)
 	Entry e;
 
 	for (int i = 0; i < u->grants; i++) {
-		uint64_t since = rights.since;
+		uint64_t since = my_client->rights.since;
 		Status st;
 
 		if (u->grant[i].kind != GRANT_GROUP)
 			continue;
-		rights.since = UINT64_MAX;
+		my_client->rights.since = UINT64_MAX;
 		st = kvstore_get(s, user_key(u->grant[i].text, key), &e);
 		if (st == ST_NOT_FOUND)
 			continue;
@@ -109,8 +113,8 @@ add_groups(Snapshot *s, const User *u)
 		KV_TRY(user_decode(e.value, &group));
 		if ((group.flags & USER_DISABLED) != 0 || login_time_is_over(group.until_ms))
 			continue;
-		rights.since = e.version > since ? e.version : since;
-		rights.until_ms = login_earlier_end(rights.until_ms, group.until_ms);
+		my_client->rights.since = e.version > since ? e.version : since;
+		my_client->rights.until_ms = login_earlier_end(my_client->rights.until_ms, group.until_ms);
 		KV_TRY(add_grants(&group, true));
 	}
 	return ST_OK;
@@ -120,9 +124,9 @@ static Status
 read_user(Snapshot *s, const Identity *who, CheckedLogin *login)
 {
 	KV_TRY(login_check(s, who, who->login != LOGIN_NONE, login));
-	rights.until_ms = login->until_ms;
-	rights.since = login->version;
-	no_flush = (login->user.flags & USER_NO_FLUSH) != 0;
+	my_client->rights.until_ms = login->until_ms;
+	my_client->rights.since = login->version;
+	my_client->rights.no_flush = (login->user.flags & USER_NO_FLUSH) != 0;
 	KV_TRY(add_grants(&login->user, false));
 	return add_groups(s, &login->user);
 }
@@ -133,19 +137,19 @@ settle(void)
 {
 	const GrantRange *r;
 
-	KV_TRY(grants_settle(&grants));
-	if ((rights.cluster & RIGHT_ADMIN) != 0) {
-		rights.cluster = RIGHTS_ALL & ~(unsigned) RIGHTS_OF_KEYS;
-		rights.all = RIGHTS_OF_KEYS;
-	} else if (grants_ranges(&grants, &r) == 1)
-		rights.all = r->rights;
+	KV_TRY(grants_settle(&my_client->rights.grants));
+	if ((my_client->rights.cluster & RIGHT_ADMIN) != 0) {
+		my_client->rights.cluster = RIGHTS_ALL & ~(unsigned) RIGHTS_OF_KEYS;
+		my_client->rights.all = RIGHTS_OF_KEYS;
+	} else if (grants_ranges(&my_client->rights.grants, &r) == 1)
+		my_client->rights.all = r->rights;
 	return ST_OK;
 }
 
 static Status
 allow_all(void)
 {
-	rights.cluster = RIGHT_ADMIN;
+	my_client->rights.cluster = RIGHT_ADMIN;
 	return settle();
 }
 
@@ -184,77 +188,96 @@ static void
 renew_glance(void)
 {
 	keys_are_noted = audit_keys_on() || size_limits_exist() || size_limits_had_no_sync();
-	rights.glance = NO_GLANCE;
-	if ((rights.all & RIGHT_READ) != 0)
+	my_client->rights.glance = NO_GLANCE;
+	if ((my_client->rights.all & RIGHT_READ) != 0)
 		set_glance(slice_of(NULL, 0));
+}
+
+/* Returns whether they are those of `number`. Otherwise the next request reads them again. */
+static bool
+read_again(Rights *r, uint64_t number)
+{
+	bool is_applied;
+	Status st = users_await_change(number, &is_applied);
+
+	clear(r);
+	r->since = 0;
+	r->account = share_account();
+	wait_charge_to(r->account);
+	if (st == ST_OK)
+		st = read_rights(identity());
+	if (st != ST_OK) {
+		clear(r);
+		r->why = strdup(status_detail());
+	}
+	r->refused = st;
+	return is_applied && (st == ST_OK || st == ST_DENIED || st == ST_LOGIN_NEEDED);
 }
 
 void
 rights_renew(void)
 {
+	Rights *r = &my_client->rights;
 	uint64_t looked = judged_number(), number = access_number();
-	Status st = ST_OK;
 
 	/* Reads do not nest: within one what was true when it began counts. */
 	if (epoch_pinned())
 		return;
-	if (number == rights.number && !login_time_is_over(rights.until_ms)) {
-		rights.looked = looked;
-		if (rights.until_ms == 0)
-			rights.fresh = looked;
-		rights.reads = rights.writes = (KeySpan){ 0 }; /* keys may begin with their slots now */
-		renew_glance();
-		return;
+	if ((number == r->number && !login_time_is_over(r->until_ms)) || read_again(r, number)) {
+		r->number = number;
+		r->looked = looked;
+		if (r->until_ms == 0)
+			r->fresh = looked;
 	}
-	/* Before anything changes here: a pool backend runs other requests during the wait. */
-	if (number != 0 && kvstore_applied() <= number)
-		st = kvstore_wait_applied(number, WAIT_MS);
-	rights = (Rights){ .number = number, .looked = looked, .fresh = RIGHTS_UNKNOWN, .glance = NO_GLANCE };
-	by_certificate = config.tls == TLS_CERTIFICATE;
-	no_flush = false;
-	wait_charge_to(share_account());
-	grants_clear(&grants);
-	if (st == ST_OK)
-		st = read_rights(identity());
-	refused = ST_OK;
-	if (st != ST_OK)
-		refuse(st, status_detail());
-	if (st != ST_OK && st != ST_DENIED && st != ST_LOGIN_NEEDED)
-		rights.number = RIGHTS_UNKNOWN; /* it could not be read: the next one tries again */
-	else if (rights.until_ms == 0)
-		rights.fresh = looked;
+	r->reads = r->writes = (KeySpan){ 0 }; /* keys may begin with their slots now */
 	renew_glance();
 }
 
 void
 rights_forget(void)
 {
-	rights.number = rights.looked = rights.fresh = RIGHTS_UNKNOWN;
-	refuse(ST_DENIED, "the permissions of this client are not known yet");
+	clear(&my_client->rights);
+}
+
+void
+rights_free(void)
+{
+	rights_forget();
+	grants_free(&my_client->rights.grants);
 }
 
 void
 rights_reload(void)
 {
-	if (by_certificate != (config.tls == TLS_CERTIFICATE))
-		rights.number = RIGHTS_UNKNOWN;
-	rights.fresh = RIGHTS_UNKNOWN;
-	rights.glance = NO_GLANCE;
+	rights_reloads++;
 	keys_are_noted |= audit_keys_on();
+	rights_take_settings();
+}
+
+void
+rights_take_settings(void)
+{
+	Rights *r = &my_client->rights;
+
+	if (r->by_certificate != (config.tls == TLS_CERTIFICATE))
+		r->number = RIGHTS_UNKNOWN;
+	r->fresh = RIGHTS_UNKNOWN;
+	r->glance = NO_GLANCE;
+	r->reloads = rights_reloads;
 }
 
 Status
 rights_login_valid(void)
 {
 	rights_look();
-	return !RIGHTS_JUDGED || refused == ST_OK ? ST_OK : status_fail(refused, "%s", why);
+	return !RIGHTS_JUDGED || my_client->rights.refused == ST_OK ? ST_OK : refusal();
 }
 
 Status
 rights_change_own(bool may)
 {
-	own_user = may && refused == ST_OK;
-	return may && refused != ST_OK ? status_fail(refused, "%s", why) : ST_OK;
+	my_client->rights.own_user = may && my_client->rights.refused == ST_OK;
+	return may && my_client->rights.refused != ST_OK ? refusal() : ST_OK;
 }
 
 static bool
@@ -262,7 +285,7 @@ is_own_user(Slice key)
 {
 	uint8_t own[USER_KEY_MAX];
 
-	return own_user && slice_eq(key, user_key(slice_str(identity()->user), own));
+	return my_client->rights.own_user && slice_eq(key, user_key(slice_str(identity()->user), own));
 }
 
 /* ---- judging ---------------------------------------------------------------- */
@@ -284,12 +307,12 @@ denied(const GrantRange *range, unsigned wanted, const char *what)
 	Buf shown = { 0 };
 	Status st;
 
-	if (refused != ST_OK)
-		return status_fail(refused, "%s", why);
+	if (my_client->rights.refused != ST_OK)
+		return refusal();
 	if (!granted)
 		return status_fail(ST_DENIED, "user %s may not %s %s: no grant has its prefix", who_is_it(), word,
 						   what);
-	prefix = grants_prefix(&grants, range);
+	prefix = grants_prefix(&my_client->rights.grants, range);
 	st = escape_text(&shown, slice_of(prefix.data, prefix.len < SHOWN_MAX ? prefix.len : SHOWN_MAX));
 	if (st == ST_OK)
 		st = buf_append(&shown, "", 1);
@@ -303,7 +326,7 @@ denied(const GrantRange *range, unsigned wanted, const char *what)
 Status
 rights_judge_key(Slice internal, unsigned wanted)
 {
-	const GrantRange *r = grants_find(&grants, op_key_given(internal));
+	const GrantRange *r = grants_find(&my_client->rights.grants, op_key_given(internal));
 
 	if (r == NULL || (r->rights & wanted) != wanted)
 		return refusals_about(denied(r, wanted, "this key"), REFUSED_KEY, op_key_given(internal));
@@ -312,19 +335,19 @@ rights_judge_key(Slice internal, unsigned wanted)
 	if ((r->rights & RIGHT_READ) != 0) {
 		Slice prefix;
 
-		rights.reads = grants_span(&grants, r, internal.data[0]);
-		if (internal.data[0] == KEYSPACE_USER && grants_whole(&grants, r, &prefix))
+		my_client->rights.reads = grants_span(&my_client->rights.grants, r, internal.data[0]);
+		if (internal.data[0] == KEYSPACE_USER && grants_whole(&my_client->rights.grants, r, &prefix))
 			set_glance(prefix);
 	}
 	if (r->rights == RIGHTS_OF_KEYS)
-		rights.writes = grants_span(&grants, r, internal.data[0]);
+		my_client->rights.writes = grants_span(&my_client->rights.grants, r, internal.data[0]);
 	return ST_OK;
 }
 
 Status
 rights_judge_name(Slice name, unsigned wanted, const char *what)
 {
-	const GrantRange *r = grants_find(&grants, name);
+	const GrantRange *r = grants_find(&my_client->rights.grants, name);
 
 	if (r != NULL && (r->rights & wanted) == wanted)
 		return ST_OK;
@@ -345,8 +368,8 @@ judge_message(const Op *op)
 static Status
 judge_span(Slice start, Slice end, bool unbounded, unsigned wanted)
 {
-	const GrantRange *all, *r = grants_find(&grants, start);
-	size_t n = grants_ranges(&grants, &all);
+	const GrantRange *all, *r = grants_find(&my_client->rights.grants, start);
+	size_t n = grants_ranges(&my_client->rights.grants, &all);
 
 	if (r == NULL)
 		return denied(NULL, wanted, "all of this range");
@@ -354,7 +377,7 @@ judge_span(Slice start, Slice end, bool unbounded, unsigned wanted)
 		if ((r->rights & wanted) != wanted)
 			return denied(r, wanted, "all of this range");
 		r++;
-	} while (r < all + n && (unbounded || slice_cmp(grants_start(&grants, r), end) < 0));
+	} while (r < all + n && (unbounded || slice_cmp(grants_start(&my_client->rights.grants, r), end) < 0));
 	return ST_OK;
 }
 
@@ -369,8 +392,8 @@ rights_judge_range(const KeyRange *range, unsigned wanted)
 Status
 rights_next_span(Buf *from, Slice to, bool unbounded, Buf *end, bool *last, bool *found)
 {
-	const GrantRange *r = grants_find(&grants, slice_buf(from)), *first = r, *stop;
-	size_t n = grants_ranges(&grants, &stop);
+	const GrantRange *r = grants_find(&my_client->rights.grants, slice_buf(from)), *first = r, *stop;
+	size_t n = grants_ranges(&my_client->rights.grants, &stop);
 
 	stop += n;
 	*found = false;
@@ -379,7 +402,7 @@ rights_next_span(Buf *from, Slice to, bool unbounded, Buf *end, bool *last, bool
 	if (r == NULL || r == stop)
 		return ST_OK;
 	if (r != first)
-		KV_TRY(buf_set(from, grants_start(&grants, r)));
+		KV_TRY(buf_set(from, grants_start(&my_client->rights.grants, r)));
 	if (!unbounded && slice_cmp(slice_buf(from), to) >= 0)
 		return ST_OK;
 	*found = true;
@@ -388,8 +411,8 @@ rights_next_span(Buf *from, Slice to, bool unbounded, Buf *end, bool *last, bool
 	*last = unbounded && r == stop;
 	if (*last)
 		return ST_OK;
-	return buf_set(end, r < stop && (unbounded || slice_cmp(grants_start(&grants, r), to) < 0)
-							? grants_start(&grants, r)
+	return buf_set(end, r < stop && (unbounded || slice_cmp(grants_start(&my_client->rights.grants, r), to) < 0)
+							? grants_start(&my_client->rights.grants, r)
 							: to);
 }
 
@@ -397,13 +420,13 @@ Status
 rights_each_grant(RightsVisit visit, void *arg)
 {
 	const GrantRange *r;
-	size_t n = grants_ranges(&grants, &r);
+	size_t n = grants_ranges(&my_client->rights.grants, &r);
 
-	if (rights.all != 0)
-		return visit(arg, slice_str(""), rights.all);
+	if (my_client->rights.all != 0)
+		return visit(arg, slice_str(""), my_client->rights.all);
 	for (size_t i = 0; i < n; i++)
-		if (r[i].prefix >= 0 && slice_eq(grants_start(&grants, &r[i]), grants_prefix(&grants, &r[i])))
-			KV_TRY(visit(arg, grants_start(&grants, &r[i]), r[i].rights));
+		if (r[i].prefix >= 0 && slice_eq(grants_start(&my_client->rights.grants, &r[i]), grants_prefix(&my_client->rights.grants, &r[i])))
+			KV_TRY(visit(arg, grants_start(&my_client->rights.grants, &r[i]), r[i].rights));
 	return ST_OK;
 }
 
@@ -421,7 +444,7 @@ judge_deleted(const Op *op)
 Status
 rights_flush(void)
 {
-	if (!no_flush)
+	if (!my_client->rights.no_flush)
 		return ST_OK;
 	return status_fail(ST_DENIED,
 					   "user %s may not flush or swap databases, or delete ranges of keys: it has the "
@@ -444,7 +467,7 @@ rights_judge_op(const Op *op)
 				   : rights_command(ACCESS_ADMIN, "user");
 	if (op->kind == OP_DELETE_RANGE)
 		KV_TRY(rights_flush());
-	if ((rights.all & RIGHTS_OF_KEYS) == RIGHTS_OF_KEYS)
+	if ((my_client->rights.all & RIGHTS_OF_KEYS) == RIGHTS_OF_KEYS)
 		return ST_OK;
 	if (op->kind == OP_DELETE_RANGE)
 		return judge_deleted(op);
@@ -472,14 +495,14 @@ rights_command(Access access, const char *name)
 	if (access == ACCESS_FREE || access == ACCESS_KEYS || access == ACCESS_OWN)
 		return ST_OK;
 	rights_look();
-	n = grants_ranges(&grants, &r);
-	writer = (rights.all & RIGHT_WRITE) != 0;
+	n = grants_ranges(&my_client->rights.grants, &r);
+	writer = (my_client->rights.all & RIGHT_WRITE) != 0;
 	for (size_t i = 0; i < n && access == ACCESS_WRITER; i++)
 		writer |= (r[i].rights & RIGHT_WRITE) != 0;
-	if (access == ACCESS_WRITER ? writer : (rights.cluster & asks[access].right) != 0)
+	if (access == ACCESS_WRITER ? writer : (my_client->rights.cluster & asks[access].right) != 0)
 		return ST_OK;
-	if (refused != ST_OK)
-		return status_fail(refused, "%s", why);
+	if (my_client->rights.refused != ST_OK)
+		return refusal();
 	if (access == ACCESS_WRITER)
 		return status_fail(ST_DENIED, "user %s may not write anything (%s)", who_is_it(), name);
 	return refusals_about(status_fail(ST_DENIED, "%s needs the permission %s, which user %s does not have",

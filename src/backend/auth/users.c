@@ -8,6 +8,7 @@
 
 #include "backend/first_auth.h"
 #include "backend/login.h"
+#include "backend/park.h"
 #include "common/config.h"
 #include "login_check.h"
 #include "port/secret.h"
@@ -47,12 +48,12 @@ renew_mode(void)
 {
 	uint64_t number = access_number();
 	Buf value = { 0 };
-	Status st = ST_OK;
+	bool is_applied;
+	Status st;
 
 	if (number == mode.number || number == 0)
 		return ST_OK;
-	if (kvstore_applied() <= number)
-		st = kvstore_wait_applied(number, WAIT_MS);
+	st = users_await_change(number, &is_applied);
 	if (st == ST_OK)
 		st = read_key(slice_of(USER_MODE_KEY, USER_MODE_KEY_SIZE), &value);
 	if (st == ST_OK &&
@@ -60,7 +61,7 @@ renew_mode(void)
 		st = status_fail(ST_CORRUPT, "the cluster's mode is damaged, or from a newer release");
 	if (st == ST_OK)
 		memcpy(mode.value, value.data, sizeof mode.value);
-	if (st == ST_OK || st == ST_NOT_FOUND)
+	if (is_applied && (st == ST_OK || st == ST_NOT_FOUND))
 		mode.number = number;
 	buf_free(&value);
 	return st == ST_NOT_FOUND ? ST_OK : st;
@@ -71,7 +72,9 @@ users_mode(void)
 {
 	if (renew_mode() != ST_OK || config.tls == TLS_CERTIFICATE)
 		return USER_MODE_REQUIRED;
-	return access_number() == 0 ? first_auth_mode() : (UserMode) mode.value[1];
+	if (access_number() == 0 || (mode.number == 0 && mode.value[0] == 0))
+		return first_auth_mode();
+	return (UserMode) mode.value[1];
 }
 
 bool
@@ -80,6 +83,24 @@ users_are_changing(void)
 	uint64_t number = access_number();
 
 	return number != 0 && kvstore_applied() <= number;
+}
+
+Status
+users_park(Client *c)
+{
+	return client_park(
+		c, (Park){ .on = PARK_LOG, .position = access_number() + 1, .until_ns = clock_mono_ns() + WAIT_MS * MS_NS });
+}
+
+Status
+users_await_change(uint64_t number, bool *is_applied)
+{
+	*is_applied = number == 0 || kvstore_applied() > number;
+	if (*is_applied || my_client->pooled)
+		return ST_OK;
+	KV_TRY(kvstore_wait_applied(number, WAIT_MS));
+	*is_applied = true;
+	return ST_OK;
 }
 
 bool
@@ -93,7 +114,7 @@ static bool
 lacks_certificate(const Identity *who)
 {
 	return who->certified[0] == '\0' && who->login != LOGIN_HOUSE &&
-		   (!login_door.node || who->login == LOGIN_NONE);
+		   (!my_client->door.node || who->login == LOGIN_NONE);
 }
 
 bool

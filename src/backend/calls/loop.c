@@ -369,7 +369,6 @@ calls_end(void)
 	close_all();
 	await_writes();
 	KV_ASSERT(loop.tasks == 0);
-	login_sleep_out_delay(); /* leaving does not shorten it */
 	release_versions();
 	forward_end();
 	follower_forget();

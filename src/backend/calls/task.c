@@ -106,14 +106,14 @@ call_open(const CallStart *start)
 	Task *t;
 
 	/* Each message of a CALL_EACH is forwarded as a call, and a follower also asks for positions. */
-	if (loop.tasks >= (login_door.stranger ? CALLS_BEFORE_LOGIN_MAX : CALLS_MAX * (1U + loop.for_follower)))
+	if (loop.tasks >= (my_client->door.stranger ? CALLS_BEFORE_LOGIN_MAX : CALLS_MAX * (1U + loop.for_follower)))
 		return NULL;
 	t = task_new(start, kind == CALL_UNARY || loop.for_follower);
 	if (t == NULL)
 		return NULL;
 	link_append(&loop.open, &t->sibling);
 	count_command(PROTO_ETCD);
-	my_activity->method = NULL;
+	my_client->activity->method = NULL;
 	activity_requests(start->method->path, 1);
 	if (t->token.len > 0)
 		task_log_in(t);

@@ -165,7 +165,7 @@ task_log_in(Task *t)
 	*t->who = last.who;
 	if (t->who->login == LOGIN_NONE)
 		return;
-	login_door.per_call = true;
+	my_client->door.per_call = true;
 	login_pass();
 }
 

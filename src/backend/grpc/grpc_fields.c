@@ -93,7 +93,7 @@ grpc_request_add(GrpcRequest *q, Slice name, Slice value)
 	} else if (slice_eq(name, LITERAL("grpc-timeout"))) {
 		q->malformed |= !parse_timeout(value, &q->timeout_ns);
 	} else if (slice_eq(name, LITERAL("user-agent"))) {
-		if (my_activity->requests == 0)
+		if (my_client->activity->requests == 0)
 			activity_set_text(ACTIVITY_LIBRARY, value);
 	} else if (slice_eq(name, LITERAL("hasleader"))) {
 		q->needs_leader = slice_eq(value, LITERAL("true"));

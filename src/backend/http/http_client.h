@@ -43,7 +43,6 @@ typedef struct HttpClient {
 	bool has_value; /* it is whole: */
 	Slice value;
 	Buf asked;         /* HttpHead[], of the writes that wait for their commit */
-	KeptLogin login;   /* in a pool backend: of the connections that this client stands for */
 	Status admitted;   /* http_admit(), of the request that is served */
 	bool met;          /* the next three members are known */
 	bool guarded;      /* it came from the loopback range, which a browser on this machine can reach */

@@ -29,7 +29,7 @@ check_monitor(bool *only)
 
 	rights_look();
 	st = rights_next_span(&from, slice_of(NULL, 0), true, &end, &last, &reads);
-	*only = rights.cluster == RIGHT_MONITOR && rights.all == 0 && !reads &&
+	*only = my_client->rights.cluster == RIGHT_MONITOR && my_client->rights.all == 0 && !reads &&
 			rights_command(ACCESS_WRITER, "HTTP") != ST_OK;
 	buf_free(&from);
 	buf_free(&end);

@@ -34,9 +34,9 @@ static Status
 put_user(Buf *b)
 {
 	KV_TRY(http_json_text(b, "user", identity()->user));
-	KV_TRY(http_json_flag(b, "monitor", (rights.cluster & RIGHT_MONITOR) != 0));
-	KV_TRY(http_json_flag(b, "admin", (rights.cluster & RIGHT_ADMIN) != 0));
-	KV_TRY(http_json_flag(b, "script", (rights.cluster & RIGHT_SCRIPT) != 0));
+	KV_TRY(http_json_flag(b, "monitor", (my_client->rights.cluster & RIGHT_MONITOR) != 0));
+	KV_TRY(http_json_flag(b, "admin", (my_client->rights.cluster & RIGHT_ADMIN) != 0));
+	KV_TRY(http_json_flag(b, "script", (my_client->rights.cluster & RIGHT_SCRIPT) != 0));
 	KV_TRY(http_json_open(b, "grants", '['));
 	KV_TRY(rights_each_grant(put_grant, b));
 	return http_json_close(b, ']');

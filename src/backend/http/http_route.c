@@ -291,7 +291,7 @@ note_request(const HttpClient *k, const HttpHead *h, const Route *r, size_t page
 {
 	if (r == &gateway && k->admitted == ST_OK) /* its call is counted */
 		return;
-	my_activity->method = http_method_name(h->method);
+	my_client->activity->method = http_method_name(h->method);
 	activity_requests(page < PAGES ? pages[page].path : r != NULL ? r->path : "unknown", 1);
 }
 

@@ -23,7 +23,7 @@ is_writable(const ConfigItem *s)
 static bool
 may_write(const ConfigItem *s)
 {
-	return is_writable(s) && !config_is_guard(s->name) && (rights.cluster & RIGHT_ADMIN) != 0;
+	return is_writable(s) && !config_is_guard(s->name) && (my_client->rights.cluster & RIGHT_ADMIN) != 0;
 }
 
 static Status

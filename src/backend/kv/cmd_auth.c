@@ -38,7 +38,7 @@ check_place(Client *c)
 	if (!c->reserved_slot)
 		return ST_OK;
 	rights_look();
-	if ((rights.cluster & RIGHT_ADMIN) != 0)
+	if ((my_client->rights.cluster & RIGHT_ADMIN) != 0)
 		return ST_OK;
 	c->closing = true;
 	count_refused_connection();

@@ -52,7 +52,7 @@ next_frame_at_once(KvClient *k, Request *r)
 	size_t have = c->in.len - c->in_at;
 	uint8_t *p = c->in.data + c->in_at;
 
-	if (have < PROTO_HEADER_SIZE || c->discard > 0 || !k->hello_done || login_door.stranger)
+	if (have < PROTO_HEADER_SIZE || c->discard > 0 || !k->hello_done || my_client->door.stranger)
 		return false;
 	proto_get_header(p, &r->header);
 	if (r->header.length > have - PROTO_HEADER_SIZE || r->header.length > KV_FRAME_MAX ||

@@ -46,14 +46,6 @@ typedef struct HotTable {
 
 static HotTable *table; /* NULL in programs that only test operations */
 
-PROCESS_LOCAL CLIENT_STATE int hot_keys_left;
-
-static PROCESS_LOCAL CLIENT_STATE struct {
-	uint32_t skipped; /* so many accesses come before the next sample */
-	uint64_t recent;  /* accesses, halved with each second */
-	uint64_t second;
-} pace;
-
 size_t
 hot_keys_shmem_size(void)
 {
@@ -207,26 +199,26 @@ add(Slice key, bool written, uint64_t n, uint64_t period)
 static uint32_t
 draw_skipped(uint64_t accesses, uint64_t now_ns)
 {
-	uint64_t second = now_ns / SECOND_NS, passed = second - pace.second, mean;
+	uint64_t second = now_ns / SECOND_NS, passed = second - my_client->hot_pace.second, mean;
 
-	pace.recent = (passed < 64 ? pace.recent >> passed : 0) + accesses;
-	pace.second = second;
-	mean = pace.recent / SAMPLES_PER_SECOND;
+	my_client->hot_pace.recent = (passed < 64 ? my_client->hot_pace.recent >> passed : 0) + accesses;
+	my_client->hot_pace.second = second;
+	mean = my_client->hot_pace.recent / SAMPLES_PER_SECOND;
 	mean = mean < HOT_KEYS_GAP ? mean : HOT_KEYS_GAP;
-	return (uint32_t) (hash_mix(now_ns + pace.recent) % (2 * mean + 1));
+	return (uint32_t) (hash_mix(now_ns + my_client->hot_pace.recent) % (2 * mean + 1));
 }
 
 /* An empty key is left out, as are those that clients do not name. */
 static void
 sample(Slice key, bool written)
 {
-	uint64_t now = clock_mono_ns(), accesses = (uint64_t) pace.skipped + 1;
+	uint64_t now = clock_mono_ns(), accesses = (uint64_t) my_client->hot_pace.skipped + 1;
 
 	if (table != NULL && key.len > op_key_before() && key.data[0] >= KEYSPACE_USER &&
 		key.data[0] <= KEYSPACE_LAST)
 		add(key, written, accesses, period_at(now));
-	pace.skipped = draw_skipped(accesses, now);
-	hot_keys_left += (int) pace.skipped + 1;
+	my_client->hot_pace.skipped = draw_skipped(accesses, now);
+	my_client->hot_pace.left += (int) my_client->hot_pace.skipped + 1;
 }
 
 void
@@ -247,31 +239,23 @@ hot_keys_sample_op(const Op *op)
 void
 hot_keys_sample_many(const Slice *keys, int n)
 {
-	while (hot_keys_left < 0)
-		sample(keys[n + hot_keys_left], false);
+	while (my_client->hot_pace.left < 0)
+		sample(keys[n + my_client->hot_pace.left], false);
 }
 
 int
 hot_keys_pause(void)
 {
-	int left = hot_keys_left;
+	int left = my_client->hot_pace.left;
 
-	hot_keys_left = INT_MAX;
+	my_client->hot_pace.left = INT_MAX;
 	return left;
 }
 
 void
 hot_keys_resume(int left)
 {
-	hot_keys_left = left;
-}
-
-void
-hot_keys_forget_client(void)
-{
-	hot_keys_left = 0;
-	pace.skipped = 0;
-	pace.recent = 0;
+	my_client->hot_pace.left = left;
 }
 
 /* ---- readers */

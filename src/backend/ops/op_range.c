@@ -443,7 +443,7 @@ op_scan(Client *c, const KeyRange *range, bool reverse, bool keys_only, ScanVisi
 	Walk w;
 	Status st;
 
-	if (range->allowed && (rights.all & RIGHT_READ) == 0)
+	if (range->allowed && (my_client->rights.all & RIGHT_READ) == 0)
 		return op_scan_allowed(c, range, reverse, keys_only, visit, arg, end);
 	do {
 		st = open_walk(c, &rest.range, reverse, keys_only, &w);
@@ -479,7 +479,7 @@ op_count(Client *c, const KeyRange *range, uint32_t limit, uint64_t *count, Scan
 	Walk w;
 	Status st;
 
-	if (range->allowed && (rights.all & RIGHT_READ) == 0)
+	if (range->allowed && (my_client->rights.all & RIGHT_READ) == 0)
 		return op_count_allowed(c, range, limit, count, end);
 	*count = 0;
 	do {

@@ -185,8 +185,8 @@ remove_interest(void *spans, const FeedRange *r, Slice first, Slice last)
 static void
 note_rights(Watch *w)
 {
-	w->rights_number = rights.number;
-	w->rights_until_ms = rights.until_ms;
+	w->rights_number = my_client->rights.number;
+	w->rights_until_ms = my_client->rights.until_ms;
 	memcpy(w->user, identity()->user, sizeof w->user);
 }
 
@@ -414,14 +414,14 @@ check_rights(Watch *w)
 	bool same, same_user = strcmp(w->user, identity()->user) == 0;
 
 	KV_TRY(rights_login_valid());
-	same = same_user && rights.number == w->rights_number && rights.until_ms == w->rights_until_ms;
+	same = same_user && my_client->rights.number == w->rights_number && my_client->rights.until_ms == w->rights_until_ms;
 	if (w->rights == WATCH_ALL_OR_DENIED && !same)
 		KV_TRY(changes_each_range(w->feed, check_range, NULL));
 	if (w->rights == WATCH_ALLOWED_ONLY && (!same || !w->begun))
 		KV_TRY(check_readable_parts(w));
 	if (same && w->hashed == shard_is_hashed())
 		return ST_OK;
-	if (same_user && rights.number != w->rights_number && w->rights == WATCH_UNCHECKED && !w->suspended)
+	if (same_user && my_client->rights.number != w->rights_number && w->rights == WATCH_UNCHECKED && !w->suspended)
 		changes_skip(w->feed, skip_all);
 	KV_TRY(narrow_interests(w));
 	note_rights(w);

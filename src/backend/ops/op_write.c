@@ -101,7 +101,7 @@ judge_op(const Op *op)
 static inline bool
 may_at_once(const Op *op)
 {
-	return rights_on_all(RIGHTS_OF_KEYS) || key_span_has(&rights.writes, op->key);
+	return rights_on_all(RIGHTS_OF_KEYS) || key_span_has(&my_client->rights.writes, op->key);
 }
 
 static Status
@@ -174,7 +174,7 @@ check_next(const WriteRun *run, bool conditional, Ack ack)
 						   run->body.len, (int) RUN_BODY_MAX);
 	if (next->ranges == 0)
 		return ST_OK;
-	return kvstore_share_ranges(share_account(), (rights.cluster & RIGHT_ADMIN) == 0, next->ranges,
+	return kvstore_share_ranges(share_account(), (my_client->rights.cluster & RIGHT_ADMIN) == 0, next->ranges,
 								next->range_bytes);
 }
 

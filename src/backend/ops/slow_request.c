@@ -93,7 +93,7 @@ sender(size_t end)
 {
 	int seat = slow_pooled_seat != NULL ? slow_pooled_seat(end) : -1;
 
-	return seat >= 0 ? activity_at(seat) : my_activity;
+	return seat >= 0 ? activity_at(seat) : my_client->activity;
 }
 
 void

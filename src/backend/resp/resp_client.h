@@ -46,6 +46,17 @@ typedef struct RespTiming {
 	RequestNote queued; /* the first key and script of the last MULTI */
 } RespTiming;
 
+/* cluster/resp_slot_guess.h */
+typedef struct SlotGuess {
+	bool settled;         /* k->router.knows_shards stays as it is */
+	uint32_t slots;       /* bits that are set in `used` */
+	uint64_t oldest_move; /* of the ranges that it has asked for and that have left; 0: there are none */
+	uint64_t listed_ns;   /* monotonic: when it last listed keys; 0: not lately */
+	uint64_t shards;      /* those that the client may know, a bit for each */
+	uint64_t table;       /* shard_number() when they were noted; 0: not yet */
+	uint8_t *used;        /* a bit for each slot; NULL: it has used none */
+} SlotGuess;
+
 /* A client, and what only this protocol has to know of it. */
 typedef struct RespClient {
 	Client client; /* comes first: resp_client() */
@@ -82,6 +93,7 @@ typedef struct RespClient {
 	uint64_t early_term;
 	Router router;
 	RespTiming timing;
+	SlotGuess guess;
 } RespClient;
 
 static inline RespClient *

@@ -70,7 +70,7 @@ refuse_subcommand(RespClient *k, const RespRequest *r)
 static bool
 lacks_login(RespClient *k)
 {
-	if (identity()->login != LOGIN_NONE || (rights.all != 0 && rights_are_fresh()))
+	if (identity()->login != LOGIN_NONE || (my_client->rights.all != 0 && rights_are_fresh()))
 		return false;
 	op_end_read(&k->client);
 	return users_ask_login(identity());
@@ -496,7 +496,7 @@ refuse_size(RespClient *k)
 {
 	char why[STATUS_DETAIL_MAX];
 
-	if (login_door.stranger)
+	if (my_client->door.stranger)
 		return resp_refuse(k, users_refuse());
 	memcpy(why, status_detail(), strlen(status_detail()) + 1);
 	KV_TRY(resp_commit(k));
@@ -526,7 +526,7 @@ next_request(RespClient *k, Status *st)
 		if (taken || *st != ST_OK)
 			return true;
 	}
-	k->parser.max_request = login_door.stranger ? LOGIN_REQUEST_MAX : KV_RECORD_MAX;
+	k->parser.max_request = my_client->door.stranger ? LOGIN_REQUEST_MAX : KV_RECORD_MAX;
 	found = resp_parse(&k->parser, slice_of(c->in.data + c->in_at, c->in.len - c->in_at), &used);
 	c->in_at += used;
 	if (found == RESP_MORE) {

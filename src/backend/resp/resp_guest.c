@@ -4,8 +4,9 @@
  * The *guest* is a RespClient without a connection. It has the identity of the real client, and forwards to the leader
  * and to other shards as any Redis client's backend does. Between two calls it keeps only its links to other nodes.
  */
+#include <stdlib.h>
+
 #include "backend/users.h"
-#include "common/process_local.h"
 #include "common/redis_wire.h"
 #include "ipc/stop_point.h"
 #include "resp_commands.h"
@@ -16,8 +17,6 @@
 #include "storage/size_limit.h"
 
 #define KEPT_BYTES 65536
-
-static CLIENT_STATE RespClient guest;
 
 /* The first row that begins the name of a command says whether a call may have it. Without a row it may. */
 static const struct {
@@ -120,23 +119,23 @@ check_call(int database)
  * backend that has written cannot tell the versions, the call fails as if its answer had been lost.
  */
 static Status
-learn_forwarded_writes(RespLink *link)
+learn_forwarded_writes(RespClient *guest, RespLink *link)
 {
 	uint64_t connections = link->connections;
 	OwnWrites own;
 
 	stop_point("call-written");
-	if (!route_to_leader(&guest.router, false) ||
-		!resp_ask_own_writes(&guest, &own, &guest.client.told_version) || link->connections != connections)
+	if (!route_to_leader(&guest->router, false) ||
+		!resp_ask_own_writes(guest, &own, &guest->client.told_version) || link->connections != connections)
 		return status_fail(ST_OUTCOME_UNKNOWN, "the connection to the leader has ended");
 	return ST_OK;
 }
 
 /* The link that has carried a write to the leader since this was last asked, or NULL. */
 static RespLink *
-take_writing_link(void)
+take_writing_link(RespClient *guest)
 {
-	for (RouteLink *l = guest.router.links; l != NULL; l = l->next) {
+	for (RouteLink *l = guest->router.links; l != NULL; l = l->next) {
 		RespLink *link = (RespLink *) (void *) l;
 
 		if (l->place == ROUTE_LEADER && link->wrote) {
@@ -148,59 +147,74 @@ take_writing_link(void)
 }
 
 static Status
-run_commands(Client *host, int database, Slice commands)
+run_commands(RespClient *guest, Client *host, int database, Slice commands)
 {
-	Client *c = &guest.client;
+	Client *c = &guest->client;
 	RespLink *link;
 	Lsn early_end;
 	Status st;
 
-	guest.database = database;
-	guest.lacks_database = false;
-	guest.timing.host = host->protocol->setting == 0 ? SLOW_BINARY : SLOW_HTTP;
-	guest.wants_debugger = false;
+	guest->database = database;
+	guest->lacks_database = false;
+	guest->timing.host = host->protocol->setting == 0 ? SLOW_BINARY : SLOW_HTTP;
+	guest->wants_debugger = false;
 	c->own_version = host->own_version;
 	c->told_version = host->told_version;
 	c->in_at = 0;
 	buf_clear(&c->out);
 	KV_TRY(buf_set(&c->in, commands));
 	st = resp_handle(c);
-	link = take_writing_link();
+	link = take_writing_link(guest);
 	if (st == ST_OK && link != NULL && !slice_has_prefix(slice_buf(&c->out), slice_str("-"))) {
-		st = learn_forwarded_writes(link);
+		st = learn_forwarded_writes(guest, link);
 		link->wrote = false; /* the question counts as a write, too */
 	}
-	early_end = guest.early_term != 0 ? size_limits_early_end() : 0;
+	early_end = guest->early_term != 0 ? size_limits_early_end() : 0;
 	if (early_end > host->own_version + 1) /* a SET may have been answered before its sync */
 		host->own_version = early_end - 1;
-	guest.early_term = 0;
+	guest->early_term = 0;
 	host->told_version = c->told_version;
-	resp_multi_end(&guest);
+	resp_multi_end(guest);
 	if (c->in.cap > KEPT_BYTES)
 		buf_free(&c->in);
 	resp_protocol.shrink(c, KEPT_BYTES);
 	return st == ST_OK && c->closing ? status_fail(ST_CLOSED, "a command has ended the call") : st;
 }
 
+/* NULL: there is no memory. */
+static RespClient *
+my_guest(void)
+{
+	RespClient *guest = resp_client(my_client->embedded);
+
+	if (guest != NULL || (guest = malloc(sizeof *guest)) == NULL)
+		return guest;
+	*guest = (RespClient){
+		.client = { .protocol = &resp_protocol, .conn = CONN_NONE, .seat = -1, .activity = no_client.activity },
+		.version = 3,
+		.called = true,
+		.router = { .kind = &resp_route_kind, .client = &guest->client, .holds_answers = true }
+	};
+	my_client->embedded = &guest->client;
+	return guest;
+}
+
 Status
 resp_guest_call(Client *host, int database, Slice commands, size_t most, Buf *answers)
 {
-	Buf *out = &guest.client.out;
+	RespClient *guest = my_guest();
+	Buf *out;
 	bool writes = false, needs_leader = false;
 	Status st;
 
-	if (!guest.called)
-		guest = (RespClient){
-			.client = { .protocol = &resp_protocol, .conn = CONN_NONE },
-			.version = 3,
-			.called = true,
-			.router = { .kind = &resp_route_kind, .client = &guest.client, .holds_answers = true }
-		};
+	if (guest == NULL)
+		return status_fail(ST_OUT_OF_MEMORY, "out of memory for a call");
+	out = &guest->client.out;
 	KV_TRY(check_call(database));
 	KV_TRY(check_commands(commands, &writes, &needs_leader));
-	if (needs_leader && !replstate_may_lead() && !route_forwards(&guest.router, false))
+	if (needs_leader && !replstate_may_lead() && !route_forwards(&guest->router, false))
 		return ST_NOT_LEADER;
-	st = run_commands(host, database, commands);
+	st = run_commands(guest, host, database, commands);
 	if (out->len > most)
 		st = status_fail(ST_BATCH_TOO_LARGE, "the answer takes more than %zu MB: ask for less", most >> 20);
 	if (st == ST_OK)
@@ -218,9 +232,9 @@ resp_guest_call(Client *host, int database, Slice commands, size_t most, Buf *an
 void
 resp_guest_end(void)
 {
-	Client *c = &guest.client;
+	Client *c = my_client->embedded;
 
-	if (!guest.called)
+	if (c == NULL)
 		return;
 	resp_protocol.end(c);
 	write_run_free(&c->run);
@@ -228,5 +242,6 @@ resp_guest_end(void)
 	buf_free(&c->in);
 	buf_free(&c->out);
 	buf_free(&c->key);
-	guest = (RespClient){ 0 };
+	free(c);
+	my_client->embedded = NULL;
 }

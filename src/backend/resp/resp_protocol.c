@@ -105,7 +105,7 @@ end(Client *c)
 	resp_script_end();
 	resp_function_end();
 	route_end(&k->router);
-	resp_slot_guess_end();
+	resp_slot_guess_end(k);
 	buf_free(&k->parser.args);
 	buf_free(&k->parser.copies);
 	buf_free(&k->held);

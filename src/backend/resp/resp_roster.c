@@ -74,12 +74,12 @@ resp_roster_enter(const RespClient *k)
 	SharedCard *s;
 	RespCard *c;
 
-	if (my_seat < 0 || k->called)
+	if (!my_client->owns_seat || k->called)
 		return;
 	activity_set_text(ACTIVITY_NAME, slice_buf(&k->name));
 	if (k->router.from_node)
 		activity_set_node();
-	s = &all[my_seat];
+	s = &all[my_client->seat];
 	c = &s->card;
 	if (atomic_exchange(&s->id, 0) != client_number())
 		resp_roster_set_multi(-1, 0);
@@ -101,10 +101,10 @@ resp_roster_enter(const RespClient *k)
 void
 resp_roster_set_multi(int queued, int watched)
 {
-	if (my_seat < 0)
+	if (!my_client->owns_seat)
 		return;
-	all[my_seat].card.queued = queued;
-	all[my_seat].card.watched = watched;
+	all[my_client->seat].card.queued = queued;
+	all[my_client->seat].card.watched = watched;
 }
 
 bool
@@ -124,14 +124,14 @@ resp_roster_read(int seat, RespCard *out)
 void
 resp_roster_set_blocked(bool blocked)
 {
-	if (my_seat >= 0)
-		atomic_store(&all[my_seat].blocked, blocked_word(client_number(), blocked ? BLOCKED : NOT_BLOCKED));
+	if (my_client->owns_seat)
+		atomic_store(&all[my_client->seat].blocked, blocked_word(client_number(), blocked ? BLOCKED : NOT_BLOCKED));
 }
 
 RespBlocked
 resp_roster_blocked(void)
 {
-	uint64_t word = my_seat >= 0 ? atomic_load(&all[my_seat].blocked) : 0;
+	uint64_t word = my_client->seat >= 0 ? atomic_load(&all[my_client->seat].blocked) : 0;
 
 	return word >> 2 == client_number() ? (RespBlocked) (word & 3) : NOT_BLOCKED;
 }
@@ -187,14 +187,14 @@ running_word(uint64_t id, RespRunning what)
 void
 resp_roster_set_running(RespRunning what)
 {
-	if (my_seat >= 0)
-		atomic_store(&all[my_seat].running, running_word(client_number(), what));
+	if (my_client->seat >= 0 && seat_client(my_client->seat) == client_number())
+		atomic_store(&all[my_client->seat].running, running_word(client_number(), what));
 }
 
 bool
 resp_roster_run_is_killed(void)
 {
-	return my_seat >= 0 && atomic_load(&all[my_seat].running) == running_word(client_number(), RUN_IS_KILLED);
+	return my_client->seat >= 0 && atomic_load(&all[my_client->seat].running) == running_word(client_number(), RUN_IS_KILLED);
 }
 
 bool
@@ -217,7 +217,7 @@ resp_card_subscribes(const RespCard *card)
 bool
 resp_roster_asked(void)
 {
-	return my_seat >= 0 && seat_is_asked(my_seat);
+	return my_client->seat >= 0 && seat_is_asked(my_client->seat);
 }
 
 void

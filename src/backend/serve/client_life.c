@@ -13,6 +13,7 @@
 #include "backend/park.h"
 #include "backend/seat.h"
 #include "backend/shards.h"
+#include "backend/users.h"
 #include "backend/work.h"
 #include "common/config.h"
 #include "ipc/cutoff.h"
@@ -23,6 +24,10 @@ void
 client_switch(Client *c)
 {
 	my_client = c;
+	cutoff = &c->cutoff;
+	wait_charge_to(c->rights.account);
+	if (c->rights.reloads != rights_reloads)
+		rights_take_settings();
 }
 
 Client *
@@ -34,7 +39,10 @@ client_new(const Protocol *protocol)
 		return NULL;
 	c->protocol = protocol;
 	c->conn = (Conn) CONN_NONE;
+	c->seat = -1;
+	c->activity = no_client.activity;
 	client_switch(c);
+	rights_forget();
 	return c;
 }
 
@@ -43,11 +51,20 @@ client_connect(int fd)
 {
 	Client *c = my_client;
 
+	c->number = client_number_new();
 	count_connection();
 	net_set_keepalive(fd, (int) ((config.tcp_keepalive + 999) / 1000));
 	conn_open(&c->conn, fd);
 	identity_begin(&c->conn);
 	activity_begin(fd);
+}
+
+void
+client_stand_in(int seat, uint64_t number, const char *address)
+{
+	my_client->number = number != 0 ? number : client_number_new();
+	activity_stand_in(address);
+	my_client->seat = seat;
 }
 
 Client *
@@ -68,16 +85,26 @@ client_become(const Protocol *protocol)
 Status
 client_run(Client *c)
 {
-	bool has_all_answers = !client_is_parked(c) || c->park.on == PARK_CHANGE;
+	bool resumes = client_is_parked(c) && !c->awaits_users;
+	bool has_all_answers = !resumes || c->park.on == PARK_CHANGE;
+	Status st;
 
-	c->resumes = client_is_parked(c);
+	c->awaits_users = c->pooled && !client_is_parked(c) && users_are_changing();
+	if (c->awaits_users) {
+		(void) users_park(c);
+		return ST_OK;
+	}
+	c->resumes = resumes;
 	c->park = (Park){ 0 };
 	shards_look();
 	if (first_auth_waits)
 		first_auth_found();
 	if (c->subscribed && has_all_answers)
 		KV_TRY(c->protocol->put_due(c));
-	return c->protocol->handle(c);
+	st = c->protocol->handle(c);
+	if (c->login.is_parked && !client_is_parked(c))
+		login_abandon();
+	return st;
 }
 
 void
@@ -105,7 +132,6 @@ client_free(Client *c)
 	client_switch(c);
 	op_end_read(c);
 	audit_keys_send();
-	audit_libraries = false;
 	c->protocol->end(c);
 	write_run_free(&c->run);
 	op_held_free(c);
@@ -114,16 +140,11 @@ client_free(Client *c)
 	buf_free(&c->in);
 	buf_free(&c->out);
 	buf_free(&c->key);
-	cutoff_forget();
 	wait_clear();
-	hot_keys_forget_client();
-	activity_leave();
-	if (my_seat >= 0)
-		seat_free(my_seat);
-	my_seat = -1;
 	login_forget();
 	login_leave();
-	identity_forget();
+	rights_free();
+	activity_leave();
 	(void) status_fail(ST_OK, "%s", "");
 	client_switch(&no_client);
 	conn_close(&c->conn); /* last, so a client that sees the end knows that nothing is held any more */

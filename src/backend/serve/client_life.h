@@ -11,6 +11,11 @@ Client *client_new(const Protocol *protocol);
 /* Give my_client a new connection, with a number, a seat and an identity. */
 void client_connect(int fd);
 /*
+ * my_client is linked, and stands for the client with this seat (-1: none here), number (0: a new one) and address. It
+ * does not own the seat. Call it again for the next such client. activity_begin(-1) then gives it a seat of its own.
+ */
+void client_stand_in(int seat, uint64_t number, const char *address);
+/*
  * my_client continues with another protocol, at another address. REQUIRES that it has handled nothing. NULL: there is
  * no memory, and it stays as it was.
  */

@@ -42,8 +42,6 @@ typedef struct Activity {
 	uint64_t requests;
 	uint64_t heard_ns; /* when bytes last came, by clock_mono_ns() */
 	WaitsFor waits_for;
-	/* If this is not -1, the byte counters of that slot have to be added to the next two. */
-	int counting_slot;
 	uint64_t bytes_in, bytes_out;
 
 	uint64_t id; /* client_number() */
@@ -62,16 +60,13 @@ void activity_shmem_init(void *mem, int slots);
 /* The entries fill from one end. */
 Growing activity_memory(void);
 
-/* ---- the backend of a connection */
+/* ---- my_client. Without a seat of its own, it has an Activity that no other process sees. */
 
-/* Never NULL. Without a connection of its own, as in a pool backend, a process has one that no other sees. */
-extern Activity *my_activity;
-
-/* A client has come, and takes a seat. */
+/* A client has come, and takes a seat. fd -1: it keeps the address that it stands in for. */
 void activity_begin(int fd);
-/* The connection of my_seat has come from the pool, or stays here after all. */
-void activity_resume(void);
-/* It is about to move to the pool, or it has ended. */
+/* It stands for a client with this address, which is in another process. */
+void activity_stand_in(const char *address);
+/* It has left, and its seat becomes free. */
 void activity_leave(void);
 void activity_set_protocol(const Protocol *protocol);
 void activity_set_user(const Identity *who);
@@ -83,7 +78,7 @@ void activity_set_node(void);
 static inline void
 activity_heard(uint64_t now_ns)
 {
-	Activity *a = my_activity;
+	Activity *a = my_client->activity;
 
 	a->heard_ns = now_ns;
 	a->waits_for = WAITS_FOR_NOTHING;
@@ -93,7 +88,7 @@ activity_heard(uint64_t now_ns)
 static inline void
 activity_requests(const char *command, uint64_t n)
 {
-	Activity *a = my_activity;
+	Activity *a = my_client->activity;
 
 	a->command = command;
 	a->requests += n;
@@ -103,9 +98,9 @@ activity_requests(const char *command, uint64_t n)
 static inline WaitsFor
 activity_wait(WaitsFor what)
 {
-	WaitsFor before = my_activity->waits_for;
+	WaitsFor before = my_client->activity->waits_for;
 
-	my_activity->waits_for = what;
+	my_client->activity->waits_for = what;
 	return before;
 }
 

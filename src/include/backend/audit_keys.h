@@ -7,6 +7,7 @@
 #ifndef BACKEND_AUDIT_KEYS_H
 #define BACKEND_AUDIT_KEYS_H
 
+#include "backend/client.h"
 #include "common/bytes.h"
 #include "common/config.h"
 
@@ -20,16 +21,17 @@ audit_keys_on(void)
 	return config.audit_keys[0] != '\0';
 }
 
-/* A library of functions is being changed, and there is an audit_log. audit_op() writes the lines, and clears it. */
-extern bool audit_libraries;
-/* A transaction is going to write this key of the system. */
+/*
+ * A transaction is going to write this key of the system. For a library of functions it sets Client.audits_libraries,
+ * which audit_op() clears when it has written the lines.
+ */
 void audit_expect_system_write(Slice internal);
 
-/* Does audit_op() have to see the writes of this process? */
+/* Does audit_op() have to see the writes of this client? */
 static inline bool
 audit_writes_on(void)
 {
-	return audit_keys_on() || audit_libraries;
+	return audit_keys_on() || my_client->audits_libraries;
 }
 
 /* Postmaster: log what is probably a mistake in the setting. */

@@ -12,7 +12,9 @@
 #include <stdint.h>
 
 #include "backend/awake.h"
+#include "backend/client_login.h"
 #include "common/bytes.h"
+#include "ipc/cutoff.h"
 #include "port/conn.h"
 #include "storage/ahead.h"
 #include "storage/kvstore.h"
@@ -155,6 +157,14 @@ typedef struct HeldAnswers {
 	RecordId newest; /* of these records; the client's next transaction has to see it */
 } HeldAnswers;
 
+/* How often the accesses of a client are sampled: hot_keys.c. */
+typedef struct HotPace {
+	int left;         /* counts down to the next sample */
+	uint32_t skipped; /* so many accesses come before the next sample */
+	uint64_t recent;  /* accesses, halved with each second */
+	uint64_t second;
+} HotPace;
+
 struct Client {
 	const Protocol *protocol;
 	Conn conn;
@@ -188,6 +198,22 @@ struct Client {
 	uint64_t slice_ends_ns;    /* a pooled client yields after this */
 	Status (*send)(Client *c); /* takes `out` in place of the socket; NULL: client_send() writes there */
 	struct Member *member;     /* what the loop of a pool backend knows of it; else NULL */
+
+	/* Who it is. An embedded client has none of this, so use my_client. */
+	uint64_t number;           /* client_number() */
+	int seat;                  /* backend/seat.h; -1: it has none */
+	bool owns_seat;            /* else it has none, or stands in for the client of that seat */
+	bool tls_from_node;        /* its handshake was made with the cluster's secret */
+	bool audits_libraries;     /* backend/audit_keys.h */
+	bool awaits_users;         /* it is parked before its batch, until a change of users is applied */
+	struct Activity *activity; /* never NULL */
+	Identity identity;
+	Rights rights;
+	LoginDoor door;
+	Login login;
+	Cutoff cutoff;
+	HotPace hot_pace;
+	Client *embedded; /* runs its CALLs (backend/resp.h); NULL: it has sent none */
 
 	struct Txn *txn; /* whose body runs, NULL: none. Ranges are read as it sees them (backend/txn.h) */
 	struct RangeCheck

@@ -20,13 +20,12 @@ uint64_t bytes_of_others(void);
 void count_error(Status code);
 /* Of the client that is served: no other has had it since the node started. */
 uint64_t client_number(void);
-/* The client that is served has come from another process with this number. 0: it has left. */
-void client_number_keep(uint64_t number);
+uint64_t client_number_new(void);
+/* These count for my_client, too. */
 void count_received(uint64_t bytes);
 void count_sent(uint64_t bytes);
 /* In and out, of all clients that this slot has had. */
 uint64_t counted_bytes(void);
-void counted_bytes_of(int slot, uint64_t *in, uint64_t *out);
 /* A process has begun; it has another client than its first. */
 void count_process(void);
 void count_reuse(void);

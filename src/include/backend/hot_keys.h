@@ -1,12 +1,13 @@
 /*
  * hot_keys.h - which keys clients read and write most at this node, estimated from a sample. Shared memory.
  *
- * Each process counts accesses down, and samples the one at which it reaches 0. That one stands for all since the last
- * sample. A quiet process samples every access, and a busy one about every HOT_KEYS_GAP-th.
+ * Each client counts accesses down, and samples the one at which it reaches 0. That one stands for all since the last
+ * sample. A quiet client samples every access, and a busy one about every HOT_KEYS_GAP-th.
  */
 #ifndef BACKEND_HOT_KEYS_H
 #define BACKEND_HOT_KEYS_H
 
+#include "backend/client.h"
 #include "backend/key_use.h"
 #include "common/bytes.h"
 #include "common/process_local.h"
@@ -26,7 +27,6 @@ void hot_keys_shmem_init(void *mem);
 
 /* ---- accesses to internal keys, after their permission was checked. They count for idle times, too. */
 
-extern PROCESS_LOCAL int hot_keys_left;
 void hot_keys_sample(Slice key);
 void hot_keys_sample_op(const Op *op);
 void hot_keys_sample_many(const Slice *keys, int n);
@@ -36,7 +36,7 @@ hot_keys_read(Slice key)
 {
 	if (key_use_on())
 		key_use_note(key);
-	if (__builtin_expect(--hot_keys_left < 0, 0))
+	if (__builtin_expect(--my_client->hot_pace.left < 0, 0))
 		hot_keys_sample(key);
 }
 
@@ -45,8 +45,8 @@ hot_keys_read_many(const Slice *keys, int n)
 {
 	for (int i = 0; key_use_on() && i < n; i++)
 		key_use_note(keys[i]);
-	hot_keys_left -= n;
-	if (__builtin_expect(hot_keys_left < 0, 0))
+	my_client->hot_pace.left -= n;
+	if (__builtin_expect(my_client->hot_pace.left < 0, 0))
 		hot_keys_sample_many(keys, n);
 }
 
@@ -55,15 +55,13 @@ hot_keys_written(const Op *op)
 {
 	if (key_use_on() && op->kind != OP_CHECK)
 		key_use_note(op->key);
-	if (__builtin_expect(--hot_keys_left < 0, 0))
+	if (__builtin_expect(--my_client->hot_pace.left < 0, 0))
 		hot_keys_sample_op(op);
 }
 
 /* Accesses between these two are not counted. The second one takes what the first has returned. */
 int hot_keys_pause(void);
 void hot_keys_resume(int left);
-/* The client has left. The rate of the next one is not known. */
-void hot_keys_forget_client(void);
 
 /* ---- the last minute */
 

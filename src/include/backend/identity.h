@@ -1,8 +1,8 @@
 /*
  * identity.h - who is at the other end of a connection, and what a login has to know of the users that are stored.
  *
- * A backend serves one client at a time, so there is one identity in a process. It is set when a client has come and
- * when it has logged in, and forgotten when it leaves. What somebody may do is judged by what stands here.
+ * Each Client has an identity, and these functions use that of my_client. It is set when a client has come and when
+ * it has logged in. What somebody may do is judged by what stands here.
  *
  * Users are keys of the system keyspace. The functions under "stored users" are all that a login asks of them.
  */
@@ -50,7 +50,7 @@ typedef struct Identity {
 } Identity;
 
 /* ---- identity.c */
-/* Of the client that this process serves. Never NULL; all zero: none. */
+/* Of the client that runs. Never NULL; all zero: none. */
 const Identity *identity(void);
 /* A client has come: nobody has logged in yet. */
 void identity_begin(const Conn *c);
@@ -74,8 +74,6 @@ bool identity_same(const Identity *a, const Identity *b, bool by_address);
 void identity_become(const Identity *who);
 /* It has logged out, but is still there: then it is whom its certificate names, if anybody. */
 void identity_reset(void);
-/* It has left: forget_client() (rule P6). */
-void identity_forget(void);
 
 /* ---- stored users. Not within a read, since these read themselves. Where nothing is stored, all is open. */
 /* Can clients have names, so that a node which forwards their requests has to say for whom? */

@@ -1,15 +1,17 @@
 /*
- * login.h - how the client of this process proves who it is, in whatever protocol; and who may wait at the door.
+ * login.h - how the client that runs proves who it is, in whatever protocol; and who may wait at the door.
  *
  * Where a login is asked for, a client that has not logged in is a *stranger*: there may be few of them, they get
  * little memory, and have to be known within login_timeout. Who guesses passwords gets answers later and later. No user
  * is ever locked out: that would be a switch for strangers.
  *
  * After OK of a login function, identity() is the user. LOGIN_FAILED comes with one text for all reasons.
+ * A pooled client parks instead of sleeping (BUSY), and makes the same call again when its request runs again.
  */
 #ifndef BACKEND_LOGIN_H
 #define BACKEND_LOGIN_H
 
+#include "backend/client.h"
 #include "backend/identity.h"
 #include "port/secret.h"
 
@@ -45,7 +47,6 @@ KV_CHECK Status login_ticket(Slice ticket);
  */
 void login_set_sleepless(bool sleepless);
 uint64_t login_delayed_until(void);
-void login_sleep_out_delay(void);
 /*
  * By the certificate that the connection has shown, if there is a user of that name who may, or with tls = certificate.
  * Otherwise nothing happens.
@@ -67,7 +68,9 @@ struct Client;
 KV_CHECK Status login_node(struct Client *c, NodeLogin *n, Slice request, Buf *out);
 
 /* ---- login.c */
-/* What is under way ends: forget_client() (rule P6). */
+/* The request of a parked login has ended in another way. */
+void login_abandon(void);
+/* The client has left. */
 void login_forget(void);
 
 /*
@@ -76,13 +79,6 @@ void login_forget(void);
  */
 bool login_stands(Slice credentials);
 void login_keep(Slice credentials);
-/* What login_keep() has noted last. It has to move with its connection, together with the identity. */
-typedef struct KeptLogin {
-	uint8_t digest[SHA256_SIZE];
-	uint64_t number; /* access_number() then */
-} KeptLogin;
-extern KeptLogin login_kept;
-bool login_stands_by(const KeptLogin *kept, Slice credentials);
 
 /* ---- login_limits.c */
 /* Shared by all backends; postmaster, before fork. IO_ERROR: no random bytes. */
@@ -103,19 +99,6 @@ void login_leave_place(void);
 void login_was_readable(const Conn *c);
 
 /* ---- admission.c */
-typedef struct LoginDoor {
-	bool stranger;    /* it has to log in, and has not */
-	bool provisional; /* it is closed early if it is silent or its slot is needed */
-	bool watched;     /* one of these two: call login_in_time() while waiting for it */
-	bool reserved;    /* it has one of reserved_connections */
-	bool heard;       /* it has sent something */
-	bool node;        /* it has proved to be a node, so it is no stranger whomever it speaks for */
-	bool per_call;    /* its calls bring tokens, so it counts for the last one's user between them */
-	unsigned looks;
-	uint64_t since_ns, until_ns; /* monotonic: when the watch began, and when the client is left */
-} LoginDoor;
-/* Of the client that is served. */
-extern LoginDoor login_door;
 /* How often login_in_time() is called for a provisional connection. */
 #define LOGIN_PROVISIONAL_LOOK_MS 50
 /* A client has come; REQUIRES identity_begin(). */
@@ -145,9 +128,11 @@ void login_audit_missing(void);
 /* Logs why a client is not served, at most every few seconds for all processes together. */
 void login_log_refusal(const char *why);
 /*
- * Postmaster: a client waits, and max_connections are in use; reserved_too: the reserved ones as well. True: a
+ * Postmaster: a client waits, and max_backends are in use; reserved_too: the reserved ones as well. True: a
  * connection is about to give up its slot, so ask again in a moment.
  */
 bool login_ask_for_slot(bool reserved_too);
+/* The same when max_connections are in use, for provisional connections of the pool. Any process may ask. */
+bool login_ask_for_seat(void);
 
 #endif

@@ -175,7 +175,7 @@ op_get_many(Client *c, const Slice *keys, int n, Entry *e, Status *found)
 {
 	int known = rights_on_all(RIGHT_READ) ? n : 0;
 
-	while (known < n && key_span_has(&rights.reads, keys[known]))
+	while (known < n && key_span_has(&my_client->rights.reads, keys[known]))
 		known++;
 	if (shard_number() != 0 || known < n || keys_are_noted) {
 		n = op_get_many_judged(c, keys, n, e, found);

@@ -1,5 +1,5 @@
 /*
- * rights.h - what the client that this process serves may do.
+ * rights.h - what the client that runs may do.
  *
  * What is stored of users is read when the identity or access_number() has changed, and kept. Operations on keys judge
  * by it themselves (backend/ops.h), so no protocol has to. What is no key is judged by the one table of commands.
@@ -12,6 +12,7 @@
 #define BACKEND_RIGHTS_H
 
 #include "backend/audit_keys.h"
+#include "backend/client.h"
 #include "common/key_head.h"
 #include "common/user.h"
 #include "storage/access.h"
@@ -21,33 +22,6 @@
 struct KeyRange;
 struct Op;
 
-/*
- * Keys that may be read, so that few instructions tell. Lengths and places count from GLANCE_FRONT bytes in front of
- * the key, of which the last 8 are 0: so the 8 bytes that a short prefix ends with are known, too. With them the key
- * has `shortest` bytes, or at most `more` more, and at[] stand these two numbers of 8 bytes.
- */
-typedef struct KeyGlance {
-	size_t shortest, more;
-	size_t at[2];
-	uint64_t is[2];
-} KeyGlance;
-#define GLANCE_FRONT 16
-
-typedef struct Rights {
-	uint64_t number; /* access_number() when they were read */
-	uint64_t
-		looked; /* judged_number() before that: what is judged by them may be written as long as it is the same */
-	uint64_t fresh;    /* the same as long as nothing else has to be looked at, such as the time */
-	uint64_t until_ms; /* the user, its token or a group ends then, ms since 1970; 0: never */
-	uint64_t since;    /* they have been the same since this version; UINT64_MAX: not known */
-	unsigned all;      /* rights on every key, whatever the grants say */
-	unsigned cluster;  /* the others: RIGHT_ADMIN ... */
-	KeySpan reads;     /* these keys may be read, ... */
-	KeySpan writes;    /* ... and these read and written: as found out last, and not where keys are hashed */
-	KeyGlance glance;  /* the same, or less: none where there are several shards, or keys are audited */
-} Rights;
-/* Of the client that is served. */
-extern Rights rights;
 /* Keys are audited, or there are size limits: no access may take a short way. rights_look() keeps it up to date. */
 extern bool keys_are_noted;
 
@@ -63,7 +37,7 @@ static inline bool
 rights_on_all(unsigned wanted)
 {
 	return !RIGHTS_JUDGED ||
-		   (wanted == RIGHTS_OF_KEYS ? rights.all == wanted : (rights.all & wanted) == wanted);
+		   (wanted == RIGHTS_OF_KEYS ? my_client->rights.all == wanted : (my_client->rights.all & wanted) == wanted);
 }
 
 /*
@@ -73,32 +47,31 @@ rights_on_all(unsigned wanted)
 static inline bool
 rights_reads(Slice internal)
 {
-	return rights_on_all(RIGHT_READ) || key_span_has(&rights.reads, internal);
+	return rights_on_all(RIGHT_READ) || key_span_has(&my_client->rights.reads, internal);
 }
-
-#define RIGHTS_UNKNOWN UINT64_MAX /* Rights.number: somebody else is served, or has logged in */
 
 /* For rights_look() */
 void rights_renew(void);
 /*
  * Take in what has changed. Within a read it does nothing. Gives the number for the log's fence: what is judged after
- * this may be written as long as judged_number() is the same.
+ * this may be written as long as judged_number() is the same. While users_are_changing(), a pooled client gets the
+ * permissions of before the change, and a number that the fence refuses.
  */
 static inline uint64_t
 rights_look(void)
 {
 	uint64_t number = judged_number();
 
-	if (!RIGHTS_JUDGED || number == rights.fresh)
+	if (!RIGHTS_JUDGED || number == my_client->rights.fresh)
 		return number;
 	rights_renew();
-	return rights.looked;
+	return my_client->rights.looked;
 }
 /* Nothing has changed since they were looked at, or there is only one shard and nobody's rights are judged. */
 static inline bool
 rights_are_fresh(void)
 {
-	return RIGHTS_JUDGED ? judged_number() == rights.fresh : shard_number() == 0;
+	return RIGHTS_JUDGED ? judged_number() == my_client->rights.fresh : shard_number() == 0;
 }
 /*
  * REQUIRES rights_are_fresh(). May this client's key be read, is it here, is its length right, and has nobody to be
@@ -107,7 +80,7 @@ rights_are_fresh(void)
 static inline bool
 rights_at_a_glance(const uint8_t *front, size_t len)
 {
-	const KeyGlance *g = &rights.glance;
+	const KeyGlance *g = &my_client->rights.glance;
 
 	if (!RIGHTS_JUDGED)
 		return len - GLANCE_FRONT - 1 < INTERNAL_KEY_MAX - 1 && !audit_keys_on();
@@ -118,8 +91,12 @@ rights_at_a_glance(const uint8_t *front, size_t len)
 KV_CHECK Status rights_login_valid(void);
 /* The identity has changed. */
 void rights_forget(void);
-/* Settings have changed. */
+/* The client has left. */
+void rights_free(void);
+/* Settings have changed. Each other client calls rights_take_settings() when it finds that rights_reloads has risen. */
 void rights_reload(void);
+extern unsigned rights_reloads;
+void rights_take_settings(void);
 /*
  * For op_user.c, which has judged what changes: until it says no more, the client may write its own user although it is
  * no administrator. DENIED: it may not do anything any more.

@@ -11,9 +11,6 @@
 #include <stddef.h>
 #include <stdint.h>
 
-/* Of the client that this backend serves. -1: it has none, or this is a pool backend. */
-extern int my_seat;
-
 /* Postmaster, before fork. slots: procslot_count(). */
 int seats_most(int slots);
 size_t seats_shmem_size(int slots);
@@ -21,7 +18,7 @@ void seats_shmem_init(void *mem, int slots);
 /* All seats that were ever taken are below this. */
 int seats_high_water(void);
 
-/* Give the client of this backend a seat, unless it has one. False: all are taken. */
+/* Give my_client a seat of its own. False: all are taken. */
 bool seat_take(void);
 /* The connection of a seat that this process holds has ended. */
 void seat_free(int seat);
@@ -39,8 +36,20 @@ bool seat_hold(int seat, uint64_t client);
 void seat_ask(int seat, uint64_t client);
 bool seat_is_asked(int seat);
 
-/* While a connection has no backend of its own, its seat counts for its user's limit. "": it does not count. */
-void seat_count_for(int seat, const char *user);
-int seats_of_user(const char *user);
+/* A seat can count in one tally of each kind, until it is free. Tallies are told apart by a hash that is never 0. */
+typedef enum SeatTally {
+	TALLY_USER,
+	TALLY_DOOR,    /* how a client waits that has not logged in: auth/admission.c */
+	TALLY_ADDRESS, /* of such a client */
+	TALLY_KINDS
+} SeatTally;
+/* Count my_client's own seat in this tally; 0: in none. Returns the tally that it was in. */
+uint64_t seat_count_in(SeatTally kind, uint64_t tally);
+/* An upper bound, at once: hashes may collide, and seats of dead processes count for a moment. */
+int seats_at_most(SeatTally kind, uint64_t tally);
+/* The exact number, from a pass over all seats. */
+int seats_exactly(SeatTally kind, uint64_t tally);
+/* Free the seats of processes that were killed. It does nothing if any process has just done so. */
+void seats_sweep(void);
 
 #endif

@@ -16,8 +16,15 @@ bool credential_is_password_of(const Credential *c, const User *u);
 
 /* Who has to log in. Not within a read. */
 UserMode users_mode(void);
-/* Is a change of users being applied? users_mode() and users_ask_login() wait for that. */
+/* Is a change of users being applied? */
 bool users_are_changing(void);
+/* Park until it is. Returns BUSY. */
+Status users_park(Client *c);
+/*
+ * Wait until the change with this access_number() is applied. A pooled client does not wait. If *is_applied is false,
+ * it reads what was true a moment ago, and must not keep that.
+ */
+KV_CHECK Status users_await_change(uint64_t number, bool *is_applied);
 /* LOGIN_NEEDED, with the ways out. */
 KV_CHECK Status users_refuse(void);
 /* Is there a user of this name? False also if that cannot be read. Not within a read. */

@@ -36,6 +36,14 @@
 
 /* PBKDF2-HMAC-SHA-256: "SaltedPassword" of the RFC. rounds: from 1 on; 4096 take some milliseconds. */
 void scram_salt(Slice password, Slice salt, uint32_t rounds, uint8_t salted[SHA256_SIZE]);
+/* The same in steps. Wipe it after use. */
+typedef struct ScramSalting {
+	HmacKey key;
+	uint8_t last[SHA256_SIZE], salted[SHA256_SIZE];
+	uint32_t left; /* rounds until `salted` is the result */
+} ScramSalting;
+void scram_salt_begin(ScramSalting *s, Slice password, Slice salt, uint32_t rounds);
+void scram_salt_step(ScramSalting *s, uint32_t most_rounds);
 
 /* What a server keeps of a password. */
 typedef struct ScramKeys {

@@ -1,5 +1,5 @@
 /*
- * cutoff.h - the moment from which a backend logs no more writes for its client (rule G8). State of one process.
+ * cutoff.h - the moment from which a backend logs no more writes for its client (rule G8).
  *
  * A node that forwards requests says when it will give them up. A request may be delayed for any time, so the node
  * names a moment of the connection's clock. That clock is kept here, and begins when it is first read.
@@ -24,23 +24,24 @@ typedef struct Cutoff {
 	uint64_t clock_began_ns;
 } Cutoff;
 
-extern PROCESS_LOCAL Cutoff cutoff;
+/* Of the client that runs; never NULL. */
+extern PROCESS_LOCAL Cutoff *cutoff;
 
 /* The connection's clock, in ms. */
 uint64_t cutoff_clock_ms(void);
 /* Writes are refused from this moment of the connection's clock on. 0: never. */
 void cutoff_set(uint64_t clock_ms);
+/* The same by clock_mono_ns(). */
+void cutoff_set_at(uint64_t mono_ns);
 /* The client has given up already. A signal handler may call this. */
 void cutoff_now(void);
 /* Call this before a write enters the log. True: it comes too late. */
 bool cutoff_refuses(void);
-/* The client has left. */
-void cutoff_forget(void);
 
 static inline uint64_t
 cutoff_at_ns(void)
 {
-	return atomic_load_explicit(&cutoff.at_ns, memory_order_relaxed);
+	return atomic_load_explicit(&cutoff->at_ns, memory_order_relaxed);
 }
 
 #endif

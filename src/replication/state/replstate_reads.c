@@ -83,7 +83,7 @@ replstate_may_lead(void)
 {
 	uint64_t until = atomic_load_explicit(&repl_sh->lease_until_ns, memory_order_acquire);
 
-	if (!wal_generation_open(wal_generation()) || cutoff.missed)
+	if (!wal_generation_open(wal_generation()) || cutoff->missed)
 		return false;
 	return until == UINT64_MAX || until == 0 || !lease_long_over(until, clock_mono_ns());
 }
@@ -195,7 +195,7 @@ lease_index(uint32_t generation)
 {
 	uint64_t until = atomic_load_explicit(&repl_sh->lease_until_ns, memory_order_acquire);
 
-	if (!wal_generation_open(generation) || !has_lease(until) || cutoff.missed)
+	if (!wal_generation_open(generation) || !has_lease(until) || cutoff->missed)
 		return UINT64_MAX;
 	return atomic_load_explicit(&repl_sh->serve_from, memory_order_relaxed);
 }
@@ -229,7 +229,7 @@ replstate_read_barrier(int timeout_ms)
 	uint64_t deadline;
 	Lsn index = 0;
 
-	if (!wal_generation_open(generation) || cutoff.missed)
+	if (!wal_generation_open(generation) || cutoff->missed)
 		return replstate_not_leader();
 	if (has_lease(until)) {
 		index = atomic_load_explicit(&repl_sh->serve_from, memory_order_relaxed);

@@ -6,6 +6,8 @@
  */
 #include "resp_slot_guess.h"
 
+#include <stdlib.h>
+
 #include "backend/shards.h"
 #include "port/clock.h"
 #include "resp_commands.h"
@@ -13,18 +15,6 @@
 #define CHANCE_MAX 1e-6
 /* SCAN and KEYS give any client keys of this shard alone. For so long after them, its keys prove nothing. */
 #define LISTED_NS UINT64_C(60000000000)
-
-typedef struct SlotGuess {
-	bool settled;         /* k->router.knows_shards stays as it is */
-	uint32_t slots;       /* bits that are set in `used` */
-	uint64_t oldest_move; /* of the ranges that it has asked for and that have left; 0: there are none */
-	uint64_t listed_ns;   /* monotonic: when it last listed keys; 0: not lately */
-	uint64_t shards;      /* those that the client may know, a bit for each */
-	uint64_t table;       /* shard_number() when they were noted; 0: not yet */
-	uint8_t used[SHARD_SLOTS / 8];
-} SlotGuess;
-
-static SlotGuess guess; /* a process has one client at a time */
 
 static bool
 is_here(const OwnedRange *r)
@@ -44,16 +34,16 @@ first_slot(const Ownership *o, uint32_t range)
 
 /* How likely is it that a client without a map has used only such slots? */
 static double
-chance(const Ownership *o)
+chance(const RespClient *k, const Ownership *o)
 {
 	unsigned slots = 0;
 	double result = 1, share;
 
 	for (uint32_t i = 0; i < o->n; i++)
-		if (is_here(&o->range[i]) || o->range[i].move >= guess.oldest_move)
+		if (is_here(&o->range[i]) || o->range[i].move >= k->guess.oldest_move)
 			slots += first_slot(o, i + 1) - first_slot(o, i);
 	share = (double) slots / SHARD_SLOTS;
-	for (uint32_t n = guess.slots; n > 0; n /= 2) {
+	for (uint32_t n = k->guess.slots; n > 0; n /= 2) {
 		result *= n % 2 != 0 ? share : 1;
 		share *= share;
 	}
@@ -61,15 +51,17 @@ chance(const Ownership *o)
 }
 
 static void
-count_slot(unsigned slot)
+count_slot(RespClient *k, unsigned slot)
 {
 	uint8_t bit = (uint8_t) (1U << slot % 8);
 
-	if (guess.listed_ns != 0 && clock_mono_ns() - guess.listed_ns < LISTED_NS)
+	if (k->guess.listed_ns != 0 && clock_mono_ns() - k->guess.listed_ns < LISTED_NS)
 		return;
-	guess.listed_ns = 0;
-	guess.slots += (guess.used[slot / 8] & bit) == 0;
-	guess.used[slot / 8] |= bit;
+	k->guess.listed_ns = 0;
+	if (k->guess.used == NULL && (k->guess.used = calloc(SHARD_SLOTS / 8, 1)) == NULL)
+		return;
+	k->guess.slots += (k->guess.used[slot / 8] & bit) == 0;
+	k->guess.used[slot / 8] |= bit;
 }
 
 static uint64_t
@@ -93,15 +85,15 @@ receivers(void)
 
 /* The client has just connected, has read the map, or uses keys and so gets MOVED. */
 static void
-note_shards(void)
+note_shards(RespClient *k)
 {
 	size_t n;
 	const ShardRange *r = shard_map_ranges(shards_map(), &n);
 
-	guess.table = shard_number();
-	guess.shards = receivers();
+	k->guess.table = shard_number();
+	k->guess.shards = receivers();
 	for (size_t i = 0; i < n; i++)
-		guess.shards |= bit_of(r[i].shard);
+		k->guess.shards |= bit_of(r[i].shard);
 }
 
 void
@@ -112,35 +104,35 @@ resp_slot_guess_key(RespClient *k, Slice key)
 	const Ownership *o;
 	const OwnedRange *r;
 
-	if (guess.table != shard_number())
-		note_shards();
-	if (guess.settled || k->router.from_node || k->called || !resp_has_slots())
+	if (k->guess.table != shard_number())
+		note_shards(k);
+	if (k->guess.settled || k->router.from_node || k->called || !resp_has_slots())
 		return;
 	o = shard_table(&number);
 	r = &o->range[ownership_find(o, slice_of(place, shard_place_prefix(PLACEMENT_HASHED, key, place)), key)];
 	if (!is_here(r) && r->move == 0) {
-		guess.settled = true;
+		k->guess.settled = true;
 		k->router.knows_shards = false;
 		return;
 	}
-	count_slot((unsigned) place[0] << 8 | place[1]);
+	count_slot(k, (unsigned) place[0] << 8 | place[1]);
 	if (is_here(r) || r->state == RANGE_COMING)
 		return;
-	if (guess.oldest_move == 0 || r->move < guess.oldest_move)
-		guess.oldest_move = r->move;
-	k->router.knows_shards = chance(o) < CHANCE_MAX;
+	if (k->guess.oldest_move == 0 || r->move < k->guess.oldest_move)
+		k->guess.oldest_move = r->move;
+	k->router.knows_shards = chance(k, o) < CHANCE_MAX;
 }
 
 bool
-resp_slot_guess_is_stale(const RespClient *k, const RespRequest *r)
+resp_slot_guess_is_stale(RespClient *k, const RespRequest *r)
 {
 	bool stale;
 
 	if ((r->command->flags & RESP_ALL_KEYS) == 0 || k->router.from_node || k->called || !resp_has_slots() ||
-		(guess.settled && !k->router.knows_shards))
+		(k->guess.settled && !k->router.knows_shards))
 		return false;
-	stale = (receivers() & ~guess.shards) != 0;
-	note_shards();
+	stale = (receivers() & ~k->guess.shards) != 0;
+	note_shards(k);
 	return stale;
 }
 
@@ -149,10 +141,10 @@ resp_slot_guess_request(RespClient *k, const RespRequest *r)
 {
 	RespKeys keys = resp_keys(r);
 
-	if (guess.table == 0)
-		note_shards();
+	if (k->guess.table == 0)
+		note_shards(k);
 	if (r->command->counts == PROTO_SCAN)
-		guess.listed_ns = clock_mono_ns();
+		k->guess.listed_ns = clock_mono_ns();
 	else if (keys.span > 0)
 		resp_slot_guess_key(k, *keys.first);
 }
@@ -160,15 +152,14 @@ resp_slot_guess_request(RespClient *k, const RespRequest *r)
 void
 resp_slot_guess_settle(RespClient *k)
 {
-	guess.settled = true;
-	note_shards();
+	k->guess.settled = true;
+	note_shards(k);
 	k->router.knows_shards = !k->called;
 }
 
 void
-resp_slot_guess_end(void)
+resp_slot_guess_end(RespClient *k)
 {
-	if (guess.settled || guess.slots > 0 || guess.listed_ns != 0 || guess.oldest_move != 0 ||
-		guess.table != 0)
-		guess = (SlotGuess){ 0 };
+	free(k->guess.used);
+	k->guess = (SlotGuess){ 0 };
 }

@@ -19,11 +19,11 @@ void resp_slot_guess_key(RespClient *k, Slice key);
 /* The client has sent a command that only cluster clients send: it gets MOVED from now on. */
 void resp_slot_guess_settle(RespClient *k);
 /* The client has left. */
-void resp_slot_guess_end(void);
+void resp_slot_guess_end(RespClient *k);
 /*
  * Is the request about all keys of this shard, which has given slots to a new shard since the connection last used a
  * key? A client that sends it to every shard of an old map would miss keys. True only once for each new shard.
  */
-bool resp_slot_guess_is_stale(const RespClient *k, const RespRequest *r);
+bool resp_slot_guess_is_stale(RespClient *k, const RespRequest *r);
 
 #endif

@@ -4,6 +4,7 @@
  * These clients send the password itself. It stays nowhere: what came is overwritten once it has been looked at.
  */
 #include "backend/login.h"
+#include "backend/park.h"
 #include "pubsub/resp_feed.h"
 #include "resp_answer.h"
 #include "resp_commands.h"
@@ -40,6 +41,8 @@ resp_log_in(RespClient *k, Slice user, Slice password, bool *good)
 			login_was_readable(&k->client.conn);
 	}
 	*good = st == ST_OK;
+	if (client_is_parked(&k->client))
+		return st;
 	resp_roster_enter(k); /* as somebody else now */
 	if (k->feed != NULL)
 		resp_feed_hurry(k); /* other keys may wake it now (rule W7) */
@@ -51,7 +54,8 @@ resp_log_in(RespClient *k, Slice user, Slice password, bool *good)
 void
 resp_wipe(RespClient *k)
 {
-	client_wipe(&k->client);
+	if (!client_is_interrupted(&k->client)) /* else it runs again from these bytes */
+		client_wipe(&k->client);
 	secret_wipe(k->parser.copies.data, k->parser.copies.cap);
 }
 

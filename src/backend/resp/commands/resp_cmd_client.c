@@ -173,7 +173,7 @@ cmd_client_info(RespClient *k, const RespRequest *r)
 	RespCard c;
 
 	resp_roster_enter(k);
-	if (my_seat < 0 || !activity_read(my_seat, &v))
+	if (my_client->seat < 0 || !activity_read(my_client->seat, &v))
 		return resp_error(k, "ERR this connection is not in the list, which is full (max_connections)");
 	c = card_of(&v);
 	return answer_lines(k, put_line(&v, &c, &k->client, r, &b), &b);
@@ -308,7 +308,7 @@ is_victim(const void *arg, const ConnectionView *v)
 	return (x->id == 0 || (uint64_t) x->id == v->is.id) && v->age_ms / 1000 >= (uint64_t) x->least_age &&
 		   fits(x->address, v->is.address) && fits(x->local_address, v->is.local_address) &&
 		   fits(x->user, connection_user(v)) && (x->type.data == NULL || is_of_type(&c, x->type)) &&
-		   !(x->skip_me && v->seat == my_seat);
+		   !(x->skip_me && v->seat == my_client->seat);
 }
 
 /* A request that makes no sense names none of the user's own connections, so it needs the permission. */
@@ -339,7 +339,7 @@ cmd_client_kill(RespClient *k, const RespRequest *r)
 	if (st != ST_OK)
 		return resp_refuse(k, st);
 	if (k->called && k->client.closing &&
-		activity_read(my_seat, &own)) /* a call cannot close its connection */
+		activity_read(my_client->seat, &own)) /* a call cannot close its connection */
 		activity_end(&own);
 	if (r->n > 3)
 		return resp_int(k, (int64_t) ended);

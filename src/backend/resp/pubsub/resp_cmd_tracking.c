@@ -41,7 +41,7 @@ take_redirect(RespClient *k, Slice arg, TrackingOptions *o)
 			return status_fail(ST_DENIED,
 							   "invalidations can be redirected only to a client of the same user");
 		/* A client of RESP2 gets nothing before it subscribes, as in Redis. */
-		if (card.version == 3 && !card.listens && seat != my_seat)
+		if (card.version == 3 && !card.listens && seat != my_client->seat)
 			return resp_mistake(
 				"the client that you redirect to has to subscribe to __redis__:invalidate first");
 		o->redirect = card.id;

@@ -61,7 +61,7 @@ resp_tracking_begin(RespClient *k, const TrackingOptions *o)
 			return status_fail(ST_OUT_OF_MEMORY, "no memory for tracking");
 		t->prefixes.entry_size = t->keys.entry_size = t->changed.entry_size = sizeof(Slice);
 		t->shard_table = shard_number();
-		t->rights_number = rights.number;
+		t->rights_number = my_client->rights.number;
 		memcpy(t->user, identity()->user, sizeof t->user);
 	}
 	KV_TRY(resp_feed_open(k, false));
@@ -252,9 +252,9 @@ resp_tracking_prepare(RespClient *k)
 	/* The client may have cached keys that have left this shard, or of which it may not be told any more. */
 	t->all_changed |= t->shard_table != shard_number() ||
 					  (!rights_on_all(RIGHT_READ) &&
-					   (t->rights_number != rights.number || strcmp(t->user, identity()->user) != 0));
+					   (t->rights_number != my_client->rights.number || strcmp(t->user, identity()->user) != 0));
 	t->shard_table = shard_number();
-	t->rights_number = rights.number;
+	t->rights_number = my_client->rights.number;
 	memcpy(t->user, identity()->user, sizeof t->user);
 	if (t->o.noloop && !route_to_leader(&k->router, false))
 		own_writes_list(&t->own);

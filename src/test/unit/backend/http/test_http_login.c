@@ -58,7 +58,7 @@ log_in(const char *authorization, bool local, bool tls)
 {
 	HttpHead h = { .authorization = slice_str(authorization) };
 
-	identity_forget();
+	identity_become(&(Identity){ 0 });
 	identity_speak(&(Identity){ .loopback = local, .tls = tls });
 	looked_at = 0;
 	return http_log_in(&h, local || tls);

@@ -48,10 +48,10 @@ static void
 what_has_no_row_is_for_administrators(void **state)
 {
 	(void) state;
-	rights = (Rights){ .fresh = judged_number(), .all = RIGHTS_OF_KEYS };
-	rights.cluster = RIGHT_MONITOR | RIGHT_BACKUP;
+	my_client->rights = (Rights){ .fresh = judged_number(), .all = RIGHTS_OF_KEYS };
+	my_client->rights.cluster = RIGHT_MONITOR | RIGHT_BACKUP;
 	assert_int_equal(rights_command(ACCESS_UNKNOWN, "new"), ST_DENIED);
-	rights.cluster |= RIGHT_ADMIN;
+	my_client->rights.cluster |= RIGHT_ADMIN;
 	assert_int_equal(rights_command(ACCESS_UNKNOWN, "new"), ST_OK);
 }
 

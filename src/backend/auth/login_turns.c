@@ -1,0 +1,196 @@
+/*
+ * login_turns.c - only so many logins are checked at a time, and half as many from one address.
+ *
+ * A failed login keeps its turn while its answer is delayed, which bounds how fast anybody can guess. A turn has no
+ * owner, and expires by itself. So a client cannot shorten the delay by leaving, and a killed process loses no turn.
+ *
+ * Shared memory without locks. Any backend writes every word.
+ */
+#include <stdatomic.h>
+
+#include "backend/park.h"
+#include "ipc/childsig.h"
+#include "ipc/procslot.h"
+#include "login_internal.h"
+
+/* A word has a part of an address' hash, and below it a monotonic time in ms. */
+#define TIME_MASK ((UINT64_C(1) << 40) - 1)
+#define QUEUES 251
+#define NAP_MS 10
+#define WAITERS_PER_MS 20  /* many waiters of one process nap longer, so that only so many look in a millisecond */
+#define OVERTAKE_MS 250    /* a login may go before one of the same address that is so much older */
+#define QUEUE_VALID_MS 100 /* the oldest login of an address repeats more often that it waits */
+
+/* The oldest login that waits, of the addresses that hash to this place. */
+typedef struct Queue {
+	_Atomic uint64_t oldest; /* a word with the time at which it came */
+	_Atomic uint64_t seen_ms;
+} Queue;
+
+typedef struct Turns {
+	Queue queue[QUEUES];
+	_Atomic uint64_t turn[]; /* a word with the time at which it expires */
+} Turns;
+
+static Turns *shared;
+static unsigned waiters; /* in this process */
+
+size_t
+login_turns_shmem_size(void)
+{
+	return sizeof *shared + (size_t) admission_share() * sizeof shared->turn[0];
+}
+
+void
+login_turns_shmem_init(void *mem)
+{
+	shared = mem;
+}
+
+static uint64_t
+word_of(uint64_t address, uint64_t ns)
+{
+	return (address & ~TIME_MASK) | ns / MS_NS;
+}
+
+static bool
+is_from(uint64_t word, uint64_t address)
+{
+	return ((word ^ address) & ~TIME_MASK) == 0;
+}
+
+/* 0: no login of this address waits. */
+static uint64_t
+oldest_waiter(uint64_t address, uint64_t now_ns)
+{
+	Queue *q = &shared->queue[address % QUEUES];
+	uint64_t word = atomic_load(&q->oldest);
+
+	return is_from(word, address) && now_ns / MS_NS < atomic_load(&q->seen_ms) + QUEUE_VALID_MS ? word : 0;
+}
+
+static void
+queue_up(Login *l, uint64_t address, uint64_t now_ns)
+{
+	Queue *q = &shared->queue[address % QUEUES];
+	uint64_t oldest = oldest_waiter(address, now_ns);
+
+	if (l->waits_since_ns == 0) {
+		l->waits_since_ns = now_ns;
+		waiters++;
+	}
+	if (oldest == 0 || word_of(address, l->waits_since_ns) <= oldest) {
+		atomic_store(&q->oldest, word_of(address, l->waits_since_ns));
+		atomic_store(&q->seen_ms, now_ns / MS_NS);
+	}
+}
+
+static void
+stop_waiting(Login *l)
+{
+	if (l->waits_since_ns == 0)
+		return;
+	l->waits_since_ns = 0;
+	waiters--;
+	admission_wait_is_over();
+}
+
+static bool
+must_let_others_first(const Login *l, uint64_t address, uint64_t now_ns)
+{
+	uint64_t oldest = oldest_waiter(address, now_ns);
+	int same = 0, turns = admission_share();
+
+	if (oldest != 0 &&
+		oldest + OVERTAKE_MS < word_of(address, l->waits_since_ns != 0 ? l->waits_since_ns : now_ns))
+		return true;
+	for (int i = 0; i < turns; i++) {
+		uint64_t word = atomic_load(&shared->turn[i]);
+
+		same += is_from(word, address) && word > word_of(address, now_ns);
+	}
+	return same >= turns / 2;
+}
+
+static bool
+try_turn(Login *l, uint64_t address, uint64_t now_ns)
+{
+	uint64_t mine = word_of(address, now_ns + PENALTY_MAX_MS * MS_NS);
+
+	if (must_let_others_first(l, address, now_ns))
+		return false;
+	for (int i = 0, turns = admission_share(); i < turns; i++) {
+		uint64_t word = atomic_load(&shared->turn[i]);
+
+		if ((word & TIME_MASK) <= now_ns / MS_NS && atomic_compare_exchange_strong(&shared->turn[i], &word, mine)) {
+			l->turn = i;
+			l->turn_word = mine;
+			l->began_ns = now_ns;
+			stop_waiting(l);
+			return true;
+		}
+	}
+	return false;
+}
+
+/* A turn that has expired may be another login's by now. */
+static void
+set_expiry(Login *l, uint64_t at_ns)
+{
+	uint64_t before = l->turn_word, word = word_of(before, at_ns);
+
+	if (atomic_compare_exchange_strong(&shared->turn[l->turn], &before, word))
+		l->turn_word = word;
+}
+
+bool
+login_try_turn(void)
+{
+	return try_turn(&my_client->login, login_address_hash(), clock_mono_ns());
+}
+
+static Status
+give_up(void)
+{
+	Status st = status_fail(ST_TOO_MANY_CONNECTIONS,
+							"too many logins are being checked: at most %d at a time, %d from one address "
+							"(an eighth of max_backends). Try again in a moment",
+							admission_share(), admission_share() / 2);
+
+	login_log_refusal(status_detail());
+	return st;
+}
+
+Status
+login_take_turn(void)
+{
+	Login *l = &my_client->login;
+	uint64_t address, now = clock_mono_ns();
+
+	if (l->turn_word != 0) {
+		set_expiry(l, now + PENALTY_MAX_MS * MS_NS);
+		return ST_OK;
+	}
+	for (address = login_address_hash(); !try_turn(l, address, now); now = clock_mono_ns()) {
+		queue_up(l, address, now);
+		if (child_stop)
+			return status_fail(ST_SHUTTING_DOWN, "the server is shutting down");
+		if (admission_ends_wait(l->waits_since_ns, now))
+			return give_up();
+		if (my_client->pooled)
+			return client_park_for_ms(my_client, NAP_MS + waiters / WAITERS_PER_MS);
+		procslot_sleep_until(procslot_prepare_sleep(), now + MS_NS * 3 * NAP_MS);
+	}
+	return ST_OK;
+}
+
+void
+login_end_turn(uint64_t at_ns)
+{
+	Login *l = &my_client->login;
+
+	stop_waiting(l);
+	if (l->turn_word != 0)
+		set_expiry(l, at_ns);
+	l->turn_word = 0;
+}
