@@ -41,9 +41,10 @@ KV_CHECK Status client_receive_ahead(Client *c, bool serves_rest);
 uint64_t idle_memory_tend(void);
 
 /* ---- sleep.c */
-/* Sleep until it is time for Protocol.put_due(). True: the connection is readable. */
-bool subscriber_sleep(Client *c);
-/* Sleep until the parked request of a client with its own backend has to run again. CLOSED. */
+/*
+ * Sleep until a parked client or a subscriber has to run again, and set Client.woken. What a parked client sends
+ * meanwhile is kept for later. CLOSED.
+ */
 KV_CHECK Status client_sleep_parked(Client *c);
 
 /* ---- encrypt.c */

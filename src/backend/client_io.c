@@ -24,6 +24,7 @@
 #include "backend/login.h"
 #include "backend/work.h"
 #include "backend_internal.h"
+#include "storage/wait.h"
 
 #define IN_START_BYTES 16384
 /* A request that takes longer than client_timeout must keep at least this pace: large values over slow lines. */
@@ -164,7 +165,9 @@ client_receive(Client *c)
 
 		if (child_retire && only_idles(c))
 			return status_fail(ST_CLOSED, "the server is shutting down, and the client is idle");
-		if (c->subscribed && !subscriber_sleep(c))
+		if (c->subscribed)
+			KV_TRY(client_sleep_parked(c));
+		if (c->subscribed && (c->woken & WOKEN_CLIENT) == 0)
 			n = CONN_AGAIN;
 		else if (child_watches_postmaster())
 			n = receive_with_breaks(c, &until_ns);

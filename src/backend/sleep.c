@@ -137,29 +137,31 @@ client_await(Client *c, const WaitSleep *how, bool receives, unsigned *woken)
 	return client_receive_now(c);
 }
 
-bool
-subscriber_sleep(Client *c)
+static uint64_t
+runs_again_ns(const Client *c, uint64_t now)
 {
-	uint64_t now = clock_mono_ns(), due_ns = c->due_ns != 0 ? c->due_ns : now + CLIENT_DUE_MS * MS_NS;
-	const WaitSleep sleep = { .deadline_ns = min_u64(due_ns, housekeeping_ns(now)), .client = &c->conn };
+	const Park *park = &c->park;
+	uint64_t until_ns = park->until_ns != 0 || park->on == PARK_ITERATION ? park->until_ns : WAIT_FOREVER;
 
-	(void) activity_wait(WAITS_FOR_CHANGE);
-	return (wait_sleep(&sleep) & WOKEN_CLIENT) != 0;
+	if (c->subscribed && (park->on == PARK_NONE || park->on == PARK_CHANGE))
+		return min_u64(until_ns, c->due_ns != 0 ? c->due_ns : now + CLIENT_DUE_MS * MS_NS);
+	return until_ns;
 }
 
 Status
 client_sleep_parked(Client *c)
 {
-	const Park *park = &c->park;
-	WaitSleep sleep = { .deadline_ns = housekeeping_ns(clock_mono_ns()),
-						.position = park->position,
-						.client = client_may_receive_ahead(c) && !child_stop ? &c->conn : NULL };
+	uint64_t now = clock_mono_ns();
+	bool parked = c->park.on != PARK_NONE;
+	const WaitSleep sleep = { .deadline_ns = min_u64(housekeeping_ns(now), runs_again_ns(c, now)),
+							  .position = c->park.position,
+							  .client = client_may_receive_ahead(c) ? &c->conn : NULL };
 
-	if (park->until_ns != 0 || park->on == PARK_ITERATION)
-		sleep.deadline_ns = min_u64(sleep.deadline_ns, park->until_ns);
 	kvstore_release_files();
 	(void) activity_wait(WAITS_FOR_CHANGE);
 	c->woken = wait_sleep(&sleep);
+	if (!parked)
+		return ST_OK;
 	KV_TRY(login_in_time());
 	return (c->woken & WOKEN_CLIENT) != 0 && !child_stop ? client_receive_ahead(c, false) : ST_OK;
 }

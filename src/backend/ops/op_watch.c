@@ -11,7 +11,6 @@
 
 #include "backend/sleep.h"
 #include "backend/watchers.h"
-#include "common/process_local.h"
 #include "common/proto.h"
 #include "ipc/procslot.h"
 #include "common/hash.h"
@@ -58,13 +57,7 @@ struct Watch {
 	Buf from, to; /* scratch: a part of a range that may be read */
 };
 
-/* The watch that the list of watchers shows for this backend; NULL: the next one that is read. */
-static CLIENT_STATE const Watch *listed;
-
-/* The watches that have a deadline. */
-static CLIENT_STATE Watch *timed;
-
-/* The backend waits for the earliest deadline of all its watches. */
+/* The client waits for the earliest deadline of all its watches. */
 static void
 set_due(Watch *w, uint64_t due)
 {
@@ -73,11 +66,11 @@ set_due(Watch *w, uint64_t due)
 	if (due == w->due)
 		return;
 	if (w->due == 0) {
-		w->next_timed = timed;
-		timed = w;
+		w->next_timed = my_client->timed_watches;
+		my_client->timed_watches = w;
 	}
 	w->due = due;
-	for (Watch **at = &timed; *at != NULL;) {
+	for (Watch **at = &my_client->timed_watches; *at != NULL;) {
 		if ((*at)->due == 0) {
 			*at = (*at)->next_timed;
 			continue;
@@ -110,11 +103,11 @@ list_first_range(void *arg, const FeedRange *r, Slice first, Slice last)
 static void
 list_page(const Client *c, const Watch *w, const FeedPage *page)
 {
-	if (listed == NULL || listed == w)
+	if (my_client->listed_watch == NULL || my_client->listed_watch == w)
 		watchers_progress(page->cursor);
-	if (listed == NULL && changes_ranges(w->feed) > 0) {
+	if (my_client->listed_watch == NULL && changes_ranges(w->feed) > 0) {
 		(void) !changes_each_range(w->feed, list_first_range, &(Listing){ c, changes_ranges(w->feed) });
-		listed = w;
+		my_client->listed_watch = w;
 	}
 }
 
@@ -122,10 +115,10 @@ list_page(const Client *c, const Watch *w, const FeedPage *page)
 static void
 unlist(const Watch *w)
 {
-	if (listed != w)
+	if (my_client->listed_watch != w)
 		return;
 	watchers_leave();
-	listed = NULL;
+	my_client->listed_watch = NULL;
 }
 
 /* ---- ranges */

@@ -25,7 +25,7 @@ client_switch(Client *c)
 {
 	my_client = c;
 	cutoff = &c->cutoff;
-	wait_charge_to(c->rights.account);
+	my_waiter = &c->waiter;
 	if (c->rights.reloads != rights_reloads)
 		rights_take_settings();
 }
@@ -101,6 +101,8 @@ client_run(Client *c)
 		first_auth_found();
 	if (c->subscribed && has_all_answers)
 		KV_TRY(c->protocol->put_due(c));
+	else if (c->subscribed) /* this run may use up the wake-up for a change */
+		c->due_ns = 1;
 	st = c->protocol->handle(c);
 	if (c->login.is_parked && !client_is_parked(c))
 		login_abandon();

@@ -18,6 +18,7 @@
 #include "port/conn.h"
 #include "storage/ahead.h"
 #include "storage/kvstore.h"
+#include "storage/waiter.h"
 
 /* Output gathered before it is sent although requests are left: bounds memory and how long a pin is kept. */
 #define OUT_FLUSH_BYTES 262144
@@ -214,6 +215,10 @@ struct Client {
 	Cutoff cutoff;
 	HotPace hot_pace;
 	Client *embedded; /* runs its CALLs (backend/resp.h); NULL: it has sent none */
+
+	Waiter waiter;
+	struct Watch *timed_watches;      /* those with a deadline: op_watch.c */
+	const struct Watch *listed_watch; /* the list of watchers shows it; NULL: the next one that is read */
 
 	struct Txn *txn; /* whose body runs, NULL: none. Ranges are read as it sees them (backend/txn.h) */
 	struct RangeCheck

@@ -32,7 +32,7 @@ uint64_t notifier_wanted_time(void);
 
 /* ---- any process */
 typedef struct NotifierStats {
-	uint64_t waiters;   /* processes that have interests */
+	uint64_t waiters;   /* clients that have interests */
 	uint64_t interests; /* as far as the notifier knows them */
 	uint64_t wakeups;   /* hits that it has given since the node started */
 	uint64_t lag_bytes; /* applied log that it has yet to match */

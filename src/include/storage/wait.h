@@ -1,13 +1,15 @@
 /*
- * wait.h - the one way for a backend to wait for changes.
+ * wait.h - the one way for a client to wait for changes.
  *
- * A backend states its interests, and the notifier process wakes it when a record that may concern them is applied on
+ * A client states its interests, and the notifier process wakes it when a record that may concern them is applied on
  * this node. The notifier delivers nothing, and a wake-up may be needless. So every waiter has this loop:
  *
  *   wait_add(interest_key(key));
  *   while (the store or the log does not show what is wanted)
  *       KV_TRY(client_sleep(c, &how, &woken));     (backend/sleep.h: wait_sleep() for a backend with a client)
  *   wait_remove(interest_key(key));                (on errors, too)
+ *
+ * A request that parks (backend/park.h) returns in place of the sleep, and looks again when it runs again.
  *
  * The promise: a matching record that is not yet applied when wait_add() returns ends a sleep, now or later. So add
  * first, and look afterwards. The end of a client withdraws all its interests, and so does the death of its backend.
@@ -27,18 +29,22 @@
 #include <stdint.h>
 
 #include "common/bytes.h"
+#include "common/process_local.h"
 #include "port/conn.h"
-#include "storage/wal.h"
+#include "storage/waiter.h"
+
+/* The waiter of the client that runs. The functions below are about this one. */
+extern PROCESS_LOCAL Waiter *my_waiter;
 
 /* ---- interests */
 
-/* A backend with more interests than this waits for everything, until wait_clear(). */
+/* A client with more interests than this waits for everything, until wait_clear(). */
 #define WAIT_INTERESTS_MAX 65536
 
 typedef enum InterestKind {
 	INTEREST_KEY,
 	/*
-	 * A place in the key's line: a change wakes only the backend that has waited longest. Whenever that one leaves the
+	 * A place in the key's line: a change wakes only the client that has waited longest. Whenever that one leaves the
 	 * line, or dies, the next one is woken. So a waiter that does not use a change has to leave.
 	 */
 	INTEREST_FIRST,
@@ -68,7 +74,7 @@ interest_first(Slice key)
 	return (Interest){ .kind = INTEREST_FIRST, .key = key };
 }
 
-/* A key may have several lines. A change wakes the first backend of each. */
+/* A key may have several lines. A change wakes the first client of each. */
 static inline Interest
 interest_first_in(Slice key, Slice line)
 {
@@ -81,7 +87,7 @@ interest_range(Slice start, Slice end)
 	return (Interest){ .kind = INTEREST_RANGE, .key = start, .end = end };
 }
 
-/* The interests that follow count for this user (backend/share.h). Beyond its share, a backend waits for everything. */
+/* The interests that follow count for this user (backend/share.h). Beyond its share, a client waits for everything. */
 void wait_charge_to(uint16_t account);
 /* The bytes are copied. Interests are counted: one that was added twice stays until it is removed twice. */
 void wait_add(Interest interest);
@@ -95,6 +101,13 @@ void wait_remove(Interest interest);
 void wait_set_time(uint64_t log_time);
 /* Withdraw all interests and the time, whichever part of the backend added them. */
 void wait_clear(void);
+
+/* It rises whenever an interest may have matched. Note it before a look, and look again when it differs. */
+static inline uint32_t
+wait_changes(void)
+{
+	return my_waiter->changes;
+}
 
 /* ---- sleeping */
 
@@ -129,15 +142,26 @@ void wait_pause(void);
 
 /* Any process: end the present or the next sleep of this slot with WOKEN_CHANGE, with or without interests. */
 void wait_poke(int slot);
+/* The same. A pool backend also wakes the client in this seat, if that client has an interest. */
+void wait_poke_client(int slot, int seat);
+/* The same. A pool backend also wakes all clients that read the log. */
+void wait_poke_readers(int slot);
+
+/*
+ * A pool backend calls this in place of wait_sleep(), and procslot_wake() tells it when. `wake` is called for each
+ * waiter with a change, and must not change any interest. `seat_of_client` gives the seat of the client that runs, or
+ * -1. True: this node has another role or another leader than at the previous call.
+ */
+bool wait_look_for_all(int (*seat_of_client)(void), void (*wake)(Waiter *w));
 
 /* ---- for those who read the log */
 
 /*
- * Move a cursor up over log that is known to match no interest of this backend, the time included. Call it before the
+ * Move a cursor up over log that is known to match no interest of this client, the time included. Call it before the
  * floor is checked. Returns true if the caller has to read the log from *cursor up to kvstore_applied(), in as many
  * pages as it likes. Returns false if it may sleep: *cursor is then the progress to report.
  *
- * It uses what the last wait_sleep() learned, and changes no state, so it serves any number of cursors. A backend that
+ * It uses what the last wait_sleep() or wait_look_for_all() learned, and serves any number of cursors. A backend that
  * is too busy to sleep calls wait_sleep() with a deadline of 0 between its pages. A cursor that it moves ends on a
  * record's boundary. Add the interests in keys, and set the time, before the call.
  */

@@ -86,7 +86,7 @@ find_readers(Lsn from, Lsn to, bool wake)
 			continue;
 		found = true;
 		if (wake)
-			wait_poke(i);
+			wait_poke_readers(i);
 	}
 	return found;
 }

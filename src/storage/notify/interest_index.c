@@ -245,9 +245,14 @@ index_find(const InterestIndex *index, const Holder *holder, const Span *span)
 	const Topic *t = holder->members != NULL ? find_topic(index, span, &parent) : NULL;
 	TopicMember *m = t != NULL ? t->first : NULL;
 
-	while (m != NULL && m->holder != holder)
-		m = m->next;
-	return m;
+	/* It is in both lists, and one of them is usually short. */
+	for (TopicMember *held = holder->members; m != NULL && held != NULL; m = m->next, held = held->next_held) {
+		if (m->holder == holder)
+			return m;
+		if (held->topic == t)
+			return held;
+	}
+	return NULL;
 }
 
 static void

@@ -1,7 +1,7 @@
 /*
  * interest_index.h - who is interested in which keys. Private memory of one process; pure.
  *
- * The notifier has the interests of all backends in one index, and each backend has its own in another.
+ * The notifier has the interests of all waiters in one index, and each waiter has its own in another.
  */
 #ifndef STORAGE_INTEREST_INDEX_H
 #define STORAGE_INTEREST_INDEX_H
@@ -21,12 +21,6 @@ typedef struct Span {
 
 typedef struct Topic Topic;
 typedef struct TopicMember TopicMember;
-
-/* A backend. All zero but for `slot`: it has no interest. */
-typedef struct Holder {
-	int slot;
-	TopicMember *members;
-} Holder;
 
 /* One interest of one holder. */
 struct TopicMember {
@@ -50,14 +44,6 @@ struct Topic {
 	uint64_t priority;
 	uint8_t bytes[]; /* of the span */
 };
-
-/* All zero: empty. */
-typedef struct InterestIndex {
-	Topic *root;
-	size_t members;
-	uint64_t topics_made;
-	uint64_t steps; /* overlapping topics that searches have looked at; the caller may reset it */
-} InterestIndex;
 
 /* The spans point into their arguments. */
 Span span_of_key(Slice key);

@@ -33,22 +33,32 @@
 #define PAUSE_WINDOW_NS (SECOND_NS / 10)
 #define PAUSE_MAX_US 250000
 
-/* What the notifier knows of a slot. */
-typedef struct Waiter {
-	Holder holder;
-	uint64_t time;   /* 0: none */
-	uint64_t window; /* the last one in which it had a hit */
+/* What the notifier knows of a waiter. */
+typedef struct Known {
+	Holder holder; /* comes first */
+	int slot;
+	uint32_t number;
+	uint64_t time; /* 0: none */
 	bool everything;
-	bool listed; /* in to_wake */
-} Waiter;
+	struct Known *next, **link; /* in Notifier.keyless; link is NULL outside of it */
+} Known;
+
+typedef struct Process {
+	Known **waiters; /* by their numbers; NULL: there is none */
+	uint32_t room;
+	uint64_t window; /* the last one in which it had a hit */
+	bool unknown;    /* memory was too short for one of its waiters, so each record wakes all of them */
+	bool listed;     /* in to_wake */
+} Process;
 
 typedef struct Notifier {
 	InterestIndex index;
 	uint32_t taken[ACCOUNTS]; /* interests of each user */
 	bool warned;
-	Waiter *waiters;
+	Process *processes;
+	Known *keyless; /* the waiters for a time or for everything */
 	int *to_wake, n_to_wake;
-	int n_everything, n_timed;
+	int n_everything, n_unknown;
 	uint64_t earliest_time; /* no waiter has an earlier one; 0: none has any */
 	bool times_changed;
 	Lsn seen;
@@ -68,43 +78,61 @@ static PROCESS_LOCAL Notifier my;
 static void
 wake_later(int slot)
 {
-	if (!my.waiters[slot].listed)
+	if (!my.processes[slot].listed)
 		my.to_wake[my.n_to_wake++] = slot;
-	my.waiters[slot].listed = true;
+	my.processes[slot].listed = true;
 }
 
-/* Rule W2. A slot that has a hit already was woken for it. */
 static void
-give_hit(int slot, Lsn at)
+hit_number(int slot, uint32_t number, Lsn at)
 {
 	WaitSlot *s = &wait_shared->slots[slot];
-	Lsn before = atomic_load(&s->hit);
 
 	my.matched = true;
-	while ((before == 0 || before > at) && !atomic_compare_exchange_weak(&s->hit, &before, at))
-		;
-	if (before != 0)
+	if ((atomic_load(&s->marks[number % WAIT_MARKS / 64]) >> number % 64 & 1) == 0)
+		atomic_fetch_add_explicit(&wait_shared->wakeups, 1, memory_order_relaxed);
+	if (!wait_give_hit(slot, number, at))
 		return;
 	my.window_hits++;
-	my.window_slots += my.waiters[slot].window != my.window;
-	my.waiters[slot].window = my.window;
-	atomic_fetch_add_explicit(&wait_shared->wakeups, 1, memory_order_relaxed);
+	my.window_slots += my.processes[slot].window != my.window;
+	my.processes[slot].window = my.window;
 	if (atomic_load(&s->paused) == 0)
 		wake_later(slot);
+}
+
+static void
+give_hit(const Holder *holder, Lsn at)
+{
+	const Known *w = (const Known *) holder;
+
+	hit_number(w->slot, w->number, at);
 }
 
 static void
 hit_all(Lsn at)
 {
 	for (int i = 0, high = procslot_high_water(); i < high; i++)
-		if (my.waiters[i].holder.members != NULL || my.waiters[i].time != 0 || my.waiters[i].everything)
-			give_hit(i, at);
+		for (uint32_t n = 0; n < my.processes[i].room; n++)
+			if (my.processes[i].waiters[n] != NULL)
+				hit_number(i, n, at);
+}
+
+static void
+hit_waiters_for_everything(Lsn at)
+{
+	for (const Known *w = my.n_everything > 0 ? my.keyless : NULL; w != NULL; w = w->next)
+		if (w->everything)
+			give_hit(&w->holder, at);
+	for (int i = 0, high = my.n_unknown > 0 ? procslot_high_water() : 0; i < high; i++)
+		for (uint32_t n = 0; my.processes[i].unknown && n < WAIT_MARKS; n++)
+			hit_number(i, n, at);
 }
 
 static void
 wake_if_waiting(int slot)
 {
-	if (atomic_load(&procslot_get(slot)->awaits_change) != 0)
+	if (atomic_load(&procslot_get(slot)->awaits_change) != 0 ||
+		atomic_load(&wait_shared->slots[slot].pooled) != 0)
 		procslot_wake(slot);
 }
 
@@ -119,7 +147,7 @@ static void
 wake_listed(void)
 {
 	for (int i = 0; i < my.n_to_wake; i++) {
-		my.waiters[my.to_wake[i]].listed = false;
+		my.processes[my.to_wake[i]].listed = false;
 		wake_if_waiting(my.to_wake[i]);
 	}
 	my.n_to_wake = 0;
@@ -147,22 +175,42 @@ update_pause(void)
 /* ---- the queues */
 
 static void
-set_time(Waiter *w, uint64_t time)
+update_keyless(Known *w)
+{
+	bool belongs = w->time != 0 || w->everything;
+
+	if (belongs && w->link == NULL) {
+		w->next = my.keyless;
+		if (w->next != NULL)
+			w->next->link = &w->next;
+		w->link = &my.keyless;
+		my.keyless = w;
+	} else if (!belongs && w->link != NULL) {
+		*w->link = w->next;
+		if (w->next != NULL)
+			w->next->link = w->link;
+		w->link = NULL;
+	}
+}
+
+static void
+set_time(Known *w, uint64_t time)
 {
 	if (time == w->time)
 		return;
-	my.n_timed += (time != 0) - (w->time != 0);
 	my.times_changed = true;
 	w->time = time;
+	update_keyless(w);
 	if (time != 0 && (my.earliest_time == 0 || time < my.earliest_time))
 		my.earliest_time = time;
 }
 
 static void
-set_everything(Waiter *w, bool everything)
+set_everything(Known *w, bool everything)
 {
 	my.n_everything += (int) everything - (int) w->everything;
 	w->everything = everything;
+	update_keyless(w);
 }
 
 /* Rule W6. */
@@ -174,20 +222,54 @@ remove_member(TopicMember *m)
 	my.taken[m->account]--;
 	next = index_remove(&my.index, m);
 	if (next != NULL)
-		give_hit(next->slot, my.seen);
+		give_hit(next, my.seen);
 }
 
 static void
-clear_waiter(Waiter *w)
+forget_waiter(Known *w)
 {
 	while (w->holder.members != NULL)
 		remove_member(w->holder.members);
 	set_time(w, 0);
 	set_everything(w, false);
+	my.processes[w->slot].waiters[w->number] = NULL;
+	free(w);
 }
 
 static void
-add_member(Waiter *w, const Span *span, const Note *note)
+forget_process(Process *p)
+{
+	for (uint32_t n = 0; n < p->room; n++)
+		if (p->waiters[n] != NULL)
+			forget_waiter(p->waiters[n]);
+	free((void *) p->waiters);
+	my.n_unknown -= p->unknown;
+	*p = (Process){ .window = p->window, .listed = p->listed };
+}
+
+/* NULL: there is no memory. */
+static Known *
+find_waiter(int slot, uint32_t number)
+{
+	Process *p = &my.processes[slot];
+
+	if (number >= p->room) {
+		uint32_t room = number + 1 + p->room / 2;
+		Known **grown = (Known **) realloc((void *) p->waiters, room * sizeof(Known *));
+
+		if (grown == NULL)
+			return NULL;
+		p->waiters = grown;
+		while (p->room < room)
+			grown[p->room++] = NULL;
+	}
+	if (p->waiters[number] == NULL && (p->waiters[number] = malloc(sizeof(Known))) != NULL)
+		*p->waiters[number] = (Known){ .slot = slot, .number = number };
+	return p->waiters[number];
+}
+
+static void
+add_member(Known *w, const Span *span, const Note *note)
 {
 	uint16_t account = note->account % ACCOUNTS;
 	bool has_room = my.taken[account] + my.index.members < INTERESTS_MAX;
@@ -209,7 +291,7 @@ add_member(Waiter *w, const Span *span, const Note *note)
 
 /* A note may be meant for the previous notifier. So it may add what is there, or remove what is not. */
 static void
-take_note(Waiter *w, const Note *note)
+take_note(Known *w, const Note *note)
 {
 	const Span span = note_span(note);
 	TopicMember *m = NULL;
@@ -231,9 +313,26 @@ take_note(Waiter *w, const Note *note)
 	case NOTE_EVERYTHING:
 		set_everything(w, true);
 		break;
+	case NOTE_LEAVE:
 	case NOTE_CLEAR:
-		clear_waiter(w);
+		forget_waiter(w);
 		break;
+	}
+}
+
+static void
+take_note_of(int slot, const Note *note)
+{
+	Process *p = &my.processes[slot];
+	Known *w = note->kind != NOTE_CLEAR ? find_waiter(slot, note->waiter) : NULL;
+
+	if (w != NULL) {
+		take_note(w, note);
+	} else if (note->kind == NOTE_CLEAR) {
+		forget_process(p);
+	} else if (!p->unknown) {
+		p->unknown = true;
+		my.n_unknown++;
 	}
 }
 
@@ -244,7 +343,7 @@ drain_slot(int slot)
 	Note note;
 
 	for (size_t n = 0; n < WAIT_QUEUE_BYTES / NOTE_HEAD_BYTES && queue_pop(slot, &note); n++)
-		take_note(&my.waiters[slot], &note);
+		take_note_of(slot, &note);
 	if (atomic_load(&wait_shared->slots[slot].wants_room) != 0)
 		wake_later(slot);
 }
@@ -286,7 +385,7 @@ match_span(Span span, const Op *op, Lsn at)
 			continue;
 		t->round = my.round;
 		for (const TopicMember *m = t->first; m != NULL; m = t->span.line ? NULL : m->next)
-			give_hit(m->holder->slot, at);
+			give_hit(m->holder, at);
 	}
 }
 
@@ -315,11 +414,9 @@ match_time(uint64_t stamp, Lsn at)
 	if (my.earliest_time == 0 || stamp < my.earliest_time)
 		return;
 	my.earliest_time = 0;
-	for (int i = 0, high = procslot_high_water(); i < high; i++) {
-		Waiter *w = &my.waiters[i];
-
+	for (Known *w = my.keyless; w != NULL; w = w->next) {
 		if (w->time != 0 && w->time <= stamp) {
-			give_hit(i, at);
+			give_hit(&w->holder, at);
 			set_time(w, 0);
 		} else if (w->time != 0 && (my.earliest_time == 0 || w->time < my.earliest_time)) {
 			my.earliest_time = w->time;
@@ -355,7 +452,7 @@ match_record(void)
 static bool
 has_interests(void)
 {
-	return my.index.members > 0 || my.n_everything > 0 || my.n_timed > 0;
+	return my.index.members > 0 || my.keyless != NULL || my.n_unknown > 0;
 }
 
 /* Rule W4: whenever records are left out, every waiter gets a hit at the first of them. */
@@ -365,9 +462,7 @@ match_log(Lsn applied, bool was_idle)
 	Lsn from = my.seen;
 	bool whole = has_interests() && !(was_idle && applied - from > ROUND_BYTES);
 
-	for (int i = 0, high = my.n_everything > 0 ? procslot_high_water() : 0; i < high; i++)
-		if (my.waiters[i].everything)
-			give_hit(i, from);
+	hit_waiters_for_everything(from);
 	while (whole && my.seen < applied && my.seen - from < ROUND_BYTES)
 		whole = match_record();
 	if (my.body.cap > ROUND_BYTES)
@@ -387,9 +482,9 @@ publish_wanted_time(void)
 	if (!my.times_changed && (before == 0 || before > reached))
 		return;
 	my.times_changed = false;
-	for (int i = 0, high = my.n_timed > 0 ? procslot_high_water() : 0; i < high; i++)
-		if (my.waiters[i].time > reached && (wanted == 0 || my.waiters[i].time < wanted))
-			wanted = my.waiters[i].time;
+	for (const Known *w = my.keyless; w != NULL; w = w->next)
+		if (w->time > reached && (wanted == 0 || w->time < wanted))
+			wanted = w->time;
 	atomic_store(&wait_shared->wanted_time, wanted);
 	if (wanted != 0 && wanted != before)
 		procslot_wake(PROC_CONSENSUS);
@@ -464,17 +559,15 @@ notifier_start(void)
 {
 	int slots = procslot_count();
 
-	my = (Notifier){ .waiters = calloc((size_t) slots, sizeof *my.waiters),
+	my = (Notifier){ .processes = calloc((size_t) slots, sizeof *my.processes),
 					 .to_wake = calloc((size_t) slots, sizeof *my.to_wake),
 					 .seen = kvstore_applied(),
 					 .role_changes = atomic_load(&wait_shared->role_changes),
 					 .times_changed = true,
 					 .window = 1,
 					 .hits_per_second_max = (uint64_t) proc_cpu_count() * HITS_PER_SECOND_AND_CPU };
-	if (my.waiters == NULL || my.to_wake == NULL)
+	if (my.processes == NULL || my.to_wake == NULL)
 		return status_fail(ST_OUT_OF_MEMORY, "no memory for the interests of %d processes", slots);
-	for (int i = 0; i < slots; i++)
-		my.waiters[i].holder.slot = i;
 	atomic_fetch_add(&wait_shared->epoch, 1);
 	/* The previous notifier may have taken a queue's bit, and not its notes. */
 	for (int i = 0, high = procslot_high_water(); i < high; i++)
@@ -486,10 +579,9 @@ notifier_start(void)
 void
 notifier_end(void)
 {
-	for (int i = 0; my.waiters != NULL && i < procslot_count(); i++)
-		while (my.waiters[i].holder.members != NULL)
-			(void) index_remove(&my.index, my.waiters[i].holder.members);
-	free(my.waiters);
+	for (int i = 0; my.processes != NULL && i < procslot_count(); i++)
+		forget_process(&my.processes[i]);
+	free(my.processes);
 	free(my.to_wake);
 	buf_free(&my.body);
 	my = (Notifier){ 0 };

@@ -124,22 +124,42 @@ queue_pop(int slot, Note *note)
 }
 
 void
-wait_withdraw_slot(int slot)
+queue_withdraw(int slot)
 {
 	WaitSlot *s = &wait_shared->slots[slot];
 	const Note clear = note_make(NOTE_CLEAR, NULL, 0);
 
 	atomic_store(&s->paused, 0);
-	if (atomic_load(&s->in_use) == 0)
+	if (atomic_load(&s->waiters) == 0)
 		return;
 	(void) queue_push(slot, &clear);
 	queue_announce(slot);
 	atomic_store(&s->wants_room, 0);
-	atomic_store(&s->in_use, 0);
+	atomic_store(&s->waiters, 0);
 	procslot_wake(PROC_NOTIFIER);
 }
 
+void
+wait_withdraw_slot(int slot)
+{
+	atomic_store(&wait_shared->slots[slot].pooled, 0);
+	queue_withdraw(slot);
+}
+
 /* ---- sleeping and waking */
+
+bool
+wait_give_hit(int slot, uint32_t waiter, Lsn at)
+{
+	WaitSlot *s = &wait_shared->slots[slot];
+	Lsn before;
+
+	atomic_fetch_or(&s->marks[waiter % WAIT_MARKS / 64], UINT64_C(1) << waiter % 64);
+	before = atomic_load(&s->hit);
+	while ((before == 0 || before > at) && !atomic_compare_exchange_weak(&s->hit, &before, at))
+		continue;
+	return before == 0;
+}
 
 void
 wait_wake_notifier(void)
@@ -154,6 +174,21 @@ wait_poke(int slot)
 {
 	atomic_store(&wait_shared->slots[slot].poked, 1);
 	procslot_wake(slot);
+}
+
+void
+wait_poke_client(int slot, int seat)
+{
+	if (atomic_load(&wait_shared->slots[slot].pooled) != 0)
+		(void) wait_give_hit(slot, (uint32_t) seat, WAL_LSN_MAX);
+	wait_poke(slot);
+}
+
+void
+wait_poke_readers(int slot)
+{
+	atomic_store(&wait_shared->slots[slot].readers_poked, 1);
+	wait_poke(slot);
 }
 
 void
@@ -191,7 +226,7 @@ notifier_stats(NotifierStats *out)
 	*out = (NotifierStats){ .interests = atomic_load(&wait_shared->interests),
 							.wakeups = atomic_load(&wait_shared->wakeups) };
 	for (int i = 0, high = procslot_high_water(); i < high; i++)
-		out->waiters += atomic_load(&wait_shared->slots[i].in_use);
+		out->waiters += atomic_load(&wait_shared->slots[i].waiters);
 	if (out->waiters == 0)
 		return;
 	out->pause_us = atomic_load(&wait_shared->pause_us);

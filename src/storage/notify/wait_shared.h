@@ -12,19 +12,23 @@
 #include "interest_index.h"
 
 #define WAIT_QUEUE_BYTES 2048
+/* A waiter's *mark* is its number modulo this. Waiters of a process that share a mark are woken together. */
+#define WAIT_MARKS 16384
 
 typedef enum NoteKind {
 	NOTE_ADD,
 	NOTE_REMOVE,
 	NOTE_TIME,
-	NOTE_EVERYTHING, /* any record, until NOTE_CLEAR */
-	NOTE_CLEAR
+	NOTE_EVERYTHING, /* any record, until the waiter leaves */
+	NOTE_LEAVE,      /* one waiter has no interests any more */
+	NOTE_CLEAR       /* no waiter of the process has any */
 } NoteKind;
 
 /* What a backend tells the notifier. In a queue, the bytes end after low_len + high_len. */
 typedef struct Note {
 	uint64_t number; /* the ticket of NOTE_ADD, the time of NOTE_TIME */
 	uint64_t hash, line, filter;
+	uint32_t waiter;  /* Waiter.number */
 	uint16_t account; /* wait_charge_to() */
 	uint8_t kind, low_len, high_len;
 	uint8_t bytes[2 * SPAN_BYTES];
@@ -35,14 +39,18 @@ typedef struct Note {
 /* The owner is the slot's process, or the WAL writer after that one's death. */
 typedef struct WaitSlot {
 	_Alignas(64) _Atomic Lsn
-		hit; /* the first record that may match; 0: none. The notifier lowers it, the owner takes it */
+		hit; /* the first record that may match; 0: none. wait_give_hit() lowers it, the owner takes it */
 	_Atomic uint32_t pushed;         /* bytes ever put into the queue; owner */
 	_Atomic uint32_t drained;        /* bytes ever taken out; notifier */
-	_Atomic uint8_t in_use;          /* the notifier may have interests of this slot; owner */
+	_Atomic uint32_t waiters;        /* how many have interests; owner */
+	_Atomic uint8_t pooled;          /* wake the owner also outside of wait_sleep(); owner */
+	_Atomic uint8_t readers_poked;   /* wait_poke_readers() sets it, the owner takes it */
 	_Atomic uint8_t wants_room;      /* wake the owner when the queue is drained; owner */
 	_Atomic uint8_t paused;          /* do not wake the owner for a hit; owner */
 	_Atomic uint8_t poked;           /* wait_poke() sets it, the owner takes it */
 	uint8_t queue[WAIT_QUEUE_BYTES]; /* owner */
+	/* Whom `hit` concerns. wait_give_hit() sets a bit, and the owner takes it. */
+	_Atomic uint64_t marks[WAIT_MARKS / 64];
 } WaitSlot;
 
 typedef struct WaitShared {
@@ -68,7 +76,7 @@ size_t wait_shmem_size(int slots);
 void wait_shmem_init(void *mem, int slots);
 /* After `applied` may have moved, and after a full fence. */
 void wait_wake_notifier(void);
-/* Withdraw all that a slot's owner has told the notifier. It never lacks room. */
+/* The slot's owner has died. */
 void wait_withdraw_slot(int slot);
 
 Note note_make(NoteKind kind, const Span *span, uint64_t number);
@@ -83,8 +91,13 @@ note_size(const Note *note)
 /* The owner. False: the queue has no room. The note counts after queue_announce(). */
 bool queue_push(int slot, const Note *note);
 void queue_announce(int slot);
+/* Withdraw all that the owner has told the notifier. It never lacks room. */
+void queue_withdraw(int slot);
 /* The notifier. False: the queue is empty. */
 bool queue_pop(int slot, Note *note);
+
+/* Rule W2. False: the slot had a hit already, and was woken for that. */
+bool wait_give_hit(int slot, uint32_t waiter, Lsn at);
 
 /* procslot_sleep_until(). Tests can forbid that it ends after a second without a wake-up, which hides lost ones. */
 void wait_nap(uint32_t token, uint64_t until_ns);

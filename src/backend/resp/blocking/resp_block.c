@@ -27,7 +27,7 @@
 /* Each request for a receipt waits 10 seconds for a leader. */
 #define RECALLS_MAX 3
 
-typedef struct Waiter {
+typedef struct RespBlock {
 	RespRequest request; /* comes first: try_here(). KVD TRY and its like, with the arguments of `inner` */
 	RespRequest inner;   /* the client's command */
 	RespClient *k;
@@ -37,12 +37,12 @@ typedef struct Waiter {
 	uint64_t deadline_ns;
 	int interests; /* in so many keys */
 	bool in_line;  /* ... and of which kind */
-} Waiter;
+} RespBlock;
 
 /* ---- interests */
 
 static Interest
-interest_in(const Waiter *w, int i, bool in_line)
+interest_in(const RespBlock *w, int i, bool in_line)
 {
 	RespKeys keys = resp_keys(&w->inner);
 	Slice key = resp_internal(w->k, keys.first[(size_t) i * keys.step]), group;
@@ -53,7 +53,7 @@ interest_in(const Waiter *w, int i, bool in_line)
 }
 
 static void
-remove_interests(Waiter *w)
+remove_interests(RespBlock *w)
 {
 	for (int i = 0; i < w->interests; i++)
 		wait_remove(interest_in(w, i, w->in_line));
@@ -65,7 +65,7 @@ remove_interests(Waiter *w)
  * has new interests, and so has to look again.
  */
 static bool
-renew_interests(Waiter *w)
+renew_interests(RespBlock *w)
 {
 	if (w->interests > 0 && (w->wait.in_line || !w->in_line))
 		return false;
@@ -84,7 +84,7 @@ try_here(RespClient *k, const RespRequest *r)
 {
 	union {
 		const RespRequest *request;
-		Waiter *w;
+		RespBlock *w;
 	} of = { r };
 	bool waits;
 
@@ -104,7 +104,7 @@ await_here(RespClient *k, const RespRequest *r)
 
 /* Run KVD `name` `word` and the command, here or at `place`. Its answer is appended, and not sent. */
 static Status
-ask(Waiter *w, RoutePlace place, const char *name, const char *word, RespHandler here)
+ask(RespBlock *w, RoutePlace place, const char *name, const char *word, RespHandler here)
 {
 	const RespCommand command = { .name = w->inner.command->name,
 								  .run = here,
@@ -134,7 +134,7 @@ answer_since(const RespClient *k, size_t mark)
 
 /* Have the last arguments be the words of the first try. */
 static Status
-fix_arguments(Waiter *w)
+fix_arguments(RespBlock *w)
 {
 	Slice words = w->wait.last_words;
 	size_t end = words.len;
@@ -151,7 +151,7 @@ fix_arguments(Waiter *w)
 
 /* A try has answered from `mark` on. *waits: it has found nothing, and its answer is taken back. */
 static Status
-take_answer(Waiter *w, size_t mark, bool *waits)
+take_answer(RespBlock *w, size_t mark, bool *waits)
 {
 	RespClient *k = w->k;
 	RespKeys keys = resp_keys(&w->inner);
@@ -184,7 +184,7 @@ has_answered(const RespClient *k, size_t mark, const char *begin)
  * is one. *not_done: the try has done nothing, and the answer stays.
  */
 static Status
-recall(Waiter *w, RoutePlace place, const char *ticket, size_t mark, bool *not_done)
+recall(RespBlock *w, RoutePlace place, const char *ticket, size_t mark, bool *not_done)
 {
 	Buf *out = &w->k->client.out;
 	size_t at = out->len;
@@ -206,7 +206,7 @@ recall(Waiter *w, RoutePlace place, const char *ticket, size_t mark, bool *not_d
 
 /* Send one try, and append its answer. *lost: it has certainly done nothing, although the answer leaves that open. */
 static Status
-send_try(Waiter *w, bool *lost)
+send_try(RespBlock *w, bool *lost)
 {
 	RoutePlace place = resp_place(w->k, &w->inner);
 	bool has_ticket = place != ROUTE_HERE && (w->inner.command->flags & RESP_READ) == 0;
@@ -225,10 +225,10 @@ send_try(Waiter *w, bool *lost)
 	return ST_OK;
 }
 
-static Status sleep_here(Waiter *w, uint64_t until_ns, unsigned *woken);
+static Status sleep_here(RespBlock *w, uint64_t until_ns, unsigned *woken);
 
 static Status
-try_once(Waiter *w, bool *waits)
+try_once(RespBlock *w, bool *waits)
 {
 	RespClient *k = w->k;
 	size_t mark = k->client.out.len;
@@ -259,7 +259,7 @@ try_once(Waiter *w, bool *waits)
  * whose outcome a failover could leave unknown.
  */
 static bool
-is_known_empty(const Waiter *w)
+is_known_empty(const RespBlock *w)
 {
 	static const ReadOptions local = { .freshness = READ_LOCAL, .timeout_ms = RESP_DEADLINE_MS };
 	Client *c = &w->k->client;
@@ -280,7 +280,7 @@ is_known_empty(const Waiter *w)
 
 /* Sleep until `until_ns` at the latest. A subscriber gets its messages meanwhile. CLOSED: the client has gone. */
 static Status
-sleep_here(Waiter *w, uint64_t until_ns, unsigned *woken)
+sleep_here(RespBlock *w, uint64_t until_ns, unsigned *woken)
 {
 	Client *c = &w->k->client;
 	ClientSleep how = { .deadline_ns = until_ns, .needs_leader = client_check_leader() == ST_OK };
@@ -304,7 +304,7 @@ sleep_here(Waiter *w, uint64_t until_ns, unsigned *woken)
 
 /* Have the keys' shard wait. *ready: a try is worth it. */
 static Status
-sleep_there(Waiter *w, RoutePlace shard, bool *ready)
+sleep_there(RespBlock *w, RoutePlace shard, bool *ready)
 {
 	RespClient *k = w->k;
 	uint64_t now = clock_mono_ns(), left_ns = w->deadline_ns > now ? w->deadline_ns - now : 0;
@@ -320,7 +320,7 @@ sleep_there(Waiter *w, RoutePlace shard, bool *ready)
 
 /* Wait for one change, or for the deadline. *ready: there may have been a change. */
 static Status
-sleep_once(Waiter *w, bool *ready)
+sleep_once(RespBlock *w, bool *ready)
 {
 	RoutePlace place = resp_place(w->k, &w->inner);
 	unsigned woken;
@@ -336,7 +336,7 @@ sleep_once(Waiter *w, bool *ready)
 
 /* The first try has found nothing. Go on until there is an answer. */
 static Status
-wait_for_answer(Waiter *w)
+wait_for_answer(RespBlock *w)
 {
 	RespClient *k = w->k;
 	bool waits = true, ready;
@@ -379,7 +379,7 @@ static Status
 run_waiter(RespClient *k, const RespRequest *r, size_t mark)
 {
 	Slice *arg = calloc((size_t) r->n + RESP_TRY_WORDS, sizeof *arg);
-	Waiter w = { .k = k };
+	RespBlock w = { .k = k };
 	bool waits = false;
 	Status st;
 

@@ -67,7 +67,7 @@ check_key(InterestIndex *index, Wish *wishes, Slice key)
 
 	for (Topic *t = index_next_match(index, &span, NULL); t != NULL; t = index_next_match(index, &span, t))
 		for (const TopicMember *m = t->first; m != NULL; m = m->next)
-			wishes[m->holder->slot].found = true;
+			((Wish *) m->holder)->found = true;
 	for (Wish *w = wishes; w < wishes + HOLDERS; w++) {
 		bool wanted = w->holder.members != NULL && covers(w->interest, key);
 		/* Only bounds are widened: single keys and short keys match exactly. */
@@ -91,8 +91,6 @@ test_matches_as_a_list_does(void **state)
 
 	(void) state;
 	prng_seed(&prng, 29);
-	for (int i = 0; i < HOLDERS; i++)
-		wishes[i].holder.slot = i;
 	for (int step = 0; step < 10000; step++) {
 		add_or_remove(&index, &wishes[prng_below(&prng, HOLDERS)]);
 		check_key(&index, wishes, draw_key(key));

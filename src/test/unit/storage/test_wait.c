@@ -117,6 +117,81 @@ what_matches(void)
 	CHECK(atomic_load(&wait_shared->follows) == 0);
 }
 
+/* ---- a pool backend. It has more waiters than its queue has room for notes. */
+
+#define POOLED 200
+
+static Waiter pooled[POOLED];
+static int woken_count, woken_last;
+
+/* The last one is a linked client. */
+static int
+seat_of_pooled(void)
+{
+	return my_waiter == &pooled[POOLED - 1] ? -1 : (int) (my_waiter - pooled);
+}
+
+static void
+note_woken(Waiter *w)
+{
+	woken_count++;
+	woken_last = (int) (w - pooled);
+}
+
+/* How many are woken until all notes have arrived. */
+static int
+woken_in_pool(void)
+{
+	woken_count = 0;
+	for (int i = 0; i < POOLED; i++) {
+		run_notifier();
+		(void) wait_look_for_all(seat_of_pooled, note_woken);
+	}
+	return woken_count;
+}
+
+static void
+each_client_has_its_own_hits(void)
+{
+	Lsn start, at, cursor;
+
+	begin();
+	CHECK(woken_in_pool() == 0);
+	for (int i = POOLED - 1; i >= 0; i--) {
+		my_waiter = &pooled[i];
+		wait_add(interest_key(key((uint32_t) i)));
+		wait_add(interest_first(key(1000)));
+	}
+	CHECK(woken_in_pool() > 0); /* their notes were late */
+	CHECK(figure("wait.waiters") == POOLED);
+	start = put(2000);
+	at = put(7);
+	CHECK(woken_in_pool() == 1 && woken_last == 7);
+	my_waiter = &pooled[7];
+	cursor = start;
+	CHECK(wait_skip(&cursor) && cursor == at);
+	my_waiter = &pooled[8];
+	cursor = start;
+	CHECK(!wait_skip(&cursor) && cursor == kvstore_applied());
+	wait_poke_readers(my_slot_no);
+	CHECK(woken_in_pool() == 2);
+	wait_poke_client(my_slot_no, 9);
+	CHECK(woken_in_pool() == 1 && woken_last == 9);
+
+	notifier_end();
+	MUST(notifier_start());
+	CHECK(woken_in_pool() == POOLED);
+	put(1000);
+	for (int i = POOLED - 1; i >= 0; i--) {
+		CHECK(woken_in_pool() == 1 && woken_last == i);
+		my_waiter = &pooled[i];
+		wait_clear();
+	}
+	CHECK(woken_in_pool() == 0 && figure("wait.interests") == 0);
+}
+
+/* ---- one client */
+
 static void
 writers_wake_only_for_waiters(void)
 {
@@ -616,6 +691,7 @@ main(void)
 {
 	const struct CMUnitTest tests[] = {
 		STORY(what_matches),
+		STORY(each_client_has_its_own_hits),
 		STORY(writers_wake_only_for_waiters),
 		STORY(a_write_in_the_middle_of_a_round),
 		STORY(skips_up_to_the_first_hit),

@@ -1,0 +1,380 @@
+/*
+ * waiters.c - all waiters of one process (waiters.h). A backend.
+ *
+ * Each waiter keeps its interests itself, so that they can be told to a new notifier. Notes for which the queue has no
+ * room wait in private memory. Until its notes have left, a waiter skips no log; afterwards it looks again.
+ */
+#include "waiters.h"
+
+#include "common/integer.h"
+#include "common/process_local.h"
+#include "ipc/procslot.h"
+#include "storage/kvstore.h"
+
+/* With so many more unsent notes than it took to tell all interests, the notes are dropped and all is told again. */
+#define UNSENT_NOTES_MAX (UINT64_C(2) * WAIT_INTERESTS_MAX)
+
+typedef struct Waiters {
+	uint32_t count;
+	uint32_t words; /* of marks that have been in use */
+	uint32_t epoch; /* of the notifier that has the interests */
+	Lsn seen;       /* all hits below it have reached their waiters */
+
+	Buf unsent; /* notes, from unsent_at on */
+	size_t unsent_at;
+	uint64_t kept, sent; /* the serial numbers of the newest notes */
+	uint64_t retold;     /* how many notes it last took to tell all interests */
+	bool tell_anew;
+
+	/* Only in a pool backend. */
+	int (*seat_of_client)(void);
+	uint32_t spare_mark, role_changes;
+	bool any_woken;
+} Waiters;
+
+static CLIENT_STATE PROCESS_LOCAL Waiters all;
+static PROCESS_LOCAL Waiter *by_mark[WAIT_MARKS];
+static PROCESS_LOCAL uint64_t woken_marks[WAIT_MARKS / 64];
+
+static WaitSlot *
+own_slot(void)
+{
+	return &wait_shared->slots[my_slot_no];
+}
+
+static Waiter *
+find(uint32_t number)
+{
+	Waiter *w = by_mark[number % WAIT_MARKS];
+
+	while (w != NULL && w->number != number)
+		w = w->next_alike;
+	return w;
+}
+
+static void
+visit_marked(uint32_t word, uint64_t bits, void (*visit)(Waiter *w))
+{
+	for (; bits != 0; bits &= bits - 1)
+		for (Waiter *w = by_mark[word * 64 + (uint32_t) __builtin_ctzll(bits)]; w != NULL; w = w->next_alike)
+			visit(w);
+}
+
+static void
+visit_all(void (*visit)(Waiter *w))
+{
+	for (uint32_t i = 0; i < all.words; i++)
+		visit_marked(i, UINT64_MAX, visit);
+}
+
+/* ---- the log that a waiter may skip */
+
+/* Rule W3: after the notifier was told, or after a hit was taken. */
+static void
+read_up_to_applied(Waiter *w)
+{
+	atomic_thread_fence(memory_order_seq_cst);
+	w->now.from = w->now.to = kvstore_applied();
+}
+
+void
+waiters_advance(Waiter *w)
+{
+	if (w->entered && !w->late && all.seen > w->now.to)
+		w->now.to = all.seen;
+}
+
+/* A client may be woken several times before it runs. It then keeps the longest part that it may skip. */
+void
+waiters_wake(Waiter *w)
+{
+	uint32_t mark = w->number % WAIT_MARKS;
+
+	if (w->now.to - w->now.from > (w->before_used ? 0 : w->before.to - w->before.from)) {
+		w->before = w->now;
+		w->before_used = false;
+	}
+	read_up_to_applied(w);
+	w->changes++;
+	w->woken = true;
+	if (all.seat_of_client == NULL)
+		return;
+	woken_marks[mark / 64] |= UINT64_C(1) << mark % 64;
+	all.any_woken = true;
+}
+
+/* ---- telling the notifier */
+
+static bool
+has_unsent(void)
+{
+	return all.tell_anew || all.unsent.len > 0;
+}
+
+static void
+drop_unsent(void)
+{
+	buf_free(&all.unsent);
+	all.unsent_at = 0;
+	all.sent = all.kept;
+	all.tell_anew = false;
+}
+
+static void
+keep_note(const Waiter *w, Note note)
+{
+	if (w != NULL) {
+		note.waiter = w->number;
+		note.account = w->account;
+	}
+	all.kept++;
+	all.tell_anew = all.tell_anew || buf_append(&all.unsent, &note, note_size(&note)) != ST_OK;
+}
+
+static void
+keep_interests(Waiter *w)
+{
+	waiters_advance(w);
+	if (w->everything)
+		keep_note(w, note_make(NOTE_EVERYTHING, NULL, 0));
+	if (w->time != 0)
+		keep_note(w, note_make(NOTE_TIME, NULL, w->time));
+	for (const TopicMember *m = w->holder.members; m != NULL; m = m->next_held)
+		keep_note(w, note_make(NOTE_ADD, &m->topic->span, m->ticket));
+	w->last_note = all.kept;
+	w->late = true;
+}
+
+static void
+keep_all_interests(void)
+{
+	drop_unsent();
+	keep_note(NULL, note_make(NOTE_CLEAR, NULL, 0));
+	visit_all(keep_interests);
+	all.retold = all.kept - all.sent;
+}
+
+/* False: the queue is full. */
+static bool
+push_one(void)
+{
+	const uint8_t *p = all.unsent.data + all.unsent_at;
+	Note note;
+	Waiter *w;
+
+	memcpy(&note, p, NOTE_HEAD_BYTES);
+	memcpy(&note, p, note_size(&note));
+	if (!queue_push(my_slot_no, &note))
+		return false;
+	all.unsent_at += note_size(&note);
+	all.sent++;
+	w = find(note.waiter);
+	if (w != NULL && w->late && w->last_note == all.sent) {
+		queue_announce(my_slot_no);
+		w->late = false;
+		waiters_wake(w);
+	}
+	return true;
+}
+
+/* False: the queue is full. */
+static bool
+push_unsent(void)
+{
+	size_t left;
+
+	while (all.unsent_at < all.unsent.len && push_one())
+		continue;
+	left = all.unsent.len - all.unsent_at;
+	if (all.unsent_at > left) {
+		memmove(all.unsent.data, all.unsent.data + all.unsent_at, left);
+		all.unsent.len = left;
+		all.unsent_at = 0;
+	}
+	if (left == 0 && all.unsent.cap > WAIT_QUEUE_BYTES)
+		buf_free(&all.unsent);
+	return left == 0;
+}
+
+static void
+send_notes(bool urgent)
+{
+	WaitSlot *s = own_slot();
+	uint32_t pushed = atomic_load(&s->pushed);
+
+	if (all.tell_anew || all.kept - all.sent > 2 * all.retold + UNSENT_NOTES_MAX)
+		keep_all_interests();
+	if (!push_unsent()) {
+		atomic_store(&s->wants_room, 1);
+		(void) push_unsent(); /* the notifier may have drained the queue before it could see the flag */
+	}
+	if (!has_unsent() && atomic_load(&s->wants_room) != 0)
+		atomic_store(&s->wants_room, 0);
+	if (atomic_load(&s->pushed) == pushed)
+		return;
+	queue_announce(my_slot_no);
+	if (urgent || atomic_load(&wait_shared->follows) == 0 ||
+		atomic_load(&s->pushed) - atomic_load(&s->drained) > WAIT_QUEUE_BYTES / 2)
+		procslot_wake(PROC_NOTIFIER);
+}
+
+/* Seats are taken from the bottom, so a client without one looks for a free mark in the upper half. */
+static uint32_t
+choose_mark(void)
+{
+	int seat = all.seat_of_client != NULL ? all.seat_of_client() : 0;
+
+	if (seat >= 0)
+		return (uint32_t) seat % WAIT_MARKS;
+	for (int i = 0; i < WAIT_MARKS / 2; i++) {
+		all.spare_mark = WAIT_MARKS / 2 + (all.spare_mark + 1) % (WAIT_MARKS / 2);
+		if (by_mark[all.spare_mark] == NULL)
+			break;
+	}
+	return all.spare_mark;
+}
+
+static void
+enter(Waiter *w)
+{
+	WaitSlot *s = own_slot();
+	uint32_t mark = choose_mark();
+
+	atomic_store(&s->waiters, ++all.count);
+	if (all.count == 1) {
+		atomic_store(&s->hit, 0);
+		all.epoch = atomic_load(&wait_shared->epoch);
+		all.seen = 0;
+	}
+	if (by_mark[mark] == NULL)
+		atomic_fetch_and(&s->marks[mark / 64], ~(UINT64_C(1) << mark % 64));
+	w->number = mark;
+	while (find(w->number) != NULL)
+		w->number += WAIT_MARKS;
+	w->next_alike = by_mark[mark];
+	by_mark[mark] = w;
+	w->entered = true;
+	if (all.words <= mark / 64)
+		all.words = mark / 64 + 1;
+}
+
+/* What was known to match nothing may match the new interest. */
+void
+waiters_tell_more(Waiter *w, Note note, bool urgent)
+{
+	if (!w->entered)
+		enter(w);
+	keep_note(w, note);
+	w->last_note = all.kept;
+	send_notes(urgent);
+	w->late = all.sent < w->last_note;
+	w->before = (Unmatched){ 0 };
+	read_up_to_applied(w);
+}
+
+void
+waiters_tell_less(Waiter *w, Note note, bool urgent)
+{
+	keep_note(w, note);
+	send_notes(urgent);
+}
+
+void
+waiters_leave(Waiter *w)
+{
+	Waiter **at = &by_mark[w->number % WAIT_MARKS];
+
+	while (*at != w)
+		at = &(*at)->next_alike;
+	*at = w->next_alike;
+	if (--all.count == 0) {
+		drop_unsent();
+		queue_withdraw(my_slot_no);
+		return;
+	}
+	atomic_store(&own_slot()->waiters, all.count);
+	waiters_tell_less(w, note_make(NOTE_LEAVE, NULL, 0), true);
+}
+
+bool
+waiters_lack_memory(void)
+{
+	return all.tell_anew;
+}
+
+/* ---- hits */
+
+static void
+take_hit(Waiter *w)
+{
+	waiters_advance(w);
+	if (!w->late)
+		waiters_wake(w);
+}
+
+/* The order of the loads is rules W2 and W5. */
+void
+waiters_collect(void)
+{
+	WaitSlot *s = own_slot();
+	Lsn seen, hit;
+	uint32_t epoch;
+
+	if (all.count == 0)
+		return;
+	seen = atomic_load(&wait_shared->seen);
+	hit = atomic_load(&s->hit) != 0 ? atomic_exchange(&s->hit, 0) : 0;
+	epoch = atomic_load(&wait_shared->epoch);
+	all.tell_anew |= epoch != all.epoch;
+	all.epoch = epoch;
+	if (has_unsent())
+		send_notes(true);
+	if (hit != 0) {
+		if (hit > all.seen)
+			all.seen = min_u64(hit, seen);
+		for (uint32_t i = 0; i < all.words; i++)
+			if (atomic_load(&s->marks[i]) != 0)
+				visit_marked(i, atomic_exchange(&s->marks[i], 0), take_hit);
+	}
+	all.seen = seen;
+}
+
+/* ---- a pool backend */
+
+static void
+hit_if_reading(Waiter *w)
+{
+	if (w->reads_log)
+		take_hit(w);
+}
+
+static void
+report_woken(void (*wake)(Waiter *w))
+{
+	all.any_woken = false;
+	for (uint32_t i = 0; i < all.words; i++) {
+		uint64_t bits = woken_marks[i];
+
+		woken_marks[i] = 0;
+		visit_marked(i, bits, wake);
+	}
+}
+
+bool
+wait_look_for_all(int (*seat_of_client)(void), void (*wake)(Waiter *w))
+{
+	WaitSlot *s = own_slot();
+	uint32_t before = all.role_changes;
+	bool first = all.seat_of_client == NULL;
+
+	if (first)
+		atomic_store(&s->pooled, 1);
+	all.seat_of_client = seat_of_client;
+	waiters_collect();
+	if (atomic_load(&s->readers_poked) != 0 && atomic_exchange(&s->readers_poked, 0) != 0)
+		visit_all(hit_if_reading);
+	if (all.any_woken)
+		report_woken(wake);
+	all.role_changes = atomic_load(&wait_shared->role_changes);
+	return !first && all.role_changes != before;
+}
