@@ -23,6 +23,7 @@ static const struct {
 	[SHORTCUT_PREDICT] = { "no-predict", "path.predict" },
 	[SHORTCUT_JOIN] = { "no-join", "path.join" },
 	[SHORTCUT_GET_RUN] = { "no-get-run", "path.get_run" },
+	[SHORTCUT_MIX] = { "no-mix", "path.mix" },
 	[SHORTCUT_POOL] = { "no-pool", "path.pool" },
 };
 

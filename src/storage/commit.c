@@ -39,15 +39,6 @@
 /* How long the WAL writer serves delegated replies before it looks after its other duties (rule L6: 50 ms). */
 #define DELEGATED_NS UINT64_C(20000000)
 #define GATE_LOOK_MS 100 /* who waits for the log of before the election looks whether it still leads */
-#define TIME_WAIT_MS 5000 /* for a TIME record: ring room, which may be of the reserve, then a majority */
-
-static CLIENT_STATE PROCESS_LOCAL bool leaves_syncs;
-
-void
-kvstore_leave_syncs(bool leaves)
-{
-	leaves_syncs = leaves;
-}
 
 /* Has the position been reached that this want word stands for? */
 static bool
@@ -132,10 +123,6 @@ flush_up_to(Lsn end)
 
 	if (wal_durable() >= end)
 		return false;
-	if (leaves_syncs) {
-		kvstore_leave(&(RecordId){ .end = end });
-		return false;
-	}
 	began = clock_mono_ns();
 	if (!wal_flush())
 		return false;
@@ -244,16 +231,13 @@ sleep_on(Wait *w)
 	uint32_t token;
 	bool lost = false, look;
 
-	/* In a pool backend, another wait may have come and gone inside of the last sleep. */
-	if (atomic_load_explicit(&kvs->want[my_slot_no], memory_order_relaxed) != w->want)
-		atomic_store(&kvs->want[my_slot_no], w->want);
 	token = procslot_prepare_sleep();
 	look = want_reached(w->want);
 
 	/* All that ends the wait is looked at between preparing and sleeping; with a closed gate others do the work. */
 	if (!look) {
 		lost = hopeless(w);
-		look = lost || (!w->closed && (leaves_syncs ? apply_free() : work_free(w->want & ~WANT_FLAGS)));
+		look = lost || (!w->closed && work_free(w->want & ~WANT_FLAGS));
 	}
 	if (look && !lost && straggler(w->want & ~WANT_FLAGS) && !want_reached(w->want))
 		procslot_sleep(token, STRAGGLER_US);
@@ -262,6 +246,19 @@ sleep_on(Wait *w)
 	else
 		procslot_sleep(token, nap_of(w));
 	return !lost;
+}
+
+static Status
+outcome_when_reached(Wait *w)
+{
+	w->closed = w->closed || wal_generation() != w->generation;
+	/*
+	 * A weak wait read only durable, which may have been cut and grown again; a strong one checks whose record
+	 * it is.
+	 */
+	if (w->closed && ((w->want & WANT_LOCAL) || wal_term_at(w->start) != w->term))
+		return outcome_unknown(w);
+	return ST_OK;
 }
 
 /* Wait until w->want is reached. OUTCOME_UNKNOWN: that cannot be told, or not in time. */
@@ -281,14 +278,7 @@ wait_for(Wait *w)
 		commit_wake(); /* it may have been this one's turn to go on */
 		return outcome_unknown(w);
 	}
-	w->closed = w->closed || wal_generation() != w->generation;
-	/*
-	 * A weak wait read only durable, which may have been cut and grown again; a strong one checks whose record
-	 * it is.
-	 */
-	if (w->closed && ((w->want & WANT_LOCAL) || wal_term_at(w->start) != w->term))
-		return outcome_unknown(w);
-	return ST_OK;
+	return outcome_when_reached(w);
 }
 
 /*
@@ -360,14 +350,22 @@ slow_unwaited(uint32_t generation, int timeout_ms, bool deletes_only)
 		throttle_count((clock_mono_ns() - began) / 1000);
 }
 
-void
+Status
 commit_bound_unwaited(const Submission *s)
 {
 	Lsn applied = atomic_load_explicit(&kvs->applied, memory_order_acquire);
 
 	/* What is reserved is at least what is inserted, and known without a look at all who insert. */
-	if (wal_reserved() > applied + UNWAITED_SOFT)
+	if (wal_reserved() <= applied + UNWAITED_SOFT)
+		return ST_OK;
+	if (!s->no_sleep) {
 		slow_unwaited(s->generation, s->timeout_ms, s->class != SUBMIT_NORMAL);
+		return ST_OK;
+	}
+	wake_helpers();
+	if (unapplied() <= UNWAITED_MAX || kvstore_no_space())
+		return ST_OK;
+	return status_fail(ST_BUSY, "too many writes that nobody waits for are not applied yet");
 }
 
 bool
@@ -413,6 +411,59 @@ kvstore_await(const RecordId *r, Ack ack, uint64_t deadline_ns)
 		KV_TRY(await_record(r, ack, deadline_ns));
 	commit_poke_walwriter();
 	return ST_OK;
+}
+
+bool
+kvstore_poll(const RecordId *r, uint64_t *deadline_ns, Status *outcome)
+{
+	Wait w = { .want = r->end, .start = r->end - 8, .term = r->term, .generation = r->generation };
+
+	if (want_reached(w.want)) {
+		*outcome = r->end != 0 ? outcome_when_reached(&w) : ST_OK;
+		return true;
+	}
+	w.after_ms = (uint64_t) config.election_timeout;
+	w.until_ns = wal_alone() && wal_generation() == r->generation ? 0 : *deadline_ns;
+	if (hopeless(&w)) {
+		*outcome = outcome_unknown(&w);
+		return true;
+	}
+	*deadline_ns = wal_commit() >= r->end ? 0 : w.until_ns;
+	return false;
+}
+
+static void
+change_want(uint64_t want)
+{
+	uint64_t before = atomic_load_explicit(&kvs->want[my_slot_no], memory_order_relaxed);
+
+	if (before == want)
+		return;
+	atomic_store(&kvs->want[my_slot_no], want);
+	if (before != 0 && !(before & WANT_WATCH) && !want_reached(before))
+		commit_wake(); /* this process may have been woken to do the next piece of work */
+}
+
+bool
+kvstore_drive(Lsn first, Lsn last, bool syncs)
+{
+	Lsn reserved = wal_reserved();
+	/* A follower has its replay process (rule A3), and no work reaches a position beyond the log. */
+	bool works = first != 0 && first <= reserved && wal_generation_open(wal_generation());
+
+	first = (first + WANT_FLAGS) & ~WANT_FLAGS;
+	change_want(works || first == 0 ? first : first | WANT_WATCH);
+	if (!works)
+		return first != 0 && want_reached(first);
+	last = last < reserved ? last : reserved;
+	if (!syncs && wal_durable() < last) /* the next sync runs while this process applies */
+		kvstore_leave(&(RecordId){ .end = last });
+	(void) commit_work(syncs ? last : 0);
+	/* Nobody signals the end of a stall, and the WAL writer looks for it. */
+	if ((syncs && wal_durable() < last) || atomic_load(&kvs->stalled) != 0)
+		kvstore_leave(&(RecordId){ .end = last });
+	commit_poke_walwriter();
+	return want_reached(first) || apply_free();
 }
 
 void
@@ -518,10 +569,41 @@ pending_end(uint64_t word)
 	return (word & ((UINT64_C(1) << 48) - 1)) << 3;
 }
 
+/* The end of a TIME record under way that reaches far enough, or 0. A late view only makes a second record. */
+static Lsn
+time_under_way(uint32_t generation, uint64_t now_ms)
+{
+	uint64_t pending = atomic_load(&kvs->pending_time) >= now_ms ? atomic_load(&kvs->pending_time_end) : 0;
+
+	return pending == pending_word(pending_end(pending), generation) ? pending_end(pending) : 0;
+}
+
+static Status
+insert_time(const Submission *s, uint64_t now_ms, RecordId *out)
+{
+	KV_TRY(submit_insert(s, now_ms, out));
+	atomic_store(&kvs->pending_time_end, pending_word(out->end, s->generation));
+	atomic_store(&kvs->pending_time, now_ms);
+	return ST_OK;
+}
+
+Status
+kvstore_ask_time(uint64_t now_ms, Lsn *end)
+{
+	uint32_t generation = wal_generation();
+	RecordId own;
+
+	*end = time_under_way(generation, now_ms);
+	if (*end > kvstore_applied())
+		return ST_OK;
+	KV_TRY(insert_time(&(Submission){ .generation = generation, .no_sleep = true }, now_ms, &own));
+	*end = own.end;
+	return ST_OK;
+}
+
 static Status
 advance_time(uint32_t generation, uint64_t now_ms)
 {
-	uint64_t pending;
 	Wait w = { .term = wal_term(), .generation = generation };
 	RecordId own;
 	Lsn end;
@@ -530,19 +612,15 @@ advance_time(uint32_t generation, uint64_t now_ms)
 		return ST_OK;
 	if (!wal_alone())
 		w.until_ns = clock_mono_ns() + TIME_WAIT_MS * UINT64_C(1000000);
-	/* Join the one under way if it reaches far enough; a late view only makes a second record. */
-	pending = atomic_load(&kvs->pending_time) >= now_ms ? atomic_load(&kvs->pending_time_end) : 0;
-	end = pending_end(pending);
-	if (end != 0 && pending == pending_word(end, generation)) {
+	end = time_under_way(generation, now_ms);
+	if (end != 0) {
 		w.want = end;
 		w.start = end - WAL_HEADER_SIZE;
 		KV_TRY(wait_for(&w));
 		if (kvstore_applied_time() >= now_ms)
 			return ST_OK;
 	}
-	KV_TRY(submit_insert(&(Submission){ .generation = generation, .timeout_ms = TIME_WAIT_MS }, now_ms, &own));
-	atomic_store(&kvs->pending_time_end, pending_word(own.end, generation));
-	atomic_store(&kvs->pending_time, now_ms);
+	KV_TRY(insert_time(&(Submission){ .generation = generation, .timeout_ms = TIME_WAIT_MS }, now_ms, &own));
 	w.start = own.start;
 	w.want = own.end;
 	return wait_for(&w);

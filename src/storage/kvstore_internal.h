@@ -517,7 +517,7 @@ uint32_t commit_nap_for_left(uint32_t most_ms);
 /* For a ring that is full: apply, or else sync. False: nothing moved on. */
 bool commit_make_room(void);
 /* Before a record that nobody will wait for: pause while much of the log is not applied. */
-void commit_bound_unwaited(const Submission *s);
+KV_CHECK Status commit_bound_unwaited(const Submission *s);
 /* Wait as a writer does, and flush or apply if that is free, until `end` is applied or until_ns has passed. */
 void commit_help(uint32_t generation, uint64_t term, Lsn end, uint64_t until_ns);
 /* Wake the WAL writer if it sleeps long. */

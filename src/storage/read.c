@@ -189,6 +189,12 @@ kvstore_hold(void)
 }
 
 void
+kvstore_held_since(uint64_t time_ms)
+{
+	held_time = time_ms;
+}
+
+void
 kvstore_release(void)
 {
 	epoch_release();

@@ -42,8 +42,11 @@ insert_validated(const Submission *s, const WalPrepared *record, RecordId *out)
 		st = wal_insert_at(s->generation, at, record, stamp, &out->start, &out->end);
 		if (st != ST_CONDITION_FAILED)
 			return st;
-		if (at == from && tries >= TRIES_AWAKE)
-			procslot_sleep(procslot_prepare_sleep(), STRAGGLER_US);
+		if (at != from || tries < TRIES_AWAKE)
+			continue;
+		if (s->no_sleep)
+			return status_fail(ST_BUSY, "another process is still copying its record into the log");
+		procslot_sleep(procslot_prepare_sleep(), STRAGGLER_US);
 	}
 	return s->keys != NULL ? ST_CONDITION_FAILED : range_check_conflict(s->ranges, CONFLICT_OTHER);
 }
@@ -124,7 +127,7 @@ kvstore_submit(const Submission *s, RecordId *out)
 
 	KV_ASSERT(s->count > 0 && s->count <= OP_RECORD_MAX && (s->keys == NULL || s->ranges == NULL));
 	if (s->ack == ACK_NONE)
-		commit_bound_unwaited(s);
+		KV_TRY(commit_bound_unwaited(s));
 	if (kvstore_no_space()) {
 		if (s->class == SUBMIT_NORMAL || wal_out_of_space())
 			return refuse_for_space();
@@ -137,7 +140,7 @@ kvstore_submit(const Submission *s, RecordId *out)
 	stop_point("insert");
 	KV_TRY(insert(s, 0, out));
 	/* A pause between reading keys and inserting would let other writers come between, so it comes afterwards. */
-	if (slowed && s->keys != NULL)
+	if (slowed && !s->no_sleep && s->keys != NULL)
 		throttle_write(bytes);
 	if (slowed && s->no_sleep) {
 		pause_ns = throttle_write_later(bytes);

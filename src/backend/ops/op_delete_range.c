@@ -210,6 +210,8 @@ delete_step(Client *c, const KeyRange *range, uint32_t limit, const WriteOptions
 
 	if (limit == 0 || limit > PROTO_DELETE_STEP)
 		step.limit = PROTO_DELETE_STEP;
+	if (c->pooled)
+		return client_put_back(c);
 	KV_TRY(write_admit(step.generation, o->timeout_ms));
 	KV_TRY(replstate_read_barrier(o->timeout_ms)); /* the step deletes the keys that it reads (rule R5) */
 	if (size_limits_had_no_sync())                 /* rule Z4 */

@@ -1,39 +1,97 @@
 /*
- * op_held.c - answers of transactions whose records are in the log, but not applied yet.
+ * op_held.c - requests whose records are in the log, but not applied yet, and the answers that follow them.
  *
  * They are kept apart from Client.out, so that nothing can send them early (rule X4). op_write_commit() waits for them,
  * or leaves that to the WAL writer.
  */
+#include "common/process_local.h"
+#include "ipc/epoch.h"
+#include "ipc/latency.h"
+#include "op_wait.h"
 #include "ops_internal.h"
 
-/* Beyond this the backend waits before it runs further commands. */
-#define HELD_ANSWERS_MAX 1024
+/* Beyond this the client waits before it runs further commands. */
+#define HELD_ANSWERS_MAX 8192
+/* Larger buffers are freed after use. */
+#define HELD_KEEP_BYTES 16384
 
 typedef struct Held {
-	uint64_t tag;
-	size_t len; /* of its bytes */
 	RecordId needs;
 	uint64_t deadline_ns;
+	/* Its bytes are an answer, or the text of `refusal`. */
+	size_t len;
+	uint64_t tag;
+	/* It stands for these requests of HeldAnswers.written, if there are any. */
+	WritePart part;
+	Status refusal;
 } Held;
+
+/* ---- the versions that outcomes are read from (rule A8) */
+
+/* The clients that keep versions, in the order of HeldAnswers.kept. */
+static PROCESS_LOCAL struct {
+	HeldAnswers *oldest, *newest;
+} keepers;
+
+void
+held_keep_versions(Client *c)
+{
+	HeldAnswers *h = &c->held;
+
+	if (h->kept != 0)
+		return;
+	h->kept_time = kvstore_applied_time();
+	h->kept = kvstore_applied();
+	h->older = keepers.newest;
+	h->newer = NULL;
+	*(h->older != NULL ? &h->older->newer : &keepers.oldest) = h;
+	keepers.newest = h;
+	if (h->older == NULL)
+		epoch_keep(h->kept);
+}
+
+void
+held_release_versions(Client *c)
+{
+	HeldAnswers *h = &c->held;
+
+	if (h->kept == 0 || h->items.len > 0)
+		return;
+	*(h->older != NULL ? &h->older->newer : &keepers.oldest) = h->newer;
+	*(h->newer != NULL ? &h->newer->older : &keepers.newest) = h->older;
+	if (h->older == NULL)
+		epoch_keep(h->newer != NULL ? h->newer->kept : UINT64_MAX);
+	h->kept = 0;
+}
+
+/* ---- adding */
 
 bool
 op_held_is_full(const Client *c)
 {
-	return c->held.items.len >= HELD_ANSWERS_MAX * sizeof(Held) || c->held.bytes.len >= OUT_FLUSH_BYTES;
+	return c->held.items.len >= HELD_ANSWERS_MAX * sizeof(Held) ||
+		   c->held.bytes.len + c->held.written.body.len >= OUT_FLUSH_BYTES;
+}
+
+static Status
+add_item(HeldAnswers *all, Held *h, Slice bytes)
+{
+	h->len = bytes.len;
+	KV_TRY(buf_reserve(&all->items, sizeof *h));
+	KV_TRY(buf_append_slice(&all->bytes, bytes));
+	if (h->needs.end > all->newest.end || (h->needs.end != 0 && h->needs.generation != all->newest.generation))
+		all->newest = h->needs;
+	return buf_append(&all->items, h, sizeof *h);
 }
 
 Status
 held_add(Client *c, size_t mark, uint64_t tag, const RecordId *needs, uint64_t deadline_ns)
 {
-	Held h = { tag, c->out.len - mark, *needs, deadline_ns };
+	Held h = { .needs = *needs, .deadline_ns = deadline_ns, .tag = tag };
 
-	KV_TRY(buf_reserve(&c->held.items, sizeof h));
-	KV_TRY(buf_append(&c->held.bytes, c->out.data + mark, h.len));
+	KV_TRY(add_item(&c->held, &h, slice_of(c->out.data + mark, c->out.len - mark)));
 	c->out.len = mark;
-	if (needs->end > c->held.newest.end ||
-		(needs->end != 0 && needs->generation != c->held.newest.generation))
-		c->held.newest = *needs;
-	return buf_append(&c->held.items, &h, sizeof h);
+	return ST_OK;
 }
 
 Status
@@ -42,44 +100,149 @@ op_hold_answer(Client *c, size_t mark, uint64_t tag)
 	return held_add(c, mark, tag, &(RecordId){ 0 }, 0);
 }
 
+/* The answers to plain writes do not need their operations. */
+static Status
+copy_requests(WriteRun *to, const WriteRun *run, const WritePart *part)
+{
+	const WriteRequest *all = (const WriteRequest *) (const void *) run->requests.data;
+	bool with_ops = run->conditional || run->sum.ranges > 0 || audit_writes_on();
+
+	for (size_t i = part->from; i < part->to; i++) {
+		WriteRequest w = all[i];
+
+		w.at = to->body.len + (with_ops ? w.at - part->at : 0);
+		w.body_at = to->body.len + (with_ops ? w.body_at - part->at : 0);
+		w.count = with_ops ? w.count : 0;
+		KV_TRY(buf_append(&to->requests, &w, sizeof w));
+	}
+	to->conditional |= run->conditional;
+	to->sum.ranges += run->sum.ranges;
+	return with_ops ? buf_append(&to->body, run->body.data + part->at, part->end - part->at) : ST_OK;
+}
+
+Status
+held_add_part(Client *c, const WritePart *part, Status refusal, const RecordId *record)
+{
+	size_t before = c->held.written.requests.len / sizeof(WriteRequest);
+	Held h = { .deadline_ns = kvstore_deadline(c->run.timeout_ms),
+			   .part = { .from = before, .to = before + part->to - part->from, .first = part->first },
+			   .refusal = refusal };
+
+	if (refusal == ST_OK)
+		h.needs = *record;
+	KV_TRY(copy_requests(&c->held.written, &c->run, part));
+	return add_item(&c->held, &h, slice_str(refusal != ST_OK ? status_detail() : ""));
+}
+
+/* ---- waiting */
+
+/* Park unless each record is applied, lost or too late. */
+static Status
+park_for_records(Client *c)
+{
+	Held *h = (Held *) (void *) c->held.items.data;
+	Park park = { .on = PARK_LOG };
+	Status unused;
+
+	for (size_t n = c->held.items.len / sizeof *h; n > 0; n--, h++) {
+		if (kvstore_poll(&h->needs, &h->deadline_ns, &unused) || h->needs.end < park.position)
+			continue;
+		park.position = h->needs.end;
+		park.until_ns = h->deadline_ns;
+	}
+	if (park.position == 0)
+		return ST_OK;
+	if (c->held.sampled_ns == 0 && write_is_sampled())
+		c->held.sampled_ns = clock_mono_ns();
+	return op_park(c, park);
+}
+
+Status
+held_await(Client *c, uint64_t deadline_ns)
+{
+	if (c->pooled)
+		KV_TRY(park_for_records(c));
+	else /* a failure is reported with the answer that is held */
+		(void) !kvstore_await(&c->held.newest, ACK_QUORUM, deadline_ns);
+	c->held.newest.end = 0;
+	return ST_OK;
+}
+
+static Status
+outcome_of(Client *c, Held *h)
+{
+	Status st;
+
+	if (!c->pooled)
+		st = write_await(c, &h->needs, ACK_QUORUM, h->deadline_ns);
+	else if (!kvstore_poll(&h->needs, &h->deadline_ns, &st)) /* it was committed just after its deadline */
+		st = status_fail(ST_OUTCOME_UNKNOWN, "no majority has the write within the request's time");
+	if (st == ST_OK || h->needs.start != 0)
+		return st;
+	return status_fail(ST_BUSY, "a write that this request read was not committed: nothing was done, try again");
+}
+
 /* May the WAL writer send all of them? *newest: what it has to wait for. */
 static bool
 may_delegate(Client *c, const Held *h, size_t n, RecordId *newest)
 {
-	if (!write_may_delegate(c, c->out.len + c->held.bytes.len))
+	if (c->held.written.requests.len > 0 || !write_may_delegate(c, c->out.len + c->held.bytes.len))
 		return false;
-	for (size_t i = 0; i < n; i++) {
-		if (h[i].needs.end == 0)
-			continue;
-		if (h[i].needs.generation != wal_generation())
+	for (size_t i = 0; i < n; i++)
+		if (h[i].needs.end != 0 && h[i].needs.generation != wal_generation())
 			return false;
-		*newest = h[i].needs;
-	}
+	*newest = c->held.newest;
 	return newest->end > kvstore_applied();
+}
+
+/* ---- answering */
+
+static Status
+answer_item(Client *c, const Held *h, Slice bytes, Status st)
+{
+	if (h->part.to == 0)
+		return c->protocol->answer_write(c, &(WriteOutcome){ .tag = h->tag, .status = st, .answer = bytes });
+	if (h->refusal != ST_OK)
+		st = status_fail(h->refusal, "%.*s", (int) bytes.len, (const char *) bytes.data);
+	kvstore_held_since(c->held.kept_time);
+	return write_answer_part(c, &c->held.written, &h->part, st, h->needs.start);
+}
+
+static void
+forget_all(Client *c)
+{
+	HeldAnswers *h = &c->held;
+
+	buf_clear(&h->items);
+	buf_clear(&h->bytes);
+	write_run_reset(&h->written);
+	h->newest.end = h->sampled_ns = 0;
+	held_release_versions(c);
+	if (h->items.cap + h->bytes.cap + h->written.body.cap + h->written.requests.cap > HELD_KEEP_BYTES)
+		op_held_free(c);
 }
 
 Status
 op_held_answer(Client *c, bool last)
 {
-	const Held *h = (const Held *) (const void *) c->held.items.data;
+	Held *h = (Held *) (void *) c->held.items.data;
 	size_t n = c->held.items.len / sizeof *h, at = 0, mark = c->out.len;
 	RecordId newest = { 0 };
-	bool delegates = last && may_delegate(c, h, n, &newest);
 	Status st = ST_OK;
+	bool delegates;
 
+	if (n == 0)
+		return ST_OK;
+	delegates = last && may_delegate(c, h, n, &newest);
 	op_end_read(c);
-	for (size_t i = 0; i < n && st == ST_OK; at += h[i++].len) {
-		WriteOutcome out = { .tag = h[i].tag, .answer = slice_of(c->held.bytes.data + at, h[i].len) };
-
-		if (!delegates)
-			out.status = write_await(c, &h[i].needs, ACK_QUORUM, h[i].deadline_ns);
-		st = c->protocol->answer_write(c, &out);
-	}
-	buf_clear(&c->held.items);
-	buf_clear(&c->held.bytes);
-	c->held.newest.end = 0;
-	if (c->held.bytes.cap > OUT_FLUSH_BYTES)
-		buf_free(&c->held.bytes);
+	if (c->pooled)
+		KV_TRY(park_for_records(c));
+	if (c->held.sampled_ns != 0 && c->held.newest.end <= kvstore_applied())
+		latency_add(LATENCY_COMMIT, clock_mono_ns() - c->held.sampled_ns);
+	for (size_t i = 0; i < n && st == ST_OK; at += h[i++].len)
+		st = answer_item(c, &h[i], slice_of(h[i].len > 0 ? c->held.bytes.data + at : NULL, h[i].len),
+						 delegates ? ST_OK : outcome_of(c, &h[i]));
+	forget_all(c);
 	if (delegates && st == ST_OK)
 		return write_delegate(c, &newest);
 	if (delegates)
@@ -92,4 +255,20 @@ op_held_free(Client *c)
 {
 	buf_free(&c->held.items);
 	buf_free(&c->held.bytes);
+	write_run_free(&c->held.written);
+	held_release_versions(c);
+}
+
+/* The records take effect although their client has gone, so the logs of keys and deletions have to name them. */
+void
+op_held_abandon(Client *c)
+{
+	Held *h = (Held *) (void *) c->held.items.data;
+
+	for (size_t n = c->held.items.len / sizeof *h; n > 0; n--, h++)
+		write_log_part(&c->held.written, &h->part, h->refusal != ST_OK ? h->refusal : ST_OUTCOME_UNKNOWN,
+					   h->needs.start);
+	if (c->held.newest.end > kvstore_applied())
+		kvstore_leave(&c->held.newest);
+	op_held_free(c);
 }

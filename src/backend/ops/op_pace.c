@@ -7,8 +7,8 @@
 #include "storage/shard.h"
 #include "storage/twin.h"
 
-void
-shard_slow_down(Slice body)
+uint64_t
+shard_paced_bytes(Slice body)
 {
 	Reader reader = reader_of(body.data, body.len);
 	uint64_t move = shard_paced_move(), number, bytes = 0;
@@ -29,6 +29,14 @@ shard_slow_down(Slice body)
 			bytes += op_encoded_size(&op);
 	}
 	buf_free(&head);
+	return bytes;
+}
+
+void
+shard_slow_down(Slice body)
+{
+	uint64_t bytes = shard_paced_bytes(body);
+
 	if (bytes > 0)
 		shard_pay(bytes);
 }

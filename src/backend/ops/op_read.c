@@ -2,6 +2,7 @@
  * op_read.c - the read that consecutive requests share: how new it is, when it begins and ends. And reads of keys.
  */
 #include "ipc/nodestate.h"
+#include "op_wait.h"
 #include "ops_internal.h"
 #include "port/clock.h"
 #include "txn_turn.h"
@@ -15,14 +16,16 @@
  * whatever this shard has told to anybody before now.
  */
 static Status
-reach_version(uint64_t version, const ReadOptions *o)
+reach_version(Client *c, uint64_t version, const ReadOptions *o)
 {
 	int left = o->timeout_ms < FOLLOWER_WAIT_MS ? o->timeout_ms : FOLLOWER_WAIT_MS;
 
 	if (o->freshness == READ_LINEARIZABLE || kvstore_applied() > shard_position(version))
 		return ST_OK;
 	if (wal_generation_open(wal_generation()))
-		return replstate_read_barrier(o->timeout_ms);
+		return op_await_barrier(c, o->timeout_ms);
+	if (c->pooled)
+		return op_pause(c, left) == ST_BUSY ? ST_BUSY : replstate_not_leader();
 	for (; left > 0; left -= FOLLOWER_LOOK_MS)
 		if (kvstore_wait_applied(shard_position(version), FOLLOWER_LOOK_MS) == ST_OK)
 			return ST_OK;
@@ -46,7 +49,7 @@ snapshot_position(const Client *c, uint64_t snapshot)
  * another node may have answered it, which was ahead. The leader has all there is, and waits for none.
  */
 static __attribute__((noinline)) Status
-reach(const Client *c, const ReadOptions *o)
+reach(Client *c, const ReadOptions *o)
 {
 	uint64_t at = o->at == 0 ? o->snapshot : o->at_time ? 0 : o->at + 1;
 	uint64_t at_least = o->at_least > c->told_version ? o->at_least : c->told_version;
@@ -55,21 +58,21 @@ reach(const Client *c, const ReadOptions *o)
 	if (at > at_least + 1 && (shards || at <= wal_inserted() || !wal_generation_open(wal_generation())))
 		at_least = at - 1;
 	if (shards && at_least != 0) {
-		KV_TRY(reach_version(at_least, o));
+		KV_TRY(reach_version(c, at_least, o));
 		at_least = 0;
 	}
 	if (at_least < own_version_in_log(c))
 		at_least = c->own_version;
 	if (at_least == 0 || kvstore_applied() > at_least)
 		return ST_OK;
-	return kvstore_wait_applied(at_least, o->timeout_ms);
+	return op_await_applied(c, at_least, o->timeout_ms);
 }
 
 /* Be the leader, if that is asked, and have what is asked: mostly nothing in particular. */
 static inline Status
-check_freshness(const Client *c, const ReadOptions *o)
+check_freshness(Client *c, const ReadOptions *o)
 {
-	KV_TRY(o->freshness == READ_LINEARIZABLE ? replstate_read_barrier(o->timeout_ms)
+	KV_TRY(o->freshness == READ_LINEARIZABLE ? op_await_barrier(c, o->timeout_ms)
 											 : nodestate_check_refilled());
 	return (o->snapshot | o->at | o->at_least | c->told_version | c->own_version) == 0 ? ST_OK : reach(c, o);
 }
@@ -81,10 +84,17 @@ start_read(Client *c, const ReadOptions *o)
 	uint64_t now = o->freshness == READ_LINEARIZABLE ? KVSTORE_ASK_CLOCK : 0;
 
 	op_end_read(c);
+	if (client_is_interrupted(c))
+		return ST_BUSY;
+	if (c->pooled && o->at != 0)
+		return client_put_back(c);
+	/* A request that has parked for a TIME record keeps its time. Otherwise it might meet the next expiry for ever. */
+	if (now != 0 && c->op_wait.request.time_ms != 0 && c->op_wait.request.in_at == c->in_at)
+		now = c->op_wait.request.time_ms;
 	KV_TRY(check_freshness(c, o));
 	rights_look(); /* after the barrier: what was revoked before this read is known now */
 	if (keys_are_noted && o->freshness == READ_LINEARIZABLE)
-		KV_TRY(size_limits_await_early(
+		KV_TRY(op_await_early(c, 
 			o->skips_early ? size_limits_early_before_gate() : size_limits_early_end(), o->timeout_ms));
 	/* Before the snapshot, which then holds at least what the lag is told of. An older one: not known. */
 	if (o->freshness == READ_LOCAL_TOLD)
@@ -148,15 +158,18 @@ op_advance_time(Client *c)
 	Status st;
 
 	op_await_range(c);
+	if (client_is_interrupted(c))
+		return ST_BUSY;
 	if (c->snapshot.now == KVSTORE_ASK_CLOCK) /* it was only the range that was waited for */
 		return ST_OK;
-	/* Only a turn for all keys: it needs the log time to stand still (rule X8). A pool backend waits for no turn. */
-	if (turns_insisted() && c->pooled && turn_is_against(slice_of("", 0), slice_of("", 0), UINT64_MAX))
-		return client_put_back(c);
+	/* Only a turn for all keys: it needs the log time to stand still (rule X8). */
+	if (turns_insisted() && c->pooled && turn_is_against(slice_of("", 0), slice_of("", 0), UINT64_MAX) &&
+		op_pause(c, TURN_MS) == ST_BUSY)
+		return ST_BUSY;
 	if (turns_insisted() && !c->pooled)
 		(void) turn_heed_ranges(slice_of(NULL, 0), slice_of(NULL, 0),
 								&(TurnWait){ .since_ns = clock_mono_ns(), .deadline_ns = UINT64_MAX });
-	st = kvstore_advance_time(c->snapshot.now);
+	st = op_await_time(c, c->snapshot.now);
 	return st == ST_OK ? st : st == ST_NOT_LEADER ? replstate_not_leader() : ST_BUSY;
 }
 

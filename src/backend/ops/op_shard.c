@@ -6,6 +6,7 @@
  * judged by an older one (op_write.c).
  */
 #include "backend/shards.h"
+#include "op_wait.h"
 #include "ops_internal.h"
 #include "common/process_local.h"
 #include "ipc/move_progress.h"
@@ -221,8 +222,13 @@ op_await_range(Client *c)
 
 	op_end_read(c);
 	while (read_awaits != 0 && shard_arrives(read_awaits) && shard_number() == number &&
-		   clock_mono_ns() < until)
+		   clock_mono_ns() < until) {
+		if (c->pooled) {
+			(void) op_pause(c, ARRIVAL_MS);
+			break;
+		}
 		procslot_sleep(procslot_prepare_sleep(), TABLE_NAP_US);
+	}
 	read_awaits = 0;
 }
 
@@ -460,17 +466,19 @@ op_has_databases(void)
 void
 shard_unfreeze(uint32_t generation)
 {
-	(void) !kvstore_shard_unfreeze(generation, SHARD_FREEZE_MS);
+	(void) !kvstore_shard_unfreeze(generation, my_client->pooled ? 0 : SHARD_FREEZE_MS);
 }
 
 Status
-shard_wait(uint32_t generation, uint64_t number, uint64_t deadline_ns)
+shard_wait(uint32_t generation, uint64_t number, uint64_t began_ns, int timeout_ms)
 {
 	while (shard_number() == number && (awaited == 0 || shard_arrives(awaited))) {
-		if (clock_mono_ns() >= deadline_ns)
-			return status_fail(ST_TIMEOUT, "the key is moving to another shard, which takes too long");
 		if (awaited == 0)
 			shard_unfreeze(generation);
+		if (my_client->pooled && op_pause(my_client, timeout_ms) == ST_BUSY)
+			return ST_BUSY;
+		if (my_client->pooled || clock_mono_ns() >= began_ns + (uint64_t) timeout_ms * MS_NS)
+			return status_fail(ST_TIMEOUT, "the key is moving to another shard, which takes too long");
 		procslot_sleep(procslot_prepare_sleep(), TABLE_NAP_US);
 	}
 	return ST_OK;
@@ -479,13 +487,13 @@ shard_wait(uint32_t generation, uint64_t number, uint64_t deadline_ns)
 void
 op_await_switch(Slice key)
 {
-	uint64_t number, until = clock_mono_ns() + UINT64_C(1000000) * ARRIVAL_MS;
+	uint64_t number, began_ns = clock_mono_ns();
 	const Ownership *o = shard_table(&number);
 	uint8_t prefix[SHARD_PLACE_PREFIX];
 	size_t len = o != NULL ? shard_place_prefix(o->placement, key, prefix) : 0;
 
 	awaited = 0;
 	while (o != NULL && o->range[ownership_find(o, slice_of(prefix, len), key)].state == RANGE_LEAVING &&
-		   shard_wait(wal_generation(), number, until) == ST_OK)
+		   shard_wait(wal_generation(), number, began_ns, ARRIVAL_MS) == ST_OK)
 		o = shard_table(&number);
 }

@@ -5,7 +5,9 @@
  * Where that is not possible, conditions in the log decide. That is always right, but the key's next writer has to wait
  * for the sync. A body that has walked a range always writes that way, and its ranges are checked (txn_ranges.h).
  */
+#include "ipc/shortcut.h"
 #include "ipc/stopwatch.h"
+#include "op_wait.h"
 #include "ops_internal.h"
 #include "backend/collection.h"
 #include "backend/monitor.h"
@@ -29,6 +31,8 @@
 /* Keys that are only read leave the record if it has more operations, or if they take more bytes. */
 #define CHECKS_OPS_MAX (KV_BATCH_OPS_MAX / 2)
 #define CHECKS_BYTES_MAX ((size_t) 1 << 20)
+/* A pooled request that has parked so often, and meets another expiry, is put back. */
+#define EXPIRIES_POOLED 3
 /* The reaper leaves its hashes alone for so long, and for twice the time of the last run. */
 #define SPARED_MS 1000
 
@@ -364,6 +368,8 @@ typedef struct Run {
 	TxnBody body;
 	void *arg;
 	int timeout_ms;
+	bool holds;   /* its answer can be held, so it need not wait for the log */
+	bool is_read; /* op_read_held() */
 	uint64_t deadline_ns;
 	uint32_t turn;   /* that it has, TURN_NONE: none (txn_turn.h) */
 	uint32_t wanted; /* it has to run again, with this one */
@@ -431,26 +437,46 @@ runs_again(const Txn *t, Run *r)
 	return true;
 }
 
-/* Check before the log. False: conditions have to decide. */
-static bool
+/* A pooled client cannot wait for conditions. So it runs again when the writes that it could not foresee are applied. */
+static Status
+refuse_pooled(Txn *t, const Run *r, Status st)
+{
+	if (st == ST_CONDITION_FAILED || st == ST_WRONG_SHARD)
+		return op_retry_after_tail(t->client, r->timeout_ms);
+	if (st == ST_BAD_REQUEST && t->client->run.singly && op_pause(t->client, TURN_MS) == ST_BUSY)
+		return ST_BUSY;
+	if (st == ST_NOT_LEADER)
+		return replstate_not_leader();
+	return st == ST_BAD_REQUEST ? client_put_back(t->client) : st;
+}
+
+static Status write_with_conditions(Txn *t, Run *r, bool *again);
+
+/* Check before the log. Where that is not possible, conditions decide. */
+static Status
 write_checked(Txn *t, Run *r, bool *again)
 {
 	Buf body = { 0 };
 	uint32_t count;
 	bool logs = t->deletions.len > 0 || t->ranges.len > 0; /* txn_log_deletions() needs the outcome */
-	bool inserted = !t->staged && !logs && encode_effects(t, &body, &count) &&
-					write_ahead(t->client, &t->view, &body, count);
+	Status st = ST_BAD_REQUEST;
 
+	if (!t->staged && !logs && encode_effects(t, &body, &count))
+		st = write_ahead(t->client, &t->view, &body, count);
 	buf_free(&body);
-	if (inserted) {
+	if (st == ST_OK) {
 		r->inserted = t->view.needs.start;
 		r->needs = t->view.needs;
-	} else if (runs_again(t, r))
+	} else if (runs_again(t, r)) {
 		*again = true;
-	else
-		return false;
+		st = ST_OK;
+	} else if (t->client->pooled) {
+		st = refuse_pooled(t, r, st);
+	} else {
+		return write_with_conditions(t, r, again);
+	}
 	write_run_reset(&t->client->run);
-	return true;
+	return st;
 }
 
 /* No condition in the log notices that a field has expired. So the record has to be inserted before that (rule K10). */
@@ -522,7 +548,7 @@ static Status
 want_all_turns(Txn *t, Run *r)
 {
 	if (t->client->pooled)
-		return client_put_back(t->client);
+		return op_retry_after_tail(t->client, r->timeout_ms);
 	r->wanted = TURN_NONE;
 	return with_writes(t, r, &t->walked, ranges_after_conflict);
 }
@@ -581,6 +607,8 @@ finish(Txn *t, Run *r, bool *again)
 	n = number_ops(t, &writes);
 	if (!writes)
 		return ST_OK;
+	if (t->client->pooled && !r->holds)
+		return client_put_back(t->client);
 	if (r->turn == TURN_NONE && r->ranges.conflicts + r->ranges.turns == 0 &&
 		(r->wanted = turn_of_others(t)) != TURN_NONE) {
 		*again = true;
@@ -599,8 +627,7 @@ finish(Txn *t, Run *r, bool *again)
 	r->needs.end = 0; /* the own record comes later in the log */
 	if (!range_check_is_empty(&t->walked))
 		return write_with_ranges(t, r, again);
-	if (!write_checked(t, r, again))
-		KV_TRY(write_with_conditions(t, r, again));
+	KV_TRY(write_checked(t, r, again));
 	if (*again && (++r->late >= CONFLICTS_ALL_KEYS || ranges_are_costly(&r->ranges) || r->ranges.turns > 0))
 		return want_all_turns(t, r);
 	return ST_OK;
@@ -617,14 +644,12 @@ begin_view(Txn *t, Run *r)
 	bool no_tail = r->no_tail || audit_keys_on();
 
 	op_end_read(c);
-	if (own->end != 0 && (no_tail || own->generation != generation)) {
-		(void) !kvstore_await(own, ACK_QUORUM,
-							  r->deadline_ns); /* a failure is reported with the answer that is held */
-		own->end = 0;
-	}
+	if (own->end != 0 && (no_tail || own->generation != generation))
+		KV_TRY(held_await(c, r->deadline_ns));
 	read.skips_early = keys_are_noted && !no_tail;
 	t->must_see = read.skips_early ? size_limits_early_end() : 0;
 	KV_TRY(op_begin_read(c, &read));
+	c->snapshot.now = KVSTORE_ASK_CLOCK; /* also after a park for a TIME record: it computes deadlines */
 	ranges_begin(c, &r->ranges, &t->walked);
 	ahead_begin(&t->view, &c->snapshot, generation);
 	(void) txn_now(t); /* rule X9: the clock is asked here, not when a slow body meets its first deadline */
@@ -687,6 +712,7 @@ run_once(Client *c, Run *r, bool *again)
 	size_t collections = op_collections_mark();
 	Status st = begin_view(&t, r);
 
+	t.is_read = r->is_read;
 	t.generations.entry_size = sizeof(TxnGeneration);
 	r->wanted = TURN_NONE;
 	r->version = r->inserted = 0;
@@ -698,6 +724,11 @@ run_once(Client *c, Run *r, bool *again)
 	ranges_end_walks(c, &r->ranges);
 	if (st == ST_OK && t.broken != ST_OK)
 		st = status_fail(t.broken, "%s", t.why);
+	if (client_is_interrupted(c)) { /* whatever the body has made of that */
+		op_end_read(c);
+		txn_free(&t);
+		return ST_BUSY;
+	}
 	r->exact |= t.spoilt;
 	r->no_tail = t.too_early || !range_check_is_empty(&t.walked);
 	r->needs = t.view.needs;
@@ -708,7 +739,7 @@ run_once(Client *c, Run *r, bool *again)
 		settle_fields(&t, r, st == ST_OK);
 	r->met_expiry = c->reading && c->snapshot.time_behind;
 	if (r->met_expiry) { /* rule T3: what is over has to be over in the log, too */
-		st = op_advance_time(c);
+		st = c->pooled && op_wait_of(c)->retries++ >= EXPIRIES_POOLED ? client_put_back(c) : op_advance_time(c);
 		*again = st == ST_OK;
 		r->ranges.time_advanced |= !range_check_is_empty(&t.walked);
 	}
@@ -722,20 +753,28 @@ run_once(Client *c, Run *r, bool *again)
 	return st;
 }
 
+/* Most owners need a turn for microseconds. Sleepers get it first, so after a long wait the request becomes one. */
+static Status
+park_for_turn(Client *c)
+{
+	if (op_waited_ms(c) == 0)
+		return op_park(c, (Park){ .on = PARK_ITERATION });
+	return op_pause(c, 2 * TURN_MS) == ST_BUSY ? ST_BUSY : client_put_back(c);
+}
+
 /* Before the next run: take the turn that it wants. Who has it and was late all the same insists. */
-static void
-take_turn(const Client *c, Run *r)
+static Status
+take_turn(Client *c, Run *r)
 {
 	if (r->wanted == TURN_NONE)
-		return;
+		return ST_OK;
 	if (r->wanted == r->turn) {
 		turn_insist(r->turn);
-		return;
+		return ST_OK;
 	}
 	release_turn(r);
-	r->turn = turn_take(r->wanted, c->pooled ? clock_mono_ns() + CLIENT_BUDGET_NS : r->deadline_ns)
-				  ? r->wanted
-				  : TURN_NONE;
+	r->turn = turn_take(r->wanted, c->pooled ? TURN_AT_ONCE : r->deadline_ns) ? r->wanted : TURN_NONE;
+	return r->turn == TURN_NONE && c->pooled ? park_for_turn(c) : ST_OK;
 }
 
 /*
@@ -743,11 +782,16 @@ take_turn(const Client *c, Run *r)
  * that is applied. *again: it may be lost.
  */
 static Status
-confirm_reads(Run *r, Status st, bool *again)
+confirm_reads(Client *c, Run *r, Status st, bool *again)
 {
 	char why[STATUS_DETAIL_MAX];
 	Status waited;
 
+	/* The answer is held instead, so that the next request need not wait for a sync. */
+	if (client_is_interrupted(c) || (st == ST_OK && r->holds && (c->pooled || op_writes_wait(c))))
+		return st;
+	if (c->pooled)
+		return op_retry_after_tail(c, r->timeout_ms);
 	memcpy(why, status_detail(), strlen(status_detail()) + 1);
 	release_turn(r);
 	waited = kvstore_await(&r->needs, ACK_QUORUM, r->deadline_ns);
@@ -801,32 +845,31 @@ run_all(Client *c, Run *r)
 	r->turn = TURN_NONE;
 	r->deadline_ns = now + (uint64_t) r->timeout_ms * 1000000;
 	r->ranges.deadline_ns = r->deadline_ns;
+	r->exact = c->pooled; /* it cannot wait for a sum that only the log knows */
+	r->fields_by_log = c->pooled && op_wait_of(c)->time_ms != 0;
 	for (int runs = 0; again && st == ST_OK && runs < TXN_RUNS_MAX; runs += !ranges_have_turn(&r->ranges)) {
 		size_t shown = monitor_begin_attempt();
 
 		c->out.len = mark;
-		if (runs == 0 || !r->met_expiry)
+		if (!r->is_read && (runs == 0 || !r->met_expiry))
 			count_transaction(runs > 0);
 		if (runs > 0) {
-			take_turn(c, r);
+			st = take_turn(c, r);
 			if (!r->met_expiry)
 				stopwatch_conflict();
-			st = work_check(c);
+			if (st == ST_OK)
+				st = work_check(c);
 		}
 		if (st == ST_OK)
 			st = run_once(c, r, &again);
-		/* A pool backend holds the answer instead, so that the next request need not wait for a sync. */
-		if (!again && r->inserted == 0 && r->needs.end != 0 &&
-			!(c->pooled && (st == ST_OK || client_is_interrupted(c))))
-			st = confirm_reads(r, st, &again);
-		monitor_end_attempt(shown, again);
+		if (!again && r->inserted == 0 && r->needs.end != 0)
+			st = confirm_reads(c, r, st, &again);
+		monitor_end_attempt(shown, again || client_is_interrupted(c));
 		if (again && st == ST_OK)
 			st = may_repeat(c, r);
 	}
 	if (st == ST_OK && again && c->pooled) /* a pool backend hardly waits between the runs */
 		st = client_put_back(c);
-	if (st == ST_OK) /* it has ignored a check of its budget, and is done */
-		c->put_back = false;
 	work_end();
 	release_turn(r);
 	ranges_end(&r->ranges);
@@ -861,17 +904,32 @@ op_txn(Client *c, int timeout_ms, TxnBody body, void *arg, uint64_t *version)
 	return ST_OK;
 }
 
-Status
-op_txn_held(Client *c, int timeout_ms, TxnBody body, void *arg, size_t mark, uint64_t tag)
+static Status
+run_and_hold(Client *c, Run *r, size_t mark, uint64_t tag)
 {
-	Run r = { .body = body, .arg = arg, .timeout_ms = timeout_ms };
 	size_t before = c->out.len;
 
-	KV_TRY(run_all(c, &r));
-	if (c->out.len - mark > OUT_FLUSH_BYTES) /* mostly that spares the copy */
-		KV_TRY(await_record(c, &r, before));
-	if ((r.needs.end == 0 && !op_writes_wait(c)) || held_add(c, mark, tag, &r.needs, r.deadline_ns) == ST_OK)
+	r->holds = true;
+	KV_TRY(run_all(c, r));
+	if (c->out.len - mark > OUT_FLUSH_BYTES && !c->pooled) /* mostly that spares the copy */
+		KV_TRY(await_record(c, r, before));
+	if ((r->needs.end == 0 && !op_writes_wait(c)) || held_add(c, mark, tag, &r->needs, r->deadline_ns) == ST_OK)
 		return ST_OK;
 	c->out.len = before;
 	return status_prefix(ST_OUTCOME_UNKNOWN, "the transaction cannot be answered");
+}
+
+Status
+op_txn_held(Client *c, int timeout_ms, TxnBody body, void *arg, size_t mark, uint64_t tag)
+{
+	return run_and_hold(c, &(Run){ .body = body, .arg = arg, .timeout_ms = timeout_ms }, mark, tag);
+}
+
+Status
+op_read_held(Client *c, int timeout_ms, TxnBody body, void *arg, uint64_t tag)
+{
+	Run r = { .body = body, .arg = arg, .timeout_ms = timeout_ms, .is_read = true };
+
+	shortcut_count(SHORTCUT_MIX);
+	return run_and_hold(c, &r, c->out.len, tag);
 }

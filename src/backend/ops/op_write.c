@@ -10,6 +10,7 @@
 #include "common/config.h"
 #include "common/kv_assert.h"
 #include "ipc/shortcut.h"
+#include "op_wait.h"
 #include "port/clock.h"
 #include "replication/replstate.h"
 #include "ops_internal.h"
@@ -25,6 +26,8 @@
 #define RUN_BODY_MAX (KV_RECORD_MAX - WAL_HEADER_SIZE - 8)
 /* An operation grows by what is put before its keys, at most two of them, when it enters the run. */
 #define OP_GROWTH (2 * OP_KEY_ROOM)
+/* A shorter TTL stays relative, because its deadline might pass before the insertion. */
+#define FIXED_TTL_MIN_MS 100
 
 void
 write_run_reset(WriteRun *run)
@@ -35,7 +38,8 @@ write_run_reset(WriteRun *run)
 	run->ops = 0;
 	run->sum = (WriteSum){ .deletes_only = true };
 	run->conditional = run->keeps_ttl = false;
-	run->singly = false;
+	run->singly = run->begun = run->warm = run->hash_expires = false;
+	run->next_request = 0;
 	run->generation = 0;
 	run->check = NULL;
 	run->judged = shard_number(); /* before any of them is judged */
@@ -55,7 +59,7 @@ op_write_fits(const Client *c, const WriteOptions *o, uint32_t count, size_t byt
 	uint32_t ops = count + o->stamped;
 
 	return run->ops == 0 ||
-		   (run->ack == write_ack(o->ack) && run->ops + ops <= OP_RECORD_MAX &&
+		   (!run->begun && run->ack == write_ack(o->ack) && run->ops + ops <= OP_RECORD_MAX &&
 			run->sum.ranges <= OP_RANGES_MAX - KV_BATCH_RANGES_MAX &&
 			run->whole + bytes + (size_t) ops * OP_GROWTH <= WRITE_RUN_BYTES &&
 			shortcut_is_on(SHORTCUT_WRITE_RUN));
@@ -193,13 +197,6 @@ refuse_request(const WriteRun *run, const WriteRequest *w)
 	return noted ? ST_OK : st;
 }
 
-/* Rule O4: once a request is in the run, a pool backend cannot put it back. */
-static bool
-may_wait_long(Slice ops)
-{
-	return write_meets_turn(ops) || (keys_are_noted && size_limits_may_hold_up(ops));
-}
-
 Status
 op_write_end(Client *c, const WriteOptions *o, uint64_t tag)
 {
@@ -209,7 +206,9 @@ op_write_end(Client *c, const WriteOptions *o, uint64_t tag)
 	KV_TRY(check_next(run, w->conditional, o->ack));
 	if (w->elsewhere)
 		KV_TRY(refuse_request(run, w));
-	if (c->pooled && may_wait_long(slice_of(run->body.data + w->body_at, run->body.len - w->body_at)))
+	if (client_is_interrupted(c))
+		return ST_BUSY;
+	if (c->pooled && write_ack(o->ack) == ACK_LOCAL) /* a client parks only for what is applied */
 		return client_put_back(c);
 	w->tag = tag;
 	if (run->requests.len == sizeof *w)
@@ -229,30 +228,23 @@ op_write_end(Client *c, const WriteOptions *o, uint64_t tag)
 
 /* ---- answers -------------------------------------------------------------- */
 
-/* Requests of a run that make one log record. */
-typedef struct Part {
-	size_t from, to; /* requests */
-	size_t at, end;  /* their bytes of the run's body */
-	uint32_t first;  /* operation */
-	uint32_t ops;
-} Part;
-
 /*
  * The requests [from, until), unless values that are touched make their record too large (storage/op.h).
+ * touches_apart: a request with OP_TOUCH is alone, so that readers of the tail know its result (rule X2).
  * False: the request that is all of *part is too large alone.
  */
 static bool
-next_part(const WriteRun *run, size_t from, size_t until, Part *part)
+next_part(const WriteRun *run, size_t from, size_t until, bool touches_apart, WritePart *part)
 {
 	const WriteRequest *all = (const WriteRequest *) (const void *) run->requests.data;
 	size_t n = run->requests.len / sizeof *all, size = 0;
 
-	*part = (Part){ .from = from, .at = all[from].at, .first = all[from].first - all[from].stamped };
+	*part = (WritePart){ .from = from, .at = all[from].at, .first = all[from].first - all[from].stamped };
 	for (part->to = from; part->to < until; part->to++) {
 		const WriteRequest *w = &all[part->to];
 		size_t end = part->to + 1 < n ? w[1].at : run->body.len, own = end - w->at + w->touched;
 
-		if (part->to > from && size + own > KV_RECORD_MAX)
+		if (part->to > from && (size + own > KV_RECORD_MAX || (touches_apart && (w->touches || w[-1].touches))))
 			break;
 		size += own;
 		part->end = end;
@@ -293,12 +285,29 @@ tell_versions(WriteOutcome *out)
 	out->found_version = shard_version(out->found_version);
 }
 
-/* Have the requests of a part answered, which begins at `version` if it was written. */
-static Status
-answer_part(Client *c, const Part *part, Status st, uint64_t version)
+static inline void
+log_request(const WriteRun *run, const WriteRequest *w, Status st, uint64_t version, Lsn record)
 {
-	const WriteRequest *all = (const WriteRequest *) (const void *) c->run.requests.data;
-	bool read = c->run.conditional && st == ST_OK;
+	if (audit_writes_on())
+		write_audit(run, w, st);
+	if (run->sum.ranges > 0)
+		log_deletions(run, w, st, version, record);
+}
+
+void
+write_log_part(const WriteRun *run, const WritePart *part, Status st, uint64_t version)
+{
+	const WriteRequest *all = (const WriteRequest *) (const void *) run->requests.data;
+
+	for (size_t i = part->from; i < part->to; i++)
+		log_request(run, &all[i], st, version + (all[i].first - part->first), version);
+}
+
+Status
+write_answer_part(Client *c, const WriteRun *run, const WritePart *part, Status st, uint64_t version)
+{
+	const WriteRequest *all = (const WriteRequest *) (const void *) run->requests.data;
+	bool read = run->conditional && st == ST_OK;
 	Snapshot snapshot;
 	Status result = ST_OK;
 	WriteOutcome out = { .status = st };
@@ -311,21 +320,18 @@ answer_part(Client *c, const Part *part, Status st, uint64_t version)
 		uint64_t own = version + (all[i].first - part->first);
 
 		if (read)
-			write_outcome(&c->run, &all[i], own, &out);
-		else if (st == ST_OK && c->run.ack == ACK_QUORUM)
+			write_outcome(run, &all[i], own, &out);
+		else if (st == ST_OK && run->ack == ACK_QUORUM)
 			out.version = own;
-		if (audit_writes_on())
-			write_audit(&c->run, &all[i], out.status);
-		if (c->run.sum.ranges > 0)
-			log_deletions(&c->run, &all[i], out.status, out.version != 0 ? out.version : own, version);
+		log_request(run, &all[i], out.status, out.version != 0 ? out.version : own, version);
 		out.tag = all[i].tag;
-		if (c->run.outcome != NULL) {
-			if (out.status == ST_OK && c->run.look != NULL &&
-				c->run.look(c->run.look_arg, out.version) != ST_OK)
+		if (run->outcome != NULL) {
+			if (out.status == ST_OK && run->look != NULL &&
+				run->look(run->look_arg, out.version) != ST_OK)
 				out.status =
 					status_prefix(ST_OUTCOME_UNKNOWN, "the write is done, but its results cannot be read");
 			tell_versions(&out);
-			*c->run.outcome = out;
+			*run->outcome = out;
 		} else {
 			tell_versions(&out);
 			result = c->protocol->answer_write(c, &out);
@@ -355,7 +361,7 @@ judge_rights(WriteRun *run, const WriteRequest *w)
 static Status
 judge_again(WriteRun *run, uint32_t generation, WriteRequest *w)
 {
-	uint64_t deadline_ns = clock_mono_ns() + (uint64_t) run->timeout_ms * 1000000;
+	uint64_t began_ns = clock_mono_ns();
 
 	/* The server became one of several shards, and its keys begin with their slots: those of the request do not. */
 	if (run->judged == 0 && shard_is_hashed())
@@ -374,13 +380,13 @@ judge_again(WriteRun *run, uint32_t generation, WriteRequest *w)
 		KV_TRY(refuse_request(run, w));
 		if (!run->singly)
 			return ST_OK;
-		KV_TRY(shard_wait(generation, run->judged, deadline_ns));
+		KV_TRY(shard_wait(generation, run->judged, began_ns, run->timeout_ms));
 	}
 }
 
 /* Ranges are moving: *part becomes its first request alone. False: that is not this shard's any more, as *st says. */
 static bool
-take_singly(WriteRun *run, uint32_t generation, size_t from, Part *part, Status *st)
+take_singly(WriteRun *run, uint32_t generation, size_t from, WritePart *part, Status *st)
 {
 	WriteRequest *w = (WriteRequest *) (void *) run->requests.data + from;
 
@@ -396,7 +402,7 @@ take_singly(WriteRun *run, uint32_t generation, size_t from, Part *part, Status 
 
 /* With many clients somebody is flushing already. Then the WAL writer answers, and this backend reads on. */
 static bool
-leaves_answers(Client *c, const Part *part)
+leaves_answers(Client *c, const WritePart *part)
 {
 	return !c->run.conditional && c->run.ack == ACK_QUORUM && !c->run.singly && c->out.len == 0 &&
 		   write_may_delegate(c, part->to * c->protocol->write_answer_max);
@@ -404,72 +410,103 @@ leaves_answers(Client *c, const Part *part)
 
 /* Later reads of these keys wait for the record, and the client's other reads do not (rule Z4). */
 static __attribute__((noinline)) Status
-answer_early(Client *c, const Part *part, const ClientWrite *w, const RecordId *record)
+answer_early(Client *c, const WritePart *part, const ClientWrite *w, const RecordId *record)
 {
 	size_limits_note_early(w->record.body, record);
-	return answer_part(c, part, kvstore_await(record, ACK_NONE, 0), record->start);
+	return write_answer_part(c, &c->run, part, kvstore_await(record, ACK_NONE, 0), record->start);
 }
 
 /* What the parts of a run have in common. */
 typedef struct Writing {
 	uint32_t generation;
-	bool hash_expires; /* see write_warm_up() */
+	bool last;  /* as in op_write_commit() */
+	bool holds; /* nobody waits for a record, and its answers are held */
+	bool mixed; /* other requests of the client run while it is not applied, or have done so before it */
 } Writing;
 
-static Status write_halves(Client *c, const Writing *how, size_t *from, size_t until);
+static Status write_halves(Client *c, const Writing *how, size_t until);
 
-/* Write the part that begins with request *from, wait, and have it answered; moves *from on, at most to `until`. */
+static inline bool
+follows_held(const Client *c)
+{
+	return c->held.items.len > 0 && c->run.outcome == NULL;
+}
+
+/* The part was inserted as `record`, or refused with `st`. */
+static inline Status
+end_part(Client *c, const Writing *how, const WritePart *part, Status st, const RecordId *record)
+{
+	WriteRun *run = &c->run;
+	bool delegates;
+
+	if (client_is_interrupted(c))
+		return ST_BUSY;
+	/* Such a refusal may send the request to another node. It is tried again when all before it are answered. */
+	if (follows_held(c) && (st == ST_NOT_LEADER || st == ST_WRONG_SHARD))
+		return op_held_answer(c, false);
+	run->next_request = part->to;
+	op_wait_restart(c);
+	if (st == ST_OK ? how->holds : follows_held(c))
+		return held_add_part(c, part, st, record);
+	delegates = st == ST_OK && how->last && leaves_answers(c, part);
+	if (st == ST_OK && !delegates)
+		st = write_await(c, record, run->ack, run->ack == ACK_QUORUM ? kvstore_deadline(run->timeout_ms) : 0);
+	st = write_answer_part(c, run, part, st, record->start);
+	kvstore_release();
+	return st == ST_OK && delegates ? write_delegate(c, record) : st;
+}
+
+/* Write the next part, which ends at request `until` or earlier. */
 static inline __attribute__((always_inline)) Status
-write_part(Client *c, const Writing *how, bool last, size_t *from, size_t until)
+write_part(Client *c, const Writing *how, size_t until)
 {
 	WriteRun *run = &c->run;
 	RecordId record = { 0 };
-	bool delegates;
-	Part part;
+	WritePart part;
 	Status st = ST_OK;
 
-	if (!next_part(run, *from, until, &part))
+	if (!next_part(run, run->next_request, until, how->mixed, &part))
 		st = status_fail(ST_BATCH_TOO_LARGE, "%s", write_reason(ST_BATCH_TOO_LARGE));
-	else if (!run->singly || take_singly(run, how->generation, *from, &part, &st)) {
+	else if (!run->singly || take_singly(run, how->generation, part.from, &part, &st)) {
 		ClientWrite w = write_of_run(run, how->generation);
 
 		w.record.body = slice_of(run->body.data + part.at, part.end - part.at);
 		w.record.count = part.ops;
 		w.plain = run->outcome == NULL;
-		w.holds = run->conditional;
+		w.holds = run->conditional && !how->holds;
 		w.divisible = part.to > part.from + 1;
-		w.may_be_early = w.plain && !w.holds && c->protocol->answers_early;
-		st = how->hash_expires ? write_before_expiry(&w, &record) : write_submit(&w, &record);
+		w.may_be_early = w.plain && !run->conditional && c->protocol->answers_early && !follows_held(c);
+		if (run->conditional && how->holds)
+			held_keep_versions(c);
+		st = run->hash_expires ? write_before_expiry(&w, &record) : write_submit(&w, &record);
 		if (w.early && st == ST_OK) {
-			*from = part.to;
+			run->next_request = part.to;
 			return answer_early(c, &part, &w, &record);
 		}
 		if (w.divisible && (st == ST_NO_SPACE ? w.over_limit : st == ST_CONDITION_FAILED))
-			return write_halves(c, how, from, part.to);
+			return write_halves(c, how, part.to);
 		if (st == ST_WRONG_SHARD) { /* what they were judged by has changed, nothing was written */
 			kvstore_release();
 			run->singly = true;
 			return ST_OK;
 		}
 	}
-	delegates = st == ST_OK && last && leaves_answers(c, &part);
-	if (st == ST_OK && !delegates)
-		st =
-			write_await(c, &record, run->ack, run->ack == ACK_QUORUM ? kvstore_deadline(run->timeout_ms) : 0);
-	st = answer_part(c, &part, st, record.start);
-	kvstore_release();
-	*from = part.to;
-	return st == ST_OK && delegates ? write_delegate(c, &record) : st;
+	return end_part(c, how, &part, st, &record);
 }
 
 /* A size limit refuses only the requests that do not fit. And fewer requests meet fewer deadlines of hashes. */
 static __attribute__((noinline)) Status
-write_halves(Client *c, const Writing *how, size_t *from, size_t until)
+write_halves(Client *c, const Writing *how, size_t until)
 {
-	size_t middle = *from + (until - *from) / 2;
+	const WriteRun *run = &c->run;
+	size_t middle = run->next_request + (until - run->next_request) / 2;
+	Writing half = *how;
 
-	while (*from < until)
-		KV_TRY(write_part(c, how, false, from, *from < middle ? middle : until));
+	half.last = false;
+	while (run->next_request < until) {
+		KV_TRY(op_held_answer(c, false)); /* a limit compares with what is applied */
+		KV_TRY(write_part(c, &half, run->next_request < middle ? middle : until));
+	}
 	return ST_OK;
 }
 
@@ -488,52 +525,129 @@ request_only_deletes(const WriteRun *run, size_t i)
 
 /* A full disk takes deletions, but only in a record without other writes. */
 static __attribute__((noinline)) Status
-write_deletions_apart(Client *c, const Writing *how, size_t n)
+write_deletions_apart(Client *c, Writing how, size_t n)
 {
 	WriteRun *run = &c->run;
+	Status st = ST_OK;
 
-	for (size_t from = 0, until = 0; from < n;) {
+	how.last = false;
+	for (size_t until = run->next_request; st == ST_OK && until < n;) {
 		run->sum.deletes_only = request_only_deletes(run, until++);
 		while (until < n && request_only_deletes(run, until) == run->sum.deletes_only)
 			until++;
-		while (from < until)
-			KV_TRY(write_part(c, how, false, &from, until));
+		while (st == ST_OK && run->next_request < until)
+			st = write_part(c, &how, until);
 	}
+	run->sum.deletes_only = false;
+	return st;
+}
+
+/* The work of some runs before write_submit(). *done: all requests are answered, and the status is of that. */
+static Status
+prepare_run(Client *c, const Writing *how, bool *done)
+{
+	WriteRun *run = &c->run;
+	Submission record = { .generation = how->generation, .timeout_ms = run->timeout_ms, .no_sleep = c->pooled };
+	Status st;
+
+	KV_TRY(write_admit(how->generation, run->timeout_ms));
+	if (how->last && run->conditional && !how->holds)
+		KV_TRY(txn_of_run(c, how->generation, done));
+	if (*done || run->warm || !(run->conditional || run->keeps_ttl))
+		return ST_OK;
+	st = write_warm_up(run, &record, &run->hash_expires);
+	run->warm = st == ST_OK;
+	return st == ST_BUSY && c->pooled ? client_put_back(c) : st;
+}
+
+static Status
+write_parts(Client *c, const Writing *how)
+{
+	WriteRun *run = &c->run;
+	size_t n = run->requests.len / sizeof(WriteRequest);
+	bool done = false;
+	Status st = ST_OK;
+
+	while ((run->conditional || run->keeps_ttl || run->singly) && (st = prepare_run(c, how, &done)) != ST_OK) {
+		if (done || client_is_interrupted(c))
+			return st;
+		if (!follows_held(c))
+			return write_answer_part(c, run, &(WritePart){ .from = run->next_request, .to = n }, st, 0);
+		KV_TRY(op_held_answer(c, false));
+	}
+	if (!done && n > 1 && !run->sum.deletes_only && kvstore_no_space())
+		return write_deletions_apart(c, *how, n);
+	while (!done && run->next_request < n)
+		KV_TRY(write_part(c, how, n));
 	return ST_OK;
 }
 
-Status
-op_write_run(Client *c, bool last)
+/* followed: further requests run before the records are applied. The run stays only if the client has parked. */
+static Status
+write_run(Client *c, bool last, bool followed)
 {
-	uint32_t generation = c->run.generation != 0 ? c->run.generation : wal_generation();
-	size_t n = c->run.requests.len / sizeof(WriteRequest);
-	Writing how = { generation, false };
-	bool done = false, reads = c->run.conditional || c->run.keeps_ttl;
-	/* Such runs do some work before write_submit() asks this. */
-	Status st = reads || c->run.singly ? write_admit(generation, c->run.timeout_ms) : ST_OK;
+	WriteRun *run = &c->run;
+	Writing how = { .last = last };
+	Status st;
 
-	c->run.body.len = c->run.whole;
-	if (st != ST_OK) {
-		st = answer_part(c, &(Part){ .to = n }, st, 0);
-		done = true;
-	} else if (last && c->run.conditional)
-		st = txn_of_run(c, generation, &done);
-	if (!done && reads) {
-		st =
-			write_warm_up(&c->run, &(Submission){ .generation = generation, .timeout_ms = c->run.timeout_ms },
-						  &how.hash_expires);
-		done = st != ST_OK;
-		if (done)
-			st = answer_part(c, &(Part){ .to = n }, st, 0);
+	op_end_read(c);
+	if (follows_held(c) && (run->ack != ACK_QUORUM || !shortcut_is_on(SHORTCUT_MIX)))
+		KV_TRY(op_held_answer(c, false));
+	how.generation = run->generation != 0 ? run->generation : wal_generation();
+	how.mixed = followed || follows_held(c);
+	how.holds = run->ack == ACK_QUORUM && (how.mixed || c->pooled);
+	if (how.mixed)
+		shortcut_count(SHORTCUT_MIX);
+	run->body.len = run->whole;
+	run->begun = true;
+	st = write_parts(c, &how);
+	held_release_versions(c);
+	if (c->put_back) {
+		c->put_back = false;
+		KV_TRY(op_held_answer(c, false));
+		st = client_put_back(c);
 	}
-	if (!done && st == ST_OK && n > 1 && !c->run.sum.deletes_only && kvstore_no_space()) {
-		st = write_deletions_apart(c, &how, n);
-		done = true;
-	}
-	for (size_t from = 0; !done && st == ST_OK && from < n;)
-		st = write_part(c, &how, last, &from, n);
-	write_run_reset(&c->run);
+	if (!client_is_parked(c))
+		write_run_reset(run);
 	return st;
+}
+
+Status
+op_write_finish(Client *c, bool last)
+{
+	if (client_is_interrupted(c))
+		return ST_BUSY;
+	if (c->run.ops > 0)
+		KV_TRY(write_run(c, last, false));
+	return op_held_answer(c, last);
+}
+
+/* Rule X2: readers of the tail cannot know the deadline of a relative TTL. So each becomes a point in time. */
+static void
+fix_deadlines(WriteRun *run)
+{
+	Reader reader = reader_of(run->body.data, run->whole);
+	Op op;
+
+	for (size_t at = 0; at < run->whole && op_decode(&reader, &op) == ST_OK; at = run->whole - reader_left(&reader)) {
+		if ((op.flags & (OP_TTL | OP_AT)) != OP_TTL || op.ttl_ms < FIXED_TTL_MIN_MS)
+			continue;
+		op.flags |= OP_AT;
+		op.ttl_ms += kvstore_clock();
+		if (op_is_sound(&op) && kvstore_level_allows(op_level(&op)))
+			op_set_deadline(run->body.data + at, op.ttl_ms);
+	}
+}
+
+Status
+op_write_submit(Client *c)
+{
+	if (!shortcut_is_on(SHORTCUT_MIX) || op_held_is_full(c) || client_is_interrupted(c))
+		return op_write_commit(c, false);
+	if (c->run.ops == 0)
+		return ST_OK;
+	fix_deadlines(&c->run);
+	return write_run(c, false, true);
 }
 
 Status
@@ -542,27 +656,32 @@ op_write_one(Client *c, WriteOutcome *out, Status (*look)(void *arg, uint64_t ve
 	Status st;
 
 	KV_ASSERT(c->run.requests.len == sizeof(WriteRequest));
+	if (c->pooled) {
+		write_run_reset(&c->run);
+		return client_put_back(c);
+	}
 	c->run.outcome = out;
 	c->run.look = look;
 	c->run.look_arg = arg;
-	st = op_write_run(c, false);
+	st = write_run(c, false, false);
 	c->run.outcome = NULL;
 	return st;
 }
 
-bool
+Status
 write_ahead(Client *c, Ahead *view, const Buf *body, uint32_t count)
 {
 	ClientWrite w = { { slice_buf(body), count, view->needs.generation, .keys = view },
 					  .looked = c->run.looked };
 	RecordId record;
 
-	if (c->run.singly || audit_writes_on() || !shortcut_is_on(SHORTCUT_AHEAD) || kvstore_no_space() ||
-		write_submit(&w, &record) != ST_OK)
-		return false;
+	if (c->run.singly || audit_writes_on() || !shortcut_is_on(SHORTCUT_AHEAD) || kvstore_no_space())
+		return ST_BAD_REQUEST;
+	w.record.timeout_ms = c->pooled ? c->run.timeout_ms : 0;
+	KV_TRY(write_submit(&w, &record));
 	shortcut_count(SHORTCUT_AHEAD);
 	view->needs = record;
-	return true;
+	return ST_OK;
 }
 
 void

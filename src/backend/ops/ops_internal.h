@@ -42,11 +42,13 @@ void shard_unfreeze(uint32_t generation);
  * or he would be sent to and fro.
  */
 bool shard_arrives(uint64_t move);
-/* Leader: wait for another table than the one with this number; a little, at most until the deadline. TIMEOUT. */
-KV_CHECK Status shard_wait(uint32_t generation, uint64_t number, uint64_t deadline_ns);
+/* Leader: wait for another table than the one with this number; at most timeout_ms from began_ns on. TIMEOUT. */
+KV_CHECK Status shard_wait(uint32_t generation, uint64_t number, uint64_t began_ns, int timeout_ms);
 
 /* Leader: a range is on its way to another shard, and clients write faster to it than it is copied: op_pace.c */
 void shard_slow_down(Slice body);
+/* How many bytes of these operations count for that. */
+uint64_t shard_paced_bytes(Slice body);
 
 /* ---- op_history.c */
 /* Take the snapshot of a read with ReadOptions.at. */
@@ -63,14 +65,27 @@ KV_CHECK Status op_count_allowed(Client *c, const KeyRange *range, uint32_t limi
 								 ScanEnd *end);
 
 /* ---- op_write.c */
+/* Requests of a run that make one log record. */
+typedef struct WritePart {
+	size_t from, to; /* requests */
+	size_t at, end;  /* their bytes of the run's body */
+	uint32_t first;  /* operation */
+	uint32_t ops;
+} WritePart;
+
+/* Have the requests of a part answered, which begins at `version` if it was written. */
+KV_CHECK Status write_answer_part(Client *c, const WriteRun *run, const WritePart *part, Status st, uint64_t version);
+/* Only write their lines for the audit of keys and the log of deletions. */
+void write_log_part(const WriteRun *run, const WritePart *part, Status st, uint64_t version);
 /* Forget the requests of the run. */
 void write_run_reset(WriteRun *run);
 /*
  * The run has been checked for permissions and shards. Insert `body`, which has its effects without conditions, in its
- * place, if the watched keys are unchanged. Ahead.needs is the record then. False: see Ahead.conflict. The run stays.
+ * place, if the watched keys are unchanged. Ahead.needs is the record then. The run stays.
+ * CONDITION_FAILED: see Ahead.conflict. BAD_REQUEST: this way is closed. Else it fails as write_submit().
  */
-bool write_ahead(Client *c, Ahead *view, const Buf *body, uint32_t count);
-/* A step of op_write_run() that pending_run.c takes, too. */
+KV_CHECK Status write_ahead(Client *c, Ahead *view, const Buf *body, uint32_t count);
+/* A step of op_write_commit() that pending_run.c takes, too. */
 void write_audit(const WriteRun *run, const WriteRequest *w, Status st);
 
 static inline bool
@@ -101,6 +116,7 @@ typedef struct ClientWrite {
 	bool may_be_early; /* write_submit() may set the ack to ACK_NONE, and then nobody has to wait (rule Z4) */
 	bool early;        /* it has done so */
 	bool over_limit;   /* write_submit() sets it: a size limit has refused the record */
+	bool met_turn; /* the same: it is BUSY because of a contention lock */
 	/* With Submission.no_sleep: until when it yields to turns, 0 at first. */
 	uint64_t *yields_until_ns;
 } ClientWrite;
@@ -122,13 +138,13 @@ write_of_run(const WriteRun *run, uint32_t generation)
 KV_CHECK Status write_admit(uint32_t generation, int timeout_ms);
 /*
  * Admit the record, heed size limits, turns and the pace of a move, and submit it. Fails as kvstore_submit(). REQUIRES
- * no read. With no_sleep it REQUIRES ACK_QUORUM, and neither `plain` nor `keys`: the others may have to sleep.
+ * no read. A pooled client never sleeps here, and is interrupted instead.
  */
 KV_CHECK Status write_submit(ClientWrite *w, RecordId *out);
 /* kvstore_await(), measured for the metrics. The client's later reads see a write with a weak ack (rule A7). */
 KV_CHECK Status write_await(Client *c, const RecordId *r, Ack ack, uint64_t deadline_ns);
-/* Would a plain write of these encoded operations wait for another client's transaction? */
-bool write_meets_turn(Slice ops);
+/* Is this commit one of those whose time is measured? */
+bool write_is_sampled(void);
 /* Should answers of so many bytes be left to the WAL writer (rule P5)? */
 bool write_may_delegate(Client *c, size_t bytes);
 /* Have it send Client.out once the record is applied. Client.out is empty afterwards. CLOSED. */
@@ -148,6 +164,15 @@ KV_CHECK Status txn_of_run(Client *c, uint32_t generation, bool *done);
 /* ---- op_held.c */
 /* Take the answer from `mark` on out of Client.out, until the log up to `needs` is applied. OUT_OF_MEMORY. */
 KV_CHECK Status held_add(Client *c, size_t mark, uint64_t tag, const RecordId *needs, uint64_t deadline_ns);
+/* The same for a part of Client.run, which is in the log as `record`, or was refused. */
+KV_CHECK Status held_add_part(Client *c, const WritePart *part, Status refusal, const RecordId *record);
+/* In place of kvstore_hold(), for such a part. The second function does nothing while answers are held. */
+void held_keep_versions(Client *c);
+void held_release_versions(Client *c);
+/* Wait until the records are settled, and answer nothing. BUSY: the client has parked. */
+KV_CHECK Status held_await(Client *c, uint64_t deadline_ns);
+/* The part of op_write_commit() for the answers that are held. It gives all of them, or parks. */
+KV_CHECK Status op_held_answer(Client *c, bool last);
 
 /* ---- write_outcome.c */
 /*

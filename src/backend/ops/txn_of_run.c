@@ -85,7 +85,7 @@ attempt(Client *c, uint32_t generation, Attempt *a, bool *again)
 	known = known && !c->snapshot.time_behind && judged_number() == c->run.looked;
 	ahead_rely_on(&t.view, &(Entry){ .expire_ms = c->snapshot.fields_until });
 	op_end_read(c);
-	known = known && (a->effects == 0 || write_ahead(c, &t.view, &a->body, a->effects));
+	known = known && (a->effects == 0 || write_ahead(c, &t.view, &a->body, a->effects) == ST_OK);
 	*again = t.view.conflict != AHEAD_UNSURE;
 	a->needs = t.view.needs;
 	txn_free(&t);

@@ -135,7 +135,7 @@ take(Turn *t, uint64_t lasts_ns, uint64_t deadline_ns)
 		uint32_t word = atomic_load(&t->word);
 		uint64_t now = clock_mono_ns(), until = atomic_load(&t->void_ns);
 
-		if (now >= deadline_ns)
+		if (now >= deadline_ns && deadline_ns != TURN_AT_ONCE)
 			return 0;
 		if (word == 0 || now >= until) {
 			atomic_store(&t->void_ns, now + lasts_ns);

@@ -27,6 +27,8 @@
 
 #define TURN_MS 1000
 #define TURN_NONE UINT32_MAX
+/* A deadline with which turn_take() takes only a free turn. */
+#define TURN_AT_ONCE 0
 
 /* The number of a key's turn. Several keys may queue for one, but only writes of the owner's key wait for it. */
 uint32_t turn_of(Slice key);

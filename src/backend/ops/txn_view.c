@@ -175,6 +175,20 @@ txn_leave_tail(Txn *t)
 	return txn_break(t, status_fail(ST_BUSY, "the transaction runs again"));
 }
 
+Status
+txn_only_reads(Txn *t)
+{
+	return t->client->held.newest.end > t->client->snapshot.at ? ST_OK : txn_leave_tail(t);
+}
+
+Status
+txn_see_own_applied(Txn *t, Slice key)
+{
+	const Client *c = t->client;
+
+	return c->held.newest.end > c->snapshot.at && ahead_names(&t->view, &c->snapshot, key) ? txn_leave_tail(t) : ST_OK;
+}
+
 static Status
 read_ahead(Txn *t, Slice key, bool with_value, Entry *e)
 {
@@ -207,7 +221,7 @@ read_view(Txn *t, Slice key, bool with_value, Entry *e)
 		hot_keys_read(key);
 		st = read_ahead(t, key, with_value, e);
 		if (keys_are_noted)
-			size_limits_note_read(key, LIMIT_IN_TRANSACTION);
+			size_limits_note_read(key, !t->is_read ? LIMIT_IN_TRANSACTION : st == ST_OK ? LIMIT_HIT : LIMIT_MISS);
 	}
 	if (audit_keys_on())
 		audit_key_read(key, st);

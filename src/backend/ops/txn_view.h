@@ -59,6 +59,7 @@ struct Txn {
 	Arena memory;      /* of values and ranges */
 	size_t taken;      /* bytes of it */
 	Buf sums;          /* TxnSum[], in the order of their places */
+	bool is_read;      /* statistics count it as a plain read */
 	bool exact;        /* no WRITE_ADD */
 	bool blind;        /* WRITE_ADD wherever it can be: reading the numbers has led to conflicts */
 	bool spoilt;       /* somebody wanted to know a sum: run again, exactly */

@@ -14,6 +14,7 @@
 #include "common/process_local.h"
 #include "ipc/delegate.h"
 #include "ipc/latency.h"
+#include "op_wait.h"
 #include "ops_internal.h"
 #include "port/clock.h"
 #include "txn_turn.h"
@@ -23,7 +24,7 @@ write_admit(uint32_t generation, int timeout_ms)
 {
 	if (!replstate_may_lead() || wal_generation() != generation)
 		return replstate_not_leader();
-	return kvstore_wait_gate(generation, timeout_ms);
+	return op_await_gate(my_client, generation, timeout_ms);
 }
 
 /*
@@ -32,7 +33,7 @@ write_admit(uint32_t generation, int timeout_ms)
  * record of write_ahead() has no time to wait: its caller then writes with conditions.
  */
 static __attribute__((noinline)) Status
-heed_turns(const ClientWrite *w)
+heed_turns(ClientWrite *w)
 {
 	Reader reader = reader_of(w->record.body.data, w->record.body.len);
 	uint64_t now = clock_mono_ns();
@@ -45,9 +46,10 @@ heed_turns(const ClientWrite *w)
 	while (reader_left(&reader) > 0 && op_decode(&reader, &op) == ST_OK) {
 		Slice last = op.kind == OP_DELETE_RANGE ? op.value : op.key;
 
-		if (w->record.no_sleep && op.kind != OP_CHECK && turn_is_against(op.key, last, *w->yields_until_ns))
+		w->met_turn = w->record.no_sleep && op.kind != OP_CHECK && turn_is_against(op.key, last, *w->yields_until_ns);
+		if (w->met_turn)
 			return status_fail(ST_BUSY, "another client has its turn to write these keys");
-		if (w->plain && op.kind != OP_STAMP)
+		if (!w->record.no_sleep && w->plain && op.kind != OP_STAMP)
 			turn_heed(op.key, &wait);
 		if (!w->record.no_sleep && !waited && op.kind != OP_CHECK)
 			waited = turn_heed_ranges(op.key, last, &wait);
@@ -58,25 +60,13 @@ heed_turns(const ClientWrite *w)
 	return ST_OK;
 }
 
-bool
-write_meets_turn(Slice ops)
-{
-	Reader reader = reader_of(ops.data, ops.len);
-	Op op;
-
-	while (turns_insisted() && reader_left(&reader) > 0 && op_decode(&reader, &op) == ST_OK)
-		if (turn_is_against(op.key, op.kind == OP_DELETE_RANGE ? op.value : op.key, UINT64_MAX))
-			return true;
-	return false;
-}
-
 static inline __attribute__((always_inline)) Status
 insert_in_turn(ClientWrite *w, RecordId *out)
 {
 	Submission *s = &w->record;
 	bool paced = !s->no_sleep && shard_number() != 0 && shard_is_paced();
 
-	if (turns_insisted() && (!my_client->pooled || s->keys != NULL)) /* a pool has asked write_meets_turn() */
+	if (turns_insisted())
 		KV_TRY(heed_turns(w));
 	if (paced && s->keys == NULL)
 		shard_slow_down(s->body);
@@ -91,18 +81,16 @@ insert_in_turn(ClientWrite *w, RecordId *out)
 	return ST_OK;
 }
 
-static CLIENT_STATE bool never_early;
-
 void
 op_never_answer_early(void)
 {
-	never_early = true;
+	my_client->never_early = true;
 }
 
 Ack
 write_ack(Ack asked)
 {
-	return never_early ? ACK_QUORUM : asked;
+	return my_client->never_early ? ACK_QUORUM : asked;
 }
 
 static __attribute__((noinline)) Status
@@ -113,12 +101,35 @@ insert_within_limits(ClientWrite *w, RecordId *out)
 
 	w->over_limit = st == ST_NO_SPACE;
 	KV_TRY(st);
-	w->early = w->may_be_early && !never_early && size_limits_answer_early(w->record.body);
+	w->early = w->may_be_early && !my_client->never_early && size_limits_answer_early(w->record.body);
 	if (w->early)
 		w->record.ack = ACK_NONE;
 	KV_TRY(insert_in_turn(w, out));
 	size_limits_inserted(&admission);
 	return ST_OK;
+}
+
+/* A pooled client parks where another one would sleep. */
+static Status
+insert_or_park(Client *c, ClientWrite *w, RecordId *out)
+{
+	RequestWait *wait = op_wait_of(c);
+	Status st;
+
+	if (shard_number() != 0 && shard_is_paced() && shard_paced_bytes(w->record.body) > 0)
+		return client_put_back(c);
+	w->record.no_sleep = true;
+	w->record.ticket = &wait->limit;
+	w->yields_until_ns = &wait->yields_until_ns;
+	st = keys_are_noted ? insert_within_limits(w, out) : insert_in_turn(w, out);
+	if (st == ST_OK)
+		op_wait_restart(c);
+	if (st != ST_BUSY)
+		return st;
+	if (op_pause(c, w->record.timeout_ms) == ST_TIMEOUT)
+		return status_prefix(ST_TIMEOUT, "the write has waited too long, and nothing was done");
+	c->park.needs_client = w->met_turn && op_waited_ms(c) >= TURN_MS; /* rule P7 */
+	return ST_BUSY;
 }
 
 Status
@@ -127,18 +138,21 @@ write_submit(ClientWrite *w, RecordId *out)
 	const Submission *s = &w->record;
 
 	KV_ASSERT(!kvstore_is_reading());
-	KV_ASSERT(!s->no_sleep ||
-			  (w->yields_until_ns != NULL && !w->plain && s->keys == NULL && s->ack == ACK_QUORUM));
+	KV_ASSERT(!s->no_sleep || w->yields_until_ns != NULL);
+	if (my_client->pooled) {
+		KV_TRY(write_admit(s->generation, s->timeout_ms));
+		return insert_or_park(my_client, w, out);
+	}
 	if (s->no_sleep && kvstore_applied() < wal_gate_from() && wal_generation() == s->generation)
 		return status_fail(ST_BUSY, "this node has just been elected, and still applies the log");
 	KV_TRY(write_admit(s->generation, s->timeout_ms));
 	return keys_are_noted ? insert_within_limits(w, out) : insert_in_turn(w, out);
 }
 
-static bool
-is_sampled(void)
+bool
+write_is_sampled(void)
 {
-	static CLIENT_STATE unsigned commits;
+	static PROCESS_LOCAL unsigned commits;
 
 	return commits++ % LATENCY_COMMIT_SAMPLE == 0;
 }
@@ -146,7 +160,7 @@ is_sampled(void)
 static __attribute__((noinline)) Status
 await_commit(Client *c, const RecordId *r, Ack ack, uint64_t deadline_ns)
 {
-	bool measures = ack == ACK_QUORUM && r->end > kvstore_applied() && is_sampled();
+	bool measures = ack == ACK_QUORUM && r->end > kvstore_applied() && write_is_sampled();
 	uint64_t began = measures ? clock_mono_ns() : 0;
 	WaitsFor before = activity_wait(WAITS_FOR_LOG);
 	Status st;
@@ -175,7 +189,7 @@ pending_settled(const PendingRun *p, uint64_t since_ns, Status *outcome)
 {
 	if (!kvstore_settled(&p->record, outcome))
 		return false;
-	if (*outcome == ST_OK && is_sampled())
+	if (*outcome == ST_OK && write_is_sampled())
 		latency_add(LATENCY_COMMIT, clock_mono_ns() - since_ns);
 	return true;
 }

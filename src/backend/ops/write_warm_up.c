@@ -111,7 +111,10 @@ try_before_expiry(ClientWrite *w, RecordId *out)
 	RangeCheck live;
 	Status st;
 
-	KV_TRY(warm_up(w->record.body, NULL, &w->record, &live));
+	w->record.no_sleep = my_client->pooled;
+	st = warm_up(w->record.body, NULL, &w->record, &live);
+	w->record.no_sleep = false;
+	KV_TRY(st == ST_BUSY && my_client->pooled ? client_put_back(my_client) : st);
 	w->record.ranges = live.deadline_ms != 0 ? &live : NULL;
 	st = write_submit(w, out);
 	w->record.ranges = NULL;
@@ -132,6 +135,8 @@ write_before_expiry(ClientWrite *w, RecordId *out)
 		kvstore_release();
 		if (w->divisible && tries > 0)
 			return st;
+		if (my_client->pooled && tries > 0)
+			return client_put_back(my_client);
 		tail.end = wal_inserted();
 		if (tries >
 			0) /* a step of a move is a conflict until it is applied. The next try reports a failure */

@@ -36,7 +36,7 @@ resp_see_early(RespClient *k, Lsn end)
 		return;
 	op_end_read(&k->client);
 	o.skips_early = true;
-	if (size_limits_early_end() > kvstore_applied() && size_limits_await_early(end, o.timeout_ms) == ST_OK)
+	if (size_limits_early_end() > kvstore_applied() && op_await_early(&k->client, end, o.timeout_ms) == ST_OK)
 		(void) !op_begin_read(&k->client, &o);
 }
 

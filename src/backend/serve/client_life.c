@@ -96,6 +96,7 @@ client_run(Client *c)
 	}
 	c->resumes = resumes;
 	c->park = (Park){ 0 };
+	op_wait_resume(c);
 	shards_look();
 	if (first_auth_waits)
 		first_auth_found();
@@ -133,10 +134,10 @@ client_free(Client *c)
 {
 	client_switch(c);
 	op_end_read(c);
+	op_held_abandon(c);
 	audit_keys_send();
 	c->protocol->end(c);
 	write_run_free(&c->run);
-	op_held_free(c);
 	secret_wipe(c->ahead.data, c->ahead.len);
 	buf_free(&c->ahead);
 	buf_free(&c->in);

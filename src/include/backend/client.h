@@ -146,17 +146,47 @@ typedef struct WriteRun {
 	bool singly; /* ranges or rights change: judge each request again, just before it is written by itself */
 	uint32_t generation;      /* of the gate in which alone they may be written (rule X6); 0: any */
 	struct RangeCheck *check; /* they are written only if these ranges are unchanged (rule X7); NULL: none */
+	/* Its commit has begun, and may have parked: no request can join. Those before `next_request` are written. */
+	bool begun;
+	bool warm, hash_expires; /* write_warm_up() has run, and what it has found */
+	size_t next_request;
 	/* op_write_one(): the outcome goes there instead of being answered; what is to be looked at then. */
 	WriteOutcome *outcome;
 	Status (*look)(void *arg, uint64_t version);
 	void *look_arg;
 } WriteRun;
 
-/* Answers that wait until the records of their transactions are applied: op_held.c. */
+/* Answers that wait until their records are applied: op_held.c. */
 typedef struct HeldAnswers {
 	Buf items, bytes;
 	RecordId newest; /* of these records; the client's next transaction has to see it */
+	WriteRun written;    /* requests of runs, whose answers are made afterwards */
+	uint64_t sampled_ns; /* since then their wait is measured; 0: it is not */
+	/* The process keeps versions from this position and log time on, for their outcomes. 0: it does not. */
+	Lsn kept;
+	uint64_t kept_time;
+	struct HeldAnswers *older, *newer;
 } HeldAnswers;
+
+/* What a request of a pooled client knows of its earlier attempts: ops/op_wait.h. Each member is 0 until it is known. */
+typedef struct RequestWait {
+	size_t in_at; /* Client.in_at, which tells it from other requests */
+	uint64_t since_ns;
+	int retries;
+	Lsn log_end;              /* when it first waited for a SET that was answered early */
+	uint64_t time_ms;         /* it has had log time advanced to this */
+	uint64_t yields_until_ns; /* to contention locks */
+	LimitTicket limit;
+} RequestWait;
+
+typedef struct OpWait {
+	bool parked; /* an operation has parked the client. Otherwise the rest ends when the client runs next */
+	/* The round in which a leader without a read lease asks the others, and the position that it has given. */
+	uint32_t generation;
+	uint64_t ticket;
+	Lsn index;
+	RequestWait request;
+} OpWait;
 
 /* How often the accesses of a client are sampled: hot_keys.c. */
 typedef struct HotPace {
@@ -187,6 +217,8 @@ struct Client {
 	Buf out;
 	HeldAnswers held; /* they come after `out`, and before those of `run` */
 	WriteRun run;
+	OpWait op_wait;
+	bool never_early; /* op_never_answer_early() */
 
 	/* How it is served: src/backend/serve/README.md */
 	bool pooled;    /* it shares a pool backend, so its requests neither sleep nor take long */

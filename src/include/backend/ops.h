@@ -10,6 +10,8 @@
  *   writes   for each request op_write_fits(), op_write_begin(), op_write_add(), op_write_end(); then
  *            op_write_commit(), before it looks at any other request
  *
+ * Any operation may interrupt a pooled client before it has an effect (backend/park.h).
+ *
  * Versions here are those that clients see (storage/shard_head.h): in entries, outcomes, conditions and options.
  */
 #ifndef BACKEND_OPS_H
@@ -66,6 +68,20 @@ op_judge_read(Client *c, Slice key)
 	KV_TRY(rights_key(key, RIGHT_READ));
 	return shard_number() == 0 ? ST_OK : op_shard_read(c, key, slice_of(NULL, 0));
 }
+
+/* ---- waits: op_wait.c. A pooled client parks in them (BUSY), and any other client sleeps. */
+/* Call this each time before the client runs. */
+static inline void
+op_wait_resume(Client *c)
+{
+	if (!c->op_wait.parked)
+		c->op_wait = (OpWait){ 0 };
+	c->op_wait.parked = false;
+}
+/* As kvstore_wait_applied(). */
+KV_CHECK Status op_await_applied(Client *c, Lsn at_least, int timeout_ms);
+/* As size_limits_await_early(). */
+KV_CHECK Status op_await_early(Client *c, Lsn end, int timeout_ms);
 
 /* ---- reads: op_read.c */
 typedef struct ReadOptions {
@@ -250,13 +266,13 @@ KV_CHECK Status op_write_begin(Client *c, const WriteOptions *o);
 KV_CHECK Status op_write_add(Client *c, Op *op);
 /* Not OK: the request is refused, the others wait on. tag: the protocol's, to know the request by. */
 KV_CHECK Status op_write_end(Client *c, const WriteOptions *o, uint64_t tag);
+/* For op_write_commit() */
+KV_CHECK Status op_write_finish(Client *c, bool last);
 /*
- * Write what waits as one record, wait once, and have each request answered. Not OK closes the connection. last:
- * nothing of this batch comes after it, so the answers may be left to the WAL writer.
+ * Insert what waits, and hold its answers for op_write_commit(). Until then the client reads only through
+ * op_txn_held(), and puts other answers in their place with op_hold_answer(). It may be interrupted as that function is.
  */
-KV_CHECK Status op_write_run(Client *c, bool last);
-/* The same for the answers that op_txn_held() has kept: op_held.c. */
-KV_CHECK Status op_held_answer(Client *c, bool last);
+KV_CHECK Status op_write_submit(Client *c);
 /* The answer from `mark` on in Client.out comes after those that are held. REQUIRES that no run has begun. */
 KV_CHECK Status op_hold_answer(Client *c, size_t mark, uint64_t tag);
 /* Do requests wait for op_write_commit()? Then nothing else may be answered. */
@@ -265,18 +281,21 @@ op_writes_wait(const Client *c)
 {
 	return c->run.ops > 0 || c->held.items.len > 0;
 }
+/*
+ * Write what waits as one record, wait once, and have each request answered. last: nothing of this batch comes after
+ * it, so the answers may be left to the WAL writer. Not OK closes the connection, unless a pooled client is interrupted:
+ *  - It has parked. Keep the answers that were appended, and call this again.
+ *  - It is put back. The requests without an answer are dropped, and have done nothing.
+ */
 static inline Status
 op_write_commit(Client *c, bool last)
 {
-	if (c->held.items.len > 0)
-		KV_TRY(op_held_answer(c, last && c->run.ops == 0));
-	return c->run.ops == 0 ? ST_OK
-						   : op_write_run(c, last); /* mostly there is nothing: reads come by here, too */
+	return op_writes_wait(c) ? op_write_finish(c, last) : ST_OK; /* mostly there is nothing: reads come by here, too */
 }
 /*
  * The same for the only request that waits: what became of it is given back, nothing is answered. look (may be NULL)
  * is called if it took effect and has conditions or increments, inside of a read: there kvstore_outcome() tells what
- * each of its operations left.
+ * each of its operations left. A pooled client is put back.
  */
 KV_CHECK Status op_write_one(Client *c, WriteOutcome *out, Status (*look)(void *arg, uint64_t version),
 							 void *arg);
@@ -298,6 +317,8 @@ void write_run_free(WriteRun *run);
 /* Is it time for op_write_commit(), before the next op_txn_held()? */
 bool op_held_is_full(const Client *c);
 void op_held_free(Client *c);
+/* The same for a client that may leave while it is parked. */
+void op_held_abandon(Client *c);
 
 /* One bounded step of deleting what is in a range now: op_delete_range.c. */
 typedef struct DeletedRange {

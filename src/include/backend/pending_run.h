@@ -1,5 +1,5 @@
 /*
- * pending_run.h - op_write_run() in two halves, for a backend that has several records under way.
+ * pending_run.h - op_write_commit() in two halves, for a backend that has several records under way.
  *
  *   op_write_begin(), op_write_add(), op_write_end() for each request, all with ACK_QUORUM
  *   pending_take(c, &p);

@@ -37,15 +37,18 @@ typedef Status (*TxnBody)(Txn *t, void *arg);
  * *version (may be NULL): of its first operation, 0 if it wrote nothing.
  * Not OK: `out` is as before the call. What the body gave, or: NOT_LEADER, TIMEOUT, NO_SPACE, BATCH_TOO_LARGE,
  * CROSS_SHARD (hashed keys have to share a slot) and BUSY (others changed what it read, again and again): certainly not
- * done. OUTCOME_UNKNOWN.
+ * done. OUTCOME_UNKNOWN. A pooled client whose body writes is put back.
  */
 KV_CHECK Status op_txn(Client *c, int timeout_ms, TxnBody body, void *arg, uint64_t *version);
 /*
- * The same without waiting for the commit, so that the client's next transaction shares its sync. REQUIRES that only
- * answers of this function wait. If it is OK, the answer from `mark` on may have been taken out of Client.out. Then
- * op_write_commit() gives it to Protocol.answer_write(), with `tag`, or OUTCOME_UNKNOWN in its place.
+ * The same without waiting for the commit, so that the client's next transaction shares its sync. REQUIRES
+ * op_write_submit(). If it is OK, the answer from `mark` on may have been taken out of Client.out. Then
+ * op_write_commit() gives it to Protocol.answer_write(), with `tag`, or OUTCOME_UNKNOWN in its place. A body that
+ * wrote nothing gets BUSY there if what it read was lost.
  */
 KV_CHECK Status op_txn_held(Client *c, int timeout_ms, TxnBody body, void *arg, size_t mark, uint64_t tag);
+/* The same for a read that follows held writes. Statistics do not count it as a transaction. */
+KV_CHECK Status op_read_held(Client *c, int timeout_ms, TxnBody body, void *arg, uint64_t tag);
 
 /*
  * Inside of a body. Keys are internal; keys and values are copied. An Entry, and what its slices point to, lives until
@@ -61,11 +64,12 @@ Status txn_break(Txn *t, Status st);
 size_t txn_writes(const Txn *t);
 /* The time that decides here whether something has expired, log time in ms. */
 uint64_t txn_now(const Txn *t);
-/*
- * From now on read only what is applied. A body that will not write calls it first, and so never waits for the writes
- * of others. Not OK: give it back, the body runs again.
- */
+/* From now on read only what is applied. Not OK: give it back, the body runs again. */
 KV_CHECK Status txn_leave_tail(Txn *t);
+/* A body that will not write calls this first. It then waits for others' writes only if it follows its client's own. */
+KV_CHECK Status txn_only_reads(Txn *t);
+/* Before a look at the key's past in the snapshot: txn_leave_tail() if that may lack a write of this client. */
+KV_CHECK Status txn_see_own_applied(Txn *t, Slice key);
 /* Before a walk over the slot of this key: CROSS_SHARD if keys are hashed, and the transaction has another slot. */
 KV_CHECK Status txn_use_slot(Txn *t, Slice key);
 /*

@@ -21,6 +21,7 @@ typedef enum Shortcut {
 	SHORTCUT_PREDICT,   /* a busy node finds the outcome of a conditional write before the log */
 	SHORTCUT_JOIN,      /* pipelined commands on collections share a transaction */
 	SHORTCUT_GET_RUN,   /* pipelined GETs are looked up together */
+	SHORTCUT_MIX,       /* a pipeline continues while the records of its earlier requests are not committed */
 	SHORTCUT_POOL,      /* the requests of many connections share a pipeline */
 	SHORTCUTS
 } Shortcut;

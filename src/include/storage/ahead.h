@@ -58,6 +58,8 @@ ahead_rely_on(Ahead *a, const Entry *e)
 }
 /* Would ahead_get() probably say BUSY? A hint. */
 bool ahead_is_opaque(const Ahead *a, const Snapshot *s, Slice key);
+/* May the view have an operation on this key that the snapshot lacks? */
+bool ahead_names(const Ahead *a, const Snapshot *s, Slice key);
 /* Have ahead_validate() check this key. `tag` is the caller's name for it. OUT_OF_MEMORY. */
 KV_CHECK Status ahead_watch(Ahead *a, Slice key, size_t tag);
 

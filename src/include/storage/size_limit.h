@@ -112,8 +112,6 @@ typedef struct Admission {
 KV_CHECK Status size_limits_admit(const Submission *s, bool divisible, Admission *out);
 /* Call this once that record is in the log, before it is answered. */
 void size_limits_inserted(const Admission *a);
-/* May these operations have to wait long, until a limit is measured or has room for a large write? A hint. */
-bool size_limits_may_hold_up(Slice ops);
 /* May a limit refuse the next megabytes? Then requests that can only fail together should not be joined. A hint. */
 bool size_limits_are_tight(void);
 /* Waits until the figures include all writes that were answered, but at most so long. */

@@ -13,6 +13,12 @@
 /* Deletions are taken on a disk that is nearly full. Urgent records are, too, and they are never slowed. */
 typedef enum SubmitClass { SUBMIT_NORMAL, SUBMIT_DELETES, SUBMIT_URGENT } SubmitClass;
 
+/* The place of a writer in the queue of a size limit. All zero: it has none. */
+typedef struct LimitTicket {
+	uint64_t stamp, admitted;
+	int place;
+} LimitTicket;
+
 typedef struct Submission {
 	Slice body; /* made by op_encode() */
 	uint32_t count;
@@ -25,6 +31,7 @@ typedef struct Submission {
 	/* With one of these, the record goes exactly where their check of the log ends (rules X1 and X7). */
 	struct Ahead *keys;
 	struct RangeCheck *ranges;
+	LimitTicket *ticket; /* with no_sleep: the caller keeps it from one try to the next. It may be NULL */
 } Submission;
 
 /* A record in the log. Its positions mean nothing without generation and term (rule G3). */
@@ -52,8 +59,12 @@ KV_CHECK Status kvstore_commit(const Submission *s, uint64_t *version);
 
 /* Have the WAL writer sync the log up to this record. */
 void kvstore_leave(const RecordId *r);
-/* This process has other work while it waits, so it leaves its syncs to the WAL writer; or not any more. */
-void kvstore_leave_syncs(bool leaves);
+/*
+ * For a process that waits for many positions, and sleeps elsewhere. Have the log synced up to `last`, by this process
+ * if `syncs`, and apply what is committed. procslot_wake() follows when `first` is applied, or when the process has to
+ * call this again. True: that is so already. first 0: it waits for nothing any more.
+ */
+bool kvstore_drive(Lsn first, Lsn last, bool syncs);
 /*
  * Sync it in this process if that is likely to be quick, and wait a moment for the outcome. If it has not come, the
  * record is left to the WAL writer.
@@ -63,6 +74,18 @@ void kvstore_help(const RecordId *r);
 uint32_t kvstore_sync_ms(void);
 /* False: the record is still on its way. Else *outcome is OK (it is applied) or OUTCOME_UNKNOWN. */
 bool kvstore_settled(const RecordId *r, Status *outcome);
+/*
+ * kvstore_await() with ACK_QUORUM, without the wait. False: ask again when the record is applied, when the generation
+ * changes, or at *deadline_ns, which the call may change (0: none).
+ */
+bool kvstore_poll(const RecordId *r, uint64_t *deadline_ns, Status *outcome);
+
+/* How long a reader waits for a TIME record. */
+#define TIME_WAIT_MS 5000
+/* kvstore_advance_time() without the wait: the time is reached when *end is applied. NOT_LEADER, BUSY. */
+KV_CHECK Status kvstore_ask_time(uint64_t now_ms, Lsn *end);
+/* Before kvstore_judge(), for a process that uses epoch_keep() in place of kvstore_hold(): the log time of then. */
+void kvstore_held_since(uint64_t time_ms);
 
 /*
  * After kvstore_admit_ranges(): count a client's range deletions for its user (backend/share.h). BUSY, only if

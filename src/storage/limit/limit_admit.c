@@ -390,7 +390,11 @@ admit(Demand *d, bool divisible, uint64_t stamp)
 	Status st;
 
 	d->ticket = atomic_load(&limit_figures(d->limit)->admitted);
+	if (s->ticket != NULL && s->ticket->stamp == stamp && s->ticket->place == d->limit->place)
+		d->ticket = s->ticket->admitted;
 	while ((st = try_admit(d, divisible)) == ST_BUSY) {
+		if (s->ticket != NULL)
+			*s->ticket = (LimitTicket){ stamp, d->ticket, d->limit->place };
 		if (s->no_sleep || s->keys != NULL) {
 			procslot_wake(PROC_REAPER);
 			return status_fail(ST_BUSY, "the write waits for room within a size limit");
@@ -481,30 +485,6 @@ size_limits_inserted(const Admission *a)
 		if ((a->met >> place & 1) != 0)
 			atomic_fetch_add(&limit_shared->figures[place].admitted,
 							 a->bytes[place] > 0 ? a->bytes[place] : 1);
-}
-
-bool
-size_limits_may_hold_up(Slice ops)
-{
-	Reader reader = reader_of(ops.data, ops.len);
-	Buf scratch = { 0 };
-	bool may = false;
-	Op op;
-
-	while (!may && size_limits_exist() && reader_left(&reader) > 0 && op_decode(&reader, &op) == ST_OK) {
-		const SizeLimit *l = NULL;
-		LimitFigures *f;
-		Slice head;
-
-		if (size_after(&op) == 0 || limit_of_key(size_limits(), op.key, &scratch, &head, &l) != ST_OK ||
-			l == NULL)
-			continue;
-		f = limit_figures(l);
-		may = atomic_load(&f->stamp) != limit_stamp(wal_generation()) || atomic_load(&f->walk_ms) != 0 ||
-			  atomic_load(&f->wanted) > BACKLOG_BYTES;
-	}
-	buf_free(&scratch);
-	return may;
 }
 
 bool

@@ -215,6 +215,14 @@ ahead_is_opaque(const Ahead *a, const Snapshot *s, Slice key)
 	return a->at > s->at && find_ops(a, s, key, found, &n) != ST_OK;
 }
 
+bool
+ahead_names(const Ahead *a, const Snapshot *s, Slice key)
+{
+	TailOp op = { 0 };
+
+	return tail_index_next(tail_index_hash(key), s->at, a->at, &op) || !tail_index_covers(a->needs.generation, s->at);
+}
+
 /* ---- writing */
 
 Status

@@ -1,0 +1,181 @@
+/*
+ * op_wait.c - parks a pooled client where another client would sleep (op_wait.h).
+ */
+#include "op_wait.h"
+
+#include "ops_internal.h"
+
+/* A pause is this part of the time that the request has waited, within these bounds. */
+#define PAUSE_PART 8
+#define PAUSE_MAX_MS 100
+#define TAIL_RETRIES_MAX 4
+
+RequestWait *
+op_wait_of(Client *c)
+{
+	RequestWait *w = &c->op_wait.request;
+
+	if (w->in_at != c->in_at)
+		*w = (RequestWait){ .in_at = c->in_at };
+	return w;
+}
+
+uint64_t
+op_waited_ms(Client *c)
+{
+	RequestWait *w = op_wait_of(c);
+	uint64_t now = clock_mono_ns();
+
+	if (w->since_ns == 0)
+		w->since_ns = now;
+	return (now - w->since_ns) / MS_NS;
+}
+
+Status
+op_park(Client *c, Park park)
+{
+	if (client_is_interrupted(c))
+		return ST_BUSY;
+	c->op_wait.parked = true;
+	return client_park(c, park);
+}
+
+Status
+op_pause(Client *c, int timeout_ms)
+{
+	uint64_t waited = op_waited_ms(c), ms = waited / PAUSE_PART + 1;
+
+	if (waited >= (uint64_t) timeout_ms)
+		return ST_TIMEOUT;
+	if (c->held.newest.end > wal_durable()) /* the event may depend on the client's own records */
+		kvstore_leave(&c->held.newest);
+	return op_park(c, (Park){ .on = PARK_TIME,
+							  .until_ns = clock_mono_ns() + (ms < PAUSE_MAX_MS ? ms : PAUSE_MAX_MS) * MS_NS });
+}
+
+/* TIMEOUT has no text. */
+static Status
+park_until_applied(Client *c, Lsn end, int timeout_ms)
+{
+	if (op_waited_ms(c) >= (uint64_t) timeout_ms)
+		return ST_TIMEOUT;
+	return op_park(c, (Park){ .on = PARK_LOG,
+							  .position = end,
+							  .until_ns = op_wait_of(c)->since_ns + (uint64_t) timeout_ms * MS_NS });
+}
+
+Status
+op_retry_after_tail(Client *c, int timeout_ms)
+{
+	Status st;
+
+	if (op_wait_of(c)->retries++ >= TAIL_RETRIES_MAX)
+		return client_put_back(c);
+	st = park_until_applied(c, wal_reserved(), timeout_ms);
+	if (st != ST_TIMEOUT)
+		return st;
+	return status_fail(st, "a write that this transaction read was not committed in time");
+}
+
+Status
+op_await_applied(Client *c, Lsn at_least, int timeout_ms)
+{
+	Lsn below = at_least < INT64_MAX ? at_least : INT64_MAX; /* a client may name any version */
+
+	if (!c->pooled)
+		return kvstore_wait_applied(at_least, timeout_ms);
+	if (kvstore_applied() > at_least)
+		return ST_OK;
+	if (park_until_applied(c, (below | 7) + 1, timeout_ms) == ST_BUSY)
+		return ST_BUSY;
+	return kvstore_wait_applied(at_least, 0);
+}
+
+Status
+op_await_gate(Client *c, uint32_t generation, int timeout_ms)
+{
+	Lsn from = wal_gate_from();
+
+	if (kvstore_applied() >= from)
+		return ST_OK;
+	return c->pooled ? op_await_applied(c, from - 1, timeout_ms) : kvstore_wait_gate(generation, timeout_ms);
+}
+
+/* Rule R4: all of the client's input came before its ticket was drawn, so one round serves all of its requests. */
+static Status
+await_round(Client *c, uint32_t generation, int timeout_ms)
+{
+	OpWait *w = &c->op_wait;
+	Status st;
+
+	if (w->ticket == 0 || w->generation != generation) {
+		w->ticket = replstate_read_ask();
+		w->generation = generation;
+		w->index = 0;
+	}
+	st = w->index == 0 ? replstate_read_poll(w->ticket, generation, &w->index) : ST_OK;
+	if (st != ST_OK)
+		w->ticket = 0;
+	if (st != ST_OK || w->index != 0)
+		return st;
+	if (op_pause(c, timeout_ms) == ST_BUSY)
+		return ST_BUSY;
+	return status_fail(ST_TIMEOUT, "no majority has confirmed in time that this node leads");
+}
+
+Status
+op_await_barrier(Client *c, int timeout_ms)
+{
+	uint32_t generation = wal_generation();
+	Lsn index;
+
+	if (!c->pooled)
+		return replstate_read_barrier(timeout_ms);
+	if (!replstate_reads_by_lease(generation, &index)) {
+		if (!replstate_may_lead())
+			return replstate_not_leader();
+		KV_TRY(await_round(c, generation, timeout_ms));
+		index = c->op_wait.index;
+	}
+	return kvstore_applied() >= index ? ST_OK : op_await_applied(c, index - 1, timeout_ms);
+}
+
+/* A SET that is answered after the request has begun to wait is concurrent with it. */
+Status
+op_await_early(Client *c, Lsn end, int timeout_ms)
+{
+	RequestWait *w;
+
+	if (!c->pooled)
+		return size_limits_await_early(end, timeout_ms);
+	if (end <= kvstore_applied())
+		return ST_OK;
+	w = op_wait_of(c);
+	if (w->log_end == 0)
+		w->log_end = wal_reserved();
+	end = end < w->log_end ? end : w->log_end;
+	if (end <= kvstore_applied())
+		return ST_OK;
+	if (park_until_applied(c, end, timeout_ms) == ST_BUSY)
+		return ST_BUSY;
+	return status_fail(ST_TIMEOUT, "the request waits for an earlier SET in a cache, which no majority has yet");
+}
+
+Status
+op_await_time(Client *c, uint64_t now_ms)
+{
+	Lsn end;
+	Status st;
+
+	if (!c->pooled)
+		return kvstore_advance_time(now_ms);
+	if (kvstore_applied_time() >= now_ms)
+		return ST_OK;
+	st = kvstore_ask_time(now_ms, &end);
+	if (st != ST_OK)
+		return st == ST_BUSY ? op_pause(c, TIME_WAIT_MS) : st;
+	op_wait_of(c)->time_ms = now_ms;
+	if (park_until_applied(c, end, TIME_WAIT_MS) == ST_BUSY)
+		return ST_BUSY;
+	return status_fail(ST_TIMEOUT, "no majority has confirmed in time that a key has expired");
+}

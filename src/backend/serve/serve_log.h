@@ -1,0 +1,16 @@
+/*
+ * serve_log.h - a pool backend moves the log forward for its parked clients.
+ */
+#ifndef BACKEND_SERVE_LOG_H
+#define BACKEND_SERVE_LOG_H
+
+#include "storage/wal.h"
+
+/*
+ * The loop calls this in each iteration, just before it prepares its sleep. `first` and `last` are the lowest and the
+ * highest Park.position of its clients, or both 0. The process is woken when `first` is applied, or when it has to call
+ * this again. may_sync: it has nothing else to do. The call never sleeps.
+ */
+void serve_log_want(Lsn first, Lsn last, bool may_sync);
+
+#endif
