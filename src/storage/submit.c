@@ -174,7 +174,8 @@ kvstore_write(uint32_t generation, const Buf *body, uint32_t count, Ack ack, int
 {
 	const Submission s = { slice_buf(body), count,
 						   generation,      .class = deletes_only ? SUBMIT_DELETES : SUBMIT_NORMAL,
-						   .ack = ack,      .timeout_ms = timeout_ms };
+						   .ack = ack,      .timeout_ms = timeout_ms,
+						   .no_sleep = ack == ACK_NONE && timeout_ms == 0 };
 
 	return kvstore_commit(&s, version);
 }

@@ -470,15 +470,15 @@ shard_unfreeze(uint32_t generation)
 }
 
 Status
-shard_wait(uint32_t generation, uint64_t number, uint64_t began_ns, int timeout_ms)
+shard_wait(uint32_t generation, uint64_t number, uint64_t deadline_ns)
 {
 	while (shard_number() == number && (awaited == 0 || shard_arrives(awaited))) {
 		if (awaited == 0)
 			shard_unfreeze(generation);
-		if (my_client->pooled && op_pause(my_client, timeout_ms) == ST_BUSY)
-			return ST_BUSY;
-		if (my_client->pooled || clock_mono_ns() >= began_ns + (uint64_t) timeout_ms * MS_NS)
+		if (clock_mono_ns() >= deadline_ns)
 			return status_fail(ST_TIMEOUT, "the key is moving to another shard, which takes too long");
+		if (my_client->pooled)
+			return op_pause(my_client, INT32_MAX);
 		procslot_sleep(procslot_prepare_sleep(), TABLE_NAP_US);
 	}
 	return ST_OK;
@@ -487,13 +487,13 @@ shard_wait(uint32_t generation, uint64_t number, uint64_t began_ns, int timeout_
 void
 op_await_switch(Slice key)
 {
-	uint64_t number, began_ns = clock_mono_ns();
+	uint64_t number, until = op_deadline(my_client, ARRIVAL_MS);
 	const Ownership *o = shard_table(&number);
 	uint8_t prefix[SHARD_PLACE_PREFIX];
 	size_t len = o != NULL ? shard_place_prefix(o->placement, key, prefix) : 0;
 
 	awaited = 0;
 	while (o != NULL && o->range[ownership_find(o, slice_of(prefix, len), key)].state == RANGE_LEAVING &&
-		   shard_wait(wal_generation(), number, began_ns, ARRIVAL_MS) == ST_OK)
+		   shard_wait(wal_generation(), number, until) == ST_OK)
 		o = shard_table(&number);
 }

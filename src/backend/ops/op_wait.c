@@ -31,6 +31,14 @@ op_waited_ms(Client *c)
 	return (now - w->since_ns) / MS_NS;
 }
 
+uint64_t
+op_deadline(Client *c, int timeout_ms)
+{
+	uint64_t since_ns = op_wait_of(c)->since_ns;
+
+	return (since_ns != 0 ? since_ns : clock_mono_ns()) + (uint64_t) timeout_ms * MS_NS;
+}
+
 Status
 op_park(Client *c, Park park)
 {
@@ -61,7 +69,7 @@ park_until_applied(Client *c, Lsn end, int timeout_ms)
 		return ST_TIMEOUT;
 	return op_park(c, (Park){ .on = PARK_LOG,
 							  .position = end,
-							  .until_ns = op_wait_of(c)->since_ns + (uint64_t) timeout_ms * MS_NS });
+							  .until_ns = op_deadline(c, timeout_ms) });
 }
 
 Status

@@ -30,6 +30,8 @@ Status op_retry_after_tail(Client *c, int timeout_ms);
 
 /* ---- for all clients */
 
+/* When a wait of so long ends, counted from the request's first park, or else from now. */
+uint64_t op_deadline(Client *c, int timeout_ms);
 /* As replstate_read_barrier(). */
 KV_CHECK Status op_await_barrier(Client *c, int timeout_ms);
 /* As kvstore_wait_gate(). */

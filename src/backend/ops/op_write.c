@@ -7,6 +7,7 @@
 #include "backend/audit_keys.h"
 #include "backend/deletion.h"
 #include "backend/share.h"
+#include "backend/users.h"
 #include "common/config.h"
 #include "common/kv_assert.h"
 #include "ipc/shortcut.h"
@@ -350,6 +351,8 @@ judge_rights(WriteRun *run, const WriteRequest *w)
 	Op op;
 
 	run->looked = rights_look();
+	if (my_client->pooled && users_are_changing())
+		return users_park(my_client);
 	for (uint32_t i = 0; i < w->count; i++) {
 		KV_TRY(op_decode(&reader, &op));
 		KV_TRY(rights_judge_op(&op));
@@ -361,7 +364,7 @@ judge_rights(WriteRun *run, const WriteRequest *w)
 static Status
 judge_again(WriteRun *run, uint32_t generation, WriteRequest *w)
 {
-	uint64_t began_ns = clock_mono_ns();
+	uint64_t deadline_ns = op_deadline(my_client, run->timeout_ms);
 
 	/* The server became one of several shards, and its keys begin with their slots: those of the request do not. */
 	if (run->judged == 0 && shard_is_hashed())
@@ -380,7 +383,7 @@ judge_again(WriteRun *run, uint32_t generation, WriteRequest *w)
 		KV_TRY(refuse_request(run, w));
 		if (!run->singly)
 			return ST_OK;
-		KV_TRY(shard_wait(generation, run->judged, began_ns, run->timeout_ms));
+		KV_TRY(shard_wait(generation, run->judged, deadline_ns));
 	}
 }
 

@@ -42,8 +42,8 @@ void shard_unfreeze(uint32_t generation);
  * or he would be sent to and fro.
  */
 bool shard_arrives(uint64_t move);
-/* Leader: wait for another table than the one with this number; at most timeout_ms from began_ns on. TIMEOUT. */
-KV_CHECK Status shard_wait(uint32_t generation, uint64_t number, uint64_t began_ns, int timeout_ms);
+/* Leader: wait for another table than the one with this number; a little, at most until the deadline. TIMEOUT. */
+KV_CHECK Status shard_wait(uint32_t generation, uint64_t number, uint64_t deadline_ns);
 
 /* Leader: a range is on its way to another shard, and clients write faster to it than it is copied: op_pace.c */
 void shard_slow_down(Slice body);

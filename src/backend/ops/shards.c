@@ -11,6 +11,7 @@
 
 #include <stdlib.h>
 
+#include "op_wait.h"
 #include "ops_internal.h"
 #include "common/coding.h"
 #include "common/config.h"
@@ -182,7 +183,7 @@ shards_await(void)
 /* ---- founding */
 
 static Status
-write_map(uint32_t generation, const ShardMap *m)
+write_map(uint32_t generation, const ShardMap *m, int timeout_ms)
 {
 	Buf value = { 0 }, body = { 0 };
 	uint64_t version;
@@ -193,7 +194,7 @@ write_map(uint32_t generation, const ShardMap *m)
 	if (st == ST_OK)
 		st = op_encode(&body, &op);
 	if (st == ST_OK)
-		st = kvstore_write(generation, &body, 1, ACK_QUORUM, FOUND_MS, false, &version);
+		st = kvstore_write(generation, &body, 1, timeout_ms != 0 ? ACK_QUORUM : ACK_NONE, timeout_ms, false, &version);
 	buf_free(&value);
 	buf_free(&body);
 	return st;
@@ -203,18 +204,23 @@ static Status
 found(uint32_t generation)
 {
 	static Ownership table; /* large */
+	static uint32_t inserted_in; /* the generation in which this process has logged it */
+	int timeout_ms = my_client->pooled ? 0 : FOUND_MS;
 	ShardMap m = { 0 };
 	char *bytes;
 	uint16_t id;
 	Status st;
 
+	if (inserted_in == generation)
+		return ST_OK;
 	KV_TRY(read_plan(&bytes, &m, &id));
 	if (shard_list_ownership(&m, id, &table))
-		st = write_map(generation, &m);
+		st = write_map(generation, &m, timeout_ms);
 	else
 		st = status_fail(ST_CORRUPT, "%s names more ranges than a shard can have", PLAN_FILE);
 	if (st == ST_OK)
-		st = kvstore_shard_found(generation, &table, FOUND_MS);
+		st = kvstore_shard_found(generation, &table, timeout_ms);
+	inserted_in = st == ST_OK ? generation : 0;
 	if (st == ST_OK)
 		elog(LOG_LEVEL_LOG, "this is shard %.*s of %zu now", (int) shard_map_shard(&m, id)->name.len,
 			 (const char *) shard_map_shard(&m, id)->name.data, m.shards.len / sizeof(ShardInfo));
@@ -245,9 +251,23 @@ wait_for_founding(void)
 			if (leader[0] != '\0')
 				return; /* requests that need the leader find it founding the shard */
 		}
+		if (my_client->pooled)
+			return; /* it parks in shards_park() */
 		if (shard_number() == SHARD_AWAITED)
 			procslot_sleep(procslot_prepare_sleep(), PAUSE_US);
 	}
+}
+
+bool
+shards_park(Client *c)
+{
+	char leader[MEMBERSHIP_ADDRESS_MAX + 1] = "";
+
+	if (!c->pooled || shard_number() != SHARD_AWAITED || child_stop)
+		return false;
+	if (!wal_generation_open(wal_generation()))
+		replstate_leader_address(leader);
+	return leader[0] == '\0' && op_pause(c, WAIT_MS) == ST_BUSY;
 }
 
 /* ---- the claim to be this shard */
@@ -262,15 +282,18 @@ is_undecided(void)
 static Status
 wait_for_claim(void)
 {
-	static bool has_waited;
-	uint64_t number = shard_number(), until = clock_mono_ns() + UINT64_C(1000000) * WAIT_MS;
+	static uint64_t until;
+	uint64_t number = shard_number();
 	bool restored = claim_state() == CLAIM_WAITS;
 
-	if (has_waited || !wal_generation_open(wal_generation()))
+	if (!wal_generation_open(wal_generation()))
 		return ST_OK;
-	has_waited = true;
+	if (until == 0)
+		until = clock_mono_ns() + WAIT_MS * MS_NS;
 	while (is_undecided() && clock_mono_ns() < until && !child_stop) {
 		mapper_hurry();
+		if (my_client->pooled)
+			return client_park_for_ms(my_client, PAUSE_US / 1000);
 		procslot_sleep(procslot_prepare_sleep(), PAUSE_US);
 	}
 	if (restored && shard_number() != number) /* the request's snapshot may show ranges that have left */

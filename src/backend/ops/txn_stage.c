@@ -442,6 +442,8 @@ await_view(Stage *s, bool *again)
 {
 	uint64_t deadline_ns = clock_mono_ns() + UINT64_C(1000000) * (uint64_t) s->options.timeout_ms;
 
+	if (s->txn->client->pooled)
+		return client_put_back(s->txn->client);
 	*again = kvstore_await(&s->txn->view.needs, ACK_QUORUM, deadline_ns) != ST_OK;
 	if (*again && clock_mono_ns() >= deadline_ns)
 		return status_fail(ST_TIMEOUT, "a write that this transaction read was not committed in time");

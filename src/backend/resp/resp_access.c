@@ -143,8 +143,8 @@ resp_op_deadline(const RespClient *k, Op *op, int64_t at_ms)
 		op->ttl_ms -= (uint64_t) now; /* older members do not know better */
 }
 
-Status
-resp_commit(RespClient *k)
+static inline Status
+finish_earlier(RespClient *k, bool waits)
 {
 	Client *c = &k->client;
 	Status st;
@@ -153,7 +153,7 @@ resp_commit(RespClient *k)
 		return ST_BUSY;
 	st = route_finish(&k->router);
 	if (st == ST_OK)
-		st = op_write_commit(c, false);
+		st = waits ? op_write_commit(c, false) : op_write_submit(c);
 	k->answered = c->out.len;
 	if (k->router.rewinds)
 		return ST_NOT_LEADER; /* resp_handle() goes on from the last safe place */
@@ -163,6 +163,18 @@ resp_commit(RespClient *k)
 		return ST_BUSY;
 	route_mark(&k->router, k->request_at, k->answered);
 	return st;
+}
+
+Status
+resp_commit(RespClient *k)
+{
+	return finish_earlier(k, true);
+}
+
+Status
+resp_submit(RespClient *k)
+{
+	return finish_earlier(k, !op_writes_wait(&k->client));
 }
 
 Status
@@ -186,15 +198,6 @@ tag_of(const RespClient *k, RespSays says)
 	return row << COUNT_AT | (uint64_t) k->client.in_at << SAYS_BITS | says;
 }
 
-/* It need not wait for the transactions before it, which are in the log. */
-Status
-resp_before_txn(RespClient *k)
-{
-	const Client *c = &k->client;
-
-	return c->run.ops > 0 || !op_writes_wait(c) || op_held_is_full(c) ? resp_commit(k) : ST_OK;
-}
-
 Status
 resp_txn(RespClient *k, TxnBody body, void *arg, size_t mark, int n)
 {
@@ -203,31 +206,27 @@ resp_txn(RespClient *k, TxnBody body, void *arg, size_t mark, int n)
 }
 
 Status
-resp_hold_answer(RespClient *k, size_t mark)
+resp_read_held(RespClient *k, TxnBody body, void *arg)
+{
+	return op_read_held(&k->client, RESP_DEADLINE_MS, body, arg, (uint64_t) 1 << COUNT_AT | tag_of(k, RESP_AS_HELD));
+}
+
+Status
+resp_hold_answer(RespClient *k)
 {
 	Client *c = &k->client;
 
-	if (c->held.items.len == 0 || c->out.len <= mark)
+	if (c->held.items.len == 0 || c->out.len <= k->answered || k->router.rewinds || client_is_interrupted(c))
 		return ST_OK;
-	return op_hold_answer(c, mark, (uint64_t) 1 << COUNT_AT | tag_of(k, RESP_AS_HELD));
+	return op_hold_answer(c, k->answered, (uint64_t) 1 << COUNT_AT | tag_of(k, RESP_AS_HELD));
 }
 
-static Status
-refuse_each(RespClient *k, Status st, int n)
+Status
+resp_refuse_each(RespClient *k, Status st, int n)
 {
 	for (int i = 0; i < n; i++)
 		KV_TRY(resp_refuse(k, st));
 	return ST_OK;
-}
-
-Status
-resp_refuse_txn(RespClient *k, Status st, int n)
-{
-	char why[STATUS_DETAIL_MAX];
-
-	memcpy(why, status_detail(), strlen(status_detail()) + 1);
-	KV_TRY(resp_commit(k));
-	return refuse_each(k, status_fail(st, "%s", why), n);
 }
 
 Status
@@ -434,9 +433,9 @@ refuse_write(RespClient *k, const WriteOutcome *o, RespSays says)
 	Status st;
 
 	if (k->txn != NULL)
-		return refuse_each(k, o->status, 1);
+		return resp_refuse_each(k, o->status, 1);
 	k->timing.fails = says == RESP_AS_HELD || says == RESP_RECEIVERS ? 0 : (uint32_t) (o->tag >> COUNT_AT);
-	st = refuse_each(k, o->status, says == RESP_AS_HELD ? (int) (o->tag >> COUNT_AT) : 1);
+	st = resp_refuse_each(k, o->status, says == RESP_AS_HELD ? (int) (o->tag >> COUNT_AT) : 1);
 	k->timing.fails = running;
 	return st;
 }

@@ -121,7 +121,10 @@ typedef Status (*RespHandler)(RespClient *k, const RespRequest *r);
 KV_CHECK Status resp_handle(Client *c);
 /* Run or queue a request that stays on this node. Its answer may wait for resp_commit(). */
 KV_CHECK Status resp_run(RespClient *k, const RespRequest *r);
-/* Run one request by itself, and append its answer. The second form parses it first. */
+/*
+ * Run one request by itself, and append its answer. The second form parses it first. A pooled client may park after the
+ * effect: RespClient.request_at is then the next request, and the next resp_commit() appends the answer.
+ */
 KV_CHECK Status resp_run_here(RespClient *k, const RespRequest *r);
 KV_CHECK Status resp_run_bytes_here(RespClient *k, Slice request);
 
@@ -226,14 +229,19 @@ KV_CHECK Status resp_write_pairs(RespClient *k, const Slice *pair, int n, OpCond
 KV_CHECK Status resp_write_message(RespClient *k, Op *message, uint32_t receivers);
 /* Delete the keys that exist, and answer how many they were. Not OK: refuse the command. */
 KV_CHECK Status resp_delete(RespClient *k, const Slice *keys, int n);
-/* Commit what a transaction has to wait for. */
-KV_CHECK Status resp_before_txn(RespClient *k);
+/*
+ * As resp_commit(), but earlier writes only enter the log, and their answers are held. The request may then run a
+ * transaction, or give an answer that depends on no key.
+ */
+KV_CHECK Status resp_submit(RespClient *k);
 /* op_txn_held() for n requests that end at Client.in_at, whose answers begin at `mark` in `out`. */
 KV_CHECK Status resp_txn(RespClient *k, TxnBody body, void *arg, size_t mark, int n);
-/* That has failed: answer what came before the n requests, and refuse each of them. */
-KV_CHECK Status resp_refuse_txn(RespClient *k, Status st, int n);
-/* The answer from `mark` on in `out` comes after those that are held, if there are any. */
-KV_CHECK Status resp_hold_answer(RespClient *k, size_t mark);
+/* op_read_held() for the present request. */
+KV_CHECK Status resp_read_held(RespClient *k, TxnBody body, void *arg);
+/* resp_refuse() for n requests. */
+KV_CHECK Status resp_refuse_each(RespClient *k, Status st, int n);
+/* After a request: what it has appended to `out` comes after the answers that are held, if there are any. */
+KV_CHECK Status resp_hold_answer(RespClient *k);
 /* VALUE_TOO_LARGE: may a client store this value? */
 KV_CHECK Status resp_check_value(Slice value);
 /* BAD_REQUEST, KEY_TOO_LARGE: may this be a key? */

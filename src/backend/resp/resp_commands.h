@@ -34,6 +34,8 @@
 #define RESP_BLOCKS 131072    /* with READ or ATOMIC: it may wait for its keys to change (resp_block.h) */
 #define RESP_IN_SCRIPT 262144 /* with RESP_ALONE: scripts may call it, because it only tells of the server */
 #define RESP_SELECTS 524288   /* it chooses the database (resp_select.h) */
+/* With RESP_ALONE: it needs only resp_submit(), so it shares the sync of earlier writes. RESP_PURE implies this. */
+#define RESP_FOLLOWS (1 << 28)
 
 /* The keys of a request: every `step`-th one of `span` arguments. span 0: it has none. */
 typedef struct RespKeys {

@@ -43,7 +43,7 @@ refuse_unknown(RespClient *k, const RespRequest *r)
 
 	count_command(0);
 	activity_requests("unknown", !k->called);
-	KV_TRY(resp_commit(k));
+	KV_TRY(resp_submit(k));
 	for (int i = 1; i < r->n && len < 128; i++) {
 		int room = 128 - (int) len, n = r->arg[i].len < (size_t) room ? (int) r->arg[i].len : room;
 
@@ -62,7 +62,7 @@ refuse_subcommand(RespClient *k, const RespRequest *r)
 	for (; n < r->arg[0].len && n < sizeof name - 1; n++)
 		name[n] = (char) (r->arg[0].data[n] & ~0x20); /* all are letters */
 	name[n] = '\0';
-	KV_TRY(resp_commit(k));
+	KV_TRY(resp_submit(k));
 	return resp_error(k, "ERR unknown subcommand '%.*s'. Try %s HELP.", RESP_SHOWN(r->arg[1]), name);
 }
 
@@ -99,11 +99,11 @@ find_command(RespClient *k, RespRequest *r)
 			return refuse_subcommand(k, r);
 	}
 	if ((c->flags & RESP_SELECTS) != 0 && !resp_queueing(k)) {
-		KV_TRY(resp_commit(k)); /* earlier requests may be dispatched again until then */
+		KV_TRY(resp_submit(k)); /* earlier requests may be dispatched again until then */
 		resp_select_begin(k, r);
 	}
 	if (!resp_has_arity(c, r->n)) {
-		KV_TRY(resp_commit(k));
+		KV_TRY(resp_submit(k));
 		k->timing.fails = resp_stats_row(c->name);
 		(void) resp_stats_count(k->timing.fails, 1);
 		resp_count_failure(k, true);
@@ -415,14 +415,15 @@ answer_gets_twice(RespClient *k, GetRun *run)
 
 	if (keys_are_noted)
 		resp_see_early(k, early_end_of_gets(run));
-	KV_TRY(answer_gets(k, run, resp_begin_read(k)));
-	if (c->put_back || (c->pooled && c->reading && c->snapshot.time_behind)) { /* each runs by itself */
+	st = answer_gets(k, run, resp_begin_read(k));
+	if (client_is_interrupted(c) || (c->pooled && c->reading && c->snapshot.time_behind)) { /* each runs by itself */
 		c->put_back = false;
 		op_end_read(c);
 		c->out.len = mark;
 		run->answered = 0;
 		return ST_OK;
 	}
+	KV_TRY(st);
 	if (!op_read_again(c, mark, &st))
 		return ST_OK;
 	return answer_gets(k, run, st == ST_OK ? resp_begin_read(k) : st);
@@ -445,6 +446,8 @@ get_run(RespClient *k, bool *taken)
 	GetRun run;
 	Slice last;
 
+	if (c->in_at < k->alone_until)
+		return ST_OK;
 	run.n = 0;
 	while (run.n < KVSTORE_BATCH_MAX &&
 		   (used = take_get(c->in.data + end, c->in.len - end, &run.key[run.n])) > 0 &&
@@ -452,6 +455,8 @@ get_run(RespClient *k, bool *taken)
 		run.n++;
 		end += used;
 	}
+	if (run.n > 1 && end < c->in.len && op_writes_wait(c) && shortcut_is_on(SHORTCUT_MIX))
+		k->alone_until = end; /* each reads the tail of the log, so that later writes share the sync */
 	*taken =
 		run.n > 1 && c->in_at >= k->alone_until && shortcut_is_on(SHORTCUT_GET_RUN) && !slow_wants_each();
 	if (!*taken)
@@ -463,7 +468,7 @@ get_run(RespClient *k, bool *taken)
 	KV_TRY(answer_gets_twice(k, &run));
 	if (run.answered == 0 || client_is_parked(c)) {
 		put_back(&run);
-		k->alone_until = end;
+		k->alone_until = client_is_parked(c) ? 0 : end;
 		return ST_OK;
 	}
 	for (int i = 0; i < run.answered; i++)
@@ -646,6 +651,7 @@ run_requests(RespClient *k)
 	while (!c->closing && c->in_at < c->in.len && next_request(k, &st)) {
 		if (st != ST_OK || k->router.rewinds || client_is_interrupted(c))
 			return st;
+		KV_TRY(resp_hold_answer(k));
 		k->request_at = c->in_at;
 		k->answered = c->out.len;
 		KV_TRY(after_request(k, &since_ns));

@@ -104,12 +104,14 @@ run_joined(RespClient *k, Join *j, bool *taken)
 	size_t first_end = c->in_at;
 	Status st;
 
-	KV_TRY(resp_before_txn(k));
+	KV_TRY(resp_submit(k));
 	c->in_at = j->end;
 	st = resp_txn(k, run_all, j, c->out.len, j->n);
 	*taken = st == ST_OK || st == ST_OUTCOME_UNKNOWN;
 	if (!*taken) {
 		c->in_at = first_end;
+		if (client_is_parked(c))
+			return ST_BUSY;
 		c->put_back = false;
 		k->alone_until = j->end;
 		return ST_OK;
@@ -120,7 +122,7 @@ run_joined(RespClient *k, Join *j, bool *taken)
 		activity_requests(j->request[i].command->name, !k->called);
 		(void) resp_stats_count(resp_stats_row(j->request[i].command->name), 1);
 	}
-	return st == ST_OK ? ST_OK : resp_refuse_txn(k, st, j->n);
+	return st == ST_OK ? ST_OK : resp_refuse_each(k, st, j->n);
 }
 
 Status

@@ -29,22 +29,19 @@
 #include "resp_word.h"
 #include "storage/size_limit.h"
 
-/* What stands in `out` behind k->answered was said while earlier writes wait: their answers go first. */
+/* The request was refused while earlier writes wait in the run. They go first. */
 static Status
 put_in_order(RespClient *k)
 {
 	Buf *out = &k->client.out;
-	Status st = ST_OK;
+	bool rewinds = k->router.rewinds;
 
-	if (out->len > k->answered && op_writes_wait(&k->client)) {
-		KV_TRY(buf_set(&k->held, slice_of(out->data + k->answered, out->len - k->answered)));
-		out->len = k->answered;
-		st = resp_commit(k);
-		if (st == ST_OK)
-			st = buf_append_slice(out, slice_buf(&k->held));
-	}
-	k->answered = out->len;
-	return st;
+	KV_TRY(buf_set(&k->held, slice_of(out->len > 0 ? out->data + k->answered : NULL, out->len - k->answered)));
+	out->len = k->answered;
+	k->router.rewinds = false;
+	KV_TRY(resp_submit(k));
+	k->router.rewinds = rewinds;
+	return buf_append_slice(out, slice_buf(&k->held));
 }
 
 static Status
@@ -55,7 +52,7 @@ run_write(RespClient *k, const RespRequest *r)
 	KV_TRY(r->command->run(k, r));
 	if (keys_are_noted)
 		resp_early_note(k, r);
-	return put_in_order(k);
+	return k->client.run.ops > 0 && (k->client.out.len > k->answered || k->router.rewinds) ? put_in_order(k) : ST_OK;
 }
 
 /* A quick command reads only the keys that it names. */
@@ -116,9 +113,37 @@ resp_atomic(RespClient *k, const RespRequest *r, RespHandler run)
 
 	if (k->txn != NULL)
 		return run(k, r);
-	KV_TRY(resp_before_txn(k));
+	KV_TRY(resp_submit(k));
 	st = resp_txn(k, atomic_body, &call, k->client.out.len, 1);
-	return st == ST_OK ? ST_OK : resp_refuse_txn(k, st, 1);
+	return st == ST_OK ? ST_OK : resp_refuse(k, st);
+}
+
+/*
+ * Would the read wait for a sync that later requests could share? Only reads of named keys can see the tail of the log
+ * (rule X3).
+ */
+static bool
+reads_tail(const RespClient *k, const RespRequest *r)
+{
+	const Client *c = &k->client;
+
+	return c->in_at < c->in.len && op_writes_wait(c) && (r->command->flags & (RESP_NO_MULTI | RESP_BLOCKS)) == 0 &&
+		   resp_keys(r).span > 0 && shortcut_is_on(SHORTCUT_MIX) && !audit_keys_on();
+}
+
+/* A transaction has limits that a read has not. So if it is refused, the read runs in the usual way. */
+static __attribute__((noinline)) Status
+run_read_in_tail(RespClient *k, const RespRequest *r)
+{
+	AtomicCall call = { r, r->command->run };
+
+	KV_TRY(resp_submit(k));
+	if (!op_writes_wait(&k->client) && !(keys_are_noted && early_end_of_request(r) > kvstore_applied()))
+		return run_read(k, r);
+	if (resp_read_held(k, atomic_body, &call) == ST_OK)
+		return ST_OK;
+	k->client.put_back = false;
+	return run_read(k, r);
 }
 
 Status
@@ -139,7 +164,7 @@ resp_run_allowed(RespClient *k, const RespRequest *r)
 static Status
 run_alone(RespClient *k, const RespRequest *r)
 {
-	KV_TRY(resp_commit(k));
+	KV_TRY((r->command->flags & (RESP_PURE | RESP_FOLLOWS)) != 0 ? resp_submit(k) : resp_commit(k));
 	op_end_read(&k->client);
 	return resp_run_allowed(k, r);
 }
@@ -151,7 +176,9 @@ run(RespClient *k, const RespRequest *r)
 		return resp_atomic(k, r, r->command->run);
 	if ((r->command->flags & RESP_WRITE) != 0)
 		return run_write(k, r);
-	return (r->command->flags & RESP_READ) != 0 ? run_read(k, r) : run_alone(k, r);
+	if ((r->command->flags & RESP_READ) != 0)
+		return reads_tail(k, r) ? run_read_in_tail(k, r) : run_read(k, r);
+	return run_alone(k, r);
 }
 
 Status
@@ -160,31 +187,14 @@ resp_run_here(RespClient *k, const RespRequest *r)
 	Status st = run(k, r);
 
 	if (st == ST_OK)
+		st = resp_hold_answer(k);
+	if (st == ST_OK && !client_is_interrupted(&k->client)) {
 		st = resp_commit(k);
+		if (client_is_parked(&k->client)) /* the request must not run again */
+			k->request_at = k->client.in_at;
+	}
 	op_end_read(&k->client);
 	return st;
-}
-
-/*
- * A pool backend has all from MULTI to EXEC, and only commands that run inside of the transaction. So none of them has
- * to wait for the transactions before it.
- */
-static Status
-run_pooled_multi(RespClient *k, const RespRequest *r)
-{
-	bool taken = false;
-	size_t mark;
-
-	KV_TRY(resp_before_txn(k));
-	op_end_read(&k->client);
-	mark = k->client.out.len;
-	if (resp_queueing(k)) {
-		resp_timing_queue(k, r);
-		KV_TRY(resp_queue(k, r, &taken));
-	}
-	if (!taken)
-		KV_TRY(resp_run_allowed(k, r));
-	return resp_hold_answer(k, mark);
 }
 
 Status
@@ -192,8 +202,6 @@ resp_run(RespClient *k, const RespRequest *r)
 {
 	bool taken;
 
-	if (k->client.pooled && (resp_queueing(k) || (r->command->flags & RESP_AT_ONCE) != 0))
-		return run_pooled_multi(k, r);
 	if (resp_queueing(k)) {
 		resp_timing_queue(k, r);
 		KV_TRY(resp_queue(k, r, &taken));

@@ -98,6 +98,9 @@ client_run(Client *c)
 	c->park = (Park){ 0 };
 	op_wait_resume(c);
 	shards_look();
+	c->awaits_users = !resumes && shards_park(c);
+	if (c->awaits_users)
+		return ST_OK;
 	if (first_auth_waits)
 		first_auth_found();
 	if (c->subscribed && has_all_answers)

@@ -92,6 +92,7 @@ typedef struct ReadOptions {
 	uint64_t at;       /* read the past as of this revision, and ignore `snapshot`; 0: no */
 	bool at_time;      /* `at` is a time, in ms since 1970 */
 	bool skips_early;  /* the caller sees to the SETs that were answered before their sync (rule Z4) */
+	bool avoids_disk;  /* a pooled client is put back by the first read that would wait for the disk */
 } ReadOptions;
 
 /* Goes on with the read that is open if that serves. NOT_LEADER, TIMEOUT, SNAPSHOT_GONE. */

@@ -65,6 +65,10 @@ bool shards_move(void);
 typedef enum KeyMove { KEY_STAYS, KEY_LEAVES, KEY_COMES } KeyMove;
 KeyMove shards_move_of(Slice key);
 
+/* After shards_look(), before a new batch. True: a pooled client has parked, because the shard is being founded. */
+struct Client;
+bool shards_park(struct Client *c);
+
 /* The present client is a node that forwards. All its writes wait for a quorum, also in a cache (rules A7, Z4). */
 void op_never_answer_early(void);
 

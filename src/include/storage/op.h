@@ -196,6 +196,13 @@ op_header_refuse(uint8_t *p, bool refused)
 {
 	p[2] = refused ? OP_REFUSED : 0;
 }
+/* Give an operation with OP_TTL that is encoded at p this deadline. */
+static inline void
+op_set_deadline(uint8_t *p, uint64_t at_ms)
+{
+	p[2] |= OP_AT;
+	put_u64(p + OP_HEADER_SIZE, at_ms);
+}
 /* How many bytes of it follow. */
 static inline size_t
 op_header_rest(const uint8_t *p)

@@ -51,6 +51,8 @@ const Ownership *shard_table(uint64_t *number);
  */
 KV_CHECK Status shard_table_at(Snapshot *s, const Ownership **out);
 
+/* With a timeout of 0, the functions below only insert their record, and do not wait for it. */
+
 /* At a start, before clients are served: there will be a table. Does nothing if there is one. */
 void kvstore_shard_await(void);
 /*

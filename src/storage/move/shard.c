@@ -404,7 +404,7 @@ write_value(uint32_t generation, const Buf *value, int timeout_ms, uint64_t *ver
 	Status st = shard_op_encode(value, &body);
 
 	if (st == ST_OK)
-		st = kvstore_write(generation, &body, 1, ACK_QUORUM, timeout_ms, true, version);
+		st = kvstore_write(generation, &body, 1, timeout_ms != 0 ? ACK_QUORUM : ACK_NONE, timeout_ms, true, version);
 	buf_free(&body);
 	return st;
 }
@@ -422,7 +422,8 @@ kvstore_shard_found(uint32_t generation, const Ownership *o, int timeout_ms)
 	if (st == ST_OK)
 		st = write_value(generation, &value, timeout_ms, &version);
 	buf_free(&value);
-	KV_TRY(st);
+	if (st != ST_OK || timeout_ms == 0)
+		return st;
 	return is_table(shard_number()) && atomic_load(&kvs->shard_founded) == version
 			   ? ST_OK
 			   : status_fail(ST_CONDITION_FAILED,

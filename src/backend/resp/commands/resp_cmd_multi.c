@@ -507,8 +507,10 @@ compare_watched(Txn *t, struct RespMulti *m)
 		if (st != ST_OK && st != ST_NOT_FOUND)
 			return st;
 		/* The client may have seen it while it was there. */
-		if (st == ST_NOT_FOUND && (w->version & ABSENT_AT) != 0)
+		if (st == ST_NOT_FOUND && (w->version & ABSENT_AT) != 0) {
+			KV_TRY(txn_see_own_applied(t, w->key));
 			KV_TRY(kvstore_stayed_absent(&txn_client(t)->snapshot, w->key, w->version - ABSENT_AT, &same));
+		}
 		m->changed = !same;
 		if (st == ST_OK && same)
 			KV_TRY(field_watch_check(t, w->key, w->version, &e, &m->args, &m->changed));
@@ -545,11 +547,13 @@ run_queue(Txn *t, void *arg)
 	if (has_others(x->m))
 		txn_be_exact(t);
 	if (!may_write(x->m))
-		KV_TRY(txn_leave_tail(t));
+		KV_TRY(txn_only_reads(t));
 	x->m->changed = false; /* the write that an earlier run met may have been lost */
 	KV_TRY(compare_watched(t, x->m));
+	k->client.out.len = x->mark; /* the body makes all of the answer, which may be held */
 	if (x->m->changed)
-		return ST_OK;
+		return resp_null_array(k);
+	KV_TRY(resp_array(k, n));
 	for (size_t i = 0; i < n && st == ST_OK; args += q[i++].n) {
 		q[i].answered = runs_in_turn(&q[i]);
 		if (q[i].answered)
@@ -713,18 +717,21 @@ run_exec(RespClient *k, struct RespMulti *m)
 	Exec x = { .k = k, .m = m, .database = k->database, .lacks_database = k->lacks_database, .mark = mark };
 	Status st;
 
+	if (m->changed)
+		return resp_null_array(k);
 	(void) queue_of(m, &n);
 	KV_TRY(resp_array(k, n));
 	x.begin = out->len;
-	st = m->changed ? ST_OK : route_at_leader(&k->router, exec_here, exec_there, &x);
+	st = route_at_leader(&k->router, exec_here, exec_there, &x);
 	if (x.refused)
 		return ST_OK;
-	if (st == ST_OK && !m->changed)
-		return has_others(m) ? run_others(&x) : ST_OK;
+	if (st == ST_OK)
+		return !m->changed && has_others(m) ? run_others(&x) : ST_OK;
 	k->database = x.database;
 	k->lacks_database = x.lacks_database;
 	out->len = mark;
-	return st == ST_OK ? resp_null_array(k) : resp_refuse(k, st);
+	m->changed = false;
+	return resp_refuse(k, st);
 }
 
 static Status
@@ -735,24 +742,29 @@ cmd_exec(RespClient *k, const RespRequest *r)
 	(void) r;
 	if (!resp_queueing(k))
 		return resp_error(k, "ERR EXEC without MULTI");
+	if (has_others(k->multi) || goes_to_all_shards(k->multi) || route_to_leader(&k->router, false))
+		KV_TRY(resp_commit(k));
 	k->multi->open = false;
 	st = k->multi->spoiled ? resp_error(k, "EXECABORT Transaction discarded because of previous errors.")
 						   : run_exec(k, k->multi);
-	resp_multi_end(k);
+	if (client_is_interrupted(&k->client))
+		k->multi->open = true;
+	else
+		resp_multi_end(k);
 	return st;
 }
 
 const RespCommand resp_multi_commands[] = {
 	{ "kvd|versions", cmd_kvd_versions, -3, RESP_READ | RESP_NO_MULTI, ACCESS_KEYS, RESP_NO_KEYS, PROTO_MGET,
 	  "cluster", "internal-key [internal-key ...]", "Returns the versions of keys." },
-	{ "kvd|watched", cmd_kvd_watched, -4, RESP_ALONE | RESP_NO_MULTI, ACCESS_KEYS, RESP_NO_KEYS, PROTO_BATCH,
+	{ "kvd|watched", cmd_kvd_watched, -4, RESP_ALONE | RESP_FOLLOWS | RESP_NO_MULTI, ACCESS_KEYS, RESP_NO_KEYS, PROTO_BATCH,
 	  "cluster", "internal-key version [internal-key version ...]",
 	  "As WATCH, at versions that were seen before." },
-	{ "discard", cmd_discard, 1, RESP_ALONE | RESP_FAST | RESP_AT_ONCE, ACCESS_FREE, RESP_NO_KEYS,
+	{ "discard", cmd_discard, 1, RESP_ALONE | RESP_FOLLOWS | RESP_FAST | RESP_AT_ONCE, ACCESS_FREE, RESP_NO_KEYS,
 	  PROTO_BATCH, "transactions", "", "Forgets the commands since MULTI, and what is watched." },
-	{ "exec", cmd_exec, 1, RESP_ALONE | RESP_AT_ONCE, ACCESS_FREE, RESP_NO_KEYS, PROTO_BATCH, "transactions",
+	{ "exec", cmd_exec, 1, RESP_ALONE | RESP_FOLLOWS | RESP_AT_ONCE, ACCESS_FREE, RESP_NO_KEYS, PROTO_BATCH, "transactions",
 	  "", "Runs the commands since MULTI atomically." },
-	{ "multi", cmd_multi, 1, RESP_ALONE | RESP_FAST | RESP_AT_ONCE, ACCESS_FREE, RESP_NO_KEYS, PROTO_BATCH,
+	{ "multi", cmd_multi, 1, RESP_ALONE | RESP_FOLLOWS | RESP_FAST | RESP_AT_ONCE, ACCESS_FREE, RESP_NO_KEYS, PROTO_BATCH,
 	  "transactions", "", "Begins a transaction: the commands that follow wait for EXEC." },
 	{ "unwatch", cmd_unwatch, 1, RESP_ALONE | RESP_PURE | RESP_FAST, ACCESS_FREE, RESP_NO_KEYS, PROTO_BATCH,
 	  "transactions", "", "Watches no keys any more." },
