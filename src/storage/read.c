@@ -11,6 +11,7 @@
 #include "kvstore_internal.h"
 #include "lease/lease_internal.h"
 #include "port/clock.h"
+#include "storage/disk_wait.h"
 #include "storage/history.h"
 #include "storage/size_limit.h"
 #include "storage/twin.h"
@@ -171,6 +172,7 @@ kvstore_end_read(void)
 {
 	KV_ASSERT(reading != NULL);
 	reading = NULL;
+	disk_refusal = NULL;
 	lsm_batch_end();
 	epoch_unpin();
 }
@@ -223,13 +225,27 @@ memtables_get(const Superversion *sv, Slice key, Lsn at, Entry *out)
 	return false;
 }
 
+/* The process caches what it reads of the system's keys, so it has to read them itself. */
+static __attribute__((noinline)) Status
+get_system_key(const Superversion *sv, Slice key, Lsn at, Entry *out)
+{
+	DiskRefusal refusal = disk_refusal;
+	Status st;
+
+	disk_refusal = NULL;
+	st = lsm_get(sv->version, key, at, out);
+	disk_refusal = refusal;
+	return st;
+}
+
 Status
 superversion_get(const Superversion *sv, Slice key, Lsn at, Entry *out)
 {
 	Entry older;
 
 	if (!memtables_get(sv, key, at, out))
-		return lsm_get(sv->version, key, at, out);
+		return disk_refusal != NULL && key.data[0] == KEYSPACE_SYSTEM ? get_system_key(sv, key, at, out)
+																	  : lsm_get(sv->version, key, at, out);
 	if (out->kind != ENTRY_SAME_VALUE || same_value_in_memory(sv, out))
 		return ST_OK;
 	return lsm_take_value(out, lsm_get(sv->version, key, at, &older), &older);

@@ -264,7 +264,7 @@ SKIP: {
 		$node = Kvd::Paths::start($path, Kvd::Test->new($path->{id})->init);
 		compare("by gRPC at a $path->{name}", $node, grpc => 1, seed => $calls,
 			watch_by_gateway => $path == $Kvd::Paths::BUSY);
-		Kvd::Paths::was_taken($path, Kvd::Paths::counters($node->client), qw(write_run ahead predict join get_run));
+		Kvd::Paths::was_taken($path, Kvd::Paths::counters($node->client), qw(write_run ahead predict join mix get_run));
 		is($node->stop, 0, 'the node stops');
 	}
 }

@@ -10,35 +10,33 @@ use Test::More;
 use FindBin;
 use lib "$FindBin::Bin/..";
 use Socket qw(SOL_SOCKET SO_LINGER);
-use Kvd::Cluster;
 use Kvd::Pool;
 use Kvd::Redis;
+use Kvd::Shards;
 use Kvd::Test;
 
 plan skip_all => 'finding the pool backend needs Linux' if $^O ne 'linux';
-my $delay = $ENV{KVD_TEST_SYNC_DELAY} = test_dir() . '/delay';
-my $node = pool_node('main', max_connections => 100, max_backends => 6);
+my $node = pool_node('main');
 my ($other, @members) = map { member($node) } 0 .. 5;
 $other->ask([qw(SET live other)], [ 'SET', 'large', 'x' x 600_000 ]);
 
-# The request has left the pool backend before it has done anything.
-sub is_put_back
+# Returns the answers as lines, and whether a backend was borrowed for them.
+sub where
 {
-	my ($request, $answer, $what) = @_;
-	local $Test::Builder::Level = $Test::Builder::Level + 1;
-	wait_pooled($node, $members[0]);
-	my @before = map { figure($node, $_) } qw(pool.left.budget pool.requests);
-	my $got = ($members[0]->ask($request))[0];
-	return is(join(' ', length $got, map { figure($node, $_) - shift @before } qw(pool.left.budget pool.requests)),
-		"$answer 1 0", $what);
+	my @requests = @_;
+	my $before = figure($node, 'pool.left.budget');
+	my @answers = map { Kvd::Redis::as_line($_) } $members[0]->ask(@requests);
+	return join ' ', (map { length > 99 ? length : $_ } @answers),
+		figure($node, 'pool.left.budget') > $before ? 'borrowed' : 'pooled';
 }
-is_put_back([ MGET => ('large') x 3 ], 4 + 3 * 600_011, 'an answer of more than a megabyte is made in a backend');
+is(where([qw(INCR once)], ([qw(GET large)]) x 2, [qw(INCR once)]), '1 600000 600000 2 borrowed',
+	'a large answer is made in a borrowed backend');
 $other->ask([ 'SET', 'text', 'x' x 2000 ]);
-is_put_back([qw(LCS text text LEN)], length ":2000\r\n", '... and so is the comparison of two long strings');
+is(where([qw(LCS text text LEN)]), '2000 borrowed', '... and so is the comparison of two long strings');
 
 SKIP: {
 	skip 'kvd is built without Lua', 3 if !has_lua();
-	is_put_back([ EVAL => "return string.find(string.rep('a', 300), '.-.-.-a')", 0 ], length ":1\r\n",
+	is(where([ EVAL => "return string.find(string.rep('a', 300), '.-.-.-a')", 0 ]), '1 borrowed',
 		'so is a Lua pattern that could take long');
 	my $weak = "local w = setmetatable({}, { __mode = 'v' }) collectgarbage() collectgarbage('stop') "
 		. 'for i = 1, 300 do w[i] = { i } end collectgarbage(\'restart\') '
@@ -50,11 +48,43 @@ SKIP: {
 	is($other->answer, ":1\r\n", '... and its neighbour gets its own');
 }
 
+say_why('keys are only in tables');
+$other->ask(map { [ 'MSET', "cold$_", $_, "cold$_:gap", join '', map { chr 33 + rand 90 } 1 .. 900 ] } 1000 .. 1999);
+$node->kvctl('checkpoint')->{code} == 0 or die "no checkpoint\n";
+SKIP: {
+	my @tables = glob $node->dir . '/*/*.kvt' or die "there is no table\n";
+	my $evict = sub { !grep { run_command('dd', "if=$_", 'iflag=nocache', 'count=0')->{code} } @tables };
+	skip 'this file system may not tell what it has in memory', 5
+		if run_command(qw(stat -f -c %T), $node->dir)->{out} !~ /\A(?:ext|xfs)/ || !$evict->();
+	is(where([qw(SET warm 1)], [qw(GET cold1100)], [qw(INCR warm)]), 'OK 1100 2 borrowed', 'a read from the disk leaves');
+	$evict->();
+	is(where([qw(RPUSH pushed a)], [qw(INCR warm)], [qw(INCR cold1300)], [qw(INCR warm)]), '1 3 1301 4 borrowed',
+		'... and so does a write that needs one, and each write is done once');
+	$evict->();
+	is(where([qw(KEYS cold15?0:gap)]), '129 borrowed', '... and a walk');
+	slurp($_) for @tables;
+	is(where([qw(GET cold1900)]), '1900 pooled', 'a read from the page cache stays');
+	unlike($node->log, qr/ERROR|WARNING.*disk/, 'none of that counts as a failure');
+}
+
+say_why('many clients write one key at once');
+my @crowd = map { member($node) } 1 .. 50;
+for my $request ([qw(INCR hot)], [qw(LPUSH hot:list a)], [qw(APPEND hot:text a)]) {
+	my $walwriter = Kvd::Shards::hold($node, 'walwriter');
+	my ($syncs, $records, $left) = map { figure($node, $_) } qw(log.flushes log.records pool.left.budget);
+	together($node, map { [ $_, $request ] } @crowd);
+	poll_until(sub { figure($node, 'log.records') >= $records + @crowd }, 60, 'all records');
+	kill 'CONT', $walwriter;
+	is(join(' ', sort { $a <=> $b } map { $_->lines(1) } @crowd), "@{[ 1 .. 50 ]}", "$request->[0]: each has its answer");
+	is(join(' ', figure($node, 'log.flushes') - $syncs, figure($node, 'pool.left.budget') - $left), '1 0',
+		'... after one sync, in the pool');
+}
+undef @crowd;
+
 say_why('keys have expired, and the log does not know yet');
-wait_pooled($node, $other, @members);
 $other->ask(map { [ 'SET', "short$_", 1, PX => 1000 + 50 * $_ ] } 0 .. 4);
 my $expired = Kvd::Test::now() + 1.3;
-spew($delay, 4000);
+my $walwriter = Kvd::Shards::hold($node, 'walwriter');
 poll_until(sub { Kvd::Test::now() > $expired });
 for my $i (0 .. 4) {
 	post($members[$i], [qw(GET live)], [ 'GET', "short$i" ], [qw(GET live)]);
@@ -62,36 +92,21 @@ for my $i (0 .. 4) {
 }
 is(Kvd::Redis::as_line(($other->ask(['MULTI'], [qw(GET live)], ['EXEC']))[2]), 'other', 'so is a MULTI that reads');
 is(scalar(grep { has_answer($_) } @members), 0, '... while those wait for the log');
-unlink $delay;
+kill 'CONT', $walwriter;
 is(join(' ', map { $_->lines(2) } @members), join(' ', ('null other') x 5), '... which then tells that they are gone');
 
-say_why('a write waits for the sync of another one, and its client gives it up');
-wait_pooled($node, @members);
-my $inserted = figure($node, 'log.inserted');
-spew($delay, 2000);
-post($members[0], [qw(SET first 1)]);
-poll_until(sub { figure($node, 'log.inserted') > $inserted }, 60, 'the record');
-post($members[1], [qw(SET late 1)]);
-$other->is_quiet for 1, 2;
+say_why('a client resets its connection while its increment waits for the sync');
+$walwriter = Kvd::Shards::hold($node, 'walwriter');
+for my $member (@members[ 1, 0 ]) {
+	my $inserted = figure($node, 'log.inserted');
+	post($member, [qw(INCR late)]);
+	poll_until(sub { figure($node, 'log.inserted') > $inserted }, 60, 'the record');
+}
 setsockopt $members[1]{socket}, SOL_SOCKET, SO_LINGER, pack 'ii', 1, 0 or die "SO_LINGER: $!\n";
 close $members[1]{socket};
-unlink $delay;
-$members[0]->answer;
-is($other->call(qw(INCR late)), 1, 'it is not done');
-
-say_why('all backends are in use');
-my $reader = narrow_member($node);
-my $binary = $node->client;
-my @blocked = map { Kvd::Redis->new($node->port) } 1 .. 5;
-post($_, [qw(BLPOP nothing 0)]) for @blocked;
-poll_until(sub { $binary->stats('process.backends')->{'process.backends'} == 6 }, 60, 'six backends');
-post($reader, [qw(GETDEL large)]);
-my $refusal = Kvd::Test::now() + 1.5;
-poll_until(sub { Kvd::Test::now() > $refusal });
-is(length $reader->answer, 600_011, 'a large answer of a write comes whole');
-is($reader->call(qw(EXISTS large)), 0, '... and its connection goes on in the pool');
-undef @blocked;
-undef $binary;
+$other->is_quiet for 1, 2;
+kill 'CONT', $walwriter;
+is($members[0]->answer, ":2\r\n", 'its neighbour gets its own outcome');
 
 say_why('the disk is nearly full');
 $node->kvctl(qw(config set disk_reserve 1000TB))->{code} == 0 or die "disk_reserve cannot be set\n";
@@ -100,22 +115,6 @@ wait_pooled($node, $other, $members[0]);
 together($node, [ $members[0], [qw(SET more 1)] ], [ $other, [qw(DEL live)] ]);
 like($members[0]->answer . $other->answer, qr/\A-OOM [^\n]*\n:1\r\n\z/,
 	"a DEL is done although a neighbour's SET is not");
+is(figure($node, 'pool.sleeps'), 0, 'no request has slept');
 is($node->stop, 0, 'the node stops');
-
-say_why('one client of a follower uses all databases');
-$ENV{KVD_TEST_PATHS} = 'pooled';
-my $cluster = Kvd::Cluster->new(nodes => 2, proxy => 0, settings => { pool_backends => 1 })->start;
-my ($leader, $follower) = ($cluster->leader, $cluster->followers);
-my $at_leader = $leader->client;
-my $backends = sub { $at_leader->stats('process.backends')->{'process.backends'} };
-my $before = $backends->();
-my $client = member($follower);
-for my $database (0 .. 15) {
-	$client->call('SELECT', $database);
-	wait_pooled($follower, $client);
-	$client->call(qw(SET k 1));
-}
-cmp_ok($backends->(), '<=', $before + 3, 'it holds few backends at the leader');
-ok(poll_until(sub { $backends->() <= $before }, 60, 'the links to end'), '... and none once it is idle');
-$cluster->stop_node($_) for $cluster->running;
 done_testing;

@@ -1,6 +1,6 @@
 #!/usr/bin/perl
 #
-# waits.t - in the pool, nobody waits for a neighbour (rule 4).
+# waits.t - in the pool, nobody waits for a neighbour (rule O4).
 #
 # Why so: one process serves them all. No time is measured: the neighbours have their answers while the slow request
 # still lacks its own.
@@ -10,7 +10,6 @@ use warnings;
 use Test::More;
 use FindBin;
 use lib "$FindBin::Bin/..";
-use Kvd::Clocks;
 use Kvd::Cluster;
 use Kvd::Pool;
 use Kvd::Redis;
@@ -119,27 +118,22 @@ is_served('... and its connection is served', $WRITE);
 ok(!has_answer($slow), '... while that one waits');
 kill 'CONT', $reaper;
 is($slow->answer, "+OK\r\n", '... until the quota is measured');
+
+say_why('a SET in a cache is answered before its sync, and six clients read that key');
+$operator->ask([qw(KVD LIMIT 0 c: CACHE 10000000 NOSYNC)], [qw(KVD LIMITS)]);
+my @early = map { member($node) } 1 .. 6;
+my $walwriter = Kvd::Shards::hold($node, 'walwriter');
+is($slow->call(qw(SET c:k early)), 'OK', 'the SET is answered');
+post($_, [qw(GET c:k)]) for @early;
+is_served('... and so are reads of other keys');
+is(scalar(grep { has_answer($_) } @early), 0, '... while its readers wait');
+kill 'CONT', $walwriter;
+is(join(' ', map { $_->lines(1) } @early), join(' ', ('early') x 6), '... and then see it');
+is(figure($node, 'pool.sleeps'), 0, 'no request has slept');
 is($node->stop, 0, 'the node stops');
 
-say_why('a write waits for 30 s behind one whose sync does not come');
-$ENV{KVD_TEST_PATHS} = 'pooled';
-my $clocks = Kvd::Clocks->new;
-$node = Kvd::Test->new('late')->init(pool_backends => 1, stuck_timeout => '10min');
-$node->start(under => [ $clocks->under($node) ]);
-my ($first, $late, $probe) = map { member($node) } 1 .. 3;
-my $walwriter = Kvd::Shards::hold($node, 'walwriter');
-for my $writer ($first, $late) {
-	post($writer, $WRITE);
-	$probe->is_quiet for 1, 2;
-}
-$clocks->jump(31);
-$probe->is_quiet;
-kill 'CONT', $walwriter;
-like($late->answer . figure($node, 'pool.refused'), qr/\A-TRYAGAIN.*\n1\z/, 'it is refused, and counted');
-like($node->log, qr/WARNING: .*waited 30 s in the pool/, '... and logged');
-$node->stop;
-
-my $cluster = Kvd::Cluster->new(proxy => 0, steady => 1, election => 1500, settings => { pool_backends => 1 })->start;
+my $cluster = Kvd::Cluster->new(proxy => 0, steady => 1, election => 1500,
+	settings => { pool_backends => 1, lease_reads => 'off' })->start;
 my ($follower, $third) = $cluster->followers;
 my @readers = map { member($follower, [ 'SELECT', $_ ], [ 'SET', 'k', "reader$_" ]) } 0 .. 5;
 my @writers = map { member($follower, [ 'SELECT', $_ ]) } 0 .. 2;
@@ -159,6 +153,14 @@ select undef, undef, undef, 0.7; # no counter tells that a tick has come
 $point->release;
 is(join(' ', $writers[0]->lines(1), pool_pid($follower)), "OK $pool", 'the pool backend lives, and answers');
 wait_pooled($follower, @readers, @writers, $pinger);
+
+say_why('a leader without a read lease asks the others, and its consensus worker is held');
+my ($asker, $bystander) = map { member($leader) } 1, 2;
+my $consensus = Kvd::Shards::hold($leader, 'consensus');
+post($asker, [qw(GET k)]);
+is(scalar(grep { $bystander->is_quiet } 1 .. 3) . ' ' . (0 + has_answer($asker)), '3 0', 'only the read waits');
+kill 'CONT', $consensus;
+is(value_of($asker->answer) . figure($leader, 'pool.sleeps'), 'reader00', '... and it has not slept');
 
 say_why('at a follower, reads and writes of several databases wait for an election that cannot end yet');
 $cluster->stop($third);

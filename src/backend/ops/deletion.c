@@ -53,6 +53,10 @@ deletion_prepare(Slice first, Slice last)
 
 	if (!replstate_may_lead())
 		return;
+	if (my_client->pooled) { /* history may have to write a file */
+		(void) client_put_back(my_client);
+		return;
+	}
 	if (!reads)
 		kvstore_begin_own_read(&s);
 	st = measure(first, last, &bytes);

@@ -117,6 +117,7 @@ start_read(Client *c, const ReadOptions *o)
 	/* Only a read of now may serve the requests behind it, and only those that ask for the same freshness. */
 	c->shared_read = (o->snapshot | o->at) == 0;
 	c->read_freshness = o->freshness;
+	op_avoid_disk(c, o->avoids_disk);
 	return ST_OK;
 }
 

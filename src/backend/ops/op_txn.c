@@ -637,7 +637,7 @@ finish(Txn *t, Run *r, bool *again)
 static Status
 begin_view(Txn *t, Run *r)
 {
-	ReadOptions read = { .timeout_ms = r->timeout_ms };
+	ReadOptions read = { .timeout_ms = r->timeout_ms, .avoids_disk = r->holds };
 	Client *c = t->client;
 	RecordId *own = &c->held.newest;
 	uint32_t generation = wal_generation();

@@ -3,7 +3,9 @@
  */
 #include "op_wait.h"
 
+#include "backend/txn.h"
 #include "ops_internal.h"
+#include "storage/disk_wait.h"
 
 /* A pause is this part of the time that the request has waited, within these bounds. */
 #define PAUSE_PART 8
@@ -59,6 +61,22 @@ op_pause(Client *c, int timeout_ms)
 		kvstore_leave(&c->held.newest);
 	return op_park(c, (Park){ .on = PARK_TIME,
 							  .until_ns = clock_mono_ns() + (ms < PAUSE_MAX_MS ? ms : PAUSE_MAX_MS) * MS_NS });
+}
+
+/* DiskRefusal. The request is put back even if its command ignores the failure. */
+static void
+put_back_for_disk(void)
+{
+	Status st = client_put_back(my_client);
+
+	if (my_client->txn != NULL)
+		(void) txn_break(my_client->txn, st);
+}
+
+void
+op_avoid_disk(const Client *c, bool avoids)
+{
+	disk_refusal = c->pooled && avoids ? put_back_for_disk : NULL;
 }
 
 /* TIMEOUT has no text. */

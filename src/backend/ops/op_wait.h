@@ -30,6 +30,8 @@ Status op_retry_after_tail(Client *c, int timeout_ms);
 
 /* ---- for all clients */
 
+/* For the rest of the read that is open: ReadOptions.avoids_disk. */
+void op_avoid_disk(const Client *c, bool avoids);
 /* When a wait of so long ends, counted from the request's first park, or else from now. */
 uint64_t op_deadline(Client *c, int timeout_ms);
 /* As replstate_read_barrier(). */

@@ -29,7 +29,16 @@ typedef struct Held {
 	_Atomic uint64_t bytes;
 } Held;
 
+/* The unsent answers of one pooled client. Its pool backend takes the row by a swap of `owner`, and then writes it. */
+struct WorkQueued {
+	_Atomic uint64_t owner; /* owner_word() of that process. The row is free if that is 0, or out of date */
+	Held held;
+};
+/* Each stands for at least WORK_MEMORY_STEP bytes. */
+#define QUEUED_ROWS 2048
+
 static Held *held;
+static WorkQueued *queued;
 
 static CLIENT_STATE struct Work {
 	bool serves, runs, stopped;
@@ -46,13 +55,14 @@ static CLIENT_STATE struct Work {
 size_t
 work_shmem_size(int slots)
 {
-	return ((size_t) slots * sizeof(Held) + 63) & ~(size_t) 63;
+	return ((size_t) slots * sizeof(Held) + QUEUED_ROWS * sizeof(WorkQueued) + 63) & ~(size_t) 63;
 }
 
 void
 work_shmem_init(void *mem, int slots)
 {
 	held = mem;
+	queued = (WorkQueued *) (void *) (held + slots);
 	memset(mem, 0, work_shmem_size(slots));
 }
 
@@ -66,7 +76,7 @@ tell_memory(size_t bytes)
 void
 work_serve(int fd)
 {
-	work.serves = true;
+	work.serves = fd >= 0;
 	work.fd = fd;
 	work.socket = NET_OPEN;
 	tell_memory(0); /* a process that was killed may have left its own */
@@ -239,30 +249,75 @@ work_next_walk(Client *c, uint64_t *since_ns)
 void
 work_keep(const char *user, size_t bytes)
 {
-	if (bytes / WORK_MEMORY_STEP == work.told / WORK_MEMORY_STEP || !work.serves)
+	if (bytes / WORK_MEMORY_STEP == work.told / WORK_MEMORY_STEP || !(work.serves || my_client->pooled))
 		return;
 	atomic_store(&held[my_slot_no].user, hash64(user, strlen(user), 0));
 	tell_memory(bytes < WORK_MEMORY_STEP ? 0 : bytes);
 }
 
-/* A process tells its own bytes before it adds up, so of two that grow at once, at least one sees the other. */
-Status
-work_check_user(void)
+static uint64_t
+owner_word(int slot)
 {
-	uint64_t user, sum = 0;
+	return (uint64_t) atomic_load(&procslot_get(slot)->generation) << 32 | (uint32_t) slot;
+}
 
-	if (work.told == 0)
-		return ST_OK;
-	user = atomic_load(&held[my_slot_no].user);
+static bool
+is_alive(uint64_t owner)
+{
+	return owner != 0 && owner == owner_word((int) (uint32_t) owner);
+}
+
+void
+work_keep_queued(WorkQueued **row, size_t bytes)
+{
+	const char *user = identity()->user;
+
+	for (int i = 0; *row == NULL && bytes >= WORK_MEMORY_STEP && i < QUEUED_ROWS; i++) {
+		uint64_t owner = atomic_load(&queued[i].owner);
+
+		if (!is_alive(owner) && atomic_compare_exchange_strong(&queued[i].owner, &owner, owner_word(my_slot_no)))
+			*row = &queued[i];
+	}
+	if (*row == NULL)
+		return;
+	atomic_store(&(*row)->held.bytes, bytes);
+	atomic_store(&(*row)->held.user, hash64(user, strlen(user), 0));
+	if (bytes < WORK_MEMORY_STEP) {
+		atomic_store(&(*row)->owner, 0);
+		*row = NULL;
+	}
+}
+
+/* A process tells its own bytes before it adds up, so of two that grow at once, at least one sees the other. */
+static Status
+check_user(uint64_t user)
+{
+	uint64_t sum = 0;
+
 	for (int i = 0, slots = procslot_high_water(); i < slots; i++)
-		if (procslot_duty(i) == DUTY_SERVING && atomic_load(&held[i].user) == user)
+		if ((procslot_duty(i) == DUTY_SERVING || procslot_duty(i) == DUTY_POOL) && atomic_load(&held[i].user) == user)
 			sum += atomic_load(&held[i].bytes);
+	for (int i = 0; i < QUEUED_ROWS; i++)
+		if (is_alive(atomic_load(&queued[i].owner)) && atomic_load(&queued[i].held.user) == user)
+			sum += atomic_load(&queued[i].held.bytes);
 	if (sum <= (uint64_t) config.user_memory)
 		return ST_OK;
 	return status_fail(ST_BATCH_TOO_LARGE,
 					   "the running commands and unsent answers of this user need more than %lld MB of "
 					   "memory together (user_memory): run fewer large ones at a time",
 					   (long long) config.user_memory >> 20);
+}
+
+Status
+work_check_user(void)
+{
+	return work.told != 0 ? check_user(atomic_load(&held[my_slot_no].user)) : ST_OK;
+}
+
+Status
+work_check_queued(const WorkQueued *row)
+{
+	return row != NULL ? check_user(atomic_load(&row->held.user)) : ST_OK;
 }
 
 Status

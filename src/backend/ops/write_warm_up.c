@@ -5,6 +5,7 @@
  * deletion of the hash goes into the log first, or the record is applied before the last deadline (rule K10).
  */
 #include "common/item.h"
+#include "op_wait.h"
 #include "ops_internal.h"
 #include "port/clock.h"
 #include "storage/range_check.h"
@@ -69,7 +70,10 @@ warm_up(Slice ops, WriteRequest *w, const Submission *record, RangeCheck *live)
 	for (uint32_t n = 1; reader_left(&reader) > 0 && op_decode(&reader, &op) == ST_OK; n++) {
 		if (w != NULL && n > w->first + w->count)
 			w++;
+		op_avoid_disk(my_client, true);
 		st = warm_up_op(&snapshot, &op, &value, &hashes);
+		if (my_client->put_back)
+			st = ST_BUSY;
 		if (st != ST_OK)
 			break;
 		if (w != NULL && op.kind == OP_TOUCH) {

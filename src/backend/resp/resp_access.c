@@ -17,7 +17,9 @@
 #define RENEW_BYTES ((size_t) 2 << 20)
 #define LOOK_UP_BYTES 4096
 
-static const ReadOptions read_now = { .freshness = READ_LINEARIZABLE, .timeout_ms = RESP_DEADLINE_MS };
+static const ReadOptions read_now = { .freshness = READ_LINEARIZABLE,
+									  .timeout_ms = RESP_DEADLINE_MS,
+									  .avoids_disk = true };
 static const WriteOptions write_durably = { .ack = ACK_QUORUM, .timeout_ms = RESP_DEADLINE_MS };
 
 Status
@@ -105,6 +107,8 @@ resp_values(RespClient *k, const Slice *keys, int n, size_t enough, bool any_typ
 	KV_TRY(renew_if_due(k));
 	k->read_bytes += (size_t) n * LOOK_UP_BYTES;
 	looked_up = op_get_many(&k->client, keys, n, entry, found);
+	if (k->client.put_back)
+		return ST_BUSY;
 	for (; *done < looked_up && (*done == 0 || k->client.out.len < enough); ++*done) {
 		Status st = found[*done] == ST_WRONG_TYPE && any_type ? ST_NOT_FOUND : found[*done];
 
@@ -112,6 +116,8 @@ resp_values(RespClient *k, const Slice *keys, int n, size_t enough, bool any_typ
 			st = op_found(&k->client, keys[*done], st, &entry[*done]);
 		if (st != ST_OK && st != ST_NOT_FOUND)
 			return st;
+		if (st == ST_OK && k->client.pooled && entry[*done].value.len >= OUT_FLUSH_BYTES)
+			return client_put_back(&k->client);
 		resp_roster_count_lookup(st == ST_OK);
 		KV_TRY(st == ST_OK ? resp_bulk(k, entry[*done].value) : resp_null(k));
 	}

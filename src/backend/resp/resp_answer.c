@@ -62,7 +62,6 @@ resp_int(RespClient *k, int64_t n)
 static Status
 check_large(RespClient *k, size_t more)
 {
-	KV_TRY(work_check_long(&k->client));
 	if (k->client.out.len + more <= TXN_ANSWERS_MAX)
 		return work_hold(WORK_ANSWER, k->client.out.len);
 	return status_fail(ST_BATCH_TOO_LARGE, "%s more than %zu bytes: ask for less at a time",
@@ -76,6 +75,8 @@ string(RespClient *k, char type, Slice prefix, Slice s)
 	Buf *out = &k->client.out;
 	uint8_t *p;
 
+	if (out->len + s.len >= k->answered + OUT_FLUSH_BYTES)
+		KV_TRY(work_check_long(&k->client));
 	if (out->len + s.len >= WORK_MEMORY_STEP)
 		KV_TRY(check_large(k, s.len));
 	KV_TRY(buf_reserve(out, NUMBER_MAX + prefix.len + s.len + 2));

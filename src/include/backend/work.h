@@ -15,7 +15,7 @@
 
 size_t work_shmem_size(int slots);
 void work_shmem_init(void *mem, int slots);
-/* This process serves the client of this socket from now on. */
+/* This process serves the client of this socket from now on. A pool backend gives -1. */
 void work_serve(int fd);
 
 /* The time counts from began_ns (clock_mono_ns()); if that is 0, from the first check. */
@@ -84,5 +84,9 @@ KV_CHECK Status work_hold(WorkMemory kind, size_t bytes);
 void work_keep(const char *user, size_t bytes);
 /* BATCH_TOO_LARGE: this process holds at least a step for a user who exceeds user_memory. */
 KV_CHECK Status work_check_user(void);
+/* The same two for what waits in the queues of the pooled client that runs. *row is NULL at first, and after 0 bytes. */
+typedef struct WorkQueued WorkQueued;
+void work_keep_queued(WorkQueued **row, size_t bytes);
+KV_CHECK Status work_check_queued(const WorkQueued *row);
 
 #endif

@@ -12,7 +12,6 @@
 #include "common/process_local.h"
 #include "ipc/nodestate.h"
 #include "ipc/procslot.h"
-#include "ipc/stopwatch.h"
 #include "port/fs.h"
 #include "sstable_internal.h"
 
@@ -127,15 +126,4 @@ block_child_check(const TableInfo *t, BlockHandle parent, BlockHandle child)
 	if (child.offset > parent.offset || parent.offset - child.offset < (uint64_t) child.size + BLOCK_TRAILER)
 		return table_damaged(t, parent.offset, "it names a block that is not before it");
 	return ST_OK;
-}
-
-Status
-block_pread(int fd, void *to, size_t len, uint64_t offset, size_t *got)
-{
-	Status st;
-
-	stopwatch_wait();
-	st = fs_pread(fd, to, len, offset, got);
-	stopwatch_waited(SPENT_DISK);
-	return st;
 }

@@ -43,7 +43,7 @@ value_footer_read(int fd, uint64_t file_id, const char *path, uint64_t *bytes, V
 	if (*bytes < FOOTER_BYTES)
 		return status_fail(ST_CORRUPT, "%s has %llu bytes, too few for a value file: it is cut", path,
 		                   (unsigned long long) *bytes);
-	KV_TRY(fs_pread(fd, raw, sizeof(raw), *bytes - FOOTER_BYTES, &got));
+	KV_TRY(block_pread(fd, raw, sizeof(raw), *bytes - FOOTER_BYTES, &got));
 	if (got != sizeof(raw))
 		return status_fail(ST_CORRUPT, "%s is shorter than its size says", path);
 	KV_TRY(value_footer_decode(raw, path, f));

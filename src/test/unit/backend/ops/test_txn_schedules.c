@@ -103,7 +103,7 @@ has_read_state_below(const Trial *trial, Lsn at)
 	return true;
 }
 
-/* A transaction without writes has read a state that is applied when it ends, and not older than its snapshot. */
+/* A transaction without writes has read a state that is applied when it is answered, and not older than its snapshot. */
 static void
 check_reader(const Trial *trial)
 {
@@ -138,14 +138,17 @@ run_pipeline(uint32_t *number)
 		random_event();
 		told[i] = op_txn_held(&client, 10000, body, &trial[i], client.out.len, (uint64_t) i);
 		CHECK(told[i] == ST_OK || told[i] == ST_BUSY);
-		if (told[i] == ST_OK && !trial[i].writes)
+		if (told[i] == ST_OK && !trial[i].writes && !op_writes_wait(&client))
 			check_reader(&trial[i]);
 	}
 	random_event();
 	answers = 0;
 	MUST(op_write_commit(&client, false));
-	for (int i = 0; i < answers; i++)
+	for (int i = 0; i < answers; i++) {
 		told[answer[i].tag] = answer[i].status;
+		if (answer[i].status == ST_OK && !trial[answer[i].tag].writes)
+			check_reader(&trial[answer[i].tag]);
+	}
 	for (int i = 0; i < n; i++)
 		done += trial[i].writes && check_writer(&trial[i], told[i]);
 	buf_clear(&client.out);

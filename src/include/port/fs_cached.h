@@ -1,0 +1,18 @@
+/*
+ * fs_cached.h - reads that succeed only if the kernel has the data in memory.
+ */
+#ifndef PORT_FS_CACHED_H
+#define PORT_FS_CACHED_H
+
+#include <stddef.h>
+#include <stdint.h>
+
+typedef enum FsCached {
+	FS_CACHED,       /* the read is done, as by fs_pread() */
+	FS_NOT_CACHED,   /* it would wait for the disk */
+	FS_CACHE_UNKNOWN /* the system cannot tell, or there is an error: use fs_pread() */
+} FsCached;
+
+FsCached fs_pread_cached(int fd, void *buf, size_t len, uint64_t offset, size_t *got);
+
+#endif
