@@ -24,13 +24,12 @@
  * they had it for longer came too late: there are more to do than processors, and then sleeping is cheaper.
  */
 static uint64_t
-try_awake(int fd)
+try_awake(AwakeProbe has_come, int fd)
 {
 	uint64_t began = clock_mono_ns(), took;
-	uint8_t first;
 
 	do {
-		if (net_peek(fd, &first, sizeof first) >= 0)
+		if (has_come(fd))
 			return 0;
 		sched_yield();
 		took = clock_mono_ns() - began;
@@ -58,11 +57,30 @@ awake_learn(Awake *a, uint64_t lost_ns)
 	a->left = a->pause;
 }
 
+bool
+awake_wait_for(Awake *a, AwakeProbe has_come, int fd)
+{
+	uint64_t lost_ns;
+
+	if (a->left > 0) {
+		a->left--;
+		return false;
+	}
+	lost_ns = try_awake(has_come, fd);
+	awake_learn(a, lost_ns);
+	return lost_ns == 0;
+}
+
+static bool
+is_readable(int fd)
+{
+	uint8_t first;
+
+	return net_peek(fd, &first, sizeof first) >= 0;
+}
+
 void
 awake_wait(Awake *a, int fd)
 {
-	if (a->left > 0)
-		a->left--;
-	else
-		awake_learn(a, try_awake(fd));
+	(void) awake_wait_for(a, is_readable, fd);
 }

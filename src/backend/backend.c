@@ -38,6 +38,8 @@
 #include "port/proc.h"
 #include "port/tls.h"
 #include "serve/client_life.h"
+#include "serve/first_bytes.h"
+#include "serve/linked.h"
 #include "storage/wait.h"
 #include "backend/watchers.h"
 #include "backend_internal.h"
@@ -47,11 +49,8 @@
 
 /* More than this is given back when a buffer is empty. */
 #define KEEP_BYTES 65536
-/* Who is refused is known by so much. */
-#define FIRST_LINE_BYTES 4096
 
 static CLIENT_STATE _Atomic(Conn *) conn_for_signal; /* NULL: none */
-const Protocol *const *backend_protocols;
 
 size_t
 backend_shmem_size(int slots)
@@ -151,135 +150,32 @@ take_timeouts(int fd)
 	return client_receive_ms();
 }
 
-/* Who speaks? came, all: as in Protocol.begins(). NULL: more must come. */
-static const Protocol *
-protocol_of(const Protocol *const *protocols, Slice came, bool all)
-{
-	if (came.len < PROTOCOL_FIRST_BYTES)
-		return protocols[0];
-	for (int i = 1; protocols[i] != NULL; i++) {
-		Beginning b = protocols[i]->begins(came, all);
-
-		if (b != BEGINS_OTHERWISE)
-			return b == BEGINS_SO ? protocols[i] : NULL;
-	}
-	return protocols[0];
-}
-
-/* The same at the own port of `host`. */
-static const Protocol *
-protocol_at(const Protocol *const *protocols, const Protocol *host, Slice came, bool all)
-{
-	for (int i = 1; protocols[i] != NULL && came.len >= PROTOCOL_FIRST_BYTES; i++) {
-		Beginning b =
-			protocols[i]->guest_of == host->setting ? protocols[i]->begins(came, all) : BEGINS_OTHERWISE;
-
-		if (b != BEGINS_OTHERWISE)
-			return b == BEGINS_SO ? protocols[i] : NULL;
-	}
-	return host;
-}
-
-/* The client goes on as one of this protocol; nothing has been handled yet. Without memory it is closed. */
-static Client *
-become(const Protocol *protocol)
-{
-	conn_for_signal = NULL;
-	if (client_become(protocol) == NULL)
-		my_client->closing = true;
-	conn_for_signal = &my_client->conn;
-	if (child_stop) /* the signal may have come in between */
-		conn_stop_reading(&my_client->conn);
-	return my_client;
-}
-
-static bool
-offers_own_protocol(Slice hello)
-{
-	Slice name = slice_str(TLS_ALPN_KVD);
-
-	for (size_t i = 1; i + name.len <= hello.len; i++)
-		if (hello.data[i - 1] == name.len && slice_eq(slice_of(hello.data + i, name.len), name))
-			return true;
-	return false;
-}
-
-/*
- * A client that begins a TLS handshake can read nothing but TLS, so it gets an alert. Only libkv and other nodes get
- * the reason in plain text: they look for it, and decide by it whether to try again.
- */
-static Status
-put_refusal(Buf *out, const Protocol *p, Slice came, Status code, const char *text)
-{
-	enum { RECORD_ALERT = 21, FATAL = 2, HANDSHAKE_FAILURE = 40, INTERNAL_ERROR = 80 };
-	uint8_t reason = code == ST_BAD_REQUEST ? HANDSHAKE_FAILURE : INTERNAL_ERROR;
-	uint8_t alert[] = { RECORD_ALERT, 3, 3, 0, 2, FATAL, reason }; /* RFC 8446, 5.1 and 6 */
-
-	if (tls_begins(came) && !offers_own_protocol(came) && !tls_from_node(came))
-		return buf_append(out, alert, sizeof alert);
-	return p->refuse(out, came, code, text);
-}
-
-/* In the protocol's own words, with the text of the failure. Nothing that has come is handled. */
-static Status
-turn_away(Client *c, const Protocol *p, Status code)
-{
-	char why[STATUS_DETAIL_MAX];
-	Status st;
-
-	snprintf(why, sizeof why, "%s", status_detail());
-	c->closing = true;
-	st = put_refusal(&c->out, p, slice_buf(&c->in), code, why);
-	buf_clear(&c->in);
-	return st;
-}
-
-/*
- * Reserved slots serve administrators, who ask for one in the first protocol's HELLO, and HTTP for a single request,
- * such as a health check.
- */
-static bool
-may_use_reserved(const Protocol *p, const Protocol *const *protocols)
-{
-	return p == protocols[0] || p->setting == PROTOCOLS_HTTP;
-}
-
 /* The first bytes have come. *st: as of Protocol.handle(). */
 static Client *
-meet(Client *c, const Protocol *const *protocols, Status *st)
+meet(Client *c, Status *st)
 {
 	const Protocol *p;
-	Status may;
 
 	if (c->in.len < PROTOCOL_FIRST_BYTES)
 		return c; /* the first protocol waits for more */
 	if (conn_is_plain(&c->conn) && tls_begins(slice_buf(&c->in))) {
 		*st = client_encrypt(c);
 		if (*st == ST_BAD_SETTING)
-			*st = turn_away(c, c->protocol, ST_BAD_REQUEST);
+			*st = client_turn_away(c, ST_BAD_REQUEST);
 		return c;
 	}
-	p = c->own_port ? protocol_at(protocols, c->protocol, slice_buf(&c->in), false)
-					: protocol_of(protocols, slice_buf(&c->in), false);
+	p = protocol_of(c->own_port ? c->protocol : NULL, slice_buf(&c->in), false);
 	if (p == NULL) {
 		if (c->request_since_ns == 0)
 			c->request_since_ns = clock_mono_ns();
 		return c;
 	}
-	c->known = true;
-	activity_set_protocol(p);
-	c->guest = c->own_port && p != c->protocol;
-	may = client_encrypted_enough(c, p);
-	if (may == ST_OK && p != protocols[0] && (config.protocols & p->setting) == 0 && !c->own_port &&
-	    (p->from_node == NULL || !p->from_node(slice_buf(&c->in))))
-		may = status_fail(ST_BAD_REQUEST, "%s is switched off on this port (setting protocols)", p->name);
-	if (may == ST_OK && c->reserved_slot && !may_use_reserved(p, protocols))
-		may = login_no_slot();
-	if (p != c->protocol)
-		c = become(p);
-	if (may != ST_OK)
-		*st = turn_away(c, p, may);
-	return c;
+	conn_for_signal = NULL;
+	*st = client_meet(p);
+	conn_for_signal = &my_client->conn;
+	if (child_stop) /* the signal may have come in between */
+		conn_stop_reading(&my_client->conn);
+	return my_client;
 }
 
 /* Receives, and tells a provisional client why it has to go. */
@@ -292,20 +188,20 @@ receive(Client *c)
 	if (st != ST_TOO_MANY_CONNECTIONS)
 		return st;
 	if (c->known)
-		KV_TRY(turn_away(c, c->protocol, st));
+		KV_TRY(client_turn_away(c, st));
 	return st;
 }
 
 /* A client in a reserved slot is still here after its HELLO, so it has asked for that slot. */
 static bool
-keeps_reserved(const Client *c, const Protocol *const *protocols)
+keeps_reserved(const Client *c)
 {
-	return c->protocol == protocols[0] && c->known && c->request_since_ns == 0;
+	return c->protocol == backend_protocols[0] && c->known && c->request_since_ns == 0;
 }
 
 /* Returns the client, who may have become one of another protocol. */
 static Client *
-serve(Client *c, const Protocol *const *protocols)
+serve(Client *c)
 {
 	int waits_ms;
 
@@ -327,7 +223,7 @@ serve(Client *c, const Protocol *const *protocols)
 		else if (slow_answers_left)
 			delegate_wait();
 		if (st == ST_OK && !c->known)
-			c = meet(c, protocols, &st);
+			c = meet(c, &st);
 		timed = request_time_begin();
 		if (st == ST_OK && (c->known || c->in.len < PROTOCOL_FIRST_BYTES))
 			st = client_run(c);
@@ -345,18 +241,29 @@ serve(Client *c, const Protocol *const *protocols)
 			return c;
 		(void) activity_wait(WAITS_FOR_REQUEST);
 		if (my_client->door.watched || identity()->login == LOGIN_NONE)
-			login_review(keeps_reserved(c, protocols));
+			login_review(keeps_reserved(c));
 		if (waits_ms != client_receive_ms())
 			waits_ms = take_timeouts(c->conn.fd);
 		client_shrink(c, KEEP_BYTES);
 	}
 }
 
+/* The client's own socket has told its addresses. Its bytes come from the pool backend. */
 static void
-serve_client(const Protocol *const *protocols, PoolMove *came, bool reserved)
+enter_tunnel(Client *c, Arrival *came)
 {
-	int client_fd = came->fd;
-	const Protocol *own = own_port_protocol(protocols, client_fd);
+	net_close(came->socket);
+	tunnel_open(&c->conn, came->fd, &came->tls);
+	identity_become(&came->who);
+	activity_set_user(&came->who);
+	c->closing = came->who.user[0] != '\0' && login_take_place(came->who.user, 0) != ST_OK;
+}
+
+static void
+serve_client(Arrival *came, bool reserved)
+{
+	int client_fd = came->kind == ARRIVAL_TUNNEL ? came->socket : came->fd;
+	const Protocol *own = own_port_protocol(backend_protocols, client_fd);
 	static CLIENT_STATE int served;
 	bool tell = config.log_level == LOG_LEVEL_DEBUG;
 	char peer[64] = "";
@@ -364,23 +271,27 @@ serve_client(const Protocol *const *protocols, PoolMove *came, bool reserved)
 
 	if (served++ > 0)
 		count_reuse();
-	c = client_new(own != NULL ? own : protocols[0]);
+	c = client_new(own != NULL ? own : backend_protocols[0]);
 	if (c == NULL) {
 		elog(LOG_LEVEL_WARNING, "a connection was closed, because there is no memory for it");
-		net_close(client_fd);
+		arrival_close(came);
 		return;
 	}
 	c->own_port = own != NULL;
 	c->reserved_slot = reserved;
+	if (tell)
+		net_peer_name(client_fd, peer, sizeof peer);
 	client_connect(client_fd);
-	work_serve(client_fd);
+	if (came->kind == ARRIVAL_TUNNEL)
+		enter_tunnel(c, came);
+	else
+		count_connection();
+	work_serve(c->conn.fd);
 	conn_for_signal = &c->conn;
 	if (child_stop) /* it came before there was a connection to shut down */
 		conn_stop_reading(&c->conn);
-	if (tell)
-		net_peer_name(client_fd, peer, sizeof peer);
 	elog(LOG_LEVEL_DEBUG, "connection from %s", peer);
-	c = serve(c, protocols);
+	c = serve(c);
 	stop_point("backend-exit");
 	delegate_wait();
 	slow_answers_sent();
@@ -396,9 +307,9 @@ serve_client(const Protocol *const *protocols, PoolMove *came, bool reserved)
 }
 
 void
-backend_main(const Protocol *const *protocols, int client_fd, bool reserved)
+backend_main(int client_fd, bool reserved)
 {
-	PoolMove came = { .fd = client_fd };
+	Arrival came = { .fd = client_fd, .socket = -1 };
 
 	proc_signal(SIGTERM, on_terminate);
 	proc_signal(SIGCONT, on_continue);
@@ -409,38 +320,15 @@ backend_main(const Protocol *const *protocols, int client_fd, bool reserved)
 	count_process();
 	watchers_leave();
 	if (client_fd >= 0) {
+		pool_note_borrowed(false);
 		procslot_set_duty(DUTY_SERVING);
-		serve_client(protocols, &came, reserved);
+		serve_client(&came, reserved);
 	}
 	while (!reserved && next_client(&came))
-		serve_client(protocols, &came, false);
+		if (came.kind == ARRIVAL_BORROWER)
+			borrowed_serve(came.fd);
+		else
+			serve_client(&came, false);
 	procslot_detach();
 	child_exit(EXIT_SUCCESS);
-}
-
-Status
-backend_put_refusal(Buf *out, const Protocol *p, int fd, Slice came, Status code, const char *text)
-{
-	const Protocol *own = p == NULL ? own_port_protocol(backend_protocols, fd) : NULL;
-
-	if (p == NULL)
-		p = own != NULL ? protocol_at(backend_protocols, own, came, true) : protocol_of(backend_protocols, came, true);
-	return put_refusal(out, p, came, code, text);
-}
-
-bool
-backend_refuse(const Protocol *const *protocols, int client_fd, Status code, const char *text)
-{
-	uint8_t first[FIRST_LINE_BYTES];
-	int n = net_peek(client_fd, first, sizeof first);
-	Buf b = { 0 };
-
-	if (n < 0)
-		return false; /* as in say_goodbye() */
-	backend_protocols = protocols;
-	if (backend_put_refusal(&b, NULL, client_fd, slice_of(first, (size_t) n), code, text) == ST_OK &&
-		net_send_some(client_fd, b.data, b.len) < 0)
-		elog(LOG_LEVEL_DEBUG, "a refused client did not read the reason");
-	buf_free(&b);
-	return true;
 }

@@ -8,13 +8,10 @@
 #include "backend/ops.h"
 #include "backend/own_port.h"
 
-struct PoolMove;
+struct Arrival;
 
-/* ---- backend.c */
-/* Append the reason why this connection is not served. p NULL: the bytes that `came` tell its protocol. */
-KV_CHECK Status backend_put_refusal(Buf *out, const Protocol *p, int fd, Slice came, Status code,
-									const char *text);
-/* What clients may speak: backend_main(). */
+/* ---- serve/first_bytes.c */
+/* What clients may speak: backend_listeners(). */
 extern const Protocol *const *backend_protocols;
 
 /* ---- client_io.c: bytes in. CLOSED: the client is gone or too slow. */
@@ -36,6 +33,17 @@ bool client_has_ahead(const Client *c);
 bool client_may_receive_ahead(const Client *c);
 KV_CHECK Status client_receive_ahead(Client *c, bool serves_rest);
 
+/* Move what is not handled to the front of Client.in. Move the next piece of Client.ahead there. */
+void client_drop_handled(Client *c);
+KV_CHECK Status client_take_ahead(Client *c);
+
+/* How long a request or an answer of this size may take. */
+uint64_t client_allowed_ms(uint64_t bytes);
+/* So many bytes wait for my_client, or behind its answers. They count for its user. */
+void client_hold_unsent(size_t bytes);
+/* Its socket has been full for full_ns, in which `bytes` have moved, but none for stalled_ns. CLOSED: that is too slow. */
+KV_CHECK Status client_check_reader(const Client *c, uint64_t stalled_ns, uint64_t full_ns, uint64_t bytes);
+
 /* ---- idle_memory.c */
 /* Call it before a wait. Returns when to call it again, of clock_mono_ns(); UINT64_MAX: before the next wait. */
 uint64_t idle_memory_tend(void);
@@ -50,6 +58,9 @@ KV_CHECK Status client_sleep_parked(Client *c);
 /* ---- encrypt.c */
 /* The client's first bytes are TLS: do the handshake. BAD_SETTING: it cannot be done here, and nothing was sent. */
 KV_CHECK Status client_encrypt(Client *c);
+/* The same in steps, after the whole hello has come. TIMEOUT: until_ns has passed, so call the second one again. */
+KV_CHECK Status client_begin_tls(Client *c);
+KV_CHECK Status client_continue_tls(Client *c, uint64_t until_ns);
 /* May it speak this protocol so? TLS_NEEDED, BAD_REQUEST: another protocol was agreed on. */
 KV_CHECK Status client_encrypted_enough(const Client *c, const Protocol *p);
 
@@ -57,9 +68,8 @@ KV_CHECK Status client_encrypted_enough(const Client *c, const Protocol *p);
 /* The settings were changed: take the new ones. False: they were not. */
 bool reload_if_asked(void);
 /*
- * Wait for the next client. A new one has only PoolMove.fd; one from the pool has a record with a protocol. False: this
- * process has had enough, or the server needs it no more.
+ * Wait for the next client. False: this process has had enough, or the server needs it no more.
  */
-bool next_client(struct PoolMove *m);
+bool next_client(struct Arrival *m);
 
 #endif

@@ -41,9 +41,8 @@
 /* A backend that has to watch its postmaster waits at most so long at a time. */
 #define POSTMASTER_LOOK_NS (500 * MS_NS)
 
-/* Make room: move what is left to the front, grow when full. */
-static Status
-make_room(Client *c)
+void
+client_drop_handled(Client *c)
 {
 	size_t left = c->in.len - c->in_at;
 
@@ -52,17 +51,29 @@ make_room(Client *c)
 		c->in.len = left;
 		c->in_at = 0;
 	}
+}
+
+/* Make room: move what is left to the front, grow when full. */
+static Status
+make_room(Client *c)
+{
+	client_drop_handled(c);
 	if (c->in.cap == c->in.len)
 		return buf_reserve(&c->in, c->in.cap == 0 ? IN_START_BYTES : c->in.cap);
 	return ST_OK;
+}
+
+uint64_t
+client_allowed_ms(uint64_t bytes)
+{
+	return (uint64_t) config.client_timeout + bytes * 1000 / SLOWEST_BYTES_PER_SECOND;
 }
 
 /* Is an incomplete request taking too long? */
 static bool
 too_slow(const Client *c)
 {
-	uint64_t bytes = c->in.len - c->in_at;
-	uint64_t allowed_ms = (uint64_t) config.client_timeout + bytes * 1000 / SLOWEST_BYTES_PER_SECOND;
+	uint64_t allowed_ms = client_allowed_ms(c->in.len - c->in_at);
 
 	return c->request_since_ns != 0 && clock_mono_ns() - c->request_since_ns > allowed_ms * 1000000;
 }
@@ -88,8 +99,8 @@ only_idles(const Client *c)
 		   !conn_pending(&c->conn) && net_peek(c->conn.fd, &first, 1) < 0;
 }
 
-static Status
-take_ahead(Client *c)
+Status
+client_take_ahead(Client *c)
 {
 	size_t left = c->ahead.len - c->ahead_at, n = left < AHEAD_PIECE_BYTES ? left : AHEAD_PIECE_BYTES;
 
@@ -155,7 +166,7 @@ client_receive(Client *c)
 
 	KV_TRY(make_room(c));
 	if (c->ahead.len > 0)
-		return take_ahead(c);
+		return client_take_ahead(c);
 	/* Who waits for an answer that the WAL writer has sends nothing before it. */
 	if (!conn_pending(&c->conn) && !delegate_pending() && !c->subscribed)
 		awake_wait(&c->awake, c->conn.fd);
@@ -207,7 +218,7 @@ client_receive_now(Client *c)
 	}
 	KV_TRY(make_room(c));
 	if (c->ahead.len > 0)
-		return take_ahead(c);
+		return client_take_ahead(c);
 	if (encrypted) /* what has come may be only a part of a record */
 		net_set_waiting(c->conn.fd, false);
 	n = conn_recv(&c->conn, c->in.data + c->in.len, c->in.cap - c->in.len);
@@ -321,12 +332,29 @@ does_not_read(const Client *c)
 	return status_fail(ST_CLOSED, "client does not read its answers");
 }
 
+void
+client_hold_unsent(size_t bytes)
+{
+	work_keep(identity()->user, bytes);
+}
+
+Status
+client_check_reader(const Client *c, uint64_t stalled_ns, uint64_t full_ns, uint64_t bytes)
+{
+	if (stalled_ns > client_allowed_ms(0) * MS_NS || full_ns > client_allowed_ms(bytes) * MS_NS)
+		return does_not_read(c);
+	if (stalled_ns <= STALL_NS || work_check_user() == ST_OK)
+		return ST_OK;
+	elog(LOG_LEVEL_WARNING, "closing a connection of user \"%s\" that reads no answer: %s", identity()->user,
+		 status_detail());
+	return ST_CLOSED;
+}
+
 /* The socket took no more within CLIENT_SEND_MS. Send the rest as the client takes it, and receive meanwhile. */
 static Status
 send_slowly(Client *c, size_t *done)
 {
-	uint64_t began_ns = clock_mono_ns(), moved_ns = began_ns,
-			 patience_ns = (uint64_t) config.client_timeout * 1000000;
+	uint64_t began_ns = clock_mono_ns(), moved_ns = began_ns;
 	uint64_t bytes = 0; /* in both directions */
 	bool ended = c->closing || my_client->door.stranger;
 
@@ -351,14 +379,7 @@ send_slowly(Client *c, size_t *done)
 		if (*done + c->ahead.len > before)
 			moved_ns = now;
 		bytes += *done + c->ahead.len - before;
-		if (now - moved_ns > patience_ns ||
-			now - began_ns > patience_ns + bytes * 1000 / SLOWEST_BYTES_PER_SECOND * 1000000)
-			return does_not_read(c);
-		if (now - moved_ns > STALL_NS && work_check_user() != ST_OK) {
-			elog(LOG_LEVEL_WARNING, "closing a connection of user \"%s\" that reads no answer: %s",
-				 identity()->user, status_detail());
-			return ST_CLOSED;
-		}
+		KV_TRY(client_check_reader(c, now - moved_ns, now - began_ns, bytes));
 	}
 	return ST_OK;
 }

@@ -65,16 +65,6 @@ next_look_ns(uint64_t until_ns)
 	return my_client->door.provisional && look_ns < until_ns ? look_ns : until_ns;
 }
 
-static Status
-shake_hands(Conn *conn, uint64_t until_ns)
-{
-	Status st;
-
-	while ((st = tls_handshake(conn, next_look_ns(until_ns))) == ST_TIMEOUT && clock_mono_ns() < until_ns)
-		KV_TRY(login_in_time());
-	return st;
-}
-
 /* A node is told from a client by its whole hello, which TCP may deliver in pieces. */
 static Status
 receive_hello(Client *c, uint64_t until_ns)
@@ -92,17 +82,11 @@ receive_hello(Client *c, uint64_t until_ns)
 }
 
 Status
-client_encrypt(Client *c)
+client_begin_tls(Client *c)
 {
-	uint64_t until_ns = clock_mono_ns() + UINT64_C(1000000) * (uint64_t) config.login_timeout;
-	bool node = false;
+	bool node = tls_nodes() != TLS_NODES_PLAIN && tls_from_node(slice_buf(&c->in));
 	const TlsContext *t;
-	Status st;
 
-	if (tls_nodes() != TLS_NODES_PLAIN) {
-		KV_TRY(receive_hello(c, until_ns));
-		node = tls_from_node(slice_buf(&c->in));
-	}
 	if (!node && tls_own_load() != ST_OK)
 		elog(LOG_LEVEL_DEBUG, "%s", status_detail()); /* the postmaster tells it, too */
 	t = node ? tls_node_server() : tls_own();
@@ -115,11 +99,32 @@ client_encrypt(Client *c)
 		tls_prefer_h2(&c->conn);
 	buf_clear(&c->in);
 	identity_begin(&c->conn); /* it is another connection now */
-	st = shake_hands(&c->conn, until_ns);
-	if (st != ST_OK)
-		log_failed_handshake(&c->conn);
-	else if (!node)
+	return ST_OK;
+}
+
+Status
+client_continue_tls(Client *c, uint64_t until_ns)
+{
+	Status st = tls_handshake(&c->conn, until_ns);
+
+	if (st == ST_OK && !c->tls_from_node)
 		login_certificate(&c->conn);
+	else if (st != ST_OK && st != ST_TIMEOUT)
+		log_failed_handshake(&c->conn);
+	return st;
+}
+
+Status
+client_encrypt(Client *c)
+{
+	uint64_t until_ns = clock_mono_ns() + UINT64_C(1000000) * (uint64_t) config.login_timeout;
+	Status st;
+
+	if (tls_nodes() != TLS_NODES_PLAIN)
+		KV_TRY(receive_hello(c, until_ns));
+	KV_TRY(client_begin_tls(c));
+	while ((st = client_continue_tls(c, next_look_ns(until_ns))) == ST_TIMEOUT && clock_mono_ns() < until_ns)
+		KV_TRY(login_in_time());
 	return st;
 }
 

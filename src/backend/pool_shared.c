@@ -1,34 +1,29 @@
 /*
  * pool_shared.c - the counts of the pool, and its queues: pairs of local sockets that all processes inherit.
- *
- * A message has the connection's socket, its record and its bytes. Many bytes go in a file that has no name.
  */
 #include "backend/pool_shared.h"
 
-#include <stdio.h>
-
-#include "backend/seat.h"
 #include "common/config.h"
 #include "common/elog.h"
-#include "common/sha256.h"
+#include "ipc/childsig.h"
 #include "ipc/procslot.h"
-#include "port/fs.h"
+#include "ipc/shortcut.h"
+#include "port/child.h"
 #include "port/net.h"
 #include "port/proc.h"
 
-/* From so many backends on, idle connections move to the pool. */
-#define MANY_BACKENDS 64
 #define AUTO_POOL_BACKENDS_MAX 8
-#define INLINE_BYTES 32768
+#define QUEUE_BACK POOL_BACKENDS_MAX /* to the spares */
 
-typedef struct Message {
-	PoolRecord record;
-	size_t in_len, out_len;
-	uint8_t bytes[INLINE_BYTES];
-} Message;
+typedef struct PoolShared {
+	_Alignas(64) _Atomic int returning; /* about so many are in QUEUE_BACK; whoever puts or takes one writes it */
+	PoolFigures pool[POOL_BACKENDS_MAX];
+	_Atomic bool borrowed[]; /* by slot, whose backend writes it. It counts only while that serves */
+} PoolShared;
 
-PoolShared *pool_shared;
-static int queues[POOL_QUEUE_BACK + 1][2];
+PoolFigures *my_pool;
+static PoolShared *pool_shared;
+static int queues[QUEUE_BACK + 1][2];
 
 int
 pool_backends_most(void)
@@ -36,29 +31,35 @@ pool_backends_most(void)
 	static int by_cpus;
 
 	if (by_cpus == 0) {
-		by_cpus = (proc_cpu_count() + 1) / 3;
+		by_cpus = proc_cpu_count() - 1;
 		by_cpus = by_cpus < 1 ? 1 : by_cpus > AUTO_POOL_BACKENDS_MAX ? AUTO_POOL_BACKENDS_MAX : by_cpus;
 	}
 	return config.pool_backends >= 0 ? (int) config.pool_backends : by_cpus;
 }
 
-size_t
-pool_shmem_size(void)
+bool
+pool_is_on(void)
 {
-	return sizeof *pool_shared;
+	return pool_shared != NULL && pool_backends_most() > 0 && shortcut_is_on(SHORTCUT_POOL);
+}
+
+size_t
+pool_shmem_size(int slots)
+{
+	return sizeof *pool_shared + (size_t) slots * sizeof pool_shared->borrowed[0];
 }
 
 Status
-pool_shmem_init(void *mem)
+pool_shmem_init(void *mem, int slots)
 {
 	bool again = pool_shared != NULL;
 
-	pool_shared = memset(mem, 0, sizeof *pool_shared);
-	for (int i = 0; i <= POOL_QUEUE_BACK; i++) {
+	pool_shared = memset(mem, 0, pool_shmem_size(slots));
+	for (int i = 0; i <= QUEUE_BACK; i++) {
 		if (again)
 			net_close_pair(queues[i]);
 		queues[i][0] = queues[i][1] = -1;
-		if (i < pool_backends_most() || (i == POOL_QUEUE_BACK && pool_backends_most() > 0))
+		if (i < pool_backends_most() || (i == QUEUE_BACK && pool_backends_most() > 0))
 			KV_TRY(net_socket_pair(queues[i]));
 	}
 	return ST_OK;
@@ -66,7 +67,17 @@ pool_shmem_init(void *mem)
 
 /* ---- counts */
 
-bool
+void
+pool_attach(int number, int room)
+{
+	my_pool = &pool_shared->pool[number];
+	atomic_store(&my_pool->connections, 0);
+	atomic_store(&my_pool->room, room);
+	atomic_store(&my_pool->generation, atomic_load(&my_slot->generation));
+	atomic_store(&my_pool->slot, my_slot_no + 1);
+}
+
+static bool
 pool_lives(const PoolFigures *f)
 {
 	int slot = atomic_load(&f->slot) - 1;
@@ -76,65 +87,84 @@ pool_lives(const PoolFigures *f)
 }
 
 bool
-pool_take_wish(int number)
+pool_is_needed(int number)
 {
-	PoolFigures *f = &pool_shared->pool[number];
+	const PoolFigures *f = &pool_shared->pool[number];
 
-	return atomic_exchange(&f->wished, false) || atomic_load(&f->incoming) > 0;
-}
-
-bool
-pool_backends_are_many(void)
-{
-	int serving = atomic_load_explicit(&pool_shared->serving, memory_order_relaxed);
-
-	return serving >= MANY_BACKENDS ||
-		   (config.max_backends < config.max_connections && serving >= config.max_backends / 2);
-}
-
-bool
-pool_backends_are_scarce(void)
-{
-	return config.max_backends < config.max_connections &&
-		   atomic_load(&pool_shared->serving) >= config.max_backends - config.max_backends / 4;
+	return pool_is_on() && !pool_lives(f) && (number == 0 || atomic_load(&f->incoming) > 0);
 }
 
 int
 pool_returning(void)
 {
-	int n = 0;
+	int fd = pool_back_fd(), n;
+	bool any = false;
 
-	for (int i = 0; pool_shared != NULL && i < pool_backends_most(); i++)
-		n += pool_lives(&pool_shared->pool[i]) ? atomic_load(&pool_shared->pool[i].returning) : 0;
-	return n;
+	if (fd >= 0)
+		child_poll(&fd, &any, 1, 0);
+	n = any ? atomic_load(&pool_shared->returning) : 0;
+	return n > 0 ? n : any;
+}
+
+static int
+connections_of(const PoolFigures *f)
+{
+	int incoming = atomic_load(&f->incoming);
+
+	return incoming + (pool_lives(f) ? atomic_load(&f->connections) : 0);
 }
 
 int
 pool_connections(void)
 {
-	int n = pool_returning();
+	int n = 0;
 
-	for (int i = 0; pool_shared != NULL && i < pool_backends_most(); i++) {
-		const PoolFigures *f = &pool_shared->pool[i];
-
-		n += atomic_load(&f->incoming);
-		n += pool_lives(f) ? atomic_load(&f->connections) : 0;
-	}
+	for (int i = 0; pool_shared != NULL && i < pool_backends_most(); i++)
+		n += connections_of(&pool_shared->pool[i]);
 	return n;
+}
+
+void
+pool_note_borrowed(bool borrowed)
+{
+	if (pool_shared != NULL && atomic_load(&pool_shared->borrowed[my_slot_no]) != borrowed)
+		atomic_store(&pool_shared->borrowed[my_slot_no], borrowed);
+}
+
+int
+pool_borrowed(void)
+{
+	int n = 0;
+
+	for (int i = 0, high = pool_shared != NULL ? procslot_high_water() : 0; i < high; i++)
+		n += atomic_load_explicit(&pool_shared->borrowed[i], memory_order_relaxed) && procslot_duty(i) == DUTY_SERVING;
+	return n;
+}
+
+int
+pool_free_backends(void)
+{
+	return (int) config.max_backends - procslot_count_duty(DUTY_SERVING);
+}
+
+int
+pool_room_for_connections(int backends)
+{
+	return (int) config.max_connections - pool_connections() + pool_borrowed() - backends;
 }
 
 int
 pool_room_for_backends(int backends)
 {
-	int64_t by_connections = config.max_connections - pool_connections();
+	int by_connections = pool_room_for_connections(backends), by_processes = (int) config.max_backends - backends;
 
-	return (int) (by_connections < config.max_backends ? by_connections : config.max_backends) - backends;
+	return by_connections < by_processes ? by_connections : by_processes;
 }
 
 ConnectionLimit
 pool_limit_reached(void)
 {
-	if (config.max_connections - pool_connections() <= config.max_backends)
+	if (pool_room_for_connections(0) <= config.max_backends)
 		return (ConnectionLimit){ (int) config.max_connections, "max_connections" };
 	return (ConnectionLimit){ (int) config.max_backends, "max_backends" };
 }
@@ -158,10 +188,11 @@ pool_emit(Status (*emit)(void *arg, const char *name, uint64_t value), void *arg
 	} sums[] = {
 		{ "pool.requests", offsetof(PoolFigures, requests) },
 		{ "pool.arrived", offsetof(PoolFigures, arrived) },
+		{ "pool.refused", offsetof(PoolFigures, refused) },
+		{ "pool.sleeps", offsetof(PoolFigures, sleeps) },
+		{ "pool.links", offsetof(PoolFigures, links) },
 		{ "pool.left.request", offsetof(PoolFigures, left[POOL_FOR_REQUEST]) },
 		{ "pool.left.budget", offsetof(PoolFigures, left[POOL_FOR_BUDGET]) },
-		{ "pool.left.speed", offsetof(PoolFigures, left[POOL_FOR_SPEED]) },
-		{ "pool.refused", offsetof(PoolFigures, refused) },
 	};
 	uint64_t backends = 0;
 
@@ -169,111 +200,154 @@ pool_emit(Status (*emit)(void *arg, const char *name, uint64_t value), void *arg
 		backends += pool_lives(&pool_shared->pool[i]);
 	KV_TRY(emit(arg, "pool.backends", backends));
 	KV_TRY(emit(arg, "pool.connections", (uint64_t) pool_connections()));
+	KV_TRY(emit(arg, "pool.borrowed", (uint64_t) pool_borrowed()));
 	for (size_t i = 0; i < sizeof sums / sizeof *sums; i++)
 		KV_TRY(emit(arg, sums[i].name, sum(sums[i].offset)));
-	return ST_OK;
+	return emit(arg, "pool.left.speed", 0); /* a released name: no backend is borrowed for this reason */
 }
 
 /* ---- queues */
 
-int
-pool_queue_fd(int queue)
+static Status
+put(int queue, const Arrival *a)
 {
-	return pool_shared != NULL ? queues[queue][0] : -1;
+	size_t len = a->kind == ARRIVAL_TUNNEL ? sizeof *a : sizeof a->kind;
+
+	if (net_pass(queues[queue][1], (const int[]){ a->fd, a->socket }, a, len))
+		return ST_OK;
+	return status_fail(ST_BUSY, "too many connections are moving between processes");
 }
 
-static Status
-spill_bytes(const PoolMove *m, int *fd)
+void
+arrival_close(const Arrival *a)
 {
-	char path[FS_PATH_MAX];
+	if (a->fd >= 0)
+		net_close(a->fd);
+	if (a->socket >= 0)
+		net_close(a->socket);
+}
 
-	snprintf(path, sizeof path, "pool.%d.tmp", my_slot_no);
-	KV_TRY(fs_open(path, FS_CREATE, fd));
-	KV_TRY(fs_unlink(path));
-	KV_TRY(fs_pwrite(*fd, m->in.data, m->in.len, 0));
-	return fs_pwrite(*fd, m->out.data, m->out.len, m->in.len);
+static bool
+take(int fd, Arrival *out)
+{
+	int fds[NET_PASS_FDS];
+
+	while (net_take(fd, fds, out, sizeof *out) > 0) {
+		out->fd = fds[0];
+		out->socket = fds[1];
+		if (out->fd >= 0 && (out->kind != ARRIVAL_TUNNEL || out->socket >= 0))
+			return true;
+		elog(LOG_LEVEL_WARNING, "a connection was closed, because this process has no free descriptor: raise the limit (ulimit -n)");
+		arrival_close(out);
+	}
+	return false;
+}
+
+/* -1: none has a descriptor left. */
+static int
+least_busy(void)
+{
+	int best = -1, fewest = INT32_MAX;
+
+	for (int i = 0; i < pool_backends_most(); i++) {
+		const PoolFigures *f = &pool_shared->pool[i];
+		int n = connections_of(f);
+
+		if (n < fewest && (!pool_lives(f) || atomic_load(&f->incoming) < atomic_load(&f->room))) {
+			best = i;
+			fewest = n;
+		}
+	}
+	return best;
 }
 
 Status
-pool_queue_put(int queue, const PoolMove *m)
+pool_give(int fd)
 {
-	static Message message;
-	size_t bytes = m->in.len + m->out.len, len = offsetof(Message, bytes);
-	int fds[NET_PASS_FDS] = { m->fd, -1 };
-	Status st = ST_OK;
+	int number = least_busy();
+	PoolFigures *f;
 
-	message.record = m->record;
-	message.in_len = m->in.len;
-	message.out_len = m->out.len;
-	if (bytes > INLINE_BYTES) {
-		st = spill_bytes(m, &fds[1]);
-	} else {
-		if (m->in.len > 0)
-			memcpy(message.bytes, m->in.data, m->in.len);
-		if (m->out.len > 0)
-			memcpy(message.bytes + m->in.len, m->out.data, m->out.len);
-		len += bytes;
+	if (number < 0)
+		return status_fail(ST_TOO_MANY_CONNECTIONS, "the pool has no free descriptor");
+	f = &pool_shared->pool[number];
+	atomic_fetch_add(&f->incoming, 1);
+	if (put(number, &(Arrival){ .fd = fd, .socket = -1 }) != ST_OK) {
+		pool_count_taken(&f->incoming);
+		return ST_BUSY;
 	}
-	seat_let_go(m->record.seat);
-	if (st == ST_OK && !net_pass(queues[queue][1], fds, &message, len))
-		st = status_fail(ST_BUSY, "too many connections are moving between processes");
-	if (st != ST_OK)
-		(void) seat_hold(m->record.seat, m->record.client);
-	if (fds[1] >= 0)
-		net_close(fds[1]);
-	secret_wipe(message.bytes, len - offsetof(Message, bytes)); /* a request may have a password */
-	return st;
+	procslot_count_client();
+	if (my_slot != NULL && !pool_lives(f))
+		child_report(REPORT_POOL_WISHED);
+	return ST_OK;
 }
 
-/* `len` of the message's bytes, from `at` on. */
-static Status
-take_bytes(const Message *message, int file, size_t at, size_t len, Buf *out)
+void
+pool_count_taken(_Atomic int *queued)
 {
-	if (len == 0)
-		return ST_OK;
-	if (message->in_len + message->out_len <= INLINE_BYTES)
-		return buf_append(out, message->bytes + at, len);
-	KV_TRY(buf_reserve(out, len));
-	KV_TRY(fs_pread(file, out->data, len, at, &out->len));
-	return out->len == len ? ST_OK : status_fail(ST_IO_ERROR, "the file with its bytes is too short");
+	int n = atomic_load(queued);
+
+	while (n > 0 && !atomic_compare_exchange_weak(queued, &n, n - 1))
+		continue;
 }
 
-static Status
-unpack(const Message *message, const int fds[NET_PASS_FDS], PoolMove *out)
+int
+pool_queue_fd(void)
 {
-	*out = (PoolMove){ .fd = fds[0], .record = message->record };
-	if (fds[0] < 0)
-		return status_fail(ST_BUSY, "this process has no free descriptor: raise the limit (ulimit -n)");
-	KV_TRY(take_bytes(message, fds[1], 0, message->in_len, &out->in));
-	return take_bytes(message, fds[1], message->in_len, message->out_len, &out->out);
+	return queues[my_pool - pool_shared->pool][0];
 }
 
 bool
-pool_queue_take(int queue, PoolMove *out)
+pool_take(int *fd)
 {
-	static Message message;
-	int fds[NET_PASS_FDS];
-	size_t len;
+	Arrival a;
 
-	while ((len = net_take(queues[queue][0], fds, &message, sizeof message)) > 0) {
-		bool held = seat_hold(message.record.seat, message.record.client);
-		Status st = unpack(&message, fds, out);
+	if (!take(pool_queue_fd(), &a))
+		return false;
+	*fd = a.fd;
+	return true;
+}
 
-		secret_wipe(message.bytes, len - offsetof(Message, bytes));
-		if (fds[1] >= 0)
-			net_close(fds[1]);
-		if (st == ST_OK && held)
-			return true;
-		elog(LOG_LEVEL_WARNING, "a connection was closed while it moved between processes: %s",
-			 held ? status_detail() : "the move took more than a minute");
-		if (held)
-			seat_free(message.record.seat);
-		if (fds[0] >= 0) {
-			net_shutdown(fds[0]);
-			net_close(fds[0]);
-		}
-		buf_free(&out->in);
-		buf_free(&out->out);
-	}
-	return false;
+int
+pool_back_fd(void)
+{
+	return pool_shared != NULL ? queues[QUEUE_BACK][0] : -1;
+}
+
+Status
+pool_send_back(const Arrival *a)
+{
+	int returning = atomic_fetch_add(&pool_shared->returning, 1) + 1;
+	Status st = put(QUEUE_BACK, a);
+
+	if (st != ST_OK)
+		pool_count_taken(&pool_shared->returning);
+	else if (my_slot != NULL && procslot_count_duty(DUTY_WAITING) < returning)
+		child_report(REPORT_FEW_WAIT);
+	return st;
+}
+
+Status
+pool_call_backend(Arrival *a, int *fd)
+{
+	int pair[2];
+	Status st;
+
+	KV_TRY(tunnel_sockets(pair));
+	a->fd = pair[1];
+	st = pool_send_back(a);
+	net_close(pair[1]);
+	if (st == ST_OK)
+		*fd = pair[0];
+	else
+		net_close(pair[0]);
+	return st;
+}
+
+bool
+pool_take_back(Arrival *out)
+{
+	if (pool_back_fd() < 0 || !take(pool_back_fd(), out))
+		return false;
+	pool_count_taken(&pool_shared->returning);
+	return true;
 }

@@ -3,7 +3,8 @@
  *
  * A new process costs thousands of times what a system call does, most of it for pages that it touches for the first
  * time; this one has them all. Clients wait in the kernel's queue of the listening sockets until a backend takes them.
- * Connections that come back from the pool wait in a queue of their own (pool_shared.h), and go first.
+ * A spare only peeks at a Redis or HTTP client, and passes it to the pool. What the pool needs a backend for waits in a
+ * queue of its own (pool_shared.h), and goes first.
  *  1. A spare that dies, or ends because it has had enough, while a client comes: the client is still in the queue, and
  *     is the next one's. If the dead one was woken for it, nobody else was: every spare looks again within LOOK_MS.
  *  2. A spare that dies with a client costs that connection, as ever.
@@ -30,6 +31,9 @@
 #include "backend_internal.h"
 #include "backend/pool_shared.h"
 
+#define FIRST_BYTES_MS 20
+#define POOL_NAP_US 5000 /* while the queue of the pool is full, ... */
+#define POOL_NAPS 2000   /* ... and then the spare serves the client itself */
 #define LOOK_MS 1000        /* rule P2 */
 #define TROUBLE_US 100000   /* out of descriptors: others may give some back */
 #define CLIENTS_MAX 10000   /* then another process goes on: what grows slowly begins anew */
@@ -42,8 +46,9 @@ static CLIENT_STATE int clients;              /* that this process has waited fo
 static CLIENT_STATE uint64_t bytes_at_client; /* counted when the last one came */
 
 void
-backend_listeners(const int *fds, int n)
+backend_listeners(const Protocol *const *protocols, const int *fds, int n)
 {
+	backend_protocols = protocols;
 	net_acceptor_init(&acceptor, fds, n);
 }
 
@@ -85,12 +90,12 @@ wanted(void)
 }
 
 static bool
-take_from_pool(PoolMove *m)
+take_from_pool(Arrival *m)
 {
-	acceptor.also = pool_queue_fd(POOL_QUEUE_BACK);
-	if (acceptor.also >= 0 && !child_stop && pool_queue_take(POOL_QUEUE_BACK, m))
+	acceptor.also = pool_back_fd();
+	if (!child_stop && pool_take_back(m))
 		return true;
-	*m = (PoolMove){ .fd = -1 };
+	*m = (Arrival){ .fd = -1, .socket = -1 };
 	return false;
 }
 
@@ -110,9 +115,23 @@ too_many(void)
 	return false;
 }
 
+/* The first bytes mostly follow at once. Waiting for them spares a binary client the way through the pool. */
+static bool
+passes_on(int fd)
+{
+	Status st;
+
+	if (!pool_is_on())
+		return false;
+	net_acceptor_await_bytes(&acceptor, fd, FIRST_BYTES_MS);
+	for (int naps = 0; (st = backend_pass_to_pool(fd)) == ST_BUSY && naps < POOL_NAPS && !child_stop; naps++)
+		procslot_sleep(procslot_prepare_sleep(), POOL_NAP_US);
+	return st == ST_OK;
+}
+
 /* One look at the queue. False: leave. */
 static bool
-wait_once(PoolMove *m)
+wait_once(Arrival *m)
 {
 	bool silent;
 
@@ -127,6 +146,8 @@ wait_once(PoolMove *m)
 		procslot_sleep(procslot_prepare_sleep(), TROUBLE_US);
 		return true;
 	}
+	if (m->fd >= 0 && passes_on(m->fd))
+		m->fd = -1;
 	if (!silent)
 		return true;
 	child_end_if_orphaned();
@@ -137,7 +158,7 @@ wait_once(PoolMove *m)
 }
 
 bool
-next_client(PoolMove *m)
+next_client(Arrival *m)
 {
 	m->fd = -1;
 	if (!child_stop && !child_retire && !worn_out()) {
@@ -146,6 +167,7 @@ next_client(PoolMove *m)
 		while (m->fd < 0 && wait_once(m))
 			;
 	}
+	pool_note_borrowed(m->fd >= 0 && m->kind == ARRIVAL_BORROWER);
 	procslot_set_duty(m->fd >= 0 ? DUTY_SERVING : DUTY_LEAVING);
 	if (m->fd < 0)
 		return false;

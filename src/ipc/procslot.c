@@ -17,6 +17,7 @@
 
 #include "common/kv_assert.h"
 #include "ipc/childsig.h"
+#include "ipc/shortcut.h"
 #include "ipc/stopwatch.h"
 #include "port/child.h"
 #include "port/clock.h"
@@ -45,7 +46,7 @@ CLIENT_STATE PROCESS_LOCAL int my_slot_no = -1;
 CLIENT_STATE PROCESS_LOCAL ProcSlot *my_slot;
 static int wake_pipes[PROC_PIPES_MAX][2]; /* the same numbers in all processes: made before fork, never closed */
 static int npipes;
-static CLIENT_STATE PROCESS_LOCAL ProcSleep sleep_instead;
+static CLIENT_STATE PROCESS_LOCAL _Atomic uint64_t *forbidden_sleeps;
 /* Critical sections of a process without a slot (offline tools, tests). */
 static CLIENT_STATE PROCESS_LOCAL uint32_t slotless_depth;
 
@@ -193,7 +194,13 @@ procslot_set_duty(ProcDuty duty)
 {
 	atomic_store(&duties[my_slot_no], (uint8_t) duty);
 	if (duty == DUTY_SERVING)
-		atomic_fetch_add_explicit(&table->clients, 1, memory_order_relaxed);
+		procslot_count_client();
+}
+
+void
+procslot_count_client(void)
+{
+	atomic_fetch_add_explicit(&table->clients, 1, memory_order_relaxed);
 }
 
 uint32_t
@@ -345,6 +352,7 @@ void
 procslot_sleep(uint32_t token, uint64_t timeout_us)
 {
 	child_end_if_orphaned();
+	procslot_note_sleep();
 	/* Again: what was called since prepare may have slept itself. A wake since prepare shows in the token. */
 	atomic_store(&my_slot->sleeping, 1);
 	atomic_thread_fence(memory_order_seq_cst);
@@ -353,7 +361,7 @@ procslot_sleep(uint32_t token, uint64_t timeout_us)
 	stopwatch_wait();
 	if (!atomic_load_explicit(&my_slot->piped, memory_order_relaxed))
 		park(&my_slot->wake, token, timeout_us);
-	else if (sleep_instead == NULL || !sleep_instead(token, timeout_us))
+	else
 		sleep_on_pipe(token, timeout_us);
 	stopwatch_waited(SPENT_OTHER);
 	procslot_cancel_sleep();
@@ -412,9 +420,18 @@ procslot_use_pipe(int pipe)
 }
 
 void
-procslot_sleep_by(ProcSleep instead)
+procslot_forbid_sleep(_Atomic uint64_t *counter)
 {
-	sleep_instead = instead;
+	forbidden_sleeps = counter;
+}
+
+void
+procslot_note_sleep(void)
+{
+	if (forbidden_sleeps == NULL)
+		return;
+	atomic_fetch_add(forbidden_sleeps, 1);
+	KV_ASSERT(!shortcut_hook.strict);
 }
 
 bool

@@ -27,7 +27,11 @@ static const struct {
 	[SHORTCUT_POOL] = { "no-pool", "path.pool" },
 };
 
+#ifdef KV_DEBUG
+ShortcutHook shortcut_hook = { .strict = true };
+#else
 ShortcutHook shortcut_hook;
+#endif
 static Taken *taken; /* by slot; NULL in a program that has only the engine */
 
 static Status
@@ -37,10 +41,8 @@ obey(const char *word)
 
 	if (strcmp(word, "busy") == 0)
 		known = shortcut_hook.busy = true;
-	if (strcmp(word, "moving") == 0)
-		shortcut_hook.moving = true;
-	if (strcmp(word, "pooled") == 0 || strcmp(word, "moving") == 0)
-		known = shortcut_hook.pooled = true;
+	if (strcmp(word, "strict") == 0)
+		known = shortcut_hook.strict = true;
 	for (int s = 0; s < SHORTCUTS; s++)
 		if (all || strcmp(word, names[s].word) == 0)
 			known = shortcut_hook.off[s] = true;

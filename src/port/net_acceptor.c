@@ -99,3 +99,14 @@ net_acceptor_next(NetAcceptor *a, int timeout_ms, int *fd, bool *silent)
 			KV_TRY(net_accept(a->listeners[i], fd));
 	return ST_OK;
 }
+
+void
+net_acceptor_await_bytes(const NetAcceptor *a, int fd, int timeout_ms)
+{
+	struct pollfd p[NET_LISTENERS_MAX + 1];
+	int n = a->n;
+
+	for (int i = 0; i <= n; i++)
+		p[i] = (struct pollfd){ .fd = i < n ? a->listeners[i] : fd, .events = POLLIN };
+	(void) poll(p, (nfds_t) n + 1, timeout_ms); /* after a failure, the connection counts as silent */
+}

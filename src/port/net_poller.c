@@ -3,6 +3,7 @@
  */
 #define _GNU_SOURCE
 #include "port/net_poller.h"
+#include "port/conn.h"
 
 #include <poll.h>
 
@@ -16,14 +17,27 @@ net_poller_open(NetPoller *p)
 	return p->fd >= 0 ? ST_OK : status_fail_errno(ST_BUSY, "cannot make a set of connections");
 }
 
-Status
-net_poller_add(NetPoller *p, int fd, void *tag)
+static Status
+control(const NetPoller *p, int operation, int fd, int wanted, void *tag)
 {
-	struct epoll_event e = { .events = EPOLLIN, .data.ptr = tag };
+	struct epoll_event e = { .data.ptr = tag };
 
-	if (epoll_ctl(p->fd, EPOLL_CTL_ADD, fd, &e) != 0)
+	e.events = ((wanted & CONN_READ) != 0 ? EPOLLIN : 0U) | ((wanted & CONN_WRITE) != 0 ? EPOLLOUT : 0U);
+	if (epoll_ctl(p->fd, operation, fd, &e) != 0)
 		return status_fail_errno(ST_BUSY, "cannot watch another connection");
 	return ST_OK;
+}
+
+Status
+net_poller_add(NetPoller *p, int fd, int wanted, void *tag)
+{
+	return control(p, EPOLL_CTL_ADD, fd, wanted, tag);
+}
+
+Status
+net_poller_change(NetPoller *p, int fd, int wanted, void *tag)
+{
+	return control(p, EPOLL_CTL_MOD, fd, wanted, tag);
 }
 
 void
@@ -53,10 +67,19 @@ net_poller_open(NetPoller *p)
 }
 
 Status
-net_poller_add(NetPoller *p, int fd, void *tag)
+net_poller_change(NetPoller *p, int fd, int wanted, void *tag)
 {
+	net_poller_remove(p, fd);
+	return net_poller_add(p, fd, wanted, tag);
+}
+
+Status
+net_poller_add(NetPoller *p, int fd, int wanted, void *tag)
+{
+	short events = (short) (((wanted & CONN_READ) != 0 ? POLLIN : 0) | ((wanted & CONN_WRITE) != 0 ? POLLOUT : 0));
+
 	KV_TRY(buf_reserve(&p->tags, sizeof tag));
-	KV_TRY(buf_append(&p->fds, &(struct pollfd){ .fd = fd, .events = POLLIN }, sizeof(struct pollfd)));
+	KV_TRY(buf_append(&p->fds, &(struct pollfd){ .fd = fd, .events = events }, sizeof(struct pollfd)));
 	return buf_append(&p->tags, &tag, sizeof tag);
 }
 

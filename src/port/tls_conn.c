@@ -455,4 +455,27 @@ const ConnKind conn_tls = { .recv = tls_recv,
 							.goodbye = tls_goodbye,
 							.close = tls_close };
 
+void
+tls_rest(Conn *c)
+{
+	Tls *t = c->own;
+
+	if (c->kind != &conn_tls)
+		return;
+	if (t->in_at == t->in.len) {
+		buf_free(&t->in);
+		t->in_at = 0;
+	}
+	if (t->out.len == 0)
+		buf_free(&t->out);
+}
+
+#else
+
+void
+tls_rest(Conn *c)
+{
+	(void) c;
+}
+
 #endif

@@ -301,7 +301,9 @@ tls_node_suffices(const Conn *c)
 	if (conn_is_plain(c))
 		return tls_nodes() != TLS_NODES_REQUIRE;
 	/* The handshake of an ordinary client has no proof, and a pre-shared key needs no certificate. */
-	return ssl == NULL || (((const Tls *) c->own)->prove != NULL && !SSL_session_reused(ssl));
+	if (ssl == NULL)
+		return config.peer_tls != PEER_TLS_CERTIFICATE;
+	return ((const Tls *) c->own)->prove != NULL && !SSL_session_reused(ssl);
 }
 
 #else

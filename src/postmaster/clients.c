@@ -14,6 +14,7 @@
 
 #include "backend/backend.h"
 #include "backend/login.h"
+#include "backend/pool_shared.h"
 #include "common/config.h"
 #include "common/elog.h"
 #include "common/process_local.h"
@@ -23,7 +24,7 @@
 #include "port/net.h"
 #include "postmaster_internal.h"
 
-#define LISTEN_BACKLOG 1024      /* bursts of clients; the kernel lowers it to its own limit */
+#define LISTEN_BACKLOG 16384     /* bursts of clients; the kernel lowers it to its own limit */
 #define ACCEPTS_A_TURN 32        /* then signals and dead children get their turn */
 #define LINGER_MAX 64            /* refused sockets kept at once; the oldest goes */
 #define LINGER_MS 1000
@@ -43,7 +44,7 @@ static int listeners[NET_LISTENERS_MAX];
 static int nlisteners;
 static Refused refused[LINGER_MAX]; /* oldest first */
 static CLIENT_STATE int nrefused;
-static CLIENT_STATE uint64_t paused_until_ms;
+static CLIENT_STATE uint64_t paused_until_ms, back_paused_until_ms;
 static uint64_t complained_ms;
 
 static void
@@ -114,7 +115,7 @@ clients_listen(int *port)
 		if (own != 0 && listen_on(&own) != ST_OK)
 			return status_prefix(config_blame(ST_BAD_SETTING, names[i]), "%s", names[i]);
 	}
-	backend_listeners(listeners, nlisteners);
+	backend_listeners(client_protocols, listeners, nlisteners);
 	return ST_OK;
 }
 
@@ -154,6 +155,8 @@ clients_poll_fds(int *fds, int max, bool accepting)
 	if (accepting && clock_mono_ms() >= paused_until_ms)
 		for (int i = 0; i < nlisteners && n < max; i++)
 			fds[n++] = listeners[i];
+	if (accepting && clock_mono_ms() >= back_paused_until_ms && pool_back_fd() >= 0 && n < max)
+		fds[n++] = pool_back_fd();
 	for (int i = 0; i < nrefused && n < max; i++)
 		fds[n++] = refused[i].fd;
 	return n;
@@ -166,6 +169,8 @@ clients_timeout(int most)
 
 	if (paused_until_ms > now && paused_until_ms < at)
 		at = paused_until_ms;
+	if (back_paused_until_ms > now && back_paused_until_ms < at)
+		at = back_paused_until_ms;
 	if (nrefused > 0 && refused[0].until_ms < at)
 		at = refused[0].until_ms;
 	return at > now ? (int) (at - now) : 0;
@@ -179,11 +184,15 @@ forget_refused(int i)
 	memmove(refused + i, refused + i + 1, sizeof refused[0] * (size_t) (nrefused - i));
 }
 
-static void
+/* False: the connection has to be closed now, which is all that its client is told. */
+static bool
 tell_why(Refused *r)
 {
-	if (r->code != ST_OK && backend_refuse(client_protocols, r->fd, r->code, r->text))
+	RefusalStep how = r->code != ST_OK ? backend_refuse(r->fd, r->code, r->text) : REFUSAL_SENT;
+
+	if (how == REFUSAL_SENT)
 		r->code = ST_OK;
+	return how != REFUSAL_RESETS;
 }
 
 void
@@ -205,7 +214,8 @@ refuse(int fd, Status code, const char *text)
 	snprintf(r->text, sizeof r->text, "%s", text);
 	if (code == ST_TOO_MANY_CONNECTIONS)
 		login_log_refusal(text);
-	tell_why(r);
+	if (!tell_why(r))
+		forget_refused(nrefused - 1);
 }
 
 static void
@@ -216,13 +226,39 @@ pause_accepting(int ms)
 
 /* All ordinary slots are in use. Is the next client better off waiting for one than being refused? */
 static bool
-worth_waiting(const ClientPlace *place)
+worth_waiting(const ClientPlace *place, bool came_back)
 {
 	bool none = place->what == PLACE_REFUSE && place->code == ST_TOO_MANY_CONNECTIONS;
 
 	if (!none && (place->what != PLACE_SERVE || place->slot < shmem_first_reserved()))
 		return false;
-	return !clients_queued() || login_ask_for_slot(none);
+	if (came_back)
+		return pool_returning() == 0 || login_ask_for_slot(none);
+	return !clients_queued() || login_ask_for_slot(none) || login_ask_for_seat();
+}
+
+static bool
+has_ordinary_slot(const ClientPlace *place)
+{
+	return place->what == PLACE_SERVE && place->slot < shmem_first_reserved();
+}
+
+/* Start a backend for the client, or refuse it. False: no more for now. */
+static bool
+place_client(int fd, const ClientPlace *place)
+{
+	if (place->what == PLACE_SERVE && postmaster_serve(place->slot, fd) == ST_OK) {
+		close_quietly(fd);
+		return true;
+	}
+	if (place->what == PLACE_SERVE) {
+		elog(LOG_LEVEL_WARNING, "cannot start a process for a client: %s", status_detail());
+		refuse(fd, ST_BUSY, "the server cannot start another process");
+		pause_accepting(PAUSE_DESCRIPTORS_MS);
+		return false;
+	}
+	refuse(fd, place->code, place->text);
+	return true;
 }
 
 /* One client. False: no more for now. */
@@ -234,11 +270,11 @@ accept_one(int listener)
 	int fd;
 
 	postmaster_place(&place);
-	if (place.what == PLACE_WAIT) {
+	if (place.what == PLACE_WAIT && !place.pools) {
 		pause_accepting(PAUSE_SLOTS_MS);
 		return false;
 	}
-	if (worth_waiting(&place)) {
+	if (!place.pools && worth_waiting(&place, false)) {
 		pause_accepting(PAUSE_LEAVING_MS);
 		return false;
 	}
@@ -253,18 +289,33 @@ accept_one(int listener)
 	}
 	if (fd < 0)
 		return false;
-	if (place.what == PLACE_SERVE && postmaster_serve(place.slot, fd) == ST_OK) {
-		close_quietly(fd);
+	if (place.pools && backend_pass_to_pool(fd) == ST_OK)
+		return true;
+	if (place.pools && !has_ordinary_slot(&place) && pool_send_back(&(Arrival){ .fd = fd, .socket = -1 }) == ST_OK) {
+		close_quietly(fd); /* it waits there for a slot, and holds up no client of the pool */
 		return true;
 	}
-	if (place.what == PLACE_SERVE) {
-		elog(LOG_LEVEL_WARNING, "cannot start a process for a client: %s", status_detail());
-		refuse(fd, ST_BUSY, "the server cannot start another process");
-		pause_accepting(PAUSE_DESCRIPTORS_MS);
-		return false;
+	if (place.what == PLACE_WAIT)
+		place = (ClientPlace){ .what = PLACE_REFUSE, .code = ST_BUSY, .text = "too many clients wait for a process" };
+	return place_client(fd, &place);
+}
+
+/* With all backends in use, no spare takes what waits for one. */
+static void
+take_back_one(void)
+{
+	ClientPlace place;
+	Arrival came;
+
+	postmaster_place(&place);
+	if (place.lends || place.what == PLACE_WAIT || worth_waiting(&place, true)) {
+		back_paused_until_ms = clock_mono_ms() + PAUSE_LEAVING_MS;
+	} else if (pool_take_back(&came)) {
+		if (came.kind == ARRIVAL_CLIENT)
+			(void) place_client(came.fd, &place);
+		else
+			arrival_close(&came);
 	}
-	refuse(fd, place.code, place.text);
-	return true;
 }
 
 static bool
@@ -284,8 +335,7 @@ refused_ready(int fd)
 
 	for (int i = 0; i < nrefused; i++)
 		if (refused[i].fd == fd) {
-			tell_why(&refused[i]);
-			if (child_pipe_get(fd, dropped, sizeof dropped) < 0)
+			if (!tell_why(&refused[i]) || child_pipe_get(fd, dropped, sizeof dropped) < 0)
 				forget_refused(i);
 			return;
 		}
@@ -297,6 +347,10 @@ clients_ready(const int *fds, const bool *ready, int n)
 	for (int i = 0; i < n; i++) {
 		if (!ready[i])
 			continue;
+		if (fds[i] == pool_back_fd()) {
+			take_back_one();
+			continue;
+		}
 		if (!is_listener(fds[i])) {
 			refused_ready(fds[i]);
 			continue;

@@ -90,8 +90,10 @@ run_child(ProcKind kind, int slot, int client_fd, void (*in_child)(void), pid_t 
 		pages_visit();
 	if (kind == PROC_BACKEND)
 		proc_give_up_protection(PROC_OOM_FILE); /* its end costs one connection, that of any other all */
+	if (pool_number >= 0)
+		pool_main(pool_number);
 	if (kind == PROC_BACKEND)
-		backend_main(client_protocols, client_fd, slot >= shmem_first_reserved());
+		backend_main(client_fd, slot >= shmem_first_reserved());
 	k->run();
 	child_exit(EXIT_FATAL); /* main functions do not return */
 }

@@ -362,6 +362,7 @@ look_at_spares(void)
 		v.coming += duty == DUTY_NONE || duty == DUTY_LEAVING;
 	}
 	v.room = pool_room_for_backends(backends);
+	v.connection_room = pool_room_for_connections(backends);
 	v.process_room = (int) config.max_backends - backends;
 	v.expected = procslot_expected_clients();
 	v.ignored = ignored >= STUCK_LOOKS;
@@ -408,14 +409,13 @@ pool_runs(int number)
 	return false;
 }
 
-/* A pool backend starts when a connection asks for it, and again after it was killed. */
 static void
 start_pools(void)
 {
 	for (int number = 0; number < pool_backends_most(); number++) {
 		int slot;
 
-		if (!pool_take_wish(number) || pool_runs(number) || (slot = next_free_slot()) < 0)
+		if (!pool_is_needed(number) || pool_runs(number) || (slot = next_free_slot()) < 0)
 			continue;
 		if (launch_pool(number, slot, close_in_child, &children[slot].pid) != ST_OK) {
 			warn_not_started(PROC_BACKEND);
@@ -488,6 +488,8 @@ postmaster_place(ClientPlace *out)
 		return;
 	}
 	v = look_at_spares();
+	out->pools = pool_is_on() && v.connection_room > 0 && spares_leave_clients(&v);
+	out->lends = v.process_room > 0 || v.waiting + v.coming > 0;
 	if (!spares_leave_clients(&v)) {
 		out->what = PLACE_WAIT; /* somebody waits for it after all */
 	} else if (v.room > 0) {

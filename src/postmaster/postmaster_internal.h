@@ -255,7 +255,7 @@ void clients_close_in_child(void);
 /* A backend keeps the listening sockets, to take its next clients from them. */
 void clients_close_in_backend(void);
 
-/* ---- protocols.c: for backend_main() and backend_refuse() */
+/* ---- protocols.c: for backend_listeners() */
 extern const Protocol *const client_protocols[];
 
 /* ---- postmaster.c */
@@ -265,6 +265,8 @@ typedef struct ClientPlace {
 	int slot;            /* SERVE */
 	Status code;         /* REFUSE */
 	char text[160];
+	bool pools; /* whatever `what` says, the pool has room for a Redis or HTTP client */
+	bool lends; /* a spare will take what a pool backend sends back */
 } ClientPlace;
 void postmaster_place(ClientPlace *out);
 /* Fork a backend; on failure the caller refuses the client. */

@@ -235,6 +235,18 @@ pubsub_make(void *mem)
 	return ST_OK;
 }
 
+static size_t
+pool_size(void)
+{
+	return pool_shmem_size(shmem_slots());
+}
+
+static Status
+pool_init(void *mem)
+{
+	return pool_shmem_init(mem, shmem_slots());
+}
+
 /* Storage is last: it may take locks while it initialises, and pages.c prepares nothing behind its block cache. */
 static const struct {
 	size_t (*size)(void);
@@ -251,7 +263,7 @@ static const struct {
 	{ delegate_size, delegate_make },
 	{ shortcut_size, shortcut_make },
 	{ backend_size, backend_make },
-	{ pool_shmem_size, pool_shmem_init },
+	{ pool_size, pool_init },
 	{ login_size, login_make },
 	{ refusals_shmem_size, refusals_shmem_init },
 	{ resp_shmem_size, resp_shmem_init },

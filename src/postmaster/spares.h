@@ -16,6 +16,7 @@ typedef struct SparesView {
 	int coming; /* have just been forked, or are about to end, which makes room: worth a moment of waiting */
 	bool
 		ignored; /* clients stay in the queue and nobody takes any, though somebody waits: a stopped process */
+	int connection_room; /* by max_connections alone */
 } SparesView;
 
 /* How many to start now. */

@@ -251,7 +251,7 @@ soak: $(sim)/kvsim $(sim)/kvmoves $(kvmodel)
 	@$(sim)/kvsim --first $(SOAK_FIRST) --seeds $(SOAK_SEEDS) --steps $(SOAK_STEPS)
 	@$(sim)/kvmoves --first $(SOAK_FIRST) --seeds $(call soak_share,5000000)
 	@KVD_SOAK=1 $(MAKE) --no-print-directory tap
-	@KVD_TEST_PATHS=pooled $(MAKE) --no-print-directory tap TESTS=t/programs
+	@KVD_TEST_PATHS=no-pool $(MAKE) --no-print-directory tap TESTS=t/programs
 	@$(MAKE) --no-print-directory arm64-tap
 
 # `make unit-storage/wal`: build and run one room's unit tests. (A pattern rule would not match the slash.)

@@ -30,7 +30,7 @@ use Test::More ();
 
 our $REFERENCE = { id => 'reference', name => 'node without shortcuts', words => 'none', lacks => qr/./ };
 our $BUSY = { id => 'busy', name => 'busy node', words => 'busy no-pool', lacks => qr/\Apool\z/, weight => 3 };
-our $POOLED = { id => 'pooled', name => 'node that pools', words => 'pooled no-delegate', pools => 1,
+our $POOLED = { id => 'pooled', name => 'node that pools', words => 'no-delegate', pools => 1,
 	lacks => qr/\A(?:delegate|predict)\z/, weight => 1 };
 
 our @SHORT = (
@@ -40,7 +40,6 @@ our @SHORT = (
 	{ id => 'quiet', name => 'quiet node', words => 'no-delegate no-pool',
 		lacks => qr/\A(?:delegate|predict|pool)\z/, weight => 1 },
 	$POOLED,
-	{ %$POOLED, id => 'moving', name => 'node whose connections move', words => 'moving no-delegate' },
 );
 
 sub start

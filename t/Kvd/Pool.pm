@@ -13,7 +13,7 @@ Kvd::Pool - Redis connections in a pool backend, whose requests arrive together
 
 =head1 DESCRIPTION
 
-C<pool_node> starts a node with one pool backend, to which each connection moves after its first pipeline. C<member>
+C<pool_node> starts a node with one pool backend. C<member>
 connects, sends the given requests, and waits until the pool answers the connection. C<wait_pooled> only waits.
 Other Redis clients must be silent meanwhile.
 
@@ -38,7 +38,6 @@ $SIG{PIPE} = 'IGNORE';
 sub pool_node
 {
 	my ($name, %settings) = @_;
-	local $ENV{KVD_TEST_PATHS} = 'pooled';
 	return Kvd::Test->new($name)->init(pool_backends => 1, %settings)->start;
 }
 

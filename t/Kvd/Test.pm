@@ -557,7 +557,8 @@ sub backend_of
 	my ($server, $here) = map { sprintf ':%04X', $_ } $client->socket->peerport, $client->socket->sockport;
 	my ($inode) = map { (split)[9] } grep { /^\s*\d+: \w+$server \w+$here / } split /\n/, slurp('/proc/net/tcp');
 	die "no socket of the server for the client at port $here\n" if !$inode;
-	for my $pid (@{ $self->children->{backend} || [] }) {
+	my $children = $self->children;
+	for my $pid (map { @{ $_ // [] } } @$children{qw(backend pool)}) {
 		return $pid if grep { (readlink // '') eq "socket:[$inode]" } glob "/proc/$pid/fd/*";
 	}
 	die "no backend has socket $inode\n";

@@ -75,7 +75,6 @@ for my $mode (qw(smart fast)) {
 	ok(is_closed($idle), '... and closes an idle connection without a word');
 	is(length($reader->answer), 700_011, '... and sends all of a large answer') if $mode eq 'smart';
 	is($node->wait_end(60), 0, '... and ends');
-	local $ENV{KVD_TEST_PATHS} = 'pooled';
 	is($node->start->client->get($mode)->{value}, 'writer', '... and the write is there afterwards');
 }
 is($node->stop, 0, 'the node stops');

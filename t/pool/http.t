@@ -19,7 +19,6 @@ use Kvd::Redis;
 use Kvd::Shards;
 use Kvd::Tls;
 
-$ENV{KVD_TEST_PATHS} = 'pooled';
 $ENV{HOME} = test_dir(); # no ~/.kvpass
 my $node = Kvd::Test->new('main')->init(pool_backends => 1, max_backends => 200)->start;
 my ($stats, $own, @open) = ($node->client, 1); # so many connections of the binary protocol are open

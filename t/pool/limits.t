@@ -80,7 +80,6 @@ cmp_ok(backends($node), '>=', 70, '... and each has a process');
 is($node->stop, 0, 'the node stops');
 
 {
-	local $ENV{KVD_TEST_PATHS} = 'pooled';
 	$node = Kvd::Test->new('files')->init(pool_backends => 1);
 	$node->start(under => [ 'sh', '-c', 'ulimit -n 400 && exec "$@"', 'sh' ]);
 }

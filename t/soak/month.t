@@ -27,8 +27,8 @@ $SIG{PIPE} = 'IGNORE';
 my $until = time + ($ENV{KVD_SOAK} ? $ENV{KVD_SOAK_SECONDS} // 7200 : 0);
 my $clocks = Kvd::Clocks->new;
 my $cluster = Kvd::Production->new(clocks => $clocks, steady => 1, election => ELECTION_MS, proxy => 0)->start;
-my @pooled = (under => [ $clocks->under, 'KVD_TEST_PATHS=pooled' ]);
-my $single = Kvd::Test->new('single')->init(port => keep_port())->start(@pooled);
+my @under = (under => [ $clocks->under ]);
+my $single = Kvd::Test->new('single')->init(port => keep_port())->start(@under);
 wait_for_channels($cluster->nodes, $single);
 
 # Has each follower answered the leader within the last stride?
@@ -102,7 +102,7 @@ sub restart
 	$cluster->stop_node($node);
 	$cluster->start_node($node);
 	$single->stop;
-	$single->start(@pooled);
+	$single->start(@under);
 	$cluster->wait_settled;
 	return;
 }

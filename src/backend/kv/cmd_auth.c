@@ -5,7 +5,7 @@
  * with the right backup gets them without the secret.
  */
 #include "cmd_cluster_data.h"
-#include "port/tls.h"
+#include "port/tunnel.h"
 
 Status
 check_proved(const Client *c)
@@ -50,7 +50,7 @@ static Status
 begin(Client *c, Slice text, bool plus)
 {
 	uint8_t binding[TLS_BINDING];
-	size_t bound = tls_binding(&c->conn, binding) ? sizeof binding : 0;
+	size_t bound = conn_binding(&c->conn, binding) ? sizeof binding : 0;
 
 	if (plus != slice_has_prefix(text, slice_str("p=")))
 		return status_fail(ST_BAD_REQUEST, "mechanism %d of AUTH is bound to the connection, and only that",

@@ -324,7 +324,7 @@ resp_refuse(RespClient *k, Status st)
 	if (st == ST_WRONG_SHARD && say_moved(k, &said))
 		return said;
 	audit_error(st);
-	if (st == ST_NOT_LEADER && !k->router.from_node && leader_known())
+	if (st == ST_NOT_LEADER && !k->router.from_node && !route_forwards(&k->router, false) && leader_known())
 		return resp_error(k, "READONLY You can't write against a read only replica.");
 	if (st == ST_CORRUPT || st == ST_IO_ERROR)
 		elog(LOG_LEVEL_ERROR, "Redis command failed: %s", status_detail());

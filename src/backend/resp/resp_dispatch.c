@@ -41,9 +41,9 @@ refuse_unknown(RespClient *k, const RespRequest *r)
 	char args[160] = "";
 	size_t len = 0;
 
+	KV_TRY(resp_submit(k));
 	count_command(0);
 	activity_requests("unknown", !k->called);
-	KV_TRY(resp_submit(k));
 	for (int i = 1; i < r->n && len < 128; i++) {
 		int room = 128 - (int) len, n = r->arg[i].len < (size_t) room ? (int) r->arg[i].len : room;
 
@@ -154,6 +154,8 @@ check_shard(RespClient *k, const RespRequest *r, RoutePlace *place, bool *refuse
 		return ST_OK;
 	KV_TRY(resp_commit(k)); /* what came before is answered first, and may say something else */
 	op_await_range(&k->client);
+	if (client_is_interrupted(&k->client))
+		return ST_BUSY;
 	st = op_judge_keys(keys.first, keys.span, keys.step);
 	if (st == ST_OK ||
 		(st == ST_STARTING && route_to_leader(&k->router, false))) /* the leader may have started */
@@ -161,7 +163,7 @@ check_shard(RespClient *k, const RespRequest *r, RoutePlace *place, bool *refuse
 	if (st == ST_WRONG_SHARD && (*place = resp_place(k, r)) > ROUTE_LEADER) /* it has just left */
 		return ST_OK;
 	*refused = true;
-	k->router.final |= stays_here(k, r);
+	k->router.final |= stays_here(k, r) && !(k->client.linked && k->router.from_node);
 	resp_queue_spoil(k);
 	return resp_refuse(k, st);
 }
@@ -184,19 +186,29 @@ may_follow(const RespClient *k, const RespRequest *r)
 		   route_may_follow(&k->router, *keys.first, (r->command->flags & RESP_READ) == 0);
 }
 
-/* On a follower, or with shards. *taken: the request is forwarded or answered. */
+/* On a follower, with shards, or for a borrowed backend. *taken: the request is forwarded or answered. */
 static Status
 route(RespClient *k, const RespRequest *r, bool *taken)
 {
 	bool shards = shard_number() != 0;
 	RoutePlace place;
+	size_t end;
 
 	*taken = true;
 	if (shards)
 		resp_slot_guess_request(k, r);
 	if (shards && resp_slot_guess_is_stale(k, r))
 		return refuse_old_map(k);
+	if ((r->command->flags & RESP_QUEUES) != 0 && (place = resp_place_of_whole_multi(k, &end)) != ROUTE_HERE) {
+		KV_TRY(resp_forward(k, r, place));
+		k->forwards_until = end;
+		return ST_OK;
+	}
+	if (shards && resp_multi_follows_keys(k, r))
+		return resp_multi_check_keys(k, r, taken);
 	place = resp_place(k, r);
+	if (client_is_interrupted(&k->client))
+		return ST_BUSY;
 	if (shards && (place == ROUTE_HERE || (place == ROUTE_LEADER && stays_here(k, r)))) {
 		KV_TRY(check_shard(k, r, &place, taken));
 		if (*taken)
@@ -206,7 +218,7 @@ route(RespClient *k, const RespRequest *r, bool *taken)
 			 (r->command->flags & RESP_BLOCKS) == 0; /* it waits here, and forwards its tries itself */
 	if (!*taken)
 		return ST_OK;
-	if (place == ROUTE_HERE || place == ROUTE_LEADER)
+	if (place <= ROUTE_LEADER)
 		resp_early_note(k, r);
 	return resp_forward(k, r, place);
 }
@@ -239,6 +251,41 @@ refuse_debugging(RespClient *k)
 						 "scripts, whose writes then take effect");
 }
 
+static inline void
+show(RespClient *k, const RespRequest *r)
+{
+	if (k->request_at < k->shown_until)
+		return;
+	k->shown_until = k->client.in_at;
+	if (monitor_wants())
+		resp_timing_show(k, r, false);
+}
+
+/* A request of a MULTI that is forwarded whole. The other node checks it. */
+static Status
+forward_queued(RespClient *k, RespRequest *r)
+{
+	show(k, r);
+	resp_script_prepare(r);
+	return resp_forward(k, r, route_gathers_for(&k->router));
+}
+
+/* Of a frame that was lost: does only the other node know the answer? */
+static bool
+was_sent(const RespClient *k, const RespCommand *c)
+{
+	return (c->flags & RESP_EXECUTES) != 0 || (!resp_queueing(k) && (c->flags & (RESP_QUEUES | RESP_ECHOES)) == 0);
+}
+
+static Status
+refuse_lost(RespClient *k, const RespCommand *c)
+{
+	KV_TRY(resp_commit(k));
+	if ((c->flags & RESP_EXECUTES) != 0)
+		resp_multi_end(k);
+	return resp_refuse(k, route_check_lost(&k->router, (c->flags & RESP_READ) == 0));
+}
+
 static Status
 dispatch(RespClient *k)
 {
@@ -260,6 +307,12 @@ dispatch(RespClient *k)
 	} else {
 		resp_timing_resume(k, r.command);
 	}
+	if (k->request_at < k->forwards_until)
+		return forward_queued(k, &r);
+	if (k->request_at < k->router.lost_until && was_sent(k, r.command))
+		return refuse_lost(k, r.command);
+	if (route_is_asking(&k->router)) /* it has passed the checks, and may have taken effect */
+		return resp_run(k, &r);
 	if (k->needs_proof && !k->node.proved && !resp_command_is(r.command, "kvd|auth") &&
 		!resp_command_is(r.command, "kvd|passed"))
 		return resp_refuse_closed(k);
@@ -269,10 +322,7 @@ dispatch(RespClient *k)
 		return resp_refuse_listener(k, &r);
 	if (resp_select_forbids(k, r.command))
 		return refuse_without_database(k);
-	if (monitor_wants() && k->request_at >= k->shown_until)
-		resp_timing_show(k, &r, false);
-	if (k->shown_until < k->client.in_at)
-		k->shown_until = k->client.in_at;
+	show(k, &r);
 	if (!resp_script_admit(k, &r))
 		return refuse_debugging(k);
 	if (resp_may_be_paused())
@@ -280,8 +330,8 @@ dispatch(RespClient *k)
 	if (k->tracking != NULL)
 		KV_TRY(resp_tracking_request(k, &r));
 	if ((r.command->flags & RESP_LEADER) != 0 && resp_early_is_asked(k, &r))
-		return resp_early_wait(k, &r);
-	if (!route_all_here()) {
+		return k->client.pooled ? resp_forward(k, &r, ROUTE_BORROWED) : resp_early_wait(k, &r);
+	if (!route_all_here() || k->router.borrows || route_gathers(&k->router) || (r.command->flags & RESP_BORROWS) != 0) {
 		KV_TRY(route(k, &r, &taken));
 		if (taken)
 			return ST_OK;
@@ -302,31 +352,51 @@ is_confirmed_by_pushes(RespClient *k)
 	return c != NULL && (c->flags & flags) == flags;
 }
 
+/* The request before has run, or has left on a link. Wait for its answer, which may not be wanted. */
+static Status
+finish_earlier(RespClient *k)
+{
+	size_t mark = k->client.out.len;
+	Status st;
+
+	k->request_at = k->client.in_at;
+	k->router.holds_answers = k->mutes || k->called;
+	st = resp_commit(k);
+	k->router.holds_answers = k->called;
+	if (!k->mutes)
+		return st;
+	k->client.out.len = k->answered = k->router.safe_out = mark;
+	k->mutes = client_is_parked(&k->client) && !k->router.rewinds;
+	if (st == ST_OK && k->reply == REPLY_SKIP)
+		k->reply = REPLY_ON;
+	return st;
+}
+
 /* CLIENT REPLY: what is not wanted is taken back. */
 static Status
 dispatch_silently(RespClient *k)
 {
+	Client *c = &k->client;
 	bool pushes = is_confirmed_by_pushes(k);
 	Status st;
 
 	k->reply = k->reply == REPLY_SKIP_NEXT ? REPLY_SKIP : k->reply;
-	KV_TRY(resp_commit(k));
-	if (k->client.out.len > 0) { /* a command that blocks would send it, too */
-		op_end_read(&k->client);
-		KV_TRY(client_send(&k->client));
+	if (c->out.len > 0) { /* a command that blocks would send it, too */
+		op_end_read(c);
+		KV_TRY(client_send(c));
 		k->answered = k->router.safe_out = 0;
 	}
 	k->router.holds_answers = true;
 	st = dispatch(k);
-	if (st == ST_OK)
-		st = resp_commit(k);
 	k->router.holds_answers = false;
-	KV_TRY(st);
-	if (k->reply != REPLY_ON && !(pushes && k->client.out.len > 0 && k->client.out.data[0] != '-'))
-		k->client.out.len = k->answered = 0;
-	if (k->reply == REPLY_SKIP)
-		k->reply = REPLY_ON;
-	return ST_OK;
+	if (k->reply != REPLY_ON && !(pushes && c->out.len > 0 && c->out.data[0] != '-'))
+		c->out.len = k->answered = k->router.safe_out = 0;
+	if (st != ST_OK || client_is_interrupted(c) || k->router.rewinds) {
+		k->mutes = client_is_parked(c) && k->request_at == c->in_at; /* it does not run again */
+		return st;
+	}
+	k->mutes = k->reply != REPLY_ON;
+	return finish_earlier(k);
 }
 
 /* ---- GETs that follow each other ------------------------------------------ */
@@ -491,8 +561,8 @@ refuse_bytes(RespClient *k)
 	char why[STATUS_DETAIL_MAX];
 
 	memcpy(why, status_detail(), strlen(status_detail()) + 1); /* committing may leave another */
-	k->client.closing = true;
 	KV_TRY(resp_commit(k));
+	k->client.closing = true;
 	return resp_error(k, "ERR Protocol error: %s", why);
 }
 
@@ -526,7 +596,8 @@ next_request(RespClient *k, Status *st)
 		route_mark(&k->router, c->in_at, c->out.len);
 	if (!resp_coming(&k->parser) && !resp_queueing(k) && k->reply == REPLY_ON && !c->subscribed &&
 		!k->lacks_database && (!k->needs_proof || k->node.proved) && !route_to_leader(&k->router, false) &&
-		!resp_may_be_paused()) {
+		!resp_may_be_paused() && !k->router.borrows && route_gathers_for(&k->router) == ROUTE_HERE &&
+		c->in_at >= k->router.lost_until) {
 		*st = get_run(k, &taken);
 		if (taken || *st != ST_OK)
 			return true;
@@ -559,13 +630,15 @@ flush(RespClient *k)
 {
 	if (k->called && k->client.out.len > KV_FRAME_MAX && k->client.in_at < k->client.in.len)
 		return status_fail(ST_BATCH_TOO_LARGE, "the answers do not fit into a frame");
-	if (k->called)
+	/* A forwarded MULTI may be refused, and then its answers are taken back. */
+	if (k->called || (k->client.linked && k->multi != NULL) || k->client.in_at < k->forwards_until)
 		return ST_OK;
 	k->request_at = k->client.in_at;
 	KV_TRY(resp_commit(k));
 	op_end_read(&k->client);
+	k->client.answered_in = k->client.in_at;
 	KV_TRY(client_send(&k->client));
-	k->answered = k->router.safe_out = 0;
+	k->answered = k->router.safe_out = k->client.answered_in = 0;
 	return ST_OK;
 }
 
@@ -598,16 +671,40 @@ finish(RespClient *k)
 	return resp_commit(k);
 }
 
-/* Requests were refused because leadership or a range has moved: look at them again, to pass them on. */
+/* The input continues with the request that was interrupted, and what that has answered is dropped. */
+static void
+return_to_request(RespClient *k)
+{
+	Client *c = &k->client;
+
+	if (c->in_at != k->request_at)
+		resp_parse_restart(&k->parser);
+	c->in_at = k->request_at;
+	c->out.len = k->answered;
+	c->put_back = false;
+}
+
+/* Requests were refused because leadership or a range has moved, or one was put back: route them again. */
 static bool
 go_back(RespClient *k, Status *st)
 {
-	if (!k->router.rewinds)
+	Client *c = &k->client;
+
+	if (k->router.rewinds) {
+		route_rewind(&k->router);
+		resp_parse_restart(&k->parser);
+		k->request_at = c->in_at;
+		k->answered = c->out.len;
+		k->forwards_until = 0;
+	} else if (c->put_back && !client_is_parked(c)) {
+		return_to_request(k);
+		k->router.borrows = true;
+	} else {
 		return false;
-	route_rewind(&k->router);
-	k->answered = k->client.out.len;
+	}
+	k->timing.command = NULL;
 	*st = ST_OK;
-	return true;
+	return !client_is_parked(c);
 }
 
 static inline void
@@ -625,7 +722,7 @@ renew_card(RespClient *k)
 static size_t
 longest_argument(const RespClient *k)
 {
-	if (k->called || k->router.from_node)
+	if (k->called || k->router.from_node || k->client.linked)
 		return KV_RECORD_MAX;
 	return config.max_value_size > KV_KEY_MAX ? (size_t) config.max_value_size : KV_KEY_MAX;
 }
@@ -636,7 +733,8 @@ begin_batch(RespClient *k)
 	stopwatch_restart();
 	k->timing.batch.waiting = 0;
 	k->alone_until = k->counted_until = k->shown_until = 0;
-	k->router.tries = (RouteTries){ 0 };
+	k->forwards_until = 0;
+	route_begin_batch(&k->router);
 	k->parser.max_value = longest_argument(k);
 }
 
@@ -648,9 +746,12 @@ run_requests(RespClient *k)
 	uint64_t since_ns = 0;
 	Status st = ST_OK;
 
+	if (c->resumes && (route_is_away(&k->router) || k->mutes))
+		KV_TRY(finish_earlier(k));
 	while (!c->closing && c->in_at < c->in.len && next_request(k, &st)) {
 		if (st != ST_OK || k->router.rewinds || client_is_interrupted(c))
 			return st;
+		k->router.borrows = false;
 		KV_TRY(resp_hold_answer(k));
 		k->request_at = c->in_at;
 		k->answered = c->out.len;
@@ -679,9 +780,7 @@ resp_handle(Client *c)
 		st = run_requests(k);
 	while (go_back(k, &st));
 	if (client_is_parked(c)) {
-		c->in_at = k->request_at;
-		c->out.len = k->answered;
-		c->put_back = false;
+		return_to_request(k);
 		st = ST_OK;
 	}
 	if (k->no_touch)

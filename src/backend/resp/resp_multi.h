@@ -12,6 +12,11 @@ bool resp_queueing(const RespClient *k);
 KV_CHECK Status resp_queue(RespClient *k, const RespRequest *r, bool *taken);
 /* A request was refused while others wait: EXEC will do none of them. */
 void resp_queue_spoil(RespClient *k);
+/* Is the request queued or WATCH, for a client whose transactions go to the shard of their keys? */
+bool resp_multi_follows_keys(const RespClient *k, const RespRequest *r);
+/* For such a request. *refused: its keys are in another shard than the earlier ones, and it is answered. */
+KV_CHECK Status resp_multi_check_keys(RespClient *k, const RespRequest *r, bool *refused);
+
 /* The database that is selected once this request and those that wait have run. */
 int resp_database_after(const RespClient *k, const RespRequest *r);
 /* Visit the requests that wait, each with the database in which it will run. */

@@ -55,6 +55,15 @@ resp_args(const RespParser *p, int *n)
 	return (Slice *) (void *) p->args.data;
 }
 
+/* Forget the request that is coming, because the input is read again from an earlier one. */
+static inline void
+resp_parse_restart(RespParser *p)
+{
+	p->at = 0;
+	p->missing = p->bulk = 0;
+	p->refused = ST_OK;
+}
+
 /* Has some of a request come? */
 static inline bool
 resp_coming(const RespParser *p)

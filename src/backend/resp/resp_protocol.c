@@ -129,4 +129,5 @@ const Protocol resp_protocol = {
 	.refuse = refuse,
 	.shrink = shrink,
 	.end = end,
+	.pool = &resp_pool_kind,
 };

@@ -27,6 +27,7 @@
 #include "replication/leaderless.h"
 #include "replication/replstate.h"
 #include "storage/kvstore.h"
+#include "route_internal.h"
 
 #define QUEUE_BYTES (1024 * 1024) /* sent when so much has gathered, ... */
 #define QUEUE_REQUESTS 1024       /* ... or so many: bounds the memory that answers take */
@@ -83,6 +84,7 @@ link_wait(const Relay *r, int want, uint64_t *deadline_ns)
 	if (now >= *deadline_ns)
 		return false;
 	now += UINT64_C(1000000) * LOOK_MS;
+	procslot_note_sleep();
 	before = activity_wait(WAITS_FOR_NODE);
 	stopwatch_wait();
 	ready = wait_or_work(r, want, now < *deadline_ns ? now : *deadline_ns);
@@ -167,33 +169,7 @@ relay_had_room(const Relay *r)
 	if (r->full[0] == '\0')
 		return ST_OK;
 	return status_fail(ST_TOO_MANY_CONNECTIONS,
-					   "the request cannot be forwarded to %s, which has reached max_connections", r->full);
-}
-
-/* The node whose turn it is; "" if there is none. */
-static void
-address_in_turn(Relay *r, char out[MEMBERSHIP_ADDRESS_MAX + 1])
-{
-	Slice rest = slice_buf(&r->nodes);
-
-	for (int i = 0;; i++) {
-		const uint8_t *comma = memchr(rest.data, ',', rest.len);
-		size_t len = comma != NULL ? (size_t) (comma - rest.data) : rest.len;
-
-		if (i == r->turn) {
-			len = len <= MEMBERSHIP_ADDRESS_MAX ? len : 0;
-			memcpy(out, rest.data, len);
-			out[len] = '\0';
-			return;
-		}
-		if (comma == NULL) { /* behind the last one the first follows */
-			r->turn = 0;
-			i = -1;
-			rest = slice_buf(&r->nodes);
-			continue;
-		}
-		rest = slice_of(comma + 1, rest.len - len - 1);
-	}
+					   "the request cannot be forwarded to %s, which has reached max_connections or max_backends", r->full);
 }
 
 /*
@@ -201,22 +177,6 @@ address_in_turn(Relay *r, char out[MEMBERSHIP_ADDRESS_MAX + 1])
  * direct address is tried. What has worked is kept for the next client of this process.
  */
 static bool goes_direct;
-
-/* "": no leader is known. *direct: it is not the advertised address. */
-static void
-address_of_leader(char out[MEMBERSHIP_ADDRESS_MAX + 1], bool *direct)
-{
-	const ReplPeer *leader;
-	ReplView v;
-
-	replstate_view(&v);
-	leader = v.leader == 0 ? NULL : replview_peer(&v, v.leader);
-	*direct = leader != NULL && goes_direct && leader->direct_address[0] != '\0';
-	if (leader == NULL)
-		out[0] = '\0';
-	else
-		memcpy(out, *direct ? leader->direct_address : leader->client_address, MEMBERSHIP_ADDRESS_MAX + 1);
-}
 
 /* Nobody has named a direct address, so a server of another cluster may listen there. */
 static bool
@@ -282,9 +242,9 @@ link_open(Relay *r, const RelayKind *kind, bool once, uint64_t deadline_ns)
 	uint16_t port;
 
 	if (r->nodes.len > 0)
-		address_in_turn(r, address);
+		route_address_in_turn(slice_buf(&r->nodes), r->turn, address);
 	else
-		address_of_leader(address, &direct);
+		direct = route_leader_address(goes_direct, address);
 	if (r->open && (strcmp(address, r->address) != 0 || (once && conn_stale(&r->conn))))
 		relay_close(r);
 	fresh = !r->open;
@@ -336,9 +296,8 @@ RelayLeader
 relay_leader(const Relay *r)
 {
 	char address[MEMBERSHIP_ADDRESS_MAX + 1];
-	bool direct;
 
-	address_of_leader(address, &direct);
+	(void) route_leader_address(goes_direct, address);
 	if (address[0] == '\0')
 		return RELAY_NO_LEADER;
 	return strcmp(address, r->address) == 0 ? RELAY_SAME_LEADER : RELAY_OTHER_LEADER;
@@ -388,7 +347,7 @@ retry_refused(Relay *r)
 static void
 pause_relay(Relay *r)
 {
-	r->turn += r->nodes.len > 0;
+	r->turn = (r->turn + 1) % INT16_MAX;
 	goes_direct ^= r->nodes.len == 0;
 	procslot_sleep(procslot_prepare_sleep(), PAUSE_US);
 }
@@ -491,7 +450,7 @@ begin_exchange(Relay *r, const RelayKind *kind)
 		r->deadline_ns = now + patience(r) - min_u64(r->late_ns, patience(r));
 		r->patience_ns = UINT64_C(1000000) * PATIENCE_MS;
 	}
-	if (!next_range(r, &first, &end) || is_too_late(r, now) || child_stop ||
+	if (!next_range(r, &first, &end) || is_too_late(r, now) || (child_stop && again) ||
 		(again && is_abandoned(r, first, r->deadline_ns - min_u64(patience(r), r->deadline_ns))) ||
 		(r->nodes.len == 0 && wal_generation_open(wal_generation())))
 		return false;

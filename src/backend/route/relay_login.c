@@ -44,14 +44,13 @@ prove(Relay *r, const RelayKind *kind, uint64_t deadline_ns)
 
 _Static_assert(PROTO_AUTH_HEAD + IDENTITY_MAX <= RELAY_SPOKEN_MAX, "room for who asks");
 
-/* Step 3 of AUTH, as it is now; its length. */
-static size_t
-put_client(const Identity *who, uint8_t out[RELAY_SPOKEN_MAX])
+size_t
+relay_put_client(const Identity *who, uint8_t out[RELAY_SPOKEN_MAX])
 {
 	size_t n = strlen(who->user);
 	uint8_t *credential = out + PROTO_AUTH_HEAD + IDENTITY_HEAD + n;
 
-	memcpy(out, (uint8_t[PROTO_AUTH_HEAD]){ 3, PROTO_AUTH_NODE }, PROTO_AUTH_HEAD);
+	memcpy(out, (uint8_t[PROTO_AUTH_HEAD]){ RELAY_SPEAK_STEP, PROTO_AUTH_NODE }, PROTO_AUTH_HEAD);
 	out[PROTO_AUTH_HEAD] =
 		(uint8_t) ((who->loopback ? PROTO_AUTH_NEAR : 0) | (who->tls ? PROTO_AUTH_ENCRYPTED : 0));
 	out[PROTO_AUTH_HEAD + 1] = who->family;
@@ -81,7 +80,7 @@ bool
 relay_speak(Relay *r, const RelayKind *kind, bool fresh, bool asked, uint64_t deadline_ns)
 {
 	uint8_t client[RELAY_SPOKEN_MAX];
-	size_t n = put_client(identity(), client);
+	size_t n = relay_put_client(identity(), client);
 	Slice answer;
 
 	if (fresh) {

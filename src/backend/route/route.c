@@ -6,6 +6,7 @@
  */
 #include "backend/ops.h"
 #include "backend/shards.h"
+#include "common/coding.h"
 #include "common/config.h"
 #include "route_internal.h"
 
@@ -65,7 +66,21 @@ route_place(const Router *r, const RouteRequest *q)
 
 	if (place == ROUTE_HERE && q->needs_leader && route_to_leader(r, q->tells))
 		return ROUTE_LEADER;
-	return place;
+	return place == ROUTE_HERE && r->borrows ? ROUTE_BORROWED : place;
+}
+
+Status
+route_note_write(Router *r, RoutePlace place)
+{
+	uint8_t shard[2];
+
+	if (place <= ROUTE_LEADER || place == shards_self())
+		return ST_OK;
+	for (size_t at = 0; at < r->written_shards.len; at += sizeof shard)
+		if (get_u16(r->written_shards.data + at) == place)
+			return ST_OK;
+	put_u16(shard, (uint16_t) place);
+	return buf_append(&r->written_shards, shard, sizeof shard);
 }
 
 bool
@@ -73,7 +88,7 @@ route_may_follow(const Router *r, Slice key, bool write)
 {
 	KeyMove move;
 
-	if (!shards_move() || !route_crosses_shards(r))
+	if (!shards_move() || !route_crosses_shards(r) || (r->client->pooled && r->kind->rereads_ms != 0))
 		return false;
 	/* A write waits for others in its run, and the next move may begin meanwhile. */
 	if (write && r->kind->rereads_ms == 0)

@@ -6,9 +6,22 @@
 
 #include "backend/route.h"
 
-/* ---- route.c */
-/* May requests of this client be forwarded to other shards? */
-bool route_crosses_shards(const Router *r);
+/* ---- route_address.c */
+
+/* "": no leader is known. direct: prefer the address at which nodes reach it. Returns whether it is that one. */
+bool route_leader_address(bool direct, char out[MEMBERSHIP_ADDRESS_MAX + 1]);
+/* One of the addresses that commas separate; after the last one the first follows. "": there is none. */
+void route_address_in_turn(Slice nodes, int turn, char out[MEMBERSHIP_ADDRESS_MAX + 1]);
+/* OUTCOME_UNKNOWN and TIMEOUT, with their texts. */
+KV_CHECK Status route_lost_at(const char *address);
+KV_CHECK Status route_timed_out(RoutePlace place);
+
+/* ---- route_pooled.c: route_add(), route_finish(), route_ask() and route_shrink() for a pooled client */
+
+KV_CHECK Status pooled_add(Router *r, RoutePlace place, const RouteRequest *q);
+KV_CHECK Status pooled_finish(Router *r);
+KV_CHECK Status pooled_ask(Router *r, RoutePlace place, const RouteRequest *q, RouteAnswer *out);
+void pooled_shrink(Router *r, size_t keep);
 
 /* ---- route_link.c */
 /*
@@ -23,6 +36,9 @@ bool link_left_it_here(const RouteLink *l, const RelayItem *i);
 KV_CHECK Status link_failure(const RouteLink *l, const RelayItem *i);
 
 /* ---- route_retry.c */
+
+/* Before the next try. BUSY: the client is pooled, and has parked. */
+Status route_pause(Router *r, RouteTries *t);
 /* Append the answer to an item that relay_next() has given, or to where the request has to follow. */
 KV_CHECK Status retry_answer(RouteLink *l, const RelayItem *i);
 

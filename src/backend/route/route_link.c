@@ -7,8 +7,8 @@
 #include <stdlib.h>
 
 #include "backend/ops.h"
-#include "replication/leaderless.h"
 #include "route_internal.h"
+#include "link.h"
 
 static RouteLink *
 new_link(Router *r, RoutePlace place)
@@ -48,6 +48,8 @@ link_add(RouteLink *l, const RouteRequest *q)
 	size_t at = requests->len;
 
 	l->relay.late_ns = 0;
+	if (q->write)
+		KV_TRY(route_note_write(l->router, l->place));
 	KV_TRY(q->parsed != NULL ? q->put(q->parsed, requests) : buf_append_slice(requests, q->bytes));
 	return relay_add(&l->relay, at,
 					 (RelayItem){ .tag = q->tag,
@@ -68,12 +70,9 @@ Status
 link_failure(const RouteLink *l, const RelayItem *i)
 {
 	const Relay *relay = &l->relay;
-	const char *leaderless = leaderless_reason();
 
 	if (i->state == RELAY_LOST)
-		return status_fail(ST_OUTCOME_UNKNOWN,
-						   "the request was sent to %s and no answer came: it may have been done or not",
-						   relay->silent);
+		return route_lost_at(relay->silent);
 	if (relay->unsupported)
 		return status_fail(
 			ST_UNKNOWN_COMMAND,
@@ -81,11 +80,7 @@ link_failure(const RouteLink *l, const RelayItem *i)
 			"its setting protocols",
 			l->place == ROUTE_LEADER ? "the leader" : "the other shard");
 	KV_TRY(relay_had_room(relay));
-	if (l->place == ROUTE_LEADER)
-		return status_fail(ST_TIMEOUT, "%s",
-						   leaderless != NULL ? leaderless : "no leader could be reached in time");
-	return status_fail(ST_TIMEOUT, "no node of the shard that has this key could be reached in time: %.*s",
-					   (int) relay->nodes.len, (const char *) relay->nodes.data);
+	return route_timed_out(l->place);
 }
 
 Status
@@ -96,6 +91,8 @@ route_ask(Router *r, RoutePlace place, const RouteRequest *q, RouteAnswer *out)
 	Status st = ST_OK;
 
 	*out = (RouteAnswer){ 0 };
+	if (r->client->pooled)
+		return pooled_ask(r, place, q, out);
 	KV_TRY(link_for(r, place, slice_of(NULL, 0), &l));
 	KV_ASSERT(l != NULL);
 	out->link = l;
@@ -117,6 +114,8 @@ route_shrink_links(Router *r, size_t keep)
 {
 	for (RouteLink *l = r->links; l != NULL; l = l->next)
 		relay_shrink(&l->relay, keep);
+	if (r->exchange != NULL)
+		pooled_shrink(r, keep);
 }
 
 void
@@ -128,6 +127,11 @@ route_end(Router *r)
 		free(l);
 	}
 	r->links = NULL;
+	if (r->exchange != NULL)
+		exchange_free(r->exchange);
+	r->exchange = NULL;
+	r->asks = false;
+	buf_free(&r->written_shards);
 	buf_free(&r->queue);
 	buf_free(&r->keys);
 	buf_free(&r->to_nodes);

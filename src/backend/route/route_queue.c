@@ -99,6 +99,8 @@ route_add(Router *r, RoutePlace place, const RouteRequest *q)
 	RouteLink *l = NULL;
 	Status st;
 
+	if (r->client->pooled)
+		return pooled_add(r, place, q);
 	if (route_gathers(r) && !joins(r, place, q))
 		KV_TRY(route_finish_queue(r));
 	st = gathering_link(r, place, &l);
@@ -151,6 +153,8 @@ route_finish_queue(Router *r)
 	const Queued *queue = queue_of(&r->queue, &n);
 	Status st = ST_OK;
 
+	if (r->client->pooled)
+		return pooled_finish(r);
 	op_end_read(r->client);
 	buf_clear(&r->queue); /* a request that runs here after all finds nothing gathered */
 	buf_clear(&r->keys);

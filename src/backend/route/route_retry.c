@@ -12,6 +12,7 @@
 #include "backend/shards.h"
 #include "ipc/childsig.h"
 #include "ipc/procslot.h"
+#include "link.h"
 #include "port/clock.h"
 #include "route_internal.h"
 
@@ -29,20 +30,23 @@ has_time(RouteTries *t, int timeout_ms)
 
 	if (t->since_ns == 0)
 		t->since_ns = now;
-	return !child_stop && now - t->since_ns <= UINT64_C(1000000) * (uint64_t) timeout_ms;
+	return (!child_stop || my_client->pooled || t->n < PROMPT_TRIES) && now - t->since_ns <= UINT64_C(1000000) * (uint64_t) timeout_ms;
 }
 
 /* The read that is open ends, since the map is read again. */
-static void
-before_next_try(Router *r, RouteTries *t)
+Status
+route_pause(Router *r, RouteTries *t)
 {
 	int pauses = t->n++ - PROMPT_TRIES;
+	uint64_t us = pauses < 0 ? 0 : (uint64_t) FIRST_PAUSE_US << (pauses < DOUBLINGS ? pauses : DOUBLINGS);
 
 	op_end_read(r->client);
-	if (pauses >= 0)
-		procslot_sleep(procslot_prepare_sleep(),
-					   (uint64_t) FIRST_PAUSE_US << (pauses < DOUBLINGS ? pauses : DOUBLINGS));
+	if (r->client->pooled)
+		return us == 0 ? client_yield(r->client) : client_park_for_ms(r->client, us / 1000);
+	if (us > 0)
+		procslot_sleep(procslot_prepare_sleep(), us);
 	shards_look();
+	return ST_OK;
 }
 
 /* ---- refusals */
@@ -63,11 +67,24 @@ route_redirect(Router *r, RoutePlace shard, Slice nodes)
 	return r->pending;
 }
 
+/* The node at the other end of the link tries again. */
+static bool
+reports_refusals(const Router *r)
+{
+	return r->from_node && r->client->linked;
+}
+
 bool
 route_takes(Router *r, Status st)
 {
 	bool to_leader = st == ST_NOT_LEADER;
 
+	if (reports_refusals(r) && (to_leader || (st == ST_WRONG_SHARD && !r->knows_shards && !r->following))) {
+		if (r->final || r->client->txn != NULL)
+			return false;
+		r->client->refused = st;
+		return r->rewinds = true;
+	}
 	if (to_leader ? !route_forwards(r, false) : st != ST_WRONG_SHARD)
 		return false;
 	if (r->following)
@@ -139,7 +156,7 @@ follow(Router *r, const RouteRequest *q, RouteTries tries, size_t mark, Status s
 		r->pending = false;
 		r->client->out.len = mark;
 		if (has_time(&tries, q->timeout_ms)) {
-			before_next_try(r, &tries);
+			(void) route_pause(r, &tries);
 			st = try_there(r, q, &tries);
 		} else {
 			st = refuse(r, q, r->to, time_is_over(r), NULL);
@@ -171,7 +188,7 @@ route_run(Router *r, const RouteRequest *q)
 	size_t mark = r->client->out.len;
 	const RouteTries tries = { .since_ns = clock_mono_ns() };
 
-	KV_ASSERT(!route_gathers(r) && !r->following);
+	KV_ASSERT(!route_gathers(r) && !r->following && !r->client->pooled);
 	r->following = true;
 	return follow(r, q, tries, mark, r->kind->run(r, q, NULL));
 }
@@ -181,28 +198,38 @@ route_run(Router *r, const RouteRequest *q)
 void
 route_rewind(Router *r)
 {
-	before_next_try(r, &r->tries);
-	r->rewinds = false;
-	r->client->put_back = false;
-	r->client->in_at = r->safe_in;
-	r->client->out.len = r->safe_out;
+	Client *c = r->client;
+
+	r->rewinds = r->borrows = c->put_back = false;
+	c->in_at = r->safe_in;
+	c->out.len = r->safe_out;
+	if (c->refused != ST_OK)
+		c->in.len = r->safe_in;
+	else
+		(void) route_pause(r, &r->tries); /* the caller sees that the client is parked */
 }
 
 /* ---- steps of a command */
 
 Status
-route_at_leader(Router *r, RouteHere here, RouteThere there, void *arg)
+route_at_leader(Router *r, Slice key, RouteHere here, RouteThere there, void *arg)
 {
+	const RouteRequest q = { .key = key, .needs_leader = true };
+
 	r->final = true;
 	for (;;) {
-		bool forwards = route_to_leader(r, false), elected = false;
-		Status st = forwards ? there(arg, &elected) : here(arg);
+		RoutePlace place = r->asks ? r->exchange->place : route_place(r, &q);
+		bool elected = false;
+		Status st = place != ROUTE_HERE ? there(arg, place, &elected) : here(arg);
+		bool moved = st == ST_WRONG_SHARD && key.data != NULL && route_crosses_shards(r) && shards_move();
 
 		if (elected)
 			continue;
-		if (forwards || st != ST_NOT_LEADER || !route_forwards(r, false) ||
-			!has_time(&r->tries, r->kind->rereads_ms))
+		if (place != ROUTE_HERE || (st != ST_NOT_LEADER && !moved) || client_is_interrupted(r->client))
 			return st;
-		before_next_try(r, &r->tries);
+		r->final = !reports_refusals(r);
+		if (!route_forwards(r, false) || !has_time(&r->tries, r->kind->rereads_ms))
+			return st;
+		KV_TRY(route_pause(r, &r->tries));
 	}
 }

@@ -52,7 +52,6 @@ client_connect(int fd)
 	Client *c = my_client;
 
 	c->number = client_number_new();
-	count_connection();
 	net_set_keepalive(fd, (int) ((config.tcp_keepalive + 999) / 1000));
 	conn_open(&c->conn, fd);
 	identity_begin(&c->conn);

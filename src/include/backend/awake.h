@@ -13,6 +13,7 @@
 #define BACKEND_AWAKE_H
 
 #include <stdint.h>
+#include <stdbool.h>
 
 /* Of a connection; all 0 for a new one. */
 typedef struct Awake {
@@ -23,6 +24,9 @@ typedef struct Awake {
 
 /* Return when there is something to read, or after some 100 us, or at once where that is not worth it. */
 void awake_wait(Awake *a, int fd);
+/* The same with another way to look. True: something has come. */
+typedef bool (*AwakeProbe)(int fd);
+bool awake_wait_for(Awake *a, AwakeProbe has_come, int fd);
 /* Count one try, as awake_wait() does. lost_ns: how long it took in vain; 0 if a request came. */
 void awake_learn(Awake *a, uint64_t lost_ns);
 

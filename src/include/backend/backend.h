@@ -20,14 +20,14 @@ void backend_shmem_init(void *mem, int slots);
 /*
  * Serve the client on this blocking socket until it leaves, the postmaster asks us to (SIGTERM: finish what is
  * being answered, say SHUTTING_DOWN, go) or the connection fails. Installs its own signal handlers. Exit code 0.
- * protocols: what clients may speak. client_fd -1: wait for one. reserved: this slot is one of reserved_connections:
+ * client_fd -1: wait for one. reserved: this slot is one of reserved_connections:
  * only clients that ask for an admin slot in HELLO are served, and health checks; the process ends with its client.
  */
 #define BACKEND_SPARE_TITLE "spare" /* what ps shows while it waits */
-_Noreturn void backend_main(const Protocol *const *protocols, int client_fd, bool reserved);
+_Noreturn void backend_main(int client_fd, bool reserved);
 
-/* Postmaster, before it forks: where backends get their next clients. */
-void backend_listeners(const int *fds, int n);
+/* Postmaster, before it forks: what clients may speak, and where backends get their next ones. */
+void backend_listeners(const Protocol *const *protocols, const int *fds, int n);
 /* Are so few backends waiting that more should be started? (spare_backends is how many are wanted.) */
 static inline bool
 backend_few_wait(int waiting, int wanted)
@@ -36,9 +36,18 @@ backend_few_wait(int waiting, int wanted)
 }
 
 /*
- * Tell a client without blocking why it is not served, in its own protocol. Called by the postmaster; closes nothing.
- * False: it has sent nothing yet, so nothing was sent.
+ * Give a new connection to a pool backend, and close it here. NOT_FOUND: its first bytes say that it needs a backend of
+ * its own, or there is no pool. Else as pool_give().
  */
-bool backend_refuse(const Protocol *const *protocols, int client_fd, Status code, const char *text);
+KV_CHECK Status backend_pass_to_pool(int fd);
+
+typedef enum RefusalStep {
+	REFUSAL_WAITS, /* the client has sent nothing yet, so nothing was sent */
+	REFUSAL_SENT,
+	REFUSAL_RESETS /* nothing is to be sent: close the socket unread */
+} RefusalStep;
+
+/* Tell a client without blocking why it is not served, in its own protocol. Called by the postmaster. */
+RefusalStep backend_refuse(int client_fd, Status code, const char *text);
 
 #endif

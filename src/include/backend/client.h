@@ -91,7 +91,8 @@ typedef enum ParkOn {
 	PARK_TIME,      /* only Park.until_ns */
 	PARK_LOG,       /* until Park.position is applied. The loop has the log synced */
 	PARK_CHANGE,    /* one of its interests (storage/wait.h). All earlier requests have their answers */
-	PARK_LINK       /* the answer of another process */
+	PARK_LINK,      /* the answer of another node */
+	PARK_BACKEND    /* the answer of a borrowed backend */
 } ParkOn;
 
 typedef struct Park {
@@ -226,11 +227,15 @@ struct Client {
 	bool resumes;   /* it was parked, so Protocol.handle() continues a batch */
 	bool put_back;  /* the present request has done nothing, and needs a borrowed backend */
 	bool congested; /* many of its answers wait to be sent */
+	bool lingers;   /* it may still be sending when the pool closes it, so its input is dropped for a moment */
+	bool needs_tunnel; /* from Client.in_at on, a backend of its own has to serve it. No answer may be pending */
+	Status refused;     /* of a linked client: why its input was cut short. The other end tries the rest again */
+	size_t answered_in; /* the same, before client_send(): `out` ends the answers to so much of `in`; 0: not known */
 	Park park;
 	unsigned woken;            /* WOKEN_* of storage/wait.h: what has happened since it last ran */
 	uint64_t slice_ends_ns;    /* a pooled client yields after this */
 	Status (*send)(Client *c); /* takes `out` in place of the socket; NULL: client_send() writes there */
-	struct Member *member;     /* what the loop of a pool backend knows of it; else NULL */
+	struct PoolMember *member;     /* what the loop of a pool backend knows of it; else NULL */
 
 	/* Who it is. An embedded client has none of this, so use my_client. */
 	uint64_t number;           /* client_number() */

@@ -1,11 +1,7 @@
 /*
  * pool.h - pool backends, each of which serves many connections.
  *
- * With many clients that each wait for their answer, most time goes to switches between processes. So a connection
- * without state of its own moves to a pool backend while the node is crowded, or while it is idle among many. There
- * the requests of all connections with the same context become one pipeline, which Protocol.handle() runs as any other.
- * A request that needs state, time or a wait sends its connection back to a backend of its own. doc/rules.md has
- * the rules (O1 to O6).
+ * Redis and HTTP connections stay in one of them for their whole life. src/backend/serve/README.md says how.
  */
 #ifndef BACKEND_POOL_H
 #define BACKEND_POOL_H
@@ -31,14 +27,22 @@ typedef struct PoolKind {
 
 /* How many pool backends there may be, by the setting pool_backends. */
 int pool_backends_most(void);
+bool pool_is_on(void);
 /* Postmaster, before fork. Connections that were moving when the node crashed are closed. */
-size_t pool_shmem_size(void);
-KV_CHECK Status pool_shmem_init(void *mem);
-/* Has a connection asked for the pool backend with this number? True once for each request. */
-bool pool_take_wish(int number);
-/* Connections without a backend of their own, and those of them that wait for one. */
+size_t pool_shmem_size(int slots);
+KV_CHECK Status pool_shmem_init(void *mem, int slots);
+/* Has the pool backend with this number to be started? The first always runs, and the others once they have a client. */
+bool pool_is_needed(int number);
+
+/* Connections without a backend of their own. */
 int pool_connections(void);
+/* Backends that serve a pool backend, and so are no connections. */
+int pool_borrowed(void);
+/* How many connections and links wait for a spare. The descriptor is readable while there are any; -1: no pool. */
 int pool_returning(void);
+int pool_back_fd(void);
+/* How many more connections there may be, if `backends` are running. */
+int pool_room_for_connections(int backends);
 /* How many more backends there may be for new clients, if `backends` are running. It may be negative. */
 int pool_room_for_backends(int backends);
 typedef struct ConnectionLimit {
@@ -52,6 +56,6 @@ KV_CHECK Status pool_emit(Status (*emit)(void *arg, const char *name, uint64_t v
 
 /* ---- pool_loop.c */
 #define POOL_TITLE "pool"
-_Noreturn void pool_main(const Protocol *const *protocols, int number);
+_Noreturn void pool_main(int number);
 
 #endif

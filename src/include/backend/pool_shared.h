@@ -1,5 +1,5 @@
 /*
- * pool_shared.h - what pool backends and the other backends share: counts, and the way on which connections move.
+ * pool_shared.h - what pool backends and the other processes share: counts, and the queues that carry sockets.
  */
 #ifndef BACKEND_POOL_SHARED_H
 #define BACKEND_POOL_SHARED_H
@@ -8,67 +8,79 @@
 
 #include "backend/identity.h"
 #include "backend/pool.h"
+#include "port/tunnel.h"
 
-/* Why connections go back to backends of their own. */
+/* Why a backend is borrowed. */
 typedef enum PoolReason {
-	POOL_FOR_REQUEST, /* the request needs one */
-	POOL_FOR_BUDGET,  /* it took too long, had to wait, had a large answer, or read from the disk */
-	POOL_FOR_SPEED,   /* the crowd has gone */
+	POOL_FOR_REQUEST, /* such a request always needs one */
+	POOL_FOR_BUDGET,  /* it took too long, had to sleep, had a large answer, or read from the disk */
 	POOL_REASONS
 } PoolReason;
 
-/* Of one pool backend, which writes all but `wished` and `incoming`. It counts only while that process lives. */
+/* Of one pool backend, which writes all but `incoming`. Those before `incoming` count only while that process lives. */
 typedef struct PoolFigures {
 	_Alignas(64) _Atomic int slot; /* + 1; 0: it has not started yet */
 	_Atomic uint32_t generation;   /* of that slot */
-	_Atomic int capacity;          /* connections for which it has descriptors; 0: it takes no more */
+	_Atomic int room;              /* further connections for which it has descriptors */
 	_Atomic int connections;
-	_Atomic int returning;          /* they have left it, and no backend has taken them yet */
-	_Atomic uint64_t busy_until_ns; /* until then it has enough active connections to be worth joining */
-	_Atomic int incoming;           /* a backend adds before it passes a connection on; the pool subtracts */
-	_Atomic bool wished;            /* any backend sets it, the postmaster clears it */
-	_Alignas(64) _Atomic uint64_t requests, arrived, refused,
-		left[POOL_REASONS]; /* its successor counts on */
+	_Atomic int incoming; /* a process adds before it passes a socket on, and the pool backend subtracts */
+	_Alignas(64) _Atomic uint64_t requests, arrived, refused, sleeps, links, left[POOL_REASONS];
 } PoolFigures;
 
-typedef struct PoolShared {
-	_Alignas(64) _Atomic int serving; /* backends with a client; whoever changes that counts them anew */
-	PoolFigures pool[POOL_BACKENDS_MAX];
-} PoolShared;
+/* Of this process; NULL: it is no pool backend. */
+extern PoolFigures *my_pool;
 
-extern PoolShared *pool_shared;
+/* This process becomes the pool backend with this number. */
+void pool_attach(int number, int room);
 
-bool pool_lives(const PoolFigures *f);
-/* Do so many backends have a client that idle connections should give theirs up? Are few processes left? */
-bool pool_backends_are_many(void);
-bool pool_backends_are_scarce(void);
+static inline void
+pool_count(_Atomic uint64_t *counter, uint64_t n)
+{
+	atomic_store_explicit(counter, atomic_load_explicit(counter, memory_order_relaxed) + n, memory_order_relaxed);
+}
 
-/* All that moves with a connection, besides its socket and its bytes. */
-typedef struct PoolRecord {
-	int seat;
-	uint64_t client;             /* client_number() */
-	const Protocol *protocol;    /* all processes are forks of one */
-	bool known, own_port, guest; /* as in Client */
-	int strikes;                 /* how often in a row it had to leave the pool soon */
-	uint64_t away_until_ns;      /* it does not move to the pool before then */
-	uint64_t heard_ns;           /* when it last sent something */
-	uint64_t told_version;       /* as in Client */
-	Identity who;
-} PoolRecord;
+/* How many more backends could serve somebody, by max_backends. */
+int pool_free_backends(void);
+/* This backend is borrowed, and so counts as no connection; or it is not any more. */
+void pool_note_borrowed(bool borrowed);
 
-typedef struct PoolMove {
+/* ---- to a pool backend */
+
+/*
+ * Give a copy of an unread socket to the pool backend with the fewest connections. BUSY: its queue is full.
+ * TOO_MANY_CONNECTIONS: none has a descriptor for it.
+ */
+KV_CHECK Status pool_give(int fd);
+/* The descriptor that is readable while this pool backend's queue has a socket. */
+int pool_queue_fd(void);
+/* False: the queue is empty. */
+bool pool_take(int *fd);
+/* Subtract one from `incoming`, once the connection is counted. */
+void pool_count_taken(_Atomic int *queued);
+
+/* ---- from a pool backend to the next spare */
+
+typedef enum ArrivalKind {
+	ARRIVAL_CLIENT,   /* an unread socket */
+	ARRIVAL_BORROWER, /* a link */
+	ARRIVAL_TUNNEL    /* a client whose bytes the pool backend copies */
+} ArrivalKind;
+
+typedef struct Arrival {
+	ArrivalKind kind;
 	int fd;
-	PoolRecord record;
-	Buf in, out; /* requests that are not handled; answers that are not sent */
-} PoolMove;
+	/* Only for a tunnel */
+	int socket; /* the client's own, which tells its addresses; else -1 */
+	Identity who;
+	TunnelTls tls;
+} Arrival;
 
-/* Each pool backend has a queue of connections. One more queue is for all spares. */
-#define POOL_QUEUE_BACK POOL_BACKENDS_MAX
-/* The descriptor that is readable while the queue has a connection. */
-int pool_queue_fd(int queue);
-/* The caller still has to close m->fd. BUSY: the queue is full. After a failure the caller holds the seat as before. */
-KV_CHECK Status pool_queue_put(int queue, const PoolMove *m);
-/* The caller gets the seat, the descriptor and the buffers. False: the queue is empty. */
-bool pool_queue_take(int queue, PoolMove *out);
+/* The caller still has to close its descriptors. BUSY: the queue is full. */
+KV_CHECK Status pool_send_back(const Arrival *a);
+/* The same with one end of a new pair of sockets as Arrival.fd. *fd is the other end, and does not block. */
+KV_CHECK Status pool_call_backend(Arrival *a, int *fd);
+/* False: the queue is empty. */
+bool pool_take_back(Arrival *out);
+void arrival_close(const Arrival *a);
 
 #endif

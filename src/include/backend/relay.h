@@ -10,6 +10,7 @@
 #include <stdbool.h>
 #include <stdint.h>
 
+#include "backend/identity.h"
 #include "common/bytes.h"
 #include "common/proto.h"
 #include "port/conn.h"
@@ -86,7 +87,7 @@ typedef struct Relay {
 	size_t spoken_len;
 	RelayCutoff cutoff;
 	uint64_t late_ns;         /* so much of the requests' time had passed before they were added */
-	RelayMeanwhile meanwhile; /* during relay_connect(), and in a pool backend */
+	RelayMeanwhile meanwhile; /* during relay_connect() */
 	void *meanwhile_arg;
 } Relay;
 
@@ -188,6 +189,10 @@ bool relay_next_cutoff(Relay *r, uint64_t at_ns, uint64_t *clock_ms);
 /* The same for items: sends the cutoff, and does not wait for the answer. */
 bool relay_tell_cutoff(Relay *r, const RelayKind *kind, uint64_t deadline_ns);
 bool relay_skip_cutoff_answer(Relay *r, const RelayKind *kind);
+
+/* The step of AUTH that names a client. Returns its length. */
+#define RELAY_SPEAK_STEP 3
+size_t relay_put_client(const Identity *who, uint8_t out[RELAY_SPOKEN_MAX]);
 
 /* ---- for RelayKind.prepare() */
 /*

@@ -47,6 +47,10 @@ typedef struct RouteRequest {
 	uint64_t tag;   /* the protocol's: RelayItem.tag */
 	int timeout_ms;
 	bool slow; /* as in RelayItem */
+
+	/* For a pooled client, whose request ends at Client.in_at. */
+	size_t from;    /* where it begins in the input */
+	bool continues; /* it takes effect together with the one before, whose answer is one line */
 	/* Either its bytes, or the protocol's own form and a function that appends the bytes. */
 	Slice bytes;
 	const void *parsed;
@@ -73,6 +77,8 @@ typedef struct RouteKind {
 	 * takes no forwarded requests of this protocol.
 	 */
 	Status (*refuse)(Router *r, const RouteRequest *q, RoutePlace place, Status why, const RouteLink *doubt);
+	/* A pooled client gets the context that its requests have left. local: in a borrowed backend. May be NULL. */
+	Status (*take_back)(Router *r, Slice context, bool local);
 } RouteKind;
 
 /* The tries of a request, or of a pipeline that makes no progress. All zero: there was none yet. */
@@ -80,6 +86,13 @@ typedef struct RouteTries {
 	uint64_t since_ns;
 	int n;
 } RouteTries;
+
+/* Requests of a pooled client whose time is over. */
+typedef struct RouteLate {
+	size_t until; /* they end here in the input */
+	RoutePlace place;
+	bool lacks_backend;
+} RouteLate;
 
 /* One for each client. The protocol sets the first five members, and the rest begins as zero. */
 struct Router {
@@ -89,7 +102,15 @@ struct Router {
 	bool knows_shards;  /* the client goes to the right shard when it is told which one that is */
 	bool holds_answers; /* answers may be taken back, so none is sent early */
 
-	RouteLink *links; /* route_link.c */
+	RouteLink *links;   /* route_link.c */
+	Buf written_shards; /* the other shards that have got a write of the client, as u16 */
+
+	/* route_pooled.c */
+	struct Exchange *exchange;
+	bool borrows; /* the protocol sets it while a request that was put back runs again */
+	bool asks;    /* route_ask() has parked the client */
+	size_t lost_until;
+	RouteLate late;
 
 	/* route_queue.c */
 	Buf queue;
@@ -107,8 +128,15 @@ struct Router {
 	bool rewinds; /* a request after that was refused, and is to be read again */
 	bool final;   /* one of those must not be read again, so a refusal goes to the client */
 	size_t safe_in, safe_out;
-	RouteTries tries; /* the protocol sets it to zero before each batch */
+	RouteTries tries;
 };
+
+static inline void
+route_begin_batch(Router *r)
+{
+	r->tries = (RouteTries){ 0 };
+	r->lost_until = r->late.until = 0;
+}
 
 /* ---- route.c: where a request runs */
 
@@ -120,6 +148,11 @@ route_all_here(void)
 }
 /* May requests of this client be forwarded? tells: the protocol can tell the client where to go instead. */
 bool route_forwards(const Router *r, bool tells);
+/* May requests of this client be forwarded to other shards? */
+bool route_crosses_shards(const Router *r);
+/* Add to Router.written_shards, if the place is another shard. */
+KV_CHECK Status route_note_write(Router *r, RoutePlace place);
+
 /* Is what needs the leader to be forwarded now? */
 static inline bool
 route_to_leader(const Router *r, bool tells)
@@ -160,6 +193,34 @@ route_finish(Router *r)
 	return route_gathers(r) ? route_finish_queue(r) : ST_OK;
 }
 
+/*
+ * ---- route_pooled.c. For a pooled client, route_finish() parks, and is called again. If requests are left without an
+ * answer, it sets Router.rewinds. route_run() is not for such a client.
+ */
+
+/* May route_add() take a request for this place? Otherwise route_finish() has to come first. */
+bool route_joins(const Router *r, RoutePlace place);
+/* The place for which a pooled client's requests have gathered, or ROUTE_HERE. */
+RoutePlace route_gathers_for(const Router *r);
+/* Have they left? Then route_finish() has to come before any other request. */
+bool route_is_away(const Router *r);
+/*
+ * Before a request that ends at Client.in_at runs anywhere. OUTCOME_UNKNOWN: the write was sent before, and got no
+ * answer. BUSY: the read came before such a write.
+ */
+KV_CHECK Status route_check_lost(const Router *r, bool write);
+/* Before route_add(). TIMEOUT, TOO_MANY_CONNECTIONS: the request was tried for long enough, and has done nothing. */
+KV_CHECK Status route_check_time(const Router *r, RoutePlace place);
+
+/* Has route_ask() parked the client? Then its request has to make that call again, or call route_cancel(). */
+static inline bool
+route_is_asking(const Router *r)
+{
+	return r->asks;
+}
+
+void route_cancel(Router *r);
+
 /* ---- route_retry.c: requests that are refused because leadership or a range has moved */
 
 /*
@@ -192,19 +253,22 @@ route_mark(Router *r, size_t in, size_t out)
 	r->safe_out = out;
 	r->final = false;
 }
-/* If Router.rewinds is set: wait a moment, and put the client's input and output back to the last mark. */
+/* If Router.rewinds is set: wait a moment or park, and put the client's input and output back to the last mark. */
 void route_rewind(Router *r);
 
 /* Steps of one command that need the leader. *elected: this node leads meanwhile, and nothing was done. */
 typedef Status (*RouteHere)(void *arg);
-typedef Status (*RouteThere)(void *arg, bool *elected);
-/* Call `here` on the leader and `there` on a follower, again after each change of leader. The outcome is final. */
-KV_CHECK Status route_at_leader(Router *r, RouteHere here, RouteThere there, void *arg);
+typedef Status (*RouteThere)(void *arg, RoutePlace place, bool *elected);
+/*
+ * Call `here` on the leader of the shard that has `key` (data NULL: of this shard), and `there` elsewhere, again after
+ * each change of leader. The outcome is final.
+ */
+KV_CHECK Status route_at_leader(Router *r, Slice key, RouteHere here, RouteThere there, void *arg);
 
 /* ---- route_link.c: connections */
 
 typedef struct RouteAnswer {
-	RouteLink *link;
+	RouteLink *link; /* NULL for a pooled client */
 	Slice bytes;  /* they live until the link is used again */
 	bool elected; /* this node leads meanwhile, and nothing was done */
 } RouteAnswer;
@@ -216,7 +280,7 @@ void route_shrink_links(Router *r, size_t keep);
 static inline void
 route_shrink(Router *r, size_t keep)
 {
-	if (r->links != NULL)
+	if (r->links != NULL || r->exchange != NULL)
 		route_shrink_links(r, keep);
 }
 /* The client has left. */

@@ -49,7 +49,7 @@ void child_ask_reload(void);
 #define REPORT_READY 'g'         /* consensus worker: the gate is open */
 #define REPORT_FEW_WAIT 'b'      /* backend, mover: few backends wait for the next clients */
 #define REPORT_END_CLIENT 'k'    /* backend: others are to get CHILDSIG_END_CLIENT */
-#define REPORT_POOL_WISHED 'p'   /* backend: a connection wants to move to a pool backend that is not running */
+#define REPORT_POOL_WISHED 'p'   /* backend: a connection waits for a pool backend that is not running */
 void child_report(char what);
 
 #endif

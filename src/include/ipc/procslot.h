@@ -128,7 +128,8 @@ int procslot_count_duty(ProcDuty duty);
  */
 void procslot_expect_clients(int n);
 int procslot_expected_clients(void);
-/* How often a backend began to serve; wraps. */
+/* How often a backend began to serve, or a client went to the pool; wraps. */
+void procslot_count_client(void);
 uint32_t procslot_clients_taken(void);
 
 /*
@@ -177,9 +178,12 @@ enum { PROC_PIPE_CONSENSUS, PROC_PIPE_POOL, PROC_PIPES_MAX = 32 };
 KV_CHECK Status procslot_make_pipes(int n);
 /* Owner, after procslot_attach(): from now on I sleep on this descriptor (returned; readable means woken). */
 int procslot_use_pipe(int pipe);
-/* procslot_sleep() calls this first, for a process that has other work meanwhile. False: it has to sleep after all. */
-typedef bool (*ProcSleep)(uint32_t token, uint64_t timeout_us);
-void procslot_sleep_by(ProcSleep instead);
+/*
+ * A pooled request runs from now on, which must not sleep (rule O4); NULL: it has returned. Each sleep adds to the
+ * counter, and ends the process if ShortcutHook.strict is set. Whoever waits in another way calls the second function.
+ */
+void procslot_forbid_sleep(_Atomic uint64_t *counter);
+void procslot_note_sleep(void);
 /*
  * Instead of prepare and sleep:
  *   for (;;) { look at everything; wait_ms = procslot_prepare_pipe_sleep(&seen) ? some : 0; poll();

@@ -22,7 +22,7 @@ typedef enum Shortcut {
 	SHORTCUT_JOIN,      /* pipelined commands on collections share a transaction */
 	SHORTCUT_GET_RUN,   /* pipelined GETs are looked up together */
 	SHORTCUT_MIX,       /* a pipeline continues while the records of its earlier requests are not committed */
-	SHORTCUT_POOL,      /* the requests of many connections share a pipeline */
+	SHORTCUT_POOL,      /* many connections share a process */
 	SHORTCUTS
 } Shortcut;
 
@@ -30,8 +30,7 @@ typedef enum Shortcut {
 typedef struct ShortcutHook {
 	bool off[SHORTCUTS];
 	bool busy;   /* the node acts as if other clients were writing all the time */
-	bool pooled; /* each connection moves to the pool as soon as it can */
-	bool moving; /* ... and back after each pipeline there */
+	bool strict; /* a pooled request that sleeps ends its process. Builds with a sanitizer always have it */
 } ShortcutHook;
 
 extern ShortcutHook shortcut_hook;

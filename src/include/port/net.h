@@ -151,6 +151,9 @@ void net_acceptor_init(NetAcceptor *a, const int *listeners, int n);
  */
 KV_CHECK Status net_acceptor_next(NetAcceptor *a, int timeout_ms, int *fd, bool *silent);
 
+/* Wait until this new connection has bytes or ends, or another one comes, at most timeout_ms. */
+void net_acceptor_await_bytes(const NetAcceptor *a, int fd, int timeout_ms);
+
 /* ---- handing sockets to another process */
 /* A local datagram pair, non-blocking and CLOEXEC. */
 KV_CHECK Status net_socket_pair(int pair[2]);

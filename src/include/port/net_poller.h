@@ -1,5 +1,5 @@
 /*
- * net_poller.h - waits for any of very many descriptors to become readable.
+ * net_poller.h - waits for any of very many descriptors to become readable or writable.
  */
 #ifndef PORT_NET_POLLER_H
 #define PORT_NET_POLLER_H
@@ -14,13 +14,15 @@ typedef struct NetPoller {
 } NetPoller;
 
 KV_CHECK Status net_poller_open(NetPoller *p);
-KV_CHECK Status net_poller_add(NetPoller *p, int fd, void *tag);
+/* wanted: CONN_READ, CONN_WRITE (port/conn.h), or both. */
+KV_CHECK Status net_poller_add(NetPoller *p, int fd, int wanted, void *tag);
+KV_CHECK Status net_poller_change(NetPoller *p, int fd, int wanted, void *tag);
 /* Call it before the descriptor is closed: another process may have a copy. */
 void net_poller_remove(NetPoller *p, int fd);
 
 #define NET_POLLER_READY_MAX 256
 /*
- * The tags of descriptors that are readable, ended or broken. Returns how many they are; 0 after timeout_ms, or after a
+ * The tags of descriptors that are ready, ended or broken. Returns how many they are; 0 after timeout_ms, or after a
  * signal.
  */
 int net_poller_wait(NetPoller *p, int timeout_ms, void *ready[NET_POLLER_READY_MAX]);

@@ -66,11 +66,13 @@ typedef struct TlsValidity {
 /* Of a server's context. Valid as long as the context is. */
 const TlsValidity *tls_context_validity(const TlsContext *t);
 
+#define TLS_FIRST_BYTE 0x16
+
 /* Do these first bytes begin TLS? At least two. */
 static inline bool
 tls_begins(Slice came)
 {
-	return came.len >= 2 && came.data[0] == 0x16 && came.data[1] == 0x03;
+	return came.len >= 2 && came.data[0] == TLS_FIRST_BYTE && came.data[1] == 0x03;
 }
 
 /* Do these first bytes of TLS hold a whole record, or announce a longer one than TLS allows? */
@@ -81,6 +83,12 @@ tls_first_record_ends(Slice came)
 
 	return came.len >= 5 + len || len > 16384;
 }
+
+/* Does a client offer this protocol (ALPN) in its first record? */
+bool tls_offers(Slice hello, const char *protocol);
+
+/* Give back the empty buffers of a connection that is idle. It need not be encrypted. */
+void tls_rest(Conn *c);
 
 /*
  * From now on the connection is encrypted; the first calls do the handshake. A server passes on what it has received

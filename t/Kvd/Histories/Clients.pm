@@ -16,7 +16,7 @@ A client repeats one I<step>. A step dies when a request fails; the client then 
 its own. Clients check nothing: L<Kvd::Histories::Check> does that afterwards. All keys have the tag C<{h}>, so they
 move together.
 
-Most connections use TLS and come from other addresses. The others are plain and local, so that the pool serves them.
+Most connections use TLS and come from other addresses. The others are plain and local.
 Each request is timed, and a client records the one that has come closest to its deadline so far.
 
 =cut

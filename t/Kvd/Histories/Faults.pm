@@ -53,7 +53,7 @@ sub start
 			->init($cluster->admit($port), port => $port, shards => $list, shard => 'one')->start;
 		$self->{owner} = SLOT < Kvd::Shards::SLOTS / 2 ? 'three' : 'one';
 	}
-	@{ $self->{paths} }{ map { $_->name } $cluster->nodes } = shuffle 'pooled', 'moving', '' if !$o{sharded};
+	@{ $self->{paths} }{ map { $_->name } $cluster->nodes } = shuffle '', '', 'no-pool' if !$o{sharded};
 	$self->start_node($_, no_wait => 1) for $cluster->nodes;
 	$_->wait_ready for $cluster->nodes;
 	$cluster->wait_settled;
@@ -153,10 +153,8 @@ sub kill_process
 sub kill_pool
 {
 	my ($self) = @_;
-	my ($node) = grep { $self->{paths}{ $_->name } eq 'pooled' } $self->nodes;
-	local $Kvd::Access::LOCAL = 1;
-	return poll_until(sub { eval { Kvd::Redis->new($node->port)->call('PING') }; $node->kill9('pool') }, 120,
-		'a pool backend');
+	my ($node) = grep { $self->{paths}{ $_->name } eq '' } $self->nodes;
+	return poll_until(sub { $node->kill9('pool') }, 120, 'a pool backend');
 }
 
 sub pause_node

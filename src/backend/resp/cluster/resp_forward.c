@@ -42,7 +42,7 @@ bool
 resp_may_be_slow(const RespCommand *c)
 {
 	return (c->flags & RESP_FAST) == 0 &&
-		   ((c->flags & (RESP_ATOMIC | RESP_READ)) != 0 || strcmp(c->group, "scripting") == 0 ||
+		   ((c->flags & (RESP_ATOMIC | RESP_READ | RESP_EXECUTES)) != 0 || strcmp(c->group, "scripting") == 0 ||
 			resp_command_is(c, "kvd|revert"));
 }
 
@@ -60,8 +60,8 @@ place_of_pattern(const RespClient *k, const RespRequest *r, RouteRequest *q)
 	return place;
 }
 
-RoutePlace
-resp_place(const RespClient *k, const RespRequest *r)
+static RoutePlace
+place_of(const RespClient *k, const RespRequest *r)
 {
 	const RespCommand *c = r->command;
 	RouteRequest q = { .write = is_write(c),
@@ -76,6 +76,33 @@ resp_place(const RespClient *k, const RespRequest *r)
 	if (keys.span > 0 && resp_touches_keys(c))
 		q.key = *keys.first;
 	return route_place(&k->router, &q);
+}
+
+/* Requests follow one that has borrowed a backend, because they probably need one, too. */
+RoutePlace
+resp_place(const RespClient *k, const RespRequest *r)
+{
+	const RespCommand *c = r->command;
+	RoutePlace place = place_of(k, r), before = route_gathers_for(&k->router);
+
+	if ((c->flags & RESP_AT_ONCE) != 0) /* EXEC and WATCH keep their state here, and ask by themselves */
+		return ROUTE_HERE;
+	if (place != ROUTE_HERE || !k->client.pooled || resp_queueing(k))
+		return place;
+	if ((c->flags & RESP_BORROWS) != 0 || (before == ROUTE_BORROWED && resp_touches_keys(c)))
+		return ROUTE_BORROWED;
+	return (c->flags & RESP_ECHOES) != 0 && !k->client.subscribed ? before : ROUTE_HERE;
+}
+
+static Status
+refuse_at(RespClient *k, RoutePlace place, Status why)
+{
+	if (client_is_interrupted(&k->client) || why == ST_CLOSED)
+		return why;
+	k->router.final = true;
+	if (why != ST_TIMEOUT)
+		return resp_refuse(k, why);
+	return place == ROUTE_LEADER ? resp_refuse(k, ST_NOT_LEADER) : resp_error(k, "CLUSTERDOWN %s", status_detail());
 }
 
 /* RouteRequest.put() */
@@ -106,12 +133,26 @@ resp_forward(RespClient *k, const RespRequest *r, RoutePlace place)
 {
 	/* The leader forwards no such request to another shard. */
 	bool takes_moved = place == ROUTE_LEADER && (k->router.knows_shards || resp_keys(r).span == 0);
-	const RouteRequest q = request_of(r, is_write(r->command), takes_moved);
+	RouteRequest q = request_of(r, is_write(r->command) || (r->command->flags & RESP_EXECUTES) != 0, takes_moved);
+	Status st;
 
-	if (place == ROUTE_HERE || op_writes_wait(&k->client))
+	q.from = k->request_at;
+	q.continues = k->request_at < k->forwards_until;
+	if (!q.continues && (place == ROUTE_HERE || op_writes_wait(&k->client) || !route_joins(&k->router, place)))
 		KV_TRY(resp_commit(k));
+	if ((st = route_check_time(&k->router, place)) != ST_OK)
+		return refuse_at(k, place, st);
 	op_end_read(&k->client);
 	return place == ROUTE_HERE ? route_run(&k->router, &q) : route_add(&k->router, place, &q);
+}
+
+static Status
+ask_for_client(RespClient *k, RoutePlace place, const RouteRequest *q)
+{
+	RouteAnswer a;
+	Status st = route_ask(&k->router, place, q, &a);
+
+	return st == ST_OK ? buf_append_slice(&k->client.out, a.bytes) : refuse_at(k, place, st);
 }
 
 Status
@@ -120,6 +161,8 @@ resp_forward_alone(RespClient *k, const RespRequest *r, RoutePlace place, bool w
 	RouteRequest q = request_of(r, write, place == ROUTE_LEADER && k->router.knows_shards);
 
 	q.slow |= write; /* the try of a blocking pop must take nothing for a client that has closed (rule B2) */
+	if (k->client.pooled)
+		return place == ROUTE_HERE && !route_is_asking(&k->router) ? resp_run_here(k, r) : ask_for_client(k, place, &q);
 	if (place == ROUTE_HERE)
 		return route_run(&k->router, &q);
 	KV_TRY(route_add(&k->router, place, &q));
@@ -140,21 +183,28 @@ first_error(Slice answers)
 Status
 resp_ask_leader(RespClient *k, Slice requests, int n, Slice *answer, bool *elected)
 {
+	return resp_ask_at(k, ROUTE_LEADER, requests, n, answer, elected);
+}
+
+/* A single request only asks, so a link may send it twice. */
+Status
+resp_ask_at(RespClient *k, RoutePlace place, Slice requests, int n, Slice *answer, bool *elected)
+{
 	const RouteRequest q = { .write = true,
-							 .once = true,
+							 .once = n > 1 || !k->client.pooled,
 							 .tag = (uint64_t) n | RESP_TAG_TAKES_MOVED,
 							 .slow = n > 1,
 							 .timeout_ms = patience_ms(n > 1),
 							 .bytes = requests };
 	RouteAnswer a;
 	size_t from, len;
-	Status st = route_ask(&k->router, ROUTE_LEADER, &q, &a);
+	Status st = route_ask(&k->router, place, &q, &a);
 
 	*elected = a.elected;
 	*answer = a.bytes;
 	if (st != ST_OK || a.elected)
-		return st == ST_TIMEOUT ? ST_NOT_LEADER : st;
-	if (n > 1) /* one of them may have selected another database */
+		return st == ST_TIMEOUT && place == ROUTE_LEADER ? ST_NOT_LEADER : st;
+	if (n > 1 && a.link != NULL) /* one of them may have selected another database */
 		((RespLink *) (void *) a.link)->database = -1;
 	if (resp_last_answer(a.bytes, (uint64_t) n, &from, &len))
 		*answer = slice_of(a.bytes.data + from, len);
@@ -184,14 +234,9 @@ run_here(Router *router, const RouteRequest *q, const RouteLink *doubt)
 static Status
 refuse(Router *router, const RouteRequest *q, RoutePlace place, Status why, const RouteLink *doubt)
 {
-	RespClient *k = resp_client(router->client);
-
 	(void) q;
 	(void) doubt;
-	if (why != ST_TIMEOUT)
-		return resp_refuse(k, why);
-	return place == ROUTE_LEADER ? resp_refuse(k, ST_NOT_LEADER)
-								 : resp_error(k, "CLUSTERDOWN %s", status_detail());
+	return refuse_at(resp_client(router->client), place, why);
 }
 
 const RouteKind resp_route_kind = {
@@ -202,4 +247,5 @@ const RouteKind resp_route_kind = {
 	.answer = put_answer,
 	.run = run_here,
 	.refuse = refuse,
+	.take_back = resp_take_back_context,
 };

@@ -5,6 +5,7 @@
 #define BACKEND_RESP_FORWARD_H
 
 #include "resp_client.h"
+#include "backend/pool.h"
 
 /* May the leader take long over this command? */
 bool resp_may_be_slow(const struct RespCommand *c);
@@ -23,5 +24,15 @@ KV_CHECK Status resp_forward_alone(RespClient *k, const RespRequest *r, RoutePla
  * was done. Not OK: what became of them.
  */
 KV_CHECK Status resp_ask_leader(RespClient *k, Slice requests, int n, Slice *answer, bool *elected);
+/* The same at any place. */
+KV_CHECK Status resp_ask_at(RespClient *k, RoutePlace place, Slice requests, int n, Slice *answer, bool *elected);
+
+/* ---- resp_whole_multi.c: the present request is MULTI. *end: of its EXEC in the input. ROUTE_HERE: it is queued here. */
+RoutePlace resp_place_of_whole_multi(const RespClient *k, size_t *end);
+
+/* ---- resp_context.c */
+extern const PoolKind resp_pool_kind;
+/* RouteKind.take_back() */
+KV_CHECK Status resp_take_back_context(Router *router, Slice context, bool local);
 
 #endif

@@ -13,7 +13,7 @@ typedef struct RespLink {
 	RouteLink link;        /* comes first */
 	int version, database; /* as the other node was told */
 	bool no_touch;         /* the same */
-	bool wrote;            /* it has carried a write, so WAIT asks there */
+	bool wrote;            /* it has carried a write */
 	uint64_t connections;  /* how many it has begun */
 } RespLink;
 

@@ -6,6 +6,7 @@
 #include <stdio.h>
 
 #include "backend/shards.h"
+#include "common/coding.h"
 #include "common/integer.h"
 #include "common/redis_wire.h"
 #include "port/clock.h"
@@ -147,14 +148,14 @@ resp_wait_at_other_shards(RespClient *k, const RespRequest *r, size_t mark, uint
 		return ST_OK;
 	keep_lowest(slice_of(out->data + mark, out->len - mark), count, n);
 	out->len = mark;
-	for (const RouteLink *l = k->router.links; l != NULL; l = l->next) {
+	for (size_t at = 0; at < k->router.written_shards.len; at += 2) {
+		uint16_t shard = get_u16(k->router.written_shards.data + at);
 		RouteAnswer a;
 		Status st;
 
-		if (l->place == ROUTE_LEADER || !((const RespLink *) (const void *) l)->wrote ||
-			op_shard_addresses((uint16_t) l->place).len == 0)
+		if (op_shard_addresses(shard).len == 0)
 			continue;
-		st = ask_to_wait(k, r, l->place, began_ms + resp_wait_ms(ms), &a);
+		st = ask_to_wait(k, r, shard, began_ms + resp_wait_ms(ms), &a);
 		if (st != ST_OK)
 			return st == ST_TIMEOUT ? resp_error(k, "CLUSTERDOWN %s", status_detail()) : resp_refuse(k, st);
 		if (a.bytes.data[0] == '-')
@@ -193,6 +194,8 @@ resp_atomic_everywhere(RespClient *k, const RespRequest *r, RespHandler run)
 
 	if (k->txn != NULL || !resp_has_other_shards())
 		return resp_atomic(k, r, run);
+	if (k->client.pooled)
+		return client_put_back(&k->client);
 	KV_TRY(resp_commit(k));
 	mark = k->client.out.len;
 	st = op_txn(&k->client, RESP_DEADLINE_MS, run_body, &(Call){ r, run }, NULL);

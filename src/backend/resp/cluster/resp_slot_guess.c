@@ -106,7 +106,7 @@ resp_slot_guess_key(RespClient *k, Slice key)
 
 	if (k->guess.table != shard_number())
 		note_shards(k);
-	if (k->guess.settled || k->router.from_node || k->called || !resp_has_slots())
+	if (k->guess.settled || k->router.from_node || k->client.linked || k->called || !resp_has_slots())
 		return;
 	o = shard_table(&number);
 	r = &o->range[ownership_find(o, slice_of(place, shard_place_prefix(PLACEMENT_HASHED, key, place)), key)];
@@ -128,7 +128,7 @@ resp_slot_guess_is_stale(RespClient *k, const RespRequest *r)
 {
 	bool stale;
 
-	if ((r->command->flags & RESP_ALL_KEYS) == 0 || k->router.from_node || k->called || !resp_has_slots() ||
+	if ((r->command->flags & RESP_ALL_KEYS) == 0 || k->router.from_node || k->client.linked || k->called || !resp_has_slots() ||
 		(k->guess.settled && !k->router.knows_shards))
 		return false;
 	stale = (receivers() & ~k->guess.shards) != 0;

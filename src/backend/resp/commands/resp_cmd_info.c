@@ -112,7 +112,7 @@ put_clients(Buf *b, const Figures *f)
 	return buf_printf(b,
 					  "connected_clients:%d\r\nmaxclients:%lld\r\nblocked_clients:%d\r\n"
 					  "tracking_clients:%d\r\npubsub_clients:%d\r\nwatching_clients:%d\r\n",
-					  procslot_count_duty(DUTY_SERVING) + pool_connections(),
+					  procslot_count_duty(DUTY_SERVING) - pool_borrowed() + pool_connections(),
 					  (long long) config.max_connections, n.blocked, n.tracking, n.subscribed, n.watching);
 }
 
@@ -380,7 +380,7 @@ cmd_info(RespClient *k, const RespRequest *r)
 }
 
 const RespCommand resp_info_commands[] = {
-	{ "info", cmd_info, -1, RESP_ALONE | RESP_IN_SCRIPT, ACCESS_OWN, RESP_NO_KEYS, PROTO_STATS, "server",
+	{ "info", cmd_info, -1, RESP_ALONE | RESP_IN_SCRIPT | RESP_BORROWS, ACCESS_OWN, RESP_NO_KEYS, PROTO_STATS, "server",
 	  "[section ...]", "Returns statistics of the server." },
 	{ 0 },
 };

@@ -63,6 +63,13 @@ struct RespMulti {
 	Buf args;       /* Slice[], in `memory` */
 	Arena memory;   /* a byte stands before each argument */
 	size_t bytes;
+	Buf key;                  /* the first one, whose shard gets the transaction */
+	RoutePlace watched_shard; /* that has told the versions, by route_place_of_key(); 0: another node knows */
+
+	/* The transaction is done, and the other commands run. One of them may park. */
+	bool committed;
+	size_t next;
+	Buf results, answer; /* of the transaction's commands; of EXEC, up to `next` */
 };
 
 /* ---- the queue --------------------------------------------------------------- */
@@ -113,6 +120,9 @@ resp_multi_end(RespClient *k)
 	key_table_free(&m->watches);
 	buf_free(&m->queue);
 	buf_free(&m->args);
+	buf_free(&m->key);
+	buf_free(&m->results);
+	buf_free(&m->answer);
 	arena_free(&m->memory);
 	free(m);
 	k->multi = NULL;
@@ -216,6 +226,46 @@ cmd_discard(RespClient *k, const RespRequest *r)
 	return resp_ok(k);
 }
 
+/* ---- shards ------------------------------------------------------------------ */
+
+static Slice
+first_key(const struct RespMulti *m)
+{
+	return m->key.len > 0 ? slice_buf(&m->key) : slice_of(NULL, 0);
+}
+
+static RoutePlace
+shard_of(const RespClient *k)
+{
+	return k->multi->key.len > 0 ? route_place_of_key(&k->router, first_key(k->multi)) : ROUTE_HERE;
+}
+
+bool
+resp_multi_follows_keys(const RespClient *k, const RespRequest *r)
+{
+	return resp_queueing(k) != ((r->command->flags & RESP_AT_ONCE) != 0) && resp_keys(r).span > 0 &&
+		   !k->router.from_node && route_crosses_shards(&k->router);
+}
+
+Status
+resp_multi_check_keys(RespClient *k, const RespRequest *r, bool *refused)
+{
+	RespKeys keys = resp_keys(r);
+	RoutePlace shard;
+
+	if (route_gathers(&k->router) || !resp_queueing(k)) /* earlier requests may be dispatched again until then */
+		KV_TRY(resp_commit(k));
+	KV_TRY(make_multi(k));
+	shard = k->multi->key.len > 0 ? shard_of(k) : route_place_of_key(&k->router, *keys.first);
+	*refused = shard == ROUTE_HERE && op_judge_keys(keys.first, keys.span, keys.step) == ST_CROSS_SHARD;
+	for (size_t i = 0; i < keys.span && !*refused; i += keys.step)
+		*refused = route_place_of_key(&k->router, keys.first[i]) != shard;
+	if (!*refused)
+		return k->multi->key.len > 0 ? ST_OK : buf_set(&k->multi->key, *keys.first);
+	resp_queue_spoil(k);
+	return resp_refuse(k, status_fail(ST_CROSS_SHARD, "the keys of a transaction are in different shards"));
+}
+
 /* ---- WATCH ------------------------------------------------------------------- */
 
 /* A peek leaves out what is in a value file, but the head of a hash has its earliest deadline. */
@@ -279,7 +329,7 @@ put_versions_request(const struct RespMulti *m, Buf *out)
 
 /* RouteThere */
 static Status
-watch_there(void *arg, bool *elected)
+watch_there(void *arg, RoutePlace place, bool *elected)
 {
 	RespClient *k = arg;
 	struct RespMulti *m = k->multi;
@@ -289,7 +339,7 @@ watch_there(void *arg, bool *elected)
 	int64_t n;
 
 	if (st == ST_OK)
-		st = resp_ask_leader(k, slice_buf(&request), 1, &answer, elected);
+		st = resp_ask_at(k, place, slice_buf(&request), 1, &answer, elected);
 	buf_free(&request);
 	if (st != ST_OK || *elected)
 		return st;
@@ -330,7 +380,7 @@ cmd_kvd_versions(RespClient *k, const RespRequest *r)
 			st = op_get_any(&k->client, r->arg[i], &e);
 		if (st != ST_OK && st != ST_NOT_FOUND) {
 			k->client.out.len = mark;
-			k->router.final |= st == ST_WRONG_SHARD; /* no node forwards it to another shard */
+			k->router.final |= st == ST_WRONG_SHARD && !k->client.linked; /* no node forwards it to another shard */
 			return resp_refuse(k, st);
 		}
 		KV_TRY(resp_int(k, (int64_t) begin_watch(&k->client, r->arg[i], st, &e)));
@@ -404,8 +454,12 @@ cmd_watch(RespClient *k, const RespRequest *r)
 	}
 	for (int i = 1; i < r->n && st == ST_OK; i++)
 		st = add_watch(k->multi, resp_internal(k, r->arg[i]), 0);
+	if (st == ST_OK && k->multi->settled == 0 && !route_is_asking(&k->router))
+		k->multi->watched_shard = shard_of(k);
 	if (st == ST_OK && k->multi->settled < k->multi->watches.n)
-		st = route_at_leader(&k->router, watch_here, watch_there, k);
+		st = route_at_leader(&k->router, first_key(k->multi), watch_here, watch_there, k);
+	if (client_is_interrupted(&k->client))
+		return st;
 	refused = k->client.out.len > mark; /* by the leader */
 	settle(k->multi, st != ST_OK || refused);
 	if (k->multi != NULL)
@@ -568,37 +622,66 @@ run_queue(Txn *t, void *arg)
 	return st;
 }
 
+static Status
+run_other(RespClient *k, const RespRequest *r)
+{
+	Status st;
+
+	k->router.final = true; /* nothing of this EXEC may be read again */
+	if (k->client.pooled && ((r->command->flags & RESP_BORROWS) != 0 || k->router.borrows))
+		return resp_forward_alone(k, r, ROUTE_BORROWED, false);
+	st = resp_run_allowed(k, r);
+	op_end_read(&k->client);
+	return st;
+}
+
 /* Answers of the transaction, and between them what comes now. */
 static Status
-run_others(const Exec *x)
+run_others(RespClient *k, struct RespMulti *m)
 {
-	RespClient *k = x->k;
-	Buf *out = &k->client.out, answers = { 0 };
-	const Slice *args = (const Slice *) (const void *) x->m->args.data;
-	size_t n, from = 0;
-	const Queued *q = queue_of(x->m, &n);
+	Buf *out = &k->client.out;
+	Slice *args = (Slice *) (void *) m->args.data;
+	size_t n, from = 0, mark = out->len;
+	const Queued *q = queue_of(m, &n);
 	uint64_t began_ns = clock_mono_ns();
-	Status st = buf_append(&answers, out->data + x->begin, out->len - x->begin);
 
-	out->len = x->begin;
-	for (size_t i = 0; i < n && st == ST_OK; args += q[i++].n) {
-		union {
-			const Slice *in;
-			Slice *out;
-		} own = { args };
+	KV_TRY(buf_append_slice(out, slice_buf(&m->answer)));
+	for (size_t i = 0; i < n; from = q[i].answered ? q[i].answer : from, args += q[i++].n) {
+		size_t before = out->len;
+		Status st;
 
-		if (q[i].answered) {
-			st = buf_append(out, answers.data + from, q[i].answer - from);
-			from = q[i].answer;
-		} else if (work_client_has_gone(began_ns, clock_mono_ns()) && work_connection_has_ended()) {
-			st = status_fail(ST_CLOSED, "the connection has ended during a long EXEC");
-		} else {
-			st = resp_run_allowed(k, &(RespRequest){ q[i].command, q[i].n, own.out });
-			op_end_read(&k->client);
+		if (i < m->next)
+			continue;
+		if (work_client_has_gone(began_ns, clock_mono_ns()) && work_connection_has_ended())
+			return status_fail(ST_CLOSED, "the connection has ended during a long EXEC");
+		if (q[i].answered)
+			st = buf_append(out, m->results.data + from, q[i].answer - from);
+		else if (i > m->next && k->client.pooled && clock_mono_ns() > began_ns + CLIENT_BUDGET_NS)
+			st = client_yield(&k->client);
+		else
+			st = run_other(k, &(RespRequest){ q[i].command, q[i].n, args });
+		if (client_is_interrupted(&k->client)) {
+			m->next = i;
+			k->answered = mark;
+			return buf_set(&m->answer, slice_of(out->data + mark, before - mark));
 		}
+		KV_TRY(st);
+		k->router.borrows = false;
 	}
-	buf_free(&answers);
-	return st;
+	return ST_OK;
+}
+
+static Status
+begin_others(const Exec *x)
+{
+	Buf *out = &x->k->client.out;
+
+	KV_TRY(buf_set(&x->m->results, slice_of(out->data + x->begin, out->len - x->begin)));
+	KV_TRY(buf_set(&x->m->answer, slice_of(out->data + x->mark, x->begin - x->mark)));
+	out->len = x->mark;
+	x->m->committed = true;
+	x->k->router.borrows = false;
+	return run_others(x->k, x->m);
 }
 
 static bool
@@ -613,14 +696,29 @@ goes_to_all_shards(const struct RespMulti *m)
 	return false;
 }
 
+/* Versions mean nothing in another shard, so keys that have moved since WATCH count as changed. */
+static bool
+has_moved(Exec *x, RoutePlace place)
+{
+	x->refused = x->m->watches.n > 0 && x->m->watched_shard != ROUTE_LEADER && !route_is_asking(&x->k->router) &&
+				 x->m->watched_shard != (place > ROUTE_LEADER ? place : ROUTE_HERE);
+	if (x->refused)
+		x->k->client.out.len = x->mark;
+	return x->refused;
+}
+
 /* RouteHere */
 static Status
 exec_here(void *arg)
 {
-	const Exec *x = arg;
+	Exec *x = arg;
 
+	if (has_moved(x, ROUTE_HERE))
+		return resp_null_array(x->k);
 	if (!has_others(x->m) && !goes_to_all_shards(x->m)) /* they are done once it is committed */
 		return resp_txn(x->k, run_queue, arg, x->mark, 1);
+	if (x->k->client.pooled && goes_to_all_shards(x->m))
+		return client_put_back(&x->k->client);
 	KV_TRY(op_txn(&x->k->client, RESP_DEADLINE_MS, run_queue, arg, NULL));
 	return x->m->changed ? ST_OK : resp_tell_other_shards(x->k);
 }
@@ -686,7 +784,7 @@ take_answers(const Exec *x, Slice answers)
 
 /* RouteThere */
 static Status
-exec_there(void *arg, bool *elected)
+exec_there(void *arg, RoutePlace place, bool *elected)
 {
 	Exec *x = arg;
 	RespClient *k = x->k;
@@ -694,10 +792,15 @@ exec_there(void *arg, bool *elected)
 	Slice answer, elements;
 	int requests;
 	int64_t n;
-	Status st = put_block(x->m, &block, &requests);
+	Status st;
 
+	if (op_writes_wait(&k->client)) /* the place has changed since cmd_exec() looked */
+		return k->called ? status_fail(ST_BUSY, "the leader has just changed: nothing was done") : client_yield(&k->client);
+	if (has_moved(x, place))
+		return resp_null_array(k);
+	st = put_block(x->m, &block, &requests);
 	if (st == ST_OK)
-		st = resp_ask_leader(k, slice_buf(&block), requests, &answer, elected);
+		st = resp_ask_at(k, place, slice_buf(&block), requests, &answer, elected);
 	buf_free(&block);
 	if (st != ST_OK || *elected)
 		return st;
@@ -717,21 +820,23 @@ run_exec(RespClient *k, struct RespMulti *m)
 	Exec x = { .k = k, .m = m, .database = k->database, .lacks_database = k->lacks_database, .mark = mark };
 	Status st;
 
+	if (m->committed)
+		return run_others(k, m);
 	if (m->changed)
 		return resp_null_array(k);
 	(void) queue_of(m, &n);
 	KV_TRY(resp_array(k, n));
 	x.begin = out->len;
-	st = route_at_leader(&k->router, exec_here, exec_there, &x);
+	st = route_at_leader(&k->router, first_key(m), exec_here, exec_there, &x);
 	if (x.refused)
 		return ST_OK;
 	if (st == ST_OK)
-		return !m->changed && has_others(m) ? run_others(&x) : ST_OK;
+		return !m->changed && has_others(m) ? begin_others(&x) : ST_OK;
 	k->database = x.database;
 	k->lacks_database = x.lacks_database;
 	out->len = mark;
 	m->changed = false;
-	return resp_refuse(k, st);
+	return st == ST_CLOSED ? st : resp_refuse(k, st);
 }
 
 static Status
@@ -742,7 +847,8 @@ cmd_exec(RespClient *k, const RespRequest *r)
 	(void) r;
 	if (!resp_queueing(k))
 		return resp_error(k, "ERR EXEC without MULTI");
-	if (has_others(k->multi) || goes_to_all_shards(k->multi) || route_to_leader(&k->router, false))
+	if (has_others(k->multi) || goes_to_all_shards(k->multi) ||
+		route_place(&k->router, &(RouteRequest){ .key = first_key(k->multi), .needs_leader = true }) != ROUTE_HERE)
 		KV_TRY(resp_commit(k));
 	k->multi->open = false;
 	st = k->multi->spoiled ? resp_error(k, "EXECABORT Transaction discarded because of previous errors.")
@@ -762,9 +868,9 @@ const RespCommand resp_multi_commands[] = {
 	  "As WATCH, at versions that were seen before." },
 	{ "discard", cmd_discard, 1, RESP_ALONE | RESP_FOLLOWS | RESP_FAST | RESP_AT_ONCE, ACCESS_FREE, RESP_NO_KEYS,
 	  PROTO_BATCH, "transactions", "", "Forgets the commands since MULTI, and what is watched." },
-	{ "exec", cmd_exec, 1, RESP_ALONE | RESP_FOLLOWS | RESP_AT_ONCE, ACCESS_FREE, RESP_NO_KEYS, PROTO_BATCH, "transactions",
+	{ "exec", cmd_exec, 1, RESP_ALONE | RESP_FOLLOWS | RESP_AT_ONCE | RESP_EXECUTES, ACCESS_FREE, RESP_NO_KEYS, PROTO_BATCH, "transactions",
 	  "", "Runs the commands since MULTI atomically." },
-	{ "multi", cmd_multi, 1, RESP_ALONE | RESP_FOLLOWS | RESP_FAST | RESP_AT_ONCE, ACCESS_FREE, RESP_NO_KEYS, PROTO_BATCH,
+	{ "multi", cmd_multi, 1, RESP_ALONE | RESP_FOLLOWS | RESP_FAST | RESP_AT_ONCE | RESP_QUEUES, ACCESS_FREE, RESP_NO_KEYS, PROTO_BATCH,
 	  "transactions", "", "Begins a transaction: the commands that follow wait for EXEC." },
 	{ "unwatch", cmd_unwatch, 1, RESP_ALONE | RESP_PURE | RESP_FAST, ACCESS_FREE, RESP_NO_KEYS, PROTO_BATCH,
 	  "transactions", "", "Watches no keys any more." },

@@ -226,12 +226,12 @@ cmd_memory_usage(RespClient *k, const RespRequest *r)
 }
 
 const RespCommand resp_server_commands[] = {
-	{ "wait", cmd_wait, 3, RESP_ALONE | RESP_IN_SCRIPT | RESP_LEADER, ACCESS_KEYS, RESP_NO_KEYS, PROTO_PING,
+	{ "wait", cmd_wait, 3, RESP_ALONE | RESP_IN_SCRIPT | RESP_LEADER | RESP_BORROWS, ACCESS_KEYS, RESP_NO_KEYS, PROTO_PING,
 	  "generic", "numreplicas timeout", "Waits until other nodes have what this connection has written." },
-	{ "waitaof", cmd_waitaof, 4, RESP_ALONE | RESP_IN_SCRIPT | RESP_LEADER, ACCESS_KEYS, RESP_NO_KEYS,
+	{ "waitaof", cmd_waitaof, 4, RESP_ALONE | RESP_IN_SCRIPT | RESP_LEADER | RESP_BORROWS, ACCESS_KEYS, RESP_NO_KEYS,
 	  PROTO_PING, "generic", "numlocal numreplicas timeout",
 	  "Waits until nodes have on disk what this connection has written." },
-	{ "bgsave", cmd_bgsave, -1, RESP_ALONE | RESP_ADMIN, ACCESS_ADMIN, RESP_NO_KEYS, PROTO_CHECKPOINT,
+	{ "bgsave", cmd_bgsave, -1, RESP_ALONE | RESP_ADMIN | RESP_BORROWS, ACCESS_ADMIN, RESP_NO_KEYS, PROTO_CHECKPOINT,
 	  "server", "[SCHEDULE]", "Begins to write what is in memory to tables." },
 	{ "lastsave", cmd_lastsave, 1, RESP_ALONE | RESP_IN_SCRIPT | RESP_FAST, ACCESS_MONITOR, RESP_NO_KEYS,
 	  PROTO_PING, "server", "", "Returns the present time: all that is written is saved." },
@@ -245,7 +245,7 @@ const RespCommand resp_server_commands[] = {
 	  "", "Returns an empty list: there are no modules." },
 	{ "role", cmd_role, 1, RESP_ALONE | RESP_FAST | RESP_BEFORE_LOGIN, ACCESS_FREE, RESP_NO_KEYS,
 	  PROTO_CLUSTER, "server", "", "Tells whether this node leads, and where the others are." },
-	{ "save", cmd_save, 1, RESP_ALONE | RESP_ADMIN | RESP_NO_MULTI, ACCESS_ADMIN, RESP_NO_KEYS,
+	{ "save", cmd_save, 1, RESP_ALONE | RESP_ADMIN | RESP_NO_MULTI | RESP_BORROWS, ACCESS_ADMIN, RESP_NO_KEYS,
 	  PROTO_CHECKPOINT, "server", "", "Writes what is in memory to tables." },
 	{ "time", cmd_time, 1, RESP_ALONE | RESP_PURE | RESP_FAST, ACCESS_FREE, RESP_NO_KEYS, PROTO_PING,
 	  "server", "", "Returns the time of the server." },

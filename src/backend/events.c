@@ -1,0 +1,126 @@
+/*
+ * events.c - the poller of a pool backend, and sends and receives that never wait (backend/events.h).
+ */
+#include "backend/events.h"
+
+#include "port/net_poller.h"
+#include "port/secret.h"
+
+#define RECEIVE_BYTES 65536
+/* One call sends at most so much, so that a quick reader of a large answer holds up nobody. */
+#define SEND_BYTES_MAX ((size_t) 1 << 20)
+#define KEEP_BYTES 65536
+
+static NetPoller poller;
+
+Status
+events_open(void)
+{
+	return net_poller_open(&poller);
+}
+
+Status
+events_want(EventSource *s, int wanted)
+{
+	if (wanted == s->wanted)
+		return ST_OK;
+	if (wanted == 0)
+		net_poller_remove(&poller, s->fd);
+	else if (s->wanted == 0)
+		KV_TRY(net_poller_add(&poller, s->fd, wanted, s));
+	else
+		KV_TRY(net_poller_change(&poller, s->fd, wanted, s));
+	s->wanted = wanted;
+	return ST_OK;
+}
+
+void
+events_forget(EventSource *s)
+{
+	if (s->wanted != 0)
+		net_poller_remove(&poller, s->fd);
+	s->wanted = 0;
+}
+
+int
+events_wait(int timeout_ms)
+{
+	void *ready[NET_POLLER_READY_MAX];
+	int n = net_poller_wait(&poller, timeout_ms, ready);
+
+	for (int i = 0; i < n; i++) {
+		EventSource *s = ready[i];
+
+		s->ready(s);
+	}
+	return n;
+}
+
+void
+queue_drop(ByteQueue *q, size_t n)
+{
+	size_t left = q->bytes.len - q->at - n;
+
+	q->at += n;
+	if (left > q->at)
+		return;
+	if (left > 0)
+		memmove(q->bytes.data, q->bytes.data + q->at, left);
+	else if (q->bytes.cap > KEEP_BYTES)
+		buf_free(&q->bytes);
+	q->bytes.len = left;
+	q->at = 0;
+}
+
+Status
+queue_take_all(ByteQueue *q, Buf *from)
+{
+	Buf empty = q->bytes;
+
+	if (q->bytes.len == 0) {
+		q->bytes = *from;
+		*from = empty;
+		return ST_OK;
+	}
+	KV_TRY(buf_append_slice(&q->bytes, slice_buf(from)));
+	buf_clear(from);
+	return ST_OK;
+}
+
+ssize_t
+queue_send(ByteQueue *q, Conn *conn)
+{
+	Slice all = queue_bytes(q);
+	size_t sent = 0;
+	ssize_t n = 1;
+
+	while (n > 0 && sent < all.len && sent < SEND_BYTES_MAX) {
+		n = conn_send(conn, all.data + sent, all.len - sent);
+		sent += n > 0 ? (size_t) n : 0;
+	}
+	queue_drop(q, sent);
+	return n == CONN_BROKEN || n == CONN_END ? -1 : (ssize_t) sent;
+}
+
+/* The bytes pass through the stack, so an idle connection has no room for a large request. */
+int
+receive_available(Conn *conn, Buf *in, size_t most)
+{
+	uint8_t bytes[RECEIVE_BYTES];
+	size_t received = 0;
+	ssize_t n;
+
+	do {
+		Status st;
+
+		n = conn_recv(conn, bytes, sizeof bytes);
+		if (n <= 0)
+			return n == CONN_SIGNAL ? CONN_AGAIN : (int) n;
+		st = buf_append(in, bytes, (size_t) n);
+		secret_wipe(bytes, (size_t) n); /* they may hold a password */
+		if (st != ST_OK)
+			return CONN_BROKEN;
+		received += (size_t) n;
+	} while (conn_pending(conn) || (n >= RECEIVE_BYTES / 2 && received < most));
+	return CONN_AGAIN;
+}

@@ -1,0 +1,70 @@
+/*
+ * resp_context.c - the state of a Redis connection that travels with its requests on a link (backend/pool.h).
+ *
+ *   u8 version, u8 database, u8 flags, u64 RespClient.early_term, u16 n, and n times u16: the shards written to
+ */
+#include "common/coding.h"
+#include "resp_forward.h"
+#include "resp_multi.h"
+
+enum { VERSION_AT, DATABASE_AT, FLAGS_AT, TERM_AT, SHARDS_AT = TERM_AT + 8, HEAD_BYTES = SHARDS_AT + 2 };
+enum { FLAG_NO_TOUCH = 1, FLAG_TAKES_MOVED = 2, FLAG_LACKS_DATABASE = 4 };
+
+/* PoolKind.put_context() */
+static Status
+put_context(const Client *c, Buf *out)
+{
+	const RespClient *k = (const RespClient *) (const void *) c;
+	const Buf *shards = &k->router.written_shards;
+	uint8_t head[HEAD_BYTES] = { (uint8_t) k->version, (uint8_t) k->database };
+
+	head[FLAGS_AT] = (uint8_t) ((k->no_touch ? FLAG_NO_TOUCH : 0) | (k->router.knows_shards ? FLAG_TAKES_MOVED : 0) |
+								(k->lacks_database ? FLAG_LACKS_DATABASE : 0));
+	put_u64(head + TERM_AT, k->early_term);
+	put_u16(head + SHARDS_AT, (uint16_t) (shards->len / 2));
+	KV_TRY(buf_append(out, head, sizeof head));
+	return buf_append_slice(out, slice_buf(shards));
+}
+
+static Status
+check(Slice context)
+{
+	const uint8_t *head = context.data;
+
+	if (context.len < HEAD_BYTES || context.len < HEAD_BYTES + 2 * (size_t) get_u16(head + SHARDS_AT) ||
+		head[VERSION_AT] < 2 || head[VERSION_AT] > 3 || head[DATABASE_AT] >= RESP_DATABASES)
+		return status_fail(ST_BAD_REQUEST, "the context of a forwarded request is malformed");
+	return ST_OK;
+}
+
+Status
+resp_take_back_context(Router *router, Slice context, bool local)
+{
+	KV_TRY(check(context));
+	if (local)
+		resp_client(router->client)->early_term = get_u64(context.data + TERM_AT);
+	for (size_t i = 0; i < get_u16(context.data + SHARDS_AT); i++)
+		KV_TRY(route_note_write(router, get_u16(context.data + HEAD_BYTES + 2 * i)));
+	return ST_OK;
+}
+
+/* PoolKind.take_context(). For WAIT, only the client's own node looks at the term and asks the other shards. */
+static Status
+take_context(Client *c, Slice context, bool from_node)
+{
+	RespClient *k = resp_client(c);
+
+	KV_TRY(check(context));
+	resp_multi_end(k);
+	k->version = context.data[VERSION_AT];
+	k->database = context.data[DATABASE_AT];
+	k->no_touch = (context.data[FLAGS_AT] & FLAG_NO_TOUCH) != 0;
+	k->lacks_database = (context.data[FLAGS_AT] & FLAG_LACKS_DATABASE) != 0;
+	k->router.knows_shards = (context.data[FLAGS_AT] & FLAG_TAKES_MOVED) != 0;
+	k->router.from_node = from_node;
+	k->early_term = 0;
+	buf_clear(&k->router.written_shards);
+	return from_node ? ST_OK : resp_take_back_context(&k->router, context, true);
+}
+
+const PoolKind resp_pool_kind = { put_context, take_context };

@@ -1,0 +1,69 @@
+/*
+ * resp_whole_multi.c - finds a MULTI that has arrived with its EXEC, and can be forwarded as it is. A pool backend.
+ *
+ * It then shares its frame, and so its round trip and its sync, with the requests around it.
+ */
+#include "ipc/shortcut.h"
+#include "resp_commands.h"
+#include "resp_forward.h"
+#include "resp_pause.h"
+
+/* All that would make this node answer one of the requests itself. */
+static bool
+has_own_say(const RespClient *k)
+{
+	return k->multi != NULL || k->tracking != NULL || k->client.subscribed || k->reply != REPLY_ON ||
+		   k->lacks_database || k->wants_debugger || resp_may_be_paused() || k->request_at < k->router.lost_until ||
+		   k->request_at < k->router.late.until;
+}
+
+/* NULL: no whole and sound request begins at *at. */
+static const RespCommand *
+take_request(const Client *c, RespParser *parser, size_t *at, RespRequest *r)
+{
+	size_t used;
+
+	if (*at == c->in.len || c->in.data[*at] != '*' ||
+		resp_parse(parser, slice_after(slice_buf(&c->in), *at), &used) != RESP_REQUEST)
+		return NULL;
+	*at += used;
+	r->arg = resp_args(parser, &r->n);
+	r->command = memchr(r->arg[0].data, '|', r->arg[0].len) == NULL ? resp_find_in_words(r->arg, (size_t) r->n) : NULL;
+	return r->command != NULL && resp_has_arity(r->command, r->n) ? r->command : NULL;
+}
+
+/* *end: of the EXEC. ROUTE_HERE: the requests have no one place, or there is no EXEC. */
+static RoutePlace
+find_exec(const RespClient *k, RespParser *parser, size_t *end)
+{
+	RoutePlace place = ROUTE_HERE;
+	const RespCommand *c;
+	RespRequest r;
+
+	while ((c = take_request(&k->client, parser, end, &r)) != NULL && (c->flags & RESP_EXECUTES) == 0) {
+		RespKeys keys = resp_keys(&r);
+		RouteRequest q = { .key = keys.span > 0 ? *keys.first : slice_of(NULL, 0), .needs_leader = true };
+		RoutePlace own = route_place(&k->router, &q);
+
+		if (own < ROUTE_LEADER || (place != ROUTE_HERE && own != place) || (c->flags & (RESP_NO_MULTI | RESP_PARENT)) != 0 ||
+			!(resp_touches_keys(c) || (c->flags & RESP_ECHOES) != 0))
+			return ROUTE_HERE;
+		place = own;
+	}
+	return c != NULL ? place : ROUTE_HERE;
+}
+
+RoutePlace
+resp_place_of_whole_multi(const RespClient *k, size_t *end)
+{
+	RespParser parser = { .max_value = k->parser.max_value, .max_request = k->parser.max_request, .room = 1 };
+	RoutePlace place;
+
+	*end = k->client.in_at;
+	if (!k->client.pooled || has_own_say(k) || !shortcut_is_on(SHORTCUT_MIX))
+		return ROUTE_HERE;
+	place = find_exec(k, &parser, end);
+	buf_free(&parser.args);
+	buf_free(&parser.copies);
+	return place;
+}

@@ -1,0 +1,333 @@
+/*
+ * link.c - sends exchanges on a link, and gives each the answers with its id (link.h). A pool backend.
+ *
+ * A frame is never sent twice. If a link breaks, the frames of which nothing has left count as refused, and the others
+ * as lost. The other node cannot do those after their cutoff, and closing the link drops what has not arrived (rule G8).
+ */
+#include "link.h"
+
+#include <stdlib.h>
+
+#include "backend/links.h"
+#include "common/integer.h"
+#include "port/clock.h"
+
+#define NEXT_CLIENT (UINT64_C(1) << 32) /* in an id */
+
+/* All exchanges of this process, by the lower half of their ids. */
+static struct {
+	Buf all;      /* Exchange *[] */
+	Buf free_ids; /* uint64_t[]; it always has room for all */
+	void (*wake)(Client *c, unsigned woken);
+} exchanges;
+
+void
+links_open(void (*wake)(Client *c, unsigned woken))
+{
+	exchanges.wake = wake;
+}
+
+uint64_t
+links_tend(uint64_t now_ns)
+{
+	uint64_t due_ns = places_tend(now_ns);
+
+	return min_u64(due_ns, borrow_tend(now_ns));
+}
+
+/* ---- exchanges */
+
+static Exchange **
+entry_of(uint64_t id)
+{
+	return (Exchange **) (void *) exchanges.all.data + (uint32_t) id;
+}
+
+static size_t
+entries(void)
+{
+	return exchanges.all.len / sizeof(Exchange *);
+}
+
+static Status
+take_id(uint64_t *id)
+{
+	if (exchanges.free_ids.len > 0) {
+		exchanges.free_ids.len -= sizeof *id;
+		memcpy(id, exchanges.free_ids.data + exchanges.free_ids.len, sizeof *id);
+		return ST_OK;
+	}
+	*id = entries();
+	KV_TRY(buf_reserve(&exchanges.free_ids, (entries() + 1) * sizeof *id));
+	return buf_append(&exchanges.all, &(Exchange *){ NULL }, sizeof(Exchange *));
+}
+
+Exchange *
+exchange_new(Client *c)
+{
+	Exchange *x = calloc(1, sizeof *x);
+
+	if (x == NULL || take_id(&x->id) != ST_OK) {
+		free(x);
+		return NULL;
+	}
+	x->id += NEXT_CLIENT;
+	x->client = c;
+	link_init(&x->waits);
+	*entry_of(x->id) = x;
+	return x;
+}
+
+static void
+detach(Exchange *x, ExchangeState how)
+{
+	if (how == EXCHANGE_LOST) {
+		memcpy(x->address, x->link->address, sizeof x->address);
+		x->answers.len = x->whole;
+		x->id += NEXT_CLIENT; /* a late answer finds nobody */
+	}
+	link_remove(&x->waits);
+	x->link = NULL;
+	x->state = how;
+}
+
+void
+exchange_end(Exchange *x, ExchangeState how)
+{
+	detach(x, how);
+	exchanges.wake(x->client, 0);
+}
+
+void
+exchange_cancel(Exchange *x)
+{
+	if (x->state == EXCHANGE_QUEUED)
+		detach(x, EXCHANGE_REFUSED);
+	if (x->state != EXCHANGE_SENT)
+		return;
+	if (x->link->local) /* a borrowed backend watches its socket, as any backend does */
+		x->link->stage = LINK_BROKEN;
+	else
+		node_link_put(x->link, FRAME_CANCEL, x->id, slice_of(NULL, 0));
+	detach(x, EXCHANGE_LOST);
+}
+
+void
+exchange_want_more(Exchange *x)
+{
+	if (x->state == EXCHANGE_SENT && !x->link->local)
+		node_link_put(x->link, FRAME_TAKEN, x->id, slice_of(NULL, 0));
+}
+
+void
+exchange_free(Exchange *x)
+{
+	exchange_cancel(x);
+	*entry_of(x->id) = NULL;
+	memcpy(exchanges.free_ids.data + exchanges.free_ids.len, &x->id, sizeof x->id);
+	exchanges.free_ids.len += sizeof x->id;
+	buf_free(&x->sender);
+	buf_free(&x->context);
+	buf_free(&x->requests);
+	buf_free(&x->answers);
+	free(x);
+}
+
+/* ---- receiving */
+
+/* False: the link is of no more use. */
+static bool
+take_answer(NodeLink *l, const Frame *f)
+{
+	static const ExchangeState ends[] = {
+		[ANSWER_COMPLETE] = EXCHANGE_ANSWERED,   [ANSWER_NOT_LEADER] = EXCHANGE_REFUSED,
+		[ANSWER_WRONG_SHARD] = EXCHANGE_REFUSED, [ANSWER_CLOSES] = EXCHANGE_CLOSES,
+		[ANSWER_FAILED] = EXCHANGE_LOST,
+	};
+	Exchange *x = (uint32_t) f->id < entries() ? *entry_of(f->id) : NULL;
+	AnswerFrame a;
+
+	if (x == NULL || x->id != f->id || x->link != l) /* it was cancelled */
+		return true;
+	if (!frame_read_answer(f->payload, &a) || a.done > x->requests.len ||
+		buf_append_slice(&x->answers, a.answers) != ST_OK || buf_set(&x->context, a.context) != ST_OK)
+		return false;
+	if (a.done > 0) {
+		x->done = a.done;
+		x->whole = x->answers.len;
+		x->cut = false;
+	}
+	/* The versions of another shard say nothing here. */
+	if ((l->local || x->place == ROUTE_LEADER) && a.told_version > x->client->told_version)
+		x->client->told_version = a.told_version;
+	l->refused |= a.end == ANSWER_NOT_LEADER;
+	l->used_ns = l->heard_ns;
+	if (a.end == ANSWER_CONTINUES)
+		exchanges.wake(x->client, 0);
+	else
+		exchange_end(x, ends[a.end]);
+	return true;
+}
+
+static void
+take_frame(NodeLink *l, const Frame *f)
+{
+	if (f->kind == FRAME_CLOCK && l->stage >= LINK_SAYS_HELLO) {
+		l->clock_ms = f->id;
+		l->clock_ns = l->heard_ns;
+		l->asked_ns = 0;
+		l->stage = LINK_READY;
+	} else if (f->kind == FRAME_GOODBYE) {
+		while (!link_is_alone(&l->sent))
+			exchange_end(first_exchange(&l->sent), EXCHANGE_REFUSED);
+		l->stage = LINK_BROKEN;
+	} else if (l->stage != LINK_READY) {
+		dial_take_frame(l, f);
+	} else if (f->kind != FRAME_ANSWER || !take_answer(l, f)) {
+		l->stage = LINK_BROKEN;
+	}
+}
+
+static void
+receive(NodeLink *l)
+{
+	size_t before = l->in.bytes.len, used = 0;
+	bool lives = receive_available(&l->conn, &l->in.bytes, LINK_WINDOW_BYTES) == CONN_AGAIN;
+	Frame f;
+
+	if (l->in.bytes.len > before)
+		l->heard_ns = clock_mono_ns();
+	if (l->stage == LINK_GREETS)
+		dial_take_welcome(l);
+	while (l->stage > LINK_GREETS && l->stage <= LINK_READY && used < queue_bytes(&l->in).len) {
+		lives &= frame_take(slice_after(queue_bytes(&l->in), used), LINK_WINDOW_BYTES, &f);
+		if (f.size == 0)
+			break;
+		take_frame(l, &f);
+		used += f.size;
+	}
+	queue_drop(&l->in, used);
+	if (!lives && l->stage != LINK_DECLINED)
+		l->stage = l->stage == LINK_ASKS_WHO ? LINK_DECLINED : LINK_BROKEN; /* a relay also tries without TLS */
+}
+
+/* EventSource.ready() */
+static void
+on_ready(EventSource *s)
+{
+	NodeLink *l = OWNER_OF(s, NodeLink, source);
+
+	if (l->stage == LINK_CONNECTS)
+		dial_connected(l);
+	else
+		receive(l);
+}
+
+/* ---- links */
+
+NodeLink *
+node_link_new(Link *list, uint64_t now_ns)
+{
+	NodeLink *l = calloc(1, sizeof *l);
+
+	if (l == NULL)
+		return NULL;
+	l->source.ready = on_ready;
+	l->conn = (Conn) CONN_NONE;
+	l->used_ns = l->heard_ns = now_ns;
+	link_init(&l->sent);
+	link_append(list, &l->all);
+	return l;
+}
+
+void
+node_link_use(NodeLink *l, int fd)
+{
+	events_forget(&l->source);
+	conn_close(&l->conn);
+	conn_open(&l->conn, fd);
+	l->source.fd = fd;
+}
+
+void
+node_link_put(NodeLink *l, FrameKind kind, uint64_t id, Slice payload)
+{
+	if (frame_put(&l->out.bytes, kind, id, payload) != ST_OK)
+		l->stage = LINK_BROKEN;
+}
+
+/* The clock's frame took time to come, so the result may be too early, but never too late. */
+static uint64_t
+cutoff_for(const NodeLink *l, uint64_t at_ns)
+{
+	if (at_ns == 0)
+		return 0;
+	return at_ns > l->clock_ns ? l->clock_ms + (at_ns - l->clock_ns) / MS_NS : 1;
+}
+
+void
+node_link_carry(NodeLink *l, Exchange *x, uint64_t now_ns)
+{
+	const RequestFrame q = { .cutoff_ms = cutoff_for(l, x->cutoff_ns),
+							 .told_version = l->local ? x->client->told_version : 0,
+							 .protocol = (uint8_t) x->client->protocol->setting,
+							 .sender = slice_buf(&x->sender),
+							 .context = slice_buf(&x->context),
+							 .requests = slice_buf(&x->requests) };
+
+	x->offset = l->bytes_sent + queue_bytes(&l->out).len;
+	if (frame_put_request(&l->out.bytes, x->id, &q) != ST_OK) {
+		exchange_end(x, EXCHANGE_REFUSED);
+		return;
+	}
+	link_remove(&x->waits);
+	link_append(&l->sent, &x->waits);
+	x->link = l;
+	x->state = EXCHANGE_SENT;
+	x->sent_ns = l->used_ns = now_ns;
+}
+
+/* The socket of a borrowed backend is its flow control. */
+static bool
+is_ahead_of_client(const NodeLink *l)
+{
+	const Exchange *x = l->local ? first_exchange(&l->sent) : NULL;
+
+	return x != NULL && x->answers.len >= LINK_WINDOW_BYTES && x->client->congested;
+}
+
+void
+node_link_send(NodeLink *l)
+{
+	ssize_t sent;
+	int want;
+
+	if (l->stage < LINK_GREETS || l->stage > LINK_READY)
+		return;
+	l->bytes_sent += queue_bytes(&l->out).len;
+	sent = queue_send(&l->out, &l->conn);
+	l->bytes_sent -= queue_bytes(&l->out).len;
+	want = (is_ahead_of_client(l) ? 0 : CONN_READ) | (l->out.bytes.len > 0 ? CONN_WRITE : 0);
+	if (sent >= 0 && events_want(&l->source, conn_needs(&l->conn, want)) == ST_OK)
+		return;
+	receive(l); /* answers or a goodbye may have come before the end */
+	if (l->stage != LINK_DECLINED)
+		l->stage = LINK_BROKEN;
+}
+
+void
+node_link_free(NodeLink *l)
+{
+	/* TLS may have sent some of the bytes that it has not reported as sent. */
+	uint64_t left = l->bytes_sent + (conn_is_plain(&l->conn) ? 0 : LINK_PIECE_BYTES);
+
+	for (Exchange *x; (x = first_exchange(&l->sent)) != NULL;)
+		exchange_end(x, x->offset >= left ? EXCHANGE_REFUSED : EXCHANGE_LOST);
+	net_lookup_drop(&l->lookup);
+	events_forget(&l->source);
+	conn_close(&l->conn);
+	link_remove(&l->all);
+	buf_free(&l->in.bytes);
+	buf_free(&l->out.bytes);
+	free(l);
+}

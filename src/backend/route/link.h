@@ -1,0 +1,138 @@
+/*
+ * link.h - a link carries the requests of many pooled clients to one other process. Answers come in any order.
+ *
+ * An *exchange* is one frame of one client, with its answers. It waits in the queue of its place until that has a link.
+ */
+#ifndef BACKEND_ROUTE_LINK_H
+#define BACKEND_ROUTE_LINK_H
+
+#include "backend/events.h"
+#include "backend/link_frames.h"
+#include "backend/pool_shared.h"
+#include "backend/route.h"
+#include "common/link.h"
+#include "port/net.h"
+#include "port/node_proof.h"
+
+typedef enum ExchangeState {
+	EXCHANGE_IDLE,
+	EXCHANGE_QUEUED,
+	EXCHANGE_SENT,
+	/* It has ended. All requests before Exchange.done have their answers. */
+	EXCHANGE_ANSWERED,
+	EXCHANGE_CLOSES,     /* the client's connection has to be closed after them */
+	EXCHANGE_REFUSED,    /* the others have done nothing */
+	EXCHANGE_LOST,       /* the outcome of the others is unknown */
+	EXCHANGE_NO_LINK,    /* nothing was sent, because that node takes no link. A relay has to do it */
+	EXCHANGE_NO_BACKEND, /* nothing was sent, because all backends are in use */
+} ExchangeState;
+
+typedef struct Exchange {
+	/* route_pooled.c sets these. */
+	Client *client;
+	RoutePlace place;
+	bool borrows;      /* it goes to a borrowed backend, whatever the place */
+	PoolReason reason; /* for that */
+	bool once, slow;   /* as in RouteRequest, of any of the requests */
+	int timeout_ms;
+	uint64_t user; /* a hash of the name; 0: it has none */
+	uint64_t began_ns, deadline_ns, cutoff_ns;
+	Buf sender, context, requests;
+
+	/* The link sets these. */
+	uint64_t id;
+	ExchangeState state;
+	Link waits; /* in a queue, or in NodeLink.sent */
+	struct NodeLink *link;
+	uint64_t sent_ns;
+	uint64_t offset; /* of its frame among all bytes of the link */
+	Buf answers;     /* that the client has not taken. The last piece also replaces `context` */
+	size_t whole;    /* so many bytes of them answer the requests before `done` */
+	size_t done;
+	bool cut; /* the client has got a part of the answers after `done` */
+	char address[MEMBERSHIP_ADDRESS_MAX + 1]; /* of the node that has lost it */
+} Exchange;
+
+typedef enum LinkStage {
+	LINK_LOOKS_UP,
+	LINK_CONNECTS,
+	LINK_GREETS,
+	LINK_ASKS_WHO,
+	LINK_PROVES,
+	LINK_CONFIRMS,
+	LINK_SAYS_HELLO, /* a link to a borrowed backend begins here */
+	LINK_READY,
+	LINK_DECLINED, /* the other node is there, but takes no link */
+	LINK_BROKEN
+} LinkStage;
+
+typedef struct NodeLink {
+	EventSource source;
+	Link all; /* in the list of its owner */
+	Conn conn;
+	LinkStage stage;
+	bool local;   /* it leads to a borrowed backend, and has one exchange at a time */
+	bool refused; /* the other node has said that it does not lead */
+	ByteQueue in, out;
+	uint64_t bytes_sent;
+	Link sent;                  /* exchanges, oldest first */
+	uint64_t used_ns, heard_ns; /* when it was made or last had an exchange; when a frame last came */
+	uint64_t asked_ns;          /* since then a FRAME_CLOCK is due; 0: none is */
+	uint64_t clock_ns, clock_ms; /* at this time, the other node's clock showed at least so much */
+
+	/* link_dial.c */
+	RoutePlace place;
+	char address[MEMBERSHIP_ADDRESS_MAX + 1];
+	NetLookup lookup;
+	NetAddress addresses[NET_LOOKUP_ADDRESSES];
+	int untried;
+	uint64_t step_ends_ns;
+	NodeProofAsk proof;
+} NodeLink;
+
+static inline Exchange *
+first_exchange(const Link *list)
+{
+	return link_is_alone(list) ? NULL : OWNER_OF(list->next, Exchange, waits);
+}
+
+/* ---- link.c */
+
+/* NULL: there is no memory. */
+Exchange *exchange_new(Client *c);
+void exchange_free(Exchange *x);
+/* Give it up. It becomes EXCHANGE_REFUSED if it was only queued, and EXCHANGE_LOST if it was sent. */
+void exchange_cancel(Exchange *x);
+/* Take it off its list, and wake its client. */
+void exchange_end(Exchange *x, ExchangeState how);
+/* The client has taken the pieces that have come. */
+void exchange_want_more(Exchange *x);
+
+/* It joins `list`. NULL: there is no memory. */
+NodeLink *node_link_new(Link *list, uint64_t now_ns);
+/* Take over a socket, and close the one before. -1: it has none. */
+void node_link_use(NodeLink *l, int fd);
+/* A failure breaks the link. */
+void node_link_put(NodeLink *l, FrameKind kind, uint64_t id, Slice payload);
+void node_link_carry(NodeLink *l, Exchange *x, uint64_t now_ns);
+void node_link_send(NodeLink *l);
+/* It ends the link's exchanges. */
+void node_link_free(NodeLink *l);
+
+/* ---- link_dial.c: the stages before LINK_READY */
+
+void dial_begin(NodeLink *l, uint64_t now_ns);
+/* Look at the name service and the time. */
+void dial_tend(NodeLink *l, uint64_t now_ns);
+void dial_connected(NodeLink *l);
+void dial_take_welcome(NodeLink *l);
+void dial_take_frame(NodeLink *l, const Frame *f);
+
+/* ---- link_places.c and link_borrow.c. The functions that tend them are like links_tend(). */
+
+KV_CHECK Status places_enqueue(Exchange *x);
+uint64_t places_tend(uint64_t now_ns);
+void borrow_enqueue(Exchange *x);
+uint64_t borrow_tend(uint64_t now_ns);
+
+#endif

@@ -1,0 +1,165 @@
+/*
+ * link_borrow.c - borrows backends for the requests that may sleep or take long (link.h). A pool backend.
+ *
+ * A borrowed backend runs one frame at a time, of any client, and is given back when it has been idle for a while.
+ * A burst of short requests shares a few of them. A backend with a long request does not count among those few.
+ */
+#include "link.h"
+
+#include "common/config.h"
+#include "ipc/childsig.h"
+#include "port/clock.h"
+#include "storage/wait.h"
+
+#define FEW_BACKENDS 32 /* of all pool backends together */
+#define FEW_MIN 4       /* of each one */
+#define LONG_NS (500 * MS_NS)
+#define IDLE_NS (1000 * MS_NS)
+/* With max_backends in use, a request is refused if none has become free for this time. */
+#define REFUSE_NS (1000 * MS_NS)
+#define LOOK_NS (20 * MS_NS)
+
+static struct {
+	Link queue; /* exchanges */
+	Link links;
+	uint64_t lent_ns; /* when an exchange last got a backend */
+} borrowed = { { &borrowed.queue, &borrowed.queue }, { &borrowed.links, &borrowed.links }, 0 };
+
+typedef struct Census {
+	int all, starting, quick;
+} Census;
+
+void
+borrow_enqueue(Exchange *x)
+{
+	link_append(&borrowed.queue, &x->waits);
+}
+
+static bool
+is_stopping(void)
+{
+	return child_stop || child_retire;
+}
+
+/* A user may have half of the backends. */
+static bool
+has_used_share(uint64_t user, const Census *n)
+{
+	int64_t share = (config.max_backends / pool_backends_most() + 1) / 2;
+
+	if (user == 0 || n->all < share || share == 0)
+		return false;
+	for (Link *at = borrowed.links.next; at != &borrowed.links; at = at->next) {
+		const Exchange *x = first_exchange(&OWNER_OF(at, NodeLink, all)->sent);
+
+		share -= x != NULL && x->user == user;
+	}
+	return share <= 0;
+}
+
+static Census
+review_links(uint64_t now_ns)
+{
+	bool keeps = !link_is_alone(&borrowed.queue) || !is_stopping();
+	Census n = { 0 };
+
+	for (Link *at = borrowed.links.next, *next; at != &borrowed.links; at = next) {
+		NodeLink *l = OWNER_OF(at, NodeLink, all);
+		const Exchange *x = first_exchange(&l->sent);
+		bool idle = x == NULL && l->stage == LINK_READY;
+
+		next = at->next;
+		if (l->stage > LINK_READY || (x == NULL && !keeps) || (idle && now_ns >= l->used_ns + IDLE_NS) ||
+			(idle && now_ns >= l->used_ns + LOOK_NS && link_is_alone(&borrowed.queue) && pool_free_backends() <= 0)) {
+			node_link_free(l);
+			continue;
+		}
+		n.all++;
+		n.starting += l->stage != LINK_READY;
+		n.quick += x == NULL || now_ns < x->sent_ns + LONG_NS;
+	}
+	return n;
+}
+
+/* The search begins at *at, so the same few backends stay warm, and the others become idle. */
+static NodeLink *
+next_idle(Link **at)
+{
+	for (; *at != &borrowed.links; *at = (*at)->next) {
+		NodeLink *l = OWNER_OF(*at, NodeLink, all);
+
+		if (l->stage == LINK_READY && link_is_alone(&l->sent))
+			return l;
+	}
+	return NULL;
+}
+
+/* False: there is no process, descriptor or memory for it. */
+static bool
+borrow_another(Census *n, uint64_t now_ns)
+{
+	NodeLink *l = is_stopping() || pool_free_backends() <= n->starting ? NULL : node_link_new(&borrowed.links, now_ns);
+	int fd;
+
+	if (l == NULL)
+		return false;
+	if (pool_call_backend(&(Arrival){ .kind = ARRIVAL_BORROWER, .socket = -1 }, &fd) != ST_OK) {
+		node_link_free(l);
+		return false;
+	}
+	l->local = true;
+	l->stage = LINK_SAYS_HELLO;
+	node_link_use(l, fd);
+	*n = (Census){ n->all + 1, n->starting + 1, n->quick + 1 };
+	return true;
+}
+
+static void
+serve_queue(Census *n, uint64_t now_ns)
+{
+	int few = FEW_BACKENDS / pool_backends_most(), coming = is_stopping() ? 0 : n->starting;
+	Link *idle = borrowed.links.next;
+	uint64_t over_share = 0;
+
+	for (Link *at = borrowed.queue.next, *next; at != &borrowed.queue; at = next) {
+		Exchange *x = OWNER_OF(at, Exchange, waits);
+		NodeLink *l = next_idle(&idle);
+
+		next = at->next;
+		if (x->user != 0 && (x->user == over_share || has_used_share(x->user, n))) {
+			over_share = x->user;
+		} else if (l != NULL) {
+			pool_count(&my_pool->left[x->reason], 1);
+			borrowed.lent_ns = now_ns;
+			node_link_carry(l, x, now_ns);
+		} else if (coming > 0) {
+			coming--;
+		} else if (n->quick >= few && n->quick >= FEW_MIN && !is_stopping()) {
+			return;
+		} else if (!borrow_another(n, now_ns)) {
+			if (!is_stopping() && (now_ns < x->began_ns + REFUSE_NS || now_ns < borrowed.lent_ns + REFUSE_NS))
+				return;
+			exchange_end(x, EXCHANGE_NO_BACKEND);
+		}
+	}
+}
+
+uint64_t
+borrow_tend(uint64_t now_ns)
+{
+	uint64_t due_ns = WAIT_FOREVER;
+	Census n;
+
+	if (link_is_alone(&borrowed.links) && link_is_alone(&borrowed.queue))
+		return due_ns;
+	n = review_links(now_ns);
+	serve_queue(&n, now_ns);
+	for (Link *at = borrowed.links.next; at != &borrowed.links; at = at->next) {
+		NodeLink *l = OWNER_OF(at, NodeLink, all);
+
+		node_link_send(l);
+		if (l->stage != LINK_READY || (link_is_alone(&l->sent) && now_ns < l->used_ns + LOOK_NS))
+			due_ns = now_ns + LOOK_NS;
+	}
+	return link_is_alone(&borrowed.queue) ? due_ns : now_ns + LOOK_NS;
+}

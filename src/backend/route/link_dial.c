@@ -1,0 +1,153 @@
+/*
+ * link_dial.c - opens a link to another node, step by step and without a wait (link.h). A pool backend.
+ *
+ * A node that answers, but does not accept the link, gets LINK_DECLINED. A relay then reaches an older release, or
+ * tells the client what is wrong with the secret or the settings.
+ */
+#include "link.h"
+
+#include "common/coding.h"
+#include "port/clock.h"
+#include "port/tls.h"
+#include "replication/address.h"
+
+#define CONNECT_NS (1000 * MS_NS) /* for each address */
+#define STEP_NS (10000 * MS_NS)   /* for the name service, and for each answer of a node that may be very busy */
+#define WHO_BYTES 24              /* the cluster's id and the node's incarnation */
+
+static void
+enter(NodeLink *l, LinkStage stage)
+{
+	l->stage = stage;
+	l->step_ends_ns = clock_mono_ns() + (stage == LINK_CONNECTS ? CONNECT_NS : STEP_NS);
+}
+
+static void
+connect_next(NodeLink *l)
+{
+	int fd;
+
+	while (l->untried > 0) {
+		Status st = net_connect_begin(&l->addresses[0], &fd);
+
+		memmove(l->addresses, l->addresses + 1, (size_t) --l->untried * sizeof *l->addresses);
+		if (st != ST_OK)
+			continue;
+		net_tune(fd, 0, 0);
+		net_reset_on_close(fd);
+		node_link_use(l, fd);
+		enter(l, events_want(&l->source, CONN_WRITE) == ST_OK ? LINK_CONNECTS : LINK_BROKEN);
+		return;
+	}
+	l->stage = LINK_BROKEN;
+}
+
+void
+dial_begin(NodeLink *l, uint64_t now_ns)
+{
+	char host[MEMBERSHIP_ADDRESS_MAX + 1];
+	uint16_t port;
+
+	l->heard_ns = now_ns;
+	if (address_split(l->address, 0, host, &port) != ST_OK) {
+		l->stage = LINK_BROKEN;
+	} else if (net_number(host, port, l->addresses)) {
+		l->untried = 1;
+		connect_next(l);
+	} else {
+		enter(l, net_lookup_begin(&l->lookup, host, port) == ST_OK ? LINK_LOOKS_UP : LINK_BROKEN);
+	}
+}
+
+void
+dial_tend(NodeLink *l, uint64_t now_ns)
+{
+	bool late = now_ns >= l->step_ends_ns;
+
+	if (l->stage == LINK_LOOKS_UP &&
+		net_lookup_end(&l->lookup, l->addresses, NET_LOOKUP_ADDRESSES, &l->untried) != ST_BUSY) {
+		net_lookup_drop(&l->lookup);
+		connect_next(l);
+	} else if (late && l->stage == LINK_CONNECTS) {
+		connect_next(l);
+	} else if (late) {
+		l->stage = LINK_BROKEN;
+	}
+}
+
+void
+dial_connected(NodeLink *l)
+{
+	if (net_connect_end(l->conn.fd) == ST_OK && buf_append_slice(&l->out.bytes, slice_str(LINK_GREETING)) == ST_OK)
+		enter(l, LINK_GREETS);
+	else
+		connect_next(l);
+}
+
+static void
+ask(NodeLink *l, LinkStage stage, Slice step)
+{
+	enter(l, stage);
+	node_link_put(l, FRAME_AUTH, 0, step);
+}
+
+void
+dial_take_welcome(NodeLink *l)
+{
+	static const uint8_t who[PROTO_AUTH_HEAD] = { 0, PROTO_AUTH_NODE };
+	char host[MEMBERSHIP_ADDRESS_MAX + 1];
+	Slice came = queue_bytes(&l->in);
+	uint16_t port;
+
+	if (came.len < strlen(LINK_WELCOME))
+		return;
+	if (!slice_eq(came, slice_str(LINK_WELCOME))) {
+		l->stage = came.data[0] == '-' && !slice_has_prefix(came, slice_str("-LOAD")) ? LINK_DECLINED : LINK_BROKEN;
+		return;
+	}
+	queue_drop(&l->in, came.len);
+	if (address_split(l->address, 0, host, &port) == ST_OK && tls_connect_node(&l->conn, host, false))
+		ask(l, LINK_ASKS_WHO, slice_of(who, sizeof who));
+	else
+		l->stage = LINK_BROKEN;
+}
+
+static void
+say_hello(NodeLink *l)
+{
+	enter(l, LINK_SAYS_HELLO);
+	node_link_put(l, FRAME_HELLO, (uint64_t) l->place, slice_of(NULL, 0));
+}
+
+/* A server of another cluster may listen at the leader's address. */
+static void
+take_who(NodeLink *l, Slice who)
+{
+	const Control *control = kvstore_control();
+	Slice cluster = slice_of(control->cluster_id, sizeof control->cluster_id);
+	uint8_t step[NODE_PROOF_ASK_SIZE];
+
+	l->stage = LINK_BROKEN;
+	if (who.len != WHO_BYTES || (l->place == ROUTE_LEADER && !slice_has_prefix(who, cluster)))
+		return;
+	if (!secret_known())
+		say_hello(l);
+	else if (node_proof_ask(&l->proof, who.data, control->node_incarnation, get_u64(who.data + cluster.len), step) == ST_OK)
+		ask(l, LINK_PROVES, slice_of(step, sizeof step));
+}
+
+void
+dial_take_frame(NodeLink *l, const Frame *f)
+{
+	LinkStage stage = f->kind == FRAME_AUTH ? l->stage : LINK_DECLINED;
+	uint8_t step[NODE_PROOF_READ_SIZE];
+
+	if (stage == LINK_ASKS_WHO)
+		take_who(l, f->payload);
+	else if (stage == LINK_PROVES && node_proof_read(&l->proof, f->payload, step) == ST_OK)
+		ask(l, LINK_CONFIRMS, slice_of(step, sizeof step));
+	else if (stage == LINK_CONFIRMS)
+		say_hello(l);
+	else
+		l->stage = LINK_DECLINED;
+}

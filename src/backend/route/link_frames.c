@@ -1,0 +1,120 @@
+/*
+ * link_frames.c - encodes and decodes the frames of a link (backend/link_frames.h). Pure.
+ *
+ *   frame    u32 length of the payload, u8 kind, u64 id, payload
+ *   request  u64 cutoff, u64 version, u8 protocol, u16 length of the sender, u32 of the context, these two, requests
+ *   answer   u8 end, u32 done, u64 version, u32 length of the context, the context, answers
+ */
+#include "backend/link_frames.h"
+
+#include "common/coding.h"
+
+enum { FRAME_HEAD = 13, REQUEST_HEAD = 23, ANSWER_HEAD = 17 };
+
+bool
+frame_take(Slice in, size_t most, Frame *out)
+{
+	size_t len = in.len >= FRAME_HEAD ? get_u32(in.data) : 0;
+
+	*out = (Frame){ 0 };
+	if (len <= most && in.len >= FRAME_HEAD + len)
+		*out = (Frame){ in.data[4], get_u64(in.data + 5), slice_of(in.data + FRAME_HEAD, len), FRAME_HEAD + len };
+	return len <= most;
+}
+
+/* After a failure, nothing is appended. */
+static Status
+put_parts(Buf *out, FrameKind kind, uint64_t id, const Slice *part, int n)
+{
+	size_t len = 0;
+	uint8_t *at;
+
+	for (int i = 0; i < n; i++)
+		len += part[i].len;
+	KV_TRY(buf_reserve(out, FRAME_HEAD + len));
+	at = out->data + out->len;
+	put_u32(at, (uint32_t) len);
+	at[4] = (uint8_t) kind;
+	put_u64(at + 5, id);
+	at += FRAME_HEAD;
+	for (int i = 0; i < n; at += part[i++].len)
+		if (part[i].len > 0)
+			memcpy(at, part[i].data, part[i].len);
+	out->len += FRAME_HEAD + len;
+	return ST_OK;
+}
+
+Status
+frame_put(Buf *out, FrameKind kind, uint64_t id, Slice payload)
+{
+	return put_parts(out, kind, id, &payload, 1);
+}
+
+Status
+frame_put_request(Buf *out, uint64_t id, const RequestFrame *q)
+{
+	uint8_t head[REQUEST_HEAD];
+
+	put_u64(head, q->cutoff_ms);
+	put_u64(head + 8, q->told_version);
+	head[16] = q->protocol;
+	put_u16(head + 17, (uint16_t) q->sender.len);
+	put_u32(head + 19, (uint32_t) q->context.len);
+	return put_parts(out, FRAME_REQUEST, id,
+					 (const Slice[]){ slice_of(head, sizeof head), q->sender, q->context, q->requests }, 4);
+}
+
+static Status
+put_piece(Buf *out, uint64_t id, const AnswerFrame *a)
+{
+	uint8_t head[ANSWER_HEAD] = { (uint8_t) a->end };
+
+	put_u32(head + 1, a->done);
+	put_u64(head + 5, a->told_version);
+	put_u32(head + 13, (uint32_t) a->context.len);
+	return put_parts(out, FRAME_ANSWER, id, (const Slice[]){ slice_of(head, sizeof head), a->context, a->answers }, 3);
+}
+
+Status
+frame_put_answer(Buf *out, uint64_t id, const AnswerFrame *a)
+{
+	AnswerFrame last = *a;
+
+	for (; last.answers.len > 2 * LINK_PIECE_BYTES; last.answers = slice_after(last.answers, LINK_PIECE_BYTES))
+		KV_TRY(put_piece(out, id, &(AnswerFrame){ .answers = slice_of(last.answers.data, LINK_PIECE_BYTES) }));
+	return put_piece(out, id, &last);
+}
+
+static bool
+take_part(Slice *rest, size_t len, Slice *part)
+{
+	if (len > rest->len)
+		return false;
+	*part = slice_of(rest->data, len);
+	*rest = slice_after(*rest, len);
+	return true;
+}
+
+bool
+frame_read_request(Slice payload, RequestFrame *out)
+{
+	const uint8_t *head = payload.data;
+
+	if (payload.len < REQUEST_HEAD)
+		return false;
+	*out = (RequestFrame){ get_u64(head), get_u64(head + 8), head[16], .requests = slice_after(payload, REQUEST_HEAD) };
+	return take_part(&out->requests, get_u16(head + 17), &out->sender) &&
+		   take_part(&out->requests, get_u32(head + 19), &out->context);
+}
+
+bool
+frame_read_answer(Slice payload, AnswerFrame *out)
+{
+	const uint8_t *head = payload.data;
+
+	if (payload.len < ANSWER_HEAD || head[0] > ANSWER_FAILED)
+		return false;
+	*out = (AnswerFrame){ (AnswerEnd) head[0], get_u32(head + 1), get_u64(head + 5),
+						  .answers = slice_after(payload, ANSWER_HEAD) };
+	return take_part(&out->answers, get_u32(head + 13), &out->context);
+}

@@ -1,0 +1,60 @@
+/*
+ * route_address.c - where the leader and the nodes of other shards are reached, and the words for failing to.
+ */
+#include "backend/ops.h"
+#include "replication/leaderless.h"
+#include "replication/replstate.h"
+#include "route_internal.h"
+
+bool
+route_leader_address(bool direct, char out[MEMBERSHIP_ADDRESS_MAX + 1])
+{
+	const ReplPeer *leader;
+	ReplView v;
+
+	replstate_view(&v);
+	leader = v.leader == 0 ? NULL : replview_peer(&v, v.leader);
+	out[0] = '\0';
+	if (leader == NULL)
+		return false;
+	direct = direct && leader->direct_address[0] != '\0';
+	memcpy(out, direct ? leader->direct_address : leader->client_address, MEMBERSHIP_ADDRESS_MAX + 1);
+	return direct;
+}
+
+void
+route_address_in_turn(Slice nodes, int turn, char out[MEMBERSHIP_ADDRESS_MAX + 1])
+{
+	size_t len = 0;
+	int n = 1;
+
+	for (size_t i = 0; i < nodes.len; i++)
+		n += nodes.data[i] == ',';
+	turn %= n;
+	for (size_t i = 0; i < nodes.len && turn >= 0; i++)
+		if (nodes.data[i] == ',')
+			turn--;
+		else if (turn == 0 && len <= MEMBERSHIP_ADDRESS_MAX)
+			out[len++] = (char) nodes.data[i];
+	out[len <= MEMBERSHIP_ADDRESS_MAX ? len : 0] = '\0';
+}
+
+Status
+route_lost_at(const char *address)
+{
+	return status_fail(ST_OUTCOME_UNKNOWN, "the request was sent to %s and no answer came: it may have been done or not",
+					   address);
+}
+
+Status
+route_timed_out(RoutePlace place)
+{
+	const char *leaderless = leaderless_reason();
+	Slice nodes;
+
+	if (place <= ROUTE_LEADER)
+		return status_fail(ST_TIMEOUT, "%s", leaderless != NULL ? leaderless : "no leader could be reached in time");
+	nodes = op_shard_addresses((uint16_t) place);
+	return status_fail(ST_TIMEOUT, "no node of the shard that has this key could be reached in time: %.*s",
+					   (int) nodes.len, nodes.len > 0 ? (const char *) nodes.data : "");
+}

@@ -1,0 +1,391 @@
+/*
+ * route_pooled.c - the requests of a pooled client leave on a link, and the client parks until they are answered.
+ *
+ * Nothing is sent again from here. The protocol reads the requests without an answer again from its input, and so they
+ * are routed again. route_check_lost() and route_check_time() then tell it which of them have to be refused.
+ */
+#include <stdio.h>
+
+#include "backend/counters.h"
+#include "backend/login.h"
+#include "backend/ops.h"
+#include "backend/seat.h"
+#include "common/config.h"
+#include "common/hash.h"
+#include "common/integer.h"
+#include "ipc/childsig.h"
+#include "ipc/cutoff.h"
+#include "link.h"
+#include "route_internal.h"
+
+/* A frame is sent when so much has gathered. */
+#define FRAME_BYTES ((size_t) 1 << 20)
+#define FRAME_REQUESTS 4096
+/* The other node's own answer to a deadline that has passed is waited for. */
+#define GRACE_NS (1000 * MS_NS)
+#define BACKEND_WAIT_NS (30000 * MS_NS)
+/* A slow request is given up after this time if its client has stopped sending (rule P7). */
+#define INPUT_ENDED_NS (1000 * MS_NS)
+
+/* An element of Router.queue. */
+typedef struct Gathered {
+	size_t from, to; /* in the client's input */
+	size_t end;      /* in the frame */
+	bool continues, once;
+} Gathered;
+
+/* ---- one exchange */
+
+static Status
+prepare(Router *r, RoutePlace place)
+{
+	Exchange *x = r->exchange != NULL ? r->exchange : exchange_new(r->client);
+
+	if (x == NULL)
+		return status_fail(ST_OUT_OF_MEMORY, "no memory to forward a request");
+	r->exchange = x;
+	x->place = place;
+	x->borrows = place == ROUTE_BORROWED;
+	x->reason = r->borrows ? POOL_FOR_BUDGET : POOL_FOR_REQUEST;
+	x->once = x->slow = x->cut = false;
+	x->timeout_ms = 0;
+	x->whole = x->done = x->requests.len = x->answers.len = 0;
+	return ST_OK;
+}
+
+static Status
+add_request(Router *r, const RouteRequest *q)
+{
+	Exchange *x = r->exchange;
+
+	x->once |= q->once;
+	x->slow |= q->slow;
+	x->timeout_ms = q->timeout_ms > x->timeout_ms ? q->timeout_ms : x->timeout_ms;
+	if (q->write)
+		KV_TRY(route_note_write(r, x->place));
+	return q->parsed != NULL ? q->put(q->parsed, &x->requests) : buf_append_slice(&x->requests, q->bytes);
+}
+
+static Status
+describe_sender(const Router *r, Exchange *x)
+{
+	const Client *c = r->client;
+	const Identity *who = identity();
+	uint8_t step[RELAY_SPOKEN_MAX];
+	LocalSender local;
+
+	if (!x->borrows)
+		return buf_set(&x->sender, slice_of(step, relay_put_client(who, step)));
+	memset(&local, 0, sizeof local);
+	local.who = *who;
+	local.number = client_number();
+	local.seat = c->seat;
+	local.from_node = r->from_node;
+	local.own_port = c->own_port;
+	local.guest = c->guest;
+	local.never_early = c->never_early;
+	memcpy(local.address, c->activity->address, sizeof local.address);
+	x->user = who->user[0] != '\0' ? hash64(who->user, strlen(who->user), 0) | 1 : 0;
+	return buf_set(&x->sender, slice_of(&local, sizeof local));
+}
+
+static Status
+start(Router *r, Exchange *x)
+{
+	x->began_ns = clock_mono_ns();
+	if (r->tries.since_ns == 0)
+		r->tries.since_ns = x->began_ns;
+	x->deadline_ns = r->tries.since_ns + MS_NS * (uint64_t) x->timeout_ms;
+	x->cutoff_ns = cutoff_at_ns(); /* the client may be a node, which gives up earlier */
+	if (!x->borrows && (x->cutoff_ns == 0 || x->cutoff_ns > x->deadline_ns + GRACE_NS))
+		x->cutoff_ns = x->deadline_ns + GRACE_NS;
+	buf_clear(&x->context);
+	KV_TRY(describe_sender(r, x));
+	KV_TRY(r->client->protocol->pool->put_context(r->client, &x->context));
+	if (x->borrows)
+		borrow_enqueue(x);
+	else
+		KV_TRY(places_enqueue(x));
+	x->state = EXCHANGE_QUEUED;
+	return ST_OK;
+}
+
+/* A borrowed backend keeps the deadlines of its requests itself. */
+static uint64_t
+given_up_at(const Exchange *x)
+{
+	if (x->state == EXCHANGE_QUEUED)
+		return x->borrows ? x->began_ns + BACKEND_WAIT_NS : x->deadline_ns;
+	return x->borrows ? UINT64_MAX : x->deadline_ns + GRACE_NS;
+}
+
+/* Start the exchange, or look what has become of it. OK: it has ended. BUSY: the client is parked. */
+static Status
+advance(Router *r)
+{
+	Exchange *x = r->exchange;
+	Park park = { 0 };
+	uint64_t now;
+
+	x->borrows |= x->state == EXCHANGE_NO_LINK;
+	if (x->state == EXCHANGE_IDLE || x->state == EXCHANGE_NO_LINK) {
+		op_end_read(r->client);
+		KV_TRY(start(r, x));
+		now = x->began_ns;
+	} else if (x->state > EXCHANGE_SENT) {
+		return ST_OK;
+	} else {
+		now = clock_mono_ns();
+	}
+	if (now >= given_up_at(x)) {
+		exchange_cancel(x);
+		x->state = x->borrows ? EXCHANGE_NO_BACKEND : x->state;
+		return ST_OK;
+	}
+	park.on = x->borrows ? PARK_BACKEND : PARK_LINK;
+	park.until_ns = given_up_at(x);
+	if (x->slow || x->borrows) {
+		park.needs_client = now >= x->began_ns + INPUT_ENDED_NS;
+		if (!park.needs_client)
+			park.until_ns = min_u64(park.until_ns, x->began_ns + INPUT_ENDED_NS);
+	}
+	return client_park(r->client, park);
+}
+
+/* The time is for each request, and many large answers may take longer. */
+static void
+note_progress(Router *r)
+{
+	Exchange *x = r->exchange;
+
+	r->tries = (RouteTries){ 0 };
+	if (x->state != EXCHANGE_SENT)
+		return;
+	x->deadline_ns = clock_mono_ns() + MS_NS * (uint64_t) x->timeout_ms;
+	exchange_want_more(x);
+}
+
+/* The exchange has ended, and the requests end at `until` in the input. Not OK closes the connection. */
+static Status
+conclude(Router *r, size_t until, ExchangeState *how)
+{
+	Exchange *x = r->exchange;
+
+	*how = x->state;
+	x->state = EXCHANGE_IDLE;
+	r->client->closing |= *how == EXCHANGE_CLOSES;
+	if (*how == EXCHANGE_ANSWERED || *how == EXCHANGE_CLOSES) {
+		r->tries = (RouteTries){ 0 };
+		return x->context.len > 0 && r->kind->take_back != NULL
+				   ? r->kind->take_back(r, slice_buf(&x->context), x->borrows)
+				   : ST_OK;
+	}
+	if (x->cut || (*how == EXCHANGE_LOST && x->borrows))
+		return status_fail(ST_CLOSED, "the process that ran the request has ended");
+	if (*how == EXCHANGE_NO_BACKEND && (child_stop || child_retire))
+		return status_fail(ST_CLOSED, "the server is shutting down");
+	if (*how == EXCHANGE_NO_BACKEND || (r->tries.since_ns != 0 && clock_mono_ns() >= x->deadline_ns)) {
+		r->late = (RouteLate){ until, x->place, *how == EXCHANGE_NO_BACKEND };
+		r->tries = (RouteTries){ 0 };
+	}
+	return ST_OK;
+}
+
+static Status
+refuse_late(const RouteLate *late)
+{
+	if (!late->lacks_backend)
+		return route_timed_out(late->place);
+	(void) status_fail(ST_TOO_MANY_CONNECTIONS,
+					   "the request needs a process of its own, and all %d are in use, or half of them by this user "
+					   "(max_backends)",
+					   (int) config.max_backends);
+	login_log_refusal(status_detail());
+	pool_count(&my_pool->refused, 1);
+	return ST_TOO_MANY_CONNECTIONS;
+}
+
+Status
+route_check_time(const Router *r, RoutePlace place)
+{
+	return r->client->in_at <= r->late.until && r->late.until > 0 && place == r->late.place ? refuse_late(&r->late) : ST_OK;
+}
+
+/* A read that ran again might show a later write of its pipeline. */
+Status
+route_check_lost(const Router *r, bool write)
+{
+	if (r->client->in_at > r->lost_until)
+		return ST_OK;
+	if (write)
+		return route_lost_at(r->exchange->address);
+	return status_fail(ST_BUSY, "the request was sent to %s and no answer came", r->exchange->address);
+}
+
+/* ---- requests whose answers go to the client */
+
+bool
+route_joins(const Router *r, RoutePlace place)
+{
+	const Exchange *x = r->exchange;
+
+	return !r->client->pooled || !route_gathers(r) ||
+		   (x->place == place && x->state == EXCHANGE_IDLE && x->requests.len < FRAME_BYTES &&
+			r->queue.len < FRAME_REQUESTS * sizeof(Gathered));
+}
+
+RoutePlace
+route_gathers_for(const Router *r)
+{
+	return r->client->pooled && route_gathers(r) ? r->exchange->place : ROUTE_HERE;
+}
+
+bool
+route_is_away(const Router *r)
+{
+	return r->exchange != NULL && route_gathers(r) && r->exchange->state != EXCHANGE_IDLE;
+}
+
+Status
+pooled_add(Router *r, RoutePlace place, const RouteRequest *q)
+{
+	if (!route_gathers(r))
+		KV_TRY(prepare(r, place));
+	KV_ASSERT(r->exchange->place == place && r->exchange->state == EXCHANGE_IDLE);
+	KV_TRY(add_request(r, q));
+	return buf_append(&r->queue, &(Gathered){ q->from, r->client->in_at, r->exchange->requests.len, q->continues, q->once },
+					  sizeof(Gathered));
+}
+
+static size_t
+count_answered(const Router *r, const Gathered *all)
+{
+	size_t n = 0;
+
+	while (n < r->queue.len / sizeof *all && all[n].end <= r->exchange->done)
+		n++;
+	return n;
+}
+
+static Status
+take_answers(Router *r, const Gathered *all)
+{
+	Exchange *x = r->exchange;
+	Client *c = r->client;
+	size_t answered;
+
+	if (x->answers.len == 0)
+		return ST_OK;
+	KV_TRY(buf_append_slice(&c->out, slice_buf(&x->answers)));
+	x->cut |= x->answers.len > x->whole;
+	x->answers.len = x->whole = 0;
+	if (x->state != EXCHANGE_SENT)
+		return ST_OK;
+	note_progress(r);
+	answered = count_answered(r, all);
+	c->answered_in = x->cut || answered == 0 ? 0 : all[answered - 1].to;
+	return r->holds_answers ? ST_OK : client_send(c);
+}
+
+static void
+drop_last_line(Buf *out)
+{
+	if (out->len > 0)
+		out->len--;
+	while (out->len > 0 && out->data[out->len - 1] != '\n')
+		out->len--;
+}
+
+Status
+pooled_finish(Router *r)
+{
+	const Gathered *all = (const Gathered *) (const void *) r->queue.data;
+	size_t n = r->queue.len / sizeof *all, answered;
+	ExchangeState how;
+
+	KV_TRY(take_answers(r, all));
+	KV_TRY(advance(r));
+	answered = r->exchange->state == EXCHANGE_ANSWERED ? n : count_answered(r, all);
+	for (; answered > 0 && answered < n && all[answered].continues; answered--)
+		drop_last_line(&r->client->out);
+	if (answered > 0)
+		r->tries = (RouteTries){ 0 };
+	buf_clear(&r->queue);
+	KV_TRY(conclude(r, all[n - 1].to, &how));
+	if (how == EXCHANGE_CLOSES)
+		return status_fail(ST_CLOSED, "the request has ended the connection");
+	if (answered == n)
+		return ST_OK;
+	for (size_t i = answered; i < n && how == EXCHANGE_LOST; i++)
+		r->lost_until = all[i].once ? all[i].to : r->lost_until;
+	route_mark(r, all[answered].from, r->client->out.len);
+	r->rewinds = true;
+	return ST_OK;
+}
+
+/* ---- a question in the middle of a command */
+
+/* The question has done nothing, or does no harm when it is asked twice. */
+static Status
+ask_again_later(Router *r, const RouteLate *before)
+{
+	RouteLate late = r->late;
+
+	r->late = *before; /* the command may ask again, and then has its time again */
+	r->borrows = false;
+	return late.until == SIZE_MAX ? refuse_late(&late) : route_pause(r, &r->tries);
+}
+
+Status
+pooled_ask(Router *r, RoutePlace place, const RouteRequest *q, RouteAnswer *out)
+{
+	const RouteLate before = r->late;
+	ExchangeState how;
+	Status st;
+
+	KV_ASSERT(!route_gathers(r));
+	if (!r->asks) {
+		KV_TRY(route_check_time(r, place));
+		KV_TRY(prepare(r, place));
+		KV_TRY(add_request(r, q));
+	} else if (r->exchange->state == EXCHANGE_SENT && r->exchange->answers.len > 0) {
+		exchange_want_more(r->exchange);
+	}
+	st = advance(r);
+	r->asks = client_is_parked(r->client);
+	KV_TRY(st);
+	if (conclude(r, SIZE_MAX, &how) != ST_OK || how == EXCHANGE_CLOSES) {
+		r->client->closing = true;
+		return status_fail(ST_CLOSED, "the process that ran the request has ended");
+	}
+	if (how == EXCHANGE_ANSWERED) {
+		out->bytes = slice_buf(&r->exchange->answers);
+		return ST_OK;
+	}
+	if (how != EXCHANGE_LOST || !q->once)
+		return ask_again_later(r, &before);
+	r->late = before;
+	r->tries = (RouteTries){ 0 };
+	return route_lost_at(r->exchange->address);
+}
+
+void
+route_cancel(Router *r)
+{
+	if (!r->asks)
+		return;
+	exchange_cancel(r->exchange);
+	r->exchange->state = EXCHANGE_IDLE;
+	r->asks = false;
+	r->tries = (RouteTries){ 0 };
+}
+
+void
+pooled_shrink(Router *r, size_t keep)
+{
+	Buf *all[] = { &r->queue, &r->exchange->requests, &r->exchange->answers };
+
+	for (size_t i = 0; i < sizeof all / sizeof *all && r->exchange->state == EXCHANGE_IDLE; i++)
+		if (all[i]->cap > keep)
+			buf_free(all[i]);
+}

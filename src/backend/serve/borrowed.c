@@ -1,0 +1,179 @@
+/*
+ * borrowed.c - a backend runs frames for the clients of a pool backend, one after the other. It may sleep.
+ *
+ * The link is the linked client's socket. So a request notices that its client has gone as it does in any backend: the
+ * pool backend then closes the link. The Client stays for the next frame of its protocol, and with it its relays.
+ */
+#include "backend/ops.h"
+#include "backend/slow_log.h"
+#include "backend/work.h"
+#include "backend_internal.h"
+#include "client_life.h"
+#include "first_bytes.h"
+#include "ipc/childsig.h"
+#include "ipc/procslot.h"
+#include "linked.h"
+#include "port/net.h"
+#include "port/proc.h"
+
+#define LOOK_MS 500
+#define RECEIVE_BYTES 65536
+#define KEEP_BYTES 262144
+
+/* The link of this process. */
+static struct {
+	Conn conn;
+	Buf in, out;
+	uint64_t id; /* of the frame that runs */
+} lender;
+
+/* The pool backend takes the answers as fast as its client does, and closes the link if that is too slow. */
+static Status
+send_frames(void)
+{
+	ssize_t n = 0;
+
+	stopwatch_wait();
+	for (size_t at = 0; at < lender.out.len && n != CONN_BROKEN; at += n > 0 ? (size_t) n : 0) {
+		n = conn_send(&lender.conn, lender.out.data + at, lender.out.len - at);
+		child_end_if_orphaned();
+	}
+	stopwatch_waited(SPENT_ON_PURPOSE);
+	buf_clear(&lender.out);
+	return n != CONN_BROKEN ? ST_OK : status_fail(ST_CLOSED, "the client has gone");
+}
+
+static Status
+send_plain(FrameKind kind, uint64_t id)
+{
+	KV_TRY(frame_put(&lender.out, kind, id, slice_of(NULL, 0)));
+	return send_frames();
+}
+
+/* Client.send() */
+static Status
+send_piece(Client *c)
+{
+	KV_TRY(linked_put_piece(c, lender.id, &lender.out));
+	return send_frames();
+}
+
+static Status
+receive_frame(Frame *f)
+{
+	buf_clear(&lender.in);
+	for (f->size = 0; f->size == 0;) {
+		ssize_t n;
+
+		if (child_stop) {
+			KV_TRY(send_plain(FRAME_GOODBYE, 0));
+			return ST_CLOSED;
+		}
+		KV_TRY(buf_reserve(&lender.in, RECEIVE_BYTES));
+		n = conn_recv(&lender.conn, lender.in.data + lender.in.len, lender.in.cap - lender.in.len);
+		child_end_if_orphaned();
+		lender.in.len += n > 0 ? (size_t) n : 0;
+		if (n == CONN_END || n == CONN_BROKEN || !frame_take(slice_buf(&lender.in), LINK_FRAME_MAX, f))
+			return ST_CLOSED;
+	}
+	return ST_OK;
+}
+
+static void
+end_client(void)
+{
+	if (my_client == &no_client)
+		return;
+	my_client->conn = (Conn) CONN_NONE;
+	client_free(my_client);
+}
+
+static Status
+stand_in(const Protocol *protocol, const LocalSender *sender)
+{
+	Client *c = my_client;
+
+	if (c->protocol != protocol) {
+		end_client();
+		c = client_new(protocol);
+	}
+	if (c == NULL)
+		return status_fail(ST_OUT_OF_MEMORY, "no memory for a request");
+	c->conn = lender.conn;
+	c->linked = true;
+	c->send = send_piece;
+	c->own_port = sender->own_port;
+	c->guest = sender->guest;
+	c->never_early = sender->never_early;
+	client_stand_in(sender->seat, sender->number, sender->address);
+	if (sender->seat < 0) /* so that SCRIPT KILL finds it */
+		activity_begin(-1);
+	identity_become(&sender->who);
+	activity_set_user(&sender->who);
+	work_serve(lender.conn.fd);
+	return ST_OK;
+}
+
+static Status
+run_to_end(Client *c)
+{
+	KV_TRY(client_run(c));
+	while (client_is_parked(c)) {
+		KV_TRY(child_stop ? ST_CLOSED : client_send(c));
+		KV_TRY(client_sleep_parked(c));
+		(void) reload_if_asked();
+		KV_TRY(client_run(c));
+	}
+	return ST_OK;
+}
+
+static Status
+serve_frame(void)
+{
+	LocalSender sender;
+	RequestFrame q;
+	Frame f;
+	Status st;
+
+	KV_TRY(receive_frame(&f));
+	if (!frame_read_request(f.payload, &q) || q.sender.len != sizeof sender)
+		return ST_CLOSED;
+	memcpy(&sender, q.sender.data, sizeof sender);
+	lender.id = f.id;
+	(void) reload_if_asked();
+	KV_TRY(stand_in(protocol_by_setting(q.protocol), &sender));
+	KV_TRY(linked_begin(&q, sender.from_node));
+	secret_wipe(lender.in.data, lender.in.len);
+	if (lender.in.cap > KEEP_BYTES)
+		buf_free(&lender.in);
+	st = run_to_end(my_client);
+	op_end_read(my_client);
+	KV_TRY(linked_put_end(my_client, st, lender.id, &lender.out));
+	client_shrink(my_client, KEEP_BYTES);
+	client_hold_unsent(lender.out.len);
+	KV_TRY(send_frames());
+	client_hold_unsent(0);
+	if (st != ST_OK || my_client->closing)
+		end_client();
+	if (lender.out.cap > KEEP_BYTES)
+		buf_free(&lender.out);
+	return ST_OK;
+}
+
+void
+borrowed_serve(int fd)
+{
+	Status st;
+
+	proc_title("borrowed");
+	conn_open(&lender.conn, fd);
+	net_set_timeouts(fd, LOOK_MS, LOOK_MS);
+	slow_review_limit();
+	for (st = send_plain(FRAME_CLOCK, clock_mono_ns() / MS_NS); st == ST_OK;)
+		st = serve_frame();
+	end_client();
+	procslot_end_client();
+	buf_free(&lender.in);
+	buf_free(&lender.out);
+	conn_close(&lender.conn);
+}

@@ -1,0 +1,365 @@
+/*
+ * connection.c - a pooled connection receives, runs its requests, sends and closes (connection.h). Nothing here waits.
+ *
+ * Some clients send a whole pipeline before they read. So requests are still received while answers cannot be sent.
+ */
+#include "connection.h"
+
+#include <stdlib.h>
+
+#include "backend/activity.h"
+#include "backend/counters.h"
+#include "backend/login.h"
+#include "backend/own_port.h"
+#include "backend/park.h"
+#include "backend/pool_shared.h"
+#include "backend/seat.h"
+#include "backend_internal.h"
+#include "client_life.h"
+#include "common/config.h"
+#include "common/elog.h"
+#include "first_bytes.h"
+#include "ipc/childsig.h"
+#include "port/net.h"
+#include "port/net_state.h"
+#include "storage/wait.h"
+
+#define BATCH_BYTES ((size_t) 262144) /* received at a time */
+#define KEEP_BYTES 65536
+#define LINK_UNSENT_BYTES ((size_t) 16 << 20)
+
+volatile sig_atomic_t loop_continues;
+static Link senders = { &senders, &senders };
+
+static Connection *
+connection_of(const Client *c)
+{
+	return OWNER_OF(c->member, Connection, member);
+}
+
+static void
+count_connections(int more)
+{
+	atomic_store(&my_pool->connections, atomic_load(&my_pool->connections) + more);
+}
+
+void
+connection_close(Connection *n)
+{
+	events_forget(&n->source);
+	count_connections(-1);
+	member_remove(&n->member);
+	link_remove(&n->sends);
+	link_remove(&n->handshake);
+	buf_free(&n->unsent.bytes);
+	free(n);
+}
+
+Conn
+connection_release(Connection *n)
+{
+	Conn conn = n->member.client->conn;
+
+	n->member.client->conn = (Conn) CONN_NONE;
+	connection_close(n);
+	return conn;
+}
+
+/* ---- receiving */
+
+/* A client that only has to wait its turn is slowed by its socket. One that does not read must be able to go on. */
+static bool
+may_receive(const Connection *n)
+{
+	const Client *c = n->member.client;
+
+	if (n->ended || n->stage >= STAGE_CLOSING || !client_has_ahead(c))
+		return !n->ended;
+	if (c->door.stranger)
+		return false;
+	return c->congested || c->park.on == PARK_CHANGE ? client_may_receive_ahead(c) : c->ahead.len - c->ahead_at < BATCH_BYTES;
+}
+
+Status
+connection_listen(Connection *n)
+{
+	int want = (may_receive(n) ? CONN_READ : 0) | (n->full_ns != 0 ? CONN_WRITE : 0);
+
+	return events_want(&n->source, conn_needs(&n->member.client->conn, want));
+}
+
+static bool
+takes_requests(const Client *c)
+{
+	return !client_is_parked(c) && !c->congested;
+}
+
+/* *fresh: Client.in has new bytes. */
+static Status
+receive(Connection *n, bool *fresh)
+{
+	Client *c = n->member.client;
+	bool direct = n->stage == STAGE_OPEN && takes_requests(c) && !client_has_ahead(c);
+	Buf *to = direct ? &c->in : &c->ahead;
+	size_t before;
+	int end;
+
+	if (direct)
+		client_drop_handled(c);
+	before = to->len;
+	end = receive_available(&c->conn, to, c->door.stranger ? 1 : BATCH_BYTES);
+	n->ended = end == CONN_END;
+	if (n->stage >= STAGE_CLOSING) {
+		c->lingers |= to->len > before;
+		to->len = before;
+	} else if (to->len > before) {
+		count_received(to->len - before);
+		c->activity->heard_ns = n->active_ns = loop_now_ns;
+		c->door.heard = true;
+		n->full_bytes += to->len - before;
+		n->rests = false;
+		*fresh = direct;
+	}
+	return end == CONN_BROKEN ? conn_failed(&c->conn, ST_CLOSED, "cannot receive from the client") : ST_OK;
+}
+
+/* ---- sending */
+
+static bool
+has_much_unsent(const Connection *n)
+{
+	return queue_bytes(&n->unsent).len >= (n->is_link ? LINK_UNSENT_BYTES : OUT_FLUSH_BYTES);
+}
+
+void
+connection_send_soon(Client *c)
+{
+	Connection *n = connection_of(c);
+
+	if (link_is_alone(&n->sends))
+		link_append(&senders, &n->sends);
+}
+
+/* Client.send() */
+static Status
+queue_answers(Client *c)
+{
+	Connection *n = connection_of(c);
+
+	KV_TRY(queue_take_all(&n->unsent, &c->out));
+	c->congested |= has_much_unsent(n);
+	connection_send_soon(c);
+	return ST_OK;
+}
+
+/* Not OK: it has to be closed now. */
+static Status
+send_answers(Connection *n)
+{
+	Client *c = n->member.client;
+	ssize_t sent;
+
+	KV_TRY(client_send(c));
+	link_remove(&n->sends);
+	sent = queue_send(&n->unsent, &c->conn);
+	if (sent < 0)
+		return conn_failed(&c->conn, ST_CLOSED, "cannot send to the client");
+	count_sent((uint64_t) sent);
+	n->full_bytes += (uint64_t) sent;
+	n->active_ns = sent > 0 ? loop_now_ns : n->active_ns;
+	n->rests = false;
+	if ((n->full_ns != 0) != (n->unsent.bytes.len > 0)) {
+		n->full_ns = n->full_ns == 0 ? loop_now_ns : 0;
+		n->active_ns = loop_now_ns;
+		n->full_bytes = 0;
+		member_wake(c, WOKEN_DEADLINE);
+	}
+	if ((c->congested && !has_much_unsent(n)) || (n->stage == STAGE_CLOSING && n->full_ns == 0)) {
+		c->congested = false;
+		member_wake(c, 0);
+	}
+	return connection_listen(n);
+}
+
+void
+connections_send(void)
+{
+	while (!link_is_alone(&senders)) {
+		Connection *n = OWNER_OF(senders.next, Connection, sends);
+
+		client_switch(n->member.client);
+		if (send_answers(n) != ST_OK)
+			connection_close(n);
+	}
+	client_switch(&no_client);
+}
+
+/* ---- running */
+
+static bool
+has_left_its_wait(const Connection *n)
+{
+	const Park *park = &n->member.client->park;
+
+	return n->ended && (park->on == PARK_CHANGE || park->needs_client);
+}
+
+/* A stop closes a connection between two requests. A link says goodbye first. */
+static bool
+is_finished(const Connection *n)
+{
+	const Client *c = n->member.client;
+
+	if (!takes_requests(c))
+		return has_left_its_wait(n);
+	if (c->closing || (child_stop && !n->is_link))
+		return true;
+	return !client_has_ahead(c) &&
+		   (n->ended || (child_retire && !n->is_link && c->in_at == c->in.len && c->discard == 0));
+}
+
+static Status
+run_requests(Connection *n, bool fresh)
+{
+	Client *c = n->member.client;
+
+	if (c->congested || has_left_its_wait(n))
+		return ST_OK;
+	if (!client_is_parked(c) && client_has_ahead(c)) {
+		client_drop_handled(c);
+		KV_TRY(client_take_ahead(c));
+		fresh = true;
+	}
+	if (!c->known)
+		KV_TRY(connection_meet(n));
+	c = n->member.client;
+	if (!c->known || c->needs_tunnel || (c->closing && !client_is_parked(c)))
+		return ST_OK;
+	if (!(fresh || client_is_parked(c) || c->subscribed || n->is_link))
+		return ST_OK;
+	KV_TRY(member_run_client(&n->member));
+	if (!client_is_parked(c) && client_has_ahead(c))
+		member_wake(c, 0);
+	return ST_OK;
+}
+
+/* What the client has left waiting ends now, although its last answers may take a while. */
+static void
+begin_closing(Connection *n)
+{
+	Client *c = n->member.client;
+
+	n->stage = STAGE_CLOSING;
+	c->lingers |= c->in_at < c->in.len || client_has_ahead(c) || child_stop || child_retire;
+	wait_clear();
+}
+
+/* Not OK: it has to be closed now. */
+static Status
+continue_closing(Connection *n)
+{
+	const Client *c = n->member.client;
+
+	if (n->unsent.bytes.len > 0)
+		return ST_OK;
+	if (n->ended || !c->lingers)
+		return ST_CLOSED;
+	if (n->stage == STAGE_LINGERING)
+		return ST_OK;
+	if (c->conn.kind->goodbye != NULL)
+		c->conn.kind->goodbye(&n->member.client->conn);
+	tunnel_end_output(c->conn.fd);
+	n->stage = STAGE_LINGERING;
+	n->active_ns = loop_now_ns;
+	return ST_OK;
+}
+
+/* Rule G8: while this process was stopped, the client may have given up the requests that are still in its socket. */
+static bool
+is_given_up(Connection *n)
+{
+	const Client *c = n->member.client;
+	bool was_stopped = n->continues != loop_continues;
+
+	n->continues = loop_continues;
+	return (c->seat >= 0 && seat_is_asked(c->seat)) || (was_stopped && net_was_reset(c->conn.fd));
+}
+
+/* Not OK: it has to be closed now. */
+static Status
+serve(Connection *n)
+{
+	bool fresh = false;
+
+	if ((n->readable || child_stop || child_retire) && may_receive(n))
+		KV_TRY(receive(n, &fresh));
+	n->readable = false;
+	if (n->stage == STAGE_OPEN && (run_requests(n, fresh) != ST_OK || (!my_client->needs_tunnel && is_finished(n))))
+		begin_closing(n);
+	KV_TRY(client_send(my_client));
+	if (n->full_ns != 0)
+		connection_send_soon(my_client);
+	if (n->stage >= STAGE_CLOSING)
+		KV_TRY(continue_closing(n));
+	client_shrink(my_client, KEEP_BYTES);
+	KV_TRY(connection_check_time(n));
+	return connection_listen(n);
+}
+
+/* MemberKind.run() */
+static void
+run(PoolMember *m)
+{
+	Connection *n = OWNER_OF(m, Connection, member);
+	Status st = is_given_up(n) ? ST_CLOSED : ST_OK;
+
+	if (st == ST_OK && n->stage < STAGE_OPEN && !connection_start(n))
+		return;
+	if (st != ST_OK || serve(n) != ST_OK) {
+		connection_close(n);
+	} else if (n->stage == STAGE_OPEN && m->client->needs_tunnel && (st = tunnel_begin(n)) != ST_OK) {
+		m->client->needs_tunnel = false;
+		member_wake(m->client, 0);
+		if (client_turn_away(m->client, st) != ST_OK)
+			connection_close(n);
+	}
+}
+
+/* EventSource.ready() */
+static void
+on_ready(EventSource *s)
+{
+	Connection *n = OWNER_OF(s, Connection, source);
+
+	n->readable = true;
+	member_wake(n->member.client, 0);
+}
+
+void
+connection_open(int fd)
+{
+	static const MemberKind kind = { run };
+	const Protocol *own = own_port_protocol(backend_protocols, fd);
+	Connection *n = calloc(1, sizeof *n);
+	Client *c = n != NULL ? client_new(own != NULL ? own : backend_protocols[0]) : NULL;
+
+	if (c == NULL || member_add(&n->member, &kind, c) != ST_OK) {
+		elog(LOG_LEVEL_WARNING, "a connection was closed, because there is no memory for it");
+		if (c != NULL)
+			client_free(c);
+		free(n);
+		net_close(fd);
+		return;
+	}
+	n->source = (EventSource){ .ready = on_ready, .fd = fd };
+	n->continues = loop_continues != 0 ? -1 : 0;
+	n->active_ns = loop_now_ns;
+	link_init(&n->sends);
+	link_init(&n->handshake);
+	c->own_port = own != NULL;
+	c->send = queue_answers;
+	count_connections(1);
+	client_connect(fd);
+	login_enter(false);
+	member_wake(c, 0);
+}

@@ -1,0 +1,78 @@
+/*
+ * connection.h - a member of a pool backend that has a socket.
+ */
+#ifndef BACKEND_CONNECTION_H
+#define BACKEND_CONNECTION_H
+
+#include <signal.h>
+
+#include "backend/events.h"
+#include "member.h"
+
+typedef enum ConnectionStage {
+	STAGE_UNREAD, /* it may still go to a backend of its own */
+	STAGE_HANDSHAKE,
+	STAGE_OPEN,
+	STAGE_CLOSING,  /* it is closed when its answers are sent */
+	STAGE_LINGERING /* they are sent, and what the client still sends is dropped, or it would reset the connection */
+} ConnectionStage;
+
+typedef struct Connection {
+	PoolMember member;
+	EventSource source;
+	ConnectionStage stage;
+	Link sends;     /* among those that send at the end of this iteration, or alone */
+	Link handshake; /* among those whose handshake can continue, or alone */
+	ByteQueue unsent;
+	bool readable;
+	bool ended;                   /* no more requests will come */
+	bool is_link;                 /* it has begun with LINK_GREETING */
+	bool rests;                   /* it has given its buffers back */
+	sig_atomic_t continues;       /* loop_continues when its socket was last looked at */
+	uint64_t active_ns;           /* when bytes last came or left */
+	uint64_t full_ns, full_bytes; /* since when its socket takes not all (0: it does), and the bytes moved since then */
+} Connection;
+
+/* How often this process has got SIGCONT. */
+extern volatile sig_atomic_t loop_continues;
+
+/* ---- connection.c */
+
+/* It takes over the socket, also if it fails. */
+void connection_open(int fd);
+void connection_close(Connection *n);
+/* The same, but the caller keeps the socket and its TLS. */
+Conn connection_release(Connection *n);
+/* Wait for what its state needs. */
+KV_CHECK Status connection_listen(Connection *n);
+/* For a client that appends to its `out` while it does not run. */
+void connection_send_soon(Client *c);
+void connections_send(void);
+
+/* ---- connection_start.c */
+
+/* Run it before STAGE_OPEN. True: it has reached that. Otherwise it may have been freed. */
+bool connection_start(Connection *n);
+/* Continue handshakes, for a bounded time. */
+void connections_shake_hands(void);
+bool connections_await_handshake(void);
+/* Its first plain bytes are in Client.in. They may tell the protocol, or that it needs a tunnel. */
+KV_CHECK Status connection_meet(Connection *n);
+
+/* ---- connection_time.c */
+
+/* Not OK: it has to be closed. Otherwise it is woken in time for the next check. */
+KV_CHECK Status connection_check_time(Connection *n);
+
+/* ---- tunnel.c */
+
+/* A backend serves the client from Client.in_at on. After OK, `n` is freed. */
+KV_CHECK Status tunnel_begin(Connection *n);
+/* Copy what can be copied. Returns how many tunnels there are. */
+int tunnels_tend(void);
+
+/* ---- link_server.c */
+
+extern const Protocol link_protocol;
+
+#endif

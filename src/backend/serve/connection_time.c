@@ -1,0 +1,105 @@
+/*
+ * connection_time.c - the timeouts of a pooled connection. They are those of a connection with its own backend.
+ */
+#include "backend/activity.h"
+#include "backend/login.h"
+#include "backend/park.h"
+#include "backend/users.h"
+#include "backend_internal.h"
+#include "client_life.h"
+#include "common/config.h"
+#include "connection.h"
+#include "first_bytes.h"
+#include "ipc/childsig.h"
+#include "port/tls.h"
+
+#define LINGER_MS 1000
+#define STOP_LINGER_MS 100
+#define REST_MS 500 /* after so long a silence, it gives its buffers back */
+#define STRANGER_LOOK_MS 1000
+/* poll() tells of room for sending only when there is much of it. A slow client makes little, so it is tried so often. */
+#define SEND_AGAIN_MS 250
+
+/* Have `ms` passed since then? If not, it is woken when they have. */
+static bool
+is_past(Connection *n, uint64_t since_ns, uint64_t ms)
+{
+	if (loop_now_ns >= since_ns + ms * MS_NS)
+		return true;
+	member_wake_at(&n->member, since_ns + ms * MS_NS);
+	return false;
+}
+
+static Status
+check_login(Connection *n)
+{
+	Client *c = n->member.client;
+	Status st;
+
+	if ((c->door.watched || identity()->login == LOGIN_NONE) && !users_are_changing())
+		login_review(false);
+	if (!c->door.watched)
+		return ST_OK;
+	(void) is_past(n, loop_now_ns, c->door.provisional ? 2 * LOGIN_PROVISIONAL_LOOK_MS : STRANGER_LOOK_MS);
+	st = login_in_time();
+	if (st != ST_TOO_MANY_CONNECTIONS || !c->known || n->stage != STAGE_OPEN)
+		return st;
+	n->stage = STAGE_CLOSING;
+	connection_send_soon(c);
+	return client_turn_away(c, st);
+}
+
+static Status
+check_reader(Connection *n)
+{
+	(void) is_past(n, loop_now_ns, SEND_AGAIN_MS);
+	(void) activity_wait(WAITS_FOR_CLIENT);
+	return client_check_reader(n->member.client, loop_now_ns - n->active_ns, loop_now_ns - n->full_ns, n->full_bytes);
+}
+
+static Status
+check_sender(Connection *n)
+{
+	const Client *c = n->member.client;
+	uint64_t idle_ms = (uint64_t) *c->protocol->idle_timeout;
+
+	if ((c->request_since_ns != 0 && is_past(n, c->request_since_ns, client_allowed_ms(c->in.len - c->in_at))) ||
+		(c->discard > 0 && is_past(n, n->active_ns, client_allowed_ms(0))))
+		return status_fail(ST_CLOSED, "client stalled inside a request");
+	if (c->request_since_ns == 0 && idle_ms > 0 && !c->subscribed && is_past(n, n->active_ns, idle_ms))
+		return status_fail(ST_CLOSED, "client idle for longer than its idle timeout");
+	return ST_OK;
+}
+
+static void
+rest(Connection *n)
+{
+	Client *c = n->member.client;
+
+	n->rests = true;
+	client_shrink(c, 0);
+	buf_free(&n->unsent.bytes);
+	tls_rest(&c->conn);
+}
+
+Status
+connection_check_time(Connection *n)
+{
+	const Client *c = n->member.client;
+
+	client_hold_unsent(n->unsent.bytes.len + c->ahead.len);
+	if (n->stage == STAGE_LINGERING)
+		return is_past(n, n->active_ns, child_stop || child_retire ? STOP_LINGER_MS : LINGER_MS) ? ST_CLOSED : ST_OK;
+	KV_TRY(check_login(n));
+	if (n->stage == STAGE_HANDSHAKE)
+		return is_past(n, n->active_ns, (uint64_t) config.login_timeout) ? ST_CLOSED : ST_OK;
+	if (n->full_ns != 0)
+		return check_reader(n);
+	if (n->unsent.bytes.len > 0 || c->out.len > 0) { /* they are about to be sent */
+		n->active_ns = loop_now_ns;
+		n->rests = false;
+	}
+	if (!n->rests && is_past(n, n->active_ns, REST_MS))
+		rest(n);
+	return client_is_parked(c) || client_has_ahead(c) ? ST_OK : check_sender(n);
+}

@@ -1,0 +1,70 @@
+/*
+ * linked.c - a frame becomes the input of a client, and its output becomes frames (linked.h).
+ */
+#include "linked.h"
+
+#include "backend/audit_keys.h"
+#include "backend/pool.h"
+#include "ipc/cutoff.h"
+#include "port/clock.h"
+#include "storage/shard_head.h"
+
+Status
+linked_begin(const RequestFrame *q, bool from_node)
+{
+	Client *c = my_client;
+
+	c->linked = c->known = true;
+	c->closing = false;
+	c->refused = ST_OK;
+	c->in_at = c->answered_in = c->own_version = c->discard = 0;
+	c->told_version = q->told_version;
+	cutoff_set_at(q->cutoff_ms < UINT64_MAX / MS_NS ? q->cutoff_ms * MS_NS : 0);
+	KV_TRY(c->protocol->pool->take_context(c, q->context, from_node));
+	return buf_set(&c->in, q->requests);
+}
+
+static Status
+put_answers(Client *c, uint64_t id, AnswerFrame *a, Buf *frames)
+{
+	a->told_version = c->told_version;
+	a->answers = slice_buf(&c->out);
+	KV_TRY(frame_put_answer(frames, id, a));
+	c->out.len = c->answered_in = 0;
+	return ST_OK;
+}
+
+Status
+linked_put_piece(Client *c, uint64_t id, Buf *frames)
+{
+	return put_answers(c, id, &(AnswerFrame){ .done = (uint32_t) c->answered_in }, frames);
+}
+
+static AnswerEnd
+end_of(const Client *c, Status st)
+{
+	if (c->closing && st == ST_OK)
+		return ANSWER_CLOSES;
+	if (st != ST_OK || c->in_at < c->in.len)
+		return ANSWER_FAILED;
+	if (c->refused == ST_OK)
+		return ANSWER_COMPLETE;
+	return c->refused == ST_WRONG_SHARD ? ANSWER_WRONG_SHARD : ANSWER_NOT_LEADER;
+}
+
+Status
+linked_put_end(Client *c, Status st, uint64_t id, Buf *frames)
+{
+	AnswerFrame a = { .end = end_of(c, st) };
+
+	audit_keys_send();
+	a.done = a.end != ANSWER_FAILED ? (uint32_t) c->in_at : 0;
+	if (c->own_version > c->told_version) /* later reads have to see a write with a weak ack (rule A7) */
+		c->told_version = shard_version(c->own_version);
+	secret_wipe(c->in.data, c->in.len);
+	c->in.len = c->in_at = 0;
+	buf_clear(&c->key);
+	KV_TRY(c->protocol->pool->put_context(c, &c->key));
+	a.context = slice_buf(&c->key);
+	return put_answers(c, id, &a, frames);
+}

@@ -1,0 +1,308 @@
+/*
+ * member.c - which clients of a pool backend run, and what the others wait for (member.h).
+ */
+#include "member.h"
+
+#include "backend/activity.h"
+#include "backend/ops.h"
+#include "backend/pool_shared.h"
+#include "backend/seat.h"
+#include "client_life.h"
+#include "common/integer.h"
+#include "ipc/procslot.h"
+#include "ipc/shortcut.h"
+#include "serve_log.h"
+#include "storage/wait.h"
+#include "backend/events.h"
+
+/* A client begins no further request after the first time, and an iteration no further client after the second. */
+#define SLICE_NS (2 * MS_NS)
+#define ITERATION_NS (10 * MS_NS)
+/* After so many batches of one client alone, or so many of writes alone, this process syncs the log by itself. */
+#define LONE_BATCHES 32
+#define WRITE_BATCHES 256
+
+uint64_t loop_now_ns;
+
+static struct {
+	Link all, ready, on_log;
+	size_t count;
+	Buf timers; /* PoolMember *[], a heap by due_ns, with room for all members */
+	const PoolMember *last; /* that has begun a batch */
+	uint64_t batches_of_last, batches_of_writes;
+	uint32_t generation; /* of the gate */
+} members = { .all = { &members.all, &members.all },
+			  .ready = { &members.ready, &members.ready },
+			  .on_log = { &members.on_log, &members.on_log } };
+
+/* ---- timers */
+
+static PoolMember **
+heap(size_t *n)
+{
+	*n = members.timers.len / sizeof(PoolMember *);
+	return (PoolMember **) (void *) members.timers.data;
+}
+
+/* Put `m` into the hole at `at`, or as far above or below it as its time demands. */
+static void
+sift(PoolMember *m, size_t at)
+{
+	size_t n;
+	PoolMember **h = heap(&n);
+
+	for (;;) {
+		size_t child = 2 * at + 1, to;
+
+		child += child + 1 < n && h[child + 1]->due_ns < h[child]->due_ns;
+		if (at > 0 && h[(at - 1) / 2]->due_ns > m->due_ns)
+			to = (at - 1) / 2;
+		else if (child < n && h[child]->due_ns < m->due_ns)
+			to = child;
+		else
+			break;
+		h[at] = h[to];
+		h[at]->timer = at;
+		h[to] = m;
+		at = to;
+	}
+	h[at] = m;
+	m->timer = at;
+}
+
+static void
+drop_timer(PoolMember *m)
+{
+	size_t n;
+	PoolMember **h = heap(&n);
+
+	if (m->due_ns == 0)
+		return;
+	m->due_ns = 0;
+	members.timers.len -= sizeof(PoolMember *);
+	if (h[n - 1] != m)
+		sift(h[n - 1], m->timer);
+}
+
+/* A timer is never put off, so a busy client hardly touches the heap. */
+void
+member_wake_at(PoolMember *m, uint64_t at_ns)
+{
+	if (at_ns == 0 || at_ns == WAIT_FOREVER || (m->due_ns != 0 && m->due_ns <= at_ns))
+		return;
+	if (m->due_ns == 0) {
+		m->timer = members.timers.len / sizeof(PoolMember *);
+		members.timers.len += sizeof(PoolMember *);
+	}
+	m->due_ns = at_ns;
+	sift(m, m->timer);
+}
+
+uint64_t
+members_wake_due(void)
+{
+	for (size_t n; members.timers.len > 0;) {
+		PoolMember *first = heap(&n)[0];
+
+		if (first->due_ns > loop_now_ns)
+			return first->due_ns;
+		drop_timer(first);
+		member_wake(first->client, WOKEN_DEADLINE);
+	}
+	return WAIT_FOREVER;
+}
+
+/* ---- members */
+
+Status
+member_add(PoolMember *m, const MemberKind *kind, Client *c)
+{
+	KV_TRY(buf_reserve(&members.timers, (members.count + 1) * sizeof(PoolMember *) - members.timers.len));
+	*m = (PoolMember){ .kind = kind, .client = c };
+	link_init(&m->waits);
+	link_append(&members.all, &m->all);
+	members.count++;
+	c->member = m;
+	c->pooled = true;
+	return ST_OK;
+}
+
+void
+member_remove(PoolMember *m)
+{
+	client_free(m->client);
+	drop_timer(m);
+	link_remove(&m->waits);
+	link_remove(&m->all);
+	members.count--;
+	if (members.last == m)
+		members.last = NULL;
+}
+
+bool
+members_exist(void)
+{
+	return members.count > 0;
+}
+
+/* ---- waking */
+
+void
+member_wake(Client *c, unsigned woken)
+{
+	PoolMember *m = c->member;
+
+	c->woken |= woken;
+	if (m->ready)
+		return;
+	m->ready = true;
+	link_remove(&m->waits);
+	link_append(&members.ready, &m->waits);
+}
+
+void
+members_wake_all(unsigned woken)
+{
+	for (Link *at = members.all.next; at != &members.all; at = at->next) {
+		Client *c = OWNER_OF(at, PoolMember, all)->client;
+
+		if (client_is_parked(c) || c->subscribed || (woken & WOKEN_SIGNAL) != 0)
+			member_wake(c, woken);
+	}
+}
+
+void
+members_wake_killed(void)
+{
+	for (Link *at = members.all.next; at != &members.all; at = at->next) {
+		Client *c = OWNER_OF(at, PoolMember, all)->client;
+
+		if (c->seat >= 0 && seat_is_asked(c->seat))
+			member_wake(c, 0);
+	}
+}
+
+/* Returns the lowest position that is still waited for, and *last the highest. 0: there is none. */
+static Lsn
+wake_applied(Lsn *last)
+{
+	Lsn applied = kvstore_applied(), first = 0;
+
+	*last = 0;
+	for (Link *at = members.on_log.next, *next; at != &members.on_log; at = next) {
+		Client *c = OWNER_OF(at, PoolMember, waits)->client;
+		Lsn position = c->park.position;
+
+		next = at->next;
+		if (position <= applied) {
+			member_wake(c, WOKEN_POSITION);
+			continue;
+		}
+		first = first == 0 || position < first ? position : first;
+		*last = position > *last ? position : *last;
+	}
+	return first;
+}
+
+void
+members_tend_log(void)
+{
+	bool undisturbed = members.batches_of_last >= LONE_BATCHES || members.batches_of_writes >= WRITE_BATCHES;
+	uint32_t generation;
+	Lsn last, first = wake_applied(&last);
+
+	serve_log_want(first, last, undisturbed && !members_are_ready());
+	if (first != 0 && kvstore_applied() >= first)
+		(void) wake_applied(&last);
+	generation = wal_generation();
+	if (generation != members.generation)
+		members_wake_all(WOKEN_ROLE);
+	members.generation = generation;
+}
+
+/* ---- running */
+
+static void
+note_batch(const PoolMember *m)
+{
+	members.batches_of_last = members.last == m ? members.batches_of_last + 1 : 0;
+	members.batches_of_writes = m->client->park.on == PARK_LOG ? members.batches_of_writes + 1 : 0;
+	members.last = m;
+	shortcut_count(SHORTCUT_POOL);
+}
+
+static void
+begin_wait(PoolMember *m)
+{
+	static const WaitsFor shown[] = {
+		[PARK_NONE] = WAITS_FOR_REQUEST, [PARK_ITERATION] = WAITS_FOR_BACKEND, [PARK_TIME] = WAITS_FOR_SERVER,
+		[PARK_LOG] = WAITS_FOR_LOG,      [PARK_CHANGE] = WAITS_FOR_CHANGE,     [PARK_LINK] = WAITS_FOR_NODE,
+		[PARK_BACKEND] = WAITS_FOR_NOTHING,
+	};
+	Client *c = m->client;
+	bool listens = c->subscribed && (c->park.on == PARK_NONE || c->park.on == PARK_CHANGE);
+
+	(void) activity_wait(listens ? WAITS_FOR_CHANGE : shown[c->park.on]);
+	if (listens)
+		member_wake_at(m, c->due_ns != 0 ? c->due_ns : loop_now_ns + CLIENT_DUE_MS * MS_NS);
+	member_wake_at(m, c->park.until_ns);
+	if (c->park.on == PARK_ITERATION)
+		member_wake(c, 0);
+	else if (c->park.position != 0 && !m->ready)
+		link_append(&members.on_log, &m->waits);
+}
+
+Status
+member_run_client(PoolMember *m)
+{
+	Client *c = m->client;
+	bool begins = !client_is_parked(c) && c->in_at < c->in.len && c->protocol->pool != NULL;
+	uint64_t requests = c->activity->requests;
+	Status st;
+
+	c->slice_ends_ns = loop_now_ns + SLICE_NS;
+	(void) activity_wait(WAITS_FOR_NOTHING);
+	procslot_forbid_sleep(&my_pool->sleeps);
+	st = client_run(c);
+	procslot_forbid_sleep(NULL);
+	KV_ASSERT(my_client == c && !kvstore_is_reading());
+	c->woken = m->ready ? c->woken : 0;
+	pool_count(&my_pool->requests, c->activity->requests - requests);
+	if (begins)
+		note_batch(m);
+	begin_wait(m);
+	return st;
+}
+
+/* Those that are woken meanwhile run in the next call, after the loop has looked at the sockets. */
+void
+members_run(void)
+{
+	uint64_t until_ns = loop_now_ns + ITERATION_NS;
+	const Link *last = members.ready.previous;
+	bool more = members_are_ready();
+
+	while (more && loop_now_ns < until_ns) {
+		PoolMember *m = OWNER_OF(members.ready.next, PoolMember, waits);
+
+		more = &m->waits != last;
+		link_remove(&m->waits);
+		m->ready = false;
+		client_switch(m->client);
+		m->kind->run(m);
+		loop_now_ns = clock_mono_ns();
+	}
+	client_switch(&no_client);
+}
+
+bool
+members_are_ready(void)
+{
+	return !link_is_alone(&members.ready);
+}
+
+bool
+members_await_lone_client(void)
+{
+	return members.batches_of_last >= LONE_BATCHES && members.last != NULL && !client_is_parked(members.last->client);
+}

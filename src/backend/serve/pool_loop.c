@@ -1,0 +1,249 @@
+/*
+ * pool_loop.c - a pool backend from fork to exit. It sleeps only here, between the requests of its clients.
+ */
+#include <stdlib.h>
+
+#include "backend/awake.h"
+#include "backend/counters.h"
+#include "backend/links.h"
+#include "backend/pool_shared.h"
+#include "backend/slow_log.h"
+#include "backend/users.h"
+#include "backend_internal.h"
+#include "common/block_reuse.h"
+#include "common/config.h"
+#include "common/elog.h"
+#include "common/integer.h"
+#include "connection.h"
+#include "ipc/childsig.h"
+#include "ipc/procslot.h"
+#include "port/child.h"
+#include "port/proc.h"
+#include "serve_changes.h"
+#include "storage/access.h"
+#include "storage/wait.h"
+
+#define TICK_NS (100 * MS_NS)
+#define SLEEP_NS (500 * MS_NS)
+/* A fast stop lets the requests that are under way finish for so long. */
+#define STOP_NS (3000 * MS_NS)
+#define ARRIVALS_AT_ONCE 16
+/* Descriptors that are kept for tables, links, the queues and other files. */
+#define OTHER_FDS 384
+
+static struct {
+	EventSource wakes, arrivals;
+	bool was_woken, has_arrivals;
+	uint32_t wakes_seen;
+	int capacity, tunnels;
+	bool warned_full;
+	int stale_incoming;
+	uint64_t ticked_ns;
+	uint64_t users_seen;
+	int stop_seen; /* 1: a smart one; 2: a fast one */
+	uint64_t stop_ends_ns;
+	Awake awake;
+	volatile sig_atomic_t killed; /* a member may have been named by CLIENT KILL */
+} loop;
+
+/* ---- new connections */
+
+static void
+publish_room(void)
+{
+	int room = loop.capacity - atomic_load(&my_pool->connections) - 2 * loop.tunnels;
+
+	if (room != atomic_load(&my_pool->room))
+		atomic_store(&my_pool->room, room);
+	if (room > 0 || loop.warned_full)
+		return;
+	loop.warned_full = true;
+	elog(LOG_LEVEL_WARNING,
+		 "this pool backend is full with %d connections, because a process may have only %d open files. Further clients "
+		 "each need a process. Raise the hard limit to %d (ulimit -Hn; LimitNOFILE of systemd)",
+		 atomic_load(&my_pool->connections), proc_most_fds(), (int) config.max_connections + OTHER_FDS);
+}
+
+static void
+admit(void)
+{
+	int fd;
+
+	loop.has_arrivals = false;
+	for (int n = 0; n < ARRIVALS_AT_ONCE && pool_take(&fd); n++) {
+		connection_open(fd);
+		publish_room();
+		loop.stale_incoming = 0;
+		pool_count_taken(&my_pool->incoming);
+	}
+}
+
+/* ---- what concerns all members */
+
+static void
+tick(void)
+{
+	loop.ticked_ns = loop_now_ns;
+	count_cpu();
+	kvstore_release_files();
+	/* A process that was killed while it passed a socket on has left its count. */
+	if (loop.stale_incoming > 0 && !loop.has_arrivals)
+		(void) atomic_compare_exchange_strong(&my_pool->incoming, &loop.stale_incoming, 0);
+	loop.stale_incoming = atomic_load(&my_pool->incoming);
+	if (access_number() != loop.users_seen && !users_are_changing()) { /* a login may have become necessary */
+		loop.users_seen = access_number();
+		members_wake_all(WOKEN_SIGNAL);
+	}
+}
+
+static void
+look_at_signals(void)
+{
+	int stop = child_stop ? 2 : child_retire != 0;
+	bool reloaded = reload_if_asked();
+
+	child_end_if_orphaned();
+	if (reloaded)
+		links_renew();
+	if (stop != loop.stop_seen && child_stop)
+		loop.stop_ends_ns = loop_now_ns + STOP_NS;
+	if (reloaded || stop != loop.stop_seen)
+		members_wake_all(WOKEN_SIGNAL);
+	loop.stop_seen = stop;
+	if (loop.killed) {
+		loop.killed = 0;
+		members_wake_killed();
+	}
+}
+
+static bool
+has_stopped(void)
+{
+	return loop.stop_seen > 0 && ((!members_exist() && loop.tunnels == 0) || loop_now_ns >= loop.stop_ends_ns);
+}
+
+/* ---- the loop */
+
+/* Run what is ready, and send what it has made. Returns when the loop has to look again. */
+static uint64_t
+work(void)
+{
+	uint64_t due_ns;
+
+	members_run();
+	due_ns = links_tend(loop_now_ns);
+	connections_send();
+	members_tend_log();
+	serve_changes_look();
+	return min_u64(due_ns, members_wake_due());
+}
+
+/* AwakeProbe */
+static bool
+has_events(int unused)
+{
+	(void) unused;
+	return events_wait(0) > 0 || atomic_load(&my_slot->wake) != loop.wakes_seen;
+}
+
+static void
+wait_until(uint64_t until_ns)
+{
+	bool sleeps = until_ns > loop_now_ns && !members_are_ready() && !has_stopped();
+
+	loop.was_woken = false;
+	if (!sleeps || !members_await_lone_client() || !awake_wait_for(&loop.awake, has_events, 0)) {
+		sleeps = sleeps && procslot_prepare_pipe_sleep(&loop.wakes_seen);
+		(void) events_wait(sleeps ? (int) ((until_ns - loop_now_ns + MS_NS - 1) / MS_NS) : 0);
+	}
+	procslot_end_pipe_sleep(&loop.wakes_seen, loop.was_woken);
+	loop_now_ns = clock_mono_ns();
+}
+
+/* New connections wait while handshakes do, so their login_timeout has not begun yet. */
+static void
+iterate(void)
+{
+	uint64_t due_ns;
+
+	look_at_signals();
+	if (loop_now_ns >= loop.ticked_ns + TICK_NS)
+		tick();
+	due_ns = work();
+	connections_shake_hands();
+	if (loop.has_arrivals && !connections_await_handshake())
+		admit();
+	if (members_are_ready()) /* mostly their records have just been applied */
+		due_ns = work();
+	loop.tunnels = tunnels_tend();
+	publish_room();
+	due_ns = min_u64(min_u64(due_ns, idle_memory_tend()), loop_now_ns + SLEEP_NS);
+	wait_until(connections_await_handshake() ? 0 : due_ns);
+}
+
+static void
+on_wake(EventSource *s)
+{
+	(void) s;
+	loop.was_woken = true;
+}
+
+static void
+on_arrival(EventSource *s)
+{
+	(void) s;
+	loop.has_arrivals = true;
+}
+
+static void
+on_end_client(int signo)
+{
+	(void) signo;
+	loop.killed = 1;
+	procslot_wake(my_slot_no);
+}
+
+static void
+on_continue(int signo)
+{
+	(void) signo;
+	loop_continues = loop_continues % INT16_MAX + 1;
+}
+
+static Status
+start(int number)
+{
+	loop_now_ns = clock_mono_ns();
+	loop.stop_ends_ns = WAIT_FOREVER;
+	loop.capacity = proc_most_fds() - OTHER_FDS;
+	pool_attach(number, loop.capacity);
+	loop.wakes = (EventSource){ on_wake, procslot_use_pipe(PROC_PIPE_POOL + number), 0 };
+	loop.arrivals = (EventSource){ on_arrival, pool_queue_fd(), 0 };
+	links_open(member_wake);
+	slow_review_limit();
+	serve_changes_look();
+	KV_TRY(events_open());
+	KV_TRY(events_want(&loop.wakes, CONN_READ));
+	return events_want(&loop.arrivals, CONN_READ);
+}
+
+void
+pool_main(int number)
+{
+	procslot_set_duty(DUTY_POOL);
+#ifndef KV_DEBUG /* the sanitizers have to see each block freed */
+	block_reuse_start();
+#endif
+	count_process();
+	proc_signal(CHILDSIG_END_CLIENT, on_end_client);
+	proc_signal(SIGCONT, on_continue);
+	if (start(number) != ST_OK) {
+		elog(LOG_LEVEL_ERROR, "a pool backend cannot start: %s", status_detail());
+		procslot_sleep(procslot_prepare_sleep(), 1000000); /* its successor would come at once */
+		child_exit(EXIT_FATAL);
+	}
+	while (!has_stopped())
+		iterate();
+	procslot_detach();
+	child_exit(EXIT_SUCCESS);
+}

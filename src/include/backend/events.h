@@ -1,0 +1,50 @@
+/*
+ * events.h - the sockets that a pool backend waits for, and streams of bytes on them that never wait.
+ */
+#ifndef BACKEND_EVENTS_H
+#define BACKEND_EVENTS_H
+
+#include <stddef.h>
+
+#include "common/bytes.h"
+#include "port/conn.h"
+
+/* The struct of this type whose `field` is at `pointer`. */
+#define OWNER_OF(pointer, type, field) ((type *) (void *) ((char *) (pointer) - (offsetof(type, field))))
+
+typedef struct EventSource {
+	/* The socket is ready, has ended or is broken. The function must not free any source. */
+	void (*ready)(struct EventSource *s);
+	int fd;
+	int wanted; /* CONN_READ and CONN_WRITE, as last given to events_want() */
+} EventSource;
+
+KV_CHECK Status events_open(void);
+KV_CHECK Status events_want(EventSource *s, int wanted);
+/* Call this before the socket is closed. */
+void events_forget(EventSource *s);
+/* Call the functions of the sources that are ready. Returns how many they were. */
+int events_wait(int timeout_ms);
+
+/* Bytes that are used up from the front. */
+typedef struct ByteQueue {
+	Buf bytes;
+	size_t at;
+} ByteQueue;
+
+static inline Slice
+queue_bytes(const ByteQueue *q)
+{
+	return slice_of(q->bytes.len > 0 ? q->bytes.data + q->at : NULL, q->bytes.len - q->at);
+}
+
+void queue_drop(ByteQueue *q, size_t n);
+/* Append the bytes of `from`, which is empty afterwards. */
+KV_CHECK Status queue_take_all(ByteQueue *q, Buf *from);
+/* Send as much as the connection takes at once. Returns how much that was, or -1 if it is broken. */
+ssize_t queue_send(ByteQueue *q, Conn *conn);
+
+/* Append what has come, up to about `most` bytes. Returns CONN_AGAIN, CONN_END or CONN_BROKEN. */
+int receive_available(Conn *conn, Buf *in, size_t most);
+
+#endif

@@ -1,0 +1,89 @@
+/*
+ * link_frames.h - the frames of a link, between nodes and to borrowed backends (doc/protocol-nodes.md). Pure.
+ */
+#ifndef BACKEND_LINK_FRAMES_H
+#define BACKEND_LINK_FRAMES_H
+
+#include "backend/activity.h"
+#include "common/bytes.h"
+
+/* These two come before TLS. A node without links takes the first for a Redis command, and answers with an error. */
+#define LINK_GREETING "*2\r\n$3\r\nKVD\r\n$4\r\nLINK\r\n"
+#define LINK_WELCOME "+LINK\r\n"
+
+/* A frame holds all of a MULTI with its watched keys. Answers come in smaller pieces. */
+#define LINK_FRAME_MAX (4 * (size_t) KV_RECORD_MAX)
+#define LINK_PIECE_BYTES ((size_t) 262144)
+/* So many bytes of one client's answers may be under way. */
+#define LINK_WINDOW_BYTES (4 * LINK_PIECE_BYTES)
+/* The lower half of an id is an index below this. A new upper half means a new client. */
+#define LINK_INDEXES (UINT32_C(1) << 22)
+
+/* Nodes send these numbers: never renumber. */
+typedef enum FrameKind {
+	FRAME_AUTH = 1,    /* a step of AUTH, mechanism 4, and its answer */
+	FRAME_HELLO = 2,   /* the id is the shard that is wanted, or 0. The answer is FRAME_CLOCK */
+	FRAME_CLOCK = 3,   /* asks for the other end's clock, which is the id of the answer, in ms */
+	FRAME_DECLINE = 4, /* the answer to a FRAME_AUTH or FRAME_HELLO that is refused */
+	FRAME_REQUEST = 5,
+	FRAME_ANSWER = 6,
+	FRAME_TAKEN = 7,  /* the client has taken the pieces so far, so more may come */
+	FRAME_CANCEL = 8, /* nobody waits for the answers any more */
+	FRAME_GOODBYE = 9 /* requests without an answer were not begun, and none will be */
+} FrameKind;
+
+typedef struct Frame {
+	uint8_t kind;
+	uint64_t id;
+	Slice payload;
+	size_t size; /* with its head; 0: not all of it has come */
+} Frame;
+
+/* The frame at the front of `in`. False: its payload is longer than `most`. */
+bool frame_take(Slice in, size_t most, Frame *out);
+KV_CHECK Status frame_put(Buf *out, FrameKind kind, uint64_t id, Slice payload);
+
+typedef struct RequestFrame {
+	uint64_t cutoff_ms; /* by the receiver's clock (rule G8); 0: there is none */
+	uint64_t told_version;
+	uint8_t protocol; /* Protocol.setting */
+	Slice sender;     /* between nodes, step 3 of AUTH; for a borrowed backend, a LocalSender */
+	Slice context;    /* PoolKind.put_context() */
+	Slice requests;
+} RequestFrame;
+
+/* All processes of a node are forks of one, so this travels as it is. */
+typedef struct LocalSender {
+	Identity who;
+	uint64_t number;
+	int seat;
+	bool from_node, own_port, guest, never_early;
+	char address[ACTIVITY_TEXT_BYTES];
+} LocalSender;
+
+/* Nodes send these numbers: never renumber. */
+typedef enum AnswerEnd {
+	ANSWER_CONTINUES = 0,
+	ANSWER_COMPLETE = 1,
+	ANSWER_NOT_LEADER = 2,  /* the requests from `done` on have done nothing */
+	ANSWER_WRONG_SHARD = 3, /* the same */
+	ANSWER_CLOSES = 4,      /* the client's connection is closed after these bytes */
+	ANSWER_FAILED = 5       /* the outcome of the requests without an answer is unknown */
+} AnswerEnd;
+
+typedef struct AnswerFrame {
+	AnswerEnd end;
+	uint32_t done; /* all pieces so far answer so many bytes of requests. ANSWER_CONTINUES: 0 if that is unknown */
+	uint64_t told_version;
+	Slice context; /* in the last piece: as the requests have left it */
+	Slice answers;
+} AnswerFrame;
+
+KV_CHECK Status frame_put_request(Buf *out, uint64_t id, const RequestFrame *q);
+/* Long answers become several frames. */
+KV_CHECK Status frame_put_answer(Buf *out, uint64_t id, const AnswerFrame *a);
+/* False: the payload is malformed. */
+bool frame_read_request(Slice payload, RequestFrame *out);
+bool frame_read_answer(Slice payload, AnswerFrame *out);
+
+#endif

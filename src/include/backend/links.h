@@ -1,0 +1,18 @@
+/*
+ * links.h - what the loop of a pool backend has to do for its links to other nodes and to borrowed backends.
+ *
+ * Requests use them through backend/route.h.
+ */
+#ifndef BACKEND_LINKS_H
+#define BACKEND_LINKS_H
+
+#include "backend/client.h"
+
+/* wake: has a client run that is parked on a link. */
+void links_open(void (*wake)(Client *c, unsigned woken));
+/* Connect, borrow and send what has gathered. Returns when to call it again at the latest, or WAIT_FOREVER. */
+uint64_t links_tend(uint64_t now_ns);
+/* Certificates or the secret may have changed, so further requests take new links. */
+void links_renew(void);
+
+#endif
