@@ -3,14 +3,12 @@
  */
 #include "backend/activity.h"
 
-#include <sched.h>
 #include <stdio.h>
 #include <stdlib.h>
 
 #include "backend/counters.h"
-#include "backend/seat.h"
+#include "backend/seat_row.h"
 #include "common/config.h"
-#include "common/process_local.h"
 #include "ipc/childsig.h"
 #include "ipc/delegate.h"
 #include "ipc/procslot.h"
@@ -18,30 +16,22 @@
 #include "port/proc.h"
 #include "storage/wait.h"
 
-/* A reader leaves a connection out if it changes during so many tries. */
-#define READ_TRIES 100
 #define NODE_LIBRARY "kvd-node"
 
-typedef struct SharedActivity {
-	/* The holder of the seat makes it odd while it changes what no single request changes. */
-	_Alignas(64) _Atomic uint64_t changes;
-	Activity is;
-} SharedActivity;
-
-static SharedActivity *all;
+static int seats;
 static _Atomic bool *wants_signal; /* by slot: activity_end() sets it, the postmaster clears it */
 
 size_t
 activity_shmem_size(int slots)
 {
-	return (size_t) seats_most(slots) * sizeof *all + ((size_t) slots * sizeof *wants_signal + 63) / 64 * 64;
+	return ((size_t) slots * sizeof *wants_signal + 63) / 64 * 64;
 }
 
 void
 activity_shmem_init(void *mem, int slots)
 {
-	all = mem;
-	wants_signal = (_Atomic bool *) (void *) (all + seats_most(slots));
+	seats = seats_most(slots);
+	wants_signal = mem;
 	for (int i = 0; i < slots; i++)
 		atomic_store(&wants_signal[i], false);
 }
@@ -49,9 +39,8 @@ activity_shmem_init(void *mem, int slots)
 Growing
 activity_memory(void)
 {
-	return (Growing){ .memory =
-						  slice_of(all, (size_t) ((const uint8_t *) wants_signal - (const uint8_t *) all)),
-					  .used = (size_t) seats_high_water() * sizeof *all };
+	return (Growing){ .memory = slice_of(seat_row(0), (size_t) seats * sizeof(SeatRow)),
+					  .used = (size_t) seats_high_water() * sizeof(SeatRow) };
 }
 
 const char *
@@ -84,21 +73,11 @@ has_activity(void)
 	return my_client->activity != no_client.activity;
 }
 
-/* The last holder may have been killed in the middle of a change. */
 static Activity *
 begin_change(void)
 {
-	if (my_client->owns_seat)
-		atomic_fetch_or(&all[my_client->seat].changes, 1);
-	atomic_thread_fence(memory_order_release);
+	seat_begin_change();
 	return my_client->activity;
-}
-
-static void
-end_change(void)
-{
-	if (my_client->owns_seat)
-		atomic_fetch_add(&all[my_client->seat].changes, 1);
 }
 
 static void
@@ -136,23 +115,25 @@ activity_begin(int fd)
 		net_peer_name(fd, fresh.address, sizeof fresh.address);
 		net_local_name(fd, fresh.local_address, sizeof fresh.local_address);
 	}
-	my_client->activity = &all[my_client->seat].is;
+	my_client->activity = &seat_row(my_client->seat)->activity;
 	*begin_change() = fresh;
-	end_change();
+	seat_end_change();
 	show_title();
 }
 
 void
-activity_stand_in(const char *address)
+activity_stand_in(int seat, const char *address)
 {
 	Activity *a;
 
 	if (my_client->owns_seat)
 		activity_leave();
+	my_client->seat = seat;
 	a = has_activity() ? my_client->activity : malloc(sizeof *a);
 	if (a == NULL)
 		return;
-	*a = fresh_activity(address);
+	if (seat < 0 || !seat_copy(seat, &seat_row(seat)->activity, a, sizeof *a) || a->id != client_number())
+		*a = fresh_activity(address);
 	my_client->activity = a;
 	activity_set_protocol(my_client->protocol);
 	activity_set_user(identity());
@@ -193,13 +174,13 @@ activity_set_user(const Identity *who)
 	Activity *a = my_client->activity;
 
 	if (!has_activity() || (strcmp(a->user, who->user) == 0 && a->credential.kind == who->credential.kind &&
-					   memcmp(a->credential.id, who->credential.id, sizeof a->credential.id) == 0))
+							memcmp(a->credential.id, who->credential.id, sizeof a->credential.id) == 0))
 		return;
 	a = begin_change();
 	a->is_shared |= a->user[0] != '\0' && strcmp(a->user, who->user) != 0 && carries_many_logins(a);
 	memcpy(a->user, who->user, sizeof a->user);
 	a->credential = who->credential;
-	end_change();
+	seat_end_change();
 	show_title();
 }
 
@@ -213,7 +194,7 @@ activity_set_text(ActivityText which, Slice text)
 	if (!has_activity() || strcmp(my_client->activity->text[which], clean) == 0)
 		return;
 	memcpy(begin_change()->text[which], clean, sizeof clean);
-	end_change();
+	seat_end_change();
 }
 
 void
@@ -222,23 +203,7 @@ activity_set_node(void)
 	activity_set_text(ACTIVITY_LIBRARY, slice_str(NODE_LIBRARY));
 }
 
-Activity *
-activity_at(int seat)
-{
-	return &all[seat].is;
-}
-
 /* ---- readers */
-
-static bool
-copy_once(const SharedActivity *s, Activity *out)
-{
-	uint64_t changes = atomic_load(&s->changes);
-
-	*out = s->is;
-	atomic_thread_fence(memory_order_acquire);
-	return changes % 2 == 0 && atomic_load(&s->changes) == changes;
-}
 
 /* Some waits show in the slot of the process, so the backend does not have to note them. */
 static WaitsFor
@@ -261,19 +226,12 @@ bool
 activity_read(int seat, ConnectionView *out)
 {
 	Activity *a = &out->is;
-	uint64_t id = seat_client(seat), now;
-	int tries = 0, slot;
+	uint64_t now;
+	int slot;
 
-	if (id == 0)
+	if (!seat_copy(seat, &seat_row(seat)->activity, a, sizeof *a) || a->id == 0)
 		return false;
-	while (!copy_once(&all[seat], a)) {
-		if (++tries == READ_TRIES)
-			return false;
-		sched_yield();
-	}
 	slot = seat_slot(seat);
-	if (a->id != id || seat_client(seat) != id)
-		return false;
 	now = clock_mono_ns();
 	out->seat = seat;
 	out->pid = slot >= 0 ? atomic_load(&procslot_get(slot)->pid) : 0;

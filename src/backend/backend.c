@@ -55,7 +55,7 @@ static CLIENT_STATE _Atomic(Conn *) conn_for_signal; /* NULL: none */
 size_t
 backend_shmem_size(int slots)
 {
-	return turns_shmem_size() + crowd_shmem_size() + watchers_shmem_size(slots) + counters_shmem_size(slots) +
+	return turns_shmem_size() + crowd_shmem_size() + counters_shmem_size(slots) +
 		   work_shmem_size(slots) + seats_shmem_size(slots) + activity_shmem_size(slots) +
 		   hot_keys_shmem_size() + slow_shmem_size();
 }
@@ -80,8 +80,7 @@ backend_shmem_init(void *mem, int slots)
 	next += turns_shmem_size();
 	crowd_shmem_init(next);
 	next += crowd_shmem_size();
-	watchers_shmem_init(next, slots);
-	counters_shmem_init(next + watchers_shmem_size(slots), slots);
+	counters_shmem_init(next, slots);
 }
 
 static void
@@ -318,7 +317,6 @@ backend_main(int client_fd, bool reserved)
 	block_reuse_start();
 #endif
 	count_process();
-	watchers_leave();
 	if (client_fd >= 0) {
 		pool_note_borrowed(false);
 		procslot_set_duty(DUTY_SERVING);

@@ -4,9 +4,11 @@
 #include "backend/seat.h"
 
 #include <string.h>
+#include <sched.h>
 
 #include "backend/client.h"
 #include "backend/counters.h"
+#include "backend/seat_row.h"
 #include "common/config.h"
 #include "ipc/procslot.h"
 
@@ -15,13 +17,14 @@
 #define MOVE_SECONDS 60
 #define SEATS_MAX (3 * 65536) /* above the largest max_connections and number of slots together */
 #define TALLIES 2039          /* a prime */
+#define READ_TRIES 100
 #define SWEEP_NS (100 * MS_NS)
 
 typedef struct Seat {
 	_Atomic uint64_t holder; /* 0: free; MOVING; else the slot's generation and, below, its number + 1 */
 	_Atomic uint64_t client; /* the holder writes it */
 	_Atomic uint64_t tally[TALLY_KINDS]; /* the same */
-	_Atomic uint64_t asked;  /* anybody writes it */
+	_Atomic uint64_t asked;              /* anybody writes it */
 } Seat;
 
 typedef struct Seats {
@@ -34,6 +37,7 @@ typedef struct Seats {
 } Seats;
 
 static Seats *all;
+static SeatRow *rows; /* their pages are not touched before they are needed */
 static int most;
 
 int
@@ -42,16 +46,23 @@ seats_most(int slots)
 	return (int) config.max_connections + slots; /* the limit is kept by counts that may be a moment old */
 }
 
+static size_t
+size_without_rows(int slots)
+{
+	return (sizeof *all + (size_t) seats_most(slots) * sizeof(Seat) + 63) & ~(size_t) 63;
+}
+
 size_t
 seats_shmem_size(int slots)
 {
-	return (sizeof *all + (size_t) seats_most(slots) * sizeof(Seat) + 63) & ~(size_t) 63;
+	return size_without_rows(slots) + (size_t) seats_most(slots) * sizeof *rows;
 }
 
 void
 seats_shmem_init(void *mem, int slots)
 {
-	all = memset(mem, 0, seats_shmem_size(slots));
+	all = memset(mem, 0, size_without_rows(slots));
+	rows = (SeatRow *) (void *) ((uint8_t *) mem + size_without_rows(slots));
 	most = seats_most(slots);
 }
 
@@ -132,6 +143,7 @@ take(int seat)
 	if (!seize(s))
 		return false;
 	clear(s);
+	memset(&rows[seat], 0, sizeof *rows);
 	while (high <= seat && !atomic_compare_exchange_weak(&all->high_water, &high, seat + 1))
 		continue;
 	atomic_fetch_or(&all->taken[seat / 64], bit_of(seat));
@@ -242,4 +254,44 @@ seats_exactly(SeatTally kind, uint64_t tally)
 	for (int i = 0, high = seats_high_water(); i < high; i++)
 		n += atomic_load(&all->seat[i].tally[kind]) == tally && seat_client(i) != 0;
 	return n;
+}
+
+/* ---- rows */
+
+SeatRow *
+seat_row(int seat)
+{
+	return &rows[seat];
+}
+
+void
+seat_begin_change(void)
+{
+	if (my_client->owns_seat)
+		atomic_fetch_add(&rows[my_client->seat].changes, 1);
+	atomic_thread_fence(memory_order_release);
+}
+
+void
+seat_end_change(void)
+{
+	if (my_client->owns_seat)
+		atomic_fetch_add(&rows[my_client->seat].changes, 1);
+}
+
+bool
+seat_copy(int seat, const void *member, void *out, size_t size)
+{
+	uint64_t client = seat_client(seat);
+
+	for (int tries = 0; client != 0 && tries < READ_TRIES; tries++) {
+		uint64_t changes = atomic_load(&rows[seat].changes);
+
+		memcpy(out, member, size);
+		atomic_thread_fence(memory_order_acquire);
+		if (changes % 2 == 0 && atomic_load(&rows[seat].changes) == changes)
+			return atomic_load(&all->seat[seat].client) == client;
+		sched_yield();
+	}
+	return false;
 }

@@ -24,6 +24,12 @@ script_bytes(void)
 }
 
 void
+script_select(int which)
+{
+	(void) which;
+}
+
+void
 script_close(void)
 {
 }

@@ -23,6 +23,16 @@
 #define GARBAGE_KEEP ((size_t) 1 << 20) /* a run that leaves more is collected at its end */
 
 static Interpreter *current;
+static Interpreter *kept[SCRIPT_INTERPRETERS]; /* but for the selected one, which is `current` */
+static int selected;
+
+void
+script_select(int which)
+{
+	kept[selected] = current;
+	current = kept[which];
+	selected = which;
+}
 
 bool
 script_built(void)

@@ -36,7 +36,8 @@
 #define LOOKS_MIN 3                    /* a process that was held up first reads what has come */
 #define WANTED_NS (250 * MS_NS)        /* the postmaster repeats more often that a client waits */
 #define STUCK_NS (3000 * MS_NS)        /* nobody waits for a process that has not looked for so long */
-#define BURST_TIMEOUTS 6 /* while a burst of pooled clients makes progress, they get so many times login_timeout */
+#define BURST_TIMEOUTS                                                                                       \
+	6 /* while a burst of pooled clients makes progress, they get so many times login_timeout */
 #define LOG_NS (10000 * MS_NS) /* between two lines about refused connections */
 #define AUDIT_NS (1000 * MS_NS)
 #define LOG_SHARES 1024
@@ -49,7 +50,7 @@ typedef struct Slot {
 	_Atomic uint64_t since_ns;  /* when its client became a stranger */
 	_Atomic uint64_t passed_ns; /* when it logged in */
 	_Atomic uint64_t looked_ns; /* when a provisional connection last checked whether it must go; else 0 */
-	_Atomic bool reserved;       /* the slot is one of reserved_connections, and has a client */
+	_Atomic bool reserved;      /* the slot is one of reserved_connections, and has a client */
 } Slot;
 
 /* Events of which only some are written down. Any backend, and the postmaster. */
@@ -59,7 +60,7 @@ typedef struct Throttle {
 } Throttle;
 
 typedef struct AdmissionShared {
-	_Atomic uint64_t wanted_ns; /* postmaster: when it last saw a client wait for a slot */
+	_Atomic uint64_t wanted_ns;      /* postmaster: when it last saw a client wait for a slot */
 	_Atomic uint64_t seat_wanted_ns; /* any process: the same for a seat */
 	_Atomic uint64_t progress_ns;    /* pool backends: admission_note_progress() of a client in a burst */
 	Throttle refusals, missing_logins;
@@ -392,8 +393,9 @@ is_too_late(uint64_t now_ns)
 	const LoginDoor *d = &my_client->door;
 	uint64_t timeout_ns = d->until_ns - d->since_ns;
 
-	return now_ns >= d->until_ns && (!my_client->pooled || now_ns >= d->since_ns + BURST_TIMEOUTS * timeout_ns ||
-									 now_ns >= atomic_load(&shared->progress_ns) + timeout_ns);
+	return now_ns >= d->until_ns &&
+		   (!my_client->pooled || now_ns >= d->since_ns + BURST_TIMEOUTS * timeout_ns ||
+			now_ns >= atomic_load(&shared->progress_ns) + timeout_ns);
 }
 
 Status
@@ -418,7 +420,7 @@ admission_ends_wait(uint64_t since_ns, uint64_t now_ns)
 	if (place_is_wanted(now_ns) && now_ns - since_ns > HEARD_WANTED_NS)
 		return true;
 	return my_client->door.stranger ? is_too_late(now_ns)
-								: now_ns >= since_ns + MS_NS * (uint64_t) config.login_timeout;
+									: now_ns >= since_ns + MS_NS * (uint64_t) config.login_timeout;
 }
 
 void

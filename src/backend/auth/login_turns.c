@@ -17,7 +17,8 @@
 #define TIME_MASK ((UINT64_C(1) << 40) - 1)
 #define QUEUES 251
 #define NAP_MS 10
-#define WAITERS_PER_MS 20  /* many waiters of one process nap longer, so that only so many look in a millisecond */
+#define WAITERS_PER_MS                                                                                       \
+	20 /* many waiters of one process nap longer, so that only so many look in a millisecond */
 #define OVERTAKE_MS 250    /* a login may go before one of the same address that is so much older */
 #define QUEUE_VALID_MS 100 /* the oldest login of an address repeats more often that it waits */
 
@@ -122,7 +123,8 @@ try_turn(Login *l, uint64_t address, uint64_t now_ns)
 	for (int i = 0, turns = admission_share(); i < turns; i++) {
 		uint64_t word = atomic_load(&shared->turn[i]);
 
-		if ((word & TIME_MASK) <= now_ns / MS_NS && atomic_compare_exchange_strong(&shared->turn[i], &word, mine)) {
+		if ((word & TIME_MASK) <= now_ns / MS_NS &&
+			atomic_compare_exchange_strong(&shared->turn[i], &word, mine)) {
 			l->turn = i;
 			l->turn_word = mine;
 			l->began_ns = now_ns;

@@ -24,7 +24,7 @@
 #include "ipc/epoch.h"
 #include "login_check.h"
 
-#define SHOWN_MAX 80  /* bytes of a prefix in a message */
+#define SHOWN_MAX 80 /* bytes of a prefix in a message */
 
 #define NO_GLANCE ((KeyGlance){ .shortest = SIZE_MAX }) /* no key is so long */
 
@@ -411,9 +411,10 @@ rights_next_span(Buf *from, Slice to, bool unbounded, Buf *end, bool *last, bool
 	*last = unbounded && r == stop;
 	if (*last)
 		return ST_OK;
-	return buf_set(end, r < stop && (unbounded || slice_cmp(grants_start(&my_client->rights.grants, r), to) < 0)
-							? grants_start(&my_client->rights.grants, r)
-							: to);
+	return buf_set(end,
+				   r < stop && (unbounded || slice_cmp(grants_start(&my_client->rights.grants, r), to) < 0)
+					   ? grants_start(&my_client->rights.grants, r)
+					   : to);
 }
 
 Status
@@ -425,7 +426,8 @@ rights_each_grant(RightsVisit visit, void *arg)
 	if (my_client->rights.all != 0)
 		return visit(arg, slice_str(""), my_client->rights.all);
 	for (size_t i = 0; i < n; i++)
-		if (r[i].prefix >= 0 && slice_eq(grants_start(&my_client->rights.grants, &r[i]), grants_prefix(&my_client->rights.grants, &r[i])))
+		if (r[i].prefix >= 0 && slice_eq(grants_start(&my_client->rights.grants, &r[i]),
+										 grants_prefix(&my_client->rights.grants, &r[i])))
 			KV_TRY(visit(arg, grants_start(&my_client->rights.grants, &r[i]), r[i].rights));
 	return ST_OK;
 }

@@ -88,8 +88,9 @@ users_are_changing(void)
 Status
 users_park(Client *c)
 {
-	return client_park(
-		c, (Park){ .on = PARK_LOG, .position = access_number() + 1, .until_ns = clock_mono_ns() + WAIT_MS * MS_NS });
+	return client_park(c, (Park){ .on = PARK_LOG,
+								  .position = access_number() + 1,
+								  .until_ns = clock_mono_ns() + WAIT_MS * MS_NS });
 }
 
 Status

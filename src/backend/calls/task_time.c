@@ -21,7 +21,7 @@ describe(const Task *t, RequestNote *note)
 
 	if (m->path[0] == '\0')
 		return false;
-	note_begin(note, SLOW_ETCD, strrchr(m->path, '/') + 1, 0);
+	note_begin(note, SLOW_ETCD, strrchr(m->path, '/') + 1);
 	if (m->kind != CALL_STREAM)
 		note_set_key(note, loop.service->key_of(m, t->call.request));
 	return true;

@@ -42,7 +42,7 @@ describe(const HttpClient *k, const HttpHead *h, RequestNote *note)
 		strcmp(route, "/v1/call") == 0)
 		return false;
 	snprintf(command, sizeof command, "%s %s", http_method_name(h->method), route);
-	note_begin(note, SLOW_HTTP, command, k->client.in_at);
+	note_begin(note, SLOW_HTTP, command);
 	note->waits =
 		strcmp(route, "/v1/watch") == 0 || strcmp(route, "/v1/lock") == 0 || http_has_option(h, "wait");
 	describe_key(h, route, note);

@@ -16,7 +16,7 @@
 typedef struct Listed {
 	Watcher watcher;
 	uint64_t lag_bytes;
-	int slot;
+	int seat;
 } Listed;
 
 static int
@@ -26,19 +26,19 @@ by_lag(const void *a, const void *b)
 
 	if (x->lag_bytes != y->lag_bytes)
 		return x->lag_bytes > y->lag_bytes ? -1 : 1;
-	return x->slot - y->slot;
+	return x->seat - y->seat;
 }
 
 static Status
 put_ranges(Buf *b, const Watcher *w)
 {
-	KV_TRY(http_json_number(b, "ranges", true, w->ranges));
-	KV_TRY(http_json_flag(b, "channels", w->channels));
-	KV_TRY(http_json_flag(b, "single", w->single));
+	KV_TRY(http_json_number(b, "ranges", true, w->watch.ranges));
+	KV_TRY(http_json_flag(b, "channels", w->watch.channels));
+	KV_TRY(http_json_flag(b, "single", w->watch.single));
 	if (!rights_on_all(RIGHT_READ))
 		return ST_OK;
 	KV_TRY(buf_append(b, ",", 1));
-	return json_put_bytes(b, "first", slice_of(w->first, w->first_len));
+	return json_put_bytes(b, "first", slice_of(w->watch.first, w->watch.first_len));
 }
 
 static Status
@@ -68,8 +68,8 @@ put_all(Buf *b, const Listed *listed, size_t n)
 Status
 http_watchers(HttpClient *k, const HttpHead *h, HttpAnswer *a)
 {
-	int slots = procslot_high_water();
-	Listed *listed = calloc((size_t) slots, sizeof *listed);
+	int seats = seats_high_water();
+	Listed *listed = calloc((size_t) seats + 1, sizeof *listed);
 	size_t n = 0;
 	Status st;
 
@@ -78,9 +78,9 @@ http_watchers(HttpClient *k, const HttpHead *h, HttpAnswer *a)
 		return status_fail(ST_OUT_OF_MEMORY, "no memory for the list of watchers");
 	a->type = "application/json";
 	rights_look();
-	for (int slot = 0; slot < slots; slot++) {
-		listed[n].slot = slot;
-		n += watchers_read(slot, &listed[n].watcher, &listed[n].lag_bytes);
+	for (int seat = 0; seat < seats; seat++) {
+		listed[n].seat = seat;
+		n += watchers_read(seat, &listed[n].watcher, &listed[n].lag_bytes);
 	}
 	qsort(listed, n, sizeof *listed, by_lag);
 	st = put_all(&k->body, listed, n);

@@ -87,7 +87,7 @@ request_describe(const Request *r, RequestNote *note)
 	/* What CALL and ETCD carry is described by itself. */
 	if (command <= 0 || command >= PROTO_COMMANDS || command == PROTO_CALL || command == PROTO_ETCD)
 		return false;
-	note_begin(note, SLOW_BINARY, proto_command_name(command), 0);
+	note_begin(note, SLOW_BINARY, proto_command_name(command));
 	for (char *p = note->command; *p != '\0'; p++)
 		*p = (char) (*p >= 'a' && *p <= 'z' ? *p - 'a' + 'A' : *p);
 	note->waits = waits[command];

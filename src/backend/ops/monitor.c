@@ -6,6 +6,7 @@
  */
 #include "backend/monitor.h"
 
+#include "backend/park.h"
 #include "backend/slow_log.h"
 #include "common/coding.h"
 #include "common/hash.h"
@@ -42,9 +43,9 @@ typedef struct Ring {
 
 static Ring *ring;
 
-/* Of a pool backend or a transaction: each is the end of its request in the pipeline, and a record. */
+/* The records of the attempt of a transaction that runs. */
 static Buf held;
-static int pipelines, attempts;
+static int attempts;
 
 size_t
 monitor_shmem_size(void)
@@ -137,29 +138,24 @@ word_max_of(const Slice *words, size_t n, size_t room)
 	return WORD_LEAST;
 }
 
-/* The held records from `mark` on, but not those of requests that end after `done`. */
 static void
-publish_held(size_t mark, size_t done)
+publish_held(void)
 {
-	size_t end;
 	Head h;
 
-	for (size_t at = mark; at < held.len; at += sizeof end + h.len) {
-		memcpy(&end, held.data + at, sizeof end);
-		memcpy(&h, held.data + at + sizeof end, sizeof h);
-		if (end <= done)
-			publish(held.data + at + sizeof end, h.len);
+	for (size_t at = 0; at < held.len; at += h.len) {
+		memcpy(&h, held.data + at, sizeof h);
+		publish(held.data + at, h.len);
 	}
-	held.len = mark;
+	buf_clear(&held);
 }
 
 static bool
-hold(const uint8_t *record, size_t len, size_t end)
+hold(const uint8_t *record, size_t len)
 {
-	if (pipelines == 0 && attempts == 1 && held.len > ATTEMPT_BYTES)
-		publish_held(0, SIZE_MAX);
-	return pipelines + attempts > 0 && buf_reserve(&held, sizeof end + len) == ST_OK &&
-		   buf_append(&held, &end, sizeof end) == ST_OK && buf_append(&held, record, len) == ST_OK;
+	if (attempts == 1 && held.len > ATTEMPT_BYTES)
+		publish_held();
+	return attempts > 0 && buf_append(&held, record, len) == ST_OK;
 }
 
 void
@@ -177,7 +173,7 @@ monitor_show(const RequestNote *note, const Slice *words, size_t n, bool from_sc
 			   .database = note->database };
 
 	if (!from_script)
-		slow_sender_address(identity(), note->end, address);
+		slow_sender_address(identity(), address);
 	(void) put_word(record, &h, slice_str(address));
 	(void) put_word(record, &h, slice_str(note->command));
 	(void) put_word(record, &h, note_shown_key(note));
@@ -185,23 +181,8 @@ monitor_show(const RequestNote *note, const Slice *words, size_t n, bool from_sc
 	for (size_t i = 0; i < n && put_word(record, &h, words[i]); i++)
 		continue;
 	memcpy(record, &h, sizeof h);
-	if (!hold(record, h.len, note->end))
+	if (!hold(record, h.len))
 		publish(record, h.len);
-}
-
-size_t
-monitor_hold(void)
-{
-	pipelines++;
-	return held.len;
-}
-
-void
-monitor_release(size_t mark, size_t done)
-{
-	publish_held(mark, done);
-	if (--pipelines == 0 && held.cap > 0 && !slow_wants_each())
-		buf_free(&held);
 }
 
 size_t
@@ -214,11 +195,11 @@ monitor_begin_attempt(void)
 void
 monitor_end_attempt(size_t mark, bool is_repeated)
 {
-	if (is_repeated)
+	if (is_repeated || client_is_interrupted(my_client))
 		held.len = mark;
-	if (--attempts > 0 || pipelines > 0 || held.cap == 0)
+	if (--attempts > 0 || held.cap == 0)
 		return;
-	publish_held(0, SIZE_MAX);
+	publish_held();
 	buf_free(&held);
 }
 

@@ -13,7 +13,6 @@
 #include "storage/kvstore.h"
 
 CLIENT_STATE bool slow_answers_left;
-int (*slow_pooled_seat)(size_t end);
 
 /* The requests whose answers the WAL writer has. */
 static CLIENT_STATE struct {
@@ -38,13 +37,12 @@ copy_text(char *to, size_t size, Slice from)
 }
 
 void
-note_begin(RequestNote *n, SlowProtocol protocol, const char *command, size_t end)
+note_begin(RequestNote *n, SlowProtocol protocol, const char *command)
 {
 	n->protocol = protocol;
 	n->is_redis = n->waits = false;
 	n->database = 0;
 	n->unnamed = n->key_len = 0;
-	n->end = end;
 	n->script[0] = '\0';
 	copy_text(n->command, sizeof n->command, slice_str(command));
 }
@@ -88,16 +86,8 @@ note_redis_name(const RequestNote *n, char out[2 * SLOW_TEXT])
 
 /* ---- senders */
 
-static const Activity *
-sender(size_t end)
-{
-	int seat = slow_pooled_seat != NULL ? slow_pooled_seat(end) : -1;
-
-	return seat >= 0 ? activity_at(seat) : my_client->activity;
-}
-
 void
-slow_sender_address(const Identity *who, size_t end, char out[SLOW_TEXT])
+slow_sender_address(const Identity *who, char out[SLOW_TEXT])
 {
 	if (who->login == LOGIN_NODE && who->family != 0 && who->user[0] != '\0') {
 		UserNetwork from = { .family = who->family, .bits = who->family == 4 ? 32 : 128 };
@@ -107,7 +97,7 @@ slow_sender_address(const Identity *who, size_t end, char out[SLOW_TEXT])
 		user_network_text(&from, host);
 		snprintf(out, SLOW_TEXT, who->family == 4 ? "%.*s:0" : "[%.*s]:0", (int) strcspn(host, "/"), host);
 	} else {
-		copy_text(out, SLOW_TEXT, slice_str(sender(end)->address));
+		copy_text(out, SLOW_TEXT, slice_str(my_client->activity->address));
 	}
 }
 
@@ -144,16 +134,15 @@ record(const RequestNote *note, const Lap *lap, uint32_t requests, const Identit
 	if (!is_for_log(e.total_us))
 		return;
 	e.requests = requests;
-	note_begin(&e.note, note->protocol, note->command,
-			   0); /* field by field, so that no stale byte is shared */
+	note_begin(&e.note, note->protocol, note->command); /* field by field, so that no stale byte is shared */
 	note_set_key(&e.note, slice_of(note->key, note->key_len));
 	copy_text(e.note.script, sizeof e.note.script, slice_str(note->script));
 	e.note.is_redis = note->is_redis;
 	e.note.database = note->database;
 	e.note.unnamed = note->unnamed;
 	copy_text(e.user, sizeof e.user, slice_str(who->user));
-	copy_text(e.client, sizeof e.client, slice_str(sender(note->end)->text[ACTIVITY_NAME]));
-	slow_sender_address(who, note->end, e.address);
+	copy_text(e.client, sizeof e.client, slice_str(my_client->activity->text[ACTIVITY_NAME]));
+	slow_sender_address(who, e.address);
 	slow_log_add(&e);
 }
 

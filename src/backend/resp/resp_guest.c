@@ -189,12 +189,14 @@ my_guest(void)
 
 	if (guest != NULL || (guest = malloc(sizeof *guest)) == NULL)
 		return guest;
-	*guest = (RespClient){
-		.client = { .protocol = &resp_protocol, .conn = CONN_NONE, .seat = -1, .activity = no_client.activity },
-		.version = 3,
-		.called = true,
-		.router = { .kind = &resp_route_kind, .client = &guest->client, .holds_answers = true }
-	};
+	*guest = (RespClient){ .client = { .protocol = &resp_protocol,
+									   .conn = CONN_NONE,
+									   .seat = -1,
+									   .activity = no_client.activity },
+						   .version = 3,
+						   .called = true,
+						   .router = {
+							   .kind = &resp_route_kind, .client = &guest->client, .holds_answers = true } };
 	my_client->embedded = &guest->client;
 	return guest;
 }

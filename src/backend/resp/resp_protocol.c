@@ -103,7 +103,6 @@ end(Client *c)
 	resp_multi_end(k);
 	resp_feed_end(k);
 	resp_script_end();
-	resp_function_end();
 	route_end(&k->router);
 	resp_slot_guess_end(k);
 	buf_free(&k->parser.args);

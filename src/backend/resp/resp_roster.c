@@ -14,20 +14,13 @@
 #include "commands/resp_time.h"
 #include "storage/wait.h"
 
-/* One for each seat. It counts only while its id is that of the seat. */
-typedef struct SharedCard {
-	_Atomic uint64_t id;      /* 0: it is being written */
-	_Atomic uint64_t blocked; /* blocked_word(); anybody may change it from BLOCKED */
-	_Atomic uint64_t running; /* running_word(); anybody may change it to RUN_IS_KILLED */
-	RespCard card;
-} SharedCard;
+_Static_assert(CARD_SUBSCRIPTIONS == SUBSCRIPTION_KINDS, "a card counts each kind");
 
 /* One for each slot. */
 typedef struct SlotState {
 	_Alignas(64) _Atomic uint64_t lookups[2]; /* misses, hits: of all clients that the slot has had */
 } SlotState;
 
-static SharedCard *all;
 static SlotState *by_slot;
 
 static uint64_t
@@ -39,8 +32,7 @@ blocked_word(uint64_t id, RespBlocked state)
 static size_t
 own_size(int slots)
 {
-	return ((size_t) slots * sizeof(SlotState) + (size_t) seats_most(slots) * sizeof(SharedCard) + 63) &
-		   ~(size_t) 63;
+	return (size_t) slots * sizeof(SlotState);
 }
 
 size_t
@@ -55,7 +47,6 @@ resp_roster_shmem_init(void *mem, int slots)
 	uint8_t *next = (uint8_t *) mem + own_size(slots);
 
 	by_slot = memset(mem, 0, own_size(slots));
-	all = (SharedCard *) (void *) (by_slot + slots);
 	resp_time_shmem_init(next);
 	next += resp_time_shmem_size();
 	resp_stats_shmem_init(next);
@@ -71,7 +62,6 @@ resp_user(void)
 void
 resp_roster_enter(const RespClient *k)
 {
-	SharedCard *s;
 	RespCard *c;
 
 	if (!my_client->owns_seat || k->called)
@@ -79,9 +69,9 @@ resp_roster_enter(const RespClient *k)
 	activity_set_text(ACTIVITY_NAME, slice_buf(&k->name));
 	if (k->router.from_node)
 		activity_set_node();
-	s = &all[my_client->seat];
-	c = &s->card;
-	if (atomic_exchange(&s->id, 0) != client_number())
+	c = &seat_row(my_client->seat)->card;
+	seat_begin_change();
+	if (c->id == 0)
 		resp_roster_set_multi(-1, 0);
 	c->id = client_number();
 	c->database = k->database;
@@ -95,7 +85,7 @@ resp_roster_enter(const RespClient *k)
 	c->no_touch = k->no_touch;
 	c->from_node = k->router.from_node;
 	c->listens = k->client.subscribed;
-	atomic_store(&s->id, c->id);
+	seat_end_change();
 }
 
 void
@@ -103,35 +93,31 @@ resp_roster_set_multi(int queued, int watched)
 {
 	if (!my_client->owns_seat)
 		return;
-	all[my_client->seat].card.queued = queued;
-	all[my_client->seat].card.watched = watched;
+	seat_row(my_client->seat)->card.queued = queued;
+	seat_row(my_client->seat)->card.watched = watched;
 }
 
 bool
 resp_roster_read(int seat, RespCard *out)
 {
-	const SharedCard *s = &all[seat];
-	uint64_t id = atomic_load(&s->id);
-
-	if (id == 0 || id != seat_client(seat))
+	if (!seat_copy(seat, &seat_row(seat)->card, out, sizeof *out) || out->id == 0)
 		return false;
-	*out = s->card;
-	out->blocked = atomic_load(&s->blocked) == blocked_word(id, BLOCKED);
-	atomic_thread_fence(memory_order_acquire);
-	return atomic_load(&s->id) == id && out->id == id;
+	out->blocked = atomic_load(&seat_row(seat)->blocked) == blocked_word(out->id, BLOCKED);
+	return true;
 }
 
 void
 resp_roster_set_blocked(bool blocked)
 {
 	if (my_client->owns_seat)
-		atomic_store(&all[my_client->seat].blocked, blocked_word(client_number(), blocked ? BLOCKED : NOT_BLOCKED));
+		atomic_store(&seat_row(my_client->seat)->blocked,
+					 blocked_word(client_number(), blocked ? BLOCKED : NOT_BLOCKED));
 }
 
 RespBlocked
 resp_roster_blocked(void)
 {
-	uint64_t word = my_client->seat >= 0 ? atomic_load(&all[my_client->seat].blocked) : 0;
+	uint64_t word = my_client->seat >= 0 ? atomic_load(&seat_row(my_client->seat)->blocked) : 0;
 
 	return word >> 2 == client_number() ? (RespBlocked) (word & 3) : NOT_BLOCKED;
 }
@@ -142,7 +128,7 @@ resp_roster_unblock(const ConnectionView *v, RespBlocked how)
 	uint64_t blocked = blocked_word(v->is.id, BLOCKED);
 	int slot;
 
-	if (!atomic_compare_exchange_strong(&all[v->seat].blocked, &blocked, blocked_word(v->is.id, how)))
+	if (!atomic_compare_exchange_strong(&seat_row(v->seat)->blocked, &blocked, blocked_word(v->is.id, how)))
 		return false;
 	slot = seat_slot(v->seat);
 	if (slot >= 0)
@@ -157,7 +143,7 @@ resp_roster_census(void)
 	RespCard c;
 
 	for (int i = 0, seats = seats_high_water(); i < seats; i++) {
-		n.blocked += atomic_load(&all[i].blocked) == blocked_word(seat_client(i), BLOCKED);
+		n.blocked += atomic_load(&seat_row(i)->blocked) == blocked_word(seat_client(i), BLOCKED);
 		if (!resp_roster_read(i, &c))
 			continue;
 		n.tracking += c.tracks;
@@ -188,13 +174,14 @@ void
 resp_roster_set_running(RespRunning what)
 {
 	if (my_client->seat >= 0 && seat_client(my_client->seat) == client_number())
-		atomic_store(&all[my_client->seat].running, running_word(client_number(), what));
+		atomic_store(&seat_row(my_client->seat)->running, running_word(client_number(), what));
 }
 
 bool
 resp_roster_run_is_killed(void)
 {
-	return my_client->seat >= 0 && atomic_load(&all[my_client->seat].running) == running_word(client_number(), RUN_IS_KILLED);
+	return my_client->seat >= 0 &&
+		   atomic_load(&seat_row(my_client->seat)->running) == running_word(client_number(), RUN_IS_KILLED);
 }
 
 bool
@@ -202,7 +189,7 @@ resp_roster_kill_run(const ConnectionView *v, RespRunning what)
 {
 	uint64_t running = running_word(v->is.id, what);
 
-	return atomic_compare_exchange_strong(&all[v->seat].running, &running,
+	return atomic_compare_exchange_strong(&seat_row(v->seat)->running, &running,
 										  running_word(v->is.id, RUN_IS_KILLED));
 }
 

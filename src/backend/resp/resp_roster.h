@@ -1,29 +1,15 @@
 /*
  * resp_roster.h - what only a Redis connection has, besides its Activity (backend/activity.h). Shared memory.
  *
- * Each seat (backend/seat.h) has a card, which only the backend of its connection writes. A pool backend changes
- * nothing that is on a card. Readers take no lock: a card that changes while it is read is left out.
+ * This *card* is a part of the row of its seat (backend/seat_row.h).
  */
 #ifndef BACKEND_RESP_ROSTER_H
 #define BACKEND_RESP_ROSTER_H
 
 #include "backend/connections.h"
-#include "backend/seat.h"
+#include "backend/seat_row.h"
 #include "pubsub/resp_channels.h"
 #include "resp_client.h"
-
-typedef struct RespCard {
-	uint64_t id; /* client_number() */
-	int database, version;
-	int queued, watched; /* commands after MULTI, -1 outside of one; keys of WATCH */
-	uint32_t subscriptions[SUBSCRIPTION_KINDS];
-	uint64_t redirect;   /* of CLIENT TRACKING; 0: none */
-	bool tracks, bcasts; /* CLIENT TRACKING, and its BCAST */
-	bool monitors, no_touch;
-	bool from_node; /* another node forwards requests on it */
-	bool listens;   /* its backend can be woken to send something */
-	bool blocked;   /* it waits in a blocking command */
-} RespCard;
 
 /* The user of the client that is served, as Redis calls it: "default" if nobody has logged in. */
 const char *resp_user(void);

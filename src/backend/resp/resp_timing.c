@@ -18,7 +18,7 @@ begins_with(const RespCommand *c, const char *prefix)
 static void
 describe_command(const RespClient *k, const char *name, RequestNote *note)
 {
-	note_begin(note, k->called ? k->timing.host : SLOW_REDIS, name, k->client.in_at);
+	note_begin(note, k->called ? k->timing.host : SLOW_REDIS, name);
 	for (char *p = note->command; *p != '\0'; p++)
 		*p = (char) (*p == '|' ? ' ' : *p >= 'a' && *p <= 'z' ? *p - 'a' + 'A' : *p);
 	note->is_redis = true;

@@ -62,8 +62,7 @@ void
 client_stand_in(int seat, uint64_t number, const char *address)
 {
 	my_client->number = number != 0 ? number : client_number_new();
-	activity_stand_in(address);
-	my_client->seat = seat;
+	activity_stand_in(seat, address);
 }
 
 Client *

@@ -1,9 +1,8 @@
 /*
  * activity.h - who is connected, and what each connection does. Shared memory, for all protocols.
  *
- * Each seat (backend/seat.h) has one Activity. Only the process that holds the seat writes it, so it stays the same
- * while the connection moves to the pool and back. Readers take no lock. Names of commands are static strings, which
- * have the same address in all processes.
+ * An Activity is a part of the row of its seat (backend/seat_row.h). Names of commands are static strings, which have
+ * the same address in all processes.
  */
 #ifndef BACKEND_ACTIVITY_H
 #define BACKEND_ACTIVITY_H
@@ -54,18 +53,18 @@ typedef struct Activity {
 	bool is_shared; /* it can carry many requests at once, and has carried those of several users */
 } Activity;
 
-/* Postmaster, before fork. A seat's entry is made by whoever takes it. slots: procslot_count(). */
+/* Postmaster, before fork. slots: procslot_count(). */
 size_t activity_shmem_size(int slots);
 void activity_shmem_init(void *mem, int slots);
-/* The entries fill from one end. */
+/* The rows of seats fill from one end. */
 Growing activity_memory(void);
 
 /* ---- my_client. Without a seat of its own, it has an Activity that no other process sees. */
 
 /* A client has come, and takes a seat. fd -1: it keeps the address that it stands in for. */
 void activity_begin(int fd);
-/* It stands for a client with this address, which is in another process. */
-void activity_stand_in(const char *address);
+/* It stands for a client with this seat (or -1) and address, which is in another process. */
+void activity_stand_in(int seat, const char *address);
 /* It has left, and its seat becomes free. */
 void activity_leave(void);
 void activity_set_protocol(const Protocol *protocol);
@@ -103,9 +102,6 @@ activity_wait(WaitsFor what)
 	my_client->activity->waits_for = what;
 	return before;
 }
-
-/* For the pool backend that holds this seat. */
-Activity *activity_at(int seat);
 
 /* ---- any backend */
 

@@ -20,22 +20,22 @@ typedef struct LoginDoor {
 	bool listens;     /* login_listens() has given it a place */
 	bool in_burst;    /* it came when the share of strangers was used up */
 	unsigned looks;
-	uint64_t address; /* of a stranger, as a hash */
+	uint64_t address;            /* of a stranger, as a hash */
 	uint64_t since_ns, until_ns; /* monotonic: when the watch began, and when the client is left */
 } LoginDoor;
 
 typedef struct Login {
-	struct LoginScram *scram;     /* between the two steps of SCRAM; else NULL */
-	struct LoginHashing *hashing; /* a password that is hashed in slices; else NULL */
-	int turn;                     /* its place among the logins that are being checked, ... */
-	uint64_t turn_word;           /* ... and what it has written there. 0: it has no turn */
-	uint64_t waits_since_ns;      /* for a turn; 0: it does not wait */
-	uint64_t began_ns;            /* when it got its turn */
-	uint64_t delayed_until_ns;    /* the answer to a failed login is due then; 0: none is */
-	bool is_sleepless;            /* login_set_sleepless() */
-	bool is_parked;               /* the request that runs again continues its login */
-	uint8_t kept[SHA256_SIZE];    /* login_keep(): a digest of the credentials, ... */
-	uint64_t kept_number;         /* ... and access_number() then */
+	struct LoginScram *scram;        /* between the two steps of SCRAM; else NULL */
+	struct LoginHashing *hashing;    /* a password that is hashed in slices; else NULL */
+	int turn;                        /* its place among the logins that are being checked, ... */
+	uint64_t turn_word;              /* ... and what it has written there. 0: it has no turn */
+	uint64_t waits_since_ns;         /* for a turn; 0: it does not wait */
+	uint64_t began_ns;               /* when it got its turn */
+	uint64_t delayed_until_ns;       /* the answer to a failed login is due then; 0: none is */
+	bool is_sleepless;               /* login_set_sleepless() */
+	bool is_parked;                  /* the request that runs again continues its login */
+	uint8_t kept[SHA256_SIZE];       /* login_keep(): a digest of the credentials, ... */
+	uint64_t kept_number;            /* ... and access_number() then */
 	char audited[USER_NAME_MAX + 1]; /* the user of its last login in the audit log */
 } Login;
 

@@ -33,10 +33,6 @@ monitor_wants(void)
  */
 void monitor_show(const RequestNote *note, const Slice *words, size_t n, bool from_script);
 
-/* A pool backend may put a request back, and so it holds its records. Pipelines nest, and each has its mark. */
-size_t monitor_hold(void);
-/* The pipeline has ended. Its requests up to this place in its input are done. */
-void monitor_release(size_t mark, size_t done);
 /* Of the attempts of a transaction, only the last one shows what its scripts call. Returns a mark. */
 size_t monitor_begin_attempt(void);
 void monitor_end_attempt(size_t mark, bool is_repeated);

@@ -29,13 +29,12 @@ typedef struct RequestNote {
 	uint8_t database;
 	uint32_t unnamed; /* arguments of a Redis command that are left out */
 	uint32_t key_len; /* of its first key, or of the beginning of its range; 0: it has none */
-	size_t end;       /* of the request in Client.in */
 	char command[SLOW_TEXT];
 	char script[SLOW_TEXT]; /* a digest, or the name of a function; "": none */
 	uint8_t key[SLOW_KEY_BYTES];
 } RequestNote;
 
-void note_begin(RequestNote *n, SlowProtocol protocol, const char *command, size_t end);
+void note_begin(RequestNote *n, SlowProtocol protocol, const char *command);
 void note_set_key(RequestNote *n, Slice key);
 /* As much of the key as the note has. */
 Slice note_shown_key(const RequestNote *n);
@@ -105,9 +104,7 @@ void slow_answers_sent(void);
 
 /* ---- who has sent a request */
 
-/* Of a pool backend, else NULL: the seat of the connection whose request ends there in the pipeline that runs. */
-extern int (*slow_pooled_seat)(size_t end);
 /* "host:port" of the client. For a request that a node has forwarded in a client's name, the port is 0. */
-void slow_sender_address(const Identity *who, size_t end, char out[SLOW_TEXT]);
+void slow_sender_address(const Identity *who, char out[SLOW_TEXT]);
 
 #endif

@@ -1,9 +1,9 @@
 /*
  * script.h - Lua scripts and libraries of functions as Redis runs them. It knows no keys, clocks or clients.
  *
- * A process has one interpreter, which is made at first use and keeps what it has compiled. A script reaches the world
- * only through its ScriptHost. If the host fails, or the script takes too much memory, the script is *stopped*. It
- * cannot catch that, and the function that ran it returns the host's Status, or BATCH_TOO_LARGE.
+ * A process has a few interpreters. Each is made at first use and keeps what it has compiled. A script reaches the
+ * world only through its ScriptHost. If the host fails, or the script takes too much memory, the script is *stopped*.
+ * It cannot catch that, and the function that ran it returns the host's Status, or BATCH_TOO_LARGE.
  */
 #ifndef SCRIPT_SCRIPT_H
 #define SCRIPT_SCRIPT_H
@@ -65,8 +65,11 @@ typedef struct ScriptHost {
 	bool as_7_0; /* numbers and errors have the texts of Redis 7.0 */
 } ScriptHost;
 
-/* Was this program built with Lua? The functions below, except script_close(), REQUIRE that. */
+/* Was this program built with Lua? The functions below, except the next two, REQUIRE that. */
 bool script_built(void);
+#define SCRIPT_INTERPRETERS 8
+/* The functions below use the interpreter with this number; at first 0. REQUIRES that no script runs. */
+void script_select(int which);
 /* Forget all that was compiled, and give the memory back. */
 void script_close(void);
 /* The memory that the present run has added to the interpreter. */

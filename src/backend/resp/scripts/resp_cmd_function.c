@@ -86,7 +86,7 @@ typedef struct Called {
 	CatalogRow row;
 } Called;
 
-/* The catalog as the client has last seen it, and the rows in it that the client has called. */
+/* The catalog as this process has last seen it, and the rows in it that were called. */
 static struct {
 	Buf rows;
 	KeyTable called;

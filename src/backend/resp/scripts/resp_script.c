@@ -25,13 +25,19 @@
 
 enum { KEY_COUNT = 2, FIRST_KEY }; /* places among the arguments */
 
-/* This belongs to the client that is served. */
+typedef struct Owner {
+	char user[USER_NAME_MAX + 1];
+	uint64_t used; /* state.uses when the user last ran a script */
+} Owner;
+
+/* The interpreters of this process. Clients of the same user share one. */
 static struct {
-	char user[USER_NAME_MAX + 1]; /* for whom the interpreter was made */
-	uint64_t access;              /* access_number() then: the name may be another user's by now */
-	uint64_t seed;                /* 0: there has been no interpreter */
-	bool as_7_0;                  /* resp_as_7_0() then */
-	bool from_shard;              /* within KVD SCRIPTS */
+	Owner owner[SCRIPT_INTERPRETERS];
+	uint64_t uses;
+	uint64_t access; /* access_number() when they were made: a name may be another user's by now */
+	uint64_t seed;   /* 0: there has been no interpreter */
+	bool as_7_0;     /* resp_as_7_0() then */
+	bool from_shard; /* within KVD SCRIPTS */
 } state;
 
 typedef struct Host {
@@ -264,26 +270,54 @@ may_call(void *arg, const Slice *word, int n, bool *allowed)
 
 /* ---- the interpreter */
 
-void
-resp_script_end(void)
+static void
+close_all(void)
 {
 	if (state.seed == 0)
 		return;
-	script_close();
+	for (int i = 0; i < SCRIPT_INTERPRETERS; i++) {
+		script_select(i);
+		script_close();
+	}
 	state.seed = 0;
+}
+
+void
+resp_script_end(void)
+{
+	if (my_client->pooled || my_client->linked)
+		return;
+	close_all();
+	resp_function_end();
+}
+
+/* A user without an interpreter gets the place of the one that was unused for the longest time. */
+static void
+select_for(const char *user)
+{
+	int places = my_client->pooled ? SCRIPT_INTERPRETERS : 1, at = 0, oldest = 0;
+
+	for (; at < places && strcmp(state.owner[at].user, user) != 0; at++)
+		oldest = state.owner[at].used < state.owner[oldest].used ? at : oldest;
+	script_select(at < places ? at : oldest);
+	if (at == places) {
+		at = oldest;
+		script_close();
+		memcpy(state.owner[at].user, user, strlen(user) + 1);
+	}
+	state.owner[at].used = ++state.uses;
 }
 
 /* Users share no interpreter (CVE-2025-46818). A library's variables may hold what its last caller has read. */
 bool
 resp_script_is_compiled(const ScriptDigest *d, bool library, unsigned *flags)
 {
-	if (strcmp(state.user, identity()->user) != 0 || state.access != access_number() ||
-		state.as_7_0 != resp_as_7_0()) {
-		resp_script_end();
+	if (state.access != access_number() || state.as_7_0 != resp_as_7_0()) {
+		close_all();
 		state.access = access_number();
 		state.as_7_0 = resp_as_7_0();
-		memcpy(state.user, identity()->user, sizeof state.user);
 	}
+	select_for(identity()->user);
 	return script_is_compiled(d, library, flags);
 }
 

@@ -24,7 +24,7 @@ KV_CHECK Status resp_script_load(RespClient *k, const ScriptDigest *d, Slice tex
 KV_CHECK Status resp_script_run(RespClient *k, ScriptCall *call, unsigned flags, bool read_only);
 /* resp_refuse() for a failure of the functions in this header. */
 KV_CHECK Status resp_script_refuse(RespClient *k, Status st);
-/* The client has left. */
+/* The client has left. A backend that was its own closes its interpreter. */
 void resp_script_end(void);
 
 /* EVAL, FCALL and their like: the number of keys is their second argument. */
@@ -43,7 +43,7 @@ KV_CHECK Status resp_script_shared(RespClient *k, const RespRequest *r);
 
 /* ---- resp_cmd_function.c */
 
-/* The client has left. */
+/* Forget the copy of the catalog. */
 void resp_function_end(void);
 
 /* ---- resp_script_store.c */
