@@ -211,7 +211,6 @@ serve(Client *c)
 	for (;;) {
 		Status st = client_is_parked(c) ? client_sleep_parked(c) : receive(c);
 		uint64_t now_ns = crowd_note(my_slot_no, config.sched_batch);
-		bool timed;
 
 		if (c->in.len != 0 && !client_is_parked(c)) /* else it was only woken */
 			activity_heard(now_ns);
@@ -223,11 +222,8 @@ serve(Client *c)
 			delegate_wait();
 		if (st == ST_OK && !c->known)
 			c = meet(c, &st);
-		timed = request_time_begin();
 		if (st == ST_OK && (c->known || c->in.len < PROTOCOL_FIRST_BYTES))
 			st = client_run(c);
-		if (timed)
-			request_time_end();
 		if (c->out.len > 0) {
 			Status sent = client_send(c);
 

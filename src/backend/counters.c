@@ -73,6 +73,7 @@ void
 count_command(int command)
 {
 	figure_add(&all[my_slot_no].command[command], 1);
+	my_client->time.commands[command]++;
 }
 
 void
@@ -93,13 +94,6 @@ count_sent(uint64_t bytes)
 {
 	figure_add(&all[my_slot_no].bytes_out, bytes);
 	my_client->activity->bytes_out += bytes;
-}
-
-void
-counted_commands(uint64_t *out)
-{
-	for (int i = 0; i < PROTO_COMMANDS; i++)
-		out[i] = atomic_load_explicit(&all[my_slot_no].command[i], memory_order_relaxed);
 }
 
 uint64_t

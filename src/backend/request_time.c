@@ -8,6 +8,7 @@
  * up to SHARE_MAX, which then counts for all since the one before. Which one is drawn by lot: every n-th would meet the
  * same command again and again where a client has a rhythm.
  */
+#include "backend/park.h"
 #include "common/hash.h"
 #include "common/process_local.h"
 #include "ipc/delegate.h"
@@ -18,12 +19,8 @@
 #define SHARE_MAX 256
 #define TIMED_PER_SECOND 20 /* so many at least, if so many come */
 
-uint32_t request_time_left = 1;
-
-static uint32_t share = 1;             /* the next timed batch stands for so many */
-static CLIENT_STATE uint64_t began_ns; /* of the batch that is timed; 0 none */
-static CLIENT_STATE bool delegated;    /* its answers were left to the WAL writer */
-static CLIENT_STATE uint64_t counted[PROTO_COMMANDS];
+static CLIENT_STATE uint32_t left = 1;  /* batches of this process until one is timed, itself included */
+static CLIENT_STATE uint32_t share = 1; /* that one stands for so many */
 
 /* Batches in the second that began at second_ns, and in the one before. */
 static CLIENT_STATE uint64_t second_ns, batches, batches_before;
@@ -43,61 +40,99 @@ draw(uint64_t now)
 	mean = most / TIMED_PER_SECOND;
 	mean = mean < 1 ? 1 : mean > SHARE_MAX / 2 ? SHARE_MAX / 2 : mean;
 	share = 1 + (uint32_t) (hash_mix(now) % (2 * mean - 1));
-	request_time_left = share;
+	left = share;
 }
 
 static void
-add(uint64_t ns)
+add(const RequestTime *t, uint64_t ns)
 {
-	uint64_t now[PROTO_COMMANDS];
-
 	count_cpu();
-	counted_commands(now);
 	for (int i = 1; i < PROTO_COMMANDS; i++)
-		if (now[i] != counted[i])
-			latency_add_many((LatencyKind) (LATENCY_REQUEST + i), ns, (now[i] - counted[i]) * share);
+		if (t->commands[i] != 0)
+			latency_add_many((LatencyKind) (LATENCY_REQUEST + i), ns, (uint64_t) t->commands[i] * t->share);
 }
 
 void
 request_time_end(void)
 {
+	RequestTime *t = &my_client->time;
 	uint64_t end;
 
-	if (began_ns == 0)
+	if (t->began_ns == 0)
 		return;
 	if (delegate_pending()) {
-		delegated = true;
-		request_time_left = 1; /* come back with the next batch */
+		t->delegated = true;
 		return;
 	}
 	end = delegate_sent_ns();
-	if (end == 0 && !delegated)
+	if (end == 0 && !t->delegated)
 		end = clock_mono_ns();
 	if (end != 0) /* else they were never sent */
-		add(end - began_ns);
-	draw(end != 0 ? end : began_ns);
-	began_ns = 0;
+		add(t, end - t->began_ns);
+	t->began_ns = 0;
 }
 
 void
 request_time_drop(void)
 {
-	if (began_ns != 0)
-		draw(began_ns);
-	began_ns = 0;
+	my_client->time.began_ns = 0;
 }
 
-bool
-request_time_start(void)
+static void
+begin_sample(RequestTime *t)
 {
-	if (began_ns != 0) {
-		request_time_end();
-		if (--request_time_left > 0)
-			return false;
-	}
-	counted_commands(counted);
+	memset(t->commands, 0, sizeof t->commands);
 	delegate_ask_time();
-	delegated = false;
-	began_ns = clock_mono_ns();
-	return true;
+	t->delegated = false;
+	t->share = share;
+	t->began_ns = clock_mono_ns();
+	draw(t->began_ns);
+}
+
+void
+request_time_enter(void)
+{
+	Client *c = my_client;
+
+	if (c->resumes && c->time.parked.depth > 0) {
+		stopwatch = c->time.parked;
+		stopwatch_waited(c->time.waits);
+		c->time.parked.depth = 0;
+		return;
+	}
+	request_time_end();
+	if (c->in_at < c->in.len && --left == 0)
+		begin_sample(&c->time);
+}
+
+/*
+ * A client yields between two requests, and the time before a request begins does not count. A borrowed backend knows
+ * where the time of its request goes, so it makes the entry.
+ */
+static SpentKind
+kind_of_wait(const Client *c)
+{
+	if (c->park.spent != SPENT_CPU)
+		return c->park.spent;
+	if (c->login.is_parked || c->park.on == PARK_CHANGE || c->park.on == PARK_ITERATION ||
+		c->park.on == PARK_BACKEND)
+		return SPENT_ON_PURPOSE;
+	return c->park.on == PARK_LOG ? SPENT_SYNC : SPENT_OTHER;
+}
+
+void
+request_time_leave(void)
+{
+	Client *c = my_client;
+
+	if (!client_is_parked(c)) {
+		request_time_end();
+		return;
+	}
+	if (c->park.on == PARK_CHANGE)
+		request_time_drop();
+	c->time.waits = kind_of_wait(c);
+	c->time.parked = stopwatch;
+	c->time.parked.depth = 1;
+	c->time.parked.wait_began = ticks_now();
 }

@@ -65,7 +65,7 @@ sub connections
 		my $redis = Kvd::Redis->new($node{$way}->port);
 		$redis->call('AUTH', $user, $password);
 		$write{"binary, $way"} = sub { $binary->put($key, 'v')->{status} };
-		$write{"Redis, $way"} = sub { (($redis->ask([ 'SET', $key, 'v' ]))[0] =~ /(\w+)/)[0] };
+		$write{"Redis, $way"} = sub { eval { (($redis->ask([ 'SET', $key, 'v' ]))[0] =~ /(\w+)/)[0] } // 'closed' };
 	}
 	$write{'HTTP, direct'} = http_writer($node{direct}, 'Basic ' . encode_base64("$user:$password", ''));
 	return \%write;
@@ -75,12 +75,15 @@ sub answers_are
 {
 	my ($write, $expected, $what) = @_;
 	my %got = map { $_ => $write->{$_}->() } keys %$write;
+	my $behind = 'Redis, forwarded'; # the leader refuses its requests until its own node has the change
+	poll_until(sub { ($got{$behind} = $write->{$behind}->()) ne 'NOPERM' }, 60, 'the connection to be closed')
+		if $expected->{Redis} eq 'closed' && ($got{$behind} // '') eq 'NOPERM';
 	return is_deeply(\%got, { map { $_ => $expected->{ (split /,/)[0] } } keys %got }, $what);
 }
 
 my %allowed = (binary => 'OK', Redis => 'OK', HTTP => 204);
-my %logged_out = (binary => 'DENIED', Redis => 'NOPERM', HTTP => 401);
-my %no_right = (%logged_out, HTTP => 403);
+my %logged_out = (binary => 'DENIED', Redis => 'closed', HTTP => 401);
+my %no_right = (%logged_out, Redis => 'NOPERM', HTTP => 403);
 
 # kvctl reads its clock before it returns, so the time is over once this much more has passed.
 sub wait_for_the_end

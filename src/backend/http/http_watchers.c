@@ -46,8 +46,8 @@ put_watcher(Buf *b, const Listed *l)
 {
 	KV_TRY(http_json_element(b, '{'));
 	KV_TRY(http_json_text(b, "address", l->watcher.address));
-	KV_TRY(http_json_text(b, "user", l->watcher.user));
-	KV_TRY(http_json_text(b, "protocol", protocol_word(l->watcher.protocol)));
+	KV_TRY(http_json_text(b, "user", l->watcher.watch.user));
+	KV_TRY(http_json_text(b, "protocol", protocol_word(l->watcher.watch.protocol)));
 	KV_TRY(put_ranges(b, &l->watcher));
 	KV_TRY(http_json_number(b, "lag_bytes", true, l->lag_bytes));
 	return http_json_close(b, '}');

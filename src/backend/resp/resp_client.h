@@ -42,6 +42,7 @@ typedef struct RespTiming {
 	uint32_t waiting_row;              /* of batch.first */
 	SlowProtocol host;                 /* of a client that is `called` */
 	bool queues;                       /* `queued` is of the MULTI that is open */
+	bool is_borrowed;                  /* a borrowed backend has run and timed the request */
 	SlowBatch batch;
 	RequestNote queued; /* the first key and script of the last MULTI */
 } RespTiming;
@@ -139,6 +140,16 @@ KV_CHECK Status resp_atomic(RespClient *k, const RespRequest *r, RespHandler run
 /* ---- resp_cmd_auth.c */
 /* Have the client be this user from now on. *good false: an error has been answered, and it is who it was. */
 KV_CHECK Status resp_log_in(RespClient *k, Slice user, Slice password, bool *good);
+/* Would the client's credentials no longer log it in? Only a connection of its own is closed for that. */
+static inline bool
+resp_login_has_ended(const RespClient *k)
+{
+	(void) rights_look();
+	return my_client->rights.refused == ST_DENIED && my_client->rights.why != NULL && !k->called &&
+		   !k->client.linked && !k->router.from_node && !my_client->door.node;
+}
+/* Close after the earlier answers, as Redis does. Libraries then connect again, but hand an error to the program. */
+KV_CHECK Status resp_close_for_login(RespClient *k);
 /* What has come so far had a password in it: overwrite it. REQUIRES that nothing before this request is to be done. */
 void resp_wipe(RespClient *k);
 

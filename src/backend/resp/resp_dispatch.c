@@ -318,6 +318,8 @@ dispatch(RespClient *k)
 		return resp_refuse_closed(k);
 	if ((r.command->flags & RESP_BEFORE_LOGIN) == 0 && lacks_login(k))
 		return refuse_without_login(k, &r);
+	if ((r.command->flags & RESP_BEFORE_LOGIN) == 0 && resp_login_has_ended(k))
+		return resp_close_for_login(k);
 	if (resp_only_listens(k) && !resp_listener_may(&r))
 		return resp_refuse_listener(k, &r);
 	if (resp_select_forbids(k, r.command))
@@ -527,8 +529,8 @@ get_run(RespClient *k, bool *taken)
 	}
 	if (run.n > 1 && end < c->in.len && op_writes_wait(c) && shortcut_is_on(SHORTCUT_MIX))
 		k->alone_until = end; /* each reads the tail of the log, so that later writes share the sync */
-	*taken =
-		run.n > 1 && c->in_at >= k->alone_until && shortcut_is_on(SHORTCUT_GET_RUN) && !slow_wants_each();
+	*taken = run.n > 1 && c->in_at >= k->alone_until && shortcut_is_on(SHORTCUT_GET_RUN) &&
+			 !slow_wants_each() && !resp_login_has_ended(k);
 	if (!*taken)
 		return ST_OK;
 	shortcut_count(SHORTCUT_GET_RUN);
@@ -541,8 +543,6 @@ get_run(RespClient *k, bool *taken)
 		k->alone_until = client_is_parked(c) ? 0 : end;
 		return ST_OK;
 	}
-	for (int i = 0; i < run.answered; i++)
-		count_command(PROTO_GET);
 	resp_timing_gets(k, op_key_given(run.key[0]), (uint32_t) run.answered);
 	activity_requests("get", k->called ? 0 : (uint64_t) run.answered);
 	last = run.key[run.answered - 1];
@@ -732,7 +732,8 @@ begin_batch(RespClient *k)
 {
 	stopwatch_restart();
 	k->timing.batch.waiting = 0;
-	k->alone_until = k->counted_until = k->shown_until = 0;
+	k->alone_until = 0;
+	k->counted_until = k->shown_until = client_is_borrowed(&k->client) ? SIZE_MAX : 0;
 	k->forwards_until = 0;
 	route_begin_batch(&k->router);
 	k->parser.max_value = longest_argument(k);
@@ -780,13 +781,15 @@ resp_handle(Client *c)
 		st = run_requests(k);
 	while (go_back(k, &st));
 	if (client_is_parked(c)) {
+		resp_timing_park(k);
 		return_to_request(k);
 		st = ST_OK;
 	}
 	if (k->no_touch)
 		key_use_ignore(false);
 	op_end_read(c);
-	resp_timing_end(k, true);
+	if (!client_is_parked(c))
+		resp_timing_end(k, true);
 	renew_card(k);
 	return st;
 }

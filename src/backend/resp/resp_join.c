@@ -117,7 +117,7 @@ run_joined(RespClient *k, Join *j, bool *taken)
 		return ST_OK;
 	}
 	shortcut_count(SHORTCUT_JOIN);
-	for (int i = 1; i < j->n; i++) {
+	for (int i = 1; i < j->n && j->end > k->counted_until; i++) {
 		count_command(j->request[i].command->counts);
 		activity_requests(j->request[i].command->name, !k->called);
 		(void) resp_stats_count(resp_stats_row(j->request[i].command->name), 1);

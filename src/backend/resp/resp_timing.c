@@ -129,10 +129,13 @@ void
 resp_timing_gets(RespClient *k, Slice key, uint32_t n)
 {
 	RespTiming *t = &k->timing;
+	bool is_counted = client_is_borrowed(&k->client);
 	RequestNote note;
 
 	t->row = resp_timing_row_of_get();
-	t->weight = resp_stats_count(t->row, n);
+	t->weight = is_counted ? n : resp_stats_count(t->row, n);
+	for (uint32_t i = 0; i < n && !is_counted; i++)
+		count_command(PROTO_GET);
 	if (t->weight != 0 || slow_is_due()) {
 		describe_command(k, "get", &note);
 		note_set_key(&note, key);

@@ -29,6 +29,8 @@ resp_timing_resume(RespClient *k, const RespCommand *c)
 {
 	k->timing.command = c;
 	k->timing.fails = k->timing.row = resp_stats_row(c->name);
+	if (client_is_borrowed(&k->client))
+		k->timing.weight = 1;
 }
 
 /* The last request has run, and its arguments are still in the parser. last: so has the whole batch. */
@@ -37,6 +39,11 @@ resp_timing_end(RespClient *k, bool last)
 {
 	RespTiming *t = &k->timing;
 
+	if (t->is_borrowed || (route_gathers(&k->router) && route_gathers_for(&k->router) == ROUTE_BORROWED)) {
+		t->command = NULL;
+		t->weight = 0;
+		t->is_borrowed = false;
+	}
 	if (t->weight != 0 || (last ? slow_is_due_at_end() : slow_is_due()))
 		resp_timing_judge(k);
 	if (!last && !op_writes_wait(&k->client) && !route_gathers(&k->router))
@@ -47,8 +54,17 @@ resp_timing_end(RespClient *k, bool last)
 	t->fails = 0;
 }
 
+/* The batch has parked, and its lap goes on. A request that has run is ended when the batch continues. */
+static inline void
+resp_timing_park(RespClient *k)
+{
+	if (k->request_at < k->client.in_at)
+		k->timing.command = NULL;
+	k->timing.is_borrowed |= k->client.park.on == PARK_BACKEND && (k->timing.command != NULL || route_is_asking(&k->router));
+}
+
 uint32_t resp_timing_row_of_get(void);
-/* So many GETs were looked up together. key: the first, as the client has named it. */
+/* Count so many GETs that were looked up together. key: the first, as the client has named it. */
 void resp_timing_gets(RespClient *k, Slice key, uint32_t n);
 /* A request comes after MULTI. */
 void resp_timing_queue(RespClient *k, const RespRequest *r);

@@ -105,7 +105,9 @@ client_run(Client *c)
 		KV_TRY(c->protocol->put_due(c));
 	else if (c->subscribed) /* this run may use up the wake-up for a change */
 		c->due_ns = 1;
+	request_time_enter();
 	st = c->protocol->handle(c);
+	request_time_leave();
 	if (c->login.is_parked && !client_is_parked(c))
 		login_abandon();
 	return st;

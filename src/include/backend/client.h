@@ -13,6 +13,7 @@
 
 #include "backend/awake.h"
 #include "backend/client_login.h"
+#include "backend/request_time.h"
 #include "common/bytes.h"
 #include "ipc/cutoff.h"
 #include "port/conn.h"
@@ -100,6 +101,7 @@ typedef struct Park {
 	bool needs_client; /* the connection is closed as soon as its input ends. PARK_CHANGE implies this */
 	uint64_t until_ns; /* of clock_mono_ns(): it runs again by then. 0: there is no such time */
 	Lsn position;
+	SpentKind spent; /* how the slow log counts the wait; 0: as is usual for `on` */
 } Park;
 
 /* How new what a read sees has to be. Numbers travel: never renumber. */
@@ -210,8 +212,8 @@ struct Client {
 	uint64_t due_ns; /* subscribed: call put_due() by then. 0: every CLIENT_DUE_MS; WAIT_FOREVER: no time */
 	Buf in;          /* received, from in_at on not yet handled */
 	size_t in_at;
-	Buf ahead;       /* received while `in` was in use */
-	size_t ahead_at; /* the bytes before this have gone to `in` */
+	Buf ahead;        /* received while `in` was in use */
+	size_t ahead_at;  /* the bytes before this have gone to `in` */
 	uint64_t discard; /* bytes still to come of a request that was refused for its size */
 	Awake awake;
 	uint64_t request_since_ns; /* when the first byte of an incomplete request came; 0 none */
@@ -251,6 +253,7 @@ struct Client {
 	Login login;
 	Cutoff cutoff;
 	HotPace hot_pace;
+	RequestTime time;
 	Client *embedded; /* runs its CALLs (backend/resp.h); NULL: it has sent none */
 
 	Waiter waiter;

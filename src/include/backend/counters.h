@@ -1,5 +1,5 @@
 /*
- * counters.h - what backends count for STATS, and how long requests take.
+ * counters.h - what backends count for STATS.
  */
 #ifndef BACKEND_COUNTERS_H
 #define BACKEND_COUNTERS_H
@@ -62,21 +62,5 @@ uint64_t requests_last_second(void);
 KV_CHECK Status counters_emit(StatsEmit emit, void *arg);
 /* Requests of all clients so far. */
 uint64_t command_count(int command);
-/* This slot's requests by command: PROTO_COMMANDS of them. */
-void counted_commands(uint64_t *out);
-
-/* ---- request_time.c */
-extern uint32_t request_time_left; /* batches until one is timed, itself included */
-bool request_time_start(void);
-/* What has arrived is going to be handled. True: it is timed, and request_time_end() follows. */
-static inline bool
-request_time_begin(void)
-{
-	return --request_time_left == 0 && request_time_start();
-}
-/* Answers left to the WAL writer are counted when the next batch begins, or by another call when the client leaves. */
-void request_time_end(void);
-/* A request of this batch waits for a change, so the time of the batch says nothing. */
-void request_time_drop(void);
 
 #endif

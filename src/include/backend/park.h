@@ -46,6 +46,13 @@ client_is_parked(const Client *c)
 	return c->park.on != PARK_NONE;
 }
 
+/* Does it run in a borrowed backend? The pool has counted its requests, and has shown them to MONITOR. */
+static inline bool
+client_is_borrowed(const Client *c)
+{
+	return c->linked && !c->pooled;
+}
+
 /* REQUIRES Client.pooled. Returns BUSY. */
 Status client_put_back(Client *c);
 

@@ -51,6 +51,16 @@ resp_log_in(RespClient *k, Slice user, Slice password, bool *good)
 	return st == ST_LOGIN_FAILED ? resp_error(k, WRONG_PASSWORD) : resp_refuse(k, st);
 }
 
+Status
+resp_close_for_login(RespClient *k)
+{
+	KV_TRY(resp_commit(k));
+	op_end_read(&k->client);
+	audit_error(rights_login_valid());
+	k->client.closing = true;
+	return ST_OK;
+}
+
 void
 resp_wipe(RespClient *k)
 {
