@@ -2,26 +2,27 @@
 #
 # http.t - HTTP connections in the pool: each answer goes to its connection, and each request runs as its own client.
 #
-# Why so: the pool backend is stopped while the requests are sent, so that they meet in its pipelines. Each value names
-# its connection. pool.requests tells which requests have run there.
+# Why so: the pool backend is stopped while the requests are sent, so that they meet in one iteration. Each value names
+# its connection. pool.left.* tells how many requests have borrowed a backend.
 #
 use strict;
 use warnings;
 use Test::More;
 use FindBin;
 use lib "$FindBin::Bin/..";
+use List::Util qw(sum);
 use MIME::Base64;
 use Socket qw(IPPROTO_TCP TCP_NODELAY);
 use Kvd::Test;
 use Kvd::Cluster;
 use Kvd::Http;
-use Kvd::Redis;
 use Kvd::Shards;
 use Kvd::Tls;
 
+$ENV{KVD_TEST_PATHS} = 'strict';
 $ENV{HOME} = test_dir(); # no ~/.kvpass
 my $node = Kvd::Test->new('main')->init(pool_backends => 1, max_backends => 200)->start;
-my ($stats, $own, @open) = ($node->client, 1); # so many connections of the binary protocol are open
+my ($stats, @open) = $node->client;
 
 sub ctl
 {
@@ -32,12 +33,8 @@ sub ctl
 sub figure { return $stats->stats('pool.')->{"pool.$_[0]"} }
 sub brief { my ($r) = @_; return $r->{code} == 200 ? $r->{body} : $r->{code} }
 sub close_all { close $_->socket for splice @open; return all_pooled() }
-
-sub all_pooled
-{
-	return poll_until(sub { $stats->stats('process.')->{'process.backends'} == $own &&
-		figure('connections') == @open }, 60, 'all connections to be in the pool');
-}
+sub borrowed { return sum values %{ $stats->stats('pool.left.') } }
+sub all_pooled { return poll_until(sub { figure('connections') == @open }, 60, 'all connections to be in the pool') }
 
 sub set
 {
@@ -57,11 +54,11 @@ sub client
 	return $c;
 }
 
-# A request is [ connection, method, key, options of Kvd::Http ]. Returns the answers, and how many the pool has made.
+# A request is [ connection, method, key, options of Kvd::Http ]. Returns the answers, and how many have borrowed.
 sub together
 {
 	all_pooled();
-	my $before = figure('requests');
+	my $before = borrowed();
 	my $pid = Kvd::Shards::hold($node, 'pool');
 	for (@_) {
 		my ($c, $method, $key, @options) = @$_;
@@ -69,30 +66,30 @@ sub together
 	}
 	kill 'CONT', $pid;
 	my @answers = map { $_->[1] eq 'HEAD' ? $_->[0]->head : $_->[0]->answer } @_;
-	return (\@answers, figure('requests') - $before);
+	return (\@answers, borrowed() - $before);
 }
 
 sub check
 {
-	my ($name, $want, $pooled, @requests) = @_;
+	my ($name, $want, $borrowed, @requests) = @_;
 	local $Test::Builder::Level = $Test::Builder::Level + 1;
 	my ($answers, $n) = together(@requests);
-	is(join(' ', map { brief($_) } @$answers) . ", $n in the pool", "$want, $pooled in the pool", $name);
+	is(join(' ', map { brief($_) } @$answers) . ", $n borrowed", "$want, $borrowed borrowed", $name);
 	return $answers;
 }
 
 # 1. Answers find their connections.
 my @c = map { client() } 0 .. 19;
-my $runs = $stats->stats('path.')->{'path.write_run'};
-my $put = check('20 connections write', join(' ', (204) x 20), 20,
+my $puts = $stats->stats('command.')->{'command.put'};
+my $put = check('20 connections write', join(' ', (204) x 20), 0,
 	map { [ $c[$_], PUT => "k$_", body => "of$_" ] } 0 .. 19);
-cmp_ok($stats->stats('path.')->{'path.write_run'}, '>', $runs, '... in shared records');
-my $got = check('... and read', join(' ', map {"of$_"} 0 .. 19), 20, map { [ $c[$_], GET => "k$_" ] } 0 .. 19);
+is($stats->stats('command.')->{'command.put'} - $puts, 20, '... and each counts once');
+my $got = check('... and read', join(' ', map {"of$_"} 0 .. 19), 0, map { [ $c[$_], GET => "k$_" ] } 0 .. 19);
 is_deeply([ map { $_->{field}{etag} } @$put ], [ map { $_->{field}{etag} } @$got ], 'each was told its own version');
-check('pipelines keep their order', join(' ', map {"204 new$_ 204 404"} 10 .. 19), 40,
+check('pipelines keep their order', join(' ', map {"204 new$_ 204 404"} 10 .. 19), 0,
 	map { ([ $c[$_], PUT => "k$_?ttl=1h", body => "new$_" ], [ $c[$_], GET => "k$_" ], [ $c[$_], DELETE => "k$_" ],
 		[ $c[$_], GET => "k$_" ]) } 10 .. 19);
-check('failures stand between the writes of their neighbours', '204 400 201 412 204 412 400 204 304', 9,
+check('failures stand between the writes of their neighbours', '204 400 201 412 204 412 400 204 304', 0,
 	[ $c[0], PUT => 'a', body => 0 ], [ $c[0], PUT => '%zz', body => 0 ],
 	[ $c[1], PUT => 'b', body => 1, fields => ['If-None-Match: *'] ],
 	[ $c[2], PUT => 'k2', body => 2, fields => ['If-None-Match: *'] ],
@@ -100,24 +97,28 @@ check('failures stand between the writes of their neighbours', '204 400 201 412 
 	[ $c[4], DELETE => 'k4', fields => ['If-Match: "1"'] ], [ $c[5], PUT => 'k5?ttl=5', body => 5 ],
 	[ $c[6], DELETE => 'k6' ], [ $c[7], GET => 'k7', fields => ['If-None-Match: *'] ]);
 
-# 2. What needs a backend of its own.
-check('other requests leave', 'of0 204 of0 1 204  of0 204 of0', 1,
-	[ $c[0], GET => 'k0?at_least=1' ], [ $c[1], PUT => 'b?ack=local', body => 1 ], [ $c[2], GET => 'k0?wait=1ms' ],
+# 2. Other requests.
+check('only a weak ack borrows a backend', 'of0 204 of0 1 204  of0 204 of0', 1,
+	[ $c[0], GET => 'k0?at_least=1' ], [ $c[1], PUT => 'b?ack=local', body => 1 ], [ $c[2], GET => 'k0?freshness=local' ],
 	[ $c[3], POST => 'n?incr=1', body => '' ], [ $c[4], PUT => 'large', body => 'x' x 100_000 ],
 	[ $c[5], HEAD => 'k0' ],
 	[ $c[6], GET => 'k0', fields => [ 'Connection: Upgrade', 'Upgrade: h2c' ] ],
 	[ $c[7], PUT => 'k7', body => 7, fields => [qq{If-Match: "1", $put->[7]{field}{etag}}] ], [ $c[8], GET => 'k0' ]);
-check('a large answer comes whole', 'x' x 100_000 . ' of0 of1', 1,
+check('a large answer comes whole', 'x' x 100_000 . ' of0 of1', 0,
 	[ $c[0], GET => 'large' ], [ $c[0], GET => 'k0' ], [ $c[1], GET => 'k1' ]);
 $c[0]->send_bytes("PUT /v1/kv/e HTTP/1.1\r\nHost: h\r\nExpect: 100-continue\r\nContent-Length: 1\r\n\r\n");
 is($c[0]->head->{code} . ' ' . $c[0]->send_bytes('e')->answer->{code}, '100 204', 'Expect is answered');
-check('Connection: close ends only its own connection', 'of0 of1', 1,
+check('Connection: close ends only its own connection', 'of0 of1', 0,
 	[ $c[19], GET => 'k0', fields => ['Connection: close'] ], [ $c[1], GET => 'k1' ]);
 is(pop(@open)->answer, undef, '... which is closed');
-check('the guards against browsers hold', '204 403 403 204 of0', 3,
+check('the guards against browsers hold', '204 403 403 204 of0', 0,
 	[ $c[1], PUT => 'a', body => 1 ], [ $c[2], PUT => 'k0', body => 2, host => 'other.example' ],
 	[ $c[3], DELETE => 'k0', fields => ['Origin: http://other.example'] ], [ $c[4], PUT => 'a', body => 4 ],
 	[ $c[5], GET => 'k0' ]);
+$c[1]->send_request(GET => $_) for '/v1/scan?prefix=k0', '/v1/kv/k1';
+like(join('', map { $c[1]->answer->{body} } 1, 2), qr/"of0".*of1\z/s, 'a borrowed request keeps its place');
+is($c[1]->ask(POST => '/v3/kv/range', body => '{"key":"azA="}')->{code}, 200, "etcd's gateway gets a tunnel");
+is($c[1]->ask(GET => '/v1/kv/k0', host => 'other.example')->{code}, 403, '... in which the guards hold, too');
 close_all();
 
 # 3. Users.
@@ -126,38 +127,33 @@ my $wrong = 'Authorization: Basic ' . encode_base64('al:wrong', '');
 my $proxy = 'Via: 1.1 proxy';
 ctl(qw(auth local));
 my ($al, $al2, $bo, $local, $far) = map { client(@$_) } [ $as{al} ], [ $as{al} ], [ $as{bo} ], [], [ $as{bo}, $proxy ];
-check('neighbours write with their own rights', '204 403 204 403 204 204', 6,
+check('neighbours write with their own rights', '204 403 204 403 204 204', 0,
 	[ $al, PUT => 'al:1', body => 'al' ], [ $al2, PUT => 'bo:1', body => 'al2' ], [ $bo, PUT => 'bo:1', body => 'bo' ],
 	[ $bo, DELETE => 'al:1' ], [ $local, PUT => 'any', body => 'local' ], [ $far, PUT => 'bo:2', body => 'far' ]);
-check('... and read with them', 'al 403 403 bo far', 5, [ $al, GET => 'al:1' ], [ $al2, GET => 'bo:1' ],
+check('... and read with them', 'al 403 403 bo far', 0, [ $al, GET => 'al:1' ], [ $al2, GET => 'bo:1' ],
 	[ $bo, GET => 'al:1' ], [ $local, GET => 'bo:1' ], [ $far, GET => 'bo:2' ]);
-check('another user on a connection logs in elsewhere', '204 403 204 204', 2, [ $al, PUT => 'al:2', body => 'al' ],
+check('another user on a connection logs in', '204 403 204 204', 0, [ $al, PUT => 'al:2', body => 'al' ],
 	[ $al, PUT => 'al:2', body => 'bo', fields => [ $as{bo} ] ], [ $al2, PUT => 'al:3', body => 'al2' ],
 	[ $local, PUT => 'bo:3', body => 'local', fields => [ $as{bo} ] ]);
 check('... and so does the first one again', 'al local', 0, [ $al, GET => 'al:2' ], [ $local, GET => 'any' ]);
-check('a wrong password is refused elsewhere', '401 al', 1,
+check('a wrong password is refused', '401 al', 0,
 	[ $al, GET => 'al:1', fields => [$wrong] ], [ $al2, GET => 'al:1' ]);
 check('behind a proxy, a request without a login gets nothing', '401 401 401', 0,
 	map { [ $_, GET => 'bo:1', fields => [$proxy] ] } $bo, $local, $far);
 close_all();
 
-# The backends that take these connections back have last seen the other user's login.
 ($al, $bo) = map { client($as{$_}) } qw(al bo);
-for my $round (1 .. 3) {
-	check('a login moves with its connection', '403 403', 0,
-		[ $al, GET => 'al:1?at_least=1', fields => [ $as{bo} ] ],
-		[ $bo, GET => 'bo:1?at_least=1', fields => [ $as{al} ] ]);
-	check('... in both directions', 'al bo', 0, [ $al, GET => 'al:1?at_least=1' ], [ $bo, GET => 'bo:1?at_least=1' ]);
-}
+is(join(' ', map { $al->ask(GET => '/v1/history/al:1', fields => [ $as{$_} ])->{code} } qw(al bo al bo)),
+	'200 403 200 403', 'a borrowed backend serves each request as its own user');
 $local = client();
 all_pooled();
 ctl(qw(user grant al al:=r));
 check('a right that is revoked is gone at once', '403 bo', 0,
 	[ $al, PUT => 'al:1', body => 0 ], [ $bo, GET => 'bo:1' ]);
-check('... also in the pool', '403 al bo', 3,
+check('... and no other one', '403 al bo', 0,
 	[ $al, PUT => 'al:1', body => 0 ], [ $al, GET => 'al:1' ], [ $bo, GET => 'bo:1' ]);
 ctl(qw(user set al --disable));
-check('so is a user who is disabled', '401 bo local', 1,
+check('so is a user who is disabled', '401 bo local', 0,
 	[ $al, GET => 'al:1' ], [ $bo, GET => 'bo:1' ], [ $local, GET => 'any' ]);
 ctl(qw(user add boss --admin));
 ctl(qw(auth required));
@@ -172,13 +168,22 @@ SKIP: {
 	all_pooled();
 	set(tls_settings('n1'), tls => 'require');
 	poll_until(sub { Kvd::Http->new($node->port)->ask(GET => '/v1/kv/any', fields => [$proxy])->{code} == 403 });
-	check('tls = require refuses a pooled connection from elsewhere', 'local 403', 1,
+	check('tls = require refuses a pooled connection from elsewhere', 'local 403', 0,
 		[ $local, GET => 'any' ], [ $far, GET => 'any' ]);
 	close_all();
 }
 
 set(http_idle_timeout => '1s');
 is(Kvd::Http->on(client()->socket)->answer, undef, 'http_idle_timeout closes a pooled connection');
+$node->stop;
+
+$node = Kvd::Test->new('full')->init(pool_backends => 1, max_backends => 4, max_connections => 100)->start;
+my @binary = map { $node->client } 1 .. 4;
+is(join(' ', map { Kvd::Http->new($node->port)->ask(GET => $_)->{code} } qw(/readyz /metrics /v1/status /v1/kv/k)),
+	'200 200 200 404', 'health checks, metrics and keys are served while all backends are in use');
+my $kept = Kvd::Http->new($node->port);
+like($kept->ask(GET => '/v1/scan')->{body}, qr/TOO_MANY_CONNECTIONS.*max_backends/, '... a scan is refused');
+is($kept->ask(GET => '/v1/kv/k')->{code}, 404, '... and its connection stays');
 $node->stop;
 
 # 4. Followers.
@@ -188,24 +193,26 @@ my $cluster = Kvd::Cluster->new(nodes => 3, proxy => 0, steady => 1, election =>
 	settings => { pool_backends => 1, max_backends => 200, peer_secret_file => $secret });
 my $leader = $cluster->start->wait_leader;
 ($node) = $cluster->followers;
-$cluster->stats($node); # it keeps a connection
-($stats, $own, @open) = ($node->client, 2);
+($stats, @open) = $node->client;
 @c = map { client() } 0 .. 69;
-my $sent = check('a follower redirects', join(' ', (307) x 6), 6,
+my $sent = check('a follower redirects', join(' ', (307) x 6), 0,
 	map { ([ $c[$_], PUT => "k$_", body => "of$_" ], [ $c[$_], GET => "r$_" ]) } 0 .. 2);
 is_deeply([ map { $_->{field}{location} } @$sent ],
 	[ map { 'http://127.0.0.1:' . $leader->port . "/v1/kv/$_" } map { ("k$_", "r$_") } 0 .. 2 ],
 	'... each to its own key');
-check('it forwards if it is asked to', join(' ', map {"204 of$_"} 0 .. 69), 140,
+check('it forwards if it is asked to', join(' ', map {"204 of$_"} 0 .. 69), 0,
 	map { ([ $c[$_], PUT => "k$_?forward", body => "of$_" ], [ $c[$_], GET => "k$_?forward" ]) } 0 .. 69);
+like($c[0]->ask(GET => '/v1/scan?prefix=k69&forward')->{body}, qr/"of69"/, '... also a scan');
+is($leader->client->stats('pool.')->{'pool.links'}, 1, '... all on one link');
 $leader->client->put('large', 'x' x 600_000);
-check('... also a value that the leader sends in pieces', 'of1 ' . 'x' x 600_000 . ' of2', 3,
+check('... also a value that the leader sends in pieces', 'of1 ' . 'x' x 600_000 . ' of2', 0,
 	[ $c[1], GET => 'k1?forward' ], [ $c[0], GET => 'large?forward' ], [ $c[2], GET => 'k2?forward' ]);
 
 my $replay = Kvd::Shards::hold($node, 'replay');
-check('a forwarded write, while the follower applies nothing', 204, 1, [ $c[0], PUT => 'k0?forward', body => 'newer' ]);
+check('a forwarded write, while the follower applies nothing', 204, 0, [ $c[0], PUT => 'k0?forward', body => 'newer' ]);
+my $requests = figure('requests');
 $c[0]->send_request(GET => '/v1/kv/k0?freshness=local');
-poll_until(sub { figure('connections') == @open - 1 }, 60, 'the local read to leave');
+poll_until(sub { figure('requests') > $requests }, 60, 'the local read to begin');
 is($c[1]->ask(GET => '/v1/kv/none?freshness=local')->{code}, 404, '... holds up no neighbour');
 kill 'CONT', $replay;
 is($c[0]->answer->{body}, 'newer', '... and is seen by the next local read of its connection');
@@ -216,16 +223,9 @@ set(follower_requests => 'forward');
 poll_until(sub { Kvd::Http->new($node->port)->ask(GET => '/bo:1', fields => [ $as{bo} ])->{code} == 404 },
 	60, 'the users');
 ($al, $bo, $local) = map { client(@$_) } [ $as{al} ], [ $as{bo} ], [];
-check('forwarded requests have their own rights', '204 403 403 204 403 403 of1', 7,
+check('forwarded requests have their own rights', '204 403 403 204 403 403 of1', 0,
 	[ $al, PUT => 'al:1', body => 'al' ], [ $al, PUT => 'bo:1', body => 'al' ], [ $al, GET => 'bo:1' ],
 	[ $bo, PUT => 'bo:1', body => 'bo' ], [ $bo, DELETE => 'al:1' ], [ $bo, GET => 'al:1' ], [ $local, GET => 'k1' ]);
-check('... and their own answers', 'al bo', 2, [ $al, GET => 'al:1' ], [ $bo, GET => 'bo:1' ]);
+check('... and their own answers', 'al bo', 0, [ $al, GET => 'al:1' ], [ $bo, GET => 'bo:1' ]);
 
-my $redis = Kvd::Redis->new($node->port);
-$redis->call('PING');
-push @open, $redis;
-all_pooled();
-is($redis->call(GET => 'k1'), 'of1', 'HTTP has left lanes for Redis clients');
-
-unlike($node->log, qr/do not match them/, 'no answers were garbled');
 done_testing;

@@ -1,8 +1,8 @@
 #!/usr/bin/perl
 #
-# identity.t - a pooled request runs as its own connection, which stays the same while it moves.
+# identity.t - a pooled request runs as its own connection, and its login delays no neighbour.
 #
-# Why so: a pool backend has one process for many users. Whatever a backend knows of its client has to move along.
+# Why so: a pool backend has one process for many users. Nothing of one client may count for the next.
 #
 use strict;
 use warnings;
@@ -11,7 +11,6 @@ use FindBin;
 use lib "$FindBin::Bin/..";
 use Kvd::Pool;
 use Kvd::Redis;
-use Kvd::StopPoint;
 use Kvd::Test;
 
 plan skip_all => 'finding the pool backend needs Linux' if $^O ne 'linux';
@@ -31,48 +30,67 @@ is(join(', ', sort map { /"user":"(\w+)".*"(\w+) key","object":"(.*?)".*"result"
 is(join(' ', sort map { /"user":"(\w+)".*"result":"DENIED"/ } @lines), 'ann ann bob', '... and for each refusal');
 
 say_why('a revocation');
-wait_pooled($node, $ann, $bob);
 is($node->kvctl(qw(user revoke bob a:))->{code}, 0, 'a permission is revoked');
 together($node, [ $ann, [qw(GET a:1)] ], [ $bob, [qw(GET a:1)] ]);
 like(join(' ', map { $_->lines(1) } $ann, $bob), qr/\Aann NOPERM/, '... and the next request lacks it');
 my $password = $node->kvctl(qw(user passwd ann))->{out} =~ s/\n\z//r;
 my $new = member($node, [ qw(AUTH ann), $password ]);
 together($node, [ $new, [qw(GET a:1)] ], [ $ann, [qw(GET a:1)] ]);
-like(join(' ', map { $_->lines(1) } $new, $ann), qr/\Aann NOPERM/, 'a login with an old password has ended');
+is(($new->lines(1))[0], 'ann', 'a new password logs in');
+ok(is_closed($ann), '... and a connection with the old one is closed');
+is(join('', $ann2->ask([ qw(AUTH ann), $password ], [qw(STRLEN a:1)])), "+OK\r\n:3\r\n", '... unless it logs in again');
+
+say_why('a reload reaches every client');
+$_->ask(([qw(GET c:1)]) x 2) for my @readers = map { member($node) } 1, 2;
+my $mark = $node->log_size;
+$node->append_conf(audit_keys => 'c:')->signal('HUP');
+poll_until(sub { $node->log($mark) =~ /settings reloaded/ }, 60, 'a reload');
+sub audited { return scalar(() = slurp($node->dir . '/audit.log') =~ /"object":"c:"/g) }
+poll_until(sub { $readers[0]->call(qw(GET c:1)); audited() }, 60, 'the pool to have it');
+$readers[1]->call(qw(GET c:1));
+is(audited(), 2, 'both reads are audited');
+
+say_why('a failed login parks');
+my $guesser = member($node);
+together($node, [ $guesser, [qw(AUTH bob wrong)], $login{bob}, [qw(ACL WHOAMI)] ], [ $bob, [qw(GET b:1)] ]);
+like(join(' ', $bob->lines(1), $guesser->lines(3)), qr/\Abob WRONGPASS .* OK bob\z/, 'its pipeline continues');
+is(scalar(() = slurp($node->dir . '/audit.log') =~ /LOGIN_FAILED/g), 1, '... it has one line in the audit log');
+is(figure($node, 'pool.sleeps'), 0, '... and the pool has not slept');
+
+SKIP: {
+	skip 'built without Lua', 1 if !has_lua();
+	my %as = map { $_ => add_user($node, $_, '--script') } qw(lu mo);
+	member($node, [ qw(FUNCTION LOAD), "#!lua name=last\nlocal last = 'none'\nredis.register_function('swap', "
+		. 'function(_, args) local was = last; last = args[1]; return was end)' ]);
+	# A busy machine may send a call to a borrowed backend, which has another interpreter.
+	ok(poll_until(sub {
+		my $saw = join ' ', map { member($node, $as{$_})->call(qw(FCALL swap 0), $_) } qw(lu mo);
+		die "users share an interpreter: $saw\n" if $saw =~ /\Amo|lu\z/;
+		return $saw eq 'lu mo';
+	}, 60), "each user's interpreter outlives its connections, and the other user's calls");
+}
 
 say_why('the id, the name, the database and the version of a connection');
 my $admin = member($node);
 my $c = member($node, [qw(HELLO 3 SETNAME mine)], [qw(SELECT 2)], [qw(SET where two)]);
 my $id = $c->call(qw(CLIENT ID));
 my $port = $c->socket->sockport;
-for my $move (1 .. 2) {
-	wait_pooled($node, $c);
-	my @cards = grep {/name=mine /} split /\n/, $admin->call(qw(CLIENT LIST));
-	like("@cards", qr/\Aid=$id addr=127\.0\.0\.1:$port name=mine [^\n]* db=2 .*resp=3\z/, 'CLIENT LIST shows it');
-	is(join('', scalar @cards, $c->ask([qw(GET where)], [qw(GET absent)], [qw(CLIENT ID)], [qw(CLIENT GETNAME)])),
-		"1\$3\r\ntwo\r\n_\r\n:$id\r\n\$4\r\nmine\r\n", "... once, and it is the same after move $move");
-}
-wait_pooled($node, $c, $bob);
+my @cards = grep {/name=mine /} split /\n/, $admin->call(qw(CLIENT LIST));
+like("@cards", qr/\Aid=$id addr=127\.0\.0\.1:$port name=mine [^\n]* db=2 .*resp=3\z/, 'CLIENT LIST shows it');
+is(join('', scalar @cards, $c->ask([qw(GET where)], [qw(GET absent)], [qw(CLIENT ID)], [qw(CLIENT GETNAME)])),
+	"1\$3\r\ntwo\r\n_\r\n:$id\r\n\$4\r\nmine\r\n", '... once, and it keeps its state');
 is($admin->call(qw(CLIENT KILL ID), $id), 1, 'CLIENT KILL finds it');
 ok(is_closed($c), '... and ends it');
 is($bob->call(qw(GET b:1)), 'bob', '... but no neighbour');
 ok(poll_until(sub { $admin->call(qw(CLIENT LIST)) !~ /name=mine/ }, 60), '... and it leaves the list');
 
-say_why("a user's limit counts each connection once, also while its old backend is still busy with the move");
+say_why("a user's limit counts connections of all kinds");
 my $limited = add_user($node, qw(few a:=r --connections 2));
-my $first = Kvd::Redis->new($node->port);
-$first->ask($limited, [qw(WATCH a:1)]);
-my $point = Kvd::StopPoint->new('backend-exit' => $node->backend_of($first));
-$first->call('UNWATCH');
-$point->wait_held;
+my $first = $node->client(user => 'few', password => $limited->[2]);
 my $second = Kvd::Redis->new($node->port);
-is($second->call(@$limited), 'OK', 'the second connection logs in');
-$point->release;
-wait_pooled($node, $first, $second);
+is(join('', $second->ask($limited, $limited)), "+OK\r\n" x 2, 'the second connection logs in, also twice');
 sub try_login { return Kvd::Redis->new($node->port)->call(@$limited) }
-like(try_login(), qr/may have 2 connections/, 'a third one is refused while two are in the pool');
-$first->call(qw(WATCH a:1));
-like(try_login(), qr/may have 2 connections/, '... and after one has come back');
+like(try_login(), qr/may have 2 connections/, 'a third one is refused');
 close $second->socket;
 ok(poll_until(sub { try_login() eq 'OK' }), 'a pooled connection that ends makes room');
 

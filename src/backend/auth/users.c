@@ -114,7 +114,7 @@ users_in_use(void)
 static bool
 lacks_certificate(const Identity *who)
 {
-	return who->certified[0] == '\0' && who->login != LOGIN_HOUSE &&
+	return who->certified[0] == '\0' && who->login != LOGIN_HOUSE && who->login != LOGIN_NODE &&
 		   (!my_client->door.node || who->login == LOGIN_NONE);
 }
 

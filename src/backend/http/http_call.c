@@ -123,7 +123,7 @@ http_call(HttpClient *k, const HttpHead *h)
 	HttpCall q = { 0 };
 	Status st = parse(k, h, &q);
 
-	count_command(PROTO_CALL);
+	http_count(k, PROTO_CALL);
 	if (st == ST_OK)
 		st = resp_guest_call(&k->client, q.database, slice_buf(&q.command), TXN_ANSWERS_MAX, &q.answer);
 	if (st == ST_OK)

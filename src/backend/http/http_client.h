@@ -31,6 +31,26 @@ typedef struct HttpForwarded {
 	int code;
 } HttpForwarded;
 
+/* The request that is served. It stays here while it is parked. */
+typedef struct HttpRequest {
+	HttpHead head;  /* it points into Client.in */
+	size_t at, end; /* of its bytes there */
+	bool runs;      /* it has begun, and has no whole answer yet */
+	bool resumes;   /* it was parked, so it is counted and has passed the checks of its route */
+	bool closes;    /* Client.closing, which is only set while the request runs and afterwards */
+	bool is_timed_elsewhere; /* the slow log has its entry from another process */
+	int command;    /* http_count(); 0: it is not counted yet */
+} HttpRequest;
+
+/* Where the request of a pooled client is: http_pool.c. */
+typedef struct HttpTrip {
+	bool under_way;
+	bool lacks_backend;
+	RoutePlace to; /* afterwards: the place that has answered */
+	int hops;
+	uint64_t deadline_ns;
+} HttpTrip;
+
 /* A client, and what only this protocol has to know of it. */
 typedef struct HttpClient {
 	Client client; /* comes first: http_client() */
@@ -42,16 +62,16 @@ typedef struct HttpClient {
 	bool continued; /* it was asked for: 100 Continue */
 	bool has_value; /* it is whole: */
 	Slice value;
-	Buf asked;         /* HttpHead[], of the writes that wait for their commit */
 	Status admitted;   /* http_admit(), of the request that is served */
 	bool met;          /* the next three members are known */
 	bool guarded;      /* it came from the loopback range, which a browser on this machine can reach */
 	bool same_machine; /* the other end of the connection is on this machine; it may be a proxy */
 	bool brief;        /* its connection is not kept: few places are left */
-	bool unread;       /* it is left although it has more to send */
 	HttpNode node;
 	HttpForwarded forwarded;
-	SlowBatch slow;
+	HttpRequest request;
+	HttpTrip trip;
+	bool relays; /* in a borrowed backend: it forwards by itself, and does not leave that to the pool */
 	Router router;
 } HttpClient;
 
@@ -69,6 +89,10 @@ typedef struct HttpAnswer {
 	Slice body;
 	bool streamed; /* the fields say where the body ends, or the end of the connection does */
 } HttpAnswer;
+
+/* ---- http_protocol.c */
+/* count_command(), but once for each request, however often and wherever on this node it runs. */
+void http_count(HttpClient *k, int command);
 
 /* ---- http_answer.c */
 #define HTTP_TEXT "text/plain; charset=utf-8"
@@ -118,7 +142,7 @@ bool http_wants_event_stream(const HttpHead *h);
  */
 KV_CHECK Status http_guard(const HttpHead *h, bool local);
 /* Has the client come from the loopback range? */
-bool http_peer_is_loopback(const Client *c);
+bool http_peer_is_loopback(void);
 
 /* ---- http_login.c */
 /*
@@ -135,7 +159,7 @@ KV_CHECK Status http_log_in(const HttpHead *h, bool private_link);
 KV_CHECK Status http_admit(HttpClient *k, const HttpHead *h);
 /* Is the body of this request to be received, *max bytes at most? If not, the answer is known without it. */
 bool http_wants_body(HttpClient *k, const HttpHead *h, size_t *max);
-/* Append the answer to a request. Not OK closes the connection. */
+/* Append the answer to a request. Not OK closes the connection, unless it has parked: then it is called again. */
 KV_CHECK Status http_serve(HttpClient *k, const HttpHead *h);
 /* The path of its page or route, such as "/v1/kv". NULL: it has none. */
 const char *http_route_name(const HttpClient *k, const HttpHead *h);
@@ -147,8 +171,8 @@ KV_CHECK Status http_etcd_page(HttpClient *k, const HttpHead *h, HttpAnswer *a);
 /* ---- http_forward.c */
 typedef Status (*HttpServe)(HttpClient *k, const HttpHead *h);
 /* Append the answer to a request for keys: that of `serve`, or of the node that it would redirect the client to. */
-KV_CHECK Status http_serve_or_forward(HttpClient *k, const HttpHead *h, HttpServe serve);
-/* The same, but another node gets the head `sent`, and has wait_ms more for its answer. */
+KV_CHECK Status http_serve_or_forward(HttpClient *k, const HttpHead *h, HttpServe serve, bool borrows);
+/* The same for a read or write of one key, but another node gets the head `sent`, and has wait_ms more. */
 KV_CHECK Status http_serve_or_forward_as(HttpClient *k, const HttpHead *h, const HttpHead *sent, int wait_ms,
 										 HttpServe serve);
 /* Is the body needed, if the checks of the head have ended with st? */
@@ -162,9 +186,24 @@ KV_CHECK Status http_forward_fetch(HttpClient *k, const HttpHead *h, uint16_t sh
 extern const RouteKind http_route_kind;
 
 /* ---- http_pool.c */
+typedef struct HttpJob {
+	const HttpHead *head, *sent; /* the client's, and what another process gets */
+	HttpServe serve;
+	int timeout_ms;
+	bool forwards; /* it follows where the client would else be redirected */
+	bool borrows;  /* `serve` may sleep or take long */
+	bool is_vital; /* but it runs in the pool if all backends are in use */
+} HttpJob;
+/* Append the answer for a pooled client. BUSY: it has parked, and while HttpTrip.under_way it makes the same call again. */
+KV_CHECK Status http_pool_serve(HttpClient *k, const HttpJob *job);
+
+/* ---- http_frame.c */
 extern const struct PoolKind http_pool_kind;
-/* In a pool backend: does the request pass http_admit() as identity(), without a login? If not, it is put back. */
-bool http_pool_admits(HttpClient *k, const HttpHead *h);
+KV_CHECK Status http_frame_put(Buf *out, const HttpClient *k, const HttpHead *h);
+/* It sets the client's body, too. BAD_REQUEST. */
+KV_CHECK Status http_frame_take(HttpClient *k, Slice request, HttpHead *h);
+/* RouteKind.take_back() */
+KV_CHECK Status http_frame_take_back(Router *router, Slice context, bool local);
 
 /* ---- http_node.c */
 /* Is this the greeting of another node, or a step of its login? */
@@ -173,7 +212,7 @@ bool http_node_logs_in(const HttpHead *h);
 KV_CHECK Status http_node_log_in(HttpClient *k, const HttpHead *h);
 /* http_admit() for what comes from another node. for_keys: the path is one that is forwarded. */
 KV_CHECK Status http_node_admit(HttpClient *k, const HttpHead *h, bool for_keys);
-/* Append the answer that tells the node where to ask. why: NOT_LEADER or WRONG_SHARD. */
+/* Tell the node where to ask. why: NOT_LEADER or WRONG_SHARD. */
 KV_CHECK Status http_node_redirect(HttpClient *k, const HttpHead *h, Status why);
 /* The field that tells a node the version of a write, with its CR LF; "" for other clients. */
 #define HTTP_VERSION_FIELD_MAX 40
@@ -198,10 +237,8 @@ KV_CHECK Status http_status(HttpClient *k, const HttpHead *h, HttpAnswer *a);
 KV_CHECK Status http_slow(HttpClient *k, const HttpHead *h, HttpAnswer *a);
 /* REQUIRES monitor_wants(). */
 void http_show(const HttpClient *k, const HttpHead *h);
-/* slow_judge(). h may be NULL. */
+/* slow_judge() */
 void http_judge(HttpClient *k, const HttpHead *h);
-/* The request has joined the writes that wait. */
-void http_note_waiting(HttpClient *k, const HttpHead *h);
 
 /* http_watchers.c */
 KV_CHECK Status http_watchers(HttpClient *k, const HttpHead *h, HttpAnswer *a);

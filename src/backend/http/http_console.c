@@ -60,7 +60,7 @@ lines(HttpClient *k, const HttpHead *h, HttpAnswer *a)
 		{ "curl ", "/v1/status", "    # this node and its cluster" },
 		{ "curl ", "/metrics", "      # for Prometheus" },
 	};
-	bool plain = conn_is_plain(&k->client.conn);
+	bool plain = !identity()->tls;
 	char us[280];
 
 	a->fields = "Vary: Accept\r\n";

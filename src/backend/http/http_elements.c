@@ -107,7 +107,7 @@ http_elements(HttpClient *k, const HttpHead *h)
 	Client *c = &k->client;
 	Status again, st = http_options(h, options, sizeof options / sizeof *options, &q);
 
-	count_command(PROTO_ELEMENTS);
+	http_count(k, PROTO_ELEMENTS);
 	if (st == ST_OK)
 		st = http_named_key(h, PATH_BEFORE_KEY, q.given, &k->key);
 	if (st == ST_OK)

@@ -104,7 +104,7 @@ http_exchange_open(HttpExchange *x, Client *c, const HttpFields *q, void *owner)
 	const HttpHead h = head_of(q);
 	const CallMethod *method = q->post ? http_gateway_method(h.path) : NULL;
 	Status tls = !q->post && http_is_etcd_probe(h.path) ? ST_OK : client_check_tls(c);
-	Status st = tls == ST_OK ? http_guard(&h, http_peer_is_loopback(c)) : tls;
+	Status st = tls == ST_OK ? http_guard(&h, http_peer_is_loopback()) : tls;
 	const CallStart start = { .method = method != NULL ? method : &page_method,
 							  .token = st == ST_OK ? q->token : slice_of(NULL, 0),
 							  .gateway = true,

@@ -9,11 +9,11 @@
 #include "http_options.h"
 
 /* RouteRequest.parsed */
-typedef struct HttpRequest {
+typedef struct Relayed {
 	const HttpHead *head, *sent; /* the client's, and what another node gets */
 	Slice body;
 	HttpServe serve;
-} HttpRequest;
+} Relayed;
 
 static bool
 may_forward(const HttpClient *k, const HttpHead *h)
@@ -31,13 +31,13 @@ http_forward_wants_body(const HttpClient *k, const HttpHead *h, Status st)
 static Status
 put_parsed(const void *parsed, Buf *out)
 {
-	const HttpRequest *r = parsed;
+	const Relayed *r = parsed;
 
 	return http_link_put_request(out, r->sent, r->body);
 }
 
 static RouteRequest
-describe(const HttpRequest *r, int timeout_ms)
+describe(const Relayed *r, int timeout_ms)
 {
 	bool write = r->head->method != HTTP_GET && r->head->method != HTTP_HEAD;
 
@@ -50,30 +50,61 @@ describe(const HttpRequest *r, int timeout_ms)
 						   .put = put_parsed };
 }
 
-Status
-http_serve_or_forward(HttpClient *k, const HttpHead *h, HttpServe serve)
+static HttpJob
+job_of(const HttpClient *k, const HttpHead *h, HttpServe serve)
 {
-	return http_serve_or_forward_as(k, h, h, 0, serve);
+	int asked_ms = http_forward_asked(h);
+
+	return (HttpJob){ .head = h,
+					  .sent = h,
+					  .serve = serve,
+					  .timeout_ms = asked_ms != 0 ? asked_ms : PROTO_DEADLINE_MS,
+					  .forwards = route_forwards(&k->router, asked_ms == 0) };
+}
+
+static Status
+run_job(HttpClient *k, const HttpJob *job)
+{
+	const Relayed r = { job->head, job->sent, k->has_value ? k->value : slice_of(NULL, 0), job->serve };
+	RouteRequest q;
+
+	if (k->client.pooled)
+		return http_pool_serve(k, job);
+	if (!job->forwards)
+		return job->serve(k, job->head);
+	q = describe(&r, job->timeout_ms);
+	return route_run(&k->router, &q);
+}
+
+Status
+http_serve_or_forward(HttpClient *k, const HttpHead *h, HttpServe serve, bool borrows)
+{
+	HttpJob job = job_of(k, h, serve);
+	Status st;
+
+	job.borrows = borrows;
+	if (!client_is_borrowed(&k->client) || k->relays)
+		return run_job(k, &job);
+	k->router.following = job.forwards; /* it only finds the place, and the pool backend has a link there */
+	st = serve(k, h);
+	k->router.following = false;
+	return st;
 }
 
 Status
 http_serve_or_forward_as(HttpClient *k, const HttpHead *h, const HttpHead *sent, int wait_ms, HttpServe serve)
 {
-	int asked_ms = http_forward_asked(h);
-	HttpRequest r;
-	RouteRequest q;
+	HttpJob job = job_of(k, h, serve);
 
-	if (!route_forwards(&k->router, asked_ms == 0))
-		return serve(k, h);
-	r = (HttpRequest){ h, sent, k->has_value ? k->value : slice_of(NULL, 0), serve };
-	q = describe(&r, (asked_ms != 0 ? asked_ms : PROTO_DEADLINE_MS) + wait_ms);
-	return route_run(&k->router, &q);
+	job.sent = sent;
+	job.timeout_ms += wait_ms;
+	return run_job(k, &job);
 }
 
 Status
 http_forward_fetch(HttpClient *k, const HttpHead *h, uint16_t shard, int timeout_ms, Slice *body)
 {
-	const HttpRequest r = { .head = h, .sent = h };
+	const Relayed r = { .head = h, .sent = h };
 	const RouteRequest q = describe(&r, timeout_ms);
 	HttpReply reply;
 	RouteAnswer a;
@@ -111,7 +142,7 @@ static Status
 put_answer(RouteLink *l, const RouteRequest *q, const RelayItem *i)
 {
 	HttpClient *k = http_client(l->router->client);
-	const HttpRequest *r = q->parsed;
+	const Relayed *r = q->parsed;
 	HttpReply reply;
 	Status st;
 
@@ -134,7 +165,7 @@ put_answer(RouteLink *l, const RouteRequest *q, const RelayItem *i)
 static Status
 run_here(Router *router, const RouteRequest *q, const RouteLink *doubt)
 {
-	const HttpRequest *r = q->parsed;
+	const Relayed *r = q->parsed;
 
 	(void) doubt; /* no write is sent twice */
 	return r->serve(http_client(router->client), r->head);
@@ -143,7 +174,7 @@ run_here(Router *router, const RouteRequest *q, const RouteLink *doubt)
 static Status
 refuse(Router *router, const RouteRequest *q, RoutePlace place, Status why, const RouteLink *doubt)
 {
-	const HttpRequest *r = q->parsed;
+	const Relayed *r = q->parsed;
 
 	(void) place;
 	if (why == ST_UNKNOWN_COMMAND) /* then the client is redirected */
@@ -157,4 +188,5 @@ const RouteKind http_route_kind = {
 	.answer = put_answer,
 	.run = run_here,
 	.refuse = refuse,
+	.take_back = http_frame_take_back,
 };

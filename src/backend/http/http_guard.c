@@ -82,14 +82,12 @@ is_own_origin(const HttpHead *h)
 }
 
 bool
-http_peer_is_loopback(const Client *c)
+http_peer_is_loopback(void)
 {
-	char peer[64];
+	static const uint8_t v6[16] = { [15] = 1 };
+	const Identity *who = identity();
 
-	net_peer_name(c->conn.fd, peer, sizeof peer);
-	return slice_has_prefix(slice_str(peer), slice_str("127.")) ||
-		   slice_has_prefix(slice_str(peer), slice_str("[::1]")) ||
-		   slice_has_prefix(slice_str(peer), slice_str("[::ffff:127."));
+	return who->family == 4 ? who->address[0] == 127 : memcmp(who->address, v6, sizeof v6) == 0;
 }
 
 Status

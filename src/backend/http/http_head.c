@@ -279,8 +279,6 @@ take_connection(HttpHead *out, Seen *seen, Slice value)
 			out->keep_alive = true;
 		else if (http_same_word(word, HTTP_NODE_OPTION))
 			out->from_node = true;
-		else if (http_same_word(word, "upgrade"))
-			out->upgrade = true;
 	}
 	return ST_OK;
 }

@@ -26,7 +26,6 @@ typedef struct HttpHead {
 	uint64_t body; /* Content-Length; 0 without one */
 	bool chunked;  /* a body comes, and only its end tells how long it is */
 	bool expects_continue;
-	bool upgrade;   /* Connection says that it offers another protocol */
 	bool partial;   /* Content-Range: the body is only a part of something */
 	bool encoded;   /* Content-Encoding: the body is compressed */
 	bool proxied;   /* a field says that a proxy has forwarded it */

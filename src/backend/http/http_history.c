@@ -145,7 +145,7 @@ http_history(HttpClient *k, const HttpHead *h)
 	Client *c = &k->client;
 	Status again, st = parse(h, &q, &k->key);
 
-	count_command(PROTO_HISTORY);
+	http_count(k, PROTO_HISTORY);
 	if (st == ST_OK)
 		st = list(k, &q);
 	if (op_read_again(c, c->out.len, &again))

@@ -374,7 +374,7 @@ http_keys(HttpClient *k, const HttpHead *h)
 	Client *c = &k->client;
 	Status again, st;
 
-	count_command(PROTO_SCAN);
+	http_count(k, PROTO_SCAN);
 	st = list(k, h);
 	if (op_read_again(c, c->out.len, &again))
 		st = again == ST_OK ? list(k, h) : again;

@@ -79,15 +79,15 @@ read_key(HttpClient *k, const HttpHead *h, const HttpKv *q)
 
 /* ---- writes --------------------------------------------------------------- */
 
-/* A write's tag: these flags, and its place in HttpClient.asked times TAG_PLACE. */
-enum { TAG_CREATES = 1, TAG_WEAK_MATCH = 2, TAG_PLACE = 4 };
+/* A write's tag. */
+enum { TAG_CREATES = 1, TAG_WEAK_MATCH = 2 };
 
 /* Protocol.answer_write() */
 Status
 http_kv_answer(Client *c, const WriteOutcome *o)
 {
 	HttpClient *k = http_client(c);
-	const HttpHead *h = (const HttpHead *) (const void *) k->asked.data + o->tag / TAG_PLACE;
+	const HttpHead *h = &k->request.head;
 	char fields[FIELDS_MAX] = "";
 	HttpAnswer a = { .code = (o->tag & TAG_CREATES) != 0 ? 201 : 204, .fields = fields };
 	char number[INTEGER_TEXT_MAX + 2];
@@ -130,7 +130,7 @@ add_write(HttpClient *k, const HttpHead *h, const HttpKv *q, Slice value)
 {
 	uint8_t version[8], step[8];
 	Op op = { .kind = OP_DELETE, .ttl_ms = q->ttl_ms, .key = op_key_in_place(q->key) };
-	uint64_t tag = k->asked.len / sizeof *h * TAG_PLACE | (q->match.has_weak ? TAG_WEAK_MATCH : 0) |
+	uint64_t tag = (q->match.has_weak ? TAG_WEAK_MATCH : 0) |
 				   (q->none_match.match == MATCH_ANY ? TAG_CREATES : 0);
 
 	if (h->method == HTTP_PUT) {
@@ -147,7 +147,6 @@ add_write(HttpClient *k, const HttpHead *h, const HttpKv *q, Slice value)
 	if (q->lease != 0)
 		op_set_lease(&op, q->lease);
 	set_condition(&op, q, version);
-	KV_TRY(buf_append(&k->asked, h, sizeof *h));
 	KV_TRY(op_write_begin(&k->client, &q->terms.write));
 	KV_TRY(op_write_add(&k->client, &op));
 	return op_write_end(&k->client, &q->terms.write, tag);
@@ -157,15 +156,10 @@ static Status
 write_key(HttpClient *k, const HttpHead *h, const HttpKv *q, Slice value)
 {
 	Client *c = &k->client;
-	Status st;
+	Status st = add_write(k, h, q, value);
 
-	if (!op_writes_wait(c))
-		buf_clear(&k->asked);
-	st = add_write(k, h, q, value);
 	if (st != ST_OK)
 		return http_refuse(k, h, st, 0);
-	if (k->client.pooled && !k->router.following)
-		return ST_OK; /* the writes of the pool's pipeline share a record */
 	return op_write_commit(c, c->in_at == c->in.len && !c->closing);
 }
 
@@ -250,8 +244,9 @@ http_kv(HttpClient *k, const HttpHead *h)
 	HttpKv q;
 	Status st;
 
-	count_command(commands[h->method]);
+	http_count(k, commands[h->method]);
 	st = http_kv_parse(h, &k->key, &q);
+	q.terms.read.avoids_disk = true;
 	if (st == ST_OK && !reads)
 		st = prepare_write(k, h, &q, &value);
 	if (st == ST_OK && q.in_query)

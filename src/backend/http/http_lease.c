@@ -220,7 +220,7 @@ http_lease(HttpClient *k, const HttpHead *h)
 {
 	LeaseRequest q = { .body = &k->body };
 
-	count_command(PROTO_LEASE);
+	http_count(k, PROTO_LEASE);
 	buf_clear(&k->body);
 	return http_json_answer(k, h, run(k, h, &q));
 }

@@ -251,7 +251,7 @@ http_lock(HttpClient *k, const HttpHead *h)
 {
 	LockRequest q = { .body = &k->body };
 
-	count_command(PROTO_LOCK);
+	http_count(k, PROTO_LOCK);
 	buf_clear(&k->body);
 	return http_json_answer(k, h, run(k, h, &q));
 }

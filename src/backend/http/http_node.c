@@ -19,22 +19,32 @@ http_node_logs_in(const HttpHead *h)
 	return h->from_node && h->method == HTTP_POST && slice_eq(h->path, slice_str(HTTP_NODE_PATH));
 }
 
+static Status
+admit_forwarded(bool for_keys)
+{
+	if (!for_keys)
+		return status_fail(ST_BAD_REQUEST, "a node greets first, and then forwards only requests for keys");
+	if (identity()->login == LOGIN_NODE && identity()->user[0] == '\0')
+		return status_fail(ST_BAD_REQUEST, "a node has to say for which client it forwards a request");
+	return users_ask_login(identity()) ? users_refuse() : ST_OK;
+}
+
 Status
 http_node_admit(HttpClient *k, const HttpHead *h, bool for_keys)
 {
 	HttpNode *n = &k->node;
 
+	if (k->client.linked && h->proxied && identity()->login == LOGIN_NONE)
+		identity_set_local(false);
+	if (k->client.linked)
+		return admit_forwarded(for_keys);
 	if (!n->login.proved) /* else the node has said where its client is */
 		identity_set_local(k->same_machine && !h->proxied);
 	if (!n->greeted)
 		KV_TRY(client_check_tls(&k->client));
 	if (http_node_logs_in(h))
 		return ST_OK;
-	if (!n->greeted || !h->from_node || !for_keys)
-		return status_fail(ST_BAD_REQUEST, "a node greets first, and then forwards only requests for keys");
-	if (identity()->login == LOGIN_NODE && identity()->user[0] == '\0')
-		return status_fail(ST_BAD_REQUEST, "a node has to say for which client it forwards a request");
-	return users_ask_login(identity()) ? users_refuse() : ST_OK;
+	return admit_forwarded(n->greeted && h->from_node && for_keys);
 }
 
 /* The answer says whether the node has to prove itself. */
@@ -79,6 +89,11 @@ http_node_redirect(HttpClient *k, const HttpHead *h, Status why)
 {
 	char field[sizeof HTTP_SHARD_FIELD + 16];
 
+	if (k->client.linked) {
+		k->router.pending = true;
+		k->router.to = why == ST_WRONG_SHARD ? op_wrong_shard()->shard : ROUTE_LEADER;
+		return ST_OK;
+	}
 	snprintf(field, sizeof field, HTTP_SHARD_FIELD ": %u\r\n",
 			 why == ST_WRONG_SHARD ? (unsigned) op_wrong_shard()->shard : 0U);
 	return http_error(&k->client.out, h, k->client.closing, 421, field, why, "ask another node");
@@ -88,6 +103,8 @@ void
 http_node_version_field(const HttpClient *k, uint64_t version, char out[HTTP_VERSION_FIELD_MAX])
 {
 	out[0] = '\0';
+	if (k->client.linked && k->router.from_node && version > my_client->told_version)
+		my_client->told_version = version;
 	if (k->node.greeted && version != 0)
 		snprintf(out, HTTP_VERSION_FIELD_MAX, HTTP_VERSION_FIELD ": %llu\r\n", (unsigned long long) version);
 }

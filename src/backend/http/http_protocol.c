@@ -4,6 +4,7 @@
 #include "backend/activity.h"
 #include "backend/calls.h"
 #include "backend/monitor.h"
+#include "backend/pool.h"
 #include "backend/resp.h"
 #include "backend/identity.h"
 #include "backend/work.h"
@@ -55,14 +56,23 @@ begins(Slice came, bool all)
 			   : BEGINS_OTHERWISE;
 }
 
+/* Clients keep connections that they may need again. They do not get the last tenth of them for that. */
+static bool
+places_are_few(const Client *c)
+{
+	int backends = procslot_count_duty(DUTY_SERVING);
+
+	if (c->pooled)
+		return pool_room_for_connections(backends) < config.max_connections / PLACES_NOT_KEPT;
+	return config.max_backends - backends < config.max_backends / PLACES_NOT_KEPT;
+}
+
 static void
 look_at_peer(HttpClient *k)
 {
-	k->guarded = http_peer_is_loopback(&k->client);
+	k->guarded = http_peer_is_loopback();
 	k->same_machine = identity()->loopback;
-	/* Clients keep connections that they may need again, each a process. Not the last tenth of them. */
-	k->brief =
-		config.max_backends - procslot_count_duty(DUTY_SERVING) < config.max_backends / PLACES_NOT_KEPT;
+	k->brief = places_are_few(&k->client);
 	k->met = true;
 }
 
@@ -91,7 +101,7 @@ static Status
 refuse_bytes(Client *c, Status why)
 {
 	c->closing = true;
-	http_client(c)->unread = true;
+	c->lingers = true;
 	c->request_since_ns = 0;
 	audit_error(why);
 	return http_error(&c->out, NULL, true, why == ST_VALUE_TOO_LARGE ? 413 : 400, "", why, status_detail());
@@ -127,58 +137,104 @@ take_body(HttpClient *k, const HttpHead *h, size_t max, uint8_t *p, size_t n, si
 	return buf_printf(&k->client.out, "HTTP/1.1 100 Continue\r\n\r\n");
 }
 
-/* In a pool backend: a write joins those that wait. If it is refused instead, their answers have to come first. */
-static Status
-serve_after_writes(HttpClient *k, const HttpHead *h)
+void
+http_count(HttpClient *k, int command)
 {
-	Client *c = &k->client;
-	size_t mark;
-
-	if (!op_write_fits(c, &(WriteOptions){ .ack = ACK_QUORUM }, 1, HTTP_HEAD_MAX + k->value.len))
-		KV_TRY(op_write_commit(c, false));
-	mark = c->out.len;
-	KV_TRY(http_serve(k, h));
-	if (c->out.len == mark || !op_writes_wait(c))
-		return ST_OK;
-	KV_TRY(buf_set(&k->body, slice_of(c->out.data + mark, c->out.len - mark)));
-	c->out.len = mark;
-	KV_TRY(op_write_commit(c, false));
-	return buf_append_slice(&c->out, slice_buf(&k->body));
+	if (k->request.command == 0 && !client_is_borrowed(&k->client))
+		count_command(command);
+	k->request.command = command;
 }
 
-/*
- * A body that this request does not need is thrown away; one without a length, or not yet sent, ends the connection.
- * used: head and body as far as they were taken.
- */
+static void
+end_request(HttpClient *k)
+{
+	Client *c = &k->client;
+
+	if (slow_is_due())
+		http_judge(k, &k->request.head);
+	k->request.runs = k->has_value = k->continued = false;
+	k->value = slice_of(NULL, 0);
+	k->chunks = (HttpChunks){ 0 };
+	if (k->request.head.authorization.data != NULL)
+		client_wipe(c);
+	if (k->router.from_node && k->router.pending && k->router.to == ROUTE_LEADER) {
+		c->refused = ST_NOT_LEADER;
+		c->in.len = c->in_at = k->request.at;
+	}
+}
+
+/* Until it has its answer, or parks. */
+static Status
+run_request(HttpClient *k)
+{
+	Client *c = &k->client;
+	HttpRequest *q = &k->request;
+	Status st;
+
+	c->in_at = q->end;
+	c->closing |= q->closes || (!c->linked && (child_retire || (c->pooled && child_stop)));
+	st = http_serve(k, &q->head);
+	if (!client_is_parked(c)) {
+		end_request(k);
+		return st;
+	}
+	q->resumes = true;
+	q->closes = c->closing;
+	c->closing = false;
+	c->in_at = q->at;
+	return ST_OK;
+}
+
+/* used: head and body as far as they were taken. */
+static Status
+begin_request(HttpClient *k, const HttpHead *h, size_t used)
+{
+	Client *c = &k->client;
+
+	k->request = (HttpRequest){ .head = *h, .at = c->in_at, .end = c->in_at + used, .runs = true };
+	c->request_since_ns = 0;
+	k->looked = 0;
+	if (monitor_wants() && !client_is_borrowed(c))
+		http_show(k, h);
+	return run_request(k);
+}
+
+/* A body that this request does not need is thrown away; one without a length, or not yet sent, ends the connection. */
 static Status
 serve(HttpClient *k, const HttpHead *h, size_t used)
 {
 	Client *c = &k->client;
 	bool rest =
 		!k->has_value && (h->chunked || h->expects_continue || h->body > (uint64_t) config.max_value_size);
-	Status st;
 
-	c->in_at += used;
-	c->request_since_ns = 0;
-	k->looked = 0;
 	c->closing |= !h->keep_alive || (k->brief && !h->from_node) || rest || c->reserved_slot ||
 				  child_retire || k->admitted == ST_TLS_NEEDED;
 	if (!c->closing && !k->has_value)
 		c->discard = h->body;
-	k->unread = c->closing && !k->has_value && (h->body > 0 || h->chunked);
-	if (monitor_wants())
-		http_show(k, h);
-	st = op_writes_wait(c) ? serve_after_writes(k, h) : http_serve(k, h);
-	if (slow_is_due())
-		http_judge(k, h);
-	if (op_writes_wait(c))
-		http_note_waiting(k, h);
-	else
-		k->slow.waiting = 0;
-	k->has_value = k->continued = false;
-	k->value = slice_of(NULL, 0);
-	k->chunks = (HttpChunks){ 0 };
-	return st;
+	c->lingers |= c->closing && !k->has_value && (h->body > 0 || h->chunked);
+	return begin_request(k, h, used);
+}
+
+static Status
+serve_frame(HttpClient *k)
+{
+	HttpHead h;
+
+	KV_TRY(http_frame_take(k, slice_buf(&k->client.in), &h));
+	k->admitted = http_admit(k, &h);
+	return begin_request(k, &h, k->client.in.len);
+}
+
+/* The calls of etcd's API and the relay of a node keep state in their process, which begins as for a new client. */
+static bool
+asks_for_tunnel(HttpClient *k, const HttpHead *h)
+{
+	if (!k->client.pooled || (!h->from_node && !http_is_gateway(k, h)))
+		return false;
+	identity_set_local(k->same_machine);
+	identity_reset();
+	k->client.needs_tunnel = true;
+	return true;
 }
 
 /* One request, if all of it is here that is needed. False: wait for more. */
@@ -208,8 +264,12 @@ next_request(HttpClient *k, Status *st)
 		note_library(&h, slice_of(p, end));
 	if (!k->met)
 		look_at_peer(k);
+	if (*st == ST_OK && asks_for_tunnel(k, &h))
+		return false;
 	if (*st == ST_OK)
 		k->admitted = http_admit(k, &h);
+	if (client_is_parked(c)) /* for its login */
+		return false;
 	wanted = *st == ST_OK && k->admitted == ST_OK && !c->reserved_slot && http_wants_body(k, &h, &max);
 	if (wanted)
 		*st = take_body(k, &h, max, p + end, n - end, &used);
@@ -222,35 +282,38 @@ next_request(HttpClient *k, Status *st)
 		return false;
 	}
 	*st = serve(k, &h, end + used);
-	if (h.authorization.data != NULL)
-		client_wipe(c);
-	return true;
+	return !client_is_parked(c);
 }
 
-/* In a pool backend: are the remaining requests left for another pipeline? */
-static bool
-stops_early(const Client *c)
+static Status
+after_request(Client *c, uint64_t *since_ns)
 {
-	return c->pooled && c->in_at > 0 && (client_is_interrupted(c) || clock_mono_ns() >= c->slice_ends_ns);
+	bool more = c->in_at < c->in.len && !c->closing;
+
+	if (c->out.len >= OUT_FLUSH_BYTES || (more && work_answers_are_due(since_ns)))
+		KV_TRY(client_send(c));
+	if (more && client_should_yield(c))
+		(void) client_yield(c);
+	return ST_OK;
 }
 
 static Status
 handle(Client *c)
 {
+	HttpClient *k = http_client(c);
 	uint64_t since_ns = 0;
 	Status st = ST_OK;
 
-	stopwatch_restart();
-	while (st == ST_OK && !c->closing && client_discard(c) && c->in_at < c->in.len && !stops_early(c) &&
-		   next_request(http_client(c), &st))
-		if (st == ST_OK &&
-			(c->out.len >= OUT_FLUSH_BYTES || (c->in_at < c->in.len && work_answers_are_due(&since_ns))))
-			st = client_send(c);
-	if (st == ST_OK)
-		st = op_write_commit(c, false);
-	if (http_client(c)->slow.waiting > 0 && slow_is_due_at_end())
-		http_judge(http_client(c), NULL);
-	http_client(c)->slow.waiting = 0;
+	if (!c->resumes)
+		stopwatch_restart();
+	if (k->request.runs)
+		KV_TRY(run_request(k));
+	else if (c->linked)
+		return serve_frame(k);
+	while (st == ST_OK && !client_is_parked(c) && !c->closing && client_discard(c) && c->in_at < c->in.len &&
+		   next_request(k, &st))
+		if (st == ST_OK)
+			st = after_request(c, &since_ns);
 	return st;
 }
 
@@ -301,14 +364,13 @@ shrink(Client *c, size_t keep)
 static void
 end(Client *c)
 {
-	if (http_client(c)->unread)
+	if (c->lingers && !c->pooled && !c->linked)
 		conn_finish(&c->conn); /* it was told off in the middle of sending */
 	calls_end();
 	route_end(&http_client(c)->router);
 	resp_guest_end();
 	buf_free(&http_client(c)->body);
 	buf_free(&http_client(c)->key);
-	buf_free(&http_client(c)->asked);
 }
 
 const Protocol http_protocol = {
@@ -327,4 +389,5 @@ const Protocol http_protocol = {
 	.refuse = refuse,
 	.shrink = shrink,
 	.end = end,
+	.pool = &http_pool_kind,
 };

@@ -63,7 +63,7 @@ redirect(HttpClient *k, const HttpHead *h, Slice node, Status why, const char *t
 	Buf fields = { 0 };
 	bool query = h->query.data != NULL;
 	Status st =
-		buf_printf(&fields, "Location: http%s://%.*s%.*s%s%.*s\r\n", conn_is_plain(&c->conn) ? "" : "s",
+		buf_printf(&fields, "Location: http%s://%.*s%.*s%s%.*s\r\n", identity()->tls ? "s" : "",
 				   (int) node.len, (const char *) node.data, (int) h->path.len, (const char *) h->path.data,
 				   query ? "?" : "", (int) h->query.len, query ? (const char *) h->query.data : "");
 
@@ -90,10 +90,12 @@ http_refuse(HttpClient *k, const HttpHead *h, Status st, uint64_t version)
 	char fields[FIELDS_MAX] = "", leader[MEMBERSHIP_ADDRESS_MAX + 1];
 	int code = code_of(st);
 
-	if (route_takes(&k->router, st))
+	if (client_is_interrupted(c))
+		return ST_BUSY;
+	if (!k->router.from_node && route_takes(&k->router, st))
 		return ST_OK;
 	audit_error(st);
-	if (k->node.greeted && (st == ST_NOT_LEADER || st == ST_WRONG_SHARD))
+	if (k->router.from_node && (st == ST_NOT_LEADER || st == ST_WRONG_SHARD))
 		return http_node_redirect(k, h, st);
 	if (st == ST_NOT_LEADER) {
 		op_leader_address(c, leader);

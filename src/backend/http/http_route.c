@@ -51,34 +51,42 @@ typedef struct Route {
 	/* Is the body to be received, *max bytes at most? NULL: never. */
 	bool (*wants_body)(HttpClient *k, const HttpHead *h, size_t *max);
 	HttpServe serve;
-	bool for_keys; /* so another node may have to serve it */
+	unsigned flags;
 } Route;
 
+enum {
+	FOR_KEYS = 1, /* another node may have to serve it */
+	IN_POOL = 2   /* it is short, and parks instead of sleeping. The others borrow a backend */
+};
+
+/* A request with a larger body borrows a backend, too. */
+#define POOL_BODY_BYTES ((size_t) 1 << 20)
+
 static const Route routes[] = {
-	{ "/v1/kv", true, HTTP_READS | HTTP_WRITES, http_kv_wants_body, http_kv, true },
-	{ "/v1/scan", false, HTTP_READS | HTTP_DELETES, NULL, http_scan, true },
-	{ "/v1/history", true, HTTP_READS, NULL, http_history, true },
-	{ "/v1/elements", true, HTTP_READS, NULL, http_elements, true },
-	{ "/v1/call", false, HTTP_POSTS, http_call_wants_body, http_call, false }, /* its command is forwarded */
-	{ "/v1/keys", false, HTTP_READS, NULL, http_keys, true },
-	{ "/v1/watch", false, HTTP_READS, NULL, http_watch, false },
-	{ "/v1/lease", true, HTTP_READS | HTTP_POSTS | HTTP_DELETES, NULL, http_lease, true },
-	{ "/v1/lock", true, HTTP_READS | HTTP_WRITES, http_lock_wants_body, http_lock, true },
-	{ "/v1/shards", false, HTTP_READS, NULL, http_shards, true },
-	{ "/v1/users", false, HTTP_READS, NULL, http_users, false },
-	{ "/v1/scripts", false, HTTP_READS, NULL, http_scripts, false },
-	{ "/v1/txn", false, HTTP_POSTS, http_txn_wants_body, http_txn, true },
-	{ "/v1/clients", true, HTTP_READS | HTTP_DELETES, NULL, http_clients, false },
-	{ "/v1/hotkeys", false, HTTP_READS, NULL, http_hot_keys, false },
-	{ "/v1/settings", false, HTTP_READS | HTTP_PUTS, http_settings_wants_body, http_settings, false },
+	{ "/v1/kv", true, HTTP_READS | HTTP_WRITES, http_kv_wants_body, http_kv, FOR_KEYS | IN_POOL },
+	{ "/v1/scan", false, HTTP_READS | HTTP_DELETES, NULL, http_scan, FOR_KEYS },
+	{ "/v1/history", true, HTTP_READS, NULL, http_history, FOR_KEYS },
+	{ "/v1/elements", true, HTTP_READS, NULL, http_elements, FOR_KEYS },
+	{ "/v1/call", false, HTTP_POSTS, http_call_wants_body, http_call, 0 }, /* its command is forwarded */
+	{ "/v1/keys", false, HTTP_READS, NULL, http_keys, FOR_KEYS },
+	{ "/v1/watch", false, HTTP_READS, NULL, http_watch, 0 },
+	{ "/v1/lease", true, HTTP_READS | HTTP_POSTS | HTTP_DELETES, NULL, http_lease, FOR_KEYS },
+	{ "/v1/lock", true, HTTP_READS | HTTP_WRITES, http_lock_wants_body, http_lock, FOR_KEYS },
+	{ "/v1/shards", false, HTTP_READS, NULL, http_shards, FOR_KEYS },
+	{ "/v1/users", false, HTTP_READS, NULL, http_users, 0 },
+	{ "/v1/scripts", false, HTTP_READS, NULL, http_scripts, 0 },
+	{ "/v1/txn", false, HTTP_POSTS, http_txn_wants_body, http_txn, FOR_KEYS },
+	{ "/v1/clients", true, HTTP_READS | HTTP_DELETES, NULL, http_clients, 0 },
+	{ "/v1/hotkeys", false, HTTP_READS, NULL, http_hot_keys, 0 },
+	{ "/v1/settings", false, HTTP_READS | HTTP_PUTS, http_settings_wants_body, http_settings, 0 },
 };
 
 /* What no page and no route has. All of v1/ is kept for those that may come. */
 static const Route short_form = { "/KEY",  true, HTTP_READS | HTTP_PUTS | HTTP_DELETES, http_kv_wants_body,
-								  http_kv, true };
+								  http_kv, FOR_KEYS | IN_POOL };
 
 /* It forwards by itself, and its calls check their own logins. */
-static const Route gateway = { "/v3", true, HTTP_POSTS, http_gateway_wants_body, http_gateway, false };
+static const Route gateway = { "/v3", true, HTTP_POSTS, http_gateway_wants_body, http_gateway, 0 };
 
 /* PAGES: none. */
 static size_t
@@ -173,11 +181,14 @@ http_admit(HttpClient *k, const HttpHead *h)
 	bool for_gateway = http_is_gateway(k, h);
 	Audience audience = page < PAGES ? pages[page].audience : for_gateway ? FOR_ANYBODY : FOR_USERS;
 
-	if (h->from_node || k->node.greeted) {
+	if (k->client.linked && !k->router.from_node) /* the pool backend has admitted it */
+		return ST_OK;
+	if (h->from_node || k->router.from_node) {
 		const Route *r = route_of(k, h);
 
-		KV_TRY(http_guard(h, k->guarded));
-		return http_node_admit(k, h, r != NULL && r->for_keys);
+		if (!k->client.linked)
+			KV_TRY(http_guard(h, k->guarded));
+		return http_node_admit(k, h, r != NULL && (r->flags & FOR_KEYS) != 0);
 	}
 	identity_set_local(k->same_machine && !h->proxied);
 	if (audience != FOR_PROBES)
@@ -231,11 +242,36 @@ refuse(HttpClient *k, const HttpHead *h, int code, const char *fields, Status st
 }
 
 static Status
+make_page(HttpClient *k, const HttpHead *h)
+{
+	HttpAnswer a = { .code = 200, .type = HTTP_TEXT, .fields = "" };
+	Status st;
+
+	buf_clear(&k->body);
+	st = pages[page_of(k, h)].page(k, h, &a);
+	if (client_is_interrupted(&k->client))
+		return ST_BUSY;
+	if (st != ST_OK)
+		return refuse(k, h, 500, "", st);
+	a.body = slice_buf(&k->body);
+	return http_answer(&k->client.out, h, k->client.closing, &a);
+}
+
+/* Pages that need no login are short. The others are what an operator needs when all backends are in use. */
+static Status
+run_page(HttpClient *k, const HttpHead *h)
+{
+	const HttpJob job = { h, h, make_page, PROTO_DEADLINE_MS, .borrows = pages[page_of(k, h)].audience == FOR_USERS,
+						  .is_vital = true };
+
+	return k->client.pooled ? http_pool_serve(k, &job) : make_page(k, h);
+}
+
+static Status
 serve_page(HttpClient *k, const HttpHead *h, size_t i)
 {
 	Client *c = &k->client;
 	Status st;
-	HttpAnswer a = { .code = 200, .type = HTTP_TEXT, .fields = "" };
 
 	c->closing |= pages[i].audience == FOR_PROBES;
 	st = rights_command(access_of_http(pages[i].path, true), pages[i].path);
@@ -245,12 +281,7 @@ serve_page(HttpClient *k, const HttpHead *h, size_t i)
 		(void) status_fail(ST_BAD_REQUEST, "%s is for GET and HEAD", pages[i].path);
 		return refuse(k, h, 405, "Allow: GET, HEAD\r\n", ST_BAD_REQUEST);
 	}
-	buf_clear(&k->body);
-	st = pages[i].page(k, h, &a);
-	if (st != ST_OK)
-		return refuse(k, h, 500, "", st);
-	a.body = slice_buf(&k->body);
-	return http_answer(&c->out, h, c->closing, &a);
+	return run_page(k, h);
 }
 
 static Status
@@ -268,6 +299,23 @@ refuse_method(HttpClient *k, const HttpHead *h, const Route *r)
 }
 
 static Status
+run_route(HttpClient *k, const HttpHead *h, const Route *r)
+{
+	HttpJob job = { h, h, r->serve, PROTO_DEADLINE_MS, .borrows = (r->flags & IN_POOL) == 0 || k->value.len > POOL_BODY_BYTES };
+	bool waits = http_has_option(h, "wait");
+
+	if (waits)
+		request_time_drop();
+	if (waits && r->serve == http_kv && (HTTP_READS >> h->method & 1) != 0) {
+		job.serve = http_poll;
+		job.borrows = true;
+	} else if ((r->flags & FOR_KEYS) != 0) {
+		return http_serve_or_forward(k, h, r->serve, job.borrows);
+	}
+	return k->client.pooled && job.borrows ? http_pool_serve(k, &job) : job.serve(k, h);
+}
+
+static Status
 serve_route(HttpClient *k, const HttpHead *h, const Route *r)
 {
 	Status st;
@@ -281,9 +329,7 @@ serve_route(HttpClient *k, const HttpHead *h, const Route *r)
 	code = content_refusal(h);
 	if (code != 0)
 		return refuse(k, h, code, code == 415 ? "Accept-Encoding: identity\r\n" : "", ST_BAD_REQUEST);
-	if (r->serve == http_kv && (HTTP_READS >> h->method & 1) != 0 && http_has_option(h, "wait"))
-		return http_poll(k, h);
-	return r->for_keys ? http_serve_or_forward(k, h, r->serve) : r->serve(k, h);
+	return run_route(k, h, r);
 }
 
 static void
@@ -301,6 +347,8 @@ http_serve(HttpClient *k, const HttpHead *h)
 	const Route *r = route_of(k, h);
 	size_t page = page_of(k, h);
 
+	if (k->request.resumes)
+		return r != NULL ? run_route(k, h, r) : run_page(k, h);
 	note_request(k, h, r, page);
 	if (k->admitted == ST_BAD_REQUEST || k->admitted == ST_TLS_NEEDED)
 		return refuse(k, h, 403, "", k->admitted);

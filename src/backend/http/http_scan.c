@@ -275,14 +275,14 @@ answer_lines(HttpClient *k, const HttpHead *h, Lines *l)
 	bool more;
 	Status st;
 
-	c->closing |= h->old; /* only the end of the connection ends it */
-	KV_TRY(http_answer(&c->out, h, c->closing, &a));
+	KV_TRY(http_answer(&c->out, h, c->closing || h->old, &a));
 	head = c->out.len;
 	st = put_chunk(c, l, &more);
 	if (st != ST_OK) {
 		c->out.len = begin;
 		return http_refuse(k, h, judge_refusal(c, l->q, st), 0);
 	}
+	c->closing |= h->old; /* only the end of the connection ends it */
 	if (h->method == HTTP_HEAD) {
 		c->out.len = head;
 		return ST_OK;
@@ -317,7 +317,6 @@ delete_range(HttpClient *k, const HttpHead *h, const HttpScan *q)
 	if (h->if_match.data != NULL || h->if_none_match.data != NULL)
 		return status_fail(ST_BAD_REQUEST, "a range has no ETag: it is deleted without conditions");
 	KV_TRY(op_range_in_place(start, end, q->unbounded, &op.key, &op.value));
-	KV_TRY(buf_set(&k->asked, slice_of(h, sizeof *h)));
 	KV_TRY(op_write_begin(c, &q->terms.write));
 	KV_TRY(op_write_add(c, &op));
 	return op_write_end(c, &q->terms.write, 0);
@@ -330,7 +329,7 @@ http_scan(HttpClient *k, const HttpHead *h)
 	HttpScan q;
 	Status st = http_scan_parse(h, &q);
 
-	count_command(deletes ? PROTO_DELETE_RANGE : PROTO_SCAN);
+	http_count(k, deletes ? PROTO_DELETE_RANGE : PROTO_SCAN);
 	if (st == ST_OK)
 		st = http_scan_check_plus(&k->client, &q);
 	if (st == ST_OK && deletes)

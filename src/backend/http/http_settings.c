@@ -154,7 +154,7 @@ http_settings(HttpClient *k, const HttpHead *h)
 	int index = -1;
 	Status st;
 
-	count_command(PROTO_CONFIG);
+	http_count(k, PROTO_CONFIG);
 	if (h->method != HTTP_PUT)
 		return answer_settings(k, h, -1);
 	st = change(k, h, &index);

@@ -243,7 +243,7 @@ http_shards(HttpClient *k, const HttpHead *h)
 	buf_clear(&k->body);
 	if (slice_eq(h->query, slice_str("own")))
 		st = put_own_state(&k->client, &k->body);
-	else if (h->query.len > 0 || k->node.greeted)
+	else if (h->query.len > 0 || k->router.from_node)
 		st = status_fail(ST_BAD_REQUEST, "the only option of /v1/shards is own, and a node has to send it");
 	else
 		st = put_shards(k, &k->body);

@@ -62,16 +62,11 @@ void
 http_judge(HttpClient *k, const HttpHead *h)
 {
 	RequestNote note;
-	bool described = h != NULL && !client_is_interrupted(&k->client) && describe(k, h, &note);
+	static const SlowBatch alone;
+	bool is_passed_on = client_is_borrowed(&k->client) && k->router.pending;
+	bool described = !k->request.is_timed_elsewhere && !is_passed_on && describe(k, h, &note);
 
-	(void) slow_judge(&k->slow, described ? &note : NULL, 1);
-}
-
-void
-http_note_waiting(HttpClient *k, const HttpHead *h)
-{
-	if (k->slow.waiting > 0 || describe(k, h, &k->slow.first))
-		k->slow.waiting++;
+	(void) slow_judge(&alone, described ? &note : NULL, 1);
 }
 
 /* ---- the page */

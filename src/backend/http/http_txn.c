@@ -250,7 +250,7 @@ http_txn(HttpClient *k, const HttpHead *h)
 	uint64_t version = 0;
 	Status st = check_request(h);
 
-	count_command(PROTO_BATCH);
+	http_count(k, PROTO_BATCH);
 	if (st == ST_OK && !k->has_value) /* it could not be done a moment ago */
 		st = status_fail(ST_BUSY, "leadership has just moved, try again");
 	if (st == ST_OK)

@@ -131,7 +131,7 @@ http_watch(HttpClient *k, const HttpHead *h)
 	Stream s = { .k = k, .h = h, .q = &q };
 	Status st = http_watch_parse(h, &q);
 
-	count_command(PROTO_WATCH);
+	http_count(k, PROTO_WATCH);
 	if (st == ST_OK)
 		st = open_watch(&k->client, &q, &s.watch);
 	if (st == ST_OK) {

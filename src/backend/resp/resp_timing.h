@@ -60,7 +60,8 @@ resp_timing_park(RespClient *k)
 {
 	if (k->request_at < k->client.in_at)
 		k->timing.command = NULL;
-	k->timing.is_borrowed |= k->client.park.on == PARK_BACKEND && (k->timing.command != NULL || route_is_asking(&k->router));
+	k->timing.is_borrowed |=
+		k->client.park.on == PARK_BACKEND && (k->timing.command != NULL || route_is_asking(&k->router));
 }
 
 uint32_t resp_timing_row_of_get(void);

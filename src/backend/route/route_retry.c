@@ -140,10 +140,10 @@ try_there(Router *r, const RouteRequest *q, const RouteTries *tries)
 	return st;
 }
 
-static Status
-time_is_over(const Router *r)
+Status
+route_time_is_over(RoutePlace to)
 {
-	return status_fail(ST_TIMEOUT, r->to == ROUTE_LEADER
+	return status_fail(ST_TIMEOUT, to == ROUTE_LEADER
 									   ? "no leader took the request in time, and nothing was done"
 									   : "the key is moving to another shard, which takes too long");
 }
@@ -159,7 +159,7 @@ follow(Router *r, const RouteRequest *q, RouteTries tries, size_t mark, Status s
 			(void) route_pause(r, &tries);
 			st = try_there(r, q, &tries);
 		} else {
-			st = refuse(r, q, r->to, time_is_over(r), NULL);
+			st = refuse(r, q, r->to, route_time_is_over(r->to), NULL);
 		}
 	}
 	r->following = r->pending = false;

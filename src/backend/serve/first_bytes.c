@@ -75,7 +75,9 @@ newcomer_by_bytes(Slice came, const Protocol *own)
 	p = protocol_of(own, came, false);
 	if (p == NULL) /* only the first line of HTTP or Redis can be so long */
 		return came.len < PEEK_BYTES ? NEWCOMER_UNSURE : NEWCOMER_PLAIN;
-	return p->pool == NULL || (p->from_node != NULL && p->from_node(came)) ? NEWCOMER_OWN : NEWCOMER_PLAIN;
+	if (p->pool == NULL || (p->from_node != NULL && p->from_node(came)))
+		return NEWCOMER_OWN;
+	return p->pool->keeps_backend != NULL && p->pool->keeps_backend(came) ? NEWCOMER_OWN : NEWCOMER_PLAIN;
 }
 
 Newcomer

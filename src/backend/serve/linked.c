@@ -43,7 +43,7 @@ linked_put_piece(Client *c, uint64_t id, Buf *frames)
 static AnswerEnd
 end_of(const Client *c, Status st)
 {
-	if (c->closing && st == ST_OK)
+	if (c->closing && (st == ST_OK || st == ST_CLOSED))
 		return ANSWER_CLOSES;
 	if (st != ST_OK || c->in_at < c->in.len)
 		return ANSWER_FAILED;

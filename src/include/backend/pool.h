@@ -19,6 +19,8 @@ typedef struct PoolKind {
 	Status (*put_context)(const Client *c, Buf *out);
 	/* `c` is linked. Whatever its earlier requests have left with it ends. from_node: as Router.from_node. */
 	Status (*take_context)(Client *c, Slice context, bool from_node);
+	/* Do these first bytes ask for what the pool could only serve through a tunnel? NULL: never. */
+	bool (*keeps_backend)(Slice came);
 } PoolKind;
 
 /* ---- pool_shared.c */

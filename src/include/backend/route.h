@@ -238,6 +238,8 @@ bool route_takes(Router *r, Status st);
  * map tells). True: the request follows, and what was appended for it is taken back.
  */
 bool route_redirect(Router *r, RoutePlace shard, Slice nodes);
+/* TIMEOUT, for a request that has followed for too long, and would go there next. */
+KV_CHECK Status route_time_is_over(RoutePlace to);
 /* The request is run again here at once, so forget the refusal that route_takes() has taken. */
 static inline void
 route_forget_refusal(Router *r)

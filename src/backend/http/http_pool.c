@@ -1,0 +1,145 @@
+/*
+ * http_pool.c - a request of a pooled client goes from place to place until it has its answer.
+ *
+ * It is first tried on this node: in the pool backend, or in a borrowed backend. Each place answers, or names the next
+ * one (Router.pending). After a refusal or a lost link, the request begins again on this node.
+ */
+#include "backend/shards.h"
+#include "http_client.h"
+
+#define PROMPT_HOPS 3 /* to the leader, to the shard that it names, and to the one that this shard names */
+#define PAUSE_MS 16   /* before each further one */
+
+/* RouteRequest.put() */
+static Status
+put_sent(const void *head, Buf *out)
+{
+	return http_frame_put(out, http_client(my_client), head);
+}
+
+static bool
+writes(const HttpHead *h)
+{
+	return h->method != HTTP_GET && h->method != HTTP_HEAD;
+}
+
+static Status
+give_up(HttpClient *k, const HttpJob *job, Status why)
+{
+	k->trip.under_way = k->router.pending = false;
+	return http_refuse(k, job->head, why, 0);
+}
+
+/* A place has answered, or has named another one. The node of a linked client follows by itself. */
+static Status
+follow(HttpClient *k, const HttpJob *job)
+{
+	Router *r = &k->router;
+	HttpTrip *t = &k->trip;
+
+	if (!r->pending || r->from_node) {
+		k->request.is_timed_elsewhere = t->to == ROUTE_BORROWED;
+		t->under_way = false;
+		return ST_OK;
+	}
+	r->pending = false;
+	t->to = r->to == shards_self() ? ROUTE_LEADER : r->to;
+	if (t->to != ROUTE_LEADER && op_shard_addresses((uint16_t) t->to).len == 0)
+		return give_up(
+			k, job,
+			status_fail(ST_BUSY, "shard %d has this key, and its address is not known here yet", t->to));
+	if (t->hops++ == 0)
+		t->deadline_ns = clock_mono_ns() + MS_NS * (uint64_t) job->timeout_ms;
+	else if (clock_mono_ns() >= t->deadline_ns)
+		return give_up(k, job, route_time_is_over(t->to));
+	if (t->to == ROUTE_LEADER && !route_to_leader(r, false))
+		t->to = ROUTE_HERE;
+	return t->hops > PROMPT_HOPS ? client_park_for_ms(&k->client, PAUSE_MS) : ST_OK;
+}
+
+static Status
+try_here(HttpClient *k, const HttpJob *job)
+{
+	Client *c = &k->client;
+	size_t mark = c->out.len;
+	Status st;
+
+	k->router.following = job->forwards;
+	st = op_writes_wait(c) ? op_write_commit(c, false) : job->serve(k, job->head);
+	k->router.following = false;
+	op_end_read(c);
+	if (!client_is_interrupted(c))
+		return st == ST_OK ? follow(k, job) : st;
+	c->out.len = mark;
+	c->put_back = k->router.pending = false;
+	if (client_is_parked(c))
+		return ST_BUSY;
+	if (k->trip.lacks_backend)
+		return give_up(k, job, login_no_slot());
+	k->trip.to = ROUTE_BORROWED;
+	return ST_OK;
+}
+
+static Status
+send_away(HttpClient *k, const HttpJob *job)
+{
+	const RouteRequest q = { .write = writes(job->head),
+							 .once = writes(job->head),
+							 .timeout_ms = job->timeout_ms,
+							 .slow = true,
+							 .from = k->client.in_at,
+							 .parsed = job->sent,
+							 .put = put_sent };
+	Status st;
+
+	k->router.borrows = k->trip.to == ROUTE_BORROWED && !job->borrows;
+	st = route_add(&k->router, k->trip.to, &q);
+	k->router.borrows = false;
+	return st;
+}
+
+/* The request has come back without an answer. */
+static Status
+begin_again(HttpClient *k, const HttpJob *job)
+{
+	Router *r = &k->router;
+	Status st = route_check_lost(r, writes(job->head));
+
+	if (st == ST_OK)
+		st = route_check_time(r, k->trip.to);
+	r->rewinds = false;
+	k->trip.to = ROUTE_HERE;
+	k->trip.lacks_backend = st == ST_TOO_MANY_CONNECTIONS && job->is_vital;
+	if (k->trip.lacks_backend)
+		return ST_OK;
+	if (st != ST_OK || r->from_node)
+		return give_up(k, job, st != ST_OK ? st : ST_NOT_LEADER);
+	return client_yield(&k->client);
+}
+
+static Status
+step(HttpClient *k, const HttpJob *job)
+{
+	HttpTrip *t = &k->trip;
+
+	if (t->to == ROUTE_HERE && (!job->borrows || t->lacks_backend))
+		return try_here(k, job);
+	if (t->to == ROUTE_HERE)
+		t->to = ROUTE_BORROWED;
+	if (!route_gathers(&k->router))
+		KV_TRY(send_away(k, job));
+	KV_TRY(route_finish(&k->router));
+	return k->router.rewinds ? begin_again(k, job) : follow(k, job);
+}
+
+Status
+http_pool_serve(HttpClient *k, const HttpJob *job)
+{
+	if (!k->trip.under_way) {
+		k->trip = (HttpTrip){ .under_way = true, .to = ROUTE_HERE };
+		route_begin_batch(&k->router);
+	}
+	while (k->trip.under_way)
+		KV_TRY(step(k, job));
+	return ST_OK;
+}
