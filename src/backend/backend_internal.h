@@ -7,6 +7,7 @@
 #include "backend/counters.h"
 #include "backend/ops.h"
 #include "backend/own_port.h"
+#include "backend/work.h"
 
 struct Arrival;
 
@@ -42,7 +43,7 @@ uint64_t client_allowed_ms(uint64_t bytes);
 /* So many bytes wait for my_client, or behind its answers. They count for its user. */
 void client_hold_unsent(size_t bytes);
 /* Its socket has been full for full_ns, in which `bytes` have moved, but none for stalled_ns. CLOSED: that is too slow. */
-KV_CHECK Status client_check_reader(const Client *c, uint64_t stalled_ns, uint64_t full_ns, uint64_t bytes);
+KV_CHECK Status client_check_reader(const Client *c, const WorkQueued *memory, uint64_t stalled_ns, uint64_t full_ns, uint64_t bytes);
 
 /* ---- idle_memory.c */
 /* Call it before a wait. Returns when to call it again, of clock_mono_ns(); UINT64_MAX: before the next wait. */

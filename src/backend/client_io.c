@@ -339,11 +339,11 @@ client_hold_unsent(size_t bytes)
 }
 
 Status
-client_check_reader(const Client *c, uint64_t stalled_ns, uint64_t full_ns, uint64_t bytes)
+client_check_reader(const Client *c, const WorkQueued *memory, uint64_t stalled_ns, uint64_t full_ns, uint64_t bytes)
 {
 	if (stalled_ns > client_allowed_ms(0) * MS_NS || full_ns > client_allowed_ms(bytes) * MS_NS)
 		return does_not_read(c);
-	if (stalled_ns <= STALL_NS || work_check_user() == ST_OK)
+	if (stalled_ns <= STALL_NS || (c->pooled ? work_check_queued(memory) : work_check_user()) == ST_OK)
 		return ST_OK;
 	elog(LOG_LEVEL_WARNING, "closing a connection of user \"%s\" that reads no answer: %s", identity()->user,
 		 status_detail());
@@ -379,7 +379,7 @@ send_slowly(Client *c, size_t *done)
 		if (*done + c->ahead.len > before)
 			moved_ns = now;
 		bytes += *done + c->ahead.len - before;
-		KV_TRY(client_check_reader(c, now - moved_ns, now - began_ns, bytes));
+		KV_TRY(client_check_reader(c, NULL, now - moved_ns, now - began_ns, bytes));
 	}
 	return ST_OK;
 }

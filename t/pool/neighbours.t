@@ -56,12 +56,23 @@ SKIP: {
 	my $evict = sub { !grep { run_command('dd', "if=$_", 'iflag=nocache', 'count=0')->{code} } @tables };
 	skip 'this file system may not tell what it has in memory', 5
 		if run_command(qw(stat -f -c %T), $node->dir)->{out} !~ /\A(?:ext|xfs)/ || !$evict->();
-	is(where([qw(SET warm 1)], [qw(GET cold1100)], [qw(INCR warm)]), 'OK 1100 2 borrowed', 'a read from the disk leaves');
-	$evict->();
-	is(where([qw(RPUSH pushed a)], [qw(INCR warm)], [qw(INCR cold1300)], [qw(INCR warm)]), '1 3 1301 4 borrowed',
-		'... and so does a write that needs one, and each write is done once');
-	$evict->();
-	is(where([qw(KEYS cold15?0:gap)]), '129 borrowed', '... and a walk');
+	# A refused read has the kernel fetch the page. A quick disk may have it by the next attempt, so each has several.
+	my $key = 1000;
+	my %cases = (
+		'a read' => sub { $key, [ 'GET', "cold$key" ] },
+		'a walk' => sub { "cold$key:gap", [ 'KEYS', "cold$key:*" ] },
+		'an increment' => sub { join(' ', 1, $key + 1, 2), map { [ INCR => "$_$key" ] } qw(n cold n) },
+	);
+	for my $case (sort keys %cases) {
+		my %seen;
+		for (1 .. 10) {
+			$key += 25;
+			my ($answers, @requests) = $cases{$case}->();
+			$evict->();
+			$seen{ where(@requests) =~ s/\A\Q$answers\E //r } = 1;
+		}
+		is(join(' ', grep { $_ ne 'pooled' } keys %seen), 'borrowed', "$case that needs the disk leaves, and is right");
+	}
 	slurp($_) for @tables;
 	is(where([qw(GET cold1900)]), '1900 pooled', 'a read from the page cache stays');
 	unlike($node->log, qr/ERROR|WARNING.*disk/, 'none of that counts as a failure');

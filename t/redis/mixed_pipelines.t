@@ -14,7 +14,7 @@ use Kvd::Cluster;
 use Kvd::Redis;
 use Kvd::Test;
 
-use constant { REPEATS => 200, SYNCS_MAX => 5, MIXES => 6 };
+use constant { REPEATS => 200, SYNCS_MAX => 5, MIXES => 3 };
 
 # In a request, @ is the prefix of its pipeline, # the number of the repetition, and ? one of a few keys.
 my @ROWS = (
@@ -25,10 +25,12 @@ my @STEPS = (
 	'SET @s? #', 'SET @s? # NX', 'SET @s? # EX 1000', 'MSET @s? # @s? x', 'INCR @s?', 'APPEND @s? 1', 'DEL @s? @l?',
 	'EXPIRE @s? 1000', 'EXPIRE @h? 1000', 'PERSIST @s?', 'HSET @h? f? #', 'RPUSH @l? #', 'LPOP @l?', 'ZADD @z # m?',
 	'GET @s?', 'MGET @s? @s?', 'EXISTS @s? @l?', 'HGET @h? f?', 'LRANGE @l? 0 -1', 'ZRANGE @z 0 -1', 'TYPE @l?', 'PING',
-	'PUBLISH news #', 'NONSENSE', 'GET', 'SET @s? # EX never', 'INCR @l?', 'GET @h?', 'MULTI, INCR @s?, LPOP @l?, EXEC',
-	'MULTI, GET @s?, EXEC', 'MULTI, SET @s? #, DISCARD', 'MULTI, NONSENSE, EXEC',
+	'PUBLISH news #', 'SET @s? # EX never', 'INCR @l?', 'GET @h?', 'MULTI, INCR @s?, LPOP @l?, EXEC',
+	'MULTI, GET @s?, EXEC',
 	has_lua() ? q{EVAL return(redis.call('append',KEYS[1],2)) 1 @s?} : (),
 );
+# A follower answers these itself, after the requests before them.
+my @MISTAKES = ('NONSENSE', 'GET', 'MULTI, SET @s? #, DISCARD', 'MULTI, NONSENSE, EXEC');
 
 sub pipeline
 {
@@ -38,8 +40,8 @@ sub pipeline
 }
 
 srand 1;
-my @names = (@ROWS, map {"random mix $_"} 1 .. MIXES);
-my @pipelines = map { pipeline($_, $ROWS[$_] // @STEPS) } 0 .. $#names;
+my @names = (@ROWS, map { ("random mix $_", "random mix $_ with mistakes") } 1 .. MIXES);
+my @pipelines = map { pipeline($_, $ROWS[$_] // @STEPS, $names[$_] =~ /mistakes/ ? @MISTAKES : ()) } 0 .. $#names;
 
 # The answers, the number of syncs, and how many of them the time explains.
 sub run
@@ -68,6 +70,7 @@ sub check
 	for my $i (0 .. $#pipelines) {
 		my ($answers, $syncs, $by_time) = run($client, $leader, $pipelines[$i]);
 		is_deeply($answers, $expected[$i][0], "$where: $names[$i]");
+		next if $node != $leader && $names[$i] =~ /mistakes/;
 		cmp_ok($syncs, '<=', SYNCS_MAX + $by_time, "... with $syncs syncs");
 	}
 	my @watched = ('WATCH w', 'SET w 1', 'DEL w', 'MULTI', 'SET w 2', 'EXEC', 'GET w', 'PING');
@@ -76,7 +79,7 @@ sub check
 	return;
 }
 
-$ENV{KVD_TEST_PATHS} = '';
+$ENV{KVD_TEST_PATHS} = 'strict';
 my $alone = Kvd::Test->new('alone')->init(pool_backends => 0)->start;
 check('without the pool', $alone, $alone, 0);
 $alone->stop;

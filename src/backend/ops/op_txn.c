@@ -849,9 +849,10 @@ run_all(Client *c, Run *r)
 	r->fields_by_log = c->pooled && op_wait_of(c)->time_ms != 0;
 	for (int runs = 0; again && st == ST_OK && runs < TXN_RUNS_MAX; runs += !ranges_have_turn(&r->ranges)) {
 		size_t shown = monitor_begin_attempt();
+		bool counts = !r->is_read && (runs == 0 || !r->met_expiry);
 
 		c->out.len = mark;
-		if (!r->is_read && (runs == 0 || !r->met_expiry))
+		if (counts && !c->pooled)
 			count_transaction(runs > 0);
 		if (runs > 0) {
 			st = take_turn(c, r);
@@ -864,6 +865,8 @@ run_all(Client *c, Run *r)
 			st = run_once(c, r, &again);
 		if (!again && r->inserted == 0 && r->needs.end != 0)
 			st = confirm_reads(c, r, st, &again);
+		if (counts && c->pooled && !client_is_interrupted(c)) /* else it counts when it runs again */
+			count_transaction(runs > 0);
 		monitor_end_attempt(shown, again || client_is_interrupted(c));
 		if (again && st == ST_OK)
 			st = may_repeat(c, r);

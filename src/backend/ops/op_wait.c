@@ -4,6 +4,7 @@
 #include "op_wait.h"
 
 #include "backend/txn.h"
+#include "common/integer.h"
 #include "ops_internal.h"
 #include "storage/disk_wait.h"
 
@@ -144,8 +145,9 @@ await_round(Client *c, uint32_t generation, int timeout_ms)
 		w->ticket = 0;
 	if (st != ST_OK || w->index != 0)
 		return st;
-	if (op_pause(c, timeout_ms) == ST_BUSY)
-		return ST_BUSY;
+	if (op_waited_ms(c) < (uint64_t) timeout_ms) /* the loop wakes it when the round ends */
+		return op_park(c, (Park){ .on = PARK_TIME, .until_ns = min_u64(op_deadline(c, timeout_ms), clock_mono_ns() + PAUSE_MAX_MS * MS_NS) });
+	w->ticket = 0;
 	return status_fail(ST_TIMEOUT, "no majority has confirmed in time that this node leads");
 }
 
@@ -162,6 +164,8 @@ op_await_barrier(Client *c, int timeout_ms)
 			return replstate_not_leader();
 		KV_TRY(await_round(c, generation, timeout_ms));
 		index = c->op_wait.index;
+	} else {
+		c->op_wait.ticket = 0;
 	}
 	return kvstore_applied() >= index ? ST_OK : op_await_applied(c, index - 1, timeout_ms);
 }

@@ -157,6 +157,8 @@ finish_earlier(RespClient *k, bool waits)
 
 	if (client_is_interrupted(c))
 		return ST_BUSY;
+	if (k->router.rewinds) /* that would drop the answers that are held */
+		return ST_NOT_LEADER;
 	st = route_finish(&k->router);
 	if (st == ST_OK)
 		st = waits ? op_write_commit(c, false) : op_write_submit(c);
@@ -473,10 +475,9 @@ resp_answer_write(Client *c, const WriteOutcome *o)
 	RespSays says = (RespSays) (o->tag & ((1U << SAYS_BITS) - 1));
 
 	KV_TRY(answer_outcome(k, o, says));
-	if (k->router.rewinds &&
-		o->status == ST_WRONG_SHARD) /* those behind it may be this shard's: not before it */
+	if (k->router.rewinds) /* the rest of the run is read again, too, so it must not be written */
 		return ST_NOT_LEADER;
-	if (k->txn == NULL && !k->router.rewinds) {
+	if (k->txn == NULL) {
 		k->router.safe_in = (uint32_t) (o->tag >> SAYS_BITS);
 		k->router.safe_out = c->out.len;
 	}

@@ -384,7 +384,7 @@ take_answers(Relay *r, const RelayKind *kind)
 
 /* All have their answers, or the connection is of no more use. What is left to do is tried again after a moment. */
 static void
-end_exchange(Relay *r)
+end_exchange(Relay *r, const RelayKind *kind)
 {
 	int n, first, end;
 	RelayItem *items = relay_items(r, &n);
@@ -399,6 +399,9 @@ end_exchange(Relay *r)
 		if (items[i].once)
 			items[i].state = RELAY_LOST;
 	}
+	for (int i = r->end - 1; i > r->next && kind->reads_keep_order; i--)
+		if (items[i].state == RELAY_LOST)
+			items[i - 1].state = RELAY_LOST;
 	r->next = r->end = 0;
 	retry_refused(r);
 	if (next_range(r, &first, &end) &&
@@ -471,7 +474,7 @@ begin_exchange(Relay *r, const RelayKind *kind)
 	r->sent = items[first].at;
 	r->send_to = items[end - 1].at + items[end - 1].len;
 	if (!link_send(r, slice_buf(&r->requests), &r->sent, r->send_to))
-		end_exchange(r);
+		end_exchange(r, kind);
 	return true;
 }
 
@@ -515,7 +518,7 @@ go_on(Relay *r, const RelayKind *kind)
 										: lives && !is_abandoned(r, r->next, r->heard_ns) && !asks_another(r);
 	}
 	if (!ok || r->next == r->end) {
-		end_exchange(r);
+		end_exchange(r, kind);
 	} else if (r->next > was) { /* the time is for each request: many large answers may take longer */
 		r->heard_ns = clock_mono_ns();
 		r->deadline_ns = r->heard_ns + patience(r);

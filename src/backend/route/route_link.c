@@ -71,6 +71,8 @@ link_failure(const RouteLink *l, const RelayItem *i)
 {
 	const Relay *relay = &l->relay;
 
+	if (i->state == RELAY_LOST && !i->once)
+		return status_fail(ST_BUSY, "the request was sent to %s and no answer came", relay->silent);
 	if (i->state == RELAY_LOST)
 		return route_lost_at(relay->silent);
 	if (relay->unsupported)

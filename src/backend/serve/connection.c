@@ -14,6 +14,7 @@
 #include "backend/park.h"
 #include "backend/pool_shared.h"
 #include "backend/seat.h"
+#include "backend/work.h"
 #include "backend_internal.h"
 #include "client_life.h"
 #include "common/config.h"
@@ -48,6 +49,7 @@ connection_close(Connection *n)
 {
 	events_forget(&n->source);
 	count_connections(-1);
+	work_keep_queued(&n->memory, 0);
 	member_remove(&n->member);
 	link_remove(&n->sends);
 	link_remove(&n->handshake);

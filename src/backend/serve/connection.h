@@ -24,6 +24,7 @@ typedef struct Connection {
 	Link sends;     /* among those that send at the end of this iteration, or alone */
 	Link handshake; /* among those whose handshake can continue, or alone */
 	ByteQueue unsent;
+	struct WorkQueued *memory; /* how that counts for user_memory */
 	bool readable;
 	bool ended;                   /* no more requests will come */
 	bool is_link;                 /* it has begun with LINK_GREETING */

@@ -5,6 +5,7 @@
 #include "backend/login.h"
 #include "backend/park.h"
 #include "backend/users.h"
+#include "backend/work.h"
 #include "backend_internal.h"
 #include "client_life.h"
 #include "common/config.h"
@@ -54,7 +55,7 @@ check_reader(Connection *n)
 {
 	(void) is_past(n, loop_now_ns, SEND_AGAIN_MS);
 	(void) activity_wait(WAITS_FOR_CLIENT);
-	return client_check_reader(n->member.client, loop_now_ns - n->active_ns, loop_now_ns - n->full_ns, n->full_bytes);
+	return client_check_reader(n->member.client, n->memory, loop_now_ns - n->active_ns, loop_now_ns - n->full_ns, n->full_bytes);
 }
 
 static Status
@@ -87,7 +88,7 @@ connection_check_time(Connection *n)
 {
 	const Client *c = n->member.client;
 
-	client_hold_unsent(n->unsent.bytes.len + c->ahead.len);
+	work_keep_queued(&n->memory, n->is_link ? 0 : n->unsent.bytes.len + c->ahead.len);
 	if (n->stage == STAGE_LINGERING)
 		return is_past(n, n->active_ns, child_stop || child_retire ? STOP_LINGER_MS : LINGER_MS) ? ST_CLOSED : ST_OK;
 	KV_TRY(check_login(n));

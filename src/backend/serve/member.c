@@ -25,7 +25,7 @@
 uint64_t loop_now_ns;
 
 static struct {
-	Link all, ready, on_log;
+	Link all, ready, on_log, on_round;
 	size_t count;
 	Buf timers; /* PoolMember *[], a heap by due_ns, with room for all members */
 	const PoolMember *last; /* that has begun a batch */
@@ -33,7 +33,8 @@ static struct {
 	uint32_t generation; /* of the gate */
 } members = { .all = { &members.all, &members.all },
 			  .ready = { &members.ready, &members.ready },
-			  .on_log = { &members.on_log, &members.on_log } };
+			  .on_log = { &members.on_log, &members.on_log },
+			  .on_round = { &members.on_round, &members.on_round } };
 
 /* ---- timers */
 
@@ -204,6 +205,20 @@ wake_applied(Lsn *last)
 	return first;
 }
 
+/* Readers at a leader without a read lease. The consensus worker wakes this process when a round ends. */
+static void
+wake_confirmed(void)
+{
+	for (Link *at = members.on_round.next, *next; at != &members.on_round; at = next) {
+		Client *c = OWNER_OF(at, PoolMember, waits)->client;
+		Lsn index;
+
+		next = at->next;
+		if (replstate_read_poll(c->op_wait.ticket, c->op_wait.generation, &index) != ST_OK || index != 0)
+			member_wake(c, 0);
+	}
+}
+
 void
 members_tend_log(void)
 {
@@ -211,6 +226,7 @@ members_tend_log(void)
 	uint32_t generation;
 	Lsn last, first = wake_applied(&last);
 
+	wake_confirmed();
 	serve_log_want(first, last, undisturbed && !members_are_ready());
 	if (first != 0 && kvstore_applied() >= first)
 		(void) wake_applied(&last);
@@ -250,6 +266,8 @@ begin_wait(PoolMember *m)
 		member_wake(c, 0);
 	else if (c->park.position != 0 && !m->ready)
 		link_append(&members.on_log, &m->waits);
+	else if (c->op_wait.parked && c->op_wait.ticket != 0 && c->op_wait.index == 0 && !m->ready)
+		link_append(&members.on_round, &m->waits);
 }
 
 Status

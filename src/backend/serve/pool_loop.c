@@ -9,6 +9,7 @@
 #include "backend/pool_shared.h"
 #include "backend/slow_log.h"
 #include "backend/users.h"
+#include "backend/work.h"
 #include "backend_internal.h"
 #include "common/block_reuse.h"
 #include "common/config.h"
@@ -220,6 +221,7 @@ start(int number)
 	loop.wakes = (EventSource){ on_wake, procslot_use_pipe(PROC_PIPE_POOL + number), 0 };
 	loop.arrivals = (EventSource){ on_arrival, pool_queue_fd(), 0 };
 	links_open(member_wake);
+	work_serve(-1);
 	slow_review_limit();
 	serve_changes_look();
 	KV_TRY(events_open());

@@ -108,6 +108,7 @@ typedef struct RelayKind {
 	 */
 	Status (*put_ask)(Buf *out, Slice payload);
 	uint64_t ask_tag;
+	bool reads_keep_order; /* a read before a write that is lost is lost, too: a second try might show that write */
 } RelayKind;
 
 /*

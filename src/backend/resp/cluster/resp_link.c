@@ -209,6 +209,7 @@ answer_to(const RelayItem *i, Slice in, size_t *len, bool *refused)
 }
 
 const RelayKind resp_relay_kind = {
+	.reads_keep_order = true,
 	.prepare = greet, .ask = ask, .answer = answer_to, .put_ask = put_ask, .ask_tag = 1
 };
 
